@@ -22,9 +22,14 @@
 #include <poll.h>
 #include <stdio.h>
 #include <sys/mount.h>
+#include <sys/param.h>
 
 enum {
 	RUNTIME_TIMEOUT_MS = 60000,
+	/* The runtime often waits for the kernel, so one job per processor would leave them idle. */
+	RUNTIME_SLOTS_PER_CPU = 2,
+	RUNTIME_SLOTS_MAX =
+		16,           /* more would only contend for the kernel's mount and cgroup locks */
 	FILE_LANE_SLOTS = 64, /* these jobs spend most of their time waiting */
 };
 
@@ -269,10 +274,7 @@ static void run_lane(struct rt *rt, enum rt_lane_kind kind)
 		l->busy++;
 		op->container->activity = stage_of(op)->activity;
 		op->container->mounting = stage_of(op)->work == work_volumes;
-		if (kind == RT_LANE_FILES)
-			sw_job_start_dedicated(&op->job, rt->loop, NULL, op_on_work, op_on_done);
-		else
-			sw_job_start(&op->job, rt->loop, NULL, op_on_work, op_on_done);
+		sw_job_start_dedicated(&op->job, rt->loop, NULL, op_on_work, op_on_done);
 	}
 }
 
@@ -292,8 +294,8 @@ void rt_lanes_open(struct rt *rt)
 
 	for (int i = 0; i < RT_LANES; i++)
 		sw_list_init(&rt->lanes[i].queue);
-	/* One of libuv's four threads stays free for everything else. */
-	rt->lanes[RT_LANE_RUNTIME].slots = cpus < 1 ? 1 : cpus > 3 ? 3 : (unsigned)cpus;
+	rt->lanes[RT_LANE_RUNTIME].slots =
+		(unsigned)MIN(MAX(cpus, 1) * RUNTIME_SLOTS_PER_CPU, RUNTIME_SLOTS_MAX);
 	rt->lanes[RT_LANE_FILES].slots = FILE_LANE_SLOTS;
 }
 
