@@ -83,7 +83,7 @@ struct agent {
 static void derive_names(struct agent *a)
 {
 	uint64_t h = sw_hash_str(a->options.state_dir);
-	const char *given = a->options.hostname;
+	const char *configured = a->options.hostname;
 
 	/* The prefix begins with a letter, as nftables requires. */
 	a->prefix = sw_asprintf("%c%s", (char)('a' + h % 26), sw_id(h / 26).s + SW_ID_LEN - 4);
@@ -91,13 +91,13 @@ static void derive_names(struct agent *a)
 	a->identity_dir = sw_asprintf("%s/identity", a->options.state_dir);
 	a->records_dir = sw_asprintf("%s/tasks", a->options.state_dir);
 	a->manager_dir = sw_asprintf("%s/manager", a->options.state_dir);
-	if (given != NULL)
-		snprintf(a->hostname, sizeof a->hostname, "%s", given);
+	if (configured != NULL)
+		snprintf(a->hostname, sizeof a->hostname, "%s", configured);
 	else
 		(void)gethostname(a->hostname, sizeof a->hostname - 1);
 }
 
-/* Records the name that this agent's cgroup has in every hierarchy, for tools that clean up after
+/* Records the name of this agent's cgroup (the same in every hierarchy), for tools that clean up after
  * the agent. */
 static int record_cgroup(const struct agent *a, struct sw_error *err)
 {
@@ -109,17 +109,17 @@ static int record_cgroup(const struct agent *a, struct sw_error *err)
 
 static int find_manager_user(struct agent *a, struct sw_error *err)
 {
-	const struct passwd *p;
+	const struct passwd *user;
 
 	errno = 0;
-	p = getpwnam(a->options.manager_user);
-	if (p == NULL)
+	user = getpwnam(a->options.manager_user);
+	if (user == NULL)
 		return sw_fail(err, SW_EPRECOND,
 			       "managers run as user %s, which does not exist: adduser --system "
 			       "--group --no-create-home %s",
 			       a->options.manager_user, a->options.manager_user);
-	a->manager_uid = p->pw_uid;
-	a->manager_gid = p->pw_gid;
+	a->manager_uid = user->pw_uid;
+	a->manager_gid = user->pw_gid;
 	return 0;
 }
 
@@ -130,8 +130,8 @@ static void refresh_description(void *arg)
 	session_describe(((struct agent *)arg)->session);
 }
 
-static void agent_on_applied(void *arg, uint64_t network_id, uint64_t version,
-			     const struct sw_error *err)
+static void agent_on_network_applied(void *arg, uint64_t network_id, uint64_t version,
+				     const struct sw_error *err)
 {
 	struct agent *a = arg;
 
@@ -156,7 +156,7 @@ static int open_net(struct agent *a, struct sw_error *err)
 	int rc = a->options.egress_subnet == NULL
 			 ? egress_subnet(a->identity_dir, gate_link, egress, err)
 			 : 0;
-	const struct net_options o = {
+	const struct net_options options = {
 		.run_dir = run,
 		.prefix = a->prefix,
 		.node_id = a->id.node_id,
@@ -164,12 +164,12 @@ static int open_net(struct agent *a, struct sw_error *err)
 		.agent_port = (uint16_t)a->options.peer_port,
 		.egress_subnet =
 			a->options.egress_subnet != NULL ? a->options.egress_subnet : egress,
-		.on_applied = agent_on_applied,
+		.on_applied = agent_on_network_applied,
 		.on_underlay = refresh_description,
 		.arg = a,
 	};
 
-	return rc != 0 ? rc : net_open(a->loop, &o, &a->net, err);
+	return rc != 0 ? rc : net_open(a->loop, &options, &a->net, err);
 }
 
 /*
@@ -196,7 +196,7 @@ static int find_address(struct agent *a, struct sw_error *err)
 	return identity_save_addresses(&a->id, a->identity_dir, err);
 }
 
-/* Lists the managers to try when no known one answers: those in agent.conf and the one on this host. */
+/* Sets the addresses to try when no known manager answers: those in agent.conf and the one on this host. */
 static void set_fallback_managers(struct agent *a)
 {
 	sw_strv_free(a->id.fallbacks);
@@ -204,9 +204,9 @@ static void set_fallback_managers(struct agent *a)
 	for (char *const *m = a->options.managers; m != NULL && *m != NULL; m++)
 		a->id.fallbacks = identity_add_manager(a->id.fallbacks, *m);
 	if (a->id.role == PB__NODE_ROLE__MANAGER) {
-		sw_autofree char *own = managerd_address(&a->id);
+		sw_autofree char *local_manager = managerd_address(&a->id);
 
-		a->id.fallbacks = sw_strv_add(a->id.fallbacks, own);
+		a->id.fallbacks = sw_strv_add(a->id.fallbacks, local_manager);
 	}
 }
 
@@ -307,49 +307,50 @@ static void forget_cluster(struct agent *a)
 
 static void agent_on_net_destroyed(void *arg)
 {
-	struct leave_request *l = arg;
+	struct leave_request *request = arg;
 
-	if (l->permanent) {
-		forget_cluster(l->agent);
+	if (request->permanent) {
+		forget_cluster(request->agent);
 	} else {
-		l->agent->id.stopped = true;
+		request->agent->id.stopped = true;
 		sw_info("node stopped");
 	}
-	l->cb(l->arg);
-	free(l);
+	request->cb(request->arg);
+	free(request);
 }
 
 static void agent_on_manager_stopped(void *arg)
 {
-	struct leave_request *l = arg;
-	struct net *n = take_ptr(&l->agent->net);
+	struct leave_request *request = arg;
+	struct net *n = take_ptr(&request->agent->net);
 
 	if (n != NULL)
-		net_destroy(n, agent_on_net_destroyed, l);
+		net_destroy(n, agent_on_net_destroyed, request);
 	else
-		agent_on_net_destroyed(l);
+		agent_on_net_destroyed(request);
 }
 
 static void agent_on_drained(void *arg)
 {
-	struct leave_request *l = arg;
+	struct leave_request *request = arg;
 
-	managerd_stop(l->agent->managerd, l->permanent, agent_on_manager_stopped, l);
+	managerd_stop(request->agent->managerd, request->permanent, agent_on_manager_stopped,
+		      request);
 }
 
 /* Removes containers and networks, and stops the manager; cb is called last. */
 static void stop_cluster_parts(struct agent *a, bool permanent, void (*cb)(void *arg), void *arg)
 {
-	struct leave_request *l;
+	struct leave_request *request;
 
 	if (a->id.leaving)
 		return;
 	a->id.leaving = true;
-	l = sw_new(struct leave_request);
-	*l = (struct leave_request){a, permanent, cb, arg};
+	request = sw_new(struct leave_request);
+	*request = (struct leave_request){a, permanent, cb, arg};
 	renew_stop(a->renew);
 	session_stop(a->session);
-	tasks_drain(a->tasks, agent_on_drained, l);
+	tasks_drain(a->tasks, agent_on_drained, request);
 }
 
 static void leave_cluster(void *agent, void (*cb)(void *arg), void *arg)
@@ -511,7 +512,7 @@ static void create_cluster_parts(struct agent *a)
  * long as the process. */
 static void read_registries(struct agent *a)
 {
-	size_t n = sw_strv_len(a->options.mirrors) + sw_strv_len(a->options.insecure), k = 0;
+	size_t n = sw_strv_len(a->options.mirrors) + sw_strv_len(a->options.insecure), n_hosts = 0;
 	struct img_registry_host *hosts = sw_new_n(struct img_registry_host, n);
 
 	for (size_t i = 0; a->options.mirrors != NULL && a->options.mirrors[i] != NULL; i++) {
@@ -519,16 +520,16 @@ static void read_registries(struct agent *a)
 
 		if (eq == NULL)
 			continue;
-		hosts[k].host =
+		hosts[n_hosts].host =
 			sw_strndup(a->options.mirrors[i], (size_t)(eq - a->options.mirrors[i]));
-		hosts[k++].mirrors = sw_strv_add(NULL, eq + 1);
+		hosts[n_hosts++].mirrors = sw_strv_add(NULL, eq + 1);
 	}
 	for (size_t i = 0; a->options.insecure != NULL && a->options.insecure[i] != NULL; i++) {
-		hosts[k].host = sw_strdup(a->options.insecure[i]);
-		hosts[k++].insecure = true;
+		hosts[n_hosts].host = sw_strdup(a->options.insecure[i]);
+		hosts[n_hosts++].insecure = true;
 	}
 	a->pull_options = (struct img_puller_options){
-		.registries = {.hosts = hosts, .n = k, .certs = a->options.registry_certs}};
+		.registries = {.hosts = hosts, .n = n_hosts, .certs = a->options.registry_certs}};
 }
 
 static void create_image_parts(struct agent *a)
@@ -583,7 +584,7 @@ static int open_runtime(struct agent *a, struct sw_error *err)
 	sw_autofree char *volumes = sw_asprintf("%s/volumes", a->options.state_dir);
 	sw_autofree char *containers = sw_asprintf("%s/containers", a->options.state_dir);
 	sw_autofree char *run = sw_asprintf("%s/containers", a->options.run_dir);
-	struct rt_options o = {
+	struct rt_options options = {
 		.state_dir = containers,
 		.run_dir = run,
 		.runtime = a->options.runtime,
@@ -607,10 +608,10 @@ static int open_runtime(struct agent *a, struct sw_error *err)
 		return rc;
 	read_registries(a);
 	create_image_parts(a);
-	return rt_open(a->loop, &o, a->images, a->volumes, &a->rt, err);
+	return rt_open(a->loop, &options, a->images, a->volumes, &a->rt, err);
 }
 
-static void agent_on_status(void *arg, const Pb__TaskStatus *status)
+static void agent_on_task_status(void *arg, const Pb__TaskStatus *status)
 {
 	session_status(((struct agent *)arg)->session, status);
 }
@@ -620,17 +621,17 @@ static void agent_on_pulled(void *arg)
 	image_gc_now(((struct agent *)arg)->image_gc);
 }
 
-static void agent_on_event(void *arg, uint64_t task, enum task_event what)
+static void agent_on_task_event(void *arg, uint64_t task, enum task_event event)
 {
-	journal_add(((struct agent *)arg)->journal, task, what);
+	journal_add(((struct agent *)arg)->journal, task, event);
 }
 
-static void agent_on_mount_docker(void *arg, Pb__Mount *m)
+static void mount_docker_socket(void *arg, Pb__Mount *m)
 {
 	docker_socket_mount(((struct agent *)arg)->docker, m);
 }
 
-static void agent_on_disk(void *arg, bool full)
+static void agent_on_disk_changed(void *arg, bool full)
 {
 	struct agent *a = arg;
 
@@ -653,10 +654,10 @@ static void create_tasks(struct agent *a)
 		.allow = a->options.allow,
 		.net = &a->net,
 		.address = &a->id.address,
-		.status = agent_on_status,
+		.status = agent_on_task_status,
 		.pulled = agent_on_pulled,
-		.event = agent_on_event,
-		.mount_docker = a->options.docker_socket ? agent_on_mount_docker : NULL,
+		.event = agent_on_task_event,
+		.mount_docker = a->options.docker_socket ? mount_docker_socket : NULL,
 		.arg = a,
 	};
 	a->tasks = tasks_new(&tasks_env);
@@ -668,7 +669,7 @@ static void create_tasks(struct agent *a)
 		.hostname = a->hostname,
 		.volumes = a->volumes,
 		.tasks = a->tasks,
-		.changed = agent_on_disk,
+		.changed = agent_on_disk_changed,
 		.arg = a,
 	};
 	a->disk = disk_new(&disk_env);
@@ -678,7 +679,7 @@ static void create_tasks(struct agent *a)
 
 static void create_server(struct agent *a)
 {
-	const struct server_env e = {
+	const struct server_env env = {
 		.loop = a->loop,
 		.id = &a->id,
 		.identity_dir = a->identity_dir,
@@ -699,12 +700,12 @@ static void create_server(struct agent *a)
 		.hostname = a->hostname,
 		.node_id = &a->id.node_id,
 	};
-	a->server = server_new(&e);
+	a->server = server_new(&env);
 }
 
 static void create_metrics(struct agent *a)
 {
-	const struct metrics_env e = {
+	const struct metrics_env env = {
 		.loop = a->loop,
 		.address = a->options.metrics_addr,
 		.state_dir = a->options.state_dir,
@@ -715,7 +716,7 @@ static void create_metrics(struct agent *a)
 		.pulse = a->options.pulse,
 	};
 
-	a->metrics = metrics_new(&e);
+	a->metrics = metrics_new(&env);
 }
 
 static int open_socket(struct agent *a, struct sw_error *err)
@@ -725,7 +726,7 @@ static int open_socket(struct agent *a, struct sw_error *err)
 					   {local_image_methods, &a->images_env},
 					   {local_call_methods, &a->call_env},
 					   {0}};
-	const struct rpc_server_options o = {.tables = tables, .arg = a};
+	const struct rpc_server_options options = {.tables = tables, .arg = a};
 
 	a->join_env = (struct join_env){
 		.loop = a->loop,
@@ -766,7 +767,7 @@ static int open_socket(struct agent *a, struct sw_error *err)
 		.stop = stop_node,
 		.arg = a,
 	};
-	return rpc_server_listen_unix(rpc_server_new(a->loop, &o), path, 0660, err);
+	return rpc_server_listen_unix(rpc_server_new(a->loop, &options), path, 0660, err);
 }
 
 /* ---- lifecycle ---- */
@@ -804,9 +805,7 @@ int agent_new(uv_loop_t *loop, const struct agent_options *o, struct agent **ret
 	return 0;
 }
 
-/* Closes nothing: as after a kill, the next agent finds everything that it needs on the disk and in the
- * kernel. Only commands that run in containers for a caller are killed, because nobody could reach them any
- * more. */
+/* Nothing is closed: the next agent recovers its state from the disk and the kernel, as it would after a crash. Only exec commands are killed, because their callers could not reconnect to them. */
 void agent_exit(struct agent *a)
 {
 	managerd_mark_outdated(a->managerd);

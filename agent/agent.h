@@ -41,5 +41,5 @@ struct agent_options {
 
 int agent_new(uv_loop_t *loop, const struct agent_options *o, struct agent **ret,
 	      struct sw_error *err) SW_MUST_CHECK;
-/** Ends the process at once. Containers, networks and the manager keep running. */
+/** Exits immediately. Containers, networks and the manager keep running. */
 _Noreturn void agent_exit(struct agent *a);

@@ -14,17 +14,20 @@
 #include <sys/syscall.h>
 #include <sys/un.h>
 
-enum { SOCKETS = 2, FIRST_FD = 3 }; /* swarm-dockerd inherits the sockets from FIRST_FD on */
-enum { RESTART_MS = 500 };          /* the delay before a restart after a failure */
+enum {
+	N_SOCKETS = 2,
+	FIRST_FD = 3
+};                         /* swarm-dockerd inherits the sockets as descriptors FIRST_FD and up */
+enum { RESTART_MS = 500 }; /* the delay before a restart after a failure */
 
-static const char *const socket_names[SOCKETS] = {"docker.sock", "docker-ro.sock"};
+static const char *const socket_names[N_SOCKETS] = {"docker.sock", "docker-ro.sock"};
 
 struct docker_socket {
 	uv_loop_t *loop;
 	const struct agent_options *options;
-	char *paths[SOCKETS];
-	int fds[SOCKETS];
-	uv_poll_t polls[SOCKETS];
+	char *paths[N_SOCKETS];
+	int fds[N_SOCKETS];
+	uv_poll_t polls[N_SOCKETS];
 	struct sw_child child;
 	struct sw_timer restart_delay;
 	bool running;
@@ -41,7 +44,7 @@ static void docker_on_client(uv_poll_t *p, int status, int events)
 
 static void await_client(struct docker_socket *d)
 {
-	for (int i = 0; i < SOCKETS && !d->running; i++)
+	for (int i = 0; i < N_SOCKETS && !d->running; i++)
 		uv_poll_start(&d->polls[i], UV_READABLE, docker_on_client);
 }
 
@@ -75,14 +78,14 @@ static void start_dockerd(struct docker_socket *d)
 
 	if (d->running)
 		return;
-	for (int i = 0; i < SOCKETS; i++)
+	for (int i = 0; i < N_SOCKETS; i++)
 		uv_poll_stop(&d->polls[i]);
 	d->running = sw_spawn(argv, fds, SW_COUNT(fds), &pid, &err) == 0 &&
 		     sw_child_watch(&d->child, d->loop, NULL, pid, dockerd_on_exit);
 	if (d->running)
 		return;
 	sw_warn("swarm-dockerd not started", SW_ERR(&err));
-	for (int i = 0; i < SOCKETS; i++) /* otherwise a client would wait forever */
+	for (int i = 0; i < N_SOCKETS; i++) /* otherwise a client would wait forever */
 		close(accept4(d->fds[i], NULL, NULL, SOCK_CLOEXEC));
 	sw_timer_set(&d->restart_delay, RESTART_MS);
 }
@@ -115,18 +118,18 @@ static bool is_bound_to(int fd, const char *path)
  */
 static bool take_over_sockets(struct docker_socket *d)
 {
-	sw_autoclose int old = find_listener(d->paths[0]);
-	bool ours = true;
+	sw_autoclose int old_pidfd = find_listener(d->paths[0]);
+	bool matches = true;
 
-	for (int i = 0; i < SOCKETS; i++) {
-		d->fds[i] = (int)syscall(SYS_pidfd_getfd, old, FIRST_FD + i, 0);
-		ours &= is_bound_to(d->fds[i], d->paths[i]);
+	for (int i = 0; i < N_SOCKETS; i++) {
+		d->fds[i] = (int)syscall(SYS_pidfd_getfd, old_pidfd, FIRST_FD + i, 0);
+		matches &= is_bound_to(d->fds[i], d->paths[i]);
 	}
-	if (ours)
-		(void)syscall(SYS_pidfd_send_signal, old, SIGKILL, NULL, 0);
-	for (int i = 0; !ours && i < SOCKETS; i++)
+	if (matches)
+		(void)syscall(SYS_pidfd_send_signal, old_pidfd, SIGKILL, NULL, 0);
+	for (int i = 0; !matches && i < N_SOCKETS; i++)
 		sw_close_p(&d->fds[i]);
-	return ours;
+	return matches;
 }
 
 int docker_socket_open(uv_loop_t *loop, const struct agent_options *o, struct docker_socket **ret,
@@ -145,10 +148,10 @@ int docker_socket_open(uv_loop_t *loop, const struct agent_options *o, struct do
 	d->loop = loop;
 	d->options = o;
 	sw_timer_init(&d->restart_delay, loop, NULL, docker_on_timer);
-	for (int i = 0; i < SOCKETS; i++)
+	for (int i = 0; i < N_SOCKETS; i++)
 		d->paths[i] = sw_asprintf("%s/%s", o->run_dir, socket_names[i]);
 	inherited = take_over_sockets(d);
-	for (int i = 0; i < SOCKETS; i++) {
+	for (int i = 0; i < N_SOCKETS; i++) {
 		if (!inherited && sw_listen_unix(d->paths[i], 0660, &d->fds[i], err) != 0)
 			return err->code;
 		if (chown(d->paths[i], (uid_t)-1, group != NULL ? group->gr_gid : getegid()) < 0)

@@ -54,14 +54,14 @@ static const struct rpc_method token_method = {"/swarm.v1.Control/JoinTokenGet",
 
 struct enrollment {
 	const struct join_env *env;
-	struct rpc_stream *stream; /* NULL once the caller has gone */
+	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	struct rpc_channel *channel;
 	struct rpc_tls *tls;
 	char host[64];
 	unsigned port;
 	char *advertise; /* what `host` was resolved from, or "" if nothing was given */
 	char *listen, *token, *key, *ca;
-	char **managers; /* managers that can be asked */
+	char **managers; /* addresses of the managers to try */
 	size_t current_manager;
 	struct sw_timer poll;
 	uint64_t deadline_ms;
@@ -78,58 +78,58 @@ static void enrollment_on_end(struct rpc_stream *s, const struct sw_error *statu
 
 static const struct rpc_stream_ops enrollment_ops = {.on_end = enrollment_on_end};
 
-static void drop_channel(struct enrollment *en)
+static void drop_channel(struct enrollment *enrollment)
 {
-	if (en->channel != NULL)
-		rpc_channel_close(en->channel, NULL, NULL);
-	en->channel = NULL;
-	rpc_tls_unref(en->tls);
-	en->tls = NULL;
+	if (enrollment->channel != NULL)
+		rpc_channel_close(enrollment->channel, NULL, NULL);
+	enrollment->channel = NULL;
+	rpc_tls_unref(enrollment->tls);
+	enrollment->tls = NULL;
 }
 
 static void enrollment_on_closed(uv_handle_t *h)
 {
-	struct enrollment *en = container_of((uv_timer_t *)h, struct enrollment, poll.uv);
+	struct enrollment *enrollment = container_of((uv_timer_t *)h, struct enrollment, poll.uv);
 
-	free(en);
+	free(enrollment);
 }
 
-static void enrollment_free(struct enrollment *en)
+static void enrollment_free(struct enrollment *enrollment)
 {
-	drop_channel(en);
-	if (en->key != NULL)
-		pki_free_key(en->key);
-	free(en->ca);
-	free(en->token);
-	free(en->advertise);
-	free(en->listen);
-	sw_strv_free(en->managers);
-	uv_close((uv_handle_t *)&en->poll.uv, enrollment_on_closed);
+	drop_channel(enrollment);
+	if (enrollment->key != NULL)
+		pki_free_key(enrollment->key);
+	free(enrollment->ca);
+	free(enrollment->token);
+	free(enrollment->advertise);
+	free(enrollment->listen);
+	sw_strv_free(enrollment->managers);
+	uv_close((uv_handle_t *)&enrollment->poll.uv, enrollment_on_closed);
 }
 
-static void enrollment_finish(struct enrollment *en, const ProtobufCMessage *reply,
+static void enrollment_finish(struct enrollment *enrollment, const ProtobufCMessage *reply,
 			      const struct sw_error *err)
 {
-	if (en->stream != NULL) {
-		rpc_stream_set_ops(en->stream, NULL, NULL);
+	if (enrollment->stream != NULL) {
+		rpc_stream_set_ops(enrollment->stream, NULL, NULL);
 		if (err != NULL)
-			rpc_stream_finish(en->stream, err);
+			rpc_stream_finish(enrollment->stream, err);
 		else
-			rpc_stream_reply(en->stream, reply);
+			rpc_stream_reply(enrollment->stream, reply);
 	}
-	enrollment_free(en);
+	enrollment_free(enrollment);
 }
 
 static struct enrollment *enrollment_new(const struct join_env *env, struct rpc_stream *s,
 					 void (*on_poll)(struct sw_timer *))
 {
-	struct enrollment *en = sw_new(struct enrollment);
+	struct enrollment *enrollment = sw_new(struct enrollment);
 
-	en->env = env;
-	en->stream = s;
-	sw_timer_init(&en->poll, env->loop, NULL, on_poll);
-	rpc_stream_set_ops(s, &enrollment_ops, en);
-	return en;
+	enrollment->env = env;
+	enrollment->stream = s;
+	sw_timer_init(&enrollment->poll, env->loop, NULL, on_poll);
+	rpc_stream_set_ops(s, &enrollment_ops, enrollment);
+	return enrollment;
 }
 
 static int check_not_in_cluster(const struct join_env *env, struct sw_error *err)
@@ -151,19 +151,20 @@ static unsigned choose_port(void)
 									     : ALTERNATE_PORT;
 }
 
-static int resolve_addresses(struct enrollment *en, const char *advertise, const char *listen,
-			     struct sw_error *err)
+static int resolve_addresses(struct enrollment *enrollment, const char *advertise,
+			     const char *listen, struct sw_error *err)
 {
-	const char *want = !sw_is_empty(advertise) ? advertise : en->env->advertise;
-	int rc = host_address(want, 0, en->host, &en->port, err);
+	const char *requested = !sw_is_empty(advertise) ? advertise : enrollment->env->advertise;
+	int rc = host_address(requested, 0, enrollment->host, &enrollment->port, err);
 
 	if (rc != 0)
 		return rc;
-	en->advertise = sw_strdup(want != NULL ? want : "");
-	listen = !sw_is_empty(listen) ? listen : en->env->listen;
-	if (en->port == 0)
-		en->port = listen != NULL ? host_port(listen, PORT) : choose_port();
-	en->listen = listen != NULL ? sw_strdup(listen) : sw_asprintf("0.0.0.0:%u", en->port);
+	enrollment->advertise = sw_strdup(requested != NULL ? requested : "");
+	listen = !sw_is_empty(listen) ? listen : enrollment->env->listen;
+	if (enrollment->port == 0)
+		enrollment->port = listen != NULL ? host_port(listen, PORT) : choose_port();
+	enrollment->listen =
+		listen != NULL ? sw_strdup(listen) : sw_asprintf("0.0.0.0:%u", enrollment->port);
 	return 0;
 }
 
@@ -171,9 +172,9 @@ static int resolve_addresses(struct enrollment *en, const char *advertise, const
  * The port is checked before the cluster is created, because the only manager can't start if its
  * port is taken.
  */
-static int check_port(const struct enrollment *en, struct sw_error *err)
+static int check_port(const struct enrollment *enrollment, struct sw_error *err)
 {
-	unsigned port = host_port(en->listen, PORT);
+	unsigned port = host_port(enrollment->listen, PORT);
 
 	return host_port_is_free(port)
 		       ? 0
@@ -184,183 +185,190 @@ static int check_port(const struct enrollment *en, struct sw_error *err)
 }
 
 /* Writes the identity to disk, with the managers known so far. */
-static int save_identity(struct enrollment *en, char *takes_cert, char *const *managers, size_t n,
-			 struct sw_error *err)
+static int save_identity(struct enrollment *enrollment, char *takes_cert, char *const *managers,
+			 size_t n, struct sw_error *err)
 {
-	const struct join_env *e = en->env;
-	int rc = identity_write(e->identity_dir, e->manager_gid, takes_cert, en->key, en->ca, err);
+	const struct join_env *env = enrollment->env;
+	int rc = identity_write(env->identity_dir, env->manager_gid, takes_cert, enrollment->key,
+				enrollment->ca, err);
 
 	if (rc != 0) {
 		free(takes_cert);
 		return rc;
 	}
-	rc = identity_set_credentials(e->id, takes_cert, take_ptr(&en->key), take_ptr(&en->ca),
-				      err);
+	rc = identity_set_credentials(env->id, takes_cert, take_ptr(&enrollment->key),
+				      take_ptr(&enrollment->ca), err);
 
 	if (rc != 0)
 		return rc;
-	free(e->id->advertise);
-	free(e->id->address);
-	free(e->id->listen);
-	e->id->advertise = sw_strdup(en->advertise);
-	e->id->address = sw_strdup(en->host);
-	e->id->listen = sw_strdup(en->listen);
-	(void)identity_set_managers(e->id, managers, n);
-	rc = identity_save_addresses(e->id, e->identity_dir, err);
-	return rc != 0 ? rc : e->begin(e->arg, err);
+	free(env->id->advertise);
+	free(env->id->address);
+	free(env->id->listen);
+	env->id->advertise = sw_strdup(enrollment->advertise);
+	env->id->address = sw_strdup(enrollment->host);
+	env->id->listen = sw_strdup(enrollment->listen);
+	(void)identity_set_managers(env->id, managers, n);
+	rc = identity_save_addresses(env->id, env->identity_dir, err);
+	return rc != 0 ? rc : env->begin(env->arg, err);
 }
 
 /* ---- init ---- */
 
 /* Writes a file to the manager's state folder that only the manager may read. */
-static int write_for_manager(const struct join_env *e, const char *name, const void *p, size_t n,
+static int write_for_manager(const struct join_env *env, const char *name, const void *p, size_t n,
 			     struct sw_error *err)
 {
-	sw_autofree char *path = sw_asprintf("%s/%s", e->manager_dir, name);
+	sw_autofree char *path = sw_asprintf("%s/%s", env->manager_dir, name);
 	int rc = sw_write_file(path, p, n, 0600, err);
 
-	if (rc == 0 && chown(path, e->manager_uid, e->manager_gid) < 0)
+	if (rc == 0 && chown(path, env->manager_uid, env->manager_gid) < 0)
 		rc = sw_fail(err, SW_EIO, "failed to change the owner of %s to %s", path,
-			     e->manager_user);
+			     env->manager_user);
 	return rc;
 }
 
 /* Passes the backup's state, which swarmctl has decrypted, to the manager. */
-static int hand_over_backup(const struct join_env *e, struct sw_error *err)
+static int hand_over_backup(const struct join_env *env, struct sw_error *err)
 {
-	sw_autofree char *path = sw_asprintf("%s/restore", e->run_dir);
+	sw_autofree char *path = sw_asprintf("%s/restore", env->run_dir);
 	char *state = NULL;
 	size_t n = 0;
 	int rc = sw_read_file(path, CLUSTER_STATE_MAX, &state, &n, err);
 
 	unlink(path);
 	if (rc == 0)
-		rc = write_for_manager(e, "restore", state, n, err);
+		rc = write_for_manager(env, "restore", state, n, err);
 	if (state != NULL)
 		explicit_bzero(state, n);
 	free(state);
 	return rc;
 }
 
-static int write_bootstrap(const struct enrollment *en, const Pb__ManagerBootstrap *m,
-			   struct sw_error *err)
+static int write_bootstrap(const struct enrollment *enrollment,
+			   const Pb__ManagerBootstrap *bootstrap, struct sw_error *err)
 {
-	const struct join_env *e = en->env;
+	const struct join_env *env = enrollment->env;
 	sw_autofree uint8_t *bytes = NULL;
 	size_t n;
 	int rc;
 
 	/* State left over from an earlier cluster would make the manager rejoin that cluster. */
-	if ((rc = sw_remove_tree(e->manager_dir, err)) != 0 ||
-	    (rc = sw_mkdir_p(e->manager_dir, 0700, err)) != 0 ||
-	    (m->term != 0 && (rc = hand_over_backup(e, err)) != 0))
+	if ((rc = sw_remove_tree(env->manager_dir, err)) != 0 ||
+	    (rc = sw_mkdir_p(env->manager_dir, 0700, err)) != 0 ||
+	    (bootstrap->term != 0 && (rc = hand_over_backup(env, err)) != 0))
 		return rc;
-	n = msg_pack(&m->base, &bytes);
-	rc = write_for_manager(e, "bootstrap", bytes, n, err);
+	n = msg_pack(&bootstrap->base, &bytes);
+	rc = write_for_manager(env, "bootstrap", bytes, n, err);
 	explicit_bzero(bytes, n);
 	return rc;
 }
 
 /* Signs this host's certificate, and starts the first manager. */
-static int bootstrap_cluster(struct enrollment *en, const Pb__ManagerBootstrap *m,
+static int bootstrap_cluster(struct enrollment *enrollment, const Pb__ManagerBootstrap *bootstrap,
 			     const char *ca_key, struct sw_error *err)
 {
 	sw_autofree char *csr = NULL;
 	char *cert = NULL;
-	int rc = pki_new_request(&en->key, &csr, err);
+	int rc = pki_new_request(&enrollment->key, &csr, err);
 
-	en->node_id = sw_id_new(en->env->rand);
+	enrollment->node_id = sw_id_new(enrollment->env->rand);
 	if (rc == 0)
-		rc = pki_sign(en->ca, ca_key, csr, sw_id(en->node_id).s, PKI_OU_MANAGER,
-			      sw_id(m->cluster_id).s, FIRST_CERT_MS, &cert, err);
+		rc = pki_sign(enrollment->ca, ca_key, csr, sw_id(enrollment->node_id).s,
+			      PKI_OU_MANAGER, sw_id(bootstrap->cluster_id).s, FIRST_CERT_MS, &cert,
+			      err);
 	if (rc == 0)
-		rc = write_bootstrap(en, m, err);
+		rc = write_bootstrap(enrollment, bootstrap, err);
 	if (rc != 0) {
 		free(cert);
 		return rc;
 	}
-	sw_autofree char *self = sw_asprintf("%s:%u", en->host, en->port);
-	char *managers[] = {self};
-	return save_identity(en, cert, managers, 1, err);
+	sw_autofree char *own_address = sw_asprintf("%s:%u", enrollment->host, enrollment->port);
+	char *managers[] = {own_address};
+	return save_identity(enrollment, cert, managers, 1, err);
 }
 
-static int create_cluster(struct enrollment *en, const Pb__InitRequest *r, struct sw_error *err)
+static int create_cluster(struct enrollment *enrollment, const Pb__InitRequest *r,
+			  struct sw_error *err)
 {
-	Pb__ManagerBootstrap m = PB__MANAGER_BOOTSTRAP__INIT;
+	Pb__ManagerBootstrap bootstrap = PB__MANAGER_BOOTSTRAP__INIT;
 	char *ca_key = NULL;
 	int rc;
 
-	m.cluster_id = sw_id_new(en->env->rand);
-	rc = pki_new_root(sw_id(m.cluster_id).s, &en->ca, &ca_key, err);
+	bootstrap.cluster_id = sw_id_new(enrollment->env->rand);
+	rc = pki_new_root(sw_id(bootstrap.cluster_id).s, &enrollment->ca, &ca_key, err);
 	if (rc != 0)
 		return rc;
-	m.ca_key = (ProtobufCBinaryData){strlen(ca_key), (uint8_t *)ca_key};
-	m.address_pools = r->address_pools;
-	m.n_address_pools = r->n_address_pools;
-	m.subnet_size = r->subnet_size;
-	m.vxlan_port = r->vxlan_port;
-	m.availability = r->availability;
-	rc = bootstrap_cluster(en, &m, ca_key, err);
+	bootstrap.ca_key = (ProtobufCBinaryData){strlen(ca_key), (uint8_t *)ca_key};
+	bootstrap.address_pools = r->address_pools;
+	bootstrap.n_address_pools = r->n_address_pools;
+	bootstrap.subnet_size = r->subnet_size;
+	bootstrap.vxlan_port = r->vxlan_port;
+	bootstrap.availability = r->availability;
+	rc = bootstrap_cluster(enrollment, &bootstrap, ca_key, err);
 	pki_free_key(ca_key);
 	return rc;
 }
 
 /* The cluster keeps its certificate authority, so certificates, tokens and contexts remain valid. */
-static int restore_cluster(struct enrollment *en, const Pb__InitRequest *r, struct sw_error *err)
+static int restore_cluster(struct enrollment *enrollment, const Pb__InitRequest *r,
+			   struct sw_error *err)
 {
-	Pb__ManagerBootstrap *m =
+	Pb__ManagerBootstrap *bootstrap =
 		msg_unpack(&pb__manager_bootstrap__descriptor, r->restore.data, r->restore.len);
 	char *ca_key;
 	int rc;
 
-	if (m == NULL || m->term == 0 || m->ca_cert.len == 0) {
-		msg_free(m != NULL ? &m->base : NULL);
+	if (bootstrap == NULL || bootstrap->term == 0 || bootstrap->ca_cert.len == 0) {
+		msg_free(bootstrap != NULL ? &bootstrap->base : NULL);
 		return sw_fail(err, SW_EINVAL, "the backup's header is invalid");
 	}
-	en->ca = sw_strndup((char *)m->ca_cert.data, m->ca_cert.len);
-	ca_key = sw_strndup((char *)m->ca_key.data, m->ca_key.len);
-	rc = bootstrap_cluster(en, m, ca_key, err);
+	enrollment->ca = sw_strndup((char *)bootstrap->ca_cert.data, bootstrap->ca_cert.len);
+	ca_key = sw_strndup((char *)bootstrap->ca_key.data, bootstrap->ca_key.len);
+	rc = bootstrap_cluster(enrollment, bootstrap, ca_key, err);
 	pki_free_key(ca_key);
-	explicit_bzero(m->ca_key.data, m->ca_key.len);
-	msg_free(&m->base);
+	explicit_bzero(bootstrap->ca_key.data, bootstrap->ca_key.len);
+	msg_free(&bootstrap->base);
 	return rc;
 }
 
-static void request_token(struct enrollment *en);
+static void request_token(struct enrollment *enrollment);
 
 static void join_on_token(const ProtobufCMessage *reply, const struct sw_error *status, void *arg)
 {
-	struct enrollment *en = arg;
+	struct enrollment *enrollment = arg;
 	Pb__InitReply r = PB__INIT_REPLY__INIT;
 	struct sw_error err;
 
-	drop_channel(en);
+	drop_channel(enrollment);
 	if (reply == NULL) {
-		en->reason = *status;
-		if (uv_now(en->env->loop) < en->deadline_ms && en->stream != NULL) {
-			sw_timer_set(&en->poll, POLL_MS);
+		enrollment->reason = *status;
+		if (uv_now(enrollment->env->loop) < enrollment->deadline_ms &&
+		    enrollment->stream != NULL) {
+			sw_timer_set(&enrollment->poll, POLL_MS);
 			return;
 		}
 		sw_fail(&err, SW_ETIMEOUT, "the manager did not come up within %d s: %s",
-			WAIT_MS / 1000, en->reason.msg);
-		enrollment_finish(en, NULL, &err);
+			WAIT_MS / 1000, enrollment->reason.msg);
+		enrollment_finish(enrollment, NULL, &err);
 		return;
 	}
-	sw_autofree char *self = sw_asprintf("%s:%u", en->host, en->port);
-	r.node_id = en->node_id;
+	sw_autofree char *own_address = sw_asprintf("%s:%u", enrollment->host, enrollment->port);
+	r.node_id = enrollment->node_id;
 	r.worker_token = ((const Pb__JoinTokenReply *)reply)->token;
-	r.address = self;
-	enrollment_finish(en, &r.base, NULL);
+	r.address = own_address;
+	enrollment_finish(enrollment, &r.base, NULL);
 }
 
-static void request_token(struct enrollment *en)
+static void request_token(struct enrollment *enrollment)
 {
-	sw_autofree char *address = sw_asprintf("unix:%s/manager/manager.sock", en->env->run_dir);
+	sw_autofree char *address =
+		sw_asprintf("unix:%s/manager/manager.sock", enrollment->env->run_dir);
 	const struct rpc_channel_options o = {.address = address, .connect_ms = 1000};
-	Pb__JoinTokenRequest q = PB__JOIN_TOKEN_REQUEST__INIT;
+	Pb__JoinTokenRequest request = PB__JOIN_TOKEN_REQUEST__INIT;
 
-	en->channel = rpc_channel_new(en->env->loop, &o);
-	rpc_unary(en->channel, &token_method, &q.base, 2000, join_on_token, en);
+	enrollment->channel = rpc_channel_new(enrollment->env->loop, &o);
+	rpc_unary(enrollment->channel, &token_method, &request.base, 2000, join_on_token,
+		  enrollment);
 }
 
 static void init_on_poll(struct sw_timer *t)
@@ -371,147 +379,152 @@ static void init_on_poll(struct sw_timer *t)
 void join_new_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__InitRequest *r)
 {
 	SW_MAY_BLOCK(); /* the node has no heartbeats to miss yet */
-	struct enrollment *en = enrollment_new(env, s, init_on_poll);
+	struct enrollment *enrollment = enrollment_new(env, s, init_on_poll);
 	struct sw_error err;
 
 	if (check_not_in_cluster(env, &err) != 0 ||
 	    cidr_check_pools(r->address_pools, r->n_address_pools,
 			     r->subnet_size != 0 ? r->subnet_size : CLUSTER_SUBNET_SIZE,
 			     &err) != 0 ||
-	    resolve_addresses(en, r->advertise, r->listen, &err) != 0 ||
-	    check_port(en, &err) != 0 ||
-	    (r->restore.len > 0 ? restore_cluster : create_cluster)(en, r, &err) != 0) {
-		enrollment_finish(en, NULL, &err);
+	    resolve_addresses(enrollment, r->advertise, r->listen, &err) != 0 ||
+	    check_port(enrollment, &err) != 0 ||
+	    (r->restore.len > 0 ? restore_cluster : create_cluster)(enrollment, r, &err) != 0) {
+		enrollment_finish(enrollment, NULL, &err);
 		return;
 	}
-	en->deadline_ms = uv_now(env->loop) + WAIT_MS;
-	sw_timer_set(&en->poll, POLL_MS);
+	enrollment->deadline_ms = uv_now(env->loop) + WAIT_MS;
+	sw_timer_set(&enrollment->poll, POLL_MS);
 }
 
 /* ---- join ---- */
 
-static void try_next_manager(struct enrollment *en);
+static void try_next_manager(struct enrollment *enrollment);
 
-static void attempt_failed(struct enrollment *en, const struct sw_error *reason)
+static void handle_failed_attempt(struct enrollment *enrollment, const struct sw_error *reason)
 {
 	struct sw_error err;
 
-	drop_channel(en);
-	en->reason = *reason;
+	drop_channel(enrollment);
+	enrollment->reason = *reason;
 	/* Another manager may succeed, unless the error is on our side. */
-	if (sw_code_is_retryable(reason->code) && en->managers[++en->current_manager] != NULL &&
-	    en->stream != NULL) {
-		try_next_manager(en);
+	if (sw_code_is_retryable(reason->code) &&
+	    enrollment->managers[++enrollment->current_manager] != NULL &&
+	    enrollment->stream != NULL) {
+		try_next_manager(enrollment);
 		return;
 	}
 	err = *reason;
-	enrollment_finish(en, NULL, &err);
+	enrollment_finish(enrollment, NULL, &err);
 }
 
 static void join_on_issued(const ProtobufCMessage *reply, const struct sw_error *status, void *arg)
 {
-	struct enrollment *en = arg;
+	struct enrollment *enrollment = arg;
 	SW_MAY_BLOCK(); /* the node has no heartbeats to miss yet */
 	const Pb__IssueReply *r = (const Pb__IssueReply *)reply;
-	Pb__JoinReply out = PB__JOIN_REPLY__INIT;
+	Pb__JoinReply join_reply = PB__JOIN_REPLY__INIT;
 	struct sw_error err;
 	char *cert;
 
 	if (r == NULL) {
-		attempt_failed(en, status);
+		handle_failed_attempt(enrollment, status);
 		return;
 	}
 	cert = sw_strndup((char *)r->certificate.data, r->certificate.len);
-	out.node_id = r->node_id;
-	out.role = r->role;
+	join_reply.node_id = r->node_id;
+	join_reply.role = r->role;
 	/* Another `init` or `join` may have finished while this one was waiting. */
-	if (check_not_in_cluster(en->env, &err) != 0 ||
-	    pki_check(cert, en->key, en->ca, &err) != 0) {
+	if (check_not_in_cluster(enrollment->env, &err) != 0 ||
+	    pki_check(cert, enrollment->key, enrollment->ca, &err) != 0) {
 		free(cert);
-		enrollment_finish(en, NULL, &err);
+		enrollment_finish(enrollment, NULL, &err);
 		return;
 	}
 	/* A new manager must not use state left over from an earlier membership. */
-	if (sw_remove_tree(en->env->manager_dir, &err) != 0 ||
-	    save_identity(en, cert, r->managers, r->n_managers, &err) != 0)
-		enrollment_finish(en, NULL, &err);
+	if (sw_remove_tree(enrollment->env->manager_dir, &err) != 0 ||
+	    save_identity(enrollment, cert, r->managers, r->n_managers, &err) != 0)
+		enrollment_finish(enrollment, NULL, &err);
 	else
-		enrollment_finish(en, &out.base, NULL);
+		enrollment_finish(enrollment, &join_reply.base, NULL);
 }
 
-static void request_certificate(struct enrollment *en)
+static void request_certificate(struct enrollment *enrollment)
 {
-	Pb__IssueRequest q = PB__ISSUE_REQUEST__INIT;
+	Pb__IssueRequest request = PB__ISSUE_REQUEST__INIT;
 	sw_autofree char *csr = NULL;
 	struct sw_error err;
 
-	drop_channel(en);
-	if (en->key != NULL)
-		pki_free_key(take_ptr(&en->key));
-	en->tls = rpc_tls_new(NULL, NULL, en->ca, &err);
-	if (en->tls == NULL || pki_new_request(&en->key, &csr, &err) != 0) {
-		enrollment_finish(en, NULL, &err);
+	drop_channel(enrollment);
+	if (enrollment->key != NULL)
+		pki_free_key(take_ptr(&enrollment->key));
+	enrollment->tls = rpc_tls_new(NULL, NULL, enrollment->ca, &err);
+	if (enrollment->tls == NULL || pki_new_request(&enrollment->key, &csr, &err) != 0) {
+		enrollment_finish(enrollment, NULL, &err);
 		return;
 	}
-	const struct rpc_channel_options o = {.address = en->managers[en->current_manager],
-					      .tls = en->tls};
-	en->channel = rpc_channel_new(en->env->loop, &o);
-	q.token = en->token;
-	q.level = level_highest;
-	q.csr = (ProtobufCBinaryData){strlen(csr), (uint8_t *)csr};
-	rpc_unary(en->channel, &issue_method, &q.base, CALL_MS, join_on_issued, en);
+	const struct rpc_channel_options o = {
+		.address = enrollment->managers[enrollment->current_manager],
+		.tls = enrollment->tls};
+	enrollment->channel = rpc_channel_new(enrollment->env->loop, &o);
+	request.token = enrollment->token;
+	request.level = level_highest;
+	request.csr = (ProtobufCBinaryData){strlen(csr), (uint8_t *)csr};
+	rpc_unary(enrollment->channel, &issue_method, &request.base, CALL_MS, join_on_issued,
+		  enrollment);
 }
 
-/* The root certificate needs no trusted sender, because it is checked against the digest in the
+/* The sender need not be trusted, because the root certificate is checked against the digest in the
  * token. */
 static void join_on_root(const ProtobufCMessage *reply, const struct sw_error *status, void *arg)
 {
-	struct enrollment *en = arg;
+	struct enrollment *enrollment = arg;
 	const Pb__RootReply *r = (const Pb__RootReply *)reply;
-	sw_autofree char *sent = NULL;
+	sw_autofree char *received_roots = NULL;
 	char digest[51], secret[26];
 	struct sw_error err, reason;
 
 	if (r == NULL) {
-		attempt_failed(en, status);
+		handle_failed_attempt(enrollment, status);
 		return;
 	}
-	sent = sw_strndup((char *)r->ca_cert.data, r->ca_cert.len);
-	if (pki_token_parse(en->token, digest, secret, &err) != 0) {
-		enrollment_finish(en, NULL, &err);
+	received_roots = sw_strndup((char *)r->ca_cert.data, r->ca_cert.len);
+	if (pki_token_parse(enrollment->token, digest, secret, &err) != 0) {
+		enrollment_finish(enrollment, NULL, &err);
 		return;
 	}
 	explicit_bzero(secret, sizeof secret);
-	free(take_ptr(&en->ca));
-	if (pki_root_of_digest(sent, digest, &en->ca, &reason) != 0) {
+	free(take_ptr(&enrollment->ca));
+	if (pki_root_of_digest(received_roots, digest, &enrollment->ca, &reason) != 0) {
 		sw_fail(&err, SW_EAUTH,
 			"the manager at %s is not in the cluster that the join token is for: %s",
-			en->managers[en->current_manager], reason.msg);
-		enrollment_finish(en, NULL, &err);
+			enrollment->managers[enrollment->current_manager], reason.msg);
+		enrollment_finish(enrollment, NULL, &err);
 		return;
 	}
-	request_certificate(en);
+	request_certificate(enrollment);
 }
 
-static void try_next_manager(struct enrollment *en)
+static void try_next_manager(struct enrollment *enrollment)
 {
-	Pb__RootRequest q = PB__ROOT_REQUEST__INIT;
+	Pb__RootRequest request = PB__ROOT_REQUEST__INIT;
 	struct sw_error err;
 
-	en->tls = rpc_tls_new(NULL, NULL, NULL, &err);
-	if (en->tls == NULL) {
-		enrollment_finish(en, NULL, &err);
+	enrollment->tls = rpc_tls_new(NULL, NULL, NULL, &err);
+	if (enrollment->tls == NULL) {
+		enrollment_finish(enrollment, NULL, &err);
 		return;
 	}
-	const struct rpc_channel_options o = {.address = en->managers[en->current_manager],
-					      .tls = en->tls,
-					      /* The last manager may still be starting. */
-					      .fail_fast = en->managers[en->current_manager + 1] !=
-							   NULL};
-	en->channel = rpc_channel_new(en->env->loop, &o);
-	rpc_unary(en->channel, &join_root_method, &q.base, CALL_MS, join_on_root, en);
+	const struct rpc_channel_options o = {
+		.address = enrollment->managers[enrollment->current_manager],
+		.tls = enrollment->tls,
+		/* The last manager may still be starting. */
+		.fail_fast = enrollment->managers[enrollment->current_manager + 1] != NULL};
+	enrollment->channel = rpc_channel_new(enrollment->env->loop, &o);
+	rpc_unary(enrollment->channel, &join_root_method, &request.base, CALL_MS, join_on_root,
+		  enrollment);
 }
 
+/* Only init polls; a join never arms the timer. */
 static void join_on_poll(struct sw_timer *t)
 {
 	(void)t;
@@ -519,7 +532,7 @@ static void join_on_poll(struct sw_timer *t)
 
 void join_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__JoinRequest *r)
 {
-	struct enrollment *en = enrollment_new(env, s, join_on_poll);
+	struct enrollment *enrollment = enrollment_new(env, s, join_on_poll);
 	char digest[51], secret[26];
 	struct sw_error err;
 	int rc = check_not_in_cluster(env, &err);
@@ -528,15 +541,15 @@ void join_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__Jo
 		rc = pki_token_parse(r->token, digest, secret, &err);
 	explicit_bzero(secret, sizeof secret);
 	if (rc == 0)
-		rc = resolve_addresses(en, r->advertise, r->listen, &err);
+		rc = resolve_addresses(enrollment, r->advertise, r->listen, &err);
 	if (rc == 0 && r->n_managers == 0)
 		rc = sw_fail(&err, SW_EINVAL, "the address of a manager is required: host:port");
 	if (rc != 0) {
-		enrollment_finish(en, NULL, &err);
+		enrollment_finish(enrollment, NULL, &err);
 		return;
 	}
-	en->token = sw_strdup(r->token);
+	enrollment->token = sw_strdup(r->token);
 	for (size_t i = 0; i < r->n_managers; i++)
-		en->managers = identity_add_manager(en->managers, r->managers[i]);
-	try_next_manager(en);
+		enrollment->managers = identity_add_manager(enrollment->managers, r->managers[i]);
+	try_next_manager(enrollment);
 }

@@ -106,20 +106,20 @@ static const struct rpc_stream_ops leave_ops = {.on_end = leave_on_end};
 
 static void local_on_left(void *arg)
 {
-	struct leave *l = arg;
+	struct leave *leave = arg;
 	Pb__LeaveReply r = PB__LEAVE_REPLY__INIT;
 
-	if (l->stream != NULL) {
-		rpc_stream_set_ops(l->stream, NULL, NULL);
-		rpc_stream_reply(l->stream, &r.base);
+	if (leave->stream != NULL) {
+		rpc_stream_set_ops(leave->stream, NULL, NULL);
+		rpc_stream_reply(leave->stream, &r.base);
 	}
-	free(l);
+	free(leave);
 }
 
 static void local_on_leave(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const struct local_env *env = arg;
-	struct leave *l;
+	struct leave *leave;
 
 	if (env->id->locked && !((const Pb__LeaveRequest *)m)->force) {
 		fail_call(s, SW_EPRECOND,
@@ -143,16 +143,16 @@ static void local_on_leave(struct rpc_stream *s, const ProtobufCMessage *m, void
 			  sw_id(env->id->node_id).s);
 		return;
 	}
-	l = sw_new(struct leave);
-	l->stream = s;
-	rpc_stream_set_ops(s, &leave_ops, l);
-	env->leave(env->arg, local_on_left, l);
+	leave = sw_new(struct leave);
+	leave->stream = s;
+	rpc_stream_set_ops(s, &leave_ops, leave);
+	env->leave(env->arg, local_on_left, leave);
 }
 
 static void local_on_host_stop(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const struct local_env *env = arg;
-	struct leave *l;
+	struct leave *leave;
 
 	(void)m;
 	if (env->id->locked) {
@@ -165,13 +165,13 @@ static void local_on_host_stop(struct rpc_stream *s, const ProtobufCMessage *m, 
 					   : "this node is not in a cluster");
 		return;
 	}
-	l = sw_new(struct leave);
-	l->stream = s;
-	rpc_stream_set_ops(s, &leave_ops, l);
+	leave = sw_new(struct leave);
+	leave->stream = s;
+	rpc_stream_set_ops(s, &leave_ops, leave);
 	if (env->id->stopped)
-		local_on_left(l);
+		local_on_left(leave);
 	else
-		env->stop(env->arg, local_on_left, l);
+		env->stop(env->arg, local_on_left, leave);
 }
 
 static void local_on_info(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -213,11 +213,11 @@ static void list_volumes(struct answer *a)
 	a->reply = &r->base;
 	if (vol_list(((const struct local_env *)a->owner)->volumes, &names, &a->err) != 0)
 		return;
-	for (char **n = names; n != NULL && *n != NULL; n++) {
+	for (char **name = names; name != NULL && *name != NULL; name++) {
 		Pb__VolumeInfo *v = sw_new(Pb__VolumeInfo);
 
 		pb__volume_info__init(v);
-		msg_set_str(&v->name, *n);
+		msg_set_str(&v->name, *name);
 		msg_set_str(&v->driver, "local");
 		msg_add(&r->volumes, &r->n_volumes, v);
 	}

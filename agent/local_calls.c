@@ -1,4 +1,4 @@
-/* The methods of the agent's socket that reach into its tasks. */
+/* The methods of the agent's socket that access this node's tasks. */
 #include "agent/call/call.h"
 #include "agent/local.h"
 

@@ -35,10 +35,10 @@ static void main_on_term(uv_signal_t *s, int signum)
 	agent_exit(((struct program *)s->data)->agent);
 }
 
-static void watch_term_signal(struct program *p, uv_signal_t *s, int signum)
+static void watch_term_signal(struct program *program, uv_signal_t *s, int signum)
 {
-	uv_signal_init(&p->loop, s);
-	s->data = p;
+	uv_signal_init(&program->loop, s);
+	s->data = program;
 	uv_signal_start(s, main_on_term, signum);
 }
 
@@ -79,13 +79,13 @@ static int check_allow(char *const *list, struct sw_error *err)
 }
 
 /* Parses the host resources that tasks can't use. */
-static int check_reserve(const char *cpus, const char *memory, struct agent_options *o,
-			 struct sw_error *err)
+static int parse_reservations(const char *cpus, const char *memory, struct agent_options *options,
+			      struct sw_error *err)
 {
-	int64_t nano = 0, bytes = 0;
+	int64_t nano_cpus = 0, bytes = 0;
 
-	if (cpus != NULL &&
-	    (!unit_nano_cpus(cpus, &nano) || nano < 0 || (uint64_t)nano >= describe_nano_cpus()))
+	if (cpus != NULL && (!unit_nano_cpus(cpus, &nano_cpus) || nano_cpus < 0 ||
+			     (uint64_t)nano_cpus >= describe_nano_cpus()))
 		return sw_fail(err, SW_EINVAL,
 			       "reserve-cpus %s: expected a number of processors (0.5), fewer than "
 			       "the host has",
@@ -95,8 +95,8 @@ static int check_reserve(const char *cpus, const char *memory, struct agent_opti
 		return sw_fail(err, SW_EINVAL,
 			       "reserve-memory %s: expected a size (512M), less than the host has",
 			       memory);
-	o->reserve_nano_cpus = (uint64_t)nano;
-	o->reserve_memory = (uint64_t)bytes;
+	options->reserve_nano_cpus = (uint64_t)nano_cpus;
+	options->reserve_memory = (uint64_t)bytes;
 	return 0;
 }
 
@@ -133,7 +133,7 @@ static int open_notify(void)
 
 int main(int argc, char **argv)
 {
-	static struct program p;
+	static struct program program;
 	char *state = NULL, *run = NULL, *advertise = NULL, *listen = NULL, *runtime = NULL;
 	char *shim = NULL, *managerd = NULL, *user = NULL, *hostname = NULL, *egress = NULL;
 	char *peer_port = NULL, *watermark = NULL, *cpus = NULL, *memory = NULL;
@@ -191,12 +191,12 @@ int main(int argc, char **argv)
 		{"debug", SW_OPTION_FLAG, &debug, NULL, "Enable debug logging"},
 		{0},
 	};
-	struct agent_options o = {0};
+	struct agent_options config = {0};
 	uint64_t port = 0, percent = 0;
 	struct sw_error err = {0};
-	int notify;
+	int notify_fd;
 
-	/* Threads that mostly wait need no heap of their own. */
+	/* Threads that mostly wait don't need separate malloc arenas. */
 	mallopt(M_ARENA_MAX, 1);
 	raise_file_limit();
 	if (sw_options_parse("swarm-agentd", options, argc, argv, &err) != 0) {
@@ -222,7 +222,7 @@ int main(int argc, char **argv)
 		sw_err("bad options", SW_STR("peer-port", peer_port));
 		return 2;
 	}
-	o = (struct agent_options){
+	config = (struct agent_options){
 		.disk_watermark = (unsigned)percent,
 		.peer_port = (unsigned)port,
 		.state_dir = state,
@@ -243,32 +243,32 @@ int main(int argc, char **argv)
 		.allow = allow,
 		.generic = generic,
 		.metrics_addr = metrics,
-		.pulse = &p.pulse,
+		.pulse = &program.pulse,
 		.docker_group = docker_group,
 	};
-	if (!unit_bool(docker, &o.docker_socket)) {
+	if (!unit_bool(docker, &config.docker_socket)) {
 		sw_err("bad options", SW_STR("docker-socket", docker));
 		return 2;
 	}
-	if (check_reserve(cpus, memory, &o, &err) != 0) {
+	if (parse_reservations(cpus, memory, &config, &err) != 0) {
 		sw_err("bad options", SW_ERR(&err));
 		return 2;
 	}
 	if (check)
 		_exit(0);
-	notify = open_notify();
-	uv_loop_init(&p.loop);
-	if (agent_new(&p.loop, &o, &p.agent, &err) != 0) {
+	notify_fd = open_notify();
+	uv_loop_init(&program.loop);
+	if (agent_new(&program.loop, &config, &program.agent, &err) != 0) {
 		sw_err("agent can't start", SW_ERR(&err));
 		return 1;
 	}
-	watch_term_signal(&p, &p.term, SIGTERM);
-	watch_term_signal(&p, &p.interrupt, SIGINT);
+	watch_term_signal(&program, &program.term, SIGTERM);
+	watch_term_signal(&program, &program.interrupt, SIGINT);
 	sw_info("agent started", SW_STR("version", SW_VERSION));
-	if (notify >= 0)
-		(void)send(notify, "READY=1", strlen("READY=1"), 0);
-	sw_close_p(&notify);
-	sw_pulse_start(&p.pulse, &p.loop);
+	if (notify_fd >= 0)
+		(void)send(notify_fd, "READY=1", strlen("READY=1"), 0);
+	sw_close_p(&notify_fd);
+	sw_pulse_start(&program.pulse, &program.loop);
 	(void)sw_blocks_watch(true);
-	return uv_run(&p.loop, UV_RUN_DEFAULT);
+	return uv_run(&program.loop, UV_RUN_DEFAULT);
 }

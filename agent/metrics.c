@@ -32,12 +32,12 @@ struct scrape {
 	struct rpc_channel *channel;
 };
 
-static bool is_manager(const struct metrics_env *e)
+static bool is_manager(const struct metrics_env *env)
 {
-	return identity_in_cluster(e->id) && e->id->role == PB__NODE_ROLE__MANAGER;
+	return identity_in_cluster(env->id) && env->id->role == PB__NODE_ROLE__MANAGER;
 }
 
-static void write_node(const struct metrics_env *e, struct sw_buf *out)
+static void write_node(const struct metrics_env *env, struct sw_buf *out)
 {
 	struct sw_metric m;
 	struct statvfs fs;
@@ -46,38 +46,38 @@ static void write_node(const struct metrics_env *e, struct sw_buf *out)
 			    "The agent's release, and its highest level.");
 	sw_metric_add(m, 1, "version", level_release, "level", level_text(level_highest).s, NULL);
 	sw_metric_gauge(out, "swarm_node_manager", "Whether this node is a manager.",
-			is_manager(e));
+			is_manager(env));
 	sw_metric_gauge(out, "swarm_node_locked",
-			"Whether this node is waiting for its unlock key.", e->id->locked);
+			"Whether this node is waiting for its unlock key.", env->id->locked);
 	sw_metric_gauge(out, "swarm_agent_attached",
 			"Whether this node has a session with a manager.",
-			session_manager(e->session) != NULL);
-	if (identity_in_cluster(e->id))
+			session_manager(env->session) != NULL);
+	if (identity_in_cluster(env->id))
 		sw_metric_gauge(out, "swarm_certificate_expiry_timestamp_seconds",
 				"Time at which this node's certificate expires.",
-				(double)e->id->not_after_ms / 1000);
-	if (statvfs(e->state_dir, &fs) == 0 && fs.f_blocks > 0)
+				(double)env->id->not_after_ms / 1000);
+	if (statvfs(env->state_dir, &fs) == 0 && fs.f_blocks > 0)
 		sw_metric_gauge(out, "swarm_disk_free_ratio",
 				"Fraction of free space on the disk that holds this node's state.",
 				(double)fs.f_bavail / (double)fs.f_blocks);
 	sw_metric_gauge(out, "swarm_networks_pending",
 			"Networks whose last change is not in the kernel yet.",
-			*e->net != NULL ? net_pending(*e->net) : 0);
+			*env->net != NULL ? net_pending(*env->net) : 0);
 	m = sw_metric_begin(out, "swarm_loop_stall_seconds_total", "counter",
 			    "Time that the agent has lost in stalls of a second or more.");
-	sw_metric_add(m, (double)e->pulse->stalled_ms / 1000, NULL);
+	sw_metric_add(m, (double)env->pulse->stalled_ms / 1000, NULL);
 }
 
-static void write_problems(const struct metrics_env *e, const Pb__MetricsReply *manager,
+static void write_problems(const struct metrics_env *env, const Pb__MetricsReply *manager,
 			   struct sw_buf *out)
 {
-	if (e->id->locked)
+	if (env->id->locked)
 		sw_buf_adds(out, "this node is locked\n");
-	else if (!identity_in_cluster(e->id))
+	else if (!identity_in_cluster(env->id))
 		sw_buf_adds(out, "this node is not in a cluster\n");
-	else if (!session_was_attached(e->session, DETACHED_MS))
+	else if (!session_was_attached(env->session, DETACHED_MS))
 		sw_buf_adds(out, "this node can't reach a manager\n");
-	if (manager == NULL && is_manager(e))
+	if (manager == NULL && is_manager(env))
 		sw_buf_adds(out, "the manager on this node does not answer\n");
 	if (manager != NULL && !sw_is_empty(manager->trouble))
 		sw_buf_addf(out, "%s\n", manager->trouble);
@@ -89,23 +89,23 @@ static bool is_health_request(const struct http_request *r)
 }
 
 /* `manager` is NULL on a worker, or if the manager did not answer. */
-static void reply_to_scrape(const struct metrics_env *e, struct http_request *r,
+static void reply_to_scrape(const struct metrics_env *env, struct http_request *r,
 			    const Pb__MetricsReply *manager)
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(MAX_TEXT);
 
 	if (is_health_request(r)) {
-		write_problems(e, manager, &text);
+		write_problems(env, manager, &text);
 		if (text.len == 0)
 			http_reply_text(r, 200, "ok");
 		else
 			http_reply(r, 503, "text/plain", text.data, text.len);
 		return;
 	}
-	write_node(e, &text);
+	write_node(env, &text);
 	if (manager != NULL)
 		sw_buf_adds(&text, manager->text);
-	else if (is_manager(e)) /* the alert must also fire if no manager runs */
+	else if (is_manager(env)) /* the alert must also fire if no manager runs */
 		sw_metric_gauge(&text, "swarm_raft_has_leader",
 				"Whether this manager knows of a leader.", 0);
 	http_reply(r, 200, "text/plain; version=0.0.4; charset=utf-8", text.data, text.len);
@@ -122,18 +122,18 @@ static void scrape_on_reply(const ProtobufCMessage *reply, const struct sw_error
 	free(s);
 }
 
-static void ask_manager(struct metrics *m, struct http_request *r)
+static void request_manager_metrics(struct metrics *m, struct http_request *r)
 {
 	sw_autofree char *address = sw_asprintf("unix:%s/manager.sock", m->env.run_dir);
 	const struct rpc_channel_options o = {
 		.address = address, .max_message = MAX_TEXT, .fail_fast = true};
-	Pb__MetricsRequest q = PB__METRICS_REQUEST__INIT;
+	Pb__MetricsRequest query = PB__METRICS_REQUEST__INIT;
 	struct scrape *s = sw_new(struct scrape);
 
 	*s = (struct scrape){m, r, rpc_channel_new(m->env.loop, &o)};
-	q.health_only = is_health_request(r);
+	query.health_only = is_health_request(r);
 	m->n_calls++;
-	rpc_unary(s->channel, &metrics_method, &q.base, CALL_MS, scrape_on_reply, s);
+	rpc_unary(s->channel, &metrics_method, &query.base, CALL_MS, scrape_on_reply, s);
 }
 
 static void metrics_on_request(struct http_request *r, void *arg)
@@ -150,16 +150,16 @@ static void metrics_on_request(struct http_request *r, void *arg)
 	} else if (m->n_calls >= MAX_CONNECTIONS) {
 		http_reply_text(r, 503, "too many requests are waiting for the manager: try again");
 	} else {
-		ask_manager(m, r);
+		request_manager_metrics(m, r);
 	}
 }
 
-static int open_port(const char *given, int *ret_fd, struct sw_error *err)
+static int open_port(const char *configured, int *ret_fd, struct sw_error *err)
 {
 	sw_autofree char *address = NULL;
 	unsigned port;
 	char host[64];
-	int rc = host_address(given, PORT, host, &port, err);
+	int rc = host_address(configured, PORT, host, &port, err);
 
 	if (rc != 0)
 		return rc;

@@ -19,7 +19,6 @@ struct metrics_env {
 };
 
 /**
- * A single instance lasts for the life of the program. A port that is taken, for example by dockerd, does not stop the
- * node: the server logs it and keeps trying.
+ * A single instance lasts for the life of the program. If the port is in use, for example by dockerd, the node still starts: the server logs a warning and keeps retrying.
  */
 struct metrics *metrics_new(const struct metrics_env *env);

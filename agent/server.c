@@ -61,10 +61,10 @@ static const struct rpc_method image_methods[] = {
 struct server {
 	struct server_env env;
 	struct rpc_server *rpc; /* NULL until the node first joins */
-	char **addresses;       /* addresses that it listens on */
+	char **addresses;       /* listen addresses */
 	struct trust *trust;
 	bool has_left;
-	struct sw_job save_job; /* writes the table of members */
+	struct sw_job save_job; /* writes the roster */
 	uint8_t *to_save, *saving;
 	size_t to_save_size, saving_size;
 };
@@ -97,16 +97,16 @@ static char *roster_path(const struct server *s)
 static void load_roster(struct server *s)
 {
 	sw_autofree char *path = roster_path(s), *data = NULL;
-	Pb__Roster *m = NULL;
+	Pb__Roster *roster = NULL;
 	size_t n;
 
 	if (sw_read_file(path, MAX_ROSTER, &data, &n, NULL) == 0)
-		m = msg_unpack(&pb__roster__descriptor, data, n);
-	if (m == NULL)
+		roster = msg_unpack(&pb__roster__descriptor, data, n);
+	if (roster == NULL)
 		return;
-	m->index = 0; /* any later message from a manager is newer */
-	trust_set_roster(s->trust, m, NULL);
-	msg_free(&m->base);
+	roster->index = 0; /* any later message from a manager is newer */
+	trust_set_roster(s->trust, roster, NULL);
+	msg_free(&roster->base);
 }
 
 static void roster_save_work(struct sw_job *j)
@@ -117,19 +117,19 @@ static void roster_save_work(struct sw_job *j)
 	(void)!sw_write_file(path, s->saving, s->saving_size, 0600, NULL);
 }
 
-static void roster_save_done(struct sw_job *j);
+static void server_on_roster_saved(struct sw_job *j);
 
-/* Only one write runs at a time, and only the latest table matters. */
+/* Only one write runs at a time, and only the latest roster matters. */
 static void save_roster(struct server *s)
 {
 	if (s->saving != NULL || s->to_save == NULL || !identity_in_cluster(s->env.id))
 		return;
 	s->saving = take_ptr(&s->to_save);
 	s->saving_size = s->to_save_size;
-	sw_job_start(&s->save_job, s->env.loop, NULL, roster_save_work, roster_save_done);
+	sw_job_start(&s->save_job, s->env.loop, NULL, roster_save_work, server_on_roster_saved);
 }
 
-static void roster_save_done(struct sw_job *j)
+static void server_on_roster_saved(struct sw_job *j)
 {
 	struct server *s = container_of(j, struct server, save_job);
 
@@ -137,12 +137,12 @@ static void roster_save_done(struct sw_job *j)
 	save_roster(s);
 }
 
-bool server_set_roster(struct server *s, const Pb__Roster *m)
+bool server_set_roster(struct server *s, const Pb__Roster *roster)
 {
-	if (!trust_set_roster(s->trust, m, s->rpc))
+	if (!trust_set_roster(s->trust, roster, s->rpc))
 		return false;
 	free(s->to_save);
-	s->to_save_size = msg_pack(&m->base, &s->to_save);
+	s->to_save_size = msg_pack(&roster->base, &s->to_save);
 	save_roster(s);
 	return true;
 }

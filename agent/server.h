@@ -1,7 +1,7 @@
 /**
  * The server for other nodes, managers and operators: its methods, and who may call them.
  *
- * Managers report the cluster's members, which are stored so that they survive a restart. A single instance lasts
+ * Managers send the roster of the cluster's members, which is stored so that it survives a restart. A single instance lasts
  * for the life of the program.
  */
 #pragma once
@@ -31,10 +31,9 @@ void server_start(struct server *s);
 /** Forgets the cluster's members. Call this when the node has left the cluster. */
 void server_forget_cluster(struct server *s);
 /**
- * Replaces the table of members, which decides who may call. Returns false if the current table is
- * newer.
+ * Replaces the roster, which determines who may call. Returns false if the current roster is newer.
  */
-bool server_set_roster(struct server *s, const Pb__Roster *m);
+bool server_set_roster(struct server *s, const Pb__Roster *roster);
 /** Call this when the roots in `tls` have changed. */
 void server_roots_changed(struct server *s);
 /** Whether to accept assignments from this manager (trust_manager). */

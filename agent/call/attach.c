@@ -29,11 +29,11 @@ static void attach_finish(struct attach *a, const struct sw_error *err)
 	attach_close(a);
 }
 
-static bool io_on_data(struct stdio *io, enum stdio_channel which, const void *p, size_t n)
+static bool io_on_data(struct stdio *io, enum stdio_channel channel, const void *p, size_t n)
 {
 	Pb__ExecReply m = PB__EXEC_REPLY__INIT;
 
-	*(which == STDIO_ERR ? &m.err : &m.out) = (ProtobufCBinaryData){n, (uint8_t *)p};
+	*(channel == STDIO_ERR ? &m.err : &m.out) = (ProtobufCBinaryData){n, (uint8_t *)p};
 	return io->call->stream == NULL || rpc_stream_send(io->call->stream, &m.base);
 }
 
@@ -51,7 +51,7 @@ static int connect_to_container(struct attach *a, const Pb__Container *c, struct
 	const struct rt_container *container =
 		tasks_created_container(a->call.env->tasks, a->watch.task, err);
 	const Pb__TaskSpec *spec = c->revision->task;
-	bool last_input = a->input && spec->plain->stdin_once && !spec->container->tty;
+	bool stdin_once = a->input && spec->plain->stdin_once && !spec->container->tty;
 	struct stdio_pipes pipes;
 	int rc;
 
@@ -62,7 +62,7 @@ static int connect_to_container(struct attach *a, const Pb__Container *c, struct
 		pipes.ours[STDIO_IN] = rt_attach_input(container);
 	if (rc == 0)
 		rc = rt_attach_output(container, pipes.child[STDIO_OUT], pipes.child[STDIO_ERR],
-				      last_input, err);
+				      stdin_once, err);
 	stdio_adopt_pipes(&a->io, &pipes, rc == 0);
 	a->connected = true;
 	if (a->input_ended)
@@ -72,32 +72,32 @@ static int connect_to_container(struct attach *a, const Pb__Container *c, struct
 	return rc;
 }
 
-static void attach_on_event(struct journal_watch *w, const Pb__Container *c, enum task_event what)
+static void attach_on_event(struct journal_watch *w, const Pb__Container *c, enum task_event event)
 {
 	struct attach *a = container_of(w, struct attach, watch);
 	struct sw_error err;
 
-	if (what == TASK_EVENT_FAIL || what == TASK_EVENT_DESTROY)
+	if (event == TASK_EVENT_FAIL || event == TASK_EVENT_DESTROY)
 		attach_finish(a, NULL);
-	else if (what == TASK_EVENT_STARTING && connect_to_container(a, c, &err) != 0)
+	else if (event == TASK_EVENT_STARTING && connect_to_container(a, c, &err) != 0)
 		attach_finish(a, &err);
 }
 
-static int attach_start(struct attach *a, const Pb__ExecStart *r, struct sw_error *err)
+static int attach_start(struct attach *a, const Pb__ExecStart *start, struct sw_error *err)
 {
 	Pb__ExecReply ready = PB__EXEC_REPLY__INIT;
 	Pb__Container c;
 
-	if (a->watch.task != 0 || r->at == NULL)
+	if (a->watch.task != 0 || start->at == NULL)
 		return sw_fail(err, SW_EINVAL, "the first message, and no other, must name a task");
-	if (tasks_describe(a->call.env->tasks, r->at->task_id, &c, err) != 0)
+	if (tasks_describe(a->call.env->tasks, start->at->task_id, &c, err) != 0)
 		return err->code;
 	if (c.revision->task->plain == NULL)
 		return sw_fail(err, SW_EUNSUPP,
 			       "attaching to a task of a service is not supported: use docker logs "
 			       "--follow or docker exec");
-	a->input = r->input;
-	a->watch = (struct journal_watch){.task = r->at->task_id, .on_event = attach_on_event};
+	a->input = start->input;
+	a->watch = (struct journal_watch){.task = start->at->task_id, .on_event = attach_on_event};
 	(void)!rpc_stream_send(a->call.stream, &ready.base);
 	if (c.state == PB__CONTAINER_STATE__CONTAINER_RUNNING)
 		return connect_to_container(a, &c, err);
@@ -157,7 +157,7 @@ void attach_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	static const struct rpc_stream_ops ops = {attach_on_message, attach_on_half_close,
 						  attach_on_writable, attach_on_end};
 	static const struct stdio_ops io_ops = {io_on_data, io_on_eof};
-	static struct call_kind kind = {.what = "attached clients", .max_open = 256};
+	static struct call_kind kind = {.plural = "attached clients", .max_open = 256};
 	struct attach *a = call_new(arg, s, &ops, &kind, sizeof *a);
 
 	(void)m;

@@ -43,19 +43,18 @@ void journal_on_events(struct rpc_stream *s, const ProtobufCMessage *m, void *ar
 /* ---- for the files of this folder: how a long-running call begins and ends ---- */
 
 struct call_kind {
-	const char *what; /* a plural noun for error messages, such as "copies" */
+	const char *plural; /* the name in error messages, such as "copies" */
 	unsigned max_open, open;
 };
 
 /**
- * A call ends once it has been answered or its caller has gone, and its owner has closed
- * everything.
+ * A call is freed once its stream has ended and its owner has closed all of its handles.
  */
 struct call { /* must be the first member of its owner */
 	const struct call_env *env;
 	struct call_kind *kind;
 	struct rpc_stream *stream; /* NULL once the caller has disconnected or been answered */
-	struct sw_closer closer;   /* holds everything that the owner has open */
+	struct sw_closer closer;   /* counts the owner's open handles and jobs */
 };
 
 /**
@@ -71,5 +70,5 @@ void call_answer(struct call *c, const struct sw_error *err);
 void call_reply(struct call *c, const ProtobufCMessage *m);
 /** Ends a stream that was closed without a request. */
 void call_ended_early(struct call *c);
-/** Frees the owner when its closer has nothing pending any more. Nothing new may begin after this. */
+/** Frees the owner once its handles have closed and its jobs have finished. No new ones may be started. */
 void call_close(struct call *c);

@@ -15,10 +15,9 @@ enum { PAGE_BYTES = 256 * 1024, HOSTNAME_DIGITS = 12 };
 
 /* ---- list ---- */
 
-/* A name takes precedence over an ID prefix. Programs in a container look themselves up by its hostname,
- * which is a prefix of its task's ID. */
+/* A name takes precedence over an ID prefix. Programs look up their own container by hostname, which is a prefix of the task's ID. */
 static int add_matching_container(const struct tasks *tasks, const char *ref,
-				  Pb__ContainersReply *r, struct sw_error *err)
+				  Pb__ContainersReply *reply, struct sw_error *err)
 {
 	Pb__Container c, found;
 	size_t n = 0;
@@ -42,17 +41,17 @@ static int add_matching_container(const struct tasks *tasks, const char *ref,
 		return sw_fail(err, SW_ENOTFOUND, "No such container: %s", ref);
 	if (n > 1)
 		return sw_fail(err, SW_EINVAL, "multiple IDs found with provided prefix: %s", ref);
-	msg_add(&r->containers, &r->n_containers, msg_clone(&found.base));
+	msg_add(&reply->containers, &reply->n_containers, msg_clone(&found.base));
 	return 0;
 }
 
-static void add_page(const struct tasks *tasks, uint64_t after, Pb__ContainersReply *r)
+static void add_page(const struct tasks *tasks, uint64_t after, Pb__ContainersReply *reply)
 {
 	Pb__Container c;
 
 	for (size_t bytes = 0;
-	     (r->more = tasks_describe_next(tasks, after, &c)) && bytes < PAGE_BYTES;) {
-		msg_add(&r->containers, &r->n_containers, msg_clone(&c.base));
+	     (reply->more = tasks_describe_next(tasks, after, &c)) && bytes < PAGE_BYTES;) {
+		msg_add(&reply->containers, &reply->n_containers, msg_clone(&c.base));
 		bytes += protobuf_c_message_get_packed_size(&c.base);
 		after = c.assignment->task->id;
 	}
@@ -60,27 +59,27 @@ static void add_page(const struct tasks *tasks, uint64_t after, Pb__ContainersRe
 
 void containers_on_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	const Pb__ContainersRequest *q = (const Pb__ContainersRequest *)m;
+	const Pb__ContainersRequest *request = (const Pb__ContainersRequest *)m;
 	const struct tasks *tasks = ((const struct call_env *)arg)->tasks;
-	sw_automsg Pb__ContainersReply *r = msg_new(&pb__containers_reply__descriptor);
+	sw_automsg Pb__ContainersReply *reply = msg_new(&pb__containers_reply__descriptor);
 	uint64_t id = PB__NETWORK_ID__NETWORK_INGRESS;
 	struct sw_error err;
 
-	if (*q->ref == 0) {
-		add_page(tasks, q->after, r);
-	} else if (add_matching_container(tasks, q->ref, r, &err) != 0) {
+	if (*request->ref == 0) {
+		add_page(tasks, request->after, reply);
+	} else if (add_matching_container(tasks, request->ref, reply, &err) != 0) {
 		rpc_stream_finish(s, &err);
 		return;
 	}
 	for (const Pb__Network *n; (n = tasks_network_next(tasks, id)) != NULL && n->id > id;
 	     id = n->id)
-		msg_add(&r->networks, &r->n_networks, msg_clone(&n->base));
-	rpc_stream_reply(s, &r->base);
+		msg_add(&reply->networks, &reply->n_networks, msg_clone(&n->base));
+	rpc_stream_reply(s, &reply->base);
 }
 
 /* ---- act ---- */
 
-enum { DONE = 1 }; /* a result of `action_begin`: there is nothing to wait for */
+enum { ACTION_COMPLETE = 1 }; /* a result of `action_begin`: there is nothing to wait for */
 
 struct action {
 	struct call call;
@@ -94,13 +93,13 @@ static void action_close(struct action *a)
 	call_close(&a->call);
 }
 
-static void action_done(struct action *a, const Pb__Container *c)
+static void action_succeed(struct action *a, const Pb__Container *c)
 {
-	Pb__ContainerActReply r = PB__CONTAINER_ACT_REPLY__INIT;
+	Pb__ContainerActReply reply = PB__CONTAINER_ACT_REPLY__INIT;
 
-	r.done = true;
-	r.exit_code = c->status->exit_code;
-	call_reply(&a->call, &r.base);
+	reply.done = true;
+	reply.exit_code = c->status->exit_code;
+	call_reply(&a->call, &reply.base);
 	action_close(a);
 }
 
@@ -110,67 +109,70 @@ static void action_fail(struct action *a, const struct sw_error *err)
 	action_close(a);
 }
 
-static void action_on_event(struct journal_watch *w, const Pb__Container *c, enum task_event what)
+static void action_on_event(struct journal_watch *w, const Pb__Container *c, enum task_event event)
 {
 	struct action *a = container_of(w, struct action, watch);
 	struct sw_error err;
 
-	if (what == a->awaited) {
-		action_done(a, c);
-	} else if (what == TASK_EVENT_DESTROY ||
-		   (what == TASK_EVENT_FAIL && a->awaited != TASK_EVENT_DESTROY)) {
+	if (event == a->awaited) {
+		action_succeed(a, c);
+	} else if (event == TASK_EVENT_DESTROY ||
+		   (event == TASK_EVENT_FAIL && a->awaited != TASK_EVENT_DESTROY)) {
 		sw_fail(&err, SW_EPRECOND, "%s",
-			what == TASK_EVENT_FAIL ? c->status->message : "the container was removed");
+			event == TASK_EVENT_FAIL ? c->status->message
+						 : "the container was removed");
 		action_fail(a, &err);
 	}
 }
 
-static int resize_terminal(struct tasks *tasks, const Pb__ContainerActRequest *q,
+static int resize_terminal(struct tasks *tasks, const Pb__ContainerActRequest *request,
 			   struct sw_error *err)
 {
-	const struct rt_container *c = tasks_created_container(tasks, q->task_id, err);
+	const struct rt_container *c = tasks_created_container(tasks, request->task_id, err);
 
 	if (c == NULL)
 		return err->code;
-	if (q->size == NULL)
+	if (request->size == NULL)
 		return sw_fail(err, SW_EINVAL, "the request has no size");
-	return rt_attach_resize(c, q->size->rows, q->size->columns, err) != 0 ? err->code : DONE;
+	return rt_attach_resize(c, request->size->rows, request->size->columns, err) != 0
+		       ? err->code
+		       : ACTION_COMPLETE;
 }
 
-static int action_begin(struct action *a, const Pb__ContainerActRequest *q, const Pb__Container *c,
-			struct sw_error *err)
+static int action_begin(struct action *a, const Pb__ContainerActRequest *request,
+			const Pb__Container *c, struct sw_error *err)
 {
 	struct tasks *tasks = a->call.env->tasks;
-	int rc, signal = *q->signal != 0 ? rt_signal_number(q->signal) : 0;
+	int rc, signal = *request->signal != 0 ? rt_signal_number(request->signal) : 0;
 
-	if (*q->signal != 0 && signal == 0)
-		return sw_fail(err, SW_EINVAL, "invalid signal: %.40s", q->signal);
+	if (*request->signal != 0 && signal == 0)
+		return sw_fail(err, SW_EINVAL, "invalid signal: %.40s", request->signal);
 	a->awaited = TASK_EVENT_DIE;
-	switch (q->verb) {
+	switch (request->verb) {
 	case PB__CONTAINER_VERB__VERB_START:
 		a->awaited = TASK_EVENT_START;
-		return tasks_start(tasks, q->task_id, err);
+		return tasks_start(tasks, request->task_id, err);
 	case PB__CONTAINER_VERB__VERB_STOP:
-		return tasks_stop(tasks, q->task_id, signal, q->grace_ms, false, err);
+		return tasks_stop(tasks, request->task_id, signal, request->grace_ms, false, err);
 	case PB__CONTAINER_VERB__VERB_RESTART:
 		if (c->revision->task->plain != NULL) /* a service's task may be replaced instead */
 			a->awaited = TASK_EVENT_START;
-		return tasks_stop(tasks, q->task_id, signal, q->grace_ms, true, err);
+		return tasks_stop(tasks, request->task_id, signal, request->grace_ms, true, err);
 	case PB__CONTAINER_VERB__VERB_KILL:
 		signal = signal != 0 ? signal : SIGKILL;
-		rc = tasks_kill(tasks, q->task_id, signal, err);
-		return rc == 0 && signal != SIGKILL ? DONE : rc;
+		rc = tasks_kill(tasks, request->task_id, signal, err);
+		return rc == 0 && signal != SIGKILL ? ACTION_COMPLETE : rc;
 	case PB__CONTAINER_VERB__VERB_RESIZE:
-		return resize_terminal(tasks, q, err);
+		return resize_terminal(tasks, request, err);
 	case PB__CONTAINER_VERB__VERB_WAIT_NOT_RUNNING:
-		return c->state == PB__CONTAINER_STATE__CONTAINER_RUNNING ? 0 : DONE;
+		return c->state == PB__CONTAINER_STATE__CONTAINER_RUNNING ? 0 : ACTION_COMPLETE;
 	case PB__CONTAINER_VERB__VERB_WAIT_NEXT_EXIT:
 		return 0;
 	case PB__CONTAINER_VERB__VERB_WAIT_REMOVED:
 		a->awaited = TASK_EVENT_DESTROY;
 		return 0;
 	default:
-		return sw_fail(err, SW_EUNSUPP, "unknown action %d", q->verb);
+		return sw_fail(err, SW_EUNSUPP, "unknown action %d", request->verb);
 	}
 }
 
@@ -184,8 +186,8 @@ static void action_on_end(struct rpc_stream *s, const struct sw_error *status, v
 void containers_on_act(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct rpc_stream_ops ops = {.on_end = action_on_end};
-	static struct call_kind kind = {.what = "container requests", .max_open = 1024};
-	const Pb__ContainerActRequest *q = (const Pb__ContainerActRequest *)m;
+	static struct call_kind kind = {.plural = "container requests", .max_open = 1024};
+	const Pb__ContainerActRequest *request = (const Pb__ContainerActRequest *)m;
 	Pb__ContainerActReply accepted = PB__CONTAINER_ACT_REPLY__INIT;
 	struct action *a = call_new(arg, s, &ops, &kind, sizeof *a);
 	struct sw_error err;
@@ -194,17 +196,17 @@ void containers_on_act(struct rpc_stream *s, const ProtobufCMessage *m, void *ar
 
 	if (a == NULL)
 		return;
-	rc = tasks_describe(a->call.env->tasks, q->task_id, &c, &err);
+	rc = tasks_describe(a->call.env->tasks, request->task_id, &c, &err);
 	if (rc == 0)
-		rc = action_begin(a, q, &c, &err);
+		rc = action_begin(a, request, &c, &err);
 	if (rc < 0) {
 		action_fail(a, &err);
 		return;
 	}
 	(void)!rpc_stream_send(s, &accepted.base);
-	a->watch = (struct journal_watch){.task = q->task_id, .on_event = action_on_event};
-	if (rc == DONE)
-		action_done(a, &c);
+	a->watch = (struct journal_watch){.task = request->task_id, .on_event = action_on_event};
+	if (rc == ACTION_COMPLETE)
+		action_succeed(a, &c);
 	else
 		journal_watch(a->call.env->journal, &a->watch);
 }

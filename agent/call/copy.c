@@ -1,9 +1,8 @@
 /*
  * Control.Copy: transfers the files of a task's container as a tar stream, in either direction.
- * swarm-tar does the work, with the container's root as its own (runtime/tar), so that no path or
- * link can escape from it. This file handles its pipes and the operator's stream.
+ * swarm-tar does the work, confined to the container's root (runtime/tar) so that no path or link can escape. This file handles the child's pipes and the operator's stream.
  *
- * If the stream breaks, the child is killed. Files that were already written stay.
+ * If the stream breaks, the child is killed. Files that were already written are kept.
  */
 #include "agent/call/stdio.h"
 
@@ -62,12 +61,12 @@ static void copy_maybe_finish(struct copy *c)
 
 /* ---- the child's output ---- */
 
-static bool io_on_data(struct stdio *io, enum stdio_channel which, const void *p, size_t n)
+static bool io_on_data(struct stdio *io, enum stdio_channel channel, const void *p, size_t n)
 {
 	Pb__CopyReply m = PB__COPY_REPLY__INIT;
 	struct copy *c = container_of(io, struct copy, io);
 
-	if (which == STDIO_OUT) {
+	if (channel == STDIO_OUT) {
 		m.data = (ProtobufCBinaryData){n, (uint8_t *)p};
 		return c->call.stream == NULL || rpc_stream_send(c->call.stream, &m.base);
 	}
@@ -116,21 +115,22 @@ static void watch_child(struct copy *c)
 	uv_poll_start(&c->exit_poll, UV_READABLE, copy_on_child_exit);
 }
 
-static const char *verb_of(const Pb__CopyStart *r)
+static const char *verb_of(const Pb__CopyStart *start)
 {
-	if (r->put)
-		return r->extract ? "extract" : "in";
-	return r->stat ? "stat" : r->follow ? "follow" : "out";
+	if (start->put)
+		return start->extract ? "extract" : "in";
+	return start->stat ? "stat" : start->follow ? "follow" : "out";
 }
 
-static int copy_start(struct copy *c, const Pb__CopyStart *r, struct sw_error *err)
+static int copy_start(struct copy *c, const Pb__CopyStart *start, struct sw_error *err)
 {
-	const char *verb = verb_of(r);
+	const char *verb = verb_of(start);
 	sw_autofree char *program = sw_sibling_path(TAR_PROGRAM);
-	char *argv[] = {program, (char *)verb, r->path, NULL};
+	char *argv[] = {program, (char *)verb, start->path, NULL};
 	struct rt_container *container =
-		tasks_created_container(c->call.env->tasks, r->at->task_id, err);
-	const bool wanted[STDIO_FILES] = {r->put, !r->put, true};
+		tasks_created_container(c->call.env->tasks, start->at->task_id, err);
+	const bool wanted[STDIO_FILES] = {
+		[STDIO_IN] = start->put, [STDIO_OUT] = !start->put, [STDIO_ERR] = true};
 	struct stdio_pipes pipes;
 	int rc;
 	sw_autoclose int root = -1;
@@ -221,7 +221,7 @@ void copy_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 						  .on_writable = copy_on_writable,
 						  .on_end = copy_on_end};
 	static const struct stdio_ops io_ops = {io_on_data, io_on_eof};
-	static struct call_kind kind = {.what = "copies", .max_open = 16};
+	static struct call_kind kind = {.plural = "copies", .max_open = 16};
 	struct copy *c = call_new(arg, s, &ops, &kind, sizeof *c);
 
 	(void)m;

@@ -64,7 +64,7 @@ static void maybe_send_exit(struct exec *e)
 		exec_finish(e, NULL);
 }
 
-static bool io_on_data(struct stdio *io, enum stdio_channel which, const void *p, size_t n)
+static bool io_on_data(struct stdio *io, enum stdio_channel channel, const void *p, size_t n)
 {
 	Pb__ExecReply m = PB__EXEC_REPLY__INIT;
 	ProtobufCBinaryData data = {n, (uint8_t *)p};
@@ -72,7 +72,7 @@ static bool io_on_data(struct stdio *io, enum stdio_channel which, const void *p
 
 	if (e->call.stream == NULL)
 		return true;
-	if (which == STDIO_ERR)
+	if (channel == STDIO_ERR)
 		m.err = data;
 	else
 		m.out = data;
@@ -81,7 +81,7 @@ static bool io_on_data(struct stdio *io, enum stdio_channel which, const void *p
 	return rpc_stream_send(e->call.stream, &m.base);
 }
 
-/* On a busy host, the timer may fire before the loop has read what is waiting. */
+/* On a busy host, the timer may fire before the loop has read the pending output. */
 static bool has_unsent_output(const struct relay *r)
 {
 	int unread = 0;
@@ -89,7 +89,7 @@ static bool has_unsent_output(const struct relay *r)
 	return r->held || (relay_is_open(r) && ioctl(r->fd, FIONREAD, &unread) == 0 && unread > 0);
 }
 
-static void exec_on_drain(struct sw_timer *t)
+static void exec_on_drain_timeout(struct sw_timer *t)
 {
 	struct exec *e = container_of(t, struct exec, drain);
 
@@ -165,71 +165,72 @@ static void process_on_end(const struct rt_process_end *end, void *ctx)
 	exec_maybe_close(e);
 }
 
-static int start_process(struct exec *e, const Pb__ExecStart *r, struct sw_error *err)
+static int start_process(struct exec *e, const Pb__ExecStart *start, struct sw_error *err)
 {
 	static const struct rt_process_ops ops = {process_on_terminal, process_on_end};
 	struct rt_container *c = tasks_container(e->call.env->tasks, e->task, err);
-	sw_autofree char **argv = sw_new_n(char *, r->n_command + 1);
-	sw_autofree char **env = sw_new_n(char *, r->n_env + 1);
-	bool piped = !r->tty && !r->detach;
-	const bool wanted[STDIO_FILES] = {piped && r->input, piped, piped};
+	sw_autofree char **argv = sw_new_n(char *, start->n_command + 1);
+	sw_autofree char **env = sw_new_n(char *, start->n_env + 1);
+	bool piped = !start->tty && !start->detach;
+	const bool wanted[STDIO_FILES] = {piped && start->input, piped, piped};
 	struct stdio_pipes pipes;
 	int rc;
-	struct rt_process_spec s = {.argv = argv,
-				    .env = env,
-				    .user = r->user,
-				    .cwd = r->workdir,
-				    .tty = r->tty,
-				    .detach = r->detach,
-				    .rows = e->size.rows,
-				    .columns = e->size.columns};
+	struct rt_process_spec spec = {.argv = argv,
+				       .env = env,
+				       .user = start->user,
+				       .cwd = start->workdir,
+				       .tty = start->tty,
+				       .detach = start->detach,
+				       .rows = e->size.rows,
+				       .columns = e->size.columns};
 
 	if (c == NULL)
 		return err->code;
-	for (size_t i = 0; i < r->n_command; i++)
-		argv[i] = r->command[i];
-	for (size_t i = 0; i < r->n_env; i++)
-		env[i] = r->env[i];
+	for (size_t i = 0; i < start->n_command; i++)
+		argv[i] = start->command[i];
+	for (size_t i = 0; i < start->n_env; i++)
+		env[i] = start->env[i];
 	rc = stdio_make_pipes(&pipes, wanted, err);
-	s.in = pipes.child[STDIO_IN];
-	s.out = pipes.child[STDIO_OUT];
-	s.err = pipes.child[STDIO_ERR];
+	spec.in = pipes.child[STDIO_IN];
+	spec.out = pipes.child[STDIO_OUT];
+	spec.err = pipes.child[STDIO_ERR];
 	if (rc == 0)
-		rc = rt_process_start(c, &s, &ops, e, &e->process, err);
+		rc = rt_process_start(c, &spec, &ops, e, &e->process, err);
 	stdio_adopt_pipes(&e->io, &pipes, rc == 0);
 	return rc;
 }
 
 /* ---- messages from the caller ---- */
 
-static int check_exec_start(const struct exec *e, const Pb__ExecStart *r, struct sw_error *err)
+static int check_exec_start(const struct exec *e, const Pb__ExecStart *start, struct sw_error *err)
 {
 	if (e->task != 0)
 		return sw_fail(err, SW_EINVAL, "the command was already started");
-	if (r->at == NULL || r->at->task_id == 0 || r->n_command == 0 || *r->command[0] == 0)
+	if (start->at == NULL || start->at->task_id == 0 || start->n_command == 0 ||
+	    *start->command[0] == 0)
 		return sw_fail(err, SW_EINVAL, "a task and a command are needed");
-	if (r->detach && (r->tty || r->input))
+	if (start->detach && (start->tty || start->input))
 		return sw_fail(err, SW_EINVAL,
 			       "a detached command has neither a terminal nor input");
-	for (size_t i = 0; i < r->n_env; i++)
-		if (strchr(r->env[i], '=') == NULL || *r->env[i] == '=')
+	for (size_t i = 0; i < start->n_env; i++)
+		if (strchr(start->env[i], '=') == NULL || *start->env[i] == '=')
 			return sw_fail(err, SW_EINVAL, "\"%.80s\" is not of the form NAME=VALUE",
-				       r->env[i]);
+				       start->env[i]);
 	return 0;
 }
 
-static void handle_start(struct exec *e, const Pb__ExecStart *r)
+static void handle_start(struct exec *e, const Pb__ExecStart *start)
 {
 	struct sw_error err;
-	int rc = check_exec_start(e, r, &err);
+	int rc = check_exec_start(e, start, &err);
 
 	if (rc == 0) {
-		e->task = r->at->task_id;
-		e->tty = r->tty;
-		e->detach = r->detach;
-		if (r->size != NULL)
-			e->size = *r->size;
-		rc = start_process(e, r, &err);
+		e->task = start->at->task_id;
+		e->tty = start->tty;
+		e->detach = start->detach;
+		if (start->size != NULL)
+			e->size = *start->size;
+		rc = start_process(e, start, &err);
 	}
 	if (rc == 0 && e->tty)
 		rpc_stream_pause(e->call.stream, true); /* until there is a terminal */
@@ -264,10 +265,10 @@ static void exec_on_message(struct rpc_stream *s, const ProtobufCMessage *msg, v
 	}
 }
 
-/* A terminal has no end of input, so this sends the key that a person would press. */
+/* A terminal can't be half-closed, so it is sent the end-of-file character instead. */
 static void exec_on_half_close(struct rpc_stream *s, void *arg)
 {
-	static const char end_of_input = 4;
+	static const char end_of_input = 4; /* Ctrl-D */
 	struct exec *e = arg;
 
 	(void)s;
@@ -310,7 +311,7 @@ void exec_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 						  .on_writable = exec_on_writable,
 						  .on_end = exec_on_end};
 	static const struct stdio_ops io_ops = {io_on_data, io_on_eof};
-	static struct call_kind kind = {.what = "commands in tasks", .max_open = 1024};
+	static struct call_kind kind = {.plural = "commands in tasks", .max_open = 1024};
 	struct exec *e = call_new(arg, s, &ops, &kind, sizeof *e);
 
 	(void)m;
@@ -319,5 +320,5 @@ void exec_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	e->io = (struct stdio){.call = &e->call, .ops = &io_ops};
 	pb__exec_reply__init(&e->end);
 	pb__terminal_size__init(&e->size);
-	sw_timer_init(&e->drain, e->call.env->loop, &e->call.closer, exec_on_drain);
+	sw_timer_init(&e->drain, e->call.env->loop, &e->call.closer, exec_on_drain_timeout);
 }

@@ -3,7 +3,7 @@
  *
  *	WAITING (for the start) → CONNECTING (a job enters the namespace) → OPEN → closed
  *
- * Each direction ends separately. The stream ends when both have.
+ * Each direction is closed separately. The stream ends once both directions have ended.
  */
 #include "agent/call/call.h"
 
@@ -57,7 +57,7 @@ static void forward_finish(struct forward *f, const struct sw_error *err)
 static void connect_work(struct sw_job *job)
 {
 	struct forward *f = container_of(job, struct forward, job);
-	const struct timeval limit = {.tv_sec = CONNECT_MS / 1000};
+	const struct timeval timeout = {.tv_sec = CONNECT_MS / 1000};
 	const struct sockaddr_in to = {.sin_family = AF_INET,
 				       .sin_port = htons((uint16_t)f->port),
 				       .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -73,7 +73,7 @@ static void connect_work(struct sw_job *job)
 	f->fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	ns_return(host_netns);
 	if (f->fd >= 0) {
-		(void)setsockopt(f->fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
+		(void)setsockopt(f->fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
 		(void)setsockopt(f->fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
 		if (connect(f->fd, (const struct sockaddr *)&to, sizeof to) == 0 &&
 		    fcntl(f->fd, F_SETFL, O_NONBLOCK) == 0)
@@ -140,7 +140,7 @@ static void relay_on_closed(struct relay *r)
 	sw_closer_drop(&container_of(r, struct forward, relay)->call.closer);
 }
 
-static void connect_done(struct sw_job *job)
+static void forward_on_connect_done(struct sw_job *job)
 {
 	static const struct relay_ops ops = {relay_on_data, relay_on_eof, relay_on_drained,
 					     relay_on_closed};
@@ -165,17 +165,18 @@ static void connect_done(struct sw_job *job)
 
 /* ---- the caller ---- */
 
-static int forward_start(struct forward *f, const Pb__ForwardStart *r, struct sw_error *err)
+static int forward_start(struct forward *f, const Pb__ForwardStart *start, struct sw_error *err)
 {
 	struct rt_container *c;
 	int rc;
 
-	if (f->task != 0 || r->at == NULL || r->at->task_id == 0 || r->port == 0 || r->port > 65535)
+	if (f->task != 0 || start->at == NULL || start->at->task_id == 0 || start->port == 0 ||
+	    start->port > 65535)
 		return sw_fail(err, SW_EINVAL,
 			       "the first message, and no other, must name a task and a port from "
 			       "1 to 65535");
-	f->task = r->at->task_id;
-	f->port = r->port;
+	f->task = start->at->task_id;
+	f->port = start->port;
 	c = tasks_container(f->call.env->tasks, f->task, err);
 	if (c == NULL)
 		return err->code;
@@ -185,7 +186,7 @@ static int forward_start(struct forward *f, const Pb__ForwardStart *r, struct sw
 	f->connecting = true;
 	rpc_stream_pause(f->call.stream, true);
 	sw_job_start_dedicated(&f->job, f->call.env->loop, &f->call.closer, connect_work,
-			       connect_done);
+			       forward_on_connect_done);
 	return 0;
 }
 
@@ -248,7 +249,7 @@ void forward_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 						  .on_half_close = forward_on_half_close,
 						  .on_writable = forward_on_writable,
 						  .on_end = forward_on_end};
-	static struct call_kind kind = {.what = "connections into tasks", .max_open = 1024};
+	static struct call_kind kind = {.plural = "connections into tasks", .max_open = 1024};
 	struct forward *f = call_new(arg, s, &ops, &kind, sizeof *f);
 
 	(void)m;

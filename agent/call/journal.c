@@ -24,7 +24,7 @@ struct reader {
 	struct sw_list link;
 };
 
-/* Docker's action names. Events without one are only for watches. */
+/* Docker's action names. Events without a name are delivered only to watches. */
 static const char *const actions[] = {
 	[TASK_EVENT_CREATE] = "create",
 	[TASK_EVENT_START] = "start",
@@ -81,7 +81,7 @@ static bool reader_send(struct reader *r, const struct entry *e)
 	return false;
 }
 
-static struct entry *entry_new(const Pb__Container *c, enum task_event what)
+static struct entry *entry_new(const Pb__Container *c, enum task_event event)
 {
 	sw_automsg Pb__Event *e = msg_new(&pb__event__descriptor);
 	sw_autofree char *code = sw_asprintf("%d", c->status->exit_code);
@@ -91,10 +91,10 @@ static struct entry *entry_new(const Pb__Container *c, enum task_event what)
 	e->object_id = c->assignment->task->id;
 	e->name = container_name(c);
 	msg_set_str(&e->kind, "container");
-	msg_set_str(&e->action, actions[what]);
+	msg_set_str(&e->action, actions[event]);
 	container_labels(c, &e->attributes, &e->n_attributes);
 	msg_kv_set(&e->attributes, &e->n_attributes, "image", container_image(c));
-	if (what == TASK_EVENT_DIE)
+	if (event == TASK_EVENT_DIE)
 		msg_kv_set(&e->attributes, &e->n_attributes, "exitCode", code);
 	entry->packed.len = msg_pack(&e->base, &entry->packed.data);
 	return entry;
@@ -113,7 +113,7 @@ static void retain_entry(struct journal *j, struct entry *takes_entry)
 	}
 }
 
-void journal_add(struct journal *j, uint64_t task, enum task_event what)
+void journal_add(struct journal *j, uint64_t task, enum task_event event)
 {
 	struct entry *e;
 	Pb__Container c;
@@ -124,11 +124,11 @@ void journal_add(struct journal *j, uint64_t task, enum task_event what)
 		struct journal_watch *w = sw_list_entry(l, struct journal_watch, link);
 
 		if (w->task == task)
-			w->on_event(w, &c, what);
+			w->on_event(w, &c, event);
 	}
-	if (actions[what] == NULL)
+	if (actions[event] == NULL)
 		return;
-	e = entry_new(&c, what);
+	e = entry_new(&c, event);
 	sw_list_each_safe (l, &j->readers)
 		reader_send(sw_list_entry(l, struct reader, link), e);
 	retain_entry(j, e);
@@ -144,7 +144,7 @@ static void reader_on_end(struct rpc_stream *s, const struct sw_error *status, v
 void journal_on_events(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct rpc_stream_ops ops = {.on_end = reader_on_end};
-	static struct call_kind kind = {.what = "event readers", .max_open = 512};
+	static struct call_kind kind = {.plural = "event readers", .max_open = 512};
 	struct journal *j = ((const struct call_env *)arg)->journal;
 	struct reader *r = call_new(arg, s, &ops, &kind, sizeof *r);
 

@@ -10,7 +10,7 @@
 /** The journal lasts for the life of the program. */
 struct journal *journal_new(const struct tasks *tasks);
 /** Implements tasks_env.event. */
-void journal_add(struct journal *j, uint64_t task, enum task_event what);
+void journal_add(struct journal *j, uint64_t task, enum task_event event);
 
 /**
  * A watch is embedded in its owner. The owner ends it with sw_list_remove(&link), which is safe
@@ -19,6 +19,6 @@ void journal_add(struct journal *j, uint64_t task, enum task_event what);
 struct journal_watch {
 	struct sw_list link;
 	uint64_t task;
-	void (*on_event)(struct journal_watch *w, const Pb__Container *c, enum task_event what);
+	void (*on_event)(struct journal_watch *w, const Pb__Container *c, enum task_event event);
 };
 void journal_watch(struct journal *j, struct journal_watch *w);

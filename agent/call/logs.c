@@ -26,9 +26,9 @@ struct subscription {
 	struct sw_closer closer;
 	struct rpc_stream *stream;
 	Pb__TaskLogsRequest *request;
-	struct omap sources; /* (task, 0) */
+	struct omap sources; /* struct source, by task ID */
 	struct sw_timer poll;
-	uint64_t scans;        /* how often the node's tasks have been listed */
+	uint64_t scans;        /* how many times the node's tasks have been listed */
 	uint64_t current_task; /* the task that is being read */
 	Pb__LogLine *held;     /* a line that did not fit into the stream */
 };
@@ -107,20 +107,20 @@ static void logs_on_container(const Pb__TaskAssignment *a, const struct rt_conta
 /* ---- lines ---- */
 
 static Pb__LogLine *line_of(const struct subscription *sub, const struct source *src,
-			    const struct log_record *r)
+			    const struct log_record *record)
 {
-	Pb__LogLine *l = sw_new(Pb__LogLine);
+	Pb__LogLine *line = sw_new(Pb__LogLine);
 
-	pb__log_line__init(l);
-	l->task_id = src->task;
-	l->partial = r->partial;
-	l->node_id = *sub->env->node_id;
-	l->is_stderr = r->stream == LOG_STDERR;
-	l->time_ms = r->time_ns / 1000000;
-	l->line = (ProtobufCBinaryData){r->n, sw_memdup(r->text, r->n)};
-	l->task = sw_strdup(src->name);
-	l->node = sw_strdup(sub->env->hostname);
-	return l;
+	pb__log_line__init(line);
+	line->task_id = src->task;
+	line->partial = record->partial;
+	line->node_id = *sub->env->node_id;
+	line->is_stderr = record->stream == LOG_STDERR;
+	line->time_ms = record->time_ns / 1000000;
+	line->line = (ProtobufCBinaryData){record->n, sw_memdup(record->text, record->n)};
+	line->task = sw_strdup(src->name);
+	line->node = sw_strdup(sub->env->hostname);
+	return line;
 }
 
 /* Returns false if the stream is full. */
@@ -143,12 +143,12 @@ static int read_next_line(struct subscription *sub, struct source *src)
 	 */
 	bool finished = !sub->request->follow ||
 			(sub->request->until_end && tasks_task_ended(sub->env->tasks, src->task));
-	struct log_record r;
+	struct log_record record;
 	struct sw_error err;
-	int result = src->reader != NULL ? log_reader_next(src->reader, &r, &err) : LOG_END;
+	int result = src->reader != NULL ? log_reader_next(src->reader, &record, &err) : LOG_END;
 
 	if (result == LOG_RECORD) {
-		sub->held = line_of(sub, src, &r);
+		sub->held = line_of(sub, src, &record);
 	} else if (result == LOG_END && src->last_scan != sub->scans &&
 		   tasks_task_ended(sub->env->tasks, src->task)) {
 		/* The container was removed. An open file would keep its log on the disk. */
@@ -206,7 +206,7 @@ static void send_lines(struct subscription *sub)
 			break;
 		case LOG_LATER:
 			idle = 0;
-			lines = LINES_PER_TURN; /* the search has used up its budget */
+			lines = LINES_PER_TURN; /* the reader has used up its budget for this turn */
 			break;
 		default:
 			sub->current_task++;

@@ -1,6 +1,6 @@
 /*
  * Peer.Probe: checks whether published ports answer from here. A thread waits for the sockets. When
- * the caller disconnects or the agent stops, `stop` ends the wait.
+ * the caller disconnects or the agent stops, `cancel_fd` ends the wait.
  */
 #include "agent/call/call.h"
 #include "agent/call/port_probe.h"
@@ -22,7 +22,7 @@ struct net_check {
 	Pb__ProbeRequest *request;
 	Pb__ProbeReply *reply;
 	uint64_t until_ms;
-	int stop; /* readable once the caller has gone */
+	int cancel_fd; /* becomes readable when the caller disconnects */
 };
 
 static void probe_work(struct sw_job *job)
@@ -30,10 +30,10 @@ static void probe_work(struct sw_job *job)
 	struct net_check *check = container_of(job, struct net_check, job);
 
 	port_probe(check->request->targets, check->reply->results, check->reply->n_results,
-		   check->until_ms, check->stop);
+		   check->until_ms, check->cancel_fd);
 }
 
-static void probe_done(struct sw_job *job)
+static void net_check_on_probed(struct sw_job *job)
 {
 	struct net_check *check = container_of(job, struct net_check, job);
 
@@ -41,7 +41,7 @@ static void probe_done(struct sw_job *job)
 		call_reply(&check->call, &check->reply->base);
 	msg_free(&check->request->base);
 	msg_free(&check->reply->base);
-	sw_close_p(&check->stop);
+	sw_close_p(&check->cancel_fd);
 	call_close(&check->call);
 }
 
@@ -52,8 +52,8 @@ static void net_check_on_end(struct rpc_stream *s, const struct sw_error *status
 	(void)s;
 	(void)status;
 	check->call.stream = NULL;
-	if (check->stop >= 0)
-		(void)eventfd_write(check->stop, 1);
+	if (check->cancel_fd >= 0)
+		(void)eventfd_write(check->cancel_fd, 1);
 }
 
 static Pb__ProbeReply *new_reply(size_t n)
@@ -81,7 +81,7 @@ static uint64_t probe_time_ms(const struct rpc_stream *s, uint64_t now_ms)
 void net_check_on_probe(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct rpc_stream_ops ops = {.on_end = net_check_on_end};
-	static struct call_kind kind = {.what = "checks of published ports", .max_open = 2};
+	static struct call_kind kind = {.plural = "checks of published ports", .max_open = 2};
 	const Pb__ProbeRequest *request = (const Pb__ProbeRequest *)m;
 	const struct call_env *env = arg;
 	struct net_check *check;
@@ -97,10 +97,11 @@ void net_check_on_probe(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	if (check == NULL)
 		return;
 	check->until_ms = sw_mono_ms() + probe_time_ms(s, uv_now(env->loop));
-	check->stop = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+	check->cancel_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	check->request = msg_clone_of(Pb__ProbeRequest, request);
 	check->reply = new_reply(request->n_targets);
 	if (*env->net != NULL)
 		msg_set_str(&check->reply->firewall, net_firewall_error(*env->net));
-	sw_job_start_dedicated(&check->job, env->loop, &check->call.closer, probe_work, probe_done);
+	sw_job_start_dedicated(&check->job, env->loop, &check->call.closer, probe_work,
+			       net_check_on_probed);
 }

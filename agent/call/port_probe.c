@@ -92,14 +92,14 @@ static bool is_same_address(const struct sockaddr *interface, const union addres
 /* A trial bind would not work: it succeeds for any address if net.ipv4.ip_nonlocal_bind is set. */
 static bool is_host_address(const union address *a)
 {
-	struct ifaddrs *all = NULL;
+	struct ifaddrs *interfaces = NULL;
 	bool found = is_loopback(a);
 
-	if (found || getifaddrs(&all) != 0)
+	if (found || getifaddrs(&interfaces) != 0)
 		return found;
-	for (const struct ifaddrs *i = all; i != NULL && !found; i = i->ifa_next)
+	for (const struct ifaddrs *i = interfaces; i != NULL && !found; i = i->ifa_next)
 		found = is_same_address(i->ifa_addr, a);
-	freeifaddrs(all);
+	freeifaddrs(interfaces);
 	return found;
 }
 
@@ -181,14 +181,14 @@ static void begin_attempt(struct port_probe *probe, size_t target_index)
 }
 
 /* Handles sockets with events and those that timed out. The last attempt moves into the slot of a closed one. */
-static void finish_attempts(struct port_probe *probe, const struct pollfd *p)
+static void finish_attempts(struct port_probe *probe, const struct pollfd *fds)
 {
 	uint64_t now_us = sw_mono_us();
 
 	for (size_t i = probe->n_open; i-- > 0;) {
 		struct attempt *a = &probe->open[i];
 
-		if (p[i].revents != 0)
+		if (fds[i].revents != 0)
 			record_result(probe, a, now_us);
 		else if (now_us >= a->until_us)
 			probe->results[a->target_index]->outcome =
@@ -203,36 +203,36 @@ static void finish_attempts(struct port_probe *probe, const struct pollfd *p)
 
 static int wait_ms(const struct port_probe *probe)
 {
-	uint64_t now_us = sw_mono_us(), first = probe->until_us;
+	uint64_t now_us = sw_mono_us(), earliest = probe->until_us;
 
 	for (size_t i = 0; i < probe->n_open; i++)
-		first = probe->open[i].until_us < first ? probe->open[i].until_us : first;
-	return first > now_us ? (int)((first - now_us + 999) / 1000) : 0;
+		earliest = probe->open[i].until_us < earliest ? probe->open[i].until_us : earliest;
+	return earliest > now_us ? (int)((earliest - now_us + 999) / 1000) : 0;
 }
 
 /* Returns false if the caller has cancelled. */
-static bool poll_attempts(struct port_probe *probe, int stop)
+static bool poll_attempts(struct port_probe *probe, int cancel_fd)
 {
-	struct pollfd p[PROBE_CONCURRENT_MAX + 1];
+	struct pollfd fds[PROBE_CONCURRENT_MAX + 1];
 
 	for (size_t i = 0; i < probe->n_open; i++)
-		p[i] = (struct pollfd){probe->open[i].fd,
-				       probe->targets[probe->open[i].target_index]->protocol ==
-						       PB__PROTOCOL__TCP
-					       ? POLLOUT
-					       : POLLIN,
-				       0};
-	p[probe->n_open] = (struct pollfd){stop, POLLIN, 0};
-	if (poll(p, probe->n_open + 1, wait_ms(probe)) < 0)
+		fds[i] = (struct pollfd){probe->open[i].fd,
+					 probe->targets[probe->open[i].target_index]->protocol ==
+							 PB__PROTOCOL__TCP
+						 ? POLLOUT
+						 : POLLIN,
+					 0};
+	fds[probe->n_open] = (struct pollfd){cancel_fd, POLLIN, 0};
+	if (poll(fds, probe->n_open + 1, wait_ms(probe)) < 0)
 		return errno == EINTR;
-	if (p[probe->n_open].revents != 0)
+	if (fds[probe->n_open].revents != 0)
 		return false;
-	finish_attempts(probe, p);
+	finish_attempts(probe, fds);
 	return true;
 }
 
 void port_probe(Pb__ProbeTarget *const *targets, Pb__ProbeResult *const *results, size_t n,
-		uint64_t until_ms, int stop)
+		uint64_t until_ms, int cancel_fd)
 {
 	struct port_probe probe = {.targets = targets, .results = results, .n = n};
 
@@ -241,7 +241,8 @@ void port_probe(Pb__ProbeTarget *const *targets, Pb__ProbeResult *const *results
 		while (probe.next < n && probe.n_open < PROBE_CONCURRENT_MAX &&
 		       sw_mono_us() < probe.until_us)
 			begin_attempt(&probe, probe.next++);
-	while (probe.n_open > 0 && sw_mono_us() < probe.until_us && poll_attempts(&probe, stop));
+	while (probe.n_open > 0 && sw_mono_us() < probe.until_us &&
+	       poll_attempts(&probe, cancel_fd));
 	while (probe.n_open > 0)
 		close(probe.open[--probe.n_open].fd);
 }

@@ -37,15 +37,15 @@ static void file_on_closed(struct relay *r)
 	sw_closer_drop(&f->owner->call->closer);
 }
 
-void stdio_open(struct stdio *io, enum stdio_channel which, int takes_fd)
+void stdio_open(struct stdio *io, enum stdio_channel channel, int takes_fd)
 {
 	static const struct relay_ops ops = {file_on_data, file_on_eof, file_on_drained,
 					     file_on_closed};
-	struct stdio_file *f = &io->files[which];
+	struct stdio_file *f = &io->files[channel];
 	struct sw_error err;
 
 	(void)fcntl(takes_fd, F_SETFL, O_NONBLOCK);
-	if (relay_open(&f->relay, io->call->env->loop, takes_fd, which != STDIO_IN, &ops, &err) !=
+	if (relay_open(&f->relay, io->call->env->loop, takes_fd, channel != STDIO_IN, &ops, &err) !=
 	    0) {
 		close(takes_fd);
 		return;
@@ -83,9 +83,9 @@ void stdio_adopt_pipes(struct stdio *io, struct stdio_pipes *p, bool started)
 	}
 }
 
-void stdio_write(struct stdio *io, enum stdio_channel which, const void *p, size_t n)
+void stdio_write(struct stdio *io, enum stdio_channel channel, const void *p, size_t n)
 {
-	if (io->files[which].open && !relay_write(&io->files[which].relay, p, n))
+	if (io->files[channel].open && !relay_write(&io->files[channel].relay, p, n))
 		rpc_stream_pause(io->call->stream, true);
 }
 

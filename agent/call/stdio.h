@@ -19,7 +19,7 @@ struct stdio_ops {
 	 * Receives the program's output. Return false to have the same bytes offered again after
 	 * stdio_resume.
 	 */
-	bool (*on_data)(struct stdio *io, enum stdio_channel which, const void *p, size_t n);
+	bool (*on_data)(struct stdio *io, enum stdio_channel channel, const void *p, size_t n);
 	/** One of the program's outputs has ended; stdio_is_finished may be true now. */
 	void (*on_eof)(struct stdio *io);
 };
@@ -51,8 +51,8 @@ int stdio_make_pipes(struct stdio_pipes *p, const bool wanted[STDIO_FILES],
  */
 void stdio_adopt_pipes(struct stdio *io, struct stdio_pipes *p, bool started);
 /** Starts relaying a descriptor. A terminal uses STDIO_OUT for both input and output. */
-void stdio_open(struct stdio *io, enum stdio_channel which, int takes_fd);
-void stdio_write(struct stdio *io, enum stdio_channel which, const void *p, size_t n);
+void stdio_open(struct stdio *io, enum stdio_channel channel, int takes_fd);
+void stdio_write(struct stdio *io, enum stdio_channel channel, const void *p, size_t n);
 /** Closes the program's input once the pending data has been written. */
 void stdio_end_input(struct stdio *io);
 /** Resumes reading the program's output. Call it when the stream has room again. */

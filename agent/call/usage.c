@@ -13,7 +13,7 @@
 #include <sys/sysinfo.h>
 
 struct usage {
-	struct rpc_stream *stream; /* NULL once the caller has gone */
+	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	struct sw_job job;
 	const char *state_dir; /* set if the request is about the host */
 	Pb__NodeUsage *reply;
@@ -95,20 +95,20 @@ static void usage_work(struct sw_job *job)
 	u->reply->time_ns = sw_mono_ms() * 1000000;
 	for (size_t i = 0; i < u->reply->n_tasks; i++) {
 		Pb__TaskUsage *t = u->reply->tasks[i];
-		struct rt_usage r;
+		struct rt_usage counters;
 
-		rt_usage(u->pids[i], &r);
-		t->cpu_ns = r.cpu_ns;
-		t->memory = r.memory;
-		t->memory_limit = r.memory_limit;
-		t->received = r.received;
-		t->sent = r.sent;
-		t->processes = r.processes;
-		t->own_network = r.own_network;
+		rt_usage(u->pids[i], &counters);
+		t->cpu_ns = counters.cpu_ns;
+		t->memory = counters.memory;
+		t->memory_limit = counters.memory_limit;
+		t->received = counters.received;
+		t->sent = counters.sent;
+		t->processes = counters.processes;
+		t->own_network = counters.own_network;
 	}
 }
 
-static void usage_done(struct sw_job *job)
+static void usage_on_measured(struct sw_job *job)
 {
 	struct usage *u = container_of(job, struct usage, job);
 
@@ -145,5 +145,5 @@ void usage_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	else
 		tasks_each_container(env->tasks, usage_on_container, u);
 	rpc_stream_set_ops(s, &ops, u);
-	sw_job_start(&u->job, env->loop, NULL, usage_work, usage_done);
+	sw_job_start(&u->job, env->loop, NULL, usage_work, usage_on_measured);
 }

@@ -1,4 +1,4 @@
-/* Peer.Volumes: the volumes on this node, and who uses them. A thread checks the files. */
+/* Peer.Volumes: lists or removes this node's volumes, and reports the tasks that use them. The disk is accessed on a thread. */
 #include "agent/call/call.h"
 
 #include "base/mem.h"
@@ -11,7 +11,7 @@ enum { REMOVE_MAX = 1000 };
 
 struct scan {
 	const struct call_env *env;
-	struct rpc_stream *stream; /* NULL once the caller has gone */
+	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	struct sw_job job;
 	Pb__VolumesRequest *request;
 	Pb__NodeUsage *reply;
@@ -80,7 +80,7 @@ static void scan_work(struct sw_job *job)
 	sw_strmap_fini(&errors, free);
 }
 
-static void scan_done(struct sw_job *job)
+static void volumes_on_scanned(struct sw_job *job)
 {
 	struct scan *scan = container_of(job, struct scan, job);
 
@@ -117,5 +117,5 @@ void volumes_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	scan->reply->node = sw_strdup(env->hostname);
 	tasks_each_container(env->tasks, volumes_on_container, scan);
 	rpc_stream_set_ops(s, &ops, scan);
-	sw_job_start_dedicated(&scan->job, env->loop, NULL, scan_work, scan_done);
+	sw_job_start_dedicated(&scan->job, env->loop, NULL, scan_work, volumes_on_scanned);
 }

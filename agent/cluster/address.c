@@ -18,12 +18,12 @@ static bool is_usable(const struct ifaddrs *i)
 /* Finds the address of the named interface or, if `name` is NULL, the host's only address. */
 static int interface_address(const char *name, char ret[64], struct sw_error *err)
 {
-	struct ifaddrs *all = NULL;
+	struct ifaddrs *interfaces = NULL;
 	unsigned n_found = 0;
 
-	if (getifaddrs(&all) < 0)
+	if (getifaddrs(&interfaces) < 0)
 		return sw_fail(err, SW_EIO, "this host's addresses can't be read");
-	for (struct ifaddrs *i = all; i != NULL; i = i->ifa_next) {
+	for (struct ifaddrs *i = interfaces; i != NULL; i = i->ifa_next) {
 		const struct sockaddr_in *in = (const struct sockaddr_in *)i->ifa_addr;
 
 		if (!is_usable(i) || (name != NULL && !sw_streq(i->ifa_name, name)))
@@ -31,7 +31,7 @@ static int interface_address(const char *name, char ret[64], struct sw_error *er
 		if (n_found++ == 0)
 			inet_ntop(AF_INET, &in->sin_addr, ret, 64);
 	}
-	freeifaddrs(all);
+	freeifaddrs(interfaces);
 	if (n_found == 0)
 		return sw_fail(err, SW_EINVAL,
 			       name != NULL ? "%s is neither an IPv4 address nor an "
@@ -82,16 +82,16 @@ static bool default_route_address(char ret[64])
 
 static bool has_address(const char *address)
 {
-	struct ifaddrs *all = NULL;
+	struct ifaddrs *interfaces = NULL;
 	struct in_addr in;
 	bool found = false;
 
-	if (inet_pton(AF_INET, address, &in) != 1 || getifaddrs(&all) < 0)
+	if (inet_pton(AF_INET, address, &in) != 1 || getifaddrs(&interfaces) < 0)
 		return false;
-	for (struct ifaddrs *i = all; i != NULL; i = i->ifa_next)
+	for (struct ifaddrs *i = interfaces; i != NULL; i = i->ifa_next)
 		found |= is_usable(i) &&
 			 ((const struct sockaddr_in *)i->ifa_addr)->sin_addr.s_addr == in.s_addr;
-	freeifaddrs(all);
+	freeifaddrs(interfaces);
 	return found;
 }
 

@@ -102,7 +102,7 @@ static int store_disk_key(const struct autolock *a, const char *unlock_key, stru
 	return rc;
 }
 
-/* Every step can be repeated, so the next agent completes what a killed one began. */
+/* Every step can be repeated, so if the agent is killed midway, the next agent finishes the job. */
 static int enable_lock(struct autolock *a, const char *unlock_key, struct sw_error *err)
 {
 	int rc;

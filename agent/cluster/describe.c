@@ -61,7 +61,7 @@ static void add_routes(Pb__NodeDescription *d)
 		char text[EGRESS_TEXT_SIZE], address[INET_ADDRSTRLEN];
 		bool known = false;
 
-		/* Skips our own routes between gates. */
+		/* Skips host routes, and our own routes between gates (198.18.0.0/15). */
 		if ((routes[i].address & 0xfffe0000) == 0xc6120000 || routes[i].prefix == 32)
 			continue;
 		inet_ntop(AF_INET, &in, address, sizeof address);
@@ -92,9 +92,9 @@ const char *describe_arch(void)
 	return u.machine;
 }
 
-static uint64_t unreserved(uint64_t all, uint64_t reserved)
+static uint64_t unreserved(uint64_t total, uint64_t reserved)
 {
-	return all > reserved ? all - reserved : 0;
+	return total > reserved ? total - reserved : 0;
 }
 
 uint64_t describe_nano_cpus(void)
@@ -109,45 +109,46 @@ uint64_t describe_memory(void)
 	return sysinfo(&si) == 0 ? (uint64_t)si.totalram * si.mem_unit : 0;
 }
 
-Pb__NodeDescription *describe_node(const struct describe_host *h)
+Pb__NodeDescription *describe_node(const struct describe_host *info)
 {
-	Pb__NodeDescription *d = sw_new(Pb__NodeDescription);
-	char *const *labels = h->labels, *const *generic = h->generic;
+	Pb__NodeDescription *description = sw_new(Pb__NodeDescription);
+	char *const *labels = info->labels, *const *generic = info->generic;
 	char host[256] = "";
 	struct utsname u;
 
-	pb__node_description__init(d);
+	pb__node_description__init(description);
 	uname(&u);
 	gethostname(host, sizeof host - 1);
-	msg_set_str(&d->hostname, h->hostname != NULL ? h->hostname : host);
-	d->platform = sw_new(Pb__Platform);
-	pb__platform__init(d->platform);
-	msg_set_str(&d->platform->os, "linux");
-	msg_set_str(&d->platform->arch, arch_name(u.machine));
-	d->resources = sw_new(Pb__Resources);
-	pb__resources__init(d->resources);
-	d->resources->nano_cpus = unreserved(describe_nano_cpus(), h->reserve_nano_cpus);
-	d->resources->memory = unreserved(describe_memory(), h->reserve_memory);
+	msg_set_str(&description->hostname, info->hostname != NULL ? info->hostname : host);
+	description->platform = sw_new(Pb__Platform);
+	pb__platform__init(description->platform);
+	msg_set_str(&description->platform->os, "linux");
+	msg_set_str(&description->platform->arch, arch_name(u.machine));
+	description->resources = sw_new(Pb__Resources);
+	pb__resources__init(description->resources);
+	description->resources->nano_cpus =
+		unreserved(describe_nano_cpus(), info->reserve_nano_cpus);
+	description->resources->memory = unreserved(describe_memory(), info->reserve_memory);
 	for (size_t i = 0; labels != NULL && labels[i] != NULL; i++)
-		add_label(d, labels[i]);
-	/* main.c has checked these resources. */
+		add_label(description, labels[i]);
+	/* main.c has already validated these resources. */
 	for (size_t i = 0; generic != NULL && generic[i] != NULL; i++)
-		(void)!generic_add(d->resources, generic[i], NULL);
-	msg_set_str(&d->version, level_release);
-	d->level = level_highest;
-	msg_set_str(&d->runtime, h->runtime);
-	msg_set_str(&d->cgroup, cgroup_kind());
-	msg_set_str(&d->address, h->address);
-	msg_set_str(&d->kernel, u.release);
-	add_routes(d);
-	if (h->net != NULL) {
-		d->mtu = net_underlay_mtu(h->net);
-		add_wireguard_key(d, h->net);
+		(void)!generic_add(description->resources, generic[i], NULL);
+	msg_set_str(&description->version, level_release);
+	description->level = level_highest;
+	msg_set_str(&description->runtime, info->runtime);
+	msg_set_str(&description->cgroup, cgroup_kind());
+	msg_set_str(&description->address, info->address);
+	msg_set_str(&description->kernel, u.release);
+	add_routes(description);
+	if (info->net != NULL) {
+		description->mtu = net_underlay_mtu(info->net);
+		add_wireguard_key(description, info->net);
 	}
-	d->peer_port = h->peer_port;
-	for (size_t i = 0; h->allow != NULL && h->allow[i] != NULL; i++)
-		msg_add_str(&d->allow, &d->n_allow, h->allow[i]);
-	d->disk_full = h->disk_full;
-	msg_set_str(&d->trouble, h->trouble != NULL ? h->trouble : "");
-	return d;
+	description->peer_port = info->peer_port;
+	for (size_t i = 0; info->allow != NULL && info->allow[i] != NULL; i++)
+		msg_add_str(&description->allow, &description->n_allow, info->allow[i]);
+	description->disk_full = info->disk_full;
+	msg_set_str(&description->trouble, info->trouble != NULL ? info->trouble : "");
+	return description;
 }

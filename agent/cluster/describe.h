@@ -6,7 +6,7 @@
 #include "overlay/net.h"
 #include "proto/types.pb-c.h"
 
-/** What the agent knows about its host; the rest comes from the kernel. */
+/** The facts that the agent supplies; the rest are read from the kernel. */
 struct describe_host {
 	const char *hostname; /* if NULL, the kernel's host name is used */
 	const char *address;  /* address in the cluster */

@@ -10,12 +10,12 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { ROUTES_MAX = 16 << 20, PREFIX = 16 };
+enum { ROUTE_FILE_MAX_BYTES = 16 << 20, PREFIX = 16 };
 
 /* The private ranges are tried first, then the carrier-grade NAT range (RFC 6598). 10.0.0.0/8 is
  * left out because clusters allocate their networks from it. */
 static const struct {
-	uint8_t first, from, to;
+	uint8_t first_octet, second_min, second_max;
 } ranges[] = {{172, 18, 31}, {192, 168, 168}, {100, 64, 127}};
 
 /* Parses a line of /proc/net/route, such as "eth0\t0000000A\t00000000\t0001\t…\t00FFFFFF". The
@@ -36,59 +36,60 @@ static bool read_route(const char *line, struct egress_route *ret)
 
 struct egress_route *egress_routes(size_t *ret_n)
 {
-	struct egress_route *v = NULL, route;
+	struct egress_route *routes = NULL, route;
 	sw_autostrv char **lines = NULL;
 	sw_autofree char *text = NULL;
 	size_t cap = 0;
 
 	*ret_n = 0;
-	if (sw_read_file("/proc/net/route", ROUTES_MAX, &text, NULL, NULL) < 0)
+	if (sw_read_file("/proc/net/route", ROUTE_FILE_MAX_BYTES, &text, NULL, NULL) < 0)
 		return NULL;
 	lines = sw_strv_split(text, '\n');
 	for (char **l = lines; *l != NULL; l++)
 		if (read_route(*l, &route)) {
-			sw_grow(v, cap, *ret_n + 1);
-			v[(*ret_n)++] = route;
+			sw_grow(routes, cap, *ret_n + 1);
+			routes[(*ret_n)++] = route;
 		}
-	return v;
+	return routes;
 }
 
 /**
- * Returns the first route that overlaps the subnet. Considers only routes through the interface `gate_link` if
- * `via_gate` is set, and only the other routes if not.
+ * Returns the first route that overlaps the subnet. Considers only routes through `gate_link` if `via_gate` is set, and only routes through other interfaces otherwise.
  */
-static const struct egress_route *find_route(const struct egress_route *r, size_t n,
+static const struct egress_route *find_route(const struct egress_route *routes, size_t n,
 					     uint32_t address, unsigned prefix,
 					     const char *gate_link, bool via_gate)
 {
 	for (size_t i = 0; i < n; i++)
-		if (sw_streq(r[i].interface, gate_link) == via_gate &&
-		    cidr_overlaps(r[i].address, r[i].prefix, address, prefix))
-			return &r[i];
+		if (sw_streq(routes[i].interface, gate_link) == via_gate &&
+		    cidr_overlaps(routes[i].address, routes[i].prefix, address, prefix))
+			return &routes[i];
 	return NULL;
 }
 
-void egress_choose(const char *last, const char *gate_link, const struct egress_route *r, size_t n,
-		   char ret[EGRESS_TEXT_SIZE])
+void egress_choose(const char *last, const char *gate_link, const struct egress_route *routes,
+		   size_t n, char ret[EGRESS_TEXT_SIZE])
 {
 	uint32_t address;
 	unsigned prefix;
 
 	if (last != NULL && cidr_parse(last, &address, &prefix, NULL) == 0 &&
-	    (find_route(r, n, address, prefix, gate_link, true) != NULL ||
-	     find_route(r, n, address, prefix, gate_link, false) == NULL)) {
+	    (find_route(routes, n, address, prefix, gate_link, true) != NULL ||
+	     find_route(routes, n, address, prefix, gate_link, false) == NULL)) {
 		snprintf(ret, EGRESS_TEXT_SIZE, "%s", last);
 		return;
 	}
 	for (size_t i = 0; i < SW_COUNT(ranges); i++)
-		for (unsigned k = ranges[i].from; k <= ranges[i].to; k++) {
-			snprintf(ret, EGRESS_TEXT_SIZE, "%u.%u.0.0/%d", ranges[i].first, k, PREFIX);
-			address = (uint32_t)ranges[i].first << 24 | k << 16;
-			if (find_route(r, n, address, PREFIX, gate_link, false) == NULL)
+		for (unsigned k = ranges[i].second_min; k <= ranges[i].second_max; k++) {
+			snprintf(ret, EGRESS_TEXT_SIZE, "%u.%u.0.0/%d", ranges[i].first_octet, k,
+				 PREFIX);
+			address = (uint32_t)ranges[i].first_octet << 24 | k << 16;
+			if (find_route(routes, n, address, PREFIX, gate_link, false) == NULL)
 				return;
 		}
 	/* No subnet is free, so use the first. The operator can configure a smaller one. */
-	snprintf(ret, EGRESS_TEXT_SIZE, "%u.%u.0.0/%d", ranges[0].first, ranges[0].from, PREFIX);
+	snprintf(ret, EGRESS_TEXT_SIZE, "%u.%u.0.0/%d", ranges[0].first_octet, ranges[0].second_min,
+		 PREFIX);
 }
 
 int egress_subnet(const char *dir, const char *gate_link, char ret[EGRESS_TEXT_SIZE],

@@ -185,10 +185,10 @@ int identity_write_managers(const char *dir, char *const *managers, struct sw_er
 	sw_autofree char *text = sw_strdup("");
 
 	for (; managers != NULL && *managers != NULL; managers++) {
-		char *more = sw_asprintf("%s%s\n", text, *managers);
+		char *extended = sw_asprintf("%s%s\n", text, *managers);
 
 		free(text);
-		text = more;
+		text = extended;
 	}
 	return write_text_file(dir, "managers", text, 0644, 0, err);
 }
@@ -217,12 +217,12 @@ char **identity_add_manager(char **managers, const char *address)
 
 bool identity_set_managers(struct identity *id, char *const *managers, size_t n)
 {
-	size_t same = 0;
+	size_t n_equal = 0;
 
-	while (same < n && id->managers != NULL && id->managers[same] != NULL &&
-	       sw_streq(id->managers[same], managers[same]))
-		same++;
-	if (same == n && sw_strv_len(id->managers) == n)
+	while (n_equal < n && id->managers != NULL && id->managers[n_equal] != NULL &&
+	       sw_streq(id->managers[n_equal], managers[n_equal]))
+		n_equal++;
+	if (n_equal == n && sw_strv_len(id->managers) == n)
 		return false;
 	sw_strv_free(id->managers);
 	id->managers = NULL;

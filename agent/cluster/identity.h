@@ -1,5 +1,5 @@
 /**
- * This node's certificate, and what the node knows about its cluster, stored under STATE/identity.
+ * This node's certificate, key and cluster addresses, stored under STATE/identity.
  *
  * There is one struct identity, which the parts of the agent share. It is read and changed on the loop only.
  */

@@ -4,15 +4,15 @@
 
 #include <stddef.h>
 
-static const char *choose_manager(const struct manager_choice *c, char *const *from,
+static const char *choose_manager(const struct manager_choice *c, char *const *candidates,
 				  struct sw_rand *r)
 {
 	const char *chosen = NULL;
 	size_t n = 0;
 
-	for (; from != NULL && *from != NULL; from++)
-		if (!sw_strv_has(c->failed, *from) && sw_rand_below(r, ++n) == 0)
-			chosen = *from;
+	for (; candidates != NULL && *candidates != NULL; candidates++)
+		if (!sw_strv_has(c->failed, *candidates) && sw_rand_below(r, ++n) == 0)
+			chosen = *candidates;
 	return chosen;
 }
 

@@ -1,7 +1,6 @@
 /*
  * Runs swarm-managerd as an unprivileged child in its own session while this node is a manager. The
- * manager outlives the agent, and the next agent finds it by a pid file and the program's name. If
- * it ends unexpectedly, it is restarted after a back-off.
+ * manager outlives the agent, and the next agent finds it by a pid file and the program's name. If the manager exits unexpectedly, it is restarted after a back-off.
  */
 #include "agent/cluster/managerd.h"
 
@@ -90,7 +89,7 @@ static void wipe_work(struct sw_job *j)
 	(void)!sw_remove_tree(m->env.manager_dir, &m->wipe_err);
 }
 
-static void wipe_done(struct sw_job *j);
+static void managerd_on_wiped(struct sw_job *j);
 
 static void handle_exit(struct managerd *m)
 {
@@ -103,7 +102,8 @@ static void handle_exit(struct managerd *m)
 	if (m->wipe) { /* `stopping` delays the next start */
 		m->wipe = false;
 		m->wiping = true;
-		sw_job_start_dedicated(&m->wipe_job, m->env.loop, NULL, wipe_work, wipe_done);
+		sw_job_start_dedicated(&m->wipe_job, m->env.loop, NULL, wipe_work,
+				       managerd_on_wiped);
 		return;
 	}
 	m->stopped = NULL;
@@ -125,7 +125,7 @@ static void handle_exit(struct managerd *m)
 	m->stopping = false;
 }
 
-static void wipe_done(struct sw_job *j)
+static void managerd_on_wiped(struct sw_job *j)
 {
 	struct managerd *m = container_of(j, struct managerd, wipe_job);
 
@@ -148,14 +148,14 @@ static void managerd_on_poll_closed(uv_handle_t *h)
 static void managerd_on_pidfd(uv_poll_t *p, int status, int events)
 {
 	struct managerd *m = container_of(p, struct managerd, poll);
-	int st;
+	int wait_status;
 
 	(void)status;
 	(void)events;
 	/* A manager that we took over is not our child, and init reaps it. */
-	m->status = waitpid(m->pid, &st, WNOHANG) != m->pid ? -1
-		    : WIFEXITED(st)                         ? WEXITSTATUS(st)
-							    : 128 + WTERMSIG(st);
+	m->status = waitpid(m->pid, &wait_status, WNOHANG) != m->pid ? -1
+		    : WIFEXITED(wait_status)                         ? WEXITSTATUS(wait_status)
+								     : 128 + WTERMSIG(wait_status);
 	uv_close((uv_handle_t *)p, managerd_on_poll_closed);
 }
 
@@ -188,18 +188,18 @@ static char **build_arguments(const struct managerd *m)
 		e->program,      "--state-dir", e->manager_dir, "--identity-dir",
 		e->identity_dir, "--socket",    sock,           "--listen",
 		e->id->listen,   "--advertise", advertise};
-	char **v = NULL;
+	char **argv = NULL;
 
 	for (size_t i = 0; i < SW_COUNT(fixed); i++)
-		v = sw_strv_add(v, fixed[i]);
-	return v;
+		argv = sw_strv_add(argv, fixed[i]);
+	return argv;
 }
 
-static char **add_join_options(char **v, char *const *managers)
+static char **add_join_options(char **argv, char *const *managers)
 {
 	for (; managers != NULL && *managers != NULL; managers++)
-		v = sw_strv_add(sw_strv_add(v, "--join"), *managers);
-	return v;
+		argv = sw_strv_add(sw_strv_add(argv, "--join"), *managers);
+	return argv;
 }
 
 /* ---- taking over ---- */
@@ -221,26 +221,25 @@ static bool is_managerd(pid_t pid)
 	return name != NULL && sw_after(name, "/swarm-managerd") != NULL;
 }
 
-/* Whether the process has the options that a new one would get: the address of this host may have changed. The path of
- * the program does not matter. */
+/* Whether the process has the options that a new one would get. They differ if this host's address has changed. The program's path is ignored. */
 static bool has_current_arguments(const struct managerd *m, pid_t pid)
 {
 	sw_autofree char *path = sw_asprintf("/proc/%d/cmdline", (int)pid);
 	sw_autofree char *text = NULL;
-	char **want = build_arguments(m);
-	size_t n = 0, at = 0, i = 1;
+	char **expected = build_arguments(m);
+	size_t n = 0, offset = 0, i = 1;
 
 	if (sw_read_file(path, 1 << 20, &text, &n, NULL) != 0)
 		n = 0;
 	else
-		at = strlen(text) + 1;
-	while (want[i] != NULL && at < n && sw_streq(want[i], text + at)) {
-		at += strlen(text + at) + 1;
+		offset = strlen(text) + 1;
+	while (expected[i] != NULL && offset < n && sw_streq(expected[i], text + offset)) {
+		offset += strlen(text + offset) + 1;
 		i++;
 	}
-	bool same = want[i] == NULL;
+	bool same = expected[i] == NULL;
 
-	sw_strv_free(want);
+	sw_strv_free(expected);
 	return same;
 }
 
@@ -403,7 +402,7 @@ void managerd_stop(struct managerd *m, bool wipe, void (*cb)(void *), void *arg)
 	m->stopped_arg = arg;
 	m->stopping = true;
 	if (m->wiping)
-		return; /* wipe_done calls handle_exit */
+		return; /* managerd_on_wiped calls handle_exit */
 	if (m->pid == 0 && !adopt_managerd(m)) {
 		handle_exit(m);
 		return;

@@ -1,5 +1,5 @@
 /**
- * Runs swarm-managerd while the node's role is manager, and restarts it when it ends.
+ * Runs swarm-managerd while the node's role is manager, and restarts it when it exits.
  *
  * The manager outlives the agent, and the next agent takes it over. If the agent was stopped
  * gracefully, as in an upgrade, the manager still runs the previous release and must restart, too

@@ -62,19 +62,19 @@ static void renew_on_manager_stopped(void *arg)
  * The role in the certificate decides whether the manager runs. On a worker, the manager is stopped
  * and its state is deleted, so that it joins as a new member after a later promotion.
  */
-static void follow_role(const struct renew_env *e)
+static void follow_role(const struct renew_env *env)
 {
-	if (e->id->role == PB__NODE_ROLE__MANAGER) {
-		if (managerd_is_wanted(e->managerd))
-			managerd_reload(e->managerd);
+	if (env->id->role == PB__NODE_ROLE__MANAGER) {
+		if (managerd_is_wanted(env->managerd))
+			managerd_reload(env->managerd);
 		else
-			managerd_start(e->managerd);
-	} else if (managerd_is_wanted(e->managerd)) {
-		managerd_stop(e->managerd, true, renew_on_manager_stopped, NULL);
+			managerd_start(env->managerd);
+	} else if (managerd_is_wanted(env->managerd)) {
+		managerd_stop(env->managerd, true, renew_on_manager_stopped, NULL);
 	}
 }
 
-static void renewal_end(struct renewal *r)
+static void renewal_free(struct renewal *r)
 {
 	if (r->key != NULL)
 		pki_free_key(r->key);
@@ -92,13 +92,13 @@ static void retry_later(struct renew *r)
 	sw_timer_set(&r->timer, sw_backoff_next(&r->backoff, r->env.rand));
 }
 
-static void renewal_fail(struct renewal *r, const char *what, const struct sw_error *err)
+static void renewal_fail(struct renewal *r, const char *message, const struct sw_error *err)
 {
-	sw_warn(what, SW_ERR(err));
+	sw_warn(message, SW_ERR(err));
 	if (r->manager != NULL)
 		manager_choice_failed(&r->owner->choice, r->manager);
 	retry_later(r->owner);
-	renewal_end(r);
+	renewal_free(r);
 }
 
 static void write_work(struct sw_job *j)
@@ -112,44 +112,44 @@ static void write_work(struct sw_job *j)
 
 static void schedule_renewal(struct renew *r);
 
-static void write_done(struct sw_job *j)
+static void renewal_on_written(struct sw_job *j)
 {
 	struct renewal *r = container_of(j, struct renewal, job);
 	struct renew *owner = r->owner;
-	const struct renew_env *e = &owner->env;
+	const struct renew_env *env = &owner->env;
 	bool roots_only = r->roots_only;
 
-	if (!identity_in_cluster(e->id)) { /* the node left meanwhile: remove the new files */
+	if (!identity_in_cluster(env->id)) { /* the node left meanwhile: remove the new files */
 		SW_MAY_BLOCK();
-		if (e->id->cert == NULL)
-			(void)!identity_remove(e->id, e->identity_dir, &r->err);
-		renewal_end(r);
+		if (env->id->cert == NULL)
+			(void)!identity_remove(env->id, env->identity_dir, &r->err);
+		renewal_free(r);
 		return;
 	}
 	if (r->err.code == 0)
-		(void)!identity_set_credentials(e->id, take_ptr(&r->cert), take_ptr(&r->key),
+		(void)!identity_set_credentials(env->id, take_ptr(&r->cert), take_ptr(&r->key),
 						take_ptr(&r->ca), &r->err);
 	if (r->err.code == 0)
-		(void)!rpc_tls_renew(*e->tls, e->id->cert, e->id->key, e->id->ca, &r->err);
+		(void)!rpc_tls_renew(*env->tls, env->id->cert, env->id->key, env->id->ca, &r->err);
 	if (r->err.code != 0) {
 		renewal_fail(r, "certificate not installed", &r->err);
 		return;
 	}
-	renewal_end(r);
+	renewal_free(r);
 	owner->distrusted = false;
 	manager_choice_reset(&owner->choice);
 	if (roots_only)
 		sw_info("root certificates changed");
 	else
-		sw_info("certificate renewed", SW_INT("not_after_ms", e->id->not_after_ms));
-	follow_role(e);
-	e->roots_changed(e->arg);
+		sw_info("certificate renewed", SW_INT("not_after_ms", env->id->not_after_ms));
+	follow_role(env);
+	env->roots_changed(env->arg);
 	schedule_renewal(owner);
 }
 
 static void install_certificate(struct renewal *r)
 {
-	sw_job_start(&r->job, r->owner->env.loop, NULL, write_work, write_done);
+	sw_job_start(&r->job, r->owner->env.loop, NULL, write_work, renewal_on_written);
 }
 
 /* Returns a copy of the roots that the managers last sent, or else of this node's stored roots. */
@@ -162,13 +162,13 @@ static void renew_on_issued(const ProtobufCMessage *reply, const struct sw_error
 {
 	const Pb__IssueReply *m = (const Pb__IssueReply *)reply;
 	struct renewal *r = arg;
-	const struct renew_env *e = &r->owner->env;
+	const struct renew_env *env = &r->owner->env;
 
-	if (!identity_in_cluster(e->id)) {
-		renewal_end(r);
+	if (!identity_in_cluster(env->id)) {
+		renewal_free(r);
 	} else if (status->code == SW_EREVOKED) {
-		renewal_end(r);
-		e->removed(e->arg);
+		renewal_free(r);
+		env->removed(env->arg);
 	} else if (m == NULL) {
 		renewal_fail(r, "certificate not renewed", status);
 	} else {
@@ -184,10 +184,10 @@ static void renew_on_issued(const ProtobufCMessage *reply, const struct sw_error
  */
 static struct rpc_channel *open_channel(struct renewal *renewal)
 {
-	const struct renew_env *e = &renewal->owner->env;
-	const char *manager = manager_choice_next(&renewal->owner->choice, e->id->managers,
-						  e->id->fallbacks, e->rand);
-	struct rpc_tls *tls = manager != NULL ? rpc_tls_new(NULL, NULL, e->id->ca, NULL) : NULL;
+	const struct renew_env *env = &renewal->owner->env;
+	const char *manager = manager_choice_next(&renewal->owner->choice, env->id->managers,
+						  env->id->fallbacks, env->rand);
+	struct rpc_tls *tls = manager != NULL ? rpc_tls_new(NULL, NULL, env->id->ca, NULL) : NULL;
 
 	if (tls == NULL)
 		return NULL;
@@ -197,10 +197,10 @@ static struct rpc_channel *open_channel(struct renewal *renewal)
 		.tls = tls,
 		.connect_ms = CONNECT_MS,
 		.fail_fast = true,
-		.admit = e->trust,
-		.arg = e->arg,
+		.admit = env->trust,
+		.arg = env->arg,
 	};
-	renewal->channel = rpc_channel_new(e->loop, &o);
+	renewal->channel = rpc_channel_new(env->loop, &o);
 	rpc_tls_unref(tls);
 	return renewal->channel;
 }
@@ -210,8 +210,7 @@ static bool is_signed_by_old_root(const struct renew *r)
 	return r->roots != NULL && !pki_is_signed_by(r->env.id->cert, r->roots);
 }
 
-/* Whether managers accept the certificate only for its renewal. It is then included in the request,
- * which is signed with its key. */
+/* Whether the certificate is expired or untrusted. If so, it is sent inside the renewal request, which is signed with the certificate's key. */
 static bool is_unusable(const struct renew *r)
 {
 	return r->distrusted || !identity_is_valid(r->env.id, sw_wall_ms());
@@ -220,14 +219,14 @@ static bool is_unusable(const struct renew *r)
 /* Creates the key and the signing request. During a root rotation the existing key is reused. If
  * the agent is killed before it writes the new certificate, the old one may no longer be trusted
  * when it restarts, and the managers can then recognize the node only by its key. */
-static int make_request(struct renewal *renewal, Pb__IssueRequest *q, char **ret_csr,
+static int make_request(struct renewal *renewal, Pb__IssueRequest *request, char **ret_csr,
 			struct sw_error *err)
 {
 	const struct identity *id = renewal->owner->env.id;
 	int rc;
 
 	if (is_unusable(renewal->owner))
-		q->expired = (ProtobufCBinaryData){strlen(id->cert), (uint8_t *)id->cert};
+		request->expired = (ProtobufCBinaryData){strlen(id->cert), (uint8_t *)id->cert};
 	if (is_unusable(renewal->owner) || is_signed_by_old_root(renewal->owner)) {
 		renewal->key = sw_strdup(id->key);
 		rc = pki_request(renewal->key, ret_csr, err);
@@ -235,15 +234,15 @@ static int make_request(struct renewal *renewal, Pb__IssueRequest *q, char **ret
 		rc = pki_new_request(&renewal->key, ret_csr, err);
 	}
 	if (rc == 0)
-		q->csr = (ProtobufCBinaryData){strlen(*ret_csr), (uint8_t *)*ret_csr};
+		request->csr = (ProtobufCBinaryData){strlen(*ret_csr), (uint8_t *)*ret_csr};
 	return rc;
 }
 
 static void request_renewal(struct renew *r)
 {
-	Pb__IssueRequest q = PB__ISSUE_REQUEST__INIT;
+	Pb__IssueRequest request = PB__ISSUE_REQUEST__INIT;
 	sw_autofree char *csr = NULL;
-	struct rpc_channel *c;
+	struct rpc_channel *channel;
 	struct sw_error err;
 	struct renewal *renewal;
 
@@ -251,14 +250,14 @@ static void request_renewal(struct renew *r)
 		return;
 	r->renewal = renewal = sw_new(struct renewal);
 	renewal->owner = r;
-	c = is_unusable(r) ? open_channel(renewal) : session_channel(r->env.session);
-	if (c == NULL) {
+	channel = is_unusable(r) ? open_channel(renewal) : session_channel(r->env.session);
+	if (channel == NULL) {
 		retry_later(r);
-		renewal_end(renewal);
-	} else if (make_request(renewal, &q, &csr, &err) != 0) {
+		renewal_free(renewal);
+	} else if (make_request(renewal, &request, &csr, &err) != 0) {
 		renewal_fail(renewal, "no signing request", &err);
 	} else {
-		rpc_unary(c, &issue_method, &q.base, CALL_MS, renew_on_issued, renewal);
+		rpc_unary(channel, &issue_method, &request.base, CALL_MS, renew_on_issued, renewal);
 	}
 }
 
@@ -309,8 +308,7 @@ static void schedule_renewal(struct renew *r)
 	arm_renewal_timer(r);
 }
 
-/* Wall clocks can jump and hosts can sleep, so the time is checked every minute. This also runs after a failure or a
- * change of role. */
+/* Wall clocks can jump and hosts can sleep, so the time is checked every minute. The timer also fires after a failure or a change of role. */
 static void renew_on_timer(struct sw_timer *t)
 {
 	struct renew *r = container_of(t, struct renew, timer);

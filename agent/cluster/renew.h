@@ -40,7 +40,7 @@ struct renew *renew_new(const struct renew_env *env);
 void renew_start(struct renew *r);
 /** Requests a certificate for the role that the managers have assigned to this node. */
 void renew_role(struct renew *r, Pb__NodeRole role);
-/** Records the root certificates (PEM) that the managers trust. They sign with the first one. */
+/** Records the root certificates (PEM) that the managers trust. The first one signs new certificates. */
 void renew_roots(struct renew *r, const ProtobufCBinaryData *roots);
 /** Requests a new certificate. Call this when a manager does not trust the root that signed our
  * certificate. */

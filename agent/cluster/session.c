@@ -1,6 +1,6 @@
 /*
  * The stream to a manager, chosen with manager_choice.h. If it breaks, another manager is tried after a
- * back-off. Without a stream, or while it is full, the latest status of each task waits here.
+ * back-off. Without a stream, or while it is full, the latest status of each task is queued here.
  */
 #include "agent/cluster/session.h"
 
@@ -18,12 +18,12 @@
 
 /* The size limit for assignments that arrive in parts: they include all secrets and configs of the
  * node's tasks. */
-#define MAX_ASSIGNMENTS ((size_t)1 << 30)
+#define ASSIGNMENTS_MAX_BYTES ((size_t)1 << 30)
 
 /* BACKOFF_MAX_MS is short because, when the managers return, this node must reach them before a new
  * leader marks it as down.
  */
-enum { BACKOFF_FIRST_MS = 100, BACKOFF_MAX_MS = 2000, BATCH = 1000 };
+enum { BACKOFF_FIRST_MS = 100, BACKOFF_MAX_MS = 2000, STATUS_BATCH_MAX = 1000 };
 
 static const struct rpc_method session_method = {"/swarm.v1.Dispatch/Session",
 						 &pb__agent_message__descriptor,
@@ -42,21 +42,21 @@ struct session {
 	struct session_env env;
 	struct rpc_channel *channel;
 	struct rpc_stream *stream;
-	char *manager; /* the manager that the channel goes to */
+	char *manager; /* the address that `channel` connects to */
 	struct manager_choice choice;
 	bool running, attached; /* `attached` is set once the manager has answered */
 	uint64_t detached_ms;   /* when the last session ended, or 0 if there has been none */
 	uint64_t heartbeat_ms;
 	/*
-	 * The newest cluster state that managers have sent to this node. It is 0 while unknown,
+	 * The version of the newest cluster state that managers have sent to this node. It is 0 while unknown,
 	 * because an earlier agent may have seen a newer state than its records show; the manager
 	 * then asks the leader.
 	 */
-	uint64_t seen;
+	uint64_t seen_version;
 	struct sw_buf parts;  /* parts of assignments, until the last has arrived */
 	struct omap statuses; /* (task, 0) -> Pb__TaskStatus to be sent */
 	struct omap acks;     /* (network, 0) -> struct ack */
-	struct sw_timer retry, beat;
+	struct sw_timer retry, heartbeat;
 	struct sw_later flush;
 	struct sw_backoff backoff;
 	bool description_changed; /* the managers need a new hello */
@@ -78,9 +78,10 @@ static void fill_statuses(struct session *s, Pb__AgentMessage *m)
 {
 	struct omap_iter it = omap_begin(&s->statuses);
 
-	m->statuses = sw_new_n(Pb__TaskStatus *, BATCH);
-	for (Pb__TaskStatus *st; m->n_statuses < BATCH && (st = omap_next(&it)) != NULL;)
-		m->statuses[m->n_statuses++] = st;
+	m->statuses = sw_new_n(Pb__TaskStatus *, STATUS_BATCH_MAX);
+	for (Pb__TaskStatus *status;
+	     m->n_statuses < STATUS_BATCH_MAX && (status = omap_next(&it)) != NULL;)
+		m->statuses[m->n_statuses++] = status;
 }
 
 static void fill_acks(struct session *s, Pb__AgentMessage *m)
@@ -145,9 +146,9 @@ void session_describe(struct session *s)
 	sw_later_call(&s->flush);
 }
 
-static void session_on_beat(struct sw_timer *t)
+static void session_on_heartbeat(struct sw_timer *t)
 {
-	struct session *s = container_of(t, struct session, beat);
+	struct session *s = container_of(t, struct session, heartbeat);
 
 	if (s->stream == NULL)
 		return;
@@ -161,9 +162,10 @@ static void session_on_writable(struct rpc_stream *stream, void *arg)
 	session_on_flush(&((struct session *)arg)->flush);
 }
 
-void session_status(struct session *s, const Pb__TaskStatus *st)
+void session_status(struct session *s, const Pb__TaskStatus *status)
 {
-	Pb__TaskStatus *old = omap_set(&s->statuses, omap_id(st->task_id), msg_clone(&st->base));
+	Pb__TaskStatus *old =
+		omap_set(&s->statuses, omap_id(status->task_id), msg_clone(&status->base));
 
 	msg_free(old != NULL ? &old->base : NULL);
 	sw_later_call(&s->flush);
@@ -190,7 +192,7 @@ static void save_work(struct sw_job *j)
 	(void)!identity_write_managers(s->env.identity_dir, s->saving, &s->save_err);
 }
 
-static void save_done(struct sw_job *j);
+static void session_on_saved(struct sw_job *j);
 
 /* Only one write runs at a time; the next one saves the latest list. */
 static void save_managers(struct session *s)
@@ -201,10 +203,10 @@ static void save_managers(struct session *s)
 	s->save_err = (struct sw_error){0};
 	for (char **m = s->env.id->managers; m != NULL && *m != NULL; m++)
 		s->saving = sw_strv_add(s->saving, *m);
-	sw_job_start(&s->save_job, s->env.loop, NULL, save_work, save_done);
+	sw_job_start(&s->save_job, s->env.loop, NULL, save_work, session_on_saved);
 }
 
-static void save_done(struct sw_job *j)
+static void session_on_saved(struct sw_job *j)
 {
 	struct session *s = container_of(j, struct session, save_job);
 
@@ -224,8 +226,8 @@ static void update_managers(struct session *s, const Pb__ManagerMessage *m)
 
 static void apply_assignments(struct session *s, const Pb__Assignments *m)
 {
-	if (m->version > s->seen)
-		s->seen = m->version;
+	if (m->version > s->seen_version)
+		s->seen_version = m->version;
 	s->env.assign(s->env.arg, m);
 }
 
@@ -234,12 +236,12 @@ static void drop_parts(struct session *s)
 	if (s->parts.data != NULL)
 		explicit_bzero(s->parts.data, s->parts.len);
 	sw_buf_fini(&s->parts);
-	s->parts = (struct sw_buf)SW_BUF_INIT(MAX_ASSIGNMENTS);
+	s->parts = (struct sw_buf)SW_BUF_INIT(ASSIGNMENTS_MAX_BYTES);
 }
 
 static void receive_part(struct session *s, const Pb__ManagerMessage *m)
 {
-	Pb__Assignments *all;
+	Pb__Assignments *assignments;
 
 	if (!sw_buf_add(&s->parts, m->assignments_part.data, m->assignments_part.len)) {
 		sw_warn("assignments are too large", SW_INT("bytes", s->parts.len));
@@ -248,15 +250,15 @@ static void receive_part(struct session *s, const Pb__ManagerMessage *m)
 	}
 	if (!m->last_part)
 		return;
-	all = msg_unpack(&pb__assignments__descriptor, s->parts.data, s->parts.len);
+	assignments = msg_unpack(&pb__assignments__descriptor, s->parts.data, s->parts.len);
 	drop_parts(s);
-	if (all == NULL) {
+	if (assignments == NULL) {
 		sw_warn("assignments can't be decoded");
 		rpc_stream_cancel(s->stream);
 		return;
 	}
-	apply_assignments(s, all);
-	msg_free(&all->base);
+	apply_assignments(s, assignments);
+	msg_free(&assignments->base);
 }
 
 static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage *msg, void *arg)
@@ -279,7 +281,7 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 	}
 	if (m->heartbeat_ms != 0 && m->heartbeat_ms != s->heartbeat_ms) {
 		s->heartbeat_ms = m->heartbeat_ms;
-		sw_timer_set(&s->beat, 0);
+		sw_timer_set(&s->heartbeat, 0);
 	}
 	update_managers(s, m);
 	if (m->roster != NULL)
@@ -309,7 +311,7 @@ static void drop_channel(struct session *s)
 	s->channel = NULL;
 	s->attached = false;
 	drop_parts(s);
-	sw_timer_stop(&s->beat);
+	sw_timer_stop(&s->heartbeat);
 	if (c == NULL)
 		return;
 	rpc_channel_close(c, NULL, NULL);
@@ -347,7 +349,7 @@ static bool send_hello(struct session *s)
 	bool ok;
 
 	h.description = s->env.describe(s->env.arg);
-	h.seen = s->seen;
+	h.seen = s->seen_version;
 	m.hello = &h;
 	m.heartbeat = true;
 	ok = rpc_stream_send(s->stream, &m.base);
@@ -375,7 +377,7 @@ static void dial(struct session *s)
 		.tls = *s->env.tls,
 		.max_message = 16 << 20,
 		.connect_ms = 2000,
-		/* If a manager's host dies, this node must attach to another before it counts as down itself. */
+		/* If a manager's host dies, this node must attach to another before the node is marked as down. */
 		.keepalive_ms = 1000,
 		.fail_fast = true, /* the next attempt uses another manager */
 		.admit = s->env.trust,
@@ -386,7 +388,7 @@ static void dial(struct session *s)
 	/* The queue is empty, so the first message fits. */
 	if (!send_hello(s))
 		rpc_stream_cancel(s->stream);
-	sw_timer_set(&s->beat, s->heartbeat_ms / 2);
+	sw_timer_set(&s->heartbeat, s->heartbeat_ms / 2);
 }
 
 static void session_on_retry(struct sw_timer *t)
@@ -405,7 +407,7 @@ void session_start(struct session *s)
 void session_stop(struct session *s)
 {
 	s->running = false;
-	s->seen = 0; /* the next cluster is a different one */
+	s->seen_version = 0; /* the next cluster is a different one */
 	sw_timer_stop(&s->retry);
 	if (s->stream != NULL)
 		rpc_stream_cancel(s->stream);
@@ -430,7 +432,7 @@ struct session *session_new(const struct session_env *env)
 	drop_parts(s);
 	s->backoff = (struct sw_backoff){.first_ms = BACKOFF_FIRST_MS, .max_ms = BACKOFF_MAX_MS};
 	sw_timer_init(&s->retry, env->loop, NULL, session_on_retry);
-	sw_timer_init(&s->beat, env->loop, NULL, session_on_beat);
+	sw_timer_init(&s->heartbeat, env->loop, NULL, session_on_heartbeat);
 	sw_later_init(&s->flush, env->loop, NULL, session_on_flush);
 	return s;
 }

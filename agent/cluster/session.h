@@ -1,5 +1,5 @@
 /**
- * The stream to a manager: receives assignments and sends statuses. It is kept up while the node is in a
+ * The stream to a manager: receives assignments and sends statuses. It is kept open while the node is in a
  * cluster: if it breaks, another manager is tried after a back-off.
  *
  * A single instance lasts for the life of the program. Callbacks fire on the loop; only `describe` is also called
@@ -23,7 +23,7 @@ struct session_env {
 	struct identity *id; /* the session updates the list of managers, in memory and on disk */
 	const char *identity_dir;
 	struct rpc_tls *const *tls; /* *tls is NULL until this node first joins */
-	/** Checks a manager before assignments are taken from it (rpc_channel_options.admit). */
+	/** Checks a manager before assignments are accepted from it (rpc_channel_options.admit). */
 	int (*trust)(void *arg, struct rpc_peer *manager, struct sw_error *err);
 	/** Describes this host as it is now; the session frees the result. */
 	Pb__NodeDescription *(*describe)(void *arg);

@@ -13,7 +13,7 @@ struct trust *trust_new(void);
 void trust_free(struct trust *t);
 /**
  * Replaces the whole table with the roster `m`. Returns false and ignores `m` if it is older than
- * our table. `server` (may be NULL) checks its connections again.
+ * our table. The connections of `server` (may be NULL) are checked again.
  */
 bool trust_set_roster(struct trust *t, const Pb__Roster *m, struct rpc_server *server);
 /**
@@ -26,7 +26,6 @@ int trust_manager(const struct trust *t, const struct rpc_peer *manager,
 /**
  * Implements rpc_server_options.admit. Returns SW_EAUTH if the peer was removed. A demoted node that
  * still has a manager's certificate is treated as a worker, so that it can't make
- * calls on behalf of others. Operators are refused, because only managers know who the operators
- * are. Operators' calls must go through a manager.
+ * calls on behalf of others. Operators are refused: their calls must go through a manager, because only managers have the list of operators.
  */
 int trust_admit(const struct trust *t, struct rpc_peer *peer, struct sw_error *err) SW_MUST_CHECK;

@@ -64,14 +64,14 @@ static void turn_on_timer(struct sw_timer *timer)
 {
 	struct turn *t = container_of(timer, struct turn, timer);
 	struct rpc_channel *c = session_channel(t->session);
-	Pb__TurnRequest q = PB__TURN_REQUEST__INIT;
+	Pb__TurnRequest request = PB__TURN_REQUEST__INIT;
 
 	if (!managerd_is_outdated(t->managerd))
 		return;
 	if (c == NULL)
 		wait_for_leader(t, "no manager answers");
 	else
-		rpc_unary(c, &turn_method, &q.base, CALL_MS, turn_on_reply, t);
+		rpc_unary(c, &turn_method, &request.base, CALL_MS, turn_on_reply, t);
 }
 
 void turn_check(struct turn *t)

@@ -29,7 +29,7 @@ enum { FILE_MAX = 4 << 20, MANAGER_PORT = 2377, VXLAN_PORT = 4789, STATE_LISTEN 
 /* ---- ports ---- */
 
 /** Searches a file such as /proc/net/tcp for a socket on the port. Returns its inode, or 0. */
-static uint64_t find_socket(const char *path, unsigned port, bool listens)
+static uint64_t find_socket(const char *path, unsigned port, bool listening_only)
 {
 	sw_autofree char *text = NULL;
 	sw_autostrv char **lines = NULL;
@@ -43,7 +43,7 @@ static uint64_t find_socket(const char *path, unsigned port, bool listens)
 
 		if (sscanf(*l, " %*d: %*[0-9A-F]:%x %*[0-9A-F]:%*x %x %*s %*s %*s %*u %*u %" SCNu64,
 			   &local_port, &state, &inode) == 3 &&
-		    local_port == port && (!listens || state == STATE_LISTEN))
+		    local_port == port && (!listening_only || state == STATE_LISTEN))
 			return inode;
 	}
 	return 0;
@@ -57,11 +57,11 @@ static bool process_has_open_file(const char *pid, const char *wanted)
 	struct dirent *e;
 
 	while (dir != NULL && !found && (e = readdir(dir)) != NULL) {
-		char to[64];
-		ssize_t n = readlinkat(dirfd(dir), e->d_name, to, sizeof to - 1);
+		char target[64];
+		ssize_t n = readlinkat(dirfd(dir), e->d_name, target, sizeof target - 1);
 
-		to[n > 0 ? n : 0] = 0;
-		found = sw_streq(to, wanted);
+		target[n > 0 ? n : 0] = 0;
+		found = sw_streq(target, wanted);
 	}
 	if (dir != NULL)
 		closedir(dir);
@@ -115,25 +115,25 @@ static void read_port(struct host_port *p, unsigned number, bool udp, const char
 		p->user = sw_strdup(kernel_name);
 }
 
-static void read_ports(const struct host_query *q, struct host_facts *f)
+static void read_ports(const struct host_query *query, struct host_facts *facts)
 {
-	const char *listen = !sw_is_empty(q->request->listen) ? q->request->listen : q->listen;
-	unsigned vxlan = q->request->vxlan_port != 0 ? q->request->vxlan_port : VXLAN_PORT;
+	const char *listen =
+		!sw_is_empty(query->request->listen) ? query->request->listen : query->listen;
+	unsigned vxlan = query->request->vxlan_port != 0 ? query->request->vxlan_port : VXLAN_PORT;
 
-	f->listen_given = listen != NULL;
-	read_port(&f->ports[HOST_PORT_MANAGER],
+	facts->listen_given = listen != NULL;
+	read_port(&facts->ports[HOST_PORT_MANAGER],
 		  host_port(listen != NULL ? listen : "", MANAGER_PORT), false, "the kernel");
-	read_port(&f->ports[HOST_PORT_NODE], q->peer_port, false, "the kernel");
+	read_port(&facts->ports[HOST_PORT_NODE], query->peer_port, false, "the kernel");
 	/* The kernel shares this port between VXLAN devices, such as Docker's and ours. */
-	read_port(&f->ports[HOST_PORT_VXLAN], vxlan, true, NULL);
-	read_port(&f->ports[HOST_PORT_WIREGUARD], WIREGUARD_PORT, true,
+	read_port(&facts->ports[HOST_PORT_VXLAN], vxlan, true, NULL);
+	read_port(&facts->ports[HOST_PORT_WIREGUARD], WIREGUARD_PORT, true,
 		  "another WireGuard interface");
 }
 
 /* ---- addresses ---- */
 
-/** Returns the name of the interface that has the address, or NULL unless the address is leased
- * (has a limited lifetime). */
+/** Returns the name of the interface that has the address, if the address is leased (has a limited lifetime), and NULL otherwise. */
 static char *find_leased_interface(uint32_t address)
 {
 	struct plan_state s = {0};
@@ -153,23 +153,23 @@ static char *find_leased_interface(uint32_t address)
 	return name;
 }
 
-static void read_address(const struct host_query *q, struct host_facts *f)
+static void read_address(const struct host_query *query, struct host_facts *facts)
 {
-	const char *given =
-		!sw_is_empty(q->request->advertise) ? q->request->advertise : q->advertise;
+	const char *given = !sw_is_empty(query->request->advertise) ? query->request->advertise
+								    : query->advertise;
 	struct sw_error err;
 	struct in_addr in;
 	char host[64];
 	unsigned port;
 
 	if (host_address(given, MANAGER_PORT, host, &port, &err) != 0)
-		f->address_error = sw_strdup(err.msg);
+		facts->address_error = sw_strdup(err.msg);
 	else if (given != NULL && strncmp(given, host, strlen(host)) == 0 &&
 		 inet_pton(AF_INET, host, &in) == 1)
-		f->leased_interface = find_leased_interface(ntohl(in.s_addr));
+		facts->leased_interface = find_leased_interface(ntohl(in.s_addr));
 }
 
-static void read_resolvers(struct host_facts *f)
+static void read_resolvers(struct host_facts *facts)
 {
 	sw_autofree char *text = NULL;
 	sw_autostrv char **lines = NULL;
@@ -181,29 +181,29 @@ static void read_resolvers(struct host_facts *f)
 		char address[64];
 
 		if (sscanf(*l, "nameserver %63s", address) == 1)
-			f->resolvers = sw_strv_add(f->resolvers, address);
+			facts->resolvers = sw_strv_add(facts->resolvers, address);
 	}
 }
 
 /* ---- kernel and disk ---- */
 
-/** Whether the controller is enabled. `text` is a list of names (cgroup v2) or, if `table` is set,
+/** Whether the controller is enabled. `text` is a list of names (cgroup v2) or, if `is_table` is set,
  * the contents of /proc/cgroups, where an enabled controller's line ends in 1. */
-static bool has_controller(const char *text, const char *name, bool table)
+static bool has_controller(const char *text, const char *name, bool is_table)
 {
-	sw_autostrv char **parts = sw_strv_split(text, table ? '\n' : ' ');
+	sw_autostrv char **parts = sw_strv_split(text, is_table ? '\n' : ' ');
 
 	for (char **p = parts; *p != NULL; p++) {
 		const char *rest = sw_after(*p, name);
 
-		if (rest != NULL && (table ? *rest == '\t' && sw_ends_with(rest, "\t1")
-					   : *rest == 0 || *rest == '\n'))
+		if (rest != NULL && (is_table ? *rest == '\t' && sw_ends_with(rest, "\t1")
+					      : *rest == 0 || *rest == '\n'))
 			return true;
 	}
 	return false;
 }
 
-static void read_controllers(struct host_facts *f)
+static void read_controllers(struct host_facts *facts)
 {
 	static const char *const names[] = {"memory", "cpu", "pids"};
 	sw_autofree char *text = NULL;
@@ -214,7 +214,8 @@ static void read_controllers(struct host_facts *f)
 		return;
 	for (size_t i = 0; i < SW_COUNT(names); i++)
 		if (!has_controller(text, names[i], is_v1))
-			f->missing_controllers = sw_strv_add(f->missing_controllers, names[i]);
+			facts->missing_controllers =
+				sw_strv_add(facts->missing_controllers, names[i]);
 }
 
 static int mount_overlay(const char *dir, struct sw_error *err)
@@ -239,22 +240,22 @@ static int mount_overlay(const char *dir, struct sw_error *err)
 }
 
 /* Uses a private mount namespace, so that nobody else sees the mount. */
-static void read_disk(const char *state_dir, struct host_facts *f)
+static void read_disk(const char *state_dir, struct host_facts *facts)
 {
 	sw_autofree char *dir = sw_asprintf("%s/check", state_dir), *filesystems = NULL;
 	struct sw_error err;
 	struct statvfs s;
 
-	f->state_dir = state_dir;
-	f->free_bytes = statvfs(state_dir, &s) == 0 ? (uint64_t)s.f_bavail * s.f_frsize : 0;
+	facts->state_dir = state_dir;
+	facts->free_bytes = statvfs(state_dir, &s) == 0 ? (uint64_t)s.f_bavail * s.f_frsize : 0;
 	if (unshare(CLONE_NEWNS) < 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) < 0)
 		return;
 	if (mount_overlay(dir, &err) < 0) {
 		if (sw_read_file("/proc/filesystems", FILE_MAX, &filesystems, NULL, NULL) == 0 &&
 		    strstr(filesystems, "\toverlay\n") == NULL)
-			f->missing_features = sw_strv_add(f->missing_features, "overlayfs");
+			facts->missing_features = sw_strv_add(facts->missing_features, "overlayfs");
 		else
-			f->overlay_error = sw_strdup(err.msg);
+			facts->overlay_error = sw_strdup(err.msg);
 	}
 	(void)!sw_remove_tree(dir, &err);
 }
@@ -268,40 +269,40 @@ struct collector {
 
 static void read_all_facts(void *arg)
 {
-	const struct host_query *q = ((struct collector *)arg)->query;
-	struct host_facts *f = ((struct collector *)arg)->facts;
+	const struct host_query *query = ((struct collector *)arg)->query;
+	struct host_facts *facts = ((struct collector *)arg)->facts;
 	struct timex clock = {0};
 	struct sw_error err;
 	char **missing_features;
 
-	/* libnftables can't wait for a descriptor above 1,023, and an agent has thousands. */
+	/* libnftables can't wait on a descriptor above 1023, and an agent may have thousands open. */
 	if (unshare(CLONE_FILES) == 0)
 		close_range(STDERR_FILENO + 1, ~0U, 0);
-	if (!f->is_member) {
-		read_ports(q, f);
-		read_address(q, f);
+	if (!facts->is_member) {
+		read_ports(query, facts);
+		read_address(query, facts);
 	}
-	f->routes = egress_routes(&f->n_routes);
-	read_resolvers(f);
-	read_controllers(f);
-	f->unsynchronised = adjtimex(&clock) == TIME_ERROR;
+	facts->routes = egress_routes(&facts->n_routes);
+	read_resolvers(facts);
+	read_controllers(facts);
+	facts->unsynchronised = adjtimex(&clock) == TIME_ERROR;
 	if (wireguard_check(&err) != 0)
-		f->encryption_error = sw_strdup(err.msg);
-	read_disk(q->state_dir, f);
-	net_check_kernel(&f->dropping, &missing_features);
+		facts->encryption_error = sw_strdup(err.msg);
+	read_disk(query->state_dir, facts);
+	net_check_kernel(&facts->dropping, &missing_features);
 	for (char **feature = missing_features; feature != NULL && *feature != NULL; feature++)
-		f->missing_features = sw_strv_add(f->missing_features, *feature);
+		facts->missing_features = sw_strv_add(facts->missing_features, *feature);
 	sw_strv_free(missing_features);
 }
 
-void host_facts_read(const struct host_query *q, struct host_facts *ret)
+void host_facts_read(const struct host_query *query, struct host_facts *ret)
 {
 	SW_BLOCKS();
-	struct collector collector = {q, ret};
+	struct collector collector = {query, ret};
 	uv_thread_t thread;
 
-	for (size_t i = 0; i < q->request->n_address_pools; i++)
-		ret->pools = sw_strv_add(ret->pools, q->request->address_pools[i]);
+	for (size_t i = 0; i < query->request->n_address_pools; i++)
+		ret->pools = sw_strv_add(ret->pools, query->request->address_pools[i]);
 	if (uv_thread_create(&thread, read_all_facts, &collector) == 0)
 		uv_thread_join(&thread);
 }

@@ -1,4 +1,4 @@
-/** What is known about this host, and what that means for it as a node of a cluster. */
+/** Evaluates facts about this host to decide whether it is fit to be a cluster node. */
 #pragma once
 
 #include "agent/cluster/egress.h"

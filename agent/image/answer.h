@@ -13,7 +13,7 @@ struct answer {
 	ProtobufCMessage *reply;   /* set on success; freed with msg_free */
 	struct sw_error err;       /* set on failure */
 	/**
-	 * Optional. If set, the managers are told about this node's images before the reply is sent, because the
+	 * Optional. If set, this node's images are reported to the managers before the reply is sent, because the
 	 * caller's next step depends on that.
 	 */
 	struct peers *report_to;

@@ -4,7 +4,7 @@
  *	RECEIVING → BUILDING → DONE
  *
  * The build's threads never touch the loop: their messages and requests (for an image or a network) go
- * through a bounded queue with a lock and an async handle. A thread with a request waits on a condition.
+ * through a bounded queue with a lock and an async handle. A thread with a request waits on a condition variable.
  */
 #include "agent/image/images.h"
 #include "agent/image/receive.h"
@@ -57,7 +57,7 @@ struct loop_request {
 
 struct build_call {
 	const struct images_env *env;
-	struct rpc_stream *stream; /* NULL once the caller has gone */
+	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	Pb__BuildStart *start;
 	struct receive *receive; /* set while the contexts are being received */
 	struct bld_context *contexts[CONTEXTS_MAX];
@@ -89,60 +89,60 @@ static unsigned n_builds;
 
 /* ---- on the build's threads ---- */
 
-static void enqueue_event(struct build_call *c, struct queued_event *q)
+static void enqueue_event(struct build_call *call, struct queued_event *event)
 {
-	pthread_mutex_lock(&c->lock);
-	while (c->n_events >= EVENTS_MAX && !atomic_load(&c->cancel))
-		pthread_cond_wait(&c->changed, &c->lock);
-	sw_list_append(&c->events, &q->link);
-	c->n_events++;
-	pthread_mutex_unlock(&c->lock);
-	uv_async_send(&c->wake);
+	pthread_mutex_lock(&call->lock);
+	while (call->n_events >= EVENTS_MAX && !atomic_load(&call->cancel))
+		pthread_cond_wait(&call->changed, &call->lock);
+	sw_list_append(&call->events, &event->link);
+	call->n_events++;
+	pthread_mutex_unlock(&call->lock);
+	uv_async_send(&call->wake);
 }
 
 static void build_on_event(void *ctx, const struct bld_event *e)
 {
-	struct queued_event *q = sw_new(struct queued_event);
+	struct queued_event *event = sw_new(struct queued_event);
 
-	q->kind = e->kind;
-	q->vertex = e->vertex;
-	q->ms = e->ms;
-	q->name = sw_strdup(e->name);
-	q->text = sw_strdup(e->text);
-	enqueue_event(ctx, q);
+	event->kind = e->kind;
+	event->vertex = e->vertex;
+	event->ms = e->ms;
+	event->name = sw_strdup(e->name);
+	event->text = sw_strdup(e->text);
+	enqueue_event(ctx, event);
 }
 
 static int write_output(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
-	struct build_call *c = ctx;
+	struct build_call *call = ctx;
 
 	while (n > 0) {
-		struct queued_event *q = sw_new(struct queued_event);
+		struct queued_event *event = sw_new(struct queued_event);
 		size_t length = n < OUTPUT_CHUNK ? n : OUTPUT_CHUNK;
 
-		if (atomic_load(&c->cancel)) {
-			free(q);
+		if (atomic_load(&call->cancel)) {
+			free(event);
 			return sw_fail(err, SW_ECANCELED, "cancelled");
 		}
-		q->output = sw_memdup(p, length);
-		q->output_size = length;
-		enqueue_event(c, q);
+		event->output = sw_memdup(p, length);
+		event->output_size = length;
+		enqueue_event(call, event);
 		p = (const char *)p + length;
 		n -= length;
 	}
 	return 0;
 }
 
-static int call_on_loop(struct build_call *c, struct loop_request *r, struct sw_error *err)
+static int call_on_loop(struct build_call *call, struct loop_request *r, struct sw_error *err)
 {
-	r->call = c;
-	pthread_mutex_lock(&c->lock);
-	r->next = c->requests;
-	c->requests = r;
-	uv_async_send(&c->wake);
+	r->call = call;
+	pthread_mutex_lock(&call->lock);
+	r->next = call->requests;
+	call->requests = r;
+	uv_async_send(&call->wake);
 	while (!r->done)
-		pthread_cond_wait(&c->changed, &c->lock);
-	pthread_mutex_unlock(&c->lock);
+		pthread_cond_wait(&call->changed, &call->lock);
+	pthread_mutex_unlock(&call->lock);
 	if (r->err.code != 0)
 		*err = r->err;
 	return r->err.code;
@@ -151,50 +151,50 @@ static int call_on_loop(struct build_call *c, struct loop_request *r, struct sw_
 static int build_on_image(void *ctx, const char *name, bool pull, struct img_image **ret,
 			  struct sw_error *err)
 {
-	struct build_call *c = ctx;
+	struct build_call *call = ctx;
 	struct loop_request r = {.kind = REQUEST_IMAGE, .name = name};
 	int rc;
 
-	if (!pull && img_store_get(c->env->store, name, ret, err) == 0)
+	if (!pull && img_store_get(call->env->store, name, ret, err) == 0)
 		return 0;
-	rc = call_on_loop(c, &r, err);
-	return rc == 0 ? img_store_get(c->env->store, name, ret, err) : rc;
+	rc = call_on_loop(call, &r, err);
+	return rc == 0 ? img_store_get(call->env->store, name, ret, err) : rc;
 }
 
 static int build_on_network(void *ctx, const char **ret_netns, const char **ret_resolv,
 			    struct sw_error *err)
 {
-	struct build_call *c = ctx;
+	struct build_call *call = ctx;
 	struct loop_request r = {.kind = REQUEST_NETWORK};
-	int rc = call_on_loop(c, &r, err);
+	int rc = call_on_loop(call, &r, err);
 
 	if (rc == 0) {
-		*ret_netns = c->netns;
+		*ret_netns = call->netns;
 		*ret_resolv = "nameserver 127.0.0.11\noptions ndots:0\n";
 	}
 	return rc;
 }
 
 /* Expands the requested tags to the fully qualified form that the store uses. */
-static int full_tags(const Pb__BuildStart *s, char ***ret, struct sw_error *err)
+static int expand_tags(const Pb__BuildStart *start, char ***ret, struct sw_error *err)
 {
 	char **tags = NULL;
 	int rc = 0;
 
-	for (size_t k = 0; rc == 0 && k < s->n_tags; k++) {
-		struct img_ref r = {0};
+	for (size_t i = 0; rc == 0 && i < start->n_tags; i++) {
+		struct img_ref ref = {0};
 
-		rc = img_ref_parse_pull(s->tags[k], &r, err);
-		if (rc == 0 && r.digest != NULL)
+		rc = img_ref_parse_pull(start->tags[i], &ref, err);
+		if (rc == 0 && ref.digest != NULL)
 			rc = sw_fail(err, SW_EINVAL,
 				     "refusing to create a tag with a digest reference: %.200s",
-				     s->tags[k]);
+				     start->tags[i]);
 		if (rc == 0) {
-			sw_autofree char *full = img_ref_full(&r);
+			sw_autofree char *full = img_ref_full(&ref);
 
 			tags = sw_strv_add(tags, full);
 		}
-		img_ref_fini(&r);
+		img_ref_fini(&ref);
 	}
 	if (rc < 0)
 		sw_strv_free(tags);
@@ -203,64 +203,65 @@ static int full_tags(const Pb__BuildStart *s, char ***ret, struct sw_error *err)
 	return rc;
 }
 
-static char **copy_to_strv(char *const *v, size_t n)
+static char **copy_to_strv(char *const *strings, size_t n)
 {
 	char **out = NULL;
 
-	for (size_t k = 0; k < n; k++)
-		out = sw_strv_add(out, v[k]);
+	for (size_t i = 0; i < n; i++)
+		out = sw_strv_add(out, strings[i]);
 	return out;
 }
 
-static int send_output(struct build_call *c, struct sw_error *err)
+static int send_output(struct build_call *call, struct sw_error *err)
 {
-	char *ids[] = {c->image_id, NULL};
+	char *ids[] = {call->image_id, NULL};
 
-	if (*c->start->output == 0)
+	if (*call->start->output == 0)
 		return 0;
-	if (sw_streq(c->start->output, "tar"))
-		return img_save_root(c->env->store, c->image_id, write_output, c, err);
-	return img_save(c->env->store, ids, sw_streq(c->start->output, "oci"), write_output, c,
-			err);
+	if (sw_streq(call->start->output, "tar"))
+		return img_save_root(call->env->store, call->image_id, write_output, call, err);
+	return img_save(call->env->store, ids, sw_streq(call->start->output, "oci"), write_output,
+			call, err);
 }
 
-static int run_build(struct build_call *c, const struct bld_host *host, char **tags,
+static int run_build(struct build_call *call, const struct bld_host *host, char **tags,
 		     struct sw_error *err)
 {
-	const Pb__BuildStart *s = c->start;
+	const Pb__BuildStart *start = call->start;
 	struct bld_named_context named[CONTEXTS_MAX];
-	sw_autofree struct bld_secret *secrets = sw_new_n(struct bld_secret, s->n_secrets + 1);
-	char **args = copy_to_strv(s->args, s->n_args),
-	     **labels = copy_to_strv(s->labels, s->n_labels);
-	struct bld_options o = {.file_name = c->file_name,
-				.text = c->text,
-				.n = c->text_size,
-				.target = s->target,
-				.args = args,
-				.labels = labels,
-				.tags = tags,
-				.no_cache = s->no_cache,
-				.pull = s->pull,
-				.context = c->contexts[0],
-				.named = named,
-				.secrets = secrets,
-				.n_secrets = s->n_secrets,
-				.network = s->network,
-				.platform = s->platform,
-				.epoch = s->keep_times ? IMG_KEEP_TIMES : s->epoch,
-				.memory = s->memory,
-				.nano_cpus = s->nano_cpus};
+	sw_autofree struct bld_secret *secrets = sw_new_n(struct bld_secret, start->n_secrets + 1);
+	char **args = copy_to_strv(start->args, start->n_args),
+	     **labels = copy_to_strv(start->labels, start->n_labels);
+	struct bld_options options = {.file_name = call->file_name,
+				      .text = call->text,
+				      .n = call->text_size,
+				      .target = start->target,
+				      .args = args,
+				      .labels = labels,
+				      .tags = tags,
+				      .no_cache = start->no_cache,
+				      .pull = start->pull,
+				      .context = call->contexts[0],
+				      .named = named,
+				      .secrets = secrets,
+				      .n_secrets = start->n_secrets,
+				      .network = start->network,
+				      .platform = start->platform,
+				      .epoch = start->keep_times ? IMG_KEEP_TIMES : start->epoch,
+				      .memory = start->memory,
+				      .nano_cpus = start->nano_cpus};
 	int rc;
 
-	for (size_t k = 1; k < c->n_contexts; k++)
-		named[o.n_named++] = (struct bld_named_context){
-			.name = s->contexts[k]->name,
-			.context = *s->contexts[k]->image == 0 ? c->contexts[k] : NULL,
-			.image = s->contexts[k]->image};
-	for (size_t k = 0; k < s->n_secrets; k++)
-		secrets[k] = (struct bld_secret){s->secrets[k]->id, s->secrets[k]->data.data,
-						 s->secrets[k]->data.len};
-	rc = bld_build(host, &o, &c->image_id, err);
+	for (size_t i = 1; i < call->n_contexts; i++)
+		named[options.n_named++] = (struct bld_named_context){
+			.name = start->contexts[i]->name,
+			.context = *start->contexts[i]->image == 0 ? call->contexts[i] : NULL,
+			.image = start->contexts[i]->image};
+	for (size_t i = 0; i < start->n_secrets; i++)
+		secrets[i] =
+			(struct bld_secret){start->secrets[i]->id, start->secrets[i]->data.data,
+					    start->secrets[i]->data.len};
+	rc = bld_build(host, &options, &call->image_id, err);
 	sw_strv_free(args);
 	sw_strv_free(labels);
 	return rc;
@@ -268,90 +269,91 @@ static int run_build(struct build_call *c, const struct bld_host *host, char **t
 
 static void *build_thread(void *ctx)
 {
-	struct build_call *c = ctx;
-	sw_autofree char *run = sw_asprintf("%s/build", c->env->run_dir);
-	sw_autofree char *cache = sw_asprintf("%s/images/cache", c->env->state_dir);
-	const struct bld_host host = {.store = c->env->store,
+	struct build_call *call = ctx;
+	sw_autofree char *run = sw_asprintf("%s/build", call->env->run_dir);
+	sw_autofree char *cache = sw_asprintf("%s/images/cache", call->env->state_dir);
+	const struct bld_host host = {.store = call->env->store,
 				      .run_dir = run,
 				      .cache_dir = cache,
-				      .runtime = c->env->runtime,
-				      .shim = c->env->shim,
-				      .cgroup_parent = c->env->cgroup_parent,
+				      .runtime = call->env->runtime,
+				      .shim = call->env->shim,
+				      .cgroup_parent = call->env->cgroup_parent,
 				      .slots = (unsigned)sysconf(_SC_NPROCESSORS_ONLN),
 				      .image = build_on_image,
 				      .network = build_on_network,
 				      .event = build_on_event,
-				      .ctx = c,
-				      .cancel = &c->cancel};
+				      .ctx = call,
+				      .cancel = &call->cancel};
 	struct sw_error err = {0};
 	char **tags = NULL;
-	int rc = full_tags(c->start, &tags, &err);
+	int rc = expand_tags(call->start, &tags, &err);
 
 	if (rc == 0)
-		rc = run_build(c, &host, tags, &err);
+		rc = run_build(call, &host, tags, &err);
 	if (rc == 0)
-		rc = send_output(c, &err);
+		rc = send_output(call, &err);
 	if (rc == 0)
-		c->image = images_summary(c->env->store, c->image_id);
-	for (size_t k = 0; k < c->n_contexts;
-	     k++) { /* freed here, because removing whole trees would block the loop */
-		bld_context_free(c->contexts[k]);
-		c->contexts[k] = NULL;
+		call->image = images_summary(call->env->store, call->image_id);
+	/* The contexts are freed here, because removing whole trees would block the loop. */
+	for (size_t i = 0; i < call->n_contexts; i++) {
+		bld_context_free(call->contexts[i]);
+		call->contexts[i] = NULL;
 	}
 	sw_strv_free(tags);
-	pthread_mutex_lock(&c->lock);
-	c->err = err;
-	c->finished = true;
-	pthread_mutex_unlock(&c->lock);
-	uv_async_send(&c->wake);
+	pthread_mutex_lock(&call->lock);
+	call->err = err;
+	call->finished = true;
+	pthread_mutex_unlock(&call->lock);
+	uv_async_send(&call->wake);
 	return NULL;
 }
 
 /* ---- on the loop ---- */
 
-static void free_call(struct build_call *c)
+static void free_call(struct build_call *call)
 {
-	for (size_t k = 0; k < c->start->n_secrets; k++)
-		explicit_bzero(c->start->secrets[k]->data.data, c->start->secrets[k]->data.len);
-	msg_free(&c->start->base);
-	for (size_t k = 0; k < c->n_contexts; k++)
-		bld_context_free(c->contexts[k]);
-	receive_free(c->receive);
-	pthread_mutex_destroy(&c->lock);
-	pthread_cond_destroy(&c->changed);
-	free(c->file_name);
-	free(c->text);
-	free(c->image_id);
-	msg_free(c->image != NULL ? &c->image->base : NULL);
-	free(c->netns);
+	for (size_t i = 0; i < call->start->n_secrets; i++)
+		explicit_bzero(call->start->secrets[i]->data.data,
+			       call->start->secrets[i]->data.len);
+	msg_free(&call->start->base);
+	for (size_t i = 0; i < call->n_contexts; i++)
+		bld_context_free(call->contexts[i]);
+	receive_free(call->receive);
+	pthread_mutex_destroy(&call->lock);
+	pthread_cond_destroy(&call->changed);
+	free(call->file_name);
+	free(call->text);
+	free(call->image_id);
+	msg_free(call->image != NULL ? &call->image->base : NULL);
+	free(call->netns);
 	n_builds--;
-	free(c);
+	free(call);
 }
 
 static void build_on_async_closed(uv_handle_t *h)
 {
-	struct build_call *c = container_of((uv_async_t *)h, struct build_call, wake);
-	free_call(c);
+	struct build_call *call = container_of((uv_async_t *)h, struct build_call, wake);
+	free_call(call);
 }
 
-static void abort_build(struct build_call *c, const struct sw_error *err)
+static void abort_build(struct build_call *call, const struct sw_error *err)
 {
-	if (c->stream != NULL) {
-		rpc_stream_set_ops(c->stream, NULL, NULL);
-		rpc_stream_finish(c->stream, err);
+	if (call->stream != NULL) {
+		rpc_stream_set_ops(call->stream, NULL, NULL);
+		rpc_stream_finish(call->stream, err);
 	}
-	c->stream = NULL;
-	free_call(c);
+	call->stream = NULL;
+	free_call(call);
 }
 
 static void complete_request(struct loop_request *r)
 {
-	struct build_call *c = r->call;
+	struct build_call *call = r->call;
 
-	pthread_mutex_lock(&c->lock);
+	pthread_mutex_lock(&call->lock);
 	r->done = true;
-	pthread_cond_broadcast(&c->changed);
-	pthread_mutex_unlock(&c->lock);
+	pthread_cond_broadcast(&call->changed);
+	pthread_mutex_unlock(&call->lock);
 }
 
 static void build_on_pulled(struct img_pull *p, const char *image_id, const struct sw_error *err,
@@ -368,14 +370,14 @@ static void build_on_pulled(struct img_pull *p, const char *image_id, const stru
 
 static void build_on_sandbox(void *arg, const char *netns, const struct sw_error *err)
 {
-	struct build_call *c = arg;
+	struct build_call *call = arg;
 
-	c->netns = err == NULL ? sw_strdup(netns) : NULL;
-	c->sandbox = err == NULL ? c->sandbox : 0;
-	while (c->sandbox_waiters != NULL) {
-		struct loop_request *r = c->sandbox_waiters;
+	call->netns = err == NULL ? sw_strdup(netns) : NULL;
+	call->sandbox = err == NULL ? call->sandbox : 0;
+	while (call->sandbox_waiters != NULL) {
+		struct loop_request *r = call->sandbox_waiters;
 
-		c->sandbox_waiters = r->next;
+		call->sandbox_waiters = r->next;
 		if (err != NULL)
 			r->err = *err;
 		complete_request(r);
@@ -383,28 +385,28 @@ static void build_on_sandbox(void *arg, const char *netns, const struct sw_error
 }
 
 /* All steps of a build share one namespace. */
-static void make_network(struct build_call *c, struct loop_request *r)
+static void make_network(struct build_call *call, struct loop_request *r)
 {
 	struct net_sandbox sandbox = {.egress = true};
 
-	if (c->netns != NULL) {
+	if (call->netns != NULL) {
 		complete_request(r);
 		return;
 	}
-	if (*c->env->net == NULL) {
+	if (*call->env->net == NULL) {
 		sw_fail(&r->err, SW_EPRECOND,
 			"this node is not in a cluster, so it has no network for RUN: use "
 			"--network host or none");
 		complete_request(r);
 		return;
 	}
-	r->next = c->sandbox_waiters;
-	c->sandbox_waiters = r;
-	if (c->sandbox != 0)
+	r->next = call->sandbox_waiters;
+	call->sandbox_waiters = r;
+	if (call->sandbox != 0)
 		return;
-	sw_rand_secret(&c->sandbox, sizeof c->sandbox);
-	sandbox.task_id = c->sandbox;
-	net_sandbox_create(*c->env->net, &sandbox, build_on_sandbox, c);
+	sw_rand_secret(&call->sandbox, sizeof call->sandbox);
+	sandbox.task_id = call->sandbox;
+	net_sandbox_create(*call->env->net, &sandbox, build_on_sandbox, call);
 }
 
 /* Returns the caller's credentials for the image's registry, or NULL. */
@@ -418,153 +420,153 @@ static const char *login_for(const Pb__BuildStart *start, const char *image)
 	return NULL;
 }
 
-static void handle_loop_requests(struct build_call *c)
+static void handle_loop_requests(struct build_call *call)
 {
 	struct loop_request *list;
 
-	pthread_mutex_lock(&c->lock);
-	list = take_ptr(&c->requests);
-	pthread_mutex_unlock(&c->lock);
+	pthread_mutex_lock(&call->lock);
+	list = take_ptr(&call->requests);
+	pthread_mutex_unlock(&call->lock);
 	while (list != NULL) {
 		struct loop_request *r = list;
 
 		list = r->next;
 		if (r->kind == REQUEST_NETWORK)
-			make_network(c, r);
-		else if (img_pull(c->env->puller, r->name, login_for(c->start, r->name),
+			make_network(call, r);
+		else if (img_pull(call->env->puller, r->name, login_for(call->start, r->name),
 				  build_on_pulled, r, &r->err) != 0)
 			complete_request(r);
 	}
 }
 
-static bool send_event(struct build_call *c, const struct queued_event *q)
+static bool send_event(struct build_call *call, const struct queued_event *event)
 {
 	Pb__BuildEvent m = PB__BUILD_EVENT__INIT;
 	Pb__BuildStep step = PB__BUILD_STEP__INIT, *list[] = {&step};
 
-	if (c->stream == NULL)
+	if (call->stream == NULL)
 		return true;
-	if (q->output != NULL) {
-		m.output = (ProtobufCBinaryData){q->output_size, q->output};
+	if (event->output != NULL) {
+		m.output = (ProtobufCBinaryData){event->output_size, event->output};
 	} else {
-		step.kind = (Pb__BuildStepKind)q->kind;
-		step.vertex = q->vertex;
-		step.ms = q->ms;
-		if (q->name != NULL)
-			step.name = q->name;
-		if (q->text != NULL)
-			step.text = q->text;
+		step.kind = (Pb__BuildStepKind)event->kind;
+		step.vertex = event->vertex;
+		step.ms = event->ms;
+		if (event->name != NULL)
+			step.name = event->name;
+		if (event->text != NULL)
+			step.text = event->text;
 		m.steps = list;
 		m.n_steps = 1;
 	}
-	return rpc_stream_send(c->stream, &m.base);
+	return rpc_stream_send(call->stream, &m.base);
 }
 
 /* Returns true if no messages are left in the queue. */
-static bool send_events(struct build_call *c)
+static bool send_events(struct build_call *call)
 {
 	for (;;) {
-		struct queued_event *q;
+		struct queued_event *event;
 
-		pthread_mutex_lock(&c->lock);
-		q = sw_list_empty(&c->events)
-			    ? NULL
-			    : sw_list_entry(c->events.next, struct queued_event, link);
-		pthread_mutex_unlock(&c->lock);
-		if (q == NULL)
+		pthread_mutex_lock(&call->lock);
+		event = sw_list_empty(&call->events)
+				? NULL
+				: sw_list_entry(call->events.next, struct queued_event, link);
+		pthread_mutex_unlock(&call->lock);
+		if (event == NULL)
 			return true;
-		if (!send_event(c, q))
+		if (!send_event(call, event))
 			return false; /* build_on_writable will resume sending */
-		pthread_mutex_lock(&c->lock);
-		sw_list_remove(&q->link);
-		c->n_events--;
-		pthread_cond_broadcast(&c->changed);
-		pthread_mutex_unlock(&c->lock);
-		free(q->name);
-		free(q->text);
-		free(q->output);
-		free(q);
+		pthread_mutex_lock(&call->lock);
+		sw_list_remove(&event->link);
+		call->n_events--;
+		pthread_cond_broadcast(&call->changed);
+		pthread_mutex_unlock(&call->lock);
+		free(event->name);
+		free(event->text);
+		free(event->output);
+		free(event);
 	}
 }
 
-static void send_image(struct build_call *c)
+static void send_image(struct build_call *call)
 {
 	Pb__BuildEvent m = PB__BUILD_EVENT__INIT;
 
-	m.image = c->image;
-	if (c->image != NULL)
-		(void)!rpc_stream_send(c->stream, &m.base);
+	m.image = call->image;
+	if (call->image != NULL)
+		(void)!rpc_stream_send(call->stream, &m.base);
 }
 
 /* Called once the managers know about the image, so that every node can find it. */
 static void build_on_reported(void *arg)
 {
-	struct build_call *c = arg;
+	struct build_call *call = arg;
 
-	if (c->stream != NULL) {
-		if (c->err.code == 0)
-			send_image(c);
-		rpc_stream_set_ops(c->stream, NULL, NULL);
-		rpc_stream_finish(c->stream, c->err.code != 0 ? &c->err : NULL);
-		c->stream = NULL;
+	if (call->stream != NULL) {
+		if (call->err.code == 0)
+			send_image(call);
+		rpc_stream_set_ops(call->stream, NULL, NULL);
+		rpc_stream_finish(call->stream, call->err.code != 0 ? &call->err : NULL);
+		call->stream = NULL;
 	}
-	uv_close((uv_handle_t *)&c->wake, build_on_async_closed);
+	uv_close((uv_handle_t *)&call->wake, build_on_async_closed);
 }
 
 static void build_on_wake(uv_async_t *h)
 {
-	struct build_call *c = container_of(h, struct build_call, wake);
+	struct build_call *call = container_of(h, struct build_call, wake);
 	bool finished;
 
-	handle_loop_requests(c);
-	pthread_mutex_lock(&c->lock);
-	finished = c->finished;
-	pthread_mutex_unlock(&c->lock);
-	if (!send_events(c) || !finished || uv_is_closing((uv_handle_t *)h))
+	handle_loop_requests(call);
+	pthread_mutex_lock(&call->lock);
+	finished = call->finished;
+	pthread_mutex_unlock(&call->lock);
+	if (!send_events(call) || !finished || uv_is_closing((uv_handle_t *)h))
 		return;
-	if (c->joined)
+	if (call->joined)
 		return;
-	pthread_join(c->thread, NULL);
+	pthread_join(call->thread, NULL);
 	/* A node that has left its cluster has no networks any more. */
-	if (c->sandbox != 0 && *c->env->net != NULL)
-		net_sandbox_remove(*c->env->net, c->sandbox);
-	c->joined = true;
-	image_gc_now(c->env->gc);
-	sw_info("image built", SW_STR("image", c->image_id != NULL ? c->image_id : "none"),
-		SW_INT("ms", sw_mono_ms() - c->started_ms), SW_STR("error", c->err.msg));
-	peers_report(c->env->peers, build_on_reported, c);
+	if (call->sandbox != 0 && *call->env->net != NULL)
+		net_sandbox_remove(*call->env->net, call->sandbox);
+	call->joined = true;
+	image_gc_now(call->env->gc);
+	sw_info("image built", SW_STR("image", call->image_id != NULL ? call->image_id : "none"),
+		SW_INT("ms", sw_mono_ms() - call->started_ms), SW_STR("error", call->err.msg));
+	peers_report(call->env->peers, build_on_reported, call);
 }
 
 /* Takes the Dockerfile from the request or, if the request has none, from the context. */
-static int load_dockerfile(struct build_call *c, struct sw_error *err)
+static int load_dockerfile(struct build_call *call, struct sw_error *err)
 {
-	const Pb__BuildStart *s = c->start;
+	const Pb__BuildStart *start = call->start;
 	int rc;
 
-	c->file_name = sw_strdup(*s->file != 0 ? s->file : "Dockerfile");
-	if (s->text.len > 0) {
-		c->text = sw_alloc(s->text.len + 1);
-		memcpy(c->text, s->text.data, s->text.len);
-		c->text_size = s->text.len;
+	call->file_name = sw_strdup(*start->file != 0 ? start->file : "Dockerfile");
+	if (start->text.len > 0) {
+		call->text = sw_alloc(start->text.len + 1);
+		memcpy(call->text, start->text.data, start->text.len);
+		call->text_size = start->text.len;
 		return 0;
 	}
-	rc = bld_context_text(c->contexts[0], c->file_name, DOCKERFILE_MAX, &c->text, &c->text_size,
-			      err);
+	rc = bld_context_text(call->contexts[0], call->file_name, DOCKERFILE_MAX, &call->text,
+			      &call->text_size, err);
 	return rc < 0 ? sw_wrap(err, "Dockerfile") : 0;
 }
 
-static void begin_build(struct build_call *c)
+static void begin_build(struct build_call *call)
 {
 	struct sw_error err;
 
-	if (load_dockerfile(c, &err) != 0) {
-		abort_build(c, &err);
+	if (load_dockerfile(call, &err) != 0) {
+		abort_build(call, &err);
 		return;
 	}
-	c->building = true;
-	c->started_ms = sw_mono_ms();
-	if (uv_async_init(c->env->loop, &c->wake, build_on_wake) != 0 ||
-	    pthread_create(&c->thread, NULL, build_thread, c) != 0) {
+	call->building = true;
+	call->started_ms = sw_mono_ms();
+	if (uv_async_init(call->env->loop, &call->wake, build_on_wake) != 0 ||
+	    pthread_create(&call->thread, NULL, build_thread, call) != 0) {
 		sw_err("failed to start a thread for the build");
 		abort();
 	}
@@ -572,111 +574,112 @@ static void begin_build(struct build_call *c)
 
 static void build_on_received(void *arg, const struct sw_error *err)
 {
-	struct build_call *c = arg;
+	struct build_call *call = arg;
 
 	if (err != NULL) {
-		abort_build(c, err);
+		abort_build(call, err);
 		return;
 	}
-	receive_take(c->receive, c->contexts);
-	receive_free(take_ptr(&c->receive));
-	begin_build(c);
+	receive_take(call->receive, call->contexts);
+	receive_free(take_ptr(&call->receive));
+	begin_build(call);
 }
 
-static int handle_start(struct build_call *c, const Pb__BuildStart *s, struct sw_error *err)
+static int handle_start(struct build_call *call, const Pb__BuildStart *start, struct sw_error *err)
 {
-	if (c->n_contexts > 0)
+	if (call->n_contexts > 0)
 		return sw_fail(err, SW_EINVAL, "the build was already started");
-	if (s->n_contexts == 0 || s->n_contexts > CONTEXTS_MAX || *s->contexts[0]->image != 0)
+	if (start->n_contexts == 0 || start->n_contexts > CONTEXTS_MAX ||
+	    *start->contexts[0]->image != 0)
 		return sw_fail(err, SW_EINVAL, "a build must have 1 to %d contexts", CONTEXTS_MAX);
-	if (s->epoch < 0)
+	if (start->epoch < 0)
 		return sw_fail(err, SW_EINVAL, "SOURCE_DATE_EPOCH is before 1970");
-	if (!sw_streq(s->output, "") && !sw_streq(s->output, "oci") &&
-	    !sw_streq(s->output, "docker") && !sw_streq(s->output, "tar"))
-		return sw_fail(err, SW_EINVAL, "unknown output type %.40s", s->output);
-	msg_free(&c->start->base);
-	c->start = (Pb__BuildStart *)msg_clone(&s->base);
-	c->n_contexts = s->n_contexts;
-	c->receive = receive_new(c->env->loop, c->env->store, c->stream, c->n_contexts,
-				 build_on_received, c);
+	if (!sw_streq(start->output, "") && !sw_streq(start->output, "oci") &&
+	    !sw_streq(start->output, "docker") && !sw_streq(start->output, "tar"))
+		return sw_fail(err, SW_EINVAL, "unknown output type %.40s", start->output);
+	msg_free(&call->start->base);
+	call->start = (Pb__BuildStart *)msg_clone(&start->base);
+	call->n_contexts = start->n_contexts;
+	call->receive = receive_new(call->env->loop, call->env->store, call->stream,
+				    call->n_contexts, build_on_received, call);
 	return 0;
 }
 
 static void build_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__BuildRequest *r = (const Pb__BuildRequest *)m;
-	struct build_call *c = arg;
+	struct build_call *call = arg;
 	struct sw_error err;
 	int rc;
 
 	(void)s;
-	if (c->building)
+	if (call->building)
 		return;
-	if (c->receive == NULL && r->part_case != PB__BUILD_REQUEST__PART_START) {
+	if (call->receive == NULL && r->part_case != PB__BUILD_REQUEST__PART_START) {
 		sw_fail(&err, SW_EINVAL, "the build was not started");
-		abort_build(c, &err);
+		abort_build(call, &err);
 		return;
 	}
 	switch (r->part_case) {
 	case PB__BUILD_REQUEST__PART_START:
-		rc = handle_start(c, r->start, &err);
+		rc = handle_start(call, r->start, &err);
 		break;
 	case PB__BUILD_REQUEST__PART_ENTRIES:
-		rc = receive_entries(c->receive, r->entries, &err);
+		rc = receive_entries(call->receive, r->entries, &err);
 		break;
 	case PB__BUILD_REQUEST__PART_FILE:
-		rc = receive_file(c->receive, r->file, &err);
+		rc = receive_file(call->receive, r->file, &err);
 		break;
 	default:
 		rc = sw_fail(&err, SW_EINVAL, "received an empty build message");
 	}
 	if (rc < 0)
-		abort_build(c, &err);
+		abort_build(call, &err);
 }
 
 static void build_on_half_close(struct rpc_stream *s, void *arg)
 {
-	struct build_call *c = arg;
+	struct build_call *call = arg;
 	struct sw_error err;
 
 	(void)s;
-	if (c->building)
+	if (call->building)
 		return;
-	if (c->receive != NULL) {
-		receive_finish(c->receive);
+	if (call->receive != NULL) {
+		receive_finish(call->receive);
 		return;
 	}
 	sw_fail(&err, SW_EINVAL, "the build was not started");
-	abort_build(c, &err);
+	abort_build(call, &err);
 }
 
 static void build_on_writable(struct rpc_stream *s, void *arg)
 {
-	struct build_call *c = arg;
+	struct build_call *call = arg;
 
 	(void)s;
-	if (c->building)
-		uv_async_send(&c->wake);
-	else if (c->receive != NULL)
-		receive_writable(c->receive);
+	if (call->building)
+		uv_async_send(&call->wake);
+	else if (call->receive != NULL)
+		receive_writable(call->receive);
 }
 
 static void build_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
-	struct build_call *c = arg;
+	struct build_call *call = arg;
 
 	(void)s;
 	(void)status;
-	c->stream = NULL;
-	if (!c->building) {
-		free_call(c);
+	call->stream = NULL;
+	if (!call->building) {
+		free_call(call);
 		return;
 	}
-	pthread_mutex_lock(&c->lock);
-	atomic_store(&c->cancel, true);
-	pthread_cond_broadcast(&c->changed);
-	pthread_mutex_unlock(&c->lock);
-	uv_async_send(&c->wake);
+	pthread_mutex_lock(&call->lock);
+	atomic_store(&call->cancel, true);
+	pthread_cond_broadcast(&call->changed);
+	pthread_mutex_unlock(&call->lock);
+	uv_async_send(&call->wake);
 }
 
 static const struct rpc_stream_ops build_ops = {
@@ -688,7 +691,7 @@ static const struct rpc_stream_ops build_ops = {
 
 void build_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	struct build_call *c;
+	struct build_call *call;
 	struct sw_error err;
 
 	(void)m;
@@ -699,15 +702,15 @@ void build_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 		return;
 	}
 	n_builds++;
-	c = sw_new(struct build_call);
-	c->env = arg;
-	c->stream = s;
-	c->start = sw_new(Pb__BuildStart);
-	pb__build_start__init(c->start);
-	sw_list_init(&c->events);
-	pthread_mutex_init(&c->lock, NULL);
-	pthread_cond_init(&c->changed, NULL);
-	rpc_stream_set_ops(s, &build_ops, c);
+	call = sw_new(struct build_call);
+	call->env = arg;
+	call->stream = s;
+	call->start = sw_new(Pb__BuildStart);
+	pb__build_start__init(call->start);
+	sw_list_init(&call->events);
+	pthread_mutex_init(&call->lock, NULL);
+	pthread_cond_init(&call->changed, NULL);
+	rpc_stream_set_ops(s, &build_ops, call);
 }
 
 void build_sweep(const char *run_dir, const char *runtime)

@@ -17,7 +17,7 @@ enum { PROGRESS_MS = 500 };
 
 struct fetch { /* a pull or a load */
 	const struct images_env *env;
-	struct rpc_stream *stream; /* NULL once the caller has gone */
+	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	struct sw_job job;
 	struct sw_timer progress; /* reports the progress of a pull */
 	struct sw_closer closer;
@@ -90,12 +90,12 @@ static void describe_images(struct fetch *f)
 
 /* ---- pull ---- */
 
-static void pull_work(struct sw_job *j)
+static void describe_work(struct sw_job *j)
 {
 	describe_images(container_of(j, struct fetch, job));
 }
 
-static void pull_done(struct sw_job *j)
+static void fetch_on_described(struct sw_job *j)
 {
 	fetch_finish(container_of(j, struct fetch, job));
 }
@@ -112,7 +112,7 @@ static void fetch_on_pulled(struct img_pull *p, const char *image_id, const stru
 		f->err = *err;
 	else
 		f->ids = sw_strv_add(NULL, image_id);
-	sw_job_start(&f->job, f->env->loop, NULL, pull_work, pull_done);
+	sw_job_start(&f->job, f->env->loop, NULL, describe_work, fetch_on_described);
 }
 
 static void fetch_on_progress(struct sw_timer *t)
@@ -168,7 +168,7 @@ static void load_on_reported(void *arg)
 	fetch_finish(arg);
 }
 
-static void load_done(struct sw_job *j)
+static void fetch_on_loaded(struct sw_job *j)
 {
 	struct fetch *f = container_of(j, struct fetch, job);
 
@@ -198,7 +198,7 @@ static void load_on_half_close(struct rpc_stream *s, void *arg)
 
 	(void)s;
 	f->receiving = false;
-	sw_job_start_dedicated(&f->job, f->env->loop, NULL, load_work, load_done);
+	sw_job_start_dedicated(&f->job, f->env->loop, NULL, load_work, fetch_on_loaded);
 }
 
 void fetch_on_load(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)

@@ -7,10 +7,7 @@
  * (Other runs skip this, because every file must be checked.) It removes entries that no build has
  * used for BUILD_KEEP_MS, and then the least recently used ones until the rest fit the limit.
  *
- * If the images' file system is fuller than the watermark, it frees space until usage is SLACK
- * below that: first the whole build cache with all folders that are not in use, then images, the
- * oldest first. It keeps images that a container uses, or that a current or previous revision of a
- * service names. An image that is not in any registry is only removed if another node keeps it.
+ * If the images' file system is fuller than the watermark, the collector frees space until usage is SLACK_PERCENT below it. It first removes the whole build cache and all unused cache folders, and then images, oldest first. It keeps images that a container uses, or that a current or previous revision of a service refers to. An image that is not in any registry is only removed if another node keeps it.
  * Only the managers have this information, so no image is removed while they are unreachable.
  */
 #include "agent/image/image_gc.h"
@@ -29,10 +26,10 @@
 #include <sys/statvfs.h>
 
 enum {
-	FIRST_MS = 30000,
+	FIRST_RUN_MS = 30000,
 	INTERVAL_MS = 300000,
 	QUERY_MS = 10000,
-	SLACK = 5, /* percent */
+	SLACK_PERCENT = 5,
 };
 
 /* Limits on the build cache: a maximum age, and a size in bytes for each kind of entry. */
@@ -50,15 +47,15 @@ struct image_gc {
 	struct sw_timer timer;
 	struct sw_job job;
 	bool busy;
-	bool full;              /* the disk is fuller than the watermark */
-	bool due;               /* the limits of the build cache must be checked */
-	uint64_t due_at;        /* when the next check is due, in loop time */
-	struct sw_strmap keep;  /* the full names of the images that are needed */
+	bool full;                    /* the disk is fuller than the watermark */
+	bool cache_check_due;         /* the limits of the build cache must be checked */
+	uint64_t next_cache_check_ms; /* when the next check is due, in loop time */
+	struct sw_strmap keep;        /* the full names of the images that are needed */
 	struct sw_strmap spare; /* IDs of images built in the cluster that another node keeps */
 	bool has_keep_list;
 	/* for the job only */
-	size_t images, steps, caches; /* how many were removed */
-	unsigned before, after;       /* disk usage, in percent */
+	size_t images, steps, caches;           /* how many were removed */
+	unsigned percent_before, percent_after; /* disk usage */
 	struct sw_error err;
 };
 
@@ -74,53 +71,54 @@ static const struct rpc_method keep_method = {"/swarm.v1.Images/Keep",
 static unsigned disk_used_percent(const struct image_gc_env *e)
 {
 	struct statvfs s;
-	uint64_t used, all;
+	uint64_t used, total;
 
 	if (statvfs(img_store_dir(e->store), &s) != 0 || s.f_blocks == 0)
 		return 0;
 	used = s.f_blocks - s.f_bfree;
-	all = used + s.f_bavail;
-	return all > 0 ? (unsigned)(used * 100 / all) : 0;
+	total = used + s.f_bavail;
+	return total > 0 ? (unsigned)(used * 100 / total) : 0;
 }
 
 static unsigned low_watermark(const struct image_gc_env *e)
 {
-	return e->watermark > SLACK ? e->watermark - SLACK : 0;
+	return e->watermark > SLACK_PERCENT ? e->watermark - SLACK_PERCENT : 0;
 }
 
 /* ---- the job ---- */
 
-static bool is_kept(const struct image_gc *gc, const struct img_image *i)
+static bool is_kept(const struct image_gc *gc, const struct img_image *image)
 {
-	for (char **n = i->names; n != NULL && *n != NULL; n++)
-		if (sw_strmap_has(&gc->keep, *n))
+	for (char **name = image->names; name != NULL && *name != NULL; name++)
+		if (sw_strmap_has(&gc->keep, *name))
 			return true;
-	for (size_t k = 0; k < gc->keep.n; k++) {
-		const char *at = strchr(gc->keep.entries[k].key, '@');
+	for (size_t i = 0; i < gc->keep.n; i++) {
+		const char *at = strchr(gc->keep.entries[i].key, '@');
 
-		if (at != NULL && sw_streq(at + 1, i->digest))
+		if (at != NULL && sw_streq(at + 1, image->digest))
 			return true;
 	}
-	return sw_strmap_has(&gc->keep, i->id) ||
-	       (i->local && i->names != NULL && !sw_strmap_has(&gc->spare, i->id));
+	return sw_strmap_has(&gc->keep, image->id) ||
+	       (image->local && image->names != NULL && !sw_strmap_has(&gc->spare, image->id));
 }
 
 static void drop_images(struct image_gc *gc)
 {
-	struct img_image **v = NULL;
+	struct img_image **images = NULL;
 	size_t n = 0;
 
-	if (img_store_list(gc->env.store, &v, &n, &gc->err) != 0)
+	if (img_store_list(gc->env.store, &images, &n, &gc->err) != 0)
 		return;
-	for (size_t k = n; k-- > 0;) {   /* oldest first: the list begins with the newest */
+	for (size_t i = n; i-- > 0;) {   /* oldest first: the list begins with the newest */
 		struct sw_error ignored; /* the image may be in use */
 
-		if (!is_kept(gc, v[k]) && disk_used_percent(&gc->env) > low_watermark(&gc->env) &&
-		    img_store_remove(gc->env.store, v[k]->id, &ignored) == 0)
+		if (!is_kept(gc, images[i]) &&
+		    disk_used_percent(&gc->env) > low_watermark(&gc->env) &&
+		    img_store_remove(gc->env.store, images[i]->id, &ignored) == 0)
 			gc->images++;
-		img_image_free(v[k]);
+		img_image_free(images[i]);
 	}
-	free(v);
+	free(images);
 }
 
 static void prune_build_cache(struct image_gc *gc, const struct cache_limits *max)
@@ -146,27 +144,27 @@ static void gc_work(struct sw_job *j)
 			   gc->full ? INT64_MAX : sw_wall_ms() - IMG_UNFINISHED_KEEP_MS,
 			   &gc->err) != 0)
 		return;
-	if (gc->full || gc->due)
+	if (gc->full || gc->cache_check_due)
 		prune_build_cache(gc, gc->full ? &zero_limits : &normal_limits);
 	if (!gc->full)
 		return;
 	if (gc->has_keep_list && disk_used_percent(&gc->env) > low_watermark(&gc->env))
 		drop_images(gc);
-	gc->after = disk_used_percent(&gc->env);
+	gc->percent_after = disk_used_percent(&gc->env);
 }
 
-static void gc_done(struct sw_job *j)
+static void image_gc_on_collected(struct sw_job *j)
 {
 	struct image_gc *gc = container_of(j, struct image_gc, job);
 
 	gc->busy = false;
 	if (gc->full)
-		sw_warn("disk usage was above the watermark", SW_INT("percent", gc->before),
+		sw_warn("disk usage was above the watermark", SW_INT("percent", gc->percent_before),
 			SW_INT("watermark", gc->env.watermark),
 			SW_INT("images removed", gc->images),
 			SW_INT("build steps removed", gc->steps),
 			SW_INT("cache folders removed", gc->caches),
-			SW_INT("percent now", gc->after), SW_STR("error", gc->err.msg));
+			SW_INT("percent now", gc->percent_after), SW_STR("error", gc->err.msg));
 	else if (gc->err.code != 0)
 		sw_warn("unused images could not be removed", SW_ERR(&gc->err));
 	sw_timer_set(&gc->timer, INTERVAL_MS);
@@ -185,43 +183,44 @@ static void image_gc_on_keep(const ProtobufCMessage *reply, const struct sw_erro
 	gc->has_keep_list = status->code == 0 && r != NULL;
 	sw_strmap_fini(&gc->spare, NULL);
 	gc->spare = (struct sw_strmap){0};
-	for (size_t k = 0; gc->has_keep_list && k < r->n_spare; k++)
-		sw_strmap_set(&gc->spare, r->spare[k], gc);
-	for (size_t k = 0; gc->has_keep_list && k < r->n_images; k++) {
+	for (size_t i = 0; gc->has_keep_list && i < r->n_spare; i++)
+		sw_strmap_set(&gc->spare, r->spare[i], gc);
+	for (size_t i = 0; gc->has_keep_list && i < r->n_images; i++) {
 		struct img_ref ref = {0};
 		struct sw_error ignored;
 
-		sw_strmap_set(&gc->keep, r->images[k], gc);
-		if (img_ref_parse_pull(r->images[k], &ref, &ignored) == 0) {
+		sw_strmap_set(&gc->keep, r->images[i], gc);
+		if (img_ref_parse_pull(r->images[i], &ref, &ignored) == 0) {
 			sw_autofree char *full = img_ref_full(&ref);
 
 			sw_strmap_set(&gc->keep, full, gc);
 		}
 		img_ref_fini(&ref);
 	}
-	sw_job_start_dedicated(&gc->job, gc->env.loop, NULL, gc_work, gc_done);
+	sw_job_start_dedicated(&gc->job, gc->env.loop, NULL, gc_work, image_gc_on_collected);
 }
 
 void image_gc_now(struct image_gc *gc)
 {
 	struct rpc_channel *manager = session_channel(gc->env.session);
-	Pb__ImageKeep q = PB__IMAGE_KEEP__INIT;
+	Pb__ImageKeep request = PB__IMAGE_KEEP__INIT;
 	struct sw_error err;
 
 	if (gc->busy)
 		return;
-	gc->before = disk_used_percent(&gc->env);
-	gc->full = gc->env.watermark != 0 && gc->before > gc->env.watermark;
+	gc->percent_before = disk_used_percent(&gc->env);
+	gc->full = gc->env.watermark != 0 && gc->percent_before > gc->env.watermark;
 	gc->busy = true;
-	gc->due = uv_now(gc->env.loop) >= gc->due_at;
-	if (gc->due)
-		gc->due_at = uv_now(gc->env.loop) + INTERVAL_MS;
+	gc->cache_check_due = uv_now(gc->env.loop) >= gc->next_cache_check_ms;
+	if (gc->cache_check_due)
+		gc->next_cache_check_ms = uv_now(gc->env.loop) + INTERVAL_MS;
 	if (!gc->full) {
-		sw_job_start_dedicated(&gc->job, gc->env.loop, NULL, gc_work, gc_done);
+		sw_job_start_dedicated(&gc->job, gc->env.loop, NULL, gc_work,
+				       image_gc_on_collected);
 		return;
 	}
 	if (manager != NULL) {
-		rpc_unary(manager, &keep_method, &q.base, QUERY_MS, image_gc_on_keep, gc);
+		rpc_unary(manager, &keep_method, &request.base, QUERY_MS, image_gc_on_keep, gc);
 	} else {
 		sw_fail(&err, SW_EUNAVAIL, "detached");
 		image_gc_on_keep(NULL, &err, gc);
@@ -239,6 +238,6 @@ struct image_gc *image_gc_new(const struct image_gc_env *env)
 
 	gc->env = *env;
 	sw_timer_init(&gc->timer, env->loop, NULL, image_gc_on_timer);
-	sw_timer_set(&gc->timer, FIRST_MS);
+	sw_timer_set(&gc->timer, FIRST_RUN_MS);
 	return gc;
 }

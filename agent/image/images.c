@@ -11,27 +11,28 @@
 #include "runtime/image/push.h"
 #include "runtime/image/save.h"
 
-static Pb__ImageSummary *summary_of(const struct img_image *i)
+static Pb__ImageSummary *summary_of(const struct img_image *image)
 {
 	Pb__ImageSummary summary = PB__IMAGE_SUMMARY__INIT, *out = &summary;
 
-	out->id = i->id;
-	out->digest = i->digest;
-	out->created_ms = i->added_ms;
-	out->size = i->size;
-	out->labels = i->config.labels;
-	out->n_labels = sw_strv_len(i->config.labels);
-	out->names = i->names;
-	out->n_names = sw_strv_len(i->names);
+	out->id = image->id;
+	out->digest = image->digest;
+	out->created_ms = image->added_ms;
+	out->size = image->size;
+	out->labels = image->config.labels;
+	out->n_labels = sw_strv_len(image->config.labels);
+	out->names = image->names;
+	out->n_names = sw_strv_len(image->names);
 	return msg_clone_of(Pb__ImageSummary, out);
 }
 
 Pb__ImageSummary *images_summary(struct img_store *s, const char *id)
 {
-	struct img_image *i = NULL;
-	Pb__ImageSummary *summary = img_store_get(s, id, &i, NULL) == 0 ? summary_of(i) : NULL;
+	struct img_image *image = NULL;
+	Pb__ImageSummary *summary =
+		img_store_get(s, id, &image, NULL) == 0 ? summary_of(image) : NULL;
 
-	img_image_free(i);
+	img_image_free(image);
 	return summary;
 }
 
@@ -84,11 +85,11 @@ static void reply_json(struct answer *a, char *takes_json)
 
 static void inspect_image(struct answer *a)
 {
-	struct img_image *i = NULL;
+	struct img_image *image = NULL;
 
-	if (img_store_get(env_of(a)->store, ref_of(a), &i, &a->err) == 0)
-		reply_json(a, img_image_json(i));
-	img_image_free(i);
+	if (img_store_get(env_of(a)->store, ref_of(a), &image, &a->err) == 0)
+		reply_json(a, img_image_json(image));
+	img_image_free(image);
 }
 
 void images_on_inspect(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -111,19 +112,20 @@ void images_on_history(struct rpc_stream *s, const ProtobufCMessage *m, void *ar
 
 static void tag_image(struct answer *a)
 {
-	const Pb__ImageTagRequest *q = (const Pb__ImageTagRequest *)a->request;
+	const Pb__ImageTagRequest *request = (const Pb__ImageTagRequest *)a->request;
 	Pb__ImageTagReply *r = sw_new(Pb__ImageTagReply);
-	struct img_image *i = NULL;
-	int rc = img_store_get(env_of(a)->store, q->source, &i, &a->err);
+	struct img_image *image = NULL;
+	int rc = img_store_get(env_of(a)->store, request->source, &image, &a->err);
 
 	pb__image_tag_reply__init(r);
 	a->reply = &r->base;
-	if (rc == 0 && strchr(q->target, '@') != NULL)
+	if (rc == 0 && strchr(request->target, '@') != NULL)
 		rc = sw_fail(&a->err, SW_EINVAL,
-			     "refusing to create a tag with a digest reference: %.200s", q->target);
+			     "refusing to create a tag with a digest reference: %.200s",
+			     request->target);
 	if (rc == 0)
-		(void)!img_store_tag(env_of(a)->store, i->id, q->target, &a->err);
-	img_image_free(i);
+		(void)!img_store_tag(env_of(a)->store, image->id, request->target, &a->err);
+	img_image_free(image);
 	a->report_to = a->err.code == 0 ? env_of(a)->peers : NULL;
 }
 
@@ -136,25 +138,25 @@ void images_on_tag(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 
 static void remove_one_image(struct answer *a)
 {
-	struct img_image *i = NULL, *remaining = NULL;
+	struct img_image *image = NULL, *remaining = NULL;
 	struct img_store *store = env_of(a)->store;
 	const char *ref = ref_of(a);
 	Pb__ImageRemoveReply *r;
 
-	if (img_store_get(store, ref, &i, &a->err) != 0 ||
+	if (img_store_get(store, ref, &image, &a->err) != 0 ||
 	    img_store_remove(store, ref, &a->err) != 0) {
-		img_image_free(i);
+		img_image_free(image);
 		return;
 	}
 	r = sw_new(Pb__ImageRemoveReply);
 	pb__image_remove_reply__init(r);
-	if (sw_after(i->id, ref) == NULL)
+	if (sw_after(image->id, ref) == NULL)
 		msg_add_str(&r->untagged, &r->n_untagged, ref);
-	if (img_store_get(store, i->id, &remaining, NULL) != 0)
-		msg_add_str(&r->deleted, &r->n_deleted, i->id);
+	if (img_store_get(store, image->id, &remaining, NULL) != 0)
+		msg_add_str(&r->deleted, &r->n_deleted, image->id);
 	a->report_to = env_of(a)->peers;
 	a->reply = &r->base;
-	img_image_free(i);
+	img_image_free(image);
 	img_image_free(remaining);
 }
 
@@ -165,7 +167,7 @@ void images_on_remove(struct rpc_stream *s, const ProtobufCMessage *m, void *arg
 
 static void prune_images(struct answer *a)
 {
-	const Pb__ImagePruneRequest *q = (const Pb__ImagePruneRequest *)a->request;
+	const Pb__ImagePruneRequest *request = (const Pb__ImagePruneRequest *)a->request;
 	sw_autofree char *caches = sw_asprintf("%s/images/cache", env_of(a)->state_dir);
 	size_t images = 0, steps = 0, folders = 0;
 	uint64_t image_bytes = 0, folder_bytes = 0;
@@ -174,14 +176,15 @@ static void prune_images(struct answer *a)
 
 	pb__image_prune_reply__init(r);
 	a->reply = &r->base;
-	if (q->build)
-		rc = img_store_step_prune(env_of(a)->store, q->before_ms, q->keep_bytes, &steps,
-					  &a->err);
-	if (q->build && rc == 0)
-		rc = bld_caches_prune(caches, q->before_ms, q->keep_bytes, &folders, &folder_bytes,
-				      &a->err);
+	if (request->build)
+		rc = img_store_step_prune(env_of(a)->store, request->before_ms, request->keep_bytes,
+					  &steps, &a->err);
+	if (request->build && rc == 0)
+		rc = bld_caches_prune(caches, request->before_ms, request->keep_bytes, &folders,
+				      &folder_bytes, &a->err);
 	if (rc == 0)
-		(void)!img_store_prune(env_of(a)->store, q->all, &images, &image_bytes, &a->err);
+		(void)!img_store_prune(env_of(a)->store, request->all, &images, &image_bytes,
+				       &a->err);
 	r->images = (uint32_t)images;
 	r->steps = (uint32_t)steps;
 	r->caches = (uint32_t)folders;
@@ -235,8 +238,8 @@ void images_on_save(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 
 	job->env = arg;
 	job->oci = sw_streq(r->format, "oci");
-	for (size_t k = 0; k < r->n_refs; k++)
-		job->refs = sw_strv_add(job->refs, r->refs[k]);
+	for (size_t i = 0; i < r->n_refs; i++)
+		job->refs = sw_strv_add(job->refs, r->refs[i]);
 	pump_start(job->env->loop, s, &ops, job);
 }
 
@@ -247,14 +250,14 @@ struct push_job {
 	char *ref, *auth, *digest;
 };
 
-struct lines { /* passes the push's progress lines to the pump */
+struct line_sink { /* passes the push's progress lines to the pump */
 	img_sink sink;
 	void *ctx;
 };
 
 static void push_on_line(void *ctx, const char *line)
 {
-	struct lines *l = ctx;
+	struct line_sink *l = ctx;
 	struct sw_error ignored;
 
 	(void)!l->sink(l->ctx, line, strlen(line), &ignored);
@@ -263,15 +266,15 @@ static void push_on_line(void *ctx, const char *line)
 static int push_work(void *arg, img_sink sink, void *ctx, const atomic_bool *cancel,
 		     struct sw_error *err)
 {
-	struct push_job *p = arg;
-	struct lines lines = {sink, ctx};
-	struct img_push_options o = {.registries = p->env->registries,
-				     .auth = p->auth,
+	struct push_job *job = arg;
+	struct line_sink line_sink = {sink, ctx};
+	struct img_push_options o = {.registries = job->env->registries,
+				     .auth = job->auth,
 				     .line = push_on_line,
-				     .ctx = &lines,
+				     .ctx = &line_sink,
 				     .cancel = cancel};
 
-	return img_push(p->env->store, p->ref, &o, &p->digest, err);
+	return img_push(job->env->store, job->ref, &o, &job->digest, err);
 }
 
 static bool push_send(struct rpc_stream *s, const void *p, size_t n)
@@ -285,19 +288,19 @@ static bool push_send(struct rpc_stream *s, const void *p, size_t n)
 
 static void push_send_final(struct rpc_stream *s, void *arg)
 {
-	struct push_job *p = arg;
+	struct push_job *job = arg;
 	Pb__ImageProgress m = PB__IMAGE_PROGRESS__INIT;
 	Pb__ImageSummary summary = PB__IMAGE_SUMMARY__INIT;
-	char *names[] = {p->ref};
+	char *names[] = {job->ref};
 
-	summary.digest = p->digest;
+	summary.digest = job->digest;
 	summary.names = names;
 	summary.n_names = 1;
 	m.image = &summary;
 	(void)!rpc_stream_send(s, &m.base);
 }
 
-/* A deploy right after the push must find what the registry has now. */
+/* Reports first, so that a deploy right after the push resolves to the pushed image. */
 static void push_before_reply(void *arg, void (*cb)(void *cb_arg), void *cb_arg)
 {
 	peers_report(((struct push_job *)arg)->env->peers, cb, cb_arg);
@@ -305,14 +308,14 @@ static void push_before_reply(void *arg, void (*cb)(void *cb_arg), void *cb_arg)
 
 static void push_free(void *arg)
 {
-	struct push_job *p = arg;
+	struct push_job *job = arg;
 
-	free(p->ref);
-	if (p->auth != NULL)
-		explicit_bzero(p->auth, strlen(p->auth));
-	free(p->auth);
-	free(p->digest);
-	free(p);
+	free(job->ref);
+	if (job->auth != NULL)
+		explicit_bzero(job->auth, strlen(job->auth));
+	free(job->auth);
+	free(job->digest);
+	free(job);
 }
 
 void images_on_push(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -323,10 +326,10 @@ void images_on_push(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 					    .before_reply = push_before_reply,
 					    .free = push_free};
 	const Pb__ImagePushRequest *r = (const Pb__ImagePushRequest *)m;
-	struct push_job *p = sw_new(struct push_job);
+	struct push_job *job = sw_new(struct push_job);
 
-	p->env = arg;
-	p->ref = sw_strdup(r->reference);
-	p->auth = *r->auth != 0 ? sw_strdup(r->auth) : NULL;
-	pump_start(p->env->loop, s, &ops, p);
+	job->env = arg;
+	job->ref = sw_strdup(r->reference);
+	job->auth = *r->auth != 0 ? sw_strdup(r->auth) : NULL;
+	pump_start(job->env->loop, s, &ops, job);
 }

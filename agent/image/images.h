@@ -1,5 +1,5 @@
 /**
- * Handlers for calls about this node's images, from its own operators and from managers.
+ * Handlers for calls about this node's images, from local clients and from managers.
  *
  * The argument of each handler is the struct images_env. Handlers run on the loop; disk I/O and
  * builds run on threads.

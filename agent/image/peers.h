@@ -1,5 +1,5 @@
 /**
- * Shares images between nodes: tells the managers which images this node has, fetches images from
+ * Shares images between nodes: reports this node's images to the managers, fetches images from
  * other agents, and serves their requests.
  *
  * A single instance lasts for the life of the program.
@@ -25,8 +25,8 @@ const struct img_peers *peers_source(const struct peers *p);
 /** Makes the next report list all images. Call this when the node has joined a cluster. */
 void peers_start(struct peers *p);
 /**
- * Calls cb once the managers know every image that is here now, or can't be reached. If they are
- * already up to date, cb is called immediately. The caller can then find the image from any node.
+ * Calls cb once all current images have been reported to the managers, or the report has failed. If the managers are
+ * already up to date, cb is called immediately. After a successful report, any node can find the images.
  */
 void peers_report(struct peers *p, void (*cb)(void *arg), void *arg);
 

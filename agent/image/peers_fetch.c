@@ -117,9 +117,9 @@ static int peers_fetch_on_find(void *ctx, const char *name, const atomic_bool *c
 
 		ret->id = sw_strdup(r->image_id);
 		ret->local = r->local;
-		for (size_t k = 0; k < r->n_peers; k++)
+		for (size_t i = 0; i < r->n_peers; i++)
 			ret->peers = sw_strv_add(ret->peers,
-						 r->peers[(first + k) % r->n_peers]->address);
+						 r->peers[(first + i) % r->n_peers]->address);
 	}
 	msg_free(req.reply);
 	return rc;
@@ -182,7 +182,7 @@ static struct piece *next_piece(struct peer_request *req, bool cancelled)
 	return piece;
 }
 
-static int peers_fetch_on_layer(void *ctx, const char *peer, const char *diff_id, int64_t from,
+static int peers_fetch_on_layer(void *ctx, const char *peer, const char *diff_id, int64_t offset,
 				const atomic_bool *cancel, img_sink sink, void *sink_ctx,
 				struct sw_error *err)
 {
@@ -192,7 +192,7 @@ static int peers_fetch_on_layer(void *ctx, const char *peer, const char *diff_id
 				   .peer = peer,
 				   .name = diff_id,
 				   .cancel = cancel,
-				   .offset = (uint64_t)from};
+				   .offset = (uint64_t)offset};
 	uint64_t last_data_ms = sw_mono_ms();
 	int rc = 0;
 
@@ -327,31 +327,31 @@ static void begin_request(struct peers *p, struct peer_request *req)
 		return;
 	}
 	if (req->kind == FETCH_LOCATION) {
-		Pb__ImageFind q = PB__IMAGE_FIND__INIT;
+		Pb__ImageFind message = PB__IMAGE_FIND__INIT;
 
-		q.name = (char *)req->name;
-		rpc_unary(manager, &find_method, &q.base, FIND_MS, peers_fetch_on_reply, req);
+		message.name = (char *)req->name;
+		rpc_unary(manager, &find_method, &message.base, FIND_MS, peers_fetch_on_reply, req);
 	} else if (req->kind == FETCH_DOCUMENTS) {
-		Pb__PeerImageRequest q = PB__PEER_IMAGE_REQUEST__INIT;
+		Pb__PeerImageRequest message = PB__PEER_IMAGE_REQUEST__INIT;
 
-		q.image_id = (char *)req->name;
-		rpc_unary(channel_to(p, req->peer), &image_method, &q.base, PEERS_CALL_MS,
+		message.image_id = (char *)req->name;
+		rpc_unary(channel_to(p, req->peer), &image_method, &message.base, PEERS_CALL_MS,
 			  peers_fetch_on_reply, req);
 	} else {
-		Pb__PeerLayerRequest q = PB__PEER_LAYER_REQUEST__INIT;
+		Pb__PeerLayerRequest message = PB__PEER_LAYER_REQUEST__INIT;
 
-		q.diff_id = (char *)req->name;
-		q.offset = req->offset;
+		message.diff_id = (char *)req->name;
+		message.offset = req->offset;
 		pthread_mutex_lock(&p->lock);
 		sw_list_append(&p->layer_requests, &req->link);
 		pthread_mutex_unlock(&p->lock);
 		req->stream = rpc_call(channel_to(p, req->peer), &layer_method, 0, &layer_ops, req);
-		(void)!rpc_stream_send(req->stream, &q.base);
+		(void)!rpc_stream_send(req->stream, &message.base);
 		rpc_stream_half_close(req->stream);
 	}
 }
 
-/* Resumes paused layers, or ends those that nobody wants. */
+/* Resumes paused layer transfers, and cancels those that are no longer needed. */
 static void resume_or_cancel_layers(struct peers *p)
 {
 	pthread_mutex_lock(&p->lock);

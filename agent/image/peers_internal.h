@@ -29,7 +29,7 @@ struct peers {
 	size_t n_images;
 	struct sw_error list_error;
 	/* The store's change counter at the last report, and when `images` was listed. */
-	uint64_t seen, listed;
+	uint64_t reported_changes, listed_changes;
 	struct sw_strmap reported; /* image ID -> fingerprint of what was last reported */
 	bool busy, reported_once;
 	struct sw_list waiters; /* struct waiter */

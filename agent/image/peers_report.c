@@ -1,6 +1,6 @@
 /*
- * Tells the managers which images are here. A timer checks whether the image store has changed, a job lists
- * its images, and the differences from the last report go to a manager.
+ * Reports this node's images to the managers. A timer checks whether the image store has changed, a job lists
+ * its images, and the differences from the last report are sent to a manager.
  */
 #include "agent/image/peers_internal.h"
 #include "base/log.h"
@@ -9,7 +9,7 @@
 
 enum { REPORT_MS = 200, REPORT_RETRY_MS = 3000, CHANGES_MAX = 5000 };
 
-struct waiter { /* a caller that waits until the managers have been told */
+struct waiter { /* a caller that is waiting for the next report */
 	struct sw_list link;
 	uint64_t changes;
 	void (*cb)(void *arg);
@@ -23,14 +23,15 @@ static const struct rpc_method report_method = {"/swarm.v1.Images/Report",
 						0,
 						false,
 						NULL};
-static uint64_t fingerprint_of(const struct img_image *i)
+
+static uint64_t fingerprint_of(const struct img_image *image)
 {
 	struct sw_buf b = SW_BUF_INIT(1 << 20);
 	uint64_t h;
 
-	sw_buf_addf(&b, "%s %d", i->digest, i->local);
-	for (char **n = i->names; n != NULL && *n != NULL; n++)
-		sw_buf_addf(&b, " %s", *n);
+	sw_buf_addf(&b, "%s %d", image->digest, image->local);
+	for (char **name = image->names; name != NULL && *name != NULL; name++)
+		sw_buf_addf(&b, " %s", *name);
 	h = sw_hash(sw_buf_str(&b), b.len);
 	sw_buf_fini(&b);
 	return h | 1;
@@ -38,56 +39,56 @@ static uint64_t fingerprint_of(const struct img_image *i)
 
 static void free_images(struct peers *p)
 {
-	for (size_t k = 0; k < p->n_images; k++)
-		img_image_free(p->images[k]);
+	for (size_t i = 0; i < p->n_images; i++)
+		img_image_free(p->images[i]);
 	free(p->images);
 	p->images = NULL;
 	p->n_images = 0;
 }
 
-static Pb__ImageChange *change_of(const struct img_image *i)
+static Pb__ImageChange *change_of(const struct img_image *image)
 {
 	Pb__ImageChange *change = sw_new(Pb__ImageChange);
 
 	pb__image_change__init(change);
-	msg_set_str(&change->image_id, i->id);
-	msg_set_str(&change->digest, i->digest);
-	change->size = i->size;
-	change->local = i->local;
-	for (char **s = i->names; s != NULL && *s != NULL; s++) {
+	msg_set_str(&change->image_id, image->id);
+	msg_set_str(&change->digest, image->digest);
+	change->size = image->size;
+	change->local = image->local;
+	for (char **name = image->names; name != NULL && *name != NULL; name++) {
 		change->names =
 			sw_realloc(change->names, sizeof *change->names * (change->n_names + 1));
-		change->names[change->n_names++] = sw_strdup(*s);
+		change->names[change->n_names++] = sw_strdup(*name);
 	}
 	return change;
 }
 
 static bool is_listed(const struct peers *p, const char *id)
 {
-	for (size_t k = 0; k < p->n_images; k++)
-		if (sw_streq(p->images[k]->id, id))
+	for (size_t i = 0; i < p->n_images; i++)
+		if (sw_streq(p->images[i]->id, id))
 			return true;
 	return false;
 }
 
 static void fill_report(struct peers *p, Pb__ImageReport *r)
 {
-	for (size_t k = 0; k < p->n_images && r->n_images < CHANGES_MAX; k++) {
-		const struct img_image *i = p->images[k];
+	for (size_t i = 0; i < p->n_images && r->n_images < CHANGES_MAX; i++) {
+		const struct img_image *image = p->images[i];
 
-		if (!r->full &&
-		    (uintptr_t)sw_strmap_get(&p->reported, i->id) == (uintptr_t)fingerprint_of(i))
+		if (!r->full && (uintptr_t)sw_strmap_get(&p->reported, image->id) ==
+					(uintptr_t)fingerprint_of(image))
 			continue;
-		msg_add(&r->images, &r->n_images, change_of(i));
+		msg_add(&r->images, &r->n_images, change_of(image));
 	}
-	for (size_t k = 0; !r->full && k < p->reported.n && r->n_images < CHANGES_MAX; k++) {
+	for (size_t i = 0; !r->full && i < p->reported.n && r->n_images < CHANGES_MAX; i++) {
 		Pb__ImageChange *change;
 
-		if (is_listed(p, p->reported.entries[k].key))
+		if (is_listed(p, p->reported.entries[i].key))
 			continue;
 		change = sw_new(Pb__ImageChange);
 		pb__image_change__init(change);
-		msg_set_str(&change->image_id, p->reported.entries[k].key);
+		msg_set_str(&change->image_id, p->reported.entries[i].key);
 		change->gone = true;
 		msg_add(&r->images, &r->n_images, change);
 	}
@@ -98,7 +99,7 @@ static void call_waiters(struct peers *p, bool all)
 	sw_list_each_safe (l, &p->waiters) {
 		struct waiter *w = sw_list_entry(l, struct waiter, link);
 
-		if (!all && w->changes > p->seen)
+		if (!all && w->changes > p->reported_changes)
 			continue;
 		sw_list_remove(&w->link);
 		w->cb(w->arg);
@@ -113,7 +114,7 @@ void peers_report(struct peers *p, void (*cb)(void *arg), void *arg)
 	struct waiter *w;
 
 	if (session_channel(p->env.session) == NULL ||
-	    (p->reported_once && p->seen == img_store_changes(p->env.store))) {
+	    (p->reported_once && p->reported_changes == img_store_changes(p->env.store))) {
 		cb(arg);
 		return;
 	}
@@ -133,11 +134,11 @@ static void peers_report_on_reply(const ProtobufCMessage *reply, const struct sw
 	if (status->code == 0) {
 		sw_strmap_fini(&p->reported, NULL);
 		p->reported = (struct sw_strmap){0};
-		for (size_t k = 0; k < p->n_images; k++)
-			sw_strmap_set(&p->reported, p->images[k]->id,
-				      (void *)(uintptr_t)fingerprint_of(p->images[k]));
+		for (size_t i = 0; i < p->n_images; i++)
+			sw_strmap_set(&p->reported, p->images[i]->id,
+				      (void *)(uintptr_t)fingerprint_of(p->images[i]));
 		p->reported_once = true;
-		p->seen = p->listed;
+		p->reported_changes = p->listed_changes;
 	}
 	free_images(p);
 	call_waiters(p, status->code != 0);
@@ -150,13 +151,13 @@ static void list_work(struct sw_job *j)
 {
 	struct peers *p = container_of(j, struct peers, job);
 
-	p->listed = img_store_changes(p->env.store);
+	p->listed_changes = img_store_changes(p->env.store);
 	p->list_error.code = 0;
 	if (img_store_list(p->env.store, &p->images, &p->n_images, &p->list_error) != 0)
 		p->n_images = 0;
 }
 
-static void list_done(struct sw_job *j)
+static void peers_report_on_listed(struct sw_job *j)
 {
 	struct peers *p = container_of(j, struct peers, job);
 	struct rpc_channel *manager = session_channel(p->env.session);
@@ -169,7 +170,7 @@ static void list_done(struct sw_job *j)
 	if (!r->full && r->n_images == CHANGES_MAX) { /* some changes may not have fitted */
 		p->reported_once = false;
 		msg_free(&r->base);
-		list_done(j);
+		peers_report_on_listed(j);
 		return;
 	}
 	if (p->list_error.code != 0) {
@@ -194,13 +195,13 @@ static void peers_report_on_timer(struct sw_timer *t)
 	if (p->busy)
 		return;
 	if (session_channel(p->env.session) == NULL ||
-	    (p->reported_once && img_store_changes(p->env.store) == p->seen)) {
+	    (p->reported_once && img_store_changes(p->env.store) == p->reported_changes)) {
 		sw_timer_set(t, REPORT_MS);
 		call_waiters(p, true);
 		return;
 	}
 	p->busy = true;
-	sw_job_start(&p->job, p->env.loop, NULL, list_work, list_done);
+	sw_job_start(&p->job, p->env.loop, NULL, list_work, peers_report_on_listed);
 }
 
 void peers_report_open(struct peers *p)

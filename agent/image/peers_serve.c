@@ -9,12 +9,12 @@ enum { UPLOADS_MAX = 16 /* layers that are sent in parallel */, AUTHORIZE_MS = 5
 
 static void read_image_documents(struct answer *a)
 {
-	const Pb__PeerImageRequest *q = (const Pb__PeerImageRequest *)a->request;
+	const Pb__PeerImageRequest *request = (const Pb__PeerImageRequest *)a->request;
 	char *config = NULL, *manifest = NULL;
 	size_t config_n, manifest_n;
 	Pb__PeerImage *r;
 
-	if (img_store_documents(((struct peers *)a->owner)->env.store, q->image_id, &config,
+	if (img_store_documents(((struct peers *)a->owner)->env.store, request->image_id, &config,
 				&config_n, &manifest, &manifest_n, &a->err) != 0)
 		return;
 	r = sw_new(Pb__PeerImage);
@@ -58,12 +58,12 @@ static void peers_serve_on_authorized(const ProtobufCMessage *reply, const struc
 	free(pending);
 }
 
-/* Layers need no such check: to know a layer's digest, a node must have the image's documents. */
+/* Asks a manager whether the caller may have the image. Layers need no such check, because a node can learn a layer's digest only from the image's documents. */
 void peers_on_image(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct peers *p = arg;
 	struct rpc_channel *manager = session_channel(p->env.session);
-	Pb__ImageAccess q = PB__IMAGE_ACCESS__INIT;
+	Pb__ImageAccess query = PB__IMAGE_ACCESS__INIT;
 	struct sw_error err;
 	struct pending_request *pending;
 
@@ -75,16 +75,16 @@ void peers_on_image(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	}
 	pending = sw_new(struct pending_request);
 	*pending = (struct pending_request){p, s, msg_clone(m)};
-	q.node_id = rpc_stream_peer(s)->node_id;
-	q.image_id = ((Pb__PeerImageRequest *)pending->request)->image_id;
-	rpc_unary(manager, &authorize_method, &q.base, AUTHORIZE_MS, peers_serve_on_authorized,
+	query.node_id = rpc_stream_peer(s)->node_id;
+	query.image_id = ((Pb__PeerImageRequest *)pending->request)->image_id;
+	rpc_unary(manager, &authorize_method, &query.base, AUTHORIZE_MS, peers_serve_on_authorized,
 		  pending);
 }
 
 struct upload {
 	struct peers *peers;
 	char *diff_id;
-	uint64_t skip; /* bytes that the receiver has already */
+	uint64_t skip; /* bytes that the receiver already has */
 	img_sink sink;
 	void *ctx;
 	const atomic_bool *cancel;
@@ -101,8 +101,7 @@ static int upload_remainder(void *arg, const void *p, size_t n, struct sw_error 
 	return skipped == n ? 0 : u->sink(u->ctx, (const char *)p + skipped, n - skipped, err);
 }
 
-/* Reads the whole layer, including the part that the receiver has, because only the digest of the whole shows
- * whether it is intact. */
+/* Reads the whole layer, including the part that the receiver has, because its digest can only be verified in full. */
 static int upload_work(void *arg, img_sink sink, void *ctx, const atomic_bool *cancel,
 		       struct sw_error *err)
 {
@@ -138,7 +137,7 @@ void peers_on_layer(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	static const struct pump_ops ops = {
 		.work = upload_work, .send = upload_send, .free = upload_free};
 	struct peers *p = arg;
-	const Pb__PeerLayerRequest *q = (const Pb__PeerLayerRequest *)m;
+	const Pb__PeerLayerRequest *request = (const Pb__PeerLayerRequest *)m;
 	struct upload *u;
 	struct sw_error err;
 
@@ -150,7 +149,7 @@ void peers_on_layer(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	p->uploads++;
 	u = sw_new(struct upload);
 	u->peers = p;
-	u->diff_id = sw_strdup(q->diff_id);
-	u->skip = q->offset;
+	u->diff_id = sw_strdup(request->diff_id);
+	u->skip = request->offset;
 	pump_start(p->env.loop, s, &ops, u);
 }

@@ -16,7 +16,7 @@ struct piece {
 struct pump {
 	const struct pump_ops *ops;
 	void *arg;
-	struct rpc_stream *stream; /* NULL once the caller has gone */
+	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	uv_async_t wake;
 	pthread_t thread;
 	pthread_mutex_t lock;

@@ -65,8 +65,8 @@ struct receive *receive_new(uv_loop_t *loop, struct img_store *store, struct rpc
 	r->n_contexts = n_contexts;
 	r->contexts = sw_new_n(struct bld_context *, n_contexts);
 	r->needs = sw_new_n(struct missing_files, n_contexts);
-	for (size_t k = 0; k < n_contexts; k++)
-		r->contexts[k] = bld_context_new(pool);
+	for (size_t i = 0; i < n_contexts; i++)
+		r->contexts[i] = bld_context_new(pool);
 	r->waiting_end = &r->waiting;
 	return r;
 }
@@ -83,9 +83,9 @@ static void free_pieces(struct piece *p)
 
 static void receive_destroy(struct receive *r)
 {
-	for (size_t k = 0; k < r->n_contexts; k++) {
-		bld_context_free(r->contexts[k]);
-		free(r->needs[k].index);
+	for (size_t i = 0; i < r->n_contexts; i++) {
+		bld_context_free(r->contexts[i]);
+		free(r->needs[i].index);
 	}
 	free_pieces(r->waiting);
 	free_pieces(r->writing);
@@ -106,8 +106,8 @@ void receive_free(struct receive *r)
 
 void receive_take(struct receive *r, struct bld_context **ret)
 {
-	for (size_t k = 0; k < r->n_contexts; k++)
-		ret[k] = take_ptr(&r->contexts[k]);
+	for (size_t i = 0; i < r->n_contexts; i++)
+		ret[i] = take_ptr(&r->contexts[i]);
 }
 
 /* Returns true if the job's result is still wanted. */
@@ -141,7 +141,7 @@ void receive_finish(struct receive *r)
 	r->ready(r->arg, &err);
 }
 
-/* ---- what is missing ---- */
+/* ---- finding missing files ---- */
 
 static bool send_need(struct receive *r, uint32_t context, uint32_t *index, size_t n, bool last)
 {
@@ -159,18 +159,20 @@ static bool send_need(struct receive *r, uint32_t context, uint32_t *index, size
 /* Sends as much as the stream accepts; receive_writable sends the rest. */
 static void send_needs(struct receive *r)
 {
-	for (size_t k = 0; k < r->n_contexts; k++) {
-		struct missing_files *m = &r->needs[k];
+	for (size_t i = 0; i < r->n_contexts; i++) {
+		struct missing_files *missing = &r->needs[i];
 
-		while (m->n_requested < m->n) {
-			size_t n = m->n - m->n_requested < NEED_BATCH ? m->n - m->n_requested
-								      : NEED_BATCH;
+		while (missing->n_requested < missing->n) {
+			size_t n = missing->n - missing->n_requested < NEED_BATCH
+					   ? missing->n - missing->n_requested
+					   : NEED_BATCH;
 
-			if (!send_need(r, (uint32_t)k, m->index + m->n_requested, n, false))
+			if (!send_need(r, (uint32_t)i, missing->index + missing->n_requested, n,
+				       false))
 				return;
-			m->n_requested += n;
+			missing->n_requested += n;
 		}
-		free(take_ptr(&m->index));
+		free(take_ptr(&missing->index));
 	}
 	if (!send_need(r, 0, NULL, 0, true))
 		return;
@@ -207,22 +209,22 @@ static int check_disk(const struct receive *r, uint64_t bytes, struct sw_error *
 static void list_work(struct sw_job *j)
 {
 	struct receive *r = container_of(j, struct receive, job);
-	uint64_t all = 0;
+	uint64_t total_bytes = 0;
 
-	for (size_t k = 0; k < r->n_contexts && !atomic_load(&r->stop); k++) {
-		struct missing_files *m = &r->needs[k];
+	for (size_t i = 0; i < r->n_contexts && !atomic_load(&r->stop); i++) {
+		struct missing_files *missing = &r->needs[i];
 		uint64_t bytes;
 
-		if (bld_context_seal(r->contexts[k], &r->err) < 0)
+		if (bld_context_seal(r->contexts[i], &r->err) < 0)
 			return;
-		m->n = bld_context_missing(r->contexts[k], &m->index, &bytes);
-		r->n_missing += m->n;
-		all = bytes <= UINT64_MAX - all ? all + bytes : UINT64_MAX;
+		missing->n = bld_context_missing(r->contexts[i], &missing->index, &bytes);
+		r->n_missing += missing->n;
+		total_bytes = bytes <= UINT64_MAX - total_bytes ? total_bytes + bytes : UINT64_MAX;
 	}
-	(void)!check_disk(r, all, &r->err);
+	(void)!check_disk(r, total_bytes, &r->err);
 }
 
-static void list_done(struct sw_job *j)
+static void receive_on_listed(struct sw_job *j)
 {
 	struct receive *r = container_of(j, struct receive, job);
 
@@ -232,24 +234,24 @@ static void list_done(struct sw_job *j)
 	send_needs(r);
 }
 
-int receive_entries(struct receive *r, const Pb__BuildEntries *e, struct sw_error *err)
+int receive_entries(struct receive *r, const Pb__BuildEntries *batch, struct sw_error *err)
 {
 	int rc = 0;
 
-	if (r->phase != ENTRIES || e->context >= r->n_contexts)
+	if (r->phase != ENTRIES || batch->context >= r->n_contexts)
 		return sw_fail(err, SW_EINVAL, "received entries for an unknown context");
-	for (size_t k = 0; rc == 0 && k < e->n_entries; k++) {
-		const Pb__BuildEntry *x = e->entries[k];
+	for (size_t i = 0; rc == 0 && i < batch->n_entries; i++) {
+		const Pb__BuildEntry *entry = batch->entries[i];
 		char hex[65] = "";
 
-		if (x->digest.len == 32)
-			sw_hex(x->digest.data, 32, hex);
-		rc = bld_context_add(r->contexts[e->context], x->path, x->mode, x->size, x->mtime,
-				     hex, x->target, err);
+		if (entry->digest.len == 32)
+			sw_hex(entry->digest.data, 32, hex);
+		rc = bld_context_add(r->contexts[batch->context], entry->path, entry->mode,
+				     entry->size, entry->mtime, hex, entry->target, err);
 	}
-	if (rc == 0 && e->last) {
+	if (rc == 0 && batch->last) {
 		r->phase = LISTING;
-		start_job(r, list_work, list_done);
+		start_job(r, list_work, receive_on_listed);
 	}
 	return rc;
 }
@@ -272,7 +274,7 @@ static void write_work(struct sw_job *j)
 	}
 }
 
-static void write_done(struct sw_job *j);
+static void receive_on_written(struct sw_job *j);
 
 static void write_waiting(struct receive *r)
 {
@@ -280,10 +282,10 @@ static void write_waiting(struct receive *r)
 	r->waiting_end = &r->waiting;
 	r->waiting_bytes = 0;
 	r->files_written = 0;
-	start_job(r, write_work, write_done);
+	start_job(r, write_work, receive_on_written);
 }
 
-static void write_done(struct sw_job *j)
+static void receive_on_written(struct sw_job *j)
 {
 	struct receive *r = container_of(j, struct receive, job);
 

@@ -24,7 +24,7 @@ struct receive *receive_new(uv_loop_t *loop, struct img_store *store, struct rpc
 /** Stops all callbacks. If a job is running, `r` is freed when that job ends. */
 void receive_free(struct receive *r);
 
-int receive_entries(struct receive *r, const Pb__BuildEntries *e,
+int receive_entries(struct receive *r, const Pb__BuildEntries *batch,
 		    struct sw_error *err) SW_MUST_CHECK;
 int receive_file(struct receive *r, const Pb__BuildFile *f, struct sw_error *err) SW_MUST_CHECK;
 /** Call this when the client has sent everything, even if writes are still in progress. */

@@ -20,22 +20,22 @@ static int ask_registry(void *arg, img_sink sink, void *ctx, const atomic_bool *
 	const struct resolve_job *job = arg;
 	sw_autofree char *digest = NULL;
 	struct img_ref ref = {0};
-	struct img_registry *r;
+	struct img_registry *registry;
 	int rc = img_ref_parse_pull(job->name, &ref, err);
 
 	if (rc < 0)
 		return rc;
-	if (ref.tag == NULL) { /* the name contains a digest already */
+	if (ref.tag == NULL) { /* the name already contains a digest */
 		rc = sink(ctx, ref.digest, strlen(ref.digest), err);
 		img_ref_fini(&ref);
 		return rc;
 	}
-	r = img_registry_new(&ref, job->registries, job->auth, cancel);
-	img_registry_set_other_source(r);
-	rc = img_registry_resolve(r, ref.tag, &digest, err);
+	registry = img_registry_new(&ref, job->registries, job->auth, cancel);
+	img_registry_set_other_source(registry);
+	rc = img_registry_resolve(registry, ref.tag, &digest, err);
 	if (rc == 0)
 		rc = sink(ctx, digest, strlen(digest), err);
-	img_registry_free(r);
+	img_registry_free(registry);
 	img_ref_fini(&ref);
 	return rc;
 }
@@ -64,13 +64,13 @@ void resolve_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct pump_ops ops = {
 		.work = ask_registry, .send = send_digest, .free = resolve_job_free};
-	const Pb__ResolveRequest *q = (const Pb__ResolveRequest *)m;
+	const Pb__ResolveRequest *request = (const Pb__ResolveRequest *)m;
 	const struct images_env *env = arg;
 	struct resolve_job *job = sw_new(struct resolve_job);
 
 	job->registries = env->registries;
-	job->name = sw_strdup(q->name);
-	job->auth = *q->auth != 0 ? sw_strdup(q->auth) : NULL;
+	job->name = sw_strdup(request->name);
+	job->auth = *request->auth != 0 ? sw_strdup(request->auth) : NULL;
 	pump_start(env->loop, s, &ops, job);
 }
 
@@ -79,12 +79,12 @@ static int try_login(void *arg, img_sink sink, void *ctx, const atomic_bool *can
 {
 	const struct resolve_job *job = arg;
 	const struct img_ref ref = {.domain = job->name, .path = ""};
-	struct img_registry *r = img_registry_new(&ref, job->registries, job->auth, cancel);
-	int rc = img_registry_login(r, err);
+	struct img_registry *registry = img_registry_new(&ref, job->registries, job->auth, cancel);
+	int rc = img_registry_login(registry, err);
 
 	(void)sink;
 	(void)ctx;
-	img_registry_free(r);
+	img_registry_free(registry);
 	return rc;
 }
 
@@ -100,10 +100,11 @@ void resolve_on_registry_check(struct rpc_stream *s, const ProtobufCMessage *m, 
 {
 	static const struct pump_ops ops = {
 		.work = try_login, .send_final = send_accepted, .free = resolve_job_free};
-	const Pb__RegistryCheckRequest *q = (const Pb__RegistryCheckRequest *)m;
+	const Pb__RegistryCheckRequest *request = (const Pb__RegistryCheckRequest *)m;
 	const struct images_env *env = arg;
 	struct resolve_job *job = sw_new(struct resolve_job);
 
-	*job = (struct resolve_job){env->registries, sw_strdup(q->host), sw_strdup(q->auth)};
+	*job = (struct resolve_job){env->registries, sw_strdup(request->host),
+				    sw_strdup(request->auth)};
 	pump_start(env->loop, s, &ops, job);
 }

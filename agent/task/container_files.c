@@ -1,5 +1,4 @@
-/* Files, labels and variables that tell a container about its addresses, its task and its
- * resources. */
+/* Files, labels and variables that describe a container's addresses, task and resources. */
 #include "agent/task/task.h"
 
 #include "base/buf.h"
@@ -25,7 +24,7 @@ char *task_hosts(const struct task *t, const char *hostname)
 	const Pb__Task *pb = t->assignment->task;
 	const Pb__ContainerSpec *c = t->revision->task->container;
 	struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
-	uint32_t ip = pb->n_networks > 0 ? pb->networks[0]->address : 0x7f000101;
+	uint32_t ip = pb->n_networks > 0 ? pb->networks[0]->address : 0x7f000101; /* 127.0.1.1 */
 
 	sw_buf_adds(&b, "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n"
 			"fe00::0\tip6-localnet\nff00::0\tip6-mcastprefix\nff02::1\tip6-allnodes\n"
@@ -48,11 +47,11 @@ char *task_resolv_conf(const struct task *t)
 {
 	const Pb__ContainerSpec *c = t->revision->task->container;
 	struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
-	char *host = NULL;
+	char *host_file = NULL;
 
 	if (!task_has_sandbox(t) && c->n_dns == 0) {
-		(void)!sw_read_file("/etc/resolv.conf", MAX_TEXT, &host, NULL, NULL);
-		return host;
+		(void)!sw_read_file("/etc/resolv.conf", MAX_TEXT, &host_file, NULL, NULL);
+		return host_file;
 	}
 	if (task_has_sandbox(t))
 		sw_buf_adds(&b, "nameserver 127.0.0.11\n");
@@ -95,17 +94,17 @@ struct expand_values task_values(const struct task *t)
 
 char **task_labels(const struct task *t)
 {
-	sw_automsg Pb__ContainerSpec *all = msg_new(&pb__container_spec__descriptor);
-	char **v = NULL;
+	sw_automsg Pb__ContainerSpec *spec = msg_new(&pb__container_spec__descriptor);
+	char **labels = NULL;
 
-	container_task_labels(t->assignment, &all->labels, &all->n_labels);
-	for (size_t i = 0; i < all->n_labels; i++) {
+	container_task_labels(t->assignment, &spec->labels, &spec->n_labels);
+	for (size_t i = 0; i < spec->n_labels; i++) {
 		sw_autofree char *line =
-			sw_asprintf("%s=%s", all->labels[i]->key, all->labels[i]->value);
+			sw_asprintf("%s=%s", spec->labels[i]->key, spec->labels[i]->value);
 
-		v = sw_strv_add(v, line);
+		labels = sw_strv_add(labels, line);
 	}
-	return v;
+	return labels;
 }
 
 static bool is_first_of_kind(const Pb__Task *t, size_t i)
@@ -119,7 +118,7 @@ static bool is_first_of_kind(const Pb__Task *t, size_t i)
 char **task_claims(const struct task *task)
 {
 	const Pb__Task *t = task->assignment->task;
-	char **v = NULL;
+	char **variables = NULL;
 
 	for (size_t i = 0; i < t->n_claims; i++) {
 		struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
@@ -132,18 +131,18 @@ char **task_claims(const struct task *task)
 			sw_buf_addc(&b, *p == '-' ? '_' : (char)toupper((unsigned char)*p));
 		sw_buf_addc(&b, '=');
 		for (size_t k = i; k < t->n_claims; k++) {
-			const Pb__GenericResource *g = t->claims[k];
+			const Pb__GenericResource *claim = t->claims[k];
 
-			if (!sw_streq(g->kind, t->claims[i]->kind))
+			if (!sw_streq(claim->kind, t->claims[i]->kind))
 				continue;
-			if (g->value[0] != 0)
-				sw_buf_addf(&b, "%s%s", sep, g->value);
+			if (claim->value[0] != 0)
+				sw_buf_addf(&b, "%s%s", sep, claim->value);
 			else
-				sw_buf_addf(&b, "%s%llu", sep, (unsigned long long)g->amount);
+				sw_buf_addf(&b, "%s%llu", sep, (unsigned long long)claim->amount);
 			sep = ",";
 		}
-		v = sw_strv_add(v, sw_buf_str(&b));
+		variables = sw_strv_add(variables, sw_buf_str(&b));
 		sw_buf_fini(&b);
 	}
-	return v;
+	return variables;
 }

@@ -8,7 +8,7 @@
 
 static struct task *lookup_task(const struct tasks *tasks, uint64_t id, struct sw_error *err)
 {
-	struct task *t = tasks_after(tasks, id - 1);
+	struct task *t = tasks_first_after(tasks, id - 1);
 
 	if (t != NULL && t->id == id)
 		return t;
@@ -23,7 +23,7 @@ static Pb__ContainerState state_of(const struct task *t)
 	if (t->step >= STEP_ENDED)
 		return t->removed ? PB__CONTAINER_STATE__CONTAINER_REMOVING
 				  : PB__CONTAINER_STATE__CONTAINER_EXITED;
-	if (t->run_ms == 0 && t->status.restarts == 0)
+	if (t->started_wall_ms == 0 && t->status.restarts == 0)
 		return PB__CONTAINER_STATE__CONTAINER_CREATED;
 	return task_is_held(t) ? PB__CONTAINER_STATE__CONTAINER_EXITED
 			       : PB__CONTAINER_STATE__CONTAINER_RESTARTING;
@@ -36,7 +36,8 @@ static void describe_container(struct task *t, Pb__Container *c)
 	c->revision = t->revision;
 	c->status = &t->status;
 	c->state = state_of(t);
-	c->started_ms = t->run_ms != 0 ? t->run_ms : t->assignment->task->running_ms;
+	c->started_ms =
+		t->started_wall_ms != 0 ? t->started_wall_ms : t->assignment->task->running_ms;
 	c->failing_streak = t->health.streak;
 	/* A container that is being created is in use by a thread. */
 	if (t->container == NULL || rt_state_of(t->container) == RT_CREATING)
@@ -51,7 +52,7 @@ static void describe_container(struct task *t, Pb__Container *c)
 
 bool tasks_describe_next(const struct tasks *tasks, uint64_t after, Pb__Container *ret)
 {
-	struct task *t = tasks_after(tasks, after);
+	struct task *t = tasks_first_after(tasks, after);
 
 	if (t != NULL)
 		describe_container(t, ret);
@@ -84,7 +85,7 @@ struct rt_container *tasks_created_container(const struct tasks *tasks, uint64_t
 	return tasks_container(tasks, task, err);
 }
 
-/* The desired state is recorded first, so that the next agent finishes what this one has begun. */
+/* The desired state is recorded first, so that the next agent can finish the operation if this one is killed. */
 static void set_desired_running(struct task *t, bool running)
 {
 	if (!task_is_plain(t))
@@ -136,7 +137,7 @@ int tasks_stop(struct tasks *tasks, uint64_t task, int signal, int64_t grace_ms,
 	if (!running)
 		return sw_fail(err, SW_EEXIST, "the container is not running");
 	t->stopped_manually = true;
-	task_announce(t, TASK_EVENT_KILL);
+	task_emit_event(t, TASK_EVENT_KILL);
 	rt_stop(t->container, signal, grace_ms);
 	return 0;
 }
@@ -151,6 +152,6 @@ int tasks_kill(struct tasks *tasks, uint64_t task, int signal, struct sw_error *
 		return sw_fail(err, SW_EPRECOND, "the container is not running");
 	if (signal == SIGKILL)
 		set_desired_running(t, false);
-	task_announce(t, TASK_EVENT_KILL);
+	task_emit_event(t, TASK_EVENT_KILL);
 	return rt_kill(t->container, signal, err);
 }

@@ -1,5 +1,5 @@
 /*
- * Watches the free space of the node's state folder. When it runs out, a thread adds up the files of each
+ * Watches the free space of the node's state folder. When it runs out, a thread sums the file sizes of each
  * container and volume to find the largest. The search is limited to a second, which is enough in practice,
  * because a disk that fills quickly is filled by only a few files.
  */
@@ -22,8 +22,7 @@ enum {
 	DEPTH_MAX = 32,   /* deeper folders are not searched */
 };
 
-/* The disk is full below FULL_BYTES and has room again above RECOVERED_BYTES. Small disks use a
- * fraction of their size. */
+/* The disk counts as full when its free space drops below FULL_BYTES, until it exceeds RECOVERED_BYTES. On small disks, the thresholds are a fraction of the disk's size. */
 #define FULL_BYTES      ((uint64_t)32 << 20)
 #define RECOVERED_BYTES ((uint64_t)64 << 20)
 enum { FULL_DIVISOR = 32 };
@@ -43,13 +42,13 @@ struct disk {
 static bool is_full(const struct disk *d)
 {
 	struct statvfs s;
-	uint64_t left, fraction, bound = d->full ? RECOVERED_BYTES : FULL_BYTES;
+	uint64_t free_bytes, fraction, bound = d->full ? RECOVERED_BYTES : FULL_BYTES;
 
 	if (statvfs(d->env.state_dir, &s) != 0 || s.f_blocks == 0)
 		return false;
-	left = (uint64_t)s.f_bavail * s.f_frsize;
+	free_bytes = (uint64_t)s.f_bavail * s.f_frsize;
 	fraction = (uint64_t)s.f_blocks * s.f_frsize / (d->full ? FULL_DIVISOR / 2 : FULL_DIVISOR);
-	return left < (fraction < bound ? fraction : bound);
+	return free_bytes < (fraction < bound ? fraction : bound);
 }
 
 /* ---- the search ---- */
@@ -114,21 +113,22 @@ static void search_work(struct sw_job *j)
 	}
 	if (vol_list(d->env.volumes, &volumes, &ignored) != 0)
 		return;
-	for (char **v = volumes; v != NULL && *v != NULL; v++) {
-		sw_autofree char *path = sw_asprintf("%s/volumes/%s/_data", d->env.state_dir, *v);
-		char **users = vol_users(d->env.volumes, *v);
+	for (char **volume = volumes; volume != NULL && *volume != NULL; volume++) {
+		sw_autofree char *path =
+			sw_asprintf("%s/volumes/%s/_data", d->env.state_dir, *volume);
+		char **users = vol_users(d->env.volumes, *volume);
 		const char *task = users != NULL ? sw_strmap_get(&d->names, users[0]) : NULL;
 
-		measure_candidate(d, path,
-				  task != NULL
-					  ? sw_asprintf("task %s, through volume %s,", task, *v)
-					  : sw_asprintf("volume %s, which no task uses,", *v));
+		measure_candidate(
+			d, path,
+			task != NULL ? sw_asprintf("task %s, through volume %s,", task, *volume)
+				     : sw_asprintf("volume %s, which no task uses,", *volume));
 		sw_strv_free(users);
 	}
 	sw_strv_free(volumes);
 }
 
-static void search_done(struct sw_job *j)
+static void disk_on_searched(struct sw_job *j)
 {
 	struct disk *d = container_of(j, struct disk, job);
 
@@ -159,7 +159,7 @@ static void start_search(struct disk *d)
 	d->largest = 0;
 	free(take_ptr(&d->culprit));
 	tasks_each_container(d->env.tasks, disk_on_container, d);
-	sw_job_start_dedicated(&d->job, d->env.loop, NULL, search_work, search_done);
+	sw_job_start_dedicated(&d->job, d->env.loop, NULL, search_work, disk_on_searched);
 }
 
 /* ---- polling ---- */

@@ -4,8 +4,7 @@
  *	STARTING --success--> HEALTHY --retries failures in a row--> UNHEALTHY (final)
  *	    '---------------- retries failures that count ---------------^
  *
- * Until the first success, probes run at the start interval. Failures in that time count as if they had come
- * at the check's normal interval, beginning one interval after the start period: early probes detect a
+ * Until the first success, probes run at the start interval. Failures in that time count as if the probes had run at the check's normal interval, beginning one interval after the start period: early probes detect a
  * healthy container sooner, but never fail it sooner.
  */
 #pragma once

@@ -22,57 +22,57 @@ struct oci {
 
 static void version_work(struct sw_job *j)
 {
-	struct oci *o = container_of(j, struct oci, version_job);
+	struct oci *oci = container_of(j, struct oci, version_job);
 	struct sw_error ignored;
 
-	if (rt_runtime_version(o->program, o->found, sizeof o->found, &ignored) != 0)
-		o->found[0] = 0;
+	if (rt_runtime_version(oci->program, oci->found, sizeof oci->found, &ignored) != 0)
+		oci->found[0] = 0;
 }
 
-static void version_done(struct sw_job *j)
+static void oci_on_version(struct sw_job *j)
 {
-	struct oci *o = container_of(j, struct oci, version_job);
+	struct oci *oci = container_of(j, struct oci, version_job);
 
-	if (o->found[0] == 0) {
-		sw_timer_set(&o->timer, POLL_MS);
+	if (oci->found[0] == 0) {
+		sw_timer_set(&oci->timer, POLL_MS);
 		return;
 	}
-	snprintf(o->version, sizeof o->version, "%s", o->found);
-	o->problem = (struct sw_error){0};
-	o->changed(o->arg);
+	snprintf(oci->version, sizeof oci->version, "%s", oci->found);
+	oci->problem = (struct sw_error){0};
+	oci->changed(oci->arg);
 }
 
 static void oci_on_timer(struct sw_timer *t)
 {
-	struct oci *o = container_of(t, struct oci, timer);
+	struct oci *oci = container_of(t, struct oci, timer);
 
-	sw_job_start(&o->version_job, o->loop, NULL, version_work, version_done);
+	sw_job_start(&oci->version_job, oci->loop, NULL, version_work, oci_on_version);
 }
 
 struct oci *oci_new(uv_loop_t *loop, const char *program, void (*changed)(void *arg), void *arg)
 {
-	struct oci *o = sw_new(struct oci);
+	struct oci *oci = sw_new(struct oci);
 
-	o->loop = loop;
-	o->program = program;
-	o->changed = changed;
-	o->arg = arg;
-	sw_timer_init(&o->timer, loop, NULL, oci_on_timer);
-	if (rt_runtime_version(program, o->version, sizeof o->version, &o->problem) == 0) {
-		o->problem = (struct sw_error){0};
-		return o;
+	oci->loop = loop;
+	oci->program = program;
+	oci->changed = changed;
+	oci->arg = arg;
+	sw_timer_init(&oci->timer, loop, NULL, oci_on_timer);
+	if (rt_runtime_version(program, oci->version, sizeof oci->version, &oci->problem) == 0) {
+		oci->problem = (struct sw_error){0};
+		return oci;
 	}
-	o->version[0] = 0;
-	sw_timer_set(&o->timer, POLL_MS);
-	return o;
+	oci->version[0] = 0;
+	sw_timer_set(&oci->timer, POLL_MS);
+	return oci;
 }
 
-const char *oci_version(const struct oci *o)
+const char *oci_version(const struct oci *oci)
 {
-	return o->version;
+	return oci->version;
 }
 
-const char *oci_problem(const struct oci *o)
+const char *oci_problem(const struct oci *oci)
 {
-	return o->problem.code != 0 ? o->problem.msg : NULL;
+	return oci->problem.code != 0 ? oci->problem.msg : NULL;
 }

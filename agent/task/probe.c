@@ -1,7 +1,6 @@
 /*
- * Runs health checks when they are due (health.c decides that). Between two probes, a container only costs an
- * entry in `due`. At most CONCURRENT_MAX run in parallel, so that hanging checks don't fill the host with processes;
- * the others run late, but always run.
+ * Runs health checks when they are due (as computed by health.c). Between two probes, a container costs only an entry in `due`. At most CONCURRENT_MAX run in parallel, so that hanging checks don't fill the host with processes;
+ * the others are delayed, but never skipped.
  */
 #include "agent/task/task.h"
 
@@ -16,7 +15,7 @@ enum { CONCURRENT_MAX = 32, MAX_TEXT = 400 };
 
 struct probes {
 	struct sw_rand *rand;
-	struct omap due; /* (when, task) -> struct task */
+	struct omap due; /* (due time, task) -> struct task */
 	struct sw_timer timer;
 	unsigned running;
 };
@@ -67,8 +66,7 @@ static void apply_result(struct task *t, const struct rt_exec_result *r)
 
 	if (task_is_plain(t) && t->health.state == HEALTH_UNHEALTHY) /* it may recover */
 		t->health.next_ms = sw_mono_ms() + t->check->interval_ms;
-	/* Managers are told of state changes, recoveries, the first failure and the first counted
-	 * failure, but not of every probe. */
+	/* Only state changes, recoveries, the first failure and the first counted failure are reported to the managers. */
 	t->failing = !success;
 	if (t->health.state != previous || (success && was_failing) ||
 	    (!success && (!was_failing || (counts && t->health.streak == 1))))
@@ -134,7 +132,7 @@ struct probes *probes_new(uv_loop_t *loop, struct sw_rand *rand)
 void probes_begin(struct probes *p, struct task *t, bool resume)
 {
 	uint64_t now = sw_mono_ms(), age;
-	int64_t running_for_ms = sw_wall_ms() - t->run_ms;
+	int64_t running_for_ms = sw_wall_ms() - t->started_wall_ms;
 
 	t->check = rt_health(t->container);
 	if (t->check == NULL)

@@ -19,21 +19,22 @@ int records_open(const char *dir, struct sw_error *err)
 }
 
 /* Records are written without fsync: after a reboot the recorded containers are gone too. */
-int records_save(const char *dir, const Pb__TaskRecord *r, uint64_t *last, struct sw_error *err)
+int records_save(const char *dir, const Pb__TaskRecord *r, uint64_t *last_digest,
+		 struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/%s", dir, sw_id(r->assignment->task->id).s);
-	sw_autofree uint8_t *p = NULL;
-	size_t n = msg_pack(&r->base, &p);
+	sw_autofree uint8_t *packed = NULL;
+	size_t n = msg_pack(&r->base, &packed);
 	uint8_t digest[SW_SHA256_SIZE];
 	uint64_t current;
 	int rc;
 
-	sw_sha256_of(p, n, digest);
+	sw_sha256_of(packed, n, digest);
 	memcpy(&current, digest, sizeof current);
-	if (current == *last)
+	if (current == *last_digest)
 		return 0;
-	rc = sw_write_file_fast(path, p, n, 0600, err);
-	*last = rc == 0 ? current : 0;
+	rc = sw_write_file_fast(path, packed, n, 0600, err);
+	*last_digest = rc == 0 ? current : 0;
 	return rc;
 }
 
@@ -62,11 +63,11 @@ static Pb__TaskRecord *load_record(const char *path, uint64_t id)
 }
 
 int records_load(const char *dir, void (*cb)(void *arg, Pb__TaskRecord *takes_record), void *arg,
-		 unsigned *ret_bad, struct sw_error *err)
+		 unsigned *ret_n_damaged, struct sw_error *err)
 {
 	DIR *d = opendir(dir);
 
-	*ret_bad = 0;
+	*ret_n_damaged = 0;
 	if (d == NULL)
 		return sw_fail_sys(err, errno, "open %s", dir);
 	for (struct dirent *e; (e = readdir(d)) != NULL;) {
@@ -81,7 +82,7 @@ int records_load(const char *dir, void (*cb)(void *arg, Pb__TaskRecord *takes_re
 			cb(arg, r);
 		} else {
 			unlink(path);
-			++*ret_bad;
+			++*ret_n_damaged;
 		}
 	}
 	closedir(d);

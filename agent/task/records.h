@@ -10,12 +10,12 @@
 
 int records_open(const char *dir, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Writes nothing if the record is the one that was saved last. *last holds that record's digest, or
+ * Writes nothing if the record is the one that was saved last. *last_digest holds that record's digest, or
  * 0 if none was saved.
  */
-int records_save(const char *dir, const Pb__TaskRecord *r, uint64_t *last,
+int records_save(const char *dir, const Pb__TaskRecord *r, uint64_t *last_digest,
 		 struct sw_error *err) SW_MUST_CHECK;
 void records_remove(const char *dir, uint64_t task);
-/** Calls back for each valid record. Removes damaged ones, and counts them in *ret_bad. */
+/** Calls back for each valid record. Removes damaged ones, and counts them in *ret_n_damaged. */
 int records_load(const char *dir, void (*cb)(void *arg, Pb__TaskRecord *takes_record), void *arg,
-		 unsigned *ret_bad, struct sw_error *err) SW_MUST_CHECK;
+		 unsigned *ret_n_damaged, struct sw_error *err) SW_MUST_CHECK;

@@ -1,9 +1,8 @@
 /*
- * Restarts in place: a container that ended is restarted by its own agent, with its files, its log,
- * its addresses and its task, as long as its restart policy allows. The managers see no new task,
+ * Restarts in place: the agent restarts a container that has exited, as long as its restart policy allows. The container keeps its files, log, addresses and task. The managers see no new task,
  * only `restarts` and `down` in its status. The policy sets the delay. If it sets none, the delay
  * doubles from a second to five minutes, with jitter, and is reset when a run has lasted a minute.
- * If a task is restarted too often in a row, this node gives up, and the task is replaced
+ * If a task is restarted too many times in a row, this node gives up, and the task is replaced
  * elsewhere.
  *
  * Jobs are not restarted in place (each attempt is a task), nor are tasks whose policy limits the attempts
@@ -25,11 +24,11 @@ enum {
 
 static const Pb__RestartPolicy *policy_of(const struct task *t)
 {
-	static const Pb__RestartPolicy any = {
+	static const Pb__RestartPolicy default_policy = {
 		.base = PROTOBUF_C_MESSAGE_INIT(&pb__restart_policy__descriptor),
 	};
 
-	return t->revision->task->restart != NULL ? t->revision->task->restart : &any;
+	return t->revision->task->restart != NULL ? t->revision->task->restart : &default_policy;
 }
 
 static bool condition_allows(const Pb__RestartPolicy *p, const struct rt_exit *e)

@@ -8,38 +8,38 @@
 #include <string.h>
 
 /* Accepts only a numeric ID or the default, because names can't be resolved without the image. */
-static int parse_owner(const char *what, const char *s, uint32_t *ret, struct sw_error *err)
+static int parse_owner(const char *kind, const char *s, uint32_t *ret, struct sw_error *err)
 {
-	uint64_t x = 0;
+	uint64_t id = 0;
 
-	if (s[0] != 0 && !sw_parse_u64(s, UINT32_MAX, &x))
-		return sw_fail(err, SW_EINVAL, "%s: \"%s\" is not a numeric id", what, s);
-	*ret = (uint32_t)x;
+	if (s[0] != 0 && !sw_parse_u64(s, UINT32_MAX, &id))
+		return sw_fail(err, SW_EINVAL, "%s: \"%s\" is not a numeric id", kind, s);
+	*ret = (uint32_t)id;
 	return 0;
 }
 
-static char *target_of(const Pb__FileRef *f, bool secret)
+static char *target_of(const Pb__FileRef *ref, bool is_secret)
 {
-	const char *t = f->target[0] != 0 ? f->target : f->name;
+	const char *target = ref->target[0] != 0 ? ref->target : ref->name;
 
-	if (t[0] == '/')
-		return sw_strdup(t);
-	return sw_asprintf("%s/%s", secret ? "/run/secrets" : "", t);
+	if (target[0] == '/')
+		return sw_strdup(target);
+	return sw_asprintf("%s/%s", is_secret ? "/run/secrets" : "", target);
 }
 
-static const ProtobufCBinaryData *data_of(void *arg, const Pb__FileRef *f, bool secret)
+static const ProtobufCBinaryData *data_of(void *arg, const Pb__FileRef *ref, bool is_secret)
 {
 	struct tasks *tasks = arg;
-	const Pb__Secret *s = secret ? tasks_secret(tasks, f->object_id) : NULL;
-	const Pb__Config *c = secret ? NULL : tasks_config(tasks, f->object_id);
+	const Pb__Secret *s = is_secret ? tasks_secret(tasks, ref->object_id) : NULL;
+	const Pb__Config *c = is_secret ? NULL : tasks_config(tasks, ref->object_id);
 
 	return s != NULL ? &s->spec->data : c != NULL ? &c->spec->data : NULL;
 }
 
-static bool is_template(const struct tasks *tasks, const Pb__FileRef *f, bool secret)
+static bool is_template(const struct tasks *tasks, const Pb__FileRef *ref, bool is_secret)
 {
-	const Pb__Secret *s = secret ? tasks_secret(tasks, f->object_id) : NULL;
-	const Pb__Config *c = secret ? NULL : tasks_config(tasks, f->object_id);
+	const Pb__Secret *s = is_secret ? tasks_secret(tasks, ref->object_id) : NULL;
+	const Pb__Config *c = is_secret ? NULL : tasks_config(tasks, ref->object_id);
 
 	return (s != NULL && s->spec->template_driver[0] != 0) ||
 	       (c != NULL && c->spec->template_driver[0] != 0);
@@ -47,47 +47,47 @@ static bool is_template(const struct tasks *tasks, const Pb__FileRef *f, bool se
 
 struct file_context {
 	const struct tasks *tasks;
-	struct expand_files from;
+	struct expand_files sources;
 	const json_t *values;
 };
 
-static int content_of(const struct file_context *c, struct rt_file *out, const Pb__FileRef *f,
-		      bool secret, struct sw_error *err)
+static int load_content(const struct file_context *c, struct rt_file *out, const Pb__FileRef *ref,
+			bool is_secret, struct sw_error *err)
 {
-	const char *what = secret ? "secret" : "config";
-	const ProtobufCBinaryData *data = data_of(c->from.arg, f, secret);
+	const char *kind = is_secret ? "secret" : "config";
+	const ProtobufCBinaryData *data = data_of(c->sources.arg, ref, is_secret);
 	char *expanded;
 	int rc;
 
 	if (data == NULL)
-		return sw_fail(err, SW_ENOTFOUND, "%s %s has not arrived from the manager", what,
-			       f->name);
-	if (!is_template(c->tasks, f, secret)) {
+		return sw_fail(err, SW_ENOTFOUND, "%s %s has not arrived from the manager", kind,
+			       ref->name);
+	if (!is_template(c->tasks, ref, is_secret)) {
 		out->data = sw_memdup(data->data, data->len);
 		out->n = data->len;
 		return 0;
 	}
-	rc = expand_content(data, &c->from, c->values, &expanded, &out->n, err);
+	rc = expand_content(data, &c->sources, c->values, &expanded, &out->n, err);
 	if (rc != 0)
-		return sw_wrap(err, "%s %s", what, f->name);
+		return sw_wrap(err, "%s %s", kind, ref->name);
 	out->data = expanded;
 	return 0;
 }
 
-static int add_task_file(const struct file_context *c, struct rt_file *out, const Pb__FileRef *f,
-			 bool secret, struct sw_error *err)
+static int add_task_file(const struct file_context *c, struct rt_file *out, const Pb__FileRef *ref,
+			 bool is_secret, struct sw_error *err)
 {
-	const char *what = secret ? "secret" : "config";
-	int rc = parse_owner(what, f->uid, &out->uid, err);
+	const char *kind = is_secret ? "secret" : "config";
+	int rc = parse_owner(kind, ref->uid, &out->uid, err);
 
 	if (rc == 0)
-		rc = parse_owner(what, f->gid, &out->gid, err);
+		rc = parse_owner(kind, ref->gid, &out->gid, err);
 	if (rc == 0)
-		rc = content_of(c, out, f, secret, err);
+		rc = load_content(c, out, ref, is_secret, err);
 	if (rc != 0)
 		return rc;
-	out->mode = f->mode != 0 ? f->mode : 0444;
-	out->path = target_of(f, secret);
+	out->mode = ref->mode != 0 ? ref->mode : 0444;
+	out->path = target_of(ref, is_secret);
 	return 0;
 }
 

@@ -2,7 +2,7 @@
  * The life cycle of a task on this node.
  *
  *	IDLE → PULLING → JOINING → CREATING → CREATED → STARTING → RUNNING → (STOPPING) → ENDED
- *	                                      (waits while only READY is wanted)
+ *	                                      (waits while the desired state is READY)
  *
  * With a health check, the task's state is STARTING until the first success, although the container runs. An
  * unhealthy container is stopped, which counts as a failure whatever its exit status.
@@ -10,7 +10,7 @@
  * task_advance compares the desired state (desired, removed) with the task's step, and begins the next one. Each
  * callback records its result and calls task_advance again. A failure ends the task: it is REJECTED
  * if it had no process yet, and FAILED otherwise. ENDED keeps the container for its log until the
- * task is removed; then come CLEANING and GONE.
+ * task is removed; it then moves to CLEANING and REMOVED.
  */
 #include "agent/task/task.h"
 
@@ -114,7 +114,7 @@ static void fail_task(struct task *t, const struct sw_error *err)
 	leave_networks(t);
 	report_state(t, had_process ? PB__TASK_STATE__TASK_FAILED : PB__TASK_STATE__TASK_REJECTED,
 		     err->msg);
-	task_announce(t, TASK_EVENT_FAIL);
+	task_emit_event(t, TASK_EVENT_FAIL);
 }
 
 /* ---- image ---- */
@@ -151,13 +151,13 @@ static void task_on_pulled(struct img_pull *p, const char *image_id, const struc
 static void image_lookup_work(struct sw_job *j)
 {
 	struct image_job *lookup = container_of(j, struct image_job, job);
-	struct img_image *i = NULL;
+	struct img_image *image = NULL;
 
-	lookup->found = img_store_get(lookup->task->env->images, lookup->name, &i, NULL) == 0;
-	img_image_free(i);
+	lookup->found = img_store_get(lookup->task->env->images, lookup->name, &image, NULL) == 0;
+	img_image_free(image);
 }
 
-static void image_lookup_done(struct sw_job *j)
+static void task_on_image_lookup(struct sw_job *j)
 {
 	struct image_job *lookup = container_of(j, struct image_job, job);
 	struct task *t = lookup->task;
@@ -182,9 +182,9 @@ static void image_lookup_done(struct sw_job *j)
 		return;
 	}
 	sw_autofree char *name = image_without_digest(image_of(t));
-	sw_autofree char *what = sw_asprintf("pulling image %s", name);
-	report_state(t, PB__TASK_STATE__TASK_PREPARING, what);
-	if (img_pull(t->env->puller, image_of(t), tasks_login(t->tasks, image_of(t)),
+	sw_autofree char *message = sw_asprintf("pulling image %s", name);
+	report_state(t, PB__TASK_STATE__TASK_PREPARING, message);
+	if (img_pull(t->env->puller, image_of(t), tasks_registry_auth(t->tasks, image_of(t)),
 		     task_on_pulled, t, &err) == 0)
 		return;
 	t->busy = false;
@@ -218,7 +218,7 @@ static void begin_pull(struct task *t)
 	t->busy = true;
 	lookup->task = t;
 	lookup->name = sw_strdup(image_of(t));
-	sw_job_start(&lookup->job, t->env->loop, NULL, image_lookup_work, image_lookup_done);
+	sw_job_start(&lookup->job, t->env->loop, NULL, image_lookup_work, task_on_image_lookup);
 }
 
 /* ---- networks ---- */
@@ -252,35 +252,36 @@ static void task_on_joined(void *arg, const char *netns, const struct sw_error *
 	task_advance(t);
 }
 
-bool task_fill_sandbox(struct task *t, struct net_sandbox *s)
+bool task_fill_sandbox(struct task *t, struct net_sandbox *sandbox)
 {
-	const Pb__Revision *r = t->revision;
-	struct net_port *ports = sw_new_n(struct net_port, r->n_ports);
+	const Pb__Revision *revision = t->revision;
+	struct net_port *ports = sw_new_n(struct net_port, revision->n_ports);
 
 	if (!task_has_sandbox(t)) {
 		free(ports);
 		return false;
 	}
-	*s = (struct net_sandbox){
+	*sandbox = (struct net_sandbox){
 		.task_id = t->id,
 		.networks = (const Pb__TaskNetwork *const *)t->assignment->task->networks,
 		.n_networks = t->assignment->task->n_networks,
 		.egress = t->egress,
 		.ports = ports,
-		.dns = r->task->container->dns,
-		.n_dns = r->task->container->n_dns,
+		.dns = revision->task->container->dns,
+		.n_dns = revision->task->container->n_dns,
 	};
-	for (size_t i = 0; i < r->n_ports; i++) {
+	for (size_t i = 0; i < revision->n_ports; i++) {
 		struct addr_bind host;
 
 		/* The managers have already validated the address. */
-		if (r->ports[i]->mode == PB__PUBLISH_MODE__PUBLISH_HOST &&
-		    addr_bind_parse(r->ports[i]->host_ip, r->ports[i]->interface, &host))
-			ports[s->n_ports++] = (struct net_port){
-				.protocol = r->ports[i]->protocol,
-				.target = (uint16_t)r->ports[i]->target,
+		if (revision->ports[i]->mode == PB__PUBLISH_MODE__PUBLISH_HOST &&
+		    addr_bind_parse(revision->ports[i]->host_ip, revision->ports[i]->interface,
+				    &host))
+			ports[sandbox->n_ports++] = (struct net_port){
+				.protocol = revision->ports[i]->protocol,
+				.target = (uint16_t)revision->ports[i]->target,
 				.published = (uint16_t)task_host_port(t->assignment->task,
-								      r->ports[i], i),
+								      revision->ports[i], i),
 				.host = host,
 			};
 	}
@@ -289,12 +290,12 @@ bool task_fill_sandbox(struct task *t, struct net_sandbox *s)
 
 static void begin_join(struct task *t)
 {
-	struct net_sandbox s;
+	struct net_sandbox sandbox;
 
 	/* After a restart, keep the recorded egress setting: the networks may not have been described again yet. */
-	if (t->status.restarts == 0 && t->run_ms == 0)
+	if (t->status.restarts == 0 && t->started_wall_ms == 0)
 		t->egress = has_egress(t);
-	if (!task_fill_sandbox(t, &s)) {
+	if (!task_fill_sandbox(t, &sandbox)) {
 		t->netns = sw_strdup(sw_streq(network_mode(t), "host") ? "" : "none");
 		t->step = STEP_CREATING;
 		task_advance(t);
@@ -303,8 +304,8 @@ static void begin_join(struct task *t)
 	t->busy = t->sandboxed = true;
 	report_state(t, PB__TASK_STATE__TASK_PREPARING, "joining networks");
 	tasks_task_changed(t->tasks, t);
-	net_sandbox_create(*t->env->net, &s, task_on_joined, t);
-	free((void *)s.ports);
+	net_sandbox_create(*t->env->net, &sandbox, task_on_joined, t);
+	free((void *)sandbox.ports);
 }
 
 /* ---- container ---- */
@@ -319,18 +320,18 @@ static void task_on_created(struct rt_container *c, const struct sw_error *err, 
 		fail_task(t, err);
 	else
 		t->step = err != NULL ? STEP_ENDED : STEP_CREATED;
-	if (err == NULL && t->run_ms == 0)
-		task_announce(t, TASK_EVENT_CREATE);
+	if (err == NULL && t->started_wall_ms == 0)
+		task_emit_event(t, TASK_EVENT_CREATE);
 	task_advance(t);
 }
 
 /* `task` is a copy whose placeholders are filled in. */
 static int create_container(struct task *t, Pb__TaskSpec *task, struct sw_error *err)
 {
-	const struct expand_values v = task_values(t);
+	const struct expand_values placeholders = task_values(t);
 	Pb__ContainerSpec *c = task->container;
 	struct sw_id_text id = sw_id(t->id);
-	json_t *values = expand_data(&v);
+	json_t *values = expand_data(&placeholders);
 	struct rt_file *files = NULL;
 	size_t n_files = 0;
 	char short_id[13];
@@ -415,7 +416,7 @@ static void handle_healthy(struct task *t)
 	t->status.health = PB__TASK_HEALTH__HEALTH_HEALTHY;
 	t->status.down = false;
 	if (first) {
-		task_announce(t, TASK_EVENT_HEALTHY);
+		task_emit_event(t, TASK_EVENT_HEALTHY);
 		t->started_ms = sw_mono_ms();
 		tasks_save(t->tasks, t);
 	}
@@ -442,7 +443,7 @@ void task_health_changed(struct task *t, const char *text)
 	switch (t->health.state) {
 	case HEALTH_UNHEALTHY:
 		if (t->status.health != PB__TASK_HEALTH__HEALTH_UNHEALTHY)
-			task_announce(t, TASK_EVENT_UNHEALTHY);
+			task_emit_event(t, TASK_EVENT_UNHEALTHY);
 		if (!task_is_plain(t)) {
 			handle_unhealthy(t, text);
 			return;
@@ -467,10 +468,10 @@ void task_health_changed(struct task *t, const char *text)
 
 static void record_start(struct task *t)
 {
-	t->run_ms = sw_wall_ms();
+	t->started_wall_ms = sw_wall_ms();
 	if (task_is_plain(t))
 		tasks_save(t->tasks, t);
-	task_announce(t, TASK_EVENT_START);
+	task_emit_event(t, TASK_EVENT_START);
 }
 
 static void task_on_started(struct rt_container *c, const struct sw_error *err, void *ctx)
@@ -481,17 +482,17 @@ static void task_on_started(struct rt_container *c, const struct sw_error *err, 
 	t->busy = false;
 	tasks_end_turn(t->tasks, t);
 	if (t->step != STEP_STARTING) {
-		task_advance(t); /* it has ended already, and on_exit was called first */
+		task_advance(t); /* it has already exited, and on_exit was called first */
 		return;
 	}
 	if (err == NULL)
 		record_start(t);
 	if (err != NULL) {
-		sw_autofree char *what = sw_asprintf("starting container failed: %s", err->msg);
-		struct sw_error e;
+		sw_autofree char *message = sw_asprintf("starting container failed: %s", err->msg);
+		struct sw_error wrapped;
 
-		sw_fail(&e, err->code, "%s", what);
-		fail_task(t, &e);
+		sw_fail(&wrapped, err->code, "%s", message);
+		fail_task(t, &wrapped);
 	} else if (rt_health(t->container) != NULL) {
 		begin_health_checks(t);
 	} else {
@@ -511,7 +512,7 @@ static void begin_start(struct task *t)
 	t->stopped_manually = false;
 	t->busy = true;
 	report_state(t, PB__TASK_STATE__TASK_STARTING, "");
-	task_announce(t, TASK_EVENT_STARTING);
+	task_emit_event(t, TASK_EVENT_STARTING);
 	if (rt_start(t->container, task_on_started, t, &err) == 0)
 		return;
 	t->busy = false;
@@ -521,7 +522,7 @@ static void begin_start(struct task *t)
 
 /* ---- termination ---- */
 
-/* The task keeps its files, log and addresses. The managers see that it is down meanwhile. */
+/* The task keeps its files, log and addresses. Meanwhile, it is reported as down. */
 static bool wait_for_restart(struct task *t, const struct rt_exit *e, const char *reason)
 {
 	uint64_t delay;
@@ -567,10 +568,10 @@ static void announce_exit(struct task *t, const struct rt_exit *e)
 	if (t->step == STEP_STARTING) /* the exit arrived before task_on_started */
 		record_start(t);
 	if (e->oom)
-		task_announce(t, TASK_EVENT_OOM);
+		task_emit_event(t, TASK_EVENT_OOM);
 	if (t->stop_requested || t->stopped_manually)
-		task_announce(t, TASK_EVENT_STOP);
-	task_announce(t, TASK_EVENT_DIE);
+		task_emit_event(t, TASK_EVENT_STOP);
+	task_emit_event(t, TASK_EVENT_DIE);
 }
 
 static void task_on_reset(struct rt_container *c, const struct sw_error *err, void *ctx)
@@ -642,7 +643,7 @@ void task_exited(struct task *t, const struct rt_exit *e)
 	task_advance(t);
 }
 
-/* `err` says why the container could not be removed, or is NULL on success. */
+/* `err` is the reason why the container could not be removed, or NULL on success. */
 static void end_cleanup(struct task *t, const struct sw_error *err)
 {
 	t->busy = false;
@@ -658,7 +659,7 @@ static void end_cleanup(struct task *t, const struct sw_error *err)
 		return;
 	}
 	t->container = NULL;
-	t->step = STEP_GONE;
+	t->step = STEP_REMOVED;
 }
 
 static void task_on_container_removed(struct rt_container *c, const struct sw_error *err, void *ctx)
@@ -667,7 +668,7 @@ static void task_on_container_removed(struct rt_container *c, const struct sw_er
 
 	(void)c;
 	end_cleanup(t, err);
-	if (t->step == STEP_GONE)
+	if (t->step == STEP_REMOVED)
 		task_advance(t);
 }
 
@@ -683,7 +684,7 @@ static void begin_cleanup(struct task *t)
 			end_cleanup(t, &err);
 		return;
 	}
-	t->step = STEP_GONE;
+	t->step = STEP_REMOVED;
 }
 
 /** Whether the task's connections have drained, so that the stop signal can be sent. */
@@ -704,7 +705,7 @@ void task_stop_when_idle(struct task *t)
 	if (t->sandboxed && pid > 0 && !connections_have_drained(t, pid))
 		return;
 	t->stop_delay.poll_ms = 0;
-	task_announce(t, TASK_EVENT_KILL);
+	task_emit_event(t, TASK_EVENT_KILL);
 	rt_stop(t->container, 0, -1);
 }
 
@@ -733,15 +734,15 @@ static void advance_shutdown(struct task *t)
 			report_state(t, PB__TASK_STATE__TASK_SHUTDOWN, "");
 		break;
 	case STEP_CLEANING:
-	case STEP_GONE:
+	case STEP_REMOVED:
 		break;
 	default:
 		/* The task never ran, so there is no log to keep. */
 		report_state(t, PB__TASK_STATE__TASK_SHUTDOWN, "");
 		begin_cleanup(t);
 	}
-	if (t->step == STEP_GONE && t->removed)
-		tasks_task_gone(t->tasks, t);
+	if (t->step == STEP_REMOVED && t->removed)
+		tasks_delete_task(t->tasks, t);
 }
 
 static void advance_startup(struct task *t)
@@ -792,8 +793,8 @@ void task_advance(struct task *t)
 		advance_startup(t);
 }
 
-/* Takes over a container recorded as running; on_exit reports if it has ended. */
-static void adopt_running(struct task *t, struct rt_container *c, const Pb__TaskRecord *r)
+/* Takes over a container recorded as running; if it has exited, on_exit follows. */
+static void adopt_running(struct task *t, struct rt_container *c, const Pb__TaskRecord *record)
 {
 	t->step = STEP_RUNNING;
 	t->status.state = PB__TASK_STATE__TASK_RUNNING;
@@ -801,20 +802,20 @@ static void adopt_running(struct task *t, struct rt_container *c, const Pb__Task
 	if (rt_health(c) == NULL)
 		return;
 
-	t->status.health =
-		r->healthy ? PB__TASK_HEALTH__HEALTH_HEALTHY : PB__TASK_HEALTH__HEALTH_STARTING;
-	if (!r->healthy) {
+	t->status.health = record->healthy ? PB__TASK_HEALTH__HEALTH_HEALTHY
+					   : PB__TASK_HEALTH__HEALTH_STARTING;
+	if (!record->healthy) {
 		t->status.state = PB__TASK_STATE__TASK_STARTING;
 		msg_set_str(&t->status.message, health_wait_message);
 	}
-	if (r->health_error[0] != 0) {
-		t->health_error = sw_strdup(r->health_error);
+	if (record->health_error[0] != 0) {
+		t->health_error = sw_strdup(record->health_error);
 		t->status.health = PB__TASK_HEALTH__HEALTH_UNHEALTHY;
 		t->status.down = true;
 		msg_set_str(&t->status.message, t->health_error);
 		rt_stop(c, 0, -1);
 	} else if (rt_state_of(c) == RT_RUNNING) {
-		probes_begin(tasks_probes(t->tasks), t, r->healthy);
+		probes_begin(tasks_probes(t->tasks), t, record->healthy);
 	}
 }
 
@@ -832,7 +833,7 @@ static void task_on_incomplete_removed(struct rt_container *c, const struct sw_e
 }
 
 /*
- * The agent ended while creating the container. That is not the task's fault, so the task starts
+ * The previous agent exited while creating the container. That is not the task's fault, so the task starts
  * again.
  */
 static bool recreate_container(struct task *t, struct rt_container *c)
@@ -847,18 +848,18 @@ static bool recreate_container(struct task *t, struct rt_container *c)
 	return true;
 }
 
-void task_adopt(struct task *t, struct rt_container *c, const Pb__TaskRecord *r)
+void task_adopt(struct task *t, struct rt_container *c, const Pb__TaskRecord *record)
 {
-	const Pb__TaskStatus *ended = r->status;
+	const Pb__TaskStatus *ended = record->status;
 
-	t->status.restarts = r->restarts;
+	t->status.restarts = record->restarts;
 	if (c != NULL && ended == NULL && recreate_container(t, c))
 		return;
 	t->container = c;
 	if (c != NULL)
 		rt_set_ctx(c, t);
 	if (ended != NULL) {
-		t->step = c != NULL ? STEP_ENDED : STEP_GONE;
+		t->step = c != NULL ? STEP_ENDED : STEP_REMOVED;
 		t->status.state = ended->state;
 		t->status.exit_code = ended->exit_code;
 		t->status.time_ms = ended->time_ms;
@@ -871,7 +872,7 @@ void task_adopt(struct task *t, struct rt_container *c, const Pb__TaskRecord *r)
 	case RT_RUNNING:
 	case RT_STARTING:
 	case RT_EXITED: /* on_exit follows, even if it ended while no agent was running */
-		adopt_running(t, c, r);
+		adopt_running(t, c, record);
 		return;
 	case RT_CREATED:
 		t->step = STEP_CREATED;

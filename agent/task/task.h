@@ -1,8 +1,8 @@
 /**
  * A task on this node. This header is private to its folder.
  *
- * A task belongs to its struct tasks, which frees it when it is gone (tasks_task_gone). Everything here runs
- * on the loop. task_advance may be called at any time and does the next step; operations that it begins call back
+ * A task belongs to its struct tasks, which frees it once it has been cleaned up (tasks_delete_task). Everything here runs
+ * on the loop. task_advance may be called at any time and begins the next step; operations that it begins call back
  * later.
  */
 #pragma once
@@ -27,7 +27,7 @@ enum task_step {
 	STEP_WAITING,  /* it has ended, and will be restarted in place after a delay */
 	STEP_ENDED,    /* its container is kept for its log */
 	STEP_CLEANING, /* its container is being removed */
-	STEP_GONE,
+	STEP_REMOVED,
 };
 
 struct task {
@@ -60,8 +60,8 @@ struct task {
 	const struct rt_health *check; /* the container's health check, while it is probed */
 	struct rt_exec *probe;         /* the running probe, or NULL */
 	uint64_t probe_ms;             /* when the probe began, or when the next is due */
-	bool failing;                  /* the managers were told of a failed probe */
-	int64_t run_ms;                /* wall clock: when the container was last started */
+	bool failing;                  /* a failed probe was reported to the managers */
+	int64_t started_wall_ms;       /* wall clock: when the container was last started */
 	uint64_t recorded;             /* digest of the last saved record, or 0 if none was saved */
 	char *health_error;            /* why it is being stopped as unhealthy, or NULL */
 };
@@ -73,7 +73,7 @@ bool task_wants_stop(const struct task *t);
 void task_advance(struct task *t);
 /** Handles the exit of the task's container. */
 void task_exited(struct task *t, const struct rt_exit *e);
-/** Takes over what an earlier run of the agent left. */
+/** Restores the task from an earlier agent's record and its container, which may be NULL. */
 void task_adopt(struct task *t, struct rt_container *c, const Pb__TaskRecord *r);
 /**
  * Called every STALL_POLL_MS. If a task stays in one step, reports what it is waiting for. Returns
@@ -84,7 +84,7 @@ bool task_check_stall(struct task *t);
 void task_restart(struct task *t);
 /**
  * Sends the stop signal to a task in STEP_STOPPING once it has no more connections. Until then,
- * stop_delay.poll_ms says when to call this again.
+ * call this again at stop_delay.poll_ms.
  */
 void task_stop_when_idle(struct task *t);
 /**
@@ -114,10 +114,10 @@ static inline bool task_is_held(const struct task *t)
 	return task_is_plain(t) && !t->wanted;
 }
 
-static inline void task_announce(const struct task *t, enum task_event what)
+static inline void task_emit_event(const struct task *t, enum task_event event)
 {
 	if (t->env->event != NULL)
-		t->env->event(t->env->arg, t->id, what);
+		t->env->event(t->env->arg, t->id, event);
 }
 
 /* probe.c: health checks. */
@@ -148,12 +148,12 @@ bool restart_begin(struct task *t, const struct rt_exit *e, uint64_t *ret_delay_
 uint64_t restart_next(const struct task *t);
 
 /* tasks.c, for the other files. */
-/** Whether tasks_drain has been called and tasks are left. */
+/** Whether tasks_drain has been called and some tasks remain. */
 bool tasks_is_draining(const struct tasks *tasks);
 /** The first task with an ID above `after`, or NULL. */
-struct task *tasks_after(const struct tasks *tasks, uint64_t after);
+struct task *tasks_first_after(const struct tasks *tasks, uint64_t after);
 /** The credentials from the managers for the image's registry, as needed by img_pull, or NULL. */
-const char *tasks_login(const struct tasks *tasks, const char *image);
+const char *tasks_registry_auth(const struct tasks *tasks, const char *image);
 /**
  * Whether the container needs secrets or configs, and this agent has none yet, because no manager
  * has sent it any tasks. task_advance is called when they arrive.
@@ -169,7 +169,7 @@ bool tasks_network_is_internal(const struct tasks *tasks, uint64_t id);
 /** Handles a change of the task's status, and stores the status if the next agent will need it. */
 void tasks_task_changed(struct tasks *tasks, struct task *t);
 /** Frees the task. */
-void tasks_task_gone(struct tasks *tasks, struct task *t);
+void tasks_delete_task(struct tasks *tasks, struct task *t);
 struct probes *tasks_probes(const struct tasks *tasks);
 /** Writes the task's record to disk, if it has changed. */
 void tasks_save(struct tasks *tasks, struct task *t);
@@ -187,13 +187,12 @@ bool tasks_slot_is_taken(struct tasks *tasks, struct task *t);
  * ended. */
 void tasks_release_slot(struct tasks *tasks, const struct task *t);
 /**
- * Whether the task's container may be created now (agent/task/turns.h). If not, task_advance is called when it
- * may.
+ * Whether the task's container may be created now (agent/task/turns.h). If not, task_advance is called when its turn comes.
  */
 bool tasks_take_turn(struct tasks *tasks, struct task *t);
 void tasks_end_turn(struct tasks *tasks, struct task *t);
 
-/* container_files.c: what a container is told about itself. The caller frees the results. */
+/* container_files.c: generated files, labels and variables. The caller frees the results. */
 /** Returns the contents of /etc/hosts. */
 char *task_hosts(const struct task *t, const char *hostname);
 /** Returns the contents of /etc/resolv.conf, or NULL if the host's file is used and can't be

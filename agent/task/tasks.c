@@ -29,7 +29,7 @@ struct tasks {
 	struct omap secrets;    /* (secret, 0) -> Pb__Secret */
 	struct omap configs;
 	struct omap networks;        /* (network, 0): networks whose view has arrived */
-	struct omap described;       /* (network, 0) -> Pb__Network */
+	struct omap network_specs;   /* (network, 0) -> Pb__Network */
 	struct sw_timer due;         /* for the earliest restart or connection check of all tasks */
 	struct sw_timer stall_check; /* for tasks that stay in one step */
 	struct probes *probes;
@@ -63,13 +63,13 @@ static void tasks_on_due(struct sw_timer *timer)
 	struct omap due = {0};
 	struct omap_iter it = omap_begin(&tasks->tasks);
 	uint64_t now = sw_mono_ms();
-	unsigned left = DUE_BATCH;
+	unsigned budget = DUE_BATCH;
 
 	for (struct task *t; (t = omap_next(&it)) != NULL;)
 		if (next_due_ms(t) <= now && !t->busy)
 			omap_set(&due, omap_pair(next_due_ms(t), t->id), t);
 	it = omap_begin(&due);
-	for (struct task *t; left-- > 0 && (t = omap_next(&it)) != NULL;) {
+	for (struct task *t; budget-- > 0 && (t = omap_next(&it)) != NULL;) {
 		if (t->step == STEP_STOPPING)
 			task_stop_when_idle(t);
 		else
@@ -126,13 +126,14 @@ bool tasks_slot_is_taken(struct tasks *tasks, struct task *t)
 	struct omap_iter it = omap_begin(&tasks->tasks);
 
 	t->awaits_slot = false;
-	for (const struct task *o; t->assignment->task->slot != 0 && (o = omap_next(&it)) != NULL;)
+	for (const struct task *other;
+	     t->assignment->task->slot != 0 && (other = omap_next(&it)) != NULL;)
 		t->awaits_slot |=
-			o != t &&
-			o->assignment->task->service_id == t->assignment->task->service_id &&
-			o->assignment->task->slot == t->assignment->task->slot &&
-			(o->step == STEP_STOPPING ||
-			 (o->step == STEP_RUNNING && task_wants_stop(o)));
+			other != t &&
+			other->assignment->task->service_id == t->assignment->task->service_id &&
+			other->assignment->task->slot == t->assignment->task->slot &&
+			(other->step == STEP_STOPPING ||
+			 (other->step == STEP_RUNNING && task_wants_stop(other)));
 	return t->awaits_slot;
 }
 
@@ -162,21 +163,21 @@ struct tasks *tasks_new(const struct tasks_env *env)
 
 void tasks_save(struct tasks *tasks, struct task *t)
 {
-	Pb__TaskRecord r = PB__TASK_RECORD__INIT;
+	Pb__TaskRecord record = PB__TASK_RECORD__INIT;
 	struct sw_error err;
 
-	r.assignment = t->assignment;
-	r.revision = t->revision;
-	r.egress = t->egress;
-	r.wanted = t->wanted;
-	r.restarts = t->status.restarts;
-	r.healthy = t->status.health == PB__TASK_HEALTH__HEALTH_HEALTHY;
-	r.started_ms = t->run_ms;
+	record.assignment = t->assignment;
+	record.revision = t->revision;
+	record.egress = t->egress;
+	record.wanted = t->wanted;
+	record.restarts = t->status.restarts;
+	record.healthy = t->status.health == PB__TASK_HEALTH__HEALTH_HEALTHY;
+	record.started_ms = t->started_wall_ms;
 	if (t->health_error != NULL)
-		r.health_error = t->health_error;
+		record.health_error = t->health_error;
 	if (!task_state_of(t->status.state)->live)
-		r.status = (Pb__TaskStatus *)&t->status;
-	if (records_save(tasks->env.records_dir, &r, &t->recorded, &err) != 0)
+		record.status = (Pb__TaskStatus *)&t->status;
+	if (records_save(tasks->env.records_dir, &record, &t->recorded, &err) != 0)
 		sw_warn("task not recorded", SW_ID("task", t->id), SW_ERR(&err));
 }
 
@@ -188,15 +189,15 @@ void tasks_task_changed(struct tasks *tasks, struct task *t)
 	 */
 	bool queued = t->step == STEP_IDLE || turn_is_queued(&t->turn);
 
-	/* The next agent needs to know that the container is ours, its spec, and how it ended. */
+	/* The next agent needs the record to recognize the container, and to know its spec and how it ended. */
 	if ((t->status.state <= PB__TASK_STATE__TASK_PREPARING && !queued) ||
 	    !task_state_of(t->status.state)->live)
 		tasks_save(tasks, t);
 }
 
-void tasks_task_gone(struct tasks *tasks, struct task *t)
+void tasks_delete_task(struct tasks *tasks, struct task *t)
 {
-	task_announce(t, TASK_EVENT_DESTROY);
+	task_emit_event(t, TASK_EVENT_DESTROY);
 	records_remove(tasks->env.records_dir, t->id);
 	omap_remove(&tasks->tasks, omap_id(t->id));
 	task_free(t);
@@ -212,28 +213,28 @@ static void adopt_record(void *arg, Pb__TaskRecord *takes_record)
 {
 	struct tasks *tasks = arg;
 	struct task *t = task_new(tasks, &tasks->env, takes_record->assignment->task->id);
-	struct net_sandbox s;
+	struct net_sandbox sandbox;
 
 	t->assignment = takes_record->assignment;
 	t->revision = takes_record->revision;
 	t->egress = takes_record->egress;
 	t->wanted = takes_record->wanted;
-	t->run_ms = takes_record->started_ms;
+	t->started_wall_ms = takes_record->started_ms;
 	takes_record->assignment = NULL;
 	takes_record->revision = NULL;
 	task_adopt(t, rt_find(tasks->env.rt, sw_id(t->id).s), takes_record);
 	msg_free(&takes_record->base);
 	omap_set(&tasks->tasks, omap_id(t->id), t);
 	if (t->step >= STEP_CREATED && t->step <= STEP_STOPPING && *tasks->env.net != NULL &&
-	    task_fill_sandbox(t, &s)) {
-		const char *netns = net_keep(*tasks->env.net, &s);
+	    task_fill_sandbox(t, &sandbox)) {
+		const char *netns = net_keep(*tasks->env.net, &sandbox);
 
 		t->sandboxed = netns != NULL;
 		t->netns = netns != NULL ? sw_strdup(netns) : NULL;
 		for (size_t i = 0; i < t->assignment->task->n_networks; i++)
 			omap_set(&tasks->networks,
 				 omap_id(t->assignment->task->networks[i]->network_id), tasks);
-		free((void *)s.ports);
+		free((void *)sandbox.ports);
 	}
 }
 
@@ -247,23 +248,23 @@ static void tasks_on_stray_removed(struct rt_container *c, const struct sw_error
 
 int tasks_load(struct tasks *tasks, struct sw_error *err)
 {
-	unsigned bad;
-	int rc = records_load(tasks->env.records_dir, adopt_record, tasks, &bad, err);
+	unsigned n_damaged;
+	int rc = records_load(tasks->env.records_dir, adopt_record, tasks, &n_damaged, err);
 	struct rt_container *next;
 
 	if (rc != 0)
 		return rc;
-	if (bad > 0)
-		sw_warn("damaged task records dropped", SW_INT("count", bad));
+	if (n_damaged > 0)
+		sw_warn("damaged task records dropped", SW_INT("count", n_damaged));
 	for (struct rt_container *c = rt_next(tasks->env.rt, NULL); c != NULL; c = next) {
-		struct sw_error e;
+		struct sw_error remove_err;
 		uint64_t id;
 
 		next = rt_next(tasks->env.rt, c);
 		if (sw_id_parse(rt_id(c), &id) && omap_has(&tasks->tasks, omap_id(id)))
 			continue;
-		if (rt_remove(c, tasks_on_stray_removed, NULL, &e) != 0)
-			sw_warn("stray container not removed", SW_ERR(&e));
+		if (rt_remove(c, tasks_on_stray_removed, NULL, &remove_err) != 0)
+			sw_warn("stray container not removed", SW_ERR(&remove_err));
 	}
 	sw_info("tasks taken over", SW_INT("count", omap_count(&tasks->tasks)));
 	return 0;
@@ -271,9 +272,9 @@ int tasks_load(struct tasks *tasks, struct sw_error *err)
 
 /* ---- assignments ---- */
 
-static void store_copy(struct omap *m, uint64_t id, const ProtobufCMessage *o)
+static void store_copy(struct omap *m, uint64_t id, const ProtobufCMessage *object)
 {
-	msg_free(omap_set(m, omap_id(id), msg_clone(o)));
+	msg_free(omap_set(m, omap_id(id), msg_clone(object)));
 }
 
 static void store_objects(struct tasks *tasks, const Pb__Assignments *m)
@@ -297,7 +298,7 @@ static void store_objects(struct tasks *tasks, const Pb__Assignments *m)
 static void forget_network(struct tasks *tasks, uint64_t id)
 {
 	omap_remove(&tasks->networks, omap_id(id));
-	msg_free(omap_remove(&tasks->described, omap_id(id)));
+	msg_free(omap_remove(&tasks->network_specs, omap_id(id)));
 	if (*tasks->env.net != NULL)
 		net_forget(*tasks->env.net, id);
 }
@@ -305,22 +306,22 @@ static void forget_network(struct tasks *tasks, uint64_t id)
 static void apply_networks(struct tasks *tasks, const Pb__Assignments *m)
 {
 	for (size_t i = 0; i < m->n_networks; i++) {
-		const Pb__NetworkView *v = m->networks[i];
+		const Pb__NetworkView *view = m->networks[i];
 
-		if (v->network != NULL && v->network->spec != NULL)
-			store_copy(&tasks->described, v->network_id, &v->network->base);
-		omap_set(&tasks->networks, omap_id(v->network_id), tasks);
+		if (view->network != NULL && view->network->spec != NULL)
+			store_copy(&tasks->network_specs, view->network_id, &view->network->base);
+		omap_set(&tasks->networks, omap_id(view->network_id), tasks);
 		if (*tasks->env.net != NULL)
-			net_apply(*tasks->env.net, v);
+			net_apply(*tasks->env.net, view);
 	}
 	for (size_t i = 0; i < m->n_removed_networks; i++)
 		forget_network(tasks, m->removed_networks[i]);
 }
 
-/* A new session lists the networks in use, so removals in the meantime need no message. */
+/* Networks may have been removed while this node had no session, so after a snapshot, those that no task uses are dropped. */
 static void drop_unused_networks(struct tasks *tasks)
 {
-	struct omap used = {0}, gone = {0};
+	struct omap used = {0}, unused = {0};
 	struct omap_iter it = omap_begin(&tasks->tasks);
 
 	for (const struct task *t; (t = omap_next(&it)) != NULL;)
@@ -331,12 +332,12 @@ static void drop_unused_networks(struct tasks *tasks)
 	it = omap_begin(&tasks->networks);
 	while (omap_next(&it) != NULL)
 		if (!omap_has(&used, it.key))
-			omap_set(&gone, it.key, tasks);
-	it = omap_begin(&gone);
+			omap_set(&unused, it.key, tasks);
+	it = omap_begin(&unused);
 	while (omap_next(&it) != NULL)
 		forget_network(tasks, it.key.a);
 	omap_fini(&used);
-	omap_fini(&gone);
+	omap_fini(&unused);
 }
 
 static void apply_task(struct tasks *tasks, const Pb__TaskAssignment *assignment,
@@ -361,7 +362,7 @@ static void apply_task(struct tasks *tasks, const Pb__TaskAssignment *assignment
 	t->assignment = msg_clone_of(Pb__TaskAssignment, assignment);
 	if (t->revision == NULL)
 		t->revision = msg_clone_of(Pb__Revision, r);
-	/* After a crash, the task must not be started again, and its successor must wait for it. */
+	/* Record the stop, so that after a crash the task is not started again and its successor waits for it. */
 	if (t->step > STEP_IDLE && t->step < STEP_ENDED &&
 	    pb->desired > PB__TASK_STATE__TASK_RUNNING)
 		tasks_save(tasks, t);
@@ -412,7 +413,7 @@ static const Pb__Registry *login_of(const struct tasks *tasks, const char *image
 }
 
 /* Secrets and credentials are dropped when no task can need them any more. */
-static void drop_unused(struct tasks *tasks)
+static void drop_unused_objects(struct tasks *tasks)
 {
 	struct omap used = {0};
 	struct omap *const sets[] = {&tasks->revisions, &tasks->secrets, &tasks->configs,
@@ -432,16 +433,16 @@ static void drop_unused(struct tasks *tasks)
 			omap_set(&used, omap_id(c->configs[i]->object_id), tasks);
 	}
 	for (size_t k = 0; k < SW_COUNT(sets); k++) {
-		struct omap gone = {0};
+		struct omap unused = {0};
 
 		it = omap_begin(sets[k]);
 		while (omap_next(&it) != NULL)
 			if (!omap_has(&used, it.key))
-				omap_set(&gone, it.key, tasks);
-		it = omap_begin(&gone);
+				omap_set(&unused, it.key, tasks);
+		it = omap_begin(&unused);
 		while (omap_next(&it) != NULL)
 			msg_free(omap_remove(sets[k], it.key));
-		omap_fini(&gone);
+		omap_fini(&unused);
 	}
 	omap_fini(&used);
 }
@@ -467,7 +468,7 @@ void tasks_assign(struct tasks *tasks, const Pb__Assignments *m)
 	advance_changed(&changed);
 	if (m->snapshot)
 		drop_unused_networks(tasks);
-	drop_unused(tasks);
+	drop_unused_objects(tasks);
 }
 
 void tasks_report_all(struct tasks *tasks)
@@ -515,7 +516,7 @@ bool tasks_is_draining(const struct tasks *tasks)
 	return tasks->drained != NULL;
 }
 
-const char *tasks_login(const struct tasks *tasks, const char *image)
+const char *tasks_registry_auth(const struct tasks *tasks, const char *image)
 {
 	const Pb__Registry *r = login_of(tasks, image);
 
@@ -539,7 +540,7 @@ const Pb__Config *tasks_config(const struct tasks *tasks, uint64_t id)
 
 bool tasks_network_is_internal(const struct tasks *tasks, uint64_t id)
 {
-	const Pb__Network *n = omap_get(&tasks->described, omap_id(id));
+	const Pb__Network *n = omap_get(&tasks->network_specs, omap_id(id));
 
 	return n != NULL && n->spec->internal;
 }
@@ -553,10 +554,10 @@ static void *first_after(const struct omap *m, uint64_t id)
 
 const Pb__Network *tasks_network_next(const struct tasks *tasks, uint64_t after)
 {
-	return first_after(&tasks->described, after);
+	return first_after(&tasks->network_specs, after);
 }
 
-struct task *tasks_after(const struct tasks *tasks, uint64_t after)
+struct task *tasks_first_after(const struct tasks *tasks, uint64_t after)
 {
 	return first_after(&tasks->tasks, after);
 }

@@ -53,7 +53,7 @@ struct tasks_env {
 	/** Called after each pull, which may have filled the disk. */
 	void (*pulled)(void *arg);
 	/** Reports a container event. The callback must not change the task. May be NULL. */
-	void (*event)(void *arg, uint64_t task, enum task_event what);
+	void (*event)(void *arg, uint64_t task, enum task_event event);
 	/** Called before a container mounts a socket of the Docker API. The callback may replace
 	 * the mount's source. May be NULL. */
 	void (*mount_docker)(void *arg, Pb__Mount *m);
@@ -109,14 +109,13 @@ struct rt_container *tasks_created_container(const struct tasks *tasks, uint64_t
 
 /*
  * These start an operation, and env->event reports the result. They return SW_EEXIST if the
- * container is in that state already.
+ * container is already in the requested state.
  */
 
 /** Only plain containers can be started. */
 int tasks_start(struct tasks *tasks, uint64_t task, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Stops the container as rt_stop does. A plain one stays stopped, unless `restart` is set; for others, their restart policy
- * decides.
+ * Stops the container as rt_stop does. A plain container stays stopped unless `restart` is set; other containers follow their restart policy.
  */
 int tasks_stop(struct tasks *tasks, uint64_t task, int signal, int64_t grace_ms, bool restart,
 	       struct sw_error *err) SW_MUST_CHECK;

@@ -1,6 +1,6 @@
 #include "agent/task/turns.h"
 
-/* While one task waits for its networks, another's container is created, so that the kernel is always busy. */
+/* Several turns per processor keep the kernel busy: while one task waits for its networks, another can create its container. */
 enum { TURNS_PER_CPU = 4, TURNS_MIN = 8 };
 
 void turns_init(struct turns *t, unsigned processors)

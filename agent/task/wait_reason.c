@@ -1,5 +1,5 @@
 /*
- * Gives the reason why a task stays in one step. Tasks are checked every second; if one has not
+ * Explains why a task is stuck in a step. Tasks are checked every second; if one has not
  * advanced for several checks, it reports what it is waiting for, and `service ps` shows that.
  */
 #include "agent/task/task.h"
@@ -7,7 +7,7 @@
 #include "base/str.h"
 
 /* The reason for each step, or NULL if the step needs none. */
-static const char *const reasons[STEP_GONE + 1] = {
+static const char *const reasons[STEP_REMOVED + 1] = {
 	[STEP_PULLING] = "looking for its image",
 	[STEP_JOINING] = "joining networks",
 	[STEP_CREATING] = "creating container",
