@@ -5,7 +5,7 @@
 
 struct sw_backoff {
 	uint64_t first_ms, max_ms;
-	uint64_t next_ms; /* 0 until the first delay has been taken */
+	uint64_t next_ms; /* 0 until the first delay has been returned */
 };
 
 static inline void sw_backoff_reset(struct sw_backoff *b)
@@ -15,8 +15,9 @@ static inline void sw_backoff_reset(struct sw_backoff *b)
 
 static inline uint64_t sw_backoff_next(struct sw_backoff *b, struct sw_rand *r)
 {
-	uint64_t d = b->next_ms != 0 ? b->next_ms : b->first_ms;
+	uint64_t delay_ms = b->next_ms != 0 ? b->next_ms : b->first_ms;
 
-	b->next_ms = d * 2 < b->max_ms ? d * 2 : b->max_ms;
-	return d < 4 ? d : sw_rand_range(r, d - d / 4, d + d / 4);
+	b->next_ms = delay_ms * 2 < b->max_ms ? delay_ms * 2 : b->max_ms;
+	return delay_ms < 4 ? delay_ms
+			    : sw_rand_range(r, delay_ms - delay_ms / 4, delay_ms + delay_ms / 4);
 }

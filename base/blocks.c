@@ -8,14 +8,14 @@ static _Thread_local bool runs_event_loop;
 
 bool sw_blocks_watch(bool enable)
 {
-	bool before = runs_event_loop;
+	bool previous = runs_event_loop;
 
 	runs_event_loop = enable;
-	return before;
+	return previous;
 }
 
-void sw_blocks(const char *what)
+void sw_blocks(const char *function)
 {
 	if (runs_event_loop)
-		sw_warn("blocking call on the event loop", SW_STR("in", what));
+		sw_warn("blocking call on the event loop", SW_STR("in", function));
 }

@@ -10,14 +10,14 @@
 
 #define SW_BLOCKS() sw_blocks(__func__)
 
-void sw_blocks(const char *what);
+void sw_blocks(const char *function);
 
 /** Records whether this thread runs an event loop. Returns the previous value. */
 bool sw_blocks_watch(bool enable);
 
-static inline void sw_blocks_restore(const bool *before)
+static inline void sw_blocks_restore(const bool *previous)
 {
-	(void)sw_blocks_watch(*before);
+	(void)sw_blocks_watch(*previous);
 }
 
 /** Allows blocking calls until the end of the scope. Say why in a comment. */

@@ -32,12 +32,12 @@ void *sw_buf_room(struct sw_buf *b, size_t n)
 
 bool sw_buf_add(struct sw_buf *b, const void *p, size_t n)
 {
-	void *room = sw_buf_room(b, n);
+	void *space = sw_buf_room(b, n);
 
-	if (room == NULL)
+	if (space == NULL)
 		return false;
 	if (n > 0)
-		memcpy(room, p, n);
+		memcpy(space, p, n);
 	b->len += n;
 	b->data[b->len] = 0;
 	return true;
@@ -56,20 +56,20 @@ bool sw_buf_addc(struct sw_buf *b, char c)
 bool sw_buf_addf(struct sw_buf *b, const char *fmt, ...)
 {
 	va_list ap, aq;
-	char *room;
+	char *space;
 	int n;
 
 	va_start(ap, fmt);
 	va_copy(aq, ap);
 	n = vsnprintf(NULL, 0, fmt, ap);
 	va_end(ap);
-	room = n < 0 ? NULL : sw_buf_room(b, (size_t)n);
-	if (room != NULL) {
-		vsnprintf(room, (size_t)n + 1, fmt, aq);
+	space = n < 0 ? NULL : sw_buf_room(b, (size_t)n);
+	if (space != NULL) {
+		vsnprintf(space, (size_t)n + 1, fmt, aq);
 		b->len += (size_t)n;
 	}
 	va_end(aq);
-	return room != NULL;
+	return space != NULL;
 }
 
 void sw_buf_drop(struct sw_buf *b, size_t n)

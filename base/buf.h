@@ -27,7 +27,7 @@ bool sw_buf_adds(struct sw_buf *b, const char *s);
 bool sw_buf_addc(struct sw_buf *b, char c);
 bool sw_buf_addf(struct sw_buf *b, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 /**
- * Returns room for n more bytes after len, or NULL if that would exceed the limit. The caller then
+ * Reserves n more bytes after len and returns their address, or NULL if that would exceed the limit. The caller then
  * advances len.
  */
 void *sw_buf_room(struct sw_buf *b, size_t n);

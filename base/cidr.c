@@ -13,7 +13,7 @@ int cidr_parse(const char *s, uint32_t *ret_addr, unsigned *ret_prefix, struct s
 	uint64_t prefix = 0;
 	struct in_addr in;
 	char net[INET_ADDRSTRLEN];
-	uint32_t a;
+	uint32_t address;
 
 	if (slash == NULL || (size_t)(slash - s) >= sizeof net ||
 	    !sw_parse_u64(slash + 1, PREFIX_MAX, &prefix) || prefix < PREFIX_MIN)
@@ -26,10 +26,10 @@ int cidr_parse(const char *s, uint32_t *ret_addr, unsigned *ret_prefix, struct s
 	if (inet_pton(AF_INET, net, &in) != 1)
 		return sw_fail(err, SW_EINVAL, "subnet \"%s\": \"%s\" is not an IPv4 address", s,
 			       net);
-	a = ntohl(in.s_addr);
-	if ((a & ~cidr_mask((unsigned)prefix)) != 0)
+	address = ntohl(in.s_addr);
+	if ((address & ~cidr_mask((unsigned)prefix)) != 0)
 		return sw_fail(err, SW_EINVAL, "subnet \"%s\" has host bits set", s);
-	*ret_addr = a;
+	*ret_addr = address;
 	*ret_prefix = (unsigned)prefix;
 	return 0;
 }

@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <strings.h>
 
-enum { DAY = 86400, SEARCH_YEARS = 10 };
+enum { DAY_S = 86400, SEARCH_YEARS = 10 };
 
 /* ---- parsing ---- */
 
@@ -26,7 +26,7 @@ static const struct field {
 	{"month", 1, 12, months, 12}, {"day of the week", 0, 7, weekdays, 7},
 };
 
-enum { FIELDS = SW_COUNT(fields) };
+enum { N_FIELDS = SW_COUNT(fields) };
 
 static bool parse_value(const struct field *f, const char *s, unsigned *ret)
 {
@@ -129,8 +129,8 @@ static bool is_star(const char *s)
 
 int sw_cron_parse(const char *s, struct sw_cron *ret, struct sw_error *err)
 {
-	char text[SW_CRON_MAX_TEXT], *words[FIELDS];
-	uint64_t bits[FIELDS] = {1};
+	char text[SW_CRON_MAX_TEXT], *words[N_FIELDS];
+	uint64_t bits[N_FIELDS] = {1};
 	size_t n = strlen(s), first;
 
 	if (n >= sizeof text)
@@ -138,15 +138,15 @@ int sw_cron_parse(const char *s, struct sw_cron *ret, struct sw_error *err)
 			       "cron expression has %zu characters; fewer than %d are allowed", n,
 			       SW_CRON_MAX_TEXT);
 	snprintf(text, sizeof text, "%s", expand_macro(s));
-	n = split_fields(text, words, FIELDS);
-	if (n != FIELDS && n != FIELDS - 1)
+	n = split_fields(text, words, N_FIELDS);
+	if (n != N_FIELDS && n != N_FIELDS - 1)
 		return sw_fail(
 			err, SW_EINVAL,
 			"cron expression \"%.80s\" has %zu field%s: expected [second] minute hour "
 			"day month weekday, or a macro such as @daily",
 			s, n, n == 1 ? "" : "s");
-	first = FIELDS - n;
-	for (size_t i = first; i < FIELDS; i++) {
+	first = N_FIELDS - n;
+	for (size_t i = first; i < N_FIELDS; i++) {
 		int rc = parse_field(&fields[i], words[i - first], &bits[i], err);
 
 		if (rc != 0) {
@@ -205,10 +205,10 @@ static int64_t next_in_day(const struct sw_cron *c, const struct sw_zone *z, int
 			if (sw_zone_to_utc(z, midnight + h * 3600 + m * 60 + 59) <= after)
 				continue;
 			for (int s = -1; (s = next_bit(c->second, s + 1)) >= 0;) {
-				int64_t at = sw_zone_to_utc(z, midnight + h * 3600 + m * 60 + s);
+				int64_t due = sw_zone_to_utc(z, midnight + h * 3600 + m * 60 + s);
 
-				if (at > after)
-					return at;
+				if (due > after)
+					return due;
 			}
 		}
 	}
@@ -219,17 +219,17 @@ static int64_t next_by_clock(const struct sw_cron *c, const struct sw_zone *z, i
 {
 	int64_t local = after + sw_zone_offset(z, after);
 	/* Starts a day early: a time that a clock change skips can be due after midnight. */
-	int64_t day = local / DAY - (local % DAY < 0) - 1;
+	int64_t day = local / DAY_S - (local % DAY_S < 0) - 1;
 
 	for (int64_t end = day + SEARCH_YEARS * 366; day < end; day++) {
-		struct sw_date d = sw_date_of(day * DAY);
-		int64_t at;
+		struct sw_date d = sw_date_of(day * DAY_S);
+		int64_t due;
 
 		if (!day_matches(c, &d))
 			continue;
-		at = next_in_day(c, z, day * DAY, after);
-		if (at != INT64_MAX)
-			return at;
+		due = next_in_day(c, z, day * DAY_S, after);
+		if (due != INT64_MAX)
+			return due;
 	}
 	return INT64_MAX;
 }
@@ -240,21 +240,21 @@ static int64_t next_by_clock(const struct sw_cron *c, const struct sw_zone *z, i
  */
 static int64_t next_by_elapsed_time(const struct sw_cron *c, const struct sw_zone *z, int64_t after)
 {
-	int64_t at = after + 1;
+	int64_t candidate = after + 1;
 
-	for (int64_t end = after + (int64_t)SEARCH_YEARS * 366 * DAY; at < end;) {
-		struct sw_date d = sw_date_of(at + sw_zone_offset(z, at));
+	for (int64_t end = after + (int64_t)SEARCH_YEARS * 366 * DAY_S; candidate < end;) {
+		struct sw_date d = sw_date_of(candidate + sw_zone_offset(z, candidate));
 		int minute, second;
 
 		if (!day_matches(c, &d)) {
-			at += 3600 - d.minute * 60 - d.second;
+			candidate += 3600 - d.minute * 60 - d.second;
 			continue;
 		}
 		second = next_bit(c->second, d.second);
 		if (has_bit(c->minute, d.minute) && second >= 0)
-			return at + second - d.second;
+			return candidate + second - d.second;
 		minute = next_bit(c->minute, d.minute + 1);
-		at += (minute < 0 ? 60 : minute) * 60 - d.minute * 60 - d.second;
+		candidate += (minute < 0 ? 60 : minute) * 60 - d.minute * 60 - d.second;
 	}
 	return INT64_MAX;
 }

@@ -9,7 +9,7 @@
  * match, as in cron. If there are only five fields, the seconds field defaults to 0.
  *
  * When clocks change, an expression with a fixed hour is due exactly once for each time that it names: at the
- * moment of the change if the clock skips that time, and at the first occurrence if the time comes twice. An
+ * moment of the change if the clock skips that time, and at the first occurrence if the time occurs twice. An
  * expression that matches every hour (*) follows elapsed time instead.
  */
 #pragma once

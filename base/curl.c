@@ -12,7 +12,7 @@
 
 #define LIBRARY "libcurl.so.4"
 
-enum { CONNECT_S = 10, STALL_S = 30, REDIRECTS = 5 };
+enum { CONNECT_S = 10, STALL_S = 30, REDIRECTS_MAX = 5 };
 
 static struct curl curl;
 static bool loaded;
@@ -23,7 +23,7 @@ static int load_library(struct sw_error *err)
 {
 	static const struct {
 		const char *name;
-		void *to;
+		void *pointer; /* the member of `curl` to set */
 	} symbols[] = {
 #define X(name) {"curl_" #name, &curl.name},
 		CURL_FUNCTIONS(X)
@@ -37,7 +37,7 @@ static int load_library(struct sw_error *err)
 
 		complete = p != NULL;
 		/* ISO C can't convert an object pointer to a function pointer. */
-		memcpy(symbols[i].to, &p, sizeof p);
+		memcpy(symbols[i].pointer, &p, sizeof p);
 	}
 	if (!complete) {
 		const char *reason = dlerror();
@@ -69,11 +69,12 @@ int sw_curl_open(const struct curl **ret_lib, CURL **ret, struct sw_error *err)
 	return 0;
 }
 
-static int curl_on_progress(void *ctx, curl_off_t a, curl_off_t b, curl_off_t c, curl_off_t d)
+static int curl_on_progress(void *ctx, curl_off_t dl_total, curl_off_t dl_now, curl_off_t ul_total,
+			    curl_off_t ul_now)
 {
 	const atomic_bool *cancel = ctx;
 
-	(void)a, (void)b, (void)c, (void)d;
+	(void)dl_total, (void)dl_now, (void)ul_total, (void)ul_now;
 	return cancel != NULL && atomic_load(cancel);
 }
 
@@ -85,7 +86,7 @@ void sw_curl_prepare(const struct curl *lib, CURL *h, const char *url,
 	lib->easy_setopt(h, CURLOPT_PROTOCOLS_STR, "http,https");
 	lib->easy_setopt(h, CURLOPT_REDIR_PROTOCOLS_STR, "http,https");
 	lib->easy_setopt(h, CURLOPT_FOLLOWLOCATION, 1L);
-	lib->easy_setopt(h, CURLOPT_MAXREDIRS, (long)REDIRECTS);
+	lib->easy_setopt(h, CURLOPT_MAXREDIRS, (long)REDIRECTS_MAX);
 	lib->easy_setopt(h, CURLOPT_NOSIGNAL, 1L);
 	lib->easy_setopt(h, CURLOPT_USERAGENT, "swarm/" SW_VERSION);
 	lib->easy_setopt(h, CURLOPT_CONNECTTIMEOUT, (long)CONNECT_S);

@@ -1,6 +1,6 @@
 #include "base/date.h"
 
-enum { DAY = 86400 };
+enum { DAY_S = 86400 };
 
 static int64_t floor_div(int64_t a, int64_t b)
 {
@@ -8,7 +8,7 @@ static int64_t floor_div(int64_t a, int64_t b)
 }
 
 /* Years begin in March here, so that the leap day is the last day of the year, and 400 years always have the same
- * number of days. */
+ * number of days (146097). 719468 is the number of days from 1 March of year 0 to 1 January 1970. */
 int64_t sw_days_from_date(int64_t year, int month, int day)
 {
 	int64_t y = month <= 2 ? year - 1 : year, era = floor_div(y, 400), in_era = y - era * 400;
@@ -36,8 +36,9 @@ int sw_days_in_month(int64_t year, int month)
 
 struct sw_date sw_date_of(int64_t seconds)
 {
-	int64_t days = floor_div(seconds, DAY), rest = seconds - days * DAY;
-	int64_t z = days + 719468, era = floor_div(z, 146097), in_era = z - era * 146097;
+	int64_t days = floor_div(seconds, DAY_S), rest = seconds - days * DAY_S;
+	int64_t shifted_days = days + 719468, era = floor_div(shifted_days, 146097),
+		in_era = shifted_days - era * 146097;
 	int64_t year = (in_era - in_era / 1460 + in_era / 36524 - in_era / 146096) / 365;
 	int64_t day_of_year = in_era - (365 * year + year / 4 - year / 100);
 	int64_t m = (5 * day_of_year + 2) / 153;

@@ -95,18 +95,18 @@ int sw_fail_sys(struct sw_error *err, int sys, const char *fmt, ...)
 
 int sw_wrap(struct sw_error *err, const char *fmt, ...)
 {
-	char old[sizeof err->msg];
+	char cause[sizeof err->msg];
 	va_list ap;
 	size_t n;
 
 	if (err == NULL)
 		return SW_EINTERNAL;
-	memcpy(old, err->msg, sizeof old);
+	memcpy(cause, err->msg, sizeof cause);
 	va_start(ap, fmt);
 	vsnprintf(err->msg, sizeof err->msg, fmt, ap);
 	va_end(ap);
 	n = strlen(err->msg);
-	snprintf(err->msg + n, sizeof err->msg - n, ": %s", old);
+	snprintf(err->msg + n, sizeof err->msg - n, ": %s", cause);
 	return err->code;
 }
 
@@ -128,7 +128,7 @@ int sw_code_grpc(int code)
 {
 	const struct row *r = find_row(code);
 
-	return r != NULL ? r->grpc : code == 0 ? 0 : 2;
+	return r != NULL ? r->grpc : code == 0 ? 0 : 2; /* 2 is UNKNOWN */
 }
 
 int sw_code_from_grpc(int status)
@@ -137,9 +137,9 @@ int sw_code_from_grpc(int status)
 	switch (status) {
 	case 0:
 		return SW_OK;
-	case 8:
+	case 8: /* RESOURCE_EXHAUSTED */
 		return SW_ETOOBIG;
-	case 14:
+	case 14: /* UNAVAILABLE */
 		return SW_EUNAVAIL;
 	}
 	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)

@@ -52,7 +52,7 @@ int sw_fail(struct sw_error *err, int code, const char *fmt, ...)
 int sw_fail_sys(struct sw_error *err, int sys, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
 
-/** Prefixes the message with the formatted text and a colon, and returns the code that `err` holds. */
+/** Prefixes the message with the formatted text and a colon, and returns the error's code. */
 int sw_wrap(struct sw_error *err, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 
 const char *sw_code_text(int code);

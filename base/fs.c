@@ -15,12 +15,12 @@
 
 enum { LOOKUP_TRIES = 100 };
 
-int sw_openat2(int at, const char *path, const struct open_how *how)
+int sw_openat2(int dir_fd, const char *path, const struct open_how *how)
 {
 	int fd, tries = 0;
 
 	do
-		fd = (int)syscall(SYS_openat2, at, path, how, sizeof *how);
+		fd = (int)syscall(SYS_openat2, dir_fd, path, how, sizeof *how);
 	while (fd < 0 && errno == EAGAIN && ++tries < LOOKUP_TRIES);
 	return fd;
 }
@@ -32,17 +32,17 @@ static int read_to_end(int fd, const char *path, size_t max, char **ret, size_t 
 	size_t n = 0, cap = 0;
 
 	for (;;) {
-		ssize_t got;
+		ssize_t n_read;
 
 		sw_grow(data, cap, n + 4096);
-		got = read(fd, data + n, cap - n - 1);
-		if (got < 0 && errno == EINTR)
+		n_read = read(fd, data + n, cap - n - 1);
+		if (n_read < 0 && errno == EINTR)
 			continue;
-		if (got < 0)
+		if (n_read < 0)
 			return sw_fail_sys(err, errno, "read %s", path);
-		if (got == 0)
+		if (n_read == 0)
 			break;
-		n += (size_t)got;
+		n += (size_t)n_read;
 		if (n > max)
 			return sw_fail(err, SW_ETOOBIG, "%s is larger than %zu bytes", path, max);
 	}
@@ -68,18 +68,18 @@ int sw_open_regular(int root, const char *path, enum sw_links links)
 					      (links == SW_LINKS_NOT_LAST ? O_NOFOLLOW : 0),
 				     .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS |
 						(links == SW_LINKS_NONE ? RESOLVE_NO_SYMLINKS : 0)};
-	sw_autoclose int found = sw_openat2(root, path, &how);
+	sw_autoclose int path_fd = sw_openat2(root, path, &how);
 	char fd_path[48];
 	struct stat st;
 
-	if (found < 0 || fstat(found, &st) < 0)
+	if (path_fd < 0 || fstat(path_fd, &st) < 0)
 		return -1;
 	if (!S_ISREG(st.st_mode)) {
 		errno = ENXIO;
 		return -1;
 	}
 	/* This opens the file that was checked, even if its name now refers to another. */
-	snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", found);
+	snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", path_fd);
 	return open(fd_path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
 }
 
@@ -196,13 +196,13 @@ struct removal {
 	unsigned moved; /* how many folders have been moved to the top */
 };
 
-static int move_up(struct removal *r, int at, const char *name)
+static int move_up(struct removal *r, int dir_fd, const char *name)
 {
 	char new_name[32];
 
 	for (;;) {
 		snprintf(new_name, sizeof new_name, ".deep-%u", r->moved++);
-		if (renameat2(at, name, r->top, new_name, RENAME_NOREPLACE) == 0)
+		if (renameat2(dir_fd, name, r->top, new_name, RENAME_NOREPLACE) == 0)
 			return 0;
 		if (errno != EEXIST)
 			return -errno;
@@ -210,34 +210,34 @@ static int move_up(struct removal *r, int at, const char *name)
 }
 
 /* Refuses to enter a mount, including a bind mount of the same file system. */
-static int open_folder(int at, const char *name)
+static int open_folder(int dir_fd, const char *name)
 {
 	const struct open_how how = {.flags = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC,
-				     .resolve = at == AT_FDCWD ? 0 : RESOLVE_NO_XDEV};
-	int fd = sw_openat2(at, name, &how);
+				     .resolve = dir_fd == AT_FDCWD ? 0 : RESOLVE_NO_XDEV};
+	int fd = sw_openat2(dir_fd, name, &how);
 
 	return fd >= 0 ? fd : errno == EXDEV ? -EBUSY : -errno;
 }
 
 static int empty_folder(struct removal *r, int fd, int depth);
 
-static int remove_at(struct removal *r, int at, const char *name, int depth)
+static int remove_at(struct removal *r, int dir_fd, const char *name, int depth)
 {
 	int fd, rc;
 
-	if (unlinkat(at, name, 0) == 0 || errno == ENOENT)
+	if (unlinkat(dir_fd, name, 0) == 0 || errno == ENOENT)
 		return 0;
 	if (errno != EISDIR)
 		return -errno;
-	if (unlinkat(at, name, AT_REMOVEDIR) == 0 || errno == ENOENT)
+	if (unlinkat(dir_fd, name, AT_REMOVEDIR) == 0 || errno == ENOENT)
 		return 0;
 	if (errno != ENOTEMPTY)
 		return -errno;
 	if (depth == REMOVE_DEPTH)
-		return move_up(r, at, name);
-	fd = open_folder(at, name);
+		return move_up(r, dir_fd, name);
+	fd = open_folder(dir_fd, name);
 	rc = fd < 0 ? fd : empty_folder(r, fd, depth + 1);
-	if (rc == 0 && unlinkat(at, name, AT_REMOVEDIR) < 0 && errno != ENOENT)
+	if (rc == 0 && unlinkat(dir_fd, name, AT_REMOVEDIR) < 0 && errno != ENOENT)
 		rc = -errno;
 	return rc;
 }

@@ -47,7 +47,7 @@ struct open_how;
  * Calls openat2(2) and returns a descriptor, or -1 with errno set. Retries if a mount or rename
  * anywhere on the host interrupts the lookup.
  */
-int sw_openat2(int at, const char *path, const struct open_how *how);
+int sw_openat2(int dir_fd, const char *path, const struct open_how *how);
 
 /** Which symbolic links a lookup follows. */
 enum sw_links { SW_LINKS_ALL, SW_LINKS_NOT_LAST, SW_LINKS_NONE };

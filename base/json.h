@@ -9,12 +9,12 @@ static inline void sw_json_drop_p(json_t **j)
 }
 #define sw_autojson __attribute__((cleanup(sw_json_drop_p)))
 
-/** An array of strings. One that is not UTF-8 is kept, so that json_dumps fails instead of omitting it. */
-static inline json_t *sw_json_strings(const char *const *v, size_t n)
+/** Returns an array of strings. A string that is not valid UTF-8 is kept, so that json_dumps fails instead of omitting it. */
+static inline json_t *sw_json_strings(const char *const *strings, size_t n)
 {
-	json_t *a = json_array();
+	json_t *array = json_array();
 
 	for (size_t i = 0; i < n; i++)
-		json_array_append_new(a, json_string_nocheck(v[i]));
-	return a;
+		json_array_append_new(array, json_string_nocheck(strings[i]));
+	return array;
 }

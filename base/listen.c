@@ -36,14 +36,14 @@ int sw_listen_parse(const char *address, struct sockaddr_storage *ret, struct sw
 int sw_listen_tcp(const char *address, int *ret_fd, struct sw_error *err)
 {
 	sw_autoclose int fd = -1;
-	struct sockaddr_storage a = {0};
-	int rc = sw_listen_parse(address, &a, err);
+	struct sockaddr_storage addr = {0};
+	int rc = sw_listen_parse(address, &addr, err);
 
 	if (rc != 0)
 		return rc;
-	fd = socket(a.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+	fd = socket(addr.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 	if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)) != 0 ||
-	    bind(fd, (struct sockaddr *)&a, sizeof a) != 0 || listen(fd, SOMAXCONN) != 0)
+	    bind(fd, (struct sockaddr *)&addr, sizeof addr) != 0 || listen(fd, SOMAXCONN) != 0)
 		return sw_fail_sys(err, errno, "cannot listen on %s", address);
 	*ret_fd = take_fd(&fd);
 	return 0;
@@ -52,13 +52,13 @@ int sw_listen_tcp(const char *address, int *ret_fd, struct sw_error *err)
 int sw_listen_unix(const char *path, unsigned mode, int *ret_fd, struct sw_error *err)
 {
 	sw_autoclose int fd = -1;
-	struct sockaddr_un a = {.sun_family = AF_UNIX};
+	struct sockaddr_un addr = {.sun_family = AF_UNIX};
 	struct stat st;
 
-	if (strlen(path) >= sizeof a.sun_path)
+	if (strlen(path) >= sizeof addr.sun_path)
 		return sw_fail(err, SW_EINVAL, "the socket's path %s is longer than 107 bytes",
 			       path);
-	strcpy(a.sun_path, path);
+	strcpy(addr.sun_path, path);
 	if (lstat(path, &st) == 0) {
 		if (!S_ISSOCK(st.st_mode))
 			return sw_fail(err, SW_EEXIST, "%s exists and is not a socket", path);
@@ -66,7 +66,7 @@ int sw_listen_unix(const char *path, unsigned mode, int *ret_fd, struct sw_error
 	}
 	/* Setting the mode after bind() is safe, because nobody can connect before listen(). */
 	fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-	if (fd < 0 || bind(fd, (struct sockaddr *)&a, sizeof a) != 0 ||
+	if (fd < 0 || bind(fd, (struct sockaddr *)&addr, sizeof addr) != 0 ||
 	    chmod(path, (mode_t)mode) != 0 || listen(fd, SOMAXCONN) != 0)
 		return sw_fail_sys(err, errno, "cannot listen on %s", path);
 	*ret_fd = take_fd(&fd);
@@ -76,10 +76,10 @@ int sw_listen_unix(const char *path, unsigned mode, int *ret_fd, struct sw_error
 int sw_listen_port(int fd)
 {
 	/* The port is at the same offset in IPv4 and IPv6 socket addresses. */
-	struct sockaddr_in6 a = {0};
+	struct sockaddr_in6 addr = {0};
 
-	if (getsockname(fd, (struct sockaddr *)&a, &(socklen_t){sizeof a}) != 0 ||
-	    a.sin6_family == AF_UNIX)
+	if (getsockname(fd, (struct sockaddr *)&addr, &(socklen_t){sizeof addr}) != 0 ||
+	    addr.sin6_family == AF_UNIX)
 		return 0;
-	return ntohs(a.sin6_port);
+	return ntohs(addr.sin6_port);
 }

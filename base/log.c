@@ -9,13 +9,13 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Values are cut short once a line has VALUES_END bytes, which leaves room for the remaining keys and the line's end. */
+/* Values are cut short once a line has VALUES_END bytes, which leaves room for the remaining keys and the end of the line. */
 enum { LINE_BYTES = 16384, VALUES_END = LINE_BYTES - 1024 };
 
 static struct {
 	const char *name;
 	enum sw_log_level min_level;
-	bool text;
+	bool is_text; /* plain text instead of JSON */
 } sink = {"swarm", SW_LOG_INFO, true};
 
 static const char *const level_names[] = {"debug", "info", "warn", "error"};
@@ -24,7 +24,7 @@ void sw_log_init(const char *name, enum sw_log_level min_level)
 {
 	sink.name = name;
 	sink.min_level = min_level;
-	sink.text = isatty(STDERR_FILENO) == 1;
+	sink.is_text = isatty(STDERR_FILENO) == 1;
 }
 
 enum sw_log_level sw_log_min_level(void)
@@ -74,7 +74,7 @@ void sw_log_write(enum sw_log_level level, const char *event, const struct sw_kv
 	char time[32];
 
 	sw_time_rfc3339(sw_wall_ms(), time);
-	if (sink.text) {
+	if (sink.is_text) {
 		sw_buf_addf(&b, "%s %-5s %s: %s", time, level_names[level], sink.name, event);
 	} else {
 		sw_buf_addf(&b,
@@ -83,10 +83,10 @@ void sw_log_write(enum sw_log_level level, const char *event, const struct sw_kv
 		add_quoted(&b, event);
 	}
 	for (; kv->kind != SW_KV_END; kv++) {
-		sw_buf_addf(&b, sink.text ? " %s=" : ",\"%s\":", kv->key);
-		add_value(&b, kv, !sink.text);
+		sw_buf_addf(&b, sink.is_text ? " %s=" : ",\"%s\":", kv->key);
+		add_value(&b, kv, !sink.is_text);
 	}
-	sw_buf_adds(&b, sink.text ? "\n" : "}\n");
+	sw_buf_adds(&b, sink.is_text ? "\n" : "}\n");
 	if (write(STDERR_FILENO, b.data, b.len) < 0) {
 		/* There is nowhere to report a failure. */
 	}

@@ -53,12 +53,11 @@ void sw_timer_init(struct sw_timer *t, uv_loop_t *loop, struct sw_closer *closer
 	sw_closer_hold(closer);
 }
 
-void sw_timer_set(struct sw_timer *t, uint64_t in_ms)
+void sw_timer_set(struct sw_timer *t, uint64_t delay_ms)
 {
 	uv_update_time(t->uv.loop);
-	/* libuv runs all timers that are due before it looks at sockets again. A timer that its own callback sets
-	 * to 0 would be due at once, over and over, and nothing else would run. */
-	SW_ASSERT(uv_timer_start(&t->uv, timer_on_fire, in_ms > 0 ? in_ms : 1, 0) == 0);
+	/* libuv runs all timers that are due before it polls sockets again. A timer that rearmed itself with a delay of 0 would therefore starve everything else. */
+	SW_ASSERT(uv_timer_start(&t->uv, timer_on_fire, delay_ms > 0 ? delay_ms : 1, 0) == 0);
 }
 
 void sw_timer_stop(struct sw_timer *t)
@@ -161,7 +160,7 @@ void sw_job_start(struct sw_job *j, uv_loop_t *loop, struct sw_closer *closer,
 	SW_ASSERT(uv_queue_work(loop, &j->uv, job_on_work, job_on_done) == 0);
 }
 
-static void dedicated_on_thread(void *arg)
+static void run_dedicated_job(void *arg)
 {
 	struct sw_job *j = arg;
 
@@ -169,7 +168,7 @@ static void dedicated_on_thread(void *arg)
 	uv_async_send(&j->ended);
 }
 
-static void dedicated_on_closed(uv_handle_t *h)
+static void job_on_async_closed(uv_handle_t *h)
 {
 	struct sw_job *j = container_of((uv_async_t *)h, struct sw_job, ended);
 	struct sw_closer *closer = j->closer;
@@ -178,12 +177,12 @@ static void dedicated_on_closed(uv_handle_t *h)
 	sw_closer_drop(closer);
 }
 
-static void dedicated_on_ended(uv_async_t *h)
+static void job_on_thread_ended(uv_async_t *h)
 {
 	struct sw_job *j = container_of(h, struct sw_job, ended);
 
 	uv_thread_join(&j->thread);
-	uv_close((uv_handle_t *)h, dedicated_on_closed);
+	uv_close((uv_handle_t *)h, job_on_async_closed);
 }
 
 void sw_job_start_dedicated(struct sw_job *j, uv_loop_t *loop, struct sw_closer *closer,
@@ -193,20 +192,20 @@ void sw_job_start_dedicated(struct sw_job *j, uv_loop_t *loop, struct sw_closer 
 	j->done = done;
 	j->closer = closer;
 	sw_closer_hold(closer);
-	SW_ASSERT(uv_async_init(loop, &j->ended, dedicated_on_ended) == 0);
-	SW_ASSERT(uv_thread_create(&j->thread, dedicated_on_thread, j) == 0);
+	SW_ASSERT(uv_async_init(loop, &j->ended, job_on_thread_ended) == 0);
+	SW_ASSERT(uv_thread_create(&j->thread, run_dedicated_job, j) == 0);
 }
 
 int sw_fail_uv(struct sw_error *err, int status, const char *fmt, ...)
 {
-	char what[256];
+	char context[256];
 	va_list ap;
 
 	va_start(ap, fmt);
-	vsnprintf(what, sizeof what, fmt, ap);
+	vsnprintf(context, sizeof context, fmt, ap);
 	va_end(ap);
 	/* On Linux libuv's codes are negative errno values, except for name resolution (-3000…). */
 	if (status > -3000)
-		return sw_fail_sys(err, -status, "%s", what);
-	return sw_fail(err, SW_EUNAVAIL, "%s: %s", what, uv_strerror(status));
+		return sw_fail_sys(err, -status, "%s", context);
+	return sw_fail(err, SW_EUNAVAIL, "%s: %s", context, uv_strerror(status));
 }

@@ -3,7 +3,7 @@
  * the current turn, and jobs that run on another thread.
  *
  * Each is embedded in its owner. A timer's or job's callback never runs inside the call that
- * started it. After *_close the memory must live until the next turn of the loop: use the closer.
+ * started it. After *_close, the memory must stay valid until the next turn of the loop; a closer reports when it can be freed.
  */
 #pragma once
 
@@ -34,7 +34,7 @@ struct sw_timer {
 /** `closer` (may be NULL) is held until the timer has been closed. */
 void sw_timer_init(struct sw_timer *t, uv_loop_t *loop, struct sw_closer *closer,
 		   void (*cb)(struct sw_timer *));
-void sw_timer_set(struct sw_timer *t, uint64_t in_ms);
+void sw_timer_set(struct sw_timer *t, uint64_t delay_ms);
 void sw_timer_stop(struct sw_timer *t);
 bool sw_timer_is_set(const struct sw_timer *t);
 void sw_timer_close(struct sw_timer *t);
@@ -72,8 +72,7 @@ void sw_job_start(struct sw_job *j, uv_loop_t *loop, struct sw_closer *closer,
 		  void (*work)(struct sw_job *), void (*done)(struct sw_job *));
 
 /**
- * Like sw_job_start, but on a thread of its own, for work that may take minutes or wait for a
- * server: the shared pool has only four threads. The caller limits how many run at once.
+ * Like sw_job_start, but on a dedicated thread. Use it for work that may take minutes or wait for a server, because the shared pool has only four threads. The caller limits how many run at once.
  */
 void sw_job_start_dedicated(struct sw_job *j, uv_loop_t *loop, struct sw_closer *closer,
 			    void (*work)(struct sw_job *), void (*done)(struct sw_job *));

@@ -24,11 +24,11 @@ void *sw_realloc(void *p, size_t n)
 
 void *sw_memdup(const void *p, size_t n)
 {
-	void *q = sw_alloc(n);
+	void *copy = sw_alloc(n);
 
 	if (n > 0)
-		memcpy(q, p, n);
-	return q;
+		memcpy(copy, p, n);
+	return copy;
 }
 
 char *sw_strdup(const char *s)

@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <stdarg.h>
 
-/* Prometheus's default buckets, which Docker uses, too. The last one has no bound. */
+/* Prometheus's default buckets, which Docker uses, too. The last one has no upper bound. */
 static const double bounds[SW_HISTOGRAM_BUCKETS - 1] = {0.005, 0.01, 0.025, 0.05, 0.1, 0.25,
 							0.5,   1,    2.5,   5,    10};
 

@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-enum { CHUNK = 128 };
+enum { CHUNK_ENTRIES = 128 };
 
 struct entry {
 	struct omap_key key;
@@ -13,7 +13,7 @@ struct entry {
 
 struct omap_chunk {
 	uint32_t n;
-	struct entry entries[CHUNK];
+	struct entry entries[CHUNK_ENTRIES];
 };
 
 static int compare_keys(struct omap_key x, struct omap_key y)
@@ -48,14 +48,14 @@ static size_t find_chunk(const struct omap *m, struct omap_key k)
 }
 
 /* Returns the first slot whose key is >= k. */
-static uint32_t find_slot(const struct omap_chunk *c, struct omap_key k)
+static uint32_t find_slot(const struct omap_chunk *chunk, struct omap_key k)
 {
-	uint32_t lo = 0, hi = c->n;
+	uint32_t lo = 0, hi = chunk->n;
 
 	while (lo < hi) {
 		uint32_t mid = (lo + hi) / 2;
 
-		if (compare_keys(c->entries[mid].key, k) < 0)
+		if (compare_keys(chunk->entries[mid].key, k) < 0)
 			lo = mid + 1;
 		else
 			hi = mid;
@@ -63,11 +63,12 @@ static uint32_t find_slot(const struct omap_chunk *c, struct omap_key k)
 	return lo;
 }
 
-static void insert_chunk(struct omap *m, size_t at, struct omap_chunk *c)
+static void insert_chunk(struct omap *m, size_t index, struct omap_chunk *chunk)
 {
 	sw_grow(m->chunks, m->cap_chunks, m->n_chunks + 1);
-	memmove(&m->chunks[at + 1], &m->chunks[at], (m->n_chunks - at) * sizeof *m->chunks);
-	m->chunks[at] = c;
+	memmove(&m->chunks[index + 1], &m->chunks[index],
+		(m->n_chunks - index) * sizeof *m->chunks);
+	m->chunks[index] = chunk;
 	m->n_chunks++;
 }
 
@@ -75,83 +76,87 @@ static void insert_chunk(struct omap *m, size_t at, struct omap_chunk *c)
  * Splits a full chunk. When appending to the map, the old chunk is left almost full, so that keys inserted
  * in ascending order (as from a snapshot) waste no space.
  */
-static void split_chunk(struct omap *m, size_t at, bool at_end)
+static void split_chunk(struct omap *m, size_t index, bool at_end)
 {
-	struct omap_chunk *c = m->chunks[at];
-	struct omap_chunk *d = sw_alloc(sizeof *d);
-	uint32_t keep = at_end ? CHUNK - 1 : CHUNK / 2;
+	struct omap_chunk *chunk = m->chunks[index];
+	struct omap_chunk *upper = sw_alloc(sizeof *upper);
+	uint32_t keep = at_end ? CHUNK_ENTRIES - 1 : CHUNK_ENTRIES / 2;
 
-	d->n = c->n - keep;
-	memcpy(d->entries, c->entries + keep, d->n * sizeof *d->entries);
-	c->n = keep;
-	insert_chunk(m, at + 1, d);
+	upper->n = chunk->n - keep;
+	memcpy(upper->entries, chunk->entries + keep, upper->n * sizeof *upper->entries);
+	chunk->n = keep;
+	insert_chunk(m, index + 1, upper);
 }
 
 void *omap_set(struct omap *m, struct omap_key k, void *v)
 {
-	struct omap_chunk *c;
-	size_t at;
-	uint32_t s;
+	struct omap_chunk *chunk;
+	size_t index;
+	uint32_t slot;
 
 	if (m->n_chunks == 0)
 		insert_chunk(m, 0, sw_alloc(sizeof(struct omap_chunk)));
-	at = find_chunk(m, k);
-	c = m->chunks[at];
-	s = find_slot(c, k);
-	if (s < c->n && compare_keys(c->entries[s].key, k) == 0) {
-		void *old = c->entries[s].value;
+	index = find_chunk(m, k);
+	chunk = m->chunks[index];
+	slot = find_slot(chunk, k);
+	if (slot < chunk->n && compare_keys(chunk->entries[slot].key, k) == 0) {
+		void *old = chunk->entries[slot].value;
 
-		c->entries[s].value = v;
+		chunk->entries[slot].value = v;
 		return old;
 	}
-	if (c->n == CHUNK) {
-		split_chunk(m, at, at + 1 == m->n_chunks && s == CHUNK);
-		if (compare_keys(m->chunks[at + 1]->entries[0].key, k) <= 0)
-			at++;
-		c = m->chunks[at];
-		s = find_slot(c, k);
+	if (chunk->n == CHUNK_ENTRIES) {
+		split_chunk(m, index, index + 1 == m->n_chunks && slot == CHUNK_ENTRIES);
+		if (compare_keys(m->chunks[index + 1]->entries[0].key, k) <= 0)
+			index++;
+		chunk = m->chunks[index];
+		slot = find_slot(chunk, k);
 	}
-	memmove(&c->entries[s + 1], &c->entries[s], (c->n - s) * sizeof *c->entries);
-	c->entries[s] = (struct entry){k, v};
-	c->n++;
+	memmove(&chunk->entries[slot + 1], &chunk->entries[slot],
+		(chunk->n - slot) * sizeof *chunk->entries);
+	chunk->entries[slot] = (struct entry){k, v};
+	chunk->n++;
 	m->count++;
 	return NULL;
 }
 
 void *omap_get(const struct omap *m, struct omap_key k)
 {
-	const struct omap_chunk *c;
-	uint32_t s;
+	const struct omap_chunk *chunk;
+	uint32_t slot;
 
 	if (m->n_chunks == 0)
 		return NULL;
-	c = m->chunks[find_chunk(m, k)];
-	s = find_slot(c, k);
-	return s < c->n && compare_keys(c->entries[s].key, k) == 0 ? c->entries[s].value : NULL;
+	chunk = m->chunks[find_chunk(m, k)];
+	slot = find_slot(chunk, k);
+	return slot < chunk->n && compare_keys(chunk->entries[slot].key, k) == 0
+		       ? chunk->entries[slot].value
+		       : NULL;
 }
 
 void *omap_remove(struct omap *m, struct omap_key k)
 {
-	struct omap_chunk *c;
-	size_t at;
-	uint32_t s;
+	struct omap_chunk *chunk;
+	size_t index;
+	uint32_t slot;
 	void *old;
 
 	if (m->n_chunks == 0)
 		return NULL;
-	at = find_chunk(m, k);
-	c = m->chunks[at];
-	s = find_slot(c, k);
-	if (s >= c->n || compare_keys(c->entries[s].key, k) != 0)
+	index = find_chunk(m, k);
+	chunk = m->chunks[index];
+	slot = find_slot(chunk, k);
+	if (slot >= chunk->n || compare_keys(chunk->entries[slot].key, k) != 0)
 		return NULL;
-	old = c->entries[s].value;
-	memmove(&c->entries[s], &c->entries[s + 1], (c->n - s - 1) * sizeof *c->entries);
-	c->n--;
+	old = chunk->entries[slot].value;
+	memmove(&chunk->entries[slot], &chunk->entries[slot + 1],
+		(chunk->n - slot - 1) * sizeof *chunk->entries);
+	chunk->n--;
 	m->count--;
-	if (c->n == 0) {
-		free(c);
-		memmove(&m->chunks[at], &m->chunks[at + 1],
-			(m->n_chunks - at - 1) * sizeof *m->chunks);
+	if (chunk->n == 0) {
+		free(chunk);
+		memmove(&m->chunks[index], &m->chunks[index + 1],
+			(m->n_chunks - index - 1) * sizeof *m->chunks);
 		m->n_chunks--;
 	}
 	return old;
@@ -171,11 +176,11 @@ struct omap_iter omap_seek(const struct omap *m, struct omap_key k)
 void *omap_next(struct omap_iter *it)
 {
 	while (it->chunk < it->map->n_chunks) {
-		const struct omap_chunk *c = it->map->chunks[it->chunk];
+		const struct omap_chunk *chunk = it->map->chunks[it->chunk];
 
-		if (it->slot < c->n) {
-			it->key = c->entries[it->slot].key;
-			return c->entries[it->slot++].value;
+		if (it->slot < chunk->n) {
+			it->key = chunk->entries[it->slot].key;
+			return chunk->entries[it->slot++].value;
 		}
 		it->chunk++;
 		it->slot = 0;

@@ -3,7 +3,7 @@
  *
  * Entries are stored in sorted chunks under a sorted directory. With a million entries this takes about 26
  * bytes each, and iteration reads memory sequentially. Iteration is in key order, the same on every machine.
- * Values are not owned. Changing the map invalidates every iterator: continue with omap_seek.
+ * Values are not owned. Changing the map invalidates every iterator: use omap_seek to continue.
  */
 #pragma once
 
@@ -15,7 +15,7 @@ struct omap_key {
 	uint64_t a, b;
 };
 
-/** The key of an object that is found by its id alone. */
+/** The key for an object that is looked up by its ID alone. */
 static inline struct omap_key omap_id(uint64_t id)
 {
 	return (struct omap_key){id, 0};
@@ -37,7 +37,7 @@ struct omap {
 
 void omap_fini(struct omap *m);
 
-/** Returns the value that was there before, or NULL. `v` must not be NULL. */
+/** Returns the previous value, or NULL. `v` must not be NULL. */
 void *omap_set(struct omap *m, struct omap_key k, void *v);
 void *omap_get(const struct omap *m, struct omap_key k);
 static inline bool omap_has(const struct omap *m, struct omap_key k)
@@ -66,5 +66,5 @@ static inline struct omap_iter omap_begin(const struct omap *m)
 }
 /** Returns the next value, or NULL at the end. */
 void *omap_next(struct omap_iter *it);
-/** The next value whose first key is `a`, or NULL. */
+/** Like omap_next, but returns NULL unless the first half of the entry's key is `a`. */
 void *omap_next_in(struct omap_iter *it, uint64_t a);

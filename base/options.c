@@ -12,37 +12,37 @@
 static const struct sw_option *lookup_option(const struct sw_option *table, const char *name,
 					     size_t n)
 {
-	for (const struct sw_option *o = table; o->name != NULL; o++)
-		if (strlen(o->name) == n && strncmp(o->name, name, n) == 0)
-			return o;
+	for (const struct sw_option *option = table; option->name != NULL; option++)
+		if (strlen(option->name) == n && strncmp(option->name, name, n) == 0)
+			return option;
 	return NULL;
 }
 
 static void print_help(const char *program, const struct sw_option *table)
 {
 	printf("Usage: %s [OPTIONS]\n\nOptions:\n", program);
-	for (const struct sw_option *o = table; o->name != NULL; o++)
-		printf("  --%-20s %s%s%s%s\n", o->name, o->help,
-		       o->default_text != NULL ? " (" : "",
-		       o->default_text != NULL ? o->default_text : "",
-		       o->default_text != NULL ? ")" : "");
+	for (const struct sw_option *option = table; option->name != NULL; option++)
+		printf("  --%-20s %s%s%s%s\n", option->name, option->help,
+		       option->default_text != NULL ? " (" : "",
+		       option->default_text != NULL ? option->default_text : "",
+		       option->default_text != NULL ? ")" : "");
 	printf("  --%-20s %s\n", "config", "File of \"name = value\" lines");
 }
 
-/* If `keep` is true, a string that is already set is not replaced. Returns false if a flag's value is invalid. */
-static bool set_option(const struct sw_option *o, const char *value, bool keep)
+/* If `keep_existing` is true, a string that is already set is not replaced. Returns false if a flag's value is invalid. */
+static bool set_option(const struct sw_option *option, const char *value, bool keep_existing)
 {
-	switch (o->kind) {
+	switch (option->kind) {
 	case SW_OPTION_FLAG:
-		return unit_bool(value, o->value);
+		return unit_bool(value, option->value);
 	case SW_OPTION_LIST:
-		*(char ***)o->value = sw_strv_add(*(char ***)o->value, value);
+		*(char ***)option->value = sw_strv_add(*(char ***)option->value, value);
 		return true;
 	default:
-		if (keep && *(char **)o->value != NULL)
+		if (keep_existing && *(char **)option->value != NULL)
 			return true;
-		free(*(char **)o->value);
-		*(char **)o->value = sw_strdup(value);
+		free(*(char **)option->value);
+		*(char **)option->value = sw_strdup(value);
 		return true;
 	}
 }
@@ -71,7 +71,7 @@ static int read_config(const struct sw_option *table, const char *path, const st
 		return rc;
 	for (rest = text; (line = strsep(&rest, "\n")) != NULL;) {
 		char *eq, *name = trim_spaces(line);
-		const struct sw_option *o;
+		const struct sw_option *option;
 		const char *value;
 
 		line_number++;
@@ -81,14 +81,15 @@ static int read_config(const struct sw_option *table, const char *path, const st
 		if (eq != NULL)
 			*eq = 0;
 		name = trim_spaces(name);
-		o = lookup_option(table, name, strlen(name));
-		if (o == NULL)
+		option = lookup_option(table, name, strlen(name));
+		if (option == NULL)
 			return sw_fail(err, SW_EINVAL, "%s: line %d: unknown option %s", path,
 				       line_number, name);
-		if (o->kind == SW_OPTION_FLAG && omap_has(given, omap_id((uint64_t)(o - table))))
+		if (option->kind == SW_OPTION_FLAG &&
+		    omap_has(given, omap_id((uint64_t)(option - table))))
 			continue;
 		value = eq != NULL ? trim_spaces(eq + 1) : "true";
-		if (!set_option(o, value, true))
+		if (!set_option(option, value, true))
 			return sw_fail(err, SW_EINVAL,
 				       "%s: line %d: %s = %s: expected true or false", path,
 				       line_number, name, value);
@@ -104,7 +105,7 @@ int sw_options_parse(const char *program, const struct sw_option *table, int arg
 
 	for (int i = 1; i < argc; i++) {
 		const char *name = sw_after(argv[i], "--"), *value;
-		const struct sw_option *o;
+		const struct sw_option *option;
 		size_t n;
 
 		if (name == NULL)
@@ -120,19 +121,19 @@ int sw_options_parse(const char *program, const struct sw_option *table, int arg
 		}
 		n = strcspn(name, "=");
 		value = name[n] == '=' ? name + n + 1 : NULL;
-		o = lookup_option(table, name, n);
-		if (o == NULL && !(n == 6 && strncmp(name, "config", 6) == 0))
+		option = lookup_option(table, name, n);
+		if (option == NULL && !(n == 6 && strncmp(name, "config", 6) == 0))
 			return sw_fail(err, SW_EINVAL, "unknown option --%.*s: see --help", (int)n,
 				       name);
-		if (value == NULL && (o == NULL || o->kind != SW_OPTION_FLAG)) {
+		if (value == NULL && (option == NULL || option->kind != SW_OPTION_FLAG)) {
 			if (++i == argc)
 				return sw_fail(err, SW_EINVAL, "option --%s needs a value", name);
 			value = argv[i];
 		}
-		if (o == NULL)
+		if (option == NULL)
 			config = value;
-		else if (set_option(o, value != NULL ? value : "true", false))
-			omap_set(&given, omap_id((uint64_t)(o - table)), o->value);
+		else if (set_option(option, value != NULL ? value : "true", false))
+			omap_set(&given, omap_id((uint64_t)(option - table)), option->value);
 		else
 			return sw_fail(err, SW_EINVAL, "%s: expected true or false", argv[i]);
 	}
@@ -142,8 +143,8 @@ int sw_options_parse(const char *program, const struct sw_option *table, int arg
 		if (rc != 0)
 			return rc;
 	}
-	for (const struct sw_option *o = table; o->name != NULL; o++)
-		if (o->kind == SW_OPTION_STRING && *(char **)o->value == NULL)
-			*(char **)o->value = sw_strdup(o->default_text);
+	for (const struct sw_option *option = table; option->name != NULL; option++)
+		if (option->kind == SW_OPTION_STRING && *(char **)option->value == NULL)
+			*(char **)option->value = sw_strdup(option->default_text);
 	return 0;
 }

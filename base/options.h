@@ -1,6 +1,5 @@
 /**
- * Command-line options of a daemon, from a table: --name VALUE, --name=VALUE, or a flag. Every
- * option can be given in a file of `name = value` lines too (--config FILE); the command line wins.
+ * Command-line options of a daemon, from a table: --name VALUE, --name=VALUE, or a flag. Every option can also be given in a file of `name = value` lines (--config FILE); the command line takes precedence.
  */
 #pragma once
 

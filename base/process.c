@@ -19,36 +19,36 @@ enum { FIRST_SPARE_FD = 10 }; /* higher than any descriptor that a child gets */
 
 /* ---- starting ---- */
 
-static int call_posix_spawn(char *const *argv, const int *from, int n, short flags, pid_t *ret)
+static int call_posix_spawn(char *const *argv, const int *sources, int n, short flags, pid_t *ret)
 {
-	posix_spawn_file_actions_t fa;
+	posix_spawn_file_actions_t actions;
 	posix_spawnattr_t attr;
 	sigset_t none, all;
 	int rc;
 
 	sigemptyset(&none);
 	sigfillset(&all);
-	posix_spawn_file_actions_init(&fa);
+	posix_spawn_file_actions_init(&actions);
 	posix_spawnattr_init(&attr);
 	posix_spawnattr_setsigmask(&attr, &none);
 	posix_spawnattr_setsigdefault(&attr, &all);
 	posix_spawnattr_setflags(&attr, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF | flags);
 	for (int i = 0; i < n; i++)
-		if (from[i] < 0)
-			posix_spawn_file_actions_addopen(&fa, i, "/dev/null", O_RDWR, 0);
+		if (sources[i] < 0)
+			posix_spawn_file_actions_addopen(&actions, i, "/dev/null", O_RDWR, 0);
 		else
-			posix_spawn_file_actions_adddup2(&fa, from[i], i);
-	posix_spawn_file_actions_addclosefrom_np(&fa, n);
-	rc = posix_spawnp(ret, argv[0], &fa, &attr, argv, environ);
+			posix_spawn_file_actions_adddup2(&actions, sources[i], i);
+	posix_spawn_file_actions_addclosefrom_np(&actions, n);
+	rc = posix_spawnp(ret, argv[0], &actions, &attr, argv, environ);
 	posix_spawnattr_destroy(&attr);
-	posix_spawn_file_actions_destroy(&fa);
+	posix_spawn_file_actions_destroy(&actions);
 	return rc;
 }
 
 static int spawn_with_fds(char *const *argv, const int *fds, size_t n, short flags, pid_t *ret,
 			  struct sw_error *err)
 {
-	int from[SW_SPAWN_FILES] = {-1, -1, -1, -1, -1}, rc = 0;
+	int sources[SW_SPAWN_FILES] = {-1, -1, -1, -1, -1}, rc = 0;
 
 	SW_ASSERT(n <= SW_SPAWN_FILES);
 	/*
@@ -56,12 +56,13 @@ static int spawn_with_fds(char *const *argv, const int *fds, size_t n, short fla
 	 * another.
 	 */
 	for (size_t i = 0; i < n && rc == 0; i++)
-		if (fds[i] >= 0 && (from[i] = fcntl(fds[i], F_DUPFD_CLOEXEC, FIRST_SPARE_FD)) < 0)
+		if (fds[i] >= 0 &&
+		    (sources[i] = fcntl(fds[i], F_DUPFD_CLOEXEC, FIRST_SPARE_FD)) < 0)
 			rc = errno;
 	if (rc == 0)
-		rc = call_posix_spawn(argv, from, n > 3 ? (int)n : 3, flags, ret);
+		rc = call_posix_spawn(argv, sources, n > 3 ? (int)n : 3, flags, ret);
 	for (size_t i = 0; i < n; i++)
-		sw_close_p(&from[i]);
+		sw_close_p(&sources[i]);
 	return rc != 0 ? sw_fail_sys(err, rc, "run %s", argv[0]) : 0;
 }
 
@@ -112,7 +113,7 @@ bool sw_child_ended(pid_t pid, int *ret_status)
 	return reap_child(pid, WNOHANG, ret_status);
 }
 
-/* A pid can be reused once its process is reaped, so reaping waits until just before on_end. */
+/* A pid can be reused once its process is reaped, so reaping is delayed until just before on_end. */
 static void child_on_close(uv_handle_t *h)
 {
 	struct sw_child *c = container_of((uv_poll_t *)h, struct sw_child, poll);

@@ -31,7 +31,7 @@ int sw_spawn_group(char *const *argv, const int *fds, size_t n, pid_t *ret,
 
 /**
  * Like sw_spawn, but the program stays in our process group: it may use the terminal, and Ctrl-C
- * ends it too.
+ * reaches it too.
  */
 int sw_spawn_attached(char *const *argv, const int *fds, size_t n, pid_t *ret,
 		      struct sw_error *err) SW_MUST_CHECK;

@@ -61,13 +61,13 @@ void sw_rand_secret(void *p, size_t n)
 	char *c = p;
 
 	while (n > 0) {
-		ssize_t got = getrandom(c, n, 0);
+		ssize_t n_read = getrandom(c, n, 0);
 
-		if (got < 0 && errno == EINTR)
+		if (n_read < 0 && errno == EINTR)
 			continue;
-		SW_ASSERT(got > 0);
-		c += got;
-		n -= (size_t)got;
+		SW_ASSERT(n_read > 0);
+		c += n_read;
+		n -= (size_t)n_read;
 	}
 }
 

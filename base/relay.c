@@ -14,7 +14,7 @@ static void update_poll(struct relay *r);
 
 static size_t pending_bytes(const struct relay *r)
 {
-	return r->out.len - r->out_at;
+	return r->out.len - r->out_offset;
 }
 
 /* Passes the bytes that were read to the owner. Reading pauses until the owner accepts them. */
@@ -50,16 +50,16 @@ static void end_writing(struct relay *r)
 static void write_output(struct relay *r)
 {
 	while (pending_bytes(r) > 0) {
-		ssize_t n = write(r->fd, sw_buf_str(&r->out) + r->out_at, pending_bytes(r));
+		ssize_t n = write(r->fd, sw_buf_str(&r->out) + r->out_offset, pending_bytes(r));
 
 		if (n < 0 && errno == EINTR)
 			continue;
 		if (n < 0 && errno == EAGAIN)
 			return;
-		r->out_at = n < 0 ? r->out.len : r->out_at + (size_t)n;
+		r->out_offset = n < 0 ? r->out.len : r->out_offset + (size_t)n;
 	}
 	sw_buf_reset(&r->out);
-	r->out_at = 0;
+	r->out_offset = 0;
 	if (r->half_close)
 		end_writing(r);
 	if (!r->closing && r->ops->on_drained != NULL)
@@ -139,15 +139,15 @@ bool relay_write(struct relay *r, const void *p, size_t n)
 	if (!relay_is_open(r) || r->half_close)
 		return true;
 	while (pending_bytes(r) == 0 && done < n) {
-		ssize_t k = write(r->fd, (const char *)p + done, n - done);
+		ssize_t written = write(r->fd, (const char *)p + done, n - done);
 
-		if (k < 0 && errno == EINTR)
+		if (written < 0 && errno == EINTR)
 			continue;
-		if (k < 0 && errno != EAGAIN)
+		if (written < 0 && errno != EAGAIN)
 			return true;
-		if (k < 0)
+		if (written < 0)
 			break;
-		done += (size_t)k;
+		done += (size_t)written;
 	}
 	if (done == n || !sw_buf_add(&r->out, (const char *)p + done, n - done))
 		return true;

@@ -16,7 +16,7 @@ struct relay;
 
 struct relay_ops {
 	/**
-	 * Receives the bytes that were read. Return false if they can't be taken yet: they are
+	 * Receives the bytes that were read. Return false if they can't be accepted yet: they are
 	 * offered again after relay_resume.
 	 */
 	bool (*on_data)(struct relay *r, const void *p, size_t n);
@@ -38,7 +38,7 @@ struct relay {
 	bool reading, eof, held, closing, half_close;
 	size_t n; /* bytes of `chunk` that on_data has not accepted yet */
 	struct sw_buf out;
-	size_t out_at;
+	size_t out_offset; /* bytes of `out` that have been written */
 	char chunk[RELAY_CHUNK];
 };
 
@@ -62,5 +62,5 @@ void relay_resume(struct relay *r);
 bool relay_write(struct relay *r, const void *p, size_t n);
 /** Closes the writing side when everything queued has been written. */
 void relay_finish(struct relay *r);
-/** Closes the file and later calls on_closed. Queued data is lost. Harmless if the file is closed already. */
+/** Closes the file and later calls on_closed. Queued data is lost. Does nothing if the file is already closed. */
 void relay_close(struct relay *r);

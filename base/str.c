@@ -98,21 +98,21 @@ void *sw_unbase64(const char *s, size_t *ret_n)
 {
 	size_t n = strlen(s);
 	unsigned char *out;
-	int got;
+	int n_decoded;
 
 	if (n % 4 != 0 || n > 1 << 30)
 		return NULL;
 	out = sw_alloc(n / 4 * 3 + 1);
-	got = EVP_DecodeBlock(out, (const unsigned char *)s, (int)n);
-	if (got < 0) {
+	n_decoded = EVP_DecodeBlock(out, (const unsigned char *)s, (int)n);
+	if (n_decoded < 0) {
 		free(out);
 		return NULL;
 	}
 	/* EVP_DecodeBlock counts the padding as zero bytes. */
 	for (size_t i = n; i > 0 && n - i < 2 && s[i - 1] == '='; i--)
-		got--;
-	out[got] = 0;
-	*ret_n = (size_t)got;
+		n_decoded--;
+	out[n_decoded] = 0;
+	*ret_n = (size_t)n_decoded;
 	return out;
 }
 
@@ -171,13 +171,13 @@ char **sw_strv_split(const char *s, char sep)
 	char **v = NULL;
 
 	for (;;) {
-		const char *e = strchrnul(s, sep);
-		sw_autofree char *part = sw_strndup(s, (size_t)(e - s));
+		const char *end = strchrnul(s, sep);
+		sw_autofree char *part = sw_strndup(s, (size_t)(end - s));
 
 		v = sw_strv_add(v, part);
-		if (*e == 0)
+		if (*end == 0)
 			return v;
-		s = e + 1;
+		s = end + 1;
 	}
 }
 

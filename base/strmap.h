@@ -19,7 +19,7 @@ struct sw_strmap {
 
 /** `free_value` may be NULL. */
 void sw_strmap_fini(struct sw_strmap *m, void (*free_value)(void *));
-/** Returns the value that was there before, or NULL. */
+/** Returns the previous value, or NULL. */
 void *sw_strmap_set(struct sw_strmap *m, const char *key, void *value);
 void *sw_strmap_get(const struct sw_strmap *m, const char *key);
 bool sw_strmap_has(const struct sw_strmap *m, const char *key);

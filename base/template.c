@@ -39,13 +39,13 @@ struct eval {
 	size_t n_variables;
 };
 
-static int eval_block(struct eval *e, const json_t *dot, const char **ret_word);
+static int eval_block(struct eval *e, const json_t *dot, const char **ret_keyword);
 
 /* Fails with a message that begins with "template:LINE:COLUMN: ". */
 static int fail_at(struct eval *e, const char *fmt, ...)
 {
 	unsigned line = 1, column = 1;
-	char what[160];
+	char message[160];
 	va_list ap;
 
 	for (const char *c = e->begin; c < e->p; c++) {
@@ -53,12 +53,12 @@ static int fail_at(struct eval *e, const char *fmt, ...)
 		column = *c == '\n' ? 1 : column + 1;
 	}
 	va_start(ap, fmt);
-	vsnprintf(what, sizeof what, fmt, ap);
+	vsnprintf(message, sizeof message, fmt, ap);
 	va_end(ap);
 	if (e->rules != NULL)
-		return sw_fail(e->err, SW_EINVAL, "template:%u:%u: %s", line, column, what);
-	return sw_fail(e->err, SW_EINVAL, "template:%u:%u: %s near \"%.20s\"", line, column, what,
-		       e->p);
+		return sw_fail(e->err, SW_EINVAL, "template:%u:%u: %s", line, column, message);
+	return sw_fail(e->err, SW_EINVAL, "template:%u:%u: %s near \"%.20s\"", line, column,
+		       message, e->p);
 }
 
 static bool is_check_only(const struct eval *e)
@@ -104,27 +104,27 @@ static void end_scope(struct eval *e, size_t n_outer)
 		json_decref(e->variables[--e->n_variables].value);
 }
 
-/* Reads "$a :=", "$a =" or "$a, $b :=". Reads nothing if none of these follows. */
+/* Reads "$a :=", "$a =" or "$a, $b :=". Consumes nothing if the input is none of these. */
 static struct targets read_targets(struct eval *e)
 {
-	struct targets t = {0};
-	const char *before;
+	struct targets targets = {0};
+	const char *start;
 
 	skip_spaces(e);
-	for (before = e->p; *e->p == '$' && t.n < SW_COUNT(t.names); skip_spaces(e)) {
-		t.names[t.n++] = e->p;
+	for (start = e->p; *e->p == '$' && targets.n < SW_COUNT(targets.names); skip_spaces(e)) {
+		targets.names[targets.n++] = e->p;
 		e->p += name_length(e->p);
 		skip_spaces(e);
-		t.declares = sw_after(e->p, ":=") != NULL;
-		if (t.declares || *e->p == '=') {
-			e->p += t.declares ? 2 : 1;
-			return t;
+		targets.declares = sw_after(e->p, ":=") != NULL;
+		if (targets.declares || *e->p == '=') {
+			e->p += targets.declares ? 2 : 1;
+			return targets;
 		}
 		if (*e->p != ',')
 			break;
 		e->p++;
 	}
-	e->p = before;
+	e->p = start;
 	return (struct targets){0};
 }
 
@@ -163,15 +163,16 @@ static int eval_pipeline(struct eval *e, const json_t *dot, json_t **ret);
 static bool has_fields(const json_t *v)
 {
 	const char *key;
-	json_t *x;
+	json_t *element;
 
 	if (!json_is_object(v) || json_object_size(v) == 0)
 		return false;
-	json_object_foreach((json_t *)v, key, x) if (!isupper((unsigned char)key[0])) return false;
+	json_object_foreach((json_t *)v, key,
+			    element) if (!isupper((unsigned char)key[0])) return false;
 	return true;
 }
 
-static int missing_field(struct eval *e, const json_t *v, const char *name)
+static int check_missing_field(struct eval *e, const json_t *v, const char *name)
 {
 	if (e->rules == NULL && !e->skip && has_fields(v))
 		return fail_at(e, "can't evaluate field %.64s", name);
@@ -201,7 +202,7 @@ static int eval_field_path(struct eval *e, const json_t *from, json_t **ret)
 		name[n] = 0;
 		const json_t *next = json_is_object(v) ? json_object_get(v, name) : NULL;
 
-		if (next == NULL && missing_field(e, v, name) != 0)
+		if (next == NULL && check_missing_field(e, v, name) != 0)
 			return SW_EINVAL;
 		v = next != NULL ? next : is_check_only(e) ? json_null() : NULL;
 		e->p += n + 1;
@@ -302,11 +303,11 @@ static int eval_operand(struct eval *e, const json_t *dot, json_t **ret)
 
 static bool is_lookup(const struct eval *e, const char *name)
 {
-	const char *const *l = e->rules != NULL ? e->rules->lookups : NULL;
+	const char *const *lookup = e->rules != NULL ? e->rules->lookups : NULL;
 
-	while (l != NULL && *l != NULL && !sw_streq(*l, name))
-		l++;
-	return l != NULL && *l != NULL;
+	while (lookup != NULL && *lookup != NULL && !sw_streq(*lookup, name))
+		lookup++;
+	return lookup != NULL && *lookup != NULL;
 }
 
 static int call_lookup(struct eval *e, const char *name, json_t *const *args, size_t n,
@@ -427,18 +428,20 @@ static int eval_pipeline(struct eval *e, const json_t *dot, json_t **ret)
 
 /* ---- actions ---- */
 
-/* Evaluates a pipeline and stores its value in the variable before it, if there is one. */
-static int eval_assignment(struct eval *e, const json_t *dot, const struct targets *t, json_t **ret)
+/* Evaluates a pipeline and stores its value in the target variable, if there is one. */
+static int eval_assignment(struct eval *e, const json_t *dot, const struct targets *targets,
+			   json_t **ret)
 {
 	sw_autojson json_t *v = NULL;
 	int rc;
 
-	if (t->n > 1) {
-		e->p = t->names[0];
+	if (targets->n > 1) {
+		e->p = targets->names[0];
 		return fail_at(e, "only range can declare two variables");
 	}
 	if ((rc = eval_pipeline(e, dot, &v)) != 0 ||
-	    (t->n == 1 && (rc = set_variable(e, t->names[0], t->declares, v)) != 0))
+	    (targets->n == 1 &&
+	     (rc = set_variable(e, targets->names[0], targets->declares, v)) != 0))
 		return rc;
 	*ret = take_ptr(&v);
 	return 0;
@@ -458,13 +461,13 @@ static int close_action(struct eval *e)
 	return 0;
 }
 
-static int eval_branch(struct eval *e, const json_t *dot, bool taken, const char **ret_word)
+static int eval_branch(struct eval *e, const json_t *dot, bool taken, const char **ret_keyword)
 {
 	bool was_skipping = e->skip;
 	int rc;
 
 	e->skip = was_skipping || !taken;
-	rc = eval_block(e, dot, ret_word);
+	rc = eval_block(e, dot, ret_keyword);
 	e->skip = was_skipping;
 	return rc;
 }
@@ -472,13 +475,13 @@ static int eval_branch(struct eval *e, const json_t *dot, bool taken, const char
 /* The condition of an `else if` is not evaluated if an earlier branch was taken. */
 static int eval_condition(struct eval *e, const json_t *dot, bool taken, bool *ret)
 {
-	const struct targets t = read_targets(e);
+	const struct targets targets = read_targets(e);
 	bool was_skipping = e->skip;
 	json_t *v;
 	int rc;
 
 	e->skip = was_skipping || taken;
-	rc = eval_assignment(e, dot, &t, &v);
+	rc = eval_assignment(e, dot, &targets, &v);
 	e->skip = was_skipping;
 	if (rc != 0)
 		return rc;
@@ -489,39 +492,39 @@ static int eval_condition(struct eval *e, const json_t *dot, bool taken, bool *r
 
 static int eval_if(struct eval *e, const json_t *dot)
 {
-	const char *word = "";
+	const char *keyword = "";
 	bool taken = false, is_true;
 	int rc;
 
 	do {
 		if ((rc = eval_condition(e, dot, taken, &is_true)) != 0 ||
-		    (rc = eval_branch(e, dot, is_true && !taken, &word)) != 0)
+		    (rc = eval_branch(e, dot, is_true && !taken, &keyword)) != 0)
 			return rc;
 		taken |= is_true;
-	} while (sw_streq(word, "else if"));
-	if (sw_streq(word, "else"))
-		rc = eval_branch(e, dot, !taken, &word);
-	return rc == 0 && !sw_streq(word, "end") ? fail_at(e, "{{if}} without {{end}}") : rc;
+	} while (sw_streq(keyword, "else if"));
+	if (sw_streq(keyword, "else"))
+		rc = eval_branch(e, dot, !taken, &keyword);
+	return rc == 0 && !sw_streq(keyword, "end") ? fail_at(e, "{{if}} without {{end}}") : rc;
 }
 
 static int eval_with(struct eval *e, const json_t *dot)
 {
-	const struct targets t = read_targets(e);
-	const char *word = "";
+	const struct targets targets = read_targets(e);
+	const char *keyword = "";
 	json_t *v;
 	bool is_true;
-	int rc = eval_assignment(e, dot, &t, &v);
+	int rc = eval_assignment(e, dot, &targets, &v);
 
 	if (rc != 0)
 		return rc;
 	is_true = template_is_true(v);
 	rc = close_action(e);
 	if (rc == 0)
-		rc = eval_branch(e, v, is_true, &word);
-	if (rc == 0 && sw_streq(word, "else"))
-		rc = eval_branch(e, dot, !is_true, &word);
+		rc = eval_branch(e, v, is_true, &keyword);
+	if (rc == 0 && sw_streq(keyword, "else"))
+		rc = eval_branch(e, dot, !is_true, &keyword);
 	json_decref(v);
-	return rc == 0 && !sw_streq(word, "end") ? fail_at(e, "{{with}} without {{end}}") : rc;
+	return rc == 0 && !sw_streq(keyword, "end") ? fail_at(e, "{{with}} without {{end}}") : rc;
 }
 
 static int compare_keys(const void *a, const void *b)
@@ -535,37 +538,38 @@ static char **sorted_keys(json_t *v)
 	size_t n = 0;
 	const char *key;
 	char **keys;
-	json_t *x;
+	json_t *element;
 
 	if (!json_is_object(v))
 		return NULL;
 	keys = sw_new_n(char *, json_object_size(v) + 1);
-	json_object_foreach(v, key, x) keys[n++] = (char *)key;
+	json_object_foreach(v, key, element) keys[n++] = (char *)key;
 	qsort(keys, n, sizeof *keys, compare_keys);
 	return keys;
 }
 
 /* Evaluates the body of a loop once. The last variable gets the element, and the one before it the key. */
-static int eval_iteration(struct eval *e, const struct targets *t, json_t *key, json_t *element,
-			  bool taken, const char **ret_word)
+static int eval_iteration(struct eval *e, const struct targets *targets, json_t *key,
+			  json_t *element, bool taken, const char **ret_keyword)
 {
 	size_t n_outer = e->n_variables;
 	int rc = 0;
 
-	for (size_t i = 0; rc == 0 && i < t->n && (taken || t->declares); i++)
-		rc = set_variable(e, t->names[i], t->declares, i + 1 < t->n ? key : element);
+	for (size_t i = 0; rc == 0 && i < targets->n && (taken || targets->declares); i++)
+		rc = set_variable(e, targets->names[i], targets->declares,
+				  i + 1 < targets->n ? key : element);
 	if (rc == 0)
-		rc = eval_branch(e, element, taken, ret_word);
+		rc = eval_branch(e, element, taken, ret_keyword);
 	end_scope(e, n_outer);
 	return rc;
 }
 
 static int eval_range(struct eval *e, const json_t *dot)
 {
-	const struct targets t = read_targets(e);
+	const struct targets targets = read_targets(e);
 	sw_autojson json_t *v = NULL;
 	sw_autofree char **keys = NULL;
-	const char *word = "", *body;
+	const char *keyword = "", *body;
 	size_t n = 0;
 	int rc;
 
@@ -581,28 +585,28 @@ static int eval_range(struct eval *e, const json_t *dot)
 						       : json_integer((json_int_t)i);
 
 		e->p = body;
-		rc = eval_iteration(e, &t, key,
+		rc = eval_iteration(e, &targets, key,
 				    keys != NULL ? json_object_get(v, keys[i])
 						 : json_array_get(v, i),
-				    true, &word);
+				    true, &keyword);
 	}
 	if (n == 0) /* the body must still be parsed, to find its end */
-		rc = eval_iteration(e, &t, json_null(), json_null(), false, &word);
-	if (rc == 0 && sw_streq(word, "else"))
-		rc = eval_branch(e, dot, n == 0, &word);
-	return rc == 0 && !sw_streq(word, "end") ? fail_at(e, "{{range}} without {{end}}") : rc;
+		rc = eval_iteration(e, &targets, json_null(), json_null(), false, &keyword);
+	if (rc == 0 && sw_streq(keyword, "else"))
+		rc = eval_branch(e, dot, n == 0, &keyword);
+	return rc == 0 && !sw_streq(keyword, "end") ? fail_at(e, "{{range}} without {{end}}") : rc;
 }
 
 /* Prints a pipeline's value, unless it is assigned to a variable. */
 static int eval_output(struct eval *e, const json_t *dot)
 {
-	const struct targets t = read_targets(e);
+	const struct targets targets = read_targets(e);
 	sw_autojson json_t *v = NULL;
-	int rc = eval_assignment(e, dot, &t, &v);
+	int rc = eval_assignment(e, dot, &targets, &v);
 
 	if (rc != 0)
 		return rc;
-	if (!e->skip && t.n == 0)
+	if (!e->skip && targets.n == 0)
 		template_format(v, e->out, 0);
 	return close_action(e);
 }
@@ -624,11 +628,11 @@ static const char *read_keyword(struct eval *e)
 
 static bool accept_keyword(struct eval *e, const char *wanted)
 {
-	const char *before = e->p, *word = read_keyword(e);
+	const char *start = e->p, *keyword = read_keyword(e);
 
-	if (word != NULL && sw_streq(word, wanted))
+	if (keyword != NULL && sw_streq(keyword, wanted))
 		return true;
-	e->p = before;
+	e->p = start;
 	return false;
 }
 
@@ -642,14 +646,14 @@ static int skip_comment(struct eval *e)
 	return close_action(e);
 }
 
-static int eval_action(struct eval *e, const json_t *dot, const char **ret_word)
+static int eval_action(struct eval *e, const json_t *dot, const char **ret_keyword)
 {
 	static const struct {
-		const char *word;
+		const char *keyword;
 		int (*eval)(struct eval *e, const json_t *dot);
 	} controls[] = {{"if", eval_if}, {"with", eval_with}, {"range", eval_range}};
 	size_t n_outer = e->n_variables;
-	const char *word;
+	const char *keyword;
 	int rc;
 
 	if (e->p[0] == '-' && isspace((unsigned char)e->p[1]))
@@ -657,38 +661,38 @@ static int eval_action(struct eval *e, const json_t *dot, const char **ret_word)
 	skip_spaces(e);
 	if (e->p[0] == '/' && e->p[1] == '*')
 		return skip_comment(e);
-	word = read_keyword(e);
-	if (word == NULL)
+	keyword = read_keyword(e);
+	if (keyword == NULL)
 		return eval_output(e, dot);
 	for (size_t i = 0; i < SW_COUNT(controls); i++) {
-		if (!sw_streq(word, controls[i].word))
+		if (!sw_streq(keyword, controls[i].keyword))
 			continue;
 		rc = controls[i].eval(e, dot);
 		end_scope(e, n_outer);
 		return rc;
 	}
-	*ret_word = word;
+	*ret_keyword = keyword;
 	skip_spaces(e);
-	if (sw_streq(word, "else") && accept_keyword(e, "if")) {
-		*ret_word = "else if";
+	if (sw_streq(keyword, "else") && accept_keyword(e, "if")) {
+		*ret_keyword = "else if";
 		return 0;
 	}
 	return close_action(e);
 }
 
 /*
- * Evaluates up to the end of the text or the next {{else}} or {{end}}. Sets *ret_word to the keyword that
+ * Evaluates up to the end of the text or the next {{else}} or {{end}}. Sets *ret_keyword to the keyword that
  * ended the block.
  */
-static int eval_block(struct eval *e, const json_t *dot, const char **ret_word)
+static int eval_block(struct eval *e, const json_t *dot, const char **ret_keyword)
 {
 	size_t n_outer = e->n_variables;
 	int rc = 0;
 
-	*ret_word = "";
+	*ret_keyword = "";
 	if (++e->depth > TEMPLATE_MAX_DEPTH)
 		return fail_at(e, "nested too deeply");
-	while (rc == 0 && *e->p != 0 && **ret_word == 0) {
+	while (rc == 0 && *e->p != 0 && **ret_keyword == 0) {
 		const char *open = strstr(e->p, "{{");
 		size_t n = open != NULL ? (size_t)(open - e->p) : strlen(e->p);
 
@@ -707,7 +711,7 @@ static int eval_block(struct eval *e, const json_t *dot, const char **ret_word)
 		if (open == NULL)
 			break;
 		e->p += 2;
-		rc = eval_action(e, dot, ret_word);
+		rc = eval_action(e, dot, ret_keyword);
 	}
 	end_scope(e, n_outer);
 	e->depth--;
@@ -716,11 +720,11 @@ static int eval_block(struct eval *e, const json_t *dot, const char **ret_word)
 
 static int eval_template(struct eval *e, const json_t *data)
 {
-	const char *word = "";
-	int rc = eval_block(e, data, &word);
+	const char *keyword = "";
+	int rc = eval_block(e, data, &keyword);
 
-	if (rc == 0 && *word != 0)
-		rc = fail_at(e, "unexpected {{%s}}", word);
+	if (rc == 0 && *keyword != 0)
+		rc = fail_at(e, "unexpected {{%s}}", keyword);
 	if (rc == 0 && e->out->overflow)
 		rc = fail_at(e, "the result is longer than %zu bytes", e->out->max);
 	return rc;

@@ -24,7 +24,8 @@ struct template_rules {
 	 * stands for a value that is not known yet and may have any field. No lookups are made.
 	 */
 	bool check;
-	const char *const *lookups; /* additional string-to-string functions; NULL-terminated */
+	const char *const
+		*lookups; /* names of additional string-to-string functions; NULL-terminated */
 	/** Sets *ret to a new reference to a string. */
 	int (*lookup)(void *arg, const char *function, const char *key, json_t **ret,
 		      struct sw_error *err);

@@ -32,7 +32,7 @@ static char *dump_json(const json_t *v)
 void template_format(const json_t *v, struct sw_buf *b, unsigned depth)
 {
 	const char *key;
-	json_t *x;
+	json_t *element;
 	size_t i;
 
 	if (depth > TEMPLATE_MAX_DEPTH || v == NULL || json_is_null(v)) {
@@ -41,20 +41,20 @@ void template_format(const json_t *v, struct sw_buf *b, unsigned depth)
 		sw_buf_add(b, json_string_value(v), json_string_length(v));
 	} else if (json_is_array(v)) {
 		sw_buf_addc(b, '[');
-		json_array_foreach(v, i, x)
+		json_array_foreach(v, i, element)
 		{
 			sw_buf_adds(b, i > 0 ? " " : "");
-			template_format(x, b, depth + 1);
+			template_format(element, b, depth + 1);
 		}
 		sw_buf_addc(b, ']');
 	} else if (json_is_object(v)) {
 		bool first = true;
 
 		sw_buf_adds(b, "map[");
-		json_object_foreach((json_t *)v, key, x)
+		json_object_foreach((json_t *)v, key, element)
 		{
 			sw_buf_addf(b, "%s%s:", first ? "" : " ", key);
-			template_format(x, b, depth + 1);
+			template_format(element, b, depth + 1);
 			first = false;
 		}
 		sw_buf_addc(b, ']');
@@ -93,53 +93,54 @@ static json_t *change_case(const json_t *v, int (*fn)(int), bool initials_only)
 	return template_string(s, strlen(s));
 }
 
-static json_t *fn_upper(json_t *const *a, size_t n)
+static json_t *fn_upper(json_t *const *args, size_t n)
 {
 	(void)n;
-	return change_case(a[0], toupper, false);
+	return change_case(args[0], toupper, false);
 }
 
-static json_t *fn_lower(json_t *const *a, size_t n)
+static json_t *fn_lower(json_t *const *args, size_t n)
 {
 	(void)n;
-	return change_case(a[0], tolower, false);
+	return change_case(args[0], tolower, false);
 }
 
-static json_t *fn_title(json_t *const *a, size_t n)
+static json_t *fn_title(json_t *const *args, size_t n)
 {
 	(void)n;
-	return change_case(a[0], toupper, true);
+	return change_case(args[0], toupper, true);
 }
 
-static json_t *fn_json(json_t *const *a, size_t n)
+static json_t *fn_json(json_t *const *args, size_t n)
 {
-	sw_autofree char *s = dump_json(a[0]);
+	sw_autofree char *s = dump_json(args[0]);
 
 	(void)n;
 	return template_string(s, strlen(s));
 }
 
-static json_t *fn_println(json_t *const *a, size_t n)
+static json_t *fn_println(json_t *const *args, size_t n)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEMPLATE_MAX_VALUE);
 
 	for (size_t i = 0; i < n; i++) {
 		sw_buf_adds(&b, i > 0 ? " " : "");
-		template_format(a[i], &b, 0);
+		template_format(args[i], &b, 0);
 	}
 	sw_buf_addc(&b, '\n');
 	return template_string(sw_buf_str(&b), b.len);
 }
 
-static json_t *fn_print(json_t *const *a, size_t n)
+static json_t *fn_print(json_t *const *args, size_t n)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEMPLATE_MAX_VALUE);
 
 	for (size_t i = 0; i < n; i++) {
-		bool needs_space = i > 0 && !json_is_string(a[i]) && !json_is_string(a[i - 1]);
+		bool needs_space =
+			i > 0 && !json_is_string(args[i]) && !json_is_string(args[i - 1]);
 
 		sw_buf_adds(&b, needs_space ? " " : "");
-		template_format(a[i], &b, 0);
+		template_format(args[i], &b, 0);
 	}
 	return template_string(sw_buf_str(&b), b.len);
 }
@@ -176,10 +177,10 @@ static const char *format_conversion(const char *p, const json_t *v, struct sw_b
 	return p + n + 1;
 }
 
-static json_t *fn_printf(json_t *const *a, size_t n)
+static json_t *fn_printf(json_t *const *args, size_t n)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEMPLATE_MAX_VALUE);
-	sw_autofree char *format = value_text(a[0]);
+	sw_autofree char *format = value_text(args[0]);
 	size_t next = 1;
 
 	for (const char *p = format; *p != 0;) {
@@ -189,33 +190,33 @@ static json_t *fn_printf(json_t *const *a, size_t n)
 			sw_buf_addc(&b, '%');
 			p += 2;
 		} else {
-			p = format_conversion(p, next < n ? a[next] : NULL, &b);
+			p = format_conversion(p, next < n ? args[next] : NULL, &b);
 			next++;
 		}
 	}
 	return template_string(sw_buf_str(&b), b.len);
 }
 
-static json_t *fn_join(json_t *const *a, size_t n)
+static json_t *fn_join(json_t *const *args, size_t n)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEMPLATE_MAX_VALUE);
-	json_t *x;
+	json_t *element;
 	size_t i;
 
 	(void)n;
-	json_array_foreach(a[0], i, x)
+	json_array_foreach(args[0], i, element)
 	{
 		if (i > 0)
-			template_format(a[1], &b, 0);
-		template_format(x, &b, 0);
+			template_format(args[1], &b, 0);
+		template_format(element, &b, 0);
 	}
 	return template_string(sw_buf_str(&b), b.len);
 }
 
-static json_t *fn_split(json_t *const *a, size_t n)
+static json_t *fn_split(json_t *const *args, size_t n)
 {
-	sw_autofree char *s = value_text(a[0]);
-	sw_autofree char *sep = value_text(a[1]);
+	sw_autofree char *s = value_text(args[0]);
+	sw_autofree char *sep = value_text(args[1]);
 	json_t *list = json_array();
 	const char *p = s;
 
@@ -226,140 +227,142 @@ static json_t *fn_split(json_t *const *a, size_t n)
 	return list;
 }
 
-static json_t *fn_truncate(json_t *const *a, size_t n)
+static json_t *fn_truncate(json_t *const *args, size_t n)
 {
-	sw_autofree char *s = value_text(a[0]);
-	json_int_t max = json_integer_value(a[1]);
+	sw_autofree char *s = value_text(args[0]);
+	json_int_t max = json_integer_value(args[1]);
 	size_t len = strlen(s);
 
 	(void)n;
 	return template_string(s, max >= 0 && (size_t)max < len ? (size_t)max : len);
 }
 
-static json_t *fn_pad(json_t *const *a, size_t n)
+static json_t *fn_pad(json_t *const *args, size_t n)
 {
-	sw_autofree char *s = value_text(a[0]);
-	json_int_t before = n > 1 ? json_integer_value(a[1]) : 0;
-	json_int_t after = n > 2 ? json_integer_value(a[2]) : 0;
-	int l = before > 0 && before < 200 ? (int)before : 0;
-	int r = after > 0 && after < 200 ? (int)after : 0;
-	sw_autofree char *t = s[0] == 0 ? sw_strdup("") : sw_asprintf("%*s%s%*s", l, "", s, r, "");
+	sw_autofree char *s = value_text(args[0]);
+	json_int_t before = n > 1 ? json_integer_value(args[1]) : 0;
+	json_int_t after = n > 2 ? json_integer_value(args[2]) : 0;
+	int n_left = before > 0 && before < 200 ? (int)before : 0;
+	int n_right = after > 0 && after < 200 ? (int)after : 0;
+	sw_autofree char *padded =
+		s[0] == 0 ? sw_strdup("") : sw_asprintf("%*s%s%*s", n_left, "", s, n_right, "");
 
-	return template_string(t, strlen(t));
+	return template_string(padded, strlen(padded));
 }
 
-static json_t *fn_len(json_t *const *a, size_t n)
+static json_t *fn_len(json_t *const *args, size_t n)
 {
 	(void)n;
-	return json_integer((json_int_t)(json_is_array(a[0])    ? json_array_size(a[0])
-					 : json_is_object(a[0]) ? json_object_size(a[0])
-								: json_string_length(a[0])));
+	return json_integer((json_int_t)(json_is_array(args[0])    ? json_array_size(args[0])
+					 : json_is_object(args[0]) ? json_object_size(args[0])
+								   : json_string_length(args[0])));
 }
 
-static json_t *fn_index(json_t *const *a, size_t n)
+static json_t *fn_index(json_t *const *args, size_t n)
 {
-	json_t *v = a[0];
+	json_t *v = args[0];
 
 	for (size_t i = 1; i < n; i++)
-		v = json_is_array(v)       ? json_array_get(v, (size_t)json_integer_value(a[i]))
-		    : json_is_string(a[i]) ? json_object_get(v, json_string_value(a[i]))
-					   : NULL;
+		v = json_is_array(v) ? json_array_get(v, (size_t)json_integer_value(args[i]))
+		    : json_is_string(args[i]) ? json_object_get(v, json_string_value(args[i]))
+					      : NULL;
 	return v != NULL ? json_incref(v) : json_string("");
 }
 
-static json_t *fn_slice(json_t *const *a, size_t n)
+static json_t *fn_slice(json_t *const *args, size_t n)
 {
-	size_t length = json_is_array(a[0]) ? json_array_size(a[0]) : json_string_length(a[0]);
-	size_t from = n > 1 ? (size_t)json_integer_value(a[1]) : 0;
-	size_t to = n > 2 ? (size_t)json_integer_value(a[2]) : length;
+	size_t length =
+		json_is_array(args[0]) ? json_array_size(args[0]) : json_string_length(args[0]);
+	size_t from = n > 1 ? (size_t)json_integer_value(args[1]) : 0;
+	size_t to = n > 2 ? (size_t)json_integer_value(args[2]) : length;
 	json_t *list;
 
 	if (from > to || to > length)
 		return NULL;
-	if (!json_is_array(a[0]))
-		return json_is_string(a[0])
-			       ? template_string(json_string_value(a[0]) + from, to - from)
+	if (!json_is_array(args[0]))
+		return json_is_string(args[0])
+			       ? template_string(json_string_value(args[0]) + from, to - from)
 			       : NULL;
 	list = json_array();
 	for (size_t i = from; i < to; i++)
-		json_array_append(list, json_array_get(a[0], i));
+		json_array_append(list, json_array_get(args[0], i));
 	return list;
 }
 
-/* Returns whether a < b, or a <= b. Only two numbers or two strings can be compared. */
-static json_t *is_less(const json_t *a, const json_t *b, bool or_equal)
+/* Returns whether left < right, or left <= right if `or_equal` is set. Only two numbers or two strings can be compared. */
+static json_t *is_less(const json_t *left, const json_t *right, bool or_equal)
 {
-	if (or_equal && json_equal(a, b))
+	if (or_equal && json_equal(left, right))
 		return json_true();
-	if (json_is_number(a) && json_is_number(b))
-		return json_boolean(json_number_value(a) < json_number_value(b));
-	if (json_is_string(a) && json_is_string(b))
-		return json_boolean(strcmp(json_string_value(a), json_string_value(b)) < 0);
+	if (json_is_number(left) && json_is_number(right))
+		return json_boolean(json_number_value(left) < json_number_value(right));
+	if (json_is_string(left) && json_is_string(right))
+		return json_boolean(strcmp(json_string_value(left), json_string_value(right)) < 0);
 	return NULL;
 }
 
-static json_t *fn_lt(json_t *const *a, size_t n)
+static json_t *fn_lt(json_t *const *args, size_t n)
 {
 	(void)n;
-	return is_less(a[0], a[1], false);
+	return is_less(args[0], args[1], false);
 }
 
-static json_t *fn_le(json_t *const *a, size_t n)
+static json_t *fn_le(json_t *const *args, size_t n)
 {
 	(void)n;
-	return is_less(a[0], a[1], true);
+	return is_less(args[0], args[1], true);
 }
 
-static json_t *fn_gt(json_t *const *a, size_t n)
+static json_t *fn_gt(json_t *const *args, size_t n)
 {
 	(void)n;
-	return is_less(a[1], a[0], false);
+	return is_less(args[1], args[0], false);
 }
 
-static json_t *fn_ge(json_t *const *a, size_t n)
+static json_t *fn_ge(json_t *const *args, size_t n)
 {
 	(void)n;
-	return is_less(a[1], a[0], true);
+	return is_less(args[1], args[0], true);
 }
 
 /* True if the first argument equals any of the others. */
-static json_t *fn_eq(json_t *const *a, size_t n)
+static json_t *fn_eq(json_t *const *args, size_t n)
 {
 	for (size_t i = 1; i < n; i++)
-		if (json_equal(a[0], a[i]))
+		if (json_equal(args[0], args[i]))
 			return json_true();
 	return json_false();
 }
 
-static json_t *fn_ne(json_t *const *a, size_t n)
+static json_t *fn_ne(json_t *const *args, size_t n)
 {
 	(void)n;
-	return json_boolean(!json_equal(a[0], a[1]));
+	return json_boolean(!json_equal(args[0], args[1]));
 }
 
-static json_t *fn_not(json_t *const *a, size_t n)
+static json_t *fn_not(json_t *const *args, size_t n)
 {
 	(void)n;
-	return json_boolean(!template_is_true(a[0]));
+	return json_boolean(!template_is_true(args[0]));
 }
 
 /* `and` and `or` return the first argument that decides the result, or the last one. */
-static json_t *fn_and(json_t *const *a, size_t n)
+static json_t *fn_and(json_t *const *args, size_t n)
 {
 	size_t i = 0;
 
-	while (i + 1 < n && template_is_true(a[i]))
+	while (i + 1 < n && template_is_true(args[i]))
 		i++;
-	return json_incref(a[i]);
+	return json_incref(args[i]);
 }
 
-static json_t *fn_or(json_t *const *a, size_t n)
+static json_t *fn_or(json_t *const *args, size_t n)
 {
 	size_t i = 0;
 
-	while (i + 1 < n && !template_is_true(a[i]))
+	while (i + 1 < n && !template_is_true(args[i]))
 		i++;
-	return json_incref(a[i]);
+	return json_incref(args[i]);
 }
 
 static const struct template_function functions[] = {

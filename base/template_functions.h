@@ -1,4 +1,4 @@
-/** The values of templates and the functions on them. Only template.c uses this. */
+/** Template values and built-in functions. This header is private to template.c. */
 #pragma once
 
 #include "base/buf.h"

@@ -99,25 +99,30 @@ static size_t fraction_text(uint64_t v, int decimals, char *out, size_t n)
 
 void unit_duration_text(int64_t ns, char out[40])
 {
-	uint64_t v = ns < 0 ? 0 - (uint64_t)ns : (uint64_t)ns;
-	uint64_t s = v / 1000000000;
-	size_t at = 0;
-	int decimals = v < 1000 ? 0 : v < 1000000 ? 3 : v < 1000000000 ? 6 : 9;
-	const char *unit = v < 1000 ? "ns" : v < 1000000 ? "µs" : v < 1000000000 ? "ms" : "s";
+	uint64_t abs_ns = ns < 0 ? 0 - (uint64_t)ns : (uint64_t)ns;
+	uint64_t seconds = abs_ns / 1000000000;
+	size_t len = 0;
+	int decimals = abs_ns < 1000 ? 0 : abs_ns < 1000000 ? 3 : abs_ns < 1000000000 ? 6 : 9;
+	const char *unit = abs_ns < 1000         ? "ns"
+			   : abs_ns < 1000000    ? "µs"
+			   : abs_ns < 1000000000 ? "ms"
+						 : "s";
 
-	if (v == 0) {
+	if (abs_ns == 0) {
 		snprintf(out, 40, "0s");
 		return;
 	}
 	if (ns < 0)
-		out[at++] = '-';
-	if (s >= 3600)
-		at += (size_t)snprintf(out + at, 40 - at, "%lluh", (unsigned long long)(s / 3600));
-	if (s >= 60)
-		at += (size_t)snprintf(out + at, 40 - at, "%llum",
-				       (unsigned long long)(s / 60 % 60));
-	at += fraction_text(s >= 60 ? v % 60000000000 : v, decimals, out + at, 40 - at);
-	snprintf(out + at, 40 - at, "%s", unit);
+		out[len++] = '-';
+	if (seconds >= 3600)
+		len += (size_t)snprintf(out + len, 40 - len, "%lluh",
+					(unsigned long long)(seconds / 3600));
+	if (seconds >= 60)
+		len += (size_t)snprintf(out + len, 40 - len, "%llum",
+					(unsigned long long)(seconds / 60 % 60));
+	len += fraction_text(seconds >= 60 ? abs_ns % 60000000000 : abs_ns, decimals, out + len,
+			     40 - len);
+	snprintf(out + len, 40 - len, "%s", unit);
 }
 
 uint64_t unit_ms(int64_t ns)
@@ -134,15 +139,15 @@ uint64_t unit_ms(int64_t ns)
 static bool parse_size_suffix(const char *s, unsigned *ret)
 {
 	static const char prefixes[] = "kmgtp";
-	const char *at;
+	const char *prefix;
 
 	*ret = 0;
 	if (*s == 0 || strcasecmp(s, "b") == 0)
 		return true;
-	at = strchr(prefixes, tolower((unsigned char)*s));
-	if (at == NULL)
+	prefix = strchr(prefixes, tolower((unsigned char)*s));
+	if (prefix == NULL)
 		return false;
-	*ret = (unsigned)(at - prefixes) + 1;
+	*ret = (unsigned)(prefix - prefixes) + 1;
 	return s[1] == 0 || strcasecmp(s + 1, "b") == 0 || strcasecmp(s + 1, "ib") == 0;
 }
 
@@ -308,8 +313,8 @@ static void float_text(double v, char out[64])
 			break;
 	}
 	if (v == 0 || (fabs(v) >= 1e-4 && fabs(v) < 1e21)) {
-		int before = v == 0 ? 1 : (int)floor(log10(fabs(v))) + 1;
-		int decimals = precision - before;
+		int integer_digits = v == 0 ? 1 : (int)floor(log10(fabs(v))) + 1;
+		int decimals = precision - integer_digits;
 
 		snprintf(out, 64, "%.*f", decimals > 0 ? decimals : 0, v);
 		return;
@@ -384,11 +389,11 @@ char **unit_words(const char *s)
 
 unsigned unit_edit_distance(const char *a, const char *b)
 {
-	enum { LONGEST = 40 };
+	enum { LENGTH_MAX = 40 };
 	size_t n = strlen(a), m = strlen(b);
-	unsigned d[LONGEST + 1][LONGEST + 1]; /* the distances between all prefixes */
+	unsigned d[LENGTH_MAX + 1][LENGTH_MAX + 1]; /* the distances between all prefixes */
 
-	if (n > LONGEST || m > LONGEST)
+	if (n > LENGTH_MAX || m > LENGTH_MAX)
 		return 100;
 	for (size_t j = 0; j <= m; j++)
 		d[0][j] = (unsigned)j;
