@@ -23,7 +23,7 @@ bool unit_bytes(const char *s, unsigned base, int64_t *ret);
 bool unit_nano_cpus(const char *s, int64_t *ret);
 /** Parses true, false and their YAML 1.1 synonyms: y, yes, on, n, no, off, ignoring case. */
 bool unit_bool(const char *s, bool *ret);
-/** Parses whole numbers as YAML writes them: 12, -3, 0x1f, 0o17, 017, 0b11, 1_000. */
+/** Parses an integer in YAML's notation: 12, -3, 0x1f, 0o17, 017, 0b11, 1_000. */
 bool unit_int(const char *s, int64_t *ret);
 bool unit_float(const char *s, double *ret);
 /**

@@ -1,6 +1,6 @@
 /**
- * Checks for text that goes into JSON, which can only hold UTF-8. Jansson returns NULL for other text,
- * and an array or object that is given NULL simply lacks that element.
+ * Validates text that will be put into JSON, which must be UTF-8. Jansson returns NULL for any other text,
+ * and silently omits a NULL element from an array or object.
  *
  * The checks return SW_EINVAL, and their messages never quote a value, which may be a secret.
  */
@@ -15,5 +15,5 @@ int sw_utf8_check(const char *text, const char *what, struct sw_error *err) SW_M
 /** The message gives the argument's position in `what`, such as "the command", counting from 1. */
 int sw_utf8_check_args(char *const *args, size_t n, const char *what,
 		       struct sw_error *err) SW_MUST_CHECK;
-/** Checks "NAME=VALUE". The message gives the name if that is valid. */
+/** Checks "NAME=VALUE". The message includes the name, provided that the name itself is valid. */
 int sw_utf8_check_variable(const char *variable, struct sw_error *err) SW_MUST_CHECK;

@@ -9,7 +9,7 @@
 enum { HEADER_SIZE = 44, MAX_TIMES = 4000, MAX_TYPES = 256, DAY = 86400 };
 
 struct change {
-	int64_t at;
+	int64_t time;
 	int32_t offset; /* the UTC offset after the change */
 };
 
@@ -67,22 +67,22 @@ static size_t body_size(const struct counts *c, size_t width)
 
 static bool read_body(struct sw_zone *z, const uint8_t *p, const struct counts *c)
 {
-	const uint8_t *index = p + c->times * 8, *types = index + c->times;
+	const uint8_t *type_index = p + c->times * 8, *types = type_index + c->times;
 
 	z->initial_offset = (int32_t)be32(types);
 	z->changes = sw_new_n(struct change, c->times + 1);
 	for (size_t i = 0; i < c->times; i++) {
-		if (index[i] >= c->types)
+		if (type_index[i] >= c->types)
 			return false;
 		z->changes[i] = (struct change){be64(p + i * 8),
-						(int32_t)be32(types + (size_t)index[i] * 6)};
-		if (i > 0 && z->changes[i].at <= z->changes[i - 1].at)
+						(int32_t)be32(types + (size_t)type_index[i] * 6)};
+		if (i > 0 && z->changes[i].time <= z->changes[i - 1].time)
 			return false;
 	}
 	for (size_t i = 0; i < c->types; i++) {
-		int32_t o = (int32_t)be32(types + i * 6);
+		int32_t offset = (int32_t)be32(types + i * 6);
 
-		if (o < -26 * 3600 || o > 26 * 3600)
+		if (offset < -26 * 3600 || offset > 26 * 3600)
 			return false;
 	}
 	z->n = c->times;
@@ -180,23 +180,23 @@ static void read_footer(struct sw_zone *z, const char *p, size_t n)
 int sw_zone_parse(const void *p, size_t n, struct sw_zone **ret, struct sw_error *err)
 {
 	struct sw_zone *z = sw_new(struct sw_zone);
-	const uint8_t *b = p;
+	const uint8_t *bytes = p;
 	struct counts c;
-	size_t first;
-	bool valid = n <= SW_ZONE_MAX_FILE && read_counts(b, n, &c) && b[4] >= '2';
+	size_t v1_size;
+	bool valid = n <= SW_ZONE_MAX_FILE && read_counts(bytes, n, &c) && bytes[4] >= '2';
 
 	/* The first part of the file has 32-bit times, for old readers. The second repeats it with 64 bits. */
 	if (valid) {
-		first = HEADER_SIZE + body_size(&c, 4);
-		valid = first <= n && read_counts(b + first, n - first, &c) &&
-			n - first - HEADER_SIZE >= body_size(&c, 8);
+		v1_size = HEADER_SIZE + body_size(&c, 4);
+		valid = v1_size <= n && read_counts(bytes + v1_size, n - v1_size, &c) &&
+			n - v1_size - HEADER_SIZE >= body_size(&c, 8);
 	}
 	if (valid) {
-		size_t at = first + HEADER_SIZE;
+		size_t pos = v1_size + HEADER_SIZE;
 
-		valid = read_body(z, b + at, &c);
-		at += body_size(&c, 8);
-		read_footer(z, (const char *)b + at, n - at);
+		valid = read_body(z, bytes + pos, &c);
+		pos += body_size(&c, 8);
+		read_footer(z, (const char *)bytes + pos, n - pos);
 	}
 	if (!valid) {
 		sw_zone_free(z);
@@ -218,7 +218,7 @@ void sw_zone_free(struct sw_zone *z)
 /* ---- offsets ---- */
 
 /* Returns the local time at which the rule takes effect in `year`, expressed as if it were UTC. */
-static int64_t rule_at(const struct rule *r, int64_t year)
+static int64_t rule_local_time(const struct rule *r, int64_t year)
 {
 	int64_t first = sw_days_from_date(year, r->month, 1);
 	int64_t ahead = (r->day - sw_weekday(first) + 7) % 7;
@@ -229,33 +229,33 @@ static int64_t rule_at(const struct rule *r, int64_t year)
 	return day * DAY + r->second;
 }
 
-static int32_t footer_offset(const struct sw_zone *z, int64_t at)
+static int32_t footer_offset(const struct sw_zone *z, int64_t utc)
 {
 	int64_t begins, ends, year;
 	bool daylight;
 
 	if (!z->has_dst)
 		return z->standard;
-	year = sw_date_of(at + z->standard).year;
-	begins = rule_at(&z->begins, year) - z->standard;
-	ends = rule_at(&z->ends, year) - z->daylight;
-	daylight = begins < ends ? at >= begins && at < ends : at >= begins || at < ends;
+	year = sw_date_of(utc + z->standard).year;
+	begins = rule_local_time(&z->begins, year) - z->standard;
+	ends = rule_local_time(&z->ends, year) - z->daylight;
+	daylight = begins < ends ? utc >= begins && utc < ends : utc >= begins || utc < ends;
 	return daylight ? z->daylight : z->standard;
 }
 
-int32_t sw_zone_offset(const struct sw_zone *z, int64_t at)
+int32_t sw_zone_offset(const struct sw_zone *z, int64_t utc)
 {
 	size_t lo = 0, hi;
 
 	if (z == NULL)
 		return 0;
 	hi = z->n;
-	if (z->has_footer && (z->n == 0 || at >= z->changes[z->n - 1].at))
-		return footer_offset(z, at);
+	if (z->has_footer && (z->n == 0 || utc >= z->changes[z->n - 1].time))
+		return footer_offset(z, utc);
 	while (lo < hi) {
 		size_t mid = (lo + hi) / 2;
 
-		if (z->changes[mid].at <= at)
+		if (z->changes[mid].time <= utc)
 			lo = mid + 1;
 		else
 			hi = mid;

@@ -1,8 +1,8 @@
 /**
  * Time zones, parsed from TZif files (RFC 8536). Does no I/O; the caller reads the file.
  *
- * After the last transition in the file, its footer rule applies (EST5EDT,M3.2.0,M11.1.0). Of the POSIX
- * forms, only this one occurs in tzdata.
+ * After the last transition in the file, its footer rule applies (EST5EDT,M3.2.0,M11.1.0). Only this
+ * form of POSIX rule is supported, because tzdata uses no other.
  */
 #pragma once
 
@@ -20,10 +20,10 @@ int sw_zone_parse(const void *p, size_t n, struct sw_zone **ret,
 		  struct sw_error *err) SW_MUST_CHECK;
 void sw_zone_free(struct sw_zone *z);
 /**
- * Returns the zone's offset in seconds east of UTC at the time `at` (seconds since 1970). A NULL
+ * Returns the zone's offset in seconds east of UTC at the time `utc` (seconds since 1970). A NULL
  * `z` means UTC.
  */
-int32_t sw_zone_offset(const struct sw_zone *z, int64_t at);
+int32_t sw_zone_offset(const struct sw_zone *z, int64_t utc);
 /**
  * Converts a local date and time (given as if it were UTC) to UTC. A time that a clock change skips becomes the
  * moment of the change; one that occurs twice becomes its first occurrence.
