@@ -29,18 +29,18 @@ static void put_length(struct sw_buf *b, size_t n)
 /* Reads a length-prefixed block and advances *p. Returns NULL if the block is truncated. */
 static const uint8_t *read_block(const uint8_t **p, const uint8_t *end, size_t *ret_n)
 {
-	const uint8_t *at = *p;
+	const uint8_t *data = *p;
 	uint32_t len;
 
-	if ((size_t)(end - at) < sizeof len)
+	if ((size_t)(end - data) < sizeof len)
 		return NULL;
-	memcpy(&len, at, sizeof len);
-	at += sizeof len;
+	memcpy(&len, data, sizeof len);
+	data += sizeof len;
 	*ret_n = le32toh(len);
-	if ((size_t)(end - at) < *ret_n)
+	if ((size_t)(end - data) < *ret_n)
 		return NULL;
-	*p = at + *ret_n;
-	return at;
+	*p = data + *ret_n;
+	return data;
 }
 
 void backup_put_head(struct sw_buf *content, const void *p, size_t n)
@@ -51,21 +51,21 @@ void backup_put_head(struct sw_buf *content, const void *p, size_t n)
 
 static void encrypt_chunks(struct sw_buf *file, struct pass_key *key, const struct sw_buf *content)
 {
-	size_t at = 0;
+	size_t offset = 0;
 	uint64_t i = 0;
 
 	do {
-		size_t n = content->len - at < CHUNK_SIZE ? content->len - at : CHUNK_SIZE;
+		size_t n = content->len - offset < CHUNK_SIZE ? content->len - offset : CHUNK_SIZE;
 		uint8_t *sealed;
 
 		put_length(file, n + PASS_TAG_SIZE);
 		sealed = sw_buf_room(file, n + PASS_TAG_SIZE);
 		SW_ASSERT(sealed != NULL);
-		pass_seal(key, i++, at + n == content->len, (const uint8_t *)content->data + at, n,
-			  sealed);
+		pass_seal(key, i++, offset + n == content->len,
+			  (const uint8_t *)content->data + offset, n, sealed);
 		file->len += n + PASS_TAG_SIZE;
-		at += n;
-	} while (at < content->len);
+		offset += n;
+	} while (offset < content->len);
 }
 
 int backup_write(const char *path, const char *passphrase, const Pb__BackupLabel *label,
@@ -73,16 +73,16 @@ int backup_write(const char *path, const char *passphrase, const Pb__BackupLabel
 {
 	struct sw_buf file = SW_BUF_INIT(content->len + content->len / 1000 + 2 * MAX_LABEL);
 	uint8_t salt[SALT_SIZE];
-	Pb__BackupLabel l = *label;
+	Pb__BackupLabel stored_label = *label;
 	sw_autofree uint8_t *packed = NULL;
 	struct pass_key *key = NULL;
 	size_t n;
 	int rc;
 
 	sw_rand_secret(salt, sizeof salt);
-	l.format = FORMAT;
-	l.salt = (ProtobufCBinaryData){sizeof salt, salt};
-	n = msg_pack(&l.base, &packed);
+	stored_label.format = FORMAT;
+	stored_label.salt = (ProtobufCBinaryData){sizeof salt, salt};
+	n = msg_pack(&stored_label.base, &packed);
 	rc = pass_key_new(passphrase, packed, n, &key, err);
 	if (rc != 0)
 		return rc;
@@ -138,7 +138,7 @@ int backup_read(const char *path, const char *passphrase, struct backup *ret, st
 	struct pass_key *key = NULL;
 	const uint8_t *p, *end, *label;
 	struct backup b = {0};
-	size_t n = 0, label_n;
+	size_t n = 0, label_size;
 	int rc = sw_read_file(path, MAX_FILE, &file, &n, err);
 
 	if (rc != 0)
@@ -147,9 +147,9 @@ int backup_read(const char *path, const char *passphrase, struct backup *ret, st
 		return sw_fail(err, SW_EINVAL, "%s is not a backup of a cluster", path);
 	p = (const uint8_t *)file + sizeof magic;
 	end = (const uint8_t *)file + n;
-	label = read_block(&p, end, &label_n);
-	if (label == NULL || label_n > MAX_LABEL ||
-	    (b.label = msg_unpack(&pb__backup_label__descriptor, label, label_n)) == NULL)
+	label = read_block(&p, end, &label_size);
+	if (label == NULL || label_size > MAX_LABEL ||
+	    (b.label = msg_unpack(&pb__backup_label__descriptor, label, label_size)) == NULL)
 		return sw_fail(err, SW_ECORRUPT, "%s has a damaged header", path);
 	b.content = sw_alloc(n);
 	if (b.label->format != FORMAT)
@@ -157,7 +157,7 @@ int backup_read(const char *path, const char *passphrase, struct backup *ret, st
 			     "%s has format %u, but this program supports %d: use release %s", path,
 			     b.label->format, FORMAT, b.label->version);
 	if (rc == 0)
-		rc = pass_key_new(passphrase, label, label_n, &key, err);
+		rc = pass_key_new(passphrase, label, label_size, &key, err);
 	if (rc == 0)
 		rc = decrypt_chunks(&b, key, p, end, path, err);
 	if (rc == 0)

@@ -21,5 +21,5 @@ int backup_read(const char *path, const char *passphrase, struct backup *ret,
 void backup_fini(struct backup *b);
 /** Adds the head to an empty `content`. */
 void backup_put_head(struct sw_buf *content, const void *p, size_t n);
-/** A readable summary: the cluster, the date and the contents. */
+/** Returns a readable summary of the cluster, the date and the contents. The caller frees. */
 char *backup_describe(const struct backup *b);

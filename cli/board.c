@@ -37,12 +37,12 @@ static bool is_printable(const char *p, size_t n)
 /* A line of limited width. A width of 0 means no limit. */
 struct line {
 	struct sw_buf *out;
-	unsigned at, width;
+	unsigned column, width;
 };
 
 static void line_put(struct line *l, const char *s)
 {
-	for (size_t n; *s != 0 && (l->width == 0 || l->at < l->width); s += n, l->at++) {
+	for (size_t n; *s != 0 && (l->width == 0 || l->column < l->width); s += n, l->column++) {
 		n = char_length(s);
 		if (is_printable(s, n))
 			sw_buf_add(l->out, s, n);
@@ -56,11 +56,11 @@ void board_printable(struct sw_buf *b, const char *text)
 	line_put(&(struct line){.out = b}, text);
 }
 
-static void line_pad(struct line *l, unsigned column)
+static void line_pad(struct line *l, unsigned target)
 {
-	while (l->at < column && (l->width == 0 || l->at < l->width)) {
+	while (l->column < target && (l->width == 0 || l->column < l->width)) {
 		sw_buf_add(l->out, " ", 1);
-		l->at++;
+		l->column++;
 	}
 }
 
@@ -108,11 +108,11 @@ static bool has_line(const char *text, const char *line, size_t n)
 	return false;
 }
 
-void board_changes(struct sw_buf *b, const char *before, const char *now)
+void board_changes(struct sw_buf *b, const char *before, const char *after)
 {
-	for (const char *end; (end = strchr(now, '\n')) != NULL; now = end + 1)
-		if (!has_line(before, now, (size_t)(end - now)))
-			sw_buf_add(b, now, (size_t)(end + 1 - now));
+	for (const char *end; (end = strchr(after, '\n')) != NULL; after = end + 1)
+		if (!has_line(before, after, (size_t)(end - after)))
+			sw_buf_add(b, after, (size_t)(end + 1 - after));
 }
 
 static unsigned name_columns(const struct board_row *rows, size_t n)
@@ -120,9 +120,9 @@ static unsigned name_columns(const struct board_row *rows, size_t n)
 	unsigned widest = (unsigned)strlen("SERVICE");
 
 	for (size_t i = 0; i < n; i++) {
-		unsigned c = text_width(rows[i].name);
+		unsigned width = text_width(rows[i].name);
 
-		widest = c > widest ? c : widest;
+		widest = width > widest ? width : widest;
 	}
 	return widest < NAME_MAX_COLUMNS ? widest : NAME_MAX_COLUMNS;
 }
@@ -163,7 +163,7 @@ static void summarize_hidden(struct sw_buf *b, const struct board_row *rows, siz
 void board_table(struct sw_buf *b, const struct board_row *rows, size_t n, unsigned width,
 		 unsigned height)
 {
-	unsigned names = name_columns(rows, n);
+	unsigned name_width = name_columns(rows, n);
 	sw_autofree bool *shown = sw_new_n(bool, n + 1);
 	struct line head = {.out = b};
 	size_t max_rows;
@@ -172,7 +172,7 @@ void board_table(struct sw_buf *b, const struct board_row *rows, size_t n, unsig
 	height = height < MIN_HEIGHT ? MIN_HEIGHT : height;
 	head.width = width;
 	line_put(&head, "SERVICE");
-	line_pad(&head, names);
+	line_pad(&head, name_width);
 	line_put(&head, "   TASKS STATE");
 	sw_buf_add(b, "\n", 1);
 	max_rows = height - 1;
@@ -181,23 +181,23 @@ void board_table(struct sw_buf *b, const struct board_row *rows, size_t n, unsig
 	choose_visible(rows, n, max_rows, shown);
 	for (size_t i = 0; i < n; i++)
 		if (shown[i])
-			format_row(b, &rows[i], names, width);
+			format_row(b, &rows[i], name_width, width);
 	if (n > max_rows)
 		summarize_hidden(b, rows, n, shown, width);
 }
 
 unsigned board_lines(const char *text, unsigned width)
 {
-	unsigned lines = 0, at = 0;
+	unsigned lines = 0, column = 0;
 
 	width = width < 1 ? 1 : width;
 	for (; *text != 0; text += char_length(text)) {
 		if (*text != '\n') {
-			at++;
+			column++;
 			continue;
 		}
-		lines += at == 0 ? 1 : (at + width - 1) / width;
-		at = 0;
+		lines += column == 0 ? 1 : (column + width - 1) / width;
+		column = 0;
 	}
 	return lines;
 }

@@ -26,16 +26,16 @@ struct board_row { /* The strings are borrowed. Unprintable characters in them a
 void board_printable(struct sw_buf *b, const char *text);
 /** Appends all rows in full, without a header. Used when the output is not a terminal. */
 void board_plain(struct sw_buf *b, const struct board_row *rows, size_t n);
-/** Appends the lines of `now` that are not in `before`. Both texts come from board_plain. */
-void board_changes(struct sw_buf *b, const char *before, const char *now);
+/** Appends the lines of `after` that are not in `before`. Both texts come from board_plain. */
+void board_changes(struct sw_buf *b, const char *before, const char *after);
 /**
- * Appends at most `height` lines of at most `width` columns, each ended by a line feed. Assumes at least 2 lines and
- * 10 columns.
+ * Appends at most `height` lines of at most `width` columns, each ended by a line feed. Smaller sizes are raised to
+ * 2 lines and 10 columns.
  */
 void board_table(struct sw_buf *b, const struct board_row *rows, size_t n, unsigned width,
 		 unsigned height);
 /**
- * The number of lines that the output of board_table occupies on a terminal that is now `width`
- * wide.
+ * Returns the number of lines that the output of board_table occupies after the terminal has been
+ * resized to `width` columns.
  */
 unsigned board_lines(const char *text, unsigned width);

@@ -20,8 +20,8 @@ struct missing_file {
 };
 
 /*
- * The state of one build call. The client sends the start message and the file list, waits to be told which files the
- * builder lacks, sends those, and then follows the build.
+ * The state of one build call. The client sends the start message and the file list, waits for the builder to list the
+ * files it lacks, sends those, and then follows the build.
  */
 struct exchange {
 	struct client *client;
@@ -30,7 +30,8 @@ struct exchange {
 	enum { START, ENTRIES, WAITING, FILES, DONE } phase;
 	size_t context, entry; /* the next entry to send */
 	struct missing_file *missing;
-	size_t n_missing, cap_missing, at; /* `at` is the index of the next file to send */
+	size_t n_missing, cap_missing;
+	size_t next_missing; /* index of the next file to send */
 	int fd;
 	uint64_t sent; /* offset in the file */
 	Pb__BuildRequest request;
@@ -151,31 +152,32 @@ static int wrap_part(struct exchange *ex, Pb__BuildRequest__PartCase kind, Proto
 	return 1;
 }
 
-/* Sends the next entries of the list. The last message is marked as such. */
+/* Returns the next batch of the file list. The final batch has `last` set. */
 static int next_entries(struct exchange *ex, ProtobufCMessage **ret)
 {
 	Pb__BuildEntries *e = &ex->entries;
-	const struct build_files *f = &ex->build->files[ex->context];
+	const struct build_files *files = &ex->build->files[ex->context];
 
 	e->context = (uint32_t)ex->context;
 	e->n_entries = 0;
-	for (; ex->entry < f->n && e->n_entries < ENTRIES_BATCH; ex->entry++) {
-		const struct build_file *x = &f->items[ex->entry];
-		Pb__BuildEntry *to = &ex->batch[e->n_entries];
+	for (; ex->entry < files->n && e->n_entries < ENTRIES_BATCH; ex->entry++) {
+		const struct build_file *file = &files->items[ex->entry];
+		Pb__BuildEntry *entry = &ex->batch[e->n_entries];
 
-		pb__build_entry__init(to);
-		to->path = x->path;
-		to->mode = x->mode;
-		to->size = x->size;
-		to->mtime = x->mtime;
-		if (x->target != NULL)
-			to->target = x->target;
-		if (S_ISREG(x->mode))
-			to->digest = (ProtobufCBinaryData){sizeof x->digest, (uint8_t *)x->digest};
-		ex->list[e->n_entries++] = to;
+		pb__build_entry__init(entry);
+		entry->path = file->path;
+		entry->mode = file->mode;
+		entry->size = file->size;
+		entry->mtime = file->mtime;
+		if (file->target != NULL)
+			entry->target = file->target;
+		if (S_ISREG(file->mode))
+			entry->digest =
+				(ProtobufCBinaryData){sizeof file->digest, (uint8_t *)file->digest};
+		ex->list[e->n_entries++] = entry;
 	}
 	e->entries = ex->list;
-	if (ex->entry == f->n) {
+	if (ex->entry == files->n) {
 		ex->entry = 0;
 		ex->context++;
 	}
@@ -188,30 +190,31 @@ static int next_entries(struct exchange *ex, ProtobufCMessage **ret)
 
 static int next_file(struct exchange *ex, ProtobufCMessage **ret, struct sw_error *err)
 {
-	const struct missing_file *missing = &ex->missing[ex->at];
-	const struct build_files *f = &ex->build->files[missing->context];
-	ssize_t got;
+	const struct missing_file *missing = &ex->missing[ex->next_missing];
+	const struct build_files *files = &ex->build->files[missing->context];
+	ssize_t n;
 
 	if (ex->fd < 0) {
-		ex->fd = openat(f->root, f->items[missing->index].path,
+		ex->fd = openat(files->root, files->items[missing->index].path,
 				O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
 		if (ex->fd < 0)
-			return sw_fail_sys(err, errno, "open %s", f->items[missing->index].path);
+			return sw_fail_sys(err, errno, "open %s",
+					   files->items[missing->index].path);
 		ex->sent = 0;
 	}
 	do
-		got = read(ex->fd, ex->data, sizeof ex->data);
-	while (got < 0 && errno == EINTR);
-	if (got < 0)
-		return sw_fail_sys(err, errno, "read %s", f->items[missing->index].path);
+		n = read(ex->fd, ex->data, sizeof ex->data);
+	while (n < 0 && errno == EINTR);
+	if (n < 0)
+		return sw_fail_sys(err, errno, "read %s", files->items[missing->index].path);
 	ex->file.context = missing->context;
 	ex->file.index = missing->index;
-	ex->file.data = (ProtobufCBinaryData){(size_t)got, ex->data};
-	ex->sent += (uint64_t)got;
-	ex->file.end = got == 0 || ex->sent == f->items[missing->index].size;
+	ex->file.data = (ProtobufCBinaryData){(size_t)n, ex->data};
+	ex->sent += (uint64_t)n;
+	ex->file.end = n == 0 || ex->sent == files->items[missing->index].size;
 	if (ex->file.end) {
 		close(take_fd(&ex->fd));
-		ex->at++;
+		ex->next_missing++;
 	}
 	ex->request.file = &ex->file;
 	return wrap_part(ex, PB__BUILD_REQUEST__PART_FILE, ret);
@@ -229,9 +232,9 @@ static int next_message(ProtobufCMessage **ret, void *arg, struct sw_error *err)
 	case ENTRIES:
 		return next_entries(ex, ret);
 	case WAITING:
-		return 2;
+		return 2; /* nothing to send yet */
 	case FILES:
-		if (ex->at < ex->n_missing)
+		if (ex->next_missing < ex->n_missing)
 			return next_file(ex, ret, err);
 		ex->phase = DONE;
 		return 0;
@@ -242,16 +245,16 @@ static int next_message(ProtobufCMessage **ret, void *arg, struct sw_error *err)
 
 /* ---- receiving ---- */
 
-static void queue_missing_files(struct exchange *ex, const Pb__BuildNeed *n)
+static void queue_missing_files(struct exchange *ex, const Pb__BuildNeed *need)
 {
-	for (size_t k = 0; k < n->n_index; k++) {
-		if (n->context >= ex->build->start->n_contexts ||
-		    n->index[k] >= ex->build->files[n->context].n)
+	for (size_t k = 0; k < need->n_index; k++) {
+		if (need->context >= ex->build->start->n_contexts ||
+		    need->index[k] >= ex->build->files[need->context].n)
 			continue;
 		sw_grow(ex->missing, ex->cap_missing, ex->n_missing + 1);
-		ex->missing[ex->n_missing++] = (struct missing_file){n->context, n->index[k]};
+		ex->missing[ex->n_missing++] = (struct missing_file){need->context, need->index[k]};
 	}
-	if (n->last)
+	if (need->last)
 		ex->phase = FILES;
 }
 
@@ -308,7 +311,7 @@ static bool is_requested_tag(const Pb__BuildStart *s, const char *name)
 	return false;
 }
 
-/* The builder may be a worker, which could otherwise take over the name of any image. */
+/* Drops tags that were not requested. The builder may be a worker, which must not hijack other images' names. */
 static void keep_requested_tags(const Pb__BuildStart *s, Pb__ImageSummary *image)
 {
 	size_t n = 0;
@@ -322,51 +325,51 @@ static void keep_requested_tags(const Pb__BuildStart *s, Pb__ImageSummary *image
 	image->n_names = n;
 }
 
-/* The builder may be a worker, which can't tag images for the cluster. */
+/* The client registers the tags, because the builder may be a worker, which can't tag images for the cluster. */
 static int name_image(struct client *c, const Pb__ImageSummary *image, struct sw_error *err)
 {
-	Pb__ImageNameRequest q = PB__IMAGE_NAME_REQUEST__INIT;
-	sw_automsg Pb__IdReply *r = NULL;
+	Pb__ImageNameRequest request = PB__IMAGE_NAME_REQUEST__INIT;
+	sw_automsg Pb__IdReply *reply = NULL;
 	int rc;
 
-	q.image_id = image->id;
-	q.names = image->names;
-	q.n_names = image->n_names;
-	rc = client_call(c, METHOD_ImageName, &q.base, &r, err);
+	request.image_id = image->id;
+	request.names = image->names;
+	request.n_names = image->n_names;
+	rc = client_call(c, METHOD_ImageName, &request.base, &reply, err);
 	return rc;
 }
 
-/* Files keep their times unless SOURCE_DATE_EPOCH says otherwise. */
+/* Files keep their timestamps unless SOURCE_DATE_EPOCH is set. */
 static int read_source_date_epoch(Pb__BuildStart *s, struct sw_error *err)
 {
-	const char *v = getenv("SOURCE_DATE_EPOCH");
+	const char *value = getenv("SOURCE_DATE_EPOCH");
 
 	for (size_t k = 0; k < s->n_args; k++) {
 		const char *given = sw_after(s->args[k], "SOURCE_DATE_EPOCH=");
 
-		v = given != NULL ? given : v;
+		value = given != NULL ? given : value;
 	}
-	s->keep_times = sw_is_empty(v);
-	if (!s->keep_times && !sw_parse_i64(v, 0, INT64_MAX / 1000, &s->epoch))
+	s->keep_times = sw_is_empty(value);
+	if (!s->keep_times && !sw_parse_i64(value, 0, INT64_MAX / 1000, &s->epoch))
 		return sw_fail(err, SW_EINVAL, "SOURCE_DATE_EPOCH=%s: expected seconds since 1970",
-			       v);
+			       value);
 	return 0;
 }
 
-int build_send(struct client *client, struct build_request *b, const struct build_observer *o,
-	       Pb__ImageSummary **ret, struct sw_error *err)
+int build_send(struct client *client, struct build_request *b,
+	       const struct build_observer *observer, Pb__ImageSummary **ret, struct sw_error *err)
 {
-	const struct client_stream_ops ops = {.on_message = build_on_event,
-					      .on_tick = build_on_tick,
-					      .tick_ms = TICK_MS,
-					      .on_interrupt =
-						      o->interruptible ? build_on_interrupt : NULL,
-					      .next = next_message};
+	const struct client_stream_ops ops = {
+		.on_message = build_on_event,
+		.on_tick = build_on_tick,
+		.tick_ms = TICK_MS,
+		.on_interrupt = observer->interruptible ? build_on_interrupt : NULL,
+		.next = next_message};
 	struct exchange *ex = sw_new(struct exchange);
 	int rc = read_source_date_epoch(b->start, err);
 
 	ex->client = client;
-	ex->observer = o;
+	ex->observer = observer;
 	ex->build = b;
 	ex->fd = -1;
 	pb__build_request__init(&ex->request);
@@ -410,7 +413,8 @@ static bool progress_on_tick(void *arg)
 int build_run(struct cli *cli, struct build_request *b, Pb__ImageSummary **ret,
 	      struct sw_error *err)
 {
-	struct build_observer o = {progress_on_step, progress_on_tick, .interruptible = true};
+	struct build_observer observer = {progress_on_step, progress_on_tick,
+					  .interruptible = true};
 	struct client *client;
 	int rc = cli_client(cli, &client, err);
 
@@ -418,8 +422,8 @@ int build_run(struct cli *cli, struct build_request *b, Pb__ImageSummary **ret,
 		return rc;
 	for (size_t k = 0; k < b->start->n_contexts; k++)
 		warn_skipped(&b->files[k]);
-	o.arg = build_progress_new(b->live, b->quiet);
-	rc = build_send(client, b, &o, ret, err);
-	build_progress_end(o.arg);
+	observer.arg = build_progress_new(b->live, b->quiet);
+	rc = build_send(client, b, &observer, ret, err);
+	build_progress_end(observer.arg);
 	return rc;
 }

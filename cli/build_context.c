@@ -20,7 +20,7 @@ struct walk {
 	struct sw_error *err;
 };
 
-static int digest_file(struct walk *w, int fd, struct build_file *x)
+static int digest_file(struct walk *w, int fd, struct build_file *file)
 {
 	struct sw_sha256 *h = sw_sha256_new();
 	uint64_t size = 0;
@@ -34,15 +34,15 @@ static int digest_file(struct walk *w, int fd, struct build_file *x)
 			int sys = errno;
 
 			sw_sha256_end(h, NULL);
-			return sw_fail_sys(w->err, sys, "read %s", x->path);
+			return sw_fail_sys(w->err, sys, "read %s", file->path);
 		}
 		if (n == 0)
 			break;
 		sw_sha256_add(h, w->block, (size_t)n);
 		size += (uint64_t)n;
 	}
-	sw_sha256_end(h, x->digest);
-	x->size = size;
+	sw_sha256_end(h, file->digest);
+	file->size = size;
 	return 0;
 }
 
@@ -73,15 +73,16 @@ static int check_limits(struct walk *w, const char *rel, const struct stat *st)
 /* Takes ownership of fd. */
 static int walk_folder(struct walk *w, int fd, const char *rel, unsigned depth);
 
-static int visit_entry(struct walk *w, int at, const char *name, const char *rel, unsigned depth)
+static int visit_entry(struct walk *w, int dir_fd, const char *name, const char *rel,
+		       unsigned depth)
 {
-	struct build_file x = {0};
+	struct build_file file = {0};
 	char target[TARGET_MAX];
 	struct stat st;
 	bool excluded;
 	int rc = 0;
 
-	if (fstatat(at, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
+	if (fstatat(dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
 		return errno == ENOENT ? 0 : sw_fail_sys(w->err, errno, "stat %s", rel);
 	excluded = w->ignore != NULL && bld_ignore_match(w->ignore, rel);
 	if (excluded && (!S_ISDIR(st.st_mode) || !bld_ignore_may_reinclude(w->ignore, rel)))
@@ -94,32 +95,32 @@ static int visit_entry(struct walk *w, int at, const char *name, const char *rel
 	rc = check_limits(w, rel, &st);
 	if (rc < 0)
 		return rc;
-	x.path = sw_strdup(rel);
-	x.mode = st.st_mode;
-	x.mtime = st.st_mtime;
+	file.path = sw_strdup(rel);
+	file.mode = st.st_mode;
+	file.mtime = st.st_mtime;
 	if (S_ISLNK(st.st_mode)) {
-		ssize_t n = readlinkat(at, name, target, sizeof target - 1);
+		ssize_t n = readlinkat(dir_fd, name, target, sizeof target - 1);
 
 		target[n > 0 ? n : 0] = 0;
-		x.target = sw_strdup(target);
+		file.target = sw_strdup(target);
 	} else {
 		sw_autoclose int fd =
-			openat(at, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+			openat(dir_fd, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
 
 		if (fd < 0)
 			rc = sw_fail_sys(w->err, errno, "open %s", rel);
 		else if (S_ISREG(st.st_mode))
-			rc = digest_file(w, fd, &x);
+			rc = digest_file(w, fd, &file);
 		else
 			rc = walk_folder(w, take_fd(&fd), rel, depth + 1);
 	}
 	if (rc < 0 || excluded) { /* an excluded folder is searched but not listed */
-		free(x.path);
-		free(x.target);
+		free(file.path);
+		free(file.target);
 		return rc;
 	}
 	sw_grow(w->files->items, w->files->cap, w->files->n + 1);
-	w->files->items[w->files->n++] = x;
+	w->files->items[w->files->n++] = file;
 	return 0;
 }
 
@@ -189,9 +190,9 @@ void build_files_fini(struct build_files *f)
 int build_ignore_read(const char *root, const char *dockerfile, struct bld_ignore **ret,
 		      struct sw_error *err)
 {
-	sw_autofree char *own_file = sw_asprintf("%s.dockerignore", dockerfile);
+	sw_autofree char *specific_file = sw_asprintf("%s.dockerignore", dockerfile);
 	sw_autofree char *context_file = sw_asprintf("%s/.dockerignore", root), *text = NULL;
-	const char *path = sw_path_exists(own_file) ? own_file : context_file;
+	const char *path = sw_path_exists(specific_file) ? specific_file : context_file;
 	char **lines;
 	size_t n;
 	int rc;

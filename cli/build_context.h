@@ -1,4 +1,4 @@
-/** The files of a build's context, in the form in which they are sent: a list with digests. */
+/** Lists the files of a build context with their digests, ready to be sent to the builder. */
 #pragma once
 
 #include "base/error.h"
@@ -27,7 +27,7 @@ struct build_files {
 };
 
 /**
- * Lists the folder, without the files that `ignore` (may be NULL) excludes, and reads every file once. Fails as soon as
+ * Lists the folder, without the files that `ignore` (may be NULL) excludes, and hashes every file. Fails as soon as
  * a limit in front/ignore.h would be exceeded.
  */
 int build_files_read(const char *root, const struct bld_ignore *ignore, struct build_files *ret,

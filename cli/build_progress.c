@@ -7,6 +7,7 @@
 
 #include <stdio.h>
 #include <sys/ioctl.h>
+#include <unistd.h>
 
 enum { TAIL_LINES = 4, DRAW_MS = 100, WIDTH_MIN = 20 };
 
@@ -24,7 +25,7 @@ struct build_progress {
 	bool live, quiet;
 	struct vertex *vertices;
 	size_t n, cap;
-	int drawn; /* number of lines on the terminal */
+	int drawn_lines; /* number of lines on the terminal */
 	uint64_t started_ms, drawn_ms;
 	struct sw_buf warnings; /* shown at the end if the display is live */
 };
@@ -87,7 +88,7 @@ static void get_terminal_size(int *rows, int *columns)
 
 	*rows = 24;
 	*columns = 80;
-	if (ioctl(2, TIOCGWINSZ, &w) == 0 && w.ws_col > WIDTH_MIN) {
+	if (ioctl(STDERR_FILENO, TIOCGWINSZ, &w) == 0 && w.ws_col > WIDTH_MIN) {
 		*rows = w.ws_row;
 		*columns = w.ws_col;
 	}
@@ -95,9 +96,9 @@ static void get_terminal_size(int *rows, int *columns)
 
 static void add_line(struct sw_buf *b, int *lines, int columns, const char *left, const char *right)
 {
-	int room = columns - (int)strlen(right) - 2;
+	int width = columns - (int)strlen(right) - 2;
 
-	sw_buf_addf(b, "\x1b[2K%-*.*s %s\n", room, room, left, right);
+	sw_buf_addf(b, "\x1b[2K%-*.*s %s\n", width, width, left, right);
 	(*lines)++;
 }
 
@@ -131,8 +132,8 @@ static void draw_progress(struct build_progress *p)
 		finished += p->vertices[k].state != RUNNING;
 	head = sw_asprintf("[+] Building %.1fs (%zu/%zu)",
 			   (double)(sw_mono_ms() - p->started_ms) / 1000, finished, p->n);
-	if (p->drawn > 0)
-		sw_buf_addf(&b, "\x1b[%dA", p->drawn);
+	if (p->drawn_lines > 0)
+		sw_buf_addf(&b, "\x1b[%dA", p->drawn_lines);
 	add_line(&b, &lines, columns, head, "");
 	/* If the steps don't all fit, the oldest are omitted. */
 	if (p->n > (size_t)rows / 2)
@@ -142,7 +143,7 @@ static void draw_progress(struct build_progress *p)
 	sw_buf_adds(&b, "\x1b[J");
 	fputs(sw_buf_str(&b), stderr);
 	sw_buf_fini(&b);
-	p->drawn = lines;
+	p->drawn_lines = lines;
 	p->drawn_ms = sw_mono_ms();
 }
 
@@ -202,8 +203,8 @@ void build_progress_end(struct build_progress *p)
 	}
 	for (size_t k = 0; k < p->n; k++) {
 		free(p->vertices[k].name);
-		for (int t = 0; t < TAIL_LINES; t++)
-			free(p->vertices[k].tail[t]);
+		for (int line = 0; line < TAIL_LINES; line++)
+			free(p->vertices[k].tail[line]);
 	}
 	free(p->vertices);
 	sw_buf_fini(&p->warnings);

@@ -9,7 +9,7 @@ struct build_progress;
 
 /**
  * Progress goes to standard error. With `live`, it is redrawn in place; with `quiet`, only warnings
- * and failures are shown.
+ * are shown.
  */
 struct build_progress *build_progress_new(bool live, bool quiet);
 void build_progress_step(struct build_progress *p, const Pb__BuildStep *s);

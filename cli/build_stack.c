@@ -9,76 +9,78 @@
 #include <stdio.h>
 #include <unistd.h>
 
-static void fill_request(struct build_request *b, const struct compose_build *c)
+static void fill_request(struct build_request *b, const struct compose_build *build)
 {
 	Pb__BuildStart *s = b->start;
 
-	for (char **a = c->args; a != NULL && *a != NULL; a++)
+	for (char **a = build->args; a != NULL && *a != NULL; a++)
 		build_add_text(&s->args, &s->n_args, *a);
-	for (char **l = c->labels; l != NULL && *l != NULL; l++)
+	for (char **l = build->labels; l != NULL && *l != NULL; l++)
 		build_add_text(&s->labels, &s->n_labels, *l);
-	build_add_text(&s->tags, &s->n_tags, c->image);
-	for (char **t = c->tags; t != NULL && *t != NULL; t++)
+	build_add_text(&s->tags, &s->n_tags, build->image);
+	for (char **t = build->tags; t != NULL && *t != NULL; t++)
 		build_add_text(&s->tags, &s->n_tags, *t);
-	msg_set_str(&s->target, c->target);
-	msg_set_str(&s->network, c->network);
-	s->no_cache = c->no_cache;
-	s->pull = c->pull;
+	msg_set_str(&s->target, build->target);
+	msg_set_str(&s->network, build->network);
+	s->no_cache = build->no_cache;
+	s->pull = build->pull;
 }
 
-static int read_files(struct build_request *b, const struct compose_build *c, struct sw_error *err)
+static int read_files(struct build_request *b, const struct compose_build *build,
+		      struct sw_error *err)
 {
 	sw_autofree char *path = NULL;
 
-	if (*c->inline_text != 0) {
+	if (*build->inline_text != 0) {
 		struct bld_ignore *ignore;
 		int rc;
 
-		b->start->text = (ProtobufCBinaryData){strlen(c->inline_text),
-						       (uint8_t *)sw_strdup(c->inline_text)};
+		b->start->text = (ProtobufCBinaryData){strlen(build->inline_text),
+						       (uint8_t *)sw_strdup(build->inline_text)};
 		msg_set_str(&b->start->file, "dockerfile_inline");
-		path = sw_asprintf("%s/Dockerfile", c->context);
-		rc = build_ignore_read(c->context, path, &ignore, err);
+		path = sw_asprintf("%s/Dockerfile", build->context);
+		rc = build_ignore_read(build->context, path, &ignore, err);
 		if (rc == 0)
-			rc = build_add_files(b, "", c->context, ignore, err);
+			rc = build_add_files(b, "", build->context, ignore, err);
 		bld_ignore_free(ignore);
 		return rc;
 	}
-	if (*c->dockerfile != 0)
-		path = *c->dockerfile == '/' ? sw_strdup(c->dockerfile)
-					     : sw_asprintf("%s/%s", c->context, c->dockerfile);
-	return build_read(b, c->context, path, err);
+	if (*build->dockerfile != 0)
+		path = *build->dockerfile == '/'
+			       ? sw_strdup(build->dockerfile)
+			       : sw_asprintf("%s/%s", build->context, build->dockerfile);
+	return build_read(b, build->context, path, err);
 }
 
-static int build_one(struct cli *cli, const struct compose_build *c, Pb__ImageSummary **ret,
-		     struct sw_error *err)
+static int build_service_image(struct cli *cli, const struct compose_build *build,
+			       Pb__ImageSummary **ret, struct sw_error *err)
 {
 	struct build_request b = build_request_new();
 	int rc;
 
-	fill_request(&b, c);
+	fill_request(&b, build);
 	b.quiet = cli_flag(cli, "quiet");
 	b.live = isatty(STDERR_FILENO);
 	b.via_manager = cli_is_remote(cli);
-	rc = read_files(&b, c, err);
+	rc = read_files(&b, build, err);
 	if (rc == 0)
 		rc = build_run(cli, &b, ret, err);
 	build_request_fini(&b);
-	return rc < 0 ? sw_wrap(err, "build of %s", c->service) : 0;
+	return rc < 0 ? sw_wrap(err, "build of %s", build->service) : 0;
 }
 
 /* Pins the service's image to the digest that was just built. */
-static void pin_built_image(Pb__StackSpec *spec, const struct compose_build *c,
+static void pin_built_image(Pb__StackSpec *spec, const struct compose_build *build,
 			    const Pb__ImageSummary *image)
 {
 	for (size_t i = 0; i < spec->n_services; i++) {
-		Pb__ContainerSpec *k = spec->services[i]->task->container;
+		Pb__ContainerSpec *container = spec->services[i]->task->container;
 
-		if (!sw_streq(spec->services[i]->name, c->service) || *image->digest == 0)
+		if (!sw_streq(spec->services[i]->name, build->service) || *image->digest == 0)
 			continue;
-		sw_autofree char *pinned = image_pin(k->image, image->digest);
+		sw_autofree char *pinned = image_pin(container->image, image->digest);
 
-		msg_set_str(&k->image, pinned);
+		msg_set_str(&container->image, pinned);
 	}
 }
 
@@ -89,7 +91,7 @@ int build_stack(struct cli *cli, struct compose_result *r, struct sw_error *err)
 	for (size_t i = 0; rc == 0 && i < r->n_builds; i++) {
 		Pb__ImageSummary *image = NULL;
 
-		rc = build_one(cli, &r->builds[i], &image, err);
+		rc = build_service_image(cli, &r->builds[i], &image, err);
 		if (rc == 0)
 			pin_built_image(r->spec, &r->builds[i], image);
 		if (rc == 0 && !cli_flag(cli, "quiet"))

@@ -1,5 +1,5 @@
 /**
- * Handles `build:` in stack files. `stack deploy --build` builds the images, and names them by
+ * Handles `build:` in stack files. `stack deploy --build` builds the images, and pins them by
  * digest in the spec.
  */
 #pragma once

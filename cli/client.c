@@ -19,8 +19,9 @@
 #include <sys/un.h>
 
 enum { RETRY_MS = 10000, START_MS = 5000, START_POLL_MS = 50 };
-enum { DELETE_MS = 30 * 60 * 1000 }; /* for calls that delete many files or stop containers */
+enum { LONG_CALL_MS = 30 * 60 * 1000 }; /* for calls that delete many files or stop containers */
 enum { SLOW_MS = 2000, QUORUM_MS = 1000 };
+enum { SEND_HIGH_WATER = 256 * 1024 }; /* half of the send queue's limit */
 enum { CALL_MS = 30000, CONNECT_MS = 4000, PROBE_MS = 6000, MAX_OBJECTS = 4 << 20 };
 
 struct client {
@@ -143,13 +144,13 @@ static int open_local(struct client *c, struct sw_error *err)
 static int explain_no_manager(struct client *c, const char *path, bool *ret_starting,
 			      struct sw_error *err)
 {
-	Pb__InfoRequest q = PB__INFO_REQUEST__INIT;
+	Pb__InfoRequest request = PB__INFO_REQUEST__INIT;
 	Pb__InfoReply *r = NULL;
 	int rc = open_local(c, err);
 
 	*ret_starting = false;
 	if (rc == 0)
-		rc = client_call(c, METHOD_Info, &q.base, &r, err);
+		rc = client_call(c, METHOD_Info, &request.base, &r, err);
 	if (rc != 0)
 		return sw_fail(
 			err, SW_EUNAVAIL,
@@ -177,7 +178,7 @@ static int explain_no_manager(struct client *c, const char *path, bool *ret_star
 static int open_manager(struct client *c, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/manager.sock", c->run_dir);
-	uint64_t until = sw_mono_ms() + START_MS;
+	uint64_t deadline = sw_mono_ms() + START_MS;
 	bool starting;
 
 	while (open_unix(c, path, false, &c->control, err) != 0) {
@@ -185,7 +186,7 @@ static int open_manager(struct client *c, struct sw_error *err)
 			return sw_fail(err, SW_EDENIED, "%s: permission denied: run it as root",
 				       path);
 		explain_no_manager(c, path, &starting, err);
-		if (!starting || sw_mono_ms() >= until)
+		if (!starting || sw_mono_ms() >= deadline)
 			return err->code;
 		usleep(START_POLL_MS * 1000);
 	}
@@ -233,7 +234,7 @@ static void send_more(struct client *c)
 			rpc_stream_cancel(c->stream);
 			return;
 		}
-		if (rc == 2)
+		if (rc == 2) /* nothing to send yet */
 			return;
 		if (rc == 0) {
 			c->half_closed = true;
@@ -245,8 +246,8 @@ static void send_more(struct client *c)
 			rpc_stream_cancel(c->stream);
 			return;
 		}
-		/* Stop at half of the queue's limit, so that the next message always fits. */
-		if (rpc_stream_queued(c->stream) >= 256 * 1024)
+		/* Stop well below the queue's limit, so that the next message always fits. */
+		if (rpc_stream_queued(c->stream) >= SEND_HIGH_WATER)
 			return;
 	}
 }
@@ -256,7 +257,7 @@ static void client_on_tick(uv_timer_t *t)
 	struct client *c = t->data;
 
 	if (c->ops->next != NULL && !c->half_closed && c->stream != NULL &&
-	    rpc_stream_queued(c->stream) < 256 * 1024)
+	    rpc_stream_queued(c->stream) < SEND_HIGH_WATER)
 		send_more(c);
 	if (!c->stopped && c->ops->on_tick != NULL)
 		c->ops->on_tick(c->arg);
@@ -311,15 +312,15 @@ static void client_on_quorum(const ProtobufCMessage *reply, const struct sw_erro
 }
 
 /*
- * Managers hold a call while there is no leader. The manager that was called knows whether the
- * majority is lost.
+ * Managers delay a call while there is no leader. When a call is slow, this asks the same manager
+ * whether quorum is lost.
  */
 static void client_on_slow(uv_timer_t *t)
 {
 	struct client *c = t->data;
-	Pb__Empty q = PB__EMPTY__INIT;
+	Pb__Empty request = PB__EMPTY__INIT;
 
-	rpc_unary(c->call_channel, &cli_methods[METHOD_Quorum], &q.base, QUORUM_MS,
+	rpc_unary(c->call_channel, &cli_methods[METHOD_Quorum], &request.base, QUORUM_MS,
 		  client_on_quorum, c);
 }
 
@@ -379,10 +380,10 @@ static int open_remote(struct client *c, struct sw_error *err)
 	struct sw_error first = {0};
 
 	for (char **a = c->context.addresses; *a != NULL; a++) {
-		Pb__Empty q = PB__EMPTY__INIT;
+		Pb__Empty request = PB__EMPTY__INIT;
 		const struct client_stream_ops ops = {.deadline_ms = PROBE_MS};
 		struct rpc_channel *ch = open_channel(c, *a);
-		int rc = run_call(c, ch, METHOD_ClusterGet, &q.base, &ops, NULL, err);
+		int rc = run_call(c, ch, METHOD_ClusterGet, &request.base, &ops, NULL, err);
 
 		/* Even an error reply shows that the manager is up. */
 		if (rc == 0 || (rc != SW_EUNAVAIL && rc != SW_ETIMEOUT && rc != SW_EIO)) {
@@ -441,7 +442,7 @@ void client_pause(struct sw_backoff *b)
 
 /*
  * Managers are briefly unavailable during an election or a restart. Calls that were certainly not executed, and
- * idempotent ones, are retried for a few seconds; with a context, on the other managers too.
+ * idempotent ones, are retried for a few seconds. With a context, the other managers are tried too.
  */
 bool client_may_retry(enum cli_method m, const struct sw_error *err)
 {
@@ -454,7 +455,7 @@ bool client_may_retry(enum cli_method m, const struct sw_error *err)
 }
 
 struct retry {
-	uint64_t until;
+	uint64_t deadline;
 	struct sw_backoff backoff;
 };
 
@@ -465,10 +466,10 @@ static bool prepare_retry(struct client *c, enum cli_method m, struct retry *ret
 
 	if (!client_may_retry(m, err) || c->control == NULL || c->interrupted)
 		return false;
-	if (retry->until == 0)
-		*retry = (struct retry){.until = sw_mono_ms() + RETRY_MS,
+	if (retry->deadline == 0)
+		*retry = (struct retry){.deadline = sw_mono_ms() + RETRY_MS,
 					.backoff = {.first_ms = 50, .max_ms = 1000}};
-	if (sw_mono_ms() >= retry->until)
+	if (sw_mono_ms() >= retry->deadline)
 		return false;
 	client_pause(&retry->backoff);
 	if (c->remote) {
@@ -496,10 +497,10 @@ int client_stream(struct client *c, enum cli_method m, const ProtobufCMessage *r
 int client_call(struct client *c, enum cli_method m, const ProtobufCMessage *request, void *ret,
 		struct sw_error *err)
 {
-	bool is_slow = m == METHOD_ImagePrune || m == METHOD_ImageRemove || m == METHOD_HostStop ||
+	bool is_long = m == METHOD_ImagePrune || m == METHOD_ImageRemove || m == METHOD_HostStop ||
 		       m == METHOD_ClusterLeave;
 	const struct client_stream_ops ops = {.on_message = keep_reply,
-					      .deadline_ms = is_slow ? DELETE_MS : CALL_MS};
+					      .deadline_ms = is_long ? LONG_CALL_MS : CALL_MS};
 	ProtobufCMessage *reply = NULL;
 	struct retry retry = {0};
 	int rc;
@@ -555,14 +556,15 @@ bool objects_add_page(struct objects *o, size_t *cap, const ProtobufCMessageDesc
 		      const Pb__ListReply *page)
 {
 	for (size_t i = 0; i < page->n_objects; i++) {
-		ProtobufCMessage *x = msg_unpack(kind, page->objects[i].data, page->objects[i].len);
+		ProtobufCMessage *object =
+			msg_unpack(kind, page->objects[i].data, page->objects[i].len);
 
-		if (x == NULL || o->n >= MAX_OBJECTS) {
-			msg_free(x);
+		if (object == NULL || o->n >= MAX_OBJECTS) {
+			msg_free(object);
 			return false;
 		}
 		sw_grow(o->items, *cap, o->n + 1);
-		o->items[o->n++] = x;
+		o->items[o->n++] = object;
 	}
 	return true;
 }
@@ -611,15 +613,15 @@ int client_list(struct client *c, const Pb__ListRequest *request, struct objects
 
 int client_get(struct client *c, Pb__Kind kind, const char *ref, void *ret, struct sw_error *err)
 {
-	Pb__ListRequest q = PB__LIST_REQUEST__INIT;
+	Pb__ListRequest request = PB__LIST_REQUEST__INIT;
 	struct objects o = {0};
 	int rc;
 
 	if (ref[0] == 0)
 		return sw_fail(err, SW_EINVAL, "a name must not be empty");
-	q.kind = kind;
-	q.ref = (char *)ref;
-	rc = client_list(c, &q, &o, err);
+	request.kind = kind;
+	request.ref = (char *)ref;
+	rc = client_list(c, &request, &o, err);
 	if (rc == 0 && o.n != 1)
 		rc = sw_fail(err, SW_ENOTFOUND, "not found: %s", ref);
 	if (rc == 0) {

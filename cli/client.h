@@ -24,16 +24,12 @@ void client_free(struct client *c);
 int client_call(struct client *c, enum cli_method m, const ProtobufCMessage *request, void *ret,
 		struct sw_error *err) SW_MUST_CHECK;
 
-/**
- * Receives a stream from the server. Any callback may end the call with client_stop. Returns the
- * status of the call, or 0 after client_stop.
- */
 struct client_stream_ops {
 	void (*on_message)(const ProtobufCMessage *m, void *arg);
 	/** Called every tick_ms while the call is open; may be NULL. */
 	void (*on_tick)(void *arg);
 	uint64_t tick_ms;
-	/** Called for Ctrl-C and SIGTERM. If this is NULL, the program ends as usual. */
+	/** Called for Ctrl-C and SIGTERM. If this is NULL, the signal terminates the program. */
 	void (*on_interrupt)(void *arg);
 	/**
 	 * For bidirectional calls: fills in the next message to send (its content must be valid
@@ -43,6 +39,10 @@ struct client_stream_ops {
 	int (*next)(ProtobufCMessage **ret, void *arg, struct sw_error *err);
 	uint64_t deadline_ms; /* relative to the start of the call; 0 means no deadline */
 };
+/**
+ * Receives a stream from the server. Any callback may end the call with client_stop. Returns the
+ * status of the call, or 0 after client_stop.
+ */
 int client_stream(struct client *c, enum cli_method m, const ProtobufCMessage *request,
 		  const struct client_stream_ops *ops, void *arg,
 		  struct sw_error *err) SW_MUST_CHECK;
@@ -60,9 +60,9 @@ int client_open(struct client *c, struct rpc_channel **ret, uv_loop_t **ret_loop
 		struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Opens another channel on that loop. Its calls fail at once while its manager is down. It goes to
- * this host's manager, or to the context's managers in turn as `attempt` grows. The caller closes
- * it, and frees the name.
+ * Opens another channel on that loop. Its calls fail at once while its manager is down. It connects
+ * to this host's manager or, with a context, to the manager selected round-robin by `attempt`. The caller
+ * closes the channel and frees the name.
  */
 struct rpc_channel *client_new_channel(struct client *c, size_t attempt, char **ret_name);
 
@@ -73,7 +73,7 @@ struct objects {
 };
 int client_list(struct client *c, const Pb__ListRequest *request, struct objects *ret,
 		struct sw_error *err) SW_MUST_CHECK;
-/** The object that `ref` refers to. */
+/** Fetches the object identified by `ref`. The caller frees it with msg_free. */
 int client_get(struct client *c, Pb__Kind kind, const char *ref, void *ret,
 	       struct sw_error *err) SW_MUST_CHECK;
 void objects_fini(struct objects *o);
@@ -82,5 +82,5 @@ void objects_fini(struct objects *o);
  */
 bool objects_add_page(struct objects *o, size_t *cap, const ProtobufCMessageDescriptor *kind,
 		      const Pb__ListReply *page);
-/** Returns NULL for a kind that is never listed. */
+/** Returns the message descriptor for `kind`, or NULL if that kind is never listed. */
 const ProtobufCMessageDescriptor *client_kind(Pb__Kind kind);

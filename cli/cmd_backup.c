@@ -20,14 +20,14 @@ static void backup_on_part(const ProtobufCMessage *m, void *arg)
 {
 	const Pb__BackupPart *p = (const Pb__BackupPart *)m;
 	struct download *d = arg;
-	Pb__ManagerBootstrap *h;
+	Pb__ManagerBootstrap *head;
 
 	if (p->head.len > 0) {
-		h = msg_unpack(&pb__manager_bootstrap__descriptor, p->head.data, p->head.len);
-		if (h != NULL) {
-			d->label.cluster_id = h->cluster_id;
-			d->label.saved_ms = h->saved_ms;
-			msg_free(&h->base);
+		head = msg_unpack(&pb__manager_bootstrap__descriptor, p->head.data, p->head.len);
+		if (head != NULL) {
+			d->label.cluster_id = head->cluster_id;
+			d->label.saved_ms = head->saved_ms;
+			msg_free(&head->base);
 		}
 		backup_put_head(&d->content, p->head.data, p->head.len);
 	}
@@ -39,14 +39,14 @@ static int save_backup(struct cli *cli, const char *path, const char *passphrase
 {
 	const struct client_stream_ops ops = {.on_message = backup_on_part};
 	struct download d = {.content = SW_BUF_INIT(CLUSTER_STATE_MAX)};
-	Pb__BackupRequest q = PB__BACKUP_REQUEST__INIT;
+	Pb__BackupRequest request = PB__BACKUP_REQUEST__INIT;
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
 	pb__backup_label__init(&d.label);
 	d.label.version = (char *)SW_VERSION;
 	if (rc == 0)
-		rc = client_stream(c, METHOD_Backup, &q.base, &ops, &d, err);
+		rc = client_stream(c, METHOD_Backup, &request.base, &ops, &d, err);
 	if (rc == 0 && (d.content.overflow || d.label.cluster_id == 0))
 		rc = sw_fail(err, SW_ETOOBIG, "the managers sent no usable state");
 	if (rc == 0)
@@ -60,11 +60,11 @@ static int save_backup(struct cli *cli, const char *path, const char *passphrase
 /* The managers report the time of the last backup as a metric. */
 static void record_backup_time(struct cli *cli)
 {
-	Pb__Empty q = PB__EMPTY__INIT;
+	Pb__Empty request = PB__EMPTY__INIT;
 	sw_automsg Pb__IdReply *r = NULL;
 	struct sw_error err;
 
-	if (client_call(cli->client, METHOD_BackupDone, &q.base, &r, &err) != 0)
+	if (client_call(cli->client, METHOD_BackupDone, &request.base, &r, &err) != 0)
 		cli_warn("the backup is complete, but the managers did not record its time: %s",
 			 err.msg);
 }

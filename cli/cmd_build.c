@@ -24,28 +24,28 @@ enum { SECRET_MAX = 500 << 10 };
 /* Reads --build-arg, --tag and --label. A build argument without "=" takes its value from the environment. */
 static void read_args(struct cli *cli, Pb__BuildStart *s)
 {
-	const char *v;
+	const char *option;
 
-	for (size_t k = 0; (v = cli_nth(cli, "build-arg", k)) != NULL; k++) {
-		const char *value = strchr(v, '=') == NULL ? getenv(v) : NULL;
-		sw_autofree char *pair = value != NULL ? sw_asprintf("%s=%s", v, value) : NULL;
+	for (size_t i = 0; (option = cli_nth(cli, "build-arg", i)) != NULL; i++) {
+		const char *value = strchr(option, '=') == NULL ? getenv(option) : NULL;
+		sw_autofree char *pair = value != NULL ? sw_asprintf("%s=%s", option, value) : NULL;
 
-		if (pair != NULL || strchr(v, '=') != NULL)
-			build_add_text(&s->args, &s->n_args, pair != NULL ? pair : v);
+		if (pair != NULL || strchr(option, '=') != NULL)
+			build_add_text(&s->args, &s->n_args, pair != NULL ? pair : option);
 	}
-	for (size_t k = 0; (v = cli_nth(cli, "tag", k)) != NULL; k++)
-		build_add_text(&s->tags, &s->n_tags, v);
-	for (size_t k = 0; (v = cli_nth(cli, "label", k)) != NULL; k++)
-		build_add_text(&s->labels, &s->n_labels, v);
+	for (size_t i = 0; (option = cli_nth(cli, "tag", i)) != NULL; i++)
+		build_add_text(&s->tags, &s->n_tags, option);
+	for (size_t i = 0; (option = cli_nth(cli, "label", i)) != NULL; i++)
+		build_add_text(&s->labels, &s->n_labels, option);
 }
 
 static char *field_value(char *const *fields, const char *key)
 {
 	for (; *fields != NULL; fields++) {
-		const char *v = sw_after(*fields, key);
+		const char *value = sw_after(*fields, key);
 
-		if (v != NULL && *v == '=')
-			return (char *)v + 1;
+		if (value != NULL && *value == '=')
+			return (char *)value + 1;
 	}
 	return NULL;
 }
@@ -80,17 +80,17 @@ static int read_secret(char *const *fields, Pb__BuildSecret *s, struct sw_error 
 
 static int read_secrets(struct cli *cli, Pb__BuildStart *s, struct sw_error *err)
 {
-	const char *v;
+	const char *option;
 	int rc = 0;
 
-	for (size_t k = 0; rc == 0 && (v = cli_nth(cli, "secret", k)) != NULL; k++) {
-		Pb__BuildSecret *x = sw_new(Pb__BuildSecret);
-		char **fields = sw_strv_split(v, ',');
+	for (size_t i = 0; rc == 0 && (option = cli_nth(cli, "secret", i)) != NULL; i++) {
+		Pb__BuildSecret *secret = sw_new(Pb__BuildSecret);
+		char **fields = sw_strv_split(option, ',');
 
-		pb__build_secret__init(x);
-		s->secrets = sw_realloc(s->secrets, sizeof x * (s->n_secrets + 1));
-		s->secrets[s->n_secrets++] = x;
-		rc = read_secret(fields, x, err);
+		pb__build_secret__init(secret);
+		s->secrets = sw_realloc(s->secrets, sizeof secret * (s->n_secrets + 1));
+		s->secrets[s->n_secrets++] = secret;
+		rc = read_secret(fields, secret, err);
 		sw_strv_free(fields);
 	}
 	return rc;
@@ -98,23 +98,23 @@ static int read_secrets(struct cli *cli, Pb__BuildStart *s, struct sw_error *err
 
 static int read_contexts(struct cli *cli, struct build_request *b, struct sw_error *err)
 {
-	const char *v;
+	const char *option;
 	int rc = 0;
 
-	for (size_t k = 0; rc == 0 && (v = cli_nth(cli, "build-context", k)) != NULL; k++) {
-		sw_autofree char *name = sw_strndup(v, strcspn(v, "="));
-		const char *where = strchr(v, '=');
-		const char *image = where != NULL ? sw_after(where + 1, "docker-image://") : NULL;
+	for (size_t i = 0; rc == 0 && (option = cli_nth(cli, "build-context", i)) != NULL; i++) {
+		sw_autofree char *name = sw_strndup(option, strcspn(option, "="));
+		const char *equals = strchr(option, '=');
+		const char *image = equals != NULL ? sw_after(equals + 1, "docker-image://") : NULL;
 
-		if (where == NULL || *name == 0 || where[1] == 0)
+		if (equals == NULL || *name == 0 || equals[1] == 0)
 			rc = sw_fail(err, SW_EINVAL,
 				     "--build-context %s: "
 				     "expected NAME=FOLDER or NAME=docker-image://IMAGE",
-				     v);
+				     option);
 		else if (image != NULL)
 			build_add_image(b, name, image);
 		else
-			rc = build_add_files(b, name, where + 1, NULL, err);
+			rc = build_add_files(b, name, equals + 1, NULL, err);
 	}
 	return rc;
 }
@@ -227,21 +227,22 @@ static int close_output(struct output *o, struct build_request *b, int rc, struc
 
 static bool wants_live_progress(const struct cli *cli)
 {
-	const char *p = cli_get(cli, "progress");
+	const char *progress = cli_get(cli, "progress");
 
-	return p == NULL || sw_streq(p, "auto") ? isatty(STDERR_FILENO) : sw_streq(p, "tty");
+	return progress == NULL || sw_streq(progress, "auto") ? isatty(STDERR_FILENO)
+							      : sw_streq(progress, "tty");
 }
 
 static int fill_start(struct cli *cli, struct build_request *b, struct sw_error *err)
 {
 	Pb__BuildStart *s = b->start;
-	const char *p = cli_get(cli, "progress");
+	const char *progress = cli_get(cli, "progress");
 	int rc;
 
-	if (p != NULL && !sw_streq(p, "auto") && !sw_streq(p, "tty") && !sw_streq(p, "plain") &&
-	    !sw_streq(p, "quiet"))
+	if (progress != NULL && !sw_streq(progress, "auto") && !sw_streq(progress, "tty") &&
+	    !sw_streq(progress, "plain") && !sw_streq(progress, "quiet"))
 		return sw_fail(err, SW_EINVAL, "--progress %s: expected auto, tty, plain or quiet",
-			       p);
+			       progress);
 	if (cli_flag(cli, "push") && cli_nth(cli, "tag", 0) == NULL)
 		return sw_fail(err, SW_EINVAL, "--push needs a --tag to push to");
 	read_args(cli, s);
@@ -250,7 +251,7 @@ static int fill_start(struct cli *cli, struct build_request *b, struct sw_error 
 	msg_set_str(&s->platform, cli_get(cli, "platform") != NULL ? cli_get(cli, "platform") : "");
 	s->no_cache = cli_flag(cli, "no-cache");
 	s->pull = cli_flag(cli, "pull");
-	b->quiet = cli_flag(cli, "quiet") || (p != NULL && sw_streq(p, "quiet"));
+	b->quiet = cli_flag(cli, "quiet") || (progress != NULL && sw_streq(progress, "quiet"));
 	b->live = wants_live_progress(cli);
 	rc = read_limits(cli, s, err);
 	return rc == 0 ? read_secrets(cli, s, err) : rc;
@@ -267,34 +268,34 @@ static void push_on_progress(const ProtobufCMessage *m, void *arg)
 static int push_image(struct cli *cli, const char *name, bool quiet, struct sw_error *err)
 {
 	static const struct client_stream_ops ops = {.on_message = push_on_progress};
-	Pb__ImagePushRequest q = PB__IMAGE_PUSH_REQUEST__INIT;
+	Pb__ImagePushRequest request = PB__IMAGE_PUSH_REQUEST__INIT;
 	sw_autofree char *auth = registry_auth(name);
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
-	q.reference = (char *)name;
+	request.reference = (char *)name;
 	if (auth != NULL)
-		q.auth = auth;
-	return rc != 0 ? rc : client_stream(c, METHOD_ImagePush, &q.base, &ops, &quiet, err);
+		request.auth = auth;
+	return rc != 0 ? rc : client_stream(c, METHOD_ImagePush, &request.base, &ops, &quiet, err);
 }
 
-static int publish_build(struct cli *cli, const struct build_request *b, const Pb__ImageSummary *i,
-			 struct sw_error *err)
+static int publish_build(struct cli *cli, const struct build_request *b,
+			 const Pb__ImageSummary *image, struct sw_error *err)
 {
 	const char *iidfile = cli_get(cli, "iidfile"), *tag;
 	int rc = 0;
 
 	if (iidfile != NULL)
-		rc = sw_write_file(iidfile, i->id, strlen(i->id), 0644, err);
-	for (size_t k = 0;
-	     rc == 0 && cli_flag(cli, "push") && (tag = cli_nth(cli, "tag", k)) != NULL; k++)
+		rc = sw_write_file(iidfile, image->id, strlen(image->id), 0644, err);
+	for (size_t i = 0;
+	     rc == 0 && cli_flag(cli, "push") && (tag = cli_nth(cli, "tag", i)) != NULL; i++)
 		rc = push_image(cli, tag, b->quiet, err);
 	if (rc == 0 && b->quiet)
-		printf("%s\n", i->id);
+		printf("%s\n", image->id);
 	else if (rc == 0)
-		fprintf(stderr, "image %s\n", i->id);
-	for (size_t k = 0; rc == 0 && !b->quiet && k < i->n_names; k++)
-		fprintf(stderr, "named %s\n", i->names[k]);
+		fprintf(stderr, "image %s\n", image->id);
+	for (size_t i = 0; rc == 0 && !b->quiet && i < image->n_names; i++)
+		fprintf(stderr, "named %s\n", image->names[i]);
 	return rc;
 }
 
@@ -335,15 +336,15 @@ int cmd_image_push(struct cli *cli, struct sw_error *err)
 
 int cmd_image_tag(struct cli *cli, struct sw_error *err)
 {
-	Pb__ImageTagRequest q = PB__IMAGE_TAG_REQUEST__INIT;
+	Pb__ImageTagRequest request = PB__IMAGE_TAG_REQUEST__INIT;
 	sw_automsg Pb__ImageTagReply *r = NULL;
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
-	q.source = cli->args[0];
-	q.target = cli->args[1];
+	request.source = cli->args[0];
+	request.target = cli->args[1];
 	if (rc == 0)
-		rc = client_call(c, METHOD_ImageTag, &q.base, &r, err);
+		rc = client_call(c, METHOD_ImageTag, &request.base, &r, err);
 	return rc;
 }
 
@@ -368,7 +369,7 @@ static void save_on_data(const ProtobufCMessage *m, void *arg)
 int cmd_image_save(struct cli *cli, struct sw_error *err)
 {
 	static const struct client_stream_ops ops = {.on_message = save_on_data};
-	Pb__ImageSaveRequest q = PB__IMAGE_SAVE_REQUEST__INIT;
+	Pb__ImageSaveRequest request = PB__IMAGE_SAVE_REQUEST__INIT;
 	const char *path = cli_get(cli, "output"), *format = cli_get(cli, "format");
 	struct archive_writer w = {.fd = -1};
 	struct stat st;
@@ -385,10 +386,10 @@ int cmd_image_save(struct cli *cli, struct sw_error *err)
 			    : dup(STDOUT_FILENO);
 	if (w.fd < 0)
 		return sw_fail_sys(err, errno, "open %s", path != NULL ? path : "stdout");
-	q.refs = cli->args;
-	q.n_refs = cli->n_args;
-	q.format = (char *)(format != NULL ? format : "docker");
-	rc = client_stream(w.client, METHOD_ImageSave, &q.base, &ops, &w, err);
+	request.refs = cli->args;
+	request.n_refs = cli->n_args;
+	request.format = (char *)(format != NULL ? format : "docker");
+	rc = client_stream(w.client, METHOD_ImageSave, &request.base, &ops, &w, err);
 	if (w.err.code != 0) {
 		*err = w.err;
 		rc = err->code;
@@ -402,19 +403,19 @@ int cmd_image_save(struct cli *cli, struct sw_error *err)
 int cmd_image_history(struct cli *cli, struct sw_error *err)
 {
 	static const char *const headers[] = {"ID", "IMAGE", "CreatedBy", "CREATED BY", NULL};
-	Pb__ImageRef q = PB__IMAGE_REF__INIT;
+	Pb__ImageRef request = PB__IMAGE_REF__INIT;
 	sw_automsg Pb__ImageInspectReply *r = NULL;
 	json_t *rows = NULL, *row;
 	struct client *c;
-	size_t k;
+	size_t i;
 	int rc = cli_client(cli, &c, err);
 
-	q.ref = cli->args[0];
+	request.ref = cli->args[0];
 	if (rc == 0)
-		rc = client_call(c, METHOD_ImageHistory, &q.base, &r, err);
+		rc = client_call(c, METHOD_ImageHistory, &request.base, &r, err);
 	if (rc == 0)
 		rows = json_loads(r->json, 0, NULL);
-	json_array_foreach(rows, k, row)
+	json_array_foreach(rows, i, row)
 	{
 		const char *id = json_string_value(json_object_get(row, "ID"));
 		char size[32];
@@ -437,17 +438,17 @@ int cmd_image_history(struct cli *cli, struct sw_error *err)
 
 int cmd_image_prune(struct cli *cli, struct sw_error *err)
 {
-	Pb__ImagePruneRequest q = PB__IMAGE_PRUNE_REQUEST__INIT;
+	Pb__ImagePruneRequest request = PB__IMAGE_PRUNE_REQUEST__INIT;
 	sw_automsg Pb__ImagePruneReply *r = NULL;
 	struct client *c;
 	char size[32];
 	int rc = cli_client(cli, &c, err);
 
-	q.all = cli_flag(cli, "all");
-	q.build = cli_flag(cli, "build-cache");
+	request.all = cli_flag(cli, "all");
+	request.build = cli_flag(cli, "build-cache");
 	if (rc == 0)
-		rc = client_call(c, METHOD_ImagePrune, &q.base, &r, err);
-	if (rc == 0 && q.build)
+		rc = client_call(c, METHOD_ImagePrune, &request.base, &r, err);
+	if (rc == 0 && request.build)
 		printf("Removed %u build step%s and %u cache folder%s\n", r->steps,
 		       r->steps == 1 ? "" : "s", r->caches, r->caches == 1 ? "" : "s");
 	if (rc == 0)

@@ -15,8 +15,8 @@ enum { TIMEOUT_MS = 10 * 60 * 1000 };
 
 static int read_cluster(struct client *c, Pb__ClusterReply **ret, struct sw_error *err)
 {
-	Pb__Empty q = PB__EMPTY__INIT;
-	int rc = client_call(c, METHOD_ClusterGet, &q.base, ret, err);
+	Pb__Empty request = PB__EMPTY__INIT;
+	int rc = client_call(c, METHOD_ClusterGet, &request.base, ret, err);
 
 	if (rc == 0 && (*ret)->cluster == NULL)
 		rc = sw_fail(err, SW_EUNAVAIL, "the cluster is not initialized yet");
@@ -26,7 +26,7 @@ static int read_cluster(struct client *c, Pb__ClusterReply **ret, struct sw_erro
 /* ---- the outcome ---- */
 
 struct rotation_progress {
-	size_t done, nodes;
+	size_t n_rotated, n_nodes;
 	struct sw_buf down;      /* names of nodes that get their certificates later */
 	struct sw_buf operators; /* names of operators whose contexts no longer work */
 };
@@ -47,9 +47,9 @@ static int count_rotated(struct cli *cli, const Pb__Cluster *c, struct rotation_
 	for (size_t i = 0; rc == 0 && i < nodes.n; i++) {
 		const Pb__Node *n = (const Pb__Node *)nodes.items[i];
 
-		ret->nodes++;
+		ret->n_nodes++;
 		if (n->ca_number == c->ca_number)
-			ret->done++;
+			ret->n_rotated++;
 		else if (n->state != PB__NODE_STATE__NODE_READY)
 			append_name(&ret->down, n->description != NULL ? n->description->hostname
 								       : sw_id(n->id).s);
@@ -70,7 +70,7 @@ static int print_outcome(struct cli *cli, const Pb__Cluster *c, struct sw_error 
 	if (rc == 0) {
 		printf("Successfully rotated the root CA: "
 		       "%zu of %zu nodes have new certificates.\n",
-		       r.done, r.nodes);
+		       r.n_rotated, r.n_nodes);
 		if (r.down.len > 0)
 			printf("These nodes are down, and will get theirs when they return: %s\n",
 			       sw_buf_str(&r.down));
@@ -92,7 +92,7 @@ static int wait_rotated(struct cli *cli, struct client *c, uint64_t timeout_ms,
 			struct sw_error *err)
 {
 	struct sw_backoff backoff = {.first_ms = 50, .max_ms = 500};
-	uint64_t until = sw_mono_ms() + timeout_ms;
+	uint64_t deadline = sw_mono_ms() + timeout_ms;
 	int rc = 0;
 
 	while (rc == 0) {
@@ -101,7 +101,7 @@ static int wait_rotated(struct cli *cli, struct client *c, uint64_t timeout_ms,
 		rc = read_cluster(c, &r, err);
 		if (rc == 0 && r->cluster->former_ca.len == 0)
 			return cli_flag(cli, "quiet") ? 0 : print_outcome(cli, r->cluster, err);
-		if (rc == 0 && sw_mono_ms() >= until) {
+		if (rc == 0 && sw_mono_ms() >= deadline) {
 			cli->exit_status = EXIT_TIMEOUT;
 			return sw_fail(err, SW_ETIMEOUT,
 				       "some nodes do not have new certificates yet: the rotation "
@@ -112,8 +112,10 @@ static int wait_rotated(struct cli *cli, struct client *c, uint64_t timeout_ms,
 	return rc;
 }
 
-/* Renews the current context, which the rotation would invalidate too. Its open connection still works for a
- * short time. */
+/*
+ * Renews the current context, which the rotation invalidates like any other. This is possible because its open
+ * connection keeps working for a short time.
+ */
 static int renew_context(struct cli *cli, struct client *c, struct sw_error *err)
 {
 	struct context old = {0}, next = {0};
@@ -141,7 +143,7 @@ static int renew_context(struct cli *cli, struct client *c, struct sw_error *err
 
 int cmd_ca_rotate(struct cli *cli, struct sw_error *err)
 {
-	Pb__Empty q = PB__EMPTY__INIT;
+	Pb__Empty request = PB__EMPTY__INIT;
 	sw_automsg Pb__IdReply *r = NULL;
 	uint64_t timeout_ms = TIMEOUT_MS;
 	struct client *c;
@@ -150,7 +152,7 @@ int cmd_ca_rotate(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = cli_client(cli, &c, err);
 	if (rc == 0)
-		rc = client_call(c, METHOD_CaRotate, &q.base, &r, err);
+		rc = client_call(c, METHOD_CaRotate, &request.base, &r, err);
 	if (rc == 0 && !cli_flag(cli, "detach"))
 		rc = wait_rotated(cli, c, timeout_ms, err);
 	if (rc == 0 && cli_is_remote(cli))

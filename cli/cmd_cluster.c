@@ -47,19 +47,21 @@ static char *text_option(struct cli *cli, const char *name)
 	return (char *)(s != NULL ? s : "");
 }
 
-static int read_networks(struct cli *cli, Pb__InitRequest *q, struct sw_error *err)
+static int read_networks(struct cli *cli, Pb__InitRequest *request, struct sw_error *err)
 {
-	const char *size = cli_get(cli, "subnet-size") != NULL ? "subnet-size"
-							       : "default-addr-pool-mask-length";
+	const char *size_option = cli_get(cli, "subnet-size") != NULL
+					  ? "subnet-size"
+					  : "default-addr-pool-mask-length";
 	const char *pool;
-	int rc = number_option(cli, size, 30, &q->subnet_size, err);
+	int rc = number_option(cli, size_option, 30, &request->subnet_size, err);
 
 	for (size_t i = 0; (pool = cli_nth(cli, "default-addr-pool", i)) != NULL; i++)
-		msg_add_str(&q->address_pools, &q->n_address_pools, pool);
-	return rc != 0 ? rc : number_option(cli, "data-path-port", 65535, &q->vxlan_port, err);
+		msg_add_str(&request->address_pools, &request->n_address_pools, pool);
+	return rc != 0 ? rc
+		       : number_option(cli, "data-path-port", 65535, &request->vxlan_port, err);
 }
 
-static int read_backup(struct cli *cli, Pb__InitRequest *q, struct sw_error *err)
+static int read_backup(struct cli *cli, Pb__InitRequest *request, struct sw_error *err)
 {
 	static const char *const options_in_backup[] = {"default-addr-pool", "subnet-size",
 							"default-addr-pool-mask-length",
@@ -71,17 +73,17 @@ static int read_backup(struct cli *cli, Pb__InitRequest *q, struct sw_error *err
 				       "--%s can't be combined with --from-backup: "
 				       "the backup contains that setting",
 				       options_in_backup[i]);
-	return restore_prepare(cli, cli_get(cli, "from-backup"), &q->restore, err);
+	return restore_prepare(cli, cli_get(cli, "from-backup"), &request->restore, err);
 }
 
-static void init_request_fini(Pb__InitRequest *q)
+static void init_request_fini(Pb__InitRequest *request)
 {
-	for (size_t i = 0; i < q->n_address_pools; i++)
-		free(q->address_pools[i]);
-	free(q->address_pools);
-	if (q->restore.data != NULL)
-		explicit_bzero(q->restore.data, q->restore.len);
-	free(q->restore.data);
+	for (size_t i = 0; i < request->n_address_pools; i++)
+		free(request->address_pools[i]);
+	free(request->address_pools);
+	if (request->restore.data != NULL)
+		explicit_bzero(request->restore.data, request->restore.len);
+	free(request->restore.data);
 }
 
 static void print_welcome(const Pb__InitReply *r)
@@ -96,25 +98,26 @@ static void print_welcome(const Pb__InitReply *r)
 
 int cmd_init(struct cli *cli, struct sw_error *err)
 {
-	Pb__InitRequest q = PB__INIT_REQUEST__INIT;
+	Pb__InitRequest request = PB__INIT_REQUEST__INIT;
 	sw_automsg Pb__InitReply *r = NULL;
-	const char *a = cli_get(cli, "availability");
-	int rc = a != NULL ? parse_availability(a, &q.availability, err) : 0;
+	const char *availability = cli_get(cli, "availability");
+	int rc = availability != NULL ? parse_availability(availability, &request.availability, err)
+				      : 0;
 
-	q.advertise = text_option(cli, "advertise-addr");
-	q.listen = text_option(cli, "listen-addr");
+	request.advertise = text_option(cli, "advertise-addr");
+	request.listen = text_option(cli, "listen-addr");
 	if (rc == 0)
 		rc = settings_check(cli, err);
 	if (rc == 0)
 		rc = host_preflight(cli, NULL, 0, err);
 	if (rc == 0)
-		rc = cli_get(cli, "from-backup") != NULL ? read_backup(cli, &q, err)
-							 : read_networks(cli, &q, err);
+		rc = cli_get(cli, "from-backup") != NULL ? read_backup(cli, &request, err)
+							 : read_networks(cli, &request, err);
 	if (rc == 0)
-		rc = cmd_call(cli, METHOD_ClusterInit, &q.base, &r, err);
-	if (q.restore.data != NULL)
+		rc = cmd_call(cli, METHOD_ClusterInit, &request.base, &r, err);
+	if (request.restore.data != NULL)
 		restore_clean(cli);
-	init_request_fini(&q);
+	init_request_fini(&request);
 	if (rc != 0)
 		return rc;
 	print_welcome(r);
@@ -128,7 +131,7 @@ int cmd_init(struct cli *cli, struct sw_error *err)
 
 int cmd_join(struct cli *cli, struct sw_error *err)
 {
-	Pb__JoinRequest q = PB__JOIN_REQUEST__INIT;
+	Pb__JoinRequest request = PB__JOIN_REQUEST__INIT;
 	Pb__JoinReply *r = NULL;
 	int rc;
 
@@ -136,14 +139,14 @@ int cmd_join(struct cli *cli, struct sw_error *err)
 		return sw_fail(err, SW_EINVAL,
 			       "--token is required. Get it on a manager with: "
 			       "swarmctl join-token worker");
-	q.token = text_option(cli, "token");
-	q.advertise = text_option(cli, "advertise-addr");
-	q.listen = text_option(cli, "listen-addr");
-	q.managers = cli->args;
-	q.n_managers = cli->n_args;
+	request.token = text_option(cli, "token");
+	request.advertise = text_option(cli, "advertise-addr");
+	request.listen = text_option(cli, "listen-addr");
+	request.managers = cli->args;
+	request.n_managers = cli->n_args;
 	rc = host_preflight(cli, cli->args, cli->n_args, err);
 	if (rc == 0)
-		rc = cmd_call(cli, METHOD_ClusterJoin, &q.base, &r, err);
+		rc = cmd_call(cli, METHOD_ClusterJoin, &request.base, &r, err);
 	if (rc != 0)
 		return rc;
 	printf("This node joined a swarm as a %s.\n",
@@ -154,13 +157,13 @@ int cmd_join(struct cli *cli, struct sw_error *err)
 
 int cmd_rejoin(struct cli *cli, struct sw_error *err)
 {
-	Pb__RejoinRequest q = PB__REJOIN_REQUEST__INIT;
+	Pb__RejoinRequest request = PB__REJOIN_REQUEST__INIT;
 	Pb__RejoinReply *r = NULL;
 	int rc;
 
-	q.managers = cli->args;
-	q.n_managers = cli->n_args;
-	rc = cmd_call(cli, METHOD_ClusterRejoin, &q.base, &r, err);
+	request.managers = cli->args;
+	request.n_managers = cli->n_args;
+	rc = cmd_call(cli, METHOD_ClusterRejoin, &request.base, &r, err);
 	if (rc != 0)
 		return rc;
 	printf("This node will look for its managers there. Do the same on the other nodes.\n");
@@ -170,22 +173,22 @@ int cmd_rejoin(struct cli *cli, struct sw_error *err)
 
 int cmd_join_token(struct cli *cli, struct sw_error *err)
 {
-	Pb__JoinTokenRequest q = PB__JOIN_TOKEN_REQUEST__INIT;
+	Pb__JoinTokenRequest request = PB__JOIN_TOKEN_REQUEST__INIT;
 	Pb__JoinTokenReply *r = NULL;
 	const char *role = cli->args[0];
 	int rc;
 
 	if (!sw_streq(role, "worker") && !sw_streq(role, "manager"))
 		return sw_fail(err, SW_EINVAL, "expected worker or manager, not \"%s\"", role);
-	q.role = sw_streq(role, "manager") ? PB__NODE_ROLE__MANAGER : PB__NODE_ROLE__WORKER;
-	q.rotate = cli_flag(cli, "rotate");
-	rc = cmd_call(cli, METHOD_JoinTokenGet, &q.base, &r, err);
+	request.role = sw_streq(role, "manager") ? PB__NODE_ROLE__MANAGER : PB__NODE_ROLE__WORKER;
+	request.rotate = cli_flag(cli, "rotate");
+	rc = cmd_call(cli, METHOD_JoinTokenGet, &request.base, &r, err);
 	if (rc != 0)
 		return rc;
 	if (cli_flag(cli, "quiet")) {
 		printf("%s\n", r->token);
 	} else {
-		if (q.rotate)
+		if (request.rotate)
 			printf("Successfully rotated %s join token.\n\n", role);
 		printf("To add a %s to this swarm, run the following command:\n\n"
 		       "    swarmctl join --token %s %s\n\n",
@@ -196,22 +199,22 @@ int cmd_join_token(struct cli *cli, struct sw_error *err)
 }
 
 /*
- * If the only manager leaves, the cluster is lost. The error says so in Docker's words, and lists what
- * would be lost.
+ * If the only manager leaves, the cluster is lost. The error uses Docker's wording, and lists the
+ * state that would be erased.
  */
 static int refuse_last_manager(struct cli *cli, struct client *c, struct sw_error *err)
 {
 	Pb__InfoRequest info = PB__INFO_REQUEST__INIT;
 	sw_automsg Pb__InfoReply *self = NULL;
-	Pb__Empty q = PB__EMPTY__INIT;
+	Pb__Empty request = PB__EMPTY__INIT;
 	sw_automsg Pb__ClusterReply *r = NULL;
 	sw_auto(objects) struct objects services = {0};
 	struct sw_error ignored;
 	int rc = client_call(c, METHOD_Info, &info.base, &self, err);
 
 	if (rc == 0 && self->role == PB__NODE_ROLE__MANAGER &&
-	    client_call(c, METHOD_ClusterGet, &q.base, &r, &ignored) == 0 && r->n_managers == 1 &&
-	    cmd_list(cli, PB__KIND__KIND_SERVICE, &services, &ignored) == 0)
+	    client_call(c, METHOD_ClusterGet, &request.base, &r, &ignored) == 0 &&
+	    r->n_managers == 1 && cmd_list(cli, PB__KIND__KIND_SERVICE, &services, &ignored) == 0)
 		rc = sw_fail(
 			err, SW_EPRECOND,
 			"this is the last manager. Removing it erases all current state of the "
@@ -222,16 +225,16 @@ static int refuse_last_manager(struct cli *cli, struct client *c, struct sw_erro
 
 int cmd_leave(struct cli *cli, struct sw_error *err)
 {
-	Pb__LeaveRequest q = PB__LEAVE_REQUEST__INIT;
+	Pb__LeaveRequest request = PB__LEAVE_REQUEST__INIT;
 	Pb__LeaveReply *r = NULL;
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
-	q.force = cli_flag(cli, "force");
-	if (rc == 0 && !q.force)
+	request.force = cli_flag(cli, "force");
+	if (rc == 0 && !request.force)
 		rc = refuse_last_manager(cli, c, err);
 	if (rc == 0)
-		rc = client_call(c, METHOD_ClusterLeave, &q.base, &r, err);
+		rc = client_call(c, METHOD_ClusterLeave, &request.base, &r, err);
 	if (rc != 0)
 		return rc;
 	printf("Node left the swarm.\n");
@@ -241,13 +244,13 @@ int cmd_leave(struct cli *cli, struct sw_error *err)
 
 int cmd_info(struct cli *cli, struct sw_error *err)
 {
-	Pb__InfoRequest q = PB__INFO_REQUEST__INIT;
+	Pb__InfoRequest request = PB__INFO_REQUEST__INIT;
 	Pb__InfoReply *r = NULL;
 	int rc;
 
 	if (cli_get(cli, "format") != NULL)
 		return cmd_info_formatted(cli, err);
-	rc = cmd_call(cli, METHOD_Info, &q.base, &r, err);
+	rc = cmd_call(cli, METHOD_Info, &request.base, &r, err);
 	if (rc != 0)
 		return rc;
 	printf("Swarm: %s\n", r->locked ? "locked" : r->in_cluster ? "active" : "inactive");
@@ -294,12 +297,12 @@ int cmd_completion(struct cli *cli, struct sw_error *err)
 
 int cmd_explain(struct cli *cli, struct sw_error *err)
 {
-	Pb__Ref q = PB__REF__INIT;
+	Pb__Ref request = PB__REF__INIT;
 	Pb__ExplainReply *r = NULL;
 	int rc;
 
-	q.ref = cli->args[0];
-	rc = cmd_call(cli, METHOD_Explain, &q.base, &r, err);
+	request.ref = cli->args[0];
+	rc = cmd_call(cli, METHOD_Explain, &request.base, &r, err);
 	if (rc != 0)
 		return rc;
 	for (size_t i = 0; i < r->n_lines; i++)

@@ -57,7 +57,7 @@ static bool pipe_on_data(struct relay *r, const void *p, size_t n)
 	return c->stream == NULL || rpc_stream_send(c->stream, &m.base);
 }
 
-/* The thread has ended. The call is cancelled unless the whole archive was read. */
+/* The input has ended. The call is cancelled unless the whole archive was read. */
 static void pipe_on_eof(struct relay *r, int sys)
 {
 	struct cp *c = container_of(r, struct cp, pipe);
@@ -142,7 +142,7 @@ static int open_local(struct cp *c, struct sw_error *err)
 	if (sw_streq(c->local, "-") && !c->upload)
 		return 0; /* the data is written as it arrives */
 	if (sw_streq(c->local, "-")) {
-		rc = terminal_input(0, &fds[0], err);
+		rc = terminal_input(STDIN_FILENO, &fds[0], err);
 		return rc != 0 ? rc : open_relay(c, fds[0], err);
 	}
 	if (pipe2(fds, O_CLOEXEC) != 0)
@@ -185,24 +185,24 @@ static int copy_files(struct cp *c, const char *task, char *path, struct sw_erro
 {
 	static const struct rpc_stream_ops ops = {
 		.on_message = cp_on_message, .on_writable = cp_on_writable, .on_end = cp_on_end};
-	Pb__CopyRequest m = PB__COPY_REQUEST__INIT;
-	Pb__CopyStart r = PB__COPY_START__INIT;
-	Pb__TaskLocation at = PB__TASK_LOCATION__INIT;
+	Pb__CopyRequest request = PB__COPY_REQUEST__INIT;
+	Pb__CopyStart start = PB__COPY_START__INIT;
+	Pb__TaskLocation location = PB__TASK_LOCATION__INIT;
 	struct sw_error ignored;
 	struct rpc_channel *channel;
-	int rc = cmd_open_task(c->cli, task, &at, &channel, &c->loop, err);
+	int rc = cmd_open_task(c->cli, task, &location, &channel, &c->loop, err);
 
 	if (rc != 0)
 		return rc;
 	c->remote = path;
-	r.at = &at;
-	r.path = path;
-	r.put = c->upload;
-	r.follow = cli_flag(c->cli, "follow-link");
-	m.part_case = PB__COPY_REQUEST__PART_START;
-	m.start = &r;
+	start.at = &location;
+	start.path = path;
+	start.put = c->upload;
+	start.follow = cli_flag(c->cli, "follow-link");
+	request.part_case = PB__COPY_REQUEST__PART_START;
+	request.start = &start;
 	c->stream = rpc_call(channel, &cli_methods[METHOD_Copy], 0, &ops, c);
-	(void)!rpc_stream_send(c->stream, &m.base); /* the first message always fits */
+	(void)!rpc_stream_send(c->stream, &request.base); /* the first message always fits */
 	rc = open_local(c, err);
 	if (rc != 0) {
 		rpc_stream_cancel(c->stream);
@@ -223,12 +223,13 @@ static const char *find_task_separator(const char *arg)
 int cmd_cp(struct cli *cli, struct sw_error *err)
 {
 	char *from = cli->args[0], *to = cli->args[1];
-	const char *a = find_task_separator(from), *b = find_task_separator(to);
-	struct cp c = {.cli = cli, .upload = b != NULL, .local = b != NULL ? from : to};
-	const char *colon = b != NULL ? b : a;
+	const char *from_colon = find_task_separator(from), *to_colon = find_task_separator(to);
+	struct cp c = {
+		.cli = cli, .upload = to_colon != NULL, .local = to_colon != NULL ? from : to};
+	const char *colon = to_colon != NULL ? to_colon : from_colon;
 	sw_autofree char *task = NULL, *path = NULL;
 
-	if ((a == NULL) == (b == NULL))
+	if ((from_colon == NULL) == (to_colon == NULL))
 		return sw_fail(err, SW_EINVAL,
 			       "expected TASK:PATH on one side, a local path on the other");
 	task = sw_strndup(c.upload ? to : from, (size_t)(colon - (c.upload ? to : from)));

@@ -1,4 +1,4 @@
-/* dashboard: connects cli/dashboard/ to the operator's context, and runs until a signal ends the process. */
+/* dashboard: connects cli/dashboard/ to the operator's context, and runs until a signal terminates the process. */
 #include "base/str.h"
 #include "cli/cmd.h"
 #include "cli/dashboard/dashboard.h"
@@ -12,7 +12,7 @@ static struct rpc_channel *connect_manager(void *arg, size_t attempt, char **ret
 	return client_new_channel(((struct cli *)arg)->client, attempt, ret_name);
 }
 
-/* A client blocks on its own loop, so this thread gets a client of its own. */
+/* A client blocks on its own loop, so this thread needs a separate client. */
 static int resolve_on_thread(void *arg, const struct compose_result *loaded,
 			     struct sw_buf *warnings, struct sw_error *err)
 {
@@ -39,13 +39,13 @@ static int resolve_on_thread(void *arg, const struct compose_result *loaded,
 static int check_access(struct cli *cli, uv_loop_t **ret_loop, struct sw_error *err)
 {
 	sw_automsg Pb__QuorumReply *reply = NULL;
-	Pb__Empty q = PB__EMPTY__INIT;
+	Pb__Empty request = PB__EMPTY__INIT;
 	struct rpc_channel *unused;
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
 	if (rc == 0)
-		rc = client_call(c, METHOD_Quorum, &q.base, &reply, err);
+		rc = client_call(c, METHOD_Quorum, &request.base, &reply, err);
 	return rc != 0 ? rc : client_open(c, &unused, ret_loop, err);
 }
 

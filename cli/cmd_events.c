@@ -18,7 +18,7 @@
 
 enum { LINE_MAX_BYTES = 1 << 16, FILTERS_MAX = 32 };
 
-struct events {
+struct event_watcher {
 	struct cli *cli;
 	struct client *client;
 	int64_t since_ms, until_ms; /* until_ms is INT64_MAX if there is no end time */
@@ -33,30 +33,30 @@ static int parse_time(const char *option, const char *s, int64_t *ret, struct sw
 	return human_time(s, sw_wall_ms(), ret, err) != 0 ? sw_wrap(err, "%s", option) : 0;
 }
 
-static json_t *event_row(const struct events *ev, const Pb__Event *e)
+static json_t *event_row(const struct event_watcher *watcher, const Pb__Event *e)
 {
 	char time[32], id[16];
 
 	return json_pack("{sssssssssssssssI}", "Time", sw_time_rfc3339(e->created_ms, time), "Type",
-			 e->kind, "Action", e->action, "ID", cmd_id(ev->cli, e->object_id, id),
+			 e->kind, "Action", e->action, "ID", cmd_id(watcher->cli, e->object_id, id),
 			 "Name", e->name, "Message", e->message, "By", e->actor, "TimeMs",
 			 (json_int_t)e->created_ms);
 }
 
 /* Docker's filters: event=ACTION, and TYPE=NAME or TYPE=ID for the events of one object. */
-static bool matches_filters(const struct events *ev, json_t *row, const Pb__Event *e)
+static bool matches_filters(const struct event_watcher *watcher, json_t *row, const Pb__Event *e)
 {
 	bool matches;
 
 	json_object_set_new(row, "FilterOnly",
 			    json_pack("{ss, ss, s{ss}}", "Event", e->action, e->kind, e->name,
 				      "FilterOnly", e->kind, sw_id(e->object_id).s));
-	matches = filter_match(row, ev->filters, ev->n_filters);
+	matches = filter_match(row, watcher->filters, watcher->n_filters);
 	json_object_del(row, "FilterOnly");
 	return matches;
 }
 
-static int read_filters(struct events *ev, struct sw_error *err)
+static int read_filters(struct event_watcher *watcher, struct sw_error *err)
 {
 	static const char keys[] = "type, event, action, id, name, message, by, service, task, "
 				   "node, network, secret, config, volume, stack";
@@ -65,22 +65,23 @@ static int read_filters(struct events *ev, struct sw_error *err)
 
 	for (char **name = names; *name != NULL; name++)
 		json_object_set_new(known, *name + strspn(*name, " "), json_true());
-	for (const char *f; (f = cli_nth(ev->cli, "filter", ev->n_filters)) != NULL;) {
-		if (ev->n_filters == FILTERS_MAX)
+	for (const char *f; (f = cli_nth(watcher->cli, "filter", watcher->n_filters)) != NULL;) {
+		if (watcher->n_filters == FILTERS_MAX)
 			return sw_fail(err, SW_EINVAL, "more than %d filters", FILTERS_MAX);
 		if (strchr(f, '=') == NULL || !filter_known(known, f))
 			return sw_fail(err, SW_EINVAL,
 				       "invalid filter \"%s\": expected KEY=VALUE, with one of the "
 				       "keys %s",
 				       f, keys);
-		ev->filters[ev->n_filters++] = f;
+		watcher->filters[watcher->n_filters++] = f;
 	}
 	return 0;
 }
 
-static int print_row(const struct events *ev, json_t *row, const Pb__Event *e, struct sw_error *err)
+static int print_row(const struct event_watcher *watcher, json_t *row, const Pb__Event *e,
+		     struct sw_error *err)
 {
-	const char *format = cli_get(ev->cli, "format");
+	const char *format = cli_get(watcher->cli, "format");
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(LINE_MAX_BYTES);
 	int rc = 0;
 
@@ -104,47 +105,48 @@ static int print_row(const struct events *ev, json_t *row, const Pb__Event *e, s
 
 static void events_on_event(const ProtobufCMessage *m, void *arg)
 {
-	struct events *ev = arg;
-	const Pb__WatchEvent *w = (const Pb__WatchEvent *)m;
+	struct event_watcher *watcher = arg;
+	const Pb__WatchEvent *update = (const Pb__WatchEvent *)m;
 	Pb__Event *e;
 	json_t *row;
 
-	ev->synced |= w->action == PB__WATCH_EVENT__ACTION__SYNC;
-	if (w->action == PB__WATCH_EVENT__ACTION__SYNC && ev->until_ms <= sw_wall_ms()) {
-		client_stop(ev->client);
+	watcher->synced |= update->action == PB__WATCH_EVENT__ACTION__SYNC;
+	if (update->action == PB__WATCH_EVENT__ACTION__SYNC && watcher->until_ms <= sw_wall_ms()) {
+		client_stop(watcher->client);
 		return;
 	}
-	if (w->action != PB__WATCH_EVENT__ACTION__PUT || w->kind != PB__KIND__KIND_EVENT)
+	if (update->action != PB__WATCH_EVENT__ACTION__PUT || update->kind != PB__KIND__KIND_EVENT)
 		return;
-	e = (Pb__Event *)msg_unpack(&pb__event__descriptor, w->object.data, w->object.len);
+	e = (Pb__Event *)msg_unpack(&pb__event__descriptor, update->object.data,
+				    update->object.len);
 	if (e == NULL)
 		return;
-	row = event_row(ev, e);
-	/* These fields serve templates written for Docker, such as {{.Actor.Attributes.name}}. */
+	row = event_row(watcher, e);
+	/* These fields are for templates written for Docker, such as {{.Actor.Attributes.name}}. */
 	json_object_update_missing_new(row, docker_event(e)
 						    ?: json_pack("{s{sss{ss}}}", "Actor", "ID",
 								 sw_id(e->object_id).s,
 								 "Attributes", "name", e->name));
-	if (e->created_ms >= ev->since_ms && e->created_ms <= ev->until_ms &&
-	    matches_filters(ev, row, e) && print_row(ev, row, e, &ev->err) != 0)
-		client_stop(ev->client);
+	if (e->created_ms >= watcher->since_ms && e->created_ms <= watcher->until_ms &&
+	    matches_filters(watcher, row, e) && print_row(watcher, row, e, &watcher->err) != 0)
+		client_stop(watcher->client);
 	if (ferror(stdout))
-		client_stop(ev->client);
+		client_stop(watcher->client);
 	json_decref(row);
 	msg_free(&e->base);
 }
 
 static void events_on_tick(void *arg)
 {
-	struct events *ev = arg;
+	struct event_watcher *watcher = arg;
 
-	if (ev->synced && sw_wall_ms() > ev->until_ms)
-		client_stop(ev->client);
+	if (watcher->synced && sw_wall_ms() > watcher->until_ms)
+		client_stop(watcher->client);
 }
 
 static void events_on_interrupt(void *arg)
 {
-	client_stop(((struct events *)arg)->client);
+	client_stop(((struct event_watcher *)arg)->client);
 }
 
 int cmd_events(struct cli *cli, struct sw_error *err)
@@ -154,24 +156,25 @@ int cmd_events(struct cli *cli, struct sw_error *err)
 					      .tick_ms = 500,
 					      .on_interrupt = events_on_interrupt};
 	Pb__Kind kind = PB__KIND__KIND_EVENT;
-	Pb__WatchRequest q = PB__WATCH_REQUEST__INIT;
-	struct events ev = {.cli = cli, .until_ms = INT64_MAX};
+	Pb__WatchRequest request = PB__WATCH_REQUEST__INIT;
+	struct event_watcher watcher = {.cli = cli, .until_ms = INT64_MAX};
 	const char *since = cli_get(cli, "since"), *until = cli_get(cli, "until");
-	int rc = read_filters(&ev, err);
+	int rc = read_filters(&watcher, err);
 
 	if (rc == 0 && since != NULL)
-		rc = parse_time("--since", since, &ev.since_ms, err);
+		rc = parse_time("--since", since, &watcher.since_ms, err);
 	if (rc == 0 && until != NULL)
-		rc = parse_time("--until", until, &ev.until_ms, err);
-	q.kinds = &kind;
-	q.n_kinds = 1;
-	q.snapshot = since != NULL || until != NULL;
+		rc = parse_time("--until", until, &watcher.until_ms, err);
+	request.kinds = &kind;
+	request.n_kinds = 1;
+	request.snapshot = since != NULL || until != NULL;
 	if (rc == 0)
-		rc = cli_client(cli, &ev.client, err);
+		rc = cli_client(cli, &watcher.client, err);
 	if (rc == 0)
-		rc = client_stream(ev.client, METHOD_Watch, &q.base, &ops, &ev, err);
-	if (rc == 0 && ev.err.code != 0) {
-		*err = ev.err;
+		rc = client_stream(watcher.client, METHOD_Watch, &request.base, &ops, &watcher,
+				   err);
+	if (rc == 0 && watcher.err.code != 0) {
+		*err = watcher.err;
 		rc = err->code;
 	}
 	return rc;

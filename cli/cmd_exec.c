@@ -1,6 +1,6 @@
 /*
- * exec: runs a command in a task. Forwards standard input and the command's output; with -t, both use one
- * terminal, and the local one is in raw mode. Exits with the command's status.
+ * exec: runs a command in a task. Forwards standard input and the command's output; with -t, the command
+ * gets a terminal, and the local terminal is put in raw mode. Exits with the command's status.
  */
 #include "cli/cmd.h"
 
@@ -19,19 +19,19 @@ struct exec {
 	struct cli *cli;
 	uv_loop_t *loop;
 	struct rpc_stream *stream; /* NULL when the call has ended */
-	struct relay in;
-	bool in_open, tty, ended;
+	struct relay input;
+	bool input_open, tty, ended;
 	uv_signal_t resize_signal;
 	struct sw_error status;
-	int code;
+	int exit_code;
 	char reason[400];
 };
 
 /* ---- to the command ---- */
 
-static bool in_on_data(struct relay *r, const void *p, size_t n)
+static bool stdin_on_data(struct relay *r, const void *p, size_t n)
 {
-	struct exec *e = container_of(r, struct exec, in);
+	struct exec *e = container_of(r, struct exec, input);
 	Pb__ExecRequest m = PB__EXEC_REQUEST__INIT;
 
 	if (e->stream == NULL)
@@ -41,18 +41,18 @@ static bool in_on_data(struct relay *r, const void *p, size_t n)
 	return rpc_stream_send(e->stream, &m.base);
 }
 
-static void in_on_eof(struct relay *r, int sys)
+static void stdin_on_eof(struct relay *r, int sys)
 {
-	struct exec *e = container_of(r, struct exec, in);
+	struct exec *e = container_of(r, struct exec, input);
 
 	(void)sys;
 	if (e->stream != NULL)
 		rpc_stream_half_close(e->stream);
 }
 
-static void in_on_closed(struct relay *r)
+static void stdin_on_closed(struct relay *r)
 {
-	container_of(r, struct exec, in)->in_open = false;
+	container_of(r, struct exec, input)->input_open = false;
 }
 
 static void send_size(struct exec *e)
@@ -63,7 +63,7 @@ static void send_size(struct exec *e)
 	m.part_case = PB__EXEC_REQUEST__PART_SIZE;
 	m.size = &size;
 	/* If the queue is full, this resize is dropped. The next resize corrects the size. */
-	if (e->stream != NULL && terminal_size(0, &size.rows, &size.columns))
+	if (e->stream != NULL && terminal_size(STDIN_FILENO, &size.rows, &size.columns))
 		(void)!rpc_stream_send(e->stream, &m.base);
 }
 
@@ -87,7 +87,7 @@ static void exec_on_message(struct rpc_stream *s, const ProtobufCMessage *msg, v
 	if (!m->ended)
 		return;
 	e->ended = true;
-	e->code = m->code;
+	e->exit_code = m->code;
 	snprintf(e->reason, sizeof e->reason, "%s", m->reason);
 }
 
@@ -96,8 +96,8 @@ static void exec_on_writable(struct rpc_stream *s, void *arg)
 	struct exec *e = arg;
 
 	(void)s;
-	if (e->in_open)
-		relay_resume(&e->in);
+	if (e->input_open)
+		relay_resume(&e->input);
 }
 
 static void exec_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
@@ -112,39 +112,39 @@ static void exec_on_end(struct rpc_stream *s, const struct sw_error *status, voi
 
 /* ---- the command line ---- */
 
-static bool send_start(struct exec *e, Pb__TaskLocation *at)
+static bool send_start(struct exec *e, Pb__TaskLocation *location)
 {
 	Pb__TerminalSize size = PB__TERMINAL_SIZE__INIT;
-	Pb__ExecRequest m = PB__EXEC_REQUEST__INIT;
-	Pb__ExecStart r = PB__EXEC_START__INIT;
+	Pb__ExecRequest request = PB__EXEC_REQUEST__INIT;
+	Pb__ExecStart start = PB__EXEC_START__INIT;
 	const struct cli *cli = e->cli;
 	bool sent;
 
-	m.part_case = PB__EXEC_REQUEST__PART_START;
-	m.start = &r;
-	r.at = at;
-	r.command = cli->args + 1;
-	r.n_command = cli->n_args - 1;
-	for (const char *v; (v = cli_nth(cli, "env", r.n_env)) != NULL;)
-		msg_add_str(&r.env, &r.n_env, v);
-	r.user = (char *)(cli_get(cli, "user") != NULL ? cli_get(cli, "user") : "");
-	r.workdir = (char *)(cli_get(cli, "workdir") != NULL ? cli_get(cli, "workdir") : "");
-	r.tty = e->tty;
-	r.input = cli_flag(cli, "interactive");
-	r.detach = cli_flag(cli, "detach");
-	if (e->tty && terminal_size(0, &size.rows, &size.columns))
-		r.size = &size;
-	sent = rpc_stream_send(e->stream, &m.base);
-	for (size_t i = 0; i < r.n_env; i++)
-		free(r.env[i]);
-	free(r.env);
+	request.part_case = PB__EXEC_REQUEST__PART_START;
+	request.start = &start;
+	start.at = location;
+	start.command = cli->args + 1;
+	start.n_command = cli->n_args - 1;
+	for (const char *v; (v = cli_nth(cli, "env", start.n_env)) != NULL;)
+		msg_add_str(&start.env, &start.n_env, v);
+	start.user = (char *)(cli_get(cli, "user") != NULL ? cli_get(cli, "user") : "");
+	start.workdir = (char *)(cli_get(cli, "workdir") != NULL ? cli_get(cli, "workdir") : "");
+	start.tty = e->tty;
+	start.input = cli_flag(cli, "interactive");
+	start.detach = cli_flag(cli, "detach");
+	if (e->tty && terminal_size(STDIN_FILENO, &size.rows, &size.columns))
+		start.size = &size;
+	sent = rpc_stream_send(e->stream, &request.base);
+	for (size_t i = 0; i < start.n_env; i++)
+		free(start.env[i]);
+	free(start.env);
 	return sent;
 }
 
 static int open_input(struct exec *e, struct sw_error *err)
 {
 	static const struct relay_ops ops = {
-		.on_data = in_on_data, .on_eof = in_on_eof, .on_closed = in_on_closed};
+		.on_data = stdin_on_data, .on_eof = stdin_on_eof, .on_closed = stdin_on_closed};
 	int fd, rc;
 
 	if (!cli_flag(e->cli, "interactive")) {
@@ -152,11 +152,11 @@ static int open_input(struct exec *e, struct sw_error *err)
 			rpc_stream_half_close(e->stream);
 		return 0;
 	}
-	rc = terminal_input(0, &fd, err);
+	rc = terminal_input(STDIN_FILENO, &fd, err);
 	if (rc != 0)
 		return rc;
-	rc = relay_open(&e->in, e->loop, fd, true, &ops, err);
-	e->in_open = rc == 0;
+	rc = relay_open(&e->input, e->loop, fd, true, &ops, err);
+	e->input_open = rc == 0;
 	if (rc != 0)
 		close(fd);
 	return rc;
@@ -173,7 +173,8 @@ static int check_exec_options(struct exec *e, struct sw_error *err)
 				       cli_nth(e->cli, "env", i));
 	if (cli_flag(e->cli, "detach") && (e->tty || cli_flag(e->cli, "interactive")))
 		return sw_fail(err, SW_EINVAL, "--detach can't be combined with -i or -t");
-	if (e->tty && cli_flag(e->cli, "interactive") && !terminal_size(0, &rows, &columns))
+	if (e->tty && cli_flag(e->cli, "interactive") &&
+	    !terminal_size(STDIN_FILENO, &rows, &columns))
 		return sw_fail(err, SW_EINVAL,
 			       "-t: stdin is not a terminal; "
 			       "omit -t for input from a file or a pipe");
@@ -189,11 +190,11 @@ static void run_session(struct exec *e)
 	while (e->stream != NULL)
 		uv_run(e->loop, UV_RUN_ONCE);
 	terminal_restore();
-	if (e->in_open)
-		relay_close(&e->in);
+	if (e->input_open)
+		relay_close(&e->input);
 	if (e->tty)
 		uv_close((uv_handle_t *)&e->resize_signal, NULL);
-	while (e->in_open)
+	while (e->input_open)
 		uv_run(e->loop, UV_RUN_ONCE);
 	uv_run(e->loop, UV_RUN_NOWAIT);
 }
@@ -206,7 +207,7 @@ static int exec_result(struct exec *e, struct sw_error *err)
 	}
 	if (!e->ended)
 		return sw_fail(err, SW_EIO, "the call ended before the command did");
-	e->cli->exit_status = e->code & 255;
+	e->cli->exit_status = e->exit_code & 255;
 	return *e->reason != 0 ? sw_fail(err, SW_EPRECOND, "%s", e->reason) : 0;
 }
 
@@ -216,21 +217,21 @@ int cmd_exec(struct cli *cli, struct sw_error *err)
 						  .on_writable = exec_on_writable,
 						  .on_end = exec_on_end};
 	struct exec e = {.cli = cli};
-	Pb__TaskLocation at = PB__TASK_LOCATION__INIT;
+	Pb__TaskLocation location = PB__TASK_LOCATION__INIT;
 	struct rpc_channel *channel;
 	int rc = check_exec_options(&e, err);
 
 	if (rc == 0)
-		rc = cmd_open_task(cli, cli->args[0], &at, &channel, &e.loop, err);
+		rc = cmd_open_task(cli, cli->args[0], &location, &channel, &e.loop, err);
 	if (rc != 0)
 		return rc;
 	e.stream = rpc_call(channel, &cli_methods[METHOD_Exec], 0, &ops, &e);
-	if (!send_start(&e, &at))
+	if (!send_start(&e, &location))
 		rc = sw_fail(err, SW_ETOOBIG, "the command is too large to send");
 	if (rc == 0)
 		rc = open_input(&e, err);
-	if (rc == 0 && e.in_open && e.tty)
-		rc = terminal_raw(0, err);
+	if (rc == 0 && e.input_open && e.tty)
+		rc = terminal_raw(STDIN_FILENO, err);
 	if (rc != 0)
 		rpc_stream_cancel(e.stream);
 	run_session(&e);

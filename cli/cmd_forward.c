@@ -1,4 +1,4 @@
-/* port-forward: listens locally, and relays each connection over its own stream to the task's port. */
+/* port-forward: listens locally, and relays each connection to the task's port over a separate stream. */
 #include "cli/cmd.h"
 
 #include "base/list.h"
@@ -34,9 +34,9 @@ struct forwarder {
 	struct cli *cli;
 	uv_loop_t *loop;
 	struct rpc_channel *channel;
-	Pb__TaskLocation at;
+	Pb__TaskLocation location;
 	struct listener *listeners;
-	size_t n, n_polling;
+	size_t n_listeners, n_polling;
 	struct sw_list conns;
 	uv_signal_t interrupt, term;
 	bool finished;
@@ -118,8 +118,8 @@ static void open_conn(struct forwarder *f, unsigned port, int fd)
 	static const struct rpc_stream_ops ops = {.on_message = forward_on_message,
 						  .on_writable = forward_on_writable,
 						  .on_end = forward_on_end};
-	Pb__ForwardRequest m = PB__FORWARD_REQUEST__INIT;
-	Pb__ForwardStart r = PB__FORWARD_START__INIT;
+	Pb__ForwardRequest request = PB__FORWARD_REQUEST__INIT;
+	Pb__ForwardStart start = PB__FORWARD_START__INIT;
 	struct conn *c = sw_new(struct conn);
 	struct sw_error err;
 
@@ -130,12 +130,12 @@ static void open_conn(struct forwarder *f, unsigned port, int fd)
 		return;
 	}
 	sw_list_append(&f->conns, &c->link);
-	r.at = &f->at;
-	r.port = port;
-	m.part_case = PB__FORWARD_REQUEST__PART_START;
-	m.start = &r;
+	start.at = &f->location;
+	start.port = port;
+	request.part_case = PB__FORWARD_REQUEST__PART_START;
+	request.start = &start;
 	c->stream = rpc_call(f->channel, &cli_methods[METHOD_Forward], 0, &ops, c);
-	(void)!rpc_stream_send(c->stream, &m.base); /* the first message always fits */
+	(void)!rpc_stream_send(c->stream, &request.base); /* the first message always fits */
 }
 
 /* ---- listening ---- */
@@ -156,15 +156,15 @@ static void forward_on_connection(uv_poll_t *h, int status, int events)
 /* Parses "[ADDRESS:]LOCAL:PORT", or "PORT" to use the same port on both sides. */
 static int parse_mapping(const char *text, struct listener *l, struct sw_error *err)
 {
-	char **part = sw_strv_split(text, ':');
-	size_t n = sw_strv_len(part);
-	const char *address = n == 3 ? part[0] : "127.0.0.1";
+	char **parts = sw_strv_split(text, ':');
+	size_t n = sw_strv_len(parts);
+	const char *address = n == 3 ? parts[0] : "127.0.0.1";
 	uint64_t local = 0, port = 0;
-	bool ok = n >= 1 && n <= 3 && sw_parse_u64(part[n - 1], 65535, &port) && port > 0 &&
-		  sw_parse_u64(n == 1 ? part[0] : part[n - 2], 65535, &local) &&
+	bool ok = n >= 1 && n <= 3 && sw_parse_u64(parts[n - 1], 65535, &port) && port > 0 &&
+		  sw_parse_u64(n == 1 ? parts[0] : parts[n - 2], 65535, &local) &&
 		  inet_pton(AF_INET, address, &l->address.sin_addr) == 1;
 
-	sw_strv_free(part);
+	sw_strv_free(parts);
 	if (!ok)
 		return sw_fail(err, SW_EINVAL, "expected [[ADDRESS:]LOCAL:]PORT, not \"%.60s\"",
 			       text);
@@ -225,11 +225,11 @@ static int run_forwarder(struct forwarder *f, struct sw_error *err)
 
 	watch_signal(f, &f->interrupt, SIGINT);
 	watch_signal(f, &f->term, SIGTERM);
-	for (size_t i = 0; rc == 0 && i < f->n; i++)
+	for (size_t i = 0; rc == 0 && i < f->n_listeners; i++)
 		rc = open_listener(&f->listeners[i], err);
 	while (rc == 0 && !f->finished)
 		uv_run(f->loop, UV_RUN_ONCE);
-	for (size_t i = 0, open = f->n_polling; i < open; i++)
+	for (size_t i = 0, n_open = f->n_polling; i < n_open; i++)
 		uv_close((uv_handle_t *)&f->listeners[i].poll, listener_on_closed);
 	sw_list_each_safe (l, &f->conns) {
 		struct conn *c = sw_list_entry(l, struct conn, link);
@@ -249,22 +249,23 @@ static int run_forwarder(struct forwarder *f, struct sw_error *err)
 
 int cmd_port_forward(struct cli *cli, struct sw_error *err)
 {
-	struct forwarder f = {.cli = cli, .at = PB__TASK_LOCATION__INIT, .n = cli->n_args - 1};
+	struct forwarder f = {
+		.cli = cli, .location = PB__TASK_LOCATION__INIT, .n_listeners = cli->n_args - 1};
 	int rc = 0;
 
 	sw_list_init(&f.conns);
-	f.listeners = sw_new_n(struct listener, f.n);
-	for (size_t i = 0; i < f.n; i++) {
+	f.listeners = sw_new_n(struct listener, f.n_listeners);
+	for (size_t i = 0; i < f.n_listeners; i++) {
 		f.listeners[i].forwarder = &f;
 		f.listeners[i].fd = -1;
 		if (rc == 0)
 			rc = parse_mapping(cli->args[i + 1], &f.listeners[i], err);
 	}
 	if (rc == 0)
-		rc = cmd_open_task(cli, cli->args[0], &f.at, &f.channel, &f.loop, err);
+		rc = cmd_open_task(cli, cli->args[0], &f.location, &f.channel, &f.loop, err);
 	if (rc == 0)
 		rc = run_forwarder(&f, err);
-	for (size_t i = 0; i < f.n; i++)
+	for (size_t i = 0; i < f.n_listeners; i++)
 		sw_close_p(&f.listeners[i].fd);
 	free(f.listeners);
 	return rc;

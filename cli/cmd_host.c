@@ -21,27 +21,27 @@ static char *text_option(struct cli *cli, const char *name)
 static int run_host_check(struct cli *cli, char **managers, size_t n, Pb__HostCheckReply **ret,
 			  struct sw_error *err)
 {
-	Pb__HostCheckRequest q = PB__HOST_CHECK_REQUEST__INIT;
+	Pb__HostCheckRequest request = PB__HOST_CHECK_REQUEST__INIT;
 	uint64_t port = 0;
 	const char *pool;
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
-	q.advertise = text_option(cli, "advertise-addr");
-	q.listen = text_option(cli, "listen-addr");
-	q.managers = managers;
-	q.n_managers = n;
+	request.advertise = text_option(cli, "advertise-addr");
+	request.listen = text_option(cli, "listen-addr");
+	request.managers = managers;
+	request.n_managers = n;
 	if (sw_parse_u64(text_option(cli, "data-path-port"), UINT16_MAX, &port))
-		q.vxlan_port = (uint32_t)port; /* `init` itself rejects an invalid port */
+		request.vxlan_port = (uint32_t)port; /* `init` itself rejects an invalid port */
 	for (size_t i = 0; (pool = cli_nth(cli, "default-addr-pool", i)) != NULL; i++)
-		msg_add_str(&q.address_pools, &q.n_address_pools, pool);
-	if (q.n_address_pools == 0 && n == 0)
-		msg_add_str(&q.address_pools, &q.n_address_pools, default_pool);
+		msg_add_str(&request.address_pools, &request.n_address_pools, pool);
+	if (request.n_address_pools == 0 && n == 0)
+		msg_add_str(&request.address_pools, &request.n_address_pools, default_pool);
 	if (rc == 0)
-		rc = client_call(c, METHOD_HostCheck, &q.base, ret, err);
-	for (size_t i = 0; i < q.n_address_pools; i++)
-		free(q.address_pools[i]);
-	free(q.address_pools);
+		rc = client_call(c, METHOD_HostCheck, &request.base, ret, err);
+	for (size_t i = 0; i < request.n_address_pools; i++)
+		free(request.address_pools[i]);
+	free(request.address_pools);
 	return rc;
 }
 
@@ -93,7 +93,7 @@ static bool is_skipped(const struct cli *cli, const char *item)
 	return false;
 }
 
-/* An unknown item name would silently skip nothing. */
+/* Rejects unknown names in --skip-check, which would otherwise be silently ignored. */
 static int check_skipped(const struct cli *cli, const Pb__HostCheckReply *r, struct sw_error *err)
 {
 	const char *s;
@@ -140,9 +140,9 @@ int host_preflight(struct cli *cli, char **managers, size_t n, struct sw_error *
 
 int cmd_host_stop(struct cli *cli, struct sw_error *err)
 {
-	Pb__Empty q = PB__EMPTY__INIT;
+	Pb__Empty request = PB__EMPTY__INIT;
 	sw_automsg Pb__LeaveReply *r = NULL;
-	int rc = cmd_call(cli, METHOD_HostStop, &q.base, &r, err);
+	int rc = cmd_call(cli, METHOD_HostStop, &request.base, &r, err);
 
 	if (rc == 0)
 		printf("Node stopped. "

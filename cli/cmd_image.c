@@ -16,7 +16,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 
-enum { CHUNK_SIZE = 128 * 1024, SHORT_DIGEST = 12 };
+enum { CHUNK_SIZE = 128 * 1024, SHORT_DIGEST = 12, FULL_ID = sizeof "sha256:" - 1 + 64 };
 
 static const char *bare_digest(const char *id)
 {
@@ -35,30 +35,32 @@ static size_t repository_len(const char *name)
 }
 
 /* As in Docker, a digest is listed only if the repository has no tag for the image. */
-static bool is_listed(const Pb__ImageSummary *s, const char *name)
+static bool is_listed(const Pb__ImageSummary *image, const char *name)
 {
 	size_t n = repository_len(name);
 
 	if (name[n] != '@')
 		return true;
-	for (size_t k = 0; k < s->n_names; k++)
-		if (strncmp(s->names[k], name, n) == 0 && s->names[k][n] == ':')
+	for (size_t k = 0; k < image->n_names; k++)
+		if (strncmp(image->names[k], name, n) == 0 && image->names[k][n] == ':')
 			return false;
 	return true;
 }
 
-static bool is_wanted(const struct cli *cli, const char *full)
+static bool matches_argument(const struct cli *cli, const char *full_name)
 {
-	sw_autofree char *name = image_familiar_name(full);
+	sw_autofree char *name = image_familiar_name(full_name);
 
 	return cli->n_args == 0 || image_matches(name, cli->args[0]);
 }
 
-/* Returns the pattern of the `reference` filter that matches the image, or "". Filters only match by prefix, so
- * the row must contain the pattern itself to pass. */
-static const char *matching_reference(const struct cli *cli, const char *full)
+/*
+ * Returns the pattern of the `reference` filter that matches the image, or "". The generic row filter only matches
+ * prefixes, so the pattern itself is stored in the row to make it pass.
+ */
+static const char *matching_reference(const struct cli *cli, const char *full_name)
 {
-	sw_autofree char *name = image_familiar_name(full);
+	sw_autofree char *name = image_familiar_name(full_name);
 	const char *filter, *pattern;
 
 	for (size_t i = 0; (filter = cli_nth(cli, "filter", i)) != NULL; i++)
@@ -68,43 +70,44 @@ static const char *matching_reference(const struct cli *cli, const char *full)
 	return "";
 }
 
-static json_t *image_row(const struct cli *cli, const Pb__ImageSummary *s, const char *name)
+static json_t *image_row(const struct cli *cli, const Pb__ImageSummary *image, const char *name)
 {
 	char size[32], ago[48];
 	bool no_trunc = cli_flag(cli, "no-trunc");
 	size_t n = repository_len(name);
-	sw_autofree char *id = sw_asprintf("%.*s", no_trunc ? 71 : SHORT_DIGEST,
-					   no_trunc ? s->id : bare_digest(s->id));
-	sw_autofree char *full = sw_strndup(name, n), *repo = image_familiar_name(full);
+	sw_autofree char *id = sw_asprintf("%.*s", no_trunc ? FULL_ID : SHORT_DIGEST,
+					   no_trunc ? image->id : bare_digest(image->id));
+	sw_autofree char *full_name = sw_strndup(name, n), *repo = image_familiar_name(full_name);
 
-	return json_pack("{sssssssssssss{ssss}}", "Repository", n > 0 ? repo : "<none>", "Tag",
-			 name[n] == ':' ? name + n + 1 : "<none>", "ID", id, "Digest", s->digest,
-			 "CreatedSince",
-			 s->created_ms > 0 ? human_ago(s->created_ms, sw_wall_ms(), ago) : "N/A",
-			 "Size", human_size(s->size, size), "FilterOnly", "Reference",
-			 matching_reference(cli, name), "Dangling",
-			 name[n] == ':' ? "false" : "true");
+	return json_pack(
+		"{sssssssssssss{ssss}}", "Repository", n > 0 ? repo : "<none>", "Tag",
+		name[n] == ':' ? name + n + 1 : "<none>", "ID", id, "Digest", image->digest,
+		"CreatedSince",
+		image->created_ms > 0 ? human_ago(image->created_ms, sw_wall_ms(), ago) : "N/A",
+		"Size", human_size(image->size, size), "FilterOnly", "Reference",
+		matching_reference(cli, name), "Dangling", name[n] == ':' ? "false" : "true");
 }
 
 int cmd_image_ls(struct cli *cli, struct sw_error *err)
 {
 	static const char *const headers[] = {"ID", "IMAGE ID", "CreatedSince", "CREATED", NULL};
-	Pb__ImageListRequest q = PB__IMAGE_LIST_REQUEST__INIT;
+	Pb__ImageListRequest request = PB__IMAGE_LIST_REQUEST__INIT;
 	sw_automsg Pb__ImageListReply *r = NULL;
 	sw_autojson json_t *rows = json_array();
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
 	if (rc == 0)
-		rc = client_call(c, METHOD_ImageList, &q.base, &r, err);
+		rc = client_call(c, METHOD_ImageList, &request.base, &r, err);
 	for (size_t i = 0; rc == 0 && i < r->n_images; i++) {
-		const Pb__ImageSummary *s = r->images[i];
+		const Pb__ImageSummary *image = r->images[i];
 
-		if (s->n_names == 0 && is_wanted(cli, ""))
-			json_array_append_new(rows, image_row(cli, s, ""));
-		for (size_t k = 0; k < s->n_names; k++)
-			if (is_listed(s, s->names[k]) && is_wanted(cli, s->names[k]))
-				json_array_append_new(rows, image_row(cli, s, s->names[k]));
+		if (image->n_names == 0 && matches_argument(cli, ""))
+			json_array_append_new(rows, image_row(cli, image, ""));
+		for (size_t k = 0; k < image->n_names; k++)
+			if (is_listed(image, image->names[k]) &&
+			    matches_argument(cli, image->names[k]))
+				json_array_append_new(rows, image_row(cli, image, image->names[k]));
 	}
 	if (rc == 0)
 		rc = cmd_print_rows(cli, rows,
@@ -158,7 +161,8 @@ static void load_on_progress(const ProtobufCMessage *m, void *arg)
 		printf("Loaded image: %s\n", p->image->names[i]);
 }
 
-static int send_file(struct cli *cli, const char *path, const char *import_as, struct sw_error *err)
+static int send_archive(struct cli *cli, const char *path, const char *import_as,
+			struct sw_error *err)
 {
 	static const struct client_stream_ops ops = {.on_message = load_on_progress,
 						     .next = next_chunk};
@@ -187,12 +191,12 @@ static int send_file(struct cli *cli, const char *path, const char *import_as, s
 
 int cmd_image_load(struct cli *cli, struct sw_error *err)
 {
-	return send_file(cli, cli_get(cli, "input"), "", err);
+	return send_archive(cli, cli_get(cli, "input"), "", err);
 }
 
 int cmd_image_import(struct cli *cli, struct sw_error *err)
 {
-	return send_file(cli, cli->args[0], cli->args[1], err);
+	return send_archive(cli, cli->args[0], cli->args[1], err);
 }
 
 /* ---- pull, rm ---- */
@@ -215,28 +219,28 @@ static void pull_on_progress(const ProtobufCMessage *m, void *arg)
 int cmd_image_pull(struct cli *cli, struct sw_error *err)
 {
 	static const struct client_stream_ops ops = {.on_message = pull_on_progress};
-	Pb__ImagePullRequest q = PB__IMAGE_PULL_REQUEST__INIT;
+	Pb__ImagePullRequest request = PB__IMAGE_PULL_REQUEST__INIT;
 	sw_autofree char *auth = registry_auth(cli->args[0]);
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
-	q.reference = cli->args[0];
+	request.reference = cli->args[0];
 	if (auth != NULL)
-		q.auth = auth;
-	return rc != 0 ? rc : client_stream(c, METHOD_ImagePull, &q.base, &ops, cli, err);
+		request.auth = auth;
+	return rc != 0 ? rc : client_stream(c, METHOD_ImagePull, &request.base, &ops, cli, err);
 }
 
-static int image_rm_one(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
+static int remove_image(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
 {
-	Pb__ImageRef q = PB__IMAGE_REF__INIT;
+	Pb__ImageRef request = PB__IMAGE_REF__INIT;
 	sw_automsg Pb__ImageRemoveReply *r = NULL;
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
 	(void)ctx;
-	q.ref = cli->args[i];
+	request.ref = cli->args[i];
 	if (rc == 0)
-		rc = client_call(c, METHOD_ImageRemove, &q.base, &r, err);
+		rc = client_call(c, METHOD_ImageRemove, &request.base, &r, err);
 	for (size_t k = 0; rc == 0 && k < r->n_untagged; k++)
 		printf("Untagged: %s\n", r->untagged[k]);
 	for (size_t k = 0; rc == 0 && k < r->n_deleted; k++)
@@ -246,5 +250,5 @@ static int image_rm_one(struct cli *cli, size_t i, void *ctx, struct sw_error *e
 
 int cmd_image_rm(struct cli *cli, struct sw_error *err)
 {
-	return cmd_each(cli, image_rm_one, NULL, err);
+	return cmd_each(cli, remove_image, NULL, err);
 }

@@ -14,7 +14,7 @@
 
 enum { OUTPUT_MAX = 256 << 20 };
 
-/* Two forms of an object: as it is printed, and with every field, set or not. */
+/* Two JSON forms of an object: the printed one omits unset fields, and the other includes them. */
 struct forms {
 	json_t *printed, *all_fields;
 };
@@ -35,9 +35,9 @@ struct inspection {
 	struct sw_buf text;
 };
 
-static struct docker_view view_with_all_fields(const struct inspection *in)
+static struct docker_view view_with_all_fields(const struct inspection *inspection)
 {
-	struct docker_view v = in->view;
+	struct docker_view v = inspection->view;
 
 	v.all_fields = true;
 	return v;
@@ -45,24 +45,26 @@ static struct docker_view view_with_all_fields(const struct inspection *in)
 
 /* ---- finding ---- */
 
-static int load_related(struct inspection *in, Pb__Kind kind, struct sw_error *err)
+static int load_related(struct inspection *inspection, Pb__Kind kind, struct sw_error *err)
 {
-	Pb__Empty q = PB__EMPTY__INIT;
+	Pb__Empty request = PB__EMPTY__INIT;
 	int rc = 0;
 
-	if (kind == PB__KIND__KIND_NODE && in->cluster == NULL)
-		rc = cmd_call(in->cli, METHOD_ClusterGet, &q.base, &in->cluster, err);
-	in->view.cluster = in->cluster;
-	if ((kind == PB__KIND__KIND_SERVICE || kind == PB__KIND__KIND_TASK) && !in->has_networks)
-		in->has_networks = (rc = cmd_list(in->cli, PB__KIND__KIND_NETWORK,
-						  &in->view.networks, err)) == 0;
-	if (rc == 0 && kind == PB__KIND__KIND_TASK && !in->has_revisions)
-		in->has_revisions = (rc = cmd_list(in->cli, PB__KIND__KIND_REVISION,
-						   &in->view.revisions, err)) == 0;
+	if (kind == PB__KIND__KIND_NODE && inspection->cluster == NULL)
+		rc = cmd_call(inspection->cli, METHOD_ClusterGet, &request.base,
+			      &inspection->cluster, err);
+	inspection->view.cluster = inspection->cluster;
+	if ((kind == PB__KIND__KIND_SERVICE || kind == PB__KIND__KIND_TASK) &&
+	    !inspection->has_networks)
+		inspection->has_networks = (rc = cmd_list(inspection->cli, PB__KIND__KIND_NETWORK,
+							  &inspection->view.networks, err)) == 0;
+	if (rc == 0 && kind == PB__KIND__KIND_TASK && !inspection->has_revisions)
+		inspection->has_revisions = (rc = cmd_list(inspection->cli, PB__KIND__KIND_REVISION,
+							   &inspection->view.revisions, err)) == 0;
 	return rc;
 }
 
-/* As in Docker, a network lists the containers of this host, if it runs an agent. */
+/* As in Docker, a network lists its containers on this host. Does nothing if the host has no agent. */
 static void add_members(struct cli *cli, ProtobufCMessage *network, struct forms *f)
 {
 	const struct docker_view v = {.networks = {&network, 1}};
@@ -77,23 +79,25 @@ static void add_members(struct cli *cli, ProtobufCMessage *network, struct forms
 	}
 }
 
-static int find_object(struct inspection *in, Pb__Kind kind, const char *ref, struct forms *ret,
-		       struct sw_error *err)
+static int find_object(struct inspection *inspection, Pb__Kind kind, const char *ref,
+		       struct forms *ret, struct sw_error *err)
 {
-	sw_automsg ProtobufCMessage *o = NULL;
+	sw_automsg ProtobufCMessage *object = NULL;
 	struct client *c;
-	int rc = cli_client(in->cli, &c, err);
+	int rc = cli_client(inspection->cli, &c, err);
 
 	if (rc == 0)
-		rc = kind == PB__KIND__KIND_NODE ? host_node(in->cli, ref, (Pb__Node **)&o, err)
-						 : client_get(c, kind, ref, &o, err);
-	if (rc != 0 || (rc = load_related(in, kind, err)) != 0)
+		rc = kind == PB__KIND__KIND_NODE
+			     ? host_node(inspection->cli, ref, (Pb__Node **)&object, err)
+			     : client_get(c, kind, ref, &object, err);
+	if (rc != 0 || (rc = load_related(inspection, kind, err)) != 0)
 		return rc;
-	const struct docker_view all_fields = view_with_all_fields(in);
+	const struct docker_view all_fields = view_with_all_fields(inspection);
 
-	*ret = (struct forms){docker_object(o, &in->view), docker_object(o, &all_fields)};
+	*ret = (struct forms){docker_object(object, &inspection->view),
+			      docker_object(object, &all_fields)};
 	if (kind == PB__KIND__KIND_NETWORK)
-		add_members(in->cli, o, ret);
+		add_members(inspection->cli, object, ret);
 	return 0;
 }
 
@@ -144,17 +148,18 @@ static const struct {
 };
 
 /* Tries every type if `type` is NULL. */
-static int find_by_type(struct inspection *in, const char *type, const char *ref, struct forms *ret,
-			struct sw_error *err)
+static int find_by_type(struct inspection *inspection, const char *type, const char *ref,
+			struct forms *ret, struct sw_error *err)
 {
 	for (size_t i = 0; i < SW_COUNT(types); i++) {
 		int rc;
 
 		if (type != NULL ? !sw_streq(type, types[i].word)
-				 : types[i].find_local != NULL && cli_is_remote(in->cli))
+				 : types[i].find_local != NULL && cli_is_remote(inspection->cli))
 			continue;
-		rc = types[i].find_local != NULL ? types[i].find_local(in->cli, ref, ret, err)
-						 : find_object(in, types[i].kind, ref, ret, err);
+		rc = types[i].find_local != NULL
+			     ? types[i].find_local(inspection->cli, ref, ret, err)
+			     : find_object(inspection, types[i].kind, ref, ret, err);
 		if (rc != SW_ENOTFOUND || type != NULL)
 			return rc;
 	}
@@ -168,7 +173,8 @@ static int find_by_type(struct inspection *in, const char *type, const char *ref
 
 /* ---- printing ---- */
 
-static int render_one(const char *format, json_t *object, struct sw_buf *out, struct sw_error *err)
+static int render_object(const char *format, json_t *object, struct sw_buf *out,
+			 struct sw_error *err)
 {
 	sw_autojson json_t *rows = json_pack("[O]", object);
 
@@ -176,31 +182,31 @@ static int render_one(const char *format, json_t *object, struct sw_buf *out, st
 }
 
 /* As in Docker, {{json .Spec}} omits unset fields, unless the template names such a field. */
-static int render(const char *format, const struct forms *f, struct sw_buf *out,
-		  struct sw_error *err)
+static int render_forms(const char *format, const struct forms *f, struct sw_buf *out,
+			struct sw_error *err)
 {
-	if (strstr(format, "json") != NULL && render_one(format, f->printed, out, err) == 0)
+	if (strstr(format, "json") != NULL && render_object(format, f->printed, out, err) == 0)
 		return 0;
-	return render_one(format, f->all_fields, out, err);
+	return render_object(format, f->all_fields, out, err);
 }
 
-static int inspect_one(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
+static int inspect_argument(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
 {
 	sw_autofree char *word = sw_strndup(cli->command->words, strcspn(cli->command->words, " "));
 	sw_auto(forms) struct forms f = {0};
-	struct inspection *in = ctx;
-	int rc = find_by_type(in, sw_streq(word, "inspect") ? cli_get(cli, "type") : word,
+	struct inspection *inspection = ctx;
+	int rc = find_by_type(inspection, sw_streq(word, "inspect") ? cli_get(cli, "type") : word,
 			      cli->args[i], &f, err);
 
 	if (rc != 0)
 		return rc;
 	if (cmd_has_template(cli))
-		return render(cli_get(cli, "format"), &f, &in->text, err);
+		return render_forms(cli_get(cli, "format"), &f, &inspection->text, err);
 	if (cli_flag(cli, "pretty")) {
-		sw_buf_adds(&in->text, in->text.len > 0 ? "\n" : "");
-		pretty_print(word, f.printed, &in->text);
+		sw_buf_adds(&inspection->text, inspection->text.len > 0 ? "\n" : "");
+		pretty_print(word, f.printed, &inspection->text);
 	} else {
-		json_array_append(in->all, f.printed);
+		json_array_append(inspection->all, f.printed);
 	}
 	return 0;
 }
@@ -208,23 +214,23 @@ static int inspect_one(struct cli *cli, size_t i, void *ctx, struct sw_error *er
 int cmd_inspect(struct cli *cli, struct sw_error *err)
 {
 	sw_autojson json_t *all = json_array();
-	struct inspection in = {.cli = cli,
-				.view = {.with_extensions = true},
-				.all = all,
-				.text = SW_BUF_INIT(OUTPUT_MAX)};
+	struct inspection inspection = {.cli = cli,
+					.view = {.with_extensions = true},
+					.all = all,
+					.text = SW_BUF_INIT(OUTPUT_MAX)};
 	int rc;
 
 	if (cli_flag(cli, "pretty") && cli_get(cli, "format") != NULL)
 		return sw_fail(err, SW_EINVAL,
 			       "--format is incompatible with human friendly format");
-	rc = cmd_each(cli, inspect_one, &in, err);
-	fwrite(sw_buf_str(&in.text), 1, in.text.len, stdout);
+	rc = cmd_each(cli, inspect_argument, &inspection, err);
+	fwrite(sw_buf_str(&inspection.text), 1, inspection.text.len, stdout);
 	if (json_array_size(all) > 0)
 		(void)!cmd_print_inspected(cli, all, err);
-	sw_buf_fini(&in.text);
-	objects_fini(&in.view.networks);
-	objects_fini(&in.view.revisions);
-	msg_free((ProtobufCMessage *)in.cluster);
+	sw_buf_fini(&inspection.text);
+	objects_fini(&inspection.view.networks);
+	objects_fini(&inspection.view.revisions);
+	msg_free((ProtobufCMessage *)inspection.cluster);
 	return rc;
 }
 
@@ -233,7 +239,7 @@ int cmd_inspect(struct cli *cli, struct sw_error *err)
 static int print_formatted(struct cli *cli, json_t *takes_object, struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(OUTPUT_MAX);
-	int rc = render_one(cli_get(cli, "format"), takes_object, &out, err);
+	int rc = render_object(cli_get(cli, "format"), takes_object, &out, err);
 
 	json_decref(takes_object);
 	fputs(sw_buf_str(&out), stdout);
@@ -242,44 +248,46 @@ static int print_formatted(struct cli *cli, json_t *takes_object, struct sw_erro
 
 static int get_host_info(struct cli *cli, Pb__InfoReply **ret, struct sw_error *err)
 {
-	Pb__InfoRequest q = PB__INFO_REQUEST__INIT;
+	Pb__InfoRequest request = PB__INFO_REQUEST__INIT;
 
-	q.describe = true;
-	return cmd_call(cli, METHOD_Info, &q.base, ret, err);
+	request.describe = true;
+	return cmd_call(cli, METHOD_Info, &request.base, ret, err);
 }
 
 int cmd_info_formatted(struct cli *cli, struct sw_error *err)
 {
-	Pb__ImageListRequest all = PB__IMAGE_LIST_REQUEST__INIT;
+	Pb__ImageListRequest list_request = PB__IMAGE_LIST_REQUEST__INIT;
 	Pb__Empty empty = PB__EMPTY__INIT;
 	sw_automsg Pb__InfoReply *host = NULL;
 	sw_automsg Pb__ImageListReply *images = NULL;
 	sw_automsg Pb__ClusterReply *cluster = NULL;
 	sw_auto(objects) struct objects nodes = {0};
 	int rc = get_host_info(cli, &host, err);
-	json_t *j;
+	json_t *info;
 
-	if (rc != 0 || (rc = cmd_call(cli, METHOD_ImageList, &all.base, &images, err)) != 0)
+	if (rc != 0 ||
+	    (rc = cmd_call(cli, METHOD_ImageList, &list_request.base, &images, err)) != 0)
 		return rc;
 	if (host->in_cluster && host->role == PB__NODE_ROLE__MANAGER &&
 	    (rc = cmd_call(cli, METHOD_ClusterGet, &empty.base, &cluster, err)) == 0)
 		rc = cmd_list(cli, PB__KIND__KIND_NODE, &nodes, err);
-	j = docker_info(host, images->n_images, nodes.n,
-			&(struct docker_view){.cluster = cluster, .all_fields = true});
+	info = docker_info(host, images->n_images, nodes.n,
+			   &(struct docker_view){.cluster = cluster, .all_fields = true});
 	if (rc != 0)
-		map_set_text(j, "Swarm.Error", err->msg);
-	return print_formatted(cli, j, err);
+		map_set_text(info, "Swarm.Error", err->msg);
+	return print_formatted(cli, info, err);
 }
 
 int cmd_version_formatted(struct cli *cli, struct sw_error *err)
 {
 	sw_automsg Pb__InfoReply *host = NULL;
 	int rc = get_host_info(cli, &host, err);
-	json_t *j;
+	json_t *version;
 
 	if (rc != 0)
 		return rc;
-	j = json_pack("{s{ss}so}", "Client", "Version", SW_VERSION, "Server", docker_version(host));
-	map_set_text(j, "Server.APIVersion", DOCKER_API_VERSION); /* as templates spell it */
-	return print_formatted(cli, j, err);
+	version = json_pack("{s{ss}so}", "Client", "Version", SW_VERSION, "Server",
+			    docker_version(host));
+	map_set_text(version, "Server.APIVersion", DOCKER_API_VERSION); /* as templates spell it */
+	return print_formatted(cli, version, err);
 }

@@ -32,7 +32,7 @@ static int read_credentials(const struct cli *cli, char **ret_user, char **ret_p
 		return sw_fail(err, SW_EINVAL,
 			       "--password-stdin requires --username, "
 			       "and can't be combined with --password");
-	if (!piped && !isatty(0) && (*ret_user == NULL || *ret_password == NULL))
+	if (!piped && !isatty(STDIN_FILENO) && (*ret_user == NULL || *ret_password == NULL))
 		return sw_fail(err, SW_EINVAL,
 			       "no terminal to prompt on: use --username USER --password-stdin");
 	if (*ret_user == NULL)
@@ -52,21 +52,21 @@ static void wipe_string(char *s)
 }
 
 /*
- * The agent checks the credentials with the registry. Only a rejection is an error: a laptop has no agent, and other
- * nodes may reach a registry that this one can't.
+ * The agent checks the credentials with the registry. Only a rejection is an error, because this host may have
+ * no agent, and other nodes may be able to reach a registry that this one can't.
  */
 static int verify_credentials(struct cli *cli, char *host, char *auth, bool *ret_verified,
 			      struct sw_error *err)
 {
-	Pb__RegistryCheckRequest q = PB__REGISTRY_CHECK_REQUEST__INIT;
+	Pb__RegistryCheckRequest request = PB__REGISTRY_CHECK_REQUEST__INIT;
 	sw_automsg Pb__Empty *reply = NULL;
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
-	q.host = host;
-	q.auth = auth;
+	request.host = host;
+	request.auth = auth;
 	if (rc == 0)
-		rc = client_call(c, METHOD_RegistryCheck, &q.base, &reply, err);
+		rc = client_call(c, METHOD_RegistryCheck, &request.base, &reply, err);
 	*ret_verified = rc == 0;
 	return rc == SW_EAUTH ? rc : 0;
 }
@@ -102,7 +102,7 @@ int cmd_login(struct cli *cli, struct sw_error *err)
 int cmd_logout(struct cli *cli, struct sw_error *err)
 {
 	sw_autofree char *host = registry_argument(cli);
-	Pb__Ref q = PB__REF__INIT;
+	Pb__Ref request = PB__REF__INIT;
 	Pb__IdReply *r = NULL;
 	struct client *c;
 	int rc = registry_auth_save(host, NULL, err);
@@ -110,8 +110,8 @@ int cmd_logout(struct cli *cli, struct sw_error *err)
 	if (rc == 0 && cli_flag(cli, "cluster"))
 		rc = cli_client(cli, &c, err);
 	if (rc == 0 && cli_flag(cli, "cluster")) {
-		q.ref = host;
-		rc = client_call(c, METHOD_RegistryRemove, &q.base, &r, err);
+		request.ref = host;
+		rc = client_call(c, METHOD_RegistryRemove, &request.base, &r, err);
 		msg_free(r != NULL ? &r->base : NULL);
 	}
 	if (rc == 0)

@@ -1,4 +1,4 @@
-/* net check: every node probes published ports at once. Successful probes are summarized. */
+/* net check: all nodes probe the published ports concurrently. Successful probes are summarized. */
 #include "cli/cmd.h"
 
 #include "base/mem.h"
@@ -9,8 +9,8 @@
 #include <stdio.h>
 
 static const struct outcome {
-	const char *text; /* if NULL, the text is derived from the result */
-	bool good, bad;   /* both are false if the probe does not apply */
+	const char *text;    /* if NULL, the text is derived from the result */
+	bool passed, failed; /* both are false if the probe does not apply */
 } outcomes[] = {
 	[PB__PROBE_OUTCOME__PROBE_NOT_TRIED] = {"not tried: timed out", false, true},
 	[PB__PROBE_OUTCOME__PROBE_OK] = {NULL, true, false},
@@ -30,7 +30,7 @@ struct probe {
 
 /* Results of the probes of one port, or of all ports. */
 struct tally {
-	size_t good, bad, elsewhere, inconclusive, nodes;
+	size_t passed, failed, elsewhere, inconclusive, nodes;
 	uint32_t slowest_us;
 };
 
@@ -39,7 +39,7 @@ struct report {
 	json_t *rows;
 	struct probe *probes; /* results of nodes that answered, in display order */
 	size_t n_probes;
-	size_t tried, bad_probes, bad_ports, bad_nodes;
+	size_t tried, failed_probes, unprobed_ports, unresponsive_nodes;
 };
 
 /* ---- sorting ---- */
@@ -130,7 +130,7 @@ static void add_probe(struct report *r, const struct probe *p)
 {
 	sw_autofree char *ok = sw_asprintf("ok %.2f ms", (double)p->result->us / 1000);
 	const char *text = p->outcome->text != NULL ? p->outcome->text
-			   : p->outcome->good       ? ok
+			   : p->outcome->passed     ? ok
 						    : p->result->error;
 
 	add_row(r, p->port, p->from->name, p->to->name, text);
@@ -139,57 +139,58 @@ static void add_probe(struct report *r, const struct probe *p)
 /* Adds a row such as "ok on 3 nodes, slowest 0.62 ms". */
 static void add_summary(struct report *r, const Pb__NetCheckPort *port, const struct tally *t)
 {
-	const char *s = t->nodes == 1 ? "" : "s";
-	sw_autofree char *text = t->inconclusive > 0
-					 ? sw_asprintf("no refusal on %zu node%s", t->nodes, s)
-					 : sw_asprintf("ok on %zu node%s, slowest %.2f ms",
-						       t->nodes, s, (double)t->slowest_us / 1000);
+	const char *plural = t->nodes == 1 ? "" : "s";
+	sw_autofree char *text =
+		t->inconclusive > 0 ? sw_asprintf("no refusal on %zu node%s", t->nodes, plural)
+				    : sw_asprintf("ok on %zu node%s, slowest %.2f ms", t->nodes,
+						  plural, (double)t->slowest_us / 1000);
 
 	add_row(r, port, "*", "*", text);
 }
 
-static struct tally count_outcomes(const struct probe *p, size_t n)
+static struct tally count_outcomes(const struct probe *probes, size_t n)
 {
 	struct tally t = {0};
 	const Pb__NetCheckNode *last = NULL;
 
 	for (size_t i = 0; i < n; i++) {
-		t.bad += p[i].outcome->bad;
-		t.good += p[i].outcome->good;
-		t.elsewhere += !p[i].outcome->good && !p[i].outcome->bad;
-		if (!p[i].outcome->good)
+		t.failed += probes[i].outcome->failed;
+		t.passed += probes[i].outcome->passed;
+		t.elsewhere += !probes[i].outcome->passed && !probes[i].outcome->failed;
+		if (!probes[i].outcome->passed)
 			continue;
-		t.inconclusive += p[i].result->outcome == PB__PROBE_OUTCOME__PROBE_NO_REFUSAL;
-		t.nodes += p[i].to != last;
-		t.slowest_us = p[i].result->us > t.slowest_us ? p[i].result->us : t.slowest_us;
-		last = p[i].to;
+		t.inconclusive += probes[i].result->outcome == PB__PROBE_OUTCOME__PROBE_NO_REFUSAL;
+		t.nodes += probes[i].to != last;
+		t.slowest_us =
+			probes[i].result->us > t.slowest_us ? probes[i].result->us : t.slowest_us;
+		last = probes[i].to;
 	}
 	return t;
 }
 
-/* `p` holds the probes of this port. */
-static void add_port_rows(struct report *r, const Pb__NetCheckPort *port, const struct probe *p,
-			  size_t n)
+/* `probes` contains only the probes of this port. */
+static void add_port_rows(struct report *r, const Pb__NetCheckPort *port,
+			  const struct probe *probes, size_t n)
 {
 	bool all = cli_flag(r->cli, "all");
-	struct tally t = count_outcomes(p, n);
+	struct tally t = count_outcomes(probes, n);
 
-	r->tried += t.good + t.bad;
-	r->bad_probes += t.bad;
+	r->tried += t.passed + t.failed;
+	r->failed_probes += t.failed;
 	if (*port->unprobed != 0) {
-		r->bad_ports += port->fault;
+		r->unprobed_ports += port->fault;
 		add_row(r, port, "-", "-", port->unprobed);
 		return;
 	}
 	for (size_t i = 0; i < n; i++)
-		if (all || p[i].outcome->bad)
-			add_probe(r, &p[i]);
-	if (t.good == 0 && t.bad == 0) {
-		r->bad_ports++;
+		if (all || probes[i].outcome->failed)
+			add_probe(r, &probes[i]);
+	if (t.passed == 0 && t.failed == 0) {
+		r->unprobed_ports++;
 		add_row(r, port, "-", "-",
 			t.elsewhere > 0 ? "no node that answered has this address"
 					: "no node that could probe it answered");
-	} else if (t.bad == 0 && !all) {
+	} else if (t.failed == 0 && !all) {
 		add_summary(r, port, &t);
 	}
 }
@@ -202,21 +203,21 @@ static void add_node_rows(struct report *r, const Pb__NetCheckNode *n)
 		add_row(r, NULL, "-", n->name, n->firewall);
 	if (*n->error == 0)
 		return;
-	r->bad_nodes++;
+	r->unresponsive_nodes++;
 	add_row(r, NULL, n->name, "-", text);
 }
 
 static void add_all_rows(struct report *r, const Pb__NetCheckReply *reply)
 {
-	size_t at = 0;
+	size_t end = 0;
 
 	collect_probes(r, reply);
 	for (size_t i = 0; i < reply->n_ports; i++) {
-		size_t begin = at;
+		size_t begin = end;
 
-		while (at < r->n_probes && r->probes[at].port == reply->ports[i])
-			at++;
-		add_port_rows(r, reply->ports[i], r->probes + begin, at - begin);
+		while (end < r->n_probes && r->probes[end].port == reply->ports[i])
+			end++;
+		add_port_rows(r, reply->ports[i], r->probes + begin, end - begin);
 	}
 	for (size_t i = 0; i < reply->n_nodes; i++)
 		add_node_rows(r, reply->nodes[i]);
@@ -233,12 +234,12 @@ static void add_count(struct sw_buf *b, size_t n, const char *singular, const ch
 static int overall_result(const struct report *r, struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(400);
-	sw_autofree char *failed = sw_asprintf("of %zu probes failed", r->tried);
+	sw_autofree char *failed_text = sw_asprintf("of %zu probes failed", r->tried);
 	int rc = 0;
 
-	add_count(&b, r->bad_probes, failed, failed);
-	add_count(&b, r->bad_ports, "port could not be probed", "ports could not be probed");
-	add_count(&b, r->bad_nodes, "node did not answer", "nodes did not answer");
+	add_count(&b, r->failed_probes, failed_text, failed_text);
+	add_count(&b, r->unprobed_ports, "port could not be probed", "ports could not be probed");
+	add_count(&b, r->unresponsive_nodes, "node did not answer", "nodes did not answer");
 	if (b.len > 0)
 		rc = sw_fail(err, SW_EPRECOND, "%s", sw_buf_str(&b));
 	return rc;
@@ -246,16 +247,16 @@ static int overall_result(const struct report *r, struct sw_error *err)
 
 int cmd_net_check(struct cli *cli, struct sw_error *err)
 {
-	Pb__NetCheckRequest q = PB__NET_CHECK_REQUEST__INIT;
+	Pb__NetCheckRequest request = PB__NET_CHECK_REQUEST__INIT;
 	struct report r = {.cli = cli, .rows = json_array()};
 	sw_automsg Pb__NetCheckReply *reply = NULL;
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
-	q.services = cli->args;
-	q.n_services = cli->n_args;
+	request.services = cli->args;
+	request.n_services = cli->n_args;
 	if (rc == 0)
-		rc = client_call(c, METHOD_NetCheck, &q.base, &reply, err);
+		rc = client_call(c, METHOD_NetCheck, &request.base, &reply, err);
 	if (rc == 0) {
 		add_all_rows(&r, reply);
 		rc = cmd_print_rows(

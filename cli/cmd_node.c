@@ -1,4 +1,4 @@
-/* node ls, ps, update, promote, demote and rm, and the command rebalance. */
+/* The commands `node ls`, `ps`, `update`, `promote`, `demote` and `rm`, and `rebalance`. */
 #include "cli/cmd.h"
 
 #include "base/clock.h"
@@ -40,20 +40,19 @@ static const char *manager_status(const Pb__ClusterReply *r, const Pb__Node *n)
 /* Returns the ID of the node that this command runs on, or 0 if the host is not a node. */
 static uint64_t local_node_id(struct cli *cli)
 {
-	Pb__InfoRequest q = PB__INFO_REQUEST__INIT;
+	Pb__InfoRequest request = PB__INFO_REQUEST__INIT;
 	sw_automsg Pb__InfoReply *r = NULL;
 	struct client *c;
 	struct sw_error ignored;
 	uint64_t id = 0;
 
 	if (!cli_is_remote(cli) && cli_client(cli, &c, &ignored) == 0 &&
-	    client_call(c, METHOD_Info, &q.base, &r, &ignored) == 0)
+	    client_call(c, METHOD_Info, &request.base, &r, &ignored) == 0)
 		id = r->node_id;
 	return id;
 }
 
-/* The number of days until the node's certificate expires. */
-static json_t *cert_days(const Pb__Node *n)
+static json_t *days_until_cert_expiry(const Pb__Node *n)
 {
 	int64_t left = n->cert_expires_ms - sw_wall_ms();
 
@@ -79,7 +78,7 @@ static json_t *node_row(const struct cli *cli, const Pb__ClusterReply *r, uint64
 			 "ManagerStatus", manager_status(r, n), "EngineVersion",
 			 d != NULL ? d->version : "", "Name", d != NULL ? d->hostname : "", "Role",
 			 n->role == PB__NODE_ROLE__MANAGER ? "manager" : "worker", "CertDays",
-			 cert_days(n));
+			 days_until_cert_expiry(n));
 }
 
 static int by_hostname(const void *a, const void *b)
@@ -92,7 +91,7 @@ static int by_hostname(const void *a, const void *b)
 
 int cmd_node_ls(struct cli *cli, struct sw_error *err)
 {
-	Pb__Empty q = PB__EMPTY__INIT;
+	Pb__Empty request = PB__EMPTY__INIT;
 	sw_automsg Pb__ClusterReply *r = NULL;
 	sw_auto(objects) struct objects nodes = {0};
 	sw_autojson json_t *rows = json_array();
@@ -100,7 +99,7 @@ int cmd_node_ls(struct cli *cli, struct sw_error *err)
 	int rc = cli_client(cli, &c, err);
 	uint64_t local_id = rc == 0 ? local_node_id(cli) : 0;
 
-	if (rc == 0 && (rc = client_call(c, METHOD_ClusterGet, &q.base, &r, err)) == 0)
+	if (rc == 0 && (rc = client_call(c, METHOD_ClusterGet, &request.base, &r, err)) == 0)
 		rc = cmd_list(cli, PB__KIND__KIND_NODE, &nodes, err);
 	if (nodes.n > 0)
 		qsort(nodes.items, nodes.n, sizeof *nodes.items, by_hostname);
@@ -145,19 +144,20 @@ int cmd_node_ps(struct cli *cli, struct sw_error *err)
 
 static int set_labels(struct cli *cli, Pb__NodeSpec *spec, struct sw_error *err)
 {
-	const char *v;
+	const char *label;
 
-	for (size_t i = 0; (v = cli_nth(cli, "label-add", i)) != NULL; i++) {
-		size_t n = strcspn(v, "=");
-		sw_autofree char *key = sw_strndup(v, n);
+	for (size_t i = 0; (label = cli_nth(cli, "label-add", i)) != NULL; i++) {
+		size_t n = strcspn(label, "=");
+		sw_autofree char *key = sw_strndup(label, n);
 
 		if (n == 0)
-			return sw_fail(err, SW_EINVAL, "--label-add %s: expected KEY=VALUE", v);
-		msg_kv_set(&spec->labels, &spec->n_labels, key, v[n] == '=' ? v + n + 1 : "");
+			return sw_fail(err, SW_EINVAL, "--label-add %s: expected KEY=VALUE", label);
+		msg_kv_set(&spec->labels, &spec->n_labels, key,
+			   label[n] == '=' ? label + n + 1 : "");
 	}
-	for (size_t i = 0; (v = cli_nth(cli, "label-rm", i)) != NULL; i++) {
+	for (size_t i = 0; (label = cli_nth(cli, "label-rm", i)) != NULL; i++) {
 		for (size_t k = 0; k < spec->n_labels; k++) {
-			if (!sw_streq(spec->labels[k]->key, v))
+			if (!sw_streq(spec->labels[k]->key, label))
 				continue;
 			msg_free(&spec->labels[k]->base);
 			memmove(&spec->labels[k], &spec->labels[k + 1],
@@ -170,7 +170,8 @@ static int set_labels(struct cli *cli, Pb__NodeSpec *spec, struct sw_error *err)
 
 static int set_spec(struct cli *cli, Pb__NodeSpec *spec, const char *role, struct sw_error *err)
 {
-	const char *a = cli_get(cli, "availability"), *deadline = cli_get(cli, "drain-deadline");
+	const char *availability = cli_get(cli, "availability"),
+		   *deadline = cli_get(cli, "drain-deadline");
 	size_t i = 0;
 	int64_t ns;
 
@@ -179,17 +180,19 @@ static int set_spec(struct cli *cli, Pb__NodeSpec *spec, const char *role, struc
 	if (role != NULL)
 		spec->role =
 			sw_streq(role, "manager") ? PB__NODE_ROLE__MANAGER : PB__NODE_ROLE__WORKER;
-	while (a != NULL && i < SW_COUNT(availability_words) && !sw_streq(a, availability_words[i]))
+	while (availability != NULL && i < SW_COUNT(availability_words) &&
+	       !sw_streq(availability, availability_words[i]))
 		i++;
 	if (i == SW_COUNT(availability_words))
 		return sw_fail(err, SW_EINVAL,
-			       "availability \"%s\": expected active, pause or drain", a);
-	if (a != NULL) {
+			       "availability \"%s\": expected active, pause or drain",
+			       availability);
+	if (availability != NULL) {
 		spec->availability = (Pb__Availability)i;
 		spec->drain_ms = 0;
 	}
 	if (cli_flag(cli, "force"))
-		spec->drain_ms = 1;
+		spec->drain_ms = 1; /* the shortest deadline; 0 selects the default */
 	else if (deadline != NULL && (!unit_duration(deadline, &ns) || ns <= 0))
 		return sw_fail(err, SW_EINVAL,
 			       "--drain-deadline: expected a duration (5m), not \"%s\"", deadline);
@@ -200,7 +203,7 @@ static int set_spec(struct cli *cli, Pb__NodeSpec *spec, const char *role, struc
 
 static int update_node(struct cli *cli, const char *ref, const char *role, struct sw_error *err)
 {
-	Pb__NodeUpdateRequest q = PB__NODE_UPDATE_REQUEST__INIT;
+	Pb__NodeUpdateRequest request = PB__NODE_UPDATE_REQUEST__INIT;
 	sw_automsg Pb__IdReply *r = NULL;
 	sw_automsg Pb__Node *n = NULL;
 	struct client *c;
@@ -209,10 +212,10 @@ static int update_node(struct cli *cli, const char *ref, const char *role, struc
 	if (rc == 0)
 		rc = client_get(c, PB__KIND__KIND_NODE, ref, &n, err);
 	if (rc == 0 && (rc = set_spec(cli, n->spec, role, err)) == 0) {
-		q.ref = (char *)ref;
-		q.spec = n->spec;
-		q.version = n->version;
-		rc = client_call(c, METHOD_NodeUpdate, &q.base, &r, err);
+		request.ref = (char *)ref;
+		request.spec = n->spec;
+		request.version = n->version;
+		rc = client_call(c, METHOD_NodeUpdate, &request.base, &r, err);
 	}
 	return rc;
 }
@@ -221,9 +224,10 @@ static int update_node(struct cli *cli, const char *ref, const char *role, struc
  * Retries on two transient errors: a node can't be promoted until its demotion has finished, and the node's record may
  * have changed since it was read.
  */
-static int update_role(struct cli *cli, const char *ref, const char *role, struct sw_error *err)
+static int update_node_with_retry(struct cli *cli, const char *ref, const char *role,
+				  struct sw_error *err)
 {
-	uint64_t until = sw_mono_ms() + ROLE_CHANGE_TIMEOUT_MS;
+	uint64_t deadline = sw_mono_ms() + ROLE_CHANGE_TIMEOUT_MS;
 	struct sw_backoff backoff = {.first_ms = 100, .max_ms = 1000};
 	int rc;
 
@@ -232,7 +236,7 @@ static int update_role(struct cli *cli, const char *ref, const char *role, struc
 		if (rc != SW_EUNAVAIL && rc != SW_ECONFLICT)
 			break;
 		client_pause(&backoff);
-	} while (sw_mono_ms() < until);
+	} while (sw_mono_ms() < deadline);
 	return rc;
 }
 
@@ -251,15 +255,15 @@ static int warn_about_local_data(struct cli *cli, const char *ref, struct sw_err
 	if (rc == 0)
 		rc = cmd_list(cli, PB__KIND__KIND_SERVICE, &services, err);
 	for (size_t i = 0; rc == 0 && i < copies.n; i++) {
-		const Pb__VolumeCopy *v = (const Pb__VolumeCopy *)copies.items[i];
+		const Pb__VolumeCopy *copy = (const Pb__VolumeCopy *)copies.items[i];
 		bool used = false;
 
-		for (size_t k = 0; k < v->n_users; k++)
-			used |= cmd_find(&services, v->users[k]->service_id) != NULL;
-		if (used && v->node_id == n->id)
+		for (size_t k = 0; k < copy->n_users; k++)
+			used |= cmd_find(&services, copy->users[k]->service_id) != NULL;
+		if (used && copy->node_id == n->id)
 			cli_warn("%s has its data (volume %s) on this node, "
 				 "and will wait until the node is active again",
-				 v->last_user, v->name);
+				 copy->last_user, copy->name);
 	}
 	return rc;
 }
@@ -272,7 +276,7 @@ int cmd_node_update(struct cli *cli, struct sw_error *err)
 			 : 0;
 
 	if (rc == 0)
-		rc = update_role(cli, cli->args[0], cli_get(cli, "role"), err);
+		rc = update_node_with_retry(cli, cli->args[0], cli_get(cli, "role"), err);
 
 	if (rc != 0)
 		return rc;
@@ -281,9 +285,9 @@ int cmd_node_update(struct cli *cli, struct sw_error *err)
 	return cli_flag(cli, "wait") ? wait_drained(cli, cli->args[0], err) : 0;
 }
 
-static int promote_one(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
+static int promote_node(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
 {
-	int rc = update_role(cli, cli->args[i], "manager", err);
+	int rc = update_node_with_retry(cli, cli->args[i], "manager", err);
 
 	(void)ctx;
 	if (rc == 0)
@@ -293,12 +297,12 @@ static int promote_one(struct cli *cli, size_t i, void *ctx, struct sw_error *er
 
 int cmd_node_promote(struct cli *cli, struct sw_error *err)
 {
-	return cmd_each(cli, promote_one, NULL, err);
+	return cmd_each(cli, promote_node, NULL, err);
 }
 
-static int demote_one(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
+static int demote_node(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
 {
-	int rc = update_role(cli, cli->args[i], "worker", err);
+	int rc = update_node_with_retry(cli, cli->args[i], "worker", err);
 
 	(void)ctx;
 	if (rc == 0)
@@ -308,43 +312,43 @@ static int demote_one(struct cli *cli, size_t i, void *ctx, struct sw_error *err
 
 int cmd_node_demote(struct cli *cli, struct sw_error *err)
 {
-	return cmd_each(cli, demote_one, NULL, err);
+	return cmd_each(cli, demote_node, NULL, err);
 }
 
 int cmd_rebalance(struct cli *cli, struct sw_error *err)
 {
-	Pb__RebalanceRequest q = PB__REBALANCE_REQUEST__INIT;
+	Pb__RebalanceRequest request = PB__REBALANCE_REQUEST__INIT;
 	Pb__RebalanceReply *r = NULL;
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
 	if (cli->n_args == 1)
-		q.service = cli->args[0];
-	q.dry_run = cli_flag(cli, "plan");
+		request.service = cli->args[0];
+	request.dry_run = cli_flag(cli, "plan");
 	if (rc == 0)
-		rc = client_call(c, METHOD_Rebalance, &q.base, &r, err);
+		rc = client_call(c, METHOD_Rebalance, &request.base, &r, err);
 	if (rc != 0)
 		return rc;
 	for (size_t i = 0; i < r->n_moves; i++)
-		printf("%s %s\n", q.dry_run ? "would move" : "moving", r->moves[i]);
+		printf("%s %s\n", request.dry_run ? "would move" : "moving", r->moves[i]);
 	if (r->n_moves == 0)
 		printf("Nothing to move: tasks are spread evenly\n");
 	msg_free(&r->base);
 	return 0;
 }
 
-static int node_rm_one(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
+static int remove_node(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
 {
-	Pb__NodeRemoveRequest q = PB__NODE_REMOVE_REQUEST__INIT;
+	Pb__NodeRemoveRequest request = PB__NODE_REMOVE_REQUEST__INIT;
 	sw_automsg Pb__IdReply *r = NULL;
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
 	(void)ctx;
-	q.ref = cli->args[i];
-	q.force = cli_flag(cli, "force");
+	request.ref = cli->args[i];
+	request.force = cli_flag(cli, "force");
 	if (rc == 0)
-		rc = client_call(c, METHOD_NodeRemove, &q.base, &r, err);
+		rc = client_call(c, METHOD_NodeRemove, &request.base, &r, err);
 	if (rc == 0)
 		printf("%s\n", cli->args[i]);
 	return rc;
@@ -352,5 +356,5 @@ static int node_rm_one(struct cli *cli, size_t i, void *ctx, struct sw_error *er
 
 int cmd_node_rm(struct cli *cli, struct sw_error *err)
 {
-	return cmd_each(cli, node_rm_one, NULL, err);
+	return cmd_each(cli, remove_node, NULL, err);
 }

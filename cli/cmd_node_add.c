@@ -17,8 +17,8 @@
 
 enum { MAX_SOURCE = 64 * 1024, MAX_SCRIPT = 1 << 20, MAX_MANAGERS = 16, SSH_FAILED = 255 };
 
-/* Adds a space and a word that the shell takes literally. */
-static void add_word(struct sw_buf *script, const char *word)
+/* Appends a space and `word`, quoted for the shell. */
+static void add_quoted(struct sw_buf *script, const char *word)
 {
 	sw_buf_adds(script, " '");
 	for (; *word != 0; word++)
@@ -30,10 +30,10 @@ static void add_word(struct sw_buf *script, const char *word)
 }
 
 /*
- * The host gets this machine's apt source with its signing key. If there is none, the host uses its
- * own sources.
+ * Copies this machine's apt source, including its signing key, to the host. If this machine has none, the
+ * host's existing sources are used.
  */
-static int add_install(const struct cli *cli, struct sw_buf *script, struct sw_error *err)
+static int add_install_commands(const struct cli *cli, struct sw_buf *script, struct sw_error *err)
 {
 	const char *path = cli_get(cli, "apt-source");
 	sw_autofree char *source = NULL;
@@ -46,7 +46,7 @@ static int add_install(const struct cli *cli, struct sw_buf *script, struct sw_e
 		    "if ! dpkg-query -s swarm-node 2>/dev/null | grep -q 'ok installed$'; then\n");
 	if (source != NULL) {
 		sw_buf_adds(script, "printf %s");
-		add_word(script, source);
+		add_quoted(script, source);
 		sw_buf_adds(script, " >" APT_SOURCE "\n");
 	}
 	sw_buf_adds(script, "apt-get -q update\n"
@@ -56,37 +56,37 @@ static int add_install(const struct cli *cli, struct sw_buf *script, struct sw_e
 	return 0;
 }
 
-static int add_join(struct cli *cli, struct sw_buf *script, struct sw_error *err)
+static int add_join_command(struct cli *cli, struct sw_buf *script, struct sw_error *err)
 {
 	static const char *const forwarded[] = {"advertise-addr", "skip-check"};
-	Pb__JoinTokenRequest q = PB__JOIN_TOKEN_REQUEST__INIT;
+	Pb__JoinTokenRequest request = PB__JOIN_TOKEN_REQUEST__INIT;
 	sw_automsg Pb__JoinTokenReply *r = NULL;
 	const char *role = cli_get(cli, "role"), *value;
 	struct client *c;
 	int rc;
 
 	if (role != NULL && sw_streq(role, "manager"))
-		q.role = PB__NODE_ROLE__MANAGER;
+		request.role = PB__NODE_ROLE__MANAGER;
 	else if (role != NULL && !sw_streq(role, "worker"))
 		return sw_fail(err, SW_EINVAL, "--role: expected worker or manager, not \"%s\"",
 			       role);
 	if ((rc = cli_client(cli, &c, err)) != 0 ||
-	    (rc = client_call(c, METHOD_JoinTokenGet, &q.base, &r, err)) != 0)
+	    (rc = client_call(c, METHOD_JoinTokenGet, &request.base, &r, err)) != 0)
 		return rc;
 	sw_buf_adds(script, "swarmctl join --token");
-	add_word(script, r->token);
+	add_quoted(script, r->token);
 	for (size_t i = 0; i < SW_COUNT(forwarded); i++) {
 		for (size_t k = 0; (value = cli_nth(cli, forwarded[i], k)) != NULL; k++) {
 			sw_buf_addf(script, " --%s", forwarded[i]);
-			add_word(script, value);
+			add_quoted(script, value);
 		}
 	}
 	for (size_t i = 0; i < r->n_addresses && i < MAX_MANAGERS; i++)
-		add_word(script, r->addresses[i]);
+		add_quoted(script, r->addresses[i]);
 	return 0;
 }
 
-/* The script goes through standard input, which keeps the token out of ssh's command line and sudo's log. */
+/* The script is passed on standard input, which keeps the token out of ssh's command line and sudo's log. */
 static int run_over_ssh(const struct cli *cli, const char *host, const struct sw_buf *script,
 			struct sw_error *err)
 {
@@ -126,7 +126,8 @@ int cmd_node_add(struct cli *cli, struct sw_error *err)
 
 	/* The shell reads the whole group before it runs any of it. */
 	sw_buf_adds(&script, "{\nset -e\n");
-	if ((rc = add_install(cli, &script, err)) != 0 || (rc = add_join(cli, &script, err)) != 0)
+	if ((rc = add_install_commands(cli, &script, err)) != 0 ||
+	    (rc = add_join_command(cli, &script, err)) != 0)
 		return rc;
 	sw_buf_adds(&script, "\n} </dev/null\n");
 	for (size_t i = 0; rc == 0 && i < cli->n_args; i++)

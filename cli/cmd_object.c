@@ -64,40 +64,41 @@ static const struct kind *command_kind(const struct cli *cli)
 
 /* ---- ls ---- */
 
-static json_t *object_row(const struct cli *cli, Pb__Kind kind, const ProtobufCMessage *o)
+static json_t *object_row(const struct cli *cli, Pb__Kind kind, const ProtobufCMessage *object)
 {
-	const Pb__Network *x = (const Pb__Network *)o; /* all kinds begin with ID and times */
+	const Pb__Network *network =
+		(const Pb__Network *)object; /* every kind starts with the ID and timestamps */
 	char id[16], created[48], updated[48];
 	const char *name = "", *driver = "";
 	json_t *row, *labels = NULL;
 
 	switch (kind) {
 	case PB__KIND__KIND_NETWORK:
-		name = x->spec->name;
-		driver = x->spec->driver[0] != 0 ? x->spec->driver : "overlay";
-		labels = cmd_labels(x->spec->labels, x->spec->n_labels);
+		name = network->spec->name;
+		driver = network->spec->driver[0] != 0 ? network->spec->driver : "overlay";
+		labels = cmd_labels(network->spec->labels, network->spec->n_labels);
 		break;
 	case PB__KIND__KIND_SECRET:
-		name = ((const Pb__Secret *)o)->spec->name;
-		labels = cmd_labels(((const Pb__Secret *)o)->spec->labels,
-				    ((const Pb__Secret *)o)->spec->n_labels);
+		name = ((const Pb__Secret *)object)->spec->name;
+		labels = cmd_labels(((const Pb__Secret *)object)->spec->labels,
+				    ((const Pb__Secret *)object)->spec->n_labels);
 		break;
 	case PB__KIND__KIND_CONFIG:
-		name = ((const Pb__Config *)o)->spec->name;
-		labels = cmd_labels(((const Pb__Config *)o)->spec->labels,
-				    ((const Pb__Config *)o)->spec->n_labels);
+		name = ((const Pb__Config *)object)->spec->name;
+		labels = cmd_labels(((const Pb__Config *)object)->spec->labels,
+				    ((const Pb__Config *)object)->spec->n_labels);
 		break;
 	case PB__KIND__KIND_OPERATOR:
-		name = ((const Pb__Operator *)o)->name;
+		name = ((const Pb__Operator *)object)->name;
 		break;
 	default:
-		name = ((const Pb__Registry *)o)->spec->name;
+		name = ((const Pb__Registry *)object)->spec->name;
 	}
-	human_ago(x->created_ms, sw_wall_ms(), created);
-	human_ago(x->updated_ms, sw_wall_ms(), updated);
+	human_ago(network->created_ms, sw_wall_ms(), created);
+	human_ago(network->updated_ms, sw_wall_ms(), updated);
 	row = json_pack("{ssssssssssss}", "ID",
-			kind == PB__KIND__KIND_NETWORK ? cmd_id(cli, x->id, id)
-						       : cmd_quiet_id(cli, x->id, id),
+			kind == PB__KIND__KIND_NETWORK ? cmd_id(cli, network->id, id)
+						       : cmd_quiet_id(cli, network->id, id),
 			"Name", name, "Driver", driver, "Scope",
 			sw_streq(driver, "bridge") ? "local" : "swarm", "CreatedAt", created,
 			"UpdatedAt", updated);
@@ -105,7 +106,7 @@ static json_t *object_row(const struct cli *cli, Pb__Kind kind, const ProtobufCM
 	if (kind == PB__KIND__KIND_OPERATOR)
 		json_object_set_new(
 			row, "Access",
-			json_string(((const Pb__Operator *)o)->read_only ? "look" : "full"));
+			json_string(((const Pb__Operator *)object)->read_only ? "look" : "full"));
 	return row;
 }
 
@@ -115,12 +116,12 @@ static int by_object_name(const void *a, const void *b)
 			     json_string_value(json_object_get(*(json_t *const *)b, "Name")));
 }
 
-static json_t *to_json_array(json_t *const *v, size_t n)
+static json_t *to_json_array(json_t *const *items, size_t n)
 {
 	json_t *rows = json_array();
 
 	for (size_t i = 0; i < n; i++)
-		json_array_append_new(rows, v[i]);
+		json_array_append_new(rows, items[i]);
 	return rows;
 }
 
@@ -129,15 +130,15 @@ int cmd_object_ls(struct cli *cli, struct sw_error *err)
 	const struct kind *k = command_kind(cli);
 	sw_auto(objects) struct objects objects = {0};
 	int rc = cmd_list(cli, k->kind, &objects, err);
-	json_t **v = sw_new_n(json_t *, objects.n);
+	json_t **sorted = sw_new_n(json_t *, objects.n);
 	json_t *rows;
 
 	for (size_t i = 0; i < objects.n; i++)
-		v[i] = object_row(cli, k->kind, objects.items[i]);
+		sorted[i] = object_row(cli, k->kind, objects.items[i]);
 	if (objects.n > 0)
-		qsort(v, objects.n, sizeof *v, by_object_name);
-	rows = to_json_array(v, objects.n);
-	free(v);
+		qsort(sorted, objects.n, sizeof *sorted, by_object_name);
+	rows = to_json_array(sorted, objects.n);
+	free(sorted);
 	if (rc == 0)
 		rc = cmd_print_rows(cli, rows, k->columns, k->headers, err);
 	json_decref(rows);
@@ -151,17 +152,17 @@ struct removal {
 	uint64_t *ids; /* one per argument; 0 if the object could not be removed */
 };
 
-static int object_rm_one(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
+static int remove_object(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
 {
 	struct removal *r = ctx;
-	Pb__Ref q = PB__REF__INIT;
+	Pb__Ref request = PB__REF__INIT;
 	Pb__IdReply *reply = NULL;
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
-	q.ref = cli->args[i];
+	request.ref = cli->args[i];
 	if (rc == 0)
-		rc = client_call(c, r->kind->remove, &q.base, &reply, err);
+		rc = client_call(c, r->kind->remove, &request.base, &reply, err);
 	if (rc != 0)
 		return rc;
 	r->ids[i] = reply->id;
@@ -171,7 +172,7 @@ static int object_rm_one(struct cli *cli, size_t i, void *ctx, struct sw_error *
 	return 0;
 }
 
-static int await_object_gone(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
+static int await_object_removal(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
 {
 	const struct removal *r = ctx;
 	int rc = 0;
@@ -184,11 +185,11 @@ static int await_object_gone(struct cli *cli, size_t i, void *ctx, struct sw_err
 	return rc;
 }
 
-/* Removes all services first, so that their tasks stop in parallel. */
+/* Requests every removal before waiting for any, so that the services' tasks stop in parallel. */
 int cmd_object_rm(struct cli *cli, struct sw_error *err)
 {
 	struct removal r = {.kind = command_kind(cli), .ids = sw_new_n(uint64_t, cli->n_args)};
-	int rc = cmd_begin_and_await_each(cli, object_rm_one, await_object_gone, &r, err);
+	int rc = cmd_begin_and_await_each(cli, remove_object, await_object_removal, &r, err);
 
 	free(r.ids);
 	return rc;
@@ -198,13 +199,13 @@ int cmd_object_rm(struct cli *cli, struct sw_error *err)
 
 static void read_pairs(struct cli *cli, const char *option, Pb__KeyValue ***kv, size_t *n)
 {
-	const char *v;
+	const char *pair;
 
-	for (size_t i = 0; (v = cli_nth(cli, option, i)) != NULL; i++) {
-		size_t k = strcspn(v, "=");
-		sw_autofree char *key = sw_strndup(v, k);
+	for (size_t i = 0; (pair = cli_nth(cli, option, i)) != NULL; i++) {
+		size_t key_len = strcspn(pair, "=");
+		sw_autofree char *key = sw_strndup(pair, key_len);
 
-		msg_kv_set(kv, n, key, v[k] == '=' ? v + k + 1 : "");
+		msg_kv_set(kv, n, key, pair[key_len] == '=' ? pair + key_len + 1 : "");
 	}
 }
 
@@ -214,7 +215,7 @@ static int read_data(const char *path, char **ret, size_t *ret_n, struct sw_erro
 	return sw_read_file(sw_streq(path, "-") ? "/dev/stdin" : path, MAX_DATA, ret, ret_n, err);
 }
 
-static int create_object(struct cli *cli, const struct kind *k, const ProtobufCMessage *q,
+static int create_object(struct cli *cli, const struct kind *k, const ProtobufCMessage *request,
 			 struct sw_error *err)
 {
 	Pb__IdReply *r = NULL;
@@ -222,7 +223,7 @@ static int create_object(struct cli *cli, const struct kind *k, const ProtobufCM
 	int rc = cli_client(cli, &c, err);
 
 	if (rc == 0)
-		rc = client_call(c, k->create, q, &r, err);
+		rc = client_call(c, k->create, request, &r, err);
 	if (rc != 0)
 		return rc;
 	printf("%s\n", k->kind == PB__KIND__KIND_VOLUME ? cli->args[0] : sw_id(r->id).s);
@@ -232,7 +233,7 @@ static int create_object(struct cli *cli, const struct kind *k, const ProtobufCM
 
 static int create_network(struct cli *cli, const struct kind *k, struct sw_error *err)
 {
-	Pb__NetworkCreateRequest q = PB__NETWORK_CREATE_REQUEST__INIT;
+	Pb__NetworkCreateRequest request = PB__NETWORK_CREATE_REQUEST__INIT;
 	Pb__NetworkSpec *s;
 	int rc;
 
@@ -257,15 +258,15 @@ static int create_network(struct cli *cli, const struct kind *k, struct sw_error
 		msg_set_str(&ipam->gateway, cli_get(cli, "gateway"));
 		msg_add(&s->ipam, &s->n_ipam, ipam);
 	}
-	q.spec = s;
-	rc = create_object(cli, k, &q.base, err);
+	request.spec = s;
+	rc = create_object(cli, k, &request.base, err);
 	msg_free(&s->base);
 	return rc;
 }
 
 static int create_volume(struct cli *cli, const struct kind *k, struct sw_error *err)
 {
-	Pb__VolumeCreateRequest q = PB__VOLUME_CREATE_REQUEST__INIT;
+	Pb__VolumeCreateRequest request = PB__VOLUME_CREATE_REQUEST__INIT;
 	Pb__VolumeSpec *s = sw_new(Pb__VolumeSpec);
 	int rc;
 
@@ -274,8 +275,8 @@ static int create_volume(struct cli *cli, const struct kind *k, struct sw_error 
 	msg_set_str(&s->driver, cli_get(cli, "driver"));
 	read_pairs(cli, "opt", &s->driver_opts, &s->n_driver_opts);
 	read_pairs(cli, "label", &s->labels, &s->n_labels);
-	q.spec = s;
-	rc = create_object(cli, k, &q.base, err);
+	request.spec = s;
+	rc = create_object(cli, k, &request.base, err);
 	msg_free(&s->base);
 	return rc;
 }
@@ -314,7 +315,7 @@ static int create_file(struct cli *cli, const struct kind *k, struct sw_error *e
 }
 
 /* If the spec has no data, only the labels change. */
-static int change_file(struct cli *cli, const struct kind *k, Pb__SecretSpec *s,
+static int update_file(struct cli *cli, const struct kind *k, Pb__SecretSpec *s,
 		       struct sw_error *err)
 {
 	Pb__SecretUpdateRequest secret = PB__SECRET_UPDATE_REQUEST__INIT;
@@ -337,14 +338,14 @@ static int change_file(struct cli *cli, const struct kind *k, Pb__SecretSpec *s,
 
 static void remove_labels(struct cli *cli, Pb__SecretSpec *s)
 {
-	const char *v;
+	const char *key;
 
-	for (size_t i = 0; (v = cli_nth(cli, "label-rm", i)) != NULL; i++) {
-		for (size_t n = 0; n < s->n_labels; n++) {
-			if (!sw_streq(s->labels[n]->key, v))
+	for (size_t i = 0; (key = cli_nth(cli, "label-rm", i)) != NULL; i++) {
+		for (size_t k = 0; k < s->n_labels; k++) {
+			if (!sw_streq(s->labels[k]->key, key))
 				continue;
-			msg_free(&s->labels[n]->base);
-			s->labels[n] = s->labels[--s->n_labels];
+			msg_free(&s->labels[k]->base);
+			s->labels[k] = s->labels[--s->n_labels];
 			break;
 		}
 	}
@@ -363,7 +364,7 @@ int cmd_file_update(struct cli *cli, struct sw_error *err)
 		rc = client_get(c, k->kind, cli->args[0], &old, err);
 	if (rc == 0 && cli->n_args == 2)
 		rc = read_data(cli->args[1], &data, &n, err);
-	/* The managers would take empty data to mean "unchanged". */
+	/* The managers would interpret empty data as "unchanged". */
 	if (rc == 0 && cli->n_args == 2 && n == 0) {
 		rc = sw_fail(err, SW_EINVAL, "%s is empty: expected the new content of %s",
 			     sw_streq(cli->args[1], "-") ? "standard input" : cli->args[1],
@@ -377,7 +378,7 @@ int cmd_file_update(struct cli *cli, struct sw_error *err)
 			free(old->spec->data.data);
 			old->spec->data = (ProtobufCBinaryData){n, (uint8_t *)data};
 		}
-		rc = change_file(cli, k, old->spec, err);
+		rc = update_file(cli, k, old->spec, err);
 		if (data != NULL)
 			explicit_bzero(data, n);
 	}

@@ -13,7 +13,7 @@
 
 enum { SHORT_ID = 12, SHORT_COMMAND = 20 };
 
-/* `cache` holds the images by ID. A container is listed even if its image can't be read. */
+/* `cache` maps image IDs to images. A container is listed even if its image can't be read. */
 static const json_t *cached_image(struct cli *cli, const Pb__Container *c, json_t *cache)
 {
 	struct sw_error ignored;
@@ -25,7 +25,7 @@ static const json_t *cached_image(struct cli *cli, const Pb__Container *c, json_
 	return json_object_get(cache, c->image_id);
 }
 
-/* Quoting escapes line breaks, which would break the table. */
+/* Quoting escapes newlines, which would disrupt the table. */
 static char *quote_command(const char *command, bool no_trunc)
 {
 	sw_autojson json_t *text = NULL;
@@ -43,31 +43,32 @@ static char *quote_command(const char *command, bool no_trunc)
 
 static json_t *container_row(struct cli *cli, const Pb__Container *c, json_t *images)
 {
-	sw_autojson json_t *j = docker_container_summary(c, cached_image(cli, c, images),
-							 sw_wall_ms(), &(struct docker_view){0});
+	sw_autojson json_t *summary = docker_container_summary(
+		c, cached_image(cli, c, images), sw_wall_ms(), &(struct docker_view){0});
 	sw_autofree char *name = container_name(c),
 			 *image = image_without_digest(container_image(c));
 	sw_autofree char *ports =
 		cmd_ports(c->revision->ports, container_is_up(c) ? c->revision->n_ports : 0,
 			  c->assignment->task);
 	bool no_trunc = cli_flag(cli, "no-trunc");
-	sw_autofree char *command = quote_command(map_text(j, "Command"), no_trunc);
+	sw_autofree char *command = quote_command(map_text(summary, "Command"), no_trunc);
 	json_t *row = json_object();
 	char ago[48];
 
-	map_set(row, "ID", json_sprintf("%.*s", no_trunc ? -1 : SHORT_ID, map_text(j, "Id")));
+	map_set(row, "ID", json_sprintf("%.*s", no_trunc ? -1 : SHORT_ID, map_text(summary, "Id")));
 	map_set_text(row, "Image", no_trunc ? container_image(c) : image);
 	map_set_text(row, "Command", command);
 	map_set_text(row, "RunningFor",
 		     human_ago(c->assignment->task->created_ms, sw_wall_ms(), ago));
-	map_set_text(row, "State", map_text(j, "State"));
-	map_set_text(row, "Status", map_text(j, "Status"));
+	map_set_text(row, "State", map_text(summary, "State"));
+	map_set_text(row, "Status", map_text(summary, "Status"));
 	map_set_text(row, "Ports", ports);
 	map_set_text(row, "Names", name);
-	map_set(row, "LabelMap", json_incref(map_get(j, "Labels")));
+	map_set(row, "LabelMap", json_incref(map_get(summary, "Labels")));
 	map_set(row, "FilterOnly",
-		json_pack("{s[s]ssssss}", "Name", name, "ID", map_text(j, "Id"), "Status",
-			  map_text(j, "State"), "Health", map_text(j, "Health.Status")));
+		json_pack("{s[s]ssssss}", "Name", name, "ID", map_text(summary, "Id"), "Status",
+			  map_text(summary, "State"), "Health",
+			  map_text(summary, "Health.Status")));
 	return row;
 }
 

@@ -13,18 +13,18 @@ enum { RECOVER_MS = 60000 };
 
 static char *join_lost_names(const Pb__RecoverReply *r)
 {
-	char *all = sw_strdup("");
+	char *names = sw_strdup("");
 
 	for (size_t i = 0; i < r->n_lost; i++) {
-		char *more = sw_asprintf("%s%s%s", all, i == 0 ? "" : ", ", r->lost[i]);
+		char *longer = sw_asprintf("%s%s%s", names, i == 0 ? "" : ", ", r->lost[i]);
 
-		free(all);
-		all = more;
+		free(names);
+		names = longer;
 	}
-	return all;
+	return names;
 }
 
-static bool is_confirmed(const char *lost)
+static bool ask_for_confirmation(const char *lost)
 {
 	char line[16];
 
@@ -42,36 +42,36 @@ static bool is_confirmed(const char *lost)
 /* The manager restarts, and then elects itself. */
 static int wait_until_leading(struct client *c, struct sw_error *err)
 {
-	struct sw_backoff pause = {.first_ms = 50, .max_ms = 500};
-	uint64_t end = sw_mono_ms() + RECOVER_MS;
+	struct sw_backoff backoff = {.first_ms = 50, .max_ms = 500};
+	uint64_t deadline = sw_mono_ms() + RECOVER_MS;
 
 	for (;;) {
-		Pb__Empty q = PB__EMPTY__INIT;
+		Pb__Empty request = PB__EMPTY__INIT;
 		sw_automsg Pb__ClusterReply *r = NULL;
-		int rc = client_call(c, METHOD_ClusterGet, &q.base, &r, err);
+		int rc = client_call(c, METHOD_ClusterGet, &request.base, &r, err);
 
 		if (rc == 0 && r->leader_id == r->self_id && r->n_managers == 1)
 			return 0;
-		if (sw_mono_ms() > end)
+		if (sw_mono_ms() > deadline)
 			return sw_fail(err, SW_EUNAVAIL,
 				       "the manager has not become the leader after %d s: "
 				       "its log says why (journalctl -u swarm-agentd)",
 				       RECOVER_MS / 1000);
-		client_pause(&pause);
+		client_pause(&backoff);
 	}
 }
 
 int cmd_cluster_recover(struct cli *cli, struct sw_error *err)
 {
-	Pb__RecoverRequest q = PB__RECOVER_REQUEST__INIT;
-	sw_automsg Pb__RecoverReply *r = NULL, *done = NULL;
+	Pb__RecoverRequest request = PB__RECOVER_REQUEST__INIT;
+	sw_automsg Pb__RecoverReply *r = NULL, *final_reply = NULL;
 	sw_autofree char *lost = NULL;
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
-	q.look = true;
+	request.look = true;
 	if (rc == 0)
-		rc = client_call(c, METHOD_Recover, &q.base, &r, err);
+		rc = client_call(c, METHOD_Recover, &request.base, &r, err);
 	if (rc != 0)
 		return rc;
 	lost = join_lost_names(r);
@@ -82,10 +82,10 @@ int cmd_cluster_recover(struct cli *cli, struct sw_error *err)
 		       r->entry, r->term, lost);
 		return 0;
 	}
-	if (!cli_flag(cli, "force") && !is_confirmed(lost))
+	if (!cli_flag(cli, "force") && !ask_for_confirmation(lost))
 		return sw_fail(err, SW_ECANCELED, "nothing was changed");
-	q.look = false;
-	rc = client_call(c, METHOD_Recover, &q.base, &done, err);
+	request.look = false;
+	rc = client_call(c, METHOD_Recover, &request.base, &final_reply, err);
 	if (rc == 0)
 		rc = wait_until_leading(c, err);
 	if (rc == 0)

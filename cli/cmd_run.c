@@ -1,6 +1,6 @@
 /*
  * `run` starts a one-off task from an image, and `stack run` starts one from a service. The manager turns the spec into
- * a job. This command shows the job's output, exits with its status, and removes it.
+ * a job. This command shows the job's output, exits with its status, and removes the job.
  */
 #include "cli/cmd.h"
 
@@ -19,11 +19,11 @@
 struct run {
 	struct cli *cli;
 	struct client *client;
-	uint64_t service;
-	Pb__Task *task; /* the most recently received version */
-	uint64_t seen;  /* the store's index at that time */
-	bool until_end; /* wait until the task ends, not just until it runs */
-	bool done, gone, interrupted;
+	uint64_t service_id;
+	Pb__Task *task;      /* the most recently received version */
+	uint64_t task_index; /* the store index of that version */
+	bool until_end;      /* wait until the task ends, not just until it runs */
+	bool target_reached, removed, interrupted;
 };
 
 /* ---- the task ---- */
@@ -44,13 +44,13 @@ static void run_on_event(const ProtobufCMessage *m, void *arg)
 	if (e->kind == PB__KIND__KIND_TASK && e->action == PB__WATCH_EVENT__ACTION__PUT) {
 		msg_free(r->task != NULL ? &r->task->base : NULL);
 		r->task = msg_unpack(&pb__task__descriptor, e->object.data, e->object.len);
-		r->seen = e->index;
+		r->task_index = e->index;
 	} else if (e->kind == PB__KIND__KIND_SERVICE &&
 		   e->action == PB__WATCH_EVENT__ACTION__REMOVE) {
-		r->gone = true;
+		r->removed = true;
 	}
-	r->done = has_reached_target(r);
-	if (r->done || r->gone)
+	r->target_reached = has_reached_target(r);
+	if (r->target_reached || r->removed)
 		client_stop(r->client);
 }
 
@@ -67,17 +67,17 @@ static int follow_task(struct run *r, bool until_end, struct sw_error *err)
 	const struct client_stream_ops ops = {.on_message = run_on_event,
 					      .on_interrupt = run_on_interrupt};
 	Pb__Kind kinds[] = {PB__KIND__KIND_SERVICE, PB__KIND__KIND_TASK};
-	Pb__WatchRequest q = PB__WATCH_REQUEST__INIT;
+	Pb__WatchRequest request = PB__WATCH_REQUEST__INIT;
 	int rc;
 
 	r->until_end = until_end;
-	r->done = has_reached_target(r);
-	q.kinds = kinds;
-	q.n_kinds = SW_COUNT(kinds);
-	q.service_id = r->service;
-	q.snapshot = true;
-	while (!r->done && !r->gone && !r->interrupted) {
-		rc = client_stream(r->client, METHOD_Watch, &q.base, &ops, r, err);
+	r->target_reached = has_reached_target(r);
+	request.kinds = kinds;
+	request.n_kinds = SW_COUNT(kinds);
+	request.service_id = r->service_id;
+	request.snapshot = true;
+	while (!r->target_reached && !r->removed && !r->interrupted) {
+		rc = client_stream(r->client, METHOD_Watch, &request.base, &ops, r, err);
 		if (rc != 0 && !sw_code_is_retryable(rc) && rc != SW_ECANCELED)
 			return rc;
 		if (rc != 0)
@@ -108,41 +108,43 @@ static int follow_output(struct run *r, struct sw_error *err)
 {
 	const struct client_stream_ops ops = {.on_message = run_on_line,
 					      .on_interrupt = run_on_interrupt};
-	Pb__LogsRequest q = PB__LOGS_REQUEST__INIT;
+	Pb__LogsRequest request = PB__LOGS_REQUEST__INIT;
 	struct sw_id_text id = sw_id(r->task->id);
 
-	q.ref = id.s;
-	q.follow = true;
-	q.until_end = true;
-	q.tail = -1;
-	q.seen = r->seen;
-	return client_stream(r->client, METHOD_ServiceLogs, &q.base, &ops, r, err);
+	request.ref = id.s;
+	request.follow = true;
+	request.until_end = true;
+	request.tail = -1;
+	request.seen = r->task_index;
+	return client_stream(r->client, METHOD_ServiceLogs, &request.base, &ops, r, err);
 }
 
 /* ---- the command ---- */
 
-static int send_run_request(struct run *r, const Pb__ServiceRunRequest *q, struct sw_error *err)
+static int send_run_request(struct run *r, const Pb__ServiceRunRequest *request,
+			    struct sw_error *err)
 {
 	Pb__IdReply *reply = NULL;
-	int rc = client_call(r->client, METHOD_ServiceRun, &q->base, &reply, err);
+	int rc = client_call(r->client, METHOD_ServiceRun, &request->base, &reply, err);
 
 	if (rc != 0)
 		return rc;
-	r->service = reply->id;
+	r->service_id = reply->id;
 	msg_free(&reply->base);
 	return 0;
 }
 
-static int read_env_options(const struct cli *cli, Pb__ServiceRunRequest *q, struct sw_error *err)
+static int read_env_options(const struct cli *cli, Pb__ServiceRunRequest *request,
+			    struct sw_error *err)
 {
-	const char *v;
+	const char *value;
 	char *line;
 	int rc = 0;
 
-	for (size_t i = 0; rc == 0 && (v = cli_nth(cli, "env", i)) != NULL; i++) {
-		rc = env_flag(v, &line, err);
+	for (size_t i = 0; rc == 0 && (value = cli_nth(cli, "env", i)) != NULL; i++) {
+		rc = env_flag(value, &line, err);
 		if (rc == 0)
-			msg_add_str(&q->env, &q->n_env, line);
+			msg_add_str(&request->env, &request->n_env, line);
 		if (rc == 0)
 			free(line);
 	}
@@ -151,53 +153,53 @@ static int read_env_options(const struct cli *cli, Pb__ServiceRunRequest *q, str
 
 static int begin_from_service(struct run *r, struct sw_error *err)
 {
-	Pb__ServiceRunRequest q = PB__SERVICE_RUN_REQUEST__INIT;
+	Pb__ServiceRunRequest request = PB__SERVICE_RUN_REQUEST__INIT;
 	struct cli *cli = r->cli;
 	int rc;
 
-	q.ref = cli->args[0];
-	q.command = cli->args + 1;
-	q.n_command = cli->n_args - 1;
-	rc = read_env_options(cli, &q, err);
+	request.ref = cli->args[0];
+	request.command = cli->args + 1;
+	request.n_command = cli->n_args - 1;
+	rc = read_env_options(cli, &request, err);
 	if (rc == 0)
-		rc = send_run_request(r, &q, err);
-	for (size_t i = 0; i < q.n_env; i++)
-		free(q.env[i]);
-	free(q.env);
+		rc = send_run_request(r, &request, err);
+	for (size_t i = 0; i < request.n_env; i++)
+		free(request.env[i]);
+	free(request.env);
 	return rc;
 }
 
 static int begin_from_image(struct run *r, struct sw_error *err)
 {
-	Pb__ServiceRunRequest q = PB__SERVICE_RUN_REQUEST__INIT;
+	Pb__ServiceRunRequest request = PB__SERVICE_RUN_REQUEST__INIT;
 	const char *name = cli_get(r->cli, "name");
 	int rc;
 
-	q.spec = service_flags_spec();
-	msg_set_str(&q.spec->name, name != NULL ? name : "");
-	service_flags_command(q.spec, r->cli->args + 1, r->cli->n_args - 1);
-	rc = service_flags_image(q.spec, r->cli->args[0], err);
+	request.spec = service_flags_spec();
+	msg_set_str(&request.spec->name, name != NULL ? name : "");
+	service_flags_command(request.spec, r->cli->args + 1, r->cli->n_args - 1);
+	rc = service_flags_image(request.spec, r->cli->args[0], err);
 	if (rc == 0)
-		rc = service_flags_apply(r->cli, q.spec, err);
+		rc = service_flags_apply(r->cli, request.spec, err);
 	/* For a one-off task, "" removes the image's entrypoint. */
-	q.spec->task->container->entrypoint_set = cli_get(r->cli, "entrypoint") != NULL;
+	request.spec->task->container->entrypoint_set = cli_get(r->cli, "entrypoint") != NULL;
 	if (rc == 0 && cli_flag(r->cli, "with-registry-auth"))
-		rc = registry_share(r->cli, &q.spec->task->container->image, 1, err);
+		rc = registry_share(r->cli, &request.spec->task->container->image, 1, err);
 	if (rc == 0)
-		rc = send_run_request(r, &q, err);
-	msg_free(&q.spec->base);
+		rc = send_run_request(r, &request, err);
+	msg_free(&request.spec->base);
 	return rc;
 }
 
 static int remove_one_off(struct run *r, struct sw_error *err)
 {
-	Pb__Ref q = PB__REF__INIT;
+	Pb__Ref request = PB__REF__INIT;
 	sw_automsg Pb__IdReply *reply = NULL;
-	struct sw_id_text id = sw_id(r->service);
+	struct sw_id_text id = sw_id(r->service_id);
 	int rc;
 
-	q.ref = id.s;
-	rc = client_call(r->client, METHOD_ServiceRemove, &q.base, &reply, err);
+	request.ref = id.s;
+	rc = client_call(r->client, METHOD_ServiceRemove, &request.base, &reply, err);
 	return rc == SW_ENOTFOUND ? 0 : rc;
 }
 
@@ -210,7 +212,7 @@ static int task_result(struct run *r, struct sw_error *err)
 		r->cli->exit_status = EXIT_INTERRUPTED;
 		return 0;
 	}
-	if (t == NULL || r->gone)
+	if (t == NULL || r->removed)
 		return sw_fail(err, SW_EPRECOND, "the task was removed before it ended");
 	if (t->state == PB__TASK_STATE__TASK_COMPLETE)
 		return 0;
@@ -232,11 +234,11 @@ static int run_one_off(struct cli *cli, int (*begin)(struct run *r, struct sw_er
 	if (rc != 0)
 		return rc;
 	if (cli_flag(cli, "detach")) {
-		printf("%s\n", sw_id(r.service).s);
+		printf("%s\n", sw_id(r.service_id).s);
 		return 0;
 	}
 	rc = follow_task(&r, false, err);
-	if (rc == 0 && r.done && !r.interrupted)
+	if (rc == 0 && r.target_reached && !r.interrupted)
 		rc = follow_output(&r, err);
 	if (rc == 0 && !r.interrupted)
 		rc = follow_task(&r, true, err);
@@ -244,7 +246,7 @@ static int run_one_off(struct cli *cli, int (*begin)(struct run *r, struct sw_er
 		rc = task_result(&r, err);
 	if (!cli_flag(cli, "keep") && remove_one_off(&r, &remove_err) != 0)
 		fprintf(stderr, "swarmctl: the one-off service %s will be kept for an hour: %s\n",
-			sw_id(r.service).s, remove_err.msg);
+			sw_id(r.service_id).s, remove_err.msg);
 	msg_free(r.task != NULL ? &r.task->base : NULL);
 	return rc;
 }

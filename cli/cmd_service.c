@@ -149,6 +149,7 @@ static int read_mode(struct cli *cli, Pb__ServiceSpec *s, struct sw_error *err)
 			"--mode %s: expected replicated, global, replicated-job or global-job",
 			mode);
 	s->mode = (Pb__ServiceMode)i;
+	/* Replicated modes default to one replica. */
 	s->replicas = s->mode == PB__SERVICE_MODE__REPLICATED ||
 		      s->mode == PB__SERVICE_MODE__REPLICATED_JOB;
 	return 0;
@@ -175,7 +176,7 @@ static void print_warnings(const Pb__IdReply *r)
 
 int cmd_service_create(struct cli *cli, struct sw_error *err)
 {
-	Pb__ServiceCreateRequest q = PB__SERVICE_CREATE_REQUEST__INIT;
+	Pb__ServiceCreateRequest request = PB__SERVICE_CREATE_REQUEST__INIT;
 	Pb__ServiceSpec *spec = service_flags_spec();
 	Pb__IdReply *r = NULL;
 	struct client *c;
@@ -184,13 +185,13 @@ int cmd_service_create(struct cli *cli, struct sw_error *err)
 
 	if (rc == 0)
 		rc = cli_client(cli, &c, err);
-	q.spec = spec;
+	request.spec = spec;
 	if (rc == 0)
 		rc = resolve_image(cli, spec, err);
 	if (rc == 0 && cli_flag(cli, "with-registry-auth"))
 		rc = registry_share(cli, &spec->task->container->image, 1, err);
 	if (rc == 0)
-		rc = client_call(c, METHOD_ServiceCreate, &q.base, &r, err);
+		rc = client_call(c, METHOD_ServiceCreate, &request.base, &r, err);
 	msg_free(&spec->base);
 	if (rc != 0)
 		return rc;
@@ -204,25 +205,25 @@ int cmd_service_create(struct cli *cli, struct sw_error *err)
 
 /* ---- scale, update, rollback ---- */
 
-static int scale_one(struct cli *cli, size_t i, void *ids, struct sw_error *err)
+static int scale_service(struct cli *cli, size_t i, void *ids, struct sw_error *err)
 {
 	const char *arg = cli->args[i];
-	Pb__ServiceScaleRequest q = PB__SERVICE_SCALE_REQUEST__INIT;
+	Pb__ServiceScaleRequest request = PB__SERVICE_SCALE_REQUEST__INIT;
 	Pb__IdReply *r = NULL;
 	const char *eq = strchr(arg, '=');
 	sw_autofree char *ref = sw_strndup(arg, eq != NULL ? (size_t)(eq - arg) : 0);
 	struct client *c;
 	int rc;
 
-	if (eq == NULL || !sw_parse_u64(eq + 1, 1000000, &q.replicas))
+	if (eq == NULL || !sw_parse_u64(eq + 1, 1000000, &request.replicas))
 		return sw_fail(err, SW_EINVAL, "\"%s\": expected SERVICE=REPLICAS", arg);
-	q.ref = ref;
+	request.ref = ref;
 	rc = cli_client(cli, &c, err);
 	if (rc == 0)
-		rc = client_call(c, METHOD_ServiceScale, &q.base, &r, err);
+		rc = client_call(c, METHOD_ServiceScale, &request.base, &r, err);
 	if (rc != 0)
 		return rc;
-	printf("%s scaled to %llu\n", ref, (unsigned long long)q.replicas);
+	printf("%s scaled to %llu\n", ref, (unsigned long long)request.replicas);
 	fflush(stdout);
 	((uint64_t *)ids)[i] = r->id;
 	msg_free(&r->base);
@@ -232,7 +233,7 @@ static int scale_one(struct cli *cli, size_t i, void *ids, struct sw_error *err)
 int cmd_service_scale(struct cli *cli, struct sw_error *err)
 {
 	uint64_t *ids = sw_new_n(uint64_t, cli->n_args);
-	int rc = cmd_each(cli, scale_one, ids, err);
+	int rc = cmd_each(cli, scale_service, ids, err);
 
 	for (size_t i = 0; rc == 0 && !cli_flag(cli, "detach") && i < cli->n_args; i++)
 		rc = wait_converged(cli, 0, ids[i], false, err);
@@ -242,11 +243,11 @@ int cmd_service_scale(struct cli *cli, struct sw_error *err)
 
 static int read_args(struct cli *cli, Pb__ServiceSpec *s, struct sw_error *err)
 {
-	const char *v = cli_get(cli, "args");
-	char **words = v != NULL ? unit_words(v) : NULL;
+	const char *text = cli_get(cli, "args");
+	char **words = text != NULL ? unit_words(text) : NULL;
 
-	if (v != NULL && words == NULL)
-		return sw_fail(err, SW_EINVAL, "--args: a quote is not closed in \"%s\"", v);
+	if (text != NULL && words == NULL)
+		return sw_fail(err, SW_EINVAL, "--args: a quote is not closed in \"%s\"", text);
 	if (words != NULL)
 		service_flags_command(s, words, sw_strv_len(words));
 	sw_strv_free(words);
@@ -285,9 +286,9 @@ static int check_rollback(const struct cli *cli, struct sw_error *err)
 	return 0;
 }
 
-static int update_once(struct cli *cli, bool rollback, uint64_t *ret_id, struct sw_error *err)
+static int try_update(struct cli *cli, bool rollback, uint64_t *ret_id, struct sw_error *err)
 {
-	Pb__ServiceUpdateRequest q = PB__SERVICE_UPDATE_REQUEST__INIT;
+	Pb__ServiceUpdateRequest request = PB__SERVICE_UPDATE_REQUEST__INIT;
 	Pb__IdReply *r = NULL;
 	Pb__Service *s = NULL;
 	struct client *c;
@@ -302,11 +303,11 @@ static int update_once(struct cli *cli, bool rollback, uint64_t *ret_id, struct 
 	if (rc == 0 && !rollback && cli_flag(cli, "with-registry-auth"))
 		rc = registry_share(cli, &s->spec->task->container->image, 1, err);
 	if (rc == 0) {
-		q.id = *ret_id = s->id;
-		q.version = s->version;
-		q.spec = rollback ? NULL : s->spec;
-		q.rollback = rollback;
-		rc = client_call(c, METHOD_ServiceUpdate, &q.base, &r, err);
+		request.id = *ret_id = s->id;
+		request.version = s->version;
+		request.spec = rollback ? NULL : s->spec;
+		request.rollback = rollback;
+		rc = client_call(c, METHOD_ServiceUpdate, &request.base, &r, err);
 	}
 	msg_free(s != NULL ? &s->base : NULL);
 	if (rc != 0)
@@ -316,14 +317,15 @@ static int update_once(struct cli *cli, bool rollback, uint64_t *ret_id, struct 
 	return 0;
 }
 
-/* Another user, or the progress of an update, may have changed the service since it was read. */
+/* Retries on a conflict: another user or a running update may have changed the service since it was read. */
 static int update_with_retry(struct cli *cli, bool rollback, struct sw_error *err)
 {
 	struct sw_backoff backoff = {.first_ms = 50, .max_ms = 1000};
-	uint64_t id = 0, until = sw_mono_ms() + CONFLICT_RETRY_MS;
+	uint64_t id = 0, deadline = sw_mono_ms() + CONFLICT_RETRY_MS;
 	int rc;
 
-	while ((rc = update_once(cli, rollback, &id, err)) == SW_ECONFLICT && sw_mono_ms() < until)
+	while ((rc = try_update(cli, rollback, &id, err)) == SW_ECONFLICT &&
+	       sw_mono_ms() < deadline)
 		client_pause(&backoff);
 	if (rc != 0)
 		return rc;
@@ -414,18 +416,19 @@ static void logs_on_interrupt(void *arg)
 	client_stop(l->client);
 }
 
-static int logs_request(struct cli *cli, Pb__LogsRequest *q, struct sw_error *err)
+static int fill_logs_request(struct cli *cli, Pb__LogsRequest *request, struct sw_error *err)
 {
 	const char *tail = cli_get(cli, "tail"), *since = cli_get(cli, "since");
 
-	q->ref = cli->args[0];
-	q->is_stack = sw_after(cli->command->words, "stack") != NULL;
-	q->follow = cli_flag(cli, "follow");
-	q->tail = -1;
-	if (tail != NULL && !sw_streq(tail, "all") && !sw_parse_i64(tail, 0, 1 << 30, &q->tail))
+	request->ref = cli->args[0];
+	request->is_stack = sw_after(cli->command->words, "stack") != NULL;
+	request->follow = cli_flag(cli, "follow");
+	request->tail = -1;
+	if (tail != NULL && !sw_streq(tail, "all") &&
+	    !sw_parse_i64(tail, 0, 1 << 30, &request->tail))
 		return sw_fail(err, SW_EINVAL, "--tail: expected a number or all, not \"%s\"",
 			       tail);
-	if (since != NULL && human_time(since, sw_wall_ms(), &q->since_ms, err) != 0)
+	if (since != NULL && human_time(since, sw_wall_ms(), &request->since_ms, err) != 0)
 		return sw_wrap(err, "--since");
 	return 0;
 }
@@ -434,22 +437,22 @@ int cmd_service_logs(struct cli *cli, struct sw_error *err)
 {
 	const struct client_stream_ops ops = {.on_message = logs_on_line,
 					      .on_interrupt = logs_on_interrupt};
-	Pb__LogsRequest q = PB__LOGS_REQUEST__INIT;
+	Pb__LogsRequest request = PB__LOGS_REQUEST__INIT;
 	struct logs l = {.cli = cli};
 	struct sw_id_text task;
 	uint64_t id;
-	int rc = logs_request(cli, &q, err);
+	int rc = fill_logs_request(cli, &request, err);
 
-	if (!q.is_stack && host_task_of(cli, q.ref, &id)) {
+	if (!request.is_stack && host_task_of(cli, request.ref, &id)) {
 		task = sw_id(id);
-		q.ref = task.s;
+		request.ref = task.s;
 		l.is_container = true;
 	}
 
 	if (rc == 0)
 		rc = cli_client(cli, &l.client, err);
 	if (rc == 0)
-		rc = client_stream(l.client, METHOD_ServiceLogs, &q.base, &ops, &l, err);
+		rc = client_stream(l.client, METHOD_ServiceLogs, &request.base, &ops, &l, err);
 	end_open_line(&l);
 	if (l.interrupted)
 		cli->exit_status = EXIT_INTERRUPTED;

@@ -16,38 +16,39 @@
 
 enum { MAX_ATTEMPTS = 8 };
 
-static int change_history(Pb__Cluster *c, const char *s, struct sw_error *err)
+static int change_history(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
 	int64_t n;
 
-	if (!sw_parse_i64(s, -1, INT32_MAX, &n))
+	if (!sw_parse_i64(value, -1, INT32_MAX, &n))
 		return sw_fail(err, SW_EINVAL,
-			       "expected a number of tasks, or -1 for all, not \"%s\"", s);
+			       "expected a number of tasks, or -1 for all, not \"%s\"", value);
 	c->task_history_limit = (int32_t)n;
 	return 0;
 }
 
-static int read_ms(const char *s, uint64_t *ret, struct sw_error *err)
+static int read_ms(const char *value, uint64_t *ret, struct sw_error *err)
 {
 	int64_t ns;
 
-	if (!unit_duration(s, &ns) || ns <= 0)
-		return sw_fail(err, SW_EINVAL, "expected a duration (5s, 2160h), not \"%s\"", s);
+	if (!unit_duration(value, &ns) || ns <= 0)
+		return sw_fail(err, SW_EINVAL, "expected a duration (5s, 2160h), not \"%s\"",
+			       value);
 	*ret = unit_ms(ns);
 	return 0;
 }
 
-static int change_heartbeat(Pb__Cluster *c, const char *s, struct sw_error *err)
+static int change_heartbeat(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
-	return read_ms(s, &c->heartbeat_ms, err);
+	return read_ms(value, &c->heartbeat_ms, err);
 }
 
-static int change_expiry(Pb__Cluster *c, const char *s, struct sw_error *err)
+static int change_expiry(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
-	return read_ms(s, &c->node_cert_ms, err);
+	return read_ms(value, &c->node_cert_ms, err);
 }
 
-static int change_placement(Pb__Cluster *c, const char *s, struct sw_error *err)
+static int change_placement(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
 	static const char *const words[] = {
 		[PB__PLACEMENT_STRATEGY__PLACEMENT_SPREAD] = "spread",
@@ -55,64 +56,64 @@ static int change_placement(Pb__Cluster *c, const char *s, struct sw_error *err)
 	};
 
 	for (size_t i = 0; i < SW_COUNT(words); i++) {
-		if (sw_streq(s, words[i])) {
+		if (sw_streq(value, words[i])) {
 			c->placement = (Pb__PlacementStrategy)i;
 			return 0;
 		}
 	}
-	return sw_fail(err, SW_EINVAL, "expected spread or binpack, not \"%s\"", s);
+	return sw_fail(err, SW_EINVAL, "expected spread or binpack, not \"%s\"", value);
 }
 
-static size_t find_pool(const Pb__Cluster *c, const char *s)
+static size_t find_pool(const Pb__Cluster *c, const char *value)
 {
 	size_t i = 0;
 
-	while (i < c->n_address_pools && !sw_streq(c->address_pools[i], s))
+	while (i < c->n_address_pools && !sw_streq(c->address_pools[i], value))
 		i++;
 	return i;
 }
 
-static int add_pool(Pb__Cluster *c, const char *s, struct sw_error *err)
+static int add_pool(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
 	(void)err;
-	if (find_pool(c, s) == c->n_address_pools)
-		msg_add_str(&c->address_pools, &c->n_address_pools, s);
+	if (find_pool(c, value) == c->n_address_pools)
+		msg_add_str(&c->address_pools, &c->n_address_pools, value);
 	return 0;
 }
 
-static int remove_pool(Pb__Cluster *c, const char *s, struct sw_error *err)
+static int remove_pool(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
-	size_t i = find_pool(c, s);
+	size_t i = find_pool(c, value);
 
 	if (i == c->n_address_pools)
-		return sw_fail(err, SW_ENOTFOUND, "the cluster has no address pool \"%s\"", s);
+		return sw_fail(err, SW_ENOTFOUND, "the cluster has no address pool \"%s\"", value);
 	free(c->address_pools[i]);
 	memmove(&c->address_pools[i], &c->address_pools[i + 1],
 		(--c->n_address_pools - i) * sizeof *c->address_pools);
 	return 0;
 }
 
-static int change_level(Pb__Cluster *c, const char *s, struct sw_error *err)
+static int change_level(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
-	if (sw_streq(s, "now") && c->next_level == 0)
+	if (sw_streq(value, "now") && c->next_level == 0)
 		return sw_fail(
 			err, SW_EPRECOND,
 			"the cluster has level %s, and no higher one that all nodes support: "
 			"swarmctl cluster inspect lists the older nodes",
 			level_text(level_of_cluster(c)).s);
-	if (sw_streq(s, "now"))
+	if (sw_streq(value, "now"))
 		c->level = c->next_level;
-	else if (sw_streq(s, "hold") || sw_streq(s, "auto"))
-		c->level_held = sw_streq(s, "hold");
+	else if (sw_streq(value, "hold") || sw_streq(value, "auto"))
+		c->level_held = sw_streq(value, "hold");
 	else
-		return sw_fail(err, SW_EINVAL, "expected auto, now or hold, not \"%s\"", s);
+		return sw_fail(err, SW_EINVAL, "expected auto, now or hold, not \"%s\"", value);
 	return 0;
 }
 
-static int change_autolock(Pb__Cluster *c, const char *s, struct sw_error *err)
+static int change_autolock(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
 	(void)err;
-	c->autolock = !sw_streq(s, "false");
+	c->autolock = !sw_streq(value, "false");
 	return 0;
 }
 
@@ -127,9 +128,7 @@ static int remove_webhook(Pb__Cluster *c, const char *url, struct sw_error *err)
 	return 0;
 }
 
-/*
- * Adding a webhook again replaces its filter, and loses none of the events that are queued for it.
- */
+/* Re-adding a webhook replaces its filter but keeps its queued events. */
 static int add_webhook(Pb__Cluster *c, const char *url, struct sw_error *err)
 {
 	size_t i = cluster_find_webhook(c, url);
@@ -143,10 +142,10 @@ static int add_webhook(Pb__Cluster *c, const char *url, struct sw_error *err)
 }
 
 /* Applies to the webhook that was just added. */
-static int filter_webhook(Pb__Cluster *c, const char *s, struct sw_error *err)
+static int filter_webhook(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
 	Pb__Webhook *w = c->webhooks[c->n_webhooks - 1];
-	sw_autostrv char **events = sw_strv_split(s, ',');
+	sw_autostrv char **events = sw_strv_split(value, ',');
 
 	(void)err;
 	for (char **e = events; *e != NULL; e++)
@@ -193,11 +192,11 @@ static int apply_options(const struct cli *cli, Pb__Cluster *c, struct sw_error 
 static int read_cluster(struct cli *cli, struct client **ret_client, Pb__ClusterReply **ret,
 			struct sw_error *err)
 {
-	Pb__Empty q = PB__EMPTY__INIT;
+	Pb__Empty request = PB__EMPTY__INIT;
 	int rc = cli_client(cli, ret_client, err);
 
 	if (rc == 0)
-		rc = client_call(*ret_client, METHOD_ClusterGet, &q.base, ret, err);
+		rc = client_call(*ret_client, METHOD_ClusterGet, &request.base, ret, err);
 	if (rc == 0 && (*ret)->cluster == NULL)
 		rc = sw_fail(err, SW_EUNAVAIL, "the cluster is not initialized yet");
 	return rc;
@@ -205,7 +204,7 @@ static int read_cluster(struct cli *cli, struct client **ret_client, Pb__Cluster
 
 static int try_update(struct cli *cli, struct sw_error *err)
 {
-	Pb__ClusterUpdateRequest q = PB__CLUSTER_UPDATE_REQUEST__INIT;
+	Pb__ClusterUpdateRequest request = PB__CLUSTER_UPDATE_REQUEST__INIT;
 	sw_automsg Pb__ClusterReply *current = NULL;
 	sw_automsg Pb__IdReply *r = NULL;
 	struct client *c;
@@ -214,8 +213,8 @@ static int try_update(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = apply_options(cli, current->cluster, err);
 	if (rc == 0) {
-		q.cluster = current->cluster;
-		rc = client_call(c, METHOD_ClusterUpdate, &q.base, &r, err);
+		request.cluster = current->cluster;
+		rc = client_call(c, METHOD_ClusterUpdate, &request.base, &r, err);
 	}
 	return rc;
 }
@@ -259,15 +258,15 @@ int cmd_update(struct cli *cli, struct sw_error *err)
 	return cli_flag(cli, "autolock") ? cmd_unlock_key(cli, err) : 0;
 }
 
-/* Describes the cluster, including the nodes that keep the cluster's level from rising. */
+/* Describes the cluster, including the nodes that prevent its level from being raised. */
 static json_t *describe_cluster(const Pb__ClusterReply *r, bool all_fields)
 {
-	json_t *o = describe_object(&r->cluster->base, all_fields), *older = json_array();
+	json_t *object = describe_object(&r->cluster->base, all_fields), *older = json_array();
 
 	for (size_t i = 0; i < r->n_older; i++)
 		json_array_append_new(older, json_string(r->older[i]));
-	json_object_set_new(o, "OlderNodes", older);
-	return o;
+	json_object_set_new(object, "OlderNodes", older);
+	return object;
 }
 
 int cmd_cluster_inspect(struct cli *cli, struct sw_error *err)

@@ -16,31 +16,31 @@
 #include <stdio.h>
 #include <unistd.h>
 
-/* All values of an option that can be repeated; the caller frees the array. */
+/* Returns all values of a repeatable option. The caller frees the array. */
 static const char **option_values(struct cli *cli, const char *option, size_t *ret_n)
 {
-	const char **v;
+	const char **values;
 
 	for (*ret_n = 0; cli_nth(cli, option, *ret_n) != NULL;)
 		++*ret_n;
-	v = sw_new_n(const char *, *ret_n + 1);
+	values = sw_new_n(const char *, *ret_n + 1);
 	for (size_t i = 0; i < *ret_n; i++)
-		v[i] = cli_nth(cli, option, i);
-	return v;
+		values[i] = cli_nth(cli, option, i);
+	return values;
 }
 
-static int load_stack(struct cli *cli, struct compose_options *o, struct compose_result *ret,
+static int load_stack(struct cli *cli, struct compose_options *options, struct compose_result *ret,
 		      struct sw_error *err)
 {
-	sw_autofree const char **file_names = option_values(cli, "compose-file", &o->n_files);
-	sw_autofree const char **env_files = option_values(cli, "env-file", &o->n_env_files);
-	sw_autofree const char **profiles = option_values(cli, "profile", &o->n_profiles);
+	sw_autofree const char **file_names = option_values(cli, "compose-file", &options->n_files);
+	sw_autofree const char **env_files = option_values(cli, "env-file", &options->n_env_files);
+	sw_autofree const char **profiles = option_values(cli, "profile", &options->n_profiles);
 	int rc;
 
-	o->files = file_names;
-	o->env_files = env_files;
-	o->profiles = profiles;
-	rc = compose_load(o, ret);
+	options->files = file_names;
+	options->env_files = env_files;
+	options->profiles = profiles;
+	rc = compose_load(options, ret);
 	fputs(ret->diagnostics, stderr);
 	if (rc == 0)
 		return 0;
@@ -49,20 +49,20 @@ static int load_stack(struct cli *cli, struct compose_options *o, struct compose
 }
 
 /* Adds the position in the stack file to the manager's error, which only names the object. */
-static int send_apply(struct client *c, const Pb__StackApplyRequest *q,
+static int send_apply(struct client *c, const Pb__StackApplyRequest *request,
 		      const struct compose_result *loaded, Pb__StackApplyReply **ret,
 		      struct sw_error *err)
 {
-	int rc = client_call(c, METHOD_StackApply, &q->base, ret, err);
+	int rc = client_call(c, METHOD_StackApply, &request->base, ret, err);
 	const char *place = rc != 0 ? compose_place_of(loaded, err->msg) : NULL;
 
 	return place != NULL ? sw_wrap(err, "%s", place) : rc;
 }
 
-static void print_each(const char *what, char *const *list, size_t n)
+static void print_names(const char *verb, char *const *list, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
-		printf("%s %s\n", what, list[i]);
+		printf("%s %s\n", verb, list[i]);
 }
 
 static void print_reply(const struct cli *cli, const Pb__StackApplyReply *r)
@@ -71,9 +71,9 @@ static void print_reply(const struct cli *cli, const Pb__StackApplyReply *r)
 		cli_warn("%s", r->warnings[i]);
 	if (cli_flag(cli, "quiet"))
 		return;
-	print_each("Creating", r->created, r->n_created);
-	print_each("Updating", r->updated, r->n_updated);
-	print_each("Removing", r->removed, r->n_removed);
+	print_names("Creating", r->created, r->n_created);
+	print_names("Updating", r->updated, r->n_updated);
+	print_names("Removing", r->removed, r->n_removed);
 	if (!r->changed)
 		printf("No changes: the stack matches the file (generation %llu)\n",
 		       (unsigned long long)r->generation);
@@ -110,13 +110,13 @@ static void print_plan(const Pb__StackApplyReply *r)
 
 int cmd_stack_plan(struct cli *cli, struct sw_error *err)
 {
-	struct compose_options o = {.name = cli->args[0]};
+	struct compose_options options = {.name = cli->args[0]};
 	sw_auto(compose_result) struct compose_result loaded = {0};
 	enum resolve_when when;
-	Pb__StackApplyRequest q = PB__STACK_APPLY_REQUEST__INIT;
+	Pb__StackApplyRequest request = PB__STACK_APPLY_REQUEST__INIT;
 	Pb__StackApplyReply *r = NULL;
 	struct client *c;
-	int rc = load_stack(cli, &o, &loaded, err);
+	int rc = load_stack(cli, &options, &loaded, err);
 
 	if (rc == 0)
 		rc = resolve_when(cli_get(cli, "resolve-image"), &when, err);
@@ -125,10 +125,10 @@ int cmd_stack_plan(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = cli_client(cli, &c, err);
 	if (rc == 0) {
-		q.spec = loaded.spec;
-		q.prune = cli_flag(cli, "prune");
-		q.dry_run = true;
-		rc = send_apply(c, &q, &loaded, &r, err);
+		request.spec = loaded.spec;
+		request.prune = cli_flag(cli, "prune");
+		request.dry_run = true;
+		rc = send_apply(c, &request, &loaded, &r, err);
 	}
 	if (rc == 0) {
 		print_plan(r);
@@ -139,30 +139,31 @@ int cmd_stack_plan(struct cli *cli, struct sw_error *err)
 
 int cmd_stack_rollback(struct cli *cli, struct sw_error *err)
 {
-	Pb__StackRollbackRequest q = PB__STACK_ROLLBACK_REQUEST__INIT;
+	Pb__StackRollbackRequest request = PB__STACK_ROLLBACK_REQUEST__INIT;
 	Pb__StackApplyReply *r = NULL;
 	bool plan = cli_flag(cli, "plan");
 	struct client *c;
-	uint64_t stack;
+	uint64_t stack_id;
 	int rc = cli_client(cli, &c, err);
 
-	q.ref = cli->args[0];
-	q.dry_run = plan;
+	request.ref = cli->args[0];
+	request.dry_run = plan;
 	if (rc == 0 && cli->n_args == 2 &&
-	    (!sw_parse_u64(cli->args[1], INT64_MAX, &q.generation) || q.generation == 0))
+	    (!sw_parse_u64(cli->args[1], INT64_MAX, &request.generation) ||
+	     request.generation == 0))
 		rc = sw_fail(err, SW_EINVAL, "generation \"%s\": expected a positive number",
 			     cli->args[1]);
 	if (rc == 0)
-		rc = client_call(c, METHOD_StackRollback, &q.base, &r, err);
+		rc = client_call(c, METHOD_StackRollback, &request.base, &r, err);
 	if (rc != 0)
 		return rc;
 	if (plan)
 		print_plan(r);
 	else
 		print_reply(cli, r);
-	stack = r->stack_id;
+	stack_id = r->stack_id;
 	msg_free(&r->base);
-	return plan || cli_flag(cli, "detach") ? 0 : wait_converged(cli, stack, 0, false, err);
+	return plan || cli_flag(cli, "detach") ? 0 : wait_converged(cli, stack_id, 0, false, err);
 }
 
 static int share_credentials(struct cli *cli, const Pb__StackSpec *s, struct sw_error *err)
@@ -176,16 +177,16 @@ static int share_credentials(struct cli *cli, const Pb__StackSpec *s, struct sw_
 
 int cmd_stack_deploy(struct cli *cli, struct sw_error *err)
 {
-	struct compose_options o = {.name = cli->args[0], .builds = cli_flag(cli, "build")};
+	struct compose_options options = {.name = cli->args[0], .builds = cli_flag(cli, "build")};
 	struct compose_result loaded = {0};
-	Pb__StackApplyRequest q = PB__STACK_APPLY_REQUEST__INIT;
+	Pb__StackApplyRequest request = PB__STACK_APPLY_REQUEST__INIT;
 	Pb__StackApplyReply *r = NULL;
 	enum resolve_when when;
 	struct rpc_channel *manager;
 	uv_loop_t *loop;
 	struct client *c;
-	uint64_t stack = 0;
-	int rc = load_stack(cli, &o, &loaded, err);
+	uint64_t stack_id = 0;
+	int rc = load_stack(cli, &options, &loaded, err);
 
 	if (rc == 0)
 		rc = resolve_when(cli_get(cli, "resolve-image"), &when, err);
@@ -193,32 +194,32 @@ int cmd_stack_deploy(struct cli *cli, struct sw_error *err)
 		rc = cli_client(cli, &c, err);
 	if (rc == 0)
 		rc = client_open(c, &manager, &loop, err); /* fail before a long build */
-	if (rc == 0 && o.builds)
+	if (rc == 0 && options.builds)
 		rc = build_stack(cli, &loaded, err);
 	if (rc == 0)
 		rc = resolve_stack(cli, &loaded, when, err);
 	if (rc == 0 && cli_flag(cli, "with-registry-auth"))
 		rc = share_credentials(cli, loaded.spec, err);
 	if (rc == 0) {
-		q.spec = loaded.spec;
-		q.prune = cli_flag(cli, "prune");
-		rc = send_apply(c, &q, &loaded, &r, err);
+		request.spec = loaded.spec;
+		request.prune = cli_flag(cli, "prune");
+		rc = send_apply(c, &request, &loaded, &r, err);
 	}
 	if (rc == 0) {
 		print_reply(cli, r);
-		stack = r->stack_id;
+		stack_id = r->stack_id;
 		msg_free(&r->base);
 	}
 	compose_result_fini(&loaded);
 	if (rc != 0 || cli_flag(cli, "detach"))
 		return rc;
-	return wait_converged(cli, stack, 0, false, err);
+	return wait_converged(cli, stack_id, 0, false, err);
 }
 
 int cmd_stack_config(struct cli *cli, struct sw_error *err)
 {
 	const char *format = cli_get(cli, "format");
-	struct compose_options o = {
+	struct compose_options options = {
 		.no_interpolation = cli_flag(cli, "skip-interpolation"),
 		.config_only = true,
 		.config = format != NULL && sw_streq(format, "json") ? COMPOSE_JSON : COMPOSE_YAML,
@@ -229,7 +230,7 @@ int cmd_stack_config(struct cli *cli, struct sw_error *err)
 	if (format != NULL && !sw_streq(format, "json") && !sw_streq(format, "yaml"))
 		return sw_fail(err, SW_EINVAL, "--format: expected yaml or json, not \"%s\"",
 			       format);
-	rc = load_stack(cli, &o, &loaded, err);
+	rc = load_stack(cli, &options, &loaded, err);
 	if (rc == 0)
 		fputs(loaded.config, stdout);
 	return rc;
@@ -346,11 +347,11 @@ int cmd_stack_services(struct cli *cli, struct sw_error *err)
 	return rc;
 }
 
-static int stack_rm_one(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
+static int remove_stack(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
 {
 	uint64_t *ids = ctx;
 	const char *ref = cli->args[i];
-	Pb__Ref q = PB__REF__INIT;
+	Pb__Ref request = PB__REF__INIT;
 	Pb__StackRemoveReply *r = NULL;
 	Pb__Stack *s = NULL;
 	struct client *c;
@@ -360,13 +361,13 @@ static int stack_rm_one(struct cli *cli, size_t i, void *ctx, struct sw_error *e
 		fprintf(stderr, "Nothing found in stack: %s\n", ref);
 		return 0;
 	}
-	q.ref = (char *)ref;
+	request.ref = (char *)ref;
 	if (rc == 0)
 		rc = cli_client(cli, &c, err);
 	if (rc == 0)
-		rc = client_call(c, METHOD_StackRemove, &q.base, &r, err);
+		rc = client_call(c, METHOD_StackRemove, &request.base, &r, err);
 	if (rc == 0) {
-		print_each("Removing", r->removed, r->n_removed);
+		print_names("Removing", r->removed, r->n_removed);
 		fflush(stdout);
 		msg_free(&r->base);
 		ids[i] = s->id;
@@ -375,7 +376,7 @@ static int stack_rm_one(struct cli *cli, size_t i, void *ctx, struct sw_error *e
 	return rc;
 }
 
-static int await_stack_gone(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
+static int await_stack_removal(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
 {
 	const uint64_t *ids = ctx;
 
@@ -388,5 +389,5 @@ int cmd_stack_rm(struct cli *cli, struct sw_error *err)
 {
 	sw_autofree uint64_t *ids = sw_new_n(uint64_t, cli->n_args);
 
-	return cmd_begin_and_await_each(cli, stack_rm_one, await_stack_gone, ids, err);
+	return cmd_begin_and_await_each(cli, remove_stack, await_stack_removal, ids, err);
 }

@@ -8,7 +8,7 @@
 
 #include <stdio.h>
 
-enum { LINE_BYTES = 1024, OUTPUT_MS = 2000 };
+enum { LINE_BYTES = 1024, LOGS_TIMEOUT_MS = 2000 };
 
 /* Sanitizes the text, because parts of it come from nodes and containers. */
 static void print_line(const char *prefix, const char *text)
@@ -31,38 +31,38 @@ static void status_on_log_line(const ProtobufCMessage *m, void *arg)
 	}
 }
 
-static void print_alert(struct client *c, const Pb__Need *need, int64_t now_ms)
+static void print_alert(struct client *c, const Pb__Need *alert, int64_t now_ms)
 {
 	static const struct client_stream_ops ops = {.on_message = status_on_log_line,
-						     .deadline_ms = OUTPUT_MS};
+						     .deadline_ms = LOGS_TIMEOUT_MS};
 	Pb__LogsRequest logs = PB__LOGS_REQUEST__INIT;
-	struct sw_id_text task = sw_id(need->task_id);
+	struct sw_id_text task = sw_id(alert->task_id);
 	struct sw_error ignored;
 	char ago[48];
 
-	print_line("\n", need->title);
-	for (size_t i = 0; i < need->n_details; i++)
-		print_line("  ", need->details[i]);
+	print_line("\n", alert->title);
+	for (size_t i = 0; i < alert->n_details; i++)
+		print_line("  ", alert->details[i]);
 	logs.ref = task.s;
 	logs.tail = 1;
-	if (need->task_id != 0)
+	if (alert->task_id != 0)
 		(void)!client_stream(c, METHOD_ServiceLogs, &logs.base, &ops, NULL, &ignored);
-	if (need->since_ms != 0)
-		print_line("  Since: ", human_ago(need->since_ms, now_ms, ago));
-	if (need->command[0] != 0)
-		print_line("  Next: ", need->command);
+	if (alert->since_ms != 0)
+		print_line("  Since: ", human_ago(alert->since_ms, now_ms, ago));
+	if (alert->command[0] != 0)
+		print_line("  Next: ", alert->command);
 }
 
 int cmd_status(struct cli *cli, struct sw_error *err)
 {
-	Pb__OverviewRequest q = PB__OVERVIEW_REQUEST__INIT;
+	Pb__OverviewRequest request = PB__OVERVIEW_REQUEST__INIT;
 	sw_automsg Pb__OverviewReply *r = NULL;
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
-	q.once = true;
+	request.once = true;
 	if (rc == 0)
-		rc = client_call(c, METHOD_Overview, &q.base, &r, err);
+		rc = client_call(c, METHOD_Overview, &request.base, &r, err);
 	if (rc != 0)
 		return rc;
 	print_line("", r->headline);

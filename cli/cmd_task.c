@@ -12,6 +12,8 @@
 
 #include <ctype.h>
 
+enum { SHORT_ERROR = 30, MAX_ERROR = 480 }; /* in bytes, without and with --no-trunc */
+
 static char *task_name(const Pb__Task *t, const Pb__Service *s)
 {
 	const char *name = s != NULL ? s->spec->name : "?";
@@ -28,20 +30,20 @@ struct line {
 static int by_name_then_age(const void *a, const void *b)
 {
 	const struct line *x = a, *y = b;
-	int d = human_compare(x->name, y->name);
+	int order = human_compare(x->name, y->name);
 
-	if (d != 0)
-		return d;
+	if (order != 0)
+		return order;
 	return (x->task->created_ms < y->task->created_ms) -
 	       (x->task->created_ms > y->task->created_ms);
 }
 
 static char *capitalize(const char *s)
 {
-	char *c = sw_strdup(s);
+	char *copy = sw_strdup(s);
 
-	c[0] = (char)toupper((unsigned char)c[0]);
-	return c;
+	copy[0] = (char)toupper((unsigned char)copy[0]);
+	return copy;
 }
 
 static char *image_text(const struct cli *cli, const Pb__Revision *r)
@@ -59,14 +61,14 @@ static char *error_text(const struct cli *cli, const Pb__Task *t)
 					   ((t->state != PB__TASK_STATE__TASK_RUNNING ||
 					     t->desired > PB__TASK_STATE__TASK_RUNNING) &&
 					    t->state != PB__TASK_STATE__TASK_SHUTDOWN));
-	bool cut = strlen(t->message) > 30 && !cli_flag(cli, "no-trunc");
-	int n = (int)strnlen(t->message, cut ? 29 : 480);
+	bool truncated = strlen(t->message) > SHORT_ERROR && !cli_flag(cli, "no-trunc");
+	int n = (int)strnlen(t->message, truncated ? SHORT_ERROR - 1 : MAX_ERROR);
 
 	if (!show)
 		return sw_strdup("");
 	while (n > 0 && (t->message[n] & 0xc0) == 0x80) /* inside a UTF-8 character */
 		n--;
-	return sw_asprintf("\"%.*s%s\"", n, t->message, cut ? "…" : "");
+	return sw_asprintf("\"%.*s%s\"", n, t->message, truncated ? "…" : "");
 }
 
 static const char *health_text(const Pb__Task *t)
@@ -89,11 +91,11 @@ static char *state_text(const Pb__Task *t)
 			   health[0] != 0 ? " (" : "", health, health[0] != 0 ? ")" : "");
 }
 
-static json_t *task_row(const struct cli *cli, const struct line *l, bool history,
+static json_t *task_row(const struct cli *cli, const struct line *l, bool is_older,
 			const Pb__Revision *r, const Pb__Node *n)
 {
 	char id[16];
-	sw_autofree char *name = sw_asprintf("%s%s", history ? " \\_ " : "", l->name);
+	sw_autofree char *name = sw_asprintf("%s%s", is_older ? " \\_ " : "", l->name);
 	sw_autofree char *desired = capitalize(task_state_of(l->task->desired)->name);
 	sw_autofree char *current = state_text(l->task);
 	sw_autofree char *error = error_text(cli, l->task);
@@ -135,9 +137,9 @@ int cmd_print_tasks(struct cli *cli, const struct objects *tasks, struct sw_erro
 	qsort(lines, n, sizeof *lines, by_name_then_age);
 	for (size_t i = 0; i < n; i++) {
 		const Pb__Task *t = lines[i].task;
-		bool history = is_table && i > 0 && sw_streq(lines[i].name, lines[i - 1].name);
+		bool is_older = is_table && i > 0 && sw_streq(lines[i].name, lines[i - 1].name);
 
-		json_array_append_new(rows, task_row(cli, &lines[i], history,
+		json_array_append_new(rows, task_row(cli, &lines[i], is_older,
 						     cmd_find(&revisions, t->revision_id),
 						     cmd_find(&nodes, t->node_id)));
 	}

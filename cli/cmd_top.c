@@ -81,11 +81,11 @@ static int check_name(const char *word, const Pb__UsageReply *r, struct sw_error
 
 /* ---- sorting ---- */
 
-static double sort_key(const struct row *r, const char *by)
+static double sort_key(const struct row *r, const char *order)
 {
-	if (sw_streq(by, "memory"))
+	if (sw_streq(order, "memory"))
 		return (double)r->task->memory;
-	if (sw_streq(by, "net"))
+	if (sw_streq(order, "net"))
 		return (double)(r->task->received + r->task->sent);
 	return r->cpu;
 }
@@ -93,11 +93,11 @@ static double sort_key(const struct row *r, const char *by)
 static int compare_rows(const void *a, const void *b, void *arg)
 {
 	const struct row *x = a, *y = b;
-	const char *by = arg;
-	double p = sort_key(x, by), q = sort_key(y, by);
+	const char *order = arg;
+	double key_x = sort_key(x, order), key_y = sort_key(y, order);
 
-	if (!sw_streq(by, "name") && (p < q || q < p))
-		return p < q ? 1 : -1;
+	if (!sw_streq(order, "name") && (key_x < key_y || key_y < key_x))
+		return key_x < key_y ? 1 : -1;
 	return human_compare(x->task->name, y->task->name);
 }
 
@@ -128,27 +128,27 @@ static int print_usage_table(struct cli *cli, const Pb__UsageReply *before,
 	static const char *const headers[] = {"CPUPerc",     "CPU %",        "MemUsage",
 					      "MEM / LIMIT", "MemPerc",      "MEM %",
 					      "NetIO",       "NET IN / OUT", NULL};
-	const char *by = cli_get(cli, "sort") != NULL ? cli_get(cli, "sort") : "cpu";
+	const char *order = cli_get(cli, "sort") != NULL ? cli_get(cli, "sort") : "cpu";
 	sw_autofree struct row *rows = NULL;
 	sw_autojson json_t *list = json_array();
 	size_t n = 0, cap = 0;
 	int rc;
 
 	for (size_t i = 0; i < now->n_nodes; i++) {
-		const Pb__NodeUsage *u = now->nodes[i];
+		const Pb__NodeUsage *node = now->nodes[i];
 
-		if (*u->error != 0)
-			fprintf(stderr, "node %s %s\n", u->node, u->error);
-		for (size_t k = 0; k < u->n_tasks; k++) {
-			if (!is_selected(cli, u, u->tasks[k]))
+		if (*node->error != 0)
+			fprintf(stderr, "node %s %s\n", node->node, node->error);
+		for (size_t k = 0; k < node->n_tasks; k++) {
+			if (!is_selected(cli, node, node->tasks[k]))
 				continue;
 			sw_grow(rows, cap, n + 1);
-			rows[n++] =
-				(struct row){u, u->tasks[k], cpu_percent(before, u, u->tasks[k])};
+			rows[n++] = (struct row){node, node->tasks[k],
+						 cpu_percent(before, node, node->tasks[k])};
 		}
 	}
 	if (n > 0)
-		qsort_r(rows, n, sizeof *rows, compare_rows, (void *)by);
+		qsort_r(rows, n, sizeof *rows, compare_rows, (void *)order);
 	for (size_t i = 0; i < n; i++)
 		json_array_append_new(list, row_to_json(cli, &rows[i]));
 	rc = cmd_print_rows(cli, list,
@@ -164,15 +164,15 @@ static int print_usage_table(struct cli *cli, const Pb__UsageReply *before,
 static int check_top_options(const struct cli *cli, int64_t *ret_interval_ms, struct sw_error *err)
 {
 	static const char *const orders[] = {"cpu", "memory", "net", "name"};
-	const char *by = cli_get(cli, "sort"), *interval = cli_get(cli, "interval");
+	const char *order = cli_get(cli, "sort"), *interval = cli_get(cli, "interval");
 	int64_t ns = 2000000000;
-	bool known = by == NULL;
+	bool known = order == NULL;
 
-	for (size_t i = 0; by != NULL && i < SW_COUNT(orders); i++)
-		known |= sw_streq(by, orders[i]);
+	for (size_t i = 0; order != NULL && i < SW_COUNT(orders); i++)
+		known |= sw_streq(order, orders[i]);
 	if (!known)
 		return sw_fail(err, SW_EINVAL,
-			       "--sort: expected cpu, memory, net or name, not \"%s\"", by);
+			       "--sort: expected cpu, memory, net or name, not \"%s\"", order);
 	if (interval != NULL &&
 	    (!unit_duration(interval, &ns) || ns < 100000000 || ns > 3600 * 1000000000LL))
 		return sw_fail(err, SW_EINVAL,
@@ -184,22 +184,22 @@ static int check_top_options(const struct cli *cli, int64_t *ret_interval_ms, st
 
 int cmd_top(struct cli *cli, struct sw_error *err)
 {
-	Pb__UsageRequest q = PB__USAGE_REQUEST__INIT;
+	Pb__UsageRequest request = PB__USAGE_REQUEST__INIT;
 	Pb__UsageReply *before = NULL, *now = NULL;
 	struct client *c;
 	int64_t interval_ms = 0;
-	bool live = !cli_flag(cli, "no-stream") && isatty(1);
+	bool live = !cli_flag(cli, "no-stream") && isatty(STDOUT_FILENO);
 	int rc = check_top_options(cli, &interval_ms, err);
 
 	if (rc == 0)
 		rc = cli_client(cli, &c, err);
 	if (rc == 0)
-		rc = client_call(c, METHOD_Usage, &q.base, &before, err);
+		rc = client_call(c, METHOD_Usage, &request.base, &before, err);
 	for (size_t i = 0; rc == 0 && i < cli->n_args; i++)
 		rc = check_name(cli->args[i], before, err);
 	for (useconds_t ms = FIRST_INTERVAL_MS; rc == 0; ms = (useconds_t)interval_ms) {
 		usleep(ms * 1000); /* usage is measured over this interval */
-		rc = client_call(c, METHOD_Usage, &q.base, &now, err);
+		rc = client_call(c, METHOD_Usage, &request.base, &now, err);
 		if (rc != 0)
 			break;
 		if (live)

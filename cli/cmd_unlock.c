@@ -11,7 +11,7 @@
 int cmd_unlock(struct cli *cli, struct sw_error *err)
 {
 	Pb__InfoRequest info_request = PB__INFO_REQUEST__INIT;
-	Pb__UnlockRequest q = PB__UNLOCK_REQUEST__INIT;
+	Pb__UnlockRequest request = PB__UNLOCK_REQUEST__INIT;
 	sw_automsg Pb__InfoReply *info = NULL;
 	sw_automsg Pb__UnlockReply *r = NULL;
 	struct client *c;
@@ -24,29 +24,29 @@ int cmd_unlock(struct cli *cli, struct sw_error *err)
 		return sw_fail(err, SW_EPRECOND, "%s",
 			       info->in_cluster ? "swarm is not locked"
 						: "this node is not part of a swarm");
-	if ((rc = terminal_ask("Enter unlock key", true, &q.key, err)) != 0)
+	if ((rc = terminal_ask("Enter unlock key", true, &request.key, err)) != 0)
 		return rc;
-	rc = client_call(c, METHOD_ClusterUnlock, &q.base, &r, err);
-	passphrase_free(q.key);
+	rc = client_call(c, METHOD_ClusterUnlock, &request.base, &r, err);
+	passphrase_free(request.key);
 	return rc;
 }
 
 int cmd_unlock_key(struct cli *cli, struct sw_error *err)
 {
-	Pb__UnlockKeyRequest q = PB__UNLOCK_KEY_REQUEST__INIT;
+	Pb__UnlockKeyRequest request = PB__UNLOCK_KEY_REQUEST__INIT;
 	sw_automsg Pb__UnlockKeyReply *r = NULL;
 	struct client *c;
 	int rc;
 
-	q.rotate = cli_flag(cli, "rotate");
+	request.rotate = cli_flag(cli, "rotate");
 	if ((rc = cli_client(cli, &c, err)) != 0 ||
-	    (rc = client_call(c, METHOD_UnlockKeyGet, &q.base, &r, err)) != 0)
+	    (rc = client_call(c, METHOD_UnlockKeyGet, &request.base, &r, err)) != 0)
 		return rc;
 	if (cli_flag(cli, "quiet")) {
 		printf("%s\n", r->key);
 		return 0;
 	}
-	if (q.rotate)
+	if (request.rotate)
 		printf("Successfully rotated manager unlock key.\n"
 		       "Keep the old key for managers that are down or locked now.\n\n");
 	printf("To unlock a swarm manager after it restarts, run the `swarmctl unlock`\n"

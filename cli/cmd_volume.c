@@ -1,6 +1,6 @@
 /*
- * Volume commands. The cluster knows the volumes that were created with `volume create`, and each
- * node knows its local ones. ls, rm and prune cover both kinds.
+ * Volume commands. The cluster stores the volumes that were created with `volume create`, and each
+ * node tracks its local ones. ls, rm and prune cover both kinds.
  */
 #include "cli/cmd.h"
 
@@ -40,14 +40,14 @@ static struct volume *find_or_add_volume(struct sw_strmap *all, const char *name
 
 static int query_volumes(struct cli *cli, char **remove, Pb__UsageReply **ret, struct sw_error *err)
 {
-	Pb__VolumesRequest q = PB__VOLUMES_REQUEST__INIT;
+	Pb__VolumesRequest request = PB__VOLUMES_REQUEST__INIT;
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
-	q.remove = remove;
-	q.n_remove = sw_strv_len(remove);
+	request.remove = remove;
+	request.n_remove = sw_strv_len(remove);
 	if (rc == 0)
-		rc = client_call(c, METHOD_Volumes, &q.base, ret, err);
+		rc = client_call(c, METHOD_Volumes, &request.base, ret, err);
 	for (size_t i = 0; rc == 0 && i < (*ret)->n_nodes; i++)
 		if (*(*ret)->nodes[i]->error != 0)
 			fprintf(stderr, "node %s %s\n", (*ret)->nodes[i]->node,
@@ -68,12 +68,12 @@ static void collect_volumes(struct sw_strmap *all, const Pb__UsageReply *r)
 		}
 }
 
-static json_t *join_words(char *const *v)
+static json_t *join_words(char *const *words)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(1 << 20);
 
-	for (size_t i = 0; v != NULL && v[i] != NULL; i++)
-		sw_buf_addf(&b, "%s%s", i > 0 ? ", " : "", v[i]);
+	for (size_t i = 0; words != NULL && words[i] != NULL; i++)
+		sw_buf_addf(&b, "%s%s", i > 0 ? ", " : "", words[i]);
 	return json_string(sw_buf_str(&b));
 }
 
@@ -124,23 +124,23 @@ int cmd_volume_ls(struct cli *cli, struct sw_error *err)
 static json_t *inspect_node(const Pb__NodeUsage *n, const Pb__VolumeUsage *u,
 			    const struct objects *copies)
 {
-	json_t *users = json_array(), *j;
+	json_t *users = json_array(), *object;
 	char time[32];
 
 	for (size_t i = 0; i < u->n_users; i++)
 		json_array_append_new(users, json_string(u->users[i]));
-	j = json_pack("{ss, ss, so}", "Node", n->node, "Mountpoint", u->mountpoint, "UsedBy",
-		      users);
+	object = json_pack("{ss, ss, so}", "Node", n->node, "Mountpoint", u->mountpoint, "UsedBy",
+			   users);
 	for (size_t i = 0; i < copies->n; i++) {
 		const Pb__VolumeCopy *c = (const Pb__VolumeCopy *)copies->items[i];
 
 		if (c->node_id != n->node_id || !sw_streq(c->name, u->name))
 			continue;
-		json_object_set_new(j, "LastUsedBy", json_string(c->last_user));
-		json_object_set_new(j, "LastStartedAt",
+		json_object_set_new(object, "LastUsedBy", json_string(c->last_user));
+		json_object_set_new(object, "LastStartedAt",
 				    json_string(sw_time_rfc3339(c->used_ms, time)));
 	}
-	return j;
+	return object;
 }
 
 /* Returns Docker's fields plus the nodes that have the volume. Mountpoint is that of the first node. */
@@ -148,7 +148,7 @@ static json_t *inspect_volume(const char *name, const struct objects *declared,
 			      const Pb__UsageReply *r, const struct objects *copies)
 {
 	const Pb__VolumeSpec *spec = NULL;
-	json_t *nodes = json_array(), *j;
+	json_t *nodes = json_array(), *object;
 
 	for (size_t i = 0; i < declared->n; i++)
 		if (sw_streq(((const Pb__Volume *)declared->items[i])->spec->name, name))
@@ -163,13 +163,14 @@ static json_t *inspect_volume(const char *name, const struct objects *declared,
 		json_decref(nodes);
 		return NULL;
 	}
-	j = json_pack(
+	object = json_pack(
 		"{ss, ss, ss, so, so}", "Name", name, "Driver", "local", "Scope", "local", "Labels",
 		spec != NULL ? cmd_labels(spec->labels, spec->n_labels) : json_object(), "Options",
 		spec != NULL ? cmd_labels(spec->driver_opts, spec->n_driver_opts) : json_object());
-	json_object_set(j, "Mountpoint", json_object_get(json_array_get(nodes, 0), "Mountpoint"));
-	json_object_set_new(j, "Nodes", nodes);
-	return j;
+	json_object_set(object, "Mountpoint",
+			json_object_get(json_array_get(nodes, 0), "Mountpoint"));
+	json_object_set_new(object, "Nodes", nodes);
+	return object;
 }
 
 int cmd_volume_inspect(struct cli *cli, struct sw_error *err)
@@ -184,29 +185,29 @@ int cmd_volume_inspect(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = query_volumes(cli, NULL, &r, err);
 	for (size_t i = 0; rc == 0 && i < cli->n_args; i++) {
-		json_t *j = inspect_volume(cli->args[i], &declared, r, &copies);
+		json_t *object = inspect_volume(cli->args[i], &declared, r, &copies);
 
-		if (j == NULL)
+		if (object == NULL)
 			rc = sw_fail(err, SW_ENOTFOUND, "no such volume: %s", cli->args[i]);
 		else
-			json_array_append_new(all, j);
+			json_array_append_new(all, object);
 	}
 	if (rc == 0)
 		rc = cmd_print_inspected(cli, all, err);
 	return rc;
 }
 
-static int forget_one(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
+static int forget_volume(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
 {
-	Pb__Ref q = PB__REF__INIT;
+	Pb__Ref request = PB__REF__INIT;
 	sw_automsg Pb__IdReply *r = NULL;
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
 	(void)ctx;
-	q.ref = cli->args[i];
+	request.ref = cli->args[i];
 	if (rc == 0)
-		rc = client_call(c, METHOD_VolumeForget, &q.base, &r, err);
+		rc = client_call(c, METHOD_VolumeForget, &request.base, &r, err);
 	if (rc == 0)
 		printf("%s\n", cli->args[i]);
 	return rc;
@@ -214,12 +215,12 @@ static int forget_one(struct cli *cli, size_t i, void *ctx, struct sw_error *err
 
 int cmd_volume_forget(struct cli *cli, struct sw_error *err)
 {
-	return cmd_each(cli, forget_one, NULL, err);
+	return cmd_each(cli, forget_volume, NULL, err);
 }
 
 /* ---- rm ---- */
 
-enum { RELEASE_MS = 10000 };
+enum { RELEASE_TIMEOUT_MS = 10000 };
 
 static int check_unused(const Pb__UsageReply *r, const char *name, bool *ret_found,
 			struct sw_error *err)
@@ -250,21 +251,21 @@ static int first_error(const Pb__UsageReply *r, struct sw_error *err)
 	return 0;
 }
 
-static int volume_rm_one(struct cli *cli, size_t i, void *before, struct sw_error *err)
+static int remove_volume(struct cli *cli, size_t i, void *before, struct sw_error *err)
 {
 	char *name = cli->args[i], *names[] = {name, NULL};
 	sw_automsg Pb__UsageReply *after = NULL;
-	Pb__Ref q = PB__REF__INIT;
+	Pb__Ref request = PB__REF__INIT;
 	sw_automsg Pb__IdReply *id = NULL;
 	struct client *c;
 	bool found = false;
 	int rc = check_unused(before, name, &found, err);
 
-	q.ref = name;
+	request.ref = name;
 	if (rc == 0)
 		rc = cli_client(cli, &c, err);
 	if (rc == 0)
-		rc = client_call(c, METHOD_VolumeRemove, &q.base, &id, err);
+		rc = client_call(c, METHOD_VolumeRemove, &request.base, &id, err);
 	if (rc == SW_ENOTFOUND && found)
 		rc = 0; /* the volume exists only on nodes */
 	if (rc == SW_ENOTFOUND && cli_flag(cli, "force"))
@@ -291,21 +292,24 @@ static bool is_any_releasing(const struct cli *cli, const Pb__UsageReply *r)
 	return false;
 }
 
-/* `stack rm` returns when its tasks have stopped. Nodes remove the containers a moment later, so this waits for them. */
+/*
+ * Waits for the volumes to be released first: `stack rm` returns once the tasks have stopped, but the nodes
+ * remove the containers a moment later.
+ */
 int cmd_volume_rm(struct cli *cli, struct sw_error *err)
 {
-	uint64_t until = sw_mono_ms() + RELEASE_MS;
+	uint64_t deadline = sw_mono_ms() + RELEASE_TIMEOUT_MS;
 	struct sw_backoff backoff = {.first_ms = 20, .max_ms = 1000};
 	sw_automsg Pb__UsageReply *before = NULL;
 	int rc;
 
 	while ((rc = query_volumes(cli, NULL, &before, err)) == 0 &&
-	       is_any_releasing(cli, before) && sw_mono_ms() < until) {
+	       is_any_releasing(cli, before) && sw_mono_ms() < deadline) {
 		msg_free(&take_ptr(&before)->base);
 		client_pause(&backoff);
 	}
 	if (rc == 0)
-		rc = cmd_each(cli, volume_rm_one, before, err);
+		rc = cmd_each(cli, remove_volume, before, err);
 	return rc;
 }
 

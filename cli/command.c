@@ -88,7 +88,7 @@ static void flush_buffer(struct sw_buf *b, FILE *f)
 	sw_buf_fini(b);
 }
 
-/* A pipe whose reader has left, as with `swarmctl node ls | head -1`, is not an error. */
+/* A pipe whose reader has exited, as with `swarmctl node ls | head -1`, is not an error. */
 static int check_output(struct sw_error *err)
 {
 	struct stat st;
@@ -99,7 +99,7 @@ static int check_output(struct sw_error *err)
 	return sw_fail(err, SW_EIO, "standard output could not be written");
 }
 
-/* Polling standard input makes it non-blocking, also for the programs that read it after us. */
+/* Restores the flags of standard input: polling makes it non-blocking, which would affect later readers. */
 static int run_command(const struct command *c, struct cli *cli, struct sw_error *err)
 {
 	int flags = fcntl(STDIN_FILENO, F_GETFL), rc = c->run(cli, err);
@@ -134,29 +134,29 @@ static int usage_error(const struct sw_error *err, const struct command *c)
 
 static int handle_unknown_command(int argc, char **argv)
 {
-	struct sw_buf b = SW_BUF_INIT(MAX_HELP);
+	struct sw_buf out = SW_BUF_INIT(MAX_HELP);
 	const char *advice = synonyms_advise_command(argc, argv);
 	struct sw_error err;
-	int words;
+	int n_words;
 
 	if (argc == 0 || argv[0][0] == '-' || sw_streq(argv[0], "help")) {
 		const struct command *c =
-			argc > 1 ? cli_find_command(argc - 1, argv + 1, &words) : NULL;
+			argc > 1 ? cli_find_command(argc - 1, argv + 1, &n_words) : NULL;
 
-		if (c != NULL || argc < 2 || !cli_help_group(argv[1], &b))
-			cli_help(c, &b);
-		flush_buffer(&b, stdout);
+		if (c != NULL || argc < 2 || !cli_help_group(argv[1], &out))
+			cli_help(c, &out);
+		flush_buffer(&out, stdout);
 		return 0;
 	}
 	if (advice != NULL) {
 		sw_fail(&err, SW_EINVAL, "this Docker command is not supported: %s", advice);
 		return usage_error(&err, NULL);
 	}
-	if (cli_help_group(argv[0], &b)) {
+	if (cli_help_group(argv[0], &out)) {
 		bool wants_help =
 			argc > 1 && (sw_streq(argv[1], "--help") || sw_streq(argv[1], "-h"));
 
-		flush_buffer(&b, argc == 1 || wants_help ? stdout : stderr);
+		flush_buffer(&out, argc == 1 || wants_help ? stdout : stderr);
 		if (argc == 1 || wants_help)
 			return 0;
 		sw_fail(&err, SW_EINVAL, "no such command: %s %s", argv[0], argv[1]);
@@ -168,18 +168,18 @@ static int handle_unknown_command(int argc, char **argv)
 
 int cli_main(int argc, char **argv)
 {
-	struct sw_buf b = SW_BUF_INIT(MAX_HELP);
+	struct sw_buf out = SW_BUF_INIT(MAX_HELP);
 	struct sw_error err = {0};
 	struct cli cli = {0};
 	sw_autostrv char **line = NULL;
-	int n_leading, words, rc;
-	const struct command *c;
+	int n_leading, n_words, rc;
+	const struct command *command;
 
 	argc--;
 	argv++;
 	if (argc > 0 && sw_streq(argv[0], "__complete")) {
-		cli_complete(argc - 1, argv + 1, &b);
-		flush_buffer(&b, stdout);
+		cli_complete(argc - 1, argv + 1, &out);
+		flush_buffer(&out, stdout);
 		return 0;
 	}
 	n_leading = argc > 0 && sw_streq(argv[argc - 1], "--version")
@@ -191,25 +191,25 @@ int cli_main(int argc, char **argv)
 	}
 	line = synonyms_apply(argc - n_leading, argv + n_leading);
 	argc = (int)sw_strv_len(line);
-	c = cli_find_command(argc, line, &words);
-	if (c == NULL) {
+	command = cli_find_command(argc, line, &n_words);
+	if (command == NULL) {
 		cli_fini(&cli);
 		return handle_unknown_command(argc, line);
 	}
-	if (cli_parse(&cli, c, argc - words, line + words, &err) != 0) {
+	if (cli_parse(&cli, command, argc - n_words, line + n_words, &err) != 0) {
 		cli_fini(&cli);
-		return usage_error(&err, c);
+		return usage_error(&err, command);
 	}
 	if (cli_flag(&cli, "help")) {
-		cli_help(c, &b);
-		flush_buffer(&b, stdout);
+		cli_help(command, &out);
+		flush_buffer(&out, stdout);
 		cli_fini(&cli);
 		return 0;
 	}
 	/* An invalid --timeout must be refused before the command changes anything. */
 	rc = wait_timeout(&cli, &(uint64_t){0}, &err);
 	if (rc == 0)
-		rc = run_command(c, &cli, &err);
+		rc = run_command(command, &cli, &err);
 	fflush(stdout);
 	if (rc == 0)
 		rc = check_output(&err);

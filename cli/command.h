@@ -1,4 +1,4 @@
-/** The command line: one table of commands is the basis for parsing, help and completion. */
+/** The command line. A single table of commands drives parsing, help and completion. */
 #pragma once
 
 #include "base/buf.h"
@@ -73,7 +73,7 @@ void cli_print_error(const struct cli *cli, const struct sw_error *err);
 void cli_warn(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
 /** Redirects this thread's warnings to the file, or back to standard error if `to` is NULL. */
 void cli_redirect_warnings(FILE *to);
-/** The context in use: --context, SWARM_CONTEXT, or the choice of `context use`. "" is this host. */
+/** Returns the context selected by --context, SWARM_CONTEXT or `context use`. "" means this host. */
 const char *cli_context(struct cli *cli);
 /** Creates the client, without connecting. */
 int cli_client(struct cli *cli, struct client **ret, struct sw_error *err) SW_MUST_CHECK;
@@ -82,7 +82,7 @@ int cli_client(struct cli *cli, struct client **ret, struct sw_error *err) SW_MU
 bool cli_is_remote(struct cli *cli);
 
 /* ---- parse.c ---- */
-/** The number of words that options take up before the command. */
+/** Returns the number of arguments that precede the command, i.e. the options and their values. */
 int cli_count_leading(int argc, char **argv);
 /** If the arguments begin with `words`, returns the number of words; otherwise 0. */
 int cli_match_words(const char *words, int argc, char **argv);
@@ -97,9 +97,9 @@ void cli_help(const struct command *c, struct sw_buf *out);
  * Lists the commands that begin with this word, as for "swarmctl node". Returns false if there are none.
  */
 bool cli_help_group(const char *word, struct sw_buf *out);
-/** The manual page, in troff. */
+/** Appends the manual page in troff format. */
 void cli_manual(struct sw_buf *out);
-/** The completion script of a shell, or NULL. */
+/** Returns the completion script for `shell`, or NULL if the shell is not supported. */
 const char *cli_completion(const char *shell);
 /** Appends the completion candidates for the last word, one per line. */
 void cli_complete(int argc, char **argv, struct sw_buf *out);

@@ -56,10 +56,11 @@
 
 #define OPTIONS(...) ((const struct cli_option[]){__VA_ARGS__, {0}})
 
-#define UPDATE_FILE                                                                       \
+#define FILE_UPDATE_OPTIONS                                                               \
 	OPTIONS({"label-add", 0, "KEY=VALUE", "Add or update a label (can be repeated)"}, \
 		{"label-rm", 0, "KEY", "Remove a label (can be repeated)"})
-#define CREATE_FILE OPTIONS(LABEL, {"template-driver", 0, "NAME", "Template driver: golang"})
+#define FILE_CREATE_OPTIONS \
+	OPTIONS(LABEL, {"template-driver", 0, "NAME", "Template driver: golang"})
 
 #define LIST OPTIONS(FILTER, FORMAT, QUIET, NO_TRUNC)
 /* The list options of objects that have no ID to shorten. */
@@ -217,9 +218,14 @@ static const struct cli_option service_update_options[] = {
 	{"args", 0, "COMMAND", "Service command args"},
 	{"force", 0, NULL, "Force an update even if no changes require it"},
 	{"rollback", 0, NULL, "Roll back to the previous version"},
-	SERVICE_VALUES(VALUE_OPTION) SERVICE_SHORT_OPTIONS(LETTER_OPTION) SERVICE_SWITCHES(
-		SWITCH_OPTION) SERVICE_ADDITIONS(VALUE_OPTION) SERVICE_LISTS(UPDATE_OPTIONS){
-		"with-registry-auth", 0, NULL, "Send your registry credentials to the nodes"},
+	// clang-format off
+	SERVICE_VALUES(VALUE_OPTION)
+	SERVICE_SHORT_OPTIONS(LETTER_OPTION)
+	SERVICE_SWITCHES(SWITCH_OPTION)
+	SERVICE_ADDITIONS(VALUE_OPTION)
+	SERVICE_LISTS(UPDATE_OPTIONS)
+	// clang-format on
+	{"with-registry-auth", 0, NULL, "Send your registry credentials to the nodes"},
 	{"no-resolve-image", 0, NULL, "Do not query the registry to resolve the image digest"},
 	DETACH,
 	TIMEOUT,
@@ -380,6 +386,7 @@ static const struct cli_option events_options[] = {
 	{0},
 };
 
+/* Columns: words, usage, summary, options, handler, min_args, max_args, stop_at_arg. */
 const struct command cli_commands[] = {
 	{"init", "[OPTIONS]", "Initialize a cluster with this host as its first manager",
 	 init_options, cmd_init, 0, 0, false},
@@ -504,11 +511,11 @@ const struct command cli_commands[] = {
 	 "Display detailed information on one or more networks", OPTIONS(TEMPLATE), cmd_inspect, 1,
 	 NO_LIMIT, false},
 	{"network rm", "NETWORK...", "Remove networks", NULL, cmd_object_rm, 1, NO_LIMIT, false},
-	{"secret create", "[OPTIONS] SECRET FILE|-", "Create a secret", CREATE_FILE,
+	{"secret create", "[OPTIONS] SECRET FILE|-", "Create a secret", FILE_CREATE_OPTIONS,
 	 cmd_object_create, 2, 2, false},
 	{"secret update", "[OPTIONS] SECRET [FILE|-]",
-	 "Change a secret and restart the services that use it", UPDATE_FILE, cmd_file_update, 1, 2,
-	 false},
+	 "Change a secret and restart the services that use it", FILE_UPDATE_OPTIONS,
+	 cmd_file_update, 1, 2, false},
 	{"login", "[OPTIONS] [REGISTRY]", "Log in to a registry (default docker.io)",
 	 OPTIONS({"username", 'u', "USER", "Username"},
 		 {"password", 'p', "PASSWORD", "Password (insecure: visible in the process list)"},
@@ -527,11 +534,11 @@ const struct command cli_commands[] = {
 	 "Display detailed information on one or more secrets", OPTIONS(TEMPLATE, PRETTY),
 	 cmd_inspect, 1, NO_LIMIT, false},
 	{"secret rm", "SECRET...", "Remove secrets", NULL, cmd_object_rm, 1, NO_LIMIT, false},
-	{"config create", "[OPTIONS] CONFIG FILE|-", "Create a config", CREATE_FILE,
+	{"config create", "[OPTIONS] CONFIG FILE|-", "Create a config", FILE_CREATE_OPTIONS,
 	 cmd_object_create, 2, 2, false},
 	{"config update", "[OPTIONS] CONFIG [FILE|-]",
-	 "Change a config and restart the services that use it", UPDATE_FILE, cmd_file_update, 1, 2,
-	 false},
+	 "Change a config and restart the services that use it", FILE_UPDATE_OPTIONS,
+	 cmd_file_update, 1, 2, false},
 	{"config ls", "[OPTIONS]", "List configs", LIST, cmd_object_ls, 0, 0, false},
 	{"config inspect", "[OPTIONS] CONFIG...",
 	 "Display detailed information on one or more configs", OPTIONS(TEMPLATE, PRETTY),

@@ -52,7 +52,7 @@ int context_parse(const char *text, struct context *ret, struct sw_error *err)
 
 	for (const char *p = text; *p != 0;) {
 		const char *address = sw_after(p, "address ");
-		size_t line = strcspn(p, "\n");
+		size_t line_len = strcspn(p, "\n");
 
 		if (sw_after(p, "-----BEGIN CERTIFICATE") != NULL) {
 			char **slot = c.ca == NULL ? &c.ca : c.cert == NULL ? &c.cert : NULL;
@@ -73,12 +73,12 @@ int context_parse(const char *text, struct context *ret, struct sw_error *err)
 			c.key = pem;
 			continue;
 		}
-		if (address != NULL && line > strlen("address ")) {
-			sw_autofree char *a = sw_strndup(address, line - strlen("address "));
+		if (address != NULL && line_len > strlen("address ")) {
+			sw_autofree char *copy = sw_strndup(address, line_len - strlen("address "));
 
-			c.addresses = sw_strv_add(c.addresses, a);
+			c.addresses = sw_strv_add(c.addresses, copy);
 		}
-		p += line + (p[line] == '\n');
+		p += line_len + (p[line_len] == '\n');
 	}
 	rc = check_context(&c, err);
 	if (rc == 0)
@@ -161,11 +161,11 @@ int context_load(const char *name, struct context *ret, struct sw_error *err)
 int context_save(const char *name, const char *text, struct sw_error *err)
 {
 	sw_autofree char *dir = context_dir();
-	sw_autofree char *sub = sw_asprintf("%s/contexts", dir);
+	sw_autofree char *contexts_dir = sw_asprintf("%s/contexts", dir);
 	sw_autofree char *path = context_path(name);
 	int rc = check_name(name, err);
 
-	if (rc != 0 || (rc = sw_mkdir_p(sub, 0700, err)) != 0)
+	if (rc != 0 || (rc = sw_mkdir_p(contexts_dir, 0700, err)) != 0)
 		return rc;
 	return sw_write_file(path, text, strlen(text), 0600, err);
 }

@@ -16,9 +16,8 @@ struct context {
 
 /** Frees the members and wipes the key. Safe to call on a zero-initialized context. */
 void context_fini(struct context *c);
-/** Parses the text of a context. */
 int context_parse(const char *text, struct context *ret, struct sw_error *err) SW_MUST_CHECK;
-/** The text of a context; the caller frees it. */
+/** Serializes a context. The caller frees the result. */
 char *context_text(const struct context *c);
 /**
  * Names are used as file names, so they may contain only letters, digits, '-', '_' and '.', and must not begin with a

@@ -15,7 +15,7 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { MAX_ANSWER = 64 * 1024 };
+enum { MAX_OUTPUT = 64 * 1024 };
 
 static int spawn_helper(const char *program, int fds[2], pid_t *ret, struct sw_error *err)
 {
@@ -46,13 +46,13 @@ static size_t read_all(int fd, char *buf, size_t cap)
 {
 	size_t n = 0;
 
-	for (ssize_t r;
-	     n < cap && ((r = read(fd, buf + n, cap - n)) > 0 || (r < 0 && errno == EINTR));)
-		n += r > 0 ? (size_t)r : 0;
+	for (ssize_t got;
+	     n < cap && ((got = read(fd, buf + n, cap - n)) > 0 || (got < 0 && errno == EINTR));)
+		n += got > 0 ? (size_t)got : 0;
 	return n;
 }
 
-static char *auth_text(const char *user, const char *secret)
+static char *encode_auth(const char *user, const char *secret)
 {
 	sw_autofree char *plain = sw_asprintf("%s:%s", user, secret);
 	char *auth = sw_base64(plain, strlen(plain));
@@ -64,14 +64,14 @@ static char *auth_text(const char *user, const char *secret)
 char *credential_helper_ask(const char *name, const char *server)
 {
 	sw_autofree char *program = sw_asprintf("docker-credential-%s", name);
-	sw_autofree char *answer = sw_alloc(MAX_ANSWER + 1);
+	sw_autofree char *output = sw_alloc(MAX_OUTPUT + 1);
 	struct sw_error err;
 	int fds[2] = {-1, -1}, status;
 	const char *user, *secret;
-	char *found = NULL;
+	char *auth = NULL;
 	size_t n;
 	pid_t pid;
-	json_t *j;
+	json_t *reply;
 
 	if (spawn_helper(program, fds, &pid, &err) != 0) {
 		cli_warn("credentials of %s: %s", server, err.msg);
@@ -80,19 +80,19 @@ char *credential_helper_ask(const char *name, const char *server)
 	signal(SIGPIPE, SIG_IGN);
 	(void)sw_write_all(fds[1], server, strlen(server));
 	close(fds[1]);
-	n = read_all(fds[0], answer, MAX_ANSWER);
-	answer[n] = 0;
+	n = read_all(fds[0], output, MAX_OUTPUT);
+	output[n] = 0;
 	close(fds[0]);
 	status = sw_child_wait(pid);
-	j = json_loads(answer, 0, NULL);
-	user = json_string_value(json_object_get(j, "Username"));
-	secret = json_string_value(json_object_get(j, "Secret"));
+	reply = json_loads(output, 0, NULL);
+	user = json_string_value(json_object_get(reply, "Username"));
+	secret = json_string_value(json_object_get(reply, "Secret"));
 	if (status == 0 && !sw_is_empty(user) && secret != NULL)
-		found = auth_text(user, secret);
+		auth = encode_auth(user, secret);
 	else
 		cli_warn("%s has no credentials for %s%s%.200s", program, server,
-			 status != 0 && n > 0 ? ": " : "", status != 0 ? answer : "");
-	json_decref(j);
-	explicit_bzero(answer, n);
-	return found;
+			 status != 0 && n > 0 ? ": " : "", status != 0 ? output : "");
+	json_decref(reply);
+	explicit_bzero(output, n);
+	return auth;
 }

@@ -1,5 +1,5 @@
 /**
- * Programs that store registry credentials for `docker login`: docker-credential-NAME. Source:
+ * Queries the docker-credential-NAME programs, which store registry credentials for `docker login`. See
  * https://github.com/docker/docker-credential-helpers
  */
 #pragma once

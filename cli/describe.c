@@ -44,13 +44,13 @@ static char *json_field_name(const char *field)
 
 static json_t *describe_message(const ProtobufCMessage *m, int depth, bool all_fields);
 
-static json_t *enum_value(const ProtobufCEnumDescriptor *d, int v)
+static json_t *enum_value(const ProtobufCEnumDescriptor *d, int value)
 {
 	static const char *const prefixes[] = {"TASK_", "NODE_", "HEALTH_", "PLACEMENT_"};
-	const ProtobufCEnumValue *e = protobuf_c_enum_descriptor_get_value(d, v);
+	const ProtobufCEnumValue *e = protobuf_c_enum_descriptor_get_value(d, value);
 	struct sw_buf b = {.max = 64};
 	const char *s = e != NULL ? e->name : "UNKNOWN";
-	json_t *j;
+	json_t *json;
 
 	/* Removes the enum's prefix, so that TASK_RUNNING becomes "running". */
 	for (size_t i = 0; i < SW_COUNT(prefixes); i++) {
@@ -63,9 +63,9 @@ static json_t *enum_value(const ProtobufCEnumDescriptor *d, int v)
 	}
 	for (; *s != 0; s++)
 		sw_buf_addc(&b, (char)tolower((unsigned char)*s));
-	j = json_string(sw_buf_str(&b));
+	json = json_string(sw_buf_str(&b));
 	sw_buf_fini(&b);
-	return j;
+	return json;
 }
 
 static json_t *time_value(int64_t ms)
@@ -75,12 +75,12 @@ static json_t *time_value(int64_t ms)
 	return json_string(sw_time_rfc3339(ms, text));
 }
 
-/* Converts one value; returns NULL if it is to be omitted. */
+/* Converts one value; returns NULL if it should be omitted. */
 static json_t *describe_value(const ProtobufCFieldDescriptor *f, const void *p, int depth,
 			      bool all_fields)
 {
 	const ProtobufCBinaryData *bin = p;
-	uint64_t u;
+	uint64_t number;
 
 	switch (f->type) {
 	case PROTOBUF_C_TYPE_STRING:
@@ -97,17 +97,17 @@ static json_t *describe_value(const ProtobufCFieldDescriptor *f, const void *p, 
 						  all_fields)
 			       : NULL;
 	case PROTOBUF_C_TYPE_FIXED64:
-		u = *(const uint64_t *)p;
-		return u != 0 ? json_string(sw_id(u).s) : NULL;
+		number = *(const uint64_t *)p;
+		return number != 0 ? json_string(sw_id(number).s) : NULL;
 	case PROTOBUF_C_TYPE_INT64:
-		u = (uint64_t) * (const int64_t *)p;
-		if (u != 0 && sw_ends_with(f->name, "_ms"))
-			return time_value((int64_t)u);
-		return u != 0 ? json_integer((json_int_t)u) : NULL;
+		number = (uint64_t) * (const int64_t *)p;
+		if (number != 0 && sw_ends_with(f->name, "_ms"))
+			return time_value((int64_t)number);
+		return number != 0 ? json_integer((json_int_t)number) : NULL;
 	case PROTOBUF_C_TYPE_UINT64:
 	case PROTOBUF_C_TYPE_SINT64:
-		u = *(const uint64_t *)p;
-		return u != 0 ? json_integer((json_int_t)u) : NULL;
+		number = *(const uint64_t *)p;
+		return number != 0 ? json_integer((json_int_t)number) : NULL;
 	case PROTOBUF_C_TYPE_DOUBLE:
 		return *(const double *)p != 0 ? json_real(*(const double *)p) : NULL;
 	case PROTOBUF_C_TYPE_BOOL:
@@ -115,10 +115,10 @@ static json_t *describe_value(const ProtobufCFieldDescriptor *f, const void *p, 
 	case PROTOBUF_C_TYPE_ENUM:
 		return enum_value(f->descriptor, *(const int *)p);
 	case PROTOBUF_C_TYPE_FIXED32: {
-		uint32_t a = *(const uint32_t *)p;
-		sw_autofree char *text =
-			sw_asprintf("%u.%u.%u.%u", a >> 24, a >> 16 & 255, a >> 8 & 255, a & 255);
-		return a != 0 ? json_string(text) : NULL;
+		uint32_t ipv4 = *(const uint32_t *)p;
+		sw_autofree char *text = sw_asprintf("%u.%u.%u.%u", ipv4 >> 24, ipv4 >> 16 & 255,
+						     ipv4 >> 8 & 255, ipv4 & 255);
+		return ipv4 != 0 ? json_string(text) : NULL;
 	}
 	case PROTOBUF_C_TYPE_UINT32:
 		if (sw_ends_with(f->name, "level") && *(const uint32_t *)p != 0)
@@ -147,63 +147,63 @@ static json_t *zero_value(const ProtobufCFieldDescriptor *f)
 	}
 }
 
-/* Labels and the like become objects; other lists stay lists. */
+/* Lists of KeyValue, such as labels, become objects; other lists become arrays. */
 static json_t *describe_list(const ProtobufCFieldDescriptor *f, const char *p, size_t n, int depth,
 			     bool all_fields)
 {
-	bool map =
+	bool is_map =
 		f->type == PROTOBUF_C_TYPE_MESSAGE && f->descriptor == &pb__key_value__descriptor;
-	json_t *j = map ? json_object() : json_array();
+	json_t *json = is_map ? json_object() : json_array();
 
 	for (size_t i = 0; i < n; i++, p += msg_width(f->type)) {
-		if (map) {
+		if (is_map) {
 			const Pb__KeyValue *kv = *(Pb__KeyValue *const *)p;
 
-			json_object_set_new(j, kv->key, json_string(kv->value));
+			json_object_set_new(json, kv->key, json_string(kv->value));
 			continue;
 		}
-		json_t *v = describe_value(f, p, depth, all_fields);
-		json_array_append_new(j, v != NULL ? v : json_string(""));
+		json_t *value = describe_value(f, p, depth, all_fields);
+		json_array_append_new(json, value != NULL ? value : json_string(""));
 	}
-	return j;
+	return json;
 }
 
-static void add_field(json_t *o, const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f,
+static void add_field(json_t *object, const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f,
 		      int depth, bool all_fields)
 {
 	const char *p = (const char *)m + f->offset;
 	sw_autofree char *name = json_field_name(f->name);
-	json_t *v = NULL;
+	json_t *value = NULL;
 
 	if (f->label == PROTOBUF_C_LABEL_REPEATED) {
 		size_t n = *(const size_t *)((const char *)m + f->quantifier_offset);
 
 		if (n > 0 || all_fields)
-			v = describe_list(f, *(char *const *)p, n, depth, all_fields);
+			value = describe_list(f, *(char *const *)p, n, depth, all_fields);
 	} else if ((f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) == 0) {
-		v = describe_value(f, p, depth, all_fields);
+		value = describe_value(f, p, depth, all_fields);
 	} else if (*(const uint32_t *)((const char *)m + f->quantifier_offset) == f->id) {
-		v = describe_value(f, p, depth, all_fields);
-		v = v != NULL ? v : zero_value(f);
+		value = describe_value(f, p, depth, all_fields);
+		value = value != NULL ? value : zero_value(f);
 	}
-	if (sw_streq(f->name, "version") && depth == 0 && v != NULL)
-		v = json_pack("{so}", "Index", v);
-	if (v == NULL && all_fields)
-		v = zero_value(f);
-	if (v != NULL)
-		json_object_set_new(o, name, v);
+	if (sw_streq(f->name, "version") && depth == 0 && value != NULL)
+		value = json_pack("{so}", "Index", value);
+	if (value == NULL && all_fields)
+		value = zero_value(f);
+	if (value != NULL)
+		json_object_set_new(object, name, value);
 }
 
 static json_t *describe_message(const ProtobufCMessage *m, int depth, bool all_fields)
 {
 	const ProtobufCMessageDescriptor *d = m->descriptor;
-	json_t *o = json_object();
+	json_t *object = json_object();
 
 	if (depth > MAX_DEPTH)
-		return o;
+		return object;
 	for (unsigned i = 0; i < d->n_fields; i++)
-		add_field(o, m, &d->fields[i], depth, all_fields);
-	return o;
+		add_field(object, m, &d->fields[i], depth, all_fields);
+	return object;
 }
 
 json_t *describe_object(const ProtobufCMessage *m, bool all_fields)

@@ -10,6 +10,6 @@
  * given their default value, so that a template can distinguish them from fields that don't exist.
  */
 json_t *describe_object(const ProtobufCMessage *m, bool all_fields);
-/** Adds one field in the same way, unless its name is taken. */
+/** Adds one field to `to` in the same way, unless `to` already has a key of that name. */
 void describe_field(json_t *to, const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f,
 		    bool all_fields);

@@ -22,13 +22,14 @@ static bool is_known(const char *key)
 /* A name without a value takes its value from the environment. */
 static char **read_pairs(struct load *l, const struct yaml_node *build, const char *key)
 {
-	const struct yaml_node *n = yaml_get(build, key);
+	const struct yaml_node *map = yaml_get(build, key);
 	char **out = NULL;
 
-	for (size_t i = 0; n != NULL && i < n->n; i++) {
-		const struct yaml_node *v = n->pairs[i].value;
-		const char *name = n->pairs[i].key->text;
-		const char *value = yaml_is_null(v) ? scope_get(scope_of(l, v), name) : v->text;
+	for (size_t i = 0; map != NULL && i < map->n; i++) {
+		const struct yaml_node *node = map->pairs[i].value;
+		const char *name = map->pairs[i].key->text;
+		const char *value =
+			yaml_is_null(node) ? scope_get(scope_of(l, node), name) : node->text;
 		sw_autofree char *pair = value != NULL ? sw_asprintf("%s=%s", name, value) : NULL;
 
 		if (pair != NULL)
@@ -41,11 +42,11 @@ static char **read_tags(struct load *l, const struct yaml_node *build,
 			const struct compose_path *path)
 {
 	const struct yaml_node *list = yaml_get(build, "tags");
-	struct compose_path at = {path, "tags", 0};
+	struct compose_path key_path = {path, "tags", 0};
 	char **out = NULL;
 
 	for (size_t i = 0; list != NULL && i < list->n; i++) {
-		struct compose_path item = {&at, NULL, i};
+		struct compose_path item = {&key_path, NULL, i};
 		sw_autofree char *full = NULL;
 		struct sw_error err = {0};
 
@@ -66,9 +67,9 @@ char *load_context(const struct load *l, const struct yaml_node *context)
 
 static char *copy_text(const struct yaml_node *map, const char *key)
 {
-	const char *v = yaml_get_text(map, key);
+	const char *text = yaml_get_text(map, key);
 
-	return sw_strdup(v != NULL ? v : "");
+	return sw_strdup(text != NULL ? text : "");
 }
 
 static void check_keys(struct load *l, const struct yaml_node *build,
@@ -76,13 +77,14 @@ static void check_keys(struct load *l, const struct yaml_node *build,
 {
 	for (size_t i = 0; i < build->n; i++) {
 		const struct yaml_node *key = build->pairs[i].key;
-		struct compose_path at = {path, key->text, 0};
+		struct compose_path key_path = {path, key->text, 0};
 
 		if (!is_known(key->text))
-			diag_at(l->diag, DIAG_WARNING, key, &at, "has no effect on a build here");
+			diag_at(l->diag, DIAG_WARNING, key, &key_path,
+				"has no effect on a build here");
 		else if (sw_streq(key->text, "cache_from") || sw_streq(key->text, "cache_to") ||
 			 sw_streq(key->text, "platforms"))
-			diag_at(l->diag, DIAG_WARNING, key, &at,
+			diag_at(l->diag, DIAG_WARNING, key, &key_path,
 				"has no effect: "
 				"a node builds for its own architecture, from its own cache");
 	}
@@ -107,12 +109,12 @@ static void fill_build(struct load *l, const struct yaml_node *build,
 }
 
 static void add_build(struct load *l, const char *stack, const char *service,
-		      const struct yaml_node *s, struct compose_result *ret)
+		      const struct yaml_node *definition, struct compose_result *ret)
 {
-	const struct yaml_node *build = yaml_get(s, "build");
-	struct compose_path top = {NULL, "services", 0}, at = {&top, service, 0},
-			    path = {&at, "build", 0};
-	const char *image = yaml_get_text(s, "image");
+	const struct yaml_node *build = yaml_get(definition, "build");
+	struct compose_path top = {NULL, "services", 0}, service_path = {&top, service, 0},
+			    path = {&service_path, "build", 0};
+	const char *image = yaml_get_text(definition, "image");
 	struct compose_build b = {0};
 
 	b.service = sw_asprintf("%s_%s", stack, service);

@@ -1,15 +1,15 @@
 #include "cli/compose/check.h"
-#include <stdio.h>
 
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/units.h"
 
 #include <ctype.h>
+#include <stdio.h>
 
 static struct yaml_node *check_value(struct check *c, const struct schema_key *k,
 				     struct yaml_node *n, const struct compose_path *path);
-static void check_level(struct check *c, const struct schema_level *l, struct yaml_node *map,
+static void check_level(struct check *c, const struct schema_level *level, struct yaml_node *map,
 			const struct compose_path *path);
 
 static struct yaml_node *report_wrong_type(struct check *c, const struct yaml_node *n,
@@ -41,26 +41,26 @@ static struct yaml_node *check_scalar(struct check *c, enum schema_type type, st
 				      const struct compose_path *path)
 {
 	char text[64];
-	int64_t i;
-	double f;
-	bool b, valid = true;
+	int64_t integer;
+	double real;
+	bool boolean, valid = true;
 
 	if (n->kind != YAML_SCALAR || yaml_is_null(n))
 		return report_wrong_type(c, n, path, schema_type_text(type));
 	if (type == ST_INT) {
-		valid = unit_int(n->text, &i);
+		valid = unit_int(n->text, &integer);
 		if (valid)
-			snprintf(text, sizeof text, "%lld", (long long)i);
+			snprintf(text, sizeof text, "%lld", (long long)integer);
 	} else if (type == ST_NUMBER) {
-		valid = unit_float(n->text, &f) && unit_number_text(n->text, text);
+		valid = unit_float(n->text, &real) && unit_number_text(n->text, text);
 	} else if (type == ST_BOOL) {
-		valid = unit_bool(n->text, &b);
+		valid = unit_bool(n->text, &boolean);
 		if (valid)
-			strcpy(text, b ? "true" : "false");
+			strcpy(text, boolean ? "true" : "false");
 	} else if (type == ST_DURATION) {
-		valid = unit_duration(n->text, &i) && i >= 0;
+		valid = unit_duration(n->text, &integer) && integer >= 0;
 	} else if (type == ST_BYTES) {
-		valid = unit_bytes(n->text, 1024, &i) && !is_fractional_byte(n->text);
+		valid = unit_bytes(n->text, 1024, &integer) && !is_fractional_byte(n->text);
 	}
 	if (!valid)
 		return report_wrong_type(c, n, path, schema_type_text(type));
@@ -85,8 +85,8 @@ static struct yaml_node *check_texts(struct check *c, struct yaml_node *n,
 	if (list->kind != YAML_SEQ)
 		return report_wrong_type(c, n, path, schema_type_text(ST_TEXTS));
 	for (size_t i = 0; i < list->n; i++) {
-		struct compose_path at = {path, NULL, i};
-		struct yaml_node *item = check_scalar(c, ST_TEXT, list->items[i], &at);
+		struct compose_path child_path = {path, NULL, i};
+		struct yaml_node *item = check_scalar(c, ST_TEXT, list->items[i], &child_path);
 
 		if (item)
 			list->items[kept++] = item;
@@ -118,7 +118,7 @@ static struct yaml_node *check_command(struct check *c, struct yaml_node *n,
 	return list;
 }
 
-/* Docker reformats numbers (1.50 becomes "1.5"), but not text, booleans and nulls. */
+/* Docker reformats numbers (1.50 becomes "1.5"), but leaves text, booleans and nulls unchanged. */
 static bool check_pair_value(struct check *c, struct yaml_node *n, const struct compose_path *path)
 {
 	char text[64];
@@ -132,7 +132,7 @@ static bool check_pair_value(struct check *c, struct yaml_node *n, const struct 
 	return true;
 }
 
-/* Whether a name without a value under this key is looked up in the environment, instead of being empty. */
+/* Whether, under this key, a name without a value is looked up in the environment instead of being empty. */
 static bool bare_name_is_null(const struct schema_key *k)
 {
 	return sw_streq(k->name, "environment") || sw_streq(k->name, "args");
@@ -165,9 +165,9 @@ static struct yaml_node *check_pairs(struct check *c, const struct schema_key *k
 		map = yaml_new(c->pool, YAML_MAP, n);
 		map->override = n->override;
 		for (size_t i = 0; i < n->n && i < YAML_MAP_MAX; i++) {
-			struct compose_path at = {path, NULL, i};
+			struct compose_path child_path = {path, NULL, i};
 
-			if (check_scalar(c, ST_TEXT, n->items[i], &at))
+			if (check_scalar(c, ST_TEXT, n->items[i], &child_path))
 				add_list_item(c, k, map, n->items[i]);
 		}
 		return map;
@@ -175,9 +175,9 @@ static struct yaml_node *check_pairs(struct check *c, const struct schema_key *k
 	if (n->kind != YAML_MAP)
 		return report_wrong_type(c, n, path, schema_type_text(ST_PAIRS));
 	for (size_t i = 0; i < map->n; i++) {
-		struct compose_path at = {path, map->pairs[i].key->text, 0};
+		struct compose_path child_path = {path, map->pairs[i].key->text, 0};
 
-		if (!check_pair_value(c, map->pairs[i].value, &at))
+		if (!check_pair_value(c, map->pairs[i].value, &child_path))
 			continue;
 		if (yaml_is_null(map->pairs[i].value) && !bare_name_is_null(k))
 			set_text(c, map->pairs[i].value, "");
@@ -207,10 +207,10 @@ static struct yaml_node *check_named(struct check *c, const struct schema_key *k
 		return report_wrong_type(c, n, path, schema_type_text(ST_NAMED));
 	for (size_t i = 0; i < n->n; i++) {
 		struct yaml_pair *pair = &n->pairs[i];
-		struct compose_path at = {path, pair->key->text, 0};
+		struct compose_path child_path = {path, pair->key->text, 0};
 
 		if (!is_name(pair->key->text)) {
-			diag_at(c->diag, DIAG_ERROR, pair->key, &at,
+			diag_at(c->diag, DIAG_ERROR, pair->key, &child_path,
 				"a name may only contain letters, digits, '.', '_' and '-'");
 			continue;
 		}
@@ -226,12 +226,12 @@ static struct yaml_node *check_named(struct check *c, const struct schema_key *k
 			continue;
 		}
 		if (pair->value->kind != YAML_MAP) {
-			report_wrong_type(c, pair->value, &at,
+			report_wrong_type(c, pair->value, &child_path,
 					  needs_body ? "a mapping" : "a mapping or nothing");
 			n->damaged = true;
 			continue;
 		}
-		check_level(c, k->sub, pair->value, &at);
+		check_level(c, k->sub, pair->value, &child_path);
 		n->pairs[kept++] = *pair;
 	}
 	n->damaged |= kept < n->n;
@@ -247,13 +247,13 @@ static struct yaml_node *check_list(struct check *c, const struct schema_key *k,
 	if (n->kind != YAML_SEQ)
 		return report_wrong_type(c, n, path, schema_type_text(ST_LIST));
 	for (size_t i = 0; i < n->n; i++) {
-		struct compose_path at = {path, NULL, i};
+		struct compose_path child_path = {path, NULL, i};
 
 		if (n->items[i]->kind != YAML_MAP) {
-			report_wrong_type(c, n->items[i], &at, "a mapping");
+			report_wrong_type(c, n->items[i], &child_path, "a mapping");
 			continue;
 		}
-		check_level(c, k->sub, n->items[i], &at);
+		check_level(c, k->sub, n->items[i], &child_path);
 		n->items[kept++] = n->items[i];
 	}
 	n->n = kept;
@@ -295,13 +295,13 @@ static struct yaml_node *check_value(struct check *c, const struct schema_key *k
 	}
 }
 
-static bool check_key(struct check *c, const struct schema_level *l, const struct schema_key *k,
+static bool check_key(struct check *c, const struct schema_level *level, const struct schema_key *k,
 		      const struct yaml_pair *pair, bool synthetic, const struct compose_path *path)
 {
 	const char *suggestion;
 
 	if (k == NULL) {
-		suggestion = schema_nearest(l, pair->key->text);
+		suggestion = schema_nearest(level, pair->key->text);
 		diag_at(c->diag, DIAG_ERROR, pair->key, path, "unknown key%s%s%s",
 			suggestion ? "; did you mean \"" : "", suggestion ? suggestion : "",
 			suggestion ? "\"?" : "");
@@ -320,16 +320,16 @@ static bool check_key(struct check *c, const struct schema_level *l, const struc
 	return true;
 }
 
-static bool check_pair(struct check *c, const struct schema_level *l, struct yaml_pair *pair,
+static bool check_pair(struct check *c, const struct schema_level *level, struct yaml_pair *pair,
 		       bool synthetic, const struct compose_path *path)
 {
-	const struct schema_key *k = schema_find(l, pair->key->text);
+	const struct schema_key *k = schema_find(level, pair->key->text);
 	struct yaml_node *n;
 
-	if (k == NULL && (l->others == LEVEL_OPEN ||
-			  (l->others == LEVEL_EXTENDED && sw_after(pair->key->text, "x-"))))
+	if (k == NULL && (level->others == LEVEL_OPEN ||
+			  (level->others == LEVEL_EXTENDED && sw_after(pair->key->text, "x-"))))
 		return true;
-	if (!check_key(c, l, k, pair, synthetic, path))
+	if (!check_key(c, level, k, pair, synthetic, path))
 		return false;
 	n = check_value(c, k, pair->value, path);
 	if (n == NULL)
@@ -340,23 +340,24 @@ static bool check_pair(struct check *c, const struct schema_level *l, struct yam
 	return true;
 }
 
-static void check_level(struct check *c, const struct schema_level *l, struct yaml_node *map,
+static void check_level(struct check *c, const struct schema_level *level, struct yaml_node *map,
 			const struct compose_path *path)
 {
 	size_t kept = 0;
 
 	for (size_t i = 0; i < map->n; i++) {
-		struct compose_path at = {path, map->pairs[i].key->text, 0};
+		struct compose_path child_path = {path, map->pairs[i].key->text, 0};
 
-		if (check_pair(c, l, &map->pairs[i], map->synthetic, &at))
+		if (check_pair(c, level, &map->pairs[i], map->synthetic, &child_path))
 			map->pairs[kept++] = map->pairs[i];
 		else
 			map->damaged = true;
 	}
 	map->n = kept;
-	for (size_t i = 0; i < l->n && !map->damaged; i++)
-		if (l->keys[i].required && yaml_get(map, l->keys[i].name) == NULL)
-			diag_at(c->diag, DIAG_ERROR, map, path, "%s is required", l->keys[i].name);
+	for (size_t i = 0; i < level->n && !map->damaged; i++)
+		if (level->keys[i].required && yaml_get(map, level->keys[i].name) == NULL)
+			diag_at(c->diag, DIAG_ERROR, map, path, "%s is required",
+				level->keys[i].name);
 }
 
 void check_file(struct check *c, struct yaml_node *root)

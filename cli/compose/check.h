@@ -1,4 +1,4 @@
-/** Checks an expanded tree against the schema: types and unknown keys. Replaces short forms by long ones. */
+/** Checks an expanded tree for wrong types and unknown keys, and replaces short forms with long ones. */
 #pragma once
 
 #include "cli/compose/schema.h"

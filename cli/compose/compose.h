@@ -1,6 +1,6 @@
 /**
- * Turns one or more stack files in the Compose v3 format (and in that of the current Compose specification, where they
- * don't conflict) into a StackSpec for the managers.
+ * Turns one or more stack files into a StackSpec for the managers. Accepts the Compose v3 format, and also the current
+ * Compose specification where the two don't conflict.
  *
  * The text is parsed into nodes with positions (yaml.c). Aliases, `<<` and variables are replaced (expand.c). Keys are
  * checked against the schema, and short forms are replaced by long ones (check.c). Included files (include.c) and
@@ -87,7 +87,7 @@ struct compose_result {
 int compose_load(const struct compose_options *o, struct compose_result *ret);
 void compose_result_fini(struct compose_result *r);
 /**
- * Returns the position that defines the object named at the start of a manager's message, or NULL
- * if there is none.
+ * Returns the position at which the object named at the start of a manager's message is defined, or
+ * NULL if there is no such object.
  */
 const char *compose_place_of(const struct compose_result *r, const char *message);

@@ -11,7 +11,7 @@
 
 #include <stdio.h>
 
-/* Local paths, which become absolute, and sizes that are printed as strings. */
+/* `paths` lists the local paths, which are made absolute. */
 static const struct {
 	const char *level, *key;
 } paths[] = {{"secrets", "file"}, {"configs", "file"}},
@@ -40,18 +40,19 @@ static bool is_key_listed(const char *const *table, size_t n, const char *level,
 	return false;
 }
 
-static struct yaml_node *show_level(struct load *l, const struct schema_level *level,
-				    const struct yaml_node *map);
+static struct yaml_node *render_level(struct load *l, const struct schema_level *level,
+				      const struct yaml_node *map);
 
-static struct yaml_node *number_node(struct load *l, const char *text, const struct yaml_node *at)
+static struct yaml_node *number_node(struct load *l, const char *text,
+				     const struct yaml_node *origin)
 {
-	struct yaml_node *n = yaml_new_text(l->pool, text, at);
+	struct yaml_node *n = yaml_new_text(l->pool, text, origin);
 
 	n->number = true;
 	return n;
 }
 
-static struct yaml_node *show_duration(struct load *l, const struct yaml_node *n)
+static struct yaml_node *render_duration(struct load *l, const struct yaml_node *n)
 {
 	int64_t ns = 0;
 	char text[40];
@@ -61,28 +62,28 @@ static struct yaml_node *show_duration(struct load *l, const struct yaml_node *n
 	return yaml_new_text(l->pool, text, n);
 }
 
-static struct yaml_node *show_bytes(struct load *l, const char *level, const char *key,
-				    struct yaml_node *n)
+static struct yaml_node *render_bytes(struct load *l, const char *level, const char *key,
+				      struct yaml_node *n)
 {
-	int64_t v = 0;
+	int64_t bytes = 0;
 	char text[24];
 
-	(void)unit_bytes(n->text, 1024, &v);
-	snprintf(text, sizeof text, "%lld", (long long)v);
+	(void)unit_bytes(n->text, 1024, &bytes);
+	snprintf(text, sizeof text, "%lld", (long long)bytes);
 	if (IS_IN(sizes_as_strings, level, key))
 		return yaml_new_text(l->pool, text, n);
 	return sw_streq(level, "tmpfs") ? number_node(l, text, n) : n;
 }
 
 /* Compose prints a build context as an absolute path; `docker stack config` leaves it as it is. */
-static struct yaml_node *show_context(struct load *l, struct yaml_node *n)
+static struct yaml_node *render_context(struct load *l, struct yaml_node *n)
 {
 	sw_autofree char *full = l->stack_rules ? NULL : load_context(l, n);
 
 	return full ? yaml_new_text(l->pool, full, n) : n;
 }
 
-static struct yaml_node *show_path(struct load *l, const struct yaml_node *n)
+static struct yaml_node *render_path(struct load *l, const struct yaml_node *n)
 {
 	sw_autofree char *full = scope_path(scope_of(l, n), n->text);
 
@@ -90,27 +91,28 @@ static struct yaml_node *show_path(struct load *l, const struct yaml_node *n)
 }
 
 /* x- keys have no schema: the type of their scalars is the one YAML gives them. */
-static struct yaml_node *show_unknown(struct load *l, const struct yaml_node *n)
+static struct yaml_node *render_unknown(struct load *l, const struct yaml_node *n)
 {
 	struct yaml_node *out = yaml_new(l->pool, n->kind, n);
 	char text[64];
-	bool truth;
+	bool flag;
 
 	if (n->kind == YAML_SCALAR && !n->quoted && unit_number_text(n->text, text))
 		return number_node(l, text, n);
-	if (n->kind == YAML_SCALAR && !n->quoted && unit_bool(n->text, &truth))
-		return number_node(l, truth ? "true" : "false", n);
+	if (n->kind == YAML_SCALAR && !n->quoted && unit_bool(n->text, &flag))
+		return number_node(l, flag ? "true" : "false", n);
 	if (n->kind == YAML_SCALAR)
 		*out = *n;
 	for (size_t i = 0; n->kind != YAML_SCALAR && i < n->n; i++)
 		if (n->kind == YAML_SEQ)
-			yaml_push(l->pool, out, show_unknown(l, n->items[i]));
+			yaml_push(l->pool, out, render_unknown(l, n->items[i]));
 		else
-			yaml_put(l->pool, out, n->pairs[i].key, show_unknown(l, n->pairs[i].value));
+			yaml_put(l->pool, out, n->pairs[i].key,
+				 render_unknown(l, n->pairs[i].value));
 	return out;
 }
 
-/* If the keys of a mapping only repeat what its short form says, prints the short form. */
+/* Returns the short form of a mapping that was generated from one, or NULL to print the long form. */
 static struct yaml_node *short_form(struct load *l, const struct schema_level *level,
 				    const struct yaml_node *map)
 {
@@ -140,8 +142,8 @@ static bool is_plain_list(const struct yaml_node *depends_on)
 	return plain;
 }
 
-static struct yaml_node *show_named(struct load *l, const struct schema_key *k,
-				    const struct yaml_node *map)
+static struct yaml_node *render_named(struct load *l, const struct schema_key *k,
+				      const struct yaml_node *map)
 {
 	bool as_list = sw_streq(k->name, "depends_on") && is_plain_list(map);
 	struct yaml_node *out = yaml_new(l->pool, as_list ? YAML_SEQ : YAML_MAP, map);
@@ -155,7 +157,7 @@ static struct yaml_node *show_named(struct load *l, const struct schema_key *k,
 		}
 		value = short_form(l, k->sub, map->pairs[i].value);
 		if (value == NULL)
-			value = show_level(l, k->sub, map->pairs[i].value);
+			value = render_level(l, k->sub, map->pairs[i].value);
 		if (yaml_get_text(value, "external") && yaml_get(value, "name") == NULL)
 			yaml_set(l->pool, value, "name", yaml_new_text(l->pool, key->text, key));
 		yaml_put(l->pool, out, key, value);
@@ -163,8 +165,8 @@ static struct yaml_node *show_named(struct load *l, const struct schema_key *k,
 	return out;
 }
 
-static struct yaml_node *show_list(struct load *l, const struct schema_key *k,
-				   const struct yaml_node *list)
+static struct yaml_node *render_list(struct load *l, const struct schema_key *k,
+				     const struct yaml_node *list)
 {
 	struct yaml_node *out = yaml_new(l->pool, YAML_SEQ, list);
 
@@ -173,10 +175,10 @@ static struct yaml_node *show_list(struct load *l, const struct schema_key *k,
 		const char *type;
 
 		if (item == NULL)
-			item = show_level(l, k->sub, list->items[i]);
+			item = render_level(l, k->sub, list->items[i]);
 		type = yaml_get_text(item, "type");
 		if (type && sw_streq(type, "bind") && yaml_get_text(item, "source"))
-			yaml_set(l->pool, item, "source", show_path(l, yaml_get(item, "source")));
+			yaml_set(l->pool, item, "source", render_path(l, yaml_get(item, "source")));
 		yaml_push(l->pool, out, item);
 	}
 	return out;
@@ -189,45 +191,45 @@ static bool may_default_to_true(const char *key)
 }
 
 /* Returns NULL if the key has no effect and should be omitted. */
-static struct yaml_node *show_value(struct load *l, const struct schema_level *level,
-				    const struct schema_key *k, struct yaml_node *n,
-				    const struct yaml_node *map)
+static struct yaml_node *render_value(struct load *l, const struct schema_level *level,
+				      const struct schema_key *k, struct yaml_node *n,
+				      const struct yaml_node *map)
 {
 	bool zero = n->kind == YAML_SCALAR && (sw_streq(n->text, "0") || sw_streq(n->text, "0s"));
 
 	if (IS_IN(omitted_once_resolved, level->name, k->name) && !l->stack_rules)
 		return NULL;
 	if (k->type == ST_NAMED)
-		return n->n == 0 ? NULL : show_named(l, k, n);
+		return n->n == 0 ? NULL : render_named(l, k, n);
 	if (k->type == ST_LIST && n->kind == YAML_SEQ)
-		return show_list(l, k, n);
+		return render_list(l, k, n);
 	if (k->type == ST_OBJECT)
-		return n->kind == YAML_MAP ? show_level(l, k->sub, n) : NULL;
+		return n->kind == YAML_MAP ? render_level(l, k->sub, n) : NULL;
 	if (k->type == ST_BOOL && sw_streq(n->text, "false") && !may_default_to_true(k->name))
 		return NULL;
 	if (zero && IS_IN(omitted_if_zero, level->name, k->name))
 		return NULL;
 	if (k->type == ST_DURATION)
-		return show_duration(l, n);
+		return render_duration(l, n);
 	if (k->type == ST_BYTES)
-		return show_bytes(l, level->name, k->name, n);
+		return render_bytes(l, level->name, k->name, n);
 	if (sw_streq(level->name, "build") && sw_streq(k->name, "context"))
-		return show_context(l, n);
+		return render_context(l, n);
 	if (IS_IN(paths, level->name, k->name) && yaml_get(map, "external") == NULL)
-		return show_path(l, n);
+		return render_path(l, n);
 	return n;
 }
 
-static struct yaml_node *show_level(struct load *l, const struct schema_level *level,
-				    const struct yaml_node *map)
+static struct yaml_node *render_level(struct load *l, const struct schema_level *level,
+				      const struct yaml_node *map)
 {
 	struct yaml_node *out = yaml_new(l->pool, YAML_MAP, map);
 
 	for (size_t i = 0; i < map->n; i++) {
 		const struct yaml_pair *pair = &map->pairs[i];
 		const struct schema_key *k = schema_find(level, pair->key->text);
-		struct yaml_node *value = k ? show_value(l, level, k, pair->value, map)
-					    : show_unknown(l, pair->value);
+		struct yaml_node *value = k ? render_value(l, level, k, pair->value, map)
+					    : render_unknown(l, pair->value);
 
 		if (value)
 			yaml_put(l->pool, out, pair->key, value);
@@ -269,15 +271,14 @@ static struct yaml_node *escape_tree(struct load *l, struct yaml_node *n)
 
 struct yaml_node *config_tree(struct load *l, const struct yaml_node *root)
 {
-	struct yaml_node *out = show_level(l, &schema_top, root);
+	struct yaml_node *out = render_level(l, &schema_top, root);
 	const char *version = yaml_get_text(root, "version");
 	char newest[16];
 
 	snprintf(newest, sizeof newest, "3.%d", SCHEMA_LATEST);
 	if (version == NULL || *version == 0 || sw_streq(version, "3"))
 		version = newest;
-	/* With a version, the output would be read with the rules for stack files, which did
-	 * not apply to the input. */
+	/* A version makes the stack file rules apply to the output, so it is kept only if they applied to the input. */
 	if (l->stack_rules)
 		yaml_set(l->pool, out, "version", yaml_new_text(l->pool, version, root));
 	else

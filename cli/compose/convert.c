@@ -16,9 +16,9 @@ void *convert_new(const void *initial)
 int64_t convert_int(const struct yaml_node *map, const char *key, int64_t fallback)
 {
 	const char *s = yaml_get_text(map, key);
-	int64_t v;
+	int64_t value;
 
-	return s && sw_parse_i64(s, INT64_MIN, INT64_MAX, &v) ? v : fallback;
+	return s && sw_parse_i64(s, INT64_MIN, INT64_MAX, &value) ? value : fallback;
 }
 
 bool convert_bool(const struct yaml_node *map, const char *key)
@@ -39,9 +39,9 @@ uint64_t convert_ms(const struct yaml_node *map, const char *key)
 uint64_t convert_bytes(const struct yaml_node *map, const char *key)
 {
 	const char *s = yaml_get_text(map, key);
-	int64_t v = 0;
+	int64_t bytes = 0;
 
-	return s && unit_bytes(s, 1024, &v) ? (uint64_t)v : 0;
+	return s && unit_bytes(s, 1024, &bytes) ? (uint64_t)bytes : 0;
 }
 
 static int by_pair_key(const void *pa, const void *pb)
@@ -70,60 +70,60 @@ void convert_pairs(const struct yaml_node *map, const char *key, Pb__KeyValue **
 	convert_sort_pairs(*kv, *n);
 }
 
-void convert_texts(const struct yaml_node *map, const char *key, char ***v, size_t *n)
+void convert_texts(const struct yaml_node *map, const char *key, char ***texts, size_t *n)
 {
 	const struct yaml_node *list = yaml_get(map, key);
 
 	for (size_t i = 0; list && list->kind == YAML_SEQ && i < list->n; i++)
-		msg_add_str(v, n, list->items[i]->text);
+		msg_add_str(texts, n, list->items[i]->text);
 }
 
-void convert_error(struct convert *c, const struct yaml_node *at, const struct compose_path *path,
+void convert_error(struct convert *c, const struct yaml_node *node, const struct compose_path *path,
 		   const char *key, const char *fmt, ...)
 {
-	struct compose_path below = {path, key, 0};
-	char text[1024];
+	struct compose_path key_path = {path, key, 0};
+	char message[1024];
 	va_list ap;
 
 	va_start(ap, fmt);
-	vsnprintf(text, sizeof text, fmt, ap);
+	vsnprintf(message, sizeof message, fmt, ap);
 	va_end(ap);
-	diag_at(c->load->diag, DIAG_ERROR, at, key ? &below : path, "%s", text);
+	diag_at(c->load->diag, DIAG_ERROR, node, key ? &key_path : path, "%s", message);
 }
 
 uint64_t convert_count(struct convert *c, const struct yaml_node *map, const char *key,
 		       uint64_t fallback, uint64_t max, const struct compose_path *path)
 {
-	int64_t v;
+	int64_t value;
 
 	if (yaml_get_text(map, key) == NULL)
 		return fallback;
-	v = convert_int(map, key, 0);
-	if (v >= 0 && (uint64_t)v <= max)
-		return (uint64_t)v;
+	value = convert_int(map, key, 0);
+	if (value >= 0 && (uint64_t)value <= max)
+		return (uint64_t)value;
 	convert_error(c, yaml_get(map, key), path, key, "must be from 0 to %llu, not %lld",
-		      (unsigned long long)max, (long long)v);
+		      (unsigned long long)max, (long long)value);
 	return 0;
 }
 
 int convert_choice(struct convert *c, const struct yaml_node *map, const char *key,
 		   const char *const *names, const struct compose_path *path)
 {
-	const char *s = yaml_get_text(map, key);
-	struct sw_buf b = SW_BUF_INIT(1024);
+	const char *text = yaml_get_text(map, key);
+	struct sw_buf choices = SW_BUF_INIT(1024);
 
-	if (s == NULL)
+	if (text == NULL)
 		return 0;
 	for (int i = 0; names[i]; i++) {
-		if (sw_streq(names[i], s)) {
-			sw_buf_fini(&b);
+		if (sw_streq(names[i], text)) {
+			sw_buf_fini(&choices);
 			return i;
 		}
-		sw_buf_addf(&b, "%s%s", i ? ", " : "", names[i]);
+		sw_buf_addf(&choices, "%s%s", i ? ", " : "", names[i]);
 	}
-	convert_error(c, yaml_get(map, key), path, key, "\"%.60s\" is not one of %s", s,
-		      sw_buf_str(&b));
-	sw_buf_fini(&b);
+	convert_error(c, yaml_get(map, key), path, key, "\"%.60s\" is not one of %s", text,
+		      sw_buf_str(&choices));
+	sw_buf_fini(&choices);
 	return 0;
 }
 

@@ -11,7 +11,7 @@ struct convert {
 	Pb__StackSpec *spec;
 	struct sw_strmap used_networks; /* keys of the file's networks that a service uses */
 	struct sw_strmap used_volumes, used_secrets, used_configs;
-	struct sw_strmap awaited; /* keys of services whose completion others wait for */
+	struct sw_strmap awaited; /* keys of the services that must complete before others start */
 };
 
 #define CONVERT_NEW(type, init)                 \
@@ -27,7 +27,7 @@ bool convert_bool(const struct yaml_node *map, const char *key);
 uint64_t convert_ms(const struct yaml_node *map, const char *key);
 uint64_t convert_bytes(const struct yaml_node *map, const char *key);
 void convert_pairs(const struct yaml_node *map, const char *key, Pb__KeyValue ***kv, size_t *n);
-void convert_texts(const struct yaml_node *map, const char *key, char ***v, size_t *n);
+void convert_texts(const struct yaml_node *map, const char *key, char ***texts, size_t *n);
 /** Like convert_int, but reports an error and returns 0 if the number is negative or above `max`. */
 uint64_t convert_count(struct convert *c, const struct yaml_node *map, const char *key,
 		       uint64_t fallback, uint64_t max, const struct compose_path *path);
@@ -36,7 +36,7 @@ uint64_t convert_count(struct convert *c, const struct yaml_node *map, const cha
  */
 int convert_choice(struct convert *c, const struct yaml_node *map, const char *key,
 		   const char *const *names, const struct compose_path *path);
-void convert_error(struct convert *c, const struct yaml_node *at, const struct compose_path *path,
+void convert_error(struct convert *c, const struct yaml_node *node, const struct compose_path *path,
 		   const char *key, const char *fmt, ...) __attribute__((format(printf, 5, 6)));
 
 void convert_sort_pairs(Pb__KeyValue **kv, size_t n);
@@ -44,18 +44,18 @@ void convert_sort_pairs(Pb__KeyValue **kv, size_t n);
 char *convert_name(struct convert *c, const struct yaml_node *object, const char *key);
 bool convert_is_external(const struct yaml_node *object);
 
-void convert_service(struct convert *c, const char *key, const struct yaml_node *s);
+void convert_service(struct convert *c, const char *key, const struct yaml_node *service);
 /** Adds the services' alternative names, once all services have been converted. */
 void convert_names(struct convert *c);
-void convert_container(struct convert *c, Pb__ContainerSpec *out, const struct yaml_node *s,
+void convert_container(struct convert *c, Pb__ContainerSpec *out, const struct yaml_node *service,
 		       const struct compose_path *path);
-void convert_mounts(struct convert *c, Pb__ContainerSpec *out, const struct yaml_node *s,
+void convert_mounts(struct convert *c, Pb__ContainerSpec *out, const struct yaml_node *service,
 		    const struct compose_path *path);
-void convert_deploy(struct convert *c, Pb__ServiceSpec *out, const struct yaml_node *s,
+void convert_deploy(struct convert *c, Pb__ServiceSpec *out, const struct yaml_node *service,
 		    const struct compose_path *path);
 void convert_objects(struct convert *c);
-/** Warns about values that have no effect, and reports unsupported ones. */
-void convert_service_effects(struct convert *c, const struct yaml_node *s,
+/** These warn about values that have no effect, and report unsupported ones as errors. */
+void convert_service_effects(struct convert *c, const struct yaml_node *service,
 			     const struct compose_path *path);
-void convert_network_effects(struct convert *c, const struct yaml_node *o,
+void convert_network_effects(struct convert *c, const struct yaml_node *network,
 			     const struct compose_path *path);

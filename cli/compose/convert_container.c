@@ -50,21 +50,22 @@ static const struct {
 	{"entrypoint", FIELD(entrypoint), FIELD(n_entrypoint)},
 };
 
-static void copy_plain(Pb__ContainerSpec *out, const struct yaml_node *s)
+static void copy_plain_keys(Pb__ContainerSpec *out, const struct yaml_node *service)
 {
 	char *base = (char *)out;
 
 	for (size_t i = 0; i < SW_COUNT(text_rows); i++) {
-		const char *text = yaml_get_text(s, text_rows[i].key);
+		const char *text = yaml_get_text(service, text_rows[i].key);
 
 		if (text)
 			msg_set_str((char **)(void *)(base + text_rows[i].field), text);
 	}
 	for (size_t i = 0; i < SW_COUNT(bool_rows); i++)
 		*(protobuf_c_boolean *)(void *)(base + bool_rows[i].field) =
-			convert_bool(s, bool_rows[i].key);
+			convert_bool(service, bool_rows[i].key);
 	for (size_t i = 0; i < SW_COUNT(list_rows); i++)
-		convert_texts(s, list_rows[i].key, (char ***)(void *)(base + list_rows[i].field),
+		convert_texts(service, list_rows[i].key,
+			      (char ***)(void *)(base + list_rows[i].field),
 			      (size_t *)(void *)(base + list_rows[i].count));
 }
 
@@ -73,9 +74,9 @@ static int by_text(const void *a, const void *b)
 	return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-static void convert_environment(Pb__ContainerSpec *out, const struct yaml_node *s)
+static void convert_environment(Pb__ContainerSpec *out, const struct yaml_node *service)
 {
-	const struct yaml_node *map = yaml_get(s, "environment");
+	const struct yaml_node *map = yaml_get(service, "environment");
 
 	for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n; i++) {
 		const struct yaml_node *value = map->pairs[i].value;
@@ -89,56 +90,59 @@ static void convert_environment(Pb__ContainerSpec *out, const struct yaml_node *
 		qsort(out->env, out->n_env, sizeof *out->env, by_text);
 }
 
-static void convert_health(struct convert *c, Pb__ContainerSpec *out, const struct yaml_node *s,
-			   const struct compose_path *path)
+static void convert_health(struct convert *c, Pb__ContainerSpec *out,
+			   const struct yaml_node *service, const struct compose_path *path)
 {
-	const struct yaml_node *h = yaml_get(s, "healthcheck"), *test = yaml_get(h, "test");
-	struct compose_path at = {path, "healthcheck", 0};
-	Pb__Healthcheck *o;
+	const struct yaml_node *node = yaml_get(service, "healthcheck"),
+			       *test = yaml_get(node, "test");
+	struct compose_path key_path = {path, "healthcheck", 0};
+	Pb__Healthcheck *health;
 
-	if (h == NULL)
+	if (node == NULL)
 		return;
-	o = CONVERT_NEW(Pb__Healthcheck, PB__HEALTHCHECK__INIT);
-	out->healthcheck = o;
-	convert_texts(h, "test", &o->test, &o->n_test);
-	if (convert_bool(h, "disable")) {
-		if (test && !(o->n_test == 1 && sw_streq(o->test[0], "NONE")))
-			convert_error(c, test, &at, "test", "can't be combined with disable: true");
-		else if (o->n_test == 0)
-			msg_add_str(&o->test, &o->n_test, "NONE");
-	} else if (o->n_test > 0 && !sw_streq(o->test[0], "NONE") && !sw_streq(o->test[0], "CMD") &&
-		   !sw_streq(o->test[0], "CMD-SHELL")) {
-		convert_error(c, test, &at, "test",
-			      "must begin with NONE, CMD or CMD-SHELL, not \"%.60s\"", o->test[0]);
+	health = CONVERT_NEW(Pb__Healthcheck, PB__HEALTHCHECK__INIT);
+	out->healthcheck = health;
+	convert_texts(node, "test", &health->test, &health->n_test);
+	if (convert_bool(node, "disable")) {
+		if (test && !(health->n_test == 1 && sw_streq(health->test[0], "NONE")))
+			convert_error(c, test, &key_path, "test",
+				      "can't be combined with disable: true");
+		else if (health->n_test == 0)
+			msg_add_str(&health->test, &health->n_test, "NONE");
+	} else if (health->n_test > 0 && !sw_streq(health->test[0], "NONE") &&
+		   !sw_streq(health->test[0], "CMD") && !sw_streq(health->test[0], "CMD-SHELL")) {
+		convert_error(c, test, &key_path, "test",
+			      "must begin with NONE, CMD or CMD-SHELL, not \"%.60s\"",
+			      health->test[0]);
 	}
-	o->interval_ms = convert_ms(h, "interval");
-	o->timeout_ms = convert_ms(h, "timeout");
-	o->start_period_ms = convert_ms(h, "start_period");
-	o->start_interval_ms = convert_ms(h, "start_interval");
-	o->retries = (uint32_t)convert_count(c, h, "retries", 0, 1000000, &at);
+	health->interval_ms = convert_ms(node, "interval");
+	health->timeout_ms = convert_ms(node, "timeout");
+	health->start_period_ms = convert_ms(node, "start_period");
+	health->start_interval_ms = convert_ms(node, "start_interval");
+	health->retries = (uint32_t)convert_count(c, node, "retries", 0, 1000000, &key_path);
 }
 
-static void convert_refs(struct convert *c, const struct yaml_node *s, const char *kind,
+static void convert_refs(struct convert *c, const struct yaml_node *service, const char *kind,
 			 const char *prefix, Pb__FileRef ***out, size_t *n,
 			 const struct compose_path *path)
 {
-	const struct yaml_node *list = yaml_get(s, kind), *objects = yaml_get(c->root, kind);
+	const struct yaml_node *list = yaml_get(service, kind), *objects = yaml_get(c->root, kind);
 	struct sw_strmap *used = sw_streq(kind, "secrets") ? &c->used_secrets : &c->used_configs;
-	struct compose_path at = {path, kind, 0};
+	struct compose_path key_path = {path, kind, 0};
 
 	for (size_t i = 0; list && i < list->n; i++) {
-		const struct yaml_node *r = list->items[i], *o;
-		const char *source = yaml_get_text(r, "source"),
-			   *target = yaml_get_text(r, "target");
-		const char *uid = yaml_get_text(r, "uid"), *gid = yaml_get_text(r, "gid");
+		const struct yaml_node *ref = list->items[i], *object;
+		const char *source = yaml_get_text(ref, "source"),
+			   *target = yaml_get_text(ref, "target");
+		const char *uid = yaml_get_text(ref, "uid"), *gid = yaml_get_text(ref, "gid");
 		sw_autofree char *name = NULL, *default_target = NULL;
-		struct compose_path item = {&at, NULL, i};
-		Pb__FileRef *f;
+		struct compose_path item = {&key_path, NULL, i};
+		Pb__FileRef *file;
 
-		o = source ? yaml_get(objects, source) : NULL;
-		if (o == NULL) {
-			if (!r->damaged && (objects == NULL || !objects->damaged))
-				convert_error(c, r, &item, NULL,
+		object = source ? yaml_get(objects, source) : NULL;
+		if (object == NULL) {
+			if (!ref->damaged && (objects == NULL || !objects->damaged))
+				convert_error(c, ref, &item, NULL,
 					      "undefined %.*s \"%.60s\": "
 					      "it is not in the top-level %s",
 					      (int)strlen(kind) - 1, kind, source ? source : "",
@@ -146,15 +150,15 @@ static void convert_refs(struct convert *c, const struct yaml_node *s, const cha
 			continue;
 		}
 		sw_strmap_set(used, source, (void *)c);
-		name = convert_name(c, o, source);
+		name = convert_name(c, object, source);
 		default_target = sw_asprintf("%s%s", prefix, source);
-		f = CONVERT_NEW(Pb__FileRef, PB__FILE_REF__INIT);
-		msg_set_str(&f->name, name);
-		msg_set_str(&f->target, target && *target ? target : default_target);
-		msg_set_str(&f->uid, uid && *uid ? uid : "0");
-		msg_set_str(&f->gid, gid && *gid ? gid : "0");
-		f->mode = (uint32_t)convert_count(c, r, "mode", 0444, 07777, &item);
-		msg_add(out, n, f);
+		file = CONVERT_NEW(Pb__FileRef, PB__FILE_REF__INIT);
+		msg_set_str(&file->name, name);
+		msg_set_str(&file->target, target && *target ? target : default_target);
+		msg_set_str(&file->uid, uid && *uid ? uid : "0");
+		msg_set_str(&file->gid, gid && *gid ? gid : "0");
+		file->mode = (uint32_t)convert_count(c, ref, "mode", 0444, 07777, &item);
+		msg_add(out, n, file);
 	}
 }
 
@@ -165,36 +169,37 @@ static int by_ulimit_name(const void *pa, const void *pb)
 	return strcmp((*a)->name, (*b)->name);
 }
 
-static void convert_ulimits(struct convert *c, Pb__ContainerSpec *out, const struct yaml_node *s,
-			    const struct compose_path *path)
+static void convert_ulimits(struct convert *c, Pb__ContainerSpec *out,
+			    const struct yaml_node *service, const struct compose_path *path)
 {
-	const struct yaml_node *map = yaml_get(s, "ulimits");
-	struct compose_path at = {path, "ulimits", 0};
+	const struct yaml_node *map = yaml_get(service, "ulimits");
+	struct compose_path key_path = {path, "ulimits", 0};
 
 	for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n; i++) {
-		const struct yaml_node *v = map->pairs[i].value;
-		struct compose_path item = {&at, map->pairs[i].key->text, 0};
+		const struct yaml_node *limits = map->pairs[i].value;
+		struct compose_path item = {&key_path, map->pairs[i].key->text, 0};
 		Pb__Ulimit *u = CONVERT_NEW(Pb__Ulimit, PB__ULIMIT__INIT);
 
 		msg_set_str(&u->name, map->pairs[i].key->text);
-		u->soft = convert_int(v, "soft", 0);
-		u->hard = convert_int(v, "hard", 0);
-		if (!v->damaged && u->hard != -1 && (u->soft == -1 || u->soft > u->hard))
-			convert_error(c, v, &item, NULL, "the soft limit is above the hard one");
+		u->soft = convert_int(limits, "soft", 0);
+		u->hard = convert_int(limits, "hard", 0);
+		if (!limits->damaged && u->hard != -1 && (u->soft == -1 || u->soft > u->hard))
+			convert_error(c, limits, &item, NULL,
+				      "the soft limit is above the hard one");
 		msg_add(&out->ulimits, &out->n_ulimits, u);
 	}
 	if (out->n_ulimits > 1)
 		qsort(out->ulimits, out->n_ulimits, sizeof *out->ulimits, by_ulimit_name);
 }
 
-static void convert_devices(struct convert *c, Pb__ContainerSpec *out, const struct yaml_node *s,
-			    const struct compose_path *path)
+static void convert_devices(struct convert *c, Pb__ContainerSpec *out,
+			    const struct yaml_node *service, const struct compose_path *path)
 {
-	const struct yaml_node *list = yaml_get(s, "devices");
-	struct compose_path at = {path, "devices", 0};
+	const struct yaml_node *list = yaml_get(service, "devices");
+	struct compose_path key_path = {path, "devices", 0};
 
 	for (size_t i = 0; list && i < list->n; i++) {
-		struct compose_path item = {&at, NULL, i};
+		struct compose_path item = {&key_path, NULL, i};
 		struct sw_error err = {0};
 		Pb__Device *d;
 
@@ -206,50 +211,51 @@ static void convert_devices(struct convert *c, Pb__ContainerSpec *out, const str
 }
 
 static void convert_pull_policy(struct convert *c, Pb__ContainerSpec *out,
-				const struct yaml_node *s, const struct compose_path *path)
+				const struct yaml_node *service, const struct compose_path *path)
 {
 	static const char *const policies[] = {"missing", "always", "never", "if_not_present",
 					       NULL};
-	int i = convert_choice(c, s, "pull_policy", policies, path);
+	int i = convert_choice(c, service, "pull_policy", policies, path);
 
-	if (yaml_get_text(s, "pull_policy"))
+	/* "if_not_present" is an alias of "missing". */
+	if (yaml_get_text(service, "pull_policy"))
 		msg_set_str(&out->pull_policy, policies[i == 3 ? 0 : i]);
 }
 
-void convert_container(struct convert *c, Pb__ContainerSpec *out, const struct yaml_node *s,
+void convert_container(struct convert *c, Pb__ContainerSpec *out, const struct yaml_node *service,
 		       const struct compose_path *path)
 {
-	const struct yaml_node *command = yaml_get(s, "command"),
-			       *entry = yaml_get(s, "entrypoint");
-	int64_t score = convert_int(s, "oom_score_adj", 0);
+	const struct yaml_node *command = yaml_get(service, "command"),
+			       *entrypoint = yaml_get(service, "entrypoint");
+	int64_t score = convert_int(service, "oom_score_adj", 0);
 
-	copy_plain(out, s);
+	copy_plain_keys(out, service);
 	out->command_set = command && command->kind == YAML_SEQ;
-	out->entrypoint_set = entry && entry->kind == YAML_SEQ;
-	convert_environment(out, s);
-	convert_pairs(s, "labels", &out->labels, &out->n_labels);
+	out->entrypoint_set = entrypoint && entrypoint->kind == YAML_SEQ;
+	convert_environment(out, service);
+	convert_pairs(service, "labels", &out->labels, &out->n_labels);
 	msg_kv_set(&out->labels, &out->n_labels, "com.docker.stack.namespace", c->stack);
 	convert_sort_pairs(out->labels, out->n_labels);
-	convert_pairs(s, "sysctls", &out->sysctls, &out->n_sysctls);
-	if (yaml_get_text(s, "stop_grace_period")) {
+	convert_pairs(service, "sysctls", &out->sysctls, &out->n_sysctls);
+	if (yaml_get_text(service, "stop_grace_period")) {
 		out->_stop_grace_case = PB__CONTAINER_SPEC___STOP_GRACE_STOP_GRACE_MS;
-		out->stop_grace_ms = convert_ms(s, "stop_grace_period");
+		out->stop_grace_ms = convert_ms(service, "stop_grace_period");
 	}
-	if (yaml_get_text(s, "init")) {
+	if (yaml_get_text(service, "init")) {
 		out->_init_case = PB__CONTAINER_SPEC___INIT_INIT;
-		out->init = convert_bool(s, "init");
+		out->init = convert_bool(service, "init");
 	}
-	out->shm_size = convert_bytes(s, "shm_size");
+	out->shm_size = convert_bytes(service, "shm_size");
 	if (score < -1000 || score > 1000)
-		convert_error(c, yaml_get(s, "oom_score_adj"), path, "oom_score_adj",
+		convert_error(c, yaml_get(service, "oom_score_adj"), path, "oom_score_adj",
 			      "must be from -1000 to 1000, not %lld", (long long)score);
 	else
 		out->oom_score_adj = (int32_t)score;
-	convert_health(c, out, s, path);
-	convert_mounts(c, out, s, path);
-	convert_refs(c, s, "secrets", "", &out->secrets, &out->n_secrets, path);
-	convert_refs(c, s, "configs", "/", &out->configs, &out->n_configs, path);
-	convert_ulimits(c, out, s, path);
-	convert_devices(c, out, s, path);
-	convert_pull_policy(c, out, s, path);
+	convert_health(c, out, service, path);
+	convert_mounts(c, out, service, path);
+	convert_refs(c, service, "secrets", "", &out->secrets, &out->n_secrets, path);
+	convert_refs(c, service, "configs", "/", &out->configs, &out->n_configs, path);
+	convert_ulimits(c, out, service, path);
+	convert_devices(c, out, service, path);
+	convert_pull_policy(c, out, service, path);
 }

@@ -1,3 +1,4 @@
+/* Converts a service's `volumes` and `tmpfs` entries to mounts. */
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/units.h"
@@ -8,49 +9,49 @@
 static const char *const types[] = {"bind", "volume", "tmpfs", NULL};
 
 /* Resolves a reference to a top-level volume. As in Docker, its full name, driver and labels are part of the mount. */
-static void use_volume(struct convert *c, Pb__Mount *m, const struct yaml_node *v,
+static void use_volume(struct convert *c, Pb__Mount *m, const struct yaml_node *entry,
 		       const struct compose_path *path)
 {
 	const struct yaml_node *volumes = yaml_get(c->root, "volumes");
 	struct yaml_pair *pair = yaml_get_pair(volumes, m->source);
-	const struct yaml_node *o = pair ? pair->value : NULL;
+	const struct yaml_node *volume = pair ? pair->value : NULL;
 	sw_autofree char *key = NULL, *name = NULL;
-	const char *driver = yaml_get_text(o, "driver");
+	const char *driver = yaml_get_text(volume, "driver");
 
 	if (*m->source == 0)
 		return;
-	if (o == NULL) {
+	if (volume == NULL) {
 		if (volumes == NULL || !volumes->damaged)
-			convert_error(c, v, path, NULL,
+			convert_error(c, entry, path, NULL,
 				      "undefined volume \"%.60s\": "
 				      "it is not in the top-level volumes",
 				      m->source);
 		return;
 	}
 	key = sw_strdup(m->source);
-	name = convert_name(c, o, key);
+	name = convert_name(c, volume, key);
 	msg_set_str(&m->source, name);
 	sw_strmap_set(&c->used_volumes, key, (void *)c);
-	if (convert_is_external(o))
+	if (convert_is_external(volume))
 		return;
 	msg_set_str(&m->driver, driver ? driver : "");
-	m->cache = convert_bool(o, "x-cache");
-	convert_pairs(o, "driver_opts", &m->driver_opts, &m->n_driver_opts);
-	convert_pairs(o, "labels", &m->labels, &m->n_labels);
+	m->cache = convert_bool(volume, "x-cache");
+	convert_pairs(volume, "driver_opts", &m->driver_opts, &m->n_driver_opts);
+	convert_pairs(volume, "labels", &m->labels, &m->n_labels);
 	msg_kv_set(&m->labels, &m->n_labels, "com.docker.stack.namespace", c->stack);
 	convert_sort_pairs(m->labels, m->n_labels);
 }
 
-static void convert_options(struct convert *c, Pb__Mount *m, const struct yaml_node *v,
+static void convert_options(struct convert *c, Pb__Mount *m, const struct yaml_node *entry,
 			    const struct compose_path *path)
 {
-	const struct yaml_node *bind = yaml_get(v, "bind"), *volume = yaml_get(v, "volume");
-	const struct yaml_node *tmpfs = yaml_get(v, "tmpfs");
+	const struct yaml_node *bind = yaml_get(entry, "bind"), *volume = yaml_get(entry, "volume");
+	const struct yaml_node *tmpfs = yaml_get(entry, "tmpfs");
 	const char *propagation = yaml_get_text(bind, "propagation");
 	const char *subpath = yaml_get_text(volume, "subpath");
 
 	msg_set_str(&m->propagation, propagation ? propagation : "");
-	/* By default, Compose creates the folder, and stacks don't. */
+	/* By default, a missing host folder is created under Compose's rules, but not under stack rules. */
 	m->create_host_path =
 		yaml_get(bind, "create_host_path")
 			? convert_bool(bind, "create_host_path")
@@ -62,7 +63,7 @@ static void convert_options(struct convert *c, Pb__Mount *m, const struct yaml_n
 	m->tmpfs_mode = (uint32_t)convert_count(c, tmpfs, "mode", 0, 07777, path);
 }
 
-/* The caller decides whether to warn, because only it knows whether the cluster has other nodes. */
+/* The caller of compose_load decides whether to warn, because that depends on the number of nodes. */
 static void record_local_folder(struct load *l, const struct yaml_node *source,
 				const struct compose_path *path)
 {
@@ -71,31 +72,32 @@ static void record_local_folder(struct load *l, const struct yaml_node *source,
 	l->local_folders = sw_strv_add(l->local_folders, place);
 }
 
-static void convert_mount(struct convert *c, Pb__ContainerSpec *out, const struct yaml_node *v,
+static void convert_mount(struct convert *c, Pb__ContainerSpec *out, const struct yaml_node *entry,
 			  const struct compose_path *path)
 {
-	const char *source = yaml_get_text(v, "source"), *target = yaml_get_text(v, "target");
+	const char *source = yaml_get_text(entry, "source"),
+		   *target = yaml_get_text(entry, "target");
 	Pb__Mount *m = CONVERT_NEW(Pb__Mount, PB__MOUNT__INIT);
-	const char *fault;
+	const char *problem;
 
 	msg_add(&out->mounts, &out->n_mounts, m);
-	m->type = (Pb__MountType)convert_choice(c, v, "type", types, path);
+	m->type = (Pb__MountType)convert_choice(c, entry, "type", types, path);
 	msg_set_str(&m->source, source ? source : "");
 	msg_set_str(&m->target, target ? target : "");
-	m->read_only = convert_bool(v, "read_only");
-	convert_options(c, m, v, path);
-	fault = v->damaged ? NULL : spec_mount_error(m);
-	if (fault) {
-		convert_error(c, v, path, NULL, "%s", fault);
+	m->read_only = convert_bool(entry, "read_only");
+	convert_options(c, m, entry, path);
+	problem = entry->damaged ? NULL : spec_mount_error(m);
+	if (problem) {
+		convert_error(c, entry, path, NULL, "%s", problem);
 		return;
 	}
 	if (m->type == PB__MOUNT_TYPE__MOUNT_VOLUME) {
-		use_volume(c, m, v, path);
+		use_volume(c, m, entry, path);
 	} else if (m->type == PB__MOUNT_TYPE__MOUNT_BIND && source) {
 		if (m->create_host_path && *source != '/' && *source != '~')
-			record_local_folder(c->load, yaml_get(v, "source"), path);
+			record_local_folder(c->load, yaml_get(entry, "source"), path);
 		sw_autofree char *full =
-			scope_path(scope_of(c->load, yaml_get(v, "source")), source);
+			scope_path(scope_of(c->load, yaml_get(entry, "source")), source);
 
 		msg_set_str(&m->source, full);
 	}
@@ -136,14 +138,15 @@ static void convert_tmpfs(struct convert *c, Pb__ContainerSpec *out, const struc
 	sw_strv_free(list);
 }
 
-void convert_mounts(struct convert *c, Pb__ContainerSpec *out, const struct yaml_node *s,
+void convert_mounts(struct convert *c, Pb__ContainerSpec *out, const struct yaml_node *service,
 		    const struct compose_path *path)
 {
-	const struct yaml_node *list = yaml_get(s, "volumes"), *tmpfs = yaml_get(s, "tmpfs");
-	struct compose_path at = {path, "volumes", 0}, tmpfs_path = {path, "tmpfs", 0};
+	const struct yaml_node *list = yaml_get(service, "volumes"),
+			       *tmpfs = yaml_get(service, "tmpfs");
+	struct compose_path volumes_path = {path, "volumes", 0}, tmpfs_path = {path, "tmpfs", 0};
 
 	for (size_t i = 0; list && i < list->n; i++) {
-		struct compose_path item = {&at, NULL, i};
+		struct compose_path item = {&volumes_path, NULL, i};
 
 		convert_mount(c, out, list->items[i], &item);
 	}

@@ -1,6 +1,6 @@
 /*
- * Alternative names of a service, as in Compose: its container_name, and the aliases in the `links`
- * of other services, on the networks that both share.
+ * Adds a service's alternative names, as Compose does: its container_name, and any alias that another
+ * service gives it in `links`. A link alias applies only on the networks that the two services share.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -13,24 +13,24 @@ struct names {
 	struct sw_strmap owners; /* maps "NETWORK NAME" to the service that owns the name */
 };
 
-static void claim_name(struct names *n, const struct yaml_pair *service, Pb__NetworkUse *u,
-		       const char *name, const struct yaml_node *at,
+static void claim_name(struct names *names, const struct yaml_pair *service, Pb__NetworkUse *use,
+		       const char *name, const struct yaml_node *origin,
 		       const struct compose_path *path)
 {
-	sw_autofree char *key = sw_asprintf("%s %s", u->name, name);
-	const struct yaml_pair *owner = sw_strmap_get(&n->owners, key);
+	sw_autofree char *key = sw_asprintf("%s %s", use->name, name);
+	const struct yaml_pair *owner = sw_strmap_get(&names->owners, key);
 
 	if (owner == service)
 		return;
 	if (owner != NULL) {
-		convert_error(n->convert, at, path, NULL,
+		convert_error(names->convert, origin, path, NULL,
 			      "\"%.60s\" is a name of service %s on the same network", name,
 			      owner->key->text);
 		return;
 	}
-	sw_strmap_set(&n->owners, key, (void *)service);
+	sw_strmap_set(&names->owners, key, (void *)service);
 	if (!sw_streq(name, service->key->text))
-		msg_add_str(&u->aliases, &u->n_aliases, name);
+		msg_add_str(&use->aliases, &use->n_aliases, name);
 }
 
 static Pb__NetworkUse *find_network_use(const Pb__ServiceSpec *s, const char *network)
@@ -41,64 +41,65 @@ static Pb__NetworkUse *find_network_use(const Pb__ServiceSpec *s, const char *ne
 	return NULL;
 }
 
-static void add_container_name(struct names *n, size_t i, const struct compose_path *path)
+static void add_container_name(struct names *names, size_t i, const struct compose_path *path)
 {
-	const struct yaml_pair *service = &n->services->pairs[i];
+	const struct yaml_pair *service = &names->services->pairs[i];
 	const struct yaml_node *name = yaml_get(service->value, "container_name");
-	const Pb__ServiceSpec *s = n->convert->spec->services[i];
-	struct compose_path at = {path, "container_name", 0};
+	const Pb__ServiceSpec *s = names->convert->spec->services[i];
+	struct compose_path key_path = {path, "container_name", 0};
 
 	for (size_t k = 0; name && *name->text && k < s->task->n_networks; k++)
-		claim_name(n, service, s->task->networks[k], name->text, name, &at);
+		claim_name(names, service, s->task->networks[k], name->text, name, &key_path);
 }
 
-static void add_link(struct names *n, size_t i, const struct yaml_node *link,
+static void add_link(struct names *names, size_t i, const struct yaml_node *link,
 		     const struct compose_path *path)
 {
-	const Pb__ServiceSpec *from = n->convert->spec->services[i], *to;
+	const Pb__ServiceSpec *from = names->convert->spec->services[i], *to;
 	size_t len = strcspn(link->text, ":");
 	sw_autofree char *target = sw_strndup(link->text, len);
-	const struct yaml_pair *service = yaml_get_pair(n->services, target);
+	const struct yaml_pair *service = yaml_get_pair(names->services, target);
 
 	if (service == NULL) {
-		if (!n->services->damaged)
-			convert_error(n->convert, link, path, NULL, "undefined service \"%.60s\"",
-				      target);
+		if (!names->services->damaged)
+			convert_error(names->convert, link, path, NULL,
+				      "undefined service \"%.60s\"", target);
 		return;
 	}
 	if (link->text[len] == 0 || link->text[len + 1] == 0)
 		return;
-	to = n->convert->spec->services[service - n->services->pairs];
+	to = names->convert->spec->services[service - names->services->pairs];
 	for (size_t k = 0; k < to->task->n_networks; k++)
 		if (find_network_use(from, to->task->networks[k]->name))
-			claim_name(n, service, to->task->networks[k], link->text + len + 1, link,
-				   path);
+			claim_name(names, service, to->task->networks[k], link->text + len + 1,
+				   link, path);
 }
 
 void convert_names(struct convert *c)
 {
-	struct names n = {.convert = c, .services = yaml_get(c->root, "services")};
+	struct names names = {.convert = c, .services = yaml_get(c->root, "services")};
 	struct compose_path top = {NULL, "services", 0};
 
 	for (size_t i = 0; i < c->spec->n_services; i++) {
-		const struct yaml_pair *service = &n.services->pairs[i];
+		const struct yaml_pair *service = &names.services->pairs[i];
 		const Pb__ServiceSpec *s = c->spec->services[i];
 
 		for (size_t k = 0; k < s->task->n_networks; k++)
-			claim_name(&n, service, s->task->networks[k], service->key->text, NULL,
+			claim_name(&names, service, s->task->networks[k], service->key->text, NULL,
 				   NULL);
 	}
 	for (size_t i = 0; i < c->spec->n_services; i++) {
-		const struct yaml_pair *service = &n.services->pairs[i];
+		const struct yaml_pair *service = &names.services->pairs[i];
 		const struct yaml_node *links = yaml_get(service->value, "links");
-		struct compose_path path = {&top, service->key->text, 0}, at = {&path, "links", 0};
+		struct compose_path path = {&top, service->key->text, 0},
+				    key_path = {&path, "links", 0};
 
-		add_container_name(&n, i, &path);
+		add_container_name(&names, i, &path);
 		for (size_t k = 0; links && k < links->n; k++) {
-			struct compose_path item = {&at, NULL, k};
+			struct compose_path item = {&key_path, NULL, k};
 
-			add_link(&n, i, links->items[k], &item);
+			add_link(&names, i, links->items[k], &item);
 		}
 	}
-	sw_strmap_fini(&n.owners, NULL);
+	sw_strmap_fini(&names.owners, NULL);
 }

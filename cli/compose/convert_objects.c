@@ -10,113 +10,114 @@ enum {
 	CONFIG_MAX = 1024000,
 };
 
-static void object_labels(struct convert *c, const struct yaml_node *o, Pb__KeyValue ***kv,
-			  size_t *n)
+static void convert_labels(struct convert *c, const struct yaml_node *object, Pb__KeyValue ***kv,
+			   size_t *n)
 {
-	convert_pairs(o, "labels", kv, n);
+	convert_pairs(object, "labels", kv, n);
 	msg_kv_set(kv, n, STACK_LABEL, c->stack);
 	convert_sort_pairs(*kv, *n);
 }
 
-static void convert_ipam(struct convert *c, Pb__NetworkSpec *out, const struct yaml_node *o,
+static void convert_ipam(struct convert *c, Pb__NetworkSpec *out, const struct yaml_node *object,
 			 const struct compose_path *path)
 {
-	const struct yaml_node *ipam = yaml_get(o, "ipam"), *list = yaml_get(ipam, "config");
-	struct compose_path at = {path, "ipam", 0};
+	const struct yaml_node *ipam = yaml_get(object, "ipam"), *list = yaml_get(ipam, "config");
+	struct compose_path key_path = {path, "ipam", 0};
 	const char *driver = yaml_get_text(ipam, "driver");
 
 	if (driver && !sw_streq(driver, "default") && !sw_streq(driver, "overlay"))
-		diag_at(c->load->diag, DIAG_WARNING, yaml_get(ipam, "driver"), &at,
+		diag_at(c->load->diag, DIAG_WARNING, yaml_get(ipam, "driver"), &key_path,
 			"\"%.60s\" has no effect: only the default IPAM driver is supported",
 			driver);
 	for (size_t i = 0; list && i < list->n; i++) {
 		const char *subnet = yaml_get_text(list->items[i], "subnet");
 		const char *gateway = yaml_get_text(list->items[i], "gateway");
-		struct compose_path config = {&at, "config", 0}, item = {&config, NULL, i};
-		Pb__IpamConfig *p;
+		struct compose_path config = {&key_path, "config", 0}, item = {&config, NULL, i};
+		Pb__IpamConfig *pool;
 
 		if ((subnet && strchr(subnet, ':')) || out->n_ipam > 0) {
 			diag_at(c->load->diag, DIAG_WARNING, list->items[i], &item,
 				"has no effect: a network has a single IPv4 subnet");
 			continue;
 		}
-		p = CONVERT_NEW(Pb__IpamConfig, PB__IPAM_CONFIG__INIT);
-		msg_set_str(&p->subnet, subnet ? subnet : "");
-		msg_set_str(&p->gateway, gateway ? gateway : "");
-		msg_add(&out->ipam, &out->n_ipam, p);
+		pool = CONVERT_NEW(Pb__IpamConfig, PB__IPAM_CONFIG__INIT);
+		msg_set_str(&pool->subnet, subnet ? subnet : "");
+		msg_set_str(&pool->gateway, gateway ? gateway : "");
+		msg_add(&out->ipam, &out->n_ipam, pool);
 	}
 }
 
-static void convert_network(struct convert *c, const char *key, const struct yaml_node *o,
+static void convert_network(struct convert *c, const char *key, const struct yaml_node *object,
 			    const struct compose_path *path)
 {
-	sw_autofree char *name = convert_name(c, o, key);
-	const char *driver = yaml_get_text(o, "driver");
+	sw_autofree char *name = convert_name(c, object, key);
+	const char *driver = yaml_get_text(object, "driver");
 	Pb__NetworkSpec *out;
 
-	if (convert_is_external(o)) {
+	if (convert_is_external(object)) {
 		msg_add_str(&c->spec->external_networks, &c->spec->n_external_networks, name);
 		return;
 	}
-	convert_network_effects(c, o, path);
+	convert_network_effects(c, object, path);
 	out = CONVERT_NEW(Pb__NetworkSpec, PB__NETWORK_SPEC__INIT);
 	msg_set_str(&out->name, name);
 	msg_set_str(&out->driver, driver && *driver ? driver : "overlay");
-	object_labels(c, o, &out->labels, &out->n_labels);
-	convert_pairs(o, "driver_opts", &out->driver_opts, &out->n_driver_opts);
-	out->attachable = convert_bool(o, "attachable");
-	out->internal = convert_bool(o, "internal");
-	out->enable_ipv6 = convert_bool(o, "enable_ipv6");
-	if (o)
-		convert_ipam(c, out, o, path);
+	convert_labels(c, object, &out->labels, &out->n_labels);
+	convert_pairs(object, "driver_opts", &out->driver_opts, &out->n_driver_opts);
+	out->attachable = convert_bool(object, "attachable");
+	out->internal = convert_bool(object, "internal");
+	out->enable_ipv6 = convert_bool(object, "enable_ipv6");
+	if (object)
+		convert_ipam(c, out, object, path);
 	msg_add(&c->spec->networks, &c->spec->n_networks, out);
 }
 
-static void convert_volume(struct convert *c, const char *key, const struct yaml_node *o)
+static void convert_volume(struct convert *c, const char *key, const struct yaml_node *object)
 {
-	sw_autofree char *name = convert_name(c, o, key);
-	const char *driver = yaml_get_text(o, "driver");
+	sw_autofree char *name = convert_name(c, object, key);
+	const char *driver = yaml_get_text(object, "driver");
 	Pb__VolumeSpec *out;
 
-	if (convert_is_external(o))
+	if (convert_is_external(object))
 		return;
 	out = CONVERT_NEW(Pb__VolumeSpec, PB__VOLUME_SPEC__INIT);
 	msg_set_str(&out->name, name);
 	msg_set_str(&out->driver, driver ? driver : "");
-	object_labels(c, o, &out->labels, &out->n_labels);
-	convert_pairs(o, "driver_opts", &out->driver_opts, &out->n_driver_opts);
+	convert_labels(c, object, &out->labels, &out->n_labels);
+	convert_pairs(object, "driver_opts", &out->driver_opts, &out->n_driver_opts);
 	msg_add(&c->spec->volumes, &c->spec->n_volumes, out);
 }
 
-/* The content of a secret or config, from its `file`, `content` or `environment`. */
-static bool read_data(struct convert *c, const struct yaml_node *o, const struct compose_path *path,
-		      size_t max, ProtobufCBinaryData *ret)
+/* Reads the data of a secret or config from its `file`, `content` or `environment`. */
+static bool read_data(struct convert *c, const struct yaml_node *object,
+		      const struct compose_path *path, size_t max, ProtobufCBinaryData *ret)
 {
-	const char *file = yaml_get_text(o, "file"), *content = yaml_get_text(o, "content");
-	const char *variable = yaml_get_text(o, "environment");
+	const char *file = yaml_get_text(object, "file"),
+		   *content = yaml_get_text(object, "content");
+	const char *variable = yaml_get_text(object, "environment");
 	struct sw_error err = {0};
 	sw_autofree char *full = NULL;
 	char *data = NULL;
 	size_t n = 0;
 
 	if (!!file + !!content + !!variable != 1) {
-		if (!o->damaged)
-			convert_error(c, o, path, NULL,
+		if (!object->damaged)
+			convert_error(c, object, path, NULL,
 				      "needs one of file, content, environment, or external: true");
 		return false;
 	}
 	if (variable) {
-		content = scope_get(scope_of(c->load, yaml_get(o, "environment")), variable);
+		content = scope_get(scope_of(c->load, yaml_get(object, "environment")), variable);
 		if (content == NULL) {
-			convert_error(c, yaml_get(o, "environment"), path, "environment",
+			convert_error(c, yaml_get(object, "environment"), path, "environment",
 				      "the variable %.60s is not set", variable);
 			return false;
 		}
 	}
 	if (file) {
-		full = scope_path(scope_of(c->load, yaml_get(o, "file")), file);
+		full = scope_path(scope_of(c->load, yaml_get(object, "file")), file);
 		if (load_read(c->load, full, max, &data, &n, &err)) {
-			convert_error(c, yaml_get(o, "file"), path, "file", "%s", err.msg);
+			convert_error(c, yaml_get(object, "file"), path, "file", "%s", err.msg);
 			return false;
 		}
 	} else {
@@ -124,7 +125,7 @@ static bool read_data(struct convert *c, const struct yaml_node *o, const struct
 		n = strlen(data);
 	}
 	if (n == 0 || n >= max) {
-		convert_error(c, o, path, NULL, "contains %zu bytes; 1 to %zu are allowed", n,
+		convert_error(c, object, path, NULL, "contains %zu bytes; 1 to %zu are allowed", n,
 			      max - 1);
 		free(data);
 		return false;
@@ -133,39 +134,39 @@ static bool read_data(struct convert *c, const struct yaml_node *o, const struct
 	return true;
 }
 
-static void convert_secret(struct convert *c, const char *key, const struct yaml_node *o,
+static void convert_secret(struct convert *c, const char *key, const struct yaml_node *object,
 			   const struct compose_path *path)
 {
-	sw_autofree char *name = convert_name(c, o, key);
-	const char *template_driver = yaml_get_text(o, "template_driver");
+	sw_autofree char *name = convert_name(c, object, key);
+	const char *template_driver = yaml_get_text(object, "template_driver");
 	Pb__SecretSpec *out;
 
-	if (convert_is_external(o)) {
+	if (convert_is_external(object)) {
 		if (sw_strmap_has(&c->used_secrets, key))
 			msg_add_str(&c->spec->external_secrets, &c->spec->n_external_secrets, name);
 		return;
 	}
-	if (yaml_get(o, "driver")) {
-		convert_error(c, yaml_get(o, "driver"), path, "driver",
+	if (yaml_get(object, "driver")) {
+		convert_error(c, yaml_get(object, "driver"), path, "driver",
 			      "secret drivers are not supported; use file, content or environment");
 		return;
 	}
 	out = CONVERT_NEW(Pb__SecretSpec, PB__SECRET_SPEC__INIT);
 	msg_set_str(&out->name, name);
 	msg_set_str(&out->template_driver, template_driver ? template_driver : "");
-	object_labels(c, o, &out->labels, &out->n_labels);
-	read_data(c, o, path, SECRET_MAX, &out->data);
+	convert_labels(c, object, &out->labels, &out->n_labels);
+	read_data(c, object, path, SECRET_MAX, &out->data);
 	msg_add(&c->spec->secrets, &c->spec->n_secrets, out);
 }
 
-static void convert_config(struct convert *c, const char *key, const struct yaml_node *o,
+static void convert_config(struct convert *c, const char *key, const struct yaml_node *object,
 			   const struct compose_path *path)
 {
-	sw_autofree char *name = convert_name(c, o, key);
-	const char *template_driver = yaml_get_text(o, "template_driver");
+	sw_autofree char *name = convert_name(c, object, key);
+	const char *template_driver = yaml_get_text(object, "template_driver");
 	Pb__ConfigSpec *out;
 
-	if (convert_is_external(o)) {
+	if (convert_is_external(object)) {
 		if (sw_strmap_has(&c->used_configs, key))
 			msg_add_str(&c->spec->external_configs, &c->spec->n_external_configs, name);
 		return;
@@ -173,16 +174,16 @@ static void convert_config(struct convert *c, const char *key, const struct yaml
 	out = CONVERT_NEW(Pb__ConfigSpec, PB__CONFIG_SPEC__INIT);
 	msg_set_str(&out->name, name);
 	msg_set_str(&out->template_driver, template_driver ? template_driver : "");
-	object_labels(c, o, &out->labels, &out->n_labels);
-	read_data(c, o, path, CONFIG_MAX, &out->data);
+	convert_labels(c, object, &out->labels, &out->n_labels);
+	read_data(c, object, path, CONFIG_MAX, &out->data);
 	msg_add(&c->spec->configs, &c->spec->n_configs, out);
 }
 
 /* Converts every object of one kind, in the order of the keys. */
-static void each_object(struct convert *c, const char *kind,
-			void (*convert_one)(struct convert *c, const char *key,
-					    const struct yaml_node *o,
-					    const struct compose_path *path))
+static void convert_all(struct convert *c, const char *kind,
+			void (*convert_object)(struct convert *c, const char *key,
+					       const struct yaml_node *object,
+					       const struct compose_path *path))
 {
 	const struct yaml_node *map = yaml_get(c->root, kind);
 	struct compose_path top = {NULL, kind, 0};
@@ -191,9 +192,9 @@ static void each_object(struct convert *c, const char *kind,
 	for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n; i++)
 		sw_strmap_set(&sorted, map->pairs[i].key->text, map->pairs[i].value);
 	for (size_t i = 0; i < sorted.n; i++) {
-		struct compose_path at = {&top, sorted.entries[i].key, 0};
+		struct compose_path key_path = {&top, sorted.entries[i].key, 0};
 
-		convert_one(c, sorted.entries[i].key, sorted.entries[i].value, &at);
+		convert_object(c, sorted.entries[i].key, sorted.entries[i].value, &key_path);
 	}
 	sw_strmap_fini(&sorted, NULL);
 }
@@ -204,17 +205,16 @@ void convert_objects(struct convert *c)
 	const struct yaml_node *volumes = yaml_get(c->root, "volumes");
 	struct compose_path top = {NULL, "networks", 0};
 
-	/* Networks and volumes are only created if a service uses them; secrets and configs are
-	 * always created. */
+	/* Networks and volumes are created only if a service uses them; secrets and configs always are. */
 	for (size_t i = 0; i < c->used_networks.n; i++) {
 		const char *key = c->used_networks.entries[i].key;
-		struct compose_path at = {&top, key, 0};
+		struct compose_path key_path = {&top, key, 0};
 
-		convert_network(c, key, yaml_get(networks, key), &at);
+		convert_network(c, key, yaml_get(networks, key), &key_path);
 	}
 	for (size_t i = 0; i < c->used_volumes.n; i++)
 		convert_volume(c, c->used_volumes.entries[i].key,
 			       yaml_get(volumes, c->used_volumes.entries[i].key));
-	each_object(c, "secrets", convert_secret);
-	each_object(c, "configs", convert_config);
+	convert_all(c, "secrets", convert_secret);
+	convert_all(c, "configs", convert_config);
 }

@@ -7,6 +7,8 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+enum { EXCERPT_MAX = 200 }; /* longer source lines are not shown */
+
 struct source {
 	char *name;
 	char *text;
@@ -31,7 +33,7 @@ struct diag {
 	struct message *messages;
 	size_t n, cap;
 	size_t n_errors, n_warnings;
-	bool last_kept;
+	bool last_kept; /* the latest message was stored, not just counted */
 };
 
 struct diag *diag_new(void)
@@ -94,17 +96,17 @@ char *compose_path_text(const struct compose_path *p)
 	return sw_buf_take(&b);
 }
 
-static void add_diagnostic(struct diag *d, enum diag_severity sev, uint16_t file, uint32_t line,
-			   uint32_t col, const struct compose_path *path, const char *fmt,
-			   va_list ap)
+static void add_diagnostic(struct diag *d, enum diag_severity severity, uint16_t file,
+			   uint32_t line, uint32_t col, const struct compose_path *path,
+			   const char *fmt, va_list ap)
 {
-	size_t *count = sev == DIAG_ERROR ? &d->n_errors : &d->n_warnings;
+	size_t *count = severity == DIAG_ERROR ? &d->n_errors : &d->n_warnings;
 	struct sw_buf b = SW_BUF_INIT(8192);
 	char text[2048];
 	struct message *m;
 
 	++*count;
-	d->last_kept = *count <= (sev == DIAG_ERROR ? DIAG_ERRORS_MAX : DIAG_WARNINGS_MAX);
+	d->last_kept = *count <= (severity == DIAG_ERROR ? DIAG_ERRORS_MAX : DIAG_WARNINGS_MAX);
 	if (!d->last_kept)
 		return;
 	vsnprintf(text, sizeof text, fmt, ap);
@@ -112,7 +114,7 @@ static void add_diagnostic(struct diag *d, enum diag_severity sev, uint16_t file
 	sw_grow(d->messages, d->cap, d->n + 1);
 	m = &d->messages[d->n];
 	*m = (struct message){
-		.severity = sev,
+		.severity = severity,
 		.file = file,
 		.line = line,
 		.col = col,
@@ -123,23 +125,23 @@ static void add_diagnostic(struct diag *d, enum diag_severity sev, uint16_t file
 	d->n++;
 }
 
-void diag_at(struct diag *d, enum diag_severity sev, const struct yaml_node *n,
+void diag_at(struct diag *d, enum diag_severity severity, const struct yaml_node *n,
 	     const struct compose_path *path, const char *fmt, ...)
 {
 	va_list ap;
 
 	va_start(ap, fmt);
-	add_diagnostic(d, sev, n->file, n->line, n->col, path, fmt, ap);
+	add_diagnostic(d, severity, n->file, n->line, n->col, path, fmt, ap);
 	va_end(ap);
 }
 
-void diag_pos(struct diag *d, enum diag_severity sev, uint16_t file, uint32_t line, uint32_t col,
-	      const struct compose_path *path, const char *fmt, ...)
+void diag_pos(struct diag *d, enum diag_severity severity, uint16_t file, uint32_t line,
+	      uint32_t col, const struct compose_path *path, const char *fmt, ...)
 {
 	va_list ap;
 
 	va_start(ap, fmt);
-	add_diagnostic(d, sev, file, line, col, path, fmt, ap);
+	add_diagnostic(d, severity, file, line, col, path, fmt, ap);
 	va_end(ap);
 }
 
@@ -204,10 +206,10 @@ static void add_excerpt(struct sw_buf *b, const struct source *s, uint32_t line,
 	struct sw_buf caret = SW_BUF_INIT(1024);
 	const char *p;
 	size_t n = 0;
-	uint32_t at = 1;
+	uint32_t column = 1;
 
 	p = find_line(s, line, &n);
-	if (p == NULL || n == 0 || n > 200)
+	if (p == NULL || n == 0 || n > EXCERPT_MAX)
 		return;
 	sw_buf_addf(b, "%5u | ", line);
 	for (size_t i = 0; i < n; i++) {
@@ -215,7 +217,7 @@ static void add_excerpt(struct sw_buf *b, const struct source *s, uint32_t line,
 		bool control = ((unsigned char)p[i] < 32 && p[i] != '\t') || p[i] == 127;
 
 		sw_buf_addc(b, control ? '?' : p[i]);
-		if (!continuation && at++ < col)
+		if (!continuation && column++ < col)
 			sw_buf_addc(&caret, p[i] == '\t' ? '\t' : ' ');
 	}
 	sw_buf_addf(b, "\n      | %s^\n", sw_buf_str(&caret));
@@ -238,7 +240,7 @@ char *diag_place(const struct diag *d, const struct yaml_node *n, const struct c
 	return sw_asprintf("%s:%u:%u: %s", diag_source_name(d, n->file), n->line, n->col, keys);
 }
 
-static void render_one(struct sw_buf *b, const struct diag *d, const struct message *m)
+static void render_message(struct sw_buf *b, const struct diag *d, const struct message *m)
 {
 	add_location(b, d, m->file, m->line, m->col);
 	if (m->severity == DIAG_WARNING)
@@ -262,7 +264,7 @@ char *diag_render(struct diag *d)
 	if (d->n > 1)
 		qsort(d->messages, d->n, sizeof *d->messages, by_place);
 	for (size_t i = 0; i < d->n; i++)
-		render_one(&b, d, &d->messages[i]);
+		render_message(&b, d, &d->messages[i]);
 	if (d->n_errors > DIAG_ERRORS_MAX)
 		sw_buf_addf(&b, "and %zu more errors\n", d->n_errors - DIAG_ERRORS_MAX);
 	if (d->n_warnings > DIAG_WARNINGS_MAX)

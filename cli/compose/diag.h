@@ -1,5 +1,5 @@
 /**
- * Errors and warnings in stack files, with their position and key. They are printed in the order of the file,
+ * Errors and warnings in stack files, with their position and key. They are printed in source order,
  * with the source line and a caret.
  */
 #pragma once
@@ -15,7 +15,7 @@ struct yaml_node;
 enum diag_severity { DIAG_ERROR, DIAG_WARNING };
 
 enum {
-	DIAG_ERRORS_MAX = 100, /* number of messages that are shown; the others are counted */
+	DIAG_ERRORS_MAX = 100, /* messages beyond these limits are only counted */
 	DIAG_WARNINGS_MAX = 200,
 };
 
@@ -38,12 +38,12 @@ uint16_t diag_add_source(struct diag *d, const char *name, const char *text, siz
 const char *diag_source_name(const struct diag *d, uint16_t file);
 
 /** Adds a message at a node; `path` may be NULL. */
-void diag_at(struct diag *d, enum diag_severity sev, const struct yaml_node *n,
+void diag_at(struct diag *d, enum diag_severity severity, const struct yaml_node *n,
 	     const struct compose_path *path, const char *fmt, ...)
 	__attribute__((format(printf, 5, 6)));
 /** Adds a message at a 1-based position. Line 0 refers to the whole file. */
-void diag_pos(struct diag *d, enum diag_severity sev, uint16_t file, uint32_t line, uint32_t col,
-	      const struct compose_path *path, const char *fmt, ...)
+void diag_pos(struct diag *d, enum diag_severity severity, uint16_t file, uint32_t line,
+	      uint32_t col, const struct compose_path *path, const char *fmt, ...)
 	__attribute__((format(printf, 7, 8)));
 /** Adds a second position to the last message. */
 void diag_note(struct diag *d, const struct yaml_node *n, const char *text);

@@ -6,18 +6,18 @@
 #include "cli/compose/load.h"
 
 /*
- * Parses a version such as "3.8". The minor version defaults to the newest. Returns false if that
- * version never existed.
+ * Parses a version such as "3.8". The minor version defaults to the newest. Returns false for an
+ * unknown version.
  */
 static bool parse_version(const char *text, char *ret_major, unsigned *ret_minor)
 {
-	uint64_t n = SCHEMA_LATEST;
+	uint64_t minor = SCHEMA_LATEST;
 
 	if ((*text != '2' && *text != '3') ||
-	    (text[1] != 0 && (text[1] != '.' || !sw_parse_u64(text + 2, SCHEMA_LATEST, &n))))
+	    (text[1] != 0 && (text[1] != '.' || !sw_parse_u64(text + 2, SCHEMA_LATEST, &minor))))
 		return false;
 	*ret_major = *text;
-	*ret_minor = (unsigned)n;
+	*ret_minor = (unsigned)minor;
 	return true;
 }
 
@@ -29,23 +29,25 @@ static bool is_version_3(const struct yaml_node *root)
 }
 
 /*
- * Reads the version, which determines the valid keys. For Compose files, the version does not
- * matter.
+ * Reads the version, which determines the valid keys. Under Compose's rules, every key is
+ * valid regardless of the version.
  */
 static bool read_version(struct load *l, const struct yaml_node *root, unsigned *ret)
 {
-	const struct yaml_node *v = yaml_get(root, "version");
+	const struct yaml_node *version = yaml_get(root, "version");
 	struct compose_path path = {NULL, "version", 0};
 	char major = 0;
 
 	*ret = SCHEMA_LATEST;
-	if (v == NULL || (v->kind == YAML_SCALAR && v->quoted && *v->text == 0))
+	if (version == NULL ||
+	    (version->kind == YAML_SCALAR && version->quoted && *version->text == 0))
 		return true;
-	if (v->kind != YAML_SCALAR || !parse_version(v->text, &major, ret)) {
-		diag_at(l->diag, DIAG_ERROR, v, &path,
+	if (version->kind != YAML_SCALAR || !parse_version(version->text, &major, ret)) {
+		diag_at(l->diag, DIAG_ERROR, version, &path,
 			"unsupported Compose file version: %.40s; "
 			"expected \"2\" to \"3.%d\", or no version",
-			v->kind == YAML_SCALAR ? v->text : yaml_kind_name(v), SCHEMA_LATEST);
+			version->kind == YAML_SCALAR ? version->text : yaml_kind_name(version),
+			SCHEMA_LATEST);
 		return false;
 	}
 	if (!l->stack_rules || major == '2')
@@ -53,12 +55,12 @@ static bool read_version(struct load *l, const struct yaml_node *root, unsigned 
 	return true;
 }
 
-static void move_external_name(struct load *l, struct yaml_node *o, const char *kind,
+static void move_external_name(struct load *l, struct yaml_node *object, const char *kind,
 			       const char *key)
 {
 	static const char *const conflicts[] = {"driver", "driver_opts", "labels"};
 	struct compose_path top = {NULL, kind, 0}, path = {&top, key, 0};
-	struct yaml_node *external = yaml_get(o, "external"), *name = NULL;
+	struct yaml_node *external = yaml_get(object, "external"), *name = NULL;
 
 	if (external == NULL || external->kind != YAML_SCALAR)
 		return;
@@ -69,19 +71,19 @@ static void move_external_name(struct load *l, struct yaml_node *o, const char *
 			diag_at(l->diag, DIAG_ERROR, external->pairs[i].key, &path,
 				"external may only contain a name");
 	external->n = 0;
-	if (name && yaml_get(o, "name")) {
+	if (name && yaml_get(object, "name")) {
 		diag_at(l->diag, DIAG_ERROR, name, &path,
 			"external.name and name conflict; only use name");
 	} else if (name) {
 		diag_at(l->diag, DIAG_WARNING, name, &path,
 			"external.name is deprecated in favor of name");
 		name->quoted = true;
-		yaml_set(l->pool, o, "name", name);
+		yaml_set(l->pool, object, "name", name);
 	}
 	for (size_t i = 0; i < SW_COUNT(conflicts); i++)
 		if (sw_streq(kind, "volumes") && sw_streq(external->text, "true") &&
-		    yaml_get(o, conflicts[i]))
-			diag_at(l->diag, DIAG_ERROR, yaml_get(o, conflicts[i]), &path,
+		    yaml_get(object, conflicts[i]))
+			diag_at(l->diag, DIAG_ERROR, yaml_get(object, conflicts[i]), &path,
 				"external and %s conflict", conflicts[i]);
 }
 
@@ -112,9 +114,9 @@ void environments_resolve(struct load *l, struct yaml_node *root)
 
 struct yaml_node *document_expand(struct load *l, const struct yaml_node *raw)
 {
-	const struct scope *s = scope_of(l, raw);
+	const struct scope *scope = scope_of(l, raw);
 
-	return expand_tree(l->pool, l->diag, l->options->no_interpolation ? NULL : &s->env, raw,
+	return expand_tree(l->pool, l->diag, l->options->no_interpolation ? NULL : &scope->env, raw,
 			   &l->values);
 }
 
@@ -133,22 +135,22 @@ bool document_check(struct load *l, struct yaml_node *root)
 }
 
 /* Reports an unreadable file at the place that names it, or against the file itself if `from` is NULL. */
-static void report_unreadable(struct load *l, const struct scope *s, const char *path,
+static void report_unreadable(struct load *l, const struct scope *scope, const char *path,
 			      const struct yaml_node *from, const char *reason)
 {
 	if (from)
 		diag_at(l->diag, DIAG_ERROR, from, NULL, "%s", reason);
 	else
-		diag_pos(l->diag, DIAG_ERROR, load_source(l, s, path, "", 0), 0, 0, NULL, "%s",
+		diag_pos(l->diag, DIAG_ERROR, load_source(l, scope, path, "", 0), 0, 0, NULL, "%s",
 			 reason);
 }
 
-bool document_read(struct load *l, const struct scope *s, const char *path,
+bool document_read(struct load *l, const struct scope *scope, const char *path,
 		   const struct yaml_node *from, struct yaml_node *docs)
 {
 	sw_autofree char *text = NULL;
 	struct sw_error err = {0};
-	struct yaml_reader *r;
+	struct yaml_reader *reader;
 	struct yaml_node *root = NULL;
 	size_t n = 0, before = docs->n;
 	uint16_t file;
@@ -160,12 +162,12 @@ bool document_read(struct load *l, const struct scope *s, const char *path,
 		return false;
 	}
 	if (load_read(l, path, YAML_BYTES_MAX, &text, &n, &err)) {
-		report_unreadable(l, s, path, from, err.msg);
+		report_unreadable(l, scope, path, from, err.msg);
 		return false;
 	}
-	file = load_source(l, s, path, text, n);
-	r = yaml_open(l->pool, l->diag, file, text, n);
-	while ((valid = yaml_next(r, &root)) && root != NULL) {
+	file = load_source(l, scope, path, text, n);
+	reader = yaml_open(l->pool, l->diag, file, text, n);
+	while ((valid = yaml_next(reader, &root)) && root != NULL) {
 		if (root->kind != YAML_MAP) {
 			diag_at(l->diag, DIAG_ERROR, root, NULL,
 				"top-level object must be a mapping, not %s", yaml_kind_name(root));
@@ -177,11 +179,11 @@ bool document_read(struct load *l, const struct scope *s, const char *path,
 		l->rules_chosen = true;
 		yaml_push(l->pool, docs, root);
 		if (l->stack_rules) {
-			yaml_warn_extra_document(r);
+			yaml_warn_extra_document(reader);
 			break;
 		}
 	}
-	yaml_close(r);
+	yaml_close(reader);
 	if (valid && docs->n == before)
 		diag_pos(l->diag, DIAG_ERROR, file, 0, 0, NULL, "the file is empty");
 	return valid && docs->n > before;

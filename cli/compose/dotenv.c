@@ -13,9 +13,9 @@ enum { VALUES_MAX = 1 << 20, NAMES_MAX = 10000 };
 struct parser {
 	const char *text, *pos;
 	const struct interpolate_env *env;
-	struct sw_strmap *into;
+	struct sw_strmap *variables;
 	size_t size; /* total size of the values */
-	struct dotenv_place *at;
+	struct dotenv_place *error_place;
 	struct sw_error *err;
 };
 
@@ -24,19 +24,20 @@ static const char *dotenv_lookup(void *arg, const char *name)
 	const struct parser *parser = arg;
 	const char *shell = parser->env->getenv(parser->env->arg, name);
 
-	return shell != NULL ? shell : sw_strmap_get(parser->into, name);
+	return shell != NULL ? shell : sw_strmap_get(parser->variables, name);
 }
 
-static int syntax_error(struct parser *parser, const char *at, const char *what)
+static int syntax_error(struct parser *parser, const char *pos, const char *message)
 {
-	*parser->at = (struct dotenv_place){1, 1};
-	for (const char *p = parser->text; p < at; p++) {
+	*parser->error_place = (struct dotenv_place){1, 1};
+	for (const char *p = parser->text; p < pos; p++) {
 		if (*p == '\n')
-			*parser->at = (struct dotenv_place){parser->at->line + 1, 1};
+			*parser->error_place =
+				(struct dotenv_place){parser->error_place->line + 1, 1};
 		else if (((unsigned char)*p & 0xc0) != 0x80) /* count characters, not bytes */
-			parser->at->col++;
+			parser->error_place->col++;
 	}
-	return sw_fail(parser->err, SW_EINVAL, "%s", what);
+	return sw_fail(parser->err, SW_EINVAL, "%s", message);
 }
 
 static void skip_blanks(struct parser *parser)
@@ -50,7 +51,7 @@ static void skip_line(struct parser *parser)
 	parser->pos += strcspn(parser->pos, "\n");
 }
 
-/* A dollar sign without a variable stays a dollar sign. */
+/* Returns the text unchanged if it can't be interpolated, for example because of a stray dollar sign. */
 static char *expand_variables(struct parser *parser, const char *text)
 {
 	const struct interpolate_env env = {.getenv = dotenv_lookup, .arg = parser};
@@ -65,7 +66,7 @@ static int parse_quoted(struct parser *parser, char quote, char **ret)
 	static const char escapes[] = "n\nr\rt\t";
 	struct sw_buf b = SW_BUF_INIT(VALUES_MAX);
 	const char *from = parser->pos;
-	const char *e;
+	const char *escape;
 
 	for (parser->pos++; *parser->pos != quote; parser->pos++) {
 		if (*parser->pos == 0) {
@@ -74,12 +75,13 @@ static int parse_quoted(struct parser *parser, char quote, char **ret)
 		}
 		if (quote == '"' && *parser->pos == '\\' && parser->pos[1] != 0) {
 			parser->pos++;
-			e = strchr(escapes, *parser->pos);
+			escape = strchr(escapes, *parser->pos);
 			if (*parser->pos == '$')
 				sw_buf_adds(&b, "$$");
 			else
-				sw_buf_addc(&b, e != NULL && (e - escapes) % 2 == 0 ? e[1]
-										    : *parser->pos);
+				sw_buf_addc(&b, escape != NULL && (escape - escapes) % 2 == 0
+							? escape[1]
+							: *parser->pos);
 		} else {
 			sw_buf_addc(&b, *parser->pos);
 		}
@@ -132,7 +134,7 @@ static int parse_line(struct parser *parser)
 	if (*name == 0 || (*parser->pos != '=' && *parser->pos != 0 && *parser->pos != '\n' &&
 			   *parser->pos != '#'))
 		return syntax_error(parser, from, "expected NAME=VALUE");
-	if (parser->into->n >= NAMES_MAX)
+	if (parser->variables->n >= NAMES_MAX)
 		return syntax_error(parser, from, "more than 10000 variables");
 	if (*parser->pos != '=') {
 		value = sw_strdup(parser->env->getenv(parser->env->arg, name));
@@ -147,18 +149,20 @@ static int parse_line(struct parser *parser)
 	if (rc != 0 || value == NULL)
 		return rc;
 	parser->size += strlen(value);
-	free(sw_strmap_set(parser->into, name, value));
+	free(sw_strmap_set(parser->variables, name, value));
 	return parser->size <= VALUES_MAX
 		       ? 0
 		       : syntax_error(parser, from, "the values are larger than 1 MB in total");
 }
 
-int dotenv_parse(const char *text, const struct interpolate_env *env, struct sw_strmap *into,
-		 struct dotenv_place *at, struct sw_error *err)
+int dotenv_parse(const char *text, const struct interpolate_env *env, struct sw_strmap *variables,
+		 struct dotenv_place *error_place, struct sw_error *err)
 {
-	struct parser parser = {.env = env, .into = into, .at = at, .err = err};
+	struct parser parser = {
+		.env = env, .variables = variables, .error_place = error_place, .err = err};
 	int rc = 0;
 
+	/* Skip a UTF-8 byte order mark. */
 	parser.text = parser.pos = strncmp(text, "\xef\xbb\xbf", 3) == 0 ? text + 3 : text;
 
 	while (rc == 0 && *parser.pos != 0) {

@@ -1,5 +1,5 @@
 /**
- * Parses files of variables in Compose's format: `.env`, and env_file in files without a `version`.
+ * Parses Compose's env file format, which is used for `.env` and, under Compose's rules, for env_file.
  *
  *	PLAIN=the rest of the line   # a comment begins after a space
  *	DOUBLE="two\nlines, $VARIABLES"
@@ -19,8 +19,8 @@ struct dotenv_place { /* 1-based */
 };
 
 /**
- * Adds the variables to `into` (name -> char *, which the caller frees). Omits bare names without a value.
- * On failure, `at` receives the position of the error.
+ * Adds the entries to `variables` (name -> char *, which the caller frees). Omits bare names without a value.
+ * On failure, `error_place` receives the position of the error.
  */
-int dotenv_parse(const char *text, const struct interpolate_env *env, struct sw_strmap *into,
-		 struct dotenv_place *at, struct sw_error *err) SW_MUST_CHECK;
+int dotenv_parse(const char *text, const struct interpolate_env *env, struct sw_strmap *variables,
+		 struct dotenv_place *error_place, struct sw_error *err) SW_MUST_CHECK;

@@ -1,6 +1,8 @@
-/* Reports valid values that have a different effect here, or none. Checking them now gives the user a position
- * in the file; otherwise a task would report them later, if at all. Keys that never have an effect are marked in
- * the schema. */
+/*
+ * Reports values that are valid in Compose but unsupported or ineffective here. Checking them now gives the user a
+ * position in the file; otherwise a task would report them later, if at all. Keys that never have an effect are
+ * marked in the schema.
+ */
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/convert.h"
@@ -10,11 +12,11 @@
 
 enum { WORDS_MAX = 5, MTU_MIN = 576, MTU_MAX = 65535 };
 
-/* Values that have an effect, and the message for all others. */
+/* For each key, the supported values, and the severity and message with which other values are reported. */
 static const struct {
 	const char *key;
 	const char *words[WORDS_MAX]; /* NULL-terminated */
-	enum diag_severity otherwise;
+	enum diag_severity severity;
 	const char *note;
 } value_rules[] = {
 	{"isolation", {"default", ""}, DIAG_WARNING, "has no effect: it is for Windows"},
@@ -46,38 +48,38 @@ static const char *const security_options[] = {
 	"systempaths=unconfined",
 };
 
-static bool is_one_of(const char *const *words, size_t n, const char *s)
+static bool is_one_of(const char *const *words, size_t n, const char *text)
 {
 	for (size_t i = 0; i < n && words[i] != NULL; i++)
-		if (sw_streq(words[i], s))
+		if (sw_streq(words[i], text))
 			return true;
 	return false;
 }
 
-#define IS_ONE_OF(words, s) is_one_of(words, SW_COUNT(words), s)
+#define IS_ONE_OF(words, text) is_one_of(words, SW_COUNT(words), text)
 
-static void check_texts(struct convert *c, const struct yaml_node *s,
+static void check_texts(struct convert *c, const struct yaml_node *service,
 			const struct compose_path *path)
 {
 	for (size_t i = 0; i < SW_COUNT(value_rules); i++) {
-		const char *value = yaml_get_text(s, value_rules[i].key);
-		struct compose_path at = {path, value_rules[i].key, 0};
+		const char *value = yaml_get_text(service, value_rules[i].key);
+		struct compose_path key_path = {path, value_rules[i].key, 0};
 
 		if (value && !IS_ONE_OF(value_rules[i].words, value))
-			diag_at(c->load->diag, value_rules[i].otherwise,
-				yaml_get(s, value_rules[i].key), &at, "\"%.60s\": %s", value,
-				value_rules[i].note);
+			diag_at(c->load->diag, value_rules[i].severity,
+				yaml_get(service, value_rules[i].key), &key_path, "\"%.60s\": %s",
+				value, value_rules[i].note);
 	}
 }
 
-static void check_security(struct convert *c, const struct yaml_node *s,
+static void check_security(struct convert *c, const struct yaml_node *service,
 			   const struct compose_path *path)
 {
-	const struct yaml_node *list = yaml_get(s, "security_opt");
-	struct compose_path at = {path, "security_opt", 0};
+	const struct yaml_node *list = yaml_get(service, "security_opt");
+	struct compose_path key_path = {path, "security_opt", 0};
 
 	for (size_t i = 0; list && i < list->n; i++) {
-		struct compose_path item = {&at, NULL, i};
+		struct compose_path item = {&key_path, NULL, i};
 
 		if (!IS_ONE_OF(security_options, list->items[i]->text))
 			diag_at(c->load->diag, DIAG_ERROR, list->items[i], &item,
@@ -94,11 +96,11 @@ static void check_options(struct convert *c, const struct yaml_node *map, const 
 			  const struct compose_path *path)
 {
 	const struct yaml_node *options = yaml_get(map, key);
-	struct compose_path at = {path, key, 0};
+	struct compose_path key_path = {path, key, 0};
 
 	for (size_t i = 0; options && options->kind == YAML_MAP && i < options->n; i++) {
 		const struct yaml_node *name = options->pairs[i].key;
-		struct compose_path item = {&at, name->text, 0};
+		struct compose_path item = {&key_path, name->text, 0};
 
 		if (!is_one_of(known, n, name->text))
 			diag_at(c->load->diag, DIAG_WARNING, name, &item, "has no effect: %s",
@@ -106,22 +108,22 @@ static void check_options(struct convert *c, const struct yaml_node *map, const 
 	}
 }
 
-bool spec_supports_log_driver(const char *s)
+bool spec_supports_log_driver(const char *driver)
 {
-	return IS_ONE_OF(log_drivers, s);
+	return IS_ONE_OF(log_drivers, driver);
 }
 
-bool spec_supports_log_option(const char *s)
+bool spec_supports_log_option(const char *option)
 {
-	return IS_ONE_OF(log_options, s);
+	return IS_ONE_OF(log_options, option);
 }
 
-static void check_logging(struct convert *c, const struct yaml_node *s,
+static void check_logging(struct convert *c, const struct yaml_node *service,
 			  const struct compose_path *path)
 {
-	const struct yaml_node *log = yaml_get(s, "logging");
+	const struct yaml_node *log = yaml_get(service, "logging");
 	const char *driver = yaml_get_text(log, "driver");
-	struct compose_path at = {path, "logging", 0}, driver_path = {&at, "driver", 0};
+	struct compose_path key_path = {path, "logging", 0}, driver_path = {&key_path, "driver", 0};
 
 	if (driver && !spec_supports_log_driver(driver))
 		diag_at(c->load->diag, DIAG_WARNING, yaml_get(log, "driver"), &driver_path,
@@ -130,41 +132,43 @@ static void check_logging(struct convert *c, const struct yaml_node *s,
 			driver);
 	else
 		check_options(c, log, "options", log_options, SW_COUNT(log_options),
-			      "supported options are max-size and max-file", &at);
+			      "supported options are max-size and max-file", &key_path);
 }
 
-void convert_service_effects(struct convert *c, const struct yaml_node *s,
+void convert_service_effects(struct convert *c, const struct yaml_node *service,
 			     const struct compose_path *path)
 {
-	check_texts(c, s, path);
-	check_security(c, s, path);
-	check_logging(c, s, path);
+	check_texts(c, service, path);
+	check_security(c, service, path);
+	check_logging(c, service, path);
 }
 
-static void check_mtu(struct convert *c, const struct yaml_node *o, const struct compose_path *path)
+static void check_mtu(struct convert *c, const struct yaml_node *network,
+		      const struct compose_path *path)
 {
-	const struct yaml_node *options = yaml_get(o, "driver_opts");
+	const struct yaml_node *options = yaml_get(network, "driver_opts");
 	const char *mtu = yaml_get_text(options, network_options[0]);
-	struct compose_path at = {path, "driver_opts", 0};
-	int64_t v;
+	struct compose_path key_path = {path, "driver_opts", 0};
+	int64_t value;
 
-	if (mtu && !sw_parse_i64(mtu, MTU_MIN, MTU_MAX, &v))
-		convert_error(c, yaml_get(options, network_options[0]), &at, network_options[0],
-			      "must be from %d to %d, not \"%.60s\"", MTU_MIN, MTU_MAX, mtu);
+	if (mtu && !sw_parse_i64(mtu, MTU_MIN, MTU_MAX, &value))
+		convert_error(c, yaml_get(options, network_options[0]), &key_path,
+			      network_options[0], "must be from %d to %d, not \"%.60s\"", MTU_MIN,
+			      MTU_MAX, mtu);
 }
 
-void convert_network_effects(struct convert *c, const struct yaml_node *o,
+void convert_network_effects(struct convert *c, const struct yaml_node *network,
 			     const struct compose_path *path)
 {
-	const char *driver = yaml_get_text(o, "driver");
+	const char *driver = yaml_get_text(network, "driver");
 
 	if (driver && !IS_ONE_OF(network_drivers, driver))
-		convert_error(c, yaml_get(o, "driver"), path, "driver",
+		convert_error(c, yaml_get(network, "driver"), path, "driver",
 			      "\"%.60s\" is not supported: "
 			      "expected overlay, or bridge for a node-local network "
 			      "(a service on the host's own network has network_mode: host)",
 			      driver);
-	check_options(c, o, "driver_opts", network_options, SW_COUNT(network_options),
+	check_options(c, network, "driver_opts", network_options, SW_COUNT(network_options),
 		      "supported options are com.docker.network.driver.mtu and encrypted", path);
-	check_mtu(c, o, path);
+	check_mtu(c, network, path);
 }

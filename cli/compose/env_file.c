@@ -1,4 +1,4 @@
-/* The environment of a service: the contents of its env_file, overridden by `environment`. */
+/* Builds the environment of a service: the contents of its env_file, overridden by `environment`. */
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/dotenv.h"
@@ -55,14 +55,14 @@ static int add_line(struct reader *r, char *line, struct sw_error *err)
 	return 0;
 }
 
-static int parse_raw(struct reader *r, char *text, struct dotenv_place *at, struct sw_error *err)
+static int parse_raw(struct reader *r, char *text, struct dotenv_place *place, struct sw_error *err)
 {
 	char *line = text, *next;
 	int rc = 0;
 
-	if (strncmp(line, "\xef\xbb\xbf", 3) == 0)
+	if (strncmp(line, "\xef\xbb\xbf", 3) == 0) /* UTF-8 byte order mark */
 		line += 3;
-	for (*at = (struct dotenv_place){0, 1}; line && rc == 0; line = next) {
+	for (*place = (struct dotenv_place){0, 1}; line && rc == 0; line = next) {
 		size_t n;
 
 		next = strchr(line, '\n');
@@ -71,7 +71,7 @@ static int parse_raw(struct reader *r, char *text, struct dotenv_place *at, stru
 		n = strlen(line);
 		if (n > 0 && line[n - 1] == '\r')
 			line[n - 1] = 0;
-		if (++at->line > ENV_LINES_MAX)
+		if (++place->line > ENV_LINES_MAX)
 			return sw_fail(err, SW_ETOOBIG, "more than %d lines", ENV_LINES_MAX);
 		rc = add_line(r, line, err);
 	}
@@ -123,17 +123,17 @@ static struct yaml_node *resolve_value(const struct reader *r, const struct yaml
 
 void env_resolve(struct load *l, struct yaml_node *service, const struct compose_path *path)
 {
-	struct yaml_node *files = yaml_get(service, "env_file"), *into;
+	struct yaml_node *files = yaml_get(service, "env_file"), *merged;
 	const struct yaml_node *environment = yaml_get(service, "environment");
 	struct reader r = {.load = l, .environment = environment};
-	struct compose_path at = {path, "env_file", 0};
+	struct compose_path key_path = {path, "env_file", 0};
 	struct sw_strmap all = {0};
 	size_t size = 0;
 
 	if ((files == NULL || files->reset) && (environment == NULL || environment->reset))
 		return;
 	for (size_t i = 0; files && files->kind == YAML_SEQ && i < files->n; i++) {
-		struct compose_path item = {&at, NULL, i};
+		struct compose_path item = {&key_path, NULL, i};
 
 		read_env_file(&r, files->items[i], &item);
 	}
@@ -145,13 +145,13 @@ void env_resolve(struct load *l, struct yaml_node *service, const struct compose
 			      resolve_value(&r, &environment->pairs[i]));
 	for (size_t i = 0; i < all.n; i++)
 		size += yaml_weight(all.entries[i].value);
-	into = yaml_new(l->pool, YAML_MAP, environment ? environment : files);
-	into->override = environment && environment->override;
-	for (size_t i = 0; load_count_values(l, size, into) && i < all.n; i++, size = 0)
-		yaml_put(l->pool, into,
+	merged = yaml_new(l->pool, YAML_MAP, environment ? environment : files);
+	merged->override = environment && environment->override;
+	for (size_t i = 0; load_count_values(l, size, merged) && i < all.n; i++, size = 0)
+		yaml_put(l->pool, merged,
 			 yaml_new_text(l->pool, all.entries[i].key, all.entries[i].value),
 			 all.entries[i].value);
-	yaml_set(l->pool, service, "environment", into);
+	yaml_set(l->pool, service, "environment", merged);
 	sw_strmap_fini(&r.values, free);
 	sw_strmap_fini(&all, NULL);
 }

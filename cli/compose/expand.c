@@ -30,43 +30,43 @@ static bool is_interpolated(const struct compose_path *path)
 static struct yaml_node *copy_scalar(struct expand *e, const struct yaml_node *n,
 				     const struct compose_path *path)
 {
-	struct yaml_node *c = yaml_pool_alloc(e->pool, sizeof *c);
+	struct yaml_node *copy = yaml_pool_alloc(e->pool, sizeof *copy);
 	sw_autofree char *text = NULL;
 	struct sw_error err = {0};
 	size_t n_warned;
 
-	*c = *n;
+	*copy = *n;
 	if (e->env == NULL || memchr(n->text, '$', n->len) == NULL || !is_interpolated(path))
-		return c;
+		return copy;
 	n_warned = e->env->unset ? sw_strv_len(*e->env->unset) : 0;
 	if (interpolate(n->text, e->env, &text, &err)) {
 		diag_at(e->diag, DIAG_ERROR, n, path, "%s", err.msg);
-		return c;
+		return copy;
 	}
 	for (char **unset = e->env->unset ? *e->env->unset : NULL; unset && unset[n_warned];
 	     n_warned++)
 		diag_at(e->diag, DIAG_WARNING, n, path,
 			"the \"%.60s\" variable is not set: defaulting to a blank string",
 			unset[n_warned]);
-	c->len = strlen(text);
-	c->text = yaml_pool_str(e->pool, text, c->len);
-	c->quoted = true;
-	return c;
+	copy->len = strlen(text);
+	copy->text = yaml_pool_str(e->pool, text, copy->len);
+	copy->quoted = true;
+	return copy;
 }
 
 static struct yaml_node *copy_seq(struct expand *e, const struct yaml_node *n,
 				  const struct compose_path *path)
 {
-	struct yaml_node *c = yaml_new(e->pool, YAML_SEQ, n);
+	struct yaml_node *copy = yaml_new(e->pool, YAML_SEQ, n);
 
-	c->reset = n->reset;
-	c->override = n->override;
+	copy->reset = n->reset;
+	copy->override = n->override;
 	for (size_t i = 0; i < n->n && !e->too_large; i++) {
-		struct compose_path at = {path, NULL, i};
+		struct compose_path child_path = {path, NULL, i};
 
-		yaml_push(e->pool, c, copy_node(e, n->items[i], &at));
+		yaml_push(e->pool, copy, copy_node(e, n->items[i], &child_path));
 	}
-	return c;
+	return copy;
 }
 
 struct merge_state {
@@ -77,19 +77,19 @@ struct merge_state {
 
 static void merge_value(struct expand *e, struct merge_state *m, const struct yaml_node *from);
 
-/* Adds the pairs whose keys are not yet present, so that a mapping's own values override those merged with `<<`. */
+/* Adds the pairs whose keys are not yet present, so that explicit keys override those merged with `<<`. */
 static void add_pairs(struct expand *e, struct merge_state *m, const struct yaml_node *from)
 {
 	for (size_t i = 0; i < from->n && !e->too_large; i++) {
 		const struct yaml_pair *pair = &from->pairs[i];
-		struct compose_path at = {m->path, pair->key->text, 0};
+		struct compose_path child_path = {m->path, pair->key->text, 0};
 
 		if (!pair->key->quoted && sw_streq(pair->key->text, "<<"))
 			continue;
 		if (sw_strmap_has(&m->seen, pair->key->text))
 			continue;
 		sw_strmap_set(&m->seen, pair->key->text, m);
-		yaml_put(e->pool, m->into, pair->key, copy_node(e, pair->value, &at));
+		yaml_put(e->pool, m->into, pair->key, copy_node(e, pair->value, &child_path));
 	}
 	for (size_t i = 0; i < from->n && !e->too_large; i++)
 		if (!from->pairs[i].key->quoted && sw_streq(from->pairs[i].key->text, "<<"))
@@ -128,7 +128,7 @@ static struct yaml_node *copy_map(struct expand *e, const struct yaml_node *n,
 static struct yaml_node *copy_node(struct expand *e, const struct yaml_node *n,
 				   const struct compose_path *path)
 {
-	struct yaml_node *c;
+	struct yaml_node *copy;
 
 	if (e->depth >= YAML_DEPTH_MAX || *e->values > YAML_VALUES_MAX) {
 		if (!e->too_large)
@@ -141,14 +141,14 @@ static struct yaml_node *copy_node(struct expand *e, const struct yaml_node *n,
 	}
 	e->depth++;
 	if (n->kind == YAML_SCALAR)
-		c = copy_scalar(e, n, path);
+		copy = copy_scalar(e, n, path);
 	else if (n->kind == YAML_SEQ)
-		c = copy_seq(e, n, path);
+		copy = copy_seq(e, n, path);
 	else
-		c = copy_map(e, n, path);
-	*e->values += yaml_weight(c);
+		copy = copy_map(e, n, path);
+	*e->values += yaml_weight(copy);
 	e->depth--;
-	return c;
+	return copy;
 }
 
 struct yaml_node *expand_tree(struct yaml_pool *p, struct diag *d,
@@ -156,7 +156,7 @@ struct yaml_node *expand_tree(struct yaml_pool *p, struct diag *d,
 			      size_t *values)
 {
 	struct expand e = {.pool = p, .diag = d, .env = env, .values = values};
-	struct yaml_node *c = copy_node(&e, raw, NULL);
+	struct yaml_node *copy = copy_node(&e, raw, NULL);
 
-	return e.too_large ? NULL : c;
+	return e.too_large ? NULL : copy;
 }

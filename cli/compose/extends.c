@@ -1,4 +1,4 @@
-/* extends: merges a service with another one, from the same file or another. */
+/* extends: merges a service with its base service, which may be in the same file or a different one. */
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/load.h"
@@ -14,14 +14,14 @@ struct base_file {
 
 /* The chain of services being extended, used to detect cycles. */
 struct chain {
-	const struct chain *up;
+	const struct chain *parent;
 	const struct base_file *file;
 	const char *name;
-	size_t n;
+	size_t length;
 };
 
 static struct yaml_node *resolve_extends(struct load *l, struct base_file *f, const char *name,
-					 const struct yaml_node *from, const struct chain *up);
+					 const struct yaml_node *from, const struct chain *parent);
 
 /* ---- services in other files ---- */
 
@@ -80,11 +80,11 @@ static struct yaml_node *find_definition(struct load *l, const struct base_file 
 	struct yaml_node *found = NULL;
 
 	for (size_t i = 0; i < f->docs->n; i++) {
-		struct yaml_node *s = f->path ? checked_service(l, f->docs->items[i], name)
-					      : yaml_get(f->docs->items[i], name);
+		struct yaml_node *service = f->path ? checked_service(l, f->docs->items[i], name)
+						    : yaml_get(f->docs->items[i], name);
 
-		if (s && s->kind == YAML_MAP)
-			found = found ? merge_services(l, found, s) : s;
+		if (service && service->kind == YAML_MAP)
+			found = found ? merge_services(l, found, service) : service;
 	}
 	return found;
 }
@@ -100,23 +100,22 @@ static size_t tree_weight(const struct yaml_node *n)
 	return sum;
 }
 
-static bool is_cycle(struct load *l, const struct chain *c, const struct yaml_node *at)
+static bool is_circular_or_too_long(struct load *l, const struct chain *chain,
+				    const struct yaml_node *origin)
 {
-	for (const struct chain *up = c->up; up; up = up->up)
-		if (up->file == c->file && sw_streq(up->name, c->name)) {
-			diag_at(l->diag, DIAG_ERROR, at, NULL,
-				"circular extends: service %.60s extends itself", c->name);
+	for (const struct chain *parent = chain->parent; parent; parent = parent->parent)
+		if (parent->file == chain->file && sw_streq(parent->name, chain->name)) {
+			diag_at(l->diag, DIAG_ERROR, origin, NULL,
+				"circular extends: service %.60s extends itself", chain->name);
 			return true;
 		}
-	if (c->n > LOAD_EXTENDS_MAX)
-		diag_at(l->diag, DIAG_ERROR, at, NULL, "extends more than %d services in a row",
+	if (chain->length > LOAD_EXTENDS_MAX)
+		diag_at(l->diag, DIAG_ERROR, origin, NULL, "extends more than %d services in a row",
 			LOAD_EXTENDS_MAX);
-	return c->n > LOAD_EXTENDS_MAX;
+	return chain->length > LOAD_EXTENDS_MAX;
 }
 
-/*
- * The service, merged with its base. If the base is missing, the error has already been reported.
- */
+/* Returns the service merged with its base. If the base is missing, reports that and marks the service damaged. */
 static struct yaml_node *extend_service(struct load *l, struct base_file *f,
 					struct yaml_node *service, const struct chain *current)
 {
@@ -142,9 +141,9 @@ static struct yaml_node *extend_service(struct load *l, struct base_file *f,
 }
 
 static struct yaml_node *resolve_extends(struct load *l, struct base_file *f, const char *name,
-					 const struct yaml_node *from, const struct chain *up)
+					 const struct yaml_node *from, const struct chain *parent)
 {
-	const struct chain current = {up, f, name, up ? up->n + 1 : 1};
+	const struct chain current = {parent, f, name, parent ? parent->length + 1 : 1};
 	struct yaml_node *service = sw_strmap_get(&f->resolved, name);
 
 	if (service)
@@ -158,7 +157,7 @@ static struct yaml_node *resolve_extends(struct load *l, struct base_file *f, co
 					: "this file");
 		return NULL;
 	}
-	if (is_cycle(l, &current, from))
+	if (is_circular_or_too_long(l, &current, from))
 		return NULL;
 	service = extend_service(l, f, service, &current);
 	sw_strmap_set(&f->resolved, name, service);
@@ -176,13 +175,13 @@ void extends_apply(struct load *l, struct yaml_node *root)
 	current.docs->damaged = services->damaged || root->damaged;
 	for (size_t i = 0; i < services->n; i++) {
 		struct yaml_pair *pair = &services->pairs[i];
-		struct yaml_node *s =
+		struct yaml_node *service =
 			pair->value->kind == YAML_MAP && yaml_get(pair->value, "extends")
 				? resolve_extends(l, &current, pair->key->text, pair->key, NULL)
 				: NULL;
 
-		if (s)
-			pair->value = s;
+		if (service)
+			pair->value = service;
 	}
 	sw_strmap_fini(&current.resolved, NULL);
 }

@@ -1,4 +1,4 @@
-/* Finds the stack files as Compose does, if none are named. */
+/* Finds the default stack files, as Compose does when the user specifies none. */
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/load.h"
@@ -20,7 +20,7 @@ static bool file_exists(struct load *l, const char *path)
 	return load_read(l, path, YAML_BYTES_MAX, &text, &n, &ignored) != SW_ENOTFOUND;
 }
 
-/* The first candidate that exists in the folder ("", "../", …), or NULL. */
+/* Returns the first candidate that exists in the folder ("", "../", …), or NULL. */
 static char *first_existing(struct load *l, const char *folder, const char *const *candidates)
 {
 	for (; *candidates != NULL; candidates++) {
@@ -41,7 +41,8 @@ char **files_find(const struct scope *current)
 	if (!sw_is_empty(list))
 		return sw_strv_split(list, sw_is_empty(separator) ? ':' : *separator);
 	for (int i = 0; i < FOLDERS_MAX; i++) {
-		sw_autofree char *file = first_existing(current->load, folder, names), *up = NULL;
+		sw_autofree char *file = first_existing(current->load, folder, names),
+				 *parent = NULL;
 
 		if (file != NULL) {
 			sw_autofree char *override =
@@ -50,9 +51,9 @@ char **files_find(const struct scope *current)
 
 			return override != NULL ? sw_strv_add(files, override) : files;
 		}
-		up = sw_asprintf("%s../", folder);
+		parent = sw_asprintf("%s../", folder);
 		free(folder);
-		folder = take_ptr(&up);
+		folder = take_ptr(&parent);
 	}
 	return NULL;
 }

@@ -6,14 +6,14 @@
 #include "base/str.h"
 #include "cli/compose/load.h"
 
-/* An included project's folder is `project_directory` or that of its file. Outer variables override its own. */
+/* The project's folder is `project_directory`, or else that of its first file. Outer variables take precedence. */
 static struct scope *scope_of_project(struct load *l, const struct yaml_node *item,
-				      const char *first)
+				      const char *first_path)
 {
 	const struct scope *outer = scope_of(l, item);
 	const struct yaml_node *files = yaml_get(item, "env_file");
 	const char *specified = yaml_get_text(item, "project_directory");
-	sw_autofree char *dir = specified ? sw_strdup(specified) : scope_folder(first);
+	sw_autofree char *dir = specified ? sw_strdup(specified) : scope_folder(first_path);
 	struct scope *s = scope_new(l, outer, dir);
 
 	if (files == NULL)
@@ -28,19 +28,19 @@ static struct scope *scope_of_project(struct load *l, const struct yaml_node *it
 }
 
 /* Reports an error and returns false if the include is circular or too deep. */
-static bool may_include(struct load *l, const struct yaml_node *at, const char *path,
+static bool may_include(struct load *l, const struct yaml_node *origin, const char *path,
 			const struct include_chain *include_chain)
 {
 	int depth = 0;
 
 	for (; include_chain; include_chain = include_chain->up, depth++)
 		if (sw_streq(include_chain->path, path)) {
-			diag_at(l->diag, DIAG_ERROR, at, NULL,
-				"circular include: \"%.200s\" includes this file", at->text);
+			diag_at(l->diag, DIAG_ERROR, origin, NULL,
+				"circular include: \"%.200s\" includes this file", origin->text);
 			return false;
 		}
 	if (depth > LOAD_INCLUDE_MAX)
-		diag_at(l->diag, DIAG_ERROR, at, NULL, "include goes more than %d files deep",
+		diag_at(l->diag, DIAG_ERROR, origin, NULL, "include goes more than %d files deep",
 			LOAD_INCLUDE_MAX);
 	return depth <= LOAD_INCLUDE_MAX;
 }
@@ -79,10 +79,9 @@ static bool is_equal(const struct yaml_node *a, const struct yaml_node *b)
 	return equal;
 }
 
-/* Drops objects that were already included from the same file, because their lists would be appended to
- * themselves. */
-static struct yaml_node *new_entries(struct load *l, const struct yaml_node *map,
-				     const struct yaml_node *existing)
+/* Drops objects that are already present and identical, because merging would duplicate the items of their lists. */
+static struct yaml_node *without_duplicates(struct load *l, const struct yaml_node *map,
+					    const struct yaml_node *existing)
 {
 	struct yaml_node *out = yaml_new(l->pool, YAML_MAP, map);
 
@@ -109,7 +108,7 @@ static struct yaml_node *included_objects(struct load *l, const struct yaml_node
 
 		if (pair)
 			yaml_put(l->pool, out, pair->key,
-				 new_entries(l, pair->value, yaml_get(root, kinds[i])));
+				 without_duplicates(l, pair->value, yaml_get(root, kinds[i])));
 	}
 	return out;
 }

@@ -17,11 +17,11 @@ struct walk {
 static int expand_string(struct walk *w, const char **s, bool braced, struct sw_buf *out,
 			 struct sw_error *err);
 
-static int invalid_syntax(const char *at, struct sw_error *err)
+static int invalid_syntax(const char *start, struct sw_error *err)
 {
 	return sw_fail(err, SW_EINVAL,
 		       "invalid interpolation at \"%.60s\"; write $$ for a literal dollar sign",
-		       at);
+		       start);
 }
 
 static size_t name_length(const char *s)
@@ -51,28 +51,28 @@ static void record_unset(struct walk *w, const char *name, size_t n)
 }
 
 /* Parses the operator and the word that follow "${NAME", and appends either the variable's value or the word. */
-static int expand_operator(struct walk *w, const char *at, const char **s, const char *name,
-			   size_t n, struct sw_buf *out, struct sw_error *err)
+static int expand_operator(struct walk *w, const char *start, const char **cursor, const char *name,
+			   size_t name_len, struct sw_buf *out, struct sw_error *err)
 {
-	const char *value = lookup_variable(w, name, n);
-	bool colon = **s == ':';
-	char op = (*s)[colon];
+	const char *value = lookup_variable(w, name, name_len);
+	bool colon = **cursor == ':';
+	char op = (*cursor)[colon];
 	bool present = value && (!colon || *value);
 	struct sw_buf word = SW_BUF_INIT(RESULT_MAX);
 	bool was_skipping = w->skip;
 	int rc;
 
 	if (op == 0 || strchr("-?+", op) == NULL)
-		return invalid_syntax(at, err);
-	*s += colon + 1;
+		return invalid_syntax(start, err);
+	*cursor += colon + 1;
 	w->skip = was_skipping || (op == '-' && present) || (op == '+' && !present);
-	rc = expand_string(w, s, true, &word, err);
+	rc = expand_string(w, cursor, true, &word, err);
 	w->skip = was_skipping;
-	if (rc == 0 && **s != '}')
-		rc = invalid_syntax(at, err);
+	if (rc == 0 && **cursor != '}')
+		rc = invalid_syntax(start, err);
 	if (rc == 0 && op == '?' && !present && !w->skip)
 		rc = sw_fail(err, SW_EINVAL, "required variable %.*s is missing a value%s%s",
-			     (int)n, name, word.len ? ": " : "", sw_buf_str(&word));
+			     (int)name_len, name, word.len ? ": " : "", sw_buf_str(&word));
 	if (rc == 0 && op == '+')
 		sw_buf_adds(out, present ? sw_buf_str(&word) : "");
 	else if (rc == 0)
@@ -81,49 +81,50 @@ static int expand_operator(struct walk *w, const char *at, const char **s, const
 	return rc;
 }
 
-static int expand_variable(struct walk *w, const char **s, struct sw_buf *out, struct sw_error *err)
+static int expand_variable(struct walk *w, const char **cursor, struct sw_buf *out,
+			   struct sw_error *err)
 {
-	const char *at = *s, *name, *value;
-	bool brace = (*s)[1] == '{';
+	const char *start = *cursor, *name, *value;
+	bool brace = (*cursor)[1] == '{';
 	size_t n;
 
-	name = *s + 1 + brace;
+	name = *cursor + 1 + brace;
 	n = name_length(name);
 	if (n == 0)
-		return invalid_syntax(at, err);
-	*s = name + n;
-	if (!brace || **s == '}') {
+		return invalid_syntax(start, err);
+	*cursor = name + n;
+	if (!brace || **cursor == '}') {
 		value = lookup_variable(w, name, n);
 		if (value == NULL && !w->skip)
 			record_unset(w, name, n);
 		sw_buf_adds(out, value ? value : "");
-		*s += brace;
+		*cursor += brace;
 		return 0;
 	}
 	if (++w->depth > NESTING_MAX)
 		return sw_fail(err, SW_EINVAL, "variables nested more than %d deep", NESTING_MAX);
-	int rc = expand_operator(w, at, s, name, n, out, err);
+	int rc = expand_operator(w, start, cursor, name, n, out, err);
 
 	w->depth--;
 	if (rc == 0)
-		++*s;
+		++*cursor;
 	return rc;
 }
 
 /* Reads to the end of the string or, if `braced`, up to the closing brace. */
-static int expand_string(struct walk *w, const char **s, bool braced, struct sw_buf *out,
+static int expand_string(struct walk *w, const char **cursor, bool braced, struct sw_buf *out,
 			 struct sw_error *err)
 {
-	while (**s && !(braced && **s == '}')) {
+	while (**cursor && !(braced && **cursor == '}')) {
 		int rc = 0;
 
-		if (**s != '$' || (braced && (*s)[1] != '$' && (*s)[1] != '{')) {
-			sw_buf_addc(out, *(*s)++);
-		} else if ((*s)[1] == '$') {
+		if (**cursor != '$' || (braced && (*cursor)[1] != '$' && (*cursor)[1] != '{')) {
+			sw_buf_addc(out, *(*cursor)++);
+		} else if ((*cursor)[1] == '$') {
 			sw_buf_addc(out, '$');
-			*s += 2;
+			*cursor += 2;
 		} else {
-			rc = expand_variable(w, s, out, err);
+			rc = expand_variable(w, cursor, out, err);
 		}
 		if (rc)
 			return rc;

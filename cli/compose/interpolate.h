@@ -11,7 +11,7 @@
 struct interpolate_env {
 	compose_getenv_fn getenv;
 	void *arg;
-	/* collects names that have neither a value nor a default, each once; may be NULL */
+	/* collects the distinct names that have neither a value nor a default; may be NULL */
 	char ***unset;
 };
 

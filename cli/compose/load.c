@@ -47,13 +47,13 @@ int load_read(struct load *l, const char *path, size_t max, char **ret, size_t *
 	return rc;
 }
 
-bool load_count_values(struct load *l, size_t values, const struct yaml_node *at)
+bool load_count_values(struct load *l, size_t values, const struct yaml_node *origin)
 {
 	bool was_within_limit = l->values <= YAML_VALUES_MAX;
 
 	l->values += values;
 	if (was_within_limit && l->values > YAML_VALUES_MAX)
-		diag_at(l->diag, DIAG_ERROR, at, NULL,
+		diag_at(l->diag, DIAG_ERROR, origin, NULL,
 			"the stack becomes too large here: "
 			"more than %d values, counting all referenced files",
 			YAML_VALUES_MAX);
@@ -69,7 +69,7 @@ char *load_local_path(struct load *l, const struct yaml_node *file)
 	return NULL;
 }
 
-uint16_t load_source(struct load *l, const struct scope *s, const char *path, const char *text,
+uint16_t load_source(struct load *l, const struct scope *scope, const char *path, const char *text,
 		     size_t n)
 {
 	sw_autofree char *full = scope_path(l->scopes[0], path);
@@ -81,38 +81,38 @@ uint16_t load_source(struct load *l, const struct scope *s, const char *path, co
 					text, n);
 
 	sw_grow(l->origins, l->cap_files, (size_t)file + 1);
-	l->origins[file] = (struct origin){s, yaml_pool_str(l->pool, full, strlen(full))};
+	l->origins[file] = (struct origin){scope, yaml_pool_str(l->pool, full, strlen(full))};
 	l->n_files = (size_t)file + 1;
 	return file;
 }
 
-/* ---- Merging files -----------------------------------------------------------------------------
- */
+/* ---- merging files ---- */
 
 static void check_same_version(struct load *l, const struct yaml_node *a, const struct yaml_node *b)
 {
-	const char *va = yaml_get_text(a, "version"), *vb = yaml_get_text(b, "version");
+	const char *version_a = yaml_get_text(a, "version"),
+		   *version_b = yaml_get_text(b, "version");
 	struct compose_path path = {NULL, "version", 0};
 
-	if (l->stack_rules && va && vb && !sw_streq(va, vb))
+	if (l->stack_rules && version_a && version_b && !sw_streq(version_a, version_b))
 		diag_at(l->diag, DIAG_ERROR, yaml_get(b, "version"), &path,
-			"version mismatched between two files: %s and %s", va, vb);
+			"version mismatched between two files: %s and %s", version_a, version_b);
 }
 
 /*
  * Chooses the stack's name as Compose does, if the user gave none: COMPOSE_PROJECT_NAME, or else the name in the last
  * file that has one.
  */
-static void find_name(struct load *l, const struct scope *s, const struct yaml_node *docs)
+static void find_name(struct load *l, const struct scope *scope, const struct yaml_node *docs)
 {
-	const char *chosen = scope_get(s, "COMPOSE_PROJECT_NAME"), *text = NULL;
+	const char *chosen = scope_get(scope, "COMPOSE_PROJECT_NAME"), *text = NULL;
 	sw_autofree char *name = NULL;
 	struct sw_error ignored; /* reported again when the file is checked */
 
 	for (size_t i = 0; i < docs->n; i++)
 		if (yaml_get_text(docs->items[i], "name"))
 			text = yaml_get_text(docs->items[i], "name");
-	if (sw_is_empty(chosen) && text && interpolate(text, &s->env, &name, &ignored) == 0)
+	if (sw_is_empty(chosen) && text && interpolate(text, &scope->env, &name, &ignored) == 0)
 		chosen = name;
 	/* `stack config` has no stack name, so the variable is left to be expanded at deploy time. */
 	if (sw_is_empty(chosen) && l->options->config_only)
@@ -121,7 +121,7 @@ static void find_name(struct load *l, const struct scope *s, const struct yaml_n
 		l->name = yaml_pool_str(l->pool, chosen, strlen(chosen));
 }
 
-struct yaml_node *load_files(struct load *l, const struct scope *s, char *const *paths,
+struct yaml_node *load_files(struct load *l, const struct scope *scope, char *const *paths,
 			     const struct yaml_node *from,
 			     const struct include_chain *include_chain)
 {
@@ -129,9 +129,9 @@ struct yaml_node *load_files(struct load *l, const struct scope *s, char *const 
 	bool broken = false;
 
 	for (size_t i = 0; paths[i]; i++)
-		broken |= !document_read(l, s, paths[i], from ? from->items[i] : NULL, docs);
+		broken |= !document_read(l, scope, paths[i], from ? from->items[i] : NULL, docs);
 	if (l->name == NULL)
-		find_name(l, s, docs);
+		find_name(l, scope, docs);
 	for (size_t i = 0; i < docs->n; i++) {
 		struct yaml_node *root = document_expand(l, docs->items[i]);
 
@@ -150,10 +150,9 @@ struct yaml_node *load_files(struct load *l, const struct scope *s, char *const 
 	return broken ? NULL : merged;
 }
 
-/* ---- The project -------------------------------------------------------------------------------
- */
+/* ---- the project ---- */
 
-/* The folder of the first file that is not "-". */
+/* Returns the folder of the first file that is not "-". */
 static char *project_folder(char *const *paths)
 {
 	while (paths[1] && sw_streq(*paths, "-"))
@@ -167,22 +166,22 @@ static char *project_folder(char *const *paths)
  */
 static struct yaml_node *load_project(struct load *l)
 {
-	const struct compose_options *o = l->options;
+	const struct compose_options *options = l->options;
 	sw_autofree char *cwd = getcwd(NULL, 0), *dir = NULL;
 	struct scope *current = scope_new(l, NULL,
-					  o->working_dir ? o->working_dir
-					  : cwd          ? cwd
-							 : "/");
+					  options->working_dir ? options->working_dir
+					  : cwd                ? cwd
+							       : "/");
 	struct scope *project;
 	char **paths = NULL;
 	struct yaml_node *root;
 
-	for (size_t i = 0; i < o->n_env_files; i++)
-		scope_read(current, o->env_files[i], NULL, true);
-	if (o->n_files == 0 && o->n_env_files == 0)
+	for (size_t i = 0; i < options->n_env_files; i++)
+		scope_read(current, options->env_files[i], NULL, true);
+	if (options->n_files == 0 && options->n_env_files == 0)
 		scope_read_dotenv(current, NULL);
-	for (size_t i = 0; i < o->n_files; i++)
-		paths = sw_strv_add(paths, o->files[i]);
+	for (size_t i = 0; i < options->n_files; i++)
+		paths = sw_strv_add(paths, options->files[i]);
 	if (paths == NULL)
 		paths = files_find(current);
 	if (paths == NULL) {
@@ -192,9 +191,10 @@ static struct yaml_node *load_project(struct load *l)
 			 "name a stack file with -c");
 		return NULL;
 	}
-	dir = o->working_dir ? sw_strdup(".") : project_folder(paths);
+	dir = options->working_dir ? sw_strdup(".") : project_folder(paths);
 	project = scope_new(l, current, dir);
-	if (o->n_env_files == 0 && (o->n_files || !sw_streq(project->dir, current->dir)))
+	if (options->n_env_files == 0 &&
+	    (options->n_files || !sw_streq(project->dir, current->dir)))
 		scope_read_dotenv(project, NULL);
 	root = load_files(l, project, paths, NULL, NULL);
 	sw_strv_free(paths);
@@ -224,10 +224,12 @@ static void produce_result(struct load *l, const struct yaml_node *root, struct 
 		ret->config = print_json(config_tree(l, root));
 }
 
-int compose_load(const struct compose_options *o, struct compose_result *ret)
+int compose_load(const struct compose_options *options, struct compose_result *ret)
 {
-	struct load l = {
-		.options = o, .pool = yaml_pool_new(), .diag = diag_new(), .name = o->name};
+	struct load l = {.options = options,
+			 .pool = yaml_pool_new(),
+			 .diag = diag_new(),
+			 .name = options->name};
 	struct yaml_node *root;
 
 	*ret = (struct compose_result){0};

@@ -5,7 +5,7 @@
 #include "cli/compose/scope.h"
 #include "cli/compose/yaml.h"
 
-/* Stands for the stack's name in `stack config`, which has none. */
+/* Replaces the stack's name in `stack config`, where the name is not known. */
 #define LOAD_NAME_PLACEHOLDER "${COMPOSE_PROJECT_NAME}"
 
 enum { /* limits, because a stack file may be untrusted */
@@ -43,16 +43,14 @@ struct load {
 
 int load_read(struct load *l, const char *path, size_t max, char **ret, size_t *ret_n,
 	      struct sw_error *err) SW_MUST_CHECK;
-/**
- * Counts copied values. If there are too many, reports a single error at `at` and returns false.
- */
-bool load_count_values(struct load *l, size_t values, const struct yaml_node *at);
+/** Adds `values` to the total. Returns false if that exceeds the limit, which is reported once, at `origin`. */
+bool load_count_values(struct load *l, size_t values, const struct yaml_node *origin);
 /** Like diag_add_source, for a file whose relative paths and variables refer to `s`. */
 uint16_t load_source(struct load *l, const struct scope *s, const char *path, const char *text,
 		     size_t n);
 
 /**
- * The absolute path of another stack file; the caller frees. Reports an error and returns NULL if
+ * Returns the absolute path of another stack file; the caller frees. Reports an error and returns NULL if
  * the path can't be used.
  */
 char *load_local_path(struct load *l, const struct yaml_node *file);
@@ -64,7 +62,7 @@ char **files_find(const struct scope *current);
 
 /**
  * Adds the documents in a file to the list `docs`; for stack files, only the first. Returns false
- * if not all could be read. `from` is the node that names the file, or NULL.
+ * if any could not be read. `from` is the node that names the file, or NULL.
  */
 bool document_read(struct load *l, const struct scope *s, const char *path,
 		   const struct yaml_node *from, struct yaml_node *docs);
@@ -73,14 +71,14 @@ struct yaml_node *document_expand(struct load *l, const struct yaml_node *raw);
 /** Normalises an expanded document. Returns false if it can't be processed further. */
 bool document_check(struct load *l, struct yaml_node *root);
 
-/** The chain of files whose `include` led here. */
+/** The chain of files that include the current one. */
 struct include_chain {
 	const struct include_chain *up;
 	const char *path;
 };
 /**
- * Merges the files into one tree, without include and extends. Returns NULL after an error. `paths`
- * ends with a NULL; `from` is the list that names them, or NULL.
+ * Merges the files into one tree, with include and extends resolved. Returns NULL after an error. `paths`
+ * is NULL-terminated; `from` is the list that names them, or NULL.
  */
 struct yaml_node *load_files(struct load *l, const struct scope *s, char *const *paths,
 			     const struct yaml_node *from,
@@ -95,7 +93,7 @@ void extends_free_files(struct load *l);
 /** Removes services whose profiles are not active. */
 void profiles_apply(struct load *l, struct yaml_node *root, const struct scope *project);
 
-/** These complete the `environment` of one service or of all: they read env_file, and fill in bare names. */
+/** These complete the `environment` of one service or of every service by reading env_file and resolving bare names. */
 void env_resolve(struct load *l, struct yaml_node *service, const struct compose_path *path);
 void environments_resolve(struct load *l, struct yaml_node *root);
 /** Merges `override` on top of `base`, both normalised. The result shares nodes with them. */
@@ -112,7 +110,7 @@ char *load_context(const struct load *l, const struct yaml_node *context);
 /** Adds the positions of all objects to ret->places. */
 void load_places(struct load *l, const char *stack, const struct yaml_node *root,
 		 struct compose_result *ret);
-/** Converts a merged tree to a StackSpec. The diagnostics tell whether it is complete. */
+/** Converts a merged tree to a StackSpec. The result is incomplete if errors were reported. */
 Pb__StackSpec *convert_stack(struct load *l, const char *name, const struct yaml_node *root);
 /**
  * Builds the merged tree as shown by `stack config`, in Docker's format: normalised durations and

@@ -1,5 +1,4 @@
-/* Merges several files: later ones take precedence. A table defines how lists and mappings are merged, by
- * path. */
+/* Merges several files, with later ones taking precedence. A table defines the merge rule for each path. */
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/load.h"
@@ -154,72 +153,72 @@ static const struct merge_row rows[] = {
 	{COMPOSE, "services.*.env_file", RULE_UNIQUE, path_identity},
 };
 
-/* Compares the keys one by one, beginning with the innermost. */
-static bool path_matches(const struct compose_path *at, const char *path)
+/* Compares the path with the pattern key by key, beginning with the innermost. */
+static bool path_matches(const struct compose_path *path, const char *pattern)
 {
-	size_t end = strlen(path), start;
+	size_t end = strlen(pattern), start;
 
-	for (; at != NULL && at->key != NULL; at = at->up) {
-		for (start = end; start > 0 && path[start - 1] != '.';)
+	for (; path != NULL && path->key != NULL; path = path->up) {
+		for (start = end; start > 0 && pattern[start - 1] != '.';)
 			start--;
-		if (strncmp(path + start, "*", end - start) != 0 &&
-		    (strlen(at->key) != end - start ||
-		     strncmp(path + start, at->key, end - start) != 0))
+		if (strncmp(pattern + start, "*", end - start) != 0 &&
+		    (strlen(path->key) != end - start ||
+		     strncmp(pattern + start, path->key, end - start) != 0))
 			return false;
 		if (start == 0)
-			return at->up == NULL;
+			return path->up == NULL;
 		end = start - 1;
 	}
 	return false;
 }
 
-static const struct merge_row *find_row(const struct load *l, const struct compose_path *at)
+static const struct merge_row *find_row(const struct load *l, const struct compose_path *path)
 {
 	for (size_t i = 0; i < SW_COUNT(rows); i++)
 		if (rows[i].rules != (l->stack_rules ? COMPOSE : STACKS) &&
-		    path_matches(at, rows[i].path))
+		    path_matches(path, rows[i].path))
 			return &rows[i];
 	return NULL;
 }
 
-static struct yaml_node *shallow_copy(struct yaml_pool *p, const struct yaml_node *n)
+static struct yaml_node *shallow_copy(struct yaml_pool *pool, const struct yaml_node *n)
 {
-	struct yaml_node *c = yaml_new(p, n->kind, n);
+	struct yaml_node *result = yaml_new(pool, n->kind, n);
 
 	for (size_t i = 0; i < n->n; i++)
 		if (n->kind == YAML_SEQ)
-			yaml_push(p, c, n->items[i]);
+			yaml_push(pool, result, n->items[i]);
 		else
-			yaml_put(p, c, n->pairs[i].key, n->pairs[i].value);
-	c->damaged = n->damaged;
-	c->override = n->override;
-	return c;
+			yaml_put(pool, result, n->pairs[i].key, n->pairs[i].value);
+	result->damaged = n->damaged;
+	result->override = n->override;
+	return result;
 }
 
-static struct yaml_node *merge_by_key(struct yaml_pool *p, const struct yaml_node *base,
+static struct yaml_node *merge_by_key(struct yaml_pool *pool, const struct yaml_node *base,
 				      const struct yaml_node *override, const struct merge_row *row)
 {
-	struct yaml_node *c = shallow_copy(p, base);
-	struct sw_strmap places = {0}; /* identity -> address of the item in base->items */
+	struct yaml_node *result = shallow_copy(pool, base);
+	struct sw_strmap slots = {0}; /* identity -> address of the item in base->items */
 
 	for (size_t i = base->n; i-- > 0;) {
-		sw_autofree char *id = row->identity(c->items[i]);
+		sw_autofree char *id = row->identity(result->items[i]);
 
-		sw_strmap_set(&places, id, &base->items[i]);
+		sw_strmap_set(&slots, id, &base->items[i]);
 	}
 	for (size_t i = 0; i < override->n; i++) {
 		sw_autofree char *id = row->identity(override->items[i]);
-		struct yaml_node **at = sw_strmap_get(&places, id);
+		struct yaml_node **slot = sw_strmap_get(&slots, id);
 
-		if (at)
-			c->items[at - base->items] = override->items[i];
+		if (slot)
+			result->items[slot - base->items] = override->items[i];
 		else
-			yaml_push(p, c, override->items[i]);
+			yaml_push(pool, result, override->items[i]);
 	}
-	if (c->n > 1)
-		qsort(c->items, c->n, sizeof *c->items, row->order);
-	sw_strmap_fini(&places, NULL);
-	return c;
+	if (result->n > 1)
+		qsort(result->items, result->n, sizeof *result->items, row->order);
+	sw_strmap_fini(&slots, NULL);
+	return result;
 }
 
 static bool has_text(const struct yaml_node *list, size_t n, const struct yaml_node *item)
@@ -232,59 +231,59 @@ static bool has_text(const struct yaml_node *list, size_t n, const struct yaml_n
 }
 
 /* Skips items that the list already has, because a repeated mount or device would be refused. */
-static struct yaml_node *merge_lists(struct yaml_pool *p, const struct yaml_node *base,
+static struct yaml_node *merge_lists(struct yaml_pool *pool, const struct yaml_node *base,
 				     const struct yaml_node *override)
 {
-	struct yaml_node *c = shallow_copy(p, base);
+	struct yaml_node *result = shallow_copy(pool, base);
 
 	for (size_t i = 0; i < override->n; i++)
 		if (!has_text(base, base->n, override->items[i]))
-			yaml_push(p, c, override->items[i]);
-	return c;
+			yaml_push(pool, result, override->items[i]);
+	return result;
 }
 
-static struct yaml_node *merge_value(struct load *l, const struct compose_path *at,
+static struct yaml_node *merge_value(struct load *l, const struct compose_path *path,
 				     struct yaml_node *base, struct yaml_node *override);
 
 static struct yaml_node *merge_maps(struct load *l, const struct compose_path *path,
 				    const struct yaml_node *base, const struct yaml_node *override)
 {
-	struct yaml_node *c = shallow_copy(l->pool, base);
+	struct yaml_node *result = shallow_copy(l->pool, base);
 
-	c->damaged |= override->damaged;
+	result->damaged |= override->damaged;
 	for (size_t i = 0; i < override->n; i++) {
 		struct yaml_pair *pair = &override->pairs[i], *old;
-		struct compose_path at = {path, pair->key->text, 0};
+		struct compose_path child_path = {path, pair->key->text, 0};
 
-		old = yaml_get_pair(c, pair->key->text);
+		old = yaml_get_pair(result, pair->key->text);
 		if (old && (pair->value->reset || old->value->reset))
 			old->value = pair->value; /* !reset also applies to earlier files */
 		else if (old)
-			old->value = merge_value(l, &at, old->value, pair->value);
+			old->value = merge_value(l, &child_path, old->value, pair->value);
 		else
-			yaml_put(l->pool, c, pair->key, pair->value);
+			yaml_put(l->pool, result, pair->key, pair->value);
 	}
-	return c;
+	return result;
 }
 
-static struct yaml_node *merge_deep(struct load *l, const struct compose_path *at,
+static struct yaml_node *merge_deep(struct load *l, const struct compose_path *path,
 				    struct yaml_node *base, struct yaml_node *override)
 {
 	if (base->kind != override->kind || base->kind == YAML_SCALAR)
 		return override;
 	return base->kind == YAML_SEQ ? merge_lists(l->pool, base, override)
-				      : merge_maps(l, at, base, override);
+				      : merge_maps(l, path, base, override);
 }
 
-static struct yaml_node *merge_logging(struct load *l, const struct compose_path *at,
+static struct yaml_node *merge_logging(struct load *l, const struct compose_path *path,
 				       struct yaml_node *base, struct yaml_node *override)
 {
 	const char *a = yaml_get_text(base, "driver"), *b = yaml_get_text(override, "driver");
 
-	return a && b && !sw_streq(a, b) ? override : merge_deep(l, at, base, override);
+	return a && b && !sw_streq(a, b) ? override : merge_deep(l, path, base, override);
 }
 
-/* Malicious files could otherwise take hours to merge. */
+/* Limits the total work, because malicious files could otherwise take hours to merge. */
 static bool exceeds_limit(struct load *l, const struct yaml_node *base,
 			  const struct yaml_node *override)
 {
@@ -298,8 +297,7 @@ static bool exceeds_limit(struct load *l, const struct yaml_node *base,
 	return l->compared > LOAD_COMPARISONS_MAX;
 }
 
-/* A null does not change a list or a mapping: it is what remains of `deploy:` when its contents are commented
- * out. */
+/* A null does not replace a list or a mapping, because commenting out the contents of `deploy:` leaves a null. */
 static bool is_noop_override(const struct yaml_node *base, const struct yaml_node *override)
 {
 	return base->kind != YAML_SCALAR &&
@@ -307,10 +305,10 @@ static bool is_noop_override(const struct yaml_node *base, const struct yaml_nod
 		(base->kind == YAML_MAP && override->synthetic && override->n == 0));
 }
 
-static struct yaml_node *merge_value(struct load *l, const struct compose_path *at,
+static struct yaml_node *merge_value(struct load *l, const struct compose_path *path,
 				     struct yaml_node *base, struct yaml_node *override)
 {
-	const struct merge_row *row = find_row(l, at);
+	const struct merge_row *row = find_row(l, path);
 
 	if (override->override)
 		return override;
@@ -319,7 +317,7 @@ static struct yaml_node *merge_value(struct load *l, const struct compose_path *
 	if (exceeds_limit(l, base, override))
 		return override;
 	if (row == NULL)
-		return merge_deep(l, at, base, override);
+		return merge_deep(l, path, base, override);
 	switch (row->rule) {
 	case RULE_BY_KEY:
 		return base->kind == YAML_SEQ && override->kind == YAML_SEQ
@@ -327,9 +325,9 @@ static struct yaml_node *merge_value(struct load *l, const struct compose_path *
 			       : override;
 	case RULE_UNIQUE:
 	case RULE_MERGED:
-		return merge_deep(l, at, base, override);
+		return merge_deep(l, path, base, override);
 	case RULE_LOGGING:
-		return merge_logging(l, at, base, override);
+		return merge_logging(l, path, base, override);
 	case RULE_REPLACE:
 		break;
 	}
@@ -352,23 +350,23 @@ struct yaml_node *merge_services(struct load *l, struct yaml_node *base, struct 
 static void deduplicate(struct load *l, const struct compose_path *path, struct yaml_node *list,
 			const struct merge_row *row)
 {
-	struct sw_strmap places = {0}; /* identity -> address of the item in list->items */
+	struct sw_strmap slots = {0}; /* identity -> address of the item in list->items */
 	size_t kept = 0;
 
 	for (size_t i = 0; i < list->n; i++) {
-		struct yaml_node *item = list->items[i], **at;
+		struct yaml_node *item = list->items[i], **slot;
 		sw_autofree char *id = row->identity(item);
 
-		at = sw_strmap_get(&places, id);
-		if (at == NULL) {
-			sw_strmap_set(&places, id, &list->items[kept]);
+		slot = sw_strmap_get(&slots, id);
+		if (slot == NULL) {
+			sw_strmap_set(&slots, id, &list->items[kept]);
 			list->items[kept++] = item;
 		} else {
-			*at = row->rule == RULE_MERGED ? merge_maps(l, path, *at, item) : item;
+			*slot = row->rule == RULE_MERGED ? merge_maps(l, path, *slot, item) : item;
 		}
 	}
 	list->n = kept;
-	sw_strmap_fini(&places, NULL);
+	sw_strmap_fini(&slots, NULL);
 }
 
 static void finalize_value(struct load *l, const struct compose_path *path, struct yaml_node *n)
@@ -378,20 +376,20 @@ static void finalize_value(struct load *l, const struct compose_path *path, stru
 
 	n->override = false;
 	for (size_t i = 0; n->kind == YAML_SEQ && i < n->n; i++) {
-		struct compose_path at = {path, NULL, i};
+		struct compose_path child_path = {path, NULL, i};
 
-		finalize_value(l, &at, n->items[i]);
+		finalize_value(l, &child_path, n->items[i]);
 	}
 	if (row && (row->rule == RULE_UNIQUE || row->rule == RULE_MERGED))
 		deduplicate(l, path, n, row);
 	if (n->kind != YAML_MAP)
 		return;
 	for (size_t i = 0; i < n->n; i++) {
-		struct compose_path at = {path, n->pairs[i].key->text, 0};
+		struct compose_path child_path = {path, n->pairs[i].key->text, 0};
 
 		if (n->pairs[i].value->reset)
 			continue;
-		finalize_value(l, &at, n->pairs[i].value);
+		finalize_value(l, &child_path, n->pairs[i].value);
 		n->pairs[kept++] = n->pairs[i];
 	}
 	n->n = kept;

@@ -7,6 +7,7 @@
 #include "cli/compose/check.h"
 #include "cli/compose/spec.h"
 #include "proto/msg.h"
+
 #include <stdio.h>
 
 static void put_text(struct check *c, struct yaml_node *map, const char *key, const char *text)
@@ -40,9 +41,9 @@ static bool is_short_form(const struct yaml_node *n)
 }
 
 /* Creates a mapping that replaces a short form. */
-static struct yaml_node *synthetic_map(struct check *c, const struct yaml_node *at)
+static struct yaml_node *synthetic_map(struct check *c, const struct yaml_node *origin)
 {
-	struct yaml_node *map = yaml_new(c->pool, YAML_MAP, at);
+	struct yaml_node *map = yaml_new(c->pool, YAML_MAP, origin);
 
 	map->synthetic = true;
 	return map;
@@ -56,15 +57,14 @@ static bool expect_list(struct check *c, const struct yaml_node *n, const struct
 	return false;
 }
 
-/* ---- ports -------------------------------------------------------------------------------------
- */
+/* ---- ports ---- */
 
 static const char *const protocols[] = {"tcp", "udp", "sctp"};
 
 static struct yaml_node *port_node(struct check *c, const Pb__PortConfig *p,
-				   const struct yaml_node *at)
+				   const struct yaml_node *origin)
 {
-	struct yaml_node *map = synthetic_map(c, at);
+	struct yaml_node *map = synthetic_map(c, origin);
 
 	put_text(c, map, "mode", "ingress");
 	put_text(c, map, "host_ip", p->host_ip);
@@ -118,18 +118,18 @@ struct yaml_node *normalize_ports(struct check *c, struct yaml_node *n,
 	if (!expect_list(c, n, path))
 		return NULL;
 	for (size_t i = 0; i < n->n; i++) {
-		struct compose_path at = {path, NULL, i};
+		struct compose_path item_path = {path, NULL, i};
 		struct yaml_node *item = n->items[i];
 		sw_autofree char *range = NULL;
 
 		if (is_short_form(item)) {
-			push_ports(c, list, item->text, item, &at);
+			push_ports(c, list, item->text, item, &item_path);
 		} else if (is_range(item, "published")) {
 			const char *target = yaml_get_text(item, "target");
 
 			range = sw_asprintf("%s:%s", yaml_get_text(item, "published"),
 					    target ? target : "");
-			push_ports(c, list, range, item, &at);
+			push_ports(c, list, range, item, &item_path);
 		} else {
 			yaml_push(c->pool, list, item);
 		}
@@ -137,12 +137,12 @@ struct yaml_node *normalize_ports(struct check *c, struct yaml_node *n,
 	return list;
 }
 
-/* ---- volumes -----------------------------------------------------------------------------------
- */
+/* ---- volumes ---- */
 
-static struct yaml_node *mount_node(struct check *c, const Pb__Mount *m, const struct yaml_node *at)
+static struct yaml_node *mount_node(struct check *c, const Pb__Mount *m,
+				    const struct yaml_node *origin)
 {
-	struct yaml_node *map = synthetic_map(c, at), *sub;
+	struct yaml_node *map = synthetic_map(c, origin), *options;
 
 	put_text(c, map, "type", m->type == PB__MOUNT_TYPE__MOUNT_BIND ? "bind" : "volume");
 	put_text(c, map, "source", m->source);
@@ -150,14 +150,14 @@ static struct yaml_node *mount_node(struct check *c, const Pb__Mount *m, const s
 	if (m->read_only)
 		put_true(c, map, "read_only");
 	if (*m->propagation) {
-		sub = synthetic_map(c, at);
-		put_text(c, sub, "propagation", m->propagation);
-		yaml_set(c->pool, map, "bind", sub);
+		options = synthetic_map(c, origin);
+		put_text(c, options, "propagation", m->propagation);
+		yaml_set(c->pool, map, "bind", options);
 	}
 	if (m->no_copy) {
-		sub = synthetic_map(c, at);
-		put_true(c, sub, "nocopy");
-		yaml_set(c->pool, map, "volume", sub);
+		options = synthetic_map(c, origin);
+		put_true(c, options, "nocopy");
+		yaml_set(c->pool, map, "volume", options);
 	}
 	return map;
 }
@@ -181,15 +181,15 @@ struct yaml_node *normalize_volumes(struct check *c, struct yaml_node *n,
 	if (!expect_list(c, n, path))
 		return NULL;
 	for (size_t i = 0; i < n->n; i++) {
-		struct compose_path at = {path, NULL, i};
+		struct compose_path item_path = {path, NULL, i};
 		struct sw_error err = {0};
 		Pb__Mount *m = NULL;
 
 		if (!is_short_form(n->items[i])) {
-			check_bind(c, n->items[i], &at);
+			check_bind(c, n->items[i], &item_path);
 			yaml_push(c->pool, list, n->items[i]);
 		} else if (spec_volume(n->items[i]->text, &m, &err)) {
-			diag_at(c->diag, DIAG_ERROR, n->items[i], &at, "%s", err.msg);
+			diag_at(c->diag, DIAG_ERROR, n->items[i], &item_path, "%s", err.msg);
 		} else {
 			yaml_push(c->pool, list, mount_node(c, m, n->items[i]));
 			msg_free(&m->base);
@@ -198,8 +198,7 @@ struct yaml_node *normalize_volumes(struct check *c, struct yaml_node *n,
 	return list;
 }
 
-/* ---- lists of one-key objects ------------------------------------------------------------------
- */
+/* ---- lists of one-key objects ---- */
 
 static struct yaml_node *wrap_items(struct check *c, struct yaml_node *n,
 				    const struct compose_path *path, const char *key)
@@ -238,8 +237,7 @@ struct yaml_node *normalize_env_file(struct check *c, struct yaml_node *n,
 	return wrap_items(c, list, path, "path");
 }
 
-/* ---- lists of names ----------------------------------------------------------------------------
- */
+/* ---- lists of names ---- */
 
 /* A list of names becomes a mapping with empty values. */
 struct yaml_node *normalize_names(struct check *c, struct yaml_node *n,
@@ -251,14 +249,14 @@ struct yaml_node *normalize_names(struct check *c, struct yaml_node *n,
 		return n;
 	map = yaml_new(c->pool, YAML_MAP, n);
 	for (size_t i = 0; i < n->n && i < YAML_MAP_MAX; i++) {
-		struct compose_path at = {path, NULL, i};
+		struct compose_path item_path = {path, NULL, i};
 		struct yaml_node *item = n->items[i];
 
 		if (!is_short_form(item))
-			diag_at(c->diag, DIAG_ERROR, item, &at, "must be a name, not %s",
+			diag_at(c->diag, DIAG_ERROR, item, &item_path, "must be a name, not %s",
 				yaml_kind_name(item));
 		else if (yaml_get_pair(map, item->text))
-			diag_at(c->diag, DIAG_ERROR, item, &at, "duplicate item \"%.60s\"",
+			diag_at(c->diag, DIAG_ERROR, item, &item_path, "duplicate item \"%.60s\"",
 				item->text);
 		else
 			yaml_put(c->pool, map, item, yaml_new(c->pool, YAML_SCALAR, item));
@@ -280,8 +278,7 @@ struct yaml_node *normalize_depends_on(struct check *c, struct yaml_node *n,
 	return map;
 }
 
-/* ---- others ------------------------------------------------------------------------------------
- */
+/* ---- others ---- */
 
 /* `nproc: 65535` sets both soft and hard. */
 struct yaml_node *normalize_ulimits(struct check *c, struct yaml_node *n,
@@ -317,12 +314,12 @@ struct yaml_node *normalize_health_test(struct check *c, struct yaml_node *n,
 	if (!expect_list(c, n, path))
 		return NULL;
 	for (size_t i = 0; i < n->n; i++) {
-		struct compose_path at = {path, NULL, i};
+		struct compose_path item_path = {path, NULL, i};
 
 		if (n->items[i]->kind == YAML_SCALAR)
 			continue;
-		diag_at(c->diag, DIAG_ERROR, n->items[i], &at, "must be a single value, not %s",
-			yaml_kind_name(n->items[i]));
+		diag_at(c->diag, DIAG_ERROR, n->items[i], &item_path,
+			"must be a single value, not %s", yaml_kind_name(n->items[i]));
 		return NULL;
 	}
 	return n;
@@ -338,12 +335,12 @@ static char *without_brackets(const char *address)
 }
 
 static void push_host(struct check *c, struct yaml_node *list, const char *name, size_t n,
-		      const char *address, const struct yaml_node *at)
+		      const char *address, const struct yaml_node *origin)
 {
 	sw_autofree char *plain = without_brackets(address);
 	sw_autofree char *line = sw_asprintf("%.*s:%s", (int)n, name, plain);
 
-	yaml_push(c->pool, list, yaml_new_text(c->pool, line, at));
+	yaml_push(c->pool, list, yaml_new_text(c->pool, line, origin));
 }
 
 static int by_text(const void *pa, const void *pb)
@@ -353,7 +350,7 @@ static int by_text(const void *pa, const void *pb)
 	return strcmp((*a)->text, (*b)->text);
 }
 
-/* A mapping has no order, so the result is sorted by name, as in Docker. */
+/* A mapping is unordered, so the result is sorted by name, as in Docker. */
 static struct yaml_node *hosts_from_map(struct check *c, const struct yaml_node *n,
 					const struct compose_path *path)
 {
@@ -361,14 +358,14 @@ static struct yaml_node *hosts_from_map(struct check *c, const struct yaml_node 
 
 	for (size_t i = 0; i < n->n; i++) {
 		const struct yaml_pair *pair = &n->pairs[i];
-		struct compose_path at = {path, pair->key->text, 0};
+		struct compose_path item_path = {path, pair->key->text, 0};
 
 		if (is_short_form(pair->value))
 			push_host(c, list, pair->key->text, pair->key->len, pair->value->text,
 				  pair->value);
 		else
-			diag_at(c->diag, DIAG_ERROR, pair->value, &at, "must be an address, not %s",
-				yaml_kind_name(pair->value));
+			diag_at(c->diag, DIAG_ERROR, pair->value, &item_path,
+				"must be an address, not %s", yaml_kind_name(pair->value));
 	}
 	if (list->n > 1)
 		qsort(list->items, list->n, sizeof *list->items, by_text);
@@ -386,7 +383,7 @@ struct yaml_node *normalize_extra_hosts(struct check *c, struct yaml_node *n,
 	if (!expect_list(c, n, path))
 		return NULL;
 	for (size_t i = 0; i < n->n; i++) {
-		struct compose_path at = {path, NULL, i};
+		struct compose_path item_path = {path, NULL, i};
 		const struct yaml_node *item = n->items[i];
 		const char *sep;
 
@@ -399,7 +396,7 @@ struct yaml_node *normalize_extra_hosts(struct check *c, struct yaml_node *n,
 		if (sep)
 			push_host(c, list, item->text, (size_t)(sep - item->text), sep + 1, item);
 		else
-			diag_at(c->diag, DIAG_WARNING, item, &at,
+			diag_at(c->diag, DIAG_WARNING, item, &item_path,
 				"has no effect: \"%.60s\" has no address; write NAME:ADDRESS",
 				item->text);
 	}

@@ -38,6 +38,7 @@ void load_places(struct load *l, const char *stack, const struct yaml_node *root
 
 		for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n; i++) {
 			const struct yaml_pair *p = &map->pairs[i];
+			/* A service (k == 0) has no `name` key. */
 			sw_autofree char *name =
 				convert_name(&c, k > 0 ? p->value : NULL, p->key->text);
 

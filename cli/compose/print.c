@@ -12,36 +12,37 @@ enum { OUTPUT_MAX = 64 << 20 };
 
 static json_t *to_json(const struct yaml_node *n)
 {
-	json_t *j;
+	json_t *json;
 
 	if (n->kind == YAML_SCALAR) {
 		if (yaml_is_null(n))
 			return json_null();
 		if (n->number) {
-			j = json_loads(n->text, JSON_DECODE_ANY, NULL);
-			if (j)
-				return j;
+			json = json_loads(n->text, JSON_DECODE_ANY, NULL);
+			if (json)
+				return json;
 		}
 		return json_string(n->text);
 	}
-	j = n->kind == YAML_SEQ ? json_array() : json_object();
+	json = n->kind == YAML_SEQ ? json_array() : json_object();
 	for (size_t i = 0; i < n->n; i++)
 		if (n->kind == YAML_SEQ)
-			json_array_append_new(j, to_json(n->items[i]));
+			json_array_append_new(json, to_json(n->items[i]));
 		else
-			json_object_set_new(j, n->pairs[i].key->text, to_json(n->pairs[i].value));
-	return j;
+			json_object_set_new(json, n->pairs[i].key->text,
+					    to_json(n->pairs[i].value));
+	return json;
 }
 
 char *print_json(const struct yaml_node *root)
 {
-	json_t *j = to_json(root);
-	char *text = json_dumps(j, JSON_INDENT(2) | JSON_SORT_KEYS), *copy;
+	json_t *json = to_json(root);
+	char *text = json_dumps(json, JSON_INDENT(2) | JSON_SORT_KEYS), *terminated;
 
-	json_decref(j);
-	copy = sw_asprintf("%s\n", text ? text : "");
+	json_decref(json);
+	terminated = sw_asprintf("%s\n", text ? text : "");
 	free(text);
-	return copy;
+	return terminated;
 }
 
 /* Whether the text needs no quotes, because no YAML parser could misinterpret it. */
@@ -62,7 +63,7 @@ static bool is_plain(const char *s)
 
 static void put_scalar(struct sw_buf *b, const struct yaml_node *n, const char *text)
 {
-	json_t *j;
+	json_t *json;
 	char *quoted;
 
 	if (n && yaml_is_null(n)) {
@@ -74,11 +75,11 @@ static void put_scalar(struct sw_buf *b, const struct yaml_node *n, const char *
 		return;
 	}
 	/* A JSON string is also a valid double-quoted YAML string. */
-	j = json_string(text);
-	quoted = j ? json_dumps(j, JSON_ENCODE_ANY) : NULL;
+	json = json_string(text);
+	quoted = json ? json_dumps(json, JSON_ENCODE_ANY) : NULL;
 	sw_buf_adds(b, quoted ? quoted : "\"\"");
 	free(quoted);
-	json_decref(j);
+	json_decref(json);
 }
 
 static int by_key(const void *pa, const void *pb)

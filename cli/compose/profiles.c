@@ -35,30 +35,30 @@ static bool is_active(const struct yaml_node *service, char *const *active)
 	return false;
 }
 
-/* Services that an active service requires must be active, too. Missing optional ones are ignored. */
+/* The required dependencies of an active service must be active too. Inactive optional ones are dropped. */
 static void check_dependencies(struct load *l, const struct yaml_pair *service,
 			       const struct yaml_node *inactive)
 {
 	struct yaml_node *depends_on = yaml_get(service->value, "depends_on");
 	struct compose_path top = {NULL, "services", 0}, path = {&top, service->key->text, 0},
-			    at = {&path, "depends_on", 0};
+			    key_path = {&path, "depends_on", 0};
 	size_t kept = 0;
 
 	for (size_t i = 0; depends_on && i < depends_on->n; i++) {
 		const char *name = depends_on->pairs[i].key->text;
-		const struct yaml_node *other = yaml_get(inactive, name);
+		const struct yaml_node *dependency = yaml_get(inactive, name);
 		const char *required = yaml_get_text(depends_on->pairs[i].value, "required");
-		struct compose_path item = {&at, name, 0};
+		struct compose_path item = {&key_path, name, 0};
 
-		if (other == NULL)
+		if (dependency == NULL)
 			depends_on->pairs[kept++] = depends_on->pairs[i];
-		if (other == NULL || (required && sw_streq(required, "false")))
+		if (dependency == NULL || (required && sw_streq(required, "false")))
 			continue;
 		diag_at(l->diag, DIAG_ERROR, depends_on->pairs[i].key, &item,
 			"%.60s belongs to profile %.60s, which is not active: "
 			"add --profile %.60s, or write required: false",
-			name, yaml_get(other, "profiles")->items[0]->text,
-			yaml_get(other, "profiles")->items[0]->text);
+			name, yaml_get(dependency, "profiles")->items[0]->text,
+			yaml_get(dependency, "profiles")->items[0]->text);
 	}
 	if (depends_on)
 		depends_on->n = kept;

@@ -1,5 +1,4 @@
 #include "cli/compose/schema.h"
-#include <stdio.h>
 
 #include "base/buf.h"
 #include "base/mem.h"
@@ -7,8 +6,12 @@
 #include "base/units.h"
 #include "cli/compose/check.h"
 
-/* Each row gives the key, type and version, followed by any overrides of the defaults (has an effect, optional,
- * no short form). */
+#include <stdio.h>
+
+/*
+ * Each row gives the key, its type and the minor version that introduced it, followed by any options. By default a key
+ * is honoured, is optional and has no short form.
+ */
 #define LEVEL_OF(others, var, title, ...)                            \
 	static const struct schema_key var##_keys[] = {__VA_ARGS__}; \
 	static const struct schema_level var = {title, var##_keys, SW_COUNT(var##_keys), others}
@@ -287,14 +290,14 @@ const struct schema_key *schema_find(const struct schema_level *l, const char *n
 const char *schema_nearest(const struct schema_level *l, const char *name)
 {
 	size_t n = strlen(name);
-	unsigned best = n < 4 ? 2 : n < 8 ? 3 : 4;
+	unsigned best_distance = n < 4 ? 2 : n < 8 ? 3 : 4;
 	const char *found = NULL;
 
 	for (size_t i = 0; i < l->n; i++) {
-		unsigned d = unit_edit_distance(name, l->keys[i].name);
+		unsigned distance = unit_edit_distance(name, l->keys[i].name);
 
-		if (d < best && l->keys[i].class != SC_REFUSED) {
-			best = d;
+		if (distance < best_distance && l->keys[i].class != SC_REFUSED) {
+			best_distance = distance;
 			found = l->keys[i].name;
 		}
 	}
@@ -328,7 +331,7 @@ const char *schema_class_text(enum schema_class c)
 }
 
 void schema_walk(const struct schema_level *l,
-		 void (*each)(void *arg, const char *path, const struct schema_key *k), void *arg)
+		 void (*visit)(void *arg, const char *path, const struct schema_key *k), void *arg)
 {
 	struct walk {
 		const struct schema_level *level;
@@ -337,16 +340,16 @@ void schema_walk(const struct schema_level *l,
 	size_t n = 1;
 
 	while (n > 0) {
-		struct walk at = stack[--n];
+		struct walk current = stack[--n];
 
-		for (size_t i = 0; i < at.level->n; i++) {
-			const struct schema_key *k = &at.level->keys[i];
-			sw_autofree char *path = sw_asprintf("%s%s", at.prefix, k->name);
+		for (size_t i = 0; i < current.level->n; i++) {
+			const struct schema_key *k = &current.level->keys[i];
+			sw_autofree char *path = sw_asprintf("%s%s", current.prefix, k->name);
 			const char *suffix = k->type == ST_NAMED  ? ".*."
 					     : k->type == ST_LIST ? "[]."
 								  : ".";
 
-			each(arg, path, k);
+			visit(arg, path, k);
 			if (k->sub == NULL || n >= SW_COUNT(stack))
 				continue;
 			stack[n].level = k->sub;

@@ -1,6 +1,6 @@
 /**
- * Every key of a stack file, in one table per level: the version that introduced it, the type of its value,
- * and its effect. The checker and the error messages use these tables.
+ * Describes every key of a stack file, in one table per level: the version that introduced the key, the type of its
+ * value, and its effect. The checker and the error messages use these tables.
  */
 #pragma once
 
@@ -30,7 +30,7 @@ enum schema_type {
 enum schema_class {
 	SC_HONOURED,
 	SC_WARNED,  /* accepted, with a warning that it has no effect */
-	SC_REFUSED, /* an error that says what to use instead */
+	SC_REFUSED, /* an error that suggests an alternative */
 };
 
 enum { SCHEMA_SPEC = 255, SCHEMA_LATEST = 13 };
@@ -62,16 +62,16 @@ struct schema_level {
 		LEVEL_CLOSED,
 		LEVEL_EXTENDED, /* x-… keys are allowed */
 		LEVEL_OPEN,     /* any key is allowed */
-	} others;
+	} others;               /* the policy for keys that are not in the table */
 };
 
 extern const struct schema_level schema_top;
 
 const struct schema_key *schema_find(const struct schema_level *l, const char *name);
-/** The most similar key, if it is similar enough; NULL otherwise. */
+/** Returns the most similar key for a "did you mean" suggestion, or NULL if none is close enough. */
 const char *schema_nearest(const struct schema_level *l, const char *name);
 const char *schema_type_text(enum schema_type t);
 const char *schema_class_text(enum schema_class c);
-/** Calls `each` for every key below `l` with its dotted path ("services.*.deploy.mode"). */
+/** Calls `visit` for every key below `l` with its dotted path ("services.*.deploy.mode"). */
 void schema_walk(const struct schema_level *l,
-		 void (*each)(void *arg, const char *path, const struct schema_key *k), void *arg);
+		 void (*visit)(void *arg, const char *path, const struct schema_key *k), void *arg);

@@ -61,7 +61,7 @@ const struct scope *scope_of(const struct load *l, const struct yaml_node *n)
 void scope_read(struct scope *s, const char *path, const struct yaml_node *from, bool required)
 {
 	sw_autofree char *text = NULL, *full = scope_path(s, path);
-	struct dotenv_place at = {0};
+	struct dotenv_place place = {0};
 	struct sw_error err = {0};
 	size_t n = 0;
 	int rc = load_read(s->load, full, DOTENV_MAX, &text, &n, &err);
@@ -69,22 +69,22 @@ void scope_read(struct scope *s, const char *path, const struct yaml_node *from,
 	if (rc == SW_ENOTFOUND && !required)
 		return;
 	if (rc == 0)
-		rc = dotenv_parse(text, &s->env, &s->vars, &at, &err);
-	if (rc && from && at.line)
-		diag_at(s->load->diag, DIAG_ERROR, from, NULL, "%s:%u:%u: %s", path, at.line,
-			at.col, err.msg);
+		rc = dotenv_parse(text, &s->env, &s->vars, &place, &err);
+	if (rc && from && place.line)
+		diag_at(s->load->diag, DIAG_ERROR, from, NULL, "%s:%u:%u: %s", path, place.line,
+			place.col, err.msg);
 	else if (rc && from)
 		diag_at(s->load->diag, DIAG_ERROR, from, NULL, "%s", err.msg);
 	else if (rc) /* don't quote the line: it may contain a password */
-		diag_pos(s->load->diag, DIAG_ERROR, load_source(s->load, s, full, "", 0), at.line,
-			 at.col, NULL, "%s", err.msg);
+		diag_pos(s->load->diag, DIAG_ERROR, load_source(s->load, s, full, "", 0),
+			 place.line, place.col, NULL, "%s", err.msg);
 }
 
 void scope_read_dotenv(struct scope *s, const struct yaml_node *from)
 {
-	const char *off = scope_get(s, "COMPOSE_DISABLE_ENV_FILE");
+	const char *disabled = scope_get(s, "COMPOSE_DISABLE_ENV_FILE");
 
-	if (off == NULL || !(sw_streq(off, "1") || sw_streq(off, "true")))
+	if (disabled == NULL || !(sw_streq(disabled, "1") || sw_streq(disabled, "true")))
 		scope_read(s, ".env", from, false);
 }
 

@@ -1,6 +1,6 @@
 /**
- * A scope provides a file's variables and the folder for its relative paths. Included files see the outer
- * project's variables first, and then their own project's.
+ * A scope provides a file's variables and the folder for its relative paths. In an included
+ * file, the outer project's variables take precedence over those of the included project.
  */
 #pragma once
 
@@ -27,7 +27,7 @@ void scope_free_all(struct load *l);
  * it, or NULL. Reports an error if a required file does not exist.
  */
 void scope_read(struct scope *s, const char *path, const struct yaml_node *from, bool required);
-/** Reads `.env` in the scope's folder, unless COMPOSE_DISABLE_ENV_FILE disables that. */
+/** Reads `.env` in the scope's folder, unless COMPOSE_DISABLE_ENV_FILE is "1" or "true". */
 void scope_read_dotenv(struct scope *s, const struct yaml_node *from);
 
 /** The scope of the file that a node comes from. */

@@ -7,19 +7,22 @@
 /**
  * Parses "[[ip:]published:]target[/protocol]", where ports may be ranges, and appends the result to a repeated field.
  */
-int spec_ports(const char *s, Pb__PortConfig ***v, size_t *n, struct sw_error *err) SW_MUST_CHECK;
+int spec_ports(const char *s, Pb__PortConfig ***ports, size_t *n,
+	       struct sw_error *err) SW_MUST_CHECK;
 /** Parses --publish: either the form that spec_ports accepts, or target=80,published=8080,protocol=tcp,mode=host. */
-int spec_publish(const char *s, Pb__PortConfig ***v, size_t *n, struct sw_error *err) SW_MUST_CHECK;
+int spec_publish(const char *s, Pb__PortConfig ***ports, size_t *n,
+		 struct sw_error *err) SW_MUST_CHECK;
 
-/** Parses "[source:]target[:options]". Sources that begin with '.', '/' or '~' are bind mounts, whose paths stay
- * relative.
+/**
+ * Parses "[source:]target[:options]". A source that begins with '.', '/' or '~' denotes a bind mount. Relative paths
+ * are not resolved.
  */
 int spec_volume(const char *s, Pb__Mount **ret, struct sw_error *err) SW_MUST_CHECK;
 /** Parses --mount: type=volume,source=…,target=… */
 int spec_mount(const char *s, Pb__Mount **ret, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Returns what is wrong with a mount, or NULL. It detects options for another type, or a missing
- * source or target.
+ * Returns an error message if the mount is invalid, or NULL otherwise. Detects options that belong to
+ * another mount type, and a missing source or target.
  */
 const char *spec_mount_error(const Pb__Mount *m);
 

@@ -9,14 +9,14 @@
 enum { FIELD_MAX = 64 << 10 };
 
 /* Parses one CSV field: bare, or in double quotes with "" for a quote. */
-static int parse_field(const char **s, struct sw_buf *b, struct sw_error *err)
+static int parse_field(const char **cursor, struct sw_buf *b, struct sw_error *err)
 {
-	const char *p = *s;
+	const char *p = *cursor;
 
 	if (*p != '"') {
 		for (; *p && *p != ','; p++)
 			sw_buf_addc(b, *p);
-		*s = p;
+		*cursor = p;
 		return 0;
 	}
 	for (p++; *p; p++) {
@@ -27,8 +27,8 @@ static int parse_field(const char **s, struct sw_buf *b, struct sw_error *err)
 		sw_buf_addc(b, *p);
 	}
 	if (*p != '"' || (p[1] && p[1] != ','))
-		return sw_fail(err, SW_EINVAL, "quotes do not match in \"%.100s\"", *s);
-	*s = p + 1;
+		return sw_fail(err, SW_EINVAL, "quotes do not match in \"%.100s\"", *cursor);
+	*cursor = p + 1;
 	return 0;
 }
 
@@ -39,7 +39,7 @@ static bool has_edge_space(const char *s)
 	return n > 0 && (isspace((unsigned char)s[0]) || isspace((unsigned char)s[n - 1]));
 }
 
-static int emit_field(const char *field, spec_field_fn each, void *arg, struct sw_error *err)
+static int emit_field(const char *field, spec_field_fn on_field, void *arg, struct sw_error *err)
 {
 	sw_autofree char *key = sw_strdup(field);
 	char *eq = strchr(key, '=');
@@ -54,17 +54,17 @@ static int emit_field(const char *field, spec_field_fn each, void *arg, struct s
 	if (eq && has_edge_space(eq))
 		return sw_fail(err, SW_EINVAL,
 			       "invalid value for \"%s\": value should not have whitespace", key);
-	return each(arg, key, eq, err);
+	return on_field(arg, key, eq, err);
 }
 
-int spec_fields(const char *s, spec_field_fn each, void *arg, struct sw_error *err)
+int spec_fields(const char *s, spec_field_fn on_field, void *arg, struct sw_error *err)
 {
 	for (;;) {
 		struct sw_buf b = SW_BUF_INIT(FIELD_MAX);
 		int rc = parse_field(&s, &b, err);
 
 		if (rc == 0)
-			rc = emit_field(sw_buf_str(&b), each, arg, err);
+			rc = emit_field(sw_buf_str(&b), on_field, arg, err);
 		sw_buf_fini(&b);
 		if (rc)
 			return rc;

@@ -6,4 +6,5 @@
 /** `value` is NULL for a key without '='. A non-zero result ends the iteration. */
 typedef int (*spec_field_fn)(void *arg, const char *key, const char *value, struct sw_error *err);
 
-int spec_fields(const char *s, spec_field_fn each, void *arg, struct sw_error *err) SW_MUST_CHECK;
+int spec_fields(const char *s, spec_field_fn on_field, void *arg,
+		struct sw_error *err) SW_MUST_CHECK;

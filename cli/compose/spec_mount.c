@@ -1,3 +1,4 @@
+/* Parses the two notations for mounts: "source:target:options" and --mount. */
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/units.h"
@@ -9,11 +10,11 @@
 
 static bool is_propagation(const char *s)
 {
-	static const char *const all[] = {"rprivate", "private", "rshared",
-					  "shared",   "rslave",  "slave"};
+	static const char *const modes[] = {"rprivate", "private", "rshared",
+					    "shared",   "rslave",  "slave"};
 
-	for (size_t i = 0; i < SW_COUNT(all); i++)
-		if (sw_streq(s, all[i]))
+	for (size_t i = 0; i < SW_COUNT(modes); i++)
+		if (sw_streq(s, modes[i]))
 			return true;
 	return false;
 }
@@ -43,14 +44,13 @@ const char *spec_mount_error(const Pb__Mount *m)
 	return NULL;
 }
 
-/* ---- source:target:options ---------------------------------------------------------------------
- */
+/* ---- source:target:options ---- */
 
 enum { PARTS_MAX = 3 };
 
-static bool is_drive_colon(const char *start, const char *at)
+static bool is_drive_colon(const char *start, const char *colon)
 {
-	return at == start + 1 && isalpha((unsigned char)*start);
+	return colon == start + 1 && isalpha((unsigned char)*start);
 }
 
 /*
@@ -87,7 +87,7 @@ static bool is_bind_source(const char *s)
 	return isalpha((unsigned char)s[0]) && s[1] == ':' && (s[2] == '\\' || s[2] == '/');
 }
 
-static void parse_volume_options(Pb__Mount *m, const char *options)
+static void parse_short_options(Pb__Mount *m, const char *options)
 {
 	char **list = sw_strv_split(options, ',');
 
@@ -127,21 +127,20 @@ int spec_volume(const char *s, Pb__Mount **ret, struct sw_error *err)
 			m->type = PB__MOUNT_TYPE__MOUNT_BIND;
 	}
 	if (n > 2)
-		parse_volume_options(m, parts[2]);
+		parse_short_options(m, parts[2]);
 	*ret = m;
 	return 0;
 }
 
-/* ---- --mount -----------------------------------------------------------------------------------
- */
+/* ---- --mount ---- */
 
-struct mount_flag {
+struct mount_parser {
 	Pb__Mount *mount;
 	bool volume_keys, bind_keys, tmpfs_keys; /* which kinds of options were given */
 };
 
-static int flag_bool(const char *key, const char *value, protobuf_c_boolean *ret,
-		     struct sw_error *err)
+static int parse_bool_option(const char *key, const char *value, protobuf_c_boolean *ret,
+			     struct sw_error *err)
 {
 	if (value == NULL || sw_streq(value, "true") || sw_streq(value, "1"))
 		*ret = true;
@@ -154,7 +153,7 @@ static int flag_bool(const char *key, const char *value, protobuf_c_boolean *ret
 	return 0;
 }
 
-static void flag_pair(Pb__KeyValue ***kv, size_t *n, const char *value)
+static void add_pair(Pb__KeyValue ***kv, size_t *n, const char *value)
 {
 	sw_autofree char *key = sw_strdup(value);
 	char *eq = strchr(key, '=');
@@ -165,7 +164,7 @@ static void flag_pair(Pb__KeyValue ***kv, size_t *n, const char *value)
 		msg_kv_set(kv, n, key, eq ? eq + 1 : "");
 }
 
-static int mount_type(Pb__Mount *m, const char *value, struct sw_error *err)
+static int parse_mount_type(Pb__Mount *m, const char *value, struct sw_error *err)
 {
 	static const char *const names[] = {"bind", "volume", "tmpfs"};
 
@@ -177,55 +176,56 @@ static int mount_type(Pb__Mount *m, const char *value, struct sw_error *err)
 	return sw_fail(err, SW_EINVAL, "mount type \"%s\": expected bind, volume or tmpfs", value);
 }
 
-static int bind_flag(struct mount_flag *f, const char *key, const char *value, struct sw_error *err)
+static int parse_bind_option(struct mount_parser *parser, const char *key, const char *value,
+			     struct sw_error *err)
 {
-	f->bind_keys = true;
+	parser->bind_keys = true;
 	if (sw_streq(key, "bind-create-src"))
-		return flag_bool(key, value, &f->mount->create_host_path, err);
+		return parse_bool_option(key, value, &parser->mount->create_host_path, err);
 	if (value && sw_streq(key, "bind-propagation")) {
-		msg_set_str(&f->mount->propagation, value);
+		msg_set_str(&parser->mount->propagation, value);
 		return 0;
 	}
 	return sw_fail(err, SW_EINVAL, "unknown option '%s' for a bind", key);
 }
 
-static int volume_flag(struct mount_flag *f, const char *key, const char *value,
-		       struct sw_error *err)
+static int parse_volume_option(struct mount_parser *parser, const char *key, const char *value,
+			       struct sw_error *err)
 {
-	f->volume_keys = true;
+	parser->volume_keys = true;
 	if (sw_streq(key, "volume-nocopy"))
-		return flag_bool(key, value, &f->mount->no_copy, err);
+		return parse_bool_option(key, value, &parser->mount->no_copy, err);
 	if (value == NULL)
 		return sw_fail(err, SW_EINVAL, "option '%s' needs a value", key);
 	if (sw_streq(key, "volume-driver"))
-		msg_set_str(&f->mount->driver, value);
+		msg_set_str(&parser->mount->driver, value);
 	else if (sw_streq(key, "volume-subpath"))
-		msg_set_str(&f->mount->subpath, value);
+		msg_set_str(&parser->mount->subpath, value);
 	else if (sw_streq(key, "volume-label"))
-		flag_pair(&f->mount->labels, &f->mount->n_labels, value);
+		add_pair(&parser->mount->labels, &parser->mount->n_labels, value);
 	else if (sw_streq(key, "volume-opt"))
-		flag_pair(&f->mount->driver_opts, &f->mount->n_driver_opts, value);
+		add_pair(&parser->mount->driver_opts, &parser->mount->n_driver_opts, value);
 	else
 		return sw_fail(err, SW_EINVAL, "unknown option '%s' for a volume", key);
 	return 0;
 }
 
-static int tmpfs_flag(struct mount_flag *f, const char *key, const char *value,
-		      struct sw_error *err)
+static int parse_tmpfs_option(struct mount_parser *parser, const char *key, const char *value,
+			      struct sw_error *err)
 {
 	int64_t bytes;
 	char *end;
 
-	f->tmpfs_keys = true;
+	parser->tmpfs_keys = true;
 	if (value && sw_streq(key, "tmpfs-size") && unit_bytes(value, 1024, &bytes)) {
-		f->mount->tmpfs_size = (uint64_t)bytes;
+		parser->mount->tmpfs_size = (uint64_t)bytes;
 		return 0;
 	}
 	if (value && sw_streq(key, "tmpfs-mode")) {
 		unsigned long mode = strtoul(value, &end, 8);
 
 		if (*end == 0 && end != value && mode <= 07777) {
-			f->mount->tmpfs_mode = (uint32_t)mode;
+			parser->mount->tmpfs_mode = (uint32_t)mode;
 			return 0;
 		}
 	}
@@ -233,27 +233,27 @@ static int tmpfs_flag(struct mount_flag *f, const char *key, const char *value,
 		       value ? value : "");
 }
 
-static int mount_field(void *arg, const char *key, const char *value, struct sw_error *err)
+static int parse_mount_field(void *arg, const char *key, const char *value, struct sw_error *err)
 {
-	struct mount_flag *f = arg;
+	struct mount_parser *parser = arg;
 
 	if (value && *value == 0)
 		return sw_fail(err, SW_EINVAL, "invalid value for '%s': value is empty", key);
 	if (sw_streq(key, "readonly") || sw_streq(key, "ro"))
-		return flag_bool(key, value, &f->mount->read_only, err);
+		return parse_bool_option(key, value, &parser->mount->read_only, err);
 	if (sw_after(key, "bind-"))
-		return bind_flag(f, key, value, err);
+		return parse_bind_option(parser, key, value, err);
 	if (sw_after(key, "volume-"))
-		return volume_flag(f, key, value, err);
+		return parse_volume_option(parser, key, value, err);
 	if (sw_after(key, "tmpfs-"))
-		return tmpfs_flag(f, key, value, err);
+		return parse_tmpfs_option(parser, key, value, err);
 	if (value && sw_streq(key, "type"))
-		return mount_type(f->mount, value, err);
+		return parse_mount_type(parser->mount, value, err);
 	if (value && (sw_streq(key, "source") || sw_streq(key, "src")))
-		msg_set_str(&f->mount->source, value);
+		msg_set_str(&parser->mount->source, value);
 	else if (value &&
 		 (sw_streq(key, "target") || sw_streq(key, "dst") || sw_streq(key, "destination")))
-		msg_set_str(&f->mount->target, value);
+		msg_set_str(&parser->mount->target, value);
 	else if (!(value && sw_streq(key, "consistency")))
 		return sw_fail(err, SW_EINVAL, "unknown option '%s'", key);
 	return 0;
@@ -262,25 +262,25 @@ static int mount_field(void *arg, const char *key, const char *value, struct sw_
 int spec_mount(const char *s, Pb__Mount **ret, struct sw_error *err)
 {
 	Pb__Mount empty = PB__MOUNT__INIT;
-	struct mount_flag f = {.mount = (Pb__Mount *)msg_clone(&empty.base)};
-	const char *fault;
+	struct mount_parser parser = {.mount = (Pb__Mount *)msg_clone(&empty.base)};
+	const char *problem;
 	int rc;
 
-	f.mount->type = PB__MOUNT_TYPE__MOUNT_VOLUME;
-	rc = spec_fields(s, mount_field, &f, err);
-	if (rc == 0 && f.volume_keys && f.mount->type != PB__MOUNT_TYPE__MOUNT_VOLUME)
+	parser.mount->type = PB__MOUNT_TYPE__MOUNT_VOLUME;
+	rc = spec_fields(s, parse_mount_field, &parser, err);
+	if (rc == 0 && parser.volume_keys && parser.mount->type != PB__MOUNT_TYPE__MOUNT_VOLUME)
 		rc = sw_fail(err, SW_EINVAL, "cannot mix 'volume-*' options with this mount type");
-	if (rc == 0 && f.bind_keys && f.mount->type != PB__MOUNT_TYPE__MOUNT_BIND)
+	if (rc == 0 && parser.bind_keys && parser.mount->type != PB__MOUNT_TYPE__MOUNT_BIND)
 		rc = sw_fail(err, SW_EINVAL, "cannot mix 'bind-*' options with this mount type");
-	if (rc == 0 && f.tmpfs_keys && f.mount->type != PB__MOUNT_TYPE__MOUNT_TMPFS)
+	if (rc == 0 && parser.tmpfs_keys && parser.mount->type != PB__MOUNT_TYPE__MOUNT_TMPFS)
 		rc = sw_fail(err, SW_EINVAL, "cannot mix 'tmpfs-*' options with this mount type");
-	fault = rc == 0 ? spec_mount_error(f.mount) : NULL;
-	if (fault)
-		rc = sw_fail(err, SW_EINVAL, "%s", fault);
+	problem = rc == 0 ? spec_mount_error(parser.mount) : NULL;
+	if (problem)
+		rc = sw_fail(err, SW_EINVAL, "%s", problem);
 	if (rc) {
-		msg_free(&f.mount->base);
+		msg_free(&parser.mount->base);
 		return rc;
 	}
-	*ret = f.mount;
+	*ret = parser.mount;
 	return 0;
 }

@@ -1,3 +1,4 @@
+/* Parses the notations for published ports. */
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/spec.h"
@@ -35,18 +36,18 @@ bool spec_publish_mode(const char *s, Pb__PublishMode *ret)
 
 static bool parse_range(const char *s, struct range *ret)
 {
-	sw_autofree char *lo = sw_strdup(s);
-	char *dash = strchr(lo, '-');
-	uint64_t a, b;
+	sw_autofree char *text = sw_strdup(s);
+	char *dash = strchr(text, '-');
+	uint64_t lo, hi;
 
 	if (dash)
 		*dash = 0;
-	if (!sw_parse_u64(lo, 65535, &a))
+	if (!sw_parse_u64(text, 65535, &lo))
 		return false;
-	b = a;
-	if (dash && (!sw_parse_u64(dash + 1, 65535, &b) || b < a))
+	hi = lo;
+	if (dash && (!sw_parse_u64(dash + 1, 65535, &hi) || hi < lo))
 		return false;
-	*ret = (struct range){(uint32_t)a, (uint32_t)b};
+	*ret = (struct range){(uint32_t)lo, (uint32_t)hi};
 	return true;
 }
 
@@ -62,38 +63,37 @@ static bool is_address(char *s)
 	return inet_pton(AF_INET, s, out) == 1 || inet_pton(AF_INET6, s, out) == 1;
 }
 
-static void add_port(Pb__PortConfig ***v, size_t *n, const Pb__PortConfig *prototype,
+static void add_port(Pb__PortConfig ***ports, size_t *n, const Pb__PortConfig *prototype,
 		     uint32_t target, uint32_t published)
 {
 	Pb__PortConfig *p = (Pb__PortConfig *)msg_clone(&prototype->base);
 
 	p->target = target;
 	p->published = published;
-	msg_add(v, n, p);
+	msg_add(ports, n, p);
 }
 
-/* Ranges of the same length are mapped one to one. A longer published range for a single target publishes it
- * several times. */
+/* Ranges of equal length are mapped one to one. A single target is published on every port of the published range. */
 static int add_range(const char *s, const Pb__PortConfig *prototype, const struct range *target,
-		     const struct range *published, Pb__PortConfig ***v, size_t *n,
+		     const struct range *published, Pb__PortConfig ***ports, size_t *n,
 		     struct sw_error *err)
 {
 	uint32_t n_targets = target->hi - target->lo + 1;
 
 	if (published == NULL) {
 		for (uint32_t i = 0; i < n_targets; i++)
-			add_port(v, n, prototype, target->lo + i, 0);
+			add_port(ports, n, prototype, target->lo + i, 0);
 		return 0;
 	}
 	if (n_targets != 1 && n_targets != published->hi - published->lo + 1)
 		return sw_fail(err, SW_EINVAL, "ranges of different length in port \"%s\"", s);
 	for (uint32_t i = 0; i <= published->hi - published->lo; i++)
-		add_port(v, n, prototype, n_targets == 1 ? target->lo : target->lo + i,
+		add_port(ports, n, prototype, n_targets == 1 ? target->lo : target->lo + i,
 			 published->lo + i);
 	return 0;
 }
 
-int spec_ports(const char *s, Pb__PortConfig ***v, size_t *n, struct sw_error *err)
+int spec_ports(const char *s, Pb__PortConfig ***ports, size_t *n, struct sw_error *err)
 {
 	Pb__PortConfig prototype = PB__PORT_CONFIG__INIT;
 	sw_autofree char *text = sw_strdup(s);
@@ -129,14 +129,13 @@ int spec_ports(const char *s, Pb__PortConfig ***v, size_t *n, struct sw_error *e
 			       "published part of port \"%s\" is not a number or range", s);
 	if (ip)
 		prototype.host_ip = ip;
-	return add_range(s, &prototype, &target, sw_is_empty(published_text) ? NULL : &published, v,
-			 n, err);
+	return add_range(s, &prototype, &target, sw_is_empty(published_text) ? NULL : &published,
+			 ports, n, err);
 }
 
-/* ---- --publish ---------------------------------------------------------------------------------
- */
+/* ---- --publish ---- */
 
-static int publish_field(void *arg, const char *key, const char *value, struct sw_error *err)
+static int parse_publish_field(void *arg, const char *key, const char *value, struct sw_error *err)
 {
 	Pb__PortConfig *p = arg;
 	uint64_t port;
@@ -174,18 +173,18 @@ static int publish_field(void *arg, const char *key, const char *value, struct s
 	return 0;
 }
 
-int spec_publish(const char *s, Pb__PortConfig ***v, size_t *n, struct sw_error *err)
+int spec_publish(const char *s, Pb__PortConfig ***ports, size_t *n, struct sw_error *err)
 {
 	Pb__PortConfig p = PB__PORT_CONFIG__INIT;
 	int rc;
 
 	if (strchr(s, '=') == NULL)
-		return spec_ports(s, v, n, err);
-	rc = spec_fields(s, publish_field, &p, err);
+		return spec_ports(s, ports, n, err);
+	rc = spec_fields(s, parse_publish_field, &p, err);
 	if (rc == 0 && p.target == 0)
 		rc = sw_fail(err, SW_EINVAL, "missing mandatory field \"target\" in \"%s\"", s);
 	if (rc == 0)
-		add_port(v, n, &p, p.target, p.published);
+		add_port(ports, n, &p, p.target, p.published);
 	msg_set_str(&p.host_ip, "");
 	msg_set_str(&p.interface, "");
 	return rc;

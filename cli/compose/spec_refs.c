@@ -1,3 +1,4 @@
+/* Parses the notations for secrets, configs, networks, ulimits, devices and images. */
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/spec.h"
@@ -6,10 +7,9 @@
 
 #include <ctype.h>
 
-/* ---- --secret, --config ------------------------------------------------------------------------
- */
+/* ---- --secret, --config ---- */
 
-static int ref_field(void *arg, const char *key, const char *value, struct sw_error *err)
+static int parse_ref_field(void *arg, const char *key, const char *value, struct sw_error *err)
 {
 	Pb__FileRef *r = arg;
 	unsigned long mode;
@@ -49,7 +49,7 @@ int spec_file_ref(const char *s, Pb__FileRef **ret, struct sw_error *err)
 	if (strchr(s, '=') == NULL && strchr(s, ',') == NULL)
 		msg_set_str(&r->name, s);
 	else
-		rc = spec_fields(s, ref_field, r, err);
+		rc = spec_fields(s, parse_ref_field, r, err);
 	if (rc == 0 && *r->name == 0)
 		rc = sw_fail(err, SW_EINVAL, "source is required in \"%s\"", s);
 	if (rc) {
@@ -62,10 +62,9 @@ int spec_file_ref(const char *s, Pb__FileRef **ret, struct sw_error *err)
 	return 0;
 }
 
-/* ---- --network ---------------------------------------------------------------------------------
- */
+/* ---- --network ---- */
 
-static int network_field(void *arg, const char *key, const char *value, struct sw_error *err)
+static int parse_network_field(void *arg, const char *key, const char *value, struct sw_error *err)
 {
 	Pb__NetworkUse *u = arg;
 
@@ -102,7 +101,7 @@ int spec_network(const char *s, Pb__NetworkUse **ret, struct sw_error *err)
 	if (strchr(s, '=') == NULL)
 		msg_set_str(&u->name, s);
 	else
-		rc = spec_fields(s, network_field, u, err);
+		rc = spec_fields(s, parse_network_field, u, err);
 	if (rc == 0 && *u->name == 0)
 		rc = sw_fail(err, SW_EINVAL, "network \"%s\" has no name", s);
 	if (rc) {
@@ -113,8 +112,7 @@ int spec_network(const char *s, Pb__NetworkUse **ret, struct sw_error *err)
 	return 0;
 }
 
-/* ---- --ulimit, --device ------------------------------------------------------------------------
- */
+/* ---- --ulimit, --device ---- */
 
 int spec_ulimit(const char *s, Pb__Ulimit **ret, struct sw_error *err)
 {
@@ -185,8 +183,7 @@ int spec_device(const char *s, Pb__Device **ret, struct sw_error *err)
 	return 0;
 }
 
-/* ---- Images ------------------------------------------------------------------------------------
- */
+/* ---- images ---- */
 
 static bool is_tag(const char *s, size_t n)
 {
@@ -208,23 +205,23 @@ static bool is_digest(const char *s)
 /* Checks each part of the path: lower-case words joined by one of . _ - (or __, or several -). */
 static bool is_path(const char *s, size_t n)
 {
-	bool word = false;
+	bool after_alnum = false;
 
 	for (size_t i = 0; i < n; i++) {
 		if (islower((unsigned char)s[i]) || isdigit((unsigned char)s[i])) {
-			word = true;
+			after_alnum = true;
 			continue;
 		}
-		if (!word || strchr("/._-", s[i]) == NULL)
+		if (!after_alnum || strchr("/._-", s[i]) == NULL)
 			return false;
 		if (s[i] == '-')
 			while (i + 1 < n && s[i + 1] == '-')
 				i++;
 		else if (s[i] == '_' && i + 1 < n && s[i + 1] == '_')
 			i++;
-		word = false;
+		after_alnum = false;
 	}
-	return word;
+	return after_alnum;
 }
 
 static bool is_host(const char *s, size_t n)
@@ -240,13 +237,13 @@ static size_t host_length(const char *s, size_t n)
 {
 	const char *slash = memchr(s, '/', n);
 	size_t host = slash ? (size_t)(slash - s) : 0;
-	bool capital = false;
+	bool has_upper = false;
 
 	for (size_t i = 0; i < host; i++)
-		capital |= isupper((unsigned char)s[i]) != 0;
+		has_upper |= isupper((unsigned char)s[i]) != 0;
 	if (host == 0)
 		return 0;
-	if (memchr(s, '.', host) || memchr(s, ':', host) || capital)
+	if (memchr(s, '.', host) || memchr(s, ':', host) || has_upper)
 		return host;
 	return host == 9 && memcmp(s, "localhost", 9) == 0 ? host : 0;
 }
@@ -267,7 +264,8 @@ static const char *without_default_host(const char *s)
 
 int spec_image(const char *s, char **ret, struct sw_error *err)
 {
-	const char *at = strchr(s, '@'), *end = at ? at : s + strlen(s), *colon = NULL;
+	const char *at_sign = strchr(s, '@'), *end = at_sign ? at_sign : s + strlen(s),
+		   *colon = NULL;
 	size_t host_len, name_len;
 
 	for (const char *p = s; p < end; p++)
@@ -277,7 +275,7 @@ int spec_image(const char *s, char **ret, struct sw_error *err)
 			colon = p;
 	name_len = (size_t)((colon ? colon : end) - s);
 	host_len = host_length(s, name_len);
-	if ((at && !is_digest(at + 1)) ||
+	if ((at_sign && !is_digest(at_sign + 1)) ||
 	    (colon && !is_tag(colon + 1, (size_t)(end - colon - 1))) ||
 	    (host_len > 0 && !is_host(s, host_len)) || name_len > 255 ||
 	    !is_path(s + host_len + (host_len > 0), name_len - host_len - (host_len > 0)))
@@ -285,6 +283,6 @@ int spec_image(const char *s, char **ret, struct sw_error *err)
 			       "\"%s\" is not an image reference "
 			       "([host[:port]/]name[:tag][@sha256:…], with a lower-case name)",
 			       s);
-	*ret = sw_asprintf("%s%s", without_default_host(s), at || colon ? "" : ":latest");
+	*ret = sw_asprintf("%s%s", without_default_host(s), at_sign || colon ? "" : ":latest");
 	return 0;
 }

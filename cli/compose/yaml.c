@@ -36,7 +36,7 @@ void yaml_pool_free(struct yaml_pool *p)
 void *yaml_pool_alloc(struct yaml_pool *p, size_t n)
 {
 	struct chunk *c = p->head;
-	void *at;
+	void *block;
 
 	n = (n + 15) & ~(size_t)15;
 	if (c == NULL || c->size - c->used < n) {
@@ -47,9 +47,9 @@ void *yaml_pool_alloc(struct yaml_pool *p, size_t n)
 		c->next = p->head;
 		p->head = c;
 	}
-	at = c->data + c->used;
+	block = c->data + c->used;
 	c->used += n;
-	return at;
+	return block;
 }
 
 char *yaml_pool_str(struct yaml_pool *p, const char *s, size_t n)
@@ -60,25 +60,26 @@ char *yaml_pool_str(struct yaml_pool *p, const char *s, size_t n)
 	return copy;
 }
 
-struct yaml_node *yaml_new(struct yaml_pool *p, enum yaml_kind kind, const struct yaml_node *at)
+struct yaml_node *yaml_new(struct yaml_pool *p, enum yaml_kind kind, const struct yaml_node *origin)
 {
 	struct yaml_node *n = yaml_pool_alloc(p, sizeof *n);
 
 	n->kind = kind;
 	n->text = "";
-	if (at) {
-		n->file = at->file;
-		n->line = at->line;
-		n->col = at->col;
-		n->end_line = at->end_line;
-		n->end_col = at->end_col;
+	if (origin) {
+		n->file = origin->file;
+		n->line = origin->line;
+		n->col = origin->col;
+		n->end_line = origin->end_line;
+		n->end_col = origin->end_col;
 	}
 	return n;
 }
 
-struct yaml_node *yaml_new_text(struct yaml_pool *p, const char *text, const struct yaml_node *at)
+struct yaml_node *yaml_new_text(struct yaml_pool *p, const char *text,
+				const struct yaml_node *origin)
 {
-	struct yaml_node *n = yaml_new(p, YAML_SCALAR, at);
+	struct yaml_node *n = yaml_new(p, YAML_SCALAR, origin);
 
 	n->len = strlen(text);
 	n->text = yaml_pool_str(p, text, n->len);
@@ -183,8 +184,7 @@ size_t yaml_weight(const struct yaml_node *n)
 	return 1 + n->len / 64;
 }
 
-/* ---- Composing ---------------------------------------------------------------------------------
- */
+/* ---- composing ---- */
 
 struct anchor {
 	char *name;
@@ -213,7 +213,8 @@ static void fail_at(struct yaml_reader *r, const yaml_mark_t *m, const char *tex
 	r->failed = true;
 }
 
-static struct yaml_node *node_at(struct yaml_reader *r, enum yaml_kind kind, const yaml_event_t *e)
+static struct yaml_node *node_for_event(struct yaml_reader *r, enum yaml_kind kind,
+					const yaml_event_t *e)
 {
 	struct yaml_node *n;
 
@@ -301,9 +302,9 @@ static void open_node(struct yaml_reader *r, struct yaml_node *n, const yaml_eve
 static int by_key(const void *pa, const void *pb)
 {
 	const struct yaml_pair *const *a = pa, *const *b = pb;
-	int r = strcmp((*a)->key->text, (*b)->key->text);
+	int order = strcmp((*a)->key->text, (*b)->key->text);
 
-	return r ? r : (*a < *b ? -1 : *a > *b);
+	return order ? order : (*a < *b ? -1 : *a > *b);
 }
 
 /* Reports repeated keys, including `<<`. They are sorted first, so that a long mapping takes O(n log n) time. */
@@ -348,7 +349,7 @@ static void read_tag(struct yaml_node *n, const yaml_char_t *tag)
 
 static void yaml_on_scalar(struct yaml_reader *r, const yaml_event_t *e)
 {
-	struct yaml_node *n = node_at(r, YAML_SCALAR, e);
+	struct yaml_node *n = node_for_event(r, YAML_SCALAR, e);
 	const char *text = (const char *)e->data.scalar.value;
 
 	if (n == NULL)
@@ -368,7 +369,7 @@ static void yaml_on_scalar(struct yaml_reader *r, const yaml_event_t *e)
 static void yaml_on_collection(struct yaml_reader *r, const yaml_event_t *e, enum yaml_kind kind)
 {
 	bool seq = kind == YAML_SEQ;
-	struct yaml_node *n = node_at(r, kind, e);
+	struct yaml_node *n = node_for_event(r, kind, e);
 
 	if (n == NULL)
 		return;

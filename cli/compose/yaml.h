@@ -1,7 +1,7 @@
 /**
  * Parses YAML into a tree of nodes with positions, from libyaml's events. Types are not resolved here: a
  * scalar consists of its text and whether it was quoted. An alias is a pointer to the anchored node, never a
- * copy, so the tree is a graph without cycles.
+ * copy, so the tree is really a directed acyclic graph.
  */
 #pragma once
 
@@ -36,7 +36,7 @@ struct yaml_node {
 	enum yaml_kind kind;
 	uint16_t file;
 	bool quoted;  /* a quoted or block scalar, or one with replaced variables */
-	bool open;    /* not complete yet: an alias to it would be a cycle */
+	bool open;    /* still being parsed, so an alias to it would be a cycle */
 	bool damaged; /* map: a pair with an error was dropped, so a missing key is not reported */
 	bool number;  /* scalar: a number or boolean, printed without quotes */
 	bool synthetic;     /* map: made from a short form, so its keys need no minimum version */
@@ -62,9 +62,11 @@ bool yaml_next(struct yaml_reader *r, struct yaml_node **ret);
 void yaml_warn_extra_document(struct yaml_reader *r);
 void yaml_close(struct yaml_reader *r);
 
-/** These create a node at the position of `at` (which may be NULL). */
-struct yaml_node *yaml_new(struct yaml_pool *p, enum yaml_kind kind, const struct yaml_node *at);
-struct yaml_node *yaml_new_text(struct yaml_pool *p, const char *text, const struct yaml_node *at);
+/** These create a node at the position of `origin` (which may be NULL). */
+struct yaml_node *yaml_new(struct yaml_pool *p, enum yaml_kind kind,
+			   const struct yaml_node *origin);
+struct yaml_node *yaml_new_text(struct yaml_pool *p, const char *text,
+				const struct yaml_node *origin);
 void yaml_push(struct yaml_pool *p, struct yaml_node *seq, struct yaml_node *item);
 /** Adds a pair without checking whether the key already exists. */
 void yaml_put(struct yaml_pool *p, struct yaml_node *map, struct yaml_node *key,
@@ -82,7 +84,7 @@ const char *yaml_get_text(const struct yaml_node *map, const char *key);
 bool yaml_is_null(const struct yaml_node *n);
 const char *yaml_kind_name(const struct yaml_node *n);
 /**
- * How much the node counts towards YAML_VALUES_MAX, without its children: a long string counts
- * several times.
+ * Returns how much the node counts towards YAML_VALUES_MAX, excluding its children. A long string counts
+ * as several values.
  */
 size_t yaml_weight(const struct yaml_node *n);

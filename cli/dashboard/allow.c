@@ -8,10 +8,10 @@
 bool allow_host(const char *host, unsigned port)
 {
 	const char *rest = host == NULL ? NULL : sw_after(host, "127.0.0.1") ?: sw_after(host, "localhost");
-	char wanted[16];
+	char port_suffix[16];
 
-	snprintf(wanted, sizeof wanted, ":%u", port);
-	return rest != NULL && (sw_streq(rest, wanted) || (port == 80 && *rest == 0));
+	snprintf(port_suffix, sizeof port_suffix, ":%u", port);
+	return rest != NULL && (sw_streq(rest, port_suffix) || (port == 80 && *rest == 0));
 }
 
 bool allow_origin(const char *origin, const char *host)
@@ -58,7 +58,7 @@ static bool is_dry_run_rollback(const void *request)
 static const struct {
 	const char *method;
 	enum allow allow;
-	bool (*always_if)(const void *request);
+	bool (*is_read_only)(const void *request);
 } calls[] = {
 	{"Overview", ALLOW_ALWAYS},
 	{"Explain", ALLOW_ALWAYS},
@@ -77,7 +77,7 @@ enum allow allow_call(const char *method, const ProtobufCMessage *request)
 {
 	for (size_t i = 0; i < SW_COUNT(calls); i++)
 		if (sw_streq(calls[i].method, method))
-			return calls[i].always_if != NULL && calls[i].always_if(request)
+			return calls[i].is_read_only != NULL && calls[i].is_read_only(request)
 				       ? ALLOW_ALWAYS
 				       : calls[i].allow;
 	return ALLOW_NEVER;

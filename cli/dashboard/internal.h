@@ -9,7 +9,7 @@ enum { KEY_BYTES = 16 };
 struct dashboard {
 	struct dashboard_env env;
 	char key[2 * KEY_BYTES + 1];
-	unsigned loading;        /* stack files being loaded on threads */
+	unsigned n_loading;      /* stack files being loaded on threads */
 	uint64_t quiet_until_ms; /* rate-limits the warnings about wrong keys */
 };
 

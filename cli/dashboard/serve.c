@@ -10,7 +10,7 @@
 
 #include <strings.h>
 
-static const char headers[] =
+static const char security_headers[] =
 	"Content-Security-Policy: default-src 'none'; script-src 'self'; style-src 'self'; "
 	"font-src 'self'; img-src data:; connect-src 'self'; base-uri 'none'; form-action 'none'; "
 	"frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'\r\n"
@@ -39,7 +39,7 @@ static void serve_file(struct http_request *r)
 {
 	const char *name = sw_streq(http_path(r), "/") ? "index.html" : http_path(r) + 1;
 	const struct embedded_file *f = page_files;
-	sw_autofree char *tag = NULL;
+	sw_autofree char *etag = NULL;
 	char digest[SW_SHA256_HEX];
 	size_t size;
 
@@ -50,9 +50,9 @@ static void serve_file(struct http_request *r)
 		return;
 	}
 	size = (uintptr_t)f->end - (uintptr_t)f->data;
-	tag = sw_asprintf("\"%s\"", sw_sha256_hex(f->data, size, digest));
-	http_add_header(r, "ETag", tag);
-	http_reply(r, sw_streq(http_header(r, "If-None-Match") ?: "", tag) ? 304 : 200,
+	etag = sw_asprintf("\"%s\"", sw_sha256_hex(f->data, size, digest));
+	http_add_header(r, "ETag", etag);
+	http_reply(r, sw_streq(http_header(r, "If-None-Match") ?: "", etag) ? 304 : 200,
 		   content_type(name), f->data, size);
 }
 
@@ -76,19 +76,19 @@ static void serve_socket(struct dashboard *d, struct http_request *r)
 static void dashboard_on_request(struct http_request *r, void *arg)
 {
 	const char *host = http_header(r, "Host"), *origin = http_header(r, "Origin");
-	bool socket = sw_streq(http_path(r), "/socket");
+	bool is_socket = sw_streq(http_path(r), "/socket");
 	struct dashboard *d = arg;
 
 	if (!allow_host(host, d->env.port)) {
 		http_reply_text(r, 421,
 				"open the link that swarmctl dashboard printed; "
 				"a tunnel needs the same port at both ends");
-	} else if ((socket || origin != NULL) && !allow_origin(origin, host)) {
+	} else if ((is_socket || origin != NULL) && !allow_origin(origin, host)) {
 		http_reply_text(r, 403, "other sites may not use the dashboard");
 	} else if (!sw_streq(http_method(r), "GET") && !sw_streq(http_method(r), "HEAD")) {
 		http_add_header(r, "Allow", "GET, HEAD");
 		http_reply_text(r, 405, "expected GET or HEAD");
-	} else if (socket) {
+	} else if (is_socket) {
 		serve_socket(d, r);
 	} else {
 		serve_file(r);
@@ -98,7 +98,7 @@ static void dashboard_on_request(struct http_request *r, void *arg)
 struct dashboard *dashboard_start(const struct dashboard_env *env, struct sw_error *err)
 {
 	struct http_server_options options = {.on_request = dashboard_on_request,
-					      .headers = headers};
+					      .headers = security_headers};
 	sw_autofree char *address = sw_asprintf("127.0.0.1:%u", env->port);
 	uint8_t key[KEY_BYTES];
 	struct dashboard *d;

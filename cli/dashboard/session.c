@@ -1,6 +1,6 @@
 /*
- * One page's WebSocket: checks its key, and then relays its calls. The calls' streams are paused
- * while the page reads too slowly.
+ * Serves the WebSocket of one page: checks the page's key, and then relays its calls. The calls' streams
+ * are paused whenever the page can't keep up.
  */
 #include "base/list.h"
 #include "base/loop.h"
@@ -16,8 +16,8 @@
 #include <stdio.h>
 
 enum {
-	HELLO_BYTES = 256,
-	MESSAGE_BYTES = 8 << 20,
+	MAX_HELLO_BYTES = 256,
+	MAX_MESSAGE_BYTES = 8 << 20,
 	HELLO_MS = 30000,
 	UNARY_MS = 30000,
 	WARNING_INTERVAL_MS = 5000,
@@ -39,7 +39,7 @@ struct session {
 	bool paused;
 };
 
-/* A call that a manager answers. */
+/* A call that was forwarded to a manager. */
 struct call {
 	struct sw_list link;
 	struct session *session;
@@ -75,15 +75,15 @@ static void session_write(void *arg, const void *p, size_t n)
 		session_pause(s, true);
 }
 
-static void session_send(struct session *s, json_int_t id, const char *what, json_t *takes_value)
+static void session_send(struct session *s, json_int_t id, const char *field, json_t *takes_value)
 {
-	sw_autojson json_t *frame = json_pack("{sI so}", "id", id, what, takes_value);
+	sw_autojson json_t *frame = json_pack("{sI so}", "id", id, field, takes_value);
 	sw_autofree char *text = json_dumps(frame, JSON_COMPACT);
 
 	websocket_send(s->socket, text);
 }
 
-/* Ends a call, after a last message if there is one. */
+/* Sends the final message, if any, and ends the call. */
 static void session_end_call(struct session *s, json_int_t id, json_t *takes_message,
 			     const struct sw_error *status)
 {
@@ -195,11 +195,11 @@ static void load_job_work(struct sw_job *job)
 	l->reply = specs_load(&l->session->dashboard->env, l->request, &l->status);
 }
 
-static void load_job_done(struct sw_job *job)
+static void load_job_on_done(struct sw_job *job)
 {
 	sw_autofree struct load_job *l = container_of(job, struct load_job, job);
 
-	l->session->dashboard->loading--;
+	l->session->dashboard->n_loading--;
 	json_decref(l->request);
 	session_end_call(l->session, l->id, l->reply, &l->status);
 }
@@ -209,14 +209,14 @@ static int load_job_start(struct session *s, json_int_t id, const json_t *messag
 {
 	struct load_job *l;
 
-	if (s->dashboard->loading == LOADS_MAX)
+	if (s->dashboard->n_loading == LOADS_MAX)
 		return sw_fail(err, SW_EFULL,
 			       "other stack files are still being loaded: try again");
-	s->dashboard->loading++;
+	s->dashboard->n_loading++;
 	l = sw_new(struct load_job);
 	*l = (struct load_job){.session = s, .id = id, .request = json_deep_copy(message)};
 	sw_job_start_dedicated(&l->job, s->dashboard->env.loop, &s->closer, load_job_work,
-			       load_job_done);
+			       load_job_on_done);
 	return 0;
 }
 
@@ -239,7 +239,7 @@ static void session_handle_hello(struct session *s, const json_t *frame)
 		return;
 	}
 	sw_timer_stop(&s->hello_timer);
-	websocket_set_max_message(s->socket, MESSAGE_BYTES);
+	websocket_set_max_message(s->socket, MAX_MESSAGE_BYTES);
 	s->manager = d->env.connect(d->env.arg,
 				    (size_t)json_integer_value(json_object_get(frame, "attempt")),
 				    &manager);
@@ -334,7 +334,7 @@ void session_start(struct dashboard *d, struct http_request *r)
 
 	s->dashboard = d;
 	s->request = r;
-	s->socket = websocket_new(&socket_ops, s, HELLO_BYTES);
+	s->socket = websocket_new(&socket_ops, s, MAX_HELLO_BYTES);
 	sw_list_init(&s->calls);
 	sw_timer_init(&s->hello_timer, d->env.loop, &s->closer, session_on_hello_timeout);
 	sw_timer_set(&s->hello_timer, HELLO_MS);

@@ -7,8 +7,10 @@
 
 #include <limits.h>
 
-/* The virtual folder in which the loader sees the files. It is deep, so that paths with ".." stay below ROOT and
- * are recognized. */
+/*
+ * The virtual folder that contains the uploaded files. It is deeply nested, so that paths with ".." stay below
+ * ROOT and can still be recognized as relative.
+ */
 #define ROOT   "/(dropped)"
 #define FOLDER ROOT "/-/-/-/-/-/-/-/-/-/-/-/-/-/-/-/-"
 
@@ -16,9 +18,8 @@ enum { STACK_FILES_MAX = 16, LOOKUPS_MAX = 200, CHANGES_MAX = 100, TEXT_MAX = 1 
 
 struct upload {
 	const json_t *files, *variables;
-	/* sets of the paths that were not among the dropped files, and of the variables that
-	 * were looked up */
-	json_t *missing, *used;
+	json_t *missing; /* set of requested paths that were not among the dropped files */
+	json_t *used;    /* set of variables that were looked up */
 };
 
 static void set_add(json_t *set, const char *name)

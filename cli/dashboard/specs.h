@@ -12,5 +12,5 @@
  * its environment. This function blocks.
  */
 json_t *specs_load(const struct dashboard_env *env, const json_t *request, struct sw_error *err);
-/** The differences between two ServiceSpecs, worded as in a plan. */
+/** Returns the differences between two ServiceSpecs, worded as in `stack plan`. */
 json_t *specs_diff(const json_t *request, struct sw_error *err);

@@ -24,18 +24,18 @@ char *websocket_accept(const char *key)
 	return sw_base64(digest, sizeof digest);
 }
 
-static ssize_t websocket_on_recv(wslay_event_context_ptr wslay, uint8_t *to, size_t room, int flags,
-				 void *arg)
+static ssize_t websocket_on_recv(wslay_event_context_ptr wslay, uint8_t *buf, size_t capacity,
+				 int flags, void *arg)
 {
 	struct websocket *w = arg;
-	size_t n = w->n_input < room ? w->n_input : room;
+	size_t n = w->n_input < capacity ? w->n_input : capacity;
 
 	(void)flags;
 	if (n == 0) {
 		wslay_event_set_error(wslay, WSLAY_ERR_WOULDBLOCK);
 		return -1;
 	}
-	memcpy(to, w->input, n);
+	memcpy(buf, w->input, n);
 	w->input += n;
 	w->n_input -= n;
 	return (ssize_t)n;
@@ -92,14 +92,14 @@ void websocket_set_max_message(struct websocket *w, size_t max)
 
 bool websocket_feed(struct websocket *w, const void *p, size_t n)
 {
-	bool open = true;
+	bool is_open = true;
 
 	w->input = p;
 	w->n_input = n;
-	/* wslay may return in the middle of a frame's header without having asked for all bytes. */
-	while (open && w->n_input > 0)
-		open = wslay_event_recv(w->wslay) == 0 && wslay_event_want_read(w->wslay);
-	return wslay_event_send(w->wslay) == 0 && open;
+	/* wslay may return in the middle of a frame's header without consuming all the input. */
+	while (is_open && w->n_input > 0)
+		is_open = wslay_event_recv(w->wslay) == 0 && wslay_event_want_read(w->wslay);
+	return wslay_event_send(w->wslay) == 0 && is_open;
 }
 
 void websocket_send(struct websocket *w, const char *text)

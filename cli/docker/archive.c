@@ -1,4 +1,4 @@
-/* `docker cp`: the files of a container as a tar archive. */
+/* `docker cp`: copies files to and from a container as a tar archive. */
 #include "cli/docker/find.h"
 
 #include <libgen.h>
@@ -21,11 +21,11 @@ struct copy {
 	struct container container;
 	enum cli_method method;
 	Pb__CopyStart start;
-	Pb__CopyRequest first;
+	Pb__CopyRequest first_message;
 };
 
-/* Prepares the call, and describes the file that the request names. */
-static json_t *find_file(struct request *r, struct copy *c)
+/* Prepares the copy call, and returns the metadata of the requested path. */
+static json_t *stat_file(struct request *r, struct copy *c)
 {
 	sw_autofree char *path = sw_strdup(request_text(r, "path")), *line = NULL;
 	const Pb__CopyReply *reply;
@@ -43,14 +43,14 @@ static json_t *find_file(struct request *r, struct copy *c)
 		return NULL;
 	}
 	c->method = c->container.local ? METHOD_TaskCopy : METHOD_Copy;
-	pb__copy_request__init(&c->first);
-	c->first.part_case = PB__COPY_REQUEST__PART_START;
-	c->first.start = &c->start;
+	pb__copy_request__init(&c->first_message);
+	c->first_message.part_case = PB__COPY_REQUEST__PART_START;
+	c->first_message.start = &c->start;
 	pb__copy_start__init(&c->start);
 	c->start.at = &c->container.at;
 	c->start.path = request_text(r, "path");
 	c->start.stat = true;
-	if ((reply = ask(r, c->method, &c->first)) == NULL)
+	if ((reply = ask(r, c->method, &c->first_message)) == NULL)
 		return NULL;
 	c->start.stat = false;
 	line = sw_strndup(reply->data.len > 0 ? (const char *)reply->data.data : "",
@@ -77,7 +77,7 @@ void archive_get(struct request *r)
 {
 	static const struct flow flow = {.on_message = get_on_message};
 	struct copy c;
-	sw_autojson json_t *file = find_file(r, &c);
+	sw_autojson json_t *file = stat_file(r, &c);
 
 	if (file == NULL)
 		return;
@@ -88,7 +88,7 @@ void archive_get(struct request *r)
 	if (sw_streq(http_method(r->http), "HEAD"))
 		reply_empty(r, 200);
 	else
-		stream_open(r, &flow, c.method, &c.first);
+		stream_open(r, &flow, c.method, &c.first_message);
 }
 
 static void put_on_data(struct request *r, const void *p, size_t n)
@@ -104,11 +104,11 @@ void archive_put(struct request *r)
 {
 	static const struct flow flow = {.on_data = put_on_data};
 	struct copy c;
-	sw_autojson json_t *folder = find_file(r, &c);
+	sw_autojson json_t *folder = stat_file(r, &c);
 
 	if (folder == NULL)
 		return;
 	c.start.put = c.start.extract = true;
-	stream_open(r, &flow, c.method, &c.first);
+	stream_open(r, &flow, c.method, &c.first_message);
 	http_stream_body(r->http);
 }

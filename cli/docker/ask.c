@@ -1,4 +1,4 @@
-/* The calls that a handler makes, and their answers, which are kept for the handler's next run. */
+/* Makes RPCs on behalf of a handler, and caches the answers. The handler runs again when each answer arrives. */
 #include "base/assert.h"
 #include "cli/docker/request.h"
 
@@ -10,9 +10,11 @@ enum {
 	POLL_MAX_MS = 500,
 };
 
-/* Clients of the read-only socket are not trusted. Without a limit, each of their connections could hold a
- * list of all tasks. */
-enum { READ_ONLY_BYTES = 128 << 20 };
+/*
+ * Clients of the read-only socket are not trusted. Without a limit, each of their connections could keep a
+ * list of all tasks in memory.
+ */
+enum { READ_ONLY_BYTES_MAX = 128 << 20 };
 
 struct answer {
 	struct request *request;
@@ -53,21 +55,21 @@ static uint64_t age_ms(const struct request *r)
 	return uv_now(r->dockerd->loop) - r->began_ms;
 }
 
-void ask_retry_in(struct request *r, uint64_t in_ms)
+void ask_retry_in(struct request *r, uint64_t delay_ms)
 {
 	ask_forget(r);
 	r->waiting = true;
-	sw_timer_set(&r->timer, in_ms);
+	sw_timer_set(&r->timer, delay_ms);
 }
 
 void ask_until(struct request *r, const char *what)
 {
-	uint64_t pause = POLL_MIN_MS + age_ms(r) / 8;
+	uint64_t delay_ms = POLL_MIN_MS + age_ms(r) / 8;
 
 	if (age_ms(r) > WRITE_MS)
 		sw_fail(&r->err, SW_ETIMEOUT, "timed out waiting for %s", what);
 	else
-		ask_retry_in(r, pause < POLL_MAX_MS ? pause : POLL_MAX_MS);
+		ask_retry_in(r, delay_ms < POLL_MAX_MS ? delay_ms : POLL_MAX_MS);
 }
 
 static void answer_charge(struct answer *a, const ProtobufCMessage *m)
@@ -86,7 +88,7 @@ static void answer_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 	(void)s;
 	if (a->status.code != 0)
 		return;
-	if (a->request->read_only && a->request->dockerd->read_only_bytes > READ_ONLY_BYTES) {
+	if (a->request->read_only && a->request->dockerd->read_only_bytes > READ_ONLY_BYTES_MAX) {
 		sw_fail(&a->status, SW_EFULL,
 			"too many large responses are in progress: try again later");
 	} else if (a->kind == NULL) {
@@ -114,7 +116,7 @@ static void answer_on_end(struct rpc_stream *s, const struct sw_error *status, v
 		request_run(a->request);
 }
 
-static void begin_call(struct request *r, enum cli_method m, const void *question,
+static void begin_call(struct request *r, enum cli_method m, const void *message,
 		       uint64_t deadline_ms)
 {
 	static const struct rpc_stream_ops ops = {.on_message = answer_on_message,
@@ -125,25 +127,25 @@ static void begin_call(struct request *r, enum cli_method m, const void *questio
 	a->method = m;
 	a->reply = msg_new(cli_methods[m].out);
 	if (m == METHOD_List)
-		a->kind = client_kind(((const Pb__ListRequest *)question)->kind);
+		a->kind = client_kind(((const Pb__ListRequest *)message)->kind);
 	a->stream = rpc_call(m < METHOD_CONTROL_NR ? r->dockerd->manager : r->dockerd->agent,
 			     &cli_methods[m], deadline_ms, &ops, a);
-	(void)!rpc_stream_send(a->stream, question);
+	(void)!rpc_stream_send(a->stream, message);
 	rpc_stream_half_close(a->stream);
 	sw_grow(r->answers, r->cap_answers, r->n_answers + 1);
 	r->answers[r->n_answers++] = a;
 	r->waiting = true;
 }
 
-static const struct answer *answer_to(struct request *r, enum cli_method m, const void *question,
-				      uint64_t deadline_ms)
+static const struct answer *get_answer(struct request *r, enum cli_method m, const void *message,
+				       uint64_t deadline_ms)
 {
 	const struct answer *a;
 
 	if (!request_ok(r))
 		return NULL;
 	if (r->n_asked == r->n_answers) {
-		begin_call(r, m, question, deadline_ms);
+		begin_call(r, m, message, deadline_ms);
 		return NULL;
 	}
 	a = r->answers[r->n_asked++];
@@ -154,46 +156,46 @@ static const struct answer *answer_to(struct request *r, enum cli_method m, cons
 	return NULL;
 }
 
-const void *ask_within(struct request *r, enum cli_method m, const void *question,
+const void *ask_within(struct request *r, enum cli_method m, const void *message,
 		       uint64_t deadline_ms)
 {
-	const struct answer *a = answer_to(r, m, question, deadline_ms);
+	const struct answer *a = get_answer(r, m, message, deadline_ms);
 
 	return a != NULL ? a->reply : NULL;
 }
 
-const void *ask(struct request *r, enum cli_method m, const void *question)
+const void *ask(struct request *r, enum cli_method m, const void *message)
 {
-	return ask_within(r, m, question, cli_methods[m].lead == RPC_LEADER ? WRITE_MS : READ_MS);
+	return ask_within(r, m, message, cli_methods[m].lead == RPC_LEADER ? WRITE_MS : READ_MS);
 }
 
 const Pb__IdReply *ask_by_ref(struct request *r, enum cli_method m, const char *ref)
 {
-	Pb__Ref q = PB__REF__INIT;
+	Pb__Ref message = PB__REF__INIT;
 
-	q.ref = (char *)ref;
-	return ask(r, m, &q);
+	message.ref = (char *)ref;
+	return ask(r, m, &message);
 }
 
 struct objects ask_list(struct request *r, Pb__Kind kind, uint64_t service)
 {
-	Pb__ListRequest q = PB__LIST_REQUEST__INIT;
+	Pb__ListRequest message = PB__LIST_REQUEST__INIT;
 	const struct answer *a;
 
-	q.kind = kind;
-	q.service_id = service;
-	a = answer_to(r, METHOD_List, &q, READ_MS);
+	message.kind = kind;
+	message.service_id = service;
+	a = get_answer(r, METHOD_List, &message, READ_MS);
 	return a != NULL ? a->objects : (struct objects){0};
 }
 
 const void *ask_object(struct request *r, Pb__Kind kind, const char *ref)
 {
-	Pb__ListRequest q = PB__LIST_REQUEST__INIT;
+	Pb__ListRequest message = PB__LIST_REQUEST__INIT;
 	const struct answer *a;
 
-	q.kind = kind;
-	q.ref = (char *)ref;
-	a = answer_to(r, METHOD_List, &q, READ_MS);
+	message.kind = kind;
+	message.ref = (char *)ref;
+	a = get_answer(r, METHOD_List, &message, READ_MS);
 	if (a != NULL && (*ref == 0 || a->objects.n != 1))
 		sw_fail(&r->err, SW_ENOTFOUND, "not found: %s", ref);
 	return a != NULL && request_ok(r) ? a->objects.items[0] : NULL;
@@ -201,17 +203,17 @@ const void *ask_object(struct request *r, Pb__Kind kind, const char *ref)
 
 const Pb__ClusterReply *ask_cluster(struct request *r)
 {
-	Pb__Empty q = PB__EMPTY__INIT;
+	Pb__Empty message = PB__EMPTY__INIT;
 
-	return ask(r, METHOD_ClusterGet, &q);
+	return ask(r, METHOD_ClusterGet, &message);
 }
 
 const Pb__InfoReply *ask_host(struct request *r, bool describe)
 {
-	Pb__InfoRequest q = PB__INFO_REQUEST__INIT;
+	Pb__InfoRequest message = PB__INFO_REQUEST__INIT;
 
-	q.describe = describe;
-	return ask(r, METHOD_Info, &q);
+	message.describe = describe;
+	return ask(r, METHOD_Info, &message);
 }
 
 bool ask_is_manager(struct request *r)

@@ -2,8 +2,8 @@
  * POST /build, the classic builder's protocol: the client sends its context as a tar archive, and reads lines of
  * progress.
  *
- * A thread does what `swarmctl image build` does, after swarm-tar has unpacked the archive into a folder. A socket pair
- * connects the thread to the loop: the archive goes one way and the progress the other, and closing it cancels the
+ * A thread unpacks the archive into a folder with swarm-tar, and then builds it as `swarmctl image build` would. A
+ * socket pair carries the archive from the loop to the thread, and the progress back. Closing the socket cancels the
  * build.
  */
 #include "base/fs.h"
@@ -22,7 +22,7 @@ enum { BUILDS_MAX = 8, CPU_PERIOD_US = 100000, LINE_MAX_BYTES = 1 << 20 };
 
 struct builder {
 	struct dockerd *dockerd;
-	struct request *request; /* NULL once the client has gone */
+	struct request *request; /* NULL once the client has disconnected */
 	struct sw_closer closer;
 	struct relay relay;
 	struct sw_buf line; /* the last, incomplete line */
@@ -114,7 +114,7 @@ static void builder_work(struct sw_job *job)
 
 /* ---- on the loop ---- */
 
-static void builder_done(struct sw_job *job)
+static void builder_on_done(struct sw_job *job)
 {
 	sw_close_p(&container_of(job, struct builder, job)->fd);
 }
@@ -142,7 +142,7 @@ static bool relay_on_data(struct relay *relay, const void *p, size_t n)
 	return true;
 }
 
-/* Clients find the image's ID in these lines. */
+/* Clients parse the image's ID from these lines. */
 static void send_image_id(struct request *r, const struct builder *b)
 {
 	reply_begin(r, BODY_PROGRESS);
@@ -161,7 +161,7 @@ static void send_image_id(struct request *r, const struct builder *b)
 	}
 }
 
-/* The socket ends only when builder_done has closed it, so the thread's results can be read here. */
+/* EOF arrives only after builder_on_done has closed the socket, so the thread's results can be read here. */
 static void relay_on_eof(struct relay *relay, int sys)
 {
 	struct builder *b = container_of(relay, struct builder, relay);
@@ -223,20 +223,21 @@ static void builder_on_close(struct request *r)
 static void read_pairs(struct request *r, const char *parameter, char ***list, size_t *n)
 {
 	const char *text = request_text(r, parameter), *key;
-	sw_autojson json_t *j = *text != 0 ? json_loads(text, JSON_DECODE_ANY, NULL) : json_null();
+	sw_autojson json_t *pairs =
+		*text != 0 ? json_loads(text, JSON_DECODE_ANY, NULL) : json_null();
 	json_t *value;
 
-	if (!json_is_object(j) && !json_is_null(j))
+	if (!json_is_object(pairs) && !json_is_null(pairs))
 		sw_fail(&r->err, SW_EINVAL, "invalid value for \"%s\": expected a JSON object",
 			parameter);
-	json_object_foreach(j, key, value)
+	json_object_foreach(pairs, key, value)
 	{
 		if (json_is_string(value))
 			msg_add(list, n, sw_asprintf("%s=%s", key, json_string_value(value)));
 	}
 }
 
-/* Clients send all their logins. One that we can't use must not fail a build that may not need it. */
+/* Clients send all their logins. Unusable ones are skipped, because the build may not need them. */
 static void read_logins(const struct request *r, Pb__BuildStart *s)
 {
 	sw_autojson json_t *all = query_header_json(http_header(r->http, "X-Registry-Config"));
@@ -334,5 +335,6 @@ void builder_build(struct request *r)
 	r->state = b;
 	r->flow = &flow;
 	http_stream_body(r->http);
-	sw_job_start_dedicated(&b->job, b->dockerd->loop, &b->closer, builder_work, builder_done);
+	sw_job_start_dedicated(&b->job, b->dockerd->loop, &b->closer, builder_work,
+			       builder_on_done);
 }

@@ -10,12 +10,12 @@
 
 static const Pb__ContainersReply *ask_page(struct request *r, const char *ref, uint64_t after)
 {
-	Pb__ContainersRequest q = PB__CONTAINERS_REQUEST__INIT;
+	Pb__ContainersRequest message = PB__CONTAINERS_REQUEST__INIT;
 	const Pb__ContainersReply *page;
 
-	q.ref = (char *)ref;
-	q.after = after;
-	if ((page = ask(r, METHOD_Containers, &q)) != NULL)
+	message.ref = (char *)ref;
+	message.after = after;
+	if ((page = ask(r, METHOD_Containers, &message)) != NULL)
 		r->view.networks =
 			(struct objects){(ProtobufCMessage **)page->networks, page->n_networks};
 	return page;
@@ -121,22 +121,23 @@ bool find_container(struct request *r, struct container *ret)
 const Pb__Container *find_local_container(struct request *r)
 {
 	struct container found;
-	const Pb__Node *n;
+	const Pb__Node *node;
 
 	if (!find_container(r, &found))
 		return NULL;
 	if (found.local)
 		return found.info;
-	if ((n = ask_object(r, PB__KIND__KIND_NODE, sw_id(found.at.node_id).s)) != NULL)
+	if ((node = ask_object(r, PB__KIND__KIND_NODE, sw_id(found.at.node_id).s)) != NULL)
 		sw_fail(&r->err, SW_EPRECOND, "container %s is on node %s: run this command there",
 			r->name,
-			n->description != NULL ? n->description->hostname : sw_id(n->id).s);
+			node->description != NULL ? node->description->hostname
+						  : sw_id(node->id).s);
 	return NULL;
 }
 
 /* ---- showing ---- */
 
-/* `cache` holds the images that were already fetched. A container is shown even if its image can't be read. */
+/* `cache` maps IDs to the images already fetched. A container is shown even if its image can't be read. */
 static const json_t *cached_image(struct request *r, const Pb__Container *c, json_t *cache)
 {
 	if (*c->image_id != 0 && json_object_get(cache, c->image_id) == NULL) {
@@ -163,26 +164,26 @@ static bool allows_either(const struct request *r, const char *key, const char *
 	       filters_allow(r->filters, key, FILTER_EQUAL, b);
 }
 
-static bool passes_filters(const struct request *r, const Pb__Container *c, const json_t *j)
+static bool passes_filters(const struct request *r, const Pb__Container *c, const json_t *summary)
 {
-	const char *name = json_string_value(json_array_get(map_get(j, "Names"), 0)), *wanted;
+	const char *name = json_string_value(json_array_get(map_get(summary, "Names"), 0)), *wanted;
 	sw_autofree char *code = sw_asprintf("%d", c->status->exit_code);
-	const Pb__TaskSpec *t = c->revision->task;
+	const Pb__TaskSpec *spec = c->revision->task;
 	bool network_ok = filters_allow(r->filters, "network", FILTER_EQUAL,
-					map_text(j, "HostConfig.NetworkMode"));
+					map_text(summary, "HostConfig.NetworkMode"));
 	bool volume_ok = filters_value(r->filters, "volume", 0) == NULL;
 	bool image_ok = filters_allow(r->filters, "ancestor", FILTER_EQUAL, c->image_id);
 
-	for (size_t i = 0; i < t->n_networks; i++)
-		network_ok |= allows_either(r, "network", t->networks[i]->name,
-					    sw_id(t->networks[i]->network_id).s);
-	for (size_t i = 0; i < t->container->n_mounts; i++)
-		volume_ok |= allows_either(r, "volume", t->container->mounts[i]->source,
-					   t->container->mounts[i]->target);
+	for (size_t i = 0; i < spec->n_networks; i++)
+		network_ok |= allows_either(r, "network", spec->networks[i]->name,
+					    sw_id(spec->networks[i]->network_id).s);
+	for (size_t i = 0; i < spec->container->n_mounts; i++)
+		volume_ok |= allows_either(r, "volume", spec->container->mounts[i]->source,
+					   spec->container->mounts[i]->target);
 	for (size_t i = 0; (wanted = filters_value(r->filters, "ancestor", i)) != NULL; i++)
 		image_ok |= image_same_tag(wanted, container_image(c));
-	return network_ok && volume_ok && image_ok && request_filters_match(r, j) &&
-	       filters_allow_flag(r->filters, "is-task", t->plain == NULL) &&
+	return network_ok && volume_ok && image_ok && request_filters_match(r, summary) &&
+	       filters_allow_flag(r->filters, "is-task", spec->plain == NULL) &&
 	       filters_allow(r->filters, "exited", FILTER_EQUAL,
 			     c->state == PB__CONTAINER_STATE__CONTAINER_EXITED ? code : "") &&
 	       (filters_allow(r->filters, "name", FILTER_PATTERN, name) ||
@@ -203,14 +204,14 @@ void containers_list(struct request *r)
 	for (size_t i = 0; request_ok(r) && all[i] != NULL &&
 			   (limit <= 0 || json_array_size(list) < (size_t)limit);
 	     i++) {
-		sw_autojson json_t *j = NULL;
+		sw_autojson json_t *summary = NULL;
 
 		if (!include_stopped && !container_is_up(all[i]))
 			continue;
-		j = docker_container_summary(all[i], cached_image(r, all[i], images), sw_wall_ms(),
-					     &r->view);
-		if (passes_filters(r, all[i], j))
-			json_array_append(list, j);
+		summary = docker_container_summary(all[i], cached_image(r, all[i], images),
+						   sw_wall_ms(), &r->view);
+		if (passes_filters(r, all[i], summary))
+			json_array_append(list, summary);
 	}
 	reply_json(r, 200, list);
 }

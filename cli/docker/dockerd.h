@@ -9,7 +9,7 @@
 #include "proto/http/server.h"
 #include "proto/rpc/rpc.h"
 
-/** The state of the program. When it restarts, clients lose only their exec IDs. */
+/** The state of the program. Only the exec IDs are lost in a restart. */
 struct dockerd {
 	uv_loop_t *loop;
 	const char *run_dir;
@@ -17,7 +17,7 @@ struct dockerd {
 	struct rpc_channel *agent, *manager;
 	struct sw_list execs; /* oldest first */
 	size_t exec_bytes;
-	size_t read_only_bytes; /* total size of the answers that requests on the read-only socket hold */
+	size_t read_only_bytes; /* memory used by the cached answers of requests on the read-only socket */
 	unsigned builds;
 };
 
