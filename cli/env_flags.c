@@ -10,18 +10,18 @@
 
 enum { ENV_FILE_MAX = 1 << 20 };
 
-int env_flag(const char *v, char **ret, struct sw_error *err)
+int env_flag(const char *text, char **ret, struct sw_error *err)
 {
-	const char *inherited = strchr(v, '=') == NULL ? getenv(v) : NULL;
+	const char *inherited = strchr(text, '=') == NULL ? getenv(text) : NULL;
 
-	if (*v == 0 || *v == '=')
-		return sw_fail(err, SW_EINVAL, "expected NAME=VALUE, not \"%s\"", v);
-	*ret = inherited != NULL ? sw_asprintf("%s=%s", v, inherited) : sw_strdup(v);
+	if (*text == 0 || *text == '=')
+		return sw_fail(err, SW_EINVAL, "expected NAME=VALUE, not \"%s\"", text);
+	*ret = inherited != NULL ? sw_asprintf("%s=%s", text, inherited) : sw_strdup(text);
 	return 0;
 }
 
 /* A bare name is skipped unless it is set in our environment. */
-static int parse_line(const char *line, env_flag_fn each, void *arg, struct sw_error *err)
+static int parse_line(const char *line, env_flag_fn on_variable, void *arg, struct sw_error *err)
 {
 	size_t n = strcspn(line, "=");
 
@@ -30,10 +30,10 @@ static int parse_line(const char *line, env_flag_fn each, void *arg, struct sw_e
 			n = 0;
 	if (n == 0)
 		return sw_fail(err, SW_EINVAL, "\"%.60s\" is not of the form NAME=VALUE", line);
-	return line[n] == 0 && getenv(line) == NULL ? 0 : each(arg, line, err);
+	return line[n] == 0 && getenv(line) == NULL ? 0 : on_variable(arg, line, err);
 }
 
-int env_flag_file(const char *path, env_flag_fn each, void *arg, struct sw_error *err)
+int env_flag_file(const char *path, env_flag_fn on_variable, void *arg, struct sw_error *err)
 {
 	sw_autofree char *text = NULL;
 	char *line, *next;
@@ -50,7 +50,7 @@ int env_flag_file(const char *path, env_flag_fn each, void *arg, struct sw_error
 		while (isspace((unsigned char)*line))
 			line++;
 		if (*line != 0 && *line != '#')
-			rc = parse_line(line, each, arg, err);
+			rc = parse_line(line, on_variable, arg, err);
 		if (rc != 0)
 			sw_wrap(err, "%s, line %zu", path, number);
 	}

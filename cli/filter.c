@@ -1,6 +1,6 @@
 /*
  * Filters are matched against the rows that are about to be printed. A row's FilterOnly member holds extra values that
- * can be matched but are not printed. A string matches by prefix, or anywhere if it is wrapped in a list.
+ * can be matched but are not printed. A string matches by prefix, or by substring if it is wrapped in a list.
  */
 #include "cli/filter.h"
 
@@ -11,9 +11,9 @@
 #include <ctype.h>
 #include <strings.h>
 
-enum { KEYS_MAX = 4096 };
+enum { KEY_LIST_BYTES_MAX = 4096 };
 
-static bool same_key(const char *field, const char *key, size_t n)
+static bool key_equals(const char *field, const char *key, size_t n)
 {
 	size_t k = 0;
 
@@ -27,45 +27,46 @@ static bool same_key(const char *field, const char *key, size_t n)
 }
 
 /* The keys "label" and "node.label" both refer to the row's LabelMap. */
-static bool is_key(const char *field, const char *key, size_t n)
+static bool key_selects_field(const char *field, const char *key, size_t n)
 {
 	if (sw_streq(field, "LabelMap"))
-		return same_key("label", key, n) || same_key("nodelabel", key, n);
-	return same_key(field, key, n);
+		return key_equals("label", key, n) || key_equals("nodelabel", key, n);
+	return key_equals(field, key, n);
 }
 
 static bool match_label(const json_t *labels, const char *want)
 {
 	size_t n = strcspn(want, "=");
 	sw_autofree char *key = sw_strndup(want, n);
-	const json_t *v = json_object_get(labels, key);
+	const json_t *value = json_object_get(labels, key);
 
-	return v != NULL && (want[n] == 0 || sw_streq(json_string_value(v), want + n + 1));
+	return value != NULL && (want[n] == 0 || sw_streq(json_string_value(value), want + n + 1));
 }
 
-static bool match_one(const json_t *row, const char *filter)
+static bool match_filter(const json_t *row, const char *filter)
 {
 	size_t n = strcspn(filter, "=");
 	const char *want = filter[n] == '=' ? filter + n + 1 : "", *field;
-	json_t *v = json_object_get(row, "FilterOnly");
+	json_t *value = json_object_get(row, "FilterOnly");
 
-	if (v != NULL && match_one(v, filter))
+	if (value != NULL && match_filter(value, filter))
 		return true;
-	json_object_foreach((json_t *)row, field, v)
+	json_object_foreach((json_t *)row, field, value)
 	{
-		if (!is_key(field, filter, n))
+		if (!key_selects_field(field, filter, n))
 			continue;
-		if (json_is_object(v))
-			return match_label(v, want);
-		if (json_is_array(v))
-			return strstr(json_string_value(json_array_get(v, 0)) ?: "", want) != NULL;
-		if (json_is_string(v))
-			return strncasecmp(json_string_value(v), want, strlen(want)) == 0;
+		if (json_is_object(value))
+			return match_label(value, want);
+		if (json_is_array(value))
+			return strstr(json_string_value(json_array_get(value, 0)) ?: "", want) !=
+			       NULL;
+		if (json_is_string(value))
+			return strncasecmp(json_string_value(value), want, strlen(want)) == 0;
 	}
 	return false;
 }
 
-static bool same_name(const char *a, const char *b)
+static bool have_same_key(const char *a, const char *b)
 {
 	size_t n = strcspn(a, "=");
 
@@ -75,13 +76,13 @@ static bool same_name(const char *a, const char *b)
 bool filter_match(const json_t *row, const char *const *filters, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
-		bool is_label = is_key("LabelMap", filters[i], strcspn(filters[i], "="));
-		bool any = false;
+		bool is_label = key_selects_field("LabelMap", filters[i], strcspn(filters[i], "="));
+		bool matched = false;
 
-		for (size_t k = 0; !any && k < n; k++)
-			any = (is_label ? k == i : same_name(filters[i], filters[k])) &&
-			      match_one(row, filters[k]);
-		if (!any)
+		for (size_t k = 0; !matched && k < n; k++)
+			matched = (is_label ? k == i : have_same_key(filters[i], filters[k])) &&
+				  match_filter(row, filters[k]);
+		if (!matched)
 			return false;
 	}
 	return true;
@@ -91,12 +92,12 @@ bool filter_known(const json_t *row, const char *filter)
 {
 	size_t n = strcspn(filter, "=");
 	const char *field;
-	json_t *v;
+	json_t *value;
 
-	json_object_foreach((json_t *)row, field, v)
+	json_object_foreach((json_t *)row, field, value)
 	{
-		if (sw_streq(field, "FilterOnly") ? filter_known(v, filter)
-						  : is_key(field, filter, n))
+		if (sw_streq(field, "FilterOnly") ? filter_known(value, filter)
+						  : key_selects_field(field, filter, n))
 			return true;
 	}
 	return false;
@@ -114,11 +115,11 @@ static void add_key(struct sw_buf *b, const char *field)
 
 char *filter_keys(const json_t *row)
 {
-	struct sw_buf b = SW_BUF_INIT(KEYS_MAX);
+	struct sw_buf b = SW_BUF_INIT(KEY_LIST_BYTES_MAX);
 	const char *field;
-	json_t *v;
+	json_t *value;
 
-	json_object_foreach((json_t *)row, field, v)
+	json_object_foreach((json_t *)row, field, value)
 	{
 		if (sw_streq(field, "Labels") || sw_streq(field, "FilterOnly"))
 			continue;

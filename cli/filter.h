@@ -6,7 +6,7 @@
 
 /**
  * Whether a row passes. A key is a field of the row, compared without regard to case or dashes
- * ("desired-state"); "label" and "node.label" search LabelMap for k or k=v. Text matches by prefix.
+ * ("desired-state"); "label" and "node.label" search LabelMap for KEY or KEY=VALUE. Text matches by prefix.
  */
 bool filter_match(const json_t *row, const char *const *filters, size_t n);
 /** Whether rows like this one have the filter's key. */

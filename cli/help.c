@@ -107,19 +107,19 @@ void cli_help(const struct command *c, struct sw_buf *out)
 
 bool cli_help_group(const char *word, struct sw_buf *out)
 {
-	bool any = false;
+	bool found = false;
 
 	for (const struct command *c = cli_commands; c->words != NULL; c++) {
 		const char *rest = sw_after(c->words, word);
 
 		if (rest == NULL || *rest != ' ')
 			continue;
-		if (!any)
+		if (!found)
 			sw_buf_addf(out, "Usage: swarmctl %s COMMAND\n\nCommands:\n", word);
-		any = true;
+		found = true;
 		sw_buf_addf(out, "  %-20s %s\n", rest + 1, c->summary);
 	}
-	return any;
+	return found;
 }
 
 /* ---- completion ---- */
@@ -153,7 +153,7 @@ static void complete_options(const struct cli_option *o, const char *prefix, str
 			sw_buf_addf(out, "--%s\n", o->name);
 }
 
-/* The next word of `c` after the first argc - 1 arguments, if the last argument is a prefix of it. */
+/* Finds the word of `c` that completes the last argument. The earlier arguments must match exactly. */
 static bool next_word(const struct command *c, int argc, char **argv, char word[64])
 {
 	const char *w = c->words;

@@ -11,20 +11,20 @@
 int host_containers(struct cli *cli, const char *ref, Pb__ContainersReply **ret,
 		    struct sw_error *err)
 {
-	Pb__ContainersRequest q = PB__CONTAINERS_REQUEST__INIT;
+	Pb__ContainersRequest req = PB__CONTAINERS_REQUEST__INIT;
 	sw_automsg Pb__ContainersReply *all = NULL;
 	int rc;
 
-	q.ref = (char *)ref;
-	if ((rc = cmd_call(cli, METHOD_Containers, &q.base, &all, err)) != 0)
+	req.ref = (char *)ref;
+	if ((rc = cmd_call(cli, METHOD_Containers, &req.base, &all, err)) != 0)
 		return rc;
 	if (*ref != 0 && all->n_containers != 1)
 		return sw_fail(err, SW_ENOTFOUND, "No such container: %s", ref);
 	while (all->more) {
 		sw_automsg Pb__ContainersReply *page = NULL;
 
-		q.after = all->containers[all->n_containers - 1]->assignment->task->id;
-		if ((rc = cmd_call(cli, METHOD_Containers, &q.base, &page, err)) != 0)
+		req.after = all->containers[all->n_containers - 1]->assignment->task->id;
+		if ((rc = cmd_call(cli, METHOD_Containers, &req.base, &page, err)) != 0)
 			return rc;
 		for (size_t i = 0; i < page->n_containers; i++)
 			msg_add(&all->containers, &all->n_containers, page->containers[i]);
@@ -40,25 +40,25 @@ int host_containers(struct cli *cli, const char *ref, Pb__ContainersReply **ret,
 
 int host_image(struct cli *cli, const char *ref, json_t **ret, struct sw_error *err)
 {
-	Pb__ImageRef q = PB__IMAGE_REF__INIT;
-	sw_automsg Pb__ImageInspectReply *r = NULL;
+	Pb__ImageRef req = PB__IMAGE_REF__INIT;
+	sw_automsg Pb__ImageInspectReply *reply = NULL;
 	int rc;
 
-	q.ref = (char *)ref;
-	if ((rc = cmd_call(cli, METHOD_ImageInspect, &q.base, &r, err)) == 0)
-		*ret = docker_image(r->json);
+	req.ref = (char *)ref;
+	if ((rc = cmd_call(cli, METHOD_ImageInspect, &req.base, &reply, err)) == 0)
+		*ret = docker_image(reply->json);
 	return rc;
 }
 
 int host_node(struct cli *cli, const char *ref, Pb__Node **ret, struct sw_error *err)
 {
-	Pb__InfoRequest q = PB__INFO_REQUEST__INIT;
+	Pb__InfoRequest req = PB__INFO_REQUEST__INIT;
 	sw_automsg Pb__InfoReply *self = NULL;
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
 	if (rc == 0 && sw_streq(ref, "self"))
-		rc = client_call(c, METHOD_Info, &q.base, &self, err);
+		rc = client_call(c, METHOD_Info, &req.base, &self, err);
 	return rc != 0 ? rc
 		       : client_get(c, PB__KIND__KIND_NODE,
 				    self != NULL ? sw_id(self->node_id).s : ref, ret, err);

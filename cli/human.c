@@ -64,14 +64,14 @@ char *human_ago(int64_t then_ms, int64_t now_ms, char out[48])
 static char *format_scaled(uint64_t bytes, double step, const char *const *units, size_t n_units,
 			   int precision, char out[32])
 {
-	double v = (double)bytes;
+	double value = (double)bytes;
 	size_t i = 0;
 
-	for (; v >= step && i + 1 < n_units; i++)
-		v /= step;
-	snprintf(out, 32, "%.*g%s", precision, v, units[i]);
+	for (; value >= step && i + 1 < n_units; i++)
+		value /= step;
+	snprintf(out, 32, "%.*g%s", precision, value, units[i]);
 	if (strchr(out, 'e') != NULL)
-		snprintf(out, 32, "%.0f%s", v, units[i]);
+		snprintf(out, 32, "%.0f%s", value, units[i]);
 	return out;
 }
 
@@ -101,7 +101,7 @@ static size_t count_digits(const char *s)
 int human_compare(const char *a, const char *b)
 {
 	while (*a != 0 && *b != 0) {
-		size_t n, m;
+		size_t a_digits, b_digits;
 
 		if (!isdigit((unsigned char)*a) || !isdigit((unsigned char)*b)) {
 			if (*a != *b)
@@ -114,13 +114,14 @@ int human_compare(const char *a, const char *b)
 			a++;
 		while (*b == '0')
 			b++;
-		n = count_digits(a);
-		m = count_digits(b);
-		int d = n != m ? (n < m ? -1 : 1) : strncmp(a, b, n);
-		if (d != 0)
-			return d;
-		a += n;
-		b += m;
+		a_digits = count_digits(a);
+		b_digits = count_digits(b);
+		int order = a_digits != b_digits ? (a_digits < b_digits ? -1 : 1)
+						 : strncmp(a, b, a_digits);
+		if (order != 0)
+			return order;
+		a += a_digits;
+		b += b_digits;
 	}
 	return (unsigned char)*a - (unsigned char)*b;
 }

@@ -50,14 +50,14 @@ static bool matches_slot_or_node(const Pb__Task *t, const char *suffix, const st
 	       (n != NULL && n->description != NULL && sw_streq(n->description->hostname, suffix));
 }
 
-/* Prefers a task that is running and is meant to be; then the lowest slot; then the newest. */
+/* Prefers a task whose actual and desired states are both running, then the lowest slot, then the newest task. */
 static bool is_better(const Pb__Task *a, const Pb__Task *b)
 {
-	bool x = a->state == PB__TASK_STATE__TASK_RUNNING && a->desired == a->state;
-	bool y = b->state == PB__TASK_STATE__TASK_RUNNING && b->desired == b->state;
+	bool a_running = a->state == PB__TASK_STATE__TASK_RUNNING && a->desired == a->state;
+	bool b_running = b->state == PB__TASK_STATE__TASK_RUNNING && b->desired == b->state;
 
-	if (x != y)
-		return x;
+	if (a_running != b_running)
+		return a_running;
 	if (a->slot != b->slot)
 		return a->slot < b->slot;
 	return a->created_ms > b->created_ms;

@@ -10,19 +10,19 @@
 int operator_issue(struct client *c, const char *name, bool read_only, struct context *ret,
 		   struct sw_error *err)
 {
-	Pb__OperatorIssueRequest q = PB__OPERATOR_ISSUE_REQUEST__INIT;
-	sw_automsg Pb__OperatorIssueReply *r = NULL;
+	Pb__OperatorIssueRequest req = PB__OPERATOR_ISSUE_REQUEST__INIT;
+	sw_automsg Pb__OperatorIssueReply *reply = NULL;
 	sw_autofree char *csr = NULL;
 	struct context ctx = {0};
 	int rc = pki_new_request(&ctx.key, &csr, err);
 
 	if (rc != 0)
 		return rc;
-	q.name = (char *)name;
-	q.read_only = read_only;
-	q.csr = (ProtobufCBinaryData){strlen(csr), (uint8_t *)csr};
-	rc = client_call(c, METHOD_OperatorIssue, &q.base, &r, err);
-	if (rc == 0 && read_only && !r->read_only)
+	req.name = (char *)name;
+	req.read_only = read_only;
+	req.csr = (ProtobufCBinaryData){strlen(csr), (uint8_t *)csr};
+	rc = client_call(c, METHOD_OperatorIssue, &req.base, &reply, err);
+	if (rc == 0 && read_only && !reply->read_only)
 		rc = sw_fail(err, SW_EUNSUPP,
 			     "the managers are too old for --look: "
 			     "upgrade them, run swarmctl operator rm %s, and try again",
@@ -31,10 +31,10 @@ int operator_issue(struct client *c, const char *name, bool read_only, struct co
 		context_fini(&ctx);
 		return rc;
 	}
-	ctx.cert = sw_strndup((char *)r->certificate.data, r->certificate.len);
-	ctx.ca = sw_strndup((char *)r->ca_cert.data, r->ca_cert.len);
-	for (size_t i = 0; i < r->n_addresses; i++)
-		ctx.addresses = sw_strv_add(ctx.addresses, r->addresses[i]);
+	ctx.cert = sw_strndup((char *)reply->certificate.data, reply->certificate.len);
+	ctx.ca = sw_strndup((char *)reply->ca_cert.data, reply->ca_cert.len);
+	for (size_t i = 0; i < reply->n_addresses; i++)
+		ctx.addresses = sw_strv_add(ctx.addresses, reply->addresses[i]);
 	*ret = ctx;
 	return 0;
 }

@@ -4,29 +4,30 @@
 #include "proto/task_state.h"
 
 enum {
-	MONITOR_MS = 5000, /* the same default as for updates */
+	DEFAULT_MONITOR_MS = 5000, /* the same default as for updates */
 };
 
 /* Counts the completed tasks of the job's last run, including those that have since been deleted. */
 static struct outcome_tally count_job(const struct outcome *o, const Pb__Service *s)
 {
 	const Pb__JobRun *run = service_last_run(s);
-	struct outcome_tally t = {.wanted = s->spec->replicas};
+	struct outcome_tally tally = {.wanted = s->spec->replicas};
 	struct omap_iter it = omap_begin(&o->tasks);
 
 	if (run == NULL)
-		return t;
-	t.running = run->state == PB__JOB_STATE__JOB_ACTIVE ? run->trimmed : run->completed;
-	for (const Pb__Task *k; (k = omap_next(&it)) != NULL;) {
-		if (k->service_id != s->id || k->run != run->run)
+		return tally;
+	tally.running = run->state == PB__JOB_STATE__JOB_ACTIVE ? run->trimmed : run->completed;
+	for (const Pb__Task *t; (t = omap_next(&it)) != NULL;) {
+		if (t->service_id != s->id || t->run != run->run)
 			continue;
-		if (k->message[0] != 0 && (t.failing == NULL || k->state_ms > t.failing->state_ms))
-			t.failing = k;
-		t.wanted += service_is_global(s) && k->desired <= PB__TASK_STATE__TASK_COMPLETE;
-		t.running += run->state == PB__JOB_STATE__JOB_ACTIVE &&
-			     k->state == PB__TASK_STATE__TASK_COMPLETE;
+		if (t->message[0] != 0 &&
+		    (tally.failing == NULL || t->state_ms > tally.failing->state_ms))
+			tally.failing = t;
+		tally.wanted += service_is_global(s) && t->desired <= PB__TASK_STATE__TASK_COMPLETE;
+		tally.running += run->state == PB__JOB_STATE__JOB_ACTIVE &&
+				 t->state == PB__TASK_STATE__TASK_COMPLETE;
 	}
-	return t;
+	return tally;
 }
 
 static int64_t monitor_period(const struct outcome *o, const Pb__Service *s)
@@ -37,7 +38,7 @@ static int64_t monitor_period(const struct outcome *o, const Pb__Service *s)
 		return o->monitor_ms;
 	return c != NULL && c->_monitor_case == PB__UPDATE_CONFIG___MONITOR_MONITOR_MS
 		       ? (int64_t)c->monitor_ms
-		       : MONITOR_MS;
+		       : DEFAULT_MONITOR_MS;
 }
 
 static bool is_up(const Pb__Task *t)
@@ -62,48 +63,50 @@ static bool has_proved_stable(const struct outcome *o, const Pb__Service *s)
 
 struct outcome_tally outcome_count(const struct outcome *o, const Pb__Service *s)
 {
-	struct outcome_tally t = {0};
+	struct outcome_tally tally = {0};
 	struct omap_iter it = omap_begin(&o->tasks);
-	int64_t monitor;
+	int64_t monitor_ms;
 
-	/* After an update, tasks of an earlier revision count too if that revision differs in
-	 * placement only. */
+	/*
+	 * Once an update has finished, tasks of an earlier revision also count, because that revision can differ
+	 * only in placement.
+	 */
 	bool rolling = service_is_rolling(s);
 
 	if (service_is_job(s))
 		return count_job(o, s);
-	t.wanted = s->spec->replicas;
-	monitor = has_proved_stable(o, s) ? 0 : monitor_period(o, s);
-	for (const Pb__Task *k; (k = omap_next(&it)) != NULL;) {
-		if (k->service_id != s->id)
+	tally.wanted = s->spec->replicas;
+	monitor_ms = has_proved_stable(o, s) ? 0 : monitor_period(o, s);
+	for (const Pb__Task *t; (t = omap_next(&it)) != NULL;) {
+		if (t->service_id != s->id)
 			continue;
-		if (k->desired > PB__TASK_STATE__TASK_RUNNING && k->state_ms < o->began_ms)
+		if (t->desired > PB__TASK_STATE__TASK_RUNNING && t->state_ms < o->began_ms)
 			continue; /* failed before this deploy began */
-		if (k->message[0] != 0 && (k->down || k->state != PB__TASK_STATE__TASK_RUNNING) &&
-		    (t.failing == NULL || k->state_ms > t.failing->state_ms))
-			t.failing = k;
-		if (k->desired > PB__TASK_STATE__TASK_RUNNING ||
-		    (rolling && k->revision_id != s->revision_id))
+		if (t->message[0] != 0 && (t->down || t->state != PB__TASK_STATE__TASK_RUNNING) &&
+		    (tally.failing == NULL || t->state_ms > tally.failing->state_ms))
+			tally.failing = t;
+		if (t->desired > PB__TASK_STATE__TASK_RUNNING ||
+		    (rolling && t->revision_id != s->revision_id))
 			continue;
-		t.wanted += service_is_global(s);
-		t.running += is_up(k);
-		t.ready += is_up(k) && k->reachable &&
-			   (k->health == PB__TASK_HEALTH__HEALTH_HEALTHY ||
-			    o->now_ms - task_up_since(k) >= monitor);
+		tally.wanted += service_is_global(s);
+		tally.running += is_up(t);
+		tally.ready += is_up(t) && t->reachable &&
+			       (t->health == PB__TASK_HEALTH__HEALTH_HEALTHY ||
+				o->now_ms - task_up_since(t) >= monitor_ms);
 	}
-	return t;
+	return tally;
 }
 
 bool outcome_converged(const struct outcome *o, const Pb__Service *s)
 {
-	struct outcome_tally t = outcome_count(o, s);
+	struct outcome_tally tally = outcome_count(o, s);
 
 	if (s->removing || (service_is_job(s) && s->spec->schedule != NULL))
 		return true;
 	if (service_is_job(s))
 		return service_last_run_is(s, PB__JOB_STATE__JOB_SUCCEEDED);
-	return t.ready >= t.wanted &&
-	       (service_is_global(s) ? t.wanted > 0 : t.running <= t.wanted) &&
+	return tally.ready >= tally.wanted &&
+	       (service_is_global(s) ? tally.wanted > 0 : tally.running <= tally.wanted) &&
 	       !service_is_rolling(s);
 }
 
@@ -113,38 +116,38 @@ bool outcome_rolled_back(const struct outcome *o, const Pb__Service *s)
 	       s->update->state == PB__UPDATE_STATE__ROLLBACK_COMPLETED;
 }
 
-/* Whether tasks have ended that the restart policy will not replace, and no others are starting. */
+/* Whether some tasks have failed, the restart policy will not replace them, and no other tasks are starting. */
 static bool has_given_up(const struct outcome *o, const Pb__Service *s)
 {
 	const Pb__RestartPolicy *p = s->spec->task != NULL ? s->spec->task->restart : NULL;
 	struct omap_iter it = omap_begin(&o->tasks);
-	size_t ended = 0, pending = 0;
+	size_t n_failed = 0, n_pending = 0;
 
 	if (service_is_job(s) || service_is_global(s) || p == NULL ||
 	    p->condition != PB__RESTART_CONDITION__RESTART_NONE)
 		return false;
-	for (const Pb__Task *k; (k = omap_next(&it)) != NULL;) {
-		if (k->service_id != s->id)
+	for (const Pb__Task *t; (t = omap_next(&it)) != NULL;) {
+		if (t->service_id != s->id)
 			continue;
-		ended += k->revision_id == s->revision_id && task_state_of(k->state)->failed;
-		pending += task_is_live(k) && k->state != PB__TASK_STATE__TASK_RUNNING;
+		n_failed += t->revision_id == s->revision_id && task_state_of(t->state)->failed;
+		n_pending += task_is_live(t) && t->state != PB__TASK_STATE__TASK_RUNNING;
 	}
-	return ended > 0 && pending == 0 &&
-	       outcome_count(o, s).running + ended >= s->spec->replicas &&
+	return n_failed > 0 && n_pending == 0 &&
+	       outcome_count(o, s).running + n_failed >= s->spec->replicas &&
 	       !outcome_converged(o, s) && !service_is_rolling(s);
 }
 
 const Pb__Task *outcome_crashing(const struct outcome *o, const Pb__Service *s)
 {
 	struct omap_iter it = omap_begin(&o->tasks);
-	int64_t monitor = monitor_period(o, s);
+	int64_t monitor_ms = monitor_period(o, s);
 
-	if (service_is_job(s) || monitor == 0)
+	if (service_is_job(s) || monitor_ms == 0)
 		return NULL;
 	for (const Pb__Task *t; (t = omap_next(&it)) != NULL;)
 		if (t->service_id == s->id && t->revision_id == s->revision_id &&
 		    t->desired <= PB__TASK_STATE__TASK_RUNNING && task_is_crash_looping(t) &&
-		    (!is_up(t) || o->now_ms - task_up_since(t) < monitor))
+		    (!is_up(t) || o->now_ms - task_up_since(t) < monitor_ms))
 			return t;
 	return NULL;
 }
@@ -158,10 +161,10 @@ bool outcome_failed(const struct outcome *o, const Pb__Service *s)
 
 const char *outcome_word(const struct outcome *o, const Pb__Service *s)
 {
-	struct outcome_tally t = outcome_count(o, s);
+	struct outcome_tally tally = outcome_count(o, s);
 	const struct service_progress progress = {
-		.running = t.running,
-		.wanted = t.wanted,
+		.running = tally.running,
+		.wanted = tally.wanted,
 		.converged = outcome_converged(o, s),
 		.failed = outcome_failed(o, s),
 		.rolled_back = outcome_rolled_back(o, s),

@@ -1,6 +1,7 @@
 /**
- * The outcome for services that were created or changed: converged, failed, or still in progress. A new task
- * counts once it has stayed up for the monitor time of its service. This module does no I/O; wait.c supplies the data.
+ * Decides whether services that were created or changed have converged, have failed, or are still in progress. A
+ * new task counts once it has stayed up for the monitor time of its service. This module does no I/O; wait.c
+ * supplies the data.
  */
 #pragma once
 
@@ -12,7 +13,7 @@ struct outcome {
 	struct omap services, tasks; /* (id, 0) -> message */
 	/* The current time and the time when the watch began, both on the managers' clock. */
 	int64_t now_ms, began_ms;
-	int64_t monitor_ms; /* replaces the services' monitor time; ignored if negative */
+	int64_t monitor_ms; /* overrides the services' monitor time; ignored if negative */
 	/* the user requested a rollback, so a completed one counts as success */
 	bool rollback;
 };

@@ -10,11 +10,12 @@
 
 #include <stdio.h>
 
-enum { MAX_OUTPUT = 256 << 20, SHORT_ID = 12, MAX_FILTERS = 64 };
+enum { MAX_OUTPUT = 256 << 20, SHORT_ID_LEN = 12, MAX_FILTERS = 64 };
 
 char *cmd_id(const struct cli *cli, uint64_t id, char out[16])
 {
-	snprintf(out, 16, "%.*s", cli_flag(cli, "no-trunc") ? SW_ID_LEN : SHORT_ID, sw_id(id).s);
+	snprintf(out, 16, "%.*s", cli_flag(cli, "no-trunc") ? SW_ID_LEN : SHORT_ID_LEN,
+		 sw_id(id).s);
 	return out;
 }
 
@@ -23,13 +24,13 @@ char *cmd_quiet_id(const struct cli *cli, uint64_t id, char out[16])
 	return cli_flag(cli, "quiet") ? strcpy(out, sw_id(id).s) : cmd_id(cli, id, out);
 }
 
-int cmd_call(struct cli *cli, enum cli_method m, const ProtobufCMessage *q, void *ret,
+int cmd_call(struct cli *cli, enum cli_method m, const ProtobufCMessage *req, void *ret,
 	     struct sw_error *err)
 {
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
-	return rc != 0 ? rc : client_call(c, m, q, ret, err);
+	return rc != 0 ? rc : client_call(c, m, req, ret, err);
 }
 
 static int unknown_filter(const json_t *row, const char *filter, struct sw_error *err)
@@ -40,7 +41,7 @@ static int unknown_filter(const json_t *row, const char *filter, struct sw_error
 		       (int)strcspn(filter, "="), filter, keys);
 }
 
-static int keep_matching(struct cli *cli, json_t *rows, struct sw_error *err)
+static int filter_rows(struct cli *cli, json_t *rows, struct sw_error *err)
 {
 	const char *filters[MAX_FILTERS];
 	size_t n = 0;
@@ -67,7 +68,7 @@ int cmd_print_rows(struct cli *cli, json_t *rows, const char *columns, const cha
 	const char *format = cli_get(cli, "format");
 	json_t *row;
 	size_t i;
-	int rc = keep_matching(cli, rows, err);
+	int rc = filter_rows(cli, rows, err);
 
 	json_array_foreach(rows, i, row)
 	{
@@ -88,14 +89,14 @@ int cmd_each(struct cli *cli, cmd_step *step, void *ctx, struct sw_error *err)
 	int rc = 0;
 
 	for (size_t i = 0; i < cli->n_args; i++) {
-		struct sw_error e;
-		int step_rc = step(cli, i, ctx, &e);
+		struct sw_error step_err;
+		int step_rc = step(cli, i, ctx, &step_err);
 
 		if (step_rc != 0 && rc != 0)
 			cli_print_error(cli, err);
 		if (step_rc != 0) {
 			rc = step_rc;
-			*err = e;
+			*err = step_err;
 		}
 	}
 	return rc;
@@ -104,15 +105,15 @@ int cmd_each(struct cli *cli, cmd_step *step, void *ctx, struct sw_error *err)
 int cmd_begin_and_await_each(struct cli *cli, cmd_step *begin, cmd_step *await, void *ctx,
 			     struct sw_error *err)
 {
-	struct sw_error e;
+	struct sw_error await_err;
 	int rc = cmd_each(cli, begin, ctx, err);
-	int await_rc = cmd_each(cli, await, ctx, &e);
+	int await_rc = cmd_each(cli, await, ctx, &await_err);
 
 	if (await_rc == 0)
 		return rc;
 	if (rc != 0)
 		cli_print_error(cli, err);
-	*err = e;
+	*err = await_err;
 	return await_rc;
 }
 
@@ -140,15 +141,15 @@ int cmd_print_inspected(struct cli *cli, const json_t *all, struct sw_error *err
 int cmd_list_of(struct cli *cli, Pb__Kind kind, uint64_t stack, uint64_t service, uint64_t node,
 		struct objects *ret, struct sw_error *err)
 {
-	Pb__ListRequest q = PB__LIST_REQUEST__INIT;
+	Pb__ListRequest req = PB__LIST_REQUEST__INIT;
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
-	q.kind = kind;
-	q.stack_id = stack;
-	q.service_id = service;
-	q.node_id = node;
-	return rc != 0 ? rc : client_list(c, &q, ret, err);
+	req.kind = kind;
+	req.stack_id = stack;
+	req.service_id = service;
+	req.node_id = node;
+	return rc != 0 ? rc : client_list(c, &req, ret, err);
 }
 
 int cmd_list(struct cli *cli, Pb__Kind kind, struct objects *ret, struct sw_error *err)
@@ -162,48 +163,48 @@ static uint64_t id_of(const ProtobufCMessage *m)
 	return ((const Pb__Node *)m)->id;
 }
 
-void *cmd_find(const struct objects *o, uint64_t id)
+void *cmd_find(const struct objects *list, uint64_t id)
 {
-	size_t lo = 0, hi = o->n;
+	size_t lo = 0, hi = list->n;
 
 	while (lo < hi) {
 		size_t mid = lo + (hi - lo) / 2;
 
-		if (id_of(o->items[mid]) < id)
+		if (id_of(list->items[mid]) < id)
 			lo = mid + 1;
 		else
 			hi = mid;
 	}
-	return lo < o->n && id_of(o->items[lo]) == id ? o->items[lo] : NULL;
+	return lo < list->n && id_of(list->items[lo]) == id ? list->items[lo] : NULL;
 }
 
 json_t *cmd_labels(Pb__KeyValue *const *kv, size_t n)
 {
-	json_t *o = json_object();
+	json_t *labels = json_object();
 
 	for (size_t i = 0; i < n; i++)
-		json_object_set_new(o, kv[i]->key, json_string(kv[i]->value));
-	return o;
+		json_object_set_new(labels, kv[i]->key, json_string(kv[i]->value));
+	return labels;
 }
 
-char *cmd_ports(Pb__PortConfig *const *p, size_t n, const Pb__Task *t)
+char *cmd_ports(Pb__PortConfig *const *ports, size_t n, const Pb__Task *t)
 {
 	static const char *const protocols[] = {"tcp", "udp", "sctp"};
 	struct sw_buf b = SW_BUF_INIT(1 << 16);
 
 	for (size_t i = 0; i < n; i++) {
-		bool host = p[i]->mode == PB__PUBLISH_MODE__PUBLISH_HOST;
-		const char *proto = (unsigned)p[i]->protocol < SW_COUNT(protocols)
-					    ? protocols[p[i]->protocol]
+		bool host = ports[i]->mode == PB__PUBLISH_MODE__PUBLISH_HOST;
+		const char *proto = (unsigned)ports[i]->protocol < SW_COUNT(protocols)
+					    ? protocols[ports[i]->protocol]
 					    : "?";
 
 		if (host != (t != NULL))
 			continue;
 		sw_buf_addf(&b, "%s%s:%u->%u/%s", b.len > 0 ? ", " : "",
-			    !sw_is_empty(p[i]->host_ip)     ? p[i]->host_ip
-			    : !sw_is_empty(p[i]->interface) ? p[i]->interface
+			    !sw_is_empty(ports[i]->host_ip)     ? ports[i]->host_ip
+			    : !sw_is_empty(ports[i]->interface) ? ports[i]->interface
 							    : "*",
-			    host ? task_host_port(t, p[i], i) : p[i]->published, p[i]->target,
+			    host ? task_host_port(t, ports[i], i) : ports[i]->published, ports[i]->target,
 			    proto);
 	}
 	return sw_buf_take(&b);

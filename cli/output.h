@@ -8,7 +8,10 @@
 #include <jansson.h>
 
 typedef int cmd_step(struct cli *cli, size_t i, void *ctx, struct sw_error *err);
-/** Calls `step` for each argument. Reports failures, and continues with the others. Returns the last error. */
+/**
+ * Calls `step` for each argument. A failure is reported and does not stop the remaining arguments. Returns the last
+ * error.
+ */
 int cmd_each(struct cli *cli, cmd_step *step, void *ctx, struct sw_error *err) SW_MUST_CHECK;
 /** Like cmd_each, in two rounds: `begin` for all arguments, then `await`, so that the changes proceed in parallel. */
 int cmd_begin_and_await_each(struct cli *cli, cmd_step *begin, cmd_step *await, void *ctx,
@@ -21,7 +24,7 @@ char *cmd_id(const struct cli *cli, uint64_t id, char out[16]);
  */
 char *cmd_quiet_id(const struct cli *cli, uint64_t id, char out[16]);
 /** Like client_call, using the command's client. */
-int cmd_call(struct cli *cli, enum cli_method m, const ProtobufCMessage *q, void *ret,
+int cmd_call(struct cli *cli, enum cli_method m, const ProtobufCMessage *req, void *ret,
 	     struct sw_error *err) SW_MUST_CHECK;
 /** Prints rows according to --format and -q, after --filter (cli/filter.h). */
 int cmd_print_rows(struct cli *cli, json_t *rows, const char *columns, const char *const *headers,
@@ -37,14 +40,14 @@ int cmd_list(struct cli *cli, Pb__Kind kind, struct objects *ret,
 int cmd_list_of(struct cli *cli, Pb__Kind kind, uint64_t stack, uint64_t service, uint64_t node,
 		struct objects *ret, struct sw_error *err) SW_MUST_CHECK;
 /** The object with this ID in a list sorted by ID, or NULL. */
-void *cmd_find(const struct objects *o, uint64_t id);
+void *cmd_find(const struct objects *list, uint64_t id);
 /** Converts labels to a JSON object. */
 json_t *cmd_labels(Pb__KeyValue *const *kv, size_t n);
 /**
  * Formats the ports that are published on every node, as in "*:80->8080/tcp, …". Given a task,
- * formats the ports on its node.
+ * formats its host-mode ports instead.
  */
-char *cmd_ports(Pb__PortConfig *const *p, size_t n, const Pb__Task *t);
+char *cmd_ports(Pb__PortConfig *const *ports, size_t n, const Pb__Task *t);
 /** Counts a service's running and desired tasks. */
 void cmd_count_tasks(const Pb__Service *s, const struct objects *tasks, uint64_t *ret_running,
 		     uint64_t *ret_wanted);
@@ -55,9 +58,9 @@ void cmd_count_tasks(const Pb__Service *s, const struct objects *tasks, uint64_t
 bool cmd_count_completed(const Pb__Service *s, const struct objects *tasks, uint64_t *ret_completed,
 			 uint64_t *ret_total);
 /**
- * The task that a word refers to: an ID or ID prefix, SERVICE.SLOT, SERVICE.NODE for a global service, or just SERVICE
- * (its first running task). If a slot has several tasks, the one that should be running is preferred. Also returns the
- * channel for a call into the task, and its loop (client_open).
+ * Finds the task that a word refers to: an ID or ID prefix, SERVICE.SLOT, SERVICE.NODE for a global service, or
+ * just SERVICE (its first running task). If a slot has several tasks, the one that should be running is preferred.
+ * Also returns a channel for calls to the task, and the channel's loop (see client_open).
  */
 int cmd_open_task(struct cli *cli, const char *word, struct Pb__TaskLocation *ret,
 		  struct rpc_channel **ret_channel, uv_loop_t **ret_loop,

@@ -45,8 +45,8 @@ const struct command *cli_find_command(int argc, char **argv, int *ret_words)
 	return best;
 }
 
-static const struct cli_option *option_in(const struct cli_option *o, const char *name, size_t n,
-					  char letter)
+static const struct cli_option *find_option_in(const struct cli_option *o, const char *name,
+					       size_t n, char letter)
 {
 	for (; o != NULL && o->name != NULL; o++)
 		if (letter != 0 ? o->letter == letter
@@ -58,9 +58,9 @@ static const struct cli_option *option_in(const struct cli_option *o, const char
 static const struct cli_option *find_option(const struct command *c, const char *name, size_t n,
 					    char letter)
 {
-	const struct cli_option *o = c != NULL ? option_in(c->options, name, n, letter) : NULL;
+	const struct cli_option *o = c != NULL ? find_option_in(c->options, name, n, letter) : NULL;
 
-	return o != NULL ? o : option_in(cli_global_options, name, n, letter);
+	return o != NULL ? o : find_option_in(cli_global_options, name, n, letter);
 }
 
 static void add_value(struct cli *cli, const char *name, const char *value)
@@ -153,23 +153,23 @@ static int wrong_argument_count(const struct command *c, struct sw_error *err)
 
 int cli_parse(struct cli *cli, const struct command *c, int argc, char **argv, struct sw_error *err)
 {
-	bool only_args = false;
+	bool options_ended = false;
 
 	cli->command = c;
 	for (int i = 0; i < argc; i++) {
-		const char *a = argv[i];
+		const char *arg = argv[i];
 		int rc = 0;
 
-		if (!only_args && sw_streq(a, "--"))
-			only_args = true;
-		else if (!only_args && a[0] == '-' && a[1] == '-')
+		if (!options_ended && sw_streq(arg, "--"))
+			options_ended = true;
+		else if (!options_ended && arg[0] == '-' && arg[1] == '-')
 			rc = parse_long_option(cli, c, argc, argv, &i, err);
-		else if (!only_args && a[0] == '-' && a[1] != 0)
+		else if (!options_ended && arg[0] == '-' && arg[1] != 0)
 			rc = parse_short_options(cli, c, argc, argv, &i, err);
 		else {
-			cli->args = sw_strv_add(cli->args, a);
+			cli->args = sw_strv_add(cli->args, arg);
 			cli->n_args++;
-			only_args = only_args || (c != NULL && c->stop_at_arg);
+			options_ended = options_ended || (c != NULL && c->stop_at_arg);
 		}
 		if (rc != 0)
 			return rc;
@@ -191,19 +191,19 @@ const char *cli_nth(const struct cli *cli, const char *name, size_t i)
 
 const char *cli_get(const struct cli *cli, const char *name)
 {
-	const char *v = NULL;
+	const char *value = NULL;
 
 	for (size_t k = 0; k < cli->n_values; k++)
 		if (sw_streq(cli->values[k].name, name))
-			v = cli->values[k].value;
-	return v;
+			value = cli->values[k].value;
+	return value;
 }
 
 bool cli_flag(const struct cli *cli, const char *name)
 {
-	const char *v = cli_get(cli, name);
+	const char *value = cli_get(cli, name);
 
-	return v != NULL && !sw_streq(v, "false");
+	return value != NULL && !sw_streq(value, "false");
 }
 
 int cli_count_leading(int argc, char **argv)

@@ -10,11 +10,11 @@
 
 enum { MAX_PASSPHRASE = 4096 };
 
-void passphrase_free(char *p)
+void passphrase_free(char *passphrase)
 {
-	if (p != NULL)
-		explicit_bzero(p, strlen(p));
-	free(p);
+	if (passphrase != NULL)
+		explicit_bzero(passphrase, strlen(passphrase));
+	free(passphrase);
 }
 
 static int prompt_passphrase(bool confirm, char **ret, struct sw_error *err)
@@ -44,16 +44,17 @@ static int read_first_line(const char *path, char **ret, struct sw_error *err)
 int passphrase_read(struct cli *cli, bool confirm, char **ret, struct sw_error *err)
 {
 	const char *path = cli_get(cli, "passphrase-file");
-	char *p = NULL;
+	char *passphrase = NULL;
 	int rc;
 
 	if (path == NULL && !isatty(0))
 		return sw_fail(err, SW_EINVAL,
 			       "no terminal to ask for the passphrase on: use --passphrase-file");
-	rc = path != NULL ? read_first_line(path, &p, err) : prompt_passphrase(confirm, &p, err);
+	rc = path != NULL ? read_first_line(path, &passphrase, err)
+			  : prompt_passphrase(confirm, &passphrase, err);
 	if (rc != 0)
-		passphrase_free(p);
+		passphrase_free(passphrase);
 	else
-		*ret = p;
+		*ret = passphrase;
 	return rc;
 }

@@ -5,4 +5,4 @@
 
 /** Reads the first line of --passphrase-file, or prompts for the passphrase (twice with `confirm`). */
 int passphrase_read(struct cli *cli, bool confirm, char **ret, struct sw_error *err) SW_MUST_CHECK;
-void passphrase_free(char *p);
+void passphrase_free(char *passphrase);

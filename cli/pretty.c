@@ -21,7 +21,7 @@ enum form {
 	BASE64,
 };
 
-/* The labels are Docker's. A line without a value is left out. */
+/* The labels match Docker's. A line without a value is omitted. */
 struct line {
 	const char *label, *json;
 	enum form form;
@@ -129,94 +129,97 @@ static const struct line secret_or_config[] = {
 };
 
 /* Appends to the current line, with a space before each word. */
-static void print_words(const char *name, const json_t *v, struct sw_buf *out)
+static void print_words(const char *name, const json_t *value, struct sw_buf *out)
 {
 	const char *key;
 	json_t *member;
 
-	for (size_t i = 0; i < json_array_size(v); i++)
-		print_words(name, json_array_get(v, i), out);
-	json_object_foreach((json_t *)v, key, member)
+	for (size_t i = 0; i < json_array_size(value); i++)
+		print_words(name, json_array_get(value, i), out);
+	json_object_foreach((json_t *)value, key, member)
 	{
 		print_words(key, member, out);
 	}
-	if (json_is_array(v) || json_is_object(v))
+	if (json_is_array(value) || json_is_object(value))
 		return;
 	sw_buf_addf(out, " %s%s", name, *name != 0 ? "=" : "");
-	if (json_is_number(v))
-		sw_buf_addf(out, sw_streq(name, "Mode") ? "%#llo" : "%lld", json_integer_value(v));
+	if (json_is_number(value))
+		sw_buf_addf(out, sw_streq(name, "Mode") ? "%#llo" : "%lld",
+			    json_integer_value(value));
 	else
-		sw_buf_adds(out, json_string_value(v) ?: json_is_true(v) ? "Yes" : "No");
+		sw_buf_adds(out, json_string_value(value) ?: json_is_true(value) ? "Yes" : "No");
 }
 
 /* Prints each label, or each object of a list, on its own line. */
-static void print_entries(const json_t *v, struct sw_buf *out)
+static void print_entries(const json_t *value, struct sw_buf *out)
 {
 	const char *key;
 	json_t *member;
 
-	for (size_t i = 0; i < json_array_size(v); i++) {
+	for (size_t i = 0; i < json_array_size(value); i++) {
 		sw_buf_adds(out, "\n -");
-		print_words("", json_array_get(v, i), out);
+		print_words("", json_array_get(value, i), out);
 	}
-	json_object_foreach((json_t *)v, key, member)
+	json_object_foreach((json_t *)value, key, member)
 	{
 		sw_buf_adds(out, "\n -");
 		print_words(key, member, out);
 	}
 }
 
-static void print_value(enum form form, const json_t *v, struct sw_buf *out)
+static void print_value(enum form form, const json_t *value, struct sw_buf *out)
 {
 	char text[40];
 
 	if (form == DURATION) {
-		unit_duration_text(json_integer_value(v), text);
+		unit_duration_text(json_integer_value(value), text);
 		sw_buf_addf(out, " %s", text);
 	} else if (form == BYTES) {
-		sw_buf_addf(out, " %s", human_memory((uint64_t)json_integer_value(v), text));
-	} else if (form == CPUS || json_is_real(v)) {
-		sw_buf_addf(out, " %g", json_number_value(v) / (form == CPUS ? 1e9 : 1));
-	} else if (form == CAPITALIZED && json_string_length(v) > 0) {
-		sw_buf_addf(out, " %c%s", toupper(*json_string_value(v)), json_string_value(v) + 1);
+		sw_buf_addf(out, " %s", human_memory((uint64_t)json_integer_value(value), text));
+	} else if (form == CPUS || json_is_real(value)) {
+		sw_buf_addf(out, " %g", json_number_value(value) / (form == CPUS ? 1e9 : 1));
+	} else if (form == CAPITALIZED && json_string_length(value) > 0) {
+		sw_buf_addf(out, " %c%s", toupper(*json_string_value(value)),
+			    json_string_value(value) + 1);
 	} else if (form == CHOICE) {
-		sw_buf_addf(out, " %s", json_object_iter_key(json_object_iter((json_t *)v)));
+		sw_buf_addf(out, " %s", json_object_iter_key(json_object_iter((json_t *)value)));
 	} else {
-		print_words("", v, out);
+		print_words("", value, out);
 	}
 }
 
-static void print_line(const struct line *l, const json_t *v, struct sw_buf *out)
+static void print_line(const struct line *line, const json_t *value, struct sw_buf *out)
 {
-	sw_autofree char *label = sw_asprintf("%s:", l->label), *data = NULL;
+	sw_autofree char *label = sw_asprintf("%s:", line->label), *data = NULL;
 	size_t n = 0;
 
-	if (l->form == HEADING) {
+	if (line->form == HEADING) {
 		sw_buf_adds(out, label);
-	} else if (l->form == BASE64) {
-		data = sw_unbase64(json_string_value(v), &n);
+	} else if (line->form == BASE64) {
+		data = sw_unbase64(json_string_value(value), &n);
 		sw_buf_addf(out, "%s\n", label);
 		sw_buf_add(out, data, n);
-	} else if (l->form == PLAIN &&
-		   (json_is_object(v) || json_is_object(json_array_get(v, 0)))) {
+	} else if (line->form == PLAIN &&
+		   (json_is_object(value) || json_is_object(json_array_get(value, 0)))) {
 		sw_buf_adds(out, label);
-		print_entries(v, out);
+		print_entries(value, out);
 	} else {
 		sw_buf_addf(out, "%-*s", VALUE_COLUMN, label);
-		print_value(l->form, v, out);
+		print_value(line->form, value, out);
 	}
 	sw_buf_addc(out, '\n');
 }
 
 void pretty_print(const char *type, const json_t *object, struct sw_buf *out)
 {
-	for (const struct line *l = sw_streq(type, "service") ? service
-				    : sw_streq(type, "node")  ? node
-							      : secret_or_config;
-	     l->label != NULL; l++) {
-		const json_t *v = map_get(object, l->json);
+	for (const struct line *line = sw_streq(type, "service") ? service
+				       : sw_streq(type, "node")  ? node
+								 : secret_or_config;
+	     line->label != NULL; line++) {
+		const json_t *value = map_get(object, line->json);
 
-		if (json_is_number(v) || json_is_boolean(v) || map_is_set(object, l->json))
-			print_line(l, v, out);
+		if (json_is_number(value) || json_is_boolean(value) ||
+		    map_is_set(object, line->json))
+			print_line(line, value, out);
 	}
 }

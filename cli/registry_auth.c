@@ -33,14 +33,14 @@ static const char *config_key(const char *host)
 
 static const char *find_helper(const json_t *config, const char *host, const char *stored_auth)
 {
-	const char *h =
+	const char *helper =
 		json_string_value(json_object_get(json_object_get(config, "credHelpers"), host));
 
 	/* With a credential store, the file has an empty entry for each registry. */
-	if (h == NULL && sw_is_empty(stored_auth) &&
+	if (helper == NULL && sw_is_empty(stored_auth) &&
 	    json_object_get(json_object_get(config, "auths"), config_key(host)) != NULL)
-		h = json_string_value(json_object_get(config, "credsStore"));
-	return h;
+		helper = json_string_value(json_object_get(config, "credsStore"));
+	return helper;
 }
 
 static const char *find_stored_auth(const json_t *config, const char *host)
@@ -84,9 +84,9 @@ char *registry_auth(const char *image)
 
 static int load_config(const char *path, json_t **ret, struct sw_error *err)
 {
-	json_error_t e;
+	json_error_t parse_error;
 
-	*ret = sw_path_exists(path) ? json_load_file(path, 0, &e) : json_object();
+	*ret = sw_path_exists(path) ? json_load_file(path, 0, &parse_error) : json_object();
 	if (json_is_object(*ret))
 		return 0;
 	json_decref(*ret);

@@ -10,10 +10,10 @@
 
 int registry_share_host(struct cli *cli, const char *host, struct sw_error *err)
 {
-	Pb__RegistrySetRequest q = PB__REGISTRY_SET_REQUEST__INIT;
+	Pb__RegistrySetRequest req = PB__REGISTRY_SET_REQUEST__INIT;
 	Pb__RegistrySpec spec = PB__REGISTRY_SPEC__INIT;
 	sw_autofree char *auth = registry_auth_of(host);
-	Pb__IdReply *r = NULL;
+	Pb__IdReply *reply = NULL;
 	struct client *c;
 	int rc;
 
@@ -24,9 +24,9 @@ int registry_share_host(struct cli *cli, const char *host, struct sw_error *err)
 		return rc;
 	spec.name = (char *)host;
 	spec.auth = auth;
-	q.spec = &spec;
-	rc = client_call(c, METHOD_RegistrySet, &q.base, &r, err);
-	msg_free(r != NULL ? &r->base : NULL);
+	req.spec = &spec;
+	rc = client_call(c, METHOD_RegistrySet, &req.base, &reply, err);
+	msg_free(reply != NULL ? &reply->base : NULL);
 	explicit_bzero(auth, strlen(auth));
 	return rc;
 }

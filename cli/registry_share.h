@@ -3,7 +3,8 @@
 
 #include "cli/command.h"
 
-/** These send the credentials for the host, or for the registries of these images. */
+/** Sends the user's credentials for one registry, if there are any. */
 int registry_share_host(struct cli *cli, const char *host, struct sw_error *err) SW_MUST_CHECK;
+/** Like registry_share_host, for the registry of each image. */
 int registry_share(struct cli *cli, char *const *images, size_t n,
 		   struct sw_error *err) SW_MUST_CHECK;

@@ -25,7 +25,7 @@ int resolve_when(const char *word, enum resolve_when *ret, struct sw_error *err)
 				 "--resolve-image %s: expected always, changed or never", word);
 }
 
-/* The pinned reference that the service already has for the same tag, or NULL. */
+/* Returns the pinned reference that the service already has for the same tag, or NULL. */
 static const char *recorded_image(const struct objects *old, const Pb__ServiceSpec *spec)
 {
 	for (size_t i = 0; i < old->n; i++) {
@@ -60,15 +60,15 @@ static void warn_unresolved(const char *image, const char *recorded,
 			 image, resolved->error);
 }
 
-/* Asks once for each name, however many services use it. */
+/* Each name is looked up once, no matter how many services use it. */
 static int request_digests(struct cli *cli, const struct sw_strmap *names,
 			   Pb__ImageResolveReply **ret, struct sw_error *err)
 {
-	Pb__ImageResolveRequest *q = sw_new(Pb__ImageResolveRequest);
+	Pb__ImageResolveRequest *req = sw_new(Pb__ImageResolveRequest);
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
-	pb__image_resolve_request__init(q);
+	pb__image_resolve_request__init(req);
 	for (size_t i = 0; i < names->n; i++) {
 		Pb__ImageToResolve *image = sw_new(Pb__ImageToResolve);
 		sw_autofree char *auth = registry_auth(names->entries[i].key);
@@ -76,11 +76,11 @@ static int request_digests(struct cli *cli, const struct sw_strmap *names,
 		pb__image_to_resolve__init(image);
 		msg_set_str(&image->name, names->entries[i].key);
 		msg_set_str(&image->auth, auth != NULL ? auth : "");
-		msg_add(&q->images, &q->n_images, image);
+		msg_add(&req->images, &req->n_images, image);
 	}
 	if (rc == 0)
-		rc = client_call(c, METHOD_ImageResolve, &q->base, ret, err);
-	msg_free(&q->base);
+		rc = client_call(c, METHOD_ImageResolve, &req->base, ret, err);
+	msg_free(&req->base);
 	if (rc == 0 && (*ret)->n_images != names->n)
 		rc = sw_fail(err, SW_ECORRUPT, "the manager resolved %zu of %zu images",
 			     (*ret)->n_images, names->n);
@@ -119,7 +119,7 @@ int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
 		   const struct objects *old, enum resolve_when when, struct sw_error *err)
 {
 	struct sw_strmap names = {0};
-	Pb__ImageResolveReply *r = NULL;
+	Pb__ImageResolveReply *reply = NULL;
 	int rc = 0;
 
 	for (size_t i = 0; i < n; i++) {
@@ -132,16 +132,16 @@ int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
 			msg_set_str(image, recorded);
 	}
 	if (names.n > 0)
-		rc = request_digests(cli, &names, &r, err);
-	for (size_t k = 0; rc == 0 && r != NULL && k < names.n; k++)
+		rc = request_digests(cli, &names, &reply, err);
+	for (size_t k = 0; rc == 0 && reply != NULL && k < names.n; k++)
 		for (size_t i = 0; i < n; i++) {
 			char **image = &specs[i]->task->container->image;
 
 			if (sw_streq(*image, names.entries[k].key))
-				pin_image(image, r->images[k], recorded_image(old, specs[i]));
+				pin_image(image, reply->images[k], recorded_image(old, specs[i]));
 		}
-	if (r != NULL)
-		msg_free(&r->base);
+	if (reply != NULL)
+		msg_free(&reply->base);
 	sw_strmap_fini(&names, NULL);
 	return rc;
 }

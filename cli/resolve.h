@@ -18,9 +18,9 @@ enum resolve_when {
 int resolve_when(const char *word, enum resolve_when *ret, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Pins the images of services that have no digest. If the service of the same name in `old` has recorded a
- * digest for the tag, it keeps that digest when the content is unchanged, no lookup is made, or the lookup gets
- * no answer. An image that can't be resolved causes a warning and is pulled by its tag.
+ * Pins each image that has no digest. If `old` has a service with the same name and tag, that service's digest is
+ * kept unless a lookup finds different content. An image that can't be resolved causes a warning and is pulled by
+ * its tag.
  */
 int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
 		   const struct objects *old, enum resolve_when when,

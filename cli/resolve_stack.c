@@ -1,4 +1,4 @@
-/* Prepares a loaded stack for a deploy: pins its images, and warns about what the nodes may lack. */
+/* Prepares a loaded stack for a deploy: pins its images, and warns about folders and images that the nodes may lack. */
 #include "cli/resolve.h"
 
 #include "base/mem.h"
@@ -6,17 +6,17 @@
 #include "cli/output.h"
 #include "proto/msg.h"
 
-/* Compose creates the folder of a bind mount on its own host. Here, that may be any node. */
+/* With Compose, a bind mount refers to a folder on the local host. In a cluster, the task may run on any node. */
 static int warn_about_local_folders(struct cli *cli, const struct compose_result *loaded,
 				    struct sw_error *err)
 {
 	sw_auto(objects) struct objects nodes = {0};
 	int rc = loaded->local_folders ? cmd_list(cli, PB__KIND__KIND_NODE, &nodes, err) : 0;
 
-	for (char **f = loaded->local_folders; nodes.n > 1 && *f != NULL; f++)
+	for (char **folder = loaded->local_folders; nodes.n > 1 && *folder != NULL; folder++)
 		cli_warn("%s: this is a different folder on each node; "
 			 "use configs to distribute files",
-			 *f);
+			 *folder);
 	return rc;
 }
 
@@ -24,14 +24,14 @@ int resolve_stack(struct cli *cli, const struct compose_result *loaded, enum res
 		  struct sw_error *err)
 {
 	sw_auto(objects) struct objects old = {0};
-	sw_automsg Pb__Stack *s = NULL;
+	sw_automsg Pb__Stack *stack = NULL;
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
 	if (rc == 0)
-		rc = client_get(c, PB__KIND__KIND_STACK, loaded->spec->name, &s, err);
+		rc = client_get(c, PB__KIND__KIND_STACK, loaded->spec->name, &stack, err);
 	if (rc == 0)
-		rc = cmd_list_of(cli, PB__KIND__KIND_SERVICE, s->id, 0, 0, &old, err);
+		rc = cmd_list_of(cli, PB__KIND__KIND_SERVICE, stack->id, 0, 0, &old, err);
 	else if (rc == SW_ENOTFOUND)
 		rc = 0;
 	if (rc == 0)

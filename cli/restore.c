@@ -15,26 +15,27 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-enum { MANAGERS_MAX = 16, ANSWER_MS = 2000 };
+enum { MANAGERS_MAX = 16, CONNECT_TIMEOUT_MS = 2000 };
 
 /* Returns a socket that is connecting, or -1. */
 static int start_connect(const char *address)
 {
 	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV};
 	const char *colon = strrchr(address, ':');
-	struct addrinfo *to = NULL;
+	struct addrinfo *target = NULL;
 	sw_autofree char *host = NULL;
 	int fd = -1;
 
 	if (colon == NULL)
 		return -1;
 	host = sw_strndup(address, (size_t)(colon - address));
-	if (getaddrinfo(host, colon + 1, &hints, &to) != 0)
+	if (getaddrinfo(host, colon + 1, &hints, &target) != 0)
 		return -1;
-	fd = socket(to->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	fd = socket(target->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	if (fd >= 0)
-		(void)connect(fd, to->ai_addr, to->ai_addrlen); /* poll reports the result */
-	freeaddrinfo(to);
+		(void)connect(fd, target->ai_addr,
+			      target->ai_addrlen); /* poll reports the result */
+	freeaddrinfo(target);
 	return fd;
 }
 
@@ -42,20 +43,20 @@ static int start_connect(const char *address)
 static int first_reachable(char *const *managers, size_t n)
 {
 	struct pollfd fds[MANAGERS_MAX];
-	int found = -1, open = 0;
+	int found = -1, n_pending = 0;
 
 	for (size_t i = 0; i < n; i++) {
 		fds[i] = (struct pollfd){.fd = start_connect(managers[i]), .events = POLLOUT};
-		open += fds[i].fd >= 0;
+		n_pending += fds[i].fd >= 0;
 	}
-	while (open > 0 && found < 0 && poll(fds, n, ANSWER_MS) > 0) {
+	while (n_pending > 0 && found < 0 && poll(fds, n, CONNECT_TIMEOUT_MS) > 0) {
 		for (size_t i = 0; i < n; i++) {
 			if (fds[i].fd < 0 || fds[i].revents == 0)
 				continue;
 			if ((fds[i].revents & (POLLERR | POLLHUP)) == 0)
 				found = (int)i;
 			sw_close_p(&fds[i].fd);
-			open--;
+			n_pending--;
 		}
 	}
 	for (size_t i = 0; i < n; i++)
@@ -66,22 +67,24 @@ static int first_reachable(char *const *managers, size_t n)
 /* Fails if the original cluster is still running, because the two clusters would compete for the same nodes. */
 static int check_managers(const ProtobufCBinaryData *head, struct sw_error *err)
 {
-	sw_automsg Pb__ManagerBootstrap *h =
+	sw_automsg Pb__ManagerBootstrap *bootstrap =
 		msg_unpack(&pb__manager_bootstrap__descriptor, head->data, head->len);
-	size_t n = h == NULL ? 0 : h->n_managers < MANAGERS_MAX ? h->n_managers : MANAGERS_MAX;
-	int alive = h == NULL ? -1 : first_reachable(h->managers, n);
+	size_t n = bootstrap == NULL                      ? 0
+		   : bootstrap->n_managers < MANAGERS_MAX ? bootstrap->n_managers
+							  : MANAGERS_MAX;
+	int alive = bootstrap == NULL ? -1 : first_reachable(bootstrap->managers, n);
 
-	if (h != NULL)
-		explicit_bzero(h->ca_key.data, h->ca_key.len);
+	if (bootstrap != NULL)
+		explicit_bzero(bootstrap->ca_key.data, bootstrap->ca_key.len);
 	if (alive < 0)
 		return 0;
 	return sw_fail(err, SW_EPRECOND,
 		       "%s, a manager of this cluster, answers: join that cluster, or run swarmctl "
 		       "cluster recover there. Use --force if another program answers",
-		       h->managers[alive]);
+		       bootstrap->managers[alive]);
 }
 
-/* The path at which the agent looks for the state. */
+/* The path from which the agent reads the restored state. */
 static char *state_file(const struct cli *cli)
 {
 	return sw_asprintf("%s/restore", cli->where.run_dir);
@@ -100,7 +103,7 @@ int restore_prepare(struct cli *cli, const char *path, ProtobufCBinaryData *ret_
 	sw_autofree char *summary = NULL;
 	sw_autofree char *file = NULL;
 	char *passphrase = NULL;
-	struct backup b;
+	struct backup backup;
 	int rc;
 
 	if (cli_is_remote(cli))
@@ -110,18 +113,19 @@ int restore_prepare(struct cli *cli, const char *path, ProtobufCBinaryData *ret_
 	file = state_file(cli);
 	rc = passphrase_read(cli, false, &passphrase, err);
 	if (rc == 0)
-		rc = backup_read(path, passphrase, &b, err);
+		rc = backup_read(path, passphrase, &backup, err);
 	passphrase_free(passphrase);
 	if (rc != 0)
 		return rc;
-	rc = cli_flag(cli, "force") ? 0 : check_managers(&b.head, err);
+	rc = cli_flag(cli, "force") ? 0 : check_managers(&backup.head, err);
 	if (rc == 0)
-		rc = sw_write_file_fast(file, b.state.data, b.state.len, 0600, err);
+		rc = sw_write_file_fast(file, backup.state.data, backup.state.len, 0600, err);
 	if (rc == 0) {
-		*ret_head = (ProtobufCBinaryData){b.head.len, sw_memdup(b.head.data, b.head.len)};
-		summary = backup_describe(&b);
+		*ret_head = (ProtobufCBinaryData){backup.head.len,
+						  sw_memdup(backup.head.data, backup.head.len)};
+		summary = backup_describe(&backup);
 		printf("%s\n\n", summary);
 	}
-	backup_fini(&b);
+	backup_fini(&backup);
 	return rc;
 }

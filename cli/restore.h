@@ -1,4 +1,4 @@
-/** `init --from-backup`: what this host's agent needs to restore a cluster. */
+/** `init --from-backup`: prepares a backup so that this host's agent can restore the cluster from it. */
 #pragma once
 
 #include "cli/command.h"
@@ -6,8 +6,8 @@
 #include <protobuf-c/protobuf-c.h>
 
 /**
- * Opens the backup, puts its state where the agent looks for it, and returns the head for InitRequest.restore, which
- * the caller frees. Refuses while a manager of that cluster answers, unless --force is given.
+ * Decrypts the backup, writes its state to a file for the agent, and returns its header for InitRequest.restore.
+ * The caller frees the header. Fails if a manager of that cluster is still reachable, unless --force is given.
  */
 int restore_prepare(struct cli *cli, const char *path, ProtobufCBinaryData *ret_head,
 		    struct sw_error *err) SW_MUST_CHECK;

@@ -15,19 +15,19 @@ static int check_health_flags(const struct cli *cli, struct sw_error *err)
 }
 
 /* The path of a secret, config or mount, or NULL. The caller frees. */
-static char *target_path(const char *flag, const char *v)
+static char *target_path(const char *flag, const char *value)
 {
 	bool config = sw_streq(flag, "config") || sw_streq(flag, "config-add");
 	bool secret = sw_streq(flag, "secret") || sw_streq(flag, "secret-add");
 	bool mount = sw_streq(flag, "mount") || sw_streq(flag, "mount-add");
 	char *target = NULL;
-	Pb__FileRef *r;
+	Pb__FileRef *ref;
 	Pb__Mount *m;
 
-	if ((config || secret) && spec_file_ref(v, &r, NULL) == 0) {
-		target = sw_asprintf("%s%s", config && *r->target != '/' ? "/" : "", r->target);
-		msg_free(&r->base);
-	} else if (mount && spec_mount(v, &m, NULL) == 0) {
+	if ((config || secret) && spec_file_ref(value, &ref, NULL) == 0) {
+		target = sw_asprintf("%s%s", config && *ref->target != '/' ? "/" : "", ref->target);
+		msg_free(&ref->base);
+	} else if (mount && spec_mount(value, &m, NULL) == 0) {
 		target = sw_strdup(m->target);
 		msg_free(&m->base);
 	}
@@ -35,26 +35,26 @@ static char *target_path(const char *flag, const char *v)
 }
 
 /*
- * An option may replace an item of the service, but two options for the same path on a command line
- * are a mistake.
+ * An option may replace one of the service's existing mounts or files, but giving the same target twice on one
+ * command line is a mistake.
  */
 static int check_targets(const struct cli *cli, struct sw_error *err)
 {
 	for (size_t i = 0; i < cli->n_values; i++) {
-		const struct cli_value *v = &cli->values[i];
-		sw_autofree char *target = target_path(v->name, v->value);
+		const struct cli_value *option = &cli->values[i];
+		sw_autofree char *target = target_path(option->name, option->value);
 
 		for (size_t k = 0; target != NULL && k < i; k++) {
 			sw_autofree char *other =
-				sw_streq(cli->values[k].name, v->name)
-					? target_path(v->name, cli->values[k].value)
+				sw_streq(cli->values[k].name, option->name)
+					? target_path(option->name, cli->values[k].value)
 					: NULL;
 
 			if (other != NULL && sw_streq(other, target))
 				return sw_fail(
 					err, SW_EINVAL,
 					"--%s: \"%s\" has the same target as another one: %s",
-					v->name, v->value, target);
+					option->name, option->value, target);
 		}
 	}
 	return 0;
@@ -63,7 +63,7 @@ static int check_targets(const struct cli *cli, struct sw_error *err)
 #define MODE(name) (1u << PB__SERVICE_MODE__##name)
 
 /*
- * Flags that have no effect in some modes. Each row gives their prefix, the modes and the reason.
+ * Flags that have no effect in some modes. Each row has a flag prefix, those modes, and the reason.
  */
 static const struct {
 	const char *prefix;

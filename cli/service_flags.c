@@ -18,20 +18,20 @@ Pb__ServiceSpec *service_flags_spec(void)
 	return s;
 }
 
-int flag_expected(const char *what, const char *v, struct sw_error *err)
+int flag_expected(const char *what, const char *value, struct sw_error *err)
 {
-	return sw_fail(err, SW_EINVAL, "expected %s, not \"%s\"", what, v);
+	return sw_fail(err, SW_EINVAL, "expected %s, not \"%s\"", what, value);
 }
 
-void flag_clear_texts(char **v, size_t *n)
+void flag_clear_texts(char **texts, size_t *n)
 {
 	while (*n > 0)
-		free(v[--*n]);
+		free(texts[--*n]);
 }
 
 struct flag {
 	const char *name;
-	int (*set_value)(Pb__ServiceSpec *s, const char *v, struct sw_error *err);
+	int (*set_value)(Pb__ServiceSpec *s, const char *value, struct sw_error *err);
 	void (*set_switch)(Pb__ServiceSpec *s, bool on);
 };
 
@@ -78,58 +78,60 @@ static int read_env_files(const struct cli *cli, Pb__ServiceSpec *spec, struct s
 	return rc != 0 ? sw_wrap(err, "--env-file") : 0;
 }
 
-/* A capability that is both added and dropped is added. */
-static bool is_overridden(const struct cli *cli, const struct cli_value *v)
+/* If a capability is both added and dropped, --cap-add wins. */
+static bool is_overridden(const struct cli *cli, const struct cli_value *option)
 {
 	const char *added;
 
 	for (size_t i = 0;
-	     sw_streq(v->name, "cap-drop") && (added = cli_nth(cli, "cap-add", i)) != NULL; i++)
-		if (flag_same_cap(added, v->value) && !flag_same_cap(added, "RESET"))
+	     sw_streq(option->name, "cap-drop") && (added = cli_nth(cli, "cap-add", i)) != NULL;
+	     i++)
+		if (flag_same_cap(added, option->value) && !flag_same_cap(added, "RESET"))
 			return true;
 	return false;
 }
 
-static int apply_one(Pb__ServiceSpec *spec, const struct flag *f, const struct cli_value *v,
-		     struct sw_error *err)
+static int apply_option(Pb__ServiceSpec *spec, const struct flag *f, const struct cli_value *option,
+			struct sw_error *err)
 {
 	int rc;
 
 	if (f->set_switch != NULL) {
-		f->set_switch(spec, v->value == NULL || !sw_streq(v->value, "false"));
+		f->set_switch(spec, option->value == NULL || !sw_streq(option->value, "false"));
 		return 0;
 	}
-	rc = f->set_value(spec, v->value, err);
-	if (rc == SW_ENOTFOUND && sw_ends_with(v->name, "-rm")) {
-		cli_warn("--%s: %s", v->name, err->msg);
+	rc = f->set_value(spec, option->value, err);
+	if (rc == SW_ENOTFOUND && sw_ends_with(option->name, "-rm")) {
+		cli_warn("--%s: %s", option->name, err->msg);
 		return 0;
 	}
-	return rc != 0 ? sw_wrap(err, "--%s", v->name) : 0;
+	return rc != 0 ? sw_wrap(err, "--%s", option->name) : 0;
 }
 
 /* Removals come first: `--env-rm A --env-add A=1` sets A, whichever option is given first. */
-static int apply_all(const struct cli *cli, Pb__ServiceSpec *spec, bool adding,
-		     struct sw_error *err)
+static int apply_options(const struct cli *cli, Pb__ServiceSpec *spec, bool adding,
+			 struct sw_error *err)
 {
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < cli->n_values; i++) {
-		const struct cli_value *v = &cli->values[i];
-		const struct flag *f = find_flag(v->name);
+		const struct cli_value *option = &cli->values[i];
+		const struct flag *f = find_flag(option->name);
 
-		if (f != NULL && sw_ends_with(v->name, "-rm") != adding && !is_overridden(cli, v))
-			rc = apply_one(spec, f, v, err);
+		if (f != NULL && sw_ends_with(option->name, "-rm") != adding &&
+		    !is_overridden(cli, option))
+			rc = apply_option(spec, f, option, err);
 	}
 	return rc;
 }
 
-/* Options belong to a driver: naming a driver, even the same one, clears them. */
+/* Log options belong to a driver, so --log-driver clears them, even if it names the same driver. */
 static void reset_log_options(const struct cli *cli, Pb__ServiceSpec *spec)
 {
-	Pb__LogDriver *l = spec->task->log;
+	Pb__LogDriver *log = spec->task->log;
 
-	while (cli_get(cli, "log-driver") != NULL && l != NULL && l->n_options > 0)
-		msg_free(&l->options[--l->n_options]->base);
+	while (cli_get(cli, "log-driver") != NULL && log != NULL && log->n_options > 0)
+		msg_free(&log->options[--log->n_options]->base);
 }
 
 static bool is_empty(const ProtobufCMessage *m)
@@ -137,8 +139,8 @@ static bool is_empty(const ProtobufCMessage *m)
 	return m != NULL && protobuf_c_message_get_packed_size(m) == 0;
 }
 
-/* Removes empty parts: they would count as a change to the spec, and cause all tasks to be replaced. */
-static void drop_empty(Pb__ServiceSpec *spec)
+/* Removes empty submessages, which would count as a change to the spec and cause all tasks to be replaced. */
+static void drop_empty_parts(Pb__ServiceSpec *spec)
 {
 	Pb__TaskSpec *t = spec->task;
 	void *parts[] = {&t->placement, &t->limits, &t->reservations, &t->log,
@@ -159,15 +161,15 @@ int service_flags_apply(const struct cli *cli, Pb__ServiceSpec *spec, struct sw_
 	int rc = service_flags_check(cli, spec, err);
 
 	if (rc == 0)
-		rc = apply_all(cli, spec, false, err);
+		rc = apply_options(cli, spec, false, err);
 	if (rc == 0)
 		rc = read_env_files(cli, spec, err);
 	if (rc != 0)
 		return rc;
 	reset_log_options(cli, spec);
-	rc = apply_all(cli, spec, true, err);
+	rc = apply_options(cli, spec, true, err);
 	if (rc == 0)
-		drop_empty(spec);
+		drop_empty_parts(spec);
 	return rc;
 }
 

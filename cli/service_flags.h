@@ -8,7 +8,7 @@
 
 #include "cli/command.h"
 
-/* Options of tasks, including one-off tasks. */
+/* Options that apply to any task, including one-off tasks. */
 #define SERVICE_TASK_VALUES(X)                                                                  \
 	X("entrypoint", "COMMAND", entrypoint, "Overwrite the default ENTRYPOINT of the image") \
 	X("health-cmd", "COMMAND", health_cmd, "Command to run to check health")                \
@@ -34,7 +34,7 @@
 	  "Time to wait before force killing a container (default 10s)")                        \
 	X("stop-signal", "SIGNAL", stop_signal, "Signal to stop the container")
 
-/* Options of services: how many tasks, when, and how they are updated. */
+/* Options that apply only to services: scale, schedule, restarts and updates. */
 #define SERVICE_ONLY_VALUES(X)                                                                   \
 	X("endpoint-mode", "MODE", endpoint_mode, "Endpoint mode: vip (default) or dnsrr")       \
 	X("max-concurrent", "N", max_concurrent,                                                 \

@@ -44,46 +44,47 @@ bool flag_same_cap(const char *existing, const char *given)
 	return strcasecmp(existing, given) == 0;
 }
 
-static int remove_text(char **v, size_t *n, const char *given, same_fn same, struct sw_error *err)
+static int remove_text(char **list, size_t *n, const char *given, same_fn same,
+		       struct sw_error *err)
 {
 	size_t kept = 0, n_before = *n;
 
 	for (size_t i = 0; i < n_before; i++) {
-		if (same(v[i], given))
-			free(v[i]);
+		if (same(list[i], given))
+			free(list[i]);
 		else
-			v[kept++] = v[i];
+			list[kept++] = list[i];
 	}
 	*n = kept;
 	return kept < n_before ? 0 : sw_fail(err, SW_ENOTFOUND, "the service has no \"%s\"", given);
 }
 
-static void add_text(char ***v, size_t *n, const char *given, same_fn same)
+static void add_text(char ***list, size_t *n, const char *given, same_fn same)
 {
 	for (size_t i = 0; i < *n; i++) {
-		if (same((*v)[i], given)) {
-			msg_set_str(&(*v)[i], given);
+		if (same((*list)[i], given)) {
+			msg_set_str(&(*list)[i], given);
 			return;
 		}
 	}
-	msg_add_str(v, n, given);
+	msg_add_str(list, n, given);
 }
 
-#define ADD(name) int flag_add_##name(Pb__ServiceSpec *s, const char *v, struct sw_error *err)
-#define RM(name)  int flag_rm_##name(Pb__ServiceSpec *s, const char *v, struct sw_error *err)
+#define ADD(name) int flag_add_##name(Pb__ServiceSpec *s, const char *value, struct sw_error *err)
+#define RM(name)  int flag_rm_##name(Pb__ServiceSpec *s, const char *value, struct sw_error *err)
 
-#define REMOVE_TEXT(name, part, field, same)                                           \
-	RM(name)                                                                       \
-	{                                                                              \
-		return remove_text(s->part->field, &s->part->n_##field, v, same, err); \
+#define REMOVE_TEXT(name, part, field, same)                                               \
+	RM(name)                                                                           \
+	{                                                                                  \
+		return remove_text(s->part->field, &s->part->n_##field, value, same, err); \
 	}
-#define TEXTS(name, part, field, same)                                   \
-	ADD(name)                                                        \
-	{                                                                \
-		(void)err;                                               \
-		add_text(&s->part->field, &s->part->n_##field, v, same); \
-		return 0;                                                \
-	}                                                                \
+#define TEXTS(name, part, field, same)                                       \
+	ADD(name)                                                            \
+	{                                                                    \
+		(void)err;                                                   \
+		add_text(&s->part->field, &s->part->n_##field, value, same); \
+		return 0;                                                    \
+	}                                                                    \
 	REMOVE_TEXT(name, part, field, same)
 
 REMOVE_TEXT(dns, task->container, dns, same_text)
@@ -102,16 +103,16 @@ static bool is_address(const char *s)
 
 ADD(dns)
 {
-	if (!is_address(v))
-		return flag_expected("an address", v, err);
-	add_text(&s->task->container->dns, &s->task->container->n_dns, v, same_text);
+	if (!is_address(value))
+		return flag_expected("an address", value, err);
+	add_text(&s->task->container->dns, &s->task->container->n_dns, value, same_text);
 	return 0;
 }
 
 ADD(env)
 {
 	sw_autofree char *line = NULL;
-	int rc = env_flag(v, &line, err);
+	int rc = env_flag(value, &line, err);
 
 	if (rc == 0)
 		add_text(&s->task->container->env, &s->task->container->n_env, line, same_name);
@@ -121,38 +122,38 @@ ADD(env)
 /* Accepts NAME:ADDRESS or NAME=ADDRESS. An IPv6 address may be in brackets. */
 ADD(host)
 {
-	size_t n = strcspn(v, ":="), k;
-	sw_autofree char *address = sw_strdup(v[n] != 0 ? v + n + 1 : "");
+	size_t n = strcspn(value, ":="), len;
+	sw_autofree char *address = sw_strdup(value[n] != 0 ? value + n + 1 : "");
 	sw_autofree char *line = NULL;
 
-	k = strlen(address);
-	if (k > 2 && address[0] == '[' && address[k - 1] == ']') {
-		memmove(address, address + 1, k - 2);
-		address[k - 2] = 0;
+	len = strlen(address);
+	if (len > 2 && address[0] == '[' && address[len - 1] == ']') {
+		memmove(address, address + 1, len - 2);
+		address[len - 2] = 0;
 	}
 	if (n == 0 || (!is_address(address) && !sw_streq(address, "host-gateway")))
-		return flag_expected("NAME:ADDRESS", v, err);
-	line = sw_asprintf("%.*s:%s", (int)n, v, address);
+		return flag_expected("NAME:ADDRESS", value, err);
+	line = sw_asprintf("%.*s:%s", (int)n, value, address);
 	add_text(&s->task->container->extra_hosts, &s->task->container->n_extra_hosts, line,
 		 same_text);
 	return 0;
 }
 
 /*
- * A capability that is in the opposite list is removed from that list, and so returns to the node's
- * default. RESET empties a list; there is no other way to clear it.
+ * If the capability is in the opposite list, it is only removed from there, which restores the node's default. The
+ * special name RESET is the only way to clear a list.
  */
-static int add_cap(char ***list, size_t *n, char **other, size_t *n_other, const char *v)
+static int add_cap(char ***list, size_t *n, char **other, size_t *n_other, const char *value)
 {
 	struct sw_error ignored;
 
 	for (size_t i = 0; i < *n; i++)
-		if (flag_same_cap((*list)[i], v))
+		if (flag_same_cap((*list)[i], value))
 			return 0;
-	if (flag_same_cap(v, "RESET"))
+	if (flag_same_cap(value, "RESET"))
 		flag_clear_texts(*list, n);
-	else if (remove_text(other, n_other, v, flag_same_cap, &ignored) != 0)
-		add_text(list, n, v, flag_same_cap);
+	else if (remove_text(other, n_other, value, flag_same_cap, &ignored) != 0)
+		add_text(list, n, value, flag_same_cap);
 	return 0;
 }
 
@@ -161,7 +162,7 @@ ADD(cap_add)
 	Pb__ContainerSpec *c = s->task->container;
 
 	(void)err;
-	return add_cap(&c->cap_add, &c->n_cap_add, c->cap_drop, &c->n_cap_drop, v);
+	return add_cap(&c->cap_add, &c->n_cap_add, c->cap_drop, &c->n_cap_drop, value);
 }
 
 ADD(cap_drop)
@@ -169,7 +170,7 @@ ADD(cap_drop)
 	Pb__ContainerSpec *c = s->task->container;
 
 	(void)err;
-	return add_cap(&c->cap_drop, &c->n_cap_drop, c->cap_add, &c->n_cap_add, v);
+	return add_cap(&c->cap_drop, &c->n_cap_drop, c->cap_add, &c->n_cap_add, value);
 }
 
 /* Spaces in constraints are ignored. */
@@ -191,7 +192,7 @@ ADD(constraint)
 {
 	(void)err;
 	ENSURE(s->task->placement, Pb__Placement, placement);
-	add_text(&s->task->placement->constraints, &s->task->placement->n_constraints, v,
+	add_text(&s->task->placement->constraints, &s->task->placement->n_constraints, value,
 		 same_constraint);
 	return 0;
 }
@@ -199,20 +200,20 @@ ADD(constraint)
 RM(constraint)
 {
 	ENSURE(s->task->placement, Pb__Placement, placement);
-	return remove_text(s->task->placement->constraints, &s->task->placement->n_constraints, v,
-			   same_constraint, err);
+	return remove_text(s->task->placement->constraints, &s->task->placement->n_constraints,
+			   value, same_constraint, err);
 }
 
-static int parse_preference(const char *v, const char **ret, struct sw_error *err)
+static int parse_preference(const char *value, const char **ret, struct sw_error *err)
 {
-	*ret = sw_after(v, "spread=");
-	return *ret != NULL && **ret != 0 ? 0 : flag_expected("spread=KEY", v, err);
+	*ret = sw_after(value, "spread=");
+	return *ret != NULL && **ret != 0 ? 0 : flag_expected("spread=KEY", value, err);
 }
 
 ADD(preference)
 {
 	const char *key;
-	int rc = parse_preference(v, &key, err);
+	int rc = parse_preference(value, &key, err);
 
 	ENSURE(s->task->placement, Pb__Placement, placement);
 	if (rc == 0)
@@ -223,7 +224,7 @@ ADD(preference)
 RM(preference)
 {
 	const char *key;
-	int rc = parse_preference(v, &key, err);
+	int rc = parse_preference(value, &key, err);
 
 	ENSURE(s->task->placement, Pb__Placement, placement);
 	return rc != 0 ? rc
@@ -233,65 +234,65 @@ RM(preference)
 
 /* ---- lists of pairs ---- */
 
-static int add_pair(Pb__KeyValue ***kv, size_t *n, const char *v, struct sw_error *err)
+static int add_pair(Pb__KeyValue ***kv, size_t *n, const char *value, struct sw_error *err)
 {
-	size_t k = strcspn(v, "=");
-	sw_autofree char *key = sw_strndup(v, k);
+	size_t key_len = strcspn(value, "=");
+	sw_autofree char *key = sw_strndup(value, key_len);
 
-	if (k == 0)
-		return flag_expected("KEY=VALUE", v, err);
-	msg_kv_set(kv, n, key, v[k] == '=' ? v + k + 1 : "");
+	if (key_len == 0)
+		return flag_expected("KEY=VALUE", value, err);
+	msg_kv_set(kv, n, key, value[key_len] == '=' ? value + key_len + 1 : "");
 	return 0;
 }
 
 /* Removes the elements that `matches` selects from a repeated field. */
 static int remove_if(void *vec, size_t *n,
-		     bool (*matches)(const ProtobufCMessage *m, const char *v), const char *v,
-		     struct sw_error *err)
+		     bool (*matches)(const ProtobufCMessage *m, const char *value),
+		     const char *value, struct sw_error *err)
 {
-	ProtobufCMessage **m = vec;
+	ProtobufCMessage **items = vec;
 	size_t kept = 0, n_before = *n;
 
 	for (size_t i = 0; i < n_before; i++) {
-		if (matches(m[i], v))
-			msg_free(m[i]);
+		if (matches(items[i], value))
+			msg_free(items[i]);
 		else
-			m[kept++] = m[i];
+			items[kept++] = items[i];
 	}
 	*n = kept;
-	return kept < n_before ? 0 : sw_fail(err, SW_ENOTFOUND, "the service has no \"%s\"", v);
+	return kept < n_before ? 0 : sw_fail(err, SW_ENOTFOUND, "the service has no \"%s\"", value);
 }
 
 /* Replaces the item that `matches` selects, or appends one. Repeating an item changes nothing. */
 static void upsert_item(void *vec, size_t *n,
-			bool (*matches)(const ProtobufCMessage *m, const char *v), const char *v,
-			void *given)
+			bool (*matches)(const ProtobufCMessage *m, const char *value),
+			const char *value, void *given)
 {
-	ProtobufCMessage **m = *(ProtobufCMessage ***)vec;
+	ProtobufCMessage **items = *(ProtobufCMessage ***)vec;
 
 	for (size_t i = 0; i < *n; i++) {
-		if (!matches(m[i], v))
+		if (!matches(items[i], value))
 			continue;
-		msg_free(m[i]);
-		m[i] = given;
+		msg_free(items[i]);
+		items[i] = given;
 		return;
 	}
 	msg_add(vec, n, given);
 }
 
-static bool pair_matches(const ProtobufCMessage *m, const char *v)
+static bool pair_matches(const ProtobufCMessage *m, const char *value)
 {
-	return sw_streq(((const Pb__KeyValue *)m)->key, v);
+	return sw_streq(((const Pb__KeyValue *)m)->key, value);
 }
 
-#define PAIRS(name, field, n_field)                                            \
-	ADD(name)                                                              \
-	{                                                                      \
-		return add_pair(&s->field, &s->n_field, v, err);               \
-	}                                                                      \
-	RM(name)                                                               \
-	{                                                                      \
-		return remove_if(s->field, &s->n_field, pair_matches, v, err); \
+#define PAIRS(name, field, n_field)                                                \
+	ADD(name)                                                                  \
+	{                                                                          \
+		return add_pair(&s->field, &s->n_field, value, err);               \
+	}                                                                          \
+	RM(name)                                                                   \
+	{                                                                          \
+		return remove_if(s->field, &s->n_field, pair_matches, value, err); \
 	}
 
 PAIRS(label, labels, n_labels)
@@ -301,91 +302,93 @@ ADD(sysctl)
 {
 	Pb__ContainerSpec *c = s->task->container;
 
-	return strchr(v, '=') != NULL ? add_pair(&c->sysctls, &c->n_sysctls, v, err)
-				      : flag_expected("KEY=VALUE", v, err);
+	return strchr(value, '=') != NULL ? add_pair(&c->sysctls, &c->n_sysctls, value, err)
+					  : flag_expected("KEY=VALUE", value, err);
 }
 
 RM(sysctl)
 {
 	return remove_if(s->task->container->sysctls, &s->task->container->n_sysctls, pair_matches,
-			 v, err);
+			 value, err);
 }
 
 ADD(log_opt)
 {
-	sw_autofree char *key = sw_strndup(v, strcspn(v, "="));
+	sw_autofree char *key = sw_strndup(value, strcspn(value, "="));
 
 	if (!spec_supports_log_option(key))
 		cli_warn("--log-opt: %s has no effect: only max-size and max-file are supported",
 			 key);
 	ENSURE(s->task->log, Pb__LogDriver, log_driver);
-	return add_pair(&s->task->log->options, &s->task->log->n_options, v, err);
+	return add_pair(&s->task->log->options, &s->task->log->n_options, value, err);
 }
 
 /* ---- lists of objects ---- */
 
 /* A reference replaces the one with the same target. */
-static int add_ref(Pb__FileRef ***refs, size_t *n, const char *v, bool absolute,
+static int add_ref(Pb__FileRef ***refs, size_t *n, const char *value, bool absolute,
 		   struct sw_error *err)
 {
-	Pb__FileRef *r;
-	int rc = spec_file_ref(v, &r, err);
+	Pb__FileRef *ref;
+	int rc = spec_file_ref(value, &ref, err);
 
 	if (rc != 0)
 		return rc;
-	if (absolute && r->target[0] != '/') {
-		sw_autofree char *target = sw_asprintf("/%s", r->target);
+	if (absolute && ref->target[0] != '/') {
+		sw_autofree char *target = sw_asprintf("/%s", ref->target);
 
-		msg_set_str(&r->target, target);
+		msg_set_str(&ref->target, target);
 	}
 	for (size_t i = 0; i < *n; i++) {
-		if (sw_streq((*refs)[i]->target, r->target)) {
+		if (sw_streq((*refs)[i]->target, ref->target)) {
 			msg_free(&(*refs)[i]->base);
-			(*refs)[i] = r;
+			(*refs)[i] = ref;
 			return 0;
 		}
 	}
-	msg_add(refs, n, r);
+	msg_add(refs, n, ref);
 	return 0;
 }
 
-static bool ref_matches(const ProtobufCMessage *m, const char *v)
+static bool ref_matches(const ProtobufCMessage *m, const char *value)
 {
-	return sw_streq(((const Pb__FileRef *)m)->name, v);
+	return sw_streq(((const Pb__FileRef *)m)->name, value);
 }
 
 ADD(secret)
 {
-	return add_ref(&s->task->container->secrets, &s->task->container->n_secrets, v, false, err);
+	return add_ref(&s->task->container->secrets, &s->task->container->n_secrets, value, false,
+		       err);
 }
 
 RM(secret)
 {
 	return remove_if(s->task->container->secrets, &s->task->container->n_secrets, ref_matches,
-			 v, err);
+			 value, err);
 }
 
 ADD(config)
 {
-	return add_ref(&s->task->container->configs, &s->task->container->n_configs, v, true, err);
+	return add_ref(&s->task->container->configs, &s->task->container->n_configs, value, true,
+		       err);
 }
 
 RM(config)
 {
 	return remove_if(s->task->container->configs, &s->task->container->n_configs, ref_matches,
-			 v, err);
+			 value, err);
 }
 
-static bool mount_matches(const ProtobufCMessage *m, const char *v)
+static bool mount_matches(const ProtobufCMessage *m, const char *value)
 {
-	return sw_streq(((const Pb__Mount *)m)->target, v);
+	return sw_streq(((const Pb__Mount *)m)->target, value);
 }
 
 ADD(mount)
 {
 	Pb__ContainerSpec *c = s->task->container;
 	Pb__Mount *m;
-	int rc = spec_mount(v, &m, err);
+	int rc = spec_mount(value, &m, err);
 
 	if (rc == 0)
 		upsert_item(&c->mounts, &c->n_mounts, mount_matches, m->target, m);
@@ -395,20 +398,21 @@ ADD(mount)
 RM(mount)
 {
 	return remove_if(s->task->container->mounts, &s->task->container->n_mounts, mount_matches,
-			 v, err);
+			 value, err);
 }
 
-static bool network_matches(const ProtobufCMessage *m, const char *v)
+static bool network_matches(const ProtobufCMessage *m, const char *value)
 {
 	const Pb__NetworkUse *u = (const Pb__NetworkUse *)m;
 
-	return sw_streq(u->name, v) || (u->network_id != 0 && sw_streq(sw_id(u->network_id).s, v));
+	return sw_streq(u->name, value) ||
+	       (u->network_id != 0 && sw_streq(sw_id(u->network_id).s, value));
 }
 
-static Pb__NetworkUse *find_network(const Pb__TaskSpec *t, const char *v)
+static Pb__NetworkUse *find_network(const Pb__TaskSpec *t, const char *value)
 {
 	for (size_t i = 0; i < t->n_networks; i++)
-		if (network_matches(&t->networks[i]->base, v))
+		if (network_matches(&t->networks[i]->base, value))
 			return t->networks[i];
 	return NULL;
 }
@@ -416,7 +420,7 @@ static Pb__NetworkUse *find_network(const Pb__TaskSpec *t, const char *v)
 ADD(network)
 {
 	Pb__NetworkUse *u;
-	int rc = spec_network(v, &u, err);
+	int rc = spec_network(value, &u, err);
 
 	if (rc == 0 && u->n_driver_opts > 0)
 		cli_warn("--network: driver-opt has no effect: interfaces have no options");
@@ -425,7 +429,7 @@ ADD(network)
 	if (rc != 0)
 		return rc;
 	/* A bare name keeps the aliases and the address that the service has on that network. */
-	if (strchr(v, '=') == NULL && find_network(s->task, v) != NULL)
+	if (strchr(value, '=') == NULL && find_network(s->task, value) != NULL)
 		msg_free(&u->base);
 	else
 		upsert_item(&s->task->networks, &s->task->n_networks, network_matches, u->name, u);
@@ -434,11 +438,11 @@ ADD(network)
 
 RM(network)
 {
-	if (sw_streq(s->task->network_mode, v)) {
+	if (sw_streq(s->task->network_mode, value)) {
 		msg_set_str(&s->task->network_mode, "");
 		return 0;
 	}
-	return remove_if(s->task->networks, &s->task->n_networks, network_matches, v, err);
+	return remove_if(s->task->networks, &s->task->n_networks, network_matches, value, err);
 }
 
 /* A port that is already published is not added again. */
@@ -446,7 +450,7 @@ ADD(port)
 {
 	Pb__PortConfig **ports = NULL;
 	size_t n = 0;
-	int rc = spec_publish(v, &ports, &n, err);
+	int rc = spec_publish(value, &ports, &n, err);
 
 	for (size_t i = 0; i < n; i++) {
 		bool exists = false;
@@ -464,20 +468,20 @@ ADD(port)
 
 /* Accepts TARGET[/PROTOCOL] or the long form of --publish-add. As in Docker, the published port is not
  * compared: 8080:80 matches every port whose target is 80. */
-static bool port_matches(const ProtobufCMessage *m, const char *v)
+static bool port_matches(const ProtobufCMessage *m, const char *value)
 {
 	const Pb__PortConfig *p = (const Pb__PortConfig *)m;
 	Pb__PortConfig **ports = NULL;
 	size_t n = 0;
 	bool found = false;
 
-	if (spec_publish(v, &ports, &n, NULL) != 0)
+	if (spec_publish(value, &ports, &n, NULL) != 0)
 		n = 0;
 	for (size_t i = 0; i < n; i++) {
-		const Pb__PortConfig *w = ports[i];
+		const Pb__PortConfig *wanted = ports[i];
 
-		found = found || (p->target == w->target && p->protocol == w->protocol &&
-				  (strstr(v, "mode=") == NULL || p->mode == w->mode));
+		found = found || (p->target == wanted->target && p->protocol == wanted->protocol &&
+				  (strstr(value, "mode=") == NULL || p->mode == wanted->mode));
 		msg_free(&ports[i]->base);
 	}
 	free(ports);
@@ -487,22 +491,22 @@ static bool port_matches(const ProtobufCMessage *m, const char *v)
 RM(port)
 {
 	Pb__ServiceSpec *scratch = service_flags_spec();
-	int rc = flag_add_port(scratch, v, err);
+	int rc = flag_add_port(scratch, value, err);
 
 	msg_free(&scratch->base);
-	return rc != 0 ? rc : remove_if(s->ports, &s->n_ports, port_matches, v, err);
+	return rc != 0 ? rc : remove_if(s->ports, &s->n_ports, port_matches, value, err);
 }
 
-static bool ulimit_matches(const ProtobufCMessage *m, const char *v)
+static bool ulimit_matches(const ProtobufCMessage *m, const char *value)
 {
-	return sw_streq(((const Pb__Ulimit *)m)->name, v);
+	return sw_streq(((const Pb__Ulimit *)m)->name, value);
 }
 
 ADD(ulimit)
 {
 	Pb__ContainerSpec *c = s->task->container;
 	Pb__Ulimit *u;
-	int rc = spec_ulimit(v, &u, err);
+	int rc = spec_ulimit(value, &u, err);
 
 	if (rc == 0)
 		upsert_item(&c->ulimits, &c->n_ulimits, ulimit_matches, u->name, u);
@@ -512,26 +516,27 @@ ADD(ulimit)
 RM(ulimit)
 {
 	return remove_if(s->task->container->ulimits, &s->task->container->n_ulimits,
-			 ulimit_matches, v, err);
+			 ulimit_matches, value, err);
 }
 
-static bool generic_matches(const ProtobufCMessage *m, const char *v)
+static bool generic_matches(const ProtobufCMessage *m, const char *value)
 {
-	return sw_streq(((const Pb__GenericResource *)m)->kind, v);
+	return sw_streq(((const Pb__GenericResource *)m)->kind, value);
 }
 
 ADD(generic)
 {
-	size_t k = strcspn(v, "=");
+	size_t k = strcspn(value, "=");
 	Pb__GenericResource *g;
 	uint64_t amount;
 
-	if (k == 0 || v[k] == 0 || !sw_parse_u64(v + k + 1, INT64_MAX, &amount) || amount == 0)
-		return flag_expected("KIND=N", v, err);
+	if (k == 0 || value[k] == 0 || !sw_parse_u64(value + k + 1, INT64_MAX, &amount) ||
+	    amount == 0)
+		return flag_expected("KIND=N", value, err);
 	ENSURE(s->task->reservations, Pb__Resources, resources);
 	g = sw_new(Pb__GenericResource);
 	pb__generic_resource__init(g);
-	g->kind = sw_strndup(v, k);
+	g->kind = sw_strndup(value, k);
 	g->amount = amount;
 	upsert_item(&s->task->reservations->generic, &s->task->reservations->n_generic,
 		    generic_matches, g->kind, g);
@@ -542,5 +547,5 @@ RM(generic)
 {
 	ENSURE(s->task->reservations, Pb__Resources, resources);
 	return remove_if(s->task->reservations->generic, &s->task->reservations->n_generic,
-			 generic_matches, v, err);
+			 generic_matches, value, err);
 }

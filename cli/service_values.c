@@ -6,59 +6,59 @@
 #include "cli/compose/spec.h"
 #include "proto/msg.h"
 
-static int parse_u64(const char *v, uint64_t *ret, struct sw_error *err)
+static int parse_u64(const char *value, uint64_t *ret, struct sw_error *err)
 {
-	return sw_parse_u64(v, INT64_MAX, ret) ? 0 : flag_expected("a number", v, err);
+	return sw_parse_u64(value, INT64_MAX, ret) ? 0 : flag_expected("a number", value, err);
 }
 
-static int parse_ms(const char *v, uint64_t *ret, struct sw_error *err)
+static int parse_ms(const char *value, uint64_t *ret, struct sw_error *err)
 {
 	int64_t ns;
 
-	if (!unit_duration(v, &ns) || ns < 0)
-		return flag_expected("a duration (10s, 1m30s)", v, err);
+	if (!unit_duration(value, &ns) || ns < 0)
+		return flag_expected("a duration (10s, 1m30s)", value, err);
 	*ret = unit_ms(ns);
 	return 0;
 }
 
-static int parse_cpus(const char *v, uint64_t *ret, struct sw_error *err)
+static int parse_cpus(const char *value, uint64_t *ret, struct sw_error *err)
 {
 	int64_t nano;
 
-	if (!unit_nano_cpus(v, &nano) || nano < 0)
-		return flag_expected("a number of CPUs (0.5)", v, err);
+	if (!unit_nano_cpus(value, &nano) || nano < 0)
+		return flag_expected("a number of CPUs (0.5)", value, err);
 	*ret = (uint64_t)nano;
 	return 0;
 }
 
-static int parse_bytes(const char *v, uint64_t *ret, struct sw_error *err)
+static int parse_bytes(const char *value, uint64_t *ret, struct sw_error *err)
 {
 	int64_t n;
 
-	if (!unit_bytes(v, 1024, &n) || n < 0)
-		return flag_expected("a size (50M)", v, err);
+	if (!unit_bytes(value, 1024, &n) || n < 0)
+		return flag_expected("a size (50M)", value, err);
 	*ret = (uint64_t)n;
 	return 0;
 }
 
-static int parse_ratio(const char *v, double *ret, struct sw_error *err)
+static int parse_ratio(const char *value, double *ret, struct sw_error *err)
 {
-	double d;
+	double ratio;
 
-	if (!unit_float(v, &d) || d < 0 || d > 1)
-		return flag_expected("a number from 0 to 1", v, err);
-	*ret = d;
+	if (!unit_float(value, &ratio) || ratio < 0 || ratio > 1)
+		return flag_expected("a number from 0 to 1", value, err);
+	*ret = ratio;
 	return 0;
 }
 
 /* Parses one of `words`, a NULL-terminated list in the order of the enum. */
-static int parse_word(const char *const *words, const char *v, int *ret, struct sw_error *err)
+static int parse_word(const char *const *words, const char *value, int *ret, struct sw_error *err)
 {
 	struct sw_buf b = SW_BUF_INIT(256);
 	int rc;
 
 	for (int i = 0; words[i] != NULL; i++) {
-		if (sw_streq(words[i], v)) {
+		if (sw_streq(words[i], value)) {
 			*ret = i;
 			sw_buf_fini(&b);
 			return 0;
@@ -69,44 +69,44 @@ static int parse_word(const char *const *words, const char *v, int *ret, struct 
 						   : " or ",
 			    words[i]);
 	}
-	rc = flag_expected(sw_buf_str(&b), v, err);
+	rc = flag_expected(sw_buf_str(&b), value, err);
 	sw_buf_fini(&b);
 	return rc;
 }
 
-#define SET(name) int flag_set_##name(Pb__ServiceSpec *s, const char *v, struct sw_error *err)
+#define SET(name) int flag_set_##name(Pb__ServiceSpec *s, const char *value, struct sw_error *err)
 
 #define SET_WORD(name, field, Enum, ...)                                \
 	SET(name)                                                       \
 	{                                                               \
 		static const char *const words[] = {__VA_ARGS__, NULL}; \
-		int i, rc = parse_word(words, v, &i, err);              \
+		int i, rc = parse_word(words, value, &i, err);          \
                                                                         \
 		if (rc == 0)                                            \
 			s->field = (Enum)i;                             \
 		return rc;                                              \
 	}
 
-#define SET_TEXT(name, field)                               \
-	SET(name)                                           \
-	{                                                   \
-		(void)err;                                  \
-		msg_set_str(&s->task->container->field, v); \
-		return 0;                                   \
+#define SET_TEXT(name, field)                                   \
+	SET(name)                                               \
+	{                                                       \
+		(void)err;                                      \
+		msg_set_str(&s->task->container->field, value); \
+		return 0;                                       \
 	}
 
-#define SET_NUMBER(name, field, parse)           \
-	SET(name)                                \
-	{                                        \
-		return parse(v, &s->field, err); \
+#define SET_NUMBER(name, field, parse)               \
+	SET(name)                                    \
+	{                                            \
+		return parse(value, &s->field, err); \
 	}
 
 /* Defines a setter for a field of a submessage, which is created when first needed. */
-#define SET_PART(name, part, Type, lower, field, parse) \
-	SET(name)                                       \
-	{                                               \
-		ENSURE(s->part, Type, lower);           \
-		return parse(v, &s->part->field, err);  \
+#define SET_PART(name, part, Type, lower, field, parse)    \
+	SET(name)                                          \
+	{                                                  \
+		ENSURE(s->part, Type, lower);              \
+		return parse(value, &s->part->field, err); \
 	}
 
 SET_WORD(endpoint_mode, endpoint_mode, Pb__EndpointMode, "vip", "dnsrr")
@@ -131,10 +131,10 @@ SET_PART(restart_window, task->restart, Pb__RestartPolicy, restart_policy, windo
 SET(entrypoint)
 {
 	Pb__ContainerSpec *c = s->task->container;
-	char **words = unit_words(v);
+	char **words = unit_words(value);
 
 	if (words == NULL)
-		return flag_expected("a command line with balanced quotes", v, err);
+		return flag_expected("a command line with balanced quotes", value, err);
 	flag_clear_texts(c->entrypoint, &c->n_entrypoint);
 	for (size_t i = 0; i < sw_strv_len(words); i++)
 		msg_add_str(&c->entrypoint, &c->n_entrypoint, words[i]);
@@ -147,8 +147,8 @@ SET(oom_score_adj)
 {
 	int64_t n;
 
-	if (!sw_parse_i64(v, -1000, 1000, &n))
-		return flag_expected("a number from -1000 to 1000", v, err);
+	if (!sw_parse_i64(value, -1000, 1000, &n))
+		return flag_expected("a number from -1000 to 1000", value, err);
 	s->task->container->oom_score_adj = (int32_t)n;
 	return 0;
 }
@@ -158,25 +158,25 @@ SET(stop_grace)
 	Pb__ContainerSpec *c = s->task->container;
 
 	c->_stop_grace_case = PB__CONTAINER_SPEC___STOP_GRACE_STOP_GRACE_MS;
-	return parse_ms(v, &c->stop_grace_ms, err);
+	return parse_ms(value, &c->stop_grace_ms, err);
 }
 
 SET(log_driver)
 {
 	(void)err;
-	if (!spec_supports_log_driver(v))
+	if (!spec_supports_log_driver(value))
 		cli_warn("--log-driver: \"%s\" has no effect: "
 			 "lines are kept on the node, for \"swarmctl service logs\"",
-			 v);
+			 value);
 	ENSURE(s->task->log, Pb__LogDriver, log_driver);
-	msg_set_str(&s->task->log->name, v);
+	msg_set_str(&s->task->log->name, value);
 	return 0;
 }
 
 SET(restart_condition)
 {
 	static const char *const words[] = {"any", "on-failure", "none", NULL};
-	int i, rc = parse_word(words, v, &i, err);
+	int i, rc = parse_word(words, value, &i, err);
 
 	ENSURE(s->task->restart, Pb__RestartPolicy, restart_policy);
 	if (rc == 0)
@@ -188,7 +188,7 @@ SET(restart_delay)
 {
 	ENSURE(s->task->restart, Pb__RestartPolicy, restart_policy);
 	s->task->restart->_delay_case = PB__RESTART_POLICY___DELAY_DELAY_MS;
-	return parse_ms(v, &s->task->restart->delay_ms, err);
+	return parse_ms(value, &s->task->restart->delay_ms, err);
 }
 
 /* ---- updates and rollbacks ---- */
@@ -202,34 +202,34 @@ static Pb__UpdateConfig *ensure_config(Pb__UpdateConfig **c)
 	return *c;
 }
 
-#define CONFIG_FLAGS(which, Last)                                                                 \
+#define CONFIG_FLAGS(which, last_action)                                                          \
 	SET(which##_parallelism)                                                                  \
 	{                                                                                         \
-		return parse_u64(v, &ensure_config(&s->which)->parallelism, err);                 \
+		return parse_u64(value, &ensure_config(&s->which)->parallelism, err);             \
 	}                                                                                         \
 	SET(which##_delay)                                                                        \
 	{                                                                                         \
-		return parse_ms(v, &ensure_config(&s->which)->delay_ms, err);                     \
+		return parse_ms(value, &ensure_config(&s->which)->delay_ms, err);                 \
 	}                                                                                         \
 	SET(which##_monitor)                                                                      \
 	{                                                                                         \
 		ensure_config(&s->which)->_monitor_case = PB__UPDATE_CONFIG___MONITOR_MONITOR_MS; \
-		return parse_ms(v, &s->which->monitor_ms, err);                                   \
+		return parse_ms(value, &s->which->monitor_ms, err);                               \
 	}                                                                                         \
 	SET(which##_progress)                                                                     \
 	{                                                                                         \
 		ensure_config(&s->which)->_progress_case =                                        \
 			PB__UPDATE_CONFIG___PROGRESS_PROGRESS_MS;                                 \
-		return parse_ms(v, &s->which->progress_ms, err);                                  \
+		return parse_ms(value, &s->which->progress_ms, err);                              \
 	}                                                                                         \
 	SET(which##_max_failure_ratio)                                                            \
 	{                                                                                         \
-		return parse_ratio(v, &ensure_config(&s->which)->max_failure_ratio, err);         \
+		return parse_ratio(value, &ensure_config(&s->which)->max_failure_ratio, err);     \
 	}                                                                                         \
 	SET(which##_order)                                                                        \
 	{                                                                                         \
 		static const char *const words[] = {"stop-first", "start-first", NULL};           \
-		int i, rc = parse_word(words, v, &i, err);                                        \
+		int i, rc = parse_word(words, value, &i, err);                                    \
                                                                                                   \
 		if (rc == 0)                                                                      \
 			ensure_config(&s->which)->order = (Pb__UpdateOrder)i;                     \
@@ -237,8 +237,8 @@ static Pb__UpdateConfig *ensure_config(Pb__UpdateConfig **c)
 	}                                                                                         \
 	SET(which##_failure_action)                                                               \
 	{                                                                                         \
-		static const char *const words[] = {"pause", "continue", Last, NULL};             \
-		int i, rc = parse_word(words, v, &i, err);                                        \
+		static const char *const words[] = {"pause", "continue", last_action, NULL};      \
+		int i, rc = parse_word(words, value, &i, err);                                    \
                                                                                                   \
 		if (rc == 0)                                                                      \
 			ensure_config(&s->which)->failure_action = (Pb__FailureAction)i;          \
@@ -269,9 +269,9 @@ SET(health_cmd)
 
 	(void)err;
 	flag_clear_texts(h->test, &h->n_test);
-	if (*v != 0) {
+	if (*value != 0) {
 		msg_add_str(&h->test, &h->n_test, "CMD-SHELL");
-		msg_add_str(&h->test, &h->n_test, v);
+		msg_add_str(&h->test, &h->n_test, value);
 	}
 	return 0;
 }
@@ -280,30 +280,30 @@ SET(health_retries)
 {
 	uint64_t n;
 
-	if (!sw_parse_u64(v, 10000, &n))
-		return flag_expected("a number", v, err);
+	if (!sw_parse_u64(value, 10000, &n))
+		return flag_expected("a number", value, err);
 	ensure_health(s)->retries = (uint32_t)n;
 	return 0;
 }
 
 SET(health_interval)
 {
-	return parse_ms(v, &ensure_health(s)->interval_ms, err);
+	return parse_ms(value, &ensure_health(s)->interval_ms, err);
 }
 
 SET(health_timeout)
 {
-	return parse_ms(v, &ensure_health(s)->timeout_ms, err);
+	return parse_ms(value, &ensure_health(s)->timeout_ms, err);
 }
 
 SET(health_start_period)
 {
-	return parse_ms(v, &ensure_health(s)->start_period_ms, err);
+	return parse_ms(value, &ensure_health(s)->start_period_ms, err);
 }
 
 SET(health_start_interval)
 {
-	return parse_ms(v, &ensure_health(s)->start_interval_ms, err);
+	return parse_ms(value, &ensure_health(s)->start_interval_ms, err);
 }
 
 /* ---- schedules ---- */
@@ -318,26 +318,26 @@ static Pb__Schedule *ensure_schedule(Pb__ServiceSpec *s)
 SET(schedule)
 {
 	(void)err;
-	if (v[0] == 0) {
+	if (value[0] == 0) {
 		msg_free(s->schedule != NULL ? &s->schedule->base : NULL);
 		s->schedule = NULL;
 		return 0;
 	}
-	msg_set_str(&ensure_schedule(s)->cron, v);
+	msg_set_str(&ensure_schedule(s)->cron, value);
 	return 0;
 }
 
 SET(schedule_timezone)
 {
 	(void)err;
-	msg_set_str(&ensure_schedule(s)->timezone, v);
+	msg_set_str(&ensure_schedule(s)->timezone, value);
 	return 0;
 }
 
 SET(schedule_overlap)
 {
 	static const char *const words[] = {"allow", "forbid", "replace", NULL};
-	int i, rc = parse_word(words, v, &i, err);
+	int i, rc = parse_word(words, value, &i, err);
 
 	if (rc == 0)
 		ensure_schedule(s)->overlap = (Pb__Overlap)i;
@@ -346,11 +346,11 @@ SET(schedule_overlap)
 
 SET(schedule_suspend)
 {
-	bool b;
+	bool suspend;
 
-	if (!unit_bool(v, &b))
-		return flag_expected("true or false", v, err);
-	ensure_schedule(s)->suspend = b;
+	if (!unit_bool(value, &suspend))
+		return flag_expected("true or false", value, err);
+	ensure_schedule(s)->suspend = suspend;
 	return 0;
 }
 

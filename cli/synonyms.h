@@ -1,4 +1,4 @@
-/** Translates Docker's command names to swarmctl's, and suggests alternatives to those that it lacks. */
+/** Translates Docker's command names to swarmctl's, and suggests alternatives to commands that swarmctl lacks. */
 #pragma once
 
 /**
@@ -8,5 +8,5 @@
 char **synonyms_apply(int argc, char **argv);
 /** The alternative to a Docker command, or NULL. */
 const char *synonyms_advise_command(int argc, char **argv);
-/** The same for an option, such as "-v" or "--volume". `command` is "" for a global option. */
+/** Like synonyms_advise_command, for an option such as "-v" or "--volume". `command` is "" for a global option. */
 const char *synonyms_advise_option(const char *command, const char *option);

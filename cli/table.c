@@ -12,7 +12,7 @@
 
 enum { MAX_TEXT = 64 << 20, MAX_COLUMNS = 32, MIN_WIDTH = 10, PADDING = 3 };
 
-/* Counts the bytes that begin a character, which is close enough to columns for this output. */
+/* Counts UTF-8 code points, which approximates the display width well enough for this output. */
 static size_t text_width(const char *s, size_t n)
 {
 	size_t w = 0;
@@ -31,8 +31,8 @@ static void align_columns(const char *text, struct sw_buf *out)
 	size_t widths[MAX_COLUMNS] = {0};
 
 	for (const char *p = text; *p != 0;) {
-		size_t line = strcspn(p, "\n"), column = 0;
-		const char *end = p + line;
+		size_t line_len = strcspn(p, "\n"), column = 0;
+		const char *end = p + line_len;
 
 		for (; p < end; column++) {
 			size_t n = strcspn(p, "\t\n");
@@ -116,23 +116,23 @@ static int render_line(const char *format, const json_t *row, struct sw_buf *b,
 /* Expands the escapes \t and \n, which a shell passes on literally. */
 static char *unescape(const char *s)
 {
-	char *r = sw_strdup(s), *w = r;
+	char *result = sw_strdup(s), *dst = result;
 
 	for (const char *p = s; *p != 0; p++) {
 		if (p[0] == '\\' && (p[1] == 't' || p[1] == 'n'))
-			*w++ = *++p == 't' ? '\t' : '\n';
+			*dst++ = *++p == 't' ? '\t' : '\n';
 		else
-			*w++ = *p;
+			*dst++ = *p;
 	}
-	*w = 0;
-	return r;
+	*dst = 0;
+	return result;
 }
 
 int table_print(const json_t *rows, const char *format, const char *columns,
 		const char *const *headers, struct sw_buf *out, struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(MAX_TEXT);
-	sw_autofree char *f = NULL;
+	sw_autofree char *unescaped = NULL;
 	const char *table;
 	json_t *row;
 	size_t i;
@@ -142,18 +142,18 @@ int table_print(const json_t *rows, const char *format, const char *columns,
 		format = columns;
 	if (sw_streq(format, "json"))
 		format = "{{json .}}";
-	f = unescape(format);
-	table = sw_after(f, "table ");
+	unescaped = unescape(format);
+	table = sw_after(unescaped, "table ");
 	if (table != NULL) {
-		json_t *h = header_row(table, headers);
+		json_t *header = header_row(table, headers);
 
-		rc = render_line(table, h, &text, err);
-		json_decref(h);
+		rc = render_line(table, header, &text, err);
+		json_decref(header);
 	}
 	json_array_foreach(rows, i, row)
 	{
 		if (rc == 0)
-			rc = render_line(table != NULL ? table : f, row, &text, err);
+			rc = render_line(table != NULL ? table : unescaped, row, &text, err);
 	}
 	if (rc == 0 && table != NULL)
 		align_columns(sw_buf_str(&text), out);

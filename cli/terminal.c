@@ -30,13 +30,13 @@ void terminal_restore(void)
 
 int terminal_raw(int fd, struct sw_error *err)
 {
-	struct termios t;
+	struct termios raw;
 
 	if (tcgetattr(fd, &saved_settings) != 0)
 		return sw_fail_sys(err, errno, "read the terminal's settings");
-	t = saved_settings;
-	cfmakeraw(&t);
-	if (tcsetattr(fd, TCSADRAIN, &t) != 0)
+	raw = saved_settings;
+	cfmakeraw(&raw);
+	if (tcsetattr(fd, TCSADRAIN, &raw) != 0)
 		return sw_fail_sys(err, errno, "switch the terminal to raw mode");
 	raw_fd = fd;
 	(void)atexit(terminal_restore);
@@ -76,7 +76,7 @@ struct copy {
 	int from, to;
 };
 
-static void *copy_on_thread(void *arg)
+static void *copy_thread_main(void *arg)
 {
 	struct copy *c = arg;
 	char buf[32768];
@@ -94,9 +94,9 @@ static void *copy_on_thread(void *arg)
 static bool is_pollable(int fd)
 {
 	struct epoll_event e = {.events = EPOLLIN};
-	sw_autoclose int set = epoll_create1(EPOLL_CLOEXEC);
+	sw_autoclose int epoll_fd = epoll_create1(EPOLL_CLOEXEC);
 
-	return set >= 0 && epoll_ctl(set, EPOLL_CTL_ADD, fd, &e) == 0;
+	return epoll_fd >= 0 && epoll_ctl(epoll_fd, EPOLL_CTL_ADD, fd, &e) == 0;
 }
 
 int terminal_input(int fd, int *ret_fd, struct sw_error *err)
@@ -104,7 +104,7 @@ int terminal_input(int fd, int *ret_fd, struct sw_error *err)
 	sw_autoclose int duplicate = fcntl(fd, F_DUPFD_CLOEXEC, 3);
 	int fds[2];
 	struct copy *c;
-	pthread_t t;
+	pthread_t thread;
 
 	if (duplicate < 0)
 		return sw_fail_sys(err, errno, "standard input");
@@ -116,9 +116,9 @@ int terminal_input(int fd, int *ret_fd, struct sw_error *err)
 		return sw_fail_sys(err, errno, "pipe");
 	c = sw_new(struct copy);
 	*c = (struct copy){take_fd(&duplicate), fds[1]};
-	if (pthread_create(&t, NULL, copy_on_thread, c) != 0)
+	if (pthread_create(&thread, NULL, copy_thread_main, c) != 0)
 		abort(); /* treated like running out of memory */
-	pthread_detach(t);
+	pthread_detach(thread);
 	*ret_fd = fds[0];
 	return 0;
 }

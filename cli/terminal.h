@@ -6,18 +6,18 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-/** Passes every key through uninterpreted, until terminal_restore or the end of the program. */
+/** Puts the terminal in raw mode until terminal_restore is called or the program exits. */
 int terminal_raw(int fd, struct sw_error *err) SW_MUST_CHECK;
 void terminal_restore(void);
 /**
- * Writes to standard output or error without a buffer, and waits even if `fd` is non-blocking, as a terminal is once
- * its input is polled. A pipe whose reader has left is not an error.
+ * Writes to standard output or error without buffering. Blocks even if `fd` is non-blocking, which a terminal
+ * becomes once its input is polled. A broken pipe is not an error.
  */
 int terminal_write(int fd, const void *p, size_t n, struct sw_error *err) SW_MUST_CHECK;
 /** Returns false if `fd` is not a terminal. */
 bool terminal_size(int fd, unsigned *ret_rows, unsigned *ret_columns);
 /**
- * Reads a line from standard input, after a prompt if that is a terminal. With `secret`, the input
+ * Reads a line from standard input, and prompts first if the input is a terminal. With `secret`, the input
  * is not echoed.
  */
 int terminal_ask(const char *what, bool secret, char **ret, struct sw_error *err) SW_MUST_CHECK;

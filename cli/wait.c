@@ -17,7 +17,7 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-enum { TIMEOUT_MS = 10 * 60 * 1000, TICK_MS = 100, OUTPUT_LINES = 10, OUTPUT_MS = 3000 };
+enum { TIMEOUT_MS = 10 * 60 * 1000, TICK_MS = 100, OUTPUT_LINES = 10, OUTPUT_TIMEOUT_MS = 3000 };
 
 struct wait {
 	struct cli *cli;
@@ -36,29 +36,29 @@ struct wait {
 /* SWARM_MONITOR overrides the services' monitor time, for scripts and tests that deploy often. */
 static int read_monitor_override(int64_t *ret_ms, struct sw_error *err)
 {
-	const char *s = getenv("SWARM_MONITOR");
+	const char *text = getenv("SWARM_MONITOR");
 	int64_t ns;
 
 	*ret_ms = -1;
-	if (sw_is_empty(s))
+	if (sw_is_empty(text))
 		return 0;
-	if (!unit_duration(s, &ns) || ns < 0)
+	if (!unit_duration(text, &ns) || ns < 0)
 		return sw_fail(err, SW_EINVAL, "SWARM_MONITOR=%s: expected a duration, such as 5s",
-			       s);
+			       text);
 	*ret_ms = ns / 1000000;
 	return 0;
 }
 
 int wait_timeout(const struct cli *cli, uint64_t *ret_ms, struct sw_error *err)
 {
-	const char *s = cli_get(cli, "timeout");
+	const char *text = cli_get(cli, "timeout");
 	int64_t ns;
 
-	if (s == NULL)
+	if (text == NULL)
 		return 0;
-	if (!unit_duration(s, &ns) || ns <= 0)
+	if (!unit_duration(text, &ns) || ns <= 0)
 		return sw_fail(err, SW_EINVAL,
-			       "--timeout: expected a duration (90s, 10m), not \"%s\"", s);
+			       "--timeout: expected a duration (90s, 10m), not \"%s\"", text);
 	*ret_ms = unit_ms(ns);
 	return 0;
 }
@@ -85,18 +85,19 @@ static void evaluate_services(struct wait *w)
 
 static struct board_row progress_row(const struct wait *w, const Pb__Service *s)
 {
-	struct outcome_tally t = outcome_count(&w->outcome, s);
+	struct outcome_tally tally = outcome_count(&w->outcome, s);
 	bool settled = outcome_converged(&w->outcome, s);
 
-	return (struct board_row){.name = s->spec->name,
-				  .running = t.running,
-				  .wanted = t.wanted,
-				  .state = outcome_word(&w->outcome, s),
-				  .reason = t.failing != NULL && !settled ? t.failing->message : "",
-				  .settled = settled};
+	return (struct board_row){
+		.name = s->spec->name,
+		.running = tally.running,
+		.wanted = tally.wanted,
+		.state = outcome_word(&w->outcome, s),
+		.reason = tally.failing != NULL && !settled ? tally.failing->message : "",
+		.settled = settled};
 }
 
-static int by_name(const void *pa, const void *pb)
+static int compare_by_name(const void *pa, const void *pb)
 {
 	const struct board_row *a = pa, *b = pb;
 
@@ -122,13 +123,14 @@ static void redraw(struct wait *w, const struct board_row *rows, size_t n)
 
 static void print_changes(struct wait *w, const struct board_row *rows, size_t n)
 {
-	sw_auto(sw_buf) struct sw_buf now = SW_BUF_INIT(1 << 20), changes = SW_BUF_INIT(1 << 20);
+	sw_auto(sw_buf) struct sw_buf current = SW_BUF_INIT(1 << 20),
+				      changes = SW_BUF_INIT(1 << 20);
 
-	board_plain(&now, rows, n);
-	board_changes(&changes, w->drawn != NULL ? w->drawn : "", sw_buf_str(&now));
+	board_plain(&current, rows, n);
+	board_changes(&changes, w->drawn != NULL ? w->drawn : "", sw_buf_str(&current));
 	fputs(sw_buf_str(&changes), stdout);
 	free(w->drawn);
-	w->drawn = sw_strdup(sw_buf_str(&now));
+	w->drawn = sw_strdup(sw_buf_str(&current));
 }
 
 static void draw_board(struct wait *w)
@@ -144,7 +146,7 @@ static void draw_board(struct wait *w)
 	for (const Pb__Service *s; (s = omap_next(&it)) != NULL;)
 		rows[n++] = progress_row(w, s);
 	if (n > 1)
-		qsort(rows, n, sizeof *rows, by_name);
+		qsort(rows, n, sizeof *rows, compare_by_name);
 	if (w->terminal)
 		redraw(w, rows, n);
 	else
@@ -158,22 +160,23 @@ static void print_reasons(const struct wait *w)
 	struct omap_iter it = omap_begin(&w->outcome.services);
 
 	for (const Pb__Service *s; (s = omap_next(&it)) != NULL;) {
-		struct outcome_tally t = outcome_count(&w->outcome, s);
-		struct omap_iter ti = omap_begin(&w->outcome.tasks);
+		struct outcome_tally tally = outcome_count(&w->outcome, s);
+		struct omap_iter tasks = omap_begin(&w->outcome.tasks);
 
 		if (s->blocked[0] != 0)
 			fprintf(stderr, "%s: %s\n", s->spec->name, s->blocked);
 		if (s->update != NULL && outcome_failed(&w->outcome, s))
 			fprintf(stderr, "%s: %s\n", s->spec->name, s->update->message);
-		for (const Pb__Task *k; (k = omap_next(&ti)) != NULL;)
-			if (k->service_id == s->id && k->desired <= PB__TASK_STATE__TASK_RUNNING &&
-			    (k->down || k->state != PB__TASK_STATE__TASK_RUNNING) && k != t.failing)
-				fprintf(stderr, "%s.%u: %s: %s\n", s->spec->name, k->slot,
-					task_state_of(k->state)->name,
-					k->message[0] != 0 ? k->message : "no reason given yet");
-		if (t.failing != NULL && !outcome_converged(&w->outcome, s))
-			fprintf(stderr, "%s.%u: %s: %s\n", s->spec->name, t.failing->slot,
-				task_state_of(t.failing->state)->name, t.failing->message);
+		for (const Pb__Task *t; (t = omap_next(&tasks)) != NULL;)
+			if (t->service_id == s->id && t->desired <= PB__TASK_STATE__TASK_RUNNING &&
+			    (t->down || t->state != PB__TASK_STATE__TASK_RUNNING) &&
+			    t != tally.failing)
+				fprintf(stderr, "%s.%u: %s: %s\n", s->spec->name, t->slot,
+					task_state_of(t->state)->name,
+					t->message[0] != 0 ? t->message : "no reason given yet");
+		if (tally.failing != NULL && !outcome_converged(&w->outcome, s))
+			fprintf(stderr, "%s.%u: %s: %s\n", s->spec->name, tally.failing->slot,
+				task_state_of(tally.failing->state)->name, tally.failing->message);
 	}
 }
 
@@ -192,13 +195,13 @@ static void wait_on_log_line(const ProtobufCMessage *m, void *arg)
 static void print_last_output(struct wait *w)
 {
 	const struct client_stream_ops ops = {.on_message = wait_on_log_line,
-					      .deadline_ms = OUTPUT_MS};
+					      .deadline_ms = OUTPUT_TIMEOUT_MS};
 	struct omap_iter it = omap_begin(&w->outcome.services);
 
 	for (const Pb__Service *s; (s = omap_next(&it)) != NULL;) {
 		const Pb__Task *t = outcome_crashing(&w->outcome, s),
 			       *ended = outcome_count(&w->outcome, s).failing;
-		Pb__LogsRequest q = PB__LOGS_REQUEST__INIT;
+		Pb__LogsRequest req = PB__LOGS_REQUEST__INIT;
 		struct sw_id_text id;
 		struct sw_error ignored;
 
@@ -208,23 +211,24 @@ static void print_last_output(struct wait *w)
 		if (t == NULL || t->running_ms == 0)
 			continue;
 		id = sw_id(t->id);
-		q.ref = id.s;
-		q.tail = OUTPUT_LINES;
+		req.ref = id.s;
+		req.tail = OUTPUT_LINES;
 		fprintf(stderr, "Last output of %s.%u:\n", s->spec->name, t->slot);
-		(void)!client_stream(w->client, METHOD_ServiceLogs, &q.base, &ops, w, &ignored);
+		(void)!client_stream(w->client, METHOD_ServiceLogs, &req.base, &ops, w, &ignored);
 	}
 }
 
 /* ---- the watch ---- */
 
-static void apply_event(struct omap *m, const ProtobufCMessageDescriptor *d,
+static void apply_event(struct omap *objects, const ProtobufCMessageDescriptor *d,
 			const Pb__WatchEvent *e)
 {
-	ProtobufCMessage *now = NULL;
+	ProtobufCMessage *object = NULL;
 
 	if (e->action == PB__WATCH_EVENT__ACTION__PUT)
-		now = msg_unpack(d, e->object.data, e->object.len);
-	msg_free(now != NULL ? omap_set(m, omap_id(e->id), now) : omap_remove(m, omap_id(e->id)));
+		object = msg_unpack(d, e->object.data, e->object.len);
+	msg_free(object != NULL ? omap_set(objects, omap_id(e->id), object)
+				: omap_remove(objects, omap_id(e->id)));
 }
 
 static void begin_evaluating(struct wait *w, int64_t time_ms)
@@ -283,17 +287,17 @@ static void wait_on_interrupt(void *arg)
 	client_stop(w->client);
 }
 
-static void clear_objects(struct omap *m)
+static void clear_objects(struct omap *objects)
 {
-	struct omap_iter it = omap_begin(m);
+	struct omap_iter it = omap_begin(objects);
 
 	for (ProtobufCMessage *o; (o = omap_next(&it)) != NULL;)
 		msg_free(o);
-	omap_fini(m);
+	omap_fini(objects);
 }
 
-/* A watch may end early, because the leader changed or we were too slow. Then everything is read again. */
-static int follow_services(struct wait *w, const Pb__WatchRequest *q, struct sw_error *err)
+/* A watch may end early, because the leader changed or we were too slow. It is then restarted with a fresh snapshot. */
+static int follow_services(struct wait *w, const Pb__WatchRequest *req, struct sw_error *err)
 {
 	const struct client_stream_ops ops = {.on_message = wait_on_message,
 					      .on_tick = wait_on_tick,
@@ -309,7 +313,7 @@ static int follow_services(struct wait *w, const Pb__WatchRequest *q, struct sw_
 		clear_objects(&w->outcome.services);
 		clear_objects(&w->outcome.tasks);
 		w->synced = w->seen = false;
-		rc = client_stream(w->client, METHOD_Watch, &q->base, &ops, w, err);
+		rc = client_stream(w->client, METHOD_Watch, &req->base, &ops, w, err);
 		if (rc != 0 && rc != SW_EUNAVAIL && rc != SW_EFULL && rc != SW_ENOTLEADER &&
 		    rc != SW_ETIMEOUT && rc != SW_EUNKNOWN && rc != SW_ECANCELED)
 			return rc;
@@ -323,20 +327,20 @@ static int follow_services(struct wait *w, const Pb__WatchRequest *q, struct sw_
 
 static int wait_begin(struct wait *w, struct cli *cli, struct sw_error *err)
 {
-	uint64_t ms = TIMEOUT_MS;
-	int rc = wait_timeout(cli, &ms, err);
+	uint64_t timeout_ms = TIMEOUT_MS;
+	int rc = wait_timeout(cli, &timeout_ms, err);
 
 	if (rc == 0)
 		rc = read_monitor_override(&w->outcome.monitor_ms, err);
 	w->cli = cli;
-	w->deadline_ms = sw_mono_ms() + ms;
+	w->deadline_ms = sw_mono_ms() + timeout_ms;
 	w->terminal = isatty(STDOUT_FILENO) == 1;
 	w->quiet = cli_flag(cli, "quiet");
 	return rc != 0 ? rc : cli_client(cli, &w->client, err);
 }
 
-/* Turns the result into an error with its own exit status. */
-static int wait_result(struct wait *w, struct sw_error *err)
+/* Converts an unsuccessful wait into an error, and sets the matching exit status. */
+static int wait_fail(struct wait *w, struct sw_error *err)
 {
 	if (w->paused) {
 		w->cli->exit_status = EXIT_PAUSED;
@@ -357,17 +361,17 @@ int wait_converged(struct cli *cli, uint64_t stack, uint64_t service, bool rollb
 		   struct sw_error *err)
 {
 	Pb__Kind kinds[] = {PB__KIND__KIND_SERVICE, PB__KIND__KIND_TASK};
-	Pb__WatchRequest q = PB__WATCH_REQUEST__INIT;
+	Pb__WatchRequest req = PB__WATCH_REQUEST__INIT;
 	struct wait w = {.outcome.rollback = rollback};
 	int rc = wait_begin(&w, cli, err);
 
-	q.kinds = kinds;
-	q.n_kinds = SW_COUNT(kinds);
-	q.stack_id = stack;
-	q.service_id = service;
-	q.snapshot = true;
+	req.kinds = kinds;
+	req.n_kinds = SW_COUNT(kinds);
+	req.stack_id = stack;
+	req.service_id = service;
+	req.snapshot = true;
 	if (rc == 0)
-		rc = follow_services(&w, &q, err);
+		rc = follow_services(&w, &req, err);
 	if (rc == 0 && w.interrupted) {
 		fprintf(stderr, "Interrupted. The change continues in the background; "
 				"check it with: swarmctl service ls\n");
@@ -375,7 +379,7 @@ int wait_converged(struct cli *cli, uint64_t stack, uint64_t service, bool rollb
 	} else if (rc == 0 && (w.timed_out || w.failed)) {
 		print_reasons(&w);
 		print_last_output(&w);
-		rc = wait_result(&w, err);
+		rc = wait_fail(&w, err);
 	}
 	clear_objects(&w.outcome.services);
 	clear_objects(&w.outcome.tasks);
@@ -385,19 +389,19 @@ int wait_converged(struct cli *cli, uint64_t stack, uint64_t service, bool rollb
 
 int wait_gone(struct cli *cli, Pb__Kind kind, uint64_t id, const char *name, struct sw_error *err)
 {
-	Pb__WatchRequest q = PB__WATCH_REQUEST__INIT;
+	Pb__WatchRequest req = PB__WATCH_REQUEST__INIT;
 	struct wait w = {.gone_kind = kind, .gone_id = id};
 	int rc = wait_begin(&w, cli, err);
 
-	q.kinds = &kind;
-	q.n_kinds = 1;
-	q.snapshot = true;
+	req.kinds = &kind;
+	req.n_kinds = 1;
+	req.snapshot = true;
 	if (kind == PB__KIND__KIND_STACK)
-		q.stack_id = id;
+		req.stack_id = id;
 	else
-		q.service_id = id;
+		req.service_id = id;
 	if (rc == 0)
-		rc = follow_services(&w, &q, err);
+		rc = follow_services(&w, &req, err);
 	if (rc == 0 && w.interrupted)
 		cli->exit_status = EXIT_INTERRUPTED;
 	if (rc == 0 && w.timed_out)

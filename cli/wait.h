@@ -8,7 +8,7 @@ int wait_timeout(const struct cli *cli, uint64_t *ret_ms, struct sw_error *err) 
 
 /**
  * Follows the services of a stack (or a single service) until each runs according to its spec and jobs have completed.
- * Returns 0 when they have converged; SW_EPRECOND if an update or a job failed, with an exit status that tells which;
+ * Returns 0 when they have converged; SW_EPRECOND if an update or a job failed, with the exit status set to match;
  * or SW_ETIMEOUT. With `rollback`, the user asked for a rollback, so a completed one is not a failure. Progress is
  * redrawn in place on a terminal, printed line by line elsewhere, and suppressed by --quiet. After a failure, prints
  * why tasks are not running.

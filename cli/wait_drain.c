@@ -41,23 +41,24 @@ static void drain_on_message(const ProtobufCMessage *m, void *arg)
 {
 	struct drain *d = arg;
 	const Pb__WatchEvent *e = (const Pb__WatchEvent *)m;
-	const struct omap_key k = {e->id, 0};
-	ProtobufCMessage *now = NULL;
-	size_t left;
+	const struct omap_key key = {e->id, 0};
+	ProtobufCMessage *task = NULL;
+	size_t remaining;
 
 	if (e->action == PB__WATCH_EVENT__ACTION__SYNC)
 		d->synced = true;
 	else if (e->action == PB__WATCH_EVENT__ACTION__PUT)
-		now = msg_unpack(&pb__task__descriptor, e->object.data, e->object.len);
+		task = msg_unpack(&pb__task__descriptor, e->object.data, e->object.len);
 	if (e->action != PB__WATCH_EVENT__ACTION__SYNC)
-		msg_free(now != NULL ? omap_set(&d->tasks, k, now) : omap_remove(&d->tasks, k));
-	left = count_remaining_tasks(d);
-	if (d->synced && left != d->last_count && !cli_flag(d->cli, "quiet")) {
-		printf("%zu task%s left\n", left, left == 1 ? "" : "s");
+		msg_free(task != NULL ? omap_set(&d->tasks, key, task)
+				      : omap_remove(&d->tasks, key));
+	remaining = count_remaining_tasks(d);
+	if (d->synced && remaining != d->last_count && !cli_flag(d->cli, "quiet")) {
+		printf("%zu task%s left\n", remaining, remaining == 1 ? "" : "s");
 		fflush(stdout);
-		d->last_count = left;
+		d->last_count = remaining;
 	}
-	if (d->synced && left == 0) {
+	if (d->synced && remaining == 0) {
 		d->done = true;
 		client_stop(d->client);
 	}
@@ -90,8 +91,8 @@ static void drain_clear(struct drain *d)
 	omap_fini(&d->tasks);
 }
 
-/* A watch may end early, because the leader changed. Then everything is read again. */
-static int follow_drain(struct drain *d, const Pb__WatchRequest *q, struct sw_error *err)
+/* A watch may end early, because the leader changed. It is then restarted with a fresh snapshot. */
+static int follow_drain(struct drain *d, const Pb__WatchRequest *req, struct sw_error *err)
 {
 	const struct client_stream_ops ops = {.on_message = drain_on_message,
 					      .on_tick = drain_on_tick,
@@ -102,7 +103,7 @@ static int follow_drain(struct drain *d, const Pb__WatchRequest *q, struct sw_er
 	do {
 		drain_clear(d);
 		d->synced = false;
-		rc = client_stream(d->client, METHOD_Watch, &q->base, &ops, d, err);
+		rc = client_stream(d->client, METHOD_Watch, &req->base, &ops, d, err);
 		if (rc != 0 && !sw_code_is_retryable(rc) && rc != SW_ECANCELED)
 			return rc;
 		if (rc != 0)
@@ -125,11 +126,11 @@ static void print_reasons(const struct drain *d)
 int wait_drained(struct cli *cli, const char *node, struct sw_error *err)
 {
 	Pb__Kind kind = PB__KIND__KIND_TASK;
-	Pb__WatchRequest q = PB__WATCH_REQUEST__INIT;
+	Pb__WatchRequest req = PB__WATCH_REQUEST__INIT;
 	struct drain d = {.cli = cli, .last_count = SIZE_MAX};
 	Pb__Node *n = NULL;
-	uint64_t ms = TIMEOUT_MS;
-	int rc = wait_timeout(cli, &ms, err);
+	uint64_t timeout_ms = TIMEOUT_MS;
+	int rc = wait_timeout(cli, &timeout_ms, err);
 
 	if (rc == 0)
 		rc = cli_client(cli, &d.client, err);
@@ -137,23 +138,23 @@ int wait_drained(struct cli *cli, const char *node, struct sw_error *err)
 		rc = client_get(d.client, PB__KIND__KIND_NODE, node, &n, err);
 	if (rc != 0)
 		return rc;
-	d.deadline_ms = sw_mono_ms() + ms;
-	q.kinds = &kind;
-	q.n_kinds = 1;
-	q.node_id = n->id;
-	q.snapshot = true;
+	d.deadline_ms = sw_mono_ms() + timeout_ms;
+	req.kinds = &kind;
+	req.n_kinds = 1;
+	req.node_id = n->id;
+	req.snapshot = true;
 	msg_free(&n->base);
-	rc = follow_drain(&d, &q, err);
+	rc = follow_drain(&d, &req, err);
 	if (rc == 0 && d.interrupted)
 		cli->exit_status = EXIT_INTERRUPTED;
 	if (rc == 0 && d.timed_out) {
-		size_t left = count_remaining_tasks(&d);
+		size_t remaining = count_remaining_tasks(&d);
 
 		print_reasons(&d);
 		rc = sw_fail(err, SW_ETIMEOUT,
 			     "node %s is still running %zu task%s: the drain continues; "
 			     "\"swarmctl explain TASK\" shows what a task is waiting for",
-			     node, left, left == 1 ? "" : "s");
+			     node, remaining, remaining == 1 ? "" : "s");
 	}
 	drain_clear(&d);
 	return rc;

@@ -3,8 +3,8 @@
 #include "cli/docker/find.h"
 #include "proto/container.h"
 
-enum { EXECS_BYTES = 1 << 20 }; /* enough for a few thousand exec instances */
-enum { CANNOT_RUN = 126 };
+enum { EXEC_BYTES_MAX = 1 << 20 }; /* enough for a few thousand exec instances */
+enum { EXIT_CANNOT_RUN = 126 };
 
 /* Docker creates, starts and inspects a command in separate requests. */
 struct exec {
@@ -14,7 +14,7 @@ struct exec {
 	size_t bytes;
 	bool local, attach_stdout, attach_stderr, started;
 	struct request *running; /* NULL unless the command is running */
-	int code;
+	int exit_code;
 };
 
 static void send_input(struct request *r, const void *p, size_t n)
@@ -50,7 +50,7 @@ static void evict_old_execs(struct dockerd *d)
 	sw_list_each_safe (l, &d->execs) {
 		struct exec *e = sw_list_entry(l, struct exec, link);
 
-		if (d->exec_bytes <= EXECS_BYTES)
+		if (d->exec_bytes <= EXEC_BYTES_MAX)
 			return;
 		if (e->running != NULL)
 			continue;
@@ -70,7 +70,7 @@ static struct exec *find_exec(struct request *r)
 	return NULL;
 }
 
-static void read_size(const json_t *j, Pb__TerminalSize *size)
+static void read_console_size(const json_t *j, Pb__TerminalSize *size)
 {
 	const json_t *pair = map_get(j, "ConsoleSize");
 
@@ -94,7 +94,7 @@ static int exec_config_read(const json_t *j, void *message, struct sw_error *err
 	}
 	s->n_env = kept;
 	s->size = msg_new(&pb__terminal_size__descriptor);
-	read_size(j, s->size);
+	read_console_size(j, s->size);
 	return s->n_command > 0 ? 0 : sw_fail(err, SW_EINVAL, "No exec command specified");
 }
 
@@ -131,7 +131,7 @@ void exec_create(struct request *r)
 	e->local = found.local;
 	e->attach_stdout = map_is_set(r->json, "AttachStdout");
 	e->attach_stderr = map_is_set(r->json, "AttachStderr");
-	e->code = CANNOT_RUN;
+	e->exit_code = EXIT_CANNOT_RUN;
 	sw_rand_secret(id, sizeof id);
 	sw_hex(id, sizeof id, e->id);
 	sw_list_append(&r->dockerd->execs, &e->link);
@@ -154,7 +154,7 @@ void exec_inspect(struct request *r)
 		      "OpenStdin", e->start->input, "OpenStdout", e->attach_stdout, "OpenStderr",
 		      e->attach_stderr, "Pid", 0);
 	map_set(j, "ExitCode",
-		e->started && e->running == NULL ? json_integer(e->code) : json_null());
+		e->started && e->running == NULL ? json_integer(e->exit_code) : json_null());
 	map_set(j, "ProcessConfig",
 		json_pack("{sbsssoss}", "tty", e->start->tty, "entrypoint", e->start->command[0],
 			  "arguments", args, "user", e->start->user));
@@ -188,7 +188,7 @@ static void exec_on_message(struct request *r, const ProtobufCMessage *message)
 	send_output(r, m, e->attach_stdout, e->attach_stderr);
 	if (!m->ended)
 		return;
-	e->code = m->code;
+	e->exit_code = m->code;
 	if (*m->reason != 0 && e->start->detach) {
 		sw_fail(&r->err, SW_EINVAL, "%s", m->reason);
 		reply_end(r, &r->err);
@@ -236,7 +236,7 @@ void exec_start(struct request *r)
 	e->started = true;
 	e->running = r;
 	r->state = e;
-	read_size(r->json, e->start->size);
+	read_console_size(r->json, e->start->size);
 	e->start->detach = map_is_set(r->json, "Detach");
 	if (e->start->detach)
 		e->start->tty = e->start->input = e->attach_stdout = e->attach_stderr = false;

@@ -2,20 +2,20 @@
 #include "base/id.h"
 #include "cli/docker/request.h"
 
-struct kind {
+struct file_kind {
 	Pb__Kind kind;
 	const ProtobufCMessageDescriptor *spec;
 	enum cli_method create, update, remove;
 };
 
-static const struct kind *kind_of(const struct request *r)
+static const struct file_kind *kind_of(const struct request *r)
 {
-	static const struct kind secret = {PB__KIND__KIND_SECRET, &pb__secret_spec__descriptor,
-					   METHOD_SecretCreate, METHOD_SecretUpdate,
-					   METHOD_SecretRemove};
-	static const struct kind config = {PB__KIND__KIND_CONFIG, &pb__config_spec__descriptor,
-					   METHOD_ConfigCreate, METHOD_ConfigUpdate,
-					   METHOD_ConfigRemove};
+	static const struct file_kind secret = {PB__KIND__KIND_SECRET, &pb__secret_spec__descriptor,
+						METHOD_SecretCreate, METHOD_SecretUpdate,
+						METHOD_SecretRemove};
+	static const struct file_kind config = {PB__KIND__KIND_CONFIG, &pb__config_spec__descriptor,
+						METHOD_ConfigCreate, METHOD_ConfigUpdate,
+						METHOD_ConfigRemove};
 
 	return sw_after(r->route->path, "/secrets") != NULL ? &secret : &config;
 }
@@ -37,42 +37,42 @@ void files_list(struct request *r)
 
 void files_inspect(struct request *r)
 {
-	const ProtobufCMessage *o = ask_object(r, kind_of(r)->kind, r->name);
+	const ProtobufCMessage *object = ask_object(r, kind_of(r)->kind, r->name);
 
-	if (o != NULL)
-		reply_json(r, 200, docker_object(o, &r->view));
+	if (object != NULL)
+		reply_json(r, 200, docker_object(object, &r->view));
 }
 
 void files_create(struct request *r)
 {
-	const struct kind *k = kind_of(r);
-	sw_automsg Pb__SecretCreateRequest *q = msg_new(cli_methods[k->create].in);
+	const struct file_kind *kind = kind_of(r);
+	sw_automsg Pb__SecretCreateRequest *req = msg_new(cli_methods[kind->create].in);
 	const Pb__IdReply *reply;
 
-	q->spec = msg_new(k->spec);
-	if (docker_read_spec(r->json, &q->spec->base, &r->err) == 0 &&
-	    (reply = ask(r, k->create, q)) != NULL)
+	req->spec = msg_new(kind->spec);
+	if (docker_read_spec(r->json, &req->spec->base, &r->err) == 0 &&
+	    (reply = ask(r, kind->create, req)) != NULL)
 		reply_json(r, 201, json_pack("{ss}", "ID", sw_id(reply->id).s));
 }
 
 /* Docker only accepts new labels. We accept new data too, and update the services that use it. */
 void files_update(struct request *r)
 {
-	const struct kind *k = kind_of(r);
-	sw_automsg Pb__SecretUpdateRequest *q = msg_new(cli_methods[k->update].in);
+	const struct file_kind *kind = kind_of(r);
+	sw_automsg Pb__SecretUpdateRequest *req = msg_new(cli_methods[kind->update].in);
 	uint64_t version = request_version(r);
-	const Pb__Secret *old = ask_object(r, k->kind, r->name);
+	const Pb__Secret *old = ask_object(r, kind->kind, r->name);
 
-	q->spec = msg_new(k->spec);
-	if (old == NULL || docker_read_spec(r->json, &q->spec->base, &r->err) != 0)
+	req->spec = msg_new(kind->spec);
+	if (old == NULL || docker_read_spec(r->json, &req->spec->base, &r->err) != 0)
 		return;
 	if (version != old->version)
 		sw_fail(&r->err, SW_ECONFLICT, "%s has changed since it was read", old->spec->name);
-	else if (*q->spec->name != 0 && !sw_streq(q->spec->name, old->spec->name))
+	else if (*req->spec->name != 0 && !sw_streq(req->spec->name, old->spec->name))
 		sw_fail(&r->err, SW_EINVAL, "%s can't be renamed: create a new one",
 			old->spec->name);
-	msg_set_str(&q->ref, sw_id(old->id).s);
-	ask(r, k->update, q);
+	msg_set_str(&req->ref, sw_id(old->id).s);
+	ask(r, kind->update, req);
 	reply_empty(r, 200);
 }
 

@@ -22,7 +22,7 @@ struct container {
 	Pb__TaskStatus status;
 };
 
-/** Finds the container named in the request path. A manager also looks on other nodes. Sets r->view.networks. */
+/** Finds the container named in the request path. On a manager, other nodes are searched too. Sets r->view.networks. */
 bool find_container(struct request *r, struct container *ret);
 /** Like find_container, but fails for a container on another node. */
 const Pb__Container *find_local_container(struct request *r);
@@ -39,12 +39,12 @@ char *image_with_tag(const struct request *r, const char *repository);
 
 /* ---- volumes.c ---- */
 
-/** The volumes of this node and of the cluster, by name. */
+/** Returns the volumes of this node and of the cluster, keyed by name. */
 json_t *find_volumes(struct request *r);
 
 /* ---- registry.c ---- */
 
-/** Gives the request's credentials, if it has any, to the nodes that will pull the image. */
+/** Shares the request's credentials, if any, with the nodes that will pull the image. */
 void registry_share_auth(struct request *r, const char *image);
 /** Fails if the parameter `platform` is not this node's platform. */
 void check_platform(struct request *r);

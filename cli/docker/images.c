@@ -5,14 +5,14 @@
 
 static const void *ask_image(struct request *r, enum cli_method m, const char *name)
 {
-	Pb__ImageRef q = PB__IMAGE_REF__INIT;
+	Pb__ImageRef req = PB__IMAGE_REF__INIT;
 	const void *reply;
 
 	if (!request_ok(r))
 		return NULL;
-	q.ref = (char *)name;
-	reply = m == METHOD_ImageRemove ? ask_within(r, m, &q, 0) : ask(r, m, &q);
-	/* Clients look for these words. `docker inspect` also asks with names that no image can have. */
+	req.ref = (char *)name;
+	reply = m == METHOD_ImageRemove ? ask_within(r, m, &req, 0) : ask(r, m, &req);
+	/* Clients match on this message. `docker inspect` also tries names that are not valid image names. */
 	if (r->err.code == SW_ENOTFOUND || (r->err.code == SW_EINVAL && m == METHOD_ImageInspect))
 		sw_fail(&r->err, SW_ENOTFOUND, "No such image: %s", name);
 	return reply;
@@ -27,9 +27,9 @@ json_t *find_image(struct request *r, const char *name)
 
 const Pb__ImageListReply *find_images(struct request *r)
 {
-	Pb__ImageListRequest q = PB__IMAGE_LIST_REQUEST__INIT;
+	Pb__ImageListRequest req = PB__IMAGE_LIST_REQUEST__INIT;
 
-	return ask(r, METHOD_ImageList, &q);
+	return ask(r, METHOD_ImageList, &req);
 }
 
 char *image_with_tag(const struct request *r, const char *repository)
@@ -46,16 +46,17 @@ char *image_with_tag(const struct request *r, const char *repository)
 /* ---- listing and inspecting ---- */
 
 /* Keeps the names that the filter `reference` matches, and returns their number. */
-static size_t keep_matching(const struct request *r, json_t *names)
+static size_t keep_matching_names(const struct request *r, json_t *names)
 {
 	for (size_t i = json_array_size(names); i-- > 0;) {
 		const char *pattern;
-		bool any = false;
+		bool matched = false;
 
 		for (size_t k = 0; (pattern = filters_value(r->filters, "reference", k)) != NULL;
 		     k++)
-			any |= image_matches(json_string_value(json_array_get(names, i)), pattern);
-		if (!any)
+			matched |=
+				image_matches(json_string_value(json_array_get(names, i)), pattern);
+		if (!matched)
 			json_array_remove(names, i);
 	}
 	return json_array_size(names);
@@ -68,8 +69,8 @@ static json_t *image_item(struct request *r, size_t i, const void *arg)
 	if (!filters_allow_flag(r->filters, "dangling", !map_is_set(j, "RepoTags")))
 		return NULL;
 	if (filters_value(r->filters, "reference", 0) != NULL &&
-	    keep_matching(r, map_get(j, "RepoTags")) +
-			    keep_matching(r, map_get(j, "RepoDigests")) ==
+	    keep_matching_names(r, map_get(j, "RepoTags")) +
+			    keep_matching_names(r, map_get(j, "RepoDigests")) ==
 		    0)
 		return NULL;
 	return take_ptr(&j);
@@ -114,15 +115,15 @@ void images_history(struct request *r)
 void images_tag(struct request *r)
 {
 	sw_autofree char *target = image_with_tag(r, request_text(r, "repo"));
-	Pb__ImageTagRequest q = PB__IMAGE_TAG_REQUEST__INIT;
+	Pb__ImageTagRequest req = PB__IMAGE_TAG_REQUEST__INIT;
 
-	q.source = r->name;
-	q.target = target;
-	ask(r, METHOD_ImageTag, &q);
+	req.source = r->name;
+	req.target = target;
+	ask(r, METHOD_ImageTag, &req);
 	reply_empty(r, 201);
 }
 
-/* Returns whether the image itself is gone. */
+/* Returns whether the image was deleted, rather than just untagged. */
 static bool remove_image(struct request *r, const char *name, json_t *report)
 {
 	const Pb__ImageRemoveReply *reply = ask_image(r, METHOD_ImageRemove, name);
@@ -180,14 +181,14 @@ void images_prune(struct request *r)
 
 void images_prune_cache(struct request *r)
 {
-	Pb__ImagePruneRequest q = PB__IMAGE_PRUNE_REQUEST__INIT;
+	Pb__ImagePruneRequest req = PB__IMAGE_PRUNE_REQUEST__INIT;
 	int64_t until = prune_until(r);
 	const Pb__ImagePruneReply *reply;
 
-	q.build = true;
-	q.keep_bytes = (uint64_t)request_number(r, "keep-storage", 0);
-	q.before_ms = until != INT64_MAX ? until : 0;
-	if ((reply = ask_within(r, METHOD_ImagePrune, &q, 0)) != NULL)
+	req.build = true;
+	req.keep_bytes = (uint64_t)request_number(r, "keep-storage", 0);
+	req.before_ms = until != INT64_MAX ? until : 0;
+	if ((reply = ask_within(r, METHOD_ImagePrune, &req, 0)) != NULL)
 		reply_json(r, 200,
 			   json_pack("{s[]sI}", "CachesDeleted", "SpaceReclaimed",
 				     (json_int_t)reply->bytes));
@@ -228,7 +229,7 @@ void images_load(struct request *r)
 	static const struct flow flow = {.on_message = load_on_message, .on_data = load_on_data};
 	sw_autofree char *name = image_with_tag(r, request_text(r, "repo"));
 	const char *source = request_text(r, "fromSrc");
-	Pb__ImageLoadRequest q = PB__IMAGE_LOAD_REQUEST__INIT;
+	Pb__ImageLoadRequest req = PB__IMAGE_LOAD_REQUEST__INIT;
 
 	if (*source != 0 &&
 	    (!sw_streq(source, "-") || *name == 0 || *request_text(r, "changes") != 0)) {
@@ -237,8 +238,8 @@ void images_load(struct request *r)
 			"for a URL or --change, use ADD in a Dockerfile");
 		return;
 	}
-	q.import_as = name;
-	stream_open(r, &flow, METHOD_ImageLoad, &q);
+	req.import_as = name;
+	stream_open(r, &flow, METHOD_ImageLoad, &req);
 	http_stream_body(r->http);
 }
 
@@ -253,14 +254,14 @@ static void save_on_message(struct request *r, const ProtobufCMessage *m)
 void images_save(struct request *r)
 {
 	static const struct flow flow = {.on_message = save_on_message};
-	sw_automsg Pb__ImageSaveRequest *q = msg_new(&pb__image_save_request__descriptor);
+	sw_automsg Pb__ImageSaveRequest *req = msg_new(&pb__image_save_request__descriptor);
 
-	for (const char *name; (name = http_query_nth(r->http, "names", q->n_refs)) != NULL;)
-		msg_add_str(&q->refs, &q->n_refs, name);
+	for (const char *name; (name = http_query_nth(r->http, "names", req->n_refs)) != NULL;)
+		msg_add_str(&req->refs, &req->n_refs, name);
 	if (*r->name != 0)
-		msg_add_str(&q->refs, &q->n_refs, r->name);
-	if (q->n_refs == 0)
+		msg_add_str(&req->refs, &req->n_refs, r->name);
+	if (req->n_refs == 0)
 		sw_fail(&r->err, SW_EINVAL, "expected the parameter \"names\"");
 	else
-		stream_open(r, &flow, METHOD_ImageSave, q);
+		stream_open(r, &flow, METHOD_ImageSave, req);
 }

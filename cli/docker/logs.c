@@ -5,7 +5,7 @@
 #include "base/log.h"
 #include "cli/docker/find.h"
 
-enum { LINE_BYTES = 1 << 20 };
+enum { LINE_BYTES_MAX = 1 << 20 };
 
 struct logs {
 	uint64_t service; /* the service ID for each line's details, or 0 to omit the details */
@@ -17,10 +17,10 @@ static void logs_on_line(struct request *r, const ProtobufCMessage *m)
 {
 	const Pb__LogLine *line = (const Pb__LogLine *)m;
 	const struct logs *l = r->state;
-	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(LINE_BYTES);
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(LINE_BYTES_MAX);
 	char time[32];
 
-	/* The protocol has no place for notices: a line without details makes the CLI exit. */
+	/* Notices can't be forwarded, because Docker's CLI exits on a line that has no details. */
 	if (*line->notice != 0) {
 		sw_info("logs are incomplete", SW_STR("object", r->name),
 			SW_STR("reason", line->notice));
@@ -43,18 +43,18 @@ static void logs_on_line(struct request *r, const ProtobufCMessage *m)
 	reply_output(r, line->is_stderr, b.data, b.len);
 }
 
-static void logs_on_until(struct request *r)
+static void logs_on_deadline(struct request *r)
 {
 	reply_end(r, NULL);
 }
 
-static const struct flow flow = {.on_message = logs_on_line, .on_timer = logs_on_until};
+static const struct flow flow = {.on_message = logs_on_line, .on_timer = logs_on_deadline};
 
 /* Reads the parameters, and begins the response. *follow becomes false if `until` has passed. */
 static struct logs *begin_logs(struct request *r, const Pb__TaskSpec *spec, bool *follow)
 {
 	struct logs *l = r->state = sw_new(struct logs);
-	int64_t left_ms;
+	int64_t remaining_ms;
 
 	l->since_ms = request_time(r, "since");
 	l->until_ms = request_time(r, "until");
@@ -66,32 +66,33 @@ static struct logs *begin_logs(struct request *r, const Pb__TaskSpec *spec, bool
 		sw_fail(&r->err, SW_EINVAL, "Bad parameters: you must choose at least one stream");
 	if (!request_ok(r))
 		return NULL;
-	left_ms = l->until_ms - sw_wall_ms();
-	*follow &= l->until_ms == 0 || left_ms > 0;
-	if (*follow && left_ms > 0)
-		sw_timer_set(&r->timer, (uint64_t)left_ms);
+	remaining_ms = l->until_ms - sw_wall_ms();
+	*follow &= l->until_ms == 0 || remaining_ms > 0;
+	if (*follow && remaining_ms > 0)
+		sw_timer_set(&r->timer, (uint64_t)remaining_ms);
 	reply_begin(r, spec->container->tty ? BODY_TERMINAL : BODY_FRAMES);
 	return l;
 }
 
-/* `seen` is the version of the service or task, which our manager may not have yet. */
-static void stream_from_manager(struct request *r, uint64_t id, uint64_t seen, bool follow,
+/* `seen_version` is the version of the service or task. The local manager may still be behind it. */
+static void stream_from_manager(struct request *r, uint64_t id, uint64_t seen_version, bool follow,
 				bool until_end)
 {
 	const struct logs *l = r->state;
 	struct sw_id_text ref = sw_id(id);
-	Pb__LogsRequest q = PB__LOGS_REQUEST__INIT;
+	Pb__LogsRequest req = PB__LOGS_REQUEST__INIT;
 
-	q.ref = ref.s;
-	q.seen = seen;
-	q.follow = follow;
-	q.until_end = until_end;
-	q.tail = l->tail;
-	q.since_ms = l->since_ms;
-	stream_open(r, &flow, METHOD_ServiceLogs, &q);
+	req.ref = ref.s;
+	req.seen = seen_version;
+	req.follow = follow;
+	req.until_end = until_end;
+	req.tail = l->tail;
+	req.since_ms = l->since_ms;
+	stream_open(r, &flow, METHOD_ServiceLogs, &req);
 }
 
-static void send_service_logs(struct request *r, const Pb__Service *s, uint64_t id, uint64_t seen)
+static void send_service_logs(struct request *r, const Pb__Service *s, uint64_t id,
+			      uint64_t seen_version)
 {
 	bool follow = request_flag(r, "follow");
 	struct logs *l = begin_logs(r, s->spec->task, &follow);
@@ -99,7 +100,7 @@ static void send_service_logs(struct request *r, const Pb__Service *s, uint64_t 
 	if (l == NULL)
 		return;
 	l->service = request_flag(r, "details") ? s->id : 0;
-	stream_from_manager(r, id, seen, follow, false);
+	stream_from_manager(r, id, seen_version, follow, false);
 }
 
 void logs_of_service(struct request *r)
@@ -122,7 +123,7 @@ void logs_of_task(struct request *r)
 void logs_send(struct request *r, const struct container *c, bool follow)
 {
 	const struct logs *l = begin_logs(r, c->info->revision->task, &follow);
-	Pb__TaskLogsRequest q = PB__TASK_LOGS_REQUEST__INIT;
+	Pb__TaskLogsRequest req = PB__TASK_LOGS_REQUEST__INIT;
 
 	if (l == NULL)
 		return;
@@ -131,13 +132,13 @@ void logs_send(struct request *r, const struct container *c, bool follow)
 				    true);
 		return;
 	}
-	q.task_ids = (uint64_t *)&c->at.task_id;
-	q.n_task_ids = 1;
-	q.follow = follow;
-	q.until_end = true;
-	q.tail = l->tail;
-	q.since_ms = l->since_ms;
-	stream_open(r, &flow, METHOD_TaskLogs, &q);
+	req.task_ids = (uint64_t *)&c->at.task_id;
+	req.n_task_ids = 1;
+	req.follow = follow;
+	req.until_end = true;
+	req.tail = l->tail;
+	req.since_ms = l->since_ms;
+	stream_open(r, &flow, METHOD_TaskLogs, &req);
 }
 
 void logs_of_container(struct request *r)

@@ -10,7 +10,7 @@
 
 #include <malloc.h>
 
-enum { SOCKETS = 2, FIRST_FD = 3, AGENT_MS = 30000, TRIM_MS = 1000 };
+enum { SOCKETS = 2, FIRST_FD = 3, AGENT_TIMEOUT_MS = 30000, TRIM_DELAY_MS = 1000 };
 /*
  * The agent serves at most 256 log readers. Clients of the read-only socket must not be able to
  * take all of those slots.
@@ -60,15 +60,15 @@ static void main_on_containers(const ProtobufCMessage *m, const struct sw_error 
 	else if (page != NULL && page->more)
 		check_containers(p, page->containers[page->n_containers - 1]->assignment->task->id);
 	else
-		_exit(0); /* the agent has the sockets too, so no client is turned away */
+		_exit(0); /* the agent keeps the sockets open, so no client is refused */
 }
 
 static void check_containers(struct program *p, uint64_t after)
 {
-	Pb__ContainersRequest q = PB__CONTAINERS_REQUEST__INIT;
+	Pb__ContainersRequest req = PB__CONTAINERS_REQUEST__INIT;
 
-	q.after = after;
-	rpc_unary(p->dockerd.agent, &cli_methods[METHOD_Containers], &q.base, AGENT_MS,
+	req.after = after;
+	rpc_unary(p->dockerd.agent, &cli_methods[METHOD_Containers], &req.base, AGENT_TIMEOUT_MS,
 		  main_on_containers, p);
 }
 
@@ -77,7 +77,7 @@ static void main_on_idle(struct sw_timer *t)
 	check_containers(container_of(t, struct program, idle), 0);
 }
 
-/* Gives memory back to the system after large responses. */
+/* Returns memory to the system after large responses. */
 static void main_on_trim(struct sw_timer *t)
 {
 	(void)t;
@@ -90,7 +90,7 @@ static void listener_on_request(struct http_request *http, void *arg)
 {
 	struct listener *l = arg;
 
-	sw_timer_set(&l->program->trim, TRIM_MS);
+	sw_timer_set(&l->program->trim, TRIM_DELAY_MS);
 	dockerd_serve(&l->program->dockerd, http, l->read_only);
 }
 
@@ -107,12 +107,12 @@ static void listener_on_connections(unsigned n, void *arg)
 
 	l->connections = n;
 	sw_timer_set(&l->program->idle, l->program->idle_ms);
-	sw_timer_set(&l->program->trim, TRIM_MS);
+	sw_timer_set(&l->program->trim, TRIM_DELAY_MS);
 }
 
 static int listener_open(struct program *p, int i, struct sw_error *err)
 {
-	const struct http_server_options o = {
+	const struct http_server_options options = {
 		.on_request = listener_on_request,
 		.on_refusal = listener_on_refusal,
 		.on_connections = listener_on_connections,
@@ -124,13 +124,13 @@ static int listener_open(struct program *p, int i, struct sw_error *err)
 			   "Server: swarm/" SW_VERSION " (linux)\r\n",
 	};
 
-	/* This makes us the socket's listener, which is how the next agent finds us. */
+	/* Calling listen() records us in the socket's peer credentials, where a restarted agent finds us. */
 	if (listen(FIRST_FD + i, SOMAXCONN) < 0)
 		return sw_fail_sys(err, errno,
 				   "expected a socket from swarm-agentd as descriptor %d",
 				   FIRST_FD + i);
 	p->listeners[i] = (struct listener){.program = p, .read_only = i > 0};
-	http_server_listen(http_server_new(&p->loop, &o), FIRST_FD + i);
+	http_server_listen(http_server_new(&p->loop, &options), FIRST_FD + i);
 	return 0;
 }
 

@@ -7,17 +7,17 @@
 static json_t *find_networks(struct request *r)
 {
 	const Pb__InfoReply *host = ask_host(r, false);
-	Pb__ContainersRequest q = PB__CONTAINERS_REQUEST__INIT;
+	Pb__ContainersRequest req = PB__CONTAINERS_REQUEST__INIT;
 	const Pb__ContainersReply *page;
 	struct objects list = {0};
 	json_t *all;
 
 	if (host == NULL)
 		return NULL;
-	q.after = UINT64_MAX;
+	req.after = UINT64_MAX; /* skips all containers; only the networks are needed */
 	if (host->in_cluster && host->role == PB__NODE_ROLE__MANAGER)
 		list = ask_list(r, PB__KIND__KIND_NETWORK, 0);
-	else if ((page = ask(r, METHOD_Containers, &q)) != NULL)
+	else if ((page = ask(r, METHOD_Containers, &req)) != NULL)
 		list = (struct objects){(ProtobufCMessage **)page->networks, page->n_networks};
 	all = docker_predefined_networks(host->in_cluster);
 	for (size_t i = 0; i < list.n; i++) {
@@ -87,20 +87,20 @@ void networks_inspect(struct request *r)
 
 void networks_create(struct request *r)
 {
-	sw_automsg Pb__NetworkCreateRequest *q = msg_new(&pb__network_create_request__descriptor);
+	sw_automsg Pb__NetworkCreateRequest *req = msg_new(&pb__network_create_request__descriptor);
 	sw_autojson json_t *predefined = docker_predefined_networks(true);
 	const Pb__IdReply *reply;
 
-	q->spec = msg_new(&pb__network_spec__descriptor);
-	if (docker_read_spec(r->json, &q->spec->base, &r->err) == 0 &&
-	    json_object_get(predefined, q->spec->name) != NULL)
+	req->spec = msg_new(&pb__network_spec__descriptor);
+	if (docker_read_spec(r->json, &req->spec->base, &r->err) == 0 &&
+	    json_object_get(predefined, req->spec->name) != NULL)
 		sw_fail(&r->err, SW_EDENIED, "%s is a pre-defined network and cannot be created",
-			q->spec->name);
-	if ((reply = ask(r, METHOD_NetworkCreate, q)) != NULL)
+			req->spec->name);
+	if ((reply = ask(r, METHOD_NetworkCreate, req)) != NULL)
 		reply_json(r, 201,
 			   json_pack("{ssss}", "Id", sw_id(reply->id).s, "Warning",
-				     q->spec->enable_ipv6 ? "containers get IPv4 addresses only"
-							  : ""));
+				     req->spec->enable_ipv6 ? "containers get IPv4 addresses only"
+							    : ""));
 }
 
 void networks_remove(struct request *r)

@@ -29,26 +29,26 @@ void nodes_inspect(struct request *r)
 
 void nodes_update(struct request *r)
 {
-	sw_automsg Pb__NodeUpdateRequest *q = msg_new(&pb__node_update_request__descriptor);
+	sw_automsg Pb__NodeUpdateRequest *req = msg_new(&pb__node_update_request__descriptor);
 	const Pb__Node *n = ask_object(r, PB__KIND__KIND_NODE, r->name);
 
-	if (n == NULL || docker_read_node(r->json, n->spec, &q->spec, &r->err) != 0)
+	if (n == NULL || docker_read_node(r->json, n->spec, &req->spec, &r->err) != 0)
 		return;
 	/* The deadline belongs to the previous drain. */
-	if (q->spec->availability != n->spec->availability)
-		q->spec->drain_ms = 0;
-	msg_set_str(&q->ref, r->name);
-	q->version = request_version(r);
-	ask(r, METHOD_NodeUpdate, q);
+	if (req->spec->availability != n->spec->availability)
+		req->spec->drain_ms = 0;
+	msg_set_str(&req->ref, r->name);
+	req->version = request_version(r);
+	ask(r, METHOD_NodeUpdate, req);
 	reply_empty(r, 200);
 }
 
 void nodes_remove(struct request *r)
 {
-	Pb__NodeRemoveRequest q = PB__NODE_REMOVE_REQUEST__INIT;
+	Pb__NodeRemoveRequest req = PB__NODE_REMOVE_REQUEST__INIT;
 
-	q.ref = r->name;
-	q.force = request_flag(r, "force");
-	ask(r, METHOD_NodeRemove, &q);
+	req.ref = r->name;
+	req.force = request_flag(r, "force");
+	ask(r, METHOD_NodeRemove, &req);
 	reply_empty(r, 200);
 }

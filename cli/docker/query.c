@@ -7,7 +7,7 @@
 #include <regex.h>
 #include <strings.h>
 
-enum { PATTERN_MAX = 300, PATTERN_OPERATORS = 8 };
+enum { PATTERN_LEN_MAX = 300, PATTERN_OPERATORS_MAX = 8 };
 /* Limits per filter key. Each value is compared with each object while other clients wait. */
 enum { VALUES_MAX = 2000, PATTERNS_MAX = 32 };
 
@@ -25,7 +25,7 @@ static bool is_safe_pattern(const char *pattern)
 			return false;
 		operators += strchr("*+?^$(", *p) != NULL;
 	}
-	return operators <= PATTERN_OPERATORS && strlen(pattern) <= PATTERN_MAX;
+	return operators <= PATTERN_OPERATORS_MAX && strlen(pattern) <= PATTERN_LEN_MAX;
 }
 
 static int add_value(json_t *list, const struct filter *f, const char *value, struct sw_error *err)

@@ -17,14 +17,14 @@ enum filter_match {
 
 struct filter {
 	const char *key;
-	/* the path of its value in a listed object; NULL if the handler filters */
+	/* the path of its value in a listed object; NULL if the handler applies the filter itself */
 	const char *json;
 	enum filter_match match;
 };
 
 /**
- * Reads {"key": {"value": true}} as Go sends it, or {"key": ["value"]}; *ret has the second form. `text` may be NULL.
- * `known` ends with a zeroed row.
+ * Reads {"key": {"value": true}} as the Go client sends it, or {"key": ["value"]}; *ret has the second form. `text`
+ * may be NULL. `known` ends with a zeroed row.
  */
 int filters_parse(const char *text, const struct filter *known, json_t **ret,
 		  struct sw_error *err) SW_MUST_CHECK;

@@ -4,11 +4,11 @@
 
 static void check_login(struct request *r, char *host, char *auth)
 {
-	Pb__RegistryCheckRequest q = PB__REGISTRY_CHECK_REQUEST__INIT;
+	Pb__RegistryCheckRequest req = PB__REGISTRY_CHECK_REQUEST__INIT;
 
-	q.host = host;
-	q.auth = auth;
-	ask(r, METHOD_RegistryCheck, &q);
+	req.host = host;
+	req.auth = auth;
+	ask(r, METHOD_RegistryCheck, &req);
 }
 
 /* Only verifies the credentials; the client stores them itself. */
@@ -23,23 +23,24 @@ void registry_login(struct request *r)
 }
 
 /*
- * Verifies the credentials first. The nodes keep one login per registry, so a wrong one would break other services too.
+ * Verifies the credentials first. The nodes keep one login per registry, so invalid credentials would break other
+ * services too.
  */
 void registry_share_auth(struct request *r, const char *image)
 {
 	sw_autofree char *auth = request_auth(r), *host = image_host(image);
-	Pb__RegistrySetRequest q = PB__REGISTRY_SET_REQUEST__INIT;
+	Pb__RegistrySetRequest req = PB__REGISTRY_SET_REQUEST__INIT;
 	Pb__RegistrySpec spec = PB__REGISTRY_SPEC__INIT;
 
 	if (*auth == 0)
 		return;
 	check_login(r, host, auth);
-	if (r->err.code != SW_EAUTH) /* other nodes may reach the registry */
+	if (r->err.code != SW_EAUTH) /* other nodes may still be able to reach the registry */
 		request_ignore_error(r, 0);
 	spec.name = host;
 	spec.auth = auth;
-	q.spec = &spec;
-	ask(r, METHOD_RegistrySet, &q);
+	req.spec = &spec;
+	ask(r, METHOD_RegistrySet, &req);
 }
 
 /* The CLI pins a service's image to this digest. An image that was built in the cluster resolves to its digest
@@ -47,24 +48,25 @@ void registry_share_auth(struct request *r, const char *image)
 void registry_resolve(struct request *r)
 {
 	sw_autofree char *auth = request_auth(r);
-	Pb__ImageResolveRequest q = PB__IMAGE_RESOLVE_REQUEST__INIT;
+	Pb__ImageResolveRequest req = PB__IMAGE_RESOLVE_REQUEST__INIT;
 	Pb__ImageToResolve image = PB__IMAGE_TO_RESOLVE__INIT;
 	const Pb__ImageResolveReply *reply;
-	const char *at;
+	const char *at_sign;
 
 	image.name = r->name;
 	image.auth = auth;
-	q.images = (Pb__ImageToResolve *[]){&image};
-	q.n_images = 1;
-	if ((reply = ask(r, METHOD_ImageResolve, &q)) == NULL)
+	req.images = (Pb__ImageToResolve *[]){&image};
+	req.n_images = 1;
+	if ((reply = ask(r, METHOD_ImageResolve, &req)) == NULL)
 		return;
-	at = reply->n_images == 1 ? strchr(reply->images[0]->pinned, '@') : NULL;
-	if (at == NULL)
+	at_sign = reply->n_images == 1 ? strchr(reply->images[0]->pinned, '@') : NULL;
+	if (at_sign == NULL)
 		sw_fail(&r->err, SW_ENOTFOUND, "%s: %s", r->name,
 			reply->n_images == 1 ? reply->images[0]->error : "not resolved");
 	else
-		reply_json(r, 200,
-			   json_pack("{s{ss}s[]}", "Descriptor", "digest", at + 1, "Platforms"));
+		reply_json(
+			r, 200,
+			json_pack("{s{ss}s[]}", "Descriptor", "digest", at_sign + 1, "Platforms"));
 }
 
 /* ---- pull and push ---- */
@@ -77,13 +79,15 @@ static void send_status_line(struct request *r, const char *first, const char *s
 	reply_line(r, json_pack("{so}", "status", map_string(text)));
 }
 
-/* The first message comes once the image is found, so a missing image or a wrong password gets a status code. r->state
- * is the ID of the image that had this name before the pull. */
+/*
+ * The first message arrives only after the image is found, so a missing image or a wrong password can still be
+ * reported as an HTTP status. r->state is the ID of the image that had this name before the pull.
+ */
 static void pull_on_message(struct request *r, const ProtobufCMessage *m)
 {
 	const Pb__ImageProgress *p = (const Pb__ImageProgress *)m;
-	sw_autofree char *full = image_with_tag(r, request_text(r, "fromImage")),
-			 *name = image_familiar_name(full);
+	sw_autofree char *full_name = image_with_tag(r, request_text(r, "fromImage")),
+			 *name = image_familiar_name(full_name);
 
 	if (r->body == BODY_NONE)
 		send_status_line(r, "Pulling ", name);
@@ -108,18 +112,18 @@ static void pull_image(struct request *r)
 	static const struct flow flow = {.on_message = pull_on_message};
 	sw_autofree char *name = image_with_tag(r, request_text(r, "fromImage")),
 			 *auth = request_auth(r);
-	sw_autojson json_t *before = find_image(r, name);
-	Pb__ImagePullRequest q = PB__IMAGE_PULL_REQUEST__INIT;
+	sw_autojson json_t *previous = find_image(r, name);
+	Pb__ImagePullRequest req = PB__IMAGE_PULL_REQUEST__INIT;
 
 	request_ignore_error(r, SW_ENOTFOUND);
 	check_platform(r);
 	if (!request_ok(r))
 		return;
-	q.reference = name;
-	q.auth = auth;
-	q.progress = true;
-	r->state = sw_strdup(map_text(before, "Id"));
-	stream_open(r, &flow, METHOD_ImagePull, &q);
+	req.reference = name;
+	req.auth = auth;
+	req.progress = true;
+	r->state = sw_strdup(map_text(previous, "Id"));
+	stream_open(r, &flow, METHOD_ImagePull, &req);
 }
 
 void check_platform(struct request *r)
@@ -160,12 +164,12 @@ void registry_push(struct request *r)
 	static const struct flow flow = {.on_message = push_on_message};
 	sw_autofree char *name = image_with_tag(r, r->name), *auth = request_auth(r);
 	sw_autojson json_t *image = find_image(r, name);
-	Pb__ImagePushRequest q = PB__IMAGE_PUSH_REQUEST__INIT;
+	Pb__ImagePushRequest req = PB__IMAGE_PUSH_REQUEST__INIT;
 
 	if (image == NULL)
 		return;
-	q.reference = name;
-	q.auth = auth;
+	req.reference = name;
+	req.auth = auth;
 	reply_begin(r, BODY_PROGRESS);
-	stream_open(r, &flow, METHOD_ImagePush, &q);
+	stream_open(r, &flow, METHOD_ImagePush, &req);
 }

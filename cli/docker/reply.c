@@ -4,20 +4,19 @@
 #include <endian.h>
 
 /*
- * The charset is omitted because Go's client shows the message of an error only with exactly this
- * type.
+ * The charset is omitted because Go's client shows an error's message only if the content type matches exactly.
  */
 #define JSON_TYPE "application/json"
 
 enum { FRAME_STDOUT = 1, FRAME_STDERR, FRAME_ERROR };
-enum { FIRST_WITH_FRAMES_TYPE = 42 }; /* API 1.42 */
-enum { ITEMS_BATCH = 1000 };          /* items to write before yielding to other clients */
+enum { MULTIPLEXED_TYPE_SINCE = 42 }; /* API 1.42 */
+enum { ITEMS_PER_BATCH = 1000 };      /* items to write before yielding to other clients */
 /* A client that stops reading a list is disconnected, so that the list can be freed. */
 enum { STALL_MS = 60000 };
 
 /* ---- whole responses ---- */
 
-static char *encode_json(json_t *takes_json, bool redact, const char *before, const char *after)
+static char *encode_json(json_t *takes_json, bool redact, const char *prefix, const char *suffix)
 {
 	sw_autojson json_t *j = takes_json;
 	sw_autofree char *text = NULL;
@@ -25,7 +24,7 @@ static char *encode_json(json_t *takes_json, bool redact, const char *before, co
 	if (redact)
 		docker_redact(j);
 	text = json_dumps(j, JSON_COMPACT | JSON_ENCODE_ANY | JSON_REAL_PRECISION(15));
-	return sw_asprintf("%s%s%s", before, text ?: "null", after);
+	return sw_asprintf("%s%s%s", prefix, text ?: "null", suffix);
 }
 
 void dockerd_refuse(struct http_request *http, int status, const char *message)
@@ -74,7 +73,7 @@ static int http_status_for(const struct request *r, int code)
 
 static const char *content_type(const struct request *r)
 {
-	if (r->body == BODY_FRAMES && r->version >= FIRST_WITH_FRAMES_TYPE)
+	if (r->body == BODY_FRAMES && r->version >= MULTIPLEXED_TYPE_SINCE)
 		return "application/vnd.docker.multiplexed-stream";
 	if (r->body == BODY_FRAMES || r->body == BODY_TERMINAL)
 		return "application/vnd.docker.raw-stream";
@@ -132,7 +131,7 @@ void reply_output(struct request *r, bool is_stderr, const void *p, size_t n)
 
 static void end_with_error(struct request *r, struct sw_error err)
 {
-	if (err.code == SW_ECONFLICT) /* clients look for these words, and try again */
+	if (err.code == SW_ECONFLICT) /* clients retry when they see this phrase */
 		sw_wrap(&err, "update out of sequence");
 	switch (r->body) {
 	case BODY_NONE:
@@ -181,7 +180,7 @@ static void list_write_batch(struct request *r)
 {
 	struct listing *l = r->state;
 
-	for (int i = 0; i < ITEMS_BATCH && l->next < l->n && !r->full; i++) {
+	for (int i = 0; i < ITEMS_PER_BATCH && l->next < l->n && !r->full; i++) {
 		sw_autojson json_t *j = l->item(r, l->next++, l->arg);
 		sw_autofree char *text = NULL;
 

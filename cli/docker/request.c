@@ -4,7 +4,10 @@
 #include "base/clock.h"
 
 enum { BODY_MAX = 4 << 20 }; /* large enough for the largest config in base64 */
-/* The most that is queued on a stream. It is far below the stream's limit, so that the next message always fits. */
+/*
+ * The client is paused once this many bytes are queued on a stream. That is far below the stream's limit, so the
+ * next message always fits.
+ */
 enum { SEND_AHEAD = 128 * 1024 };
 
 static const struct flow no_flow;
@@ -13,11 +16,11 @@ static const struct flow no_flow;
 
 bool request_ignore_error(struct request *r, int code)
 {
-	bool failed = r->err.code != 0 && (code == 0 || r->err.code == code);
+	bool matches = r->err.code != 0 && (code == 0 || r->err.code == code);
 
-	if (failed)
+	if (matches)
 		r->err.code = 0;
-	return failed;
+	return matches;
 }
 
 char *request_text(const struct request *r, const char *name)
@@ -30,7 +33,7 @@ bool request_flag(const struct request *r, const char *name)
 	return query_flag(request_text(r, name));
 }
 
-static void invalid_parameter(struct request *r, const char *name, const char *expected)
+static void reject_parameter(struct request *r, const char *name, const char *expected)
 {
 	if (request_ok(r))
 		sw_fail(&r->err, SW_EINVAL,
@@ -44,7 +47,7 @@ int64_t request_number(struct request *r, const char *name, int64_t fallback)
 	int64_t n = fallback;
 
 	if (*text != 0 && !sw_parse_i64(text, -1, INT64_MAX / 1000, &n))
-		invalid_parameter(r, name, "a number");
+		reject_parameter(r, name, "a number");
 	return n;
 }
 
@@ -53,7 +56,7 @@ int64_t request_time(struct request *r, const char *name)
 	int64_t ms = 0;
 
 	if (!query_time(request_text(r, name), &ms))
-		invalid_parameter(r, name, "seconds since 1970");
+		reject_parameter(r, name, "seconds since 1970");
 	return ms;
 }
 
@@ -62,7 +65,7 @@ uint64_t request_version(struct request *r)
 	int64_t version = request_number(r, "version", 0);
 
 	if (version <= 0)
-		invalid_parameter(r, "version", "the Version.Index of the object");
+		reject_parameter(r, "version", "the Version.Index of the object");
 	return (uint64_t)version;
 }
 

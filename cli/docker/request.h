@@ -111,7 +111,8 @@ bool request_filters_match(const struct request *r, const json_t *object);
 void request_run(struct request *r);
 
 /**
- * Starts a call whose messages go to `flow`, in a free slot of r->streams. It is paused while the client can't keep up.
+ * Starts a call in a free slot of r->streams, and delivers its messages to `flow`. The stream is paused while the
+ * client can't keep up.
  */
 void stream_open(struct request *r, const struct flow *flow, enum cli_method m, const void *first);
 /** Sends a message on the first stream. The client is paused while the stream can't keep up. */
@@ -121,7 +122,7 @@ void stream_send(struct request *r, const void *message);
 
 /** Returns the reply, or the last message of a stream. */
 const void *ask(struct request *r, enum cli_method m, const void *question);
-/** Like ask, with a different deadline. With 0, the call lasts as long as the client waits. */
+/** Like ask, with a different deadline. A deadline of 0 lets the call run until the client disconnects. */
 const void *ask_within(struct request *r, enum cli_method m, const void *question,
 		       uint64_t deadline_ms);
 /** Like ask, for the methods that take a Ref. */
@@ -130,7 +131,7 @@ const Pb__IdReply *ask_by_ref(struct request *r, enum cli_method m, const char *
 void ask_forget(struct request *r);
 /** Discards the last answer, and runs the handler again after a pause. */
 void ask_retry_in(struct request *r, uint64_t in_ms);
-/** Like ask_retry_in, to poll for a state. After two minutes the request fails, saying what it was waiting for. */
+/** Like ask_retry_in, for polling. After two minutes the request fails with a message that includes `what`. */
 void ask_until(struct request *r, const char *what);
 
 /** Returns all objects of a kind, or those of one service. The list is empty where ask would return NULL. */
@@ -146,15 +147,15 @@ void ask_close(struct request *r);
 
 void reply_json(struct request *r, int status, json_t *takes_json);
 void reply_empty(struct request *r, int status);
-/** Writes a list, only as fast as the client reads. `item` returns NULL to skip one; filters are applied.
+/** Streams a filtered list at the pace of the client. `item` returns NULL to skip an element.
  *  `arg` is copied. */
 void reply_list(struct request *r, size_t n,
 		json_t *(*item)(struct request *r, size_t i, const void *arg), const void *arg,
 		size_t arg_size);
 
-/** Sends the headers, unless they have been sent. */
+/** Sends the headers, unless they were already sent. */
 void reply_begin(struct request *r, enum body body);
-/** Sends the headers, after which the client's bytes go to the flow. */
+/** Sends the headers, after which data from the client is passed to the flow's on_data. */
 void reply_hijack(struct request *r, bool tty);
 void reply_bytes(struct request *r, const void *p, size_t n);
 void reply_line(struct request *r, json_t *takes_json);

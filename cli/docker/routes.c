@@ -234,14 +234,14 @@ static int parse_version_prefix(const char **path, unsigned *ret, struct sw_erro
 /* Returns the name in the path, "" if the pattern has none, or NULL if the path does not match. */
 static char *match_path(const char *pattern, const char *path)
 {
-	size_t before = strcspn(pattern, "*");
+	size_t prefix_len = strcspn(pattern, "*");
 
-	if (pattern[before] == 0)
+	if (pattern[prefix_len] == 0)
 		return sw_streq(pattern, path) ? sw_strdup("") : NULL;
-	if (strlen(path) < strlen(pattern) || strncmp(pattern, path, before) != 0 ||
-	    !sw_ends_with(path, pattern + before + 1))
+	if (strlen(path) < strlen(pattern) || strncmp(pattern, path, prefix_len) != 0 ||
+	    !sw_ends_with(path, pattern + prefix_len + 1))
 		return NULL;
-	return sw_strndup(path + before, strlen(path) - strlen(pattern) + 1);
+	return sw_strndup(path + prefix_len, strlen(path) - strlen(pattern) + 1);
 }
 
 int routes_find(const char *method, const char *path, bool read_only, struct route_match *ret,

@@ -44,7 +44,7 @@ static const Pb__Task *await_created(struct request *r, uint64_t service)
 
 void run_create(struct request *r)
 {
-	sw_automsg Pb__ServiceRunRequest *q = msg_new(&pb__service_run_request__descriptor);
+	sw_automsg Pb__ServiceRunRequest *req = msg_new(&pb__service_run_request__descriptor);
 	const char *given = request_text(r, "name"), *image_name = map_text(r->json, "Image");
 	sw_autofree char *name =
 		*given != 0 ? sw_strdup(given + (*given == '/')) : cmd_generate_name(image_name);
@@ -65,9 +65,9 @@ void run_create(struct request *r)
 	if ((host = ask_host(r, false)) == NULL ||
 	    docker_read_container(r->json,
 				  &(struct docker_run){name, image, host->node_id, warnings},
-				  &q->spec, &r->err) != 0)
+				  &req->spec, &r->err) != 0)
 		return;
-	service = ask(r, METHOD_ServiceRun, q);
+	service = ask(r, METHOD_ServiceRun, req);
 	if (r->err.code == SW_EEXIST)
 		sw_wrap(&r->err,
 			"Conflict. The container name \"/%s\" "
@@ -84,21 +84,22 @@ void run_create(struct request *r)
 
 static Pb__ContainerActRequest action_request(const Pb__Container *c, Pb__ContainerVerb verb)
 {
-	Pb__ContainerActRequest q = PB__CONTAINER_ACT_REQUEST__INIT;
+	Pb__ContainerActRequest req = PB__CONTAINER_ACT_REQUEST__INIT;
 
-	q.task_id = c != NULL ? c->assignment->task->id : 0;
-	q.verb = verb;
-	return q;
+	req.task_id = c != NULL ? c->assignment->task->id : 0;
+	req.verb = verb;
+	return req;
 }
 
 static void act_on_container(struct request *r, Pb__ContainerVerb verb)
 {
-	Pb__ContainerActRequest q = action_request(find_local_container(r), verb);
+	Pb__ContainerActRequest req = action_request(find_local_container(r), verb);
 	int64_t seconds = request_number(r, "t", 0);
 
-	q.signal = request_text(r, "signal");
-	q.grace_ms = *request_text(r, "t") == 0 ? -1 : 1000 * (seconds >= 0 ? seconds : INT32_MAX);
-	ask_within(r, METHOD_ContainerAct, &q, 0);
+	req.signal = request_text(r, "signal");
+	req.grace_ms =
+		*request_text(r, "t") == 0 ? -1 : 1000 * (seconds >= 0 ? seconds : INT32_MAX);
+	ask_within(r, METHOD_ContainerAct, &req, 0);
 	reply_empty(r, request_ignore_error(r, SW_EEXIST) ? 304 : 204);
 }
 
@@ -124,14 +125,14 @@ void run_kill(struct request *r)
 
 void run_resize(struct request *r)
 {
-	Pb__ContainerActRequest q =
+	Pb__ContainerActRequest req =
 		action_request(find_local_container(r), PB__CONTAINER_VERB__VERB_RESIZE);
 	Pb__TerminalSize size = PB__TERMINAL_SIZE__INIT;
 
 	size.rows = (uint32_t)request_number(r, "h", 0);
 	size.columns = (uint32_t)request_number(r, "w", 0);
-	q.size = &size;
-	ask(r, METHOD_ContainerAct, &q);
+	req.size = &size;
+	ask(r, METHOD_ContainerAct, &req);
 	reply_empty(r, 200);
 }
 
@@ -158,32 +159,32 @@ static void wait_on_end(struct request *r, const struct sw_error *status)
 void run_wait(struct request *r)
 {
 	static const struct flow flow = {.on_message = wait_on_message, .on_end = wait_on_end};
-	Pb__ContainerActRequest q =
+	Pb__ContainerActRequest req =
 		action_request(find_local_container(r), PB__CONTAINER_VERB__VERB_WAIT_NOT_RUNNING);
 	const char *condition = request_text(r, "condition");
 
 	if (sw_streq(condition, "next-exit"))
-		q.verb = PB__CONTAINER_VERB__VERB_WAIT_NEXT_EXIT;
+		req.verb = PB__CONTAINER_VERB__VERB_WAIT_NEXT_EXIT;
 	else if (sw_streq(condition, "removed"))
-		q.verb = PB__CONTAINER_VERB__VERB_WAIT_REMOVED;
+		req.verb = PB__CONTAINER_VERB__VERB_WAIT_REMOVED;
 	else if (*condition != 0 && !sw_streq(condition, "not-running"))
 		sw_fail(&r->err, SW_EINVAL,
 			"invalid condition \"%.40s\": expected not-running, next-exit or removed",
 			condition);
 	if (request_ok(r))
-		stream_open(r, &flow, METHOD_ContainerAct, &q);
+		stream_open(r, &flow, METHOD_ContainerAct, &req);
 }
 
 /* ---- remove ---- */
 
-/* The container may be gone already. */
+/* The container may already have been removed. */
 static void act_if_exists(struct request *r, const Pb__Container *c, Pb__ContainerVerb verb)
 {
-	Pb__ContainerActRequest q = action_request(c, verb);
+	Pb__ContainerActRequest req = action_request(c, verb);
 
 	if (!request_ok(r))
 		return;
-	ask_within(r, METHOD_ContainerAct, &q, 0);
+	ask_within(r, METHOD_ContainerAct, &req, 0);
 	request_ignore_error(r, SW_EPRECOND);
 	request_ignore_error(r, SW_ENOTFOUND);
 }
@@ -229,7 +230,10 @@ void run_remove(struct request *r)
 	reply_empty(r, 204);
 }
 
-/* Prunes only plain containers. Those of old tasks are their service's history, which the managers trim. */
+/*
+ * Prunes only plain containers. The containers of old tasks belong to their service's history, which the managers
+ * trim.
+ */
 void run_prune(struct request *r)
 {
 	int64_t until = prune_until(r);

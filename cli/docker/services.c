@@ -20,7 +20,7 @@ const Pb__Service *find_service(struct request *r, const char *ref)
 	return request_ok(r) ? s : NULL;
 }
 
-struct lists {
+struct object_lists {
 	struct objects services, tasks, nodes;
 };
 
@@ -45,7 +45,7 @@ static uint64_t task_service_id(const ProtobufCMessage *task)
 	return ((const Pb__Task *)task)->service_id;
 }
 
-static int by_service(const void *a, const void *b)
+static int compare_by_service(const void *a, const void *b)
 {
 	uint64_t x = task_service_id(*(ProtobufCMessage *const *)a),
 		 y = task_service_id(*(ProtobufCMessage *const *)b);
@@ -82,8 +82,8 @@ static json_t *service_item(struct request *r, size_t i, const void *arg)
 {
 	static const char *const modes[] = {"replicated", "global", "replicated-job", "global-job",
 					    NULL};
-	const struct lists *l = arg;
-	const Pb__Service *s = (const Pb__Service *)l->services.items[i];
+	const struct object_lists *lists = arg;
+	const Pb__Service *s = (const Pb__Service *)lists->services.items[i];
 	json_t *j;
 
 	if (!service_is_shown(s) || !passes_common_filters(r, s, s->id, s->spec->name) ||
@@ -91,20 +91,21 @@ static json_t *service_item(struct request *r, size_t i, const void *arg)
 		return NULL;
 	j = docker_service(s, &r->view);
 	if (request_flag(r, "status"))
-		map_set(j, "ServiceStatus", service_status_json(s, &l->tasks));
+		map_set(j, "ServiceStatus", service_status_json(s, &lists->tasks));
 	return j;
 }
 
 void services_list(struct request *r)
 {
-	struct lists l = {.services = ask_list(r, PB__KIND__KIND_SERVICE, 0)};
+	struct object_lists lists = {.services = ask_list(r, PB__KIND__KIND_SERVICE, 0)};
 
 	r->view.networks = ask_list(r, PB__KIND__KIND_NETWORK, 0);
 	if (request_flag(r, "status"))
-		l.tasks = ask_list(r, PB__KIND__KIND_TASK, 0);
-	if (l.tasks.n > 1)
-		qsort(l.tasks.items, l.tasks.n, sizeof *l.tasks.items, by_service);
-	reply_list(r, l.services.n, service_item, &l, sizeof l);
+		lists.tasks = ask_list(r, PB__KIND__KIND_TASK, 0);
+	if (lists.tasks.n > 1)
+		qsort(lists.tasks.items, lists.tasks.n, sizeof *lists.tasks.items,
+		      compare_by_service);
+	reply_list(r, lists.services.n, service_item, &lists, sizeof lists);
 }
 
 void services_inspect(struct request *r)
@@ -130,30 +131,31 @@ static void reply_to_write(struct request *r, int status, const Pb__IdReply *rep
 
 void services_create(struct request *r)
 {
-	sw_automsg Pb__ServiceCreateRequest *q = msg_new(&pb__service_create_request__descriptor);
+	sw_automsg Pb__ServiceCreateRequest *req = msg_new(&pb__service_create_request__descriptor);
 
-	if (docker_read_service(r->json, NULL, &r->view, &q->spec, &r->err) != 0)
+	if (docker_read_service(r->json, NULL, &r->view, &req->spec, &r->err) != 0)
 		return;
-	if (*q->spec->name == 0)
-		q->spec->name = cmd_generate_name(q->spec->task->container->image);
-	registry_share_auth(r, q->spec->task->container->image);
-	reply_to_write(r, 201, ask(r, METHOD_ServiceCreate, q));
+	if (*req->spec->name == 0)
+		req->spec->name = cmd_generate_name(req->spec->task->container->image);
+	registry_share_auth(r, req->spec->task->container->image);
+	reply_to_write(r, 201, ask(r, METHOD_ServiceCreate, req));
 }
 
 void services_update(struct request *r)
 {
-	sw_automsg Pb__ServiceUpdateRequest *q = msg_new(&pb__service_update_request__descriptor);
+	sw_automsg Pb__ServiceUpdateRequest *req = msg_new(&pb__service_update_request__descriptor);
 	const Pb__Service *s = find_service(r, r->name);
 
-	q->version = request_version(r);
-	q->rollback = sw_streq(request_text(r, "rollback"), "previous");
+	req->version = request_version(r);
+	req->rollback = sw_streq(request_text(r, "rollback"), "previous");
 	r->view.networks = ask_list(r, PB__KIND__KIND_NETWORK, 0);
 	if (!request_ok(r))
 		return;
-	q->id = s->id;
-	if (!q->rollback && docker_read_service(r->json, s->spec, &r->view, &q->spec, &r->err) == 0)
-		registry_share_auth(r, q->spec->task->container->image);
-	reply_to_write(r, 200, ask(r, METHOD_ServiceUpdate, q));
+	req->id = s->id;
+	if (!req->rollback &&
+	    docker_read_service(r->json, s->spec, &r->view, &req->spec, &r->err) == 0)
+		registry_share_auth(r, req->spec->task->container->image);
+	reply_to_write(r, 200, ask(r, METHOD_ServiceUpdate, req));
 }
 
 void services_remove(struct request *r)
@@ -171,12 +173,12 @@ void services_remove(struct request *r)
 static bool matches_ref_filter(const struct request *r, const char *key, uint64_t id,
 			       const char *name)
 {
-	enum { SHORT_ID = 12 }; /* a shorter prefix could be another object's name */
+	enum { SHORT_ID_LEN = 12 }; /* a shorter prefix could be another object's name */
 	size_t i = 0;
 
 	for (const char *ref; (ref = filters_value(r->filters, key, i)) != NULL; i++)
 		if (sw_streq(ref, name) ||
-		    (strlen(ref) >= SHORT_ID && sw_after(sw_id(id).s, ref) != NULL))
+		    (strlen(ref) >= SHORT_ID_LEN && sw_after(sw_id(id).s, ref) != NULL))
 			return true;
 	return i == 0;
 }
@@ -190,10 +192,10 @@ static uint64_t revision_family(const struct request *r, uint64_t revision)
 
 static json_t *task_item(struct request *r, size_t i, const void *arg)
 {
-	const struct lists *l = arg;
-	const Pb__Task *t = (const Pb__Task *)l->tasks.items[i];
-	const Pb__Service *s = cmd_find(&l->services, t->service_id);
-	const Pb__Node *n = cmd_find(&l->nodes, t->node_id);
+	const struct object_lists *lists = arg;
+	const Pb__Task *t = (const Pb__Task *)lists->tasks.items[i];
+	const Pb__Service *s = cmd_find(&lists->services, t->service_id);
+	const Pb__Node *n = cmd_find(&lists->nodes, t->node_id);
 	sw_autofree char *name = NULL;
 
 	/* `docker stack rm --detach=false` hangs if it sees a finished task that later disappears. */
@@ -204,7 +206,7 @@ static json_t *task_item(struct request *r, size_t i, const void *arg)
 			    : sw_asprintf("%s.%s.%s", s->spec->name, sw_id(t->node_id).s,
 					  sw_id(t->id).s);
 	if (!passes_common_filters(r, s, t->id, name) ||
-	    (l->services.n > 1 && !matches_ref_filter(r, "service", s->id, s->spec->name)) ||
+	    (lists->services.n > 1 && !matches_ref_filter(r, "service", s->id, s->spec->name)) ||
 	    !matches_ref_filter(r, "node", t->node_id,
 				n != NULL && n->description != NULL ? n->description->hostname
 								    : "") ||
@@ -220,22 +222,22 @@ static json_t *task_item(struct request *r, size_t i, const void *arg)
 void tasks_list(struct request *r)
 {
 	const Pb__Service *s = NULL;
-	struct lists l = {0};
+	struct object_lists lists = {0};
 	size_t n_named = 0;
 
 	for (const char *ref;
 	     request_ok(r) && (ref = filters_value(r->filters, "service", n_named)) != NULL;
 	     n_named++)
 		s = find_service(r, ref);
-	uint64_t only_service = n_named == 1 && s != NULL ? s->id : 0;
+	uint64_t service_id = n_named == 1 && s != NULL ? s->id : 0;
 
-	l.tasks = ask_list(r, PB__KIND__KIND_TASK, only_service);
-	l.services = ask_list(r, PB__KIND__KIND_SERVICE, only_service);
-	r->view.revisions = ask_list(r, PB__KIND__KIND_REVISION, only_service);
+	lists.tasks = ask_list(r, PB__KIND__KIND_TASK, service_id);
+	lists.services = ask_list(r, PB__KIND__KIND_SERVICE, service_id);
+	r->view.revisions = ask_list(r, PB__KIND__KIND_REVISION, service_id);
 	r->view.networks = ask_list(r, PB__KIND__KIND_NETWORK, 0);
 	if (filters_value(r->filters, "node", 0) != NULL)
-		l.nodes = ask_list(r, PB__KIND__KIND_NODE, 0);
-	reply_list(r, l.tasks.n, task_item, &l, sizeof l);
+		lists.nodes = ask_list(r, PB__KIND__KIND_NODE, 0);
+	reply_list(r, lists.tasks.n, task_item, &lists, sizeof lists);
 }
 
 void tasks_inspect(struct request *r)

@@ -17,18 +17,18 @@ struct sample {
 	uint64_t time_ns, cpu_ns;
 };
 
-/* Clients divide the container's time by the total time of all processors. */
+/* Clients divide the container's CPU time by the total time of all processors. */
 static json_t *cpu_stats(const struct sample *s)
 {
 	json_int_t cpus = sysconf(_SC_NPROCESSORS_ONLN);
-	json_t *shares = json_array();
+	json_t *per_cpu = json_array();
 
 	/* Older clients count the processors by the length of this list. We only know the
 	 * total, and divide it evenly. */
 	for (json_int_t i = 0; i < cpus; i++)
-		json_array_append_new(shares, json_integer((json_int_t)s->cpu_ns / cpus));
+		json_array_append_new(per_cpu, json_integer((json_int_t)s->cpu_ns / cpus));
 	return json_pack("{s{sIso}sIsI}", "cpu_usage", "total_usage", (json_int_t)s->cpu_ns,
-			 "percpu_usage", shares, "system_cpu_usage",
+			 "percpu_usage", per_cpu, "system_cpu_usage",
 			 (json_int_t)(s->time_ns * (uint64_t)cpus & INT64_MAX), "online_cpus",
 			 cpus);
 }
@@ -37,8 +37,8 @@ static json_t *cpu_stats(const struct sample *s)
 static json_t *stats_json(const Pb__Container *c, const Pb__NodeUsage *node, struct sample *last)
 {
 	static const Pb__TaskUsage none = PB__TASK_USAGE__INIT;
-	const Pb__TaskUsage *u = node->n_tasks > 0 ? node->tasks[0] : &none;
-	const struct sample now = {sw_wall_ms(), node->time_ns, u->cpu_ns};
+	const Pb__TaskUsage *usage = node->n_tasks > 0 ? node->tasks[0] : &none;
+	const struct sample now = {sw_wall_ms(), node->time_ns, usage->cpu_ns};
 	sw_autofree char *name = container_name(c);
 	json_t *j = json_pack("{ssss+}", "id", container_id(c->assignment->task->id).s, "name", "/",
 			      name);
@@ -48,14 +48,14 @@ static json_t *stats_json(const Pb__Container *c, const Pb__NodeUsage *node, str
 	map_set(j, "cpu_stats", cpu_stats(&now));
 	map_set(j, "precpu_stats", cpu_stats(last));
 	map_set(j, "memory_stats",
-		json_pack("{sIsIs{}}", "usage", (json_int_t)u->memory, "limit",
-			  (json_int_t)(u->memory_limit ?: node->memory), "stats"));
-	map_set(j, "pids_stats.current", json_integer(u->processes));
+		json_pack("{sIsIs{}}", "usage", (json_int_t)usage->memory, "limit",
+			  (json_int_t)(usage->memory_limit ?: node->memory), "stats"));
+	map_set(j, "pids_stats.current", json_integer(usage->processes));
 	map_set(j, "blkio_stats.io_service_bytes_recursive", json_array());
-	if (u->own_network)
+	if (usage->own_network)
 		map_set(j, "networks.eth0",
-			json_pack("{sIsI}", "rx_bytes", (json_int_t)u->received, "tx_bytes",
-				  (json_int_t)u->sent));
+			json_pack("{sIsI}", "rx_bytes", (json_int_t)usage->received, "tx_bytes",
+				  (json_int_t)usage->sent));
 	*last = now;
 	return j;
 }
@@ -64,12 +64,12 @@ void stats_usage(struct request *r)
 {
 	const Pb__Container *c = find_local_container(r);
 	bool stream = query_flag(http_query(r->http, "stream") ?: "true"), first = r->state == NULL;
-	Pb__UsageRequest q = PB__USAGE_REQUEST__INIT;
+	Pb__UsageRequest req = PB__USAGE_REQUEST__INIT;
 	sw_autojson json_t *j = NULL;
 	const Pb__NodeUsage *node;
 
-	q.task_id = c != NULL ? c->assignment->task->id : 0;
-	if ((node = ask(r, METHOD_TaskUsage, &q)) == NULL)
+	req.task_id = c != NULL ? c->assignment->task->id : 0;
+	if ((node = ask(r, METHOD_TaskUsage, &req)) == NULL)
 		return;
 	if (first)
 		r->state = sw_new(struct sample);

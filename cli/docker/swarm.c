@@ -4,16 +4,16 @@
 #include "proto/cluster.h"
 #include "proto/words.h"
 
-enum { JOIN_MS = 120000 };
+enum { MEMBERSHIP_TIMEOUT_MS = 120000 };
 
 static const char *ask_token(struct request *r, Pb__NodeRole role, bool rotate)
 {
-	Pb__JoinTokenRequest q = PB__JOIN_TOKEN_REQUEST__INIT;
+	Pb__JoinTokenRequest req = PB__JOIN_TOKEN_REQUEST__INIT;
 	const Pb__JoinTokenReply *reply;
 
-	q.role = role;
-	q.rotate = rotate;
-	reply = r->read_only ? NULL : ask(r, METHOD_JoinTokenGet, &q);
+	req.role = role;
+	req.rotate = rotate;
+	reply = r->read_only ? NULL : ask(r, METHOD_JoinTokenGet, &req);
 	return reply != NULL ? reply->token : "";
 }
 
@@ -33,11 +33,11 @@ void swarm_inspect(struct request *r)
 
 static const char *ask_unlock_key(struct request *r, bool rotate)
 {
-	Pb__UnlockKeyRequest q = PB__UNLOCK_KEY_REQUEST__INIT;
+	Pb__UnlockKeyRequest req = PB__UNLOCK_KEY_REQUEST__INIT;
 	const Pb__UnlockKeyReply *reply;
 
-	q.rotate = rotate;
-	reply = ask(r, METHOD_UnlockKeyGet, &q);
+	req.rotate = rotate;
+	reply = ask(r, METHOD_UnlockKeyGet, &req);
 	return reply != NULL ? reply->key : "";
 }
 
@@ -52,10 +52,10 @@ void swarm_unlock_key(struct request *r)
 
 void swarm_unlock(struct request *r)
 {
-	Pb__UnlockRequest q = PB__UNLOCK_REQUEST__INIT;
+	Pb__UnlockRequest req = PB__UNLOCK_REQUEST__INIT;
 
-	q.key = (char *)(json_string_value(map_get(r->json, "UnlockKey")) ?: "");
-	ask(r, METHOD_ClusterUnlock, &q);
+	req.key = (char *)(json_string_value(map_get(r->json, "UnlockKey")) ?: "");
+	ask(r, METHOD_ClusterUnlock, &req);
 	reply_empty(r, 200);
 }
 
@@ -63,17 +63,17 @@ void swarm_unlock(struct request *r)
  * it is read again. */
 static void change_settings(struct request *r, const json_t *spec, const Pb__Cluster *stored)
 {
-	sw_automsg Pb__ClusterUpdateRequest *q = msg_new(&pb__cluster_update_request__descriptor);
+	sw_automsg Pb__ClusterUpdateRequest *req = msg_new(&pb__cluster_update_request__descriptor);
 
-	q->cluster = msg_clone(&stored->base);
-	if (!request_ok(r) || docker_read_cluster(spec, q->cluster, &r->err) != 0)
+	req->cluster = msg_clone(&stored->base);
+	if (!request_ok(r) || docker_read_cluster(spec, req->cluster, &r->err) != 0)
 		return;
-	if (request_flag(r, "rotateManagerUnlockKey") && !q->cluster->autolock)
+	if (request_flag(r, "rotateManagerUnlockKey") && !req->cluster->autolock)
 		sw_fail(&r->err, SW_EPRECOND,
 			"no unlock key is set: "
 			"turn autolock on with docker swarm update --autolock");
-	if (!msg_equal(&q->cluster->base, &stored->base))
-		ask(r, METHOD_ClusterUpdate, q);
+	if (!msg_equal(&req->cluster->base, &stored->base))
+		ask(r, METHOD_ClusterUpdate, req);
 	if (request_ignore_error(r, SW_ECONFLICT)) {
 		ask_forget(r);
 		ask_until(r, "other changes to the swarm to finish");
@@ -83,17 +83,17 @@ static void change_settings(struct request *r, const json_t *spec, const Pb__Clu
 void swarm_update(struct request *r)
 {
 	uint64_t version = request_version(r);
-	const Pb__ClusterReply *c = ask_cluster(r);
+	const Pb__ClusterReply *current = ask_cluster(r);
 	Pb__Empty empty = PB__EMPTY__INIT;
 
-	if (c == NULL)
+	if (current == NULL)
 		return;
-	if (version != c->cluster->version &&
-	    (version < c->cluster->spec_version || version > c->cluster->version))
+	if (version != current->cluster->version &&
+	    (version < current->cluster->spec_version || version > current->cluster->version))
 		sw_fail(&r->err, SW_ECONFLICT,
 			"the swarm's settings have changed since they were read");
-	change_settings(r, r->json, c->cluster);
-	if (!request_ok(r)) /* after a conflict, `c` has been freed */
+	change_settings(r, r->json, current->cluster);
+	if (!request_ok(r)) /* after a conflict, `current` has been freed */
 		return;
 	if (request_flag(r, "rotateWorkerToken"))
 		ask_token(r, PB__NODE_ROLE__WORKER, true);
@@ -101,22 +101,25 @@ void swarm_update(struct request *r)
 		ask_token(r, PB__NODE_ROLE__MANAGER, true);
 	if (request_flag(r, "rotateManagerUnlockKey"))
 		ask_unlock_key(r, true);
-	if (json_integer_value(map_get(r->json, "CAConfig.ForceRotate")) > c->cluster->ca_number)
+	if (json_integer_value(map_get(r->json, "CAConfig.ForceRotate")) >
+	    current->cluster->ca_number)
 		ask(r, METHOD_CaRotate, &empty);
 	reply_empty(r, 200);
 }
 
-/* Clients always send Docker's default port. Drop it, because our own default avoids a port that Docker is
- * already using. */
+/*
+ * Clients always send Docker's default port. Drop it, so that our default applies, which avoids that port if Docker
+ * is using it.
+ */
 static void drop_default_listen(char **listen)
 {
 	if (sw_streq(*listen, "0.0.0.0:2377"))
 		msg_set_str(listen, "");
 }
 
-static void check_host(struct request *r, const Pb__HostCheckRequest *q)
+static void check_host(struct request *r, const Pb__HostCheckRequest *req)
 {
-	const Pb__HostCheckReply *reply = ask(r, METHOD_HostCheck, q);
+	const Pb__HostCheckReply *reply = ask(r, METHOD_HostCheck, req);
 
 	for (size_t i = 0; request_ok(r) && i < reply->n_findings; i++)
 		if (reply->findings[i]->verdict == PB__HOST_VERDICT__HOST_REFUSED)
@@ -158,28 +161,29 @@ static int check_settings(const json_t *spec, struct sw_error *err)
 
 void swarm_init(struct request *r)
 {
-	sw_automsg Pb__InitRequest *q = msg_new(&pb__init_request__descriptor);
+	sw_automsg Pb__InitRequest *req = msg_new(&pb__init_request__descriptor);
 	sw_autojson json_t *spec = json_deep_copy(map_get(r->json, "Spec")) ?: json_object();
 	Pb__HostCheckRequest check = PB__HOST_CHECK_REQUEST__INIT;
-	const Pb__ClusterReply *c;
+	const Pb__ClusterReply *current;
 	const Pb__InitReply *reply;
 
 	if (map_is_set(r->json, "AutoLockManagers"))
 		map_set(spec, "EncryptionConfig.AutoLockManagers", json_true());
-	if (map_read(&init_request, r->json, q, &r->err) != 0 || check_settings(spec, &r->err) != 0)
+	if (map_read(&init_request, r->json, req, &r->err) != 0 ||
+	    check_settings(spec, &r->err) != 0)
 		return;
-	drop_default_listen(&q->listen);
-	check.advertise = q->advertise;
-	check.listen = q->listen;
-	check.address_pools = q->address_pools;
-	check.n_address_pools = q->n_address_pools;
-	check.vxlan_port = q->vxlan_port;
+	drop_default_listen(&req->listen);
+	check.advertise = req->advertise;
+	check.listen = req->listen;
+	check.address_pools = req->address_pools;
+	check.n_address_pools = req->n_address_pools;
+	check.vxlan_port = req->vxlan_port;
 	require_no_cluster(r);
 	check_host(r, &check);
-	reply = ask_within(r, METHOD_ClusterInit, q, JOIN_MS);
-	if ((c = ask_cluster(r)) == NULL)
+	reply = ask_within(r, METHOD_ClusterInit, req, MEMBERSHIP_TIMEOUT_MS);
+	if ((current = ask_cluster(r)) == NULL)
 		return;
-	change_settings(r, spec, c->cluster);
+	change_settings(r, spec, current->cluster);
 	/* The CLI goes on to print this node's manager address. */
 	const Pb__Node *n = ask_object(r, PB__KIND__KIND_NODE, sw_id(reply->node_id).s);
 
@@ -200,40 +204,40 @@ static const struct map join_request = {join_request_rows};
 
 void swarm_join(struct request *r)
 {
-	sw_automsg Pb__JoinRequest *q = msg_new(&pb__join_request__descriptor);
+	sw_automsg Pb__JoinRequest *req = msg_new(&pb__join_request__descriptor);
 	Pb__HostCheckRequest check = PB__HOST_CHECK_REQUEST__INIT;
 
-	if (map_read(&join_request, r->json, q, &r->err) != 0)
+	if (map_read(&join_request, r->json, req, &r->err) != 0)
 		return;
 	if (map_is_set(r->json, "Availability") &&
 	    !sw_streq(map_text(r->json, "Availability"), "active"))
 		sw_fail(&r->err, SW_EUNSUPP,
 			"a node joins as active: use docker node update --availability afterwards");
-	drop_default_listen(&q->listen);
-	check.advertise = q->advertise;
-	check.listen = q->listen;
-	check.managers = q->managers;
-	check.n_managers = q->n_managers;
+	drop_default_listen(&req->listen);
+	check.advertise = req->advertise;
+	check.listen = req->listen;
+	check.managers = req->managers;
+	check.n_managers = req->n_managers;
 	require_no_cluster(r);
 	check_host(r, &check);
-	ask_within(r, METHOD_ClusterJoin, q, JOIN_MS);
+	ask_within(r, METHOD_ClusterJoin, req, MEMBERSHIP_TIMEOUT_MS);
 	reply_empty(r, 200);
 }
 
 void swarm_leave(struct request *r)
 {
 	const Pb__InfoReply *host = ask_host(r, false);
-	Pb__LeaveRequest q = PB__LEAVE_REQUEST__INIT;
+	Pb__LeaveRequest req = PB__LEAVE_REQUEST__INIT;
 
-	q.force = request_flag(r, "force");
+	req.force = request_flag(r, "force");
 	if (host != NULL && sw_streq(docker_node_state(host), "inactive"))
 		sw_fail(&r->err, SW_EUNAVAIL, "This node is not part of a swarm");
-	else if (host != NULL && host->role == PB__NODE_ROLE__MANAGER && !q.force)
+	else if (host != NULL && host->role == PB__NODE_ROLE__MANAGER && !req.force)
 		sw_fail(&r->err, SW_EUNAVAIL,
 			"You are attempting to leave the swarm on a node "
 			"that is participating as a manager. Demote it first. "
 			"Removing the last manager erases all current state of the swarm. "
 			"Use `--force` to ignore this message.");
-	ask_within(r, METHOD_ClusterLeave, &q, JOIN_MS);
+	ask_within(r, METHOD_ClusterLeave, &req, MEMBERSHIP_TIMEOUT_MS);
 	reply_empty(r, 200);
 }

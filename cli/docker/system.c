@@ -59,7 +59,7 @@ static json_t *image_usage(const Pb__ImageSummary *image, const Pb__Container *c
 	return j;
 }
 
-/* Only images have a size here. Layers that they share are counted once per image. */
+/* Sizes are reported for images only. Shared layers are counted once per image. */
 void system_df(struct request *r)
 {
 	const Pb__ImageListReply *images = find_images(r);

@@ -5,12 +5,12 @@
 /* Lists this node's volumes. If `remove` is not NULL, that volume is removed first. */
 static const Pb__NodeUsage *ask_volumes(struct request *r, const char *remove)
 {
-	Pb__VolumesRequest q = PB__VOLUMES_REQUEST__INIT;
+	Pb__VolumesRequest req = PB__VOLUMES_REQUEST__INIT;
 
-	q.remove = (char **)&remove;
-	q.n_remove = remove != NULL;
-	return remove != NULL ? ask_within(r, METHOD_NodeVolumes, &q, 0)
-			      : ask(r, METHOD_NodeVolumes, &q);
+	req.remove = (char **)&remove;
+	req.n_remove = remove != NULL;
+	return remove != NULL ? ask_within(r, METHOD_NodeVolumes, &req, 0)
+			      : ask(r, METHOD_NodeVolumes, &req);
 }
 
 static const Pb__VolumeUsage *find_usage(const Pb__NodeUsage *node, const char *name)
@@ -88,20 +88,22 @@ void volumes_inspect(struct request *r)
 /* Creating a volume that exists is not an error. */
 void volumes_create(struct request *r)
 {
-	sw_automsg Pb__VolumeCreateRequest *q = msg_new(&pb__volume_create_request__descriptor);
+	sw_automsg Pb__VolumeCreateRequest *req = msg_new(&pb__volume_create_request__descriptor);
 
 	if (map_get(r->json, "Name") == NULL ||
 	    (json_is_string(map_get(r->json, "Name")) && !map_is_set(r->json, "Name")))
 		map_set_text(r->json, "Name", sw_id(sw_rand_seed()).s); /* reruns reuse this name */
-	q->spec = msg_new(&pb__volume_spec__descriptor);
-	if (docker_read_spec(r->json, &q->spec->base, &r->err) == 0)
-		ask(r, METHOD_VolumeCreate, q);
+	req->spec = msg_new(&pb__volume_spec__descriptor);
+	if (docker_read_spec(r->json, &req->spec->base, &r->err) == 0)
+		ask(r, METHOD_VolumeCreate, req);
 	request_ignore_error(r, SW_EEXIST);
-	reply_json(r, 201, find_volume(r, q->spec->name));
+	reply_json(r, 201, find_volume(r, req->spec->name));
 }
 
-/* Removing a volume that has copies on other nodes would make the managers forget those copies, and tasks would
- * no longer return to them. */
+/*
+ * A volume with copies on other nodes is not removed. The managers would lose track of those copies, and would stop
+ * scheduling tasks back to their data.
+ */
 static void remove_from_cluster(struct request *r, const char *name, uint64_t node)
 {
 	struct objects copies = ask_list(r, PB__KIND__KIND_VOLUME_COPY, 0);

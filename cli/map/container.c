@@ -24,47 +24,51 @@ static bool has_variable(const Pb__ContainerSpec *c, const char *variable)
 	return false;
 }
 
-static void inherit_image_config(json_t *config, const Pb__ContainerSpec *c, const json_t *from)
+static void inherit_image_config(json_t *config, const Pb__ContainerSpec *c,
+				 const json_t *image_config)
 {
 	static const char *const inherited[] = {"User", "WorkingDir", "StopSignal", "Healthcheck",
 						"Volumes"};
-	const json_t *env = map_get(from, "Env");
+	const json_t *env = map_get(image_config, "Env");
 
 	for (size_t i = 0; i < SW_COUNT(inherited); i++)
-		if (!map_is_set(config, inherited[i]) && map_is_set(from, inherited[i]))
-			json_object_set(config, inherited[i], map_get(from, inherited[i]));
+		if (!map_is_set(config, inherited[i]) && map_is_set(image_config, inherited[i]))
+			json_object_set(config, inherited[i], map_get(image_config, inherited[i]));
 	if (!c->entrypoint_set)
-		json_object_set(config, "Entrypoint", map_get(from, "Entrypoint") ?: json_null());
+		json_object_set(config, "Entrypoint",
+				map_get(image_config, "Entrypoint") ?: json_null());
 	if (!c->entrypoint_set && !c->command_set)
-		json_object_set(config, "Cmd", map_get(from, "Cmd") ?: json_null());
+		json_object_set(config, "Cmd", map_get(image_config, "Cmd") ?: json_null());
 	for (size_t i = 0; i < json_array_size(env); i++)
 		if (!has_variable(c, json_string_value(json_array_get(env, i)) ?: ""))
 			json_array_append(map_get(config, "Env"), json_array_get(env, i));
-	json_object_update_missing(map_get(config, "Labels"), map_get(from, "Labels"));
-	json_object_update_missing(map_get(config, "ExposedPorts"), map_get(from, "ExposedPorts"));
+	json_object_update_missing(map_get(config, "Labels"), map_get(image_config, "Labels"));
+	json_object_update_missing(map_get(config, "ExposedPorts"),
+				   map_get(image_config, "ExposedPorts"));
 }
 
 static void write_config(json_t *j, const Pb__Container *c, const json_t *image)
 {
-	const Pb__TaskSpec *t = c->revision->task;
+	const Pb__TaskSpec *spec = c->revision->task;
 	sw_automsg Pb__ContainerSpec *labeled = msg_new(&pb__container_spec__descriptor);
-	json_t *config = map_write(&map_container_config, t->container, &(struct docker_view){0});
+	json_t *config =
+		map_write(&map_container_config, spec->container, &(struct docker_view){0});
 
 	map_set(j, "HostConfig", json_incref(map_get(config, "HostConfig")));
 	json_object_del(config, "HostConfig");
 	container_labels(c, &labeled->labels, &labeled->n_labels);
 	map_set(config, "Labels", cmd_labels(labeled->labels, labeled->n_labels));
 	map_set_text(config, "Image", container_image(c));
-	if (*t->container->hostname == 0)
+	if (*spec->container->hostname == 0)
 		map_set(config, "Hostname",
 			json_sprintf("%.12s", sw_id(c->assignment->task->id).s));
-	map_set(config, "AttachStdin", json_boolean(t->container->stdin_open));
+	map_set(config, "AttachStdin", json_boolean(spec->container->stdin_open));
 	map_set(config, "AttachStdout", json_true());
 	map_set(config, "AttachStderr", json_true());
-	map_set(config, "StdinOnce", json_boolean(t->plain != NULL && t->plain->stdin_once));
+	map_set(config, "StdinOnce", json_boolean(spec->plain != NULL && spec->plain->stdin_once));
 	map_set(config, "ExposedPorts", json_object());
 	map_set(config, "Volumes", json_null());
-	inherit_image_config(config, t->container, map_get(image, "Config"));
+	inherit_image_config(config, spec->container, map_get(image, "Config"));
 	map_set(j, "Config", config);
 }
 
@@ -79,27 +83,28 @@ static void write_command(json_t *j)
 	map_set(j, "Args", words);
 }
 
-static void write_host_config(json_t *host, const Pb__TaskSpec *t)
+static void write_host_config(json_t *host, const Pb__TaskSpec *spec)
 {
 	static const char *const policies[] = {"always", "on-failure", "no", NULL};
 	static const Pb__Resources unlimited = PB__RESOURCES__INIT;
-	const Pb__RestartPolicy *restart = t->plain != NULL ? t->restart : NULL;
+	const Pb__RestartPolicy *restart = spec->plain != NULL ? spec->restart : NULL;
 
-	json_object_update_new(host, map_write(&map_container_limits, t->limits ?: &unlimited,
+	json_object_update_new(host, map_write(&map_container_limits, spec->limits ?: &unlimited,
 					       &(struct docker_view){0}));
 	map_set_text(host, "NetworkMode",
-		     *t->network_mode != 0 ? t->network_mode
-		     : t->n_networks > 0   ? t->networks[0]->name
-					   : "bridge");
+		     *spec->network_mode != 0 ? spec->network_mode
+		     : spec->n_networks > 0   ? spec->networks[0]->name
+					      : "bridge");
 	map_set_text(host, "RestartPolicy.Name",
 		     restart != NULL ? word_of(policies, restart->condition) : "no");
 	map_set(host, "RestartPolicy.MaximumRetryCount",
 		json_integer(restart != NULL ? (json_int_t)restart->max_attempts : 0));
-	map_set(host, "AutoRemove", json_boolean(t->plain != NULL && t->plain->auto_remove));
+	map_set(host, "AutoRemove", json_boolean(spec->plain != NULL && spec->plain->auto_remove));
 	map_set_text(host, "LogConfig.Type",
-		     t->log != NULL && sw_streq(t->log->name, "none") ? "none" : "json-file");
+		     spec->log != NULL && sw_streq(spec->log->name, "none") ? "none" : "json-file");
 	map_set(host, "LogConfig.Config",
-		t->log != NULL ? cmd_labels(t->log->options, t->log->n_options) : json_object());
+		spec->log != NULL ? cmd_labels(spec->log->options, spec->log->n_options)
+				  : json_object());
 }
 
 static json_t *mounts_json(const Pb__ContainerSpec *c)
@@ -168,9 +173,9 @@ static json_t *endpoint_json(const char *network_id)
 }
 
 static json_t *network_endpoint(const Pb__NetworkUse *use, const Pb__Task *t,
-				const struct docker_view *v)
+				const struct docker_view *view)
 {
-	const Pb__Network *n = cmd_find(&v->networks, use->network_id);
+	const Pb__Network *n = cmd_find(&view->networks, use->network_id);
 	json_t *j = endpoint_json(sw_id(use->network_id).s), *aliases = json_array();
 
 	for (size_t i = 0; n != NULL && i < t->n_networks; i++) {
@@ -191,23 +196,23 @@ static json_t *network_endpoint(const Pb__NetworkUse *use, const Pb__Task *t,
 	return j;
 }
 
-static json_t *networks_json(const Pb__Container *c, const struct docker_view *v)
+static json_t *networks_json(const Pb__Container *c, const struct docker_view *view)
 {
-	const Pb__TaskSpec *t = c->revision->task;
-	const char *mode = *t->network_mode != 0 ? t->network_mode : "bridge";
+	const Pb__TaskSpec *spec = c->revision->task;
+	const char *mode = *spec->network_mode != 0 ? spec->network_mode : "bridge";
 	json_t *j = json_object();
 
-	for (size_t i = 0; i < t->n_networks; i++)
-		json_object_set_new(j, t->networks[i]->name,
-				    network_endpoint(t->networks[i], c->assignment->task, v));
-	if (t->n_networks == 0)
+	for (size_t i = 0; i < spec->n_networks; i++)
+		json_object_set_new(j, spec->networks[i]->name,
+				    network_endpoint(spec->networks[i], c->assignment->task, view));
+	if (spec->n_networks == 0)
 		json_object_set_new(j, mode, endpoint_json(mode));
 	return j;
 }
 
 /* ---- the complete object ---- */
 
-static json_t *state_json(const Pb__Container *c, const struct docker_view *v)
+static json_t *state_json(const Pb__Container *c, const struct docker_view *view)
 {
 	bool running = c->state == PB__CONTAINER_STATE__CONTAINER_RUNNING,
 	     restarting = c->state == PB__CONTAINER_STATE__CONTAINER_RESTARTING;
@@ -225,11 +230,12 @@ static json_t *state_json(const Pb__Container *c, const struct docker_view *v)
 			json_pack("{sssIs[]}", "Status", word_of(health_names, c->status->health),
 				  "FailingStreak", (json_int_t)c->failing_streak, "Log"));
 	else
-		map_set_absent(j, "Health", v);
+		map_set_absent(j, "Health", view);
 	return j;
 }
 
-json_t *docker_container(const Pb__Container *c, const json_t *image, const struct docker_view *v)
+json_t *docker_container(const Pb__Container *c, const json_t *image,
+			 const struct docker_view *view)
 {
 	sw_autofree char *name = container_name(c);
 	json_t *j = json_object();
@@ -237,7 +243,7 @@ json_t *docker_container(const Pb__Container *c, const json_t *image, const stru
 	map_set_text(j, "Id", container_id(c->assignment->task->id).s);
 	map_set(j, "Name", json_sprintf("/%s", name));
 	map_set(j, "Created", map_time(c->assignment->task->created_ms));
-	map_set(j, "State", state_json(c, v));
+	map_set(j, "State", state_json(c, view));
 	map_set_text(j, "Image", c->image_id);
 	map_set(j, "RestartCount", json_integer(c->status->restarts));
 	map_set_text(j, "Driver", "overlay2");
@@ -249,7 +255,7 @@ json_t *docker_container(const Pb__Container *c, const json_t *image, const stru
 	map_set(j, "Mounts", mounts_json(c->revision->task->container));
 	write_ports(j, c);
 	map_set_text(j, "NetworkSettings.IPAddress", "");
-	map_set(j, "NetworkSettings.Networks", networks_json(c, v));
+	map_set(j, "NetworkSettings.Networks", networks_json(c, view));
 	return j;
 }
 
@@ -319,7 +325,7 @@ static json_t *port_list(json_t *ports)
 }
 
 json_t *docker_container_summary(const Pb__Container *c, const json_t *image, int64_t now_ms,
-				 const struct docker_view *v)
+				 const struct docker_view *view)
 {
 	static const char *const copied[][2] = {
 		{"Id", "Id"},
@@ -331,7 +337,7 @@ json_t *docker_container_summary(const Pb__Container *c, const json_t *image, in
 		{"HostConfig.NetworkMode", "HostConfig.NetworkMode"},
 		{"NetworkSettings.Networks", "NetworkSettings.Networks"},
 	};
-	sw_autojson json_t *inspected = docker_container(c, image, v);
+	sw_autojson json_t *inspected = docker_container(c, image, view);
 	json_t *j = json_object();
 
 	for (size_t i = 0; i < SW_COUNT(copied); i++)
@@ -345,9 +351,9 @@ json_t *docker_container_summary(const Pb__Container *c, const json_t *image, in
 	return j;
 }
 
-void docker_network_add(json_t *network, const Pb__Container *c, const struct docker_view *v)
+void docker_network_add(json_t *network, const Pb__Container *c, const struct docker_view *view)
 {
-	sw_autojson json_t *all = networks_json(c, v);
+	sw_autojson json_t *all = networks_json(c, view);
 	sw_autofree char *name = container_name(c);
 	const json_t *endpoint = json_object_get(all, map_text(network, "Name"));
 	json_t *address;

@@ -13,8 +13,10 @@
 
 #define DOCKER_API_VERSION "1.47"
 #define DOCKER_API_OLDEST  "1.24"
-/* The release of Docker that has this API. Scripts compare it with "17.05" as text, so our own version
- * would look too old. */
+/*
+ * The release of Docker that has this API. Scripts compare the version with strings such as "17.05", so our own
+ * version number would look too old.
+ */
 #define DOCKER_ENGINE_VERSION "27.5.1"
 
 /**
@@ -30,14 +32,14 @@ struct docker_view {
 
 /* ---- objects of the cluster ---- */
 
-json_t *docker_service(const Pb__Service *s, const struct docker_view *v);
-json_t *docker_task(const Pb__Task *t, const struct docker_view *v);
-json_t *docker_node(const Pb__Node *n, const struct docker_view *v);
-json_t *docker_network(const Pb__Network *n, const struct docker_view *v);
+json_t *docker_service(const Pb__Service *s, const struct docker_view *view);
+json_t *docker_task(const Pb__Task *t, const struct docker_view *view);
+json_t *docker_node(const Pb__Node *n, const struct docker_view *view);
+json_t *docker_network(const Pb__Network *n, const struct docker_view *view);
 /** Converts a service, task, node, network, secret or config. */
-json_t *docker_object(const ProtobufCMessage *o, const struct docker_view *v);
-json_t *docker_cluster(const Pb__Cluster *c, const struct docker_view *v);
-/** The networks that every Docker host has, by name. */
+json_t *docker_object(const ProtobufCMessage *o, const struct docker_view *view);
+json_t *docker_cluster(const Pb__Cluster *c, const struct docker_view *view);
+/** The networks that every Docker host has, keyed by name. */
 json_t *docker_predefined_networks(bool in_cluster);
 /**
  * Converts a volume that is known to the cluster (`row`), to this node (`local`), or to both. One of the two may be
@@ -50,8 +52,9 @@ json_t *docker_event(const Pb__Event *e);
 /**
  * `stored` is the spec being updated, or NULL. Fields that Docker lacks keep their stored values.
  */
-int docker_read_service(const json_t *j, const Pb__ServiceSpec *stored, const struct docker_view *v,
-			Pb__ServiceSpec **ret, struct sw_error *err) SW_MUST_CHECK;
+int docker_read_service(const json_t *j, const Pb__ServiceSpec *stored,
+			const struct docker_view *view, Pb__ServiceSpec **ret,
+			struct sw_error *err) SW_MUST_CHECK;
 int docker_read_node(const json_t *j, const Pb__NodeSpec *stored, Pb__NodeSpec **ret,
 		     struct sw_error *err) SW_MUST_CHECK;
 /** Fills a NetworkSpec, SecretSpec, ConfigSpec or VolumeSpec. */
@@ -65,22 +68,23 @@ int docker_read_cluster(const json_t *j, Pb__Cluster *cluster, struct sw_error *
 const char *docker_node_state(const Pb__InfoReply *host);
 /** `host` must have been requested with `describe`. */
 json_t *docker_version(const Pb__InfoReply *host);
-/** `nodes` is the number of nodes, if the view has the cluster. */
+/** `nodes` is the number of nodes, or 0 if the view has no cluster. */
 json_t *docker_info(const Pb__InfoReply *host, size_t images, size_t nodes,
-		    const struct docker_view *v);
+		    const struct docker_view *view);
 
 json_t *docker_image_summary(const Pb__ImageSummary *s);
 /** `inspected` is the JSON of an ImageInspectReply. */
 json_t *docker_image(const char *inspected);
 
 /** `image` is the result of docker_image, or NULL. */
-json_t *docker_container(const Pb__Container *c, const json_t *image, const struct docker_view *v);
+json_t *docker_container(const Pb__Container *c, const json_t *image,
+			 const struct docker_view *view);
 /** The short form, for lists. */
 json_t *docker_container_summary(const Pb__Container *c, const json_t *image, int64_t now_ms,
-				 const struct docker_view *v);
+				 const struct docker_view *view);
 
 /** Adds the container to the result of docker_network, if it runs on that network. */
-void docker_network_add(json_t *network, const Pb__Container *c, const struct docker_view *v);
+void docker_network_add(json_t *network, const Pb__Container *c, const struct docker_view *view);
 
 struct docker_run {
 	const char *name;

@@ -50,10 +50,11 @@ const char *map_text(const json_t *j, const char *path)
 	return json_string_value(map_get(j, path)) ?: "";
 }
 
-static bool is_set(const json_t *v)
+static bool is_set(const json_t *value)
 {
-	return json_is_true(v) || json_number_value(v) != 0 || json_string_length(v) > 0 ||
-	       json_array_size(v) > 0 || json_object_size(v) > 0;
+	return json_is_true(value) || json_number_value(value) != 0 ||
+	       json_string_length(value) > 0 || json_array_size(value) > 0 ||
+	       json_object_size(value) > 0;
 }
 
 bool map_is_set(const json_t *j, const char *path)
@@ -86,9 +87,9 @@ static int check_parents(const json_t *j, const char *path, struct sw_error *err
 
 int map_expect(const json_t *j, const char *path, json_type type, struct sw_error *err)
 {
-	const json_t *v = map_get(j, path);
-	int rc = v != NULL && json_typeof(v) != type ? wrong_type(v, type, err)
-						     : check_parents(j, path, err);
+	const json_t *value = map_get(j, path);
+	int rc = value != NULL && json_typeof(value) != type ? wrong_type(value, type, err)
+							     : check_parents(j, path, err);
 
 	return rc != 0 ? sw_wrap(err, "%s", path) : 0;
 }
@@ -111,9 +112,9 @@ void map_set_text(json_t *j, const char *path, const char *text)
 	map_set(j, path, map_string(text));
 }
 
-void map_set_absent(json_t *j, const char *path, const struct docker_view *v)
+void map_set_absent(json_t *j, const char *path, const struct docker_view *view)
 {
-	if (v->all_fields)
+	if (view->all_fields)
 		map_set(j, path, json_null());
 }
 
@@ -138,10 +139,10 @@ json_t *map_time(int64_t ms)
 	return json_string(ms != 0 ? sw_time_rfc3339(ms, text) : "0001-01-01T00:00:00Z");
 }
 
-json_t *map_address(uint32_t a, unsigned prefix)
+json_t *map_address(uint32_t address, unsigned prefix)
 {
-	return json_sprintf("%u.%u.%u.%u%s%.0u", a >> 24, a >> 16 & 255, a >> 8 & 255, a & 255,
-			    prefix != 0 ? "/" : "", prefix);
+	return json_sprintf("%u.%u.%u.%u%s%.0u", address >> 24, address >> 16 & 255,
+			    address >> 8 & 255, address & 255, prefix != 0 ? "/" : "", prefix);
 }
 
 static const ProtobufCFieldDescriptor *row_field(const ProtobufCMessage *m,
@@ -154,7 +155,7 @@ static const ProtobufCFieldDescriptor *row_field(const ProtobufCMessage *m,
 	return f;
 }
 
-static bool is_pairs(const ProtobufCFieldDescriptor *f)
+static bool is_key_value_list(const ProtobufCFieldDescriptor *f)
 {
 	return f->descriptor == &pb__key_value__descriptor;
 }
@@ -179,11 +180,11 @@ static json_t *write_bytes(const ProtobufCBinaryData *b)
 }
 
 static json_t *write_value(const struct map_row *row, const ProtobufCFieldDescriptor *f,
-			   const void *p, const struct docker_view *v)
+			   const void *p, const struct docker_view *view)
 {
 	switch (f->type) {
 	case PROTOBUF_C_TYPE_MESSAGE:
-		return AT(void *, p, 0) != NULL ? map_write(row->map, AT(void *, p, 0), v)
+		return AT(void *, p, 0) != NULL ? map_write(row->map, AT(void *, p, 0), view)
 						: json_null();
 	case PROTOBUF_C_TYPE_STRING:
 		return map_string(AT(char *, p, 0));
@@ -214,32 +215,33 @@ static json_t *write_value(const struct map_row *row, const ProtobufCFieldDescri
 }
 
 static json_t *write_list(const struct map_row *row, const ProtobufCFieldDescriptor *f,
-			  const void *list, size_t n, const struct docker_view *v)
+			  const void *list, size_t n, const struct docker_view *view)
 {
-	json_t *j = is_pairs(f) ? cmd_labels(list, n) : json_array();
+	json_t *j = is_key_value_list(f) ? cmd_labels(list, n) : json_array();
 
-	for (size_t i = 0; !is_pairs(f) && i < n; i++)
+	for (size_t i = 0; !is_key_value_list(f) && i < n; i++)
 		json_array_append_new(
-			j, write_value(row, f, (const char *)list + i * msg_width(f->type), v));
+			j, write_value(row, f, (const char *)list + i * msg_width(f->type), view));
 	return j;
 }
 
 static void write_row(json_t *j, const struct map_row *row, const ProtobufCMessage *m,
-		      const struct docker_view *v)
+		      const struct docker_view *view)
 {
 	const ProtobufCFieldDescriptor *f = row_field(m, row);
-	bool always = v->all_fields || (row->flags & MAP_ALWAYS) != 0;
+	bool always = view->all_fields || (row->flags & MAP_ALWAYS) != 0;
 	json_t *value;
 
 	if (f->label == PROTOBUF_C_LABEL_REPEATED) {
 		size_t n = AT(size_t, m, f->quantifier_offset);
 
 		if (n > 0 || always)
-			map_set(j, row->json, write_list(row, f, AT(void *, m, f->offset), n, v));
+			map_set(j, row->json,
+				write_list(row, f, AT(void *, m, f->offset), n, view));
 	} else if (is_optional(f) && AT(uint32_t, m, f->quantifier_offset) != f->id) {
-		map_set_absent(j, row->json, v);
+		map_set_absent(j, row->json, view);
 	} else {
-		value = write_value(row, f, (const char *)m + f->offset, v);
+		value = write_value(row, f, (const char *)m + f->offset, view);
 		if (always || is_optional(f) || is_set(value) || json_is_object(value))
 			map_set(j, row->json, value);
 		else
@@ -255,29 +257,29 @@ static bool has_row(const struct map *map, const char *field)
 	return false;
 }
 
-json_t *map_write(const struct map *map, const void *message, const struct docker_view *v)
+json_t *map_write(const struct map *map, const void *message, const struct docker_view *view)
 {
 	const ProtobufCMessage *m = message;
 	json_t *j = json_object();
 
 	for (const struct map_row *row = map->rows; row->json != NULL || row->field != NULL; row++)
 		if (row->json != NULL && row->field != NULL)
-			write_row(j, row, m, v);
+			write_row(j, row, m, view);
 	if (map->write != NULL)
-		map->write(j, m, v);
-	for (unsigned i = 0; v->with_extensions && i < m->descriptor->n_fields; i++)
+		map->write(j, m, view);
+	for (unsigned i = 0; view->with_extensions && i < m->descriptor->n_fields; i++)
 		if (!has_row(map, m->descriptor->fields[i].name))
-			describe_field(j, m, &m->descriptor->fields[i], v->all_fields);
+			describe_field(j, m, &m->descriptor->fields[i], view->all_fields);
 	return j;
 }
 
 json_t *map_write_list(const struct map *map, const void *messages, size_t n,
-		       const struct docker_view *v)
+		       const struct docker_view *view)
 {
 	json_t *list = json_array();
 
 	for (size_t i = 0; i < n; i++)
-		json_array_append_new(list, map_write(map, ((void *const *)messages)[i], v));
+		json_array_append_new(list, map_write(map, ((void *const *)messages)[i], view));
 	return list;
 }
 
@@ -376,7 +378,7 @@ static int read_value(const struct map_row *row, const ProtobufCFieldDescriptor 
 	}
 }
 
-static int by_key(const void *a, const void *b)
+static int compare_by_key(const void *a, const void *b)
 {
 	return strcmp((*(Pb__KeyValue *const *)a)->key, (*(Pb__KeyValue *const *)b)->key);
 }
@@ -396,7 +398,7 @@ static int read_pairs(const json_t *j, Pb__KeyValue ***list, size_t *n, struct s
 		msg_kv_set(list, n, key, json_string_value(value));
 	}
 	if (*n > 1)
-		qsort(*list, *n, sizeof **list, by_key);
+		qsort(*list, *n, sizeof **list, compare_by_key);
 	return 0;
 }
 
@@ -412,7 +414,7 @@ static int read_list(const struct map_row *row, const ProtobufCFieldDescriptor *
 	SW_ASSERT(f->type == PROTOBUF_C_TYPE_STRING || f->type == PROTOBUF_C_TYPE_MESSAGE);
 	if (json_array_size(j) + json_object_size(j) > LIST_MAX)
 		return sw_fail(err, SW_EINVAL, "expected at most %d entries", LIST_MAX);
-	if (is_pairs(f))
+	if (is_key_value_list(f))
 		return read_pairs(j, (Pb__KeyValue ***)list, n, err);
 	if (!single && !json_is_array(j))
 		return wrong_type(j, JSON_ARRAY, err);

@@ -31,7 +31,7 @@ struct map_row {
 struct map {
 	const struct map_row *rows; /* terminated by a zeroed row */
 	/* Hooks for what rows can't express. They run after the rows, and may be NULL. */
-	void (*write)(json_t *j, const void *message, const struct docker_view *v);
+	void (*write)(json_t *j, const void *message, const struct docker_view *view);
 	int (*read)(const json_t *j, void *message, struct sw_error *err);
 };
 
@@ -41,10 +41,10 @@ struct map {
 	{"CreatedAt", "created_ms", MAP_ALWAYS}, {"UpdatedAt", "updated_ms", MAP_ALWAYS}
 /* clang-format on */
 
-json_t *map_write(const struct map *map, const void *message, const struct docker_view *v);
+json_t *map_write(const struct map *map, const void *message, const struct docker_view *view);
 /** `messages` is the array of a repeated field. */
 json_t *map_write_list(const struct map *map, const void *messages, size_t n,
-		       const struct docker_view *v);
+		       const struct docker_view *view);
 /** Sets the fields that `j` names, and appends to lists. After an error the message can still be freed. */
 int map_read(const struct map *map, const json_t *j, void *message,
 	     struct sw_error *err) SW_MUST_CHECK;
@@ -69,8 +69,8 @@ int map_expect(const json_t *j, const char *path, json_type type,
 /** Creates missing parent objects. */
 void map_set(json_t *j, const char *path, json_t *takes_value);
 void map_set_text(json_t *j, const char *path, const char *text);
-/** Records a value that Docker omits. If the view has `all_fields` set, it is written as null. */
-void map_set_absent(json_t *j, const char *path, const struct docker_view *v);
+/** Writes null for a value that Docker omits, but only if the view has `all_fields` set. */
+void map_set_absent(json_t *j, const char *path, const struct docker_view *view);
 
 /** If the text is not UTF-8, its non-ASCII bytes become question marks. */
 json_t *map_string(const char *text);

@@ -33,14 +33,14 @@ static const struct map_row node_spec_rows[] = {
 };
 static const struct map node_spec = {node_spec_rows};
 
-static void description_write(json_t *j, const void *message, const struct docker_view *v)
+static void description_write(json_t *j, const void *message, const struct docker_view *view)
 {
 	const Pb__Platform *p = ((const Pb__NodeDescription *)message)->platform;
 	sw_autojson json_t *by_type = plugins_json();
 	json_t *list = json_array(), *names;
 	const char *type;
 
-	(void)v;
+	(void)view;
 	json_object_foreach(by_type, type, names)
 	{
 		for (size_t i = 0; i < json_array_size(names); i++)
@@ -77,20 +77,20 @@ static json_t *manager_status(const Pb__Node *n, const Pb__ClusterReply *cluster
 			 "Addr", n->manager_address);
 }
 
-static void node_write(json_t *j, const void *message, const struct docker_view *v)
+static void node_write(json_t *j, const void *message, const struct docker_view *view)
 {
 	const Pb__Node *n = message;
-	const Pb__Cluster *c = v->cluster != NULL ? v->cluster->cluster : NULL;
+	const Pb__Cluster *c = view->cluster != NULL ? view->cluster->cluster : NULL;
 
 	map_set_text(j, "Status.Addr",
 		     n->description != NULL ? n->description->address : "0.0.0.0");
-	if (c != NULL && !v->with_extensions)
+	if (c != NULL && !view->with_extensions)
 		map_set(j, "Description.TLSInfo",
 			tls_info(n->ca_number == c->ca_number ? &c->ca_cert : &c->former_ca));
 	if (n->raft_id != 0 || (n->spec != NULL && n->spec->role == PB__NODE_ROLE__MANAGER))
-		map_set(j, "ManagerStatus", manager_status(n, v->cluster));
+		map_set(j, "ManagerStatus", manager_status(n, view->cluster));
 	else
-		map_set_absent(j, "ManagerStatus", v);
+		map_set_absent(j, "ManagerStatus", view);
 }
 
 static const struct map_row node_rows[] = {
@@ -105,9 +105,9 @@ static const struct map_row node_rows[] = {
 };
 static const struct map node = {node_rows, node_write};
 
-json_t *docker_node(const Pb__Node *n, const struct docker_view *v)
+json_t *docker_node(const Pb__Node *n, const struct docker_view *view)
 {
-	return map_write(&node, n, v);
+	return map_write(&node, n, view);
 }
 
 int docker_read_node(const json_t *j, const Pb__NodeSpec *stored, Pb__NodeSpec **ret,
@@ -139,11 +139,11 @@ static const struct map_row cluster_spec_rows[] = {
 };
 static const struct map cluster_spec = {cluster_spec_rows};
 
-static void cluster_write(json_t *j, const void *message, const struct docker_view *v)
+static void cluster_write(json_t *j, const void *message, const struct docker_view *view)
 {
 	const Pb__Cluster *c = message;
 	json_t *spec =
-		map_write(&cluster_spec, c, &(struct docker_view){.all_fields = v->all_fields});
+		map_write(&cluster_spec, c, &(struct docker_view){.all_fields = view->all_fields});
 
 	json_object_update_missing_new(spec, json_pack("{sss{}s{}s{}}", "Name", "default", "Labels",
 						       "Raft", "TaskDefaults"));
@@ -161,9 +161,9 @@ static const struct map_row cluster_rows[] = {
 };
 static const struct map cluster = {cluster_rows, cluster_write};
 
-json_t *docker_cluster(const Pb__Cluster *c, const struct docker_view *v)
+json_t *docker_cluster(const Pb__Cluster *c, const struct docker_view *view)
 {
-	return map_write(&cluster, c, v);
+	return map_write(&cluster, c, view);
 }
 
 int docker_read_cluster(const json_t *j, Pb__Cluster *c, struct sw_error *err)
@@ -178,28 +178,28 @@ static const Pb__NodeDescription *host_description(const Pb__InfoReply *host)
 	static Pb__Platform platform = PB__PLATFORM__INIT;
 	static Pb__Resources resources = PB__RESOURCES__INIT;
 	static Pb__NodeDescription none = PB__NODE_DESCRIPTION__INIT;
-	const Pb__NodeDescription *d = host->description;
+	const Pb__NodeDescription *desc = host->description;
 
 	none.platform = &platform;
 	none.resources = &resources;
-	return d != NULL && d->platform != NULL && d->resources != NULL ? d : &none;
+	return desc != NULL && desc->platform != NULL && desc->resources != NULL ? desc : &none;
 }
 
 /* Extracts "crun" from "crun 1.8.1". */
-static char *runtime_name(const Pb__NodeDescription *d)
+static char *runtime_name(const Pb__NodeDescription *desc)
 {
-	return sw_strndup(d->runtime, strcspn(d->runtime, " "));
+	return sw_strndup(desc->runtime, strcspn(desc->runtime, " "));
 }
 
 json_t *docker_version(const Pb__InfoReply *host)
 {
-	const Pb__NodeDescription *d = host_description(host);
-	const char *runtime_version = strrchr(d->runtime, ' ');
-	sw_autofree char *runtime = runtime_name(d);
+	const Pb__NodeDescription *desc = host_description(host);
+	const char *runtime_version = strrchr(desc->runtime, ' ');
+	sw_autofree char *runtime = runtime_name(desc);
 	json_t *details =
 		json_pack("{ssssssssssssss}", "ApiVersion", DOCKER_API_VERSION, "MinAPIVersion",
-			  DOCKER_API_OLDEST, "Os", "linux", "Arch", d->platform->arch,
-			  "KernelVersion", d->kernel, "GitCommit", "", "GoVersion", "");
+			  DOCKER_API_OLDEST, "Os", "linux", "Arch", desc->platform->arch,
+			  "KernelVersion", desc->kernel, "GitCommit", "", "GoVersion", "");
 	json_t *j = json_copy(details);
 
 	map_set_text(details, "Experimental", "false");
@@ -233,7 +233,7 @@ const char *docker_node_state(const Pb__InfoReply *host)
 	return host->in_cluster ? "active" : host->locked ? "locked" : "inactive";
 }
 
-static json_t *swarm_info(const Pb__InfoReply *host, size_t nodes, const struct docker_view *v)
+static json_t *swarm_info(const Pb__InfoReply *host, size_t nodes, const struct docker_view *view)
 {
 	json_t *j = json_object();
 
@@ -243,14 +243,14 @@ static json_t *swarm_info(const Pb__InfoReply *host, size_t nodes, const struct 
 	map_set(j, "ControlAvailable",
 		json_boolean(host->in_cluster && host->role == PB__NODE_ROLE__MANAGER));
 	map_set_text(j, "Error", "");
-	map_set(j, "RemoteManagers", remote_managers(host, v->cluster));
+	map_set(j, "RemoteManagers", remote_managers(host, view->cluster));
 	map_set(j, "Nodes", json_integer((json_int_t)nodes));
 	map_set(j, "Managers",
-		json_integer(v->cluster != NULL ? (json_int_t)v->cluster->n_managers : 0));
-	if (v->cluster != NULL && v->cluster->cluster != NULL)
-		map_set(j, "Cluster", docker_cluster(v->cluster->cluster, v));
+		json_integer(view->cluster != NULL ? (json_int_t)view->cluster->n_managers : 0));
+	if (view->cluster != NULL && view->cluster->cluster != NULL)
+		map_set(j, "Cluster", docker_cluster(view->cluster->cluster, view));
 	else
-		map_set_absent(j, "Cluster", v);
+		map_set_absent(j, "Cluster", view);
 	return j;
 }
 
@@ -270,21 +270,22 @@ static const char *const constants[][2] = {
 };
 
 json_t *docker_info(const Pb__InfoReply *host, size_t images, size_t nodes,
-		    const struct docker_view *v)
+		    const struct docker_view *view)
 {
-	const Pb__NodeDescription *d = host_description(host);
-	sw_autofree char *runtime = runtime_name(d);
+	const Pb__NodeDescription *desc = host_description(host);
+	sw_autofree char *runtime = runtime_name(desc);
 	json_t *j = json_object(), *labels = json_array();
 
 	for (size_t i = 0; i < SW_COUNT(features); i++)
 		map_set(j, features[i], json_true());
 	for (size_t i = 0; i < SW_COUNT(constants); i++)
 		map_set_text(j, constants[i][0], constants[i][1]);
-	for (size_t i = 0; i < d->n_engine_labels; i++)
-		json_array_append_new(labels, json_sprintf("%s=%s", d->engine_labels[i]->key,
-							   d->engine_labels[i]->value));
-	map_set_text(j, "ID", sw_id(host->in_cluster ? host->node_id : sw_hash_str(d->hostname)).s);
-	map_set_text(j, "Name", d->hostname);
+	for (size_t i = 0; i < desc->n_engine_labels; i++)
+		json_array_append_new(labels, json_sprintf("%s=%s", desc->engine_labels[i]->key,
+							   desc->engine_labels[i]->value));
+	map_set_text(j, "ID",
+		     sw_id(host->in_cluster ? host->node_id : sw_hash_str(desc->hostname)).s);
+	map_set_text(j, "Name", desc->hostname);
 	map_set(j, "Labels", labels);
 	map_set(j, "Containers", json_integer(host->containers));
 	map_set(j, "ContainersRunning", json_integer(host->running));
@@ -292,11 +293,11 @@ json_t *docker_info(const Pb__InfoReply *host, size_t images, size_t nodes,
 	map_set(j, "ContainersStopped", json_integer((json_int_t)host->containers - host->running));
 	map_set(j, "Images", json_integer((json_int_t)images));
 	map_set(j, "NCPU",
-		json_integer((json_int_t)((d->resources->nano_cpus + 999999999) / 1000000000)));
-	map_set(j, "MemTotal", json_integer((json_int_t)d->resources->memory));
-	map_set_text(j, "Architecture", kernel_arch(d->platform->arch));
-	map_set_text(j, "KernelVersion", d->kernel);
-	map_set_text(j, "CgroupVersion", sw_streq(d->cgroup, "v2") ? "2" : "1");
+		json_integer((json_int_t)((desc->resources->nano_cpus + 999999999) / 1000000000)));
+	map_set(j, "MemTotal", json_integer((json_int_t)desc->resources->memory));
+	map_set_text(j, "Architecture", kernel_arch(desc->platform->arch));
+	map_set_text(j, "KernelVersion", desc->kernel);
+	map_set_text(j, "CgroupVersion", sw_streq(desc->cgroup, "v2") ? "2" : "1");
 	map_set(j, "DriverStatus", json_array());
 	map_set(j, "Plugins", plugins_json());
 	map_set(j, "Runtimes", json_pack("{s{ss}}", runtime, "path", runtime));
@@ -305,7 +306,7 @@ json_t *docker_info(const Pb__InfoReply *host, size_t images, size_t nodes,
 	map_set(j, "RegistryConfig",
 		json_pack("{s{}s[]s[]}", "IndexConfigs", "InsecureRegistryCIDRs", "Mirrors"));
 	map_set(j, "Warnings",
-		*d->trouble != 0 ? json_pack("[s+]", "WARNING: ", d->trouble) : json_array());
-	map_set(j, "Swarm", swarm_info(host, nodes, v));
+		*desc->trouble != 0 ? json_pack("[s+]", "WARNING: ", desc->trouble) : json_array());
+	map_set(j, "Swarm", swarm_info(host, nodes, view));
 	return j;
 }

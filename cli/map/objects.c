@@ -51,12 +51,12 @@ static const struct map_row network_spec_rows[] = {
 };
 static const struct map network_spec = {network_spec_rows, .read = network_spec_read};
 
-static void network_write(json_t *j, const void *message, const struct docker_view *v)
+static void network_write(json_t *j, const void *message, const struct docker_view *view)
 {
 	const Pb__Network *n = message;
 	const char *driver = *n->spec->driver != 0 ? n->spec->driver : "overlay";
 
-	json_object_update_new(j, map_write(&network_spec, n->spec, v));
+	json_object_update_new(j, map_write(&network_spec, n->spec, view));
 	map_set_text(j, "Driver", driver);
 	map_set_text(j, "Scope", sw_streq(driver, "overlay") ? "swarm" : "local");
 	map_set(j, "EnableIPv4", json_true());
@@ -67,7 +67,7 @@ static void network_write(json_t *j, const void *message, const struct docker_vi
 			json_pack("[{soso}]", "Subnet", map_address(n->subnet, n->prefix),
 				  "Gateway", map_address(n->gateway, 0)));
 	map_set(j, "Containers", json_object());
-	if (v->all_fields) /* templates also use the Go field name */
+	if (view->all_fields) /* templates also use the Go field name */
 		map_set_text(j, "ID", sw_id(n->id).s);
 }
 
@@ -82,9 +82,9 @@ static const struct map_row network_rows[] = {
 };
 static const struct map network = {network_rows, network_write};
 
-json_t *docker_network(const Pb__Network *n, const struct docker_view *v)
+json_t *docker_network(const Pb__Network *n, const struct docker_view *view)
 {
-	return map_write(&network, n, v);
+	return map_write(&network, n, view);
 }
 
 json_t *docker_predefined_networks(bool in_cluster)
@@ -164,16 +164,16 @@ int docker_read_spec(const json_t *j, ProtobufCMessage *spec, struct sw_error *e
 			j, spec, err);
 }
 
-json_t *docker_object(const ProtobufCMessage *o, const struct docker_view *v)
+json_t *docker_object(const ProtobufCMessage *o, const struct docker_view *view)
 {
 	if (o->descriptor == &pb__service__descriptor)
-		return docker_service((const Pb__Service *)o, v);
+		return docker_service((const Pb__Service *)o, view);
 	if (o->descriptor == &pb__task__descriptor)
-		return docker_task((const Pb__Task *)o, v);
+		return docker_task((const Pb__Task *)o, view);
 	if (o->descriptor == &pb__node__descriptor)
-		return docker_node((const Pb__Node *)o, v);
+		return docker_node((const Pb__Node *)o, view);
 	return map_write(o->descriptor == &pb__network__descriptor ? &network : &secret_or_config,
-			 o, v);
+			 o, view);
 }
 
 /* ---- images ---- */
@@ -300,7 +300,7 @@ void docker_redact(json_t *j)
 		if (strcasecmp(key, "Env") == 0) /* images may spell the key in any case */
 			redact_environment(value);
 		else if (sw_streq(key, "Options") && json_object_get(j, "IPAM") == NULL)
-			redact_options(value); /* unless j is a network */
+			redact_options(value); /* a network's options stay visible */
 		else if (sw_streq(key, "LogConfig"))
 			redact_options(json_object_get(value, "Config"));
 		else if (sw_streq(key, "Spec"))

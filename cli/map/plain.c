@@ -1,4 +1,4 @@
-/* Converts the request of `docker run` to a service with one task on this node. */
+/* Converts a `docker run` request to a service with one task on this node. */
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -265,19 +265,19 @@ static int read_tmpfs(Pb__Mount *m, const char *text, struct sw_error *err)
 	sw_autofree char *options = sw_strdup(text);
 	int64_t bytes;
 
-	for (char *rest = options, *o; (o = strsep(&rest, ",")) != NULL;) {
-		const char *size = sw_after(o, "size="), *mode = sw_after(o, "mode=");
+	for (char *rest = options, *option; (option = strsep(&rest, ",")) != NULL;) {
+		const char *size = sw_after(option, "size="), *mode = sw_after(option, "mode=");
 
 		if (size != NULL && unit_bytes(size, 1024, &bytes))
 			m->tmpfs_size = (uint64_t)bytes;
 		else if (mode != NULL)
 			m->tmpfs_mode = (uint32_t)strtoul(mode, NULL, 8) & 07777;
-		else if (sw_streq(o, "ro"))
+		else if (sw_streq(option, "ro"))
 			m->read_only = true;
-		else if (!sw_strv_has(defaults, o))
+		else if (!sw_strv_has(defaults, option))
 			return sw_fail(err, SW_EINVAL,
 				       "tmpfs %s: expected size=, mode=, ro or rw, found \"%.40s\"",
-				       m->target, o);
+				       m->target, option);
 	}
 	return 0;
 }
@@ -403,7 +403,10 @@ int docker_read_container(const json_t *j, const struct docker_run *run, Pb__Ser
 	msg_add(&t->placement->constraints, &t->placement->n_constraints,
 		sw_asprintf("node.id==%s", sw_id(run->node).s));
 	t->container = msg_new(&pb__container_spec__descriptor);
-	/* The image is pinned by ID: the container's files depend on it, and the tag may move before the next start. */
+	/*
+	 * The image is pinned by ID, because the container's files depend on it and the tag may move before the
+	 * next start.
+	 */
 	msg_set_str(&t->container->image, map_text(run->image, "Id"));
 	msg_set_str(&t->container->pull_policy, "never");
 	if (map_read(&plain, j, t->plain, err) != 0 ||

@@ -62,15 +62,15 @@ static const struct {
 	{"Mode.GlobalJob", &no_settings},
 };
 
-static void spec_write(json_t *j, const void *message, const struct docker_view *v)
+static void spec_write(json_t *j, const void *message, const struct docker_view *view)
 {
 	const Pb__ServiceSpec *s = message;
 
 	for (size_t i = 0; i < SW_COUNT(modes); i++) {
 		if (i != s->mode)
-			map_set_absent(j, modes[i].json, v);
-		else if (v->all_fields && modes[i].map == &no_settings)
-			map_set_text(j, modes[i].json, "{}"); /* true in a template, as in Go */
+			map_set_absent(j, modes[i].json, view);
+		else if (view->all_fields && modes[i].map == &no_settings)
+			map_set_text(j, modes[i].json, "{}"); /* truthy in a template, as in Go */
 		else
 			map_set(j, modes[i].json,
 				map_write(modes[i].map, s, &(struct docker_view){0}));
@@ -83,7 +83,7 @@ static void spec_write(json_t *j, const void *message, const struct docker_view 
 static int spec_read(const json_t *j, void *message, struct sw_error *err)
 {
 	Pb__ServiceSpec *s = message;
-	unsigned given = 0;
+	unsigned n_modes = 0;
 
 	s->replicas = 1;
 	for (size_t i = 0; i < SW_COUNT(modes); i++) {
@@ -91,7 +91,7 @@ static int spec_read(const json_t *j, void *message, struct sw_error *err)
 
 		if (mode == NULL)
 			continue;
-		if (given++ > 0)
+		if (n_modes++ > 0)
 			return sw_fail(err, SW_EINVAL, "must specify only one service mode");
 		s->mode = (Pb__ServiceMode)i;
 		s->replicas = modes[i].map != &no_settings;
@@ -123,7 +123,7 @@ static const struct map_row spec_rows[] = {
 static const struct map spec = {spec_rows, spec_write, spec_read};
 
 /* Moves the networks into TaskTemplate and replaces their names with IDs, to match what we write. */
-static void normalize_networks(json_t *j, const struct docker_view *v)
+static void normalize_networks(json_t *j, const struct docker_view *view)
 {
 	json_t *task = map_get(j, "TaskTemplate"), *list;
 
@@ -133,8 +133,8 @@ static void normalize_networks(json_t *j, const struct docker_view *v)
 	for (size_t i = 0; i < json_array_size(list); i++) {
 		json_t *use = json_array_get(list, i);
 
-		for (size_t k = 0; k < v->networks.n; k++) {
-			const Pb__Network *n = (const Pb__Network *)v->networks.items[k];
+		for (size_t k = 0; k < view->networks.n; k++) {
+			const Pb__Network *n = (const Pb__Network *)view->networks.items[k];
 
 			if (sw_streq(n->spec->name, map_text(use, "Target")))
 				map_set_text(use, "Target", sw_id(n->id).s);
@@ -143,42 +143,42 @@ static void normalize_networks(json_t *j, const struct docker_view *v)
 }
 
 /*
- * If the client removed the section, only our progress deadline remains in it. Restore the default parallelism, because
- * 0 would mean "all at once".
+ * If the client removed UpdateConfig or RollbackConfig, the merged message keeps only our progress deadline.
+ * Restore the default parallelism, because 0 would mean "all at once".
  */
-static void default_parallelism(const json_t *j, const char *path, Pb__UpdateConfig *merged)
+static void restore_default_parallelism(const json_t *j, const char *path, Pb__UpdateConfig *merged)
 {
 	if (merged != NULL && map_get(j, path) == NULL)
 		merged->parallelism = 1;
 }
 
 int docker_read_service(const json_t *given, const Pb__ServiceSpec *stored,
-			const struct docker_view *v, Pb__ServiceSpec **ret, struct sw_error *err)
+			const struct docker_view *view, Pb__ServiceSpec **ret, struct sw_error *err)
 {
 	sw_autojson json_t *j = json_deep_copy(given);
 
-	normalize_networks(j, v);
+	normalize_networks(j, view);
 	if (stored == NULL) {
 		*ret = msg_new(&pb__service_spec__descriptor);
 		return map_read(&spec, j, *ret, err);
 	}
 	if (map_update(&spec, j, stored, ret, err) != 0)
 		return err->code;
-	default_parallelism(j, "UpdateConfig", (*ret)->update);
-	default_parallelism(j, "RollbackConfig", (*ret)->rollback);
+	restore_default_parallelism(j, "UpdateConfig", (*ret)->update);
+	restore_default_parallelism(j, "RollbackConfig", (*ret)->rollback);
 	return 0;
 }
 
 /* ---- the service ---- */
 
 /*
- * Returns NULL if there is no address yet: clients reject a whole response if they can't parse one
+ * Returns NULL if there is no address yet, because clients reject the whole response if they can't parse one
  * of its addresses.
  */
 static const Pb__Network *network_if_assigned(const Pb__TaskNetwork *use,
-					      const struct docker_view *v)
+					      const struct docker_view *view)
 {
-	const Pb__Network *n = cmd_find(&v->networks, use->network_id);
+	const Pb__Network *n = cmd_find(&view->networks, use->network_id);
 
 	return n != NULL && n->prefix != 0 && use->address != 0 ? n : NULL;
 }
@@ -189,21 +189,21 @@ static void write_job(json_t *j, const Pb__Service *s)
 					 ? s->job->history[s->job->n_history - 1]
 					 : NULL;
 	/* A client that waits for a job reads the iteration number once, perhaps before the run has begun. */
-	bool due =
+	bool run_pending =
 		s->spec->schedule == NULL && (last == NULL || last->revision_id != s->revision_id);
 
 	map_set(j, "JobStatus.JobIteration.Index",
-		json_integer((json_int_t)(s->job != NULL ? s->job->runs : 0) + due));
+		json_integer((json_int_t)(s->job != NULL ? s->job->runs : 0) + run_pending));
 	map_set(j, "JobStatus.LastExecution", map_time(last != NULL ? last->started_ms : 0));
 }
 
-static void service_write(json_t *j, const void *message, const struct docker_view *v)
+static void service_write(json_t *j, const void *message, const struct docker_view *view)
 {
 	const Pb__Service *s = message;
 	json_t *vips = json_array();
 
 	for (size_t i = 0; i < s->n_vips; i++) {
-		const Pb__Network *n = network_if_assigned(s->vips[i], v);
+		const Pb__Network *n = network_if_assigned(s->vips[i], view);
 
 		if (n != NULL)
 			json_array_append_new(
@@ -216,7 +216,7 @@ static void service_write(json_t *j, const void *message, const struct docker_vi
 	    s->spec->mode == PB__SERVICE_MODE__GLOBAL_JOB)
 		write_job(j, s);
 	else
-		map_set_absent(j, "JobStatus", v);
+		map_set_absent(j, "JobStatus", view);
 }
 
 static const struct map_row update_status_rows[] = {
@@ -240,18 +240,18 @@ static const struct map_row service_rows[] = {
 };
 static const struct map service = {service_rows, service_write};
 
-json_t *docker_service(const Pb__Service *s, const struct docker_view *v)
+json_t *docker_service(const Pb__Service *s, const struct docker_view *view)
 {
-	return map_write(&service, s, v);
+	return map_write(&service, s, view);
 }
 
 /* ---- tasks ---- */
 
-static void write_status(json_t *j, const Pb__Task *t, const struct docker_view *v)
+static void write_status(json_t *j, const Pb__Task *t, const struct docker_view *view)
 {
-	/* Proxies send requests to any task that is "running". */
+	/* Proxies send requests to any task that is "running", so a task that is down shows as "starting". */
 	const char *state = t->down ? "starting" : task_state_of(t->state)->name;
-	/* The CLI shows Err instead of its progress bar. */
+	/* If Err is set, the CLI shows it instead of the progress bar. */
 	bool has_error = task_state_of(t->state)->failed || t->down ||
 			 t->state == PB__TASK_STATE__TASK_PENDING;
 
@@ -261,37 +261,39 @@ static void write_status(json_t *j, const Pb__Task *t, const struct docker_view 
 		     *t->message != 0 && !has_error ? t->message
 		     : sw_streq(state, "running")   ? "started"
 						    : state);
-	if (v->all_fields || (has_error && *t->message != 0))
+	if (view->all_fields || (has_error && *t->message != 0))
 		map_set_text(j, "Status.Err", has_error ? t->message : "");
 	if (t->node_id != 0)
 		map_set(j, "Status.ContainerStatus",
 			json_pack("{sssIsi}", "ContainerID", container_id(t->id).s, "PID",
 				  (json_int_t)t->pid, "ExitCode", t->exit_code));
 	else
-		map_set_absent(j, "Status.ContainerStatus", v);
+		map_set_absent(j, "Status.ContainerStatus", view);
 }
 
-static json_t *host_ports(const Pb__Task *t, const Pb__Revision *r, const struct docker_view *v)
+static json_t *host_ports(const Pb__Task *t, const Pb__Revision *revision,
+			  const struct docker_view *view)
 {
 	json_t *list = json_array();
 
-	for (size_t i = 0; r != NULL && i < r->n_ports && t->state == PB__TASK_STATE__TASK_RUNNING;
+	for (size_t i = 0;
+	     revision != NULL && i < revision->n_ports && t->state == PB__TASK_STATE__TASK_RUNNING;
 	     i++) {
-		Pb__PortConfig port = *r->ports[i];
+		Pb__PortConfig port = *revision->ports[i];
 
 		port.published = task_host_port(t, &port, i);
 		if (port.mode == PB__PUBLISH_MODE__PUBLISH_HOST)
-			json_array_append_new(list, map_write(&map_port, &port, v));
+			json_array_append_new(list, map_write(&map_port, &port, view));
 	}
 	return list;
 }
 
-static json_t *attachments_json(const Pb__Task *t, const struct docker_view *v)
+static json_t *attachments_json(const Pb__Task *t, const struct docker_view *view)
 {
 	json_t *list = json_array();
 
 	for (size_t i = 0; i < t->n_networks; i++) {
-		const Pb__Network *n = network_if_assigned(t->networks[i], v);
+		const Pb__Network *n = network_if_assigned(t->networks[i], view);
 
 		if (n != NULL)
 			json_array_append_new(
@@ -305,21 +307,22 @@ static json_t *attachments_json(const Pb__Task *t, const struct docker_view *v)
 	return list;
 }
 
-static void task_write(json_t *j, const void *message, const struct docker_view *v)
+static void task_write(json_t *j, const void *message, const struct docker_view *view)
 {
 	const Pb__Task *t = message;
-	const Pb__Revision *r = cmd_find(&v->revisions, t->revision_id);
+	const Pb__Revision *revision = cmd_find(&view->revisions, t->revision_id);
 
 	map_set(j, "Labels", json_object());
 	map_set(j, "Spec",
-		r != NULL && r->task != NULL ? map_write(&map_task_spec, r->task, v)
-					     : json_pack("{s{}}", "ContainerSpec"));
+		revision != NULL && revision->task != NULL
+			? map_write(&map_task_spec, revision->task, view)
+			: json_pack("{s{}}", "ContainerSpec"));
 	if (t->run != 0 && t->slot != 0) /* Docker counts the slots of a job from 0 */
 		map_set(j, "Slot", json_integer(t->slot - 1));
-	write_status(j, t, v);
-	map_set(j, "Status.PortStatus.Ports", host_ports(t, r, v));
+	write_status(j, t, view);
+	map_set(j, "Status.PortStatus.Ports", host_ports(t, revision, view));
 	map_set_text(j, "DesiredState", task_state_of(t->desired)->name);
-	map_set(j, "NetworksAttachments", attachments_json(t, v));
+	map_set(j, "NetworksAttachments", attachments_json(t, view));
 }
 
 static const struct map_row task_rows[] = {
@@ -341,7 +344,7 @@ static const struct map_row task_rows[] = {
 };
 static const struct map task = {task_rows, task_write};
 
-json_t *docker_task(const Pb__Task *t, const struct docker_view *v)
+json_t *docker_task(const Pb__Task *t, const struct docker_view *view)
 {
-	return map_write(&task, t, v);
+	return map_write(&task, t, view);
 }

@@ -45,7 +45,7 @@ static const struct map_row ulimit_rows[] = {
 };
 const struct map map_ulimit = {ulimit_rows};
 
-/* The managers look the object up by its name. */
+/* The managers look up secrets and configs by name, so IDs in requests are ignored. */
 static const struct map_row secret_ref_rows[] = {
 	{"File.Name", "target"},
 	{"File.UID", "uid", MAP_ALWAYS},
@@ -83,7 +83,7 @@ static const struct map_row config_ref_rows[] = {
 static const struct map config_ref = {config_ref_rows, .read = config_ref_read};
 
 static const struct {
-	const char *option, *json, *mode; /* without a mode, the JSON value is true */
+	const char *option, *json, *mode; /* if `mode` is NULL, the JSON value is a boolean */
 } privileges[] = {
 	{"no-new-privileges", "Privileges.NoNewPrivileges", NULL},
 	{"seccomp=unconfined", "Privileges.Seccomp.Mode", "unconfined"},
@@ -105,7 +105,7 @@ static void write_privilege(json_t *j, const char *given)
 }
 
 /* We store extra hosts as "NAME:ADDRESS", whereas Docker uses the format of /etc/hosts. */
-static void container_write(json_t *j, const void *message, const struct docker_view *v)
+static void container_write(json_t *j, const void *message, const struct docker_view *view)
 {
 	const Pb__ContainerSpec *c = message;
 
@@ -117,7 +117,7 @@ static void container_write(json_t *j, const void *message, const struct docker_
 				map_get(j, "Hosts"), i,
 				json_sprintf("%s %.*s", colon + 1, (int)(colon - host), host));
 	}
-	map_set_absent(j, "Privileges", v);
+	map_set_absent(j, "Privileges", view);
 	for (size_t i = 0; i < c->n_security_opt; i++)
 		write_privilege(j, c->security_opt[i]);
 }
@@ -200,9 +200,9 @@ static const struct map container = {container_rows, container_write, container_
 
 /* ---- resources and placement ---- */
 
-static void generic_write(json_t *j, const void *message, const struct docker_view *v)
+static void generic_write(json_t *j, const void *message, const struct docker_view *view)
 {
-	(void)v;
+	(void)view;
 	json_object_del(j, *((const Pb__GenericResource *)message)->value != 0
 				   ? "DiscreteResourceSpec"
 				   : "NamedResourceSpec");
@@ -226,11 +226,11 @@ static const struct map_row resources_rows[] = {
 };
 const struct map map_resources = {resources_rows};
 
-static void placement_write(json_t *j, const void *message, const struct docker_view *v)
+static void placement_write(json_t *j, const void *message, const struct docker_view *view)
 {
 	const Pb__Placement *p = message;
 
-	if (p->n_spread > 0 || v->all_fields)
+	if (p->n_spread > 0 || view->all_fields)
 		map_set(j, "Preferences", json_array());
 	for (size_t i = 0; i < p->n_spread; i++)
 		json_array_append_new(
@@ -303,7 +303,7 @@ static const struct map_row network_use_rows[] = {
 };
 static const struct map network_use = {network_use_rows, .read = network_use_read};
 
-static void task_spec_write(json_t *j, const void *message, const struct docker_view *v)
+static void task_spec_write(json_t *j, const void *message, const struct docker_view *view)
 {
 	const Pb__TaskSpec *t = message;
 
@@ -312,7 +312,7 @@ static void task_spec_write(json_t *j, const void *message, const struct docker_
 	/* Clients read these without checking that they exist. */
 	json_object_update_missing_new(j, json_pack("{s{}s{}}", "Resources", "Placement"));
 	map_set_text(j, "Runtime", "container");
-	if (v->with_extensions && (v->all_fields || *t->runtime != 0))
+	if (view->with_extensions && (view->all_fields || *t->runtime != 0))
 		map_set_text(j, "OciRuntime", t->runtime);
 }
 
