@@ -3,8 +3,10 @@
 
 #include "base/clock.h"
 
-/* Reports carry the heartbeats and are sent one at a time, so waiting for an answer must not use up the nodes'
- * grace period (manager/leader/alive.h). */
+/*
+ * Reports carry the heartbeats and are sent one at a time, so this timeout must be well below the nodes' grace
+ * period (manager/leader/alive.h).
+ */
 enum { REPORT_TIMEOUT_MS = 1500 };
 
 static void apply_reports(struct manager *m, const Pb__StatusBatch *b)
@@ -30,7 +32,7 @@ static void apply_reports(struct manager *m, const Pb__StatusBatch *b)
 void batches_on_status(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
 {
 	struct manager *m = arg;
-	Pb__StatusReply r = PB__STATUS_REPLY__INIT;
+	Pb__StatusReply reply = PB__STATUS_REPLY__INIT;
 	struct sw_error err;
 
 	if (!m->leading) {
@@ -40,8 +42,8 @@ void batches_on_status(struct rpc_stream *s, const ProtobufCMessage *msg, void *
 	}
 	apply_reports(m, (const Pb__StatusBatch *)msg);
 	compare_digest(m, rpc_stream_peer(s)->node_id, (const Pb__StatusBatch *)msg);
-	r.index = store_index(m->store);
-	rpc_stream_reply(s, &r.base);
+	reply.index = store_index(m->store);
+	rpc_stream_reply(s, &reply.base);
 }
 
 struct report {

@@ -1,9 +1,9 @@
 /*
  * The manager uses its node's certificate, which the agent renews.
  *
- * If the cluster has been switched off for months, all certificates have expired: the managers refuse each
- * other, and no leader can issue new ones. But each manager has the root's key in its log. So a
- * manager extends its own certificate, in memory, until its agent has obtained a new one.
+ * If the cluster has been switched off for months, all certificates have expired: the managers refuse each other,
+ * and no leader can issue new ones. However, each manager has the root CA's key in its log, so it extends its own
+ * certificate, in memory, until its agent has obtained a new one.
  */
 #include "manager/internal.h"
 
@@ -42,22 +42,22 @@ static int read_files(struct manager *m, char **ret_cert, char **ret_key, char *
 
 static int load_subject(struct manager *m, const char *cert, struct sw_error *err)
 {
-	struct pki_subject s = {0};
-	int rc = pki_subject_of(cert, &s, err);
+	struct pki_subject subject = {0};
+	int rc = pki_subject_of(cert, &subject, err);
 
 	if (rc != 0)
 		return rc;
-	if (!sw_streq(s.ou, PKI_OU_MANAGER) || !sw_id_parse(s.cn, &m->node_id))
+	if (!sw_streq(subject.ou, PKI_OU_MANAGER) || !sw_id_parse(subject.cn, &m->node_id))
 		return sw_fail(err, SW_EPRECOND,
 			       "the certificate in %s does not belong to a manager: its role is %s",
-			       m->options.identity_dir, s.ou);
-	m->cert = s;
+			       m->options.identity_dir, subject.ou);
+	m->cert = subject;
 	return 0;
 }
 
 /* ---- expired certificates ---- */
 
-/* A search for the cluster row with the private key of this node's trusted root CA. */
+/* A search for the cluster row that contains the private key of the root CA trusted by this node. */
 struct root_search {
 	const char *trusted; /* the text of ca.pem, which begins with that root */
 	Pb__Cluster *cluster;
@@ -76,11 +76,11 @@ static void search_entry(void *arg, uint64_t index, const uint8_t *data, size_t 
 
 	(void)index;
 	for (size_t i = 0; entry != NULL && i < entry->n_rows && search->cluster == NULL; i++) {
-		const Pb__Row *r = entry->rows[i];
+		const Pb__Row *row = entry->rows[i];
 		Pb__Cluster *c = NULL;
 
-		if (r->kind == PB__KIND__KIND_CLUSTER && r->object.len > 0)
-			c = msg_unpack(&pb__cluster__descriptor, r->object.data, r->object.len);
+		if (row->kind == PB__KIND__KIND_CLUSTER && row->object.len > 0)
+			c = msg_unpack(&pb__cluster__descriptor, row->object.data, row->object.len);
 		if (c != NULL && has_root(search, c))
 			search->cluster = take_ptr(&c);
 		msg_free(c != NULL ? &c->base : NULL);

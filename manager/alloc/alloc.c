@@ -65,14 +65,14 @@ static void mark_addresses(struct alloc *a, const Pb__Task *t, bool used)
 
 static void alloc_task_changed(struct alloc *a, const Pb__Task *old, const Pb__Task *new)
 {
-	bool had = old != NULL && !task_is_dead(old) && old->n_networks > 0;
-	bool has = new != NULL && !task_is_dead(new) && new->n_networks > 0;
+	bool had_addresses = old != NULL && !task_is_dead(old) && old->n_networks > 0;
+	bool has_addresses = new != NULL && !task_is_dead(new) && new->n_networks > 0;
 
-	if (had && !has) {
+	if (had_addresses && !has_addresses) {
 		mark_addresses(a, old, false);
 		a->freed = true;
 	}
-	if (has)
+	if (has_addresses)
 		mark_addresses(a, new, true);
 	if (old != NULL && is_new(old))
 		omap_remove(&a->tasks, omap_id(old->id));
@@ -164,9 +164,9 @@ void alloc_reset(struct alloc *a)
 	for (size_t i = 0; i < SW_COUNT(order); i++) {
 		struct store_iter it = {0};
 
-		for (const struct store_head *o;
-		     (o = store_next(a->store, order[i], &it)) != NULL;) {
-			struct store_change c = {.kind = order[i], .id = o->id, .new = o};
+		for (const struct store_head *object;
+		     (object = store_next(a->store, order[i], &it)) != NULL;) {
+			struct store_change c = {.kind = order[i], .id = object->id, .new = object};
 
 			alloc_on_change(a, &c);
 		}
@@ -182,14 +182,14 @@ void alloc_retry(struct alloc *a)
 
 /* ---- allocation ---- */
 
-static uint32_t vni_take(struct alloc *a)
+static uint32_t allocate_vni(struct alloc *a)
 {
 	for (uint32_t k = 0; k <= VNI_LAST - VNI_FIRST; k++) {
-		uint32_t v = a->next_vni;
+		uint32_t vni = a->next_vni;
 
-		a->next_vni = v == VNI_LAST ? VNI_FIRST : v + 1;
-		if (omap_set(&a->vnis, omap_id(v), a) == NULL)
-			return v;
+		a->next_vni = vni == VNI_LAST ? VNI_FIRST : vni + 1;
+		if (omap_set(&a->vnis, omap_id(vni), a) == NULL)
+			return vni;
 	}
 	return 0;
 }
@@ -210,7 +210,7 @@ static void allocate_network(struct alloc *a, struct store_tx *tx, uint64_t id)
 		if (cidr_parse(ipam->subnet, &subnet, &prefix, NULL) != 0)
 			return; /* the API has already validated the subnet */
 	} else if (subnet_choose(a, tx, &subnet, &prefix, NULL) != 0) {
-		return; /* its tasks report the reason */
+		return; /* the network's tasks report the reason */
 	}
 	n = store_tx_edit(tx, PB__KIND__KIND_NETWORK, id);
 	n->subnet = subnet;
@@ -219,7 +219,7 @@ static void allocate_network(struct alloc *a, struct store_tx *tx, uint64_t id)
 	if (ipam != NULL && inet_pton(AF_INET, ipam->gateway, &gw) == 1)
 		n->gateway = ntohl(gw.s_addr);
 	if (sw_is_empty(n->spec->driver) || sw_streq(n->spec->driver, "overlay"))
-		n->vni = vni_take(a);
+		n->vni = allocate_vni(a);
 	pool_add(a, id, subnet, prefix, n->gateway);
 	if (has_explicit_subnet(n->spec))
 		alloc_reserve_claims(a, tx, id);
@@ -243,7 +243,7 @@ static void allocate_node_number(struct alloc *a, struct store_tx *tx, uint64_t 
 }
 
 /*
- * Takes the address that the service requests for this slot, or else any free address. On failure, returns 0 and
+ * Allocates the address that the service requests for this slot, or else any free address. On failure, returns 0 and
  * sets `err`.
  */
 static uint32_t choose_address(struct alloc *a, const Pb__Network *n, const Pb__NetworkUse *use,
@@ -275,7 +275,7 @@ static uint32_t choose_address(struct alloc *a, const Pb__Network *n, const Pb__
 	return address;
 }
 
-static bool has_vip(const Pb__Service *s, uint64_t network)
+static bool vip_is_satisfied(const Pb__Service *s, uint64_t network)
 {
 	for (size_t i = 0; s != NULL && i < s->n_vips; i++)
 		if (s->vips[i]->network_id == network)
@@ -293,7 +293,7 @@ static int allocate_addresses(struct alloc *a, const struct store_tx *tx, const 
 	for (size_t i = 0; i < spec->n_networks; i++) {
 		uint64_t id = spec->networks[i]->network_id;
 		const Pb__Network *n = store_tx_get(tx, PB__KIND__KIND_NETWORK, id);
-		Pb__TaskNetwork *tn;
+		Pb__TaskNetwork *attachment;
 		uint32_t address;
 
 		if (n == NULL)
@@ -304,12 +304,12 @@ static int allocate_addresses(struct alloc *a, const struct store_tx *tx, const 
 		address = choose_address(a, n, spec->networks[i], t, err);
 		if (address == 0)
 			return SW_EFULL;
-		tn = sw_new(Pb__TaskNetwork);
-		pb__task_network__init(tn);
-		tn->network_id = id;
-		tn->address = address;
-		msg_add(&t->networks, &t->n_networks, tn);
-		if (!has_vip(svc, id))
+		attachment = sw_new(Pb__TaskNetwork);
+		pb__task_network__init(attachment);
+		attachment->network_id = id;
+		attachment->address = address;
+		msg_add(&t->networks, &t->n_networks, attachment);
+		if (!vip_is_satisfied(svc, id))
 			return sw_fail(
 				err, SW_EFULL,
 				"network %s has no free address left for the service's virtual IP",
@@ -329,17 +329,17 @@ static void release_addresses(struct alloc *a, Pb__Task *t)
 static void allocate_task(struct alloc *a, struct store_tx *tx, uint64_t id)
 {
 	const Pb__Task *old = store_tx_get(tx, PB__KIND__KIND_TASK, id);
-	const Pb__Revision *r;
+	const Pb__Revision *revision;
 	struct sw_error err = {0};
 	Pb__Task *t;
 
 	if (old == NULL || !is_new(old))
 		return;
-	r = store_tx_get(tx, PB__KIND__KIND_REVISION, old->revision_id);
-	if (r == NULL || r->task == NULL)
+	revision = store_tx_get(tx, PB__KIND__KIND_REVISION, old->revision_id);
+	if (revision == NULL || revision->task == NULL)
 		return;
 	t = store_tx_edit(tx, PB__KIND__KIND_TASK, id);
-	if (allocate_addresses(a, tx, r->task, t, &err) != 0) {
+	if (allocate_addresses(a, tx, revision->task, t, &err) != 0) {
 		release_addresses(a, t);
 		if (!sw_streq(t->message, err.msg))
 			msg_set_str(&t->message, err.msg);
@@ -360,18 +360,18 @@ static uint64_t *collect_pending(const struct store_tx *tx, Pb__Kind kind,
 	uint64_t *ids = NULL, id;
 	size_t n = 0, cap = 0;
 	struct store_iter it = {0};
-	const struct store_head *o;
-	struct omap_iter wi;
+	const struct store_head *object;
+	struct omap_iter waiting_it;
 
-	while (store_tx_next(tx, kind, &it, &id, &o)) {
+	while (store_tx_next(tx, kind, &it, &id, &object)) {
 		sw_grow(ids, cap, n + 1);
 		ids[n++] = id;
 	}
 	if (waiting != NULL) {
-		wi = omap_begin(waiting);
-		while (omap_next(&wi) != NULL) {
+		waiting_it = omap_begin(waiting);
+		while (omap_next(&waiting_it) != NULL) {
 			sw_grow(ids, cap, n + 1);
-			ids[n++] = wi.key.a;
+			ids[n++] = waiting_it.key.a;
 		}
 	}
 	*ret_n = n;

@@ -1,8 +1,8 @@
 /**
  * The allocator: subnets and VNIs for networks, addresses for tasks, published ports for services.
  *
- * It does no I/O. The set of resources in use is derived from the stored objects (alloc_reset), so nothing
- * can leak: an address is free when no live task has it, a subnet when no network has it.
+ * It does no I/O. The set of resources in use is derived from the stored objects (alloc_reset), so nothing can
+ * leak: an address is free when no live task has it, and a subnet is free when no network has it.
  */
 #pragma once
 
@@ -14,8 +14,8 @@ struct alloc *alloc_new(struct store *s);
 void alloc_free(struct alloc *a);
 
 /**
- * Call this for every committed change, on every manager. alloc_reset rebuilds from the store; call it after
- * a failed commit, too.
+ * Call this for every committed change, on every manager. alloc_reset rebuilds from the store; call it after a
+ * failed commit.
  */
 void alloc_on_change(struct alloc *a, const struct store_change *c);
 void alloc_reset(struct alloc *a);
@@ -26,10 +26,10 @@ void alloc_reset(struct alloc *a);
 void alloc_retry(struct alloc *a);
 
 /**
- * Allocates resources to objects that are committed or that `tx` creates: networks get a VNI and a subnet,
- * services their published ports, and NEW tasks their addresses, after which they are PENDING. If
- * something is not available, the task's message says so. Handles at most `max` tasks; returns true
- * when there is more to do.
+ * Allocates resources to objects that are committed or that `tx` creates: networks get a VNI and a subnet, services
+ * their published ports, and NEW tasks their addresses, after which they are PENDING. If something is not
+ * available, the task's message says so. Stops handling tasks once `tx` has more than 2 * `max` rows, and then
+ * returns true.
  */
 bool alloc_run(struct alloc *a, struct store_tx *tx, uint64_t max);
 

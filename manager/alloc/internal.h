@@ -46,12 +46,12 @@ struct pool *pool_ensure(struct alloc *a, uint64_t network_id);
 struct pool *pool_add(struct alloc *a, uint64_t network_id, uint32_t subnet, unsigned prefix,
 		      uint32_t gateway);
 void pool_remove(struct alloc *a, uint64_t network_id);
-/** Takes a free address. Returns 0 if there is none. */
+/** Allocates a free address. Returns 0 if there is none. */
 uint32_t pool_take(struct pool *p);
-/** Takes this address. Returns false if it is already in use or not in the pool. */
+/** Allocates this specific address. Returns false if it is already in use or not in the pool. */
 bool pool_claim(struct pool *p, uint32_t address);
 void pool_set(struct pool *p, uint32_t address, bool used);
-/** Reserves the address for services that request it: pool_take skips it. */
+/** Reserves the address for the service that requests it, so that pool_take skips it. */
 void pool_reserve(struct pool *p, uint32_t address, bool reserved);
 
 struct alloc_ip {

@@ -1,5 +1,5 @@
 /*
- * What a service owns: published ports, a virtual address in each of its networks, and the addresses that it
+ * Allocates a service's resources: its published ports, a virtual IP in each of its networks, and the addresses that it
  * requests for its slots.
  */
 #include "manager/alloc/internal.h"
@@ -48,8 +48,10 @@ bool alloc_wants_vip(const Pb__Service *s, uint64_t network)
 	return false;
 }
 
-/* A service that is being removed gives up its ports: it takes no new connections, and another service may
- * publish them at once, as with Docker. */
+/*
+ * A service that is being removed releases its ports. It accepts no new connections, and another service may
+ * publish the ports immediately, as with Docker.
+ */
 static size_t n_requested_ports(const Pb__Service *s)
 {
 	return s->removing ? 0 : s->spec->n_ports;
@@ -71,9 +73,8 @@ static bool ports_need_update(const Pb__Service *s)
 	return false;
 }
 
-/* The "host" and "none" networks have no subnet, and so no addresses. That is detected at allocation, and checked
- * again only when the service changes. */
-static bool vips_need_update(const struct store *st, const struct store_tx *tx,
+/* The "host" and "none" networks have no subnet, so a service needs no virtual IP in them. */
+static bool vips_need_update(const struct store *store, const struct store_tx *tx,
 			     const Pb__Service *s)
 {
 	const Pb__TaskSpec *t = s->spec->task;
@@ -81,7 +82,7 @@ static bool vips_need_update(const struct store *st, const struct store_tx *tx,
 	for (size_t i = 0; t != NULL && i < t->n_networks; i++) {
 		uint64_t id = t->networks[i]->network_id;
 		const Pb__Network *n = tx != NULL ? store_tx_get(tx, PB__KIND__KIND_NETWORK, id)
-						  : store_network(st, id);
+						  : store_network(store, id);
 
 		if (alloc_wants_vip(s, id) && vip_of(s, id) == NULL && n != NULL &&
 		    network_has_subnet(n->spec))
@@ -128,15 +129,15 @@ static void mark_claims(struct alloc *a, const Pb__Service *s, uint64_t network,
 void alloc_reserve_claims(struct alloc *a, const struct store_tx *tx, uint64_t id)
 {
 	struct store_iter it = {0};
-	const struct store_head *o;
+	const struct store_head *object;
 	uint64_t service;
 
-	while ((o = store_next(a->store, PB__KIND__KIND_SERVICE, &it)) != NULL)
-		mark_claims(a, (const Pb__Service *)o, id, true);
+	while ((object = store_next(a->store, PB__KIND__KIND_SERVICE, &it)) != NULL)
+		mark_claims(a, (const Pb__Service *)object, id, true);
 	it = (struct store_iter){0};
-	while (tx != NULL && store_tx_next(tx, PB__KIND__KIND_SERVICE, &it, &service, &o))
-		if (o != NULL)
-			mark_claims(a, (const Pb__Service *)o, id, true);
+	while (tx != NULL && store_tx_next(tx, PB__KIND__KIND_SERVICE, &it, &service, &object))
+		if (object != NULL)
+			mark_claims(a, (const Pb__Service *)object, id, true);
 }
 
 static void mark_vips(struct alloc *a, const Pb__Service *s, bool in_use)
@@ -186,9 +187,8 @@ static void mark_service(struct alloc *a, const Pb__Service *s, bool in_use)
 	if (s == NULL)
 		return;
 	/*
-	 * Marks the ports that the service has, and those that it asks for and the next pass will
-	 * assign. A port that it no longer asks for may already belong to another service as a
-	 * result of the same write.
+	 * Marks the service's assigned ports, and the requested ones that the next pass will assign. A port that it
+	 * no longer requests may already belong to another service as a result of the same write.
 	 */
 	for (size_t i = 0; i < s->n_ports; i++)
 		if (!in_use || still_requests(s, s->ports[i]))
@@ -213,7 +213,7 @@ void alloc_service_changed(struct alloc *a, const Pb__Service *old, const Pb__Se
 
 /* ---- allocation ---- */
 
-static uint32_t port_take(struct alloc *a, Pb__Protocol protocol, uint64_t service)
+static uint32_t allocate_dynamic_port(struct alloc *a, Pb__Protocol protocol, uint64_t service)
 {
 	for (uint32_t p = PORT_FIRST; p <= PORT_LAST; p++) {
 		if (omap_has(&a->ports, omap_id(port_key(protocol, p))))
@@ -259,7 +259,7 @@ static void allocate_ports(struct alloc *a, Pb__Service *s)
 		if (p->published == 0 && is_ingress(p)) {
 			p->published = previous_port(s, p, ports, n);
 			if (p->published == 0)
-				p->published = port_take(a, p->protocol, s->id);
+				p->published = allocate_dynamic_port(a, p->protocol, s->id);
 		}
 		msg_add(&ports, &n, p);
 	}
@@ -273,20 +273,20 @@ static void allocate_ports(struct alloc *a, Pb__Service *s)
 /* Releases addresses on networks that the service left, and keeps the others. */
 static void drop_vips(struct alloc *a, Pb__Service *s)
 {
-	size_t k = 0;
+	size_t kept = 0;
 
 	for (size_t i = 0; i < s->n_vips; i++) {
 		struct pool *p = pool_get(a, s->vips[i]->network_id);
 
 		if (alloc_wants_vip(s, s->vips[i]->network_id)) {
-			s->vips[k++] = s->vips[i];
+			s->vips[kept++] = s->vips[i];
 			continue;
 		}
 		if (p != NULL)
 			pool_set(p, s->vips[i]->address, false);
 		msg_free(&s->vips[i]->base);
 	}
-	s->n_vips = k;
+	s->n_vips = kept;
 }
 
 static void allocate_vips(struct alloc *a, Pb__Service *s)
@@ -297,19 +297,19 @@ static void allocate_vips(struct alloc *a, Pb__Service *s)
 	for (size_t i = 0; t != NULL && i < t->n_networks; i++) {
 		uint64_t id = t->networks[i]->network_id;
 		struct pool *p = pool_get(a, id);
-		Pb__TaskNetwork *v;
+		Pb__TaskNetwork *vip;
 		uint32_t address;
 
 		if (!alloc_wants_vip(s, id) || vip_of(s, id) != NULL || p == NULL)
 			continue;
 		address = pool_take(p);
 		if (address == 0)
-			continue; /* its tasks report the reason */
-		v = sw_new(Pb__TaskNetwork);
-		pb__task_network__init(v);
-		v->network_id = id;
-		v->address = address;
-		msg_add(&s->vips, &s->n_vips, v);
+			continue; /* the service's tasks report the reason */
+		vip = sw_new(Pb__TaskNetwork);
+		pb__task_network__init(vip);
+		vip->network_id = id;
+		vip->address = address;
+		msg_add(&s->vips, &s->n_vips, vip);
 	}
 }
 
@@ -374,9 +374,9 @@ static int check_host_ports(const struct alloc *a, const struct store_tx *tx, ui
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *o;
-	     (o = store_next(a->store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
-		const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, o->id);
+	for (const struct store_head *object;
+	     (object = store_next(a->store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
+		const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, object->id);
 
 		for (size_t i = 0; s != NULL && s->id != self && i < s->spec->n_ports; i++)
 			if (!is_ingress(s->spec->ports[i]) && is_same_port(s->spec->ports[i], p))
@@ -498,16 +498,16 @@ static const Pb__Service *find_claimant(const struct alloc *a, uint64_t self, ui
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *o;
-	     (o = store_next(a->store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
-		const Pb__Service *s = (const Pb__Service *)o;
+	for (const struct store_head *object;
+	     (object = store_next(a->store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
+		const Pb__Service *s = (const Pb__Service *)object;
 		const Pb__TaskSpec *t = s->spec->task;
 
 		for (size_t i = 0; s->id != self && t != NULL && i < t->n_networks; i++) {
-			uint32_t theirs = alloc_requested_address(t->networks[i], 1);
+			uint32_t other_first = alloc_requested_address(t->networks[i], 1);
 
-			if (t->networks[i]->network_id == network && theirs != 0 &&
-			    theirs < first + n && first < theirs + n_claims(s->spec))
+			if (t->networks[i]->network_id == network && other_first != 0 &&
+			    other_first < first + n && first < other_first + n_claims(s->spec))
 				return s;
 		}
 	}

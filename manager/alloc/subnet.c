@@ -31,9 +31,9 @@ const Pb__Network *subnet_find_overlapping_network(const struct alloc *a, uint32
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *o;
-	     (o = store_next(a->store, PB__KIND__KIND_NETWORK, &it)) != NULL;) {
-		const Pb__Network *n = (const Pb__Network *)o;
+	for (const struct store_head *object;
+	     (object = store_next(a->store, PB__KIND__KIND_NETWORK, &it)) != NULL;) {
+		const Pb__Network *n = (const Pb__Network *)object;
 		uint32_t other;
 		unsigned length;
 
@@ -46,11 +46,11 @@ const Pb__Network *subnet_find_overlapping_network(const struct alloc *a, uint32
 static bool overlaps_in_tx(const struct store_tx *tx, uint32_t subnet, unsigned prefix)
 {
 	struct store_iter it = {0};
-	const struct store_head *o;
+	const struct store_head *object;
 	uint64_t id;
 
-	while (store_tx_next(tx, PB__KIND__KIND_NETWORK, &it, &id, &o)) {
-		const Pb__Network *n = (const Pb__Network *)o;
+	while (store_tx_next(tx, PB__KIND__KIND_NETWORK, &it, &id, &object)) {
+		const Pb__Network *n = (const Pb__Network *)object;
 
 		if (n != NULL && n->prefix != 0 &&
 		    cidr_overlaps(subnet, prefix, n->subnet, n->prefix))
@@ -106,27 +106,30 @@ int subnet_choose(const struct alloc *a, const struct store_tx *tx, uint32_t *re
 		  unsigned *ret_prefix, struct sw_error *err)
 {
 	const Pb__Cluster *c = store_cluster(a->store);
-	unsigned size = c != NULL && c->subnet_size != 0 ? c->subnet_size : CLUSTER_SUBNET_SIZE;
+	unsigned subnet_prefix =
+		c != NULL && c->subnet_size != 0 ? c->subnet_size : CLUSTER_SUBNET_SIZE;
 
 	for (size_t i = 0; c != NULL && i < c->n_address_pools; i++) {
-		uint32_t base, step = 1U << (32 - size), route;
+		uint32_t base, step = 1U << (32 - subnet_prefix), route;
 		unsigned prefix, length;
 
 		if (cidr_parse(c->address_pools[i], &base, &prefix, NULL) != 0)
 			continue;
-		for (uint64_t at = base; at < (uint64_t)base + (1ULL << (32 - prefix));
-		     at += step) {
-			if (subnet_find_overlapping_network(a, (uint32_t)at, size) != NULL ||
-			    subnet_find_overlapping_route(a, (uint32_t)at, size, &route, &length) !=
-				    NULL ||
-			    overlaps_in_tx(tx, (uint32_t)at, size))
+		for (uint64_t candidate = base;
+		     candidate < (uint64_t)base + (1ULL << (32 - prefix)); candidate += step) {
+			if (subnet_find_overlapping_network(a, (uint32_t)candidate,
+							    subnet_prefix) != NULL ||
+			    subnet_find_overlapping_route(a, (uint32_t)candidate, subnet_prefix,
+							  &route, &length) != NULL ||
+			    overlaps_in_tx(tx, (uint32_t)candidate, subnet_prefix))
 				continue;
-			*ret_subnet = (uint32_t)at;
-			*ret_prefix = size;
+			*ret_subnet = (uint32_t)candidate;
+			*ret_prefix = subnet_prefix;
 			return 0;
 		}
 	}
-	return sw_fail(err, SW_EFULL, "no free /%u is left in the cluster's address pools", size);
+	return sw_fail(err, SW_EFULL, "no free /%u is left in the cluster's address pools",
+		       subnet_prefix);
 }
 
 /* The name of an overlapping network that the same transaction creates, or NULL. */
@@ -134,11 +137,11 @@ static const char *find_overlapping_new_network(const struct store_tx *tx, const
 						uint32_t subnet, unsigned prefix)
 {
 	struct store_iter it = {0};
-	const struct store_head *o;
+	const struct store_head *object;
 	uint64_t id;
 
-	while (store_tx_next(tx, PB__KIND__KIND_NETWORK, &it, &id, &o)) {
-		const Pb__Network *n = (const Pb__Network *)o;
+	while (store_tx_next(tx, PB__KIND__KIND_NETWORK, &it, &id, &object)) {
+		const Pb__Network *n = (const Pb__Network *)object;
 		uint32_t other;
 		unsigned length;
 
@@ -242,7 +245,7 @@ void pool_set(struct pool *p, uint32_t address, bool used)
 		return;
 	}
 	p->used[i / 64] |= 1ULL << (i % 64);
-	p->next = i + 1; /* every manager tracks this, because any of them may lead next */
+	p->next = i + 1; /* every manager tracks this, because any of them may become the leader */
 }
 
 struct pool *pool_add(struct alloc *a, uint64_t network_id, uint32_t subnet, unsigned prefix,
@@ -324,10 +327,11 @@ uint32_t pool_take(struct pool *p)
 	return 0;
 }
 
-struct alloc_ip alloc_ip(uint32_t a)
+struct alloc_ip alloc_ip(uint32_t address)
 {
-	struct alloc_ip t;
+	struct alloc_ip text;
 
-	snprintf(t.s, sizeof t.s, "%u.%u.%u.%u", a >> 24, a >> 16 & 255, a >> 8 & 255, a & 255);
-	return t;
+	snprintf(text.s, sizeof text.s, "%u.%u.%u.%u", address >> 24, address >> 16 & 255,
+		 address >> 8 & 255, address & 255);
+	return text;
 }

@@ -35,15 +35,16 @@ void ca_free(struct ca *c)
 }
 
 /* Only the certificate whose serial number is stored in the operator's row is valid. */
-static int admit_operator(const struct store *st, const struct rpc_peer *peer, struct sw_error *err)
+static int admit_operator(const struct store *store, const struct rpc_peer *peer,
+			  struct sw_error *err)
 {
-	const Pb__Operator *o =
-		(const Pb__Operator *)store_find_name(st, PB__KIND__KIND_OPERATOR, peer->name);
+	const Pb__Operator *op =
+		(const Pb__Operator *)store_find_name(store, PB__KIND__KIND_OPERATOR, peer->name);
 
-	if (store_cluster(st) == NULL)
+	if (store_cluster(store) == NULL)
 		return sw_fail(err, SW_EUNAVAIL,
 			       "this manager is not up to date yet: ask another one");
-	if (o == NULL || !sw_streq(o->serial, peer->serial))
+	if (op == NULL || !sw_streq(op->serial, peer->serial))
 		return sw_fail(err, SW_EAUTH,
 			       "the certificate of operator %s was revoked: ask for a new one "
 			       "(swarmctl operator issue %s)",
@@ -51,11 +52,11 @@ static int admit_operator(const struct store *st, const struct rpc_peer *peer, s
 	return 0;
 }
 
-/* If this manager was off for a while, or has only just joined, its state may be older than the certificate.
+/* If this manager was offline for a while, or has only just joined, its state may be older than the certificate.
  * It must still accept Raft messages from such a peer, or there may be no majority to elect a leader. */
-static void admit_manager(const struct store *st, struct rpc_peer *peer)
+static void admit_manager(const struct store *store, struct rpc_peer *peer)
 {
-	const Pb__Node *n = store_node(st, peer->node_id);
+	const Pb__Node *n = store_node(store, peer->node_id);
 
 	if (n != NULL && access_role(n) == PB__NODE_ROLE__MANAGER)
 		return;
@@ -67,18 +68,18 @@ static void admit_manager(const struct store *st, struct rpc_peer *peer)
 
 int ca_admit(const struct ca *c, struct rpc_peer *peer, struct sw_error *err)
 {
-	const struct store *st = c->env.store;
+	const struct store *store = c->env.store;
 
 	if (peer->role == RPC_ROLE_NONE || peer->role == RPC_ROLE_LOCAL)
 		return 0;
-	if (access_is_revoked(st, peer->name))
+	if (access_is_revoked(store, peer->name))
 		return sw_fail(err, SW_EAUTH,
 			       "the certificate of %s was revoked: it was removed from the cluster",
 			       peer->name);
 	if (rpc_role_is_person(peer->role))
-		return admit_operator(st, peer, err);
+		return admit_operator(store, peer, err);
 	if (peer->role == RPC_ROLE_MANAGER)
-		admit_manager(st, peer);
+		admit_manager(store, peer);
 	return 0;
 }
 
@@ -86,7 +87,7 @@ static void ca_on_root(struct rpc_stream *s, const ProtobufCMessage *m, void *ar
 {
 	const struct ca *c = arg;
 	const Pb__Cluster *cluster = store_cluster(c->env.store);
-	Pb__RootReply r = PB__ROOT_REPLY__INIT;
+	Pb__RootReply reply = PB__ROOT_REPLY__INIT;
 	struct sw_error err;
 
 	if (cluster == NULL) {
@@ -94,30 +95,30 @@ static void ca_on_root(struct rpc_stream *s, const ProtobufCMessage *m, void *ar
 		rpc_stream_finish(s, &err);
 		return;
 	}
-	r.ca_cert = cluster->ca_cert;
-	r.now_ms = sw_wall_ms();
+	reply.ca_cert = cluster->ca_cert;
+	reply.now_ms = sw_wall_ms();
 	if (((const Pb__RootRequest *)m)->padding.len <= PADDING_MAX)
-		r.padding = ((const Pb__RootRequest *)m)->padding;
-	rpc_stream_reply(s, &r.base);
+		reply.padding = ((const Pb__RootRequest *)m)->padding;
+	rpc_stream_reply(s, &reply.base);
 }
 
 /* ---- Issue ---- */
 
 struct issue {
 	struct ca *ca;
-	struct rpc_stream *stream; /* NULL once the caller has gone */
+	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	Pb__IssueReply reply;
 };
 
-static const Pb__JoinToken *find_token(const struct store *st, const char *secret)
+static const Pb__JoinToken *find_token(const struct store *store, const char *secret)
 {
 	struct store_iter it = {0};
 	const Pb__JoinToken *found = NULL;
 
-	for (const struct store_head *o;
-	     (o = store_next(st, PB__KIND__KIND_JOIN_TOKEN, &it)) != NULL;)
-		if (pki_secret_equal(((const Pb__JoinToken *)o)->secret, secret))
-			found = (const Pb__JoinToken *)o;
+	for (const struct store_head *object;
+	     (object = store_next(store, PB__KIND__KIND_JOIN_TOKEN, &it)) != NULL;)
+		if (pki_secret_equal(((const Pb__JoinToken *)object)->secret, secret))
+			found = (const Pb__JoinToken *)object;
 	return found;
 }
 
@@ -125,17 +126,17 @@ static int check_token(struct ca *c, const char *token, Pb__NodeRole *ret_role,
 		       struct sw_error *err)
 {
 	const Pb__Cluster *cluster = store_cluster(c->env.store);
-	char digest[51], secret[26], ours[51];
+	char digest[51], secret[26], our_digest[51];
 	const Pb__JoinToken *t;
 	int rc = pki_token_parse(token, digest, secret, err);
 
 	if (rc != 0)
 		return rc;
 	sw_autofree char *ca = sw_strndup((char *)cluster->ca_cert.data, cluster->ca_cert.len);
-	rc = pki_root_digest(ca, ours, err);
+	rc = pki_root_digest(ca, our_digest, err);
 	if (rc != 0)
 		return rc;
-	if (!sw_streq(digest, ours))
+	if (!sw_streq(digest, our_digest))
 		return sw_fail(err, SW_EAUTH,
 			       "the join token belongs to another cluster, or is from before the "
 			       "root CA was rotated: get the current one from a manager (swarmctl "
@@ -150,58 +151,59 @@ static int check_token(struct ca *c, const char *token, Pb__NodeRole *ret_role,
 }
 
 /*
- * Whether the certificate has the key that the cluster last certified for the node. Someone who stole the
- * former CA's key could sign anything, but would not have the node's key.
+ * Whether the certificate has the key that the cluster last certified for the node. An attacker with the former
+ * CA's key could sign any certificate, but would not have the node's key.
  */
-static bool has_own_key(const Pb__Node *n, const struct pki_subject *s)
+static bool has_certified_key(const Pb__Node *n, const struct pki_subject *subject)
 {
-	return n != NULL && n->cert_key.len == sizeof s->key &&
-	       memcmp(n->cert_key.data, s->key, sizeof s->key) == 0;
+	return n != NULL && n->cert_key.len == sizeof subject->key &&
+	       memcmp(n->cert_key.data, subject->key, sizeof subject->key) == 0;
 }
 
 /*
- * Checks a certificate that TLS no longer accepts, because it has expired or the CA was rotated while the
- * node was offline. The node sends it in the request instead. The request must be signed with the
- * certificate's key. Only the node's latest certificate is accepted, so an old copy is useless. Revocations
- * are deleted when the last certificate has expired, so the node must still have a row.
+ * Checks a certificate that TLS no longer accepts, because it has expired or the CA was rotated while the node was
+ * offline. The node sends it in the request instead. The request must be signed with the certificate's key. Only
+ * the node's latest certificate is accepted, so an old copy is useless. A revocation is deleted once the node's
+ * last certificate has expired, so we also require that the node still has a row.
  */
-static int check_expired_cert(const struct ca *c, const Pb__IssueRequest *r, uint64_t *ret_node,
+static int check_expired_cert(const struct ca *c, const Pb__IssueRequest *req, uint64_t *ret_node,
 			      struct sw_error *err)
 {
 	const Pb__Cluster *cluster = store_cluster(c->env.store);
 	sw_autofree char *ca = sw_strndup((char *)cluster->ca_cert.data, cluster->ca_cert.len);
-	sw_autofree char *cert = sw_strndup((char *)r->expired.data, r->expired.len);
-	sw_autofree char *csr = sw_strndup((char *)r->csr.data, r->csr.len);
-	struct pki_subject s;
+	sw_autofree char *cert = sw_strndup((char *)req->expired.data, req->expired.len);
+	sw_autofree char *csr = sw_strndup((char *)req->csr.data, req->csr.len);
+	struct pki_subject subject;
 	const Pb__Node *n;
 	bool key_matches;
 	int rc;
 
-	if ((rc = pki_subject_of(cert, &s, err)) != 0 ||
+	if ((rc = pki_subject_of(cert, &subject, err)) != 0 ||
 	    (rc = pki_check_request(csr, cert, err)) != 0)
 		return rc;
-	if (sw_streq(s.ou, PKI_OU_OPERATOR) || sw_streq(s.ou, PKI_OU_VIEWER) ||
-	    !sw_id_parse(s.cn, ret_node))
+	if (sw_streq(subject.ou, PKI_OU_OPERATOR) || sw_streq(subject.ou, PKI_OU_VIEWER) ||
+	    !sw_id_parse(subject.cn, ret_node))
 		return sw_fail(err, SW_EAUTH, "the expired certificate of %s is not a node's",
-			       s.cn);
+			       subject.cn);
 	n = store_node(c->env.store, *ret_node);
-	key_matches = has_own_key(n, &s);
-	if (!key_matches && !access_is_revoked(c->env.store, s.cn) &&
+	key_matches = has_certified_key(n, &subject);
+	if (!key_matches && !access_is_revoked(c->env.store, subject.cn) &&
 	    (rc = pki_check_signed(cert, NULL, ca, err)) != 0)
 		return rc;
 	if (n == NULL)
-		return sw_fail(err, SW_EREVOKED, "node %s was removed from the cluster", s.cn);
-	if (!key_matches && s.issued_ms < n->cert_ms)
+		return sw_fail(err, SW_EREVOKED, "node %s was removed from the cluster",
+			       subject.cn);
+	if (!key_matches && subject.issued_ms < n->cert_ms)
 		return sw_fail(err, SW_EAUTH,
 			       "the expired certificate of node %s is not its latest one: remove "
 			       "the node, and join it again",
-			       s.cn);
+			       subject.cn);
 	return 0;
 }
 
 /* Identifies the caller: a new node by its token, or a known node by its certificate. */
 static int admit_issue(struct ca *c, struct store_tx *tx, const struct rpc_peer *peer,
-		       const Pb__IssueRequest *r, uint64_t *ret_node, Pb__NodeRole *ret_role,
+		       const Pb__IssueRequest *req, uint64_t *ret_node, Pb__NodeRole *ret_role,
 		       struct sw_error *err)
 {
 	uint64_t node = peer->node_id;
@@ -209,10 +211,10 @@ static int admit_issue(struct ca *c, struct store_tx *tx, const struct rpc_peer 
 	Pb__Node *new_node;
 	int rc;
 
-	if (r->token[0] != 0) {
-		rc = check_token(c, r->token, ret_role, err);
+	if (req->token[0] != 0) {
+		rc = check_token(c, req->token, ret_role, err);
 		if (rc == 0)
-			rc = level_check(r->level, store_cluster(c->env.store), err);
+			rc = level_check(req->level, store_cluster(c->env.store), err);
 		if (rc != 0)
 			return rc;
 		new_node = sw_new(Pb__Node);
@@ -225,7 +227,7 @@ static int admit_issue(struct ca *c, struct store_tx *tx, const struct rpc_peer 
 		store_tx_create(tx, PB__KIND__KIND_NODE, new_node);
 		return 0;
 	}
-	if (r->expired.len != 0 && (rc = check_expired_cert(c, r, &node, err)) != 0)
+	if (req->expired.len != 0 && (rc = check_expired_cert(c, req, &node, err)) != 0)
 		return rc;
 	n = node != 0 ? store_node(c->env.store, node) : NULL;
 	if (n == NULL)
@@ -239,11 +241,11 @@ static int admit_issue(struct ca *c, struct store_tx *tx, const struct rpc_peer 
 	return 0;
 }
 
-static int sign_certificate(struct ca *c, const Pb__IssueRequest *r, uint64_t node,
+static int sign_certificate(struct ca *c, const Pb__IssueRequest *req, uint64_t node,
 			    Pb__NodeRole role, char **ret_cert, struct sw_error *err)
 {
 	const Pb__Cluster *cluster = store_cluster(c->env.store);
-	sw_autofree char *csr = sw_strndup((char *)r->csr.data, r->csr.len);
+	sw_autofree char *csr = sw_strndup((char *)req->csr.data, req->csr.len);
 	sw_autofree char *ca = sw_strndup((char *)cluster->ca_cert.data, cluster->ca_cert.len);
 	char *key = sw_strndup((char *)cluster->ca_key.data, cluster->ca_key.len);
 	sw_autofree char *cert = NULL;
@@ -258,7 +260,7 @@ static int sign_certificate(struct ca *c, const Pb__IssueRequest *r, uint64_t no
 	return rc;
 }
 
-static void issue_done(struct issue *issue, const struct sw_error *err)
+static void issue_finish(struct issue *issue, const struct sw_error *err)
 {
 	if (issue->stream != NULL) {
 		rpc_stream_set_ops(issue->stream, NULL, NULL);
@@ -276,7 +278,7 @@ static void issue_done(struct issue *issue, const struct sw_error *err)
 
 static void issue_on_proposed(void *arg, int rc, const struct sw_error *err)
 {
-	issue_done(arg, rc != 0 ? err : NULL);
+	issue_finish(arg, rc != 0 ? err : NULL);
 }
 
 static void issue_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
@@ -301,7 +303,7 @@ void ca_record_cert(Pb__Node *n, const struct pki_subject *cert, uint32_t ca_num
 		(ProtobufCBinaryData){sizeof cert->key, sw_memdup(cert->key, sizeof cert->key)};
 }
 
-static int issue_begin(struct issue *issue, struct store_tx *tx, const Pb__IssueRequest *r,
+static int issue_begin(struct issue *issue, struct store_tx *tx, const Pb__IssueRequest *req,
 		       struct sw_error *err)
 {
 	struct ca *c = issue->ca;
@@ -311,15 +313,15 @@ static int issue_begin(struct issue *issue, struct store_tx *tx, const Pb__Issue
 
 	if (store_cluster(c->env.store) == NULL)
 		return sw_fail(err, SW_EPRECOND, "the cluster is not initialized yet");
-	if (r->csr.len == 0 || r->csr.len > MAX_CSR || r->expired.len > MAX_CSR)
+	if (req->csr.len == 0 || req->csr.len > MAX_CSR || req->expired.len > MAX_CSR)
 		return sw_fail(err, SW_EINVAL,
 			       "the signing request has %zu bytes and its certificate %zu; up to "
 			       "%d are allowed",
-			       r->csr.len, r->expired.len, MAX_CSR);
-	rc = admit_issue(c, tx, rpc_stream_peer(issue->stream), r, &issue->reply.node_id,
+			       req->csr.len, req->expired.len, MAX_CSR);
+	rc = admit_issue(c, tx, rpc_stream_peer(issue->stream), req, &issue->reply.node_id,
 			 &issue->reply.role, err);
 	if (rc == 0)
-		rc = sign_certificate(c, r, issue->reply.node_id, issue->reply.role, &cert, err);
+		rc = sign_certificate(c, req, issue->reply.node_id, issue->reply.role, &cert, err);
 	if (rc != 0)
 		return rc;
 	issue->reply.certificate = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
@@ -359,9 +361,9 @@ static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	pb__issue_reply__init(&issue->reply);
 	if (issue_begin(issue, tx, (const Pb__IssueRequest *)m, &err) != 0) {
 		warn_refused(c, s, &err);
-		issue_done(issue, &err);
+		issue_finish(issue, &err);
 	} else if (store_tx_is_empty(tx)) {
-		issue_done(issue, NULL);
+		issue_finish(issue, NULL);
 	} else {
 		rpc_stream_set_ops(s, &issue_ops, issue);
 		events_record_changes(tx, c->env.proposer.rand);

@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-enum { FRAME_VERSION = 1, ROW_HEADER = 13 };
+enum { FRAME_VERSION = 1, ROW_HEADER_BYTES = 13 };
 
 /*
  * Larger indexes and terms can only result from damage or malice. With this limit, sums can't
@@ -12,13 +12,13 @@ enum { FRAME_VERSION = 1, ROW_HEADER = 13 };
  */
 #define INDEX_MAX ((uint64_t)1 << 62)
 
-static void put_uint(struct sw_buf *b, uint64_t v, size_t bytes)
+static void put_uint(struct sw_buf *b, uint64_t value, size_t bytes)
 {
-	uint8_t t[8];
+	uint8_t encoded[8];
 
 	for (size_t i = 0; i < bytes; i++)
-		t[i] = (uint8_t)(v >> (8 * i));
-	sw_buf_add(b, t, bytes);
+		encoded[i] = (uint8_t)(value >> (8 * i));
+	sw_buf_add(b, encoded, bytes);
 }
 
 static void put_append(const struct cons_frame *f, struct sw_buf *b)
@@ -42,7 +42,7 @@ static void put_snapshot(const struct cons_frame *f, struct sw_buf *b)
 	put_uint(b, f->snapshot.last_term, 8);
 	put_uint(b, f->snapshot.conf_index, 8);
 	put_uint(b, f->snapshot.total, 8);
-	put_uint(b, f->snapshot.at, 8);
+	put_uint(b, f->snapshot.offset, 8);
 	put_uint(b, f->snapshot.conf_n, 4);
 	put_uint(b, f->snapshot.n, 4);
 	sw_buf_add(b, f->snapshot.conf, f->snapshot.conf_n);
@@ -93,44 +93,44 @@ void cons_frame_encode(const struct cons_frame *f, struct sw_buf *b)
 
 struct reader {
 	const uint8_t *p;
-	size_t left;
-	bool bad;
+	size_t remaining;
+	bool malformed;
 };
 
 static uint64_t get_uint(struct reader *r, size_t bytes)
 {
-	uint64_t v = 0;
+	uint64_t value = 0;
 
-	if (r->left < bytes) {
-		r->bad = true;
+	if (r->remaining < bytes) {
+		r->malformed = true;
 		return 0;
 	}
 	for (size_t i = 0; i < bytes; i++)
-		v |= (uint64_t)r->p[i] << (8 * i);
+		value |= (uint64_t)r->p[i] << (8 * i);
 	r->p += bytes;
-	r->left -= bytes;
-	return v;
+	r->remaining -= bytes;
+	return value;
 }
 
 static uint64_t get_index(struct reader *r)
 {
-	uint64_t v = get_uint(r, 8);
+	uint64_t value = get_uint(r, 8);
 
-	if (v > INDEX_MAX)
-		r->bad = true;
-	return v;
+	if (value > INDEX_MAX)
+		r->malformed = true;
+	return value;
 }
 
 static const uint8_t *get_bytes(struct reader *r, size_t n)
 {
 	const uint8_t *p = r->p;
 
-	if (r->left < n) {
-		r->bad = true;
+	if (r->remaining < n) {
+		r->malformed = true;
 		return NULL;
 	}
 	r->p += n;
-	r->left -= n;
+	r->remaining -= n;
 	return p;
 }
 
@@ -140,32 +140,32 @@ static const uint8_t *get_bytes(struct reader *r, size_t n)
  */
 bool cons_conf_valid(const uint8_t *p, size_t n)
 {
-	struct reader r = {.p = p, .left = n};
+	struct reader r = {.p = p, .remaining = n};
 	uint64_t ids[CONS_MEMBERS_MAX];
 	uint64_t count;
 
 	if (n > CONS_CONF_MAX || get_uint(&r, 1) != 1)
 		return false;
 	count = get_uint(&r, 8);
-	if (r.bad || count > CONS_MEMBERS_MAX)
+	if (r.malformed || count > CONS_MEMBERS_MAX)
 		return false;
 	for (uint64_t i = 0; i < count; i++) {
 		const uint8_t *nul;
 
 		ids[i] = get_uint(&r, 8);
-		if (r.bad || ids[i] == 0)
+		if (r.malformed || ids[i] == 0)
 			return false;
 		for (uint64_t j = 0; j < i; j++)
 			if (ids[j] == ids[i])
 				return false;
-		nul = memchr(r.p, 0, r.left);
+		nul = memchr(r.p, 0, r.remaining);
 		if (nul == NULL || nul == r.p || nul - r.p > CONS_ADDRESS_MAX)
 			return false;
 		get_bytes(&r, (size_t)(nul - r.p) + 1);
-		if (get_uint(&r, 1) > 2 || r.bad)
+		if (get_uint(&r, 1) > 2 || r.malformed)
 			return false;
 	}
-	return r.left < 8;
+	return r.remaining < 8;
 }
 
 static bool is_valid_row(const struct cons_span *s, uint64_t min_term, uint64_t max_term)
@@ -185,10 +185,10 @@ static void get_append(struct reader *r, struct cons_frame *f)
 	f->append.prev_term = get_index(r);
 	f->append.commit = get_index(r);
 	f->append.n = (uint32_t)get_uint(r, 4);
-	if (f->append.n > r->left / ROW_HEADER ||
+	if (f->append.n > r->remaining / ROW_HEADER_BYTES ||
 	    (f->append.prev == 0) != (f->append.prev_term == 0))
-		r->bad = true;
-	if (r->bad || f->append.n == 0)
+		r->malformed = true;
+	if (r->malformed || f->append.n == 0)
 		return;
 	f->append.rows = sw_new_n(struct cons_span, f->append.n);
 	for (uint32_t i = 0; i < f->append.n; i++) {
@@ -197,12 +197,12 @@ static void get_append(struct reader *r, struct cons_frame *f)
 		f->append.rows[i].n = (uint32_t)get_uint(r, 4);
 	}
 	term = f->append.prev_term;
-	for (uint32_t i = 0; i < f->append.n && !r->bad; i++) {
+	for (uint32_t i = 0; i < f->append.n && !r->malformed; i++) {
 		struct cons_span *s = &f->append.rows[i];
 
 		s->p = get_bytes(r, s->n);
 		if (s->p == NULL || !is_valid_row(s, term, f->term))
-			r->bad = true;
+			r->malformed = true;
 		term = s->term;
 	}
 }
@@ -213,18 +213,18 @@ static void get_snapshot(struct reader *r, struct cons_frame *f)
 	f->snapshot.last_term = get_index(r);
 	f->snapshot.conf_index = get_index(r);
 	f->snapshot.total = get_uint(r, 8);
-	f->snapshot.at = get_uint(r, 8);
+	f->snapshot.offset = get_uint(r, 8);
 	f->snapshot.conf_n = (uint32_t)get_uint(r, 4);
 	f->snapshot.n = (uint32_t)get_uint(r, 4);
 	f->snapshot.conf = get_bytes(r, f->snapshot.conf_n);
 	f->snapshot.p = get_bytes(r, f->snapshot.n);
-	if (r->bad || f->snapshot.index == 0 || f->snapshot.last_term == 0 ||
+	if (r->malformed || f->snapshot.index == 0 || f->snapshot.last_term == 0 ||
 	    f->snapshot.last_term > f->term || f->snapshot.conf_index == 0 ||
 	    f->snapshot.conf_index > f->snapshot.index || f->snapshot.total > CONS_SNAPSHOT_MAX ||
-	    f->snapshot.at > f->snapshot.total ||
-	    f->snapshot.n > f->snapshot.total - f->snapshot.at ||
+	    f->snapshot.offset > f->snapshot.total ||
+	    f->snapshot.n > f->snapshot.total - f->snapshot.offset ||
 	    !cons_conf_valid(f->snapshot.conf, f->snapshot.conf_n))
-		r->bad = true;
+		r->malformed = true;
 }
 
 static void get_body(struct reader *r, struct cons_frame *f)
@@ -269,27 +269,27 @@ static void get_body(struct reader *r, struct cons_frame *f)
 		f->gone.conf_index = get_index(r);
 		return;
 	}
-	r->bad = true;
+	r->malformed = true;
 }
 
 int cons_frame_decode(const uint8_t *p, size_t n, struct cons_frame *ret, struct sw_error *err)
 {
-	struct reader r = {.p = p, .left = n};
+	struct reader r = {.p = p, .remaining = n};
 	struct cons_frame f = {0};
 	uint64_t version = get_uint(&r, 1);
 
 	f.type = (enum cons_frame_type)get_uint(&r, 1);
 	f.term = get_index(&r);
-	if (!r.bad && version != FRAME_VERSION)
+	if (!r.malformed && version != FRAME_VERSION)
 		return sw_fail(err, SW_EUNSUPP,
 			       "received a Raft frame of version %u, but this manager speaks "
 			       "version %d: run the same release on all managers",
 			       (unsigned)version, FRAME_VERSION);
-	if (!r.bad && f.term > 0)
+	if (!r.malformed && f.term > 0)
 		get_body(&r, &f);
 	else
-		r.bad = true;
-	if (r.bad || r.left != 0) {
+		r.malformed = true;
+	if (r.malformed || r.remaining != 0) {
 		cons_frame_fini(&f);
 		return sw_fail(err, SW_EINVAL, "a malformed Raft frame of type %d, %zu bytes",
 			       (int)f.type, n);

@@ -1,7 +1,7 @@
 /**
- * Encodes and decodes the frames that members exchange (docs/protocols/raft.md). Decoding trusts nothing:
- * every length is checked before memory is allocated. Everything that libraft would assert (types, order of
- * terms, the form of a configuration) is checked here, because its Debian build has no assertions.
+ * Encodes and decodes the frames that members exchange (docs/protocols/raft.md). Decoding trusts nothing: every
+ * length is checked before memory is allocated. The conditions that libraft asserts (entry types, order of terms,
+ * well-formed configurations) are checked here, because Debian builds it without assertions.
  */
 #pragma once
 
@@ -58,7 +58,8 @@ struct cons_frame {
 			uint16_t features;
 		} vote_result;
 		struct {
-			uint64_t index, last_term, conf_index, total, at;
+			uint64_t index, last_term, conf_index;
+			uint64_t total, offset; /* in bytes */
 			const uint8_t *conf, *p;
 			uint32_t conf_n, n;
 		} snapshot;
@@ -66,7 +67,8 @@ struct cons_frame {
 			uint64_t last, last_term;
 		} timeout_now;
 		struct {
-			uint64_t index, have;
+			uint64_t index;
+			uint64_t have; /* number of bytes received so far */
 		} ack;
 		struct {
 			uint64_t conf_index;

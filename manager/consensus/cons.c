@@ -1,5 +1,5 @@
 /*
- * Runs a Raft member on an event loop. Functions called from outside only queue work. Everything
+ * Runs a Raft member on an event loop. The public functions only queue work. Everything
  * happens in `run_turn`, once per turn of the loop: it handles completed disk writes, frames from
  * peers, proposals (as one SUBMIT) and timeouts, and then calls the callbacks that are due. So no
  * callback ever fires inside a cons_ call.
@@ -28,7 +28,7 @@ typedef void (*done_cb)(void *arg, int status, uint64_t index);
 /* A proposal or a waiting reader that has not been answered yet. */
 struct proposal {
 	struct sw_list link;
-	struct cons_entry *entry; /* NULL for a reader; a turn's readers share one barrier */
+	struct cons_entry *entry; /* NULL for a reader; the readers of one turn share a barrier */
 	uint64_t index, term;
 	int status;
 	done_cb cb;
@@ -83,9 +83,10 @@ static bool io_set_term(void *arg, uint64_t term, uint64_t vote)
 	return cons_disk_set_term(((struct cons *)arg)->disk, term, vote);
 }
 
-static void io_write(void *arg, uint64_t seq, uint64_t from, struct cons_entry *const *e, size_t n)
+static void io_write(void *arg, uint64_t seq, uint64_t from, struct cons_entry *const *entries,
+		     size_t n)
 {
-	cons_disk_write(((struct cons *)arg)->disk, seq, from, e, n);
+	cons_disk_write(((struct cons *)arg)->disk, seq, from, entries, n);
 }
 
 static void io_snapshot_commit(void *arg, uint64_t seq, const struct cons_meta *m, uint64_t from)
@@ -123,7 +124,7 @@ static void snapshot_work(struct sw_job *j)
 
 static void run_turn(struct cons *c);
 
-static void snapshot_done(struct sw_job *j)
+static void snapshot_on_done(struct sw_job *j)
 {
 	struct cons *c = container_of(j, struct cons, snap.job);
 
@@ -146,7 +147,7 @@ static void io_snapshot_take(void *arg, const struct cons_meta *m)
 	c->snap.size = 0;
 	c->snap.err = (struct sw_error){0};
 	c->snap.fsm = c->options.fsm.snapshot_begin(c->options.fsm.arg);
-	sw_job_start(&c->snap.job, c->loop, &c->closer, snapshot_work, snapshot_done);
+	sw_job_start(&c->snap.job, c->loop, &c->closer, snapshot_work, snapshot_on_done);
 }
 
 static void io_snapshot_discard(void *arg, uint64_t index)
@@ -173,10 +174,10 @@ static void *io_snapshot_open(void *arg, uint64_t index, uint64_t *ret_size)
 	return f;
 }
 
-static size_t io_snapshot_read(void *arg, void *snapshot, uint64_t at, uint8_t *buf, size_t cap)
+static size_t io_snapshot_read(void *arg, void *snapshot, uint64_t offset, uint8_t *buf, size_t cap)
 {
 	struct sw_error err = {0};
-	size_t n = snapshot_read(snapshot, at, buf, cap, &err);
+	size_t n = snapshot_read(snapshot, offset, buf, cap, &err);
 
 	(void)arg;
 	if (n == 0)
@@ -308,11 +309,11 @@ static void queue_answer(struct cons *c, done_cb cb, void *arg, int status)
 static void start_change(struct cons *c, struct event *e)
 {
 	uint64_t now = sw_mono_ms();
-	int rv = e->kind == EV_ADD ? cons_core_add(c->core, now, e->id, e->address)
+	int rc = e->kind == EV_ADD ? cons_core_add(c->core, now, e->id, e->address)
 				   : cons_core_remove(c->core, now, e->id);
 
-	if (rv != 0) {
-		queue_answer(c, e->cb, e->arg, rv);
+	if (rc != 0) {
+		queue_answer(c, e->cb, e->arg, rc);
 		return;
 	}
 	c->changed_cb = e->cb;
@@ -343,7 +344,7 @@ static void handle_events(struct cons *c)
 }
 
 /* Moves the turn's proposals (or readers) to `in_flight`, which stays in order of index. */
-static void move_pending(struct cons *c, bool proposals, uint64_t index, uint64_t term, int rv)
+static void move_pending(struct cons *c, bool proposals, uint64_t index, uint64_t term, int rc)
 {
 	sw_list_each_safe (l, &c->pending) {
 		struct proposal *p = sw_list_entry(l, struct proposal, link);
@@ -356,20 +357,20 @@ static void move_pending(struct cons *c, bool proposals, uint64_t index, uint64_
 		sw_list_append(&c->in_flight, &p->link);
 		if (p->entry != NULL)
 			cons_entry_unref(take_ptr(&p->entry));
-		if (rv != 0)
-			answer_proposal(c, p, rv);
+		if (rc != 0)
+			answer_proposal(c, p, rc);
 	}
 }
 
-/* Submits all proposals of the turn as one SUBMIT. The turn's readers share one barrier at its end. */
+/* Submits all of this turn's proposals in one batch. If readers are waiting, one shared barrier is appended. */
 static void submit_proposals(struct cons *c)
 {
-	static const uint8_t nothing[8];
+	static const uint8_t barrier_payload[8];
 	struct cons_entry **rows = sw_new_n(struct cons_entry *, c->n_in_flight + 1);
 	struct cons_entry *barrier = NULL;
 	uint64_t first = 0, term = 0;
 	size_t n = 0;
-	int rv;
+	int rc;
 
 	sw_list_each (l, &c->pending) {
 		struct proposal *p = sw_list_entry(l, struct proposal, link);
@@ -377,15 +378,16 @@ static void submit_proposals(struct cons *c)
 		if (p->entry != NULL)
 			rows[n++] = p->entry;
 		else if (barrier == NULL)
-			barrier = cons_entry_new(0, CONS_BARRIER, nothing, sizeof nothing);
+			barrier = cons_entry_new(0, CONS_BARRIER, barrier_payload,
+						 sizeof barrier_payload);
 	}
 	if (barrier != NULL)
 		rows[n++] = barrier;
-	rv = cons_core_is_raft_leader(c->core) ? 0 : SW_ENOTLEADER;
-	if (rv == 0)
-		rv = cons_core_propose(c->core, sw_mono_ms(), rows, n, &first, &term);
-	move_pending(c, true, first, term, rv);
-	move_pending(c, false, first + n - 1, term, rv);
+	rc = cons_core_is_raft_leader(c->core) ? 0 : SW_ENOTLEADER;
+	if (rc == 0)
+		rc = cons_core_propose(c->core, sw_mono_ms(), rows, n, &first, &term);
+	move_pending(c, true, first, term, rc);
+	move_pending(c, false, first + n - 1, term, rc);
 	if (barrier != NULL)
 		cons_entry_unref(barrier);
 	free(rows);
@@ -406,7 +408,7 @@ static void deliver_answers(struct cons *c)
 	}
 }
 
-static void fail_all(struct cons *c, struct sw_list *from, int status)
+static void fail_proposals(struct cons *c, struct sw_list *from, int status)
 {
 	while (!sw_list_empty(from))
 		answer_proposal(c, sw_list_entry(from->next, struct proposal, link), status);
@@ -463,12 +465,12 @@ static void run_turn(struct cons *c)
 	if (!c->closing && !c->fatal && cons_core_next(c->core) <= sw_mono_ms())
 		cons_core_tick(c->core, sw_mono_ms());
 	if (c->closing || c->fatal) {
-		fail_all(c, &c->pending, SW_ENOTLEADER);
-		fail_all(c, &c->in_flight, SW_EUNKNOWN);
+		fail_proposals(c, &c->pending, SW_ENOTLEADER);
+		fail_proposals(c, &c->in_flight, SW_EUNKNOWN);
 		io_on_changed(c, SW_EUNKNOWN, 0);
 		drop_events(c);
 	} else if (!cons_core_is_raft_leader(c->core)) {
-		fail_all(c, &c->in_flight, SW_EUNKNOWN);
+		fail_proposals(c, &c->in_flight, SW_EUNKNOWN);
 	}
 	deliver_answers(c);
 	c->in_turn = false;
@@ -516,29 +518,29 @@ static int open_core(struct cons *c, struct sw_error *err)
 				      .seed = c->options.seed,
 				      .heartbeat_ms = c->options.heartbeat_ms,
 				      .election_ms = c->options.election_ms};
-	struct cons_disk_state st = {0};
+	struct cons_disk_state state = {0};
 	struct cons_io io = io_template;
 	uint8_t *snapshot = NULL;
 	char key_path[PATH_MAX];
 	size_t n = 0;
-	int rv;
+	int rc;
 
-	rv = cons_disk_open(c->options.dir, c->options.raft_id, cons_on_disk, c, &c->disk, &st,
+	rc = cons_disk_open(c->options.dir, c->options.raft_id, cons_on_disk, c, &c->disk, &state,
 			    &snapshot, &n, err);
-	if (rv != 0)
-		return rv;
+	if (rc != 0)
+		return rc;
 	snprintf(key_path, sizeof key_path, "%s/key", c->options.dir);
-	rv = seal_open(key_path, false, &c->seal, err);
-	if (rv == 0 && st.snapshot.index > 0)
-		rv = c->options.fsm.restore(c->options.fsm.arg, st.snapshot.index, snapshot, n,
+	rc = seal_open(key_path, false, &c->seal, err);
+	if (rc == 0 && state.snapshot.index > 0)
+		rc = c->options.fsm.restore(c->options.fsm.arg, state.snapshot.index, snapshot, n,
 					    err);
 	free(snapshot);
 	io.arg = c;
-	if (rv == 0)
-		rv = cons_core_new(&o, &io, &st, sw_mono_ms(), &c->core, err);
-	if (rv != 0)
-		cons_disk_state_fini(&st);
-	return rv;
+	if (rc == 0)
+		rc = cons_core_new(&o, &io, &state, sw_mono_ms(), &c->core, err);
+	if (rc != 0)
+		cons_disk_state_fini(&state);
+	return rc;
 }
 
 static void async_on_closed(uv_handle_t *h)
@@ -561,7 +563,7 @@ static void teardown(struct cons *c)
 {
 	c->torn_down = true;
 	if (c->disk != NULL) {
-		/* Closes the disk first: it may be writing a received snapshot that the core holds. */
+		/* The disk is closed first, because it may be writing a received snapshot that the core owns. */
 		cons_disk_close(c->disk);
 		cons_core_free(c->core);
 	}
@@ -576,7 +578,7 @@ int cons_open(uv_loop_t *loop, const struct cons_options *o, struct cons **ret,
 	      struct sw_error *err)
 {
 	struct cons *c = sw_new(struct cons);
-	int rv;
+	int rc;
 
 	c->loop = loop;
 	c->options = *o;
@@ -589,10 +591,10 @@ int cons_open(uv_loop_t *loop, const struct cons_options *o, struct cons **ret,
 	sw_later_init(&c->later, loop, &c->closer, cons_on_later);
 	SW_ASSERT(uv_async_init(loop, &c->async, cons_on_async) == 0);
 	sw_closer_hold(&c->closer);
-	rv = open_core(c, err);
-	if (rv != 0) {
+	rc = open_core(c, err);
+	if (rc != 0) {
 		teardown(c);
-		return rv;
+		return rc;
 	}
 	sw_timer_set(&c->timer, 0);
 	*ret = c;
@@ -630,7 +632,7 @@ static struct event *event_push(struct cons *c, enum event_kind kind, uint64_t i
 
 void cons_receive(struct cons *c, uint64_t from, const char *address, const uint8_t *p, size_t n)
 {
-	/* Peers resend the frames dropped here. */
+	/* Dropping a frame is safe, because the peer resends it. */
 	if (c->closing || c->fatal || n > CONS_FRAME_MAX + CONS_CONF_MAX ||
 	    c->n_inbound + n > MAX_INBOUND)
 		return;
@@ -741,14 +743,14 @@ uint64_t cons_applied(const struct cons *c)
 }
 
 void cons_unapplied(const struct cons *c,
-		    void (*each)(void *arg, uint64_t index, const uint8_t *data, size_t n),
+		    void (*on_entry)(void *arg, uint64_t index, const uint8_t *data, size_t n),
 		    void *arg)
 {
 	for (uint64_t i = cons_core_applied(c->core) + 1; i <= cons_core_last(c->core); i++) {
 		const struct cons_entry *e = cons_core_entry(c->core, i);
 
 		if (e != NULL && e->type == CONS_COMMAND)
-			each(arg, i, e->data, e->n);
+			on_entry(arg, i, e->data, e->n);
 	}
 }
 

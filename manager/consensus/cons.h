@@ -33,8 +33,10 @@ struct cons_member {
 struct cons_fsm {
 	/** Applies the committed entry `index`. Must not fail. */
 	void (*apply)(void *arg, uint64_t index, const uint8_t *data, size_t n);
-	/** Begins a snapshot as of the last applied index: returns an object that `snapshot_next`
-	 * draws bytes from, on a worker thread, until it returns 0. */
+	/**
+	 * Begins a snapshot as of the last applied index. A worker thread then passes the result to `snapshot_next`
+	 * until that returns 0.
+	 */
 	void *(*snapshot_begin)(void *arg);
 	size_t (*snapshot_next)(void *snapshot, uint8_t *buf, size_t cap);
 	void (*snapshot_end)(void *snapshot);
@@ -81,7 +83,7 @@ struct cons_options {
 int cons_bootstrap(const char *dir, uint64_t raft_id, const char *address,
 		   struct sw_error *err) SW_MUST_CHECK;
 /**
- * Creates the first member of a new group from an existing state, namely the state as of entry
+ * Creates the first member of a new group from the state as of entry
  * `index` in `term` of another group. Refuses a folder that is not pristine. `on_new_group` works
  * as in cons_recover.
  */
@@ -90,9 +92,9 @@ int cons_create_group(const char *dir, uint64_t raft_id, const char *address, ui
 		      void (*on_new_group)(void *arg, uint64_t index),
 		      struct sw_error *err) SW_MUST_CHECK;
 /**
- * Creates a new group from one member of a group that has lost its quorum (recovery.c). No process
- * may have the member's folder open. The state machine gets everything that the member knows,
- * committed or not; then `on_new_group` may change that state, as of the new group's first index.
+ * Creates a new group from one member of a group that has lost its quorum (recovery.c). No process may have the
+ * member's folder open. The state machine receives every entry in the member's log, committed or not. Then
+ * `on_new_group` may change that state, as of the new group's first index.
  */
 int cons_recover(const char *dir, uint64_t raft_id, const char *address, const struct cons_fsm *fsm,
 		 void (*on_new_group)(void *arg, uint64_t index),
@@ -120,7 +122,7 @@ void cons_peer_lost(struct cons *c, uint64_t raft_id);
 void cons_disowned(struct cons *c);
 
 /**
- * Proposes a copy of this entry. All proposals of one turn travel together. cb is called exactly once, on a
+ * Proposes a copy of this entry. All proposals of one turn are sent as one batch. cb is called exactly once, on a
  * later turn: with 0 and the entry's index once it has been applied here, SW_ENOTLEADER if it was certainly not
  * accepted, or SW_EUNKNOWN if leadership was lost and the entry may or may not be committed.
  */
@@ -139,11 +141,11 @@ uint64_t cons_applied(const struct cons *c);
 /** Whether writes to the log are currently failing. */
 bool cons_has_disk_error(const struct cons *c);
 /**
- * Calls `each` for the commands in the log that have not been applied, in order. They may or may not be
+ * Calls `on_entry` for the commands in the log that have not been applied, in order. They may or may not be
  * committed.
  */
 void cons_unapplied(const struct cons *c,
-		    void (*each)(void *arg, uint64_t index, const uint8_t *data, size_t n),
+		    void (*on_entry)(void *arg, uint64_t index, const uint8_t *data, size_t n),
 		    void *arg);
 /** The last entry of the log, committed or not. Of several members, the one with the highest term and then the highest
  * index is the most up to date. */
@@ -159,9 +161,9 @@ size_t cons_members(const struct cons *c, struct cons_member *out, size_t cap);
 /** The index of the last applied configuration. */
 uint64_t cons_members_index(const struct cons *c);
 /**
- * Changes the membership, on the leader, one change at a time (SW_EPRECOND while another is in
+ * Only the leader can change the membership, and only one change at a time (SW_EPRECOND while another is in
  * progress). cb is called as for cons_propose. cons_add adds the member as a standby, lets it catch
- * up and then makes it a voter. For a voter it changes the address.
+ * up and then makes it a voter. If the member is already a voter, only its address is changed.
  */
 void cons_add(struct cons *c, uint64_t raft_id, const char *address,
 	      void (*cb)(void *arg, int status, uint64_t index), void *arg);

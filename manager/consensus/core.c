@@ -1,6 +1,6 @@
 /*
  * The core's events: frames from peers, completed disk writes, proposals, and startup. Each becomes one or
- * more steps of raft (step.c). After that, the core applies entries and begins snapshots as far as possible.
+ * more steps of raft (step.c). After that, the core applies any committed entries, and begins a snapshot if one is due.
  */
 #include "manager/consensus/core.h"
 
@@ -69,7 +69,7 @@ bool core_send(struct cons_core *c, uint64_t id, const char *address, const stru
 	return c->io.send(c->io.arg, id, address, (const uint8_t *)c->out.data, c->out.len);
 }
 
-uint64_t core_queue(struct cons_core *c, enum op_kind kind, uint64_t last)
+uint64_t core_queue_disk_op(struct cons_core *c, enum op_kind kind, uint64_t last)
 {
 	sw_grow(c->ops, c->cap_ops, c->n_ops + 1);
 	c->ops[c->n_ops++] = (struct disk_op){.kind = kind, .seq = ++c->seq, .last = last};
@@ -97,8 +97,8 @@ static bool is_sole_voter_in_log(struct cons_core *c)
 	const uint8_t *p = c->snap.conf;
 	size_t n = c->snap.conf_n;
 	struct raft_configuration conf;
-	const struct raft_server *us;
-	bool alone;
+	const struct raft_server *self;
+	bool is_sole_voter;
 
 	for (uint64_t i = c->log.first; i < c->log.first + c->log.n; i++) {
 		struct cons_entry *e = mlog_get(&c->log, i);
@@ -110,10 +110,10 @@ static bool is_sole_voter_in_log(struct cons_core *c)
 	}
 	if (p == NULL || !core_decode_conf(p, n, &conf))
 		return false;
-	us = core_find_server(&conf, c->options.id);
-	alone = us != NULL && us->role == RAFT_VOTER && core_count_voters(&conf) == 1;
+	self = core_find_server(&conf, c->options.id);
+	is_sole_voter = self != NULL && self->role == RAFT_VOTER && core_count_voters(&conf) == 1;
 	raft_configuration_close(&conf);
-	return alone;
+	return is_sole_voter;
 }
 
 static void start_raft(struct cons_core *c)
@@ -122,7 +122,7 @@ static void start_raft(struct cons_core *c)
 	struct raft_snapshot_metadata meta = {0};
 	struct raft_entry *rows = NULL;
 
-	if (is_sole_voter_in_log(c) && guard(c, CONS_S5)) {
+	if (is_sole_voter_in_log(c) && guard_enabled(c, CONS_S5)) {
 		if (!c->io.set_term(c->io.arg, c->term + 1, c->options.id))
 			return; /* retried on the next tick */
 		c->term++;
@@ -139,7 +139,7 @@ static void start_raft(struct cons_core *c)
 	c->restarting = false;
 	c->was_leader = false;
 	c->barrier = 0;
-	c->hold_from = c->cut_from = 0;
+	c->hold_from = c->unsent_from = 0;
 	c->fed = c->snap.index;
 	c->stored = mlog_last(&c->log);
 	if (c->snap.index > 0) {
@@ -171,7 +171,7 @@ void core_restart(struct cons_core *c)
 	transfer_stop_all(c);
 	if (c->hold_from != 0)
 		mlog_cut(&c->log, c->hold_from);
-	c->hold_from = c->cut_from = 0;
+	c->hold_from = c->unsent_from = 0;
 	members_abort_change(c);
 	if (!c->installing) {
 		incoming_free(c->incoming);
@@ -196,9 +196,9 @@ static void restart_if_drained(struct cons_core *c)
 static void feed_changes(struct cons_core *c)
 {
 	uint64_t commit = raft_commit_index(&c->raft);
-	uint64_t to = commit < c->applied ? commit : c->applied;
+	uint64_t last = commit < c->applied ? commit : c->applied;
 
-	while (c->fed < to && !c->failed && !c->stalled && !c->installing) {
+	while (c->fed < last && !c->failed && !c->stalled && !c->installing) {
 		const struct cons_entry *e = mlog_get(&c->log, ++c->fed);
 		struct raft_event ev = {.type = RAFT_CONFIGURATION};
 
@@ -217,13 +217,13 @@ static void feed_changes(struct cons_core *c)
 static bool conf_has_member(const struct cons_meta *m, uint64_t id)
 {
 	struct raft_configuration conf;
-	bool has;
+	bool found;
 
 	if (m->conf == NULL || !core_decode_conf(m->conf, m->conf_n, &conf))
 		return false;
-	has = core_find_server(&conf, id) != NULL;
+	found = core_find_server(&conf, id) != NULL;
 	raft_configuration_close(&conf);
-	return has;
+	return found;
 }
 
 void core_fail_as_removed(struct cons_core *c)
@@ -231,10 +231,10 @@ void core_fail_as_removed(struct cons_core *c)
 	core_fatal(c, SW_EREVOKED, "this manager was removed from the cluster");
 }
 
-static void apply_one(struct cons_core *c, struct cons_entry *e)
+static void apply_entry(struct cons_core *c, struct cons_entry *e)
 {
 	uint64_t index = ++c->applied;
-	bool had_us = e->type == CONS_CHANGE && conf_has_member(&c->conf, c->options.id);
+	bool was_in_conf = e->type == CONS_CHANGE && conf_has_member(&c->conf, c->options.id);
 
 	c->bytes_since_snapshot += e->n;
 	if (e->type == CONS_CHANGE) {
@@ -247,11 +247,11 @@ static void apply_one(struct cons_core *c, struct cons_entry *e)
 	if (e->type == CONS_CHANGE)
 		c->io.on_members(c->io.arg);
 	members_applied(c, index);
-	if (had_us && !conf_has_member(&c->conf, c->options.id))
+	if (was_in_conf && !conf_has_member(&c->conf, c->options.id))
 		core_fail_as_removed(c);
 }
 
-static void apply_ready(struct cons_core *c)
+static void apply_committed(struct cons_core *c)
 {
 	while (!c->failed && !c->stalled && !c->installing && !c->restarting) {
 		struct cons_entry *e;
@@ -263,13 +263,15 @@ static void apply_ready(struct cons_core *c)
 		if (e == NULL)
 			break;
 		cons_entry_ref(e);
-		apply_one(c, e);
+		apply_entry(c, e);
 		cons_entry_unref(e);
 	}
 }
 
-/* A snapshot writes the whole state. Waiting until the log is as large as the last snapshot keeps the cost per
- * entry independent of the cluster's size, until the log reaches its memory limit. */
+/*
+ * A snapshot writes the whole state. Waiting until the log is as large as the last snapshot keeps the cost per
+ * entry independent of the cluster's size. The log's memory limit can still force an earlier snapshot.
+ */
 static bool is_snapshot_due(const struct cons_core *c)
 {
 	return c->bytes_since_snapshot >= c->options.snapshot_bytes ||
@@ -325,7 +327,7 @@ void core_settle(struct cons_core *c)
 	restart_if_drained(c);
 	if (!c->up)
 		return;
-	apply_ready(c);
+	apply_committed(c);
 	if (c->failed || c->stalled)
 		return;
 	if (raft_state(&c->raft) != RAFT_LEADER)
@@ -342,11 +344,11 @@ static void report_rows_written(struct cons_core *c, uint64_t last)
 
 	if (c->restarting || c->installing)
 		return;
-	if (guard(c, CONS_S4) && last <= c->stored)
+	if (guard_enabled(c, CONS_S4) && last <= c->stored)
 		return;
 	c->stored = last;
-	if (c->cut_from != 0 && c->stored >= c->cut_from)
-		c->cut_from = 0;
+	if (c->unsent_from != 0 && c->stored >= c->unsent_from)
+		c->unsent_from = 0;
 	ev.persisted_entries.index = last;
 	core_step(c, &ev);
 }
@@ -377,24 +379,24 @@ static void snapshot_committed(struct cons_core *c)
 static void snapshot_installed(struct cons_core *c)
 {
 	struct raft_event ev = {.type = RAFT_PERSISTED_SNAPSHOT};
-	struct incoming_snapshot *in = c->incoming;
+	struct incoming_snapshot *incoming = c->incoming;
 	struct sw_error err = {0};
 
-	if (c->io.restore(c->io.arg, in->meta.index, in->p, in->n, &err) != 0) {
+	if (c->io.restore(c->io.arg, incoming->meta.index, incoming->p, incoming->n, &err) != 0) {
 		core_fatal(c, SW_ECORRUPT,
 			   "the snapshot up to entry %llu from the leader can't be used: %s",
-			   (unsigned long long)in->meta.index, err.msg);
+			   (unsigned long long)incoming->meta.index, err.msg);
 		return;
 	}
-	cons_meta_copy(&c->snap, &in->meta);
-	cons_meta_copy(&c->conf, &in->meta);
-	c->applied = in->meta.index;
+	cons_meta_copy(&c->snap, &incoming->meta);
+	cons_meta_copy(&c->conf, &incoming->meta);
+	c->applied = incoming->meta.index;
 	c->bytes_since_snapshot = 0;
-	c->fed = in->meta.index;
+	c->fed = incoming->meta.index;
 	if (c->commit < c->applied)
 		c->commit = c->applied;
-	c->stored = in->meta.index;
-	incoming_free(in);
+	c->stored = incoming->meta.index;
+	incoming_free(incoming);
 	c->incoming = NULL;
 	c->installing = false;
 	c->io.snapshot_retire(c->io.arg, c->snap.index);
@@ -448,7 +450,7 @@ void cons_core_snapshot_taken(struct cons_core *c, uint64_t now, bool ok, size_t
 	if (c->failed)
 		return;
 	/*
-	 * The snapshot was overtaken by an installed one, or the disk failed: maybe_snapshot starts a new
+	 * If the disk failed, or an installed snapshot has superseded this one, discard it. maybe_snapshot starts a new
 	 * one when it is due.
 	 */
 	if (!ok || c->installing || c->snap.index >= c->new_snapshot.index) {
@@ -461,7 +463,8 @@ void cons_core_snapshot_taken(struct cons_core *c, uint64_t now, bool ok, size_t
 		c->bytes_since_snapshot -= c->new_snapshot_bytes;
 		c->last_snapshot_size = size;
 		c->snapshot_committing = true;
-		c->io.snapshot_commit(c->io.arg, core_queue(c, OP_SNAPSHOT, 0), &c->new_snapshot,
+		c->io.snapshot_commit(c->io.arg, core_queue_disk_op(c, OP_SNAPSHOT, 0),
+				      &c->new_snapshot,
 				      c->new_snapshot.index - c->new_snapshot_keep + 1);
 	}
 	core_settle(c);
@@ -471,24 +474,24 @@ static void receive_append(struct cons_core *c, uint64_t from, const char *addre
 			   struct cons_frame *f)
 {
 	struct cons_span *rows = f->append.rows;
-	uint32_t left;
+	uint32_t remaining;
 
 	if (!guard_trim_append(c, f))
 		return;
-	left = f->append.n;
+	remaining = f->append.n;
 	do {
-		uint32_t n = guard_batch_length(c, rows, left);
+		uint32_t n = guard_batch_length(c, rows, remaining);
 		struct raft_message m = {.type = RAFT_APPEND_ENTRIES};
 		struct raft_event ev = {.type = RAFT_RECEIVE};
-		struct raft_entry *e = n > 0 ? sw_new_n(struct raft_entry, n) : NULL;
-		void *token = n > 0 ? raft_malloc(1) : NULL; /* raft frees it or returns it */
+		struct raft_entry *entries = n > 0 ? sw_new_n(struct raft_entry, n) : NULL;
+		void *token = n > 0 ? raft_malloc(1) : NULL; /* freed by raft or by collect_rows */
 
 		for (uint32_t i = 0; i < n; i++) {
-			e[i].term = rows[i].term;
-			e[i].type = rows[i].type;
-			e[i].buf.base = (void *)(uintptr_t)rows[i].p;
-			e[i].buf.len = rows[i].n;
-			e[i].batch = token;
+			entries[i].term = rows[i].term;
+			entries[i].type = rows[i].type;
+			entries[i].buf.base = (void *)(uintptr_t)rows[i].p;
+			entries[i].buf.len = rows[i].n;
+			entries[i].batch = token;
 		}
 		m.server_id = from;
 		m.server_address = address;
@@ -496,24 +499,24 @@ static void receive_append(struct cons_core *c, uint64_t from, const char *addre
 		m.append_entries.prev_log_index = f->append.prev;
 		m.append_entries.prev_log_term = f->append.prev_term;
 		m.append_entries.leader_commit = f->append.commit;
-		m.append_entries.entries = e;
+		m.append_entries.entries = entries;
 		m.append_entries.n_entries = n;
 		ev.receive.message = &m;
 		c->receiving = f;
 		core_step(c, &ev);
 		c->receiving = NULL;
-		free(e);
+		free(entries);
 		if (n == 0)
 			break;
 		f->append.prev += n;
 		f->append.prev_term = rows[n - 1].term;
 		rows += n;
-		left -= n;
-	} while (left > 0 && !c->stalled && !c->failed);
+		remaining -= n;
+	} while (remaining > 0 && !c->stalled && !c->failed);
 }
 
-static void receive_simple(struct cons_core *c, uint64_t from, const char *address,
-			   struct cons_frame *f)
+static void receive_control_frame(struct cons_core *c, uint64_t from, const char *address,
+				  struct cons_frame *f)
 {
 	struct raft_message m = {.server_id = from, .server_address = address};
 	struct raft_event ev = {.type = RAFT_RECEIVE};
@@ -533,15 +536,16 @@ static void receive_simple(struct cons_core *c, uint64_t from, const char *addre
 		m.type = RAFT_REQUEST_VOTE;
 		m.request_vote.version = 2;
 		m.request_vote.term = f->term;
-		m.request_vote.candidate_id = from; /* ignores what the frame claims */
+		m.request_vote.candidate_id =
+			from; /* the authenticated sender, not the frame's claim */
 		m.request_vote.last_log_index = f->vote.last;
 		m.request_vote.last_log_term = f->vote.last_term;
 		m.request_vote.disrupt_leader = f->vote.disrupt;
 		m.request_vote.pre_vote = f->vote.pre;
 		break;
 	case CONS_F_VOTE_RESULT:
-		/* S14: unless it is a candidate, libraft would read the wrong member of a union. */
-		if (raft_state(&c->raft) != RAFT_CANDIDATE && guard(c, CONS_S14))
+		/* S14: unless we are a candidate, libraft would read the wrong member of a union. */
+		if (raft_state(&c->raft) != RAFT_CANDIDATE && guard_enabled(c, CONS_S14))
 			return;
 		m.type = RAFT_REQUEST_VOTE_RESULT;
 		m.request_vote_result.version = 2;
@@ -551,7 +555,7 @@ static void receive_simple(struct cons_core *c, uint64_t from, const char *addre
 		m.request_vote_result.features = f->vote_result.features;
 		break;
 	case CONS_F_TIMEOUT_NOW:
-		if (core_is_sole_voter(c) && guard(c, CONS_S5))
+		if (core_is_sole_voter(c) && guard_enabled(c, CONS_S5))
 			return;
 		m.type = RAFT_TIMEOUT_NOW;
 		m.timeout_now.version = 1;
@@ -566,20 +570,20 @@ static void receive_simple(struct cons_core *c, uint64_t from, const char *addre
 	core_step(c, &ev);
 }
 
-static void note_contact(struct cons_core *c, uint64_t from)
+static void record_contact(struct cons_core *c, uint64_t from)
 {
-	size_t at = 0;
+	size_t slot = 0;
 
 	for (size_t i = 0; i < CONS_MEMBERS_MAX; i++) {
 		if (c->contacts[i].id == from) {
-			at = i;
+			slot = i;
 			break;
 		}
-		if (c->contacts[i].at < c->contacts[at].at)
-			at = i;
+		if (c->contacts[i].time_ms < c->contacts[slot].time_ms)
+			slot = i;
 	}
-	c->contacts[at].id = from;
-	c->contacts[at].at = c->now;
+	c->contacts[slot].id = from;
+	c->contacts[slot].time_ms = c->now;
 }
 
 /* A removed member that was never notified keeps asking for votes. Only a leader that has applied an entry of
@@ -598,14 +602,17 @@ static bool send_gone(struct cons_core *c, uint64_t from, const char *address,
 	return true;
 }
 
-/* Whether a committed configuration ever included us. If the leader that added a new member was lost, the
- * addition may be lost too: that member was not removed, and will be added again. Being a voter also proves
- * membership, because only members are promoted. */
+/*
+ * Whether a committed configuration ever included us. If the leader fails while adding a member, the addition may
+ * be lost. Such a member has not been removed, and will be added again. Being a voter also proves membership,
+ * because only members are promoted.
+ */
 static bool was_member(const struct cons_core *c)
 {
-	const struct raft_server *us = core_find_server(&c->raft.configuration, c->options.id);
+	const struct raft_server *self = core_find_server(&c->raft.configuration, c->options.id);
 
-	return conf_has_member(&c->conf, c->options.id) || (us != NULL && us->role == RAFT_VOTER);
+	return conf_has_member(&c->conf, c->options.id) ||
+	       (self != NULL && self->role == RAFT_VOTER);
 }
 
 static void receive_gone(struct cons_core *c, const struct cons_frame *f)
@@ -625,7 +632,7 @@ void cons_core_receive(struct cons_core *c, uint64_t now, uint64_t from, const c
 		return;
 	if (cons_frame_decode(p, n, &f, NULL) != 0)
 		return;
-	note_contact(c, from);
+	record_contact(c, from);
 	if (guard_stale_term(c, from, address, &f) || send_gone(c, from, address, &f)) {
 		cons_frame_fini(&f);
 		return;
@@ -645,41 +652,42 @@ void cons_core_receive(struct cons_core *c, uint64_t now, uint64_t from, const c
 	else if (f.type == CONS_F_GONE)
 		receive_gone(c, &f);
 	else
-		receive_simple(c, from, address, &f);
+		receive_control_frame(c, from, address, &f);
 	cons_frame_fini(&f);
 	core_settle(c);
 }
 
 /* ---- proposals ---- */
 
-static int submit_entries(struct cons_core *c, struct cons_entry **e, size_t n, uint64_t *ret_first)
+static int submit_entries(struct cons_core *c, struct cons_entry **entries, size_t n,
+			  uint64_t *ret_first)
 {
 	struct raft_event ev = {.type = RAFT_SUBMIT};
 	uint64_t term = raft_current_term(&c->raft);
 	uint64_t first = mlog_last(&c->log) + 1;
 	struct raft_entry *rows;
-	int rv;
+	int rc;
 
 	if (raft_state(&c->raft) != RAFT_LEADER)
 		return SW_ENOTLEADER;
 	rows = sw_new_n(struct raft_entry, n);
 	for (size_t i = 0; i < n; i++) {
-		e[i]->term = term;
+		entries[i]->term = term;
 		rows[i].term = term;
-		rows[i].type = e[i]->type;
-		rows[i].buf.base = e[i]->data;
-		rows[i].buf.len = e[i]->n;
-		rows[i].batch = e[i];
+		rows[i].type = entries[i]->type;
+		rows[i].buf.base = entries[i]->data;
+		rows[i].buf.len = entries[i]->n;
+		rows[i].batch = entries[i];
 	}
 	ev.submit.entries = rows;
 	ev.submit.n = (unsigned)n;
 	c->submitting = n;
-	c->submitted = e;
-	rv = core_step(c, &ev);
+	c->submitted = entries;
+	rc = core_step(c, &ev);
 	c->submitting = 0;
 	free(rows);
-	if (rv != 0)
-		return rv == RAFT_CANTCHANGE ? SW_EPRECOND : SW_ENOTLEADER;
+	if (rc != 0)
+		return rc == RAFT_CANTCHANGE ? SW_EPRECOND : SW_ENOTLEADER;
 	*ret_first = first;
 	return 0;
 }
@@ -687,27 +695,27 @@ static int submit_entries(struct cons_core *c, struct cons_entry **e, size_t n, 
 int core_submit(struct cons_core *c, uint8_t type, const void *p, size_t n, uint64_t *ret_index)
 {
 	struct cons_entry *e = cons_entry_new(0, type, p, n);
-	int rv = submit_entries(c, &e, 1, ret_index);
+	int rc = submit_entries(c, &e, 1, ret_index);
 
 	cons_entry_unref(e);
-	return rv;
+	return rc;
 }
 
-int cons_core_propose(struct cons_core *c, uint64_t now, struct cons_entry **e, size_t n,
+int cons_core_propose(struct cons_core *c, uint64_t now, struct cons_entry **entries, size_t n,
 		      uint64_t *ret_first, uint64_t *ret_term)
 {
-	int rv;
+	int rc;
 
 	c->now = now;
 	if (c->failed || c->restarting || !c->up)
 		return SW_ENOTLEADER;
 	if (c->stalled)
 		return SW_EUNAVAIL;
-	rv = submit_entries(c, e, n, ret_first);
-	if (rv == 0)
-		*ret_term = e[0]->term;
+	rc = submit_entries(c, entries, n, ret_first);
+	if (rc == 0)
+		*ret_term = entries[0]->term;
 	core_settle(c);
-	return rv;
+	return rc;
 }
 
 int cons_core_transfer(struct cons_core *c, uint64_t now, uint64_t to)
@@ -772,7 +780,7 @@ int cons_core_new(const struct cons_core_options *o, const struct cons_io *io,
 	for (size_t i = 0; i < disk->n; i++)
 		mlog_append(&c->log, cons_entry_ref(disk->entries[i]));
 	cons_disk_state_fini(disk);
-	/* Raft starts with the first tick, which is due at once: by then the caller is ready for its output. */
+	/* Raft starts with the first tick, which is due immediately. By then the caller is ready for raft's output. */
 	c->restarting = true;
 	*ret = c;
 	return 0;

@@ -1,11 +1,10 @@
 /**
- * The pure half of a Raft member: libraft's raft_step behind guards (guards.c), with no clock, no
- * loop, no disk and no network of its own. Time comes in as `now` (monotonic milliseconds), and everything
- * else goes out through `struct cons_io`. cons.c runs one core, and tests/sim runs many at once on virtual
- * time.
+ * The pure half of a Raft member: libraft's raft_step behind guards (guards.c), with no clock, no loop, no disk and
+ * no network of its own. The time is passed in as `now` (monotonic milliseconds), and all I/O goes through `struct
+ * cons_io`. cons.c runs one core, and tests/sim runs many at once on virtual time.
  *
- * No function of struct cons_io may call back into the core; whoever owns the core feeds results in
- * later. After each call, cons_core_next says when to call cons_core_tick.
+ * No function of struct cons_io may call back into the core; the core's owner passes results in later. After each
+ * call, cons_core_next returns the time at which to call cons_core_tick.
  */
 #pragma once
 
@@ -46,7 +45,7 @@ void cons_meta_copy(struct cons_meta *to, const struct cons_meta *from);
 
 /**
  * The content of a Raft folder. `snapshot.index` is 0 if there is no snapshot. The entries start at index
- * `first`, and there is no gap between the snapshot and them.
+ * `first`, with no gap after the snapshot.
  */
 struct cons_disk_state {
 	uint64_t term, vote;
@@ -97,7 +96,8 @@ struct cons_io {
 	 */
 	void *(*snapshot_open)(void *arg, uint64_t index, uint64_t *ret_size);
 	/** Returns the number of bytes read, or 0 on an error. */
-	size_t (*snapshot_read)(void *arg, void *snapshot, uint64_t at, uint8_t *buf, size_t cap);
+	size_t (*snapshot_read)(void *arg, void *snapshot, uint64_t offset, uint8_t *buf,
+				size_t cap);
 	void (*snapshot_close)(void *arg, void *snapshot);
 
 	bool (*send)(void *arg, uint64_t id, const char *address, const uint8_t *p, size_t n);
@@ -189,7 +189,7 @@ uint64_t cons_core_members_index(const struct cons_core *c);
 /** The encoded configuration with a single voter, for a bootstrap; the caller frees the result. */
 uint8_t *cons_core_first_conf(uint64_t id, const char *address, size_t *ret_n);
 
-/* Disables guards (docs/protocols/raft.md), one per bit. For tests only. */
+/* Bits for cons_core_disable_guards, one per guard (docs/protocols/raft.md). For tests only. */
 enum {
 	CONS_S1 = 1 << 1,
 	CONS_S2 = 1 << 2,

@@ -23,9 +23,9 @@ struct disk_op {
 struct transfer {
 	uint64_t peer;
 	char address[128];
-	uint64_t index, size, at;
+	uint64_t index, size, offset;
 	void *snapshot;
-	uint64_t started, sent;
+	uint64_t started_ms, sent_ms;
 	struct transfer *next;
 };
 
@@ -46,8 +46,8 @@ struct change {
 	enum change_step step;
 	uint64_t id;
 	char address[128];
-	uint64_t index; /* index of the entry that it waits for */
-	uint64_t deadline, next;
+	uint64_t index; /* index of the configuration entry that it is waiting for */
+	uint64_t deadline, next_poll;
 };
 
 struct cons_core {
@@ -73,7 +73,7 @@ struct cons_core {
 	size_t n_ops, cap_ops;
 	uint64_t seq, done_seq;
 
-	/* The term or vote could not be written: this update waits, and everything else with it. */
+	/* The term or vote could not be written: the update in `held` and all other work are suspended. */
 	bool stalled;
 	struct raft_update held;
 	struct cons_entry **held_rows;
@@ -91,7 +91,8 @@ struct cons_core {
 
 	uint64_t hold_from; /* S12: the first entry whose local write is held back, or 0 */
 	uint64_t hold_voter, hold_deadline;
-	uint64_t cut_from; /* S12: entries from here on are not sent until they are durable here */
+	uint64_t
+		unsent_from; /* S12: entries from here on are not sent until they are durable here */
 
 	bool was_leader; /* according to raft, at the end of the last event */
 	bool notified_leading;
@@ -104,7 +105,7 @@ struct cons_core {
 	uint64_t next_heartbeat;
 	uint64_t next_election;       /* no election before this time */
 	uint64_t stalled_timer_start; /* election timer period in which we last stalled */
-	uint64_t next_removal_check;  /* when to ask next whether we were removed */
+	uint64_t next_removal_check;  /* when to check again whether we were removed */
 	uint64_t failover_due;        /* time of the next quick fail-over attempt, or 0 */
 	unsigned failover_tries;
 
@@ -113,9 +114,8 @@ struct cons_core {
 	struct sw_buf out;
 
 	/*
-	 * S17: the snapshot that raft believes it is sending to a member. If no transfer is sending
-	 * it at time `lost_at` or later, it counts as lost. An index of 0 means that there is no
-	 * such snapshot.
+	 * S17: the snapshot that raft believes it is sending to a member. It counts as lost if `lost_at` has passed
+	 * and no transfer is running. An index of 0 means that there is no such snapshot.
 	 */
 	struct snapshot_request {
 		uint64_t id, index, lost_at;
@@ -123,13 +123,13 @@ struct cons_core {
 
 	/* When each member was last heard from, for `reachable`. */
 	struct {
-		uint64_t id, at;
+		uint64_t id, time_ms;
 	} contacts[CONS_MEMBERS_MAX];
 };
 
-static inline bool guard(const struct cons_core *c, uint32_t g)
+static inline bool guard_enabled(const struct cons_core *c, uint32_t bit)
 {
-	return (c->disabled_guards & g) == 0;
+	return (c->disabled_guards & bit) == 0;
 }
 
 /**
@@ -144,13 +144,13 @@ bool core_send(struct cons_core *c, uint64_t id, const char *address, const stru
 /** Submits one internal entry: a barrier or a configuration change. */
 int core_submit(struct cons_core *c, uint8_t type, const void *p, size_t n, uint64_t *ret_index);
 bool core_decode_conf(const uint8_t *p, size_t n, struct raft_configuration *ret);
-uint64_t core_queue(struct cons_core *c, enum op_kind kind, uint64_t last);
+uint64_t core_queue_disk_op(struct cons_core *c, enum op_kind kind, uint64_t last);
 void core_restart(struct cons_core *c);
 bool core_is_sole_voter(struct cons_core *c);
 const struct raft_server *core_find_server(const struct raft_configuration *conf, uint64_t id);
 unsigned core_count_voters(const struct raft_configuration *conf);
 /** Whether a frame from this member has arrived within two election timeouts. */
-bool core_reachable(const struct cons_core *c, uint64_t id);
+bool core_is_reachable(const struct cons_core *c, uint64_t id);
 
 /** Reports completed disk writes, in order. */
 void core_drain_ops(struct cons_core *c);
@@ -162,7 +162,7 @@ int core_step(struct cons_core *c, struct raft_event *ev);
  * Retries a step that could not write the term and vote. Returns false if the write fails again.
  */
 bool step_resume(struct cons_core *c);
-/** Queues the write of the entries from this one on. */
+/** Queues a write of the entries from index `from` on. */
 void step_queue_rows(struct cons_core *c, uint64_t from);
 
 /* guards.c */

@@ -24,7 +24,7 @@ struct cons_disk {
 	struct disk_job *head, **tail; /* jobs waiting to be written */
 	struct disk_job *batch;        /* jobs being written */
 	struct disk_job *finished;     /* written jobs, which the loop's thread frees */
-	uint64_t done;
+	uint64_t durable_seq;
 	bool stop, failing;
 	struct sw_error reason;
 	void (*notify)(void *);
@@ -54,7 +54,7 @@ static void job_free_all(struct disk_job *j)
  * Detaches the first jobs, up to BATCH_BYTES, from the queue, so that jobs added later can't join the batch
  * while it is being written. Call it with the lock held.
  */
-static struct disk_job *batch_take(struct cons_disk *d)
+static struct disk_job *batch_dequeue(struct cons_disk *d)
 {
 	struct disk_job *first = d->head, *last = NULL;
 	size_t bytes = 0;
@@ -72,7 +72,7 @@ static struct disk_job *batch_take(struct cons_disk *d)
 	return first;
 }
 
-static void wait_retry(struct cons_disk *d)
+static void wait_before_retry(struct cons_disk *d)
 {
 	struct timespec until;
 
@@ -84,13 +84,13 @@ static void wait_retry(struct cons_disk *d)
 }
 
 /* Marks the batch as durable. Call it with the lock held. */
-static void batch_done(struct cons_disk *d)
+static void batch_mark_durable(struct cons_disk *d)
 {
 	while (d->batch != NULL) {
 		struct disk_job *j = d->batch;
 
 		d->batch = j->next;
-		d->done = j->seq;
+		d->durable_seq = j->seq;
 		j->next = d->finished;
 		d->finished = j;
 	}
@@ -103,28 +103,28 @@ static void *disk_thread(void *arg)
 	pthread_mutex_lock(&d->lock);
 	for (;;) {
 		struct sw_error err = {0};
-		int rv;
+		int rc;
 
 		while (d->head == NULL && d->batch == NULL && !d->stop)
 			pthread_cond_wait(&d->wake, &d->lock);
 		if (d->batch == NULL)
-			d->batch = batch_take(d);
+			d->batch = batch_dequeue(d);
 		if (d->batch == NULL)
 			break;
 		pthread_mutex_unlock(&d->lock);
 		pthread_mutex_lock(&d->db_lock);
-		rv = disk_db_batch(d->db, d->batch, &err);
+		rc = disk_db_batch(d->db, d->batch, &err);
 		pthread_mutex_unlock(&d->db_lock);
 		pthread_mutex_lock(&d->lock);
-		d->failing = rv != 0;
+		d->failing = rc != 0;
 		d->reason = err;
-		if (rv == 0) {
-			batch_done(d);
+		if (rc == 0) {
+			batch_mark_durable(d);
 			d->notify(d->arg);
 		} else if (d->stop) {
 			break;
 		} else {
-			wait_retry(d);
+			wait_before_retry(d);
 		}
 	}
 	pthread_mutex_unlock(&d->lock);
@@ -140,8 +140,8 @@ static void push_job(struct cons_disk *d, struct disk_job *j)
 	pthread_mutex_unlock(&d->lock);
 }
 
-void cons_disk_write(struct cons_disk *d, uint64_t seq, uint64_t from, struct cons_entry *const *e,
-		     size_t n)
+void cons_disk_write(struct cons_disk *d, uint64_t seq, uint64_t from,
+		     struct cons_entry *const *entries, size_t n)
 {
 	struct disk_job *j = sw_new(struct disk_job);
 
@@ -151,7 +151,7 @@ void cons_disk_write(struct cons_disk *d, uint64_t seq, uint64_t from, struct co
 	j->n_rows = n;
 	j->rows = sw_new_n(struct cons_entry *, n > 0 ? n : 1);
 	for (size_t i = 0; i < n; i++)
-		j->rows[i] = cons_entry_ref(e[i]);
+		j->rows[i] = cons_entry_ref(entries[i]);
 	push_job(d, j);
 }
 
@@ -183,12 +183,12 @@ void cons_disk_install(struct cons_disk *d, uint64_t seq, const struct cons_meta
 bool cons_disk_set_term(struct cons_disk *d, uint64_t term, uint64_t vote)
 {
 	struct sw_error err = {0};
-	int rv;
+	int rc;
 
 	pthread_mutex_lock(&d->db_lock);
-	rv = disk_db_set_term(d->db, term, vote, &err);
+	rc = disk_db_set_term(d->db, term, vote, &err);
 	pthread_mutex_unlock(&d->db_lock);
-	if (rv == 0)
+	if (rc == 0)
 		return true;
 	pthread_mutex_lock(&d->lock);
 	d->failing = true;
@@ -205,7 +205,7 @@ uint64_t cons_disk_done(struct cons_disk *d)
 	pthread_mutex_lock(&d->lock);
 	j = d->finished;
 	d->finished = NULL;
-	done = d->done;
+	done = d->durable_seq;
 	pthread_mutex_unlock(&d->lock);
 	job_free_all(j);
 	return done;
@@ -234,13 +234,13 @@ int cons_disk_open(const char *dir, uint64_t raft_id, void (*notify)(void *), vo
 {
 	struct disk_db *db = NULL;
 	struct cons_disk *d;
-	int rv = disk_db_open(dir, raft_id, &db, err);
+	int rc = disk_db_open(dir, raft_id, &db, err);
 
-	if (rv == 0)
-		rv = disk_db_load(db, ret_state, ret_snapshot, ret_n, err);
-	if (rv != 0) {
+	if (rc == 0)
+		rc = disk_db_load(db, ret_state, ret_snapshot, ret_n, err);
+	if (rc != 0) {
 		disk_db_close(db);
-		return rv;
+		return rc;
 	}
 	d = sw_new(struct cons_disk);
 	d->db = db;

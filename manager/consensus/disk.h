@@ -16,9 +16,9 @@ struct cons_disk;
 int cons_disk_bootstrap(const char *dir, uint64_t raft_id, const char *address,
 			struct sw_error *err) SW_MUST_CHECK;
 /**
- * Reads and checks everything, including the snapshot's bytes (NULL if there is no snapshot), which
- * the caller frees. A missing or empty folder is initialised for a new member. `notify` is called
- * on the worker thread whenever a batch has become durable.
+ * Loads and verifies the folder's contents. The caller frees *ret_snapshot, which is NULL if there is no snapshot.
+ * A missing or empty folder is initialized for a new member. `notify` is called on the worker thread whenever a
+ * batch has become durable.
  */
 int cons_disk_open(const char *dir, uint64_t raft_id, void (*notify)(void *), void *arg,
 		   struct cons_disk **ret, struct cons_disk_state *ret_state,
@@ -27,14 +27,14 @@ int cons_disk_open(const char *dir, uint64_t raft_id, void (*notify)(void *), vo
 void cons_disk_close(struct cons_disk *d);
 
 bool cons_disk_set_term(struct cons_disk *d, uint64_t term, uint64_t vote);
-void cons_disk_write(struct cons_disk *d, uint64_t seq, uint64_t from, struct cons_entry *const *e,
-		     size_t n);
+void cons_disk_write(struct cons_disk *d, uint64_t seq, uint64_t from,
+		     struct cons_entry *const *entries, size_t n);
 void cons_disk_snapshot_commit(struct cons_disk *d, uint64_t seq, const struct cons_meta *m,
 			       uint64_t keep_from);
 /** `p` must stay valid until cons_disk_done reaches `seq`. */
 void cons_disk_install(struct cons_disk *d, uint64_t seq, const struct cons_meta *m,
 		       const uint8_t *p, size_t n);
-/** The highest seq that is durable. Call it on the loop's thread: it frees finished jobs. */
+/** The highest seq that is durable. Call it on the loop's thread, because it frees finished jobs. */
 uint64_t cons_disk_done(struct cons_disk *d);
 /** Returns true, and stores the reason in *ret, if writes are currently failing. */
 bool cons_disk_error(struct cons_disk *d, struct sw_error *ret);

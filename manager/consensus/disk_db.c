@@ -18,7 +18,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define REJOIN "remove this manager's data folder and join it again as a new manager"
+#define REJOIN_ADVICE "remove this manager's data folder and join it again as a new manager"
 
 /* Kinds of sealed rows; snapshot.c uses kind 3. */
 enum { SEAL_ROW = 1, SEAL_TERM = 2, SEAL_META = 4 };
@@ -42,7 +42,7 @@ static const char *const sql[N_QUERIES] = {
 
 struct reservation {
 	int fd; /* stays open: closing it would release SQLite's locks */
-	off_t until;
+	off_t reserved_end;
 };
 
 struct disk_db {
@@ -77,14 +77,14 @@ static int run_sql(struct disk_db *d, const char *text, struct sw_error *err)
 	return 0;
 }
 
-static int step_statement(struct disk_db *d, int q, struct sw_error *err)
+static int step_statement(struct disk_db *d, int query, struct sw_error *err)
 {
-	int rv = sqlite3_step(d->queries[q]);
+	int rc = sqlite3_step(d->queries[query]);
 
-	if (rv != SQLITE_DONE)
-		fail_db(d, err, sql[q]);
-	sqlite3_reset(d->queries[q]);
-	return rv == SQLITE_DONE ? 0 : SW_EIO;
+	if (rc != SQLITE_DONE)
+		fail_db(d, err, sql[query]);
+	sqlite3_reset(d->queries[query]);
+	return rc == SQLITE_DONE ? 0 : SW_EIO;
 }
 
 static size_t seal_to_buffer(struct disk_db *d, struct seal_name name, const uint8_t *p, size_t n)
@@ -116,9 +116,9 @@ static void reserve_space(struct disk_db *d)
 		struct reservation *r = &d->reservations[i];
 		struct stat st;
 
-		if (fstat(r->fd, &st) == 0 && st.st_size + RESERVE_BYTES / 2 > r->until &&
+		if (fstat(r->fd, &st) == 0 && st.st_size + RESERVE_BYTES / 2 > r->reserved_end &&
 		    fallocate(r->fd, FALLOC_FL_KEEP_SIZE, 0, st.st_size + RESERVE_BYTES) == 0)
-			r->until = st.st_size + RESERVE_BYTES;
+			r->reserved_end = st.st_size + RESERVE_BYTES;
 	}
 }
 
@@ -156,27 +156,28 @@ static int check_mark(struct disk_db *d, struct sw_error *err)
 	uint64_t mark;
 
 	if (pread(d->mark_fd, b, sizeof b, 0) != sizeof b || get_le64(b) != ~get_le64(b + 8))
-		return sw_fail(err, SW_ECORRUPT, "%s/mark is damaged: " REJOIN, d->dir);
+		return sw_fail(err, SW_ECORRUPT, "%s/mark is damaged: " REJOIN_ADVICE, d->dir);
 	mark = get_le64(b);
 	if (mark > d->count)
-		return sw_fail(err, SW_ECORRUPT,
-			       "%s/raft.db has %llu transactions, expected %llu: it or its WAL was "
-			       "damaged or replaced, and acknowledged entries are missing: " REJOIN,
-			       d->dir, (unsigned long long)d->count, (unsigned long long)mark);
+		return sw_fail(
+			err, SW_ECORRUPT,
+			"%s/raft.db has %llu transactions, expected %llu: it or its WAL was "
+			"damaged or replaced, and acknowledged entries are missing: " REJOIN_ADVICE,
+			d->dir, (unsigned long long)d->count, (unsigned long long)mark);
 	return 0;
 }
 
 static int commit_transaction(struct disk_db *d, struct sw_error *err)
 {
-	int rv;
+	int rc;
 
 	sqlite3_bind_int64(d->queries[Q_SET_COUNT], 1, (sqlite3_int64)(d->count + 1));
-	rv = step_statement(d, Q_SET_COUNT, err);
-	if (rv == 0)
-		rv = run_sql(d, "COMMIT", err);
-	if (rv != 0) {
+	rc = step_statement(d, Q_SET_COUNT, err);
+	if (rc == 0)
+		rc = run_sql(d, "COMMIT", err);
+	if (rc != 0) {
 		sqlite3_exec(d->db, "ROLLBACK", NULL, NULL, NULL);
-		return rv;
+		return rc;
 	}
 	d->count++;
 	reserve_space(d);
@@ -226,10 +227,10 @@ static int put_row(struct disk_db *d, uint64_t index, const struct cons_entry *e
 	return step_statement(d, Q_INSERT_ROW, err);
 }
 
-static int delete_rows(struct disk_db *d, int q, uint64_t index, struct sw_error *err)
+static int delete_rows(struct disk_db *d, int query, uint64_t index, struct sw_error *err)
 {
-	sqlite3_bind_int64(d->queries[q], 1, (sqlite3_int64)index);
-	return step_statement(d, q, err);
+	sqlite3_bind_int64(d->queries[query], 1, (sqlite3_int64)index);
+	return step_statement(d, query, err);
 }
 
 struct bytes {
@@ -251,62 +252,62 @@ static size_t read_bytes(void *arg, uint8_t *buf, size_t cap)
 
 static int write_job(struct disk_db *d, const struct disk_job *j, struct sw_error *err)
 {
-	int rv = 0;
+	int rc = 0;
 
 	switch (j->kind) {
 	case DISK_WRITE:
-		rv = delete_rows(d, Q_DELETE_FROM, j->from, err);
-		for (size_t i = 0; i < j->n_rows && rv == 0; i++)
-			rv = put_row(d, j->from + i, j->rows[i], err);
+		rc = delete_rows(d, Q_DELETE_FROM, j->from, err);
+		for (size_t i = 0; i < j->n_rows && rc == 0; i++)
+			rc = put_row(d, j->from + i, j->rows[i], err);
 		break;
 	case DISK_SNAPSHOT:
-		rv = put_meta(d, &j->meta, err);
-		if (rv == 0)
-			rv = delete_rows(d, Q_DELETE_BELOW, j->from, err);
+		rc = put_meta(d, &j->meta, err);
+		if (rc == 0)
+			rc = delete_rows(d, Q_DELETE_BELOW, j->from, err);
 		break;
 	case DISK_INSTALL:
-		rv = put_meta(d, &j->meta, err);
-		if (rv == 0)
-			rv = delete_rows(d, Q_DELETE_FROM, 0, err);
+		rc = put_meta(d, &j->meta, err);
+		if (rc == 0)
+			rc = delete_rows(d, Q_DELETE_FROM, 0, err);
 		break;
 	}
-	return rv;
+	return rc;
 }
 
 int disk_db_batch(struct disk_db *d, struct disk_job *first, struct sw_error *err)
 {
-	int rv = 0;
+	int rc = 0;
 
 	/* The file of a received snapshot must be durable before the transaction that names it. */
-	for (struct disk_job *j = first; j != NULL && rv == 0; j = j->next) {
+	for (struct disk_job *j = first; j != NULL && rc == 0; j = j->next) {
 		struct bytes b = {j->p, j->n};
 
 		if (j->kind == DISK_INSTALL)
-			rv = snapshot_write(d->dir, d->seal, j->meta.index, read_bytes, &b, err);
+			rc = snapshot_write(d->dir, d->seal, j->meta.index, read_bytes, &b, err);
 	}
-	if (rv == 0)
-		rv = run_sql(d, "BEGIN IMMEDIATE", err);
-	if (rv != 0)
-		return rv;
-	for (struct disk_job *j = first; j != NULL && rv == 0; j = j->next)
-		rv = write_job(d, j, err);
-	if (rv != 0) {
+	if (rc == 0)
+		rc = run_sql(d, "BEGIN IMMEDIATE", err);
+	if (rc != 0)
+		return rc;
+	for (struct disk_job *j = first; j != NULL && rc == 0; j = j->next)
+		rc = write_job(d, j, err);
+	if (rc != 0) {
 		sqlite3_exec(d->db, "ROLLBACK", NULL, NULL, NULL);
-		return rv;
+		return rc;
 	}
 	return commit_transaction(d, err);
 }
 
 int disk_db_set_term(struct disk_db *d, uint64_t term, uint64_t vote, struct sw_error *err)
 {
-	int rv = run_sql(d, "BEGIN IMMEDIATE", err);
+	int rc = run_sql(d, "BEGIN IMMEDIATE", err);
 
-	if (rv != 0)
-		return rv;
-	rv = put_term(d, term, vote, err);
-	if (rv != 0) {
+	if (rc != 0)
+		return rc;
+	rc = put_term(d, term, vote, err);
+	if (rc != 0) {
 		sqlite3_exec(d->db, "ROLLBACK", NULL, NULL, NULL);
-		return rv;
+		return rc;
 	}
 	return commit_transaction(d, err);
 }
@@ -315,7 +316,7 @@ int disk_db_set_term(struct disk_db *d, uint64_t term, uint64_t vote, struct sw_
 
 static int create_schema(struct disk_db *d, struct sw_error *err)
 {
-	int rv = run_sql(
+	int rc = run_sql(
 		d,
 		"BEGIN IMMEDIATE;"
 		"CREATE TABLE log (i INTEGER PRIMARY KEY, t INTEGER NOT NULL, b BLOB NOT NULL);"
@@ -326,54 +327,54 @@ static int create_schema(struct disk_db *d, struct sw_error *err)
 		"COMMIT",
 		err);
 
-	return rv;
+	return rc;
 }
 
-static int query_one(struct disk_db *d, const char *text, uint64_t *ret, struct sw_error *err)
+static int query_integer(struct disk_db *d, const char *text, uint64_t *ret, struct sw_error *err)
 {
 	sqlite3_stmt *s = NULL;
-	int rv = 0;
+	int rc = 0;
 
 	if (sqlite3_prepare_v2(d->db, text, -1, &s, NULL) != SQLITE_OK ||
 	    sqlite3_step(s) != SQLITE_ROW)
-		rv = fail_db(d, err, text);
+		rc = fail_db(d, err, text);
 	else
 		*ret = (uint64_t)sqlite3_column_int64(s, 0);
 	sqlite3_finalize(s);
-	return rv;
+	return rc;
 }
 
 static int open_sqlite(struct disk_db *d, bool is_new, struct sw_error *err)
 {
 	char path[PATH_MAX];
 	uint64_t version = 0;
-	int rv;
+	int rc;
 
 	file_path(d, "raft.db", path);
 	if (sqlite3_open_v2(path, &d->db, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE, NULL) !=
 	    SQLITE_OK)
 		return fail_db(d, err, "opening");
-	rv = run_sql(d,
+	rc = run_sql(d,
 		     "PRAGMA locking_mode = EXCLUSIVE;"
 		     "PRAGMA journal_mode = WAL;"
 		     "PRAGMA synchronous = FULL;",
 		     err);
-	if (rv == 0 && is_new)
-		rv = create_schema(d, err);
-	if (rv == 0)
-		rv = query_one(d, "PRAGMA user_version", &version, err);
-	if (rv == 0 && version != 1)
-		rv = sw_fail(err, SW_EUNSUPP,
+	if (rc == 0 && is_new)
+		rc = create_schema(d, err);
+	if (rc == 0)
+		rc = query_integer(d, "PRAGMA user_version", &version, err);
+	if (rc == 0 && version != 1)
+		rc = sw_fail(err, SW_EUNSUPP,
 			     "%s was written by a later release, in format %llu: install that "
 			     "release again",
 			     path, (unsigned long long)version);
-	if (rv == 0)
-		rv = query_one(d, "SELECT n FROM count", &d->count, err);
-	for (int i = 0; i < N_QUERIES && rv == 0; i++)
+	if (rc == 0)
+		rc = query_integer(d, "SELECT n FROM count", &d->count, err);
+	for (int i = 0; i < N_QUERIES && rc == 0; i++)
 		if (sqlite3_prepare_v3(d->db, sql[i], -1, SQLITE_PREPARE_PERSISTENT, &d->queries[i],
 				       NULL) != SQLITE_OK)
-			rv = fail_db(d, err, sql[i]);
-	return rv;
+			rc = fail_db(d, err, sql[i]);
+	return rc;
 }
 
 /* Whether the folder holds nothing but the lock file. */
@@ -395,27 +396,27 @@ static bool is_pristine(const struct disk_db *d)
 static int open_files(struct disk_db *d, bool is_new, struct sw_error *err)
 {
 	char path[PATH_MAX], db[PATH_MAX];
-	int rv;
+	int rc;
 
 	file_path(d, "raft.db", db);
 	if (!is_new && !sw_path_exists(db))
 		return sw_fail(err, SW_ECORRUPT,
-			       "%s is missing, but the folder was in use: " REJOIN, db);
+			       "%s is missing, but the folder was in use: " REJOIN_ADVICE, db);
 	file_path(d, "key", path);
-	rv = seal_open(path, is_new, &d->seal, err);
-	if (rv != 0)
-		return rv;
+	rc = seal_open(path, is_new, &d->seal, err);
+	if (rc != 0)
+		return rc;
 	file_path(d, "mark", path);
 	d->mark_fd = open(path, O_RDWR | O_CLOEXEC | (is_new ? O_CREAT : 0), 0600);
 	if (d->mark_fd < 0)
 		return sw_fail_sys(err, errno, "opening %s, without which the log can't be trusted",
 				   path);
-	rv = open_sqlite(d, is_new, err);
-	if (rv == 0 && is_new)
-		rv = write_mark(d, err);
-	if (rv == 0 && is_new && fsync(d->mark_fd) != 0)
-		rv = sw_fail_sys(err, errno, "syncing %s", path);
-	return rv == 0 ? check_mark(d, err) : rv;
+	rc = open_sqlite(d, is_new, err);
+	if (rc == 0 && is_new)
+		rc = write_mark(d, err);
+	if (rc == 0 && is_new && fsync(d->mark_fd) != 0)
+		rc = sw_fail_sys(err, errno, "syncing %s", path);
+	return rc == 0 ? check_mark(d, err) : rc;
 }
 
 int disk_db_open(const char *dir, uint64_t raft_id, struct disk_db **ret, struct sw_error *err)
@@ -423,29 +424,29 @@ int disk_db_open(const char *dir, uint64_t raft_id, struct disk_db **ret, struct
 	char path[PATH_MAX];
 	struct disk_db *d;
 	bool is_new;
-	int rv;
+	int rc;
 
 	(void)raft_id;
 	if (strlen(dir) >= sizeof d->dir)
 		return sw_fail(err, SW_EINVAL, "the folder's path is too long");
-	rv = sw_mkdir_p(dir, 0700, err);
-	if (rv != 0)
-		return rv;
+	rc = sw_mkdir_p(dir, 0700, err);
+	if (rc != 0)
+		return rc;
 	d = sw_new(struct disk_db);
 	strncpy(d->dir, dir, sizeof d->dir - 1);
 	d->lock_fd = d->mark_fd = d->reservations[0].fd = d->reservations[1].fd = -1;
 	file_path(d, "lock", path);
-	rv = sw_lock_file(path, &d->lock_fd, err);
-	is_new = rv == 0 && is_pristine(d);
-	if (rv == 0)
-		rv = open_files(d, is_new, err);
-	if (rv == 0 && is_new)
-		rv = disk_db_set_term(d, 0, 0, err);
-	if (rv == 0)
+	rc = sw_lock_file(path, &d->lock_fd, err);
+	is_new = rc == 0 && is_pristine(d);
+	if (rc == 0)
+		rc = open_files(d, is_new, err);
+	if (rc == 0 && is_new)
+		rc = disk_db_set_term(d, 0, 0, err);
+	if (rc == 0)
 		open_reservations(d);
-	if (rv != 0) {
+	if (rc != 0) {
 		disk_db_close(d);
-		return rv;
+		return rc;
 	}
 	*ret = d;
 	return 0;
@@ -480,7 +481,7 @@ static int load_state(struct disk_db *d, int kind, uint8_t **ret, size_t *ret_n,
 		      struct sw_error *err)
 {
 	sqlite3_stmt *s = NULL;
-	int rv = 0;
+	int rc = 0;
 
 	*ret = NULL;
 	*ret_n = 0;
@@ -496,9 +497,9 @@ static int load_state(struct disk_db *d, int kind, uint8_t **ret, size_t *ret_n,
 		if (n < SEAL_OVERHEAD ||
 		    !seal_decrypt(d->seal, (struct seal_name){(uint64_t)kind, 0, 0}, p, n, plain)) {
 			free(plain);
-			rv = sw_fail(err, SW_ECORRUPT,
+			rc = sw_fail(err, SW_ECORRUPT,
 				     "%s/raft.db is damaged, or %s/key is not its key: restore the "
-				     "key, or " REJOIN,
+				     "key, or " REJOIN_ADVICE,
 				     d->dir, d->dir);
 		} else {
 			*ret = plain;
@@ -506,20 +507,20 @@ static int load_state(struct disk_db *d, int kind, uint8_t **ret, size_t *ret_n,
 		}
 	}
 	sqlite3_finalize(s);
-	return rv;
+	return rc;
 }
 
 static int load_meta(struct disk_db *d, struct cons_meta *m, struct sw_error *err)
 {
 	sw_autofree uint8_t *p = NULL;
 	size_t n = 0;
-	int rv = load_state(d, SEAL_META, &p, &n, err);
+	int rc = load_state(d, SEAL_META, &p, &n, err);
 
-	if (rv != 0 || p == NULL)
-		return rv;
+	if (rc != 0 || p == NULL)
+		return rc;
 	if (n < 24 || !cons_conf_valid(p + 24, n - 24))
-		return sw_fail(err, SW_ECORRUPT, "%s/raft.db names no usable snapshot: " REJOIN,
-			       d->dir);
+		return sw_fail(err, SW_ECORRUPT,
+			       "%s/raft.db names no usable snapshot: " REJOIN_ADVICE, d->dir);
 	m->index = get_le64(p);
 	m->term = get_le64(p + 8);
 	m->conf_index = get_le64(p + 16);
@@ -528,77 +529,79 @@ static int load_meta(struct disk_db *d, struct cons_meta *m, struct sw_error *er
 	return 0;
 }
 
-static int load_row(struct disk_db *d, sqlite3_stmt *s, struct cons_disk_state *st, size_t *cap,
+static int load_row(struct disk_db *d, sqlite3_stmt *s, struct cons_disk_state *state, size_t *cap,
 		    struct sw_error *err)
 {
 	uint64_t index = (uint64_t)sqlite3_column_int64(s, 0);
-	uint64_t t = (uint64_t)sqlite3_column_int64(s, 1);
+	uint64_t term_and_type = (uint64_t)sqlite3_column_int64(s, 1);
 	const uint8_t *p = sqlite3_column_blob(s, 2);
 	size_t n = (size_t)sqlite3_column_bytes(s, 2);
-	struct seal_name name = {SEAL_ROW, index, t};
+	struct seal_name name = {SEAL_ROW, index, term_and_type};
 	struct cons_entry *e;
 
-	if (st->n == 0)
-		st->first = index;
-	if (index != st->first + st->n)
+	if (state->n == 0)
+		state->first = index;
+	if (index != state->first + state->n)
 		return sw_fail(err, SW_ECORRUPT,
-			       "%s/raft.db: entry %llu is followed by %llu: " REJOIN, d->dir,
-			       (unsigned long long)(st->first + st->n - 1),
+			       "%s/raft.db: entry %llu is followed by %llu: " REJOIN_ADVICE, d->dir,
+			       (unsigned long long)(state->first + state->n - 1),
 			       (unsigned long long)index);
 	if (n < SEAL_OVERHEAD || n > CONS_MAX_ENTRY + SEAL_OVERHEAD)
-		return sw_fail(err, SW_ECORRUPT, "%s/raft.db: entry %llu is damaged: " REJOIN,
-			       d->dir, (unsigned long long)index);
+		return sw_fail(err, SW_ECORRUPT,
+			       "%s/raft.db: entry %llu is damaged: " REJOIN_ADVICE, d->dir,
+			       (unsigned long long)index);
 	e = sw_alloc(sizeof *e + n - SEAL_OVERHEAD);
 	e->refs = 1;
-	e->term = t / 4;
-	e->type = (uint8_t)(t % 4);
+	e->term = term_and_type / 4;
+	e->type = (uint8_t)(term_and_type % 4);
 	e->n = (uint32_t)(n - SEAL_OVERHEAD);
 	if (e->type == 0 || !seal_decrypt(d->seal, name, p, n, e->data) ||
 	    (e->type == CONS_CHANGE && !cons_conf_valid(e->data, e->n))) {
 		cons_entry_unref(e);
-		return sw_fail(err, SW_ECORRUPT, "%s/raft.db: entry %llu is damaged: " REJOIN,
-			       d->dir, (unsigned long long)index);
+		return sw_fail(err, SW_ECORRUPT,
+			       "%s/raft.db: entry %llu is damaged: " REJOIN_ADVICE, d->dir,
+			       (unsigned long long)index);
 	}
-	sw_grow(st->entries, *cap, st->n + 1);
-	st->entries[st->n++] = e;
+	sw_grow(state->entries, *cap, state->n + 1);
+	state->entries[state->n++] = e;
 	return 0;
 }
 
-static int load_rows(struct disk_db *d, struct cons_disk_state *st, struct sw_error *err)
+static int load_rows(struct disk_db *d, struct cons_disk_state *state, struct sw_error *err)
 {
 	sqlite3_stmt *s = NULL;
 	size_t cap = 0;
-	int rv = 0, step;
+	int rc = 0, step;
 
 	if (sqlite3_prepare_v2(d->db, "SELECT i, t, b FROM log ORDER BY i", -1, &s, NULL) !=
 	    SQLITE_OK)
 		return fail_db(d, err, "reading the log");
-	while ((step = sqlite3_step(s)) == SQLITE_ROW && rv == 0)
-		rv = load_row(d, s, st, &cap, err);
-	if (rv == 0 && step != SQLITE_DONE)
-		rv = fail_db(d, err, "reading the log: " REJOIN);
+	while ((step = sqlite3_step(s)) == SQLITE_ROW && rc == 0)
+		rc = load_row(d, s, state, &cap, err);
+	if (rc == 0 && step != SQLITE_DONE)
+		rc = fail_db(d, err, "reading the log: " REJOIN_ADVICE);
 	sqlite3_finalize(s);
-	return rv;
+	return rc;
 }
 
 /*
  * Checks that there is no gap between the snapshot and the log. Without a snapshot, the log must begin at
  * index 1.
  */
-static int check_rows(const struct disk_db *d, struct cons_disk_state *st, struct sw_error *err)
+static int check_rows(const struct disk_db *d, struct cons_disk_state *state, struct sw_error *err)
 {
-	uint64_t snap = st->snapshot.index;
+	uint64_t snap = state->snapshot.index;
 
-	if (st->n == 0) {
-		st->first = snap + 1;
+	if (state->n == 0) {
+		state->first = snap + 1;
 		return 0;
 	}
-	if (st->first > snap + 1 || st->first + st->n - 1 < snap)
+	if (state->first > snap + 1 || state->first + state->n - 1 < snap)
 		return sw_fail(err, SW_ECORRUPT,
 			       "%s/raft.db has entries %llu to %llu and a snapshot up to %llu: "
-			       "entries are missing: " REJOIN,
-			       d->dir, (unsigned long long)st->first,
-			       (unsigned long long)(st->first + st->n - 1),
+			       "entries are missing: " REJOIN_ADVICE,
+			       d->dir, (unsigned long long)state->first,
+			       (unsigned long long)(state->first + state->n - 1),
 			       (unsigned long long)snap);
 	return 0;
 }
@@ -606,32 +609,32 @@ static int check_rows(const struct disk_db *d, struct cons_disk_state *st, struc
 int disk_db_load(struct disk_db *d, struct cons_disk_state *ret, uint8_t **ret_snapshot,
 		 size_t *ret_n, struct sw_error *err)
 {
-	struct cons_disk_state st = {0};
+	struct cons_disk_state state = {0};
 	sw_autofree uint8_t *p = NULL;
 	uint8_t *snapshot = NULL;
 	size_t n = 0;
-	int rv = load_state(d, SEAL_TERM, &p, &n, err);
+	int rc = load_state(d, SEAL_TERM, &p, &n, err);
 
-	if (rv == 0 && (p == NULL || n != 16))
-		rv = sw_fail(err, SW_ECORRUPT, "%s/raft.db has no term: " REJOIN, d->dir);
-	if (rv == 0) {
-		st.term = get_le64(p);
-		st.vote = get_le64(p + 8);
-		rv = load_meta(d, &st.snapshot, err);
+	if (rc == 0 && (p == NULL || n != 16))
+		rc = sw_fail(err, SW_ECORRUPT, "%s/raft.db has no term: " REJOIN_ADVICE, d->dir);
+	if (rc == 0) {
+		state.term = get_le64(p);
+		state.vote = get_le64(p + 8);
+		rc = load_meta(d, &state.snapshot, err);
 	}
-	if (rv == 0)
-		rv = load_rows(d, &st, err);
-	if (rv == 0)
-		rv = check_rows(d, &st, err);
-	if (rv == 0 && st.snapshot.index > 0)
-		rv = snapshot_load(d->dir, d->seal, st.snapshot.index, CONS_SNAPSHOT_MAX, &snapshot,
-				   ret_n, err);
-	if (rv != 0) {
-		cons_disk_state_fini(&st);
-		return rv;
+	if (rc == 0)
+		rc = load_rows(d, &state, err);
+	if (rc == 0)
+		rc = check_rows(d, &state, err);
+	if (rc == 0 && state.snapshot.index > 0)
+		rc = snapshot_load(d->dir, d->seal, state.snapshot.index, CONS_SNAPSHOT_MAX,
+				   &snapshot, ret_n, err);
+	if (rc != 0) {
+		cons_disk_state_fini(&state);
+		return rc;
 	}
-	snapshot_remove_below(d->dir, st.snapshot.index);
-	*ret = st;
+	snapshot_remove_below(d->dir, state.snapshot.index);
+	*ret = state;
 	*ret_snapshot = snapshot;
 	return 0;
 }
@@ -645,28 +648,28 @@ int cons_disk_bootstrap(const char *dir, uint64_t raft_id, const char *address,
 	sw_autofree uint8_t *conf = NULL;
 	size_t n = 0;
 	char path[PATH_MAX];
-	int rv;
+	int rc;
 
 	snprintf(path, sizeof path, "%s/raft.db", dir);
 	if (sw_path_exists(path))
 		return sw_fail(err, SW_EEXIST,
 			       "%s is already in use: a new cluster needs an empty folder", dir);
-	rv = sw_mkdir_p(dir, 0700, err);
-	if (rv != 0)
-		return rv;
+	rc = sw_mkdir_p(dir, 0700, err);
+	if (rc != 0)
+		return rc;
 	conf = cons_core_first_conf(raft_id, address, &n);
 	if (conf == NULL)
 		return sw_fail(err, SW_EINVAL, "Raft ID %llu at \"%s\" can't be a member",
 			       (unsigned long long)raft_id, address);
-	rv = disk_db_open(dir, raft_id, &d, err);
-	if (rv != 0)
-		return rv;
+	rc = disk_db_open(dir, raft_id, &d, err);
+	if (rc != 0)
+		return rc;
 	row = cons_entry_new(1, CONS_CHANGE, conf, n);
 	job.rows = &row;
-	rv = disk_db_batch(d, &job, err);
-	if (rv == 0)
-		rv = disk_db_set_term(d, 1, 0, err);
+	rc = disk_db_batch(d, &job, err);
+	if (rc == 0)
+		rc = disk_db_set_term(d, 1, 0, err);
 	cons_entry_unref(row);
 	disk_db_close(d);
-	return rv;
+	return rc;
 }

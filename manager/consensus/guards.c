@@ -19,7 +19,7 @@ bool guard_stale_term(struct cons_core *c, uint64_t from, const char *address,
 
 	if (f->type != CONS_F_APPEND && f->type != CONS_F_SNAPSHOT)
 		return false;
-	if (f->term >= term || !guard(c, CONS_S1))
+	if (f->term >= term || !guard_enabled(c, CONS_S1))
 		return false;
 	answer.append_result.rejected = prev > 0 ? prev : 1;
 	answer.append_result.last = answer.append_result.rejected - 1;
@@ -35,7 +35,7 @@ bool guard_trim_append(struct cons_core *c, struct cons_frame *f)
 {
 	uint64_t skip, commit = c->commit;
 
-	if (c->installing || f->append.prev >= commit || !guard(c, CONS_S2))
+	if (c->installing || f->append.prev >= commit || !guard_enabled(c, CONS_S2))
 		return true;
 	if (mlog_term(&c->log, commit) == 0)
 		return false;
@@ -55,7 +55,7 @@ bool guard_trim_append(struct cons_core *c, struct cons_frame *f)
  * has the index of the batch's first entry, so a change must come first in its batch. */
 uint32_t guard_batch_length(const struct cons_core *c, const struct cons_span *rows, uint32_t n)
 {
-	if (!guard(c, CONS_S3))
+	if (!guard_enabled(c, CONS_S3))
 		return n;
 	for (uint32_t i = 1; i < n; i++)
 		if (rows[i].type == CONS_CHANGE)
@@ -70,7 +70,7 @@ uint32_t guard_batch_length(const struct cons_core *c, const struct cons_span *r
  */
 void guard_cut_writes(struct cons_core *c, uint64_t from)
 {
-	if (!guard(c, CONS_S4))
+	if (!guard_enabled(c, CONS_S4))
 		return;
 	for (size_t i = 0; i < c->n_ops; i++)
 		if (c->ops[i].kind == OP_WRITE && c->ops[i].last >= from)
@@ -90,7 +90,7 @@ void guard_lost_snapshot(struct cons_core *c, uint64_t from, struct cons_frame *
 	uint64_t lost;
 
 	if (raft_state(&c->raft) != RAFT_LEADER || f->term != raft_current_term(&c->raft) ||
-	    !guard(c, CONS_S17))
+	    !guard_enabled(c, CONS_S17))
 		return;
 	if (f->append_result.rejected == 0) {
 		transfer_matched(c, from, f->append_result.last);
@@ -107,7 +107,7 @@ void guard_stale_rejection(struct cons_core *c, uint64_t from, struct cons_frame
 	raft_index match = 0;
 
 	if (f->append_result.rejected == 0 || raft_state(&c->raft) != RAFT_LEADER ||
-	    f->term != raft_current_term(&c->raft) || !guard(c, CONS_S13))
+	    f->term != raft_current_term(&c->raft) || !guard_enabled(c, CONS_S13))
 		return;
 	if (core_find_server(&c->raft.configuration, from) == NULL ||
 	    raft_match_index(&c->raft, from, &match) != 0)
@@ -121,35 +121,38 @@ void guard_stale_rejection(struct cons_core *c, uint64_t from, struct cons_frame
 /* S16: skip our whole conflicting term in one round trip, but never below our commit index. */
 static void guard_conflict_hint(const struct cons_core *c, struct raft_append_entries_result *r)
 {
-	uint64_t at = r->rejected, term;
+	uint64_t index = r->rejected, term;
 
-	if (r->rejected == 0 || r->last_log_index != r->rejected - 1 || !guard(c, CONS_S16))
+	if (r->rejected == 0 || r->last_log_index != r->rejected - 1 || !guard_enabled(c, CONS_S16))
 		return;
-	term = mlog_term(&c->log, at);
+	term = mlog_term(&c->log, index);
 	if (term == 0)
 		return;
-	while (at > c->log.first && at > c->commit + 1 && mlog_term(&c->log, at - 1) == term)
-		at--;
-	if (at - 1 < r->last_log_index && at - 1 >= c->commit)
-		r->last_log_index = at - 1;
+	while (index > c->log.first && index > c->commit + 1 &&
+	       mlog_term(&c->log, index - 1) == term)
+		index--;
+	if (index - 1 < r->last_log_index && index - 1 >= c->commit)
+		r->last_log_index = index - 1;
 }
 
 /* Corrects a message from libraft before it is sent (S6, S16). */
 void guard_outgoing(struct cons_core *c, struct raft_message *m)
 {
-	struct raft_request_vote_result *v = &m->request_vote_result;
+	struct raft_request_vote_result *vote = &m->request_vote_result;
 
 	/* S6: a refused pre-vote must carry our term. Otherwise a member with a longer log and a lower term may
 	 * never catch up. */
-	if (m->type == RAFT_REQUEST_VOTE_RESULT && v->pre_vote && !v->vote_granted &&
-	    v->term < raft_current_term(&c->raft) && guard(c, CONS_S6))
-		v->term = raft_current_term(&c->raft);
+	if (m->type == RAFT_REQUEST_VOTE_RESULT && vote->pre_vote && !vote->vote_granted &&
+	    vote->term < raft_current_term(&c->raft) && guard_enabled(c, CONS_S6))
+		vote->term = raft_current_term(&c->raft);
 	if (m->type == RAFT_APPEND_ENTRIES_RESULT)
 		guard_conflict_hint(c, &m->append_entries_result);
 }
 
-/* Counts the voters, other than the member that is being changed, that have our barrier and the last
- * configuration. The number of those that lack them goes into *ret_behind. */
+/*
+ * Counts the voters, other than the member that is being changed, that have replicated our barrier and the last
+ * configuration. *ret_behind counts the voters that have not.
+ */
 static unsigned count_current_voters(struct cons_core *c, uint64_t member_id, unsigned *ret_behind)
 {
 	const struct raft_configuration *conf = &c->raft.configuration;
@@ -176,7 +179,7 @@ static unsigned count_current_voters(struct cons_core *c, uint64_t member_id, un
  * S7: the membership may change only when the barrier of our term is applied, and all other voters are current.
  * There are two exceptions. An address change does not affect the majority, and other members may be waiting for
  * their own address changes. The removal of an unreachable member needs only a majority of the remaining voters,
- * who can then elect a leader by themselves; otherwise two dead members would block each other's removal.
+ * which can then elect a leader by themselves; otherwise two dead members would block each other's removal.
  */
 bool guard_change_allowed(struct cons_core *c, uint64_t member_id, bool same_roles)
 {
@@ -185,12 +188,12 @@ bool guard_change_allowed(struct cons_core *c, uint64_t member_id, bool same_rol
 	if (raft_state(&c->raft) != RAFT_LEADER || raft_transferee(&c->raft) != 0 ||
 	    c->raft.configuration_uncommitted_index != 0)
 		return false;
-	if (guard(c, CONS_S7_BARRIER) && (c->barrier == 0 || c->applied < c->barrier))
+	if (guard_enabled(c, CONS_S7_BARRIER) && (c->barrier == 0 || c->applied < c->barrier))
 		return false;
-	if (same_roles || !guard(c, CONS_S7_GATE))
+	if (same_roles || !guard_enabled(c, CONS_S7_GATE))
 		return true;
 	current = count_current_voters(c, member_id, &behind);
-	if (c->change.kind == CHANGE_REMOVE && !core_reachable(c, member_id))
+	if (c->change.kind == CHANGE_REMOVE && !core_is_reachable(c, member_id))
 		return current > behind;
 	return behind == 0;
 }

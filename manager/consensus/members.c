@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
+enum { ROLE_REMOVED = -1 };
 enum { POLL_MS = 20, CATCH_UP_SLACK = 64, ADD_TIMEOUT_MS = 60000, REMOVE_TIMEOUT_MS = 10000 };
 
 static void change_end(struct cons_core *c, int status, uint64_t index)
@@ -29,56 +30,56 @@ static const char *displaced_address(const struct cons_core *c, const struct raf
 	return buf;
 }
 
-/* Submits a configuration in which the changed member has `role`; -1 removes it. */
+/* Submits a configuration in which the changed member has `role`, which may be ROLE_REMOVED. */
 static int change_submit(struct cons_core *c, int role)
 {
 	const struct raft_configuration *current = &c->raft.configuration;
-	struct raft_configuration to;
+	struct raft_configuration conf;
 	struct raft_buffer buf = {0};
 	bool present = false;
-	int rv = 0;
+	int rc = 0;
 
-	raft_configuration_init(&to);
-	for (unsigned i = 0; i < current->n && rv == 0; i++) {
+	raft_configuration_init(&conf);
+	for (unsigned i = 0; i < current->n && rc == 0; i++) {
 		const struct raft_server *s = &current->servers[i];
-		char other[64];
+		char placeholder[64];
 
 		if (s->id != c->change.id)
-			rv = raft_configuration_add(&to, s->id, displaced_address(c, s, other),
-						    s->role);
+			rc = raft_configuration_add(&conf, s->id,
+						    displaced_address(c, s, placeholder), s->role);
 		else if (role >= 0)
-			rv = raft_configuration_add(&to, s->id, c->change.address, role);
+			rc = raft_configuration_add(&conf, s->id, c->change.address, role);
 		present = present || s->id == c->change.id;
 	}
-	if (rv == 0 && !present && role >= 0)
-		rv = raft_configuration_add(&to, c->change.id, c->change.address, role);
-	if (rv == 0)
-		rv = raft_configuration_encode(&to, &buf);
-	raft_configuration_close(&to);
-	if (rv != 0)
-		return rv == RAFT_DUPLICATEADDRESS ? SW_EEXIST : SW_EINTERNAL;
-	rv = core_submit(c, CONS_CHANGE, buf.base, buf.len, &c->change.index);
+	if (rc == 0 && !present && role >= 0)
+		rc = raft_configuration_add(&conf, c->change.id, c->change.address, role);
+	if (rc == 0)
+		rc = raft_configuration_encode(&conf, &buf);
+	raft_configuration_close(&conf);
+	if (rc != 0)
+		return rc == RAFT_DUPLICATEADDRESS ? SW_EEXIST : SW_EINTERNAL;
+	rc = core_submit(c, CONS_CHANGE, buf.base, buf.len, &c->change.index);
 	raft_free(buf.base);
-	return rv;
+	return rc;
 }
 
 /* Submits the change if guard S7 allows it, and waits if not; any other refusal ends the change. */
 static void change_try(struct cons_core *c, int role, enum change_step next_step)
 {
 	const struct raft_server *s = core_find_server(&c->raft.configuration, c->change.id);
-	int rv;
+	int rc;
 
 	if (!guard_change_allowed(c, c->change.id, s != NULL && (int)s->role == role))
 		return;
-	rv = change_submit(c, role);
-	if (rv == 0)
+	rc = change_submit(c, role);
+	if (rc == 0)
 		c->change.step = next_step;
-	else if (rv != SW_EPRECOND && rv != SW_ENOTLEADER)
-		change_end(c, rv, 0);
+	else if (rc != SW_EPRECOND && rc != SW_ENOTLEADER)
+		change_end(c, rc, 0);
 }
 
 /* Whether the member is nearly up to date: it can fetch the rest in less time than a commit takes
- * anyway. Only the leader can tell. */
+ * anyway. Always false unless we are the leader. */
 static bool is_caught_up(const struct cons_core *c, uint64_t id)
 {
 	struct raft *r = (struct raft *)(uintptr_t)&c->raft; /* these functions only read */
@@ -89,8 +90,8 @@ static bool is_caught_up(const struct cons_core *c, uint64_t id)
 }
 
 /*
- * A standby becomes a voter once it has the log. libraft's own CATCH_UP rounds are not used: a round that begins
- * when the standby has everything already would only end with the next entry, which may never come.
+ * A standby becomes a voter once it has caught up. libraft's own CATCH_UP rounds are not used, because a round that
+ * begins when the standby is already up to date would only end with the next entry, which may never come.
  */
 static void change_catch_up(struct cons_core *c)
 {
@@ -113,7 +114,7 @@ static void change_begin(struct cons_core *c)
 	if (c->change.kind == CHANGE_REMOVE && s == NULL)
 		change_end(c, SW_ENOTFOUND, 0);
 	else if (c->change.kind == CHANGE_REMOVE)
-		change_try(c, -1, STEP_APPLYING);
+		change_try(c, ROLE_REMOVED, STEP_APPLYING);
 	else if (s == NULL)
 		change_try(c, RAFT_STANDBY, STEP_APPLYING);
 	else if (s->role == RAFT_VOTER && strcmp(s->address, c->change.address) == 0)
@@ -127,9 +128,9 @@ static void change_begin(struct cons_core *c)
 void members_tick(struct cons_core *c)
 {
 	if (c->change.kind == CHANGE_NONE || raft_state(&c->raft) != RAFT_LEADER ||
-	    c->now < c->change.next)
+	    c->now < c->change.next_poll)
 		return;
-	c->change.next = c->now + POLL_MS;
+	c->change.next_poll = c->now + POLL_MS;
 	if (c->now >= c->change.deadline) {
 		bool uncertain =
 			c->change.step == STEP_APPLYING || c->change.step == STEP_PROMOTING;
@@ -150,7 +151,7 @@ void members_applied(struct cons_core *c, uint64_t index)
 		return;
 	if (c->change.step == STEP_APPLYING && c->change.kind == CHANGE_ADD) {
 		c->change.step = STEP_CATCH_UP;
-		c->change.next = c->now;
+		c->change.next_poll = c->now;
 	} else if (c->change.step == STEP_APPLYING || c->change.step == STEP_PROMOTING) {
 		change_end(c, 0, index);
 	}
@@ -166,7 +167,7 @@ void members_abort_change(struct cons_core *c)
 
 uint64_t members_next(const struct cons_core *c)
 {
-	return c->change.kind != CHANGE_NONE ? c->change.next : UINT64_MAX;
+	return c->change.kind != CHANGE_NONE ? c->change.next_poll : UINT64_MAX;
 }
 
 static int change_request(struct cons_core *c, uint64_t now, enum change_kind kind, uint64_t id,
@@ -178,7 +179,7 @@ static int change_request(struct cons_core *c, uint64_t now, enum change_kind ki
 		return SW_ENOTLEADER;
 	if (c->change.kind != CHANGE_NONE)
 		return SW_EPRECOND;
-	c->change = (struct change){.kind = kind, .step = STEP_SUBMIT, .id = id, .next = now};
+	c->change = (struct change){.kind = kind, .step = STEP_SUBMIT, .id = id, .next_poll = now};
 	c->change.deadline = now + (kind == CHANGE_ADD ? ADD_TIMEOUT_MS : REMOVE_TIMEOUT_MS);
 	if (address != NULL)
 		strncpy(c->change.address, address, sizeof c->change.address - 1);
@@ -275,11 +276,11 @@ bool cons_core_failed(const struct cons_core *c)
 	return c->failed;
 }
 
-bool core_reachable(const struct cons_core *c, uint64_t id)
+bool core_is_reachable(const struct cons_core *c, uint64_t id)
 {
 	for (size_t i = 0; i < CONS_MEMBERS_MAX; i++)
 		if (c->contacts[i].id == id)
-			return c->now < c->contacts[i].at + 2 * c->options.election_ms;
+			return c->now < c->contacts[i].time_ms + 2 * c->options.election_ms;
 	return false;
 }
 
@@ -295,7 +296,7 @@ static void fill_member(const struct cons_core *c, const struct raft_server *s, 
 	strncpy(m->address, s->address, sizeof m->address - 1);
 	m->self = s->id == c->options.id;
 	m->leader = s->id == leader;
-	m->reachable = m->self || core_reachable(c, s->id);
+	m->reachable = m->self || core_is_reachable(c, s->id);
 	m->caught_up = m->self || (c->up && is_caught_up(c, s->id));
 }
 

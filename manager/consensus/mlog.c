@@ -86,12 +86,12 @@ uint64_t mlog_term(const struct mlog *l, uint64_t index)
 static void mlog_grow(struct mlog *l)
 {
 	size_t cap = l->cap > 0 ? l->cap * 2 : 64;
-	struct cons_entry **e = sw_new_n(struct cons_entry *, cap);
+	struct cons_entry **entries = sw_new_n(struct cons_entry *, cap);
 
 	for (size_t i = 0; i < l->n; i++)
-		e[i] = l->entries[mlog_slot(l, i)];
+		entries[i] = l->entries[mlog_slot(l, i)];
 	free(l->entries);
-	l->entries = e;
+	l->entries = entries;
 	l->cap = cap;
 	l->head = 0;
 }

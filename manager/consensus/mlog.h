@@ -19,7 +19,7 @@ static inline uint64_t mlog_last(const struct mlog *l)
 {
 	return l->first + l->n - 1;
 }
-/** Returns NULL if the entry is not there. */
+/** Returns NULL if the entry is not in the log. */
 struct cons_entry *mlog_get(const struct mlog *l, uint64_t index);
 /** Returns 0 if the term is not known. */
 uint64_t mlog_term(const struct mlog *l, uint64_t index);
@@ -31,5 +31,5 @@ void mlog_append(struct mlog *l, struct cons_entry *e);
 void mlog_cut(struct mlog *l, uint64_t index);
 /** Deletes entries < index. */
 void mlog_drop(struct mlog *l, uint64_t index);
-/** Empties the log after a snapshot with that index and term. */
+/** Empties the log, so that it continues from a snapshot with this index and term. */
 void mlog_reset(struct mlog *l, uint64_t index, uint64_t term);

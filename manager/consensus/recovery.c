@@ -1,10 +1,10 @@
 /*
  * Creates a new Raft group from one member of a group that has lost its quorum.
  *
- * The new group begins with a snapshot of everything in that member's log, at an index and a term that the old group
- * never reached. Agents follow the managers with the newest state, so they follow this one at once, whatever the lost
- * members had told them. A lost member that comes back finds a higher term and a newer
- * configuration, and steps down.
+ * The new group begins with a snapshot of everything in that member's log, at an index and a term that the old
+ * group never reached. Agents follow the managers with the newest state, so they follow this one at once,
+ * regardless of what they last received from the lost members. A lost member that comes back finds a higher term
+ * and a newer configuration, and steps down.
  */
 #include "manager/consensus/cons.h"
 
@@ -16,21 +16,21 @@
 #define INDEX_AHEAD ((uint64_t)1 << 32)
 #define TERM_AHEAD  ((uint64_t)1000)
 
-enum { CHUNK = 1 << 20 };
+enum { CHUNK_BYTES = 1 << 20 };
 
 /* Entries that only this member has may never have been committed. Recovery commits them. */
-static int replay_log(const struct cons_fsm *fsm, const struct cons_disk_state *st,
+static int replay_log(const struct cons_fsm *fsm, const struct cons_disk_state *state,
 		      const uint8_t *snapshot, size_t n, struct sw_error *err)
 {
-	int rc = st->snapshot.index > 0
-			 ? fsm->restore(fsm->arg, st->snapshot.index, snapshot, n, err)
+	int rc = state->snapshot.index > 0
+			 ? fsm->restore(fsm->arg, state->snapshot.index, snapshot, n, err)
 			 : 0;
 
-	for (size_t i = 0; i < st->n && rc == 0; i++) {
-		const struct cons_entry *e = st->entries[i];
+	for (size_t i = 0; i < state->n && rc == 0; i++) {
+		const struct cons_entry *e = state->entries[i];
 
-		if (st->first + i > st->snapshot.index && e->type == CONS_COMMAND)
-			fsm->apply(fsm->arg, st->first + i, e->data, e->n);
+		if (state->first + i > state->snapshot.index && e->type == CONS_COMMAND)
+			fsm->apply(fsm->arg, state->first + i, e->data, e->n);
 	}
 	return rc;
 }
@@ -38,16 +38,16 @@ static int replay_log(const struct cons_fsm *fsm, const struct cons_disk_state *
 static int serialize_snapshot(const struct cons_fsm *fsm, struct sw_buf *out, struct sw_error *err)
 {
 	void *snapshot = fsm->snapshot_begin(fsm->arg);
-	void *room;
+	void *chunk;
 	size_t n = 0;
 
-	while ((room = sw_buf_room(out, CHUNK)) != NULL &&
-	       (n = fsm->snapshot_next(snapshot, room, CHUNK)) > 0)
+	while ((chunk = sw_buf_room(out, CHUNK_BYTES)) != NULL &&
+	       (n = fsm->snapshot_next(snapshot, chunk, CHUNK_BYTES)) > 0)
 		out->len += n;
 	fsm->snapshot_end(snapshot);
-	return room != NULL ? 0
-			    : sw_fail(err, SW_ETOOBIG, "the cluster's state exceeds %llu MiB",
-				      (unsigned long long)(CONS_SNAPSHOT_MAX >> 20));
+	return chunk != NULL ? 0
+			     : sw_fail(err, SW_ETOOBIG, "the cluster's state exceeds %llu MiB",
+				       (unsigned long long)(CONS_SNAPSHOT_MAX >> 20));
 }
 
 /* If the process dies between the two writes, the old group has a member with a high term, which does no harm. */
@@ -73,7 +73,7 @@ struct group {
 
 static int create_group(struct disk_db *db, const struct group *g, struct sw_error *err)
 {
-	struct sw_buf state = SW_BUF_INIT(CONS_SNAPSHOT_MAX + CHUNK);
+	struct sw_buf state = SW_BUF_INIT(CONS_SNAPSHOT_MAX + CHUNK_BYTES);
 	struct cons_meta meta = {0};
 	int rc;
 

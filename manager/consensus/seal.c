@@ -11,6 +11,8 @@
 #include <string.h>
 
 enum { KEY_SIZE = 32, NONCE_SIZE = 12, TAG_SIZE = 16, FORMAT = 1, KEY_ID = 1 };
+/* Sealed data consists of the format byte, the key ID, the nonce, the ciphertext and the tag. */
+enum { NONCE_OFFSET = 2, BODY_OFFSET = NONCE_OFFSET + NONCE_SIZE };
 
 struct seal {
 	uint8_t key[KEY_SIZE];
@@ -29,17 +31,17 @@ int seal_open(const char *path, bool create, struct seal **ret, struct sw_error 
 	sw_autofree char *text = NULL;
 	struct seal *s;
 	size_t n = 0;
-	int rv;
+	int rc;
 
 	if (create && !sw_path_exists(path)) {
 		sw_rand_secret(new_key, sizeof new_key);
-		rv = keyfile_write(path, new_key, sizeof new_key, 0600, err);
+		rc = keyfile_write(path, new_key, sizeof new_key, 0600, err);
 		OPENSSL_cleanse(new_key, sizeof new_key);
-		if (rv != 0)
-			return rv;
+		if (rc != 0)
+			return rc;
 	}
-	rv = keyfile_read(path, &text, &n, err);
-	if (rv != 0)
+	rc = keyfile_read(path, &text, &n, err);
+	if (rc != 0)
 		return sw_wrap(err, "the key of the Raft log");
 	if (n != KEY_SIZE)
 		return sw_fail(err, SW_ECORRUPT, "%s has %zu bytes, but a key has %d: restore it",
@@ -67,12 +69,12 @@ void seal_close(struct seal *s)
 	free(s);
 }
 
-static void name_bytes(struct seal_name name, uint8_t out[24])
+static void encode_name(struct seal_name name, uint8_t out[24])
 {
-	uint64_t v[3] = {name.kind, name.a, name.b};
+	uint64_t fields[3] = {name.kind, name.index, name.detail};
 
 	for (size_t i = 0; i < 24; i++)
-		out[i] = (uint8_t)(v[i / 8] >> (8 * (i % 8)));
+		out[i] = (uint8_t)(fields[i / 8] >> (8 * (i % 8)));
 }
 
 void seal_encrypt(struct seal *s, struct seal_name name, const uint8_t *p, size_t n, uint8_t *out)
@@ -84,15 +86,15 @@ void seal_encrypt(struct seal *s, struct seal_name name, const uint8_t *p, size_
 	out[1] = KEY_ID;
 	if (++s->counter == 0)
 		sw_rand_secret(s->prefix, sizeof s->prefix);
-	memcpy(out + 2, s->prefix, sizeof s->prefix);
-	memcpy(out + 10, &s->counter, sizeof s->counter);
-	name_bytes(name, aad);
-	SW_ASSERT(EVP_EncryptInit_ex(s->encryptor, NULL, NULL, NULL, out + 2) == 1);
+	memcpy(out + NONCE_OFFSET, s->prefix, sizeof s->prefix);
+	memcpy(out + NONCE_OFFSET + sizeof s->prefix, &s->counter, sizeof s->counter);
+	encode_name(name, aad);
+	SW_ASSERT(EVP_EncryptInit_ex(s->encryptor, NULL, NULL, NULL, out + NONCE_OFFSET) == 1);
 	SW_ASSERT(EVP_EncryptUpdate(s->encryptor, NULL, &len, aad, sizeof aad) == 1);
-	SW_ASSERT(EVP_EncryptUpdate(s->encryptor, out + 14, &len, p, (int)n) == 1);
-	SW_ASSERT(EVP_EncryptFinal_ex(s->encryptor, out + 14 + n, &len) == 1);
-	SW_ASSERT(EVP_CIPHER_CTX_ctrl(s->encryptor, EVP_CTRL_GCM_GET_TAG, TAG_SIZE, out + 14 + n) ==
-		  1);
+	SW_ASSERT(EVP_EncryptUpdate(s->encryptor, out + BODY_OFFSET, &len, p, (int)n) == 1);
+	SW_ASSERT(EVP_EncryptFinal_ex(s->encryptor, out + BODY_OFFSET + n, &len) == 1);
+	SW_ASSERT(EVP_CIPHER_CTX_ctrl(s->encryptor, EVP_CTRL_GCM_GET_TAG, TAG_SIZE,
+				      out + BODY_OFFSET + n) == 1);
 }
 
 bool seal_decrypt(struct seal *s, struct seal_name name, const uint8_t *p, size_t n, uint8_t *out)
@@ -104,10 +106,10 @@ bool seal_decrypt(struct seal *s, struct seal_name name, const uint8_t *p, size_
 	if (n < SEAL_OVERHEAD || p[0] != FORMAT || p[1] != KEY_ID)
 		return false;
 	body = n - SEAL_OVERHEAD;
-	name_bytes(name, aad);
-	return EVP_DecryptInit_ex(s->decryptor, NULL, NULL, NULL, p + 2) == 1 &&
+	encode_name(name, aad);
+	return EVP_DecryptInit_ex(s->decryptor, NULL, NULL, NULL, p + NONCE_OFFSET) == 1 &&
 	       EVP_DecryptUpdate(s->decryptor, NULL, &len, aad, sizeof aad) == 1 &&
-	       EVP_DecryptUpdate(s->decryptor, out, &len, p + 14, (int)body) == 1 &&
+	       EVP_DecryptUpdate(s->decryptor, out, &len, p + BODY_OFFSET, (int)body) == 1 &&
 	       EVP_CIPHER_CTX_ctrl(s->decryptor, EVP_CTRL_GCM_SET_TAG, TAG_SIZE,
 				   (void *)(uintptr_t)(p + n - TAG_SIZE)) == 1 &&
 	       EVP_DecryptFinal_ex(s->decryptor, out + body, &len) == 1;

@@ -13,9 +13,10 @@ enum { SEAL_OVERHEAD = 30 }; /* format (1 byte), key ID (1), nonce (12) and tag 
 /** Loads the 32-byte key from `path`. If the file is missing and `create` is set, generates it with mode 0600. */
 int seal_open(const char *path, bool create, struct seal **ret, struct sw_error *err) SW_MUST_CHECK;
 void seal_close(struct seal *s);
-/** Identifies a piece of data and is authenticated with it, so that no piece can stand in for another. */
+/** Identifies a record. It is authenticated as associated data, so that one record can't be substituted for another. */
 struct seal_name {
-	uint64_t kind, a, b;
+	uint64_t kind;
+	uint64_t index, detail; /* their meaning depends on the kind */
 };
 /** Writes n + SEAL_OVERHEAD bytes to `out`. Threads must not share a struct seal. */
 void seal_encrypt(struct seal *s, struct seal_name name, const uint8_t *p, size_t n, uint8_t *out);

@@ -13,7 +13,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { CHUNK = 1024 * 1024, SEALED_CHUNK = CHUNK + SEAL_OVERHEAD, SEAL_SNAPSHOT = 3 };
+enum {
+	CHUNK_BYTES = 1024 * 1024,
+	SEALED_CHUNK_BYTES = CHUNK_BYTES + SEAL_OVERHEAD,
+	SEAL_SNAPSHOT = 3
+};
 
 static const char magic[8] = "SWSNAP1\n";
 
@@ -35,10 +39,10 @@ static void snapshot_path(const char *dir, uint64_t index, char out[PATH_MAX])
 static size_t fill_chunk(size_t (*next)(void *arg, uint8_t *buf, size_t cap), void *arg,
 			 uint8_t *buf)
 {
-	size_t n = 0, got;
+	size_t n = 0, len;
 
-	while (n < CHUNK && (got = next(arg, buf + n, CHUNK - n)) > 0)
-		n += got;
+	while (n < CHUNK_BYTES && (len = next(arg, buf + n, CHUNK_BYTES - n)) > 0)
+		n += len;
 	return n;
 }
 
@@ -54,30 +58,30 @@ static struct seal_name chunk_name(uint64_t index, uint64_t number, bool last)
 static int write_chunks(int fd, struct seal *seal, uint64_t index,
 			size_t (*next)(void *arg, uint8_t *buf, size_t cap), void *arg)
 {
-	sw_autofree uint8_t *plain = sw_alloc(CHUNK);
-	sw_autofree uint8_t *sealed = sw_alloc(SEALED_CHUNK);
-	int rv = sw_write_all(fd, magic, sizeof magic);
+	sw_autofree uint8_t *plain = sw_alloc(CHUNK_BYTES);
+	sw_autofree uint8_t *sealed = sw_alloc(SEALED_CHUNK_BYTES);
+	int rc = sw_write_all(fd, magic, sizeof magic);
 	bool last = false;
 
-	for (uint64_t number = 0; rv == 0 && !last; number++) {
+	for (uint64_t number = 0; rc == 0 && !last; number++) {
 		size_t n = fill_chunk(next, arg, plain);
 
 		/* A full chunk is never the last: an empty one follows it if necessary. */
-		last = n < CHUNK;
+		last = n < CHUNK_BYTES;
 		seal_encrypt(seal, chunk_name(index, number, last), plain, n, sealed);
-		rv = sw_write_all(fd, sealed, n + SEAL_OVERHEAD);
+		rc = sw_write_all(fd, sealed, n + SEAL_OVERHEAD);
 	}
-	return rv == 0 && fsync(fd) != 0 ? -errno : rv;
+	return rc == 0 && fsync(fd) != 0 ? -errno : rc;
 }
 
 static int sync_dir(const char *dir)
 {
 	int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	int rv = fd < 0 || fsync(fd) != 0 ? -errno : 0;
+	int rc = fd < 0 || fsync(fd) != 0 ? -errno : 0;
 
 	if (fd >= 0)
 		close(fd);
-	return rv;
+	return rc;
 }
 
 int snapshot_write(const char *dir, struct seal *seal, uint64_t index,
@@ -85,23 +89,23 @@ int snapshot_write(const char *dir, struct seal *seal, uint64_t index,
 		   struct sw_error *err)
 {
 	char path[PATH_MAX], tmp[PATH_MAX + 8];
-	int fd, rv;
+	int fd, rc;
 
 	snapshot_path(dir, index, path);
 	snprintf(tmp, sizeof tmp, "%s.tmp", path);
 	fd = open(tmp, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
 	if (fd < 0)
 		return sw_fail_sys(err, errno, "creating snapshot %s", tmp);
-	rv = write_chunks(fd, seal, index, next, arg);
+	rc = write_chunks(fd, seal, index, next, arg);
 	close(fd);
-	if (rv == 0 && rename(tmp, path) != 0)
-		rv = -errno;
-	if (rv == 0)
-		rv = sync_dir(dir);
-	if (rv == 0)
+	if (rc == 0 && rename(tmp, path) != 0)
+		rc = -errno;
+	if (rc == 0)
+		rc = sync_dir(dir);
+	if (rc == 0)
 		return 0;
 	unlink(tmp);
-	return sw_fail_sys(err, -rv, "writing snapshot %s", path);
+	return sw_fail_sys(err, -rc, "writing snapshot %s", path);
 }
 
 int snapshot_open(const char *dir, struct seal *seal, uint64_t index, struct snapshot_file **ret,
@@ -116,15 +120,15 @@ int snapshot_open(const char *dir, struct seal *seal, uint64_t index, struct sna
 	snapshot_path(dir, index, path);
 	fd = open(path, O_RDONLY | O_CLOEXEC);
 	if (fd < 0 || fstat(fd, &st) != 0) {
-		int sys = errno;
+		int saved_errno = errno;
 
 		if (fd >= 0)
 			close(fd);
-		return sw_fail_sys(err, sys, "opening snapshot %s", path);
+		return sw_fail_sys(err, saved_errno, "opening snapshot %s", path);
 	}
 	body = (uint64_t)st.st_size - sizeof magic;
 	if (pread(fd, head, sizeof head, 0) != sizeof head ||
-	    memcmp(head, magic, sizeof head) != 0 || body % SEALED_CHUNK < SEAL_OVERHEAD) {
+	    memcmp(head, magic, sizeof head) != 0 || body % SEALED_CHUNK_BYTES < SEAL_OVERHEAD) {
 		close(fd);
 		return sw_fail(err, SW_ECORRUPT,
 			       "snapshot %s is damaged: remove this manager's data folder and join "
@@ -134,11 +138,12 @@ int snapshot_open(const char *dir, struct seal *seal, uint64_t index, struct sna
 	f = sw_new(struct snapshot_file);
 	f->fd = fd;
 	f->index = index;
-	f->size = body / SEALED_CHUNK * CHUNK + (body % SEALED_CHUNK - SEAL_OVERHEAD);
+	f->size = body / SEALED_CHUNK_BYTES * CHUNK_BYTES +
+		  (body % SEALED_CHUNK_BYTES - SEAL_OVERHEAD);
 	f->seal = seal;
 	f->cached = UINT64_MAX;
-	f->plain = sw_alloc(CHUNK);
-	f->sealed = sw_alloc(SEALED_CHUNK);
+	f->plain = sw_alloc(CHUNK_BYTES);
+	f->sealed = sw_alloc(SEALED_CHUNK_BYTES);
 	*ret = f;
 	return 0;
 }
@@ -150,36 +155,37 @@ uint64_t snapshot_size(const struct snapshot_file *f)
 
 static int fetch_chunk(struct snapshot_file *f, uint64_t number, struct sw_error *err)
 {
-	bool last = number == f->size / CHUNK;
-	size_t want = (last ? (size_t)(f->size % CHUNK) : CHUNK) + SEAL_OVERHEAD;
-	off_t at = (off_t)(sizeof magic + number * SEALED_CHUNK);
+	bool last = number == f->size / CHUNK_BYTES;
+	size_t len = (last ? (size_t)(f->size % CHUNK_BYTES) : CHUNK_BYTES) + SEAL_OVERHEAD;
+	off_t offset = (off_t)(sizeof magic + number * SEALED_CHUNK_BYTES);
 
 	f->cached = UINT64_MAX;
-	if (pread(f->fd, f->sealed, want, at) != (ssize_t)want ||
-	    !seal_decrypt(f->seal, chunk_name(f->index, number, last), f->sealed, want, f->plain))
+	if (pread(f->fd, f->sealed, len, offset) != (ssize_t)len ||
+	    !seal_decrypt(f->seal, chunk_name(f->index, number, last), f->sealed, len, f->plain))
 		return sw_fail(err, SW_ECORRUPT,
 			       "chunk %llu of snapshot %llu is damaged: remove this manager's data "
 			       "folder and join it again as a new manager",
 			       (unsigned long long)number, (unsigned long long)f->index);
 	f->cached = number;
-	f->cached_n = want - SEAL_OVERHEAD;
+	f->cached_n = len - SEAL_OVERHEAD;
 	return 0;
 }
 
-size_t snapshot_read(struct snapshot_file *f, uint64_t at, uint8_t *buf, size_t cap,
+size_t snapshot_read(struct snapshot_file *f, uint64_t offset, uint8_t *buf, size_t cap,
 		     struct sw_error *err)
 {
 	size_t n = 0;
 
-	while (n < cap && at < f->size) {
-		size_t skip = (size_t)(at % CHUNK), take;
+	while (n < cap && offset < f->size) {
+		size_t skip = (size_t)(offset % CHUNK_BYTES), len;
 
-		if (f->cached != at / CHUNK && fetch_chunk(f, at / CHUNK, err) != 0)
+		if (f->cached != offset / CHUNK_BYTES &&
+		    fetch_chunk(f, offset / CHUNK_BYTES, err) != 0)
 			return 0;
-		take = f->cached_n - skip < cap - n ? f->cached_n - skip : cap - n;
-		memcpy(buf + n, f->plain + skip, take);
-		n += take;
-		at += take;
+		len = f->cached_n - skip < cap - n ? f->cached_n - skip : cap - n;
+		memcpy(buf + n, f->plain + skip, len);
+		n += len;
+		offset += len;
 	}
 	return n;
 }
@@ -200,23 +206,23 @@ int snapshot_load(const char *dir, struct seal *seal, uint64_t index, uint64_t m
 	struct snapshot_file *f = NULL;
 	uint8_t *p = NULL;
 	size_t n;
-	int rv = snapshot_open(dir, seal, index, &f, err);
+	int rc = snapshot_open(dir, seal, index, &f, err);
 
-	if (rv != 0)
-		return rv;
+	if (rc != 0)
+		return rc;
 	n = (size_t)f->size;
 	p = sw_try_alloc((size_t)max + 1, n + 1);
 	if (p == NULL)
-		rv = sw_fail(err, SW_ETOOBIG, "snapshot %llu has %zu bytes, the limit is %llu",
+		rc = sw_fail(err, SW_ETOOBIG, "snapshot %llu has %zu bytes, the limit is %llu",
 			     (unsigned long long)index, n, (unsigned long long)max);
 	else if (f->size == 0)
-		rv = fetch_chunk(f, 0, err); /* it is empty, but must be intact */
+		rc = fetch_chunk(f, 0, err); /* it is empty, but must be intact */
 	else if (snapshot_read(f, 0, p, n, err) != n)
-		rv = SW_ECORRUPT;
+		rc = SW_ECORRUPT;
 	snapshot_close(f);
-	if (rv != 0) {
+	if (rc != 0) {
 		free(p);
-		return rv;
+		return rc;
 	}
 	*ret = p;
 	*ret_n = n;
@@ -238,16 +244,16 @@ void snapshot_remove_below(const char *dir, uint64_t index)
 
 	while (d != NULL && (e = readdir(d)) != NULL) {
 		const char *digits = sw_after(e->d_name, "snap-");
-		uint64_t at;
+		uint64_t index_in_name;
 
 		if (digits == NULL)
 			continue;
 		/*
-		 * Unfinished files, too, are removed only below `index`, because another thread may be
+		 * Even unfinished files are removed only if they are below `index`, because another thread may be
 		 * writing a newer one.
 		 */
-		at = strtoull(digits, NULL, 10);
-		if (at < index)
+		index_in_name = strtoull(digits, NULL, 10);
+		if (index_in_name < index)
 			unlinkat(dirfd(d), e->d_name, 0);
 	}
 	if (d != NULL)

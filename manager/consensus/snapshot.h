@@ -23,10 +23,10 @@ int snapshot_open(const char *dir, struct seal *seal, uint64_t index, struct sna
 		  struct sw_error *err) SW_MUST_CHECK;
 uint64_t snapshot_size(const struct snapshot_file *f);
 /**
- * Reads up to `cap` bytes at `at`. Returns the number of bytes read, or 0 with `err` set if the
+ * Reads up to `cap` bytes at `offset`. Returns the number of bytes read, or 0 with `err` set if the
  * file is damaged.
  */
-size_t snapshot_read(struct snapshot_file *f, uint64_t at, uint8_t *buf, size_t cap,
+size_t snapshot_read(struct snapshot_file *f, uint64_t offset, uint8_t *buf, size_t cap,
 		     struct sw_error *err);
 void snapshot_close(struct snapshot_file *f);
 /** Reads the whole snapshot, of at most `max` bytes. The caller frees *ret. */

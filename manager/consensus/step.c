@@ -1,6 +1,6 @@
 /*
- * One step of raft: passes an event to it and carries out its update in the order that its contract requires:
- * term and vote are durable before anything is sent; then entries, snapshot, messages, state and commit.
+ * Passes one event to raft, and carries out the resulting update in the order that libraft requires. The term and
+ * vote are made durable first. Entries, snapshot, messages, state and commit follow.
  */
 #include "manager/consensus/core.h"
 
@@ -20,8 +20,8 @@ static void send_append(struct cons_core *c, const struct raft_message *m)
 	struct cons_span *rows = a->n_entries > 0 ? sw_new_n(struct cons_span, a->n_entries) : NULL;
 
 	/* S12: a change from two voters to one is sent only after our own write. */
-	if (c->cut_from != 0 && end >= c->cut_from)
-		end = prev >= c->cut_from ? prev : c->cut_from - 1;
+	if (c->unsent_from != 0 && end >= c->unsent_from)
+		end = prev >= c->unsent_from ? prev : c->unsent_from - 1;
 	f.append.prev = prev;
 	f.append.prev_term = a->prev_log_term;
 	f.append.commit = a->leader_commit;
@@ -94,7 +94,7 @@ static void send_message(struct cons_core *c, struct raft_message *m)
 	core_send(c, m->server_id, m->server_address, &f);
 }
 
-/* Takes ownership of the entries in an update and frees what raft's contract leaves to us. This happens
+/* Takes ownership of the entries in an update and frees the memory that libraft leaves to its caller. This happens
  * before the update can be postponed, because the frame's bytes are only valid during this call. */
 static void collect_rows(struct cons_core *c, struct raft_update *u)
 {
@@ -119,17 +119,18 @@ static void collect_rows(struct cons_core *c, struct raft_update *u)
 		raft_free(u->entries.batch[0].batch); /* the token, or raft's own barrier */
 }
 
-/* S12: detects that this leader changes the number of voters from one to two, or from two to one. */
-static void watch_voter_count(struct cons_core *c, uint64_t index, const struct cons_entry *e)
+/* S12: detects when this leader changes the number of voters from one to two, or from two to one. */
+static void check_voter_count_change(struct cons_core *c, uint64_t index,
+				     const struct cons_entry *e)
 {
-	struct raft_configuration to;
+	struct raft_configuration conf;
 	unsigned before = 0, after;
 
-	if (e->type != CONS_CHANGE || c->submitting == 0 || !guard(c, CONS_S12))
+	if (e->type != CONS_CHANGE || c->submitting == 0 || !guard_enabled(c, CONS_S12))
 		return;
-	if (!core_decode_conf(e->data, e->n, &to))
+	if (!core_decode_conf(e->data, e->n, &conf))
 		return;
-	after = core_count_voters(&to);
+	after = core_count_voters(&conf);
 	if (c->change.kind != CHANGE_NONE)
 		before = after + (c->change.kind == CHANGE_REMOVE) -
 			 (c->change.step == STEP_PROMOTE);
@@ -138,9 +139,9 @@ static void watch_voter_count(struct cons_core *c, uint64_t index, const struct 
 		c->hold_voter = c->change.id;
 		c->hold_deadline = c->now + HOLD_MS;
 	} else if (after == 1 && before == 2) {
-		c->cut_from = index;
+		c->unsent_from = index;
 	}
-	raft_configuration_close(&to);
+	raft_configuration_close(&conf);
 }
 
 void step_queue_rows(struct cons_core *c, uint64_t from)
@@ -152,7 +153,7 @@ void step_queue_rows(struct cons_core *c, uint64_t from)
 	for (size_t i = 0; i < n; i++)
 		rows[i] = mlog_get(&c->log, from + i);
 	guard_cut_writes(c, from);
-	c->io.write(c->io.arg, core_queue(c, OP_WRITE, last), from, rows, n);
+	c->io.write(c->io.arg, core_queue_disk_op(c, OP_WRITE, last), from, rows, n);
 	free(rows);
 }
 
@@ -160,11 +161,11 @@ static void append_held_rows(struct cons_core *c, uint64_t from)
 {
 	mlog_cut(&c->log, from);
 	SW_ASSERT(from == mlog_last(&c->log) + 1);
-	if (c->cut_from != 0 && from <= c->cut_from && c->submitting == 0)
-		c->cut_from = 0;
+	if (c->unsent_from != 0 && from <= c->unsent_from && c->submitting == 0)
+		c->unsent_from = 0;
 	for (size_t i = 0; i < c->n_held_rows; i++) {
 		mlog_append(&c->log, c->held_rows[i]);
-		watch_voter_count(c, from + i, c->held_rows[i]);
+		check_voter_count_change(c, from + i, c->held_rows[i]);
 		if (c->held_rows[i]->type == CONS_BARRIER && c->submitting == 0 &&
 		    c->receiving == NULL && raft_state(&c->raft) == RAFT_LEADER)
 			c->barrier = from + i;
@@ -185,16 +186,16 @@ static void append_held_rows(struct cons_core *c, uint64_t from)
 
 static void install_snapshot(struct cons_core *c)
 {
-	struct incoming_snapshot *in = c->incoming;
+	struct incoming_snapshot *incoming = c->incoming;
 
-	SW_ASSERT(in != NULL);
+	SW_ASSERT(incoming != NULL);
 	c->installing = true;
-	c->hold_from = c->cut_from = 0;
+	c->hold_from = c->unsent_from = 0;
 	for (size_t i = 0; i < c->n_ops; i++)
 		c->ops[i].superseded = c->ops[i].kind == OP_WRITE;
-	mlog_reset(&c->log, in->meta.index, in->meta.term);
-	c->io.install(c->io.arg, core_queue(c, OP_INSTALL, in->meta.index), &in->meta, in->p,
-		      in->n);
+	mlog_reset(&c->log, incoming->meta.index, incoming->meta.term);
+	c->io.install(c->io.arg, core_queue_disk_op(c, OP_INSTALL, incoming->meta.index),
+		      &incoming->meta, incoming->p, incoming->n);
 }
 
 /* Reacts when raft reports that we have gained or lost leadership. */
@@ -209,16 +210,17 @@ static void state_changed(struct cons_core *c)
 	c->failover_due = 0;
 	if (!leader) {
 		c->barrier = 0;
-		c->cut_from = 0;
+		c->unsent_from = 0;
 		transfer_stop_all(c);
 		return;
 	}
 	c->next_heartbeat = c->now + c->options.heartbeat_ms;
 	/* S7: submits a barrier of our own term, unless raft has done so itself. */
-	if (c->barrier == 0 && guard(c, CONS_S7_BARRIER)) {
-		static const uint8_t nothing[8];
+	if (c->barrier == 0 && guard_enabled(c, CONS_S7_BARRIER)) {
+		static const uint8_t barrier_payload[8];
 
-		if (core_submit(c, CONS_BARRIER, nothing, sizeof nothing, &index) == 0)
+		if (core_submit(c, CONS_BARRIER, barrier_payload, sizeof barrier_payload, &index) ==
+		    0)
 			c->barrier = index;
 	}
 }
@@ -259,23 +261,23 @@ static bool write_term(struct cons_core *c)
 int core_step(struct cons_core *c, struct raft_event *ev)
 {
 	struct raft_update u = {0};
-	int rv;
+	int rc;
 
 	SW_ASSERT(!c->stalled);
 	ev->time = c->now;
-	rv = raft_step(&c->raft, ev, &u);
-	if (rv == RAFT_NOTLEADER || rv == RAFT_CANTCHANGE || (rv != 0 && ev->type == RAFT_TRANSFER))
-		return rv;
-	if (rv == RAFT_SHUTDOWN) {
+	rc = raft_step(&c->raft, ev, &u);
+	if (rc == RAFT_NOTLEADER || rc == RAFT_CANTCHANGE || (rc != 0 && ev->type == RAFT_TRANSFER))
+		return rc;
+	if (rc == RAFT_SHUTDOWN) {
 		core_fatal(c, SW_ECORRUPT,
 			   "this manager's log differs from the cluster's in a committed entry: "
 			   "remove its data folder and join it again as a new manager");
-		return rv;
+		return rc;
 	}
-	if (rv != 0) {
+	if (rc != 0) {
 		core_fatal(c, SW_EINTERNAL, "raft: event %d failed: %s (%s)", (int)ev->type,
-			   raft_strerror(rv), c->raft.errmsg);
-		return rv;
+			   raft_strerror(rc), c->raft.errmsg);
+		return rc;
 	}
 	collect_rows(c, &u);
 	c->held = u;

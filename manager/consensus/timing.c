@@ -1,6 +1,6 @@
 /*
- * What the core does on timers: heartbeats, elections, quick fail-over after the connection to the
- * leader broke, and asking whether it was removed. Also computes when the core must be called next.
+ * The core's timers: heartbeats, elections, quick fail-over after the connection to the leader breaks, and checks
+ * for whether this member was removed. Also computes when the core must be called next.
  */
 #include "manager/consensus/core.h"
 
@@ -11,7 +11,7 @@
 enum {
 	STALL_RETRY_MS = 100,
 	ELECTION_PAUSE_MS = 10,
-	STALLED_MS = 20,
+	STARVED_MS = 20,
 	FAILOVER_BASE_MS = 5,
 	FAILOVER_RANK_MS = 30,
 	FAILOVER_RETRY_MS = 60,
@@ -30,9 +30,9 @@ static void step_timeout(struct cons_core *c)
  * the leader may have stalled as well. So the election waits for one more heartbeat, once per period of
  * silence.
  */
-static bool was_stalled(struct cons_core *c)
+static bool was_starved(struct cons_core *c)
 {
-	if (c->now < raft_timeout(&c->raft) + STALLED_MS ||
+	if (c->now < raft_timeout(&c->raft) + STARVED_MS ||
 	    c->stalled_timer_start == c->raft.election_timer_start)
 		return false;
 	c->stalled_timer_start = c->raft.election_timer_start;
@@ -43,11 +43,11 @@ static bool was_stalled(struct cons_core *c)
 static void tick_election(struct cons_core *c)
 {
 	if (c->now < raft_timeout(&c->raft) || c->now < c->next_election ||
-	    raft_role(&c->raft) != RAFT_VOTER || was_stalled(c))
+	    raft_role(&c->raft) != RAFT_VOTER || was_starved(c))
 		return;
 	c->next_election = c->now + ELECTION_PAUSE_MS;
 	/* S5: a sole voter would lead again in its old term. */
-	if (core_is_sole_voter(c) && guard(c, CONS_S5))
+	if (core_is_sole_voter(c) && guard_enabled(c, CONS_S5))
 		core_restart(c);
 	else
 		step_timeout(c);
@@ -114,7 +114,7 @@ static void extend_contact_deadline(struct cons_core *c)
 {
 	uint64_t late = c->now - c->next_heartbeat;
 
-	if (late >= STALLED_MS && c->raft.election_timer_start + late <= c->now)
+	if (late >= STARVED_MS && c->raft.election_timer_start + late <= c->now)
 		c->raft.election_timer_start += late;
 }
 
@@ -152,16 +152,16 @@ void cons_core_tick(struct cons_core *c, uint64_t now)
 static uint64_t next_election(const struct cons_core *c)
 {
 	struct raft *r = (struct raft *)(uintptr_t)&c->raft; /* raft_role only reads */
-	uint64_t at = raft_timeout(&c->raft);
+	uint64_t due = raft_timeout(&c->raft);
 
 	if (raft_role(r) != RAFT_VOTER)
 		return UINT64_MAX;
-	return at > c->next_election ? at : c->next_election;
+	return due > c->next_election ? due : c->next_election;
 }
 
 uint64_t cons_core_next(const struct cons_core *c)
 {
-	uint64_t next, t;
+	uint64_t next, due;
 
 	if (c->failed)
 		return UINT64_MAX;
@@ -174,10 +174,10 @@ uint64_t cons_core_next(const struct cons_core *c)
 		next = c->hold_deadline;
 	if (is_excluded(c) && c->next_removal_check < next)
 		next = c->next_removal_check;
-	t = transfer_next(c);
-	next = t < next ? t : next;
-	t = members_next(c);
-	return t < next ? t : next;
+	due = transfer_next(c);
+	next = due < next ? due : next;
+	due = members_next(c);
+	return due < next ? due : next;
 }
 
 void cons_core_peer_lost(struct cons_core *c, uint64_t now, uint64_t id)

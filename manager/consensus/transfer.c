@@ -10,7 +10,7 @@
 
 enum {
 	CHUNK_RETRY_MS = 400,
-	RESULT_MS = 2000, /* how long to wait for the peer's result after the last chunk */
+	RESULT_TIMEOUT_MS = 2000, /* how long to wait for the peer's result after the last chunk */
 };
 
 static struct snapshot_request *find_request(struct cons_core *c, uint64_t peer)
@@ -20,7 +20,7 @@ static struct snapshot_request *find_request(struct cons_core *c, uint64_t peer)
 	for (size_t i = 0; i < CONS_MEMBERS_MAX; i++) {
 		if (c->snapshot_requests[i].id == peer)
 			return &c->snapshot_requests[i];
-		/* Slots of members that are gone are reused. */
+		/* The slots of removed members are reused. */
 		if (c->snapshot_requests[i].id == 0 ||
 		    core_find_server(&c->raft.configuration, c->snapshot_requests[i].id) == NULL)
 			free_slot = &c->snapshot_requests[i];
@@ -45,14 +45,14 @@ static struct transfer **transfer_find(struct cons_core *c, uint64_t peer)
 	return t;
 }
 
-static void transfer_stop(struct cons_core *c, struct transfer **at, uint64_t timeout_ms)
+static void transfer_stop(struct cons_core *c, struct transfer **link, uint64_t timeout_ms)
 {
-	struct transfer *t = *at;
+	struct transfer *t = *link;
 	struct snapshot_request *req = find_request(c, t->peer);
 
 	if (req != NULL)
 		req->lost_at = c->now + timeout_ms;
-	*at = t->next;
+	*link = t->next;
 	transfer_free(c, t);
 }
 
@@ -86,15 +86,16 @@ void transfer_matched(struct cons_core *c, uint64_t peer, uint64_t index)
 
 static void transfer_send(struct cons_core *c, struct transfer *t)
 {
-	size_t want =
-		t->size - t->at < c->options.chunk ? (size_t)(t->size - t->at) : c->options.chunk;
+	size_t chunk_len = t->size - t->offset < c->options.chunk ? (size_t)(t->size - t->offset)
+								  : c->options.chunk;
 	struct cons_frame f = {.type = CONS_F_SNAPSHOT, .term = raft_current_term(&c->raft)};
-	sw_autofree uint8_t *p = sw_alloc(want + 1);
+	sw_autofree uint8_t *p = sw_alloc(chunk_len + 1);
 
-	t->sent = c->now;
+	t->sent_ms = c->now;
 	if (c->snap.index != t->index)
 		return; /* a newer snapshot has replaced it: transfer_tick ends the transfer */
-	if (want > 0 && c->io.snapshot_read(c->io.arg, t->snapshot, t->at, p, want) != want)
+	if (chunk_len > 0 &&
+	    c->io.snapshot_read(c->io.arg, t->snapshot, t->offset, p, chunk_len) != chunk_len)
 		return;
 	f.snapshot.index = t->index;
 	f.snapshot.last_term = c->snap.term;
@@ -102,31 +103,31 @@ static void transfer_send(struct cons_core *c, struct transfer *t)
 	f.snapshot.conf = c->snap.conf;
 	f.snapshot.conf_n = (uint32_t)c->snap.conf_n;
 	f.snapshot.total = t->size;
-	f.snapshot.at = t->at;
+	f.snapshot.offset = t->offset;
 	f.snapshot.p = p;
-	f.snapshot.n = (uint32_t)want;
+	f.snapshot.n = (uint32_t)chunk_len;
 	core_send(c, t->peer, t->address, &f);
 }
 
 void transfer_begin(struct cons_core *c, uint64_t peer, const char *address, uint64_t index)
 {
-	struct transfer **at = transfer_find(c, peer);
+	struct transfer **link = transfer_find(c, peer);
 	struct snapshot_request *req = find_request(c, peer);
 	struct transfer *t;
 
 	if (req != NULL)
 		*req = (struct snapshot_request){peer, index, c->now};
-	/* S9: raft asks again with each heartbeat that the peer rejects meanwhile. */
-	if (*at != NULL && guard(c, CONS_S9))
+	/* S9: raft asks again each time the peer rejects a heartbeat during the transfer. */
+	if (*link != NULL && guard_enabled(c, CONS_S9))
 		return;
-	if (*at != NULL)
-		transfer_stop(c, at, 0);
+	if (*link != NULL)
+		transfer_stop(c, link, 0);
 	if (c->snap.index != index)
 		return;
 	t = sw_new(struct transfer);
 	t->peer = peer;
 	t->index = index;
-	t->started = c->now;
+	t->started_ms = c->now;
 	strncpy(t->address, address, sizeof t->address - 1);
 	t->snapshot = c->io.snapshot_open(c->io.arg, index, &t->size);
 	if (t->snapshot == NULL) {
@@ -140,42 +141,44 @@ void transfer_begin(struct cons_core *c, uint64_t peer, const char *address, uin
 
 void transfer_ack(struct cons_core *c, uint64_t from, const struct cons_frame *f)
 {
-	struct transfer **at = transfer_find(c, from);
-	struct transfer *t = *at;
+	struct transfer **link = transfer_find(c, from);
+	struct transfer *t = *link;
 
 	if (t == NULL || t->index != f->ack.index || f->term != raft_current_term(&c->raft))
 		return;
 	if (f->ack.have >= t->size) {
-		transfer_stop(c, at, RESULT_MS);
+		transfer_stop(c, link, RESULT_TIMEOUT_MS);
 		return;
 	}
-	/* A late acknowledgement of an earlier chunk is no reason to send again. If the peer stays behind for
-	 * long, it has restarted and lost what it had. */
-	if (f->ack.have < t->at && c->now < t->sent + CHUNK_RETRY_MS)
+	/*
+	 * A late acknowledgement of an earlier chunk is no reason to send again. If the peer keeps reporting an
+	 * earlier offset, it has restarted and lost the chunks that it had.
+	 */
+	if (f->ack.have < t->offset && c->now < t->sent_ms + CHUNK_RETRY_MS)
 		return;
-	if (f->ack.have == t->at)
+	if (f->ack.have == t->offset)
 		return;
-	t->at = f->ack.have;
+	t->offset = f->ack.have;
 	transfer_send(c, t);
 }
 
 void transfer_tick(struct cons_core *c)
 {
-	struct transfer **at = &c->transfers;
+	struct transfer **link = &c->transfers;
 
-	while (*at != NULL) {
-		struct transfer *t = *at;
+	while (*link != NULL) {
+		struct transfer *t = *link;
 
 		if (raft_state(&c->raft) != RAFT_LEADER || c->snap.index != t->index ||
 		    core_find_server(&c->raft.configuration, t->peer) == NULL ||
-		    c->now >= t->started + c->options.install_ms) {
-			transfer_stop(c, at, 0);
+		    c->now >= t->started_ms + c->options.install_ms) {
+			transfer_stop(c, link, 0);
 			continue;
 		}
-		if (c->now >= t->sent + CHUNK_RETRY_MS) {
+		if (c->now >= t->sent_ms + CHUNK_RETRY_MS) {
 			transfer_send(c, t);
 		}
-		at = &t->next;
+		link = &t->next;
 	}
 }
 
@@ -184,50 +187,50 @@ uint64_t transfer_next(const struct cons_core *c)
 	uint64_t next = UINT64_MAX;
 
 	for (const struct transfer *t = c->transfers; t != NULL; t = t->next)
-		if (t->sent + CHUNK_RETRY_MS < next)
-			next = t->sent + CHUNK_RETRY_MS;
+		if (t->sent_ms + CHUNK_RETRY_MS < next)
+			next = t->sent_ms + CHUNK_RETRY_MS;
 	return next;
 }
 
-void incoming_free(struct incoming_snapshot *in)
+void incoming_free(struct incoming_snapshot *incoming)
 {
-	if (in == NULL)
+	if (incoming == NULL)
 		return;
-	cons_meta_fini(&in->meta);
-	free(in->p);
-	free(in);
+	cons_meta_fini(&incoming->meta);
+	free(incoming->p);
+	free(incoming);
 }
 
 static void incoming_begin(struct cons_core *c, uint64_t from, const struct cons_frame *f)
 {
-	struct incoming_snapshot *in = sw_new(struct incoming_snapshot);
+	struct incoming_snapshot *incoming = sw_new(struct incoming_snapshot);
 
 	incoming_free(c->incoming);
-	c->incoming = in;
-	in->from = from;
-	in->term = f->term;
-	in->total = (size_t)f->snapshot.total;
-	in->meta.index = f->snapshot.index;
-	in->meta.term = f->snapshot.last_term;
-	in->meta.conf_index = f->snapshot.conf_index;
-	in->meta.conf = sw_memdup(f->snapshot.conf, f->snapshot.conf_n);
-	in->meta.conf_n = f->snapshot.conf_n;
+	c->incoming = incoming;
+	incoming->from = from;
+	incoming->term = f->term;
+	incoming->total = (size_t)f->snapshot.total;
+	incoming->meta.index = f->snapshot.index;
+	incoming->meta.term = f->snapshot.last_term;
+	incoming->meta.conf_index = f->snapshot.conf_index;
+	incoming->meta.conf = sw_memdup(f->snapshot.conf, f->snapshot.conf_n);
+	incoming->meta.conf_n = f->snapshot.conf_n;
 }
 
 static void incoming_deliver(struct cons_core *c, uint64_t from, const char *address)
 {
-	struct incoming_snapshot *in = c->incoming;
+	struct incoming_snapshot *incoming = c->incoming;
 	struct raft_message m = {.type = RAFT_INSTALL_SNAPSHOT};
 	struct raft_event ev = {.time = c->now, .type = RAFT_RECEIVE};
 
 	m.server_id = from;
 	m.server_address = address;
 	m.install_snapshot.version = 0;
-	m.install_snapshot.term = in->term;
-	m.install_snapshot.last_index = in->meta.index;
-	m.install_snapshot.last_term = in->meta.term;
-	m.install_snapshot.conf_index = in->meta.conf_index;
-	if (!core_decode_conf(in->meta.conf, in->meta.conf_n, &m.install_snapshot.conf))
+	m.install_snapshot.term = incoming->term;
+	m.install_snapshot.last_index = incoming->meta.index;
+	m.install_snapshot.last_term = incoming->meta.term;
+	m.install_snapshot.conf_index = incoming->meta.conf_index;
+	if (!core_decode_conf(incoming->meta.conf, incoming->meta.conf_n, &m.install_snapshot.conf))
 		return;
 	m.install_snapshot.data.base = raft_malloc(1); /* a token: raft only frees it */
 	m.install_snapshot.data.len = 1;
@@ -239,8 +242,8 @@ static void incoming_deliver(struct cons_core *c, uint64_t from, const char *add
 		raft_configuration_close(&m.install_snapshot.conf);
 		raft_free(m.install_snapshot.data.base);
 	}
-	if (!c->installing && c->incoming == in && !c->stalled) {
-		incoming_free(in); /* raft did not need it */
+	if (!c->installing && c->incoming == incoming && !c->stalled) {
+		incoming_free(incoming); /* raft did not need it */
 		c->incoming = NULL;
 	}
 }
@@ -249,7 +252,7 @@ void incoming_chunk(struct cons_core *c, uint64_t from, const char *address,
 		    const struct cons_frame *f)
 {
 	struct cons_frame ack = {.type = CONS_F_SNAPSHOT_ACK, .term = f->term};
-	struct incoming_snapshot *in = c->incoming;
+	struct incoming_snapshot *incoming = c->incoming;
 
 	/*
 	 * S8: while a snapshot is being installed, or our own is being made current, incoming chunks are
@@ -267,19 +270,19 @@ void incoming_chunk(struct cons_core *c, uint64_t from, const char *address,
 		core_send(c, from, address, &ack);
 		return;
 	}
-	if (in == NULL || in->from != from || in->term != f->term ||
-	    in->meta.index != f->snapshot.index || in->total != f->snapshot.total) {
+	if (incoming == NULL || incoming->from != from || incoming->term != f->term ||
+	    incoming->meta.index != f->snapshot.index || incoming->total != f->snapshot.total) {
 		incoming_begin(c, from, f);
-		in = c->incoming;
+		incoming = c->incoming;
 	}
-	if (f->snapshot.at == in->n && f->snapshot.n > 0) {
-		sw_grow(in->p, in->cap, in->n + f->snapshot.n);
-		memcpy(in->p + in->n, f->snapshot.p, f->snapshot.n);
-		in->n += f->snapshot.n;
+	if (f->snapshot.offset == incoming->n && f->snapshot.n > 0) {
+		sw_grow(incoming->p, incoming->cap, incoming->n + f->snapshot.n);
+		memcpy(incoming->p + incoming->n, f->snapshot.p, f->snapshot.n);
+		incoming->n += f->snapshot.n;
 	}
 	ack.ack.index = f->snapshot.index;
-	ack.ack.have = in->n;
+	ack.ack.have = incoming->n;
 	core_send(c, from, address, &ack);
-	if (in->n == in->total)
+	if (incoming->n == incoming->total)
 		incoming_deliver(c, from, address);
 }

@@ -12,8 +12,8 @@ enum { PART_BYTES = 256 * 1024 };
 
 struct backup {
 	struct control *control;
-	struct rpc_stream *stream;       /* NULL once the caller has gone */
-	struct store_snapshot *snapshot; /* NULL while it waits for the barrier */
+	struct rpc_stream *stream;       /* NULL once the caller has disconnected */
+	struct store_snapshot *snapshot; /* NULL until the barrier has been applied */
 	Pb__BackupPart part;             /* the next part to send */
 	uint8_t data[PART_BYTES];
 };
@@ -65,24 +65,24 @@ static void backup_on_end(struct rpc_stream *s, const struct sw_error *status, v
 static const struct rpc_stream_ops backup_ops = {.on_writable = backup_on_writable,
 						 .on_end = backup_on_end};
 
-/* Packs what the first manager of the restored cluster has to know before it has any state. */
+/* Packs the information that the restored cluster's first manager needs before it loads the state. */
 static void pack_head(struct control *c, const Pb__Cluster *cluster, ProtobufCBinaryData *ret)
 {
-	Pb__ManagerBootstrap h = PB__MANAGER_BOOTSTRAP__INIT;
+	Pb__ManagerBootstrap head = PB__MANAGER_BOOTSTRAP__INIT;
 	Pb__ManagerStatus statuses[16];
 	char *managers[SW_COUNT(statuses)];
 	uint64_t entry;
 
-	h.cluster_id = cluster->id;
-	h.ca_key = cluster->ca_key;
-	h.ca_cert = cluster->ca_cert;
-	h.saved_ms = sw_wall_ms();
-	h.n_managers = c->env.managers(c->env.arg, statuses, SW_COUNT(statuses));
-	for (size_t i = 0; i < h.n_managers; i++)
+	head.cluster_id = cluster->id;
+	head.ca_key = cluster->ca_key;
+	head.ca_cert = cluster->ca_cert;
+	head.saved_ms = sw_wall_ms();
+	head.n_managers = c->env.managers(c->env.arg, statuses, SW_COUNT(statuses));
+	for (size_t i = 0; i < head.n_managers; i++)
 		managers[i] = statuses[i].address;
-	h.managers = managers;
-	c->env.newest(c->env.arg, &h.term, &entry);
-	ret->len = msg_pack(&h.base, &ret->data);
+	head.managers = managers;
+	c->env.newest(c->env.arg, &head.term, &entry);
+	ret->len = msg_pack(&head.base, &ret->data);
 }
 
 /* The state now includes every change that was acknowledged before the call. */

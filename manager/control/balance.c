@@ -30,19 +30,20 @@ static void rebalance_service(struct control *c, struct store_tx *tx, const Pb__
 int ctl_build_rebalance(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			ProtobufCMessage *reply, struct sw_error *err)
 {
-	const Pb__RebalanceRequest *r = (const Pb__RebalanceRequest *)m;
+	const Pb__RebalanceRequest *req = (const Pb__RebalanceRequest *)m;
 	Pb__RebalanceReply *out = (Pb__RebalanceReply *)reply;
 	struct store_iter it = {0};
-	const struct store_head *o;
+	const struct store_head *service;
 	int rc;
 
-	if (r->service[0] != 0) {
-		rc = store_find_ref(c->env.store, PB__KIND__KIND_SERVICE, r->service, &o, err);
+	if (req->service[0] != 0) {
+		rc = store_find_ref(c->env.store, PB__KIND__KIND_SERVICE, req->service, &service,
+				    err);
 		if (rc == 0)
-			rebalance_service(c, tx, (const Pb__Service *)o, r->dry_run, out);
+			rebalance_service(c, tx, (const Pb__Service *)service, req->dry_run, out);
 		return rc;
 	}
-	while ((o = store_next(c->env.store, PB__KIND__KIND_SERVICE, &it)) != NULL)
-		rebalance_service(c, tx, (const Pb__Service *)o, r->dry_run, out);
+	while ((service = store_next(c->env.store, PB__KIND__KIND_SERVICE, &it)) != NULL)
+		rebalance_service(c, tx, (const Pb__Service *)service, req->dry_run, out);
 	return 0;
 }

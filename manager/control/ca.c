@@ -29,22 +29,23 @@ static char *add_bridge(const char *bridge, const ProtobufCBinaryData *old)
 {
 	static const char end[] = "-----END CERTIFICATE-----\n";
 	char *all = sw_asprintf("%s%.*s", bridge, (int)old->len, (const char *)old->data);
-	char *at = all;
+	char *cursor = all;
 
-	for (int i = 0; i < MAX_BRIDGES && (at = strstr(at, end)) != NULL; i++)
-		at += strlen(end);
-	if (at != NULL)
-		*at = 0;
+	for (int i = 0; i < MAX_BRIDGES && (cursor = strstr(cursor, end)) != NULL; i++)
+		cursor += strlen(end);
+	if (cursor != NULL)
+		*cursor = 0;
 	return all;
 }
 
 static const Pb__Node *next_unrotated_node(const struct store *s, const Pb__Cluster *c,
 					   struct store_iter *it)
 {
-	for (const struct store_head *o; (o = store_next(s, PB__KIND__KIND_NODE, it)) != NULL;)
-		if (((const Pb__Node *)o)->ca_number != c->ca_number &&
-		    ((const Pb__Node *)o)->state == PB__NODE_STATE__NODE_READY)
-			return (const Pb__Node *)o;
+	for (const struct store_head *node;
+	     (node = store_next(s, PB__KIND__KIND_NODE, it)) != NULL;)
+		if (((const Pb__Node *)node)->ca_number != c->ca_number &&
+		    ((const Pb__Node *)node)->state == PB__NODE_STATE__NODE_READY)
+			return (const Pb__Node *)node;
 	return NULL;
 }
 

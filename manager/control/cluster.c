@@ -14,12 +14,12 @@
 
 enum { MAX_POOLS = 64, MAX_URL = 2048, MAX_FILTERS = 64 };
 
-static int check_webhook(const Pb__Cluster *c, size_t at, struct sw_error *err)
+static int check_webhook(const Pb__Cluster *c, size_t index, struct sw_error *err)
 {
-	const Pb__Webhook *w = c->webhooks[at];
+	const Pb__Webhook *w = c->webhooks[index];
 	int rc = 0;
 
-	if (at >= CLUSTER_WEBHOOKS_MAX)
+	if (index >= CLUSTER_WEBHOOKS_MAX)
 		return sw_fail(err, SW_EINVAL, "%zu webhooks: expected at most %d", c->n_webhooks,
 			       CLUSTER_WEBHOOKS_MAX);
 	if ((sw_is_empty(sw_after(w->url, "http://")) &&
@@ -27,7 +27,7 @@ static int check_webhook(const Pb__Cluster *c, size_t at, struct sw_error *err)
 	    strlen(w->url) > MAX_URL || strpbrk(w->url, " \t\r\n") != NULL)
 		return sw_fail(err, SW_EINVAL, "webhook \"%.200s\": expected an http or https URL",
 			       w->url);
-	if (cluster_find_webhook(c, w->url) != at)
+	if (cluster_find_webhook(c, w->url) != index)
 		return sw_fail(err, SW_EINVAL, "webhook \"%.200s\" is listed twice", w->url);
 	if (w->n_only > MAX_FILTERS)
 		return sw_fail(err, SW_EINVAL, "a webhook names %zu events: expected at most %d",
@@ -87,8 +87,8 @@ uint64_t ctl_longest_cert_ms(const Pb__Cluster *c)
 }
 
 /* Checks that the request leaves the read-only fields unchanged. */
-static int check_unchanged(const Pb__Cluster *old, const Pb__Cluster *next, bool *ret_same,
-			   struct sw_error *err)
+static int check_read_only_fields(const Pb__Cluster *old, const Pb__Cluster *next, bool *ret_same,
+				  struct sw_error *err)
 {
 	Pb__Cluster *c = (Pb__Cluster *)ctl_public_copy(PB__KIND__KIND_CLUSTER,
 							(const struct store_head *)old);
@@ -136,7 +136,7 @@ int ctl_build_cluster_update(struct control *c, struct store_tx *tx, const Proto
 			       "the cluster can't move to level %s now: not all nodes support it",
 			       level_text(next->level).s);
 	if ((rc = check_cluster(next, err)) != 0 ||
-	    (rc = check_unchanged(old, next, &same, err)) != 0)
+	    (rc = check_read_only_fields(old, next, &same, err)) != 0)
 		return rc;
 	if (!has_same_pools(old, next) &&
 	    (rc = cidr_check_pools(next->address_pools, next->n_address_pools, next->subnet_size,

@@ -1,16 +1,16 @@
-/* Creates and closes the API's struct control, and passes state changes on to its parts. */
+/* Creates and closes the operator's API, and forwards state changes to its components. */
 #include "manager/control/internal.h"
 
 #include "base/id.h"
 #include "base/mem.h"
 
-static void control_on_change(void *arg, const struct store_change *ch, uint64_t index)
+static void control_on_change(void *arg, const struct store_change *change, uint64_t index)
 {
 	struct control *c = arg;
 
-	ctl_watch_change(c, ch, index);
-	ctl_writes_changed(c, ch->kind);
-	if (ch->kind == PB__KIND__KIND_TASK || ch->kind == PB__KIND__KIND_NODE)
+	ctl_watch_change(c, change, index);
+	ctl_writes_changed(c, change->kind);
+	if (change->kind == PB__KIND__KIND_TASK || change->kind == PB__KIND__KIND_NODE)
 		ctl_logs_changed(c);
 }
 

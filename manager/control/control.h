@@ -2,7 +2,7 @@
  * The operator's API (proto/control.proto). It validates requests, turns them into transactions, and sends
  * the replies.
  *
- * One file per object kind decides what a request means, with pure functions that turn a request and the
+ * Each kind of object has one file of pure functions that turn a request and the
  * state into a transaction or an error. writes.c proposes the transactions. After a conflict, the transaction
  * is built again on the new state.
  */
@@ -46,7 +46,7 @@ struct control *control_new(const struct control_env *env);
 void control_end_logs(struct control *c);
 /** Like control_end_logs, for the Overview streams. */
 void control_end_overviews(struct control *c);
-/** Ends waiting writes with SW_ECANCELED. */
+/** Fails pending writes with SW_ECANCELED, and calls cb once `c` has been freed. */
 void control_free(struct control *c, void (*cb)(void *), void *arg);
 
 /**

@@ -1,7 +1,7 @@
 /*
- * When the managers' disks are full, they can only write to the space that they reserved
- * (consensus/disk_db.c). That space is kept for changes that free space: changes that add to the
- * state are refused with an error that names the full node.
+ * When the managers' disks are full, they can only write to the space that they reserved (consensus/disk_db.c).
+ * That space is kept for changes that remove objects. Changes that grow the state are refused with an error that
+ * names the full node.
  */
 #include "manager/control/internal.h"
 
@@ -22,8 +22,9 @@ static const char *disk_full_reason(const struct store *s)
 	const char *reason = NULL;
 	size_t managers = 0, full = 0;
 
-	for (const struct store_head *o; (o = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;) {
-		const Pb__Node *n = (const Pb__Node *)o;
+	for (const struct store_head *object;
+	     (object = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;) {
+		const Pb__Node *n = (const Pb__Node *)object;
 
 		if (n->raft_id == 0)
 			continue;

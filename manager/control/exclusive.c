@@ -1,15 +1,17 @@
 /*
- * Serialises writes that could conflict without touching the same rows. A service names secrets, configs,
- * networks and volumes. A write that removes or replaces such an object has checked that nothing uses it. If
- * a service is created at the same time, it could refer to an object that is gone, and no version would
- * conflict. The same applies to resources that can have only one owner: published ports, subnets and addresses.
- * writes.c proposes such a write only when no other is in flight, and none after it until it has ended.
+ * Serializes writes that could conflict without touching the same rows. A service refers to secrets, configs,
+ * networks and volumes. A write that removes or replaces such an object has checked that nothing uses it. If a
+ * service is created at the same time, it could refer to an object that no longer exists, and no version check
+ * would notice. The same applies to resources that can have only one owner: published ports, subnets and addresses.
+ * writes.c proposes such a write only when no other is in flight, and holds back later writes until it has
+ * completed.
  */
 #include "manager/control/internal.h"
 
 #include "base/str.h"
 
-static bool is_gone(Pb__Kind kind, const struct store_head *old, const struct store_head *next)
+static bool is_removed_or_replaced(Pb__Kind kind, const struct store_head *old,
+				   const struct store_head *next)
 {
 	if (old == NULL)
 		return false;
@@ -19,7 +21,7 @@ static bool is_gone(Pb__Kind kind, const struct store_head *old, const struct st
 	       !((const Pb__Network *)old)->retired;
 }
 
-static bool asks_for_address(const Pb__ServiceSpec *s)
+static bool requests_address(const Pb__ServiceSpec *s)
 {
 	for (size_t i = 0; s->task != NULL && i < s->task->n_networks; i++)
 		if (!sw_is_empty(s->task->networks[i]->ipv4_address))
@@ -38,7 +40,7 @@ static bool claims_port_or_address(const Pb__Service *old, const Pb__Service *ne
 	return (has_fixed_port &&
 		(old == NULL || !ctl_same_ports(old->spec->ports, old->spec->n_ports,
 						next->spec->ports, next->spec->n_ports))) ||
-	       asks_for_address(next->spec);
+	       requests_address(next->spec);
 }
 
 static bool claims_subnet(const Pb__Network *old, const Pb__Network *next)
@@ -81,7 +83,8 @@ bool ctl_is_exclusive(const struct store_tx *tx)
 		uint64_t id;
 
 		while (store_tx_next(tx, named[k], &it, &id, &next))
-			if (is_gone(named[k], store_get(store_tx_store(tx), named[k], id), next))
+			if (is_removed_or_replaced(
+				    named[k], store_get(store_tx_store(tx), named[k], id), next))
 				return true;
 	}
 	return claims_resources(tx);
