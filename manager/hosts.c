@@ -1,15 +1,15 @@
 /*
- * Finds out whether a node that misses heartbeats has lost its host or only its agent. A host that refuses
- * connections to the agent's port is up, and its containers keep running; the leader gives such an agent time to
- * come back.
+ * Finds out whether a node that misses heartbeats has lost its host or only its agent. A host that
+ * refuses connections to the agent's port is up, and its containers keep running; the leader gives
+ * such an agent time to restart.
  */
 #include "manager/internal.h"
 
 #include "base/clock.h"
 
 enum {
-	LATE_MAX = 256,    /* hosts checked in parallel */
-	CONNECT_MS = 1500, /* a host that is up refuses at once */
+	LATE_NODES_MAX = 256,      /* hosts checked in parallel */
+	CONNECT_TIMEOUT_MS = 1500, /* a host that is up refuses at once */
 };
 
 struct probe {
@@ -25,10 +25,10 @@ struct probe {
 static void probe_on_closed(struct sw_closer *closer)
 {
 	struct probe *p = container_of(closer, struct probe, closer);
-	struct sw_closer *manager = &p->manager->closer;
+	struct sw_closer *manager_closer = &p->manager->closer;
 
 	free(p);
-	sw_closer_drop(manager);
+	sw_closer_drop(manager_closer);
 }
 
 static void tcp_on_closed(uv_handle_t *h)
@@ -77,11 +77,11 @@ static bool address_of(const Pb__NodeDescription *d, struct sockaddr_storage *re
 static void probe_host(struct manager *m, uint64_t node)
 {
 	const Pb__Node *n = store_node(m->store, node);
-	struct sockaddr_storage to;
+	struct sockaddr_storage address;
 	struct probe *p;
 
 	if (n == NULL || n->description == NULL || n->description->peer_port == 0 ||
-	    is_being_probed(m, node) || !address_of(n->description, &to))
+	    is_being_probed(m, node) || !address_of(n->description, &address))
 		return;
 	p = sw_new(struct probe);
 	p->manager = m;
@@ -91,15 +91,16 @@ static void probe_host(struct manager *m, uint64_t node)
 	uv_tcp_init(m->loop, &p->tcp);
 	sw_closer_hold(&p->closer);
 	sw_timer_init(&p->timeout, m->loop, &p->closer, probe_on_timeout);
-	sw_timer_set(&p->timeout, CONNECT_MS);
-	if (uv_tcp_connect(&p->connect, &p->tcp, (struct sockaddr *)&to, probe_on_connect) != 0)
+	sw_timer_set(&p->timeout, CONNECT_TIMEOUT_MS);
+	if (uv_tcp_connect(&p->connect, &p->tcp, (struct sockaddr *)&address, probe_on_connect) !=
+	    0)
 		probe_close(p);
 }
 
 void hosts_probe_late(struct manager *m)
 {
-	uint64_t late[LATE_MAX];
-	size_t n = m->closer.closing ? 0 : leader_late_nodes(m->leader, late, LATE_MAX);
+	uint64_t late[LATE_NODES_MAX];
+	size_t n = m->closer.closing ? 0 : leader_late_nodes(m->leader, late, LATE_NODES_MAX);
 
 	for (size_t i = 0; i < n; i++)
 		probe_host(m, late[i]);

@@ -69,7 +69,7 @@ struct manager {
 	struct store_watcher watcher;
 	struct sw_later pass; /* runs the leader's next pass */
 	struct sw_later members_changed;
-	struct sw_timer due;
+	struct sw_timer due; /* fires when the leader's next pass is due */
 	struct sw_later defer;
 	struct sw_list deferred;
 	/* (raft index, 0) -> struct sw_error: our own entries that the store refused to apply */
@@ -122,13 +122,13 @@ extern const struct rpc_method raft_methods[]; /* the handlers take a struct man
 void links_update(struct manager *m);
 void links_close(struct manager *m);
 /**
- * Records the address that a member gave. Returns false if the Raft ID is not that of the node in
- * its certificate.
+ * Records the address that a member announced. Returns false if the Raft ID is not that of the node
+ * in its certificate.
  */
 bool links_record_address(struct manager *m, uint64_t node_id, uint64_t raft_id,
 			  const char *address);
 /** The member's current address. */
-const char *links_address(const struct manager *m, const struct cons_member *c);
+const char *links_address(const struct manager *m, const struct cons_member *member);
 bool links_send(void *arg, uint64_t raft_id, const char *address, const uint8_t *p, size_t n);
 /**
  * Returns the link to the leader, or NULL if we are the leader. If there is no leader, returns NULL and sets
@@ -145,13 +145,13 @@ void membership_on_join(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 /** Asks for membership until it is granted. */
 void membership_join(struct manager *m);
 /**
- * Removes members whose node is no longer a manager. This acts only on the leader, and may be
- * called at any time.
+ * Removes members whose node is no longer a manager. May be called at any time; does nothing unless
+ * this manager is the leader.
  */
 void membership_reconcile(struct manager *m);
 void membership_remove(void *arg, uint64_t raft_id,
 		       void (*cb)(void *cb_arg, int rc, const struct sw_error *err), void *cb_arg);
-/** The node of a member; 0 if there is none with that Raft ID. */
+/** Returns the node ID of the member with that Raft ID, or 0 if there is no such member. */
 uint64_t membership_node(const struct manager *m, uint64_t raft_id);
 char **membership_addresses(void *arg);
 size_t membership_status(void *arg, Pb__ManagerStatus *out, size_t cap);
@@ -166,8 +166,8 @@ void recovery_drop_backup(const struct manager *m);
 
 /* hosts.c */
 /**
- * Checks whether the hosts of nodes that miss heartbeats are up. This acts only on the leader, and may be
- * called at any time.
+ * Checks whether the hosts of nodes that miss heartbeats are up. May be called at any time; does
+ * nothing unless this manager is the leader.
  */
 void hosts_probe_late(struct manager *m);
 void hosts_close(struct manager *m);
@@ -175,7 +175,9 @@ void hosts_close(struct manager *m);
 /* batches.c */
 /** Handles Raft.Status, which carries the reports from another manager's sessions. */
 void batches_on_status(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg);
-/** Abandons a report to a former leader, which may hang and delay the nodes' heartbeats. */
+/**
+ * Abandons a report to a former leader, because the call may hang and delay the nodes' heartbeats.
+ */
 void batches_leader_changed(struct manager *m);
 void batches_send(void *arg, const Pb__StatusBatch *b,
 		  void (*cb)(void *cb_arg, int rc, uint64_t index), void *cb_arg);

@@ -1,6 +1,6 @@
 /*
- * The connections to the other managers: two channels to each member, one for Raft frames and reports with
- * heartbeats, one for the calls that are passed on to the leader.
+ * The connections to the other managers: two channels to each member, one for Raft frames and
+ * heartbeat reports, and one for calls that are forwarded to the leader.
  *
  * A member's address is the one that it last announced, unless a later configuration has another one. When all
  * addresses have changed, members must find each other before they can agree on a configuration.
@@ -31,7 +31,7 @@ const struct rpc_method raft_methods[] = {
 	{0},
 };
 
-static struct link *link_of(const struct manager *m, uint64_t raft_id)
+static struct link *find_link(const struct manager *m, uint64_t raft_id)
 {
 	return omap_get(&m->links, omap_id(raft_id));
 }
@@ -84,7 +84,7 @@ static int admit_link(void *arg, struct rpc_peer *peer, struct sw_error *err)
 static struct link *link_add(struct manager *m, uint64_t raft_id, const char *address)
 {
 	struct link *l = sw_new(struct link);
-	struct rpc_channel_options o = {
+	struct rpc_channel_options options = {
 		.address = address,
 		.tls = m->tls,
 		.max_message = 16 << 20,
@@ -97,10 +97,10 @@ static struct link *link_add(struct manager *m, uint64_t raft_id, const char *ad
 	l->manager = m;
 	l->raft_id = raft_id;
 	snprintf(l->address, sizeof l->address, "%s", address);
-	l->channel = rpc_channel_new(m->loop, &o);
+	l->channel = rpc_channel_new(m->loop, &options);
 	rpc_channel_keep_connected(l->channel, true);
-	o.on_state = NULL;
-	l->calls = rpc_channel_new(m->loop, &o);
+	options.on_state = NULL;
+	l->calls = rpc_channel_new(m->loop, &options);
 	rpc_channel_keep_connected(l->calls, true);
 	omap_set(&m->links, omap_id(raft_id), l);
 	return l;
@@ -126,18 +126,18 @@ static void link_remove(struct link *l)
 	rpc_channel_close(l->channel, link_on_closed, l);
 }
 
-const char *links_address(const struct manager *m, const struct cons_member *c)
+const char *links_address(const struct manager *m, const struct cons_member *member)
 {
-	const struct link *l = link_of(m, c->raft_id);
+	const struct link *l = find_link(m, member->raft_id);
 
-	return l != NULL ? l->address : c->address;
+	return l != NULL ? l->address : member->address;
 }
 
 bool links_send(void *arg, uint64_t raft_id, const char *address, const uint8_t *p, size_t n)
 {
 	struct manager *m = arg;
-	struct link *l = link_of(m, raft_id);
-	Pb__RaftFrame f = PB__RAFT_FRAME__INIT;
+	struct link *l = find_link(m, raft_id);
+	Pb__RaftFrame frame = PB__RAFT_FRAME__INIT;
 
 	/* The newest configuration may have members that no committed one has yet. */
 	if (l == NULL && !m->closer.closing && !sw_is_empty(address))
@@ -146,8 +146,8 @@ bool links_send(void *arg, uint64_t raft_id, const char *address, const uint8_t 
 		return false;
 	if (l->stream == NULL && !open_stream(l))
 		return false;
-	f.message = (ProtobufCBinaryData){n, (uint8_t *)p};
-	return rpc_stream_send(l->stream, &f.base);
+	frame.message = (ProtobufCBinaryData){n, (uint8_t *)p};
+	return rpc_stream_send(l->stream, &frame.base);
 }
 
 static void link_move(struct link *l, const char *address)
@@ -165,36 +165,40 @@ static void link_move(struct link *l, const char *address)
 
 /* Adopts the configured address only if it has changed. A configuration change for another member repeats this
  * member's old address, which must not override one that it has announced since. */
-static void apply_configured_address(struct manager *m, const struct cons_member *c, uint64_t index)
+static void apply_configured_address(struct manager *m, const struct cons_member *member,
+				     uint64_t index)
 {
-	struct link *l = link_of(m, c->raft_id);
+	struct link *l = find_link(m, member->raft_id);
 	bool changed;
 
 	if (l == NULL)
-		l = link_add(m, c->raft_id, c->address);
-	changed = !sw_streq(l->configured, c->address) && index > l->announced_index;
-	snprintf(l->configured, sizeof l->configured, "%s", c->address);
+		l = link_add(m, member->raft_id, member->address);
+	changed = !sw_streq(l->configured, member->address) && index > l->announced_index;
+	snprintf(l->configured, sizeof l->configured, "%s", member->address);
 	if (changed)
-		link_move(l, c->address);
+		link_move(l, member->address);
 }
 
 void links_update(struct manager *m)
 {
-	struct cons_member list[MAX_MEMBERS];
-	size_t n = cons_members(m->cons, list, MAX_MEMBERS);
+	struct cons_member members[MAX_MEMBERS];
+	size_t n = cons_members(m->cons, members, MAX_MEMBERS);
 	uint64_t index = cons_members_index(m->cons);
-	sw_auto(omap) struct omap gone = {0};
+	sw_auto(omap) struct omap obsolete = {0};
 	struct omap_iter it = omap_begin(&m->links);
 
 	for (struct link *l; (l = omap_next(&it)) != NULL;)
-		omap_set(&gone, it.key, l);
+		omap_set(&obsolete, it.key, l);
 	for (size_t i = 0; i < n; i++) {
-		omap_remove(&gone, omap_id(list[i].raft_id));
-		if (list[i].raft_id != m->raft_id)
-			apply_configured_address(m, &list[i], index);
+		omap_remove(&obsolete, omap_id(members[i].raft_id));
+		if (members[i].raft_id != m->raft_id)
+			apply_configured_address(m, &members[i], index);
 	}
-	/* A new member has no configuration yet, and keeps the links that brought it frames. */
-	it = omap_begin(&gone);
+	/*
+	 * A new member has no configuration yet, and keeps its links to the managers that have sent
+	 * it frames.
+	 */
+	it = omap_begin(&obsolete);
 	for (struct link *l; n > 0 && (l = omap_next(&it)) != NULL;)
 		link_remove(l);
 }
@@ -203,7 +207,7 @@ struct link *links_leader(const struct manager *m, struct sw_error *err)
 {
 	const char *address;
 	uint64_t id = cons_leader(m->cons, &address);
-	struct link *l = id != 0 ? link_of(m, id) : NULL;
+	struct link *l = id != 0 ? find_link(m, id) : NULL;
 
 	if (m->leading)
 		return NULL;
@@ -230,10 +234,12 @@ struct inbound {
 	char address[MAX_ADDRESS];
 };
 
-/* Whether the Raft ID in a frame belongs to the certificate's node. If our state is older than the
- * member, the ID must at least not belong to another node. Only the leader knows that its state is
- * current. */
-static bool is_own_id(const struct manager *m, uint64_t node, uint64_t raft_id)
+/*
+ * Whether the Raft ID in a frame belongs to the certificate's node. If our state predates the
+ * member's joining, the ID must at least not belong to another node. Only the leader knows that its
+ * state is current.
+ */
+static bool is_raft_id_of_node(const struct manager *m, uint64_t node, uint64_t raft_id)
 {
 	const Pb__Node *n = store_node(m->store, node);
 
@@ -247,14 +253,14 @@ static bool is_own_id(const struct manager *m, uint64_t node, uint64_t raft_id)
 /* Switches to the address that the member itself has announced. */
 static void apply_announced_address(struct manager *m, uint64_t raft_id, const char *address)
 {
-	struct link *l = link_of(m, raft_id);
+	struct link *l = find_link(m, raft_id);
 	uint64_t term;
 
 	if (l == NULL)
 		link_add(m, raft_id, address);
 	else
 		link_move(l, address);
-	cons_newest(m->cons, &term, &link_of(m, raft_id)->announced_index);
+	cons_newest(m->cons, &term, &find_link(m, raft_id)->announced_index);
 }
 
 bool links_record_address(struct manager *m, uint64_t node_id, uint64_t raft_id,
@@ -263,14 +269,17 @@ bool links_record_address(struct manager *m, uint64_t node_id, uint64_t raft_id,
 	if (raft_id == m->raft_id)
 		return node_id == m->node_id;
 	if (raft_id == 0 || sw_is_empty(address) || strlen(address) >= MAX_ADDRESS ||
-	    !is_own_id(m, node_id, raft_id))
+	    !is_raft_id_of_node(m, node_id, raft_id))
 		return false;
 	apply_announced_address(m, raft_id, address);
 	return true;
 }
 
-/* A manager that was demoted while it was cut off keeps asking for votes until the leader tells it that it is no
- * longer a member. Only the leader can say so, because other members may know less than the one that asks. */
+/*
+ * A manager that was demoted while it was cut off keeps asking for votes until the leader tells it
+ * that it is no longer a member. Only the leader may do so, because another member's state may be
+ * older than the caller's.
+ */
 static bool refuse_former_member(const struct manager *m, struct rpc_stream *s)
 {
 	struct sw_error err;
@@ -286,22 +295,23 @@ static bool refuse_former_member(const struct manager *m, struct rpc_stream *s)
 static void inbound_on_message(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
 {
 	struct inbound *in = arg;
-	const Pb__RaftFrame *f = (const Pb__RaftFrame *)msg;
+	const Pb__RaftFrame *frame = (const Pb__RaftFrame *)msg;
 
 	if (refuse_former_member(in->manager, s))
 		return;
 	if (in->manager->closer.closing)
 		return;
 	if (in->raft_id == 0) {
-		if ((f->to != 0 && f->to != in->manager->raft_id) ||
-		    f->raft_id == in->manager->raft_id ||
-		    !links_record_address(in->manager, in->node_id, f->raft_id, f->address)) {
+		if ((frame->to != 0 && frame->to != in->manager->raft_id) ||
+		    frame->raft_id == in->manager->raft_id ||
+		    !links_record_address(in->manager, in->node_id, frame->raft_id,
+					  frame->address)) {
 			sw_warn("Raft stream refused", SW_ID("node", in->node_id));
 			rpc_stream_cancel(s);
 			return;
 		}
-		in->raft_id = f->raft_id;
-		snprintf(in->address, sizeof in->address, "%s", f->address);
+		in->raft_id = frame->raft_id;
+		snprintf(in->address, sizeof in->address, "%s", frame->address);
 		return;
 	}
 	/*
@@ -309,7 +319,8 @@ static void inbound_on_message(struct rpc_stream *s, const ProtobufCMessage *msg
 	 * or has been removed and must be told so.
 	 */
 	apply_announced_address(in->manager, in->raft_id, in->address);
-	cons_receive(in->manager->cons, in->raft_id, in->address, f->message.data, f->message.len);
+	cons_receive(in->manager->cons, in->raft_id, in->address, frame->message.data,
+		     frame->message.len);
 }
 
 /*

@@ -76,7 +76,10 @@ static void install_signal(struct program *p, uv_signal_t *s, int signum, uv_sig
 	uv_signal_start(s, cb, signum);
 }
 
-/* The agent may ask for a reload while the manager is still starting. */
+/*
+ * SIGHUP is blocked during startup, because the agent may request a reload before the handler is
+ * installed.
+ */
 static void mask_hup(int how)
 {
 	sigset_t hup;
@@ -88,8 +91,8 @@ static void mask_hup(int how)
 
 int main(int argc, char **argv)
 {
-	static struct program p;
-	struct manager_options o = {.on_fatal = main_on_fatal, .arg = &p};
+	static struct program program;
+	struct manager_options settings = {.on_fatal = main_on_fatal, .arg = &program};
 	char *state = NULL, *identity = NULL, *sock = NULL, *listen = NULL, *advertise = NULL;
 	char *disk_key = NULL, **join = NULL;
 	bool debug = false;
@@ -114,8 +117,8 @@ int main(int argc, char **argv)
 
 	mask_hup(SIG_BLOCK);
 	/*
-	 * If the program was started through a descriptor, the process name would be the
-	 * descriptor's number.
+	 * Without this, if the program was started through a file descriptor, the process name
+	 * would be the descriptor's number.
 	 */
 	prctl(PR_SET_NAME, "swarm-managerd");
 	if (sw_options_parse("swarm-managerd", options, argc, argv, &err) != 0) {
@@ -125,27 +128,27 @@ int main(int argc, char **argv)
 	sw_log_init("manager", debug ? SW_LOG_DEBUG : SW_LOG_INFO);
 	signal(SIGPIPE, SIG_IGN);
 	keyfile_init(disk_key);
-	o.state_dir = state;
-	o.identity_dir = identity;
-	o.socket = sock;
-	o.listen = listen;
-	o.advertise = advertise != NULL ? advertise : listen;
-	o.join = join;
-	uv_loop_init(&p.loop);
-	if (manager_new(&p.loop, &o, &p.manager, &err) != 0) {
+	settings.state_dir = state;
+	settings.identity_dir = identity;
+	settings.socket = sock;
+	settings.listen = listen;
+	settings.advertise = advertise != NULL ? advertise : listen;
+	settings.join = join;
+	uv_loop_init(&program.loop);
+	if (manager_new(&program.loop, &settings, &program.manager, &err) != 0) {
 		sw_err("manager can't start", SW_ERR(&err));
 		return 1;
 	}
-	install_signal(&p, &p.term, SIGTERM, main_on_term);
-	install_signal(&p, &p.interrupt, SIGINT, main_on_term);
-	install_signal(&p, &p.hup, SIGHUP, main_on_hup);
+	install_signal(&program, &program.term, SIGTERM, main_on_term);
+	install_signal(&program, &program.interrupt, SIGINT, main_on_term);
+	install_signal(&program, &program.hup, SIGHUP, main_on_hup);
 	mask_hup(SIG_UNBLOCK);
-	sw_info("manager started", SW_STR("listen", o.listen), SW_STR("advertise", o.advertise),
-		SW_STR("version", SW_VERSION));
-	sw_pulse_start(&p.pulse, &p.loop);
+	sw_info("manager started", SW_STR("listen", settings.listen),
+		SW_STR("advertise", settings.advertise), SW_STR("version", SW_VERSION));
+	sw_pulse_start(&program.pulse, &program.loop);
 	(void)sw_blocks_watch(true);
-	uv_run(&p.loop, UV_RUN_DEFAULT);
-	uv_loop_close(&p.loop);
+	uv_run(&program.loop, UV_RUN_DEFAULT);
+	uv_loop_close(&program.loop);
 	free(state);
 	free(identity);
 	free(sock);
@@ -153,5 +156,5 @@ int main(int argc, char **argv)
 	free(advertise);
 	free(disk_key);
 	sw_strv_free(join);
-	return p.status;
+	return program.status;
 }

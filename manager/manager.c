@@ -1,5 +1,7 @@
-/* Connects the parts of a manager: committed Raft entries go to the store, the store notifies the other
- * parts, and their decisions become proposals. */
+/*
+ * Connects the parts of a manager: committed Raft entries are applied to the store, the store
+ * notifies the other parts, and their decisions become proposals.
+ */
 #include "manager/internal.h"
 
 #include "base/assert.h"
@@ -27,8 +29,8 @@ static void manager_on_defer(struct sw_later *l)
 {
 	struct manager *m = container_of(l, struct manager, defer);
 
-	for (struct sw_list *e; (e = sw_list_pop(&m->deferred)) != NULL;) {
-		struct deferred *d = sw_list_entry(e, struct deferred, link);
+	for (struct sw_list *link; (link = sw_list_pop(&m->deferred)) != NULL;) {
+		struct deferred *d = sw_list_entry(link, struct deferred, link);
 
 		d->cb(d->arg, d->rc);
 		free(d);
@@ -51,7 +53,7 @@ struct proposal {
 	void (*cb)(void *arg, int rc, const struct sw_error *err);
 	void *arg;
 	size_t size;
-	uint64_t began_ns;
+	uint64_t started_ns;
 };
 
 static void explain_failure(const struct proposal *p, int rc, struct sw_error *err)
@@ -76,7 +78,7 @@ static void explain_failure(const struct proposal *p, int rc, struct sw_error *e
 	}
 }
 
-static void proposal_done(struct proposal *p, int rc, struct sw_error *err)
+static void proposal_finish(struct proposal *p, int rc, struct sw_error *err)
 {
 	p->cb(p->arg, rc, err);
 	free(p);
@@ -85,19 +87,19 @@ static void proposal_done(struct proposal *p, int rc, struct sw_error *err)
 static void proposal_on_committed(void *arg, int status, uint64_t index)
 {
 	struct proposal *p = arg;
-	struct sw_error err = {0}, *refused;
+	struct sw_error err = {0}, *failure;
 
 	if (status != 0) {
 		explain_failure(p, status, &err);
-		proposal_done(p, status, &err);
+		proposal_finish(p, status, &err);
 		return;
 	}
-	sw_histogram_observe(&p->manager->latency, (double)(uv_hrtime() - p->began_ns) / 1e9);
-	refused = omap_remove(&p->manager->failures, omap_id(index));
-	if (refused != NULL)
-		err = *refused;
-	free(refused);
-	proposal_done(p, err.code, &err);
+	sw_histogram_observe(&p->manager->latency, (double)(uv_hrtime() - p->started_ns) / 1e9);
+	failure = omap_remove(&p->manager->failures, omap_id(index));
+	if (failure != NULL)
+		err = *failure;
+	free(failure);
+	proposal_finish(p, err.code, &err);
 }
 
 static void proposal_on_too_big(void *arg, int rc)
@@ -106,7 +108,7 @@ static void proposal_on_too_big(void *arg, int rc)
 	struct sw_error err;
 
 	explain_failure(p, rc, &err);
-	proposal_done(p, rc, &err);
+	proposal_finish(p, rc, &err);
 }
 
 void manager_propose(void *arg, const struct store_tx *tx,
@@ -119,7 +121,7 @@ void manager_propose(void *arg, const struct store_tx *tx,
 	p->manager = m;
 	p->cb = cb;
 	p->arg = cb_arg;
-	p->began_ns = uv_hrtime();
+	p->started_ns = uv_hrtime();
 	p->size = store_tx_pack(tx, &bytes);
 	if (p->size > CONS_MAX_ENTRY)
 		manager_defer(m, proposal_on_too_big, p, SW_ETOOBIG);
@@ -242,7 +244,7 @@ static void maybe_bootstrap(struct manager *m)
 	char *key = sw_strndup((char *)m->bootstrap->ca_key.data, m->bootstrap->ca_key.len);
 	for (size_t i = 0; i < m->bootstrap->n_address_pools; i++)
 		pools = sw_strv_add(pools, m->bootstrap->address_pools[i]);
-	const struct ca_bootstrap b = {
+	const struct ca_bootstrap params = {
 		.cluster_id = m->bootstrap->cluster_id,
 		.node_id = m->node_id,
 		.raft_id = m->raft_id,
@@ -256,7 +258,7 @@ static void maybe_bootstrap(struct manager *m)
 		.availability = m->bootstrap->availability,
 	};
 	tx = store_tx_new(m->store, sw_wall_ms());
-	ca_fill_bootstrap(tx, &m->rand, &b);
+	ca_fill_bootstrap(tx, &m->rand, &params);
 	m->bootstrapping = true;
 	manager_propose(m, tx, manager_on_bootstrapped, m);
 	store_tx_free(tx);
@@ -350,8 +352,10 @@ static void fsm_on_role(void *arg, bool leading, uint64_t leader_id)
 	}
 }
 
-/* Runs once for all configurations that were applied together, as after a restart: the old ones are
- * of no interest. */
+/*
+ * Runs once for all configurations that were applied together, as after a restart, because only the
+ * latest one matters.
+ */
 static void manager_on_members_changed(struct sw_later *l)
 {
 	struct manager *m = container_of(l, struct manager, members_changed);
@@ -420,13 +424,13 @@ int manager_reload(struct manager *m, struct sw_error *err)
 	int rc = certificate_load(m, err);
 
 	certificate_protect_log(m);
-	recheck_admission(m); /* a root may have been dropped */
+	recheck_admission(m); /* a root CA may have been dropped */
 	return rc;
 }
 
 /*
- * This is atomic: a start that is killed half-way leaves nothing that the next one would mistake
- * for a group.
+ * Creates the Raft group atomically, so that an interrupted start leaves nothing that the next one
+ * would mistake for a group.
  */
 static int create_group(struct manager *m, const char *raft_dir, struct sw_error *err)
 {
@@ -470,7 +474,7 @@ static int load_bootstrap(struct manager *m, struct sw_error *err)
 static int open_cons(struct manager *m, struct sw_error *err)
 {
 	sw_autofree char *dir = sw_asprintf("%s/raft", m->options.state_dir);
-	const struct cons_options o = {
+	const struct cons_options options = {
 		.dir = dir,
 		.raft_id = m->raft_id,
 		.address = m->options.advertise,
@@ -489,7 +493,7 @@ static int open_cons(struct manager *m, struct sw_error *err)
 
 	int rc = recovery_run_if_marked(m, dir, err);
 
-	return rc == 0 ? cons_open(m->loop, &o, &m->cons, err) : rc;
+	return rc == 0 ? cons_open(m->loop, &options, &m->cons, err) : rc;
 }
 
 static int admit_caller(void *arg, struct rpc_peer *peer, struct sw_error *err)
@@ -519,21 +523,21 @@ static void read_barrier(void *arg, void (*cb)(void *cb_arg, int rc), void *cb_a
 	cons_barrier(((struct manager *)arg)->cons, barrier_on_done, b);
 }
 
-static void newest_entry(void *arg, uint64_t *ret_term, uint64_t *ret_entry)
+static void get_newest_entry(void *arg, uint64_t *ret_term, uint64_t *ret_entry)
 {
 	cons_newest(((struct manager *)arg)->cons, ret_term, ret_entry);
 }
 
 static void create_parts(struct manager *m)
 {
-	const struct proposer p = {manager_propose, manager_wall_ms, &m->rand, m};
+	const struct proposer proposer = {manager_propose, manager_wall_ms, &m->rand, m};
 	const struct control_env control_env = {
 		.store = m->store,
 		.leader = m->leader,
-		.proposer = p,
+		.proposer = proposer,
 		.managers = membership_status,
 		.leader_channel = links_leader_calls,
-		.newest = newest_entry,
+		.newest = get_newest_entry,
 		.recover = recovery_schedule,
 		.barrier = read_barrier,
 		.remove_member = membership_remove,
@@ -552,7 +556,7 @@ static void create_parts(struct manager *m)
 	};
 	const struct ca_env ca_env = {
 		.store = m->store,
-		.proposer = p,
+		.proposer = proposer,
 		.managers = membership_addresses,
 		.arg = m,
 	};
@@ -560,7 +564,7 @@ static void create_parts(struct manager *m)
 	m->control = control_new(&control_env);
 	m->dispatch = dispatch_new(&dispatch_env);
 	m->ca = ca_new(&ca_env);
-	m->webhooks = webhooks_new(m->loop, &m->closer, m->store, &p);
+	m->webhooks = webhooks_new(m->loop, &m->closer, m->store, &proposer);
 }
 
 static int open_server(struct manager *m, struct sw_error *err)
@@ -576,7 +580,7 @@ static int open_server(struct manager *m, struct sw_error *err)
 		{control_image_methods, m->control},
 		{0},
 	};
-	const struct rpc_server_options o = {
+	const struct rpc_server_options options = {
 		.tables = tables,
 		.arg = m,
 		.max_message = 16 << 20,
@@ -585,21 +589,21 @@ static int open_server(struct manager *m, struct sw_error *err)
 	};
 	int rc;
 
-	m->server = rpc_server_new(m->loop, &o);
+	m->server = rpc_server_new(m->loop, &options);
 	rc = rpc_server_listen_tls(m->server, m->options.listen, m->tls, err);
 	if (rc == 0)
 		rc = rpc_server_listen_unix(m->server, m->options.socket, 0660, err);
 	return rc;
 }
 
-int manager_new(uv_loop_t *loop, const struct manager_options *o, struct manager **ret,
+int manager_new(uv_loop_t *loop, const struct manager_options *options, struct manager **ret,
 		struct sw_error *err)
 {
 	struct manager *m = sw_new(struct manager);
 	int rc;
 
 	m->loop = loop;
-	m->options = *o;
+	m->options = *options;
 	m->leaderless_ms = sw_mono_ms();
 	sw_rand_init(&m->rand, sw_rand_seed());
 	sw_list_init(&m->deferred);
@@ -614,9 +618,9 @@ int manager_new(uv_loop_t *loop, const struct manager_options *o, struct manager
 	m->watcher = (struct store_watcher){
 		.on_change = manager_on_change, .on_reset = manager_on_reset, .arg = m};
 	store_watch(m->store, &m->watcher);
-	if ((rc = sw_mkdir_p(o->state_dir, 0700, err)) != 0 ||
+	if ((rc = sw_mkdir_p(options->state_dir, 0700, err)) != 0 ||
 	    (rc = certificate_load(m, err)) != 0 ||
-	    (rc = raft_id_load(o->state_dir, &m->raft_id, err)) != 0 ||
+	    (rc = raft_id_load(options->state_dir, &m->raft_id, err)) != 0 ||
 	    (rc = load_bootstrap(m, err)) != 0)
 		return rc; /* no cleanup is needed, because the process exits */
 	membership_init(m);
@@ -635,10 +639,9 @@ int manager_new(uv_loop_t *loop, const struct manager_options *o, struct manager
 }
 
 /*
- * The last step of closing. The parts close from the outside in: first calls, then sessions and writes, then
- * Raft.
+ * The last step of closing. The parts close from the outside in: first calls, then sessions and
+ * writes, then Raft.
  */
-
 static void manager_on_all_closed(struct sw_closer *c)
 {
 	struct manager *m = container_of(c, struct manager, closer);
@@ -646,8 +649,8 @@ static void manager_on_all_closed(struct sw_closer *c)
 	void *arg = m->closed_arg;
 	struct omap_iter it = omap_begin(&m->failures);
 
-	for (void *f; (f = omap_next(&it)) != NULL;)
-		free(f);
+	for (void *failure; (failure = omap_next(&it)) != NULL;)
+		free(failure);
 	omap_fini(&m->failures);
 	omap_fini(&m->links);
 	compare_reset(m);

@@ -8,18 +8,18 @@
 struct manager;
 
 struct manager_options {
-	const char *state_dir;    /* holds raft/, raft-id and bootstrap */
-	const char *identity_dir; /* holds this node's cert.pem, key.pem and ca.pem */
+	const char *state_dir;    /* contains raft/, raft-id and bootstrap */
+	const char *identity_dir; /* contains this node's cert.pem, key.pem and ca.pem */
 	const char *socket;       /* unix socket for local operators */
 	const char *listen;       /* address:port */
 	const char *advertise;    /* address:port at which others reach us */
 	char *const *join; /* NULL-terminated: managers that a new manager asks for membership */
-	/** Called when the manager can't continue or was removed. The process should end. */
+	/** Called when the manager can't continue or was removed. The process should exit. */
 	void (*on_fatal)(void *arg, const struct sw_error *reason);
 	void *arg;
 };
 
-int manager_new(uv_loop_t *loop, const struct manager_options *o, struct manager **ret,
+int manager_new(uv_loop_t *loop, const struct manager_options *options, struct manager **ret,
 		struct sw_error *err) SW_MUST_CHECK;
 /** Reads the identity again from its folder. */
 int manager_reload(struct manager *m, struct sw_error *err) SW_MUST_CHECK;

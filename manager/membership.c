@@ -1,11 +1,11 @@
 /*
- * Decides who is a member of the Raft group, and at which address. Every manager asks to join when it starts: a new
- * one becomes a member, and a known one is recorded with its current address and release. It may ask any manager,
- * which then knows its address and forwards the call to the leader, if there is one. A node that should no longer be a
- * manager leaves the group.
+ * Maintains the members of the Raft group and their addresses. Every manager asks to join when it
+ * starts: a new one becomes a member, and a known one is recorded with its current address and
+ * release. It may ask any manager, which records its address and forwards the call to the leader,
+ * if there is one. A node that should no longer be a manager leaves the group.
  *
  * The nodes' rows are the desired state: a member whose Raft ID is in no row is removed. A manager that has lost its
- * state therefore replaces its former self by joining with a new ID.
+ * state therefore joins with a new Raft ID, and the member with its old ID is removed.
  */
 #include "manager/internal.h"
 
@@ -114,12 +114,12 @@ static const struct rpc_stream_ops join_ops = {.on_end = join_on_end};
 /* Returns the member with that ID, or one with raft_id 0 if there is none. */
 static struct cons_member find_member(const struct manager *m, uint64_t raft_id)
 {
-	struct cons_member list[MAX_MEMBERS];
-	size_t n = cons_members(m->cons, list, MAX_MEMBERS);
+	struct cons_member members[MAX_MEMBERS];
+	size_t n = cons_members(m->cons, members, MAX_MEMBERS);
 
 	for (size_t i = 0; i < n; i++)
-		if (list[i].raft_id == raft_id)
-			return list[i];
+		if (members[i].raft_id == raft_id)
+			return members[i];
 	return (struct cons_member){0};
 }
 
@@ -166,7 +166,7 @@ void membership_on_join(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 	const Pb__RaftJoinRequest *r = (const Pb__RaftJoinRequest *)msg;
 	uint64_t node = rpc_stream_peer(s)->node_id;
 	const Pb__Node *n = store_node(m->store, node);
-	struct cons_member known = find_member(m, r->raft_id);
+	struct cons_member member = find_member(m, r->raft_id);
 	struct sw_error err;
 	struct join *j;
 
@@ -187,19 +187,19 @@ void membership_on_join(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 	j->level = r->level;
 	snprintf(j->address, sizeof j->address, "%s", r->address);
 	turns_started(&m->turns, node);
-	known.voter &= n->raft_id == r->raft_id; /* otherwise it is about to be removed */
-	if (known.voter && sw_streq(known.address, r->address) &&
+	member.voter &= n->raft_id == r->raft_id; /* otherwise it is about to be removed */
+	if (member.voter && sw_streq(member.address, r->address) &&
 	    sw_streq(n->manager_address, r->address) && n->manager_level == r->level) {
 		join_finish(j, NULL);
 		return;
 	}
 	(void)links_record_address(m, node, r->raft_id, r->address);
 	rpc_stream_set_ops(s, &join_ops, j);
-	if (known.voter && sw_streq(known.address, r->address)) {
+	if (member.voter && sw_streq(member.address, r->address)) {
 		record_member(j, join_on_updated);
 		return;
 	}
-	j->has_moved = known.voter;
+	j->has_moved = member.voter;
 	if (j->has_moved)
 		cons_add(m->cons, j->raft_id, j->address, join_on_added, j);
 	else
@@ -209,7 +209,7 @@ void membership_on_join(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 /* ---- joining, on the new manager ---- */
 
 /* The next manager is asked soon; the backoff applies only after all of them have been tried. */
-static void join_later(struct manager *m)
+static void schedule_join_retry(struct manager *m)
 {
 	bool end_of_round = m->join_at % sw_strv_len(m->options.join) == 0;
 
@@ -247,7 +247,7 @@ static void join_on_reply(const ProtobufCMessage *reply, const struct sw_error *
 		return;
 	}
 	sw_warn("join request failed, retrying", SW_ERR(status));
-	join_later(m);
+	schedule_join_retry(m);
 }
 
 static void join_on_timer(struct sw_timer *t)
@@ -263,15 +263,15 @@ void membership_join(struct manager *m)
 	if (n == 0 || m->joining)
 		return;
 	/* If the chosen manager does not answer, the next one is asked. */
-	const struct rpc_channel_options o = {.address = m->options.join[m->join_at++ % n],
-					      .tls = m->tls,
-					      .connect_ms = 1000,
-					      .fail_fast = true};
+	const struct rpc_channel_options options = {.address = m->options.join[m->join_at++ % n],
+						    .tls = m->tls,
+						    .connect_ms = 1000,
+						    .fail_fast = true};
 	r.address = (char *)m->options.advertise;
 	r.raft_id = m->raft_id;
 	r.level = level_highest;
 	m->joining = true;
-	m->join_channel = rpc_channel_new(m->loop, &o);
+	m->join_channel = rpc_channel_new(m->loop, &options);
 	rpc_unary(m->join_channel, &raft_methods[RAFT_JOIN], &r.base, JOIN_TIMEOUT_MS,
 		  join_on_reply, m);
 }
@@ -361,12 +361,12 @@ static void forget_member(struct manager *m, const Pb__Node *n)
 /* The Raft ID of a member that belongs to no node, or 0. */
 static uint64_t find_orphan(const struct manager *m)
 {
-	struct cons_member list[MAX_MEMBERS];
-	size_t n = cons_members(m->cons, list, MAX_MEMBERS);
+	struct cons_member members[MAX_MEMBERS];
+	size_t n = cons_members(m->cons, members, MAX_MEMBERS);
 
 	for (size_t i = 0; i < n; i++)
-		if (!list[i].self && membership_node(m, list[i].raft_id) == 0)
-			return list[i].raft_id;
+		if (!members[i].self && membership_node(m, members[i].raft_id) == 0)
+			return members[i].raft_id;
 	return 0;
 }
 
@@ -378,9 +378,9 @@ void membership_reconcile(struct manager *m)
 	if (!m->leading || m->removing_member || m->membership_closed)
 		return;
 	unwanted = find_orphan(m);
-	for (const struct store_head *o;
-	     (o = store_next(m->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
-		const Pb__Node *n = (const Pb__Node *)o;
+	for (const struct store_head *head;
+	     (head = store_next(m->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
+		const Pb__Node *n = (const Pb__Node *)head;
 
 		if (n->raft_id == 0 || n->spec->role == PB__NODE_ROLE__MANAGER)
 			continue;
@@ -388,7 +388,10 @@ void membership_reconcile(struct manager *m)
 			forget_member(m, n);
 			return;
 		}
-		/* An unreachable member goes first, because it would block the removal of any other. */
+		/*
+		 * An unreachable member is removed first, because it would block the removal of any
+		 * other.
+		 */
 		if (unwanted == 0 || !find_member(m, n->raft_id).reachable)
 			unwanted = n->raft_id;
 	}
@@ -403,42 +406,42 @@ void membership_reconcile(struct manager *m)
 char **membership_addresses(void *arg)
 {
 	struct manager *m = arg;
-	struct cons_member list[MAX_MEMBERS];
-	size_t n = cons_members(m->cons, list, MAX_MEMBERS);
-	char **v = NULL;
+	struct cons_member members[MAX_MEMBERS];
+	size_t n = cons_members(m->cons, members, MAX_MEMBERS);
+	char **addresses = NULL;
 
 	for (size_t i = 0; i < n; i++)
-		v = sw_strv_add(v,
-				list[i].self ? m->options.advertise : links_address(m, &list[i]));
-	return v;
+		addresses = sw_strv_add(addresses, members[i].self ? m->options.advertise
+								   : links_address(m, &members[i]));
+	return addresses;
 }
 
 uint64_t membership_node(const struct manager *m, uint64_t raft_id)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *o;
-	     (o = store_next(m->store, PB__KIND__KIND_NODE, &it)) != NULL;)
-		if (((const Pb__Node *)o)->raft_id == raft_id)
-			return o->id;
+	for (const struct store_head *head;
+	     (head = store_next(m->store, PB__KIND__KIND_NODE, &it)) != NULL;)
+		if (((const Pb__Node *)head)->raft_id == raft_id)
+			return head->id;
 	return 0;
 }
 
 size_t membership_status(void *arg, Pb__ManagerStatus *out, size_t cap)
 {
 	struct manager *m = arg;
-	struct cons_member list[MAX_MEMBERS];
-	size_t n = cons_members(m->cons, list, MAX_MEMBERS);
+	struct cons_member members[MAX_MEMBERS];
+	size_t n = cons_members(m->cons, members, MAX_MEMBERS);
 	static char addresses[MAX_MEMBERS][128];
 
 	for (size_t i = 0; i < n && i < cap; i++) {
 		pb__manager_status__init(&out[i]);
-		snprintf(addresses[i], sizeof addresses[i], "%s", list[i].address);
-		out[i].raft_id = list[i].raft_id;
-		out[i].node_id = membership_node(m, list[i].raft_id);
+		snprintf(addresses[i], sizeof addresses[i], "%s", members[i].address);
+		out[i].raft_id = members[i].raft_id;
+		out[i].node_id = membership_node(m, members[i].raft_id);
 		out[i].address = addresses[i];
-		out[i].leader = list[i].leader;
-		out[i].reachable = list[i].reachable || list[i].self;
+		out[i].leader = members[i].leader;
+		out[i].reachable = members[i].reachable || members[i].self;
 	}
 	return n < cap ? n : cap;
 }

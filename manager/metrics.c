@@ -1,4 +1,7 @@
-/* Gives this manager's metrics and health to the agent on its host, which serves them (agent/metrics.h). */
+/*
+ * Provides this manager's metrics and health to the agent on its host, which serves them
+ * (agent/metrics.h).
+ */
 #include "manager/internal.h"
 
 enum { MAX_TEXT = 15 << 20 };
@@ -24,21 +27,21 @@ static void write_own_metrics(const struct manager *m, struct sw_buf *out)
 }
 
 /* Only the leader reports on the whole cluster, so that sums over all nodes are right. */
-static void write_cluster(const struct manager *m, struct sw_buf *out)
+static void write_cluster_metrics(const struct manager *m, struct sw_buf *out)
 {
-	struct cons_member list[MAX_MEMBERS];
-	size_t n = cons_members(m->cons, list, MAX_MEMBERS);
+	struct cons_member members[MAX_MEMBERS];
+	size_t n = cons_members(m->cons, members, MAX_MEMBERS);
 	unsigned voters = 0, reachable = 0, diverged = 0;
-	struct sw_metric members;
+	struct sw_metric metric;
 
 	for (size_t i = 0; i < n; i++) {
-		voters += list[i].voter;
-		reachable += list[i].voter && (list[i].self || list[i].reachable);
-		diverged += omap_has(&m->diverged, omap_id(membership_node(m, list[i].raft_id)));
+		voters += members[i].voter;
+		reachable += members[i].voter && (members[i].self || members[i].reachable);
+		diverged += omap_has(&m->diverged, omap_id(membership_node(m, members[i].raft_id)));
 	}
-	members = sw_metric_begin(out, "swarm_raft_members", "gauge", "Managers that have a vote.");
-	sw_metric_add(members, reachable, "state", "reachable", NULL);
-	sw_metric_add(members, voters - reachable, "state", "unreachable", NULL);
+	metric = sw_metric_begin(out, "swarm_raft_members", "gauge", "Managers that have a vote.");
+	sw_metric_add(metric, reachable, "state", "reachable", NULL);
+	sw_metric_add(metric, voters - reachable, "state", "unreachable", NULL);
 	sw_metric_gauge(out, "swarm_store_diverged",
 			"Managers whose state differs from the leader's.", diverged);
 	sw_metric_gauge(out, "swarm_webhooks_failing", "Webhooks whose last post failed.",
@@ -61,7 +64,7 @@ static void metrics_on_call(struct rpc_stream *s, const ProtobufCMessage *msg, v
 	if (!((const Pb__MetricsRequest *)msg)->health_only) {
 		write_own_metrics(m, &text);
 		if (m->leading)
-			write_cluster(m, &text);
+			write_cluster_metrics(m, &text);
 	}
 	if (text.overflow) {
 		sw_fail(&err, SW_ETOOBIG, "the metrics exceed %d MiB", MAX_TEXT >> 20);

@@ -66,16 +66,19 @@ static int recovery_restore(void *arg, uint64_t index, const uint8_t *data, size
 static void add_own_node(const struct manager *m, struct store_tx *tx)
 {
 	const Pb__Cluster *c = store_cluster(store_tx_store(tx));
-	const struct ca_bootstrap b = {.node_id = m->node_id,
-				       .raft_id = m->raft_id,
-				       .cert = m->cert,
-				       .ca_number = c != NULL ? c->ca_number : 0,
-				       .manager_address = m->options.advertise};
+	const struct ca_bootstrap params = {.node_id = m->node_id,
+					    .raft_id = m->raft_id,
+					    .cert = m->cert,
+					    .ca_number = c != NULL ? c->ca_number : 0,
+					    .manager_address = m->options.advertise};
 
-	ca_add_first_manager(tx, &b);
+	ca_add_first_manager(tx, &params);
 }
 
-/* The other managers become workers. One that comes back is refused as a manager, and learns its role. */
+/*
+ * The other managers become workers. If one of them reconnects, it is refused as a manager and
+ * learns its new role.
+ */
 static void recovery_on_new_group(void *arg, uint64_t index)
 {
 	struct recovery *r = arg;
@@ -84,27 +87,27 @@ static void recovery_on_new_group(void *arg, uint64_t index)
 	struct store_iter it = {0};
 	size_t n;
 
-	for (const struct store_head *o;
-	     (o = store_next(r->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
-		const Pb__Node *node = (const Pb__Node *)o;
-		Pb__Node *e;
+	for (const struct store_head *head;
+	     (head = store_next(r->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
+		const Pb__Node *node = (const Pb__Node *)head;
+		Pb__Node *edited;
 
-		if (o->id == r->manager->node_id ||
+		if (head->id == r->manager->node_id ||
 		    (node->raft_id == 0 && node->spec->role != PB__NODE_ROLE__MANAGER))
 			continue;
-		e = store_tx_edit(tx, PB__KIND__KIND_NODE, o->id);
-		e->spec->role = PB__NODE_ROLE__WORKER;
-		e->spec_version = e->version + 1;
-		e->raft_id = 0;
-		msg_set_str(&e->manager_address, "");
+		edited = store_tx_edit(tx, PB__KIND__KIND_NODE, head->id);
+		edited->spec->role = PB__NODE_ROLE__WORKER;
+		edited->spec_version = edited->version + 1;
+		edited->raft_id = 0;
+		msg_set_str(&edited->manager_address, "");
 		/* This also invalidates any certificate that the other managers have issued since. */
-		e->manager_cert_ms = store_tx_now(tx);
-		if (r->lost != NULL && strstr(r->lost, sw_id(o->id).s) == NULL)
+		edited->manager_cert_ms = store_tx_now(tx);
+		if (r->lost != NULL && strstr(r->lost, sw_id(head->id).s) == NULL)
 			continue;
 		/* The node's tasks are replaced at once. */
-		e->state = PB__NODE_STATE__NODE_DOWN;
-		e->state_ms = store_tx_now(tx);
-		msg_set_str(&e->message, "the cluster was recovered without it");
+		edited->state = PB__NODE_STATE__NODE_DOWN;
+		edited->state_ms = store_tx_now(tx);
+		msg_set_str(&edited->message, "the cluster was recovered without it");
 	}
 	if (store_node(r->store, r->manager->node_id) == NULL)
 		add_own_node(r->manager, tx);
@@ -141,8 +144,11 @@ int recovery_schedule(void *arg, struct sw_error *err)
 	return rc;
 }
 
-/* Unlinking the marker is not enough: a power failure could bring it back, and the next start would drop the
- * managers that have joined since. An empty marker is ignored. */
+/*
+ * The marker is emptied first, because an unlink alone is not durable: a power failure could bring
+ * it back, and the next start would drop the managers that have joined since. An empty marker is
+ * ignored.
+ */
 static int remove_marker(const char *path, struct sw_error *err)
 {
 	int rc = sw_write_file(path, "", 0, 0600, err);

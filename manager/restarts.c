@@ -11,17 +11,17 @@ static void restarts_on_turn(struct rpc_stream *s, const ProtobufCMessage *msg, 
 	struct manager *m = arg;
 	Pb__TurnReply reply = PB__TURN_REPLY__INIT;
 	struct turn_request r = {.node = rpc_stream_peer(s)->node_id};
-	struct cons_member list[MAX_MEMBERS];
-	size_t n = cons_members(m->cons, list, MAX_MEMBERS);
+	struct cons_member members[MAX_MEMBERS];
+	size_t n = cons_members(m->cons, members, MAX_MEMBERS);
 	const char *reason;
 
 	(void)msg;
 	r.is_leader = r.node == m->node_id;
 	for (size_t i = 0; i < n; i++) {
-		bool other = membership_node(m, list[i].raft_id) != r.node;
+		bool is_other = membership_node(m, members[i].raft_id) != r.node;
 
-		r.others += other;
-		r.caught_up += other && list[i].reachable && list[i].caught_up;
+		r.others += is_other;
+		r.caught_up += is_other && members[i].reachable && members[i].caught_up;
 	}
 	reason = turns_ask(&m->turns, &r, sw_mono_ms());
 	reply.granted = reason == NULL;

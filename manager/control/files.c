@@ -30,22 +30,22 @@ static size_t max_size(Pb__Kind kind)
 int ctl_check_file(Pb__Kind kind, const ProtobufCMessage *spec, struct sw_error *err)
 {
 	const Pb__SecretSpec *s = (const Pb__SecretSpec *)spec;
-	const char *what = store_kinds[kind].name;
-	int rc = ctl_check_name(what, s->name, err);
+	const char *kind_name = store_kinds[kind].name;
+	int rc = ctl_check_name(kind_name, s->name, err);
 
 	if (rc != 0)
 		return rc;
 	if (s->data.len == 0)
-		return sw_fail(err, SW_EINVAL, "%s %s is empty", what, s->name);
+		return sw_fail(err, SW_EINVAL, "%s %s is empty", kind_name, s->name);
 	if (s->data.len >= max_size(kind))
 		return sw_fail(err, SW_EINVAL, "%s %s has %zu bytes; fewer than %zu are allowed",
-			       what, s->name, s->data.len, max_size(kind));
+			       kind_name, s->name, s->data.len, max_size(kind));
 	if (s->template_driver[0] != 0 && !sw_streq(s->template_driver, "golang"))
 		return sw_fail(err, SW_EINVAL,
-			       "%s %s: unknown template driver \"%s\": expected golang", what,
+			       "%s %s: unknown template driver \"%s\": expected golang", kind_name,
 			       s->name, s->template_driver);
 	if (s->template_driver[0] != 0 && (rc = expand_check_content(&s->data, err)) != 0)
-		return sw_wrap(err, "%s %s", what, s->name);
+		return sw_wrap(err, "%s %s", kind_name, s->name);
 	return 0;
 }
 
@@ -80,8 +80,8 @@ static bool same_content(const Pb__SecretSpec *a, const Pb__SecretSpec *b)
 }
 
 /* Updates the object in place when only its labels differ, since no task uses those. */
-static void put_labels(struct store_tx *tx, Pb__Kind kind, uint64_t id,
-		       const ProtobufCMessage *spec)
+static void update_labels(struct store_tx *tx, Pb__Kind kind, uint64_t id,
+			  const ProtobufCMessage *spec)
 {
 	Pb__Secret *s = store_tx_edit(tx, kind, id);
 
@@ -105,7 +105,7 @@ enum ctl_file_change ctl_put_file(struct control *c, struct store_tx *tx, Pb__Ki
 	if (msg_equal(&old->spec->base, spec))
 		return CTL_FILE_SAME;
 	if (same_content(old->spec, s)) {
-		put_labels(tx, kind, id, spec);
+		update_labels(tx, kind, id, spec);
 		return CTL_FILE_LABELED;
 	}
 	stack_id = old->stack_id;
@@ -137,7 +137,7 @@ static int build_create(struct control *c, struct store_tx *tx, Pb__Kind kind,
 static int build_update(struct control *c, struct store_tx *tx, Pb__Kind kind, const char *ref,
 			const ProtobufCMessage *spec, ProtobufCMessage *reply, struct sw_error *err)
 {
-	const struct store_head *o;
+	const struct store_head *head;
 	const Pb__Secret *old;
 	Pb__SecretSpec *next;
 	uint64_t id;
@@ -145,9 +145,9 @@ static int build_update(struct control *c, struct store_tx *tx, Pb__Kind kind, c
 
 	if (spec == NULL)
 		return sw_fail(err, SW_EINVAL, "the request has no spec");
-	if ((rc = store_find_ref(c->env.store, kind, ref, &o, err)) != 0)
+	if ((rc = store_find_ref(c->env.store, kind, ref, &head, err)) != 0)
 		return rc;
-	old = (const Pb__Secret *)o;
+	old = (const Pb__Secret *)head;
 	if (strchr(old->spec->name, '~') != NULL)
 		return sw_fail(err, SW_EPRECOND, "%s %s is an old version: name the current one",
 			       store_kinds[kind].name, old->spec->name);

@@ -22,12 +22,12 @@ static void remove_oldest(const struct store *s, struct store_tx *tx, uint64_t s
 			store_tx_remove(tx, PB__KIND__KIND_STACK_GENERATION, g->id);
 }
 
-static void drop_data(ProtobufCBinaryData *b)
+static void wipe_data(ProtobufCBinaryData *content)
 {
-	if (b->data != NULL)
-		explicit_bzero(b->data, b->len);
-	free(b->data);
-	*b = (ProtobufCBinaryData){0};
+	if (content->data != NULL)
+		explicit_bzero(content->data, content->len);
+	free(content->data);
+	*content = (ProtobufCBinaryData){0};
 }
 
 static void replace_data_with_ids(const struct store_tx *tx, Pb__StackGeneration *g)
@@ -39,12 +39,12 @@ static void replace_data_with_ids(const struct store_tx *tx, Pb__StackGeneration
 	g->n_secret_ids = s->n_secrets;
 	g->n_config_ids = s->n_configs;
 	for (size_t i = 0; i < s->n_secrets; i++) {
-		drop_data(&s->secrets[i]->data);
+		wipe_data(&s->secrets[i]->data);
 		(void)ctl_find_named(tx, PB__KIND__KIND_SECRET, s->secrets[i]->name,
 				     &g->secret_ids[i]);
 	}
 	for (size_t i = 0; i < s->n_configs; i++) {
-		drop_data(&s->configs[i]->data);
+		wipe_data(&s->configs[i]->data);
 		(void)ctl_find_named(tx, PB__KIND__KIND_CONFIG, s->configs[i]->name,
 				     &g->config_ids[i]);
 	}
@@ -65,14 +65,15 @@ void ctl_keep_generation(struct control *c, struct store_tx *tx, uint64_t stack_
 	remove_oldest(c->env.store, tx, stack_id, generation);
 }
 
-static void restore_data(const struct store *s, Pb__Kind kind, uint64_t id, ProtobufCBinaryData *b)
+static void restore_data(const struct store *s, Pb__Kind kind, uint64_t id,
+			 ProtobufCBinaryData *content)
 {
-	const Pb__Secret *o = (const Pb__Secret *)store_get(s, kind, id);
+	const Pb__Secret *secret = (const Pb__Secret *)store_get(s, kind, id);
 
-	if (o == NULL || o->spec->data.len == 0)
+	if (secret == NULL || secret->spec->data.len == 0)
 		return;
-	b->len = o->spec->data.len;
-	b->data = sw_memdup(o->spec->data.data, b->len);
+	content->len = secret->spec->data.len;
+	content->data = sw_memdup(secret->spec->data.data, content->len);
 }
 
 /* If `generation` is 0, finds the newest generation that precedes the current one and did not fail. */

@@ -1,4 +1,4 @@
-/* The names of images. A name belongs to the image that it was last given to. */
+/* Assigns names to images. A name refers to the image that it was most recently assigned to. */
 #include "manager/control/internal.h"
 
 #include "base/mem.h"
@@ -25,18 +25,18 @@ void image_names_free(struct image_names *n)
 {
 	struct omap_iter it = omap_begin(&n->names);
 
-	for (void *x; (x = omap_next(&it)) != NULL;)
-		free(x);
+	for (void *name; (name = omap_next(&it)) != NULL;)
+		free(name);
 	omap_fini(&n->names);
 	free(n);
 }
 
 static struct name *find_name_entry(const struct image_names *n, const char *text)
 {
-	uint64_t h = sw_hash_str(text);
-	struct omap_iter it = omap_seek(&n->names, omap_id(h));
+	uint64_t hash = sw_hash_str(text);
+	struct omap_iter it = omap_seek(&n->names, omap_id(hash));
 
-	for (struct name *name; (name = omap_next_in(&it, h)) != NULL;)
+	for (struct name *name; (name = omap_next_in(&it, hash)) != NULL;)
 		if (sw_streq(name->text, text))
 			return name;
 	return NULL;
@@ -69,21 +69,21 @@ static void update_image_names(const struct image_names *n, struct store_tx *tx,
 			       const Pb__Image *old, bool keep)
 {
 	size_t n_kept = 0;
-	Pb__Image *i;
+	Pb__Image *image;
 
-	for (size_t k = 0; k < old->n_names; k++)
-		n_kept += keeps_name(n, old->names[k], old->id, keep);
+	for (size_t i = 0; i < old->n_names; i++)
+		n_kept += keeps_name(n, old->names[i], old->id, keep);
 	if (n_kept == old->n_names)
 		return;
-	i = store_tx_edit(tx, PB__KIND__KIND_IMAGE, old->id);
+	image = store_tx_edit(tx, PB__KIND__KIND_IMAGE, old->id);
 	n_kept = 0;
-	for (size_t k = 0; k < i->n_names; k++) {
-		if (keeps_name(n, i->names[k], i->id, keep))
-			i->names[n_kept++] = i->names[k];
+	for (size_t i = 0; i < image->n_names; i++) {
+		if (keeps_name(n, image->names[i], image->id, keep))
+			image->names[n_kept++] = image->names[i];
 		else
-			free(i->names[k]);
+			free(image->names[i]);
 	}
-	i->n_names = n_kept;
+	image->n_names = n_kept;
 }
 
 void image_names_put(struct image_names *n, struct store_tx *tx, bool keep)
@@ -93,19 +93,19 @@ void image_names_put(struct image_names *n, struct store_tx *tx, bool keep)
 
 	if (omap_count(&n->names) == 0)
 		return;
-	for (const struct store_head *o;
-	     (o = store_next(store_tx_store(tx), PB__KIND__KIND_IMAGE, &it)) != NULL;) {
-		const Pb__Image *i = store_tx_get(tx, PB__KIND__KIND_IMAGE, o->id);
+	for (const struct store_head *head;
+	     (head = store_next(store_tx_store(tx), PB__KIND__KIND_IMAGE, &it)) != NULL;) {
+		const Pb__Image *image = store_tx_get(tx, PB__KIND__KIND_IMAGE, head->id);
 
-		if (i != NULL)
-			update_image_names(n, tx, i, keep);
+		if (image != NULL)
+			update_image_names(n, tx, image, keep);
 	}
 	for (const struct name *name; (name = omap_next(&names)) != NULL;) {
-		Pb__Image *i = name->up_to_date
-				       ? NULL
-				       : store_tx_edit(tx, PB__KIND__KIND_IMAGE, name->image);
+		Pb__Image *image = name->up_to_date
+					   ? NULL
+					   : store_tx_edit(tx, PB__KIND__KIND_IMAGE, name->image);
 
-		if (i != NULL)
-			msg_add_str(&i->names, &i->n_names, name->text);
+		if (image != NULL)
+			msg_add_str(&image->names, &image->n_names, name->text);
 	}
 }

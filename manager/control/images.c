@@ -35,17 +35,17 @@ static uint64_t image_row_id(const char *image_id)
 	return n;
 }
 
-static bool has_node(const Pb__Image *i, uint64_t node)
+static bool has_node(const Pb__Image *image, uint64_t node)
 {
-	for (size_t k = 0; k < i->n_nodes; k++)
-		if (i->nodes[k] == node)
+	for (size_t i = 0; i < image->n_nodes; i++)
+		if (image->nodes[i] == node)
 			return true;
 	return false;
 }
 
 static void drop_node(struct store_tx *tx, const Pb__Image *old, uint64_t node)
 {
-	Pb__Image *i;
+	Pb__Image *image;
 	size_t n = 0;
 
 	if (!has_node(old, node))
@@ -54,42 +54,43 @@ static void drop_node(struct store_tx *tx, const Pb__Image *old, uint64_t node)
 		store_tx_remove(tx, PB__KIND__KIND_IMAGE, old->id);
 		return;
 	}
-	i = store_tx_edit(tx, PB__KIND__KIND_IMAGE, old->id);
-	for (size_t k = 0; k < i->n_nodes; k++)
-		if (i->nodes[k] != node)
-			i->nodes[n++] = i->nodes[k];
-	i->n_nodes = n;
+	image = store_tx_edit(tx, PB__KIND__KIND_IMAGE, old->id);
+	for (size_t i = 0; i < image->n_nodes; i++)
+		if (image->nodes[i] != node)
+			image->nodes[n++] = image->nodes[i];
+	image->n_nodes = n;
 }
 
-static void add_node(Pb__Image *i, uint64_t node)
+static void add_node(Pb__Image *image, uint64_t node)
 {
-	if (has_node(i, node))
+	if (has_node(image, node))
 		return;
-	i->nodes = sw_realloc(i->nodes, sizeof *i->nodes * (i->n_nodes + 1));
-	i->nodes[i->n_nodes++] = node;
+	image->nodes = sw_realloc(image->nodes, sizeof *image->nodes * (image->n_nodes + 1));
+	image->nodes[image->n_nodes++] = node;
 }
 
 static bool has_name(char *const *names, size_t n, const char *name)
 {
-	for (size_t k = 0; k < n; k++)
-		if (sw_streq(names[k], name))
+	for (size_t i = 0; i < n; i++)
+		if (sw_streq(names[i], name))
 			return true;
 	return false;
 }
 
-/* An image can have several manifests. Services are pinned to the recorded digest, so a worker can't change
- * it, even if it is empty. */
-static bool is_new_digest(const Pb__Image *old, const Pb__ImageChange *change,
-			  bool may_assign_names)
+/*
+ * An image can have several manifests. Services are pinned to the recorded digest, so a worker must
+ * not change it, even if it is empty.
+ */
+static bool is_new_digest(const Pb__Image *old, const Pb__ImageChange *change, bool trusted)
 {
-	return may_assign_names && *change->digest != 0 && !sw_streq(old->digest, change->digest);
+	return trusted && *change->digest != 0 && !sw_streq(old->digest, change->digest);
 }
 
 static bool changes_image(const Pb__Image *old, const Pb__ImageChange *change, uint64_t node,
-			  bool may_assign_names)
+			  bool trusted)
 {
-	return !has_node(old, node) || (may_assign_names && change->local && !old->local) ||
-	       is_new_digest(old, change, may_assign_names);
+	return !has_node(old, node) || (trusted && change->local && !old->local) ||
+	       is_new_digest(old, change, trusted);
 }
 
 /* Only operators decide which image a name refers to. Root on a manager counts as an operator; a name
@@ -106,7 +107,7 @@ static void put_image(struct store_tx *tx, const Pb__ImageChange *change, uint64
 {
 	uint64_t id = image_row_id(change->image_id);
 	const Pb__Image *old = store_tx_get(tx, PB__KIND__KIND_IMAGE, id);
-	Pb__Image *i;
+	Pb__Image *image;
 
 	/* The row is found by the first part of the ID. If the rest differs, the ID is forged. */
 	if (old != NULL && !sw_streq(old->image_id, change->image_id))
@@ -119,20 +120,20 @@ static void put_image(struct store_tx *tx, const Pb__ImageChange *change, uint64
 	if (old != NULL && !changes_image(old, change, node, trusted))
 		return;
 	if (old == NULL) {
-		i = sw_new(Pb__Image);
-		pb__image__init(i);
-		i->id = id;
-		msg_set_str(&i->image_id, change->image_id);
-		store_tx_create(tx, PB__KIND__KIND_IMAGE, i);
+		image = sw_new(Pb__Image);
+		pb__image__init(image);
+		image->id = id;
+		msg_set_str(&image->image_id, change->image_id);
+		store_tx_create(tx, PB__KIND__KIND_IMAGE, image);
 	} else {
-		i = store_tx_edit(tx, PB__KIND__KIND_IMAGE, id);
+		image = store_tx_edit(tx, PB__KIND__KIND_IMAGE, id);
 	}
-	if (old == NULL || is_new_digest(i, change, trusted))
-		msg_set_str(&i->digest, change->digest);
-	i->size = change->size;
+	if (old == NULL || is_new_digest(image, change, trusted))
+		msg_set_str(&image->digest, change->digest);
+	image->size = change->size;
 	/* Every node may fetch a local image, so a worker can't declare another node's image local. */
-	i->local = i->local || (change->local && (trusted || old == NULL));
-	add_node(i, node);
+	image->local = image->local || (change->local && (trusted || old == NULL));
+	add_node(image, node);
 }
 
 int ctl_build_image_name(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
@@ -140,20 +141,20 @@ int ctl_build_image_name(struct control *c, struct store_tx *tx, const ProtobufC
 {
 	const Pb__ImageNameRequest *r = (const Pb__ImageNameRequest *)m;
 	uint64_t id = image_row_id(r->image_id);
-	const Pb__Image *i = id != 0 ? store_tx_get(tx, PB__KIND__KIND_IMAGE, id) : NULL;
+	const Pb__Image *image = id != 0 ? store_tx_get(tx, PB__KIND__KIND_IMAGE, id) : NULL;
 	struct image_names *names;
 
 	(void)c;
 	if (r->n_names > NAMES_MAX)
 		return sw_fail(err, SW_ETOOBIG, "%zu names for an image; at most %d are allowed",
 			       r->n_names, NAMES_MAX);
-	if (i == NULL || !sw_streq(i->image_id, r->image_id))
+	if (image == NULL || !sw_streq(image->image_id, r->image_id))
 		return sw_fail(err, SW_ENOTFOUND, "no node has image %.80s", r->image_id);
 	((Pb__IdReply *)reply)->id = id;
 	names = image_names_new();
-	for (size_t k = 0; k < r->n_names; k++)
-		image_names_add(names, r->names[k], id);
-	image_names_put(names, tx, false);
+	for (size_t i = 0; i < r->n_names; i++)
+		image_names_add(names, r->names[i], id);
+	image_names_put(names, tx, /* keep */ false);
 	image_names_free(names);
 	return 0;
 }
@@ -163,8 +164,8 @@ static int check_report(const Pb__ImageReport *r, struct sw_error *err)
 	if (r->n_images > REPORTED_IMAGES_MAX)
 		return sw_fail(err, SW_ETOOBIG, "a report of %zu images: at most %d are allowed",
 			       r->n_images, REPORTED_IMAGES_MAX);
-	for (size_t k = 0; k < r->n_images; k++) {
-		const Pb__ImageChange *change = r->images[k];
+	for (size_t i = 0; i < r->n_images; i++) {
+		const Pb__ImageChange *change = r->images[i];
 
 		if (image_row_id(change->image_id) == 0)
 			return sw_fail(err, SW_EINVAL, "\"%.80s\" is not an image ID",
@@ -172,8 +173,8 @@ static int check_report(const Pb__ImageReport *r, struct sw_error *err)
 		if (change->n_names > NAMES_MAX || strlen(change->digest) > TEXT_MAX)
 			return sw_fail(err, SW_ETOOBIG, "image %.19s has too many names",
 				       change->image_id);
-		for (size_t i = 0; i < change->n_names; i++)
-			if (*change->names[i] == 0 || strlen(change->names[i]) > TEXT_MAX)
+		for (size_t j = 0; j < change->n_names; j++)
+			if (*change->names[j] == 0 || strlen(change->names[j]) > TEXT_MAX)
 				return sw_fail(err, SW_EINVAL, "image %.19s has an invalid name",
 					       change->image_id);
 	}
@@ -190,35 +191,37 @@ static size_t reconcile_node_images(struct store_tx *tx, const Pb__ImageReport *
 	sw_auto(omap) struct omap reported = {0};
 	size_t n = 0;
 
-	for (size_t k = 0; k < r->n_images; k++)
-		omap_set(&reported, omap_id(image_row_id(r->images[k]->image_id)), tx);
-	for (const struct store_head *o;
-	     (o = store_next(store_tx_store(tx), PB__KIND__KIND_IMAGE, &it)) != NULL;) {
-		if (!has_node((const Pb__Image *)o, r->node_id))
+	for (size_t i = 0; i < r->n_images; i++)
+		omap_set(&reported, omap_id(image_row_id(r->images[i]->image_id)), tx);
+	for (const struct store_head *head;
+	     (head = store_next(store_tx_store(tx), PB__KIND__KIND_IMAGE, &it)) != NULL;) {
+		if (!has_node((const Pb__Image *)head, r->node_id))
 			continue;
-		if (r->full && !omap_has(&reported, omap_id(o->id)))
-			drop_node(tx, (const Pb__Image *)o, r->node_id);
+		if (r->full && !omap_has(&reported, omap_id(head->id)))
+			drop_node(tx, (const Pb__Image *)head, r->node_id);
 		else
 			n++;
 	}
 	return n;
 }
 
-/* A full report comes from a node that has just started. It does not take back names that moved to other images
- * while the node was down. */
+/*
+ * A full report comes from a node that has just started. Such a report does not reclaim names that
+ * moved to other images while the node was down.
+ */
 static void apply_names(struct store_tx *tx, const Pb__ImageReport *r)
 {
 	struct image_names *names = image_names_new();
 
-	for (size_t k = 0; k < r->n_images; k++) {
-		const Pb__ImageChange *change = r->images[k];
+	for (size_t i = 0; i < r->n_images; i++) {
+		const Pb__ImageChange *change = r->images[i];
 		uint64_t id = image_row_id(change->image_id);
-		const Pb__Image *i = store_tx_get(tx, PB__KIND__KIND_IMAGE, id);
+		const Pb__Image *image = store_tx_get(tx, PB__KIND__KIND_IMAGE, id);
 
-		for (size_t n = 0; i != NULL && sw_streq(i->image_id, change->image_id) &&
-				   !change->gone && n < change->n_names;
-		     n++)
-			image_names_add(names, change->names[n], id);
+		for (size_t j = 0; image != NULL && sw_streq(image->image_id, change->image_id) &&
+				   !change->gone && j < change->n_names;
+		     j++)
+			image_names_add(names, change->names[j], id);
 	}
 	image_names_put(names, tx, r->full);
 	image_names_free(names);
@@ -242,8 +245,8 @@ int ctl_build_image_report(struct control *c, struct store_tx *tx, const Protobu
 		return sw_fail(err, SW_EFULL,
 			       "this node has already reported %d images, the maximum", IMAGES_MAX);
 	trusted = may_assign_names(tx, r->node_id);
-	for (size_t k = 0; k < r->n_images; k++)
-		put_image(tx, r->images[k], r->node_id, trusted);
+	for (size_t i = 0; i < r->n_images; i++)
+		put_image(tx, r->images[i], r->node_id, trusted);
 	if (trusted)
 		apply_names(tx, r);
 	return 0;
@@ -275,30 +278,31 @@ const struct rpc_method control_image_methods[] = {
 static void images_on_report(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct ctl_write w = {&control_image_methods[0], ctl_build_image_report};
-	Pb__ImageReport own = *(const Pb__ImageReport *)m;
+	Pb__ImageReport report = *(const Pb__ImageReport *)m;
 
-	own.node_id = rpc_stream_peer(s)->node_id;
-	ctl_write_start(arg, s, &own.base, &w);
+	report.node_id = rpc_stream_peer(s)->node_id;
+	ctl_write_start(arg, s, &report.base, &w);
 }
 
 /* ---- queries ---- */
 
-static bool matches_name(const Pb__Image *i, const char *name)
+static bool matches_name(const Pb__Image *image, const char *name)
 {
 	const char *at = strchr(name, '@');
 
-	if (sw_streq(i->image_id, name) || has_name(i->names, i->n_names, name))
+	if (sw_streq(image->image_id, name) || has_name(image->names, image->n_names, name))
 		return true;
-	return at != NULL && (sw_streq(i->digest, at + 1) || sw_streq(i->image_id, at + 1));
+	return at != NULL && (sw_streq(image->digest, at + 1) || sw_streq(image->image_id, at + 1));
 }
 
 const Pb__Image *ctl_find_image(const struct store *s, const char *name)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *o; (o = store_next(s, PB__KIND__KIND_IMAGE, &it)) != NULL;)
-		if (matches_name((const Pb__Image *)o, name))
-			return (const Pb__Image *)o;
+	for (const struct store_head *head;
+	     (head = store_next(s, PB__KIND__KIND_IMAGE, &it)) != NULL;)
+		if (matches_name((const Pb__Image *)head, name))
+			return (const Pb__Image *)head;
 	return NULL;
 }
 
@@ -324,23 +328,23 @@ static void images_on_find(struct rpc_stream *s, const ProtobufCMessage *m, void
 {
 	struct control *c = arg;
 	uint64_t caller = rpc_stream_peer(s)->node_id;
-	const Pb__Image *i = ctl_find_image(c->env.store, ((const Pb__ImageFind *)m)->name);
+	const Pb__Image *image = ctl_find_image(c->env.store, ((const Pb__ImageFind *)m)->name);
 	Pb__ImageFindReply *r = sw_new(Pb__ImageFindReply);
 
 	pb__image_find_reply__init(r);
-	if (i != NULL) {
-		msg_set_str(&r->image_id, i->image_id);
-		msg_set_str(&r->digest, i->digest);
-		r->local = i->local;
+	if (image != NULL) {
+		msg_set_str(&r->image_id, image->image_id);
+		msg_set_str(&r->digest, image->digest);
+		r->local = image->local;
 	}
-	for (size_t k = 0; i != NULL && k < i->n_nodes && r->n_peers < PEERS_MAX; k++)
-		if (i->nodes[k] != caller)
-			add_peer(c, r, i->nodes[k]);
+	for (size_t i = 0; image != NULL && i < image->n_nodes && r->n_peers < PEERS_MAX; i++)
+		if (image->nodes[i] != caller)
+			add_peer(c, r, image->nodes[i]);
 	rpc_stream_reply(s, &r->base);
 	msg_free(&r->base);
 }
 
-static bool node_runs_image(const struct store *s, uint64_t node, const Pb__Image *i)
+static bool node_runs_image(const struct store *s, uint64_t node, const Pb__Image *image)
 {
 	struct store_iter it = {0};
 
@@ -350,7 +354,7 @@ static bool node_runs_image(const struct store *s, uint64_t node, const Pb__Imag
 			r != NULL && r->task->container != NULL ? r->task->container->image : "";
 		sw_autofree char *full = image_full_name(name);
 
-		if (matches_name(i, name) || matches_name(i, full))
+		if (matches_name(image, name) || matches_name(image, full))
 			return true;
 	}
 	return false;
@@ -358,23 +362,27 @@ static bool node_runs_image(const struct store *s, uint64_t node, const Pb__Imag
 
 bool ctl_may_have_image(const struct store *s, uint64_t node, const char *image_id)
 {
-	const Pb__Image *i = store_image(s, image_row_id(image_id));
+	const Pb__Image *image = store_image(s, image_row_id(image_id));
 	const Pb__Node *n = store_node(s, node);
 
-	if (i == NULL || n == NULL || !sw_streq(i->image_id, image_id))
+	if (image == NULL || n == NULL || !sw_streq(image->image_id, image_id))
 		return false;
-	return i->local || access_role(n) == PB__NODE_ROLE__MANAGER || node_runs_image(s, node, i);
+	return image->local || access_role(n) == PB__NODE_ROLE__MANAGER ||
+	       node_runs_image(s, node, image);
 }
 
-/* A node asks this before it gives an image to another node. Images from a registry may have needed credentials,
- * so only nodes with a task that uses the image get them from other nodes. Images built in the cluster can be the
- * base of a build on any node. */
+/*
+ * A node calls this before it sends an image to another node. Pulling an image from a registry may
+ * have required credentials, so only nodes with a task that uses the image may fetch it from other
+ * nodes. Images built in the cluster can be the base of a build on any node.
+ */
 static void images_on_access_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	const Pb__ImageAccess *q = (const Pb__ImageAccess *)m;
+	const Pb__ImageAccess *request = (const Pb__ImageAccess *)m;
 	Pb__ImageAccessReply r = PB__IMAGE_ACCESS_REPLY__INIT;
 
-	r.may = ctl_may_have_image(((struct control *)arg)->env.store, q->node_id, q->image_id);
+	r.may = ctl_may_have_image(((struct control *)arg)->env.store, request->node_id,
+				   request->image_id);
 	rpc_stream_reply(s, &r.base);
 }
 
@@ -382,10 +390,10 @@ static void images_on_access_check(struct rpc_stream *s, const ProtobufCMessage 
  * Whether another node is responsible for keeping the image. That duty falls to the first ready node in the
  * image's list. A caller that has not reported the image yet counts as last in the list.
  */
-static bool is_kept_elsewhere(const struct store *s, const Pb__Image *i, uint64_t caller)
+static bool is_kept_elsewhere(const struct store *s, const Pb__Image *image, uint64_t caller)
 {
-	for (size_t k = 0; k < i->n_nodes && i->nodes[k] != caller; k++) {
-		const Pb__Node *n = store_node(s, i->nodes[k]);
+	for (size_t i = 0; i < image->n_nodes && image->nodes[i] != caller; i++) {
+		const Pb__Node *n = store_node(s, image->nodes[i]);
 
 		if (n != NULL && n->state == PB__NODE_STATE__NODE_READY)
 			return true;
@@ -403,19 +411,19 @@ static void images_on_keep(struct rpc_stream *s, const ProtobufCMessage *m, void
 	struct store_iter it = {0};
 
 	(void)m;
-	for (const struct store_head *o;
-	     (o = store_next(c->env.store, PB__KIND__KIND_REVISION, &it)) != NULL;) {
-		const Pb__Revision *revision = (const Pb__Revision *)o;
+	for (const struct store_head *head;
+	     (head = store_next(c->env.store, PB__KIND__KIND_REVISION, &it)) != NULL;) {
+		const Pb__Revision *revision = (const Pb__Revision *)head;
 
 		if (revision->task != NULL && revision->task->container != NULL &&
 		    *revision->task->container->image != 0)
 			sw_strmap_set(&names, revision->task->container->image, c);
 	}
 	it = (struct store_iter){0};
-	for (const struct store_head *o;
-	     (o = store_next(c->env.store, PB__KIND__KIND_IMAGE, &it)) != NULL;)
-		if (is_kept_elsewhere(c->env.store, (const Pb__Image *)o, caller))
-			sw_strmap_set(&spare, ((const Pb__Image *)o)->image_id, c);
+	for (const struct store_head *head;
+	     (head = store_next(c->env.store, PB__KIND__KIND_IMAGE, &it)) != NULL;)
+		if (is_kept_elsewhere(c->env.store, (const Pb__Image *)head, caller))
+			sw_strmap_set(&spare, ((const Pb__Image *)head)->image_id, c);
 	r.images = sw_new_n(char *, names.n + 1);
 	for (; r.n_images < names.n; r.n_images++)
 		r.images[r.n_images] = names.entries[r.n_images].key;
@@ -451,23 +459,23 @@ static size_t count_node_tasks(const struct store *s, uint64_t node)
 static const Pb__Node *choose_node(struct control *c, const char *ref, struct sw_error *err)
 {
 	const struct store *s = c->env.store;
-	const struct store_head *o;
+	const struct store_head *head;
 	const Pb__Node *best = NULL;
 	struct store_iter it = {0};
 	size_t fewest = SIZE_MAX;
 
 	if (*ref != 0) {
-		if (store_find_ref(s, PB__KIND__KIND_NODE, ref, &o, err) != 0)
+		if (store_find_ref(s, PB__KIND__KIND_NODE, ref, &head, err) != 0)
 			return NULL;
-		best = (const Pb__Node *)o;
+		best = (const Pb__Node *)head;
 		if (!can_build(best)) {
 			sw_fail(err, SW_EPRECOND, "node %s is not ready to build", ref);
 			return NULL;
 		}
 		return best;
 	}
-	while ((o = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL) {
-		const Pb__Node *n = (const Pb__Node *)o;
+	while ((head = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL) {
+		const Pb__Node *n = (const Pb__Node *)head;
 		size_t load = can_build(n) ? count_node_tasks(s, n->id) : SIZE_MAX;
 
 		if (load < fewest) {
@@ -486,15 +494,15 @@ struct rpc_channel *ctl_agent(struct control *c, const Pb__Node *n)
 		sw_asprintf("%s:%u", n->description->address, n->description->peer_port);
 	sw_autofree char *key = sw_asprintf("%s %s", address, sw_id(n->id).s);
 	struct rpc_channel *ch = sw_strmap_get(&c->agents, key);
-	const struct rpc_channel_options o = {.address = address,
-					      .tls = c->env.tls,
-					      .connect_ms = 3000,
-					      .keepalive_ms = 10000,
-					      .fail_fast = true,
-					      .node_id = n->id};
+	const struct rpc_channel_options options = {.address = address,
+						    .tls = c->env.tls,
+						    .connect_ms = 3000,
+						    .keepalive_ms = 10000,
+						    .fail_fast = true,
+						    .node_id = n->id};
 
 	if (ch == NULL) {
-		ch = rpc_channel_new(c->env.loop, &o);
+		ch = rpc_channel_new(c->env.loop, &options);
 		sw_strmap_set(&c->agents, key, ch);
 	}
 	return ch;
@@ -502,8 +510,8 @@ struct rpc_channel *ctl_agent(struct control *c, const Pb__Node *n)
 
 void ctl_close_agents(struct control *c)
 {
-	for (size_t k = 0; k < c->agents.n; k++)
-		rpc_channel_close(c->agents.entries[k].value, NULL, NULL);
+	for (size_t i = 0; i < c->agents.n; i++)
+		rpc_channel_close(c->agents.entries[i].value, NULL, NULL);
 	sw_strmap_fini(&c->agents, NULL);
 	c->agents = (struct sw_strmap){0};
 }

@@ -11,7 +11,7 @@ struct control {
 	struct store_watcher watcher;
 	struct sw_closer closer;
 	struct sw_later later; /* retries the waiting writes */
-	/* set while writes wait, so that they can report the reason before their deadline */
+	/* runs while writes are waiting, so that they can report why before their deadline */
 	struct sw_timer poll_timer;
 	struct sw_list waiting; /* writes that wait for the state to change, or for their turn */
 	size_t proposed;        /* number of writes in flight */
@@ -55,8 +55,8 @@ void ctl_logs_close(struct control *c);
 
 /* exclusive.c */
 /**
- * Whether the write must not overlap with others: it removes something that a service may name, or
- * takes something that only one service can have.
+ * Whether the write must not overlap with others: it removes something that a service may refer to,
+ * or claims something that only one service can have.
  */
 bool ctl_is_exclusive(const struct store_tx *tx);
 
@@ -83,7 +83,7 @@ void image_names_free(struct image_names *n);
 void image_names_add(struct image_names *n, const char *text, uint64_t image);
 /**
  * Moves the names to their images. If `keep` is set, names that belong to another image are left
- * alone. Goes through all images once, however many names there are.
+ * alone. Makes a single pass over the images, regardless of the number of names.
  */
 void image_names_put(struct image_names *n, struct store_tx *tx, bool keep);
 
@@ -103,17 +103,19 @@ struct ctl_ask {
 	size_t n_nodes;
 	ProtobufCMessage *reply; /* the reply that the caller will get */
 	/**
-	 * Creates a node's request, which ask_nodes.c frees. `at` is the node's index,
+	 * Creates a node's request, which ask_nodes.c frees. `index` is the node's position,
 	 * in order of IDs.
 	 */
-	ProtobufCMessage *(*build_request)(struct ctl_ask *a, size_t at, const Pb__Node *n);
-	/** Receives a node's reply. If that is NULL, `error` completes a sentence about the
-	 *  node. */
-	void (*on_reply)(struct ctl_ask *a, size_t at, const ProtobufCMessage *m,
+	ProtobufCMessage *(*build_request)(struct ctl_ask *a, size_t index, const Pb__Node *n);
+	/**
+	 * Receives a node's reply. If `m` is NULL, `error` is the reason, worded to follow the
+	 * node's name.
+	 */
+	void (*on_reply)(struct ctl_ask *a, size_t index, const ProtobufCMessage *m,
 			 const char *error);
 	/* for ask_nodes.c only */
 	struct control *control;
-	struct rpc_stream *stream; /* NULL once the caller has gone */
+	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	size_t pending;
 };
 void ctl_ask_all(struct control *c, struct rpc_stream *s, struct ctl_ask *takes_ask);
@@ -150,13 +152,13 @@ void ctl_on_recover(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void ctl_on_backup(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void ctl_on_quorum(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 /** Returns a copy of the object without its secret data and keys, which operators may not read back. */
-struct store_head *ctl_public_copy(Pb__Kind kind, const struct store_head *o);
+struct store_head *ctl_public_copy(Pb__Kind kind, const struct store_head *object);
 /**
  * Like ctl_public_copy, for the caller of a stream. Viewers don't get the URLs of webhooks either,
  * which often contain a token.
  */
 struct store_head *ctl_copy_for(const struct rpc_stream *s, Pb__Kind kind,
-				const struct store_head *o);
+				const struct store_head *object);
 
 /* explain.c */
 void ctl_on_explain(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
@@ -173,12 +175,12 @@ void ctl_watch_reset(struct control *c);
 int ctl_check_service(const struct control *c, const Pb__ServiceSpec *spec,
 		      struct sw_error *err) SW_MUST_CHECK;
 /**
- * `self` is the service's ID, or 0 for a new service. Ports and addresses that `tx` takes from
+ * `self` is the service's ID, or 0 for a new service. Ports and addresses that `tx` removes from
  * other services count as free.
  */
 int ctl_check_ports_free(const struct control *c, const struct store_tx *tx, uint64_t self,
 			 const Pb__ServiceSpec *s, struct sw_error *err) SW_MUST_CHECK;
-int ctl_check_name(const char *what, const char *name, struct sw_error *err) SW_MUST_CHECK;
+int ctl_check_name(const char *kind_name, const char *name, struct sw_error *err) SW_MUST_CHECK;
 
 /* objects.c */
 int ctl_refuse_taken_name(const struct store_tx *tx, Pb__Kind kind, const char *name,
@@ -197,10 +199,10 @@ int ctl_check_file(Pb__Kind kind, const ProtobufCMessage *spec, struct sw_error 
 enum ctl_file_change ctl_put_file(struct control *c, struct store_tx *tx, Pb__Kind kind,
 				  const ProtobufCMessage *spec, uint64_t stack_id,
 				  uint64_t *ret_id);
-/** Marks the object for removal once nothing uses it. Its name is free at once. */
+/** Marks the object for removal once nothing uses it. Its name can be reused immediately. */
 void ctl_retire_file(struct store_tx *tx, Pb__Kind kind, uint64_t id);
 
-/* stack_label.c: objects that are created and removed one by one belong to the stack that their label names. */
+/* stack_label.c: an object that is created individually belongs to the stack named in its label. */
 /**
  * Sets *ret to the stack of a new object with these labels, and creates that stack if necessary. *ret is 0
  * if the labels name no stack.
@@ -218,10 +220,14 @@ void ctl_leave_stack(struct store_tx *tx, uint64_t stack);
  * restarts. */
 void ctl_keep_spelling(const Pb__ServiceSpec *old, Pb__ServiceSpec *next);
 
-/** Whether a caller who read version `read` has seen the object's current spec. Version 0 skips the check. */
-static inline bool ctl_has_seen_spec(uint64_t read, uint64_t spec_version, uint64_t version)
+/**
+ * Whether a caller who read `read_version` has seen the object's current spec. Version 0 skips the
+ * check.
+ */
+static inline bool ctl_has_seen_spec(uint64_t read_version, uint64_t spec_version, uint64_t version)
 {
-	return read == 0 || read == version || (read >= spec_version && read < version);
+	return read_version == 0 || read_version == version ||
+	       (read_version >= spec_version && read_version < version);
 }
 
 /* plan.c: describes what the transaction would change, as readable items. */
@@ -239,23 +245,24 @@ int ctl_load_generation(const struct control *c, const Pb__Stack *s, uint64_t ge
 
 /* service.c */
 /**
- * Replaces names in the spec by IDs. The error names what is missing. Names are looked up in the state as
- * `tx` has changed it.
+ * Replaces names in the spec with IDs, taking the changes in `tx` into account. The error
+ * identifies the missing object.
  */
 int ctl_resolve(const struct store_tx *tx, Pb__ServiceSpec *spec,
 		struct sw_error *err) SW_MUST_CHECK;
+enum { CTL_SERVICE_SAME, CTL_SERVICE_CREATED, CTL_SERVICE_UPDATED };
 /**
- * Creates or updates a service by name, with a resolved spec. Sets *ret_changed to 0 if nothing
- * changed, 1 if the service was created, or 2 if it was updated.
+ * Creates or updates a service by name, with a resolved spec. Sets *ret_change to a CTL_SERVICE_
+ * value.
  */
 void ctl_put_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *takes_spec,
-		     uint64_t stack_id, int *ret_changed);
-/** Adds a warning if the service's new constraints exclude the node with its data. */
+		     uint64_t stack_id, int *ret_change);
+/** Adds a warning if the service's new constraints exclude the node that stores its data. */
 void ctl_warn_of_stranded_data(const struct control *c, const struct store_tx *tx, uint64_t service,
 			       char ***warnings, size_t *n);
 int ctl_check_same_mode(const Pb__Service *old, const Pb__ServiceSpec *next,
 			struct sw_error *err) SW_MUST_CHECK;
-/** Gives every service that names the secret or config a new revision with this version of it. */
+/** Creates a revision with this version of the secret or config for every service that uses it. */
 void ctl_update_dependent_services(struct control *c, struct store_tx *tx, Pb__Kind kind,
 				   uint64_t id);
 int ctl_find_named(const struct store_tx *tx, Pb__Kind kind, const char *name, uint64_t *ret_id);

@@ -17,7 +17,8 @@
 
 enum {
 	RETRY_MS = 1000,
-	CATCH_UP_MS = 5000,    /* a manager that is behind its caller waits this long to catch up */
+	CATCH_UP_MS =
+		5000, /* how long a manager waits to catch up with the state that its caller has seen */
 	CLOCK_SKEW_MS = 10000, /* the nodes' clocks may differ by this much */
 };
 
@@ -34,20 +35,20 @@ struct log_reader {
 	struct rpc_stream *stream;
 	Pb__LogsRequest *request;
 	uint64_t task, service, stack; /* exactly one of these is set */
-	int64_t began_ms;
+	int64_t started_ms;
 	bool scanned;        /* the initial set of nodes is known */
 	struct omap sources; /* (node, 0) -> struct source */
-	struct sw_list held; /* list of struct held_line: lines that the reader can't take yet */
+	struct sw_list held; /* list of struct held_line: lines that the reader can't accept yet */
 };
 
 struct source {
 	struct log_reader *log_reader;
 	uint64_t node;
 	struct rpc_stream *stream; /* NULL if the stream has broken or ended */
-	bool finished;             /* everything has arrived, or nothing more will */
+	bool finished;             /* no more lines will arrive */
 	bool notified;             /* a notice was sent since the last line */
 	int64_t last_ms;           /* time of its last line */
-	size_t tasks;
+	size_t n_tasks;
 };
 
 struct held_line {
@@ -80,10 +81,10 @@ static void forward_message(struct log_reader *r, const ProtobufCMessage *m)
 
 static void send_notice(struct log_reader *r, const char *text)
 {
-	Pb__LogLine l = PB__LOG_LINE__INIT;
+	Pb__LogLine line = PB__LOG_LINE__INIT;
 
-	l.notice = (char *)text;
-	forward_message(r, &l.base);
+	line.notice = (char *)text;
+	forward_message(r, &line.base);
 }
 
 static const char *node_name(const struct log_reader *r, uint64_t node)
@@ -101,14 +102,14 @@ static void report_missing(struct source *src, const char *reason)
 		return;
 	src->notified = true;
 	snprintf(text, sizeof text, "node %s %.220s: lines of %zu task%s are missing",
-		 node_name(src->log_reader, src->node), reason, src->tasks,
-		 src->tasks == 1 ? "" : "s");
+		 node_name(src->log_reader, src->node), reason, src->n_tasks,
+		 src->n_tasks == 1 ? "" : "s");
 	send_notice(src->log_reader, text);
 }
 
 /* ---- lifecycle ---- */
 
-static void free_source(struct source *src)
+static void source_free(struct source *src)
 {
 	if (src->stream != NULL) {
 		rpc_stream_set_ops(src->stream, NULL, NULL);
@@ -123,7 +124,7 @@ static void reader_free(struct log_reader *r)
 
 	sw_list_remove(&r->link);
 	for (struct source *src; (src = omap_next(&it)) != NULL;)
-		free_source(src);
+		source_free(src);
 	omap_fini(&r->sources);
 	for (struct sw_list *l; (l = sw_list_pop(&r->held)) != NULL;) {
 		struct held_line *h = sw_list_entry(l, struct held_line, link);
@@ -197,11 +198,11 @@ static void open_source(struct source *src)
 	struct log_reader *r = src->log_reader;
 	Pb__TaskLogsRequest request = PB__TASK_LOGS_REQUEST__INIT;
 	struct store_iter it = {0};
-	struct rpc_channel *c;
+	struct rpc_channel *channel;
 	struct sw_error err;
 
-	c = control_agent(r->control, src->node, &err);
-	if (c == NULL) {
+	channel = control_agent(r->control, src->node, &err);
+	if (channel == NULL) {
 		src->finished = !is_endless(r);
 		report_missing(src, err.msg);
 		return;
@@ -210,8 +211,8 @@ static void open_source(struct source *src)
 	request.until_end = r->request->until_end;
 	request.tail = r->scanned ? -1 : r->request->tail;
 	request.since_ms = r->request->since_ms;
-	if (r->scanned && request.since_ms < r->began_ms - CLOCK_SKEW_MS)
-		request.since_ms = r->began_ms - CLOCK_SKEW_MS;
+	if (r->scanned && request.since_ms < r->started_ms - CLOCK_SKEW_MS)
+		request.since_ms = r->started_ms - CLOCK_SKEW_MS;
 	if (src->last_ms != 0)
 		request.since_ms = src->last_ms + 1;
 	if (r->task != 0) {
@@ -228,7 +229,7 @@ static void open_source(struct source *src)
 	     r->stack != 0 &&
 	     (s = store_next_in_stack(r->control->env.store, r->stack, &it)) != NULL;)
 		services[request.n_service_ids++] = s->id;
-	src->stream = rpc_call(c, &logs_method, 0, &ops, src);
+	src->stream = rpc_call(channel, &logs_method, 0, &ops, src);
 	(void)!rpc_stream_send(src->stream, &request.base); /* the first message always fits */
 	rpc_stream_half_close(src->stream);
 	if (!sw_list_empty(&r->held))
@@ -252,10 +253,10 @@ static void count_task(struct log_reader *r, const Pb__Task *t)
 		src->node = t->node_id;
 		omap_set(&r->sources, omap_id(src->node), src);
 	}
-	src->tasks++;
+	src->n_tasks++;
 }
 
-static void count_service(struct log_reader *r, uint64_t service)
+static void count_service_tasks(struct log_reader *r, uint64_t service)
 {
 	struct store_iter it = {0};
 
@@ -266,19 +267,19 @@ static void count_service(struct log_reader *r, uint64_t service)
 
 static void count_tasks(struct log_reader *r)
 {
-	struct omap_iter all = omap_begin(&r->sources);
+	struct omap_iter sources = omap_begin(&r->sources);
 	struct store_iter it = {0};
 
-	for (struct source *src; (src = omap_next(&all)) != NULL;)
-		src->tasks = 0;
+	for (struct source *src; (src = omap_next(&sources)) != NULL;)
+		src->n_tasks = 0;
 	if (r->task != 0)
 		count_task(r, store_task(r->control->env.store, r->task));
 	if (r->service != 0)
-		count_service(r, r->service);
+		count_service_tasks(r, r->service);
 	for (const Pb__Service *s;
 	     r->stack != 0 &&
 	     (s = store_next_in_stack(r->control->env.store, r->stack, &it)) != NULL;)
-		count_service(r, s->id);
+		count_service_tasks(r, s->id);
 }
 
 /* Gives up on a node that is down, because its connection may stay open without delivering anything. */
@@ -289,34 +290,38 @@ static void abandon_source(struct source *src)
 		rpc_stream_cancel(take_ptr(&src->stream));
 	}
 	src->finished = !is_endless(src->log_reader);
-	if (src->tasks > 0)
+	if (src->n_tasks > 0)
 		report_missing(src, "is down");
 }
 
 static int resolve_target(struct log_reader *r, struct sw_error *err)
 {
-	const struct store *st = r->control->env.store;
-	const struct store_head *o;
+	const struct store *store = r->control->env.store;
+	const struct store_head *head;
 
 	if (r->request->is_stack) {
-		if (store_find_ref(st, PB__KIND__KIND_STACK, r->request->ref, &o, err) != 0)
+		if (store_find_ref(store, PB__KIND__KIND_STACK, r->request->ref, &head, err) != 0)
 			return err->code;
-		r->stack = o->id;
-	} else if (store_find_ref(st, PB__KIND__KIND_SERVICE, r->request->ref, &o, NULL) == 0) {
-		r->service = o->id;
-	} else if (store_find_ref(st, PB__KIND__KIND_TASK, r->request->ref, &o, NULL) == 0) {
-		r->task = o->id;
+		r->stack = head->id;
+	} else if (store_find_ref(store, PB__KIND__KIND_SERVICE, r->request->ref, &head, NULL) ==
+		   0) {
+		r->service = head->id;
+	} else if (store_find_ref(store, PB__KIND__KIND_TASK, r->request->ref, &head, NULL) == 0) {
+		r->task = head->id;
 	} else {
 		return sw_fail(err, SW_ENOTFOUND, "no such task or service: %s", r->request->ref);
 	}
 	return 0;
 }
 
-/* Whether the caller has seen a newer state than ours. If so, the task may be missing here, or not have started. */
+/*
+ * Whether the caller has seen a newer state than ours. If so, the task may be missing here, or may
+ * not have started yet.
+ */
 static bool is_behind(const struct log_reader *r)
 {
 	return store_index(r->control->env.store) < r->request->seen &&
-	       sw_wall_ms() - r->began_ms < CATCH_UP_MS;
+	       sw_wall_ms() - r->started_ms < CATCH_UP_MS;
 }
 
 /* Returns true if the logs have ended and `r` has been freed. */
@@ -343,7 +348,7 @@ static bool refresh_sources(struct log_reader *r)
 			continue;
 		if (n == NULL || n->state != PB__NODE_STATE__NODE_READY)
 			abandon_source(src);
-		else if (src->stream == NULL && src->tasks > 0)
+		else if (src->stream == NULL && src->n_tasks > 0)
 			open_source(src);
 	}
 	r->scanned = true;
@@ -409,7 +414,7 @@ void ctl_on_service_logs(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	r->control = c;
 	r->stream = s;
 	r->request = (Pb__LogsRequest *)msg_clone(m);
-	r->began_ms = sw_wall_ms();
+	r->started_ms = sw_wall_ms();
 	sw_list_init(&r->held);
 	sw_list_append(&c->logs, &r->link);
 	rpc_stream_set_ops(s, &ops, r);

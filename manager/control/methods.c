@@ -23,7 +23,10 @@ enum {
 #undef X
 };
 
-/* Not every read is harmless (a backup has all secrets), so the reads that non-operators may call are listed. */
+/*
+ * Not every read is harmless (a backup contains all secrets), so those open to non-operators are
+ * listed explicitly.
+ */
 #define BIT(lower) (1 << READ_##lower)
 enum {
 	FOR_VIEWERS = BIT(cluster_get) | BIT(list) | BIT(watch) | BIT(overview) | BIT(explain) |

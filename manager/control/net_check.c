@@ -1,5 +1,7 @@
-/* Control.NetCheck: every node probes published ports (net_plan.c decides which), and this file enters the
- * results into the reply. */
+/*
+ * Control.NetCheck: every node probes published ports (net_plan.c decides which), and this file
+ * collects the results in the reply.
+ */
 #include "manager/control/internal.h"
 
 #include "base/mem.h"
@@ -18,35 +20,40 @@ static const struct rpc_method probe_method = {
 	.kind = RPC_UNARY,
 };
 
-static ProtobufCMessage *build_probe_request(struct ctl_ask *a, size_t at, const Pb__Node *n)
+static ProtobufCMessage *build_probe_request(struct ctl_ask *a, size_t index, const Pb__Node *n)
 {
 	(void)n;
-	return &ctl_probes_of(a->control->env.store, (const Pb__NetCheckReply *)a->reply, at)->base;
+	return &ctl_probes_of(a->control->env.store, (const Pb__NetCheckReply *)a->reply, index)
+			->base;
 }
 
-static void store_probe_reply(struct ctl_ask *a, size_t at, const ProtobufCMessage *m,
+static void store_probe_reply(struct ctl_ask *a, size_t index, const ProtobufCMessage *m,
 			      const char *error)
 {
-	Pb__NetCheckNode *to = ((Pb__NetCheckReply *)a->reply)->nodes[at];
+	Pb__NetCheckNode *node = ((Pb__NetCheckReply *)a->reply)->nodes[index];
 	const Pb__ProbeReply *r = (const Pb__ProbeReply *)m;
 
 	if (r == NULL)
-		msg_set_str(&to->error, error);
+		msg_set_str(&node->error, error);
 	else
-		msg_set_str(&to->firewall, r->firewall);
-	for (size_t i = 0; r != NULL && i < r->n_results && i < to->n_probes; i++)
-		to->probes[i]->result = msg_clone_of(Pb__ProbeResult, r->results[i]);
+		msg_set_str(&node->firewall, r->firewall);
+	for (size_t i = 0; r != NULL && i < r->n_results && i < node->n_probes; i++)
+		node->probes[i]->result = msg_clone_of(Pb__ProbeResult, r->results[i]);
 }
 
-/* The time that the busiest node needs if no port answers: a silent node delays the result no longer than
- * that. */
+/*
+ * The time that the busiest node needs if no port answers. An unresponsive node cannot delay the
+ * result beyond that.
+ */
 static uint64_t probe_timeout_ms(const Pb__NetCheckReply *plan)
 {
-	size_t most = 0;
+	size_t max_probes = 0;
 
 	for (size_t i = 0; i < plan->n_nodes; i++)
-		most = plan->nodes[i]->n_probes > most ? plan->nodes[i]->n_probes : most;
-	return (most + PROBE_CONCURRENT_MAX - 1) / PROBE_CONCURRENT_MAX * PROBE_TCP_MS + MARGIN_MS;
+		max_probes = plan->nodes[i]->n_probes > max_probes ? plan->nodes[i]->n_probes
+								   : max_probes;
+	return (max_probes + PROBE_CONCURRENT_MAX - 1) / PROBE_CONCURRENT_MAX * PROBE_TCP_MS +
+	       MARGIN_MS;
 }
 
 void ctl_on_net_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)

@@ -1,7 +1,7 @@
 /*
  * Decides which node probes which published port: each node probes its own ports, and those of the next node
  * in order of IDs. So every port is tried on every node, both locally and over the network, with two probes
- * per node however many nodes there are. A node that is down neither probes nor is probed.
+ * per node, regardless of the cluster's size. A node that is down neither probes nor is probed.
  */
 #include "manager/control/internal.h"
 
@@ -79,7 +79,7 @@ static size_t find_node(const struct plan *p, uint64_t id)
 struct candidate {
 	const Pb__Service *service;
 	const Pb__PortConfig *port;
-	bool runs, wanted; /* a task is running; a task should be running */
+	bool task_running, task_desired;
 	bool within_limit;
 };
 
@@ -91,12 +91,12 @@ static bool is_specific_address(const char *host_ip)
 
 static bool lacks_task(const struct candidate *c)
 {
-	return !c->runs && c->wanted;
+	return !c->task_running && c->task_desired;
 }
 
 static bool wants_no_tasks(const struct candidate *c)
 {
-	return !c->runs;
+	return !c->task_running;
 }
 
 static bool has_no_published_port(const struct candidate *c)
@@ -171,7 +171,10 @@ static void add_probes(struct plan *p, const Pb__PortConfig *port)
 			continue;
 		if (everywhere || p->has_task[i])
 			plan_add_probe(p, i, i);
-		/* On another node, this address could be anything, and a loopback address is that node's own. */
+		/*
+		 * A specific address is probed only locally: from another node, it could lead to a
+		 * different host.
+		 */
 		if (next != i && !is_specific_address(port->host_ip) &&
 		    (everywhere || p->has_task[next]))
 			plan_add_probe(p, i, next);
@@ -210,20 +213,20 @@ static void scan_tasks(struct plan *p, struct candidate *c)
 	memset(p->has_task, 0, sizeof *p->has_task * p->reply->n_nodes);
 	for (const Pb__Task *t;
 	     (t = store_next_of_service(p->store, c->service->id, &it)) != NULL;) {
-		size_t at = find_node(p, t->node_id);
+		size_t index = find_node(p, t->node_id);
 
 		if (t->desired > PB__TASK_STATE__TASK_RUNNING)
 			continue;
 		any_desired = true;
-		if (at == p->reply->n_nodes || !is_reachable(p->nodes[at]) || t->down ||
+		if (index == p->reply->n_nodes || !is_reachable(p->nodes[index]) || t->down ||
 		    t->state != PB__TASK_STATE__TASK_RUNNING)
 			continue;
-		p->has_task[at] = true;
-		c->runs = true;
+		p->has_task[index] = true;
+		c->task_running = true;
 	}
-	c->wanted = spec->mode == PB__SERVICE_MODE__REPLICATED
-			    ? spec->replicas > 0
-			    : spec->mode == PB__SERVICE_MODE__GLOBAL && any_desired;
+	c->task_desired = spec->mode == PB__SERVICE_MODE__REPLICATED
+				  ? spec->replicas > 0
+				  : spec->mode == PB__SERVICE_MODE__GLOBAL && any_desired;
 }
 
 static void plan_add_service(struct plan *p, const Pb__Service *s)
@@ -244,9 +247,9 @@ static void plan_add_all(struct plan *p)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *o;
-	     (o = store_next(p->store, PB__KIND__KIND_SERVICE, &it)) != NULL;)
-		plan_add_service(p, (const Pb__Service *)o);
+	for (const struct store_head *head;
+	     (head = store_next(p->store, PB__KIND__KIND_SERVICE, &it)) != NULL;)
+		plan_add_service(p, (const Pb__Service *)head);
 }
 
 static int plan_add_named(struct control *c, struct plan *p, const Pb__NetCheckRequest *r,
@@ -280,9 +283,9 @@ int ctl_plan_net_check(struct control *c, const Pb__NetCheckRequest *r, Pb__NetC
 	p.has_task = sw_new_n(bool, n + 1);
 	p.ports_left = n * PROBE_TARGETS_MAX <= CTL_PROBES_MAX ? PROBE_TARGETS_MAX / 2
 							       : CTL_PROBES_MAX / n / 2;
-	for (const struct store_head *o;
-	     (o = store_next(p.store, PB__KIND__KIND_NODE, &it)) != NULL;)
-		plan_add_node(&p, (const Pb__Node *)o);
+	for (const struct store_head *head;
+	     (head = store_next(p.store, PB__KIND__KIND_NODE, &it)) != NULL;)
+		plan_add_node(&p, (const Pb__Node *)head);
 	link_nodes(&p);
 	if (r->n_services > 0)
 		rc = plan_add_named(c, &p, r, err);

@@ -15,8 +15,9 @@ static size_t count_managers(const struct store *s)
 	struct store_iter it = {0};
 	size_t n = 0;
 
-	for (const struct store_head *o; (o = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;) {
-		const Pb__Node *node = (const Pb__Node *)o;
+	for (const struct store_head *head;
+	     (head = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;) {
+		const Pb__Node *node = (const Pb__Node *)head;
 
 		n += node->raft_id != 0 && node->spec->role == PB__NODE_ROLE__MANAGER;
 	}
@@ -27,14 +28,14 @@ int ctl_build_node_update(struct control *c, struct store_tx *tx, const Protobuf
 			  ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__NodeUpdateRequest *r = (const Pb__NodeUpdateRequest *)m;
-	const struct store_head *o;
+	const struct store_head *head;
 	const Pb__Node *old;
-	Pb__Node *n;
-	int rc = store_find_ref(c->env.store, PB__KIND__KIND_NODE, r->ref, &o, err);
+	Pb__Node *node;
+	int rc = store_find_ref(c->env.store, PB__KIND__KIND_NODE, r->ref, &head, err);
 
 	if (rc != 0)
 		return rc;
-	old = (const Pb__Node *)o;
+	old = (const Pb__Node *)head;
 	((Pb__IdReply *)reply)->id = old->id;
 	if (r->spec == NULL)
 		return sw_fail(err, SW_EINVAL, "the request has no spec");
@@ -46,22 +47,22 @@ int ctl_build_node_update(struct control *c, struct store_tx *tx, const Protobuf
 	    old->spec->role == PB__NODE_ROLE__MANAGER && count_managers(c->env.store) <= 1)
 		return sw_fail(err, SW_EPRECOND,
 			       "node %s is the last manager: promote another node first",
-			       store_name_of(PB__KIND__KIND_NODE, o));
+			       store_name_of(PB__KIND__KIND_NODE, head));
 	if (r->spec->role == PB__NODE_ROLE__MANAGER && old->spec->role == PB__NODE_ROLE__WORKER &&
 	    (old->raft_id != 0 || old->role == PB__NODE_ROLE__MANAGER))
 		return sw_fail(err, SW_EUNAVAIL, "node %s is still being demoted%s",
-			       store_name_of(PB__KIND__KIND_NODE, o),
+			       store_name_of(PB__KIND__KIND_NODE, head),
 			       old->state == PB__NODE_STATE__NODE_READY
 				       ? ": try again in a moment"
 				       : ", and it is down: start it first");
 	if (msg_equal(&old->spec->base, &r->spec->base))
 		return 0;
-	n = store_tx_edit(tx, PB__KIND__KIND_NODE, old->id);
+	node = store_tx_edit(tx, PB__KIND__KIND_NODE, old->id);
 	if (old->spec->availability != r->spec->availability)
-		n->availability_ms = store_tx_now(tx);
-	msg_free(&n->spec->base);
-	n->spec = msg_clone_of(Pb__NodeSpec, r->spec);
-	n->spec_version = old->version + 1;
+		node->availability_ms = store_tx_now(tx);
+	msg_free(&node->spec->base);
+	node->spec = msg_clone_of(Pb__NodeSpec, r->spec);
+	node->spec_version = old->version + 1;
 	return 0;
 }
 
@@ -85,30 +86,30 @@ static void revoke_certificate(struct control *c, struct store_tx *tx, uint64_t 
 static int remove_volume_copies(struct control *c, struct store_tx *tx, const Pb__Node *n,
 				bool force, struct sw_error *err)
 {
-	sw_auto(sw_buf) struct sw_buf needed = SW_BUF_INIT(400);
+	sw_auto(sw_buf) struct sw_buf in_use = SW_BUF_INIT(400);
 	struct store_iter it = {0};
 	int rc = 0;
 
-	for (const struct store_head *o;
-	     (o = store_next(c->env.store, PB__KIND__KIND_VOLUME_COPY, &it)) != NULL;) {
-		const Pb__VolumeCopy *v = (const Pb__VolumeCopy *)o;
+	for (const struct store_head *head;
+	     (head = store_next(c->env.store, PB__KIND__KIND_VOLUME_COPY, &it)) != NULL;) {
+		const Pb__VolumeCopy *copy = (const Pb__VolumeCopy *)head;
 		bool used = false;
 
-		if (v->node_id != n->id)
+		if (copy->node_id != n->id)
 			continue;
-		for (size_t i = 0; i < v->n_users; i++)
-			used |= store_service(c->env.store, v->users[i]->service_id) != NULL;
+		for (size_t i = 0; i < copy->n_users; i++)
+			used |= store_service(c->env.store, copy->users[i]->service_id) != NULL;
 		if (used)
-			sw_buf_addf(&needed, "%s%s (of %s)", needed.len > 0 ? ", " : "", v->name,
-				    v->last_user);
-		store_tx_remove(tx, PB__KIND__KIND_VOLUME_COPY, v->id);
+			sw_buf_addf(&in_use, "%s%s (of %s)", in_use.len > 0 ? ", " : "", copy->name,
+				    copy->last_user);
+		store_tx_remove(tx, PB__KIND__KIND_VOLUME_COPY, copy->id);
 	}
-	if (needed.len > 0 && !force)
+	if (in_use.len > 0 && !force)
 		rc = sw_fail(err, SW_EPRECOND,
 			     "node %s has data that services use: volumes %s. With --force it will "
 			     "be removed, and they will start with empty volumes elsewhere",
 			     store_name_of(PB__KIND__KIND_NODE, (const struct store_head *)n),
-			     sw_buf_str(&needed));
+			     sw_buf_str(&in_use));
 	return rc;
 }
 
@@ -116,49 +117,49 @@ int ctl_build_node_remove(struct control *c, struct store_tx *tx, const Protobuf
 			  ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__NodeRemoveRequest *r = (const Pb__NodeRemoveRequest *)m;
-	const struct store_head *o;
-	const Pb__Node *n;
-	int rc = store_find_ref(c->env.store, PB__KIND__KIND_NODE, r->ref, &o, err);
+	const struct store_head *head;
+	const Pb__Node *node;
+	int rc = store_find_ref(c->env.store, PB__KIND__KIND_NODE, r->ref, &head, err);
 
 	if (rc != 0)
 		return rc;
-	n = (const Pb__Node *)o;
-	((Pb__IdReply *)reply)->id = n->id;
-	if (n->raft_id != 0)
+	node = (const Pb__Node *)head;
+	((Pb__IdReply *)reply)->id = node->id;
+	if (node->raft_id != 0)
 		return sw_fail(err, SW_EPRECOND,
 			       "node %s is a manager: demote it first (swarmctl node demote %s)",
-			       store_name_of(PB__KIND__KIND_NODE, o), r->ref);
-	if (n->state == PB__NODE_STATE__NODE_READY && !r->force)
+			       store_name_of(PB__KIND__KIND_NODE, head), r->ref);
+	if (node->state == PB__NODE_STATE__NODE_READY && !r->force)
 		return sw_fail(
 			err, SW_EPRECOND,
 			"node %s is up: let it leave the cluster or stop its agent first, or use "
 			"--force",
-			store_name_of(PB__KIND__KIND_NODE, o));
-	rc = remove_volume_copies(c, tx, n, r->force, err);
+			store_name_of(PB__KIND__KIND_NODE, head));
+	rc = remove_volume_copies(c, tx, node, r->force, err);
 	if (rc != 0)
 		return rc;
-	revoke_certificate(c, tx, n->id);
-	store_tx_remove(tx, PB__KIND__KIND_NODE, n->id);
+	revoke_certificate(c, tx, node->id);
+	store_tx_remove(tx, PB__KIND__KIND_NODE, node->id);
 	return 0;
 }
 
-static const Pb__JoinToken *token_of(const struct store *s, Pb__NodeRole role)
+static const Pb__JoinToken *find_join_token(const struct store *s, Pb__NodeRole role)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *o;
-	     (o = store_next(s, PB__KIND__KIND_JOIN_TOKEN, &it)) != NULL;)
-		if (((const Pb__JoinToken *)o)->role == role)
-			return (const Pb__JoinToken *)o;
+	for (const struct store_head *head;
+	     (head = store_next(s, PB__KIND__KIND_JOIN_TOKEN, &it)) != NULL;)
+		if (((const Pb__JoinToken *)head)->role == role)
+			return (const Pb__JoinToken *)head;
 	return NULL;
 }
 
-static void add_addresses(struct control *c, char ***list, size_t *n)
+static void add_manager_addresses(struct control *c, char ***list, size_t *n)
 {
 	Pb__ManagerStatus managers[16];
-	size_t k = c->env.managers(c->env.arg, managers, SW_COUNT(managers));
+	size_t n_managers = c->env.managers(c->env.arg, managers, SW_COUNT(managers));
 
-	for (size_t i = 0; i < k; i++)
+	for (size_t i = 0; i < n_managers; i++)
 		msg_add_str(list, n, managers[i].address);
 }
 
@@ -167,16 +168,16 @@ int ctl_build_join_token_get(struct control *c, struct store_tx *tx, const Proto
 {
 	const Pb__JoinTokenRequest *r = (const Pb__JoinTokenRequest *)m;
 	const Pb__Cluster *cluster = store_cluster(c->env.store);
-	const Pb__JoinToken *t = token_of(c->env.store, r->role);
+	const Pb__JoinToken *row = find_join_token(c->env.store, r->role);
 	Pb__JoinTokenReply *out = (Pb__JoinTokenReply *)reply;
 	sw_autofree char *ca = NULL;
 	sw_autofree char *secret = NULL;
 
-	if (cluster == NULL || t == NULL)
+	if (cluster == NULL || row == NULL)
 		return sw_fail(err, SW_EPRECOND, "the cluster has no join token yet");
-	secret = sw_strdup(t->secret);
+	secret = sw_strdup(row->secret);
 	if (r->rotate) {
-		Pb__JoinToken *edited = store_tx_edit(tx, PB__KIND__KIND_JOIN_TOKEN, t->id);
+		Pb__JoinToken *edited = store_tx_edit(tx, PB__KIND__KIND_JOIN_TOKEN, row->id);
 
 		free(secret);
 		secret = pki_token_secret();
@@ -187,7 +188,7 @@ int ctl_build_join_token_get(struct control *c, struct store_tx *tx, const Proto
 	if (token == NULL)
 		return err != NULL ? err->code : SW_EINTERNAL;
 	msg_set_str(&out->token, token);
-	add_addresses(c, &out->addresses, &out->n_addresses);
+	add_manager_addresses(c, &out->addresses, &out->n_addresses);
 	return 0;
 }
 
@@ -195,11 +196,12 @@ int ctl_build_join_token_get(struct control *c, struct store_tx *tx, const Proto
  * Removes the operator if its certificate predates the last CA rotation, so that a new one can be issued.
  * Returns whether it did.
  */
-static bool drop_outdated_operator(struct store_tx *tx, const Pb__Cluster *c, uint64_t id)
+static bool drop_outdated_operator(struct store_tx *tx, const Pb__Cluster *cluster, uint64_t id)
 {
-	const Pb__Operator *o = (const Pb__Operator *)store_tx_get(tx, PB__KIND__KIND_OPERATOR, id);
+	const Pb__Operator *operator_row =
+		(const Pb__Operator *)store_tx_get(tx, PB__KIND__KIND_OPERATOR, id);
 
-	if (o->ca_number == c->ca_number)
+	if (operator_row->ca_number == cluster->ca_number)
 		return false;
 	store_tx_remove(tx, PB__KIND__KIND_OPERATOR, id);
 	return true;
@@ -213,15 +215,15 @@ int ctl_build_operator_issue(struct control *c, struct store_tx *tx, const Proto
 	Pb__OperatorIssueReply *out = (Pb__OperatorIssueReply *)reply;
 	sw_autofree char *csr = sw_strndup((const char *)r->csr.data, r->csr.len);
 	char *cert = NULL;
-	uint64_t other;
+	uint64_t existing_id;
 	int rc = ctl_check_name("operator", r->name, err);
 
 	if (rc != 0)
 		return rc;
 	if (cluster == NULL)
 		return sw_fail(err, SW_EPRECOND, "the cluster is not initialized yet");
-	if (ctl_find_named(tx, PB__KIND__KIND_OPERATOR, r->name, &other) == 0 &&
-	    !drop_outdated_operator(tx, cluster, other))
+	if (ctl_find_named(tx, PB__KIND__KIND_OPERATOR, r->name, &existing_id) == 0 &&
+	    !drop_outdated_operator(tx, cluster, existing_id))
 		return sw_fail(err, SW_EEXIST, "operator %s already exists", r->name);
 
 	sw_autofree char *ca = sw_strndup((char *)cluster->ca_cert.data, cluster->ca_cert.len);
@@ -247,7 +249,7 @@ int ctl_build_operator_issue(struct control *c, struct store_tx *tx, const Proto
 	store_tx_create(tx, PB__KIND__KIND_OPERATOR, op);
 	out->certificate = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
 	out->ca_cert = (ProtobufCBinaryData){strlen(ca), (uint8_t *)sw_strdup(ca)};
-	add_addresses(c, &out->addresses, &out->n_addresses);
+	add_manager_addresses(c, &out->addresses, &out->n_addresses);
 	return 0;
 }
 
@@ -255,13 +257,13 @@ int ctl_build_operator_issue(struct control *c, struct store_tx *tx, const Proto
 int ctl_build_operator_remove(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			      ProtobufCMessage *reply, struct sw_error *err)
 {
-	const struct store_head *o;
+	const struct store_head *head;
 	int rc = store_find_ref(c->env.store, PB__KIND__KIND_OPERATOR, ((const Pb__Ref *)m)->ref,
-				&o, err);
+				&head, err);
 
 	if (rc != 0)
 		return rc;
-	((Pb__IdReply *)reply)->id = o->id;
-	store_tx_remove(tx, PB__KIND__KIND_OPERATOR, o->id);
+	((Pb__IdReply *)reply)->id = head->id;
+	store_tx_remove(tx, PB__KIND__KIND_OPERATOR, head->id);
 	return 0;
 }

@@ -1,5 +1,7 @@
-/* Creates and removes individual networks and volumes. The helpers that all kinds of objects share
- * are here too. */
+/*
+ * Creates and removes individual networks and volumes. Also contains helpers shared by all kinds of
+ * objects.
+ */
 #include "manager/control/internal.h"
 
 #include "base/id.h"
@@ -10,31 +12,31 @@
 int ctl_refuse_taken_name(const struct store_tx *tx, Pb__Kind kind, const char *name,
 			  struct sw_error *err)
 {
-	const void *o;
+	const void *object;
 	uint64_t id;
 
 	if (ctl_find_named(tx, kind, name, &id) != 0)
 		return 0;
-	o = store_tx_get(tx, kind, id);
-	if ((kind == PB__KIND__KIND_SERVICE && ((const Pb__Service *)o)->removing) ||
-	    (kind == PB__KIND__KIND_NETWORK && ((const Pb__Network *)o)->retired))
+	object = store_tx_get(tx, kind, id);
+	if ((kind == PB__KIND__KIND_SERVICE && ((const Pb__Service *)object)->removing) ||
+	    (kind == PB__KIND__KIND_NETWORK && ((const Pb__Network *)object)->retired))
 		return sw_fail(err, SW_EUNAVAIL, "%s %s is still being removed",
 			       store_kinds[kind].name, name);
 	return sw_fail(err, SW_EEXIST, "%s %s already exists", store_kinds[kind].name, name);
 }
 
 /*
- * Returns the first service whose current or previous revision names the object, or NULL. A service that is
- * being removed is returned only if there is no other.
+ * Returns the first service whose current or previous revision refers to the object, or NULL. A
+ * service that is being removed is returned only if there is no other.
  */
-static const Pb__Service *user_of(const struct store *s, uint64_t id)
+static const Pb__Service *find_using_service(const struct store *s, uint64_t id)
 {
 	struct store_iter it = {0};
-	const Pb__Service *user, *departing = NULL;
+	const Pb__Service *user, *being_removed = NULL;
 
-	for (const struct store_head *o;
-	     (o = store_next(s, PB__KIND__KIND_REVISION, &it)) != NULL;) {
-		const Pb__Revision *r = (const Pb__Revision *)o;
+	for (const struct store_head *head;
+	     (head = store_next(s, PB__KIND__KIND_REVISION, &it)) != NULL;) {
+		const Pb__Revision *r = (const Pb__Revision *)head;
 		const Pb__TaskSpec *t = r->task;
 		bool used = false;
 
@@ -47,9 +49,9 @@ static const Pb__Service *user_of(const struct store *s, uint64_t id)
 		user = used ? store_service(s, r->service_id) : NULL;
 		if (user != NULL && !user->removing)
 			return user;
-		departing = user != NULL ? user : departing;
+		being_removed = user != NULL ? user : being_removed;
 	}
-	return departing;
+	return being_removed;
 }
 
 /*
@@ -59,24 +61,24 @@ static const Pb__Service *user_of(const struct store *s, uint64_t id)
 int ctl_remove_unused(struct control *c, struct store_tx *tx, Pb__Kind kind, const char *ref,
 		      ProtobufCMessage *reply, struct sw_error *err)
 {
-	const struct store_head *o;
+	const struct store_head *head;
 	const Pb__Service *user;
-	int rc = store_find_ref(c->env.store, kind, ref, &o, err);
+	int rc = store_find_ref(c->env.store, kind, ref, &head, err);
 
 	if (rc != 0)
 		return rc;
-	user = user_of(c->env.store, o->id);
+	user = find_using_service(c->env.store, head->id);
 	if (user != NULL && !user->removing)
 		return sw_fail(err, SW_EPRECOND, "%s %s is in use by service %s",
-			       store_kinds[kind].name, store_name_of(kind, o), user->spec->name);
-	((Pb__IdReply *)reply)->id = o->id;
+			       store_kinds[kind].name, store_name_of(kind, head), user->spec->name);
+	((Pb__IdReply *)reply)->id = head->id;
 	if (user == NULL)
-		store_tx_remove(tx, kind, o->id);
+		store_tx_remove(tx, kind, head->id);
 	else if (kind == PB__KIND__KIND_NETWORK)
-		((Pb__Network *)store_tx_edit(tx, kind, o->id))->retired = true;
-	else if (!store_is_retired(kind, o))
-		ctl_retire_file(tx, kind, o->id);
-	ctl_leave_stack(tx, store_stack_of(kind, o));
+		((Pb__Network *)store_tx_edit(tx, kind, head->id))->retired = true;
+	else if (!store_is_retired(kind, head))
+		ctl_retire_file(tx, kind, head->id);
+	ctl_leave_stack(tx, store_stack_of(kind, head));
 	return 0;
 }
 
@@ -155,12 +157,12 @@ int ctl_refuse_mounted(const struct control *c, const char *volume, struct sw_er
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *r;
-	     (r = store_next(c->env.store, PB__KIND__KIND_REVISION, &it)) != NULL;) {
+	for (const struct store_head *head;
+	     (head = store_next(c->env.store, PB__KIND__KIND_REVISION, &it)) != NULL;) {
 		const Pb__Service *s =
-			store_service(c->env.store, ((const Pb__Revision *)r)->service_id);
+			store_service(c->env.store, ((const Pb__Revision *)head)->service_id);
 
-		if (mounts_volume((const Pb__Revision *)r, volume))
+		if (mounts_volume((const Pb__Revision *)head, volume))
 			return sw_fail(err, SW_EPRECOND, "volume %s is in use by service %s%s",
 				       volume, s != NULL ? s->spec->name : "?",
 				       s != NULL && s->removing ? ", which is being removed" : "");
@@ -175,11 +177,11 @@ static size_t remove_copies(struct control *c, struct store_tx *tx, const char *
 	struct store_iter it = {0};
 	size_t n = 0;
 
-	for (const Pb__VolumeCopy *v;
-	     (v = store_next_volume_copy(c->env.store, volume, &it)) != NULL;) {
-		if (!matches(c, v))
+	for (const Pb__VolumeCopy *copy;
+	     (copy = store_next_volume_copy(c->env.store, volume, &it)) != NULL;) {
+		if (!matches(c, copy))
 			continue;
-		store_tx_remove(tx, PB__KIND__KIND_VOLUME_COPY, v->id);
+		store_tx_remove(tx, PB__KIND__KIND_VOLUME_COPY, copy->id);
 		n++;
 	}
 	return n;
@@ -205,9 +207,9 @@ int ctl_build_volume_remove(struct control *c, struct store_tx *tx, const Protob
 			    ProtobufCMessage *reply, struct sw_error *err)
 {
 	const char *ref = ((const Pb__Ref *)m)->ref;
-	const struct store_head *o = NULL;
-	int rc = store_find_ref(c->env.store, PB__KIND__KIND_VOLUME, ref, &o, err);
-	const char *name = rc == 0 ? store_name_of(PB__KIND__KIND_VOLUME, o) : ref;
+	const struct store_head *head = NULL;
+	int rc = store_find_ref(c->env.store, PB__KIND__KIND_VOLUME, ref, &head, err);
+	const char *name = rc == 0 ? store_name_of(PB__KIND__KIND_VOLUME, head) : ref;
 
 	if (rc == 0 || rc == SW_ENOTFOUND) {
 		int refused = ctl_refuse_mounted(c, name, err);
@@ -219,9 +221,9 @@ int ctl_build_volume_remove(struct control *c, struct store_tx *tx, const Protob
 	}
 	if (rc != 0)
 		return sw_fail(err, rc, "no such volume: %s", ref);
-	if (o != NULL) {
-		((Pb__IdReply *)reply)->id = o->id;
-		store_tx_remove(tx, PB__KIND__KIND_VOLUME, o->id);
+	if (head != NULL) {
+		((Pb__IdReply *)reply)->id = head->id;
+		store_tx_remove(tx, PB__KIND__KIND_VOLUME, head->id);
 	}
 	return 0;
 }

@@ -1,7 +1,7 @@
 /*
  * One-off tasks, which are either derived from a service (`stack run`) or have their own spec (`run`). Each
  * is a job with one task that is not retried. orch/jobs.c removes it an hour after it ends
- * (Service.one_off). A plain container is created here too, but stays until it is removed.
+ * (Service.one_off). A plain container is created here too, but is never removed automatically.
  */
 #include "manager/control/internal.h"
 
@@ -85,8 +85,8 @@ static int check_attachable(const struct store_tx *tx, const Pb__ServiceSpec *s,
 	return 0;
 }
 
-static int one_off_of_service(struct control *c, const Pb__ServiceRunRequest *r,
-			      Pb__ServiceSpec **ret, uint64_t *ret_stack, struct sw_error *err)
+static int one_off_from_service(struct control *c, const Pb__ServiceRunRequest *r,
+				Pb__ServiceSpec **ret, uint64_t *ret_stack, struct sw_error *err)
 {
 	const Pb__Service *source;
 	int rc = ctl_find_service(c, r->ref, &source, err);
@@ -99,8 +99,9 @@ static int one_off_of_service(struct control *c, const Pb__ServiceRunRequest *r,
 	return ctl_check_service(c, *ret, err);
 }
 
-static int one_off_of_spec(struct control *c, struct store_tx *tx, const Pb__ServiceSpec *requested,
-			   Pb__ServiceSpec **ret, struct sw_error *err)
+static int one_off_from_spec(struct control *c, struct store_tx *tx,
+			     const Pb__ServiceSpec *requested, Pb__ServiceSpec **ret,
+			     struct sw_error *err)
 {
 	Pb__ServiceSpec *s;
 	int rc;
@@ -121,8 +122,8 @@ int ctl_build_service_run(struct control *c, struct store_tx *tx, const Protobuf
 	const Pb__ServiceRunRequest *r = (const Pb__ServiceRunRequest *)m;
 	Pb__ServiceSpec *spec = NULL;
 	uint64_t id, stack = 0;
-	int rc = r->spec != NULL ? one_off_of_spec(c, tx, r->spec, &spec, err)
-				 : one_off_of_service(c, r, &spec, &stack, err);
+	int rc = r->spec != NULL ? one_off_from_spec(c, tx, r->spec, &spec, err)
+				 : one_off_from_service(c, r, &spec, &stack, err);
 
 	if (rc == 0)
 		rc = ctl_refuse_taken_name(tx, PB__KIND__KIND_SERVICE, spec->name, err);

@@ -1,7 +1,7 @@
 /*
  * Control.Overview: sends each reader a picture of the cluster every second (manager/overview/overview.h).
  * Any manager can serve it, and it uses no memory while there are no readers. A slow reader misses pictures,
- * so nothing piles up for it.
+ * so its queue does not grow.
  */
 #include "manager/overview/overview.h"
 #include "manager/control/internal.h"
@@ -11,10 +11,10 @@
 enum {
 	READERS_MAX = 32,
 	MANAGERS_MAX = 16,
-	PICTURE_MS = 1000,
+	PICTURE_INTERVAL_MS = 1000,
 	TASKS_PER_TURN = 20000,
-	ASK_EVERY_MS = 3000,
-	QUERY_MS = 2000
+	QUERY_INTERVAL_MS = 3000,
+	QUERY_TIMEOUT_MS = 2000
 };
 
 struct reader {
@@ -23,9 +23,11 @@ struct reader {
 	struct rpc_stream *stream;
 	struct overview *overview;
 	Pb__OverviewReply *sent; /* the last picture sent, including its unchanged parts */
-	/* Followers don't talk to each other, so only the leader knows which of them answer. */
+	/*
+	 * Followers don't talk to each other, so only the leader knows which of them are reachable.
+	 */
 	Pb__QuorumReply *leader_reply;
-	uint64_t ask_at_ms;
+	uint64_t next_query_ms;
 	struct sw_timer timer;
 	struct sw_closer closer;
 	bool once;
@@ -64,17 +66,17 @@ static void reader_on_leader_reply(const ProtobufCMessage *reply, const struct s
 	msg_free((ProtobufCMessage *)r->leader_reply);
 	r->leader_reply = reply != NULL ? msg_clone(reply) : NULL;
 	if (!r->closer.closing) {
-		r->ask_at_ms = uv_now(r->control->env.loop) + ASK_EVERY_MS;
+		r->next_query_ms = uv_now(r->control->env.loop) + QUERY_INTERVAL_MS;
 		sw_timer_set(&r->timer, 0);
 	}
 	sw_closer_drop(&r->closer);
 }
 
 /*
- * Asks the leader which managers are unreachable. Returns false if no request is needed, or there is nobody
- * to ask.
+ * Asks the leader which managers are unreachable. Returns false if no request is needed, or there
+ * is no leader to ask.
  */
-static bool reader_ask_leader(struct reader *r)
+static bool reader_query_leader(struct reader *r)
 {
 	static const struct rpc_method quorum = {CONTROL_PATH "Quorum", &pb__empty__descriptor,
 						 &pb__quorum_reply__descriptor};
@@ -83,15 +85,15 @@ static bool reader_ask_leader(struct reader *r)
 	struct sw_error ignored = {0};
 	struct rpc_channel *leader;
 
-	if (env->leader_channel == NULL || uv_now(env->loop) < r->ask_at_ms ||
+	if (env->leader_channel == NULL || uv_now(env->loop) < r->next_query_ms ||
 	    (leader = env->leader_channel(env->arg, &ignored)) == NULL)
 		return false;
 	sw_closer_hold(&r->closer);
-	rpc_unary(leader, &quorum, &request.base, QUERY_MS, reader_on_leader_reply, r);
+	rpc_unary(leader, &quorum, &request.base, QUERY_TIMEOUT_MS, reader_on_leader_reply, r);
 	return true;
 }
 
-static size_t reader_managers(const struct reader *r, Pb__ManagerStatus out[MANAGERS_MAX])
+static size_t reader_list_managers(const struct reader *r, Pb__ManagerStatus out[MANAGERS_MAX])
 {
 	const struct control_env *env = &r->control->env;
 	size_t n = env->managers(env->arg, out, MANAGERS_MAX);
@@ -110,11 +112,12 @@ static size_t reader_managers(const struct reader *r, Pb__ManagerStatus out[MANA
 
 static void reader_send(struct reader *r, Pb__OverviewReply *takes_picture)
 {
-	sw_automsg Pb__OverviewReply *changes = msg_clone(&takes_picture->base), *before = r->sent;
+	sw_automsg Pb__OverviewReply *changes = msg_clone(&takes_picture->base),
+				     *previous = r->sent;
 
 	r->sent = takes_picture;
-	if (before != NULL)
-		overview_drop_unchanged(changes, before);
+	if (previous != NULL)
+		overview_drop_unchanged(changes, previous);
 	changes->read_only = rpc_stream_peer(r->stream)->role == RPC_ROLE_VIEWER;
 	if (!rpc_stream_send(r->stream, &changes->base) || r->once)
 		reader_finish(r, NULL);
@@ -126,18 +129,18 @@ static void reader_on_timer(struct sw_timer *t)
 	const struct proposer *clock = &r->control->env.proposer;
 	Pb__ManagerStatus managers[MANAGERS_MAX];
 	const struct overview_context context = {clock->wall_ms(clock->arg), managers,
-						 reader_managers(r, managers),
+						 reader_list_managers(r, managers),
 						 leader_sched(r->control->env.leader)};
 	Pb__OverviewReply *picture;
 
 	if (rpc_stream_queued(r->stream) > 0) {
-		sw_timer_set(t, PICTURE_MS);
+		sw_timer_set(t, PICTURE_INTERVAL_MS);
 		return;
 	}
-	if (reader_ask_leader(r))
+	if (reader_query_leader(r))
 		return;
 	picture = overview_picture(r->overview, &context, TASKS_PER_TURN);
-	sw_timer_set(t, picture != NULL ? PICTURE_MS : 0);
+	sw_timer_set(t, picture != NULL ? PICTURE_INTERVAL_MS : 0);
 	if (picture != NULL)
 		reader_send(r, picture);
 }

@@ -13,21 +13,21 @@ enum { MAX_CHANGES = 100 };
 static Pb__PlanItem *add_item(Pb__StackApplyReply *r, Pb__Kind kind, const char *name,
 			      const char *action)
 {
-	Pb__PlanItem *i = sw_new(Pb__PlanItem);
-	sw_autofree char *what = sw_asprintf("%s %s", store_kinds[kind].name, name);
+	Pb__PlanItem *item = sw_new(Pb__PlanItem);
+	sw_autofree char *subject = sw_asprintf("%s %s", store_kinds[kind].name, name);
 
-	pb__plan_item__init(i);
-	msg_set_str(&i->what, what);
-	msg_set_str(&i->action, action);
-	msg_add(&r->plan, &r->n_plan, i);
-	return i;
+	pb__plan_item__init(item);
+	msg_set_str(&item->what, subject);
+	msg_set_str(&item->action, action);
+	msg_add(&r->plan, &r->n_plan, item);
+	return item;
 }
 
 static void add_change(void *arg, const char *line)
 {
-	Pb__PlanItem *i = arg;
+	Pb__PlanItem *item = arg;
 
-	msg_add_str(&i->changes, &i->n_changes, line);
+	msg_add_str(&item->changes, &item->n_changes, line);
 }
 
 static uint64_t family_of(const struct store_tx *tx, uint64_t revision)
@@ -37,7 +37,10 @@ static uint64_t family_of(const struct store_tx *tx, uint64_t revision)
 	return r != NULL && r->family_id != 0 ? r->family_id : revision;
 }
 
-/* A task stays if its revision differs in placement only and its node still meets the constraints. */
+/*
+ * A task is kept if its revision differs only in placement and its node still meets the
+ * constraints.
+ */
 static bool is_replaced(const struct store_tx *tx, const Pb__Service *next, const Pb__Task *t)
 {
 	const Pb__Node *n = store_tx_get(tx, PB__KIND__KIND_NODE, t->node_id);
@@ -61,13 +64,13 @@ static uint64_t count_restarts(const struct store_tx *tx, const Pb__Service *nex
 static void plan_services(const struct store_tx *tx, Pb__StackApplyReply *reply)
 {
 	struct store_iter it = {0};
-	const struct store_head *o;
+	const struct store_head *head;
 	uint64_t id;
 
-	while (store_tx_next(tx, PB__KIND__KIND_SERVICE, &it, &id, &o)) {
-		const Pb__Service *next = (const Pb__Service *)o;
+	while (store_tx_next(tx, PB__KIND__KIND_SERVICE, &it, &id, &head)) {
+		const Pb__Service *next = (const Pb__Service *)head;
 		const Pb__Service *old = store_service(store_tx_store(tx), id);
-		Pb__PlanItem *i;
+		Pb__PlanItem *item;
 
 		if (next == NULL)
 			continue;
@@ -75,14 +78,14 @@ static void plan_services(const struct store_tx *tx, Pb__StackApplyReply *reply)
 			add_item(reply, PB__KIND__KIND_SERVICE, next->spec->name, "create");
 			continue;
 		}
-		i = add_item(reply, PB__KIND__KIND_SERVICE, next->spec->name,
-			     next->removing ? "remove" : "update");
-		i->restarts = count_restarts(tx, next);
-		if (i->restarts > 0 && !next->removing)
-			i->parallelism =
+		item = add_item(reply, PB__KIND__KIND_SERVICE, next->spec->name,
+				next->removing ? "remove" : "update");
+		item->restarts = count_restarts(tx, next);
+		if (item->restarts > 0 && !next->removing)
+			item->parallelism =
 				next->spec->update != NULL ? next->spec->update->parallelism : 1;
 		msg_diff(&pb__service_spec__descriptor, &old->spec->base, &next->spec->base,
-			 MAX_CHANGES, add_change, i);
+			 MAX_CHANGES, add_change, item);
 	}
 }
 
@@ -90,19 +93,20 @@ static void plan_services(const struct store_tx *tx, Pb__StackApplyReply *reply)
 static void plan_files(const struct store_tx *tx, Pb__Kind kind, Pb__StackApplyReply *reply)
 {
 	struct store_iter it = {0};
-	const struct store_head *o;
+	const struct store_head *head;
 	uint64_t id;
 
-	while (store_tx_next(tx, kind, &it, &id, &o)) {
+	while (store_tx_next(tx, kind, &it, &id, &head)) {
 		const struct store_head *old = store_get(store_tx_store(tx), kind, id);
-		const char *name = o != NULL ? store_name_of(kind, o) : "";
-		const struct store_head *before = store_find_name(store_tx_store(tx), kind, name);
+		const char *name = head != NULL ? store_name_of(kind, head) : "";
+		const struct store_head *same_name =
+			store_find_name(store_tx_store(tx), kind, name);
 		uint64_t successor;
 
-		if (o == NULL)
+		if (head == NULL)
 			continue;
 		if (old == NULL)
-			add_item(reply, kind, name, before != NULL ? "replace" : "create");
+			add_item(reply, kind, name, same_name != NULL ? "replace" : "create");
 		else if (strchr(name, '~') == NULL)
 			add_item(reply, kind, name, "update");
 		else if (ctl_find_named(tx, kind, store_name_of(kind, old), &successor) != 0)
@@ -110,23 +114,23 @@ static void plan_files(const struct store_tx *tx, Pb__Kind kind, Pb__StackApplyR
 	}
 }
 
-static void plan_others(const struct store_tx *tx, Pb__Kind kind, Pb__StackApplyReply *reply)
+static void plan_objects(const struct store_tx *tx, Pb__Kind kind, Pb__StackApplyReply *reply)
 {
 	struct store_iter it = {0};
-	const struct store_head *o;
+	const struct store_head *head;
 	uint64_t id;
 
-	while (store_tx_next(tx, kind, &it, &id, &o)) {
-		if (o != NULL)
-			add_item(reply, kind, store_name_of(kind, o),
-				 store_is_retired(kind, o) ? "remove" : "create");
+	while (store_tx_next(tx, kind, &it, &id, &head)) {
+		if (head != NULL)
+			add_item(reply, kind, store_name_of(kind, head),
+				 store_is_retired(kind, head) ? "remove" : "create");
 	}
 }
 
 void ctl_plan(const struct store_tx *tx, Pb__StackApplyReply *reply)
 {
-	plan_others(tx, PB__KIND__KIND_NETWORK, reply);
-	plan_others(tx, PB__KIND__KIND_VOLUME, reply);
+	plan_objects(tx, PB__KIND__KIND_NETWORK, reply);
+	plan_objects(tx, PB__KIND__KIND_VOLUME, reply);
 	plan_files(tx, PB__KIND__KIND_SECRET, reply);
 	plan_files(tx, PB__KIND__KIND_CONFIG, reply);
 	plan_services(tx, reply);

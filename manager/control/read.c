@@ -20,42 +20,42 @@ static void fail_read(struct rpc_stream *s, const struct sw_error *err)
 
 /* ---- redacting secrets ---- */
 
-static void drop_bytes(ProtobufCBinaryData *b)
+static void wipe_bytes(ProtobufCBinaryData *bytes)
 {
-	if (b->data != NULL)
-		explicit_bzero(b->data, b->len);
-	free(b->data);
-	*b = (ProtobufCBinaryData){0};
+	if (bytes->data != NULL)
+		explicit_bzero(bytes->data, bytes->len);
+	free(bytes->data);
+	*bytes = (ProtobufCBinaryData){0};
 }
 
-struct store_head *ctl_public_copy(Pb__Kind kind, const struct store_head *o)
+struct store_head *ctl_public_copy(Pb__Kind kind, const struct store_head *head)
 {
-	struct store_head *c = msg_clone(&o->base);
+	struct store_head *copy = msg_clone(&head->base);
 
 	switch (kind) {
 	case PB__KIND__KIND_SECRET:
-		drop_bytes(&((Pb__Secret *)c)->spec->data);
+		wipe_bytes(&((Pb__Secret *)copy)->spec->data);
 		break;
 	case PB__KIND__KIND_REGISTRY:
-		msg_set_str(&((Pb__Registry *)c)->spec->auth, "");
+		msg_set_str(&((Pb__Registry *)copy)->spec->auth, "");
 		break;
 	case PB__KIND__KIND_CLUSTER:
-		drop_bytes(&((Pb__Cluster *)c)->ca_key);
-		msg_set_str(&((Pb__Cluster *)c)->unlock_key, "");
+		wipe_bytes(&((Pb__Cluster *)copy)->ca_key);
+		msg_set_str(&((Pb__Cluster *)copy)->unlock_key, "");
 		break;
 	case PB__KIND__KIND_JOIN_TOKEN:
-		msg_set_str(&((Pb__JoinToken *)c)->secret, "");
+		msg_set_str(&((Pb__JoinToken *)copy)->secret, "");
 		break;
 	default:
 		break;
 	}
-	return c;
+	return copy;
 }
 
 struct store_head *ctl_copy_for(const struct rpc_stream *s, Pb__Kind kind,
-				const struct store_head *o)
+				const struct store_head *head)
 {
-	struct store_head *copy = ctl_public_copy(kind, o);
+	struct store_head *copy = ctl_public_copy(kind, head);
 	Pb__Cluster *cluster = (Pb__Cluster *)copy;
 
 	if (kind == PB__KIND__KIND_CLUSTER && rpc_stream_peer(s)->role == RPC_ROLE_VIEWER)
@@ -71,8 +71,9 @@ static void add_outdated_nodes(const struct store *st, Pb__ClusterReply *r)
 	struct store_iter it = {0};
 	uint32_t limit = upgrade_limit(st);
 
-	for (const struct store_head *o; (o = store_next(st, PB__KIND__KIND_NODE, &it)) != NULL;) {
-		const Pb__Node *n = (const Pb__Node *)o;
+	for (const struct store_head *head;
+	     (head = store_next(st, PB__KIND__KIND_NODE, &it)) != NULL;) {
+		const Pb__Node *n = (const Pb__Node *)head;
 		sw_autofree char *text = NULL;
 
 		if (n->description == NULL || level_of_node(n) >= limit)
@@ -124,40 +125,40 @@ struct list {
 	struct control *control;
 	struct rpc_stream *stream;
 	Pb__ListRequest *request;
-	uint64_t after; /* ID of the last object sent */
-	bool first, done;
+	uint64_t last_id; /* ID of the last object sent */
+	bool first_page, done;
 };
 
-static bool matches_request(const Pb__ListRequest *r, const struct store_head *o)
+static bool matches_request(const Pb__ListRequest *r, const struct store_head *head)
 {
 	uint64_t stack = 0, service = 0, node = 0;
 
 	switch (r->kind) {
 	case PB__KIND__KIND_SERVICE:
-		stack = ((const Pb__Service *)o)->stack_id;
-		service = o->id;
+		stack = ((const Pb__Service *)head)->stack_id;
+		service = head->id;
 		break;
 	case PB__KIND__KIND_TASK:
-		service = ((const Pb__Task *)o)->service_id;
-		node = ((const Pb__Task *)o)->node_id;
+		service = ((const Pb__Task *)head)->service_id;
+		node = ((const Pb__Task *)head)->node_id;
 		break;
 	case PB__KIND__KIND_REVISION:
-		service = ((const Pb__Revision *)o)->service_id;
+		service = ((const Pb__Revision *)head)->service_id;
 		break;
 	case PB__KIND__KIND_STACK_GENERATION:
-		stack = ((const Pb__StackGeneration *)o)->stack_id;
+		stack = ((const Pb__StackGeneration *)head)->stack_id;
 		break;
 	case PB__KIND__KIND_NETWORK:
-		stack = ((const Pb__Network *)o)->stack_id;
+		stack = ((const Pb__Network *)head)->stack_id;
 		break;
 	case PB__KIND__KIND_SECRET:
-		stack = ((const Pb__Secret *)o)->stack_id;
+		stack = ((const Pb__Secret *)head)->stack_id;
 		break;
 	case PB__KIND__KIND_CONFIG:
-		stack = ((const Pb__Config *)o)->stack_id;
+		stack = ((const Pb__Config *)head)->stack_id;
 		break;
 	case PB__KIND__KIND_VOLUME:
-		stack = ((const Pb__Volume *)o)->stack_id;
+		stack = ((const Pb__Volume *)head)->stack_id;
 		break;
 	default:
 		break;
@@ -168,16 +169,17 @@ static bool matches_request(const Pb__ListRequest *r, const struct store_head *o
 }
 
 /* Like matches_request, but a task belongs to the stack of its service. */
-static bool is_listed(const struct store *st, const Pb__ListRequest *r, const struct store_head *o)
+static bool is_listed(const struct store *st, const Pb__ListRequest *r,
+		      const struct store_head *head)
 {
 	const Pb__Service *svc;
 
 	if (r->stack_id == 0 || r->kind != PB__KIND__KIND_TASK)
-		return matches_request(r, o);
-	svc = store_service(st, ((const Pb__Task *)o)->service_id);
-	Pb__ListRequest rest = *r;
-	rest.stack_id = 0;
-	return svc != NULL && svc->stack_id == r->stack_id && matches_request(&rest, o);
+		return matches_request(r, head);
+	svc = store_service(st, ((const Pb__Task *)head)->service_id);
+	Pb__ListRequest without_stack = *r;
+	without_stack.stack_id = 0;
+	return svc != NULL && svc->stack_id == r->stack_id && matches_request(&without_stack, head);
 }
 
 static const struct store_head *next_object(struct list *l, struct store_iter *it)
@@ -197,15 +199,15 @@ static void fill_page(struct list *l, Pb__ListReply *page)
 	struct store_iter it = {0};
 	size_t bytes = 0;
 
-	for (const struct store_head *o; bytes < PAGE_BYTES;) {
-		o = next_object(l, &it);
-		if (o == NULL) {
+	for (const struct store_head *head; bytes < PAGE_BYTES;) {
+		head = next_object(l, &it);
+		if (head == NULL) {
 			l->done = true;
 			return;
 		}
-		if (o->id <= l->after || !is_listed(l->control->env.store, l->request, o))
+		if (head->id <= l->last_id || !is_listed(l->control->env.store, l->request, head))
 			continue;
-		struct store_head *copy = ctl_copy_for(l->stream, l->request->kind, o);
+		struct store_head *copy = ctl_copy_for(l->stream, l->request->kind, head);
 		ProtobufCBinaryData packed = {0};
 
 		packed.len = msg_pack(&copy->base, &packed.data);
@@ -214,7 +216,7 @@ static void fill_page(struct list *l, Pb__ListReply *page)
 			sw_realloc(page->objects, (page->n_objects + 1) * sizeof *page->objects);
 		page->objects[page->n_objects++] = packed;
 		bytes += packed.len;
-		l->after = o->id;
+		l->last_id = head->id;
 	}
 }
 
@@ -226,23 +228,23 @@ static void list_free(struct list *l)
 
 static void list_continue(struct list *l)
 {
-	for (bool room = true; room && (!l->done || l->first);) {
+	for (bool sent = true; sent && (!l->done || l->first_page);) {
 		Pb__ListReply page = PB__LIST_REPLY__INIT;
-		uint64_t before = l->after;
+		uint64_t page_start = l->last_id;
 
 		fill_page(l, &page);
 		page.index = store_index(l->control->env.store);
-		if (page.n_objects > 0 || l->first)
-			room = rpc_stream_send(l->stream, &page.base);
+		if (page.n_objects > 0 || l->first_page)
+			sent = rpc_stream_send(l->stream, &page.base);
 		for (size_t i = 0; i < page.n_objects; i++)
 			free(page.objects[i].data);
 		free(page.objects);
-		if (!room) {
-			l->after = before;
+		if (!sent) {
+			l->last_id = page_start;
 			l->done = false;
 			return;
 		}
-		l->first = false;
+		l->first_page = false;
 	}
 	rpc_stream_finish(l->stream, NULL);
 }
@@ -264,19 +266,19 @@ static const struct rpc_stream_ops list_ops = {.on_writable = list_on_writable,
 					       .on_end = list_on_end};
 
 /* Replies with a list of one object, found by reference. */
-static void reply_one(struct control *c, struct rpc_stream *s, const Pb__ListRequest *r)
+static void reply_with_object(struct control *c, struct rpc_stream *s, const Pb__ListRequest *r)
 {
-	const struct store_head *o;
+	const struct store_head *head;
 	struct sw_error err = {0};
 	Pb__ListReply page = PB__LIST_REPLY__INIT;
 	ProtobufCBinaryData packed = {0};
 	struct store_head *copy;
 
-	if (store_find_ref(c->env.store, r->kind, r->ref, &o, &err) != 0) {
+	if (store_find_ref(c->env.store, r->kind, r->ref, &head, &err) != 0) {
 		fail_read(s, &err);
 		return;
 	}
-	copy = ctl_copy_for(s, r->kind, o);
+	copy = ctl_copy_for(s, r->kind, head);
 	packed.len = msg_pack(&copy->base, &packed.data);
 	msg_free(&copy->base);
 	page.objects = &packed;
@@ -301,14 +303,14 @@ void ctl_on_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 		return;
 	}
 	if (r->ref[0] != 0) {
-		reply_one(arg, s, r);
+		reply_with_object(arg, s, r);
 		return;
 	}
 	l = sw_new(struct list);
 	l->control = arg;
 	l->stream = s;
 	l->request = msg_clone_of(Pb__ListRequest, r);
-	l->first = true;
+	l->first_page = true;
 	rpc_stream_set_ops(s, &list_ops, l);
 	list_continue(l);
 }

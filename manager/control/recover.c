@@ -5,7 +5,7 @@
 #include "base/str.h"
 
 /* The name of a manager, for messages. */
-static const char *name_of(const struct control *c, const Pb__ManagerStatus *m)
+static const char *manager_name(const struct control *c, const Pb__ManagerStatus *m)
 {
 	const Pb__Node *n = store_node(c->env.store, m->node_id);
 
@@ -16,8 +16,8 @@ static const char *name_of(const struct control *c, const Pb__ManagerStatus *m)
  * Finds the managers that do not answer. Returns their number, or 0 if there is a leader or the
  * others form a majority.
  */
-static size_t find_lost(const struct control *c, Pb__ManagerStatus managers[16],
-			char *ret_names[16])
+static size_t find_lost_managers(const struct control *c, Pb__ManagerStatus managers[16],
+				 char *ret_names[16])
 {
 	size_t n = c->env.managers(c->env.arg, managers, 16), lost = 0;
 	bool has_leader = false;
@@ -25,12 +25,12 @@ static size_t find_lost(const struct control *c, Pb__ManagerStatus managers[16],
 	for (size_t i = 0; i < n; i++) {
 		has_leader |= managers[i].leader;
 		if (!managers[i].reachable)
-			ret_names[lost++] = (char *)name_of(c, &managers[i]);
+			ret_names[lost++] = (char *)manager_name(c, &managers[i]);
 	}
 	return has_leader || 2 * lost < n ? 0 : lost;
 }
 
-/* Any manager answers this: without a majority there is no leader. */
+/* Any manager serves this call, because without a majority there is no leader. */
 void ctl_on_quorum(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	Pb__QuorumReply r = PB__QUORUM_REPLY__INIT;
@@ -45,7 +45,7 @@ void ctl_on_quorum(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 		if (!managers[i].reachable && rpc_stream_peer(s)->role == RPC_ROLE_MANAGER)
 			unreachable[r.n_unreachable++] = managers[i].raft_id;
 	r.lost = lost;
-	r.n_lost = find_lost(arg, managers, lost);
+	r.n_lost = find_lost_managers(arg, managers, lost);
 	rpc_stream_reply(s, &r.base);
 }
 
@@ -59,7 +59,7 @@ void ctl_on_recover(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	int rc = 0;
 
 	r.lost = lost;
-	r.n_lost = find_lost(c, managers, lost);
+	r.n_lost = find_lost_managers(c, managers, lost);
 	c->env.newest(c->env.arg, &r.term, &r.entry);
 	/* A stolen operator certificate must not be enough to split the cluster. */
 	if (rpc_stream_peer(s)->role != RPC_ROLE_LOCAL)

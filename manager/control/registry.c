@@ -11,7 +11,7 @@ enum { MAX_HOST = 255, MAX_AUTH = 16 * 1024 }; /* some cloud registries issue lo
 
 static int check_registry(const Pb__RegistrySpec *s, struct sw_error *err)
 {
-	sw_autofree char *plain = NULL;
+	sw_autofree char *decoded = NULL;
 	size_t n;
 
 	if (s == NULL)
@@ -24,12 +24,12 @@ static int check_registry(const Pb__RegistrySpec *s, struct sw_error *err)
 		return sw_fail(err, SW_EINVAL,
 			       "the credentials of registry %s have %zu bytes, more than %d",
 			       s->name, strlen(s->auth), MAX_AUTH);
-	plain = sw_unbase64(s->auth, &n);
-	if (plain == NULL || memchr(plain, ':', n) == NULL || plain[0] == ':')
+	decoded = sw_unbase64(s->auth, &n);
+	if (decoded == NULL || memchr(decoded, ':', n) == NULL || decoded[0] == ':')
 		return sw_fail(err, SW_EINVAL,
 			       "the credentials of registry %s are not USER:PASSWORD in base64",
 			       s->name);
-	explicit_bzero(plain, n);
+	explicit_bzero(decoded, n);
 	return 0;
 }
 
@@ -65,13 +65,13 @@ int ctl_build_registry_set(struct control *c, struct store_tx *tx, const Protobu
 int ctl_build_registry_remove(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			      ProtobufCMessage *reply, struct sw_error *err)
 {
-	const struct store_head *o;
+	const struct store_head *head;
 	int rc = store_find_ref(c->env.store, PB__KIND__KIND_REGISTRY, ((const Pb__Ref *)m)->ref,
-				&o, err);
+				&head, err);
 
 	if (rc != 0)
 		return rc;
-	((Pb__IdReply *)reply)->id = o->id;
-	store_tx_remove(tx, PB__KIND__KIND_REGISTRY, o->id);
+	((Pb__IdReply *)reply)->id = head->id;
+	store_tx_remove(tx, PB__KIND__KIND_REGISTRY, head->id);
 	return 0;
 }

@@ -3,7 +3,7 @@
  * that every node runs the same image even if the tag moves later.
  *
  * An image that was built or loaded in the cluster and never pushed takes precedence over a registry's image
- * of the same name, which could belong to a stranger. The caller is told if both exist.
+ * of the same name, which could belong to a stranger. The reply includes a warning if both exist.
  */
 #include "manager/control/internal.h"
 
@@ -15,8 +15,8 @@
 enum {
 	CONCURRENT_MAX = 8, /* registries queried in parallel */
 	IMAGES_MAX = 1000,  /* per request; this is more than any stack has */
-	REGISTRY_MS = 10000,
-	REGISTRY_SHORT_MS = 1000, /* the timeout if the cluster has an image of its own */
+	REGISTRY_TIMEOUT_MS = 10000,
+	SHORT_TIMEOUT_MS = 1000, /* the timeout if the cluster has a local image of that name */
 };
 
 static const struct rpc_method resolve_method = {
@@ -28,7 +28,7 @@ static const struct rpc_method resolve_method = {
 
 struct resolve {
 	struct control *control;
-	struct rpc_stream *stream; /* NULL once the caller has gone */
+	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	Pb__ImageResolveRequest *request;
 	Pb__ImageResolveReply *reply;
 	size_t next, pending;
@@ -37,25 +37,25 @@ struct resolve {
 
 struct lookup {
 	struct resolve *resolve;
-	size_t at;
+	size_t index; /* in request->images */
 };
 
 /*
  * The digest that identifies an image's content to every node: the manifest's digest, or the configuration's
  * digest if the image was loaded without a manifest.
  */
-static const char *digest_of(const Pb__Image *i)
+static const char *digest_of(const Pb__Image *image)
 {
-	return *i->digest != 0 ? i->digest : i->image_id;
+	return *image->digest != 0 ? image->digest : image->image_id;
 }
 
 /* Pushing gives an image the name "repository@sha256:…" that it has in that registry. */
-static bool was_pushed(const Pb__Image *i, const char *full)
+static bool was_pushed(const Pb__Image *image, const char *full_name)
 {
-	size_t n = (size_t)(strrchr(full, ':') - full);
+	size_t n = (size_t)(strrchr(full_name, ':') - full_name);
 
-	for (size_t k = 0; k < i->n_names; k++)
-		if (strncmp(i->names[k], full, n) == 0 && i->names[k][n] == '@')
+	for (size_t i = 0; i < image->n_names; i++)
+		if (strncmp(image->names[i], full_name, n) == 0 && image->names[i][n] == '@')
 			return true;
 	return false;
 }
@@ -63,70 +63,71 @@ static bool was_pushed(const Pb__Image *i, const char *full)
 static const char *auth_of(struct control *c, const Pb__ImageToResolve *image)
 {
 	sw_autofree char *host = image_host(image->name);
-	const struct store_head *o;
+	const struct store_head *head;
 	struct sw_error ignored;
 
 	if (*image->auth != 0)
 		return image->auth;
-	if (store_find_ref(c->env.store, PB__KIND__KIND_REGISTRY, host, &o, &ignored) != 0)
+	if (store_find_ref(c->env.store, PB__KIND__KIND_REGISTRY, host, &head, &ignored) != 0)
 		return "";
-	return ((const Pb__Registry *)o)->spec->auth;
+	return ((const Pb__Registry *)head)->spec->auth;
 }
 
 /* Lists all digests of the image. A service that has recorded any of them needs no new tasks. */
-static void add_digests(Pb__ResolvedImage *to, const Pb__Image *i)
+static void add_digests(Pb__ResolvedImage *result, const Pb__Image *image)
 {
-	msg_add_str(&to->digests, &to->n_digests, digest_of(i));
-	for (size_t k = 0; k < i->n_names; k++) {
-		const char *at = strchr(i->names[k], '@');
+	msg_add_str(&result->digests, &result->n_digests, digest_of(image));
+	for (size_t i = 0; i < image->n_names; i++) {
+		const char *separator = strchr(image->names[i], '@');
 
-		if (at != NULL)
-			msg_add_str(&to->digests, &to->n_digests, at + 1);
+		if (separator != NULL)
+			msg_add_str(&result->digests, &result->n_digests, separator + 1);
 	}
 }
 
-static void set_result(struct resolve *r, size_t at, const char *digest,
+static void set_result(struct resolve *r, size_t index, const char *digest,
 		       const struct sw_error *status)
 {
-	const char *name = r->request->images[at]->name;
-	sw_autofree char *full = image_full_name(name), *pinned = NULL, *repo = NULL;
-	const Pb__Image *own = ctl_find_image(r->control->env.store, full), *known;
-	Pb__ResolvedImage *to = r->reply->images[at];
+	const char *name = r->request->images[index]->name;
+	sw_autofree char *full_name = image_full_name(name), *pinned = NULL, *repo = NULL;
+	const Pb__Image *in_cluster = ctl_find_image(r->control->env.store, full_name), *known;
+	Pb__ResolvedImage *result = r->reply->images[index];
 
 	if (image_is_pinned(name)) {
 		digest = strchr(name, '@') + 1;
-	} else if (own != NULL && own->local && !was_pushed(own, full)) {
-		if (digest != NULL && !sw_streq(digest, digest_of(own)))
-			msg_set_str(&to->error,
+	} else if (in_cluster != NULL && in_cluster->local && !was_pushed(in_cluster, full_name)) {
+		if (digest != NULL && !sw_streq(digest, digest_of(in_cluster)))
+			msg_set_str(&result->error,
 				    "the image built in this cluster is used; the registry has "
 				    "another one (to use that: swarmctl image pull)");
-		digest = digest_of(own);
-	} else if (digest == NULL && own != NULL) {
+		digest = digest_of(in_cluster);
+	} else if (digest == NULL && in_cluster != NULL) {
 		sw_autofree char *reason = sw_asprintf("%s", status->msg);
 
-		msg_set_str(&to->error, reason);
-		to->unverified = true;
-		digest = digest_of(own);
+		msg_set_str(&result->error, reason);
+		result->unverified = true;
+		digest = digest_of(in_cluster);
 	}
 	if (digest == NULL) {
-		msg_set_str(&to->error, status->msg);
+		msg_set_str(&result->error, status->msg);
 		return;
 	}
 	pinned = image_pin(name, digest);
-	msg_set_str(&to->pinned, pinned);
-	repo = sw_asprintf("%.*s@%s", (int)(strrchr(full, ':') - full), full, digest);
+	msg_set_str(&result->pinned, pinned);
+	repo = sw_asprintf("%.*s@%s", (int)(strrchr(full_name, ':') - full_name), full_name,
+			   digest);
 	known = ctl_find_image(r->control->env.store, repo);
 	if (known != NULL)
-		add_digests(to, known);
+		add_digests(result, known);
 }
 
 static void resolve_continue(struct resolve *r);
 
-static void resolve_on_answer(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
+static void resolve_on_reply(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
 {
 	struct lookup *l = arg;
 	struct resolve *r = l->resolve;
-	sw_autofree char *host = image_host(r->request->images[l->at]->name);
+	sw_autofree char *host = image_host(r->request->images[l->index]->name);
 	const char *digest = status->code == 0 ? ((const Pb__ResolveReply *)m)->digest : NULL;
 	struct sw_error reason = *status;
 
@@ -134,24 +135,24 @@ static void resolve_on_answer(const ProtobufCMessage *m, const struct sw_error *
 		sw_fail(&reason, SW_ETIMEOUT, "registry %s did not answer in time", host);
 	if (status->code == SW_ETIMEOUT || status->code == SW_EUNAVAIL)
 		sw_strmap_set(&r->unresponsive, host, r);
-	set_result(r, l->at, digest != NULL && *digest != 0 ? digest : NULL, &reason);
+	set_result(r, l->index, digest != NULL && *digest != 0 ? digest : NULL, &reason);
 	free(l);
 	r->pending--;
 	resolve_continue(r);
 }
 
-static void resolve_one(struct resolve *r, size_t at)
+static void resolve_image(struct resolve *r, size_t index)
 {
-	const Pb__ImageToResolve *image = r->request->images[at];
-	sw_autofree char *host = image_host(image->name), *full = image_full_name(image->name);
-	const Pb__Image *own = ctl_find_image(r->control->env.store, full);
-	Pb__ResolveRequest q = PB__RESOLVE_REQUEST__INIT;
+	const Pb__ImageToResolve *image = r->request->images[index];
+	sw_autofree char *host = image_host(image->name), *full_name = image_full_name(image->name);
+	const Pb__Image *in_cluster = ctl_find_image(r->control->env.store, full_name);
+	Pb__ResolveRequest request = PB__RESOLVE_REQUEST__INIT;
 	struct rpc_channel *agent = NULL;
 	struct sw_error err = {0};
 	struct lookup *l;
 
 	if (image_is_pinned(image->name)) {
-		set_result(r, at, NULL, &err);
+		set_result(r, index, NULL, &err);
 		return;
 	}
 	if (sw_strmap_get(&r->unresponsive, host) != NULL)
@@ -159,18 +160,19 @@ static void resolve_one(struct resolve *r, size_t at)
 	else if ((agent = control_agent(r->control, r->control->env.self_node, &err)) == NULL)
 		sw_wrap(&err, "the manager's own node");
 	if (agent == NULL) {
-		set_result(r, at, NULL, &err);
+		set_result(r, index, NULL, &err);
 		return;
 	}
 	l = sw_new(struct lookup);
-	*l = (struct lookup){r, at};
-	q.name = image->name;
-	q.auth = (char *)auth_of(r->control, image);
+	*l = (struct lookup){r, index};
+	request.name = image->name;
+	request.auth = (char *)auth_of(r->control, image);
 	r->pending++;
-	rpc_unary(agent, &resolve_method, &q.base,
-		  own != NULL && own->local && !was_pushed(own, full) ? REGISTRY_SHORT_MS
-								      : REGISTRY_MS,
-		  resolve_on_answer, l);
+	rpc_unary(agent, &resolve_method, &request.base,
+		  in_cluster != NULL && in_cluster->local && !was_pushed(in_cluster, full_name)
+			  ? SHORT_TIMEOUT_MS
+			  : REGISTRY_TIMEOUT_MS,
+		  resolve_on_reply, l);
 }
 
 static void resolve_continue(struct resolve *r)
@@ -178,7 +180,7 @@ static void resolve_continue(struct resolve *r)
 	struct sw_closer *closer = &r->control->closer;
 
 	while (r->next < r->request->n_images && r->pending < CONCURRENT_MAX)
-		resolve_one(r, r->next++);
+		resolve_image(r, r->next++);
 	if (r->pending > 0)
 		return;
 	if (r->stream != NULL) {
@@ -202,27 +204,27 @@ static void resolve_on_end(struct rpc_stream *s, const struct sw_error *status, 
 void ctl_on_image_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct rpc_stream_ops ops = {.on_end = resolve_on_end};
-	const Pb__ImageResolveRequest *q = (const Pb__ImageResolveRequest *)m;
+	const Pb__ImageResolveRequest *request = (const Pb__ImageResolveRequest *)m;
 	struct resolve *r;
 	struct sw_error err;
 
-	if (q->n_images > IMAGES_MAX) {
+	if (request->n_images > IMAGES_MAX) {
 		sw_fail(&err, SW_ETOOBIG, "%zu images to resolve; at most %d are allowed",
-			q->n_images, IMAGES_MAX);
+			request->n_images, IMAGES_MAX);
 		rpc_stream_finish(s, &err);
 		return;
 	}
 	r = sw_new(struct resolve);
 	r->control = arg;
 	r->stream = s;
-	r->request = msg_clone_of(Pb__ImageResolveRequest, q);
+	r->request = msg_clone_of(Pb__ImageResolveRequest, request);
 	r->reply = sw_new(Pb__ImageResolveReply);
 	pb__image_resolve_reply__init(r->reply);
-	for (size_t i = 0; i < q->n_images; i++) {
-		Pb__ResolvedImage *to = sw_new(Pb__ResolvedImage);
+	for (size_t i = 0; i < request->n_images; i++) {
+		Pb__ResolvedImage *result = sw_new(Pb__ResolvedImage);
 
-		pb__resolved_image__init(to);
-		msg_add(&r->reply->images, &r->reply->n_images, to);
+		pb__resolved_image__init(result);
+		msg_add(&r->reply->images, &r->reply->n_images, result);
 	}
 	sw_closer_hold(&r->control->closer);
 	rpc_stream_set_ops(s, &ops, r);

@@ -8,31 +8,33 @@
 
 int ctl_find_named(const struct store_tx *tx, Pb__Kind kind, const char *name, uint64_t *ret_id)
 {
-	const struct store_head *o, *committed;
+	const struct store_head *head, *committed;
 	struct store_iter it = {0};
 	uint64_t id;
 
-	while (store_tx_next(tx, kind, &it, &id, &o)) {
-		if (o != NULL && sw_streq(store_name_of(kind, o), name)) {
+	while (store_tx_next(tx, kind, &it, &id, &head)) {
+		if (head != NULL && sw_streq(store_name_of(kind, head), name)) {
 			*ret_id = id;
 			return 0;
 		}
 	}
 	committed = store_find_name(store_tx_store(tx), kind, name);
-	/* If the transaction has its own version, it has removed or renamed the object. */
+	/*
+	 * If the transaction has changed the committed object, it must have removed or renamed it.
+	 */
 	if (committed == NULL || store_tx_get(tx, kind, committed->id) != committed)
 		return SW_ENOTFOUND;
 	*ret_id = committed->id;
 	return 0;
 }
 
-static int resolve_files(const struct store_tx *tx, const char *svc, Pb__Kind kind,
+static int resolve_files(const struct store_tx *tx, const char *service_name, Pb__Kind kind,
 			 Pb__FileRef **refs, size_t n, struct sw_error *err)
 {
 	for (size_t i = 0; i < n; i++)
 		if (ctl_find_named(tx, kind, refs[i]->name, &refs[i]->object_id) != 0)
-			return sw_fail(err, SW_ENOTFOUND, "service %s: no such %s: %s", svc,
-				       store_kinds[kind].name, refs[i]->name);
+			return sw_fail(err, SW_ENOTFOUND, "service %s: no such %s: %s",
+				       service_name, store_kinds[kind].name, refs[i]->name);
 	return 0;
 }
 
@@ -42,7 +44,7 @@ static bool is_network_mode(const char *name)
 	return sw_streq(name, "host") || sw_streq(name, "none");
 }
 
-static int extract_network_mode(const char *svc, Pb__TaskSpec *t, struct sw_error *err)
+static int extract_network_mode(const char *service_name, Pb__TaskSpec *t, struct sw_error *err)
 {
 	for (size_t i = 0; i < t->n_networks; i++) {
 		if (!is_network_mode(t->networks[i]->name))
@@ -50,16 +52,16 @@ static int extract_network_mode(const char *svc, Pb__TaskSpec *t, struct sw_erro
 		if (*t->network_mode != 0 && !sw_streq(t->network_mode, t->networks[i]->name))
 			return sw_fail(
 				err, SW_EINVAL,
-				"service %s: networks %s and %s can't be combined: remove one", svc,
-				t->networks[i]->name, t->network_mode);
+				"service %s: networks %s and %s can't be combined: remove one",
+				service_name, t->networks[i]->name, t->network_mode);
 		msg_set_str(&t->network_mode, t->networks[i]->name);
 		msg_free(&t->networks[i]->base);
 		t->networks[i--] = t->networks[--t->n_networks];
 	}
 	if (*t->network_mode != 0 && t->n_networks > 0)
 		return sw_fail(err, SW_EINVAL,
-			       "service %s: networks %s and %s can't be combined: remove one", svc,
-			       t->network_mode, t->networks[0]->name);
+			       "service %s: networks %s and %s can't be combined: remove one",
+			       service_name, t->network_mode, t->networks[0]->name);
 	return 0;
 }
 
@@ -132,20 +134,20 @@ bool ctl_same_ports(Pb__PortConfig *const *a, size_t n_a, Pb__PortConfig *const 
 }
 
 enum rollout {
-	ROLL_NOTHING,   /* nothing changes for running tasks */
-	ROLL_PLACEMENT, /* a new revision of the same family: tasks that still fit stay */
-	ROLL_TASKS,
+	ROLLOUT_NONE,      /* nothing changes for running tasks */
+	ROLLOUT_PLACEMENT, /* a new revision of the same family: tasks on suitable nodes are kept */
+	ROLLOUT_TASKS,
 };
 
 /* Copies the spec without its placement, and without its pull policy, which does not affect running tasks. */
 static Pb__TaskSpec *without_placement(const Pb__TaskSpec *t)
 {
-	Pb__TaskSpec *c = msg_clone_of(Pb__TaskSpec, t);
+	Pb__TaskSpec *copy = msg_clone_of(Pb__TaskSpec, t);
 
-	msg_free(c->placement != NULL ? &c->placement->base : NULL);
-	c->placement = NULL;
-	msg_set_str(&c->container->pull_policy, "");
-	return c;
+	msg_free(copy->placement != NULL ? &copy->placement->base : NULL);
+	copy->placement = NULL;
+	msg_set_str(&copy->container->pull_policy, "");
+	return copy;
 }
 
 static enum rollout rollout_of(const Pb__Revision *r, const Pb__ServiceSpec *spec)
@@ -155,15 +157,15 @@ static enum rollout rollout_of(const Pb__Revision *r, const Pb__ServiceSpec *spe
 
 	if (r == NULL || r->task == NULL ||
 	    !ctl_same_ports(r->ports, r->n_ports, spec->ports, spec->n_ports))
-		return ROLL_TASKS;
+		return ROLLOUT_TASKS;
 	if (msg_equal(&r->task->base, &spec->task->base))
-		return ROLL_NOTHING;
+		return ROLLOUT_NONE;
 	a = without_placement(r->task);
 	b = without_placement(spec->task);
 	same = msg_equal(&a->base, &b->base);
 	msg_free(&a->base);
 	msg_free(&b->base);
-	return same ? ROLL_PLACEMENT : ROLL_TASKS;
+	return same ? ROLLOUT_PLACEMENT : ROLLOUT_TASKS;
 }
 
 static uint64_t new_revision(struct control *c, struct store_tx *tx, uint64_t service,
@@ -185,7 +187,7 @@ static uint64_t new_revision(struct control *c, struct store_tx *tx, uint64_t se
 
 /* Saves the current version as the rollback target. During an update, the target remains the version from before
  * that update. Takes ownership of s->spec. */
-static void keep_previous(Pb__Service *s, const Pb__ServiceSpec *next)
+static void save_rollback_target(Pb__Service *s, const Pb__ServiceSpec *next)
 {
 	bool rolling = s->update != NULL && s->update->state == PB__UPDATE_STATE__UPDATE_RUNNING;
 
@@ -199,7 +201,10 @@ static void keep_previous(Pb__Service *s, const Pb__ServiceSpec *next)
 	s->prev_revision_id = s->revision_id;
 }
 
-/* A change that needs no new tasks resumes a paused update, and clears the result of one that ended. */
+/*
+ * A change that needs no new tasks resumes a paused update, and clears the status of a completed
+ * one.
+ */
 static void resume_or_clear_update(Pb__Service *s, int64_t now)
 {
 	Pb__UpdateState state =
@@ -252,28 +257,28 @@ static const Pb__Revision *find_reverted_revision(const struct store_tx *tx, con
 		s->update != NULL && (s->update->state == PB__UPDATE_STATE__UPDATE_RUNNING ||
 				      s->update->state == PB__UPDATE_STATE__UPDATE_PAUSED);
 
-	return unfinished && rollout_of(previous, spec) == ROLL_NOTHING ? previous : NULL;
+	return unfinished && rollout_of(previous, spec) == ROLLOUT_NONE ? previous : NULL;
 }
 
 static void begin_update(struct control *c, struct store_tx *tx, Pb__Service *s,
 			 Pb__ServiceSpec *takes_spec)
 {
 	const Pb__Revision *r = store_tx_get(tx, PB__KIND__KIND_REVISION, s->revision_id);
-	enum rollout roll = rollout_of(r, takes_spec);
+	enum rollout rollout = rollout_of(r, takes_spec);
 	const Pb__Revision *previous = find_reverted_revision(tx, s, takes_spec);
 
 	if (s->job != NULL && !same_schedule(s->spec, takes_spec))
 		s->job->next_ms = 0; /* to be recomputed from the new schedule */
 	s->spec_version = s->version + 1;
-	keep_previous(s, takes_spec);
+	save_rollback_target(s, takes_spec);
 	s->spec = takes_spec;
-	if (roll == ROLL_NOTHING) {
+	if (rollout == ROLLOUT_NONE) {
 		resume_or_clear_update(s, store_tx_now(tx));
 		return;
 	}
 	s->revision_id = previous != NULL ? previous->id
 					  : new_revision(c, tx, s->id, takes_spec,
-							 roll == ROLL_PLACEMENT ? r : NULL);
+							 rollout == ROLLOUT_PLACEMENT ? r : NULL);
 	if (is_job(takes_spec))
 		return; /* its next run uses the new revision */
 	if (s->update == NULL) {
@@ -301,25 +306,25 @@ uint64_t ctl_create_service(struct control *c, struct store_tx *tx, Pb__ServiceS
 }
 
 void ctl_put_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *takes_spec,
-		     uint64_t stack_id, int *ret_changed)
+		     uint64_t stack_id, int *ret_change)
 {
 	uint64_t id;
 	const Pb__Service *old;
 
 	if (ctl_find_named(tx, PB__KIND__KIND_SERVICE, takes_spec->name, &id) != 0) {
 		ctl_create_service(c, tx, takes_spec, stack_id);
-		*ret_changed = 1;
+		*ret_change = CTL_SERVICE_CREATED;
 		return;
 	}
 	old = store_tx_get(tx, PB__KIND__KIND_SERVICE, id);
 	ctl_keep_spelling(old->spec, takes_spec);
 	if (msg_equal(&old->spec->base, &takes_spec->base)) {
 		msg_free(&takes_spec->base);
-		*ret_changed = 0;
+		*ret_change = CTL_SERVICE_SAME;
 		return;
 	}
 	begin_update(c, tx, store_tx_edit(tx, PB__KIND__KIND_SERVICE, id), takes_spec);
-	*ret_changed = 2;
+	*ret_change = CTL_SERVICE_UPDATED;
 }
 
 static size_t retarget_refs(Pb__FileRef **refs, size_t n, const char *name, uint64_t id)
@@ -348,9 +353,9 @@ void ctl_update_dependent_services(struct control *c, struct store_tx *tx, Pb__K
 	const char *name = store_name_of(kind, store_tx_get(tx, kind, id));
 	struct store_iter it = {0};
 
-	for (const struct store_head *o;
-	     (o = store_next(c->env.store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
-		const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, o->id);
+	for (const struct store_head *head;
+	     (head = store_next(c->env.store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
+		const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, head->id);
 		Pb__ServiceSpec *next;
 
 		if (s == NULL || s->removing || s->one_off)
@@ -378,20 +383,20 @@ int ctl_check_same_mode(const Pb__Service *old, const Pb__ServiceSpec *next, str
 int ctl_find_service(struct control *c, const char *ref, const Pb__Service **ret,
 		     struct sw_error *err)
 {
-	const struct store_head *o;
-	int rc = store_find_ref(c->env.store, PB__KIND__KIND_SERVICE, ref, &o, err);
+	const struct store_head *head;
+	int rc = store_find_ref(c->env.store, PB__KIND__KIND_SERVICE, ref, &head, err);
 
 	if (rc != 0)
 		return rc;
-	*ret = (const Pb__Service *)o;
+	*ret = (const Pb__Service *)head;
 	if ((*ret)->removing)
 		return sw_fail(err, SW_EPRECOND, "service %s is being removed", (*ret)->spec->name);
 	return 0;
 }
 
 /* A retired network is only available to its existing users. */
-static int refuse_retired(const struct store_tx *tx, const Pb__ServiceSpec *spec,
-			  struct sw_error *err)
+static int refuse_retired_networks(const struct store_tx *tx, const Pb__ServiceSpec *spec,
+				   struct sw_error *err)
 {
 	for (size_t i = 0; i < spec->task->n_networks; i++) {
 		const Pb__Network *n = store_tx_get(tx, PB__KIND__KIND_NETWORK,
@@ -404,7 +409,7 @@ static int refuse_retired(const struct store_tx *tx, const Pb__ServiceSpec *spec
 	return 0;
 }
 
-static int refuse_plain(const Pb__Service *s, struct sw_error *err)
+static int refuse_plain_container(const Pb__Service *s, struct sw_error *err)
 {
 	return sw_fail(err, SW_EPRECOND,
 		       "%s was created by docker run and can't be changed: remove it and run "
@@ -426,7 +431,7 @@ int ctl_checked_copy(struct control *c, struct store_tx *tx, uint64_t self,
 	copy = msg_clone_of(Pb__ServiceSpec, spec);
 	rc = ctl_resolve(tx, copy, err);
 	if (rc == 0 && self == 0)
-		rc = refuse_retired(tx, copy, err);
+		rc = refuse_retired_networks(tx, copy, err);
 	if (rc == 0)
 		rc = alloc_check_claims(leader_alloc(c->env.leader), tx, self, copy, err);
 	if (rc != 0)
@@ -448,7 +453,7 @@ void ctl_warn_of_stranded_data(const struct control *c, const struct store_tx *t
 int ctl_build_service_create(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			     ProtobufCMessage *reply, struct sw_error *err)
 {
-	Pb__IdReply *answer = (Pb__IdReply *)reply;
+	Pb__IdReply *id_reply = (Pb__IdReply *)reply;
 	const Pb__ServiceCreateRequest *r = (const Pb__ServiceCreateRequest *)m;
 	uint64_t stack = 0;
 	Pb__ServiceSpec *spec;
@@ -463,8 +468,8 @@ int ctl_build_service_create(struct control *c, struct store_tx *tx, const Proto
 		msg_free(&spec->base);
 		return rc;
 	}
-	answer->id = ctl_create_service(c, tx, spec, stack);
-	ctl_warn_of_stranded_data(c, tx, answer->id, &answer->warnings, &answer->n_warnings);
+	id_reply->id = ctl_create_service(c, tx, spec, stack);
+	ctl_warn_of_stranded_data(c, tx, id_reply->id, &id_reply->warnings, &id_reply->n_warnings);
 	return 0;
 }
 
@@ -486,7 +491,7 @@ static int roll_back(struct control *c, struct store_tx *tx, const Pb__Service *
 	s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, old->id);
 	Pb__ServiceSpec *previous = take_ptr(&s->prev_spec);
 	begin_update(c, tx, s, previous);
-	/* Only one previous version is kept, and the rollback has used it up. */
+	/* Only one previous version is kept, and the rollback has consumed it. */
 	msg_free(s->prev_spec != NULL ? &s->prev_spec->base : NULL);
 	s->prev_spec = NULL;
 	s->prev_revision_id = 0;
@@ -501,7 +506,7 @@ static int roll_back(struct control *c, struct store_tx *tx, const Pb__Service *
 int ctl_build_service_update(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			     ProtobufCMessage *reply, struct sw_error *err)
 {
-	Pb__IdReply *answer = (Pb__IdReply *)reply;
+	Pb__IdReply *id_reply = (Pb__IdReply *)reply;
 	const Pb__ServiceUpdateRequest *r = (const Pb__ServiceUpdateRequest *)m;
 	const Pb__Service *old = store_service(c->env.store, r->id);
 	Pb__ServiceSpec *spec;
@@ -514,8 +519,8 @@ int ctl_build_service_update(struct control *c, struct store_tx *tx, const Proto
 			       "service %s has changed since it was read: read it again",
 			       old->spec->name);
 	if (old->spec->task->plain != NULL)
-		return refuse_plain(old, err);
-	answer->id = old->id;
+		return refuse_plain_container(old, err);
+	id_reply->id = old->id;
 	if (r->rollback)
 		return roll_back(c, tx, old, err);
 	rc = ctl_checked_copy(c, tx, old->id, r->spec, &spec, err);
@@ -533,7 +538,7 @@ int ctl_build_service_update(struct control *c, struct store_tx *tx, const Proto
 	}
 	ctl_keep_spelling(old->spec, spec);
 	begin_update(c, tx, store_tx_edit(tx, PB__KIND__KIND_SERVICE, old->id), spec);
-	ctl_warn_of_stranded_data(c, tx, answer->id, &answer->warnings, &answer->n_warnings);
+	ctl_warn_of_stranded_data(c, tx, id_reply->id, &id_reply->warnings, &id_reply->n_warnings);
 	return 0;
 }
 
@@ -549,7 +554,7 @@ int ctl_build_service_scale(struct control *c, struct store_tx *tx, const Protob
 		return rc;
 	((Pb__IdReply *)reply)->id = old->id;
 	if (old->spec->task->plain != NULL)
-		return refuse_plain(old, err);
+		return refuse_plain_container(old, err);
 	if (old->spec->mode != PB__SERVICE_MODE__REPLICATED)
 		return sw_fail(err, SW_EPRECOND,
 			       "service %s can't be scaled: only replicated services have replicas",
@@ -572,16 +577,16 @@ int ctl_build_service_scale(struct control *c, struct store_tx *tx, const Protob
 int ctl_build_service_remove(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			     ProtobufCMessage *reply, struct sw_error *err)
 {
-	const struct store_head *o;
-	int rc = store_find_ref(c->env.store, PB__KIND__KIND_SERVICE, ((const Pb__Ref *)m)->ref, &o,
-				err);
+	const struct store_head *head;
+	int rc = store_find_ref(c->env.store, PB__KIND__KIND_SERVICE, ((const Pb__Ref *)m)->ref,
+				&head, err);
 
 	if (rc != 0)
 		return rc;
-	((Pb__IdReply *)reply)->id = o->id;
-	if (((const Pb__Service *)o)->removing)
+	((Pb__IdReply *)reply)->id = head->id;
+	if (((const Pb__Service *)head)->removing)
 		return 0;
-	((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, o->id))->removing = true;
-	ctl_leave_stack(tx, ((const Pb__Service *)o)->stack_id);
+	((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, head->id))->removing = true;
+	ctl_leave_stack(tx, ((const Pb__Service *)head)->stack_id);
 	return 0;
 }

@@ -1,6 +1,7 @@
 /*
- * Docker's CLI sorts ports, secrets and configs, and writes CAP_NET_ADMIN for net_admin; swarmctl keeps what the
- * file says. Deploying the same file with both tools must not look like a change.
+ * Docker's CLI sorts ports, secrets and configs, and writes CAP_NET_ADMIN for net_admin; swarmctl
+ * keeps the file's order and spelling. Deploying the same file with both tools must not look like a
+ * change.
  */
 #include "manager/control/internal.h"
 
@@ -26,7 +27,7 @@ static const char *without_cap_prefix(const char *capability)
 	return strncasecmp(capability, "CAP_", 4) == 0 ? capability + 4 : capability;
 }
 
-static bool has_all(char *const *list, char *const *wanted, size_t n)
+static bool has_all_capabilities(char *const *list, char *const *wanted, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
 		size_t k = 0;
@@ -44,7 +45,8 @@ static void keep_capabilities(char *const *old, size_t n_old, char **next, size_
 {
 	enum { CAPABILITIES_MAX = 64 };
 
-	if (n != n_old || n > CAPABILITIES_MAX || !has_all(old, next, n) || !has_all(next, old, n))
+	if (n != n_old || n > CAPABILITIES_MAX || !has_all_capabilities(old, next, n) ||
+	    !has_all_capabilities(next, old, n))
 		return;
 	for (size_t i = 0; i < n; i++) {
 		free(next[i]);

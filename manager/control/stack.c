@@ -26,9 +26,9 @@ struct apply {
 
 static void add_to_report(char ***list, size_t *n, const char *kind, const char *name)
 {
-	sw_autofree char *s = sw_asprintf("%s %s", kind, name);
+	sw_autofree char *line = sw_asprintf("%s %s", kind, name);
 
-	msg_add_str(list, n, s);
+	msg_add_str(list, n, line);
 }
 
 static void report_created(struct apply *a, Pb__Kind kind, const char *name)
@@ -57,11 +57,11 @@ static int apply_network(struct apply *a, const Pb__NetworkSpec *spec, struct sw
 		old = store_tx_get(a->tx, PB__KIND__KIND_NETWORK, id);
 		rc = check_owner(a, PB__KIND__KIND_NETWORK, spec->name, old->stack_id, err);
 		if (rc == 0 && !msg_equal(&old->spec->base, &spec->base)) {
-			sw_autofree char *w = sw_asprintf(
+			sw_autofree char *warning = sw_asprintf(
 				"network %s exists with a different definition and is left "
 				"unchanged: remove the stack and deploy it again to change it",
 				spec->name);
-			msg_add_str(&a->reply->warnings, &a->reply->n_warnings, w);
+			msg_add_str(&a->reply->warnings, &a->reply->n_warnings, warning);
 		}
 		if (rc == 0 && old->retired)
 			((Pb__Network *)store_tx_edit(a->tx, PB__KIND__KIND_NETWORK, id))->retired =
@@ -131,7 +131,7 @@ static int apply_service(struct apply *a, const Pb__ServiceSpec *spec, struct sw
 	const Pb__Service *old = NULL;
 	Pb__ServiceSpec *copy;
 	uint64_t id;
-	int changed, rc;
+	int change, rc;
 
 	if (ctl_find_named(a->tx, PB__KIND__KIND_SERVICE, spec->name, &id) == 0) {
 		old = store_tx_get(a->tx, PB__KIND__KIND_SERVICE, id);
@@ -156,13 +156,13 @@ static int apply_service(struct apply *a, const Pb__ServiceSpec *spec, struct sw
 		msg_free(&copy->base);
 		return rc;
 	}
-	ctl_put_service(a->control, a->tx, copy, a->stack_id, &changed);
+	ctl_put_service(a->control, a->tx, copy, a->stack_id, &change);
 	if (ctl_find_named(a->tx, PB__KIND__KIND_SERVICE, spec->name, &id) == 0)
 		ctl_warn_of_stranded_data(a->control, a->tx, id, &a->reply->warnings,
 					  &a->reply->n_warnings);
-	if (changed == 1)
+	if (change == CTL_SERVICE_CREATED)
 		report_created(a, PB__KIND__KIND_SERVICE, spec->name);
-	else if (changed == 2)
+	else if (change == CTL_SERVICE_UPDATED)
 		add_to_report(&a->reply->updated, &a->reply->n_updated, "service", spec->name);
 	return 0;
 }
@@ -192,7 +192,7 @@ static int check_externals(struct apply *a, struct sw_error *err)
 	for (size_t k = 0; k < SW_COUNT(lists); k++) {
 		for (size_t i = 0; i < lists[k].n; i++) {
 			const char *name = lists[k].names[i],
-				   *what = store_kinds[lists[k].kind].name;
+				   *kind_name = store_kinds[lists[k].kind].name;
 			uint64_t id;
 
 			if (lists[k].kind == PB__KIND__KIND_NETWORK &&
@@ -202,7 +202,7 @@ static int check_externals(struct apply *a, struct sw_error *err)
 				return sw_fail(err, SW_ENOTFOUND,
 					       "%s %s is declared external, but it does not exist: "
 					       "create it with \"swarmctl %s create\"",
-					       what, name, what);
+					       kind_name, name, kind_name);
 		}
 	}
 	return 0;
@@ -224,10 +224,10 @@ static const Pb__ServiceSpec *find_cycle(const Pb__StackSpec *spec)
 {
 	sw_autofree bool *removed = sw_new_n(bool, spec->n_services + 1);
 	sw_autofree size_t *awaited = sw_new_n(size_t, spec->n_services + 1);
-	size_t left = spec->n_services, at = 0;
+	size_t remaining = spec->n_services, current = 0;
 	bool progress = true;
 
-	while (left > 0 && progress) {
+	while (remaining > 0 && progress) {
 		progress = false;
 		for (size_t i = 0; i < spec->n_services; i++) {
 			const Pb__ServiceSpec *s = spec->services[i];
@@ -242,17 +242,17 @@ static const Pb__ServiceSpec *find_cycle(const Pb__StackSpec *spec)
 			if (waits)
 				continue;
 			removed[i] = progress = true;
-			left--;
+			remaining--;
 		}
 	}
-	if (left == 0)
+	if (remaining == 0)
 		return NULL;
-	while (removed[at])
-		at++;
+	while (removed[current])
+		current++;
 	/* This service may not be part of a cycle itself, but its dependencies lead into one. */
-	while (left-- > 0)
-		at = awaited[at];
-	return spec->services[at];
+	while (remaining-- > 0)
+		current = awaited[current];
+	return spec->services[current];
 }
 
 static int check_dependencies(const Pb__StackSpec *spec, struct sw_error *err)
@@ -278,17 +278,17 @@ static int check_dependencies(const Pb__StackSpec *spec, struct sw_error *err)
 
 /* ---- pruning ---- */
 
-static bool spec_has(const Pb__StackSpec *s, Pb__Kind kind, const char *name)
+static bool spec_declares(const Pb__StackSpec *s, Pb__Kind kind, const char *name)
 {
-	bool has = false;
+	bool found = false;
 
 	for (size_t i = 0; kind == PB__KIND__KIND_NETWORK && i < s->n_networks; i++)
-		has |= sw_streq(s->networks[i]->name, name);
+		found |= sw_streq(s->networks[i]->name, name);
 	for (size_t i = 0; kind == PB__KIND__KIND_SECRET && i < s->n_secrets; i++)
-		has |= sw_streq(s->secrets[i]->name, name);
+		found |= sw_streq(s->secrets[i]->name, name);
 	for (size_t i = 0; kind == PB__KIND__KIND_CONFIG && i < s->n_configs; i++)
-		has |= sw_streq(s->configs[i]->name, name);
-	return has;
+		found |= sw_streq(s->configs[i]->name, name);
+	return found;
 }
 
 /* Secrets, configs and networks no longer in the file are removed when nothing uses them. */
@@ -296,22 +296,23 @@ static void prune_objects(struct apply *a, Pb__Kind kind)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *o;
-	     (o = store_next(a->control->env.store, kind, &it)) != NULL;) {
-		const char *name = store_name_of(kind, o);
+	for (const struct store_head *head;
+	     (head = store_next(a->control->env.store, kind, &it)) != NULL;) {
+		const char *name = store_name_of(kind, head);
 		bool network = kind == PB__KIND__KIND_NETWORK;
-		uint64_t owner = network ? ((const Pb__Network *)o)->stack_id
-					 : ((const Pb__Secret *)o)->stack_id;
+		uint64_t owner = network ? ((const Pb__Network *)head)->stack_id
+					 : ((const Pb__Secret *)head)->stack_id;
 
 		if (owner != a->stack_id || strchr(name, '~') != NULL ||
-		    spec_has(a->spec, kind, name) || (network && ((const Pb__Network *)o)->retired))
+		    spec_declares(a->spec, kind, name) ||
+		    (network && ((const Pb__Network *)head)->retired))
 			continue;
 		add_to_report(&a->reply->removed, &a->reply->n_removed, store_kinds[kind].name,
 			      name);
 		if (network)
-			((Pb__Network *)store_tx_edit(a->tx, kind, o->id))->retired = true;
+			((Pb__Network *)store_tx_edit(a->tx, kind, head->id))->retired = true;
 		else
-			ctl_retire_file(a->tx, kind, o->id);
+			ctl_retire_file(a->tx, kind, head->id);
 	}
 }
 
@@ -462,21 +463,24 @@ int ctl_build_stack_apply(struct control *c, struct store_tx *tx, const Protobuf
 			     (Pb__StackApplyReply *)reply, err);
 }
 
-/* A rollback deploys a previous version. It has a generation of its own, and removes what was added later. */
+/*
+ * A rollback deploys a previous version. It creates a new generation, and removes the objects that
+ * were added since that version.
+ */
 int ctl_build_stack_rollback(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			     ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__StackRollbackRequest *r = (const Pb__StackRollbackRequest *)m;
-	const struct store_head *o;
+	const struct store_head *head;
 	Pb__StackSpec *spec;
-	int rc = store_find_ref(c->env.store, PB__KIND__KIND_STACK, r->ref, &o, err);
+	int rc = store_find_ref(c->env.store, PB__KIND__KIND_STACK, r->ref, &head, err);
 
 	if (rc == 0)
-		rc = ctl_load_generation(c, (const Pb__Stack *)o, r->generation, &spec, err);
+		rc = ctl_load_generation(c, (const Pb__Stack *)head, r->generation, &spec, err);
 	if (rc != 0)
 		return rc;
-	rc = apply_or_plan(c, tx, spec, true, r->dry_run, r->basis, (Pb__StackApplyReply *)reply,
-			   err);
+	rc = apply_or_plan(c, tx, spec, /* with_prune */ true, r->dry_run, r->basis,
+			   (Pb__StackApplyReply *)reply, err);
 	for (size_t i = 0; i < spec->n_secrets; i++)
 		explicit_bzero(spec->secrets[i]->data.data, spec->secrets[i]->data.len);
 	msg_free(&spec->base);
@@ -488,19 +492,20 @@ int ctl_build_stack_remove(struct control *c, struct store_tx *tx, const Protobu
 {
 	Pb__StackRemoveReply *out = (Pb__StackRemoveReply *)reply;
 	struct store_iter it = {0};
-	const struct store_head *o;
-	int rc = store_find_ref(c->env.store, PB__KIND__KIND_STACK, ((const Pb__Ref *)m)->ref, &o,
-				err);
+	const struct store_head *head;
+	int rc = store_find_ref(c->env.store, PB__KIND__KIND_STACK, ((const Pb__Ref *)m)->ref,
+				&head, err);
 
 	if (rc != 0)
 		return rc;
-	for (const Pb__Service *s; (s = store_next_in_stack(c->env.store, o->id, &it)) != NULL;) {
+	for (const Pb__Service *s;
+	     (s = store_next_in_stack(c->env.store, head->id, &it)) != NULL;) {
 		if (!s->removing)
 			((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, s->id))
 				->removing = true;
 		add_to_report(&out->removed, &out->n_removed, "service", s->spec->name);
 	}
-	if (!((const Pb__Stack *)o)->removing)
-		((Pb__Stack *)store_tx_edit(tx, PB__KIND__KIND_STACK, o->id))->removing = true;
+	if (!((const Pb__Stack *)head)->removing)
+		((Pb__Stack *)store_tx_edit(tx, PB__KIND__KIND_STACK, head->id))->removing = true;
 	return 0;
 }

@@ -2,8 +2,9 @@
  * Docker's clients create and remove the objects of a stack one by one, and know the stack only as a label.
  * The stack's row is created with the first such object, at generation 0, and is removed with the last.
  *
- * Both functions edit the row even if nothing in it changes. Writes to one stack then conflict, and are built again,
- * so that no object joins a stack that another write has just found empty.
+ * ctl_join_stack and ctl_leave_stack edit the row even if nothing in it changes. Concurrent writes
+ * to a stack therefore conflict and are retried, so that no object joins a stack that another write
+ * has just found empty.
  */
 #include "manager/control/internal.h"
 
@@ -48,8 +49,9 @@ static bool has_objects(const struct store_tx *tx, Pb__Kind kind, uint64_t stack
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *o; (o = store_next(store_tx_store(tx), kind, &it)) != NULL;) {
-		const struct store_head *current = store_tx_get(tx, kind, o->id);
+	for (const struct store_head *head;
+	     (head = store_next(store_tx_store(tx), kind, &it)) != NULL;) {
+		const struct store_head *current = store_tx_get(tx, kind, head->id);
 
 		if (current != NULL && store_stack_of(kind, current) == stack &&
 		    !store_is_retired(kind, current))

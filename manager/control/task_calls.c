@@ -1,7 +1,7 @@
 /*
  * Forwards calls that address a task (exec, copy and port forwarding). The first message names the task and
  * its node. All further messages are relayed between the operator and that node's agent. This file only
- * decides whether the node can be reached; the agent decides whether the task runs.
+ * decides whether the node can be reached; the agent decides whether the task is running.
  */
 #include "manager/control/internal.h"
 
@@ -31,16 +31,17 @@ const struct rpc_method control_task_methods[] = {
 /* Returns NULL if the stream does not begin with a start message. */
 static const Pb__TaskLocation *target_task(const ProtobufCMessage *m)
 {
-	const Pb__ExecRequest *e = (const Pb__ExecRequest *)m;
-	const Pb__CopyRequest *c = (const Pb__CopyRequest *)m;
-	const Pb__ForwardRequest *f = (const Pb__ForwardRequest *)m;
+	const Pb__ExecRequest *exec = (const Pb__ExecRequest *)m;
+	const Pb__CopyRequest *copy = (const Pb__CopyRequest *)m;
+	const Pb__ForwardRequest *forward = (const Pb__ForwardRequest *)m;
 
 	if (m->descriptor == &pb__exec_request__descriptor)
-		return e->part_case == PB__EXEC_REQUEST__PART_START ? e->start->at : NULL;
+		return exec->part_case == PB__EXEC_REQUEST__PART_START ? exec->start->at : NULL;
 	if (m->descriptor == &pb__forward_request__descriptor)
-		return f->part_case == PB__FORWARD_REQUEST__PART_START ? f->start->at : NULL;
+		return forward->part_case == PB__FORWARD_REQUEST__PART_START ? forward->start->at
+									     : NULL;
 	if (m->descriptor == &pb__copy_request__descriptor)
-		return c->part_case == PB__COPY_REQUEST__PART_START ? c->start->at : NULL;
+		return copy->part_case == PB__COPY_REQUEST__PART_START ? copy->start->at : NULL;
 	return NULL;
 }
 
@@ -62,15 +63,15 @@ struct rpc_channel *control_agent(struct control *c, uint64_t node, struct sw_er
 	return NULL;
 }
 
-static struct sw_error node_error(const struct control *c, const Pb__TaskLocation *at,
+static struct sw_error node_error(const struct control *c, const Pb__TaskLocation *location,
 				  const struct sw_error *reason)
 {
-	const Pb__Node *n = store_node(c->env.store, at->node_id);
+	const Pb__Node *n = store_node(c->env.store, location->node_id);
 	struct sw_error err;
 
-	sw_fail(&err, reason->code, "task %s is on node %s, which %s", sw_id(at->task_id).s,
+	sw_fail(&err, reason->code, "task %s is on node %s, which %s", sw_id(location->task_id).s,
 		n != NULL && n->description != NULL ? n->description->hostname
-						    : sw_id(at->node_id).s,
+						    : sw_id(location->node_id).s,
 		reason->msg);
 	return err;
 }
@@ -83,15 +84,15 @@ static void refuse_task_call(struct rpc_stream *s, const struct sw_error *err)
 
 static void task_calls_on_first_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	const Pb__TaskLocation *at = target_task(m);
+	const Pb__TaskLocation *location = target_task(m);
 	struct rpc_channel *agent = NULL;
 	struct control *c = arg;
 	struct sw_error err;
 
-	if (at == NULL)
+	if (location == NULL)
 		sw_fail(&err, SW_EINVAL, "the first message must name a task");
-	else if ((agent = control_agent(c, at->node_id, &err)) == NULL)
-		err = node_error(c, at, &err);
+	else if ((agent = control_agent(c, location->node_id, &err)) == NULL)
+		err = node_error(c, location, &err);
 	if (agent != NULL)
 		rpc_forward(s, agent, m);
 	else

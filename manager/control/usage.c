@@ -1,13 +1,14 @@
 /*
- * Control.Usage and Control.Volumes collect the answers that the nodes' agents give within QUERY_MS (REMOVE_MS if
- * something is to be removed). For nodes that did not answer, the reply gives the reason.
+ * Control.Usage and Control.Volumes collect the agents' replies that arrive within QUERY_TIMEOUT_MS
+ * (REMOVE_TIMEOUT_MS if something is to be removed). For nodes that did not answer, the reply gives
+ * the reason.
  */
 #include "manager/control/internal.h"
 
 #include "proto/look.pb-c.h"
 #include "proto/msg.h"
 
-enum { QUERY_MS = 2000, REMOVE_MS = 20000 };
+enum { QUERY_TIMEOUT_MS = 2000, REMOVE_TIMEOUT_MS = 20000 };
 
 static const struct rpc_method usage_method = {
 	.path = "/swarm.v1.Peer/Usage",
@@ -28,12 +29,12 @@ struct usage {
 	const ProtobufCMessage *request; /* valid until all requests are sent */
 };
 
-static ProtobufCMessage *build_usage_request(struct ctl_ask *a, size_t at, const Pb__Node *n)
+static ProtobufCMessage *build_usage_request(struct ctl_ask *a, size_t index, const Pb__Node *n)
 {
 	Pb__UsageReply *r = (Pb__UsageReply *)a->reply;
 	Pb__NodeUsage *u = sw_new(Pb__NodeUsage);
 
-	(void)at;
+	(void)index;
 	pb__node_usage__init(u);
 	u->node_id = n->id;
 	msg_set_str(&u->node, n->description != NULL ? n->description->hostname : "?");
@@ -41,22 +42,24 @@ static ProtobufCMessage *build_usage_request(struct ctl_ask *a, size_t at, const
 	return msg_clone(container_of(a, struct usage, ask)->request);
 }
 
-static void store_usage_reply(struct ctl_ask *a, size_t at, const ProtobufCMessage *m,
+static void store_usage_reply(struct ctl_ask *a, size_t index, const ProtobufCMessage *m,
 			      const char *error)
 {
-	Pb__NodeUsage **to = &((Pb__UsageReply *)a->reply)->nodes[at];
+	Pb__NodeUsage **entry = &((Pb__UsageReply *)a->reply)->nodes[index];
 	Pb__NodeUsage *answer;
 
 	if (m == NULL) {
-		msg_set_str(&(*to)->error, error);
+		msg_set_str(&(*entry)->error, error);
 		return;
 	}
-	/* The answer belongs to the node that was asked, whatever it calls itself. */
+	/*
+	 * The answer is attributed to the node that was queried, whichever ID and name it contains.
+	 */
 	answer = msg_clone(m);
-	answer->node_id = (*to)->node_id;
-	msg_set_str(&answer->node, (*to)->node);
-	msg_free(&(*to)->base);
-	*to = answer;
+	answer->node_id = (*entry)->node_id;
+	msg_set_str(&answer->node, (*entry)->node);
+	msg_free(&(*entry)->base);
+	*entry = answer;
 }
 
 static void query_nodes(struct control *c, struct rpc_stream *s, const struct rpc_method *method,
@@ -81,7 +84,7 @@ static void query_nodes(struct control *c, struct rpc_stream *s, const struct rp
 
 void ctl_on_usage(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	query_nodes(arg, s, &usage_method, m, QUERY_MS);
+	query_nodes(arg, s, &usage_method, m, QUERY_TIMEOUT_MS);
 }
 
 void ctl_on_volumes(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -95,5 +98,6 @@ void ctl_on_volumes(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 			rpc_stream_finish(s, &err);
 			return;
 		}
-	query_nodes(c, s, &volumes_method, m, r->n_remove > 0 ? REMOVE_MS : QUERY_MS);
+	query_nodes(c, s, &volumes_method, m,
+		    r->n_remove > 0 ? REMOVE_TIMEOUT_MS : QUERY_TIMEOUT_MS);
 }

@@ -27,7 +27,7 @@ static int check_service_name(const char *name, struct sw_error *err)
 			    name);
 }
 
-int ctl_check_name(const char *what, const char *name, struct sw_error *err)
+int ctl_check_name(const char *kind_name, const char *name, struct sw_error *err)
 {
 	size_t n = strlen(name);
 	bool ok = n > 0 && n <= 64 && isalnum((unsigned char)name[0]) &&
@@ -39,10 +39,10 @@ int ctl_check_name(const char *what, const char *name, struct sw_error *err)
 		  : sw_fail(err, SW_EINVAL,
 			    "%s name \"%s\": expected 1 to 64 letters, digits, -, _ and ., "
 			    "beginning and ending with a letter or digit",
-			    what, name);
+			    kind_name, name);
 }
 
-static int check_resources(const char *svc, const char *what, const Pb__Resources *r,
+static int check_resources(const char *service_name, const char *field, const Pb__Resources *r,
 			   struct sw_error *err)
 {
 	if (r == NULL)
@@ -51,16 +51,16 @@ static int check_resources(const char *svc, const char *what, const Pb__Resource
 		return sw_fail(err, SW_EINVAL,
 			       "service %s: %s of %" PRIu64 " nano CPUs; at least "
 			       "0.001 CPU is needed",
-			       svc, what, r->nano_cpus);
+			       service_name, field, r->nano_cpus);
 	if (r->memory != 0 && r->memory < MIN_MEMORY)
 		return sw_fail(err, SW_EINVAL,
 			       "service %s: %s of %" PRIu64 " bytes of memory; at least 4 MiB are "
 			       "needed",
-			       svc, what, r->memory);
+			       service_name, field, r->memory);
 	return 0;
 }
 
-static int check_placement(const char *svc, const Pb__Placement *p, struct sw_error *err)
+static int check_placement(const char *service_name, const Pb__Placement *p, struct sw_error *err)
 {
 	for (size_t i = 0; p != NULL && i < p->n_constraints; i++) {
 		struct constraint c = {0};
@@ -70,7 +70,7 @@ static int check_placement(const char *svc, const Pb__Placement *p, struct sw_er
 			rc = constraint_check_key(&c, err);
 		constraint_fini(&c);
 		if (rc != 0) {
-			sw_wrap(err, "service %s", svc);
+			sw_wrap(err, "service %s", service_name);
 			return rc;
 		}
 	}
@@ -79,7 +79,7 @@ static int check_placement(const char *svc, const Pb__Placement *p, struct sw_er
 
 static int check_ports(const Pb__ServiceSpec *s, struct sw_error *err)
 {
-	struct in6_addr in;
+	struct in6_addr address;
 
 	for (size_t i = 0; i < s->n_ports; i++) {
 		const Pb__PortConfig *p = s->ports[i];
@@ -88,8 +88,8 @@ static int check_ports(const Pb__ServiceSpec *s, struct sw_error *err)
 			return sw_fail(err, SW_EINVAL,
 				       "service %s: port %u:%u is out of range 1 to 65535", s->name,
 				       p->published, p->target);
-		if (p->host_ip[0] != 0 && inet_pton(AF_INET, p->host_ip, &in) != 1 &&
-		    inet_pton(AF_INET6, p->host_ip, &in) != 1)
+		if (p->host_ip[0] != 0 && inet_pton(AF_INET, p->host_ip, &address) != 1 &&
+		    inet_pton(AF_INET6, p->host_ip, &address) != 1)
 			return sw_fail(err, SW_EINVAL,
 				       "service %s: port %u: host_ip %s is not an IP address",
 				       s->name, p->published, p->host_ip);
@@ -159,27 +159,27 @@ static int check_schedule(const struct control *c, const Pb__ServiceSpec *s, str
 	return 0;
 }
 
-static int check_update(const char *svc, const char *what, const Pb__UpdateConfig *u,
+static int check_update(const char *service_name, const char *field, const Pb__UpdateConfig *u,
 			struct sw_error *err)
 {
 	if (u == NULL || (u->max_failure_ratio >= 0 && u->max_failure_ratio <= 1))
 		return 0;
 	return sw_fail(err, SW_EINVAL,
-		       "service %s: the max_failure_ratio of %s is %g: expected 0 to 1", svc, what,
-		       u->max_failure_ratio);
+		       "service %s: the max_failure_ratio of %s is %g: expected 0 to 1",
+		       service_name, field, u->max_failure_ratio);
 }
 
 /* Refuses two files at the same path, because the second would hide the first. */
-static int check_refs(const char *svc, const char *what, Pb__FileRef *const *refs, size_t n,
-		      struct sw_error *err)
+static int check_refs(const char *service_name, const char *kind_name, Pb__FileRef *const *refs,
+		      size_t n, struct sw_error *err)
 {
 	for (size_t i = 0; i < n; i++)
 		for (size_t k = 0; k < i; k++)
 			if (sw_streq(refs[i]->target, refs[k]->target))
 				return sw_fail(err, SW_EINVAL,
 					       "service %s: %ss %s and %s have the same target %s",
-					       svc, what, refs[k]->name, refs[i]->name,
-					       refs[i]->target);
+					       service_name, kind_name, refs[k]->name,
+					       refs[i]->name, refs[i]->target);
 	return 0;
 }
 
@@ -214,7 +214,7 @@ static int check_mounts(const Pb__ServiceSpec *s, struct sw_error *err)
 	return 0;
 }
 
-static int check_health(const char *svc, const Pb__Healthcheck *h, struct sw_error *err)
+static int check_health(const char *service_name, const Pb__Healthcheck *h, struct sw_error *err)
 {
 	const char *kind = h != NULL && h->n_test > 0 ? h->test[0] : NULL;
 	bool none = kind != NULL && sw_streq(kind, "NONE");
@@ -227,7 +227,7 @@ static int check_health(const char *svc, const Pb__Healthcheck *h, struct sw_err
 		err, SW_EINVAL,
 		"service %s: a health check of %zu word%s, beginning with \"%.40s\": expected "
 		"NONE, or CMD or CMD-SHELL and a command",
-		svc, h->n_test, h->n_test == 1 ? "" : "s", kind);
+		service_name, h->n_test, h->n_test == 1 ? "" : "s", kind);
 }
 
 static int check_placeholders(const Pb__ServiceSpec *s, struct sw_error *err)

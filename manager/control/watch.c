@@ -2,8 +2,9 @@
  * Control.Watch: sends changes to each watching stream as they are applied. If a reader is too slow, its stream
  * ends with "read again", because the queue is bounded and no change may be dropped silently.
  *
- * A snapshot goes out in pages, as fast as its reader takes them. Meanwhile, changes are sent only for the objects
- * that the snapshot has already covered, so the reader has a consistent state when SYNC arrives.
+ * A snapshot is sent in pages, as fast as the reader consumes them. Meanwhile, changes are sent
+ * only for the objects that the snapshot has already covered, so the reader has a consistent state
+ * when SYNC arrives.
  */
 #include "manager/control/internal.h"
 
@@ -22,8 +23,8 @@ struct watch {
 	 * The last object that the snapshot has covered. The kind is STORE_KIND_NR once the snapshot is
 	 * complete.
 	 */
-	Pb__Kind at_kind;
-	uint64_t at_id;
+	Pb__Kind cursor_kind;
+	uint64_t cursor_id;
 	bool synced;
 };
 
@@ -44,7 +45,7 @@ static void watch_abort(struct watch *w, int code, const char *reason)
 	watch_free(w);
 }
 
-static bool kind_wanted(const Pb__WatchRequest *r, Pb__Kind kind)
+static bool is_kind_watched(const Pb__WatchRequest *r, Pb__Kind kind)
 {
 	for (size_t i = 0; i < r->n_kinds; i++)
 		if (r->kinds[i] == kind)
@@ -52,47 +53,47 @@ static bool kind_wanted(const Pb__WatchRequest *r, Pb__Kind kind)
 	return r->n_kinds == 0;
 }
 
-static uint64_t service_of(Pb__Kind kind, const struct store_head *o)
+static uint64_t service_of(Pb__Kind kind, const struct store_head *head)
 {
 	switch (kind) {
 	case PB__KIND__KIND_TASK:
-		return ((const Pb__Task *)o)->service_id;
+		return ((const Pb__Task *)head)->service_id;
 	case PB__KIND__KIND_SERVICE:
-		return o->id;
+		return head->id;
 	case PB__KIND__KIND_REVISION:
-		return ((const Pb__Revision *)o)->service_id;
+		return ((const Pb__Revision *)head)->service_id;
 	default:
 		return 0;
 	}
 }
 
-static bool is_watched(const struct watch *w, Pb__Kind kind, const struct store_head *o)
+static bool is_watched(const struct watch *w, Pb__Kind kind, const struct store_head *head)
 {
 	const Pb__WatchRequest *r = w->request;
-	uint64_t service = service_of(kind, o);
+	uint64_t service = service_of(kind, head);
 	const Pb__Service *svc;
 
-	if (!kind_wanted(r, kind))
+	if (!is_kind_watched(r, kind))
 		return false;
-	if (kind == PB__KIND__KIND_EVENT && o->created_ms < r->since_ms)
+	if (kind == PB__KIND__KIND_EVENT && head->created_ms < r->since_ms)
 		return false;
 	if (r->service_id != 0 && service != r->service_id)
 		return false;
 	if (r->node_id != 0)
-		return kind == PB__KIND__KIND_TASK ? ((const Pb__Task *)o)->node_id == r->node_id
-						   : o->id == r->node_id;
+		return kind == PB__KIND__KIND_TASK ? ((const Pb__Task *)head)->node_id == r->node_id
+						   : head->id == r->node_id;
 	if (r->stack_id == 0 || kind == PB__KIND__KIND_NODE)
 		return true;
 	if (kind == PB__KIND__KIND_STACK)
-		return o->id == r->stack_id;
+		return head->id == r->stack_id;
 	if (kind == PB__KIND__KIND_SERVICE)
-		return ((const Pb__Service *)o)->stack_id == r->stack_id;
+		return ((const Pb__Service *)head)->stack_id == r->stack_id;
 	svc = store_service(w->control->env.store, service);
 	return svc != NULL && svc->stack_id == r->stack_id;
 }
 
 static bool send_event(struct watch *w, Pb__Kind kind, Pb__WatchEvent__Action action,
-		       const struct store_head *o, uint64_t index)
+		       const struct store_head *head, uint64_t index)
 {
 	Pb__WatchEvent e = PB__WATCH_EVENT__INIT;
 	bool ok;
@@ -102,10 +103,10 @@ static bool send_event(struct watch *w, Pb__Kind kind, Pb__WatchEvent__Action ac
 	e.index = index;
 	if (action == PB__WATCH_EVENT__ACTION__SYNC)
 		e.time_ms = w->control->env.proposer.wall_ms(w->control->env.proposer.arg);
-	if (o != NULL) {
-		struct store_head *copy = ctl_copy_for(w->stream, kind, o);
+	if (head != NULL) {
+		struct store_head *copy = ctl_copy_for(w->stream, kind, head);
 
-		e.id = o->id;
+		e.id = head->id;
 		e.object.len = msg_pack(&copy->base, &e.object.data);
 		msg_free(&copy->base);
 	}
@@ -114,18 +115,21 @@ static bool send_event(struct watch *w, Pb__Kind kind, Pb__WatchEvent__Action ac
 	return ok;
 }
 
-void ctl_watch_change(struct control *c, const struct store_change *ch, uint64_t index)
+void ctl_watch_change(struct control *c, const struct store_change *change, uint64_t index)
 {
-	const struct store_head *o = ch->new != NULL ? ch->new : ch->old;
+	const struct store_head *head = change->new != NULL ? change->new : change->old;
 
 	sw_list_each_safe (l, &c->watches) {
 		struct watch *w = sw_list_entry(l, struct watch, link);
-		Pb__WatchEvent__Action action = ch->new != NULL ? PB__WATCH_EVENT__ACTION__PUT
-								: PB__WATCH_EVENT__ACTION__REMOVE;
+		Pb__WatchEvent__Action action = change->new != NULL
+							? PB__WATCH_EVENT__ACTION__PUT
+							: PB__WATCH_EVENT__ACTION__REMOVE;
 
-		if (ch->kind > w->at_kind || (ch->kind == w->at_kind && ch->id > w->at_id))
+		if (change->kind > w->cursor_kind ||
+		    (change->kind == w->cursor_kind && change->id > w->cursor_id))
 			continue;
-		if (is_watched(w, ch->kind, o) && !send_event(w, ch->kind, action, o, index))
+		if (is_watched(w, change->kind, head) &&
+		    !send_event(w, change->kind, action, head, index))
 			watch_abort(w, SW_EFULL,
 				    "the watch fell behind: read again from the start");
 	}
@@ -142,21 +146,23 @@ static void send_page(struct watch *w)
 {
 	const struct store *st = w->control->env.store;
 
-	for (int n = 0; n < PAGE_OBJECTS && w->at_kind < STORE_KIND_NR &&
+	for (int n = 0; n < PAGE_OBJECTS && w->cursor_kind < STORE_KIND_NR &&
 			rpc_stream_queued(w->stream) < PAGE_BYTES;
 	     n++) {
-		const struct store_head *o = kind_wanted(w->request, w->at_kind)
-						     ? store_after(st, w->at_kind, w->at_id)
-						     : NULL;
+		const struct store_head *head =
+			is_kind_watched(w->request, w->cursor_kind)
+				? store_after(st, w->cursor_kind, w->cursor_id)
+				: NULL;
 
-		if (o == NULL)
-			w->at_kind++;
-		else if (is_watched(w, w->at_kind, o) &&
-			 !send_event(w, w->at_kind, PB__WATCH_EVENT__ACTION__PUT, o, o->version))
+		if (head == NULL)
+			w->cursor_kind++;
+		else if (is_watched(w, w->cursor_kind, head) &&
+			 !send_event(w, w->cursor_kind, PB__WATCH_EVENT__ACTION__PUT, head,
+				     head->version))
 			break;
-		w->at_id = o != NULL ? o->id : 0;
+		w->cursor_id = head != NULL ? head->id : 0;
 	}
-	w->synced = w->at_kind == STORE_KIND_NR &&
+	w->synced = w->cursor_kind == STORE_KIND_NR &&
 		    send_event(w, PB__KIND__KIND_NONE, PB__WATCH_EVENT__ACTION__SYNC, NULL,
 			       store_index(st));
 	if (!w->synced)
@@ -192,6 +198,6 @@ void ctl_on_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	w->request = msg_clone_of(Pb__WatchRequest, (const Pb__WatchRequest *)m);
 	sw_list_append(&c->watches, &w->link);
 	rpc_stream_set_ops(s, &watch_ops, w);
-	w->at_kind = w->request->snapshot ? PB__KIND__KIND_CLUSTER : STORE_KIND_NR;
+	w->cursor_kind = w->request->snapshot ? PB__KIND__KIND_CLUSTER : STORE_KIND_NR;
 	send_page(w);
 }

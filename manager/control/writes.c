@@ -13,14 +13,15 @@
 
 enum {
 	MAX_TRIES = 20,
-	POLL_MS = 250,   /* how often waiting writes are checked */
-	MARGIN_MS = 750, /* a waiting write fails with its reason this long before its deadline */
+	POLL_MS = 250, /* how often waiting writes are checked */
+	/* a waiting write fails this long before its deadline, so that the caller learns why */
+	MARGIN_MS = 750,
 };
 
 struct op {
 	struct sw_list link; /* in control.waiting while it waits */
 	struct control *control;
-	struct rpc_stream *stream; /* NULL once the caller has gone */
+	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	const struct ctl_write *write;
 	ProtobufCMessage *request, *reply;
 	char *actor;
@@ -29,8 +30,8 @@ struct op {
 	struct sw_error reason; /* why it is waiting */
 };
 
-/* Wakes the writes that are waiting for their turn. */
-static void end_turn(struct op *op)
+/* Lifts this write's exclusive hold, if it has one, and wakes the waiting writes. */
+static void release_exclusivity(struct op *op)
 {
 	struct control *c = op->control;
 
@@ -45,7 +46,7 @@ static void op_free(struct op *op)
 	struct control *c = op->control;
 
 	sw_list_remove(&op->link);
-	end_turn(op);
+	release_exclusivity(op);
 	msg_free(op->request);
 	free(op->actor);
 	msg_free(op->reply);
@@ -75,7 +76,7 @@ static void op_on_proposed(void *arg, int rc, const struct sw_error *err)
 
 	op->proposed = false;
 	op->control->proposed--;
-	end_turn(op);
+	release_exclusivity(op);
 	if (rc == SW_ECONFLICT && op->tries < MAX_TRIES && op->stream != NULL) {
 		op_attempt(op);
 		return;
@@ -142,7 +143,7 @@ static void op_attempt(struct op *op)
 	if (exclusive)
 		c->exclusive = op;
 	else if (c->exclusive == op)
-		end_turn(op); /* it is no longer exclusive */
+		release_exclusivity(op); /* it is no longer exclusive */
 	if ((rc == SW_EUNAVAIL || (exclusive && c->proposed > 0)) && !c->closer.closing) {
 		op->tries--;
 		if (rc == 0)
@@ -194,12 +195,15 @@ static void writes_on_later(struct sw_later *l)
 	struct control *c = container_of(l, struct control, later);
 	struct sw_list due;
 
-	/* Writes that keep waiting join the list again, so each is checked only once. */
+	/*
+	 * Writes that must keep waiting rejoin c->waiting. A separate list ensures that each is
+	 * tried only once.
+	 */
 	sw_list_init(&due);
-	for (struct sw_list *e; (e = sw_list_pop(&c->waiting)) != NULL;)
-		sw_list_append(&due, e);
-	for (struct sw_list *e; (e = sw_list_pop(&due)) != NULL;)
-		op_attempt(sw_list_entry(e, struct op, link));
+	for (struct sw_list *link; (link = sw_list_pop(&c->waiting)) != NULL;)
+		sw_list_append(&due, link);
+	for (struct sw_list *link; (link = sw_list_pop(&due)) != NULL;)
+		op_attempt(sw_list_entry(link, struct op, link));
 }
 
 void ctl_writes_init(struct control *c)
@@ -223,8 +227,8 @@ void ctl_writes_close(struct control *c)
 	struct sw_error err;
 
 	sw_fail(&err, SW_ECANCELED, "this manager is stopping: ask another");
-	for (struct sw_list *e; (e = sw_list_pop(&c->waiting)) != NULL;)
-		op_finish(sw_list_entry(e, struct op, link), &err);
+	for (struct sw_list *link; (link = sw_list_pop(&c->waiting)) != NULL;)
+		op_finish(sw_list_entry(link, struct op, link), &err);
 	sw_later_close(&c->later);
 	sw_timer_close(&c->poll_timer);
 }

@@ -30,9 +30,9 @@ static void session_free(struct session *s)
 {
 	struct omap_iter it = omap_begin(&s->networks);
 
-	for (struct net_use *u; (u = omap_next(&it)) != NULL;) {
+	for (struct net_use *use; (use = omap_next(&it)) != NULL;) {
 		omap_remove(&s->owner->users, omap_pair(it.key.a, s->node));
-		net_use_free(u);
+		net_use_free(use);
 	}
 	omap_fini(&s->networks);
 	omap_fini(&s->dirty);
@@ -56,29 +56,29 @@ bool task_uses_networks(const Pb__Task *t)
 
 void session_ref_network(struct session *s, uint64_t id)
 {
-	struct net_use *u = omap_get(&s->networks, omap_id(id));
+	struct net_use *use = omap_get(&s->networks, omap_id(id));
 
-	if (u == NULL) {
-		u = sw_new(struct net_use);
-		u->full = true;
-		omap_set(&s->networks, omap_id(id), u);
+	if (use == NULL) {
+		use = sw_new(struct net_use);
+		use->full = true;
+		omap_set(&s->networks, omap_id(id), use);
 		omap_set(&s->owner->users, omap_pair(id, s->node), s);
 		omap_remove(&s->gone_networks, omap_id(id));
 		session_wake(s);
 	}
-	u->tasks++;
+	use->tasks++;
 }
 
 void session_unref_network(struct session *s, uint64_t id)
 {
-	struct net_use *u = omap_get(&s->networks, omap_id(id));
+	struct net_use *use = omap_get(&s->networks, omap_id(id));
 
-	if (u == NULL || --u->tasks > 0)
+	if (use == NULL || --use->tasks > 0)
 		return;
 	omap_remove(&s->networks, omap_id(id));
 	omap_remove(&s->owner->users, omap_pair(id, s->node));
 	omap_set(&s->gone_networks, omap_id(id), s);
-	net_use_free(u);
+	net_use_free(use);
 }
 
 static void ref_networks(struct session *s, const Pb__Task *t)
@@ -153,8 +153,8 @@ static Pb__TaskState desired_for_agent(const Pb__Task *t)
 }
 
 /*
- * The agent is told when a task is assigned or removed, or its desired state changes. All other changes come
- * from the agent itself.
+ * The agent needs an update when a task is assigned or removed, or its desired state changes. All
+ * other changes originate from the agent itself.
  */
 static bool agent_needs_update(const Pb__Task *old, const Pb__Task *next)
 {
@@ -200,7 +200,10 @@ static bool pulls_from(const Pb__Revision *r, const char *host)
 	return image_registry != NULL && sw_streq(image_registry, host);
 }
 
-/* New credentials go to the nodes that pull from that registry; removals go to all. */
+/*
+ * New credentials are sent to the nodes that pull from that registry; removals are sent to all
+ * nodes.
+ */
 static void login_changed(struct assign *a, uint64_t id, const Pb__Registry *next)
 {
 	for (uint64_t node = 0; (node = assign_next_node(a, node)) != 0;) {
@@ -292,16 +295,16 @@ static void add_files(struct session *s, Pb__Assignments *m, const Pb__Container
 	const struct store *st = s->owner->store;
 
 	for (size_t i = 0; c != NULL && i < c->n_secrets; i++) {
-		const Pb__Secret *x = store_secret(st, c->secrets[i]->object_id);
+		const Pb__Secret *secret = store_secret(st, c->secrets[i]->object_id);
 
-		if (x != NULL)
-			msg_add(&m->secrets, &m->n_secrets, msg_clone(&x->base));
+		if (secret != NULL)
+			msg_add(&m->secrets, &m->n_secrets, msg_clone(&secret->base));
 	}
 	for (size_t i = 0; c != NULL && i < c->n_configs; i++) {
-		const Pb__Config *x = store_config(st, c->configs[i]->object_id);
+		const Pb__Config *config = store_config(st, c->configs[i]->object_id);
 
-		if (x != NULL)
-			msg_add(&m->configs, &m->n_configs, msg_clone(&x->base));
+		if (config != NULL)
+			msg_add(&m->configs, &m->n_configs, msg_clone(&config->base));
 	}
 }
 
@@ -309,10 +312,10 @@ static void add_login(struct session *s, const Pb__Revision *r)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *o;
-	     (o = store_next(s->owner->store, PB__KIND__KIND_REGISTRY, &it)) != NULL;)
-		if (pulls_from(r, ((const Pb__Registry *)o)->spec->name))
-			omap_set(&s->logins, omap_id(o->id), s);
+	for (const struct store_head *head;
+	     (head = store_next(s->owner->store, PB__KIND__KIND_REGISTRY, &it)) != NULL;)
+		if (pulls_from(r, ((const Pb__Registry *)head)->spec->name))
+			omap_set(&s->logins, omap_id(head->id), s);
 }
 
 static void flush_logins(struct session *s, Pb__Assignments *m)
@@ -333,7 +336,10 @@ static void flush_logins(struct session *s, Pb__Assignments *m)
 	omap_fini(&s->logins);
 }
 
-/* The agent keeps a revision and its files while one of its tasks uses them, and so do we. */
+/*
+ * The agent keeps a revision and its files while one of its tasks uses them. The session mirrors
+ * that count.
+ */
 static void revision_ref(struct session *s, Pb__Assignments *m, uint64_t id)
 {
 	uintptr_t n = (uintptr_t)omap_get(&s->revisions, omap_id(id));
@@ -389,10 +395,10 @@ static void add_task(struct session *s, Pb__Assignments *m, const Pb__Task *t)
 	revision_ref(s, m, t->revision_id);
 }
 
-void add_id(uint64_t **vec, size_t *n, uint64_t id)
+void add_id(uint64_t **ids, size_t *n, uint64_t id)
 {
-	*vec = sw_realloc(*vec, (*n + 1) * sizeof **vec);
-	(*vec)[(*n)++] = id;
+	*ids = sw_realloc(*ids, (*n + 1) * sizeof **ids);
+	(*ids)[(*n)++] = id;
 }
 
 static void drop_task(struct session *s, Pb__Assignments *m, uint64_t id)
@@ -428,10 +434,10 @@ static void flush_networks(struct session *s, Pb__Assignments *m)
 	struct omap_iter it = omap_begin(&s->networks);
 	size_t endpoints = 0;
 
-	for (struct net_use *u; endpoints < MAX_ENDPOINTS && (u = omap_next(&it)) != NULL;) {
-		if (!net_use_is_dirty(u))
+	for (struct net_use *use; endpoints < MAX_ENDPOINTS && (use = omap_next(&it)) != NULL;) {
+		if (!net_use_is_dirty(use))
 			continue;
-		Pb__NetworkView *v = view_of(s, it.key.a, u);
+		Pb__NetworkView *v = view_of(s, it.key.a, use);
 
 		endpoints += v->n_endpoints;
 		msg_add(&m->networks, &m->n_networks, v);
@@ -488,10 +494,10 @@ Pb__Assignments *assign_next(struct assign *a, uint64_t node)
 void assign_ack(struct assign *a, uint64_t node, uint64_t network, uint64_t version)
 {
 	struct session *s = session_of(a, node);
-	struct net_use *u = s != NULL ? omap_get(&s->networks, omap_id(network)) : NULL;
+	struct net_use *use = s != NULL ? omap_get(&s->networks, omap_id(network)) : NULL;
 
-	if (u != NULL && version > u->acked)
-		u->acked = version;
+	if (use != NULL && version > use->acked)
+		use->acked = version;
 }
 
 uint64_t assign_applied(const struct assign *a, uint64_t node)
@@ -503,8 +509,8 @@ uint64_t assign_applied(const struct assign *a, uint64_t node)
 	if (s == NULL || s->snapshot)
 		return 0;
 	it = omap_begin(&s->networks);
-	for (const struct net_use *u; (u = omap_next(&it)) != NULL;)
-		if ((net_use_is_dirty(u) || u->acked < u->sent) && u->acked < index)
-			index = u->acked;
+	for (const struct net_use *use; (use = omap_next(&it)) != NULL;)
+		if ((net_use_is_dirty(use) || use->acked < use->sent) && use->acked < index)
+			index = use->acked;
 	return index;
 }

@@ -1,12 +1,14 @@
 /**
- * Works out what each attached agent should know: its tasks, what they need, and the networks they use.
+ * Computes the assignments of each attached agent: its tasks, their dependencies, and the networks
+ * they use.
  *
- * It does no I/O. Store events mark what a session has yet to be told; assign_next builds the next message.
- * A change costs work only in the sessions that it concerns: tasks go to their node, endpoints to the nodes
- * that use their network. The first message of a session is a snapshot.
+ * This module does no I/O. Store events mark items as dirty in a session; assign_next builds the
+ * next message. A change costs work only in the sessions that it concerns: tasks are sent to their
+ * node, and endpoints to the nodes that use their network. The first message of a session is a
+ * snapshot.
  *
- * If a task must stop while it still takes connections, its agent is told only when the leader has released
- * the task (manager/leader/drain.h).
+ * If a task must stop while it still accepts connections, its agent is notified only after the
+ * leader has released the task (manager/leader/drain.h).
  */
 #pragma once
 
@@ -18,7 +20,10 @@ struct assign;
 struct assign *assign_new(struct store *s);
 void assign_free(struct assign *a);
 
-/** Calls `on_wake` when a session has something to send, at most once until assign_next has returned NULL. */
+/**
+ * Calls `on_wake` when a session has something to send, and not again until assign_next has
+ * returned NULL.
+ */
 void assign_on_wake(struct assign *a, void (*on_wake)(void *arg, uint64_t node), void *arg);
 
 /**
@@ -27,7 +32,7 @@ void assign_on_wake(struct assign *a, void (*on_wake)(void *arg, uint64_t node),
  * has reached that state. With an older state, the agent would stop tasks that are newer, and send
  * connections to tasks that have been released.
  *
- * An agent that does not know its version (because it or its host has just started) gives
+ * An agent that does not know its version (because it or its host has just started) passes
  * ASSIGN_SEEN_UNKNOWN. It is sent nothing until assign_confirm has supplied the leader's index.
  */
 #define ASSIGN_SEEN_UNKNOWN UINT64_MAX
@@ -45,9 +50,9 @@ bool assign_is_attached(const struct assign *a, uint64_t node);
 uint64_t assign_next_node(const struct assign *a, uint64_t after);
 
 /**
- * The next message, which the caller frees with msg_free, or NULL. Its size is bounded: call this
- * again for the rest. `on_wake` is not called when a store that was behind has caught up: call this
- * from time to time.
+ * The next message, which the caller frees with msg_free, or NULL. Its size is bounded, so call
+ * this again for the rest. `on_wake` is not called when a store that was behind has caught up, so
+ * also call this periodically.
  */
 Pb__Assignments *assign_next(struct assign *a, uint64_t node);
 

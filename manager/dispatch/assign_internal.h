@@ -47,7 +47,7 @@ void session_ref_network(struct session *s, uint64_t network);
 void session_unref_network(struct session *s, uint64_t network);
 /** True for an assigned task that has not ended: its node needs its networks. */
 bool task_uses_networks(const Pb__Task *t);
-void add_id(uint64_t **vec, size_t *n, uint64_t id);
+void add_id(uint64_t **ids, size_t *n, uint64_t id);
 
 /* views.c */
 void views_index(struct assign *a);
@@ -56,6 +56,6 @@ void views_task_changed(struct assign *a, const Pb__Task *old, const Pb__Task *n
 void views_service_changed(struct assign *a, const Pb__Service *old, const Pb__Service *next);
 void views_node_changed(struct assign *a, const Pb__Node *old, const Pb__Node *next);
 void views_network_changed(struct assign *a, uint64_t id);
-bool net_use_is_dirty(const struct net_use *u);
-void net_use_free(struct net_use *u);
-Pb__NetworkView *view_of(struct session *s, uint64_t id, struct net_use *u);
+bool net_use_is_dirty(const struct net_use *use);
+void net_use_free(struct net_use *use);
+Pb__NetworkView *view_of(struct session *s, uint64_t id, struct net_use *use);

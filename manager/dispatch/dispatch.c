@@ -15,7 +15,10 @@
 #include <string.h>
 
 enum { ALIVE_FLUSH_MS = 250, BEHIND_MS = 3000, ISOLATED_MS = 10000 };
-/* A manager without agents still reports this often, so that the leader can compare their states. */
+/*
+ * A manager without agents still reports this often, so that the leader can compare the managers'
+ * states.
+ */
 enum { EMPTY_REPORT_MS = 1000 };
 /* Larger assignments are split into parts of this size, so that other messages can be sent between them. */
 enum { PART_BYTES = 1 << 20 };
@@ -37,14 +40,14 @@ struct session {
 	bool greeted;      /* the agent's hello has arrived */
 	bool role_due;     /* a message about role and managers is due */
 	bool roster_due;   /* the list of managers and revocations is due */
-	bool alive;        /* heard from since the last report */
-	bool in_report;    /* in the report that is in flight */
-	bool has_unsent;   /* some known status, or the description, has not been sent */
+	bool alive;        /* a message has arrived since the last report */
+	bool in_report;    /* the node is included in the report that is in flight */
+	bool has_unsent;   /* a task status or the description has not been sent */
 	Pb__NodeDescription *description;
 	bool description_sent;
-	struct omap known; /* (task, 0) -> struct task_report */
-	uint8_t *packed;   /* serialised assignments that are being sent in parts */
-	size_t n_packed, packed_at;
+	struct omap task_reports; /* (task, 0) -> struct task_report */
+	uint8_t *packed;          /* serialized assignments that are being sent in parts */
+	size_t n_packed, packed_offset;
 };
 
 struct dispatch {
@@ -53,12 +56,12 @@ struct dispatch {
 	struct omap sessions; /* (node, 0) */
 	struct store_watcher watcher;
 	struct sw_closer closer;
-	struct sw_later flush; /* sends the statuses and assignments of this turn */
-	struct sw_timer beat;  /* forwards heartbeats to the leader */
+	struct sw_later flush;           /* sends the statuses and assignments of this turn */
+	struct sw_timer heartbeat_timer; /* forwards heartbeats to the leader */
 	bool reporting;
-	uint64_t reported_ms; /* when the last report was sent */
-	uint64_t failing_ms;  /* when reports began to fail, or 0 if the last one arrived */
-	uint64_t first_node;  /* the node that the next report begins with */
+	uint64_t reported_ms;      /* when the last report was sent */
+	uint64_t failing_since_ms; /* when reports began to fail, or 0 if the last one arrived */
+	uint64_t first_node;       /* the node that the next report begins with */
 	Pb__StatusBatch *in_flight;
 	void (*closed)(void *);
 	void *closed_arg;
@@ -106,13 +109,14 @@ static bool send_roster(const struct session *s)
 	int64_t now = sw_wall_ms();
 	sw_autofree char *roots = NULL;
 
-	for (const struct store_head *o; (o = store_next(st, PB__KIND__KIND_NODE, &nodes)) != NULL;)
-		if (access_role((const Pb__Node *)o) == PB__NODE_ROLE__MANAGER)
-			managers[roster.n_managers++] = o->id;
-	for (const struct store_head *o;
-	     (o = store_next(st, PB__KIND__KIND_REVOCATION, &revocations)) != NULL;)
-		if (((const Pb__Revocation *)o)->expires_ms > now)
-			revoked[roster.n_revoked++] = ((const Pb__Revocation *)o)->subject;
+	for (const struct store_head *head;
+	     (head = store_next(st, PB__KIND__KIND_NODE, &nodes)) != NULL;)
+		if (access_role((const Pb__Node *)head) == PB__NODE_ROLE__MANAGER)
+			managers[roster.n_managers++] = head->id;
+	for (const struct store_head *head;
+	     (head = store_next(st, PB__KIND__KIND_REVOCATION, &revocations)) != NULL;)
+		if (((const Pb__Revocation *)head)->expires_ms > now)
+			revoked[roster.n_revoked++] = ((const Pb__Revocation *)head)->subject;
 	if (cluster != NULL) {
 		roots = sw_asprintf(
 			"%.*s%.*s", (int)cluster->ca_cert.len, (const char *)cluster->ca_cert.data,
@@ -134,7 +138,7 @@ static bool send_roster(const struct session *s)
 }
 
 /* Wipes the buffer before freeing it, because assignments may contain secrets. */
-static void drop_unsent(struct session *s)
+static void wipe_packed(struct session *s)
 {
 	if (s->packed != NULL)
 		explicit_bzero(s->packed, s->n_packed);
@@ -144,16 +148,16 @@ static void drop_unsent(struct session *s)
 /* Called only when the stream's queue is empty, so the part fits. */
 static void send_part(struct session *s)
 {
-	size_t left = s->n_packed - s->packed_at, n = left < PART_BYTES ? left : PART_BYTES;
+	size_t left = s->n_packed - s->packed_offset, n = left < PART_BYTES ? left : PART_BYTES;
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
 
-	m.assignments_part = (ProtobufCBinaryData){n, s->packed + s->packed_at};
+	m.assignments_part = (ProtobufCBinaryData){n, s->packed + s->packed_offset};
 	m.last_part = n == left;
 	if (!rpc_stream_send(s->stream, &m.base))
 		return;
-	s->packed_at += n;
+	s->packed_offset += n;
 	if (m.last_part)
-		drop_unsent(s);
+		wipe_packed(s);
 }
 
 /* Sends one message at a time: changes that happen while a message is queued are merged into the next one.
@@ -168,9 +172,12 @@ static void send_assignments(struct session *s)
 			return;
 		if (protobuf_c_message_get_packed_size(&m.assignments->base) > PART_BYTES) {
 			s->n_packed = msg_pack(&m.assignments->base, &s->packed);
-			s->packed_at = 0;
+			s->packed_offset = 0;
 		} else if (!rpc_stream_send(s->stream, &m.base)) {
-			/* The agent would miss the changes that were taken but not queued, so it starts over. */
+			/*
+			 * The changes in the unsent message would be lost, so the session restarts
+			 * with a snapshot.
+			 */
 			assign_attach(s->dispatch->assign, s->node, 0);
 		}
 		msg_free(&m.assignments->base);
@@ -226,7 +233,7 @@ static bool spend_budget(struct budget *b, const ProtobufCMessage *m)
 static Pb__NodeReport *build_node_report(struct session *s, struct budget *budget)
 {
 	Pb__NodeReport *r = sw_new(Pb__NodeReport);
-	struct omap_iter it = omap_begin(&s->known);
+	struct omap_iter it = omap_begin(&s->task_reports);
 	bool complete = true;
 
 	pb__node_report__init(r);
@@ -254,7 +261,7 @@ static Pb__NodeReport *build_node_report(struct session *s, struct budget *budge
 	return r;
 }
 
-static void report_failed(struct dispatch *d, const Pb__StatusBatch *b)
+static void requeue_failed_report(struct dispatch *d, const Pb__StatusBatch *b)
 {
 	for (size_t i = 0; i < b->n_nodes; i++) {
 		struct session *s = omap_get(&d->sessions, omap_id(b->nodes[i]->node_id));
@@ -265,8 +272,8 @@ static void report_failed(struct dispatch *d, const Pb__StatusBatch *b)
 		if (b->nodes[i]->description != NULL)
 			s->description_sent = false;
 		for (size_t k = 0; k < b->nodes[i]->n_statuses; k++) {
-			struct task_report *entry =
-				omap_get(&s->known, omap_id(b->nodes[i]->statuses[k]->task_id));
+			struct task_report *entry = omap_get(
+				&s->task_reports, omap_id(b->nodes[i]->statuses[k]->task_id));
 
 			if (entry != NULL)
 				entry->sent = false;
@@ -283,11 +290,11 @@ static void dispatch_on_reported(void *arg, int rc, uint64_t index)
 
 	d->reporting = false;
 	if (rc == 0)
-		d->failing_ms = 0;
-	else if (d->failing_ms == 0)
-		d->failing_ms = sw_mono_ms();
+		d->failing_since_ms = 0;
+	else if (d->failing_since_ms == 0)
+		d->failing_since_ms = sw_mono_ms();
 	if (rc != 0)
-		report_failed(d, b);
+		requeue_failed_report(d, b);
 	msg_free(&b->base);
 	for (struct session *s; (s = omap_next(&it)) != NULL;) {
 		more |= s->has_unsent;
@@ -309,7 +316,7 @@ static void add_reports(struct dispatch *d, Pb__StatusBatch *b, bool heartbeats)
 
 	for (size_t n = omap_count(&d->sessions); n > 0; n--) {
 		struct session *s = omap_next(&it);
-		bool had_room = budget.rows > 0;
+		bool had_budget = budget.rows > 0;
 
 		if (s == NULL) {
 			it = omap_begin(&d->sessions);
@@ -318,7 +325,7 @@ static void add_reports(struct dispatch *d, Pb__StatusBatch *b, bool heartbeats)
 		if (!s->greeted || (!s->has_unsent && !(heartbeats && s->alive)))
 			continue;
 		msg_add(&b->nodes, &b->n_nodes, build_node_report(s, &budget));
-		if (had_room && s->has_unsent) {
+		if (had_budget && s->has_unsent) {
 			d->first_node = s->node + 1;
 			budget.rows = 0;
 		}
@@ -352,12 +359,14 @@ static void dispatch_on_flush(struct sw_later *l)
 
 	for (struct session *s; (s = omap_next(&it)) != NULL;)
 		session_write(s);
-	send_report(d, false);
+	send_report(d, /* heartbeats */ false);
 }
 
 static void end_session(struct session *s, int code, const char *reason);
 
-/* A manager that restarted, or is cut off from the others, may not know yet what the node knows. */
+/*
+ * A manager that restarted, or is cut off from the others, may have an older state than the node.
+ */
 static void check_lagging_sessions(struct dispatch *d)
 {
 	uint64_t now = sw_mono_ms();
@@ -385,7 +394,7 @@ static void end_sessions_if_isolated(struct dispatch *d)
 {
 	uint64_t now = sw_mono_ms();
 
-	if (d->failing_ms == 0 || now - d->failing_ms < ISOLATED_MS)
+	if (d->failing_since_ms == 0 || now - d->failing_since_ms < ISOLATED_MS)
 		return;
 	for (uint64_t node = 0; (node = assign_next_node(d->assign, node)) != 0;) {
 		struct session *s = omap_get(&d->sessions, omap_id(node));
@@ -396,11 +405,11 @@ static void end_sessions_if_isolated(struct dispatch *d)
 	}
 }
 
-static void dispatch_on_beat(struct sw_timer *t)
+static void dispatch_on_heartbeat_timer(struct sw_timer *t)
 {
-	struct dispatch *d = container_of(t, struct dispatch, beat);
+	struct dispatch *d = container_of(t, struct dispatch, heartbeat_timer);
 
-	send_report(d, true);
+	send_report(d, /* heartbeats */ true);
 	check_lagging_sessions(d);
 	end_sessions_if_isolated(d);
 	sw_timer_set(t, ALIVE_FLUSH_MS);
@@ -414,14 +423,14 @@ static void task_report_free(struct task_report *report)
 	free(report);
 }
 
-static void record_status(struct session *s, const Pb__TaskStatus *st)
+static void record_status(struct session *s, const Pb__TaskStatus *status)
 {
-	struct task_report *report = omap_get(&s->known, omap_id(st->task_id));
+	struct task_report *report = omap_get(&s->task_reports, omap_id(status->task_id));
 	Pb__TaskStatus *sanitized;
 
-	if (report == NULL && omap_count(&s->known) >= MAX_STATUSES)
+	if (report == NULL && omap_count(&s->task_reports) >= MAX_STATUSES)
 		return;
-	sanitized = sanitize_status(s->dispatch->env.store, s->node, st);
+	sanitized = sanitize_status(s->dispatch->env.store, s->node, status);
 	if (sanitized == NULL ||
 	    (report != NULL && msg_equal(&report->status->base, &sanitized->base))) {
 		msg_free(sanitized != NULL ? &sanitized->base : NULL);
@@ -429,7 +438,7 @@ static void record_status(struct session *s, const Pb__TaskStatus *st)
 	}
 	if (report == NULL) {
 		report = sw_new(struct task_report);
-		omap_set(&s->known, omap_id(st->task_id), report);
+		omap_set(&s->task_reports, omap_id(status->task_id), report);
 	} else {
 		msg_free(&report->status->base);
 	}
@@ -483,7 +492,7 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 static void session_free(struct session *s)
 {
 	struct dispatch *d = s->dispatch;
-	struct omap_iter it = omap_begin(&s->known);
+	struct omap_iter it = omap_begin(&s->task_reports);
 
 	if (omap_get(&d->sessions, omap_id(s->node)) == s) {
 		omap_remove(&d->sessions, omap_id(s->node));
@@ -491,8 +500,8 @@ static void session_free(struct session *s)
 	}
 	for (struct task_report *report; (report = omap_next(&it)) != NULL;)
 		task_report_free(report);
-	omap_fini(&s->known);
-	drop_unsent(s);
+	omap_fini(&s->task_reports);
+	wipe_packed(s);
 	msg_free(s->description != NULL ? &s->description->base : NULL);
 	free(s);
 }
@@ -548,7 +557,10 @@ static void dispatch_on_session(struct rpc_stream *stream, const ProtobufCMessag
 		rpc_stream_finish(stream, &err);
 		return;
 	}
-	/* On a follower that is behind, a row can be missing for a moment: the agent retries. */
+	/*
+	 * On a follower that is behind, the node's row may be missing briefly. The agent will
+	 * retry.
+	 */
 	if (node == 0 || store_node(d->env.store, node) == NULL) {
 		sw_fail(&err, SW_ENOTFOUND, "node %s does not belong to this cluster",
 			sw_id(node).s);
@@ -618,7 +630,7 @@ static void dispatch_on_change(void *arg, const struct store_change *c, uint64_t
 	}
 	if (c->kind == PB__KIND__KIND_TASK && c->new == NULL &&
 	    (s = omap_get(&d->sessions, omap_id(((const Pb__Task *)c->old)->node_id))) != NULL &&
-	    (report = omap_remove(&s->known, omap_id(c->id))) != NULL)
+	    (report = omap_remove(&s->task_reports, omap_id(c->id))) != NULL)
 		task_report_free(report);
 }
 
@@ -634,11 +646,11 @@ void dispatch_resend_reports(struct dispatch *d)
 	struct omap_iter it = omap_begin(&d->sessions);
 
 	for (struct session *s; (s = omap_next(&it)) != NULL;) {
-		struct omap_iter known = omap_begin(&s->known);
+		struct omap_iter reports = omap_begin(&s->task_reports);
 
 		s->has_unsent = s->alive = true;
 		s->description_sent = false;
-		for (struct task_report *report; (report = omap_next(&known)) != NULL;)
+		for (struct task_report *report; (report = omap_next(&reports)) != NULL;)
 			report->sent = false;
 	}
 	if (!d->closer.closing)
@@ -660,8 +672,8 @@ struct dispatch *dispatch_new(const struct dispatch_env *env)
 	d->assign = assign_new(env->store);
 	assign_on_wake(d->assign, dispatch_on_wake, d);
 	sw_later_init(&d->flush, env->loop, &d->closer, dispatch_on_flush);
-	sw_timer_init(&d->beat, env->loop, &d->closer, dispatch_on_beat);
-	sw_timer_set(&d->beat, ALIVE_FLUSH_MS);
+	sw_timer_init(&d->heartbeat_timer, env->loop, &d->closer, dispatch_on_heartbeat_timer);
+	sw_timer_set(&d->heartbeat_timer, ALIVE_FLUSH_MS);
 	d->watcher = (struct store_watcher){
 		.on_change = dispatch_on_change, .on_reset = dispatch_on_reset, .arg = d};
 	store_watch(env->store, &d->watcher);
@@ -694,6 +706,6 @@ void dispatch_close(struct dispatch *d, void (*cb)(void *), void *arg)
 		end_session(s, SW_EUNAVAIL, "this manager is stopping: attach to another");
 	}
 	sw_later_close(&d->flush);
-	sw_timer_close(&d->beat);
+	sw_timer_close(&d->heartbeat_timer);
 	sw_closer_close(&d->closer, dispatch_on_closed);
 }

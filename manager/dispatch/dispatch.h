@@ -1,8 +1,9 @@
 /**
- * Agents' sessions on this manager: sends assignments and receives reports. assign.h decides what to send.
+ * Runs the agents' sessions on this manager, sending assignments and receiving reports. assign.h
+ * decides what to send.
  *
  * Each session remembers the last reported status of each task, so that agents need not repeat anything for a
- * new leader: dispatch_resend_reports sends everything once more.
+ * new leader: dispatch_resend_reports sends everything again.
  */
 #pragma once
 

@@ -16,26 +16,26 @@
 
 enum { INGRESS = PB__NETWORK_ID__NETWORK_INGRESS, INGRESS_VNI = 4095 };
 
-/* ---- what is to be sent ---- */
+/* ---- pending changes ---- */
 
-bool net_use_is_dirty(const struct net_use *u)
+bool net_use_is_dirty(const struct net_use *use)
 {
-	return u->full || omap_count(&u->dirty) > 0 || omap_count(&u->services) > 0 ||
-	       omap_count(&u->peers) > 0;
+	return use->full || omap_count(&use->dirty) > 0 || omap_count(&use->services) > 0 ||
+	       omap_count(&use->peers) > 0;
 }
 
-static void net_use_clean(struct net_use *u)
+static void net_use_clean(struct net_use *use)
 {
-	omap_fini(&u->dirty);
-	omap_fini(&u->services);
-	omap_fini(&u->peers);
-	u->full = false;
+	omap_fini(&use->dirty);
+	omap_fini(&use->services);
+	omap_fini(&use->peers);
+	use->full = false;
 }
 
-void net_use_free(struct net_use *u)
+void net_use_free(struct net_use *use)
 {
-	net_use_clean(u);
-	free(u);
+	net_use_clean(use);
+	free(use);
 }
 
 enum part { ENDPOINT, SERVICE, PEER };
@@ -46,10 +46,10 @@ static void mark_dirty(struct assign *a, uint64_t network, enum part part, uint6
 	struct omap_iter it = omap_seek(&a->users, omap_pair(network, 0));
 
 	for (struct session *s; (s = omap_next_in(&it, network)) != NULL;) {
-		struct net_use *u = omap_get(&s->networks, omap_id(network));
-		struct omap *const sets[] = {&u->dirty, &u->services, &u->peers};
+		struct net_use *use = omap_get(&s->networks, omap_id(network));
+		struct omap *const sets[] = {&use->dirty, &use->services, &use->peers};
 
-		if (u->full)
+		if (use->full)
 			continue;
 		omap_set(sets[part], omap_id(id), s);
 		session_wake(s);
@@ -61,10 +61,10 @@ void views_network_changed(struct assign *a, uint64_t id)
 	struct omap_iter it = omap_seek(&a->users, omap_pair(id, 0));
 
 	for (struct session *s; (s = omap_next_in(&it, id)) != NULL;) {
-		struct net_use *u = omap_get(&s->networks, omap_id(id));
+		struct net_use *use = omap_get(&s->networks, omap_id(id));
 
-		net_use_clean(u);
-		u->full = true;
+		net_use_clean(use);
+		use->full = true;
 		session_wake(s);
 	}
 }
@@ -86,14 +86,14 @@ static bool is_published(const struct assign *a, const Pb__Task *t)
 	return r != NULL && publishes_ports(r->ports, r->n_ports);
 }
 
-/** Calls `each` for every network that the task is a member of. */
-static void each_network(struct assign *a, const Pb__Task *t,
-			 void (*each)(struct assign *a, uint64_t network, const Pb__Task *t))
+/** Calls `visit` for every network that the task is a member of. */
+static void for_each_network(struct assign *a, const Pb__Task *t,
+			     void (*visit)(struct assign *a, uint64_t network, const Pb__Task *t))
 {
 	for (size_t i = 0; i < t->n_networks; i++)
-		each(a, t->networks[i]->network_id, t);
+		visit(a, t->networks[i]->network_id, t);
 	if (omap_has(&a->members, omap_pair(INGRESS, t->id)) || is_published(a, t))
-		each(a, INGRESS, t);
+		visit(a, INGRESS, t);
 }
 
 static void index_member(struct assign *a, uint64_t network, const Pb__Task *t)
@@ -144,23 +144,23 @@ void views_task_changed(struct assign *a, const Pb__Task *old, const Pb__Task *n
 	if (same_task_view(old, next))
 		return;
 	/* A placed task never changes its node. Only a task that was a member has endpoints to withdraw. */
-	each_network(a, next != NULL ? next : old, mark_endpoint);
+	for_each_network(a, next != NULL ? next : old, mark_endpoint);
 	if (next != NULL && task_uses_networks(next))
-		each_network(a, next, index_member);
+		for_each_network(a, next, index_member);
 	else if (old != NULL && task_uses_networks(old))
-		each_network(a, old, unindex_member);
+		for_each_network(a, old, unindex_member);
 }
 
 /* ---- services ---- */
 
 static bool same_network_uses(const Pb__Service *a, const Pb__Service *b)
 {
-	const Pb__TaskSpec *ta = a->spec->task, *tb = b->spec->task;
+	const Pb__TaskSpec *task_a = a->spec->task, *task_b = b->spec->task;
 
-	if (ta == NULL || tb == NULL || ta->n_networks != tb->n_networks)
-		return ta == tb;
-	for (size_t i = 0; i < ta->n_networks; i++)
-		if (!msg_equal(&ta->networks[i]->base, &tb->networks[i]->base))
+	if (task_a == NULL || task_b == NULL || task_a->n_networks != task_b->n_networks)
+		return task_a == task_b;
+	for (size_t i = 0; i < task_a->n_networks; i++)
+		if (!msg_equal(&task_a->networks[i]->base, &task_b->networks[i]->base))
 			return false;
 	return true;
 }
@@ -188,7 +188,7 @@ static void index_service(struct assign *a, uint64_t network, uint64_t service, 
 }
 
 /** Makes every node use the ingress network from now on. */
-static void begin_ingress(struct assign *a)
+static void enable_ingress(struct assign *a)
 {
 	struct omap_iter it = omap_begin(&a->sessions);
 
@@ -210,7 +210,7 @@ void views_service_changed(struct assign *a, const Pb__Service *old, const Pb__S
 	for (size_t i = 0; next != NULL && i < next->n_vips; i++)
 		index_service(a, next->vips[i]->network_id, next->id, true);
 	if (next != NULL && publishes_ports(next->ports, next->n_ports)) {
-		begin_ingress(a);
+		enable_ingress(a);
 		index_service(a, INGRESS, next->id, true);
 	}
 }
@@ -227,7 +227,7 @@ static bool is_down(const Pb__Node *n)
 	return n != NULL && n->state == PB__NODE_STATE__NODE_DOWN;
 }
 
-static const char *key_of(const Pb__Node *n)
+static const char *wireguard_key_of(const Pb__Node *n)
 {
 	return n != NULL && n->description != NULL ? n->description->wireguard_key : "";
 }
@@ -247,16 +247,17 @@ static void mark_peer(struct assign *a, uint64_t node)
 			mark_dirty(a, counts.key.a, PEER, node);
 }
 
-/* A reinstalled host has two rows with the same address. Agents are told only about the one that is
- * up. */
+/*
+ * A reinstalled host has two rows with the same address. Only the one that is up is sent to agents.
+ */
 static const Pb__Node *next_with_address(const struct store *s, const char *address,
 					 struct store_iter *it)
 {
-	const struct store_head *o;
+	const struct store_head *head;
 
-	while (*address != 0 && (o = store_next(s, PB__KIND__KIND_NODE, it)) != NULL)
-		if (sw_streq(address_of((const Pb__Node *)o), address))
-			return (const Pb__Node *)o;
+	while (*address != 0 && (head = store_next(s, PB__KIND__KIND_NODE, it)) != NULL)
+		if (sw_streq(address_of((const Pb__Node *)head), address))
+			return (const Pb__Node *)head;
 	return NULL;
 }
 
@@ -264,9 +265,9 @@ static bool is_replaced(const struct store *s, const Pb__Node *n)
 {
 	struct store_iter it = {0};
 
-	for (const Pb__Node *o;
-	     is_down(n) && (o = next_with_address(s, address_of(n), &it)) != NULL;)
-		if (!is_down(o) || o->created_ms > n->created_ms)
+	for (const Pb__Node *other;
+	     is_down(n) && (other = next_with_address(s, address_of(n), &it)) != NULL;)
+		if (!is_down(other) || other->created_ms > n->created_ms)
 			return true;
 	return false;
 }
@@ -275,9 +276,10 @@ static void mark_nodes_sharing_address(struct assign *a, const Pb__Node *n)
 {
 	struct store_iter it = {0};
 
-	for (const Pb__Node *o; (o = next_with_address(a->store, address_of(n), &it)) != NULL;)
-		if (o->id != n->id)
-			mark_peer(a, o->id);
+	for (const Pb__Node *other;
+	     (other = next_with_address(a->store, address_of(n), &it)) != NULL;)
+		if (other->id != n->id)
+			mark_peer(a, other->id);
 }
 
 void views_node_changed(struct assign *a, const Pb__Node *old, const Pb__Node *next)
@@ -288,7 +290,7 @@ void views_node_changed(struct assign *a, const Pb__Node *old, const Pb__Node *n
 	bool same = old != NULL && next != NULL && !moved && mtu_of(old) == mtu_of(next);
 
 	if (same && old->number == next->number && is_down(old) == is_down(next) &&
-	    sw_streq(key_of(old), key_of(next)))
+	    sw_streq(wireguard_key_of(old), wireguard_key_of(next)))
 		return;
 	mark_peer(a, n->id);
 	if (old != NULL)
@@ -297,7 +299,7 @@ void views_node_changed(struct assign *a, const Pb__Node *old, const Pb__Node *n
 		mark_nodes_sharing_address(a, next);
 	for (const Pb__Task *t; moved && (t = store_next_of_node(a->store, n->id, &it)) != NULL;)
 		if (task_uses_networks(t))
-			each_network(a, t, mark_endpoint);
+			for_each_network(a, t, mark_endpoint);
 }
 
 /* ---- indexes ---- */
@@ -312,15 +314,15 @@ void views_fini(struct assign *a)
 void views_index(struct assign *a)
 {
 	struct store_iter it = {0};
-	const struct store_head *o;
+	const struct store_head *head;
 
 	views_fini(a);
-	while ((o = store_next(a->store, PB__KIND__KIND_SERVICE, &it)) != NULL)
-		views_service_changed(a, NULL, (const Pb__Service *)o);
+	while ((head = store_next(a->store, PB__KIND__KIND_SERVICE, &it)) != NULL)
+		views_service_changed(a, NULL, (const Pb__Service *)head);
 	it = (struct store_iter){0};
-	while ((o = store_next(a->store, PB__KIND__KIND_TASK, &it)) != NULL)
-		if (task_uses_networks((const Pb__Task *)o))
-			each_network(a, (const Pb__Task *)o, index_member);
+	while ((head = store_next(a->store, PB__KIND__KIND_TASK, &it)) != NULL)
+		if (task_uses_networks((const Pb__Task *)head))
+			for_each_network(a, (const Pb__Task *)head, index_member);
 }
 
 /* ---- messages ---- */
@@ -333,7 +335,7 @@ static uint32_t parse_ipv4(const char *s)
 	return inet_pton(AF_INET, s, &in) == 1 ? ntohl(in.s_addr) : 0;
 }
 
-static const Pb__NetworkUse *use_of(const Pb__TaskSpec *t, uint64_t network)
+static const Pb__NetworkUse *find_network_use(const Pb__TaskSpec *t, uint64_t network)
 {
 	for (size_t i = 0; t != NULL && i < t->n_networks; i++)
 		if (t->networks[i]->network_id == network)
@@ -341,8 +343,10 @@ static const Pb__NetworkUse *use_of(const Pb__TaskSpec *t, uint64_t network)
 	return NULL;
 }
 
-/* A custom host name must resolve, because programs may give it to their peers. Default host names
- * resolve anyway (overlay/view.c). */
+/*
+ * A custom host name must resolve, because programs may advertise it to their peers. Default host
+ * names resolve anyway (overlay/view.c).
+ */
 static void add_hostname(Pb__Endpoint *e, const struct store *st, const Pb__Service *svc,
 			 const Pb__Revision *r, const Pb__Task *t)
 {
@@ -351,32 +355,32 @@ static void add_hostname(Pb__Endpoint *e, const struct store *st, const Pb__Serv
 				   : "";
 	const Pb__Node *n = store_node(st, t->node_id);
 	const Pb__NodeDescription *d = n != NULL ? n->description : NULL;
-	const struct expand_values v = {.service_id = t->service_id,
-					.service_name = svc != NULL ? svc->spec->name : "",
-					.task_id = t->id,
-					.node_id = t->node_id,
-					.hostname = d != NULL ? d->hostname : "",
-					.os = "",
-					.arch = "",
-					.slot = t->slot};
+	const struct expand_values values = {.service_id = t->service_id,
+					     .service_name = svc != NULL ? svc->spec->name : "",
+					     .task_id = t->id,
+					     .node_id = t->node_id,
+					     .hostname = d != NULL ? d->hostname : "",
+					     .os = "",
+					     .arch = "",
+					     .slot = t->slot};
 	struct sw_error ignored;
 	char *name = NULL;
 	json_t *data;
 
 	if (*text == 0 || svc == NULL)
 		return;
-	data = strstr(text, "{{") != NULL ? expand_data(&v) : NULL;
+	data = strstr(text, "{{") != NULL ? expand_data(&values) : NULL;
 	if (data == NULL || expand_text(text, data, &name, &ignored) == 0)
 		msg_set_str(&e->hostname, name != NULL ? name : text);
 	json_decref(data);
 	free(name);
 }
 
-static void add_endpoint(const struct store *st, Pb__NetworkView *v, const Pb__Task *t)
+static void add_endpoint(const struct store *st, Pb__NetworkView *view, const Pb__Task *t)
 {
 	const Pb__Service *svc = store_service(st, t->service_id);
 	const Pb__Revision *r = store_revision(st, t->revision_id);
-	const Pb__NetworkUse *u = use_of(r != NULL ? r->task : NULL, v->network_id);
+	const Pb__NetworkUse *use = find_network_use(r != NULL ? r->task : NULL, view->network_id);
 	Pb__Endpoint *e = sw_new(Pb__Endpoint);
 
 	pb__endpoint__init(e);
@@ -384,64 +388,65 @@ static void add_endpoint(const struct store *st, Pb__NetworkView *v, const Pb__T
 	e->node_id = t->node_id;
 	e->service_id = t->service_id;
 	for (size_t i = 0; i < t->n_networks; i++)
-		if (t->networks[i]->network_id == v->network_id)
+		if (t->networks[i]->network_id == view->network_id)
 			e->address = t->networks[i]->address;
 	e->node_address = parse_ipv4(address_of(store_node(st, t->node_id)));
 	e->slot = t->slot;
 	e->draining = t->desired > PB__TASK_STATE__TASK_RUNNING;
 	e->ready = t->state == PB__TASK_STATE__TASK_RUNNING && !t->down && !e->draining;
 	msg_set_str(&e->service, svc != NULL ? svc->spec->name : "");
-	for (size_t i = 0; u != NULL && i < u->n_aliases; i++)
-		msg_add_str(&e->aliases, &e->n_aliases, u->aliases[i]);
+	for (size_t i = 0; use != NULL && i < use->n_aliases; i++)
+		msg_add_str(&e->aliases, &e->n_aliases, use->aliases[i]);
 	add_hostname(e, st, svc, r, t);
-	msg_add(&v->endpoints, &v->n_endpoints, e);
+	msg_add(&view->endpoints, &view->n_endpoints, e);
 }
 
 /* This function and the next two add an item's current state to the view, or list it as removed. */
-static void add_member(const struct assign *a, Pb__NetworkView *v, uint64_t task)
+static void view_add_member(const struct assign *a, Pb__NetworkView *view, uint64_t task)
 {
 	const Pb__Task *t = store_task(a->store, task);
 
-	if (t != NULL && omap_has(&a->members, omap_pair(v->network_id, task)))
-		add_endpoint(a->store, v, t);
+	if (t != NULL && omap_has(&a->members, omap_pair(view->network_id, task)))
+		add_endpoint(a->store, view, t);
 	else
-		add_id(&v->removed, &v->n_removed, task);
+		add_id(&view->removed, &view->n_removed, task);
 }
 
-static void view_add_service(const struct assign *a, Pb__NetworkView *v, uint64_t service)
+static void view_add_service(const struct assign *a, Pb__NetworkView *view, uint64_t service)
 {
 	const Pb__Service *s = store_service(a->store, service);
-	const Pb__NetworkUse *u;
-	Pb__ServiceView *sv;
+	const Pb__NetworkUse *use;
+	Pb__ServiceView *service_view;
 
-	if (s == NULL || !omap_has(&a->services, omap_pair(v->network_id, service))) {
-		add_id(&v->removed_services, &v->n_removed_services, service);
+	if (s == NULL || !omap_has(&a->services, omap_pair(view->network_id, service))) {
+		add_id(&view->removed_services, &view->n_removed_services, service);
 		return;
 	}
-	u = use_of(s->spec->task, v->network_id);
-	sv = sw_new(Pb__ServiceView);
-	pb__service_view__init(sv);
-	sv->service_id = service;
-	msg_set_str(&sv->name, s->spec->name);
+	use = find_network_use(s->spec->task, view->network_id);
+	service_view = sw_new(Pb__ServiceView);
+	pb__service_view__init(service_view);
+	service_view->service_id = service;
+	msg_set_str(&service_view->name, s->spec->name);
 	for (size_t i = 0; i < s->n_vips; i++)
-		if (s->vips[i]->network_id == v->network_id)
-			sv->vip = s->vips[i]->address;
-	for (size_t i = 0; u != NULL && i < u->n_aliases; i++)
-		msg_add_str(&sv->aliases, &sv->n_aliases, u->aliases[i]);
+		if (s->vips[i]->network_id == view->network_id)
+			service_view->vip = s->vips[i]->address;
+	for (size_t i = 0; use != NULL && i < use->n_aliases; i++)
+		msg_add_str(&service_view->aliases, &service_view->n_aliases, use->aliases[i]);
 	for (size_t i = 0; i < s->n_ports; i++)
-		msg_add(&sv->ports, &sv->n_ports, msg_clone(&s->ports[i]->base));
-	msg_add(&v->services, &v->n_services, sv);
+		msg_add(&service_view->ports, &service_view->n_ports,
+			msg_clone(&s->ports[i]->base));
+	msg_add(&view->services, &view->n_services, service_view);
 }
 
-static void view_add_peer(const struct assign *a, Pb__NetworkView *v, uint64_t node)
+static void view_add_peer(const struct assign *a, Pb__NetworkView *view, uint64_t node)
 {
 	const Pb__Node *n = store_node(a->store, node);
-	bool on_network = v->network_id == INGRESS ||
-			  omap_has(&a->member_counts, omap_pair(v->network_id, node));
+	bool on_network = view->network_id == INGRESS ||
+			  omap_has(&a->member_counts, omap_pair(view->network_id, node));
 	Pb__NodePeer *p;
 
 	if (n == NULL || n->description == NULL || !on_network || is_replaced(a->store, n)) {
-		add_id(&v->removed_peers, &v->n_removed_peers, node);
+		add_id(&view->removed_peers, &view->n_removed_peers, node);
 		return;
 	}
 	p = sw_new(Pb__NodePeer);
@@ -453,40 +458,40 @@ static void view_add_peer(const struct assign *a, Pb__NetworkView *v, uint64_t n
 	msg_set_str(&p->wireguard_key, n->description->wireguard_key);
 	p->wireguard_port = n->description->wireguard_port;
 	p->mtu = n->description->mtu;
-	msg_add(&v->peers, &v->n_peers, p);
+	msg_add(&view->peers, &view->n_peers, p);
 }
 
-static void add_full_view(const struct assign *a, Pb__NetworkView *v)
+static void add_full_view(const struct assign *a, Pb__NetworkView *view)
 {
-	uint64_t id = v->network_id;
+	uint64_t id = view->network_id;
 	struct omap_iter it = omap_seek(&a->members, omap_pair(id, 0));
 	struct store_iter nodes = {0};
-	const struct store_head *n;
+	const struct store_head *head;
 
 	while (omap_next_in(&it, id) != NULL)
-		add_member(a, v, it.key.b);
+		view_add_member(a, view, it.key.b);
 	it = omap_seek(&a->services, omap_pair(id, 0));
 	while (omap_next_in(&it, id) != NULL)
-		view_add_service(a, v, it.key.b);
+		view_add_service(a, view, it.key.b);
 	it = omap_seek(&a->member_counts, omap_pair(id, 0));
 	while (id != INGRESS && omap_next_in(&it, id) != NULL)
-		view_add_peer(a, v, it.key.b);
-	while (id == INGRESS && (n = store_next(a->store, PB__KIND__KIND_NODE, &nodes)) != NULL)
-		view_add_peer(a, v, n->id);
+		view_add_peer(a, view, it.key.b);
+	while (id == INGRESS && (head = store_next(a->store, PB__KIND__KIND_NODE, &nodes)) != NULL)
+		view_add_peer(a, view, head->id);
 }
 
-static void add_changes(const struct assign *a, Pb__NetworkView *v, const struct net_use *u)
+static void add_changes(const struct assign *a, Pb__NetworkView *view, const struct net_use *use)
 {
-	struct omap_iter it = omap_begin(&u->dirty);
+	struct omap_iter it = omap_begin(&use->dirty);
 
 	while (omap_next(&it) != NULL)
-		add_member(a, v, it.key.a);
-	it = omap_begin(&u->services);
+		view_add_member(a, view, it.key.a);
+	it = omap_begin(&use->services);
 	while (omap_next(&it) != NULL)
-		view_add_service(a, v, it.key.a);
-	it = omap_begin(&u->peers);
+		view_add_service(a, view, it.key.a);
+	it = omap_begin(&use->peers);
 	while (omap_next(&it) != NULL)
-		view_add_peer(a, v, it.key.a);
+		view_add_peer(a, view, it.key.a);
 }
 
 static Pb__Network *ingress_network(void)
@@ -504,27 +509,27 @@ static Pb__Network *ingress_network(void)
 	return n;
 }
 
-Pb__NetworkView *view_of(struct session *s, uint64_t id, struct net_use *u)
+Pb__NetworkView *view_of(struct session *s, uint64_t id, struct net_use *use)
 {
 	const struct assign *a = s->owner;
 	const Pb__Cluster *c = store_cluster(a->store);
 	const Pb__Network *n = store_network(a->store, id);
-	Pb__NetworkView *v = sw_new(Pb__NetworkView);
+	Pb__NetworkView *view = sw_new(Pb__NetworkView);
 
-	pb__network_view__init(v);
-	v->network_id = id;
-	v->version = store_index(a->store);
-	v->snapshot = u->full;
-	v->vxlan_port = c != NULL ? c->vxlan_port : 0;
+	pb__network_view__init(view);
+	view->network_id = id;
+	view->version = store_index(a->store);
+	view->snapshot = use->full;
+	view->vxlan_port = c != NULL ? c->vxlan_port : 0;
 	if (id == INGRESS)
-		v->network = ingress_network();
+		view->network = ingress_network();
 	else if (n != NULL)
-		v->network = msg_clone(&n->base);
-	if (u->full)
-		add_full_view(a, v);
+		view->network = msg_clone(&n->base);
+	if (use->full)
+		add_full_view(a, view);
 	else
-		add_changes(a, v, u);
-	net_use_clean(u);
-	u->sent = v->version;
-	return v;
+		add_changes(a, view, use);
+	net_use_clean(use);
+	use->sent = view->version;
+	return view;
 }

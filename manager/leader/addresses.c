@@ -6,7 +6,7 @@
 struct addresses {
 	const struct store *store;
 	bool changed;
-	struct omap lost; /* (node, 0) -> the node that owns its address; usually empty */
+	struct omap conflicts; /* (node, 0) -> the node that owns its address; usually empty */
 };
 
 struct addresses *addresses_new(const struct store *s)
@@ -20,7 +20,7 @@ struct addresses *addresses_new(const struct store *s)
 
 void addresses_free(struct addresses *a)
 {
-	omap_fini(&a->lost);
+	omap_fini(&a->conflicts);
 	free(a);
 }
 
@@ -44,26 +44,27 @@ static void find_conflicts(struct addresses *a)
 {
 	struct omap live = {0}; /* (hash of address, node) -> row */
 	struct store_iter it = {0};
-	const struct store_head *o;
+	const struct store_head *head;
 
-	omap_fini(&a->lost);
-	a->lost = (struct omap){0};
-	while ((o = store_next(a->store, PB__KIND__KIND_NODE, &it)) != NULL) {
-		const Pb__Node *n = (const Pb__Node *)o;
+	omap_fini(&a->conflicts);
+	a->conflicts = (struct omap){0};
+	while ((head = store_next(a->store, PB__KIND__KIND_NODE, &it)) != NULL) {
+		const Pb__Node *n = (const Pb__Node *)head;
 
 		if (n->state == PB__NODE_STATE__NODE_READY && *address_of(n) != 0)
 			omap_set(&live, omap_pair(sw_hash_str(address_of(n)), n->id), (void *)n);
 	}
 	it = (struct store_iter){0};
-	while ((o = store_next(a->store, PB__KIND__KIND_NODE, &it)) != NULL) {
-		const Pb__Node *n = (const Pb__Node *)o, *other;
-		uint64_t h = sw_hash_str(address_of(n));
-		struct omap_iter same = omap_seek(&live, omap_id(h));
+	while ((head = store_next(a->store, PB__KIND__KIND_NODE, &it)) != NULL) {
+		const Pb__Node *n = (const Pb__Node *)head, *other;
+		uint64_t hash = sw_hash_str(address_of(n));
+		struct omap_iter same_hash = omap_seek(&live, omap_id(hash));
 
-		while ((other = omap_next_in(&same, h)) != NULL)
+		while ((other = omap_next_in(&same_hash, hash)) != NULL)
 			if (other != n && sw_streq(address_of(other), address_of(n)) &&
 			    has_older_claim(other, n))
-				omap_set(&a->lost, omap_id(n->id), (void *)(uintptr_t)other->id);
+				omap_set(&a->conflicts, omap_id(n->id),
+					 (void *)(uintptr_t)other->id);
 	}
 	omap_fini(&live);
 }
@@ -73,5 +74,5 @@ uint64_t addresses_holder(struct addresses *a, uint64_t node)
 	if (a->changed)
 		find_conflicts(a);
 	a->changed = false;
-	return (uint64_t)(uintptr_t)omap_get(&a->lost, omap_id(node));
+	return (uint64_t)(uintptr_t)omap_get(&a->conflicts, omap_id(node));
 }

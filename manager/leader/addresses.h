@@ -13,5 +13,5 @@ struct addresses *addresses_new(const struct store *s);
 void addresses_free(struct addresses *a);
 /** Call this when a node's row has changed. */
 void addresses_changed(struct addresses *a);
-/** The node that this node's address belongs to, or 0 if that is the node itself. */
+/** Returns the other node that owns this node's address, or 0 if there is no conflict. */
 uint64_t addresses_holder(struct addresses *a, uint64_t node);

@@ -5,21 +5,22 @@
 #include "proto/cluster.h"
 
 struct contact {
-	uint64_t at_ms; /* when the node was last heard from, in listening time (see below) */
+	uint64_t
+		last_heard_ms; /* when the node was last heard from, in listening time (see below) */
 	/* when its host last refused a connection, in listening time; a heartbeat resets it to 0 */
 	uint64_t refused_ms;
-	bool heard; /* this leader has heard from it; if not, at_ms is when its leadership began */
+	bool heard; /* this leader has heard from it; if not, last_heard_ms is when its leadership began */
 };
 
 struct alive {
 	const struct store *store;
-	struct omap seen;      /* (node, 0) -> struct contact */
+	struct omap contacts;  /* (node, 0) -> struct contact */
 	uint64_t mono_ms;      /* the time given to the last alive_set_time */
 	uint64_t heartbeat_ms; /* the heartbeat interval at that time */
 	/* nodes that were never heard from count as alive until this listening time */
-	uint64_t return_ms;
+	uint64_t reconnect_deadline_ms;
 	uint64_t listened_ms; /* listening time, a clock that stops while this process is paused */
-	uint64_t arrived_ms;  /* listening time at which the latest node first made contact */
+	uint64_t last_arrival_ms; /* listening time at which the latest node first made contact */
 };
 
 struct alive *alive_new(const struct store *s)
@@ -53,32 +54,32 @@ static uint64_t listening_time_at(const struct alive *a, uint64_t mono_ms)
  */
 static void extend_grace(struct alive *a)
 {
-	struct omap_iter it = omap_begin(&a->seen);
+	struct omap_iter it = omap_begin(&a->contacts);
 
 	for (struct contact *c; (c = omap_next(&it)) != NULL;)
-		c->at_ms = a->listened_ms;
+		c->last_heard_ms = a->listened_ms;
 }
 
 void alive_set_time(struct alive *a, uint64_t mono_ms)
 {
-	uint64_t beat = cluster_heartbeat_ms(store_cluster(a->store));
+	uint64_t interval = cluster_heartbeat_ms(store_cluster(a->store));
 
 	a->listened_ms = listening_time_at(a, mono_ms);
 	a->mono_ms = mono_ms;
-	if (beat < a->heartbeat_ms)
+	if (interval < a->heartbeat_ms)
 		extend_grace(a);
-	a->heartbeat_ms = beat;
+	a->heartbeat_ms = interval;
 }
 
 static struct contact *reset_contact(struct alive *a, uint64_t node)
 {
-	struct contact *c = omap_get(&a->seen, omap_id(node));
+	struct contact *c = omap_get(&a->contacts, omap_id(node));
 
 	if (c == NULL) {
 		c = sw_new(struct contact);
-		omap_set(&a->seen, omap_id(node), c);
+		omap_set(&a->contacts, omap_id(node), c);
 	}
-	c->at_ms = a->listened_ms;
+	c->last_heard_ms = a->listened_ms;
 	c->refused_ms = 0;
 	return c;
 }
@@ -96,25 +97,25 @@ void alive_begin(struct alive *a, uint64_t mono_ms)
 
 	alive_end(a);
 	alive_set_time(a, mono_ms);
-	a->return_ms = 0;
-	for (const struct store_head *n;
-	     (n = store_next(a->store, PB__KIND__KIND_NODE, &it)) != NULL;)
-		if (is_ready(a, n->id))
-			reset_contact(a, n->id);
+	a->reconnect_deadline_ms = 0;
+	for (const struct store_head *head;
+	     (head = store_next(a->store, PB__KIND__KIND_NODE, &it)) != NULL;)
+		if (is_ready(a, head->id))
+			reset_contact(a, head->id);
 }
 
 void alive_was_leaderless(struct alive *a)
 {
-	a->return_ms = a->listened_ms + ALIVE_RETURN_MS;
+	a->reconnect_deadline_ms = a->listened_ms + ALIVE_RETURN_MS;
 }
 
 void alive_end(struct alive *a)
 {
-	struct omap_iter it = omap_begin(&a->seen);
+	struct omap_iter it = omap_begin(&a->contacts);
 
-	for (void *s; (s = omap_next(&it)) != NULL;)
-		free(s);
-	omap_fini(&a->seen);
+	for (void *contact; (contact = omap_next(&it)) != NULL;)
+		free(contact);
+	omap_fini(&a->contacts);
 }
 
 void alive_heard(struct alive *a, uint64_t node)
@@ -122,13 +123,13 @@ void alive_heard(struct alive *a, uint64_t node)
 	struct contact *c = reset_contact(a, node);
 
 	if (!c->heard)
-		a->arrived_ms = a->listened_ms;
+		a->last_arrival_ms = a->listened_ms;
 	c->heard = true;
 }
 
 void alive_refused(struct alive *a, uint64_t node)
 {
-	struct contact *c = omap_get(&a->seen, omap_id(node));
+	struct contact *c = omap_get(&a->contacts, omap_id(node));
 
 	if (c != NULL)
 		c->refused_ms = a->listened_ms;
@@ -136,14 +137,14 @@ void alive_refused(struct alive *a, uint64_t node)
 
 bool alive_is_host_refusing(const struct alive *a, uint64_t node)
 {
-	const struct contact *c = omap_get(&a->seen, omap_id(node));
+	const struct contact *c = omap_get(&a->contacts, omap_id(node));
 
 	return c != NULL && c->refused_ms != 0;
 }
 
 void alive_removed(struct alive *a, uint64_t node)
 {
-	free(omap_remove(&a->seen, omap_id(node)));
+	free(omap_remove(&a->contacts, omap_id(node)));
 }
 
 /* ---- deadlines ---- */
@@ -156,56 +157,59 @@ static uint64_t grace_ms(const struct alive *a)
 /* Returns the time until which a host that refuses connections is assumed to be up. */
 static uint64_t refusal_deadline(const struct alive *a, const struct contact *c)
 {
-	uint64_t last = c->at_ms + ALIVE_RESTART_MS, next = c->refused_ms + grace_ms(a);
+	uint64_t limit = c->last_heard_ms + ALIVE_RESTART_MS, next = c->refused_ms + grace_ms(a);
 
-	return c->refused_ms == 0 ? 0 : next < last ? next : last;
+	return c->refused_ms == 0 ? 0 : next < limit ? next : limit;
 }
 
 /* The deadline of the node's next heartbeat, in listening time. */
 static uint64_t heartbeat_deadline(const struct alive *a, const struct contact *c)
 {
-	uint64_t grace = grace_ms(a), at = c->at_ms + grace;
-	uint64_t gathered = a->arrived_ms + grace / 2;
+	uint64_t grace = grace_ms(a), deadline = c->last_heard_ms + grace;
+	uint64_t gather_deadline = a->last_arrival_ms + grace / 2;
 
-	if (refusal_deadline(a, c) > at)
+	if (refusal_deadline(a, c) > deadline)
 		return refusal_deadline(a, c);
-	if (!c->heard && a->return_ms > at)
-		at = a->return_ms;
-	if (c->heard || gathered <= at)
-		return at;
-	return gathered < c->at_ms + ALIVE_GATHER_MS ? gathered : c->at_ms + ALIVE_GATHER_MS;
+	if (!c->heard && a->reconnect_deadline_ms > deadline)
+		deadline = a->reconnect_deadline_ms;
+	if (c->heard || gather_deadline <= deadline)
+		return deadline;
+	return gather_deadline < c->last_heard_ms + ALIVE_GATHER_MS
+		       ? gather_deadline
+		       : c->last_heard_ms + ALIVE_GATHER_MS;
 }
 
 bool alive_is_node_alive(const struct alive *a, uint64_t node)
 {
-	const struct contact *c = omap_get(&a->seen, omap_id(node));
+	const struct contact *c = omap_get(&a->contacts, omap_id(node));
 
 	return c != NULL && a->listened_ms < heartbeat_deadline(a, c);
 }
 
 size_t alive_late_nodes(const struct alive *a, uint64_t *ret, size_t max)
 {
-	struct omap_iter it = omap_begin(&a->seen);
+	struct omap_iter it = omap_begin(&a->contacts);
 	size_t n = 0;
 
 	for (const struct contact *c; n < max && (c = omap_next(&it)) != NULL;)
-		if (a->listened_ms >= c->at_ms + grace_ms(a) / 2 && is_ready(a, it.key.a))
+		if (a->listened_ms >= c->last_heard_ms + grace_ms(a) / 2 && is_ready(a, it.key.a))
 			ret[n++] = it.key.a;
 	return n;
 }
 
 uint64_t alive_due_in(const struct alive *a, uint64_t mono_ms)
 {
-	struct omap_iter it = omap_begin(&a->seen);
-	uint64_t now = listening_time_at(a, mono_ms), best = ALIVE_GAP_MS;
+	struct omap_iter it = omap_begin(&a->contacts);
+	uint64_t now = listening_time_at(a, mono_ms), soonest = ALIVE_GAP_MS;
 
-	if (omap_count(&a->seen) == 0)
+	if (omap_count(&a->contacts) == 0)
 		return UINT64_MAX;
 	for (const struct contact *c; (c = omap_next(&it)) != NULL;) {
-		uint64_t at = heartbeat_deadline(a, c), left = at > now ? at - now : 0;
+		uint64_t deadline = heartbeat_deadline(a, c),
+			 left = deadline > now ? deadline - now : 0;
 
-		if (is_ready(a, it.key.a) && left < best)
-			best = left;
+		if (is_ready(a, it.key.a) && left < soonest)
+			soonest = left;
 	}
-	return best;
+	return soonest;
 }

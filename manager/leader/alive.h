@@ -1,12 +1,12 @@
 /**
  * Tracks which nodes are alive, meaning those heard from within the grace period.
  *
- * Only listening time counts: a leader that was paused (its process, its host, its virtual machine) could not
- * hear the nodes. Nodes reach a new leader only as fast as the managers can accept them, so as long as nodes
- * keep arriving, the missing ones get more time.
+ * Only listening time counts: a leader that was paused (its process, its host, its virtual machine)
+ * could not receive heartbeats. Nodes reach a new leader only as fast as the managers can accept
+ * them, so as long as nodes keep arriving, the missing ones get more time.
  *
  * A host that refuses connections to its agent's port is up, and its containers keep running: the
- * agent is being upgraded, or was killed. The agent gets ALIVE_RESTART_MS to come back, as long as
+ * agent is being upgraded, or was killed. The agent gets ALIVE_RESTART_MS to restart, as long as
  * the host keeps refusing connections. This module does no I/O.
  */
 #pragma once

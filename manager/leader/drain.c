@@ -4,7 +4,7 @@
 #include "base/omap.h"
 #include "proto/task_state.h"
 
-enum wait_kind { NOTHING, ARRIVAL, RELEASE };
+enum wait_kind { WAIT_NONE, WAIT_REACHABLE, WAIT_RELEASE };
 
 struct waiter {
 	enum wait_kind kind;
@@ -61,25 +61,26 @@ static bool uses_networks(const Pb__Task *t)
 static void index_task(struct drain *d, const Pb__Task *t, bool add)
 {
 	for (size_t i = 0; i < t->n_networks; i++) {
-		struct omap_key k = {t->networks[i]->network_id, t->node_id};
-		uintptr_t n = (uintptr_t)omap_get(&d->task_counts, k);
+		struct omap_key key = {t->networks[i]->network_id, t->node_id};
+		uintptr_t n = (uintptr_t)omap_get(&d->task_counts, key);
 
 		n = add ? n + 1 : n - 1;
 		if (n > 0)
-			omap_set(&d->task_counts, k, (void *)n);
+			omap_set(&d->task_counts, key, (void *)n);
 		else
-			omap_remove(&d->task_counts, k);
+			omap_remove(&d->task_counts, key);
 	}
 }
 
 static enum wait_kind awaited_event(const Pb__Task *t)
 {
 	if (t == NULL || task_is_dead(t))
-		return NOTHING;
+		return WAIT_NONE;
 	if (t->desired > PB__TASK_STATE__TASK_RUNNING)
-		return t->released ? NOTHING : RELEASE;
-	return t->state == PB__TASK_STATE__TASK_RUNNING && !t->down && !t->reachable ? ARRIVAL
-										     : NOTHING;
+		return t->released ? WAIT_NONE : WAIT_RELEASE;
+	return t->state == PB__TASK_STATE__TASK_RUNNING && !t->down && !t->reachable
+		       ? WAIT_REACHABLE
+		       : WAIT_NONE;
 }
 
 static void drain_task_changed(struct drain *d, const Pb__Task *old, const Pb__Task *new,
@@ -93,10 +94,10 @@ static void drain_task_changed(struct drain *d, const Pb__Task *old, const Pb__T
 		index_task(d, old, false);
 	if (new != NULL && uses_networks(new))
 		index_task(d, new, true);
-	if (kind == (w != NULL ? w->kind : NOTHING))
+	if (kind == (w != NULL ? w->kind : WAIT_NONE))
 		return;
 	free(omap_remove(&d->waiting, key));
-	if (kind == NOTHING)
+	if (kind == WAIT_NONE)
 		return;
 	w = sw_new(struct waiter);
 	w->kind = kind;
@@ -119,9 +120,9 @@ void drain_reset(struct drain *d)
 	free_with_values(&d->waiting);
 	free_with_values(&d->progress);
 	omap_fini(&d->task_counts);
-	for (const struct store_head *o;
-	     (o = store_next(d->store, PB__KIND__KIND_TASK, &it)) != NULL;)
-		drain_task_changed(d, NULL, (const Pb__Task *)o, o->version);
+	for (const struct store_head *head;
+	     (head = store_next(d->store, PB__KIND__KIND_TASK, &it)) != NULL;)
+		drain_task_changed(d, NULL, (const Pb__Task *)head, head->version);
 }
 
 void drain_begin(struct drain *d)
@@ -166,10 +167,10 @@ static uint64_t applied_by_all(const struct drain *d, const struct store_tx *tx)
 	struct store_iter it = {0};
 	uint64_t lowest = UINT64_MAX;
 
-	for (const struct store_head *o;
-	     (o = store_next(d->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
-		const Pb__Node *n = store_tx_get(tx, PB__KIND__KIND_NODE, o->id);
-		const struct node_progress *p = omap_get(&d->progress, omap_id(o->id));
+	for (const struct store_head *head;
+	     (head = store_next(d->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
+		const Pb__Node *n = store_tx_get(tx, PB__KIND__KIND_NODE, head->id);
+		const struct node_progress *p = omap_get(&d->progress, omap_id(head->id));
 		uint64_t index = p != NULL ? p->index : 0;
 
 		if (n != NULL && n->state == PB__NODE_STATE__NODE_READY && index < lowest)
@@ -204,20 +205,21 @@ static bool is_published(const struct store_tx *tx, const Pb__Task *t)
 }
 
 /* There is no need to wait for a task without an address, or for a stopping task that never ran or whose node is
- * down: nothing connects to them. */
+ * down: nothing can connect to such a task. */
 static bool can_skip_wait(const struct store_tx *tx, const Pb__Task *t)
 {
 	const Pb__Node *n = store_tx_get(tx, PB__KIND__KIND_NODE, t->node_id);
 
 	if (t->n_networks == 0 && !is_published(tx, t))
 		return true;
-	return awaited_event(t) == RELEASE && (t->state != PB__TASK_STATE__TASK_RUNNING ||
-					       n == NULL || n->state == PB__NODE_STATE__NODE_DOWN);
+	return awaited_event(t) == WAIT_RELEASE &&
+	       (t->state != PB__TASK_STATE__TASK_RUNNING || n == NULL ||
+		n->state == PB__NODE_STATE__NODE_DOWN);
 }
 
 /** `applied` is the result of applied_by_all. */
-static bool is_finished(const struct drain *d, const struct store_tx *tx, const Pb__Task *t,
-			const struct waiter *w, uint64_t applied, uint64_t mono_ms)
+static bool is_wait_over(const struct drain *d, const struct store_tx *tx, const Pb__Task *t,
+			 const struct waiter *w, uint64_t applied, uint64_t mono_ms)
 {
 	return w->index <= applied || can_skip_wait(tx, t) || mono_ms >= w->since_ms + DRAIN_MS ||
 	       (!is_published(tx, t) && users_have_applied(d, tx, t, w->index));
@@ -226,42 +228,42 @@ static bool is_finished(const struct drain *d, const struct store_tx *tx, const 
 static void end_wait(struct store_tx *tx, const Pb__Task *t)
 {
 	enum wait_kind kind = awaited_event(t);
-	Pb__Task *edit = store_tx_edit(tx, PB__KIND__KIND_TASK, t->id);
+	Pb__Task *edited = store_tx_edit(tx, PB__KIND__KIND_TASK, t->id);
 
-	if (kind == ARRIVAL)
-		edit->reachable = true;
+	if (kind == WAIT_REACHABLE)
+		edited->reachable = true;
 	else
-		edit->released = true;
+		edited->released = true;
 }
 
 /* Includes changes made by `tx` itself, so that a single entry suffices. */
 static void end_waits_in_tx(struct store_tx *tx)
 {
 	struct store_iter it = {0};
-	const struct store_head *o;
+	const struct store_head *head;
 	uint64_t id;
 
-	while (store_tx_next(tx, PB__KIND__KIND_TASK, &it, &id, &o)) {
-		const Pb__Task *t = (const Pb__Task *)o;
+	while (store_tx_next(tx, PB__KIND__KIND_TASK, &it, &id, &head)) {
+		const Pb__Task *t = (const Pb__Task *)head;
 
 		/* The row is in the transaction already, so editing it again does not disturb the iteration. */
-		if (awaited_event(t) != NOTHING && can_skip_wait(tx, t))
+		if (awaited_event(t) != WAIT_NONE && can_skip_wait(tx, t))
 			end_wait(tx, t);
 	}
 }
 
-void drain_run(struct drain *d, struct store_tx *tx, uint64_t mono_ms, size_t max)
+void drain_run(struct drain *d, struct store_tx *tx, uint64_t mono_ms, size_t max_rows)
 {
 	struct omap_iter it = omap_begin(&d->waiting);
 	uint64_t applied = omap_count(&d->waiting) > 0 ? applied_by_all(d, tx) : 0;
 
 	end_waits_in_tx(tx);
-	for (struct waiter *w; (w = omap_next(&it)) != NULL && store_tx_rows(tx) < max;) {
+	for (struct waiter *w; (w = omap_next(&it)) != NULL && store_tx_rows(tx) < max_rows;) {
 		const Pb__Task *t = store_tx_get(tx, PB__KIND__KIND_TASK, it.key.a);
 
 		if (w->since_ms == 0)
 			w->since_ms = mono_ms > 0 ? mono_ms : 1;
-		if (awaited_event(t) == w->kind && is_finished(d, tx, t, w, applied, mono_ms))
+		if (awaited_event(t) == w->kind && is_wait_over(d, tx, t, w, applied, mono_ms))
 			end_wait(tx, t);
 	}
 }
@@ -269,13 +271,13 @@ void drain_run(struct drain *d, struct store_tx *tx, uint64_t mono_ms, size_t ma
 uint64_t drain_due_in(const struct drain *d, uint64_t mono_ms)
 {
 	struct omap_iter it = omap_begin(&d->waiting);
-	uint64_t best = UINT64_MAX;
+	uint64_t soonest = UINT64_MAX;
 
 	for (const struct waiter *w; (w = omap_next(&it)) != NULL;) {
-		uint64_t at = w->since_ms + DRAIN_MS;
-		uint64_t left = w->since_ms == 0 || at <= mono_ms ? 0 : at - mono_ms;
+		uint64_t deadline = w->since_ms + DRAIN_MS;
+		uint64_t left = w->since_ms == 0 || deadline <= mono_ms ? 0 : deadline - mono_ms;
 
-		best = left < best ? left : best;
+		soonest = left < soonest ? left : soonest;
 	}
-	return best;
+	return soonest;
 }

@@ -1,13 +1,14 @@
 /**
  * Waits for the nodes to apply their network views before a task counts as reachable, and before it may be stopped.
  *
- * From the entry that marks a task as running, every view shows its endpoint as ready; from the entry that
- * marks it to be stopped, as draining. Each node reports up to which index its kernel has applied its views
- * (NodeReport.applied). The wait ends once all ready nodes that use one of the task's networks have reached
- * that entry. If the task publishes an ingress port, every ready node must reach it. A starting task is then
- * marked as reachable. A stopping task is marked as released, and only then is its agent told to stop it.
- * Nodes that are down don't count, and nothing waits longer than DRAIN_MS. This module does no I/O.
- * Everything but the waiting time is derived from the store, so a new leader continues the wait.
+ * Views show a task's endpoint as ready from the log entry that marks the task as running, and as
+ * draining from the entry that marks it to be stopped. Each node reports the index up to which its
+ * kernel has applied its views (NodeReport.applied). The wait ends once all ready nodes that use
+ * one of the task's networks have reached that entry. If the task publishes an ingress port, every
+ * ready node must reach it. A starting task is then marked as reachable. A stopping task is marked
+ * as released, and only then is its agent told to stop it. Nodes that are down don't count, and
+ * nothing waits longer than DRAIN_MS. This module does no I/O. Everything but the waiting time is
+ * derived from the store, so a new leader continues the wait.
  */
 #pragma once
 
@@ -34,8 +35,8 @@ bool drain_applied(struct drain *d, uint64_t node, uint64_t index);
 
 /**
  * Marks the tasks whose wait is over as reachable or released, including those that `tx` changes. Changes at
- * most `max` rows.
+ * most `max_rows` rows.
  */
-void drain_run(struct drain *d, struct store_tx *tx, uint64_t mono_ms, size_t max);
+void drain_run(struct drain *d, struct store_tx *tx, uint64_t mono_ms, size_t max_rows);
 /** Returns the milliseconds until the next wait times out, or UINT64_MAX if nothing is waiting. */
 uint64_t drain_due_in(const struct drain *d, uint64_t mono_ms);

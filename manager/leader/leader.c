@@ -49,9 +49,9 @@ struct leader {
 	struct reports *reports;
 	size_t max_rows; /* limit for the next pass; lowered after a pass that was too large */
 	struct sw_backoff backoff;
-	uint64_t retry_ms; /* no pass starts before this time */
+	uint64_t retry_at_ms; /* no pass starts before this time */
 	bool leading, in_flight, changed;
-	bool urgent;           /* a report needs a pass at once: a task's state changed */
+	bool urgent;           /* a task's state has changed, so a pass is needed at once */
 	uint64_t mono_ms;      /* as of the last set_clock */
 	uint64_t batch_due_ms; /* when the batched reports are due, or UINT64_MAX */
 	struct leader_bug bug;
@@ -181,7 +181,7 @@ void leader_begin(struct leader *l, uint64_t mono_ms)
 	abandon_pass(l);
 	l->mono_ms = mono_ms;
 	l->batch_due_ms = UINT64_MAX;
-	l->retry_ms = 0;
+	l->retry_at_ms = 0;
 	sw_backoff_reset(&l->backoff);
 	alive_begin(l->alive, mono_ms);
 	drain_begin(l->drain);
@@ -304,9 +304,9 @@ static void refuse_address(struct store_tx *tx, const Pb__Node *n, uint64_t hold
 		set_node_state(tx, n->id, PB__NODE_STATE__NODE_DOWN, reason);
 }
 
-static void set_ready_message(struct store_tx *tx, const Pb__Node *n, bool refuses)
+static void set_ready_message(struct store_tx *tx, const Pb__Node *n, bool host_is_refusing)
 {
-	const char *reason = refuses ? "its agent is not running; its containers are" : "";
+	const char *reason = host_is_refusing ? "its agent is not running; its containers are" : "";
 
 	if (!sw_streq(n->message, reason))
 		msg_set_str(&((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, n->id))->message,
@@ -333,18 +333,18 @@ static bool update_all_liveness(struct leader *l, struct store_tx *tx)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *o;
-	     (o = store_next(l->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
+	for (const struct store_head *head;
+	     (head = store_next(l->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
 		if (store_tx_rows(tx) >= l->max_rows)
 			return true;
-		update_liveness(l, tx, (const Pb__Node *)o);
+		update_liveness(l, tx, (const Pb__Node *)head);
 	}
 	return false;
 }
 
 static bool must_wait(const struct leader *l, uint64_t mono_ms)
 {
-	return l->in_flight || mono_ms < l->retry_ms;
+	return l->in_flight || mono_ms < l->retry_at_ms;
 }
 
 /* A pass that breaks a rule reveals a bug. It is dropped, and the next one starts from rebuilt
@@ -377,7 +377,7 @@ struct store_tx *leader_step(struct leader *l, int64_t wall_ms, uint64_t mono_ms
 	more |= sched_run(l->sched, tx, l->max_rows);
 	l->changed = more || l->urgent;
 	if (store_tx_is_empty(tx)) {
-		reports_done(l->reports, true);
+		reports_done(l->reports, /* committed */ true);
 		store_tx_free(tx);
 		return NULL;
 	}
@@ -397,8 +397,10 @@ const struct leader_bug *leader_bug(const struct leader *l)
 	return l->bug.rule != NULL ? &l->bug : NULL;
 }
 
-/* After a conflict (an operator's write came first) there is no need to wait: the next pass includes that
- * write. */
+/*
+ * After a conflict (an operator's write came first) there is no need to wait, because the next pass
+ * includes that write.
+ */
 static void plan_retry(struct leader *l, int rc)
 {
 	if (rc == SW_ETOOBIG)
@@ -406,10 +408,10 @@ static void plan_retry(struct leader *l, int rc)
 	else if (rc == 0)
 		l->max_rows = l->max_rows < MAX_ROWS / 2 ? l->max_rows * 2 : MAX_ROWS;
 	if (rc == 0 || rc == SW_ECONFLICT) {
-		l->retry_ms = 0;
+		l->retry_at_ms = 0;
 		sw_backoff_reset(&l->backoff);
 	} else {
-		l->retry_ms = l->mono_ms + sw_backoff_next(&l->backoff, &l->rand);
+		l->retry_at_ms = l->mono_ms + sw_backoff_next(&l->backoff, &l->rand);
 	}
 }
 
@@ -439,26 +441,27 @@ bool leader_is_batching(const struct leader *l)
 
 uint64_t leader_due_in(const struct leader *l, int64_t wall_ms, uint64_t mono_ms)
 {
-	uint64_t drain = drain_due_in(l->drain, mono_ms), best = alive_due_in(l->alive, mono_ms);
+	uint64_t drain_ms = drain_due_in(l->drain, mono_ms),
+		 soonest = alive_due_in(l->alive, mono_ms);
 	int64_t due = orch_next_due(l->orch), upgrade = upgrade_due(l->store);
 
 	if (!l->leading || l->in_flight)
 		return UINT64_MAX;
-	if (mono_ms < l->retry_ms)
-		return l->retry_ms - mono_ms;
-	best = drain < best ? drain : best;
+	if (mono_ms < l->retry_at_ms)
+		return l->retry_at_ms - mono_ms;
+	soonest = drain_ms < soonest ? drain_ms : soonest;
 	due = upgrade < due ? upgrade : due;
 	if (due != INT64_MAX) {
 		uint64_t left = due > wall_ms ? (uint64_t)(due - wall_ms) : 0;
 
-		best = left < best ? left : best;
+		soonest = left < soonest ? left : soonest;
 	}
 	if (l->batch_due_ms != UINT64_MAX) {
 		uint64_t left = l->batch_due_ms > mono_ms ? l->batch_due_ms - mono_ms : 0;
 
-		best = left < best ? left : best;
+		soonest = left < soonest ? left : soonest;
 	}
-	return best;
+	return soonest;
 }
 
 const struct alloc *leader_alloc(const struct leader *l)

@@ -1,15 +1,16 @@
 /**
  * The leader's decisions. Each pass over the recent changes produces one transaction.
  *
- * A pass takes in what agents reported, marks nodes that fell silent, and then calls the orchestrators, the
- * allocator and the scheduler, in this order, on one transaction: the tasks of a new service are created,
- * given addresses and placed by a single Raft entry. Tasks that are to stop are released in between, once no
- * node sends to them any more. Only one pass is in flight at a time, so each sees the outcome of the last.
- * Other writers continue meanwhile, and a pass that conflicts with them is simply computed again. This
- * module does no I/O: it is given the time and returns a transaction.
+ * A pass applies the agents' reports, marks unresponsive nodes as down, and then calls the
+ * orchestrators, the allocator and the scheduler, in this order, on one transaction: the tasks of a
+ * new service are created, given addresses and placed by a single Raft entry. The pass also
+ * releases stopping tasks to which no node sends traffic any more. Only one pass is in flight at a
+ * time, so each sees the outcome of the last. Other writers continue meanwhile, and a pass that
+ * conflicts with them is simply computed again. This module does no I/O: it is given the time and
+ * returns a transaction.
  *
  * Every manager keeps the derived state (free resources, addresses, draining tasks) up to date, so that a new
- * leader need not go through a million tasks before its first pass.
+ * leader need not scan a million tasks before its first pass.
  */
 #pragma once
 
@@ -70,12 +71,12 @@ const struct leader_bug *leader_bug(const struct leader *l);
 void leader_done(struct leader *l, int rc);
 /** Whether a pass now could find something to do. */
 bool leader_has_work(const struct leader *l);
-/** Whether reports are being collected into a batch until the time that leader_due_in gives. */
+/** Whether reports are being collected into a batch until the time that leader_due_in returns. */
 bool leader_is_batching(const struct leader *l);
 /**
  * Returns the milliseconds until leader_step must be called, or UINT64_MAX if no call is scheduled
- * or leader_done must come first. A leader that is called later than that was paused: it gives more
- * time to the nodes that it could not hear.
+ * or leader_done must come first. If the call comes later than that, the leader assumes that it was
+ * paused, and extends the nodes' heartbeat deadlines.
  */
 uint64_t leader_due_in(const struct leader *l, int64_t wall_ms, uint64_t mono_ms);
 

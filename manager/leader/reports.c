@@ -53,15 +53,15 @@ void reports_free(struct reports *r)
 	free(r);
 }
 
-/* States only advance, so a report with an earlier state arrived late. */
-static void add_report(struct reports *r, struct omap_key k, struct report *report)
+/* States only advance, so a report with an earlier state is stale. */
+static void add_report(struct reports *r, struct omap_key key, struct report *report)
 {
-	const struct report *old = omap_get(&r->waiting, k);
+	const struct report *old = omap_get(&r->waiting, key);
 
 	if (old != NULL && old->status != NULL && old->status->state > report->status->state)
 		report_free(report);
 	else
-		report_free(omap_set(&r->waiting, k, report));
+		report_free(omap_set(&r->waiting, key, report));
 }
 
 void reports_add_status(struct reports *r, uint64_t node, const Pb__TaskStatus *s)

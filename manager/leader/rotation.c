@@ -6,8 +6,9 @@ static bool has_unrotated_node(const struct store *s, const Pb__Cluster *c)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *o; (o = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;) {
-		const Pb__Node *n = (const Pb__Node *)o;
+	for (const struct store_head *head;
+	     (head = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;) {
+		const Pb__Node *n = (const Pb__Node *)head;
 
 		if (n->state == PB__NODE_STATE__NODE_READY && n->ca_number != c->ca_number)
 			return true;
@@ -18,11 +19,11 @@ static bool has_unrotated_node(const struct store *s, const Pb__Cluster *c)
 void rotation_run(const struct store *s, struct store_tx *tx)
 {
 	const Pb__Cluster *c = store_cluster(s);
-	Pb__Cluster *e;
+	Pb__Cluster *edited;
 
 	if (c == NULL || c->former_ca.len == 0 || has_unrotated_node(s, c))
 		return;
-	e = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, c->id);
-	free(e->former_ca.data);
-	e->former_ca = (ProtobufCBinaryData){0};
+	edited = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, c->id);
+	free(edited->former_ca.data);
+	edited->former_ca = (ProtobufCBinaryData){0};
 }

@@ -3,7 +3,7 @@
 #include "base/mem.h"
 
 /* Returns the rule that the change breaks, or NULL. Neither argument is NULL. */
-typedef const char *check(const struct store_head *old, const struct store_head *next);
+typedef const char *rule_check_fn(const struct store_head *old, const struct store_head *next);
 
 static const char *check_task(const struct store_head *old_head, const struct store_head *next_head)
 {
@@ -54,7 +54,7 @@ static const char *check_network(const struct store_head *old_head,
 	return old->vni != 0 && next->vni != old->vni ? "a network keeps its VNI" : NULL;
 }
 
-static check *const checks[STORE_KIND_NR] = {
+static rule_check_fn *const checks[STORE_KIND_NR] = {
 	[PB__KIND__KIND_TASK] = check_task,
 	[PB__KIND__KIND_SERVICE] = check_service,
 	[PB__KIND__KIND_NODE] = check_node,

@@ -1,9 +1,10 @@
 /**
- * After an upgrade, managers restart one at a time: the others keep a majority, and a release that fails to start
- * takes down only one manager. Agents ask until it is their manager's turn. The leader goes last.
+ * After an upgrade, managers restart one at a time, so that the others keep a majority, and a
+ * release that fails to start takes down only one manager. Each agent polls the leader until it is
+ * its manager's turn. The leader restarts last.
  *
- * Only the leader knows whose turn it is. A new leader waits for a moment, because the one before it may be restarting.
- * This module does no I/O.
+ * Only the leader knows whose turn it is. A new leader waits for a moment, because its predecessor
+ * may be restarting. This module does no I/O.
  */
 #pragma once
 

@@ -9,12 +9,12 @@ static const Pb__Node *next_node_with_level(const struct store_tx *tx, struct st
 	const Pb__Node *n;
 
 	do {
-		const struct store_head *o =
+		const struct store_head *head =
 			store_next(store_tx_store(tx), PB__KIND__KIND_NODE, it);
 
-		if (o == NULL)
+		if (head == NULL)
 			return NULL;
-		n = store_tx_get(tx, PB__KIND__KIND_NODE, o->id);
+		n = store_tx_get(tx, PB__KIND__KIND_NODE, head->id);
 	} while (n == NULL || level_of_node(n) == 0);
 	return n;
 }
@@ -61,8 +61,9 @@ uint32_t upgrade_limit(const struct store *s)
 	struct store_iter it = {0};
 	uint32_t highest = 0;
 
-	for (const struct store_head *o; (o = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;)
-		if (level_of_node((const Pb__Node *)o) > highest)
-			highest = level_of_node((const Pb__Node *)o);
+	for (const struct store_head *head;
+	     (head = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;)
+		if (level_of_node((const Pb__Node *)head) > highest)
+			highest = level_of_node((const Pb__Node *)head);
 	return highest;
 }

@@ -1,10 +1,9 @@
 /**
  * Raises the cluster's level (proto/level.h) after an upgrade.
  *
- * Once all nodes support a higher level, the leader waits for a day: until then, every node can go
- * back to the release that it had. An operator can shorten or extend the wait
- * (`swarmctl update --level`). A node that is down counts too, because it may come back. This
- * module does no I/O.
+ * Once all nodes support a higher level, the leader waits for a day: until then, every node can be
+ * downgraded to its previous release. An operator can shorten or extend the wait (`swarmctl update
+ * --level`). A node that is down counts too, because it may come back. This module does no I/O.
  */
 #pragma once
 

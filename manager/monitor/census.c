@@ -50,8 +50,9 @@ static void write_nodes(const struct store *s, struct sw_buf *out)
 	unsigned counts[SW_COUNT(states)] = {0};
 	struct store_iter it = {0};
 
-	for (const struct store_head *o; (o = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;)
-		counts[((const Pb__Node *)o)->state % SW_COUNT(states)]++;
+	for (const struct store_head *head;
+	     (head = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;)
+		counts[((const Pb__Node *)head)->state % SW_COUNT(states)]++;
 	for (size_t i = 0; i < SW_COUNT(states); i++)
 		sw_metric_add(m, counts[i], "state", states[i], NULL);
 }
@@ -63,8 +64,9 @@ static void write_tasks(const struct store *s, struct sw_buf *out)
 	struct store_iter it = {0};
 	struct sw_metric m;
 
-	for (const struct store_head *o; (o = store_next(s, PB__KIND__KIND_TASK, &it)) != NULL;) {
-		const Pb__Task *t = (const Pb__Task *)o;
+	for (const struct store_head *head;
+	     (head = store_next(s, PB__KIND__KIND_TASK, &it)) != NULL;) {
+		const Pb__Task *t = (const Pb__Task *)head;
 
 		counts[task_state_of(t->state)->state]++;
 		if (task_is_live(t) && t->state <= PB__TASK_STATE__TASK_PENDING &&
@@ -125,7 +127,7 @@ static bool is_paused(const Pb__UpdateStatus *u)
 			     u->state == PB__UPDATE_STATE__ROLLBACK_PAUSED);
 }
 
-static void write_paused(const struct store *s, struct sw_buf *out)
+static void write_paused_updates(const struct store *s, struct sw_buf *out)
 {
 	struct sw_metric m =
 		sw_metric_begin(out, "swarm_service_update_paused", "gauge",
@@ -136,7 +138,10 @@ static void write_paused(const struct store *s, struct sw_buf *out)
 		sw_metric_add(m, is_paused(svc->update), "service", svc->spec->name, NULL);
 }
 
-/* Zeros are written, too: Prometheus sees no increase in the first sample of a series. */
+/*
+ * Zeros are written too, because Prometheus does not count the first sample of a series as an
+ * increase.
+ */
 static void write_failures(const struct census *c, const struct store *s, struct sw_buf *out)
 {
 	static const char *const reasons[FAILURE_NR] = {"failed", "rejected", "restarted"};
@@ -172,7 +177,7 @@ void census_write(const struct census *c, const struct store *s, struct sw_buf *
 	write_nodes(s, out);
 	write_tasks(s, out);
 	write_replicas(s, out);
-	write_paused(s, out);
+	write_paused_updates(s, out);
 	write_failures(c, s, out);
 	sw_metric_gauge(out, "swarm_backup_timestamp_seconds",
 			"Time of the last backup; 0 if there is none.",

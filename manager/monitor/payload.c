@@ -5,9 +5,9 @@
 #include "base/json.h"
 #include "base/str.h"
 
-enum { LAST_LINE = 32 }; /* room for "and 123 more" */
+enum { LAST_LINE_BYTES = 32 }; /* room for "and 123 more" */
 
-static bool is_wanted(const Pb__Webhook *hook, const Pb__Event *e)
+static bool matches_filter(const Pb__Webhook *hook, const Pb__Event *e)
 {
 	for (size_t i = 0; i < hook->n_only; i++) {
 		const char *rest = sw_after(hook->only[i], e->kind);
@@ -19,7 +19,7 @@ static bool is_wanted(const Pb__Webhook *hook, const Pb__Event *e)
 }
 
 /* Names and messages come from nodes, and may not be UTF-8. */
-static json_t *string_of(const char *s)
+static json_t *to_json_string(const char *s)
 {
 	json_t *j = json_string(s);
 	sw_autofree char *ascii = NULL;
@@ -37,8 +37,8 @@ static json_t *describe_event(const Pb__Event *e)
 {
 	return json_pack("{s:s, s:I, s:s, s:s, s:s, s:o, s:o}", "id", sw_id(e->id).s, "time_ms",
 			 (json_int_t)e->created_ms, "kind", e->kind, "action", e->action, "object",
-			 e->object_id != 0 ? sw_id(e->object_id).s : "", "name", string_of(e->name),
-			 "message", string_of(e->message));
+			 e->object_id != 0 ? sw_id(e->object_id).s : "", "name",
+			 to_json_string(e->name), "message", to_json_string(e->message));
 }
 
 static bool add_line(struct sw_buf *text, const Pb__Event *e)
@@ -46,7 +46,8 @@ static bool add_line(struct sw_buf *text, const Pb__Event *e)
 	sw_autofree char *line = sw_asprintf("%s %s %s%s%s\n", e->kind, e->action, e->name,
 					     sw_is_empty(e->message) ? "" : ": ", e->message);
 
-	return text->len + strlen(line) <= PAYLOAD_TEXT - LAST_LINE && sw_buf_adds(text, line);
+	return text->len + strlen(line) <= PAYLOAD_TEXT - LAST_LINE_BYTES &&
+	       sw_buf_adds(text, line);
 }
 
 char *payload_next(const struct store *s, const Pb__Webhook *hook, uint64_t *ret_index)
@@ -62,9 +63,11 @@ char *payload_next(const struct store *s, const Pb__Webhook *hook, uint64_t *ret
 	 * Events are sorted by version, which follows the log, because their IDs depend on the clocks of
 	 * different leaders.
 	 */
-	for (const struct store_head *o; (o = store_next(s, PB__KIND__KIND_EVENT, &all)) != NULL;)
-		if (o->version > hook->delivered && is_wanted(hook, (const Pb__Event *)o))
-			omap_set(&due, omap_pair(o->version, o->id), (void *)o);
+	for (const struct store_head *head;
+	     (head = store_next(s, PB__KIND__KIND_EVENT, &all)) != NULL;)
+		if (head->version > hook->delivered &&
+		    matches_filter(hook, (const Pb__Event *)head))
+			omap_set(&due, omap_pair(head->version, head->id), (void *)head);
 	if (omap_count(&due) == 0)
 		return NULL;
 	it = omap_begin(&due);
@@ -76,7 +79,7 @@ char *payload_next(const struct store *s, const Pb__Webhook *hook, uint64_t *ret
 	}
 	if (omitted > 0)
 		sw_buf_addf(&text, "and %zu more\n", omitted);
-	body = json_pack("{s:o, s:o, s:O}", "text", string_of(sw_buf_str(&text)), "content",
-			 string_of(sw_buf_str(&text)), "events", events);
+	body = json_pack("{s:o, s:o, s:O}", "text", to_json_string(sw_buf_str(&text)), "content",
+			 to_json_string(sw_buf_str(&text)), "events", events);
 	return json_dumps(body, JSON_COMPACT);
 }

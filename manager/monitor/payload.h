@@ -5,11 +5,12 @@
 
 enum {
 	PAYLOAD_EVENTS = 100, /* exceeded only to keep one Raft entry's events together */
-	PAYLOAD_TEXT = 2000,  /* bytes of the summary: Discord refuses more */
+	PAYLOAD_TEXT = 2000,  /* maximum size of the summary in bytes, which is Discord's limit */
 };
 
 /**
- * Returns the JSON of the oldest events that the webhook wants and has not received, or NULL if there are none. The
- * caller frees it. Once the events have arrived, set the webhook's `delivered` to *ret_index.
+ * Returns the JSON of the oldest events that match the webhook's filter and have not been
+ * delivered, or NULL if there are none. The caller frees it. After a successful delivery, set the
+ * webhook's `delivered` to *ret_index.
  */
 char *payload_next(const struct store *s, const Pb__Webhook *hook, uint64_t *ret_index);

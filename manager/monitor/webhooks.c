@@ -9,7 +9,7 @@
 #include "manager/monitor/payload.h"
 #include "proto/cluster.h"
 
-enum { GATHER_MS = 2000, RETRY_MAX_MS = 60000, POST_TIMEOUT_S = 30 };
+enum { BATCH_DELAY_MS = 2000, RETRY_MAX_MS = 60000, POST_TIMEOUT_S = 30 };
 
 /* Sender i serves webhook i of the cluster's row. */
 struct sender {
@@ -42,18 +42,18 @@ static bool is_active(const struct webhooks *w)
 }
 
 /* Returns NULL if the sender has nothing to do. */
-static const Pb__Webhook *hook_of(const struct sender *s)
+static const Pb__Webhook *sender_webhook(const struct sender *s)
 {
 	const Pb__Cluster *c = store_cluster(s->owner->store);
-	size_t at = (size_t)(s - s->owner->senders);
+	size_t position = (size_t)(s - s->owner->senders);
 
-	return is_active(s->owner) && at < c->n_webhooks ? c->webhooks[at] : NULL;
+	return is_active(s->owner) && position < c->n_webhooks ? c->webhooks[position] : NULL;
 }
 
 static void sender_sleep(struct sender *s, uint64_t ms)
 {
 	s->busy = false;
-	if (hook_of(s) != NULL)
+	if (sender_webhook(s) != NULL)
 		sw_timer_set(&s->timer, ms);
 }
 
@@ -67,7 +67,7 @@ static void sender_on_recorded(void *arg, int rc, const struct sw_error *err)
 	if (rc == SW_ECONFLICT)
 		record_delivery(arg);
 	else
-		sender_sleep(arg, GATHER_MS);
+		sender_sleep(arg, BATCH_DELAY_MS);
 }
 
 /* The webhook may have been removed or moved during the post. */
@@ -77,23 +77,23 @@ static void record_delivery(struct sender *s)
 	const Pb__Cluster *c = store_cluster(w->store);
 	struct store_tx *tx;
 	Pb__Cluster *next;
-	size_t at;
+	size_t position;
 
-	if (!is_active(w) || (at = cluster_find_webhook(c, s->url)) == c->n_webhooks ||
-	    c->webhooks[at]->delivered >= s->index) {
-		sender_sleep(s, GATHER_MS);
+	if (!is_active(w) || (position = cluster_find_webhook(c, s->url)) == c->n_webhooks ||
+	    c->webhooks[position]->delivered >= s->index) {
+		sender_sleep(s, BATCH_DELAY_MS);
 		return;
 	}
 	tx = store_tx_new(w->store, w->proposer.wall_ms(w->proposer.arg));
 	next = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, c->id);
-	next->webhooks[at]->delivered = s->index;
+	next->webhooks[position]->delivered = s->index;
 	w->proposer.propose(w->proposer.arg, tx, sender_on_recorded, s);
 	store_tx_free(tx);
 }
 
 /* ---- posting ---- */
 
-static size_t ignore_answer(char *p, size_t size, size_t n, void *arg)
+static size_t discard_response(char *p, size_t size, size_t n, void *arg)
 {
 	(void)p, (void)arg;
 	return size * n;
@@ -108,29 +108,29 @@ static void post_work(struct sw_job *j)
 	const struct curl *lib;
 	long status = 0;
 	CURLcode rc;
-	CURL *h;
+	CURL *handle;
 
-	if (sw_curl_open(&lib, &h, &s->err) != 0)
+	if (sw_curl_open(&lib, &handle, &s->err) != 0)
 		return;
 	headers = lib->slist_append(NULL, "Content-Type: application/json");
-	sw_curl_prepare(lib, h, s->url, message, &s->owner->closing);
-	lib->easy_setopt(h, CURLOPT_FOLLOWLOCATION, 0L); /* a redirect would drop the body */
-	lib->easy_setopt(h, CURLOPT_TIMEOUT, (long)POST_TIMEOUT_S);
-	lib->easy_setopt(h, CURLOPT_HTTPHEADER, headers);
-	lib->easy_setopt(h, CURLOPT_POSTFIELDS, s->body);
-	lib->easy_setopt(h, CURLOPT_WRITEFUNCTION, ignore_answer);
-	rc = lib->easy_perform(h);
-	lib->easy_getinfo(h, CURLINFO_RESPONSE_CODE, &status);
+	sw_curl_prepare(lib, handle, s->url, message, &s->owner->closing);
+	lib->easy_setopt(handle, CURLOPT_FOLLOWLOCATION, 0L); /* a redirect would drop the body */
+	lib->easy_setopt(handle, CURLOPT_TIMEOUT, (long)POST_TIMEOUT_S);
+	lib->easy_setopt(handle, CURLOPT_HTTPHEADER, headers);
+	lib->easy_setopt(handle, CURLOPT_POSTFIELDS, s->body);
+	lib->easy_setopt(handle, CURLOPT_WRITEFUNCTION, discard_response);
+	rc = lib->easy_perform(handle);
+	lib->easy_getinfo(handle, CURLINFO_RESPONSE_CODE, &status);
 	if (rc != CURLE_OK)
 		sw_fail(&s->err, SW_EUNAVAIL, "%s",
 			message[0] != 0 ? message : lib->easy_strerror(rc));
 	else if (status / 100 != 2)
 		sw_fail(&s->err, SW_EUNAVAIL, "the server answered with status %ld", status);
-	lib->easy_cleanup(h);
+	lib->easy_cleanup(handle);
 	lib->slist_free_all(headers);
 }
 
-static void post_done(struct sw_job *j)
+static void post_on_done(struct sw_job *j)
 {
 	struct sender *s = container_of(j, struct sender, job);
 
@@ -150,7 +150,7 @@ static void post_done(struct sw_job *j)
 static void sender_on_timer(struct sw_timer *t)
 {
 	struct sender *s = container_of(t, struct sender, timer);
-	const Pb__Webhook *hook = hook_of(s);
+	const Pb__Webhook *hook = sender_webhook(s);
 
 	s->body = hook != NULL ? payload_next(s->owner->store, hook, &s->index) : NULL;
 	if (s->body == NULL) {
@@ -161,7 +161,7 @@ static void sender_on_timer(struct sw_timer *t)
 	s->url = sw_strdup(hook->url);
 	s->err = (struct sw_error){0};
 	s->busy = true;
-	sw_job_start_dedicated(&s->job, s->owner->loop, s->owner->closer, post_work, post_done);
+	sw_job_start_dedicated(&s->job, s->owner->loop, s->owner->closer, post_work, post_on_done);
 }
 
 /* ---- lifecycle ---- */
@@ -171,7 +171,7 @@ static void wake_senders(void *arg)
 	struct webhooks *w = arg;
 
 	for (struct sender *s = w->senders; s < w->senders + CLUSTER_WEBHOOKS_MAX; s++) {
-		const Pb__Webhook *hook = hook_of(s);
+		const Pb__Webhook *hook = sender_webhook(s);
 
 		if (hook == NULL || s->busy)
 			continue;
@@ -182,7 +182,7 @@ static void wake_senders(void *arg)
 			sw_timer_stop(&s->timer);
 		}
 		if (!sw_timer_is_set(&s->timer))
-			sw_timer_set(&s->timer, GATHER_MS);
+			sw_timer_set(&s->timer, BATCH_DELAY_MS);
 	}
 }
 
@@ -205,7 +205,8 @@ struct webhooks *webhooks_new(uv_loop_t *loop, struct sw_closer *closer, struct 
 	w->proposer = *proposer;
 	for (struct sender *s = w->senders; s < w->senders + CLUSTER_WEBHOOKS_MAX; s++) {
 		s->owner = w;
-		s->backoff = (struct sw_backoff){.first_ms = GATHER_MS, .max_ms = RETRY_MAX_MS};
+		s->backoff =
+			(struct sw_backoff){.first_ms = BATCH_DELAY_MS, .max_ms = RETRY_MAX_MS};
 		sw_timer_init(&s->timer, loop, closer, sender_on_timer);
 	}
 	w->watcher = (struct store_watcher){
@@ -225,7 +226,7 @@ unsigned webhooks_failing(const struct webhooks *w)
 	unsigned n = 0;
 
 	for (size_t i = 0; i < CLUSTER_WEBHOOKS_MAX; i++)
-		n += w->senders[i].failing && hook_of(&w->senders[i]) != NULL;
+		n += w->senders[i].failing && sender_webhook(&w->senders[i]) != NULL;
 	return n;
 }
 

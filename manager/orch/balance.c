@@ -1,7 +1,8 @@
 /*
- * Rebalancing: moves tasks from the fullest nodes to the emptiest ones, as long as they differ by at least
- * two tasks. A marked task moves as if its node were drained, except that its successor starts first. A
- * service rebalances automatically only if its spec says so, one task at a time.
+ * Rebalancing: moves tasks from the fullest nodes to the emptiest ones, as long as their loads
+ * differ by at least two tasks. A marked task moves as if its node were drained, except that its
+ * successor starts first. A service rebalances automatically only if its spec enables that, one
+ * task at a time.
  */
 #include "manager/orch/internal.h"
 
@@ -35,11 +36,12 @@ static void measure_loads(struct balance *b, const struct store *s, const struct
 	struct store_iter it = {0};
 
 	b->loads = sw_new_n(struct load, store_count(s, PB__KIND__KIND_NODE) + 1);
-	for (const struct store_head *o; (o = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;)
-		if (p->is_eligible(r->task, (const Pb__Node *)o))
+	for (const struct store_head *head;
+	     (head = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;)
+		if (p->is_eligible(r->task, (const Pb__Node *)head))
 			b->loads[b->n++] = (struct load){
-				.node = o->id,
-				.accepts = p->accepts(p->arg, svc->id, r->id, o->id, now),
+				.node = head->id,
+				.accepts = p->accepts(p->arg, svc->id, r->id, head->id, now),
 			};
 	it = (struct store_iter){0};
 	for (const Pb__Task *t; (t = store_next_of_service(s, svc->id, &it)) != NULL;) {
@@ -142,7 +144,10 @@ void balance_reconcile(struct view *v)
 
 	if (v->service->spec->rebalance != PB__REBALANCE__REBALANCE_ON_JOIN)
 		return;
-	/* Moves one task at a time, according to the committed state: the changes of this pass come first. */
+	/*
+	 * Moves are planned from the committed state, one at a time, so none is planned while a
+	 * task is moving or starting.
+	 */
 	for (size_t i = 0; i < v->n_tasks; i++)
 		if (task_is_live(v->tasks[i]) &&
 		    (v->tasks[i]->moving || v->tasks[i]->state < PB__TASK_STATE__TASK_RUNNING))

@@ -18,7 +18,7 @@ static const struct slot *slot_of_node(const struct view *v, uint64_t node)
 	return lo < v->n_slots && v->slots[lo].key == node ? &v->slots[lo] : NULL;
 }
 
-static bool is_leaving(const struct slot *s)
+static bool is_being_removed(const struct slot *s)
 {
 	for (size_t i = 0; i < s->n; i++)
 		if (s->tasks[i]->desired != PB__TASK_STATE__TASK_REMOVE)
@@ -26,24 +26,26 @@ static bool is_leaving(const struct slot *s)
 	return true;
 }
 
-/* If a node is no longer allowed to run the service, its tasks are stopped. If it is down, they are written
- * off, and not replaced elsewhere. A paused node keeps its tasks. */
+/*
+ * If a node is no longer allowed to run the service, its tasks are stopped. If it is down, they are
+ * considered lost, and are not replaced elsewhere. A paused node keeps its tasks.
+ */
 static void reconcile_node(struct view *v, const Pb__Node *n, const struct slot *s)
 {
 	bool eligible = v->orch->placement.is_eligible(v->revision->task, n);
 	bool keep = n->state == PB__NODE_STATE__NODE_READY &&
 		    v->orch->placement.may_stay(v->revision->task, n);
 
-	if (s != NULL && !is_leaving(s)) {
-		if (keep && (eligible || slot_live_task(v, s, true) != NULL ||
-			     slot_live_task(v, s, false) != NULL))
+	if (s != NULL && !is_being_removed(s)) {
+		if (keep && (eligible || slot_live_task(v, s, SLOT_CURRENT) != NULL ||
+			     slot_live_task(v, s, SLOT_OUTDATED) != NULL))
 			slot_reconcile(v, s);
 		else
 			for (size_t i = 0; i < s->n; i++)
 				view_stop_task(v, s->tasks[i], PB__TASK_STATE__TASK_SHUTDOWN);
 	}
-	if (eligible && (s == NULL || is_leaving(s)))
-		view_create_task(v, n->id, 0, 0, false);
+	if (eligible && (s == NULL || is_being_removed(s)))
+		view_create_task(v, n->id, 0, 0, /* wait_for_old */ false);
 }
 
 void global_reconcile(struct view *v)
@@ -52,10 +54,10 @@ void global_reconcile(struct view *v)
 
 	if (v->revision == NULL)
 		return;
-	for (const struct store_head *o;
-	     (o = store_next(v->orch->store, PB__KIND__KIND_NODE, &it)) != NULL &&
+	for (const struct store_head *head;
+	     (head = store_next(v->orch->store, PB__KIND__KIND_NODE, &it)) != NULL &&
 	     !view_is_full(v);)
-		reconcile_node(v, (const Pb__Node *)o, slot_of_node(v, o->id));
+		reconcile_node(v, (const Pb__Node *)head, slot_of_node(v, head->id));
 	/* Removes the tasks on nodes that no longer exist. */
 	for (size_t i = 0; i < v->n_slots && !view_is_full(v); i++)
 		if (store_tx_get(v->tx, PB__KIND__KIND_NODE, v->slots[i].key) == NULL)

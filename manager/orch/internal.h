@@ -46,15 +46,15 @@ struct view {
 	size_t n_slots;
 };
 
-static inline void view_wake_at(struct view *v, int64_t at)
+static inline void view_wake_at(struct view *v, int64_t time_ms)
 {
-	if (at < v->due)
-		v->due = at;
+	if (time_ms < v->due)
+		v->due = time_ms;
 }
 
 /**
- * Whether the pass has as many changes as fit in one entry. The rest of the service is done in the
- * next pass.
+ * Whether the pass has as many changes as fit in one entry. The service's remaining work is left
+ * for the next pass.
  */
 static inline bool view_is_full(struct view *v)
 {
@@ -72,12 +72,13 @@ Pb__Task *view_edit_task(struct view *v, const Pb__Task *t);
 /** Returns an editable copy of the service's row, which the view uses from then on. */
 Pb__Service *view_edit_service(struct view *v);
 /**
- * Whether the task's node is no longer available, because it is removed, down, or past its drain deadline.
+ * Whether the task's node is no longer available, because it has been removed, is down, or is past
+ * its drain deadline.
  */
 bool view_node_lost(const struct view *v, const Pb__Task *t);
 /**
- * Whether the task runs where it may not stay: on a node that is drained, or that its constraints
- * exclude.
+ * Whether the task must leave its node, because it is marked as moving, or the node is drained or
+ * excluded by the constraints.
  */
 bool view_must_move(const struct view *v, const Pb__Task *t);
 /** Whether the task's node is drained or excluded by the constraints. */
@@ -109,8 +110,8 @@ void global_reconcile(struct view *v);
 
 /* order.c */
 /**
- * Whether the service may have tasks: true once its dependencies have been met. Otherwise its row gives the
- * reason.
+ * Whether the service may have tasks: true once its dependencies have been met. Otherwise the
+ * reason is recorded in its row.
  */
 bool order_is_satisfied(struct view *v);
 /** Calls `mark` for each service that is waiting for this one. */
@@ -143,10 +144,12 @@ bool slot_is_done(const struct view *v, const struct slot *s);
  */
 bool slot_is_retried(const struct view *v, const struct slot *s);
 /**
- * Whether the old task stays until the new one runs: because of the spec's update order, or because it is
- * only being moved to rebalance the service.
+ * Whether the old task keeps running until the new one runs, either because of the spec's update
+ * order, or because it is only being moved to rebalance the service.
  */
 bool slot_starts_first(const struct view *v, const struct slot *s);
+enum { SLOT_OUTDATED = false, SLOT_CURRENT = true }; /* values of `current` below */
+/** Returns the slot's most advanced live task among the current or the outdated ones, or NULL. */
 const Pb__Task *slot_live_task(const struct view *v, const struct slot *s, bool current);
 
 /* restart.c */

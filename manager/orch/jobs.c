@@ -1,8 +1,9 @@
 /*
- * Decides which runs a job has. Without a schedule, each revision of the service has one run, which
- * begins at once. With a schedule, each tick has a run: the next tick is in the service's row, and
- * the transaction that begins its run also advances it, so that a change of leader can't lose or
- * repeat a run. Ticks without a run are counted, and the row gives the reason.
+ * Starts the runs of a job and keeps their history. Without a schedule, each revision of the
+ * service has one run, which begins at once. With a schedule, each tick has a run: the next tick is
+ * in the service's row, and the transaction that begins its run also advances it, so that a change
+ * of leader can't lose or repeat a run. Ticks without a run are counted, and the reason is recorded
+ * in the row.
  */
 #include "manager/orch/internal.h"
 
@@ -32,59 +33,59 @@ static Pb__JobStatus *edit_job(struct view *v)
 
 Pb__JobRun *job_edit_run(struct view *v, uint64_t run)
 {
-	Pb__JobStatus *j = edit_job(v);
+	Pb__JobStatus *job = edit_job(v);
 
-	for (size_t i = 0; i < j->n_history; i++)
-		if (j->history[i]->run == run)
-			return j->history[i];
+	for (size_t i = 0; i < job->n_history; i++)
+		if (job->history[i]->run == run)
+			return job->history[i];
 	return NULL;
 }
 
-static size_t count_active(const Pb__JobStatus *j)
+static size_t count_active(const Pb__JobStatus *job)
 {
 	size_t n = 0;
 
-	for (size_t i = 0; j != NULL && i < j->n_history; i++)
-		n += j->history[i]->state == PB__JOB_STATE__JOB_ACTIVE;
+	for (size_t i = 0; job != NULL && i < job->n_history; i++)
+		n += job->history[i]->state == PB__JOB_STATE__JOB_ACTIVE;
 	return n;
 }
 
 static void begin_run(struct view *v, int64_t tick_ms)
 {
-	Pb__JobStatus *j = edit_job(v);
+	Pb__JobStatus *job = edit_job(v);
 	Pb__JobRun *r = sw_new(Pb__JobRun);
 
 	pb__job_run__init(r);
-	r->run = ++j->runs;
+	r->run = ++job->runs;
 	r->tick_ms = tick_ms;
 	r->started_ms = v->now;
 	r->revision_id = v->service->revision_id;
 	r->total = service_is_global(v->service) ? 0 : v->service->spec->replicas;
-	msg_add(&j->history, &j->n_history, r);
+	msg_add(&job->history, &job->n_history, r);
 }
 
-static void replace_active(struct view *v)
+static void replace_active_runs(struct view *v)
 {
-	Pb__JobStatus *j;
+	Pb__JobStatus *job;
 
 	if (count_active(v->service->job) == 0)
 		return;
-	j = edit_job(v);
-	for (size_t i = 0; i < j->n_history; i++) {
-		if (j->history[i]->state != PB__JOB_STATE__JOB_ACTIVE)
+	job = edit_job(v);
+	for (size_t i = 0; i < job->n_history; i++) {
+		if (job->history[i]->state != PB__JOB_STATE__JOB_ACTIVE)
 			continue;
-		j->history[i]->state = PB__JOB_STATE__JOB_REPLACED;
-		j->history[i]->ended_ms = v->now;
+		job->history[i]->state = PB__JOB_STATE__JOB_REPLACED;
+		job->history[i]->ended_ms = v->now;
 	}
 }
 
 /* ---- jobs without a schedule ---- */
 
-static void begin_unscheduled(struct view *v)
+static void begin_unscheduled_run(struct view *v)
 {
-	const Pb__JobStatus *j = v->service->job;
+	const Pb__JobStatus *job = v->service->job;
 	const Pb__JobRun *last =
-		j != NULL && j->n_history > 0 ? j->history[j->n_history - 1] : NULL;
+		job != NULL && job->n_history > 0 ? job->history[job->n_history - 1] : NULL;
 	uint64_t total = service_is_global(v->service) ? 0 : v->service->spec->replicas;
 
 	if (last != NULL && last->revision_id == v->service->revision_id) {
@@ -92,7 +93,7 @@ static void begin_unscheduled(struct view *v)
 			job_edit_run(v, last->run)->total = total;
 		return;
 	}
-	replace_active(v);
+	replace_active_runs(v);
 	begin_run(v, 0);
 }
 
@@ -100,11 +101,11 @@ static void begin_unscheduled(struct view *v)
 
 static void record_missed(struct view *v, uint64_t n, const char *reason)
 {
-	Pb__JobStatus *j = edit_job(v);
+	Pb__JobStatus *job = edit_job(v);
 
-	j->missed += n;
-	j->missed_ms = v->now;
-	msg_set_str(&j->message, reason);
+	job->missed += n;
+	job->missed_ms = v->now;
+	msg_set_str(&job->message, reason);
 }
 
 static void set_job_message(struct view *v, const char *text)
@@ -113,36 +114,37 @@ static void set_job_message(struct view *v, const char *text)
 		msg_set_str(&edit_job(v)->message, text);
 }
 
-static int64_t next_ms(const struct sw_cron *c, const struct sw_zone *z, int64_t after_ms)
+static int64_t next_tick_ms(const struct sw_cron *cron, const struct sw_zone *zone,
+			    int64_t after_ms)
 {
-	int64_t next = sw_cron_next(c, z, after_ms / 1000);
+	int64_t next = sw_cron_next(cron, zone, after_ms / 1000);
 
 	return next == INT64_MAX ? INT64_MAX : next * 1000;
 }
 
 /* Only the last of several due ticks gets a run; the others are counted as missed. */
-static int64_t last_due_tick(struct view *v, const struct sw_cron *c, const struct sw_zone *z,
+static int64_t last_due_tick(struct view *v, const struct sw_cron *cron, const struct sw_zone *zone,
 			     int64_t tick, int64_t *ret_next)
 {
 	uint64_t missed = 0;
-	int64_t next = next_ms(c, z, tick);
+	int64_t next = next_tick_ms(cron, zone, tick);
 
 	while (next <= v->now && missed < MAX_CATCH_UP) {
 		missed++;
 		tick = next;
-		next = next_ms(c, z, tick);
+		next = next_tick_ms(cron, zone, tick);
 	}
 	if (missed > 0)
 		record_missed(
 			v, missed,
 			"the cluster had no leader when they were due, and later runs superseded "
 			"them");
-	*ret_next = next > v->now ? next : next_ms(c, z, v->now);
+	*ret_next = next > v->now ? next : next_tick_ms(cron, zone, v->now);
 	return tick;
 }
 
 /* Returns the reason for skipping the tick, or NULL if it gets a run. */
-static char *tick_refusal(struct view *v, int64_t tick)
+static char *skip_reason(struct view *v, int64_t tick)
 {
 	const Pb__Schedule *s = v->service->spec->schedule;
 	size_t active = count_active(v->service->job);
@@ -157,16 +159,16 @@ static char *tick_refusal(struct view *v, int64_t tick)
 	return NULL;
 }
 
-static void handle_tick(struct view *v, const struct sw_cron *c, const struct sw_zone *z)
+static void handle_tick(struct view *v, const struct sw_cron *cron, const struct sw_zone *zone)
 {
-	int64_t next, tick = last_due_tick(v, c, z, v->service->job->next_ms, &next);
-	sw_autofree char *reason = tick_refusal(v, tick);
+	int64_t next, tick = last_due_tick(v, cron, zone, v->service->job->next_ms, &next);
+	sw_autofree char *reason = skip_reason(v, tick);
 
 	if (reason != NULL) {
 		record_missed(v, 1, reason);
 	} else {
 		if (v->service->spec->schedule->overlap == PB__OVERLAP__OVERLAP_REPLACE)
-			replace_active(v);
+			replace_active_runs(v);
 		begin_run(v, tick);
 	}
 	edit_job(v)->next_ms = next;
@@ -175,25 +177,25 @@ static void handle_tick(struct view *v, const struct sw_cron *c, const struct sw
 static const struct sw_zone *zone_of(struct view *v, bool *ret_known)
 {
 	const char *name = v->service->spec->schedule->timezone;
-	const struct sw_zone *z = NULL;
+	const struct sw_zone *zone = NULL;
 
 	*ret_known = name[0] == 0 || sw_streq(name, "UTC");
 	if (!*ret_known && v->orch->zone != NULL) {
-		z = v->orch->zone(v->orch->zone_arg, name);
-		*ret_known = z != NULL;
+		zone = v->orch->zone(v->orch->zone_arg, name);
+		*ret_known = zone != NULL;
 	}
-	return z;
+	return zone;
 }
 
 static void follow_schedule(struct view *v)
 {
 	const Pb__Schedule *s = v->service->spec->schedule;
-	const Pb__JobStatus *j = v->service->job;
-	struct sw_cron c;
+	const Pb__JobStatus *job = v->service->job;
+	struct sw_cron cron;
 	bool known;
-	const struct sw_zone *z = zone_of(v, &known);
+	const struct sw_zone *zone = zone_of(v, &known);
 
-	if (!known || sw_cron_parse(s->cron, &c, NULL) != 0) {
+	if (!known || sw_cron_parse(s->cron, &cron, NULL) != 0) {
 		sw_autofree char *reason = sw_asprintf(
 			"the leading manager does not know the time zone %s", s->timezone);
 
@@ -201,24 +203,24 @@ static void follow_schedule(struct view *v)
 		return;
 	}
 	if (s->suspend) {
-		if (j != NULL && j->next_ms != 0)
+		if (job != NULL && job->next_ms != 0)
 			edit_job(v)->next_ms = 0;
 		return;
 	}
-	if (j == NULL || j->next_ms == 0)
-		edit_job(v)->next_ms = next_ms(&c, z, v->now);
-	else if (j->next_ms <= v->now)
-		handle_tick(v, &c, z);
+	if (job == NULL || job->next_ms == 0)
+		edit_job(v)->next_ms = next_tick_ms(&cron, zone, v->now);
+	else if (job->next_ms <= v->now)
+		handle_tick(v, &cron, zone);
 	view_wake_at(v, v->service->job->next_ms);
 }
 
 /* ---- history ---- */
 
-static uint32_t history_limit(const Pb__Service *s, bool good)
+static uint32_t history_limit(const Pb__Service *s, bool succeeded)
 {
 	const Pb__Schedule *schedule = s->spec->schedule;
 
-	if (good)
+	if (succeeded)
 		return schedule != NULL && schedule->_keep_good_case !=
 						   PB__SCHEDULE___KEEP_GOOD__NOT_SET
 			       ? schedule->keep_good
@@ -230,31 +232,32 @@ static uint32_t history_limit(const Pb__Service *s, bool good)
 
 static void trim_history(struct view *v)
 {
-	const Pb__JobStatus *j = v->service->job;
-	uint32_t good = 0, bad = 0;
+	const Pb__JobStatus *job = v->service->job;
+	uint32_t n_succeeded = 0, n_failed = 0;
 
-	for (size_t i = j != NULL ? j->n_history : 0; i-- > 0;) {
+	for (size_t i = job != NULL ? job->n_history : 0; i-- > 0;) {
 		const Pb__JobRun *r = v->service->job->history[i];
-		bool was_good = r->state == PB__JOB_STATE__JOB_SUCCEEDED;
+		bool succeeded = r->state == PB__JOB_STATE__JOB_SUCCEEDED;
 
 		if (r->state == PB__JOB_STATE__JOB_ACTIVE)
 			continue;
-		if (was_good ? ++good <= history_limit(v->service, true)
-			     : ++bad <= history_limit(v->service, false))
+		if (succeeded ? ++n_succeeded <= history_limit(v->service, true)
+			      : ++n_failed <= history_limit(v->service, false))
 			continue;
 		run_stop(v, r->run, PB__TASK_STATE__TASK_REMOVE);
-		Pb__JobStatus *e = edit_job(v);
-		msg_free(&e->history[i]->base);
-		memmove(&e->history[i], &e->history[i + 1],
-			(--e->n_history - i) * sizeof *e->history);
+		Pb__JobStatus *edited = edit_job(v);
+		msg_free(&edited->history[i]->base);
+		memmove(&edited->history[i], &edited->history[i + 1],
+			(--edited->n_history - i) * sizeof *edited->history);
 	}
 }
 
 /* One-off services are removed after their run, in case their creator has not done so. */
-static void end_one_off(struct view *v)
+static void expire_one_off(struct view *v)
 {
-	const Pb__JobStatus *j = v->service->job;
-	const Pb__JobRun *r = j != NULL && j->n_history > 0 ? j->history[j->n_history - 1] : NULL;
+	const Pb__JobStatus *job = v->service->job;
+	const Pb__JobRun *r =
+		job != NULL && job->n_history > 0 ? job->history[job->n_history - 1] : NULL;
 
 	if (!v->service->one_off || r == NULL || r->ended_ms == 0)
 		return;
@@ -264,10 +267,10 @@ static void end_one_off(struct view *v)
 		view_wake_at(v, r->ended_ms + one_off_retention_ms);
 }
 
-static bool is_in_history(const Pb__JobStatus *j, uint64_t run)
+static bool is_in_history(const Pb__JobStatus *job, uint64_t run)
 {
-	for (size_t i = 0; j != NULL && i < j->n_history; i++)
-		if (j->history[i]->run == run)
+	for (size_t i = 0; job != NULL && i < job->n_history; i++)
+		if (job->history[i]->run == run)
 			return true;
 	return false;
 }
@@ -279,7 +282,7 @@ void job_reconcile(struct view *v)
 	if (v->service->spec->schedule != NULL)
 		follow_schedule(v);
 	else
-		begin_unscheduled(v);
+		begin_unscheduled_run(v);
 	for (size_t i = 0; v->service->job != NULL && i < v->service->job->n_history; i++) {
 		const Pb__JobRun *r = v->service->job->history[i];
 
@@ -292,5 +295,5 @@ void job_reconcile(struct view *v)
 	for (size_t i = 0; i < v->n_tasks && !view_is_full(v); i++)
 		if (!is_in_history(v->service->job, v->tasks[i]->run))
 			view_stop_task(v, v->tasks[i], PB__TASK_STATE__TASK_REMOVE);
-	end_one_off(v);
+	expire_one_off(v);
 }

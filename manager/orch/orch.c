@@ -53,9 +53,9 @@ static void mark_stacks(struct orch *o)
 	struct store_iter it = {0};
 
 	mark_stack(o, 0);
-	for (const struct store_head *s;
-	     (s = store_next(o->store, PB__KIND__KIND_STACK, &it)) != NULL;)
-		mark_stack(o, s->id);
+	for (const struct store_head *head;
+	     (head = store_next(o->store, PB__KIND__KIND_STACK, &it)) != NULL;)
+		mark_stack(o, head->id);
 }
 
 /* Services that depend on the set of nodes: global ones, and those that rebalance onto new nodes. */
@@ -68,10 +68,10 @@ static void mark_node_dependents(struct orch *o)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *s;
-	     (s = store_next(o->store, PB__KIND__KIND_SERVICE, &it)) != NULL;)
-		if (depends_on_nodes((const Pb__Service *)s))
-			mark_for_reconcile(o, s->id);
+	for (const struct store_head *head;
+	     (head = store_next(o->store, PB__KIND__KIND_SERVICE, &it)) != NULL;)
+		if (depends_on_nodes((const Pb__Service *)head))
+			mark_for_reconcile(o, head->id);
 }
 
 /* Starts a check of all services, which is spread over several runs (continue_sweep). */
@@ -174,7 +174,7 @@ static void plain_reconcile(struct view *v)
 	const Pb__Task *t = v->n_tasks > 0 ? v->tasks[0] : NULL;
 
 	if (t == NULL) {
-		view_create_task(v, 1, 0, 0, false);
+		view_create_task(v, /* slot */ 1, 0, 0, /* wait_for_old */ false);
 		return;
 	}
 	bool exited = task_is_dead(t) && t->state != PB__TASK_STATE__TASK_REJECTED;
@@ -214,25 +214,27 @@ static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_ran
 	view_fini(&v);
 }
 
-/* Adds as many services from the sweep as one run has time for. Called before the run, so that no service is
- * checked twice in a transaction. */
+/*
+ * Adds as many services from the sweep as one run may check. Called before the run, so that no
+ * service is checked twice in a transaction.
+ */
 static void continue_sweep(struct orch *o)
 {
 	while (o->sweeping && omap_count(&o->dirty) < MAX_VISITS) {
-		const struct store_head *s =
+		const struct store_head *head =
 			store_after(o->store, PB__KIND__KIND_SERVICE, o->swept);
 
-		o->sweeping = s != NULL;
-		if (s != NULL)
-			mark_for_reconcile(o, o->swept = s->id);
+		o->sweeping = head != NULL;
+		if (head != NULL)
+			mark_for_reconcile(o, o->swept = head->id);
 	}
 }
 
-bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *r, uint64_t max)
+bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *r, uint64_t max_rows)
 {
 	int64_t now = store_tx_now(tx);
 
-	o->max_rows = max;
+	o->max_rows = max_rows;
 	for (;;) {
 		struct omap_iter it = omap_begin(&o->due);
 
@@ -250,7 +252,7 @@ bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *r, uint64_t m
 		stack_reconcile(&v, it.key.a);
 	}
 	continue_sweep(o);
-	for (unsigned n = 0; n < MAX_VISITS && store_tx_rows(tx) < max; n++) {
+	for (unsigned n = 0; n < MAX_VISITS && store_tx_rows(tx) < max_rows; n++) {
 		struct omap_iter it = omap_begin(&o->dirty);
 
 		if (omap_next(&it) == NULL)

@@ -1,12 +1,12 @@
 /**
  * The orchestrators create and stop tasks so that each service matches its spec.
  *
- * They do no I/O and are level-triggered: what to do follows from the service, its tasks and their nodes
- * alone; events only choose which services to look at. replicated.c and global.c decide which slots a
- * service has, and slot.c reconciles each slot. restart.c decides whether and when a dead task is replaced.
- * update.c rolls out new revisions and moves tasks off nodes. order.c makes a service wait for its
- * dependencies. jobs.c starts the runs of a job, and run.c creates their tasks. reaper.c removes old tasks
- * and revisions.
+ * They do no I/O and are level-triggered: their actions depend only on the service, its tasks and
+ * their nodes. Events merely select the services to check. replicated.c and global.c decide which
+ * slots a service has, and slot.c reconciles each slot. restart.c decides whether and when a dead
+ * task is replaced. update.c rolls out new revisions and moves tasks off nodes. order.c makes a
+ * service wait for its dependencies. jobs.c starts the runs of a job, and run.c creates their
+ * tasks. reaper.c removes old tasks and revisions.
  */
 #pragma once
 
@@ -16,7 +16,7 @@
 
 struct orch;
 
-/** Questions about placement that the scheduler answers. */
+/** Placement predicates, which the scheduler provides. */
 struct orch_placement {
 	bool (*may_stay)(const Pb__TaskSpec *spec, const Pb__Node *n);
 	bool (*is_eligible)(const Pb__TaskSpec *spec, const Pb__Node *n);
@@ -29,9 +29,10 @@ struct orch_placement {
 };
 
 /**
- * Selects the running tasks of a replicated service that should move to balance its nodes, and writes up to
- * `max` IDs to `ret`. Tasks that have run for less than `min_run_ms` stay; *ret_due is when one of them becomes
- * old enough. Skips packed services, and services that are spread by placement preferences.
+ * Selects the running tasks of a replicated service that should move to balance its nodes, and
+ * writes up to `max` IDs to `ret`. Tasks that have run for less than `min_run_ms` are not moved;
+ * *ret_due is set to the time when one of them becomes old enough. Skips packed services, and
+ * services that are spread by placement preferences.
  */
 size_t orch_plan_moves(const struct store *s, const struct orch_placement *p,
 		       const Pb__Service *svc, int64_t now_ms, int64_t min_run_ms, uint64_t *ret,
@@ -51,8 +52,9 @@ void orch_on_change(struct orch *o, const struct store_change *c);
 void orch_reset(struct orch *o);
 
 /**
- * Handles what has changed or is due at the transaction's time. Draws IDs from `r`. Stops after
- * about `max` rows, or after checking a limited number of services. Returns true if there is more to do now.
+ * Reconciles the services that have changed or are due at the transaction's time. Draws IDs from
+ * `r`. Stops after about `max` rows, or after checking a limited number of services. Returns true
+ * if there is more to do now.
  */
 bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *r, uint64_t max);
 /** The wall-clock time of the next scheduled action, in ms, or INT64_MAX if there is none. */

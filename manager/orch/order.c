@@ -44,7 +44,7 @@ static void count_satisfied(const struct view *v, const Pb__Service *s, Pb__Cond
 	*ret_satisfied = omap_count(&slots);
 }
 
-/* For a job, any successful run will do. */
+/* For a job, any successful run meets the condition. */
 static bool job_meets_condition(const struct view *v, const Pb__Service *s, Pb__Condition c)
 {
 	uint64_t satisfied, live;
@@ -56,7 +56,7 @@ static bool job_meets_condition(const struct view *v, const Pb__Service *s, Pb__
 	return c != PB__CONDITION__SERVICE_COMPLETED && satisfied > 0;
 }
 
-static bool condition_holds(const struct view *v, const Pb__Service *s, Pb__Condition c)
+static bool is_condition_met(const struct view *v, const Pb__Service *s, Pb__Condition c)
 {
 	uint64_t satisfied, live;
 
@@ -73,12 +73,12 @@ static char *unmet_condition(const struct view *v, const Pb__Dependency *d)
 {
 	static const char *const phrases[] = {"to be started", "to be healthy",
 					      "to complete successfully"};
-	const struct store_head *o =
+	const struct store_head *head =
 		store_find_name(v->orch->store, PB__KIND__KIND_SERVICE, d->service);
 	const Pb__Service *s =
-		o != NULL ? store_tx_get(v->tx, PB__KIND__KIND_SERVICE, o->id) : NULL;
+		head != NULL ? store_tx_get(v->tx, PB__KIND__KIND_SERVICE, head->id) : NULL;
 
-	if (s != NULL && condition_holds(v, s, d->condition))
+	if (s != NULL && is_condition_met(v, s, d->condition))
 		return NULL;
 	if (s == NULL)
 		return sw_asprintf("waiting for service %s, which does not exist", d->service);
@@ -92,16 +92,16 @@ static void set_waiting_message(struct view *v, const char *reason)
 		msg_set_str(&view_edit_service(v)->blocked, reason);
 }
 
-static void set_subscribed(struct view *v, bool on)
+static void set_subscribed(struct view *v, bool subscribed)
 {
 	for (size_t i = 0; i < v->service->spec->n_depends_on; i++) {
-		struct omap_key k =
+		struct omap_key key =
 			waiting_key(v->service->spec->depends_on[i]->service, v->service->id);
 
-		if (on)
-			omap_set(&v->orch->waiting, k, v->orch);
+		if (subscribed)
+			omap_set(&v->orch->waiting, key, v->orch);
 		else
-			omap_remove(&v->orch->waiting, k);
+			omap_remove(&v->orch->waiting, key);
 	}
 }
 

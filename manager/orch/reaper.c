@@ -1,4 +1,7 @@
-/* Removes history over the limit, tasks that are to be removed and have ended, and revisions that no task uses. */
+/*
+ * Removes task history beyond the limit, ended tasks that are marked for removal, and unused
+ * revisions.
+ */
 #include "manager/orch/internal.h"
 
 #include "proto/cluster.h"
@@ -22,8 +25,8 @@ static int64_t history_limit(const struct view *v)
 }
 
 /*
- * Whether the task has ended, never began, or is on a node that no longer exists. A node that comes
- * back learns from its assignments that the task is no longer its own.
+ * Whether the task has ended, never began, or is on a node that no longer exists. A node that
+ * reconnects learns from its assignments that the task has been removed.
  */
 static bool can_remove(const struct view *v, const Pb__Task *t)
 {
@@ -48,20 +51,23 @@ static bool is_history(const Pb__Task *t)
 	       (t->run == 0 || t->state != PB__TASK_STATE__TASK_COMPLETE);
 }
 
-/* The newest task stays whatever the limit: an empty slot would be filled regardless of the restart policy. */
+/*
+ * The newest task is always kept, because an empty slot would be filled regardless of the restart
+ * policy.
+ */
 static void trim_slot(struct view *v, const struct slot *s, int64_t keep)
 {
 	int64_t dead = 0;
 
-	for (size_t k = 0; k < s->n; k++)
-		dead += is_history(s->tasks[k]);
-	for (size_t k = 0; k < s->n; k++) {
-		const Pb__Task *t = s->tasks[k];
+	for (size_t i = 0; i < s->n; i++)
+		dead += is_history(s->tasks[i]);
+	for (size_t i = 0; i < s->n; i++) {
+		const Pb__Task *t = s->tasks[i];
 
 		if (t->desired == PB__TASK_STATE__TASK_REMOVE && can_remove(v, t)) {
-			remove_task(v, (size_t)(&s->tasks[k] - v->tasks));
-		} else if (is_history(t) && keep >= 0 && dead > keep && k + 1 < s->n) {
-			remove_task(v, (size_t)(&s->tasks[k] - v->tasks));
+			remove_task(v, (size_t)(&s->tasks[i] - v->tasks));
+		} else if (is_history(t) && keep >= 0 && dead > keep && i + 1 < s->n) {
+			remove_task(v, (size_t)(&s->tasks[i] - v->tasks));
 			dead--;
 		} else if (t->desired > PB__TASK_STATE__TASK_RUNNING && !task_is_dead(t) &&
 			   t->state < PB__TASK_STATE__TASK_ASSIGNED) {
@@ -69,10 +75,10 @@ static void trim_slot(struct view *v, const struct slot *s, int64_t keep)
 			 * The task was stopped before it was placed, so there is no node that could
 			 * report its end.
 			 */
-			Pb__Task *e = view_edit_task(v, t);
+			Pb__Task *edited = view_edit_task(v, t);
 
-			e->state = PB__TASK_STATE__TASK_SHUTDOWN;
-			e->state_ms = v->now;
+			edited->state = PB__TASK_STATE__TASK_SHUTDOWN;
+			edited->state_ms = v->now;
 		}
 	}
 }

@@ -1,4 +1,4 @@
-/* Creates and removes slots until a replicated service has as many as its spec says. */
+/* Creates and removes slots until their number matches a replicated service's replica count. */
 #include "manager/orch/internal.h"
 
 #include "base/mem.h"
@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 /* Whether every task in the slot is being stopped for good. */
-static bool is_leaving(const struct slot *s)
+static bool is_being_removed(const struct slot *s)
 {
 	for (size_t i = 0; i < s->n; i++)
 		if (s->tasks[i]->desired != PB__TASK_STATE__TASK_REMOVE)
@@ -18,8 +18,8 @@ static bool is_leaving(const struct slot *s)
 struct candidate {
 	const struct slot *slot;
 	const Pb__Task *live; /* NULL if there is nothing to stop */
-	/* number of the service's tasks on its node: the fullest node loses tasks first */
-	uint64_t on_node;
+	/* its rank among the service's tasks on its node; the fullest node loses tasks first */
+	uint64_t rank_on_node;
 };
 
 static int compare_for_removal(const void *pa, const void *pb)
@@ -30,49 +30,50 @@ static int compare_for_removal(const void *pa, const void *pb)
 
 	if (a_runs != b_runs)
 		return a_runs ? 1 : -1;
-	if (a->on_node != b->on_node)
-		return a->on_node > b->on_node ? -1 : 1;
+	if (a->rank_on_node != b->rank_on_node)
+		return a->rank_on_node > b->rank_on_node ? -1 : 1;
 	return a->slot->key > b->slot->key ? -1 : 1;
 }
 
-static void count_per_node(struct candidate *c, size_t n)
+static void count_per_node(struct candidate *candidates, size_t n)
 {
 	sw_auto(omap) struct omap count = {0};
 
 	/* The k-th task on a node counts as k: removing the highest first evens out the nodes. */
 	for (size_t i = 0; i < n; i++) {
-		uint64_t node = c[i].live != NULL ? c[i].live->node_id : 0;
+		uint64_t node = candidates[i].live != NULL ? candidates[i].live->node_id : 0;
 		uintptr_t k = (uintptr_t)omap_get(&count, omap_id(node)) + 1;
 
 		if (node == 0)
 			continue;
 		omap_set(&count, omap_id(node), (void *)k);
-		c[i].on_node = k;
+		candidates[i].rank_on_node = k;
 	}
 }
 
 static void remove_slots(struct view *v, size_t excess)
 {
-	struct candidate *c = sw_new_n(struct candidate, v->n_slots);
+	struct candidate *candidates = sw_new_n(struct candidate, v->n_slots);
 	size_t n = 0;
 
 	for (size_t i = 0; i < v->n_slots; i++) {
 		const struct slot *s = &v->slots[i];
-		const Pb__Task *live = slot_live_task(v, s, true);
+		const Pb__Task *live = slot_live_task(v, s, SLOT_CURRENT);
 
-		if (is_leaving(s))
+		if (is_being_removed(s))
 			continue;
-		c[n++] = (struct candidate){
+		candidates[n++] = (struct candidate){
 			.slot = s,
-			.live = live != NULL ? live : slot_live_task(v, s, false),
+			.live = live != NULL ? live : slot_live_task(v, s, SLOT_OUTDATED),
 		};
 	}
-	count_per_node(c, n);
-	qsort(c, n, sizeof *c, compare_for_removal);
+	count_per_node(candidates, n);
+	qsort(candidates, n, sizeof *candidates, compare_for_removal);
 	for (size_t i = 0; i < excess && i < n && !view_is_full(v); i++)
-		for (size_t k = 0; k < c[i].slot->n; k++)
-			view_stop_task(v, c[i].slot->tasks[k], PB__TASK_STATE__TASK_REMOVE);
-	free(c);
+		for (size_t k = 0; k < candidates[i].slot->n; k++)
+			view_stop_task(v, candidates[i].slot->tasks[k],
+				       PB__TASK_STATE__TASK_REMOVE);
+	free(candidates);
 }
 
 /* New slots get the lowest numbers without a task that should run. If a task is still being stopped there, it
@@ -85,8 +86,9 @@ static void add_slots(struct view *v, uint64_t missing)
 	while (missing > 0 && !view_is_full(v)) {
 		while (i < v->n_slots && v->slots[i].key < number)
 			i++;
-		if (i == v->n_slots || v->slots[i].key != number || is_leaving(&v->slots[i])) {
-			view_create_task(v, number, 0, 0, false);
+		if (i == v->n_slots || v->slots[i].key != number ||
+		    is_being_removed(&v->slots[i])) {
+			view_create_task(v, number, 0, 0, /* wait_for_old */ false);
 			missing--;
 		}
 		number++;
@@ -95,15 +97,15 @@ static void add_slots(struct view *v, uint64_t missing)
 
 void replicated_reconcile(struct view *v)
 {
-	uint64_t have = 0, want = v->service->spec->replicas;
+	uint64_t actual = 0, desired = v->service->spec->replicas;
 
 	for (size_t i = 0; i < v->n_slots; i++)
-		have += !is_leaving(&v->slots[i]);
-	if (have > want)
-		remove_slots(v, (size_t)(have - want));
+		actual += !is_being_removed(&v->slots[i]);
+	if (actual > desired)
+		remove_slots(v, (size_t)(actual - desired));
 	for (size_t i = 0; i < v->n_slots && !view_is_full(v); i++)
-		if (!is_leaving(&v->slots[i]))
+		if (!is_being_removed(&v->slots[i]))
 			slot_reconcile(v, &v->slots[i]);
-	if (have < want)
-		add_slots(v, want - have);
+	if (actual < desired)
+		add_slots(v, desired - actual);
 }

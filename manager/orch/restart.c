@@ -9,7 +9,7 @@
 
 #include "proto/task_state.h"
 
-enum { FIRST_MS = 1000, MAX_MS = 5 * 60 * 1000, STABLE_MS = 60 * 1000 };
+enum { FIRST_DELAY_MS = 1000, MAX_DELAY_MS = 5 * 60 * 1000, STABLE_MS = 60 * 1000 };
 
 static bool condition_allows(const Pb__RestartPolicy *p, const Pb__Task *t, bool lost)
 {
@@ -39,15 +39,15 @@ static uint64_t attempts_so_far(const struct view *v, const struct slot *s,
 	return n;
 }
 
-static uint64_t delay_of(const Pb__RestartPolicy *p, uint32_t streak)
+static uint64_t restart_delay_ms(const Pb__RestartPolicy *p, uint32_t streak)
 {
-	uint64_t d = FIRST_MS;
+	uint64_t delay = FIRST_DELAY_MS;
 
 	if (p != NULL && p->_delay_case == PB__RESTART_POLICY___DELAY_DELAY_MS)
 		return p->delay_ms;
-	for (uint32_t i = 0; i < streak && d < MAX_MS; i++)
-		d *= 2;
-	return d < MAX_MS ? d : MAX_MS;
+	for (uint32_t i = 0; i < streak && delay < MAX_DELAY_MS; i++)
+		delay *= 2;
+	return delay < MAX_DELAY_MS ? delay : MAX_DELAY_MS;
 }
 
 static int64_t lifetime_ms(const Pb__Task *t)
@@ -59,20 +59,20 @@ static int64_t lifetime_ms(const Pb__Task *t)
 static uint32_t failure_streak(const struct slot *s, const Pb__Task *dead)
 {
 	uint32_t n = 0;
-	bool alone = true;
+	bool is_only_dead_task = true;
 
 	for (size_t i = s->n; i-- > 0;) {
 		const Pb__Task *t = s->tasks[i];
 
 		if (t->revision_id != dead->revision_id || !task_is_dead(t))
 			continue;
-		alone = alone && t == dead;
+		is_only_dead_task = is_only_dead_task && t == dead;
 		if (lifetime_ms(t) >= STABLE_MS)
 			break;
 		n++;
 	}
 	/* History is trimmed, so the attempts are counted separately. */
-	if ((n > 1 || (n == 1 && alone)) && dead->attempt > n)
+	if ((n > 1 || (n == 1 && is_only_dead_task)) && dead->attempt > n)
 		n = dead->attempt + 1;
 	return n > 0 ? n - 1 : 0;
 }
@@ -95,6 +95,7 @@ bool restart_wanted(const struct view *v, const struct slot *s, const Pb__Task *
 	*ret_attempt = lost                                            ? dead->attempt
 		       : stable && (p == NULL || p->max_attempts == 0) ? 1
 								       : dead->attempt + 1;
-	*ret_not_before = lost ? 0 : dead->state_ms + (int64_t)delay_of(p, failure_streak(s, dead));
+	*ret_not_before =
+		lost ? 0 : dead->state_ms + (int64_t)restart_delay_ms(p, failure_streak(s, dead));
 	return true;
 }

@@ -65,8 +65,11 @@ static const Pb__Task *find_live(const struct view *v, const struct slot *s)
 	return NULL;
 }
 
-/* A task whose node was cut off may have completed after all: its successor is no longer needed. */
-static void stop_others(struct view *v, const struct slot *s, const Pb__Task *completed)
+/*
+ * A task whose node was cut off may have completed after all, in which case its successor is no
+ * longer needed.
+ */
+static void stop_other_tasks(struct view *v, const struct slot *s, const Pb__Task *completed)
 {
 	for (size_t i = 0; i < s->n; i++)
 		if (s->tasks[i] != completed && task_is_live(s->tasks[i]))
@@ -74,58 +77,58 @@ static void stop_others(struct view *v, const struct slot *s, const Pb__Task *co
 }
 
 /* A completed task of a job is never restarted: for jobs, the restart condition "any" means "on-failure". */
-static void reconcile_run_slot(struct view *v, struct tally *t, const struct slot *s)
+static void reconcile_run_slot(struct view *v, struct tally *tally, const struct slot *s)
 {
 	const Pb__Task *live, *completed = find_completed(s);
 	int64_t not_before;
 	uint32_t attempt;
 
-	t->slots++;
+	tally->slots++;
 	if (completed != NULL) {
-		t->done++;
+		tally->done++;
 		if (completed->desired < PB__TASK_STATE__TASK_COMPLETE)
 			view_stop_task(v, completed, PB__TASK_STATE__TASK_COMPLETE);
-		stop_others(v, s, completed);
+		stop_other_tasks(v, s, completed);
 		return;
 	}
 	slot_settle(v, s);
 	live = find_live(v, s);
 	if (live != NULL) {
-		t->live++;
+		tally->live++;
 		slot_promote(v, live);
 	} else if (restart_wanted(v, s, s->tasks[s->n - 1], &not_before, &attempt)) {
-		t->live++;
+		tally->live++;
 		if (s->tasks[s->n - 1]->state == PB__TASK_STATE__TASK_REJECTED &&
 		    not_before > v->now)
 			view_wake_at(v, not_before);
 		else if (!view_is_full(v))
-			view_create_task(v, s->key, not_before, attempt, false);
+			view_create_task(v, s->key, not_before, attempt, /* wait_for_old */ false);
 	} else {
-		t->abandoned++;
+		tally->abandoned++;
 	}
 }
 
-static void end_run(struct view *v, uint64_t run, const struct tally *t, Pb__JobState state)
+static void end_run(struct view *v, uint64_t run, const struct tally *tally, Pb__JobState state)
 {
 	Pb__JobRun *r = job_edit_run(v, run);
 
 	r->state = state;
-	r->completed = t->done;
+	r->completed = tally->done;
 	r->ended_ms = v->now;
 }
 
 /* A run without live tasks counts as finished, so one task is created even in a full pass. */
-static bool has_room(struct view *v, const struct tally *t)
+static bool may_create_task(struct view *v, const struct tally *tally)
 {
-	return t->live == 0 || !view_is_full(v);
+	return tally->live == 0 || !view_is_full(v);
 }
 
 /* New slots are numbered after all earlier ones. */
 static void add_slots(struct view *v, const struct run_view *r, const Pb__JobRun *run,
-		      struct tally *t)
+		      struct tally *tally)
 {
 	uint64_t limit = v->service->spec->max_concurrent;
-	uint64_t started = run->trimmed + t->slots;
+	uint64_t started = run->trimmed + tally->slots;
 	uint64_t number = started;
 
 	/* Scaling down may have left gaps. */
@@ -133,19 +136,19 @@ static void add_slots(struct view *v, const struct run_view *r, const Pb__JobRun
 		number = r->slots[r->n_slots - 1].key;
 	if (limit == 0 || limit > run->total)
 		limit = run->total;
-	while (started < run->total && t->live < limit && has_room(v, t)) {
-		view_create_task(v, ++number, 0, 0, false);
+	while (started < run->total && tally->live < limit && may_create_task(v, tally)) {
+		view_create_task(v, ++number, 0, 0, /* wait_for_old */ false);
 		started++;
-		t->live++;
+		tally->live++;
 	}
 }
 
 /* If the total was lowered, removes the surplus slots that have not started yet. */
 static void drop_slots(struct view *v, const struct run_view *r, const Pb__JobRun *run,
-		       const struct tally *t)
+		       const struct tally *tally)
 {
-	uint64_t wanted = run->total > t->done ? run->total - t->done : 0;
-	uint64_t excess = t->live > wanted ? t->live - wanted : 0;
+	uint64_t wanted = run->total > tally->done ? run->total - tally->done : 0;
+	uint64_t excess = tally->live > wanted ? tally->live - wanted : 0;
 
 	for (size_t i = r->n_slots; i-- > 0 && excess > 0;) {
 		const Pb__Task *live = find_live(v, &r->slots[i]);
@@ -158,23 +161,23 @@ static void drop_slots(struct view *v, const struct run_view *r, const Pb__JobRu
 }
 
 /* Nodes that join during the run get a task too; those that leave are not waited for. */
-static void add_nodes(struct view *v, const struct run_view *r, struct tally *t)
+static void add_node_slots(struct view *v, const struct run_view *r, struct tally *tally)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *o;
-	     (o = store_next(v->orch->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
+	for (const struct store_head *head;
+	     (head = store_next(v->orch->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
 		bool has_slot = false;
 
 		for (size_t i = 0; i < r->n_slots; i++)
-			has_slot |= r->slots[i].key == o->id;
+			has_slot |= r->slots[i].key == head->id;
 		if (has_slot ||
-		    !v->orch->placement.is_eligible(v->revision->task, (const Pb__Node *)o))
+		    !v->orch->placement.is_eligible(v->revision->task, (const Pb__Node *)head))
 			continue;
-		if (!has_room(v, t))
+		if (!may_create_task(v, tally))
 			return;
-		view_create_task(v, o->id, 0, 0, false);
-		t->live++;
+		view_create_task(v, head->id, 0, 0, /* wait_for_old */ false);
+		tally->live++;
 	}
 }
 
@@ -206,7 +209,7 @@ static void trim_completed(struct view *v, const struct run_view *r, uint64_t ru
 	job_edit_run(v, run)->trimmed += n - KEEP_COMPLETED;
 }
 
-static bool is_gone(const struct view *v, uint64_t node)
+static bool is_node_lost(const struct view *v, uint64_t node)
 {
 	const Pb__Node *n = store_tx_get(v->tx, PB__KIND__KIND_NODE, node);
 
@@ -215,38 +218,39 @@ static bool is_gone(const struct view *v, uint64_t node)
 
 static void reconcile_global(struct view *v, const Pb__JobRun *run, const struct run_view *r)
 {
-	struct tally t = {0};
+	struct tally tally = {0};
 
 	for (size_t i = 0; i < r->n_slots; i++) {
 		const struct slot *s = &r->slots[i];
 		bool completed = find_completed(s) != NULL;
 
-		if (!completed && is_gone(v, s->key))
+		if (!completed && is_node_lost(v, s->key))
 			continue;
 		if (!completed && find_live(v, s) == NULL && view_is_excluded(v, s->tasks[0]))
 			slot_settle(v, s); /* a successor could not stay on this node either */
 		else
-			reconcile_run_slot(v, &t, s);
+			reconcile_run_slot(v, &tally, s);
 	}
-	add_nodes(v, r, &t);
-	if (t.live == 0 && t.slots > 0)
-		end_run(v, run->run, &t,
-			t.abandoned > 0 ? PB__JOB_STATE__JOB_FAILED : PB__JOB_STATE__JOB_SUCCEEDED);
+	add_node_slots(v, r, &tally);
+	if (tally.live == 0 && tally.slots > 0)
+		end_run(v, run->run, &tally,
+			tally.abandoned > 0 ? PB__JOB_STATE__JOB_FAILED
+					    : PB__JOB_STATE__JOB_SUCCEEDED);
 }
 
 static void reconcile_replicated(struct view *v, const Pb__JobRun *run, const struct run_view *r)
 {
-	struct tally t = {.done = run->trimmed};
+	struct tally tally = {.done = run->trimmed};
 
 	for (size_t i = 0; i < r->n_slots; i++)
-		reconcile_run_slot(v, &t, &r->slots[i]);
-	drop_slots(v, r, run, &t);
-	add_slots(v, r, run, &t);
+		reconcile_run_slot(v, &tally, &r->slots[i]);
+	drop_slots(v, r, run, &tally);
+	add_slots(v, r, run, &tally);
 	trim_completed(v, r, run->run);
-	if (t.done >= run->total && t.live == 0)
-		end_run(v, run->run, &t, PB__JOB_STATE__JOB_SUCCEEDED);
-	else if (t.live == 0)
-		end_run(v, run->run, &t, PB__JOB_STATE__JOB_FAILED);
+	if (tally.done >= run->total && tally.live == 0)
+		end_run(v, run->run, &tally, PB__JOB_STATE__JOB_SUCCEEDED);
+	else if (tally.live == 0)
+		end_run(v, run->run, &tally, PB__JOB_STATE__JOB_FAILED);
 }
 
 void run_reconcile(struct view *v, const Pb__JobRun *run)

@@ -3,8 +3,8 @@
  *
  *	dead …  [stopping]  [old revision]  [current revision]
  *
- * A slot wants one live task of the current revision, on a node where it may stay; update.c decides
- * when an old one, or one that must move, is replaced.
+ * A slot should have one live task of the current revision, on a node where it may stay; update.c
+ * decides when an old one, or one that must move, is replaced.
  */
 #include "manager/orch/internal.h"
 
@@ -27,7 +27,7 @@ const Pb__Task *slot_live_task(const struct view *v, const struct slot *s, bool 
 }
 
 /* The newest dead or lost task of the current revision, or NULL. Tasks that were told to stop don't count. */
-static const Pb__Task *last_current(const struct view *v, const struct slot *s)
+static const Pb__Task *last_dead_task(const struct view *v, const struct slot *s)
 {
 	for (size_t i = s->n; i-- > 0;) {
 		const Pb__Task *t = s->tasks[i];
@@ -65,7 +65,7 @@ static bool is_stopping(struct view *v, const Pb__Task *t)
 	return true;
 }
 
-static bool has_stopping(struct view *v, const struct slot *s)
+static bool has_stopping_task(struct view *v, const struct slot *s)
 {
 	bool any = false;
 
@@ -84,10 +84,10 @@ void slot_settle(struct view *v, const struct slot *s)
 		t = s->tasks[i];
 		if (t->node_id != 0 && !task_is_dead(t) &&
 		    store_tx_get(v->tx, PB__KIND__KIND_NODE, t->node_id) == NULL) {
-			Pb__Task *e = view_edit_task(v, t);
+			Pb__Task *edited = view_edit_task(v, t);
 
-			e->state = PB__TASK_STATE__TASK_ORPHANED;
-			e->state_ms = v->now;
+			edited->state = PB__TASK_STATE__TASK_ORPHANED;
+			edited->state_ms = v->now;
 		}
 	}
 }
@@ -104,7 +104,7 @@ void slot_promote(struct view *v, const Pb__Task *t)
 
 bool slot_starts_first(const struct view *v, const struct slot *s)
 {
-	const Pb__Task *old = slot_live_task(v, s, false);
+	const Pb__Task *old = slot_live_task(v, s, SLOT_OUTDATED);
 
 	return update_starts_first(v) || (old != NULL && old->moving && view_has_revision(v, old) &&
 					  !view_is_excluded(v, old));
@@ -117,7 +117,7 @@ static void promote_task(struct view *v, const struct slot *s, const Pb__Task *t
 	if (t->not_before_ms > v->now)
 		view_wake_at(v, t->not_before_ms);
 	if (t->desired == PB__TASK_STATE__TASK_READY && !slot_starts_first(v, s) &&
-	    (slot_live_task(v, s, false) != NULL || has_stopping(v, s)))
+	    (slot_live_task(v, s, SLOT_OUTDATED) != NULL || has_stopping_task(v, s)))
 		return;
 	slot_promote(v, t);
 }
@@ -140,38 +140,38 @@ static void stop_duplicates(struct view *v, const struct slot *s, bool current)
 
 bool slot_is_done(const struct view *v, const struct slot *s)
 {
-	const Pb__Task *last = last_current(v, s);
+	const Pb__Task *last = last_dead_task(v, s);
 	int64_t not_before;
 	uint32_t attempt;
 
-	return last != NULL && slot_live_task(v, s, true) == NULL &&
-	       slot_live_task(v, s, false) == NULL &&
+	return last != NULL && slot_live_task(v, s, SLOT_CURRENT) == NULL &&
+	       slot_live_task(v, s, SLOT_OUTDATED) == NULL &&
 	       !restart_wanted(v, s, last, &not_before, &attempt);
 }
 
 bool slot_is_retried(const struct view *v, const struct slot *s)
 {
-	const Pb__Task *last = last_current(v, s), *old = slot_live_task(v, s, false);
+	const Pb__Task *last = last_dead_task(v, s), *old = slot_live_task(v, s, SLOT_OUTDATED);
 
 	return last != NULL && (old == NULL || last->created_ms > old->created_ms);
 }
 
 void slot_reconcile(struct view *v, const struct slot *s)
 {
-	const Pb__Task *cur, *old, *last;
+	const Pb__Task *current, *old, *last;
 	int64_t not_before = 0;
 	uint32_t attempt = 0;
 
 	slot_settle(v, s);
-	cur = slot_live_task(v, s, true);
-	stop_duplicates(v, s, false);
-	old = slot_live_task(v, s, false);
-	if (cur != NULL) {
-		promote_task(v, s, cur);
-		stop_duplicates(v, s, true);
+	current = slot_live_task(v, s, SLOT_CURRENT);
+	stop_duplicates(v, s, SLOT_OUTDATED);
+	old = slot_live_task(v, s, SLOT_OUTDATED);
+	if (current != NULL) {
+		promote_task(v, s, current);
+		stop_duplicates(v, s, SLOT_CURRENT);
 		return;
 	}
-	last = last_current(v, s);
+	last = last_dead_task(v, s);
 	if (last != NULL && !restart_wanted(v, s, last, &not_before, &attempt))
 		return;
 	if (old != NULL && !slot_is_retried(v, s))
@@ -183,5 +183,5 @@ void slot_reconcile(struct view *v, const struct slot *s)
 		return;
 	}
 	view_create_task(v, s->key, not_before, attempt,
-			 (old != NULL || has_stopping(v, s)) && !slot_starts_first(v, s));
+			 (old != NULL || has_stopping_task(v, s)) && !slot_starts_first(v, s));
 }

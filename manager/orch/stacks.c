@@ -2,9 +2,9 @@
  * Removes the objects of a stack that nothing uses any more. When the last service of a stack that
  * is being removed is gone, its networks, secrets and configs are removed, and then its row.
  * Volumes stay until they are removed explicitly. A network that a service of another stack still
- * uses stays as long as that service does. Old contents of secrets and configs, and objects that
- * the stack file no longer names, stay as long as a revision uses them or a kept generation of their
- * stack names them.
+ * uses stays as long as that service does. Old versions of secrets and configs, and objects that
+ * the stack file no longer declares, are kept as long as a revision or a retained generation of
+ * their stack refers to them.
  */
 #include "manager/orch/internal.h"
 
@@ -53,10 +53,10 @@ static bool is_used(const struct view *v, uint64_t id)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *r;
-	     (r = store_next(v->orch->store, PB__KIND__KIND_REVISION, &it)) != NULL;)
-		if (store_tx_get(v->tx, PB__KIND__KIND_REVISION, r->id) != NULL &&
-		    revision_uses((const Pb__Revision *)r, id))
+	for (const struct store_head *head;
+	     (head = store_next(v->orch->store, PB__KIND__KIND_REVISION, &it)) != NULL;)
+		if (store_tx_get(v->tx, PB__KIND__KIND_REVISION, head->id) != NULL &&
+		    revision_uses((const Pb__Revision *)head, id))
 			return true;
 	return false;
 }
@@ -71,16 +71,16 @@ static bool sweep_stack(struct view *v, uint64_t stack, bool removing)
 	for (size_t k = 0; k < SW_COUNT(kinds); k++) {
 		struct store_iter it = {0};
 
-		for (const struct store_head *o;
-		     (o = store_next(v->orch->store, kinds[k], &it)) != NULL;) {
-			if (store_stack_of(kinds[k], o) != stack ||
-			    (!removing && !store_is_retired(kinds[k], o)))
+		for (const struct store_head *head;
+		     (head = store_next(v->orch->store, kinds[k], &it)) != NULL;) {
+			if (store_stack_of(kinds[k], head) != stack ||
+			    (!removing && !store_is_retired(kinds[k], head)))
 				continue;
-			if (is_used(v, o->id) ||
-			    (!removing && is_in_kept_generation(v, stack, o->id)))
+			if (is_used(v, head->id) ||
+			    (!removing && is_in_kept_generation(v, stack, head->id)))
 				any_left = true;
 			else
-				store_tx_remove(v->tx, kinds[k], o->id);
+				store_tx_remove(v->tx, kinds[k], head->id);
 		}
 	}
 	return !any_left;

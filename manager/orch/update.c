@@ -3,15 +3,15 @@
  * replaced with current ones, as many at a time as the update settings allow. Progress is derived from the
  * tasks alone. A slot is one of:
  *
- *	old   a live task of another revision, or one that must move; none that is current
- *	busy  a current task exists but does not run yet, or has run for less than the delay
- *	new   a current task runs
- *	given up  its current task failed within the monitor time, or did not start in time
+ *	old     a live task of another revision, or one that must move; none that is current
+ *	busy    a current task exists but does not run yet, or has run for less than the delay
+ *	new     a current task runs
+ *	failed  its current task failed within the monitor time, or did not start in time
  *
- * As many old slots are updated at once as parallelism allows. Start-first stops the old task when the new
- * one runs. Stop-first stops it when the new one is prepared, so that the service stays up while the image is
- * pulled; or when there is no node for the new one, perhaps because the old one occupies its place.
- * The new one then waits for the old one to end.
+ * As many old slots are updated at once as parallelism allows. Start-first stops the old task when
+ * the new one runs. Stop-first stops it when the new one is prepared, so that the service stays up
+ * while the image is pulled. It also stops it if the new one can't be placed, because the old one
+ * may be in the way. The new one then waits for the old one to end.
  */
 #include "manager/orch/internal.h"
 
@@ -136,47 +136,48 @@ static int64_t running_since(const Pb__Task *t)
 	return t->running_ms != 0 ? t->running_ms : t->state_ms;
 }
 
-static void tally_running(struct view *v, struct tally *t, const Pb__Task *cur)
+static void tally_running(struct view *v, struct tally *tally, const Pb__Task *current)
 {
-	int64_t free_at = running_since(cur) + (int64_t)update_config(v->service)->delay_ms;
+	int64_t delay_end = running_since(current) + (int64_t)update_config(v->service)->delay_ms;
 
-	if (running_since(cur) > t->last_start)
-		t->last_start = running_since(cur);
-	if (free_at > v->now &&
-	    (v->service->update == NULL || cur->created_ms >= v->service->update->started_ms)) {
-		t->busy++;
-		view_wake_at(v, free_at);
+	if (running_since(current) > tally->last_start)
+		tally->last_start = running_since(current);
+	if (delay_end > v->now &&
+	    (v->service->update == NULL || current->created_ms >= v->service->update->started_ms)) {
+		tally->busy++;
+		view_wake_at(v, delay_end);
 	}
 }
 
-static void tally_slot(struct view *v, struct tally *t, const struct slot *s)
+static void tally_slot(struct view *v, struct tally *tally, const struct slot *s)
 {
-	const Pb__Task *cur = slot_live_task(v, s, true), *old = slot_live_task(v, s, false);
-	bool runs = cur != NULL && is_up(cur);
+	const Pb__Task *current = slot_live_task(v, s, SLOT_CURRENT),
+		       *old = slot_live_task(v, s, SLOT_OUTDATED);
+	bool is_running = current != NULL && is_up(current);
 	bool rolling = service_is_rolling(v->service);
 	const Pb__Task *failed = rolling ? failed_task(v, s) : NULL;
 
 	if (is_excluded(v, s) ||
-	    (failed == NULL && cur == NULL && old == NULL && slot_is_done(v, s)) ||
-	    (cur != NULL && cur->home_id != 0))
+	    (failed == NULL && current == NULL && old == NULL && slot_is_done(v, s)) ||
+	    (current != NULL && current->home_id != 0))
 		return;
-	t->total++;
-	if (failed != NULL || (rolling && !runs && is_stuck(v, s))) {
-		t->failed++;
-		t->failed_task = failed != NULL ? failed : t->failed_task;
-	} else if (cur == NULL && old != NULL && !slot_is_retried(v, s)) {
-		t->old += rolling || view_must_move(v, old);
-	} else if (runs) {
-		tally_running(v, t, cur);
+	tally->total++;
+	if (failed != NULL || (rolling && !is_running && is_stuck(v, s))) {
+		tally->failed++;
+		tally->failed_task = failed != NULL ? failed : tally->failed_task;
+	} else if (current == NULL && old != NULL && !slot_is_retried(v, s)) {
+		tally->old += rolling || view_must_move(v, old);
+	} else if (is_running) {
+		tally_running(v, tally, current);
 	} else {
-		t->busy++;
+		tally->busy++;
 	}
 }
 
-static void tally_slots(struct view *v, struct tally *t)
+static void tally_slots(struct view *v, struct tally *tally)
 {
 	for (size_t i = 0; i < v->n_slots; i++)
-		tally_slot(v, t, &v->slots[i]);
+		tally_slot(v, tally, &v->slots[i]);
 }
 
 /* Whether the scheduler or the allocator has tried, and found no node or no address. */
@@ -196,48 +197,51 @@ static bool is_on_drained_node(const struct view *v, const Pb__Task *t)
  * If the new task can't be placed, the old one also stops if it may be blocking the placement or must leave its
  * node. On a node that is being drained, however, it keeps running. */
 static bool should_stop_old(const struct view *v, const struct slot *s, const Pb__Task *old,
-			    const Pb__Task *cur)
+			    const Pb__Task *current)
 {
 	bool starts_first = slot_starts_first(v, s);
 
-	if (is_up(cur) || cur->home_id == old->node_id)
+	if (is_up(current) || current->home_id == old->node_id)
 		return true; /* the new task is up, or needs the data on the old one's node */
-	if (is_unschedulable(cur))
+	if (is_unschedulable(current))
 		return !is_on_drained_node(v, old) && (!starts_first || view_is_excluded(v, old));
-	return !starts_first && cur->not_before_ms <= v->now &&
-	       cur->state >= PB__TASK_STATE__TASK_READY;
+	return !starts_first && current->not_before_ms <= v->now &&
+	       current->state >= PB__TASK_STATE__TASK_READY;
 }
 
-static void finish_slots(struct view *v)
+static void stop_replaced_tasks(struct view *v)
 {
 	for (size_t i = 0; i < v->n_slots && !view_is_full(v); i++) {
-		const Pb__Task *cur = slot_live_task(v, &v->slots[i], true);
-		const Pb__Task *old = slot_live_task(v, &v->slots[i], false);
+		const Pb__Task *current = slot_live_task(v, &v->slots[i], SLOT_CURRENT);
+		const Pb__Task *old = slot_live_task(v, &v->slots[i], SLOT_OUTDATED);
 
-		if (cur != NULL && old != NULL && should_stop_old(v, &v->slots[i], old, cur))
+		if (current != NULL && old != NULL &&
+		    should_stop_old(v, &v->slots[i], old, current))
 			view_stop_task(v, old, PB__TASK_STATE__TASK_SHUTDOWN);
 	}
 }
 
 /* While no update is in progress, only slots with a task that must move are replaced. */
-static void begin_slots(struct view *v, size_t budget)
+static void start_replacements(struct view *v, size_t budget)
 {
 	bool rolling = service_is_rolling(v->service);
 
 	for (size_t i = 0; i < v->n_slots && budget > 0 && !view_is_full(v); i++) {
 		const struct slot *s = &v->slots[i];
-		const Pb__Task *old = slot_live_task(v, s, false);
+		const Pb__Task *old = slot_live_task(v, s, SLOT_OUTDATED);
 
-		if (old == NULL || slot_live_task(v, s, true) != NULL || is_excluded(v, s) ||
-		    slot_is_retried(v, s) || (!rolling && !view_must_move(v, old)))
+		if (old == NULL || slot_live_task(v, s, SLOT_CURRENT) != NULL ||
+		    is_excluded(v, s) || slot_is_retried(v, s) ||
+		    (!rolling && !view_must_move(v, old)))
 			continue;
-		bool wait = !slot_starts_first(v, s) && old->node_id != 0;
+		bool wait_for_old = !slot_starts_first(v, s) && old->node_id != 0;
 		/* Tasks that never ran are replaced without waiting for them. */
 		if (old->state < PB__TASK_STATE__TASK_RUNNING)
 			view_stop_task(v, old, PB__TASK_STATE__TASK_SHUTDOWN);
 		else if (view_has_revision(v, old) && !old->moving)
-			view_edit_task(v, old)->moving = true; /* even if the node has come back */
-		view_create_task(v, s->key, 0, 0, wait);
+			view_edit_task(v, old)->moving =
+				true; /* it keeps moving even if its node becomes eligible again */
+		view_create_task(v, s->key, 0, 0, wait_for_old);
 		budget--;
 	}
 }
@@ -297,14 +301,15 @@ static void roll_back(struct view *v, const char *reason)
 	msg_set_str(&s->update->message, text);
 }
 
-static void fail_update(struct view *v, const struct tally *t)
+static void fail_update(struct view *v, const struct tally *tally)
 {
 	bool rollback = is_rolling_back(v->service);
 	sw_autofree char *reason = sw_asprintf(
-		"%zu of %zu new tasks failed: %.300s", t->failed, t->total,
-		t->failed_task == NULL            ? "not running when the progress deadline expired"
-		: t->failed_task->message[0] != 0 ? t->failed_task->message
-						  : task_state_of(t->failed_task->state)->name);
+		"%zu of %zu new tasks failed: %.300s", tally->failed, tally->total,
+		tally->failed_task == NULL ? "not running when the progress deadline expired"
+		: tally->failed_task->message[0] != 0
+			? tally->failed_task->message
+			: task_state_of(tally->failed_task->state)->name);
 
 	if (update_config(v->service)->failure_action == PB__FAILURE_ACTION__FAILURE_ROLLBACK &&
 	    !rollback && v->service->prev_spec != NULL && v->service->prev_revision_id != 0) {
@@ -322,24 +327,24 @@ static void fail_update(struct view *v, const struct tally *t)
 static void mark_abandoned(struct view *v)
 {
 	for (size_t i = 0; i < v->n_slots && !view_is_full(v); i++) {
-		const Pb__Task *old = slot_live_task(v, &v->slots[i], false);
+		const Pb__Task *old = slot_live_task(v, &v->slots[i], SLOT_OUTDATED);
 
 		if (old != NULL && !old->moving)
 			view_edit_task(v, old)->moving = true;
 	}
 }
 
-static void complete_update(struct view *v, const struct tally *t)
+static void complete_update(struct view *v, const struct tally *tally)
 {
 	bool rollback = is_rolling_back(v->service);
 	Pb__UpdateStatus *u = edit_status(v);
-	const char *what = rollback ? "rollback" : "update";
+	const char *operation = rollback ? "rollback" : "update";
 	const char *reason = rollback ? sw_after(u->message, "rolling back: ") : NULL;
 	sw_autofree char *text =
-		reason != NULL && t->failed == 0 ? sw_asprintf("rollback completed: %s", reason)
-		: t->failed > 0 ? sw_asprintf("%s completed, %zu of %zu new tasks failed", what,
-					      t->failed, t->total)
-				: sw_asprintf("%s completed", what);
+		reason != NULL && tally->failed == 0 ? sw_asprintf("rollback completed: %s", reason)
+		: tally->failed > 0 ? sw_asprintf("%s completed, %zu of %zu new tasks failed",
+						  operation, tally->failed, tally->total)
+				    : sw_asprintf("%s completed", operation);
 
 	u->state = rollback ? PB__UPDATE_STATE__ROLLBACK_COMPLETED
 			    : PB__UPDATE_STATE__UPDATE_COMPLETED;
@@ -350,27 +355,27 @@ static void complete_update(struct view *v, const struct tally *t)
 void update_reconcile(struct view *v)
 {
 	const Pb__UpdateConfig *c = update_config(v->service);
-	struct tally t = {0};
+	struct tally tally = {0};
 	size_t budget;
 
-	finish_slots(v);
+	stop_replaced_tasks(v);
 	wake_for_drains(v);
-	tally_slots(v, &t);
-	if (t.failed > 0 && c->failure_action != PB__FAILURE_ACTION__FAILURE_CONTINUE &&
-	    (double)t.failed > c->max_failure_ratio * (double)t.total) {
-		fail_update(v, &t);
+	tally_slots(v, &tally);
+	if (tally.failed > 0 && c->failure_action != PB__FAILURE_ACTION__FAILURE_CONTINUE &&
+	    (double)tally.failed > c->max_failure_ratio * (double)tally.total) {
+		fail_update(v, &tally);
 		return;
 	}
-	budget = parallelism_of(c, t.total);
-	if (t.old > 0 && budget > t.busy)
-		begin_slots(v, budget - t.busy);
-	if (!service_is_rolling(v->service) || t.old > 0 || t.busy > 0)
+	budget = parallelism_of(c, tally.total);
+	if (tally.old > 0 && budget > tally.busy)
+		start_replacements(v, budget - tally.busy);
+	if (!service_is_rolling(v->service) || tally.old > 0 || tally.busy > 0)
 		return;
-	if (v->now < t.last_start + monitor_period_ms(c)) {
-		view_wake_at(v, t.last_start + monitor_period_ms(c));
+	if (v->now < tally.last_start + monitor_period_ms(c)) {
+		view_wake_at(v, tally.last_start + monitor_period_ms(c));
 		return;
 	}
 	mark_abandoned(v);
 	if (!view_is_full(v))
-		complete_update(v, &t);
+		complete_update(v, &tally);
 }

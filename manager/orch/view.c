@@ -8,9 +8,9 @@
 
 #include <stdlib.h>
 
-enum { DRAIN_MS = 10 * 60 * 1000 };
+enum { DEFAULT_DRAIN_MS = 10 * 60 * 1000 };
 
-static uint64_t key_of(const Pb__Service *s, const Pb__Task *t)
+static uint64_t slot_key(const Pb__Service *s, const Pb__Task *t)
 {
 	return service_is_global(s) ? t->node_id : t->slot;
 }
@@ -28,7 +28,7 @@ static int compare_tasks(const void *pa, const void *pb)
 		return a->key < b->key ? -1 : 1;
 	if (a->task->created_ms != b->task->created_ms)
 		return a->task->created_ms < b->task->created_ms ? -1 : 1;
-	/* Two tasks were created in the same pass: the one that is still wanted is the younger. */
+	/* Of two tasks created in the same pass, the one that should still run is the younger. */
 	if (a->task->desired != b->task->desired)
 		return a->task->desired > b->task->desired ? -1 : 1;
 	return a->task->id < b->task->id ? -1 : a->task->id > b->task->id;
@@ -37,7 +37,7 @@ static int compare_tasks(const void *pa, const void *pb)
 static void load_tasks(struct view *v)
 {
 	bool has_edits = !store_tx_is_empty(v->tx);
-	sw_autofree struct sortable *all = NULL;
+	sw_autofree struct sortable *sorted = NULL;
 	size_t n = 0, cap = 0;
 	struct store_iter it = {0};
 
@@ -47,19 +47,19 @@ static void load_tasks(struct view *v)
 			t = store_tx_get(v->tx, PB__KIND__KIND_TASK, t->id);
 		if (t == NULL)
 			continue;
-		sw_grow(all, cap, n + 1);
-		all[n++] = (struct sortable){key_of(v->service, t), t};
+		sw_grow(sorted, cap, n + 1);
+		sorted[n++] = (struct sortable){slot_key(v->service, t), t};
 	}
 	if (n > 0)
-		qsort(all, n, sizeof *all, compare_tasks);
+		qsort(sorted, n, sizeof *sorted, compare_tasks);
 	v->tasks = sw_new_n(const Pb__Task *, n);
 	v->slots = sw_new_n(struct slot, n);
 	v->n_tasks = n;
 	for (size_t i = 0; i < n; i++) {
-		v->tasks[i] = all[i].task;
-		if (i == 0 || all[i].key != all[i - 1].key)
+		v->tasks[i] = sorted[i].task;
+		if (i == 0 || sorted[i].key != sorted[i - 1].key)
 			v->slots[v->n_slots++] =
-				(struct slot){.key = all[i].key, .tasks = &v->tasks[i]};
+				(struct slot){.key = sorted[i].key, .tasks = &v->tasks[i]};
 		v->slots[v->n_slots - 1].n++;
 	}
 }
@@ -87,8 +87,8 @@ void view_fini(struct view *v)
 /* The copy replaces the task in the view, so that later decisions see the edit. */
 Pb__Task *view_edit_task(struct view *v, const Pb__Task *t)
 {
-	Pb__Task *e = store_tx_edit(v->tx, PB__KIND__KIND_TASK, t->id);
-	uint64_t key = key_of(v->service, t);
+	Pb__Task *edited = store_tx_edit(v->tx, PB__KIND__KIND_TASK, t->id);
+	uint64_t key = slot_key(v->service, t);
 	size_t lo = 0, hi = v->n_slots;
 
 	while (lo < hi) {
@@ -101,8 +101,8 @@ Pb__Task *view_edit_task(struct view *v, const Pb__Task *t)
 	}
 	for (size_t i = 0; lo < v->n_slots && i < v->slots[lo].n; i++)
 		if (v->slots[lo].tasks[i] == t)
-			v->slots[lo].tasks[i] = e;
-	return e;
+			v->slots[lo].tasks[i] = edited;
+	return edited;
 }
 
 Pb__Service *view_edit_service(struct view *v)
@@ -124,7 +124,7 @@ int64_t node_drain_deadline(const Pb__Node *n)
 
 	if (n->spec == NULL || n->spec->availability != PB__AVAILABILITY__DRAIN)
 		return INT64_MAX;
-	return since + (n->spec->drain_ms != 0 ? (int64_t)n->spec->drain_ms : DRAIN_MS);
+	return since + (n->spec->drain_ms != 0 ? (int64_t)n->spec->drain_ms : DEFAULT_DRAIN_MS);
 }
 
 bool view_node_lost(const struct view *v, const Pb__Task *t)

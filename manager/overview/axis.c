@@ -42,15 +42,15 @@ struct span {
 
 static struct span span_of(const struct axis *a, const Pb__OverviewRange *range)
 {
-	struct span s = {SIZE_MAX, 0};
+	struct span span = {SIZE_MAX, 0};
 
 	for (size_t i = 0; range != NULL && i < a->n_items; i++) {
 		if (a->items[i].id == range->first)
-			s.from = i;
+			span.from = i;
 		if (a->items[i].id == range->last)
-			s.to = i + 1;
+			span.to = i + 1;
 	}
-	return s.from < s.to ? s : (struct span){0, a->n_items};
+	return span.from < span.to ? span : (struct span){0, a->n_items};
 }
 
 static bool is_group_boundary(const struct axis *a, size_t i)
@@ -61,51 +61,56 @@ static bool is_group_boundary(const struct axis *a, size_t i)
 static void add_single(struct axis *a, size_t i)
 {
 	a->items[i].line = (int)a->n_lines;
-	a->lines[a->n_lines++] = (struct axis_line){a->items[i].id, i, i, 1, false};
+	a->lines[a->n_lines++] =
+		(struct axis_line){.key = a->items[i].id, .first = i, .last = i, .count = 1};
 }
 
 /* Adds a line for the fold, followed by those of its items that get lines of their own. */
-static void add_fold(struct axis *a, struct span s, size_t number, const bool *single)
+static void add_fold(struct axis *a, struct span span, size_t number, const bool *single)
 {
-	struct axis_line fold = {UINT64_MAX - 1 - number, s.from, s.to - 1, 0, true};
+	struct axis_line fold = {.key = UINT64_MAX - 1 - number,
+				 .first = span.from,
+				 .last = span.to - 1,
+				 .folded = true};
 
-	for (size_t i = s.from; i < s.to; i++) {
+	for (size_t i = span.from; i < span.to; i++) {
 		a->items[i].line = (int)a->n_lines;
 		fold.count += !single[i];
 	}
 	if (fold.count > 1)
 		a->lines[a->n_lines++] = fold;
-	for (size_t i = s.from; i < s.to; i++)
+	for (size_t i = span.from; i < span.to; i++)
 		if (single[i] || fold.count == 1)
 			add_single(a, i);
 }
 
-static bool *choose_singles(const struct axis *a, struct span s, size_t room)
+static bool *choose_singles(const struct axis *a, struct span span, size_t free_lines)
 {
 	bool *single = sw_new_n(bool, a->n_items);
 
 	for (enum axis_priority priority = AXIS_SEARCHED; priority > AXIS_HEALTHY; priority--)
-		for (size_t i = s.from; i < s.to && room > 0; i++)
+		for (size_t i = span.from; i < span.to && free_lines > 0; i++)
 			if (a->items[i].priority == priority) {
 				single[i] = true;
-				room--;
+				free_lines--;
 			}
 	return single;
 }
 
 /* Each group is a fold. If there is only one group, or there are too many, the folds are runs of equal length. */
-static void add_folds(struct axis *a, struct span s, size_t max)
+static void add_folds(struct axis *a, struct span span, size_t max)
 {
-	size_t groups = 1, runs = max / 2, run = (s.to - s.from + runs - 1) / runs, number = 0;
+	size_t groups = 1, runs = max / 2, run_length = (span.to - span.from + runs - 1) / runs,
+	       number = 0;
 	sw_autofree bool *single = NULL;
 	bool by_group;
 
-	for (size_t i = s.from + 1; i < s.to; i++)
+	for (size_t i = span.from + 1; i < span.to; i++)
 		groups += is_group_boundary(a, i);
 	by_group = groups > 1 && groups <= max * 3 / 4;
-	single = choose_singles(a, s, max - (by_group ? groups : runs));
-	for (size_t from = s.from, i = from + 1; i <= s.to; i++)
-		if (i == s.to || (by_group ? is_group_boundary(a, i) : i - from == run)) {
+	single = choose_singles(a, span, max - (by_group ? groups : runs));
+	for (size_t from = span.from, i = from + 1; i <= span.to; i++)
+		if (i == span.to || (by_group ? is_group_boundary(a, i) : i - from == run_length)) {
 			add_fold(a, (struct span){from, i}, number++, single);
 			from = i;
 		}
@@ -113,15 +118,15 @@ static void add_folds(struct axis *a, struct span s, size_t max)
 
 void axis_fold(struct axis *a, const Pb__OverviewRange *opened, size_t max)
 {
-	struct span s = span_of(a, opened);
+	struct span span = span_of(a, opened);
 
 	a->n_lines = 0;
 	for (size_t i = 0; i < a->n_items; i++)
 		a->items[i].line = AXIS_HIDDEN;
-	if (s.to - s.from > max)
-		add_folds(a, s, max);
+	if (span.to - span.from > max)
+		add_folds(a, span, max);
 	else
-		for (size_t i = s.from; i < s.to; i++)
+		for (size_t i = span.from; i < span.to; i++)
 			add_single(a, i);
 }
 

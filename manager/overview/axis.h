@@ -11,7 +11,7 @@
 
 enum { AXIS_LINES_MIN = 8, AXIS_LINES_MAX = 64, AXIS_HIDDEN = -1 };
 
-/** An item's priority for a line of its own. There may not be room for all; higher ones come first. */
+/** When lines are scarce, items with a higher priority are the first to get a separate line. */
 enum axis_priority { AXIS_HEALTHY, AXIS_BUSY, AXIS_PROBLEM, AXIS_SEARCHED };
 
 struct axis_item {

@@ -88,7 +88,7 @@ static int cell_index(const Pb__OverviewReply *r, uint64_t column)
 	return column == 0 ? (int)r->n_columns : AXIS_HIDDEN;
 }
 
-/* `row` is NULL for a service that is not shown: its reservations still count. */
+/* `row` is NULL for a service that is not shown, whose reservations still count. */
 static void add_revision(struct picture *p, const struct verdict *v, const Pb__Revision *revision,
 			 Pb__OverviewRow *row)
 {
@@ -99,21 +99,21 @@ static void add_revision(struct picture *p, const struct verdict *v, const Pb__R
 	for (const struct tally_cell *cell; (cell = omap_next_in(&it, revision->id)) != NULL;) {
 		const Pb__Node *n = store_node(p->overview->store, it.key.b);
 		bool down = n != NULL && node_is_down(n);
-		int at = cell_index(p->reply, it.key.b);
+		int index = cell_index(p->reply, it.key.b);
 
-		if (at == AXIS_HIDDEN)
+		if (index == AXIS_HIDDEN)
 			continue;
 		if (reserved != NULL && cell->reserving > 0 && !down) {
-			p->reply->columns[at]->reserved_nano_cpus +=
+			p->reply->columns[index]->reserved_nano_cpus +=
 				cell->reserving * reserved->nano_cpus;
-			p->reply->columns[at]->reserved_memory +=
+			p->reply->columns[index]->reserved_memory +=
 				cell->reserving * reserved->memory;
 		}
 		if (row == NULL)
 			continue;
-		verdict_add_cell(v, revision->id, cell, row->cells[at]);
+		verdict_add_cell(v, revision->id, cell, row->cells[index]);
 		if (down && p->context->now_ms - n->state_ms < LOST_MS)
-			row->cells[at]->lost += cell->tasks[TALLY_STOPPING];
+			row->cells[index]->lost += cell->tasks[TALLY_STOPPING];
 	}
 }
 
@@ -159,11 +159,11 @@ static void row_add_verdict(struct picture *p, Pb__OverviewRow *row, const struc
 	const Pb__Stack *stack = store_stack(p->overview->store, v->service->stack_id);
 
 	for (size_t i = 0; i < v->n_failing; i++) {
-		int at = cell_index(p->reply,
-				    tally_column_of(&p->overview->tally, v->failing[i]->node_id));
+		int index = cell_index(
+			p->reply, tally_column_of(&p->overview->tally, v->failing[i]->node_id));
 
-		if (at != AXIS_HIDDEN)
-			row->cells[at]->failing++;
+		if (index != AXIS_HIDDEN)
+			row->cells[index]->failing++;
 	}
 	row->total->running += v->total.running;
 	row->total->updated += v->total.updated;

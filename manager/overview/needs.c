@@ -33,10 +33,10 @@ static struct number_text format_number(uint64_t n)
 	char digits[24];
 	int length = snprintf(digits, sizeof digits, "%" PRIu64, n);
 
-	for (int i = 0, at = 0; i < length; i++) {
+	for (int i = 0, position = 0; i < length; i++) {
 		if (i > 0 && (length - i) % 3 == 0)
-			text.s[at++] = ',';
-		text.s[at++] = digits[i];
+			text.s[position++] = ',';
+		text.s[position++] = digits[i];
 	}
 	return text;
 }
@@ -52,16 +52,17 @@ static Pb__Need *need_new(struct picture *p, Pb__NeedKind kind, int64_t since_ms
 {
 	Pb__OverviewReply *r = p->reply;
 	Pb__Need *need = msg_new(&pb__need__descriptor);
-	size_t at;
+	size_t position;
 
 	need->kind = kind;
 	need->since_ms = since_ms;
 	need->title = takes_title;
 	if (r->n_needs > NEEDS_MAX)
 		msg_free(&r->needs[--r->n_needs]->base);
-	for (at = r->n_needs++; at > 0 && r->needs[at - 1]->kind > kind; at--)
-		r->needs[at] = r->needs[at - 1];
-	r->needs[at] = need;
+	for (position = r->n_needs++; position > 0 && r->needs[position - 1]->kind > kind;
+	     position--)
+		r->needs[position] = r->needs[position - 1];
+	r->needs[position] = need;
 	r->total_needs++;
 	return need;
 }
@@ -117,7 +118,7 @@ static uint64_t task_with_output(const Pb__Task *t)
 	return t != NULL && t->state != PB__TASK_STATE__TASK_REJECTED ? t->id : 0;
 }
 
-static void add_paused(struct picture *p, const struct verdict *v)
+static void add_paused_need(struct picture *p, const struct verdict *v)
 {
 	const Pb__Service *s = v->service;
 	bool forward = s->update->state == PB__UPDATE_STATE__UPDATE_PAUSED,
@@ -134,7 +135,7 @@ static void add_paused(struct picture *p, const struct verdict *v)
 	need_append_running(need, v);
 }
 
-static void add_failing(struct picture *p, const struct verdict *v)
+static void add_failing_need(struct picture *p, const struct verdict *v)
 {
 	const Pb__Task *t = v->persistent;
 	uint32_t restarts = t->restarts + t->attempt;
@@ -169,23 +170,27 @@ static void near_miss_on_answer(void *arg, const struct sched_answer *a)
 
 static const char *near_miss_of(struct picture *p, const Pb__Task *t)
 {
-	struct near_miss *kept = p->overview->near_misses, *spare = NULL;
+	struct near_miss *cache = p->overview->near_misses, *spare = NULL;
 
 	for (size_t i = 0; i < SW_COUNT(p->overview->near_misses); i++)
-		if (kept[i].until_ms <= p->context->now_ms)
-			spare = &kept[i];
-		else if (kept[i].task == t->id)
-			return kept[i].text;
-	/* A task that waits for addresses, or for the node with its data, has a better message of its own. */
+		if (cache[i].until_ms <= p->context->now_ms)
+			spare = &cache[i];
+		else if (cache[i].task == t->id)
+			return cache[i].text;
+	/*
+	 * A task that waits for addresses, or for the node with its data, already has a more
+	 * specific message.
+	 */
 	if (spare == NULL || p->context->sched == NULL || t->node_id != 0 ||
 	    sw_after(t->message, "no suitable node") == NULL)
 		return "";
-	*spare = (struct near_miss){t->id, p->context->now_ms + NEAR_MISS_MS, -1};
+	*spare = (struct near_miss){
+		.task = t->id, .until_ms = p->context->now_ms + NEAR_MISS_MS, .fit_score = -1};
 	sched_explain(p->context->sched, t, near_miss_on_answer, spare);
 	return spare->text;
 }
 
-static void add_waiting(struct picture *p, const struct verdict *v)
+static void add_waiting_need(struct picture *p, const struct verdict *v)
 {
 	const char *miss = near_miss_of(p, v->waiting);
 	sw_autofree char *predicate =
@@ -219,11 +224,11 @@ static void add_service_needs(struct picture *p, const struct verdict *v)
 	if (s->removing || s->one_off)
 		return;
 	if (service_is_paused(s))
-		add_paused(p, v);
+		add_paused_need(p, v);
 	else if (v->persistent != NULL)
-		add_failing(p, v);
+		add_failing_need(p, v);
 	else if (v->waiting != NULL && p->context->now_ms - v->waiting->created_ms >= PLACEMENT_MS)
-		add_waiting(p, v);
+		add_waiting_need(p, v);
 	else if (s->update != NULL && s->update->state == PB__UPDATE_STATE__ROLLBACK_COMPLETED &&
 		 s->update->automatic)
 		add_notice(p, s, s->update->completed_ms, "was rolled back", s->update->message);
@@ -306,21 +311,22 @@ static const char *manager_name(const struct picture *p, const Pb__ManagerStatus
 	return n != NULL && n->description != NULL ? n->description->hostname : m->address;
 }
 
-static void add_quorum(struct picture *p)
+static void add_quorum_need(struct picture *p)
 {
 	sw_auto(sw_buf) struct sw_buf names = SW_BUF_INIT(TEXT_BYTES);
-	size_t all = p->context->n_managers, unreachable = 0;
+	size_t total = p->context->n_managers, unreachable = 0;
 	const char *leader = NULL;
 	Pb__Need *need;
 
-	for (const Pb__ManagerStatus *m = p->context->managers; m < p->context->managers + all; m++)
+	for (const Pb__ManagerStatus *m = p->context->managers; m < p->context->managers + total;
+	     m++)
 		if (m->leader)
 			leader = manager_name(p, m);
 		else if (!m->reachable)
 			sw_buf_addf(&names, "%s%s", unreachable++ > 0 ? ", " : "",
 				    manager_name(p, m));
 	p->reply->has_leader = leader != NULL;
-	p->reply->quorum = sw_asprintf("%zu manager%s, %s leads", all, all == 1 ? "" : "s",
+	p->reply->quorum = sw_asprintf("%zu manager%s, %s leads", total, total == 1 ? "" : "s",
 				       leader ?: "nobody");
 	if (leader != NULL && unreachable == 0)
 		return;
@@ -328,14 +334,14 @@ static void add_quorum(struct picture *p)
 			leader == NULL
 				? sw_strdup("No leader: nothing can be changed now")
 				: sw_asprintf("%zu of %zu managers %s unreachable", unreachable,
-					      all, unreachable == 1 ? "is" : "are"));
+					      total, unreachable == 1 ? "is" : "are"));
 	if (unreachable > 0)
 		need_append(need, "No answer from %s.", sw_buf_str(&names));
 	if (leader == NULL)
 		need_append(need,
 			    "Tasks keep running. Start the missing managers; if they are lost "
 			    "for good, see swarmctl cluster recover --help.");
-	else if (2 * (all - unreachable - 1) <= all)
+	else if (2 * (total - unreachable - 1) <= total)
 		need_append(need, "If one more fails, nothing can be changed.");
 	if (leader != NULL)
 		need->command = sw_strdup("swarmctl node ls");
@@ -374,13 +380,14 @@ static char *tasks_sentence(const struct picture *p)
 
 static char *nodes_sentence(const struct store *s)
 {
-	size_t all = store_count(s, PB__KIND__KIND_NODE), ready = 0;
+	size_t total = store_count(s, PB__KIND__KIND_NODE), ready = 0;
 	struct store_iter it = {0};
 
-	for (const struct store_head *n; (n = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;)
-		ready += ((const Pb__Node *)n)->state == PB__NODE_STATE__NODE_READY;
-	return sw_asprintf("%s of %s %s up.", format_number(ready).s, format_number(all).s,
-			   all == 1 ? "node is" : "nodes are");
+	for (const struct store_head *head;
+	     (head = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;)
+		ready += ((const Pb__Node *)head)->state == PB__NODE_STATE__NODE_READY;
+	return sw_asprintf("%s of %s %s up.", format_number(ready).s, format_number(total).s,
+			   total == 1 ? "node is" : "nodes are");
 }
 
 void picture_add_needs(struct picture *p)
@@ -389,7 +396,7 @@ void picture_add_needs(struct picture *p)
 	Pb__OverviewReply *r = p->reply;
 
 	r->needs = sw_new_n(Pb__Need *, NEEDS_MAX + 1);
-	add_quorum(p);
+	add_quorum_need(p);
 	add_node_need(p, node_is_unexpectedly_down, "is down", "are down");
 	add_node_need(p, node_has_problem, "cannot run tasks", "cannot run tasks");
 	for (size_t i = 0; i < p->overview->services.n_items; i++)

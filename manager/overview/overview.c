@@ -81,33 +81,34 @@ void overview_free(struct overview *o)
 /* Returns "fra-b" for "fra-b-07.example.org", and "" for a name without a number. */
 static char *hostname_stem(const char *name)
 {
-	size_t whole = strcspn(name, "."), n = whole;
+	size_t host_length = strcspn(name, "."), n = host_length;
 
 	while (n > 0 && strchr("0123456789", name[n - 1]) != NULL)
 		n--;
 	if (n > 0 && strchr("-_", name[n - 1]) != NULL)
 		n--;
-	return sw_strndup(name, n < whole ? n : 0);
+	return sw_strndup(name, n < host_length ? n : 0);
 }
 
 static void sort_nodes(struct overview *o)
 {
-	const struct store_head *n;
+	const struct store_head *head;
 	size_t zoned = 0;
 	bool by_zone;
 
 	for (struct store_iter it = {0};
-	     (n = store_next(o->store, PB__KIND__KIND_NODE, &it)) != NULL;)
-		zoned += !sw_is_empty(zone_of(o, (const Pb__Node *)n));
+	     (head = store_next(o->store, PB__KIND__KIND_NODE, &it)) != NULL;)
+		zoned += !sw_is_empty(zone_of(o, (const Pb__Node *)head));
 	by_zone = 2 * zoned > store_count(o->store, PB__KIND__KIND_NODE);
 	axis_clear(&o->nodes);
 	for (struct store_iter it = {0};
-	     (n = store_next(o->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
-		const char *name = store_name_of(PB__KIND__KIND_NODE, n);
+	     (head = store_next(o->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
+		const char *name = store_name_of(PB__KIND__KIND_NODE, head);
 		sw_autofree char *stem = hostname_stem(name);
-		struct sw_id_text id = sw_id(n->id);
+		struct sw_id_text id = sw_id(head->id);
 
-		axis_add(&o->nodes, n->id, by_zone ? zone_of(o, (const Pb__Node *)n) ?: "" : stem,
+		axis_add(&o->nodes, head->id,
+			 by_zone ? zone_of(o, (const Pb__Node *)head) ?: "" : stem,
 			 name[0] != 0 ? name : id.s);
 	}
 	axis_sort(&o->nodes);
@@ -120,9 +121,9 @@ static void sort_services(struct overview *o)
 	struct store_iter it = {0};
 
 	axis_clear(&o->services);
-	for (const struct store_head *h;
-	     (h = store_next(o->store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
-		const Pb__Service *s = (const Pb__Service *)h;
+	for (const struct store_head *head;
+	     (head = store_next(o->store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
+		const Pb__Service *s = (const Pb__Service *)head;
 		const Pb__Stack *stack = store_stack(o->store, s->stack_id);
 
 		axis_add(&o->services, s->id, stack != NULL ? stack->name : "", s->spec->name);
@@ -224,24 +225,24 @@ Pb__OverviewReply *overview_picture(struct overview *o, const struct overview_co
 	return p.reply;
 }
 
-/* Lines rarely move, so each is compared only with the one that was in its place. */
-static size_t keep_changed(ProtobufCMessage **current, size_t n, ProtobufCMessage *const *before,
-			   size_t n_before)
+/* Lines rarely move, so each is compared only with the previous line at the same position. */
+static size_t keep_changed(ProtobufCMessage **current, size_t n, ProtobufCMessage *const *previous,
+			   size_t n_previous)
 {
 	size_t kept = 0;
 
 	for (size_t i = 0; i < n; i++)
-		if (i < n_before && msg_equal(current[i], before[i]))
+		if (i < n_previous && msg_equal(current[i], previous[i]))
 			msg_free(current[i]);
 		else
 			current[kept++] = current[i];
 	return kept;
 }
 
-void overview_drop_unchanged(Pb__OverviewReply *picture, const Pb__OverviewReply *before)
+void overview_drop_unchanged(Pb__OverviewReply *picture, const Pb__OverviewReply *previous)
 {
-	picture->n_rows = keep_changed((void *)picture->rows, picture->n_rows, (void *)before->rows,
-				       before->n_rows);
+	picture->n_rows = keep_changed((void *)picture->rows, picture->n_rows,
+				       (void *)previous->rows, previous->n_rows);
 	picture->n_columns = keep_changed((void *)picture->columns, picture->n_columns,
-					  (void *)before->columns, before->n_columns);
+					  (void *)previous->columns, previous->n_columns);
 }

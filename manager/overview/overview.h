@@ -16,7 +16,7 @@ struct overview_context {
 	int64_t now_ms;
 	const Pb__ManagerStatus *managers;
 	size_t n_managers;
-	const struct sched *sched; /* knows what is free on the nodes; may be NULL */
+	const struct sched *sched; /* provides the nodes' free resources; may be NULL */
 };
 
 /** Copies the request, and watches the store until it is freed. A watcher of the store must not
@@ -30,5 +30,8 @@ void overview_free(struct overview *o);
  */
 Pb__OverviewReply *overview_picture(struct overview *o, const struct overview_context *context,
 				    size_t max_tasks);
-/** Removes the rows and columns that have not changed since `before`, which must be a complete picture. */
-void overview_drop_unchanged(Pb__OverviewReply *picture, const Pb__OverviewReply *before);
+/**
+ * Removes the rows and columns that have not changed since `previous`, which must be a complete
+ * picture.
+ */
+void overview_drop_unchanged(Pb__OverviewReply *picture, const Pb__OverviewReply *previous);

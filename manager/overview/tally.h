@@ -1,9 +1,9 @@
 /**
  * Task counts by revision and column, updated incrementally. Does no I/O.
  *
- * A task is counted by what its own row says, so a change of a service or a node never causes a recount. The owner
- * assigns each node to a column. Tasks of a node without one are not counted yet, which lets the first count
- * proceed in several steps.
+ * A task is classified by its own row alone, so a change of a service or a node never causes a
+ * recount. The owner assigns each node to a column. Tasks of a node without one are not counted
+ * yet, which lets the first count proceed in several steps.
  */
 #pragma once
 
@@ -40,7 +40,7 @@ struct tally {
 void tally_clear(struct tally *t);
 void tally_on_change(struct tally *t, const struct store_change *c);
 /**
- * Counts a node's tasks in that column from now on. Node 0 stands for the tasks that are not placed. Returns
+ * Counts a node's tasks in that column from now on. Node 0 represents the unplaced tasks. Returns
  * how many tasks were recounted.
  */
 size_t tally_assign(struct tally *t, uint64_t node, uint64_t column);

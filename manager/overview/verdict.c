@@ -66,7 +66,9 @@ static void verdict_add_revision(struct verdict *v, const struct tally *t, uint6
 		for (int class = 0; class < TALLY_STOPPING; class ++)
 			v->wanted += cell->tasks[class];
 	}
-	/* A one-off task's failure is not shown, because whoever started it sees the result. */
+	/*
+	 * A one-off task's failure is not shown, because the user who started it sees the result.
+	 */
 	if (v->service->one_off || v->service->removing)
 		return;
 	for (it = omap_seek(&t->suspects, omap_id(revision)); omap_next_in(&it, revision) != NULL;)

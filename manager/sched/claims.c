@@ -12,30 +12,31 @@ struct held_resources {
 	size_t n, cap;
 };
 
-static void add_held(struct held_resources *h, const Pb__Task *t)
+static void add_held(struct held_resources *held, const Pb__Task *t)
 {
 	for (size_t i = 0; i < t->n_claims; i++) {
-		sw_grow(h->items, h->cap, h->n + 1);
-		h->items[h->n++] = t->claims[i];
+		sw_grow(held->items, held->cap, held->n + 1);
+		held->items[held->n++] = t->claims[i];
 	}
 }
 
 void sched_claim(const struct sched *s, struct node_info *n, const Pb__Revision *r,
 		 Pb__Task *const *placed, size_t n_placed, Pb__Task *t)
 {
-	const Pb__Resources *want = r != NULL && r->task != NULL ? r->task->reservations : NULL;
+	const Pb__Resources *requested =
+		r != NULL && r->task != NULL ? r->task->reservations : NULL;
 	const Pb__NodeDescription *d = n->node->description;
 	struct store_iter it = {0};
-	struct held_resources h = {0};
+	struct held_resources held = {0};
 
-	if (want == NULL || want->n_generic == 0 || d == NULL)
+	if (requested == NULL || requested->n_generic == 0 || d == NULL)
 		return;
 	for (const Pb__Task *other; (other = store_next_of_node(s->store, n->id, &it)) != NULL;)
 		if (task_holds_resources(other))
-			add_held(&h, other);
+			add_held(&held, other);
 	for (size_t i = 0; i < n_placed; i++)
 		if (placed[i]->node_id == n->id)
-			add_held(&h, placed[i]);
-	generic_claim(d->resources, want, h.items, h.n, &t->claims, &t->n_claims);
-	free(h.items);
+			add_held(&held, placed[i]);
+	generic_claim(d->resources, requested, held.items, held.n, &t->claims, &t->n_claims);
+	free(held.items);
 }

@@ -16,7 +16,7 @@ void constraint_fini(struct constraint *c)
 	*c = (struct constraint){0};
 }
 
-static bool is_key(const char *s, size_t n)
+static bool is_valid_key(const char *s, size_t n)
 {
 	if (n == 0 || !(isalnum((unsigned char)s[0]) || s[0] == '_'))
 		return false;
@@ -26,7 +26,7 @@ static bool is_key(const char *s, size_t n)
 	return true;
 }
 
-static bool is_value(const char *s)
+static bool is_valid_value(const char *s)
 {
 	if (*s == 0)
 		return false;
@@ -36,37 +36,37 @@ static bool is_value(const char *s)
 	return true;
 }
 
-/* Returns the text in [s, e) without leading and trailing blanks. */
-static char *trimmed_range(const char *s, const char *e)
+/* Returns the text in [s, end) without leading and trailing blanks. */
+static char *trimmed_range(const char *s, const char *end)
 {
-	while (s < e && isspace((unsigned char)*s))
+	while (s < end && isspace((unsigned char)*s))
 		s++;
-	while (e > s && isspace((unsigned char)e[-1]))
-		e--;
-	return sw_strndup(s, (size_t)(e - s));
+	while (end > s && isspace((unsigned char)end[-1]))
+		end--;
+	return sw_strndup(s, (size_t)(end - s));
 }
 
 static int parse_list(const char *s, char ***ret)
 {
 	const char *open = strchr(s, '('), *close = strrchr(s, ')');
-	char **v = NULL;
+	char **values = NULL;
 
 	if (open == NULL || close == NULL || close[1] != 0)
 		return SW_EINVAL;
 	for (const char *p = open + 1;; p++) {
-		const char *e = p + strcspn(p, ",)");
-		sw_autofree char *item = trimmed_range(p, e);
+		const char *end = p + strcspn(p, ",)");
+		sw_autofree char *item = trimmed_range(p, end);
 
-		if (!is_value(item)) {
-			sw_strv_free(v);
+		if (!is_valid_value(item)) {
+			sw_strv_free(values);
 			return SW_EINVAL;
 		}
-		v = sw_strv_add(v, item);
-		p = e;
+		values = sw_strv_add(values, item);
+		p = end;
 		if (p == close)
 			break;
 	}
-	*ret = v;
+	*ret = values;
 	return 0;
 }
 
@@ -83,18 +83,18 @@ static const struct {
 static bool parse_infix(const char *s, struct constraint *c)
 {
 	for (size_t i = 0; i < SW_COUNT(infix); i++) {
-		const char *at = strstr(s, infix[i].word);
+		const char *pos = strstr(s, infix[i].word);
 
-		if (at == NULL)
+		if (pos == NULL)
 			continue;
 		c->op = infix[i].op;
-		c->key = trimmed_range(s, at);
-		at += strlen(infix[i].word);
+		c->key = trimmed_range(s, pos);
+		pos += strlen(infix[i].word);
 		if (c->op == CONSTRAINT_IN || c->op == CONSTRAINT_NOT_IN)
-			return parse_list(at, &c->values) == 0;
-		sw_autofree char *value = trimmed_range(at, at + strlen(at));
+			return parse_list(pos, &c->values) == 0;
+		sw_autofree char *value = trimmed_range(pos, pos + strlen(pos));
 		c->values = sw_strv_add(NULL, value);
-		return is_value(value);
+		return is_valid_value(value);
 	}
 	return false;
 }
@@ -112,7 +112,7 @@ int constraint_parse(const char *s, struct constraint *ret, struct sw_error *err
 	} else {
 		ok = parse_infix(s, &c);
 	}
-	if (!ok || !is_key(c.key, strlen(c.key))) {
+	if (!ok || !is_valid_key(c.key, strlen(c.key))) {
 		constraint_fini(&c);
 		return sw_fail(
 			err, SW_EINVAL,
@@ -177,7 +177,7 @@ int constraint_check_key(const struct constraint *c, struct sw_error *err)
 		       c->key);
 }
 
-/* "AMD64" and "x86_64" mean the same machine. */
+/* "AMD64" and "x86_64" name the same architecture. */
 static const char *arch_name(const char *a)
 {
 	if (strcasecmp(a, "x86_64") == 0)
@@ -215,46 +215,46 @@ const char *constraint_node_value(const char *key, const Pb__Node *n, char buf[6
 	}
 }
 
-static bool any_equal(const struct constraint *c, const char *have)
+static bool any_equal(const struct constraint *c, const char *actual)
 {
-	for (char **v = c->values; *v != NULL; v++)
-		if (strcasecmp(*v, have) == 0)
+	for (char **value = c->values; *value != NULL; value++)
+		if (strcasecmp(*value, actual) == 0)
 			return true;
 	return false;
 }
 
-bool constraint_match(const struct constraint *c, const char *have)
+bool constraint_match(const struct constraint *c, const char *actual)
 {
 	switch (c->op) {
 	case CONSTRAINT_HAS:
-		return have != NULL;
+		return actual != NULL;
 	case CONSTRAINT_HAS_NOT:
-		return have == NULL;
+		return actual == NULL;
 	case CONSTRAINT_EQ:
 	case CONSTRAINT_IN:
-		return any_equal(c, have != NULL ? have : "");
+		return any_equal(c, actual != NULL ? actual : "");
 	default:
-		return !any_equal(c, have != NULL ? have : "");
+		return !any_equal(c, actual != NULL ? actual : "");
 	}
 }
 
-/* `want` is an address or address/prefix. Invalid ones match nothing. */
-static bool ip_in_subnet(const char *want, const char *have)
+/* `subnet` is an address or address/prefix. Invalid ones match nothing. */
+static bool ip_in_subnet(const char *subnet, const char *actual)
 {
 	char net[64];
-	const char *slash = strchr(want, '/');
-	size_t n = slash != NULL ? (size_t)(slash - want) : strlen(want);
-	int family = strchr(want, ':') != NULL ? AF_INET6 : AF_INET;
+	const char *slash = strchr(subnet, '/');
+	size_t n = slash != NULL ? (size_t)(slash - subnet) : strlen(subnet);
+	int family = strchr(subnet, ':') != NULL ? AF_INET6 : AF_INET;
 	uint64_t bits = family == AF_INET6 ? 128 : 32;
 	uint8_t a[16] = {0}, b[16] = {0};
 
 	if (n >= sizeof net)
 		return false;
-	memcpy(net, want, n);
+	memcpy(net, subnet, n);
 	net[n] = 0;
 	if (slash != NULL && !sw_parse_u64(slash + 1, bits, &bits))
 		return false;
-	if (inet_pton(family, net, a) != 1 || inet_pton(family, have, b) != 1)
+	if (inet_pton(family, net, a) != 1 || inet_pton(family, actual, b) != 1)
 		return false;
 	for (uint64_t i = 0; i < bits; i++)
 		if (((a[i / 8] ^ b[i / 8]) >> (7 - i % 8) & 1) != 0)
@@ -262,22 +262,22 @@ static bool ip_in_subnet(const char *want, const char *have)
 	return true;
 }
 
-static bool ip_ok(const struct constraint *c, const char *have)
+static bool ip_matches(const struct constraint *c, const char *actual)
 {
-	bool in = false;
+	bool listed = false;
 
-	for (char **v = c->values; *v != NULL; v++)
-		in |= ip_in_subnet(*v, have);
-	return c->op == CONSTRAINT_EQ || c->op == CONSTRAINT_IN ? in : !in;
+	for (char **value = c->values; *value != NULL; value++)
+		listed |= ip_in_subnet(*value, actual);
+	return c->op == CONSTRAINT_EQ || c->op == CONSTRAINT_IN ? listed : !listed;
 }
 
-static bool arch_ok(const struct constraint *c, const char *have)
+static bool arch_matches(const struct constraint *c, const char *actual)
 {
-	bool in = false;
+	bool listed = false;
 
-	for (char **v = c->values; *v != NULL; v++)
-		in |= strcasecmp(arch_name(*v), arch_name(have)) == 0;
-	return c->op == CONSTRAINT_EQ || c->op == CONSTRAINT_IN ? in : !in;
+	for (char **value = c->values; *value != NULL; value++)
+		listed |= strcasecmp(arch_name(*value), arch_name(actual)) == 0;
+	return c->op == CONSTRAINT_EQ || c->op == CONSTRAINT_IN ? listed : !listed;
 }
 
 bool constraint_node_ok(const struct constraint *c, const Pb__Node *n)
@@ -285,16 +285,16 @@ bool constraint_node_ok(const struct constraint *c, const Pb__Node *n)
 	char buf[64];
 	const char *rest;
 	int kind = find_key(c->key, &rest);
-	const char *have;
+	const char *actual;
 
 	if (kind < 0)
 		return false;
-	have = constraint_node_value(c->key, n, buf);
+	actual = constraint_node_value(c->key, n, buf);
 	if (c->op == CONSTRAINT_HAS || c->op == CONSTRAINT_HAS_NOT)
-		return constraint_match(c, have);
+		return constraint_match(c, actual);
 	if (kind == KEY_IP)
-		return ip_ok(c, have);
+		return ip_matches(c, actual);
 	if (kind == KEY_ARCH)
-		return arch_ok(c, have);
-	return constraint_match(c, have);
+		return arch_matches(c, actual);
+	return constraint_match(c, actual);
 }

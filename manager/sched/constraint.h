@@ -34,10 +34,10 @@ int constraint_parse(const char *s, struct constraint *ret, struct sw_error *err
  */
 int constraint_check_key(const struct constraint *c, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Whether the node's value `have` meets the constraint. `have` is NULL if the node has no such
+ * Whether the node's value `actual` meets the constraint. `actual` is NULL if the node has no such
  * value.
  */
-bool constraint_match(const struct constraint *c, const char *have);
+bool constraint_match(const struct constraint *c, const char *actual);
 bool constraint_node_ok(const struct constraint *c, const Pb__Node *n);
 /** The value of a key for a node, or NULL; buf is scratch space. */
 const char *constraint_node_value(const char *key, const Pb__Node *n, char buf[64]);

@@ -3,13 +3,14 @@
  *
  * The first rule that applies decides:
  * 1. If the task's slot has used the volume before, the task returns to the node where the slot last used it.
- * 2. If another service of its stack has the volume, the task goes to that service's node, so that all tasks
- *    that share a volume stay together.
- * 3. If no service uses the volume now, the task goes to the node where the volume was last used.
- * 4. Otherwise the task may go to any node, where an empty volume is created.
+ * 2. If another service of its stack has the volume, the task is placed on that service's node, so
+ *    that all tasks that share a volume stay together.
+ * 3. If no service uses the volume now, the task is placed on the node where the volume was last
+ *    used.
+ * 4. Otherwise the task may run on any node, where an empty volume is created.
  *
- * If the chosen node can't take the task, the task waits: a database that starts empty elsewhere would seem to
- * work.
+ * If the chosen node can't take the task, the task waits, because a database that started with an
+ * empty volume elsewhere would appear healthy despite its missing data.
  */
 #include "base/clock.h"
 #include "base/date.h"
@@ -41,13 +42,13 @@ static size_t find_user(const Pb__VolumeCopy *c, uint64_t service, uint32_t slot
 static void drop_user(struct store_tx *tx, const Pb__VolumeCopy *c, const Pb__Task *t)
 {
 	size_t i = find_user(c, t->service_id, t->slot);
-	Pb__VolumeCopy *e;
+	Pb__VolumeCopy *edited;
 
 	if (i == c->n_users)
 		return;
-	e = store_tx_edit(tx, PB__KIND__KIND_VOLUME_COPY, c->id);
-	msg_free(&e->users[i]->base);
-	e->users[i] = e->users[--e->n_users];
+	edited = store_tx_edit(tx, PB__KIND__KIND_VOLUME_COPY, c->id);
+	msg_free(&edited->users[i]->base);
+	edited->users[i] = edited->users[--edited->n_users];
 }
 
 static void add_user(struct store_tx *tx, const char *name, const Pb__Service *s, const Pb__Task *t)
@@ -86,11 +87,12 @@ static bool is_superseded(const struct store_tx *tx, const Pb__Task *t)
 
 	for (const Pb__Task *row;
 	     (row = store_next_of_service(store_tx_store(tx), t->service_id, &it)) != NULL;) {
-		const Pb__Task *o = row->slot == t->slot && row->created_ms > t->created_ms
-					    ? store_tx_get(tx, PB__KIND__KIND_TASK, row->id)
-					    : NULL;
+		const Pb__Task *other = row->slot == t->slot && row->created_ms > t->created_ms
+						? store_tx_get(tx, PB__KIND__KIND_TASK, row->id)
+						: NULL;
 
-		if (o != NULL && (o->running_ms != 0 || task_state_of(o->state)->started))
+		if (other != NULL &&
+		    (other->running_ms != 0 || task_state_of(other->state)->started))
 			return true;
 	}
 	return false;
@@ -103,14 +105,14 @@ void sched_record_data_location(struct store_tx *tx, const Pb__Task *t)
 	char **names = s != NULL && r != NULL ? local_data_volumes(s, r->task, t) : NULL;
 	bool superseded = names != NULL && is_superseded(tx, t);
 
-	for (char **n = names; !superseded && n != NULL && *n != NULL; n++) {
+	for (char **name = names; !superseded && name != NULL && *name != NULL; name++) {
 		struct store_iter it = {0};
 
 		for (const Pb__VolumeCopy *c;
-		     (c = store_next_volume_copy(store_tx_store(tx), *n, &it)) != NULL;)
+		     (c = store_next_volume_copy(store_tx_store(tx), *name, &it)) != NULL;)
 			if (c->node_id != t->node_id)
 				drop_user(tx, c, t);
-		add_user(tx, *n, s, t);
+		add_user(tx, *name, s, t);
 	}
 	sw_strv_free(names);
 }
@@ -166,7 +168,7 @@ static void consider_copy(struct search *search, const Pb__VolumeCopy *c, const 
 static void consider_copies(struct search *search, const char *name)
 {
 	struct store_iter it = {0}, added = {0};
-	const struct store_head *o;
+	const struct store_head *head;
 	uint64_t id;
 
 	for (const Pb__VolumeCopy *c;
@@ -177,8 +179,8 @@ static void consider_copies(struct search *search, const char *name)
 				      : c,
 			      name);
 	while (search->tx != NULL &&
-	       store_tx_next(search->tx, PB__KIND__KIND_VOLUME_COPY, &added, &id, &o))
-		consider_copy(search, (const Pb__VolumeCopy *)o, name);
+	       store_tx_next(search->tx, PB__KIND__KIND_VOLUME_COPY, &added, &id, &head))
+		consider_copy(search, (const Pb__VolumeCopy *)head, name);
 }
 
 static const Pb__Service *service_of(const struct search *search, uint64_t id)
@@ -256,16 +258,23 @@ static void consider_stack(struct search *search, const char *name)
 bool sched_find_home(const struct sched *s, const struct store_tx *tx, const struct group *g,
 		     const Pb__Task *t, Pb__Task *const *placed, size_t n_placed, struct home *ret)
 {
-	struct search search = {s, tx, g->service, t, placed, n_placed, CLAIM_NONE, 0, ret};
+	struct search search = {.sched = s,
+				.tx = tx,
+				.service = g->service,
+				.task = t,
+				.placed = placed,
+				.n_placed = n_placed,
+				.claim = CLAIM_NONE,
+				.ret = ret};
 	sw_autostrv char **names = NULL;
 
 	*ret = (struct home){0};
 	if (g->service != NULL && g->revision != NULL)
 		names = local_data_volumes(g->service, g->revision->task, t);
-	for (char **n = names; n != NULL && *n != NULL; n++) {
-		consider_copies(&search, *n);
+	for (char **name = names; name != NULL && *name != NULL; name++) {
+		consider_copies(&search, *name);
 		if (g->service->stack_id != 0 && search.claim < CLAIM_OWN)
-			consider_stack(&search, *n);
+			consider_stack(&search, *name);
 	}
 	return ret->node != 0;
 }
@@ -279,8 +288,8 @@ bool sched_keeps_together(const struct sched *s, const struct store_tx *tx, cons
 
 	if (g->service != NULL && g->revision != NULL && g->service->stack_id != 0)
 		names = local_data_volumes(g->service, g->revision->task, t);
-	for (char **n = names; !found && n != NULL && *n != NULL; n++)
-		found = is_shared(&search, *n);
+	for (char **name = names; !found && name != NULL && *name != NULL; name++)
+		found = is_shared(&search, *name);
 	return found;
 }
 
@@ -320,7 +329,7 @@ char *sched_data_left_behind(const struct sched *s, const struct store_tx *tx, u
 }
 
 /* Describes the node's problem, as in "has been down since 2026-12-17 14:02 UTC". */
-static char *problem_of(const struct node_info *n, int filter)
+static char *describe_node_problem(const struct node_info *n, int filter)
 {
 	struct sw_date d = sw_date_of(n->node->state_ms / 1000);
 	const char *text = sched_filters[filter].text;
@@ -339,7 +348,7 @@ static char *problem_of(const struct node_info *n, int filter)
 char *sched_home_problem(const struct sched *s, const struct home *h, int filter)
 {
 	const struct node_info *n = node_info_get(s, h->node);
-	sw_autofree char *problem = problem_of(n, filter);
+	sw_autofree char *problem = describe_node_problem(n, filter);
 
 	return sw_asprintf("its data (volume %s) is on %s, which %s. To start with an empty volume "
 			   "elsewhere: swarmctl volume forget %s",

@@ -1,4 +1,7 @@
-/* Explains why a task can or can't go to each node: names the filter that refuses, with figures. */
+/*
+ * Explains for each node whether a task can be placed there and, if not, which filter rejects it
+ * and why.
+ */
 #include "manager/sched/internal.h"
 
 #include "base/buf.h"
@@ -33,25 +36,25 @@ static uint64_t saturating_sub(uint64_t a, uint64_t b)
 
 void explain_resources(const struct group *g, const struct node_info *n, struct sw_buf *b)
 {
-	const Pb__Resources *want = g->revision->task->reservations;
-	const Pb__Resources *have =
+	const Pb__Resources *requested = g->revision->task->reservations;
+	const Pb__Resources *capacity =
 		n->node->description != NULL ? n->node->description->resources : NULL;
-	uint64_t cpus = have != NULL ? have->nano_cpus : 0;
-	uint64_t memory = have != NULL ? have->memory : 0;
+	uint64_t cpus = capacity != NULL ? capacity->nano_cpus : 0;
+	uint64_t memory = capacity != NULL ? capacity->memory : 0;
 
-	if (want->nano_cpus > saturating_sub(cpus, n->cpus))
+	if (requested->nano_cpus > saturating_sub(cpus, n->cpus))
 		sw_buf_addf(b, "%sCPUs: %.2f requested, %.2f of %.2f free", b->len > 0 ? "; " : "",
-			    (double)want->nano_cpus / 1e9,
+			    (double)requested->nano_cpus / 1e9,
 			    (double)saturating_sub(cpus, n->cpus) / 1e9, (double)cpus / 1e9);
-	if (want->memory > saturating_sub(memory, n->memory))
+	if (requested->memory > saturating_sub(memory, n->memory))
 		sw_buf_addf(b,
 			    "%smemory: %" PRIu64 " MiB requested, %" PRIu64 " of %" PRIu64
 			    " MiB free",
-			    b->len > 0 ? "; " : "", want->memory >> 20,
+			    b->len > 0 ? "; " : "", requested->memory >> 20,
 			    saturating_sub(memory, n->memory) >> 20, memory >> 20);
-	for (size_t i = 0; i < want->n_generic; i++)
+	for (size_t i = 0; i < requested->n_generic; i++)
 		sw_buf_addf(b, "%s%s: %" PRIu64 " requested", b->len > 0 ? "; " : "",
-			    want->generic[i]->kind, want->generic[i]->amount);
+			    requested->generic[i]->kind, requested->generic[i]->amount);
 }
 
 void explain_constraints(const struct group *g, const struct node_info *n, struct sw_buf *b)
@@ -60,7 +63,7 @@ void explain_constraints(const struct group *g, const struct node_info *n, struc
 
 	for (size_t i = 0; i < p->n_constraints; i++) {
 		struct constraint c = {0};
-		const char *have;
+		const char *actual;
 		char text[64];
 
 		if (constraint_parse(p->constraints[i], &c, NULL) != 0 ||
@@ -68,10 +71,10 @@ void explain_constraints(const struct group *g, const struct node_info *n, struc
 			constraint_fini(&c);
 			continue;
 		}
-		have = constraint_node_value(c.key, n->node, text);
+		actual = constraint_node_value(c.key, n->node, text);
 		sw_buf_addf(b, "%s%s", b->len > 0 ? "; " : "", p->constraints[i]);
-		if (have != NULL && *have != 0)
-			sw_buf_addf(b, ", the node has %.80s", have);
+		if (actual != NULL && *actual != 0)
+			sw_buf_addf(b, ", the node has %.80s", actual);
 		else
 			sw_buf_adds(b, ", the node has none");
 		constraint_fini(&c);
@@ -81,17 +84,17 @@ void explain_constraints(const struct group *g, const struct node_info *n, struc
 void explain_grants(const struct group *g, const struct node_info *n, struct sw_buf *b)
 {
 	const Pb__NodeDescription *d = n->node->description;
-	const char *word = grant_missing(g->revision->task->container, d->allow, d->n_allow);
+	const char *grant = grant_missing(g->revision->task->container, d->allow, d->n_allow);
 
-	sw_buf_addf(b, "it has no \"allow = %s\"", word);
+	sw_buf_addf(b, "it has no \"allow = %s\"", grant);
 }
 
 void explain_platform(const struct group *g, const struct node_info *n, struct sw_buf *b)
 {
-	const Pb__Platform *have = n->node->description->platform;
+	const Pb__Platform *actual = n->node->description->platform;
 
 	(void)g;
-	sw_buf_addf(b, "the node is %s/%s", have->os, have->arch);
+	sw_buf_addf(b, "the node is %s/%s", actual->os, actual->arch);
 }
 
 void explain_ports(const struct group *g, const struct node_info *n, struct sw_buf *b)
@@ -100,9 +103,9 @@ void explain_ports(const struct group *g, const struct node_info *n, struct sw_b
 
 	for (size_t i = 0; i < g->revision->n_ports; i++) {
 		const Pb__PortConfig *p = g->revision->ports[i];
-		struct omap_key k = {(uint64_t)p->protocol << 16 | p->published, 0};
+		struct omap_key key = {(uint64_t)p->protocol << 16 | p->published, 0};
 
-		if (p->mode == PB__PUBLISH_MODE__PUBLISH_HOST && omap_has(&n->ports, k))
+		if (p->mode == PB__PUBLISH_MODE__PUBLISH_HOST && omap_has(&n->ports, key))
 			sw_buf_addf(b, "%s%u/%s", b->len > 0 ? ", " : "", p->published,
 				    protocols[p->protocol % SW_COUNT(protocols)]);
 	}
@@ -123,7 +126,10 @@ static char *reason_of(const struct filter *f)
 			  placeholder != NULL ? (size_t)(placeholder - f->text) : strlen(f->text));
 }
 
-/* A lack of resources is named last: freeing some would not help on a node that fails another filter too. */
+/*
+ * A lack of resources is reported only if no other filter fails, because freeing resources would
+ * not help otherwise.
+ */
 static const struct filter *rejecting_filter(const struct sched *s, const struct group *g,
 					     const struct node_info *n)
 {
@@ -145,7 +151,7 @@ double sched_fit_score(const Pb__Resources *wanted, uint64_t free_nano_cpus, uin
 }
 
 void sched_explain(const struct sched *s, const Pb__Task *t,
-		   void (*each)(void *arg, const struct sched_answer *a), void *arg)
+		   void (*on_answer)(void *arg, const struct sched_answer *a), void *arg)
 {
 	struct omap_iter it = omap_begin(&s->nodes);
 	struct home home;
@@ -154,7 +160,7 @@ void sched_explain(const struct sched *s, const Pb__Task *t,
 	group_init(&g, s, NULL, t);
 	sched_find_home(s, NULL, &g, t, NULL, 0, &home);
 	for (struct node_info *n; (n = omap_next(&it)) != NULL;) {
-		const Pb__Resources *have =
+		const Pb__Resources *capacity =
 			n->node->description != NULL ? n->node->description->resources : NULL;
 		const struct filter *f = rejecting_filter(s, &g, n);
 		sw_autofree char *reason = f != NULL ? reason_of(f) : NULL;
@@ -166,15 +172,16 @@ void sched_explain(const struct sched *s, const Pb__Task *t,
 		if (f != NULL && f->detail == explain_resources) {
 			a.wanted = g.revision->task->reservations;
 			a.free_nano_cpus =
-				have != NULL ? saturating_sub(have->nano_cpus, n->cpus) : 0;
-			a.free_memory = have != NULL ? saturating_sub(have->memory, n->memory) : 0;
+				capacity != NULL ? saturating_sub(capacity->nano_cpus, n->cpus) : 0;
+			a.free_memory =
+				capacity != NULL ? saturating_sub(capacity->memory, n->memory) : 0;
 		}
 		if (f == NULL && home.node != 0 && home.node != n->id) {
 			a.reason = "does not have the task's data";
 			sw_buf_addf(&detail, "volume %s", home.volume);
 		}
 		a.detail = sw_buf_str(&detail);
-		each(arg, &a);
+		on_answer(arg, &a);
 	}
 	free(home.volume);
 	group_fini(&g);

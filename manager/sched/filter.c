@@ -1,5 +1,7 @@
-/* Decides which nodes a task may go to: a table of filters, checked in order. The first refusal is the
- * reason. */
+/*
+ * Decides which nodes can run a task. The filters are checked in order, and the first one that
+ * fails is reported as the reason.
+ */
 #include "manager/sched/internal.h"
 
 #include "base/buf.h"
@@ -42,7 +44,7 @@ void group_fini(struct group *g)
 	free(g->constraints);
 }
 
-static bool node_takes_tasks(const Pb__Node *n)
+static bool node_accepts_tasks(const Pb__Node *n)
 {
 	return n->state == PB__NODE_STATE__NODE_READY &&
 	       (n->description == NULL || n->description->trouble[0] == 0) &&
@@ -53,29 +55,33 @@ bool filter_ready(const struct sched *s, const struct group *g, const struct nod
 {
 	(void)s;
 	(void)g;
-	return node_takes_tasks(n->node);
+	return node_accepts_tasks(n->node);
 }
 
 static bool resources_ok(const struct sched *s, const struct group *g, const struct node_info *n)
 {
-	const Pb__Resources *want = g->revision != NULL ? g->revision->task->reservations : NULL;
-	const Pb__Resources *have =
+	const Pb__Resources *requested =
+		g->revision != NULL ? g->revision->task->reservations : NULL;
+	const Pb__Resources *capacity =
 		n->node->description != NULL ? n->node->description->resources : NULL;
 
 	(void)s;
-	if (want == NULL)
+	if (requested == NULL)
 		return true;
-	if (want->nano_cpus > 0 && (have == NULL || n->cpus + want->nano_cpus > have->nano_cpus))
+	if (requested->nano_cpus > 0 &&
+	    (capacity == NULL || n->cpus + requested->nano_cpus > capacity->nano_cpus))
 		return false;
-	if (want->memory > 0 && (have == NULL || n->memory + want->memory > have->memory))
+	if (requested->memory > 0 &&
+	    (capacity == NULL || n->memory + requested->memory > capacity->memory))
 		return false;
-	for (size_t i = 0; i < want->n_generic; i++) {
-		const char *kind = want->generic[i]->kind;
+	for (size_t i = 0; i < requested->n_generic; i++) {
+		const char *kind = requested->generic[i]->kind;
 		uint64_t used =
 			(uint64_t)(uintptr_t)omap_get(&n->generic, omap_id(sw_hash_str(kind)));
 
-		if (used + want->generic[i]->amount >
-		    (have != NULL ? generic_count(have->generic, have->n_generic, kind) : 0))
+		if (used + requested->generic[i]->amount >
+		    (capacity != NULL ? generic_count(capacity->generic, capacity->n_generic, kind)
+				      : 0))
 			return false;
 	}
 	return true;
@@ -90,30 +96,30 @@ static bool constraints_ok(const struct sched *s, const struct group *g, const s
 	return true;
 }
 
-static bool same_platform(const Pb__Platform *want, const Pb__Platform *have)
+static bool same_platform(const Pb__Platform *requested, const Pb__Platform *actual)
 {
 	static const char *const aliases[][2] = {{"x86_64", "amd64"}, {"aarch64", "arm64"}};
-	const char *a = want->arch, *b = have->arch;
+	const char *a = requested->arch, *b = actual->arch;
 
 	for (size_t i = 0; i < SW_COUNT(aliases); i++) {
 		a = strcasecmp(a, aliases[i][0]) == 0 ? aliases[i][1] : a;
 		b = strcasecmp(b, aliases[i][0]) == 0 ? aliases[i][1] : b;
 	}
-	return (want->os[0] == 0 || strcasecmp(want->os, have->os) == 0) &&
+	return (requested->os[0] == 0 || strcasecmp(requested->os, actual->os) == 0) &&
 	       (a[0] == 0 || strcasecmp(a, b) == 0);
 }
 
 static bool platform_ok(const struct sched *s, const struct group *g, const struct node_info *n)
 {
 	const Pb__Placement *p = g->revision != NULL ? g->revision->task->placement : NULL;
-	const Pb__Platform *have =
+	const Pb__Platform *actual =
 		n->node->description != NULL ? n->node->description->platform : NULL;
 
 	(void)s;
-	if (p == NULL || p->n_platforms == 0 || have == NULL)
+	if (p == NULL || p->n_platforms == 0 || actual == NULL)
 		return true;
 	for (size_t i = 0; i < p->n_platforms; i++)
-		if (same_platform(p->platforms[i], have))
+		if (same_platform(p->platforms[i], actual))
 			return true;
 	return false;
 }
@@ -123,10 +129,10 @@ static bool ports_ok(const struct sched *s, const struct group *g, const struct 
 	(void)s;
 	for (size_t i = 0; g->revision != NULL && i < g->revision->n_ports; i++) {
 		const Pb__PortConfig *p = g->revision->ports[i];
-		struct omap_key k = {(uint64_t)p->protocol << 16 | p->published, 0};
+		struct omap_key key = {(uint64_t)p->protocol << 16 | p->published, 0};
 
 		if (p->mode == PB__PUBLISH_MODE__PUBLISH_HOST && p->published != 0 &&
-		    omap_has(&n->ports, k))
+		    omap_has(&n->ports, key))
 			return false;
 	}
 	return true;
@@ -226,12 +232,12 @@ bool filter_constraints_exclude(const struct sched *s, const struct group *g,
 static void add_reason(struct sw_buf *b, const struct filter *f, unsigned n)
 {
 	const char *noun = n == 1 ? "node" : "nodes";
-	const char *at = strstr(f->text, "%s");
+	const char *placeholder = strstr(f->text, "%s");
 
 	if (f->count_first)
 		sw_buf_addf(b, "%u %s %s", n, noun, f->text);
 	else
-		sw_buf_addf(b, "%.*son %u %s", (int)(at - f->text), f->text, n, noun);
+		sw_buf_addf(b, "%.*son %u %s", (int)(placeholder - f->text), f->text, n, noun);
 }
 
 char *filter_explain(const unsigned *counts)
@@ -282,5 +288,5 @@ bool sched_may_stay(const Pb__TaskSpec *spec, const Pb__Node *n)
 
 bool sched_is_eligible(const Pb__TaskSpec *spec, const Pb__Node *n)
 {
-	return node_takes_tasks(n) && spec_constraints_ok(spec, n);
+	return node_accepts_tasks(n) && spec_constraints_ok(spec, n);
 }

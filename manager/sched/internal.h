@@ -36,7 +36,7 @@ struct failures {
 /* Tasks of one revision are alike, so filters and ranking are computed once for all of them. */
 struct group {
 	uint64_t service_id;
-	const Pb__Service *service; /* may be NULL in unusual states */
+	const Pb__Service *service; /* NULL if the service no longer exists */
 	const Pb__Revision *revision;
 	struct constraint *constraints;
 	size_t n_constraints;
@@ -85,7 +85,9 @@ char *filter_explain(const unsigned *counts);
 
 struct node_info *node_info_get(const struct sched *s, uint64_t id);
 uint64_t sched_service_count(const struct sched *s, uint64_t service, uint64_t node);
-/** Counts the tasks on the node that the service means to keep, excluding those that an update will stop. */
+/**
+ * Counts the tasks on the node that should keep running, excluding those that an update will stop.
+ */
 uint64_t sched_family_count(const struct sched *s, const Pb__Revision *r, uint64_t node);
 bool sched_is_faulty(const struct sched *s, uint64_t revision, uint64_t node, int64_t now_ms);
 /** The share of the node in use, out of SHARE_WHOLE (share.c). */
@@ -98,10 +100,10 @@ struct home {
 	uint64_t node;
 	char *volume; /* the volume's name, which the caller frees */
 };
-/** Returns false if the task can go to any node. */
+/** Returns false if the task can be placed on any node. */
 bool sched_find_home(const struct sched *s, const struct store_tx *tx, const struct group *g,
 		     const Pb__Task *t, Pb__Task *const *placed, size_t n_placed, struct home *ret);
-/** Whether the service's other slots go to the same node as the first. */
+/** Whether the service's other slots must be placed on the same node as the first. */
 bool sched_keeps_together(const struct sched *s, const struct store_tx *tx, const struct group *g,
 			  const Pb__Task *t);
 /** Explains why the task is waiting for its home node, which `filter` has refused. The caller frees the result. */

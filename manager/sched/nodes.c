@@ -9,15 +9,15 @@
 /* The range from which Linux assigns ports, as in Docker. */
 enum { PORT_FIRST = 32768, PORT_LAST = 60999 };
 
-static void count_add(struct omap *m, struct omap_key k, int64_t by)
+static void count_add(struct omap *m, struct omap_key key, int64_t delta)
 {
-	intptr_t n = (intptr_t)omap_get(m, k) + (intptr_t)by;
+	intptr_t n = (intptr_t)omap_get(m, key) + (intptr_t)delta;
 
 	SW_ASSERT(n >= 0);
 	if (n == 0)
-		omap_remove(m, k);
+		omap_remove(m, key);
 	else
-		omap_set(m, k, (void *)n);
+		omap_set(m, key, (void *)n);
 }
 
 struct sched *sched_new(struct store *s)
@@ -66,7 +66,7 @@ uint64_t sched_service_count(const struct sched *s, uint64_t service, uint64_t n
 	return (uint64_t)(uintptr_t)omap_get(&s->service_tasks, omap_pair(service, node));
 }
 
-/* Revisions that differ in placement only form a family: their tasks are alike. */
+/* Revisions that differ in placement only form a family, whose tasks are interchangeable. */
 static struct omap_key family_key(const Pb__Revision *r, uint64_t node)
 {
 	return omap_pair(r->family_id != 0 ? r->family_id : r->id, node);
@@ -109,14 +109,14 @@ bool sched_is_faulty(const struct sched *s, uint64_t revision, uint64_t node, in
 	return recent >= FAULTY_COUNT;
 }
 
-static void note_failure(struct sched *s, const Pb__Task *t)
+static void record_failure(struct sched *s, const Pb__Task *t)
 {
-	struct omap_key k = {t->revision_id, t->node_id};
-	struct failures *f = omap_get(&s->failures, k);
+	struct omap_key key = {t->revision_id, t->node_id};
+	struct failures *f = omap_get(&s->failures, key);
 
 	if (f == NULL) {
 		f = sw_new(struct failures);
-		omap_set(&s->failures, k, f);
+		omap_set(&s->failures, key, f);
 	}
 	f->at_ms[f->n++ % FAULTY_COUNT] = t->state_ms;
 }
@@ -136,18 +136,19 @@ static void account_port(struct node_info *n, const Pb__PortConfig *p, uint32_t 
 void sched_account(struct sched *s, struct node_info *n, const Pb__Task *t, const Pb__Revision *r,
 		   int sign)
 {
-	const Pb__Resources *want = r != NULL && r->task != NULL ? r->task->reservations : NULL;
+	const Pb__Resources *requested =
+		r != NULL && r->task != NULL ? r->task->reservations : NULL;
 
 	count_add(&s->service_tasks, omap_pair(t->service_id, t->node_id), sign);
 	if (n == NULL)
 		return;
 	n->tasks += (uint64_t)sign;
-	if (want != NULL) {
-		n->cpus += want->nano_cpus * (uint64_t)sign;
-		n->memory += want->memory * (uint64_t)sign;
-		for (size_t i = 0; i < want->n_generic; i++)
-			count_add(&n->generic, omap_id(sw_hash_str(want->generic[i]->kind)),
-				  (int64_t)want->generic[i]->amount * sign);
+	if (requested != NULL) {
+		n->cpus += requested->nano_cpus * (uint64_t)sign;
+		n->memory += requested->memory * (uint64_t)sign;
+		for (size_t i = 0; i < requested->n_generic; i++)
+			count_add(&n->generic, omap_id(sw_hash_str(requested->generic[i]->kind)),
+				  (int64_t)requested->generic[i]->amount * sign);
 	}
 	for (size_t i = 0; r != NULL && i < r->n_ports; i++)
 		account_port(n, r->ports[i], task_host_port(t, r->ports[i], i), sign);
@@ -204,7 +205,7 @@ static void sched_task_changed(struct sched *s, const Pb__Task *old, const Pb__T
 			      store_revision(s->store, next->revision_id), 1);
 	if (next != NULL && task_state_of(next->state)->failed && next->node_id != 0 &&
 	    (old == NULL || !task_state_of(old->state)->failed))
-		note_failure(s, next);
+		record_failure(s, next);
 
 	if (old != NULL && is_waiting(old))
 		omap_remove(&s->pending, omap_pair(old->service_id, old->id));
@@ -267,7 +268,7 @@ void sched_on_change(struct sched *s, const struct store_change *c)
 		if (c->new == NULL)
 			revision_removed(s, c->id);
 		return;
-	case PB__KIND__KIND_VOLUME_COPY: /* tasks that waited for the data may go elsewhere */
+	case PB__KIND__KIND_VOLUME_COPY: /* tasks that waited for the data can be placed elsewhere */
 		s->capacity_changed |= c->new == NULL;
 		return;
 	default:
@@ -280,13 +281,13 @@ void sched_reset(struct sched *s)
 	struct store_iter it = {0};
 
 	sched_clear(s);
-	for (const struct store_head *o;
-	     (o = store_next(s->store, PB__KIND__KIND_NODE, &it)) != NULL;)
-		add_node(s, (const Pb__Node *)o);
+	for (const struct store_head *head;
+	     (head = store_next(s->store, PB__KIND__KIND_NODE, &it)) != NULL;)
+		add_node(s, (const Pb__Node *)head);
 	it = (struct store_iter){0};
-	for (const struct store_head *o;
-	     (o = store_next(s->store, PB__KIND__KIND_TASK, &it)) != NULL;)
-		sched_task_changed(s, NULL, (const Pb__Task *)o);
+	for (const struct store_head *head;
+	     (head = store_next(s->store, PB__KIND__KIND_TASK, &it)) != NULL;)
+		sched_task_changed(s, NULL, (const Pb__Task *)head);
 	sched_retry(s);
 }
 

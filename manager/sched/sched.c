@@ -2,7 +2,7 @@
  * A scheduling pass places waiting tasks in groups, each with the same service and revision. The nodes that
  * pass all filters form a tree of spread preferences, whose leaves are heaps ordered by rank. Each task gets
  * the best node of the emptiest branch. Resources are reserved as tasks are placed, and released at the end
- * of the pass: the commit reserves them for good.
+ * of the pass, because the commit then reserves them permanently.
  */
 #include "manager/sched/internal.h"
 
@@ -33,7 +33,7 @@ struct branch {
 	size_t n_children;
 	struct rank *heap; /* only leaves have a heap */
 	size_t n_heap;
-	size_t open; /* nodes below that can still take a task */
+	size_t n_open; /* nodes below that can still take a task */
 };
 
 static void branch_free(struct branch *b)
@@ -69,19 +69,19 @@ static void rank_share(struct rank *r, bool packs)
 	r->free_share = packs ? SHARE_WHOLE - r->share + 1 : 0;
 }
 
-static void sift_down(struct rank *h, size_t n, size_t i)
+static void sift_down(struct rank *heap, size_t n, size_t i)
 {
 	for (;;) {
 		size_t smallest = i;
 
 		for (size_t c = 2 * i + 1; c <= 2 * i + 2 && c < n; c++)
-			if (rank_less(&h[c], &h[smallest]))
+			if (rank_less(&heap[c], &heap[smallest]))
 				smallest = c;
 		if (smallest == i)
 			return;
-		struct rank t = h[i];
-		h[i] = h[smallest];
-		h[smallest] = t;
+		struct rank tmp = heap[i];
+		heap[i] = heap[smallest];
+		heap[smallest] = tmp;
 		i = smallest;
 	}
 }
@@ -119,13 +119,13 @@ static void tree_add(struct branch *root, const struct group *g, const struct ra
 	char buf[64];
 
 	b->tasks += r->kept;
-	b->open++;
+	b->n_open++;
 	for (size_t i = 0; p != NULL && i < p->n_spread; i++) {
 		const char *v = constraint_node_value(spread_key(p->spread[i]), r->info->node, buf);
 
 		b = child_for(b, v != NULL ? v : "");
 		b->tasks += r->kept;
-		b->open++;
+		b->n_open++;
 	}
 	/* A heap grows by doubling, so it is full whenever its size is a power of two. */
 	if ((b->n_heap & (b->n_heap - 1)) == 0)
@@ -151,24 +151,26 @@ struct pass {
 	size_t n_explained; /* the number of tasks that got a new reason for waiting */
 };
 
-/* Takes the best node of the emptiest open branch, or NULL. If the node could not take another task after
- * this one, it leaves its heap. */
-static struct node_info *tree_take(struct pass *p, const struct group *g, struct branch *b,
-				   Pb__Task *t)
+/*
+ * Places the task on the best node of the emptiest open branch. Returns that node, or NULL if there
+ * is none. A node that is now full is removed from its heap.
+ */
+static struct node_info *tree_place_task(struct pass *p, const struct group *g, struct branch *b,
+					 Pb__Task *t)
 {
 	struct branch *best = NULL;
 	struct node_info *n;
 
-	if (b->open == 0)
+	if (b->n_open == 0)
 		return NULL;
 	if (b->n_children > 0) {
 		for (size_t i = 0; i < b->n_children; i++)
-			if (b->children[i]->open > 0 &&
+			if (b->children[i]->n_open > 0 &&
 			    (best == NULL || b->children[i]->tasks < best->tasks))
 				best = b->children[i];
-		size_t open = best->open;
-		n = tree_take(p, g, best, t);
-		b->open -= open - best->open;
+		size_t n_open_before = best->n_open;
+		n = tree_place_task(p, g, best, t);
+		b->n_open -= n_open_before - best->n_open;
 		b->tasks++;
 		return n;
 	}
@@ -182,7 +184,7 @@ static struct node_info *tree_take(struct pass *p, const struct group *g, struct
 	rank_share(&b->heap[0], g->packs);
 	if (filter_first_refusal(p->sched, g, n) >= 0) {
 		b->heap[0] = b->heap[--b->n_heap];
-		b->open--;
+		b->n_open--;
 	}
 	sift_down(b->heap, b->n_heap, 0);
 	return n;
@@ -249,7 +251,7 @@ static void place_on_node(struct pass *p, const struct group *g, uint64_t task_i
 }
 
 /* `home` is the node that the task waits for, if that node accepts no tasks at all. */
-static void wait_for(struct pass *p, const Pb__Task *t, uint64_t home, const char *reason)
+static void wait_for_home(struct pass *p, const Pb__Task *t, uint64_t home, const char *reason)
 {
 	if (t->home_id != home)
 		((Pb__Task *)store_tx_edit(p->tx, PB__KIND__KIND_TASK, t->id))->home_id = home;
@@ -272,8 +274,10 @@ static void place_preassigned(struct pass *p, const struct group *g, const Pb__T
 	place_on_node(p, g, t->id, t->node_id);
 }
 
-/* Returns false if the task may go anywhere. A constraint that excludes the home node takes precedence, because
- * an operator set it deliberately. */
+/*
+ * Returns false if the task may be placed anywhere. A constraint that excludes the home node takes
+ * precedence, because an operator set it deliberately.
+ */
 static bool place_at_home(struct pass *p, const struct group *g, const Pb__Task *t)
 {
 	struct home home;
@@ -288,14 +292,17 @@ static bool place_at_home(struct pass *p, const struct group *g, const Pb__Task 
 	} else if (n != NULL) {
 		sw_autofree char *reason = sched_home_problem(p->sched, &home, refusal);
 
-		wait_for(p, t, sched_filters[refusal].ok == filter_ready ? home.node : 0, reason);
+		wait_for_home(p, t, sched_filters[refusal].ok == filter_ready ? home.node : 0,
+			      reason);
 	}
 	free(home.volume);
 	return n != NULL;
 }
 
-/* Places tasks that are tied to one node first: the others are ranked by the resources that remain. Returns
- * how many IDs are left. */
+/*
+ * Places tasks that are tied to one node first, so that the others are placed according to the
+ * remaining resources. Returns how many IDs are left.
+ */
 static size_t place_pinned_tasks(struct pass *p, const struct group *g, uint64_t *ids, size_t n)
 {
 	bool has_data = g->revision != NULL && local_data_is_used(g->revision->task);
@@ -328,18 +335,18 @@ static void place_group(struct pass *p, uint64_t *ids, size_t n)
 		if (i > 0 && together &&
 		    place_at_home(p, &g, store_tx_get(p->tx, PB__KIND__KIND_TASK, ids[i]))) {
 			if (root != NULL)
-				branch_free(root); /* its counts lack this task */
+				branch_free(root); /* its counts do not include this task */
 			root = NULL;
 			continue;
 		}
 		if (root == NULL)
 			root = tree_build(p, &g, counts);
-		if (root->open > 0) {
-			Pb__Task *edit = store_tx_edit(p->tx, PB__KIND__KIND_TASK, ids[i]);
+		if (root->n_open > 0) {
+			Pb__Task *edited = store_tx_edit(p->tx, PB__KIND__KIND_TASK, ids[i]);
 
-			edit->home_id = 0;
-			tree_take(p, &g, root, edit);
-			assign_task(p, &g, edit);
+			edited->home_id = 0;
+			tree_place_task(p, &g, root, edited);
+			assign_task(p, &g, edited);
 			continue;
 		}
 		/* Nodes that filled up during this pass count too. */
@@ -373,7 +380,7 @@ static int waiting_cmp(const void *pa, const void *pb)
 	return a->id < b->id ? -1 : a->id > b->id;
 }
 
-static bool wants_node(const Pb__Task *t)
+static bool needs_node(const Pb__Task *t)
 {
 	return t != NULL && t->state == PB__TASK_STATE__TASK_PENDING &&
 	       t->desired <= PB__TASK_STATE__TASK_RUNNING;
@@ -381,60 +388,60 @@ static bool wants_node(const Pb__Task *t)
 
 static struct waiting_task *collect_waiting(struct sched *s, struct store_tx *tx, size_t *ret_n)
 {
-	struct waiting_task *w = NULL;
+	struct waiting_task *waiting = NULL;
 	size_t n = 0, cap = 0;
 	struct store_iter it = {0};
-	const struct store_head *o;
+	const struct store_head *head;
 	struct omap_iter pending_it;
 	uint64_t id;
 
-	while (store_tx_next(tx, PB__KIND__KIND_TASK, &it, &id, &o)) {
-		const Pb__Task *t = (const Pb__Task *)o;
+	while (store_tx_next(tx, PB__KIND__KIND_TASK, &it, &id, &head)) {
+		const Pb__Task *t = (const Pb__Task *)head;
 
-		if (!wants_node(t))
+		if (!needs_node(t))
 			continue;
-		sw_grow(w, cap, n + 1);
-		w[n++] = (struct waiting_task){t->service_id, t->revision_id, t->id};
+		sw_grow(waiting, cap, n + 1);
+		waiting[n++] = (struct waiting_task){t->service_id, t->revision_id, t->id};
 	}
 	size_t in_tx = n;
 	pending_it = omap_begin(&s->pending);
 	while (s->capacity_changed && omap_next(&pending_it) != NULL) {
 		const Pb__Task *t = store_tx_get(tx, PB__KIND__KIND_TASK, pending_it.key.b);
 
-		if (!wants_node(t))
+		if (!needs_node(t))
 			continue;
-		sw_grow(w, cap, n + 1);
-		w[n++] = (struct waiting_task){t->service_id, t->revision_id, t->id};
+		sw_grow(waiting, cap, n + 1);
+		waiting[n++] = (struct waiting_task){t->service_id, t->revision_id, t->id};
 	}
 	if (n > 0)
-		qsort(w, n, sizeof *w, waiting_cmp);
+		qsort(waiting, n, sizeof *waiting, waiting_cmp);
 	/* A committed task that the transaction edits as well is listed twice. */
 	if (in_tx > 0 && n > in_tx) {
 		size_t k = 0;
 
 		for (size_t i = 0; i < n; i++)
-			if (k == 0 || w[k - 1].id != w[i].id)
-				w[k++] = w[i];
+			if (k == 0 || waiting[k - 1].id != waiting[i].id)
+				waiting[k++] = waiting[i];
 		n = k;
 	}
 	*ret_n = n;
-	return w;
+	return waiting;
 }
 
-bool sched_run(struct sched *s, struct store_tx *tx, uint64_t max)
+bool sched_run(struct sched *s, struct store_tx *tx, uint64_t max_tasks)
 {
 	struct pass p = {.sched = s, .tx = tx};
 	size_t n, done = 0;
-	sw_autofree struct waiting_task *w = collect_waiting(s, tx, &n);
+	sw_autofree struct waiting_task *waiting = collect_waiting(s, tx, &n);
 	sw_autofree uint64_t *ids = sw_new_n(uint64_t, n);
 
-	while (done < n && p.n_placed + p.n_explained < max) {
+	while (done < n && p.n_placed + p.n_explained < max_tasks) {
 		size_t k = 0;
 
-		while (done < n && k < max - p.n_placed - p.n_explained &&
-		       (k == 0 || (w[done].service == w[done - 1].service &&
-				   w[done].revision == w[done - 1].revision)))
-			ids[k++] = w[done++].id;
+		while (done < n && k < max_tasks - p.n_placed - p.n_explained &&
+		       (k == 0 || (waiting[done].service == waiting[done - 1].service &&
+				   waiting[done].revision == waiting[done - 1].revision)))
+			ids[k++] = waiting[done++].id;
 		place_group(&p, ids, k);
 	}
 	s->capacity_changed = done < n; /* tasks that were not reached must be checked again */

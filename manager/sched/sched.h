@@ -1,12 +1,13 @@
 /**
- * The scheduler: puts pending tasks on nodes, or says why it can't.
+ * The scheduler: places pending tasks on nodes, or records why it can't.
  *
- * It does no I/O. It tracks what each node holds (resources, ports, tasks by service) from store events, so
- * that the cost of a pass depends on what changed. The ranking is Docker's: nodes where this revision failed
- * five times in five minutes come last; then it prefers the fewest tasks of the service, the fewest tasks,
- * and the smallest reserved share of the node. Spread preferences come first. If the cluster uses bin
- * packing (Cluster.placement), a task that reserves resources goes to the fullest node that has room for it,
- * so that whole nodes remain for large tasks; tasks that reserve nothing are spread.
+ * It does no I/O. It tracks each node's usage (resources, ports, tasks by service) from store
+ * events, so that the cost of a pass depends on what changed. The ranking is Docker's: nodes where
+ * this revision failed five times in five minutes come last; then it prefers the fewest tasks of
+ * the service, the fewest tasks, and the smallest reserved share of the node. Spread preferences
+ * come first. If the cluster uses bin packing (Cluster.placement), a task that reserves resources
+ * is placed on the fullest node that has room for it, so that whole nodes remain for large tasks;
+ * tasks that reserve nothing are spread.
  */
 #pragma once
 
@@ -29,9 +30,10 @@ void sched_retry(struct sched *s);
 /**
  * Places as many tasks as possible: committed ones and those that `tx` creates, if they are PENDING
  * and should run. Placed tasks get a node_id and are ASSIGNED; for the others, `message` gives the
- * reason if that has changed. Stops after changing `max` tasks; returns true if there is more to do.
+ * reason if that has changed. Stops after changing `max_tasks` tasks; returns true if there is more
+ * to do.
  */
-bool sched_run(struct sched *s, struct store_tx *tx, uint64_t max);
+bool sched_run(struct sched *s, struct store_tx *tx, uint64_t max_tasks);
 
 /** Whether a task of this spec may stay on the node that it is on (constraints, availability). */
 bool sched_may_stay(const Pb__TaskSpec *spec, const Pb__Node *n);
@@ -68,9 +70,11 @@ struct sched_answer {
 
 /** Returns the ratio of free to requested CPU or memory, whichever is lower. */
 double sched_fit_score(const Pb__Resources *wanted, uint64_t free_nano_cpus, uint64_t free_memory);
-/** Explains why this task could or could not go to each node. */
+/**
+ * Calls `on_answer` for each node, with the reason why the task could or could not be placed there.
+ */
 void sched_explain(const struct sched *s, const Pb__Task *t,
-		   void (*each)(void *arg, const struct sched_answer *a), void *arg);
+		   void (*on_answer)(void *arg, const struct sched_answer *a), void *arg);
 
 enum { SCHED_REASONS = 10 };
 /** The main reason why a pending task has no node, as a number below SCHED_REASONS. */

@@ -22,20 +22,21 @@ static uint64_t larger(uint64_t a, uint64_t b)
 
 uint64_t sched_share(const struct node_info *n)
 {
-	const Pb__Resources *have =
+	const Pb__Resources *capacity =
 		n->node->description != NULL ? n->node->description->resources : NULL;
 	uint64_t share;
 
-	if (have == NULL)
+	if (capacity == NULL)
 		return 0;
-	share = larger(fraction(n->cpus, have->nano_cpus), fraction(n->memory, have->memory));
-	for (size_t i = 0; i < have->n_generic; i++) {
-		const char *kind = have->generic[i]->kind;
+	share = larger(fraction(n->cpus, capacity->nano_cpus),
+		       fraction(n->memory, capacity->memory));
+	for (size_t i = 0; i < capacity->n_generic; i++) {
+		const char *kind = capacity->generic[i]->kind;
 		uint64_t used =
 			(uint64_t)(uintptr_t)omap_get(&n->generic, omap_id(sw_hash_str(kind)));
 
-		share = larger(share,
-			       fraction(used, generic_count(have->generic, have->n_generic, kind)));
+		share = larger(share, fraction(used, generic_count(capacity->generic,
+								   capacity->n_generic, kind)));
 	}
 	return share;
 }
@@ -43,8 +44,9 @@ uint64_t sched_share(const struct node_info *n)
 bool sched_packs(const struct store *s, const Pb__TaskSpec *spec)
 {
 	const Pb__Cluster *c = store_cluster(s);
-	const Pb__Resources *want = spec->reservations;
+	const Pb__Resources *requested = spec->reservations;
 
 	return c != NULL && c->placement == PB__PLACEMENT_STRATEGY__PLACEMENT_BINPACK &&
-	       want != NULL && (want->nano_cpus > 0 || want->memory > 0 || want->n_generic > 0);
+	       requested != NULL &&
+	       (requested->nano_cpus > 0 || requested->memory > 0 || requested->n_generic > 0);
 }

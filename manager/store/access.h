@@ -1,6 +1,6 @@
 /**
- * The current role of nodes and operators, from the cluster's state. A certificate only says what role its
- * owner had when it was signed.
+ * The current role of nodes and operators, from the cluster's state. A certificate only shows the
+ * role that its owner had when it was signed.
  */
 #pragma once
 

@@ -27,12 +27,12 @@ static void add_words(Pb__Event *e, const char *key, const char *const *words, s
 	add_change(e, key, word_of(words, old), word_of(words, new));
 }
 
-static void node_attributes(Pb__Event *e, const Pb__Node *a, const Pb__Node *b)
+static void node_attributes(Pb__Event *e, const Pb__Node *before, const Pb__Node *after)
 {
-	add_words(e, "state", words_node_state, a->state, b->state);
-	add_words(e, "availability", words_availability, a->spec->availability,
-		  b->spec->availability);
-	add_words(e, "role", words_role, a->spec->role, b->spec->role);
+	add_words(e, "state", words_node_state, before->state, after->state);
+	add_words(e, "availability", words_availability, before->spec->availability,
+		  after->spec->availability);
+	add_words(e, "role", words_role, before->spec->role, after->spec->role);
 }
 
 static const char *image_of(const Pb__Service *s)
@@ -42,26 +42,27 @@ static const char *image_of(const Pb__Service *s)
 	return t != NULL && t->container != NULL ? t->container->image : "";
 }
 
-static void service_attributes(Pb__Event *e, const Pb__Service *a, const Pb__Service *b)
+static void service_attributes(Pb__Event *e, const Pb__Service *before, const Pb__Service *after)
 {
-	sw_autofree char *before = sw_asprintf("%" PRIu64, a->spec->replicas),
-			 *after = sw_asprintf("%" PRIu64, b->spec->replicas);
+	sw_autofree char *old_replicas = sw_asprintf("%" PRIu64, before->spec->replicas),
+			 *new_replicas = sw_asprintf("%" PRIu64, after->spec->replicas);
 
-	add_change(e, "replicas", before, after);
-	add_change(e, "image", image_of(a), image_of(b));
-	add_words(e, "updatestate", words_update_state, a->update != NULL ? a->update->state : 0,
-		  b->update != NULL ? b->update->state : 0);
-	if (b->spec->task != NULL && b->spec->task->plain != NULL)
+	add_change(e, "replicas", old_replicas, new_replicas);
+	add_change(e, "image", image_of(before), image_of(after));
+	add_words(e, "updatestate", words_update_state,
+		  before->update != NULL ? before->update->state : 0,
+		  after->update != NULL ? after->update->state : 0);
+	if (after->spec->task != NULL && after->spec->task->plain != NULL)
 		msg_kv_set(&e->attributes, &e->n_attributes, "container",
-			   b->spec->task->plain->name);
+			   after->spec->task->plain->name);
 }
 
 void event_attributes(Pb__Event *e, const struct store_head *old, const struct store_head *new)
 {
-	const struct store_head *a = old != NULL ? old : new, *b = new != NULL ? new : old;
+	const struct store_head *before = old != NULL ? old : new, *after = new != NULL ? new : old;
 
-	if (a != NULL && a->base.descriptor == &pb__node__descriptor)
-		node_attributes(e, (const Pb__Node *)a, (const Pb__Node *)b);
-	else if (a != NULL && a->base.descriptor == &pb__service__descriptor)
-		service_attributes(e, (const Pb__Service *)a, (const Pb__Service *)b);
+	if (before != NULL && before->base.descriptor == &pb__node__descriptor)
+		node_attributes(e, (const Pb__Node *)before, (const Pb__Node *)after);
+	else if (before != NULL && before->base.descriptor == &pb__service__descriptor)
+		service_attributes(e, (const Pb__Service *)before, (const Pb__Service *)after);
 }

@@ -12,7 +12,7 @@
 
 enum { TRIM_SLACK = 200, MESSAGE_MAX = 300, RAND_BITS = 20 };
 
-struct note {
+struct draft {
 	const struct store_head *old, *new;
 	const char *action;  /* NULL if there is nothing to report */
 	const char *message; /* may point into the objects */
@@ -21,86 +21,94 @@ struct note {
 
 /* ---- events for a changed row ---- */
 
-static void node_events(const struct store_head *old, const struct store_head *new, struct note *n)
+static void node_events(const struct store_head *old, const struct store_head *new,
+			struct draft *draft)
 {
 	static const char *const states[] = {"unknown", "ready", "down", "disconnected"};
 	static const char *const availabilities[] = {"active", "pause", "drain"};
-	const Pb__Node *a = (const Pb__Node *)old, *b = (const Pb__Node *)new;
+	const Pb__Node *before = (const Pb__Node *)old, *after = (const Pb__Node *)new;
 
-	if (a->state != b->state) {
-		n->action = states[b->state % SW_COUNT(states)];
-		n->message = b->message;
-	} else if (a->spec->availability != b->spec->availability) {
-		n->action = availabilities[b->spec->availability % SW_COUNT(availabilities)];
-	} else if (a->spec->role != b->spec->role) {
-		n->action = b->spec->role == PB__NODE_ROLE__MANAGER ? "promote" : "demote";
-	} else if (!msg_equal(&a->spec->base, &b->spec->base)) {
-		n->action = "update";
+	if (before->state != after->state) {
+		draft->action = states[after->state % SW_COUNT(states)];
+		draft->message = after->message;
+	} else if (before->spec->availability != after->spec->availability) {
+		draft->action =
+			availabilities[after->spec->availability % SW_COUNT(availabilities)];
+	} else if (before->spec->role != after->spec->role) {
+		draft->action = after->spec->role == PB__NODE_ROLE__MANAGER ? "promote" : "demote";
+	} else if (!msg_equal(&before->spec->base, &after->spec->base)) {
+		draft->action = "update";
 	}
 }
 
-static void stack_events(const struct store_head *old, const struct store_head *new, struct note *n)
+static void stack_events(const struct store_head *old, const struct store_head *new,
+			 struct draft *draft)
 {
-	const Pb__Stack *a = (const Pb__Stack *)old, *b = (const Pb__Stack *)new;
+	const Pb__Stack *before = (const Pb__Stack *)old, *after = (const Pb__Stack *)new;
 
-	if (a->generation == b->generation)
+	if (before->generation == after->generation)
 		return;
-	n->action = "update";
-	snprintf(n->text, sizeof n->text, "generation %" PRIu64, b->generation);
+	draft->action = "update";
+	snprintf(draft->text, sizeof draft->text, "generation %" PRIu64, after->generation);
 }
 
 static void service_events(const struct store_head *old, const struct store_head *new,
-			   struct note *n)
+			   struct draft *draft)
 {
-	const Pb__Service *a = (const Pb__Service *)old, *b = (const Pb__Service *)new;
+	const Pb__Service *before = (const Pb__Service *)old, *after = (const Pb__Service *)new;
 	Pb__UpdateState previous =
-		a->update != NULL ? a->update->state : PB__UPDATE_STATE__UPDATE_NONE;
+		before->update != NULL ? before->update->state : PB__UPDATE_STATE__UPDATE_NONE;
 	Pb__UpdateState current =
-		b->update != NULL ? b->update->state : PB__UPDATE_STATE__UPDATE_NONE;
-	const ProtobufCEnumValue *word;
+		after->update != NULL ? after->update->state : PB__UPDATE_STATE__UPDATE_NONE;
+	const ProtobufCEnumValue *state_value;
 
-	if (!msg_equal(&a->spec->base, &b->spec->base)) {
-		n->action = "update";
-		if (a->spec->replicas != b->spec->replicas)
-			snprintf(n->text, sizeof n->text, "replicas %" PRIu64 " -> %" PRIu64,
-				 a->spec->replicas, b->spec->replicas);
+	if (!msg_equal(&before->spec->base, &after->spec->base)) {
+		draft->action = "update";
+		if (before->spec->replicas != after->spec->replicas)
+			snprintf(draft->text, sizeof draft->text,
+				 "replicas %" PRIu64 " -> %" PRIu64, before->spec->replicas,
+				 after->spec->replicas);
 	} else if (previous != current && current != PB__UPDATE_STATE__UPDATE_NONE) {
-		word = protobuf_c_enum_descriptor_get_value(&pb__update_state__descriptor,
-							    (int)current);
-		n->action = "update";
-		snprintf(n->text, sizeof n->text, "%s%s%s", word != NULL ? word->name : "?",
-			 b->update->message[0] != 0 ? ": " : "", b->update->message);
+		state_value = protobuf_c_enum_descriptor_get_value(&pb__update_state__descriptor,
+								   (int)current);
+		draft->action = "update";
+		snprintf(draft->text, sizeof draft->text, "%s%s%s",
+			 state_value != NULL ? state_value->name : "?",
+			 after->update->message[0] != 0 ? ": " : "", after->update->message);
 	}
 }
 
-static void task_events(const struct store_head *old, const struct store_head *new, struct note *n)
+static void task_events(const struct store_head *old, const struct store_head *new,
+			struct draft *draft)
 {
-	const Pb__Task *a = (const Pb__Task *)old, *b = (const Pb__Task *)new;
+	const Pb__Task *before = (const Pb__Task *)old, *after = (const Pb__Task *)new;
 
-	if (a->state != b->state && task_state_of(b->state)->failed)
-		n->action = b->state == PB__TASK_STATE__TASK_REJECTED ? "reject" : "fail";
-	else if (a->health != b->health && b->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY)
-		n->action = "unhealthy";
-	n->message = b->message;
+	if (before->state != after->state && task_state_of(after->state)->failed)
+		draft->action = after->state == PB__TASK_STATE__TASK_REJECTED ? "reject" : "fail";
+	else if (before->health != after->health &&
+		 after->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY)
+		draft->action = "unhealthy";
+	draft->message = after->message;
 }
 
 static void cluster_events(const struct store_head *old, const struct store_head *new,
-			   struct note *n)
+			   struct draft *draft)
 {
-	const Pb__Cluster *a = (const Pb__Cluster *)old, *b = (const Pb__Cluster *)new;
+	const Pb__Cluster *before = (const Pb__Cluster *)old, *after = (const Pb__Cluster *)new;
 
-	if (a->level == b->level)
+	if (before->level == after->level)
 		return;
-	n->action = "level";
-	snprintf(n->text, sizeof n->text, "releases older than %s can no longer be used",
-		 level_text(b->level).s);
+	draft->action = "level";
+	snprintf(draft->text, sizeof draft->text, "releases older than %s can no longer be used",
+		 level_text(after->level).s);
 }
 
 /* The kinds that have events. If `changed` is NULL, only creation and removal are reported. */
 static const struct {
 	Pb__Kind kind;
 	bool has_lifecycle; /* has events for creation and removal, too */
-	void (*changed)(const struct store_head *old, const struct store_head *new, struct note *n);
+	void (*changed)(const struct store_head *old, const struct store_head *new,
+			struct draft *n);
 } tracked[] = {
 	{PB__KIND__KIND_NODE, true, node_events},
 	{PB__KIND__KIND_STACK, true, stack_events},
@@ -153,40 +161,41 @@ void events_add(struct store_tx *tx, struct sw_rand *rand, const struct event *f
 }
 
 static void add_event(struct store_tx *tx, struct sw_rand *rand, const char *kind, uint64_t object,
-		      const char *name, const struct note *n)
+		      const char *name, const struct draft *draft)
 {
 	events_add(tx, rand,
-		   &(struct event){kind, n->action, object, name,
-				   n->message != NULL ? n->message : n->text, .old = n->old,
-				   .new = n->new});
+		   &(struct event){kind, draft->action, object, name,
+				   draft->message != NULL ? draft->message : draft->text,
+				   .old = draft->old, .new = draft->new});
 }
 
-static char *name_of(const struct store_tx *tx, Pb__Kind kind, const struct store_head *o)
+static char *event_subject_name(const struct store_tx *tx, Pb__Kind kind,
+				const struct store_head *head)
 {
-	const Pb__Task *t = (const Pb__Task *)o;
+	const Pb__Task *t = (const Pb__Task *)head;
 	const Pb__Service *s;
 
 	if (kind != PB__KIND__KIND_TASK)
-		return sw_strdup(store_name_of(kind, o));
+		return sw_strdup(store_name_of(kind, head));
 	s = store_tx_get(tx, PB__KIND__KIND_SERVICE, t->service_id);
 	return sw_asprintf("%s.%u", s != NULL ? s->spec->name : "?", t->slot);
 }
 
-static void note_change(size_t row, const struct store_head *old, const struct store_head *new,
-			struct note *n)
+static void draft_event(size_t row, const struct store_head *old, const struct store_head *new,
+			struct draft *draft)
 {
 	if (old == NULL && tracked[row].has_lifecycle)
-		n->action = "create";
+		draft->action = "create";
 	else if (new == NULL && tracked[row].has_lifecycle)
-		n->action = "remove";
+		draft->action = "remove";
 	else if (old != NULL && new != NULL && tracked[row].changed != NULL)
-		tracked[row].changed(old, new, n);
+		tracked[row].changed(old, new, draft);
 }
 
 void events_record_changes(struct store_tx *tx, struct sw_rand *rand)
 {
 	const struct store *st = store_tx_store(tx);
-	unsigned noted = 0, omitted = 0;
+	unsigned n_events = 0, omitted = 0;
 
 	for (size_t i = 0; i < SW_COUNT(tracked); i++) {
 		const struct store_head *new;
@@ -195,46 +204,47 @@ void events_record_changes(struct store_tx *tx, struct sw_rand *rand)
 
 		while (store_tx_next(tx, tracked[i].kind, &it, &id, &new)) {
 			const struct store_head *old = store_get(st, tracked[i].kind, id);
-			struct note n = {.old = old, .new = new};
+			struct draft draft = {.old = old, .new = new};
 			sw_autofree char *name = NULL;
 
-			note_change(i, old, new, &n);
-			if (n.action == NULL)
+			draft_event(i, old, new, &draft);
+			if (draft.action == NULL)
 				continue;
-			if (noted++ >= EVENTS_PER_TX) {
+			if (n_events++ >= EVENTS_PER_TX) {
 				omitted++;
 				continue;
 			}
-			name = name_of(tx, tracked[i].kind, new != NULL ? new : old);
-			add_event(tx, rand, store_kinds[tracked[i].kind].name, id, name, &n);
+			name = event_subject_name(tx, tracked[i].kind, new != NULL ? new : old);
+			add_event(tx, rand, store_kinds[tracked[i].kind].name, id, name, &draft);
 		}
 	}
 	if (omitted > 0) {
-		struct note n = {.action = "more"};
+		struct draft draft = {.action = "more"};
 
-		snprintf(n.text, sizeof n.text, "and %u more at the same time", omitted);
-		add_event(tx, rand, "event", 0, "", &n);
+		snprintf(draft.text, sizeof draft.text, "and %u more at the same time", omitted);
+		add_event(tx, rand, "event", 0, "", &draft);
 	}
 }
 
 void events_set_actor(struct store_tx *tx, const char *actor)
 {
-	const struct store_head *o;
+	const struct store_head *head;
 	uint64_t id;
 
-	for (struct store_iter it = {0}; store_tx_next(tx, PB__KIND__KIND_EVENT, &it, &id, &o);)
-		if (o != NULL)
-			msg_set_str(&((Pb__Event *)o)->actor, actor);
-	for (struct store_iter it = {0}; store_tx_next(tx, PB__KIND__KIND_SERVICE, &it, &id, &o);)
-		if (o != NULL && ((Pb__Service *)o)->removing)
-			msg_set_str(&((Pb__Service *)o)->removed_by, actor);
-	for (struct store_iter it = {0}; store_tx_next(tx, PB__KIND__KIND_STACK, &it, &id, &o);)
-		if (o != NULL && ((Pb__Stack *)o)->removing)
-			msg_set_str(&((Pb__Stack *)o)->removed_by, actor);
+	for (struct store_iter it = {0}; store_tx_next(tx, PB__KIND__KIND_EVENT, &it, &id, &head);)
+		if (head != NULL)
+			msg_set_str(&((Pb__Event *)head)->actor, actor);
 	for (struct store_iter it = {0};
-	     store_tx_next(tx, PB__KIND__KIND_STACK_GENERATION, &it, &id, &o);)
-		if (o != NULL && store_stack_generation(store_tx_store(tx), id) == NULL)
-			msg_set_str(&((Pb__StackGeneration *)o)->actor, actor);
+	     store_tx_next(tx, PB__KIND__KIND_SERVICE, &it, &id, &head);)
+		if (head != NULL && ((Pb__Service *)head)->removing)
+			msg_set_str(&((Pb__Service *)head)->removed_by, actor);
+	for (struct store_iter it = {0}; store_tx_next(tx, PB__KIND__KIND_STACK, &it, &id, &head);)
+		if (head != NULL && ((Pb__Stack *)head)->removing)
+			msg_set_str(&((Pb__Stack *)head)->removed_by, actor);
+	for (struct store_iter it = {0};
+	     store_tx_next(tx, PB__KIND__KIND_STACK_GENERATION, &it, &id, &head);)
+		if (head != NULL && store_stack_generation(store_tx_store(tx), id) == NULL)
+			msg_set_str(&((Pb__StackGeneration *)head)->actor, actor);
 }
 
 void events_trim(struct store_tx *tx)
@@ -242,14 +252,14 @@ void events_trim(struct store_tx *tx)
 	const struct store *st = store_tx_store(tx);
 	size_t n = store_count(st, PB__KIND__KIND_EVENT);
 	struct store_iter it = {0};
-	const struct store_head *o;
+	const struct store_head *head;
 
 	if (n <= EVENTS_KEPT + TRIM_SLACK)
 		return;
 	for (size_t i = 0; i < 2 * TRIM_SLACK && n - i > EVENTS_KEPT &&
-			   (o = store_next(st, PB__KIND__KIND_EVENT, &it)) != NULL;
+			   (head = store_next(st, PB__KIND__KIND_EVENT, &it)) != NULL;
 	     i++)
-		store_tx_remove(tx, PB__KIND__KIND_EVENT, o->id);
+		store_tx_remove(tx, PB__KIND__KIND_EVENT, head->id);
 }
 
 int events_check_name(const char *name, struct sw_error *err)

@@ -20,17 +20,17 @@ struct event {
 /** Adds an event that does not follow from a changed row. */
 void events_add(struct store_tx *tx, struct sw_rand *rand, const struct event *from);
 /**
- * Adds a row for each change in the transaction that people want to know about: objects created and removed,
- * services updated, nodes that go up or down, tasks that failed. If there are more than EVENTS_PER_TX, one
- * last row says how many were left out. IDs grow with time.
+ * Adds a row for each change in the transaction that is of interest to operators: objects created
+ * and removed, services updated, nodes that go up or down, tasks that failed. If there are more
+ * than EVENTS_PER_TX, a final row records how many were omitted. IDs grow with time.
  */
 void events_record_changes(struct store_tx *tx, struct sw_rand *rand);
 /** Records the actor in the events and the stack generations that the transaction creates, and in the objects that
  * it removes. */
 void events_set_actor(struct store_tx *tx, const char *actor);
 /**
- * Removes the oldest events beyond EVENTS_KEPT, in batches. Only the leader's pass does this: two writers
- * that removed the same row would conflict.
+ * Removes the oldest events beyond EVENTS_KEPT, in batches. Only the leader's pass does this,
+ * because two writers that removed the same row would conflict.
  */
 void events_trim(struct store_tx *tx);
 /** Checks that there are events of this name: a kind ("node"), or a kind and an action ("node.down"). */

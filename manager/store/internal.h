@@ -19,7 +19,7 @@ struct store {
 	struct {
 		uint64_t index, digest;
 	} recent[RECENT_DIGESTS];
-	uint32_t highest; /* the highest level that this manager supports */
+	uint32_t supported_level; /* the highest level that this manager supports */
 };
 
 struct store_obj *store_obj_new(Pb__Kind kind, struct store_head *takes_head);
@@ -30,7 +30,8 @@ void store_notify_reset(struct store *s);
 /** Remembers the digest at the current index. */
 void store_note_digest(struct store *s);
 /**
- * Returns SW_EUNSUPP if `what`, which was written at that level, needs a later release than this.
+ * Returns SW_EUNSUPP if `subject`, which was written at that level, needs a later release than this
+ * one.
  */
-int store_check_level(const struct store *s, uint32_t level, const char *what,
+int store_check_level(const struct store *s, uint32_t level, const char *subject,
 		      struct sw_error *err) SW_MUST_CHECK;

@@ -17,34 +17,34 @@
 STORE_KINDS(X)
 #undef X
 
-static const char *node_name(const struct store_head *o)
+static const char *node_name(const struct store_head *head)
 {
-	const Pb__Node *n = (const Pb__Node *)o;
+	const Pb__Node *n = (const Pb__Node *)head;
 
 	return n->description != NULL ? n->description->hostname : "";
 }
 
-static const char *stack_name(const struct store_head *o)
+static const char *stack_name(const struct store_head *head)
 {
-	return ((const Pb__Stack *)o)->name;
+	return ((const Pb__Stack *)head)->name;
 }
 
-static const char *operator_name(const struct store_head *o)
+static const char *operator_name(const struct store_head *head)
 {
-	return ((const Pb__Operator *)o)->name;
+	return ((const Pb__Operator *)head)->name;
 }
 
-static const char *cluster_name(const struct store_head *o)
+static const char *cluster_name(const struct store_head *head)
 {
-	return ((const Pb__Cluster *)o)->name;
+	return ((const Pb__Cluster *)head)->name;
 }
 
-#define SPEC_NAME(what, type)                                      \
-	static const char *what##_name(const struct store_head *o) \
-	{                                                          \
-		const type *x = (const type *)o;                   \
-                                                                   \
-		return x->spec != NULL ? x->spec->name : "";       \
+#define SPEC_NAME(kind, type)                                          \
+	static const char *kind##_name(const struct store_head *head)  \
+	{                                                              \
+		const type *object = (const type *)head;               \
+                                                                       \
+		return object->spec != NULL ? object->spec->name : ""; \
 	}
 SPEC_NAME(service, Pb__Service)
 SPEC_NAME(network, Pb__Network)
@@ -53,37 +53,40 @@ SPEC_NAME(config, Pb__Config)
 SPEC_NAME(volume, Pb__Volume)
 SPEC_NAME(registry, Pb__Registry)
 
-static uint64_t task_service(const struct store_head *o)
+static uint64_t task_service(const struct store_head *head)
 {
-	return ((const Pb__Task *)o)->service_id;
+	return ((const Pb__Task *)head)->service_id;
 }
 
-static uint64_t task_node(const struct store_head *o)
+static uint64_t task_node(const struct store_head *head)
 {
-	return ((const Pb__Task *)o)->node_id;
+	return ((const Pb__Task *)head)->node_id;
 }
 
-static uint64_t revision_service(const struct store_head *o)
+static uint64_t revision_service(const struct store_head *head)
 {
-	return ((const Pb__Revision *)o)->service_id;
+	return ((const Pb__Revision *)head)->service_id;
 }
 
-static uint64_t generation_stack(const struct store_head *o)
+static uint64_t generation_stack(const struct store_head *head)
 {
-	return ((const Pb__StackGeneration *)o)->stack_id;
+	return ((const Pb__StackGeneration *)head)->stack_id;
 }
 
-static uint64_t service_stack(const struct store_head *o)
+static uint64_t service_stack(const struct store_head *head)
 {
-	return ((const Pb__Service *)o)->stack_id;
+	return ((const Pb__Service *)head)->stack_id;
 }
 
-static uint64_t copy_name(const struct store_head *o)
+static uint64_t copy_name_hash(const struct store_head *head)
 {
-	return sw_hash_str(((const Pb__VolumeCopy *)o)->name);
+	return sw_hash_str(((const Pb__VolumeCopy *)head)->name);
 }
 
-/* index[0] of tasks is by service, index[1] by node: store.c's walks rely on it. */
+/*
+ * The iterators in store.c rely on tasks being indexed by service in index[0], and by node in
+ * index[1].
+ */
 const struct store_kind store_kinds[STORE_KIND_NR] = {
 	[PB__KIND__KIND_CLUSTER] = {"cluster", &pb__cluster__descriptor, cluster_name},
 	[PB__KIND__KIND_NODE] = {"node", &pb__node__descriptor, NULL},
@@ -117,7 +120,7 @@ const struct store_kind store_kinds[STORE_KIND_NR] = {
 	[PB__KIND__KIND_VOLUME_COPY] = {"volume copy",
 					&pb__volume_copy__descriptor,
 					NULL,
-					{{copy_name}}},
+					{{copy_name_hash}}},
 };
 
 #define X(KIND, name, type) \
@@ -125,29 +128,32 @@ const struct store_kind store_kinds[STORE_KIND_NR] = {
 STORE_KINDS(X)
 #undef X
 
-const char *store_name_of(Pb__Kind kind, const struct store_head *o)
+const char *store_name_of(Pb__Kind kind, const struct store_head *head)
 {
-	/* Host names are shown as the names of nodes, but two nodes may share one: they are not indexed. */
+	/*
+	 * Host names are shown as the names of nodes, but they are not indexed, because two nodes
+	 * may share one.
+	 */
 	if (kind == PB__KIND__KIND_NODE)
-		return node_name(o);
-	return store_kinds[kind].name_of != NULL ? store_kinds[kind].name_of(o) : "";
+		return node_name(head);
+	return store_kinds[kind].name_of != NULL ? store_kinds[kind].name_of(head) : "";
 }
 
-uint64_t store_stack_of(Pb__Kind kind, const struct store_head *o)
+uint64_t store_stack_of(Pb__Kind kind, const struct store_head *head)
 {
 	switch (kind) {
 	case PB__KIND__KIND_NETWORK:
-		return ((const Pb__Network *)o)->stack_id;
+		return ((const Pb__Network *)head)->stack_id;
 	case PB__KIND__KIND_SECRET:
-		return ((const Pb__Secret *)o)->stack_id;
+		return ((const Pb__Secret *)head)->stack_id;
 	default:
-		return ((const Pb__Config *)o)->stack_id;
+		return ((const Pb__Config *)head)->stack_id;
 	}
 }
 
 /* Content that was replaced is renamed to NAME~ID (control/files.c). */
-bool store_is_retired(Pb__Kind kind, const struct store_head *o)
+bool store_is_retired(Pb__Kind kind, const struct store_head *head)
 {
-	return kind == PB__KIND__KIND_NETWORK ? ((const Pb__Network *)o)->retired
-					      : strchr(store_name_of(kind, o), '~') != NULL;
+	return kind == PB__KIND__KIND_NETWORK ? ((const Pb__Network *)head)->retired
+					      : strchr(store_name_of(kind, head), '~') != NULL;
 }

@@ -15,10 +15,10 @@
 
 struct store_snapshot {
 	struct store_obj **objects; /* the snapshot holds a reference to each */
-	size_t n, at;
+	size_t n, next;
 	Pb__SnapshotHeader header;
 	uint8_t *pending; /* a frame that did not fit completely into the caller's buffer */
-	size_t pending_n, pending_at;
+	size_t pending_len, pending_offset;
 	bool header_done;
 };
 
@@ -27,11 +27,11 @@ struct store_snapshot *store_snapshot_begin(struct store *s)
 	struct store_snapshot *snap = sw_new(struct store_snapshot);
 	size_t total = 0;
 
-	for (int k = 0; k < STORE_KIND_NR; k++)
-		total += omap_count(&s->tables[k].by_id);
+	for (int kind = 0; kind < STORE_KIND_NR; kind++)
+		total += omap_count(&s->tables[kind].by_id);
 	snap->objects = sw_new_n(struct store_obj *, total);
-	for (int k = 0; k < STORE_KIND_NR; k++) {
-		struct omap_iter it = omap_begin(&s->tables[k].by_id);
+	for (int kind = 0; kind < STORE_KIND_NR; kind++) {
+		struct omap_iter it = omap_begin(&s->tables[kind].by_id);
 
 		for (struct store_obj *o; (o = omap_next(&it)) != NULL;) {
 			o->refs++;
@@ -55,8 +55,8 @@ static void pack_frame(struct store_snapshot *snap, const ProtobufCMessage *m)
 	snap->pending = sw_alloc(n + 4);
 	memcpy(snap->pending, &len, 4);
 	protobuf_c_message_pack(m, snap->pending + 4);
-	snap->pending_n = n + 4;
-	snap->pending_at = 0;
+	snap->pending_len = n + 4;
+	snap->pending_offset = 0;
 }
 
 static bool next_frame(struct store_snapshot *snap)
@@ -69,9 +69,9 @@ static bool next_frame(struct store_snapshot *snap)
 		pack_frame(snap, &snap->header.base);
 		return true;
 	}
-	if (snap->at == snap->n)
+	if (snap->next == snap->n)
 		return false;
-	o = snap->objects[snap->at++];
+	o = snap->objects[snap->next++];
 	row.kind = o->kind;
 	row.id = o->head->id;
 	row.expect = o->head->version;
@@ -86,17 +86,17 @@ size_t store_snapshot_next(struct store_snapshot *snap, uint8_t *buf, size_t cap
 	size_t n = 0;
 
 	while (n < cap) {
-		size_t left = snap->pending_n - snap->pending_at;
-		size_t take = left < cap - n ? left : cap - n;
+		size_t left = snap->pending_len - snap->pending_offset;
+		size_t chunk = left < cap - n ? left : cap - n;
 
 		if (left == 0) {
 			if (!next_frame(snap))
 				break;
 			continue;
 		}
-		memcpy(buf + n, snap->pending + snap->pending_at, take);
-		snap->pending_at += take;
-		n += take;
+		memcpy(buf + n, snap->pending + snap->pending_offset, chunk);
+		snap->pending_offset += chunk;
+		n += chunk;
 	}
 	return n;
 }
@@ -144,33 +144,34 @@ static int restore_row(struct store *s, const uint8_t *p, size_t n)
 
 int store_restore(struct store *s, const void *p, size_t n, struct sw_error *err)
 {
-	const uint8_t *at = p, *end = at + n, *f;
-	Pb__SnapshotHeader *h = NULL;
-	uint64_t rows = 0, want_rows, want_digest;
+	const uint8_t *cursor = p, *end = cursor + n, *frame;
+	Pb__SnapshotHeader *header = NULL;
+	uint64_t rows = 0, expected_rows, expected_digest;
 	size_t len;
 	int rc;
 
-	if (read_frame(&at, end, &f, &len))
-		h = msg_unpack(&pb__snapshot_header__descriptor, f, len);
-	if (h == NULL || h->level == 0) {
-		msg_free(h != NULL ? &h->base : NULL);
+	if (read_frame(&cursor, end, &frame, &len))
+		header = msg_unpack(&pb__snapshot_header__descriptor, frame, len);
+	if (header == NULL || header->level == 0) {
+		msg_free(header != NULL ? &header->base : NULL);
 		return sw_fail(err, SW_ECORRUPT, "this is not a snapshot of a cluster's state");
 	}
-	rc = store_check_level(s, h->level, "the cluster's state", err);
+	rc = store_check_level(s, header->level, "the cluster's state", err);
 	if (rc != 0) {
-		msg_free(&h->base);
+		msg_free(&header->base);
 		return rc;
 	}
-	store_reset(s, h->index);
-	want_rows = h->rows;
-	want_digest = h->digest;
-	msg_free(&h->base);
-	while (at < end && read_frame(&at, end, &f, &len) && restore_row(s, f, len) == 0)
+	store_reset(s, header->index);
+	expected_rows = header->rows;
+	expected_digest = header->digest;
+	msg_free(&header->base);
+	while (cursor < end && read_frame(&cursor, end, &frame, &len) &&
+	       restore_row(s, frame, len) == 0)
 		rows++;
-	if (at != end || rows != want_rows || s->digest != want_digest) {
+	if (cursor != end || rows != expected_rows || s->digest != expected_digest) {
 		store_reset(s, 0);
 		return sw_fail(err, SW_ECORRUPT, "the snapshot is damaged after row %llu of %llu",
-			       (unsigned long long)rows, (unsigned long long)want_rows);
+			       (unsigned long long)rows, (unsigned long long)expected_rows);
 	}
 	store_note_digest(s);
 	store_notify_reset(s);

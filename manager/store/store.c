@@ -1,7 +1,7 @@
 /*
  * The store's tables and indexes, and the code that applies commands and notifies watchers. A table is an
  * ordered map from (id) to a reference-counted object; names are a map from (hash of the name, id); further
- * indexes map (key, id). All iterations are in key order, and so the same on every manager.
+ * indexes map (key, id). All iterations are in key order, and therefore the same on every manager.
  */
 #include "manager/store/store.h"
 
@@ -21,13 +21,13 @@ struct store *store_new(void)
 {
 	struct store *s = sw_new(struct store);
 
-	s->highest = level_highest;
+	s->supported_level = level_highest;
 	return s;
 }
 
 void store_set_supported_level(struct store *s, uint32_t level)
 {
-	s->highest = level;
+	s->supported_level = level;
 }
 
 struct store_obj *store_obj_new(Pb__Kind kind, struct store_head *takes_head)
@@ -92,14 +92,14 @@ void store_unwatch(struct store *s, struct store_watcher *w)
 
 /*
  * A digest that does not depend on the order: the sum over all rows of a hash of (kind, id,
- * version). It stands for the contents too, since a version is the index of the one entry that
+ * version). It covers the contents too, since a version is the index of the one entry that
  * wrote the row.
  */
 static uint64_t row_digest(const struct store_obj *o)
 {
-	uint64_t x[3] = {o->kind, o->head->id, o->head->version};
+	uint64_t fields[3] = {o->kind, o->head->id, o->head->version};
 
-	return sw_hash(x, sizeof x);
+	return sw_hash(fields, sizeof fields);
 }
 
 static struct omap_key name_key(const struct store_obj *o)
@@ -107,14 +107,14 @@ static struct omap_key name_key(const struct store_obj *o)
 	return omap_pair(sw_hash_str(store_kinds[o->kind].name_of(o->head)), o->head->id);
 }
 
-/* Adds the object to every index except by_id or, if `set` is false, removes it from them. */
-static void index_obj(struct store *s, struct store_obj *o, bool set)
+/* Adds the object to every index except by_id or, if `add` is false, removes it from them. */
+static void index_obj(struct store *s, struct store_obj *o, bool add)
 {
 	const struct store_kind *k = &store_kinds[o->kind];
 	struct table *t = &s->tables[o->kind];
 
 	if (k->name_of != NULL) {
-		if (set)
+		if (add)
 			omap_set(&t->by_name, name_key(o), o);
 		else
 			omap_remove(&t->by_name, name_key(o));
@@ -122,12 +122,12 @@ static void index_obj(struct store *s, struct store_obj *o, bool set)
 	for (int i = 0; i < 2 && k->index[i].key != NULL; i++) {
 		struct omap_key key = {k->index[i].key(o->head), o->head->id};
 
-		if (set)
+		if (add)
 			omap_set(&t->by_key[i], key, o);
 		else
 			omap_remove(&t->by_key[i], key);
 	}
-	s->digest += set ? row_digest(o) : -row_digest(o);
+	s->digest += add ? row_digest(o) : -row_digest(o);
 }
 
 void store_put(struct store *s, struct store_obj *takes_obj)
@@ -176,22 +176,23 @@ static void plan_fini(struct plan *p)
 	free(p->old);
 }
 
-int store_check_level(const struct store *s, uint32_t level, const char *what, struct sw_error *err)
+int store_check_level(const struct store *s, uint32_t level, const char *subject,
+		      struct sw_error *err)
 {
-	if (level <= s->highest)
+	if (level <= s->supported_level)
 		return 0;
-	return sw_fail(err, SW_EUNSUPP, "%s needs release %s: upgrade this manager", what,
+	return sw_fail(err, SW_EUNSUPP, "%s needs release %s: upgrade this manager", subject,
 		       level_text(level).s);
 }
 
 static int check_entry(const struct store *s, uint32_t level, uint64_t index, struct sw_error *err)
 {
-	char what[40];
+	char subject[40];
 
-	if (level <= s->highest)
+	if (level <= s->supported_level)
 		return 0;
-	snprintf(what, sizeof what, "entry %" PRIu64, index);
-	return store_check_level(s, level, what, err);
+	snprintf(subject, sizeof subject, "entry %" PRIu64, index);
+	return store_check_level(s, level, subject, err);
 }
 
 static int decode_row(const struct store *s, const Pb__Row *r, uint64_t index,
@@ -292,7 +293,7 @@ static void notify_watchers(struct store *s, const struct plan *p, const Pb__Com
 			    uint64_t index)
 {
 	for (size_t i = 0; i < p->n; i++) {
-		struct store_change ch = {
+		struct store_change change = {
 			.kind = c->rows[i]->kind,
 			.id = c->rows[i]->id,
 			.old = p->old[i] != NULL ? p->old[i]->head : NULL,
@@ -301,7 +302,7 @@ static void notify_watchers(struct store *s, const struct plan *p, const Pb__Com
 
 		for (struct store_watcher *w = s->watchers; w != NULL; w = w->next)
 			if (w->on_change != NULL)
-				w->on_change(w->arg, &ch, index);
+				w->on_change(w->arg, &change, index);
 	}
 }
 
@@ -386,10 +387,10 @@ const struct store_head *store_get(const struct store *s, Pb__Kind kind, uint64_
 
 const struct store_head *store_find_name(const struct store *s, Pb__Kind kind, const char *name)
 {
-	uint64_t h = sw_hash_str(name);
-	struct omap_iter it = omap_seek(&s->tables[kind].by_name, omap_id(h));
+	uint64_t hash = sw_hash_str(name);
+	struct omap_iter it = omap_seek(&s->tables[kind].by_name, omap_id(hash));
 
-	for (const struct store_obj *o; (o = omap_next_in(&it, h)) != NULL;)
+	for (const struct store_obj *o; (o = omap_next_in(&it, hash)) != NULL;)
 		if (sw_streq(store_kinds[kind].name_of(o->head), name))
 			return o->head;
 	return NULL;
@@ -401,14 +402,15 @@ static int find_node_name(const struct store *s, const char *ref, const struct s
 	const struct store_head *found = NULL;
 	struct store_iter it = {0};
 
-	for (const struct store_head *o; (o = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;) {
-		if (!sw_streq(store_name_of(PB__KIND__KIND_NODE, o), ref))
+	for (const struct store_head *head;
+	     (head = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;) {
+		if (!sw_streq(store_name_of(PB__KIND__KIND_NODE, head), ref))
 			continue;
 		if (found != NULL)
 			return sw_fail(err, SW_EINVAL,
 				       "node %s is ambiguous: %s and %s have this name; use an ID",
-				       ref, sw_id(found->id).s, sw_id(o->id).s);
-		found = o;
+				       ref, sw_id(found->id).s, sw_id(head->id).s);
+		found = head;
 	}
 	*ret = found;
 	return 0;
@@ -417,9 +419,9 @@ static int find_node_name(const struct store *s, const char *ref, const struct s
 int store_find_ref(const struct store *s, Pb__Kind kind, const char *ref,
 		   const struct store_head **ret, struct sw_error *err)
 {
-	const char *what = store_kinds[kind].name;
+	const char *kind_name = store_kinds[kind].name;
 	const struct store_head *found = NULL;
-	const struct store_obj *a, *b;
+	const struct store_obj *first, *second;
 	struct omap_iter it;
 	uint64_t lo, hi;
 	int rc;
@@ -436,16 +438,16 @@ int store_find_ref(const struct store *s, Pb__Kind kind, const char *ref,
 			goto out;
 	}
 	if (!sw_id_parse_prefix(ref, &lo, &hi))
-		return sw_fail(err, SW_ENOTFOUND, "no such %s: %s", what, ref);
+		return sw_fail(err, SW_ENOTFOUND, "no such %s: %s", kind_name, ref);
 	it = omap_seek(&s->tables[kind].by_id, omap_id(lo));
-	a = omap_next(&it);
-	b = omap_next(&it);
-	if (a == NULL || a->head->id > hi)
-		return sw_fail(err, SW_ENOTFOUND, "no such %s: %s", what, ref);
-	if (b != NULL && b->head->id <= hi)
-		return sw_fail(err, SW_EINVAL, "%s %s is ambiguous: %s and %s start with it", what,
-			       ref, sw_id(a->head->id).s, sw_id(b->head->id).s);
-	found = a->head;
+	first = omap_next(&it);
+	second = omap_next(&it);
+	if (first == NULL || first->head->id > hi)
+		return sw_fail(err, SW_ENOTFOUND, "no such %s: %s", kind_name, ref);
+	if (second != NULL && second->head->id <= hi)
+		return sw_fail(err, SW_EINVAL, "%s %s is ambiguous: %s and %s start with it",
+			       kind_name, ref, sw_id(first->head->id).s, sw_id(second->head->id).s);
+	found = first->head;
 out:
 	*ret = found;
 	return 0;

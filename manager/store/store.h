@@ -92,8 +92,8 @@ void store_unwatch(struct store *s, struct store_watcher *w);
 
 /**
  * Applies a packed Pb__Command of Raft entry `index`: all rows or none. Returns SW_ECONFLICT if a
- * row is not at the version that the command names, SW_EEXIST if a name is taken. The outcome is
- * the same on every manager. The exception is SW_EUNSUPP: only a later release can apply this
+ * row is not at the version that the command expects, or SW_EEXIST if a name is taken. The outcome
+ * is the same on every manager. The exception is SW_EUNSUPP: only a later release can apply this
  * entry, and this manager must stop, or its state would differ from the others'.
  */
 int store_apply(struct store *s, uint64_t index, const void *p, size_t n, struct sw_error *err);
@@ -177,18 +177,18 @@ STORE_KINDS_BY_ID(X)
 struct store_kind {
 	const char *name; /* such as "service" */
 	const ProtobufCMessageDescriptor *descriptor;
-	/** This is NULL for kinds without names. */
-	const char *(*name_of)(const struct store_head *o);
+	/** NULL for kinds without names. */
+	const char *(*name_of)(const struct store_head *head);
 	/** Secondary indexes. Each is ordered by the result of `key`, then by ID. */
 	struct {
-		uint64_t (*key)(const struct store_head *o);
+		uint64_t (*key)(const struct store_head *head);
 	} index[2];
 };
 extern const struct store_kind store_kinds[STORE_KIND_NR];
-const char *store_name_of(Pb__Kind kind, const struct store_head *o); /* "" if it has none */
+const char *store_name_of(Pb__Kind kind, const struct store_head *head); /* "" if it has none */
 /**
  * These two functions take a network, secret or config. They return its stack's ID, and whether it is
  * retired, that is, kept only until nothing uses it.
  */
-uint64_t store_stack_of(Pb__Kind kind, const struct store_head *o);
-bool store_is_retired(Pb__Kind kind, const struct store_head *o);
+uint64_t store_stack_of(Pb__Kind kind, const struct store_head *head);
+bool store_is_retired(Pb__Kind kind, const struct store_head *head);
