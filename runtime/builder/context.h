@@ -1,7 +1,8 @@
 /**
- * A build's context on the builder's side: a list of paths with digests, and a pool of contents that is kept
- * between builds, so that the client only sends contents that are missing. A tree of files is made from both
- * when a step needs one, which a fully cached build never does.
+ * A build's context on the builder's side: a list of paths with digests, and a pool of contents
+ * that is kept between builds, so that the client only sends contents that are missing. A tree of
+ * files is assembled from the two only when a step needs it, so a fully cached build never creates
+ * one.
  *
  * Paths come from another machine, so they are checked: they must be clean, relative and free of
  * "..". All contexts of this process together hold at most BLD_CONTEXT_ENTRIES_MAX entries and
@@ -35,7 +36,7 @@ int bld_context_seal(struct bld_context *c, struct sw_error *err) SW_MUST_CHECK;
  * it on an event loop.
  */
 size_t bld_context_missing(struct bld_context *c, uint32_t **ret, uint64_t *ret_bytes);
-/** Stores the next part of a missing file. With `end`, checks the file against its digest. */
+/** Stores the next part of a missing file. If `end` is set, checks the file against its digest. */
 int bld_context_put(struct bld_context *c, uint32_t index, const void *p, size_t n, bool end,
 		    struct sw_error *err) SW_MUST_CHECK;
 
@@ -46,8 +47,8 @@ int bld_context_text(const struct bld_context *c, const char *path, size_t max, 
 		     size_t *ret_n, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Computes a digest of everything that matches the pattern and is not excluded. Returns
- * SW_ENOTFOUND if the pattern matches nothing, and SW_EUNSUPP if a path leads through a link, so
- * that the tree is needed.
+ * SW_ENOTFOUND if the pattern matches nothing, and SW_EUNSUPP if a path passes through a link, in
+ * which case the caller must read the tree instead.
  */
 int bld_context_digest(const struct bld_context *c, const char *pattern,
 		       const struct bld_ignore *exclude, char *hex,

@@ -15,11 +15,11 @@
 #include <sys/ioctl.h>
 #include <sys/xattr.h>
 
-enum { BLOCK = 64 << 10, DEPTH_MAX = 500, NAMES_MAX = 4 << 20, TARGET_MAX = 4096 };
+enum { BLOCK_BYTES = 64 << 10, DEPTH_MAX = 500, NAMES_MAX = 4 << 20, TARGET_MAX = 4096 };
 
 /* ---- walking ---- */
 
-static int by_text(const void *a, const void *b)
+static int compare_names(const void *a, const void *b)
 {
 	return strcmp(*(char *const *)a, *(char *const *)b);
 }
@@ -27,8 +27,8 @@ static int by_text(const void *a, const void *b)
 /* Lists the names in a folder, in sorted order. */
 static int list_names(int fd, char ***ret, struct sw_error *err)
 {
-	int own = openat(fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	DIR *d = own >= 0 ? fdopendir(own) : NULL;
+	int dir_fd = openat(fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	DIR *d = dir_fd >= 0 ? fdopendir(dir_fd) : NULL;
 	char **names = NULL;
 	size_t n = 0, cap = 0;
 
@@ -43,7 +43,7 @@ static int list_names(int fd, char ***ret, struct sw_error *err)
 	}
 	closedir(d);
 	if (n > 1)
-		qsort(names, n, sizeof *names, by_text);
+		qsort(names, n, sizeof *names, compare_names);
 	*ret = names;
 	return 0;
 }
@@ -62,10 +62,10 @@ static const char *base_name(const char *path)
 
 /* ---- copying ---- */
 
-static int copy_data(const struct bld_copy *c, int in, int out, const char *what,
+static int copy_data(const struct bld_copy *c, int in, int out, const char *name,
 		     struct sw_error *err)
 {
-	char block[BLOCK];
+	char block[BLOCK_BYTES];
 
 	/* Tries a reflink first, then a copy within the kernel, and finally read and write. */
 	if (ioctl(out, FICLONE, in) == 0)
@@ -83,7 +83,7 @@ static int copy_data(const struct bld_copy *c, int in, int out, const char *what
 			return sw_fail(err, SW_ECANCELED, "cancelled");
 	}
 	if (errno != EXDEV && errno != EINVAL && errno != EOPNOTSUPP && errno != ENOSYS)
-		return sw_fail_sys(err, errno, "copy %s", what);
+		return sw_fail_sys(err, errno, "copy %s", name);
 	for (;;) {
 		ssize_t n = read(in, block, sizeof block), written = 0;
 
@@ -92,12 +92,12 @@ static int copy_data(const struct bld_copy *c, int in, int out, const char *what
 		if (n == 0)
 			return 0;
 		if (n < 0)
-			return sw_fail_sys(err, errno, "read %s", what);
+			return sw_fail_sys(err, errno, "read %s", name);
 		while (written < n) {
 			ssize_t w = write(out, block + written, (size_t)(n - written));
 
 			if (w < 0 && errno != EINTR)
-				return sw_fail_sys(err, errno, "write %s", what);
+				return sw_fail_sys(err, errno, "write %s", name);
 			written += w > 0 ? w : 0;
 		}
 	}
@@ -128,8 +128,8 @@ static int64_t source_mtime(const struct bld_copy *c, const char *rel, const str
 	return time >= 0 ? time : st->st_mtime;
 }
 
-static int finish_entry(const struct bld_copy *c, int at, const char *name, const struct stat *st,
-			struct sw_error *err)
+static int set_metadata(const struct bld_copy *c, int dir_fd, const char *name,
+			const struct stat *st, struct sw_error *err)
 {
 	int64_t time = st->st_mtime < c->epoch ? st->st_mtime : c->epoch;
 	const struct timespec ts[2] = {{.tv_sec = time}, {.tv_sec = time}};
@@ -137,12 +137,12 @@ static int finish_entry(const struct bld_copy *c, int at, const char *name, cons
 	gid_t gid = c->set_owner ? c->gid : st->st_gid;
 	mode_t mode = bld_mode_apply(&c->mode, st->st_mode, S_ISDIR(st->st_mode));
 
-	if (!S_ISREG(st->st_mode) && fchownat(at, name, uid, gid, AT_SYMLINK_NOFOLLOW) < 0)
+	if (!S_ISREG(st->st_mode) && fchownat(dir_fd, name, uid, gid, AT_SYMLINK_NOFOLLOW) < 0)
 		return sw_fail_sys(err, errno, "chown %s", name);
 	/* This comes after chown, which clears the set-uid bits. */
-	if (!S_ISLNK(st->st_mode) && fchmodat(at, name, mode, 0) < 0)
+	if (!S_ISLNK(st->st_mode) && fchmodat(dir_fd, name, mode, 0) < 0)
 		return sw_fail_sys(err, errno, "chmod %s", name);
-	(void)utimensat(at, name, ts, AT_SYMLINK_NOFOLLOW);
+	(void)utimensat(dir_fd, name, ts, AT_SYMLINK_NOFOLLOW);
 	return 0;
 }
 
@@ -196,7 +196,7 @@ static int copy_special_file(int from, const char *name, int to, const char *to_
 	return 0;
 }
 
-/* Removes an existing file that is not a folder. */
+/* Removes a file that is in the way. A file can't replace a folder, or vice versa. */
 static int clear_target(int to, const char *to_name, bool folder, struct sw_error *err)
 {
 	struct stat st;
@@ -253,7 +253,7 @@ static int copy_entry(const struct bld_copy *c, int from, const char *name, int 
 		rc = copy_file(c, from, name, to, to_name, err);
 	else if (rc == 0)
 		rc = copy_special_file(from, name, to, to_name, &st, err);
-	return rc == 0 ? finish_entry(c, to, to_name, &st, err) : rc;
+	return rc == 0 ? set_metadata(c, to, to_name, &st, err) : rc;
 }
 
 static bool is_excluded(const struct bld_ignore *exclude, const char *rel)
@@ -269,10 +269,10 @@ static int copy_tree(const struct bld_copy *c, int from, int to, const char *rel
 				   : list_names(from, &names, err);
 
 	for (char **n = names; rc == 0 && n != NULL && *n != NULL; n++) {
-		sw_autofree char *below = join_path(rel, *n);
+		sw_autofree char *path = join_path(rel, *n);
 
-		if (!is_excluded(c->exclude, below))
-			rc = copy_entry(c, from, *n, to, *n, below, depth, err);
+		if (!is_excluded(c->exclude, path))
+			rc = copy_entry(c, from, *n, to, *n, path, depth, err);
 	}
 	sw_strv_free(names);
 	return rc;
@@ -296,7 +296,7 @@ static int open_parent(const struct bld_copy *c, const char *path, int *ret_fd, 
 	return rc;
 }
 
-static bool wants_folder(const struct bld_copy *c, const char *dest)
+static bool dest_is_folder(const struct bld_copy *c, const char *dest)
 {
 	struct stat st;
 
@@ -310,7 +310,7 @@ static int open_target(const struct bld_copy *c, const char *source, const char 
 {
 	sw_autofree char *inside = NULL;
 
-	if (!wants_folder(c, dest))
+	if (!dest_is_folder(c, dest))
 		return open_parent(c, dest, ret_fd, ret_name, err);
 	inside = sw_asprintf("%s/%s", dest, base_name(source));
 	return open_parent(c, inside, ret_fd, ret_name, err);
@@ -338,14 +338,14 @@ static int copy_one_file(const struct bld_copy *c, int in, const struct stat *st
 	if (out < 0)
 		return sw_fail_sys(err, errno, "create %s", dest);
 	rc = fill_file(c, src, out, source, err);
-	return rc == 0 ? finish_entry(c, to, name, st, err) : rc;
+	return rc == 0 ? set_metadata(c, to, name, st, err) : rc;
 }
 
 int bld_copy_path(const struct bld_copy *options, const char *source, const char *dest,
 		  struct sw_error *err)
 {
-	struct bld_copy own = *options;
-	const struct bld_copy *c = &own;
+	struct bld_copy with_source = *options;
+	const struct bld_copy *c = &with_source;
 	sw_autoclose int in = bld_root_openat(c->from, source, O_PATH), out = -1;
 	uid_t uid = c->set_owner ? c->uid : 0;
 	gid_t gid = c->set_owner ? c->gid : 0;
@@ -354,7 +354,7 @@ int bld_copy_path(const struct bld_copy *options, const char *source, const char
 
 	if (in < 0 || fstat(in, &st) < 0)
 		return sw_fail(err, SW_ENOTFOUND, "\"%s\": not found", source);
-	own.source = source;
+	with_source.source = source;
 	st.st_mtime = source_mtime(c, "", &st);
 	if (S_ISREG(st.st_mode))
 		return copy_one_file(c, in, &st, source, dest, err);
@@ -366,7 +366,7 @@ int bld_copy_path(const struct bld_copy *options, const char *source, const char
 			rc = clear_target(out, name, false, err);
 		if (rc == 0 && mknodat(out, name, st.st_mode, st.st_rdev) < 0)
 			rc = sw_fail_sys(err, errno, "create %s", dest);
-		return rc == 0 ? finish_entry(c, out, name, &st, err) : rc;
+		return rc == 0 ? set_metadata(c, out, name, &st, err) : rc;
 	}
 	rc = bld_root_mkdir(c->to, dest, uid, gid, &out, err);
 	return rc == 0 ? copy_tree(c, in, out, "", 0, err) : rc;
@@ -399,15 +399,16 @@ int bld_copy_bytes(const struct bld_copy *c, const void *p, size_t n, mode_t mod
 		s += w;
 		n -= (size_t)w;
 	}
-	return finish_entry(c, to, name, &st, err);
+	return set_metadata(c, to, name, &st, err);
 }
 
 /* ---- patterns ---- */
 
-/* Enters only folders that match the beginning of the pattern. */
-static void match_in(const struct bld_root *from, char **parts, const char *at, char ***found)
+/* Descends only into folders that match the leading components of the pattern. */
+static void collect_matches(const struct bld_root *from, char **parts, const char *dir,
+			    char ***found)
 {
-	sw_autoclose int fd = bld_root_openat(from, at, O_PATH | O_DIRECTORY);
+	sw_autoclose int fd = bld_root_openat(from, dir, O_PATH | O_DIRECTORY);
 	struct bld_glob *g = NULL;
 	struct sw_error ignored;
 	char **names = NULL;
@@ -416,14 +417,14 @@ static void match_in(const struct bld_root *from, char **parts, const char *at, 
 		return;
 	if (list_names(fd, &names, &ignored) == 0) {
 		for (char **n = names; n != NULL && *n != NULL; n++) {
-			sw_autofree char *path = join_path(at, *n);
+			sw_autofree char *path = join_path(dir, *n);
 
 			if (!bld_glob_match(g, *n))
 				continue;
 			if (parts[1] == NULL)
 				*found = sw_strv_add(*found, path);
 			else
-				match_in(from, parts + 1, path, found);
+				collect_matches(from, parts + 1, path, found);
 		}
 	}
 	sw_strv_free(names);
@@ -442,7 +443,7 @@ char **bld_copy_match(const struct bld_root *from, const char *pattern)
 			       ? sw_strv_add(NULL, clean[1] != 0 ? clean + 1 : ".")
 			       : NULL;
 	parts = sw_strv_split(clean + 1, '/');
-	match_in(from, parts, "", &found);
+	collect_matches(from, parts, "", &found);
 	sw_strv_free(parts);
 	return found;
 }
@@ -456,7 +457,7 @@ static void add_number(struct sw_sha256 *h, uint64_t v)
 
 static int digest_data(struct sw_sha256 *h, int fd, struct sw_error *err)
 {
-	char block[BLOCK];
+	char block[BLOCK_BYTES];
 
 	for (;;) {
 		ssize_t n = read(fd, block, sizeof block);
@@ -471,13 +472,13 @@ static int digest_data(struct sw_sha256 *h, int fd, struct sw_error *err)
 	}
 }
 
-static int digest_tree(struct sw_sha256 *h, int at, const char *rel,
+static int digest_tree(struct sw_sha256 *h, int dir_fd, const char *rel,
 		       const struct bld_ignore *exclude, unsigned depth, struct sw_error *err);
 
-static int digest_entry(struct sw_sha256 *h, int at, const char *name, const char *rel,
+static int digest_entry(struct sw_sha256 *h, int dir_fd, const char *name, const char *rel,
 			const struct bld_ignore *exclude, unsigned depth, struct sw_error *err)
 {
-	sw_autoclose int fd = openat(at, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+	sw_autoclose int fd = openat(dir_fd, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
 	char target[TARGET_MAX], fd_path[48];
 	struct stat st;
 	ssize_t n;
@@ -491,7 +492,7 @@ static int digest_entry(struct sw_sha256 *h, int at, const char *name, const cha
 	if (S_ISDIR(st.st_mode))
 		return digest_tree(h, fd, rel, exclude, depth + 1, err);
 	if (S_ISLNK(st.st_mode)) {
-		n = readlinkat(at, name, target, sizeof target);
+		n = readlinkat(dir_fd, name, target, sizeof target);
 		sw_sha256_add(h, target, n > 0 ? (size_t)n : 0);
 	}
 	if (!S_ISREG(st.st_mode))
@@ -501,18 +502,18 @@ static int digest_entry(struct sw_sha256 *h, int at, const char *name, const cha
 	return in < 0 ? sw_fail_sys(err, errno, "open %s", rel) : digest_data(h, in, err);
 }
 
-static int digest_tree(struct sw_sha256 *h, int at, const char *rel,
+static int digest_tree(struct sw_sha256 *h, int dir_fd, const char *rel,
 		       const struct bld_ignore *exclude, unsigned depth, struct sw_error *err)
 {
 	char **names = NULL;
 	int rc = depth > DEPTH_MAX ? sw_fail(err, SW_ETOOBIG, "folders are nested too deeply")
-				   : list_names(at, &names, err);
+				   : list_names(dir_fd, &names, err);
 
 	for (char **n = names; rc == 0 && n != NULL && *n != NULL; n++) {
-		sw_autofree char *below = join_path(rel, *n);
+		sw_autofree char *path = join_path(rel, *n);
 
-		if (!is_excluded(exclude, below))
-			rc = digest_entry(h, at, *n, below, exclude, depth, err);
+		if (!is_excluded(exclude, path))
+			rc = digest_entry(h, dir_fd, *n, path, exclude, depth, err);
 	}
 	sw_strv_free(names);
 	return rc;

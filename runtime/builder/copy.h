@@ -22,9 +22,9 @@ struct bld_copy {
 };
 
 /**
- * Copies one source path, which is not a pattern, to the absolute path `dest`. The content of a
- * folder goes into dest. A file becomes dest, or goes into dest if that ends with a slash or is a
- * folder.
+ * Copies one source path, which is not a pattern, to the absolute path `dest`. A folder's contents
+ * are copied into dest. A file is copied to dest itself, or into it if dest ends with a slash or is
+ * a folder.
  */
 int bld_copy_path(const struct bld_copy *c, const char *source, const char *dest,
 		  struct sw_error *err) SW_MUST_CHECK;

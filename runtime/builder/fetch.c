@@ -13,20 +13,20 @@ int bld_fetch(const char *url, size_t max, const atomic_bool *cancel, char **ret
 	      struct sw_error *err)
 {
 	struct sw_buf body = SW_BUF_INIT(max);
-	char text[CURL_ERROR_SIZE] = "";
+	char error_text[CURL_ERROR_SIZE] = "";
 	const struct curl *lib;
 	CURLcode result;
-	CURL *h;
-	int rc = sw_curl_open(&lib, &h, err);
+	CURL *handle;
+	int rc = sw_curl_open(&lib, &handle, err);
 
 	if (rc != 0)
 		return rc;
-	sw_curl_prepare(lib, h, url, text, cancel);
-	lib->easy_setopt(h, CURLOPT_FAILONERROR, 1L);
-	lib->easy_setopt(h, CURLOPT_WRITEFUNCTION, fetch_on_body);
-	lib->easy_setopt(h, CURLOPT_WRITEDATA, &body);
-	result = lib->easy_perform(h);
-	lib->easy_cleanup(h);
+	sw_curl_prepare(lib, handle, url, error_text, cancel);
+	lib->easy_setopt(handle, CURLOPT_FAILONERROR, 1L);
+	lib->easy_setopt(handle, CURLOPT_WRITEFUNCTION, fetch_on_body);
+	lib->easy_setopt(handle, CURLOPT_WRITEDATA, &body);
+	result = lib->easy_perform(handle);
+	lib->easy_cleanup(handle);
 	if (result != CURLE_OK) {
 		bool too_big = body.overflow;
 
@@ -36,7 +36,7 @@ int bld_fetch(const char *url, size_t max, const atomic_bool *cancel, char **ret
 		if (too_big)
 			return sw_fail(err, SW_ETOOBIG, "%s: larger than %zu bytes", url, max);
 		return sw_fail(err, SW_EUNAVAIL, "%s: %s", url,
-			       *text != 0 ? text : lib->easy_strerror(result));
+			       *error_text != 0 ? error_text : lib->easy_strerror(result));
 	}
 	*ret_n = body.len;
 	sw_buf_addc(&body, 0);

@@ -1,4 +1,4 @@
-/** Downloads for ADD. */
+/** Downloads the URLs that ADD names. */
 #pragma once
 
 #include "base/error.h"

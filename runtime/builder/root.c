@@ -33,10 +33,10 @@ bool bld_root_stat(const struct bld_root *r, const char *path, struct stat *ret)
 int bld_root_mkdir(const struct bld_root *r, const char *path, uid_t uid, gid_t gid, int *ret_fd,
 		   struct sw_error *err)
 {
-	sw_autofree char *p = sw_strdup(path);
-	sw_autoclose int at = bld_root_openat(r, "/", O_PATH | O_DIRECTORY);
+	sw_autofree char *prefix = sw_strdup(path);
+	sw_autoclose int parent_fd = bld_root_openat(r, "/", O_PATH | O_DIRECTORY);
 
-	for (char *s = p; at >= 0 && *s != 0;) {
+	for (char *s = prefix; parent_fd >= 0 && *s != 0;) {
 		char *end = strchrnul(s, '/');
 		char c = *end;
 		int fd;
@@ -46,23 +46,23 @@ int bld_root_mkdir(const struct bld_root *r, const char *path, uid_t uid, gid_t 
 			continue;
 		}
 		*end = 0;
-		fd = bld_root_openat(r, p, O_PATH | O_DIRECTORY);
-		if (fd < 0 && errno == ENOENT && mkdirat(at, s, 0755) == 0) {
-			fd = openat(at, s, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+		fd = bld_root_openat(r, prefix, O_PATH | O_DIRECTORY);
+		if (fd < 0 && errno == ENOENT && mkdirat(parent_fd, s, 0755) == 0) {
+			fd = openat(parent_fd, s, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 			if (fd >= 0 && (uid != 0 || gid != 0) &&
 			    fchownat(fd, "", uid, gid, AT_EMPTY_PATH) < 0)
-				return sw_fail_sys(err, errno, "chown %s", p);
+				return sw_fail_sys(err, errno, "chown %s", prefix);
 		}
 		if (fd < 0)
-			return sw_fail_sys(err, errno, "folder %s", p);
-		close(at);
-		at = fd;
+			return sw_fail_sys(err, errno, "folder %s", prefix);
+		close(parent_fd);
+		parent_fd = fd;
 		*end = c;
 		s = end;
 	}
-	if (at < 0)
+	if (parent_fd < 0)
 		return sw_fail_sys(err, errno, "open the root");
-	*ret_fd = take_fd(&at);
+	*ret_fd = take_fd(&parent_fd);
 	return 0;
 }
 
@@ -92,11 +92,11 @@ static int lower_dirs(struct img_store *store, char *const *layers, struct sw_bu
 
 static char *make_mount_point(const char *mounts, struct sw_error *err)
 {
-	uint64_t r;
+	uint64_t suffix;
 	char *path;
 
-	sw_rand_secret(&r, sizeof r);
-	path = sw_asprintf("%s/%016llx", mounts, (unsigned long long)r);
+	sw_rand_secret(&suffix, sizeof suffix);
+	path = sw_asprintf("%s/%016llx", mounts, (unsigned long long)suffix);
 	if (mkdir(path, 0700) == 0)
 		return path;
 	sw_fail_sys(err, errno, "create %s", path);
@@ -119,11 +119,11 @@ static int mount_overlay(struct bld_root *r, const char *mounts, const char *low
 		return err->code;
 	r->path = sw_strdup(r->mount);
 	if (mount("overlay", r->mount, "overlay", 0, options) < 0) {
-		int sys = errno;
+		int saved_errno = errno;
 
 		rmdir(r->mount);
 		free(take_ptr(&r->mount));
-		return sw_fail_sys(err, sys, "mount the file system of a step");
+		return sw_fail_sys(err, saved_errno, "mount the file system of a step");
 	}
 	return 0;
 }
@@ -143,7 +143,7 @@ static int open_root(struct img_store *store, const char *mounts, const char *lo
 		rc = img_store_tmp(store, &r.empty, err);
 		lower = r.empty;
 	}
-	/* A single folder needs no mount, and overlayfs refuses a single one without an upper folder. */
+	/* A single folder needs no mount, and overlayfs would reject it without an upper folder. */
 	if (rc == 0 && !writable && strchr(lower, ':') == NULL)
 		r.path = sw_strdup(lower);
 	else if (rc == 0)

@@ -1,6 +1,6 @@
 /**
- * The file system that a step sees: layers under an overlay. Every access is confined to it: no link in an
- * image or a context can escape from it, however it was made.
+ * The file system that a step sees: layers under an overlay. Every access is confined to it: no
+ * link in an image or a context can escape from it, whatever its target.
  */
 #pragma once
 
@@ -18,8 +18,8 @@ struct bld_root {
 };
 
 /**
- * Mounts layers given by diff ID, lowest first. The caller must have a hold on them. `mounts` is
- * the folder for mount points.
+ * Mounts layers given by diff ID, lowest first. The caller must have called img_store_hold_layer
+ * for each, or pinned their image. `mounts` is the folder for mount points.
  */
 int bld_root_open(struct img_store *store, const char *mounts, char *const *layers, bool writable,
 		  struct bld_root *ret, struct sw_error *err) SW_MUST_CHECK;

@@ -8,7 +8,7 @@
 #include "runtime/builder/root.h"
 #include "runtime/builder/step.h"
 
-struct run_mount { /* a --mount */
+struct run_mount { /* one --mount flag */
 	enum { MOUNT_BIND, MOUNT_CACHE, MOUNT_TMPFS, MOUNT_SECRET } type;
 	char *target, *source, *id, *env, *from;
 	bool read_only, required;
@@ -42,11 +42,11 @@ int run_mounts_read(struct run *r) SW_MUST_CHECK;
 /** Adds the mounts to the step's key: binds with their content, caches and secrets only by name. */
 int run_mounts_key(struct run *r) SW_MUST_CHECK;
 /**
- * Prepares r->binds. Waits for a cache that another step has locked. With `resolv`,
- * /etc/resolv.conf is mounted too.
+ * Prepares r->binds. Waits for a cache that another step has locked. `resolv` is true if
+ * /etc/resolv.conf will be mounted too.
  */
 int run_mounts_make(struct run *r, const struct bld_root *root, bool resolv) SW_MUST_CHECK;
-/** Adds one more bind. Takes ownership of `source`. */
+/** Adds a bind mount. Takes ownership of `takes_source`. */
 void run_bind_add(struct run *r, const struct bld_root *root, char *takes_source,
 		  const char *target, bool read_only);
 /** Removes mount points that the image lacked, and releases caches and sources. */

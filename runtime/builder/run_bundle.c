@@ -31,23 +31,23 @@ static int write_script(struct run *r, const struct bld_root *root)
 	return rc;
 }
 
-/* The task spec of a container that runs this command. */
-static void fill_task(struct run *r, Pb__TaskSpec *task, Pb__ContainerSpec *c,
+/* Fills in the task spec of a container that runs this command. */
+static void fill_task(struct run *r, Pb__TaskSpec *task, Pb__ContainerSpec *container,
 		      Pb__Resources *limits, Pb__Mount *mounts, Pb__Mount **list)
 {
 	pb__task_spec__init(task);
-	pb__container_spec__init(c);
+	pb__container_spec__init(container);
 	pb__resources__init(limits);
-	task->container = c;
+	task->container = container;
 	task->limits = limits;
 	limits->memory = r->step->build->options->memory;
 	limits->nano_cpus = r->step->build->options->nano_cpus;
 	limits->pids = PIDS_MAX;
-	c->entrypoint_set = true;
-	c->command_set = true;
-	c->entrypoint = r->argv;
-	c->n_entrypoint = sw_strv_len(r->argv);
-	c->workdir = (char *)bld_state_workdir(r->step->image);
+	container->entrypoint_set = true;
+	container->command_set = true;
+	container->entrypoint = r->argv;
+	container->n_entrypoint = sw_strv_len(r->argv);
+	container->workdir = (char *)bld_state_workdir(r->step->image);
 	for (size_t k = 0; k < r->n_mounts; k++) {
 		const struct run_mount *m = &r->mounts[k];
 
@@ -57,9 +57,9 @@ static void fill_task(struct run *r, Pb__TaskSpec *task, Pb__ContainerSpec *c,
 		mounts[k].type = PB__MOUNT_TYPE__MOUNT_TMPFS;
 		mounts[k].target = m->target;
 		mounts[k].tmpfs_size = m->size;
-		list[c->n_mounts++] = &mounts[k];
+		list[container->n_mounts++] = &mounts[k];
 	}
-	c->mounts = list;
+	container->mounts = list;
 }
 
 static int write_config(struct run *r, const struct bld_root *root, const char *netns, bool resolv)
@@ -71,15 +71,15 @@ static int write_config(struct run *r, const struct bld_root *root, const char *
 	sw_autofree char *cgroup = sw_asprintf("%s/build-%s", s->build->host->cgroup_parent, r->id);
 	sw_autofree Pb__Mount *mounts = sw_new_n(Pb__Mount, r->n_mounts + 1);
 	sw_autofree Pb__Mount **list = sw_new_n(Pb__Mount *, r->n_mounts + 1);
-	struct img_config none = {0};
+	struct img_config empty_config = {0};
 	struct rt_user user = {0};
 	Pb__TaskSpec task;
-	Pb__ContainerSpec c;
+	Pb__ContainerSpec container;
 	Pb__Resources limits;
 	struct rt_plan plan = {.id = r->id,
 			       .hostname = "buildkitsandbox",
 			       .task = &task,
-			       .image = &none,
+			       .image = &empty_config,
 			       .user = &user,
 			       .rootfs = root->path,
 			       .netns = netns,
@@ -98,7 +98,7 @@ static int write_config(struct run *r, const struct bld_root *root, const char *
 	int rc = rt_user_resolve(bld_state_text(s->image, "User"), NULL, passwd, group, &user,
 				 s->err);
 
-	fill_task(r, &task, &c, &limits, mounts, list);
+	fill_task(r, &task, &container, &limits, mounts, list);
 	if (rc == 0)
 		rc = rt_config_json(&plan, &json, s->err);
 	if (rc == 0)

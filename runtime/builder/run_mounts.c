@@ -1,5 +1,8 @@
-/* RUN --mount. The OCI runtime creates the mount points that the image lacks, as empty files and folders ("stubs"):
- * they are removed after the command, so that they don't become part of the layer. */
+/*
+ * RUN --mount. The OCI runtime creates the mount points that the image lacks, as empty files and
+ * folders ("stubs"). They are removed after the command, so that they don't become part of the
+ * layer.
+ */
 #include "runtime/builder/run.h"
 
 #include "base/fs.h"
@@ -44,7 +47,7 @@ static void mount_fini(struct run_mount *m)
 	*m = (struct run_mount){0};
 }
 
-static int bad_mount(struct step *s, const char *field, const char *reason)
+static int fail_mount(struct step *s, const char *field, const char *reason)
 {
 	return sw_fail(s->err, SW_EINVAL, "RUN --mount: %.100s %s", field, reason);
 }
@@ -56,7 +59,7 @@ static int parse_bool(struct step *s, const char *key, const char *value, bool *
 	else if (sw_streq(value, "false") || sw_streq(value, "0"))
 		*ret = false;
 	else
-		return bad_mount(s, key, "must be true or false");
+		return fail_mount(s, key, "must be true or false");
 	return 0;
 }
 
@@ -66,7 +69,7 @@ static int parse_number(struct step *s, const char *key, const char *value, int 
 	unsigned long v = strtoul(value, &end, base);
 
 	if (*value == 0 || *end != 0 || v > UINT32_MAX)
-		return bad_mount(s, key, "is not a number");
+		return fail_mount(s, key, "is not a number");
 	*ret = (uint32_t)v;
 	return 0;
 }
@@ -80,7 +83,7 @@ static int parse_size(struct step *s, const char *value, uint64_t *ret)
 	const char *unit = *end != 0 ? strchr(units, *end | 0x20) : units;
 
 	if (end == value || unit == NULL || v > UINT64_MAX >> (10 * (unit - units)))
-		return bad_mount(s, "size", "is not a size");
+		return fail_mount(s, "size", "is not a size");
 	*ret = (uint64_t)v << (10 * (unit - units));
 	return 0;
 }
@@ -114,7 +117,7 @@ static int parse_sharing(struct step *s, const char *value, struct run_mount *m)
 			return 0;
 		}
 	}
-	return bad_mount(s, "sharing", "must be shared, private or locked");
+	return fail_mount(s, "sharing", "must be shared, private or locked");
 }
 
 static void set_text(char **to, const char *value)
@@ -179,17 +182,17 @@ static int check_mount(struct step *s, struct run_mount *m)
 						  ? strrchr(m->target, '/') + 1
 						  : m->target);
 		if (m->id == NULL)
-			return bad_mount(s, "a secret", "needs an id or a target");
+			return fail_mount(s, "a secret", "needs an id or a target");
 		if (m->target == NULL && m->env == NULL)
 			m->target = sw_asprintf("/run/secrets/%s", m->id);
 	}
 	if (m->target == NULL && m->type != MOUNT_SECRET)
-		return bad_mount(s, "the target", "is missing");
+		return fail_mount(s, "the target", "is missing");
 	if (m->target == NULL)
 		return 0;
 	path = bld_path_join(bld_state_workdir(s->image), m->target);
 	if (sw_streq(path, "/"))
-		return bad_mount(s, "the target", "can't be the root");
+		return fail_mount(s, "the target", "can't be the root");
 	set_text(&m->target, path);
 	return 0;
 }
@@ -288,22 +291,22 @@ int run_mounts_key(struct run *r)
 
 /* ---- mount points ---- */
 
-static void note_stub(struct run *r, const struct bld_root *root, const char *path, bool folder)
+static void record_stub(struct run *r, const struct bld_root *root, const char *path, bool folder)
 {
-	sw_autofree char *p = sw_strdup(path);
+	sw_autofree char *prefix = sw_strdup(path);
 
 	/* Starts at the top: any folder that is missing now will be created by the runtime. */
-	for (char *s = p + 1;; s++) {
+	for (char *s = prefix + 1;; s++) {
 		struct stat st;
 		char c = *s;
 
 		if (c != '/' && c != 0)
 			continue;
 		*s = 0;
-		if (!bld_root_stat(root, p, &st)) {
+		if (!bld_root_stat(root, prefix, &st)) {
 			sw_grow(r->stubs, r->cap_stubs, r->n_stubs + 1);
 			r->stubs[r->n_stubs++] =
-				(struct run_stub){sw_strdup(p), c == '/' || folder};
+				(struct run_stub){sw_strdup(prefix), c == '/' || folder};
 		}
 		*s = c;
 		if (c == 0)
@@ -311,42 +314,42 @@ static void note_stub(struct run *r, const struct bld_root *root, const char *pa
 	}
 }
 
-/* Files that the runtime creates in every container. */
-static void note_base_stubs(struct run *r, const struct bld_root *root, bool resolv)
+/* Records the mount points that the runtime creates in every container. */
+static void record_base_stubs(struct run *r, const struct bld_root *root, bool resolv)
 {
 	static const char *const folders[] = {"/proc", "/dev", "/sys"};
 
 	for (size_t k = 0; k < SW_COUNT(folders); k++)
-		note_stub(r, root, folders[k], true);
-	note_stub(r, root, "/etc/hostname", false);
-	note_stub(r, root, "/etc/hosts", false);
+		record_stub(r, root, folders[k], true);
+	record_stub(r, root, "/etc/hostname", false);
+	record_stub(r, root, "/etc/hosts", false);
 	if (resolv)
-		note_stub(r, root, "/etc/resolv.conf", false);
-	note_stub(r, root, bld_state_workdir(r->step->image), true);
+		record_stub(r, root, "/etc/resolv.conf", false);
+	record_stub(r, root, bld_state_workdir(r->step->image), true);
 }
 
 /*
- * Starts with the deepest stub. Folders that the command has written to stay, and so does the
- * working folder.
+ * Removes the stubs, deepest first. Keeps the working folder and any folder that the command has
+ * written to.
  */
 static void remove_stubs(struct run *r, const struct bld_root *root)
 {
-	const char *keep = bld_state_workdir(r->step->image);
+	const char *workdir = bld_state_workdir(r->step->image);
 
 	for (size_t k = r->n_stubs; k-- > 0;) {
 		const char *path = r->stubs[k].path, *slash = strrchr(path, '/');
 		sw_autofree char *dir = sw_strndup(path, (size_t)(slash - path));
-		sw_autoclose int at = bld_root_openat(root, dir, O_PATH | O_DIRECTORY);
-		const char *rest = sw_after(keep, path);
+		sw_autoclose int dir_fd = bld_root_openat(root, dir, O_PATH | O_DIRECTORY);
+		const char *rest = sw_after(workdir, path);
 		struct stat st;
 
-		if (at < 0 || (rest != NULL && (*rest == 0 || *rest == '/')))
+		if (dir_fd < 0 || (rest != NULL && (*rest == 0 || *rest == '/')))
 			continue;
 		if (r->stubs[k].folder)
-			unlinkat(at, slash + 1, AT_REMOVEDIR);
-		else if (fstatat(at, slash + 1, &st, AT_SYMLINK_NOFOLLOW) == 0 &&
+			unlinkat(dir_fd, slash + 1, AT_REMOVEDIR);
+		else if (fstatat(dir_fd, slash + 1, &st, AT_SYMLINK_NOFOLLOW) == 0 &&
 			 S_ISREG(st.st_mode) && st.st_size == 0)
-			unlinkat(at, slash + 1, 0);
+			unlinkat(dir_fd, slash + 1, 0);
 	}
 }
 
@@ -358,7 +361,7 @@ void run_bind_add(struct run *r, const struct bld_root *root, char *takes_source
 	struct stat st;
 	bool folder = stat(takes_source, &st) == 0 && S_ISDIR(st.st_mode);
 
-	note_stub(r, root, target, folder);
+	record_stub(r, root, target, folder);
 	sw_grow(r->binds, r->cap_binds, r->n_binds + 1);
 	r->binds[r->n_binds++] =
 		(struct rt_mount){takes_source, sw_strdup(target), read_only, NULL};
@@ -398,7 +401,7 @@ static int bind_source(struct run *r, const struct bld_root *root, const struct 
 
 /* Sorts by ID, so that two steps with the same two caches never deadlock. The strictest sharing mode of an ID
  * comes first. */
-static int by_cache(const void *a, const void *b)
+static int compare_caches(const void *a, const void *b)
 {
 	const struct run_mount *x = *(const struct run_mount *const *)a,
 			       *y = *(const struct run_mount *const *)b;
@@ -407,7 +410,7 @@ static int by_cache(const void *a, const void *b)
 	return d != 0 ? d : (int)y->sharing - (int)x->sharing;
 }
 
-/* Waits while another step has locked the cache. */
+/* Waits while another step holds the cache's lock. */
 static int open_cache(struct run *r, const struct run_mount *m, struct run_cache *ret)
 {
 	struct step *s = r->step;
@@ -444,7 +447,7 @@ static int open_caches(struct run *r)
 		if (r->mounts[k].type == MOUNT_CACHE)
 			sorted[n++] = &r->mounts[k];
 	if (n > 1)
-		qsort(sorted, n, sizeof *sorted, by_cache);
+		qsort(sorted, n, sizeof *sorted, compare_caches);
 	r->caches = sw_new_n(struct run_cache, n + 1);
 	for (size_t k = 0; rc == 0 && k < n; k++) {
 		if (k > 0 && sw_streq(cache_id(sorted[k - 1]), cache_id(sorted[k])))
@@ -510,7 +513,7 @@ int run_mounts_make(struct run *r, const struct bld_root *root, bool resolv)
 {
 	int rc;
 
-	note_base_stubs(r, root, resolv);
+	record_base_stubs(r, root, resolv);
 	rc = open_caches(r);
 	for (size_t k = 0; rc == 0 && k < r->n_mounts; k++) {
 		const struct run_mount *m = &r->mounts[k];
@@ -526,7 +529,7 @@ int run_mounts_make(struct run *r, const struct bld_root *root, bool resolv)
 			rc = bind_secret(r, root, m);
 			break;
 		case MOUNT_TMPFS:
-			note_stub(r, root, m->target, true);
+			record_stub(r, root, m->target, true);
 			break;
 		}
 	}

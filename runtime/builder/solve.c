@@ -15,7 +15,7 @@
 #include "runtime/image/manifest.h"
 #include "runtime/image/pack.h"
 
-enum { STAGES_MAX = 200 };
+enum { STAGES_MAX = 200, DEFAULT_SLOTS = 2 };
 
 void build_event(struct build *b, enum bld_event_kind kind, unsigned vertex, const char *name,
 		 const char *text, uint64_t ms)
@@ -38,7 +38,7 @@ static int build_manifest(struct build *b, const struct bld_state *image, const 
 {
 	char hex[SW_SHA256_HEX];
 	sw_autofree char *id = sw_asprintf("sha256:%s", sw_sha256_hex(config, strlen(config), hex));
-	json_t *layers = json_array(), *m;
+	json_t *layers = json_array(), *manifest;
 	int rc = 0;
 
 	for (char **l = image->layers; rc == 0 && l != NULL && *l != NULL; l++) {
@@ -49,11 +49,11 @@ static int build_manifest(struct build *b, const struct bld_state *image, const 
 							"application/vnd.oci.image.layer.v1.tar",
 							"digest", *l, "size", (json_int_t)size));
 	}
-	m = json_pack("{s:i, s:s, s:{s:s, s:s, s:I}, s:o}", "schemaVersion", 2, "mediaType",
-		      IMG_MT_OCI_MANIFEST, "config", "mediaType", IMG_MT_OCI_CONFIG, "digest", id,
-		      "size", (json_int_t)strlen(config), "layers", layers);
-	*ret = json_dumps(m, JSON_COMPACT | JSON_SORT_KEYS);
-	json_decref(m);
+	manifest = json_pack("{s:i, s:s, s:{s:s, s:s, s:I}, s:o}", "schemaVersion", 2, "mediaType",
+			     IMG_MT_OCI_MANIFEST, "config", "mediaType", IMG_MT_OCI_CONFIG,
+			     "digest", id, "size", (json_int_t)strlen(config), "layers", layers);
+	*ret = json_dumps(manifest, JSON_COMPACT | JSON_SORT_KEYS);
+	json_decref(manifest);
 	return rc;
 }
 
@@ -139,15 +139,15 @@ static int solve(struct build *b, char **ret_id, struct sw_error *err)
 	return rc == 0 ? write_image(b, &b->stages[target], ret_id, err) : rc;
 }
 
-static int open_dirs(struct build *b, struct sw_error *err)
+static int create_dirs(struct build *b, struct sw_error *err)
 {
 	sw_autofree char *secrets = sw_asprintf("%s/secrets", b->host->run_dir);
-	uint64_t r;
+	uint64_t suffix;
 	int rc;
 
-	sw_rand_secret(&r, sizeof r);
+	sw_rand_secret(&suffix, sizeof suffix);
 	b->mounts = sw_asprintf("%s/mounts", b->host->run_dir);
-	b->secrets_dir = sw_asprintf("%s/%016llx", secrets, (unsigned long long)r);
+	b->secrets_dir = sw_asprintf("%s/%016llx", secrets, (unsigned long long)suffix);
 	rc = sw_mkdir_p(b->mounts, 0700, err);
 	if (rc == 0)
 		rc = rt_files_dir(secrets, err);
@@ -186,39 +186,41 @@ static void emit_warnings(struct build *b)
 	for (size_t k = 0; k < b->warnings.n; k++) {
 		const struct bld_warning *w = &b->warnings.items[k];
 		sw_autofree char *text = sw_asprintf("%s: %s", w->rule, w->text);
-		sw_autofree char *shown = bld_format_diagnostic(
+		sw_autofree char *diagnostic = bld_format_diagnostic(
 			b->options->file_name, b->options->text, b->options->n, w->pos, text);
 
-		build_event(b, BLD_EV_WARNING, 0, NULL, shown, 0);
+		build_event(b, BLD_EV_WARNING, 0, NULL, diagnostic, 0);
 	}
 }
 
-/* Shows the line that the error is about, with a caret under the column. */
-static void show_error(struct build *b, struct sw_error *err)
+/* Emits the line that caused the error, with a caret under the column. */
+static void emit_error(struct build *b, struct sw_error *err)
 {
-	sw_autofree char *shown = NULL;
+	sw_autofree char *diagnostic = NULL;
 
 	if (b->err_pos.line == 0 || err->code == SW_ECANCELED)
 		return;
-	shown = bld_format_diagnostic(b->options->file_name, b->options->text, b->options->n,
-				      b->err_pos, err->msg);
-	build_event(b, BLD_EV_WARNING, 0, NULL, shown, 0);
+	diagnostic = bld_format_diagnostic(b->options->file_name, b->options->text, b->options->n,
+					   b->err_pos, err->msg);
+	build_event(b, BLD_EV_WARNING, 0, NULL, diagnostic, 0);
 	sw_wrap(err, "%s:%d", b->options->file_name, b->err_pos.line);
 }
 
-int bld_build(const struct bld_host *host, const struct bld_options *o, char **ret_id,
+int bld_build(const struct bld_host *host, const struct bld_options *options, char **ret_id,
 	      struct sw_error *err)
 {
-	struct build b = {.host = host, .options = o, .slots = host->slots != 0 ? host->slots : 2};
+	struct build b = {.host = host,
+			  .options = options,
+			  .slots = host->slots != 0 ? host->slots : DEFAULT_SLOTS};
 	int rc;
 
 	pthread_mutex_init(&b.lock, NULL);
 	pthread_cond_init(&b.changed, NULL);
-	if (o->epoch != IMG_KEEP_TIMES)
-		sw_time_rfc3339(o->epoch * 1000, b.created);
-	rc = open_dirs(&b, err);
+	if (options->epoch != IMG_KEEP_TIMES)
+		sw_time_rfc3339(options->epoch * 1000, b.created);
+	rc = create_dirs(&b, err);
 	if (rc == 0)
-		rc = bld_file_parse(o->text, o->n, &b.file, &b.err_pos, err);
+		rc = bld_file_parse(options->text, options->n, &b.file, &b.err_pos, err);
 	if (rc == 0)
 		rc = bld_program_make(&b.file, &b.program, &b.err_pos, err);
 	if (rc == 0 && b.program.n > STAGES_MAX)
@@ -232,7 +234,7 @@ int bld_build(const struct bld_host *host, const struct bld_options *o, char **r
 		emit_warnings(&b);
 	}
 	if (rc < 0)
-		show_error(&b, err);
+		emit_error(&b, err);
 	close_build(&b);
 	return rc;
 }

@@ -45,8 +45,9 @@ struct bld_host {
 	/** Finds the image in the store. Pulls it if it is missing, or if `pull` is set. */
 	int (*image)(void *ctx, const char *name, bool pull, struct img_image **ret,
 		     struct sw_error *err);
-	/** Returns the path of the network namespace of RUN steps, and their resolv.conf (may be
-	 * ""). */
+	/**
+	 * Returns the network namespace path and the resolv.conf text (possibly "") for RUN steps.
+	 */
 	int (*network)(void *ctx, const char **ret_netns, const char **ret_resolv,
 		       struct sw_error *err);
 	void (*event)(void *ctx, const struct bld_event *e);
@@ -83,7 +84,7 @@ struct bld_options {
 /** Runs the build, and blocks until it ends. Leaves no mounts, processes or files behind, except
  * the image and cached layers. The caller frees *ret_id.
  */
-int bld_build(const struct bld_host *host, const struct bld_options *o, char **ret_id,
+int bld_build(const struct bld_host *host, const struct bld_options *options, char **ret_id,
 	      struct sw_error *err) SW_MUST_CHECK;
 
 /**

@@ -8,12 +8,12 @@
 #include "runtime/builder/stage.h"
 #include "runtime/builder/step.h"
 
-static char **copy_list(char *const *v)
+static char **copy_list(char *const *list)
 {
 	char **out = NULL;
 
-	for (; v != NULL && *v != NULL; v++)
-		out = sw_strv_add(out, *v);
+	for (; list != NULL && *list != NULL; list++)
+		out = sw_strv_add(out, *list);
 	return out;
 }
 
@@ -71,23 +71,23 @@ static int digest_in_root(struct step *s, const struct bld_root *root, const cha
 			  const struct bld_ignore *exclude, char hex[65])
 {
 	char **found = bld_copy_match(root, pattern);
-	struct sw_buf all = SW_BUF_INIT(STEP_KEY_MAX);
+	struct sw_buf listing = SW_BUF_INIT(STEP_KEY_MAX);
 	int rc = found != NULL ? 0 : sw_fail(s->err, SW_ENOTFOUND, "\"%s\": not found", pattern);
 
 	for (char **f = found; rc == 0 && f != NULL && *f != NULL; f++) {
 		char digest[65];
 
 		rc = bld_copy_digest(root, *f, exclude, digest, s->err);
-		sw_buf_addf(&all, "%s %s\n", digest, *f);
+		sw_buf_addf(&listing, "%s %s\n", digest, *f);
 	}
 	if (rc == 0)
-		sw_sha256_hex(sw_buf_str(&all), all.len, hex);
-	sw_buf_fini(&all);
+		sw_sha256_hex(sw_buf_str(&listing), listing.len, hex);
+	sw_buf_fini(&listing);
 	sw_strv_free(found);
 	return rc;
 }
 
-/* A context knows the digests of its files, unless the path contains a link. Layers are read each time. */
+/* Uses a context's stored digests, unless the path contains a link. Layers are hashed each time. */
 int source_digest(struct step *s, const struct source *src, const char *pattern,
 		  const struct bld_ignore *exclude, char hex[65])
 {

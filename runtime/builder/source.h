@@ -11,7 +11,10 @@ struct source {
 	char **layers;               /* owned */
 };
 
-/** Finds a stage by name or number, a named context, or an image; "" is the build's context. Waits for the stage. */
+/**
+ * Finds a stage by name or number, a named context, or an image; "" is the build's context. If the
+ * source is a stage, waits for it to finish.
+ */
 int source_find(struct step *s, const char *name, struct source *ret) SW_MUST_CHECK;
 void source_fini(struct source *src);
 /** A digest of the files that match the pattern. Returns SW_ENOTFOUND when none does. */

@@ -25,7 +25,7 @@ static char **platform_args(const struct build *b)
 {
 	static const char *const sides[] = {"BUILD", "TARGET"};
 	struct img_platform p = img_platform_host();
-	char **v = NULL;
+	char **args = NULL;
 
 	for (size_t i = 0; i < SW_COUNT(sides); i++) {
 		const struct {
@@ -44,12 +44,13 @@ static char **platform_args(const struct build *b)
 		for (size_t k = 0; k < SW_COUNT(rows); k++) {
 			sw_autofree char *name = sw_asprintf("%s%s", sides[i], rows[k].name);
 
-			bld_env_set(&v, name, rows[k].value);
+			bld_env_set(&args, name, rows[k].value);
 			free(rows[k].value);
 		}
 	}
-	bld_env_set(&v, "TARGETSTAGE", *b->options->target != 0 ? b->options->target : "default");
-	return v;
+	bld_env_set(&args, "TARGETSTAGE",
+		    *b->options->target != 0 ? b->options->target : "default");
+	return args;
 }
 
 int stage_read_args(struct build *b, struct sw_error *err)
@@ -132,7 +133,7 @@ int stage_load_image(struct step *s, const char *name, struct bld_state *ret)
 	struct img_image *image = NULL;
 	sw_autofree char *config = NULL, *manifest = NULL;
 	size_t n, manifest_n;
-	uint64_t began = sw_mono_ms();
+	uint64_t start_ms = sw_mono_ms();
 	int rc;
 
 	s->name = sw_asprintf("FROM %s", name);
@@ -149,21 +150,21 @@ int stage_load_image(struct step *s, const char *name, struct bld_state *ret)
 	if (rc == 0)
 		rc = bld_state_init(ret, config, n, NULL, s->err);
 	build_event(b, rc == 0 ? BLD_EV_DONE : BLD_EV_FAILED, s->vertex, NULL,
-		    rc == 0 ? NULL : s->err->msg, sw_mono_ms() - began);
+		    rc == 0 ? NULL : s->err->msg, sw_mono_ms() - start_ms);
 	img_image_free(image);
 	free(take_ptr(&s->name));
 	return rc;
 }
 
-static bool platform_is_ours(const char *platform)
+static bool is_host_platform(const char *platform)
 {
 	struct img_platform p = img_platform_host();
-	char **v = sw_strv_split(platform, '/');
-	bool ours = *platform == 0 ||
-		    (sw_strv_len(v) >= 2 && sw_streq(v[0], p.os) && sw_streq(v[1], p.arch));
+	char **parts = sw_strv_split(platform, '/');
+	bool matches = *platform == 0 || (sw_strv_len(parts) >= 2 && sw_streq(parts[0], p.os) &&
+					  sw_streq(parts[1], p.arch));
 
-	sw_strv_free(v);
-	return ours;
+	sw_strv_free(parts);
+	return matches;
 }
 
 /* The base of a stage is another stage, "scratch", or an image. */
@@ -182,7 +183,7 @@ static int load_base(struct stage *st, struct bld_state *ret, struct sw_error *e
 			&platform, err);
 	if (rc == 0 && *base == 0)
 		rc = sw_fail(err, SW_EINVAL, "base name (%s) should not be blank", parsed->base);
-	if (rc == 0 && !platform_is_ours(platform))
+	if (rc == 0 && !is_host_platform(platform))
 		rc = sw_fail(err, SW_EUNSUPP,
 			     "platform %s: this node builds only for its own architecture; choose "
 			     "a matching node with --on",
@@ -214,18 +215,18 @@ static int load_base(struct stage *st, struct bld_state *ret, struct sw_error *e
 static int step_arg(struct step *s)
 {
 	for (char **a = s->instr->node->args; *a != NULL; a++) {
-		sw_autofree char *name = NULL, *value = NULL, *whole = NULL;
+		sw_autofree char *name = NULL, *value = NULL, *expanded = NULL;
 		const char *given;
-		int rc = step_expand_word(s, *a, &whole);
+		int rc = step_expand_word(s, *a, &expanded);
 
 		if (rc < 0)
 			return rc;
-		name = sw_strndup(whole, strcspn(whole, "="));
+		name = sw_strndup(expanded, strcspn(expanded, "="));
 		given = bld_env_get(s->build->options->args, name);
 		if (given != NULL)
 			value = sw_strdup(given);
-		else if (strchr(whole, '=') != NULL)
-			value = sw_strdup(strchr(whole, '=') + 1);
+		else if (strchr(expanded, '=') != NULL)
+			value = sw_strdup(strchr(expanded, '=') + 1);
 		else
 			value = sw_strdup(bld_env_get(s->build->meta, name));
 		if (value != NULL)
@@ -275,7 +276,7 @@ static void warn_unset(struct step *s)
 	sw_strv_free(take_ptr(&s->image->unset));
 }
 
-static void note_failure(struct build *b, const struct bld_node *n, const struct sw_error *err)
+static void record_failure(struct build *b, const struct bld_node *n, const struct sw_error *err)
 {
 	pthread_mutex_lock(&b->lock);
 	if (!b->failed) {
@@ -286,13 +287,13 @@ static void note_failure(struct build *b, const struct bld_node *n, const struct
 	pthread_mutex_unlock(&b->lock);
 }
 
-static int run_instr(struct stage *st, struct bld_state *image, const struct bld_instr *i,
+static int run_instr(struct stage *st, struct bld_state *image, const struct bld_instr *instr,
 		     char escape, size_t nth, size_t total, struct sw_error *err)
 {
 	struct step s = {.build = st->build,
 			 .stage = st,
 			 .image = image,
-			 .instr = i,
+			 .instr = instr,
 			 .escape = escape,
 			 .key = SW_BUF_INIT(STEP_KEY_MAX),
 			 .err = err};
@@ -302,7 +303,7 @@ static int run_instr(struct stage *st, struct bld_state *image, const struct bld
 
 	s.name = sw_asprintf("[%s %zu/%zu] %.200s",
 			     parsed->name != NULL ? parsed->name : default_name, nth, total,
-			     i->node->original);
+			     instr->node->original);
 	rc = execute_step(&s);
 	warn_unset(&s);
 	sw_buf_fini(&s.key);
@@ -318,19 +319,19 @@ static int run_triggers(struct stage *st, struct bld_state *image, struct sw_err
 
 	for (char **t = triggers; rc == 0 && t != NULL && *t != NULL; t++) {
 		struct bld_file f;
-		struct bld_instr i;
+		struct bld_instr instr;
 
 		rc = bld_file_parse(*t, strlen(*t), &f, NULL, err);
 		if (rc < 0)
 			break;
 		for (size_t k = 0; rc == 0 && k < f.n; k++) {
 			f.nodes[k].pos = st->build->program.stages[st->index].node->pos;
-			rc = bld_instr_make(&f.nodes[k], &i, err);
-			if (rc == 0 && i.kind == BLD_FROM)
+			rc = bld_instr_make(&f.nodes[k], &instr, err);
+			if (rc == 0 && instr.kind == BLD_FROM)
 				rc = sw_fail(err, SW_EINVAL,
 					     "FROM isn't allowed as an ONBUILD trigger");
 			if (rc == 0)
-				rc = run_instr(st, image, &i, f.escape, k + 1, f.n, err);
+				rc = run_instr(st, image, &instr, f.escape, k + 1, f.n, err);
 		}
 		bld_file_fini(&f);
 		if (rc < 0)
@@ -344,19 +345,19 @@ static int run_stage(struct stage *st, struct bld_state *image)
 {
 	struct build *b = st->build;
 	const struct bld_stage *parsed = &b->program.stages[st->index];
-	const struct bld_node *at = parsed->node;
+	const struct bld_node *node = parsed->node;
 	struct sw_error err = {0};
 	int rc = load_base(st, image, &err);
 
 	if (rc == 0)
 		rc = run_triggers(st, image, &err);
 	for (size_t k = 0; rc == 0 && k < parsed->n; k++) {
-		at = parsed->instr[k].node;
+		node = parsed->instr[k].node;
 		rc = run_instr(st, image, &parsed->instr[k], b->file.escape, k + 1, parsed->n,
 			       &err);
 	}
 	if (rc < 0)
-		note_failure(b, at, &err);
+		record_failure(b, node, &err);
 	return rc;
 }
 
@@ -377,7 +378,10 @@ static void *stage_thread(void *ctx)
 	return NULL;
 }
 
-/* Finds the stages that this one reads from by their names in the file: variables are not expanded yet. */
+/*
+ * Starts a stage and its dependencies. Only literal stage names are found, because variables are
+ * not expanded yet.
+ */
 static void start_needed_stages(struct build *b, size_t index, bool *seen)
 {
 	const struct bld_stage *parsed = &b->program.stages[index];
@@ -397,9 +401,10 @@ static void start_needed_stages(struct build *b, size_t index, bool *seen)
 			start_needed_stages(b, (size_t)from, seen);
 		for (size_t m = 0;
 		     (mount = bld_instr_list(&parsed->instr[k], BLD_F_MOUNT, m)) != NULL; m++) {
-			const char *at = strstr(mount, "from=");
+			const char *option = strstr(mount, "from=");
 			sw_autofree char *name =
-				at != NULL ? sw_strndup(at + 5, strcspn(at + 5, ",")) : NULL;
+				option != NULL ? sw_strndup(option + 5, strcspn(option + 5, ","))
+					       : NULL;
 
 			from = name != NULL ? bld_stage_find(&b->program, name, index) : -1;
 			if (from >= 0)

@@ -25,7 +25,10 @@ struct stage {
 int stage_read_args(struct build *b, struct sw_error *err) SW_MUST_CHECK;
 /** Starts the stage and all stages that it names as a base or a source, so that they run in parallel. */
 void stage_start(struct build *b, size_t index);
-/** Starts the stage if it has not been started, and waits until it has ended. Fails if the stage did. */
+/**
+ * Starts the stage if it has not been started, and waits for it to finish. Returns an error if the
+ * stage failed.
+ */
 int stage_wait(struct build *b, size_t index, struct sw_error *err) SW_MUST_CHECK;
 /** Loads an image as a step with its own events, and pins it until the build ends. */
 int stage_load_image(struct step *s, const char *name, struct bld_state *ret) SW_MUST_CHECK;

@@ -13,6 +13,8 @@
 
 #define DEFAULT_PATH "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
+enum { UNSET_NAMES_MAX = 100 };
+
 int bld_state_init(struct bld_state *s, const char *config, size_t n, const char *arch,
 		   struct sw_error *err)
 {
@@ -44,16 +46,16 @@ int bld_state_init(struct bld_state *s, const char *config, size_t n, const char
 	return 0;
 }
 
-static char **clone_list(char *const *v)
+static char **clone_list(char *const *list)
 {
 	char **copy = NULL;
 
-	for (; v != NULL && *v != NULL; v++)
-		copy = sw_strv_add(copy, *v);
+	for (; list != NULL && *list != NULL; list++)
+		copy = sw_strv_add(copy, *list);
 	return copy;
 }
 
-/* A stage begins with its base's image, but with its own arguments. */
+/* A stage inherits the image of its base stage, but not its ARGs. */
 void bld_state_clone(struct bld_state *to, const struct bld_state *from)
 {
 	*to = (struct bld_state){.doc = json_deep_copy(from->doc),
@@ -137,7 +139,7 @@ const char *bld_state_get(void *state, const char *name)
 
 	if (v == NULL)
 		v = bld_env_get(s->args, name);
-	if (v == NULL && sw_strv_len(s->unset) < 100)
+	if (v == NULL && sw_strv_len(s->unset) < UNSET_NAMES_MAX)
 		s->unset = sw_strv_add(s->unset, name);
 	return v;
 }
@@ -163,12 +165,13 @@ char **bld_state_env(const struct bld_state *s)
 
 char **bld_state_shell(const struct bld_state *s)
 {
-	json_t *a = json_object_get(bld_state_config(s), "Shell"), *e;
-	char **v = NULL;
+	json_t *array = json_object_get(bld_state_config(s), "Shell"), *e;
+	char **shell = NULL;
 	size_t k;
 
-	json_array_foreach(a, k, e) if (json_is_string(e)) v = sw_strv_add(v, json_string_value(e));
-	return v != NULL ? v : sw_strv_add(sw_strv_add(NULL, "/bin/sh"), "-c");
+	json_array_foreach(array, k, e) if (json_is_string(e)) shell =
+		sw_strv_add(shell, json_string_value(e));
+	return shell != NULL ? shell : sw_strv_add(sw_strv_add(NULL, "/bin/sh"), "-c");
 }
 
 /* ---- steps ---- */
@@ -176,12 +179,12 @@ char **bld_state_shell(const struct bld_state *s)
 void bld_state_add_step(struct bld_state *s, const char *created_by, const char *created,
 			const char *diff_id)
 {
-	json_t *h = json_pack("{s:s, s:o}", "created", created, "created_by",
-			      msg_json_text(created_by));
+	json_t *entry = json_pack("{s:s, s:o}", "created", created, "created_by",
+				  msg_json_text(created_by));
 
 	if (diff_id == NULL)
-		json_object_set_new(h, "empty_layer", json_true());
-	json_array_append_new(json_object_get(s->doc, "history"), h);
+		json_object_set_new(entry, "empty_layer", json_true());
+	json_array_append_new(json_object_get(s->doc, "history"), entry);
 	if (diff_id == NULL)
 		return;
 	s->layers = sw_strv_add(s->layers, diff_id);
@@ -203,13 +206,13 @@ static int check_text(struct apply *a, const char *text, const char *what)
 		       : sw_wrap(a->err, "%s", bld_kind_name(a->instr->kind));
 }
 
-/* For instructions whose arguments are stored as they are written. */
+/* Checks that the arguments are UTF-8, for instructions that store them unexpanded. */
 static int check_args(struct apply *a)
 {
 	int rc = 0;
 
-	for (char **v = a->instr->node->args; rc == 0 && v != NULL && *v != NULL; v++)
-		rc = check_text(a, *v, "its text");
+	for (char **arg = a->instr->node->args; rc == 0 && arg != NULL && *arg != NULL; arg++)
+		rc = check_text(a, *arg, "its text");
 	return rc;
 }
 
@@ -263,7 +266,7 @@ static int set_label(struct apply *a, const char *name, const char *value)
 	return rc;
 }
 
-/* All values of one ENV see the variables as they were before it. */
+/* All values in one ENV are expanded before any of its variables is set. */
 static int apply_pairs(struct apply *a)
 {
 	char **args = a->instr->node->args, **expanded = NULL;
@@ -289,22 +292,22 @@ static int apply_pairs(struct apply *a)
 static json_t *command_json(const struct apply *a, size_t from)
 {
 	char **args = a->instr->node->args;
-	json_t *v = json_array();
+	json_t *command = json_array();
 
 	if (!a->instr->node->json) {
 		char **shell = bld_state_shell(a->state);
 
 		if (sw_strv_len(args) <= from) {
 			sw_strv_free(shell);
-			return v;
+			return command;
 		}
 		for (char **s = shell; *s != NULL; s++)
-			json_array_append_new(v, json_string(*s));
+			json_array_append_new(command, json_string(*s));
 		sw_strv_free(shell);
 	}
 	for (size_t k = from; k < sw_strv_len(args); k++)
-		json_array_append_new(v, json_string(args[k]));
-	return v;
+		json_array_append_new(command, json_string(args[k]));
+	return command;
 }
 
 /* ENTRYPOINT clears a CMD inherited from the base image, but not one set in this stage. */
@@ -335,7 +338,7 @@ static int apply_health(struct apply *a)
 		     {"Timeout", h->timeout_ns},
 		     {"StartPeriod", h->start_period_ns},
 		     {"StartInterval", h->start_interval_ns}};
-	json_t *o, *test;
+	json_t *check, *test;
 
 	if (check_args(a) < 0)
 		return a->err->code;
@@ -345,20 +348,21 @@ static int apply_health(struct apply *a)
 		return 0;
 	}
 	test = json_pack("[s]", a->instr->node->json ? "CMD" : "CMD-SHELL");
-	for (char **v = a->instr->node->args + 1; *v != NULL; v++)
-		json_array_append_new(test, json_string(*v));
-	o = json_pack("{s:o}", "Test", test);
+	for (char **arg = a->instr->node->args + 1; *arg != NULL; arg++)
+		json_array_append_new(test, json_string(*arg));
+	check = json_pack("{s:o}", "Test", test);
 	for (size_t k = 0; k < SW_COUNT(times); k++)
 		if (times[k].ns != 0)
-			json_object_set_new(o, times[k].key, json_integer((json_int_t)times[k].ns));
+			json_object_set_new(check, times[k].key,
+					    json_integer((json_int_t)times[k].ns));
 	if (h->retries != 0)
-		json_object_set_new(o, "Retries", json_integer(h->retries));
-	json_object_set_new(bld_state_config(a->state), "Healthcheck", o);
+		json_object_set_new(check, "Retries", json_integer(h->retries));
+	json_object_set_new(bld_state_config(a->state), "Healthcheck", check);
 	return 0;
 }
 
 /* Exposes a port or a range, such as "80", "80/tcp" or "8000-8010/udp". */
-static int expose_one(struct apply *a, const char *text)
+static int expose_port_range(struct apply *a, const char *text)
 {
 	size_t n = strcspn(text, "/");
 	const char *proto = text[n] == '/' ? text + n + 1 : "tcp";
@@ -389,12 +393,12 @@ static int apply_ports(struct apply *a)
 {
 	int rc = 0;
 
-	for (char **v = a->instr->node->args; rc == 0 && *v != NULL; v++) {
+	for (char **arg = a->instr->node->args; rc == 0 && *arg != NULL; arg++) {
 		char **words = NULL;
 
-		rc = bld_shell_words(&a->shell, *v, &words, a->err);
+		rc = bld_shell_words(&a->shell, *arg, &words, a->err);
 		for (char **w = words; rc == 0 && w != NULL && *w != NULL; w++)
-			rc = expose_one(a, *w);
+			rc = expose_port_range(a, *w);
 		sw_strv_free(words);
 	}
 	return rc;
@@ -404,10 +408,10 @@ static int apply_volumes(struct apply *a)
 {
 	int rc = 0;
 
-	for (char **v = a->instr->node->args; rc == 0 && *v != NULL; v++) {
+	for (char **arg = a->instr->node->args; rc == 0 && *arg != NULL; arg++) {
 		sw_autofree char *path = NULL;
 
-		rc = expand_word(a, *v, &path);
+		rc = expand_word(a, *arg, &path);
 		if (rc == 0)
 			json_object_set_new(config_child(a, "Volumes"), path, json_object());
 	}
@@ -417,7 +421,7 @@ static int apply_volumes(struct apply *a)
 static int apply_text(struct apply *a)
 {
 	json_t *config = bld_state_config(a->state);
-	sw_autofree char *v = NULL;
+	sw_autofree char *value = NULL;
 	int rc = 0;
 
 	if (a->instr->kind == BLD_MAINTAINER) {
@@ -426,26 +430,26 @@ static int apply_text(struct apply *a)
 		json_object_set_new(a->state->doc, "author", json_string(a->instr->node->args[0]));
 		return 0;
 	}
-	rc = expand_word(a, a->instr->node->args[0], &v);
-	if (rc == 0 && *v == 0)
+	rc = expand_word(a, a->instr->node->args[0], &value);
+	if (rc == 0 && *value == 0)
 		rc = sw_fail(a->err, SW_EINVAL, "%s: its value is empty",
 			     bld_kind_name(a->instr->kind));
 	if (rc == 0)
 		json_object_set_new(config, a->instr->kind == BLD_USER ? "User" : "StopSignal",
-				    json_string(v));
+				    json_string(value));
 	return rc;
 }
 
 static int apply_shell(struct apply *a)
 {
-	json_t *v;
+	json_t *shell;
 
 	if (check_args(a) < 0)
 		return a->err->code;
-	v = json_array();
+	shell = json_array();
 	for (char **s = a->instr->node->args; *s != NULL; s++)
-		json_array_append_new(v, json_string(*s));
-	json_object_set_new(bld_state_config(a->state), "Shell", v);
+		json_array_append_new(shell, json_string(*s));
+	json_object_set_new(bld_state_config(a->state), "Shell", shell);
 	return 0;
 }
 
@@ -473,33 +477,33 @@ static int (*const appliers[BLD_KIND_NR])(struct apply *) = {
 	[BLD_SHELL] = apply_shell,        [BLD_ONBUILD] = apply_onbuild,
 };
 
-bool bld_state_apply(struct bld_state *s, const struct bld_instr *i, char escape,
+bool bld_state_apply(struct bld_state *s, const struct bld_instr *instr, char escape,
 		     const char *created, int *ret_rc, struct sw_error *err)
 {
 	struct apply a = {.state = s,
-			  .instr = i,
+			  .instr = instr,
 			  .shell = {.escape = escape, .get = bld_state_get, .ctx = s},
 			  .err = err};
 
-	if (appliers[i->kind] == NULL)
+	if (appliers[instr->kind] == NULL)
 		return false;
-	*ret_rc = appliers[i->kind](&a);
+	*ret_rc = appliers[instr->kind](&a);
 	if (*ret_rc == 0)
-		bld_state_add_step(s, i->node->original, created, NULL);
+		bld_state_add_step(s, instr->node->original, created, NULL);
 	return true;
 }
 
 char **bld_state_take_triggers(struct bld_state *s)
 {
 	json_t *config = bld_state_config(s), *e;
-	char **v = NULL;
+	char **triggers = NULL;
 	size_t k;
 
-	json_array_foreach(json_object_get(config, "OnBuild"), k, e) if (json_is_string(e)) v =
-		sw_strv_add(v, json_string_value(e));
+	json_array_foreach(json_object_get(config, "OnBuild"), k, e) if (json_is_string(e))
+		triggers = sw_strv_add(triggers, json_string_value(e));
 	json_object_del(config, "OnBuild");
 	json_object_del(s->doc, "swarm.cmd");
-	return v;
+	return triggers;
 }
 
 char *bld_state_dump(const struct bld_state *s)

@@ -46,7 +46,7 @@ void bld_state_add_step(struct bld_state *s, const char *created_by, const char 
  * Executes an instruction that changes only the configuration. Returns false for any other
  * instruction.
  */
-bool bld_state_apply(struct bld_state *s, const struct bld_instr *i, char escape,
+bool bld_state_apply(struct bld_state *s, const struct bld_instr *instr, char escape,
 		     const char *created, int *ret_rc, struct sw_error *err);
 /** Removes and returns the image's ONBUILD triggers; the caller frees the result. */
 char **bld_state_take_triggers(struct bld_state *s);

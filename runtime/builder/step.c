@@ -1,4 +1,4 @@
-/* The cache key, the output and the layer of a step. step_layer does the work. */
+/* Builds a step's cache key and layer, and emits its output. step_layer is the main function. */
 #include "runtime/builder/step.h"
 
 #include "base/clock.h"
@@ -28,9 +28,9 @@ void step_emit_line(struct step *s, const char *line)
 			n--;
 		if (n < SECRET_MASK_MIN)
 			continue;
-		for (char *at = text; (at = memmem(at, strlen(at), secret->data, n)) != NULL;
-		     at += n)
-			memset(at, '*', n);
+		for (char *match = text;
+		     (match = memmem(match, strlen(match), secret->data, n)) != NULL; match += n)
+			memset(match, '*', n);
 	}
 	build_event(s->build, BLD_EV_LINE, s->vertex, NULL, text, 0);
 }
@@ -55,17 +55,17 @@ bool step_cancelled(const struct step *s)
 	return atomic_load(s->build->host->cancel) || s->build->failed;
 }
 
-void step_key_add(struct step *s, const char *what, const char *value)
+void step_key_add(struct step *s, const char *name, const char *value)
 {
-	sw_buf_add(&s->key, what, strlen(what) + 1);
+	sw_buf_add(&s->key, name, strlen(name) + 1);
 	sw_buf_add(&s->key, value, strlen(value) + 1);
 }
 
-void step_key_add_list(struct step *s, const char *what, char *const *list)
+void step_key_add_list(struct step *s, const char *name, char *const *list)
 {
 	for (; list != NULL && *list != NULL; list++)
-		step_key_add(s, what, *list);
-	step_key_add(s, what, "");
+		step_key_add(s, name, *list);
+	step_key_add(s, name, "");
 }
 
 int step_expand_word(struct step *s, const char *text, char **ret)
@@ -94,7 +94,7 @@ const char *step_created_at(const struct step *s)
 					 : "1970-01-01T00:00:00Z";
 }
 
-static void hold_layer(struct build *b, const char *diff_id)
+static void record_held_layer(struct build *b, const char *diff_id)
 {
 	pthread_mutex_lock(&b->lock);
 	b->held = sw_strv_add(b->held, diff_id);
@@ -119,21 +119,21 @@ static void release_slot(struct build *b)
 }
 
 /* Packs the files that the step wrote as a layer. *ret_diff_id stays NULL if it wrote none. */
-static int keep_layer(struct step *s, char *upper, char **ret_diff_id)
+static int store_layer(struct step *s, char *upper, char **ret_diff_id)
 {
 	sw_autofree char *split = sw_asprintf("%s.split", upper);
-	struct img_pack_result r;
-	int rc = img_pack(upper, s->build->options->epoch, split, NULL, NULL, &r, s->err);
+	struct img_pack_result packed;
+	int rc = img_pack(upper, s->build->options->epoch, split, NULL, NULL, &packed, s->err);
 
-	if (rc < 0 || r.entries == 0) {
+	if (rc < 0 || packed.entries == 0) {
 		img_store_drop_tmp(upper);
 		return rc;
 	}
-	img_store_hold_layer(s->build->host->store, r.diff_id);
-	hold_layer(s->build, r.diff_id);
-	rc = img_store_add_layer(s->build->host->store, r.diff_id, upper, r.size, s->err);
+	img_store_hold_layer(s->build->host->store, packed.diff_id);
+	record_held_layer(s->build, packed.diff_id);
+	rc = img_store_add_layer(s->build->host->store, packed.diff_id, upper, packed.size, s->err);
 	if (rc == 0)
-		*ret_diff_id = sw_strdup(r.diff_id);
+		*ret_diff_id = sw_strdup(packed.diff_id);
 	return rc;
 }
 
@@ -152,7 +152,7 @@ static int build_layer(struct step *s, bool from_scratch,
 	if (rc == 0 && step_cancelled(s))
 		rc = sw_fail(s->err, SW_ECANCELED, "cancelled");
 	bld_root_close(&root, rc == 0 ? &upper : NULL);
-	return rc == 0 ? keep_layer(s, upper, ret_diff_id) : rc;
+	return rc == 0 ? store_layer(s, upper, ret_diff_id) : rc;
 }
 
 static void set_created_time(struct step *s, const char *diff_id)
@@ -176,7 +176,7 @@ int step_layer(struct step *s, bool from_scratch, const char *created_by,
 	sw_autofree char *diff_id = NULL;
 	char key[SW_SHA256_HEX];
 	struct sw_error ignored;
-	uint64_t began = sw_mono_ms();
+	uint64_t start_ms = sw_mono_ms();
 	int rc;
 
 	if (!from_scratch)
@@ -188,7 +188,8 @@ int step_layer(struct step *s, bool from_scratch, const char *created_by,
 	    img_store_step_find(store, key, &diff_id, &ignored) == 0) {
 		step_begin(s, BLD_EV_CACHED);
 		if (diff_id != NULL)
-			hold_layer(s->build, diff_id); /* img_store_step_find took the hold */
+			record_held_layer(s->build,
+					  diff_id); /* img_store_step_find took the hold */
 		set_created_time(s, diff_id);
 		bld_state_add_step(s->image, created_by, step_created_at(s), diff_id);
 		return 0;
@@ -202,10 +203,10 @@ int step_layer(struct step *s, bool from_scratch, const char *created_by,
 		rc = img_store_step_add(store, key, diff_id, s->err);
 	if (rc < 0) {
 		build_event(s->build, BLD_EV_FAILED, s->vertex, NULL, s->err->msg,
-			    sw_mono_ms() - began);
+			    sw_mono_ms() - start_ms);
 		return rc;
 	}
-	build_event(s->build, BLD_EV_DONE, s->vertex, NULL, NULL, sw_mono_ms() - began);
+	build_event(s->build, BLD_EV_DONE, s->vertex, NULL, NULL, sw_mono_ms() - start_ms);
 	set_created_time(s, diff_id);
 	bld_state_add_step(s->image, created_by, step_created_at(s), diff_id);
 	return 0;

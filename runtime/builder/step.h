@@ -20,15 +20,15 @@ struct step {
 	struct bld_state *image;
 	const struct bld_instr *instr;
 	char escape;
-	unsigned vertex;
+	unsigned vertex; /* the step's number in events */
 	char *name;
 	struct sw_buf key; /* its digest is the cache key */
 	struct sw_error *err;
 };
 
-/** Adds a named text or list to the key. */
-void step_key_add(struct step *s, const char *what, const char *value);
-void step_key_add_list(struct step *s, const char *what, char *const *list);
+/** Adds a named string or list to the key. */
+void step_key_add(struct step *s, const char *name, const char *value);
+void step_key_add_list(struct step *s, const char *name, char *const *list);
 /** Expands the stage's variables in a word. The caller frees *ret. */
 int step_expand_word(struct step *s, const char *text, char **ret) SW_MUST_CHECK;
 

@@ -31,8 +31,8 @@ struct copy {
 	bool parents, unpack;
 	struct bld_ignore *exclude;
 	char **urls;     /* the sources that are URLs */
-	char **contents; /* the names and texts of heredocs, alternating */
-	struct url {
+	char **heredocs; /* the names and texts of heredocs, alternating */
+	struct download {
 		char *name, *data;
 		size_t n;
 	} * fetched;
@@ -43,7 +43,7 @@ static void copy_fini(struct copy *c)
 {
 	source_fini(&c->src);
 	sw_strv_free(c->sources);
-	sw_strv_free(c->contents);
+	sw_strv_free(c->heredocs);
 	sw_strv_free(c->urls);
 	free(c->dest);
 	free(c->owner);
@@ -79,8 +79,8 @@ static int add_heredoc(struct step *s, struct copy *c, const struct bld_heredoc 
 	if (h->expand)
 		rc = bld_shell_word(&shell, h->text, &text, s->err);
 	if (rc == 0) {
-		c->contents = sw_strv_add(c->contents, h->name);
-		c->contents = sw_strv_add(c->contents, text != NULL ? text : h->text);
+		c->heredocs = sw_strv_add(c->heredocs, h->name);
+		c->heredocs = sw_strv_add(c->heredocs, text != NULL ? text : h->text);
 	}
 	return rc;
 }
@@ -122,7 +122,7 @@ static int parse_dest(struct step *s, struct copy *c, const char *arg)
 		 sw_ends_with(word, "/.");
 	path = bld_path_join(bld_state_workdir(s->image), word);
 	c->dest = folder && !sw_streq(path, "/") ? sw_asprintf("%s/", path) : sw_strdup(path);
-	if (sw_strv_len(c->sources) + sw_strv_len(c->contents) / 2 + sw_strv_len(c->urls) > 1 &&
+	if (sw_strv_len(c->sources) + sw_strv_len(c->heredocs) / 2 + sw_strv_len(c->urls) > 1 &&
 	    !sw_ends_with(c->dest, "/"))
 		return sw_fail(
 			s->err, SW_EINVAL,
@@ -143,14 +143,14 @@ static int parse_mode(struct step *s, struct copy *c)
 static int parse_excludes(struct step *s, struct copy *c)
 {
 	char **patterns = NULL;
-	const char *v;
+	const char *value;
 	int rc = 0;
 
-	for (size_t k = 0; rc == 0 && (v = bld_instr_list(s->instr, BLD_F_EXCLUDE, k)) != NULL;
+	for (size_t k = 0; rc == 0 && (value = bld_instr_list(s->instr, BLD_F_EXCLUDE, k)) != NULL;
 	     k++) {
 		sw_autofree char *word = NULL;
 
-		rc = step_expand_word(s, v, &word);
+		rc = step_expand_word(s, value, &word);
 		if (rc == 0)
 			patterns = sw_strv_add(patterns, word);
 	}
@@ -193,7 +193,7 @@ static int read_instruction(struct step *s, struct copy *c)
 
 /* ---- URLs ---- */
 
-static char *url_name(const char *url)
+static char *url_file_name(const char *url)
 {
 	sw_autofree char *path = sw_strndup(url, strcspn(url, "?#"));
 	const char *slash = strrchr(path, '/');
@@ -202,21 +202,21 @@ static char *url_name(const char *url)
 	return bare ? NULL : sw_strdup(slash + 1);
 }
 
-static int verify_checksum(struct step *s, const struct url *u, const char *url)
+static int verify_checksum(struct step *s, const struct download *download, const char *url)
 {
-	const char *want = s->instr->flag[BLD_F_CHECKSUM];
+	const char *checksum = s->instr->flag[BLD_F_CHECKSUM];
 	char hex[SW_SHA256_HEX];
 	sw_autofree char *word = NULL;
 	int rc;
 
-	if (want == NULL)
+	if (checksum == NULL)
 		return 0;
-	rc = step_expand_word(s, want, &word);
+	rc = step_expand_word(s, checksum, &word);
 	if (rc < 0)
 		return rc;
 	if (!img_digest_is_sha256(word))
 		return sw_fail(s->err, SW_EINVAL, "--checksum=%.100s: expected sha256:…", word);
-	if (!sw_streq(sw_sha256_hex(u->data, u->n, hex), word + strlen("sha256:")))
+	if (!sw_streq(sw_sha256_hex(download->data, download->n, hex), word + strlen("sha256:")))
 		return sw_fail(s->err, SW_ECORRUPT, "%s is sha256:%s, not %s", url, hex, word);
 	return 0;
 }
@@ -226,31 +226,32 @@ static int fetch_urls(struct step *s, struct copy *c)
 {
 	int rc = 0;
 
-	for (char **u = c->urls; rc == 0 && u != NULL && *u != NULL; u++) {
+	for (char **url = c->urls; rc == 0 && url != NULL && *url != NULL; url++) {
 		char hex[SW_SHA256_HEX];
-		struct url url = {.name = url_name(*u)};
+		struct download download = {.name = url_file_name(*url)};
 
-		if (url.name == NULL && sw_ends_with(c->dest, "/"))
+		if (download.name == NULL && sw_ends_with(c->dest, "/"))
 			return sw_fail(s->err, SW_EINVAL,
-				       "%s has no file name: give one as the destination", *u);
-		rc = bld_fetch(*u, DOWNLOAD_MAX, s->build->host->cancel, &url.data, &url.n, s->err);
+				       "%s has no file name: give one as the destination", *url);
+		rc = bld_fetch(*url, DOWNLOAD_MAX, s->build->host->cancel, &download.data,
+			       &download.n, s->err);
 		if (rc == 0)
-			rc = verify_checksum(s, &url, *u);
+			rc = verify_checksum(s, &download, *url);
 		if (rc == 0) {
-			sw_sha256_hex(url.data, url.n, hex);
+			sw_sha256_hex(download.data, download.n, hex);
 			step_key_add(s, "url", hex);
-			step_key_add(s, "name", url.name ?: "");
+			step_key_add(s, "name", download.name ?: "");
 		}
-		c->fetched = sw_realloc(c->fetched, sizeof url * (c->n_fetched + 1));
-		c->fetched[c->n_fetched++] = url;
+		c->fetched = sw_realloc(c->fetched, sizeof download * (c->n_fetched + 1));
+		c->fetched[c->n_fetched++] = download;
 	}
 	return rc;
 }
 
 /* ---- copying ---- */
 
-static int owner_ids(struct step *s, const struct bld_root *root, const char *owner, uid_t *uid,
-		     gid_t *gid)
+static int resolve_owner(struct step *s, const struct bld_root *root, const char *owner, uid_t *uid,
+			 gid_t *gid)
 {
 	sw_autofree char *passwd = bld_root_read_text(root, "/etc/passwd");
 	sw_autofree char *group = bld_root_read_text(root, "/etc/group");
@@ -267,6 +268,7 @@ static int owner_ids(struct step *s, const struct bld_root *root, const char *ow
 	return 0;
 }
 
+/* Recognizes the magic numbers of tar, gzip, bzip2, xz and zstd. */
 static bool is_archive(const unsigned char *p, size_t n)
 {
 	return (n > 262 && memcmp(p + 257, "ustar", 5) == 0) ||
@@ -281,7 +283,7 @@ static int unpack_if_archive(struct step *s, const struct bld_copy *copy, const 
 {
 	sw_autoclose int fd = sw_open_regular(copy->from->fd, source, SW_LINKS_ALL), to = -1;
 	unsigned char magic[MAGIC_BYTES];
-	struct img_unpack_result r;
+	struct img_unpack_result result;
 	struct stat st;
 	char fd_path[48], path[4096];
 	bool existed;
@@ -303,7 +305,7 @@ static int unpack_if_archive(struct step *s, const struct bld_copy *copy, const 
 	if (n < 0)
 		return sw_fail_sys(s->err, errno, "path of %s", dest);
 	path[n] = 0;
-	rc = img_unpack_fd(fd, path, TAR_ARCHIVE, NULL, &r, s->err);
+	rc = img_unpack_fd(fd, path, TAR_ARCHIVE, NULL, &result, s->err);
 	/* A compressed file that is not an archive is copied as it is. */
 	if (rc == SW_ECORRUPT && strstr(s->err->msg, "not a readable tar") != NULL) {
 		if (!existed)
@@ -313,8 +315,10 @@ static int unpack_if_archive(struct step *s, const struct bld_copy *copy, const 
 	return rc < 0 ? sw_wrap(s->err, "%s", source) : 1;
 }
 
-/* --parents: keeps the part of the source after "/./", or all of it, below dest. */
-static char *with_parents(const char *pattern, const char *found, const char *dest)
+/*
+ * For --parents: appends the source's path to dest, or only the part after "/./" if there is one.
+ */
+static char *dest_with_parents(const char *pattern, const char *found, const char *dest)
 {
 	const char *pivot = strstr(pattern, "/./");
 	size_t skip = 0;
@@ -329,11 +333,11 @@ static char *with_parents(const char *pattern, const char *found, const char *de
 	return sw_asprintf("%s/%s", dest, found + skip);
 }
 
-static int copy_found(struct step *s, struct copy *c, const struct bld_copy *copy,
-		      const char *pattern, const char *found)
+static int copy_matched_path(struct step *s, struct copy *c, const struct bld_copy *copy,
+			     const char *pattern, const char *found)
 {
 	sw_autofree char *dest =
-		c->parents ? with_parents(pattern, found, c->dest) : sw_strdup(c->dest);
+		c->parents ? dest_with_parents(pattern, found, c->dest) : sw_strdup(c->dest);
 	int rc = c->unpack && c->src.context != NULL ? unpack_if_archive(s, copy, found, dest) : 0;
 
 	return rc == 0 ? bld_copy_path(copy, found, dest, s->err) : rc < 0 ? rc : 0;
@@ -353,14 +357,14 @@ static int copy_sources(struct step *s, struct copy *c, const struct bld_copy *c
 				     "\"%s\" names %zu files: the destination must end with a /",
 				     *p, sw_strv_len(found));
 		for (char **f = found; rc == 0 && *f != NULL; f++)
-			rc = copy_found(s, c, copy, *p, *f);
+			rc = copy_matched_path(s, c, copy, *p, *f);
 		sw_strv_free(found);
 	}
 	return rc;
 }
 
-static int put_bytes(struct step *s, struct copy *c, const struct bld_copy *copy, const char *name,
-		     const void *p, size_t n, mode_t mode)
+static int write_to_dest(struct step *s, struct copy *c, const struct bld_copy *copy,
+			 const char *name, const void *p, size_t n, mode_t mode)
 {
 	struct stat st;
 	bool inside = sw_ends_with(c->dest, "/") ||
@@ -385,16 +389,17 @@ static int copy_work(struct step *s, struct bld_root *root, void *arg)
 	int rc = 0;
 
 	if (c->owner != NULL)
-		rc = owner_ids(s, root, c->owner, &copy.uid, &copy.gid);
+		rc = resolve_owner(s, root, c->owner, &copy.uid, &copy.gid);
 	if (rc == 0 && c->sources != NULL)
 		rc = source_open(s, &c->src, false, &from);
 	if (rc == 0)
 		rc = copy_sources(s, c, &copy);
-	for (char **h = c->contents; rc == 0 && h != NULL && *h != NULL; h += 2)
-		rc = put_bytes(s, c, &copy, h[0], h[1], strlen(h[1]), 0644);
+	for (char **h = c->heredocs; rc == 0 && h != NULL && *h != NULL; h += 2)
+		rc = write_to_dest(s, c, &copy, h[0], h[1], strlen(h[1]), 0644);
 	for (size_t n = 0; rc == 0 && n < c->n_fetched; n++)
-		rc = put_bytes(s, c, &copy, c->fetched[n].name != NULL ? c->fetched[n].name : "",
-			       c->fetched[n].data, c->fetched[n].n, 0600);
+		rc = write_to_dest(s, c, &copy,
+				   c->fetched[n].name != NULL ? c->fetched[n].name : "",
+				   c->fetched[n].data, c->fetched[n].n, 0600);
 	if (from.path != NULL)
 		bld_root_close(&from, NULL);
 	return rc;
@@ -411,7 +416,7 @@ static int copy_cache_key(struct step *s, struct copy *c)
 	step_key_add(s, "mode", c->mode_text != NULL ? c->mode_text : "");
 	snprintf(options, sizeof options, "%d %d", c->parents, c->unpack);
 	step_key_add(s, "how", options);
-	step_key_add_list(s, "heredocs", c->contents);
+	step_key_add_list(s, "heredocs", c->heredocs);
 	for (char **p = c->sources; rc == 0 && p != NULL && *p != NULL; p++) {
 		char hex[65] = "";
 
@@ -452,7 +457,7 @@ static int workdir_work(struct step *s, struct bld_root *root, void *arg)
 
 	/* As in Docker, the folder belongs to the user of the following steps. */
 	if (*user != 0)
-		rc = owner_ids(s, root, user, &uid, &gid);
+		rc = resolve_owner(s, root, user, &uid, &gid);
 	if (rc == 0)
 		rc = bld_root_mkdir(root, arg, uid, gid, &fd, s->err);
 	if (fd >= 0)

@@ -21,7 +21,7 @@
 
 enum {
 	LINE_MAX_LEN = 4096,
-	LINES_MAX = 100000, /* the most output that a step may send to the caller */
+	LINES_MAX = 100000, /* maximum number of output lines that a step sends to the caller */
 	DELETE_MS = 30000,
 };
 
@@ -82,25 +82,25 @@ static char **proxy_env(const struct step *s)
 static int read_network(struct run *r)
 {
 	const char *flag = r->step->instr->flag[BLD_F_NETWORK];
-	const char *want = !sw_is_empty(flag) && !sw_streq(flag, "default")
-				   ? flag
-				   : r->step->build->options->network;
+	const char *network = !sw_is_empty(flag) && !sw_streq(flag, "default")
+				      ? flag
+				      : r->step->build->options->network;
 
 	if (r->step->instr->flag[BLD_F_SECURITY] != NULL &&
 	    !sw_streq(r->step->instr->flag[BLD_F_SECURITY], "sandbox"))
 		return sw_fail(r->step->err, SW_EUNSUPP,
 			       "RUN --security=%.40s: only sandbox is supported",
 			       r->step->instr->flag[BLD_F_SECURITY]);
-	if (!sw_streq(want, "") && !sw_streq(want, "default") && !sw_streq(want, "none") &&
-	    !sw_streq(want, "host"))
+	if (!sw_streq(network, "") && !sw_streq(network, "default") && !sw_streq(network, "none") &&
+	    !sw_streq(network, "host"))
 		return sw_fail(r->step->err, SW_EINVAL,
-			       "network \"%.40s\": expected default, none or host", want);
+			       "network \"%.40s\": expected default, none or host", network);
 	/* The author of a Dockerfile is not trusted with the node's network: the caller must allow it. */
-	if (sw_streq(want, "host") && !sw_streq(r->step->build->options->network, "host"))
+	if (sw_streq(network, "host") && !sw_streq(r->step->build->options->network, "host"))
 		return sw_fail(r->step->err, SW_EDENIED,
 			       "RUN --network=host would give the command access to the builder's "
 			       "network. To allow that, use image build --network host");
-	r->network = *want != 0 ? want : "default";
+	r->network = *network != 0 ? network : "default";
 	return 0;
 }
 
@@ -129,27 +129,28 @@ struct output {
 	char last[200]; /* the last line, for the error message */
 };
 
-static void flush_line(struct run *r, struct output *o)
+static void flush_line(struct run *r, struct output *output)
 {
-	if (o->n == 0)
+	if (output->n == 0)
 		return;
-	o->line[o->n] = 0;
-	for (size_t k = 0; k < o->n; k++)
-		if ((unsigned char)o->line[k] < ' ' && o->line[k] != '\t' && o->line[k] != 27)
-			o->line[k] = ' ';
-	if (o->lines++ < LINES_MAX)
-		step_emit_line(r->step, o->line);
-	snprintf(o->last, sizeof o->last, "%.190s", o->line);
-	o->n = 0;
+	output->line[output->n] = 0;
+	for (size_t k = 0; k < output->n; k++)
+		if ((unsigned char)output->line[k] < ' ' && output->line[k] != '\t' &&
+		    output->line[k] != '\033')
+			output->line[k] = ' ';
+	if (output->lines++ < LINES_MAX)
+		step_emit_line(r->step, output->line);
+	snprintf(output->last, sizeof output->last, "%.190s", output->line);
+	output->n = 0;
 }
 
-static void append_output(struct run *r, struct output *o, const char *p, size_t n)
+static void append_output(struct run *r, struct output *output, const char *p, size_t n)
 {
 	for (size_t k = 0; k < n; k++) {
-		if (p[k] == '\n' || p[k] == '\r' || o->n == LINE_MAX_LEN - 1)
-			flush_line(r, o);
+		if (p[k] == '\n' || p[k] == '\r' || output->n == LINE_MAX_LEN - 1)
+			flush_line(r, output);
 		if (p[k] != '\n' && p[k] != '\r')
-			o->line[o->n++] = p[k];
+			output->line[output->n++] = p[k];
 	}
 }
 
@@ -185,9 +186,11 @@ static void delete_container(const char *runtime, const char *run_dir, const cha
 	(void)!rt_run(argv, DELETE_MS, out, sizeof out, &code, &ignored);
 }
 
-/* Forwards output until the runtime has ended. A process that the command left running may keep the pipe
- * open, so this can't just wait for end of file. */
-static int forward_output(struct run *r, int fd, pid_t pid, struct output *o)
+/*
+ * Forwards output until the runtime has exited. A process that the command left running may keep
+ * the pipe open, so this can't just wait for end of file.
+ */
+static int forward_output(struct run *r, int fd, pid_t pid, struct output *output)
 {
 	bool finished = false, killed = false;
 	int status;
@@ -206,31 +209,31 @@ static int forward_output(struct run *r, int fd, pid_t pid, struct output *o)
 		if (poll(&p, 1, 50) > 0) {
 			n = read(fd, buf, sizeof buf);
 			if (n > 0)
-				append_output(r, o, buf, (size_t)n);
+				append_output(r, output, buf, (size_t)n);
 		}
 		if (sw_child_ended(pid, &status)) {
 			/* The pipe may still hold output. */
 			fcntl(fd, F_SETFL, O_NONBLOCK);
 			while ((n = read(fd, buf, sizeof buf)) > 0)
-				append_output(r, o, buf, (size_t)n);
+				append_output(r, output, buf, (size_t)n);
 			finished = true;
 		} else if (n == 0) {
 			status = sw_child_wait(pid);
 			finished = true;
 		}
 	}
-	flush_line(r, o);
+	flush_line(r, output);
 	return status;
 }
 
 /*
- * The message includes the last line of the output, unless the build has secrets: the line may
- * reveal one.
+ * The message includes the last line of the output, unless the build has secrets, because the line
+ * might reveal one.
  */
-static int report_failure(struct run *r, const struct output *o, int code)
+static int report_failure(struct run *r, const struct output *output, int code)
 {
 	struct sw_buf command = SW_BUF_INIT(150);
-	bool with_last = r->step->build->options->n_secrets == 0 && *o->last != 0;
+	bool with_last = r->step->build->options->n_secrets == 0 && *output->last != 0;
 	int rc;
 
 	for (char **a = r->argv; *a != NULL; a++)
@@ -239,34 +242,34 @@ static int report_failure(struct run *r, const struct output *o, int code)
 	rc = sw_fail(r->step->err, SW_EPRECOND,
 		     "process \"%s%s\" did not complete successfully: exit code: %d%s%s",
 		     sw_buf_str(&command), command.overflow ? "…" : "", code, with_last ? ": " : "",
-		     with_last ? o->last : "");
+		     with_last ? output->last : "");
 	sw_buf_fini(&command);
 	return rc;
 }
 
 static int run_process(struct run *r)
 {
-	struct output *o = sw_new(struct output);
+	struct output *output = sw_new(struct output);
 	int fds[2], code, rc;
 	pid_t pid;
 
 	if (pipe2(fds, O_CLOEXEC) < 0) {
-		free(o);
+		free(output);
 		return sw_fail_sys(r->step->err, errno, "pipe");
 	}
 	rc = spawn_runtime(r, fds[1], &pid);
 	close(fds[1]);
 	if (rc == 0) {
-		code = forward_output(r, fds[0], pid, o);
+		code = forward_output(r, fds[0], pid, output);
 		delete_container(r->step->build->host->runtime, r->step->build->host->run_dir,
 				 r->id);
 		if (step_cancelled(r->step))
 			rc = sw_fail(r->step->err, SW_ECANCELED, "cancelled");
 		else if (code != 0)
-			rc = report_failure(r, o, code);
+			rc = report_failure(r, output, code);
 	}
 	close(fds[0]);
-	free(o);
+	free(output);
 	return rc;
 }
 
@@ -352,7 +355,7 @@ void bld_sweep(const char *run_dir, const char *runtime)
 		closedir(d);
 	bld_root_sweep(mounts);
 	(void)!sw_remove_tree(bundles, &ignored);
-	/* The folder itself stays: it may be a mount point. */
+	/* Keep the folder itself, because it may be a mount point. */
 	d = opendir(secrets);
 	for (struct dirent *e; d != NULL && (e = readdir(d)) != NULL;) {
 		sw_autofree char *path = sw_asprintf("%s/%s", secrets, e->d_name);

@@ -7,8 +7,8 @@
 
 /**
  * The number of connections in the accept queues of TCP sockets in the network namespace of process
- * `pid`. The peer considers these connections established; when the program ends, the kernel resets
- * them. Returns 0 if the number can't be read.
+ * `pid`. The peer considers these connections established; when the program exits, the kernel
+ * resets them. Returns 0 if the number can't be read.
  */
 unsigned rt_accept_queue_length(pid_t pid);
 

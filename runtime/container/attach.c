@@ -33,19 +33,19 @@ int rt_attach_output(const struct rt_container *c, int out, int error, bool last
 	} rights = {.h = {.cmsg_len = CMSG_LEN(sizeof pipes),
 			  .cmsg_level = SOL_SOCKET,
 			  .cmsg_type = SCM_RIGHTS}};
-	struct iovec v = {&request, 1};
-	const struct msghdr m = {.msg_name = &name,
-				 .msg_namelen = sizeof name,
-				 .msg_iov = &v,
-				 .msg_iovlen = 1,
-				 .msg_control = &rights,
-				 .msg_controllen = sizeof rights};
+	struct iovec iov = {&request, 1};
+	const struct msghdr message = {.msg_name = &name,
+				       .msg_namelen = sizeof name,
+				       .msg_iov = &iov,
+				       .msg_iovlen = 1,
+				       .msg_control = &rights,
+				       .msg_controllen = sizeof rights};
 
 	/* The folder's own path may be too long for a socket address. */
 	snprintf(name.sun_path, sizeof name.sun_path, "/proc/self/fd/%d/" ATTACH_SOCKET, dir);
 	memcpy(CMSG_DATA(&rights.h), pipes, sizeof pipes);
 	if (fcntl(out, F_SETFL, O_NONBLOCK) < 0 || fcntl(error, F_SETFL, O_NONBLOCK) < 0 ||
-	    sendmsg(fd, &m, 0) < 0)
+	    sendmsg(fd, &message, 0) < 0)
 		return sw_fail_sys(err, errno, "attach to container %s", c->record.id);
 	return 0;
 }

@@ -8,7 +8,8 @@
 int rt_attach_input(const struct rt_container *c);
 /**
  * From now on, the container's output is also written to these pipes, which the caller still owns.
- * With `last_input`, its input ends when the descriptors from rt_attach_input are closed.
+ * If `last_input` is set, the container reads end of file once the descriptors from rt_attach_input
+ * are closed.
  */
 int rt_attach_output(const struct rt_container *c, int out, int error, bool last_input,
 		     struct sw_error *err) SW_MUST_CHECK;

@@ -11,7 +11,7 @@
 /* The capabilities, in numerical order (linux/capability.h). */
 static const struct {
 	const char *name;
-	bool docker; /* whether Docker's default set includes it */
+	bool is_default; /* whether Docker's default set includes it */
 } caps[] = {
 	{"CHOWN", true},
 	{"DAC_OVERRIDE", true},
@@ -56,7 +56,7 @@ static const struct {
 	{"CHECKPOINT_RESTORE", false},
 };
 
-static int set_caps(char *const *names, size_t n, bool enable, bool *on, struct sw_error *err)
+static int set_caps(char *const *names, size_t n, bool enable, bool *enabled, struct sw_error *err)
 {
 	for (size_t i = 0; i < n; i++) {
 		const char *name = strncasecmp(names[i], "CAP_", 4) == 0 ? names[i] + 4 : names[i];
@@ -65,7 +65,7 @@ static int set_caps(char *const *names, size_t n, bool enable, bool *on, struct 
 		for (size_t c = 0; c < SW_COUNT(caps); c++) {
 			if (!all && strcasecmp(name, caps[c].name) != 0)
 				continue;
-			on[c] = enable;
+			enabled[c] = enable;
 			known = true;
 		}
 		if (!known)
@@ -86,13 +86,13 @@ static bool has_all(char *const *names, size_t n)
 static int check_available(char *const *add, size_t n_add, uint64_t host, struct sw_error *err)
 {
 	for (size_t i = 0; i < n_add; i++) {
-		bool on[SW_COUNT(caps)] = {false};
-		int rc = set_caps(&add[i], 1, true, on, err);
+		bool enabled[SW_COUNT(caps)] = {false};
+		int rc = set_caps(&add[i], 1, true, enabled, err);
 
 		if (rc < 0)
 			return rc;
 		for (size_t c = 0; !has_all(&add[i], 1) && c < SW_COUNT(caps); c++)
-			if (on[c] && (host >> c & 1) == 0)
+			if (enabled[c] && (host >> c & 1) == 0)
 				return sw_fail(err, SW_EUNSUPP,
 					       "capability %s: this host does not have it", add[i]);
 	}
@@ -112,23 +112,23 @@ uint64_t rt_host_caps(void)
 int rt_caps(char *const *add, size_t n_add, char *const *drop, size_t n_drop, bool privileged,
 	    uint64_t host, json_t **ret, struct sw_error *err)
 {
-	bool on[SW_COUNT(caps)];
+	bool enabled[SW_COUNT(caps)];
 	json_t *list;
 	int rc = check_available(add, n_add, host, err);
 
 	if (rc < 0)
 		return rc;
 	for (size_t c = 0; c < SW_COUNT(caps); c++)
-		on[c] = caps[c].docker || privileged;
+		enabled[c] = caps[c].is_default || privileged;
 	/* "drop ALL, add X" leaves only X, and "add ALL, drop X" leaves everything but X. */
 	if (has_all(drop, n_drop)) {
-		rc = set_caps(drop, n_drop, false, on, err);
+		rc = set_caps(drop, n_drop, false, enabled, err);
 		if (rc == 0)
-			rc = set_caps(add, n_add, true, on, err);
+			rc = set_caps(add, n_add, true, enabled, err);
 	} else {
-		rc = set_caps(add, n_add, true, on, err);
+		rc = set_caps(add, n_add, true, enabled, err);
 		if (rc == 0)
-			rc = set_caps(drop, n_drop, false, on, err);
+			rc = set_caps(drop, n_drop, false, enabled, err);
 	}
 	if (rc < 0)
 		return rc;
@@ -136,7 +136,7 @@ int rt_caps(char *const *add, size_t n_add, char *const *drop, size_t n_drop, bo
 	for (size_t c = 0; c < SW_COUNT(caps); c++) {
 		char name[40];
 
-		if (!on[c] || (host >> c & 1) == 0)
+		if (!enabled[c] || (host >> c & 1) == 0)
 			continue;
 		snprintf(name, sizeof name, "CAP_%s", caps[c].name);
 		json_array_append_new(list, json_string(name));
@@ -147,20 +147,21 @@ int rt_caps(char *const *add, size_t n_add, char *const *drop, size_t n_drop, bo
 
 int rt_signal_number(const char *name)
 {
-	uint64_t v;
+	enum { RTMIN = 34, RTMAX = 64 };
+	uint64_t number;
 
-	if (sw_parse_u64(name, 64, &v))
-		return (int)v;
+	if (sw_parse_u64(name, RTMAX, &number))
+		return (int)number;
 	if (strncasecmp(name, "SIG", 3) == 0)
 		name += 3;
 	for (int s = 1; s < 32; s++)
 		if (sigabbrev_np(s) != NULL && strcasecmp(sigabbrev_np(s), name) == 0)
 			return s;
 	if (strncasecmp(name, "RTMIN", 5) == 0 && (name[5] == 0 || name[5] == '+') &&
-	    sw_parse_u64(name[5] != 0 ? name + 6 : "0", 30, &v))
-		return 34 + (int)v;
+	    sw_parse_u64(name[5] != 0 ? name + 6 : "0", RTMAX - RTMIN, &number))
+		return RTMIN + (int)number;
 	if (strncasecmp(name, "RTMAX", 5) == 0 && (name[5] == 0 || name[5] == '-') &&
-	    sw_parse_u64(name[5] != 0 ? name + 6 : "0", 30, &v))
-		return 64 - (int)v;
+	    sw_parse_u64(name[5] != 0 ? name + 6 : "0", RTMAX - RTMIN, &number))
+		return RTMAX - (int)number;
 	return 0;
 }

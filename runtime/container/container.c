@@ -1,6 +1,7 @@
 /*
- * The container object on the loop. Create, start, reset and remove are ops (ops.c). A container has ended
- * when its shim has; the exit file contains its status.
+ * The part of a container that runs on the event loop. Create, start, reset and remove are blocking
+ * operations (ops.c). A container has exited once its shim exits; the exit file contains its
+ * status.
  */
 #include "runtime/container/container_internal.h"
 
@@ -58,12 +59,12 @@ static void read_exit(struct rt_container *c)
 	sw_timer_stop(&c->grace);
 }
 
-/* Reports the end only when no process is left, because a successor may use the same volumes. */
+/* Reports the exit only when no process is left, because a successor may use the same volumes. */
 static void finish_exit(struct rt_container *c)
 {
 	c->ending = rt_kill_remaining(c, c->pid_fd);
 	if (c->ending) {
-		/* A process that waits for a file server can take a long time to end. */
+		/* A process that waits for a file server can take a long time to exit. */
 		c->poll_ms = c->poll_ms == 0 ? RT_POLL_MS : c->poll_ms * 2;
 		c->poll_ms = c->poll_ms < RT_POLL_MAX_MS ? c->poll_ms : RT_POLL_MAX_MS;
 		sw_timer_set(&c->grace, c->poll_ms);
@@ -100,7 +101,7 @@ static void watch_container(struct rt_container *c, pid_t pid)
 	c->pid_fd = pid > 0 ? (int)syscall(SYS_pidfd_open, pid, 0) : -1;
 }
 
-/* ---- the queue ---- */
+/* ---- operations ---- */
 
 static void container_on_closed(struct sw_closer *closer)
 {
@@ -147,13 +148,13 @@ static void container_on_op_ended(struct rt_op *op)
 		finish_create(op);
 	else if (op->kind == RT_OP_START && c->state == RT_STARTING)
 		c->state = op->rc == 0 ? RT_RUNNING : RT_CREATED;
-	bool gone = op->kind == RT_OP_RESET && op->rc == 0;
-	if (gone)
-		forget_container(c); /* the callback may use its ID again */
-	op->done(gone ? NULL : c, err, op->ctx);
+	bool was_reset = op->kind == RT_OP_RESET && op->rc == 0;
+	if (was_reset)
+		forget_container(c); /* the callback may reuse its ID */
+	op->done(was_reset ? NULL : c, err, op->ctx);
 	if (op->kind == RT_OP_REMOVE && op->rc == 0)
 		forget_container(c);
-	else if ((op->kind == RT_OP_REMOVE || op->kind == RT_OP_RESET) && !gone)
+	else if ((op->kind == RT_OP_REMOVE || op->kind == RT_OP_RESET) && !was_reset)
 		c->state = RT_EXITED;
 }
 
@@ -194,7 +195,7 @@ static struct rt_container *container_new(struct rt *rt, const char *id)
 	return c;
 }
 
-static bool id_ok(const char *id)
+static bool is_valid_id(const char *id)
 {
 	size_t n = strlen(id);
 
@@ -208,11 +209,11 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx
 	struct rt_container *c;
 	int rc;
 
-	if (!id_ok(spec->id))
+	if (!is_valid_id(spec->id))
 		return sw_fail(err, SW_EINVAL, "container ID \"%.80s\" is not valid", spec->id);
 	if (spec->task->container == NULL)
 		return sw_fail(err, SW_EINVAL, "container %s: the task has no container", spec->id);
-	/* A missing network never means the host's network. */
+	/* Never fall back to the host's network when none is given. */
 	if (spec->netns == NULL)
 		return sw_fail(err, SW_EINVAL, "container %s: it has no network", spec->id);
 	if (sw_strmap_has(&rt->containers, spec->id))
@@ -233,7 +234,7 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx
 	return 0;
 }
 
-static int bad_state(const struct rt_container *c, const char *verb, struct sw_error *err)
+static int fail_wrong_state(const struct rt_container *c, const char *verb, struct sw_error *err)
 {
 	return sw_fail(err, SW_EPRECOND, "%s container %s: it is %s", verb, c->record.id,
 		       rt_state_name(c->state));
@@ -242,7 +243,7 @@ static int bad_state(const struct rt_container *c, const char *verb, struct sw_e
 int rt_start(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err)
 {
 	if (c->state != RT_CREATED)
-		return bad_state(c, "start", err);
+		return fail_wrong_state(c, "start", err);
 	c->state = RT_STARTING;
 	begin_op(c, RT_OP_START, done, ctx);
 	return 0;
@@ -251,7 +252,7 @@ int rt_start(struct rt_container *c, rt_done done, void *ctx, struct sw_error *e
 int rt_remove(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err)
 {
 	if (c->state == RT_CREATING || c->state == RT_STARTING || c->state == RT_REMOVING)
-		return bad_state(c, "remove", err);
+		return fail_wrong_state(c, "remove", err);
 	c->state = RT_REMOVING;
 	begin_op(c, RT_OP_REMOVE, done, ctx);
 	return 0;
@@ -260,7 +261,7 @@ int rt_remove(struct rt_container *c, rt_done done, void *ctx, struct sw_error *
 int rt_reset(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err)
 {
 	if (c->state != RT_EXITED)
-		return bad_state(c, "reset", err);
+		return fail_wrong_state(c, "reset", err);
 	c->state = RT_REMOVING;
 	begin_op(c, RT_OP_RESET, done, ctx);
 	return 0;
@@ -269,7 +270,7 @@ int rt_reset(struct rt_container *c, rt_done done, void *ctx, struct sw_error *e
 int rt_kill(struct rt_container *c, int signal, struct sw_error *err)
 {
 	if (c->pid_fd < 0)
-		return bad_state(c, "signal", err);
+		return fail_wrong_state(c, "signal", err);
 	/* Uses a pidfd, because the PID may have been reused. */
 	if (syscall(SYS_pidfd_send_signal, c->pid_fd, signal, NULL, 0) < 0 && errno != ESRCH)
 		return sw_fail_sys(err, errno, "send signal %d to container %s", signal,
@@ -388,21 +389,21 @@ static void adopt_container(struct rt *rt, const char *id)
 	struct rt_container *c = container_new(rt, id);
 	sw_autofree char *lock = rt_container_path(c, "lock");
 	struct sw_error error;
-	char **v;
+	char **volume;
 	int fd;
 
 	if (rt_record_load(c->dir, &c->record, &error) < 0)
 		snprintf(c->exit.reason, sizeof c->exit.reason, "%.190s", error.msg);
 	if (c->record.image != NULL)
 		img_store_pin(rt->images, c->record.image);
-	for (v = c->record.volumes; v != NULL && *v != NULL; v++)
-		vol_hold(rt->volumes, *v, id);
+	for (volume = c->record.volumes; volume != NULL && *volume != NULL; volume++)
+		vol_hold(rt->volumes, *volume, id);
 	/* The shim holds this lock for as long as it runs. */
 	if (sw_lock_file(lock, &fd, &error) == 0) {
 		close(fd);
 		c->state = RT_EXITED;
 		rt_record_exit(c->dir, &c->record, &c->exit);
-		c->report = true;
+		c->exit_unreported = true;
 		return;
 	}
 	watch_shim(c);
@@ -427,43 +428,43 @@ static void rt_on_ended_later(struct sw_later *l)
 
 	for (struct rt_container *c = rt_next(rt, NULL), *next; c != NULL; c = next) {
 		next = rt_next(rt, c);
-		if (!c->report)
+		if (!c->exit_unreported)
 			continue;
-		c->report = false;
+		c->exit_unreported = false;
 		finish_exit(c);
 	}
 }
 
-static bool supports_filters(const char *runtime)
+static bool accepts_compiled_seccomp(const char *runtime)
 {
 	const char *slash = strrchr(runtime, '/');
 
 	return sw_after(slash != NULL ? slash + 1 : runtime, "crun") != NULL;
 }
 
-int rt_open(uv_loop_t *loop, const struct rt_options *o, struct img_store *images,
+int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store *images,
 	    struct vol_store *volumes, struct rt **ret, struct sw_error *err)
 {
 	struct rt *rt = sw_new(struct rt);
-	sw_autofree char *containers = sw_asprintf("%s/containers", o->state_dir);
+	sw_autofree char *containers = sw_asprintf("%s/containers", options->state_dir);
 	sw_autostrv char **volume_names = NULL;
 	char **ids = NULL;
 	int rc;
 
 	rt->loop = loop;
-	rt->state_dir = sw_strdup(o->state_dir);
-	rt->run_dir = sw_strdup(o->run_dir);
-	rt->runtime = sw_strdup(o->runtime != NULL ? o->runtime : "crun");
-	rt->runtime_root = sw_asprintf("%s/runtime", o->run_dir);
-	rt->files_dir = sw_asprintf("%s/files", o->run_dir);
-	if (supports_filters(rt->runtime))
+	rt->state_dir = sw_strdup(options->state_dir);
+	rt->run_dir = sw_strdup(options->run_dir);
+	rt->runtime = sw_strdup(options->runtime != NULL ? options->runtime : "crun");
+	rt->runtime_root = sw_asprintf("%s/runtime", options->run_dir);
+	rt->files_dir = sw_asprintf("%s/files", options->run_dir);
+	if (accepts_compiled_seccomp(rt->runtime))
 		rt->filters = rt_filters_new();
-	rt->shim = sw_strdup(o->shim);
-	rt->cgroup_parent = sw_strdup(o->cgroup_parent);
-	rt->log_max_size = o->log_max_size != 0 ? o->log_max_size : 10 << 20;
-	rt->log_max_files = o->log_max_files != 0 ? o->log_max_files : 3;
-	rt->ctx = o->ctx;
-	rt->on_exit = o->on_exit;
+	rt->shim = sw_strdup(options->shim);
+	rt->cgroup_parent = sw_strdup(options->cgroup_parent);
+	rt->log_max_size = options->log_max_size != 0 ? options->log_max_size : 10 << 20;
+	rt->log_max_files = options->log_max_files != 0 ? options->log_max_files : 3;
+	rt->ctx = options->ctx;
+	rt->on_exit = options->on_exit;
 	rt->images = images;
 	rt->volumes = volumes;
 	rt_lanes_open(rt);
@@ -481,7 +482,7 @@ int rt_open(uv_loop_t *loop, const struct rt_options *o, struct img_store *image
 	if (rc == 0)
 		rc = rt_record_list(containers, &ids, err);
 	if (rc < 0)
-		return rc; /* the program ends: nothing works without these folders */
+		return rc; /* no cleanup: the agent exits on this error */
 	rt->sealed = rt_sealed_new(rt->runtime, rt->run_dir);
 	if (rt->sealed != NULL) {
 		free(rt->runtime);

@@ -3,9 +3,9 @@
  * as jobs.
  *
  * Everything that is needed to find a container again is in its folder and in the kernel: when an agent is
- * killed, its containers and their logs continue, and the next rt_open takes them over.
+ * killed, its containers keep running and logging, and the next rt_open takes them over.
  *
- *	NEW --create--> CREATED --start--> RUNNING --(on_exit)--> EXITED --remove--> gone
+ *	CREATING --> CREATED --start--> RUNNING --(on_exit)--> EXITED --remove--> freed
  */
 #pragma once
 
@@ -24,11 +24,11 @@ enum rt_state { RT_CREATING, RT_CREATED, RT_STARTING, RT_RUNNING, RT_EXITED, RT_
 const char *rt_state_name(enum rt_state s);
 
 struct rt_exit {
-	int code;         /* 128 + signal when a signal ended it */
+	int code;         /* 128 + signal if a signal killed it */
 	int signal;       /* 0 if the container exited normally */
-	bool oom;         /* the kernel killed it or a child because it was out of memory */
+	bool oom;         /* the OOM killer killed it or one of its children */
 	bool lost;        /* its exit status is unknown; `reason` says why */
-	bool incomplete;  /* the agent ended while creating it, so it never ran */
+	bool incomplete;  /* the agent exited while creating it, so it never ran */
 	int64_t at_ms;    /* wall-clock time of the exit, or 0 if unknown */
 	char reason[200]; /* an explanation for the user; may be empty */
 };
@@ -43,7 +43,8 @@ struct rt_options {
 	int log_max_files;         /* 0 selects the default of 3 */
 	void *ctx;
 	/**
-	 * Called once for each container that ended, including those that ended while no agent was running.
+	 * Called once for each container that exits, including those that exited while no agent was
+	 * running.
 	 */
 	void (*on_exit)(struct rt_container *c, const struct rt_exit *exit, void *ctx);
 };
@@ -76,9 +77,9 @@ struct rt_spec {
  * Opens the runtime and takes over the containers of earlier agents. This blocks. Containers that
  * have exited are reported on a later turn of the loop.
  */
-int rt_open(uv_loop_t *loop, const struct rt_options *o, struct img_store *images,
+int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store *images,
 	    struct vol_store *volumes, struct rt **ret, struct sw_error *err) SW_MUST_CHECK;
-/** Kills the commands that run in containers (rt_exec, process.h). Call this when the agent ends. */
+/** Kills the commands that run in containers (rt_exec, process.h). Call this at shutdown. */
 void rt_processes_kill(struct rt *rt);
 
 /** Writes a version such as "crun 1.8.1", or fails with the reason why the runtime can't be run. */
@@ -95,19 +96,20 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx
 	      struct rt_container **ret, struct sw_error *err) SW_MUST_CHECK;
 int rt_start(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Sends the stop signal now and SIGKILL after the grace period. Pass signal 0 or grace -1 to use the
- * value from the spec or the image. on_exit reports the end. Another call shortens the grace period.
+ * Sends the stop signal now and SIGKILL after the grace period. Pass signal 0 or grace -1 to use
+ * the value from the spec or the image. on_exit reports the exit. Another call restarts the timer
+ * with its own grace period.
  */
 void rt_stop(struct rt_container *c, int signal, int64_t grace_ms);
 int rt_kill(struct rt_container *c, int signal, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Cleans up an EXITED container but keeps its files and its log, which the next rt_create
- * with the same ID reuses. If `err` is NULL in the callback, `c` has been freed and is NULL.
+ * with the same ID reuses. On success, the container is freed and the callback's `c` is NULL.
  */
 int rt_reset(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Removes the container, and kills it if it is running. If `err` is NULL, `c` has been freed when
- * the callback returns.
+ * Removes the container, and kills it if it is running. On success, `c` is freed after the callback
+ * returns.
  */
 int rt_remove(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err) SW_MUST_CHECK;
 
@@ -120,8 +122,8 @@ struct rt_exec;
 typedef void (*rt_exec_done)(const struct rt_exec_result *r, void *ctx);
 
 /**
- * Runs a command in the container, with its user and environment. *ret may be used to cancel it until the
- * callback. When the container ends, so do its commands.
+ * Runs a command in the container, with its user and environment. *ret can cancel it until the
+ * callback runs. The command is killed if the container exits.
  */
 int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_exec_done done,
 	    void *ctx, struct rt_exec **ret, struct sw_error *err) SW_MUST_CHECK;

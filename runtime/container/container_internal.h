@@ -25,8 +25,10 @@ struct rt {
 	struct img_store *images;
 	struct vol_store *volumes;
 	struct rt_filters *filters; /* NULL if not supported by this runtime */
-	/* The sealed copy of the OCI runtime that `runtime` names, or NULL if the installed program
-	 * is used. */
+	/*
+	 * The sealed copy of the OCI runtime (`runtime` is then its path), or NULL if the installed
+	 * program is used.
+	 */
 	struct rt_sealed *sealed;
 	struct sw_strmap containers;
 	struct rt_lane lanes[RT_LANES];
@@ -41,13 +43,13 @@ struct rt_container {
 	char *dir, *files, *log;
 	enum rt_state state;
 	struct rt_exit exit;
-	bool report; /* on_exit has yet to be called */
+	bool exit_unreported; /* on_exit has yet to be called */
 	pid_t pid;
 	int pid_fd, lock_fd;
 	struct sw_child shim;
 	struct sw_timer grace;
 	struct sw_closer closer; /* counts the handles above */
-	bool ending;             /* the shim has ended, but processes are still alive */
+	bool ending;             /* the shim has exited, but processes are still alive */
 	uint64_t poll_ms;        /* delay until the next check for those processes */
 	const char *activity;    /* see rt_activity */
 	bool mounting;
@@ -57,12 +59,12 @@ struct rt_container {
 /** The path of a file in the container's folder. The caller frees the result. */
 char *rt_container_path(const struct rt_container *c, const char *name);
 
-/* How long killed processes may take to end, and how often this is checked. */
+/* How long killed processes may take to exit, and how often this is checked. */
 enum { RT_END_MS = 10000, RT_POLL_MS = 20, RT_POLL_MAX_MS = 1000 };
 /**
  * Kills all remaining processes. Returns false if there are none. Threads must pass a duplicate of
- * pid_fd: the loop may close the container's at any time, and the number may then belong to another
- * container.
+ * pid_fd, because the loop may close the original at any time, and its number may then be reused
+ * for another container.
  */
 bool rt_kill_remaining(const struct rt_container *c, int pid_fd);
 
@@ -78,7 +80,7 @@ struct rt_op {
 	struct rt_spec spec; /* for RT_OP_CREATE; rt_op_begin copies it */
 	/** Called on the loop when the op has ended, before it is freed. */
 	void (*ended)(struct rt_op *op);
-	/* its results */
+	/* results */
 	int rc;
 	struct sw_error err;
 	struct img_image *image;
@@ -97,5 +99,5 @@ void rt_op_free(struct rt_op *op);
 
 /* ---- process.c ---- */
 
-/** Part of rt_open: ends commands that a killed agent left behind, and removes their folders. */
+/** Part of rt_open: kills commands that a killed agent left behind, and removes their folders. */
 int rt_processes_clear(struct rt *rt, struct sw_error *err) SW_MUST_CHECK;

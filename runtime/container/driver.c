@@ -15,7 +15,7 @@
 #include <stdio.h>
 #include <sys/resource.h>
 
-enum { CREATE_TIMEOUT_MS = 120000, CGROUP_DEPTH = 16 };
+enum { CREATE_TIMEOUT_MS = 120000, CGROUP_DEPTH_MAX = 16 };
 
 /*
  * Reads until the end of the stream or the deadline. Returns false at the
@@ -29,22 +29,23 @@ static bool collect_output(int fd, uint64_t deadline, char *out, size_t out_n)
 		char buf[4096];
 		uint64_t now = sw_mono_ms();
 		struct pollfd p = {.fd = fd, .events = POLLIN};
-		ssize_t got;
+		ssize_t n_read;
 
 		out[n] = 0;
 		if (now >= deadline)
 			return false;
 		if (poll(&p, 1, (int)(deadline - now)) <= 0)
 			continue;
-		got = read(fd, buf, sizeof buf);
-		if (got < 0 && errno == EINTR)
+		n_read = read(fd, buf, sizeof buf);
+		if (n_read < 0 && errno == EINTR)
 			continue;
-		if (got <= 0)
+		if (n_read <= 0)
 			return true;
-		size_t room = out_n - 1 - n, take = (size_t)got < room ? (size_t)got : room;
+		size_t space = out_n - 1 - n,
+		       n_copy = (size_t)n_read < space ? (size_t)n_read : space;
 
-		memcpy(out + n, buf, take);
-		n += take;
+		memcpy(out + n, buf, n_copy);
+		n += n_copy;
 		out[n] = 0;
 	}
 }
@@ -54,7 +55,7 @@ int rt_run(char *const *argv, uint64_t timeout_ms, char *out, size_t out_n, int 
 {
 	int fds[2], status, rc;
 	uint64_t deadline = sw_mono_ms() + timeout_ms;
-	bool ended;
+	bool in_time;
 	pid_t pid;
 
 	SW_BLOCKS();
@@ -66,12 +67,12 @@ int rt_run(char *const *argv, uint64_t timeout_ms, char *out, size_t out_n, int 
 		close(fds[0]);
 		return rc;
 	}
-	ended = collect_output(fds[0], deadline, out, out_n);
+	in_time = collect_output(fds[0], deadline, out, out_n);
 	close(fds[0]);
-	if (!ended)
+	if (!in_time)
 		kill(-pid, SIGKILL);
 	status = sw_child_wait(pid);
-	*ret_code = ended ? status : -1;
+	*ret_code = in_time ? status : -1;
 	return 0;
 }
 
@@ -115,17 +116,18 @@ int rt_spawn_shim(char *const *argv, int lock_fd, pid_t *ret_container, struct s
 
 char *rt_clean_message(char *msg)
 {
-	char *m = strstr(msg, "msg=\"");
+	char *marker = strstr(msg, "msg=\"");
 	char *end;
 
-	if (m != NULL) { /* runc: time="…" level=error msg="…" */
-		msg = m + 5;
+	if (marker != NULL) { /* runc: time="…" level=error msg="…" */
+		msg = marker + 5;
 		end = strrchr(msg, '"');
 		if (end != NULL)
 			*end = 0;
 	} else if (strlen(msg) > 22 && msg[4] == '-' && msg[10] == 'T' &&
-		   (m = strstr(msg, "Z: ")) != NULL && m - msg < 40) { /* crun: 2026-…Z: */
-		msg = m + 3;
+		   (marker = strstr(msg, "Z: ")) != NULL &&
+		   marker - msg < 40) { /* crun: 2026-…Z: */
+		msg = marker + 3;
 	}
 	for (end = msg + strlen(msg); end > msg && (end[-1] == '\n' || end[-1] == ' ');)
 		*--end = 0;
@@ -154,9 +156,9 @@ const char *rt_apparmor(void)
 
 uint64_t rt_host_file_limit(void)
 {
-	struct rlimit l;
+	struct rlimit limit;
 
-	return getrlimit(RLIMIT_NOFILE, &l) == 0 ? l.rlim_max : 1024;
+	return getrlimit(RLIMIT_NOFILE, &limit) == 0 ? limit.rlim_max : 1024;
 }
 
 bool rt_cgroup_v2(void)
@@ -180,9 +182,9 @@ static bool lists_controller(const char *names, const char *controller)
 /* Lines have the form "ID:CONTROLLERS:PATH"; with cgroup v2, "0::PATH". */
 char *rt_cgroup_parse(char *text, bool v2, const char *controller)
 {
-	for (char *save = NULL, *l = strtok_r(text, "\n", &save); l != NULL;
-	     l = strtok_r(NULL, "\n", &save)) {
-		char *names = strchr(l, ':');
+	for (char *save = NULL, *line = strtok_r(text, "\n", &save); line != NULL;
+	     line = strtok_r(NULL, "\n", &save)) {
+		char *names = strchr(line, ':');
 		char *dir = names != NULL ? strchr(names + 1, ':') : NULL;
 
 		if (dir == NULL)
@@ -207,7 +209,7 @@ char *rt_cgroup(pid_t pid, const char *controller)
 	return rt_cgroup_parse(text, rt_cgroup_v2(), controller);
 }
 
-static bool kill_listed(const char *folder)
+static bool kill_cgroup_procs(const char *folder)
 {
 	sw_autofree char *path = sw_asprintf("%s/cgroup.procs", folder);
 	FILE *f = fopen(path, "re");
@@ -228,7 +230,7 @@ static bool kill_listed(const char *folder)
 static bool kill_cgroup_tree(const char *folder, int depth)
 {
 	DIR *d = depth > 0 ? opendir(folder) : NULL;
-	bool any = kill_listed(folder);
+	bool any = kill_cgroup_procs(folder);
 
 	for (struct dirent *e; d != NULL && (e = readdir(d)) != NULL;) {
 		sw_autofree char *path = sw_asprintf("%s/%s", folder, e->d_name);
@@ -243,7 +245,7 @@ static bool kill_cgroup_tree(const char *folder, int depth)
 
 bool rt_cgroup_kill(const char *folder)
 {
-	return kill_cgroup_tree(folder, CGROUP_DEPTH);
+	return kill_cgroup_tree(folder, CGROUP_DEPTH_MAX);
 }
 
 uint64_t rt_cgroup_ooms(const char *folder)
@@ -254,13 +256,13 @@ uint64_t rt_cgroup_ooms(const char *folder)
 		sw_autofree char *path = sw_asprintf("%s/%s", folder, files[i]);
 		sw_autofree char *text = NULL;
 		struct sw_error ignored;
-		char *at;
+		char *field;
 
 		if (sw_read_file(path, 65536, &text, NULL, &ignored) < 0)
 			continue;
-		at = strstr(text, "oom_kill ");
-		if (at != NULL)
-			return strtoull(at + strlen("oom_kill "), NULL, 10);
+		field = strstr(text, "oom_kill ");
+		if (field != NULL)
+			return strtoull(field + strlen("oom_kill "), NULL, 10);
 	}
 	return 0;
 }

@@ -8,7 +8,7 @@
 #include <sys/types.h>
 
 /**
- * Runs argv until it ends or reaches its deadline (then it is killed and *ret_code is -1). `out` gets the
+ * Runs argv until it exits. On a timeout, kills it and sets *ret_code to -1. `out` receives the
  * first bytes of stdout and stderr, NUL-terminated.
  */
 int rt_run(char *const *argv, uint64_t timeout_ms, char *out, size_t out_n, int *ret_code,

@@ -16,8 +16,8 @@ struct rt_exec {
 	int fd;
 	uv_poll_t readable;
 	struct sw_timer deadline;
-	unsigned handles;
-	size_t n;
+	unsigned handles; /* how many are still open */
+	size_t output_len;
 	struct rt_exec_result result;
 	rt_exec_done done;
 	void *ctx;
@@ -45,17 +45,17 @@ static void deadline_on_close(uv_handle_t *h)
 static bool read_output(struct rt_exec *e)
 {
 	char buf[4096];
-	ssize_t got;
+	ssize_t n_read;
 
-	while ((got = read(e->fd, buf, sizeof buf)) > 0) {
-		size_t room = sizeof e->result.output - 1 - e->n;
-		size_t take = (size_t)got < room ? (size_t)got : room;
+	while ((n_read = read(e->fd, buf, sizeof buf)) > 0) {
+		size_t space = sizeof e->result.output - 1 - e->output_len;
+		size_t n_copy = (size_t)n_read < space ? (size_t)n_read : space;
 
-		memcpy(e->result.output + e->n, buf, take);
-		e->n += take;
-		e->result.output[e->n] = 0;
+		memcpy(e->result.output + e->output_len, buf, n_copy);
+		e->output_len += n_copy;
+		e->result.output[e->output_len] = 0;
 	}
-	return got < 0 && (errno == EAGAIN || errno == EINTR);
+	return n_read < 0 && (errno == EAGAIN || errno == EINTR);
 }
 
 static void exec_on_readable(uv_poll_t *h, int status, int events)
@@ -81,7 +81,7 @@ static void exec_on_end(const struct rt_process_end *end, void *ctx)
 
 	(void)read_output(e);
 	e->result.code = end->code;
-	if (!end->started && e->n == 0)
+	if (!end->started && e->output_len == 0)
 		snprintf(e->result.output, sizeof e->result.output, "%s", end->reason);
 	uv_close((uv_handle_t *)&e->readable, readable_on_close);
 	uv_close((uv_handle_t *)&e->deadline.uv, deadline_on_close);
@@ -93,9 +93,9 @@ static int start_exec(struct rt_exec *e, struct rt_container *c, char *const *ar
 		      struct sw_error *err)
 {
 	static const struct rt_process_ops ops = {.on_end = exec_on_end};
-	const struct rt_process_spec s = {.argv = argv, .in = -1, .out = fd, .err = fd};
+	const struct rt_process_spec spec = {.argv = argv, .in = -1, .out = fd, .err = fd};
 
-	return rt_process_start(c, &s, &ops, e, &e->process, err);
+	return rt_process_start(c, &spec, &ops, e, &e->process, err);
 }
 
 int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_exec_done done,

@@ -15,7 +15,7 @@
 #include <uv.h>
 
 /*
- * Profiles differ by capabilities only, so a host has only a handful. The cache holds at most
+ * Profiles vary only with the capabilities, so a host has just a handful. The cache holds at most
  * PROFILES_MAX.
  */
 enum { PROFILES_MAX = 32, PROGRAM_MAX = 1 << 20, ARCH_MAX = 32 };
@@ -42,9 +42,9 @@ void rt_filters_free(struct rt_filters *f)
 	free(f);
 }
 
-static const char *get_string(const json_t *o, const char *key)
+static const char *get_string(const json_t *object, const char *key)
 {
-	const char *s = json_string_value(json_object_get(o, key));
+	const char *s = json_string_value(json_object_get(object, key));
 
 	return s != NULL ? s : "";
 }
@@ -111,20 +111,22 @@ static bool add_rule(scmp_filter_ctx ctx, const json_t *rule)
 	    n > 1)
 		return false;
 	if (n == 1) {
-		const json_t *a = json_array_get(args, 0);
+		const json_t *arg = json_array_get(args, 0);
 
-		if (!parse_comparison(get_string(a, "op"), &cmp.op))
+		if (!parse_comparison(get_string(arg, "op"), &cmp.op))
 			return false;
-		cmp.arg = (unsigned)json_integer_value(json_object_get(a, "index"));
-		cmp.datum_a = (scmp_datum_t)json_integer_value(json_object_get(a, "value"));
-		cmp.datum_b = (scmp_datum_t)json_integer_value(json_object_get(a, "valueTwo"));
+		cmp.arg = (unsigned)json_integer_value(json_object_get(arg, "index"));
+		cmp.datum_a = (scmp_datum_t)json_integer_value(json_object_get(arg, "value"));
+		cmp.datum_b = (scmp_datum_t)json_integer_value(json_object_get(arg, "valueTwo"));
 	}
 	for (size_t i = 0; i < json_array_size(names); i++) {
 		int call =
 			seccomp_syscall_resolve_name(json_string_value(json_array_get(names, i)));
 
-		/* If this libseccomp does not know a name, the profile's default applies, as with the
-		 * runtime. */
+		/*
+		 * If this libseccomp does not know a name, the profile's default action applies, as
+		 * it would if the runtime compiled the profile.
+		 */
 		if (call != __NR_SCMP_ERROR &&
 		    seccomp_rule_add_array(ctx, action, call, n, &cmp) < 0)
 			return false;

@@ -17,7 +17,7 @@ void rt_filters_free(struct rt_filters *f);
 
 /**
  * Returns `profile`, the config's linux.seccomp, as a BPF program in base64; the caller frees the
- * result. Each profile is compiled once while `f` lives. Returns NULL for an unsupported profile,
+ * result. Compiled profiles are cached in `f`. Returns NULL for an unsupported profile,
  * which the runtime then compiles itself. Thread-safe.
  */
 char *rt_filters_get(struct rt_filters *f, const json_t *profile);

@@ -6,13 +6,13 @@
 
 enum { INTERVAL_MS = 30000, TIMEOUT_MS = 30000, START_INTERVAL_MS = 5000, RETRIES = 3 };
 
-#define LONGEST_MS (365ULL * 24 * 3600 * 1000) /* so that sums can't overflow */
+#define DURATION_MAX_MS (365ULL * 24 * 3600 * 1000) /* so that sums can't overflow */
 
-static uint64_t first_nonzero(uint64_t a, uint64_t b, uint64_t otherwise)
+static uint64_t first_nonzero(uint64_t a, uint64_t b, uint64_t fallback)
 {
-	uint64_t ms = a != 0 ? a : b != 0 ? b : otherwise;
+	uint64_t ms = a != 0 ? a : b != 0 ? b : fallback;
 
-	return ms < LONGEST_MS ? ms : LONGEST_MS;
+	return ms < DURATION_MAX_MS ? ms : DURATION_MAX_MS;
 }
 
 static char **append_words(char **argv, char *const *words, size_t n)
@@ -80,20 +80,20 @@ json_t *rt_health_save(const struct rt_health *h)
 			 (json_int_t)h->start_interval_ms, "retries", (json_int_t)h->retries);
 }
 
-static uint64_t get_number(const json_t *j, const char *key)
+static uint64_t get_number(const json_t *object, const char *key)
 {
-	return (uint64_t)json_integer_value(json_object_get(j, key));
+	return (uint64_t)json_integer_value(json_object_get(object, key));
 }
 
-struct rt_health rt_health_load(const json_t *j)
+struct rt_health rt_health_load(const json_t *object)
 {
-	const json_t *argv = json_object_get(j, "argv");
+	const json_t *argv = json_object_get(object, "argv");
 	struct rt_health h = {
-		.interval_ms = get_number(j, "interval_ms"),
-		.timeout_ms = get_number(j, "timeout_ms"),
-		.start_period_ms = get_number(j, "start_period_ms"),
-		.start_interval_ms = get_number(j, "start_interval_ms"),
-		.retries = (uint32_t)get_number(j, "retries"),
+		.interval_ms = get_number(object, "interval_ms"),
+		.timeout_ms = get_number(object, "timeout_ms"),
+		.start_period_ms = get_number(object, "start_period_ms"),
+		.start_interval_ms = get_number(object, "start_interval_ms"),
+		.retries = (uint32_t)get_number(object, "retries"),
 	};
 
 	for (size_t i = 0; i < json_array_size(argv); i++)

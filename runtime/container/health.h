@@ -1,4 +1,4 @@
-/** A container's health check: the task's settings, and the image's where the task has none. */
+/** A container's health check: the task's settings, with the image's as the fallback. */
 #pragma once
 
 #include "proto/types.pb-c.h"
@@ -19,4 +19,4 @@ void rt_health_fini(struct rt_health *h);
 
 /** The health check, as stored with a container; NULL if there is none. */
 json_t *rt_health_save(const struct rt_health *h);
-struct rt_health rt_health_load(const json_t *j);
+struct rt_health rt_health_load(const json_t *object);

@@ -13,10 +13,10 @@
 enum { TEXT_MAX = 4 << 20 };
 
 /* Opens a /proc file of the container's first process. */
-static int open_proc_file(const struct rt_container *c, const char *what, int flags, int *ret_fd,
+static int open_proc_file(const struct rt_container *c, const char *name, int flags, int *ret_fd,
 			  struct sw_error *err)
 {
-	sw_autofree char *path = sw_asprintf("/proc/%d/%s", (int)c->pid, what);
+	sw_autofree char *path = sw_asprintf("/proc/%d/%s", (int)c->pid, name);
 	sw_autoclose int fd = -1;
 
 	if ((c->state == RT_RUNNING || c->state == RT_CREATED) && c->pid > 0)
@@ -38,11 +38,11 @@ int rt_inside_netns(const struct rt_container *c, int *ret_fd, struct sw_error *
 	return open_proc_file(c, "ns/net", O_RDONLY, ret_fd, err);
 }
 
-static bool is_below(const char *path, const char *point)
+static bool is_below(const char *path, const char *mount_point)
 {
-	size_t n = sw_streq(point, "/") ? 0 : strlen(point);
+	size_t n = sw_streq(mount_point, "/") ? 0 : strlen(mount_point);
 
-	return strncmp(path, point, n) == 0 && (path[n] == '/' || path[n] == 0);
+	return strncmp(path, mount_point, n) == 0 && (path[n] == '/' || path[n] == 0);
 }
 
 static bool is_network_fs(const char *type)
@@ -58,41 +58,41 @@ static bool is_network_fs(const char *type)
 
 enum rt_locality rt_locality_of(const char *path, char *mounts)
 {
-	enum rt_locality where = RT_PATH_LOCAL;
+	enum rt_locality locality = RT_PATH_LOCAL;
 	bool any_remote = false;
 	size_t longest = 0;
 
 	/* "36 35 98:0 /root /mount/point options - type source options" */
-	for (char *save = NULL, *l = strtok_r(mounts, "\n", &save); l != NULL;
-	     l = strtok_r(NULL, "\n", &save)) {
-		const char *type = strstr(l, " - ");
-		char point[4096];
+	for (char *save = NULL, *line = strtok_r(mounts, "\n", &save); line != NULL;
+	     line = strtok_r(NULL, "\n", &save)) {
+		const char *type = strstr(line, " - ");
+		char mount_point[4096];
 
-		if (type == NULL || sscanf(l, "%*s %*s %*s %*s %4095s", point) != 1)
+		if (type == NULL || sscanf(line, "%*s %*s %*s %*s %4095s", mount_point) != 1)
 			continue;
 		any_remote = any_remote || is_network_fs(type + 3);
-		if (!is_below(path, point) || strlen(point) < longest)
+		if (!is_below(path, mount_point) || strlen(mount_point) < longest)
 			continue;
-		longest = strlen(point);
-		where = is_network_fs(type + 3) ? RT_PATH_REMOTE : RT_PATH_LOCAL;
+		longest = strlen(mount_point);
+		locality = is_network_fs(type + 3) ? RT_PATH_REMOTE : RT_PATH_LOCAL;
 	}
-	return where == RT_PATH_LOCAL && any_remote ? RT_PATH_MAYBE_REMOTE : where;
+	return locality == RT_PATH_LOCAL && any_remote ? RT_PATH_MAYBE_REMOTE : locality;
 }
 
 char *rt_inside_text(const struct rt_container *c, int root, const char *path)
 {
-	sw_autofree char *list = sw_asprintf("/proc/%d/mountinfo", (int)c->pid);
+	sw_autofree char *mountinfo_path = sw_asprintf("/proc/%d/mountinfo", (int)c->pid);
 	sw_autofree char *mounts = NULL;
 	struct sw_error ignored;
 	char *text = NULL;
-	enum rt_locality where;
+	enum rt_locality locality;
 
-	if (sw_read_file(list, TEXT_MAX, &mounts, NULL, &ignored) < 0)
+	if (sw_read_file(mountinfo_path, TEXT_MAX, &mounts, NULL, &ignored) < 0)
 		return sw_strdup("");
-	where = rt_locality_of(path, mounts);
-	if (where != RT_PATH_REMOTE)
+	locality = rt_locality_of(path, mounts);
+	if (locality != RT_PATH_REMOTE)
 		text = sw_read_regular(root, path,
-				       where == RT_PATH_LOCAL ? SW_LINKS_ALL : SW_LINKS_NONE,
+				       locality == RT_PATH_LOCAL ? SW_LINKS_ALL : SW_LINKS_NONE,
 				       TEXT_MAX);
 	return text != NULL ? text : sw_strdup("");
 }

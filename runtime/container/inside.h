@@ -1,4 +1,7 @@
-/** Files of a running container, as it sees them, including its volumes. Links can't escape from its root. */
+/**
+ * Accesses a running container's file system, including its volumes. Links can't escape from its
+ * root.
+ */
 #pragma once
 
 #include "runtime/container/container.h"

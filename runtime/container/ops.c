@@ -74,8 +74,9 @@ static int spawn_shim(struct rt_op *op, const char *overlay, struct sw_error *er
 	int rc;
 
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		const char *v = rows[i].value;
-		sw_autofree char *arg = v != NULL ? sw_asprintf("%s=%s", rows[i].key, v) : NULL;
+		const char *value = rows[i].value;
+		sw_autofree char *arg =
+			value != NULL ? sw_asprintf("%s=%s", rows[i].key, value) : NULL;
 
 		if (arg != NULL)
 			argv = sw_strv_add(argv, arg);
@@ -99,20 +100,20 @@ static int work_create(struct rt_op *op)
 	struct rt_container *c = op->container;
 	struct rt *rt = c->rt;
 	sw_autofree char *overlay = NULL, *lock = rt_container_path(c, "lock"), *memory = NULL;
-	struct rt_prepare p = {.spec = &op->spec,
-			       .dir = c->dir,
-			       .files = c->files,
-			       .shim = rt->shim,
-			       .cgroup_parent = rt->cgroup_parent,
-			       .images = rt->images,
-			       .volumes = rt->volumes,
-			       .filters = rt->filters};
+	struct rt_prepare prepare = {.spec = &op->spec,
+				     .dir = c->dir,
+				     .files = c->files,
+				     .shim = rt->shim,
+				     .cgroup_parent = rt->cgroup_parent,
+				     .images = rt->images,
+				     .volumes = rt->volumes,
+				     .filters = rt->filters};
 	int rc = img_store_get_pinned(rt->images, op->spec.image, &op->image, &op->err);
 
 	if (rt->sealed != NULL)
 		rt_sealed_renew(rt->sealed);
 	if (rc == 0) {
-		p.image = op->image;
+		prepare.image = op->image;
 		rt_record_add_image(&c->record, &op->spec, op->image);
 		rc = sw_mkdir_p(c->dir, 0700, &op->err);
 	}
@@ -121,7 +122,7 @@ static int work_create(struct rt_op *op)
 	if (rc == 0)
 		rc = rt_record_save(c->dir, &c->record, &op->err);
 	if (rc == 0)
-		rc = rt_prepare(&p, &overlay, &op->err);
+		rc = rt_prepare(&prepare, &overlay, &op->err);
 	if (rc == 0)
 		rc = spawn_shim(op, overlay, &op->err);
 	if (rc == 0 && (memory = rt_cgroup(op->pid, "memory")) != NULL) {
@@ -134,7 +135,7 @@ static int work_create(struct rt_op *op)
 	return rc;
 }
 
-static int work_volumes(struct rt_op *op)
+static int work_mount_volumes(struct rt_op *op)
 {
 	return rt_mount_volumes(op->container->rt->volumes, &op->spec, &op->err);
 }
@@ -144,7 +145,7 @@ static int work_start(struct rt_op *op)
 	return run_runtime(op->container, "start", NULL, &op->err);
 }
 
-/* The shim writes the exit file, so it must end before its folder is removed. */
+/* The shim writes the exit file, so it must exit before its folder is removed. */
 static void wait_for_shim(const struct rt_op *op)
 {
 	struct pollfd p = {.fd = op->shim_fd, .events = POLLIN};
@@ -157,14 +158,13 @@ static void wait_for_shim(const struct rt_op *op)
  * Removes everything that a run left behind except files: processes, the runtime's state, the
  * mount.
  */
-static int work_clear(struct rt_op *op)
+static int work_clean_up(struct rt_op *op)
 {
 	struct rt_container *c = op->container;
 	sw_autofree char *merged = rt_container_path(c, "merged");
 	struct sw_error ignored;
 
-	/* This fails if the container was never created. Nothing is lost: at its next start, the agent
-	 * deletes whatever the runtime still knows. */
+	/* Errors are ignored, because this also fails if the container was never created. */
 	(void)!run_runtime(c, "delete", "--force", &ignored);
 	wait_for_shim(op);
 	for (int waited = 0; rt_kill_remaining(c, op->pid_fd); waited += RT_POLL_MS) {
@@ -214,13 +214,13 @@ static const struct stage {
 	int (*work)(struct rt_op *op);
 	const char *activity;
 } stages[][3] = {
-	[RT_OP_CREATE] = {{RT_LANE_FILES, work_volumes, "mounting its volumes"},
+	[RT_OP_CREATE] = {{RT_LANE_FILES, work_mount_volumes, "mounting its volumes"},
 			  {RT_LANE_RUNTIME, work_create, "creating container"}},
 	[RT_OP_START] = {{RT_LANE_RUNTIME, work_start, "starting container"}},
-	[RT_OP_RESET] = {{RT_LANE_RUNTIME, work_clear,
+	[RT_OP_RESET] = {{RT_LANE_RUNTIME, work_clean_up,
 			  "stopping processes left from the previous run"},
 			 {RT_LANE_FILES, work_reset, "unmounting its volumes"}},
-	[RT_OP_REMOVE] = {{RT_LANE_RUNTIME, work_clear,
+	[RT_OP_REMOVE] = {{RT_LANE_RUNTIME, work_clean_up,
 			   "stopping processes left from the previous run"},
 			  {RT_LANE_FILES, work_remove, "removing its files"}},
 };
@@ -261,14 +261,14 @@ static void op_on_done(struct sw_job *job)
 
 static void run_lane(struct rt *rt, enum rt_lane_kind kind)
 {
-	struct rt_lane *l = &rt->lanes[kind];
+	struct rt_lane *lane = &rt->lanes[kind];
 
-	while (l->busy < l->slots && !sw_list_empty(&l->queue)) {
-		struct rt_op *op = sw_list_entry(sw_list_pop(&l->queue), struct rt_op, link);
+	while (lane->busy < lane->slots && !sw_list_empty(&lane->queue)) {
+		struct rt_op *op = sw_list_entry(sw_list_pop(&lane->queue), struct rt_op, link);
 
-		l->busy++;
+		lane->busy++;
 		op->container->activity = stage_of(op)->activity;
-		op->container->mounting = stage_of(op)->work == work_volumes;
+		op->container->mounting = stage_of(op)->work == work_mount_volumes;
 		if (kind == RT_LANE_FILES)
 			sw_job_start_dedicated(&op->job, rt->loop, NULL, op_on_work, op_on_done);
 		else
@@ -340,7 +340,7 @@ static void copy_spec(struct rt_spec *to, const struct rt_spec *s)
 }
 
 /* Volumes and binds may be on a file server. */
-static bool has_sources(const Pb__ContainerSpec *c)
+static bool has_mount_sources(const Pb__ContainerSpec *c)
 {
 	for (size_t i = 0; i < c->n_mounts; i++)
 		if (*c->mounts[i]->source != 0)
@@ -356,17 +356,18 @@ static int duplicate_fd(int fd)
 void rt_op_begin(struct rt_op op)
 {
 	const struct rt_container *c = op.container;
-	struct rt_op *o = sw_new(struct rt_op);
+	struct rt_op *queued = sw_new(struct rt_op);
 	const struct rt_spec given = op.spec;
 
-	*o = op;
-	o->pid_fd = duplicate_fd(c->pid_fd);
-	o->shim_fd = duplicate_fd(sw_child_is_watched(&c->shim) ? c->shim.pidfd : -1);
+	*queued = op;
+	queued->pid_fd = duplicate_fd(c->pid_fd);
+	queued->shim_fd = duplicate_fd(sw_child_is_watched(&c->shim) ? c->shim.pidfd : -1);
 	if (op.kind == RT_OP_CREATE) {
-		copy_spec(&o->spec, &given);
-		o->stage = has_sources(given.task->container) ? 0 : 1;
+		copy_spec(&queued->spec, &given);
+		/* Skip the first stage if there is nothing to mount. */
+		queued->stage = has_mount_sources(given.task->container) ? 0 : 1;
 	}
-	enter_lane(o);
+	enter_lane(queued);
 }
 
 void rt_op_free(struct rt_op *op)

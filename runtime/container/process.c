@@ -3,7 +3,7 @@
  * console.sock), and runs under the runtime's exec command, which is our child. If the process has
  * a terminal, the runtime passes it to us through the socket.
  *
- *	STARTING --pid file--> RUNNING --the exec ends--> on_end
+ *	STARTING --pid file--> RUNNING --exec exits--> on_end
  *
  * A stop that is requested too early is retried until the pid file exists.
  */
@@ -45,7 +45,7 @@ struct rt_process {
 	bool listening, receiving; /* `listen` and `console` are open */
 	struct sw_timer stop;
 	struct sw_closer closer;
-	bool hung_up;
+	bool signaled;
 	uint64_t grace_ms;
 };
 
@@ -56,7 +56,7 @@ static char *process_file(const struct rt_process *p, const char *name)
 
 /* ---- the runtime's input ---- */
 
-/* The encoding is not checked here, but in fill_process once all variables are set. */
+/* fill_process checks the encoding later, once all variables are set. */
 static void env_set(json_t *env, const char *kv)
 {
 	size_t n = strcspn(kv, "=") + 1;
@@ -72,12 +72,12 @@ static void env_set(json_t *env, const char *kv)
 	json_array_append_new(env, json_string_nocheck(kv));
 }
 
-static json_t *number_array(const uint32_t *v, size_t n)
+static json_t *number_array(const uint32_t *numbers, size_t n)
 {
 	json_t *a = json_array();
 
 	for (size_t i = 0; i < n; i++)
-		json_array_append_new(a, json_integer(v[i]));
+		json_array_append_new(a, json_integer(numbers[i]));
 	return a;
 }
 
@@ -115,31 +115,32 @@ static int set_user(json_t *process, const struct rt_container *c, int root, con
 	return 0;
 }
 
-/* Overrides the container's own process settings with those in `s`. */
+/* Overrides the container's own process settings with those in `spec`. */
 static int fill_process(json_t *process, const struct rt_container *c,
-			const struct rt_process_spec *s, int root, struct sw_error *err)
+			const struct rt_process_spec *spec, int root, struct sw_error *err)
 {
 	json_t *env = json_object_get(process, "env");
-	size_t n_args = sw_strv_len(s->argv);
-	int rc = sw_utf8_check_args(s->argv, n_args, "the command", err);
+	size_t n_args = sw_strv_len(spec->argv);
+	int rc = sw_utf8_check_args(spec->argv, n_args, "the command", err);
 
-	if (rc == 0 && s->cwd != NULL)
-		rc = sw_utf8_check(s->cwd, "the working folder", err);
+	if (rc == 0 && spec->cwd != NULL)
+		rc = sw_utf8_check(spec->cwd, "the working folder", err);
 	if (rc < 0)
 		return rc;
-	json_object_set_new(process, "args", sw_json_strings((const char *const *)s->argv, n_args));
-	json_object_set_new(process, "terminal", json_boolean(s->tty));
-	if (s->tty)
+	json_object_set_new(process, "args",
+			    sw_json_strings((const char *const *)spec->argv, n_args));
+	json_object_set_new(process, "terminal", json_boolean(spec->tty));
+	if (spec->tty)
 		env_set(env, "TERM=xterm");
-	if (!sw_is_empty(s->cwd))
-		json_object_set_new(process, "cwd", json_string(s->cwd));
-	if (s->tty && s->rows != 0 && s->columns != 0)
-		json_object_set_new(
-			process, "consoleSize",
-			json_pack("{s:i, s:i}", "height", (int)s->rows, "width", (int)s->columns));
-	if (!sw_is_empty(s->user))
-		rc = set_user(process, c, root, s->user, err);
-	for (char *const *e = s->env; e != NULL && *e != NULL; e++)
+	if (!sw_is_empty(spec->cwd))
+		json_object_set_new(process, "cwd", json_string(spec->cwd));
+	if (spec->tty && spec->rows != 0 && spec->columns != 0)
+		json_object_set_new(process, "consoleSize",
+				    json_pack("{s:i, s:i}", "height", (int)spec->rows, "width",
+					      (int)spec->columns));
+	if (!sw_is_empty(spec->user))
+		rc = set_user(process, c, root, spec->user, err);
+	for (char *const *e = spec->env; e != NULL && *e != NULL; e++)
 		env_set(env, *e);
 	for (size_t i = 0; rc == 0 && i < json_array_size(env); i++)
 		rc = sw_utf8_check_variable(json_string_value(json_array_get(env, i)) ?: "", err);
@@ -147,7 +148,7 @@ static int fill_process(json_t *process, const struct rt_container *c,
 }
 
 static int write_process(const struct rt_process *p, const struct rt_container *c,
-			 const struct rt_process_spec *s, struct sw_error *err)
+			 const struct rt_process_spec *spec, struct sw_error *err)
 {
 	sw_autofree char *config = sw_asprintf("%s/config.json", c->dir);
 	sw_autofree char *path = process_file(p, "process.json"), *text = NULL, *out = NULL;
@@ -164,7 +165,7 @@ static int write_process(const struct rt_process *p, const struct rt_container *
 	if (!json_is_array(json_object_get(process, "env")))
 		rc = sw_fail(err, SW_ECORRUPT, "%s can't be read", config);
 	if (rc == 0)
-		rc = fill_process(process, c, s, root, err);
+		rc = fill_process(process, c, spec, root, err);
 	if (rc == 0 && (out = json_dumps(process, JSON_COMPACT)) == NULL)
 		rc = sw_fail(err, SW_EINVAL, "the command contains text that is not UTF-8");
 	if (rc == 0)
@@ -229,7 +230,7 @@ static void read_exit_result(const struct rt_process *p, int status, struct rt_p
 	snprintf(e->reason, sizeof e->reason, "%.290s", rt_clean_message(text));
 	missing = strstr(text, "not found") != NULL || strstr(text, "No such file") != NULL ||
 		  strstr(text, "no such file") != NULL;
-	e->code = missing ? 127 : 126;
+	e->code = missing ? 127 : 126; /* as in a shell: not found, or not executable */
 }
 
 static void exec_on_end(struct sw_child *exec, int status)
@@ -246,20 +247,22 @@ static void exec_on_end(struct sw_child *exec, int status)
 
 static int receive_fd(int from)
 {
-	char byte[64];
+	char data[64];
 	union {
 		struct cmsghdr h;
 		char buffer[CMSG_SPACE(sizeof(int))];
-	} c;
-	struct iovec v = {byte, sizeof byte};
-	struct msghdr m = {
-		.msg_iov = &v, .msg_iovlen = 1, .msg_control = &c, .msg_controllen = sizeof c};
+	} control;
+	struct iovec iov = {data, sizeof data};
+	struct msghdr message = {.msg_iov = &iov,
+				 .msg_iovlen = 1,
+				 .msg_control = &control,
+				 .msg_controllen = sizeof control};
 	struct cmsghdr *h;
 	int fd = -1;
 
-	if (recvmsg(from, &m, MSG_CMSG_CLOEXEC | MSG_DONTWAIT) <= 0)
+	if (recvmsg(from, &message, MSG_CMSG_CLOEXEC | MSG_DONTWAIT) <= 0)
 		return -1;
-	h = CMSG_FIRSTHDR(&m);
+	h = CMSG_FIRSTHDR(&message);
 	if (h != NULL && h->cmsg_type == SCM_RIGHTS && h->cmsg_len == CMSG_LEN(sizeof fd))
 		memcpy(&fd, CMSG_DATA(h), sizeof fd);
 	return fd;
@@ -302,13 +305,14 @@ static void process_on_connection(uv_poll_t *h, int status, int events)
 static int listen_for_console(struct rt_process *p, struct sw_error *err)
 {
 	sw_autofree char *path = process_file(p, "console.sock");
-	struct sockaddr_un a = {.sun_family = AF_UNIX};
+	struct sockaddr_un address = {.sun_family = AF_UNIX};
 
-	if (strlen(path) >= sizeof a.sun_path)
+	if (strlen(path) >= sizeof address.sun_path)
 		return sw_fail(err, SW_ETOOBIG, "%s: too long for a socket path", path);
-	memcpy(a.sun_path, path, strlen(path) + 1);
+	memcpy(address.sun_path, path, strlen(path) + 1);
 	p->listen_fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	if (p->listen_fd < 0 || bind(p->listen_fd, (struct sockaddr *)&a, sizeof a) < 0 ||
+	if (p->listen_fd < 0 ||
+	    bind(p->listen_fd, (struct sockaddr *)&address, sizeof address) < 0 ||
 	    listen(p->listen_fd, 1) < 0)
 		return sw_fail_sys(err, errno, "listen on %s", path);
 	return 0;
@@ -316,8 +320,8 @@ static int listen_for_console(struct rt_process *p, struct sw_error *err)
 
 /* ---- stopping ---- */
 
-/* Signals the process if it exists and is still the child of its exec. */
-static bool signal_inside(const struct rt_process *p, int sig)
+/* Signals the process if it exists and is still a child of the runtime's exec command. */
+static bool signal_process(const struct rt_process *p, int sig)
 {
 	sw_autofree char *path = NULL, *stat = NULL;
 	const char *text;
@@ -347,17 +351,17 @@ static bool signal_inside(const struct rt_process *p, int sig)
 }
 
 /*
- * Sends SIGHUP, then SIGKILL; the exec itself is killed only if those signals do not end the
- * process.
+ * Sends SIGHUP, then SIGKILL; the runtime's exec command is killed only if the process survives
+ * both.
  */
 static void process_on_stop(struct sw_timer *t)
 {
 	struct rt_process *p = container_of(t, struct rt_process, stop);
 
-	if (!p->hung_up) {
-		p->hung_up = signal_inside(p, p->grace_ms == 0 ? SIGKILL : SIGHUP);
-		sw_timer_set(t, p->hung_up ? p->grace_ms : RETRY_MS);
-	} else if (signal_inside(p, SIGKILL)) {
+	if (!p->signaled) {
+		p->signaled = signal_process(p, p->grace_ms == 0 ? SIGKILL : SIGHUP);
+		sw_timer_set(t, p->signaled ? p->grace_ms : RETRY_MS);
+	} else if (signal_process(p, SIGKILL)) {
 		sw_timer_set(t, KILL_WAIT_MS);
 	} else {
 		(void)kill(p->exec.pid, SIGKILL);
@@ -367,17 +371,17 @@ static void process_on_stop(struct sw_timer *t)
 void rt_process_stop(struct rt_process *p, uint64_t grace_ms)
 {
 	p->grace_ms = grace_ms;
-	if (!p->hung_up)
+	if (!p->signaled)
 		process_on_stop(&p->stop);
 }
 
 void rt_processes_kill(struct rt *rt)
 {
 	sw_list_each (l, &rt->processes)
-		(void)signal_inside(sw_list_entry(l, struct rt_process, link), SIGKILL);
+		(void)signal_process(sw_list_entry(l, struct rt_process, link), SIGKILL);
 }
 
-/* The PID may have been reused: a process that is in none of our containers is left alone. */
+/* Guards against PID reuse: a process outside our containers must not be killed. */
 static bool is_in_container(const struct rt *rt, pid_t pid)
 {
 	sw_autofree char *path = sw_asprintf("/proc/%d/cgroup", (int)pid), *text = NULL;
@@ -392,9 +396,9 @@ int rt_processes_clear(struct rt *rt, struct sw_error *err)
 	sw_autofree char *execs = sw_asprintf("%s/exec", rt->run_dir);
 	DIR *d = opendir(execs);
 
-	for (struct dirent *f; d != NULL && (f = readdir(d)) != NULL;) {
-		sw_autofree char *dir = sw_asprintf("%s/%s", execs, f->d_name);
-		pid_t pid = f->d_name[0] != '.' ? rt_record_pid(dir, "pid") : 0;
+	for (struct dirent *entry; d != NULL && (entry = readdir(d)) != NULL;) {
+		sw_autofree char *dir = sw_asprintf("%s/%s", execs, entry->d_name);
+		pid_t pid = entry->d_name[0] != '.' ? rt_record_pid(dir, "pid") : 0;
 
 		if (pid > 1 && is_in_container(rt, pid))
 			kill(getpgid(pid) > 1 ? -getpgid(pid) : pid, SIGKILL);
@@ -407,7 +411,7 @@ int rt_processes_clear(struct rt *rt, struct sw_error *err)
 /* ---- starting ---- */
 
 static int spawn_exec(const struct rt_process *p, const struct rt_container *c,
-		      const struct rt_process_spec *s, pid_t *ret, struct sw_error *err)
+		      const struct rt_process_spec *spec, pid_t *ret, struct sw_error *err)
 {
 	sw_autofree char *process = process_file(p, "process.json"), *pid = process_file(p, "pid");
 	sw_autofree char *log = process_file(p, "log"), *console = process_file(p, "console.sock");
@@ -423,14 +427,15 @@ static int spawn_exec(const struct rt_process *p, const struct rt_container *c,
 			  pid};
 	int n = 10;
 
-	if (s->detach)
+	if (spec->detach)
 		argv[n++] = (char *)"--detach";
-	if (s->tty) {
+	if (spec->tty) {
 		argv[n++] = (char *)"--console-socket";
 		argv[n++] = console;
 	}
 	argv[n++] = c->record.id;
-	const int fds[3] = {s->tty ? -1 : s->in, s->tty ? -1 : s->out, s->tty ? -1 : s->err};
+	const int fds[3] = {spec->tty ? -1 : spec->in, spec->tty ? -1 : spec->out,
+			    spec->tty ? -1 : spec->err};
 
 	return sw_spawn(argv, fds, 3, ret, err);
 }
@@ -456,7 +461,7 @@ static void process_discard(struct rt_process *p)
 	free(p);
 }
 
-int rt_process_start(struct rt_container *c, const struct rt_process_spec *s,
+int rt_process_start(struct rt_container *c, const struct rt_process_spec *spec,
 		     const struct rt_process_ops *ops, void *ctx, struct rt_process **ret,
 		     struct sw_error *err)
 {
@@ -475,11 +480,11 @@ int rt_process_start(struct rt_container *c, const struct rt_process_spec *s,
 	p = process_new(rt, ops, ctx);
 	rc = sw_mkdir_p(p->dir, 0700, err);
 	if (rc == 0)
-		rc = write_process(p, c, s, err);
-	if (rc == 0 && s->tty)
+		rc = write_process(p, c, spec, err);
+	if (rc == 0 && spec->tty)
 		rc = listen_for_console(p, err);
 	if (rc == 0)
-		rc = spawn_exec(p, c, s, &pid, err);
+		rc = spawn_exec(p, c, spec, &pid, err);
 	if (rc < 0) {
 		process_discard(p);
 		return rc;
@@ -488,7 +493,7 @@ int rt_process_start(struct rt_container *c, const struct rt_process_spec *s,
 	sw_list_append(&rt->processes, &p->link);
 	rt->n_processes++;
 	sw_timer_init(&p->stop, rt->loop, &p->closer, process_on_stop);
-	if (s->tty) {
+	if (spec->tty) {
 		p->listening = true;
 		watch_fd(p, &p->listen, p->listen_fd, process_on_connection);
 	}

@@ -1,9 +1,9 @@
 /**
  * Additional processes in a running container: shells, probes, one-off commands.
  *
- * Each runs under the OCI runtime's `exec`, which is our child: when that ends, the process has ended, and
- * its status is the process's. Nothing blocks, and no thread waits for a process. Processes end with their
- * container, and are killed when the agent shuts down gracefully.
+ * Each runs under the OCI runtime's `exec`, which is our child and exits with the process's status
+ * as soon as the process does. Nothing blocks, and no thread waits for a process. Processes are
+ * killed when their container exits, and when the agent shuts down gracefully.
  */
 #pragma once
 
@@ -18,7 +18,7 @@ struct rt_process_spec {
 	/* If NULL or empty, the container's settings apply. See rt_user_resolve for the format of
 	 * `user`. */
 	const char *user, *cwd;
-	bool tty; /* a terminal instead of `in`, `out` and `err` */
+	bool tty; /* use a terminal instead of `in`, `out` and `err` */
 	/* on_end is called as soon as the process runs, and the process continues on its own;
 	 * not allowed with `tty` */
 	bool detach;
@@ -28,7 +28,7 @@ struct rt_process_spec {
 
 struct rt_process_end {
 	bool started; /* the command was found and ran */
-	int code; /* 128 + signal when a signal ended it; 126 or 127 if it could not be started */
+	int code; /* 128 + signal if a signal killed it; 126 or 127 if it could not be started */
 	char reason[300]; /* why it could not be started; also written to `err` if that was given */
 };
 
@@ -44,7 +44,7 @@ struct rt_process_ops {
  * Returns SW_EPRECOND if the container is not running, or SW_EFULL if this node already runs too
  * many such processes.
  */
-int rt_process_start(struct rt_container *c, const struct rt_process_spec *s,
+int rt_process_start(struct rt_container *c, const struct rt_process_spec *spec,
 		     const struct rt_process_ops *ops, void *ctx, struct rt_process **ret,
 		     struct sw_error *err) SW_MUST_CHECK;
 /**

@@ -95,42 +95,43 @@ int rt_record_from(struct rt_record *r, const struct rt_spec *s, int64_t log_siz
 	return parse_log_options(r, log, err);
 }
 
-void rt_record_add_image(struct rt_record *r, const struct rt_spec *s, const struct img_image *i)
+void rt_record_add_image(struct rt_record *r, const struct rt_spec *s,
+			 const struct img_image *image)
 {
-	r->image = sw_strdup(i->id);
-	r->health = rt_health_of(s->task->container->healthcheck, &i->config);
-	if (r->stop_signal == 0 && i->config.stop_signal != NULL)
-		r->stop_signal = rt_signal_number(i->config.stop_signal);
+	r->image = sw_strdup(image->id);
+	r->health = rt_health_of(s->task->container->healthcheck, &image->config);
+	if (r->stop_signal == 0 && image->config.stop_signal != NULL)
+		r->stop_signal = rt_signal_number(image->config.stop_signal);
 }
 
-static json_t *strv_to_json(char *const *v)
+static json_t *strv_to_json(char *const *strv)
 {
-	return sw_json_strings((const char *const *)v, sw_strv_len(v));
+	return sw_json_strings((const char *const *)strv, sw_strv_len(strv));
 }
 
 static char **json_to_strv(const json_t *a)
 {
-	char **v = NULL;
+	char **strv = NULL;
 
 	for (size_t i = 0; i < json_array_size(a); i++)
 		if (json_is_string(json_array_get(a, i)))
-			v = sw_strv_add(v, json_string_value(json_array_get(a, i)));
-	return v;
+			strv = sw_strv_add(strv, json_string_value(json_array_get(a, i)));
+	return strv;
 }
 
 int rt_record_save(const char *dir, const struct rt_record *r, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/container.json", dir);
-	json_t *j =
+	json_t *json =
 		json_pack("{s:s*, s:s*, s:o, s:o, s:i, s:I, s:b, s:I, s:i, s:o*}", "image",
 			  r->image, "boot_id", r->boot_id, "labels", strv_to_json(r->labels),
 			  "volumes", strv_to_json(r->volumes), "stop_signal", r->stop_signal,
 			  "grace_ms", (json_int_t)r->grace_ms, "shared_mounts", r->shared_mounts,
 			  "log_max_size", (json_int_t)r->log_max_size, "log_max_files",
 			  r->log_max_files, "health", rt_health_save(&r->health));
-	sw_autofree char *text = j != NULL ? json_dumps(j, JSON_COMPACT) : NULL;
+	sw_autofree char *text = json != NULL ? json_dumps(json, JSON_COMPACT) : NULL;
 
-	json_decref(j);
+	json_decref(json);
 	if (text == NULL)
 		return sw_fail(err, SW_EINVAL, "a label, volume name or health check is not UTF-8");
 	return sw_write_file_fast(path, text, strlen(text), 0600, err);
@@ -144,7 +145,7 @@ int rt_record_save_memory(const char *dir, const char *cgroup, struct sw_error *
 	return sw_write_file_fast(path, cgroup, strlen(cgroup), 0600, err);
 }
 
-static char *load_memory_cgroup(const char *dir, const json_t *j)
+static char *load_memory_cgroup(const char *dir, const json_t *json)
 {
 	sw_autofree char *path = sw_asprintf("%s/memory", dir);
 	struct sw_error ignored;
@@ -153,31 +154,31 @@ static char *load_memory_cgroup(const char *dir, const json_t *j)
 	if (sw_read_file(path, 4096, &text, NULL, &ignored) == 0)
 		return text;
 	/* Earlier versions stored the cgroup in the record. */
-	return sw_strdup(json_string_value(json_object_get(j, "memory_cgroup")));
+	return sw_strdup(json_string_value(json_object_get(json, "memory_cgroup")));
 }
 
 int rt_record_load(const char *dir, struct rt_record *r, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/container.json", dir);
 	sw_autofree char *text = NULL;
-	json_t *j;
+	json_t *json;
 	size_t n;
 	int rc = sw_read_file(path, RECORD_MAX, &text, &n, err);
 
 	if (rc < 0)
 		return rc;
-	j = json_loadb(text, n, 0, NULL);
-	if (j == NULL)
+	json = json_loadb(text, n, 0, NULL);
+	if (json == NULL)
 		return sw_fail(err, SW_ECORRUPT, "%s is not JSON", path);
-	r->image = sw_strdup(json_string_value(json_object_get(j, "image")));
-	r->memory_cgroup = load_memory_cgroup(dir, j);
-	r->boot_id = sw_strdup(json_string_value(json_object_get(j, "boot_id")));
-	r->labels = json_to_strv(json_object_get(j, "labels"));
-	r->volumes = json_to_strv(json_object_get(j, "volumes"));
-	r->stop_signal = (int)json_integer_value(json_object_get(j, "stop_signal"));
-	r->grace_ms = json_integer_value(json_object_get(j, "grace_ms"));
-	r->health = rt_health_load(json_object_get(j, "health"));
-	json_decref(j);
+	r->image = sw_strdup(json_string_value(json_object_get(json, "image")));
+	r->memory_cgroup = load_memory_cgroup(dir, json);
+	r->boot_id = sw_strdup(json_string_value(json_object_get(json, "boot_id")));
+	r->labels = json_to_strv(json_object_get(json, "labels"));
+	r->volumes = json_to_strv(json_object_get(json, "volumes"));
+	r->stop_signal = (int)json_integer_value(json_object_get(json, "stop_signal"));
+	r->grace_ms = json_integer_value(json_object_get(json, "grace_ms"));
+	r->health = rt_health_load(json_object_get(json, "health"));
+	json_decref(json);
 	return 0;
 }
 
@@ -205,7 +206,7 @@ pid_t rt_record_pid(const char *dir, const char *file)
 	return (pid_t)strtol(text, NULL, 10);
 }
 
-/* Before `start`, the first process waits on a fifo of the runtime, and still runs the runtime's program. */
+/* Until `start`, the first process is still the runtime's executable, blocked on a FIFO. */
 bool rt_record_started(pid_t pid)
 {
 	sw_autofree char *path = sw_asprintf("/proc/%d/exe", (int)pid);
@@ -226,14 +227,16 @@ void rt_record_exit(const char *dir, const struct rt_record *r, struct rt_exit *
 	sw_autofree char *path = sw_asprintf("%s/exit", dir);
 	sw_autofree char *text = NULL, *boot = boot_id();
 	struct sw_error ignored;
-	long long at = 0;
+	long long exit_ms = 0;
 	bool rebooted;
 
 	if (sw_read_file(path, 128, &text, NULL, &ignored) == 0 &&
-	    sscanf(text, "%d %d %lld", &e->code, &e->signal, &at) == 3) {
-		e->at_ms = at;
-		/* The kernel may have killed a child, whose parent then gave up: if the container failed, any
-		 * such kill counts. */
+	    sscanf(text, "%d %d %lld", &e->code, &e->signal, &exit_ms) == 3) {
+		e->at_ms = exit_ms;
+		/*
+		 * The OOM killer may have hit a child and so caused the parent to fail. Any OOM
+		 * kill therefore counts if the container failed.
+		 */
 		e->oom = e->code != 0 && r->memory_cgroup != NULL &&
 			 rt_cgroup_ooms(r->memory_cgroup) > 0;
 		if (e->oom)
@@ -244,7 +247,7 @@ void rt_record_exit(const char *dir, const struct rt_record *r, struct rt_exit *
 		return;
 	}
 	e->lost = true;
-	e->code = 137;
+	e->code = 128 + SIGKILL;
 	rebooted = r->boot_id != NULL && !sw_streq(r->boot_id, boot);
 	e->incomplete = !rebooted && rt_record_pid(dir, "pid") == 0;
 	snprintf(e->reason, sizeof e->reason, "lost: %s",

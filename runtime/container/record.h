@@ -23,7 +23,8 @@ void rt_record_fini(struct rt_record *r);
 int rt_record_from(struct rt_record *r, const struct rt_spec *s, int64_t log_size, int log_files,
 		   struct sw_error *err) SW_MUST_CHECK;
 /** Fills in settings that the spec leaves to the image. */
-void rt_record_add_image(struct rt_record *r, const struct rt_spec *s, const struct img_image *i);
+void rt_record_add_image(struct rt_record *r, const struct rt_spec *s,
+			 const struct img_image *image);
 int rt_record_save(const char *dir, const struct rt_record *r, struct sw_error *err) SW_MUST_CHECK;
 /** Stores memory_cgroup, which is known later than the rest and is not written by rt_record_save. */
 int rt_record_save_memory(const char *dir, const char *cgroup, struct sw_error *err) SW_MUST_CHECK;
@@ -33,7 +34,7 @@ int rt_record_list(const char *containers, char ***ret, struct sw_error *err) SW
 
 /** Reads a PID file; returns 0 if the file does not exist. */
 pid_t rt_record_pid(const char *dir, const char *file);
-/** Whether the container's first process has stopped running the OCI runtime's program. */
+/** Whether the container's first process has executed the container's command. */
 bool rt_record_started(pid_t pid);
 /** Reads the exit file and the cgroup; sets `lost` and a reason if there is no exit file. */
 void rt_record_exit(const char *dir, const struct rt_record *r, struct rt_exit *ret);

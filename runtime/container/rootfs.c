@@ -65,10 +65,10 @@ int rt_files_dir(const char *dir, struct sw_error *err)
  * Reads a file from the topmost layer that has it, without mounting the image. Returns NULL if there
  * is none. Paths are resolved with the layer as their root, so no link can escape from it.
  */
-static char *read_image_file(const struct img_image *i, const char *path)
+static char *read_image_file(const struct img_image *image, const char *path)
 {
-	for (size_t n = sw_strv_len(i->layers); n-- > 0;) {
-		sw_autoclose int dir = open(i->layers[n], O_PATH | O_DIRECTORY | O_CLOEXEC);
+	for (size_t n = sw_strv_len(image->layers); n-- > 0;) {
+		sw_autoclose int dir = open(image->layers[n], O_PATH | O_DIRECTORY | O_CLOEXEC);
 		char *text = sw_read_regular(dir, path, SW_LINKS_ALL, ACCOUNTS_MAX);
 
 		/* A whiteout, or a file that can't be read, still hides those below it. */
@@ -200,7 +200,7 @@ static int fill_volume(const struct rt_prepare *p, const char *overlay, const ch
 	return rc;
 }
 
-/* A new mount does not inherit the flags of its source, so those that must stay are set again. */
+/* A bind mount does not inherit its source's read-only flag, so the caller has to set it again. */
 static bool is_read_only_mount(const char *path)
 {
 	struct statvfs fs;
@@ -218,10 +218,10 @@ static int use_volume(struct vol_store *volumes, const Pb__Mount *m, const char 
 		return sw_fail(err, SW_EUNSUPP, "volume %s: driver %s is not supported", name,
 			       m->driver);
 	for (size_t k = 0; k < m->n_driver_opts; k++) {
-		sw_autofree char *o =
+		sw_autofree char *option =
 			sw_asprintf("%s=%s", m->driver_opts[k]->key, m->driver_opts[k]->value);
 
-		options = sw_strv_add(options, o);
+		options = sw_strv_add(options, option);
 	}
 	rc = vol_use(volumes, name, options, user, ret, err);
 	sw_strv_free(options);
@@ -257,21 +257,21 @@ static int mount_subpath(const struct rt_prepare *p, const char *name, const cha
 	sw_autoclose int root = open(*path, O_PATH | O_DIRECTORY | O_CLOEXEC);
 	sw_autoclose int fd = sw_openat2(root, subpath, &how);
 	sw_autofree char *dir = sw_asprintf("%s/" SUBPATHS, p->dir);
-	sw_autofree char *point = sw_asprintf("%s/%zu", dir, i);
+	sw_autofree char *mount_point = sw_asprintf("%s/%zu", dir, i);
 	char fd_path[48];
 	struct stat st;
 	int rc;
 
 	if (fd < 0 || fstat(fd, &st) < 0)
 		return sw_fail(err, SW_ENOTFOUND, "volume %s has no folder %s", name, subpath);
-	rc = sw_mkdir_p(S_ISDIR(st.st_mode) ? point : dir, 0700, err);
+	rc = sw_mkdir_p(S_ISDIR(st.st_mode) ? mount_point : dir, 0700, err);
 	if (rc == 0 && !S_ISDIR(st.st_mode))
-		rc = sw_write_file_fast(point, "", 0, 0600, err);
+		rc = sw_write_file_fast(mount_point, "", 0, 0600, err);
 	snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", fd);
-	if (rc == 0 && mount(fd_path, point, NULL, MS_BIND | MS_REC, NULL) < 0)
+	if (rc == 0 && mount(fd_path, mount_point, NULL, MS_BIND | MS_REC, NULL) < 0)
 		rc = sw_fail_sys(err, errno, "mount folder %s of volume %s", subpath, name);
 	free(*path);
-	*path = take_ptr(&point);
+	*path = take_ptr(&mount_point);
 	return rc;
 }
 
@@ -281,9 +281,9 @@ void rt_unmount_subpaths(const char *container)
 	DIR *d = opendir(dir);
 
 	for (struct dirent *e; d != NULL && (e = readdir(d)) != NULL;) {
-		sw_autofree char *point = sw_asprintf("%s/%s", dir, e->d_name);
+		sw_autofree char *mount_point = sw_asprintf("%s/%s", dir, e->d_name);
 
-		while (*e->d_name != '.' && umount2(point, MNT_DETACH | UMOUNT_NOFOLLOW) == 0)
+		while (*e->d_name != '.' && umount2(mount_point, MNT_DETACH | UMOUNT_NOFOLLOW) == 0)
 			;
 	}
 	if (d != NULL)
@@ -340,12 +340,12 @@ static int prepare_mounts(const struct rt_prepare *p, const char *overlay, struc
 	for (size_t i = 0; rc == 0 && i < sw_strv_len(p->image->config.volumes); i++) {
 		const char *target = p->image->config.volumes[i];
 		Pb__Mount m = PB__MOUNT__INIT;
-		bool taken = target[0] != '/';
+		bool skip = target[0] != '/';
 
 		for (size_t k = 0; k < c->n_mounts; k++)
-			taken |= sw_streq(c->mounts[k]->target, target);
+			skip |= sw_streq(c->mounts[k]->target, target);
 		m.target = (char *)target;
-		if (!taken)
+		if (!skip)
 			rc = add_volume_mount(p, overlay, &m, c->n_mounts + i, b, err);
 	}
 	return rc;
@@ -415,7 +415,7 @@ int rt_prepare(const struct rt_prepare *p, char **ret_overlay, struct sw_error *
 	else if (*c->hostname != 0)
 		snprintf(hostname, sizeof hostname, "%s", c->hostname);
 	else
-		snprintf(hostname, 13, "%s", p->spec->id);
+		snprintf(hostname, sizeof hostname, "%.12s", p->spec->id);
 	rc = make_dirs(p, err);
 	if (rc == 0)
 		rc = overlay_options(p, &overlay, err);

@@ -4,7 +4,7 @@
 
 #include "runtime/container/container.h"
 
-struct rt_prepare { /* what the job needs; the strings live as long as the job */
+struct rt_prepare { /* the job's inputs, which must stay valid until it finishes */
 	const struct rt_spec *spec;
 	const char *dir;   /* STATE/containers/ID, created here */
 	const char *files; /* RUN/files/ID, on tmpfs, created here if there are files */

@@ -23,7 +23,7 @@ struct rt_sealed {
 	char *file, *path;
 	pthread_mutex_t lock; /* guards the fields below */
 	struct stat copied;   /* the file's status when it was copied */
-	int fd;               /* its number does not change, because the link names it */
+	int fd;               /* its number does not change, because the link refers to it */
 };
 
 static bool same_file(const struct stat *a, const struct stat *b)
@@ -32,13 +32,13 @@ static bool same_file(const struct stat *a, const struct stat *b)
 	       a->st_mtim.tv_sec == b->st_mtim.tv_sec && a->st_mtim.tv_nsec == b->st_mtim.tv_nsec;
 }
 
-/* Returns -1 if the file can't be read completely, or the kernel does not allow programs in memory. */
+/* Returns -1 if the file can't be read completely, or the kernel can't execute a memfd. */
 static int copy_to_memfd(const char *file, struct stat *st)
 {
 	sw_autoclose int from = open(file, O_RDONLY | O_CLOEXEC);
 	const char *slash = strrchr(file, '/');
 	const char *name = slash != NULL ? slash + 1 : file;
-	off_t at = 0;
+	off_t offset = 0;
 	int fd;
 
 	if (from < 0 || fstat(from, st) < 0)
@@ -48,9 +48,10 @@ static int copy_to_memfd(const char *file, struct stat *st)
 		fd = memfd_create(name, MFD_CLOEXEC | MFD_ALLOW_SEALING);
 	if (fd < 0)
 		return -1;
-	while (at < st->st_size && sendfile(fd, from, &at, (size_t)(st->st_size - at)) > 0)
+	while (offset < st->st_size &&
+	       sendfile(fd, from, &offset, (size_t)(st->st_size - offset)) > 0)
 		;
-	if (at != st->st_size || fchmod(fd, 0755) < 0 || fcntl(fd, F_ADD_SEALS, SEALS) < 0)
+	if (offset != st->st_size || fchmod(fd, 0755) < 0 || fcntl(fd, F_ADD_SEALS, SEALS) < 0)
 		sw_close_p(&fd);
 	return fd;
 }
@@ -91,7 +92,7 @@ void rt_sealed_renew(struct rt_sealed *s)
 	if (stat(s->file, &st) == 0 && !same_file(&st, &s->copied)) {
 		sw_autoclose int fd = copy_to_memfd(s->file, &st);
 
-		/* Atomic: a program that is started at the same time finds the old copy or the new one. */
+		/* dup3 is atomic, so a concurrent exec finds either the old copy or the new one. */
 		if (fd >= 0 && dup3(fd, s->fd, O_CLOEXEC) >= 0)
 			s->copied = st;
 	}

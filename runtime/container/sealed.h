@@ -10,9 +10,9 @@
 struct rt_sealed;
 
 /**
- * `program` is a name or a path. Creates the link `folder`/NAME, which starts the copy for as long
- * as this process lives. Returns NULL if that is impossible (no such program, or the kernel can't
- * run programs from memory); in that case, start the program itself.
+ * `program` is a name or a path. Creates the link `folder`/NAME, which points to the copy for as
+ * long as this process lives. Returns NULL if that is impossible (no such program, or the kernel
+ * can't run programs from memory); in that case, start the program itself.
  */
 struct rt_sealed *rt_sealed_new(const char *program, const char *folder);
 

@@ -374,7 +374,7 @@ static const char *const always_allowed[] = {
 static const struct {
 	const char *cap;
 	const char *calls[30];
-} with_cap[] = {
+} allowed_with_cap[] = {
 	{"CAP_DAC_READ_SEARCH", {"open_by_handle_at"}},
 	{"CAP_SYS_ADMIN",
 	 {"bpf",           "clone",         "clone3",      "fanotify_init",   "fsconfig",
@@ -401,8 +401,8 @@ static const json_int_t personalities[] = {0x0, 0x0008, 0x20000, 0x20008, 0xffff
 
 enum {
 	NEW_NAMESPACES = 0x7e020000, /* CLONE_NEW{NS,CGROUP,UTS,IPC,USER,PID,NET} */
-	VSOCK = 40,
-	ALG = 38,
+	FAMILY_VSOCK = 40,           /* AF_VSOCK */
+	FAMILY_ALG = 38,             /* AF_ALG */
 };
 
 static bool has_capability(const json_t *caps, const char *name)
@@ -441,11 +441,11 @@ static void add_filtered_calls(const json_t *caps, json_t *rules)
 					       arg_condition(personalities[i], 0, "SCMP_CMP_EQ")));
 	/* All address families are allowed except those that reach the host's or the hypervisor's kernel. */
 	json_array_append_new(rules, new_rule(single_name("socket"), "SCMP_ACT_ALLOW",
-					      arg_condition(ALG, 0, "SCMP_CMP_LT")));
+					      arg_condition(FAMILY_ALG, 0, "SCMP_CMP_LT")));
 	json_array_append_new(rules, new_rule(single_name("socket"), "SCMP_ACT_ALLOW",
-					      arg_condition(ALG + 1, 0, "SCMP_CMP_EQ")));
+					      arg_condition(FAMILY_ALG + 1, 0, "SCMP_CMP_EQ")));
 	json_array_append_new(rules, new_rule(single_name("socket"), "SCMP_ACT_ALLOW",
-					      arg_condition(VSOCK, 0, "SCMP_CMP_GT")));
+					      arg_condition(FAMILY_VSOCK, 0, "SCMP_CMP_GT")));
 	if (has_capability(caps, "CAP_SYS_ADMIN"))
 		return;
 	json_array_append_new(rules,
@@ -478,9 +478,9 @@ json_t *rt_seccomp(const json_t *caps)
 
 	for (size_t i = 0; i < SW_COUNT(always_allowed); i++)
 		json_array_append_new(names, json_string(always_allowed[i]));
-	for (size_t i = 0; i < SW_COUNT(with_cap); i++)
-		for (const char *const *c = with_cap[i].calls;
-		     has_capability(caps, with_cap[i].cap) && *c != NULL; c++)
+	for (size_t i = 0; i < SW_COUNT(allowed_with_cap); i++)
+		for (const char *const *c = allowed_with_cap[i].calls;
+		     has_capability(caps, allowed_with_cap[i].cap) && *c != NULL; c++)
 			json_array_append_new(names, json_string(*c));
 	json_array_append_new(rules, new_rule(names, "SCMP_ACT_ALLOW", NULL));
 	add_filtered_calls(caps, rules);

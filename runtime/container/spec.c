@@ -14,6 +14,7 @@
 #define DEFAULT_PATH "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 enum { CPU_PERIOD_US = 100000, SHM_DEFAULT = 64 << 20, FILES_SOFT = 1024, FILES_HARD = 524288 };
+enum { PTS_MAJOR = 136, PATH_DEPTH_MAX = 2048 };
 
 static const char *const masked_paths[] = {
 	"/proc/asound",      "/proc/acpi",          "/proc/kcore",
@@ -50,11 +51,11 @@ struct draft {
 
 static json_t *split_to_array(const char *s)
 {
-	char **v = sw_strv_split(s, ',');
-	json_t *a = sw_json_strings((const char *const *)v, sw_strv_len(v));
+	char **items = sw_strv_split(s, ',');
+	json_t *array = sw_json_strings((const char *const *)items, sw_strv_len(items));
 
-	sw_strv_free(v);
-	return a;
+	sw_strv_free(items);
+	return array;
 }
 
 static void add_mount(const struct draft *d, const char *target, const char *type,
@@ -120,7 +121,7 @@ static json_t *build_environment(const struct draft *d)
 	char **env = NULL;
 	sw_autofree char *host = sw_asprintf("HOSTNAME=%s", p->hostname);
 	sw_autofree char *home = sw_asprintf("HOME=%s", p->user->home);
-	json_t *a;
+	json_t *array;
 
 	env_set(&env, DEFAULT_PATH);
 	env_set(&env, host);
@@ -138,15 +139,15 @@ static json_t *build_environment(const struct draft *d)
 		env_set(&env, *e);
 	if (!env_has(env, "HOME="))
 		env_set(&env, home);
-	a = sw_json_strings((const char *const *)env, sw_strv_len(env));
+	array = sw_json_strings((const char *const *)env, sw_strv_len(env));
 	sw_strv_free(env);
-	return a;
+	return array;
 }
 
 /* Takes ownership of `more`. */
-static void extend_array(json_t *a, json_t *more)
+static void extend_array(json_t *array, json_t *more)
 {
-	json_array_extend(a, more);
+	json_array_extend(array, more);
 	json_decref(more);
 }
 
@@ -183,16 +184,16 @@ static int build_args(const struct draft *d, json_t **ret, struct sw_error *err)
 	return 0;
 }
 
-static void add_rlimit(json_t *a, const char *type, int64_t soft, int64_t hard)
+static void add_rlimit(json_t *rlimits, const char *type, int64_t soft, int64_t hard)
 {
-	json_array_append_new(a, json_pack("{s:s, s:I, s:I}", "type", type, "soft",
-					   (json_int_t)soft, "hard", (json_int_t)hard));
+	json_array_append_new(rlimits, json_pack("{s:s, s:I, s:I}", "type", type, "soft",
+						 (json_int_t)soft, "hard", (json_int_t)hard));
 }
 
 /* Applies systemd's default limits, which Docker's containers also get. Otherwise containers would
  * inherit the agent's limit, and programs that close all descriptors up to the limit would take
  * seconds to start. */
-static void limit_open_files(const struct draft *d, json_t *a)
+static void limit_open_files(const struct draft *d, json_t *rlimits)
 {
 	int64_t hard = d->plan->host_file_limit < FILES_HARD ? (int64_t)d->plan->host_file_limit
 							     : FILES_HARD;
@@ -200,7 +201,7 @@ static void limit_open_files(const struct draft *d, json_t *a)
 	for (size_t i = 0; i < d->spec->n_ulimits; i++)
 		if (sw_streq(d->spec->ulimits[i]->name, "nofile"))
 			return;
-	add_rlimit(a, "RLIMIT_NOFILE", hard < FILES_SOFT ? hard : FILES_SOFT, hard);
+	add_rlimit(rlimits, "RLIMIT_NOFILE", hard < FILES_SOFT ? hard : FILES_SOFT, hard);
 }
 
 static int build_rlimits(const struct draft *d, json_t *process, struct sw_error *err)
@@ -209,7 +210,7 @@ static int build_rlimits(const struct draft *d, json_t *process, struct sw_error
 		"as",   "core",   "cpu",   "data", "fsize",  "locks",  "memlock",    "msgqueue",
 		"nice", "nofile", "nproc", "rss",  "rtprio", "rttime", "sigpending", "stack",
 	};
-	json_t *a = json_array();
+	json_t *rlimits = json_array();
 
 	for (size_t i = 0; i < d->spec->n_ulimits; i++) {
 		const Pb__Ulimit *u = d->spec->ulimits[i];
@@ -219,28 +220,29 @@ static int build_rlimits(const struct draft *d, json_t *process, struct sw_error
 		while (k < SW_COUNT(known) && !sw_streq(known[k], u->name))
 			k++;
 		if (k == SW_COUNT(known)) {
-			json_decref(a);
+			json_decref(rlimits);
 			return sw_fail(err, SW_EINVAL, "unknown ulimit \"%s\"", u->name);
 		}
 		for (size_t j = 0; known[k][j] != 0; j++)
 			name[7 + j] = (char)(known[k][j] - 'a' + 'A');
-		add_rlimit(a, name, u->soft, u->hard);
+		add_rlimit(rlimits, name, u->soft, u->hard);
 	}
-	limit_open_files(d, a);
-	json_object_set_new(process, "rlimits", a);
+	limit_open_files(d, rlimits);
+	json_object_set_new(process, "rlimits", rlimits);
 	return 0;
 }
 
-static bool has_security_opt(const struct draft *d, const char *want)
+static bool has_security_opt(const struct draft *d, const char *option)
 {
 	for (size_t i = 0; i < d->spec->n_security_opt; i++) {
 		const char *s = d->spec->security_opt[i];
 		size_t n = strcspn(s, ":=");
 
-		if (strncmp(s, want, n) != 0)
+		if (strncmp(s, option, n) != 0)
 			continue;
 		/* "seccomp:unconfined" and "seccomp=unconfined" are the same. */
-		if (s[n] == 0 ? want[n] == 0 : want[n] == '=' && sw_streq(s + n + 1, want + n + 1))
+		if (s[n] == 0 ? option[n] == 0
+			      : option[n] == '=' && sw_streq(s + n + 1, option + n + 1))
 			return true;
 	}
 	return false;
@@ -251,7 +253,7 @@ static int build_process(const struct draft *d, const json_t *caps, json_t **ret
 {
 	const struct rt_user *u = d->plan->user;
 	const char *cwd = *d->spec->workdir != 0 ? d->spec->workdir : d->plan->image->workdir;
-	json_t *args = NULL, *groups = json_array(), *p;
+	json_t *args = NULL, *groups = json_array(), *process;
 	bool root = u->uid == 0;
 	int rc = build_args(d, &args, err);
 
@@ -261,34 +263,35 @@ static int build_process(const struct draft *d, const json_t *caps, json_t **ret
 	}
 	for (size_t i = 0; i < u->n; i++)
 		json_array_append_new(groups, json_integer(u->groups[i]));
-	p = json_pack("{s:b, s:{s:I, s:I, s:o}, s:o, s:o, s:s, s:b}", "terminal", (int)d->spec->tty,
-		      "user", "uid", (json_int_t)u->uid, "gid", (json_int_t)u->gid,
-		      "additionalGids", groups, "args", args, "env", build_environment(d), "cwd",
-		      sw_is_empty(cwd) ? "/" : cwd, "noNewPrivileges",
-		      has_security_opt(d, "no-new-privileges") ||
-			      has_security_opt(d, "no-new-privileges=true"));
+	process = json_pack("{s:b, s:{s:I, s:I, s:o}, s:o, s:o, s:s, s:b}", "terminal",
+			    (int)d->spec->tty, "user", "uid", (json_int_t)u->uid, "gid",
+			    (json_int_t)u->gid, "additionalGids", groups, "args", args, "env",
+			    build_environment(d), "cwd", sw_is_empty(cwd) ? "/" : cwd,
+			    "noNewPrivileges",
+			    has_security_opt(d, "no-new-privileges") ||
+				    has_security_opt(d, "no-new-privileges=true"));
 	/*
 	 * A user other than root has no capabilities until it runs a set-uid program, so the
 	 * capabilities are only in the bounding set.
 	 */
-	json_t *set = json_object();
-	json_object_set(set, "bounding", (json_t *)caps);
+	json_t *cap_sets = json_object();
+	json_object_set(cap_sets, "bounding", (json_t *)caps);
 	if (root) {
-		json_object_set(set, "effective", (json_t *)caps);
-		json_object_set(set, "permitted", (json_t *)caps);
+		json_object_set(cap_sets, "effective", (json_t *)caps);
+		json_object_set(cap_sets, "permitted", (json_t *)caps);
 	}
-	json_object_set_new(p, "capabilities", set);
+	json_object_set_new(process, "capabilities", cap_sets);
 	if (d->plan->apparmor != NULL && !d->spec->privileged &&
 	    !has_security_opt(d, "apparmor=unconfined"))
-		json_object_set_new(p, "apparmorProfile", json_string(d->plan->apparmor));
+		json_object_set_new(process, "apparmorProfile", json_string(d->plan->apparmor));
 	/* Set even if it is 0: otherwise containers would inherit the agent's protection from the OOM killer. */
-	json_object_set_new(p, "oomScoreAdj", json_integer(d->spec->oom_score_adj));
-	rc = build_rlimits(d, p, err);
+	json_object_set_new(process, "oomScoreAdj", json_integer(d->spec->oom_score_adj));
+	rc = build_rlimits(d, process, err);
 	if (rc < 0) {
-		json_decref(p);
+		json_decref(process);
 		return rc;
 	}
-	*ret = p;
+	*ret = process;
 	return 0;
 }
 
@@ -323,16 +326,16 @@ static int add_tmpfs_mount(const struct draft *d, const Pb__Mount *m)
 /* Shallow targets are mounted first, so that /a does not cover /a/b. */
 static void add_user_mounts(const struct draft *d)
 {
-	for (size_t depth = 0, left = d->plan->n_mounts + d->spec->n_mounts;
-	     left > 0 && depth < 2048; depth++) {
+	for (size_t depth = 0, remaining = d->plan->n_mounts + d->spec->n_mounts;
+	     remaining > 0 && depth < PATH_DEPTH_MAX; depth++) {
 		for (size_t i = 0; i < d->spec->n_mounts; i++) {
 			const Pb__Mount *m = d->spec->mounts[i];
 
 			if (m->type == PB__MOUNT_TYPE__MOUNT_TMPFS &&
 			    path_depth(m->target) == depth)
-				left -= add_tmpfs_mount(d, m) == 0;
+				remaining -= add_tmpfs_mount(d, m) == 0;
 			else
-				left -= m->type != PB__MOUNT_TYPE__MOUNT_TMPFS && depth == 0;
+				remaining -= m->type != PB__MOUNT_TYPE__MOUNT_TMPFS && depth == 0;
 		}
 		for (size_t i = 0; i < d->plan->n_mounts; i++) {
 			const struct rt_mount *m = &d->plan->mounts[i];
@@ -340,7 +343,7 @@ static void add_user_mounts(const struct draft *d)
 			if (path_depth(m->target) != depth)
 				continue;
 			add_bind(d, m->source, m->target, m->read_only, m->propagation);
-			left--;
+			remaining--;
 		}
 	}
 }
@@ -390,36 +393,37 @@ static void build_mounts(const struct draft *d)
 
 static json_t *build_namespaces(const struct draft *d)
 {
-	json_t *a = json_pack("[{s:s}, {s:s}]", "type", "mount", "type", "uts");
+	json_t *namespaces = json_pack("[{s:s}, {s:s}]", "type", "mount", "type", "uts");
 
 	if (!sw_streq(d->spec->pid_mode, "host"))
-		json_array_append_new(a, json_pack("{s:s}", "type", "pid"));
+		json_array_append_new(namespaces, json_pack("{s:s}", "type", "pid"));
 	if (!sw_streq(d->spec->ipc_mode, "host"))
-		json_array_append_new(a, json_pack("{s:s}", "type", "ipc"));
+		json_array_append_new(namespaces, json_pack("{s:s}", "type", "ipc"));
 	if (sw_streq(d->spec->cgroupns_mode, "private") ||
 	    (*d->spec->cgroupns_mode == 0 && d->plan->cgroup_v2))
-		json_array_append_new(a, json_pack("{s:s}", "type", "cgroup"));
+		json_array_append_new(namespaces, json_pack("{s:s}", "type", "cgroup"));
 	if (sw_streq(d->plan->netns, "none"))
-		json_array_append_new(a, json_pack("{s:s}", "type", "network"));
+		json_array_append_new(namespaces, json_pack("{s:s}", "type", "network"));
 	else if (*d->plan->netns != 0)
-		json_array_append_new(
-			a, json_pack("{s:s, s:s}", "type", "network", "path", d->plan->netns));
-	return a;
+		json_array_append_new(namespaces, json_pack("{s:s, s:s}", "type", "network", "path",
+							    d->plan->netns));
+	return namespaces;
 }
 
-static int add_device(const Pb__Device *d, json_t *devices, json_t *rules, struct sw_error *err)
+static int add_device(const Pb__Device *device, json_t *devices, json_t *rules,
+		      struct sw_error *err)
 {
-	const char *access = *d->permissions != 0 ? d->permissions : "rwm";
-	const char *target = *d->target != 0 ? d->target : d->source;
+	const char *access = *device->permissions != 0 ? device->permissions : "rwm";
+	const char *target = *device->target != 0 ? device->target : device->source;
 	const char *type;
 	struct stat st;
 
 	if (strspn(access, "rwm") != strlen(access))
 		return sw_fail(err, SW_EINVAL,
 			       "device %s: permissions \"%s\" may only contain r, w and m",
-			       d->source, access);
-	if (stat(d->source, &st) < 0 || (!S_ISCHR(st.st_mode) && !S_ISBLK(st.st_mode)))
-		return sw_fail(err, SW_ENOTFOUND, "device %s is not on this node", d->source);
+			       device->source, access);
+	if (stat(device->source, &st) < 0 || (!S_ISCHR(st.st_mode) && !S_ISBLK(st.st_mode)))
+		return sw_fail(err, SW_ENOTFOUND, "device %s is not on this node", device->source);
 	type = S_ISCHR(st.st_mode) ? "c" : "b";
 	json_array_append_new(
 		devices, json_pack("{s:s, s:s, s:i, s:i, s:i, s:i, s:i}", "path", target, "type",
@@ -436,52 +440,56 @@ static int add_device(const Pb__Device *d, json_t *devices, json_t *rules, struc
  * opened. */
 static json_t *device_rules(bool privileged)
 {
-	static const int chars[][2] = {{1, 3}, {1, 5}, {1, 7}, {1, 8},
-				       {1, 9}, {5, 0}, {5, 1}, {5, 2}};
-	json_t *a = json_pack("[{s:b, s:s}]", "allow", privileged, "access", "rwm");
+	/* null, zero, full, random, urandom, tty, console, ptmx */
+	static const int char_devices[][2] = {{1, 3}, {1, 5}, {1, 7}, {1, 8},
+					      {1, 9}, {5, 0}, {5, 1}, {5, 2}};
+	json_t *rules = json_pack("[{s:b, s:s}]", "allow", privileged, "access", "rwm");
 
 	if (privileged)
-		return a;
-	json_array_append_new(a,
+		return rules;
+	json_array_append_new(rules,
 			      json_pack("{s:b, s:s, s:s}", "allow", 1, "type", "c", "access", "m"));
-	json_array_append_new(a,
+	json_array_append_new(rules,
 			      json_pack("{s:b, s:s, s:s}", "allow", 1, "type", "b", "access", "m"));
-	for (size_t i = 0; i < SW_COUNT(chars); i++)
-		json_array_append_new(a, json_pack("{s:b, s:s, s:i, s:i, s:s}", "allow", 1, "type",
-						   "c", "major", chars[i][0], "minor", chars[i][1],
-						   "access", "rwm"));
-	json_array_append_new(a, json_pack("{s:b, s:s, s:i, s:s}", "allow", 1, "type", "c", "major",
-					   136, "access", "rwm"));
-	return a;
+	for (size_t i = 0; i < SW_COUNT(char_devices); i++)
+		json_array_append_new(rules,
+				      json_pack("{s:b, s:s, s:i, s:i, s:s}", "allow", 1, "type",
+						"c", "major", char_devices[i][0], "minor",
+						char_devices[i][1], "access", "rwm"));
+	json_array_append_new(rules, json_pack("{s:b, s:s, s:i, s:s}", "allow", 1, "type", "c",
+					       "major", PTS_MAJOR, "access", "rwm"));
+	return rules;
 }
 
 static json_t *build_resources(const struct draft *d)
 {
-	const Pb__Resources *l = d->plan->task->limits;
-	json_t *r = json_object();
+	const Pb__Resources *limits = d->plan->task->limits;
+	json_t *resources = json_object();
 
-	if (l == NULL)
-		return r;
-	if (l->memory != 0) {
-		json_t *m = json_pack("{s:I}", "limit", (json_int_t)l->memory);
+	if (limits == NULL)
+		return resources;
+	if (limits->memory != 0) {
+		json_t *memory = json_pack("{s:I}", "limit", (json_int_t)limits->memory);
 
 		/* As in Docker, the same amount of swap is added, if the kernel can limit swap. */
 		if (d->plan->swap)
-			json_object_set_new(m, "swap", json_integer((json_int_t)l->memory * 2));
-		json_object_set_new(r, "memory", m);
+			json_object_set_new(memory, "swap",
+					    json_integer((json_int_t)limits->memory * 2));
+		json_object_set_new(resources, "memory", memory);
 	}
-	if (l->nano_cpus != 0) {
-		uint64_t quota = l->nano_cpus / 1000 * CPU_PERIOD_US / 1000000;
+	if (limits->nano_cpus != 0) {
+		uint64_t quota = limits->nano_cpus / 1000 * CPU_PERIOD_US / 1000000;
 
 		/* The kernel accepts no quota below 1 ms. */
-		json_object_set_new(r, "cpu",
+		json_object_set_new(resources, "cpu",
 				    json_pack("{s:I, s:i}", "quota",
 					      (json_int_t)(quota < 1000 ? 1000 : quota), "period",
 					      CPU_PERIOD_US));
 	}
-	if (l->pids != 0)
-		json_object_set_new(r, "pids", json_pack("{s:I}", "limit", (json_int_t)l->pids));
-	return r;
+	if (limits->pids != 0)
+		json_object_set_new(resources, "pids",
+				    json_pack("{s:I}", "limit", (json_int_t)limits->pids));
+	return resources;
 }
 
 /* The mount propagation that the container's root needs, so that mounts can propagate between the host and a bind.
@@ -507,22 +515,22 @@ static int build_linux(const struct draft *d, const json_t *caps, json_t **ret,
 		       struct sw_error *err)
 {
 	bool privileged = d->spec->privileged;
-	json_t *res = build_resources(d), *devices = json_array(),
+	json_t *resources = build_resources(d), *devices = json_array(),
 	       *rules = device_rules(privileged);
-	json_t *sysctls = json_object(), *l;
+	json_t *sysctls = json_object(), *linux_config;
 
 	for (size_t i = 0; i < d->spec->n_devices; i++) {
 		int rc = add_device(d->spec->devices[i], devices, rules, err);
 
 		if (rc < 0) {
-			json_decref(res);
+			json_decref(resources);
 			json_decref(devices);
 			json_decref(rules);
 			json_decref(sysctls);
 			return rc;
 		}
 	}
-	json_object_set_new(res, "devices", rules);
+	json_object_set_new(resources, "devices", rules);
 	if (*d->plan->netns != 0) { /* Docker's defaults for a private network namespace */
 		json_object_set_new(sysctls, "net.ipv4.ip_unprivileged_port_start",
 				    json_string("0"));
@@ -532,19 +540,21 @@ static int build_linux(const struct draft *d, const json_t *caps, json_t **ret,
 	for (size_t i = 0; i < d->spec->n_sysctls; i++)
 		json_object_set_new(sysctls, d->spec->sysctls[i]->key,
 				    json_string(d->spec->sysctls[i]->value));
-	l = json_pack("{s:s, s:o, s:o, s:o, s:o}", "cgroupsPath", d->plan->cgroup, "namespaces",
-		      build_namespaces(d), "resources", res, "devices", devices, "sysctl", sysctls);
+	linux_config = json_pack("{s:s, s:o, s:o, s:o, s:o}", "cgroupsPath", d->plan->cgroup,
+				 "namespaces", build_namespaces(d), "resources", resources,
+				 "devices", devices, "sysctl", sysctls);
 	if (root_propagation(d) != NULL)
-		json_object_set_new(l, "rootfsPropagation", json_string(root_propagation(d)));
+		json_object_set_new(linux_config, "rootfsPropagation",
+				    json_string(root_propagation(d)));
 	if (!privileged && !has_security_opt(d, "systempaths=unconfined")) {
-		json_object_set_new(l, "maskedPaths",
+		json_object_set_new(linux_config, "maskedPaths",
 				    sw_json_strings(masked_paths, SW_COUNT(masked_paths)));
-		json_object_set_new(l, "readonlyPaths",
+		json_object_set_new(linux_config, "readonlyPaths",
 				    sw_json_strings(read_only_paths, SW_COUNT(read_only_paths)));
 	}
 	if (!privileged && !has_security_opt(d, "seccomp=unconfined"))
-		json_object_set_new(l, "seccomp", rt_seccomp(caps));
-	*ret = l;
+		json_object_set_new(linux_config, "seccomp", rt_seccomp(caps));
+	*ret = linux_config;
 	return 0;
 }
 
@@ -611,7 +621,7 @@ static void add_seccomp_annotation(const struct draft *d, json_t *config)
 int rt_config_json(const struct rt_plan *p, char **ret, struct sw_error *err)
 {
 	struct draft d = {.plan = p, .spec = p->task->container, .mounts = json_array()};
-	json_t *caps = NULL, *proc = NULL, *linux_config = NULL, *j;
+	json_t *caps = NULL, *proc = NULL, *linux_config = NULL, *config;
 	int rc = check_spec(&d, err);
 
 	if (rc == 0)
@@ -623,15 +633,15 @@ int rt_config_json(const struct rt_plan *p, char **ret, struct sw_error *err)
 		rc = build_linux(&d, caps, &linux_config, err);
 	if (rc == 0) {
 		build_mounts(&d);
-		j = json_pack("{s:s, s:O, s:{s:s, s:b}, s:s, s:O, s:O}", "ociVersion", "1.0.2",
-			      "process", proc, "root", "path", p->rootfs, "readonly",
-			      d.spec->read_only, "hostname", p->hostname, "mounts", d.mounts,
-			      "linux", linux_config);
+		config = json_pack("{s:s, s:O, s:{s:s, s:b}, s:s, s:O, s:O}", "ociVersion", "1.0.2",
+				   "process", proc, "root", "path", p->rootfs, "readonly",
+				   d.spec->read_only, "hostname", p->hostname, "mounts", d.mounts,
+				   "linux", linux_config);
 		if (*d.spec->domainname != 0)
-			json_object_set_new(j, "domainname", json_string(d.spec->domainname));
-		add_seccomp_annotation(&d, j);
-		*ret = json_dumps(j, JSON_COMPACT);
-		json_decref(j);
+			json_object_set_new(config, "domainname", json_string(d.spec->domainname));
+		add_seccomp_annotation(&d, config);
+		*ret = json_dumps(config, JSON_COMPACT);
+		json_decref(config);
 		if (*ret == NULL)
 			rc = sw_fail(err, SW_EINVAL,
 				     "the container's spec contains text that is not UTF-8");

@@ -13,7 +13,7 @@
 
 enum { TEXT_MAX = 1 << 20 };
 
-/* cgroup v1 reports "no limit" as the largest multiple of a page. */
+/* cgroup v1 reports "no limit" as the largest multiple of the page size. */
 #define NO_LIMIT (1ull << 62)
 
 static char *read_text(const char *folder, const char *name)
@@ -25,7 +25,7 @@ static char *read_text(const char *folder, const char *name)
 	return sw_read_file(path, TEXT_MAX, &text, NULL, &ignored) == 0 ? text : sw_strdup("");
 }
 
-/* "max" counts as 0. */
+/* Returns 0 if the file contains "max". */
 static uint64_t read_number(const char *folder, const char *name)
 {
 	sw_autofree char *text = read_text(folder, name);
@@ -37,10 +37,10 @@ uint64_t rt_usage_field(const char *text, const char *word)
 {
 	size_t n = strlen(word);
 
-	for (const char *l = text; l != NULL; l = strchr(l, '\n')) {
-		l += *l == '\n';
-		if (strncmp(l, word, n) == 0 && l[n] == ' ')
-			return strtoull(l + n + 1, NULL, 10);
+	for (const char *line = text; line != NULL; line = strchr(line, '\n')) {
+		line += *line == '\n';
+		if (strncmp(line, word, n) == 0 && line[n] == ' ')
+			return strtoull(line + n + 1, NULL, 10);
 	}
 	return 0;
 }
@@ -50,14 +50,14 @@ uint64_t rt_usage_field(const char *text, const char *word)
 void rt_usage_net(const char *text, uint64_t *ret_received, uint64_t *ret_sent)
 {
 	*ret_received = *ret_sent = 0;
-	for (const char *l = text; l != NULL; l = strchr(l, '\n')) {
+	for (const char *line = text; line != NULL; line = strchr(line, '\n')) {
 		uint64_t in, out;
 		const char *colon;
 
-		l += *l == '\n' || *l == ' ';
-		l += strspn(l, " ");
-		colon = l + strcspn(l, ":\n");
-		if (*colon != ':' || (colon - l == 2 && strncmp(l, "lo", 2) == 0) ||
+		line += *line == '\n' || *line == ' ';
+		line += strspn(line, " ");
+		colon = line + strcspn(line, ":\n");
+		if (*colon != ':' || (colon - line == 2 && strncmp(line, "lo", 2) == 0) ||
 		    sscanf(colon + 1, "%" SCNu64 " %*u %*u %*u %*u %*u %*u %*u %" SCNu64, &in,
 			   &out) != 2)
 			continue;
@@ -108,10 +108,10 @@ static void read_network(pid_t pid, struct rt_usage *u)
 {
 	sw_autofree char *proc = sw_asprintf("/proc/%d", (int)pid), *text = NULL;
 	sw_autofree char *ns = sw_asprintf("%s/ns/net", proc);
-	struct stat own, host;
+	struct stat container, host;
 
-	u->own_network = stat(ns, &own) == 0 && stat("/proc/self/ns/net", &host) == 0 &&
-			 own.st_ino != host.st_ino;
+	u->own_network = stat(ns, &container) == 0 && stat("/proc/self/ns/net", &host) == 0 &&
+			 container.st_ino != host.st_ino;
 	if (!u->own_network)
 		return;
 	text = read_text(proc, "net/dev");

@@ -11,7 +11,7 @@ struct rt_usage {
 	uint64_t memory_limit; /* 0 if there is no limit */
 	uint64_t received, sent;
 	uint32_t processes;
-	bool own_network;
+	bool own_network; /* false if it uses the host's network namespace */
 };
 
 /**

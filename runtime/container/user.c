@@ -6,27 +6,28 @@
 enum { FIELDS = 7, LINE_MAX_LEN = 4096, GROUPS_MAX = 1024, ID_MAX = INT32_MAX };
 
 /*
- * Calls `f` with the fields of each line that has at least `need` fields, until `f` returns true.
+ * Calls `visit` for each line that has at least `min_fields` fields, until it returns true.
  */
-static void each_line(const char *text, int need, bool (*f)(char **field, void *ctx), void *ctx)
+static void for_each_line(const char *text, int min_fields, bool (*visit)(char **field, void *ctx),
+			  void *ctx)
 {
 	char line[LINE_MAX_LEN];
 
 	while (*text != 0) {
 		size_t n = strcspn(text, "\n");
 		char *field[FIELDS] = {0};
-		int have = 0;
+		int n_fields = 0;
 
 		if (n < sizeof line && *text != '#') {
 			memcpy(line, text, n);
 			line[n] = 0;
-			for (char *s = line; s != NULL && have < FIELDS; have++) {
-				field[have] = s;
+			for (char *s = line; s != NULL && n_fields < FIELDS; n_fields++) {
+				field[n_fields] = s;
 				s = strchr(s, ':');
 				if (s != NULL)
 					*s++ = 0;
 			}
-			if (have >= need && f(field, ctx))
+			if (n_fields >= min_fields && visit(field, ctx))
 				return;
 		}
 		text += n;
@@ -36,11 +37,11 @@ static void each_line(const char *text, int need, bool (*f)(char **field, void *
 
 static bool parse_id(const char *s, uint32_t *ret)
 {
-	uint64_t v;
+	uint64_t id;
 
-	if (!sw_parse_u64(s, ID_MAX, &v))
+	if (!sw_parse_u64(s, ID_MAX, &id))
 		return false;
-	*ret = (uint32_t)v;
+	*ret = (uint32_t)id;
 	return true;
 }
 
@@ -53,29 +54,29 @@ struct search {
 	char *found_name;
 };
 
-static bool match_passwd(char **f, void *ctx)
+static bool match_passwd(char **field, void *ctx)
 {
 	struct search *s = ctx;
 	uint32_t uid, gid;
 
-	if (!parse_id(f[2], &uid) || !parse_id(f[3], &gid))
+	if (!parse_id(field[2], &uid) || !parse_id(field[3], &gid))
 		return false;
-	if (s->by_id ? uid != s->id : !sw_streq(f[0], s->name))
+	if (s->by_id ? uid != s->id : !sw_streq(field[0], s->name))
 		return false;
 	s->found = true;
 	s->user->uid = uid;
 	s->user->gid = gid;
-	s->found_name = sw_strdup(f[0]);
+	s->found_name = sw_strdup(field[0]);
 	free(s->user->home);
-	s->user->home = sw_strdup(f[5] != NULL && *f[5] == '/' ? f[5] : "/");
+	s->user->home = sw_strdup(field[5] != NULL && *field[5] == '/' ? field[5] : "/");
 	return true;
 }
 
-static bool match_group(char **f, void *ctx)
+static bool match_group(char **field, void *ctx)
 {
 	struct search *s = ctx;
 
-	if (!sw_streq(f[0], s->name) || !parse_id(f[2], &s->id))
+	if (!sw_streq(field[0], s->name) || !parse_id(field[2], &s->id))
 		return false;
 	s->found = true;
 	return true;
@@ -93,21 +94,21 @@ static void add_group(struct rt_user *u, uint32_t gid)
 }
 
 /* Adds the group if it lists the user as a member. */
-static bool add_if_member(char **f, void *ctx)
+static bool add_if_member(char **field, void *ctx)
 {
 	struct search *s = ctx;
 	uint32_t gid;
 
-	if (f[3] == NULL || !parse_id(f[2], &gid))
+	if (field[3] == NULL || !parse_id(field[2], &gid))
 		return false;
-	for (char *m = f[3]; m != NULL;) {
-		char *end = strchr(m, ',');
+	for (char *member = field[3]; member != NULL;) {
+		char *end = strchr(member, ',');
 
 		if (end != NULL)
 			*end++ = 0;
-		if (sw_streq(m, s->name))
+		if (sw_streq(member, s->name))
 			add_group(s->user, gid);
-		m = end;
+		member = end;
 	}
 	return false;
 }
@@ -116,7 +117,7 @@ static int group_id(const char *name, const char *group, uint32_t *ret, struct s
 {
 	struct search s = {.name = name};
 
-	each_line(group, 3, match_group, &s);
+	for_each_line(group, 3, match_group, &s);
 	if (s.found)
 		*ret = s.id;
 	else if (!parse_id(name, ret))
@@ -140,12 +141,12 @@ static int resolve_ids(const char *name, const char *group_name, char *const *ad
 	int rc = 0;
 
 	/* As in Docker, a number is looked up as a name first. */
-	each_line(passwd, 4, match_passwd, &s);
+	for_each_line(passwd, 4, match_passwd, &s);
 	if (!s.found && parse_id(name, &s.id)) {
 		u->uid = s.id;
 		u->gid = 0;
 		s.by_id = true;
-		each_line(passwd, 4, match_passwd, &s);
+		for_each_line(passwd, 4, match_passwd, &s);
 	} else if (!s.found) {
 		return sw_fail(err, SW_EINVAL, "user \"%s\" is not in the image's /etc/passwd",
 			       name);
@@ -155,7 +156,7 @@ static int resolve_ids(const char *name, const char *group_name, char *const *ad
 	} else if (s.found_name != NULL) {
 		struct search member = {.name = s.found_name, .user = u};
 
-		each_line(group, 4, add_if_member, &member);
+		for_each_line(group, 4, add_if_member, &member);
 	}
 	free(s.found_name);
 	for (; rc == 0 && add != NULL && *add != NULL; add++) {

@@ -1,9 +1,9 @@
 /**
- * Turns a file or folder into a tar stream, and a tar stream into files, for `cp` between a container and
- * another host.
+ * Turns a file or folder into a tar stream, and a tar stream into files, for `cp` between a
+ * container and another host.
  *
- * Both functions block and use the process's working folder, so they are for programs and threads that have
- * no other use for it. On a node, swarm-tar runs them with the container's root as its own, so that no path or
+ * These functions block and use the process's working folder, so the caller must not depend on it.
+ * On a node, swarm-tar runs them after changing its root to the container's, so that no path or
  * link can escape from it. On the operator's side, no link below the target is followed.
  */
 #pragma once
@@ -13,8 +13,9 @@
 #include <stdint.h>
 
 /**
- * Writes `path` to `fd`. All names in the stream begin with the last component of the path, or with "." if it
- * ends in "/." (only the content of a folder). With `follow`, a link at the end of the path is followed.
+ * Writes `path` to `fd`. All names in the stream begin with the last component of the path, or with
+ * "." if it ends in "/." (which selects only a folder's contents). With `follow`, a link at the end
+ * of the path is followed.
  */
 int copy_out(const char *path, bool follow, int fd, struct sw_error *err) SW_MUST_CHECK;
 
@@ -27,7 +28,7 @@ char *copy_top_name(const char *path);
  * which is created if necessary. With `owners`, the owners recorded in the stream are kept;
  * otherwise files belong to the caller.
  *
- * `source` is the path that the sender was asked for. It alone decides which name is written in
+ * `source` is the path that was requested from the sender. It alone determines the name created in
  * `dest`, and whether the stream holds a folder's contents. If it is NULL, the sender is trusted to
  * decide both.
  */
@@ -36,8 +37,8 @@ int copy_in(int fd, const char *source, const char *dest, bool owners,
 
 /**
  * Unpacks any tar archive, which may be compressed with gzip, into the folder `dest`, preserving
- * ownership. It follows symbolic links, so only swarm-tar may use it, because no link can escape
- * from that program's root.
+ * ownership. It follows symbolic links, so it is safe only in swarm-tar, where no link can escape
+ * from the root.
  */
 int copy_extract(int fd, const char *dest, struct sw_error *err) SW_MUST_CHECK;
 

@@ -9,11 +9,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { BLOCK = 64 * 1024 };
+enum { BLOCK_BYTES = 64 * 1024 };
 
 struct copy_in {
 	struct archive *tar, *disk;
-	const char *source; /* the path that was asked for, or NULL */
+	const char *source; /* the requested path, or NULL */
 	char *prefix;       /* the prefix of local names, or "." for none */
 	bool dest_chosen;
 	bool keep_names; /* copy_extract: names stay as they are */
@@ -40,14 +40,14 @@ static bool is_safe_path(const char *name)
 }
 
 /* The local name for a name in the stream. */
-static char *local_name(const struct copy_in *i, const char *name)
+static char *local_name(const struct copy_in *in, const char *name)
 {
 	const char *rest = strchr(name, '/');
 
-	if (i->keep_names)
+	if (in->keep_names)
 		return sw_strdup(name);
-	return rest != NULL && rest[1] != 0 ? sw_asprintf("%s%s", i->prefix, rest)
-					    : sw_strdup(i->prefix);
+	return rest != NULL && rest[1] != 0 ? sw_asprintf("%s%s", in->prefix, rest)
+					    : sw_strdup(in->prefix);
 }
 
 static int enter_dir(const char *dir, struct sw_error *err)
@@ -56,7 +56,7 @@ static int enter_dir(const char *dir, struct sw_error *err)
 }
 
 /* Used when `dest` is not a folder: its last component is then a name in the parent folder. */
-static int enter_parent(struct copy_in *i, const char *dest, struct sw_error *err)
+static int enter_parent(struct copy_in *in, const char *dest, struct sw_error *err)
 {
 	const char *slash = strrchr(dest, '/');
 	sw_autofree char *dir = NULL;
@@ -66,92 +66,92 @@ static int enter_parent(struct copy_in *i, const char *dest, struct sw_error *er
 	dir = slash == NULL   ? sw_strdup(".")
 	      : slash == dest ? sw_strdup("/")
 			      : sw_strndup(dest, (size_t)(slash - dest));
-	i->prefix = sw_strdup(slash != NULL ? slash + 1 : dest);
-	if (!is_safe_path(i->prefix) || sw_streq(i->prefix, "."))
+	in->prefix = sw_strdup(slash != NULL ? slash + 1 : dest);
+	if (!is_safe_path(in->prefix) || sw_streq(in->prefix, "."))
 		return sw_fail(err, SW_EINVAL, "%s: not a valid file name", dest);
 	return enter_dir(dir, err);
 }
 
-/* Decides where everything goes, once the type of the first entry is known. */
-static int choose_destination(struct copy_in *i, const char *dest, struct archive_entry *e,
+/* Chooses the destination folder and name, once the type of the first entry is known. */
+static int choose_destination(struct copy_in *in, const char *dest, struct archive_entry *e,
 			      struct sw_error *err)
 {
 	const char *name = archive_entry_pathname(e);
-	sw_autofree char *top =
-		i->source != NULL ? copy_top_name(i->source) : sw_strndup(name, strcspn(name, "/"));
-	bool content = sw_streq(top, ".");
+	sw_autofree char *top = in->source != NULL ? copy_top_name(in->source)
+						   : sw_strndup(name, strcspn(name, "/"));
+	bool contents_only = sw_streq(top, ".");
 	bool folder = archive_entry_filetype(e) == AE_IFDIR;
 	struct stat st;
 	bool exists = stat(dest, &st) == 0;
 
 	if (!is_safe_path(top))
 		return sw_fail(err, SW_EDENIED, "\"%.200s\" would leave the folder", top);
-	i->dest_chosen = true;
-	if (content && !exists && mkdir(dest, 0755) != 0)
+	in->dest_chosen = true;
+	if (contents_only && !exists && mkdir(dest, 0755) != 0)
 		return sw_fail_sys(err, errno, "%s", dest);
-	if (content || (exists && S_ISDIR(st.st_mode))) {
-		i->prefix = take_ptr(&top);
+	if (contents_only || (exists && S_ISDIR(st.st_mode))) {
+		in->prefix = take_ptr(&top);
 		return enter_dir(dest, err);
 	}
 	if (exists && folder)
 		return sw_fail(err, SW_EINVAL, "%s is a file: a folder can't replace it", dest);
-	return enter_parent(i, dest, err);
+	return enter_parent(in, dest, err);
 }
 
-static int copy_content(struct copy_in *i, const char *name, struct sw_error *err)
+static int copy_content(struct copy_in *in, const char *name, struct sw_error *err)
 {
 	const void *p;
 	int64_t offset;
 	size_t n;
 	int rc;
 
-	while ((rc = archive_read_data_block(i->tar, &p, &n, &offset)) == ARCHIVE_OK)
-		if (archive_write_data_block(i->disk, p, n, offset) < ARCHIVE_WARN)
-			return fail_extract(i->disk, name, err);
-	return rc == ARCHIVE_EOF ? 0 : fail_extract(i->tar, name, err);
+	while ((rc = archive_read_data_block(in->tar, &p, &n, &offset)) == ARCHIVE_OK)
+		if (archive_write_data_block(in->disk, p, n, offset) < ARCHIVE_WARN)
+			return fail_extract(in->disk, name, err);
+	return rc == ARCHIVE_EOF ? 0 : fail_extract(in->tar, name, err);
 }
 
-static int copy_entry(struct copy_in *i, const char *dest, struct archive_entry *e,
+static int copy_entry(struct copy_in *in, const char *dest, struct archive_entry *e,
 		      struct sw_error *err)
 {
 	const char *name = archive_entry_pathname(e), *link = archive_entry_hardlink(e);
 	sw_autofree char *local = NULL, *target = NULL;
 	int rc = 0;
 
-	while (i->keep_names && name != NULL && *name == '/')
+	while (in->keep_names && name != NULL && *name == '/')
 		name = name[1] != 0 ? name + 1 : ".";
 	if (name == NULL || !is_safe_path(name) || (link != NULL && !is_safe_path(link)))
 		return sw_fail(err, SW_EDENIED, "\"%.200s\" would leave the folder",
 			       name != NULL ? name : "?");
-	if (!i->dest_chosen && (rc = choose_destination(i, dest, e, err)) != 0)
+	if (!in->dest_chosen && (rc = choose_destination(in, dest, e, err)) != 0)
 		return rc;
-	local = local_name(i, name);
+	local = local_name(in, name);
 	archive_entry_set_pathname(e, local);
 	if (link != NULL) {
-		target = local_name(i, link);
+		target = local_name(in, link);
 		archive_entry_set_hardlink(e, target);
 	}
-	if (archive_write_header(i->disk, e) < ARCHIVE_WARN)
-		return fail_extract(i->disk, local, err);
+	if (archive_write_header(in->disk, e) < ARCHIVE_WARN)
+		return fail_extract(in->disk, local, err);
 	if (archive_entry_size(e) > 0)
-		rc = copy_content(i, local, err);
-	if (rc == 0 && archive_write_finish_entry(i->disk) < ARCHIVE_WARN)
-		rc = fail_extract(i->disk, local, err);
+		rc = copy_content(in, local, err);
+	if (rc == 0 && archive_write_finish_entry(in->disk) < ARCHIVE_WARN)
+		rc = fail_extract(in->disk, local, err);
 	return rc;
 }
 
-static int read_entries(struct copy_in *i, const char *dest, struct sw_error *err)
+static int read_entries(struct copy_in *in, const char *dest, struct sw_error *err)
 {
 	int rc = 0;
 
 	while (rc == 0) {
 		struct archive_entry *e;
-		int got = archive_read_next_header(i->tar, &e);
+		int status = archive_read_next_header(in->tar, &e);
 
-		if (got == ARCHIVE_EOF)
-			return i->dest_chosen ? 0 : sw_fail(err, SW_ENOTFOUND, "nothing was sent");
-		rc = got < ARCHIVE_WARN ? fail_extract(i->tar, "read the stream", err)
-					: copy_entry(i, dest, e, err);
+		if (status == ARCHIVE_EOF)
+			return in->dest_chosen ? 0 : sw_fail(err, SW_ENOTFOUND, "nothing was sent");
+		rc = status < ARCHIVE_WARN ? fail_extract(in->tar, "read the stream", err)
+					   : copy_entry(in, dest, e, err);
 	}
 	return rc;
 }
@@ -159,32 +159,32 @@ static int read_entries(struct copy_in *i, const char *dest, struct sw_error *er
 static int unpack_stream(int fd, const char *source, const char *dest, bool owners, bool keep_names,
 			 struct sw_error *err)
 {
-	struct copy_in i = {.tar = archive_read_new(),
-			    .disk = archive_write_disk_new(),
-			    .source = source,
-			    .keep_names = keep_names,
-			    .dest_chosen = keep_names};
+	struct copy_in in = {.tar = archive_read_new(),
+			     .disk = archive_write_disk_new(),
+			     .source = source,
+			     .keep_names = keep_names,
+			     .dest_chosen = keep_names};
 	int flags = ARCHIVE_EXTRACT_PERM | ARCHIVE_EXTRACT_TIME | ARCHIVE_EXTRACT_SECURE_NODOTDOT |
 		    ARCHIVE_EXTRACT_SECURE_NOABSOLUTEPATHS;
 	int rc = 0;
 
-	archive_read_support_format_tar(i.tar);
+	archive_read_support_format_tar(in.tar);
 	if (keep_names)
-		archive_read_support_filter_gzip(i.tar);
+		archive_read_support_filter_gzip(in.tar);
 	else
 		flags |= ARCHIVE_EXTRACT_SECURE_SYMLINKS;
 	if (owners)
 		flags |= ARCHIVE_EXTRACT_OWNER;
-	archive_write_disk_set_options(i.disk, flags);
-	if (archive_read_open_fd(i.tar, fd, BLOCK) != ARCHIVE_OK)
-		rc = fail_extract(i.tar, "read the stream", err);
+	archive_write_disk_set_options(in.disk, flags);
+	if (archive_read_open_fd(in.tar, fd, BLOCK_BYTES) != ARCHIVE_OK)
+		rc = fail_extract(in.tar, "read the stream", err);
 	if (rc == 0)
-		rc = read_entries(&i, dest, err);
-	if (archive_write_close(i.disk) != ARCHIVE_OK && rc == 0)
-		rc = fail_extract(i.disk, dest, err);
-	archive_write_free(i.disk);
-	archive_read_free(i.tar);
-	free(i.prefix);
+		rc = read_entries(&in, dest, err);
+	if (archive_write_close(in.disk) != ARCHIVE_OK && rc == 0)
+		rc = fail_extract(in.disk, dest, err);
+	archive_write_free(in.disk);
+	archive_read_free(in.tar);
+	free(in.prefix);
 	return rc;
 }
 

@@ -1,6 +1,7 @@
 /*
- * First unpacks the outer archive into a folder of the store, using the confined unpacker, because its parts
- * refer to each other in any order. Its files are opened so that no link leads out of the folder.
+ * First unpacks the outer archive into a folder of the store, using the confined unpacker, because
+ * its parts may appear in any order. Its files are then opened in a way that keeps links from
+ * escaping the folder.
  */
 #include "runtime/image/archive.h"
 
@@ -77,7 +78,7 @@ static int read_blob(const struct load *l, const char *digest, char **ret, size_
 static int load_layer(const struct load *l, const char *path, const char *digest,
 		      const char *diff_id, struct sw_error *err)
 {
-	struct img_unpack_result r;
+	struct img_unpack_result unpacked;
 	sw_autofree char *tmp = NULL;
 	sw_autoclose int fd = -1;
 	int rc;
@@ -89,20 +90,20 @@ static int load_layer(const struct load *l, const char *path, const char *digest
 		rc = img_store_tmp(l->store, &tmp, err);
 	if (rc < 0)
 		return rc;
-	rc = img_unpack_fd(fd, tmp, TAR_LAYER, NULL, &r, err);
-	if (rc == 0 && digest != NULL && !sw_streq(r.digest, digest))
-		rc = sw_fail(err, SW_ECORRUPT, "has the actual digest %s", r.digest);
-	if (rc == 0 && !sw_streq(r.diff_id, diff_id))
-		rc = sw_fail(err, SW_ECORRUPT, "unpacks to %s, but the image expects %s", r.diff_id,
-			     diff_id);
+	rc = img_unpack_fd(fd, tmp, TAR_LAYER, NULL, &unpacked, err);
+	if (rc == 0 && digest != NULL && !sw_streq(unpacked.digest, digest))
+		rc = sw_fail(err, SW_ECORRUPT, "has the actual digest %s", unpacked.digest);
+	if (rc == 0 && !sw_streq(unpacked.diff_id, diff_id))
+		rc = sw_fail(err, SW_ECORRUPT, "unpacks to %s, but the image expects %s",
+			     unpacked.diff_id, diff_id);
 	if (rc < 0) {
 		img_store_drop_tmp(tmp);
 		return sw_wrap(err, "layer %s", path);
 	}
-	return img_store_add_layer(l->store, diff_id, tmp, r.size, err);
+	return img_store_add_layer(l->store, diff_id, tmp, unpacked.size, err);
 }
 
-/* Holds all layers until release_layers, even if it fails. */
+/* Takes a hold on every layer, even on failure. The caller must call release_layers. */
 static int load_layers(const struct load *l, const struct img_config *c, char *const *paths,
 		       char *const *digests, struct sw_error *err)
 {
@@ -125,8 +126,9 @@ static void release_layers(const struct load *l, const struct img_config *c)
 		img_store_release_layer(l->store, *d);
 }
 
-static int add_loaded(struct load *l, const char *config, size_t config_n, const char *manifest,
-		      size_t manifest_n, char *const *names, struct sw_error *err)
+static int add_loaded_image(struct load *l, const char *config, size_t config_n,
+			    const char *manifest, size_t manifest_n, char *const *names,
+			    struct sw_error *err)
 {
 	sw_autofree char *id = NULL;
 	int rc = img_store_add_image(l->store, config, config_n, manifest, manifest_n, names, &id,
@@ -134,12 +136,12 @@ static int add_loaded(struct load *l, const char *config, size_t config_n, const
 
 	if (rc == 0)
 		rc = img_store_mark_local(l->store, id, err);
-	if (rc == 0 && !sw_strv_has(l->ids, id)) /* each name has an entry in the archive */
+	if (rc == 0 && !sw_strv_has(l->ids, id)) /* an image appears once for each of its names */
 		l->ids = sw_strv_add(l->ids, id);
 	return rc;
 }
 
-/* The normalised form of a name in the archive; NULL if it is invalid. */
+/* The normalized form of a name in the archive; NULL if it is invalid. */
 static char *normalize_name(const char *name)
 {
 	struct img_ref r = {0};
@@ -183,7 +185,7 @@ static int load_manifest(struct load *l, const char *digest, const char *name, s
 	if (rc == 0) {
 		rc = load_layers(l, &c, paths, digests, err);
 		if (rc == 0)
-			rc = add_loaded(l, config, config_n, doc, n, names, err);
+			rc = add_loaded_image(l, config, config_n, doc, n, names, err);
 		release_layers(l, &c);
 	}
 	sw_strv_free(paths);
@@ -193,7 +195,7 @@ static int load_manifest(struct load *l, const char *digest, const char *name, s
 	return rc;
 }
 
-/* An index may hold another one (a multi-platform image); only one level is followed. */
+/* An index may contain another index (a multi-platform image); only one level is followed. */
 static int load_desc(struct load *l, const struct img_desc *d, const char *name,
 		     struct sw_error *err)
 {
@@ -242,24 +244,24 @@ static int load_oci(struct load *l, struct sw_error *err)
 	return rc;
 }
 
-static char **json_to_strv(const json_t *v)
+static char **json_to_strv(const json_t *array)
 {
-	char **s = NULL;
+	char **strv = NULL;
 
-	for (size_t i = 0; i < json_array_size(v) && i < IMG_LIST_MAX; i++) {
-		const char *item = json_string_value(json_array_get(v, i));
+	for (size_t i = 0; i < json_array_size(array) && i < IMG_LIST_MAX; i++) {
+		const char *item = json_string_value(json_array_get(array, i));
 
 		if (item != NULL)
-			s = sw_strv_add(s, item);
+			strv = sw_strv_add(strv, item);
 	}
-	return s;
+	return strv;
 }
 
-static int load_docker_image(struct load *l, const json_t *o, struct sw_error *err)
+static int load_docker_image(struct load *l, const json_t *entry, struct sw_error *err)
 {
-	const char *config_path = json_string_value(json_object_get(o, "Config"));
-	char **paths = json_to_strv(json_object_get(o, "Layers"));
-	char **tags = json_to_strv(json_object_get(o, "RepoTags")), **names = NULL;
+	const char *config_path = json_string_value(json_object_get(entry, "Config"));
+	char **paths = json_to_strv(json_object_get(entry, "Layers"));
+	char **tags = json_to_strv(json_object_get(entry, "RepoTags")), **names = NULL;
 	struct img_config c = {0};
 	sw_autofree char *config = NULL;
 	size_t n = 0;
@@ -277,7 +279,7 @@ static int load_docker_image(struct load *l, const json_t *o, struct sw_error *e
 	if (rc == 0) {
 		rc = load_layers(l, &c, paths, NULL, err);
 		if (rc == 0)
-			rc = add_loaded(l, config, n, NULL, 0, names, err);
+			rc = add_loaded_image(l, config, n, NULL, 0, names, err);
 		release_layers(l, &c);
 	}
 	img_config_fini(&c);
@@ -290,32 +292,33 @@ static int load_docker_image(struct load *l, const json_t *o, struct sw_error *e
 static int load_docker(struct load *l, struct sw_error *err)
 {
 	sw_autofree char *doc = NULL;
-	json_t *j;
+	json_t *images;
 	size_t n;
 	int rc = read_member(l, "manifest.json", &doc, &n, err);
 
 	if (rc < 0)
 		return rc;
-	j = json_loadb(doc, n, 0, NULL);
-	if (!json_is_array(j) || json_array_size(j) == 0 || json_array_size(j) > IMG_INDEX_MAX)
+	images = json_loadb(doc, n, 0, NULL);
+	if (!json_is_array(images) || json_array_size(images) == 0 ||
+	    json_array_size(images) > IMG_INDEX_MAX)
 		rc = sw_fail(err, SW_EINVAL,
 			     "manifest.json in the archive is not a list of images");
-	for (size_t i = 0; rc == 0 && i < json_array_size(j); i++)
-		rc = load_docker_image(l, json_array_get(j, i), err);
-	json_decref(j);
+	for (size_t i = 0; rc == 0 && i < json_array_size(images); i++)
+		rc = load_docker_image(l, json_array_get(images, i), err);
+	json_decref(images);
 	return rc;
 }
 
 int img_load(struct img_store *s, int fd, char ***ret_ids, struct sw_error *err)
 {
 	struct load l = {.store = s, .dir = -1};
-	struct img_unpack_result r;
+	struct img_unpack_result unpacked;
 	sw_autofree char *tmp = NULL;
 	int rc = img_store_tmp(s, &tmp, err);
 
 	if (rc < 0)
 		return rc;
-	rc = img_unpack_fd(fd, tmp, TAR_FILES, NULL, &r, err);
+	rc = img_unpack_fd(fd, tmp, TAR_FILES, NULL, &unpacked, err);
 	if (rc == 0) {
 		l.dir = open(tmp, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 		if (l.dir < 0)
@@ -342,19 +345,20 @@ int img_load(struct img_store *s, int fd, char ***ret_ids, struct sw_error *err)
 static char *import_config(const char *diff_id)
 {
 	struct img_platform p = img_platform_host();
-	json_t *j = json_pack("{s:s, s:s, s:{s:[s]}, s:{s:s, s:[s]}}", "os", p.os, "architecture",
-			      p.arch, "config", "Env",
-			      "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
-			      "rootfs", "type", "layers", "diff_ids", diff_id);
-	char *s = json_dumps(j, JSON_COMPACT);
+	json_t *config =
+		json_pack("{s:s, s:s, s:{s:[s]}, s:{s:s, s:[s]}}", "os", p.os, "architecture",
+			  p.arch, "config", "Env",
+			  "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
+			  "rootfs", "type", "layers", "diff_ids", diff_id);
+	char *text = json_dumps(config, JSON_COMPACT);
 
-	json_decref(j);
-	return s;
+	json_decref(config);
+	return text;
 }
 
 int img_import(struct img_store *s, int fd, const char *name, char **ret_id, struct sw_error *err)
 {
-	struct img_unpack_result r;
+	struct img_unpack_result unpacked;
 	sw_autofree char *tmp = NULL, *config = NULL, *full = normalize_name(name);
 	char *names[2] = {full, NULL};
 	int rc;
@@ -364,18 +368,18 @@ int img_import(struct img_store *s, int fd, const char *name, char **ret_id, str
 	rc = img_store_tmp(s, &tmp, err);
 	if (rc < 0)
 		return rc;
-	rc = img_unpack_fd(fd, tmp, TAR_LAYER, NULL, &r, err);
+	rc = img_unpack_fd(fd, tmp, TAR_LAYER, NULL, &unpacked, err);
 	if (rc < 0) {
 		img_store_drop_tmp(tmp);
 		return sw_wrap(err, "image import");
 	}
-	config = import_config(r.diff_id);
-	img_store_hold_layer(s, r.diff_id);
-	rc = img_store_add_layer(s, r.diff_id, tmp, r.size, err);
+	config = import_config(unpacked.diff_id);
+	img_store_hold_layer(s, unpacked.diff_id);
+	rc = img_store_add_layer(s, unpacked.diff_id, tmp, unpacked.size, err);
 	if (rc == 0)
 		rc = img_store_add_image(s, config, strlen(config), NULL, 0, names, ret_id, err);
 	if (rc == 0)
 		rc = img_store_mark_local(s, *ret_id, err);
-	img_store_release_layer(s, r.diff_id);
+	img_store_release_layer(s, unpacked.diff_id);
 	return rc;
 }

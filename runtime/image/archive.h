@@ -5,9 +5,9 @@
 #include "runtime/image/store.h"
 
 /**
- * Loads a docker-archive or oci-archive (plain, gzip or zstd), recognised by its content. From an
- * index, it takes this machine's platform. *ret_ids receives a NULL-terminated list of the loaded
- * images' IDs, which the caller frees.
+ * Loads a docker-archive or oci-archive (plain, gzip or zstd), detected from its content. From a
+ * multi-platform index, it loads the image for this machine. *ret_ids receives a NULL-terminated
+ * list of the loaded images' IDs, which the caller frees.
  */
 int img_load(struct img_store *s, int fd, char ***ret_ids, struct sw_error *err) SW_MUST_CHECK;
 

@@ -31,8 +31,8 @@ void img_certs_fini(struct img_certs *c)
 	*c = (struct img_certs){0};
 }
 
-/* The host may come from a server's answer, so check that it names a single folder. */
-static bool is_host(const char *host)
+/* The host may come from a server's response, so check that it names a single folder. */
+static bool is_valid_host(const char *host)
 {
 	return *host != 0 && *host != '.' &&
 	       strspn(host, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
@@ -55,12 +55,12 @@ static int add_ca(struct img_certs *c, const char *path, struct sw_error *err)
 	return 0;
 }
 
-/* The other file of the pair must exist. */
-static int check_pair(const char *path, const char *from, const char *to, char **ret_other,
-		      struct sw_error *err)
+/* Checks that a certificate's key file exists, or vice versa. */
+static int check_pair(const char *path, const char *suffix, const char *other_suffix,
+		      char **ret_other, struct sw_error *err)
 {
 	sw_autofree char *other =
-		sw_asprintf("%.*s%s", (int)(strlen(path) - strlen(from)), path, to);
+		sw_asprintf("%.*s%s", (int)(strlen(path) - strlen(suffix)), path, other_suffix);
 
 	if (!sw_path_exists(other))
 		return sw_fail(err, SW_EPRECOND, "%s: the matching %s is missing", path, other);
@@ -90,18 +90,18 @@ static int load_pem(const char *path, BIO **ret, char **ret_text, struct sw_erro
 static int load_cert(struct img_cert *cert, const char *path, struct sw_error *err)
 {
 	sw_autofree char *pem = NULL;
-	BIO *b = NULL;
-	X509 *x;
-	int rc = load_pem(path, &b, &pem, err);
+	BIO *bio = NULL;
+	X509 *issuer;
+	int rc = load_pem(path, &bio, &pem, err);
 
 	if (rc < 0)
 		return rc;
-	cert->leaf = PEM_read_bio_X509(b, NULL, no_password, NULL);
+	cert->leaf = PEM_read_bio_X509(bio, NULL, no_password, NULL);
 	cert->chain = sk_X509_new_null();
 	while (cert->leaf != NULL && sk_X509_num(cert->chain) < CHAIN_MAX &&
-	       (x = PEM_read_bio_X509(b, NULL, no_password, NULL)) != NULL)
-		sk_X509_push(cert->chain, x);
-	BIO_free(b);
+	       (issuer = PEM_read_bio_X509(bio, NULL, no_password, NULL)) != NULL)
+		sk_X509_push(cert->chain, issuer);
+	BIO_free(bio);
 	ERR_clear_error(); /* the end of the file counts as an error */
 	return cert->leaf != NULL ? 0 : sw_fail(err, SW_EPRECOND, "%s: no certificate found", path);
 }
@@ -109,13 +109,13 @@ static int load_cert(struct img_cert *cert, const char *path, struct sw_error *e
 static int load_key(struct img_cert *cert, const char *path, struct sw_error *err)
 {
 	sw_autofree char *pem = NULL;
-	BIO *b = NULL;
-	int rc = load_pem(path, &b, &pem, err);
+	BIO *bio = NULL;
+	int rc = load_pem(path, &bio, &pem, err);
 
 	if (rc < 0)
 		return rc;
-	cert->key = PEM_read_bio_PrivateKey(b, NULL, no_password, NULL);
-	BIO_free(b);
+	cert->key = PEM_read_bio_PrivateKey(bio, NULL, no_password, NULL);
+	BIO_free(bio);
 	explicit_bzero(pem, strlen(pem));
 	ERR_clear_error();
 	return cert->key != NULL
@@ -172,7 +172,7 @@ int img_certs_load(char *const *dirs, const char *host, struct img_certs *ret, s
 	struct dirent **entries = NULL;
 	int n = -1, rc = 0;
 
-	for (; n < 0 && is_host(host) && dirs != NULL && *dirs != NULL; dirs++) {
+	for (; n < 0 && is_valid_host(host) && dirs != NULL && *dirs != NULL; dirs++) {
 		free(c.dir);
 		c.dir = sw_asprintf("%s/%s", *dirs, host);
 		n = scandir(c.dir, &entries, NULL, alphasort);
@@ -196,10 +196,10 @@ int img_certs_load(char *const *dirs, const char *host, struct img_certs *ret, s
 
 /* ---- presenting client certificates ---- */
 
-static bool has_listed_issuer(const STACK_OF(X509_NAME) * cas, const X509 *x)
+static bool has_listed_issuer(const STACK_OF(X509_NAME) * cas, const X509 *cert)
 {
 	for (int i = 0; i < sk_X509_NAME_num(cas); i++)
-		if (X509_NAME_cmp(sk_X509_NAME_value(cas, i), X509_get_issuer_name(x)) == 0)
+		if (X509_NAME_cmp(sk_X509_NAME_value(cas, i), X509_get_issuer_name(cert)) == 0)
 			return true;
 	return false;
 }

@@ -1,5 +1,5 @@
 /**
- * Certificates for the registry of one host, in folders laid out like Docker's certs.d:
+ * Certificates for one registry host, in folders laid out like Docker's certs.d:
  *	DIR/HOST[:PORT]/NAME.crt              CAs, trusted in addition to the system's
  *	DIR/HOST[:PORT]/NAME.cert, NAME.key   client certificate and key
  */

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <zstd.h>
 
-enum { OUT_SIZE = 256 << 10, MAGIC_BYTES = 4, ZSTD_WINDOW_MAX = 27 };
+enum { OUT_SIZE = 256 << 10, MAGIC_BYTES = 4, ZSTD_WINDOW_LOG_MAX = 27 };
 
 enum kind { UNKNOWN, PLAIN, GZIP, ZSTD };
 
@@ -16,8 +16,8 @@ struct img_inflate {
 	void *ctx;
 	unsigned char magic[MAGIC_BYTES];
 	size_t magic_n;
-	bool in_frame;  /* inside a gzip member or zstd frame */
-	bool gzip_done; /* a member has ended; zero padding may follow */
+	bool in_frame;     /* inside a gzip member or zstd frame */
+	bool member_ended; /* a member has ended; zero padding may follow */
 	struct inflate_state gzip;
 	ZSTD_DStream *zstd;
 	unsigned char out[OUT_SIZE];
@@ -53,9 +53,11 @@ static int add_gzip(struct img_inflate *z, const unsigned char *p, size_t n, str
 		int rc;
 
 		if (!z->in_frame) {
-			/* Zero bytes may pad the last member; another member starts with its magic.
+			/*
+			 * Zero bytes may pad the last member; another member would start with a
+			 * magic number.
 			 */
-			if (z->gzip_done && *p == 0) {
+			if (z->member_ended && *p == 0) {
 				p++, n--;
 				continue;
 			}
@@ -63,7 +65,7 @@ static int add_gzip(struct img_inflate *z, const unsigned char *p, size_t n, str
 		}
 		z->gzip.next_in = (uint8_t *)p;
 		z->gzip.avail_in = (uint32_t)(n > (1u << 30) ? 1u << 30 : n);
-		uint32_t given = z->gzip.avail_in;
+		uint32_t chunk = z->gzip.avail_in;
 
 		do {
 			z->gzip.next_out = z->out;
@@ -75,11 +77,11 @@ static int add_gzip(struct img_inflate *z, const unsigned char *p, size_t n, str
 			    (rc = z->sink(z->ctx, z->out, OUT_SIZE - z->gzip.avail_out, err)) < 0)
 				return rc;
 		} while (z->gzip.avail_out == 0); /* a full buffer means that more may be pending */
-		p += given - z->gzip.avail_in;
-		n -= given - z->gzip.avail_in;
+		p += chunk - z->gzip.avail_in;
+		n -= chunk - z->gzip.avail_in;
 		if (z->gzip.block_state == ISAL_BLOCK_FINISH) {
 			z->in_frame = false;
-			z->gzip_done = true;
+			z->member_ended = true;
 		}
 	}
 	return 0;
@@ -127,7 +129,7 @@ static void detect_format(struct img_inflate *z)
 		z->kind = ZSTD;
 		z->zstd = ZSTD_createDStream();
 		/* The stream chooses its own window size, so cap it at 128 MiB. */
-		ZSTD_DCtx_setParameter(z->zstd, ZSTD_d_windowLogMax, ZSTD_WINDOW_MAX);
+		ZSTD_DCtx_setParameter(z->zstd, ZSTD_d_windowLogMax, ZSTD_WINDOW_LOG_MAX);
 	} else {
 		z->kind = PLAIN;
 	}
@@ -135,12 +137,12 @@ static void detect_format(struct img_inflate *z)
 
 int img_inflate_add(struct img_inflate *z, const void *p, size_t n, struct sw_error *err)
 {
-	const unsigned char *c = p;
+	const unsigned char *cursor = p;
 	int rc;
 
 	if (z->kind == UNKNOWN) {
 		while (z->magic_n < MAGIC_BYTES && n > 0) {
-			z->magic[z->magic_n++] = *c++;
+			z->magic[z->magic_n++] = *cursor++;
 			n--;
 		}
 		if (z->magic_n < MAGIC_BYTES)
@@ -150,7 +152,7 @@ int img_inflate_add(struct img_inflate *z, const void *p, size_t n, struct sw_er
 		if (rc < 0)
 			return rc;
 	}
-	return decompress(z, c, n, err);
+	return decompress(z, cursor, n, err);
 }
 
 int img_inflate_end(struct img_inflate *z, struct sw_error *err)

@@ -10,12 +10,14 @@
 
 struct img_inflate;
 
-/** Receives decompressed bytes. If it returns a negative value, decompression ends with that code. */
+/**
+ * Receives decompressed bytes. If it returns a negative value, decompression fails with that code.
+ */
 typedef int (*img_sink)(void *ctx, const void *p, size_t n, struct sw_error *err);
 
 struct img_inflate *img_inflate_new(img_sink sink, void *ctx);
 void img_inflate_free(struct img_inflate *z);
 int img_inflate_add(struct img_inflate *z, const void *p, size_t n,
 		    struct sw_error *err) SW_MUST_CHECK;
-/** Returns SW_ECORRUPT when the stream was cut short. */
+/** Returns SW_ECORRUPT if the stream is truncated. */
 int img_inflate_end(struct img_inflate *z, struct sw_error *err) SW_MUST_CHECK;

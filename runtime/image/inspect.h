@@ -1,10 +1,10 @@
-/** An image as shown by `docker image inspect`. */
+/** Formats an image as `docker image inspect` and `docker history` show it. */
 #pragma once
 
 #include "runtime/image/store.h"
 
 /** Returns the image as an indented JSON object; the caller frees the result. */
-char *img_image_json(const struct img_image *i);
+char *img_image_json(const struct img_image *image);
 /** The image's history, newest first, as shown by `docker history`: a JSON list; the caller frees
  * the result. */
 int img_history_json(struct img_store *s, const char *name, char **ret,

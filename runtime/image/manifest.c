@@ -10,110 +10,111 @@
 
 /* Errors name the path of the field: "layers[3].size". */
 struct ctx {
-	const char *what;
+	const char *path;
 	struct sw_error *err;
 };
 
-static int bad_field(const struct ctx *c, const char *field, const char *reason)
+static int fail_field(const struct ctx *c, const char *field, const char *reason)
 {
-	return sw_fail(c->err, SW_EINVAL, "%s: %s: %s", c->what, field, reason);
+	return sw_fail(c->err, SW_EINVAL, "%s: %s: %s", c->path, field, reason);
 }
 
-static void json_free_p(json_t **j)
+static void json_free_p(json_t **doc)
 {
-	json_decref(*j);
+	json_decref(*doc);
 }
 
 #define autojson __attribute__((cleanup(json_free_p))) json_t
 
 static int parse_doc(const struct ctx *c, const void *p, size_t n, json_t **ret)
 {
-	json_error_t je;
-	json_t *j;
+	json_error_t json_error;
+	json_t *doc;
 
 	if (n > IMG_DOC_MAX)
-		return sw_fail(c->err, SW_ETOOBIG, "%s: %zu bytes, at most %d are allowed", c->what,
+		return sw_fail(c->err, SW_ETOOBIG, "%s: %zu bytes, at most %d are allowed", c->path,
 			       n, IMG_DOC_MAX);
-	j = json_loadb(p, n, JSON_REJECT_DUPLICATES, &je);
-	if (j == NULL)
-		return sw_fail(c->err, SW_EINVAL, "%s: not JSON: %s (line %d)", c->what, je.text,
-			       je.line);
-	if (!json_is_object(j)) {
-		json_decref(j);
-		return sw_fail(c->err, SW_EINVAL, "%s: not a JSON object", c->what);
+	doc = json_loadb(p, n, JSON_REJECT_DUPLICATES, &json_error);
+	if (doc == NULL)
+		return sw_fail(c->err, SW_EINVAL, "%s: not JSON: %s (line %d)", c->path,
+			       json_error.text, json_error.line);
+	if (!json_is_object(doc)) {
+		json_decref(doc);
+		return sw_fail(c->err, SW_EINVAL, "%s: not a JSON object", c->path);
 	}
-	*ret = j;
+	*ret = doc;
 	return 0;
 }
 
-/* An absent or null field does not change the value. */
-static int get_str(const struct ctx *c, const json_t *o, const char *key, char **ret)
+/* Leaves *ret unchanged if the field is absent or null. */
+static int get_str(const struct ctx *c, const json_t *object, const char *key, char **ret)
 {
-	const json_t *v = json_object_get(o, key);
+	const json_t *value = json_object_get(object, key);
 
-	if (v == NULL || json_is_null(v))
+	if (value == NULL || json_is_null(value))
 		return 0;
-	if (!json_is_string(v))
-		return bad_field(c, key, "must be a string");
+	if (!json_is_string(value))
+		return fail_field(c, key, "must be a string");
 	free(*ret);
-	*ret = sw_strdup(json_string_value(v));
+	*ret = sw_strdup(json_string_value(value));
 	return 0;
 }
 
-static int get_int(const struct ctx *c, const json_t *o, const char *key, int64_t *ret)
+static int get_int(const struct ctx *c, const json_t *object, const char *key, int64_t *ret)
 {
-	const json_t *v = json_object_get(o, key);
+	const json_t *value = json_object_get(object, key);
 
-	if (v == NULL || json_is_null(v))
+	if (value == NULL || json_is_null(value))
 		return 0;
-	if (!json_is_integer(v) || json_integer_value(v) < 0)
-		return bad_field(c, key, "must be a non-negative integer");
-	*ret = json_integer_value(v);
+	if (!json_is_integer(value) || json_integer_value(value) < 0)
+		return fail_field(c, key, "must be a non-negative integer");
+	*ret = json_integer_value(value);
 	return 0;
 }
 
-static int get_list(const struct ctx *c, const json_t *o, const char *key, char ***ret)
+static int get_list(const struct ctx *c, const json_t *object, const char *key, char ***ret)
 {
-	const json_t *v = json_object_get(o, key);
+	const json_t *value = json_object_get(object, key);
 
-	if (v == NULL || json_is_null(v))
+	if (value == NULL || json_is_null(value))
 		return 0;
-	if (!json_is_array(v))
-		return bad_field(c, key, "must be a list");
-	if (json_array_size(v) > IMG_LIST_MAX)
-		return bad_field(c, key, "has too many entries");
+	if (!json_is_array(value))
+		return fail_field(c, key, "must be a list");
+	if (json_array_size(value) > IMG_LIST_MAX)
+		return fail_field(c, key, "has too many entries");
 	/* An empty list becomes an empty vector, because NULL means that the field is absent. */
 	*ret = sw_strv_add(*ret, "");
 	free(take_ptr(&(*ret)[0]));
-	for (size_t i = 0; i < json_array_size(v); i++) {
-		const json_t *s = json_array_get(v, i);
+	for (size_t i = 0; i < json_array_size(value); i++) {
+		const json_t *s = json_array_get(value, i);
 
 		if (!json_is_string(s))
-			return bad_field(c, key, "must contain only strings");
+			return fail_field(c, key, "must contain only strings");
 		*ret = sw_strv_add(*ret, json_string_value(s));
 	}
 	return 0;
 }
 
 /* Lists the keys of an object or, if `values` is set, its entries as "key=value". */
-static int get_map(const struct ctx *c, const json_t *o, const char *key, bool values, char ***ret)
+static int get_map(const struct ctx *c, const json_t *object, const char *key, bool values,
+		   char ***ret)
 {
-	json_t *v = json_object_get(o, key);
+	json_t *value = json_object_get(object, key);
 	const char *k;
 	json_t *item;
 
-	if (v == NULL || json_is_null(v))
+	if (value == NULL || json_is_null(value))
 		return 0;
-	if (!json_is_object(v))
-		return bad_field(c, key, "must be an object");
-	if (json_object_size(v) > IMG_LIST_MAX)
-		return bad_field(c, key, "has too many entries");
-	json_object_foreach(v, k, item)
+	if (!json_is_object(value))
+		return fail_field(c, key, "must be an object");
+	if (json_object_size(value) > IMG_LIST_MAX)
+		return fail_field(c, key, "has too many entries");
+	json_object_foreach(value, k, item)
 	{
 		sw_autofree char *kv = NULL;
 
 		if (values && !json_is_string(item))
-			return bad_field(c, key, "must contain only strings");
+			return fail_field(c, key, "must contain only strings");
 		if (values)
 			kv = sw_asprintf("%s=%s", k, json_string_value(item));
 		*ret = sw_strv_add(*ret, values ? kv : k);
@@ -145,10 +146,10 @@ static void descs_free(struct img_desc *d, size_t n)
 	free(d);
 }
 
-void img_index_fini(struct img_index *i)
+void img_index_fini(struct img_index *index)
 {
-	descs_free(i->manifests, i->n);
-	*i = (struct img_index){0};
+	descs_free(index->manifests, index->n);
+	*index = (struct img_index){0};
 }
 
 void img_manifest_fini(struct img_manifest *m)
@@ -179,7 +180,7 @@ void img_config_fini(struct img_config *c)
 }
 
 /* RFC 6838: type "/" subtype, each a restricted name of at most 127 characters. */
-static bool media_type_ok(const char *s)
+static bool is_valid_media_type(const char *s)
 {
 	for (int part = 0; part < 2; part++) {
 		size_t n = strcspn(s, "/");
@@ -200,38 +201,39 @@ static bool media_type_ok(const char *s)
 	return *s == 0;
 }
 
-static int parse_platform(const struct ctx *c, const json_t *o, struct img_platform *p)
+static int parse_platform(const struct ctx *c, const json_t *object, struct img_platform *p)
 {
-	if (!json_is_object(o))
-		return bad_field(c, "platform", "must be an object");
-	if (get_str(c, o, "os", &p->os) < 0 || get_str(c, o, "architecture", &p->arch) < 0 ||
-	    get_str(c, o, "variant", &p->variant) < 0)
+	if (!json_is_object(object))
+		return fail_field(c, "platform", "must be an object");
+	if (get_str(c, object, "os", &p->os) < 0 ||
+	    get_str(c, object, "architecture", &p->arch) < 0 ||
+	    get_str(c, object, "variant", &p->variant) < 0)
 		return SW_EINVAL;
 	if (p->os == NULL || p->arch == NULL)
-		return bad_field(c, "platform", "needs os and architecture");
+		return fail_field(c, "platform", "needs os and architecture");
 	return 0;
 }
 
-static int check_urls(const struct ctx *c, const json_t *o)
+static int check_urls(const struct ctx *c, const json_t *object)
 {
 	char **urls = NULL;
-	int rc = get_list(c, o, "urls", &urls);
+	int rc = get_list(c, object, "urls", &urls);
 
 	sw_strv_free(urls);
 	return rc;
 }
 
-static int check_annotations(const struct ctx *c, const json_t *o)
+static int check_annotations(const struct ctx *c, const json_t *object)
 {
-	char **a = NULL;
-	int rc = get_map(c, o, "annotations", true, &a);
+	char **annotations = NULL;
+	int rc = get_map(c, object, "annotations", true, &annotations);
 
-	sw_strv_free(a);
+	sw_strv_free(annotations);
 	return rc;
 }
 
-/* OCI's grammar allows more, but a referenced document must have a sha256 digest. */
-static bool digest_ok(const char *s)
+/* Accepts any algorithm in OCI's grammar. Callers require sha256 for the blobs that they fetch. */
+static bool is_valid_digest(const char *s)
 {
 	size_t alg = strcspn(s, ":");
 	const char *rest = s + alg + 1;
@@ -252,32 +254,33 @@ static bool digest_ok(const char *s)
 	return true;
 }
 
-static int parse_desc_fields(const struct ctx *c, const json_t *o, struct img_desc *d)
+static int parse_desc_fields(const struct ctx *c, const json_t *object, struct img_desc *d)
 {
-	const json_t *platform = json_object_get(o, "platform");
-	const json_t *annotations = json_object_get(o, "annotations");
+	const json_t *platform = json_object_get(object, "platform");
+	const json_t *annotations = json_object_get(object, "annotations");
 
 	d->size = -1;
-	if (get_str(c, o, "mediaType", &d->media_type) < 0 ||
-	    get_str(c, o, "digest", &d->digest) < 0 || get_int(c, o, "size", &d->size) < 0 ||
-	    check_urls(c, o) < 0 || check_annotations(c, o) < 0)
+	if (get_str(c, object, "mediaType", &d->media_type) < 0 ||
+	    get_str(c, object, "digest", &d->digest) < 0 ||
+	    get_int(c, object, "size", &d->size) < 0 || check_urls(c, object) < 0 ||
+	    check_annotations(c, object) < 0)
 		return SW_EINVAL;
-	if (d->media_type == NULL || !media_type_ok(d->media_type))
-		return bad_field(c, "mediaType", "missing or not a media type");
-	if (d->digest == NULL || !digest_ok(d->digest))
-		return bad_field(c, "digest", "missing or not a digest");
+	if (d->media_type == NULL || !is_valid_media_type(d->media_type))
+		return fail_field(c, "mediaType", "missing or not a media type");
+	if (d->digest == NULL || !is_valid_digest(d->digest))
+		return fail_field(c, "digest", "missing or not a digest");
 	if (d->size < 0)
-		return bad_field(c, "size", "missing");
-	if (json_object_get(o, "artifactType") != NULL &&
-	    (!json_is_string(json_object_get(o, "artifactType")) ||
-	     !media_type_ok(json_string_value(json_object_get(o, "artifactType")))))
-		return bad_field(c, "artifactType", "not a media type");
-	const char *data = json_string_value(json_object_get(o, "data"));
+		return fail_field(c, "size", "missing");
+	if (json_object_get(object, "artifactType") != NULL &&
+	    (!json_is_string(json_object_get(object, "artifactType")) ||
+	     !is_valid_media_type(json_string_value(json_object_get(object, "artifactType")))))
+		return fail_field(c, "artifactType", "not a media type");
+	const char *data = json_string_value(json_object_get(object, "data"));
 	size_t data_n;
 	sw_autofree void *raw = data != NULL ? sw_unbase64(data, &data_n) : NULL;
 
-	if (json_object_get(o, "data") != NULL && raw == NULL)
-		return bad_field(c, "data", "not base64");
+	if (json_object_get(object, "data") != NULL && raw == NULL)
+		return fail_field(c, "data", "not base64");
 	if (platform != NULL && !json_is_null(platform) &&
 	    parse_platform(c, platform, &d->platform) < 0)
 		return SW_EINVAL;
@@ -287,16 +290,17 @@ static int parse_desc_fields(const struct ctx *c, const json_t *o, struct img_de
 	return 0;
 }
 
-static int parse_desc(const struct ctx *c, const json_t *o, const char *field, struct img_desc *ret)
+static int parse_desc(const struct ctx *c, const json_t *object, const char *field,
+		      struct img_desc *ret)
 {
 	struct img_desc d = {0};
-	char what[160];
+	char path[160];
 	int rc;
 
-	snprintf(what, sizeof what, "%s: %s", c->what, field);
-	if (!json_is_object(o))
-		return bad_field(c, field, "missing or not an object");
-	rc = parse_desc_fields(&(struct ctx){what, c->err}, o, &d);
+	snprintf(path, sizeof path, "%s: %s", c->path, field);
+	if (!json_is_object(object))
+		return fail_field(c, field, "missing or not an object");
+	rc = parse_desc_fields(&(struct ctx){path, c->err}, object, &d);
 	if (rc < 0)
 		img_desc_fini(&d);
 	else
@@ -304,41 +308,41 @@ static int parse_desc(const struct ctx *c, const json_t *o, const char *field, s
 	return rc;
 }
 
-static int parse_descs(const struct ctx *c, const json_t *o, const char *field, size_t max,
+static int parse_descs(const struct ctx *c, const json_t *object, const char *field, size_t max,
 		       struct img_desc **ret, size_t *ret_n)
 {
-	const json_t *v = json_object_get(o, field);
-	size_t n = json_array_size(v);
+	const json_t *value = json_object_get(object, field);
+	size_t n = json_array_size(value);
 
-	if (!json_is_array(v))
-		return bad_field(c, field, "missing or not a list");
+	if (!json_is_array(value))
+		return fail_field(c, field, "missing or not a list");
 	if (n > max)
-		return bad_field(c, field, "has too many entries");
+		return fail_field(c, field, "has too many entries");
 	*ret = sw_new_n(struct img_desc, n + 1);
 	for (size_t i = 0; i < n; i++) {
 		char name[48];
 
 		snprintf(name, sizeof name, "%s[%zu]", field, i);
-		if (parse_desc(c, json_array_get(v, i), name, &(*ret)[i]) < 0)
+		if (parse_desc(c, json_array_get(value, i), name, &(*ret)[i]) < 0)
 			return SW_EINVAL;
 		*ret_n = i + 1;
 	}
 	return 0;
 }
 
-static int check_head(const struct ctx *c, const json_t *o)
+static int check_common_fields(const struct ctx *c, const json_t *object)
 {
 	int64_t version = 0;
-	const json_t *subject = json_object_get(o, "subject");
+	const json_t *subject = json_object_get(object, "subject");
 	char *type = NULL;
-	int rc = get_int(c, o, "schemaVersion", &version);
+	int rc = get_int(c, object, "schemaVersion", &version);
 
 	if (rc == 0 && version != 2)
-		rc = bad_field(c, "schemaVersion", "must be 2 (schema 1 is not supported)");
+		rc = fail_field(c, "schemaVersion", "must be 2 (schema 1 is not supported)");
 	if (rc == 0)
-		rc = get_str(c, o, "artifactType", &type);
-	if (rc == 0 && type != NULL && !media_type_ok(type))
-		rc = bad_field(c, "artifactType", "not a media type");
+		rc = get_str(c, object, "artifactType", &type);
+	if (rc == 0 && type != NULL && !is_valid_media_type(type))
+		rc = fail_field(c, "artifactType", "not a media type");
 	if (rc == 0 && subject != NULL && !json_is_null(subject)) {
 		struct img_desc d = {0};
 
@@ -346,29 +350,29 @@ static int check_head(const struct ctx *c, const json_t *o)
 		img_desc_fini(&d);
 	}
 	free(type);
-	return rc < 0 ? rc : check_annotations(c, o);
+	return rc < 0 ? rc : check_annotations(c, object);
 }
 
 int img_desc_parse(const void *p, size_t n, struct img_desc *ret, struct sw_error *err)
 {
 	struct ctx c = {"descriptor", err};
-	autojson *j = NULL;
-	int rc = parse_doc(&c, p, n, &j);
+	autojson *doc = NULL;
+	int rc = parse_doc(&c, p, n, &doc);
 
-	return rc < 0 ? rc : parse_desc(&c, j, "descriptor", ret);
+	return rc < 0 ? rc : parse_desc(&c, doc, "descriptor", ret);
 }
 
 int img_index_parse(const void *p, size_t n, struct img_index *ret, struct sw_error *err)
 {
 	struct ctx c = {"image index", err};
 	struct img_index index = {0};
-	autojson *j = NULL;
-	int rc = parse_doc(&c, p, n, &j);
+	autojson *doc = NULL;
+	int rc = parse_doc(&c, p, n, &doc);
 
 	if (rc == 0)
-		rc = check_head(&c, j);
+		rc = check_common_fields(&c, doc);
 	if (rc == 0)
-		rc = parse_descs(&c, j, "manifests", IMG_INDEX_MAX, &index.manifests, &index.n);
+		rc = parse_descs(&c, doc, "manifests", IMG_INDEX_MAX, &index.manifests, &index.n);
 	if (rc < 0) {
 		img_index_fini(&index);
 		return rc;
@@ -381,19 +385,19 @@ int img_manifest_parse(const void *p, size_t n, struct img_manifest *ret, struct
 {
 	struct ctx c = {"image manifest", err};
 	struct img_manifest m = {0};
-	autojson *j = NULL;
-	int rc = parse_doc(&c, p, n, &j);
+	autojson *doc = NULL;
+	int rc = parse_doc(&c, p, n, &doc);
 
 	if (rc == 0)
-		rc = check_head(&c, j);
+		rc = check_common_fields(&c, doc);
 	if (rc == 0)
-		rc = get_str(&c, j, "mediaType", &m.media_type);
+		rc = get_str(&c, doc, "mediaType", &m.media_type);
 	if (rc == 0)
-		rc = parse_desc(&c, json_object_get(j, "config"), "config", &m.config);
+		rc = parse_desc(&c, json_object_get(doc, "config"), "config", &m.config);
 	if (rc == 0)
-		rc = parse_descs(&c, j, "layers", IMG_LAYERS_MAX, &m.layers, &m.n);
+		rc = parse_descs(&c, doc, "layers", IMG_LAYERS_MAX, &m.layers, &m.n);
 	if (rc == 0 && m.n == 0)
-		rc = bad_field(&c, "layers", "must have at least one layer");
+		rc = fail_field(&c, "layers", "must have at least one layer");
 	if (rc < 0) {
 		img_manifest_fini(&m);
 		return rc;
@@ -402,31 +406,31 @@ int img_manifest_parse(const void *p, size_t n, struct img_manifest *ret, struct
 	return 0;
 }
 
-static int parse_diff_ids(const struct ctx *c, const json_t *o, struct img_config *config)
+static int parse_diff_ids(const struct ctx *c, const json_t *object, struct img_config *config)
 {
-	const json_t *rootfs = json_object_get(o, "rootfs");
+	const json_t *rootfs = json_object_get(object, "rootfs");
 	char *type = NULL;
 	int rc;
 
 	if (!json_is_object(rootfs))
-		return bad_field(c, "rootfs", "missing or not an object");
+		return fail_field(c, "rootfs", "missing or not an object");
 	rc = get_str(c, rootfs, "type", &type);
 	if (rc == 0 && (type == NULL || !sw_streq(type, "layers")))
-		rc = bad_field(c, "rootfs.type", "must be \"layers\"");
+		rc = fail_field(c, "rootfs.type", "must be \"layers\"");
 	free(type);
 	if (rc == 0)
 		rc = get_list(c, rootfs, "diff_ids", &config->diff_ids);
 	if (rc < 0)
 		return rc;
 	if (sw_strv_len(config->diff_ids) > IMG_LAYERS_MAX)
-		return bad_field(c, "rootfs.diff_ids", "has too many layers");
+		return fail_field(c, "rootfs.diff_ids", "has too many layers");
 	for (char **d = config->diff_ids; d != NULL && *d != NULL; d++)
 		if (!img_digest_is_sha256(*d))
-			return bad_field(c, "rootfs.diff_ids", "must contain sha256 digests");
+			return fail_field(c, "rootfs.diff_ids", "must contain sha256 digests");
 	return 0;
 }
 
-static int parse_health(const struct ctx *c, const json_t *o, struct img_config *config)
+static int parse_health(const struct ctx *c, const json_t *object, struct img_config *config)
 {
 	static const struct {
 		const char *key;
@@ -439,65 +443,66 @@ static int parse_health(const struct ctx *c, const json_t *o, struct img_config 
 	};
 	int64_t retries = 0;
 
-	if (o == NULL || json_is_null(o))
+	if (object == NULL || json_is_null(object))
 		return 0;
-	if (!json_is_object(o))
-		return bad_field(c, "config.Healthcheck", "must be an object");
-	if (get_list(c, o, "Test", &config->health) < 0 || get_int(c, o, "Retries", &retries) < 0)
+	if (!json_is_object(object))
+		return fail_field(c, "config.Healthcheck", "must be an object");
+	if (get_list(c, object, "Test", &config->health) < 0 ||
+	    get_int(c, object, "Retries", &retries) < 0)
 		return SW_EINVAL;
 	config->health_retries = (uint32_t)(retries > 1000000 ? 1000000 : retries);
 	for (size_t i = 0; i < SW_COUNT(times); i++) {
 		int64_t ns = 0;
 
-		if (get_int(c, o, times[i].key, &ns) < 0)
+		if (get_int(c, object, times[i].key, &ns) < 0)
 			return SW_EINVAL;
 		*(uint64_t *)((char *)config + times[i].offset) = (uint64_t)(ns / 1000000);
 	}
 	return 0;
 }
 
-static int parse_run_config(const struct ctx *c, const json_t *o, struct img_config *config)
+static int parse_run_config(const struct ctx *c, const json_t *object, struct img_config *config)
 {
-	if (o == NULL || json_is_null(o))
+	if (object == NULL || json_is_null(object))
 		return 0;
-	if (!json_is_object(o))
-		return bad_field(c, "config", "must be an object");
-	if (get_list(c, o, "Env", &config->env) < 0 ||
-	    get_list(c, o, "Entrypoint", &config->entrypoint) < 0 ||
-	    get_list(c, o, "Cmd", &config->cmd) < 0 ||
-	    get_list(c, o, "Shell", &config->shell) < 0 ||
-	    get_map(c, o, "Volumes", false, &config->volumes) < 0 ||
-	    get_map(c, o, "ExposedPorts", false, &config->ports) < 0 ||
-	    get_map(c, o, "Labels", true, &config->labels) < 0 ||
-	    get_str(c, o, "User", &config->user) < 0 ||
-	    get_str(c, o, "WorkingDir", &config->workdir) < 0 ||
-	    get_str(c, o, "StopSignal", &config->stop_signal) < 0)
+	if (!json_is_object(object))
+		return fail_field(c, "config", "must be an object");
+	if (get_list(c, object, "Env", &config->env) < 0 ||
+	    get_list(c, object, "Entrypoint", &config->entrypoint) < 0 ||
+	    get_list(c, object, "Cmd", &config->cmd) < 0 ||
+	    get_list(c, object, "Shell", &config->shell) < 0 ||
+	    get_map(c, object, "Volumes", false, &config->volumes) < 0 ||
+	    get_map(c, object, "ExposedPorts", false, &config->ports) < 0 ||
+	    get_map(c, object, "Labels", true, &config->labels) < 0 ||
+	    get_str(c, object, "User", &config->user) < 0 ||
+	    get_str(c, object, "WorkingDir", &config->workdir) < 0 ||
+	    get_str(c, object, "StopSignal", &config->stop_signal) < 0)
 		return SW_EINVAL;
 	for (char **e = config->env; e != NULL && *e != NULL; e++)
 		if (strchr(*e, '=') == NULL || **e == '=')
-			return bad_field(c, "config.Env", "must contain NAME=value");
-	return parse_health(c, json_object_get(o, "Healthcheck"), config);
+			return fail_field(c, "config.Env", "must contain NAME=value");
+	return parse_health(c, json_object_get(object, "Healthcheck"), config);
 }
 
 int img_config_parse(const void *p, size_t n, struct img_config *ret, struct sw_error *err)
 {
 	struct ctx c = {"image config", err};
 	struct img_config config = {0};
-	autojson *j = NULL;
-	int rc = parse_doc(&c, p, n, &j);
+	autojson *doc = NULL;
+	int rc = parse_doc(&c, p, n, &doc);
 
 	if (rc == 0)
-		rc = parse_platform(&c, j, &config.platform);
+		rc = parse_platform(&c, doc, &config.platform);
 	if (rc == 0)
-		rc = get_str(&c, j, "created", &config.created);
-	if (rc == 0 && json_object_get(j, "history") != NULL &&
-	    !json_is_null(json_object_get(j, "history")) &&
-	    !json_is_array(json_object_get(j, "history")))
-		rc = bad_field(&c, "history", "must be a list");
+		rc = get_str(&c, doc, "created", &config.created);
+	if (rc == 0 && json_object_get(doc, "history") != NULL &&
+	    !json_is_null(json_object_get(doc, "history")) &&
+	    !json_is_array(json_object_get(doc, "history")))
+		rc = fail_field(&c, "history", "must be a list");
 	if (rc == 0)
-		rc = parse_run_config(&c, json_object_get(j, "config"), &config);
+		rc = parse_run_config(&c, json_object_get(doc, "config"), &config);
 	if (rc == 0)
-		rc = parse_diff_ids(&c, j, &config);
+		rc = parse_diff_ids(&c, doc, &config);
 	if (rc < 0) {
 		img_config_fini(&config);
 		return rc;
@@ -509,21 +514,21 @@ int img_config_parse(const void *p, size_t n, struct img_config *ret, struct sw_
 int img_layout_parse(const void *p, size_t n, struct sw_error *err)
 {
 	struct ctx c = {"oci-layout", err};
-	autojson *j = NULL;
+	autojson *doc = NULL;
 	sw_autofree char *version = NULL;
-	int rc = parse_doc(&c, p, n, &j);
+	int rc = parse_doc(&c, p, n, &doc);
 
 	if (rc == 0)
-		rc = get_str(&c, j, "imageLayoutVersion", &version);
+		rc = get_str(&c, doc, "imageLayoutVersion", &version);
 	if (rc == 0 && (version == NULL || !sw_streq(version, "1.0.0")))
-		rc = bad_field(&c, "imageLayoutVersion", "must be \"1.0.0\"");
+		rc = fail_field(&c, "imageLayoutVersion", "must be \"1.0.0\"");
 	return rc;
 }
 
 bool img_is_index(const char *media_type, const void *p, size_t n)
 {
 	struct ctx c = {"image", NULL};
-	autojson *j = NULL;
+	autojson *doc = NULL;
 	const char *inner;
 
 	if (media_type != NULL && (sw_after(media_type, IMG_MT_OCI_INDEX) != NULL ||
@@ -532,12 +537,12 @@ bool img_is_index(const char *media_type, const void *p, size_t n)
 	if (media_type != NULL && (sw_after(media_type, IMG_MT_OCI_MANIFEST) != NULL ||
 				   sw_after(media_type, IMG_MT_DOCKER_V2) != NULL))
 		return false;
-	if (parse_doc(&c, p, n, &j) < 0)
+	if (parse_doc(&c, p, n, &doc) < 0)
 		return false;
-	inner = json_string_value(json_object_get(j, "mediaType"));
+	inner = json_string_value(json_object_get(doc, "mediaType"));
 	if (inner != NULL)
 		return sw_streq(inner, IMG_MT_OCI_INDEX) || sw_streq(inner, IMG_MT_DOCKER_LIST);
-	return json_is_array(json_object_get(j, "manifests"));
+	return json_is_array(json_object_get(doc, "manifests"));
 }
 
 /*
@@ -552,7 +557,7 @@ static int platform_rank(const struct img_platform *have, const struct img_platf
 		return 1;
 	if (want->variant != NULL && *want->variant != 0)
 		return sw_streq(have->variant, want->variant) ? 2 : -1;
-	/* Baseline variants that every such machine has. */
+	/* Every machine of the architecture supports these baseline variants. */
 	if (sw_streq(have->variant, "v8") || sw_streq(have->variant, "v1"))
 		return 1;
 	return 0;

@@ -69,7 +69,7 @@ struct img_config {
 
 void img_platform_fini(struct img_platform *p);
 void img_desc_fini(struct img_desc *d);
-void img_index_fini(struct img_index *i);
+void img_index_fini(struct img_index *index);
 void img_manifest_fini(struct img_manifest *m);
 void img_config_fini(struct img_config *c);
 
@@ -81,7 +81,7 @@ int img_manifest_parse(const void *p, size_t n, struct img_manifest *ret,
 		       struct sw_error *err) SW_MUST_CHECK;
 int img_config_parse(const void *p, size_t n, struct img_config *ret,
 		     struct sw_error *err) SW_MUST_CHECK;
-/** Checks the file oci-layout. */
+/** Validates the contents of an oci-layout file. */
 int img_layout_parse(const void *p, size_t n, struct sw_error *err) SW_MUST_CHECK;
 
 /** Whether the document is an index or a manifest list, according to its media type or its fields. */
@@ -89,13 +89,14 @@ bool img_is_index(const char *media_type, const void *p, size_t n);
 
 /** Returns the entry that best matches the platform, or NULL if none does. The variant in `want`
  * may be NULL. */
-const struct img_desc *img_index_choose(const struct img_index *i, const struct img_platform *want);
+const struct img_desc *img_index_choose(const struct img_index *index,
+					const struct img_platform *want);
 
 /** Returns this machine's platform. Its strings are static. */
 struct img_platform img_platform_host(void);
 
 /**
  * Returns SW_EUNSUPP for anything that is not an ordinary layer, such as an encrypted layer or an
- * artifact. The compression is recognised from the bytes.
+ * artifact. The compression is detected from the data, not from the media type.
  */
 int img_layer_check(const char *media_type, struct sw_error *err) SW_MUST_CHECK;

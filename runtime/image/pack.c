@@ -16,7 +16,16 @@
 #include <sys/sysmacros.h>
 #include <sys/xattr.h>
 
-enum { PATH_LEN_MAX = 4096, XATTR_MAX = 64 << 10, DEPTH_MAX = 1000, BLOCK = 256 << 10 };
+enum {
+	TYPE_FILE = '0',
+	TYPE_HARDLINK = '1',
+	TYPE_SYMLINK = '2',
+	TYPE_CHAR = '3',
+	TYPE_BLOCK = '4',
+	TYPE_DIR = '5',
+	TYPE_FIFO = '6'
+};
+enum { PATH_LEN_MAX = 4096, XATTR_MAX = 64 << 10, DEPTH_MAX = 1000, BLOCK_BYTES = 256 << 10 };
 
 struct pack {
 	struct img_tar tar;
@@ -26,7 +35,7 @@ struct pack {
 	void *ctx;
 	uint64_t size, entries;
 	int64_t epoch;
-	struct omap links; /* files with several names: (device, inode) -> first name */
+	struct omap links; /* hard-linked files: (device, inode) -> first name */
 	struct sw_buf path;
 	unsigned depth;
 	char *block, *names, *value; /* buffers for content and attributes, allocated once */
@@ -61,7 +70,7 @@ static void xattrs_free(struct xattrs *x)
 	free(x->items);
 }
 
-static int by_name(const void *a, const void *b)
+static int compare_xattrs(const void *a, const void *b)
 {
 	return strcmp(((const struct img_tar_xattr *)a)->name,
 		      ((const struct img_tar_xattr *)b)->name);
@@ -96,7 +105,7 @@ static int read_xattrs(struct pack *pack, const char *proc_path, struct xattrs *
 			sw_strdup(s), sw_memdup(value, (size_t)len), (size_t)len};
 	}
 	if (x->n > 1)
-		qsort(x->items, x->n, sizeof *x->items, by_name);
+		qsort(x->items, x->n, sizeof *x->items, compare_xattrs);
 	return 0;
 }
 
@@ -119,21 +128,21 @@ static int64_t clamp_time(const struct pack *pack, const struct stat *st)
 	return st->st_mtime > pack->epoch ? pack->epoch : st->st_mtime > 0 ? st->st_mtime : 0;
 }
 
-static void set_time(int at, const char *name, int64_t t)
+static void set_time(int dir_fd, const char *name, int64_t t)
 {
 	const struct timespec ts[2] = {{.tv_sec = t}, {.tv_sec = t}};
 
-	(void)utimensat(at, name, ts, AT_SYMLINK_NOFOLLOW);
+	(void)utimensat(dir_fd, name, ts, AT_SYMLINK_NOFOLLOW);
 }
 
-static int put_content(struct pack *pack, int at, const char *name, uint64_t size)
+static int put_content(struct pack *pack, int dir_fd, const char *name, uint64_t size)
 {
-	sw_autoclose int fd = openat(at, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
+	sw_autoclose int fd = openat(dir_fd, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
 
 	if (fd < 0)
 		return sw_fail_sys(pack->err, errno, "open %s", sw_buf_str(&pack->path));
 	while (size > 0) {
-		ssize_t n = read(fd, pack->block, size < BLOCK ? (size_t)size : BLOCK);
+		ssize_t n = read(fd, pack->block, size < BLOCK_BYTES ? (size_t)size : BLOCK_BYTES);
 		int rc;
 
 		if (n < 0 && errno == EINTR)
@@ -154,7 +163,7 @@ static int put_content(struct pack *pack, int at, const char *name, uint64_t siz
 static int put_whiteout(struct pack *pack, const char *dir, const char *name)
 {
 	sw_autofree char *path = sw_asprintf("%s%s.wh.%s", dir, *dir != 0 ? "/" : "", name);
-	const struct img_tar_entry e = {.path = path, .type = '0', .mode = 0};
+	const struct img_tar_entry e = {.path = path, .type = TYPE_FILE, .mode = 0};
 
 	pack->entries++;
 	return img_tar_entry(&pack->tar, &e, pack->err);
@@ -162,9 +171,9 @@ static int put_whiteout(struct pack *pack, const char *dir, const char *name)
 
 static int pack_tree(struct pack *pack, int fd);
 
-static int put_dir(struct pack *pack, int at, const char *name, bool opaque)
+static int put_dir(struct pack *pack, int dir_fd, const char *name, bool opaque)
 {
-	int fd = openat(at, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+	int fd = openat(dir_fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 	int rc = 0;
 
 	if (fd < 0)
@@ -184,17 +193,17 @@ static int put_dir(struct pack *pack, int at, const char *name, bool opaque)
 
 static char tar_type(mode_t m)
 {
-	return S_ISDIR(m)    ? '5'
-	       : S_ISLNK(m)  ? '2'
-	       : S_ISCHR(m)  ? '3'
-	       : S_ISBLK(m)  ? '4'
-	       : S_ISFIFO(m) ? '6'
-			     : '0';
+	return S_ISDIR(m)    ? TYPE_DIR
+	       : S_ISLNK(m)  ? TYPE_SYMLINK
+	       : S_ISCHR(m)  ? TYPE_CHAR
+	       : S_ISBLK(m)  ? TYPE_BLOCK
+	       : S_ISFIFO(m) ? TYPE_FIFO
+			     : TYPE_FILE;
 }
 
-static int put_entry(struct pack *pack, int at, const char *name, const struct stat *st)
+static int put_entry(struct pack *pack, int dir_fd, const char *name, const struct stat *st)
 {
-	sw_autofree char *proc_path = sw_asprintf("/proc/self/fd/%d/%s", at, name);
+	sw_autofree char *proc_path = sw_asprintf("/proc/self/fd/%d/%s", dir_fd, name);
 	char target[PATH_LEN_MAX];
 	struct xattrs x = {0};
 	struct img_tar_entry e = {.path = sw_buf_str(&pack->path),
@@ -208,10 +217,10 @@ static int put_entry(struct pack *pack, int at, const char *name, const struct s
 	const char *first = first_link_name(pack, st);
 	int rc = read_xattrs(pack, proc_path, &x);
 
-	if (e.type == '0')
+	if (e.type == TYPE_FILE)
 		e.size = (uint64_t)st->st_size;
-	if (e.type == '2') {
-		ssize_t n = readlinkat(at, name, target, sizeof target - 1);
+	if (e.type == TYPE_SYMLINK) {
+		ssize_t n = readlinkat(dir_fd, name, target, sizeof target - 1);
 
 		if (n < 0)
 			rc = sw_fail_sys(pack->err, errno, "read link %s", e.path);
@@ -219,7 +228,7 @@ static int put_entry(struct pack *pack, int at, const char *name, const struct s
 		e.target = target;
 	}
 	if (first != NULL) {
-		e.type = '1';
+		e.type = TYPE_HARDLINK;
 		e.target = first;
 		e.size = 0;
 	}
@@ -229,15 +238,15 @@ static int put_entry(struct pack *pack, int at, const char *name, const struct s
 		rc = img_tar_entry(&pack->tar, &e, pack->err);
 	pack->entries++;
 	if (rc == 0 && e.size > 0)
-		rc = put_content(pack, at, name, e.size);
-	if (rc == 0 && e.type == '5')
-		rc = put_dir(pack, at, name, x.opaque);
-	set_time(at, name, e.mtime);
+		rc = put_content(pack, dir_fd, name, e.size);
+	if (rc == 0 && e.type == TYPE_DIR)
+		rc = put_dir(pack, dir_fd, name, x.opaque);
+	set_time(dir_fd, name, e.mtime);
 	xattrs_free(&x);
 	return rc;
 }
 
-static int by_text(const void *a, const void *b)
+static int compare_names(const void *a, const void *b)
 {
 	return strcmp(*(char *const *)a, *(char *const *)b);
 }
@@ -259,14 +268,14 @@ static int list_names(struct pack *pack, int fd, char ***ret)
 	}
 	closedir(d);
 	if (n > 1)
-		qsort(names, n, sizeof *names, by_text);
+		qsort(names, n, sizeof *names, compare_names);
 	*ret = names;
 	return 0;
 }
 
 static int pack_tree(struct pack *pack, int fd)
 {
-	size_t before = pack->path.len;
+	size_t parent_len = pack->path.len;
 	char **names = NULL;
 	int rc = list_names(pack, fd, &names);
 
@@ -284,16 +293,16 @@ static int pack_tree(struct pack *pack, int fd)
 		}
 		if (S_ISSOCK(st.st_mode))
 			continue;
-		if (before > 0)
+		if (parent_len > 0)
 			sw_buf_addc(&pack->path, '/');
 		if (!sw_buf_adds(&pack->path, *n))
 			rc = sw_fail(pack->err, SW_ETOOBIG, "a path is longer than %d bytes",
 				     PATH_LEN_MAX);
 		else
 			rc = put_entry(pack, fd, *n, &st);
-		pack->path.len = before;
+		pack->path.len = parent_len;
 		if (pack->path.data != NULL)
-			pack->path.data[before] = 0;
+			pack->path.data[parent_len] = 0;
 	}
 	sw_strv_free(names);
 	return rc;
@@ -307,7 +316,7 @@ int img_pack(const char *dir, int64_t epoch, const char *split, img_sink sink, v
 			    .epoch = epoch,
 			    .path = SW_BUF_INIT(PATH_LEN_MAX - 1),
 			    .hash = sw_sha256_new(),
-			    .block = sw_alloc(BLOCK),
+			    .block = sw_alloc(BLOCK_BYTES),
 			    .names = sw_alloc(XATTR_MAX),
 			    .value = sw_alloc(XATTR_MAX),
 			    .err = err};

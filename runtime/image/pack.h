@@ -1,6 +1,6 @@
 /**
- * Turns the upper folder of an overlay into a layer: clamps timestamps, removes overlayfs's own attributes, and
- * writes the layer's archive, which is always the same for the same files.
+ * Turns the upper folder of an overlay into a layer: clamps timestamps, removes overlayfs's own
+ * attributes, and writes the layer's archive, which is reproducible.
  */
 #pragma once
 

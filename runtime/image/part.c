@@ -12,8 +12,11 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-enum { PART_MIN = 1 << 20, BLOCK = 256 << 10 };
-/* Free disk space needed, as a multiple of the part's size: for a compressed blob, and for a layer being unpacked. */
+enum { PART_MIN = 1 << 20, BLOCK_BYTES = 256 << 10 };
+/*
+ * Free disk space needed, as a multiple of the part's size: for a compressed blob, and for an
+ * uncompressed layer.
+ */
 enum { SPACE_FACTOR_PACKED = 4, SPACE_FACTOR_PLAIN = 8 };
 
 struct img_part { /* holds the lock on the file until it is freed */
@@ -73,10 +76,10 @@ void img_part_end(struct img_part *p, bool keep)
 
 int img_part_replay(struct img_part *p, img_sink sink, void *ctx, struct sw_error *err)
 {
-	sw_autofree char *block = sw_alloc(BLOCK);
+	sw_autofree char *block = sw_alloc(BLOCK_BYTES);
 
-	for (int64_t at = 0; p != NULL && at < p->stored;) {
-		ssize_t n = pread(p->fd, block, BLOCK, at);
+	for (int64_t offset = 0; p != NULL && offset < p->stored;) {
+		ssize_t n = pread(p->fd, block, BLOCK_BYTES, offset);
 		int rc;
 
 		if (n < 0 && errno == EINTR)
@@ -86,7 +89,7 @@ int img_part_replay(struct img_part *p, img_sink sink, void *ctx, struct sw_erro
 		rc = sink(ctx, block, (size_t)n, err);
 		if (rc < 0)
 			return rc;
-		at += n;
+		offset += n;
 	}
 	return 0;
 }
@@ -100,14 +103,14 @@ static void discard_part(struct img_part *p)
 
 void img_part_add(struct img_part *p, const void *data, size_t n)
 {
-	const char *c = data;
+	const char *cursor = data;
 
 	if (p == NULL || p->failed)
 		return;
 	if ((int64_t)n > p->size - p->stored)
 		discard_part(p);
 	while (n > 0 && !p->failed) {
-		ssize_t written = pwrite(p->fd, c, n, p->stored);
+		ssize_t written = pwrite(p->fd, cursor, n, p->stored);
 
 		if (written < 0 && errno == EINTR)
 			continue;
@@ -115,7 +118,7 @@ void img_part_add(struct img_part *p, const void *data, size_t n)
 			discard_part(p);
 			break;
 		}
-		c += written;
+		cursor += written;
 		n -= (size_t)written;
 		p->stored += written;
 	}

@@ -1,8 +1,8 @@
 /**
- * Incomplete downloads: the first part of a blob from a registry, or of a layer from a node, is kept until the layer
- * is in the store. A pull that was interrupted, even by the agent's death, resumes from there. Failing to keep a
- * part is not an error, and a kept part is not trusted until the digest of the whole blob has been
- * verified.
+ * Incomplete downloads: the first part of a blob from a registry, or of a layer from a node, is
+ * kept until the layer is in the store. A pull that was interrupted, even by a crash of the agent,
+ * resumes from there. Failing to keep a part is not an error, and a kept part is not trusted until
+ * the digest of the whole blob has been verified.
  */
 #pragma once
 
@@ -18,7 +18,7 @@ struct img_part;
  * Opens the blob's partial download, including any bytes kept earlier. Returns NULL if no part will
  * be kept because the blob is small, the disk is nearly full, or another pull uses the part. All
  * functions accept NULL. `store` is the store's folder. `size` is -1 if it is not known, as for
- * uncompressed blobs; the part then keeps no more than the disk can easily hold.
+ * uncompressed blobs; the part then is limited to a fraction of the free disk space.
  */
 struct img_part *img_part_open(const char *store, const char *digest, int64_t size);
 /** Closes the part, and deletes its file unless `keep` is set. */

@@ -52,15 +52,15 @@ static size_t n_layers(const struct img_pull *pull)
 static void *layer_thread(void *ctx)
 {
 	struct img_pull *pull = ctx;
-	struct img_registry *r = pull->peers_only ? NULL : open_registry(pull);
+	struct img_registry *registry = pull->peers_only ? NULL : open_registry(pull);
 
-	if (r != NULL && pull->puller->options.peers != NULL)
-		img_registry_set_other_source(r);
+	if (registry != NULL && pull->puller->options.peers != NULL)
+		img_registry_set_other_source(registry);
 	atomic_store(&pull->layers, (unsigned)n_layers(pull));
 	for (size_t i; (i = atomic_fetch_add(&pull->next_layer, 1)) < n_layers(pull);) {
 		struct sw_error err = {0};
 		int rc = atomic_load(&pull->stop) ? sw_fail(&err, SW_ECANCELED, "cancelled")
-						  : img_pull_layer(pull, r, i, &err);
+						  : img_pull_layer(pull, registry, i, &err);
 
 		if (rc < 0) {
 			record_error(pull, rc, &err);
@@ -68,7 +68,7 @@ static void *layer_thread(void *ctx)
 		}
 		atomic_fetch_add(&pull->layers_done, 1);
 	}
-	img_registry_free(r);
+	img_registry_free(registry);
 	return NULL;
 }
 
@@ -78,7 +78,7 @@ static int buf_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 }
 
 /* Fetches this platform's manifest, through the index if there is one; *ret is its text. */
-static int get_manifest(struct img_registry *r, const struct img_ref *ref, char **ret,
+static int get_manifest(struct img_registry *registry, const struct img_ref *ref, char **ret,
 			size_t *ret_n, struct sw_error *err)
 {
 	struct img_platform host = img_platform_host();
@@ -86,8 +86,8 @@ static int get_manifest(struct img_registry *r, const struct img_ref *ref, char 
 	struct img_index index = {0};
 	const struct img_desc *d;
 	size_t n;
-	int rc = img_registry_manifest(r, ref->digest != NULL ? ref->digest : ref->tag, &doc, &n,
-				       &type, err);
+	int rc = img_registry_manifest(registry, ref->digest != NULL ? ref->digest : ref->tag, &doc,
+				       &n, &type, err);
 
 	if (rc == 0 && img_is_index(type, doc, n)) {
 		rc = img_index_parse(doc, n, &index, err);
@@ -100,7 +100,7 @@ static int get_manifest(struct img_registry *r, const struct img_ref *ref, char 
 			rc = sw_fail(err, SW_EUNSUPP,
 				     "manifest digest %.100s: only sha256 is supported", d->digest);
 		if (rc == 0)
-			rc = img_registry_manifest(r, d->digest, &doc, &n, &type, err);
+			rc = img_registry_manifest(registry, d->digest, &doc, &n, &type, err);
 		img_index_fini(&index);
 	}
 	if (rc == 0) {
@@ -110,7 +110,7 @@ static int get_manifest(struct img_registry *r, const struct img_ref *ref, char 
 	return rc;
 }
 
-static int get_config(struct img_pull *pull, struct img_registry *r, struct sw_buf *b,
+static int get_config(struct img_pull *pull, struct img_registry *registry, struct sw_buf *config,
 		      struct sw_error *err)
 {
 	char hex[SW_SHA256_HEX];
@@ -125,14 +125,14 @@ static int get_config(struct img_pull *pull, struct img_registry *r, struct sw_b
 				     d->digest);
 	}
 	if (rc == 0)
-		rc = img_registry_blob(r, pull->manifest.config.digest, 0,
-				       pull->manifest.config.size, buf_sink, b, err);
-	if (rc == 0 && !sw_streq(sw_sha256_hex(sw_buf_str(b), b->len, hex),
+		rc = img_registry_blob(registry, pull->manifest.config.digest, 0,
+				       pull->manifest.config.size, buf_sink, config, err);
+	if (rc == 0 && !sw_streq(sw_sha256_hex(sw_buf_str(config), config->len, hex),
 				 pull->manifest.config.digest + strlen("sha256:")))
 		rc = sw_fail(err, SW_ECORRUPT, "config %s has the actual digest sha256:%s",
 			     pull->manifest.config.digest, hex);
 	if (rc == 0)
-		rc = img_config_parse(sw_buf_str(b), b->len, &pull->config, err);
+		rc = img_config_parse(sw_buf_str(config), config->len, &pull->config, err);
 	if (rc == 0 && sw_strv_len(pull->config.diff_ids) != pull->manifest.n)
 		rc = sw_fail(err, SW_EINVAL, "the manifest has %zu layers, the config %zu",
 			     pull->manifest.n, sw_strv_len(pull->config.diff_ids));
@@ -176,17 +176,18 @@ static int fetch_and_store(struct img_pull *pull, const struct sw_buf *config, c
 	return rc;
 }
 
-static int pull_from_registry(struct img_pull *pull, struct img_registry *r, struct sw_error *err)
+static int pull_from_registry(struct img_pull *pull, struct img_registry *registry,
+			      struct sw_error *err)
 {
 	struct sw_buf config = SW_BUF_INIT(IMG_DOC_MAX);
 	sw_autofree char *doc = NULL;
 	size_t n = 0;
-	int rc = get_manifest(r, &pull->ref, &doc, &n, err);
+	int rc = get_manifest(registry, &pull->ref, &doc, &n, err);
 
 	if (rc == 0)
 		rc = img_manifest_parse(doc, n, &pull->manifest, err);
 	if (rc == 0)
-		rc = get_config(pull, r, &config, err);
+		rc = get_config(pull, registry, &config, err);
 	if (rc == 0)
 		rc = fetch_and_store(pull, &config, doc, n, err);
 	sw_buf_fini(&config);
@@ -194,7 +195,7 @@ static int pull_from_registry(struct img_pull *pull, struct img_registry *r, str
 }
 
 /* Checks that the manifest belongs to the image. A node could otherwise combine a manifest with
- * another image's configuration, and so choose what a digest means. */
+ * another image's configuration, and so make a digest resolve to an image of its choice. */
 static int check_manifest(const struct img_pull *pull, const char *manifest, size_t n,
 			  struct sw_error *err)
 {
@@ -272,26 +273,27 @@ static int pull_from_peers(struct img_pull *pull, struct sw_error *err)
 }
 
 /* Clears `pull` after a failed attempt. */
-static void start_over(struct img_pull *pull)
+static void reset_attempt(struct img_pull *pull)
 {
 	img_config_fini(&pull->config);
 	img_manifest_fini(&pull->manifest);
 	atomic_store(&pull->next_layer, 0);
 	atomic_store(&pull->layers_done, 0);
-	if (pull->rc < 0) { /* another layer's thread failed and cancelled this one */
+	if (pull->rc < 0) { /* a layer's thread failed and stopped the others */
 		atomic_store(&pull->stop, false);
 		pull->rc = 0;
 	}
 }
 
-/* Trying another source does not help if the image was available and the error is on our side. */
+/* Whether the source could not supply the image, as opposed to an error on our side. */
 static bool is_source_error(int code)
 {
 	return code == SW_ENOTFOUND || code == SW_EUNAVAIL || code == SW_EAUTH ||
 	       code == SW_EDENIED;
 }
 
-static int pull_from_any_source(struct img_pull *pull, struct img_registry *r, struct sw_error *err)
+static int pull_from_any_source(struct img_pull *pull, struct img_registry *registry,
+				struct sw_error *err)
 {
 	bool found = img_pull_find_peers(pull);
 	bool peers_first = found && (pull->found.local || pull->ref.digest != NULL);
@@ -302,17 +304,17 @@ static int pull_from_any_source(struct img_pull *pull, struct img_registry *r, s
 		rc = pull_from_peers(pull, err);
 		if (rc == 0 || rc == SW_EFULL || atomic_load(&pull->puller->cancel))
 			return rc;
-		start_over(pull);
+		reset_attempt(pull);
 	}
-	rc = pull_from_registry(pull, r, peers_first ? &fallback_err : err);
+	rc = pull_from_registry(pull, registry, peers_first ? &fallback_err : err);
 	if (rc == 0 || (!peers_first && rc == SW_EFULL) || atomic_load(&pull->puller->cancel))
 		return rc;
-	if (peers_first) { /* both failed: report the reason of the source that should have the image */
+	if (peers_first) { /* both failed: report the error from the source that should have the image */
 		if (!pull->found.local)
 			*err = fallback_err;
 		return err->code;
 	}
-	start_over(pull);
+	reset_attempt(pull);
 	if ((!found && !img_pull_find_peers(pull)) || pull->found.peers == NULL)
 		return pull->puller->options.peers != NULL && is_source_error(rc)
 			       ? sw_wrap(err, "no node has it")
@@ -323,11 +325,11 @@ static int pull_from_any_source(struct img_pull *pull, struct img_registry *r, s
 static void *pull_thread(void *ctx)
 {
 	struct img_pull *pull = ctx;
-	struct img_registry *r = open_registry(pull);
+	struct img_registry *registry = open_registry(pull);
 	struct sw_error err = {0};
-	int rc = pull_from_any_source(pull, r, &err);
+	int rc = pull_from_any_source(pull, registry, &err);
 
-	img_registry_free(r);
+	img_registry_free(registry);
 	pull->rc = rc;
 	if (rc < 0) {
 		pull->err = err;
@@ -383,7 +385,7 @@ static void start_queued(struct img_puller *p)
 			p->running++;
 			continue;
 		}
-		pull->started = false; /* retried when another one ends */
+		pull->started = false; /* retried when another pull finishes */
 		break;
 	}
 }
@@ -429,13 +431,13 @@ static void puller_on_wake(uv_async_t *h)
 }
 
 struct img_puller *img_puller_new(uv_loop_t *loop, struct img_store *store,
-				  const struct img_puller_options *o)
+				  const struct img_puller_options *options)
 {
 	struct img_puller *p = sw_new(struct img_puller);
 
 	p->loop = loop;
 	p->store = store;
-	p->options = *o;
+	p->options = *options;
 	sw_list_init(&p->pulls);
 	SW_ASSERT(uv_async_init(loop, &p->wake, puller_on_wake) == 0);
 	return p;
@@ -465,7 +467,10 @@ static struct img_pull *find_pull(struct img_puller *p, const char *full, const 
 	return NULL;
 }
 
-/* People look for an image by its tag, even if a service named it by digest. */
+/*
+ * Returns the tagged name, because users look for an image by its tag even if a service named it by
+ * digest.
+ */
 static char *name_without_digest(const char *name)
 {
 	struct img_ref r = {0};

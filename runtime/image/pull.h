@@ -30,8 +30,8 @@ struct img_peers {
 			 char **ret_config, size_t *ret_config_n, char **ret_manifest,
 			 size_t *ret_manifest_n, struct sw_error *err);
 	/**
-	 * Gets a layer as an uncompressed archive, from byte `from` on. Returns SW_EUNAVAIL if the
-	 * node is gone or busy; the bytes received so far are presumed correct.
+	 * Gets a layer as an uncompressed archive, starting at offset `from`. Returns SW_EUNAVAIL
+	 * if the node is unreachable or busy; the bytes received so far are presumed correct.
 	 */
 	int (*layer)(void *ctx, const char *peer, const char *diff_id, int64_t from,
 		     const atomic_bool *cancel, img_sink sink, void *sink_ctx,
@@ -51,7 +51,7 @@ struct img_puller_options { /* its pointers must outlive the puller */
 };
 
 struct img_puller *img_puller_new(uv_loop_t *loop, struct img_store *store,
-				  const struct img_puller_options *o);
+				  const struct img_puller_options *options);
 /**
  * Cancels running pulls (their callbacks get SW_ECANCELED), then calls cb. By then, the puller has been
  * freed.
@@ -65,8 +65,8 @@ typedef void (*img_pull_done)(struct img_pull *p, const char *image_id, const st
  * Pulls an image: resolves, downloads, verifies and unpacks it, three layers at a time.
  *
  * An image that was built in the cluster or named by digest comes from nodes that have it; other
- * images come from their registry. If one source fails, the other is tried, layer by layer; a layer
- * that was cut off is resumed, even from another node. Requests for the same reference share a
+ * images come from their registry. If one source fails, the other is tried, layer by layer; an
+ * interrupted layer is resumed, even from another node. Requests for the same reference share a
  * download. `auth` is as in img_registry_host, or NULL. `done` is called once, on a later turn of
  * the loop.
  */

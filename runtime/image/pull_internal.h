@@ -43,13 +43,14 @@ struct img_pull {
 };
 
 /**
- * Asks the managers which nodes have the image. Returns true if there are any. The result is kept.
+ * Asks the managers which nodes have the image. Returns true if there are any. Stores the result in
+ * pull->found.
  */
 bool img_pull_find_peers(struct img_pull *pull);
 
 /**
- * Brings layer `i` into the store, from any source. If `r` is NULL, only nodes are used. Any of the
- * pull's threads may call it.
+ * Fetches layer `i` into the store, from any source. If `registry` is NULL, only nodes are used.
+ * Any of the pull's threads may call it.
  */
-int img_pull_layer(struct img_pull *pull, struct img_registry *r, size_t i,
+int img_pull_layer(struct img_pull *pull, struct img_registry *registry, size_t i,
 		   struct sw_error *err) SW_MUST_CHECK;

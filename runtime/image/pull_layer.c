@@ -14,7 +14,7 @@
 
 enum { PEER_POLL_MS = 2000 };
 
-struct fetch { /* a source of the layer */
+struct fetch { /* one attempt to fetch the layer from one source */
 	struct img_pull *pull;
 	struct img_registry *registry;
 	const struct img_desc *desc;
@@ -37,7 +37,10 @@ static char *const *peers_of(struct img_pull *pull)
 bool img_pull_find_peers(struct img_pull *pull)
 {
 	const struct img_peers *p = pull->puller->options.peers;
-	/* Search by ID once the registry has supplied it: managers know few names, but all IDs. */
+	/*
+	 * Search by ID once the registry has supplied it: managers track every ID, but only some
+	 * names.
+	 */
 	const char *id = pull->manifest.config.digest;
 	struct img_location found = {0};
 	struct sw_error ignored;
@@ -65,7 +68,7 @@ static int unpack_from(struct img_pull *pull, const char *diff_id, const char *d
 		       int (*fetch)(struct fetch *f, struct img_unpack *u, struct sw_error *err),
 		       struct fetch *f, struct sw_error *err)
 {
-	struct img_unpack_result res;
+	struct img_unpack_result unpacked;
 	struct img_unpack *u;
 	sw_autofree char *tmp = NULL;
 	int rc = img_store_tmp(pull->puller->store, &tmp, err);
@@ -76,20 +79,20 @@ static int unpack_from(struct img_pull *pull, const char *diff_id, const char *d
 	if (rc == 0) {
 		rc = fetch(f, u, err);
 		if (rc == 0)
-			rc = img_unpack_end(u, &res, err);
+			rc = img_unpack_end(u, &unpacked, err);
 		else
 			img_unpack_abort(u);
 	}
-	if (rc == 0 && digest != NULL && !sw_streq(res.digest, digest))
-		rc = sw_fail(err, SW_ECORRUPT, "has the actual digest %s", res.digest);
-	if (rc == 0 && !sw_streq(res.diff_id, diff_id))
+	if (rc == 0 && digest != NULL && !sw_streq(unpacked.digest, digest))
+		rc = sw_fail(err, SW_ECORRUPT, "has the actual digest %s", unpacked.digest);
+	if (rc == 0 && !sw_streq(unpacked.diff_id, diff_id))
 		rc = sw_fail(err, SW_ECORRUPT, "unpacks to %s, but the image expects %s",
-			     res.diff_id, diff_id);
+			     unpacked.diff_id, diff_id);
 	if (rc < 0) {
 		img_store_drop_tmp(tmp);
 		return sw_wrap(err, "layer %.19s", digest != NULL ? digest : diff_id);
 	}
-	return img_store_add_layer(pull->puller->store, diff_id, tmp, res.size, err);
+	return img_store_add_layer(pull->puller->store, diff_id, tmp, unpacked.size, err);
 }
 
 static int replay_part(void *ctx, const void *p, size_t n, struct sw_error *err)
@@ -163,20 +166,23 @@ struct sources { /* the nodes that one layer can be fetched from */
 	const char *diff_id;
 	char *const *peers;
 	size_t n;
-	bool *excluded;   /* for each node: whether to stop asking it */
-	const char *last; /* the node that last added to the part, or NULL if an earlier pull did */
+	bool *excluded; /* for each node: whether to stop asking it */
+	const char *
+		last_peer; /* the node that last added to the part, or NULL if an earlier pull did */
 	int64_t high_water; /* the largest size that the part has reached */
 	bool progressed;    /* whether it grew beyond that */
 	/*
-	 * A resumed download was corrupt, in either the kept part or the new bytes. The kept part is blamed once a
-	 * download from the start succeeds.
+	 * Set when a resumed download was corrupt, in either the kept part or the new bytes. The
+	 * node that supplied the kept part is reported once a download from the start succeeds.
 	 */
 	struct sw_error suspect_error;
 	const char *suspect;
 };
 
-/* If the layer's digest is wrong, the kept part may be the reason (from another node, or damaged by a power
- * failure): the whole layer is then requested again. */
+/*
+ * If a resumed layer has the wrong digest, requests the whole layer again, because the kept part
+ * may have come from another node or been damaged by a power failure.
+ */
 static int get_from_peer(struct sources *src, size_t k, struct sw_error *err)
 {
 	const struct img_peers *p = src->pull->puller->options.peers;
@@ -185,25 +191,25 @@ static int get_from_peer(struct sources *src, size_t k, struct sw_error *err)
 	for (;;) {
 		struct fetch f = {.pull = src->pull, .diff_id = src->diff_id, .peer = peer};
 		int rc = unpack_from(src->pull, src->diff_id, NULL, fetch_peer, &f, err);
-		int64_t have = img_part_size(f.part);
+		int64_t part_size = img_part_size(f.part);
 
 		img_part_end(f.part, is_resumable(rc));
 		if (rc == SW_ECORRUPT && f.from > 0) {
 			src->suspect_error = *err;
-			src->suspect = src->last;
+			src->suspect = src->last_peer;
 			continue;
 		}
 		if (rc == SW_ECORRUPT) {
 			src->excluded[k] = true;
-			src->suspect_error.code = 0; /* the bytes that it added may be the reason */
+			src->suspect_error.code = 0; /* this node may have caused that error too */
 			p->on_corrupt(p->ctx, peer, src->diff_id, err);
 		} else if (rc == 0 && src->suspect_error.code != 0) {
 			p->on_corrupt(p->ctx, src->suspect, src->diff_id, &src->suspect_error);
 		}
-		src->progressed |= have > src->high_water;
-		src->high_water = have > src->high_water ? have : src->high_water;
-		if (have > f.from)
-			src->last = peer;
+		src->progressed |= part_size > src->high_water;
+		src->high_water = part_size > src->high_water ? part_size : src->high_water;
+		if (part_size > f.from)
+			src->last_peer = peer;
 		return rc;
 	}
 }
@@ -216,14 +222,14 @@ static int try_peers(struct sources *src, size_t start, bool *ret_retry, struct 
 
 	*ret_retry = false;
 	for (size_t k = 0; k < src->n && !atomic_load(&src->pull->stop); k++) {
-		size_t at = (start + k) % src->n;
+		size_t peer = (start + k) % src->n;
 
-		if (src->excluded[at])
+		if (src->excluded[peer])
 			continue;
-		rc = get_from_peer(src, at, err);
+		rc = get_from_peer(src, peer, err);
 		if (rc == 0 || is_local_error(rc))
 			return rc;
-		sw_wrap(err, "from %s", src->peers[at]);
+		sw_wrap(err, "from %s", src->peers[peer]);
 		*ret_retry |= rc == SW_EUNAVAIL;
 	}
 	return rc;
@@ -231,7 +237,7 @@ static int try_peers(struct sources *src, size_t start, bool *ret_retry, struct 
 
 /*
  * Gets the layer from the nodes that have the image. `may_retry` means that there is no other
- * source, so nodes that are gone are retried for some time, as long as there is progress.
+ * source, so unreachable nodes are retried for some time, as long as there is progress.
  */
 static int get_from_peers(struct img_pull *pull, size_t i, bool may_retry, struct sw_error *err)
 {
@@ -243,38 +249,39 @@ static int get_from_peers(struct img_pull *pull, size_t i, bool may_retry, struc
 			      .peers = peers,
 			      .n = n,
 			      .excluded = excluded};
-	struct img_retry r;
+	struct img_retry retry;
 	struct sw_rand rand;
-	bool retry;
+	bool any_unavailable;
 
 	sw_rand_init(&rand, sw_rand_seed());
-	img_retry_begin(&r, sw_mono_ms());
+	img_retry_begin(&retry, sw_mono_ms());
 	for (;;) {
-		int rc = try_peers(&src, i, &retry, err);
+		int rc = try_peers(&src, i, &any_unavailable, err);
 		int64_t ms;
 
-		if (rc == 0 || is_local_error(rc) || !retry || !may_retry)
+		if (rc == 0 || is_local_error(rc) || !any_unavailable || !may_retry)
 			return rc;
 		if (src.progressed)
-			img_retry_begin(&r, sw_mono_ms());
+			img_retry_begin(&retry, sw_mono_ms());
 		src.progressed = false;
-		ms = img_retry_wait(&r, sw_mono_ms(), 0, &rand);
+		ms = img_retry_wait(&retry, sw_mono_ms(), 0, &rand);
 		if (ms < 0)
 			return rc;
 		img_pause((uint64_t)ms, &pull->stop);
 	}
 }
 
-static int get_from_registry(struct img_pull *pull, struct img_registry *r, size_t i,
+static int get_from_registry(struct img_pull *pull, struct img_registry *registry, size_t i,
 			     struct sw_error *err)
 {
 	for (;;) {
-		struct fetch f = {.pull = pull, .registry = r, .desc = &pull->manifest.layers[i]};
+		struct fetch f = {
+			.pull = pull, .registry = registry, .desc = &pull->manifest.layers[i]};
 		int rc = unpack_from(pull, pull->config.diff_ids[i], f.desc->digest, fetch_registry,
 				     &f, err);
 
 		img_part_end(f.part, is_resumable(rc));
-		/* The kept part may be the damaged one, for example after a power failure. */
+		/* The kept part may be what is corrupt, for example after a power failure. */
 		if (rc != SW_ECORRUPT || f.from == 0)
 			return rc;
 	}
@@ -299,7 +306,8 @@ static bool wait_polling_peers(struct img_pull *pull, size_t i, int64_t ms,
 	return false;
 }
 
-int img_pull_layer(struct img_pull *pull, struct img_registry *r, size_t i, struct sw_error *err)
+int img_pull_layer(struct img_pull *pull, struct img_registry *registry, size_t i,
+		   struct sw_error *err)
 {
 	struct sw_error peer_err = {0};
 	struct img_retry retry;
@@ -308,8 +316,8 @@ int img_pull_layer(struct img_pull *pull, struct img_registry *r, size_t i, stru
 	if (img_store_has_layer(pull->puller->store, pull->config.diff_ids[i]))
 		return 0;
 	if (peers_of(pull) != NULL) {
-		rc = get_from_peers(pull, i, r == NULL, &peer_err);
-		if (rc == 0 || is_local_error(rc) || r == NULL) {
+		rc = get_from_peers(pull, i, registry == NULL, &peer_err);
+		if (rc == 0 || is_local_error(rc) || registry == NULL) {
 			*err = peer_err;
 			return rc;
 		}
@@ -318,12 +326,14 @@ int img_pull_layer(struct img_pull *pull, struct img_registry *r, size_t i, stru
 	for (;;) {
 		int64_t retry_after, ms;
 
-		rc = get_from_registry(pull, r, i, err);
+		rc = get_from_registry(pull, registry, i, err);
 		if (rc == 0 || is_local_error(rc))
 			return rc;
-		retry_after = img_registry_retry_after(r);
-		/* The image may have reached other nodes meanwhile, and the registry may be gone or ask us to
-		 * wait. */
+		retry_after = img_registry_retry_after(registry);
+		/*
+		 * The image may have reached other nodes meanwhile, and the registry may be down or
+		 * ask us to wait.
+		 */
 		if (peer_err.code == 0 && img_pull_find_peers(pull) &&
 		    get_from_peers(pull, i, retry_after == 0, &peer_err) == 0)
 			return 0;

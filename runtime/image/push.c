@@ -31,7 +31,7 @@ struct push {
 	/* the manifest that the image was pulled with; empty if there is none */
 	struct img_manifest original;
 	struct layer *layers;
-	bool changed; /* a layer was compressed again, so the manifest must be new */
+	bool changed; /* a layer was compressed again, so a new manifest is needed */
 	struct sw_error *err;
 };
 
@@ -120,7 +120,7 @@ static int push_layer(struct push *p, size_t k)
 	sw_autoclose int fd = -1;
 	int rc;
 
-	/* The registry may still have a layer under the digest that it was once pulled with. */
+	/* The registry may still have a layer under the digest that it was pulled with. */
 	if (k < p->original.n && !sw_streq(p->original.layers[k].digest, diff_id)) {
 		const struct img_desc *d = &p->original.layers[k];
 
@@ -203,11 +203,11 @@ static int push_manifest(struct push *p, const struct img_ref *ref, char **ret_d
 }
 
 /* Another repository of the same registry in which this image has a name. */
-static char *sibling_repository(const struct img_image *i, const struct img_ref *ref)
+static char *sibling_repository(const struct img_image *image, const struct img_ref *ref)
 {
 	char *found = NULL;
 
-	for (char **n = i->names; found == NULL && n != NULL && *n != NULL; n++) {
+	for (char **n = image->names; found == NULL && n != NULL && *n != NULL; n++) {
 		struct img_ref sibling = {0};
 		struct sw_error ignored;
 
@@ -239,17 +239,17 @@ static int push_all(struct push *p, const struct img_ref *ref, char **ret_digest
 }
 
 /* Adds the name REPOSITORY@DIGEST, which stays valid in that registry even if the tag moves. */
-static int note_pushed(struct push *p, const struct img_ref *ref, const char *digest)
+static int add_digest_name(struct push *p, const struct img_ref *ref, const char *digest)
 {
 	sw_autofree char *name = sw_asprintf("%s/%s@%s", ref->domain, ref->path, digest);
 
 	return img_store_tag(p->store, p->image->id, name, p->err);
 }
 
-int img_push(struct img_store *s, const char *name, const struct img_push_options *o,
+int img_push(struct img_store *s, const char *name, const struct img_push_options *options,
 	     char **ret_digest, struct sw_error *err)
 {
-	struct push p = {.store = s, .options = o, .err = err};
+	struct push p = {.store = s, .options = options, .err = err};
 	struct img_ref ref = {0};
 	sw_autofree char *from = NULL;
 	int rc = img_ref_parse_pull(name, &ref, err);
@@ -261,13 +261,14 @@ int img_push(struct img_store *s, const char *name, const struct img_push_option
 	if (rc == 0)
 		rc = img_store_get_pinned(s, name, &p.image, err);
 	if (rc == 0) {
-		p.registry = img_registry_new(&ref, o->registries, o->auth, o->cancel);
+		p.registry =
+			img_registry_new(&ref, options->registries, options->auth, options->cancel);
 		from = sibling_repository(p.image, &ref);
 		img_registry_for_push(p.registry, from);
 		report_progress(&p, "The push refers to repository [%s/%s]", ref.domain, ref.path);
 		rc = push_all(&p, &ref, ret_digest);
 		if (rc == 0)
-			rc = note_pushed(&p, &ref, *ret_digest);
+			rc = add_digest_name(&p, &ref, *ret_digest);
 		img_store_unpin(s, p.image->id);
 		if (rc < 0)
 			sw_wrap(err, "push %s", name);

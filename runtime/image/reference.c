@@ -35,7 +35,7 @@ void img_ref_fini(struct img_ref *r)
 }
 
 /* A component consists of alphanumeric runs joined by a dot, one or two underscores, or dashes. */
-static bool component_ok(const char *s, size_t n)
+static bool is_valid_component(const char *s, size_t n)
 {
 	size_t i = 0;
 
@@ -61,12 +61,12 @@ static bool component_ok(const char *s, size_t n)
 	}
 }
 
-static bool path_ok(const char *s)
+static bool is_valid_path(const char *s)
 {
 	for (;;) {
 		const char *slash = strchr(s, '/');
 
-		if (!component_ok(s, slash != NULL ? (size_t)(slash - s) : strlen(s)))
+		if (!is_valid_component(s, slash != NULL ? (size_t)(slash - s) : strlen(s)))
 			return false;
 		if (slash == NULL)
 			return true;
@@ -74,7 +74,7 @@ static bool path_ok(const char *s)
 	}
 }
 
-static bool port_ok(const char *s)
+static bool is_valid_port(const char *s)
 {
 	if (*s == 0)
 		return true;
@@ -85,7 +85,7 @@ static bool port_ok(const char *s)
 	return *s == 0;
 }
 
-static bool domain_ok(const char *s)
+static bool is_valid_domain(const char *s)
 {
 	if (*s == '[') {
 		const char *end = strchr(s, ']');
@@ -95,7 +95,7 @@ static bool domain_ok(const char *s)
 		for (const char *p = s + 1; p < end; p++)
 			if (!isxdigit((unsigned char)*p) && *p != ':')
 				return false;
-		return port_ok(end + 1);
+		return is_valid_port(end + 1);
 	}
 	for (;;) {
 		const char *start = s;
@@ -105,12 +105,12 @@ static bool domain_ok(const char *s)
 		if (s == start || *start == '-' || s[-1] == '-')
 			return false;
 		if (*s != '.')
-			return port_ok(s);
+			return is_valid_port(s);
 		s++;
 	}
 }
 
-static bool tag_ok(const char *s)
+static bool is_valid_tag(const char *s)
 {
 	size_t n = strlen(s);
 
@@ -157,12 +157,12 @@ bool img_digest_valid(const char *s)
 	return true;
 }
 
-static int bad_reference(struct sw_error *err, const char *s, const char *reason)
+static int fail_reference(struct sw_error *err, const char *s, const char *reason)
 {
 	return sw_fail(err, SW_EINVAL, "image reference \"%.200s\": %s", s, reason);
 }
 
-/* Cuts "@digest" and ":tag" off `name` (a copy of s) into *r. */
+/* Removes "@digest" and ":tag" from `name` (a copy of s), and stores them in *r. */
 static int cut_suffixes(const char *s, char *name, struct img_ref *r, struct sw_error *err)
 {
 	char *at = strchr(name, '@');
@@ -171,15 +171,15 @@ static int cut_suffixes(const char *s, char *name, struct img_ref *r, struct sw_
 	if (at != NULL) {
 		*at = 0;
 		if (!img_digest_valid(at + 1))
-			return bad_reference(err, s, "expected a digest (sha256:…) after the @");
+			return fail_reference(err, s, "expected a digest (sha256:…) after the @");
 		r->digest = sw_strdup(at + 1);
 	}
 	slash = strrchr(name, '/');
 	colon = strrchr(slash != NULL ? slash : name, ':');
 	if (colon != NULL) {
 		*colon = 0;
-		if (!tag_ok(colon + 1))
-			return bad_reference(err, s, "invalid tag");
+		if (!is_valid_tag(colon + 1))
+			return fail_reference(err, s, "invalid tag");
 		r->tag = sw_strdup(colon + 1);
 	}
 	return 0;
@@ -188,15 +188,15 @@ static int cut_suffixes(const char *s, char *name, struct img_ref *r, struct sw_
 static int check_path(const char *s, const struct img_ref *r, struct sw_error *err)
 {
 	if (*r->path == 0)
-		return bad_reference(err, s, "repository name must have at least one component");
+		return fail_reference(err, s, "repository name must have at least one component");
 	for (const char *p = r->path; *p != 0; p++)
 		if (*p >= 'A' && *p <= 'Z')
-			return bad_reference(err, s, "repository name must be lowercase");
-	if (!path_ok(r->path))
-		return bad_reference(err, s, "invalid reference format");
+			return fail_reference(err, s, "repository name must be lowercase");
+	if (!is_valid_path(r->path))
+		return fail_reference(err, s, "invalid reference format");
 	if (strlen(r->path) > NAME_MAX_LEN)
-		return bad_reference(err, s,
-				     "repository name must not be more than 255 characters");
+		return fail_reference(err, s,
+				      "repository name must not be more than 255 characters");
 	return 0;
 }
 
@@ -208,18 +208,18 @@ int img_ref_parse_raw(const char *s, struct img_ref *ret, struct sw_error *err)
 	int rc;
 
 	if (strlen(s) > REF_MAX_LEN)
-		return bad_reference(err, s, "longer than 1024 characters");
+		return fail_reference(err, s, "longer than 1024 characters");
 	name = sw_strdup(s);
 	if (*name == 0)
-		return bad_reference(err, s, "repository name must have at least one component");
+		return fail_reference(err, s, "repository name must have at least one component");
 	rc = cut_suffixes(s, name, &r, err);
 	if (rc == 0 && *name == 0)
-		rc = bad_reference(err, s, "invalid reference format");
+		rc = fail_reference(err, s, "invalid reference format");
 	if (rc == 0) {
 		slash = strchr(name, '/');
 		if (slash != NULL)
 			*slash = 0;
-		if (slash != NULL && domain_ok(name)) {
+		if (slash != NULL && is_valid_domain(name)) {
 			r.domain = sw_strdup(name);
 			r.path = sw_strdup(slash + 1);
 		} else {
@@ -257,9 +257,9 @@ int img_ref_parse(const char *s, struct img_ref *ret, struct sw_error *err)
 	int rc;
 
 	if (strlen(s) > REF_MAX_LEN)
-		return bad_reference(err, s, "longer than 1024 characters");
+		return fail_reference(err, s, "longer than 1024 characters");
 	if (strlen(s) == 64 && is_lower_hex(s, 64))
-		return bad_reference(err, s, "64 hexadecimal digits are an ID, not a name");
+		return fail_reference(err, s, "64 hexadecimal digits are an ID, not a name");
 	name = sw_strdup(s);
 	rc = cut_suffixes(s, name, &r, err);
 	if (rc < 0)
@@ -282,8 +282,8 @@ int img_ref_parse(const char *s, struct img_ref *ret, struct sw_error *err)
 		r.path = sw_asprintf("library/%s", rest);
 	else
 		r.path = sw_strdup(rest);
-	if (!domain_ok(r.domain))
-		rc = bad_reference(err, s, "invalid reference format (the host part)");
+	if (!is_valid_domain(r.domain))
+		rc = fail_reference(err, s, "invalid reference format (the host part)");
 	else
 		rc = check_path(s, &r, err);
 	if (rc < 0)

@@ -1,4 +1,4 @@
-/** Image names: the grammar of distribution/reference, and Docker's normalised form. Does no
+/** Image names: the grammar of distribution/reference, and Docker's normalized form. Does no
  * I/O. */
 #pragma once
 
@@ -32,5 +32,5 @@ char *img_ref_familiar(const struct img_ref *r);
 
 /** Whether `s` has the form "algorithm:hex". A sha256 digest must have 64 lower-case hex digits. */
 bool img_digest_valid(const char *s);
-/** Accepts sha256 only. */
+/** Whether `s` is a valid sha256 digest. */
 bool img_digest_is_sha256(const char *s);

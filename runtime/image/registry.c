@@ -15,7 +15,7 @@
 #include <stdio.h>
 
 enum {
-	ATTEMPTS = 5,
+	ATTEMPTS_MAX = 5,
 	RETRY_AFTER_MAX_S = 60,  /* the longest that a registry may ask us to wait */
 	RETRY_AFTER_SHORT_S = 5, /* the limit when there is another source */
 };
@@ -25,7 +25,7 @@ enum {
 	", " IMG_MT_DOCKER_V2
 
 /* The whole name must match: localhost.example.com is an ordinary host on the internet. */
-static bool is_local(const char *domain)
+static bool is_loopback(const char *domain)
 {
 	sw_autofree char *host = sw_strndup(domain, *domain == '[' ? strcspn(domain, "]") + 1
 								   : strcspn(domain, ":"));
@@ -55,7 +55,7 @@ struct img_registry *img_registry_new(const struct img_ref *ref, const struct im
 	r->domain = sw_strdup(ref->domain);
 	r->cert_dirs = known->certs;
 	r->cancel = cancel;
-	r->insecure = is_local(ref->domain);
+	r->insecure = is_loopback(ref->domain);
 	sw_rand_init(&r->rand, sw_rand_seed());
 	for (size_t i = 0; i < known->n; i++) {
 		if (!sw_streq(hosts[i].host, ref->domain))
@@ -99,19 +99,20 @@ void img_registry_call_fini(struct call *c)
 	free(c->challenge);
 	free(c->digest);
 	free(c->location);
-	free(c->got_range);
+	free(c->accepted_range);
 }
 
 /* Seconds until an HTTP date, or 0 if the date is invalid or in the past. */
 static int64_t seconds_until(const struct curl *lib, const char *date)
 {
-	int64_t at = lib->getdate(date, NULL), now = sw_wall_ms() / 1000;
+	int64_t when = lib->getdate(date, NULL), now = sw_wall_ms() / 1000;
 
-	return at > now && at - now < INT32_MAX ? at - now : 0;
+	return when > now && when - now < INT32_MAX ? when - now : 0;
 }
 
 static size_t registry_on_header(char *p, size_t size, size_t n, void *ctx)
 {
+	enum { RETRY_AFTER = 2 }; /* its index in `names` */
 	static const char *const names[] = {
 		"content-type:", "www-authenticate:",     "retry-after:", "location:",
 		"range:",        "docker-content-digest:"};
@@ -120,24 +121,24 @@ static size_t registry_on_header(char *p, size_t size, size_t n, void *ctx)
 
 	line[strcspn(line, "\r\n")] = 0;
 	for (size_t i = 0; i < SW_COUNT(names); i++) {
-		const char *v = line + strlen(names[i]);
-		uint64_t s;
+		const char *value = line + strlen(names[i]);
+		uint64_t seconds;
 
 		if (strncasecmp(line, names[i], strlen(names[i])) != 0)
 			continue;
-		while (*v == ' ')
-			v++;
-		if (i == 2)
-			c->retry_after = sw_parse_u64(v, INT32_MAX, &s)
-						 ? (int64_t)s
-						 : seconds_until(c->registry->lib, v);
-		if (i != 2) {
-			char **const fields[] = {&c->type,     &c->challenge, NULL,
-						 &c->location, &c->got_range, &c->digest};
+		while (*value == ' ')
+			value++;
+		if (i == RETRY_AFTER)
+			c->retry_after = sw_parse_u64(value, INT32_MAX, &seconds)
+						 ? (int64_t)seconds
+						 : seconds_until(c->registry->lib, value);
+		if (i != RETRY_AFTER) {
+			char **const fields[] = {&c->type,     &c->challenge,      NULL,
+						 &c->location, &c->accepted_range, &c->digest};
 			char **to = fields[i];
 
 			free(*to);
-			*to = sw_strdup(v);
+			*to = sw_strdup(value);
 		}
 	}
 	return size * n;
@@ -160,7 +161,7 @@ static size_t registry_on_body(char *p, size_t size, size_t n, void *ctx)
 		p += drop;
 		len -= drop;
 	}
-	if (c->size > 0 && (int64_t)len > c->size - c->got)
+	if (c->size > 0 && (int64_t)len > c->size - c->received)
 		c->sink_rc = sw_fail(&c->sink_err, SW_ECORRUPT,
 				     "%s sent more than the expected %lld bytes", c->url,
 				     (long long)c->size);
@@ -168,7 +169,7 @@ static size_t registry_on_body(char *p, size_t size, size_t n, void *ctx)
 		c->sink_rc = c->sink(c->ctx, p, len, &c->sink_err);
 	if (c->sink_rc < 0)
 		return 0;
-	c->got += (int64_t)len;
+	c->received += (int64_t)len;
 	return size * n;
 }
 
@@ -244,7 +245,7 @@ static int send_request(struct call *c, const char *auth_header, const char *acc
 	char message[CURL_ERROR_SIZE] = "", range[32];
 	const struct curl *lib;
 	CURLcode rc;
-	CURL *h;
+	CURL *handle;
 	int setup_rc = c->registry->curl != NULL
 			       ? 0
 			       : sw_curl_open(&c->registry->lib, &c->registry->curl, err);
@@ -254,8 +255,8 @@ static int send_request(struct call *c, const char *auth_header, const char *acc
 	if (setup_rc < 0)
 		return setup_rc;
 	lib = c->registry->lib;
-	h = c->registry->curl;
-	sw_curl_prepare(lib, h, c->url, message, c->registry->cancel);
+	handle = c->registry->curl;
+	sw_curl_prepare(lib, handle, c->url, message, c->registry->cancel);
 	setup_rc = use_certs(c->registry, c->url, err);
 	if (setup_rc < 0)
 		return setup_rc;
@@ -278,29 +279,29 @@ static int send_request(struct call *c, const char *auth_header, const char *acc
 	}
 	c->resumed = from > 0;
 	c->skip = from;
-	lib->easy_setopt(h, CURLOPT_HTTPHEADER, headers);
-	lib->easy_setopt(h, CURLOPT_BUFFERSIZE, 256L << 10);
-	lib->easy_setopt(h, CURLOPT_HEADERFUNCTION, registry_on_header);
-	lib->easy_setopt(h, CURLOPT_HEADERDATA, c);
-	lib->easy_setopt(h, CURLOPT_WRITEFUNCTION, registry_on_body);
-	lib->easy_setopt(h, CURLOPT_WRITEDATA, c);
+	lib->easy_setopt(handle, CURLOPT_HTTPHEADER, headers);
+	lib->easy_setopt(handle, CURLOPT_BUFFERSIZE, 256L << 10);
+	lib->easy_setopt(handle, CURLOPT_HEADERFUNCTION, registry_on_header);
+	lib->easy_setopt(handle, CURLOPT_HEADERDATA, c);
+	lib->easy_setopt(handle, CURLOPT_WRITEFUNCTION, registry_on_body);
+	lib->easy_setopt(handle, CURLOPT_WRITEDATA, c);
 	if (c->registry->insecure) {
-		lib->easy_setopt(h, CURLOPT_SSL_VERIFYPEER, 0L);
-		lib->easy_setopt(h, CURLOPT_SSL_VERIFYHOST, 0L);
+		lib->easy_setopt(handle, CURLOPT_SSL_VERIFYPEER, 0L);
+		lib->easy_setopt(handle, CURLOPT_SSL_VERIFYHOST, 0L);
 	}
 	if (from > 0) {
 		snprintf(range, sizeof range, "%lld-", (long long)from);
-		lib->easy_setopt(h, CURLOPT_RANGE, range);
+		lib->easy_setopt(handle, CURLOPT_RANGE, range);
 	}
 	if (c->method != NULL && !sw_streq(c->method, "HEAD")) {
-		lib->easy_setopt(h, CURLOPT_POSTFIELDS, c->data != NULL ? c->data : "");
-		lib->easy_setopt(h, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)c->data_n);
-		lib->easy_setopt(h, CURLOPT_CUSTOMREQUEST, c->method);
+		lib->easy_setopt(handle, CURLOPT_POSTFIELDS, c->data != NULL ? c->data : "");
+		lib->easy_setopt(handle, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)c->data_n);
+		lib->easy_setopt(handle, CURLOPT_CUSTOMREQUEST, c->method);
 	} else if (c->method != NULL) {
-		lib->easy_setopt(h, CURLOPT_NOBODY, 1L);
+		lib->easy_setopt(handle, CURLOPT_NOBODY, 1L);
 	}
-	rc = lib->easy_perform(h);
-	lib->easy_getinfo(h, CURLINFO_RESPONSE_CODE, &c->status);
+	rc = lib->easy_perform(handle);
+	lib->easy_getinfo(handle, CURLINFO_RESPONSE_CODE, &c->status);
 	lib->slist_free_all(headers);
 	if (c->sink_rc < 0) {
 		if (err != NULL)
@@ -319,15 +320,15 @@ static int send_request(struct call *c, const char *auth_header, const char *acc
 /* The value of key="value" in a WWW-Authenticate header; NULL if it is missing. */
 static char *challenge_value(const char *challenge, const char *key)
 {
-	sw_autofree char *want = sw_asprintf("%s=\"", key);
-	const char *at = strcasestr(challenge, want);
+	sw_autofree char *prefix = sw_asprintf("%s=\"", key);
+	const char *value = strcasestr(challenge, prefix);
 	const char *end;
 
-	if (at == NULL)
+	if (value == NULL)
 		return NULL;
-	at += strlen(want);
-	end = strchr(at, '"');
-	return end != NULL ? sw_strndup(at, (size_t)(end - at)) : NULL;
+	value += strlen(prefix);
+	end = strchr(value, '"');
+	return end != NULL ? sw_strndup(value, (size_t)(end - value)) : NULL;
 }
 
 static bool is_transient(long status)
@@ -344,7 +345,7 @@ static int get_token(struct img_registry *r, const char *challenge, bool with_au
 	char *escaped;
 	struct call c = {.registry = r, .body = SW_BUF_INIT(1 << 20)};
 	const char *token;
-	json_t *j;
+	json_t *reply;
 	int rc;
 
 	if (realm == NULL)
@@ -355,7 +356,7 @@ static int get_token(struct img_registry *r, const char *challenge, bool with_au
 		strchr(realm, '?') != NULL ? '&' : '?', escaped != NULL ? escaped : "", r->path,
 		r->push ? ",push" : "", r->mount_from != NULL ? "&scope=repository:" : "",
 		r->mount_from != NULL ? r->mount_from : "", r->mount_from != NULL ? ":pull" : "");
-	if (*r->path == 0) /* a login asks for no repository */
+	if (*r->path == 0) /* a login needs no repository scope */
 		*strrchr(url, '&') = 0;
 	if (escaped != NULL)
 		r->lib->free(escaped);
@@ -369,26 +370,26 @@ static int get_token(struct img_registry *r, const char *challenge, bool with_au
 			     sw_buf_str(&c.body));
 	*ret_after = c.retry_after;
 	if (rc == 0) {
-		j = json_loadb(sw_buf_str(&c.body), c.body.len, 0, NULL);
-		token = json_string_value(json_object_get(j, "token"));
+		reply = json_loadb(sw_buf_str(&c.body), c.body.len, 0, NULL);
+		token = json_string_value(json_object_get(reply, "token"));
 		if (token == NULL)
-			token = json_string_value(json_object_get(j, "access_token"));
+			token = json_string_value(json_object_get(reply, "access_token"));
 		free(take_ptr(&r->token));
 		if (token != NULL && strpbrk(token, "\r\n") == NULL)
 			r->token = sw_strdup(token);
 		else
 			rc = sw_fail(err, SW_EAUTH, "token server %s sent no token", realm);
-		json_decref(j);
+		json_decref(reply);
 	}
 	img_registry_call_fini(&c);
 	return rc;
 }
 
 /* Builds an error like "404 MANIFEST_UNKNOWN: manifest unknown" from the registry's error document. */
-static int answer_error(const struct call *c, const char *base, struct sw_error *err)
+static int fail_with_response(const struct call *c, const char *base, struct sw_error *err)
 {
-	json_t *j = json_loadb(sw_buf_str(&c->body), c->body.len, 0, NULL);
-	const json_t *e = json_array_get(json_object_get(j, "errors"), 0);
+	json_t *reply = json_loadb(sw_buf_str(&c->body), c->body.len, 0, NULL);
+	const json_t *e = json_array_get(json_object_get(reply, "errors"), 0);
 	const char *code = json_string_value(json_object_get(e, "code"));
 	const char *msg = json_string_value(json_object_get(e, "message"));
 	int rc = c->status == 404          ? SW_ENOTFOUND
@@ -400,7 +401,7 @@ static int answer_error(const struct call *c, const char *base, struct sw_error 
 	rc = sw_fail(err, rc, "registry %s answered %ld%s%s%s%s", base, c->status,
 		     code != NULL ? " " : "", code != NULL ? code : "", msg != NULL ? ": " : "",
 		     msg != NULL ? msg : "");
-	json_decref(j);
+	json_decref(reply);
 	return rc;
 }
 
@@ -426,7 +427,7 @@ int img_registry_request(struct call *c, size_t i, const char *accept, int64_t f
 		free(take_ptr(&c->challenge));
 		free(take_ptr(&c->digest));
 		free(take_ptr(&c->location));
-		free(take_ptr(&c->got_range));
+		free(take_ptr(&c->accepted_range));
 		sw_buf_reset(&c->body);
 		rc = send_request(c, header, accept, from, err);
 		if (rc < 0)
@@ -434,14 +435,14 @@ int img_registry_request(struct call *c, size_t i, const char *accept, int64_t f
 		if (c->status >= 200 && c->status < 300)
 			return 0;
 		if (c->status != 401 || round == 1 || c->challenge == NULL)
-			return answer_error(c, r->urls[i], err);
+			return fail_with_response(c, r->urls[i], err);
 		free(take_ptr(&r->token));
 		if (strncasecmp(c->challenge, "Bearer", 6) == 0) {
 			rc = get_token(r, c->challenge, origin, &c->retry_after, err);
 			if (rc < 0)
 				return rc;
 		} else if (!origin || r->auth == NULL) {
-			return answer_error(c, r->urls[i], err);
+			return fail_with_response(c, r->urls[i], err);
 		}
 	}
 }
@@ -457,11 +458,13 @@ static int prefix_retry_after(struct img_registry *r, int64_t seconds, struct sw
 		       d.second);
 }
 
-/* Tries all URLs in order, up to ATTEMPTS times while a retry can help. The manifest is requested first: if
- * nobody answers then, that is reported at once, since other nodes may have the image. A registry that
- * disappears in the middle of a pull may be restarting. */
-static int fetch_with_retry(struct call *c, const char *kind, const char *what, const char *accept,
-			    struct sw_error *err)
+/*
+ * Tries all URLs in order, up to ATTEMPTS_MAX times while a retry can help. A manifest request that
+ * gets no response fails at once, because other nodes may have the image. A blob request is
+ * retried, because a registry that disappears in the middle of a pull may be restarting.
+ */
+static int fetch_with_retry(struct call *c, const char *kind, const char *reference,
+			    const char *accept, struct sw_error *err)
 {
 	struct img_registry *r = c->registry;
 	struct sw_backoff backoff = {.first_ms = 250, .max_ms = 8000};
@@ -474,11 +477,11 @@ static int fetch_with_retry(struct call *c, const char *kind, const char *what, 
 
 		for (size_t i = 0; i < r->n_urls; i++) {
 			sw_autofree char *url =
-				sw_asprintf("%s/v2/%s/%s/%s", r->urls[i], r->path, kind, what);
+				sw_asprintf("%s/v2/%s/%s/%s", r->urls[i], r->path, kind, reference);
 			struct sw_error e = {0};
 
 			c->url = url;
-			rc = img_registry_request(c, i, accept, c->got, &e);
+			rc = img_registry_request(c, i, accept, c->received, &e);
 			if (rc == 0)
 				return 0;
 			*err = e;
@@ -491,7 +494,7 @@ static int fetch_with_retry(struct call *c, const char *kind, const char *what, 
 		}
 		if (!retry)
 			return rc;
-		if (c->retry_after > RETRY_AFTER_MAX_S || attempt == ATTEMPTS ||
+		if (c->retry_after > RETRY_AFTER_MAX_S || attempt == ATTEMPTS_MAX ||
 		    (c->retry_after > RETRY_AFTER_SHORT_S && r->has_other_source))
 			return c->retry_after > 0 ? prefix_retry_after(r, c->retry_after, err) : rc;
 		img_pause(c->retry_after > 0 ? (uint64_t)c->retry_after * 1000
@@ -573,14 +576,14 @@ int img_registry_blob(struct img_registry *r, const char *digest, int64_t from, 
 	struct call c = {.registry = r,
 			 .sink = sink,
 			 .ctx = ctx,
-			 .got = from,
+			 .received = from,
 			 .size = size,
 			 .body = SW_BUF_INIT(1 << 20)};
 	int rc = fetch_with_retry(&c, "blobs", digest, NULL, err);
 
-	if (rc == 0 && size >= 0 && c.got != size)
+	if (rc == 0 && size >= 0 && c.received != size)
 		rc = sw_fail(err, SW_ECORRUPT, "registry %s: blob %s has %lld bytes, expected %lld",
-			     r->urls[r->last], digest, (long long)c.got, (long long)size);
+			     r->urls[r->last], digest, (long long)c.received, (long long)size);
 	img_registry_call_fini(&c);
 	return rc;
 }

@@ -26,7 +26,10 @@ struct img_registries { /* all configured registries */
 
 struct img_registry;
 
-/** `known` and `cancel` (may be NULL) must outlive the object. `auth` takes precedence over the host's. */
+/**
+ * `known` and `cancel` (may be NULL) must outlive the object. `auth` overrides the credentials in
+ * `known`.
+ */
 struct img_registry *img_registry_new(const struct img_ref *ref, const struct img_registries *known,
 				      const char *auth, const atomic_bool *cancel);
 void img_registry_free(struct img_registry *r);
@@ -45,8 +48,8 @@ int img_registry_manifest(struct img_registry *r, const char *reference, char **
 int img_registry_resolve(struct img_registry *r, const char *tag, char **ret,
 			 struct sw_error *err) SW_MUST_CHECK;
 /**
- * Streams a blob from byte `from` on, and resumes it if it is cut off. The caller checks the
- * digest. Returns SW_ECORRUPT if its size is not `size` (pass -1 if the size is unknown).
+ * Streams a blob starting at offset `from`, and resumes it after an interruption. The caller checks
+ * the digest. Returns SW_ECORRUPT if its size is not `size` (pass -1 if the size is unknown).
  */
 int img_registry_blob(struct img_registry *r, const char *digest, int64_t from, int64_t size,
 		      img_sink sink, void *ctx, struct sw_error *err) SW_MUST_CHECK;
@@ -59,7 +62,7 @@ void img_registry_set_other_source(struct img_registry *r);
 /** Returns the seconds to wait after a call that failed because of Retry-After, otherwise 0. */
 int64_t img_registry_retry_after(const struct img_registry *r);
 
-/* ---- sending ---- */
+/* ---- pushing ---- */
 
 /** Prepares this object for pushing. Layers may be mounted from the repository `mount_from`, unless
  * that is NULL. */
@@ -69,7 +72,7 @@ bool img_registry_has_blob(struct img_registry *r, const char *digest);
 /** Mounts a blob of another repository in this one. Returns false if it must be uploaded. */
 bool img_registry_mount(struct img_registry *r, const char *digest);
 /**
- * Sends the file from its beginning, in pieces. After an interruption, it resumes at the offset
+ * Sends the file from its beginning, in chunks. After an interruption, it resumes at the offset
  * that the registry reports.
  */
 int img_registry_send_blob(struct img_registry *r, const char *digest, int fd, uint64_t size,

@@ -40,13 +40,14 @@ struct call {
 	const char *content_type; /* type of the body */
 	const char *range;        /* Content-Range of the body, or NULL if there is none */
 	char *location;           /* Location header of the response */
-	char *got_range;          /* Range of the response to an upload */
+	char *accepted_range;     /* Range header of the response to an upload */
 	img_sink sink;
 	void *ctx;
 	struct sw_buf body;              /* bodies of error responses and of documents */
 	char *type, *challenge, *digest; /* headers of the response */
-	int64_t retry_after, got;
-	int64_t size; /* size of the requested blob; 0 if not known */
+	int64_t retry_after;             /* in seconds */
+	int64_t received;                /* bytes of the blob so far */
+	int64_t size;                    /* size of the requested blob; 0 if not known */
 	long status;
 	int sink_rc;
 	struct sw_error sink_err;

@@ -1,8 +1,8 @@
 /*
- * Uploads blobs and manifests to a registry. A blob is sent in pieces, or mounted if another
+ * Uploads blobs and manifests to a registry. A blob is sent in chunks, or mounted if another
  * repository there already has it. Only the registry itself is contacted, never a mirror.
  * Rate-limited requests are retried according to retry.h, separately for each call and for each
- * piece of a blob.
+ * chunk of a blob.
  */
 #include "base/clock.h"
 #include "base/mem.h"
@@ -14,7 +14,7 @@
 #include <errno.h>
 #include <stdio.h>
 
-enum { PIECE = 8 << 20, BODY_MAX = 1 << 20 };
+enum { CHUNK_BYTES = 8 << 20, BODY_MAX = 1 << 20 };
 
 void img_registry_for_push(struct img_registry *r, const char *mount_from)
 {
@@ -24,7 +24,9 @@ void img_registry_for_push(struct img_registry *r, const char *mount_from)
 	free(take_ptr(&r->token));
 }
 
-/* Tries https, and http if that is allowed. `path` is relative to /v2/REPOSITORY/, or a whole URL. */
+/*
+ * Tries HTTPS, then HTTP if that is allowed. `path` is relative to /v2/REPOSITORY/, or a whole URL.
+ */
 static int call_once(struct call *c, const char *path, struct sw_error *err)
 {
 	struct img_registry *r = c->registry;
@@ -48,11 +50,12 @@ static int call_once(struct call *c, const char *path, struct sw_error *err)
 }
 
 /* Waits after a failure of `c`. Returns 0 to try again, or the error. */
-static int wait_for_retry(const struct call *c, struct img_retry *r, int rc, struct sw_error *err)
+static int wait_for_retry(const struct call *c, struct img_retry *retry, int rc,
+			  struct sw_error *err)
 {
-	int64_t ms = img_retry_wait(r, sw_mono_ms(), c->retry_after, &c->registry->rand);
+	int64_t ms = img_retry_wait(retry, sw_mono_ms(), c->retry_after, &c->registry->rand);
 
-	if (r->delay_too_long)
+	if (retry->delay_too_long)
 		return sw_wrap(err, "it asks to retry in %lld s, too late for this push",
 			       (long long)c->retry_after);
 	if (ms < 0)
@@ -67,15 +70,15 @@ static int wait_for_retry(const struct call *c, struct img_retry *r, int rc, str
 static int call_with_retry(struct call *c, const char *path, unsigned *ret_failures,
 			   struct sw_error *err)
 {
-	struct img_retry r;
+	struct img_retry retry;
 
-	img_retry_begin(&r, sw_mono_ms());
+	img_retry_begin(&retry, sw_mono_ms());
 	for (*ret_failures = 0;; ++*ret_failures) {
 		int rc = call_once(c, path, err);
 
 		if (rc == 0 || !img_retry_is_retryable(c->status, rc))
 			return rc;
-		rc = wait_for_retry(c, &r, rc, err);
+		rc = wait_for_retry(c, &retry, rc, err);
 		if (rc < 0)
 			return rc;
 	}
@@ -109,28 +112,28 @@ bool img_registry_mount(struct img_registry *r, const char *digest)
 
 /* Returns the offset that follows the registry's Range header (such as "0-1023"), or -1 if there is
  * no such header. */
-static int64_t next_byte(const struct call *c)
+static int64_t next_offset(const struct call *c)
 {
-	const char *dash = c->got_range != NULL ? strchr(c->got_range, '-') : NULL;
+	const char *dash = c->accepted_range != NULL ? strchr(c->accepted_range, '-') : NULL;
 	int64_t last;
 
 	if (dash == NULL || !sw_parse_i64(dash + 1, 0, INT64_MAX - 1, &last))
 		return -1;
-	return sw_streq(c->got_range, "0-0") ? 0 : last + 1;
+	return sw_streq(c->accepted_range, "0-0") ? 0 : last + 1;
 }
 
-static int read_piece(int fd, char *buf, size_t n, uint64_t at, struct sw_error *err)
+static int read_chunk(int fd, char *buf, size_t n, uint64_t offset, struct sw_error *err)
 {
-	size_t have = 0;
+	size_t total = 0;
 
-	while (have < n) {
-		ssize_t got = pread(fd, buf + have, n - have, (off_t)(at + have));
+	while (total < n) {
+		ssize_t n_read = pread(fd, buf + total, n - total, (off_t)(offset + total));
 
-		if (got < 0 && errno == EINTR)
+		if (n_read < 0 && errno == EINTR)
 			continue;
-		if (got <= 0)
-			return sw_fail_sys(err, got < 0 ? errno : EIO, "read a packed layer");
-		have += (size_t)got;
+		if (n_read <= 0)
+			return sw_fail_sys(err, n_read < 0 ? errno : EIO, "read a packed layer");
+		total += (size_t)n_read;
 	}
 	return 0;
 }
@@ -138,9 +141,9 @@ static int read_piece(int fd, char *buf, size_t n, uint64_t at, struct sw_error 
 struct upload {
 	struct img_registry *registry;
 	int fd;
-	uint64_t size, at;
+	uint64_t size, offset;
 	char *location; /* the URL from the registry's last response */
-	char *piece;
+	char *chunk;
 	struct img_retry retry;
 };
 
@@ -150,10 +153,10 @@ static int query_upload_offset(struct upload *u, struct sw_error *err)
 	struct call c = {.registry = u->registry, .body = SW_BUF_INIT(BODY_MAX)};
 	unsigned failures;
 	int rc = call_with_retry(&c, u->location, &failures, err);
-	int64_t at = rc == 0 ? next_byte(&c) : -1;
+	int64_t offset = rc == 0 ? next_offset(&c) : -1;
 
-	if (rc == 0 && at >= 0 && (uint64_t)at <= u->size)
-		u->at = (uint64_t)at;
+	if (rc == 0 && offset >= 0 && (uint64_t)offset <= u->size)
+		u->offset = (uint64_t)offset;
 	if (rc == 0 && c.location != NULL) {
 		free(u->location);
 		u->location = take_ptr(&c.location);
@@ -162,25 +165,25 @@ static int query_upload_offset(struct upload *u, struct sw_error *err)
 	return rc;
 }
 
-/* Sends one piece. After a temporary failure, waits and asks how much has arrived. */
-static int send_piece(struct upload *u, struct sw_error *err)
+/* Sends one chunk. After a temporary failure, waits and asks how much has arrived. */
+static int send_chunk(struct upload *u, struct sw_error *err)
 {
-	size_t n = u->size - u->at < PIECE ? (size_t)(u->size - u->at) : PIECE;
+	size_t n = u->size - u->offset < CHUNK_BYTES ? (size_t)(u->size - u->offset) : CHUNK_BYTES;
 	char range[64];
 	struct call c = {.registry = u->registry,
 			 .method = "PATCH",
-			 .data = u->piece,
+			 .data = u->chunk,
 			 .data_n = n,
 			 .range = range,
 			 .body = SW_BUF_INIT(BODY_MAX)};
-	int rc = read_piece(u->fd, u->piece, n, u->at, err);
+	int rc = read_chunk(u->fd, u->chunk, n, u->offset, err);
 
-	snprintf(range, sizeof range, "%llu-%llu", (unsigned long long)u->at,
-		 (unsigned long long)(u->at + n - 1));
+	snprintf(range, sizeof range, "%llu-%llu", (unsigned long long)u->offset,
+		 (unsigned long long)(u->offset + n - 1));
 	if (rc == 0)
 		rc = call_once(&c, u->location, err);
 	if (rc == 0) {
-		u->at += n;
+		u->offset += n;
 		img_retry_begin(&u->retry, sw_mono_ms());
 		if (c.location != NULL) {
 			free(u->location);
@@ -223,14 +226,14 @@ int img_registry_send_blob(struct img_registry *r, const char *digest, int fd, u
 		rc = sw_fail(err, SW_EIO, "registry %s sent no upload URL", r->urls[r->last]);
 	u.location = take_ptr(&c.location);
 	img_registry_call_fini(&c);
-	u.piece = sw_alloc(PIECE);
+	u.chunk = sw_alloc(CHUNK_BYTES);
 	img_retry_begin(&u.retry, sw_mono_ms());
-	while (rc == 0 && u.at < size)
-		rc = send_piece(&u, err);
+	while (rc == 0 && u.offset < size)
+		rc = send_chunk(&u, err);
 	if (rc == 0)
 		rc = finish_upload(&u, digest, err);
 	free(u.location);
-	free(u.piece);
+	free(u.chunk);
 	return rc;
 }
 

@@ -16,16 +16,16 @@ void img_retry_begin(struct img_retry *r, uint64_t now_ms)
 int64_t img_retry_wait(struct img_retry *r, uint64_t now_ms, int64_t retry_after_s,
 		       struct sw_rand *rand)
 {
-	uint64_t left = r->until_ms > now_ms ? r->until_ms - now_ms : 0, wait;
+	uint64_t remaining = r->until_ms > now_ms ? r->until_ms - now_ms : 0, wait;
 
 	if (retry_after_s > 0) {
-		r->delay_too_long = (uint64_t)retry_after_s > left / 1000;
+		r->delay_too_long = (uint64_t)retry_after_s > remaining / 1000;
 		return r->delay_too_long ? -1 : retry_after_s * 1000;
 	}
 	if (++r->tries >= IMG_RETRY_TRIES)
 		return -1;
 	wait = sw_backoff_next(&r->backoff, rand);
-	return wait <= left ? (int64_t)wait : -1;
+	return wait <= remaining ? (int64_t)wait : -1;
 }
 
 bool img_retry_is_retryable(long status, int code)

@@ -1,7 +1,7 @@
 /**
- * Decides how long to keep retrying when a registry refuses a request or a node is gone. A
- * Retry-After delay is honoured if it ends before the deadline, and reported as an error if not.
- * Otherwise there are a few attempts with growing pauses. Only img_pause blocks.
+ * Decides how long to keep retrying when a registry refuses a request or a node is unreachable. A
+ * Retry-After delay is honored if it ends before the deadline, and reported as an error if not.
+ * Otherwise there are a few attempts with exponential backoff. Only img_pause blocks.
  */
 #pragma once
 
@@ -13,7 +13,7 @@
 
 enum { IMG_RETRY_MS = 120000, IMG_RETRY_TRIES = 5 };
 
-struct img_retry { /* initialised by img_retry_begin */
+struct img_retry { /* initialized by img_retry_begin */
 	struct sw_backoff backoff;
 	unsigned tries; /* failed attempts without a Retry-After */
 	uint64_t until_ms;

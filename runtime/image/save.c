@@ -81,55 +81,56 @@ static char *digest_of(const char *text)
 }
 
 /* Layers are uncompressed here, so they need a new manifest. */
-static char *build_manifest(const struct img_image *i, size_t config_n, json_t *layers)
+static char *build_manifest(const struct img_image *image, size_t config_n, json_t *layers)
 {
 	json_t *m = json_pack("{s:i, s:s, s:{s:s, s:s, s:I}, s:O}", "schemaVersion", 2, "mediaType",
 			      IMG_MT_OCI_MANIFEST, "config", "mediaType", IMG_MT_OCI_CONFIG,
-			      "digest", i->id, "size", (json_int_t)config_n, "layers", layers);
+			      "digest", image->id, "size", (json_int_t)config_n, "layers", layers);
 	char *text = json_dumps(m, JSON_COMPACT | JSON_SORT_KEYS);
 
 	json_decref(m);
 	return text;
 }
 
-static void add_entry(struct save *save, const char *name, const char *digest, size_t n)
+static void add_index_entry(struct save *save, const char *name, const char *digest, size_t n)
 {
-	json_t *d = json_pack("{s:s, s:s, s:I}", "mediaType", IMG_MT_OCI_MANIFEST, "digest", digest,
-			      "size", (json_int_t)n);
+	json_t *desc = json_pack("{s:s, s:s, s:I}", "mediaType", IMG_MT_OCI_MANIFEST, "digest",
+				 digest, "size", (json_int_t)n);
 
 	if (name != NULL)
-		json_object_set_new(d, "annotations",
+		json_object_set_new(desc, "annotations",
 				    json_pack("{s:s, s:s}", "io.containerd.image.name", name,
 					      "org.opencontainers.image.ref.name",
 					      strrchr(name, ':') + 1));
-	json_array_append_new(save->index, d);
+	json_array_append_new(save->index, desc);
 }
 
-/* Adds one entry per tag, or a single one without a name. */
-static void add_index(struct save *save, const struct img_image *i, const char *digest, size_t n)
+/* Adds one entry per tag, or a single unnamed entry if the image has no tags. */
+static void add_index_entries(struct save *save, const struct img_image *image, const char *digest,
+			      size_t n)
 {
 	size_t before = json_array_size(save->index);
 
-	for (char **name = i->names; name != NULL && *name != NULL; name++)
+	for (char **name = image->names; name != NULL && *name != NULL; name++)
 		if (strchr(*name, '@') == NULL)
-			add_entry(save, *name, digest, n);
+			add_index_entry(save, *name, digest, n);
 	if (json_array_size(save->index) == before)
-		add_entry(save, NULL, digest, n);
+		add_index_entry(save, NULL, digest, n);
 }
 
-static void add_docker_entry(struct save *save, const struct img_image *i, json_t *paths)
+static void add_docker_entry(struct save *save, const struct img_image *image, json_t *paths)
 {
-	sw_autofree char *config = blob_path(i->id);
+	sw_autofree char *config = blob_path(image->id);
 	json_t *tags = json_array();
 
-	for (char **n = i->names; n != NULL && *n != NULL; n++) {
+	for (char **n = image->names; n != NULL && *n != NULL; n++) {
 		struct img_ref r = {0};
 		struct sw_error ignored;
 
 		if (img_ref_parse(*n, &r, &ignored) == 0 && r.digest == NULL) {
-			sw_autofree char *shown = img_ref_familiar(&r);
+			sw_autofree char *familiar = img_ref_familiar(&r);
 
-			json_array_append_new(tags, json_string(shown));
+			json_array_append_new(tags, json_string(familiar));
 		}
 		img_ref_fini(&r);
 	}
@@ -138,7 +139,7 @@ static void add_docker_entry(struct save *save, const struct img_image *i, json_
 }
 
 /* As in Docker, only the requested name is saved. An ID selects all of the image's names. */
-static void keep_requested_name(struct img_image *i, const char *ref)
+static void keep_requested_name(struct img_image *image, const char *ref)
 {
 	struct img_ref r = {0};
 	struct sw_error ignored;
@@ -146,9 +147,9 @@ static void keep_requested_name(struct img_image *i, const char *ref)
 	if (img_ref_parse_pull(ref, &r, &ignored) == 0) {
 		sw_autofree char *full = img_ref_full(&r);
 
-		if (sw_strv_has(i->names, full)) {
-			sw_strv_free(i->names);
-			i->names = sw_strv_add(NULL, full);
+		if (sw_strv_has(image->names, full)) {
+			sw_strv_free(image->names);
+			image->names = sw_strv_add(NULL, full);
 		}
 	}
 	img_ref_fini(&r);
@@ -158,16 +159,16 @@ static int save_image(struct save *save, const char *ref)
 {
 	sw_autofree char *config = NULL, *ignored = NULL, *manifest = NULL, *digest = NULL;
 	json_t *layers = json_array(), *paths = json_array();
-	struct img_image *i = NULL;
+	struct img_image *image = NULL;
 	size_t n = 0, ignored_n;
-	int rc = img_store_get(save->store, ref, &i, save->err);
+	int rc = img_store_get(save->store, ref, &image, save->err);
 
 	if (rc == 0)
-		keep_requested_name(i, ref);
+		keep_requested_name(image, ref);
 	if (rc == 0)
-		rc = img_store_documents(save->store, i->id, &config, &n, &ignored, &ignored_n,
+		rc = img_store_documents(save->store, image->id, &config, &n, &ignored, &ignored_n,
 					 save->err);
-	for (char **d = rc == 0 ? i->config.diff_ids : NULL; rc == 0 && d != NULL && *d != NULL;
+	for (char **d = rc == 0 ? image->config.diff_ids : NULL; rc == 0 && d != NULL && *d != NULL;
 	     d++) {
 		sw_autofree char *path = blob_path(*d);
 		uint64_t size;
@@ -179,19 +180,19 @@ static int save_image(struct save *save, const char *ref)
 		json_array_append_new(paths, json_string(path));
 	}
 	if (rc == 0)
-		rc = put_blob(save, i->id, config, n);
+		rc = put_blob(save, image->id, config, n);
 	if (rc == 0) {
-		manifest = build_manifest(i, n, layers);
+		manifest = build_manifest(image, n, layers);
 		digest = digest_of(manifest);
 		rc = put_blob(save, digest, manifest, strlen(manifest));
 	}
 	if (rc == 0) {
-		add_index(save, i, digest, strlen(manifest));
-		add_docker_entry(save, i, paths);
+		add_index_entries(save, image, digest, strlen(manifest));
+		add_docker_entry(save, image, paths);
 	}
 	json_decref(layers);
 	json_decref(paths);
-	img_image_free(i);
+	img_image_free(image);
 	return rc;
 }
 
@@ -237,21 +238,21 @@ int img_save_root(struct img_store *s, const char *id, img_sink sink, void *ctx,
 {
 	struct sw_buf options = SW_BUF_INIT(OPTIONS_MAX);
 	struct img_pack_result ignored;
-	struct img_image *i = NULL;
+	struct img_image *image = NULL;
 	sw_autofree char *mount_point = NULL;
 	size_t n;
-	int rc = img_store_get_pinned(s, id, &i, err);
+	int rc = img_store_get_pinned(s, id, &image, err);
 
 	if (rc < 0)
 		return rc;
-	n = sw_strv_len(i->layers);
+	n = sw_strv_len(image->layers);
 	if (n == 1) {
-		rc = img_pack(i->layers[0], IMG_KEEP_TIMES, NULL, sink, ctx, &ignored, err);
+		rc = img_pack(image->layers[0], IMG_KEEP_TIMES, NULL, sink, ctx, &ignored, err);
 	} else {
 		rc = img_store_tmp(s, &mount_point, err);
 		sw_buf_adds(&options, "lowerdir=");
 		for (size_t k = n; k-- > 0;)
-			sw_buf_addf(&options, "%s%s", i->layers[k], k > 0 ? ":" : "");
+			sw_buf_addf(&options, "%s%s", image->layers[k], k > 0 ? ":" : "");
 		if (rc == 0 && options.overflow)
 			rc = sw_fail(err, SW_ETOOBIG, "%zu layers do not fit in one mount", n);
 		if (rc == 0 && n > 0 &&
@@ -265,7 +266,7 @@ int img_save_root(struct img_store *s, const char *id, img_sink sink, void *ctx,
 		}
 	}
 	sw_buf_fini(&options);
-	img_store_unpin(s, i->id);
-	img_image_free(i);
+	img_store_unpin(s, image->id);
+	img_image_free(image);
 	return rc;
 }

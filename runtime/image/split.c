@@ -13,7 +13,7 @@
 #include <zstd.h>
 
 enum {
-	BLOCK = 512,
+	BLOCK_BYTES = 512,
 	META_MAX = 1 << 20, /* maximum size of a pax header or a long name */
 	RECORD_MAX = 256 << 10,
 	PATH_MAX_LEN = 4096,
@@ -22,7 +22,7 @@ enum {
 
 /* ---- names seen ---- */
 
-struct hash_set { /* open addressing; 0 is never a hash */
+struct hash_set { /* open addressing; 0 marks an empty slot */
 	uint64_t *hashes;
 	size_t n, cap;
 };
@@ -57,7 +57,18 @@ static bool hash_set_add(struct hash_set *s, const char *path)
 
 /* ---- writing ---- */
 
-enum state { HEADER, RAW_PAYLOAD, META, FILE_PAYLOAD, PADDING, REST };
+/* Offsets and lengths of the fields of a tar header. */
+enum {
+	TAR_NAME_LEN = 100,
+	TAR_SIZE_OFFSET = 124,
+	TAR_SIZE_LEN = 12,
+	TAR_TYPE_OFFSET = 156,
+	TAR_MAGIC_OFFSET = 257,
+	TAR_PREFIX_OFFSET = 345,
+	TAR_PREFIX_LEN = 155,
+};
+
+enum state { HEADER, RAW_PAYLOAD, META, FILE_PAYLOAD, PADDING, DISCARD };
 
 struct img_split {
 	char *path;
@@ -65,9 +76,9 @@ struct img_split {
 	ZSTD_CStream *zstd;
 	struct sw_buf raw; /* the R record that is being collected */
 	enum state state;
-	unsigned char block[BLOCK];
-	size_t have;   /* bytes in the block */
-	uint64_t left; /* bytes left in the current payload or padding */
+	unsigned char block[BLOCK_BYTES];
+	size_t len;         /* bytes in the block */
+	uint64_t remaining; /* bytes left in the current payload or padding */
 	uint64_t padding;
 	char meta_kind;     /* the tar type of the META payload, such as 'x' or 'L' */
 	struct sw_buf meta; /* the bytes collected from it */
@@ -75,25 +86,26 @@ struct img_split {
 	int64_t next_size;  /* from a pax header, or -1 */
 	bool sparse;        /* the next entry is sparse, and can't be split */
 	bool broken;        /* the archive can't be rebuilt */
-	int failed;         /* errno of a failed write */
+	int write_errno;    /* errno of a failed write */
 	struct hash_set seen;
 };
 
-static void write_packed(struct img_split *s, const void *p, size_t n, ZSTD_EndDirective mode)
+static void write_compressed(struct img_split *s, const void *p, size_t n, ZSTD_EndDirective mode)
 {
 	ZSTD_inBuffer in = {p, n, 0};
 	char out[64 << 10];
-	size_t left;
+	size_t remaining;
 
 	do {
 		ZSTD_outBuffer o = {out, sizeof out, 0};
 
-		left = ZSTD_compressStream2(s->zstd, &o, &in, mode);
-		if (ZSTD_isError(left))
-			s->failed = EIO;
+		remaining = ZSTD_compressStream2(s->zstd, &o, &in, mode);
+		if (ZSTD_isError(remaining))
+			s->write_errno = EIO;
 		else if (fwrite(out, 1, o.pos, s->out) != o.pos)
-			s->failed = errno != 0 ? errno : EIO;
-	} while (s->failed == 0 && (in.pos < in.size || (mode == ZSTD_e_end && left != 0)));
+			s->write_errno = errno != 0 ? errno : EIO;
+	} while (s->write_errno == 0 &&
+		 (in.pos < in.size || (mode == ZSTD_e_end && remaining != 0)));
 }
 
 static size_t encode_varint(uint64_t v, unsigned char *out)
@@ -106,32 +118,32 @@ static size_t encode_varint(uint64_t v, unsigned char *out)
 	return n;
 }
 
-static void put_head(struct img_split *s, char kind, uint64_t size)
+static void put_record_header(struct img_split *s, char kind, uint64_t size)
 {
 	unsigned char head[12] = {(unsigned char)kind};
 
-	write_packed(s, head, 1 + encode_varint(size, head + 1), ZSTD_e_continue);
+	write_compressed(s, head, 1 + encode_varint(size, head + 1), ZSTD_e_continue);
 }
 
 static void flush_raw(struct img_split *s)
 {
 	if (s->raw.len == 0)
 		return;
-	put_head(s, 'R', s->raw.len);
-	write_packed(s, s->raw.data, s->raw.len, ZSTD_e_continue);
+	put_record_header(s, 'R', s->raw.len);
+	write_compressed(s, s->raw.data, s->raw.len, ZSTD_e_continue);
 	sw_buf_reset(&s->raw);
 }
 
 static void put_raw(struct img_split *s, const void *p, size_t n)
 {
-	const char *c = p;
+	const char *cursor = p;
 
 	while (n > 0) {
-		size_t take = RECORD_MAX - s->raw.len < n ? RECORD_MAX - s->raw.len : n;
+		size_t chunk = RECORD_MAX - s->raw.len < n ? RECORD_MAX - s->raw.len : n;
 
-		sw_buf_add(&s->raw, c, take);
-		c += take;
-		n -= take;
+		sw_buf_add(&s->raw, cursor, chunk);
+		cursor += chunk;
+		n -= chunk;
 		if (s->raw.len == RECORD_MAX)
 			flush_raw(s);
 	}
@@ -139,12 +151,12 @@ static void put_raw(struct img_split *s, const void *p, size_t n)
 
 static void put_file(struct img_split *s, uint64_t size, const char *path)
 {
-	unsigned char n[10];
+	unsigned char len[10];
 
 	flush_raw(s);
-	put_head(s, 'F', size);
-	write_packed(s, n, encode_varint(strlen(path), n), ZSTD_e_continue);
-	write_packed(s, path, strlen(path), ZSTD_e_continue);
+	put_record_header(s, 'F', size);
+	write_compressed(s, len, encode_varint(strlen(path), len), ZSTD_e_continue);
+	write_compressed(s, path, strlen(path), ZSTD_e_continue);
 }
 
 /* ---- the archive ---- */
@@ -177,9 +189,10 @@ static int64_t tar_number(const unsigned char *p, size_t n)
 
 static char *header_path(const unsigned char *h)
 {
-	bool ustar = memcmp(h + 257, "ustar\0", 6) == 0;
-	sw_autofree char *name = sw_strndup((const char *)h, 100);
-	sw_autofree char *prefix = sw_strndup((const char *)h + 345, ustar ? 155 : 0);
+	bool ustar = memcmp(h + TAR_MAGIC_OFFSET, "ustar\0", 6) == 0;
+	sw_autofree char *name = sw_strndup((const char *)h, TAR_NAME_LEN);
+	sw_autofree char *prefix =
+		sw_strndup((const char *)h + TAR_PREFIX_OFFSET, ustar ? TAR_PREFIX_LEN : 0);
 
 	return *prefix != 0 ? sw_asprintf("%s/%s", prefix, name) : sw_strdup(name);
 }
@@ -227,8 +240,8 @@ static void end_meta(struct img_split *s)
 
 static void begin_payload(struct img_split *s, enum state state, uint64_t size)
 {
-	s->left = size;
-	s->padding = (BLOCK - size % BLOCK) % BLOCK;
+	s->remaining = size;
+	s->padding = (BLOCK_BYTES - size % BLOCK_BYTES) % BLOCK_BYTES;
 	s->state = size > 0 ? state : HEADER;
 	if (size == 0 && state == META)
 		end_meta(s);
@@ -244,20 +257,20 @@ static void handle_file(struct img_split *s, int64_t size)
 		s->broken = true;
 	if (size > 0 && !s->broken)
 		put_file(s, (uint64_t)size, clean);
-	begin_payload(s, s->broken ? REST : FILE_PAYLOAD, (uint64_t)size);
+	begin_payload(s, s->broken ? DISCARD : FILE_PAYLOAD, (uint64_t)size);
 	if (s->broken)
-		s->state = REST;
+		s->state = DISCARD;
 }
 
 static void handle_header(struct img_split *s)
 {
-	static const unsigned char zero[BLOCK];
+	static const unsigned char zero[BLOCK_BYTES];
 	const unsigned char *h = s->block;
-	int64_t size = tar_number(h + 124, 12);
-	char kind = (char)h[156];
+	int64_t size = tar_number(h + TAR_SIZE_OFFSET, TAR_SIZE_LEN);
+	char kind = (char)h[TAR_TYPE_OFFSET];
 
-	put_raw(s, h, BLOCK);
-	if (memcmp(h, zero, BLOCK) == 0)
+	put_raw(s, h, BLOCK_BYTES);
+	if (memcmp(h, zero, BLOCK_BYTES) == 0)
 		return;
 	if (strchr("xgLK", kind) != NULL && kind != 0) {
 		s->meta_kind = kind;
@@ -277,7 +290,7 @@ static void handle_header(struct img_split *s)
 			s->broken |= size > 0;
 		begin_payload(s, RAW_PAYLOAD, strchr("23456", kind) != NULL ? 0 : (uint64_t)size);
 		if (s->broken)
-			s->state = REST;
+			s->state = DISCARD;
 	}
 	free(take_ptr(&s->next_path));
 	s->sparse = false;
@@ -288,7 +301,7 @@ static void end_payload(struct img_split *s)
 	if (s->state == META)
 		end_meta(s);
 	if (s->state != PADDING && s->padding > 0) {
-		s->left = s->padding;
+		s->remaining = s->padding;
 		s->state = PADDING;
 	} else {
 		s->state = HEADER;
@@ -297,31 +310,31 @@ static void end_payload(struct img_split *s)
 
 void img_split_add(struct img_split *s, const void *p, size_t n)
 {
-	const unsigned char *c = p;
+	const unsigned char *cursor = p;
 
-	while (n > 0 && s->state != REST && !s->broken) {
-		size_t take;
+	while (n > 0 && s->state != DISCARD && !s->broken) {
+		size_t chunk;
 
 		if (s->state == HEADER) {
-			take = BLOCK - s->have < n ? BLOCK - s->have : n;
-			memcpy(s->block + s->have, c, take);
-			s->have += take;
-			if (s->have == BLOCK) {
-				s->have = 0;
+			chunk = BLOCK_BYTES - s->len < n ? BLOCK_BYTES - s->len : n;
+			memcpy(s->block + s->len, cursor, chunk);
+			s->len += chunk;
+			if (s->len == BLOCK_BYTES) {
+				s->len = 0;
 				handle_header(s);
 			}
 		} else {
-			take = s->left < n ? (size_t)s->left : n;
+			chunk = s->remaining < n ? (size_t)s->remaining : n;
 			if (s->state != FILE_PAYLOAD)
-				put_raw(s, c, take);
+				put_raw(s, cursor, chunk);
 			if (s->state == META)
-				sw_buf_add(&s->meta, c, take);
-			s->left -= take;
-			if (s->left == 0)
+				sw_buf_add(&s->meta, cursor, chunk);
+			s->remaining -= chunk;
+			if (s->remaining == 0)
 				end_payload(s);
 		}
-		c += take;
-		n -= take;
+		cursor += chunk;
+		n -= chunk;
 	}
 }
 
@@ -361,18 +374,18 @@ int img_split_end(struct img_split *s, struct sw_error *err)
 {
 	int rc = 0;
 
-	if (s->have > 0) /* the last block was cut short */
-		put_raw(s, s->block, s->have);
+	if (s->len > 0) /* the last block was cut short */
+		put_raw(s, s->block, s->len);
 	if (s->broken)
-		put_head(s, 'X', 0);
+		put_record_header(s, 'X', 0);
 	else
 		flush_raw(s);
-	write_packed(s, NULL, 0, ZSTD_e_end);
-	if (s->failed == 0 && fflush(s->out) != 0)
-		s->failed = errno;
-	if (s->failed != 0) {
+	write_compressed(s, NULL, 0, ZSTD_e_end);
+	if (s->write_errno == 0 && fflush(s->out) != 0)
+		s->write_errno = errno;
+	if (s->write_errno != 0) {
 		unlink(s->path);
-		rc = sw_fail_sys(err, s->failed, "write %s", s->path);
+		rc = sw_fail_sys(err, s->write_errno, "write %s", s->path);
 	}
 	split_free(s);
 	return rc;
@@ -392,34 +405,34 @@ struct join {
 	int dir;
 	FILE *in;
 	ZSTD_DStream *zstd;
-	unsigned char packed[64 << 10], plain[128 << 10];
+	unsigned char compressed[64 << 10], plain[128 << 10];
 	ZSTD_inBuffer zstd_in;
-	size_t have, at; /* length and position in plain */
+	size_t len, position; /* both refer to `plain` */
 	img_sink sink;
 	void *ctx;
 	struct sw_error *err;
 };
 
-/* Returns 1 if there are bytes at plain[at], 0 at the end. */
+/* Returns 1 if there are bytes at plain[position], 0 at the end. */
 static int refill(struct join *j)
 {
-	while (j->at == j->have) {
+	while (j->position == j->len) {
 		ZSTD_outBuffer out = {j->plain, sizeof j->plain, 0};
 		size_t rc;
 
 		if (j->zstd_in.pos == j->zstd_in.size) {
-			size_t n = fread(j->packed, 1, sizeof j->packed, j->in);
+			size_t n = fread(j->compressed, 1, sizeof j->compressed, j->in);
 
 			if (n == 0)
 				return 0;
-			j->zstd_in = (ZSTD_inBuffer){j->packed, n, 0};
+			j->zstd_in = (ZSTD_inBuffer){j->compressed, n, 0};
 		}
 		rc = ZSTD_decompressStream(j->zstd, &out, &j->zstd_in);
 		if (ZSTD_isError(rc))
 			return sw_fail(j->err, SW_ECORRUPT, "split file is damaged: %s",
 				       ZSTD_getErrorName(rc));
-		j->have = out.pos;
-		j->at = 0;
+		j->len = out.pos;
+		j->position = 0;
 	}
 	return 1;
 }
@@ -438,8 +451,8 @@ static int read_varint(struct join *j, uint64_t *ret)
 
 		if (rc <= 0)
 			return rc < 0 ? rc : fail_damaged(j);
-		v |= (uint64_t)(j->plain[j->at] & 0x7f) << shift;
-		if ((j->plain[j->at++] & 0x80) == 0) {
+		v |= (uint64_t)(j->plain[j->position] & 0x7f) << shift;
+		if ((j->plain[j->position++] & 0x80) == 0) {
 			*ret = v;
 			return 0;
 		}
@@ -451,15 +464,15 @@ static int join_raw(struct join *j, uint64_t n)
 {
 	while (n > 0) {
 		int rc = refill(j);
-		size_t take = j->have - j->at < n ? j->have - j->at : (size_t)n;
+		size_t chunk = j->len - j->position < n ? j->len - j->position : (size_t)n;
 
 		if (rc <= 0)
 			return rc < 0 ? rc : fail_damaged(j);
-		rc = j->sink(j->ctx, j->plain + j->at, take, j->err);
+		rc = j->sink(j->ctx, j->plain + j->position, chunk, j->err);
 		if (rc < 0)
 			return rc;
-		j->at += take;
-		n -= take;
+		j->position += chunk;
+		n -= chunk;
 	}
 	return 0;
 }
@@ -476,7 +489,7 @@ static int read_path(struct join *j, char path[PATH_MAX_LEN])
 		if (rc == 0)
 			rc = fail_damaged(j);
 		if (rc > 0) {
-			path[i] = (char)j->plain[j->at++];
+			path[i] = (char)j->plain[j->position++];
 			rc = 0;
 		}
 	}
@@ -521,7 +534,7 @@ static int join_all(struct join *j)
 	int rc;
 
 	while ((rc = refill(j)) > 0) {
-		char kind = (char)j->plain[j->at++];
+		char kind = (char)j->plain[j->position++];
 		uint64_t n;
 
 		rc = read_varint(j, &n);

@@ -1,12 +1,12 @@
 /**
  * A split file holds the parts of a layer's tar that its unpacked files lack: headers, padding,
- * order. With this file and the folder, the archive can be rebuilt byte for byte. So a layer is on
- * disk only once, and can still be sent.
+ * order. With this file and the folder, the archive can be rebuilt byte for byte. A layer is thus stored
+ * only once, yet can still be sent as an archive.
  *
- * The file is one zstd stream of records, each a letter, a size as a varint, and
+ * The file is one zstd stream of records, each consisting of a type letter, a varint size, and:
  *	R  that many bytes of the archive
- *	F  the content of a file of that size; its path follows, as a varint and bytes
- *	X  size 0: the archive can't be rebuilt (it has duplicate names or sparse files)
+ *	F  the path (a varint length and bytes) of a file of that size, whose content belongs here
+ *	X  nothing (size 0): the archive can't be rebuilt (it has duplicate names or sparse files)
  */
 #pragma once
 

@@ -57,16 +57,16 @@ static void count_add(struct sw_strmap *m, const char *key, intptr_t delta)
 		sw_strmap_remove(m, key);
 }
 
-void img_image_free(struct img_image *i)
+void img_image_free(struct img_image *image)
 {
-	if (i == NULL)
+	if (image == NULL)
 		return;
-	free(i->id);
-	free(i->digest);
-	sw_strv_free(i->names);
-	sw_strv_free(i->layers);
-	img_config_fini(&i->config);
-	free(i);
+	free(image->id);
+	free(image->digest);
+	sw_strv_free(image->names);
+	sw_strv_free(image->layers);
+	img_config_fini(&image->config);
+	free(image);
 }
 
 const char *img_store_dir(const struct img_store *s)
@@ -74,7 +74,7 @@ const char *img_store_dir(const struct img_store *s)
 	return s->dir;
 }
 
-/* Removes split files whose layer is gone. */
+/* Removes split files whose layer no longer exists. */
 static int sweep_splits(const char *dir, struct sw_error *err)
 {
 	sw_autofree char *splits = sw_asprintf("%s/s", dir);
@@ -293,7 +293,7 @@ int img_store_tag(struct img_store *s, const char *id, const char *name, struct 
 	return rc;
 }
 
-static bool is_counted(struct img_store *s, const struct sw_strmap *m, const char *key)
+static bool is_in_use(struct img_store *s, const struct sw_strmap *m, const char *key)
 {
 	bool found;
 
@@ -338,19 +338,19 @@ static int drop_unused(struct img_store *s, int64_t before_ms, const struct sw_s
 	int rc = img_db_unused_layers(s->db, &layers, &diff_ids, err);
 
 	for (size_t i = 0; rc == 0 && layers != NULL && layers[i] != NULL; i++) {
-		sw_autofree char *path = NULL, *aside = NULL, *split = NULL;
+		sw_autofree char *path = NULL, *trash_path = NULL, *split = NULL;
 
 		path = sw_asprintf("%s/l/%s", s->dir, layers[i]);
-		if (is_counted(s, &s->holds, diff_ids[i]) || sw_strmap_has(keep, diff_ids[i]) ||
+		if (is_in_use(s, &s->holds, diff_ids[i]) || sw_strmap_has(keep, diff_ids[i]) ||
 		    !is_older(path, before_ms))
 			continue;
 		rc = img_db_drop_layer(s->db, layers[i], err);
 		split = sw_asprintf("%s/s/%s", s->dir, layers[i]);
-		aside = sw_asprintf("%s/tmp/old-%s", s->dir, layers[i]);
+		trash_path = sw_asprintf("%s/tmp/old-%s", s->dir, layers[i]);
 		if (rc == 0) {
 			unlink(split);
-			if (rename(path, aside) == 0)
-				*trash = sw_strv_add(*trash, aside);
+			if (rename(path, trash_path) == 0)
+				*trash = sw_strv_add(*trash, trash_path);
 		}
 	}
 	sw_strv_free(layers);
@@ -358,7 +358,10 @@ static int drop_unused(struct img_store *s, int64_t before_ms, const struct sw_s
 	return rc;
 }
 
-/* Call it without the lock. After an error, the rest is deleted when the store is next opened. */
+/*
+ * Deletes the folders in `trash`. Call it without the lock. After an error, the rest is deleted
+ * when the store is next opened.
+ */
 static int empty_trash(struct img_store *s, char **trash, struct sw_error *err)
 {
 	int rc = 0;
@@ -382,7 +385,7 @@ static int remove_image(struct img_store *s, const char *id, char ***trash, stru
 	struct sw_strmap unfinished = {0};
 	int rc;
 
-	if (is_counted(s, &s->pins, id))
+	if (is_in_use(s, &s->pins, id))
 		return sw_fail(err, SW_EPRECOND, "image %.19s is used by a container", id);
 	rc = collect_unused(s, &unfinished, err);
 	if (rc == 0)
@@ -439,7 +442,7 @@ int img_store_prune(struct img_store *s, bool all, size_t *ret_n, uint64_t *ret_
 	bytes = img_db_layer_bytes(s->db);
 	rc = list_locked(s, &images, &n, err);
 	for (size_t i = 0; rc == 0 && i < n; i++) {
-		if (is_counted(s, &s->pins, images[i]->id) || (!all && images[i]->names != NULL))
+		if (is_in_use(s, &s->pins, images[i]->id) || (!all && images[i]->names != NULL))
 			continue;
 		rc = remove_image(s, images[i]->id, &trash, err);
 		removed += rc == 0;
@@ -503,11 +506,11 @@ void img_store_release_layer(struct img_store *s, const char *diff_id)
 
 int img_store_tmp(struct img_store *s, char **ret_dir, struct sw_error *err)
 {
-	uint64_t r;
+	uint64_t suffix;
 	sw_autofree char *dir = NULL;
 
-	sw_rand_secret(&r, sizeof r);
-	dir = sw_asprintf("%s/tmp/%016llx", s->dir, (unsigned long long)r);
+	sw_rand_secret(&suffix, sizeof suffix);
+	dir = sw_asprintf("%s/tmp/%016llx", s->dir, (unsigned long long)suffix);
 	if (mkdir(dir, 0755) < 0)
 		return sw_fail_sys(err, errno, "create %s", dir);
 	*ret_dir = take_ptr(&dir);
@@ -533,9 +536,11 @@ bool img_store_has_layer(struct img_store *s, const char *diff_id)
 	return has;
 }
 
-/* Replaces a damaged layer, keeping its name and row. Containers that run on the old one keep it. The
- * folders are exchanged atomically. Split files of the same archive are equivalent, so either fits either
- * folder. */
+/*
+ * Replaces a damaged layer, keeping its name and row. Running containers continue to use the old
+ * folder. The folders are exchanged atomically. Split files of the same archive are equivalent, so
+ * the old and the new one both work with either folder.
+ */
 static int replace_layer(struct img_store *s, const char *diff_id, const char *tmp,
 			 struct sw_error *err)
 {

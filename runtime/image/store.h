@@ -2,10 +2,11 @@
  * Stores this node's images. Layers are unpacked into folders with short names; documents and image
  * names are kept in SQLite.
  *
- * Every function may be called from any thread; all except pins, holds and img_store_changes block on the
- * disk. After a crash, an image is either complete or not there: folders are renamed into place before their
- * row is committed, and folders without a row are removed when the store is opened. Layers of an unfinished
- * image are kept for a day, for the next pull or build. Format: docs/formats/image-store.md.
+ * Every function may be called from any thread. All of them block on the disk, except those for
+ * pins and holds, and img_store_changes. After a crash, an image is either complete or absent,
+ * because folders are renamed into place before their row is committed, and folders without a row
+ * are removed when the store is opened. Layers of an unfinished image are kept for a day, for the
+ * next pull or build. Format: docs/formats/image-store.md.
  */
 #pragma once
 
@@ -29,13 +30,13 @@ struct img_image {
 	struct img_config config;
 };
 
-void img_image_free(struct img_image *i);
+void img_image_free(struct img_image *image);
 
 int img_store_open(const char *dir, struct img_store **ret, struct sw_error *err) SW_MUST_CHECK;
 void img_store_close(struct img_store *s);
 const char *img_store_dir(const struct img_store *s);
 
-/** Finds an image by reference or by ID ("sha256:…", or at least 6 of its first digits). */
+/** Finds an image by reference or by ID ("sha256:…", or a prefix of at least 6 digits). */
 int img_store_get(struct img_store *s, const char *name, struct img_image **ret,
 		  struct sw_error *err) SW_MUST_CHECK;
 /** Like img_store_get, but also pins the image: its layers are not removed before img_store_unpin. */
@@ -72,7 +73,7 @@ void img_store_unpin(struct img_store *s, const char *id);
 
 /** Marks an image that did not come from a registry. */
 int img_store_mark_local(struct img_store *s, const char *id, struct sw_error *err) SW_MUST_CHECK;
-/** Increases with each change of images or names; thread-safe. */
+/** A counter that increases whenever images or names change; thread-safe. */
 uint64_t img_store_changes(const struct img_store *s);
 
 /* ---- for pulls and builds ---- */
@@ -94,14 +95,14 @@ int img_store_add_layer(struct img_store *s, const char *diff_id, const char *tm
 			struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * The folder with a layer's files, in the form for an overlay mount, and the size of its archive (both may be
- * NULL). Hold the layer first. The caller frees the result.
+ * Returns the layer's folder, ready for an overlay mount, and the size of its archive. Either
+ * output may be NULL. Hold the layer first. The caller frees *ret_dir.
  */
 int img_store_layer(struct img_store *s, const char *diff_id, char **ret_dir, uint64_t *ret_size,
 		    struct sw_error *err) SW_MUST_CHECK;
 /**
- * Streams the layer as the uncompressed archive that its diff ID identifies. The digest is checked: if this
- * returns 0, the sink got the right bytes.
+ * Streams the layer as the uncompressed archive that its diff ID identifies. The digest is checked:
+ * if this returns 0, the sink received the right bytes.
  */
 int img_store_export_layer(struct img_store *s, const char *diff_id, img_sink sink, void *ctx,
 			   struct sw_error *err) SW_MUST_CHECK;
@@ -132,7 +133,7 @@ int img_store_step_find(struct img_store *s, const char *key, char **ret_diff_id
 int img_store_step_add(struct img_store *s, const char *key, const char *diff_id,
 		       struct sw_error *err) SW_MUST_CHECK;
 /**
- * Forgets steps that have not been used since `before_ms`, then the least recently used ones until
+ * Evicts steps that have not been used since `before_ms`, then the least recently used ones until
  * their layers take at most `keep_bytes`.
  */
 int img_store_step_prune(struct img_store *s, int64_t before_ms, uint64_t keep_bytes, size_t *ret_n,

@@ -97,7 +97,7 @@ static const char *column_text(sqlite3_stmt *st, int col)
 	return s != NULL ? s : "";
 }
 
-/* Runs and frees a statement without results. */
+/* Runs a statement that returns no rows, and frees it. */
 static int db_run(struct img_db *db, sqlite3_stmt *st, struct sw_error *err)
 {
 	int rc = st != NULL ? sqlite3_step(st) : SQLITE_ERROR;
@@ -110,33 +110,33 @@ static int db_run(struct img_db *db, sqlite3_stmt *st, struct sw_error *err)
 /* Collects the first column of every row. */
 static int query_strings(struct img_db *db, sqlite3_stmt *st, char ***ret, struct sw_error *err)
 {
-	char **v = NULL;
+	char **rows = NULL;
 	int rc = SQLITE_ERROR;
 
 	while (st != NULL && (rc = sqlite3_step(st)) == SQLITE_ROW)
-		v = sw_strv_add(v, column_text(st, 0));
+		rows = sw_strv_add(rows, column_text(st, 0));
 	if (rc != SQLITE_DONE) {
 		rc = db_fail(db, err);
 		sqlite3_finalize(st);
-		sw_strv_free(v);
+		sw_strv_free(rows);
 		return rc;
 	}
 	sqlite3_finalize(st);
-	*ret = v;
+	*ret = rows;
 	return 0;
 }
 
 static int query_one_string(struct img_db *db, sqlite3_stmt *st, char **ret, struct sw_error *err)
 {
-	char **v = NULL;
-	int rc = query_strings(db, st, &v, err);
+	char **rows = NULL;
+	int rc = query_strings(db, st, &rows, err);
 
-	if (rc == 0 && sw_strv_len(v) != 1)
+	if (rc == 0 && sw_strv_len(rows) != 1)
 		rc = sw_fail(err, SW_ENOTFOUND, "image: %s",
-			     v == NULL ? "not found" : "the ID is ambiguous");
+			     rows == NULL ? "not found" : "the ID is ambiguous");
 	if (rc == 0)
-		*ret = sw_strdup(v[0]);
-	sw_strv_free(v);
+		*ret = sw_strdup(rows[0]);
+	sw_strv_free(rows);
 	return rc;
 }
 
@@ -162,10 +162,10 @@ static int db_commit(struct img_db *db, int rc, struct sw_error *err)
 static int schema_version(struct img_db *db)
 {
 	sqlite3_stmt *st = db_query(db, "PRAGMA user_version", "");
-	int v = st != NULL && sqlite3_step(st) == SQLITE_ROW ? sqlite3_column_int(st, 0) : 0;
+	int version = st != NULL && sqlite3_step(st) == SQLITE_ROW ? sqlite3_column_int(st, 0) : 0;
 
 	sqlite3_finalize(st);
-	return v;
+	return version;
 }
 
 int img_db_open(const char *path, struct img_db **ret, struct sw_error *err)
@@ -201,7 +201,7 @@ void img_db_close(struct img_db *db)
 
 /* Folder names are the row numbers in base 36, which keeps them short, so that many fit in one
  * mount option. */
-static char *short_name(int64_t n)
+static char *layer_dir_name(int64_t n)
 {
 	char s[16];
 	int i = sizeof s - 1;
@@ -223,7 +223,8 @@ static int64_t query_number(sqlite3_stmt *st)
 	return n;
 }
 
-static int forget_unsynced(struct img_db *db, const char *boot, struct sw_error *err)
+/* After a reboot, drops unused layers and unsynced build steps, whose files may be incomplete. */
+static int drop_unsynced(struct img_db *db, const char *boot, struct sw_error *err)
 {
 	int rc;
 
@@ -253,7 +254,7 @@ uint64_t img_db_layer_bytes(struct img_db *db)
 
 int img_db_sweep(struct img_db *db, const char *layers, const char *boot, struct sw_error *err)
 {
-	int rc = forget_unsynced(db, boot, err);
+	int rc = drop_unsynced(db, boot, err);
 	DIR *d = rc == 0 ? opendir(layers) : NULL;
 
 	if (rc == 0 && d == NULL)
@@ -303,22 +304,22 @@ int img_db_ids(struct img_db *db, char ***ret, struct sw_error *err)
 		db, db_query(db, "SELECT id FROM images ORDER BY added_ms DESC, id", ""), ret, err);
 }
 
-static int image_layers(struct img_db *db, const char *dir, struct img_image *i,
-			struct sw_error *err)
+static int load_image_layers(struct img_db *db, const char *dir, struct img_image *image,
+			     struct sw_error *err)
 {
 	sqlite3_stmt *st =
 		db_query(db,
 			 "SELECT l.n, l.size FROM image_layers JOIN layers l ON l.n = layer"
 			 " WHERE image = ? ORDER BY pos",
-			 "s", i->id);
+			 "s", image->id);
 	int rc = SQLITE_ERROR;
 
 	while (st != NULL && (rc = sqlite3_step(st)) == SQLITE_ROW) {
-		sw_autofree char *name = short_name(sqlite3_column_int64(st, 0));
+		sw_autofree char *name = layer_dir_name(sqlite3_column_int64(st, 0));
 		sw_autofree char *path = sw_asprintf("%s/l/%s", dir, name);
 
-		i->layers = sw_strv_add(i->layers, path);
-		i->size += (uint64_t)sqlite3_column_int64(st, 1);
+		image->layers = sw_strv_add(image->layers, path);
+		image->size += (uint64_t)sqlite3_column_int64(st, 1);
 	}
 	rc = rc == SQLITE_DONE ? 0 : db_fail(db, err);
 	sqlite3_finalize(st);
@@ -330,34 +331,34 @@ int img_db_image(struct img_db *db, const char *dir, const char *id, struct img_
 {
 	sqlite3_stmt *st = db_query(
 		db, "SELECT digest, added_ms, config, local FROM images WHERE id = ?", "s", id);
-	struct img_image *i = sw_new(struct img_image);
+	struct img_image *image = sw_new(struct img_image);
 	int rc = st != NULL ? sqlite3_step(st) : SQLITE_ERROR;
 
-	i->id = sw_strdup(id);
+	image->id = sw_strdup(id);
 	if (rc == SQLITE_ROW) {
-		i->digest = sw_strdup(column_text(st, 0));
-		i->added_ms = sqlite3_column_int64(st, 1);
-		i->local = sqlite3_column_int(st, 3) != 0;
+		image->digest = sw_strdup(column_text(st, 0));
+		image->added_ms = sqlite3_column_int64(st, 1);
+		image->local = sqlite3_column_int(st, 3) != 0;
 		rc = img_config_parse(sqlite3_column_blob(st, 2),
-				      (size_t)sqlite3_column_bytes(st, 2), &i->config, err);
+				      (size_t)sqlite3_column_bytes(st, 2), &image->config, err);
 	} else {
 		rc = rc == SQLITE_DONE ? sw_fail(err, SW_ENOTFOUND, "no image %s", id)
 				       : db_fail(db, err);
 	}
 	sqlite3_finalize(st);
 	if (rc == 0)
-		rc = image_layers(db, dir, i, err);
+		rc = load_image_layers(db, dir, image, err);
 	if (rc == 0)
 		rc = query_strings(db,
 				   db_query(db,
 					    "SELECT name FROM names WHERE image = ? ORDER BY name",
 					    "s", id),
-				   &i->names, err);
+				   &image->names, err);
 	if (rc < 0) {
-		img_image_free(i);
+		img_image_free(image);
 		return rc;
 	}
-	*ret = i;
+	*ret = image;
 	return 0;
 }
 
@@ -377,17 +378,17 @@ int img_db_drop_name(struct img_db *db, const char *full, struct sw_error *err)
 int img_db_count_other_names(struct img_db *db, const char *id, const char *full, size_t *ret,
 			     struct sw_error *err)
 {
-	char **v = NULL;
+	char **rows = NULL;
 	int rc = query_strings(db,
 			       db_query(db,
 					"SELECT name FROM names WHERE image = ?1 AND name != ?2 AND"
 					" instr(name, '@') = 0",
 					"ss", id, full),
-			       &v, err);
+			       &rows, err);
 
 	if (rc == 0)
-		*ret = sw_strv_len(v);
-	sw_strv_free(v);
+		*ret = sw_strv_len(rows);
+	sw_strv_free(rows);
 	return rc;
 }
 
@@ -404,7 +405,7 @@ int img_db_unused_layers(struct img_db *db, char ***ret_layers, char ***ret_diff
 	int rc = SQLITE_ERROR;
 
 	while (st != NULL && (rc = sqlite3_step(st)) == SQLITE_ROW) {
-		sw_autofree char *name = short_name(sqlite3_column_int64(st, 0));
+		sw_autofree char *name = layer_dir_name(sqlite3_column_int64(st, 0));
 
 		*ret_layers = sw_strv_add(*ret_layers, name);
 		*ret_diff_ids = sw_strv_add(*ret_diff_ids, column_text(st, 1));
@@ -439,7 +440,7 @@ int img_db_add_layer(struct img_db *db, const char *dir, const char *diff_id, co
 	if (rc == 0) {
 		sw_autofree char *from = sw_asprintf("%s.split", tmp), *to = NULL;
 
-		name = short_name(sqlite3_last_insert_rowid(db->sql));
+		name = layer_dir_name(sqlite3_last_insert_rowid(db->sql));
 		path = sw_asprintf("%s/l/%s", dir, name);
 		to = sw_asprintf("%s/s/%s", dir, name);
 		if (rename(from, to) < 0)
@@ -462,7 +463,7 @@ int img_db_layer(struct img_db *db, const char *diff_id, char **ret_name, uint64
 	int rc = st != NULL ? sqlite3_step(st) : SQLITE_ERROR;
 
 	if (rc == SQLITE_ROW) {
-		*ret_name = short_name(sqlite3_column_int64(st, 0));
+		*ret_name = layer_dir_name(sqlite3_column_int64(st, 0));
 		*ret_size = (uint64_t)sqlite3_column_int64(st, 1);
 	}
 	rc = rc == SQLITE_ROW ? 0

@@ -38,15 +38,15 @@ static char *directive_setting(const struct bld_file *f, const char *key)
 
 bool bld_check_is_strict(const struct bld_file *f)
 {
-	sw_autofree char *v = directive_setting(f, "error");
+	sw_autofree char *value = directive_setting(f, "error");
 
-	return v != NULL && sw_streq(v, "true");
+	return value != NULL && sw_streq(value, "true");
 }
 
 bool bld_check_skips(const struct bld_file *f, const char *rule)
 {
-	sw_autofree char *v = directive_setting(f, "skip");
-	char **names = v != NULL ? sw_strv_split(v, ',') : NULL;
+	sw_autofree char *value = directive_setting(f, "skip");
+	char **names = value != NULL ? sw_strv_split(value, ',') : NULL;
 	bool skips = false;
 
 	for (char **n = names; n != NULL && *n != NULL; n++) {
@@ -183,28 +183,28 @@ static bool looks_like_secret(const char *name)
 	return secret;
 }
 
-static void check_secret(const struct check *c, const struct bld_instr *i, const char *arg)
+static void check_secret(const struct check *c, const struct bld_instr *instr, const char *arg)
 {
 	sw_autofree char *name = sw_strndup(arg, strcspn(arg, "="));
 
 	if (looks_like_secret(name))
-		WARN(c, i->node->pos, "SecretsUsedInArgOrEnv",
+		WARN(c, instr->node->pos, "SecretsUsedInArgOrEnv",
 		     "Do not use ARG or ENV instructions for sensitive data (%s \"%s\")",
-		     bld_kind_name(i->kind), name);
+		     bld_kind_name(instr->kind), name);
 }
 
-static void check_expose(const struct check *c, const struct bld_instr *i)
+static void check_expose(const struct check *c, const struct bld_instr *instr)
 {
-	for (char **a = i->node->args; *a != NULL; a++) {
+	for (char **a = instr->node->args; *a != NULL; a++) {
 		const char *slash = strchr(*a, '/');
 
 		if (strchr(*a, '$') != NULL)
 			continue;
 		if (slash != NULL && (letter_cases(slash) & UPPER))
-			WARN(c, i->node->pos, "ExposeProtoCasing",
+			WARN(c, instr->node->pos, "ExposeProtoCasing",
 			     "Defined protocol '%s' in EXPOSE instruction should be lowercase", *a);
 		if (strchr(*a, ':') != NULL)
-			WARN(c, i->node->pos, "ExposeInvalidFormat",
+			WARN(c, instr->node->pos, "ExposeInvalidFormat",
 			     "EXPOSE instruction should not define an IP address or host-port "
 			     "mapping, found '%s'",
 			     *a);
@@ -212,11 +212,11 @@ static void check_expose(const struct check *c, const struct bld_instr *i)
 }
 
 /* Checks that need only one instruction. */
-static void check_instr(const struct check *c, const struct bld_instr *i)
+static void check_instr(const struct check *c, const struct bld_instr *instr)
 {
-	const struct bld_node *n = i->node;
+	const struct bld_node *n = instr->node;
 
-	switch (i->kind) {
+	switch (instr->kind) {
 	case BLD_MAINTAINER:
 		WARN(c, n->pos, "MaintainerDeprecated",
 		     "Maintainer instruction is deprecated in favor of using label");
@@ -227,16 +227,16 @@ static void check_instr(const struct check *c, const struct bld_instr *i)
 			WARN(c, n->pos, "LegacyKeyValueFormat",
 			     "\"%s key=value\" should be used instead of legacy \"%s key value\" "
 			     "format",
-			     bld_kind_name(i->kind), bld_kind_name(i->kind));
-		for (char **a = n->args; i->kind == BLD_ENV && *a != NULL; a += 2)
-			check_secret(c, i, *a);
+			     bld_kind_name(instr->kind), bld_kind_name(instr->kind));
+		for (char **a = n->args; instr->kind == BLD_ENV && *a != NULL; a += 2)
+			check_secret(c, instr, *a);
 		return;
 	case BLD_ARG:
 		for (char **a = n->args; *a != NULL; a++)
-			check_secret(c, i, *a);
+			check_secret(c, instr, *a);
 		return;
 	case BLD_EXPOSE:
-		check_expose(c, i);
+		check_expose(c, instr);
 		return;
 	default:
 		return;
@@ -245,17 +245,17 @@ static void check_instr(const struct check *c, const struct bld_instr *i)
 
 static void check_not_repeated(const struct check *c, const struct bld_stage *s, enum bld_kind kind)
 {
-	const struct bld_instr *last = NULL;
+	const struct bld_instr *later = NULL;
 
 	for (size_t k = s->n; k-- > 0;) {
 		if (s->instr[k].kind != kind)
 			continue;
-		if (last != NULL)
+		if (later != NULL)
 			WARN(c, s->instr[k].node->pos, "MultipleInstructionsDisallowed",
 			     "Multiple %s instructions should not be used in the same stage "
 			     "because only the last one will be used",
 			     bld_kind_name(kind));
-		last = &s->instr[k];
+		later = &s->instr[k];
 	}
 }
 
@@ -264,25 +264,25 @@ static void check_stage_body(const struct check *c, const struct bld_stage *s)
 	bool absolute = false, shell = false;
 
 	for (size_t k = 0; k < s->n; k++) {
-		const struct bld_instr *i = &s->instr[k];
-		const char *first = sw_strv_len(i->node->args) > 0 ? i->node->args[0] : "";
+		const struct bld_instr *instr = &s->instr[k];
+		const char *first = sw_strv_len(instr->node->args) > 0 ? instr->node->args[0] : "";
 
-		check_instr(c, i);
-		shell |= i->kind == BLD_SHELL;
-		if (i->kind == BLD_WORKDIR) {
+		check_instr(c, instr);
+		shell |= instr->kind == BLD_SHELL;
+		if (instr->kind == BLD_WORKDIR) {
 			absolute |= *first == '/' || *first == '$';
 			if (!absolute)
-				WARN(c, i->node->pos, "WorkdirRelativePath",
+				WARN(c, instr->node->pos, "WorkdirRelativePath",
 				     "Relative workdir \"%s\" can have unexpected results if the "
 				     "base image changes",
 				     first);
 		}
-		if ((i->kind == BLD_CMD || i->kind == BLD_ENTRYPOINT) && !shell && !i->node->json &&
-		    *first != 0)
-			WARN(c, i->node->pos, "JSONArgsRecommended",
+		if ((instr->kind == BLD_CMD || instr->kind == BLD_ENTRYPOINT) && !shell &&
+		    !instr->node->json && *first != 0)
+			WARN(c, instr->node->pos, "JSONArgsRecommended",
 			     "JSON arguments recommended for %s to prevent unintended behavior "
 			     "related to OS signals",
-			     bld_kind_name(i->kind));
+			     bld_kind_name(instr->kind));
 	}
 	check_not_repeated(c, s, BLD_CMD);
 	check_not_repeated(c, s, BLD_ENTRYPOINT);

@@ -1,6 +1,6 @@
 /*
- * Processes lines in the order of the file: parser directives (only before anything else), comments, joined
- * lines, and then the heredocs that an ADD, COPY or RUN announced.
+ * Reads the file line by line: parser directives (only at the top), comments, instructions with
+ * their continuation lines, and the heredocs that follow an ADD, COPY or RUN.
  */
 #include "runtime/builder/front/dockerfile.h"
 
@@ -13,10 +13,10 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-enum { ONBUILD_DEPTH = 4, ONBUILD_PREFIX_LEN = 8 };
+enum { ONBUILD_DEPTH_MAX = 4, ONBUILD_PREFIX_LEN = 8, WARNINGS_MAX = 1000 };
 
 struct lines {
-	const char *at, *end;
+	const char *cursor, *end;
 	int number; /* number of the last line that was read */
 };
 
@@ -41,7 +41,7 @@ void bld_warn(struct bld_warnings *w, struct bld_pos pos, const char *rule, cons
 	char text[600];
 	va_list ap;
 
-	if (w->n >= 1000)
+	if (w->n >= WARNINGS_MAX)
 		return;
 	va_start(ap, fmt);
 	vsnprintf(text, sizeof text, fmt, ap);
@@ -85,17 +85,17 @@ static bool read_raw_line(struct lines *in, const char **ret, size_t *ret_n)
 {
 	const char *nl;
 
-	if (in->at == in->end)
+	if (in->cursor == in->end)
 		return false;
-	nl = memchr(in->at, '\n', (size_t)(in->end - in->at));
-	*ret = in->at;
-	*ret_n = nl != NULL ? (size_t)(nl + 1 - in->at) : (size_t)(in->end - in->at);
-	in->at += *ret_n;
+	nl = memchr(in->cursor, '\n', (size_t)(in->end - in->cursor));
+	*ret = in->cursor;
+	*ret_n = nl != NULL ? (size_t)(nl + 1 - in->cursor) : (size_t)(in->end - in->cursor);
+	in->cursor += *ret_n;
 	in->number++;
 	return true;
 }
 
-static size_t without_newline(const char *p, size_t n)
+static size_t length_without_newline(const char *p, size_t n)
 {
 	if (n > 0 && p[n - 1] == '\n')
 		n--;
@@ -110,7 +110,7 @@ static char *read_line(struct lines *in)
 	const char *p;
 	size_t n;
 
-	return read_raw_line(in, &p, &n) ? sw_strndup(p, without_newline(p, n)) : NULL;
+	return read_raw_line(in, &p, &n) ? sw_strndup(p, length_without_newline(p, n)) : NULL;
 }
 
 static const char *skip_blank(const char *s)
@@ -236,7 +236,7 @@ static bool may_have_heredoc(const struct bld_node *n)
 static int read_heredoc(struct parse *p, struct bld_heredoc *h)
 {
 	struct sw_buf b = SW_BUF_INIT(BLD_FILE_MAX);
-	size_t want = strlen(h->name), n;
+	size_t name_len = strlen(h->name), n;
 	const char *line;
 
 	while (read_raw_line(&p->in, &line, &n)) {
@@ -244,8 +244,8 @@ static int read_heredoc(struct parse *p, struct bld_heredoc *h)
 
 		while (h->chomp && n > 0 && *line == '\t')
 			line++, n--;
-		len = without_newline(line, n);
-		if (len == want && memcmp(line, h->name, want) == 0) {
+		len = length_without_newline(line, n);
+		if (len == name_len && memcmp(line, h->name, name_len) == 0) {
 			h->text = b.len > 0 ? sw_buf_take(&b) : sw_strdup("");
 			sw_buf_fini(&b);
 			return 0;
@@ -259,7 +259,7 @@ static int read_heredoc(struct parse *p, struct bld_heredoc *h)
 static int read_heredocs(struct parse *p, struct bld_node *n)
 {
 	struct bld_shell lex = {.raw_quotes = true, .raw_escapes = true, .skip_unset = true};
-	struct bld_node *to = n->trigger != NULL ? n->trigger : n;
+	struct bld_node *owner = n->trigger != NULL ? n->trigger : n;
 	struct sw_error ignored;
 	char **words = NULL;
 	int rc = 0;
@@ -273,15 +273,15 @@ static int read_heredocs(struct parse *p, struct bld_node *n)
 
 		if (!parse_heredoc_marker(*w, &h))
 			continue;
-		if (to->n_heredocs == BLD_HEREDOCS_MAX) {
+		if (owner->n_heredocs == BLD_HEREDOCS_MAX) {
 			free(h.name);
 			rc = sw_fail(p->err, SW_ETOOBIG, "more than %d heredocs in an instruction",
 				     BLD_HEREDOCS_MAX);
 			break;
 		}
-		to->heredocs = sw_realloc(to->heredocs, sizeof h * (to->n_heredocs + 1));
-		to->heredocs[to->n_heredocs++] = h;
-		rc = read_heredoc(p, &to->heredocs[to->n_heredocs - 1]);
+		owner->heredocs = sw_realloc(owner->heredocs, sizeof h * (owner->n_heredocs + 1));
+		owner->heredocs[owner->n_heredocs++] = h;
+		rc = read_heredoc(p, &owner->heredocs[owner->n_heredocs - 1]);
 	}
 	sw_strv_free(words);
 	return rc;
@@ -301,7 +301,7 @@ static unsigned onbuild_depth(const char *line)
 
 int bld_node_parse(const char *line, char escape, struct bld_node *ret, struct sw_error *err)
 {
-	if (onbuild_depth(line) > ONBUILD_DEPTH)
+	if (onbuild_depth(line) > ONBUILD_DEPTH_MAX)
 		return sw_fail(err, SW_EINVAL,
 			       "Chaining ONBUILD via `ONBUILD ONBUILD` isn't allowed");
 	ret->original = sw_strdup(line);
@@ -330,7 +330,7 @@ static int join_lines(struct parse *p, struct sw_buf *b, bool *ret_empty_line)
 	return b->overflow ? sw_fail(p->err, SW_ETOOBIG, "an instruction is too long") : 0;
 }
 
-static int add_node(struct parse *p, const char *line, int first, bool empty_line)
+static int add_node(struct parse *p, const char *line, int first_line, bool empty_line)
 {
 	struct bld_file *f = p->file;
 	struct bld_node *n;
@@ -342,7 +342,7 @@ static int add_node(struct parse *p, const char *line, int first, bool empty_lin
 	sw_grow(f->nodes, f->cap, f->n + 1);
 	n = &f->nodes[f->n++];
 	*n = (struct bld_node){0};
-	n->pos = (struct bld_pos){first, p->in.number, 0};
+	n->pos = (struct bld_pos){first_line, p->in.number, 0};
 	rc = bld_node_parse(line, f->escape, n, p->err);
 	if (rc == 0 && empty_line)
 		bld_warn(&f->warnings, n->pos, "NoEmptyContinuation",
@@ -359,7 +359,7 @@ static int read_instruction(struct parse *p, char *line)
 {
 	struct sw_buf b = SW_BUF_INIT(BLD_FILE_MAX);
 	bool more = cut_continuation(line, p->file->escape), empty_line = false;
-	int first = p->in.number, rc = 0;
+	int first_line = p->in.number, rc = 0;
 
 	if (!more && *line == 0)
 		return 0;
@@ -367,7 +367,7 @@ static int read_instruction(struct parse *p, char *line)
 	if (more)
 		rc = join_lines(p, &b, &empty_line);
 	if (rc == 0 && *skip_blank(sw_buf_str(&b)) != 0)
-		rc = add_node(p, sw_buf_str(&b), first, empty_line);
+		rc = add_node(p, sw_buf_str(&b), first_line, empty_line);
 	sw_buf_fini(&b);
 	return rc;
 }
@@ -380,6 +380,7 @@ static int parse_lines(struct parse *p)
 	while (rc == 0 && (line = read_line(&p->in)) != NULL) {
 		char *text = line;
 
+		/* Skip a UTF-8 byte order mark. */
 		if (p->in.number == 1 && memcmp(text, "\xef\xbb\xbf", strnlen(text, 3)) == 0 &&
 		    strlen(text) >= 3)
 			text += 3;
@@ -439,7 +440,7 @@ char *bld_format_diagnostic(const char *file, const char *text, size_t n, struct
 		int indent = (int)(skip_blank(line) - line);
 
 		sw_buf_addf(&b, "%5d | %.300s\n      | ", pos.line, line);
-		/* Tabs are kept, so that the caret is under its character. */
+		/* Tabs are kept, so that the caret lines up with the column. */
 		for (int i = 0; i < (pos.column > 0 ? pos.column - 1 : indent); i++)
 			sw_buf_addc(&b, line[i] == '\t' ? '\t' : ' ');
 		sw_buf_adds(&b, "^\n");

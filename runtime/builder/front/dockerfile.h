@@ -26,7 +26,7 @@ struct bld_heredoc {
 	char *name;  /* the terminator */
 	char *text;  /* as in the file, except that `chomp` removes leading tabs */
 	bool expand; /* variables in it are expanded, because the terminator was not quoted */
-	bool chomp;
+	bool chomp;  /* written as <<- */
 	int fd;
 };
 
@@ -50,7 +50,7 @@ struct bld_node {
 
 struct bld_warning {
 	struct bld_pos pos;
-	const char *rule; /* Docker's name of the check */
+	const char *rule; /* Docker's name for the check */
 	char *text;
 };
 
@@ -74,7 +74,7 @@ struct bld_file {
 
 void bld_file_fini(struct bld_file *f);
 
-/** After an error, *ret_pos (may be NULL) is its position. */
+/** On failure, stores the error's position in *ret_pos, unless ret_pos is NULL. */
 int bld_file_parse(const char *text, size_t n, struct bld_file *ret, struct bld_pos *ret_pos,
 		   struct sw_error *err) SW_MUST_CHECK;
 

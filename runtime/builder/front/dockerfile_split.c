@@ -123,19 +123,19 @@ static char **plain_words(const char *s)
 /* Parses the JSON form, ["a", "b"]: returns 1 after filling `n`, or 0 if the text is not JSON. */
 static int parse_json_list(const char *rest, struct bld_node *n, struct sw_error *err)
 {
-	json_t *j;
+	json_t *array;
 	int rc = 1;
 
 	rest = skip_blank(rest);
 	if (*rest != '[')
 		return 0;
-	j = json_loads(rest, JSON_ALLOW_NUL, NULL);
-	if (!json_is_array(j)) {
-		json_decref(j);
+	array = json_loads(rest, JSON_ALLOW_NUL, NULL);
+	if (!json_is_array(array)) {
+		json_decref(array);
 		return 0;
 	}
-	for (size_t i = 0; rc == 1 && i < json_array_size(j); i++) {
-		const json_t *item = json_array_get(j, i);
+	for (size_t i = 0; rc == 1 && i < json_array_size(array); i++) {
+		const json_t *item = json_array_get(array, i);
 		const char *s = json_string_value(item);
 
 		if (s != NULL && strlen(s) != json_string_length(item))
@@ -149,7 +149,7 @@ static int parse_json_list(const char *rest, struct bld_node *n, struct sw_error
 		else
 			n->args = sw_strv_add(n->args, s);
 	}
-	json_decref(j);
+	json_decref(array);
 	n->json = rc == 1;
 	return rc;
 }
@@ -196,7 +196,7 @@ static int split_args(const char *rest, char escape, struct bld_node *n, struct 
 	return 0;
 }
 
-/* The first word tells whether these are NAME=value pairs or NAME value. */
+/* The first word determines the form: "NAME=value ..." or "NAME value". */
 static int split_pairs(const char *rest, char escape, struct bld_node *n, struct sw_error *err)
 {
 	char **words = quoted_words(rest, escape);
@@ -269,11 +269,11 @@ static const struct {
 
 int bld_split(const char *line, char escape, struct bld_node *n, struct sw_error *err)
 {
-	sw_autofree char *all = trimmed_copy(line);
-	const char *end = skip_word(all);
+	sw_autofree char *trimmed = trimmed_copy(line);
+	const char *end = skip_word(trimmed);
 	sw_autofree char *rest = NULL;
 
-	n->name = sw_strndup(all, (size_t)(end - all));
+	n->name = sw_strndup(trimmed, (size_t)(end - trimmed));
 	rest = trimmed_copy(parse_flags(end, &n->flags));
 	for (size_t i = 0; i < SW_COUNT(kinds); i++)
 		if (strcasecmp(kinds[i].name, n->name) == 0)

@@ -11,7 +11,7 @@ enum kind {
 	ANY_CHAR, /* any character but a slash */
 	STAR,     /* any number of characters other than a slash */
 	CLASS,
-	FOLDERS,  /* nothing, or anything that ends in a slash */
+	FOLDERS,  /* the empty string, or any text that ends in a slash */
 	ANY_TEXT, /* anything at all */
 };
 
@@ -60,13 +60,13 @@ static struct token *append_token(struct bld_glob *g, enum kind kind, uint32_t c
 	return &g->tokens[g->n++];
 }
 
-static int bad_pattern(const char *pattern, struct sw_error *err)
+static int fail_syntax(const char *pattern, struct sw_error *err)
 {
 	return sw_fail(err, SW_EINVAL, "syntax error in pattern \"%.200s\"", pattern);
 }
 
 /* Reads one end of a range; dashes and brackets must be escaped. */
-static bool class_char(const char **s, uint32_t *ret)
+static bool read_class_char(const char **s, uint32_t *ret)
 {
 	if (**s == 0 || **s == '-' || **s == ']')
 		return false;
@@ -89,12 +89,12 @@ static bool parse_class(struct bld_glob *g, const char **s)
 	while (t->n == 0 || **s != ']') {
 		struct range r;
 
-		if (!class_char(s, &r.lo))
+		if (!read_class_char(s, &r.lo))
 			return false;
 		r.hi = r.lo;
 		if (**s == '-') {
 			(*s)++;
-			if (!class_char(s, &r.hi))
+			if (!read_class_char(s, &r.hi))
 				return false;
 		}
 		if (r.hi < r.lo)
@@ -139,11 +139,11 @@ int bld_glob_new(const char *pattern, bool globstar, struct bld_glob **ret, stru
 	g->form = EXACT;
 	g->text = sw_strdup(pattern);
 	while (ok && *s != 0) {
-		const char *at = s;
+		const char *start = s;
 		uint32_t c = next_char(&s);
 
 		if (c == '*') {
-			parse_stars(g, &s, at == pattern, globstar);
+			parse_stars(g, &s, start == pattern, globstar);
 		} else if (c == '?') {
 			append_token(g, ANY_CHAR, 0);
 			g->form = GENERAL;
@@ -161,7 +161,7 @@ int bld_glob_new(const char *pattern, bool globstar, struct bld_glob **ret, stru
 	}
 	if (!ok) {
 		bld_glob_free(g);
-		return bad_pattern(pattern, err);
+		return fail_syntax(pattern, err);
 	}
 	*ret = g;
 	return 0;
@@ -187,13 +187,16 @@ static bool in_class(const struct token *t, uint32_t c)
 	return in != t->negated;
 }
 
-/* Adds a position, and those after tokens that can match nothing. */
-static void add_state(const struct bld_glob *g, bool *set, size_t at)
+/*
+ * Adds a position to the set, along with any that can be reached by skipping tokens that match the
+ * empty string.
+ */
+static void add_state(const struct bld_glob *g, bool *set, size_t position)
 {
-	set[at] = true;
-	while (at < g->n && g->tokens[at].kind != LITERAL && g->tokens[at].kind != ANY_CHAR &&
-	       g->tokens[at].kind != CLASS)
-		set[++at] = true;
+	set[position] = true;
+	while (position < g->n && g->tokens[position].kind != LITERAL &&
+	       g->tokens[position].kind != ANY_CHAR && g->tokens[position].kind != CLASS)
+		set[++position] = true;
 }
 
 static void advance_state(const struct bld_glob *g, bool *next, size_t k, uint32_t c)
@@ -313,7 +316,8 @@ char *bld_path_clean(const char *path)
 
 char *bld_path_join(const char *base, const char *path)
 {
-	sw_autofree char *all = *path == '/' ? sw_strdup(path) : sw_asprintf("%s/%s", base, path);
+	sw_autofree char *joined =
+		*path == '/' ? sw_strdup(path) : sw_asprintf("%s/%s", base, path);
 
-	return bld_path_clean(all);
+	return bld_path_clean(joined);
 }

@@ -1,5 +1,5 @@
 /**
- * File name patterns as Docker reads them: `*`, `?`, `[a-z]`, a backslash, and in .dockerignore
+ * File name patterns as in Docker: `*`, `?`, `[a-z]`, backslash escapes and, in .dockerignore,
  * `**` for any number of folders. The cost of a match is at most the length of the pattern times
  * that of the path.
  */

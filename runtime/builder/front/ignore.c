@@ -37,25 +37,25 @@ static char *normalize_line(const char *text)
 
 char **bld_ignore_lines(const char *text, size_t n)
 {
-	const char *end = text + n, *at = text;
+	const char *end = text + n, *cursor = text;
 	char **lines = NULL;
 
-	if (n >= 3 && memcmp(at, "\xef\xbb\xbf", 3) == 0)
-		at += 3;
-	while (at < end) {
-		const char *nl = memchr(at, '\n', (size_t)(end - at));
-		const char *stop = nl != NULL ? nl : end;
+	if (n >= 3 && memcmp(cursor, "\xef\xbb\xbf", 3) == 0)
+		cursor += 3;
+	while (cursor < end) {
+		const char *nl = memchr(cursor, '\n', (size_t)(end - cursor));
+		const char *line_end = nl != NULL ? nl : end;
 		sw_autofree char *line = NULL;
 
-		if (*at != '#') {
-			line = trimmed_line(at, (size_t)(stop - at));
+		if (*cursor != '#') {
+			line = trimmed_line(cursor, (size_t)(line_end - cursor));
 			if (*line != 0) {
-				sw_autofree char *normal = normalize_line(line);
+				sw_autofree char *normalized = normalize_line(line);
 
-				lines = sw_strv_add(lines, normal);
+				lines = sw_strv_add(lines, normalized);
 			}
 		}
-		at = nl != NULL ? nl + 1 : end;
+		cursor = nl != NULL ? nl + 1 : end;
 	}
 	return lines;
 }
@@ -75,17 +75,17 @@ int bld_ignore_new(char *const *patterns, struct bld_ignore **ret, struct sw_err
 	for (size_t i = 0; rc == 0 && i < count; i++) {
 		struct pattern *p = &ignore->patterns[ignore->n];
 		const char *text = patterns[i];
-		sw_autofree char *trim = trimmed_line(text, strlen(text));
+		sw_autofree char *trimmed = trimmed_line(text, strlen(text));
 		sw_autofree char *clean = NULL;
 
-		if (*trim == 0)
+		if (*trimmed == 0)
 			continue;
-		p->negated = *trim == '!';
-		if (p->negated && trim[1] == 0) {
+		p->negated = *trimmed == '!';
+		if (p->negated && trimmed[1] == 0) {
 			rc = sw_fail(err, SW_EINVAL, "illegal exclusion pattern: \"!\"");
 			break;
 		}
-		clean = bld_path_clean(trim + p->negated);
+		clean = bld_path_clean(trimmed + p->negated);
 		rc = bld_glob_new(clean, true, &p->glob, err);
 		if (rc < 0)
 			break;
@@ -159,13 +159,13 @@ bool bld_ignore_may_reinclude(const struct bld_ignore *ignore, const char *dir)
 		return false;
 	for (size_t i = 0; i < ignore->n; i++) {
 		const char *text = ignore->patterns[i].text;
-		size_t fixed = strcspn(text, "*?[\\");
+		size_t literal_len = strcspn(text, "*?[\\");
 
 		if (!ignore->patterns[i].negated)
 			continue;
-		/* The pattern's literal prefix must agree with the folder. */
-		if (fixed <= n ? strncmp(text, dir, fixed) == 0
-			       : strncmp(text, dir, n) == 0 && text[n] == '/')
+		/* The pattern's literal prefix must be compatible with the folder's path. */
+		if (literal_len <= n ? strncmp(text, dir, literal_len) == 0
+				     : strncmp(text, dir, n) == 0 && text[n] == '/')
 			return true;
 	}
 	return false;

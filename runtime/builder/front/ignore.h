@@ -20,7 +20,7 @@ enum {
 /** Splits the file into cleaned patterns. A leading "!" is kept. The caller frees the result. */
 char **bld_ignore_lines(const char *text, size_t n);
 
-/** `patterns` comes from bld_ignore_lines, and may be NULL. */
+/** Compiles the patterns. `patterns` comes from bld_ignore_lines, and may be NULL. */
 int bld_ignore_new(char *const *patterns, struct bld_ignore **ret,
 		   struct sw_error *err) SW_MUST_CHECK;
 void bld_ignore_free(struct bld_ignore *ignore);

@@ -11,31 +11,31 @@ static mode_t class_bits(char c)
 }
 
 /* Parses the letters after an operator. Returns false for an unknown one. */
-static bool parse_bits(const char **s, struct bld_mode_op *o)
+static bool parse_bits(const char **s, struct bld_mode_op *op)
 {
 	if (**s == 'u' || **s == 'g' || **s == 'o') {
-		o->copy = *(*s)++;
+		op->copy = *(*s)++;
 		return true;
 	}
 	for (; **s != 0 && strchr(",=+-", **s) == NULL; (*s)++) {
 		switch (**s) {
 		case 'r':
-			o->bits |= 0444;
+			op->bits |= 0444;
 			break;
 		case 'w':
-			o->bits |= 0222;
+			op->bits |= 0222;
 			break;
 		case 'x':
-			o->bits |= 0111;
+			op->bits |= 0111;
 			break;
 		case 's':
-			o->bits |= 06000;
+			op->bits |= 06000;
 			break;
 		case 't':
-			o->bits |= 01000;
+			op->bits |= 01000;
 			break;
 		case 'X':
-			o->search = true;
+			op->search = true;
 			break;
 		default:
 			return false;
@@ -50,18 +50,18 @@ static bool parse_clause(const char **s, struct bld_mode *m)
 {
 	mode_t who = 0;
 
-	for (mode_t w; (w = class_bits(**s)) != 0; (*s)++)
-		who |= w;
+	for (mode_t mask; (mask = class_bits(**s)) != 0; (*s)++)
+		who |= mask;
 	if (**s == 0 || strchr("=+-", **s) == NULL)
 		return false;
 	while (**s != 0 && strchr("=+-", **s) != NULL) {
-		struct bld_mode_op *o = &m->op[m->n];
+		struct bld_mode_op *op = &m->op[m->n];
 
 		if (m->n == BLD_MODE_OPS_MAX)
 			return false;
 		m->n++;
-		*o = (struct bld_mode_op){.op = *(*s)++, .who = who != 0 ? who : ALL_BITS};
-		if (!parse_bits(s, o))
+		*op = (struct bld_mode_op){.op = *(*s)++, .who = who != 0 ? who : ALL_BITS};
+		if (!parse_bits(s, op))
 			return false;
 	}
 	return true;
@@ -70,11 +70,11 @@ static bool parse_clause(const char **s, struct bld_mode *m)
 static bool parse_mode(const char *s, struct bld_mode *m)
 {
 	char *end;
-	long v = strtol(s, &end, 8);
+	long octal = strtol(s, &end, 8);
 
 	if (*s >= '0' && *s <= '9') {
-		m->op[m->n++] = (struct bld_mode_op){'=', ALL_BITS, (mode_t)v, false, 0};
-		return *end == 0 && v >= 0 && v <= ALL_BITS;
+		m->op[m->n++] = (struct bld_mode_op){'=', ALL_BITS, (mode_t)octal, false, 0};
+		return *end == 0 && octal >= 0 && octal <= ALL_BITS;
 	}
 	do
 		if (!parse_clause(&s, m))
@@ -106,15 +106,15 @@ mode_t bld_mode_apply(const struct bld_mode *m, mode_t mode, bool folder)
 {
 	mode &= ALL_BITS;
 	for (size_t i = 0; i < m->n; i++) {
-		const struct bld_mode_op *o = &m->op[i];
-		mode_t bits = o->copy != 0 ? copied_bits(mode, o->copy) : o->bits;
+		const struct bld_mode_op *op = &m->op[i];
+		mode_t bits = op->copy != 0 ? copied_bits(mode, op->copy) : op->bits;
 
-		if (o->search && (folder || (mode & 0111) != 0))
+		if (op->search && (folder || (mode & 0111) != 0))
 			bits |= 0111;
-		bits &= o->who;
-		if (o->op == '=')
-			mode = (mode & ~o->who) | bits;
-		else if (o->op == '+')
+		bits &= op->who;
+		if (op->op == '=')
+			mode = (mode & ~op->who) | bits;
+		else if (op->op == '+')
 			mode |= bits;
 		else
 			mode &= ~bits;

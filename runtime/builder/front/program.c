@@ -38,19 +38,19 @@ enum arity { ANY_ARGS, AT_LEAST_ONE, EXACTLY_ONE, AT_LEAST_TWO };
 
 #define BIT(x) (1u << (x))
 
-static int check_from(struct bld_instr *i, struct sw_error *err);
-static int check_arg(struct bld_instr *i, struct sw_error *err);
-static int check_pairs(struct bld_instr *i, struct sw_error *err);
-static int parse_health(struct bld_instr *i, struct sw_error *err);
-static int check_onbuild(struct bld_instr *i, struct sw_error *err);
-static int check_shell(struct bld_instr *i, struct sw_error *err);
-static int check_volume(struct bld_instr *i, struct sw_error *err);
+static int check_from(struct bld_instr *instr, struct sw_error *err);
+static int check_arg(struct bld_instr *instr, struct sw_error *err);
+static int check_pairs(struct bld_instr *instr, struct sw_error *err);
+static int parse_health(struct bld_instr *instr, struct sw_error *err);
+static int check_onbuild(struct bld_instr *instr, struct sw_error *err);
+static int check_shell(struct bld_instr *instr, struct sw_error *err);
+static int check_volume(struct bld_instr *instr, struct sw_error *err);
 
 static const struct {
 	const char *name;
 	enum arity arity;
 	unsigned flags;
-	int (*check)(struct bld_instr *i, struct sw_error *err);
+	int (*check)(struct bld_instr *instr, struct sw_error *err);
 } kinds[BLD_KIND_NR] = {
 	[BLD_FROM] = {"FROM", ANY_ARGS, BIT(BLD_F_PLATFORM), check_from},
 	[BLD_ADD] = {"ADD", AT_LEAST_TWO,
@@ -86,11 +86,11 @@ const char *bld_kind_name(enum bld_kind k)
 
 /* ---- flags ---- */
 
-const char *bld_instr_list(const struct bld_instr *i, enum bld_flag flag, size_t k)
+const char *bld_instr_list(const struct bld_instr *instr, enum bld_flag flag, size_t k)
 {
 	sw_autofree char *prefix = sw_asprintf("--%s=", flags[flag].name);
 
-	for (char **f = i->node->flags; f != NULL && *f != NULL; f++) {
+	for (char **f = instr->node->flags; f != NULL && *f != NULL; f++) {
 		const char *value = sw_after(*f, prefix);
 
 		if (value != NULL && k-- == 0)
@@ -99,23 +99,23 @@ const char *bld_instr_list(const struct bld_instr *i, enum bld_flag flag, size_t
 	return NULL;
 }
 
-bool bld_instr_has_flag(const struct bld_instr *i, enum bld_flag flag)
+bool bld_instr_has_flag(const struct bld_instr *instr, enum bld_flag flag)
 {
-	return i->flag[flag] != NULL && sw_streq(i->flag[flag], "true");
+	return instr->flag[flag] != NULL && sw_streq(instr->flag[flag], "true");
 }
 
-static int parse_flag(struct bld_instr *i, const char *text, struct sw_error *err)
+static int parse_flag(struct bld_instr *instr, const char *text, struct sw_error *err)
 {
 	sw_autofree char *name = sw_strndup(text + 2, strcspn(text + 2, "="));
 	const char *value = strchr(text, '=');
 	size_t f = 0;
 
 	while (f < BLD_FLAG_NR &&
-	       (!sw_streq(flags[f].name, name) || (kinds[i->kind].flags & BIT(f)) == 0))
+	       (!sw_streq(flags[f].name, name) || (kinds[instr->kind].flags & BIT(f)) == 0))
 		f++;
 	if (f == BLD_FLAG_NR)
 		return sw_fail(err, SW_EINVAL, "unknown flag: --%.100s", name);
-	if (i->flag[f] != NULL && flags[f].form != FORM_LIST)
+	if (instr->flag[f] != NULL && flags[f].form != FORM_LIST)
 		return sw_fail(err, SW_EINVAL, "duplicate flag specified: --%s", name);
 	if (flags[f].form == FORM_BOOL) {
 		bool on = value == NULL || strcasecmp(value + 1, "true") == 0;
@@ -124,23 +124,23 @@ static int parse_flag(struct bld_instr *i, const char *text, struct sw_error *er
 			return sw_fail(err, SW_EINVAL,
 				       "expecting boolean value for flag --%s, not: %.100s", name,
 				       value + 1);
-		i->flag[f] = on ? "true" : "false";
+		instr->flag[f] = on ? "true" : "false";
 		return 0;
 	}
 	if (value == NULL)
 		return sw_fail(err, SW_EINVAL, "missing a value on flag: --%s", name);
-	i->flag[f] = value + 1;
+	instr->flag[f] = value + 1;
 	return 0;
 }
 
 /* ---- checks for each kind ---- */
 
-static size_t n_args(const struct bld_instr *i)
+static size_t n_args(const struct bld_instr *instr)
 {
-	return sw_strv_len(i->node->args);
+	return sw_strv_len(instr->node->args);
 }
 
-static bool stage_name_ok(const char *s)
+static bool is_valid_stage_name(const char *s)
 {
 	if (!((*s | 0x20) >= 'a' && (*s | 0x20) <= 'z'))
 		return false;
@@ -151,13 +151,13 @@ static bool stage_name_ok(const char *s)
 	return true;
 }
 
-static int check_from(struct bld_instr *i, struct sw_error *err)
+static int check_from(struct bld_instr *instr, struct sw_error *err)
 {
-	char **a = i->node->args;
+	char **a = instr->node->args;
 
-	if (n_args(i) != 1 && (n_args(i) != 3 || strcasecmp(a[1], "AS") != 0))
+	if (n_args(instr) != 1 && (n_args(instr) != 3 || strcasecmp(a[1], "AS") != 0))
 		return sw_fail(err, SW_EINVAL, "FROM requires either one or three arguments");
-	if (n_args(i) == 3 && !stage_name_ok(a[2]))
+	if (n_args(instr) == 3 && !is_valid_stage_name(a[2]))
 		return sw_fail(err, SW_EINVAL,
 			       "invalid name for build stage: \"%.100s\", name can't start with a "
 			       "number or contain symbols",
@@ -165,33 +165,33 @@ static int check_from(struct bld_instr *i, struct sw_error *err)
 	return 0;
 }
 
-static int check_arg(struct bld_instr *i, struct sw_error *err)
+static int check_arg(struct bld_instr *instr, struct sw_error *err)
 {
-	for (char **a = i->node->args; *a != NULL; a++)
+	for (char **a = instr->node->args; *a != NULL; a++)
 		if (**a == '=' || **a == 0)
 			return sw_fail(err, SW_EINVAL, "ARG names can not be blank");
 	return 0;
 }
 
-static int check_pairs(struct bld_instr *i, struct sw_error *err)
+static int check_pairs(struct bld_instr *instr, struct sw_error *err)
 {
-	for (char **a = i->node->args; *a != NULL; a += 2)
+	for (char **a = instr->node->args; *a != NULL; a += 2)
 		if (**a == 0)
 			return sw_fail(err, SW_EINVAL, "%s names can not be blank",
-				       kinds[i->kind].name);
+				       kinds[instr->kind].name);
 	return 0;
 }
 
-static int check_shell(struct bld_instr *i, struct sw_error *err)
+static int check_shell(struct bld_instr *instr, struct sw_error *err)
 {
-	if (!i->node->json)
+	if (!instr->node->json)
 		return sw_fail(err, SW_EINVAL, "SHELL requires the arguments to be in JSON form");
 	return 0;
 }
 
-static int check_volume(struct bld_instr *i, struct sw_error *err)
+static int check_volume(struct bld_instr *instr, struct sw_error *err)
 {
-	for (char **a = i->node->args; *a != NULL; a++)
+	for (char **a = instr->node->args; *a != NULL; a++)
 		if (**a == 0)
 			return sw_fail(err, SW_EINVAL,
 				       "VOLUME specified can not be an empty string");
@@ -205,7 +205,7 @@ int bld_parse_duration(const char *s, uint64_t *ret_ns, struct sw_error *err)
 		double ns;
 	} units[] = {{"ns", 1},   {"us", 1e3}, {"\xc2\xb5s", 1e3}, {"\xce\xbcs", 1e3},
 		     {"ms", 1e6}, {"s", 1e9},  {"m", 60e9},        {"h", 3600e9}};
-	const char *at = s;
+	const char *cursor = s;
 	double total = 0;
 
 	if (sw_streq(s, "0")) {
@@ -214,25 +214,25 @@ int bld_parse_duration(const char *s, uint64_t *ret_ns, struct sw_error *err)
 	}
 	if (*s == 0)
 		return sw_fail(err, SW_EINVAL, "time: invalid duration \"\"");
-	while (*at != 0) {
-		size_t n = strspn(at, "0123456789."), k = 0, len;
-		double value = strtod(at, NULL);
+	while (*cursor != 0) {
+		size_t n = strspn(cursor, "0123456789."), k = 0, len;
+		double value = strtod(cursor, NULL);
 
 		if (n == 0 || n > 18)
 			return sw_fail(err, SW_EINVAL, "time: invalid duration \"%.40s\"", s);
-		at += n;
-		if (*at == 0)
+		cursor += n;
+		if (*cursor == 0)
 			return sw_fail(err, SW_EINVAL, "time: missing unit in duration \"%.40s\"",
 				       s);
-		len = strcspn(at, "0123456789.");
+		len = strcspn(cursor, "0123456789.");
 		while (k < SW_COUNT(units) &&
-		       (strlen(units[k].unit) != len || strncmp(units[k].unit, at, len) != 0))
+		       (strlen(units[k].unit) != len || strncmp(units[k].unit, cursor, len) != 0))
 			k++;
 		if (k == SW_COUNT(units))
 			return sw_fail(err, SW_EINVAL, "time: unknown unit in duration \"%.40s\"",
 				       s);
 		total += value * units[k].ns;
-		at += len;
+		cursor += len;
 	}
 	if (total > 9e18)
 		return sw_fail(err, SW_EINVAL, "time: invalid duration \"%.40s\"", s);
@@ -240,42 +240,42 @@ int bld_parse_duration(const char *s, uint64_t *ret_ns, struct sw_error *err)
 	return 0;
 }
 
-static int health_time(const struct bld_instr *i, enum bld_flag f, uint64_t *ret,
-		       struct sw_error *err)
+static int parse_health_duration(const struct bld_instr *instr, enum bld_flag f, uint64_t *ret,
+				 struct sw_error *err)
 {
 	int rc;
 
-	if (sw_is_empty(i->flag[f]))
+	if (sw_is_empty(instr->flag[f]))
 		return 0;
-	rc = bld_parse_duration(i->flag[f], ret, err);
+	rc = bld_parse_duration(instr->flag[f], ret, err);
 	if (rc == 0 && *ret != 0 && *ret < 1000000)
 		return sw_fail(err, SW_EINVAL, "Interval \"%s\" cannot be less than 1ms",
 			       flags[f].name);
 	return rc;
 }
 
-static int parse_health(struct bld_instr *i, struct sw_error *err)
+static int parse_health(struct bld_instr *instr, struct sw_error *err)
 {
 	static const enum bld_flag times[] = {BLD_F_INTERVAL, BLD_F_TIMEOUT, BLD_F_START_PERIOD,
 					      BLD_F_START_INTERVAL};
-	uint64_t *to[] = {&i->health.interval_ns, &i->health.timeout_ns, &i->health.start_period_ns,
-			  &i->health.start_interval_ns};
-	const char *kind = i->node->args[0];
-	const char *retries = i->flag[BLD_F_RETRIES];
+	uint64_t *fields[] = {&instr->health.interval_ns, &instr->health.timeout_ns,
+			      &instr->health.start_period_ns, &instr->health.start_interval_ns};
+	const char *kind = instr->node->args[0];
+	const char *retries = instr->flag[BLD_F_RETRIES];
 	int64_t n = 0;
 
 	if (strcasecmp(kind, "NONE") == 0) {
-		if (n_args(i) > 1)
+		if (n_args(instr) > 1)
 			return sw_fail(err, SW_EINVAL, "HEALTHCHECK NONE takes no arguments");
 		return 0;
 	}
 	if (strcasecmp(kind, "CMD") != 0)
 		return sw_fail(err, SW_EINVAL, "Unknown type \"%.40s\" in HEALTHCHECK (try CMD)",
 			       kind);
-	if (n_args(i) == 1)
+	if (n_args(instr) == 1)
 		return sw_fail(err, SW_EINVAL, "Missing command after HEALTHCHECK CMD");
 	for (size_t k = 0; k < SW_COUNT(times); k++) {
-		int rc = health_time(i, times[k], to[k], err);
+		int rc = parse_health_duration(instr, times[k], fields[k], err);
 
 		if (rc < 0)
 			return rc;
@@ -284,33 +284,33 @@ static int parse_health(struct bld_instr *i, struct sw_error *err)
 		return sw_fail(err, SW_EINVAL, "--retries=%.40s is not a number", retries);
 	if (n < 0)
 		return sw_fail(err, SW_EINVAL, "--retries cannot be negative (%lld)", (long long)n);
-	i->health.retries = (int)n;
+	instr->health.retries = (int)n;
 	return 0;
 }
 
-static int check_onbuild(struct bld_instr *i, struct sw_error *err)
+static int check_onbuild(struct bld_instr *instr, struct sw_error *err)
 {
-	const struct bld_node *t = i->node->trigger;
+	const struct bld_node *trigger = instr->node->trigger;
 
-	if (t == NULL || sw_is_empty(t->name))
+	if (trigger == NULL || sw_is_empty(trigger->name))
 		return sw_fail(err, SW_EINVAL, "ONBUILD requires at least one argument");
-	if (strcasecmp(t->name, "ONBUILD") == 0)
+	if (strcasecmp(trigger->name, "ONBUILD") == 0)
 		return sw_fail(err, SW_EINVAL,
 			       "Chaining ONBUILD via `ONBUILD ONBUILD` isn't allowed");
-	if (strcasecmp(t->name, "FROM") == 0 || strcasecmp(t->name, "MAINTAINER") == 0)
+	if (strcasecmp(trigger->name, "FROM") == 0 || strcasecmp(trigger->name, "MAINTAINER") == 0)
 		return sw_fail(err, SW_EINVAL, "%s isn't allowed as an ONBUILD trigger",
-			       strcasecmp(t->name, "FROM") == 0 ? "FROM" : "MAINTAINER");
+			       strcasecmp(trigger->name, "FROM") == 0 ? "FROM" : "MAINTAINER");
 	return 0;
 }
 
-char *bld_instr_trigger(const struct bld_instr *i)
+char *bld_instr_trigger(const struct bld_instr *instr)
 {
-	const struct bld_node *t = i->node->trigger;
+	const struct bld_node *trigger = instr->node->trigger;
 	struct sw_buf b = SW_BUF_INIT(BLD_FILE_MAX);
 
-	sw_buf_adds(&b, t->original);
-	for (size_t k = 0; k < t->n_heredocs; k++)
-		sw_buf_addf(&b, "\n%s%s", t->heredocs[k].text, t->heredocs[k].name);
+	sw_buf_adds(&b, trigger->original);
+	for (size_t k = 0; k < trigger->n_heredocs; k++)
+		sw_buf_addf(&b, "\n%s%s", trigger->heredocs[k].text, trigger->heredocs[k].name);
 	return sw_buf_take(&b);
 }
 
@@ -318,7 +318,7 @@ int bld_heredoc_index(const struct bld_node *n, size_t arg)
 {
 	int index = 0;
 
-	/* Words with heredocs were counted in order when they were parsed. */
+	/* The heredocs are stored in the same order as their markers appear in the arguments. */
 	for (size_t k = 0; n->args[k] != NULL; k++) {
 		const char *word = n->args[k];
 		bool is_heredoc = (size_t)index < n->n_heredocs && strstr(word, "<<") != NULL &&
@@ -362,13 +362,13 @@ static int unknown_instruction(const char *name, struct sw_error *err)
 {
 	const char *best = NULL;
 	char suggestion[32] = "";
-	int least = SUGGEST_DISTANCE;
+	int best_distance = SUGGEST_DISTANCE;
 
 	for (int k = 0; k < BLD_KIND_NR; k++) {
 		int d = edit_distance(name, kinds[k].name);
 
-		if (d < least) {
-			least = d;
+		if (d < best_distance) {
+			best_distance = d;
 			best = kinds[k].name;
 		}
 	}
@@ -380,12 +380,12 @@ static int unknown_instruction(const char *name, struct sw_error *err)
 		       suggestion);
 }
 
-static int check_count(const struct bld_instr *i, struct sw_error *err)
+static int check_arg_count(const struct bld_instr *instr, struct sw_error *err)
 {
-	const char *name = kinds[i->kind].name;
-	size_t n = n_args(i);
+	const char *name = kinds[instr->kind].name;
+	size_t n = n_args(instr);
 
-	switch (kinds[i->kind].arity) {
+	switch (kinds[instr->kind].arity) {
 	case AT_LEAST_ONE:
 		if (n == 0)
 			return sw_fail(err, SW_EINVAL, "%s requires at least one argument", name);
@@ -408,22 +408,22 @@ static int check_count(const struct bld_instr *i, struct sw_error *err)
 
 int bld_instr_make(const struct bld_node *n, struct bld_instr *ret, struct sw_error *err)
 {
-	struct bld_instr i = {.node = n};
+	struct bld_instr instr = {.node = n};
 	int rc = 0;
 
-	while (i.kind < BLD_KIND_NR && strcasecmp(kinds[i.kind].name, n->name) != 0)
-		i.kind++;
-	if (i.kind == BLD_KIND_NR)
+	while (instr.kind < BLD_KIND_NR && strcasecmp(kinds[instr.kind].name, n->name) != 0)
+		instr.kind++;
+	if (instr.kind == BLD_KIND_NR)
 		return unknown_instruction(n->name, err);
 	/* Flags are checked before the argument count. FROM counts its own arguments. */
 	for (char **f = n->flags; rc == 0 && f != NULL && *f != NULL; f++)
-		rc = parse_flag(&i, *f, err);
+		rc = parse_flag(&instr, *f, err);
 	if (rc == 0)
-		rc = check_count(&i, err);
-	if (rc == 0 && kinds[i.kind].check != NULL)
-		rc = kinds[i.kind].check(&i, err);
+		rc = check_arg_count(&instr, err);
+	if (rc == 0 && kinds[instr.kind].check != NULL)
+		rc = kinds[instr.kind].check(&instr, err);
 	if (rc == 0)
-		*ret = i;
+		*ret = instr;
 	return rc;
 }
 
@@ -440,16 +440,17 @@ void bld_program_fini(struct bld_program *p)
 	*p = (struct bld_program){0};
 }
 
-static void add_stage(struct bld_program *p, const struct bld_instr *i)
+static void add_stage(struct bld_program *p, const struct bld_instr *instr)
 {
 	struct bld_stage *s;
 
 	sw_grow(p->stages, p->cap, p->n + 1);
 	s = &p->stages[p->n++];
-	*s = (struct bld_stage){
-		.node = i->node, .base = i->node->args[0], .platform = i->flag[BLD_F_PLATFORM]};
-	if (n_args(i) == 3) {
-		s->name = sw_strdup(i->node->args[2]);
+	*s = (struct bld_stage){.node = instr->node,
+				.base = instr->node->args[0],
+				.platform = instr->flag[BLD_F_PLATFORM]};
+	if (n_args(instr) == 3) {
+		s->name = sw_strdup(instr->node->args[2]);
 		for (char *c = s->name; *c != 0; c++)
 			if (*c >= 'A' && *c <= 'Z')
 				*c = (char)(*c | 0x20);
@@ -464,22 +465,22 @@ int bld_program_make(const struct bld_file *f, struct bld_program *ret, struct b
 	int rc = 0;
 
 	for (size_t k = 0; rc == 0 && k < f->n; k++) {
-		struct bld_instr i;
+		struct bld_instr instr;
 
 		pos = f->nodes[k].pos;
-		rc = bld_instr_make(&f->nodes[k], &i, err);
+		rc = bld_instr_make(&f->nodes[k], &instr, err);
 		if (rc < 0)
 			break;
-		if (i.kind == BLD_FROM) {
-			add_stage(&p, &i);
+		if (instr.kind == BLD_FROM) {
+			add_stage(&p, &instr);
 		} else if (p.n > 0) {
 			struct bld_stage *s = &p.stages[p.n - 1];
 
 			sw_grow(s->instr, s->cap, s->n + 1);
-			s->instr[s->n++] = i;
-		} else if (i.kind == BLD_ARG) {
+			s->instr[s->n++] = instr;
+		} else if (instr.kind == BLD_ARG) {
 			sw_grow(p.meta, p.cap_meta, p.n_meta + 1);
-			p.meta[p.n_meta++] = i;
+			p.meta[p.n_meta++] = instr;
 		} else {
 			rc = sw_fail(err, SW_EINVAL, "no build stage in current context");
 		}
@@ -500,7 +501,7 @@ int bld_stage_find(const struct bld_program *p, const char *name, size_t before)
 {
 	uint64_t number;
 
-	/* If several stages have the name, the last one before this line is used. */
+	/* If several stages have the name, the latest one is used. */
 	for (size_t k = before < p->n ? before : p->n; k-- > 0;)
 		if (p->stages[k].name != NULL && strcasecmp(p->stages[k].name, name) == 0)
 			return (int)k;

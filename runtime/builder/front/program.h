@@ -86,7 +86,7 @@ struct bld_program {
 };
 
 void bld_program_fini(struct bld_program *p);
-/** After an error, *ret_pos (may be NULL) is its position. */
+/** On failure, stores the error's position in *ret_pos, unless ret_pos is NULL. */
 int bld_program_make(const struct bld_file *f, struct bld_program *ret, struct bld_pos *ret_pos,
 		     struct sw_error *err) SW_MUST_CHECK;
 /** Interprets one instruction, which may be an ONBUILD trigger. */
@@ -94,13 +94,13 @@ int bld_instr_make(const struct bld_node *n, struct bld_instr *ret,
 		   struct sw_error *err) SW_MUST_CHECK;
 
 /** The k-th value of a list flag, or NULL past the end. */
-const char *bld_instr_list(const struct bld_instr *i, enum bld_flag flag, size_t k);
+const char *bld_instr_list(const struct bld_instr *instr, enum bld_flag flag, size_t k);
 /** Whether a boolean flag is on. */
-bool bld_instr_has_flag(const struct bld_instr *i, enum bld_flag flag);
+bool bld_instr_has_flag(const struct bld_instr *instr, enum bld_flag flag);
 /** The text of ONBUILD's trigger, with its heredocs. The caller frees the result. */
-char *bld_instr_trigger(const struct bld_instr *i);
+char *bld_instr_trigger(const struct bld_instr *instr);
 const char *bld_kind_name(enum bld_kind k);
-/** The heredoc that a source of ADD or COPY refers to, or -1. */
+/** The index of the heredoc that a source of ADD or COPY refers to, or -1. */
 int bld_heredoc_index(const struct bld_node *n, size_t arg);
 
 /**
@@ -109,5 +109,5 @@ int bld_heredoc_index(const struct bld_node *n, size_t arg);
  */
 int bld_stage_find(const struct bld_program *p, const char *name, size_t before);
 
-/** Parses a duration as Go writes it: "1m30s", "1.5h", "100ms". */
+/** Parses a duration in Go's syntax: "1m30s", "1.5h", "100ms". */
 int bld_parse_duration(const char *s, uint64_t *ret_ns, struct sw_error *err) SW_MUST_CHECK;

@@ -1,6 +1,6 @@
 /*
- * Moves a set of positions in the pattern along the text, without backtracking. The cost is at most the
- * product of both lengths, and is limited by a budget.
+ * Matches without backtracking, by tracking the set of pattern positions that are reachable at each
+ * character. The cost is at most the product of the two lengths, and is capped at STEPS_MAX.
  */
 #include "runtime/builder/front/shellpattern.h"
 
@@ -9,7 +9,8 @@
 #include "base/str.h"
 
 enum { STEPS_MAX = 20000000, RESULT_MAX = 1 << 20 };
-enum { ANY_TEXT = 0x110000, ANY_CHAR };
+enum { ANY_TEXT = 0x110000, ANY_CHAR }; /* wildcards, above the last Unicode code point */
+enum { NO_MATCH = -1, TOO_MANY_STEPS = -2 };
 
 struct text { /* decoded characters; an invalid UTF-8 byte counts as one character */
 	uint32_t *chars;
@@ -60,7 +61,7 @@ static struct text decode_text(const char *s, bool pattern)
 	return t;
 }
 
-static void reverse(struct text *t)
+static void reverse_text(struct text *t)
 {
 	for (size_t i = 0; i < t->n / 2; i++) {
 		uint32_t c = t->chars[i];
@@ -70,37 +71,36 @@ static void reverse(struct text *t)
 	}
 }
 
-/* A star can match nothing, so the position after it is reached, too. */
-static void add_position(const struct match *m, bool *set, size_t at)
+/* A star can match the empty string, so the position after it is added too. */
+static void add_position(const struct match *m, bool *set, size_t position)
 {
-	set[at] = true;
-	while (at < m->pattern->n && m->pattern->chars[at] == ANY_TEXT)
-		set[++at] = true;
+	set[position] = true;
+	while (position < m->pattern->n && m->pattern->chars[position] == ANY_TEXT)
+		set[++position] = true;
 }
 
 /*
- * Returns the end of a match that starts at `from`, -1 if there is none, or -2 if the budget is
- * spent.
+ * Returns the end of a match that starts at `from`, NO_MATCH or TOO_MANY_STEPS.
  */
 static ssize_t match_at(struct match *m, size_t from, bool longest)
 {
-	size_t np = m->pattern->n;
-	ssize_t end = -1;
+	size_t pattern_len = m->pattern->n;
+	ssize_t end = NO_MATCH;
 
-	memset(m->current, 0, np + 1);
+	memset(m->current, 0, pattern_len + 1);
 	add_position(m, m->current, 0);
 	for (size_t i = from;; i++) {
 		bool alive = false;
 
-		if (m->current[np]) {
+		if (m->current[pattern_len]) {
 			end = (ssize_t)i;
 			if (!longest)
 				return end;
 		}
 		if (i == m->value->n)
 			return end;
-		memset(m->next, 0, np + 1);
-		for (size_t k = 0; k < np; k++) {
+		memset(m->next, 0, pattern_len + 1);
+		for (size_t k = 0; k < pattern_len; k++) {
 			uint32_t p = m->pattern->chars[k];
 
 			if (!m->current[k] || (p < ANY_TEXT && p != m->value->chars[i]))
@@ -108,9 +108,9 @@ static ssize_t match_at(struct match *m, size_t from, bool longest)
 			add_position(m, m->next, p == ANY_TEXT ? k : k + 1);
 			alive = true;
 		}
-		m->steps += np + 1;
+		m->steps += pattern_len + 1;
 		if (m->steps > STEPS_MAX)
-			return -2;
+			return TOO_MANY_STEPS;
 		if (!alive)
 			return end;
 		bool *swap = m->current;
@@ -136,40 +136,40 @@ static int fail_too_large(struct sw_error *err)
 /* The byte where the n-th character of s starts. */
 static size_t byte_offset(const char *s, size_t n)
 {
-	size_t at = 0, len;
+	size_t offset = 0, len;
 
 	while (n-- > 0) {
-		decode_char(s + at, &len);
-		at += len;
+		decode_char(s + offset, &len);
+		offset += len;
 	}
-	return at;
+	return offset;
 }
 
 int bld_pattern_trim(const char *value, const char *pattern, bool suffix, bool longest, char **ret,
 		     struct sw_error *err)
 {
-	struct text v = decode_text(value, false), p = decode_text(pattern, true);
+	struct text subject = decode_text(value, false), p = decode_text(pattern, true);
 	struct match m;
 	ssize_t end;
 	int rc = 0;
 
 	if (suffix) {
-		reverse(&v);
-		reverse(&p);
+		reverse_text(&subject);
+		reverse_text(&p);
 	}
-	m = match_new(&v, &p);
+	m = match_new(&subject, &p);
 	end = match_at(&m, 0, longest);
-	if (end == -2)
+	if (end == TOO_MANY_STEPS)
 		rc = fail_too_large(err);
 	else if (end < 0)
 		*ret = sw_strdup(value);
 	else if (suffix)
-		*ret = sw_strndup(value, byte_offset(value, v.n - (size_t)end));
+		*ret = sw_strndup(value, byte_offset(value, subject.n - (size_t)end));
 	else
 		*ret = sw_strdup(value + byte_offset(value, (size_t)end));
 	free(m.current);
 	free(m.next);
-	free(v.chars);
+	free(subject.chars);
 	free(p.chars);
 	return rc;
 }
@@ -177,31 +177,31 @@ int bld_pattern_trim(const char *value, const char *pattern, bool suffix, bool l
 int bld_pattern_replace(const char *value, const char *pattern, const char *replacement, bool all,
 			char **ret, struct sw_error *err)
 {
-	struct text v = decode_text(value, false), p = decode_text(pattern, true);
-	struct match m = match_new(&v, &p);
+	struct text subject = decode_text(value, false), p = decode_text(pattern, true);
+	struct match m = match_new(&subject, &p);
 	struct sw_buf out = SW_BUF_INIT(RESULT_MAX);
 	bool done = false;
 	int rc = 0;
-	const char *at = value;
+	const char *cursor = value;
 
-	for (size_t i = 0; i < v.n;) {
-		ssize_t end = done ? -1 : match_at(&m, i, true);
+	for (size_t i = 0; i < subject.n;) {
+		ssize_t end = done ? NO_MATCH : match_at(&m, i, true);
 		size_t len;
 
-		if (end == -2) {
+		if (end == TOO_MANY_STEPS) {
 			rc = fail_too_large(err);
 			break;
 		}
 		if (end > (ssize_t)i) {
 			sw_buf_adds(&out, replacement);
-			at += byte_offset(at, (size_t)end - i);
+			cursor += byte_offset(cursor, (size_t)end - i);
 			i = (size_t)end;
 			done = !all;
 			continue;
 		}
-		decode_char(at, &len);
-		sw_buf_add(&out, at, len);
-		at += len;
+		decode_char(cursor, &len);
+		sw_buf_add(&out, cursor, len);
+		cursor += len;
 		i++;
 	}
 	if (rc == 0 && out.overflow)
@@ -211,7 +211,7 @@ int bld_pattern_replace(const char *value, const char *pattern, const char *repl
 	sw_buf_fini(&out);
 	free(m.current);
 	free(m.next);
-	free(v.chars);
+	free(subject.chars);
 	free(p.chars);
 	return rc;
 }

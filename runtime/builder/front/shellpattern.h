@@ -1,4 +1,4 @@
-/** The patterns of ${x#p}, ${x%p} and ${x/p/r}: `*`, `?`, and a backslash before any of them. Does
+/** The patterns of ${x#p}, ${x%p} and ${x/p/r}: `*`, `?`, and backslash escapes. Does
  * no I/O.
  */
 #pragma once

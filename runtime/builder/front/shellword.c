@@ -11,7 +11,7 @@
 
 struct lex {
 	const struct bld_shell *shell;
-	const char *at;
+	const char *cursor;
 	bool raw_escapes;
 	unsigned depth;
 	struct sw_error *err;
@@ -19,7 +19,7 @@ struct lex {
 
 struct out {
 	struct sw_buf text; /* the whole text as one word */
-	struct sw_buf word; /* the next element of `words`, being written */
+	struct sw_buf word; /* the unfinished next element of `words` */
 	bool in_word;
 	char **words;
 };
@@ -59,18 +59,18 @@ static void end_word(struct out *o)
 	o->in_word = false;
 }
 
-static void put_raw(struct out *o, const char *s, size_t n)
+static void append_literal(struct out *o, const char *s, size_t n)
 {
 	sw_buf_add(&o->text, s, n);
 	sw_buf_add(&o->word, s, n);
 	o->in_word = true;
 }
 
-static void put_split(struct out *o, const char *s, size_t n)
+static void append_with_splitting(struct out *o, const char *s, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
 		if (!is_blank(s[i])) {
-			put_raw(o, s + i, 1);
+			append_literal(o, s + i, 1);
 			continue;
 		}
 		sw_buf_addc(&o->text, s[i]);
@@ -79,67 +79,68 @@ static void put_split(struct out *o, const char *s, size_t n)
 	}
 }
 
-static int lex_until(struct lex *l, char stop, bool raw_escapes, struct out *o);
+static int lex_until(struct lex *lex, char stop, bool raw_escapes, struct out *o);
 
 /* Reads the variable name at the cursor: an identifier, a run of digits, or a special character.
  * The caller frees the result. */
-static char *read_name(struct lex *l)
+static char *read_name(struct lex *lex)
 {
-	const char *start = l->at;
+	const char *start = lex->cursor;
 
-	if (is_digit(*l->at))
-		while (is_digit(*l->at))
-			l->at++;
-	else if (*l->at != 0 && strchr("@*#?-$!", *l->at) != NULL)
-		l->at++;
+	if (is_digit(*lex->cursor))
+		while (is_digit(*lex->cursor))
+			lex->cursor++;
+	else if (*lex->cursor != 0 && strchr("@*#?-$!", *lex->cursor) != NULL)
+		lex->cursor++;
 	else
-		while (is_letter(*l->at) || is_digit(*l->at) || *l->at == '_')
-			l->at++;
-	return sw_strndup(start, (size_t)(l->at - start));
+		while (is_letter(*lex->cursor) || is_digit(*lex->cursor) || *lex->cursor == '_')
+			lex->cursor++;
+	return sw_strndup(start, (size_t)(lex->cursor - start));
 }
 
-static const char *lookup_variable(const struct lex *l, const char *name)
+static const char *lookup_variable(const struct lex *lex, const char *name)
 {
-	return l->shell->get != NULL ? l->shell->get(l->shell->ctx, name) : NULL;
+	return lex->shell->get != NULL ? lex->shell->get(lex->shell->ctx, name) : NULL;
 }
 
 /* Reads the text up to `stop` as one string. */
-static int read_part(struct lex *l, char stop, bool raw_escapes, char **ret)
+static int read_part(struct lex *lex, char stop, bool raw_escapes, char **ret)
 {
 	struct out o;
 	int rc;
 
 	out_init(&o);
-	rc = lex_until(l, stop, raw_escapes, &o);
+	rc = lex_until(lex, stop, raw_escapes, &o);
 	if (rc == 0)
 		*ret = sw_strdup(sw_buf_str(&o.text));
 	out_fini(&o);
 	return rc;
 }
 
-static int require_value(const struct lex *l, const char *name, const char *value,
+static int require_value(const struct lex *lex, const char *name, const char *value,
 			 bool null_is_unset, const char *word)
 {
 	if (value == NULL)
-		return sw_fail(l->err, SW_EINVAL, "%s: %.200s", name,
+		return sw_fail(lex->err, SW_EINVAL, "%s: %.200s", name,
 			       *word != 0 ? word : "is not allowed to be unset");
 	if (null_is_unset && *value == 0)
-		return sw_fail(l->err, SW_EINVAL, "%s: %.200s", name,
+		return sw_fail(lex->err, SW_EINVAL, "%s: %.200s", name,
 			       *word != 0 ? word : "is not allowed to be empty");
 	return 0;
 }
 
 /* Expands ${name-word} and similar forms; the operator has been read. */
-static int expand_modifier(struct lex *l, const char *name, char op, bool null_is_unset, char **ret)
+static int expand_modifier(struct lex *lex, const char *name, char op, bool null_is_unset,
+			   char **ret)
 {
 	const char *value;
 	sw_autofree char *word = NULL;
 	bool set, doubled;
-	int rc = read_part(l, '}', op == '#' || op == '%', &word);
+	int rc = read_part(lex, '}', op == '#' || op == '%', &word);
 
 	if (rc < 0)
 		return rc;
-	value = lookup_variable(l, name);
+	value = lookup_variable(lex, name);
 	set = value != NULL && !(null_is_unset && *value == 0);
 	switch (op) {
 	case '-':
@@ -149,185 +150,186 @@ static int expand_modifier(struct lex *l, const char *name, char op, bool null_i
 		*ret = sw_strdup(set ? word : "");
 		return 0;
 	case '?':
-		rc = require_value(l, name, value, null_is_unset, word);
+		rc = require_value(lex, name, value, null_is_unset, word);
 		if (rc == 0)
 			*ret = sw_strdup(value);
 		return rc;
 	default:
 		doubled = *word == op;
 		return bld_pattern_trim(value != NULL ? value : "", word + doubled, op == '%',
-					doubled, ret, l->err);
+					doubled, ret, lex->err);
 	}
 }
 
 /* Expands ${name/pattern/text} and ${name//pattern/text}; the first slash has been read. */
-static int expand_replacement(struct lex *l, const char *name, char **ret)
+static int expand_replacement(struct lex *lex, const char *name, char **ret)
 {
 	sw_autofree char *pattern = NULL, *replacement = NULL;
-	bool all = *l->at == '/';
+	bool all = *lex->cursor == '/';
 	const char *value;
 	int rc;
 
-	l->at += all;
-	rc = read_part(l, '/', true, &pattern);
+	lex->cursor += all;
+	rc = read_part(lex, '/', true, &pattern);
 	if (rc == 0)
-		rc = read_part(l, '}', true, &replacement);
+		rc = read_part(lex, '}', true, &replacement);
 	if (rc < 0)
 		return rc;
-	value = lookup_variable(l, name);
-	if (value == NULL && l->shell->skip_unset) {
+	value = lookup_variable(lex, name);
+	if (value == NULL && lex->shell->skip_unset) {
 		*ret = sw_asprintf("${%s/%s%s/%s}", name, all ? "/" : "", pattern, replacement);
 		return 0;
 	}
 	return bld_pattern_replace(value != NULL ? value : "", pattern, replacement, all, ret,
-				   l->err);
+				   lex->err);
 }
 
-static int expand_braced(struct lex *l, char **ret)
+static int expand_braced(struct lex *lex, char **ret)
 {
 	sw_autofree char *name = NULL;
 	const char *value;
 	bool colon;
 	char op[3] = {0};
 
-	if (*l->at == 0)
-		return sw_fail(l->err, SW_EINVAL, "syntax error: missing '}'");
-	if (strchr("{}:", *l->at) != NULL)
-		return sw_fail(l->err, SW_EINVAL, "syntax error: bad substitution");
-	name = read_name(l);
-	if (*l->at == '}') {
-		l->at++;
-		value = lookup_variable(l, name);
-		*ret = value == NULL && l->shell->skip_unset
+	if (*lex->cursor == 0)
+		return sw_fail(lex->err, SW_EINVAL, "syntax error: missing '}'");
+	if (strchr("{}:", *lex->cursor) != NULL)
+		return sw_fail(lex->err, SW_EINVAL, "syntax error: bad substitution");
+	name = read_name(lex);
+	if (*lex->cursor == '}') {
+		lex->cursor++;
+		value = lookup_variable(lex, name);
+		*ret = value == NULL && lex->shell->skip_unset
 			       ? sw_asprintf("${%s}", name)
 			       : sw_strdup(value != NULL ? value : "");
 		return 0;
 	}
-	colon = *l->at == ':';
-	memcpy(op, l->at, colon && l->at[1] != 0 ? 2 : *l->at != 0);
-	l->at += strlen(op);
+	colon = *lex->cursor == ':';
+	memcpy(op, lex->cursor, colon && lex->cursor[1] != 0 ? 2 : *lex->cursor != 0);
+	lex->cursor += strlen(op);
 	if (!colon && *op == '/')
-		return expand_replacement(l, name, ret);
+		return expand_replacement(lex, name, ret);
 	if (op[colon] == 0 && !colon)
-		return sw_fail(l->err, SW_EINVAL, "syntax error: missing '}'");
+		return sw_fail(lex->err, SW_EINVAL, "syntax error: missing '}'");
 	if (op[colon] == 0 || strchr(colon ? "+-?" : "+-?#%", op[colon]) == NULL)
-		return sw_fail(l->err, SW_EINVAL, "unsupported modifier (%s) in substitution", op);
-	return expand_modifier(l, name, op[colon], colon, ret);
+		return sw_fail(lex->err, SW_EINVAL, "unsupported modifier (%s) in substitution",
+			       op);
+	return expand_modifier(lex, name, op[colon], colon, ret);
 }
 
 /* The cursor is on the dollar sign. */
-static int expand_dollar(struct lex *l, char **ret)
+static int expand_dollar(struct lex *lex, char **ret)
 {
 	sw_autofree char *name = NULL;
 	const char *value;
 
-	l->at++;
-	if (*l->at == '{') {
+	lex->cursor++;
+	if (*lex->cursor == '{') {
 		int rc;
 
-		l->at++;
-		if (++l->depth > BLD_WORD_DEPTH)
-			return sw_fail(l->err, SW_ETOOBIG, "substitutions are nested too deeply");
-		rc = expand_braced(l, ret);
-		l->depth--;
+		lex->cursor++;
+		if (++lex->depth > BLD_WORD_DEPTH)
+			return sw_fail(lex->err, SW_ETOOBIG, "substitutions are nested too deeply");
+		rc = expand_braced(lex, ret);
+		lex->depth--;
 		return rc;
 	}
-	name = read_name(l);
-	value = *name != 0 ? lookup_variable(l, name) : NULL;
+	name = read_name(lex);
+	value = *name != 0 ? lookup_variable(lex, name) : NULL;
 	if (*name == 0)
 		*ret = sw_strdup("$");
-	else if (value == NULL && l->shell->skip_unset)
+	else if (value == NULL && lex->shell->skip_unset)
 		*ret = sw_asprintf("$%s", name);
 	else
 		*ret = sw_strdup(value != NULL ? value : "");
 	return 0;
 }
 
-static int lex_quoted(struct lex *l, char quote, struct out *o)
+static int lex_quoted(struct lex *lex, char quote, struct out *o)
 {
-	char escape = l->shell->escape != 0 ? l->shell->escape : '\\';
+	char escape = lex->shell->escape != 0 ? lex->shell->escape : '\\';
 
-	put_raw(o, l->at, l->shell->raw_quotes);
-	l->at++;
-	while (*l->at != quote) {
-		if (*l->at == 0)
-			return sw_fail(l->err, SW_EINVAL,
+	append_literal(o, lex->cursor, lex->shell->raw_quotes);
+	lex->cursor++;
+	while (*lex->cursor != quote) {
+		if (*lex->cursor == 0)
+			return sw_fail(lex->err, SW_EINVAL,
 				       "unexpected end of statement while looking for matching "
 				       "%s-quote",
 				       quote == '"' ? "double" : "single");
-		if (quote == '"' && *l->at == '$') {
+		if (quote == '"' && *lex->cursor == '$') {
 			sw_autofree char *value = NULL;
-			int rc = expand_dollar(l, &value);
+			int rc = expand_dollar(lex, &value);
 
 			if (rc < 0)
 				return rc;
-			put_raw(o, value, strlen(value));
+			append_literal(o, value, strlen(value));
 			continue;
 		}
-		if (quote == '"' && *l->at == escape) {
-			char next = l->at[1];
+		if (quote == '"' && *lex->cursor == escape) {
+			char next = lex->cursor[1];
 
-			put_raw(o, l->at, l->raw_escapes);
+			append_literal(o, lex->cursor, lex->raw_escapes);
 			if (next == 0) {
-				l->at++;
+				lex->cursor++;
 				continue;
 			}
 			if (next == '"' || next == '$' || next == escape)
-				l->at++;
-			else if (l->raw_escapes) {
-				l->at++;
+				lex->cursor++;
+			else if (lex->raw_escapes) {
+				lex->cursor++;
 				continue;
 			}
 		}
-		put_raw(o, l->at, 1);
-		l->at++;
+		append_literal(o, lex->cursor, 1);
+		lex->cursor++;
 	}
-	put_raw(o, l->at, l->shell->raw_quotes);
-	l->at++;
+	append_literal(o, lex->cursor, lex->shell->raw_quotes);
+	lex->cursor++;
 	return 0;
 }
 
-static int lex_next(struct lex *l, struct out *o)
+static int lex_next(struct lex *lex, struct out *o)
 {
-	char escape = l->shell->escape != 0 ? l->shell->escape : '\\';
+	char escape = lex->shell->escape != 0 ? lex->shell->escape : '\\';
 
-	if (*l->at == '$') {
+	if (*lex->cursor == '$') {
 		sw_autofree char *value = NULL;
-		int rc = expand_dollar(l, &value);
+		int rc = expand_dollar(lex, &value);
 
 		if (rc == 0)
-			put_split(o, value, strlen(value));
+			append_with_splitting(o, value, strlen(value));
 		return rc;
 	}
-	if (!l->shell->no_quotes && (*l->at == '\'' || *l->at == '"'))
-		return lex_quoted(l, *l->at, o);
-	if (*l->at == escape) {
-		put_raw(o, l->at, l->raw_escapes);
-		l->at++;
-		if (*l->at != 0)
-			put_raw(o, l->at++, 1);
+	if (!lex->shell->no_quotes && (*lex->cursor == '\'' || *lex->cursor == '"'))
+		return lex_quoted(lex, *lex->cursor, o);
+	if (*lex->cursor == escape) {
+		append_literal(o, lex->cursor, lex->raw_escapes);
+		lex->cursor++;
+		if (*lex->cursor != 0)
+			append_literal(o, lex->cursor++, 1);
 		return 0;
 	}
-	put_split(o, l->at++, 1);
+	append_with_splitting(o, lex->cursor++, 1);
 	return 0;
 }
 
 /* Reads up to and including `stop`, or to the end if stop is 0. */
-static int lex_until(struct lex *l, char stop, bool raw_escapes, struct out *o)
+static int lex_until(struct lex *lex, char stop, bool raw_escapes, struct out *o)
 {
-	bool before = l->raw_escapes;
+	bool saved_raw_escapes = lex->raw_escapes;
 	int rc = 0;
 
-	l->raw_escapes = raw_escapes;
-	while (rc == 0 && *l->at != 0 && *l->at != stop)
-		rc = lex_next(l, o);
-	l->raw_escapes = before;
+	lex->raw_escapes = raw_escapes;
+	while (rc == 0 && *lex->cursor != 0 && *lex->cursor != stop)
+		rc = lex_next(lex, o);
+	lex->raw_escapes = saved_raw_escapes;
 	if (rc == 0 && o->text.overflow)
-		rc = sw_fail(l->err, SW_ETOOBIG, "a word is larger than %d bytes", BLD_WORD_MAX);
+		rc = sw_fail(lex->err, SW_ETOOBIG, "a word is larger than %d bytes", BLD_WORD_MAX);
 	if (rc == 0 && stop != 0) {
-		if (*l->at == 0)
-			return sw_fail(l->err, SW_EINVAL, "syntax error: missing '%c'", stop);
-		l->at++;
+		if (*lex->cursor == 0)
+			return sw_fail(lex->err, SW_EINVAL, "syntax error: missing '%c'", stop);
+		lex->cursor++;
 	}
 	return rc;
 }
@@ -335,11 +337,11 @@ static int lex_until(struct lex *l, char stop, bool raw_escapes, struct out *o)
 static int lex_text(const struct bld_shell *s, const char *text, struct out *o,
 		    struct sw_error *err)
 {
-	struct lex l = {.shell = s, .at = text, .err = err};
+	struct lex lex = {.shell = s, .cursor = text, .err = err};
 	int rc;
 
 	out_init(o);
-	rc = lex_until(&l, 0, s->raw_escapes, o);
+	rc = lex_until(&lex, 0, s->raw_escapes, o);
 	if (rc == 0)
 		end_word(o);
 	return rc < 0 ? sw_wrap(err, "failed to process \"%.160s\"", text) : 0;
