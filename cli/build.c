@@ -333,6 +333,7 @@ static int name_image(struct client *c, const Pb__ImageSummary *image, struct sw
 	int rc;
 
 	request.image_id = image->id;
+	request.digest = image->digest;
 	request.names = image->names;
 	request.n_names = image->n_names;
 	rc = client_call(c, METHOD_ImageName, &request.base, &reply, err);

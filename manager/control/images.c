@@ -81,16 +81,23 @@ static bool has_name(char *const *names, size_t n, const char *name)
  * An image can have several manifests. Services are pinned to the recorded digest, so a worker must
  * not change it, even if it is empty.
  */
-static bool is_new_digest(const Pb__Image *old, const Pb__ImageChange *change, bool trusted)
+static bool is_new_digest(const Pb__Image *old, const char *digest, bool trusted)
 {
-	return trusted && *change->digest != 0 && !sw_streq(old->digest, change->digest);
+	return trusted && *digest != 0 &&
+	       (old->digest_unconfirmed || !sw_streq(old->digest, digest));
+}
+
+static void set_digest(Pb__Image *image, const char *digest, bool trusted)
+{
+	msg_set_str(&image->digest, digest);
+	image->digest_unconfirmed = !trusted && *digest != 0;
 }
 
 static bool changes_image(const Pb__Image *old, const Pb__ImageChange *change, uint64_t node,
 			  bool trusted)
 {
 	return !has_node(old, node) || (trusted && change->local && !old->local) ||
-	       is_new_digest(old, change, trusted);
+	       is_new_digest(old, change->digest, trusted);
 }
 
 /* Only operators decide which image a name refers to. Root on a manager counts as an operator; a name
@@ -128,8 +135,8 @@ static void put_image(struct store_tx *tx, const Pb__ImageChange *change, uint64
 	} else {
 		image = store_tx_edit(tx, PB__KIND__KIND_IMAGE, id);
 	}
-	if (old == NULL || is_new_digest(image, change, trusted))
-		msg_set_str(&image->digest, change->digest);
+	if (old == NULL || is_new_digest(image, change->digest, trusted))
+		set_digest(image, change->digest, trusted);
 	image->size = change->size;
 	/* Every node may fetch a local image, so a worker can't declare another node's image local. */
 	image->local = image->local || (change->local && (trusted || old == NULL));
@@ -150,6 +157,12 @@ int ctl_build_image_name(struct control *c, struct store_tx *tx, const ProtobufC
 			       r->n_names, NAMES_MAX);
 	if (image == NULL || !sw_streq(image->image_id, r->image_id))
 		return sw_fail(err, SW_ENOTFOUND, "no node has image %.80s", r->image_id);
+	if (strlen(r->digest) > TEXT_MAX)
+		return sw_fail(err, SW_ETOOBIG, "the digest of image %.19s is too long",
+			       r->image_id);
+	if (is_new_digest(image, r->digest, /* trusted */ true))
+		set_digest(store_tx_edit(tx, PB__KIND__KIND_IMAGE, id), r->digest,
+			   /* trusted */ true);
 	((Pb__IdReply *)reply)->id = id;
 	names = image_names_new();
 	for (size_t i = 0; i < r->n_names; i++)
@@ -170,7 +183,10 @@ static int check_report(const Pb__ImageReport *r, struct sw_error *err)
 		if (image_row_id(change->image_id) == 0)
 			return sw_fail(err, SW_EINVAL, "\"%.80s\" is not an image ID",
 				       change->image_id);
-		if (change->n_names > NAMES_MAX || strlen(change->digest) > TEXT_MAX)
+		if (strlen(change->digest) > TEXT_MAX)
+			return sw_fail(err, SW_ETOOBIG, "the digest of image %.19s is too long",
+				       change->image_id);
+		if (change->n_names > NAMES_MAX)
 			return sw_fail(err, SW_ETOOBIG, "image %.19s has too many names",
 				       change->image_id);
 		for (size_t j = 0; j < change->n_names; j++)

@@ -42,11 +42,12 @@ struct lookup {
 
 /*
  * The digest that identifies an image's content to every node: the manifest's digest, or the configuration's
- * digest if the image was loaded without a manifest.
+ * digest if the image was loaded without a manifest. The same applies if only a worker has reported the
+ * manifest's digest, since that could be the digest of an image of its own.
  */
 static const char *digest_of(const Pb__Image *image)
 {
-	return *image->digest != 0 ? image->digest : image->image_id;
+	return *image->digest != 0 && !image->digest_unconfirmed ? image->digest : image->image_id;
 }
 
 /* Pushing gives an image the name "repository@sha256:…" that it has in that registry. */
