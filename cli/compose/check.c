@@ -80,6 +80,7 @@ static struct yaml_node *check_texts(struct check *c, struct yaml_node *n,
 
 	if (n->kind == YAML_SCALAR && !yaml_is_null(n)) {
 		list = yaml_new(c->pool, YAML_SEQ, n);
+		list->override = n->override;
 		yaml_push(c->pool, list, n);
 	}
 	if (list->kind != YAML_SEQ)
@@ -155,6 +156,14 @@ static void add_list_item(struct check *c, const struct schema_key *k, struct ya
 	yaml_put(c->pool, map, yaml_new_text(c->pool, key, item), value);
 }
 
+bool check_list_length(struct check *c, const struct yaml_node *list,
+		       const struct compose_path *path)
+{
+	if (list->n > YAML_MAP_MAX)
+		diag_at(c->diag, DIAG_ERROR, list, path, "has more than %d items", YAML_MAP_MAX);
+	return list->n <= YAML_MAP_MAX;
+}
+
 static struct yaml_node *check_pairs(struct check *c, const struct schema_key *k,
 				     struct yaml_node *n, const struct compose_path *path)
 {
@@ -164,7 +173,9 @@ static struct yaml_node *check_pairs(struct check *c, const struct schema_key *k
 	if (n->kind == YAML_SEQ) {
 		map = yaml_new(c->pool, YAML_MAP, n);
 		map->override = n->override;
-		for (size_t i = 0; i < n->n && i < YAML_MAP_MAX; i++) {
+		if (!check_list_length(c, n, path))
+			return NULL;
+		for (size_t i = 0; i < n->n; i++) {
 			struct compose_path child_path = {path, NULL, i};
 
 			if (check_scalar(c, ST_TEXT, n->items[i], &child_path))

@@ -21,3 +21,7 @@ schema_normalizer normalize_health_test, normalize_env_file, normalize_extra_hos
 	normalize_ports, normalize_volumes, normalize_refs, normalize_depends_on, normalize_ulimits,
 	normalize_devices, normalize_external, normalize_build, normalize_include,
 	normalize_extends;
+
+/** Reports an error and returns false if the list has more than YAML_MAP_MAX items. */
+bool check_list_length(struct check *c, const struct yaml_node *list,
+		       const struct compose_path *path);

@@ -8,8 +8,6 @@
 
 #define IMAGE_LABEL "com.docker.stack.image"
 
-enum { PORTS_MAX = 10000 };
-
 static void convert_image(struct convert *c, Pb__ServiceSpec *out, const char *key,
 			  const struct yaml_node *service, const struct compose_path *path)
 {
@@ -43,7 +41,7 @@ static void convert_ports(struct convert *c, Pb__ServiceSpec *out, const struct 
 	const struct yaml_node *list = yaml_get(service, "ports");
 	struct compose_path key_path = {path, "ports", 0};
 
-	for (size_t i = 0; list && i < list->n && i < PORTS_MAX; i++) {
+	for (size_t i = 0; list && i < list->n; i++) {
 		const struct yaml_node *entry = list->items[i];
 		const char *protocol = yaml_get_text(entry, "protocol"),
 			   *mode = yaml_get_text(entry, "mode");

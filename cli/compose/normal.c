@@ -96,7 +96,8 @@ static void push_ports(struct check *c, struct yaml_node *list, const char *text
 		} else {
 			port = port_node(c, ports[i], item);
 		}
-		if (list->n < YAML_MAP_MAX)
+		if (list->n <=
+		    YAML_MAP_MAX) /* one more than allowed, for check_list_length to report */
 			yaml_push(c->pool, list, port);
 		msg_free(&ports[i]->base);
 	}
@@ -134,7 +135,7 @@ struct yaml_node *normalize_ports(struct check *c, struct yaml_node *n,
 			yaml_push(c->pool, list, item);
 		}
 	}
-	return list;
+	return check_list_length(c, list, path) ? list : NULL;
 }
 
 /* ---- volumes ---- */
@@ -247,8 +248,10 @@ struct yaml_node *normalize_names(struct check *c, struct yaml_node *n,
 
 	if (n->kind != YAML_SEQ)
 		return n;
+	if (!check_list_length(c, n, path))
+		return NULL;
 	map = yaml_new(c->pool, YAML_MAP, n);
-	for (size_t i = 0; i < n->n && i < YAML_MAP_MAX; i++) {
+	for (size_t i = 0; i < n->n; i++) {
 		struct compose_path item_path = {path, NULL, i};
 		struct yaml_node *item = n->items[i];
 
