@@ -37,10 +37,8 @@ static bool is_loopback(const char *domain)
 
 static void add_url(struct img_registry *r, char *url)
 {
-	if (r->n_urls == URLS_MAX)
-		free(url);
-	else
-		r->urls[r->n_urls++] = url;
+	r->urls = sw_realloc(r->urls, (r->n_urls + 1) * sizeof *r->urls);
+	r->urls[r->n_urls++] = url;
 }
 
 struct img_registry *img_registry_new(const struct img_ref *ref, const struct img_registries *known,
@@ -80,6 +78,7 @@ void img_registry_free(struct img_registry *r)
 		return;
 	for (size_t i = 0; i < r->n_urls; i++)
 		free(r->urls[i]);
+	free(r->urls);
 	if (r->curl != NULL)
 		r->lib->easy_cleanup(r->curl);
 	img_certs_fini(&r->certs);

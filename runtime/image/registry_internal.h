@@ -7,13 +7,11 @@
 #include "runtime/image/certs.h"
 #include "runtime/image/registry.h"
 
-enum { URLS_MAX = 16 };
-
 struct img_registry {
-	char *path;           /* repository */
-	char *urls[URLS_MAX]; /* base URLs, in the order to try */
-	size_t n_urls, last;  /* `last` is the index of the URL used most recently */
-	size_t origin;        /* first URL that is not a mirror; mirrors get no credentials */
+	char *path;          /* repository */
+	char **urls;         /* base URLs, in the order to try */
+	size_t n_urls, last; /* `last` is the index of the URL used most recently */
+	size_t origin;       /* first URL that is not a mirror; mirrors get no credentials */
 	bool insecure;
 	char *domain; /* as in references */
 	char *const *cert_dirs;

@@ -102,11 +102,13 @@ static void *serve(void *arg)
 	return NULL;
 }
 
+enum { MIRRORS = 20 }; /* however many there are, the registry itself is tried last */
+
 static void a_mirror_token_is_sent_only_to_the_mirror(void **state)
 {
 	struct sockaddr_in a = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
 	socklen_t size = sizeof a;
-	char domain[32], mirror[40], *mirrors[] = {mirror, NULL};
+	char domain[32], mirror[40], *mirrors[MIRRORS + 1] = {NULL};
 	char *doc, *type;
 	size_t n;
 	struct sw_error err;
@@ -120,6 +122,8 @@ static void a_mirror_token_is_sent_only_to_the_mirror(void **state)
 	server.port = ntohs(a.sin_port);
 	snprintf(domain, sizeof domain, "localhost:%u", server.port);
 	snprintf(mirror, sizeof mirror, "http://127.0.0.1:%u", server.port);
+	for (size_t i = 0; i < MIRRORS; i++)
+		mirrors[i] = mirror;
 	assert_int_equal(pthread_create(&thread, NULL, serve, NULL), 0);
 
 	const struct img_registry_host host = {.host = domain, .mirrors = mirrors};
@@ -133,7 +137,7 @@ static void a_mirror_token_is_sent_only_to_the_mirror(void **state)
 	shutdown(atomic_load(&server.conn), SHUT_RDWR);
 	pthread_join(thread, NULL);
 	close(server.fd);
-	assert_int_equal(server.mirror_requests, 1);
+	assert_int_equal(server.mirror_requests, MIRRORS);
 	assert_int_equal(server.origin_requests, 1);
 	assert_false(server.leaked);
 }
