@@ -435,14 +435,14 @@ static void join_on_issued(const ProtobufCMessage *reply, const struct sw_error 
 	join_reply.role = r->role;
 	/* Another `init` or `join` may have finished while this one was waiting. */
 	if (check_not_in_cluster(enrollment->env, &err) != 0 ||
-	    pki_check(cert, enrollment->key, enrollment->ca, &err) != 0) {
+	    pki_check(cert, enrollment->key, enrollment->ca, &err) != 0 ||
+	    /* A new manager must not use state left over from an earlier membership. */
+	    sw_remove_tree(enrollment->env->manager_dir, &err) != 0) {
 		free(cert);
 		enrollment_finish(enrollment, NULL, &err);
 		return;
 	}
-	/* A new manager must not use state left over from an earlier membership. */
-	if (sw_remove_tree(enrollment->env->manager_dir, &err) != 0 ||
-	    save_identity(enrollment, cert, r->managers, r->n_managers, &err) != 0)
+	if (save_identity(enrollment, cert, r->managers, r->n_managers, &err) != 0)
 		enrollment_finish(enrollment, NULL, &err);
 	else
 		enrollment_finish(enrollment, &join_reply.base, NULL);

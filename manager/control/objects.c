@@ -220,7 +220,7 @@ int ctl_build_volume_remove(struct control *c, struct store_tx *tx, const Protob
 			rc = 0;
 	}
 	if (rc != 0)
-		return sw_fail(err, rc, "no such volume: %s", ref);
+		return rc == SW_ENOTFOUND ? sw_fail(err, rc, "no such volume: %s", ref) : rc;
 	if (head != NULL) {
 		((Pb__IdReply *)reply)->id = head->id;
 		store_tx_remove(tx, PB__KIND__KIND_VOLUME, head->id);

@@ -98,7 +98,8 @@ void store_unwatch(struct store *s, struct store_watcher *w);
  */
 int store_apply(struct store *s, uint64_t index, const void *p, size_t n, struct sw_error *err);
 
-/** Replaces the state with a snapshot (store_snapshot_*). After an error, the store is empty. */
+/** Replaces the state with a snapshot (store_snapshot_*). An unusable header leaves the state unchanged;
+ * after any other error, the store is empty. */
 int store_restore(struct store *s, const void *p, size_t n, struct sw_error *err) SW_MUST_CHECK;
 
 /** Freezes the current state, at the cost of one reference per object. */
