@@ -1,4 +1,4 @@
-/* Time zones for schedules: reads each file of tzdata once. */
+/* A cache of the time zones that schedules use. Each tzdata file is read only once. */
 #include "manager/internal.h"
 
 #include "base/fs.h"
@@ -10,23 +10,23 @@
 const struct sw_zone *zones_get(void *arg, const char *name)
 {
 	struct manager *m = arg;
-	struct sw_zone *z = sw_strmap_get(&m->zones, name);
+	struct sw_zone *zone = sw_strmap_get(&m->zones, name);
 	struct sw_error err = {0};
-	char *p = NULL;
-	size_t n;
+	char *data = NULL;
+	size_t size;
 
-	if (z != NULL || !sw_zone_is_name(name))
-		return z;
+	if (zone != NULL || !sw_zone_is_name(name))
+		return zone;
 	sw_autofree char *path = sw_asprintf("%s/%s", ZONES_DIR, name);
-	if (sw_read_file(path, SW_ZONE_MAX_FILE, &p, &n, &err) != 0 ||
-	    sw_zone_parse(p, n, &z, &err) != 0) {
+	if (sw_read_file(path, SW_ZONE_MAX_FILE, &data, &size, &err) != 0 ||
+	    sw_zone_parse(data, size, &zone, &err) != 0) {
 		sw_warn("failed to read a time zone", SW_STR("zone", name), SW_ERR(&err));
-		free(p);
+		free(data);
 		return NULL;
 	}
-	free(p);
-	sw_strmap_set(&m->zones, name, z);
-	return z;
+	free(data);
+	sw_strmap_set(&m->zones, name, zone);
+	return zone;
 }
 
 static void free_zone(void *z)

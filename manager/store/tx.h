@@ -21,7 +21,7 @@ void store_tx_free(struct store_tx *tx);
 void *store_tx_create(struct store_tx *tx, Pb__Kind kind, void *head);
 /** Returns an editable copy of the object, the same one on each call. The object must exist. */
 void *store_tx_edit(struct store_tx *tx, Pb__Kind kind, uint64_t id);
-/** Does nothing if the object is gone already. */
+/** Does nothing if the object has already been removed. */
 void store_tx_remove(struct store_tx *tx, Pb__Kind kind, uint64_t id);
 
 const void *store_tx_get(const struct store_tx *tx, Pb__Kind kind, uint64_t id);
@@ -31,8 +31,8 @@ int64_t store_tx_now(const struct store_tx *tx);
 const struct store *store_tx_store(const struct store_tx *tx);
 
 /**
- * Iterates over the edits of a kind in order of IDs. A NULL head means that the object was removed.
- * `it` starts zeroed.
+ * Iterates over the edits of one kind in ID order. A NULL head means that the object was removed.
+ * Zero `it` before the first call.
  */
 bool store_tx_next(const struct store_tx *tx, Pb__Kind kind, struct store_iter *it,
 		   uint64_t *ret_id, const struct store_head **ret);
