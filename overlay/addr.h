@@ -3,7 +3,7 @@
  *
  * Every IPv4 address used between sandboxes, gates and the host has an IPv6 counterpart, which
  * consists of a unique local prefix (RFC 4193) and the IPv4 address in the last 32 bits. All
- * clusters can share the prefix, because it only leaves a host inside VXLAN. So one number
+ * clusters can share the prefix, because it only leaves a host inside VXLAN. The IPv4 address thus
  * determines both, and only one allocation is needed. Prefix lengths grow by 96.
  */
 #pragma once

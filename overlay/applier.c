@@ -3,9 +3,9 @@
  *
  * libnftables waits with select, which aborts the process for a descriptor over 1,023. An agent has
  * thousands of descriptors, whereas the private table holds only a few dozen. So these threads and
- * the loop share no descriptors: orders pass through a socket in both directions, and files that
- * are opened for the loop are passed through it (SCM_RIGHTS). This also prevents programs that the
- * agent starts from inheriting what a library opened here.
+ * the loop share no descriptors: orders pass through a socket in both directions, as do files that
+ * are opened for the loop (SCM_RIGHTS). As a further benefit, the agent's child processes can't
+ * inherit descriptors that a library opened here.
  */
 #include "base/assert.h"
 #include "base/mem.h"
@@ -56,9 +56,8 @@ static struct sync *acquire_order(struct sync *s)
 }
 
 #ifdef __SANITIZE_THREAD__
-/* The thread sanitizer assumes a single table of descriptors, and would assume that equal
- * descriptor numbers refer to the same file. These calls create and close descriptors, and access
- * no other memory that threads share. */
+/* The thread sanitizer assumes a single descriptor table, in which equal numbers refer to the same
+ * file. These calls create and close descriptors, and access no other memory that threads share. */
 const char *__tsan_default_suppressions(void);
 const char *__tsan_default_suppressions(void)
 {
@@ -76,19 +75,19 @@ static void send_answer(const struct applier *applier, struct answer a, int fd)
 	union rights rights = {.head = {.cmsg_len = CMSG_LEN(sizeof fd),
 					.cmsg_level = SOL_SOCKET,
 					.cmsg_type = SCM_RIGHTS}};
-	struct msghdr m = {.msg_iov = &part, .msg_iovlen = 1};
+	struct msghdr msg = {.msg_iov = &part, .msg_iovlen = 1};
 
 	release_order(a.order);
 	if (fd >= 0) {
 		memcpy(CMSG_DATA(&rights.head), &fd, sizeof fd);
-		m.msg_control = rights.buffer;
-		m.msg_controllen = sizeof rights.buffer;
+		msg.msg_control = rights.buffer;
+		msg.msg_controllen = sizeof rights.buffer;
 	}
-	while (sendmsg(applier->thread_fd, &m, MSG_NOSIGNAL) < 0)
+	while (sendmsg(applier->thread_fd, &msg, MSG_NOSIGNAL) < 0)
 		SW_ASSERT(errno == EINTR);
 }
 
-static void hand_over(const struct applier *a, struct sync *s)
+static void send_results(const struct applier *a, struct sync *s)
 {
 	for (size_t i = 0; i < s->n_boxes; i++) {
 		sw_autoclose int fd = s->boxes[i].udp;
@@ -118,7 +117,7 @@ static void applier_run(void *arg)
 
 	for (struct sync *s; (s = next_order(a)) != NULL;) {
 		sync_run(&a->worker, s);
-		hand_over(a, s);
+		send_results(a, s);
 	}
 	worker_fini(&a->worker);
 	close(a->thread_fd);
@@ -126,7 +125,7 @@ static void applier_run(void *arg)
 
 /* ---- start ---- */
 
-struct start {
+struct startup {
 	struct applier *const *appliers; /* an array of length APPLIERS */
 	int result;
 	struct sw_error *err;
@@ -136,7 +135,7 @@ struct start {
  * Closes everything except the standard streams and the threads' sockets, for this thread and those
  * that it starts.
  */
-static int unshare_fd_table(const struct start *s)
+static int unshare_fd_table(const struct startup *s)
 {
 	int temporary_fds[APPLIERS];
 
@@ -156,9 +155,9 @@ static int unshare_fd_table(const struct start *s)
 }
 
 /** The first thread, which starts the others so that they share its descriptor table. */
-static void start_all(void *arg)
+static void start_threads(void *arg)
 {
-	struct start *s = arg;
+	struct startup *s = arg;
 
 	s->result = unshare_fd_table(s);
 	for (size_t i = 0; i < APPLIERS && s->result == 0; i++)
@@ -177,15 +176,15 @@ static int receive_answer(const struct applier *a, struct answer *ret)
 {
 	struct iovec part = {ret, sizeof *ret};
 	union rights rights;
-	struct msghdr m = {.msg_iov = &part,
-			   .msg_iovlen = 1,
-			   .msg_control = rights.buffer,
-			   .msg_controllen = sizeof rights.buffer};
+	struct msghdr msg = {.msg_iov = &part,
+			     .msg_iovlen = 1,
+			     .msg_control = rights.buffer,
+			     .msg_controllen = sizeof rights.buffer};
 	const struct cmsghdr *c;
 	int fd = -1;
 
-	SW_ASSERT(recvmsg(a->loop_fd, &m, MSG_CMSG_CLOEXEC) == sizeof *ret);
-	c = CMSG_FIRSTHDR(&m);
+	SW_ASSERT(recvmsg(a->loop_fd, &msg, MSG_CMSG_CLOEXEC) == sizeof *ret);
+	c = CMSG_FIRSTHDR(&msg);
 	if (c != NULL && c->cmsg_type == SCM_RIGHTS)
 		memcpy(&fd, CMSG_DATA(c), sizeof fd);
 	return fd;
@@ -210,28 +209,28 @@ static void applier_on_answer(uv_poll_t *poll, int status, int events)
 int appliers_start(uv_loop_t *loop, void (*const done[APPLIERS])(void *arg, struct sync *s),
 		   void *arg, struct applier *ret[APPLIERS], struct sw_error *err)
 {
-	struct start s = {.appliers = ret, .err = err};
-	int ends[APPLIERS][2];
+	struct startup s = {.appliers = ret, .err = err};
+	int pairs[APPLIERS][2];
 	uv_thread_t starter;
 
 	for (size_t i = 0; i < APPLIERS; i++) {
-		SW_ASSERT(socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends[i]) == 0);
+		SW_ASSERT(socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pairs[i]) == 0);
 		ret[i] = sw_new(struct applier);
-		*ret[i] = (struct applier){.loop_fd = ends[i][0],
-					   .thread_fd = ends[i][1],
+		*ret[i] = (struct applier){.loop_fd = pairs[i][0],
+					   .thread_fd = pairs[i][1],
 					   .done = done[i],
 					   .arg = arg};
 	}
-	SW_ASSERT(uv_thread_create(&starter, start_all, &s) == 0);
+	SW_ASSERT(uv_thread_create(&starter, start_threads, &s) == 0);
 	uv_thread_join(&starter);
 	for (size_t i = 0; i < APPLIERS; i++) {
-		close(ends[i][1]);
+		close(pairs[i][1]);
 		if (s.result == 0) {
-			SW_ASSERT(uv_poll_init(loop, &ret[i]->poll, ends[i][0]) == 0);
+			SW_ASSERT(uv_poll_init(loop, &ret[i]->poll, pairs[i][0]) == 0);
 			SW_ASSERT(uv_poll_start(&ret[i]->poll, UV_READABLE, applier_on_answer) ==
 				  0);
 		} else {
-			close(ends[i][0]);
+			close(pairs[i][0]);
 			free(take_ptr(&ret[i]));
 		}
 	}

@@ -26,7 +26,7 @@ static uint32_t sum_words(const void *p, size_t n)
 	return sum;
 }
 
-/* The sum includes the addresses and the length (RFC 9293, 3.1). */
+/* The checksum also covers the pseudo-header (RFC 9293, 3.1). */
 static uint16_t checksum(const struct packet *p)
 {
 	uint32_t sum = IPPROTO_TCP + (uint32_t)sizeof p->tcp;

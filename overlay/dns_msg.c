@@ -4,7 +4,11 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { LABEL_MAX = 63, WIRE_NAME_MAX = 255, QR = 0x80, TC = 0x02, RD = 0x01, AA = 0x04, RA = 0x80 };
+enum { LABEL_MAX = 63, WIRE_NAME_MAX = 255 };
+enum { QR = 0x80, TC = 0x02, RD = 0x01, AA = 0x04, RA = 0x80 }; /* header flags */
+/* Sizes in bytes: a record's type, class, TTL and length; the same after a name pointer; an empty
+ * OPT record. */
+enum { RECORD_FIELDS_SIZE = 10, RECORD_HEADER_SIZE = 12, OPT_RECORD_SIZE = 11 };
 
 static uint16_t get16(const uint8_t *p)
 {
@@ -25,73 +29,74 @@ static bool is_name_byte(uint8_t c)
 /**
  * Reads the name in a question. Nothing comes before it that a pointer could refer to, so pointers
  * are errors. Labels with dots or control characters are not valid host names. Returns the offset
- * after the name.
+ * after the name, or 0 if it is invalid.
  */
-static size_t read_name(const uint8_t *p, size_t n, size_t at, char out[DNS_NAME_SIZE])
+static size_t read_name(const uint8_t *p, size_t n, size_t offset, char out[DNS_NAME_SIZE])
 {
-	size_t len = 0, start = at;
+	size_t len = 0, start = offset;
 
 	for (;;) {
-		uint8_t l;
+		uint8_t label_len;
 
-		if (at >= n)
+		if (offset >= n)
 			return 0;
-		l = p[at++];
-		if (l == 0)
+		label_len = p[offset++];
+		if (label_len == 0)
 			break;
-		if (l > LABEL_MAX || l > n - at || at + l - start > WIRE_NAME_MAX - 1)
+		if (label_len > LABEL_MAX || label_len > n - offset ||
+		    offset + label_len - start > WIRE_NAME_MAX - 1)
 			return 0;
 		if (len > 0)
 			out[len++] = '.';
-		for (uint8_t i = 0; i < l; i++) {
-			if (!is_name_byte(p[at + i]))
+		for (uint8_t i = 0; i < label_len; i++) {
+			if (!is_name_byte(p[offset + i]))
 				return 0;
-			out[len++] = (char)tolower(p[at + i]);
+			out[len++] = (char)tolower(p[offset + i]);
 		}
-		at += l;
+		offset += label_len;
 	}
 	out[len] = 0;
-	return at;
+	return offset;
 }
 
 /** Skips a name that may end in a pointer, without following it. */
-static size_t skip_name(const uint8_t *p, size_t n, size_t at)
+static size_t skip_name(const uint8_t *p, size_t n, size_t offset)
 {
-	while (at < n) {
-		uint8_t l = p[at++];
+	while (offset < n) {
+		uint8_t label_len = p[offset++];
 
-		if (l == 0)
-			return at;
-		if ((l & 0xc0) == 0xc0)
-			return at < n ? at + 1 : 0;
-		if (l > LABEL_MAX || l > n - at)
+		if (label_len == 0)
+			return offset;
+		if ((label_len & 0xc0) == 0xc0)
+			return offset < n ? offset + 1 : 0;
+		if (label_len > LABEL_MAX || label_len > n - offset)
 			return 0;
-		at += l;
+		offset += label_len;
 	}
 	return 0;
 }
 
-static bool read_extra_records(const uint8_t *p, size_t n, size_t at, unsigned count,
+static bool read_extra_records(const uint8_t *p, size_t n, size_t offset, unsigned count,
 			       struct dns_query *q)
 {
 	for (unsigned i = 0; i < count; i++) {
 		uint16_t len;
 
-		at = skip_name(p, n, at);
-		if (at == 0 || n - at < 10)
+		offset = skip_name(p, n, offset);
+		if (offset == 0 || n - offset < RECORD_FIELDS_SIZE)
 			return false;
-		len = get16(p + at + 8);
-		if (get16(p + at) == DNS_OPT) {
+		len = get16(p + offset + 8);
+		if (get16(p + offset) == DNS_OPT) {
 			if (q->edns)
 				return false;
 			q->edns = true;
-			if (get16(p + at + 2) > q->udp_size)
-				q->udp_size = get16(p + at + 2);
+			if (get16(p + offset + 2) > q->udp_size)
+				q->udp_size = get16(p + offset + 2);
 		}
-		at += 10;
-		if (len > n - at)
+		offset += RECORD_FIELDS_SIZE;
+		if (len > n - offset)
 			return false;
-		at += len;
+		offset += len;
 	}
 	return true;
 }
@@ -99,7 +104,7 @@ static bool read_extra_records(const uint8_t *p, size_t n, size_t at, unsigned c
 bool dns_read_query(const uint8_t *p, size_t n, struct dns_query *ret)
 {
 	struct dns_query q = {.udp_size = DNS_UDP_SIZE};
-	size_t at;
+	size_t offset;
 
 	if (n < DNS_HEADER_SIZE || n > DNS_MAX || (p[2] & QR) != 0)
 		return false;
@@ -108,12 +113,12 @@ bool dns_read_query(const uint8_t *p, size_t n, struct dns_query *ret)
 	q.rd = (p[2] & RD) != 0;
 	if (get16(p + 4) != 1 || get16(p + 6) != 0)
 		return false;
-	at = read_name(p, n, DNS_HEADER_SIZE, q.name);
-	if (at == 0 || n - at < 4)
+	offset = read_name(p, n, DNS_HEADER_SIZE, q.name);
+	if (offset == 0 || n - offset < 4)
 		return false;
-	q.type = get16(p + at);
-	q.class = get16(p + at + 2);
-	q.question_end = at + 4;
+	q.type = get16(p + offset);
+	q.class = get16(p + offset + 2);
+	q.question_end = offset + 4;
 	if (!read_extra_records(p, n, q.question_end, (unsigned)get16(p + 8) + get16(p + 10), &q))
 		return false;
 	*ret = q;
@@ -136,75 +141,77 @@ bool dns_is_answer(const uint8_t *query, size_t query_len, size_t question_end,
 	return true;
 }
 
-static size_t put_record(uint8_t *out, size_t at, uint16_t type, uint32_t ttl, size_t len)
+static size_t put_record(uint8_t *out, size_t offset, uint16_t type, uint32_t ttl, size_t len)
 {
-	put16(out + at, 0xc000 | DNS_HEADER_SIZE); /* refers to the name in the question */
-	put16(out + at + 2, type);
-	put16(out + at + 4, DNS_IN);
-	put16(out + at + 6, ttl >> 16);
-	put16(out + at + 8, ttl);
-	put16(out + at + 10, (uint32_t)len);
-	return at + 12;
+	put16(out + offset, 0xc000 | DNS_HEADER_SIZE); /* refers to the name in the question */
+	put16(out + offset + 2, type);
+	put16(out + offset + 4, DNS_IN);
+	put16(out + offset + 6, ttl >> 16);
+	put16(out + offset + 8, ttl);
+	put16(out + offset + 10, (uint32_t)len);
+	return offset + RECORD_HEADER_SIZE;
 }
 
 /** Returns the encoded length, or 0 if the name is invalid. */
 static size_t encode_name(const char *name, uint8_t out[WIRE_NAME_MAX])
 {
-	size_t at = 0;
+	size_t offset = 0;
 
 	while (*name != 0) {
-		size_t l = strcspn(name, ".");
+		size_t label_len = strcspn(name, ".");
 
-		if (l == 0 || l > LABEL_MAX || at + l + 2 > WIRE_NAME_MAX)
+		if (label_len == 0 || label_len > LABEL_MAX ||
+		    offset + label_len + 2 > WIRE_NAME_MAX)
 			return 0;
-		out[at++] = (uint8_t)l;
-		memcpy(out + at, name, l);
-		at += l;
-		name += l;
+		out[offset++] = (uint8_t)label_len;
+		memcpy(out + offset, name, label_len);
+		offset += label_len;
+		name += label_len;
 		name += *name == '.';
 	}
-	out[at++] = 0;
-	return at;
+	out[offset++] = 0;
+	return offset;
 }
 
 size_t dns_write_answer(const uint8_t *p, const struct dns_query *q, const struct dns_answer *a,
 			uint8_t *out, size_t max)
 {
-	size_t at = q->question_end, room = max - (q->edns ? 11 : 0), n = 0, name_len;
+	size_t offset = q->question_end, limit = max - (q->edns ? OPT_RECORD_SIZE : 0),
+	       n_records = 0, name_len;
 	uint8_t name[WIRE_NAME_MAX];
 	bool truncated = false;
 
-	memcpy(out, p, at);
+	memcpy(out, p, offset);
 	for (size_t i = 0; i < a->n_addresses && !truncated; i++) {
-		if (at + 16 > room) {
+		if (offset + RECORD_HEADER_SIZE + 4 > limit) {
 			truncated = true;
 			break;
 		}
-		at = put_record(out, at, DNS_A, a->ttl, 4);
-		put16(out + at, a->addresses[i] >> 16);
-		put16(out + at + 2, a->addresses[i]);
-		at += 4;
-		n++;
+		offset = put_record(out, offset, DNS_A, a->ttl, 4);
+		put16(out + offset, a->addresses[i] >> 16);
+		put16(out + offset + 2, a->addresses[i]);
+		offset += 4;
+		n_records++;
 	}
 	name_len = a->ptr != NULL ? encode_name(a->ptr, name) : 0;
-	if (name_len > 0 && at + 12 + name_len <= room) {
-		at = put_record(out, at, DNS_PTR, a->ttl, name_len);
-		memcpy(out + at, name, name_len);
-		at += name_len;
-		n++;
+	if (name_len > 0 && offset + RECORD_HEADER_SIZE + name_len <= limit) {
+		offset = put_record(out, offset, DNS_PTR, a->ttl, name_len);
+		memcpy(out + offset, name, name_len);
+		offset += name_len;
+		n_records++;
 	}
 	out[2] = (uint8_t)(QR | q->opcode << 3 | AA | (truncated ? TC : 0) | (q->rd ? RD : 0));
 	out[3] = (uint8_t)(RA | a->rcode);
-	put16(out + 6, (uint32_t)n);
+	put16(out + 6, (uint32_t)n_records);
 	put16(out + 8, 0);
 	put16(out + 10, q->edns);
 	if (q->edns) {
-		static const uint8_t opt[11] = {0, 0, DNS_OPT, 0x10, 0};
+		static const uint8_t opt[OPT_RECORD_SIZE] = {0, 0, DNS_OPT, 0x10, 0};
 
-		memcpy(out + at, opt, sizeof opt);
-		at += sizeof opt;
+		memcpy(out + offset, opt, sizeof opt);
+		offset += sizeof opt;
 	}
-	return at;
+	return offset;
 }
 
 size_t dns_write_error(const uint8_t *p, uint8_t rcode, uint8_t out[DNS_HEADER_SIZE])

@@ -21,7 +21,7 @@ enum {
 
 struct dns_query {
 	uint16_t id, type, class;
-	bool rd, edns;
+	bool rd, edns; /* "recursion desired" is set; there is an OPT record */
 	uint8_t opcode;
 	uint16_t udp_size; /* largest answer that the client accepts, at least 512 */
 	/* in lower case, without the trailing dot; only letters, digits, '-', '_' and '.' are
@@ -30,7 +30,10 @@ struct dns_query {
 	size_t question_end; /* offset after the question */
 };
 
-/** Returns false if the query can't be answered. If it has at least 12 bytes, FORMERR can be sent. */
+/**
+ * Returns false if the query is malformed. The caller may then send FORMERR, provided that the
+ * header is complete.
+ */
 bool dns_read_query(const uint8_t *p, size_t n, struct dns_query *ret);
 /**
  * Checks that this is an upstream server's answer to the query: the same ID, and the same question
@@ -51,5 +54,7 @@ struct dns_answer {
 /** Writes an answer of at most max bytes (512..65535). `p` is the query as received. Returns the length. */
 size_t dns_write_answer(const uint8_t *p, const struct dns_query *q, const struct dns_answer *a,
 			uint8_t *out, size_t max);
-/** Writes a 12-byte header with only the response code, for queries that dns_read_query refused. */
+/**
+ * Writes a 12-byte header with only the response code, for queries that dns_read_query rejected.
+ */
 size_t dns_write_error(const uint8_t *p, uint8_t rcode, uint8_t out[DNS_HEADER_SIZE]);

@@ -13,10 +13,11 @@
 
 enum {
 	UPSTREAMS_MAX = 3,
-	TIMEOUT_MS = 4000,
-	WAIT_MS = 3000, /* less than the five seconds after which programs retry */
+	UPSTREAM_TIMEOUT_MS = 4000,
+	DEFER_MAX_MS = 3000, /* less than the five seconds after which resolvers retry */
 	IN_FLIGHT_MAX = 1024,
-	BOX_SHARE = 8, /* queries that a sandbox may have in flight however busy the others are */
+	IN_FLIGHT_RESERVED =
+		8, /* queries per sandbox that may use the reserved half of IN_FLIGHT_MAX */
 	NETWORKS_MAX = 64,
 	UDP_ANSWER_MAX = 4096,
 	RESOLV_MAX = 64 << 10
@@ -32,7 +33,7 @@ struct dns_server {
 	unsigned in_flight;
 	unsigned n_boxes;                /* the number of sandboxes with open handles */
 	struct sw_list deferred_queries; /* queries for names that can't be reached yet */
-	char in[DNS_MAX + 1];
+	char recv_buffer[DNS_MAX + 1];
 	bool from_host; /* upstreams come from /etc/resolv.conf, in the version identified below */
 	struct timespec resolv_mtime;
 	ino_t resolv_ino;
@@ -50,7 +51,7 @@ struct dns_box {
 
 /** A query forwarded to the upstream servers. It has its own socket, so that its port is random. */
 struct forward {
-	struct sw_list link; /* in the box's list, until it ends */
+	struct sw_list link; /* in dns_box.forwards */
 	struct dns_server *server;
 	struct dns_box *box;
 	uv_udp_t udp;
@@ -66,7 +67,7 @@ struct forward {
 struct deferred_query {
 	struct sw_list link;
 	struct dns_box *box;
-	uint64_t until_ms;
+	uint64_t deadline_ms;
 	struct sockaddr_in from;
 	size_t n;
 	uint8_t query[];
@@ -75,92 +76,94 @@ struct deferred_query {
 static char **read_resolv_conf(void)
 {
 	sw_autofree char *text = NULL;
-	char **v = NULL, **lines;
+	char **servers = NULL, **lines;
 
 	if (sw_read_file("/etc/resolv.conf", RESOLV_MAX, &text, NULL, NULL) < 0)
 		return NULL;
 	lines = sw_strv_split(text, '\n');
-	for (char **l = lines; *l != NULL && sw_strv_len(v) < UPSTREAMS_MAX; l++) {
+	for (char **line = lines; *line != NULL && sw_strv_len(servers) < UPSTREAMS_MAX; line++) {
 		char address[64];
 
-		if (sscanf(*l, "nameserver %63[0-9a-fA-F.:]", address) == 1 &&
+		if (sscanf(*line, "nameserver %63[0-9a-fA-F.:]", address) == 1 &&
 		    strchr(address, ':') == NULL)
-			v = sw_strv_add(v, address); /* queries are forwarded over IPv4 only */
+			servers = sw_strv_add(servers,
+					      address); /* queries are forwarded over IPv4 only */
 	}
 	sw_strv_free(lines);
-	return v;
+	return servers;
 }
 
-/* The host's resolver may change at any time: because of DHCP, a VPN, or a network that comes up late. */
-static void refresh_upstreams(struct dns_server *d)
+/* The host's name servers may change at any time because of DHCP, a VPN, or a network that comes up
+ * late. */
+static void refresh_upstreams(struct dns_server *server)
 {
 	struct stat st;
 
-	if (!d->from_host || stat("/etc/resolv.conf", &st) < 0 ||
-	    (st.st_mtim.tv_sec == d->resolv_mtime.tv_sec &&
-	     st.st_mtim.tv_nsec == d->resolv_mtime.tv_nsec && st.st_ino == d->resolv_ino))
+	if (!server->from_host || stat("/etc/resolv.conf", &st) < 0 ||
+	    (st.st_mtim.tv_sec == server->resolv_mtime.tv_sec &&
+	     st.st_mtim.tv_nsec == server->resolv_mtime.tv_nsec && st.st_ino == server->resolv_ino))
 		return;
-	d->resolv_mtime = st.st_mtim;
-	d->resolv_ino = st.st_ino;
-	sw_strv_free(d->upstreams);
-	d->upstreams = read_resolv_conf();
+	server->resolv_mtime = st.st_mtim;
+	server->resolv_ino = st.st_ino;
+	sw_strv_free(server->upstreams);
+	server->upstreams = read_resolv_conf();
 }
 
 struct dns_server *dns_server_new(uv_loop_t *loop, struct sw_closer *closer, char *const *upstreams,
 				  dns_views_fn *views, void *arg)
 {
-	struct dns_server *d = sw_new(struct dns_server);
+	struct dns_server *server = sw_new(struct dns_server);
 
-	d->loop = loop;
-	d->closer = closer;
-	d->views = views;
-	d->arg = arg;
-	sw_list_init(&d->deferred_queries);
-	sw_rand_init(&d->rand, sw_rand_seed());
+	server->loop = loop;
+	server->closer = closer;
+	server->views = views;
+	server->arg = arg;
+	sw_list_init(&server->deferred_queries);
+	sw_rand_init(&server->rand, sw_rand_seed());
 	for (; upstreams != NULL && *upstreams != NULL; upstreams++)
-		d->upstreams = sw_strv_add(d->upstreams, *upstreams);
-	d->from_host = d->upstreams == NULL;
-	refresh_upstreams(d);
+		server->upstreams = sw_strv_add(server->upstreams, *upstreams);
+	server->from_host = server->upstreams == NULL;
+	refresh_upstreams(server);
 	sw_closer_hold(closer);
-	return d;
+	return server;
 }
 
-static void maybe_free(struct dns_server *d)
+static void server_maybe_free(struct dns_server *server)
 {
-	struct sw_closer *c = d->closer;
+	struct sw_closer *c = server->closer;
 
-	if (d->views != NULL || d->in_flight > 0 || d->n_boxes > 0)
+	if (server->views != NULL || server->in_flight > 0 || server->n_boxes > 0)
 		return;
-	sw_strv_free(d->upstreams);
-	free(d);
+	sw_strv_free(server->upstreams);
+	free(server);
 	sw_closer_drop(c);
 }
 
-void dns_server_close(struct dns_server *d)
+void dns_server_close(struct dns_server *server)
 {
-	d->views = NULL;
-	maybe_free(d);
+	server->views = NULL;
+	server_maybe_free(server);
 }
 
 /* Half of the node's limit is reserved for sandboxes with few queries, so that a flood can't starve them. */
-static bool has_room(const struct dns_box *b)
+static bool is_below_query_limit(const struct dns_box *b)
 {
 	return b->server->in_flight <
-	       (b->in_flight < BOX_SHARE ? IN_FLIGHT_MAX : IN_FLIGHT_MAX / 2);
+	       (b->in_flight < IN_FLIGHT_RESERVED ? IN_FLIGHT_MAX : IN_FLIGHT_MAX / 2);
 }
 
 /* ---- forwarding ---- */
 
 static void forward_release_handle(struct forward *f)
 {
-	struct dns_server *d = f->server;
+	struct dns_server *server = f->server;
 
 	if (--f->open_handles > 0)
 		return;
 	free(f->query);
 	free(f);
-	d->in_flight--;
-	maybe_free(d);
+	server->in_flight--;
+	server_maybe_free(server);
 }
 
 static void forward_on_udp_close(uv_handle_t *h)
@@ -192,7 +195,7 @@ static void send_datagram(struct dns_box *b, const struct sockaddr *to, uint8_t 
 	uv_udp_try_send(&b->udp, &buf, 1, to);
 }
 
-static void reply_code(struct dns_box *b, const struct sockaddr *to, const uint8_t *query,
+static void send_rcode(struct dns_box *b, const struct sockaddr *to, const uint8_t *query,
 		       const struct dns_query *q, uint8_t rcode)
 {
 	struct dns_answer a = {.rcode = rcode};
@@ -219,13 +222,13 @@ static void forward_send(struct forward *f)
 		if (uv_ip4_addr(servers[f->tries++], 53, &to) == 0 &&
 		    uv_udp_connect(&f->udp, (struct sockaddr *)&to) == 0 &&
 		    uv_udp_try_send(&f->udp, &buf, 1, NULL) >= 0) {
-			sw_timer_set(&f->timer, TIMEOUT_MS);
+			sw_timer_set(&f->timer, UPSTREAM_TIMEOUT_MS);
 			return;
 		}
 	}
 	f->query[0] = (uint8_t)(f->parsed.id >> 8); /* restore the original query ID */
 	f->query[1] = (uint8_t)f->parsed.id;
-	reply_code(f->box, (struct sockaddr *)&f->from, f->query, &f->parsed,
+	send_rcode(f->box, (struct sockaddr *)&f->from, f->query, &f->parsed,
 		   unanswered_rcode(&f->parsed));
 	forward_end(f);
 }
@@ -235,12 +238,12 @@ static void forward_on_timer(struct sw_timer *t)
 	forward_send(container_of(t, struct forward, timer));
 }
 
-static void server_on_alloc(uv_handle_t *h, size_t want, uv_buf_t *buf)
+static void server_on_alloc(uv_handle_t *h, size_t suggested_size, uv_buf_t *buf)
 {
-	struct dns_server *d = h->data;
+	struct dns_server *server = h->data;
 
-	(void)want;
-	*buf = uv_buf_init(d->in, sizeof d->in);
+	(void)suggested_size;
+	*buf = uv_buf_init(server->recv_buffer, sizeof server->recv_buffer);
 }
 
 static void forward_on_recv(uv_udp_t *udp, ssize_t n, const uv_buf_t *buf,
@@ -264,17 +267,19 @@ static void forward_on_recv(uv_udp_t *udp, ssize_t n, const uv_buf_t *buf,
 static void forward_query(struct dns_box *b, const uint8_t *p, size_t n, const struct dns_query *q,
 			  const struct sockaddr *from)
 {
-	struct dns_server *d = b->server;
+	struct dns_server *server = b->server;
 	struct forward *f;
 	uint16_t id;
 
-	refresh_upstreams(d);
-	if (!b->forward || (b->upstreams == NULL && d->upstreams == NULL) || !has_room(b)) {
-		reply_code(b, from, p, q, has_room(b) ? unanswered_rcode(q) : DNS_SERVFAIL);
+	refresh_upstreams(server);
+	if (!b->forward || (b->upstreams == NULL && server->upstreams == NULL) ||
+	    !is_below_query_limit(b)) {
+		send_rcode(b, from, p, q,
+			   is_below_query_limit(b) ? unanswered_rcode(q) : DNS_SERVFAIL);
 		return;
 	}
 	f = sw_new(struct forward);
-	f->server = d;
+	f->server = server;
 	f->box = b;
 	f->parsed = *q;
 	f->query = sw_memdup(p, n);
@@ -282,11 +287,11 @@ static void forward_query(struct dns_box *b, const uint8_t *p, size_t n, const s
 	memcpy(&f->from, from, sizeof(struct sockaddr_in));
 	sw_rand_secret(&id, sizeof id);
 	memcpy(f->query, &id, sizeof id);
-	uv_udp_init(d->loop, &f->udp);
-	f->udp.data = d;
-	sw_timer_init(&f->timer, d->loop, NULL, forward_on_timer);
+	uv_udp_init(server->loop, &f->udp);
+	f->udp.data = server;
+	sw_timer_init(&f->timer, server->loop, NULL, forward_on_timer);
 	f->open_handles = 2;
-	d->in_flight++;
+	server->in_flight++;
 	b->in_flight++;
 	sw_list_append(&b->forwards, &f->link);
 	/* With this flag, the kernel reports "host unreachable" as well as "port unreachable". */
@@ -298,13 +303,13 @@ static void forward_query(struct dns_box *b, const uint8_t *p, size_t n, const s
 
 /* ---- a sandbox ---- */
 
-/** Queues a query to be retried. The deadline `until_ms` is not extended by retries. */
+/** Queues a query to be retried. Retries do not extend the deadline. */
 static void defer_query(struct dns_box *b, const uint8_t *p, size_t n, const struct sockaddr *from,
-			uint64_t until_ms)
+			uint64_t deadline_ms)
 {
 	struct deferred_query *deferred = sw_alloc(sizeof *deferred + n);
 
-	*deferred = (struct deferred_query){.box = b, .until_ms = until_ms, .n = n};
+	*deferred = (struct deferred_query){.box = b, .deadline_ms = deadline_ms, .n = n};
 	memcpy(&deferred->from, from, sizeof deferred->from);
 	memcpy(deferred->query, p, n);
 	b->server->in_flight++;
@@ -320,16 +325,16 @@ static void deferred_query_free(struct deferred_query *deferred)
 	free(deferred);
 }
 
-/** The query may wait for its answer until `until_ms`. */
+/** The query may wait for its answer until `deadline_ms`. */
 static void answer_query(struct dns_box *b, const uint8_t *p, size_t n, const struct sockaddr *from,
-			 uint64_t until_ms)
+			 uint64_t deadline_ms)
 {
 	const struct view *views[NETWORKS_MAX];
-	struct zone_result z;
+	struct zone_result result;
 	struct dns_answer a = {.ttl = ZONE_TTL};
 	struct dns_query q;
 	uint8_t out[UDP_ANSWER_MAX];
-	size_t k;
+	size_t n_views;
 
 	if (!dns_read_query(p, n, &q)) {
 		send_datagram(b, from, out, dns_write_error(p, DNS_FORMERR, out));
@@ -339,40 +344,40 @@ static void answer_query(struct dns_box *b, const uint8_t *p, size_t n, const st
 		send_datagram(b, from, out, dns_write_error(p, DNS_NOTIMP, out));
 		return;
 	}
-	k = b->server->views(b->server->arg, b->task_id, views, NETWORKS_MAX);
-	switch (zone_answer(views, k, &q, &b->server->rand, &z)) {
+	n_views = b->server->views(b->server->arg, b->task_id, views, NETWORKS_MAX);
+	switch (zone_answer(views, n_views, &q, &b->server->rand, &result)) {
 	case ZONE_FORWARD:
 		forward_query(b, p, n, &q, from);
 		return;
 	case ZONE_WAIT:
-		if (sw_mono_ms() < until_ms && has_room(b))
-			defer_query(b, p, n, from, until_ms);
+		if (sw_mono_ms() < deadline_ms && is_below_query_limit(b))
+			defer_query(b, p, n, from, deadline_ms);
 		else
-			reply_code(b, from, p, &q, DNS_SERVFAIL);
+			send_rcode(b, from, p, &q, DNS_SERVFAIL);
 		return;
 	case ZONE_ANSWER:
 		break;
 	}
-	a.addresses = z.addresses;
-	a.n_addresses = z.n;
-	a.ptr = z.ptr[0] != 0 ? z.ptr : NULL;
+	a.addresses = result.addresses;
+	a.n_addresses = result.n;
+	a.ptr = result.ptr[0] != 0 ? result.ptr : NULL;
 	send_datagram(b, from, out,
 		      dns_write_answer(p, &q, &a, out,
 				       q.udp_size < UDP_ANSWER_MAX ? q.udp_size : UDP_ANSWER_MAX));
 }
 
-void dns_server_retry_waiting(struct dns_server *d)
+void dns_server_retry_waiting(struct dns_server *server)
 {
 	struct sw_list pending;
 
 	sw_list_init(&pending);
-	for (struct sw_list *l; (l = sw_list_pop(&d->deferred_queries)) != NULL;)
+	for (struct sw_list *l; (l = sw_list_pop(&server->deferred_queries)) != NULL;)
 		sw_list_append(&pending, l);
 	sw_list_each_safe (l, &pending) {
 		struct deferred_query *deferred = sw_list_entry(l, struct deferred_query, link);
 
 		answer_query(deferred->box, deferred->query, deferred->n,
-			     (struct sockaddr *)&deferred->from, deferred->until_ms);
+			     (struct sockaddr *)&deferred->from, deferred->deadline_ms);
 		deferred_query_free(deferred);
 	}
 }
@@ -386,37 +391,37 @@ static void box_on_recv(uv_udp_t *udp, ssize_t n, const uv_buf_t *buf, const str
 	    (p[2] & 0x80) != 0)
 		return;
 	answer_query(container_of(udp, struct dns_box, udp), p, (size_t)n, from,
-		     sw_mono_ms() + WAIT_MS);
+		     sw_mono_ms() + DEFER_MAX_MS);
 }
 
-struct dns_box *dns_box_open(struct dns_server *d, uint64_t task_id, int udp,
+struct dns_box *dns_box_open(struct dns_server *server, uint64_t task_id, int udp,
 			     char *const *upstreams, bool forward)
 {
 	struct dns_box *b = sw_new(struct dns_box);
 
-	b->server = d;
+	b->server = server;
 	b->task_id = task_id;
 	b->forward = forward;
 	sw_list_init(&b->forwards);
 	for (; upstreams != NULL && *upstreams != NULL; upstreams++)
 		b->upstreams = sw_strv_add(b->upstreams, *upstreams);
-	uv_udp_init(d->loop, &b->udp);
-	b->udp.data = d;
+	uv_udp_init(server->loop, &b->udp);
+	b->udp.data = server;
 	uv_udp_open(&b->udp, udp);
 	uv_udp_recv_start(&b->udp, server_on_alloc, box_on_recv);
-	d->n_boxes++;
+	server->n_boxes++;
 	return b;
 }
 
 static void box_on_close(uv_handle_t *h)
 {
 	struct dns_box *b = container_of((uv_udp_t *)h, struct dns_box, udp);
-	struct dns_server *d = h->data;
+	struct dns_server *server = h->data;
 
 	sw_strv_free(b->upstreams);
 	free(b);
-	d->n_boxes--;
-	maybe_free(d);
+	server->n_boxes--;
+	server_maybe_free(server);
 }
 
 void dns_box_close(struct dns_box *b)

@@ -3,8 +3,8 @@
  * networks, and forwards all other queries to upstream servers from the host's namespace. It runs
  * on a single loop thread.
  *
- * A query for a name inside the cluster is answered once connections to its address work. Until
- * then, the query waits, for a few seconds at most.
+ * A query for a name inside the cluster is answered once its address is reachable. Until then, the
+ * query is deferred, for a few seconds at most.
  */
 #pragma once
 
@@ -22,14 +22,14 @@ typedef size_t dns_views_fn(void *arg, uint64_t task_id, const struct view **ret
  */
 struct dns_server *dns_server_new(uv_loop_t *loop, struct sw_closer *closer, char *const *upstreams,
 				  dns_views_fn *views, void *arg);
-/** Retries the waiting queries. Call it when addresses become reachable, and once a second. */
+/** Retries the deferred queries. Call it when addresses become reachable, and once a second. */
 void dns_server_retry_waiting(struct dns_server *d);
 /** Call this after every dns_box of the server has been closed. */
 void dns_server_close(struct dns_server *d);
 
 /**
  * Takes ownership of the UDP socket. `forward` is false for sandboxes without egress. `upstreams`
- * (may be NULL) are copied.
+ * is copied and may be NULL.
  */
 struct dns_box *dns_box_open(struct dns_server *d, uint64_t task_id, int udp,
 			     char *const *upstreams, bool forward);

@@ -13,7 +13,7 @@ struct search {
 
 static void add_address(struct search *s, uint32_t address)
 {
-	struct zone_result *z = s->result;
+	struct zone_result *result = s->result;
 
 	if (address == 0)
 		return;
@@ -21,11 +21,11 @@ static void add_address(struct search *s, uint32_t address)
 		s->has_unreachable = true;
 		return;
 	}
-	for (size_t i = 0; i < z->n; i++)
-		if (z->addresses[i] == address)
+	for (size_t i = 0; i < result->n; i++)
+		if (result->addresses[i] == address)
 			return;
-	if (z->n < ZONE_ADDRESSES_MAX)
-		z->addresses[z->n++] = address;
+	if (result->n < ZONE_ADDRESSES_MAX)
+		result->addresses[result->n++] = address;
 }
 
 static void collect_endpoint(void *arg, const Pb__Endpoint *e)
@@ -39,14 +39,14 @@ static void collect_vip(void *arg, const Pb__ServiceView *s)
 	add_address(arg, s->vip);
 }
 
-static void shuffle(struct zone_result *z, struct sw_rand *r)
+static void shuffle(struct zone_result *result, struct sw_rand *r)
 {
-	for (size_t i = z->n; i > 1; i--) {
+	for (size_t i = result->n; i > 1; i--) {
 		size_t k = (size_t)sw_rand_below(r, i);
-		uint32_t t = z->addresses[i - 1];
+		uint32_t swapped = result->addresses[i - 1];
 
-		z->addresses[i - 1] = z->addresses[k];
-		z->addresses[k] = t;
+		result->addresses[i - 1] = result->addresses[k];
+		result->addresses[k] = swapped;
 	}
 }
 
@@ -73,12 +73,12 @@ static const char *network_name(const struct view *v)
 static const char *strip_network(const struct view *v, const char *name, char *buffer, size_t size)
 {
 	const char *network = network_name(v);
-	size_t n = strlen(name), tail = strlen(network);
+	size_t n = strlen(name), suffix_len = strlen(network);
 
-	if (tail == 0 || n < tail + 2 || n - tail > size || name[n - tail - 1] != '.' ||
-	    strcasecmp(name + n - tail, network) != 0)
+	if (suffix_len == 0 || n < suffix_len + 2 || n - suffix_len > size ||
+	    name[n - suffix_len - 1] != '.' || strcasecmp(name + n - suffix_len, network) != 0)
 		return name;
-	snprintf(buffer, size, "%.*s", (int)(n - tail - 1), name);
+	snprintf(buffer, size, "%.*s", (int)(n - suffix_len - 1), name);
 	return buffer;
 }
 
@@ -107,7 +107,7 @@ enum zone_verdict zone_answer(const struct view *const *views, size_t n, const s
 			      struct sw_rand *r, struct zone_result *ret)
 {
 	struct search s = {.result = ret};
-	size_t known = 0;
+	size_t n_matches = 0;
 	uint32_t address;
 
 	ret->n = 0;
@@ -127,10 +127,10 @@ enum zone_verdict zone_answer(const struct view *const *views, size_t n, const s
 		const char *name = strip_network(views[i], q->name, buffer, sizeof buffer);
 
 		s.view = views[i];
-		known += view_find_service(views[i], name, collect_vip, &s);
-		known += view_find(views[i], name, collect_endpoint, &s);
+		n_matches += view_find_service(views[i], name, collect_vip, &s);
+		n_matches += view_find(views[i], name, collect_endpoint, &s);
 	}
-	if (known == 0)
+	if (n_matches == 0)
 		return ZONE_FORWARD;
 	if (q->type != DNS_A)
 		ret->n = 0;

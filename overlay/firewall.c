@@ -23,7 +23,7 @@ void firewall_free(struct firewall *f)
 		struct chain *c = &f->chains[i];
 
 		for (size_t k = 0; k < c->n; k++)
-			free(c->rules[k].to);
+			free(c->rules[k].target);
 		free(c->rules);
 		free(c->table);
 		free(c->name);
@@ -63,20 +63,21 @@ struct rule *firewall_add_rule(struct chain *c)
 	return &c->rules[c->n++];
 }
 
-bool firewall_next_table(const struct firewall *f, size_t *at, struct firewall_table *ret)
+bool firewall_next_table(const struct firewall *f, size_t *position, struct firewall_table *ret)
 {
-	for (; *at < f->n; ++*at) {
-		const struct chain *c = &f->chains[*at];
+	for (; *position < f->n; ++*position) {
+		const struct chain *c = &f->chains[*position];
 		bool seen = false;
 
-		for (size_t i = 0; i < *at && !seen; i++)
-			seen = f->chains[i].forwards && sw_streq(f->chains[i].table, c->table) &&
+		for (size_t i = 0; i < *position && !seen; i++)
+			seen = f->chains[i].on_forward_hook &&
+			       sw_streq(f->chains[i].table, c->table) &&
 			       sw_streq(f->chains[i].family, c->family);
-		if (!c->forwards || seen)
+		if (!c->on_forward_hook || seen)
 			continue;
 		*ret = (struct firewall_table){.name = c->table};
 		snprintf(ret->family, sizeof ret->family, "%s", c->family);
-		++*at;
+		++*position;
 		return true;
 	}
 	return false;
@@ -94,11 +95,11 @@ static const struct chain *jump_target(const struct firewall *f, const struct ch
 				       const struct rule *r)
 {
 	return r->verdict == JUMPS || r->verdict == GOES_TO
-		       ? find_chain(f, c->family, c->table, r->to)
+		       ? find_chain(f, c->family, c->table, r->target)
 		       : NULL;
 }
 
-/** Whether no packet gets past the rule. */
+/** Whether the rule denies every packet. */
 static bool denies_all(const struct firewall *f, const struct chain *c, const struct rule *r,
 		       unsigned depth)
 {
@@ -132,7 +133,7 @@ static bool has_verdict(const struct firewall *f, const struct chain *c, const s
 
 static bool jumps_to_our_chain(const struct rule *r, const struct firewall_path *path)
 {
-	return !sw_is_empty(r->to) && sw_streq(r->to, path->chain);
+	return !sw_is_empty(r->target) && sw_streq(r->target, path->chain);
 }
 
 /**
@@ -142,17 +143,17 @@ static bool jumps_to_our_chain(const struct rule *r, const struct firewall_path 
 static bool find_jump_position(const struct firewall *f, const struct chain *c,
 			       const struct firewall_path *path, size_t *ret)
 {
-	size_t at = 0;
+	size_t position = 0;
 
-	while (at < c->n &&
-	       (jumps_to_our_chain(&c->rules[at], path) || !denies_all(f, c, &c->rules[at], 0)))
-		at++;
-	if (at == c->n && !c->drops)
+	while (position < c->n && (jumps_to_our_chain(&c->rules[position], path) ||
+				   !denies_all(f, c, &c->rules[position], 0)))
+		position++;
+	if (position == c->n && !c->drops_by_policy)
 		return false;
-	while (at > 0 && (jumps_to_our_chain(&c->rules[at - 1], path) ||
-			  !has_verdict(f, c, &c->rules[at - 1], 0)))
-		at--;
-	*ret = at;
+	while (position > 0 && (jumps_to_our_chain(&c->rules[position - 1], path) ||
+				!has_verdict(f, c, &c->rules[position - 1], 0)))
+		position--;
+	*ret = position;
 	return true;
 }
 
@@ -179,13 +180,13 @@ char **firewall_dropping_chains(const struct firewall *f)
 {
 	static const struct firewall_path none = {.chain = ""};
 	char **names = NULL;
-	size_t at;
+	size_t position;
 
 	for (size_t i = 0; i < f->n; i++) {
 		const struct chain *c = &f->chains[i];
 		sw_autofree char *name = sw_asprintf("%s %s %s", c->family, c->table, c->name);
 
-		if (c->forwards && find_jump_position(f, c, &none, &at))
+		if (c->on_forward_hook && find_jump_position(f, c, &none, &position))
 			names = sw_strv_add(names, name);
 	}
 	return names;
@@ -222,17 +223,19 @@ static bool wanted_rule(const struct firewall_path *path, size_t i, struct rule 
 	return i <= n + 1;
 }
 
-static bool has_wanted_rules(const struct chain *own, const struct firewall_path *path)
+static bool has_wanted_rules(const struct chain *our_chain, const struct firewall_path *path)
 {
 	struct rule r;
 	size_t i;
 
 	for (i = 0; wanted_rule(path, i, &r); i++)
-		if (own == NULL || i == own->n || own->rules[i].has_other_matches ||
-		    own->rules[i].verdict != r.verdict || !sw_streq(own->rules[i].in, r.in) ||
-		    !sw_streq(own->rules[i].out, r.out))
+		if (our_chain == NULL || i == our_chain->n ||
+		    our_chain->rules[i].has_other_matches ||
+		    our_chain->rules[i].verdict != r.verdict ||
+		    !sw_streq(our_chain->rules[i].in, r.in) ||
+		    !sw_streq(our_chain->rules[i].out, r.out))
 			return false;
-	return own->n == i;
+	return our_chain->n == i;
 }
 
 /* ---- the differences ---- */
@@ -241,10 +244,10 @@ struct change {
 	const struct chain *chain;
 	const struct firewall_path *path;
 	bool write_chain;
-	bool add_jump;     /* a jump to our chain */
-	bool remove_jumps; /* all existing ones, before a new one is added */
+	bool add_jump;     /* add a jump to our chain */
+	bool remove_jumps; /* remove the existing jumps first */
 	bool remove_chain;
-	size_t at; /* the rule that the jump comes before, or the number of rules */
+	size_t position; /* the index at which the jump is inserted */
 };
 
 static size_t count_our_jumps(const struct chain *c, const struct firewall_path *path)
@@ -257,15 +260,15 @@ static size_t count_our_jumps(const struct chain *c, const struct firewall_path 
 }
 
 /** Whether the chain, or another one of the same table, needs our chain. */
-static bool is_needed(const struct firewall *f, const struct chain *c,
-		      const struct firewall_path *path)
+static bool table_needs_our_chain(const struct firewall *f, const struct chain *c,
+				  const struct firewall_path *path)
 {
-	size_t at;
+	size_t position;
 
 	for (size_t i = 0; !path->remove_all && i < f->n; i++)
-		if (f->chains[i].forwards && sw_streq(f->chains[i].table, c->table) &&
+		if (f->chains[i].on_forward_hook && sw_streq(f->chains[i].table, c->table) &&
 		    sw_streq(f->chains[i].family, c->family) && !is_permitted(f, c, path) &&
-		    find_jump_position(f, &f->chains[i], path, &at))
+		    find_jump_position(f, &f->chains[i], path, &position))
 			return true;
 	return false;
 }
@@ -273,7 +276,7 @@ static bool is_needed(const struct firewall *f, const struct chain *c,
 static bool is_last_forward_chain(const struct firewall *f, const struct chain *c)
 {
 	for (const struct chain *later = c + 1; later < f->chains + f->n; later++)
-		if (later->forwards && sw_streq(later->table, c->table) &&
+		if (later->on_forward_hook && sw_streq(later->table, c->table) &&
 		    sw_streq(later->family, c->family))
 			return false;
 	return true;
@@ -282,30 +285,32 @@ static bool is_last_forward_chain(const struct firewall *f, const struct chain *
 static struct change diff_chain(const struct firewall *f, const struct chain *c,
 				const struct firewall_path *path)
 {
-	const struct chain *own = find_chain(f, c->family, c->table, path->chain);
+	const struct chain *our_chain = find_chain(f, c->family, c->table, path->chain);
 	struct change change = {.chain = c, .path = path};
-	size_t ours = count_our_jumps(c, path);
+	size_t n_jumps = count_our_jumps(c, path);
 
 	if (path->remove_all || is_permitted(f, c, path) ||
-	    !find_jump_position(f, c, path, &change.at)) {
-		/* Our chain can only be deleted after all of the table's jumps to it. */
-		change.remove_chain =
-			own != NULL && !is_needed(f, c, path) && is_last_forward_chain(f, c);
-		change.remove_jumps = ours > 0;
+	    !find_jump_position(f, c, path, &change.position)) {
+		/* Our chain can only be deleted after all jumps to it have been deleted. */
+		change.remove_chain = our_chain != NULL && !table_needs_our_chain(f, c, path) &&
+				      is_last_forward_chain(f, c);
+		change.remove_jumps = n_jumps > 0;
 		return change;
 	}
-	change.write_chain = !has_wanted_rules(own, path);
+	change.write_chain = !has_wanted_rules(our_chain, path);
 	change.add_jump = change.remove_jumps =
-		ours != 1 || change.at == c->n || !jumps_to_our_chain(&c->rules[change.at], path);
+		n_jumps != 1 || change.position == c->n ||
+		!jumps_to_our_chain(&c->rules[change.position], path);
 	return change;
 }
 
-static void add_interfaces(const struct rule *r, const char *in, const char *out, struct sw_buf *to)
+static void add_interfaces(const struct rule *r, const char *in_format, const char *out_format,
+			   struct sw_buf *out)
 {
 	if (r->in[0] != 0)
-		sw_buf_addf(to, in, r->in);
+		sw_buf_addf(out, in_format, r->in);
 	if (r->out[0] != 0)
-		sw_buf_addf(to, out, r->out);
+		sw_buf_addf(out, out_format, r->out);
 }
 
 /* The rules use no sets, because iptables must be able to list them. */
@@ -313,14 +318,15 @@ static void nft_change(const struct change *change, struct sw_buf *out)
 {
 	const struct chain *c = change->chain;
 	sw_autofree char *table = sw_asprintf("%s %s", c->family, c->table);
-	const char *own = change->path->chain;
-	size_t at = change->at;
+	const char *our_chain = change->path->chain;
+	size_t position = change->position;
 	struct rule r;
 
 	if (change->write_chain)
-		sw_buf_addf(out, "add chain %s %s\nflush chain %s %s\n", table, own, table, own);
+		sw_buf_addf(out, "add chain %s %s\nflush chain %s %s\n", table, our_chain, table,
+			    our_chain);
 	for (size_t i = 0; change->write_chain && wanted_rule(change->path, i, &r); i++) {
-		sw_buf_addf(out, "add rule %s %s ", table, own);
+		sw_buf_addf(out, "add rule %s %s ", table, our_chain);
 		add_interfaces(&r, "iifname \"%s\" ", "oifname \"%s\" ", out);
 		sw_buf_addf(out, "counter %s\n", r.verdict == ACCEPTS ? "accept" : "return");
 	}
@@ -328,24 +334,25 @@ static void nft_change(const struct change *change, struct sw_buf *out)
 		if (jumps_to_our_chain(&c->rules[i], change->path))
 			sw_buf_addf(out, "delete rule %s %s handle %" PRIu64 "\n", table, c->name,
 				    c->rules[i].handle);
-	while (at < c->n && jumps_to_our_chain(&c->rules[at], change->path))
-		at++;
-	if (change->add_jump && at < c->n)
+	while (position < c->n && jumps_to_our_chain(&c->rules[position], change->path))
+		position++;
+	if (change->add_jump && position < c->n)
 		sw_buf_addf(out, "insert rule %s %s handle %" PRIu64, table, c->name,
-			    c->rules[at].handle);
+			    c->rules[position].handle);
 	else if (change->add_jump)
 		sw_buf_addf(out, "add rule %s %s", table, c->name);
 	if (change->add_jump)
-		sw_buf_addf(out, " counter jump %s comment \"%s\"\n", own, jump_comment);
+		sw_buf_addf(out, " counter jump %s comment \"%s\"\n", our_chain, jump_comment);
 	if (change->remove_chain)
-		sw_buf_addf(out, "flush chain %s %s\ndelete chain %s %s\n", table, own, table, own);
+		sw_buf_addf(out, "flush chain %s %s\ndelete chain %s %s\n", table, our_chain, table,
+			    our_chain);
 }
 
 void firewall_nft_text(const struct firewall *f, const struct firewall_path *path,
 		       struct sw_buf *out)
 {
 	for (size_t i = 0; i < f->n; i++)
-		if (f->chains[i].forwards) {
+		if (f->chains[i].on_forward_hook) {
 			struct change change = diff_chain(f, &f->chains[i], path);
 
 			nft_change(&change, out);
@@ -356,8 +363,8 @@ void firewall_nft_text(const struct firewall *f, const struct firewall_path *pat
 static void iptables_change(const struct change *change, struct sw_buf *out)
 {
 	const struct chain *c = change->chain;
-	const char *own = change->path->chain;
-	size_t before = 0;
+	const char *our_chain = change->path->chain;
+	size_t n_preceding = 0;
 	struct rule r;
 
 	if (!change->write_chain && !change->add_jump && !change->remove_jumps &&
@@ -365,22 +372,22 @@ static void iptables_change(const struct change *change, struct sw_buf *out)
 		return;
 	sw_buf_adds(out, "*filter\n");
 	if (change->write_chain || change->remove_chain)
-		sw_buf_addf(out, ":%s - [0:0]\n", own);
+		sw_buf_addf(out, ":%s - [0:0]\n", our_chain);
 	for (size_t i = 0; change->write_chain && wanted_rule(change->path, i, &r); i++) {
-		sw_buf_addf(out, "-A %s ", own);
+		sw_buf_addf(out, "-A %s ", our_chain);
 		add_interfaces(&r, "-i %s ", "-o %s ", out);
 		sw_buf_addf(out, "-j %s\n", r.verdict == ACCEPTS ? "ACCEPT" : "RETURN");
 	}
 	for (size_t i = c->n; change->remove_jumps && i > 0; i--)
 		if (jumps_to_our_chain(&c->rules[i - 1], change->path))
 			sw_buf_addf(out, "-D %s %zu\n", c->name, i);
-	for (size_t i = 0; i < change->at; i++)
-		before += !jumps_to_our_chain(&c->rules[i], change->path);
+	for (size_t i = 0; i < change->position; i++)
+		n_preceding += !jumps_to_our_chain(&c->rules[i], change->path);
 	if (change->add_jump)
 		sw_buf_addf(out, "-I %s %zu -m comment --comment \"%s\" -j %s\n", c->name,
-			    before + 1, jump_comment, own);
+			    n_preceding + 1, jump_comment, our_chain);
 	if (change->remove_chain)
-		sw_buf_addf(out, "-X %s\n", own);
+		sw_buf_addf(out, "-X %s\n", our_chain);
 	sw_buf_adds(out, "COMMIT\n");
 }
 
@@ -388,7 +395,7 @@ void firewall_iptables_text(const struct firewall *f, const struct firewall_path
 			    struct sw_buf *out)
 {
 	for (size_t i = 0; i < f->n; i++)
-		if (f->chains[i].forwards) {
+		if (f->chains[i].on_forward_hook) {
 			struct change change = diff_chain(f, &f->chains[i], path);
 
 			iptables_change(&change, out);

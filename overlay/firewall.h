@@ -18,7 +18,7 @@ struct firewall;
 struct firewall *firewall_new(void);
 void firewall_free(struct firewall *f);
 
-/** Adds what `nft -j list chains` or `nft -j list table` printed. */
+/** Adds the chains and rules in the output of `nft -j list chains` or `nft -j list table`. */
 int firewall_read_nft(struct firewall *f, const char *json, struct sw_error *err) SW_MUST_CHECK;
 /** Adds the table "filter" as `iptables -S` prints it; `family` is ip or ip6. */
 void firewall_read_iptables(struct firewall *f, const char *family, const char *listing);
@@ -27,8 +27,11 @@ struct firewall_table {
 	char family[8];
 	char *name; /* valid until the firewall is freed */
 };
-/** Iterates over the tables with a forward chain. Start with *at = 0; returns false after the last one. */
-bool firewall_next_table(const struct firewall *f, size_t *at, struct firewall_table *ret);
+/**
+ * Iterates over the tables with a forward chain. Start with *position = 0; returns false after the
+ * last one.
+ */
+bool firewall_next_table(const struct firewall *f, size_t *position, struct firewall_table *ret);
 
 struct firewall_path {
 	const char *up;    /* the interface to the gate */

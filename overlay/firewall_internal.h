@@ -19,15 +19,14 @@ struct rule {
 	enum verdict verdict;
 	char in[IF_NAMESIZE], out[IF_NAMESIZE]; /* interfaces that it matches; "" = any */
 	bool has_other_matches;                 /* conditions other than the interfaces */
-	char *to;                               /* chain that it jumps to, or NULL */
+	char *target;                           /* chain that it jumps to, or NULL */
 	uint64_t handle;                        /* the rule's nftables handle */
 };
 
 struct chain {
 	char family[8];
 	char *table, *name;
-	/* whether it is on the forward hook, and whether its policy is to drop */
-	bool forwards, drops;
+	bool on_forward_hook, drops_by_policy;
 	struct rule *rules;
 	size_t n, cap;
 };

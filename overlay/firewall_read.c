@@ -1,4 +1,4 @@
-/* Reads what nft and iptables print. */
+/* Parses the output of nft and iptables. */
 #include "overlay/firewall_internal.h"
 
 #include "base/str.h"
@@ -28,9 +28,9 @@ static bool parse_verdict(const char *name, enum verdict *ret)
 
 /* ---- nft -j ---- */
 
-static const char *get_string(const json_t *o, const char *key)
+static const char *get_string(const json_t *object, const char *key)
 {
-	const char *s = json_string_value(json_object_get(o, key));
+	const char *s = json_string_value(json_object_get(object, key));
 
 	return s != NULL ? s : "";
 }
@@ -39,13 +39,15 @@ static void read_match(struct rule *r, const json_t *match)
 {
 	const json_t *meta = json_object_get(json_object_get(match, "left"), "meta");
 	const char *key = get_string(meta, "key"), *name = get_string(match, "right");
-	char *to = sw_streq(key, "iifname") ? r->in : sw_streq(key, "oifname") ? r->out : NULL;
+	char *interface = sw_streq(key, "iifname")   ? r->in
+			  : sw_streq(key, "oifname") ? r->out
+						     : NULL;
 
-	if (to == NULL || *to != 0 || *name == 0 || !sw_streq(get_string(match, "op"), "==") ||
-	    strlen(name) >= IF_NAMESIZE)
+	if (interface == NULL || *interface != 0 || *name == 0 ||
+	    !sw_streq(get_string(match, "op"), "==") || strlen(name) >= IF_NAMESIZE)
 		r->has_other_matches = true;
 	else
-		snprintf(to, IF_NAMESIZE, "%s", name);
+		snprintf(interface, IF_NAMESIZE, "%s", name);
 }
 
 /* nft lists only the names of iptables modules, without their arguments. */
@@ -66,8 +68,8 @@ static void read_statement(struct rule *r, const char *key, const json_t *value)
 	else if (sw_streq(key, "xt"))
 		read_module(r, value);
 	else if (parse_verdict(key, &r->verdict)) {
-		free(r->to);
-		r->to = sw_strdup(get_string(value, "target"));
+		free(r->target);
+		r->target = sw_strdup(get_string(value, "target"));
 	} else if (!sw_streq(key, "counter") && !sw_streq(key, "log")) {
 		r->has_other_matches = true;
 		if (sw_streq(key, "vmap"))
@@ -75,13 +77,14 @@ static void read_statement(struct rule *r, const char *key, const json_t *value)
 	}
 }
 
-static void read_rule(struct firewall *f, const json_t *o)
+static void read_rule(struct firewall *f, const json_t *object)
 {
-	struct rule *r = firewall_add_rule(firewall_chain(
-		f, get_string(o, "family"), get_string(o, "table"), get_string(o, "chain")));
-	const json_t *expr = json_object_get(o, "expr");
+	struct rule *r = firewall_add_rule(firewall_chain(f, get_string(object, "family"),
+							  get_string(object, "table"),
+							  get_string(object, "chain")));
+	const json_t *expr = json_object_get(object, "expr");
 
-	r->handle = (uint64_t)json_integer_value(json_object_get(o, "handle"));
+	r->handle = (uint64_t)json_integer_value(json_object_get(object, "handle"));
 	for (size_t i = 0; i < json_array_size(expr); i++) {
 		json_t *statement = json_array_get(expr, i), *value;
 		const char *key;
@@ -90,78 +93,81 @@ static void read_rule(struct firewall *f, const json_t *o)
 	}
 }
 
-static void read_chain(struct firewall *f, const json_t *o)
+static void read_chain(struct firewall *f, const json_t *object)
 {
-	const char *family = get_string(o, "family");
-	struct chain *c = firewall_chain(f, family, get_string(o, "table"), get_string(o, "name"));
+	const char *family = get_string(object, "family");
+	struct chain *c =
+		firewall_chain(f, family, get_string(object, "table"), get_string(object, "name"));
 
-	c->forwards =
-		sw_streq(get_string(o, "hook"), "forward") &&
+	c->on_forward_hook =
+		sw_streq(get_string(object, "hook"), "forward") &&
 		(sw_streq(family, "ip") || sw_streq(family, "ip6") || sw_streq(family, "inet"));
-	c->drops = sw_streq(get_string(o, "policy"), "drop");
+	c->drops_by_policy = sw_streq(get_string(object, "policy"), "drop");
 }
 
 int firewall_read_nft(struct firewall *f, const char *json, struct sw_error *err)
 {
 	json_error_t reason;
-	json_t *all = json_loads(json, 0, &reason);
-	const json_t *list = json_object_get(all, "nftables");
+	json_t *root = json_loads(json, 0, &reason);
+	const json_t *list = json_object_get(root, "nftables");
 
 	if (!json_is_array(list)) {
-		json_decref(all);
+		json_decref(root);
 		return sw_fail(err, SW_EIO, "the rules that nftables lists can't be read: %s",
 			       reason.text);
 	}
 	for (size_t i = 0; i < json_array_size(list); i++) {
-		const json_t *o = json_array_get(list, i), *item;
+		const json_t *object = json_array_get(list, i), *item;
 
-		if ((item = json_object_get(o, "chain")) != NULL)
+		if ((item = json_object_get(object, "chain")) != NULL)
 			read_chain(f, item);
-		else if ((item = json_object_get(o, "rule")) != NULL)
+		else if ((item = json_object_get(object, "rule")) != NULL)
 			read_rule(f, item);
 	}
-	json_decref(all);
+	json_decref(root);
 	return 0;
 }
 
 /* ---- iptables -S ---- */
 
 /** Returns the next word without its quotes, or "" at the end. */
-static const char *next_token(char **at)
+static const char *next_token(char **cursor)
 {
-	char *s = *at + strspn(*at, " "), *end;
+	char *s = *cursor + strspn(*cursor, " "), *end;
 	bool quoted = *s == '"';
 
 	s += quoted;
 	for (end = s; *end != 0 && *end != (quoted ? '"' : ' '); end++)
 		end += *end == '\\' && end[1] != 0;
-	*at = *end != 0 ? end + 1 : end;
+	*cursor = *end != 0 ? end + 1 : end;
 	*end = 0;
 	return s;
 }
 
 /** Parses the options that follow "-A CHAIN", such as `-o eth0 -m comment --comment "a b" -j
  * ACCEPT`. */
-static void read_options(struct rule *r, char *at)
+static void read_options(struct rule *r, char *cursor)
 {
-	for (const char *w; *(w = next_token(&at)) != 0;) {
-		char *to = sw_streq(w, "-i") ? r->in : sw_streq(w, "-o") ? r->out : NULL;
+	for (const char *token; *(token = next_token(&cursor)) != 0;) {
+		char *interface = sw_streq(token, "-i")   ? r->in
+				  : sw_streq(token, "-o") ? r->out
+							  : NULL;
 
-		if (to != NULL) {
-			snprintf(to, IF_NAMESIZE, "%s", next_token(&at));
-		} else if (sw_streq(w, "-j") || sw_streq(w, "-g")) {
-			bool is_goto = sw_streq(w, "-g");
+		if (interface != NULL) {
+			snprintf(interface, IF_NAMESIZE, "%s", next_token(&cursor));
+		} else if (sw_streq(token, "-j") || sw_streq(token, "-g")) {
+			bool is_goto = sw_streq(token, "-g");
 
-			w = next_token(&at);
-			if (!parse_verdict(w, &r->verdict)) {
+			token = next_token(&cursor);
+			if (!parse_verdict(token, &r->verdict)) {
 				/* a chain, or a target such as LOG */
 				r->verdict = is_goto ? GOES_TO : JUMPS;
-				r->to = sw_strdup(w);
+				r->target = sw_strdup(token);
 			}
 			return; /* the rest belongs to the target */
-		} else if (sw_streq(w, "--comment")) {
-			(void)next_token(&at);
-		} else if (!sw_streq(w, "-m") || !sw_streq(next_token(&at), "comment")) {
+		} else if (sw_streq(token, "--comment")) {
+			(void)next_token(&cursor);
+		} else if (!sw_streq(token, "-m") || !sw_streq(next_token(&cursor), "comment")) {
 			r->has_other_matches = true;
 		}
 	}
@@ -171,19 +177,19 @@ void firewall_read_iptables(struct firewall *f, const char *family, const char *
 {
 	sw_autostrv char **lines = sw_strv_split(listing, '\n');
 
-	for (char **l = lines; *l != NULL; l++) {
-		char *at = *l;
-		const char *command = next_token(&at), *name;
+	for (char **line = lines; *line != NULL; line++) {
+		char *cursor = *line;
+		const char *command = next_token(&cursor), *name;
 		struct chain *c;
 
-		if (*command != '-' || (name = next_token(&at), *name == 0))
+		if (*command != '-' || (name = next_token(&cursor), *name == 0))
 			continue;
 		c = firewall_chain(f, family, "filter", name);
 		if (sw_streq(command, "-P")) {
-			c->forwards = sw_streq(name, "FORWARD");
-			c->drops = sw_streq(next_token(&at), "DROP");
+			c->on_forward_hook = sw_streq(name, "FORWARD");
+			c->drops_by_policy = sw_streq(next_token(&cursor), "DROP");
 		} else if (sw_streq(command, "-A")) {
-			read_options(firewall_add_rule(c), at);
+			read_options(firewall_add_rule(c), cursor);
 		}
 	}
 }

@@ -14,7 +14,7 @@
 #include <string.h>
 
 struct search {
-	bool (*is_wanted)(const struct search *s, const struct nf_conntrack *ct);
+	bool (*matches)(const struct search *s, const struct nf_conntrack *ct);
 	const struct lb_flow *flows;
 	size_t n;
 	bool (*should_end)(const void *arg, const struct udp_flow *f);
@@ -44,10 +44,10 @@ static struct in6_addr reply_source(const struct nf_conntrack *ct)
 
 static bool flow_matches(const struct lb_flow *f, const struct nf_conntrack *ct)
 {
-	bool datagram = nfct_get_attr_u8(ct, ATTR_L4PROTO) == IPPROTO_UDP;
+	bool is_udp = nfct_get_attr_u8(ct, ATTR_L4PROTO) == IPPROTO_UDP;
 	struct in6_addr vip = original_destination(ct), backend = reply_source(ct);
 
-	return (datagram || f->all) && (f->vip == 0 || addr_embedded_ipv4(&vip) == f->vip) &&
+	return (is_udp || f->all) && (f->vip == 0 || addr_embedded_ipv4(&vip) == f->vip) &&
 	       (f->backend == 0 || addr_embedded_ipv4(&backend) == f->backend) &&
 	       (nfct_get_attr_u32(ct, ATTR_MARK) & f->mask) == f->mark &&
 	       (f->port == 0 || ntohs(nfct_get_attr_u16(ct, ATTR_ORIG_PORT_DST)) == f->port);
@@ -64,7 +64,7 @@ static bool matches_any_flow(const struct search *s, const struct nf_conntrack *
 	return false;
 }
 
-static bool datagrams_match(const struct search *s, const struct nf_conntrack *ct)
+static bool matches_udp_filter(const struct search *s, const struct nf_conntrack *ct)
 {
 	struct udp_flow f;
 
@@ -81,7 +81,7 @@ static int flows_on_entry(enum nf_conntrack_msg_type type, struct nf_conntrack *
 	struct search *s = data;
 
 	(void)type;
-	if (s->is_wanted(s, ct)) {
+	if (s->matches(s, ct)) {
 		sw_grow(s->found, s->cap_found, s->n_found + 1);
 		s->found[s->n_found++] = nfct_clone(ct);
 	}
@@ -89,8 +89,8 @@ static int flows_on_entry(enum nf_conntrack_msg_type type, struct nf_conntrack *
 }
 
 /*
- * A listing goes through the entries of all namespaces, which takes tens of milliseconds. The
- * number of our own entries is available without a listing.
+ * A dump walks the entries of all namespaces, which takes tens of milliseconds. This namespace's
+ * entry count is available without one.
  */
 static bool has_entries(void)
 {
@@ -102,15 +102,16 @@ static bool has_entries(void)
 	       strtoul(text, NULL, 10) > 0;
 }
 
-static bool is_open(const struct nf_conntrack *ct)
+static bool is_established_tcp4(const struct nf_conntrack *ct)
 {
 	return nfct_get_attr_u8(ct, ATTR_L3PROTO) == AF_INET &&
 	       nfct_get_attr_u8(ct, ATTR_L4PROTO) == IPPROTO_TCP &&
 	       nfct_get_attr_u8(ct, ATTR_TCP_STATE) == TCP_CONNTRACK_ESTABLISHED;
 }
 
-/* Since the listing, the client may have reused its port for a connection to another backend. So the entry is looked up
- * by its reply tuple, which contains the backend; the kernel accepts either tuple as the key. */
+/* The client may have reused its port for a connection to another backend since the dump. So the
+ * entry is looked up by its reply tuple, which contains the backend; the kernel accepts either
+ * tuple as the key. */
 static int destroy_entry(struct nfct_handle *h, const struct nf_conntrack *ct)
 {
 	static const enum nf_conntrack_attr tuple[][2] = {
@@ -131,8 +132,9 @@ static int destroy_entry(struct nfct_handle *h, const struct nf_conntrack *ct)
 }
 
 /*
- * A reset needs a sequence number, which only a packet from the client reveals, so we provoke one. That packet
- * belongs to no tracked connection any more, and is refused with a reset (overlay/lb.c, gate_text.c).
+ * A reset needs a sequence number, which only a packet from the client reveals, so we provoke one.
+ * That packet no longer belongs to a tracked connection, so it is rejected with a reset
+ * (overlay/lb.c, gate_text.c).
  */
 static int end_matches(struct nfct_handle *h, const struct search *s, struct sw_error *err)
 {
@@ -141,12 +143,12 @@ static int end_matches(struct nfct_handle *h, const struct search *s, struct sw_
 	for (size_t i = 0; i < s->n_found; i++) {
 		const struct nf_conntrack *ct = s->found[i];
 
-		/* It may have ended by itself meanwhile. */
+		/* The entry may have expired in the meantime. */
 		if (destroy_entry(h, ct) < 0 && errno != ENOENT) {
 			challenge_close(fd);
 			return sw_fail_sys(err, errno, "end a tracked connection");
 		}
-		if (is_open(ct))
+		if (is_established_tcp4(ct))
 			challenge_send(
 				&fd, &(struct challenge){
 					     .from = nfct_get_attr_u32(ct, ATTR_ORIG_IPV4_DST),
@@ -162,7 +164,7 @@ static int search_and_end(struct search *s, struct sw_error *err)
 {
 	uint32_t both_families = AF_UNSPEC;
 	struct nfct_handle *h;
-	int r;
+	int rc;
 
 	if (!has_entries())
 		return 0;
@@ -171,20 +173,20 @@ static int search_and_end(struct search *s, struct sw_error *err)
 		return sw_fail_sys(err, errno, "open the connection tracker");
 	nfct_callback_register(h, NFCT_T_ALL, flows_on_entry, s);
 	if (nfct_query(h, NFCT_Q_DUMP, &both_families) < 0)
-		r = sw_fail_sys(err, errno, "list tracked connections");
+		rc = sw_fail_sys(err, errno, "list tracked connections");
 	else
-		r = end_matches(h, s, err);
+		rc = end_matches(h, s, err);
 	nfct_callback_unregister(h);
 	for (size_t i = 0; i < s->n_found; i++)
 		nfct_destroy(s->found[i]);
 	free(s->found);
 	nfct_close(h);
-	return r;
+	return rc;
 }
 
 int flows_end(const struct lb_flow *flows, size_t n, struct sw_error *err)
 {
-	struct search s = {.is_wanted = matches_any_flow, .flows = flows, .n = n};
+	struct search s = {.matches = matches_any_flow, .flows = flows, .n = n};
 
 	return n == 0 ? 0 : search_and_end(&s, err);
 }
@@ -192,7 +194,7 @@ int flows_end(const struct lb_flow *flows, size_t n, struct sw_error *err)
 int flows_end_udp(bool (*should_end)(const void *arg, const struct udp_flow *f), const void *arg,
 		  struct sw_error *err)
 {
-	struct search s = {.is_wanted = datagrams_match, .should_end = should_end, .arg = arg};
+	struct search s = {.matches = matches_udp_filter, .should_end = should_end, .arg = arg};
 
 	return search_and_end(&s, err);
 }

@@ -87,11 +87,11 @@ static void log_removal(struct gate *g, struct gate_removal removal)
 {
 	removal.state = g->state + 1;
 	for (size_t i = 0; i < g->n_removals; i++) {
-		struct gate_removal *e = &g->removals[i];
+		struct gate_removal *entry = &g->removals[i];
 
-		if (e->node == removal.node && e->protocol == removal.protocol &&
-		    e->published == removal.published) {
-			*e = removal;
+		if (entry->node == removal.node && entry->protocol == removal.protocol &&
+		    entry->published == removal.published) {
+			*entry = removal;
 			return;
 		}
 	}
@@ -206,25 +206,25 @@ static bool same_ports(const struct gate_service *a, const struct gate_service *
 	return a->n_ports == b->n_ports;
 }
 
-static struct gate_mapping *ingress_ports(const Pb__ServiceView *sv, size_t *ret_n)
+static struct gate_mapping *ingress_ports(const Pb__ServiceView *service_view, size_t *ret_n)
 {
-	struct gate_mapping *ports = sw_new_n(struct gate_mapping, sv->n_ports + 1);
+	struct gate_mapping *ports = sw_new_n(struct gate_mapping, service_view->n_ports + 1);
 	size_t n = 0;
 
-	for (size_t i = 0; i < sv->n_ports; i++) {
-		const Pb__PortConfig *p = sv->ports[i];
-		struct gate_mapping *to = &ports[n];
+	for (size_t i = 0; i < service_view->n_ports; i++) {
+		const Pb__PortConfig *p = service_view->ports[i];
+		struct gate_mapping *mapping = &ports[n];
 
 		if (p->mode != PB__PUBLISH_MODE__PUBLISH_INGRESS || p->published == 0 ||
 		    p->published > PORTS_MAX || p->target == 0 || p->target > PORTS_MAX)
 			continue;
-		*to = (struct gate_mapping){
+		*mapping = (struct gate_mapping){
 			.protocol = p->protocol,
 			.published = (uint16_t)p->published,
 			.target = (uint16_t)p->target,
 		};
 		/* Managers accept only valid bindings. */
-		if (addr_bind_parse(p->host_ip, p->interface, &to->host))
+		if (addr_bind_parse(p->host_ip, p->interface, &mapping->host))
 			n++;
 	}
 	*ret_n = n;
@@ -267,7 +267,7 @@ static void log_stale_flows(struct gate *g, const struct gate_service *old,
 	}
 }
 
-/* The state of a local task, best first. Only tasks in the best available state are used. */
+/* The states of a local task, best first. Only tasks in the best available state are used. */
 enum readiness { ACCEPTING, DRAINING, STARTING, NONE };
 
 static enum readiness readiness_of(const Pb__Endpoint *e)
@@ -293,17 +293,17 @@ static enum readiness best_local_readiness(const struct gate *g, const struct vi
  * a task that is accepting connections or, if there is none, to one that is draining or starting.
  */
 static struct gate_service *build_service(const struct gate *g, const struct view *v,
-					  const Pb__ServiceView *sv, uint64_t self)
+					  const Pb__ServiceView *service_view, uint64_t self)
 {
 	struct gate_service *s = sw_new(struct gate_service);
-	struct omap_iter it = omap_seek(&v->members, omap_id(sv->service_id));
+	struct omap_iter it = omap_seek(&v->members, omap_id(service_view->service_id));
 	size_t cap_slots = 0, cap_locals = 0, cap_present = 0;
 	enum readiness best;
 
-	s->id = sv->service_id;
-	s->ports = ingress_ports(sv, &s->n_ports);
-	best = best_local_readiness(g, v, sv->service_id, self);
-	for (const Pb__Endpoint *e; (e = omap_next_in(&it, sv->service_id)) != NULL;) {
+	s->id = service_view->service_id;
+	s->ports = ingress_ports(service_view, &s->n_ports);
+	best = best_local_readiness(g, v, service_view->service_id, self);
+	for (const Pb__Endpoint *e; (e = omap_next_in(&it, service_view->service_id)) != NULL;) {
 		uint32_t local = e->node_id == self ? g->local(g->arg, e->task_id) : 0;
 		uint32_t mark = e->node_id == self ? (local != 0 ? GATE_LOCAL : 0)
 						   : live_node_number(v, e->node_id);
@@ -353,11 +353,11 @@ static enum change_level gate_refresh_service(struct gate *g, const struct view 
 					      uint64_t self, uint64_t rotate)
 {
 	struct gate_service *old = omap_get(&g->services, omap_id(id)), *new;
-	const Pb__ServiceView *sv = view_service(v, id);
+	const Pb__ServiceView *service_view = view_service(v, id);
 	static const struct gate_service none;
-	enum change_level o;
+	enum change_level change;
 
-	if (sv == NULL) {
+	if (service_view == NULL) {
 		if (old == NULL)
 			return UNCHANGED;
 		log_stale_flows(g, old, &none);
@@ -366,20 +366,21 @@ static enum change_level gate_refresh_service(struct gate *g, const struct view 
 		gate_service_free(old);
 		return LAYOUT_CHANGED;
 	}
-	new = build_service(g, v, sv, self);
-	o = old == NULL || !same_ports(old, new) || (old->n_slots > 0) != (new->n_slots > 0)
-		    ? LAYOUT_CHANGED
-	    : same_u32(old->slots, old->n_slots, new->slots, new->n_slots) &&
-			    same_u32(old->locals, old->n_locals, new->locals, new->n_locals) &&
-			    same_u32(old->present, old->n_present, new->present, new->n_present)
-		    ? UNCHANGED
-		    : SLOTS_CHANGED;
-	if (o == UNCHANGED) {
+	new = build_service(g, v, service_view, self);
+	change =
+		old == NULL || !same_ports(old, new) || (old->n_slots > 0) != (new->n_slots > 0)
+			? LAYOUT_CHANGED
+		: same_u32(old->slots, old->n_slots, new->slots, new->n_slots) &&
+				same_u32(old->locals, old->n_locals, new->locals, new->n_locals) &&
+				same_u32(old->present, old->n_present, new->present, new->n_present)
+			? UNCHANGED
+			: SLOTS_CHANGED;
+	if (change == UNCHANGED) {
 		gate_service_free(new);
-		return o;
+		return change;
 	}
 	new->state = g->state + 1;
-	new->ports_state = o == LAYOUT_CHANGED ? new->state : old->ports_state;
+	new->ports_state = change == LAYOUT_CHANGED ? new->state : old->ports_state;
 	new->rotate = (size_t)(rotate % (new->n_slots > 0 ? new->n_slots : 1));
 	omap_set(&g->services, omap_id(id), new);
 	if (old != NULL) {
@@ -387,10 +388,10 @@ static enum change_level gate_refresh_service(struct gate *g, const struct view 
 		log_removed_ports(g, old, new);
 		gate_service_free(old);
 	}
-	return o;
+	return change;
 }
 
-/** Whether any flow has been logged since the last state. */
+/** Whether any flow has been logged for the next state. */
 static bool has_logged_flows(const struct gate *g)
 {
 	for (size_t i = 0; i < g->n_log; i++)
@@ -401,31 +402,32 @@ static bool has_logged_flows(const struct gate *g)
 
 void gate_refresh(struct gate *g, struct view *v, uint64_t self, uint64_t rotate)
 {
-	bool moved = refresh_peers(g, v, self), all = moved || v->touched_all;
+	bool peers_changed = refresh_peers(g, v, self),
+	     refresh_all = peers_changed || v->touched_all;
 	struct omap ids = {0};
-	struct omap_iter it = omap_begin(all ? &v->services : &v->touched);
-	enum change_level largest = moved ? LAYOUT_CHANGED : UNCHANGED;
+	struct omap_iter it = omap_begin(refresh_all ? &v->services : &v->touched);
+	enum change_level max_change = peers_changed ? LAYOUT_CHANGED : UNCHANGED;
 
 	while (omap_next(&it) != NULL)
 		omap_set(&ids, it.key, g);
 	it = omap_begin(&g->services);
-	while (all && omap_next(&it) != NULL)
+	while (refresh_all && omap_next(&it) != NULL)
 		omap_set(&ids, it.key, g);
 	it = omap_begin(&ids);
 	while (omap_next(&it) != NULL) {
-		enum change_level o = gate_refresh_service(g, v, it.key.a, self, rotate);
+		enum change_level change = gate_refresh_service(g, v, it.key.a, self, rotate);
 
-		largest = o > largest ? o : largest;
+		max_change = change > max_change ? change : max_change;
 	}
 	omap_fini(&ids);
 	omap_fini(&v->touched);
 	v->touched_all = false;
-	if (largest == UNCHANGED && !has_logged_flows(g))
+	if (max_change == UNCHANGED && !has_logged_flows(g))
 		return;
 	g->state++;
-	if (largest == LAYOUT_CHANGED)
+	if (max_change == LAYOUT_CHANGED)
 		g->layout = g->state;
-	if (moved)
+	if (peers_changed)
 		g->nodes_changed = g->state;
 }
 
@@ -472,21 +474,21 @@ bool gate_is_open(const struct gate *g, uint64_t service)
 	return s != NULL && s->n_slots > 0;
 }
 
-size_t gate_ports(const struct gate *g, bool stored, struct gate_port **ret)
+size_t gate_ports(const struct gate *g, bool include_closed, struct gate_port **ret)
 {
 	struct omap_iter it = omap_begin(&g->services);
-	struct gate_port *v = NULL;
+	struct gate_port *ports = NULL;
 	size_t n = 0, cap = 0;
 
 	for (const struct gate_service *s; (s = omap_next(&it)) != NULL;)
-		for (size_t i = 0; i < s->n_ports && g->number != 0 && (stored || s->n_slots > 0);
-		     i++) {
-			sw_grow(v, cap, n + 1);
-			v[n++] = (struct gate_port){s->ports[i].protocol, s->ports[i].published,
-						    s->ports[i].host};
+		for (size_t i = 0;
+		     i < s->n_ports && g->number != 0 && (include_closed || s->n_slots > 0); i++) {
+			sw_grow(ports, cap, n + 1);
+			ports[n++] = (struct gate_port){s->ports[i].protocol, s->ports[i].published,
+							s->ports[i].host};
 		}
 	if (n > 0)
-		qsort(v, n, sizeof *v, by_port);
-	*ret = v;
+		qsort(ports, n, sizeof *ports, by_port);
+	*ret = ports;
 	return n;
 }

@@ -47,9 +47,10 @@ uint64_t gate_layout(const struct gate *g);
  */
 void gate_text(const struct gate *g, uint64_t since, struct sw_buf *out);
 /**
- * Like gate_text, for a gate that an earlier run created, whatever its maps contain. If it was
- * created differently, the first command fails, and so do all others: the gate must then be rebuilt
- * from state 0. Chains for ports that were removed meanwhile stay, but nothing leads to them.
+ * Like gate_text, for a gate that an earlier run created, regardless of what its maps contain. If
+ * its tables have a different structure, the first command fails and aborts the transaction; the
+ * gate must then be rebuilt from state 0. Chains for ports that were removed meanwhile remain, but
+ * are unreachable.
  */
 void gate_text_takeover(const struct gate *g, struct sw_buf *out);
 /** Appends the connections that must be ended after the commands have been applied. */
@@ -67,11 +68,13 @@ struct gate_port {
 	uint16_t published;
 	struct addr_bind host;
 };
-/** Whether a task of the service accepts connections. Until then, its ports are left to the host's
- * programs. */
+/**
+ * Whether any task of the service accepts connections. While none does, the host's programs may use
+ * its ports.
+ */
 bool gate_is_open(const struct gate *g, uint64_t service);
 /**
- * Returns the ports of all open services, sorted; the caller frees. With `stored`, the tasks are
- * not known yet, so the ports of all services are returned.
+ * Returns the ports of all open services, sorted; the caller frees. With `include_closed`, which is
+ * meant for when the tasks are not known yet, returns the ports of all services.
  */
-size_t gate_ports(const struct gate *g, bool stored, struct gate_port **ret);
+size_t gate_ports(const struct gate *g, bool include_closed, struct gate_port **ret);

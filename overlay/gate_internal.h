@@ -11,7 +11,8 @@ struct gate_mapping {
 };
 
 struct gate_service {
-	uint64_t id, state, ports_state; /* when it last changed, and when its ports did */
+	uint64_t id, state,
+		ports_state; /* the gate states in which it and its ports last changed */
 	struct gate_mapping *ports;
 	size_t n_ports;
 	uint32_t *slots;   /* marks, one per task that accepts connections; sorted */
@@ -26,7 +27,7 @@ struct gate_stale_flow {
 	struct lb_flow flow;
 };
 
-/* Something that the rules contained before `state`: a node, or a service's port if `node` is 0. */
+/* A node or, if `node` is 0, a published port that was removed from the rules in `state`. */
 struct gate_removal {
 	uint64_t state;
 	uint32_t node;

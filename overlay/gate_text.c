@@ -48,14 +48,14 @@ static void add_choice(const struct gate_service *s, const struct gate_mapping *
 static void add_local_rule(const struct gate_service *s, const struct gate_mapping *p,
 			   enum addr_family f, struct sw_buf *out)
 {
-	static const char *const words[][2] = {{"ipv4", "ip"}, {"ipv6", "ip6"}};
+	static const char *const family_names[][2] = {{"ipv4", "ip"}, {"ipv6", "ip6"}};
 	const char *proto = protocol_name(p->protocol);
 
 	char rule[80];
 
 	snprintf(rule, sizeof rule,
 		 "add rule inet gate l_%s_%u meta nfproto %s meta l4proto %s dnat %s to ", proto,
-		 p->published, words[f][0], proto, words[f][1]);
+		 p->published, family_names[f][0], proto, family_names[f][1]);
 	if (s->n_locals > 1) {
 		sw_buf_addf(out, "%snumgen inc mod %zu map { ", rule, s->n_locals);
 		for (size_t i = 0; i < s->n_locals; i++)
@@ -103,16 +103,16 @@ static const char chains[] =
 	"type nat hook prerouting priority -100;\n"
 	"ct mark & 0xc0000000 != 0 meta l4proto . th dport vmap @loc\n"
 	"}\n"
-	/* Errors and resets that originate here return to the node that the connection came
-	 * from, or to the host, and not to where the packet that they refer to was going,
-	 * although they carry that packet's mark. */
+	/* Errors and resets that originate here carry the mark of the offending packet. They must
+	 * not follow that packet, but return to the node that the connection came from, or to the
+	 * host. */
 	"chain leaving {\n"
 	"type route hook output priority mangle;\n"
 	"ct state related ct direction reply ct mark & 0x80000000 != 0 meta mark set ct mark\n"
 	"ct state related ct direction reply ct mark & 0x80000000 == 0 meta mark set 0\n"
 	"}\n"
-	/* A new flow that starts without a SYN belongs to a connection that was ended: it is refused, not
-	 * given to a random task. */
+	/* A new flow that starts without a SYN belongs to a connection that was ended: it is
+	 * rejected rather than sent to a random task. */
 	"chain forward {\n"
 	"type filter hook forward priority filter; policy drop;\n"
 	"oifname \"vx\" tcp flags syn tcp option maxseg size set rt mtu\n"
@@ -132,14 +132,14 @@ static const char chains[] =
 
 static void add_node(uint32_t number, const char *verb, struct sw_buf *out)
 {
-	uint8_t m[6];
+	uint8_t mac[6];
 
-	plan_mac(plan_identity(number), m);
+	plan_mac(plan_identity(number), mac);
 	sw_buf_addf(out,
 		    "%s element inet gate entry { %02x:%02x:%02x:%02x:%02x:%02x : 0x%x }\n"
 		    "%s element netdev gate nodes { 0x%x : %02x:%02x:%02x:%02x:%02x:%02x }\n",
-		    verb, m[0], m[1], m[2], m[3], m[4], m[5], GATE_REMOTE | number, verb, number,
-		    m[0], m[1], m[2], m[3], m[4], m[5]);
+		    verb, mac[0], mac[1], mac[2], mac[3], mac[4], mac[5], GATE_REMOTE | number,
+		    verb, number, mac[0], mac[1], mac[2], mac[3], mac[4], mac[5]);
 }
 
 /**
@@ -185,21 +185,22 @@ static bool is_published(const struct gate *g, Pb__Protocol protocol, uint16_t p
 }
 
 /* Adds the element first, so that deleting it can't fail. */
-static void add_removal(const struct gate *g, const struct gate_removal *e, struct sw_buf *out)
+static void add_removal(const struct gate *g, const struct gate_removal *removal,
+			struct sw_buf *out)
 {
-	if (e->node != 0) {
-		add_node(e->node, "add", out);
-		add_node(e->node, "delete", out);
-	} else if (!is_published(g, e->protocol, e->published)) {
-		add_port(e->protocol, e->published, out);
-		remove_port(e->protocol, e->published, out);
+	if (removal->node != 0) {
+		add_node(removal->node, "add", out);
+		add_node(removal->node, "delete", out);
+	} else if (!is_published(g, removal->protocol, removal->published)) {
+		add_port(removal->protocol, removal->published, out);
+		remove_port(removal->protocol, removal->published, out);
 	}
 }
 
 /** Appends the rules that can't change in place, and returns their hash. */
 static uint64_t add_tables(const struct gate *g, struct sw_buf *out)
 {
-	size_t from = out->len;
+	size_t start = out->len;
 
 	sw_buf_adds(out, "table inet gate\ndelete table inet gate\n"
 			 "table netdev gate\ndelete table netdev gate\n"
@@ -222,7 +223,7 @@ static uint64_t add_tables(const struct gate *g, struct sw_buf *out)
 		    "add element inet gate identity6 { %s }\n",
 		    addr_text(ADDR_IPV4, plan_identity(g->number)).s,
 		    addr_text(ADDR_IPV6, plan_identity(g->number)).s);
-	return sw_hash_str(sw_buf_str(out) + from);
+	return sw_hash_str(sw_buf_str(out) + start);
 }
 
 /* An empty chain whose name records the hash of the tables. */

@@ -29,18 +29,19 @@ static const struct plan_step devices[] = {
 	 .port = 4789},
 };
 
-static void add_problem(char ***list, const char *what, const struct sw_error *err)
+static void add_problem(char ***list, const char *feature, const struct sw_error *err)
 {
 	const char *reason = err->msg;
 	/* Keep only the first line, because nftables quotes the commands after it. */
-	sw_autofree char *line = sw_asprintf("%s: %.*s", what, (int)strcspn(reason, "\n"), reason);
+	sw_autofree char *line =
+		sw_asprintf("%s: %.*s", feature, (int)strcspn(reason, "\n"), reason);
 
 	*list = sw_strv_add(*list, line);
 }
 
 static void try_devices(int ns, char ***missing_features)
 {
-	const struct rtnetlink_namespaces at = {ns, ns};
+	const struct rtnetlink_namespaces namespaces = {ns, ns};
 	struct rtnetlink *rtnl;
 	struct sw_error err;
 
@@ -49,7 +50,7 @@ static void try_devices(int ns, char ***missing_features)
 		return;
 	}
 	for (size_t i = 0; i < SW_COUNT(devices); i++)
-		if (rtnetlink_add(rtnl, &devices[i], &at, &err) < 0 ||
+		if (rtnetlink_add(rtnl, &devices[i], &namespaces, &err) < 0 ||
 		    rtnetlink_flush(rtnl, &err) < 0)
 			add_problem(missing_features, "network devices", &err);
 	rtnetlink_close(rtnl);

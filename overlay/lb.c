@@ -18,7 +18,7 @@ struct service {
 	struct member *members; /* sorted by address */
 	size_t n;
 	size_t rotate; /* the offset at which the round-robin begins */
-	bool gone;
+	bool removed;
 };
 
 struct stale_flow { /* a backend that accepted connections, or existed, before `state` */
@@ -80,18 +80,18 @@ static int by_address(const void *a, const void *b)
 static size_t members_of(const struct view *v, uint64_t service, struct member **ret)
 {
 	struct omap_iter it = omap_seek(&v->members, omap_id(service));
-	struct member *m = NULL;
+	struct member *members = NULL;
 	size_t n = 0, cap = 0;
 
 	for (const Pb__Endpoint *e; (e = omap_next_in(&it, service)) != NULL;) {
 		if (e->address == 0 || view_is_down(v, e->node_id))
 			continue;
-		sw_grow(m, cap, n + 1);
-		m[n++] = (struct member){e->address, view_accepts_connections(e)};
+		sw_grow(members, cap, n + 1);
+		members[n++] = (struct member){e->address, view_accepts_connections(e)};
 	}
 	if (n > 0)
-		qsort(m, n, sizeof *m, by_address);
-	*ret = m;
+		qsort(members, n, sizeof *members, by_address);
+	*ret = members;
 	return n;
 }
 
@@ -135,28 +135,28 @@ static bool diff_members(struct lb *lb, const struct service *s, const struct me
 static void lb_refresh_service(struct lb *lb, const struct view *v, uint64_t id, uint64_t rotate)
 {
 	struct service *s = omap_get(&lb->services, omap_id(id));
-	const Pb__ServiceView *sv = view_service(v, id);
+	const Pb__ServiceView *service_view = view_service(v, id);
 	struct member *members = NULL;
 	size_t n;
 	bool differs;
 
-	if (sv == NULL || sv->vip == 0) {
-		if (s == NULL || s->gone)
+	if (service_view == NULL || service_view->vip == 0) {
+		if (s == NULL || s->removed)
 			return;
 		diff_members(lb, s, NULL, 0);
-		s->gone = true;
+		s->removed = true;
 		s->n = 0;
 		s->state = lb->state + 1;
 		return;
 	}
 	n = members_of(v, id, &members);
-	differs = s == NULL || s->gone;
+	differs = s == NULL || s->removed;
 	if (s == NULL) {
 		s = sw_new(struct service);
 		s->id = id;
 		omap_set(&lb->services, omap_id(id), s);
 	}
-	s->vip = sv->vip; /* constant for the life of the service */
+	s->vip = service_view->vip; /* constant for the life of the service */
 	if (!diff_members(lb, s, members, n) && !differs) {
 		free(members);
 		return;
@@ -164,29 +164,29 @@ static void lb_refresh_service(struct lb *lb, const struct view *v, uint64_t id,
 	free(s->members);
 	s->members = members;
 	s->n = n;
-	s->gone = false;
+	s->removed = false;
 	s->rotate = (size_t)(rotate % (n > 0 ? n : 1));
 	s->state = lb->state + 1;
 }
 
 void lb_refresh(struct lb *lb, struct view *v, uint64_t rotate)
 {
-	struct omap_iter it = omap_begin(&v->touched), all = omap_begin(&lb->services);
+	struct omap_iter it = omap_begin(&v->touched), known = omap_begin(&lb->services);
 	bool changed = false;
 
 	while (!v->touched_all && omap_next(&it) != NULL)
 		lb_refresh_service(lb, v, it.key.a, rotate);
 	if (v->touched_all) {
-		while (omap_next(&all) != NULL)
-			lb_refresh_service(lb, v, all.key.a, rotate);
+		while (omap_next(&known) != NULL)
+			lb_refresh_service(lb, v, known.key.a, rotate);
 		it = omap_begin(&v->services);
 		while (omap_next(&it) != NULL)
 			lb_refresh_service(lb, v, it.key.a, rotate);
 	}
 	omap_fini(&v->touched);
 	v->touched_all = false;
-	all = omap_begin(&lb->services);
-	for (const struct service *s; (s = omap_next(&all)) != NULL && !changed;)
+	known = omap_begin(&lb->services);
+	for (const struct service *s; (s = omap_next(&known)) != NULL && !changed;)
 		changed = s->state > lb->state;
 	if (changed)
 		lb->state++;
@@ -195,25 +195,25 @@ void lb_refresh(struct lb *lb, struct view *v, uint64_t rotate)
 void lb_forget(struct lb *lb, uint64_t state)
 {
 	struct omap_iter it = omap_begin(&lb->services);
-	struct omap gone = {0};
-	size_t k = 0;
+	struct omap removed = {0};
+	size_t kept = 0;
 
 	if (state <= lb->forgotten)
 		return;
 	lb->forgotten = state;
 	for (size_t i = 0; i < lb->n_log; i++)
 		if (lb->log[i].state > state)
-			lb->log[k++] = lb->log[i];
-	lb->n_log = k;
+			lb->log[kept++] = lb->log[i];
+	lb->n_log = kept;
 	for (struct service *s; (s = omap_next(&it)) != NULL;)
-		if (s->gone && s->state <= state)
-			omap_set(&gone, it.key, s);
-	it = omap_begin(&gone);
+		if (s->removed && s->state <= state)
+			omap_set(&removed, it.key, s);
+	it = omap_begin(&removed);
 	for (struct service *s; (s = omap_next(&it)) != NULL;) {
 		omap_remove(&lb->services, it.key);
 		lb_service_free(s);
 	}
-	omap_fini(&gone);
+	omap_fini(&removed);
 }
 
 /* ---- text ---- */
@@ -251,15 +251,16 @@ static void add_backends(const struct lb *lb, const struct service *s, struct sw
 		k++;
 	}
 	sw_buf_adds(out, n > 1 ? " }\n" : "\n");
-	if (n > 1) /* a fallback for while the map is being replaced; see gate_text.c */
+	if (n >
+	    1) /* a fallback for packets that arrive while the map is replaced; see gate_text.c */
 		sw_buf_addf(out, "add rule ip lb_%s s_%s dnat to %s\n", net.s, id.s,
 			    ip_text(last).s);
 }
 
 /* The kernel uses chains of type nat only for connections that it tracks, and tracks connections
  * only if some rule contains "ct" or performs NAT. A service without backends has no NAT rule, so
- * without the "ct" match here, packets to it would leave unchanged, and their sender would wait
- * for seconds. */
+ * without the "ct" match here, packets to it would be sent unchanged instead of being rejected, and
+ * the client would wait for seconds. */
 static const char dispatch_rule[] = "ct state new ip daddr vmap @vips";
 
 /* While the agent restarts, nothing listens on the resolver's port. A client that gets "port unreachable" fails the
@@ -275,11 +276,11 @@ static void add_service(const struct lb *lb, const struct service *s, struct sw_
 		    "add chain ip lb_%s s_%s\n"
 		    "flush chain ip lb_%s s_%s\n",
 		    net.s, id.s, net.s, id.s);
-	if (!s->gone)
+	if (!s->removed)
 		add_backends(lb, s, out);
 	sw_buf_addf(out, "add element ip lb_%s vips { %s : jump s_%s }\n", net.s, ip_text(s->vip).s,
 		    id.s);
-	if (s->gone)
+	if (s->removed)
 		sw_buf_addf(out,
 			    "delete element ip lb_%s vips { %s }\n"
 			    "delete chain ip lb_%s s_%s\n",
@@ -305,11 +306,11 @@ void lb_text(const struct lb *lb, uint64_t since, struct sw_buf *out)
 	}
 	/* Removals come first, because a new service may reuse the virtual address. */
 	for (const struct service *s; since != 0 && (s = omap_next(&it)) != NULL;)
-		if (s->state > since && s->gone)
+		if (s->state > since && s->removed)
 			add_service(lb, s, out);
 	it = omap_begin(&lb->services);
 	for (const struct service *s; (s = omap_next(&it)) != NULL;)
-		if (s->state > since && !s->gone)
+		if (s->state > since && !s->removed)
 			add_service(lb, s, out);
 }
 

@@ -4,8 +4,8 @@
  *
  * Each sandbox has one table per network: a verdict map from virtual addresses to one chain per
  * service, at the output hook, so that connections are balanced where they begin, and a sandbox can
- * also reach itself. A chain is replaced as a whole: conntrack keeps open connections with their
- * backend, and new ones only see the new chain. A service without backends refuses connections.
+ * also reach itself. A chain is replaced as a whole: conntrack keeps open connections on their
+ * backend, and new ones see only the new chain. A service without backends refuses connections.
  */
 #pragma once
 

@@ -68,30 +68,32 @@ static const struct binding {
 	{"bound_at", true, true},
 };
 
-static bool matches_binding(const struct gate_port *e, const struct binding *b, enum addr_family f)
+static bool matches_binding(const struct gate_port *entry, const struct binding *b,
+			    enum addr_family f)
 {
-	return (size_t)e->protocol < SW_COUNT(protocols) && addr_bind_has_family(&e->host, f) &&
-	       addr_bind_is_specific(&e->host) == b->address &&
-	       (e->host.interface[0] != 0) == b->interface;
+	return (size_t)entry->protocol < SW_COUNT(protocols) &&
+	       addr_bind_has_family(&entry->host, f) &&
+	       addr_bind_is_specific(&entry->host) == b->address &&
+	       (entry->host.interface[0] != 0) == b->interface;
 }
 
-static void add_entry(const struct gate_port *e, const struct binding *b, struct sw_buf *out)
+static void add_entry(const struct gate_port *entry, const struct binding *b, struct sw_buf *out)
 {
 	if (b->interface)
-		sw_buf_addf(out, "\"%s\" . ", e->host.interface);
+		sw_buf_addf(out, "\"%s\" . ", entry->host.interface);
 	if (b->address)
-		sw_buf_addf(out, "%s . ", addr_bind_text(&e->host).s);
-	sw_buf_addf(out, "%s . %u", protocols[e->protocol].name, e->published);
+		sw_buf_addf(out, "%s . ", addr_bind_text(&entry->host).s);
+	sw_buf_addf(out, "%s . %u", protocols[entry->protocol].name, entry->published);
 }
 
-static void add_entries(const char *prefix, const struct gate_port *e, size_t n, enum addr_family f,
-			struct sw_buf *out)
+static void add_entries(const char *prefix, const struct gate_port *entries, size_t n,
+			enum addr_family f, struct sw_buf *out)
 {
 	for (const struct binding *b = bindings; b < bindings + SW_COUNT(bindings); b++) {
 		bool first = true;
 
 		for (size_t i = 0; i < n; i++) {
-			if (!matches_binding(&e[i], b, f))
+			if (!matches_binding(&entries[i], b, f))
 				continue;
 			if (first)
 				sw_buf_addf(out, "add element %s %s_net %s { ", families[f].name,
@@ -99,7 +101,7 @@ static void add_entries(const char *prefix, const struct gate_port *e, size_t n,
 			else
 				sw_buf_adds(out, ", ");
 			first = false;
-			add_entry(&e[i], b, out);
+			add_entry(&entries[i], b, out);
 		}
 		if (!first)
 			sw_buf_adds(out, " }\n");
@@ -114,7 +116,7 @@ static void add_sets(enum addr_family f, struct sw_buf *out)
 			    b->address ? " . " : "");
 }
 
-static void add_matches(const char *prefix, const struct plan_host *h, enum addr_family f,
+static void add_matches(const char *prefix, const struct plan_host *host, enum addr_family f,
 			struct sw_buf *out)
 {
 	for (const struct binding *b = bindings; b < bindings + SW_COUNT(bindings); b++)
@@ -123,12 +125,12 @@ static void add_matches(const char *prefix, const struct plan_host *h, enum addr
 			    "%s%s%smeta l4proto . th dport @%s dnat to %s\n",
 			    families[f].name, prefix, b->interface ? "iifname . " : "",
 			    b->address ? families[f].name : "", b->address ? " daddr . " : "",
-			    b->set, addr_text(f, plan_identity(h->number)).s);
+			    b->set, addr_text(f, plan_identity(host->number)).s);
 }
 
 /* Appends the part that changes while clients are connecting. It is always written in full, into
  * the existing sets and chain. */
-static void add_ports(const char *prefix, const struct plan_host *h, enum addr_family f,
+static void add_ports(const char *prefix, const struct plan_host *host, enum addr_family f,
 		      const struct nat_port *ports, size_t n, const struct gate_port *entries,
 		      size_t n_entries, struct sw_buf *out)
 {
@@ -138,8 +140,8 @@ static void add_ports(const char *prefix, const struct plan_host *h, enum addr_f
 	add_entries(prefix, entries, n_entries, f, out);
 	for (size_t i = 0; i < n; i++)
 		add_port(&ports[i], f, rule, out);
-	if (h->number != 0)
-		add_matches(prefix, h, f, out);
+	if (host->number != 0)
+		add_matches(prefix, host, f, out);
 }
 
 /* These chains run just before those of dockerd and others. With equal priorities, the newest chain would run first. */
@@ -154,12 +156,12 @@ static void add_inbound_chains(enum addr_family f, struct sw_buf *out)
 		    families[f].forwardable, families[f].forwardable);
 }
 
-/* Node identities are only valid for connections that were translated here; a client that
- * addressed one directly would bypass host_ip. Containers must not send VXLAN packets to a node,
- * because they could impersonate other containers. Nor may they connect to agents, which only
- * managers and other agents call. Containers may call managers, because an operator's program may
- * run in a container. */
-static void add_guards(const struct plan_host *h, enum addr_family f, struct sw_buf *out)
+/* Node identities are only valid for connections that were translated here; a client that addressed
+ * one directly would bypass host_ip. Containers must not send VXLAN packets to a node, because they
+ * could impersonate other containers. Nor may they connect to agents, whose only clients are
+ * managers and other agents. Containers may call managers, because an operator's program may run in
+ * a container. */
+static void add_guards(const struct plan_host *host, enum addr_family f, struct sw_buf *out)
 {
 	unsigned extra_bits = f == ADDR_IPV6 ? ADDR_IPV6_PREFIX : 0;
 
@@ -167,26 +169,27 @@ static void add_guards(const struct plan_host *h, enum addr_family f, struct sw_
 		    "chain raw { type filter hook prerouting priority raw;\n"
 		    "iifname != { \"lo\", \"%s\", \"%s\" } %s daddr %s/%u drop\n"
 		    "iifname \"%s\" %s daddr %s/%u drop\n",
-		    h->up, h->wireguard, families[f].name, addr_text(f, plan_identity(0)).s,
-		    PLAN_IDENTITY_PREFIX + extra_bits, h->up, families[f].name,
+		    host->up, host->wireguard, families[f].name, addr_text(f, plan_identity(0)).s,
+		    PLAN_IDENTITY_PREFIX + extra_bits, host->up, families[f].name,
 		    addr_text(f, plan_mesh_address(0)).s, 16 + extra_bits);
-	if (h->agent_port != 0)
+	if (host->agent_port != 0)
 		sw_buf_addf(out,
 			    "iifname \"%s\" tcp dport %u tcp flags & (syn | ack) == syn drop\n",
-			    h->up, h->agent_port);
+			    host->up, host->agent_port);
 	if (f == ADDR_IPV4)
 		/* Loopback is routable from the gate (for answers to the host's own connections
 		 * through a published port), so packets that arrive with such an address are
-		 * dropped first. Traffic to be encrypted leaves through WireGuard or not at
-		 * all: without its route, it would take the default route. VXLAN uses IPv4. */
+		 * dropped first. Traffic to be encrypted must leave through WireGuard; if its route
+		 * were missing, it would otherwise take the default route. These rules need no IPv6
+		 * version, because VXLAN uses IPv4. */
 		sw_buf_addf(out,
 			    "iifname \"%s\" ip daddr 127.0.0.0/8 drop\n"
 			    "iifname \"%s\" udp dport { %u, %u } drop\n"
 			    "iifname != \"%s\" udp dport %u drop\n}\n"
 			    "chain guard { type filter hook output priority filter;\n"
 			    "oifname != \"%s\" udp dport %u drop\n",
-			    h->up, h->up, h->port, h->wireguard_port, h->wireguard,
-			    h->wireguard_port, h->wireguard, h->wireguard_port);
+			    host->up, host->up, host->port, host->wireguard_port, host->wireguard,
+			    host->wireguard_port, host->wireguard, host->wireguard_port);
 	sw_buf_adds(out, "}\n");
 }
 
@@ -196,33 +199,33 @@ static void add_guards(const struct plan_host *h, enum addr_family f, struct sw_
  * or another program's). Docker would masquerade its containers to the link's address, which is the
  * same on every node, so our rule runs first.
  */
-static void add_forwarding(const struct plan_host *h, enum addr_family f, struct sw_buf *out)
+static void add_forwarding(const struct plan_host *host, enum addr_family f, struct sw_buf *out)
 {
-	uint32_t subnet = h->address & (UINT32_MAX << (32 - h->prefix));
-	struct addr_text self = addr_text(f, h->underlay);
+	uint32_t subnet = host->address & (UINT32_MAX << (32 - host->prefix));
+	struct addr_text self = addr_text(f, host->underlay);
 	char range[INET6_ADDRSTRLEN + 4];
 
 	snprintf(range, sizeof range, "%s/%u", addr_text(f, subnet).s,
-		 h->prefix + (f == ADDR_IPV6 ? (unsigned)ADDR_IPV6_PREFIX : 0));
+		 host->prefix + (f == ADDR_IPV6 ? (unsigned)ADDR_IPV6_PREFIX : 0));
 	sw_buf_addf(out,
 		    "chain forward { type filter hook forward priority filter;\n"
 		    "oifname \"%s\" ct state new ct status & dnat == 0 drop\n}\n"
 		    "chain post { type nat hook postrouting priority srcnat - 10;\n",
-		    h->up);
+		    host->up);
 	if (f == ADDR_IPV4)
 		sw_buf_addf(out,
 			    "oifname \"%s\" ip saddr 127.0.0.0/8 snat to %s\n"
 			    "oifname \"%s\" ip saddr @others snat to %s\n",
-			    h->up, self.s, h->up, self.s);
+			    host->up, self.s, host->up, self.s);
 	sw_buf_addf(out,
 		    "oifname \"%s\" %s saddr %s snat to %s\n"
 		    "%s saddr %s masquerade\n}\n",
-		    h->up, families[f].name, range, self.s, families[f].name, range);
+		    host->up, families[f].name, range, self.s, families[f].name, range);
 }
 
-void nat_base_text(const char *prefix, const struct plan_host *h, struct sw_buf *out)
+void nat_base_text(const char *prefix, const struct plan_host *host, struct sw_buf *out)
 {
-	for (enum addr_family f = ADDR_IPV4; f <= (h->ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
+	for (enum addr_family f = ADDR_IPV4; f <= (host->ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
 		nat_remove_table_text(prefix, f, out);
 		sw_buf_addf(out, "table %s %s_net {\n", families[f].name, prefix);
 		add_sets(f, out);
@@ -230,21 +233,21 @@ void nat_base_text(const char *prefix, const struct plan_host *h, struct sw_buf 
 			sw_buf_adds(out,
 				    "set others { type ipv4_addr; flags interval; auto-merge; }\n");
 		add_inbound_chains(f, out);
-		add_guards(h, f, out);
-		add_forwarding(h, f, out);
+		add_guards(host, f, out);
+		add_forwarding(host, f, out);
 		sw_buf_adds(out, "}\n");
 	}
 }
 
-void nat_ports_text(const char *prefix, const struct plan_host *h, const struct nat_port *ports,
+void nat_ports_text(const char *prefix, const struct plan_host *host, const struct nat_port *ports,
 		    size_t n, const struct gate_port *entries, size_t n_entries, struct sw_buf *out)
 {
-	for (enum addr_family f = ADDR_IPV4; f <= (h->ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
+	for (enum addr_family f = ADDR_IPV4; f <= (host->ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
 		for (size_t i = 0; i < SW_COUNT(bindings); i++)
 			sw_buf_addf(out, "flush set %s %s_net %s\n", families[f].name, prefix,
 				    bindings[i].set);
 		sw_buf_addf(out, "flush chain %s %s_net published\n", families[f].name, prefix);
-		add_ports(prefix, h, f, ports, n, entries, n_entries, out);
+		add_ports(prefix, host, f, ports, n, entries, n_entries, out);
 	}
 }
 
@@ -279,10 +282,10 @@ static int open_probe_socket(const struct nat_port *p, int domain, struct sw_err
 	if (p->host.interface[0] != 0 &&
 	    setsockopt(fd, SOL_SOCKET, SO_BINDTODEVICE, p->host.interface,
 		       (socklen_t)strlen(p->host.interface)) < 0) {
-		int e = errno;
+		int saved_errno = errno;
 
 		close(fd);
-		return sw_fail_sys(err, e, "publish port %u at interface %s of this node",
+		return sw_fail_sys(err, saved_errno, "publish port %u at interface %s of this node",
 				   p->published, p->host.interface);
 	}
 	if (domain == AF_INET6)
@@ -298,14 +301,14 @@ static int probe_port(const struct nat_port *p, enum addr_family f, struct sw_er
 	struct sockaddr_in6 ipv6 = {
 		.sin6_family = AF_INET6, .sin6_port = htons(p->published), .sin6_addr = p->host.at};
 	sw_autoclose int fd = open_probe_socket(p, f == ADDR_IPV6 ? AF_INET6 : AF_INET, err);
-	int r;
+	int rc;
 
 	if (fd < 0)
 		return fd;
 	memcpy(&ipv4.sin_addr, p->host.at.s6_addr + 12, sizeof ipv4.sin_addr);
-	r = f == ADDR_IPV6 ? bind(fd, (struct sockaddr *)&ipv6, sizeof ipv6)
-			   : bind(fd, (struct sockaddr *)&ipv4, sizeof ipv4);
-	if (r == 0)
+	rc = f == ADDR_IPV6 ? bind(fd, (struct sockaddr *)&ipv6, sizeof ipv6)
+			    : bind(fd, (struct sockaddr *)&ipv4, sizeof ipv4);
+	if (rc == 0)
 		return 0;
 	if (errno == EADDRINUSE)
 		return sw_fail(err, SW_EEXIST,
@@ -318,16 +321,16 @@ static int probe_port(const struct nat_port *p, enum addr_family f, struct sw_er
 
 int nat_probe(const struct nat_port *p, bool ipv6, struct sw_error *err)
 {
-	int r = 0;
+	int rc = 0;
 
 	if ((size_t)p->protocol >= SW_COUNT(protocols) || p->published == 0)
 		return sw_fail(err, SW_EINVAL, "published port %u of protocol %d is not valid",
 			       p->published, (int)p->protocol);
-	for (enum addr_family f = ADDR_IPV4; f <= (ipv6 ? ADDR_IPV6 : ADDR_IPV4) && r == 0; f++)
+	for (enum addr_family f = ADDR_IPV4; f <= (ipv6 ? ADDR_IPV6 : ADDR_IPV4) && rc == 0; f++)
 		if (addr_bind_has_family(&p->host, f))
-			r = probe_port(p, f, err);
-	/* This kernel has no SCTP, so nothing listens on it. */
-	return r < 0 && p->protocol == PB__PROTOCOL__SCTP && err->code != SW_EEXIST ? 0 : r;
+			rc = probe_port(p, f, err);
+	/* If the kernel does not support SCTP, no program can be using the port. */
+	return rc < 0 && p->protocol == PB__PROTOCOL__SCTP && err->code != SW_EEXIST ? 0 : rc;
 }
 
 int nat_run(struct nft_ctx *ctx, const char *commands, char **ret_out, struct sw_error *err)
@@ -351,17 +354,17 @@ int nat_run(struct nft_ctx *ctx, const char *commands, char **ret_out, struct sw
 int nat_list(struct nft_ctx *ctx, const char *prefix, bool ipv6, char **ret, struct sw_error *err)
 {
 	sw_autofree char *all = sw_strdup("");
-	int r = 0;
+	int rc = 0;
 
-	for (size_t f = ADDR_IPV4; f <= (ipv6 ? ADDR_IPV6 : ADDR_IPV4) && r == 0; f++) {
+	for (size_t f = ADDR_IPV4; f <= (ipv6 ? ADDR_IPV6 : ADDR_IPV4) && rc == 0; f++) {
 		sw_autofree char *command =
 			sw_asprintf("list table %s %s_net\n", families[f].name, prefix);
 		sw_autofree char *table = NULL, *before = take_ptr(&all);
 
-		r = nat_run(ctx, command, &table, err);
-		all = sw_asprintf("%s%s", before, r == 0 ? table : "");
+		rc = nat_run(ctx, command, &table, err);
+		all = sw_asprintf("%s%s", before, rc == 0 ? table : "");
 	}
-	if (r == 0)
+	if (rc == 0)
 		*ret = take_ptr(&all);
-	return r;
+	return rc;
 }

@@ -47,14 +47,15 @@ static bool is_host_port(const struct nat_mappings *m, uint16_t port, uint32_t a
 
 bool nat_is_stale(const struct nat_mappings *m, const struct udp_flow *f)
 {
-	uint32_t to = addr_embedded_ipv4(&f->receiver);
+	uint32_t receiver = addr_embedded_ipv4(&f->receiver);
 
 	if (same_address(&f->destination, &f->receiver))
 		return (is_ingress_port(m, f->port) || is_host_port(m, f->port, 0)) &&
 		       is_local(m, &f->destination);
-	if (is_in_subnet(to, plan_identity(0), PLAN_IDENTITY_PREFIX))
-		return to != plan_identity(m->host->number) || !is_ingress_port(m, f->port);
-	return is_in_subnet(to, m->host->address, m->host->prefix) && !is_host_port(m, f->port, to);
+	if (is_in_subnet(receiver, plan_identity(0), PLAN_IDENTITY_PREFIX))
+		return receiver != plan_identity(m->host->number) || !is_ingress_port(m, f->port);
+	return is_in_subnet(receiver, m->host->address, m->host->prefix) &&
+	       !is_host_port(m, f->port, receiver);
 }
 
 static bool should_end(const void *arg, const struct udp_flow *f)
@@ -62,18 +63,19 @@ static bool should_end(const void *arg, const struct udp_flow *f)
 	return nat_is_stale(arg, f);
 }
 
-static size_t copy_addresses(const struct ifaddrs *all, struct in6_addr *to)
+static size_t copy_addresses(const struct ifaddrs *interfaces, struct in6_addr *out)
 {
 	size_t n = 0;
 
-	for (const struct ifaddrs *a = all; a != NULL; a = a->ifa_next) {
+	for (const struct ifaddrs *a = interfaces; a != NULL; a = a->ifa_next) {
 		if (a->ifa_addr == NULL ||
 		    (a->ifa_addr->sa_family != AF_INET && a->ifa_addr->sa_family != AF_INET6))
 			continue;
-		if (to != NULL && a->ifa_addr->sa_family == AF_INET6)
-			to[n] = ((const struct sockaddr_in6 *)(const void *)a->ifa_addr)->sin6_addr;
-		else if (to != NULL)
-			to[n] = addr_mapped(
+		if (out != NULL && a->ifa_addr->sa_family == AF_INET6)
+			out[n] =
+				((const struct sockaddr_in6 *)(const void *)a->ifa_addr)->sin6_addr;
+		else if (out != NULL)
+			out[n] = addr_mapped(
 				ntohl(((const struct sockaddr_in *)(const void *)a->ifa_addr)
 					      ->sin_addr.s_addr));
 		n++;
@@ -85,16 +87,16 @@ int nat_end_flows(const struct nat_mappings *m, struct sw_error *err)
 {
 	struct nat_mappings with_local = *m;
 	struct in6_addr *local;
-	struct ifaddrs *all;
-	int r;
+	struct ifaddrs *interfaces;
+	int rc;
 
-	if (getifaddrs(&all) < 0)
+	if (getifaddrs(&interfaces) < 0)
 		return sw_fail_sys(err, errno, "list the host's addresses");
-	local = sw_new_n(struct in6_addr, copy_addresses(all, NULL) + 1);
-	with_local.n_local = copy_addresses(all, local);
+	local = sw_new_n(struct in6_addr, copy_addresses(interfaces, NULL) + 1);
+	with_local.n_local = copy_addresses(interfaces, local);
 	with_local.local = local;
-	freeifaddrs(all);
-	r = flows_end_udp(should_end, &with_local, err);
+	freeifaddrs(interfaces);
+	rc = flows_end_udp(should_end, &with_local, err);
 	free(local);
-	return r;
+	return rc;
 }

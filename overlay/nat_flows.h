@@ -1,6 +1,6 @@
 /**
- * A client's UDP datagrams follow the same path for as long as it keeps sending, whatever the rules
- * say meanwhile: a client that began before the port was published would never get through, nor
+ * A client's UDP datagrams follow the same path for as long as it keeps sending, even if the rules
+ * change. A client that started sending before the port was published would never get through, nor
  * would one whose task was replaced. So flows that the current rules would send elsewhere are
  * ended, and the next datagram starts a new flow.
  */

@@ -1,6 +1,6 @@
 /*
- * The event loop's side of networking: stores the desired state, sends orders to the applier, one
- * after the other, and reports the results. Every change sets a dirty flag and schedules a deferred
+ * The event loop's side of networking: stores the desired state, sends orders to the applier one at
+ * a time, and reports the results. Every change sets a dirty flag and schedules a deferred
  * callback; an order includes everything that is dirty at that point. Every 30 s, everything is
  * marked dirty, so that drift is repaired.
  */
@@ -76,7 +76,7 @@ static void count_removal(struct net *n, uint64_t id, enum removal_kind kind, in
 		omap_remove(&n->removals, key);
 }
 
-static void note_removal(struct net *n, const struct sync_drop *d, intptr_t delta)
+static void track_drop(struct net *n, const struct sync_drop *d, intptr_t delta)
 {
 	count_removal(n, d->id, d->box ? REMOVAL_BOX : REMOVAL_NETWORK, delta);
 	if (!d->box)
@@ -104,7 +104,7 @@ void net_drop_path(struct net *n, char *takes_path, uint64_t id, uint32_t number
 	sw_grow(n->drops, n->cap_drops, n->n_drops + 1);
 	n->drops[n->n_drops] =
 		(struct sync_drop){.path = takes_path, .id = id, .number = number, .box = box};
-	note_removal(n, &n->drops[n->n_drops++], 1);
+	track_drop(n, &n->drops[n->n_drops++], 1);
 	net_kick(n);
 }
 
@@ -126,7 +126,10 @@ static void add_drops(struct sync *s, struct sync_drop *takes_drops, size_t coun
 	free(takes_drops);
 }
 
-/** After an order, queues the removal of what it disconnected and the closing of its unused sockets. */
+/**
+ * Queues the cleanup after an order: removing the namespaces that it disconnected, and closing its
+ * unused sockets.
+ */
 static void queue_cleanup(struct net *n, const struct sync *s)
 {
 	size_t count = n->n_leaving;
@@ -135,10 +138,10 @@ static void queue_cleanup(struct net *n, const struct sync *s)
 	if (count > 0)
 		add_drops(pending_cleanup(n), take_ptr(&n->leaving), count);
 	for (size_t i = 0; i < s->to_close.n; i++) {
-		struct sync_close_list *to = &pending_cleanup(n)->to_close;
+		struct sync_close_list *list = &pending_cleanup(n)->to_close;
 
-		sw_grow(to->fds, to->cap, to->n + 1);
-		to->fds[to->n++] = s->to_close.fds[i];
+		sw_grow(list->fds, list->cap, list->n + 1);
+		list->fds[list->n++] = s->to_close.fds[i];
 	}
 }
 
@@ -218,18 +221,18 @@ static void notify_applied(const struct net *n, struct network *network, uint64_
 }
 
 /** A version of a network counts as applied only when all sandboxes have applied it, too. */
-static void network_results(struct net *n, const struct sync *s)
+static void record_network_results(struct net *n, const struct sync *s)
 {
 	struct omap_iter it = omap_begin(&n->networks);
 
 	for (size_t i = 0; i < s->n_nets; i++) {
-		const struct sync_net *r = &s->nets[i];
-		struct network *network = network_get(n, r->plan.id);
+		const struct sync_net *result = &s->nets[i];
+		struct network *network = network_get(n, result->plan.id);
 
-		if (network != NULL && r->err.code != 0)
-			notify_applied(n, network, r->version, &r->err);
+		if (network != NULL && result->err.code != 0)
+			notify_applied(n, network, result->version, &result->err);
 		else if (network != NULL)
-			network->kernel_version = r->version;
+			network->kernel_version = result->version;
 	}
 	for (struct network *network; s->full && (network = omap_next(&it)) != NULL;
 	     network->update_failed = false)
@@ -250,26 +253,26 @@ unsigned net_pending(const struct net *n)
 
 const char *net_firewall_error(const struct net *n)
 {
-	return n->firewall;
+	return n->firewall_error;
 }
 
 /** Logs a firewall error only once, however often the change is retried. */
-static void firewall_result(struct net *n, const struct sync *s)
+static void record_firewall_result(struct net *n, const struct sync *s)
 {
 	const char *reason = s->firewall.code != 0 ? s->firewall.msg : "";
 
 	if (!s->verify || s->err.code != 0)
 		return;
 	n->iptables = s->iptables;
-	if (*reason != 0 && !sw_streq(reason, n->firewall))
+	if (*reason != 0 && !sw_streq(reason, n->firewall_error))
 		sw_warn("the host's firewall may stop containers' traffic", SW_ERR(&s->firewall));
-	free(n->firewall);
-	n->firewall = sw_strdup(reason);
+	free(n->firewall_error);
+	n->firewall_error = sw_strdup(reason);
 }
 
 static void continue_closing(struct net *n);
 
-static void net_on_done(void *arg, struct sync *s)
+static void net_on_order_done(void *arg, struct sync *s)
 {
 	struct net *n = arg;
 
@@ -283,9 +286,9 @@ static void net_on_done(void *arg, struct sync *s)
 	if (s->full)
 		n->next_full_ms = sw_mono_ms() + 2 * (sw_mono_ms() - n->ordered_ms);
 	balance_results(n, s);
-	network_results(n, s);
+	record_network_results(n, s);
 	gate_result(n, s);
-	firewall_result(n, s);
+	record_firewall_result(n, s);
 	for (size_t i = 0; i < s->n_boxes; i++)
 		box_result(n, &s->boxes[i]);
 	sync_free(s);
@@ -299,7 +302,7 @@ static void net_on_done(void *arg, struct sync *s)
 
 /* Sandboxes that were waiting for these removals are still marked dirty, so the next order
  * includes them. */
-static void net_on_cleaned(void *arg, struct sync *s)
+static void net_on_cleanup_done(void *arg, struct sync *s)
 {
 	struct net *n = arg;
 
@@ -311,7 +314,7 @@ static void net_on_cleaned(void *arg, struct sync *s)
 
 		if (d->box && d->number != 0)
 			omap_remove(&n->offsets, omap_id(d->number));
-		note_removal(n, d, -1);
+		track_drop(n, d, -1);
 	}
 	bool had_drops = s->n_drops > 0;
 	sync_free(s);
@@ -440,7 +443,7 @@ void net_settle(struct net *n)
 
 /* ---- lifecycle ---- */
 
-static void free_all(struct net *n)
+static void free_boxes_and_networks(struct net *n)
 {
 	struct omap_iter it = omap_begin(&n->boxes);
 	struct network *network;
@@ -468,7 +471,7 @@ static void net_free(struct net *n)
 	gate_free(n->gate);
 	explicit_bzero(&n->key, sizeof n->key);
 	free(n->wireguard_error);
-	free(n->firewall);
+	free(n->firewall_error);
 	free(n->run_dir);
 	free(n->prefix);
 	sw_close_p(&n->rules_fd);
@@ -480,20 +483,21 @@ char *net_gate_interface(const char *prefix)
 	return sw_asprintf("%.5sup", prefix);
 }
 
-static int net_setup(struct net *n, const struct net_options *o, struct sw_error *err)
+static int net_setup(struct net *n, const struct net_options *options, struct sw_error *err)
 {
 	sw_autofree char *up = net_gate_interface(n->prefix);
 	void (*const done[APPLIERS])(void *, struct sync *) = {
-		[APPLIER_CREATE] = net_on_done,
-		[APPLIER_REMOVE] = net_on_cleaned,
+		[APPLIER_CREATE] = net_on_order_done,
+		[APPLIER_REMOVE] = net_on_cleanup_done,
 	};
-	int r = parse_egress_subnet(o->egress_subnet != NULL ? o->egress_subnet : "172.18.0.0/16",
-				    &n->host, err);
+	int rc = parse_egress_subnet(options->egress_subnet != NULL ? options->egress_subnet
+								    : "172.18.0.0/16",
+				     &n->host, err);
 
-	n->mtu = o->underlay_mtu;
-	n->mtu_given = n->mtu != 0;
-	if (r == 0 && !n->mtu_given)
-		r = find_underlay_mtu(o->underlay, n->underlay_name, &n->mtu, err);
+	n->mtu = options->underlay_mtu;
+	n->mtu_configured = n->mtu != 0;
+	if (rc == 0 && !n->mtu_configured)
+		rc = find_underlay_mtu(options->underlay, n->underlay_name, &n->mtu, err);
 	/* The MTU of a sandbox's egress interface equals the MTU between gates, so that answers to
 	 * connections that came through another node always fit. */
 	n->host.underlay = n->underlay;
@@ -501,50 +505,52 @@ static int net_setup(struct net *n, const struct net_options *o, struct sw_error
 	net_set_smallest_mtu(n, n->mtu);
 	snprintf(n->host.up, sizeof n->host.up, "%s", up);
 	snprintf(n->host.wireguard, sizeof n->host.wireguard, "%.5swg", n->prefix);
-	n->host.agent_port = o->agent_port;
+	n->host.agent_port = options->agent_port;
 	n->host.port = VXLAN_PORT;
 	n->host.wireguard_port = VXLAN_PORT + 1;
-	if (r == 0)
-		r = find_existing_namespaces(n, err);
-	if (r == 0)
+	if (rc == 0)
+		rc = find_existing_namespaces(n, err);
+	if (rc == 0)
 		wireguard_open(n);
-	return r < 0 ? r : appliers_start(n->loop, done, n, n->appliers, err);
+	return rc < 0 ? rc : appliers_start(n->loop, done, n, n->appliers, err);
 }
 
-int net_open(uv_loop_t *loop, const struct net_options *o, struct net **ret, struct sw_error *err)
+int net_open(uv_loop_t *loop, const struct net_options *options, struct net **ret,
+	     struct sw_error *err)
 {
 	struct net *n;
-	int r;
+	int rc;
 
-	if (sw_is_empty(o->prefix) || strlen(o->prefix) > PREFIX_MAX ||
-	    strspn(o->prefix, "abcdefghijklmnopqrstuvwxyz0123456789") != strlen(o->prefix))
+	if (sw_is_empty(options->prefix) || strlen(options->prefix) > PREFIX_MAX ||
+	    strspn(options->prefix, "abcdefghijklmnopqrstuvwxyz0123456789") !=
+		    strlen(options->prefix))
 		return sw_fail(err, SW_EINVAL, "interface prefix must be 1 to %d of a-z and 0-9",
 			       PREFIX_MAX);
 	n = sw_new(struct net);
 	n->loop = loop;
-	n->run_dir = sw_strdup(o->run_dir);
-	n->prefix = sw_strdup(o->prefix);
-	n->node_id = o->node_id;
-	n->underlay = o->underlay;
-	n->on_applied = o->on_applied;
-	n->on_underlay = o->on_underlay;
-	n->arg = o->arg;
+	n->run_dir = sw_strdup(options->run_dir);
+	n->prefix = sw_strdup(options->prefix);
+	n->node_id = options->node_id;
+	n->underlay = options->underlay;
+	n->on_applied = options->on_applied;
+	n->on_underlay = options->on_underlay;
+	n->arg = options->arg;
 	sw_rand_init(&n->rand, sw_rand_seed());
 	n->gate = gate_new(gate_local_address, n);
 	n->rules_fd = rules_open();
-	n->firewall = sw_strdup("");
+	n->firewall_error = sw_strdup("");
 	n->verify = true;
-	r = net_setup(n, o, err);
-	if (r < 0) {
-		free_all(n);
+	rc = net_setup(n, options, err);
+	if (rc < 0) {
+		free_boxes_and_networks(n);
 		net_free(n);
-		return r;
+		return rc;
 	}
 	sw_list_init(&n->completions);
 	sw_later_init(&n->later, loop, &n->closer, net_on_later);
 	sw_timer_init(&n->tick, loop, &n->closer, net_on_tick);
 	sw_timer_set(&n->tick, TICK_MS);
-	n->dns = dns_server_new(loop, &n->closer, o->upstream_dns, box_views, n);
+	n->dns = dns_server_new(loop, &n->closer, options->upstream_dns, box_views, n);
 	gate_load(n);
 	*ret = n;
 	return 0;
@@ -561,15 +567,17 @@ static void net_on_closed(struct sw_closer *c)
 		cb(arg);
 }
 
-static void net_on_stopped(void *arg)
+static void net_on_applier_stopped(void *arg)
 {
 	struct net *n = arg;
 
 	sw_closer_drop(&n->closer);
 }
 
-/** Submits the order that removes everything: networks after their sandboxes, the bridge and the
- * table last. */
+/**
+ * Submits the order that removes everything: first sandboxes, then networks, and finally the bridge
+ * and the table.
+ */
 static void order_teardown(struct net *n)
 {
 	struct sync *s = take_ptr(&n->cleanup);
@@ -616,14 +624,14 @@ static void continue_closing(struct net *n)
 			sw_list_append(&n->completions, &c->link);
 		}
 	run_completions(&n->completions);
-	free_all(n);
+	free_boxes_and_networks(n);
 	dns_server_close(n->dns);
 	sw_later_close(&n->later);
 	sw_timer_close(&n->tick);
 	sw_closer_hold(&n->closer);
-	applier_stop(n->appliers[APPLIER_CREATE], net_on_stopped);
+	applier_stop(n->appliers[APPLIER_CREATE], net_on_applier_stopped);
 	sw_closer_hold(&n->closer);
-	applier_stop(n->appliers[APPLIER_REMOVE], net_on_stopped);
+	applier_stop(n->appliers[APPLIER_REMOVE], net_on_applier_stopped);
 	sw_closer_close(&n->closer, net_on_closed);
 }
 

@@ -40,12 +40,12 @@ struct net_options {
 };
 
 /**
- * Finds and keeps what an earlier run left behind. The first net_settle removes sandboxes that were
- * not passed to net_keep.
+ * Adopts the namespaces that an earlier run left behind. The first net_settle removes sandboxes
+ * that were not passed to net_keep.
  */
-int net_open(uv_loop_t *loop, const struct net_options *o, struct net **ret,
+int net_open(uv_loop_t *loop, const struct net_options *options, struct net **ret,
 	     struct sw_error *err) SW_MUST_CHECK;
-/** Stops working, and leaves everything in the kernel as it is. `cb` is called on a later loop
+/** Stops reconciling, and leaves everything in the kernel as it is. `cb` is called on a later loop
  * iteration. */
 void net_close(struct net *n, void (*cb)(void *), void *arg);
 /** Removes everything that this module created on the host, then closes it. Call it when the node
@@ -114,7 +114,7 @@ void net_sandbox_remove(struct net *n, uint64_t task_id);
  */
 const char *net_keep(struct net *n, const struct net_sandbox *s);
 /**
- * Removes the remaining leftovers of the earlier run. Call it once every wanted sandbox has been
+ * Removes whatever else the earlier run left behind. Call it once every wanted sandbox has been
  * passed to net_keep.
  */
 void net_settle(struct net *n);

@@ -54,7 +54,7 @@ static void fail_create(struct net *n, struct box *b, const struct sw_error *err
 	sw_later_call(&n->later);
 }
 
-static void box_copy(struct box *b, const struct net_sandbox *s)
+static void box_copy_spec(struct box *b, const struct net_sandbox *s)
 {
 	b->task_id = s->task_id;
 	b->egress = s->egress;
@@ -70,24 +70,25 @@ static void box_copy(struct box *b, const struct net_sandbox *s)
 }
 
 /**
- * Allocates the offsets on the gate's main bridge in rotation, so that an address is not reused
- * soon. The branch bridges add a hop, so they are used only when the main bridge is full.
+ * Allocates offsets on the gate's main bridge round-robin, to delay the reuse of addresses. The
+ * branch bridges add a hop, so they are used only when the main bridge is full.
  */
 static int allocate_offset(struct net *n, uint32_t *ret, struct sw_error *err)
 {
 	uint32_t size = n->host.prefix >= 17 ? (1u << (32 - n->host.prefix)) - 6 : OFFSET_LAST;
 	uint32_t main_bridge_size = size < PLAN_BRANCH_SIZE ? size : PLAN_BRANCH_SIZE - 1;
-	uint32_t o = n->last_offset;
+	uint32_t offset = n->last_offset;
 
 	for (uint32_t i = OFFSET_FIRST; i <= main_bridge_size + size; i++) {
 		if (i <= main_bridge_size)
-			o = o < OFFSET_FIRST || o >= main_bridge_size ? OFFSET_FIRST : o + 1;
+			offset = offset < OFFSET_FIRST || offset >= main_bridge_size ? OFFSET_FIRST
+										     : offset + 1;
 		else
-			o = i - main_bridge_size + 1;
-		if (o > size || omap_has(&n->offsets, omap_id(o)))
+			offset = i - main_bridge_size + 1;
+		if (offset > size || omap_has(&n->offsets, omap_id(offset)))
 			continue;
-		omap_set(&n->offsets, omap_id(o), n);
-		n->last_offset = *ret = o;
+		omap_set(&n->offsets, omap_id(offset), n);
+		n->last_offset = *ret = offset;
 		return 0;
 	}
 	return sw_fail(err, SW_EFULL, "no address left in this node's egress subnet (/%u)",
@@ -128,23 +129,23 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *s,
 {
 	struct box *b = box_get(n, s->task_id);
 	struct sw_error err = {0};
-	int r = 0;
+	int rc = 0;
 
 	if (b != NULL && b->state == BOX_FOUND) {
 		box_drop(n, b);
 		b = NULL;
 	}
 	if (b != NULL)
-		r = sw_fail(&err, SW_EEXIST, "task %s already has a sandbox", sw_id(s->task_id).s);
+		rc = sw_fail(&err, SW_EEXIST, "task %s already has a sandbox", sw_id(s->task_id).s);
 	b = sw_new(struct box);
 	b->done = done;
 	b->arg = arg;
-	box_copy(b, s);
-	if (r == 0)
-		r = check_ports(n, s, &err);
-	if (r == 0 && s->egress)
-		r = allocate_offset(n, &b->offset, &err);
-	if (r < 0) {
+	box_copy_spec(b, s);
+	if (rc == 0)
+		rc = check_ports(n, s, &err);
+	if (rc == 0 && s->egress)
+		rc = allocate_offset(n, &b->offset, &err);
+	if (rc < 0) {
 		fail_create(n, b, &err);
 		box_free(n, b);
 		return;
@@ -193,7 +194,7 @@ const char *net_keep(struct net *n, const struct net_sandbox *s)
 
 	if (b == NULL || b->state != BOX_FOUND || s->egress != (b->offset != 0))
 		return NULL;
-	box_copy(b, s);
+	box_copy_spec(b, s);
 	/* The sandbox's networks stay as they are until their views arrive. */
 	for (size_t i = 0; i < b->n_networks; i++) {
 		struct network *network = network_get(n, b->networks[i].network_id);
@@ -226,53 +227,53 @@ size_t box_views(void *arg, uint64_t task_id, const struct view **ret, size_t ma
 {
 	const struct net *n = arg;
 	const struct box *b = box_get(n, task_id);
-	size_t k = 0;
+	size_t count = 0;
 
-	for (size_t i = 0; b != NULL && i < b->n_networks && k < max; i++) {
+	for (size_t i = 0; b != NULL && i < b->n_networks && count < max; i++) {
 		const struct network *network = network_get(n, b->networks[i].network_id);
 
 		if (network != NULL && network->view->network != NULL)
-			ret[k++] = network->view;
+			ret[count++] = network->view;
 	}
-	return k;
+	return count;
 }
 
 void box_plan(const struct net *n, const struct box *b, struct sync *s)
 {
-	struct sync_box *o;
-	struct plan_if *f;
+	struct sync_box *item;
+	struct plan_if *interface;
 
 	sw_grow(s->boxes, s->cap_boxes, s->n_boxes + 1);
-	o = &s->boxes[s->n_boxes++];
-	*o = (struct sync_box){.plan.task_id = b->task_id,
-			       .path = sw_strdup(b->path),
-			       .probe = b->state == BOX_CREATING,
-			       .rules = b->rules,
-			       .want_dns = b->resolver == NULL};
-	o->plan.ifs = sw_new_n(struct plan_if, b->n_networks + 1);
+	item = &s->boxes[s->n_boxes++];
+	*item = (struct sync_box){.plan.task_id = b->task_id,
+				  .path = sw_strdup(b->path),
+				  .probe = b->state == BOX_CREATING,
+				  .rules = b->rules,
+				  .want_dns = b->resolver == NULL};
+	item->plan.ifs = sw_new_n(struct plan_if, b->n_networks + 1);
 	for (size_t i = 0; i < b->n_networks; i++) {
 		const struct view *v = network_get(n, b->networks[i].network_id)->view;
 
 		if (!view_has_devices(v))
 			continue;
-		f = &o->plan.ifs[o->plan.n_ifs++];
-		f->network_id = v->network_id;
-		f->address = b->networks[i].address;
-		f->prefix = (uint8_t)(v->network->prefix <= 32 ? v->network->prefix : 32);
-		f->mtu = net_mtu_of(n, v);
-		snprintf(f->outer, sizeof f->outer, "v%s", sw_id(b->task_id).s);
-		snprintf(f->bridge, sizeof f->bridge, "br0");
+		interface = &item->plan.ifs[item->plan.n_ifs++];
+		interface->network_id = v->network_id;
+		interface->address = b->networks[i].address;
+		interface->prefix = (uint8_t)(v->network->prefix <= 32 ? v->network->prefix : 32);
+		interface->mtu = net_mtu_of(n, v);
+		snprintf(interface->outer, sizeof interface->outer, "v%s", sw_id(b->task_id).s);
+		snprintf(interface->bridge, sizeof interface->bridge, "br0");
 	}
 	if (!b->egress)
 		return;
-	f = &o->plan.ifs[o->plan.n_ifs++];
-	f->address = n->host.address - 1 + b->offset;
-	f->prefix = n->host.prefix;
-	f->mtu = n->host.mtu;
-	plan_outer_name(f->outer, n->prefix, b->offset);
-	plan_bridge_name(f->bridge, b->offset);
-	o->plan.gateway = n->host.address;
-	o->plan.ipv6 = n->host.ipv6;
+	interface = &item->plan.ifs[item->plan.n_ifs++];
+	interface->address = n->host.address - 1 + b->offset;
+	interface->prefix = n->host.prefix;
+	interface->mtu = n->host.mtu;
+	plan_outer_name(interface->outer, n->prefix, b->offset);
+	plan_bridge_name(interface->bridge, b->offset);
+	item->plan.gateway = n->host.address;
+	item->plan.ipv6 = n->host.ipv6;
 }
 
 void box_ports(const struct net *n, const struct box *b, struct sync *s)
@@ -291,36 +292,38 @@ void box_ports(const struct net *n, const struct box *b, struct sync *s)
 	}
 }
 
-void box_result(struct net *n, struct sync_box *r)
+void box_result(struct net *n, struct sync_box *result)
 {
-	struct box *b = box_get(n, r->plan.task_id);
+	struct box *b = box_get(n, result->plan.task_id);
 	void (*done)(void *, const char *, const struct sw_error *);
 	void *arg;
 
-	/* A waiting sandbox was in no order, so the result is that of a removed predecessor. */
+	/* A waiting sandbox has not been part of any order, so the result belongs to a removed
+	 * predecessor. */
 	if (b == NULL || b->state == BOX_WAITING) {
-		sw_close_p(&r->udp);
+		sw_close_p(&result->udp);
 		return;
 	}
-	if (r->udp >= 0)
-		b->resolver = dns_box_open(n->dns, b->task_id, r->udp, b->dns, b->egress);
+	if (result->udp >= 0)
+		b->resolver = dns_box_open(n->dns, b->task_id, result->udp, b->dns, b->egress);
 	done = b->done;
 	arg = b->arg;
 	b->done = NULL;
-	if (b->state == BOX_CREATING && r->err.code != 0) {
+	if (b->state == BOX_CREATING && result->err.code != 0) {
 		box_drop(n, b);
 		net_kick(n);
 		if (done != NULL)
-			done(arg, NULL, &r->err);
+			done(arg, NULL, &result->err);
 		return;
 	}
-	if (r->rules_changed)
+	if (result->rules_changed)
 		balance_reset(n, b);
 	if (b->state != BOX_READY)
 		gate_task_changed(n, b->task_id);
 	b->state = BOX_READY;
-	if (r->err.code != 0)
-		sw_warn("failed to repair a sandbox", SW_ID("task", b->task_id), SW_ERR(&r->err));
+	if (result->err.code != 0)
+		sw_warn("failed to repair a sandbox", SW_ID("task", b->task_id),
+			SW_ERR(&result->err));
 	if (done != NULL)
 		done(arg, b->path, NULL);
 }

@@ -23,16 +23,16 @@ enum {
 
 static int find_interface(uint32_t address, char name[IF_NAMESIZE], struct sw_error *err)
 {
-	struct ifaddrs *all;
+	struct ifaddrs *interfaces;
 
 	name[0] = 0;
-	if (getifaddrs(&all) < 0)
+	if (getifaddrs(&interfaces) < 0)
 		return sw_fail_sys(err, errno, "list the interfaces");
-	for (struct ifaddrs *a = all; a != NULL; a = a->ifa_next)
+	for (struct ifaddrs *a = interfaces; a != NULL; a = a->ifa_next)
 		if (a->ifa_addr != NULL && a->ifa_addr->sa_family == AF_INET &&
 		    ((struct sockaddr_in *)a->ifa_addr)->sin_addr.s_addr == htonl(address))
 			snprintf(name, IF_NAMESIZE, "%s", a->ifa_name);
-	freeifaddrs(all);
+	freeifaddrs(interfaces);
 	if (name[0] != 0)
 		return 0;
 	return sw_fail(err, SW_ENOTFOUND,
@@ -45,18 +45,18 @@ int find_underlay_mtu(uint32_t address, char name[IF_NAMESIZE], uint32_t *ret, s
 {
 	sw_autoclose int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 	struct ifreq req = {0};
-	bool known = name[0] != 0;
-	int r;
+	bool name_cached = name[0] != 0;
+	int rc;
 
 	if (fd < 0)
 		return sw_fail_sys(err, errno, "open a socket to read the underlay's MTU");
-	if (!known && (r = find_interface(address, name, err)) != 0)
-		return r;
+	if (!name_cached && (rc = find_interface(address, name, err)) != 0)
+		return rc;
 	memcpy(req.ifr_name, name, IF_NAMESIZE);
 	if (ioctl(fd, SIOCGIFMTU, &req) < 0) {
 		name[0] = 0;
-		return known ? find_underlay_mtu(address, name, ret, err)
-			     : sw_fail_sys(err, errno, "read the MTU of %s", req.ifr_name);
+		return name_cached ? find_underlay_mtu(address, name, ret, err)
+				   : sw_fail_sys(err, errno, "read the MTU of %s", req.ifr_name);
 	}
 	/* The loopback's MTU is 64 KB, more than a VXLAN device accepts. An MTU below IPv4's
 	 * minimum can't carry VXLAN packets. */
@@ -126,17 +126,17 @@ static void register_namespace(struct net *n, const char *name)
 int find_existing_namespaces(struct net *n, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/netns", n->run_dir);
-	int r = sw_mkdir_p(path, 0755, err);
-	struct dirent *e;
+	int rc = sw_mkdir_p(path, 0755, err);
+	struct dirent *entry;
 	DIR *dir;
 
-	if (r < 0)
-		return r;
+	if (rc < 0)
+		return rc;
 	dir = opendir(path);
 	if (dir == NULL)
 		return sw_fail_sys(err, errno, "read %s", path);
-	while ((e = readdir(dir)) != NULL)
-		register_namespace(n, e->d_name);
+	while ((entry = readdir(dir)) != NULL)
+		register_namespace(n, entry->d_name);
 	closedir(dir);
 	return 0;
 }

@@ -58,7 +58,7 @@ void gate_task_changed(struct net *n, uint64_t task_id)
 
 /* ---- state saved for the next run ---- */
 
-static char *stored_path(const struct net *n)
+static char *saved_state_path(const struct net *n)
 {
 	return sw_asprintf("%s/ingress", n->run_dir);
 }
@@ -70,50 +70,51 @@ static void gate_save(struct net *n)
 {
 	const struct view *v = find_ingress(n)->view;
 	struct omap_iter it = omap_begin(&v->services);
-	sw_autofree char *path = stored_path(n);
-	Pb__NetworkView m = PB__NETWORK_VIEW__INIT;
+	sw_autofree char *path = saved_state_path(n);
+	Pb__NetworkView saved = PB__NETWORK_VIEW__INIT;
 	struct sw_error err;
-	sw_autofree uint8_t *p = NULL;
+	sw_autofree uint8_t *packed = NULL;
 
-	m.network_id = v->network_id;
-	m.snapshot = true;
-	m.network = v->network;
-	m.vxlan_port = v->vxlan_port;
-	m.services = sw_new_n(Pb__ServiceView *, omap_count(&v->services) + 1);
-	m.peers = sw_new_n(Pb__NodePeer *, omap_count(&v->peers) + 1);
+	saved.network_id = v->network_id;
+	saved.snapshot = true;
+	saved.network = v->network;
+	saved.vxlan_port = v->vxlan_port;
+	saved.services = sw_new_n(Pb__ServiceView *, omap_count(&v->services) + 1);
+	saved.peers = sw_new_n(Pb__NodePeer *, omap_count(&v->peers) + 1);
 	for (Pb__ServiceView *s; (s = omap_next(&it)) != NULL;)
 		if (gate_is_open(n->gate, s->service_id))
-			m.services[m.n_services++] = s;
+			saved.services[saved.n_services++] = s;
 	it = omap_begin(&v->peers);
-	for (Pb__NodePeer *s; (s = omap_next(&it)) != NULL;)
-		m.peers[m.n_peers++] = s;
-	p = sw_alloc(protobuf_c_message_get_packed_size(&m.base) + 1);
-	if (sw_write_file_fast(path, p, protobuf_c_message_pack(&m.base, p), 0600, &err) != 0)
+	for (Pb__NodePeer *peer; (peer = omap_next(&it)) != NULL;)
+		saved.peers[saved.n_peers++] = peer;
+	packed = sw_alloc(protobuf_c_message_get_packed_size(&saved.base) + 1);
+	if (sw_write_file_fast(path, packed, protobuf_c_message_pack(&saved.base, packed), 0600,
+			       &err) != 0)
 		sw_warn("published ports not stored", SW_ERR(&err));
-	free(m.services);
-	free(m.peers);
+	free(saved.services);
+	free(saved.peers);
 }
 
 void gate_load(struct net *n)
 {
-	sw_autofree char *path = stored_path(n), *data = NULL;
-	Pb__NetworkView *m;
+	sw_autofree char *path = saved_state_path(n), *data = NULL;
+	Pb__NetworkView *saved;
 	size_t size;
 
 	if (sw_read_file(path, TEXT_MAX, &data, &size, NULL) < 0)
 		return;
-	m = pb__network_view__unpack(NULL, size, (const uint8_t *)data);
-	if (m == NULL)
+	saved = pb__network_view__unpack(NULL, size, (const uint8_t *)data);
+	if (saved == NULL)
 		return;
 	n->gate_stored = true;
-	view_merge(network_add(n, PB__NETWORK_ID__NETWORK_INGRESS)->view, m);
-	pb__network_view__free_unpacked(m, NULL);
+	view_merge(network_add(n, PB__NETWORK_ID__NETWORK_INGRESS)->view, saved);
+	pb__network_view__free_unpacked(saved, NULL);
 	gate_changed(n);
 }
 
 void gate_remove_saved(const struct net *n)
 {
-	sw_autofree char *path = stored_path(n);
+	sw_autofree char *path = saved_state_path(n);
 
 	unlink(path);
 }

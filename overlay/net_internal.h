@@ -46,7 +46,7 @@ struct box {
 	struct dns_box *resolver;
 };
 
-/** Removals in progress: their names and numbers are still taken. */
+/** Kinds of removal. A name or number remains in use until its removal is complete. */
 enum removal_kind { REMOVAL_BOX, REMOVAL_NETWORK, REMOVAL_VNI };
 
 /** A callback that is due on a later turn of the loop. */
@@ -66,11 +66,11 @@ struct net {
 	/* name of the underlay's interface; empty if the MTU was configured or the interface is
 	 * not known yet */
 	char underlay_name[IF_NAMESIZE];
-	bool mtu_given;
-	/* the smallest MTU of the cluster's underlays, which all overlays follow */
+	bool mtu_configured;
+	/* the smallest MTU of the cluster's underlays, which determines the MTU of all overlays */
 	uint32_t smallest_mtu;
 	uint64_t ignored_mtu_node; /* a node whose MTU is ignored, or 0 */
-	struct plan_host host;     /* its list of peers is left empty */
+	struct plan_host host;     /* without the list of peers */
 	struct wireguard_key key;
 	char *wireguard_error; /* why this host can't encrypt */
 	struct gate *gate;
@@ -82,7 +82,7 @@ struct net {
 	uint32_t gate_rules, rules; /* rule generations of the gate (as loaded) and of the host */
 	bool iptables;              /* the host also has iptables-legacy rules */
 	uint32_t legacy_rules;      /* last result of rules_iptables_fingerprint */
-	char *firewall;             /* why the host's firewall may block our traffic, or empty */
+	char *firewall_error;       /* why the host's firewall may block our traffic, or empty */
 	uint32_t last_offset;
 	void (*on_applied)(void *arg, uint64_t network_id, uint64_t version,
 			   const struct sw_error *err);
@@ -118,14 +118,14 @@ struct box *box_get(const struct net *n, uint64_t task_id);
 void box_free(struct net *n, struct box *b);
 /** Removes the box from the map and, if it may have a namespace, schedules its removal. */
 void box_drop(struct net *n, struct box *b);
-/** Whether the views of its networks have arrived, and nothing from an earlier run is in the way. */
+/** Whether the views of its networks have arrived, and no conflicting removal is pending. */
 bool box_can_be_created(const struct net *n, const struct box *b);
 /** Gives the resolver the views of a task's networks (dns_views_fn). */
 size_t box_views(void *arg, uint64_t task_id, const struct view **ret, size_t max);
 char *box_path(const struct net *n, uint64_t task_id, uint32_t offset);
 void box_plan(const struct net *n, const struct box *b, struct sync *s);
 void box_ports(const struct net *n, const struct box *b, struct sync *s);
-void box_result(struct net *n, struct sync_box *r);
+void box_result(struct net *n, struct sync_box *result);
 
 /* net_gate.c: the ingress network */
 uint32_t gate_local_address(void *arg, uint64_t task_id);
@@ -145,7 +145,7 @@ void wireguard_order(const struct net *n, struct sync *s);
 uint32_t wireguard_own_number(const struct net *n, const struct view *v);
 
 /* net_lb.c: virtual addresses in the sandboxes */
-/** Adds the rules that the sandbox lacks to the order. Call it after the box is in the order. */
+/** Adds the sandbox's missing rules to the order. Call it after box_plan. */
 void box_balance(const struct net *n, const struct box *b, struct sync *s);
 void balance_results(struct net *n, struct sync *s);
 /** For each network, drops the load-balancing history that all of its sandboxes have applied. */

@@ -1,6 +1,6 @@
 /*
- * Virtual addresses in the sandboxes: each sandbox is brought from the state that it has applied to
- * that of its networks. After a failure, the next attempt starts from scratch. A network counts as
+ * Virtual addresses in the sandboxes: each sandbox is brought up to date with the load-balancing
+ * state of its networks. After a failure, the next attempt starts from scratch. A network counts as
  * applied only when all sandboxes on this host have applied it.
  */
 #include "base/log.h"
@@ -61,22 +61,22 @@ void balance_results(struct net *n, struct sync *s)
 {
 	n->lb_failed = false;
 	for (size_t i = 0; i < s->n_lbs; i++) {
-		const struct sync_lb *r = &s->lbs[i];
-		struct box *b = box_get(n, r->task_id);
+		const struct sync_lb *result = &s->lbs[i];
+		struct box *b = box_get(n, result->task_id);
 
 		/* The sandbox was removed meanwhile, so its result no longer matters. */
 		if (b == NULL || b->state == BOX_WAITING)
 			continue;
-		b->rules = r->err.code == 0 ? r->rules : 0;
+		b->rules = result->err.code == 0 ? result->rules : 0;
 		for (size_t k = 0; k < b->n_networks; k++) {
-			b->balanced[k] = r->err.code == 0 ? r->states[k] : 0;
-			if (r->err.code != 0)
-				mark_update_failed(n, s, b->networks[k].network_id, &r->err);
+			b->balanced[k] = result->err.code == 0 ? result->states[k] : 0;
+			if (result->err.code != 0)
+				mark_update_failed(n, s, b->networks[k].network_id, &result->err);
 		}
-		if (r->err.code == 0)
+		if (result->err.code == 0)
 			continue;
 		n->lb_failed = true;
-		sw_warn("failed to update a sandbox's load balancer", SW_ERR(&r->err));
+		sw_warn("failed to update a sandbox's load balancer", SW_ERR(&result->err));
 	}
 }
 

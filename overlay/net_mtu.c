@@ -28,9 +28,9 @@ void net_follow_cluster_mtu(struct net *n, const struct view *ingress)
 	net_mark_all_dirty(n);
 }
 
-/* The interface's MTU may change, or the address may move to another interface, so it is looked up
- * periodically. While no interface has the address, nothing changes: there is no connection
- * anyway. */
+/* The interface's MTU may change, or the address may move to another interface, so both are checked
+ * periodically. While no interface has the address, the MTU is left unchanged, since the node is
+ * disconnected anyway. */
 void net_follow_underlay(struct net *n, bool rescan)
 {
 	const struct network *network =
@@ -39,8 +39,8 @@ void net_follow_underlay(struct net *n, bool rescan)
 
 	if (rescan)
 		n->underlay_name[0] = 0;
-	if (n->mtu_given || find_underlay_mtu(n->underlay, n->underlay_name, &mtu, NULL) != 0 ||
-	    mtu == n->mtu)
+	if (n->mtu_configured ||
+	    find_underlay_mtu(n->underlay, n->underlay_name, &mtu, NULL) != 0 || mtu == n->mtu)
 		return;
 	sw_warn("the underlay's MTU has changed", SW_INT("mtu", mtu), SW_INT("previous", n->mtu),
 		SW_STR("interface", n->underlay_name));

@@ -30,36 +30,37 @@ static void network_plan(const struct net *n, const struct view *v, struct sync 
 {
 	struct omap_iter it = omap_begin(&v->endpoints);
 	const Pb__Endpoint *e;
-	struct sync_net *o;
-	size_t k = 0;
+	struct sync_net *item;
+	size_t kept = 0;
 
 	sw_grow(s->nets, s->cap_nets, s->n_nets + 1);
-	o = &s->nets[s->n_nets++];
-	*o = (struct sync_net){.version = v->version,
-			       .encrypted = view_is_encrypted(v),
-			       .plan = {.id = v->network_id,
-					.vxlan = view_is_overlay(v),
-					.vni = v->network->vni,
-					.local = n->underlay,
-					.mtu = net_mtu_of(n, v),
-					.port = (uint16_t)v->vxlan_port}};
-	if (o->encrypted) {
-		o->plan.local = wireguard_address(wireguard_own_number(n, v));
-		o->plan.port = n->host.wireguard_port;
+	item = &s->nets[s->n_nets++];
+	*item = (struct sync_net){.version = v->version,
+				  .encrypted = view_is_encrypted(v),
+				  .plan = {.id = v->network_id,
+					   .vxlan = view_is_overlay(v),
+					   .vni = v->network->vni,
+					   .local = n->underlay,
+					   .mtu = net_mtu_of(n, v),
+					   .port = (uint16_t)v->vxlan_port}};
+	if (item->encrypted) {
+		item->plan.local = wireguard_address(wireguard_own_number(n, v));
+		item->plan.port = n->host.wireguard_port;
 	}
-	o->plan.peers = sw_new_n(struct plan_peer, omap_count(&v->endpoints) + 1);
+	item->plan.peers = sw_new_n(struct plan_peer, omap_count(&v->endpoints) + 1);
 	while ((e = omap_next(&it)) != NULL) {
 		uint32_t node =
-			o->encrypted ? node_wireguard_address(v, e->node_id) : e->node_address;
+			item->encrypted ? node_wireguard_address(v, e->node_id) : e->node_address;
 
 		if (e->address != 0 && node != 0 && e->node_address != n->underlay)
-			o->plan.peers[o->plan.n_peers++] = (struct plan_peer){e->address, node};
+			item->plan.peers[item->plan.n_peers++] =
+				(struct plan_peer){e->address, node};
 	}
-	qsort(o->plan.peers, o->plan.n_peers, sizeof *o->plan.peers, by_peer);
-	for (size_t i = 0; i < o->plan.n_peers; i++)
-		if (k == 0 || o->plan.peers[k - 1].address != o->plan.peers[i].address)
-			o->plan.peers[k++] = o->plan.peers[i];
-	o->plan.n_peers = k;
+	qsort(item->plan.peers, item->plan.n_peers, sizeof *item->plan.peers, by_peer);
+	for (size_t i = 0; i < item->plan.n_peers; i++)
+		if (kept == 0 || item->plan.peers[kept - 1].address != item->plan.peers[i].address)
+			item->plan.peers[kept++] = item->plan.peers[i];
+	item->plan.n_peers = kept;
 }
 
 void net_order_networks(struct net *n, struct sync *s)
@@ -104,8 +105,8 @@ static void plan_boxes(struct net *n, enum box_state state, struct sync *s)
 
 /*
  * When a task starts, all sandboxes of its network are updated. With hundreds of sandboxes, that
- * takes longer than creating one more. So while new sandboxes are waiting, the updates get a third
- * of the time.
+ * takes longer than creating one more. So while new sandboxes are waiting, these updates are
+ * limited to a third of the applier's time.
  */
 void net_order_boxes(struct net *n, struct sync *s)
 {

@@ -38,7 +38,7 @@ uint32_t wireguard_own_number(const struct net *n, const struct view *v)
 }
 
 static void add_peers(const struct net *n, const struct view *v, struct wireguard_peer **peers,
-		      size_t *k, size_t *cap)
+		      size_t *n_peers, size_t *cap)
 {
 	struct omap_iter it = omap_begin(&v->peers);
 
@@ -46,13 +46,13 @@ static void add_peers(const struct net *n, const struct view *v, struct wireguar
 		if (p->address == n->underlay || p->number == 0 ||
 		    !wireguard_is_key(p->wireguard_key))
 			continue;
-		sw_grow(*peers, *cap, *k + 1);
-		(*peers)[*k] = (struct wireguard_peer){
+		sw_grow(*peers, *cap, *n_peers + 1);
+		(*peers)[*n_peers] = (struct wireguard_peer){
 			.number = p->number,
 			.underlay = p->address,
 			.port = (uint16_t)(p->wireguard_port != 0 ? p->wireguard_port
 								  : WIREGUARD_PORT)};
-		memcpy((*peers)[(*k)++].key, p->wireguard_key, WIREGUARD_KEY_LEN + 1);
+		memcpy((*peers)[(*n_peers)++].key, p->wireguard_key, WIREGUARD_KEY_LEN + 1);
 	}
 }
 
@@ -61,20 +61,20 @@ void wireguard_order(const struct net *n, struct sync *s)
 	struct omap_iter it = omap_begin(&n->networks);
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 	struct wireguard_peer *peers = NULL;
-	size_t k = 0, cap = 0, kept = 0;
+	size_t n_peers = 0, cap = 0, kept = 0;
 
 	for (const struct network *network; (network = omap_next(&it)) != NULL;) {
 		if (network->view->network == NULL || !view_is_encrypted(network->view))
 			continue;
 		s->wireguard.want = true;
 		s->wireguard.number = wireguard_own_number(n, network->view);
-		add_peers(n, network->view, &peers, &k, &cap);
+		add_peers(n, network->view, &peers, &n_peers, &cap);
 	}
 	if (!s->wireguard.want)
 		return;
-	if (k > 0)
-		qsort(peers, k, sizeof *peers, by_number);
-	for (size_t i = 0; i < k; i++)
+	if (n_peers > 0)
+		qsort(peers, n_peers, sizeof *peers, by_number);
+	for (size_t i = 0; i < n_peers; i++)
 		if (kept == 0 || peers[kept - 1].number != peers[i].number)
 			peers[kept++] = peers[i];
 	wireguard_text(&n->key, peers, kept, &text);

@@ -74,7 +74,7 @@ static void set_sysctls_in(const char *folder, const char *const (*settings)[2],
 
 /**
  * If `ipv6` is false, IPv6 is disabled, since discovery packets would only be dropped. Otherwise
- * our interfaces only have the addresses that they are given: router advertisements and duplicate
+ * our interfaces have only the addresses that we assign, and router advertisements and duplicate
  * address detection are turned off.
  */
 static void set_ipv6(bool ipv6)
@@ -109,21 +109,21 @@ void ns_shorten_conntrack_timeouts(void)
 int ns_make(const char *path, int home, bool ipv6, int *ret_fd, struct sw_error *err)
 {
 	sw_autoclose int file = open(path, O_RDONLY | O_CREAT | O_CLOEXEC, 0444);
-	int r = 0;
+	int rc = 0;
 
 	if (file < 0)
 		return sw_fail_sys(err, errno, "create %s", path);
 	if (unshare(CLONE_NEWNET) < 0) {
-		r = sw_fail_sys(err, errno, "create a network namespace");
+		rc = sw_fail_sys(err, errno, "create a network namespace");
 	} else {
 		set_ipv6(ipv6);
 		if (mount(OWN_NAMESPACE_PATH, path, NULL, MS_BIND, NULL) < 0)
-			r = sw_fail_sys(err, errno, "mount a network namespace at %s", path);
+			rc = sw_fail_sys(err, errno, "mount a network namespace at %s", path);
 		ns_return(home);
 	}
-	if (r < 0) {
+	if (rc < 0) {
 		unlink(path);
-		return r;
+		return rc;
 	}
 	return ns_open(path, ret_fd, err);
 }

@@ -24,9 +24,11 @@ void ns_set_sysctl(const char *path, const char *value);
 /**
  * Makes the kernel forget a TCP connection one second after it ends, instead of two minutes.
  * Namespaces with load-balancing rules need this. Otherwise, a client that reuses a port would be
- * sent to the task that it had before, which may be stopping, or gone.
+ * sent to its previous task, which may be stopping or may have exited.
  */
 void ns_shorten_conntrack_timeouts(void);
-/** Returns to the namespace `home`, or aborts: working in the wrong namespace would be worse than
- * ending the process. */
+/**
+ * Returns to the namespace `home`. Aborts on failure, because working in the wrong namespace would
+ * be worse than crashing.
+ */
 void ns_return(int home);

@@ -56,14 +56,14 @@ const char *plan_op_name(enum plan_op op)
 	return names[op];
 }
 
-void plan_mac(uint32_t a, uint8_t mac[6])
+void plan_mac(uint32_t address, uint8_t mac[6])
 {
 	mac[0] = 0x02;
 	mac[1] = 0x42;
-	mac[2] = (uint8_t)(a >> 24);
-	mac[3] = (uint8_t)(a >> 16);
-	mac[4] = (uint8_t)(a >> 8);
-	mac[5] = (uint8_t)a;
+	mac[2] = (uint8_t)(address >> 24);
+	mac[3] = (uint8_t)(address >> 16);
+	mac[4] = (uint8_t)(address >> 8);
+	mac[5] = (uint8_t)address;
 }
 
 void plan_outer_name(char name[PLAN_NAME_SIZE], const char *prefix, uint32_t offset)
@@ -103,13 +103,13 @@ bool plan_is_foreign_bridge(const struct plan_state *s, int index)
 	return is_bridge;
 }
 
-struct plan_step *plan_put(struct plan *p, enum plan_op op, enum plan_side where, const char *name)
+struct plan_step *plan_put(struct plan *p, enum plan_op op, enum plan_side side, const char *name)
 {
 	struct plan_step *s;
 
 	sw_grow(p->steps, p->cap, p->n + 1);
 	s = &p->steps[p->n++];
-	*s = (struct plan_step){.op = op, .where = where};
+	*s = (struct plan_step){.op = op, .where = side};
 	if (name != NULL)
 		snprintf(s->name, sizeof s->name, "%s", name);
 	return s;
@@ -125,7 +125,7 @@ static bool has_addr(const struct plan_state *s, enum addr_family f, int index, 
 	return false;
 }
 
-void plan_put_addr(struct plan *p, enum plan_side where, const struct plan_state *have, int index,
+void plan_put_addr(struct plan *p, enum plan_side side, const struct plan_state *have, int index,
 		   uint32_t address, uint8_t prefix, bool ipv6)
 {
 	for (enum addr_family f = ADDR_IPV4; f <= (ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
@@ -133,7 +133,7 @@ void plan_put_addr(struct plan *p, enum plan_side where, const struct plan_state
 
 		if (has_addr(have, f, index, address, prefix))
 			continue;
-		s = plan_put(p, PLAN_PUT_ADDR, where, NULL);
+		s = plan_put(p, PLAN_PUT_ADDR, side, NULL);
 		s->family = f;
 		s->index = index;
 		s->address = address;
@@ -158,7 +158,7 @@ static void bridge_diff(const struct plan_net *net, const struct plan_state *hav
 	s->mtu = net->mtu;
 }
 
-/** Returns true if the existing device can stay (with its entries). */
+/** Returns true if the existing device is kept, along with its entries. */
 static bool vxlan_diff(const struct plan_net *net, const struct plan_state *have, struct plan *p)
 {
 	const struct plan_link *vx = plan_find(have, "vxlan0");
@@ -190,9 +190,9 @@ static bool vxlan_diff(const struct plan_net *net, const struct plan_state *have
 	return false;
 }
 
-static uint32_t ipv4_from_mac(const uint8_t m[6])
+static uint32_t ipv4_from_mac(const uint8_t mac[6])
 {
-	return (uint32_t)m[2] << 24 | (uint32_t)m[3] << 16 | (uint32_t)m[4] << 8 | m[5];
+	return (uint32_t)mac[2] << 24 | (uint32_t)mac[3] << 16 | (uint32_t)mac[4] << 8 | mac[5];
 }
 
 static int by_mac(const void *a, const void *b)
@@ -240,7 +240,9 @@ static void neigh_step(struct plan *p, enum plan_op op, uint32_t address)
 	plan_mac(address, s->mac);
 }
 
-/** Our MAC addresses sort like the IP addresses, so both sorted lists can be merged in one pass. */
+/**
+ * Our MAC addresses sort like the IP addresses, so the two sorted lists can be merged in one pass.
+ */
 static void fdb_merge(const struct plan_peer *peers, size_t n_peers, const char *device,
 		      const struct plan_fdb *have, size_t n, struct plan *p)
 {
@@ -249,7 +251,7 @@ static void fdb_merge(const struct plan_peer *peers, size_t n_peers, const char 
 	uint8_t mac[6];
 
 	while (i < n_peers || j < n) {
-		int c;
+		int cmp;
 
 		if (j < n && memcmp(have[j].mac, our_prefix, 2) != 0) {
 			fdb_step(p, PLAN_DEL_FDB, device, have[j].mac, have[j].node);
@@ -258,24 +260,24 @@ static void fdb_merge(const struct plan_peer *peers, size_t n_peers, const char 
 		}
 		if (i < n_peers)
 			plan_mac(peers[i].address, mac);
-		c = i >= n_peers ? 1 : j >= n ? -1 : memcmp(mac, have[j].mac, 6);
-		if (c < 0 || (c == 0 && have[j].node != peers[i].node))
+		cmp = i >= n_peers ? 1 : j >= n ? -1 : memcmp(mac, have[j].mac, 6);
+		if (cmp < 0 || (cmp == 0 && have[j].node != peers[i].node))
 			fdb_step(p, PLAN_PUT_FDB, device, mac, peers[i].node);
-		if (c > 0)
+		if (cmp > 0)
 			fdb_step(p, PLAN_DEL_FDB, device, have[j].mac, have[j].node);
-		i += c <= 0;
-		j += c >= 0;
+		i += cmp <= 0;
+		j += cmp >= 0;
 	}
 }
 
 void plan_fdb_diff(const struct plan_peer *peers, size_t n, const char *device,
-		   const struct plan_state *have, bool kept, struct plan *p)
+		   const struct plan_state *have, bool device_kept, struct plan *p)
 {
 	struct plan_fdb *fdb = sw_memdup(have->fdb, have->n_fdb * sizeof *fdb);
 
 	if (have->n_fdb > 0)
 		qsort(fdb, have->n_fdb, sizeof *fdb, by_mac);
-	fdb_merge(peers, n, device, fdb, kept ? have->n_fdb : 0, p);
+	fdb_merge(peers, n, device, fdb, device_kept ? have->n_fdb : 0, p);
 	free(fdb);
 }
 
@@ -285,34 +287,35 @@ static void neigh_diff(const struct plan_net *net, const struct plan_neigh *have
 	size_t i = 0, j = 0;
 
 	while (i < net->n_peers || j < n) {
-		uint32_t a = i < net->n_peers ? net->peers[i].address : 0;
-		int c = i >= net->n_peers ? 1
-			: j >= n          ? -1
-					  : (a > have[j].address) - (a < have[j].address);
+		uint32_t address = i < net->n_peers ? net->peers[i].address : 0;
+		int cmp = i >= net->n_peers ? 1
+			  : j >= n          ? -1
+				   : (address > have[j].address) - (address < have[j].address);
 
-		if (c < 0 || (c == 0 && (ipv4_from_mac(have[j].mac) != a || have[j].mac[0] != 2)))
-			neigh_step(p, PLAN_PUT_NEIGH, a);
-		if (c > 0)
+		if (cmp < 0 ||
+		    (cmp == 0 && (ipv4_from_mac(have[j].mac) != address || have[j].mac[0] != 2)))
+			neigh_step(p, PLAN_PUT_NEIGH, address);
+		if (cmp > 0)
 			neigh_step(p, PLAN_DEL_NEIGH, have[j].address);
-		i += c <= 0;
-		j += c >= 0;
+		i += cmp <= 0;
+		j += cmp >= 0;
 	}
 }
 
 void plan_net_diff(const struct plan_net *want, const struct plan_state *have, struct plan *p)
 {
 	struct plan_neigh *neighs;
-	bool kept;
+	bool device_kept;
 
 	bridge_diff(want, have, p);
-	kept = vxlan_diff(want, have, p);
+	device_kept = vxlan_diff(want, have, p);
 	if (!want->vxlan)
 		return;
-	plan_fdb_diff(want->peers, want->n_peers, "vxlan0", have, kept, p);
+	plan_fdb_diff(want->peers, want->n_peers, "vxlan0", have, device_kept, p);
 	neighs = sw_memdup(have->neighs, have->n_neighs * sizeof *neighs);
 	if (have->n_neighs > 0)
 		qsort(neighs, have->n_neighs, sizeof *neighs, by_address);
-	neigh_diff(want, neighs, kept ? have->n_neighs : 0, p);
+	neigh_diff(want, neighs, device_kept ? have->n_neighs : 0, p);
 	free(neighs);
 }
 
@@ -321,7 +324,7 @@ void plan_if_diff(const struct plan_box *box, size_t i, const struct plan_state 
 {
 	const struct plan_if *want = &box->ifs[i];
 	const struct plan_link *br = plan_find(outer, want->bridge);
-	const struct plan_link *out = plan_find(outer, want->outer), *in;
+	const struct plan_link *outer_link = plan_find(outer, want->outer), *inner_link;
 	int index = PLAN_ETH_INDEX + (int)i, master = br != NULL ? br->index : 0;
 	bool isolated = want->network_id == 0;
 	static const struct plan_state empty_state;
@@ -331,11 +334,12 @@ void plan_if_diff(const struct plan_box *box, size_t i, const struct plan_state 
 
 	snprintf(name, sizeof name, "eth%zu", i);
 	plan_mac(want->address, mac);
-	in = plan_find(have, name);
-	if (in == NULL || out == NULL || in->index != index || memcmp(in->mac, mac, 6) != 0) {
-		if (in != NULL)
+	inner_link = plan_find(have, name);
+	if (inner_link == NULL || outer_link == NULL || inner_link->index != index ||
+	    memcmp(inner_link->mac, mac, 6) != 0) {
+		if (inner_link != NULL)
 			plan_put(p, PLAN_DEL_LINK, PLAN_IN_BOX, name);
-		else if (out != NULL)
+		else if (outer_link != NULL)
 			plan_put(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, want->outer)->network_id =
 				want->network_id;
 		s = plan_put(p, PLAN_ADD_VETH, PLAN_AT_BRIDGE, want->outer);
@@ -344,9 +348,10 @@ void plan_if_diff(const struct plan_box *box, size_t i, const struct plan_state 
 		s->inner_index = index;
 		s->mtu = want->mtu;
 		memcpy(s->mac, mac, 6);
-		out = in = NULL;
+		outer_link = inner_link = NULL;
 	}
-	if (out == NULL || out->mtu != want->mtu || !out->up || out->master != master) {
+	if (outer_link == NULL || outer_link->mtu != want->mtu || !outer_link->up ||
+	    outer_link->master != master) {
 		s = plan_put(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, want->outer);
 		s->network_id = want->network_id;
 		s->mtu = want->mtu;
@@ -354,16 +359,16 @@ void plan_if_diff(const struct plan_box *box, size_t i, const struct plan_state 
 	}
 	/* Isolation is a setting of the bridge port, which exists only after the interface has
 	 * joined the bridge. */
-	if (out == NULL ? isolated : out->isolated != isolated) {
+	if (outer_link == NULL ? isolated : outer_link->isolated != isolated) {
 		s = plan_put(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, want->outer);
 		s->network_id = want->network_id;
 		s->isolated = isolated;
 	}
-	if (in == NULL || in->mtu != want->mtu || !in->up)
+	if (inner_link == NULL || inner_link->mtu != want->mtu || !inner_link->up)
 		plan_put(p, PLAN_SET_LINK, PLAN_IN_BOX, name)->mtu = want->mtu;
 	/* Only egress uses IPv6. */
-	plan_put_addr(p, PLAN_IN_BOX, in != NULL ? have : &empty_state, index, want->address,
-		      want->prefix, box->ipv6 && want->network_id == 0);
+	plan_put_addr(p, PLAN_IN_BOX, inner_link != NULL ? have : &empty_state, index,
+		      want->address, want->prefix, box->ipv6 && want->network_id == 0);
 }
 
 static int egress_ifindex(const struct plan_box *box)
@@ -377,17 +382,18 @@ static int egress_ifindex(const struct plan_box *box)
 void plan_box_diff(const struct plan_box *box, const struct plan_state *have, struct plan *p)
 {
 	const struct plan_link *lo = plan_find(have, "lo");
-	bool added = false;
+	bool links_changed = false;
 	struct plan_step *s;
 
 	for (size_t i = 0; i < p->n; i++)
-		added = added || p->steps[i].op == PLAN_ADD_VETH ||
+		links_changed =
+			links_changed || p->steps[i].op == PLAN_ADD_VETH ||
 			(p->steps[i].op == PLAN_SET_LINK && p->steps[i].where == PLAN_IN_BOX);
 	if (lo == NULL || !lo->up)
 		plan_put(p, PLAN_SET_LINK, PLAN_IN_BOX, "lo");
 	for (enum addr_family f = ADDR_IPV4;
 	     box->gateway != 0 && f <= (box->ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
-		if (have->gateways[f] == box->gateway && !added)
+		if (have->gateways[f] == box->gateway && !links_changed)
 			continue;
 		s = plan_put(p, PLAN_PUT_GATEWAY, PLAN_IN_BOX, NULL);
 		s->family = f;

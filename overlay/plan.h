@@ -2,10 +2,12 @@
  * The desired state of the kernel, its current state, and the steps from one to the other. Pure: it
  * never calls the kernel.
  *
- * There are four kinds of namespace: the host's; the gate for egress and ingress (bridge "gw0",
- * which is the sandboxes' default route, VXLAN device "vx" to the gates of other nodes, "up0" to
- * the host); one per network (bridge "br0", VXLAN device "vxlan0", one veth end per container); one
- * per sandbox (eth0, eth1, …).
+ * There are four kinds of namespace:
+ * - the host's;
+ * - the gate, for egress and ingress: bridge "gw0" is the sandboxes' gateway, VXLAN device "vx"
+ *   leads to the gates of other nodes, and "up0" leads to the host;
+ * - one per network, with bridge "br0", VXLAN device "vxlan0" and one veth end per container;
+ * - one per sandbox, with eth0, eth1, ….
  */
 #pragma once
 
@@ -84,7 +86,8 @@ void plan_state_fini(struct plan_state *s);
 const struct plan_link *plan_find(const struct plan_state *s, const char *name);
 /**
  * Whether the interface is a bridge with nothing but containers on it, such as docker0. A bridge
- * that leads outside has one of the host's interfaces on it, or the host's gateway behind it.
+ * that leads outside either has one of the host's interfaces attached or is on the subnet of the
+ * host's gateway.
  */
 bool plan_is_foreign_bridge(const struct plan_state *host, int index);
 
@@ -162,7 +165,7 @@ uint32_t plan_link_gate(const struct plan_host *h);
 
 enum plan_op {
 	PLAN_DEL_LINK,
-	PLAN_MARK_LINK,        /* marks it for removal together with others */
+	PLAN_MARK_LINK,        /* marks a link for PLAN_DEL_MARKED_LINKS */
 	PLAN_DEL_MARKED_LINKS, /* deletes the marked links, so the kernel waits only once */
 	PLAN_ADD_BRIDGE,
 	PLAN_ADD_VXLAN,
@@ -196,7 +199,7 @@ struct plan_step {
 	uint16_t port;
 	uint8_t prefix, mac[6];
 	bool isolated;
-	bool keep_existing; /* keep an existing route, because it may be somebody else's */
+	bool keep_existing; /* keep an existing route, because it may belong to another program */
 };
 
 struct plan {
@@ -212,16 +215,17 @@ const char *plan_op_name(enum plan_op op);
 /** Builds a MAC address: 02:42, followed by the IPv4 address. */
 void plan_mac(uint32_t address, uint8_t mac[6]);
 
-/** Appends a step of this kind; name may be NULL. */
-struct plan_step *plan_put(struct plan *p, enum plan_op op, enum plan_side where, const char *name);
-/** Adds the address, in both families if `ipv6`, unless it exists. */
-void plan_put_addr(struct plan *p, enum plan_side where, const struct plan_state *have, int index,
+/** Appends a step and returns it. `name` may be NULL. */
+struct plan_step *plan_put(struct plan *p, enum plan_op op, enum plan_side side, const char *name);
+/** Plans the address unless it already exists. With `ipv6`, also plans its IPv6 counterpart. */
+void plan_put_addr(struct plan *p, enum plan_side side, const struct plan_state *have, int index,
 		   uint32_t address, uint8_t prefix, bool ipv6);
 /**
- * Plans the forwarding entries of a VXLAN device. `kept` is false if the device is being recreated.
+ * Plans the forwarding entries of a VXLAN device. `device_kept` is false if the device is being
+ * recreated.
  */
 void plan_fdb_diff(const struct plan_peer *peers, size_t n, const char *device,
-		   const struct plan_state *have, bool kept, struct plan *p);
+		   const struct plan_state *have, bool device_kept, struct plan *p);
 
 /**
  * Plans the steps within the gate (plan_gate.c). Routes and rules are written every time, which

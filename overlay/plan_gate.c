@@ -20,7 +20,8 @@
 #include <string.h>
 
 /* 198.18.0.0/15 is reserved for benchmarking networks (RFC 2544), so no LAN uses it. */
-enum { IDENTITY_SUBNET = 0xc6120000, MESH_SUBNET = 0xc6130000, NEXT_HOP = 0xa9fe6501 };
+enum { IDENTITY_SUBNET = 0xc6120000, MESH_SUBNET = 0xc6130000 };
+enum { NEXT_HOP = 0xa9fe6501 }; /* 169.254.101.1, a link-local address that no interface has */
 
 /* A recreated device has none of its predecessor's addresses. */
 static const struct plan_state empty_state;
@@ -53,42 +54,42 @@ uint32_t plan_link_gate(const struct plan_host *h)
 static void gate_bridge_diff(const struct plan_host *h, const struct plan_state *have,
 			     struct plan *p)
 {
-	const struct plan_link *l = plan_find(have, "gw0");
+	const struct plan_link *link = plan_find(have, "gw0");
 	struct plan_step *s;
 
-	if (l != NULL && (l->kind != PLAN_BRIDGE || l->index != PLAN_BR_INDEX)) {
+	if (link != NULL && (link->kind != PLAN_BRIDGE || link->index != PLAN_BR_INDEX)) {
 		plan_put(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, "gw0");
-		l = NULL;
+		link = NULL;
 	}
-	if (l == NULL) {
+	if (link == NULL) {
 		s = plan_put(p, PLAN_ADD_BRIDGE, PLAN_AT_BRIDGE, "gw0");
 		s->index = PLAN_BR_INDEX;
 		s->mtu = h->mtu;
 		plan_mac(h->address, s->mac);
-	} else if (l->mtu != h->mtu || !l->up) {
+	} else if (link->mtu != h->mtu || !link->up) {
 		plan_put(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "gw0")->mtu = h->mtu;
 	}
-	plan_put_addr(p, PLAN_AT_BRIDGE, l != NULL ? have : &empty_state, PLAN_BR_INDEX, h->address,
-		      h->prefix, h->ipv6);
+	plan_put_addr(p, PLAN_AT_BRIDGE, link != NULL ? have : &empty_state, PLAN_BR_INDEX,
+		      h->address, h->prefix, h->ipv6);
 }
 
-/** Returns true if the existing device can stay (with its entries). */
+/** Returns true if the existing device is kept, along with its entries. */
 static bool gate_vxlan_diff(const struct plan_host *h, const struct plan_state *have,
 			    struct plan *p)
 {
-	const struct plan_link *l = plan_find(have, "vx");
+	const struct plan_link *link = plan_find(have, "vx");
 	uint8_t mac[6];
 	struct plan_step *s;
 
 	plan_mac(plan_identity(h->number), mac);
-	if (l != NULL && h->number != 0 && l->kind == PLAN_VXLAN && l->vni == h->vni &&
-	    l->port == h->port && l->local == h->underlay && l->index == PLAN_MESH_INDEX &&
-	    memcmp(l->mac, mac, 6) == 0) {
-		if (l->mtu != h->mtu || !l->up)
+	if (link != NULL && h->number != 0 && link->kind == PLAN_VXLAN && link->vni == h->vni &&
+	    link->port == h->port && link->local == h->underlay && link->index == PLAN_MESH_INDEX &&
+	    memcmp(link->mac, mac, 6) == 0) {
+		if (link->mtu != h->mtu || !link->up)
 			plan_put(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "vx")->mtu = h->mtu;
 		return true;
 	}
-	if (l != NULL)
+	if (link != NULL)
 		plan_put(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, "vx");
 	if (h->number == 0)
 		return false;
@@ -104,7 +105,7 @@ static bool gate_vxlan_diff(const struct plan_host *h, const struct plan_state *
 }
 
 /** The route between gates. It fails closed: no gate has the MAC address of the next hop. */
-static void mesh_route(enum addr_family f, struct plan *p)
+static void add_mesh_route(enum addr_family f, struct plan *p)
 {
 	struct plan_step *s = plan_put(p, PLAN_PUT_NEIGH, PLAN_AT_BRIDGE, "vx");
 
@@ -128,28 +129,28 @@ static unsigned branch_number(const char *name)
 	return (unsigned)strtoul(name + strlen("gw"), NULL, 10);
 }
 
-static void branch_link_diff(const struct plan_host *h, unsigned k, const struct plan_state *have,
-			     struct plan *p)
+static void branch_link_diff(const struct plan_host *h, unsigned branch,
+			     const struct plan_state *have, struct plan *p)
 {
 	char up[PLAN_NAME_SIZE], down[PLAN_NAME_SIZE];
-	const struct plan_link *l;
+	const struct plan_link *link;
 	struct plan_step *s;
 
-	snprintf(up, sizeof up, "gu%u", k);
-	snprintf(down, sizeof down, "gd%u", k);
-	l = plan_find(have, up);
-	if (l == NULL) {
+	snprintf(up, sizeof up, "gu%u", branch);
+	snprintf(down, sizeof down, "gd%u", branch);
+	link = plan_find(have, up);
+	if (link == NULL) {
 		s = plan_put(p, PLAN_ADD_VETH, PLAN_AT_BRIDGE, down);
 		snprintf(s->inner, sizeof s->inner, "%s", up);
-		s->inner_index = PLAN_BRANCH_LINK_INDEX + (int)k;
+		s->inner_index = PLAN_BRANCH_LINK_INDEX + (int)branch;
 		s->mtu = h->mtu;
-		plan_mac(~k, s->mac);
+		plan_mac(~branch, s->mac);
 	}
-	if (l != NULL && l->mtu == h->mtu && l->up && l->isolated)
+	if (link != NULL && link->mtu == h->mtu && link->up && link->isolated)
 		return;
 	s = plan_put(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, down);
 	s->mtu = h->mtu;
-	s->master = PLAN_BRANCH_INDEX + (int)k;
+	s->master = PLAN_BRANCH_INDEX + (int)branch;
 	s = plan_put(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, up);
 	s->mtu = h->mtu;
 	s->master = PLAN_BR_INDEX;
@@ -161,18 +162,18 @@ static void branch_link_diff(const struct plan_host *h, unsigned k, const struct
 void plan_branch_diff(const struct plan_host *h, const char *name, const struct plan_state *have,
 		      struct plan *p)
 {
-	const struct plan_link *l = plan_find(have, name);
-	unsigned k = branch_number(name);
+	const struct plan_link *link = plan_find(have, name);
+	unsigned branch = branch_number(name);
 	struct plan_step *s;
 
-	if (l == NULL) {
+	if (link == NULL) {
 		s = plan_put(p, PLAN_ADD_BRIDGE, PLAN_AT_BRIDGE, name);
-		s->index = PLAN_BRANCH_INDEX + (int)k;
+		s->index = PLAN_BRANCH_INDEX + (int)branch;
 		s->mtu = h->mtu;
-	} else if (l->mtu != h->mtu || !l->up) {
+	} else if (link->mtu != h->mtu || !link->up) {
 		plan_put(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, name)->mtu = h->mtu;
 	}
-	branch_link_diff(h, k, have, p);
+	branch_link_diff(h, branch, have, p);
 }
 
 static void branches_diff(const struct plan_host *h, const struct plan_state *have, struct plan *p)
@@ -185,8 +186,8 @@ static void branches_diff(const struct plan_host *h, const struct plan_state *ha
 
 /**
  * Sandboxes reach each other through their networks, and through published ports, which the host
- * forwards, but never through egress. The table for marked packets comes first, so that marked
- * errors are not affected.
+ * forwards, but never through egress. The routing rule for marked packets has priority, so marked
+ * ICMP errors are not blocked.
  */
 static void add_isolation(const struct plan_host *h, struct plan *p)
 {
@@ -216,23 +217,23 @@ void plan_gate_diff(const struct plan_host *h, const struct plan_state *have, st
 	 * originate here need a source that other nodes don't mistake for their own. */
 	plan_put_addr(p, PLAN_AT_BRIDGE, kept ? have : &empty_state, PLAN_MESH_INDEX,
 		      plan_mesh_address(h->number), 32, h->ipv6);
-	mesh_route(ADDR_IPV4, p);
+	add_mesh_route(ADDR_IPV4, p);
 	if (h->ipv6)
-		mesh_route(ADDR_IPV6, p);
+		add_mesh_route(ADDR_IPV6, p);
 	plan_fdb_diff(h->peers, h->n_peers, "vx", have, kept, p);
 }
 
-static void add_route(const struct plan_host *h, struct plan *p, enum plan_side where,
+static void add_route(const struct plan_host *h, struct plan *p, enum plan_side side,
 		      uint32_t address, uint8_t prefix, uint32_t gateway)
 {
 	for (enum addr_family f = ADDR_IPV4; f <= (h->ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
-		struct plan_step *s = plan_put(p, PLAN_PUT_ROUTE, where, NULL);
+		struct plan_step *s = plan_put(p, PLAN_PUT_ROUTE, side, NULL);
 
 		s->family = f;
 		s->address = address;
 		s->prefix = prefix;
 		s->gateway = gateway;
-		s->keep_existing = where == PLAN_AT_BRIDGE;
+		s->keep_existing = side == PLAN_AT_BRIDGE;
 	}
 }
 
@@ -256,14 +257,15 @@ const char *plan_conflicting_route(const struct plan_host *h, const struct plan_
 void plan_link_diff(const struct plan_host *h, const struct plan_state *host,
 		    const struct plan_state *gate, struct plan *p)
 {
-	const struct plan_link *out = plan_find(host, h->up), *in = plan_find(gate, "up0");
+	const struct plan_link *host_end = plan_find(host, h->up),
+			       *gate_end = plan_find(gate, "up0");
 	uint32_t subnet = h->address & (UINT32_MAX << (32 - h->prefix));
 	struct plan_step *s;
 
-	if (out == NULL || in == NULL || in->index != PLAN_UP_INDEX) {
-		if (in != NULL)
+	if (host_end == NULL || gate_end == NULL || gate_end->index != PLAN_UP_INDEX) {
+		if (gate_end != NULL)
 			plan_put(p, PLAN_DEL_LINK, PLAN_IN_BOX, "up0");
-		else if (out != NULL)
+		else if (host_end != NULL)
 			plan_put(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, h->up);
 		s = plan_put(p, PLAN_ADD_VETH, PLAN_AT_BRIDGE, h->up);
 		snprintf(s->inner, sizeof s->inner, "up0");
@@ -273,11 +275,11 @@ void plan_link_diff(const struct plan_host *h, const struct plan_state *host,
 		plan_put(p, PLAN_SET_LINK, PLAN_IN_BOX, "up0")->mtu = h->underlay_mtu;
 		return;
 	}
-	if (!out->up || out->mtu != h->underlay_mtu)
+	if (!host_end->up || host_end->mtu != h->underlay_mtu)
 		plan_put(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, h->up)->mtu = h->underlay_mtu;
-	if (!in->up || in->mtu != h->underlay_mtu)
+	if (!gate_end->up || gate_end->mtu != h->underlay_mtu)
 		plan_put(p, PLAN_SET_LINK, PLAN_IN_BOX, "up0")->mtu = h->underlay_mtu;
-	plan_put_addr(p, PLAN_AT_BRIDGE, host, out->index, plan_link_host(h), 30, h->ipv6);
+	plan_put_addr(p, PLAN_AT_BRIDGE, host, host_end->index, plan_link_host(h), 30, h->ipv6);
 	plan_put_addr(p, PLAN_IN_BOX, gate, PLAN_UP_INDEX, plan_link_gate(h), 30, h->ipv6);
 	add_route(h, p, PLAN_IN_BOX, 0, 0, plan_link_host(h));
 	add_route(h, p, PLAN_AT_BRIDGE, subnet, h->prefix, plan_link_gate(h));

@@ -18,12 +18,12 @@ enum { TIMEOUT_MS = 10000, POLL_MS = 50, REASON_MAX = 200, OUTPUT_MAX = 16 << 20
 static int wait_for_exit(pid_t pid, int errors, const char *name, struct sw_error *err)
 {
 	sw_autoclose int pidfd = (int)syscall(SYS_pidfd_open, pid, 0);
-	uint64_t until = sw_mono_ms() + TIMEOUT_MS;
+	uint64_t deadline_ms = sw_mono_ms() + TIMEOUT_MS;
 	char reason[REASON_MAX + 1] = "";
 	int status;
 
 	while (!sw_child_ended(pid, &status)) {
-		if (sw_mono_ms() > until) {
+		if (sw_mono_ms() > deadline_ms) {
 			kill(pid, SIGKILL);
 			(void)sw_child_wait(pid);
 			return sw_fail(err, SW_ETIMEOUT, "%s did not finish in time", name);
@@ -54,7 +54,8 @@ static int read_all(int fd, char **ret, struct sw_error *err)
 	return sw_fail_sys(err, errno, "read a program's output");
 }
 
-/* The standard streams are files in memory. With pipes, either side could block the other beyond the deadline. */
+/* The standard streams are in-memory files. With pipes, either side could block the other beyond
+ * the deadline. */
 int program_run(char *const *argv, const char *input, char **ret_output, struct sw_error *err)
 {
 	sw_autoclose int in = memfd_create("input", MFD_CLOEXEC);

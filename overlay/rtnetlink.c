@@ -51,18 +51,18 @@ int rtnetlink_open(struct rtnetlink **ret, struct sw_error *err)
 {
 	struct timeval timeout = {.tv_sec = REPLY_TIMEOUT_S};
 	struct rtnetlink *rtnl = sw_new(struct rtnetlink);
-	int r, on = 1;
+	int fd, rc, on = 1;
 
 	rtnl->out = (struct sw_buf)SW_BUF_INIT(BATCH_BYTES);
 	rtnl->socket = nl_socket_alloc();
-	r = rtnl->socket != NULL ? nl_connect(rtnl->socket, NETLINK_ROUTE) : -NLE_NOMEM;
-	if (r < 0) {
+	rc = rtnl->socket != NULL ? nl_connect(rtnl->socket, NETLINK_ROUTE) : -NLE_NOMEM;
+	if (rc < 0) {
 		rtnetlink_close(rtnl);
-		return sw_fail(err, SW_EIO, "open a route netlink socket: %s", nl_geterror(r));
+		return sw_fail(err, SW_EIO, "open a route netlink socket: %s", nl_geterror(rc));
 	}
-	r = nl_socket_get_fd(rtnl->socket);
-	setsockopt(r, SOL_NETLINK, NETLINK_CAP_ACK, &on, sizeof on);
-	setsockopt(r, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
+	fd = nl_socket_get_fd(rtnl->socket);
+	setsockopt(fd, SOL_NETLINK, NETLINK_CAP_ACK, &on, sizeof on);
+	setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
 	*ret = rtnl;
 	return 0;
 }
@@ -118,7 +118,7 @@ static struct nl_msg *deletion_group_message(uint16_t type, const char *name)
 	return m;
 }
 
-static struct nl_msg *put_bridge(const struct plan_step *s)
+static struct nl_msg *bridge_message(const struct plan_step *s)
 {
 	static const uint8_t none[6];
 	struct nl_msg *m =
@@ -135,7 +135,7 @@ static struct nl_msg *put_bridge(const struct plan_step *s)
 	return m;
 }
 
-static struct nl_msg *put_wireguard(const struct plan_step *s)
+static struct nl_msg *wireguard_message(const struct plan_step *s)
 {
 	struct nl_msg *m = link_message(RTM_NEWLINK, NLM_F_CREATE | NLM_F_EXCL, 0, s->name, false);
 	struct nlattr *info = nla_nest_start(m, IFLA_LINKINFO);
@@ -145,9 +145,12 @@ static struct nl_msg *put_wireguard(const struct plan_step *s)
 	return m;
 }
 
-/** This message is sent on the host's socket, so the device appears in at->bridge while its UDP
- * socket stays in the host's namespace. */
-static struct nl_msg *put_vxlan(const struct plan_step *s, const struct rtnetlink_namespaces *at)
+/**
+ * This message is sent on the host's socket, so the device appears in namespaces->bridge while its
+ * UDP socket stays in the host's namespace.
+ */
+static struct nl_msg *vxlan_message(const struct plan_step *s,
+				    const struct rtnetlink_namespaces *namespaces)
 {
 	static const uint8_t none[6];
 	struct nl_msg *m =
@@ -155,7 +158,7 @@ static struct nl_msg *put_vxlan(const struct plan_step *s, const struct rtnetlin
 	struct nlattr *data, *info;
 
 	nla_put_u32(m, IFLA_MTU, s->mtu);
-	nla_put_u32(m, IFLA_NET_NS_FD, (uint32_t)at->bridge);
+	nla_put_u32(m, IFLA_NET_NS_FD, (uint32_t)namespaces->bridge);
 	if (memcmp(s->mac, none, 6) != 0)
 		nla_put(m, IFLA_ADDRESS, 6, s->mac);
 	info = begin_kind(m, "vxlan", &data);
@@ -172,9 +175,10 @@ static struct nl_msg *put_vxlan(const struct plan_step *s, const struct rtnetlin
 
 /**
  * This message is sent on the sandbox's socket, because only the end in the requesting namespace is
- * sure to get the requested index.
+ * guaranteed to get the requested index.
  */
-static struct nl_msg *put_veth(const struct plan_step *s, const struct rtnetlink_namespaces *at)
+static struct nl_msg *veth_message(const struct plan_step *s,
+				   const struct rtnetlink_namespaces *namespaces)
 {
 	struct nl_msg *m = link_message(RTM_NEWLINK, NLM_F_CREATE | NLM_F_EXCL, s->inner_index,
 					s->inner, false);
@@ -188,14 +192,14 @@ static struct nl_msg *put_veth(const struct plan_step *s, const struct rtnetlink
 	nlmsg_append(m, &h, sizeof h, NLMSG_ALIGNTO);
 	nla_put_string(m, IFLA_IFNAME, s->name);
 	nla_put_u32(m, IFLA_MTU, s->mtu);
-	nla_put_u32(m, IFLA_NET_NS_FD, (uint32_t)at->bridge);
+	nla_put_u32(m, IFLA_NET_NS_FD, (uint32_t)namespaces->bridge);
 	nla_nest_end(m, peer);
 	nla_nest_end(m, data);
 	nla_nest_end(m, info);
 	return m;
 }
 
-static struct nl_msg *set_link(const struct plan_step *s)
+static struct nl_msg *set_link_message(const struct plan_step *s)
 {
 	struct nl_msg *m = link_message(RTM_NEWLINK, 0, 0, s->name, true);
 	struct nlattr *info, *data;
@@ -236,8 +240,8 @@ static void put_address(struct nl_msg *m, int attribute, const struct plan_step 
 		nla_put_u32(m, attribute, htonl(address));
 }
 
-/* IPv6 addresses are unique, so duplicate detection is off. */
-static struct nl_msg *put_addr(const struct plan_step *s)
+/* Our IPv6 addresses are known to be unique, so duplicate detection is off. */
+static struct nl_msg *address_message(const struct plan_step *s)
 {
 	struct nl_msg *m = new_message(RTM_NEWADDR, NLM_F_CREATE | NLM_F_REPLACE);
 	struct ifaddrmsg h = {.ifa_family = address_family(s),
@@ -255,10 +259,10 @@ static struct nl_msg *put_addr(const struct plan_step *s)
 }
 
 /**
- * A default route is a route without a destination. It names a device, so the gateway need not be
- * reachable.
+ * A prefix length of 0 makes it a default route. A route that names a device is marked on-link, so
+ * its gateway need not be in one of the device's subnets.
  */
-static struct nl_msg *put_route(const struct plan_step *s)
+static struct nl_msg *route_message(const struct plan_step *s)
 {
 	struct nl_msg *m = new_message(
 		RTM_NEWROUTE, NLM_F_CREATE | (s->keep_existing ? NLM_F_EXCL : NLM_F_REPLACE));
@@ -282,7 +286,7 @@ static struct nl_msg *put_route(const struct plan_step *s)
 }
 
 /** Matches packets with any mark: "not fwmark 0". */
-static struct nl_msg *put_rule(const struct plan_step *s)
+static struct nl_msg *mark_rule_message(const struct plan_step *s)
 {
 	struct nl_msg *m = new_message(RTM_NEWRULE, NLM_F_CREATE | NLM_F_EXCL);
 	struct fib_rule_hdr h = {.family = address_family(s),
@@ -297,7 +301,7 @@ static struct nl_msg *put_rule(const struct plan_step *s)
 	return m;
 }
 
-static struct nl_msg *put_block_rule(const struct plan_step *s)
+static struct nl_msg *block_rule_message(const struct plan_step *s)
 {
 	struct nl_msg *m = new_message(RTM_NEWRULE, NLM_F_CREATE | NLM_F_EXCL);
 	struct fib_rule_hdr h = {
@@ -331,7 +335,7 @@ static struct nl_msg *neigh_message(const struct plan_step *s)
 	return m;
 }
 
-static struct nl_msg *forget_mac(const struct plan_step *s)
+static struct nl_msg *forget_mac_message(const struct plan_step *s)
 {
 	struct nl_msg *m = new_message(RTM_DELNEIGH, 0);
 	struct ndmsg h = {
@@ -342,7 +346,8 @@ static struct nl_msg *forget_mac(const struct plan_step *s)
 	return m;
 }
 
-static struct nl_msg *step_message(const struct plan_step *s, const struct rtnetlink_namespaces *at)
+static struct nl_msg *step_message(const struct plan_step *s,
+				   const struct rtnetlink_namespaces *namespaces)
 {
 	switch (s->op) {
 	case PLAN_DEL_LINK:
@@ -352,45 +357,45 @@ static struct nl_msg *step_message(const struct plan_step *s, const struct rtnet
 	case PLAN_DEL_MARKED_LINKS:
 		return deletion_group_message(RTM_DELLINK, NULL);
 	case PLAN_ADD_BRIDGE:
-		return put_bridge(s);
+		return bridge_message(s);
 	case PLAN_ADD_VXLAN:
-		return put_vxlan(s, at);
+		return vxlan_message(s, namespaces);
 	case PLAN_ADD_WIREGUARD:
-		return put_wireguard(s);
+		return wireguard_message(s);
 	case PLAN_ADD_VETH:
-		return put_veth(s, at);
+		return veth_message(s, namespaces);
 	case PLAN_SET_LINK:
-		return set_link(s);
+		return set_link_message(s);
 	case PLAN_PUT_ADDR:
-		return put_addr(s);
+		return address_message(s);
 	case PLAN_PUT_GATEWAY:
 	case PLAN_PUT_ROUTE:
-		return put_route(s);
+		return route_message(s);
 	case PLAN_PUT_RULE:
-		return put_rule(s);
+		return mark_rule_message(s);
 	case PLAN_PUT_BLOCK_RULE:
-		return put_block_rule(s);
+		return block_rule_message(s);
 	case PLAN_FORGET_MAC:
-		return forget_mac(s);
+		return forget_mac_message(s);
 	default:
 		return neigh_message(s);
 	}
 }
 
 int rtnetlink_add(struct rtnetlink *rtnl, const struct plan_step *s,
-		  const struct rtnetlink_namespaces *at, struct sw_error *err)
+		  const struct rtnetlink_namespaces *namespaces, struct sw_error *err)
 {
 	struct nl_msg *m;
 	struct nlmsghdr *h;
 	bool ok;
 
 	if (rtnl->n == BATCH) {
-		int r = rtnetlink_flush(rtnl, err);
+		int rc = rtnetlink_flush(rtnl, err);
 
-		if (r < 0)
-			return r;
+		if (rc < 0)
+			return rc;
 	}
-	m = step_message(s, at);
+	m = step_message(s, namespaces);
 	h = nlmsg_hdr(m);
 	h->nlmsg_flags |= NLM_F_ACK;
 	h->nlmsg_seq = rtnl->seq + rtnl->n;
@@ -435,21 +440,21 @@ int rtnetlink_flush(struct rtnetlink *rtnl, struct sw_error *err)
 	unsigned n = rtnl->n, answered = 0;
 	uint32_t first = rtnl->seq;
 	int result = 0;
-	ssize_t r;
+	ssize_t size;
 
 	if (n == 0)
 		return 0;
-	r = send(nl_socket_get_fd(rtnl->socket), rtnl->out.data, rtnl->out.len, 0);
+	size = send(nl_socket_get_fd(rtnl->socket), rtnl->out.data, rtnl->out.len, 0);
 	sw_buf_reset(&rtnl->out);
 	rtnl->n = 0;
 	rtnl->seq += n;
-	if (r < 0)
+	if (size < 0)
 		return sw_fail_sys(err, errno, "send %u messages to netlink", n);
 	while (answered < n) {
-		r = receive_messages(rtnl, err);
-		if (r < 0)
-			return (int)r;
-		int left = (int)r;
+		size = receive_messages(rtnl, err);
+		if (size < 0)
+			return (int)size;
+		int left = (int)size;
 
 		for (struct nlmsghdr *h = (void *)rtnl->in; nlmsg_ok(h, left);
 		     h = nlmsg_next(h, &left)) {
@@ -471,57 +476,58 @@ int rtnetlink_flush(struct rtnetlink *rtnl, struct sw_error *err)
 
 /* ---- reading ---- */
 
-static enum plan_kind kind_of(const char *k)
+static enum plan_kind kind_of(const char *name)
 {
-	if (k == NULL)
+	if (name == NULL)
 		return PLAN_OTHER;
-	return strcmp(k, "bridge") == 0  ? PLAN_BRIDGE
-	       : strcmp(k, "vxlan") == 0 ? PLAN_VXLAN
-	       : strcmp(k, "veth") == 0  ? PLAN_VETH
-					 : PLAN_OTHER;
+	return strcmp(name, "bridge") == 0  ? PLAN_BRIDGE
+	       : strcmp(name, "vxlan") == 0 ? PLAN_VXLAN
+	       : strcmp(name, "veth") == 0  ? PLAN_VETH
+					    : PLAN_OTHER;
 }
 
-static void read_link_info(struct plan_link *l, struct nlattr *info)
+static void read_link_info(struct plan_link *link, struct nlattr *info)
 {
 	struct nlattr *info_attrs[IFLA_INFO_MAX + 1], *vxlan[IFLA_VXLAN_MAX + 1],
 		*port[IFLA_BRPORT_MAX + 1];
 
 	if (nla_parse_nested(info_attrs, IFLA_INFO_MAX, info, NULL) < 0)
 		return;
-	l->kind = kind_of(info_attrs[IFLA_INFO_KIND] != NULL ? nla_data(info_attrs[IFLA_INFO_KIND])
-							     : NULL);
+	link->kind = kind_of(
+		info_attrs[IFLA_INFO_KIND] != NULL ? nla_data(info_attrs[IFLA_INFO_KIND]) : NULL);
 	if (info_attrs[IFLA_INFO_SLAVE_DATA] != NULL && info_attrs[IFLA_INFO_SLAVE_KIND] != NULL &&
 	    strcmp(nla_data(info_attrs[IFLA_INFO_SLAVE_KIND]), "bridge") == 0 &&
 	    nla_parse_nested(port, IFLA_BRPORT_MAX, info_attrs[IFLA_INFO_SLAVE_DATA], NULL) == 0)
-		l->isolated = port[IFLA_BRPORT_ISOLATED] != NULL &&
-			      nla_get_u8(port[IFLA_BRPORT_ISOLATED]) != 0;
-	if (l->kind != PLAN_VXLAN || info_attrs[IFLA_INFO_DATA] == NULL ||
+		link->isolated = port[IFLA_BRPORT_ISOLATED] != NULL &&
+				 nla_get_u8(port[IFLA_BRPORT_ISOLATED]) != 0;
+	if (link->kind != PLAN_VXLAN || info_attrs[IFLA_INFO_DATA] == NULL ||
 	    nla_parse_nested(vxlan, IFLA_VXLAN_MAX, info_attrs[IFLA_INFO_DATA], NULL) < 0)
 		return;
-	l->vni = vxlan[IFLA_VXLAN_ID] != NULL ? nla_get_u32(vxlan[IFLA_VXLAN_ID]) : 0;
-	l->port = vxlan[IFLA_VXLAN_PORT] != NULL ? ntohs(nla_get_u16(vxlan[IFLA_VXLAN_PORT])) : 0;
-	l->local =
+	link->vni = vxlan[IFLA_VXLAN_ID] != NULL ? nla_get_u32(vxlan[IFLA_VXLAN_ID]) : 0;
+	link->port =
+		vxlan[IFLA_VXLAN_PORT] != NULL ? ntohs(nla_get_u16(vxlan[IFLA_VXLAN_PORT])) : 0;
+	link->local =
 		vxlan[IFLA_VXLAN_LOCAL] != NULL ? ntohl(nla_get_u32(vxlan[IFLA_VXLAN_LOCAL])) : 0;
 }
 
-static void read_link(struct plan_state *st, struct nlmsghdr *h)
+static void read_link(struct plan_state *state, struct nlmsghdr *h)
 {
 	struct ifinfomsg *m = nlmsg_data(h);
-	struct nlattr *a[IFLA_MAX + 1];
-	struct plan_link *l;
+	struct nlattr *attrs[IFLA_MAX + 1];
+	struct plan_link *link;
 
-	if (nlmsg_parse(h, sizeof *m, a, IFLA_MAX, NULL) < 0 || a[IFLA_IFNAME] == NULL)
+	if (nlmsg_parse(h, sizeof *m, attrs, IFLA_MAX, NULL) < 0 || attrs[IFLA_IFNAME] == NULL)
 		return;
-	sw_grow(st->links, st->cap_links, st->n_links + 1);
-	l = &st->links[st->n_links++];
-	*l = (struct plan_link){.index = m->ifi_index, .up = (m->ifi_flags & IFF_UP) != 0};
-	snprintf(l->name, sizeof l->name, "%s", (char *)nla_data(a[IFLA_IFNAME]));
-	l->master = a[IFLA_MASTER] != NULL ? (int)nla_get_u32(a[IFLA_MASTER]) : 0;
-	l->mtu = a[IFLA_MTU] != NULL ? nla_get_u32(a[IFLA_MTU]) : 0;
-	if (a[IFLA_ADDRESS] != NULL && nla_len(a[IFLA_ADDRESS]) == 6)
-		memcpy(l->mac, nla_data(a[IFLA_ADDRESS]), 6);
-	if (a[IFLA_LINKINFO] != NULL)
-		read_link_info(l, a[IFLA_LINKINFO]);
+	sw_grow(state->links, state->cap_links, state->n_links + 1);
+	link = &state->links[state->n_links++];
+	*link = (struct plan_link){.index = m->ifi_index, .up = (m->ifi_flags & IFF_UP) != 0};
+	snprintf(link->name, sizeof link->name, "%s", (char *)nla_data(attrs[IFLA_IFNAME]));
+	link->master = attrs[IFLA_MASTER] != NULL ? (int)nla_get_u32(attrs[IFLA_MASTER]) : 0;
+	link->mtu = attrs[IFLA_MTU] != NULL ? nla_get_u32(attrs[IFLA_MTU]) : 0;
+	if (attrs[IFLA_ADDRESS] != NULL && nla_len(attrs[IFLA_ADDRESS]) == 6)
+		memcpy(link->mac, nla_data(attrs[IFLA_ADDRESS]), 6);
+	if (attrs[IFLA_LINKINFO] != NULL)
+		read_link_info(link, attrs[IFLA_LINKINFO]);
 }
 
 /** Returns an IPv4 address, or the IPv4 counterpart of an IPv6 one; 0 if there is none. */
@@ -538,21 +544,21 @@ static bool read_family(unsigned char af, enum addr_family *ret)
 	return af == AF_INET6 || af == AF_INET;
 }
 
-/* An IPv6 address without a peer comes as IFA_ADDRESS only. */
-static void read_addr(struct plan_state *st, struct nlmsghdr *h)
+/* An IPv6 address without a peer is reported only in IFA_ADDRESS. */
+static void read_addr(struct plan_state *state, struct nlmsghdr *h)
 {
 	struct ifaddrmsg *m = nlmsg_data(h);
-	struct nlattr *a[IFA_MAX + 1];
+	struct nlattr *attrs[IFA_MAX + 1];
 	enum addr_family f;
 	uint32_t address;
 
-	if (nlmsg_parse(h, sizeof *m, a, IFA_MAX, NULL) < 0 || !read_family(m->ifa_family, &f))
+	if (nlmsg_parse(h, sizeof *m, attrs, IFA_MAX, NULL) < 0 || !read_family(m->ifa_family, &f))
 		return;
-	address = read_address(a[a[IFA_LOCAL] != NULL ? IFA_LOCAL : IFA_ADDRESS], f);
+	address = read_address(attrs[attrs[IFA_LOCAL] != NULL ? IFA_LOCAL : IFA_ADDRESS], f);
 	if (address == 0)
 		return;
-	sw_grow(st->addrs, st->cap_addrs, st->n_addrs + 1);
-	st->addrs[st->n_addrs++] = (struct plan_addr){
+	sw_grow(state->addrs, state->cap_addrs, state->n_addrs + 1);
+	state->addrs[state->n_addrs++] = (struct plan_addr){
 		.index = (int)m->ifa_index,
 		.family = f,
 		.address = address,
@@ -561,45 +567,45 @@ static void read_addr(struct plan_state *st, struct nlmsghdr *h)
 	};
 }
 
-static void read_route(struct plan_state *st, struct nlmsghdr *h)
+static void read_route(struct plan_state *state, struct nlmsghdr *h)
 {
 	struct rtmsg *m = nlmsg_data(h);
-	struct nlattr *a[RTA_MAX + 1];
+	struct nlattr *attrs[RTA_MAX + 1];
 	enum addr_family f;
 
-	if (nlmsg_parse(h, sizeof *m, a, RTA_MAX, NULL) < 0 || m->rtm_dst_len != 0 ||
+	if (nlmsg_parse(h, sizeof *m, attrs, RTA_MAX, NULL) < 0 || m->rtm_dst_len != 0 ||
 	    m->rtm_table != RT_TABLE_MAIN || !read_family(m->rtm_family, &f) ||
-	    a[RTA_GATEWAY] == NULL)
+	    attrs[RTA_GATEWAY] == NULL)
 		return;
-	st->gateways[f] = read_address(a[RTA_GATEWAY], f);
+	state->gateways[f] = read_address(attrs[RTA_GATEWAY], f);
 }
 
-static void read_neigh(struct plan_state *st, struct nlmsghdr *h)
+static void read_neigh(struct plan_state *state, struct nlmsghdr *h)
 {
 	struct ndmsg *m = nlmsg_data(h);
-	struct nlattr *a[NDA_MAX + 1];
+	struct nlattr *attrs[NDA_MAX + 1];
 
-	if (nlmsg_parse(h, sizeof *m, a, NDA_MAX, NULL) < 0 ||
+	if (nlmsg_parse(h, sizeof *m, attrs, NDA_MAX, NULL) < 0 ||
 	    (m->ndm_ifindex != PLAN_VX_INDEX && m->ndm_ifindex != PLAN_MESH_INDEX) ||
-	    a[NDA_DST] == NULL || nla_len(a[NDA_DST]) != 4 || a[NDA_LLADDR] == NULL ||
-	    nla_len(a[NDA_LLADDR]) != 6)
+	    attrs[NDA_DST] == NULL || nla_len(attrs[NDA_DST]) != 4 || attrs[NDA_LLADDR] == NULL ||
+	    nla_len(attrs[NDA_LLADDR]) != 6)
 		return;
 	if (m->ndm_family == AF_BRIDGE && (m->ndm_flags & NTF_SELF) != 0) {
-		sw_grow(st->fdb, st->cap_fdb, st->n_fdb + 1);
-		st->fdb[st->n_fdb].node = ntohl(nla_get_u32(a[NDA_DST]));
-		memcpy(st->fdb[st->n_fdb++].mac, nla_data(a[NDA_LLADDR]), 6);
+		sw_grow(state->fdb, state->cap_fdb, state->n_fdb + 1);
+		state->fdb[state->n_fdb].node = ntohl(nla_get_u32(attrs[NDA_DST]));
+		memcpy(state->fdb[state->n_fdb++].mac, nla_data(attrs[NDA_LLADDR]), 6);
 	}
 	if (m->ndm_family == AF_INET && (m->ndm_state & NUD_PERMANENT) != 0) {
-		sw_grow(st->neighs, st->cap_neighs, st->n_neighs + 1);
-		st->neighs[st->n_neighs].address = ntohl(nla_get_u32(a[NDA_DST]));
-		memcpy(st->neighs[st->n_neighs++].mac, nla_data(a[NDA_LLADDR]), 6);
+		sw_grow(state->neighs, state->cap_neighs, state->n_neighs + 1);
+		state->neighs[state->n_neighs].address = ntohl(nla_get_u32(attrs[NDA_DST]));
+		memcpy(state->neighs[state->n_neighs++].mac, nla_data(attrs[NDA_LLADDR]), 6);
 	}
 }
 
 struct dump {
 	uint16_t type;
 	uint8_t family;
-	void (*each)(struct plan_state *st, struct nlmsghdr *h);
+	void (*parse)(struct plan_state *state, struct nlmsghdr *h);
 };
 
 static int request_dump(struct rtnetlink *rtnl, const struct dump *d, struct sw_error *err)
@@ -607,38 +613,38 @@ static int request_dump(struct rtnetlink *rtnl, const struct dump *d, struct sw_
 	struct nl_msg *m = new_message(d->type, NLM_F_DUMP);
 	/* Each type of dump has its own request header. */
 	struct ifinfomsg link = {.ifi_family = d->family};
-	struct ndmsg nd = {.ndm_family = d->family};
-	struct rtmsg rt = {.rtm_family = d->family};
-	struct ifaddrmsg ad = {.ifa_family = d->family};
-	ssize_t r;
+	struct ndmsg neigh = {.ndm_family = d->family};
+	struct rtmsg route = {.rtm_family = d->family};
+	struct ifaddrmsg addr = {.ifa_family = d->family};
+	ssize_t sent;
 
 	if (d->type == RTM_GETLINK) {
 		nlmsg_append(m, &link, sizeof link, NLMSG_ALIGNTO);
 		nla_put_u32(m, IFLA_EXT_MASK, RTEXT_FILTER_SKIP_STATS);
 	} else if (d->type == RTM_GETNEIGH)
-		nlmsg_append(m, &nd, sizeof nd, NLMSG_ALIGNTO);
+		nlmsg_append(m, &neigh, sizeof neigh, NLMSG_ALIGNTO);
 	else if (d->type == RTM_GETROUTE)
-		nlmsg_append(m, &rt, sizeof rt, NLMSG_ALIGNTO);
+		nlmsg_append(m, &route, sizeof route, NLMSG_ALIGNTO);
 	else
-		nlmsg_append(m, &ad, sizeof ad, NLMSG_ALIGNTO);
+		nlmsg_append(m, &addr, sizeof addr, NLMSG_ALIGNTO);
 	nlmsg_hdr(m)->nlmsg_seq = rtnl->seq++;
-	r = send(nl_socket_get_fd(rtnl->socket), nlmsg_hdr(m), nlmsg_hdr(m)->nlmsg_len, 0);
+	sent = send(nl_socket_get_fd(rtnl->socket), nlmsg_hdr(m), nlmsg_hdr(m)->nlmsg_len, 0);
 	nlmsg_free(m);
-	if (r < 0)
+	if (sent < 0)
 		return sw_fail_sys(err, errno, "send a dump request to netlink");
 	return 0;
 }
 
 /** Returns 1 if a change interrupted the dump. */
-static int read_dump(struct rtnetlink *rtnl, const struct dump *d, struct plan_state *st,
+static int read_dump(struct rtnetlink *rtnl, const struct dump *d, struct plan_state *state,
 		     struct sw_error *err)
 {
 	uint32_t seq = rtnl->seq;
-	int r = request_dump(rtnl, d, err);
+	int rc = request_dump(rtnl, d, err);
 	bool interrupted = false;
 	ssize_t n;
 
-	while (r == 0) {
+	while (rc == 0) {
 		n = receive_messages(rtnl, err);
 		if (n < 0)
 			return (int)n;
@@ -654,10 +660,10 @@ static int read_dump(struct rtnetlink *rtnl, const struct dump *d, struct plan_s
 			if (h->nlmsg_type == NLMSG_ERROR)
 				return sw_fail_sys(err, -((struct nlmsgerr *)nlmsg_data(h))->error,
 						   "dump of netlink type %d", d->type);
-			d->each(st, h);
+			d->parse(state, h);
 		}
 	}
-	return r;
+	return rc;
 }
 
 int rtnetlink_read(struct rtnetlink *rtnl, struct plan_state *ret, struct sw_error *err)
@@ -667,20 +673,20 @@ int rtnetlink_read(struct rtnetlink *rtnl, struct plan_state *ret, struct sw_err
 		{RTM_GETROUTE, AF_UNSPEC, read_route}, {RTM_GETNEIGH, AF_BRIDGE, read_neigh},
 		{RTM_GETNEIGH, AF_INET, read_neigh},
 	};
-	struct plan_state st = {0};
-	int r = 1;
+	struct plan_state state = {0};
+	int rc = 1;
 
-	for (int try = 0; r == 1 && try < DUMP_TRIES; try++) {
-		plan_state_fini(&st);
-		r = 0;
-		for (size_t i = 0; i < SW_COUNT(dumps) && r == 0; i++)
-			r = read_dump(rtnl, &dumps[i], &st, err);
+	for (int attempt = 0; rc == 1 && attempt < DUMP_TRIES; attempt++) {
+		plan_state_fini(&state);
+		rc = 0;
+		for (size_t i = 0; i < SW_COUNT(dumps) && rc == 0; i++)
+			rc = read_dump(rtnl, &dumps[i], &state, err);
 	}
-	if (r != 0) {
-		plan_state_fini(&st);
-		return r < 0 ? r : sw_fail(err, SW_EUNAVAIL, "interfaces keep changing");
+	if (rc != 0) {
+		plan_state_fini(&state);
+		return rc < 0 ? rc : sw_fail(err, SW_EUNAVAIL, "interfaces keep changing");
 	}
-	*ret = st;
+	*ret = state;
 	return 0;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Connects a plan to the kernel: sends steps as rtnetlink messages, in batches, and reads the state
- * from dumps.
+ * Applies plans to the kernel: sends their steps as rtnetlink messages, in batches, and reads the
+ * state from dumps.
  *
  * A socket always belongs to the namespace in which it was opened; open it there, then use it from
  * anywhere. It must be closed before the namespace can be destroyed. Calls block, so use a helper
@@ -18,7 +18,7 @@ int rtnetlink_open(struct rtnetlink **ret, struct sw_error *err) SW_MUST_CHECK;
 void rtnetlink_close(struct rtnetlink *rtnl);
 
 /**
- * Reads everything that a plan needs to know about the namespace. The caller frees the contents of
+ * Reads the namespace's state, as far as planning needs it. The caller frees the contents of
  * `ret`.
  */
 int rtnetlink_read(struct rtnetlink *rtnl, struct plan_state *ret,
@@ -26,7 +26,7 @@ int rtnetlink_read(struct rtnetlink *rtnl, struct plan_state *ret,
 
 /**
  * Adds the interface with this name to `ret` if it exists. Listing all interfaces would take time
- * in proportion to their number.
+ * proportional to their number.
  */
 int rtnetlink_find(struct rtnetlink *rtnl, const char *name, struct plan_state *ret,
 		   struct sw_error *err) SW_MUST_CHECK;
@@ -41,6 +41,7 @@ struct rtnetlink_namespaces {
  * VXLAN devices on the host's socket, so that their UDP sockets stay in the host's namespace.
  */
 int rtnetlink_add(struct rtnetlink *rtnl, const struct plan_step *s,
-		  const struct rtnetlink_namespaces *at, struct sw_error *err) SW_MUST_CHECK;
+		  const struct rtnetlink_namespaces *namespaces,
+		  struct sw_error *err) SW_MUST_CHECK;
 /** Sends the queue and waits for the answers; returns the first error. */
 int rtnetlink_flush(struct rtnetlink *rtnl, struct sw_error *err) SW_MUST_CHECK;

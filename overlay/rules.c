@@ -31,7 +31,7 @@ uint32_t rules_generation(int fd)
 		     .body = {.nfgen_family = AF_UNSPEC, .version = NFNETLINK_V0}};
 	char answer[ANSWER_MAX] __attribute__((aligned(8)));
 	struct nlmsghdr *h = (struct nlmsghdr *)answer;
-	struct nlattr *a;
+	struct nlattr *attribute;
 	ssize_t n;
 
 	/* The kernel answers before the call returns. */
@@ -41,8 +41,8 @@ uint32_t rules_generation(int fd)
 	if (n < 0 || !nlmsg_ok(h, (int)n) ||
 	    h->nlmsg_type != (NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_NEWGEN))
 		return 0;
-	a = nlmsg_find_attr(h, sizeof(struct nfgenmsg), NFTA_GEN_ID);
-	return a != NULL ? ntohl(nla_get_u32(a)) : 0;
+	attribute = nlmsg_find_attr(h, sizeof(struct nfgenmsg), NFTA_GEN_ID);
+	return attribute != NULL ? ntohl(nla_get_u32(attribute)) : 0;
 }
 
 uint32_t rules_iptables_fingerprint(void)
@@ -51,7 +51,7 @@ uint32_t rules_iptables_fingerprint(void)
 		int domain, level, option;
 	} families[] = {{AF_INET, IPPROTO_IP, IPT_SO_GET_INFO},
 			{AF_INET6, IPPROTO_IPV6, IP6T_SO_GET_INFO}};
-	uint32_t sum = 0;
+	uint32_t hash = 0;
 
 	for (size_t i = 0; i < SW_COUNT(families); i++) {
 		sw_autoclose int fd =
@@ -61,7 +61,7 @@ uint32_t rules_iptables_fingerprint(void)
 
 		if (fd >= 0 &&
 		    getsockopt(fd, families[i].level, families[i].option, &info, &n) == 0)
-			sum = sum * 31 + info.size;
+			hash = hash * 31 + info.size;
 	}
-	return sum;
+	return hash;
 }

@@ -5,7 +5,7 @@
 
 /**
  * Opens a socket in the thread's namespace. Returns -1 if that fails. Closing the socket can be
- * slow, because the kernel first finishes deletions in that namespace.
+ * slow, because the kernel first completes pending deletions in that namespace.
  */
 int rules_open(void);
 /**

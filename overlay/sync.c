@@ -96,39 +96,34 @@ int netns_load(struct netns *netns, struct sw_error *err)
 	return rtnetlink_read(netns->rtnl, &netns->state, err);
 }
 
-/** Opens the namespace at path, or creates it. */
 int netns_open(struct worker *w, struct netns *netns, const char *path, enum netns_mode mode,
 	       struct sw_error *err)
 {
 	struct sw_error reason;
-	int r = ns_open(path, &netns->fd, &reason);
+	int rc = ns_open(path, &netns->fd, &reason);
 
-	netns->created = r == SW_ENOTFOUND && mode != NETNS_FIND;
+	netns->created = rc == SW_ENOTFOUND && mode != NETNS_FIND;
 	if (netns->created)
-		r = ns_make(path, w->home, mode == NETNS_CREATE_IPV6, &netns->fd, &reason);
-	if (r < 0)
+		rc = ns_make(path, w->home, mode == NETNS_CREATE_IPV6, &netns->fd, &reason);
+	if (rc < 0)
 		return sw_fail(err, reason.code, "%s", reason.msg);
-	r = ns_enter(netns->fd, err);
-	if (r < 0)
-		return r;
-	r = rtnetlink_open(&netns->rtnl, err);
+	rc = ns_enter(netns->fd, err);
+	if (rc < 0)
+		return rc;
+	rc = rtnetlink_open(&netns->rtnl, err);
 	ns_return(w->home);
-	return r;
+	return rc;
 }
 
-/**
- * Carries out the steps. Steps at the bridge use the bridge's socket; those for VXLAN devices use
- * the host's.
- */
 int execute_plan(struct worker *w, struct netns *bridge, struct netns *box, const struct plan *p,
 		 struct sw_error *err)
 {
-	struct rtnetlink_namespaces at = {bridge != NULL ? bridge->fd : -1,
-					  box != NULL ? box->fd : -1};
+	struct rtnetlink_namespaces namespaces = {bridge != NULL ? bridge->fd : -1,
+						  box != NULL ? box->fd : -1};
 	struct rtnetlink *last = NULL;
-	int r = 0;
+	int rc = 0;
 
-	for (size_t i = 0; i < p->n && r == 0; i++) {
+	for (size_t i = 0; i < p->n && rc == 0; i++) {
 		const struct plan_step *s = &p->steps[i];
 		bool in_box = s->where == PLAN_IN_BOX || s->op == PLAN_ADD_VETH;
 		struct rtnetlink *rtnl = s->op == PLAN_ADD_VXLAN ? w->host.rtnl
@@ -136,17 +131,17 @@ int execute_plan(struct worker *w, struct netns *bridge, struct netns *box, cons
 								 : bridge->rtnl;
 
 		if (last != NULL && rtnl != last)
-			r = rtnetlink_flush(last, err);
-		if (r == 0)
-			r = rtnetlink_add(rtnl, s, &at, err);
+			rc = rtnetlink_flush(last, err);
+		if (rc == 0)
+			rc = rtnetlink_add(rtnl, s, &namespaces, err);
 		last = rtnl;
 	}
 	if (last != NULL) {
-		int flushed = rtnetlink_flush(last, r == 0 ? err : NULL);
+		int flushed = rtnetlink_flush(last, rc == 0 ? err : NULL);
 
-		r = r == 0 ? flushed : r;
+		rc = rc == 0 ? flushed : rc;
 	}
-	return r;
+	return rc;
 }
 
 bool box_failed(const struct sync *s, uint64_t task_id)
@@ -201,110 +196,110 @@ static int apply_network(struct worker *w, const struct sync *s, const struct pl
 {
 	struct netns *netns = get_namespace(w, s, want->id, NETNS_CREATE, err);
 	struct plan plan = {0};
-	int r = 0;
+	int rc = 0;
 
 	if (netns == NULL)
 		return SW_EIO;
 	if (!netns->created)
-		r = netns_load(netns, err);
-	if (r < 0)
-		return r;
+		rc = netns_load(netns, err);
+	if (rc < 0)
+		return rc;
 	plan_net_diff(want, &netns->state, &plan);
-	r = execute_plan(w, netns, NULL, &plan, err);
+	rc = execute_plan(w, netns, NULL, &plan, err);
 	plan_fini(&plan);
-	return r;
+	return rc;
 }
 
 /* ---- sandboxes ---- */
 
-static int open_dns(struct worker *w, int ns, int *ret_fd, struct sw_error *err)
+static int open_resolver_socket(struct worker *w, int ns, int *ret_fd, struct sw_error *err)
 {
-	struct sockaddr_in a = {.sin_family = AF_INET,
-				.sin_port = htons(53),
-				.sin_addr.s_addr = htonl(INADDR_LOOPBACK + 10)};
+	struct sockaddr_in address = {.sin_family = AF_INET,
+				      .sin_port = htons(53),
+				      .sin_addr.s_addr = htonl(INADDR_LOOPBACK + 10)};
 	sw_autoclose int fd = -1;
-	int e = 0, r;
+	int saved_errno = 0, rc;
 
-	r = ns_enter(ns, err);
-	if (r < 0)
-		return r;
+	rc = ns_enter(ns, err);
+	if (rc < 0)
+		return rc;
 	fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	if (fd < 0)
-		e = errno;
+		saved_errno = errno;
 	ns_return(w->home);
 	if (fd < 0)
-		return sw_fail_sys(err, e, "open the resolver's socket");
-	if (bind(fd, (struct sockaddr *)&a, sizeof a) < 0)
+		return sw_fail_sys(err, saved_errno, "open the resolver's socket");
+	if (bind(fd, (struct sockaddr *)&address, sizeof address) < 0)
 		return sw_fail_sys(err, errno, "bind 127.0.0.11:53 in the sandbox");
 	*ret_fd = take_fd(&fd);
 	return 0;
 }
 
-/** Reads the state that concerns an interface's outer end. */
-static int find_outer(const struct netns *at, const struct plan_if *f, struct plan_state *ret,
-		      struct sw_error *err)
+/** Reads the state of an interface's outer end and of its bridge. */
+static int find_outer(const struct netns *bridge_ns, const struct plan_if *interface,
+		      struct plan_state *ret, struct sw_error *err)
 {
-	int r = rtnetlink_find(at->rtnl, f->bridge, ret, err);
+	int rc = rtnetlink_find(bridge_ns->rtnl, interface->bridge, ret, err);
 
-	return r == 0 ? rtnetlink_find(at->rtnl, f->outer, ret, err) : r;
+	return rc == 0 ? rtnetlink_find(bridge_ns->rtnl, interface->outer, ret, err) : rc;
 }
 
 /** Adds a branch to the gate's bridge. One is needed for every 900 sandboxes. */
-static int make_branch(struct worker *w, const struct plan_host *h, const char *name,
-		       struct sw_error *err)
+static int create_branch(struct worker *w, const struct plan_host *h, const char *name,
+			 struct sw_error *err)
 {
 	static const struct plan_state empty_state;
 	struct plan p = {0};
-	int r;
+	int rc;
 
 	plan_branch_diff(h, name, &empty_state, &p);
-	r = execute_plan(w, &w->gate, &w->gate, &p, err);
+	rc = execute_plan(w, &w->gate, &w->gate, &p, err);
 	plan_fini(&p);
-	return r;
+	return rc;
 }
 
 static int apply_interfaces(struct worker *w, const struct sync *s, const struct plan_box *want,
 			    struct netns *box, struct sw_error *err)
 {
-	struct plan all = {0};
+	struct plan box_steps = {0};
 	bool changed = false;
-	int r = 0;
+	int rc = 0;
 
-	for (size_t i = 0; i < want->n_ifs && r == 0; i++) {
+	for (size_t i = 0; i < want->n_ifs && rc == 0; i++) {
 		uint64_t id = want->ifs[i].network_id;
-		struct netns *at = get_namespace(w, s, id, NETNS_FIND, err);
+		struct netns *bridge_ns = get_namespace(w, s, id, NETNS_FIND, err);
 		struct plan_state outer = {0};
 		struct plan p = {0};
 
-		if (at == NULL)
+		if (bridge_ns == NULL)
 			return SW_EIO;
-		r = find_outer(at, &want->ifs[i], &outer, err);
-		if (r == 0 && id == 0 && plan_find(&outer, want->ifs[i].bridge) == NULL) {
-			r = make_branch(w, &s->host, want->ifs[i].bridge, err);
-			if (r == 0)
-				r = find_outer(at, &want->ifs[i], &outer, err);
+		rc = find_outer(bridge_ns, &want->ifs[i], &outer, err);
+		if (rc == 0 && id == 0 && plan_find(&outer, want->ifs[i].bridge) == NULL) {
+			rc = create_branch(w, &s->host, want->ifs[i].bridge, err);
+			if (rc == 0)
+				rc = find_outer(bridge_ns, &want->ifs[i], &outer, err);
 		}
-		if (r == 0) {
+		if (rc == 0) {
 			plan_if_diff(want, i, &box->state, &outer, &p);
-			r = execute_plan(w, at, box, &p, err);
+			rc = execute_plan(w, bridge_ns, box, &p, err);
 		}
 		changed = changed || p.n > 0;
 		plan_fini(&p);
 		plan_state_fini(&outer);
 	}
-	if (r == 0 && changed && !box->created)
-		r = netns_load(box, err);
-	if (r == 0)
-		plan_box_diff(want, &box->state, &all);
-	if (r == 0)
-		r = execute_plan(w, NULL, box, &all, err);
-	plan_fini(&all);
-	return r;
+	if (rc == 0 && changed && !box->created)
+		rc = netns_load(box, err);
+	if (rc == 0)
+		plan_box_diff(want, &box->state, &box_steps);
+	if (rc == 0)
+		rc = execute_plan(w, NULL, box, &box_steps, err);
+	plan_fini(&box_steps);
+	return rc;
 }
 
 /**
- * A high descriptor number means that many sockets are already waiting to be closed, so this one is
- * closed at once.
+ * A high descriptor number means that many sockets are already waiting to be closed, in which case
+ * `fd` is closed at once.
  */
 static void defer_close(struct sync_close_list *to_close, int fd)
 {
@@ -330,37 +325,37 @@ uint32_t current_generation(struct sync_close_list *to_close)
 
 bool has_generation(struct worker *w, struct sync_close_list *to_close, int ns, uint32_t generation)
 {
-	uint32_t now;
+	uint32_t current;
 
 	if (generation == 0 || ns_enter(ns, NULL) < 0)
 		return true;
-	now = current_generation(to_close);
+	current = current_generation(to_close);
 	ns_return(w->home);
-	return now == 0 || now == generation;
+	return current == 0 || current == generation;
 }
 
 static int apply_box(struct worker *w, const struct sync *s, struct sync_box *b,
 		     struct sw_error *err)
 {
 	struct netns box = {.fd = -1};
-	int r = 0;
+	int rc = 0;
 
-	for (size_t i = 0; b->probe && i < s->n_ports && r == 0; i++)
+	for (size_t i = 0; b->probe && i < s->n_ports && rc == 0; i++)
 		if (s->ports[i].task_id == b->plan.task_id)
-			r = nat_probe(&s->ports[i], s->host.ipv6, err);
-	if (r == 0)
-		r = netns_open(w, &box, b->path, b->plan.ipv6 ? NETNS_CREATE_IPV6 : NETNS_CREATE,
-			       err);
-	if (r == 0 && !box.created)
-		r = netns_load(&box, err);
-	if (r == 0)
-		r = apply_interfaces(w, s, &b->plan, &box, err);
-	if (r == 0)
+			rc = nat_probe(&s->ports[i], s->host.ipv6, err);
+	if (rc == 0)
+		rc = netns_open(w, &box, b->path, b->plan.ipv6 ? NETNS_CREATE_IPV6 : NETNS_CREATE,
+				err);
+	if (rc == 0 && !box.created)
+		rc = netns_load(&box, err);
+	if (rc == 0)
+		rc = apply_interfaces(w, s, &b->plan, &box, err);
+	if (rc == 0)
 		b->rules_changed = !has_generation(w, NULL, box.fd, b->rules);
-	if (r == 0 && b->want_dns)
-		r = open_dns(w, box.fd, &b->udp, err);
+	if (rc == 0 && b->want_dns)
+		rc = open_resolver_socket(w, box.fd, &b->udp, err);
 	netns_fini(&box);
-	return r;
+	return rc;
 }
 
 /* ---- virtual addresses ---- */
@@ -368,35 +363,37 @@ static int apply_box(struct worker *w, const struct sync *s, struct sync_box *b,
 static bool is_nft_socket(int fd)
 {
 	int domain = 0, protocol = 0;
-	socklen_t n = sizeof domain, m = sizeof protocol;
+	socklen_t domain_size = sizeof domain, protocol_size = sizeof protocol;
 
-	return getsockopt(fd, SOL_SOCKET, SO_DOMAIN, &domain, &n) == 0 && domain == AF_NETLINK &&
-	       getsockopt(fd, SOL_SOCKET, SO_PROTOCOL, &protocol, &m) == 0 &&
+	return getsockopt(fd, SOL_SOCKET, SO_DOMAIN, &domain, &domain_size) == 0 &&
+	       domain == AF_NETLINK &&
+	       getsockopt(fd, SOL_SOCKET, SO_PROTOCOL, &protocol, &protocol_size) == 0 &&
 	       protocol == NETLINK_NETFILTER;
 }
 
 /*
  * A libnftables context opens a socket in the current namespace but does not expose it. Closing the
  * socket takes 10 ms, so we keep a duplicate and close that later. The socket normally gets the
- * lowest free descriptor; if another thread took that number first, the socket is closed here.
+ * lowest free descriptor; if another thread took that number first, the socket is closed
+ * synchronously.
  */
 int run_nft(struct sync_close_list *to_close, const char *commands, struct sw_error *err)
 {
-	int lowest = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0), kept;
+	int lowest = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0), duplicate;
 	struct nft_ctx *ctx;
-	int r;
+	int rc;
 
 	if (lowest >= 0)
 		close(lowest);
 	ctx = nft_ctx_new(NFT_CTX_DEFAULT);
 	if (ctx == NULL)
 		return sw_fail(err, SW_EIO, "libnftables can't be initialized");
-	r = nat_run(ctx, commands, NULL, err);
-	kept = lowest >= 0 && is_nft_socket(lowest) ? fcntl(lowest, F_DUPFD_CLOEXEC, 0) : -1;
+	rc = nat_run(ctx, commands, NULL, err);
+	duplicate = lowest >= 0 && is_nft_socket(lowest) ? fcntl(lowest, F_DUPFD_CLOEXEC, 0) : -1;
 	nft_ctx_free(ctx);
-	if (kept >= 0)
-		defer_close(to_close, kept);
-	return r;
+	if (duplicate >= 0)
+		defer_close(to_close, duplicate);
+	return rc;
 }
 
 static int apply_balancer(struct worker *w, struct sync *s, struct sync_lb *lb,
@@ -404,20 +401,20 @@ static int apply_balancer(struct worker *w, struct sync *s, struct sync_lb *lb,
 {
 	sw_autoclose int fd = -1;
 	struct sw_error reason;
-	int r = ns_open(lb->path, &fd, &reason);
+	int rc = ns_open(lb->path, &fd, &reason);
 
-	if (r < 0)
+	if (rc < 0)
 		return sw_fail(err, reason.code, "%s", reason.msg);
-	r = ns_enter(fd, err);
-	if (r < 0)
-		return r;
-	r = run_nft(&s->to_close, lb->text, err);
+	rc = ns_enter(fd, err);
+	if (rc < 0)
+		return rc;
+	rc = run_nft(&s->to_close, lb->text, err);
 	lb->rules = current_generation(&s->to_close);
 	ns_shorten_conntrack_timeouts();
-	if (r == 0)
-		r = flows_end(lb->flows, lb->n_flows, err);
+	if (rc == 0)
+		rc = flows_end(lb->flows, lb->n_flows, err);
 	ns_return(w->home);
-	return r;
+	return rc;
 }
 
 /* ---- removal ---- */
@@ -484,7 +481,7 @@ static void tear_down(struct worker *w, struct sync *s, struct sw_error *err)
 		err->code = 0;
 }
 
-static void run_drops(struct worker *w, struct sync *s, bool boxes)
+static void drop_namespaces(struct worker *w, struct sync *s, bool boxes)
 {
 	for (size_t i = 0; i < s->n_drops; i++)
 		if (s->drops[i].box == boxes && drop_namespace(w, &s->drops[i], &s->err) < 0)
@@ -494,9 +491,9 @@ static void run_drops(struct worker *w, struct sync *s, bool boxes)
 /* Removes networks first, because a network with the same VNI may be waiting to be created. */
 static void clean_up(struct worker *w, struct sync *s)
 {
-	run_drops(w, s, false);
+	drop_namespaces(w, s, false); /* networks */
 	drop_egress_links(w, s);
-	run_drops(w, s, true);
+	drop_namespaces(w, s, true); /* sandboxes */
 	for (size_t i = 0; i < s->to_close.n; i++)
 		close(s->to_close.fds[i]);
 	s->to_close.n = 0;

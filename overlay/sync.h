@@ -2,7 +2,7 @@
  * An applier is a thread that changes the kernel's state, one order at a time.
  *
  * An order is plain data, owned by the applier while it runs, and handed back with its results
- * filled in. Only such threads ever leave the host's namespace.
+ * filled in. Only appliers ever leave the host's namespace.
  *
  * There are two appliers: one creates things and the other removes them. The kernel needs tens of
  * milliseconds to remove an interface, which must not delay the creation of new ones.
@@ -30,7 +30,7 @@ struct sync_box {
 	bool probe;         /* the sandbox is new, so its ports must be free */
 	bool want_dns;      /* open the socket of its resolver */
 	int udp;            /* result: the resolver's socket, or -1 */
-	uint32_t rules;     /* generation of the rules that were loaded last; 0 = none */
+	uint32_t rules;     /* generation of the most recently loaded rules; 0 = none */
 	bool rules_changed; /* result: another program changed the rules */
 	struct sw_error err;
 };
@@ -81,7 +81,7 @@ struct sync_close_list {
 };
 
 struct sync {
-	struct plan_host host; /* its peers are owned */
+	struct plan_host host; /* the order owns host.peers */
 	struct sync_gate gate;
 	struct sync_wireguard wireguard;
 	struct gate_port *entries; /* owned: ports published on every node */
@@ -92,14 +92,14 @@ struct sync {
 	struct sync_drop *drops;         /* what a cleanup or teardown order removes */
 	struct sync_close_list to_close; /* cleanup orders close these; other orders add to them */
 	struct sync_lb *lbs;
-	struct nat_port *ports; /* ports of all sandboxes, included in the order or not */
+	struct nat_port *ports; /* ports of all sandboxes, even those not in this order */
 	size_t n_nets, cap_nets, n_boxes, cap_boxes, n_lbs, cap_lbs, n_drops, cap_drops, n_ports,
 		cap_ports;
 	bool full;           /* updates every sandbox, not only the new ones */
 	bool verify;         /* checks the gate and the host's rules */
 	bool cleanup;        /* includes only removals and sockets to close */
 	bool teardown;       /* removes the gate and the tables as well, after the sandboxes */
-	struct sw_error err; /* result of the host's part */
+	struct sw_error err; /* result of the changes on the host */
 	/* Results of an order with `verify`: whether the host has iptables-legacy rules, and
 	 * why a firewall may block our traffic. */
 	bool iptables;

@@ -21,25 +21,26 @@ static int read_nft(struct nft_ctx *nft, const char *command, struct firewall *f
 {
 	unsigned flags = nft_ctx_output_get_flags(nft);
 	sw_autofree char *json = NULL;
-	int r;
+	int rc;
 
 	nft_ctx_output_set_flags(nft, flags | NFT_CTX_OUTPUT_JSON);
-	r = nat_run(nft, command, &json, err);
+	rc = nat_run(nft, command, &json, err);
 	nft_ctx_output_set_flags(nft, flags);
-	return r == 0 ? firewall_read_nft(f, json, err) : r;
+	return rc == 0 ? firewall_read_nft(f, json, err) : rc;
 }
 
 char **list_dropping_chains(struct nft_ctx *nft)
 {
 	struct firewall *chains = firewall_new(), *f = firewall_new();
-	struct firewall_table t;
-	size_t at = 0;
-	int r = read_nft(nft, "list chains\n", chains, NULL);
+	struct firewall_table table;
+	size_t position = 0;
+	int rc = read_nft(nft, "list chains\n", chains, NULL);
 
-	while (r == 0 && firewall_next_table(chains, &at, &t)) {
-		sw_autofree char *list = sw_asprintf("list table %s %s\n", t.family, t.name);
+	while (rc == 0 && firewall_next_table(chains, &position, &table)) {
+		sw_autofree char *list =
+			sw_asprintf("list table %s %s\n", table.family, table.name);
 
-		r = read_nft(nft, list, f, NULL);
+		rc = read_nft(nft, list, f, NULL);
 	}
 	char **names = firewall_dropping_chains(f);
 	firewall_free(chains);
@@ -49,12 +50,12 @@ char **list_dropping_chains(struct nft_ctx *nft)
 
 /* A table that has an owner can't be changed by other programs. Newer releases of firewalld own
  * their table. */
-static int explain_table_error(const struct firewall_table *t, const struct firewall_path *path,
+static int explain_table_error(const struct firewall_table *table, const struct firewall_path *path,
 			       struct sw_error *err)
 {
 	struct sw_error reason = *err;
 
-	if (sw_streq(t->name, "firewalld"))
+	if (sw_streq(table->name, "firewalld"))
 		return sw_fail(err, SW_EPRECOND,
 			       "firewalld does not accept rules from other programs; run "
 			       "firewall-cmd --permanent --zone=trusted --add-interface=%s, and "
@@ -63,23 +64,24 @@ static int explain_table_error(const struct firewall_table *t, const struct fire
 	return sw_fail(err, SW_EPRECOND,
 		       "table %s %s can't be changed (%.*s); accept what is forwarded from and to "
 		       "the interface %s there",
-		       t->family, t->name, (int)strcspn(reason.msg, "\n"), reason.msg, path->up);
+		       table->family, table->name, (int)strcspn(reason.msg, "\n"), reason.msg,
+		       path->up);
 }
 
-static int permit_in_table(struct worker *w, const struct firewall_table *t,
+static int permit_in_table(struct worker *w, const struct firewall_table *table,
 			   const struct firewall_path *path, struct sw_error *err)
 {
-	sw_autofree char *list = sw_asprintf("list table %s %s\n", t->family, t->name);
+	sw_autofree char *list = sw_asprintf("list table %s %s\n", table->family, table->name);
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 	struct firewall *f = firewall_new();
-	int r = read_nft(w->nft, list, f, err);
+	int rc = read_nft(w->nft, list, f, err);
 
-	if (r == 0)
+	if (rc == 0)
 		firewall_nft_text(f, path, &text);
-	if (text.len > 0 && (r = nat_run(w->nft, sw_buf_str(&text), NULL, err)) < 0)
-		r = explain_table_error(t, path, err);
+	if (text.len > 0 && (rc = nat_run(w->nft, sw_buf_str(&text), NULL, err)) < 0)
+		rc = explain_table_error(table, path, err);
 	firewall_free(f);
-	return r;
+	return rc;
 }
 
 /** Every table is tried, even if one can't be changed. */
@@ -87,22 +89,22 @@ static int permit_in_nftables(struct worker *w, const char *own_table,
 			      const struct firewall_path *path, struct sw_error *err)
 {
 	struct firewall *f = firewall_new();
-	struct firewall_table t;
-	size_t at = 0;
-	int r = read_nft(w->nft, "list chains\n", f, err);
-	bool listed = r == 0;
+	struct firewall_table table;
+	size_t position = 0;
+	int rc = read_nft(w->nft, "list chains\n", f, err);
+	bool listed = rc == 0;
 
-	while (listed && firewall_next_table(f, &at, &t))
-		if (!sw_streq(t.name, own_table)) {
+	while (listed && firewall_next_table(f, &position, &table))
+		if (!sw_streq(table.name, own_table)) {
 			struct sw_error reason;
-			int rc = permit_in_table(w, &t, path, &reason);
+			int table_rc = permit_in_table(w, &table, path, &reason);
 
-			if (rc < 0)
+			if (table_rc < 0)
 				*err = reason;
-			r = rc < 0 ? rc : r;
+			rc = table_rc < 0 ? table_rc : rc;
 		}
 	firewall_free(f);
-	return r;
+	return rc;
 }
 
 /* ---- iptables-legacy ---- */
@@ -134,10 +136,10 @@ static int permit_in_iptables(const struct family *family, const struct firewall
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 	sw_autofree char *listing = NULL;
 	struct firewall *f;
-	int r = program_run(list, "", &listing, err);
+	int rc = program_run(list, "", &listing, err);
 
-	if (r < 0)
-		return r;
+	if (rc < 0)
+		return rc;
 	f = firewall_new();
 	firewall_read_iptables(f, family->name, listing);
 	firewall_iptables_text(f, path, &text);
@@ -154,17 +156,17 @@ int apply_firewall(struct worker *w, struct sync *s, bool remove_all, struct sw_
 					   .chain = chain,
 					   .foreign_bridges = foreign_bridges,
 					   .remove_all = remove_all};
-	int r = permit_in_nftables(w, own_table, &path, err);
+	int rc = permit_in_nftables(w, own_table, &path, err);
 
 	for (size_t i = 0; i < SW_COUNT(families); i++)
 		if (has_filter_table(&families[i])) {
 			struct sw_error reason;
-			int rc = permit_in_iptables(&families[i], &path, &reason);
+			int family_rc = permit_in_iptables(&families[i], &path, &reason);
 
 			s->iptables = true;
-			if (rc < 0)
+			if (family_rc < 0)
 				*err = reason;
-			r = rc < 0 ? rc : r;
+			rc = family_rc < 0 ? family_rc : rc;
 		}
-	return r;
+	return rc;
 }

@@ -47,10 +47,10 @@ static void write_gate_settings(void)
 
 static int apply_gate_settings(struct worker *w, struct sw_error *err)
 {
-	int r = ns_enter(w->gate.fd, err);
+	int rc = ns_enter(w->gate.fd, err);
 
-	if (r < 0)
-		return r;
+	if (rc < 0)
+		return rc;
 	write_gate_settings();
 	ns_return(w->home);
 	return 0;
@@ -73,23 +73,23 @@ static void set_interface_sysctl(const char *family, const char *interface, cons
 static void enable_ipv6_forwarding(void)
 {
 	sw_autofree char *forwarding = NULL;
-	struct if_nameindex *all;
+	struct if_nameindex *interfaces;
 
 	if (sw_read_file("/proc/sys/net/ipv6/conf/all/forwarding", 8, &forwarding, NULL, NULL) <
 		    0 ||
 	    forwarding[0] == '1')
 		return;
-	all = if_nameindex();
-	for (size_t i = 0; all != NULL && all[i].if_index != 0; i++) {
+	interfaces = if_nameindex();
+	for (size_t i = 0; interfaces != NULL && interfaces[i].if_index != 0; i++) {
 		sw_autofree char *accept_ra = NULL,
 				 *path = sw_asprintf("/proc/sys/net/ipv6/conf/%s/accept_ra",
-						     all[i].if_name);
+						     interfaces[i].if_name);
 
 		if (sw_read_file(path, 8, &accept_ra, NULL, NULL) == 0 && accept_ra[0] == '1')
 			ns_set_sysctl(path, "2");
 	}
-	if (all != NULL)
-		if_freenameindex(all);
+	if (interfaces != NULL)
+		if_freenameindex(interfaces);
 	ns_set_sysctl("/proc/sys/net/ipv6/conf/all/forwarding", "1");
 }
 
@@ -109,14 +109,14 @@ static void write_host_settings(const struct plan_host *h)
 static int apply_gate_devices(struct worker *w, const struct plan_host *h, struct sw_error *err)
 {
 	struct plan p = {0};
-	int r;
+	int rc;
 
 	plan_gate_diff(h, &w->gate.state, &p);
-	r = execute_plan(w, &w->gate, NULL, &p, err);
-	if (r == 0 && plan_changes_state(&p))
-		r = netns_load(&w->gate, err);
+	rc = execute_plan(w, &w->gate, NULL, &p, err);
+	if (rc == 0 && plan_changes_state(&p))
+		rc = netns_load(&w->gate, err);
 	plan_fini(&p);
-	return r;
+	return rc;
 }
 
 static int check_route_conflict(const struct plan_host *h, const struct plan_state *host,
@@ -136,47 +136,47 @@ static int check_route_conflict(const struct plan_host *h, const struct plan_sta
 /** Makes two passes, because the host's end has no index until it has been created. */
 static int apply_host_link(struct worker *w, const struct plan_host *h, struct sw_error *err)
 {
-	int r = 0;
+	int rc = 0;
 
-	for (int round = 0; round < 2 && r == 0; round++) {
+	for (int round = 0; round < 2 && rc == 0; round++) {
 		bool existed = plan_find(&w->gate.state, "up0") != NULL &&
 			       plan_find(&w->host.state, h->up) != NULL;
 		struct plan p = {0};
 
 		write_host_settings(h);
 		plan_link_diff(h, &w->host.state, &w->gate.state, &p);
-		r = execute_plan(w, &w->host, &w->gate, &p, err);
-		if (r == 0 && plan_changes_state(&p)) {
-			r = netns_load(&w->gate, err);
-			if (r == 0)
-				r = netns_load(&w->host, err);
+		rc = execute_plan(w, &w->host, &w->gate, &p, err);
+		if (rc == 0 && plan_changes_state(&p)) {
+			rc = netns_load(&w->gate, err);
+			if (rc == 0)
+				rc = netns_load(&w->host, err);
 		}
 		plan_fini(&p);
 		if (existed)
 			break;
 	}
-	return r == 0 ? check_route_conflict(h, &w->host.state, err) : r;
+	return rc == 0 ? check_route_conflict(h, &w->host.state, err) : rc;
 }
 
 int apply_gate(struct worker *w, struct sync *s, struct sw_error *err)
 {
 	sw_autofree char *path = sync_gate_path(s->run_dir);
-	int r = 0;
+	int rc = 0;
 
 	if (w->gate.fd < 0)
-		r = netns_open(w, &w->gate, path, s->host.ipv6 ? NETNS_CREATE_IPV6 : NETNS_CREATE,
-			       err);
-	if (r == 0)
-		r = netns_load(&w->gate, err);
-	if (r == 0)
-		r = netns_load(&w->host, err);
-	if (r == 0)
-		r = apply_gate_devices(w, &s->host, err);
-	if (r == 0)
-		r = apply_host_link(w, &s->host, err);
-	if (r < 0) {
+		rc = netns_open(w, &w->gate, path, s->host.ipv6 ? NETNS_CREATE_IPV6 : NETNS_CREATE,
+				err);
+	if (rc == 0)
+		rc = netns_load(&w->gate, err);
+	if (rc == 0)
+		rc = netns_load(&w->host, err);
+	if (rc == 0)
+		rc = apply_gate_devices(w, &s->host, err);
+	if (rc == 0)
+		rc = apply_host_link(w, &s->host, err);
+	if (rc < 0) {
 		netns_fini(&w->gate); /* the next order reopens or recreates it */
-		return r;
+		return rc;
 	}
 	s->gate.rules_changed = !has_generation(w, &s->to_close, w->gate.fd, s->gate.rules);
 	return apply_gate_settings(w, err);
@@ -184,22 +184,22 @@ int apply_gate(struct worker *w, struct sync *s, struct sw_error *err)
 
 int apply_gate_ports(struct worker *w, struct sync *s, struct sw_error *err)
 {
-	struct sync_gate *g = &s->gate;
-	int r;
+	struct sync_gate *gate = &s->gate;
+	int rc;
 
 	if (w->gate.fd < 0)
 		return sw_fail(err, SW_EUNAVAIL, "the gate is not running");
-	r = ns_enter(w->gate.fd, err);
-	if (r < 0)
-		return r;
-	if (g->takeover == NULL || run_nft(&s->to_close, g->takeover, NULL) < 0)
-		r = run_nft(&s->to_close, g->text, err);
-	g->rules = current_generation(&s->to_close);
+	rc = ns_enter(w->gate.fd, err);
+	if (rc < 0)
+		return rc;
+	if (gate->takeover == NULL || run_nft(&s->to_close, gate->takeover, NULL) < 0)
+		rc = run_nft(&s->to_close, gate->text, err);
+	gate->rules = current_generation(&s->to_close);
 	ns_shorten_conntrack_timeouts();
-	if (r == 0)
-		r = flows_end(g->flows, g->n_flows, err);
+	if (rc == 0)
+		rc = flows_end(gate->flows, gate->n_flows, err);
 	ns_return(w->home);
-	return r;
+	return rc;
 }
 
 int tear_down_gate(struct worker *w, const struct sync *s, struct sw_error *err)
@@ -207,16 +207,17 @@ int tear_down_gate(struct worker *w, const struct sync *s, struct sw_error *err)
 	sw_autofree char *path = sync_gate_path(s->run_dir);
 	struct plan_step step = {.op = PLAN_DEL_LINK};
 	struct plan p = {.steps = &step, .n = 1};
-	int r;
+	int rc;
 
-	/* The device is removed first, which frees its VNI even if a process keeps the namespace. */
+	/* The device is removed first, which frees its VNI even if a process keeps the namespace
+	 * alive. */
 	snprintf(step.name, sizeof step.name, "vx");
 	if (w->gate.fd < 0 && netns_open(w, &w->gate, path, NETNS_FIND, NULL) < 0)
 		return ns_remove(path, err);
-	r = execute_plan(w, &w->gate, NULL, &p, err);
+	rc = execute_plan(w, &w->gate, NULL, &p, err);
 	snprintf(step.name, sizeof step.name, "%s", s->host.up);
-	if (r == 0)
-		r = execute_plan(w, &w->host, NULL, &p, err);
+	if (rc == 0)
+		rc = execute_plan(w, &w->host, NULL, &p, err);
 	netns_fini(&w->gate);
-	return r == 0 ? ns_remove(path, err) : r;
+	return rc == 0 ? ns_remove(path, err) : rc;
 }

@@ -18,7 +18,9 @@ struct worker;
 int apply_gate(struct worker *w, struct sync *s, struct sw_error *err) SW_MUST_CHECK;
 /** Loads the rules for published ports, after the sandboxes have been created. */
 int apply_gate_ports(struct worker *w, struct sync *s, struct sw_error *err) SW_MUST_CHECK;
-/** sync_nat.c: loads the host's tables if they must change, or were changed by others. */
+/**
+ * sync_nat.c: loads the host's tables if they are out of date or another program has changed them.
+ */
 int apply_nat(struct worker *w, struct sync *s, struct sw_error *err) SW_MUST_CHECK;
 int tear_down_nat(struct worker *w, const struct sync *s, struct sw_error *err) SW_MUST_CHECK;
 void nat_fini(struct worker *w);
@@ -38,7 +40,10 @@ void tear_down_wireguard(struct worker *w, const struct plan_host *h);
 int tear_down_gate(struct worker *w, const struct sync *s, struct sw_error *err) SW_MUST_CHECK;
 
 /* sync.c */
-/** Whether the order failed to create the sandbox. One that could not be repaired is still in use. */
+/**
+ * Whether the order failed to create the sandbox. A failed repair does not count, because that
+ * sandbox is still in use.
+ */
 bool box_failed(const struct sync *s, uint64_t task_id);
 void netns_fini(struct netns *netns);
 /** Reads the current state. The cost grows with the number of interfaces. */
@@ -48,8 +53,8 @@ enum netns_mode { NETNS_FIND, NETNS_CREATE, NETNS_CREATE_IPV6 };
 int netns_open(struct worker *w, struct netns *netns, const char *path, enum netns_mode mode,
 	       struct sw_error *err) SW_MUST_CHECK;
 /**
- * Carries out the steps. Steps at the bridge use the bridge's socket; those for VXLAN devices use
- * the host's.
+ * Executes each step on the socket of `bridge` or `box`, depending on its side. VXLAN devices are
+ * created on the host's socket.
  */
 int execute_plan(struct worker *w, struct netns *bridge, struct netns *box, const struct plan *p,
 		 struct sw_error *err) SW_MUST_CHECK;
@@ -69,7 +74,7 @@ int run_nft(struct sync_close_list *to_close, const char *commands,
 enum { WORKER_NAMESPACES = 32 }; /* each one uses two file descriptors */
 
 struct worker {
-	int home;
+	int home; /* descriptor of the host's namespace */
 	struct netns host;
 	struct netns gate;                          /* opened when first needed */
 	struct netns namespaces[WORKER_NAMESPACES]; /* cached for one order */
@@ -77,8 +82,8 @@ struct worker {
 	struct nft_ctx *nft;
 	uint64_t wireguard_digest; /* digest of the WireGuard settings; 0 = none yet */
 	/* The host's tables as we wrote them, and as nftables then printed them; NULL = not known. */
-	char *base, *ports, *listing;
-	bool no_udp_ports; /* the rules loaded last published no UDP port */
+	char *nat_base, *nat_ports, *nat_listing;
+	bool no_udp_ports; /* the current rules publish no UDP port */
 };
 
 int worker_init(struct worker *w, struct sw_error *err) SW_MUST_CHECK;

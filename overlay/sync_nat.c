@@ -1,4 +1,5 @@
-/* The host's part of an order: loads its rules, and ends datagram flows that they would send elsewhere. */
+/* The host's part of an order: loads its rules, and ends the UDP flows that they would send
+ * elsewhere. */
 #include "base/mem.h"
 #include "base/str.h"
 #include "overlay/nat_flows.h"
@@ -10,13 +11,13 @@ enum { NAT_TEXT_MAX = 8 << 20 };
 
 static void forget_nat(struct worker *w)
 {
-	free(w->base);
-	free(w->ports);
-	free(w->listing);
-	w->base = w->ports = w->listing = NULL;
+	free(w->nat_base);
+	free(w->nat_ports);
+	free(w->nat_listing);
+	w->nat_base = w->nat_ports = w->nat_listing = NULL;
 }
 
-/** Creates the nftables context on first use: one of the two appliers never uses it. */
+/** Creates the nftables context on first use, because one of the two appliers never uses it. */
 static int ensure_nft(struct worker *w, struct sw_error *err)
 {
 	if (w->nft == NULL)
@@ -24,14 +25,14 @@ static int ensure_nft(struct worker *w, struct sw_error *err)
 	return w->nft != NULL ? 0 : sw_fail(err, SW_EIO, "libnftables can't be initialized");
 }
 
-/** Whether the host's tables are those that were loaded last, unchanged by other programs. */
+/** Whether the host's tables are still exactly as we loaded them. */
 static bool tables_unchanged(struct worker *w, const struct sync *s)
 {
 	sw_autofree char *current = NULL;
 
-	return w->listing != NULL &&
+	return w->nat_listing != NULL &&
 	       nat_list(w->nft, s->prefix, s->host.ipv6, &current, NULL) == 0 &&
-	       sw_streq(current, w->listing);
+	       sw_streq(current, w->nat_listing);
 }
 
 static int remove_table(struct worker *w, const struct sync *s, enum addr_family f,
@@ -63,44 +64,44 @@ static int end_host_flows(struct worker *w, const struct sync *s, struct sw_erro
 					.n = s->n_ports,
 					.n_entries = s->n_entries};
 	bool has_udp = publishes_udp(s);
-	int r = has_udp || !w->no_udp_ports ? nat_end_flows(&mappings, err) : 0;
+	int rc = has_udp || !w->no_udp_ports ? nat_end_flows(&mappings, err) : 0;
 
-	w->no_udp_ports = r == 0 && !has_udp;
-	return r;
+	w->no_udp_ports = rc == 0 && !has_udp;
+	return rc;
 }
 
 static int load_nat(struct worker *w, const struct sync *s, const struct sw_buf *base,
 		    const struct sw_buf *ports, struct sw_error *err)
 {
-	bool full = w->base == NULL || !sw_streq(w->base, sw_buf_str(base));
+	bool reload_all = w->nat_base == NULL || !sw_streq(w->nat_base, sw_buf_str(base));
 	sw_autofree char *text = NULL;
-	int r;
+	int rc;
 
-	if (!full && sw_streq(w->ports, sw_buf_str(ports)) &&
+	if (!reload_all && sw_streq(w->nat_ports, sw_buf_str(ports)) &&
 	    (!s->verify || tables_unchanged(w, s)))
 		return 0;
-	full = full || !tables_unchanged(w, s);
-	if (full && !s->host.ipv6)
+	reload_all = reload_all || !tables_unchanged(w, s);
+	if (reload_all && !s->host.ipv6)
 		remove_table(w, s, ADDR_IPV6, NULL); /* IPv6 may have been enabled earlier */
-	text = sw_asprintf("%s%s", full ? sw_buf_str(base) : "", sw_buf_str(ports));
+	text = sw_asprintf("%s%s", reload_all ? sw_buf_str(base) : "", sw_buf_str(ports));
 	forget_nat(w);
-	r = nat_run(w->nft, text, NULL, err);
-	if (r == 0)
-		r = nat_list(w->nft, s->prefix, s->host.ipv6, &w->listing, err);
-	if (r == 0)
-		r = end_host_flows(w, s, err);
-	if (r == 0) {
-		w->base = sw_strdup(sw_buf_str(base));
-		w->ports = sw_strdup(sw_buf_str(ports));
+	rc = nat_run(w->nft, text, NULL, err);
+	if (rc == 0)
+		rc = nat_list(w->nft, s->prefix, s->host.ipv6, &w->nat_listing, err);
+	if (rc == 0)
+		rc = end_host_flows(w, s, err);
+	if (rc == 0) {
+		w->nat_base = sw_strdup(sw_buf_str(base));
+		w->nat_ports = sw_strdup(sw_buf_str(ports));
 	}
-	return r;
+	return rc;
 }
 
 int apply_nat(struct worker *w, struct sync *s, struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf base = SW_BUF_INIT(NAT_TEXT_MAX),
 				      ports = SW_BUF_INIT(NAT_TEXT_MAX);
-	int r = ensure_nft(w, err);
+	int rc = ensure_nft(w, err);
 	size_t n = 0;
 
 	for (size_t i = 0; i < s->n_ports; i++)
@@ -110,20 +111,20 @@ int apply_nat(struct worker *w, struct sync *s, struct sw_error *err)
 	nat_base_text(s->prefix, &s->host, &base);
 	nat_ports_text(s->prefix, &s->host, s->ports, s->n_ports, s->entries, s->n_entries, &ports);
 	nat_foreign_subnets_text(s->prefix, &w->host.state, &ports);
-	if (r == 0)
-		r = load_nat(w, s, &base, &ports, err);
-	return r;
+	if (rc == 0)
+		rc = load_nat(w, s, &base, &ports, err);
+	return rc;
 }
 
 int tear_down_nat(struct worker *w, const struct sync *s, struct sw_error *err)
 {
-	int r = ensure_nft(w, err);
+	int rc = ensure_nft(w, err);
 
-	if (r == 0) {
+	if (rc == 0) {
 		remove_table(w, s, ADDR_IPV6, NULL); /* a kernel without IPv6 may refuse */
-		r = remove_table(w, s, ADDR_IPV4, err);
+		rc = remove_table(w, s, ADDR_IPV4, err);
 	}
-	return r;
+	return rc;
 }
 
 void nat_fini(struct worker *w)

@@ -22,43 +22,43 @@ static int create_device(struct worker *w, const char *name, struct sw_error *er
 static int configure_device(struct worker *w, const struct plan_host *h,
 			    const struct sync_wireguard *wireguard, struct sw_error *err)
 {
-	const struct plan_link *l = plan_find(&w->host.state, h->wireguard);
+	const struct plan_link *link = plan_find(&w->host.state, h->wireguard);
 	struct plan p = {0};
 	struct plan_step *s;
-	int r;
+	int rc;
 
-	if (l == NULL)
+	if (link == NULL)
 		return sw_fail(err, SW_EIO, "the WireGuard interface %s did not appear",
 			       h->wireguard);
 	s = plan_put(&p, PLAN_PUT_ADDR, PLAN_AT_BRIDGE, h->wireguard);
-	s->index = l->index;
+	s->index = link->index;
 	s->address = wireguard_address(wireguard->number);
 	s->prefix = 16;
 	plan_put(&p, PLAN_SET_LINK, PLAN_AT_BRIDGE, h->wireguard)->mtu = wireguard->mtu;
-	r = execute_plan(w, &w->host, NULL, &p, err);
+	rc = execute_plan(w, &w->host, NULL, &p, err);
 	plan_fini(&p);
-	return r;
+	return rc;
 }
 
 int apply_wireguard(struct worker *w, const struct plan_host *h,
 		    const struct sync_wireguard *wireguard, struct sw_error *err)
 {
 	uint64_t digest = (sw_hash_str(wireguard->text) ^ (uint64_t)wireguard->mtu << 32) | 1;
-	int r = 0;
+	int rc = 0;
 
 	if (plan_find(&w->host.state, h->wireguard) == NULL) {
 		w->wireguard_digest = 0;
-		r = create_device(w, h->wireguard, err);
-		if (r == 0)
-			r = netns_load(&w->host, err);
+		rc = create_device(w, h->wireguard, err);
+		if (rc == 0)
+			rc = netns_load(&w->host, err);
 	}
-	if (r < 0 || w->wireguard_digest == digest)
-		return r;
-	r = wireguard_configure(h->wireguard, wireguard->text, err);
-	if (r == 0)
-		r = configure_device(w, h, wireguard, err);
-	w->wireguard_digest = r == 0 ? digest : 0;
-	return r;
+	if (rc < 0 || w->wireguard_digest == digest)
+		return rc;
+	rc = wireguard_configure(h->wireguard, wireguard->text, err);
+	if (rc == 0)
+		rc = configure_device(w, h, wireguard, err);
+	w->wireguard_digest = rc == 0 ? digest : 0;
+	return rc;
 }
 
 void tear_down_wireguard(struct worker *w, const struct plan_host *h)

@@ -69,13 +69,13 @@ static bool is_own_name(const Pb__Endpoint *e, const char *hostname)
 }
 
 /**
- * Calls `each` with every name of the endpoint, and stops when that returns false. `with_shared`
+ * Calls `visit` with every name of the endpoint, and stops when that returns false. `with_shared`
  * includes the names that the endpoint shares with its service.
  */
 static bool visit_names(const Pb__Endpoint *e, bool with_shared,
-			bool (*each)(void *arg, const char *name), void *arg)
+			bool (*visit)(void *arg, const char *name), void *arg)
 {
-	char s[NAME_SIZE + 64], slot[SW_ID_SIZE];
+	char name[NAME_SIZE + 64], slot[SW_ID_SIZE];
 
 	slot_text(e, slot);
 	for (size_t i = 0; i <= e->n_aliases; i++) {
@@ -83,27 +83,28 @@ static bool visit_names(const Pb__Endpoint *e, bool with_shared,
 
 		if (sw_is_empty(base) || strlen(base) >= NAME_SIZE)
 			continue;
-		snprintf(s, sizeof s, "tasks.%s", base);
-		if ((with_shared && !each(arg, base)) || !each(arg, s))
+		snprintf(name, sizeof name, "tasks.%s", base);
+		if ((with_shared && !visit(arg, base)) || !visit(arg, name))
 			return false;
-		snprintf(s, sizeof s, "%s.%s", base, slot);
-		if (!each(arg, s))
+		snprintf(name, sizeof name, "%s.%s", base, slot);
+		if (!visit(arg, name))
 			return false;
 	}
-	view_task_name(e, s, sizeof s);
-	if (!each(arg, s))
+	view_task_name(e, name, sizeof name);
+	if (!visit(arg, name))
 		return false;
-	/* The host name that the program sees, and may tell its peers. */
+	/* The container's host name, which it may advertise to its peers. */
 	if (e->hostname[0] == 0) {
-		snprintf(s, sizeof s, "%.12s", sw_id(e->task_id).s);
-		return each(arg, s);
+		snprintf(name, sizeof name, "%.12s", sw_id(e->task_id).s);
+		return visit(arg, name);
 	}
-	return is_own_name(e, e->hostname) ? each(arg, e->hostname) : true;
+	return is_own_name(e, e->hostname) ? visit(arg, e->hostname) : true;
 }
 
-static bool each_name(const Pb__Endpoint *e, bool (*each)(void *arg, const char *name), void *arg)
+static bool visit_all_names(const Pb__Endpoint *e, bool (*visit)(void *arg, const char *name),
+			    void *arg)
 {
-	return visit_names(e, true, each, arg);
+	return visit_names(e, true, visit, arg);
 }
 
 struct index_arg {
@@ -115,12 +116,12 @@ struct index_arg {
 static bool index_name(void *arg, const char *name)
 {
 	struct index_arg *a = arg;
-	struct omap_key k = {hash_name(name), a->endpoint->task_id};
+	struct omap_key key = {hash_name(name), a->endpoint->task_id};
 
 	if (a->add)
-		omap_set(&a->view->names, k, a->endpoint);
+		omap_set(&a->view->names, key, a->endpoint);
 	else
-		omap_remove(&a->view->names, k);
+		omap_remove(&a->view->names, key);
 	return true;
 }
 
@@ -135,7 +136,7 @@ bool view_drop_endpoint(struct view *v, uint64_t task_id)
 
 	if (e == NULL)
 		return false;
-	each_name(e, index_name, &(struct index_arg){v, e, false});
+	visit_all_names(e, index_name, &(struct index_arg){v, e, false});
 	omap_remove(&v->addresses, omap_pair(e->address, task_id));
 	omap_remove(&v->members, omap_pair(e->service_id, task_id));
 	touch_service(v, e->service_id);
@@ -151,18 +152,18 @@ static bool is_known(const struct view *v, uint32_t address)
 }
 
 /** Call this before the endpoint is added. */
-static void note_pending(struct view *v, uint32_t address, uint64_t version)
+static void mark_pending(struct view *v, uint32_t address, uint64_t version)
 {
 	if (address != 0 && !is_known(v, address))
 		omap_set(&v->pending_addresses, omap_id(address), (void *)(uintptr_t)version);
 }
 
-static void note_all_pending(struct view *v, const Pb__NetworkView *m)
+static void mark_all_pending(struct view *v, const Pb__NetworkView *update)
 {
-	for (size_t i = 0; i < m->n_endpoints; i++)
-		note_pending(v, m->endpoints[i]->address, m->version);
-	for (size_t i = 0; i < m->n_services; i++)
-		note_pending(v, m->services[i]->vip, m->version);
+	for (size_t i = 0; i < update->n_endpoints; i++)
+		mark_pending(v, update->endpoints[i]->address, update->version);
+	for (size_t i = 0; i < update->n_services; i++)
+		mark_pending(v, update->services[i]->vip, update->version);
 }
 
 void view_applied(struct view *v, uint64_t version)
@@ -191,28 +192,28 @@ static void put_endpoint(struct view *v, const Pb__Endpoint *from)
 	omap_set(&v->addresses, omap_pair(e->address, e->task_id), e);
 	omap_set(&v->members, omap_pair(e->service_id, e->task_id), e);
 	touch_service(v, e->service_id);
-	each_name(e, index_name, &(struct index_arg){v, e, true});
+	visit_all_names(e, index_name, &(struct index_arg){v, e, true});
 }
 
 /* ---- services and peers ---- */
 
 static void index_service(struct view *v, Pb__ServiceView *s, bool add)
 {
-	struct omap_key at = {s->vip, s->service_id};
+	struct omap_key vip_key = {s->vip, s->service_id};
 
 	for (size_t i = 0; i <= s->n_aliases; i++) {
 		const char *name = i == 0 ? s->name : s->aliases[i - 1];
-		struct omap_key k = {hash_name(name), s->service_id};
+		struct omap_key key = {hash_name(name), s->service_id};
 
 		if (add)
-			omap_set(&v->service_names, k, s);
+			omap_set(&v->service_names, key, s);
 		else
-			omap_remove(&v->service_names, k);
+			omap_remove(&v->service_names, key);
 	}
 	if (s->vip != 0 && add)
-		omap_set(&v->vips, at, s);
+		omap_set(&v->vips, vip_key, s);
 	else
-		omap_remove(&v->vips, at);
+		omap_remove(&v->vips, vip_key);
 }
 
 static void drop_service(struct view *v, uint64_t id)
@@ -264,8 +265,8 @@ static void free_messages(struct omap *m)
 {
 	struct omap_iter it = omap_begin(m);
 
-	for (ProtobufCMessage *o; (o = omap_next(&it)) != NULL;)
-		msg_free(o);
+	for (ProtobufCMessage *message; (message = omap_next(&it)) != NULL;)
+		msg_free(message);
 	omap_fini(m);
 }
 
@@ -294,33 +295,33 @@ void view_free(struct view *v)
 	free(v);
 }
 
-bool view_merge(struct view *v, const Pb__NetworkView *m)
+bool view_merge(struct view *v, const Pb__NetworkView *update)
 {
-	if (!m->snapshot && m->version < v->version)
+	if (!update->snapshot && update->version < v->version)
 		return false;
-	note_all_pending(v, m);
-	if (m->snapshot)
+	mark_all_pending(v, update);
+	if (update->snapshot)
 		drop_all(v);
-	if (m->network != NULL) {
+	if (update->network != NULL) {
 		if (v->network != NULL)
 			msg_free(&v->network->base);
-		v->network = msg_clone_of(Pb__Network, m->network);
+		v->network = msg_clone_of(Pb__Network, update->network);
 	}
-	if (m->vxlan_port != 0 && m->vxlan_port <= UINT16_MAX)
-		v->vxlan_port = m->vxlan_port;
-	for (size_t i = 0; i < m->n_removed; i++)
-		view_drop_endpoint(v, m->removed[i]);
-	for (size_t i = 0; i < m->n_endpoints; i++)
-		put_endpoint(v, m->endpoints[i]);
-	for (size_t i = 0; i < m->n_removed_services; i++)
-		drop_service(v, m->removed_services[i]);
-	for (size_t i = 0; i < m->n_services; i++)
-		put_service(v, m->services[i]);
-	for (size_t i = 0; i < m->n_removed_peers; i++)
-		drop_peer(v, m->removed_peers[i]);
-	for (size_t i = 0; i < m->n_peers; i++)
-		put_peer(v, m->peers[i]);
-	v->version = m->version;
+	if (update->vxlan_port != 0 && update->vxlan_port <= UINT16_MAX)
+		v->vxlan_port = update->vxlan_port;
+	for (size_t i = 0; i < update->n_removed; i++)
+		view_drop_endpoint(v, update->removed[i]);
+	for (size_t i = 0; i < update->n_endpoints; i++)
+		put_endpoint(v, update->endpoints[i]);
+	for (size_t i = 0; i < update->n_removed_services; i++)
+		drop_service(v, update->removed_services[i]);
+	for (size_t i = 0; i < update->n_services; i++)
+		put_service(v, update->services[i]);
+	for (size_t i = 0; i < update->n_removed_peers; i++)
+		drop_peer(v, update->removed_peers[i]);
+	for (size_t i = 0; i < update->n_peers; i++)
+		put_peer(v, update->peers[i]);
+	v->version = update->version;
 	return true;
 }
 
@@ -350,12 +351,12 @@ bool view_has_devices(const struct view *v)
 
 bool view_is_encrypted(const struct view *v)
 {
-	const Pb__NetworkSpec *s = v->network != NULL ? v->network->spec : NULL;
+	const Pb__NetworkSpec *spec = v->network != NULL ? v->network->spec : NULL;
 
 	/* As in Docker, the option enables encryption regardless of its value, so that a mistake
 	 * never leaves traffic unencrypted. */
-	return s != NULL && view_is_overlay(v) &&
-	       msg_kv_get(s->driver_opts, s->n_driver_opts, "encrypted") != NULL;
+	return spec != NULL && view_is_overlay(v) &&
+	       msg_kv_get(spec->driver_opts, spec->n_driver_opts, "encrypted") != NULL;
 }
 
 uint32_t view_overlay_mtu(uint32_t underlay_mtu)
@@ -382,12 +383,13 @@ uint32_t view_smallest_mtu(const struct view *ingress, uint32_t own, uint64_t *r
 
 uint32_t view_mtu(const struct view *v, uint32_t underlay_mtu)
 {
-	const Pb__NetworkSpec *s = v->network != NULL ? v->network->spec : NULL;
+	const Pb__NetworkSpec *spec = v->network != NULL ? v->network->spec : NULL;
 	const char *opt = NULL;
 	int64_t mtu;
 
-	if (s != NULL)
-		opt = msg_kv_get(s->driver_opts, s->n_driver_opts, "com.docker.network.driver.mtu");
+	if (spec != NULL)
+		opt = msg_kv_get(spec->driver_opts, spec->n_driver_opts,
+				 "com.docker.network.driver.mtu");
 	if (opt != NULL && sw_parse_i64(opt, MTU_MIN, MTU_MAX, &mtu))
 		return (uint32_t)mtu;
 	return view_is_encrypted(v) ? view_overlay_mtu(underlay_mtu - WIREGUARD_OVERHEAD)
@@ -401,21 +403,21 @@ static bool name_differs(void *arg, const char *name)
 }
 
 size_t view_find(const struct view *v, const char *name,
-		 void (*each)(void *arg, const Pb__Endpoint *e), void *arg)
+		 void (*visit)(void *arg, const Pb__Endpoint *e), void *arg)
 {
-	uint64_t h = hash_name(name);
-	struct omap_iter it = omap_seek(&v->names, omap_id(h));
+	uint64_t hash = hash_name(name);
+	struct omap_iter it = omap_seek(&v->names, omap_id(hash));
 	const Pb__Endpoint *e;
 	size_t n = 0;
 
-	while ((e = omap_next_in(&it, h)) != NULL) {
+	while ((e = omap_next_in(&it, hash)) != NULL) {
 		const Pb__ServiceView *s = view_service(v, e->service_id);
 
 		/* Skip the endpoint if only the hash matched, or if the name belongs to the
 		 * virtual address. */
 		if (visit_names(e, s == NULL || s->vip == 0, name_differs, (void *)name))
 			continue;
-		each(arg, e);
+		visit(arg, e);
 		n++;
 	}
 	return n;
@@ -431,17 +433,17 @@ static bool has_service_name(const Pb__ServiceView *s, const char *name)
 }
 
 size_t view_find_service(const struct view *v, const char *name,
-			 void (*each)(void *arg, const Pb__ServiceView *s), void *arg)
+			 void (*visit)(void *arg, const Pb__ServiceView *s), void *arg)
 {
-	uint64_t h = hash_name(name);
-	struct omap_iter it = omap_seek(&v->service_names, omap_id(h));
+	uint64_t hash = hash_name(name);
+	struct omap_iter it = omap_seek(&v->service_names, omap_id(hash));
 	const Pb__ServiceView *s;
 	size_t n = 0;
 
-	while ((s = omap_next_in(&it, h)) != NULL) {
+	while ((s = omap_next_in(&it, hash)) != NULL) {
 		if (!has_service_name(s, name))
 			continue;
-		each(arg, s);
+		visit(arg, s);
 		n++;
 	}
 	return n;

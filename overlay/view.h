@@ -1,5 +1,5 @@
 /**
- * What this node knows about one network: its settings and all endpoints, merged from snapshots and
+ * This node's view of one network: its settings and all endpoints, merged from snapshots and
  * deltas, with an index of names. Pure.
  */
 #pragma once
@@ -24,17 +24,18 @@ struct view {
 	struct omap peers;         /* (node id, 0) → Pb__NodePeer, owned */
 	/* (address, 0) → the version that added it, for addresses that are not in the kernel yet */
 	struct omap pending_addresses;
-	/* (service ID, 0): the service or an endpoint has changed; lb.c clears it */
+	/* (service ID, 0): services that changed, or whose endpoints did; cleared by lb_refresh or
+	 * gate_refresh */
 	struct omap touched;
 	bool touched_all;
 };
 
 struct view *view_new(uint64_t network_id);
 void view_free(struct view *v);
-/** Removes the endpoint before the managers report its removal. Returns true if it was there. */
+/** Removes the endpoint before the managers report its removal. Returns true if it existed. */
 bool view_drop_endpoint(struct view *v, uint64_t task_id);
 /** Merges a snapshot or a delta. Returns false, changing nothing, for an outdated delta. */
-bool view_merge(struct view *v, const Pb__NetworkView *m);
+bool view_merge(struct view *v, const Pb__NetworkView *update);
 /** Records that the kernel has applied this version. */
 void view_applied(struct view *v, uint64_t version);
 /** Whether connections to the address work. */
@@ -58,15 +59,15 @@ uint32_t view_smallest_mtu(const struct view *ingress, uint32_t own, uint64_t *r
 uint32_t view_mtu(const struct view *v, uint32_t underlay_mtu);
 
 /**
- * Calls `each` for the endpoints with this name (ignoring case); returns their number. The names of
- * a service with a virtual address resolve to that address; its endpoints are found under
+ * Calls `visit` for the endpoints with this name (ignoring case); returns their number. The names
+ * of a service with a virtual address resolve to that address; its endpoints are found under
  * "tasks.NAME" and so on.
  */
 size_t view_find(const struct view *v, const char *name,
-		 void (*each)(void *arg, const Pb__Endpoint *e), void *arg);
+		 void (*visit)(void *arg, const Pb__Endpoint *e), void *arg);
 /** Like view_find, but finds services by name and alias. */
 size_t view_find_service(const struct view *v, const char *name,
-			 void (*each)(void *arg, const Pb__ServiceView *s), void *arg);
+			 void (*visit)(void *arg, const Pb__ServiceView *s), void *arg);
 const Pb__ServiceView *view_service(const struct view *v, uint64_t service_id);
 /** The service that has this virtual address, or NULL. */
 const Pb__ServiceView *view_service_at(const struct view *v, uint32_t address);

@@ -14,7 +14,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-enum { RAW_KEY_SIZE = 32, WIREGUARD_NET = 0xc6130000 };
+enum { RAW_KEY_SIZE = 32, WIREGUARD_NET = 0xc6130000 /* 198.19.0.0/16 */ };
 
 uint32_t wireguard_address(uint32_t number)
 {
@@ -38,12 +38,12 @@ static bool encode_key(const uint8_t raw[RAW_KEY_SIZE], char out[WIREGUARD_KEY_L
 	return EVP_EncodeBlock((unsigned char *)out, raw, RAW_KEY_SIZE) == WIREGUARD_KEY_LEN;
 }
 
-static bool export_key_pair(EVP_PKEY *k, struct wireguard_key *ret)
+static bool export_key_pair(EVP_PKEY *key, struct wireguard_key *ret)
 {
 	uint8_t priv[RAW_KEY_SIZE], pub[RAW_KEY_SIZE];
 	size_t n_priv = sizeof priv, n_pub = sizeof pub;
-	bool ok = k != NULL && EVP_PKEY_get_raw_private_key(k, priv, &n_priv) == 1 &&
-		  EVP_PKEY_get_raw_public_key(k, pub, &n_pub) == 1 && n_priv == RAW_KEY_SIZE &&
+	bool ok = key != NULL && EVP_PKEY_get_raw_private_key(key, priv, &n_priv) == 1 &&
+		  EVP_PKEY_get_raw_public_key(key, pub, &n_pub) == 1 && n_priv == RAW_KEY_SIZE &&
 		  n_pub == RAW_KEY_SIZE && encode_key(priv, ret->private) &&
 		  encode_key(pub, ret->public);
 
@@ -77,13 +77,13 @@ static EVP_PKEY *read_private_key(const char *path)
 int wireguard_load_key(const char *run_dir, struct wireguard_key *ret, struct sw_error *err)
 {
 	sw_autofree char *path = key_path(run_dir);
-	EVP_PKEY *k = read_private_key(path);
-	bool created = k == NULL, ok;
+	EVP_PKEY *key = read_private_key(path);
+	bool created = key == NULL, ok;
 
 	if (created)
-		k = EVP_PKEY_Q_keygen(NULL, NULL, "X25519");
-	ok = export_key_pair(k, ret);
-	EVP_PKEY_free(k);
+		key = EVP_PKEY_Q_keygen(NULL, NULL, "X25519");
+	ok = export_key_pair(key, ret);
+	EVP_PKEY_free(key);
 	if (!ok)
 		return sw_fail(err, SW_EINTERNAL, "failed to generate a WireGuard key");
 	return created ? sw_write_file_fast(path, ret->private, WIREGUARD_KEY_LEN, 0600, err) : 0;
@@ -96,19 +96,20 @@ void wireguard_forget_key(const char *run_dir)
 	unlink(path);
 }
 
-void wireguard_text(const struct wireguard_key *k, const struct wireguard_peer *peers, size_t n,
+void wireguard_text(const struct wireguard_key *key, const struct wireguard_peer *peers, size_t n,
 		    struct sw_buf *out)
 {
-	sw_buf_addf(out, "[Interface]\nPrivateKey = %s\nListenPort = %d\n", k->private,
+	sw_buf_addf(out, "[Interface]\nPrivateKey = %s\nListenPort = %d\n", key->private,
 		    WIREGUARD_PORT);
 	for (size_t i = 0; i < n; i++) {
-		uint32_t a = wireguard_address(peers[i].number), u = peers[i].underlay;
+		uint32_t inner = wireguard_address(peers[i].number), outer = peers[i].underlay;
 
 		sw_buf_addf(out,
 			    "[Peer]\nPublicKey = %s\nAllowedIPs = %u.%u.%u.%u/32\n"
 			    "Endpoint = %u.%u.%u.%u:%u\n",
-			    peers[i].key, a >> 24, a >> 16 & 255, a >> 8 & 255, a & 255, u >> 24,
-			    u >> 16 & 255, u >> 8 & 255, u & 255, peers[i].port);
+			    peers[i].key, inner >> 24, inner >> 16 & 255, inner >> 8 & 255,
+			    inner & 255, outer >> 24, outer >> 16 & 255, outer >> 8 & 255,
+			    outer & 255, peers[i].port);
 	}
 }
 
@@ -145,15 +146,17 @@ static bool kernel_has_wireguard(void)
 		struct genlmsghdr generic;
 		struct nlattr attribute;
 		char name[NLA_ALIGN(sizeof "wireguard")];
-	} q = {
-		{.nlmsg_len = sizeof q, .nlmsg_type = GENL_ID_CTRL, .nlmsg_flags = NLM_F_REQUEST},
+	} request = {
+		{.nlmsg_len = sizeof request,
+		 .nlmsg_type = GENL_ID_CTRL,
+		 .nlmsg_flags = NLM_F_REQUEST},
 		{.cmd = CTRL_CMD_GETFAMILY, .version = 1},
 		{.nla_len = NLA_HDRLEN + sizeof "wireguard", .nla_type = CTRL_ATTR_FAMILY_NAME},
 		"wireguard",
 	};
 	sw_autoclose int fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_GENERIC);
 
-	(void)send(fd, &q, sizeof q, 0);
+	(void)send(fd, &request, sizeof request, 0);
 	return sw_path_exists("/sys/module/wireguard");
 }
 

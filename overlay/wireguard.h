@@ -1,8 +1,8 @@
 /**
  * Encryption between nodes: one WireGuard interface on the host, which carries the VXLAN traffic of
  * encrypted networks. Uses the kernel's WireGuard if available, and otherwise a wireguard-go
- * process, which outlives the agent. The key is created here and never leaves this host: it is in
- * the interface and on tmpfs.
+ * process, which outlives the agent. The key is created here and never leaves this host, where it
+ * is kept only in the interface and on tmpfs.
  */
 #pragma once
 
@@ -33,13 +33,13 @@ int wireguard_load_key(const char *run_dir, struct wireguard_key *ret,
 void wireguard_forget_key(const char *run_dir);
 
 /**
- * Whether this host can encrypt; the error says what is missing. Blocks briefly, so call it only at
- * startup.
+ * Checks that this host can encrypt; the error names the missing component. Blocks briefly, so call
+ * it only at startup.
  */
 int wireguard_check(struct sw_error *err) SW_MUST_CHECK;
 
 /** Writes the input for `wg syncconf`: key, port and peers. Pure. */
-void wireguard_text(const struct wireguard_key *k, const struct wireguard_peer *peers, size_t n,
+void wireguard_text(const struct wireguard_key *key, const struct wireguard_peer *peers, size_t n,
 		    struct sw_buf *out);
 
 /**
@@ -47,5 +47,5 @@ void wireguard_text(const struct wireguard_key *k, const struct wireguard_peer *
  * Call it on a helper thread, in the host's namespace.
  */
 int wireguard_start_process(const char *name, struct sw_error *err) SW_MUST_CHECK;
-/** Gives the interface its key and peers, and removes all other peers. */
+/** Sets the interface's key and peers, and removes all other peers. */
 int wireguard_configure(const char *name, const char *text, struct sw_error *err) SW_MUST_CHECK;
