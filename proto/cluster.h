@@ -5,7 +5,7 @@
 #include "proto/types.pb-c.h"
 
 enum {
-	CLUSTER_HEARTBEAT_MS = 1000, /* agents send two heartbeats in this time */
+	CLUSTER_HEARTBEAT_MS = 1000, /* agents send two heartbeats per period */
 	CLUSTER_HISTORY = 5,         /* tasks kept for each slot, including the live one */
 	CLUSTER_SUBNET_SIZE = 20,    /* prefix length of a network's subnet */
 	CLUSTER_CERT_HOURS = 90 * 24,
@@ -24,8 +24,10 @@ void cluster_set_defaults(Pb__Cluster *c);
 uint64_t cluster_heartbeat_ms(const Pb__Cluster *c);
 /** Validates all settings except the address pools (base/cidr.h). */
 int cluster_check(const Pb__Cluster *c, struct sw_error *err) SW_MUST_CHECK;
-/** The position of the webhook with this URL; n_webhooks if there is none. */
+/** The index of the webhook with this URL, or n_webhooks if there is none. */
 size_t cluster_find_webhook(const Pb__Cluster *c, const char *url);
-/** Whether only the webhooks differ, as they do after each webhook delivery. Either argument may be
- * NULL. */
+/**
+ * Whether only the webhooks differ, as they do after each webhook delivery. Returns false if either
+ * argument is NULL.
+ */
 bool cluster_equal_ignoring_webhooks(const Pb__Cluster *a, const Pb__Cluster *b);

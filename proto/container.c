@@ -72,9 +72,9 @@ char *container_name(const Pb__Container *c)
 
 const char *container_image(const Pb__Container *c)
 {
-	const Pb__TaskSpec *t = c->revision->task;
+	const Pb__TaskSpec *spec = c->revision->task;
 
-	return t->plain != NULL ? t->plain->image : t->container->image;
+	return spec->plain != NULL ? spec->plain->image : spec->container->image;
 }
 
 void container_task_labels(const Pb__TaskAssignment *a, Pb__KeyValue ***list, size_t *n)

@@ -13,35 +13,39 @@ enum { MAX_CONTENT = 1024000, MAX_TEXT = 64 * 1024, MAX_HOSTNAME = 64 };
 
 static const struct template_rules check_only = {.check = true};
 
-char *expand_task_name(const struct expand_values *v)
+char *expand_task_name(const struct expand_values *values)
 {
-	if (v->slot != 0)
-		return sw_asprintf("%s.%u.%s", v->service_name, v->slot, sw_id(v->task_id).s);
-	return sw_asprintf("%s.%s.%s", v->service_name, sw_id(v->node_id).s, sw_id(v->task_id).s);
+	if (values->slot != 0)
+		return sw_asprintf("%s.%u.%s", values->service_name, values->slot,
+				   sw_id(values->task_id).s);
+	return sw_asprintf("%s.%s.%s", values->service_name, sw_id(values->node_id).s,
+			   sw_id(values->task_id).s);
 }
 
-json_t *expand_data(const struct expand_values *v)
+json_t *expand_data(const struct expand_values *values)
 {
 	sw_autofree char *name = NULL, *slot = NULL;
 	json_t *labels;
 
-	if (v == NULL)
+	if (values == NULL)
 		return json_pack(
 			"{s:{s:s, s:s, s:n}, s:{s:s, s:s, s:{s:s, s:s}}, s:{s:s, s:s, s:s}}",
 			"Service", "ID", "", "Name", "", "Labels", "Node", "ID", "", "Hostname", "",
 			"Platform", "OS", "", "Architecture", "", "Task", "ID", "", "Name", "",
 			"Slot", "");
 	labels = json_object();
-	for (size_t i = 0; i < v->n_labels; i++)
-		json_object_set_new_nocheck(labels, v->labels[i]->key,
-					    json_string_nocheck(v->labels[i]->value));
-	name = expand_task_name(v);
-	slot = v->slot != 0 ? sw_asprintf("%u", v->slot) : sw_strdup(sw_id(v->node_id).s);
+	for (size_t i = 0; i < values->n_labels; i++)
+		json_object_set_new_nocheck(labels, values->labels[i]->key,
+					    json_string_nocheck(values->labels[i]->value));
+	name = expand_task_name(values);
+	slot = values->slot != 0 ? sw_asprintf("%u", values->slot)
+				 : sw_strdup(sw_id(values->node_id).s);
 	return json_pack("{s:{s:s, s:s, s:o}, s:{s:s, s:s, s:{s:s, s:s}}, s:{s:s, s:s, s:s}}",
-			 "Service", "ID", sw_id(v->service_id).s, "Name", v->service_name, "Labels",
-			 labels, "Node", "ID", sw_id(v->node_id).s, "Hostname", v->hostname,
-			 "Platform", "OS", v->os, "Architecture", v->arch, "Task", "ID",
-			 sw_id(v->task_id).s, "Name", name, "Slot", slot);
+			 "Service", "ID", sw_id(values->service_id).s, "Name", values->service_name,
+			 "Labels", labels, "Node", "ID", sw_id(values->node_id).s, "Hostname",
+			 values->hostname, "Platform", "OS", values->os, "Architecture",
+			 values->arch, "Task", "ID", sw_id(values->task_id).s, "Name", name, "Slot",
+			 slot);
 }
 
 /* ---- containers ---- */
@@ -52,25 +56,25 @@ struct expansion {
 	struct sw_error *err;
 };
 
-/* Expands the text in place. `what` and `subject` name it in error messages. */
-static int expand_in_place(const struct expansion *e, char **text, const char *what,
+/* Expands the text in place. `label` and `subject` identify it in error messages. */
+static int expand_in_place(const struct expansion *e, char **text, const char *label,
 			   const char *subject)
 {
-	struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
+	struct sw_buf out = SW_BUF_INIT(MAX_TEXT);
 	int rc;
 
 	if (strstr(*text, "{{") == NULL)
 		return 0;
-	rc = template_expand(*text, e->rules, e->data, &b, e->err);
+	rc = template_expand(*text, e->rules, e->data, &out, e->err);
 	if (rc != 0)
-		sw_wrap(e->err, "%s%.80s", what, subject);
+		sw_wrap(e->err, "%s%.80s", label, subject);
 	else if (!e->rules->check)
-		msg_set_str(text, sw_buf_str(&b));
-	sw_buf_fini(&b);
+		msg_set_str(text, sw_buf_str(&out));
+	sw_buf_fini(&out);
 	return rc;
 }
 
-static int fill_env(const struct expansion *e, Pb__ContainerSpec *c)
+static int expand_env(const struct expansion *e, Pb__ContainerSpec *c)
 {
 	int rc = 0;
 
@@ -82,16 +86,16 @@ static int fill_env(const struct expansion *e, Pb__ContainerSpec *c)
 	return rc;
 }
 
-static int fill_pairs(const struct expansion *e, Pb__KeyValue **kv, size_t n, const char *what)
+static int expand_pairs(const struct expansion *e, Pb__KeyValue **kv, size_t n, const char *label)
 {
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < n; i++)
-		rc = expand_in_place(e, &kv[i]->value, what, kv[i]->key);
+		rc = expand_in_place(e, &kv[i]->value, label, kv[i]->key);
 	return rc;
 }
 
-static int fill_mount(const struct expansion *e, Pb__Mount *m)
+static int expand_mount(const struct expansion *e, Pb__Mount *m)
 {
 	sw_autofree char *target = sw_strdup(m->target);
 	int rc = expand_in_place(e, &m->source, "source of mount ", target);
@@ -104,13 +108,13 @@ static int fill_mount(const struct expansion *e, Pb__Mount *m)
 			"target of mount %.80s expands to \"%.80s\", which is not an absolute path",
 			target, m->target);
 	if (rc == 0)
-		rc = fill_pairs(e, m->labels, m->n_labels, "volume label ");
+		rc = expand_pairs(e, m->labels, m->n_labels, "volume label ");
 	if (rc == 0)
-		rc = fill_pairs(e, m->driver_opts, m->n_driver_opts, "volume option ");
+		rc = expand_pairs(e, m->driver_opts, m->n_driver_opts, "volume option ");
 	return rc;
 }
 
-static int fill_hostname(const struct expansion *e, Pb__ContainerSpec *c)
+static int expand_hostname(const struct expansion *e, Pb__ContainerSpec *c)
 {
 	int rc = expand_in_place(e, &c->hostname, "hostname", "");
 
@@ -122,14 +126,14 @@ static int fill_hostname(const struct expansion *e, Pb__ContainerSpec *c)
 	return rc;
 }
 
-static int fill_container(const struct expansion *e, Pb__ContainerSpec *c)
+static int expand_fields(const struct expansion *e, Pb__ContainerSpec *c)
 {
-	int rc = fill_env(e, c);
+	int rc = expand_env(e, c);
 
 	if (rc == 0)
-		rc = fill_hostname(e, c);
+		rc = expand_hostname(e, c);
 	for (size_t i = 0; rc == 0 && i < c->n_mounts; i++)
-		rc = fill_mount(e, c->mounts[i]);
+		rc = expand_mount(e, c->mounts[i]);
 	return rc;
 }
 
@@ -138,18 +142,18 @@ int expand_container(Pb__ContainerSpec *c, const json_t *data, struct sw_error *
 	static const struct template_rules rules = {.check = false};
 	const struct expansion e = {&rules, data, err};
 
-	return fill_container(&e, c);
+	return expand_fields(&e, c);
 }
 
 int expand_text(const char *text, const json_t *data, char **ret, struct sw_error *err)
 {
 	static const struct template_rules rules = {.check = false};
-	struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
-	int rc = template_expand(text, &rules, data, &b, err);
+	struct sw_buf out = SW_BUF_INIT(MAX_TEXT);
+	int rc = template_expand(text, &rules, data, &out, err);
 
 	if (rc == 0)
-		*ret = sw_strdup(sw_buf_str(&b));
-	sw_buf_fini(&b);
+		*ret = sw_strdup(sw_buf_str(&out));
+	sw_buf_fini(&out);
 	return rc;
 }
 
@@ -157,7 +161,7 @@ int expand_check_container(const Pb__ContainerSpec *c, struct sw_error *err)
 {
 	json_t *empty_data = expand_data(NULL);
 	const struct expansion e = {&check_only, empty_data, err};
-	int rc = fill_container(&e, (Pb__ContainerSpec *)c); /* a check changes nothing */
+	int rc = expand_fields(&e, (Pb__ContainerSpec *)c); /* a check does not modify the spec */
 
 	json_decref(empty_data);
 	return rc;
@@ -167,18 +171,18 @@ int expand_check_container(const Pb__ContainerSpec *c, struct sw_error *err)
 
 static const char *const lookups[] = {"env", "secret", "config", NULL};
 
-static int not_found(const char *what, const char *key, struct sw_error *err)
+static int fail_not_found(const char *kind, const char *key, struct sw_error *err)
 {
-	return sw_fail(err, SW_ENOTFOUND, "the service has no %s \"%.60s\"", what, key);
+	return sw_fail(err, SW_ENOTFOUND, "the service has no %s \"%.60s\"", kind, key);
 }
 
 /* Docker looks files up by target. Names are accepted too, as they are just as unambiguous. */
-static int lookup_file(const struct expand_files *f, bool secret, const char *key, json_t **ret,
+static int lookup_file(const struct expand_files *files, bool secret, const char *key, json_t **ret,
 		       struct sw_error *err)
 {
-	Pb__FileRef *const *refs = secret ? f->container->secrets : f->container->configs;
-	size_t n = secret ? f->container->n_secrets : f->container->n_configs;
-	const char *what = secret ? "secret" : "config";
+	Pb__FileRef *const *refs = secret ? files->container->secrets : files->container->configs;
+	size_t n = secret ? files->container->n_secrets : files->container->n_configs;
+	const char *kind = secret ? "secret" : "config";
 	const Pb__FileRef *found = NULL;
 	const ProtobufCBinaryData *data;
 
@@ -189,10 +193,10 @@ static int lookup_file(const struct expand_files *f, bool secret, const char *ke
 		if (sw_streq(refs[i]->target, key))
 			found = refs[i];
 	if (found == NULL)
-		return not_found(what, key, err);
-	data = f->data(f->arg, found, secret);
+		return fail_not_found(kind, key, err);
+	data = files->data(files->arg, found, secret);
 	if (data == NULL)
-		return sw_fail(err, SW_ENOTFOUND, "%s %.60s has not arrived from the manager", what,
+		return sw_fail(err, SW_ENOTFOUND, "%s %.60s has not arrived from the manager", kind,
 			       key);
 	*ret = json_stringn_nocheck((const char *)data->data, data->len);
 	return 0;
@@ -201,15 +205,16 @@ static int lookup_file(const struct expand_files *f, bool secret, const char *ke
 static int template_lookup(void *arg, const char *function, const char *key, json_t **ret,
 			   struct sw_error *err)
 {
-	const struct expand_files *f = arg;
+	const struct expand_files *files = arg;
 	size_t n = strlen(key);
 
 	if (!sw_streq(function, "env"))
-		return lookup_file(f, sw_streq(function, "secret"), key, ret, err);
+		return lookup_file(files, sw_streq(function, "secret"), key, ret, err);
 	*ret = NULL;
-	for (size_t i = f->container->n_env; i-- > 0 && *ret == NULL;)
-		if (strncmp(f->container->env[i], key, n) == 0 && f->container->env[i][n] == '=')
-			*ret = json_string_nocheck(f->container->env[i] + n + 1);
+	for (size_t i = files->container->n_env; i-- > 0 && *ret == NULL;)
+		if (strncmp(files->container->env[i], key, n) == 0 &&
+		    files->container->env[i][n] == '=')
+			*ret = json_string_nocheck(files->container->env[i] + n + 1);
 	if (*ret == NULL)
 		*ret = json_string("");
 	return 0;
@@ -230,31 +235,31 @@ static int render_content(const ProtobufCBinaryData *in, const struct template_r
 	return rc;
 }
 
-int expand_content(const ProtobufCBinaryData *in, const struct expand_files *f, const json_t *data,
-		   char **ret, size_t *ret_n, struct sw_error *err)
+int expand_content(const ProtobufCBinaryData *in, const struct expand_files *files,
+		   const json_t *data, char **ret, size_t *ret_n, struct sw_error *err)
 {
 	const struct template_rules rules = {
-		.lookups = lookups, .lookup = template_lookup, .arg = (void *)f};
-	struct sw_buf b = SW_BUF_INIT(MAX_CONTENT);
-	int rc = render_content(in, &rules, data, &b, err);
+		.lookups = lookups, .lookup = template_lookup, .arg = (void *)files};
+	struct sw_buf out = SW_BUF_INIT(MAX_CONTENT);
+	int rc = render_content(in, &rules, data, &out, err);
 
 	if (rc != 0) {
-		sw_buf_fini(&b);
+		sw_buf_fini(&out);
 		return rc;
 	}
-	*ret_n = b.len;
-	*ret = sw_buf_take(&b);
+	*ret_n = out.len;
+	*ret = sw_buf_take(&out);
 	return 0;
 }
 
 int expand_check_content(const ProtobufCBinaryData *in, struct sw_error *err)
 {
 	const struct template_rules rules = {.check = true, .lookups = lookups};
-	struct sw_buf b = SW_BUF_INIT(MAX_CONTENT);
+	struct sw_buf out = SW_BUF_INIT(MAX_CONTENT);
 	json_t *empty_data = expand_data(NULL);
-	int rc = render_content(in, &rules, empty_data, &b, err);
+	int rc = render_content(in, &rules, empty_data, &out, err);
 
 	json_decref(empty_data);
-	sw_buf_fini(&b);
+	sw_buf_fini(&out);
 	return rc;
 }

@@ -24,14 +24,17 @@ struct expand_values {
 };
 
 /** Returns "SERVICE.SLOT.TASK". The caller frees the result. */
-char *expand_task_name(const struct expand_values *v);
+char *expand_task_name(const struct expand_values *values);
 
-/** Returns a new reference to the template's data. `v` is NULL when no values are known yet, as for expand_check_*. */
-json_t *expand_data(const struct expand_values *v);
+/**
+ * Returns a new reference to the template's data. `values` is NULL when no values are known yet, as
+ * for expand_check_*.
+ */
+json_t *expand_data(const struct expand_values *values);
 /** Expands one string; the caller frees *ret. */
 int expand_text(const char *text, const json_t *data, char **ret,
 		struct sw_error *err) SW_MUST_CHECK;
-/** Fills in env, hostname, and mounts' sources, targets, labels and options. */
+/** Expands the environment, the hostname, and each mount's source, target, labels and options. */
 int expand_container(Pb__ContainerSpec *c, const json_t *data, struct sw_error *err) SW_MUST_CHECK;
 /** Checks placeholders as far as possible without their values. */
 int expand_check_container(const Pb__ContainerSpec *c, struct sw_error *err) SW_MUST_CHECK;
@@ -46,6 +49,7 @@ struct expand_files {                       /* what a secret's or config's templ
 };
 
 /** Expands the content of a secret or config. The caller wipes and frees *ret. */
-int expand_content(const ProtobufCBinaryData *in, const struct expand_files *f, const json_t *data,
-		   char **ret, size_t *ret_n, struct sw_error *err) SW_MUST_CHECK;
+int expand_content(const ProtobufCBinaryData *in, const struct expand_files *files,
+		   const json_t *data, char **ret, size_t *ret_n,
+		   struct sw_error *err) SW_MUST_CHECK;
 int expand_check_content(const ProtobufCBinaryData *in, struct sw_error *err) SW_MUST_CHECK;

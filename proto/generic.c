@@ -25,17 +25,18 @@ static bool is_word(const char *s)
 	return *s != 0;
 }
 
-/* A value that begins with a sign or a digit is a number, anything else a name. A kind is either counted or named. */
+/* A value that begins with a sign or a digit is a number; any other value is a name. A kind is
+ * either counted or named. */
 int generic_add(Pb__Resources *r, const char *text, struct sw_error *err)
 {
-	size_t k = strcspn(text, "=");
-	const char *value = text[k] == '=' ? text + k + 1 : "";
-	sw_autofree char *kind = sw_strndup(text, k);
-	bool number = isdigit((unsigned char)value[0]) || value[0] == '-' || value[0] == '+';
+	size_t kind_len = strcspn(text, "=");
+	const char *value = text[kind_len] == '=' ? text + kind_len + 1 : "";
+	sw_autofree char *kind = sw_strndup(text, kind_len);
+	bool is_number = isdigit((unsigned char)value[0]) || value[0] == '-' || value[0] == '+';
 	uint64_t amount = 0;
 
 	if (!is_word(kind) || !is_word(value) ||
-	    (number && (!sw_parse_u64(value, INT64_MAX, &amount) || amount == 0)))
+	    (is_number && (!sw_parse_u64(value, INT64_MAX, &amount) || amount == 0)))
 		return sw_fail(err, SW_EINVAL,
 			       "generic resource \"%.80s\": expected KIND=NUMBER or KIND=NAME",
 			       text);
@@ -45,30 +46,30 @@ int generic_add(Pb__Resources *r, const char *text, struct sw_error *err)
 		const Pb__GenericResource *g = r->generic[i];
 
 		if (sw_streq(g->kind, kind) &&
-		    (number || g->value[0] == 0 || sw_streq(g->value, value)))
+		    (is_number || g->value[0] == 0 || sw_streq(g->value, value)))
 			return sw_fail(err, SW_EINVAL,
 				       "generic resource \"%.80s\": "
 				       "a kind has either one number or distinct names",
 				       text);
 	}
-	msg_add(&r->generic, &r->n_generic, new_generic(kind, amount, number ? "" : value));
+	msg_add(&r->generic, &r->n_generic, new_generic(kind, amount, is_number ? "" : value));
 	return 0;
 }
 
-uint64_t generic_count(Pb__GenericResource *const *v, size_t n, const char *kind)
+uint64_t generic_count(Pb__GenericResource *const *list, size_t n, const char *kind)
 {
 	uint64_t total = 0;
 
 	for (size_t i = 0; i < n; i++)
-		if (sw_streq(v[i]->kind, kind))
-			total += v[i]->value[0] != 0 ? 1 : v[i]->amount;
+		if (sw_streq(list[i]->kind, kind))
+			total += list[i]->value[0] != 0 ? 1 : list[i]->amount;
 	return total;
 }
 
-static bool has_name(Pb__GenericResource *const *v, size_t n, const Pb__GenericResource *g)
+static bool has_name(Pb__GenericResource *const *list, size_t n, const Pb__GenericResource *g)
 {
 	for (size_t i = 0; i < n; i++)
-		if (sw_streq(v[i]->kind, g->kind) && sw_streq(v[i]->value, g->value))
+		if (sw_streq(list[i]->kind, g->kind) && sw_streq(list[i]->value, g->value))
 			return true;
 	return false;
 }
@@ -78,22 +79,22 @@ void generic_claim(const Pb__Resources *available, const Pb__Resources *want,
 		   size_t *ret_n)
 {
 	for (size_t i = 0; available != NULL && want != NULL && i < want->n_generic; i++) {
-		const Pb__GenericResource *w = want->generic[i];
-		uint64_t left = w->amount;
+		const Pb__GenericResource *wanted = want->generic[i];
+		uint64_t remaining = wanted->amount;
 
-		for (size_t k = 0; k < available->n_generic && left > 0; k++) {
+		for (size_t k = 0; k < available->n_generic && remaining > 0; k++) {
 			const Pb__GenericResource *g = available->generic[k];
 
-			if (!sw_streq(g->kind, w->kind))
+			if (!sw_streq(g->kind, wanted->kind))
 				continue;
 			if (g->value[0] == 0) {
-				msg_add(ret, ret_n, new_generic(w->kind, left, ""));
+				msg_add(ret, ret_n, new_generic(wanted->kind, remaining, ""));
 				break;
 			}
 			if (has_name(taken, n_taken, g) || has_name(*ret, *ret_n, g))
 				continue;
-			msg_add(ret, ret_n, new_generic(w->kind, 0, g->value));
-			left--;
+			msg_add(ret, ret_n, new_generic(wanted->kind, 0, g->value));
+			remaining--;
 		}
 	}
 }

@@ -1,7 +1,7 @@
 /**
  * Generic resources are node resources that tasks may reserve by kind. A node either has a count
- * for a kind (fpga=2), or names each one (gpu=UUID1,gpu=UUID2). A task that reserves named
- * resources is told their names.
+ * for a kind (fpga=2), or lists them by name (gpu=UUID1,gpu=UUID2). A task that reserves named
+ * resources receives their names.
  */
 #pragma once
 
@@ -14,7 +14,7 @@ enum { GENERIC_MAX = 1000 }; /* limit for one node */
 int generic_add(Pb__Resources *r, const char *text, struct sw_error *err) SW_MUST_CHECK;
 
 /** Counts the resources of one kind in a list. */
-uint64_t generic_count(Pb__GenericResource *const *v, size_t n, const char *kind);
+uint64_t generic_count(Pb__GenericResource *const *list, size_t n, const char *kind);
 
 /**
  * Picks the resources in `want` from the node's `available` ones, in order and skipping those in

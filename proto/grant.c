@@ -44,18 +44,18 @@ static bool wants_unconfined(const Pb__ContainerSpec *c)
 static const char devices[] = "devices";
 
 static const struct grant {
-	const char *word;
-	bool (*wanted)(const Pb__ContainerSpec *c);
+	const char *name;
+	bool (*is_wanted)(const Pb__ContainerSpec *c);
 } grants[] = {
 	{"privileged", wants_privileged}, {"pid-host", wants_pid},
 	{"ipc-host", wants_ipc},          {"cgroupns-host", wants_cgroupns},
 	{"userns-host", wants_userns},    {"unconfined", wants_unconfined},
 };
 
-static bool is_granted(const char *word, char *const *allowed, size_t n)
+static bool is_granted(const char *name, char *const *allowed, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
-		if (sw_streq(allowed[i], word))
+		if (sw_streq(allowed[i], name))
 			return true;
 	return false;
 }
@@ -65,7 +65,7 @@ static bool is_device_allowed(const char *path, char *const *allowed, size_t n)
 	for (size_t i = 0; i < n; i++) {
 		const char *pattern = sw_after(allowed[i], "devices=");
 
-		/* Paths with ".." are refused, because a star would match that component. */
+		/* Paths with ".." are refused, because a wildcard would match that component. */
 		if (pattern != NULL && strstr(path, "/..") == NULL &&
 		    fnmatch(pattern, path, FNM_PATHNAME) == 0)
 			return true;
@@ -76,8 +76,8 @@ static bool is_device_allowed(const char *path, char *const *allowed, size_t n)
 const char *grant_missing(const Pb__ContainerSpec *c, char *const *allowed, size_t n)
 {
 	for (size_t i = 0; c != NULL && i < SW_COUNT(grants); i++)
-		if (grants[i].wanted(c) && !is_granted(grants[i].word, allowed, n))
-			return grants[i].word;
+		if (grants[i].is_wanted(c) && !is_granted(grants[i].name, allowed, n))
+			return grants[i].name;
 	for (size_t i = 0; c != NULL && i < c->n_devices; i++)
 		if (!is_device_allowed(c->devices[i]->source, allowed, n))
 			return devices;
@@ -91,8 +91,8 @@ int grant_check(const char *text, struct sw_error *err)
 	int rc = 0;
 
 	for (size_t i = 0; i < SW_COUNT(grants); i++) {
-		found |= sw_streq(text, grants[i].word);
-		sw_buf_addf(&known, "%s, ", grants[i].word);
+		found |= sw_streq(text, grants[i].name);
+		sw_buf_addf(&known, "%s, ", grants[i].name);
 	}
 	if (!found)
 		rc = sw_fail(err, SW_EINVAL, "allow \"%.80s\": expected %s%s or devices=/PATTERN",

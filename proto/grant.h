@@ -18,5 +18,5 @@
 
 /** The first grant that the container needs and that is not in `allowed`, or NULL. */
 const char *grant_missing(const Pb__ContainerSpec *c, char *const *allowed, size_t n);
-/** Refuses unknown grants, and lists the known ones. */
+/** Rejects an unknown grant with an error that lists the known ones. */
 int grant_check(const char *text, struct sw_error *err) SW_MUST_CHECK;

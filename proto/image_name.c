@@ -21,9 +21,9 @@ char *image_host(const char *image)
 static char *with_tag(const char *image)
 {
 	sw_autofree char *name = sw_strndup(image, strcspn(image, "@"));
-	const char *last = strrchr(name, '/');
+	const char *last_part = strrchr(name, '/');
 
-	if (strchr(last != NULL ? last : name, ':') != NULL)
+	if (strchr(last_part != NULL ? last_part : name, ':') != NULL)
 		return take_ptr(&name);
 	return sw_asprintf("%s:latest", name);
 }
@@ -66,11 +66,12 @@ bool image_is_pinned(const char *image)
 char *image_without_digest(const char *image)
 {
 	size_t n = strcspn(image, "@");
-	const char *last = memrchr(image, '/', n);
+	const char *last_part = memrchr(image, '/', n);
 
-	last = last != NULL ? last : image;
-	return memchr(last, ':', n - (size_t)(last - image)) != NULL ? sw_strndup(image, n)
-								     : sw_strdup(image);
+	last_part = last_part != NULL ? last_part : image;
+	return memchr(last_part, ':', n - (size_t)(last_part - image)) != NULL
+		       ? sw_strndup(image, n)
+		       : sw_strdup(image);
 }
 
 bool image_same_tag(const char *a, const char *b)
@@ -83,12 +84,12 @@ bool image_same_tag(const char *a, const char *b)
 bool image_matches(const char *image, const char *pattern)
 {
 	sw_autofree char *name = sw_strdup(image);
-	char *last = strrchr(name, '/') ?: name;
+	char *last_part = strrchr(name, '/') ?: name;
 
-	for (const char *cut = "@:"; fnmatch(pattern, name, FNM_PATHNAME) != 0; cut++) {
-		if (*cut == 0)
+	for (const char *separator = "@:"; fnmatch(pattern, name, FNM_PATHNAME) != 0; separator++) {
+		if (*separator == 0)
 			return false;
-		*strchrnul(last, *cut) = 0;
+		*strchrnul(last_part, *separator) = 0;
 	}
 	return true;
 }

@@ -28,7 +28,7 @@ bool image_is_pinned(const char *image);
  * The name as shown in lists, with the digest only if there is no tag. The caller frees the result.
  */
 char *image_without_digest(const char *image);
-/** Whether both name the same repository and tag, whatever their digests. */
+/** Whether both name the same repository and tag, ignoring digests. */
 bool image_same_tag(const char *a, const char *b);
 /** Whether a shell pattern matches the name, with or without its tag and digest. */
 bool image_matches(const char *image, const char *pattern);

@@ -76,7 +76,7 @@ int level_check_lowest(uint32_t lowest, const Pb__Cluster *cluster, struct sw_er
 		       level_text(level).s, level_text(lowest).s);
 }
 
-/* ---- what a message contains ---- */
+/* ---- searching a message for newer fields ---- */
 
 struct search {
 	const struct level_change *changes, *found;

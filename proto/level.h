@@ -2,9 +2,9 @@
  * The cluster's level determines what its managers may store.
  *
  * Nodes of different releases work together while a cluster is upgraded. Nothing that an older
- * manager would not understand is stored until all nodes support it, so each incompatible change is
- * a row in level.c, with the release that introduced it: that release is a level. Only the leader
- * raises the cluster's level (manager/leader/upgrade.h), and it never decreases. Pure.
+ * manager would not understand is stored until all nodes support it. Each incompatible change is
+ * therefore a row in level.c, together with its level, which is the release that introduced it. The
+ * cluster's level never decreases, and only the leader raises it (manager/leader/upgrade.h). Pure.
  */
 #pragma once
 
@@ -15,11 +15,11 @@
 
 enum { LEVEL_FIRST = LEVEL(0, 1) }; /* assumed for clusters and nodes that report no level */
 
-/** This program's release, and the levels of the clusters that it can work in. */
+/** This program's release, and the range of cluster levels that it supports. */
 extern const char level_release[];
 extern const uint32_t level_highest, level_lowest;
 
-/** A field or message that may only be stored from a given level on. */
+/** A field or message that may only be stored at level `since` or higher. */
 struct level_change {
 	uint32_t since;
 	const ProtobufCMessageDescriptor *message;
@@ -34,7 +34,9 @@ struct level_text {
 };
 struct level_text level_text(uint32_t level);
 
-/** `cluster` may be NULL: the first manager begins with the highest level. */
+/**
+ * Returns level_highest if `cluster` is NULL, because a new cluster starts at the highest level.
+ */
 uint32_t level_of_cluster(const Pb__Cluster *cluster);
 /**
  * The highest level that both the node's agent and its manager, if any, support. Returns 0 if

@@ -12,8 +12,8 @@
 /** Whether the spec mounts such a volume. */
 bool local_data_is_used(const Pb__TaskSpec *spec);
 /**
- * Names of those volumes that the task mounts, with placeholders filled in; NULL-terminated, freed
- * with sw_strv_free. Returns NULL if there are none, as for tasks of global services, which never
- * leave their node.
+ * Returns the names of the task's local volumes, with placeholders expanded; free the list with
+ * sw_strv_free. Returns NULL if there are none, as for tasks of global services, which never leave
+ * their node.
  */
 char **local_data_volumes(const Pb__Service *s, const Pb__TaskSpec *spec, const Pb__Task *t);

@@ -64,7 +64,7 @@
 	X(Quorum, quorum, empty, quorum_reply, RPC_UNARY, RPC_ANY_MANAGER)                    \
 	X(ServiceLogs, service_logs, logs_request, log_line, RPC_SERVER_STREAM, RPC_ANY_MANAGER)
 
-/* These calls are answered by nodes. A manager passes each on to one node, or asks all of them. */
+/* These calls are answered by nodes. A manager forwards each call to one node or to all of them. */
 #define CONTROL_NODE_CALLS(X)                                                           \
 	X(NodeBuild, node_build, build_request, build_event, RPC_BIDI, RPC_ANY_MANAGER) \
 	X(Exec, exec, exec_request, exec_reply, RPC_BIDI, RPC_ANY_MANAGER)              \

@@ -25,6 +25,7 @@ size_t msg_pack(const ProtobufCMessage *m, uint8_t **ret)
 /* An empty submessage takes two bytes packed and a hundred in memory. The messages that our
  * programs send stay far below this ratio. */
 enum { MAX_GROWTH = 32, BASE_BUDGET = 64 * 1024 };
+enum { MALLOC_OVERHEAD = 16 }; /* estimated bytes per allocation */
 
 static void *bounded_alloc(void *budget, size_t n)
 {
@@ -45,9 +46,9 @@ static void bounded_free(void *budget, void *p)
 void *msg_unpack(const ProtobufCMessageDescriptor *d, const void *p, size_t n)
 {
 	size_t budget = n * MAX_GROWTH + BASE_BUDGET;
-	ProtobufCAllocator a = {bounded_alloc, bounded_free, &budget};
+	ProtobufCAllocator allocator = {bounded_alloc, bounded_free, &budget};
 
-	return protobuf_c_message_unpack(d, &a, n, p);
+	return protobuf_c_message_unpack(d, &allocator, n, p);
 }
 
 void msg_free(ProtobufCMessage *m)
@@ -83,15 +84,15 @@ static const void *field_at(const ProtobufCMessage *m, const ProtobufCFieldDescr
 	return (const char *)m + f->offset;
 }
 
-/* Whether the field is a member of a oneof that is not set. */
+/* Whether the field is a member of a oneof, but not the one that is set. */
 static bool is_absent(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
 {
-	uint32_t which;
+	uint32_t oneof_case;
 
 	if ((f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) == 0)
 		return false;
-	memcpy(&which, (const char *)m + f->quantifier_offset, sizeof which);
-	return which != f->id;
+	memcpy(&oneof_case, (const char *)m + f->quantifier_offset, sizeof oneof_case);
+	return oneof_case != f->id;
 }
 
 static size_t element_count(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
@@ -164,22 +165,21 @@ static void copy_unknown(ProtobufCMessage *dst, const ProtobufCMessage *src)
 static void *clone_message(const ProtobufCMessage *m, bool keep_unknown)
 {
 	const ProtobufCMessageDescriptor *d = m->descriptor;
-	ProtobufCMessage *c = sw_alloc(d->sizeof_message);
+	ProtobufCMessage *copy = sw_alloc(d->sizeof_message);
 
 	/*
-	 * Copy scalars, quantifiers and oneof cases in one go, and then everything that is a
-	 * pointer.
+	 * Copy scalars, quantifiers and oneof cases in one go, and then deep-copy the pointers.
 	 */
-	memcpy(c, m, d->sizeof_message);
-	c->n_unknown_fields = 0;
-	c->unknown_fields = NULL;
+	memcpy(copy, m, d->sizeof_message);
+	copy->n_unknown_fields = 0;
+	copy->unknown_fields = NULL;
 	if (keep_unknown)
-		copy_unknown(c, m);
+		copy_unknown(copy, m);
 	for (unsigned i = 0; i < d->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &d->fields[i];
-		char *dst = (char *)c + f->offset;
+		char *dst = (char *)copy + f->offset;
 		const char *src = field_at(m, f);
-		size_t n, w = msg_width(f->type);
+		size_t n, width = msg_width(f->type);
 		const char *from;
 		char *to = NULL;
 
@@ -191,13 +191,13 @@ static void *clone_message(const ProtobufCMessage *m, bool keep_unknown)
 		n = element_count(m, f);
 		memcpy(&from, src, sizeof from);
 		if (n > 0) {
-			to = sw_alloc(n * w);
+			to = sw_alloc(n * width);
 			for (size_t k = 0; k < n; k++)
-				copy_element(f, to + k * w, from + k * w, keep_unknown);
+				copy_element(f, to + k * width, from + k * width, keep_unknown);
 		}
 		memcpy(dst, &to, sizeof to);
 	}
-	return c;
+	return copy;
 }
 
 void *msg_clone(const ProtobufCMessage *m)
@@ -231,9 +231,10 @@ static size_t element_heap_size(const ProtobufCFieldDescriptor *f, const void *s
 
 	switch (f->type) {
 	case PROTOBUF_C_TYPE_STRING:
-		return is_shared_empty(*str, f->default_value) ? 0 : strlen(*str) + 17;
+		return is_shared_empty(*str, f->default_value) ? 0
+							       : strlen(*str) + 1 + MALLOC_OVERHEAD;
 	case PROTOBUF_C_TYPE_BYTES:
-		return bin->len > 0 ? bin->len + 16 : 0;
+		return bin->len > 0 ? bin->len + MALLOC_OVERHEAD : 0;
 	case PROTOBUF_C_TYPE_MESSAGE:
 		return *sub != NULL ? msg_heap_size(*sub) : 0;
 	default:
@@ -244,7 +245,7 @@ static size_t element_heap_size(const ProtobufCFieldDescriptor *f, const void *s
 size_t msg_heap_size(const ProtobufCMessage *m)
 {
 	const ProtobufCMessageDescriptor *d = m->descriptor;
-	size_t total = d->sizeof_message + 16;
+	size_t total = d->sizeof_message + MALLOC_OVERHEAD;
 
 	for (unsigned i = 0; i < d->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &d->fields[i];
@@ -259,7 +260,7 @@ size_t msg_heap_size(const ProtobufCMessage *m)
 		n = element_count(m, f);
 		memcpy(&from, field_at(m, f), sizeof from);
 		if (n > 0)
-			total += n * msg_width(f->type) + 16;
+			total += n * msg_width(f->type) + MALLOC_OVERHEAD;
 		for (size_t k = 0; k < n; k++)
 			total += element_heap_size(f, from + k * msg_width(f->type));
 	}
@@ -276,11 +277,11 @@ static bool is_default(const ProtobufCFieldDescriptor *f, const void *p)
 }
 
 bool msg_find(const ProtobufCMessage *m,
-	      enum msg_search (*found)(void *arg, const ProtobufCMessage *m, const char *field),
+	      enum msg_search (*visit)(void *arg, const ProtobufCMessage *m, const char *field),
 	      void *arg)
 {
 	const ProtobufCMessageDescriptor *d = m->descriptor;
-	enum msg_search result = found(arg, m, NULL);
+	enum msg_search result = visit(arg, m, NULL);
 
 	if (result != MSG_CONTINUE)
 		return result == MSG_FOUND;
@@ -296,10 +297,10 @@ bool msg_find(const ProtobufCMessage *m,
 		} else if (in_oneof ? is_absent(m, f) : is_default(f, p)) {
 			n = 0;
 		}
-		if (n > 0 && found(arg, m, f->name) == MSG_FOUND)
+		if (n > 0 && visit(arg, m, f->name) == MSG_FOUND)
 			return true;
 		for (size_t k = 0; k < n && f->type == PROTOBUF_C_TYPE_MESSAGE; k++)
-			if (msg_find(((ProtobufCMessage *const *)p)[k], found, arg))
+			if (msg_find(((ProtobufCMessage *const *)p)[k], visit, arg))
 				return true;
 	}
 	return false;
@@ -322,10 +323,10 @@ void msg_add_str(char ***vec, size_t *n, const char *s)
 
 void msg_add(void *vec, size_t *n, void *m)
 {
-	void ***v = vec;
+	void ***array = vec;
 
-	*v = sw_realloc(*v, (*n + 1) * sizeof **v);
-	(*v)[(*n)++] = m;
+	*array = sw_realloc(*array, (*n + 1) * sizeof **array);
+	(*array)[(*n)++] = m;
 }
 
 const char *msg_kv_get(Pb__KeyValue *const *kv, size_t n, const char *key)
@@ -338,7 +339,7 @@ const char *msg_kv_get(Pb__KeyValue *const *kv, size_t n, const char *key)
 
 void msg_kv_set(Pb__KeyValue ***kv, size_t *n, const char *key, const char *value)
 {
-	Pb__KeyValue *e;
+	Pb__KeyValue *pair;
 
 	for (size_t i = *n; i-- > 0;) {
 		if (strcmp((*kv)[i]->key, key) == 0) {
@@ -346,9 +347,9 @@ void msg_kv_set(Pb__KeyValue ***kv, size_t *n, const char *key, const char *valu
 			return;
 		}
 	}
-	e = sw_new(Pb__KeyValue);
-	pb__key_value__init(e);
-	msg_set_str(&e->key, key);
-	msg_set_str(&e->value, value);
-	msg_add(kv, n, e);
+	pair = sw_new(Pb__KeyValue);
+	pb__key_value__init(pair);
+	msg_set_str(&pair->key, key);
+	msg_set_str(&pair->value, value);
+	msg_add(kv, n, pair);
 }

@@ -15,8 +15,8 @@ size_t msg_width(ProtobufCType t);
 /** Packs a message and returns its size; the caller frees *ret. */
 size_t msg_pack(const ProtobufCMessage *m, uint8_t **ret);
 /**
- * Returns NULL if the bytes are not such a message, or if it would take far more memory than its
- * packed form. The depth is bounded, since the schema has no recursion.
+ * Returns NULL if the bytes are not a valid message of this type, or if it would take far more
+ * memory than its packed form. The depth is bounded, since the schema has no recursion.
  */
 void *msg_unpack(const ProtobufCMessageDescriptor *d, const void *p, size_t n);
 /** A deep copy, field by field. */
@@ -31,17 +31,17 @@ static inline void msg_free_p(void *pp)
 {
 	msg_free(*(ProtobufCMessage **)pp);
 }
-/** Releases a pointer to any message at the end of its scope. */
+/** Frees a message of any type when its pointer goes out of scope. */
 #define sw_automsg __attribute__((cleanup(msg_free_p)))
 enum msg_search { MSG_CONTINUE, MSG_FOUND, MSG_SKIP /* skip this message's fields */ };
 /**
- * Calls `found` for the message (with `field` NULL) and each field that is set, at any depth, until
+ * Calls `visit` for the message (with `field` NULL) and each field that is set, at any depth, until
  * it returns MSG_FOUND. Returns whether it did.
  */
 bool msg_find(const ProtobufCMessage *m,
-	      enum msg_search (*found)(void *arg, const ProtobufCMessage *m, const char *field),
+	      enum msg_search (*visit)(void *arg, const ProtobufCMessage *m, const char *field),
 	      void *arg);
-/** Bytes that the message holds on the heap, itself included. */
+/** Estimates the message's heap usage in bytes, including the struct itself. */
 size_t msg_heap_size(const ProtobufCMessage *m);
 
 #define msg_clone_of(type, m) ((type *)msg_clone(&(m)->base))

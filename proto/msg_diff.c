@@ -13,7 +13,7 @@ enum { MAX_TEXT = 200, MAX_PATH = 256, MAX_ELEMENT = 4 << 20 };
 
 struct diff {
 	size_t max, emitted;
-	void (*each)(void *arg, const char *line);
+	void (*on_line)(void *arg, const char *line);
 	void *arg;
 };
 
@@ -25,7 +25,7 @@ static void emit_change(struct diff *d, const char *path, const char *mark, cons
 	sw_autofree char *line =
 		b != NULL ? sw_asprintf("%s: %.*s -> %.*s", path, MAX_TEXT, a, MAX_TEXT, b)
 			  : sw_asprintf("%s: %s%.*s", path, mark, MAX_TEXT, a);
-	d->each(d->arg, line);
+	d->on_line(d->arg, line);
 }
 
 static const void *field_pointer(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
@@ -46,52 +46,52 @@ static bool is_set(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
 	return *(const uint32_t *)((const char *)m + f->quantifier_offset) == f->id;
 }
 
-static void format_message(const ProtobufCMessage *m, struct sw_buf *b);
+static void format_message(const ProtobufCMessage *m, struct sw_buf *out);
 
 /* Formats UPDATE_RUNNING as "update-running". */
-static void format_enum(const ProtobufCEnumDescriptor *d, int value, struct sw_buf *b)
+static void format_enum(const ProtobufCEnumDescriptor *d, int value, struct sw_buf *out)
 {
 	const ProtobufCEnumValue *v = protobuf_c_enum_descriptor_get_value(d, value);
 
 	for (const char *p = v != NULL ? v->name : "?"; *p != 0; p++)
-		sw_buf_addc(b, *p == '_' ? '-' : *p >= 'A' && *p <= 'Z' ? (char)(*p + 32) : *p);
+		sw_buf_addc(out, *p == '_' ? '-' : *p >= 'A' && *p <= 'Z' ? (char)(*p + 32) : *p);
 }
 
-static void format_value(const ProtobufCFieldDescriptor *f, const void *p, struct sw_buf *b)
+static void format_value(const ProtobufCFieldDescriptor *f, const void *p, struct sw_buf *out)
 {
 	switch (f->type) {
 	case PROTOBUF_C_TYPE_STRING:
-		sw_buf_addf(b, "%s", *(char *const *)p);
+		sw_buf_addf(out, "%s", *(char *const *)p);
 		return;
 	case PROTOBUF_C_TYPE_BYTES:
-		sw_buf_addf(b, "(%zu bytes)", ((const ProtobufCBinaryData *)p)->len);
+		sw_buf_addf(out, "(%zu bytes)", ((const ProtobufCBinaryData *)p)->len);
 		return;
 	case PROTOBUF_C_TYPE_BOOL:
-		sw_buf_adds(b, *(const protobuf_c_boolean *)p ? "true" : "false");
+		sw_buf_adds(out, *(const protobuf_c_boolean *)p ? "true" : "false");
 		return;
 	case PROTOBUF_C_TYPE_ENUM:
-		format_enum(f->descriptor, *(const int *)p, b);
+		format_enum(f->descriptor, *(const int *)p, out);
 		return;
 	case PROTOBUF_C_TYPE_DOUBLE:
-		sw_buf_addf(b, "%g", *(const double *)p);
+		sw_buf_addf(out, "%g", *(const double *)p);
 		return;
 	case PROTOBUF_C_TYPE_INT64:
 	case PROTOBUF_C_TYPE_SINT64:
-		sw_buf_addf(b, "%" PRId64, *(const int64_t *)p);
+		sw_buf_addf(out, "%" PRId64, *(const int64_t *)p);
 		return;
 	case PROTOBUF_C_TYPE_UINT64:
 	case PROTOBUF_C_TYPE_FIXED64:
-		sw_buf_addf(b, "%" PRIu64, *(const uint64_t *)p);
+		sw_buf_addf(out, "%" PRIu64, *(const uint64_t *)p);
 		return;
 	case PROTOBUF_C_TYPE_INT32:
 	case PROTOBUF_C_TYPE_SINT32:
-		sw_buf_addf(b, "%" PRId32, *(const int32_t *)p);
+		sw_buf_addf(out, "%" PRId32, *(const int32_t *)p);
 		return;
 	case PROTOBUF_C_TYPE_MESSAGE:
-		format_message(*(ProtobufCMessage *const *)p, b);
+		format_message(*(ProtobufCMessage *const *)p, out);
 		return;
 	default:
-		sw_buf_addf(b, "%" PRIu32, *(const uint32_t *)p);
+		sw_buf_addf(out, "%" PRIu32, *(const uint32_t *)p);
 	}
 }
 
@@ -121,14 +121,14 @@ static bool is_empty(const ProtobufCFieldDescriptor *f, const void *p)
 }
 
 /* Formats a message as "{source: a, target: b}", or as "a=b" for a pair. IDs are left out. */
-static void format_message(const ProtobufCMessage *m, struct sw_buf *b)
+static void format_message(const ProtobufCMessage *m, struct sw_buf *out)
 {
 	const char *sep = "{";
 
 	if (m == NULL)
 		return;
 	if (m->descriptor == &pb__key_value__descriptor) {
-		sw_buf_addf(b, "%s=%s", ((const Pb__KeyValue *)m)->key,
+		sw_buf_addf(out, "%s=%s", ((const Pb__KeyValue *)m)->key,
 			    ((const Pb__KeyValue *)m)->value);
 		return;
 	}
@@ -138,29 +138,29 @@ static void format_message(const ProtobufCMessage *m, struct sw_buf *b)
 		if (f->label == PROTOBUF_C_LABEL_REPEATED || f->type == PROTOBUF_C_TYPE_FIXED64 ||
 		    !is_set(m, f) || is_empty(f, field_pointer(m, f)))
 			continue;
-		sw_buf_addf(b, "%s%s: ", sep, f->name);
-		format_value(f, field_pointer(m, f), b);
+		sw_buf_addf(out, "%s%s: ", sep, f->name);
+		format_value(f, field_pointer(m, f), out);
 		sep = ", ";
 	}
-	sw_buf_adds(b, sep[0] == '{' ? "{}" : "}");
+	sw_buf_adds(out, sep[0] == '{' ? "{}" : "}");
 }
 
-static char *element_text(const ProtobufCFieldDescriptor *f, const void *v, size_t i)
+static char *element_text(const ProtobufCFieldDescriptor *f, const void *elements, size_t i)
 {
 	struct sw_buf b = SW_BUF_INIT(MAX_ELEMENT);
 
-	format_value(f, (const char *)v + i * msg_width(f->type), &b);
+	format_value(f, (const char *)elements + i * msg_width(f->type), &b);
 	return sw_buf_take(&b);
 }
 
 static char **element_texts(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f,
 			    uint32_t n)
 {
-	char **v = sw_new_n(char *, n + 1);
+	char **texts = sw_new_n(char *, n + 1);
 
 	for (uint32_t i = 0; i < n; i++)
-		v[i] = element_text(f, *(void *const *)field_pointer(m, f), i);
-	return v;
+		texts[i] = element_text(f, *(void *const *)field_pointer(m, f), i);
+	return texts;
 }
 
 /* Lists the items of one list that the other lacks; each match counts once. */
@@ -183,11 +183,11 @@ static size_t emit_missing(struct diff *d, const char *path, const char *mark, c
 	return emitted;
 }
 
-static void free_texts(char **v, uint32_t n)
+static void free_texts(char **texts, uint32_t n)
 {
 	for (uint32_t i = 0; i < n; i++)
-		free(v[i]);
-	free(v);
+		free(texts[i]);
+	free(texts);
 }
 
 static bool same_elements(const ProtobufCMessage *a, const ProtobufCMessage *b,
@@ -213,17 +213,17 @@ static bool same_order(char *const *x, char *const *y, uint32_t n)
 static void diff_list(struct diff *d, const char *path, const ProtobufCMessage *a,
 		      const ProtobufCMessage *b, const ProtobufCFieldDescriptor *f)
 {
-	uint32_t n = element_count(a, f), m = element_count(b, f);
-	char **x = element_texts(a, f, n), **y = element_texts(b, f, m);
-	size_t emitted = emit_missing(d, path, "- ", x, n, y, m);
+	uint32_t n_old = element_count(a, f), n_new = element_count(b, f);
+	char **old = element_texts(a, f, n_old), **new = element_texts(b, f, n_new);
+	size_t emitted = emit_missing(d, path, "- ", old, n_old, new, n_new);
 
-	emitted += emit_missing(d, path, "+ ", y, m, x, n);
-	if (emitted == 0 && !same_order(x, y, n))
+	emitted += emit_missing(d, path, "+ ", new, n_new, old, n_old);
+	if (emitted == 0 && !same_order(old, new, n_old))
 		emit_change(d, path, "", "reordered", NULL);
-	else if (emitted == 0 && !same_elements(a, b, f, n))
+	else if (emitted == 0 && !same_elements(a, b, f, n_old))
 		emit_change(d, path, "", "another version of the same", NULL);
-	free_texts(x, n);
-	free_texts(y, m);
+	free_texts(old, n_old);
+	free_texts(new, n_new);
 }
 
 static void diff_messages(struct diff *d, const char *path, const ProtobufCMessageDescriptor *desc,
@@ -232,23 +232,23 @@ static void diff_messages(struct diff *d, const char *path, const ProtobufCMessa
 static void diff_field(struct diff *d, const char *path, const ProtobufCMessage *a,
 		       const ProtobufCMessage *b, const ProtobufCFieldDescriptor *f)
 {
-	struct sw_buf x = SW_BUF_INIT(MAX_ELEMENT), y = SW_BUF_INIT(MAX_ELEMENT);
+	struct sw_buf old = SW_BUF_INIT(MAX_ELEMENT), new = SW_BUF_INIT(MAX_ELEMENT);
 
 	if (is_set(a, f))
-		format_value(f, field_pointer(a, f), &x);
+		format_value(f, field_pointer(a, f), &old);
 	if (is_set(b, f))
-		format_value(f, field_pointer(b, f), &y);
-	if (!sw_streq(sw_buf_str(&x), sw_buf_str(&y)))
-		emit_change(d, path, "", x.len > 0 ? sw_buf_str(&x) : "(none)",
-			    y.len > 0 ? sw_buf_str(&y) : "(none)");
+		format_value(f, field_pointer(b, f), &new);
+	if (!sw_streq(sw_buf_str(&old), sw_buf_str(&new)))
+		emit_change(d, path, "", old.len > 0 ? sw_buf_str(&old) : "(none)",
+			    new.len > 0 ? sw_buf_str(&new) : "(none)");
 	else if (f->type == PROTOBUF_C_TYPE_BYTES &&
 		 ((const ProtobufCBinaryData *)field_pointer(a, f))->len > 0 &&
 		 memcmp(((const ProtobufCBinaryData *)field_pointer(a, f))->data,
 			((const ProtobufCBinaryData *)field_pointer(b, f))->data,
 			((const ProtobufCBinaryData *)field_pointer(a, f))->len) != 0)
 		emit_change(d, path, "", "new content", NULL);
-	sw_buf_fini(&x);
-	sw_buf_fini(&y);
+	sw_buf_fini(&old);
+	sw_buf_fini(&new);
 }
 
 static void diff_messages(struct diff *d, const char *path, const ProtobufCMessageDescriptor *desc,
@@ -261,30 +261,31 @@ static void diff_messages(struct diff *d, const char *path, const ProtobufCMessa
 	b = b != NULL ? b : none;
 	for (unsigned i = 0; i < desc->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &desc->fields[i];
-		char sub[MAX_PATH];
+		char field_path[MAX_PATH];
 
-		snprintf(sub, sizeof sub, "%s%s%s", path, path[0] != 0 ? "." : "", f->name);
+		snprintf(field_path, sizeof field_path, "%s%s%s", path, path[0] != 0 ? "." : "",
+			 f->name);
 		if (f->label == PROTOBUF_C_LABEL_REPEATED)
-			diff_list(d, sub, a, b, f);
+			diff_list(d, field_path, a, b, f);
 		else if (f->type == PROTOBUF_C_TYPE_MESSAGE)
-			diff_messages(d, sub, f->descriptor,
+			diff_messages(d, field_path, f->descriptor,
 				      *(ProtobufCMessage *const *)field_pointer(a, f),
 				      *(ProtobufCMessage *const *)field_pointer(b, f));
 		else if (f->type != PROTOBUF_C_TYPE_FIXED64)
-			diff_field(d, sub, a, b, f);
+			diff_field(d, field_path, a, b, f);
 	}
 }
 
 void msg_diff(const ProtobufCMessageDescriptor *desc, const ProtobufCMessage *a,
-	      const ProtobufCMessage *b, size_t max, void (*each)(void *arg, const char *line),
+	      const ProtobufCMessage *b, size_t max, void (*on_line)(void *arg, const char *line),
 	      void *arg)
 {
-	struct diff d = {.max = max, .each = each, .arg = arg};
+	struct diff d = {.max = max, .on_line = on_line, .arg = arg};
 
 	diff_messages(&d, "", desc, a, b);
 	if (d.emitted > max) {
 		sw_autofree char *more = sw_asprintf("… and %zu more", d.emitted - max);
 
-		each(arg, more);
+		on_line(arg, more);
 	}
 }

@@ -5,11 +5,11 @@
 #include <stddef.h>
 
 /**
- * Calls `each` for every difference, in the order of the fields; at most `max` times, then once
- * more with "… and N more". List elements are matched by content ("a.b: + x", "a.b: - y"), and
- * pairs (KeyValue) by key. For bytes fields, only the length is shown. fixed64 fields are IDs: they
- * are ignored unless nothing else in the element differs. Either message may be NULL.
+ * Calls `on_line` for each difference, in field order. After `max` differences, a final line reads
+ * "… and N more". List elements are matched by content ("a.b: + x", "a.b: - y"), and pairs
+ * (KeyValue) by key. For bytes fields, only the length is shown. fixed64 fields are IDs: they are
+ * ignored unless nothing else in the element differs. Either message may be NULL.
  */
 void msg_diff(const ProtobufCMessageDescriptor *d, const ProtobufCMessage *a,
-	      const ProtobufCMessage *b, size_t max, void (*each)(void *arg, const char *line),
+	      const ProtobufCMessage *b, size_t max, void (*on_line)(void *arg, const char *line),
 	      void *arg);

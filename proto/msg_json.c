@@ -7,26 +7,27 @@
 
 #include <inttypes.h>
 
+/* The largest integer that JavaScript represents exactly. */
 #define EXACT_MAX ((INT64_C(1) << 53) - 1)
 
 json_t *msg_json_text(const char *text)
 {
-	json_t *j = json_string(text);
-	sw_autofree char *ascii = j == NULL ? sw_strdup(text) : NULL;
+	json_t *json = json_string(text);
+	sw_autofree char *ascii = json == NULL ? sw_strdup(text) : NULL;
 
 	for (char *p = ascii; p != NULL && *p != 0; p++)
 		if ((*p & 0x80) != 0)
 			*p = '?';
-	return j ?: json_string(ascii);
+	return json ?: json_string(ascii);
 }
 
 static json_t *value_to_json(const ProtobufCFieldDescriptor *f, const void *p)
 {
 	const ProtobufCBinaryData *bytes = p;
 	const ProtobufCMessage *const *message = p;
-	const uint64_t *u = p;
-	const int64_t *i = p;
-	const ProtobufCEnumValue *e;
+	const uint64_t *as_unsigned = p;
+	const int64_t *as_signed = p;
+	const ProtobufCEnumValue *enum_value;
 	sw_autofree char *base64 = NULL;
 
 	switch (f->type) {
@@ -42,16 +43,19 @@ static json_t *value_to_json(const ProtobufCFieldDescriptor *f, const void *p)
 	case PROTOBUF_C_TYPE_DOUBLE:
 		return json_real(*(const double *)p);
 	case PROTOBUF_C_TYPE_ENUM:
-		e = protobuf_c_enum_descriptor_get_value(f->descriptor, *(const int *)p);
-		return e != NULL ? json_string(e->name) : json_integer(*(const int *)p);
+		enum_value = protobuf_c_enum_descriptor_get_value(f->descriptor, *(const int *)p);
+		return enum_value != NULL ? json_string(enum_value->name)
+					  : json_integer(*(const int *)p);
 	case PROTOBUF_C_TYPE_FIXED64:
-		return *u != 0 ? json_string(sw_id(*u).s) : json_string("");
+		return *as_unsigned != 0 ? json_string(sw_id(*as_unsigned).s) : json_string("");
 	case PROTOBUF_C_TYPE_UINT64:
-		return *u <= EXACT_MAX ? json_integer(*i) : json_sprintf("%" PRIu64, *u);
+		return *as_unsigned <= EXACT_MAX ? json_integer(*as_signed)
+						 : json_sprintf("%" PRIu64, *as_unsigned);
 	case PROTOBUF_C_TYPE_INT64:
 	case PROTOBUF_C_TYPE_SINT64:
-		return *i >= -EXACT_MAX && *i <= EXACT_MAX ? json_integer(*i)
-							   : json_sprintf("%" PRId64, *i);
+		return *as_signed >= -EXACT_MAX && *as_signed <= EXACT_MAX
+			       ? json_integer(*as_signed)
+			       : json_sprintf("%" PRId64, *as_signed);
 	case PROTOBUF_C_TYPE_UINT32:
 	case PROTOBUF_C_TYPE_FIXED32:
 		return json_integer(*(const uint32_t *)p);
@@ -86,11 +90,11 @@ json_t *msg_to_json(const ProtobufCMessage *m)
 	return object;
 }
 
-static bool integer_from_json(const json_t *j, int64_t min, int64_t max, size_t width, void *p)
+static bool integer_from_json(const json_t *json, int64_t min, int64_t max, size_t width, void *p)
 {
-	int64_t n = json_integer_value(j);
+	int64_t n = json_integer_value(json);
 
-	if (!json_is_integer(j) || n < min || n > max)
+	if (!json_is_integer(json) || n < min || n > max)
 		return false;
 	if (width == sizeof n)
 		*(int64_t *)p = n;
@@ -100,11 +104,11 @@ static bool integer_from_json(const json_t *j, int64_t min, int64_t max, size_t 
 }
 
 /* Returns NULL on success, or else a description of the expected value. */
-static const char *scalar_from_json(const ProtobufCFieldDescriptor *f, const json_t *j, void *p)
+static const char *scalar_from_json(const ProtobufCFieldDescriptor *f, const json_t *json, void *p)
 {
-	const char *text = json_string_value(j);
+	const char *text = json_string_value(json);
 	ProtobufCBinaryData *bytes = p;
-	const ProtobufCEnumValue *e;
+	const ProtobufCEnumValue *enum_value;
 
 	switch (f->type) {
 	case PROTOBUF_C_TYPE_STRING:
@@ -116,50 +120,53 @@ static const char *scalar_from_json(const ProtobufCFieldDescriptor *f, const jso
 			       ? NULL
 			       : "base64";
 	case PROTOBUF_C_TYPE_BOOL:
-		*(protobuf_c_boolean *)p = json_is_true(j);
-		return json_is_boolean(j) ? NULL : "true or false";
+		*(protobuf_c_boolean *)p = json_is_true(json);
+		return json_is_boolean(json) ? NULL : "true or false";
 	case PROTOBUF_C_TYPE_DOUBLE:
-		*(double *)p = json_number_value(j);
-		return json_is_number(j) ? NULL : "a number";
+		*(double *)p = json_number_value(json);
+		return json_is_number(json) ? NULL : "a number";
 	case PROTOBUF_C_TYPE_ENUM:
-		e = protobuf_c_enum_descriptor_get_value_by_name(f->descriptor, text ?: "");
-		*(int *)p = e != NULL ? e->value : 0;
-		return e != NULL ? NULL : "the name of one of its values";
+		enum_value =
+			protobuf_c_enum_descriptor_get_value_by_name(f->descriptor, text ?: "");
+		*(int *)p = enum_value != NULL ? enum_value->value : 0;
+		return enum_value != NULL ? NULL : "the name of one of its values";
 	case PROTOBUF_C_TYPE_FIXED64:
 		return text != NULL && (*text == 0 || sw_id_parse(text, p)) ? NULL : "an ID";
 	case PROTOBUF_C_TYPE_UINT64:
 		return (text != NULL ? sw_parse_u64(text, UINT64_MAX, p)
-				     : integer_from_json(j, 0, INT64_MAX, 8, p))
+				     : integer_from_json(json, 0, INT64_MAX, 8, p))
 			       ? NULL
 			       : "an unsigned integer";
 	case PROTOBUF_C_TYPE_INT64:
 	case PROTOBUF_C_TYPE_SINT64:
 		return (text != NULL ? sw_parse_i64(text, INT64_MIN, INT64_MAX, p)
-				     : integer_from_json(j, INT64_MIN, INT64_MAX, 8, p))
+				     : integer_from_json(json, INT64_MIN, INT64_MAX, 8, p))
 			       ? NULL
 			       : "an integer";
 	case PROTOBUF_C_TYPE_UINT32:
 	case PROTOBUF_C_TYPE_FIXED32:
-		return integer_from_json(j, 0, UINT32_MAX, 4, p) ? NULL
-								 : "an unsigned 32-bit integer";
+		return integer_from_json(json, 0, UINT32_MAX, 4, p) ? NULL
+								    : "an unsigned 32-bit integer";
 	default:
-		return integer_from_json(j, INT32_MIN, INT32_MAX, 4, p) ? NULL : "a 32-bit integer";
+		return integer_from_json(json, INT32_MIN, INT32_MAX, 4, p) ? NULL
+									   : "a 32-bit integer";
 	}
 }
 
-static int value_from_json(const ProtobufCFieldDescriptor *f, const json_t *j, void *p,
+static int value_from_json(const ProtobufCFieldDescriptor *f, const json_t *json, void *p,
 			   struct sw_error *err)
 {
 	const char *expected;
 
 	if (f->type == PROTOBUF_C_TYPE_MESSAGE)
-		return (*(void **)p = msg_from_json(f->descriptor, j, err)) != NULL ? 0 : SW_EINVAL;
-	expected = scalar_from_json(f, j, p);
+		return (*(void **)p = msg_from_json(f->descriptor, json, err)) != NULL ? 0
+										       : SW_EINVAL;
+	expected = scalar_from_json(f, json, p);
 	return expected == NULL ? 0 : sw_fail(err, SW_EINVAL, "expected %s", expected);
 }
 
-static int field_from_json(ProtobufCMessage *m, const ProtobufCFieldDescriptor *f, const json_t *j,
-			   struct sw_error *err)
+static int field_from_json(ProtobufCMessage *m, const ProtobufCFieldDescriptor *f,
+			   const json_t *json, struct sw_error *err)
 {
 	void *p = (char *)m + f->offset, *quantifier = (char *)m + f->quantifier_offset;
 	size_t width = msg_width(f->type);
@@ -170,12 +177,13 @@ static int field_from_json(ProtobufCMessage *m, const ProtobufCFieldDescriptor *
 		*(uint32_t *)quantifier = f->id;
 	}
 	if (f->label != PROTOBUF_C_LABEL_REPEATED)
-		return value_from_json(f, j, p, err);
-	if (!json_is_array(j))
+		return value_from_json(f, json, p, err);
+	if (!json_is_array(json))
 		return sw_fail(err, SW_EINVAL, "expected an array");
-	*(void **)p = json_array_size(j) > 0 ? sw_alloc(json_array_size(j) * width) : NULL;
-	for (size_t *n = quantifier; *n < json_array_size(j); ++*n)
-		if (value_from_json(f, json_array_get(j, *n), *(char **)p + *n * width, err) != 0)
+	*(void **)p = json_array_size(json) > 0 ? sw_alloc(json_array_size(json) * width) : NULL;
+	for (size_t *n = quantifier; *n < json_array_size(json); ++*n)
+		if (value_from_json(f, json_array_get(json, *n), *(char **)p + *n * width, err) !=
+		    0)
 			return SW_EINVAL;
 	return 0;
 }

@@ -1,7 +1,7 @@
 /**
- * Converts any message to JSON and back, without loss, from its descriptor.
+ * Converts any message to JSON and back, without loss, using its descriptor.
  *
- * Fields and enum values have their names from the schema. IDs (fixed64) are written in their
+ * Fields and enum values keep their schema names. IDs (fixed64) are written in their
  * display form, and a zero ID as "". Bytes are base64. Integers that JavaScript would round are
  * decimal strings. Fields with their default value are written too, but absent messages and unset
  * members of a oneof are left out.

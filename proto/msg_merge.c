@@ -6,7 +6,7 @@
 #include "base/str.h"
 #include "proto/msg.h"
 
-#define AT(type, m, offset) (*(type *)((char *)(m) + (offset)))
+#define FIELD_AT(type, m, offset) (*(type *)((char *)(m) + (offset)))
 
 /* Equal messages have equal keys. This keeps comparisons of long lists from being quadratic. */
 static struct omap_key message_key(const ProtobufCMessage *m)
@@ -54,29 +54,32 @@ static void assign_field(ProtobufCMessage *to, const ProtobufCMessage *from,
 	memcpy((char *)to + f->offset, (const char *)from + f->offset,
 	       repeated ? sizeof(void *) : msg_width(f->type));
 	if (repeated)
-		AT(size_t, to, f->quantifier_offset) = AT(size_t, from, f->quantifier_offset);
+		FIELD_AT(size_t, to, f->quantifier_offset) =
+			FIELD_AT(size_t, from, f->quantifier_offset);
 	else if ((f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0)
-		AT(uint32_t, to, f->quantifier_offset) = AT(uint32_t, from, f->quantifier_offset);
+		FIELD_AT(uint32_t, to, f->quantifier_offset) =
+			FIELD_AT(uint32_t, from, f->quantifier_offset);
 }
 
 static struct omap_key field_key(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
 {
-	sw_autofree ProtobufCMessage *only = msg_new(m->descriptor);
+	sw_autofree ProtobufCMessage *single_field = msg_new(m->descriptor);
 
-	assign_field(only, m, f);
-	return message_key(only);
+	assign_field(single_field, m, f);
+	return message_key(single_field);
 }
 
 static void swap_field(ProtobufCMessage *a, ProtobufCMessage *b, const ProtobufCFieldDescriptor *f)
 {
-	sw_autofree ProtobufCMessage *spare = msg_new(a->descriptor);
+	sw_autofree ProtobufCMessage *tmp = msg_new(a->descriptor);
 
-	assign_field(spare, a, f);
+	assign_field(tmp, a, f);
 	assign_field(a, b, f);
-	assign_field(b, spare, f);
+	assign_field(b, tmp, f);
 }
 
-/* The three messages of a merge. `result` begins as a copy of the stored one, and takes fields from `sent`. */
+/* The three messages of a merge. `result` begins as a copy of the stored message, and changed
+ * fields are moved into it from `sent`. */
 struct merge {
 	ProtobufCMessage *result, *sent;
 	const ProtobufCMessage *shown;
@@ -85,16 +88,16 @@ struct merge {
 static void merge_message(const struct merge *m, const ProtobufCFieldDescriptor *f)
 {
 	sw_automsg ProtobufCMessage *empty = msg_new(f->descriptor);
-	sw_automsg ProtobufCMessage *stored = AT(ProtobufCMessage *, m->result, f->offset);
-	const ProtobufCMessage *shown = AT(ProtobufCMessage *, m->shown, f->offset);
-	const ProtobufCMessage *sent = AT(ProtobufCMessage *, m->sent, f->offset);
+	sw_automsg ProtobufCMessage *stored = FIELD_AT(ProtobufCMessage *, m->result, f->offset);
+	const ProtobufCMessage *shown = FIELD_AT(ProtobufCMessage *, m->shown, f->offset);
+	const ProtobufCMessage *sent = FIELD_AT(ProtobufCMessage *, m->sent, f->offset);
 	ProtobufCMessage *merged =
 		msg_merge(stored != NULL ? stored : empty, shown != NULL ? shown : empty,
 			  sent != NULL ? sent : empty);
 
 	if (sent == NULL && msg_equal(merged, empty))
 		msg_free(take_ptr(&merged));
-	AT(ProtobufCMessage *, m->result, f->offset) = merged;
+	FIELD_AT(ProtobufCMessage *, m->result, f->offset) = merged;
 }
 
 static const ProtobufCFieldDescriptor *identity_field(const ProtobufCMessageDescriptor *d)
@@ -108,12 +111,13 @@ static const ProtobufCFieldDescriptor *identity_field(const ProtobufCMessageDesc
 static void merge_list(const struct merge *m, const ProtobufCFieldDescriptor *f)
 {
 	const ProtobufCFieldDescriptor *identity = identity_field(f->descriptor);
-	ProtobufCMessage **stored = AT(ProtobufCMessage **, m->result, f->offset);
-	ProtobufCMessage **shown = AT(ProtobufCMessage **, m->shown, f->offset);
-	ProtobufCMessage **sent = AT(ProtobufCMessage **, m->sent, f->offset);
-	size_t n_shown = AT(size_t, m->shown, f->quantifier_offset),
-	       n_sent = AT(size_t, m->sent, f->quantifier_offset);
-	bool paired = identity != NULL && n_shown == AT(size_t, m->result, f->quantifier_offset);
+	ProtobufCMessage **stored = FIELD_AT(ProtobufCMessage **, m->result, f->offset);
+	ProtobufCMessage **shown = FIELD_AT(ProtobufCMessage **, m->shown, f->offset);
+	ProtobufCMessage **sent = FIELD_AT(ProtobufCMessage **, m->sent, f->offset);
+	size_t n_shown = FIELD_AT(size_t, m->shown, f->quantifier_offset),
+	       n_sent = FIELD_AT(size_t, m->sent, f->quantifier_offset);
+	bool paired =
+		identity != NULL && n_shown == FIELD_AT(size_t, m->result, f->quantifier_offset);
 	sw_auto(omap) struct omap equal = {0}, similar = {0}; /* values point into `shown` */
 
 	if (msg_same_set(shown, n_shown, sent, n_sent))

@@ -10,8 +10,8 @@
  * `sent` applied to it.
  *
  * Reordering a list of messages does not count as a change. Each element of such a list is merged
- * with the stored one that has the same `target`, or else the same `name`; for that, `shown` must
- * have them in the order of `stored`.
+ * with the stored one that has the same `target`, or else the same `name`; this requires `shown`
+ * and `stored` to list the elements in the same order.
  */
 void *msg_merge(const ProtobufCMessage *stored, const ProtobufCMessage *shown,
 		const ProtobufCMessage *sent);

@@ -28,19 +28,21 @@ bool service_last_run_is(const Pb__Service *s, Pb__JobState state)
 	       service_last_run(s)->state == state;
 }
 
-static bool in_state(const Pb__Service *s, Pb__UpdateState a, Pb__UpdateState b)
+static bool update_state_is_either(const Pb__Service *s, Pb__UpdateState a, Pb__UpdateState b)
 {
 	return s->update != NULL && (s->update->state == a || s->update->state == b);
 }
 
 bool service_is_rolling(const Pb__Service *s)
 {
-	return in_state(s, PB__UPDATE_STATE__UPDATE_RUNNING, PB__UPDATE_STATE__ROLLBACK_RUNNING);
+	return update_state_is_either(s, PB__UPDATE_STATE__UPDATE_RUNNING,
+				      PB__UPDATE_STATE__ROLLBACK_RUNNING);
 }
 
 bool service_is_paused(const Pb__Service *s)
 {
-	return in_state(s, PB__UPDATE_STATE__UPDATE_PAUSED, PB__UPDATE_STATE__ROLLBACK_PAUSED);
+	return update_state_is_either(s, PB__UPDATE_STATE__UPDATE_PAUSED,
+				      PB__UPDATE_STATE__ROLLBACK_PAUSED);
 }
 
 const char *service_state_label(const Pb__Service *s, const struct service_progress *p)

@@ -1,4 +1,6 @@
-/** What a service is doing. swarmctl's progress lines and the managers' overview both use this. Pure. */
+/**
+ * Derives a service's state, for both swarmctl's progress lines and the managers' overview. Pure.
+ */
 #pragma once
 
 #include "proto/types.pb-c.h"
@@ -15,7 +17,7 @@ bool service_is_paused(const Pb__Service *s);
 const Pb__JobRun *service_last_run(const Pb__Service *s);
 bool service_last_run_is(const Pb__Service *s, Pb__JobState state);
 
-/** What the caller has concluded from the service's tasks. */
+/** A summary of the service's tasks, computed by the caller. */
 struct service_progress {
 	uint64_t running, wanted;
 	bool converged, failed, rolled_back;

@@ -15,7 +15,7 @@ struct task_state {
 	bool failed;      /* ended in a way that restart policies count as a failure */
 };
 
-/** Never returns NULL; an unknown number gives the highest known state below it. */
+/** Never returns NULL; an unknown number maps to the highest known state below it. */
 const struct task_state *task_state_of(Pb__TaskState s);
 
 /** Whether the task should run and has not ended, and so counts as a replica of its service. */
@@ -30,16 +30,18 @@ static inline bool task_is_dead(const Pb__Task *t)
 	return !task_state_of(t->state)->live;
 }
 
-/** When a running task last started. An in-place restart updates the task, so updated_ms is used
- * then. */
+/**
+ * When a running task last started. An in-place restart updates the task, so after one, updated_ms
+ * is the start time.
+ */
 static inline int64_t task_up_since(const Pb__Task *t)
 {
 	return t->restarts > 0 ? t->updated_ms : t->running_ms;
 }
 
 /**
- * Whether the task's slot has been restarted three times. Fewer restarts prove little: its
- * dependencies may still be starting.
+ * Whether the task's slot has been restarted at least three times. Fewer restarts prove little,
+ * because its dependencies may still be starting.
  */
 static inline bool task_is_crash_looping(const Pb__Task *t)
 {

@@ -19,7 +19,7 @@ enum {
 
 static size_t queued_bytes(const struct http_connection *c)
 {
-	return c->out.len - c->out_at;
+	return c->out.len - c->out_sent;
 }
 
 void http_connection_break(struct http_connection *c)
@@ -42,16 +42,16 @@ static void connection_write(struct http_connection *c)
 
 	if (queued_bytes(c) == 0)
 		return;
-	n = send(c->fd, c->out.data + c->out_at, queued_bytes(c), MSG_NOSIGNAL);
+	n = send(c->fd, c->out.data + c->out_sent, queued_bytes(c), MSG_NOSIGNAL);
 	if (n < 0) {
 		c->broken |= errno != EAGAIN && errno != EINTR;
 		return;
 	}
 	sw_timer_stop(&c->deadline);
-	c->out_at += (size_t)n;
-	if (c->out_at >= queued_bytes(c)) {
-		sw_buf_drop(&c->out, c->out_at);
-		c->out_at = 0;
+	c->out_sent += (size_t)n;
+	if (c->out_sent >= queued_bytes(c)) {
+		sw_buf_drop(&c->out, c->out_sent);
+		c->out_sent = 0;
 	}
 	if (c->out.len == 0)
 		sw_buf_fini(&c->out);
@@ -75,13 +75,13 @@ static void connection_read(struct http_connection *c)
 
 static void request_refuse(struct http_request *r, int status, const char *message)
 {
-	const struct http_server_options *o = &r->connection->server->options;
+	const struct http_server_options *options = &r->connection->server->options;
 
-	r->connection->last = true;
+	r->connection->last_request = true;
 	if (r->output != HTTP_OUTPUT_NONE)
 		http_abort(r);
-	else if (o->on_refusal != NULL)
-		o->on_refusal(r, status, message, o->arg);
+	else if (options->on_refusal != NULL)
+		options->on_refusal(r, status, message, options->arg);
 	else
 		http_reply_text(r, status, message);
 }
@@ -167,7 +167,7 @@ static void request_advance(struct http_request *r)
 	/* Over TCP a client that has disconnected looks like one that has only stopped sending,
 	 * until we write. Treat both as disconnected, or an idle stream would stay open
 	 * forever. */
-	if (c->eof && c->tcp && r->output == HTTP_OUTPUT_STREAM)
+	if (c->eof && c->is_tcp && r->output == HTTP_OUTPUT_STREAM)
 		c->broken = true;
 	if (r->output == HTTP_OUTPUT_DONE)
 		http_request_end(r);
@@ -187,9 +187,10 @@ static void connection_on_poll(uv_poll_t *poll, int status, int events)
 static void connection_on_deadline(struct sw_timer *t)
 {
 	struct http_connection *c = container_of(t, struct http_connection, deadline);
-	bool waits_for_bytes = c->request != NULL || (queued_bytes(c) == 0 && !c->last);
+	bool waits_for_bytes = c->request != NULL || (queued_bytes(c) == 0 && !c->last_request);
 
-	/* If it was this process that stalled, the client's bytes are waiting in the socket. */
+	/* The delay may have been ours, in which case the client's bytes are waiting in the
+	 * socket. */
 	if (waits_for_bytes && c->in.len == 0)
 		connection_read(c);
 	if (!waits_for_bytes || c->in.len == 0) {
@@ -211,7 +212,8 @@ static void connection_wait(struct http_connection *c)
 	if (r != NULL && (!request_wants_input(r) || r->input == HTTP_INPUT_RAW))
 		sw_timer_stop(&c->deadline);
 	else if (!sw_timer_is_set(&c->deadline))
-		sw_timer_set(&c->deadline, c->shut ? LINGER_MS : c->server->options.timeout_ms);
+		sw_timer_set(&c->deadline,
+			     c->write_shut_down ? LINGER_MS : c->server->options.timeout_ms);
 }
 
 static void connection_on_poll_closed(uv_handle_t *h)
@@ -248,9 +250,9 @@ static void connection_on_drained(struct http_connection *c)
 	struct http_request *r = c->request;
 
 	if (r != NULL) {
-		bool was_full = r->full;
+		bool was_full = r->queue_full;
 
-		r->full = false;
+		r->queue_full = false;
 		if (was_full && r->ops->on_writable != NULL)
 			r->ops->on_writable(r, r->arg);
 	} else if (c->in.len > 0) {
@@ -258,9 +260,9 @@ static void connection_on_drained(struct http_connection *c)
 		sw_later_call(&c->step);
 	} else if (c->eof) {
 		c->broken = true;
-	} else if (c->last && !c->shut) {
+	} else if (c->last_request && !c->write_shut_down) {
 		shutdown(c->fd, SHUT_WR);
-		c->shut = true;
+		c->write_shut_down = true;
 	}
 }
 
@@ -271,7 +273,7 @@ static void connection_on_step(struct sw_later *l)
 	if (c->request != NULL)
 		request_advance(c->request);
 	c->expired = false;
-	if (c->request == NULL && c->last)
+	if (c->request == NULL && c->last_request)
 		sw_buf_reset(&c->in);
 	connection_write(c);
 	if (!c->broken && queued_bytes(c) == 0)
@@ -289,7 +291,7 @@ void http_connection_open(struct http_server *s, int takes_fd, bool surplus)
 	c->server = s;
 	c->fd = takes_fd;
 	c->surplus = surplus;
-	c->tcp = setsockopt(c->fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int)) == 0;
+	c->is_tcp = setsockopt(c->fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int)) == 0;
 	c->in.max = IN_MAX;
 	c->out.max = OUT_MAX;
 	SW_ASSERT(uv_poll_init(s->loop, &c->poll, c->fd) == 0);

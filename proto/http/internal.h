@@ -28,15 +28,15 @@ struct http_connection {
 	struct sw_timer deadline;
 	struct sw_closer closer;
 	struct sw_buf in, out;
-	size_t out_at;
+	size_t out_sent;              /* bytes at the start of `out` that have been written */
 	struct http_request *request; /* NULL between requests */
-	bool tcp;
-	bool surplus; /* this connection exceeds max_connections */
-	bool eof;     /* the client has closed its side */
-	bool expired; /* the deadline has passed */
-	bool last;    /* no further request is read */
-	bool shut;    /* we have closed our side */
-	bool broken;  /* the next step closes it */
+	bool is_tcp;
+	bool surplus;         /* this connection exceeds max_connections */
+	bool eof;             /* the client has closed its side */
+	bool expired;         /* the deadline has passed */
+	bool last_request;    /* no further request is read */
+	bool write_shut_down; /* we have closed our side */
+	bool broken;          /* the next step closes it */
 };
 
 enum http_input {
@@ -65,8 +65,8 @@ struct http_request {
 	enum http_output output;
 	struct sw_buf body, response_headers;
 	bool body_complete, paused;
-	bool full;      /* on_writable is pending */
-	bool abandoned; /* the request has ended, and the handler's answer frees it */
+	bool queue_full; /* on_writable is pending */
+	bool abandoned;  /* the request has ended, and is freed when the handler responds */
 };
 
 void http_server_on_connection_closed(struct http_server *s);

@@ -14,49 +14,49 @@ struct http_parser {
 	bool has_head, ended;
 };
 
-static struct http_parser *parser_of(llhttp_t *l)
+static struct http_parser *parser_of(llhttp_t *llhttp)
 {
-	return container_of(l, struct http_parser, llhttp);
+	return container_of(llhttp, struct http_parser, llhttp);
 }
 
-static int parser_on_url(llhttp_t *l, const char *at, size_t n)
+static int parser_on_url(llhttp_t *llhttp, const char *data, size_t n)
 {
-	return sw_buf_add(&parser_of(l)->target, at, n) ? 0 : -1;
+	return sw_buf_add(&parser_of(llhttp)->target, data, n) ? 0 : -1;
 }
 
 /* Trailers arrive here too, and are dropped. */
-static int parser_on_header_text(llhttp_t *l, const char *at, size_t n)
+static int parser_on_header_text(llhttp_t *llhttp, const char *data, size_t n)
 {
-	struct http_parser *p = parser_of(l);
+	struct http_parser *p = parser_of(llhttp);
 
-	return p->has_head || sw_buf_add(&p->headers, at, n) ? 0 : -1;
+	return p->has_head || sw_buf_add(&p->headers, data, n) ? 0 : -1;
 }
 
-static int parser_on_header_text_end(llhttp_t *l)
+static int parser_on_header_text_end(llhttp_t *llhttp)
 {
-	struct sw_buf *b = &parser_of(l)->headers;
+	struct sw_buf *b = &parser_of(llhttp)->headers;
 
 	while (b->len > 0 && (b->data[b->len - 1] == ' ' || b->data[b->len - 1] == '\t'))
 		b->len--;
-	return parser_on_header_text(l, "", 1);
+	return parser_on_header_text(llhttp, "", 1);
 }
 
-static int parser_on_head(llhttp_t *l)
+static int parser_on_head(llhttp_t *llhttp)
 {
-	parser_of(l)->has_head = true;
+	parser_of(llhttp)->has_head = true;
 	return HPE_PAUSED;
 }
 
-static int parser_on_body(llhttp_t *l, const char *at, size_t n)
+static int parser_on_body(llhttp_t *llhttp, const char *data, size_t n)
 {
 	/* The owner of the buffer checks its `overflow`. */
-	sw_buf_add(parser_of(l)->body, at, n);
+	sw_buf_add(parser_of(llhttp)->body, data, n);
 	return 0;
 }
 
-static int parser_on_end(llhttp_t *l)
+static int parser_on_end(llhttp_t *llhttp)
 {
-	parser_of(l)->ended = true;
+	parser_of(llhttp)->ended = true;
 	return HPE_PAUSED;
 }
 
@@ -74,7 +74,7 @@ static const llhttp_settings_t settings = {
 /* Decodes in place. Returns false for a bad escape, and for %00. */
 static bool percent_decode(char *s, bool plus_is_space)
 {
-	char *to = s;
+	char *out = s;
 
 	for (; *s != 0; s++) {
 		char c = *s == '+' && plus_is_space ? ' ' : *s;
@@ -87,9 +87,9 @@ static bool percent_decode(char *s, bool plus_is_space)
 		}
 		if (c == 0)
 			return false;
-		*to++ = c;
+		*out++ = c;
 	}
-	*to = 0;
+	*out = 0;
 	return true;
 }
 
@@ -193,14 +193,14 @@ static const char *pairs_find(const struct sw_buf *pairs,
 			      int (*compare)(const char *, const char *), const char *name,
 			      size_t nth)
 {
-	const char *at = sw_buf_str(pairs), *end = at + pairs->len;
+	const char *key = sw_buf_str(pairs), *end = key + pairs->len;
 
-	while (at < end) {
-		const char *value = at + strlen(at) + 1;
+	while (key < end) {
+		const char *value = key + strlen(key) + 1;
 
-		if (compare(at, name) == 0 && nth-- == 0)
+		if (compare(key, name) == 0 && nth-- == 0)
 			return value;
-		at = value + strlen(value) + 1;
+		key = value + strlen(value) + 1;
 	}
 	return NULL;
 }

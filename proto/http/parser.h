@@ -16,7 +16,7 @@ struct http_head {
 };
 
 enum http_parsed {
-	HTTP_PARSED_MORE, /* all input was used, and more is needed */
+	HTTP_PARSED_MORE, /* all input was consumed, and more is needed */
 	HTTP_PARSED_HEAD,
 	HTTP_PARSED_END,
 	HTTP_PARSED_ERROR, /* SW_ETOOBIG for a head over the limit, else SW_EINVAL */
@@ -25,8 +25,8 @@ enum http_parsed {
 struct http_parser *http_parser_new(size_t max_head);
 void http_parser_free(struct http_parser *p);
 /**
- * Takes bytes off the front of `in`, up to the end of the head or of the request, and appends those
- * of the body to `body`. Don't call it again after HTTP_PARSED_END or HTTP_PARSED_ERROR.
+ * Consumes bytes from `in`, up to the end of the head or of the request, and appends any body bytes
+ * to `body`. Don't call it again after HTTP_PARSED_END or HTTP_PARSED_ERROR.
  */
 enum http_parsed http_parser_feed(struct http_parser *p, struct sw_buf *in, struct sw_buf *body,
 				  struct sw_error *err);

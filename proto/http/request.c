@@ -122,10 +122,10 @@ static bool request_send_text(struct http_request *r, const char *text)
 	return request_send(r, text, strlen(text));
 }
 
-static void request_ask_for_body(struct http_request *r, enum http_input how, size_t max)
+static void request_start_body(struct http_request *r, enum http_input mode, size_t max)
 {
 	SW_ASSERT(r->input == HTTP_INPUT_PENDING);
-	r->input = how;
+	r->input = mode;
 	r->body.max = max;
 	if (strcasecmp(http_header(r, "Expect") ?: "", "100-continue") == 0 && !r->head->http_1_0 &&
 	    r->output == HTTP_OUTPUT_NONE && r->head->length <= max)
@@ -135,12 +135,12 @@ static void request_ask_for_body(struct http_request *r, enum http_input how, si
 
 void http_read_body(struct http_request *r, size_t max)
 {
-	request_ask_for_body(r, HTTP_INPUT_COLLECT, max);
+	request_start_body(r, HTTP_INPUT_COLLECT, max);
 }
 
 void http_stream_body(struct http_request *r)
 {
-	request_ask_for_body(r, HTTP_INPUT_STREAM, SIZE_MAX);
+	request_start_body(r, HTTP_INPUT_STREAM, SIZE_MAX);
 }
 
 void http_pause(struct http_request *r, bool paused)
@@ -160,7 +160,7 @@ void http_add_header(struct http_request *r, const char *name, const char *value
 }
 
 /*
- * `framing` holds the header lines that say where the response ends. `last` is set if the
+ * `framing` contains the header lines that delimit the response body. `last` is set if the
  * connection ends with this response.
  */
 static void response_begin(struct http_request *r, int status, const char *type,
@@ -172,13 +172,13 @@ static void response_begin(struct http_request *r, int status, const char *type,
 	if (c == NULL || r->output == HTTP_OUTPUT_DONE)
 		return;
 	SW_ASSERT(r->output == HTTP_OUTPUT_NONE);
-	c->last |= last || !r->head->keep_alive;
+	c->last_request |= last || !r->head->keep_alive;
 	/* An unread body forces us to close the connection. Tell the client, or it would try to reuse the
 	 * connection. */
-	c->last |= r->input == HTTP_INPUT_PENDING && !r->body_complete;
+	c->last_request |= r->input == HTTP_INPUT_PENDING && !r->body_complete;
 	if (type != NULL)
 		http_add_header(r, "Content-Type", type);
-	if (c->last && r->input != HTTP_INPUT_RAW)
+	if (c->last_request && r->input != HTTP_INPUT_RAW)
 		http_add_header(r, "Connection", "close");
 	head = sw_asprintf("HTTP/1.1 %d %s\r\n%s%s%s\r\n", status, reason_phrase(status),
 			   c->server->options.headers, sw_buf_str(&r->response_headers), framing);
@@ -189,9 +189,9 @@ static void response_begin(struct http_request *r, int status, const char *type,
 static void response_end(struct http_request *r)
 {
 	r->output = HTTP_OUTPUT_DONE;
-	/* The rest of an unread body must not be taken for the next request. */
+	/* The rest of an unread body must not be mistaken for the next request. */
 	if (r->connection != NULL && !r->body_complete)
-		r->connection->last = true;
+		r->connection->last_request = true;
 	request_wake(r);
 	if (r->abandoned)
 		request_free(r);
@@ -249,15 +249,15 @@ bool http_write(struct http_request *r, const void *p, size_t n)
 	char size[24];
 
 	if (n == 0 || !response_has_body(r))
-		return !r->full;
+		return !r->queue_full;
 	if (response_is_chunked(r)) {
 		snprintf(size, sizeof size, "%zx\r\n", n);
 		request_send_text(r, size);
 	}
-	r->full |= !request_send(r, p, n);
+	r->queue_full |= !request_send(r, p, n);
 	if (response_is_chunked(r))
 		request_send_text(r, "\r\n");
-	return !r->full;
+	return !r->queue_full;
 }
 
 void http_finish(struct http_request *r)

@@ -54,15 +54,15 @@ static void server_on_retry(struct sw_timer *t)
 		      server_on_poll);
 }
 
-struct http_server *http_server_new(uv_loop_t *loop, const struct http_server_options *o)
+struct http_server *http_server_new(uv_loop_t *loop, const struct http_server_options *options)
 {
 	struct http_server *s = sw_new(struct http_server);
 
-	*s = (struct http_server){.loop = loop, .options = *o, .fd = -1};
-	s->options.headers = o->headers ?: "";
-	s->options.max_connections = o->max_connections ?: 256;
-	s->options.max_head = o->max_head ?: 64 << 10;
-	s->options.timeout_ms = o->timeout_ms ?: 60000;
+	*s = (struct http_server){.loop = loop, .options = *options, .fd = -1};
+	s->options.headers = options->headers ?: "";
+	s->options.max_connections = options->max_connections ?: 256;
+	s->options.max_head = options->max_head ?: 64 << 10;
+	s->options.timeout_ms = options->timeout_ms ?: 60000;
 	sw_list_init(&s->connections);
 	sw_timer_init(&s->retry, loop, &s->closer, server_on_retry);
 	return s;

@@ -9,8 +9,8 @@
  *     http_hijack, http_write ..., http_finish   raw bytes in both directions
  *
  * The functions in this header never invoke a callback synchronously. A request with an `on_end`
- * callback is freed after that callback. One without it stays valid, even if its client is gone,
- * until http_reply, http_finish or http_abort.
+ * callback is freed after that callback. One without it stays valid, even if its client
+ * disconnects, until http_reply, http_finish or http_abort.
  */
 #pragma once
 
@@ -50,7 +50,7 @@ struct http_server_options {
 };
 
 /** Copies the options. */
-struct http_server *http_server_new(uv_loop_t *loop, const struct http_server_options *o);
+struct http_server *http_server_new(uv_loop_t *loop, const struct http_server_options *options);
 /**
  * Accepts connections on a listening socket: an inherited one, or one from base/listen.h. Call this
  * once per server.
@@ -62,8 +62,8 @@ void http_server_close(struct http_server *s, void (*cb)(void *), void *arg);
 /* ---- The request. Its strings live as long as it does. ---- */
 
 /**
- * Returns the method, such as "GET". The handler answers HEAD like GET, and the server leaves the
- * body out.
+ * Returns the method, such as "GET". The handler answers HEAD like GET, and the server omits the
+ * body.
  */
 const char *http_method(const struct http_request *r);
 /**
@@ -98,8 +98,8 @@ struct http_request_ops {
 void http_set_ops(struct http_request *r, const struct http_request_ops *ops, void *arg);
 /**
  * Collects the body for on_body. A body of more than `max` bytes is refused with 413. No body is
- * read, and no "100 Continue" is sent, before this or http_stream_body. Both need on_end, because
- * the body may never come.
+ * read, and no "100 Continue" is sent, until this function or http_stream_body is called. Both
+ * require an on_end callback, because the body may never arrive.
  */
 void http_read_body(struct http_request *r, size_t max);
 /** Passes the body to on_data as it arrives, without a limit. The response may begin before the body ends. */
@@ -120,8 +120,8 @@ void http_reply_text(struct http_request *r, int status, const char *line);
 void http_begin(struct http_request *r, int status, const char *type);
 /**
  * Sends a head, after which the connection carries raw bytes. The status is 101 with "Upgrade:
- * `protocol`", or 200 if `protocol` is NULL. If the request has a body that was not read, what has
- * arrived of it is dropped.
+ * `protocol`", or 200 if `protocol` is NULL. If the request has a body that was not read, the part
+ * that has already arrived is dropped.
  */
 void http_hijack(struct http_request *r, const char *protocol, const char *type);
 /**
@@ -129,7 +129,7 @@ void http_hijack(struct http_request *r, const char *protocol, const char *type)
  * on_writable. A connection whose queue reaches 256 MiB is aborted.
  */
 bool http_write(struct http_request *r, const void *p, size_t n);
-/** Ends a stream or a hijacked connection. Queued bytes go out first. */
+/** Ends a stream or a hijacked connection. Queued bytes are sent first. */
 void http_finish(struct http_request *r);
 /** Closes the connection at once, so that the client sees an incomplete response. */
 void http_abort(struct http_request *r);

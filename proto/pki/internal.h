@@ -5,12 +5,13 @@
 
 #include <openssl/x509.h>
 
-int pki_subject_of_x509(const X509 *x, struct pki_subject *ret, struct sw_error *err) SW_MUST_CHECK;
+int pki_subject_of_x509(const X509 *cert, struct pki_subject *ret,
+			struct sw_error *err) SW_MUST_CHECK;
 /**
- * Checks that the certificate is signed by one of the roots, directly or by way of `chain` (may be NULL). `flags` are
- * OpenSSL's X509_V_FLAG_...
+ * Checks that the certificate is signed by one of the roots, directly or through `chain` (may be
+ * NULL). `flags` are OpenSSL's X509_V_FLAG_...
  */
-int pki_verify(X509_STORE *roots, X509 *x, STACK_OF(X509) * chain, unsigned long flags,
+int pki_verify(X509_STORE *roots, X509 *cert, STACK_OF(X509) * chain, unsigned long flags,
 	       struct sw_error *err) SW_MUST_CHECK;
 /** Formats 256 bits as 50 digits of base 36. */
 void pki_digest36(const uint8_t sha256[32], char ret_digest[51]);

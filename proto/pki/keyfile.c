@@ -20,20 +20,21 @@ enum { MAGIC_SIZE = sizeof MAGIC - 1, SALT_SIZE = 16, HEAD_SIZE = MAGIC_SIZE + S
 enum { SECRET_SIZE = 32, MAX_FILE = 64 * 1024 };
 
 static char disk_key_path[PATH_MAX];
-/* Keeps a thread that rewrites a file from bringing back a key that another one has just replaced. */
+/* Prevents a thread that rewrites a file from restoring a key that another thread has just
+ * replaced. */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
 /* Memory that is wiped at the end of its scope. */
 struct secret_buf {
-	char *p;
-	size_t n;
+	char *data;
+	size_t len;
 };
 
 static void secret_buf_fini(struct secret_buf *b)
 {
-	if (b->p != NULL)
-		explicit_bzero(b->p, b->n);
-	free(b->p);
+	if (b->data != NULL)
+		explicit_bzero(b->data, b->len);
+	free(b->data);
 }
 
 char *keyfile_new_secret(void)
@@ -41,10 +42,10 @@ char *keyfile_new_secret(void)
 	sw_auto(secret_buf) struct secret_buf bits = {sw_alloc(SECRET_SIZE), SECRET_SIZE},
 					      text = {0};
 
-	sw_rand_secret(bits.p, bits.n);
-	text.p = sw_base64(bits.p, bits.n);
-	text.n = strcspn(text.p, "=");
-	return sw_asprintf("SWMKEY-1-%.*s", (int)text.n, text.p);
+	sw_rand_secret(bits.data, bits.len);
+	text.data = sw_base64(bits.data, bits.len);
+	text.len = strcspn(text.data, "=");
+	return sw_asprintf("SWMKEY-1-%.*s", (int)text.len, text.data);
 }
 
 int keyfile_decode(const char *secret, const void *p, size_t n, char **ret, size_t *ret_n,
@@ -54,25 +55,26 @@ int keyfile_decode(const char *secret, const void *p, size_t n, char **ret, size
 	const uint8_t *file = p;
 
 	if (n < MAGIC_SIZE || memcmp(file, MAGIC, MAGIC_SIZE) != 0) {
-		memcpy(plain.p, file, n);
+		memcpy(plain.data, file, n);
 	} else if (n < HEAD_SIZE + PASS_TAG_SIZE) {
 		return sw_fail(err, SW_ECORRUPT, "the file is truncated");
 	} else if (secret == NULL) {
 		return sw_fail(err, SW_EAUTH, "the file is encrypted: run swarmctl unlock");
 	} else {
-		struct pass_key *k = pass_key_of_secret(secret, file + MAGIC_SIZE, SALT_SIZE);
-		bool opened;
+		struct pass_key *key = pass_key_of_secret(secret, file + MAGIC_SIZE, SALT_SIZE);
+		bool decrypted;
 
-		plain.n = n - HEAD_SIZE - PASS_TAG_SIZE;
-		opened = pass_open(k, 0, true, file + HEAD_SIZE, plain.n, (uint8_t *)plain.p);
-		pass_key_free(k);
-		if (!opened)
+		plain.len = n - HEAD_SIZE - PASS_TAG_SIZE;
+		decrypted =
+			pass_open(key, 0, true, file + HEAD_SIZE, plain.len, (uint8_t *)plain.data);
+		pass_key_free(key);
+		if (!decrypted)
 			return sw_fail(err, SW_EAUTH,
 				       "the file is damaged, or encrypted with another key");
 	}
 	if (ret_n != NULL)
-		*ret_n = plain.n;
-	*ret = take_ptr(&plain.p);
+		*ret_n = plain.len;
+	*ret = take_ptr(&plain.data);
 	return 0;
 }
 
@@ -80,18 +82,18 @@ int keyfile_read_with(const char *secret, const char *path, char **ret, size_t *
 		      struct sw_error *err)
 {
 	sw_auto(secret_buf) struct secret_buf file = {0};
-	int rc = sw_read_file(path, MAX_FILE, &file.p, &file.n, err);
+	int rc = sw_read_file(path, MAX_FILE, &file.data, &file.len, err);
 
 	if (rc != 0)
 		return rc;
-	rc = keyfile_decode(secret, file.p, file.n, ret, ret_n, err);
+	rc = keyfile_decode(secret, file.data, file.len, ret, ret_n, err);
 	if (rc != 0 && err != NULL)
 		sw_wrap(err, "%s", path);
 	return rc;
 }
 
 /* Overwriting is best effort: flash memory and copy-on-write file systems may still keep the old blocks. */
-static void overwrite_removed(int fd)
+static void wipe_unlinked_file(int fd)
 {
 	sw_autofree char *zeros = sw_alloc(MAX_FILE);
 	struct stat st;
@@ -106,7 +108,7 @@ int keyfile_write_with(const char *secret, const char *path, const void *p, size
 {
 	sw_autofree uint8_t *file = NULL;
 	sw_autoclose int old = -1;
-	struct pass_key *k;
+	struct pass_key *key;
 	int rc;
 
 	if (secret == NULL)
@@ -114,13 +116,13 @@ int keyfile_write_with(const char *secret, const char *path, const void *p, size
 	file = sw_alloc(HEAD_SIZE + n + PASS_TAG_SIZE);
 	memcpy(file, MAGIC, MAGIC_SIZE);
 	sw_rand_secret(file + MAGIC_SIZE, SALT_SIZE);
-	k = pass_key_of_secret(secret, file + MAGIC_SIZE, SALT_SIZE);
-	pass_seal(k, 0, true, p, n, file + HEAD_SIZE);
-	pass_key_free(k);
+	key = pass_key_of_secret(secret, file + MAGIC_SIZE, SALT_SIZE);
+	pass_seal(key, 0, true, p, n, file + HEAD_SIZE);
+	pass_key_free(key);
 	old = open(path, O_WRONLY | O_NOFOLLOW | O_CLOEXEC);
 	rc = sw_write_file(path, file, HEAD_SIZE + n + PASS_TAG_SIZE, mode, err);
 	if (rc == 0 && old >= 0)
-		overwrite_removed(old);
+		wipe_unlinked_file(old);
 	return rc;
 }
 
@@ -136,7 +138,7 @@ static int read_disk_key(struct secret_buf *ret, struct sw_error *err)
 {
 	if (!sw_path_exists(disk_key_path))
 		return 0;
-	return sw_read_file(disk_key_path, MAX_FILE, &ret->p, &ret->n, err);
+	return sw_read_file(disk_key_path, MAX_FILE, &ret->data, &ret->len, err);
 }
 
 int keyfile_read(const char *path, char **ret, size_t *ret_n, struct sw_error *err)
@@ -147,7 +149,7 @@ int keyfile_read(const char *path, char **ret, size_t *ret_n, struct sw_error *e
 	pthread_mutex_lock(&lock);
 	rc = read_disk_key(&disk_key, err);
 	if (rc == 0)
-		rc = keyfile_read_with(disk_key.p, path, ret, ret_n, err);
+		rc = keyfile_read_with(disk_key.data, path, ret, ret_n, err);
 	pthread_mutex_unlock(&lock);
 	return rc;
 }
@@ -160,7 +162,7 @@ int keyfile_write(const char *path, const void *p, size_t n, mode_t mode, struct
 	pthread_mutex_lock(&lock);
 	rc = read_disk_key(&disk_key, err);
 	if (rc == 0)
-		rc = keyfile_write_with(disk_key.p, path, p, n, mode, err);
+		rc = keyfile_write_with(disk_key.data, path, p, n, mode, err);
 	pthread_mutex_unlock(&lock);
 	return rc;
 }
@@ -172,10 +174,10 @@ int keyfile_protect(const char *path, mode_t mode, struct sw_error *err)
 
 	pthread_mutex_lock(&lock);
 	rc = read_disk_key(&disk_key, err);
-	if (rc == 0 && disk_key.p != NULL)
-		rc = sw_read_file(path, MAX_FILE, &file.p, &file.n, err);
-	if (rc == 0 && file.p != NULL && sw_after(file.p, MAGIC) == NULL)
-		rc = keyfile_write_with(disk_key.p, path, file.p, file.n, mode, err);
+	if (rc == 0 && disk_key.data != NULL)
+		rc = sw_read_file(path, MAX_FILE, &file.data, &file.len, err);
+	if (rc == 0 && file.data != NULL && sw_after(file.data, MAGIC) == NULL)
+		rc = keyfile_write_with(disk_key.data, path, file.data, file.len, mode, err);
 	pthread_mutex_unlock(&lock);
 	return rc;
 }
@@ -188,10 +190,10 @@ int keyfile_release(const char *path, mode_t mode, struct sw_error *err)
 	pthread_mutex_lock(&lock);
 	rc = read_disk_key(&disk_key, err);
 	if (rc == 0)
-		rc = keyfile_read_with(disk_key.p, path, &key.p, &key.n, err);
+		rc = keyfile_read_with(disk_key.data, path, &key.data, &key.len, err);
 	if (rc == 0)
-		rc = sw_write_file(path, key.p, key.n, mode, err);
-	if (rc == 0 && disk_key.p != NULL && unlink(disk_key_path) != 0)
+		rc = sw_write_file(path, key.data, key.len, mode, err);
+	if (rc == 0 && disk_key.data != NULL && unlink(disk_key_path) != 0)
 		rc = sw_fail_sys(err, errno, "remove %s", disk_key_path);
 	pthread_mutex_unlock(&lock);
 	return rc;

@@ -2,8 +2,8 @@
  * Files that hold private keys, encrypted or not (docs/formats/key-file.md).
  *
  * A node that uses autolock has a *disk key* in its run folder, which is in memory. While that file
- * exists, the functions here encrypt what they write. All of them block, and any thread may call
- * them.
+ * exists, these functions encrypt the files that they write. All of them block, and any thread may
+ * call them.
  */
 #pragma once
 
@@ -12,7 +12,7 @@
 #include <stddef.h>
 #include <sys/types.h>
 
-/** Names the file in which this process looks for the disk key. Call it before the first thread starts. */
+/** Sets the path of the disk key. Call it before the first thread starts. */
 void keyfile_init(const char *disk_key_path);
 
 /** Returns the key, NUL-terminated; the caller wipes and frees it. `ret_n` may be NULL. */
@@ -27,7 +27,10 @@ int keyfile_release(const char *path, mode_t mode, struct sw_error *err) SW_MUST
 
 /* ---- with an explicit secret, or NULL for no encryption ---- */
 
-/** A new secret in the form of Docker's unlock keys: SWMKEY-1-<256 bits in base64>. pki_free_key frees it. */
+/**
+ * A new secret in the form of Docker's unlock keys: SWMKEY-1-<256 bits in base64>. Free it with
+ * pki_free_key.
+ */
 char *keyfile_new_secret(void);
 /** Returns SW_EAUTH if the file is encrypted, but with a different secret. */
 int keyfile_read_with(const char *secret, const char *path, char **ret, size_t *ret_n,
@@ -35,6 +38,6 @@ int keyfile_read_with(const char *secret, const char *path, char **ret, size_t *
 /** With a secret, this also overwrites the blocks of the old file. */
 int keyfile_write_with(const char *secret, const char *path, const void *p, size_t n, mode_t mode,
 		       struct sw_error *err) SW_MUST_CHECK;
-/** Like keyfile_read_with, for the content of a file. Pure. */
+/** Like keyfile_read_with, for file contents that are already in memory. Pure. */
 int keyfile_decode(const char *secret, const void *p, size_t n, char **ret, size_t *ret_n,
 		   struct sw_error *err) SW_MUST_CHECK;

@@ -57,7 +57,7 @@ void pass_key_free(struct pass_key *k)
 	free(k);
 }
 
-/* A key seals one file, so the chunk's number is never used twice with it. */
+/* Each key seals only one file, so the chunk number makes the nonce unique. */
 static void make_nonce(uint64_t index, bool last, uint8_t out[NONCE_SIZE])
 {
 	memset(out, 0, NONCE_SIZE);

@@ -1,6 +1,6 @@
 /**
- * Data sealed with a passphrase: AES-256-GCM with a key derived by scrypt. It consists of chunks;
- * none can be changed, left out, added or moved undetected.
+ * Data sealed with a passphrase: AES-256-GCM with a key derived by scrypt. The data is split into
+ * chunks, none of which can be changed, omitted, added or reordered without detection.
  */
 #pragma once
 

@@ -44,20 +44,20 @@ static void free_bio(BIO **p)
 
 /* ---- PEM ---- */
 
-/* Never prompts for a password: a daemon has no terminal. */
+/* Never prompts for a password, because a daemon has no terminal. */
 static int no_password(char *buf, int size, int rw, void *arg)
 {
 	(void)buf, (void)size, (void)rw, (void)arg;
 	return -1;
 }
 
-static BIO *pem_bio(const char *pem, const char *what, struct sw_error *err)
+static BIO *pem_bio(const char *pem, const char *description, struct sw_error *err)
 {
 	size_t n = pem != NULL ? strnlen(pem, MAX_PEM + 1) : 0;
 
 	ERR_clear_error();
 	if (n == 0 || n > MAX_PEM) {
-		sw_fail(err, SW_EINVAL, "the %s is %s", what, n == 0 ? "empty" : "too long");
+		sw_fail(err, SW_EINVAL, "the %s is %s", description, n == 0 ? "empty" : "too long");
 		return NULL;
 	}
 	return BIO_new_mem_buf(pem, (int)n);
@@ -65,52 +65,52 @@ static BIO *pem_bio(const char *pem, const char *what, struct sw_error *err)
 
 static X509 *read_cert(const char *pem, struct sw_error *err)
 {
-	auto_bio *b = pem_bio(pem, "certificate", err);
-	X509 *x;
+	auto_bio *bio = pem_bio(pem, "certificate", err);
+	X509 *x509;
 
-	if (b == NULL)
+	if (bio == NULL)
 		return NULL;
-	x = PEM_read_bio_X509(b, NULL, no_password, NULL);
-	if (x == NULL)
+	x509 = PEM_read_bio_X509(bio, NULL, no_password, NULL);
+	if (x509 == NULL)
 		pki_fail_ssl(err, SW_EINVAL, "not a PEM certificate");
-	return x;
+	return x509;
 }
 
 static EVP_PKEY *read_key(const char *pem, struct sw_error *err)
 {
-	auto_bio *b = pem_bio(pem, "private key", err);
-	EVP_PKEY *k;
+	auto_bio *bio = pem_bio(pem, "private key", err);
+	EVP_PKEY *pkey;
 
-	if (b == NULL)
+	if (bio == NULL)
 		return NULL;
-	k = PEM_read_bio_PrivateKey(b, NULL, no_password, NULL);
-	if (k == NULL)
+	pkey = PEM_read_bio_PrivateKey(bio, NULL, no_password, NULL);
+	if (pkey == NULL)
 		pki_fail_ssl(err, SW_EINVAL, "not a PEM private key");
-	return k;
+	return pkey;
 }
 
-static char *bio_text(BIO *b)
+static char *bio_text(BIO *bio)
 {
 	char *p;
-	long n = BIO_get_mem_data(b, &p);
+	long n = BIO_get_mem_data(bio, &p);
 
 	return sw_strndup(p, (size_t)n);
 }
 
-static char *write_cert(X509 *x)
+static char *write_cert(X509 *x509)
 {
-	auto_bio *b = BIO_new(BIO_s_mem());
+	auto_bio *bio = BIO_new(BIO_s_mem());
 
-	return b != NULL && PEM_write_bio_X509(b, x) == 1 ? bio_text(b) : NULL;
+	return bio != NULL && PEM_write_bio_X509(bio, x509) == 1 ? bio_text(bio) : NULL;
 }
 
-static char *write_key(EVP_PKEY *k)
+static char *write_key(EVP_PKEY *pkey)
 {
-	auto_bio *b = BIO_new(BIO_s_secmem());
+	auto_bio *bio = BIO_new(BIO_s_secmem());
 
-	if (b == NULL || PEM_write_bio_PKCS8PrivateKey(b, k, NULL, NULL, 0, NULL, NULL) != 1)
+	if (bio == NULL || PEM_write_bio_PKCS8PrivateKey(bio, pkey, NULL, NULL, 0, NULL, NULL) != 1)
 		return NULL;
-	return bio_text(b);
+	return bio_text(bio);
 }
 
 void pki_free_key(char *key_pem)
@@ -120,49 +120,50 @@ void pki_free_key(char *key_pem)
 	free(key_pem);
 }
 
-/* ---- Making certificates ---- */
+/* ---- Creating certificates ---- */
 
-static bool is_p256(const EVP_PKEY *k)
+static bool is_p256(const EVP_PKEY *pkey)
 {
 	char group[32] = "";
 	size_t n;
 
-	return EVP_PKEY_get_base_id(k) == EVP_PKEY_EC &&
-	       EVP_PKEY_get_group_name(k, group, sizeof group, &n) == 1 &&
+	return EVP_PKEY_get_base_id(pkey) == EVP_PKEY_EC &&
+	       EVP_PKEY_get_group_name(pkey, group, sizeof group, &n) == 1 &&
 	       sw_streq(group, "prime256v1");
 }
 
-static bool add_name(X509_NAME *n, const char *field, const char *value)
+static bool add_name(X509_NAME *name, const char *field, const char *value)
 {
-	return X509_NAME_add_entry_by_txt(n, field, MBSTRING_UTF8, (const unsigned char *)value, -1,
-					  -1, 0) == 1;
+	return X509_NAME_add_entry_by_txt(name, field, MBSTRING_UTF8, (const unsigned char *)value,
+					  -1, -1, 0) == 1;
 }
 
-static bool set_subject(X509 *x, const char *cn, const char *ou, const char *o)
+static bool set_subject(X509 *x509, const char *cn, const char *ou, const char *o)
 {
-	X509_NAME *n = X509_get_subject_name(x);
+	X509_NAME *name = X509_get_subject_name(x509);
 
-	return add_name(n, "O", o) && add_name(n, "OU", ou) && add_name(n, "CN", cn);
+	return add_name(name, "O", o) && add_name(name, "OU", ou) && add_name(name, "CN", cn);
 }
 
-static bool set_serial(X509 *x)
+static bool set_serial(X509 *x509)
 {
-	uint8_t b[16];
+	uint8_t bytes[16];
 	BIGNUM *bn;
 	bool ok;
 
-	sw_rand_secret(b, sizeof b);
-	b[0] = (uint8_t)((b[0] & 0x7f) | 0x40); /* positive, and always of the same length */
-	bn = BN_bin2bn(b, sizeof b, NULL);
-	ok = bn != NULL && BN_to_ASN1_INTEGER(bn, X509_get_serialNumber(x)) != NULL;
+	sw_rand_secret(bytes, sizeof bytes);
+	bytes[0] =
+		(uint8_t)((bytes[0] & 0x7f) | 0x40); /* positive, and always of the same length */
+	bn = BN_bin2bn(bytes, sizeof bytes, NULL);
+	ok = bn != NULL && BN_to_ASN1_INTEGER(bn, X509_get_serialNumber(x509)) != NULL;
 	BN_free(bn);
 	return ok;
 }
 
-static bool set_times(X509 *x, int64_t from_s, int64_t to_s)
+static bool set_times(X509 *x509, int64_t from_s, int64_t to_s)
 {
-	return ASN1_TIME_set(X509_getm_notBefore(x), (time_t)from_s) != NULL &&
-	       ASN1_TIME_set(X509_getm_notAfter(x), (time_t)to_s) != NULL;
+	return ASN1_TIME_set(X509_getm_notBefore(x509), (time_t)from_s) != NULL &&
+	       ASN1_TIME_set(X509_getm_notAfter(x509), (time_t)to_s) != NULL;
 }
 
 struct extension {
@@ -191,15 +192,15 @@ static const struct extension leaf_extensions[] = {
 	{NID_authority_key_identifier, "keyid"},      {0, NULL},
 };
 
-static bool add_extensions(X509 *x, X509 *issuer, const struct extension *e)
+static bool add_extensions(X509 *x509, X509 *issuer, const struct extension *e)
 {
 	X509V3_CTX ctx;
 
 	X509V3_set_ctx_nodb(&ctx);
-	X509V3_set_ctx(&ctx, issuer, x, NULL, NULL, 0);
+	X509V3_set_ctx(&ctx, issuer, x509, NULL, NULL, 0);
 	for (; e->value != NULL; e++) {
 		X509_EXTENSION *ext = X509V3_EXT_conf_nid(NULL, &ctx, e->nid, e->value);
-		bool ok = ext != NULL && X509_add_ext(x, ext, -1) == 1;
+		bool ok = ext != NULL && X509_add_ext(x509, ext, -1) == 1;
 
 		X509_EXTENSION_free(ext);
 		if (!ok)
@@ -211,19 +212,19 @@ static bool add_extensions(X509 *x, X509 *issuer, const struct extension *e)
 int pki_new_root(const char *cluster_id, char **ret_cert, char **ret_key, struct sw_error *err)
 {
 	auto_pkey *key = EVP_EC_gen("P-256");
-	auto_x509 *x = X509_new();
+	auto_x509 *x509 = X509_new();
 	int64_t now = sw_wall_ms() / 1000;
 	char *cert, *key_pem;
 
 	ERR_clear_error();
-	if (key == NULL || x == NULL || X509_set_version(x, X509_VERSION_3) != 1 ||
-	    !set_serial(x) || !set_subject(x, "swarm-ca", PKI_OU_CA, cluster_id) ||
-	    !set_times(x, now - HOUR_S, now + ROOT_LIFE_S) ||
-	    X509_set_issuer_name(x, X509_get_subject_name(x)) != 1 ||
-	    X509_set_pubkey(x, key) != 1 || !add_extensions(x, x, root_extensions) ||
-	    X509_sign(x, key, EVP_sha256()) == 0)
+	if (key == NULL || x509 == NULL || X509_set_version(x509, X509_VERSION_3) != 1 ||
+	    !set_serial(x509) || !set_subject(x509, "swarm-ca", PKI_OU_CA, cluster_id) ||
+	    !set_times(x509, now - HOUR_S, now + ROOT_LIFE_S) ||
+	    X509_set_issuer_name(x509, X509_get_subject_name(x509)) != 1 ||
+	    X509_set_pubkey(x509, key) != 1 || !add_extensions(x509, x509, root_extensions) ||
+	    X509_sign(x509, key, EVP_sha256()) == 0)
 		return pki_fail_ssl(err, SW_EINTERNAL, "cannot create the root certificate");
-	cert = write_cert(x);
+	cert = write_cert(x509);
 	key_pem = write_key(key);
 	if (cert == NULL || key_pem == NULL) {
 		free(cert);
@@ -241,36 +242,37 @@ int pki_cross_sign(const char *next_ca, const char *ca_cert, const char *ca_key,
 	auto_x509 *next = read_cert(next_ca, err);
 	auto_x509 *ca = next != NULL ? read_cert(ca_cert, err) : NULL;
 	auto_pkey *key = ca != NULL ? read_key(ca_key, err) : NULL;
-	auto_x509 *x = X509_new();
+	auto_x509 *x509 = X509_new();
 
 	if (key == NULL)
 		return err != NULL ? err->code : SW_EINVAL;
-	if (x == NULL || X509_set_version(x, X509_VERSION_3) != 1 || !set_serial(x) ||
-	    X509_set_subject_name(x, X509_get_subject_name(next)) != 1 ||
-	    X509_set1_notBefore(x, X509_get0_notBefore(next)) != 1 ||
-	    X509_set1_notAfter(x, X509_get0_notAfter(ca)) != 1 ||
-	    X509_set_issuer_name(x, X509_get_subject_name(ca)) != 1 ||
-	    X509_set_pubkey(x, X509_get0_pubkey(next)) != 1 ||
-	    !add_extensions(x, ca, cross_signed_extensions) || X509_sign(x, key, EVP_sha256()) == 0)
+	if (x509 == NULL || X509_set_version(x509, X509_VERSION_3) != 1 || !set_serial(x509) ||
+	    X509_set_subject_name(x509, X509_get_subject_name(next)) != 1 ||
+	    X509_set1_notBefore(x509, X509_get0_notBefore(next)) != 1 ||
+	    X509_set1_notAfter(x509, X509_get0_notAfter(ca)) != 1 ||
+	    X509_set_issuer_name(x509, X509_get_subject_name(ca)) != 1 ||
+	    X509_set_pubkey(x509, X509_get0_pubkey(next)) != 1 ||
+	    !add_extensions(x509, ca, cross_signed_extensions) ||
+	    X509_sign(x509, key, EVP_sha256()) == 0)
 		return pki_fail_ssl(err, SW_EINTERNAL, "cannot sign the new root certificate");
-	*ret_cert = write_cert(x);
+	*ret_cert = write_cert(x509);
 	return *ret_cert != NULL ? 0
 				 : pki_fail_ssl(err, SW_EINTERNAL, "cannot write a certificate");
 }
 
 int pki_request(const char *key, char **ret_csr, struct sw_error *err)
 {
-	auto_pkey *k = read_key(key, err);
+	auto_pkey *pkey = read_key(key, err);
 	auto_req *req = X509_REQ_new();
-	auto_bio *b = BIO_new(BIO_s_mem());
+	auto_bio *bio = BIO_new(BIO_s_mem());
 
-	if (k == NULL)
+	if (pkey == NULL)
 		return err != NULL ? err->code : SW_EINVAL;
-	if (req == NULL || b == NULL || X509_REQ_set_version(req, X509_REQ_VERSION_1) != 1 ||
-	    X509_REQ_set_pubkey(req, k) != 1 || X509_REQ_sign(req, k, EVP_sha256()) == 0 ||
-	    PEM_write_bio_X509_REQ(b, req) != 1)
+	if (req == NULL || bio == NULL || X509_REQ_set_version(req, X509_REQ_VERSION_1) != 1 ||
+	    X509_REQ_set_pubkey(req, pkey) != 1 || X509_REQ_sign(req, pkey, EVP_sha256()) == 0 ||
+	    PEM_write_bio_X509_REQ(bio, req) != 1)
 		return pki_fail_ssl(err, SW_EINTERNAL, "cannot create a certificate request");
-	*ret_csr = bio_text(b);
+	*ret_csr = bio_text(bio);
 	return 0;
 }
 
@@ -290,30 +292,30 @@ int pki_new_request(char **ret_key, char **ret_csr, struct sw_error *err)
 	return rc;
 }
 
-/* Returns the request's public key, after checking that the sender has the private key. The caller
- * does not free it. */
+/* Returns the request's public key, after checking that the sender has the private key. The key is
+ * owned by *ret_req. */
 static EVP_PKEY *request_key(const char *csr, X509_REQ **ret_req, struct sw_error *err)
 {
-	auto_bio *b = pem_bio(csr, "certificate request", err);
-	EVP_PKEY *k;
+	auto_bio *bio = pem_bio(csr, "certificate request", err);
+	EVP_PKEY *pkey;
 
-	if (b == NULL)
+	if (bio == NULL)
 		return NULL;
-	*ret_req = PEM_read_bio_X509_REQ(b, NULL, no_password, NULL);
+	*ret_req = PEM_read_bio_X509_REQ(bio, NULL, no_password, NULL);
 	if (*ret_req == NULL) {
 		pki_fail_ssl(err, SW_EINVAL, "not a PEM certificate request");
 		return NULL;
 	}
-	k = X509_REQ_get0_pubkey(*ret_req);
-	if (k == NULL || !is_p256(k)) {
+	pkey = X509_REQ_get0_pubkey(*ret_req);
+	if (pkey == NULL || !is_p256(pkey)) {
 		pki_fail_ssl(err, SW_EINVAL, "the certificate request's key is not ECDSA P-256");
 		return NULL;
 	}
-	if (X509_REQ_verify(*ret_req, k) != 1) {
+	if (X509_REQ_verify(*ret_req, pkey) != 1) {
 		pki_fail_ssl(err, SW_EDENIED, "the certificate request's signature is wrong");
 		return NULL;
 	}
-	return k;
+	return pkey;
 }
 
 static int64_t unix_time(const ASN1_TIME *t)
@@ -333,8 +335,8 @@ int pki_sign(const char *ca_cert, const char *ca_key, const char *csr, const cha
 	auto_pkey *key = ca != NULL ? read_key(ca_key, err) : NULL;
 	auto_req *req = NULL;
 	EVP_PKEY *subject_key = key != NULL ? request_key(csr, &req, err) : NULL;
-	auto_x509 *x = X509_new();
-	int64_t now = sw_wall_ms() / 1000, until = now + lifetime_ms / 1000;
+	auto_x509 *x509 = X509_new();
+	int64_t now = sw_wall_ms() / 1000, not_after = now + lifetime_ms / 1000;
 	char *pem;
 
 	if (subject_key == NULL)
@@ -342,15 +344,15 @@ int pki_sign(const char *ca_cert, const char *ca_key, const char *csr, const cha
 	if (X509_check_private_key(ca, key) != 1)
 		return pki_fail_ssl(err, SW_EINVAL,
 				    "the CA's key does not belong to its certificate");
-	if (until > unix_time(X509_get0_notAfter(ca)))
-		until = unix_time(X509_get0_notAfter(ca));
-	if (x == NULL || X509_set_version(x, X509_VERSION_3) != 1 || !set_serial(x) ||
-	    !set_subject(x, cn, ou, o) || !set_times(x, now - HOUR_S, until) ||
-	    X509_set_issuer_name(x, X509_get_subject_name(ca)) != 1 ||
-	    X509_set_pubkey(x, subject_key) != 1 || !add_extensions(x, ca, leaf_extensions) ||
-	    X509_sign(x, key, EVP_sha256()) == 0)
+	if (not_after > unix_time(X509_get0_notAfter(ca)))
+		not_after = unix_time(X509_get0_notAfter(ca));
+	if (x509 == NULL || X509_set_version(x509, X509_VERSION_3) != 1 || !set_serial(x509) ||
+	    !set_subject(x509, cn, ou, o) || !set_times(x509, now - HOUR_S, not_after) ||
+	    X509_set_issuer_name(x509, X509_get_subject_name(ca)) != 1 ||
+	    X509_set_pubkey(x509, subject_key) != 1 || !add_extensions(x509, ca, leaf_extensions) ||
+	    X509_sign(x509, key, EVP_sha256()) == 0)
 		return pki_fail_ssl(err, SW_EINTERNAL, "cannot sign a certificate for %s", cn);
-	pem = write_cert(x);
+	pem = write_cert(x509);
 	if (pem == NULL)
 		return pki_fail_ssl(err, SW_EINTERNAL, "cannot write the certificate for %s", cn);
 	*ret_cert = pem;
@@ -360,15 +362,15 @@ int pki_sign(const char *ca_cert, const char *ca_key, const char *csr, const cha
 /* ---- Reading certificates ---- */
 
 /* Requires exactly one entry of `nid`: with two OUs, the reader and the signer could disagree on the role. */
-static bool get_name(const X509_NAME *n, int nid, char *out, size_t size)
+static bool get_name(const X509_NAME *name, int nid, char *out, size_t size)
 {
-	int at = X509_NAME_get_index_by_NID(n, nid, -1);
+	int index = X509_NAME_get_index_by_NID(name, nid, -1);
 	const ASN1_STRING *s;
 	size_t len;
 
-	if (at < 0 || X509_NAME_get_index_by_NID(n, nid, at) >= 0)
+	if (index < 0 || X509_NAME_get_index_by_NID(name, nid, index) >= 0)
 		return false;
-	s = X509_NAME_ENTRY_get_data(X509_NAME_get_entry(n, at));
+	s = X509_NAME_ENTRY_get_data(X509_NAME_get_entry(name, index));
 	len = (size_t)ASN1_STRING_length(s);
 	if (len == 0 || len >= size || memchr(ASN1_STRING_get0_data(s), 0, len) != NULL)
 		return false;
@@ -377,24 +379,24 @@ static bool get_name(const X509_NAME *n, int nid, char *out, size_t size)
 	return true;
 }
 
-int pki_subject_of_x509(const X509 *x, struct pki_subject *ret, struct sw_error *err)
+int pki_subject_of_x509(const X509 *x509, struct pki_subject *ret, struct sw_error *err)
 {
-	const X509_NAME *n = X509_get_subject_name(x);
-	const ASN1_INTEGER *serial = X509_get0_serialNumber(x);
+	const X509_NAME *name = X509_get_subject_name(x509);
+	const ASN1_INTEGER *serial = X509_get0_serialNumber(x509);
 	struct pki_subject s = {0};
 
-	if (!get_name(n, NID_commonName, s.cn, sizeof s.cn) ||
-	    !get_name(n, NID_organizationalUnitName, s.ou, sizeof s.ou) ||
-	    !get_name(n, NID_organizationName, s.o, sizeof s.o))
+	if (!get_name(name, NID_commonName, s.cn, sizeof s.cn) ||
+	    !get_name(name, NID_organizationalUnitName, s.ou, sizeof s.ou) ||
+	    !get_name(name, NID_organizationName, s.o, sizeof s.o))
 		return sw_fail(err, SW_EINVAL,
 			       "the certificate's subject must have one CN, one OU and one O");
 	if (ASN1_STRING_length(serial) * 2 >= (int)sizeof s.serial)
 		return sw_fail(err, SW_EINVAL, "the certificate's serial number is too long");
 	sw_hex(ASN1_STRING_get0_data(serial), (size_t)ASN1_STRING_length(serial), s.serial);
-	s.not_before_ms = unix_time(X509_get0_notBefore(x)) * 1000;
+	s.not_before_ms = unix_time(X509_get0_notBefore(x509)) * 1000;
 	s.issued_ms = s.not_before_ms + HOUR_S * 1000;
-	s.not_after_ms = unix_time(X509_get0_notAfter(x)) * 1000;
-	if (X509_pubkey_digest(x, EVP_sha256(), s.key, NULL) != 1)
+	s.not_after_ms = unix_time(X509_get0_notAfter(x509)) * 1000;
+	if (X509_pubkey_digest(x509, EVP_sha256(), s.key, NULL) != 1)
 		return pki_fail_ssl(err, SW_EINVAL, "the certificate's key can't be read");
 	*ret = s;
 	return 0;
@@ -402,11 +404,11 @@ int pki_subject_of_x509(const X509 *x, struct pki_subject *ret, struct sw_error 
 
 int pki_subject_of(const char *cert, struct pki_subject *ret, struct sw_error *err)
 {
-	auto_x509 *x = read_cert(cert, err);
+	auto_x509 *x509 = read_cert(cert, err);
 
-	if (x == NULL)
+	if (x509 == NULL)
 		return err != NULL ? err->code : SW_EINVAL;
-	return pki_subject_of_x509(x, ret, err);
+	return pki_subject_of_x509(x509, ret, err);
 }
 
 int pki_extend(const char *ca_cert, const char *ca_key, const char *cert, int64_t lifetime_ms,
@@ -414,22 +416,24 @@ int pki_extend(const char *ca_cert, const char *ca_key, const char *cert, int64_
 {
 	auto_x509 *ca = read_cert(ca_cert, err);
 	auto_pkey *key = ca != NULL ? read_key(ca_key, err) : NULL;
-	auto_x509 *x = key != NULL ? read_cert(cert, err) : NULL;
-	int64_t now = sw_wall_ms() / 1000, from = now - HOUR_S, until = now + lifetime_ms / 1000;
+	auto_x509 *x509 = key != NULL ? read_cert(cert, err) : NULL;
+	int64_t now = sw_wall_ms() / 1000, not_before = now - HOUR_S,
+		not_after = now + lifetime_ms / 1000;
 
-	if (x == NULL)
+	if (x509 == NULL)
 		return err != NULL ? err->code : SW_EINVAL;
 	if (X509_check_private_key(ca, key) != 1)
 		return pki_fail_ssl(err, SW_EINVAL,
 				    "the CA's key does not belong to its certificate");
-	/* Keeps the old validity period too, because the clock may be wrong. */
-	if (unix_time(X509_get0_notBefore(x)) < from)
-		from = unix_time(X509_get0_notBefore(x));
-	if (unix_time(X509_get0_notAfter(x)) > until)
-		until = unix_time(X509_get0_notAfter(x));
-	if (!set_serial(x) || !set_times(x, from, until) || X509_sign(x, key, EVP_sha256()) == 0)
+	/* The new validity period includes the old one, because the clock may be wrong. */
+	if (unix_time(X509_get0_notBefore(x509)) < not_before)
+		not_before = unix_time(X509_get0_notBefore(x509));
+	if (unix_time(X509_get0_notAfter(x509)) > not_after)
+		not_after = unix_time(X509_get0_notAfter(x509));
+	if (!set_serial(x509) || !set_times(x509, not_before, not_after) ||
+	    X509_sign(x509, key, EVP_sha256()) == 0)
 		return pki_fail_ssl(err, SW_EINTERNAL, "cannot extend a certificate");
-	*ret_cert = write_cert(x);
+	*ret_cert = write_cert(x509);
 	return *ret_cert != NULL ? 0
 				 : pki_fail_ssl(err, SW_EINTERNAL, "cannot write a certificate");
 }
@@ -443,32 +447,32 @@ static void free_stack(STACK_OF(X509) * *p)
 /* Reads all the certificates in a PEM string. Fails if there are none. */
 static STACK_OF(X509) * read_certs(const char *pem, struct sw_error *err)
 {
-	auto_bio *b = pem_bio(pem, "certificate", err);
-	auto_stack *all = sk_X509_new_null();
+	auto_bio *bio = pem_bio(pem, "certificate", err);
+	auto_stack *certs = sk_X509_new_null();
 
-	if (b == NULL)
+	if (bio == NULL)
 		return NULL;
-	for (X509 *x; (x = PEM_read_bio_X509(b, NULL, no_password, NULL)) != NULL;) {
-		if (sk_X509_push(all, x) <= 0) {
-			X509_free(x);
+	for (X509 *x509; (x509 = PEM_read_bio_X509(bio, NULL, no_password, NULL)) != NULL;) {
+		if (sk_X509_push(certs, x509) <= 0) {
+			X509_free(x509);
 			break;
 		}
 	}
-	if (sk_X509_num(all) <= 0) {
+	if (sk_X509_num(certs) <= 0) {
 		pki_fail_ssl(err, SW_EINVAL, "not a PEM certificate");
 		return NULL;
 	}
 	ERR_clear_error(); /* OpenSSL reports the end of the input as an error */
-	return take_ptr(&all);
+	return take_ptr(&certs);
 }
 
-int pki_verify(X509_STORE *roots, X509 *x, STACK_OF(X509) * chain, unsigned long flags,
+int pki_verify(X509_STORE *roots, X509 *x509, STACK_OF(X509) * chain, unsigned long flags,
 	       struct sw_error *err)
 {
 	X509_STORE_CTX *ctx = X509_STORE_CTX_new();
 	int rc = 0;
 
-	if (ctx == NULL || X509_STORE_CTX_init(ctx, roots, x, chain) != 1) {
+	if (ctx == NULL || X509_STORE_CTX_init(ctx, roots, x509, chain) != 1) {
 		rc = pki_fail_ssl(err, SW_EINTERNAL, "cannot check a certificate");
 	} else {
 		X509_STORE_CTX_set_flags(ctx, flags);
@@ -495,17 +499,17 @@ static int check_certificate(const char *cert, const char *key, const char *ca, 
 {
 	auto_stack *chain = read_certs(cert, err);
 	auto_stack *roots = chain != NULL ? read_certs(ca, err) : NULL;
-	auto_pkey *k = NULL;
+	auto_pkey *pkey = NULL;
 	X509_STORE *store;
 	int rc;
 
 	if (roots == NULL)
 		return err != NULL ? err->code : SW_EINVAL;
 	if (key != NULL) {
-		k = read_key(key, err);
-		if (k == NULL)
+		pkey = read_key(key, err);
+		if (pkey == NULL)
 			return err != NULL ? err->code : SW_EINVAL;
-		if (X509_check_private_key(sk_X509_value(chain, 0), k) != 1)
+		if (X509_check_private_key(sk_X509_value(chain, 0), pkey) != 1)
 			return pki_fail_ssl(err, SW_EAUTH,
 					    "the key does not belong to the certificate");
 	}
@@ -528,10 +532,10 @@ int pki_check_signed(const char *cert, const char *key, const char *ca, struct s
 bool pki_is_signed_by(const char *cert, const char *ca)
 {
 	struct sw_error ignored;
-	auto_x509 *x = read_cert(cert, &ignored);
+	auto_x509 *x509 = read_cert(cert, &ignored);
 	auto_x509 *root = read_cert(ca, &ignored);
 	bool signed_by_root =
-		x != NULL && root != NULL && X509_verify(x, X509_get0_pubkey(root)) == 1;
+		x509 != NULL && root != NULL && X509_verify(x509, X509_get0_pubkey(root)) == 1;
 
 	ERR_clear_error();
 	return signed_by_root;
@@ -539,13 +543,13 @@ bool pki_is_signed_by(const char *cert, const char *ca)
 
 int pki_check_request(const char *csr, const char *cert, struct sw_error *err)
 {
-	auto_x509 *x = read_cert(cert, err);
+	auto_x509 *x509 = read_cert(cert, err);
 	auto_req *req = NULL;
-	EVP_PKEY *k = x != NULL ? request_key(csr, &req, err) : NULL;
+	EVP_PKEY *pkey = x509 != NULL ? request_key(csr, &req, err) : NULL;
 
-	if (k == NULL)
+	if (pkey == NULL)
 		return err != NULL ? err->code : SW_EINVAL;
-	if (EVP_PKEY_eq(k, X509_get0_pubkey(x)) != 1)
+	if (EVP_PKEY_eq(pkey, X509_get0_pubkey(x509)) != 1)
 		return pki_fail_ssl(err, SW_EAUTH,
 				    "the request was not made with the certificate's key");
 	return 0;
@@ -553,13 +557,13 @@ int pki_check_request(const char *csr, const char *cert, struct sw_error *err)
 
 int pki_root_digest(const char *ca_cert, char ret_digest[51], struct sw_error *err)
 {
-	auto_x509 *x = read_cert(ca_cert, err);
+	auto_x509 *x509 = read_cert(ca_cert, err);
 	uint8_t sha[SW_SHA256_SIZE];
 	unsigned n = 0;
 
-	if (x == NULL)
+	if (x509 == NULL)
 		return err != NULL ? err->code : SW_EINVAL;
-	if (X509_digest(x, EVP_sha256(), sha, &n) != 1 || n != sizeof sha)
+	if (X509_digest(x509, EVP_sha256(), sha, &n) != 1 || n != sizeof sha)
 		return pki_fail_ssl(err, SW_EINTERNAL, "cannot digest the root certificate");
 	pki_digest36(sha, ret_digest);
 	return 0;
@@ -568,11 +572,11 @@ int pki_root_digest(const char *ca_cert, char ret_digest[51], struct sw_error *e
 int pki_root_of_digest(const char *sent, const char digest[51], char **ret_cert,
 		       struct sw_error *err)
 {
-	auto_x509 *x = read_cert(sent, err);
-	sw_autofree char *cert = x != NULL ? write_cert(x) : NULL;
+	auto_x509 *x509 = read_cert(sent, err);
+	sw_autofree char *cert = x509 != NULL ? write_cert(x509) : NULL;
 	char actual[51];
 
-	if (x == NULL)
+	if (x509 == NULL)
 		return err != NULL ? err->code : SW_EINVAL;
 	if (cert == NULL || pki_root_digest(cert, actual, err) != 0)
 		return pki_fail_ssl(err, SW_EINTERNAL, "cannot read the root certificate");

@@ -44,8 +44,8 @@ int pki_sign(const char *ca_cert, const char *ca_key, const char *csr, const cha
 	     const char *ou, const char *o, int64_t lifetime_ms, char **ret_cert,
 	     struct sw_error *err) SW_MUST_CHECK;
 /**
- * Extends the certificate's validity to `lifetime_ms` from now. Key, subject and time of issue stay
- * the same.
+ * Extends the certificate's validity to `lifetime_ms` from now. The key, the subject and the time
+ * of issue stay the same.
  */
 int pki_extend(const char *ca_cert, const char *ca_key, const char *cert, int64_t lifetime_ms,
 	       char **ret_cert, struct sw_error *err) SW_MUST_CHECK;
@@ -63,13 +63,13 @@ static inline bool pki_is_valid_at(const struct pki_subject *s, int64_t wall_ms)
 	return s->not_before_ms <= wall_ms && wall_ms < s->not_after_ms;
 }
 /**
- * Checks that `cert` is signed by one of the certificates in `ca`, currently valid, and belongs to
- * `key` (if not NULL). `cert` may include intermediate certificates, and `ca` may contain several
- * roots.
+ * Checks that `cert` is signed by one of the certificates in `ca`, is currently valid, and belongs
+ * to `key` (if not NULL). `cert` may include intermediate certificates, and `ca` may contain
+ * several roots.
  */
 int pki_check(const char *cert, const char *key, const char *ca,
 	      struct sw_error *err) SW_MUST_CHECK;
-/** Like pki_check, but the certificate may have expired. */
+/** Like pki_check, but ignores the validity period. */
 int pki_check_signed(const char *cert, const char *key, const char *ca,
 		     struct sw_error *err) SW_MUST_CHECK;
 /** Checks that the request is signed with the certificate's key. */

@@ -6,16 +6,16 @@
 
 int pki_fail_ssl(struct sw_error *err, int code, const char *fmt, ...)
 {
-	unsigned long e = ERR_peek_error();
-	const char *reason = e != 0 ? ERR_reason_error_string(e) : NULL;
-	char what[256];
+	unsigned long ssl_error = ERR_peek_error();
+	const char *reason = ssl_error != 0 ? ERR_reason_error_string(ssl_error) : NULL;
+	char message[256];
 	va_list ap;
 
 	va_start(ap, fmt);
-	vsnprintf(what, sizeof what, fmt, ap);
+	vsnprintf(message, sizeof message, fmt, ap);
 	va_end(ap);
 	ERR_clear_error();
 	if (reason == NULL)
-		return sw_fail(err, code, "%s", what);
-	return sw_fail(err, code, "%s: %s", what, reason);
+		return sw_fail(err, code, "%s", message);
+	return sw_fail(err, code, "%s: %s", message, reason);
 }

@@ -1,6 +1,7 @@
 /*
- * Join tokens. The digest is 256 bits in 50 digits of base 36 (36^50 > 2^256 > 36^49), the secret
- * 25 digits (129 bits). People type and paste tokens, so the error names each kind of mistake.
+ * Join tokens. The digest is 256 bits in 50 digits of base 36 (36^50 > 2^256 > 36^49), and the
+ * secret is 25 digits (129 bits). People type and paste tokens, so each kind of mistake gets a
+ * specific error message.
  */
 #include "base/digest.h"
 #include "base/mem.h"
@@ -13,18 +14,18 @@ enum { DIGEST_LEN = 50, SECRET_LEN = 25 };
 static const char prefix[] = "SWMTKN-1-";
 static const char digits[] = "0123456789abcdefghijklmnopqrstuvwxyz";
 
-/* Converts the big-endian number in `b` to base 36 by long division, overwriting `b`. */
-static void base36(uint8_t *b, size_t n, char *out, size_t len)
+/* Converts the big-endian number to base 36 by long division, overwriting it. */
+static void base36(uint8_t *number, size_t n, char *out, size_t len)
 {
 	for (size_t d = len; d-- > 0;) {
-		unsigned rest = 0;
+		unsigned remainder = 0;
 
 		for (size_t i = 0; i < n; i++) {
-			rest = rest << 8 | b[i];
-			b[i] = (uint8_t)(rest / 36);
-			rest %= 36;
+			remainder = remainder << 8 | number[i];
+			number[i] = (uint8_t)(remainder / 36);
+			remainder %= 36;
 		}
-		out[d] = digits[rest];
+		out[d] = digits[remainder];
 	}
 	out[len] = 0;
 }
@@ -48,15 +49,16 @@ char *pki_token(const char *ca_cert, const char *secret, struct sw_error *err)
 
 char *pki_token_secret(void)
 {
-	char *s = sw_alloc(SECRET_LEN + 1);
-	uint8_t b;
+	char *secret = sw_alloc(SECRET_LEN + 1);
+	uint8_t byte;
 
 	for (size_t i = 0; i < SECRET_LEN;) {
-		sw_rand_secret(&b, 1);
-		if (b < 252) /* the largest multiple of 36, so that all digits are equally likely */
-			s[i++] = digits[b % 36];
+		sw_rand_secret(&byte, 1);
+		if (byte <
+		    252) /* the largest multiple of 36, so that all digits are equally likely */
+			secret[i++] = digits[byte % 36];
 	}
-	return s;
+	return secret;
 }
 
 static bool read_digits(const char **s, size_t n, char *out)

@@ -2,11 +2,11 @@
  * Decides which peers may be connected to a server, and in which role.
  *
  * A connection is anonymous until it has presented a certificate. Anybody can open one, so their
- * number is limited. At the limit, a connection that has sent nothing is closed to make room, or
- * else the oldest one: an honest handshake takes milliseconds.
+ * number is limited. At the limit, a connection that has sent nothing is evicted or, failing that,
+ * the oldest one, since a legitimate handshake takes only milliseconds.
  *
- * A certificate says what role its owner had when it was signed. `admit` says what role the owner
- * has now, and is called when a connection begins, and again for all connections when roles or
+ * A certificate records the role that its owner had when it was signed. `admit` determines the
+ * current role. It is called when a connection begins, and again for all connections when roles or
  * roots may have changed.
  */
 #include "base/str.h"
@@ -46,8 +46,8 @@ static bool evicts_first(const struct conn *a, const struct conn *b)
 static void evict_if_full(struct rpc_server *s, const struct conn *c)
 {
 	struct conn *victim = NULL, *victim_of_host = NULL;
-	struct sw_error e;
-	unsigned n = 0;
+	struct sw_error err;
+	unsigned n_of_host = 0;
 
 	sw_list_each (l, &s->anonymous) {
 		struct conn *other = sw_list_entry(l, struct conn, anonymous_link);
@@ -58,12 +58,12 @@ static void evict_if_full(struct rpc_server *s, const struct conn *c)
 			continue;
 		if (victim_of_host == NULL || !evicts_first(victim_of_host, other))
 			victim_of_host = other;
-		n++;
+		n_of_host++;
 	}
-	if (n < ANONYMOUS_PER_ADDRESS && s->n_anonymous < ANONYMOUS_MAX)
+	if (n_of_host < ANONYMOUS_PER_ADDRESS && s->n_anonymous < ANONYMOUS_MAX)
 		return;
-	sw_fail(&e, SW_EFULL, "too many connections without a certificate");
-	conn_fail(n >= ANONYMOUS_PER_ADDRESS ? victim_of_host : victim, &e);
+	sw_fail(&err, SW_EFULL, "too many connections without a certificate");
+	conn_fail(n_of_host >= ANONYMOUS_PER_ADDRESS ? victim_of_host : victim, &err);
 }
 
 void admission_begin(struct conn *c)
@@ -110,35 +110,35 @@ static int check_peer(struct conn *c, struct sw_error *err)
 
 void admission_authenticated(struct conn *c)
 {
-	struct sw_error e = {0};
+	struct sw_error err = {0};
 
 	c->cert_role = c->peer.role;
 	if (c->cert_role != RPC_ROLE_NONE)
 		admission_end(c);
 	if ((c->cert_role != RPC_ROLE_NONE && c->cert_role != RPC_ROLE_LOCAL &&
-	     check_quota(c, &e) != 0) ||
-	    check_peer(c, &e) != 0)
-		conn_refuse(c, &e);
+	     check_quota(c, &err) != 0) ||
+	    check_peer(c, &err) != 0)
+		conn_refuse(c, &err);
 }
 
 /* Ends the calls that only the peer's former role allowed. */
 static void abort_forbidden_streams(struct conn *c)
 {
-	struct sw_error e;
+	struct sw_error err;
 
-	sw_fail(&e, SW_EDENIED, "%s is no longer a %s", c->name, role_name(c->cert_role));
+	sw_fail(&err, SW_EDENIED, "%s is no longer a %s", c->name, role_name(c->cert_role));
 	sw_list_each_safe (l, &c->streams) {
 		struct rpc_stream *s = sw_list_entry(l, struct rpc_stream, link);
 		bool is_forwarded = s->on_behalf_of != NULL;
 
 		if (s->method != NULL && (is_forwarded || (s->method->roles & c->peer.role) == 0))
-			stream_abort(s, &e);
+			stream_abort(s, &err);
 	}
 }
 
 /*
- * Starts a timer if the peer's root was dropped. An honest peer reconnects by itself, with its new
- * certificate.
+ * Starts a disconnect timer if the peer's root is no longer trusted. A legitimate peer reconnects
+ * before then, with its new certificate.
  */
 static void check_root(struct conn *c)
 {
@@ -150,18 +150,18 @@ static void check_root(struct conn *c)
 
 void admission_recheck(struct rpc_server *s)
 {
-	struct sw_error e;
+	struct sw_error err;
 
 	s->recheck_admission = false;
 	sw_list_each_safe (l, &s->conns) {
 		struct conn *c = sw_list_entry(l, struct conn, link);
-		enum rpc_role before = c->peer.role;
+		enum rpc_role old_role = c->peer.role;
 
 		if (!c->ready || c->refused)
 			continue;
-		if (check_peer(c, &e) != 0)
-			conn_refuse(c, &e);
-		else if (c->peer.role != before && c->peer.role != c->cert_role)
+		if (check_peer(c, &err) != 0)
+			conn_refuse(c, &err);
+		else if (c->peer.role != old_role && c->peer.role != c->cert_role)
 			abort_forbidden_streams(c);
 		check_root(c);
 	}

@@ -27,7 +27,7 @@ struct rpc_channel {
 	struct sw_timer retry;
 	struct sw_backoff backoff;
 	struct sw_rand rand;
-	bool keep, closing, closed_hub;
+	bool keep_connected, closing, closed_hub;
 	bool notified_up;       /* the last state reported by on_state */
 	struct sw_error reason; /* cause of the last failure */
 	void (*close_cb)(void *);
@@ -40,7 +40,7 @@ static void connect_now(struct rpc_channel *c);
 
 static void channel_on_conn_ready(struct conn *conn)
 {
-	/* The handshake was answered: the timer is now used for keepalives. */
+	/* The handshake is complete, so the timer is now used for keepalives. */
 	conn->keepalive_ms = conn->channel->options.keepalive_ms;
 	sw_timer_set(&conn->timer, conn->keepalive_ms);
 	hub_wake(conn->hub);
@@ -63,7 +63,7 @@ int channel_admit(struct conn *conn, struct sw_error *err)
 
 static bool needs_connection(const struct rpc_channel *c)
 {
-	return !c->closing && (c->keep || !sw_list_empty(&c->waiting));
+	return !c->closing && (c->keep_connected || !sw_list_empty(&c->waiting));
 }
 
 static void retry_later(struct rpc_channel *c)
@@ -84,16 +84,16 @@ static void channel_on_conn_gone(struct conn *conn, const struct sw_error *reaso
 		c->reason.code = SW_EUNAVAIL;
 	sw_list_each_safe (l, &c->waiting) {
 		struct rpc_stream *s = sw_list_entry(l, struct rpc_stream, link);
-		struct sw_error e;
+		struct sw_error err;
 
 		if (!s->fail_fast)
 			continue;
-		sw_fail(&e,
+		sw_fail(&err,
 			conn->distrusted                ? SW_EAUTH
 			: c->reason.code == SW_EREVOKED ? SW_EREVOKED
 							: SW_EUNAVAIL,
 			"no connection to %s: %s", c->address, c->reason.msg);
-		stream_end(s, &e, NGHTTP2_NO_ERROR);
+		stream_end(s, &err, NGHTTP2_NO_ERROR);
 	}
 	retry_later(c);
 }
@@ -114,13 +114,13 @@ static void conn_on_connect(uv_connect_t *req, int status)
 {
 	struct conn *conn = req->data;
 	struct rpc_channel *c = conn->channel;
-	struct sw_error e;
+	struct sw_error err;
 
 	if (conn->dead)
 		return;
 	if (status != 0) {
-		sw_fail_uv(&e, status, "connect to %s", c->address);
-		conn_fail(conn, &e);
+		sw_fail_uv(&err, status, "connect to %s", c->address);
+		conn_fail(conn, &err);
 		return;
 	}
 	if (conn->is_unix) {
@@ -141,13 +141,13 @@ static void conn_on_connect(uv_connect_t *req, int status)
 
 static void connect_tcp(struct conn *conn, const struct sockaddr *a)
 {
-	struct sw_error e;
+	struct sw_error err;
 	int rc = uv_tcp_connect(&conn->connecting, &conn->uv.tcp, a, conn_on_connect);
 
 	if (rc == 0)
 		return;
-	sw_fail_uv(&e, rc, "connect to %s", conn->channel->address);
-	conn_fail(conn, &e);
+	sw_fail_uv(&err, rc, "connect to %s", conn->channel->address);
+	conn_fail(conn, &err);
 }
 
 struct resolve {
@@ -155,8 +155,8 @@ struct resolve {
 	struct conn *conn;
 };
 
-/* A name may resolve to several hosts, some of which are down. Picks one at random, of the address family that this
- * host prefers. */
+/* A name may resolve to several hosts, some of which are down. Picks a random address from the
+ * family that this host prefers. */
 static const struct sockaddr *choose_address(struct rpc_channel *c, const struct addrinfo *found)
 {
 	const struct addrinfo *chosen = found;
@@ -172,12 +172,12 @@ static void resolve_on_done(uv_getaddrinfo_t *uv, int status, struct addrinfo *f
 {
 	struct resolve *r = container_of(uv, struct resolve, uv);
 	struct conn *conn = r->conn;
-	struct sw_error e;
+	struct sw_error err;
 
 	free(r);
 	if (!conn->dead && status != 0) {
-		sw_fail_uv(&e, status, "look up %s", conn->channel->address);
-		conn_fail(conn, &e);
+		sw_fail_uv(&err, status, "look up %s", conn->channel->address);
+		conn_fail(conn, &err);
 	} else if (!conn->dead) {
 		connect_tcp(conn, choose_address(conn->channel, found));
 	}
@@ -209,18 +209,18 @@ static void resolve_address(struct conn *conn)
 	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
 	char host[256], service[6];
 	int port = 0;
-	struct sockaddr_storage a;
+	struct sockaddr_storage address;
 	struct resolve *r;
-	struct sw_error e;
+	struct sw_error err;
 	int rc;
 
-	if (split_host_port(conn->channel->address, host, &port, &e) != 0) {
-		conn_fail(conn, &e);
+	if (split_host_port(conn->channel->address, host, &port, &err) != 0) {
+		conn_fail(conn, &err);
 		return;
 	}
-	if (uv_ip4_addr(host, port, (struct sockaddr_in *)&a) == 0 ||
-	    uv_ip6_addr(host, port, (struct sockaddr_in6 *)&a) == 0) {
-		connect_tcp(conn, (struct sockaddr *)&a);
+	if (uv_ip4_addr(host, port, (struct sockaddr_in *)&address) == 0 ||
+	    uv_ip6_addr(host, port, (struct sockaddr_in6 *)&address) == 0) {
+		connect_tcp(conn, (struct sockaddr *)&address);
 		return;
 	}
 	snprintf(service, sizeof service, "%d", port);
@@ -232,13 +232,14 @@ static void resolve_address(struct conn *conn)
 		return;
 	}
 	free(r);
-	sw_fail_uv(&e, rc, "look up %s", host);
-	conn_fail(conn, &e);
+	sw_fail_uv(&err, rc, "look up %s", host);
+	conn_fail(conn, &err);
 }
 
 static void connect_now(struct rpc_channel *c)
 {
-	/* A node chooses its own address, and must not be able to point us to a socket of this host. */
+	/* A node chooses its own address, and must not be able to point us to a unix socket on this
+	 * host. */
 	bool is_node = c->options.any_node || c->options.node_id != 0;
 	const char *path = is_node ? NULL : sw_after(c->address, "unix:");
 	struct conn *conn = conn_new(&c->hub, &conn_ops);
@@ -274,7 +275,7 @@ static void channel_on_retry(struct sw_timer *t)
 
 /* ---- At the end of a turn ---- */
 
-static void start_waiting(struct rpc_channel *c)
+static void start_waiting_calls(struct rpc_channel *c)
 {
 	struct conn *conn = c->current;
 	struct sw_list *l;
@@ -288,7 +289,8 @@ static void start_waiting(struct rpc_channel *c)
 		stream_attach(s, conn);
 		if (stream_start_request(s) > 0)
 			continue;
-		/* A connection has 2^30 stream IDs. Later calls get a new connection. */
+		/* The connection has used up its 2^30 stream IDs, so this call waits for a new
+		 * one. */
 		s->id = 0;
 		stream_detach(s);
 		sw_list_insert(&c->waiting, &s->link);
@@ -298,7 +300,7 @@ static void start_waiting(struct rpc_channel *c)
 	}
 }
 
-/* A connection that takes no new calls closes by itself, so the next one can be opened now. */
+/* A connection that accepts no new calls closes by itself, so the next one can be opened now. */
 static void release_conn(struct rpc_channel *c)
 {
 	struct conn *conn = c->current;
@@ -337,7 +339,7 @@ static void channel_after_turn(struct hub *h)
 		notify_state(c);
 	if (c->current == NULL && needs_connection(c) && !sw_timer_is_set(&c->retry))
 		connect_now(c);
-	start_waiting(c);
+	start_waiting_calls(c);
 	if (!c->closing || c->closed_hub || c->n_conns > 0 || h->n_streams > 0)
 		return;
 	c->closed_hub = true;
@@ -373,7 +375,7 @@ struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_op
 
 void rpc_channel_keep_connected(struct rpc_channel *c, bool keep)
 {
-	c->keep = keep;
+	c->keep_connected = keep;
 	if (keep)
 		hub_wake(&c->hub);
 }
@@ -404,23 +406,23 @@ static void channel_on_closed(struct sw_closer *closer)
 
 void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
 {
-	struct sw_error e;
+	struct sw_error err;
 
 	SW_ASSERT(!c->closing);
 	c->closing = true;
 	c->close_cb = cb;
 	c->close_arg = arg;
-	sw_fail(&e, SW_ECANCELED, "the channel to %s was closed", c->address);
+	sw_fail(&err, SW_ECANCELED, "the channel to %s was closed", c->address);
 	while (!sw_list_empty(&c->waiting))
-		stream_end(sw_list_entry(c->waiting.next, struct rpc_stream, link), &e,
+		stream_end(sw_list_entry(c->waiting.next, struct rpc_stream, link), &err,
 			   NGHTTP2_NO_ERROR);
 	sw_list_each_safe (l, &c->conns) {
 		struct conn *conn = sw_list_entry(l, struct conn, link);
 
 		while (!sw_list_empty(&conn->streams))
-			stream_end(sw_list_entry(conn->streams.next, struct rpc_stream, link), &e,
+			stream_end(sw_list_entry(conn->streams.next, struct rpc_stream, link), &err,
 				   NGHTTP2_NO_ERROR);
-		conn_fail(conn, &e);
+		conn_fail(conn, &err);
 	}
 	sw_timer_stop(&c->retry);
 	sw_closer_close(&c->closer, channel_on_closed);
@@ -434,7 +436,7 @@ struct rpc_stream *channel_call(struct rpc_channel *c, const struct rpc_method *
 				const struct rpc_stream_ops *ops, void *arg)
 {
 	struct rpc_stream *s = stream_new(&c->hub, c->options.max_message);
-	struct sw_error e;
+	struct sw_error err;
 
 	s->channel = c;
 	s->fail_fast = c->options.fail_fast;
@@ -443,8 +445,8 @@ struct rpc_stream *channel_call(struct rpc_channel *c, const struct rpc_method *
 	s->ops = ops;
 	s->arg = arg;
 	if (c->closing) {
-		sw_fail(&e, SW_ECANCELED, "the channel to %s was closed", c->address);
-		stream_end(s, &e, NGHTTP2_NO_ERROR);
+		sw_fail(&err, SW_ECANCELED, "the channel to %s was closed", c->address);
+		stream_end(s, &err, NGHTTP2_NO_ERROR);
 		return s;
 	}
 	if (deadline_ms != 0) {
@@ -453,14 +455,14 @@ struct rpc_stream *channel_call(struct rpc_channel *c, const struct rpc_method *
 		stream_set_deadline(s, uv_now(c->hub.loop) + ms);
 	}
 	if (c->n_waiting >= RPC_MAX_WAITING) {
-		sw_fail(&e, SW_EFULL, "%zu calls are already waiting for %s", c->n_waiting,
+		sw_fail(&err, SW_EFULL, "%zu calls are already waiting for %s", c->n_waiting,
 			c->address);
-		stream_end(s, &e, NGHTTP2_NO_ERROR);
+		stream_end(s, &err, NGHTTP2_NO_ERROR);
 		return s;
 	}
 	sw_list_append(&c->waiting, &s->link);
 	c->n_waiting++;
-	start_waiting(c);
+	start_waiting_calls(c);
 	hub_wake(&c->hub);
 	return s;
 }
@@ -501,11 +503,11 @@ static void unary_on_message(struct rpc_stream *s, const ProtobufCMessage *m, vo
 static void unary_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	struct unary *u = arg;
-	struct sw_error e;
+	struct sw_error err;
 
 	if (status->code == 0 && u->reply == NULL) {
-		sw_fail(&e, SW_EINTERNAL, "%s ended without a reply", s->method->path);
-		status = &e;
+		sw_fail(&err, SW_EINTERNAL, "%s ended without a reply", s->method->path);
+		status = &err;
 	}
 	if (u->cb != NULL)
 		u->cb(status->code == 0 ? u->reply : NULL, status, u->arg);

@@ -16,7 +16,12 @@
 #include <string.h>
 #include <sys/socket.h>
 
-enum { TLS_RECORD_SIZE = 16 * 1024, READ_BUF = 64 * 1024, USER_TIMEOUT_MS = 30000 };
+enum {
+	TLS_RECORD_SIZE = 16 * 1024,
+	READ_BUF = 64 * 1024,
+	USER_TIMEOUT_MS = 30000,
+	TCP_KEEPALIVE_S = 20
+};
 
 static void conn_on_timer(struct sw_timer *t);
 
@@ -60,17 +65,17 @@ struct conn *conn_new(struct hub *h, const struct conn_ops *ops)
 
 void conn_fail(struct conn *c, const struct sw_error *reason)
 {
-	struct sw_error e;
+	struct sw_error err;
 
 	if (c->dead)
 		return;
 	c->dead = true;
 	c->ready = false;
-	sw_fail(&e, SW_EUNAVAIL, "connection to %s lost: %s", c->address,
+	sw_fail(&err, SW_EUNAVAIL, "connection to %s lost: %s", c->address,
 		c->reason.code != 0 ? c->reason.msg : reason->msg);
 	sw_list_remove(&c->dirty);
 	while (!sw_list_empty(&c->streams))
-		stream_end(sw_list_entry(c->streams.next, struct rpc_stream, link), &e,
+		stream_end(sw_list_entry(c->streams.next, struct rpc_stream, link), &err,
 			   NGHTTP2_NO_ERROR);
 	c->ops->on_gone(c, c->reason.code != 0 ? &c->reason : reason);
 	sw_timer_close(&c->timer);
@@ -82,28 +87,28 @@ void conn_fail(struct conn *c, const struct sw_error *reason)
 	hub_wake(c->hub);
 }
 
-static void fail_ssl(struct conn *c, const char *what)
+static void fail_ssl(struct conn *c, const char *operation)
 {
-	struct sw_error e;
+	struct sw_error err;
 
 	if (ERR_GET_REASON(ERR_peek_error()) == SSL_R_TLSV1_ALERT_UNKNOWN_CA) {
 		ERR_clear_error();
 		c->distrusted = true;
-		sw_fail(&e, SW_EAUTH,
+		sw_fail(&err, SW_EAUTH,
 			"the other end does not trust our certificate: it is from another cluster, "
 			"or from before the root CA was rotated");
 	} else {
-		pki_fail_ssl(&e, SW_EUNAVAIL, "%s", what);
+		pki_fail_ssl(&err, SW_EUNAVAIL, "%s", operation);
 	}
-	conn_fail(c, &e);
+	conn_fail(c, &err);
 }
 
 static void fail_with_message(struct conn *c, int code, const char *text)
 {
-	struct sw_error e;
+	struct sw_error err;
 
-	sw_fail(&e, code, "%s", text);
-	conn_fail(c, &e);
+	sw_fail(&err, code, "%s", text);
+	conn_fail(c, &err);
 }
 
 /* ---- Sending ---- */
@@ -119,15 +124,15 @@ static void conn_on_written(uv_write_t *uv, int status)
 {
 	struct write *w = container_of(uv, struct write, uv);
 	struct conn *c = w->conn;
-	struct sw_error e;
+	struct sw_error err;
 
 	c->writing -= w->n;
 	free(w);
 	if (c->dead)
 		return;
 	if (status < 0) {
-		sw_fail_uv(&e, status, "write");
-		conn_fail(c, &e);
+		sw_fail_uv(&err, status, "write");
+		conn_fail(c, &err);
 		return;
 	}
 	conn_mark_dirty(c);
@@ -166,12 +171,12 @@ static void flush_bio(struct conn *c)
 		buf = uv_buf_init(w->data, (unsigned)n);
 		rc = uv_write(&w->uv, &c->uv.stream, &buf, 1, conn_on_written);
 		if (rc != 0) {
-			struct sw_error e;
+			struct sw_error err;
 
 			c->writing -= n;
 			free(w);
-			sw_fail_uv(&e, rc, "write");
-			conn_fail(c, &e);
+			sw_fail_uv(&err, rc, "write");
+			conn_fail(c, &err);
 			return;
 		}
 	}
@@ -203,13 +208,13 @@ static bool gather_output(struct conn *c, bool *ret_more)
 		n = nghttp2_session_mem_send(c->h2, &p);
 		if (n <= 0)
 			break;
-		for (size_t at = 0; at < (size_t)n;) {
-			size_t room = TLS_RECORD_SIZE - used, left = (size_t)n - at;
-			size_t k = left < room ? left : room;
+		for (size_t offset = 0; offset < (size_t)n;) {
+			size_t space = TLS_RECORD_SIZE - used, left = (size_t)n - offset;
+			size_t count = left < space ? left : space;
 
-			memcpy(record + used, p + at, k);
-			used += k;
-			at += k;
+			memcpy(record + used, p + offset, count);
+			used += count;
+			offset += count;
 			if (used == TLS_RECORD_SIZE && !put_record(c, record, used))
 				return false;
 			used %= TLS_RECORD_SIZE;
@@ -223,7 +228,8 @@ static bool gather_output(struct conn *c, bool *ret_more)
 	return put_record(c, record, used);
 }
 
-/* Once the PING of a drain is answered, the final GOAWAY can't cut off a request in flight. */
+/* Once the PING sent by conn_drain has been acknowledged, the final GOAWAY can't cut off a request
+ * in flight. */
 static void drain_step(struct conn *c)
 {
 	if (!c->draining || !c->drain_acked || c->goaway)
@@ -250,7 +256,8 @@ void conn_flush(struct conn *c)
 		return;
 	if (c->refused)
 		return; /* stay open until the peer has read the reason */
-	/* The socket took everything at once, so no write callback will trigger the next flush. */
+	/* The socket accepted everything at once, so no write callback will trigger the next
+	 * flush. */
 	if (more && c->writing == 0) {
 		conn_mark_dirty(c);
 		return;
@@ -293,7 +300,7 @@ void conn_refuse(struct conn *c, const struct sw_error *reason)
 
 void conn_drain(struct conn *c)
 {
-	static const uint8_t mark[8] = "drain";
+	static const uint8_t ping_data[8] = "drain";
 
 	if (c->dead || c->draining)
 		return;
@@ -303,7 +310,7 @@ void conn_drain(struct conn *c)
 	}
 	c->draining = true;
 	nghttp2_submit_shutdown_notice(c->h2);
-	nghttp2_submit_ping(c->h2, NGHTTP2_FLAG_NONE, mark);
+	nghttp2_submit_ping(c->h2, NGHTTP2_FLAG_NONE, ping_data);
 	conn_mark_dirty(c);
 }
 
@@ -348,7 +355,7 @@ static void begin_http2(struct conn *c)
 
 void conn_handshake(struct conn *c)
 {
-	struct sw_error e;
+	struct sw_error err;
 	int rc;
 
 	ERR_clear_error();
@@ -361,8 +368,8 @@ void conn_handshake(struct conn *c)
 	flush_bio(c);
 	if (rc != 1 || c->dead)
 		return;
-	if (rpc_tls_peer(c, &e) != 0 || (c->channel != NULL && channel_admit(c, &e) != 0)) {
-		conn_fail(c, &e);
+	if (rpc_tls_peer(c, &err) != 0 || (c->channel != NULL && channel_admit(c, &err) != 0)) {
+		conn_fail(c, &err);
 		return;
 	}
 	begin_http2(c);
@@ -423,16 +430,16 @@ static void conn_on_alloc(uv_handle_t *h, size_t hint, uv_buf_t *buf)
 static void conn_on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
 {
 	struct conn *c = stream->data;
-	struct sw_error e;
+	struct sw_error err;
 
 	if (n > 0) {
 		conn_feed(c, buf->base, (size_t)n);
 	} else if (n < 0) {
 		if (n == UV_EOF)
-			sw_fail(&e, SW_EUNAVAIL, "closed by the other end");
+			sw_fail(&err, SW_EUNAVAIL, "closed by the other end");
 		else
-			sw_fail_uv(&e, (int)n, "read");
-		conn_fail(c, &e);
+			sw_fail_uv(&err, (int)n, "read");
+		conn_fail(c, &err);
 	}
 }
 
@@ -442,14 +449,14 @@ static void conn_on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
  * first, so that the server does not treat them as lost. */
 static void disconnect_from_old_root(struct conn *c)
 {
-	struct sw_error e;
+	struct sw_error err;
 
-	sw_fail(&e, SW_ECANCELED, "connecting again, because the root CA was rotated");
+	sw_fail(&err, SW_ECANCELED, "connecting again, because the root CA was rotated");
 	while (!sw_list_empty(&c->streams))
-		stream_end(sw_list_entry(c->streams.next, struct rpc_stream, link), &e,
+		stream_end(sw_list_entry(c->streams.next, struct rpc_stream, link), &err,
 			   NGHTTP2_CANCEL);
 	conn_flush(c);
-	conn_fail(c, &e);
+	conn_fail(c, &err);
 }
 
 static void check_keepalive(struct conn *c)
@@ -501,13 +508,13 @@ static void tune_socket(struct conn *c)
 	if (c->is_unix || uv_fileno(&c->uv.handle, &fd) != 0)
 		return;
 	uv_tcp_nodelay(&c->uv.tcp, 1);
-	uv_tcp_keepalive(&c->uv.tcp, 1, 20);
+	uv_tcp_keepalive(&c->uv.tcp, 1, TCP_KEEPALIVE_S);
 	setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &ms, sizeof ms);
 }
 
 void conn_start(struct conn *c, SSL_CTX *ctx)
 {
-	struct sw_error e;
+	struct sw_error err;
 	int rc;
 
 	tune_socket(c);
@@ -525,8 +532,8 @@ void conn_start(struct conn *c, SSL_CTX *ctx)
 	if (!c->sink) {
 		rc = uv_read_start(&c->uv.stream, conn_on_alloc, conn_on_read);
 		if (rc != 0) {
-			sw_fail_uv(&e, rc, "read");
-			conn_fail(c, &e);
+			sw_fail_uv(&err, rc, "read");
+			conn_fail(c, &err);
 			return;
 		}
 	}

@@ -8,7 +8,7 @@
  * necessary, and is forwarded again if the leader definitely did not start processing it, or if the
  * call is idempotent:
  *
- *	waiting -> passed on -> (an answer) -> over
+ *	waiting -> forwarded -> answered -> finished
  *	   ^            |
  *	   +------------+ the leader was lost before it answered
  */
@@ -80,10 +80,10 @@ struct forward {
 	struct sw_list link; /* server->forwards */
 	struct rpc_server *server;
 	char *caller; /* its key in server->callers */
-	struct rpc_channel *to;
+	struct rpc_channel *upstream;
 	uint8_t *request; /* the single message of such a call; NULL until it has arrived */
 	size_t request_size;
-	uint64_t wait_until;    /* deadline for the wait */
+	uint64_t wait_until;    /* deadline for finding a leader */
 	struct sw_error reason; /* why it is waiting */
 };
 
@@ -103,7 +103,7 @@ static size_t max_calls(const struct rpc_peer *p)
 	return p->role == RPC_ROLE_WORKER ? MAX_PER_NODE : MAX_FORWARDS;
 }
 
-/* Adds `delta` to the number of this caller's open calls, and returns the sum. */
+/* Adds `delta` to the number of this caller's open calls, and returns the new count. */
 static size_t count_call(struct forward *f, int delta)
 {
 	struct sw_strmap *callers = &f->server->callers;
@@ -116,7 +116,7 @@ static size_t count_call(struct forward *f, int delta)
 	return n;
 }
 
-static void maybe_free(struct forward *f)
+static void forward_maybe_free(struct forward *f)
 {
 	if (f->in != NULL || f->out != NULL)
 		return;
@@ -152,18 +152,19 @@ static void relay_bytes(struct rpc_stream *from, struct rpc_stream *to, const vo
 static void in_on_raw(struct rpc_stream *s, const void *p, size_t n, void *arg)
 {
 	struct forward *f = arg;
-	struct sw_error e;
+	struct sw_error err;
 
 	if (f->server != NULL && f->request != NULL) {
-		sw_fail(&e, SW_EINVAL, "%s takes one message, but got a second one",
+		sw_fail(&err, SW_EINVAL, "%s takes one message, but got a second one",
 			s->method->path);
-		finish_forward(f, &e);
+		finish_forward(f, &err);
 		return;
 	}
 	if (f->server != NULL && f->server->forward_bytes + n > MAX_BUFFERED_BYTES) {
-		sw_fail(&e, SW_EFULL, "this manager already holds %zu MiB of calls for the leader",
+		sw_fail(&err, SW_EFULL,
+			"this manager already holds %zu MiB of calls for the leader",
 			f->server->forward_bytes >> 20);
-		finish_forward(f, &e);
+		finish_forward(f, &err);
 		return;
 	}
 	if (f->server != NULL) {
@@ -204,7 +205,7 @@ static void in_on_end(struct rpc_stream *s, const struct sw_error *status, void 
 	f->in = NULL;
 	if (f->out != NULL)
 		rpc_stream_cancel(f->out);
-	maybe_free(f);
+	forward_maybe_free(f);
 }
 
 static const struct rpc_stream_ops in_ops = {
@@ -250,17 +251,17 @@ static void out_on_end(struct rpc_stream *s, const struct sw_error *status, void
 {
 	struct forward *f = arg;
 	bool retry = is_unprocessed(s, status) || s->method->lead == RPC_LEADER_RETRY;
-	struct sw_error e, unknown;
+	struct sw_error err, unknown;
 
 	f->out = NULL;
 	if (f->in == NULL) {
-		maybe_free(f);
+		forward_maybe_free(f);
 		return;
 	}
 	if (status->code == SW_ECANCELED && !s->got_trailers) {
-		sw_fail(&e, SW_EUNAVAIL,
+		sw_fail(&err, SW_EUNAVAIL,
 			f->server != NULL ? "the leader has changed" : "the connection was closed");
-		status = &e;
+		status = &err;
 	}
 	if (f->server == NULL || (has_final_status(s, status) && status->code != SW_ENOTLEADER)) {
 		finish_forward(f, status);
@@ -286,10 +287,11 @@ static const struct rpc_stream_ops out_ops = {
 
 static struct rpc_peer *copy_peer(const struct rpc_peer *p)
 {
-	struct rpc_peer *copy = sw_alloc(sizeof *copy + 65);
+	enum { NAME_SIZE = 65 }; /* as in struct conn */
+	struct rpc_peer *copy = sw_alloc(sizeof *copy + NAME_SIZE);
 
 	*copy = *p;
-	snprintf((char *)(copy + 1), 65, "%s", p->name);
+	snprintf((char *)(copy + 1), NAME_SIZE, "%s", p->name);
 	copy->name = (const char *)(copy + 1);
 	return copy;
 }
@@ -297,12 +299,13 @@ static struct rpc_peer *copy_peer(const struct rpc_peer *p)
 static void start_upstream_call(struct forward *f, struct rpc_channel *to)
 {
 	struct rpc_stream *s = f->in;
-	uint64_t now = uv_now(s->hub->loop), left = 0;
+	uint64_t now = uv_now(s->hub->loop), timeout_ms = 0;
 
 	if (s->deadline != 0)
-		left = s->deadline > now ? s->deadline - now : 1;
-	f->to = to;
-	f->out = channel_call(to, s->method, left, copy_peer(rpc_stream_peer(s)), &out_ops, f);
+		timeout_ms = s->deadline > now ? s->deadline - now : 1;
+	f->upstream = to;
+	f->out =
+		channel_call(to, s->method, timeout_ms, copy_peer(rpc_stream_peer(s)), &out_ops, f);
 	f->out->on_raw = out_on_raw;
 	f->out->fail_fast = true;
 	if (f->request != NULL)
@@ -342,13 +345,13 @@ void rpc_forward(struct rpc_stream *s, struct rpc_channel *to, const ProtobufCMe
 static void handle_locally(struct forward *f)
 {
 	struct rpc_stream *s = f->in;
-	struct sw_error e;
+	struct sw_error err;
 
 	if (f->request != NULL)
 		s->request = msg_unpack(s->method->in, f->request, f->request_size);
 	if (f->request != NULL && s->request == NULL) {
-		sw_fail(&e, SW_EINVAL, "%s: the message can't be decoded", s->method->path);
-		finish_forward(f, &e);
+		sw_fail(&err, SW_EINVAL, "%s: the message can't be decoded", s->method->path);
+		finish_forward(f, &err);
 		return;
 	}
 	rpc_stream_set_ops(s, NULL, NULL);
@@ -356,35 +359,35 @@ static void handle_locally(struct forward *f)
 	s->handled = false;
 	stream_ready(s);
 	f->in = NULL;
-	maybe_free(f);
+	forward_maybe_free(f);
 }
 
 static void recheck_leader(struct forward *f)
 {
 	struct rpc_server *server = f->server;
-	struct sw_error e = {0};
-	struct rpc_channel *leader = server->options.leader(server->options.arg, &e);
-	bool leading = leader == NULL && e.code == 0, late;
+	struct sw_error err = {0};
+	struct rpc_channel *leader = server->options.leader(server->options.arg, &err);
+	bool leading = leader == NULL && err.code == 0, timed_out;
 
 	if (f->in == NULL || !stream_can_send(f->in))
 		return;
 	if (f->out != NULL) {
-		/* A former leader may be cut off, and not answer for a long time. */
-		if (leading || (leader != NULL && leader != f->to))
+		/* A former leader may be partitioned from us, and not answer for a long time. */
+		if (leading || (leader != NULL && leader != f->upstream))
 			rpc_stream_cancel(f->out);
 		return;
 	}
-	late = f->reason.code != 0 && uv_now(server->hub.loop) >= f->wait_until;
+	timed_out = f->reason.code != 0 && uv_now(server->hub.loop) >= f->wait_until;
 	if (leading) {
 		handle_locally(f);
 	} else if (!f->half_closed) {
 		return; /* in_on_half_close checks again */
-	} else if (leader != NULL && !late) {
+	} else if (leader != NULL && !timed_out) {
 		start_upstream_call(f, leader);
-	} else if (late) {
+	} else if (timed_out) {
 		finish_forward(f, &f->reason);
 	} else {
-		f->reason = e;
+		f->reason = err;
 		sw_timer_set(&server->leader_poll, POLL_MS);
 	}
 }
@@ -407,18 +410,19 @@ void forward_to_leader(struct rpc_stream *s)
 {
 	uint64_t now = uv_now(s->hub->loop);
 	struct forward *f = forward_new(s);
-	struct sw_error e;
+	struct sw_error err;
 
 	f->server = s->server;
 	f->caller = caller_key(rpc_stream_peer(s));
 	f->server->n_forwards++;
 	sw_list_append(&s->server->forwards, &f->link);
-	if (check_limits(f, &e) != 0) {
-		finish_forward(f, &e);
+	if (check_limits(f, &err) != 0) {
+		finish_forward(f, &err);
 		return;
 	}
 	f->wait_until = now + f->server->leader_wait_ms;
-	/* Reports the reason before the caller's deadline ends the call without one. */
+	/* Give up shortly before the caller's deadline, so that the caller gets the reason instead
+	 * of a bare timeout. */
 	if (s->deadline != 0 && s->deadline < f->wait_until + FINAL_STATUS_MS)
 		f->wait_until =
 			s->deadline > now + FINAL_STATUS_MS ? s->deadline - FINAL_STATUS_MS : now;
@@ -433,13 +437,13 @@ void forward_recheck(struct rpc_server *s)
 
 void forward_abort_all(struct rpc_server *s)
 {
-	struct sw_error e;
+	struct sw_error err;
 
-	sw_fail(&e, SW_EUNAVAIL, "this manager is stopping: ask another");
+	sw_fail(&err, SW_EUNAVAIL, "this manager is stopping: ask another");
 	sw_list_each_safe (l, &s->forwards) {
 		struct forward *f = sw_list_entry(l, struct forward, link);
 
 		if (f->out == NULL && f->in != NULL)
-			finish_forward(f, &e);
+			finish_forward(f, &err);
 	}
 }

@@ -30,34 +30,34 @@ bool frame_pack(struct sw_buf *out, const ProtobufCMessage *m)
 
 bool frame_wrap(struct sw_buf *out, const void *p, size_t n)
 {
-	uint8_t *to = put_head(out, n);
+	uint8_t *payload = put_head(out, n);
 
-	if (to == NULL)
+	if (payload == NULL)
 		return false;
 	if (n > 0)
-		memcpy(to, p, n);
+		memcpy(payload, p, n);
 	return true;
 }
 
-int frame_next(const struct sw_buf *in, size_t *at, size_t max, const void **ret_p, size_t *ret_n,
-	       struct sw_error *err)
+int frame_next(const struct sw_buf *in, size_t *offset, size_t max, const void **ret_p,
+	       size_t *ret_n, struct sw_error *err)
 {
-	size_t have = in->len - *at, n;
+	size_t available = in->len - *offset, n;
 	const uint8_t *p;
 
-	if (have < RPC_FRAME_HEAD)
+	if (available < RPC_FRAME_HEAD)
 		return 0;
-	p = (const uint8_t *)in->data + *at;
+	p = (const uint8_t *)in->data + *offset;
 	if (p[0] != 0)
 		return sw_fail(err, SW_EUNSUPP, "compressed messages are not supported");
 	n = (size_t)p[1] << 24 | (size_t)p[2] << 16 | (size_t)p[3] << 8 | p[4];
 	if (n > max)
 		return sw_fail(err, SW_ETOOBIG, "a message of %zu bytes; at most %zu are allowed",
 			       n, max);
-	if (have - RPC_FRAME_HEAD < n)
+	if (available - RPC_FRAME_HEAD < n)
 		return 0;
 	*ret_p = p + RPC_FRAME_HEAD;
 	*ret_n = n;
-	*at += RPC_FRAME_HEAD + n;
+	*offset += RPC_FRAME_HEAD + n;
 	return 1;
 }

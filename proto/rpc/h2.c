@@ -27,15 +27,16 @@ static int h2_on_begin_headers(nghttp2_session *h2, const nghttp2_frame *f, void
 	return 0;
 }
 
-static int h2_on_header(nghttp2_session *h2, const nghttp2_frame *f, const uint8_t *k, size_t nk,
-			const uint8_t *v, size_t nv, uint8_t flags, void *arg)
+static int h2_on_header(nghttp2_session *h2, const nghttp2_frame *f, const uint8_t *name,
+			size_t n_name, const uint8_t *value, size_t n_value, uint8_t flags,
+			void *arg)
 {
 	struct rpc_stream *s = find_stream(h2, f->hd.stream_id);
 
 	(void)flags, (void)arg;
 	if (s == NULL)
 		return 0;
-	if (!stream_receive_header(s, (const char *)k, nk, (const char *)v, nv))
+	if (!stream_receive_header(s, (const char *)name, n_name, (const char *)value, n_value))
 		return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
 	return 0;
 }
@@ -55,19 +56,20 @@ static void handle_headers(struct conn *c, struct rpc_stream *s, const nghttp2_f
 	stream_ready(s);
 }
 
-static void handle_goaway(struct conn *c, const nghttp2_goaway *g)
+static void handle_goaway(struct conn *c, const nghttp2_goaway *goaway)
 {
-	size_t n = g->opaque_data_len < 200 ? g->opaque_data_len : 200;
+	size_t n = goaway->opaque_data_len < 200 ? goaway->opaque_data_len : 200;
 
 	c->goaway = true;
 	/* The peer is authenticated, so the reason that it gives (conn_refuse) can be trusted. */
-	if (g->error_code != NGHTTP2_NO_ERROR && c->reason.code == 0)
+	if (goaway->error_code != NGHTTP2_NO_ERROR && c->reason.code == 0)
 		sw_fail(&c->reason,
-			g->error_code == NGHTTP2_INADEQUATE_SECURITY ? SW_EREVOKED : SW_EUNAVAIL,
+			goaway->error_code == NGHTTP2_INADEQUATE_SECURITY ? SW_EREVOKED
+									  : SW_EUNAVAIL,
 			"refused by the other end: %.*s",
-			n > 0 ? (int)n : (int)strlen(nghttp2_http2_strerror(g->error_code)),
-			n > 0 ? (const char *)g->opaque_data
-			      : nghttp2_http2_strerror(g->error_code));
+			n > 0 ? (int)n : (int)strlen(nghttp2_http2_strerror(goaway->error_code)),
+			n > 0 ? (const char *)goaway->opaque_data
+			      : nghttp2_http2_strerror(goaway->error_code));
 	hub_wake(c->hub);
 }
 
@@ -110,8 +112,8 @@ static int h2_on_data(nghttp2_session *h2, uint8_t flags, int32_t id, const uint
 	struct rpc_stream *s = find_stream(h2, id);
 
 	(void)flags, (void)arg;
-	/* A slow or paused stream must not hold up the others: the connection's window is returned at once,
-	 * the stream's when its messages have been handled. */
+	/* A slow or paused stream must not hold up the others: the connection's window is
+	 * replenished at once, and the stream's only when its messages have been handled. */
 	nghttp2_session_consume_connection(h2, n);
 	if (s != NULL)
 		stream_receive_data(s, p, n);
@@ -162,20 +164,20 @@ static unsigned max_streams(const struct conn *c)
 int h2_start(struct conn *c)
 {
 	nghttp2_session_callbacks *cb = session_callbacks();
-	nghttp2_option *o;
+	nghttp2_option *options;
 	int rc;
 
-	SW_ASSERT(nghttp2_option_new(&o) == 0);
-	nghttp2_option_set_no_auto_window_update(o, 1);
-	nghttp2_option_set_no_closed_streams(o, 1);
-	nghttp2_option_set_max_continuations(o, 8);
+	SW_ASSERT(nghttp2_option_new(&options) == 0);
+	nghttp2_option_set_no_auto_window_update(options, 1);
+	nghttp2_option_set_no_closed_streams(options, 1);
+	nghttp2_option_set_max_continuations(options, 8);
 	/* nghttp2's default limit (1000, then 33/s) is meant for anonymous clients. Cancelled calls are normal here,
 	 * and hitting the limit would end the whole connection. */
 	if (c->peer.role != RPC_ROLE_NONE)
-		nghttp2_option_set_stream_reset_rate_limit(o, 10000, 1000);
-	rc = c->server != NULL ? nghttp2_session_server_new2(&c->h2, cb, c, o)
-			       : nghttp2_session_client_new2(&c->h2, cb, c, o);
-	nghttp2_option_del(o);
+		nghttp2_option_set_stream_reset_rate_limit(options, 10000, 1000);
+	rc = c->server != NULL ? nghttp2_session_server_new2(&c->h2, cb, c, options)
+			       : nghttp2_session_client_new2(&c->h2, cb, c, options);
+	nghttp2_option_del(options);
 	nghttp2_session_callbacks_del(cb);
 	if (rc == 0)
 		h2_settings(c);
@@ -184,14 +186,14 @@ int h2_start(struct conn *c)
 
 void h2_settings(struct conn *c)
 {
-	const nghttp2_settings_entry common[] = {
+	const nghttp2_settings_entry settings[] = {
 		{NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, RPC_STREAM_WINDOW},
 		{NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, RPC_MAX_HEADERS},
 		{NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, max_streams(c)},
 		{NGHTTP2_SETTINGS_ENABLE_PUSH, 0}, /* client only */
 	};
-	size_t n = SW_COUNT(common) - (c->server != NULL ? 1 : 0);
+	size_t n = SW_COUNT(settings) - (c->server != NULL ? 1 : 0);
 
-	nghttp2_submit_settings(c->h2, NGHTTP2_FLAG_NONE, common, n);
+	nghttp2_submit_settings(c->h2, NGHTTP2_FLAG_NONE, settings, n);
 	nghttp2_session_set_local_window_size(c->h2, NGHTTP2_FLAG_NONE, 0, RPC_CONN_WINDOW);
 }

@@ -7,8 +7,9 @@
 #define NOT_SERVING     PB__HEALTH_CHECK_RESPONSE__SERVING_STATUS__NOT_SERVING
 #define SERVICE_UNKNOWN PB__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVICE_UNKNOWN
 
-/* The name "" means the whole server. Any other name must be a service with a method here. */
-static bool is_known(const struct rpc_server *s, const char *service)
+/* The name "" means the whole server. Any other name must be that of a service with a registered
+ * method. */
+static bool is_known_service(const struct rpc_server *s, const char *service)
 {
 	size_t n = strlen(service);
 
@@ -25,26 +26,26 @@ static bool is_known(const struct rpc_server *s, const char *service)
 
 static bool send_status(struct rpc_stream *s, Pb__HealthCheckResponse__ServingStatus status)
 {
-	Pb__HealthCheckResponse r = PB__HEALTH_CHECK_RESPONSE__INIT;
+	Pb__HealthCheckResponse response = PB__HEALTH_CHECK_RESPONSE__INIT;
 
-	r.status = status;
-	return rpc_stream_send(s, &r.base);
+	response.status = status;
+	return rpc_stream_send(s, &response.base);
 }
 
 static void handle_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	const Pb__HealthCheckRequest *q = (const Pb__HealthCheckRequest *)m;
-	Pb__HealthCheckResponse r = PB__HEALTH_CHECK_RESPONSE__INIT;
+	const Pb__HealthCheckRequest *request = (const Pb__HealthCheckRequest *)m;
+	Pb__HealthCheckResponse response = PB__HEALTH_CHECK_RESPONSE__INIT;
 	const struct rpc_server *server = arg;
-	struct sw_error e;
+	struct sw_error err;
 
-	if (!is_known(server, q->service)) {
-		sw_fail(&e, SW_ENOTFOUND, "no such service: %.100s", q->service);
-		rpc_stream_finish(s, &e);
+	if (!is_known_service(server, request->service)) {
+		sw_fail(&err, SW_ENOTFOUND, "no such service: %.100s", request->service);
+		rpc_stream_finish(s, &err);
 		return;
 	}
-	r.status = server->serving ? SERVING : NOT_SERVING;
-	rpc_stream_reply(s, &r.base);
+	response.status = server->serving ? SERVING : NOT_SERVING;
+	rpc_stream_reply(s, &response.base);
 }
 
 static void watch_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
@@ -57,9 +58,9 @@ static const struct rpc_stream_ops watch_ops = {.on_end = watch_on_end};
 
 static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	const Pb__HealthCheckRequest *q = (const Pb__HealthCheckRequest *)m;
+	const Pb__HealthCheckRequest *request = (const Pb__HealthCheckRequest *)m;
 	struct rpc_server *server = arg;
-	Pb__HealthCheckResponse__ServingStatus status = !is_known(server, q->service)
+	Pb__HealthCheckResponse__ServingStatus status = !is_known_service(server, request->service)
 								? SERVICE_UNKNOWN
 							: server->serving ? SERVING
 									  : NOT_SERVING;
@@ -78,11 +79,11 @@ static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *
 void health_changed(struct rpc_server *s)
 {
 	sw_list_each_safe (l, &s->watchers) {
-		struct rpc_stream *w = sw_list_entry(l, struct rpc_stream, watch_link);
+		struct rpc_stream *watcher = sw_list_entry(l, struct rpc_stream, watch_link);
 
 		/* A client with 512 KB of unread updates is no longer watching. */
-		if (!send_status(w, s->serving ? SERVING : NOT_SERVING))
-			rpc_stream_cancel(w);
+		if (!send_status(watcher, s->serving ? SERVING : NOT_SERVING))
+			rpc_stream_cancel(watcher);
 	}
 }
 

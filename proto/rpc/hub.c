@@ -26,7 +26,7 @@ void hub_turn(struct hub *h)
 	move_all(&h->dirty, &batch);
 	while ((l = sw_list_pop(&batch)) != NULL)
 		conn_flush(sw_list_entry(l, struct conn, dirty));
-	h->after(h);
+	h->after_turn(h);
 }
 
 static void hub_on_later(struct sw_later *later)
@@ -39,7 +39,7 @@ static void hub_on_timer(struct sw_timer *t)
 	struct hub *h = container_of(t, struct hub, timer);
 	uint64_t now = uv_now(h->loop);
 
-	h->timer_at = 0;
+	h->timer_due_ms = 0;
 	for (;;) {
 		struct omap_iter it = omap_begin(&h->deadlines);
 		struct rpc_stream *s = omap_next(&it);
@@ -47,45 +47,46 @@ static void hub_on_timer(struct sw_timer *t)
 		if (s == NULL)
 			return;
 		if (s->deadline > now) {
-			h->timer_at = s->deadline;
+			h->timer_due_ms = s->deadline;
 			sw_timer_set(&h->timer, s->deadline - now);
 			return;
 		}
 		omap_remove(&h->deadlines, it.key);
-		s->serial = 0;
+		s->deadline_serial = 0;
 		stream_on_deadline(s);
 	}
 }
 
-void stream_set_deadline(struct rpc_stream *s, uint64_t at)
+void stream_set_deadline(struct rpc_stream *s, uint64_t deadline)
 {
 	struct hub *h = s->hub;
 	uint64_t now = uv_now(h->loop);
 
-	if (s->serial != 0)
-		omap_remove(&h->deadlines, omap_pair(s->deadline, s->serial));
-	s->serial = 0;
-	if (at == 0) {
+	if (s->deadline_serial != 0)
+		omap_remove(&h->deadlines, omap_pair(s->deadline, s->deadline_serial));
+	s->deadline_serial = 0;
+	if (deadline == 0) {
 		if (omap_count(&h->deadlines) == 0) {
 			sw_timer_stop(&h->timer);
-			h->timer_at = 0;
+			h->timer_due_ms = 0;
 		}
 		return;
 	}
-	s->deadline = at;
-	s->serial = ++h->serial;
-	omap_set(&h->deadlines, omap_pair(at, s->serial), s);
-	if (h->timer_at == 0 || at < h->timer_at) {
-		h->timer_at = at;
-		sw_timer_set(&h->timer, at > now ? at - now : 0);
+	s->deadline = deadline;
+	s->deadline_serial = ++h->deadline_serial;
+	omap_set(&h->deadlines, omap_pair(deadline, s->deadline_serial), s);
+	if (h->timer_due_ms == 0 || deadline < h->timer_due_ms) {
+		h->timer_due_ms = deadline;
+		sw_timer_set(&h->timer, deadline > now ? deadline - now : 0);
 	}
 }
 
-void hub_init(struct hub *h, uv_loop_t *loop, struct sw_closer *closer, void (*after)(struct hub *))
+void hub_init(struct hub *h, uv_loop_t *loop, struct sw_closer *closer,
+	      void (*after_turn)(struct hub *))
 {
 	h->loop = loop;
 	h->closer = closer;
-	h->after = after;
+	h->after_turn = after_turn;
 	sw_list_init(&h->ready);
 	sw_list_init(&h->dirty);
 	sw_later_init(&h->later, loop, closer, hub_on_later);

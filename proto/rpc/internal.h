@@ -39,7 +39,8 @@ enum {
 	RPC_ANONYMOUS_LIFETIME_MS = 120000,
 	RPC_PING_ANSWER_MS = 10000,
 	RPC_LINGER_MS = 1000,
-	/* Clients check for a new root at each keepalive, so an honest peer has reconnected within this time. */
+	/* Clients check for a new root at each keepalive, so a legitimate peer has reconnected
+	 * within this time. */
 	RPC_OLD_ROOT_MS = 60000,
 };
 
@@ -51,21 +52,21 @@ struct hub {
 	uv_loop_t *loop;
 	struct sw_closer *closer;
 	struct sw_later later;
-	struct sw_timer timer; /* for the earliest of `deadlines` */
-	uint64_t timer_at;     /* 0 = not set */
-	struct omap deadlines; /* (time, serial) -> stream */
-	uint64_t serial;
-	struct sw_list ready; /* streams with events to deliver */
-	struct sw_list dirty; /* connections with data to send */
+	struct sw_timer timer;    /* for the earliest of `deadlines` */
+	uint64_t timer_due_ms;    /* 0 = not set */
+	struct omap deadlines;    /* (time, serial) -> stream */
+	uint64_t deadline_serial; /* makes the keys of `deadlines` unique */
+	struct sw_list ready;     /* streams with events to deliver */
+	struct sw_list dirty;     /* connections with data to send */
 	size_t n_streams;
-	void (*after)(struct hub *); /* runs at the end of each turn, for the owner */
+	void (*after_turn)(struct hub *); /* runs at the end of each turn, for the owner */
 	char *read_buf;
 };
 
 void hub_init(struct hub *h, uv_loop_t *loop, struct sw_closer *closer,
-	      void (*after)(struct hub *));
+	      void (*after_turn)(struct hub *));
 void hub_wake(struct hub *h);
-/** Does at once what hub_wake schedules. For tests. */
+/** Runs a turn at once instead of scheduling it. For tests. */
 void hub_turn(struct hub *h);
 /**
  * Call this when no streams or connections are left. The closer reports when the hub has closed.
@@ -147,9 +148,9 @@ void conn_handshake(struct conn *c);
 void conn_feed(struct conn *c, const void *p, size_t n);
 void conn_mark_dirty(struct conn *c);
 void conn_flush(struct conn *c);
-/** Ends the connection: its streams end with SW_EUNAVAIL. Harmless if it is dead already. */
+/** Ends the connection: its streams end with SW_EUNAVAIL. Does nothing if it has already ended. */
 void conn_fail(struct conn *c, const struct sw_error *reason);
-/** Tells the peer the reason before the connection is closed. */
+/** Sends the reason to the peer, and then closes the connection. */
 void conn_refuse(struct conn *c, const struct sw_error *reason);
 /** Sends a two-step GOAWAY; the connection closes itself when its streams have ended. */
 void conn_drain(struct conn *c);
@@ -157,14 +158,14 @@ void conn_maybe_drained(struct conn *c);
 
 /* ---- admission.c ---- */
 
-/** Registers a new connection that has not shown a certificate yet. May close an older one to make room. */
+/** Registers a new connection that has not presented a certificate yet. May evict an older one. */
 void admission_begin(struct conn *c);
 /** After the handshake: admits the peer in its current role, or refuses it. */
 void admission_authenticated(struct conn *c);
 void admission_end(struct conn *c);
 /** The length of the host in "host:port". */
 size_t host_length(const char *address);
-/** Asks `admit` about all connections again. */
+/** Calls `admit` again for every connection. */
 void admission_recheck(struct rpc_server *s);
 
 /* ---- h2.c ---- */
@@ -177,7 +178,7 @@ void h2_settings(struct conn *c);
 SSL_CTX *rpc_tls_ctx(const struct rpc_tls *t); /* borrowed */
 /** Configures verification on c->ssl, for a server or a client. */
 void rpc_tls_prepare(struct rpc_tls *t, struct conn *c);
-/** Whether the roots that are trusted now verify the peer's certificate. */
+/** Whether the peer's certificate is still valid under the current roots. */
 bool rpc_tls_trusts(struct conn *c);
 bool rpc_tls_can_serve(const struct rpc_tls *t);
 /** Fills c->peer from the certificate after the handshake, and checks ALPN. */
@@ -214,14 +215,14 @@ struct rpc_stream {
 	const struct rpc_method *method;
 	const struct rpc_stream_ops *ops;
 	void *arg;
-	/* A forwarder takes messages as bytes. */
+	/* If set, receives messages as undecoded bytes. Used for forwarding. */
 	void (*on_raw)(struct rpc_stream *s, const void *p, size_t n, void *arg);
 
-	struct sw_buf in; /* received messages, with their gRPC framing */
-	size_t unconsumed;
-	struct sw_buf out; /* framed messages to send, starting at out_at */
-	size_t out_at;
-	unsigned n_in;
+	struct sw_buf in;  /* received messages, with their gRPC framing */
+	size_t unconsumed; /* received bytes not yet credited to the flow-control window */
+	struct sw_buf out; /* framed messages to send, starting at out_sent */
+	size_t out_sent;
+	unsigned n_in;             /* number of messages received */
 	ProtobufCMessage *request; /* the request of a single-message call */
 
 	enum phase phase;
@@ -237,10 +238,10 @@ struct rpc_stream {
 	bool got_trailers;       /* client: the server has reported a status */
 	bool refused;            /* client: the peer's HTTP/2 layer refused it before it began */
 
-	struct sw_error *status; /* how it ended; NULL = OK */
-	struct sw_error *finish; /* server: what to put in the trailers; NULL = OK */
-	uint64_t deadline, serial;
-	size_t max_message, max_in; /* size limits for outgoing and incoming messages */
+	struct sw_error *status;            /* how it ended; NULL = OK */
+	struct sw_error *trailer_status;    /* server: what to put in the trailers; NULL = OK */
+	uint64_t deadline, deadline_serial; /* its key in hub->deadlines */
+	size_t max_message, max_in;         /* size limits for outgoing and incoming messages */
 
 	/* Request and response headers. */
 	size_t headers_size;
@@ -250,7 +251,7 @@ struct rpc_stream {
 	int http_status, grpc_status, sw_code;
 	uint64_t timeout_ms;
 
-	struct rpc_peer *on_behalf_of; /* the caller that a manager forwards for */
+	struct rpc_peer *on_behalf_of; /* the original caller of a forwarded call */
 };
 
 struct rpc_stream *stream_new(struct hub *h, size_t max_message);
@@ -260,8 +261,8 @@ bool stream_can_send(const struct rpc_stream *s);
 /** The peer has sent its last frame. */
 void stream_on_remote_end(struct rpc_stream *s);
 /**
- * Ends the stream now and drops what is queued: on_end follows. If `rst` is 0, no RST_STREAM is
- * sent.
+ * Ends the stream at once and drops its queued messages; on_end is called later. If `rst` is 0, no
+ * RST_STREAM is sent.
  */
 void stream_end(struct rpc_stream *s, const struct sw_error *status, uint32_t rst);
 void stream_step(struct rpc_stream *s);
@@ -270,7 +271,7 @@ void stream_on_deadline(struct rpc_stream *s);
 /** Server: ends the call because of a local error. Reports it to the caller and, through on_end, to
  * the owner. */
 void stream_abort(struct rpc_stream *s, const struct sw_error *e);
-void stream_set_deadline(struct rpc_stream *s, uint64_t at);
+void stream_set_deadline(struct rpc_stream *s, uint64_t deadline);
 void stream_attach(struct rpc_stream *s, struct conn *c);
 void stream_detach(struct rpc_stream *s);
 /** Like rpc_stream_send_packed, but ignores how much is queued. */
@@ -287,11 +288,11 @@ bool stream_receive_header(struct rpc_stream *s, const char *name, size_t n_name
 bool frame_pack(struct sw_buf *out, const ProtobufCMessage *m);
 bool frame_wrap(struct sw_buf *out, const void *p, size_t n);
 /**
- * Returns 1 and advances *at if a whole message begins there, 0 if more bytes are needed, or a
+ * Returns 1 and advances *offset if a whole message begins there, 0 if more bytes are needed, or a
  * negative code if the message is refused.
  */
-int frame_next(const struct sw_buf *in, size_t *at, size_t max, const void **ret_p, size_t *ret_n,
-	       struct sw_error *err);
+int frame_next(const struct sw_buf *in, size_t *offset, size_t max, const void **ret_p,
+	       size_t *ret_n, struct sw_error *err);
 
 /* ---- status.c ---- */
 
@@ -305,7 +306,7 @@ void status_of_http(int status, struct sw_error *err);
 
 /* ---- server.c ---- */
 
-struct entry {
+struct method_entry {
 	const struct rpc_method *method;
 	void *arg;
 };
@@ -314,12 +315,12 @@ struct rpc_server {
 	struct hub hub;
 	struct sw_closer closer;
 	struct rpc_server_options options;
-	struct sw_strmap methods; /* path -> struct entry */
+	struct sw_strmap methods; /* path -> struct method_entry */
 	struct sw_list conns, listeners, watchers;
 	struct sw_list anonymous; /* a subset of the connections; the oldest first */
 	unsigned n_anonymous;
 	bool recheck_admission;
-	struct sw_list forwards;          /* calls for the leader while another manager leads */
+	struct sw_list forwards;          /* calls being forwarded to the leader */
 	uint64_t leader_wait_ms;          /* how long a call waits for a leader */
 	size_t n_forwards, forward_bytes; /* their number, and the bytes of their requests */
 	struct sw_strmap callers;         /* open calls per caller */
@@ -350,7 +351,9 @@ void forward_to_leader(struct rpc_stream *s);
 void forward_recheck(struct rpc_server *s);
 /** Ends calls that wait for a leader, because the server is closing. */
 void forward_abort_all(struct rpc_server *s);
-/** The caller that a manager forwards this call for; NULL if it is not forwarded. */
+/**
+ * The original caller of a call that a manager forwarded, or NULL if the call was not forwarded.
+ */
 struct rpc_peer *forward_caller(const struct rpc_stream *s);
 const char *role_name(enum rpc_role r);
 

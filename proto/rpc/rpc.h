@@ -72,9 +72,9 @@ struct rpc_stream_ops {
 	 */
 	void (*on_writable)(struct rpc_stream *s, void *arg);
 	/**
-	 * Called exactly once, last. A client gets the status of the call (code 0 means OK). A
-	 * server gets the reason if the call ended without our rpc_stream_finish (cancelled,
-	 * deadline, connection lost), or code 0 after it.
+	 * Called exactly once, as the final callback. A client gets the status of the call (code 0
+	 * means OK). A server gets the reason if the call ended without our rpc_stream_finish
+	 * (cancelled, deadline, connection lost), and code 0 otherwise.
 	 */
 	void (*on_end)(struct rpc_stream *s, const struct sw_error *status, void *arg);
 };
@@ -94,8 +94,8 @@ enum rpc_routing {
  * SERVER_STREAM it receives the single request message. For the other kinds it receives NULL, and
  * should call rpc_stream_set_ops. The handler answers, now or later, with rpc_stream_send and
  * rpc_stream_finish. A handler that answers later sets ops with on_end, after which the stream is
- * freed. Without on_end, a stream whose call has ended stays allocated (and ignores what it is
- * sent) until rpc_stream_finish, _reply or _cancel.
+ * freed. Without on_end, a stream whose call has ended stays allocated (and discards messages sent
+ * on it) until rpc_stream_finish, _reply or _cancel.
  */
 struct rpc_method {
 	const char *path; /* "/swarm.v1.Control/List" */
@@ -111,15 +111,18 @@ struct rpc_method {
 
 void rpc_stream_set_ops(struct rpc_stream *s, const struct rpc_stream_ops *ops, void *arg);
 /**
- * Packs and queues a message. Returns false, without queueing it, if the queue is full: on_writable
- * follows when there is room.
+ * Packs and queues a message. Returns false, without queueing it, if the queue is full; on_writable
+ * is then called once there is room.
  */
 bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m) SW_MUST_CHECK;
 /** Like rpc_stream_send, for a message that is already packed. */
 bool rpc_stream_send_packed(struct rpc_stream *s, const void *p, size_t n) SW_MUST_CHECK;
 /** Bytes in the queue. */
 size_t rpc_stream_queued(const struct rpc_stream *s);
-/** Requests one call of on_writable when the queue is empty; on a later turn if it is empty already. */
+/**
+ * Requests a single on_writable call for when the queue is empty. If it already is, the call is
+ * made on a later turn.
+ */
 void rpc_stream_notify_empty(struct rpc_stream *s);
 /** Client: ends the sending side. */
 void rpc_stream_half_close(struct rpc_stream *s);
@@ -127,7 +130,10 @@ void rpc_stream_half_close(struct rpc_stream *s);
 void rpc_stream_cancel(struct rpc_stream *s);
 /** Pauses and resumes incoming messages; flow control then holds the sender back. */
 void rpc_stream_pause(struct rpc_stream *s, bool paused);
-/** The peer. Copy what you need: in on_end the connection may be gone, and the peer has no role. */
+/**
+ * The peer. Copy anything that on_end needs, because by then the connection may be closed and the
+ * peer has no role.
+ */
 const struct rpc_peer *rpc_stream_peer(const struct rpc_stream *s);
 /** Returns the absolute deadline on uv_now's clock, or 0 if there is none. */
 uint64_t rpc_stream_deadline(const struct rpc_stream *s);
@@ -144,7 +150,7 @@ const char *rpc_stream_metadata(const struct rpc_stream *s, const char *name);
 void rpc_forward(struct rpc_stream *s, struct rpc_channel *to, const ProtobufCMessage *first);
 
 /**
- * Ends a call. The status is OK if `err` is NULL or its code is 0. Queued messages go out first.
+ * Ends a call. The status is OK if `err` is NULL or its code is 0. Queued messages are sent first.
  */
 void rpc_stream_finish(struct rpc_stream *s, const struct sw_error *err);
 /** Sends one message and OK: the whole answer of a unary call. */
@@ -163,9 +169,9 @@ struct rpc_server_options {
 	unsigned max_connections;       /* 0 = 4096 */
 	bool need_certificate; /* refuse peers without a certificate during the handshake */
 	/**
-	 * Returns the channel on which to forward calls to the leader, or NULL if we lead. If there
-	 * is no leader, returns NULL and sets *ret_err. It is called repeatedly while calls wait.
-	 * If this callback is NULL, nothing is forwarded.
+	 * Returns the channel on which to forward calls to the leader, or NULL if we are the
+	 * leader. If there is no leader, returns NULL and sets *ret_err. It is called repeatedly
+	 * while calls wait. If this callback is NULL, nothing is forwarded.
 	 */
 	struct rpc_channel *(*leader)(void *arg, struct sw_error *ret_err);
 	/**
@@ -271,10 +277,10 @@ void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const Protobuf
 /* ---- TLS ---- */
 
 /**
- * Creates contexts for both directions from PEM text. Server side: client certificates are asked
- * for and, when given, must be signed by `ca`; a client without one has RPC_ROLE_NONE. Client side:
- * the server must present a manager certificate (OU swarm-manager) that is signed by `ca` and
- * belongs to the same cluster. Without `ca` (bootstrap) the client accepts any server, as
+ * Creates contexts for both directions from PEM text. Server side: client certificates are
+ * requested and, if presented, must be signed by `ca`; a client without one has RPC_ROLE_NONE.
+ * Client side: the server must present a manager certificate (OU swarm-manager) that is signed by
+ * `ca` and belongs to the same cluster. Without `ca` (bootstrap) the client accepts any server, as
  * RPC_ROLE_NONE: its answers must be checked by other means (Ca.Root against the digest in the join
  * token). For a client without a certificate, `cert` and `key` are NULL. TLS 1.3 only, ALPN "h2".
  */
@@ -283,7 +289,7 @@ struct rpc_tls *rpc_tls_new(const char *cert_pem, const char *key_pem, const cha
 struct rpc_tls *rpc_tls_ref(struct rpc_tls *t);
 void rpc_tls_unref(struct rpc_tls *t);
 /**
- * Swaps in a renewed certificate; open connections keep theirs. Channels connect again when the new
+ * Swaps in a renewed certificate; open connections keep theirs. Channels reconnect if the new
  * roots do not verify their server's certificate.
  */
 int rpc_tls_renew(struct rpc_tls *t, const char *cert_pem, const char *key_pem, const char *ca_pem,

@@ -31,12 +31,12 @@ struct listener {
 static void add_table(struct rpc_server *s, const struct rpc_method *m, void *arg)
 {
 	for (; m->path != NULL; m++) {
-		struct entry *e = sw_new(struct entry);
+		struct method_entry *entry = sw_new(struct method_entry);
 
 		SW_ASSERT(m->lead == RPC_ANY_MANAGER || m->kind == RPC_UNARY ||
 			  m->kind == RPC_SERVER_STREAM);
-		*e = (struct entry){.method = m, .arg = arg};
-		free(sw_strmap_set(&s->methods, m->path, e));
+		*entry = (struct method_entry){.method = m, .arg = arg};
+		free(sw_strmap_set(&s->methods, m->path, entry));
 	}
 }
 
@@ -58,11 +58,11 @@ static void server_after_turn(struct hub *h)
 static void server_on_grace(struct sw_timer *t)
 {
 	struct rpc_server *s = container_of(t, struct rpc_server, grace);
-	struct sw_error e;
+	struct sw_error err;
 
-	sw_fail(&e, SW_EUNAVAIL, "the server has closed");
+	sw_fail(&err, SW_EUNAVAIL, "the server has closed");
 	sw_list_each_safe (l, &s->conns)
-		conn_fail(sw_list_entry(l, struct conn, link), &e);
+		conn_fail(sw_list_entry(l, struct conn, link), &err);
 	hub_wake(&s->hub);
 }
 
@@ -194,24 +194,24 @@ struct conn *server_new_conn(struct rpc_server *s)
 	return c;
 }
 
-static void format_address(const struct sockaddr_storage *a, char *out, size_t n)
+static void format_address(const struct sockaddr_storage *addr, char *out, size_t n)
 {
 	char ip[64] = "?";
 
-	if (a->ss_family == AF_INET6) {
-		const struct sockaddr_in6 *in6 = (const struct sockaddr_in6 *)a;
+	if (addr->ss_family == AF_INET6) {
+		const struct sockaddr_in6 *in6 = (const struct sockaddr_in6 *)addr;
 
 		uv_ip6_name(in6, ip, sizeof ip);
 		snprintf(out, n, "[%s]:%u", ip, ntohs(in6->sin6_port));
 	} else {
-		const struct sockaddr_in *in4 = (const struct sockaddr_in *)a;
+		const struct sockaddr_in *in4 = (const struct sockaddr_in *)addr;
 
 		uv_ip4_name(in4, ip, sizeof ip);
 		snprintf(out, n, "%s:%u", ip, ntohs(in4->sin_port));
 	}
 }
 
-/* The kernel says who is at the other end of a unix socket. */
+/* Identifies the peer of a unix socket by the credentials that the kernel reports. */
 static int identify_unix_peer(struct conn *c, struct sw_error *err)
 {
 	struct ucred cred;
@@ -233,20 +233,20 @@ static int identify_unix_peer(struct conn *c, struct sw_error *err)
 
 static void start_conn(struct listener *l, struct conn *c)
 {
-	struct sockaddr_storage a;
-	struct sw_error e;
-	int n = sizeof a, rc;
+	struct sockaddr_storage addr;
+	struct sw_error err;
+	int n = sizeof addr, rc;
 
 	if (c->is_unix) {
-		rc = identify_unix_peer(c, &e);
+		rc = identify_unix_peer(c, &err);
 		if (rc == 0)
 			conn_start(c, NULL);
 		else
-			conn_fail(c, &e);
+			conn_fail(c, &err);
 		return;
 	}
-	if (uv_tcp_getpeername(&c->uv.tcp, (struct sockaddr *)&a, &n) == 0)
-		format_address(&a, c->address, sizeof c->address);
+	if (uv_tcp_getpeername(&c->uv.tcp, (struct sockaddr *)&addr, &n) == 0)
+		format_address(&addr, c->address, sizeof c->address);
 	admission_begin(c);
 	sw_timer_set(&c->timer, RPC_HANDSHAKE_MS);
 	conn_start(c, rpc_tls_ctx(l->tls));
@@ -258,7 +258,7 @@ static void listener_on_connection(uv_stream_t *stream, int status)
 {
 	struct listener *l = stream->data;
 	struct rpc_server *s = l->server;
-	struct sw_error e;
+	struct sw_error err;
 	struct conn *c;
 	int rc;
 
@@ -272,11 +272,12 @@ static void listener_on_connection(uv_stream_t *stream, int status)
 	c->uv.handle.data = c;
 	rc = uv_accept(stream, &c->uv.stream);
 	if (rc != 0)
-		sw_fail_uv(&e, rc, "accept");
+		sw_fail_uv(&err, rc, "accept");
 	else if (s->n_conns > s->options.max_connections)
-		rc = sw_fail(&e, SW_EFULL, "more than %u connections", s->options.max_connections);
+		rc = sw_fail(&err, SW_EFULL, "more than %u connections",
+			     s->options.max_connections);
 	if (rc != 0)
-		conn_fail(c, &e);
+		conn_fail(c, &err);
 	else
 		start_conn(l, c);
 }
@@ -295,20 +296,20 @@ static struct listener *listener_new(struct rpc_server *s)
 int rpc_server_listen_tls(struct rpc_server *s, const char *address, struct rpc_tls *tls,
 			  struct sw_error *err)
 {
-	struct sockaddr_storage a;
+	struct sockaddr_storage addr;
 	struct listener *l;
 	int rc;
 
 	if (!rpc_tls_can_serve(tls))
 		return sw_fail(err, SW_EINVAL, "a server needs a certificate, its key and the CA");
-	rc = sw_listen_parse(address, &a, err);
+	rc = sw_listen_parse(address, &addr, err);
 	if (rc != 0)
 		return rc;
 	l = listener_new(s);
 	SW_ASSERT(uv_tcp_init(s->hub.loop, &l->uv.tcp) == 0);
 	l->uv.handle.data = l;
 	l->tls = rpc_tls_ref(tls);
-	rc = uv_tcp_bind(&l->uv.tcp, (struct sockaddr *)&a, 0);
+	rc = uv_tcp_bind(&l->uv.tcp, (struct sockaddr *)&addr, 0);
 	if (rc == 0)
 		rc = uv_listen(&l->uv.stream, BACKLOG, listener_on_connection);
 	if (rc == 0)
@@ -341,12 +342,12 @@ int rpc_server_port(const struct rpc_server *s)
 {
 	sw_list_each (link, &s->listeners) {
 		struct listener *l = sw_list_entry(link, struct listener, link);
-		struct sockaddr_storage a;
-		int n = sizeof a;
+		struct sockaddr_storage addr;
+		int n = sizeof addr;
 
 		if (l->tls != NULL &&
-		    uv_tcp_getsockname(&l->uv.tcp, (struct sockaddr *)&a, &n) == 0)
-			return ntohs(((struct sockaddr_in *)&a)->sin_port);
+		    uv_tcp_getsockname(&l->uv.tcp, (struct sockaddr *)&addr, &n) == 0)
+			return ntohs(((struct sockaddr_in *)&addr)->sin_port);
 	}
 	return 0;
 }
@@ -355,18 +356,18 @@ int rpc_server_port(const struct rpc_server *s)
 
 static void refuse_call(struct rpc_stream *s, int code, const char *text)
 {
-	struct sw_error e;
+	struct sw_error err;
 
-	sw_fail(&e, code, "%s", text);
-	rpc_stream_finish(s, &e);
+	sw_fail(&err, code, "%s", text);
+	rpc_stream_finish(s, &err);
 }
 
 static int check_role(const struct rpc_stream *s, const struct rpc_method *m, struct sw_error *err)
 {
-	static const enum rpc_role all[] = {RPC_ROLE_WORKER, RPC_ROLE_MANAGER, RPC_ROLE_OPERATOR,
-					    RPC_ROLE_LOCAL, RPC_ROLE_NONE};
+	static const enum rpc_role roles[] = {RPC_ROLE_WORKER, RPC_ROLE_MANAGER, RPC_ROLE_OPERATOR,
+					      RPC_ROLE_LOCAL, RPC_ROLE_NONE};
 	const struct rpc_peer *p = rpc_stream_peer(s);
-	char wanted[96] = "";
+	char required[96] = "";
 
 	if ((m->roles & (unsigned)p->role) != 0)
 		return 0;
@@ -375,35 +376,35 @@ static int check_role(const struct rpc_stream *s, const struct rpc_method *m, st
 			       "the context of %s is read-only: "
 			       "%s needs one that was issued without --look",
 			       p->name, strrchr(m->path, '/') + 1);
-	for (size_t i = 0; i < SW_COUNT(all); i++) {
-		size_t n = strlen(wanted);
+	for (size_t i = 0; i < SW_COUNT(roles); i++) {
+		size_t n = strlen(required);
 
-		if ((m->roles & (unsigned)all[i]) != 0)
-			snprintf(wanted + n, sizeof wanted - n, "%s%s", n > 0 ? " or " : "",
-				 role_name(all[i]));
+		if ((m->roles & (unsigned)roles[i]) != 0)
+			snprintf(required + n, sizeof required - n, "%s%s", n > 0 ? " or " : "",
+				 role_name(roles[i]));
 	}
 	return sw_fail(err, p->role == RPC_ROLE_NONE ? SW_EAUTH : SW_EDENIED,
-		       "%s requires the role %s; the caller has the role %s", m->path, wanted,
+		       "%s requires the role %s; the caller has the role %s", m->path, required,
 		       role_name(p->role));
 }
 
 void server_call(struct rpc_stream *s, const ProtobufCMessage *m)
 {
-	struct entry *e = sw_strmap_get(&s->server->methods, s->method->path);
+	struct method_entry *entry = sw_strmap_get(&s->server->methods, s->method->path);
 
 	s->handled = true;
-	s->method->handle(s, m, e->arg);
+	s->method->handle(s, m, entry->arg);
 }
 
 /* Forwards the call if it is for the leader. Returns true if it was forwarded or refused. */
 static bool route_to_leader(struct rpc_stream *s)
 {
 	struct rpc_server *server = s->server;
-	struct sw_error e = {0};
+	struct sw_error err = {0};
 
 	if (s->method->lead == RPC_ANY_MANAGER || server->options.leader == NULL)
 		return false;
-	if (server->options.leader(server->options.arg, &e) == NULL && e.code == 0)
+	if (server->options.leader(server->options.arg, &err) == NULL && err.code == 0)
 		return false;
 	/* Two managers that disagree on who leads must not forward a call back and forth. */
 	if (s->on_behalf_of != NULL || rpc_stream_metadata(s, "swarm-forwarded") != NULL)
@@ -415,8 +416,9 @@ static bool route_to_leader(struct rpc_stream *s)
 
 void server_accept(struct rpc_stream *s)
 {
-	struct entry *entry = s->path != NULL ? sw_strmap_get(&s->server->methods, s->path) : NULL;
-	struct sw_error e;
+	struct method_entry *entry =
+		s->path != NULL ? sw_strmap_get(&s->server->methods, s->path) : NULL;
+	struct sw_error err;
 	char text[200];
 
 	if (!s->is_post || s->content_type == NULL ||
@@ -432,8 +434,8 @@ void server_accept(struct rpc_stream *s)
 		return;
 	}
 	s->on_behalf_of = forward_caller(s);
-	if (check_role(s, entry->method, &e) != 0) {
-		rpc_stream_finish(s, &e);
+	if (check_role(s, entry->method, &err) != 0) {
+		rpc_stream_finish(s, &err);
 		return;
 	}
 	s->method = entry->method;

@@ -10,19 +10,19 @@
 char *status_encode(const char *msg)
 {
 	static const char hex[] = "0123456789ABCDEF";
-	size_t n = strlen(msg), k = 0;
+	size_t n = strlen(msg), len = 0;
 	char *out = sw_alloc(3 * n + 1);
 
 	for (size_t i = 0; i < n; i++) {
 		unsigned char c = (unsigned char)msg[i];
 
 		if (c >= 0x20 && c <= 0x7e && c != '%') {
-			out[k++] = (char)c;
+			out[len++] = (char)c;
 			continue;
 		}
-		out[k++] = '%';
-		out[k++] = hex[c >> 4];
-		out[k++] = hex[c & 15];
+		out[len++] = '%';
+		out[len++] = hex[c >> 4];
+		out[len++] = hex[c & 15];
 	}
 	return out;
 }
@@ -31,16 +31,16 @@ char *status_encode(const char *msg)
 char *status_decode(const char *p, size_t n)
 {
 	char *out = sw_alloc(n + 1);
-	size_t k = 0;
+	size_t len = 0;
 
 	for (size_t i = 0; i < n; i++) {
 		char c;
 
 		if (p[i] == '%' && i + 2 < n && sw_unhex(p + i + 1, 1, &c) && c != 0) {
-			out[k++] = c;
+			out[len++] = c;
 			i += 2;
 		} else if (p[i] != 0) {
-			out[k++] = p[i];
+			out[len++] = p[i];
 		}
 	}
 	return out;
@@ -81,21 +81,21 @@ static const struct unit units[] = {
 bool timeout_parse(const char *p, size_t n, uint64_t *ret_ms)
 {
 	char digits[9];
-	uint64_t v, ms;
+	uint64_t value, ms;
 
 	if (n < 2 || n > sizeof digits)
 		return false;
 	memcpy(digits, p, n - 1);
 	digits[n - 1] = 0;
-	if (!sw_parse_u64(digits, 99999999, &v))
+	if (!sw_parse_u64(digits, 99999999, &value))
 		return false;
 	for (size_t i = 0; i < SW_COUNT(units); i++) {
 		if (units[i].letter != p[n - 1])
 			continue;
 		if (units[i].ns >= 1000000)
-			ms = v * (units[i].ns / 1000000);
+			ms = value * (units[i].ns / 1000000);
 		else
-			ms = (v * units[i].ns + 999999) / 1000000;
+			ms = (value * units[i].ns + 999999) / 1000000;
 		*ret_ms = ms < RPC_MAX_TIMEOUT_MS ? ms : RPC_MAX_TIMEOUT_MS;
 		return true;
 	}

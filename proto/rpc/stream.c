@@ -7,7 +7,7 @@
  *
  * WAITING: a client's stream has no connection yet, or a server's stream is new.
  * CLOSED: nghttp2 has seen the last frame. Pending messages are still delivered.
- * ABORTED: cancelled, past its deadline, or without its connection. Pending messages are dropped.
+ * ABORTED: cancelled, past its deadline, or disconnected. Pending messages are dropped.
  * NOTIFIED: on_end was called. The stream is freed then, or once its owner finishes it.
  *
  * A server's stream that is refused before its first turn goes from WAITING to CLOSED.
@@ -47,14 +47,14 @@ struct rpc_stream *stream_new(struct hub *h, size_t max_message)
 /* The only function that changes the phase. */
 static void stream_set_phase(struct rpc_stream *s, enum phase to)
 {
-	static const unsigned from[] = {
+	static const unsigned predecessors[] = {
 		[PHASE_OPEN] = 1 << PHASE_WAITING,
 		[PHASE_CLOSED] = 1 << PHASE_WAITING | 1 << PHASE_OPEN,
 		[PHASE_ABORTED] = 1 << PHASE_WAITING | 1 << PHASE_OPEN | 1 << PHASE_CLOSED,
 		[PHASE_NOTIFIED] = 1 << PHASE_CLOSED | 1 << PHASE_ABORTED,
 	};
 
-	SW_ASSERT((from[to] & 1U << s->phase) != 0);
+	SW_ASSERT((predecessors[to] & 1U << s->phase) != 0);
 	s->phase = to;
 }
 
@@ -75,7 +75,7 @@ static void stream_free(struct rpc_stream *s)
 	free(s->message);
 	free(s->content_type);
 	free(s->status);
-	free(s->finish);
+	free(s->trailer_status);
 	free(s->on_behalf_of);
 	free(s);
 	h->n_streams--;
@@ -113,9 +113,9 @@ void stream_detach(struct rpc_stream *s)
 	conn_maybe_drained(c);
 }
 
-static struct sw_error *copy_error(const struct sw_error *e)
+static struct sw_error *copy_error(const struct sw_error *err)
 {
-	return e != NULL && e->code != 0 ? sw_memdup(e, sizeof *e) : NULL;
+	return err != NULL && err->code != 0 ? sw_memdup(err, sizeof *err) : NULL;
 }
 
 void stream_end(struct rpc_stream *s, const struct sw_error *status, uint32_t rst)
@@ -142,20 +142,20 @@ void stream_end(struct rpc_stream *s, const struct sw_error *status, uint32_t rs
 
 static void submit_trailers(struct rpc_stream *s, bool trailers_only)
 {
-	const struct sw_error *e = s->finish;
-	sw_autofree char *text = status_encode(e != NULL ? e->msg : "");
-	const char *name = sw_code_name(e != NULL ? e->code : 0);
+	const struct sw_error *err = s->trailer_status;
+	sw_autofree char *text = status_encode(err != NULL ? err->msg : "");
+	const char *name = sw_code_name(err != NULL ? err->code : 0);
 	char number[12];
 	nghttp2_nv nv[5];
 	size_t n = 0;
 
-	snprintf(number, sizeof number, "%d", e != NULL ? sw_code_grpc(e->code) : 0);
+	snprintf(number, sizeof number, "%d", err != NULL ? sw_code_grpc(err->code) : 0);
 	if (trailers_only) {
 		nv[n++] = NV(":status", "200");
 		nv[n++] = NV("content-type", "application/grpc");
 	}
 	nv[n++] = NV("grpc-status", number);
-	if (e != NULL) {
+	if (err != NULL) {
 		nv[n++] = NV("grpc-message", text);
 		nv[n++] = NV("swarm-code", name);
 	}
@@ -167,7 +167,7 @@ static void submit_trailers(struct rpc_stream *s, bool trailers_only)
 		nghttp2_submit_trailer(s->conn->h2, s->id, nv, n);
 }
 
-static bool may_notify_writable(const struct rpc_stream *s)
+static bool should_notify_writable(const struct rpc_stream *s)
 {
 	return (s->full && rpc_stream_queued(s) <= RPC_QUEUE_BYTES / 2) ||
 	       (s->notify_empty && rpc_stream_queued(s) == 0);
@@ -175,18 +175,18 @@ static bool may_notify_writable(const struct rpc_stream *s)
 
 ssize_t stream_provide_data(struct rpc_stream *s, uint8_t *buf, size_t n, uint32_t *flags)
 {
-	size_t queued = s->out.len - s->out_at;
+	size_t queued = s->out.len - s->out_sent;
 	size_t count = queued < n ? queued : n;
 
 	if (count > 0) {
-		memcpy(buf, s->out.data + s->out_at, count);
-		s->out_at += count;
+		memcpy(buf, s->out.data + s->out_sent, count);
+		s->out_sent += count;
 		/* Moves the remaining bytes to the front only when that is cheap compared to what was sent. */
-		if (s->out_at == s->out.len || s->out_at > RPC_QUEUE_BYTES / 2) {
-			sw_buf_drop(&s->out, s->out_at);
-			s->out_at = 0;
+		if (s->out_sent == s->out.len || s->out_sent > RPC_QUEUE_BYTES / 2) {
+			sw_buf_drop(&s->out, s->out_sent);
+			s->out_sent = 0;
 		}
-		if (may_notify_writable(s))
+		if (should_notify_writable(s))
 			stream_ready(s);
 	}
 	if (count == queued && s->local != SIDE_SENDING) {
@@ -270,23 +270,23 @@ bool stream_can_send(const struct rpc_stream *s)
 	return s->phase < PHASE_CLOSED && s->local == SIDE_SENDING;
 }
 
-static void fail_call(struct rpc_stream *s, const struct sw_error *e);
+static void fail_call(struct rpc_stream *s, const struct sw_error *err);
 
 /* Called after a message was queued, or refused because of its size. */
 static void after_send(struct rpc_stream *s, bool ok)
 {
-	struct sw_error e;
+	struct sw_error err;
 
 	if (ok) {
 		schedule_send(s);
 		return;
 	}
-	sw_fail(&e, SW_ETOOBIG, "the message exceeds the limit of %zu bytes", s->max_message);
-	fail_call(s, &e);
+	sw_fail(&err, SW_ETOOBIG, "the message exceeds the limit of %zu bytes", s->max_message);
+	fail_call(s, &err);
 }
 
 /* Whether the queue can take another message. If not, on_writable is called once it can. */
-static bool has_room(struct rpc_stream *s)
+static bool check_queue_space(struct rpc_stream *s)
 {
 	if (rpc_stream_queued(s) < RPC_QUEUE_BYTES)
 		return true;
@@ -298,7 +298,7 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 {
 	if (!stream_can_send(s))
 		return true;
-	if (!has_room(s))
+	if (!check_queue_space(s))
 		return false;
 	after_send(s, protobuf_c_message_get_packed_size(m) <= s->max_message &&
 			      frame_pack(&s->out, m));
@@ -309,7 +309,7 @@ bool rpc_stream_send_packed(struct rpc_stream *s, const void *p, size_t n)
 {
 	if (!stream_can_send(s))
 		return true;
-	if (!has_room(s))
+	if (!check_queue_space(s))
 		return false;
 	after_send(s, n <= s->max_message && frame_wrap(&s->out, p, n));
 	return true;
@@ -326,13 +326,13 @@ void stream_force_send(struct rpc_stream *s, const void *p, size_t n)
 
 size_t rpc_stream_queued(const struct rpc_stream *s)
 {
-	return s->out.len - s->out_at;
+	return s->out.len - s->out_sent;
 }
 
 void rpc_stream_notify_empty(struct rpc_stream *s)
 {
 	s->notify_empty = true;
-	if (stream_can_send(s) && may_notify_writable(s))
+	if (stream_can_send(s) && should_notify_writable(s))
 		stream_ready(s);
 }
 
@@ -348,7 +348,7 @@ void rpc_stream_half_close(struct rpc_stream *s)
 static void send_end(struct rpc_stream *s, const struct sw_error *err)
 {
 	s->local = SIDE_ENDING;
-	s->finish = copy_error(err);
+	s->trailer_status = copy_error(err);
 	if (s->conn == NULL)
 		return;
 	if (s->headers_sent) {
@@ -360,15 +360,15 @@ static void send_end(struct rpc_stream *s, const struct sw_error *err)
 	}
 }
 
-void stream_abort(struct rpc_stream *s, const struct sw_error *e)
+void stream_abort(struct rpc_stream *s, const struct sw_error *err)
 {
 	if (!stream_can_send(s))
 		return;
 	free(s->status);
-	s->status = copy_error(e);
+	s->status = copy_error(err);
 	sw_buf_reset(&s->out);
-	s->out_at = 0;
-	send_end(s, e);
+	s->out_sent = 0;
+	send_end(s, err);
 }
 
 void rpc_stream_finish(struct rpc_stream *s, const struct sw_error *err)
@@ -392,15 +392,15 @@ void rpc_stream_reply(struct rpc_stream *s, const ProtobufCMessage *m)
 
 void rpc_stream_cancel(struct rpc_stream *s)
 {
-	struct sw_error e;
+	struct sw_error err;
 
 	if (s->phase == PHASE_NOTIFIED) {
 		rpc_stream_finish(s, NULL);
 		return;
 	}
 	s->answered = true;
-	sw_fail(&e, SW_ECANCELED, "cancelled");
-	stream_end(s, &e, NGHTTP2_CANCEL);
+	sw_fail(&err, SW_ECANCELED, "cancelled");
+	stream_end(s, &err, NGHTTP2_CANCEL);
 }
 
 /* ---- Receiving ---- */
@@ -419,14 +419,14 @@ static bool wants_input(const struct rpc_stream *s)
 
 void stream_receive_data(struct rpc_stream *s, const uint8_t *p, size_t n)
 {
-	struct sw_error e;
+	struct sw_error err;
 
 	s->unconsumed += n;
 	if (!wants_input(s))
 		return;
 	if (s->conn->held + n > RPC_MAX_HELD || !sw_buf_add(&s->in, p, n)) {
-		sw_fail(&e, SW_ETOOBIG, "the connection has too much unprocessed data");
-		fail_call(s, &e);
+		sw_fail(&err, SW_ETOOBIG, "the connection has too much unprocessed data");
+		fail_call(s, &err);
 		return;
 	}
 	s->conn->held += n;
@@ -446,26 +446,26 @@ static void consume_window(struct rpc_stream *s, bool all)
 	conn_mark_dirty(s->conn);
 }
 
-static void fail_call(struct rpc_stream *s, const struct sw_error *e)
+static void fail_call(struct rpc_stream *s, const struct sw_error *err)
 {
 	if (s->server_side)
-		stream_abort(s, e);
+		stream_abort(s, err);
 	else
-		stream_end(s, e, NGHTTP2_CANCEL);
+		stream_end(s, err, NGHTTP2_CANCEL);
 }
 
 static bool expects_one_message(const struct rpc_stream *s)
 {
-	enum rpc_kind k = s->method->kind;
+	enum rpc_kind kind = s->method->kind;
 
-	return s->server_side ? k == RPC_UNARY || k == RPC_SERVER_STREAM
-			      : k == RPC_UNARY || k == RPC_CLIENT_STREAM;
+	return s->server_side ? kind == RPC_UNARY || kind == RPC_SERVER_STREAM
+			      : kind == RPC_UNARY || kind == RPC_CLIENT_STREAM;
 }
 
 static void handle_message(struct rpc_stream *s, const void *p, size_t n)
 {
 	ProtobufCMessage *m;
-	struct sw_error e;
+	struct sw_error err;
 
 	s->n_in++;
 	if (s->on_raw != NULL) {
@@ -473,16 +473,16 @@ static void handle_message(struct rpc_stream *s, const void *p, size_t n)
 		return;
 	}
 	if (expects_one_message(s) && s->n_in > 1) {
-		sw_fail(&e, s->server_side ? SW_EINVAL : SW_EINTERNAL,
+		sw_fail(&err, s->server_side ? SW_EINVAL : SW_EINTERNAL,
 			"%s takes one message, but got a second one", s->method->path);
-		fail_call(s, &e);
+		fail_call(s, &err);
 		return;
 	}
 	m = msg_unpack(s->server_side ? s->method->in : s->method->out, p, n);
 	if (m == NULL) {
-		sw_fail(&e, s->server_side ? SW_EINVAL : SW_EINTERNAL,
+		sw_fail(&err, s->server_side ? SW_EINVAL : SW_EINTERNAL,
 			"%s: the message can't be decoded", s->method->path);
-		fail_call(s, &e);
+		fail_call(s, &err);
 	} else if (s->server_side && expects_one_message(s)) {
 		s->request = m;
 	} else {
@@ -503,24 +503,24 @@ static void drop_input(struct rpc_stream *s, size_t n)
 
 static void deliver_messages(struct rpc_stream *s)
 {
-	struct sw_error e;
+	struct sw_error err;
 	const void *p;
-	size_t at = 0, n;
+	size_t offset = 0, n;
 	int rc;
 
 	while (wants_input(s) && !s->paused) {
-		rc = frame_next(&s->in, &at, s->max_in, &p, &n, &e);
+		rc = frame_next(&s->in, &offset, s->max_in, &p, &n, &err);
 		if (rc == 0)
 			break;
 		if (rc < 0) {
-			fail_call(s, &e);
+			fail_call(s, &err);
 			break;
 		}
 		handle_message(s, p, n);
 	}
 	if (s->phase >= PHASE_ABORTED)
 		return;
-	drop_input(s, wants_input(s) ? at : s->in.len);
+	drop_input(s, wants_input(s) ? offset : s->in.len);
 	consume_window(s, !s->paused);
 }
 
@@ -529,29 +529,29 @@ static void deliver_messages(struct rpc_stream *s)
 /* Returns the status from the trailers, or an error if they are missing. */
 static struct sw_error *client_status(const struct rpc_stream *s)
 {
-	struct sw_error e = {0};
+	struct sw_error err = {0};
 
 	if (s->http_status != 0 && s->http_status != 200 && s->grpc_status < 0)
-		status_of_http(s->http_status, &e);
+		status_of_http(s->http_status, &err);
 	else if (s->grpc_status < 0)
-		sw_fail(&e, SW_EINTERNAL, "the server ended the call without a status");
+		sw_fail(&err, SW_EINTERNAL, "the server ended the call without a status");
 	else if (s->grpc_status > 0)
-		sw_fail(&e, s->sw_code != 0 ? s->sw_code : sw_code_from_grpc(s->grpc_status), "%s",
-			s->message != NULL ? s->message : "the server gave no reason");
-	return copy_error(&e);
+		sw_fail(&err, s->sw_code != 0 ? s->sw_code : sw_code_from_grpc(s->grpc_status),
+			"%s", s->message != NULL ? s->message : "the server gave no reason");
+	return copy_error(&err);
 }
 
 void stream_on_closed(struct rpc_stream *s, uint32_t h2_error)
 {
-	struct sw_error e;
+	struct sw_error err;
 
 	if (s->server_side && s->local != SIDE_SENDING) {
 		stream_set_phase(s, PHASE_CLOSED);
 		stream_detach(s);
 		stream_ready(s);
 	} else if (s->server_side) {
-		sw_fail(&e, SW_ECANCELED, "the caller has cancelled");
-		stream_end(s, &e, NGHTTP2_NO_ERROR);
+		sw_fail(&err, SW_ECANCELED, "the caller has cancelled");
+		stream_end(s, &err, NGHTTP2_NO_ERROR);
 	} else if (s->got_trailers || h2_error == NGHTTP2_NO_ERROR) {
 		s->status = client_status(s);
 		stream_set_phase(s, PHASE_CLOSED);
@@ -559,27 +559,27 @@ void stream_on_closed(struct rpc_stream *s, uint32_t h2_error)
 		stream_detach(s);
 		stream_ready(s);
 	} else {
-		status_of_h2(h2_error, &e);
+		status_of_h2(h2_error, &err);
 		s->refused = h2_error == NGHTTP2_REFUSED_STREAM;
-		stream_end(s, &e, NGHTTP2_NO_ERROR);
+		stream_end(s, &err, NGHTTP2_NO_ERROR);
 	}
 }
 
 void stream_on_deadline(struct rpc_stream *s)
 {
-	struct sw_error e;
+	struct sw_error err;
 
 	if (s->server_side)
-		sw_fail(&e, SW_ETIMEOUT, "%s took longer than its deadline", s->path);
+		sw_fail(&err, SW_ETIMEOUT, "%s took longer than its deadline", s->path);
 	else if (s->id == 0)
-		sw_fail(&e, SW_ETIMEOUT, "%s: could not connect in time: %s", s->method->path,
+		sw_fail(&err, SW_ETIMEOUT, "%s: could not connect in time: %s", s->method->path,
 			channel_error(s->channel));
 	else
-		sw_fail(&e, SW_ETIMEOUT, "%s: timed out waiting for an answer", s->method->path);
+		sw_fail(&err, SW_ETIMEOUT, "%s: timed out waiting for an answer", s->method->path);
 	if (s->server_side && s->local == SIDE_SENDING && s->conn != NULL)
-		stream_abort(s, &e);
+		stream_abort(s, &err);
 	else
-		stream_end(s, &e, NGHTTP2_CANCEL);
+		stream_end(s, &err, NGHTTP2_CANCEL);
 }
 
 static void notify_end(struct rpc_stream *s)
@@ -591,12 +591,13 @@ static void notify_end(struct rpc_stream *s)
 
 	/* A call that the server has finished ends normally, even if the client disconnected
 	 * before it received the status. */
-	bool expected = s->server_side && s->answered && s->local != SIDE_SENDING;
+	bool ended_normally = s->server_side && s->answered && s->local != SIDE_SENDING;
 
 	stream_set_phase(s, PHASE_NOTIFIED);
 	if (ops != NULL && ops->on_end != NULL)
-		ops->on_end(s, s->status != NULL && !expected ? s->status : &ok, s->arg);
-	/* The owner does not know yet that the call has ended: the stream stays until the owner finishes it. */
+		ops->on_end(s, s->status != NULL && !ended_normally ? s->status : &ok, s->arg);
+	/* An owner without on_end does not know that the call has ended, so the stream stays
+	 * allocated until the owner finishes it. */
 	if (!reply_due)
 		stream_free(s);
 }
@@ -614,13 +615,13 @@ static void notify_half_close(struct rpc_stream *s)
 static void dispatch_single_request(struct rpc_stream *s)
 {
 	ProtobufCMessage *m = s->request;
-	struct sw_error e;
+	struct sw_error err;
 
 	if (s->remote == SIDE_SENDING || s->handled || !wants_input(s))
 		return;
 	if (m == NULL) {
-		sw_fail(&e, SW_EINVAL, "%s expects a message, but got none", s->method->path);
-		rpc_stream_finish(s, &e);
+		sw_fail(&err, SW_EINVAL, "%s expects a message, but got none", s->method->path);
+		rpc_stream_finish(s, &err);
 		return;
 	}
 	s->request = NULL;
@@ -645,7 +646,7 @@ void stream_step(struct rpc_stream *s)
 		dispatch_single_request(s);
 	else if (s->method != NULL)
 		notify_half_close(s);
-	if (stream_can_send(s) && may_notify_writable(s)) {
+	if (stream_can_send(s) && should_notify_writable(s)) {
 		s->full = s->notify_empty = false;
 		if (s->ops != NULL && s->ops->on_writable != NULL)
 			s->ops->on_writable(s, s->arg);
@@ -674,11 +675,11 @@ void rpc_stream_pause(struct rpc_stream *s, bool paused)
 
 const struct rpc_peer *rpc_stream_peer(const struct rpc_stream *s)
 {
-	static const struct rpc_peer nobody = {.role = RPC_ROLE_NONE, .name = "", .address = ""};
+	static const struct rpc_peer anonymous = {.role = RPC_ROLE_NONE, .name = "", .address = ""};
 
 	if (s->server_side && s->on_behalf_of != NULL)
 		return s->on_behalf_of;
-	return s->conn != NULL ? &s->conn->peer : &nobody;
+	return s->conn != NULL ? &s->conn->peer : &anonymous;
 }
 
 uint64_t rpc_stream_deadline(const struct rpc_stream *s)
@@ -693,21 +694,21 @@ const char *rpc_stream_metadata(const struct rpc_stream *s, const char *name)
 
 /* ---- Headers ---- */
 
-static bool header_is(const char *p, size_t n, const char *what)
+static bool header_is(const char *p, size_t n, const char *expected)
 {
-	return strlen(what) == n && memcmp(p, what, n) == 0;
+	return strlen(expected) == n && memcmp(p, expected, n) == 0;
 }
 
 static int header_number(const char *p, size_t n)
 {
-	int64_t v;
+	int64_t value;
 	char text[8];
 
 	if (n == 0 || n >= sizeof text)
 		return -1;
 	memcpy(text, p, n);
 	text[n] = 0;
-	return sw_parse_i64(text, 0, 9999, &v) ? (int)v : -1;
+	return sw_parse_i64(text, 0, 9999, &value) ? (int)value : -1;
 }
 
 static void set_header_field(char **field, const char *p, size_t n)
@@ -716,41 +717,43 @@ static void set_header_field(char **field, const char *p, size_t n)
 	*field = sw_strndup(p, n);
 }
 
-static void store_metadata(struct rpc_stream *s, const char *k, size_t nk, const char *v, size_t nv)
+static void store_metadata(struct rpc_stream *s, const char *key, size_t n_key, const char *value,
+			   size_t n_value)
 {
 	static const char *const ignored[] = {"te", "user-agent", "grpc-encoding",
 					      "grpc-accept-encoding", "accept-encoding"};
 	sw_autofree char *name = NULL;
 
 	for (size_t i = 0; i < SW_COUNT(ignored); i++)
-		if (header_is(k, nk, ignored[i]))
+		if (header_is(key, n_key, ignored[i]))
 			return;
-	name = sw_strndup(k, nk);
-	free(sw_strmap_set(&s->headers, name, sw_strndup(v, nv)));
+	name = sw_strndup(key, n_key);
+	free(sw_strmap_set(&s->headers, name, sw_strndup(value, n_value)));
 }
 
-bool stream_receive_header(struct rpc_stream *s, const char *k, size_t nk, const char *v, size_t nv)
+bool stream_receive_header(struct rpc_stream *s, const char *key, size_t n_key, const char *value,
+			   size_t n_value)
 {
-	s->headers_size += nk + nv + 32; /* RFC 9113, 6.5.2 */
+	s->headers_size += n_key + n_value + 32; /* RFC 9113, 6.5.2 */
 	if (s->headers_size > RPC_MAX_HEADERS)
 		return false;
-	if (header_is(k, nk, ":path"))
-		set_header_field(&s->path, v, nv);
-	else if (header_is(k, nk, ":method"))
-		s->is_post = header_is(v, nv, "POST");
-	else if (header_is(k, nk, ":status"))
-		s->http_status = header_number(v, nv);
-	else if (header_is(k, nk, "content-type"))
-		set_header_field(&s->content_type, v, nv);
-	else if (header_is(k, nk, "grpc-timeout"))
-		timeout_parse(v, nv, &s->timeout_ms);
-	else if (header_is(k, nk, "grpc-status"))
-		s->grpc_status = header_number(v, nv);
-	else if (header_is(k, nk, "swarm-code"))
-		s->sw_code = status_code_by_name(v, nv);
-	else if (header_is(k, nk, "grpc-message"))
-		free(s->message), s->message = status_decode(v, nv);
-	else if (nk > 0 && k[0] != ':')
-		store_metadata(s, k, nk, v, nv);
+	if (header_is(key, n_key, ":path"))
+		set_header_field(&s->path, value, n_value);
+	else if (header_is(key, n_key, ":method"))
+		s->is_post = header_is(value, n_value, "POST");
+	else if (header_is(key, n_key, ":status"))
+		s->http_status = header_number(value, n_value);
+	else if (header_is(key, n_key, "content-type"))
+		set_header_field(&s->content_type, value, n_value);
+	else if (header_is(key, n_key, "grpc-timeout"))
+		timeout_parse(value, n_value, &s->timeout_ms);
+	else if (header_is(key, n_key, "grpc-status"))
+		s->grpc_status = header_number(value, n_value);
+	else if (header_is(key, n_key, "swarm-code"))
+		s->sw_code = status_code_by_name(value, n_value);
+	else if (header_is(key, n_key, "grpc-message"))
+		free(s->message), s->message = status_decode(value, n_value);
+	else if (n_key > 0 && key[0] != ':')
+		store_metadata(s, key, n_key, value, n_value);
 	return true;
 }

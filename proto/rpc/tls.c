@@ -2,8 +2,8 @@
  * TLS 1.3 with certificates on both ends.
  *
  * The checks run inside the handshake, in the certificate callback, so that the peer gets an alert
- * instead of silence. There are no session tickets: a resumed session would skip the check for
- * revoked peers, and reconnects are rare.
+ * instead of silence. Session tickets are disabled, because a resumed session would skip the check
+ * for revoked peers, and reconnects are rare.
  */
 #include "base/assert.h"
 #include "base/id.h"
@@ -29,21 +29,21 @@ struct rpc_tls {
 
 static int use_cert(SSL_CTX *ctx, const char *cert_pem, const char *key_pem, struct sw_error *err)
 {
-	BIO *b = BIO_new_mem_buf(cert_pem, -1);
+	BIO *bio = BIO_new_mem_buf(cert_pem, -1);
 	BIO *key_bio = BIO_new_mem_buf(key_pem, -1);
-	X509 *x = PEM_read_bio_X509(b, NULL, NULL, (void *)"");
-	EVP_PKEY *k = PEM_read_bio_PrivateKey(key_bio, NULL, NULL, (void *)"");
+	X509 *x509 = PEM_read_bio_X509(bio, NULL, NULL, (void *)"");
+	EVP_PKEY *key = PEM_read_bio_PrivateKey(key_bio, NULL, NULL, (void *)"");
 	X509 *extra;
-	int ok = x != NULL && k != NULL && SSL_CTX_use_certificate(ctx, x) == 1 &&
-		 SSL_CTX_use_PrivateKey(ctx, k) == 1 && SSL_CTX_check_private_key(ctx) == 1;
+	int ok = x509 != NULL && key != NULL && SSL_CTX_use_certificate(ctx, x509) == 1 &&
+		 SSL_CTX_use_PrivateKey(ctx, key) == 1 && SSL_CTX_check_private_key(ctx) == 1;
 
-	while (ok && (extra = PEM_read_bio_X509(b, NULL, NULL, (void *)"")) != NULL) {
+	while (ok && (extra = PEM_read_bio_X509(bio, NULL, NULL, (void *)"")) != NULL) {
 		ok = SSL_CTX_add1_chain_cert(ctx, extra) == 1;
 		X509_free(extra);
 	}
-	X509_free(x);
-	EVP_PKEY_free(k);
-	BIO_free(b);
+	X509_free(x509);
+	EVP_PKEY_free(key);
+	BIO_free(bio);
 	BIO_free(key_bio);
 	if (!ok)
 		return pki_fail_ssl(err, SW_EINVAL, "cannot use the node's certificate and key");
@@ -55,17 +55,17 @@ static int use_cert(SSL_CTX *ctx, const char *cert_pem, const char *key_pem, str
 static int use_ca(SSL_CTX *ctx, const char *ca_pem, struct sw_error *err)
 {
 	X509_STORE *store = SSL_CTX_get_cert_store(ctx);
-	BIO *b = BIO_new_mem_buf(ca_pem, -1);
+	BIO *bio = BIO_new_mem_buf(ca_pem, -1);
 	unsigned n = 0;
 	bool ok = true;
-	X509 *x;
+	X509 *x509;
 
-	while (ok && (x = PEM_read_bio_X509(b, NULL, NULL, (void *)"")) != NULL) {
-		ok = X509_STORE_add_cert(store, x) == 1 && SSL_CTX_add_client_CA(ctx, x) == 1;
-		X509_free(x);
+	while (ok && (x509 = PEM_read_bio_X509(bio, NULL, NULL, (void *)"")) != NULL) {
+		ok = X509_STORE_add_cert(store, x509) == 1 && SSL_CTX_add_client_CA(ctx, x509) == 1;
+		X509_free(x509);
 		n++;
 	}
-	BIO_free(b);
+	BIO_free(bio);
 	if (!ok || n == 0)
 		return pki_fail_ssl(err, SW_EINVAL, "cannot use the CA certificate");
 	ERR_clear_error();
@@ -197,31 +197,32 @@ static const struct {
 	{PKI_OU_VIEWER, RPC_ROLE_VIEWER},
 };
 
-static int check_subject(const struct conn *c, const X509 *x, struct pki_subject *ret,
+static int check_subject(const struct conn *c, const X509 *x509, struct pki_subject *ret,
 			 enum rpc_role *ret_role, struct sw_error *err)
 {
-	struct pki_subject s;
+	struct pki_subject subject;
 
-	if (pki_subject_of_x509(x, &s, err) != 0)
+	if (pki_subject_of_x509(x509, &subject, err) != 0)
 		return SW_EINVAL;
-	if (c->expected_cluster[0] != 0 && !sw_streq(s.o, c->expected_cluster))
+	if (c->expected_cluster[0] != 0 && !sw_streq(subject.o, c->expected_cluster))
 		return sw_fail(err, SW_EDENIED,
-			       "the certificate belongs to cluster %s; this is cluster %s", s.o,
-			       c->expected_cluster);
-	if (c->expected_node[0] != 0 && !sw_streq(s.cn, c->expected_node))
-		return sw_fail(err, SW_EDENIED, "node %s answered, expected node %s", s.cn,
+			       "the certificate belongs to cluster %s; this is cluster %s",
+			       subject.o, c->expected_cluster);
+	if (c->expected_node[0] != 0 && !sw_streq(subject.cn, c->expected_node))
+		return sw_fail(err, SW_EDENIED, "node %s answered, expected node %s", subject.cn,
 			       c->expected_node);
-	if (c->want_manager && !sw_streq(s.ou, PKI_OU_MANAGER))
-		return sw_fail(err, SW_EDENIED, "%s is a %s, expected a manager", s.cn, s.ou);
+	if (c->want_manager && !sw_streq(subject.ou, PKI_OU_MANAGER))
+		return sw_fail(err, SW_EDENIED, "%s is a %s, expected a manager", subject.cn,
+			       subject.ou);
 	for (size_t i = 0; i < SW_COUNT(roles); i++) {
-		if (!sw_streq(s.ou, roles[i].ou))
+		if (!sw_streq(subject.ou, roles[i].ou))
 			continue;
-		*ret = s;
+		*ret = subject;
 		*ret_role = roles[i].role;
 		return 0;
 	}
-	return sw_fail(err, SW_EDENIED, "the certificate of %s has the unknown role %s", s.cn,
-		       s.ou);
+	return sw_fail(err, SW_EDENIED, "the certificate of %s has the unknown role %s", subject.cn,
+		       subject.ou);
 }
 
 static int tls_on_verify(int ok, X509_STORE_CTX *store)
@@ -269,13 +270,13 @@ void rpc_tls_prepare(struct rpc_tls *t, struct conn *c)
 
 bool rpc_tls_trusts(struct conn *c)
 {
-	X509 *x = c->ssl != NULL ? SSL_get0_peer_certificate(c->ssl) : NULL;
+	X509 *x509 = c->ssl != NULL ? SSL_get0_peer_certificate(c->ssl) : NULL;
 	struct sw_error ignored;
 
-	if (x == NULL || SSL_get_verify_mode(c->ssl) == SSL_VERIFY_NONE ||
+	if (x509 == NULL || SSL_get_verify_mode(c->ssl) == SSL_VERIFY_NONE ||
 	    c->tls_version == c->tls->version)
 		return true;
-	if (pki_verify(SSL_CTX_get_cert_store(c->tls->ctx), x, SSL_get_peer_cert_chain(c->ssl),
+	if (pki_verify(SSL_CTX_get_cert_store(c->tls->ctx), x509, SSL_get_peer_cert_chain(c->ssl),
 		       X509_V_FLAG_NO_CHECK_TIME, &ignored) != 0)
 		return false;
 	c->tls_version = c->tls->version;
@@ -285,29 +286,30 @@ bool rpc_tls_trusts(struct conn *c)
 int rpc_tls_peer(struct conn *c, struct sw_error *err)
 {
 	const unsigned char *alpn;
-	struct pki_subject s;
+	struct pki_subject subject;
 	enum rpc_role role;
 	unsigned n;
-	X509 *x;
+	X509 *x509;
 
 	SSL_get0_alpn_selected(c->ssl, &alpn, &n);
 	if (n != 2 || memcmp(alpn, "h2", 2) != 0)
 		return sw_fail(err, SW_EUNSUPP, "the other end does not speak HTTP/2");
-	x = SSL_get0_peer_certificate(c->ssl);
+	x509 = SSL_get0_peer_certificate(c->ssl);
 	/*
-	 * During bootstrap nothing is verified, so whatever the certificate says, the peer is
-	 * anonymous.
+	 * During bootstrap nothing is verified, so the peer is anonymous regardless of its
+	 * certificate.
 	 */
-	if (x == NULL || SSL_get_verify_mode(c->ssl) == SSL_VERIFY_NONE)
+	if (x509 == NULL || SSL_get_verify_mode(c->ssl) == SSL_VERIFY_NONE)
 		return 0;
-	if (check_subject(c, x, &s, &role, err) != 0)
+	if (check_subject(c, x509, &subject, &role, err) != 0)
 		return err->code;
 	c->peer.role = role;
-	c->peer.issued_ms = s.issued_ms;
-	c->peer.not_after_ms = s.not_after_ms;
-	snprintf(c->serial, sizeof c->serial, "%s", s.serial);
-	snprintf(c->name, sizeof c->name, "%s", s.cn);
-	if (!rpc_role_is_person(role) && !sw_id_parse(s.cn, &c->peer.node_id))
-		return sw_fail(err, SW_EDENIED, "the certificate's CN %s is not a node id", s.cn);
+	c->peer.issued_ms = subject.issued_ms;
+	c->peer.not_after_ms = subject.not_after_ms;
+	snprintf(c->serial, sizeof c->serial, "%s", subject.serial);
+	snprintf(c->name, sizeof c->name, "%s", subject.cn);
+	if (!rpc_role_is_person(role) && !sw_id_parse(subject.cn, &c->peer.node_id))
+		return sw_fail(err, SW_EDENIED, "the certificate's CN %s is not a node id",
+			       subject.cn);
 	return 0;
 }
