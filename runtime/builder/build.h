@@ -1,6 +1,6 @@
 /**
- * One build, as shared by the threads of its stages. `lock` guards the fields below it; those above don't
- * change while stages run.
+ * The state of one build, shared by the threads that run its stages. `lock` guards the fields below
+ * it; those above don't change while stages run.
  */
 #pragma once
 

@@ -1,9 +1,9 @@
 /*
- * Each use locks the folder with flock, shared or exclusive as the step asked for; removing it takes an
- * exclusive lock. The kernel releases the lock when a process is killed. Since a folder may be removed before
- * it is locked, the path is checked again afterwards. A folder is renamed before it is emptied, so that a new
- * step gets either the whole folder or a new one, never a partly deleted one. The next prune
- * removes what a killed process left behind.
+ * A step locks the folder that it uses with flock, shared or exclusive as requested; removing a
+ * folder requires an exclusive lock. The kernel releases the lock when a process is killed. Since a
+ * folder may be removed before it is locked, the path is checked again afterwards. A folder is
+ * renamed before it is emptied, so that a new step gets either the whole folder or a new one, never
+ * a partly deleted one. If a process is killed meanwhile, the next prune finishes the removal.
  */
 #include "runtime/builder/caches.h"
 
@@ -23,12 +23,12 @@
 
 #define TRASH_PREFIX '.' /* folders with this prefix are being removed */
 
-static int lock_folder(int fd, int how)
+static int lock_folder(int fd, int operation)
 {
 	int rc;
 
 	do
-		rc = flock(fd, how);
+		rc = flock(fd, operation);
 	while (rc < 0 && errno == EINTR);
 	return rc;
 }
@@ -42,7 +42,8 @@ static bool still_exists(int fd, const char *dir)
 }
 
 /* Returns 1 if another step holds a conflicting lock. */
-static int open_folder(const char *dir, const char *id, int how, int *ret_fd, struct sw_error *err)
+static int open_folder(const char *dir, const char *id, int operation, int *ret_fd,
+		       struct sw_error *err)
 {
 	for (;;) {
 		int rc = sw_mkdir_p(dir, 0755, err), fd;
@@ -54,7 +55,7 @@ static int open_folder(const char *dir, const char *id, int how, int *ret_fd, st
 			continue;
 		if (fd < 0)
 			return sw_fail_sys(err, errno, "cache %s", id);
-		if (lock_folder(fd, how | LOCK_NB) < 0) {
+		if (lock_folder(fd, operation | LOCK_NB) < 0) {
 			rc = errno == EWOULDBLOCK ? 1
 						  : sw_fail_sys(err, errno, "lock cache %s", id);
 			close(fd);
@@ -101,7 +102,7 @@ struct folder {
 	int64_t used_ms;
 };
 
-static int by_use(const void *a, const void *b)
+static int by_most_recent_use(const void *a, const void *b)
 {
 	const struct folder *x = a, *y = b;
 
@@ -114,16 +115,16 @@ static int by_use(const void *a, const void *b)
 static uint64_t disk_usage(char *dir)
 {
 	char *const roots[] = {dir, NULL};
-	FTS *t = fts_open(roots, FTS_PHYSICAL | FTS_XDEV | FTS_NOCHDIR, NULL);
-	uint64_t n = 0;
+	FTS *walk = fts_open(roots, FTS_PHYSICAL | FTS_XDEV | FTS_NOCHDIR, NULL);
+	uint64_t bytes = 0;
 
-	for (FTSENT *e; t != NULL && (e = fts_read(t)) != NULL;)
+	for (FTSENT *e; walk != NULL && (e = fts_read(walk)) != NULL;)
 		if (e->fts_info != FTS_DP && e->fts_info != FTS_NS && e->fts_statp->st_nlink > 0)
-			n += (uint64_t)e->fts_statp->st_blocks * 512 /
-			     (S_ISDIR(e->fts_statp->st_mode) ? 1 : e->fts_statp->st_nlink);
-	if (t != NULL)
-		fts_close(t);
-	return n;
+			bytes += (uint64_t)e->fts_statp->st_blocks * 512 /
+				 (S_ISDIR(e->fts_statp->st_mode) ? 1 : e->fts_statp->st_nlink);
+	if (walk != NULL)
+		fts_close(walk);
+	return bytes;
 }
 
 static size_t list_folders(const char *caches, struct folder **ret)
@@ -147,12 +148,12 @@ static size_t list_folders(const char *caches, struct folder **ret)
 	if (d != NULL)
 		closedir(d);
 	if (n > 1)
-		qsort(folders, n, sizeof *folders, by_use);
+		qsort(folders, n, sizeof *folders, by_most_recent_use);
 	*ret = folders;
 	return n;
 }
 
-/* Returns 1 if the folder was removed, 0 if it is in use or already gone. */
+/* Returns 1 if the folder was removed, 0 if it is in use or no longer exists. */
 static int remove_folder(const char *caches, const char *name, struct sw_error *err)
 {
 	sw_autofree char *dir = sw_asprintf("%s/%s", caches, name);
@@ -196,11 +197,11 @@ int bld_caches_prune(const char *caches, int64_t before_ms, uint64_t keep_bytes,
 		sw_autofree char *dir = sw_asprintf("%s/%s", caches, folders[i].name);
 		bool evict = *folders[i].name == TRASH_PREFIX || folders[i].used_ms < before_ms;
 		uint64_t bytes = evict || keep_bytes != UINT64_MAX ? disk_usage(dir) : 0;
-		struct sw_error e = {0};
+		struct sw_error folder_err = {0};
 		int removed = 0;
 
 		if (evict || (keep_bytes != UINT64_MAX && total + bytes > keep_bytes))
-			removed = remove_folder(caches, folders[i].name, &e);
+			removed = remove_folder(caches, folders[i].name, &folder_err);
 		if (removed == 1) {
 			*ret_n += *folders[i].name != TRASH_PREFIX;
 			*ret_bytes += bytes;
@@ -208,7 +209,7 @@ int bld_caches_prune(const char *caches, int64_t before_ms, uint64_t keep_bytes,
 			total += bytes;
 		}
 		if (removed < 0 && rc == 0) {
-			*err = e;
+			*err = folder_err;
 			rc = removed;
 		}
 		free(folders[i].name);

@@ -19,8 +19,9 @@ enum bld_sharing {
 enum { BLD_PRIVATE_MAX = 64 }; /* the maximum number of private folders per ID */
 
 /**
- * Opens the folder of an ID, and creates it if necessary; it is not removed until bld_cache_close(*ret_fd).
- * The caller frees *ret_dir. Returns 1 if another step holds a conflicting lock: try again later.
+ * Opens the cache folder for an ID, creating it if necessary. It can't be removed before
+ * bld_cache_close(*ret_fd). The caller frees *ret_dir. Returns 1 if another step holds a
+ * conflicting lock: try again later.
  */
 int bld_cache_open(const char *caches, const char *id, enum bld_sharing sharing, char **ret_dir,
 		   int *ret_fd, struct sw_error *err) SW_MUST_CHECK;
@@ -30,7 +31,8 @@ void bld_cache_close(int fd);
 /**
  * Removes folders that have not been used since `before_ms`, then the least recently used ones
  * until the rest take at most `keep_bytes`. A folder that a step is using is never removed.
- * Continues after a failure, and reports the first. Adds what it removed to *ret_n and *ret_bytes.
+ * Continues after a failure, and reports the first. Adds the number and size of the removed folders
+ * to *ret_n and *ret_bytes.
  */
 int bld_caches_prune(const char *caches, int64_t before_ms, uint64_t keep_bytes, size_t *ret_n,
 		     uint64_t *ret_bytes, struct sw_error *err) SW_MUST_CHECK;

@@ -90,7 +90,7 @@ void bld_context_free(struct bld_context *c)
 	free(c);
 }
 
-static bool path_ok(const char *path)
+static bool is_valid_path(const char *path)
 {
 	sw_autofree char *clean = bld_path_clean(path);
 
@@ -124,7 +124,7 @@ int bld_context_add(struct bld_context *c, const char *path, mode_t mode, uint64
 	struct entry e = {.mode = mode, .size = size, .mtime = mtime, .index = (uint32_t)c->n};
 	int rc;
 
-	if (!path_ok(path))
+	if (!is_valid_path(path))
 		return sw_fail(err, SW_EINVAL, "context: invalid path \"%.200s\"", path);
 	if (!S_ISREG(mode) && !S_ISDIR(mode) && !S_ISLNK(mode))
 		return sw_fail(err, SW_EINVAL, "context: %.200s is not a file, folder or link",
@@ -180,7 +180,7 @@ static char *pool_path(const struct bld_context *c, const struct entry *e)
 	return sw_asprintf("%s/%.2s/%s-%o", c->pool, hex, hex, (unsigned)(e->mode & 07777));
 }
 
-/* Existing files are marked as used, so that they stay until the build has read them. */
+/* Existing files are marked as used, so that they are not pruned before the build has read them. */
 static bool in_pool(const struct bld_context *c, const struct entry *e)
 {
 	sw_autofree char *path = pool_path(c, e);
@@ -196,9 +196,9 @@ static int by_digest(const void *a, const void *b)
 {
 	const struct entry *x = *(const struct entry *const *)a,
 			   *y = *(const struct entry *const *)b;
-	int d = memcmp(x->digest, y->digest, SW_SHA256_SIZE);
+	int cmp = memcmp(x->digest, y->digest, SW_SHA256_SIZE);
 
-	return d != 0 ? d : (int)(x->mode & 07777) - (int)(y->mode & 07777);
+	return cmp != 0 ? cmp : (int)(x->mode & 07777) - (int)(y->mode & 07777);
 }
 
 size_t bld_context_missing(struct bld_context *c, uint32_t **ret, uint64_t *ret_bytes)
@@ -281,10 +281,10 @@ int bld_context_put(struct bld_context *c, uint32_t index, const void *p, size_t
 		rc = sw_fail(err, SW_ECONFLICT, "context: %s changed while it was being sent",
 			     e->path);
 	if (rc == 0 && n > 0) {
-		int sys = sw_write_all(c->fd, p, n);
+		int write_rc = sw_write_all(c->fd, p, n);
 
-		if (sys < 0)
-			rc = sw_fail_sys(err, -sys, "store a file of the context");
+		if (write_rc < 0)
+			rc = sw_fail_sys(err, -write_rc, "store a file of the context");
 		sw_sha256_add(c->hash, p, n);
 	}
 	if (rc == 0 && end)
@@ -316,23 +316,23 @@ int bld_context_text(const struct bld_context *c, const char *path, size_t max, 
 
 /* ---- digests ---- */
 
-static void digest_entry(struct sw_sha256 *h, const struct entry *e, const char *rel)
+static void digest_entry(struct sw_sha256 *hash, const struct entry *e, const char *rel)
 {
 	uint32_t mode = e->mode;
 
-	sw_sha256_add(h, rel, strlen(rel) + 1);
-	sw_sha256_add(h, &mode, sizeof mode);
+	sw_sha256_add(hash, rel, strlen(rel) + 1);
+	sw_sha256_add(hash, &mode, sizeof mode);
 	if (S_ISREG(e->mode))
-		sw_sha256_add(h, e->digest, sizeof e->digest);
+		sw_sha256_add(hash, e->digest, sizeof e->digest);
 	if (S_ISLNK(e->mode))
-		sw_sha256_add(h, e->target, strlen(e->target) + 1);
+		sw_sha256_add(hash, e->target, strlen(e->target) + 1);
 }
 
 /*
  * Hashes everything below a folder. Searches for "a/" rather than "a", because a sibling such as "a.b" sorts between
  * the folder and its entries.
  */
-static void digest_below(struct sw_sha256 *h, const struct bld_context *c, const char *dir,
+static void digest_below(struct sw_sha256 *hash, const struct bld_context *c, const char *dir,
 			 const struct bld_ignore *exclude)
 {
 	sw_autofree char *prefix = *dir != 0 ? sw_asprintf("%s/", dir) : sw_strdup("");
@@ -350,16 +350,16 @@ static void digest_below(struct sw_sha256 *h, const struct bld_context *c, const
 		const char *rel = c->entries[lo].path + n;
 
 		if (exclude == NULL || !bld_ignore_match(exclude, rel))
-			digest_entry(h, &c->entries[lo], rel);
+			digest_entry(hash, &c->entries[lo], rel);
 	}
 }
 
 /* If the path or a folder above it is a link, it can only be resolved in a file system. */
 static bool crosses_link(const struct bld_context *c, const char *path)
 {
-	sw_autofree char *p = sw_strdup(path);
+	sw_autofree char *prefix = sw_strdup(path);
 
-	for (char *s = p; *s != 0; s++) {
+	for (char *s = prefix; *s != 0; s++) {
 		const struct entry *e;
 
 		if (s[1] != '/' && s[1] != 0)
@@ -367,7 +367,7 @@ static bool crosses_link(const struct bld_context *c, const char *path)
 		char saved = s[1];
 
 		s[1] = 0;
-		e = find_entry(c, p);
+		e = find_entry(c, prefix);
 		s[1] = saved;
 		if (e != NULL && S_ISLNK(e->mode))
 			return true;
@@ -380,14 +380,14 @@ int bld_context_digest(const struct bld_context *c, const char *pattern,
 {
 	sw_autofree char *rooted = sw_asprintf("/%s", pattern), *clean = bld_path_clean(rooted);
 	const char *path = clean + 1;
-	struct sw_sha256 *h = sw_sha256_new();
+	struct sw_sha256 *hash = sw_sha256_new();
 	uint8_t digest[SW_SHA256_SIZE];
-	struct bld_glob *g = NULL;
+	struct bld_glob *glob = NULL;
 	size_t found = 0;
 	int rc = 0;
 
 	if (*path == 0) {
-		digest_below(h, c, "", exclude);
+		digest_below(hash, c, "", exclude);
 		found = 1;
 	} else if (crosses_link(c, path)) {
 		rc = sw_fail(err, SW_EUNSUPP, "the path contains a link");
@@ -396,26 +396,26 @@ int bld_context_digest(const struct bld_context *c, const char *pattern,
 
 		found = e != NULL;
 		if (e != NULL)
-			digest_entry(h, e, S_ISDIR(e->mode) ? "" : path);
+			digest_entry(hash, e, S_ISDIR(e->mode) ? "" : path);
 		if (e != NULL && S_ISDIR(e->mode))
-			digest_below(h, c, path, exclude);
+			digest_below(hash, c, path, exclude);
 	} else {
-		rc = bld_glob_new(path, false, &g, err);
+		rc = bld_glob_new(path, false, &glob, err);
 		for (size_t i = 0; rc == 0 && i < c->n; i++) {
 			const struct entry *e = &c->entries[i];
 
-			if (!bld_glob_match(g, e->path))
+			if (!bld_glob_match(glob, e->path))
 				continue;
 			found++;
 			if (S_ISLNK(e->mode))
 				rc = sw_fail(err, SW_EUNSUPP, "the path contains a link");
-			digest_entry(h, e, e->path);
+			digest_entry(hash, e, e->path);
 			if (S_ISDIR(e->mode))
-				digest_below(h, c, e->path, exclude);
+				digest_below(hash, c, e->path, exclude);
 		}
-		bld_glob_free(g);
+		bld_glob_free(glob);
 	}
-	sw_sha256_end(h, digest);
+	sw_sha256_end(hash, digest);
 	sw_hex(digest, SW_SHA256_SIZE, hex);
 	if (rc == 0 && found == 0)
 		rc = sw_fail(err, SW_ENOTFOUND, "\"%s\": not found in the context", pattern);
@@ -426,13 +426,13 @@ int bld_context_digest(const struct bld_context *c, const char *pattern,
 
 static int make_parents(int root, const char *path, struct sw_error *err)
 {
-	sw_autofree char *p = sw_strdup(path);
+	sw_autofree char *parent = sw_strdup(path);
 
-	for (char *s = strchr(p, '/'); s != NULL; s = strchr(s + 1, '/')) {
-		*s = 0;
-		if (mkdirat(root, p, 0755) < 0 && errno != EEXIST)
-			return sw_fail_sys(err, errno, "create %s", p);
-		*s = '/';
+	for (char *slash = strchr(parent, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
+		*slash = 0;
+		if (mkdirat(root, parent, 0755) < 0 && errno != EEXIST)
+			return sw_fail_sys(err, errno, "create %s", parent);
+		*slash = '/';
 	}
 	return 0;
 }
@@ -497,11 +497,11 @@ static int make_tree(const struct bld_context *c, const char *dir, struct sw_err
 	sw_autoclose int root = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	int rc = root < 0 ? sw_fail_sys(err, errno, "open %s", dir) : 0;
 
-	for (int links = 0; links < 2; links++)
+	for (int pass = 0; pass < 2; pass++)
 		for (size_t i = 0; rc == 0 && i < c->n; i++) {
-			if (links == 0)
+			if (pass == 0)
 				rc = make_parents(root, c->entries[i].path, err);
-			if (rc == 0 && S_ISLNK(c->entries[i].mode) == (links == 1))
+			if (rc == 0 && S_ISLNK(c->entries[i].mode) == (pass == 1))
 				rc = make_entry(c, root, &c->entries[i], err);
 		}
 	return rc;
@@ -532,15 +532,15 @@ int bld_context_tree(struct bld_context *c, struct img_store *store, const char 
 
 struct pool_file {
 	char *path;
-	int64_t used;
+	int64_t used_s;
 	uint64_t size;
 };
 
-static int by_use(const void *a, const void *b)
+static int by_most_recent_use(const void *a, const void *b)
 {
 	const struct pool_file *x = a, *y = b;
 
-	return x->used < y->used ? 1 : x->used > y->used ? -1 : strcmp(x->path, y->path);
+	return x->used_s < y->used_s ? 1 : x->used_s > y->used_s ? -1 : strcmp(x->path, y->path);
 }
 
 static void list_pool(const char *dir, struct pool_file **files, size_t *n, size_t *cap, int depth)
@@ -577,10 +577,10 @@ int bld_pool_prune(const char *pool, uint64_t keep_bytes, struct sw_error *err)
 
 	list_pool(pool, &files, &n, &cap, 0);
 	if (n > 1)
-		qsort(files, n, sizeof *files, by_use);
+		qsort(files, n, sizeof *files, by_most_recent_use);
 	for (size_t i = 0; i < n; i++) {
 		total += files[i].size;
-		if (total > keep_bytes && files[i].used < cutoff && unlink(files[i].path) < 0 &&
+		if (total > keep_bytes && files[i].used_s < cutoff && unlink(files[i].path) < 0 &&
 		    rc == 0)
 			rc = sw_fail_sys(err, errno, "remove %s", files[i].path);
 		free(files[i].path);
