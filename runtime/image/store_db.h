@@ -35,7 +35,7 @@ int img_db_drop_name(struct img_db *db, const char *full, struct sw_error *err);
 int img_db_count_other_names(struct img_db *db, const char *id, const char *full, size_t *ret,
 			     struct sw_error *err);
 int img_db_drop_image(struct img_db *db, const char *id, struct sw_error *err);
-/** Short names and diff IDs of layers without an image or a step. */
+/** Returns the short names and diff IDs of the layers that no image or build step uses. */
 int img_db_unused_layers(struct img_db *db, char ***ret_layers, char ***ret_diff_ids,
 			 struct sw_error *err);
 bool img_db_has_layer(struct img_db *db, const char *diff_id);

@@ -9,10 +9,10 @@
 enum { BLOCK = 512, PAX_MAX = 2 << 20, NAME_LEN = 100 };
 #define OCTAL_MAX(digits) ((1ull << (3 * (digits))) - 1)
 
-static void put_octal(char *field, int digits, uint64_t v)
+static void put_octal(char *field, int digits, uint64_t value)
 {
-	for (int i = digits; i-- > 0; v >>= 3)
-		field[i] = (char)('0' + (v & 7));
+	for (int i = digits; i-- > 0; value >>= 3)
+		field[i] = (char)('0' + (value & 7));
 }
 
 static void put_text(char *field, size_t n, const char *s)
@@ -41,11 +41,12 @@ static void add_pax(struct sw_buf *b, const char *key, const void *value, size_t
 	sw_buf_addc(b, '\n');
 }
 
-static void add_pax_number(struct sw_buf *b, const char *key, uint64_t v)
+static void add_pax_number(struct sw_buf *b, const char *key, uint64_t value)
 {
 	char text[24];
 
-	add_pax(b, key, text, (size_t)snprintf(text, sizeof text, "%llu", (unsigned long long)v));
+	add_pax(b, key, text,
+		(size_t)snprintf(text, sizeof text, "%llu", (unsigned long long)value));
 }
 
 static void build_pax(const struct img_tar_entry *e, const char *path, struct sw_buf *b)
@@ -70,29 +71,29 @@ static void build_pax(const struct img_tar_entry *e, const char *path, struct sw
 static int put_header(struct img_tar *t, const struct img_tar_entry *e, const char *path, char type,
 		      uint64_t size, struct sw_error *err)
 {
-	char h[BLOCK] = {0};
+	char header[BLOCK] = {0};
 	unsigned sum = 0;
 
-	put_text(h, NAME_LEN, path);
-	put_octal(h + 100, 7, e->mode & 07777);
-	put_octal(h + 108, 7, e->uid > OCTAL_MAX(7) ? 0 : e->uid);
-	put_octal(h + 116, 7, e->gid > OCTAL_MAX(7) ? 0 : e->gid);
-	put_octal(h + 124, 11, size > OCTAL_MAX(11) ? 0 : size);
-	put_octal(h + 136, 11, e->mtime > 0 ? (uint64_t)e->mtime : 0);
-	memset(h + 148, ' ', 8);
-	h[156] = type;
+	put_text(header, NAME_LEN, path);
+	put_octal(header + 100, 7, e->mode & 07777);
+	put_octal(header + 108, 7, e->uid > OCTAL_MAX(7) ? 0 : e->uid);
+	put_octal(header + 116, 7, e->gid > OCTAL_MAX(7) ? 0 : e->gid);
+	put_octal(header + 124, 11, size > OCTAL_MAX(11) ? 0 : size);
+	put_octal(header + 136, 11, e->mtime > 0 ? (uint64_t)e->mtime : 0);
+	memset(header + 148, ' ', 8);
+	header[156] = type;
 	if (e->target != NULL)
-		put_text(h + 157, NAME_LEN, e->target);
-	memcpy(h + 257, "ustar\00000", 8);
+		put_text(header + 157, NAME_LEN, e->target);
+	memcpy(header + 257, "ustar\00000", 8);
 	if (type == '3' || type == '4') {
-		put_octal(h + 329, 7, e->major);
-		put_octal(h + 337, 7, e->minor);
+		put_octal(header + 329, 7, e->major);
+		put_octal(header + 337, 7, e->minor);
 	}
 	for (size_t i = 0; i < BLOCK; i++)
-		sum += (unsigned char)h[i];
-	put_octal(h + 148, 6, sum);
-	h[154] = 0;
-	return t->sink(t->ctx, h, BLOCK, err);
+		sum += (unsigned char)header[i];
+	put_octal(header + 148, 6, sum);
+	header[154] = 0;
+	return t->sink(t->ctx, header, BLOCK, err);
 }
 
 static int put_padding(struct img_tar *t, size_t n, struct sw_error *err)

@@ -26,7 +26,7 @@ struct img_tar_entry {
 	uid_t uid;
 	gid_t gid;
 	int64_t mtime; /* seconds */
-	uint64_t size; /* size of a file, whose content follows with img_tar_data */
+	uint64_t size; /* of a regular file; pass its content to img_tar_data */
 	const char *target;
 	unsigned major, minor;
 	const struct img_tar_xattr *xattrs; /* sorted by name */

@@ -24,7 +24,7 @@ struct img_unpack {
 	struct img_inflate *inflate;
 	struct img_split *split; /* only for a layer */
 	struct sw_sha256 *packed_hash, *plain_hash;
-	uint64_t packed, plain;
+	uint64_t packed, plain; /* byte counts before and after decompression */
 };
 
 /* Reports the exit status of a child that closed its socket without answering. */
@@ -124,12 +124,12 @@ static int child_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 
 static struct tar_limits limits_with_defaults(const struct tar_limits *given)
 {
-	struct tar_limits l = given != NULL ? *given : (struct tar_limits){0};
+	struct tar_limits limits = given != NULL ? *given : (struct tar_limits){0};
 
-	l.bytes = l.bytes != 0 ? l.bytes : 64ull << 30;
-	l.entries = l.entries != 0 ? l.entries : 4u << 20;
-	l.stall_ms = l.stall_ms != 0 ? l.stall_ms : STALL_MS;
-	return l;
+	limits.bytes = limits.bytes != 0 ? limits.bytes : 64ull << 30;
+	limits.entries = limits.entries != 0 ? limits.entries : 4u << 20;
+	limits.stall_ms = limits.stall_ms != 0 ? limits.stall_ms : STALL_MS;
+	return limits;
 }
 
 static int start_child(struct img_unpack *u, const char *dir, enum tar_mode mode,
@@ -192,20 +192,20 @@ int img_unpack_add(struct img_unpack *u, const void *p, size_t n, struct sw_erro
 	return img_inflate_add(u->inflate, p, n, err);
 }
 
-static void finish_unpack(struct img_unpack *u, bool abort, struct img_unpack_result *r)
+static void finish_unpack(struct img_unpack *u, bool abort, struct img_unpack_result *result)
 {
 	uint8_t packed[SW_SHA256_SIZE], plain[SW_SHA256_SIZE];
 	char hex[SW_SHA256_HEX];
 
 	sw_sha256_end(u->packed_hash, packed);
 	sw_sha256_end(u->plain_hash, plain);
-	if (r != NULL) {
-		snprintf(r->digest, sizeof r->digest, "sha256:%s",
+	if (result != NULL) {
+		snprintf(result->digest, sizeof result->digest, "sha256:%s",
 			 sw_hex(packed, SW_SHA256_SIZE, hex));
-		snprintf(r->diff_id, sizeof r->diff_id, "sha256:%s",
+		snprintf(result->diff_id, sizeof result->diff_id, "sha256:%s",
 			 sw_hex(plain, SW_SHA256_SIZE, hex));
-		r->packed = u->packed;
-		r->size = u->plain;
+		result->packed = u->packed;
+		result->size = u->plain;
 	}
 	img_inflate_free(u->inflate);
 	img_split_abort(u->split);
@@ -218,7 +218,7 @@ static void finish_unpack(struct img_unpack *u, bool abort, struct img_unpack_re
 
 int img_unpack_end(struct img_unpack *u, struct img_unpack_result *ret, struct sw_error *err)
 {
-	struct img_unpack_result r;
+	struct img_unpack_result result;
 	int rc = img_inflate_end(u->inflate, err);
 
 	/* Some writers (umoci) leave the last block unpadded; most tar readers accept that, but libarchive does not. */
@@ -233,9 +233,9 @@ int img_unpack_end(struct img_unpack *u, struct img_unpack_result *ret, struct s
 	}
 	if (rc == 0 && u->split != NULL)
 		rc = img_split_end(take_ptr(&u->split), err);
-	finish_unpack(u, rc < 0, &r);
+	finish_unpack(u, rc < 0, &result);
 	if (rc == 0)
-		*ret = r;
+		*ret = result;
 	return rc;
 }
 

@@ -30,14 +30,15 @@ struct log_reader {
 	off_t pos;     /* offset of the next read */
 	size_t budget; /* how much this call may still read */
 	/* searching for the start */
-	bool seeking, oldest; /* `oldest` is set if the start is in the current file */
-	off_t from;           /* start of the relevant part of this file */
-	int64_t lines;        /* lines counted so far, for `tail` */
+	bool seeking;
+	bool start_in_file; /* no older file needs to be searched */
+	off_t from;         /* start of the relevant part of this file */
+	int64_t lines;      /* lines counted so far, for `tail` */
 	/* where reading ends, unless `follow` is set */
 	ino_t end_inode;
 	off_t end_pos;
 	/* reading */
-	size_t at, n; /* unread part of buf */
+	size_t unread_offset, unread_len; /* in buf */
 	char buf[LINE_MAX_LEN * 2];
 };
 
@@ -109,36 +110,36 @@ static bool open_file(struct log_reader *r, int i)
 		return false;
 	r->inode = st.st_ino;
 	r->pos = 0;
-	r->at = r->n = 0;
+	r->unread_offset = r->unread_len = 0;
 	return true;
 }
 
 /* ---- finding the start ---- */
 
-static ssize_t read_at(struct log_reader *r, char *buf, size_t n, off_t at)
+static ssize_t read_at(struct log_reader *r, char *buf, size_t n, off_t offset)
 {
 	ssize_t got;
 
 	do
-		got = pread(r->fd, buf, n, at);
+		got = pread(r->fd, buf, n, offset);
 	while (got < 0 && errno == EINTR);
 	r->budget -= got > 0 && (size_t)got < r->budget ? (size_t)got : got > 0 ? r->budget : 0;
 	return got;
 }
 
-/* Whether the first record after offset `at` is older than `since`. *ret_line is its offset. */
-static bool is_before(struct log_reader *r, char *chunk, off_t at, off_t *ret_line)
+/* Whether the first record after `offset` is older than `since`. *ret_line is its offset. */
+static bool is_before_since(struct log_reader *r, char *chunk, off_t offset, off_t *ret_line)
 {
-	ssize_t n = read_at(r, chunk, 2 * LINE_MAX_LEN, at);
-	const char *line = at == 0 ? chunk : n > 0 ? memchr(chunk, '\n', (size_t)n) : NULL;
+	ssize_t n = read_at(r, chunk, 2 * LINE_MAX_LEN, offset);
+	const char *line = offset == 0 ? chunk : n > 0 ? memchr(chunk, '\n', (size_t)n) : NULL;
 	const char *end;
 	struct log_record rec;
 
 	if (n <= 0 || line == NULL)
 		return false;
-	line += at != 0;
+	line += offset != 0;
 	end = memchr(line, '\n', (size_t)(chunk + n - line));
-	*ret_line = at + (line - chunk);
+	*ret_line = offset + (line - chunk);
 	return end != NULL && log_parse(line, (size_t)(end - line), &rec) &&
 	       rec.time_ns < r->options.since_ns;
 }
@@ -148,12 +149,12 @@ static off_t find_time(struct log_reader *r, char *chunk, off_t end)
 {
 	off_t low = 0, line;
 
-	if (r->options.since_ns == 0 || !is_before(r, chunk, 0, &line))
+	if (r->options.since_ns == 0 || !is_before_since(r, chunk, 0, &line))
 		return 0;
 	while (end - low > CHUNK) {
 		off_t mid = low + (end - low) / 2;
 
-		if (is_before(r, chunk, mid, &line))
+		if (is_before_since(r, chunk, mid, &line))
 			low = line;
 		else
 			end = mid;
@@ -168,16 +169,16 @@ static off_t find_time(struct log_reader *r, char *chunk, off_t end)
 static bool count_lines(struct log_reader *r, char *chunk)
 {
 	while (r->budget > 0 && r->pos > r->from) {
-		off_t at = r->pos - r->from > CHUNK ? r->pos - CHUNK : r->from;
-		ssize_t n = read_at(r, chunk, (size_t)(r->pos - at), at);
+		off_t offset = r->pos - r->from > CHUNK ? r->pos - CHUNK : r->from;
+		ssize_t n = read_at(r, chunk, (size_t)(r->pos - offset), offset);
 
 		/* The newline at the very end does not start another line. */
 		for (ssize_t i = n; i > 0; i--)
 			if (chunk[i - 1] == '\n' && r->lines++ == r->options.tail) {
-				r->pos = at + i;
+				r->pos = offset + i;
 				return true;
 			}
-		r->pos = at;
+		r->pos = offset;
 		if (n <= 0)
 			break;
 	}
@@ -188,7 +189,7 @@ static bool count_lines(struct log_reader *r, char *chunk)
 static void begin_file(struct log_reader *r, char *chunk, off_t end)
 {
 	r->from = find_time(r, chunk, end);
-	r->oldest = r->from > 0;
+	r->start_in_file = r->from > 0;
 	r->pos = end;
 }
 
@@ -219,7 +220,7 @@ static int seek_start(struct log_reader *r)
 		if (r->budget == 0)
 			return LOG_LATER;
 		r->pos = r->from;
-		if (r->oldest || !open_file(r, file_index(r->path, r->inode) + 1))
+		if (r->start_in_file || !open_file(r, file_index(r->path, r->inode) + 1))
 			break;
 		begin_file(r, chunk, fstat(r->fd, &st) == 0 ? st.st_size : 0);
 	}
@@ -249,37 +250,40 @@ static bool next_file(struct log_reader *r)
 /* How much may be read next. */
 static size_t read_limit(const struct log_reader *r)
 {
-	size_t room = sizeof r->buf - r->n;
+	size_t space = sizeof r->buf - r->unread_len;
 
 	if (r->options.follow || r->inode != r->end_inode)
-		return room;
-	return r->end_pos - r->pos < (off_t)room ? (size_t)(r->end_pos - r->pos) : room;
+		return space;
+	return r->end_pos - r->pos < (off_t)space ? (size_t)(r->end_pos - r->pos) : space;
 }
 
 /* Returns LOG_RECORD with the next line in *ret. */
 static int next_line(struct log_reader *r, const char **ret, size_t *ret_n, struct sw_error *err)
 {
 	for (;;) {
-		char *end = r->n > 0 ? memchr(r->buf + r->at, '\n', r->n) : NULL;
+		char *end = r->unread_len > 0
+				    ? memchr(r->buf + r->unread_offset, '\n', r->unread_len)
+				    : NULL;
 		ssize_t got;
 
-		if (end != NULL || r->n >= LINE_MAX_LEN) {
-			size_t len = end != NULL ? (size_t)(end - (r->buf + r->at)) : r->n;
+		if (end != NULL || r->unread_len >= LINE_MAX_LEN) {
+			size_t len = end != NULL ? (size_t)(end - (r->buf + r->unread_offset))
+						 : r->unread_len;
 
-			*ret = r->buf + r->at;
+			*ret = r->buf + r->unread_offset;
 			*ret_n = len;
-			r->at += len + (end != NULL);
-			r->n -= len + (end != NULL);
+			r->unread_offset += len + (end != NULL);
+			r->unread_len -= len + (end != NULL);
 			return LOG_RECORD;
 		}
 		if (r->budget == 0)
 			return LOG_LATER;
-		memmove(r->buf, r->buf + r->at, r->n);
-		r->at = 0;
-		got = read_at(r, r->buf + r->n, read_limit(r), r->pos);
+		memmove(r->buf, r->buf + r->unread_offset, r->unread_len);
+		r->unread_offset = 0;
+		got = read_at(r, r->buf + r->unread_len, read_limit(r), r->pos);
 		if (got < 0)
 			return sw_fail_sys(err, errno, "read the log %s", r->path);
-		r->n += (size_t)got;
+		r->unread_len += (size_t)got;
 		r->pos += got;
 		if (got == 0 && !next_file(r))
 			return LOG_END;
@@ -301,12 +305,12 @@ int log_reader_next(struct log_reader *r, struct log_record *ret, struct sw_erro
 	return rc;
 }
 
-struct log_reader *log_reader_open(const char *path, const struct log_options *o)
+struct log_reader *log_reader_open(const char *path, const struct log_options *options)
 {
 	struct log_reader *r = sw_new(struct log_reader);
 
 	r->path = sw_strdup(path);
-	r->options = *o;
+	r->options = *options;
 	r->fd = -1;
 	r->seeking = true;
 	return r;

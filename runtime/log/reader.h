@@ -12,7 +12,7 @@ enum log_stream { LOG_STDOUT, LOG_STDERR };
 struct log_record {
 	int64_t time_ns; /* since 1970 */
 	enum log_stream stream;
-	bool partial; /* the line is incomplete: the next record of the stream continues the line */
+	bool partial;     /* the line continues in the stream's next record */
 	const char *text; /* n bytes without a newline, valid until the next call */
 	size_t n;
 };
@@ -30,8 +30,8 @@ struct log_reader *log_reader_open(const char *path, const struct log_options *o
 void log_reader_close(struct log_reader *r);
 
 enum log_result {
-	LOG_END,    /* there is no more for now; to follow the log, call again later */
-	LOG_RECORD, /* a record is at *ret */
+	LOG_END,    /* no more records for now; to follow the log, call again later */
+	LOG_RECORD, /* a record was stored in *ret */
 	LOG_LATER,  /* the limit for one call was reached without a record: call again */
 };
 
@@ -39,7 +39,7 @@ enum log_result {
 int log_reader_next(struct log_reader *r, struct log_record *ret, struct sw_error *err);
 
 /**
- * Parses one line of the file, without its newline. Returns false if it has another format. Does no
+ * Parses one line of the file, without its newline. Returns false if it is malformed. Does no
  * I/O.
  */
 bool log_parse(const char *line, size_t n, struct log_record *ret);

@@ -42,16 +42,19 @@ void attach_accept(struct attach *a)
 	int pipes[2];
 	char request;
 	union {
-		struct cmsghdr h;
+		struct cmsghdr header;
 		char buffer[CMSG_SPACE(sizeof pipes)];
-	} c = {0};
-	struct iovec v = {&request, 1};
-	struct msghdr m = {
-		.msg_iov = &v, .msg_iovlen = 1, .msg_control = &c, .msg_controllen = sizeof c};
+	} control = {0};
+	struct iovec iov = {&request, 1};
+	struct msghdr msg = {.msg_iov = &iov,
+			     .msg_iovlen = 1,
+			     .msg_control = &control,
+			     .msg_controllen = sizeof control};
 
-	if (recvmsg(a->socket, &m, MSG_CMSG_CLOEXEC) != 1 || c.h.cmsg_len != CMSG_LEN(sizeof pipes))
+	if (recvmsg(a->socket, &msg, MSG_CMSG_CLOEXEC) != 1 ||
+	    control.header.cmsg_len != CMSG_LEN(sizeof pipes))
 		return;
-	memcpy(pipes, CMSG_DATA(&c.h), sizeof pipes);
+	memcpy(pipes, CMSG_DATA(&control.header), sizeof pipes);
 	drop_disconnected(a);
 	if (a->n == ATTACH_CLIENTS) {
 		close(pipes[0]);

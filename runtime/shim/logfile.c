@@ -68,18 +68,18 @@ static void put_line(struct logfile *l, struct stream *s, char tag)
 void log_add(struct logfile *l, struct stream *s, const char *p, size_t n)
 {
 	while (n > 0) {
-		size_t room = LINE_MAX_BYTES - s->n;
+		size_t space = LINE_MAX_BYTES - s->n;
 		const char *end = memchr(p, '\n', n);
-		size_t take = end != NULL ? (size_t)(end - p) : n;
+		size_t len = end != NULL ? (size_t)(end - p) : n;
 
-		if (take > room) {
-			take = room;
+		if (len > space) {
+			len = space;
 			end = NULL;
 		}
-		memcpy(s->line + s->n, p, take);
-		s->n += take;
-		p += take;
-		n -= take;
+		memcpy(s->line + s->n, p, len);
+		s->n += len;
+		p += len;
+		n -= len;
 		if (end != NULL) {
 			p++;
 			n--;

@@ -1,13 +1,12 @@
 /*
  * swarm-shim: the parent of one container.
  *
- * It lives in its own session, so it outlives the agent that started it. It mounts the container's
- * root in a mount namespace of its own (nothing to unmount when it ends), has the OCI runtime
- * create the container, owns the container's output pipes, writes the log and, at the end, the exit
- * file.
+ * It runs in a separate session, so it outlives the agent that started it. It mounts the container's root
+ * in a private mount namespace (so nothing needs unmounting afterwards) and has the OCI runtime create the
+ * container. It then copies the container's output to the log and finally writes the exit file.
  *
  *	swarm-shim run KEY=VALUE…    fd 3: one line back to the agent, "ok PID" or "err REASON"
- *	                             fd 4: a lock that is held while the shim lives
+ *	                             fd 4: a lock that is held until the shim exits
  *	swarm-shim init -- COMMAND…  process 1 of a container with init
  *
  * Keys: dir bundle id runtime root log log_size log_files overlay merged shared tty stdin attach. With tty=1
@@ -43,7 +42,7 @@ struct shim {
 	struct logfile log;
 	struct stream out, err;
 	int signals;
-	pid_t creator;   /* the runtime's "create" process, or 0 once it has ended */
+	pid_t creator;   /* the runtime's "create" process, or 0 once it has exited */
 	pid_t container; /* 0 until created */
 	bool exited;
 	int status; /* exit status of the container, as returned by waitpid */
@@ -69,11 +68,11 @@ static void write_status_line(const char *word, const char *text)
 	close(STATUS_FD);
 }
 
-static int fail_startup(const char *what)
+static int fail_startup(const char *action)
 {
 	char buf[512];
 
-	snprintf(buf, sizeof buf, "%s: %s", what, strerror(errno));
+	snprintf(buf, sizeof buf, "%s: %s", action, strerror(errno));
 	write_status_line("err", buf);
 	return 1;
 }
@@ -109,7 +108,7 @@ static void parse_arguments(struct shim *s, char **argv)
 {
 	const struct {
 		const char *key;
-		const char **to;
+		const char **value;
 	} rows[] = {
 		{"dir=", &s->dir},         {"bundle=", &s->bundle}, {"id=", &s->id},
 		{"runtime=", &s->runtime}, {"root=", &s->root},     {"log=", &s->log.path},
@@ -119,7 +118,7 @@ static void parse_arguments(struct shim *s, char **argv)
 	for (; *argv != NULL; argv++) {
 		for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
 			if (strncmp(*argv, rows[i].key, strlen(rows[i].key)) == 0)
-				*rows[i].to = *argv + strlen(rows[i].key);
+				*rows[i].value = *argv + strlen(rows[i].key);
 		if (strncmp(*argv, "log_size=", 9) == 0)
 			s->log.max_size = atoll(*argv + 9);
 		if (strncmp(*argv, "log_files=", 10) == 0)
@@ -139,7 +138,7 @@ static int mount_root(const struct shim *s)
 {
 	if (s->overlay == NULL)
 		return 0;
-	/* The host's mounts still appear here (slave). Ours don't appear there, and end with
+	/* The host's mounts still appear here (slave). Ours don't appear there, and disappear with
 	 * this process. */
 	if (!s->shared &&
 	    (unshare(CLONE_NEWNS) < 0 || mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) < 0))
@@ -176,7 +175,7 @@ static int start_create(struct shim *s)
 			argv[10] = s->id;
 		}
 
-		/* A runtime that outlived its shim would create a container that nobody knows of. */
+		/* A runtime that outlived its shim would create an untracked container. */
 		prctl(PR_SET_PDEATHSIG, SIGKILL);
 		if (getppid() != shim)
 			_exit(127);
@@ -206,29 +205,29 @@ static int start_create(struct shim *s)
 }
 
 /* Until the runtime has created the container, output on stderr is the runtime's. */
-static void read_stream(struct shim *s, struct stream *st)
+static void read_stream(struct shim *s, struct stream *stream)
 {
 	char buf[LINE_MAX_BYTES];
-	ssize_t n = read(st->fd, buf, s->attach.n > 0 && !s->exited ? PIPE_BUF : sizeof buf);
+	ssize_t n = read(stream->fd, buf, s->attach.n > 0 && !s->exited ? PIPE_BUF : sizeof buf);
 
 	if (n < 0 && (errno == EINTR || errno == EAGAIN))
 		return;
 	if (n <= 0) {
-		close(st->fd);
-		st->fd = -1;
-		log_flush(&s->log, st);
+		close(stream->fd);
+		stream->fd = -1;
+		log_flush(&s->log, stream);
 		return;
 	}
 	if (s->container == 0) {
-		size_t room = REASON_MAX - 1 - s->reason_n;
-		size_t part = (size_t)n < room ? (size_t)n : room;
+		size_t space = REASON_MAX - 1 - s->reason_n;
+		size_t part = (size_t)n < space ? (size_t)n : space;
 
 		memcpy(s->reason + s->reason_n, buf, part);
 		s->reason_n += part;
 		return;
 	}
-	log_add(&s->log, st, buf, (size_t)n);
-	attach_write(&s->attach, st == &s->err, buf, (size_t)n);
+	log_add(&s->log, stream, buf, (size_t)n);
+	attach_write(&s->attach, stream == &s->err, buf, (size_t)n);
 }
 
 /* The container writes to the terminal from here on. */
@@ -326,14 +325,14 @@ static void event_loop(struct shim *s)
 	int late_reads = 0;
 
 	for (;;) {
-		/* A slow client holds the container back, as in a pipeline. */
+		/* A slow client blocks the container's output, as in a pipeline. */
 		int full_pipe = s->exited ? -1 : attach_find_full_pipe(&s->attach);
-		struct pollfd p[6] = {{.fd = s->signals, .events = POLLIN},
-				      {.fd = full_pipe < 0 ? s->out.fd : -1, .events = POLLIN},
-				      {.fd = full_pipe < 0 ? s->err.fd : -1, .events = POLLIN},
-				      {.fd = s->console, .events = POLLIN},
-				      {.fd = s->attach.socket, .events = POLLIN},
-				      {.fd = full_pipe, .events = POLLOUT}};
+		struct pollfd fds[6] = {{.fd = s->signals, .events = POLLIN},
+					{.fd = full_pipe < 0 ? s->out.fd : -1, .events = POLLIN},
+					{.fd = full_pipe < 0 ? s->err.fd : -1, .events = POLLIN},
+					{.fd = s->console, .events = POLLIN},
+					{.fd = s->attach.socket, .events = POLLIN},
+					{.fd = full_pipe, .events = POLLOUT}};
 		int timeout_ms = -1, ready;
 
 		if (s->exited) {
@@ -344,24 +343,24 @@ static void event_loop(struct shim *s)
 				return;
 			timeout_ms = left > 0 ? (int)left : 0;
 		}
-		ready = poll(p, 6, timeout_ms);
+		ready = poll(fds, 6, timeout_ms);
 		if (ready == 0)
 			return;
 		if (ready < 0)
 			continue;
-		if (p[3].revents != 0) {
+		if (fds[3].revents != 0) {
 			switch_to_console(s);
 			continue;
 		}
-		if (p[4].revents != 0) {
+		if (fds[4].revents != 0) {
 			attach_accept(&s->attach);
 			continue;
 		}
-		if (p[1].revents != 0)
+		if (fds[1].revents != 0)
 			read_stream(s, &s->out);
-		if (p[2].revents != 0)
+		if (fds[2].revents != 0)
 			read_stream(s, &s->err);
-		if (p[0].revents != 0 && !reap_children(s))
+		if (fds[0].revents != 0 && !reap_children(s))
 			return;
 	}
 }

@@ -4,8 +4,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-/* ---- logfile.c: lines with time and stream, rotated. Format: docs/formats/container-log.md ----
- */
+/* ---- logfile.c: the rotated log (docs/formats/container-log.md) ---- */
 
 enum { LINE_MAX_BYTES = 16384 };
 
@@ -53,7 +52,7 @@ struct attach {
 int attach_listen(struct attach *a, const char *dir);
 /** Handles a message on the socket. */
 void attach_accept(struct attach *a);
-/** A pipe that has no room for PIPE_BUF bytes, or -1. */
+/** Returns a pipe that has no room for PIPE_BUF bytes, or -1. */
 int attach_find_full_pipe(const struct attach *a);
 /** Enlarges the clients' pipes to hold the remaining output of a container that has exited. */
 void attach_make_room(const struct attach *a);

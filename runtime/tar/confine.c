@@ -129,25 +129,27 @@ static const int allowed_calls[] = {
 };
 
 /* Executable memory is refused, so no library can be loaded from the folder either. */
-static int allow_memory(scmp_filter_ctx f)
+static int allow_memory(scmp_filter_ctx filter)
 {
-	const struct scmp_arg_cmp no_code = SCMP_A2(SCMP_CMP_MASKED_EQ, PROT_EXEC, 0);
-	int rc = seccomp_rule_add(f, SCMP_ACT_ALLOW, SCMP_SYS(mmap), 1, no_code);
+	const struct scmp_arg_cmp not_executable = SCMP_A2(SCMP_CMP_MASKED_EQ, PROT_EXEC, 0);
+	int rc = seccomp_rule_add(filter, SCMP_ACT_ALLOW, SCMP_SYS(mmap), 1, not_executable);
 
-	return rc != 0 ? rc : seccomp_rule_add(f, SCMP_ACT_ALLOW, SCMP_SYS(mprotect), 1, no_code);
+	return rc != 0 ? rc
+		       : seccomp_rule_add(filter, SCMP_ACT_ALLOW, SCMP_SYS(mprotect), 1,
+					  not_executable);
 }
 
-/* Everything else fails as on an older kernel, so that the C library uses its fallback. */
+/* Calls that are not listed fail with ENOSYS, as on an older kernel, so that the C library falls back. */
 static int install_seccomp_filter(struct sw_error *err)
 {
-	scmp_filter_ctx f = seccomp_init(SCMP_ACT_ERRNO(ENOSYS));
-	int rc = f != NULL ? allow_memory(f) : -ENOMEM;
+	scmp_filter_ctx filter = seccomp_init(SCMP_ACT_ERRNO(ENOSYS));
+	int rc = filter != NULL ? allow_memory(filter) : -ENOMEM;
 
 	for (size_t i = 0; rc == 0 && i < SW_COUNT(allowed_calls); i++)
-		rc = seccomp_rule_add(f, SCMP_ACT_ALLOW, allowed_calls[i], 0);
+		rc = seccomp_rule_add(filter, SCMP_ACT_ALLOW, allowed_calls[i], 0);
 	if (rc == 0)
-		rc = seccomp_load(f);
-	seccomp_release(f);
+		rc = seccomp_load(filter);
+	seccomp_release(filter);
 	return rc != 0 ? sw_fail_sys(err, -rc, "filter the system calls") : 0;
 }
 

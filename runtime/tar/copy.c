@@ -5,17 +5,18 @@
 
 #include <stdio.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 static int run_verb(const char *verb, const char *path, struct sw_error *err)
 {
 	if (sw_streq(verb, "in"))
-		return copy_in(0, NULL, path, true, err);
+		return copy_in(STDIN_FILENO, NULL, path, true, err);
 	if (sw_streq(verb, "extract"))
-		return copy_extract(0, path, err);
+		return copy_extract(STDIN_FILENO, path, err);
 	if (sw_streq(verb, "out") || sw_streq(verb, "follow"))
-		return copy_out(path, sw_streq(verb, "follow"), 1, err);
+		return copy_out(path, sw_streq(verb, "follow"), STDOUT_FILENO, err);
 	if (sw_streq(verb, "stat"))
-		return copy_stat(path, 1, err);
+		return copy_stat(path, STDOUT_FILENO, err);
 	return sw_fail(err, SW_EINVAL, "expected in, extract, out, follow or stat, found \"%s\"",
 		       verb);
 }

@@ -1,10 +1,10 @@
 /**
- * swarm-tar reads and writes untrusted archives, confined to one folder, with few capabilities and few
- * system calls. Descriptor 3 is that folder.
+ * swarm-tar reads and writes untrusted archives. It is confined to one folder, passed as descriptor 3, and
+ * to a few capabilities and system calls.
  *
  *	swarm-tar unpack MODE BYTES ENTRIES   fd 0: a socket for the stream and the answer
- *	swarm-tar out|follow PATH             fd 1: the stream; fd 2: errors
- *	swarm-tar in PATH                     fd 0: the stream; fd 2: errors
+ *	swarm-tar out|follow|stat PATH        fd 1: the stream; fd 2: errors
+ *	swarm-tar in|extract PATH             fd 0: the stream; fd 2: errors
  *
  * It is a separate program and not a fork: in a multi-threaded process the forked child can deadlock on a
  * lock of the C library that another thread held.
@@ -30,7 +30,7 @@ enum tar_mode {
 struct tar_limits {
 	uint64_t bytes;    /* size limit for decompressed data and for the files; 0 means 64 GiB */
 	uint64_t entries;  /* limit on the number of entries; 0 means 4 million */
-	uint32_t stall_ms; /* gives up if nothing was written for this long; 0 means two minutes */
+	uint32_t stall_ms; /* time limit without progress; 0 means two minutes */
 };
 
 /** The first byte of the unpacker's answer. TAR_REFUSED and TAR_FULL are followed by a message. */
@@ -38,8 +38,8 @@ enum { TAR_DONE = '+', TAR_REFUSED = '-', TAR_FULL = '!' /* the disk is full */ 
 
 /**
  * Normalises a name in a layer by removing any leading "/" and "./"; the root becomes "". Returns
- * false for "..", for components over 255 bytes and names over 4095. `out` holds 4096 bytes. Does
- * no I/O.
+ * false for "..", for components over 255 bytes and names over 4095. `out` must have room for
+ * 4096 bytes. Does no I/O.
  */
 bool tar_normalize_name(const char *name, char *out);
 

@@ -31,11 +31,11 @@ struct unpacker {
 	char path[4096];
 };
 
-/* `sys` is the errno of the failed call, or 0 if the archive is invalid. */
-__attribute__((format(printf, 3, 4))) static int fail_sys(const struct unpacker *u, int sys,
+/* `errnum` is the errno of the failed call, or 0 if the archive is invalid. */
+__attribute__((format(printf, 3, 4))) static int fail_sys(const struct unpacker *u, int errnum,
 							  const char *fmt, ...)
 {
-	char msg[400] = {sys == ENOSPC || sys == EDQUOT ? TAR_FULL : TAR_REFUSED};
+	char msg[400] = {errnum == ENOSPC || errnum == EDQUOT ? TAR_FULL : TAR_REFUSED};
 	size_t n;
 	va_list ap;
 
@@ -43,18 +43,18 @@ __attribute__((format(printf, 3, 4))) static int fail_sys(const struct unpacker 
 	vsnprintf(msg + 1, sizeof msg - 1, fmt, ap);
 	va_end(ap);
 	n = strlen(msg);
-	if (sys > 0)
-		snprintf(msg + n, sizeof msg - n, ": %s", strerror(sys));
+	if (errnum > 0)
+		snprintf(msg + n, sizeof msg - n, ": %s", strerror(errnum));
 	send(u->sock, msg, strlen(msg), MSG_NOSIGNAL);
 	return -1;
 }
 
 #define fail(u, ...) fail_sys(u, 0, __VA_ARGS__)
 
-/* libarchive's text says what it was doing, but not always why it failed. */
-static int fail_write(const struct unpacker *u, const char *what)
+/* libarchive's message names the operation but not always the cause, so errno is appended. */
+static int fail_write(const struct unpacker *u, const char *context)
 {
-	return fail_sys(u, archive_errno(u->out), "%s: %s", what, archive_error_string(u->out));
+	return fail_sys(u, archive_errno(u->out), "%s: %s", context, archive_error_string(u->out));
 }
 
 /* Creates folders above `path` that the archive does not list. */
@@ -81,7 +81,7 @@ static bool is_whiteout(const struct stat *st)
 	return S_ISCHR(st->st_mode) && st->st_rdev == makedev(0, 0);
 }
 
-/* The last component of u->path is ".wh.…". Files of this layer with that name are kept. */
+/* The last component of u->path is ".wh.…". It hides only lower layers: this layer's file is kept. */
 static int apply_whiteout(struct unpacker *u, char *base)
 {
 	sw_autofree char *target = NULL;
@@ -108,7 +108,7 @@ static int apply_whiteout(struct unpacker *u, char *base)
 }
 
 /* overlayfs interprets trusted.overlay.* itself, so a layer may not contain any. */
-static void drop_trusted_xattrs(struct archive_entry *e)
+static void drop_trusted_xattrs(struct archive_entry *entry)
 {
 	struct {
 		char *name;
@@ -119,8 +119,8 @@ static void drop_trusted_xattrs(struct archive_entry *e)
 	const char *name;
 	const void *value;
 
-	archive_entry_xattr_reset(e);
-	while (archive_entry_xattr_next(e, &name, &value, &size) == ARCHIVE_OK) {
+	archive_entry_xattr_reset(entry);
+	while (archive_entry_xattr_next(entry, &name, &value, &size) == ARCHIVE_OK) {
 		if (sw_after(name, "trusted.") != NULL || sw_after(name, "user.overlay.") != NULL)
 			continue;
 		sw_grow(keep, cap, n + 1);
@@ -128,9 +128,9 @@ static void drop_trusted_xattrs(struct archive_entry *e)
 		keep[n].value = sw_memdup(value, size);
 		keep[n++].n = size;
 	}
-	archive_entry_xattr_clear(e);
+	archive_entry_xattr_clear(entry);
 	for (size_t i = 0; i < n; i++) {
-		archive_entry_xattr_add_entry(e, keep[i].name, keep[i].value, keep[i].n);
+		archive_entry_xattr_add_entry(entry, keep[i].name, keep[i].value, keep[i].n);
 		free(keep[i].name);
 		free(keep[i].value);
 	}
@@ -141,10 +141,10 @@ static int copy_data(struct unpacker *u)
 {
 	const void *p;
 	size_t n;
-	la_int64_t at;
+	la_int64_t offset;
 
 	for (;;) {
-		int rc = archive_read_data_block(u->in, &p, &n, &at);
+		int rc = archive_read_data_block(u->in, &p, &n, &offset);
 
 		if (rc == ARCHIVE_EOF)
 			return 0;
@@ -154,54 +154,54 @@ static int copy_data(struct unpacker *u)
 		if (u->bytes > u->max_bytes)
 			return fail(u, "%s: more bytes than the limit of %llu", u->path,
 				    (unsigned long long)u->max_bytes);
-		if (archive_write_data_block(u->out, p, n, at) < 0)
+		if (archive_write_data_block(u->out, p, n, offset) < 0)
 			return fail_write(u, u->path);
 	}
 }
 
-static int write_entry(struct unpacker *u, struct archive_entry *e)
+static int write_entry(struct unpacker *u, struct archive_entry *entry)
 {
-	bool link = archive_entry_hardlink(e) != NULL;
+	bool link = archive_entry_hardlink(entry) != NULL;
 	bool over_whiteout = false;
 	struct stat st;
 
 	/* libarchive would write a hard link's data to its target. */
 	if (link)
-		archive_entry_unset_size(e);
+		archive_entry_unset_size(entry);
 	if (u->mode == TAR_LAYER && lstat(u->path, &st) == 0 && is_whiteout(&st)) {
-		over_whiteout = archive_entry_filetype(e) == AE_IFDIR && !link;
+		over_whiteout = archive_entry_filetype(entry) == AE_IFDIR && !link;
 		unlink(u->path);
 	}
-	if (archive_entry_size(e) < 0 || (uint64_t)archive_entry_size(e) > u->max_bytes)
+	if (archive_entry_size(entry) < 0 || (uint64_t)archive_entry_size(entry) > u->max_bytes)
 		return fail(u, "%s: size %lld is over the limit", u->path,
-			    (long long)archive_entry_size(e));
-	if (archive_write_header(u->out, e) != ARCHIVE_OK)
+			    (long long)archive_entry_size(entry));
+	if (archive_write_header(u->out, entry) != ARCHIVE_OK)
 		return fail_write(u, u->path);
-	if (!link && archive_entry_size(e) > 0 && copy_data(u) < 0)
+	if (!link && archive_entry_size(entry) > 0 && copy_data(u) < 0)
 		return -1;
 	if (archive_write_finish_entry(u->out) != ARCHIVE_OK)
 		return fail_write(u, u->path);
 	return over_whiteout ? set_opaque(u, u->path) : 0;
 }
 
-static int normalize_link_target(struct unpacker *u, struct archive_entry *e)
+static int normalize_link_target(struct unpacker *u, struct archive_entry *entry)
 {
 	char target[4096];
-	const char *to = archive_entry_hardlink(e);
+	const char *raw_target = archive_entry_hardlink(entry);
 
-	if (to == NULL)
+	if (raw_target == NULL)
 		return 0;
-	if (!tar_normalize_name(to, target) || *target == 0)
+	if (!tar_normalize_name(raw_target, target) || *target == 0)
 		return fail(u, "%s: hard link to %.200s, which is outside the archive", u->path,
-			    to);
-	archive_entry_copy_hardlink(e, target);
+			    raw_target);
+	archive_entry_copy_hardlink(entry, target);
 	return 0;
 }
 
-static int unpack_entry(struct unpacker *u, struct archive_entry *e)
+static int unpack_entry(struct unpacker *u, struct archive_entry *entry)
 {
-	const char *name = archive_entry_pathname(e);
-	__LA_MODE_T type = archive_entry_filetype(e);
+	const char *name = archive_entry_pathname(entry);
+	__LA_MODE_T type = archive_entry_filetype(entry);
 	char *base;
 
 	if (++u->entries > u->max_entries)
@@ -225,27 +225,27 @@ static int unpack_entry(struct unpacker *u, struct archive_entry *e)
 		return fail(u, "%s: not a file, folder or link", u->path);
 	if (u->mode != TAR_FILES && make_parents(u, u->path) < 0)
 		return -1;
-	archive_entry_copy_pathname(e, u->path);
-	if (normalize_link_target(u, e) < 0)
+	archive_entry_copy_pathname(entry, u->path);
+	if (normalize_link_target(u, entry) < 0)
 		return -1;
-	drop_trusted_xattrs(e);
-	return write_entry(u, e);
+	drop_trusted_xattrs(entry);
+	return write_entry(u, entry);
 }
 
 static int unpack_entries(struct unpacker *u)
 {
-	struct archive_entry *e = archive_entry_new2(u->in);
+	struct archive_entry *entry = archive_entry_new2(u->in);
 	char rest[16384];
 
 	for (;;) {
-		int rc = archive_read_next_header2(u->in, e);
+		int rc = archive_read_next_header2(u->in, entry);
 
 		if (rc == ARCHIVE_EOF)
 			break;
 		if (rc < ARCHIVE_WARN)
 			return fail(u, "not a readable tar archive: %s",
 				    archive_error_string(u->in));
-		if (unpack_entry(u, e) < 0)
+		if (unpack_entry(u, entry) < 0)
 			return -1;
 	}
 	/* Modes and times of folders are set here. */

@@ -13,8 +13,8 @@
 
 enum { DATA_MAX = 4000 };
 
-static const struct word {
-	const char *word;
+static const struct mount_flag {
+	const char *name;
 	unsigned long set, clear;
 } mount_flags[] = {
 	{"defaults", 0, 0},
@@ -36,8 +36,8 @@ static const struct word {
 	{"strictatime", MS_STRICTATIME, 0},
 };
 
-/* Unknown options are passed to the file system. */
-struct plan {
+/* The arguments for mount(2). Options that are not flags are passed to the file system in `data`. */
+struct mount_args {
 	const char *type, *device;
 	unsigned long flags;
 	struct sw_buf data;
@@ -45,21 +45,21 @@ struct plan {
 
 static const char *get_option(char *const *options, const char *key)
 {
-	const char *v = NULL;
+	const char *value = NULL;
 	size_t n = strlen(key);
 
 	for (; options != NULL && *options != NULL; options++)
 		if (strncmp(*options, key, n) == 0 && (*options)[n] == '=')
-			v = *options + n + 1;
-	return v != NULL ? v : "";
+			value = *options + n + 1;
+	return value != NULL ? value : "";
 }
 
-static bool apply_flag(struct plan *p, const char *s)
+static bool apply_flag(struct mount_args *args, const char *s)
 {
 	for (size_t i = 0; i < SW_COUNT(mount_flags); i++) {
-		if (!sw_streq(mount_flags[i].word, s))
+		if (!sw_streq(mount_flags[i].name, s))
 			continue;
-		p->flags = (p->flags | mount_flags[i].set) & ~mount_flags[i].clear;
+		args->flags = (args->flags | mount_flags[i].set) & ~mount_flags[i].clear;
 		return true;
 	}
 	return false;
@@ -68,19 +68,20 @@ static bool apply_flag(struct plan *p, const char *s)
 int vol_options_check(char *const *options, struct sw_error *err)
 {
 	const char *type = get_option(options, "type"), *device = get_option(options, "device");
-	sw_autofree char *o = sw_asprintf(",%s,", get_option(options, "o"));
-	bool bind = strstr(o, ",bind,") != NULL || strstr(o, ",rbind,") != NULL;
+	sw_autofree char *mount_options = sw_asprintf(",%s,", get_option(options, "o"));
+	bool bind =
+		strstr(mount_options, ",bind,") != NULL || strstr(mount_options, ",rbind,") != NULL;
 
-	for (char *const *v = options; v != NULL && *v != NULL; v++) {
-		if (strchr(*v, '\n') != NULL)
+	for (char *const *option = options; option != NULL && *option != NULL; option++) {
+		if (strchr(*option, '\n') != NULL)
 			return sw_fail(err, SW_EINVAL, "a volume's option contains a line break");
-		if (sw_after(*v, "type=") == NULL && sw_after(*v, "o=") == NULL &&
-		    sw_after(*v, "device=") == NULL)
+		if (sw_after(*option, "type=") == NULL && sw_after(*option, "o=") == NULL &&
+		    sw_after(*option, "device=") == NULL)
 			return sw_fail(
 				err, SW_EINVAL,
 				"driver option \"%.60s\": the local driver accepts type, o and "
 				"device",
-				*v);
+				*option);
 	}
 	if (options == NULL || *options == NULL)
 		return 0;
@@ -110,75 +111,81 @@ static int resolve_host(const char *host, size_t n, struct sw_buf *out, struct s
 	return 0;
 }
 
-static int parse_mount_options(struct plan *p, const char *o, struct sw_error *err)
+static int parse_mount_options(struct mount_args *args, const char *mount_options,
+			       struct sw_error *err)
 {
-	bool cifs = sw_streq(p->type, "cifs") || sw_streq(p->type, "smb3"), has_server = false;
-	bool nfs = sw_streq(p->type, "nfs") || sw_streq(p->type, "nfs4");
-	char **list = sw_strv_split(o, ',');
+	bool cifs = sw_streq(args->type, "cifs") || sw_streq(args->type, "smb3"),
+	     has_server = false;
+	bool nfs = sw_streq(args->type, "nfs") || sw_streq(args->type, "nfs4");
+	char **list = sw_strv_split(mount_options, ',');
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && list != NULL && list[i] != NULL; i++) {
 		const char *server = sw_after(list[i], "addr=");
 
-		if (*list[i] == 0 || apply_flag(p, list[i]))
+		if (*list[i] == 0 || apply_flag(args, list[i]))
 			continue;
-		sw_buf_adds(&p->data, p->data.len > 0 ? "," : "");
+		sw_buf_adds(&args->data, args->data.len > 0 ? "," : "");
 		has_server |= server != NULL || sw_after(list[i], "ip=") != NULL;
 		if (server != NULL && (nfs || cifs)) {
-			sw_buf_adds(&p->data, "addr=");
-			rc = resolve_host(server, strlen(server), &p->data, err);
+			sw_buf_adds(&args->data, "addr=");
+			rc = resolve_host(server, strlen(server), &args->data, err);
 		} else {
-			sw_buf_adds(&p->data, list[i]);
+			sw_buf_adds(&args->data, list[i]);
 		}
 	}
 	sw_strv_free(list);
-	if (rc == 0 && cifs && !has_server && sw_after(p->device, "//") != NULL) {
-		sw_buf_adds(&p->data, p->data.len > 0 ? ",ip=" : "ip=");
-		rc = resolve_host(p->device + 2, strcspn(p->device + 2, "/"), &p->data, err);
+	if (rc == 0 && cifs && !has_server && sw_after(args->device, "//") != NULL) {
+		sw_buf_adds(&args->data, args->data.len > 0 ? ",ip=" : "ip=");
+		rc = resolve_host(args->device + 2, strcspn(args->device + 2, "/"), &args->data,
+				  err);
 	}
-	if (rc == 0 && p->data.overflow)
+	if (rc == 0 && args->data.overflow)
 		rc = sw_fail(err, SW_ETOOBIG, "the mount options are over %d bytes", DATA_MAX);
 	return rc;
 }
 
-static int mount_volume(const struct plan *p, const char *path, const char *data,
+static int mount_volume(const struct mount_args *args, const char *path, const char *data,
 			struct sw_error *err)
 {
-	bool bind = (p->flags & MS_BIND) != 0;
+	bool bind = (args->flags & MS_BIND) != 0;
 	struct stat st;
 
-	if (bind && stat(p->device, &st) < 0)
-		return sw_fail(err, SW_EINVAL, "device %s does not exist on this node", p->device);
+	if (bind && stat(args->device, &st) < 0)
+		return sw_fail(err, SW_EINVAL, "device %s does not exist on this node",
+			       args->device);
 	if (bind && !S_ISDIR(st.st_mode))
-		return sw_fail(err, SW_EINVAL, "device %s is not a folder", p->device);
-	if (mount(p->device, path, bind ? NULL : p->type, p->flags, bind ? NULL : data) < 0)
+		return sw_fail(err, SW_EINVAL, "device %s is not a folder", args->device);
+	if (mount(args->device, path, bind ? NULL : args->type, args->flags, bind ? NULL : data) <
+	    0)
 		/* The options are not logged, because they may contain a password. */
-		return sw_fail_sys(err, errno, "mount %s as type %s", p->device,
-				   bind ? "bind" : p->type);
+		return sw_fail_sys(err, errno, "mount %s as type %s", args->device,
+				   bind ? "bind" : args->type);
 	/* A bind mount only accepts flags in a second step. */
-	if (bind && (p->flags & ~(unsigned long)(MS_BIND | MS_REC)) != 0 &&
-	    mount(NULL, path, NULL, (p->flags & ~(unsigned long)MS_REC) | MS_REMOUNT, NULL) < 0) {
-		int e = errno;
+	if (bind && (args->flags & ~(unsigned long)(MS_BIND | MS_REC)) != 0 &&
+	    mount(NULL, path, NULL, (args->flags & ~(unsigned long)MS_REC) | MS_REMOUNT, NULL) <
+		    0) {
+		int saved_errno = errno;
 
 		umount2(path, MNT_DETACH);
-		return sw_fail_sys(err, e, "remount the bind mount of %s", p->device);
+		return sw_fail_sys(err, saved_errno, "remount the bind mount of %s", args->device);
 	}
 	return 0;
 }
 
 int vol_options_mount(char *const *options, const char *path, struct sw_error *err)
 {
-	struct plan p = {.type = get_option(options, "type"),
-			 .device = get_option(options, "device"),
-			 .data = SW_BUF_INIT(DATA_MAX)};
+	struct mount_args args = {.type = get_option(options, "type"),
+				  .device = get_option(options, "device"),
+				  .data = SW_BUF_INIT(DATA_MAX)};
 	int rc = vol_options_check(options, err);
 
-	if (*p.device == 0)
-		p.device = "tmpfs";
+	if (*args.device == 0)
+		args.device = "tmpfs";
 	if (rc == 0)
-		rc = parse_mount_options(&p, get_option(options, "o"), err);
+		rc = parse_mount_options(&args, get_option(options, "o"), err);
 	if (rc == 0)
-		rc = mount_volume(&p, path, sw_buf_str(&p.data), err);
-	sw_buf_fini(&p.data);
+		rc = mount_volume(&args, path, sw_buf_str(&args.data), err);
+	sw_buf_fini(&args.data);
 	return rc;
 }

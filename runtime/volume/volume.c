@@ -30,13 +30,14 @@ struct vol_store {
 
 enum { DEPTH_MAX = 256, OPTIONS_MAX = 16384 };
 
-bool vol_name_ok(const char *s)
+bool vol_name_ok(const char *name)
 {
-	size_t n = strlen(s);
+	size_t n = strlen(name);
 
-	if (n == 0 || n > 255 || strchr("_.-", *s) != NULL)
+	if (n == 0 || n > 255 || strchr("_.-", *name) != NULL)
 		return false;
-	return strspn(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-") == n;
+	return strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-") ==
+	       n;
 }
 
 /* Finishes removals that were interrupted. */
@@ -114,7 +115,7 @@ static int ensure_options(const char *dir, const char *name, char *const *option
 {
 	sw_autofree char *path = sw_asprintf("%s/options", dir), *wanted = join_options(options);
 	sw_autofree char *data = sw_asprintf("%s/_data", dir);
-	/* With options, _data may be the mount of a dead server. mkdir does not enter it, but access would. */
+	/* With options, _data may be mounted from a dead server: access(2) would hang, unlike mkdir. */
 	bool is_new = !sw_path_exists(path) && !sw_path_exists(data);
 	int rc = vol_options_check(options, err);
 
@@ -134,7 +135,7 @@ static int ensure_options(const char *dir, const char *name, char *const *option
 	return rc;
 }
 
-/* Searches the kernel's list, because a bind mount within one file system can't be detected otherwise. */
+/* Searches the mount table, because a bind mount within one file system can't be detected otherwise. */
 static bool is_mounted(const char *path)
 {
 	FILE *f = fopen("/proc/self/mountinfo", "re");
@@ -147,6 +148,7 @@ static bool is_mounted(const char *path)
 	while (!found && getline(&line, &n, f) > 0) {
 		char *save = NULL, *field = strtok_r(line, " ", &save);
 
+		/* The mount point is the fifth field. */
 		for (int i = 0; field != NULL && i < 4; i++)
 			field = strtok_r(NULL, " ", &save);
 		found = field != NULL && sw_streq(field, path);
@@ -206,7 +208,7 @@ static void release_volume(struct vol_store *s, const char *name)
 
 /* The caller holds the lock and a claim. The lock is released during the unmount. Unmounting writes back cached
  * data, which takes seconds on a disk and longer with a server that is down. */
-static void unmount(struct vol_store *s, const char *name)
+static void unmount_if_unused(struct vol_store *s, const char *name)
 {
 	sw_autofree char *path = sw_asprintf("%s/%s/_data", s->dir, name);
 
@@ -276,7 +278,7 @@ void vol_release(struct vol_store *s, const char *user)
 		if (find_use(s, *name) != NULL)
 			continue;
 		claim_volume(s, *name);
-		unmount(s, *name);
+		unmount_if_unused(s, *name);
 		release_volume(s, *name);
 	}
 	pthread_mutex_unlock(&s->lock);
@@ -444,7 +446,7 @@ int vol_remove(struct vol_store *s, const char *name, struct sw_error *err)
 	trash = sw_asprintf("%s/" TRASH_PREFIX "XXXXXX", s->dir);
 	pthread_mutex_lock(&s->lock);
 	claim_volume(s, name);
-	unmount(s, name);
+	unmount_if_unused(s, name);
 	use = find_use(s, name);
 	if (use != NULL)
 		rc = sw_fail(err, SW_EPRECOND, "volume %s is used by container %.*s", name,
@@ -462,7 +464,7 @@ int vol_remove(struct vol_store *s, const char *name, struct sw_error *err)
 	pthread_mutex_lock(&s->lock);
 	release_volume(s, name);
 	pthread_mutex_unlock(&s->lock);
-	/* Deleting a lot of data is slow, and must not happen under the claim. */
+	/* Deleting a lot of data is slow, so the claim is released first. */
 	return rc == 0 ? sw_remove_tree(trash, err) : rc;
 }
 
@@ -484,9 +486,9 @@ int vol_remove_anonymous(struct vol_store *s, const char *user, struct sw_error 
 	char **names = NULL;
 	int rc = vol_list(s, &names, err);
 
-	for (char **n = names; rc == 0 && n != NULL && *n != NULL; n++)
-		if (sw_after(*n, prefix) != NULL)
-			rc = vol_remove(s, *n, err);
+	for (char **name = names; rc == 0 && name != NULL && *name != NULL; name++)
+		if (sw_after(*name, prefix) != NULL)
+			rc = vol_remove(s, *name, err);
 	sw_strv_free(names);
 	return rc;
 }

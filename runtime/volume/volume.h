@@ -15,9 +15,9 @@ bool vol_name_ok(const char *name);
 
 /**
  * Creates the volume when it is first used, and marks it as used by `user`. *ret_path is the data folder.
- * `options` (options.h) are stored with a new volume; later users must give the same or none. The volume is
- * mounted while anyone uses it, so this may wait for a file server. Release it even after a
- * failure.
+ * `options` (options.h) are stored with a new volume; later users must pass the same options or none. The
+ * volume stays mounted while in use, so this may wait for a file server. Call vol_release even after
+ * a failure.
  */
 int vol_use(struct vol_store *s, const char *name, char *const *options, const char *user,
 	    char **ret_path, struct sw_error *err) SW_MUST_CHECK;
@@ -36,7 +36,7 @@ int vol_fill(const char *path, const char *from, struct sw_error *err) SW_MUST_C
 char *vol_anonymous_name(const char *user, size_t i);
 /** The user that an anonymous volume belongs to, or NULL for other volumes; the caller frees. */
 char *vol_anonymous_user(const char *name);
-/** Removes the anonymous volumes of a container that is gone. */
+/** Removes the anonymous volumes of a removed container. */
 int vol_remove_anonymous(struct vol_store *s, const char *user, struct sw_error *err) SW_MUST_CHECK;
 
 /** The names of all volumes, sorted and NULL-terminated. *ret may be NULL if there are none. */
