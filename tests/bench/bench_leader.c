@@ -30,14 +30,14 @@ static size_t heap_bytes(void)
 static int commit(struct world *w, struct store_tx *tx, uint64_t *ret_apply_us)
 {
 	struct sw_error err = {0};
-	uint8_t *p;
-	size_t n = store_tx_pack(tx, &p);
-	uint64_t from = sw_mono_us();
-	int rc = store_apply(w->store, ++w->index, p, n, &err);
+	uint8_t *entry;
+	size_t n = store_tx_pack(tx, &entry);
+	uint64_t start_us = sw_mono_us();
+	int rc = store_apply(w->store, ++w->index, entry, n, &err);
 
 	if (ret_apply_us != NULL)
-		*ret_apply_us += sw_mono_us() - from;
-	free(p);
+		*ret_apply_us += sw_mono_us() - start_us;
+	free(entry);
 	store_tx_free(tx);
 	return rc;
 }
@@ -95,8 +95,8 @@ int main(int argc, char **argv)
 	uint64_t tasks = argc > 2 ? strtoull(argv[2], NULL, 10) : 1000000;
 	uint64_t services = argc > 3 ? strtoull(argv[3], NULL, 10) : tasks / 1000;
 	struct world w = {.store = store_new()};
-	uint64_t from, took, apply_us = 0, passes = 0;
-	size_t before;
+	uint64_t start_us, elapsed_us, apply_us = 0, passes = 0;
+	size_t heap_before;
 	struct store_tx *tx;
 
 	w.leader = leader_new(w.store, 1);
@@ -104,8 +104,8 @@ int main(int argc, char **argv)
 	leader_begin(w.leader, 0);
 	for (uint64_t i = 1; i <= services; i++)
 		add_service(&w, i, tasks / services);
-	before = heap_bytes();
-	from = sw_mono_us();
+	heap_before = heap_bytes();
+	start_us = sw_mono_us();
 	while (leader_has_work(w.leader)) {
 		tx = leader_step(w.leader, 1000, 0);
 		if (tx == NULL)
@@ -113,19 +113,19 @@ int main(int argc, char **argv)
 		leader_done(w.leader, commit(&w, tx, &apply_us));
 		passes++;
 	}
-	took = sw_mono_us() - from;
+	elapsed_us = sw_mono_us() - start_us;
 	printf("%llu nodes, %zu tasks of %llu services: %.2f s in %llu passes, %.0f placements/s; "
 	       "apply alone %.2f s; %.0f bytes per task\n",
 	       (unsigned long long)nodes, store_count(w.store, PB__KIND__KIND_TASK),
-	       (unsigned long long)services, (double)took / 1e6, (unsigned long long)passes,
-	       (double)tasks * 1e6 / (double)took, (double)apply_us / 1e6,
-	       (double)(heap_bytes() - before) / (double)tasks);
+	       (unsigned long long)services, (double)elapsed_us / 1e6, (unsigned long long)passes,
+	       (double)tasks * 1e6 / (double)elapsed_us, (double)apply_us / 1e6,
+	       (double)(heap_bytes() - heap_before) / (double)tasks);
 	leader_end(w.leader);
-	from = sw_mono_us();
+	start_us = sw_mono_us();
 	leader_begin(w.leader, 1);
 	tx = leader_step(w.leader, 2000, 1);
 	printf("a new leader's first pass: %.1f ms after it was elected\n",
-	       (double)(sw_mono_us() - from) / 1e3);
+	       (double)(sw_mono_us() - start_us) / 1e3);
 	store_tx_free(tx);
 	leader_free(w.leader);
 	store_free(w.store);

@@ -3,7 +3,7 @@
  *
  * Creates sandboxes without containers in a private namespace. Reports the time until the first is ready and until
  * all are, and the processor time per hundred, which should not grow. With "joined" they are tasks of one service
- * on one network, and each learns of all the others. Needs root.
+ * on one network, and each is announced to all the others. Needs root.
  */
 #include "base/clock.h"
 #include "base/fs.h"
@@ -39,7 +39,7 @@ static double cpu_ms(void)
 	       (double)(u.ru_utime.tv_usec + u.ru_stime.tv_usec) / 1000;
 }
 
-static void on_applied(void *arg, uint64_t id, uint64_t version, const struct sw_error *err)
+static void net_on_applied(void *arg, uint64_t id, uint64_t version, const struct sw_error *err)
 {
 	(void)arg;
 	(void)id;
@@ -47,45 +47,45 @@ static void on_applied(void *arg, uint64_t id, uint64_t version, const struct sw
 	(void)err;
 }
 
-static void on_created(void *arg, const char *netns, const struct sw_error *err);
+static void sandbox_on_created(void *arg, const char *netns, const struct sw_error *err);
 
 static void request_sandbox(void)
 {
-	Pb__TaskNetwork n = PB__TASK_NETWORK__INIT;
-	const Pb__TaskNetwork *networks[] = {&n};
+	Pb__TaskNetwork network = PB__TASK_NETWORK__INIT;
+	const Pb__TaskNetwork *networks[] = {&network};
 	const struct net_sandbox s = {
 		.task_id = ++requested, .egress = true, .networks = networks, .n_networks = joined};
 
-	n.network_id = NETWORK;
-	n.address = SUBNET + 10 + requested;
-	net_sandbox_create(net, &s, on_created, NULL);
+	network.network_id = NETWORK;
+	network.address = SUBNET + 10 + requested;
+	net_sandbox_create(net, &s, sandbox_on_created, NULL);
 }
 
 static void announce_network(void)
 {
-	Pb__NetworkView v = PB__NETWORK_VIEW__INIT;
+	Pb__NetworkView view = PB__NETWORK_VIEW__INIT;
 	Pb__ServiceView s = PB__SERVICE_VIEW__INIT, *services = &s;
-	Pb__Network n = PB__NETWORK__INIT;
+	Pb__Network network = PB__NETWORK__INIT;
 
-	n.vni = 4097;
-	n.subnet = SUBNET;
-	n.prefix = 16;
+	network.vni = 4097;
+	network.subnet = SUBNET;
+	network.prefix = 16;
 	s.service_id = SERVICE;
 	s.name = "web";
 	s.vip = SUBNET + 2;
-	v.network_id = NETWORK;
-	v.version = ++last_version;
-	v.snapshot = true;
-	v.network = &n;
-	v.services = &services;
-	v.n_services = 1;
-	net_apply(net, &v);
+	view.network_id = NETWORK;
+	view.version = ++last_version;
+	view.snapshot = true;
+	view.network = &network;
+	view.services = &services;
+	view.n_services = 1;
+	net_apply(net, &view);
 }
 
-/** Announces the task as running, so that the service's virtual address leads to it. */
+/** Announces the task as running, so that the service's virtual IP forwards to it. */
 static void announce_task(uint64_t id)
 {
-	Pb__NetworkView v = PB__NETWORK_VIEW__INIT;
+	Pb__NetworkView view = PB__NETWORK_VIEW__INIT;
 	Pb__Endpoint e = PB__ENDPOINT__INIT, *endpoints = &e;
 
 	e.task_id = id;
@@ -95,14 +95,14 @@ static void announce_task(uint64_t id)
 	e.node_address = UNDERLAY;
 	e.slot = (uint32_t)id;
 	e.ready = true;
-	v.network_id = NETWORK;
-	v.version = ++last_version;
-	v.endpoints = &endpoints;
-	v.n_endpoints = 1;
-	net_apply(net, &v);
+	view.network_id = NETWORK;
+	view.version = ++last_version;
+	view.endpoints = &endpoints;
+	view.n_endpoints = 1;
+	net_apply(net, &view);
 }
 
-static void on_created(void *arg, const char *netns, const struct sw_error *err)
+static void sandbox_on_created(void *arg, const char *netns, const struct sw_error *err)
 {
 	static double before;
 	double now = cpu_ms();
@@ -123,7 +123,7 @@ static void on_created(void *arg, const char *netns, const struct sw_error *err)
 		request_sandbox();
 }
 
-static void on_closed(void *arg)
+static void net_on_closed(void *arg)
 {
 	(void)arg;
 }
@@ -131,8 +131,8 @@ static void on_closed(void *arg)
 int main(int argc, char **argv)
 {
 	char dir[] = "/tmp/bench-net-XXXXXX";
-	struct net_options o = {
-		.run_dir = dir, .prefix = "b", .underlay = UNDERLAY, .on_applied = on_applied};
+	struct net_options options = {
+		.run_dir = dir, .prefix = "b", .underlay = UNDERLAY, .on_applied = net_on_applied};
 	struct sw_error err;
 	uint64_t start;
 	uv_loop_t loop;
@@ -142,7 +142,7 @@ int main(int argc, char **argv)
 	if (unshare(CLONE_NEWNET | CLONE_NEWNS) != 0 ||
 	    mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 || mkdtemp(dir) == NULL ||
 	    system("ip link set lo up && ip addr add 10.9.9.9/32 dev lo") != 0 ||
-	    uv_loop_init(&loop) != 0 || net_open(&loop, &o, &net, &err) != 0) {
+	    uv_loop_init(&loop) != 0 || net_open(&loop, &options, &net, &err) != 0) {
 		fprintf(stderr, "cannot create a network namespace: run as root\n");
 		return 1;
 	}
@@ -159,7 +159,7 @@ int main(int argc, char **argv)
 		uv_run(&loop, UV_RUN_ONCE);
 	printf("all %u ready after %llu ms\n", count, (unsigned long long)(sw_mono_ms() - start));
 	start = sw_mono_ms();
-	net_destroy(net, on_closed, NULL);
+	net_destroy(net, net_on_closed, NULL);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	printf("removed after %llu ms\n", (unsigned long long)(sw_mono_ms() - start));
 	return uv_loop_close(&loop) == 0 && sw_remove_tree(dir, NULL) == 0 ? 0 : 1;

@@ -1,10 +1,10 @@
 /*
- * Measures writes through a manager: keeps a number of service creates (with 0 replicas) in flight for some
- * seconds. Prints how many were accepted, and the longest time without one.
+ * Measures writes through a manager: for SECONDS, it keeps IN-FLIGHT requests open, each of which creates a
+ * service with 0 replicas. Prints how many were accepted, and the longest gap between two of them.
  *
  *	bench_writes IN-FLIGHT SECONDS SOCKET...
  *
- * With several sockets, each gets its share of the writes. Failed writes are retried, as an operator would.
+ * With several sockets, each gets its share of the writes. A failed write is followed by a new one.
  */
 #include "base/clock.h"
 #include "base/mem.h"
@@ -23,8 +23,8 @@ struct bench {
 	uv_loop_t loop;
 	struct rpc_channel *channels[SOCKETS_MAX];
 	size_t n_channels, in_flight;
-	uint64_t start_us, until_us, last_us, longest_us;
-	uint64_t accepted, failed, next;
+	uint64_t start_us, until_us, last_us, longest_gap_us;
+	uint64_t accepted, failed, next_id;
 };
 
 struct call {
@@ -34,7 +34,7 @@ struct call {
 
 static void send_next(struct call *c);
 
-static void on_reply(const ProtobufCMessage *reply, const struct sw_error *status, void *arg)
+static void call_on_reply(const ProtobufCMessage *reply, const struct sw_error *status, void *arg)
 {
 	struct call *c = arg;
 	struct bench *b = c->bench;
@@ -42,8 +42,8 @@ static void on_reply(const ProtobufCMessage *reply, const struct sw_error *statu
 
 	(void)status;
 	if (reply != NULL) {
-		if (b->accepted > 0 && now - b->last_us > b->longest_us)
-			b->longest_us = now - b->last_us;
+		if (b->accepted > 0 && now - b->last_us > b->longest_gap_us)
+			b->longest_gap_us = now - b->last_us;
 		b->last_us = now;
 		b->accepted++;
 	} else {
@@ -55,7 +55,7 @@ static void on_reply(const ProtobufCMessage *reply, const struct sw_error *statu
 static void send_next(struct call *c)
 {
 	struct bench *b = c->bench;
-	Pb__ServiceCreateRequest q = PB__SERVICE_CREATE_REQUEST__INIT;
+	Pb__ServiceCreateRequest request = PB__SERVICE_CREATE_REQUEST__INIT;
 	Pb__ServiceSpec spec = PB__SERVICE_SPEC__INIT;
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
@@ -68,13 +68,14 @@ static void send_next(struct call *c)
 				rpc_channel_close(b->channels[i], NULL, NULL);
 		return;
 	}
-	name = sw_asprintf("b%d-%llu", (int)getpid(), (unsigned long long)b->next++);
+	name = sw_asprintf("b%d-%llu", (int)getpid(), (unsigned long long)b->next_id++);
 	container.image = (char *)"busybox:latest";
 	task.container = &container;
 	spec.name = name;
 	spec.task = &task;
-	q.spec = &spec;
-	rpc_unary(c->channel, &cli_methods[METHOD_ServiceCreate], &q.base, CALL_MS, on_reply, c);
+	request.spec = &spec;
+	rpc_unary(c->channel, &cli_methods[METHOD_ServiceCreate], &request.base, CALL_MS,
+		  call_on_reply, c);
 }
 
 int main(int argc, char **argv)
@@ -92,9 +93,9 @@ int main(int argc, char **argv)
 	b.until_us = b.start_us + seconds * 1000000;
 	for (int i = 3; i < argc; i++) {
 		sw_autofree char *address = sw_asprintf("unix:%s", argv[i]);
-		const struct rpc_channel_options o = {.address = address};
+		const struct rpc_channel_options options = {.address = address};
 
-		b.channels[b.n_channels++] = rpc_channel_new(&b.loop, &o);
+		b.channels[b.n_channels++] = rpc_channel_new(&b.loop, &options);
 	}
 	for (uint64_t i = 0; i < in_flight; i++) {
 		struct call *c = sw_new(struct call);
@@ -106,6 +107,6 @@ int main(int argc, char **argv)
 	uv_run(&b.loop, UV_RUN_DEFAULT);
 	printf("%llu accepted, %llu failed, %.0f/s, longest gap %.1f ms\n",
 	       (unsigned long long)b.accepted, (unsigned long long)b.failed,
-	       (double)b.accepted / (double)seconds, (double)b.longest_us / 1000);
+	       (double)b.accepted / (double)seconds, (double)b.longest_gap_us / 1000);
 	return uv_loop_close(&b.loop) != 0;
 }

@@ -11,19 +11,19 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
 
-enum { ENV = 3 };
+enum { ENV_PART = 3 }; /* index of the .env file */
 
 struct input {
-	const char *part[ENV + 1];
-	size_t len[ENV + 1], n;
+	const char *part[ENV_PART + 1];
+	size_t len[ENV_PART + 1], n;
 };
 
-static struct input split(const char *p, size_t n)
+static struct input split_input(const char *p, size_t n)
 {
 	struct input in = {0};
 
-	for (const char *end = p + n; in.n <= ENV; in.n++) {
-		const char *next = in.n < ENV ? memchr(p, '\f', (size_t)(end - p)) : NULL;
+	for (const char *end = p + n; in.n <= ENV_PART; in.n++) {
+		const char *next = in.n < ENV_PART ? memchr(p, '\f', (size_t)(end - p)) : NULL;
 
 		in.part[in.n] = p;
 		in.len[in.n] = (size_t)((next ? next : end) - p);
@@ -41,9 +41,9 @@ static int read_input(void *arg, const char *path, size_t max, char **ret, size_
 {
 	const struct input *in = arg;
 	const char *slash = strrchr(path, '/'), *name = slash ? slash + 1 : path;
-	size_t i = sw_streq(name, ".env") ? ENV : (size_t)(unsigned char)*name % ENV;
+	size_t i = sw_streq(name, ".env") ? ENV_PART : (size_t)(unsigned char)*name % ENV_PART;
 
-	if (i < ENV && i >= in->n)
+	if (i < ENV_PART && i >= in->n)
 		i = 0;
 	if (i >= in->n || *name == 0)
 		return sw_fail(err, SW_ENOTFOUND, "open %s: no such file", path);
@@ -61,25 +61,25 @@ static const char *fake_getenv(void *arg, const char *name)
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 {
 	static const char *const files[] = {"c.yml", "a.yml"}, *const profiles[] = {"p"};
-	struct input in = split((const char *)p, n);
-	struct compose_options o = {.files = files,
-				    .n_files = 1 + (n & 1),
-				    .profiles = profiles,
-				    .n_profiles = 1,
-				    .name = "f",
-				    .working_dir = "/w",
-				    .getenv = fake_getenv,
-				    .read = read_input,
-				    .arg = &in,
-				    .config = COMPOSE_YAML};
-	struct compose_result r;
+	struct input in = split_input((const char *)p, n);
+	struct compose_options options = {.files = files,
+					  .n_files = 1 + (n & 1),
+					  .profiles = profiles,
+					  .n_profiles = 1,
+					  .name = "f",
+					  .working_dir = "/w",
+					  .getenv = fake_getenv,
+					  .read = read_input,
+					  .arg = &in,
+					  .config = COMPOSE_YAML};
+	struct compose_result result;
 
 	if (memchr(p, 0, n))
 		return 0;
-	if (compose_load(&o, &r) == 0)
-		SW_ASSERT(r.spec != NULL && r.config != NULL && r.n_errors == 0);
+	if (compose_load(&options, &result) == 0)
+		SW_ASSERT(result.spec != NULL && result.config != NULL && result.n_errors == 0);
 	else
-		SW_ASSERT(r.spec == NULL && r.n_errors > 0 && *r.diagnostics);
-	compose_result_fini(&r);
+		SW_ASSERT(result.spec == NULL && result.n_errors > 0 && *result.diagnostics);
+	compose_result_fini(&result);
 	return 0;
 }

@@ -1,5 +1,5 @@
 // links: sched
-/* A placement constraint that parses can be evaluated. */
+/* Fuzzes placement constraints: any constraint that parses must be safe to evaluate. */
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/sched/constraint.h"

@@ -1,6 +1,6 @@
 // links: overlay
 /*
- * DNS messages as a container or an upstream server may send them. Parsing stays in bounds; answers fit the
+ * Fuzzes DNS messages from containers and upstream servers. Parsing must stay in bounds; answers must fit the
  * available space and repeat the query's ID.
  */
 #include "base/assert.h"
@@ -15,7 +15,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
 static struct view *sample_view(void)
 {
 	static struct view *v;
-	Pb__NetworkView m = PB__NETWORK_VIEW__INIT;
+	Pb__NetworkView update = PB__NETWORK_VIEW__INIT;
 	Pb__Network net = PB__NETWORK__INIT;
 	Pb__ServiceView s = PB__SERVICE_VIEW__INIT, *services = &s;
 	Pb__Endpoint e[40], *endpoints[40];
@@ -34,51 +34,51 @@ static struct view *sample_view(void)
 		e[i].ready = true;
 		endpoints[i] = &e[i];
 	}
-	m.network_id = 7;
-	m.snapshot = true;
-	m.network = &net;
-	m.services = &services;
-	m.n_services = 1;
-	m.endpoints = endpoints;
-	m.n_endpoints = SW_COUNT(e);
+	update.network_id = 7;
+	update.snapshot = true;
+	update.network = &net;
+	update.services = &services;
+	update.n_services = 1;
+	update.endpoints = endpoints;
+	update.n_endpoints = SW_COUNT(e);
 	v = view_new(7);
-	SW_ASSERT(view_merge(v, &m));
-	view_applied(v, m.version);
+	SW_ASSERT(view_merge(v, &update));
+	view_applied(v, update.version);
 	return v;
 }
 
-static void check_answer(const uint8_t *p, size_t n, const struct dns_query *q)
+static void check_answer(const uint8_t *p, size_t n, const struct dns_query *query)
 {
 	const struct view *v = sample_view();
-	struct dns_answer a = {.ttl = ZONE_TTL};
+	struct dns_answer answer = {.ttl = ZONE_TTL};
 	uint8_t out[4096];
-	struct zone_result z;
-	struct sw_rand r;
-	size_t max = q->udp_size < sizeof out ? q->udp_size : sizeof out, len;
+	struct zone_result result;
+	struct sw_rand rng;
+	size_t max = query->udp_size < sizeof out ? query->udp_size : sizeof out, len;
 
-	sw_rand_init(&r, 1);
-	SW_ASSERT(q->question_end <= n && strlen(q->name) < DNS_NAME_SIZE);
-	if (zone_answer(&v, 1, q, &r, &z) != ZONE_ANSWER)
+	sw_rand_init(&rng, 1);
+	SW_ASSERT(query->question_end <= n && strlen(query->name) < DNS_NAME_SIZE);
+	if (zone_answer(&v, 1, query, &rng, &result) != ZONE_ANSWER)
 		return;
-	a.addresses = z.addresses;
-	a.n_addresses = z.n;
-	a.ptr = z.ptr[0] != 0 ? z.ptr : NULL;
-	len = dns_write_answer(p, q, &a, out, max);
-	SW_ASSERT(len <= max && len >= q->question_end);
+	answer.addresses = result.addresses;
+	answer.n_addresses = result.n;
+	answer.ptr = result.ptr[0] != 0 ? result.ptr : NULL;
+	len = dns_write_answer(p, query, &answer, out, max);
+	SW_ASSERT(len <= max && len >= query->question_end);
 	SW_ASSERT(memcmp(out, p, 2) == 0);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 {
 	uint8_t error[DNS_HEADER_SIZE];
-	struct dns_query q;
+	struct dns_query query;
 
-	if (dns_read_query(p, n, &q))
-		check_answer(p, n, &q);
+	if (dns_read_query(p, n, &query))
+		check_answer(p, n, &query);
 	else if (n >= DNS_HEADER_SIZE)
 		SW_ASSERT(dns_write_error(p, DNS_FORMERR, error) == DNS_HEADER_SIZE);
 	/* Uses the first half as the question and the second half as the upstream's answer. */
-	if (n >= 2 * DNS_HEADER_SIZE && dns_read_query(p, n / 2, &q))
-		(void)dns_is_answer(p, n / 2, q.question_end, p + n / 2, n - n / 2);
+	if (n >= 2 * DNS_HEADER_SIZE && dns_read_query(p, n / 2, &query))
+		(void)dns_is_answer(p, n / 2, query.question_end, p + n / 2, n - n / 2);
 	return 0;
 }

@@ -2,7 +2,7 @@
 /*
  * Fuzzes requests from Docker clients. The input is tried as a path, a filter and a header. Random
  * bytes are seldom JSON, so it also serves as a list of changes to a valid body. A service that is
- * accepted must survive being shown and sent back.
+ * accepted must be unchanged after it is rendered and parsed again.
  */
 #include "base/assert.h"
 #include "base/mem.h"
@@ -42,18 +42,18 @@ static json_t *sample_body(void)
 }
 
 /* Replaces the value at position `number` in depth-first order. */
-static void replace(json_t *j, int *number, const json_t *with)
+static void replace_nth(json_t *j, int *number, const json_t *replacement)
 {
 	for (size_t i = 0; i < json_array_size(j) && *number >= 0; i++) {
 		if ((*number)-- == 0)
-			json_array_set_new(j, i, json_deep_copy(with));
-		replace(json_array_get(j, i), number, with);
+			json_array_set_new(j, i, json_deep_copy(replacement));
+		replace_nth(json_array_get(j, i), number, replacement);
 	}
 	for (void *it = json_object_iter(j); it != NULL && *number >= 0;
 	     it = json_object_iter_next(j, it)) {
 		if ((*number)-- == 0)
-			json_object_iter_set_new(j, it, json_deep_copy(with));
-		replace(json_object_iter_value(it), number, with);
+			json_object_iter_set_new(j, it, json_deep_copy(replacement));
+		replace_nth(json_object_iter_value(it), number, replacement);
 	}
 }
 
@@ -70,7 +70,7 @@ static json_t *mutated_body(char *lines)
 		sw_autojson json_t *value =
 			json_loads(line + 1, JSON_DECODE_ANY, NULL) ?: map_string(line + 1);
 
-		replace(body, &(int){*line & 127}, value);
+		replace_nth(body, &(int){*line & 127}, value);
 	}
 	return body;
 }
@@ -79,19 +79,19 @@ static void try_service(const json_t *body)
 {
 	static const struct docker_view view;
 	sw_automsg Pb__Service *s = msg_new(&pb__service__descriptor);
-	sw_automsg Pb__ServiceSpec *same = NULL, *other = NULL;
+	sw_automsg Pb__ServiceSpec *reparsed = NULL, *updated = NULL;
 	struct sw_error err;
 
 	if (docker_read_service(body, NULL, &view, &s->spec, &err) != 0)
 		return;
 	sw_autojson json_t *shown = docker_service(s, &view), *original = sample_body();
 
-	if (docker_read_service(map_get(shown, "Spec"), s->spec, &view, &same, &err) == 0)
-		SW_ASSERT(msg_equal(&same->base, &s->spec->base));
-	(void)!docker_read_service(original, s->spec, &view, &other, &err);
+	if (docker_read_service(map_get(shown, "Spec"), s->spec, &view, &reparsed, &err) == 0)
+		SW_ASSERT(msg_equal(&reparsed->base, &s->spec->base));
+	(void)!docker_read_service(original, s->spec, &view, &updated, &err);
 }
 
-static void try_others(json_t *body, const char *name)
+static void try_other_objects(json_t *body, const char *name)
 {
 	sw_automsg ProtobufCMessage *network = msg_new(&pb__network_spec__descriptor),
 				    *secret = msg_new(&pb__secret_spec__descriptor);
@@ -133,6 +133,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
 	sw_autojson json_t *body = mutated_body(text);
 
 	try_service(body);
-	try_others(body, map_text(body, "Name"));
+	try_other_objects(body, map_text(body, "Name"));
 	return 0;
 }

@@ -1,5 +1,5 @@
 // links: front
-/* An untrusted Dockerfile is parsed or refused, and a parsed one can be checked. */
+/* Fuzzes the Dockerfile parser, and runs the checks on every file that parses. */
 #include "base/mem.h"
 #include "runtime/builder/front/check.h"
 
@@ -9,21 +9,21 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 {
-	struct bld_file f = {0};
+	struct bld_file file = {0};
 	struct bld_program program = {0};
-	struct bld_warnings w = {0};
+	struct bld_warnings warnings = {0};
 	struct bld_pos pos = {0};
 	struct sw_error err;
-	int rc = bld_file_parse((const char *)p, n, &f, &pos, &err);
+	int rc = bld_file_parse((const char *)p, n, &file, &pos, &err);
 
 	if (rc == 0)
-		rc = bld_program_make(&f, &program, &pos, &err);
+		rc = bld_program_make(&file, &program, &pos, &err);
 	if (rc == 0)
-		bld_check(&f, &program, &w);
+		bld_check(&file, &program, &warnings);
 	if (rc < 0)
 		free(bld_format_diagnostic("Dockerfile", (const char *)p, n, pos, err.msg));
-	bld_warnings_fini(&w);
+	bld_warnings_fini(&warnings);
 	bld_program_fini(&program);
-	bld_file_fini(&f);
+	bld_file_fini(&file);
 	return 0;
 }

@@ -1,5 +1,5 @@
 // links: front
-/* Input: an ignore file and, after its first zero byte, a path. Matching the path always returns an answer. */
+/* Input: an ignore file and, after its first zero byte, a path. Matching must always terminate. */
 #include "base/mem.h"
 #include "base/str.h"
 #include "runtime/builder/front/ignore.h"

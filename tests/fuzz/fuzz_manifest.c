@@ -1,5 +1,5 @@
 // links: image
-/* The JSON documents of an image, from a hostile registry. */
+/* Fuzzes the parsers for an image's JSON documents, which may come from a hostile registry. */
 #include "base/mem.h"
 #include "runtime/image/manifest.h"
 

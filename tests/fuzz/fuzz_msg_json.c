@@ -1,7 +1,7 @@
 // links: proto
 /*
- * JSON as a request to the operator's API. Random bytes would rarely spell field names, so the input's bytes choose
- * fields and values. Accepted input must survive a round trip.
+ * Fuzzes JSON requests to the operator's API. Random bytes would rarely spell field names, so the input
+ * selects fields and values. Accepted input must survive a round trip.
  */
 #include "base/assert.h"
 #include "base/mem.h"
@@ -12,12 +12,12 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n);
 
 struct input {
-	const uint8_t *at, *end;
+	const uint8_t *next, *end;
 };
 
 static unsigned choose(struct input *in, size_t n)
 {
-	return in->at < in->end ? (unsigned)(*in->at++ % n) : 0;
+	return in->next < in->end ? (unsigned)(*in->next++ % n) : 0;
 }
 
 static json_t *make_scalar(struct input *in)
@@ -69,9 +69,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
 	const ProtobufCMessageDescriptor *d =
 		pb__control__descriptor.methods[choose(&in, pb__control__descriptor.n_methods)]
 			.input;
-	sw_autojson json_t *given = make_value(&in, d);
+	sw_autojson json_t *request = make_value(&in, d);
 	struct sw_error err;
-	sw_automsg ProtobufCMessage *m = msg_from_json(d, given, &err);
+	sw_automsg ProtobufCMessage *m = msg_from_json(d, request, &err);
 
 	if (m != NULL) {
 		sw_autojson json_t *written = msg_to_json(m);

@@ -1,5 +1,5 @@
 // links: pki
-/* Input from unauthenticated peers: a signing request, a token, a certificate. Also a key file from a damaged disk. */
+/* Fuzzes signing requests, tokens and certificates from unauthenticated peers, and damaged key files. */
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/pki/keyfile.h"

@@ -1,8 +1,8 @@
 // links: rpc
 /*
- * The server's side of a connection without TLS. The first byte of the input chooses how it is cut
- * into reads; bit 7 puts the client's preface, an empty SETTINGS and the headers of a call before
- * it, so that the fuzzer need not find those first.
+ * Fuzzes the server's side of a connection without TLS. The first input byte sets the size of each read. Its
+ * bit 7 prepends the client's preface, an empty SETTINGS frame and the headers of a call, so that the fuzzer
+ * need not discover them.
  */
 #include "base/assert.h"
 #include "base/mem.h"
@@ -11,7 +11,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
 
-static void do_unary(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void handle_unary(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	Pb__IssueReply r = PB__ISSUE_REPLY__INIT;
 
@@ -44,7 +44,7 @@ static void bidi_on_end(struct rpc_stream *s, const struct sw_error *status, voi
 	(void)s, (void)status, (void)arg;
 }
 
-static void do_bidi(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void handle_bidi(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static struct rpc_stream_ops ops;
 
@@ -62,8 +62,8 @@ static void do_bidi(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	}
 
 static const struct rpc_method methods[] = {
-	ROW("/a/u", RPC_UNARY, do_unary),
-	ROW("/a/b", RPC_BIDI, do_bidi),
+	ROW("/a/u", RPC_UNARY, handle_unary),
+	ROW("/a/b", RPC_BIDI, handle_bidi),
 	{0},
 };
 
@@ -86,8 +86,8 @@ static void feed(struct rpc_server *server, uv_loop_t *loop, const uint8_t *p, s
 		conn_feed(c, preface, sizeof preface - 1);
 	step = (size_t)(p[0] & 0x7f) * 4 + 1;
 	/* Only the hub is run here, because running the whole loop could free a dead connection. */
-	for (size_t at = 1; at < n && !c->dead; at += step) {
-		conn_feed(c, p + at, n - at < step ? n - at : step);
+	for (size_t offset = 1; offset < n && !c->dead; offset += step) {
+		conn_feed(c, p + offset, n - offset < step ? n - offset : step);
 		if (c->dead)
 			break;
 		hub_turn(c->hub);
@@ -98,14 +98,14 @@ static void feed(struct rpc_server *server, uv_loop_t *loop, const uint8_t *p, s
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 {
 	const struct rpc_table tables[] = {{methods, NULL}, {0}};
-	const struct rpc_server_options o = {.tables = tables, .max_message = 1 << 16};
+	const struct rpc_server_options options = {.tables = tables, .max_message = 1 << 16};
 	struct rpc_server *server;
 	uv_loop_t loop;
 
 	if (n < 2)
 		return 0;
 	SW_ASSERT(uv_loop_init(&loop) == 0);
-	server = rpc_server_new(&loop, &o);
+	server = rpc_server_new(&loop, &options);
 	feed(server, &loop, p, n);
 	rpc_server_close(server, 0, NULL, NULL);
 	uv_run(&loop, UV_RUN_DEFAULT);

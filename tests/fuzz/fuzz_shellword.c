@@ -1,5 +1,5 @@
 // links: front
-/* Words with every form of ${…}: expansion always terminates, within its limits. */
+/* Fuzzes words with every form of ${…}. Expansion must terminate and stay within its limits. */
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -15,22 +15,22 @@ static const char *fake_getenv(void *ctx, const char *name)
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 {
-	struct bld_shell s = {.get = fake_getenv};
+	struct bld_shell shell = {.get = fake_getenv};
 	sw_autofree char *text = NULL, *word = NULL;
 	struct sw_error err;
 	char **words = NULL;
 
 	if (n == 0)
 		return 0;
-	s.escape = p[0] & 1 ? '`' : '\\';
-	s.raw_quotes = p[0] & 2;
-	s.raw_escapes = p[0] & 4;
-	s.skip_unset = p[0] & 8;
-	s.no_quotes = p[0] & 16;
+	shell.escape = p[0] & 1 ? '`' : '\\';
+	shell.raw_quotes = p[0] & 2;
+	shell.raw_escapes = p[0] & 4;
+	shell.skip_unset = p[0] & 8;
+	shell.no_quotes = p[0] & 16;
 	text = sw_strndup((const char *)p + 1, n - 1);
-	if (bld_shell_word(&s, text, &word, &err) == 0)
+	if (bld_shell_word(&shell, text, &word, &err) == 0)
 		SW_ASSERT(strlen(word) <= BLD_WORD_MAX);
-	if (bld_shell_words(&s, text, &words, &err) == 0)
+	if (bld_shell_words(&shell, text, &words, &err) == 0)
 		sw_strv_free(words);
 	return 0;
 }

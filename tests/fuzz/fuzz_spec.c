@@ -18,21 +18,21 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
 
 static void try_ports(const char *s, struct sw_error *err)
 {
-	Pb__PortConfig **v = NULL;
+	Pb__PortConfig **ports = NULL;
 	size_t count = 0;
 
-	(void)!spec_publish(s, &v, &count, err);
+	(void)!spec_publish(s, &ports, &count, err);
 	for (size_t i = 0; i < count; i++)
-		msg_free(&v[i]->base);
-	free(v);
+		msg_free(&ports[i]->base);
+	free(ports);
 }
 
-#define TRY_PARSER(type, call)              \
-	do {                                \
-		type *v = NULL;             \
-                                            \
-		if (call(s, &v, &err) == 0) \
-			msg_free(&v->base); \
+#define TRY_PARSER(type, call)                   \
+	do {                                     \
+		type *parsed = NULL;             \
+                                                 \
+		if (call(s, &parsed, &err) == 0) \
+			msg_free(&parsed->base); \
 	} while (0)
 
 static const char *fake_getenv(void *arg, const char *name)
@@ -46,18 +46,18 @@ static void try_strings(const char *s, struct sw_error *err)
 	struct interpolate_env env = {fake_getenv, NULL};
 	struct img_ref ref;
 	char *out, **words = unit_words(s), number[64], duration[40];
-	int64_t v, reparsed;
+	int64_t value, reparsed;
 
 	sw_strv_free(words);
 	if (interpolate(s, &env, &out, err) == 0)
 		free(out);
-	if (unit_duration(s, &v) && v >= 0) {
-		unit_duration_text(v, duration);
+	if (unit_duration(s, &value) && value >= 0) {
+		unit_duration_text(value, duration);
 		/* A printed duration must parse again. */
 		SW_ASSERT(unit_duration(duration, &reparsed));
 	}
-	(void)unit_bytes(s, 1024, &v);
-	(void)unit_nano_cpus(s, &v);
+	(void)unit_bytes(s, 1024, &value);
+	(void)unit_nano_cpus(s, &value);
 	(void)unit_number_text(s, number);
 	if (img_ref_parse(s, &ref, err) == 0) {
 		sw_autofree char *full = img_ref_full(&ref);

@@ -1,5 +1,5 @@
 // links: store
-/* A command from the log and a snapshot from another manager. A refused command changes nothing. */
+/* The input is tried as a log command and as a snapshot. A refused command must change nothing. */
 #include "base/assert.h"
 #include "manager/store/store.h"
 

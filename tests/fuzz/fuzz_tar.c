@@ -1,8 +1,8 @@
 // links: image
 /*
- * Layers made of arbitrary entries. Each is split; because unpacking forks, only one in sixteen is
- * also unpacked in the chrooted child (as root) and, if that works, reassembled, which must give
- * the same archive. The input describes entries: kind, name, link, size, and bytes anywhere in the
+ * Fuzzes layers made of arbitrary entries. Every layer is split. Unpacking starts a process (as root), so
+ * only one in sixteen is also unpacked and reassembled, which must reproduce the archive.
+ * The input describes entries: kind, name, link, size, and bytes anywhere in the
  * header. Checksums are corrected, since the fuzzer would never guess them.
  */
 #include "base/digest.h"
@@ -46,52 +46,52 @@ static void read_name(struct input *in, uint8_t *to)
 		memset(to + len, to[len - 1], 100 - len);
 }
 
-static void set_checksum(uint8_t *h)
+static void set_checksum(uint8_t *header)
 {
 	unsigned sum = 0;
 
-	memset(h + 148, ' ', 8);
+	memset(header + 148, ' ', 8);
 	for (size_t i = 0; i < BLOCK; i++)
-		sum += h[i];
-	snprintf((char *)h + 148, 8, "%06o", sum);
+		sum += header[i];
+	snprintf((char *)header + 148, 8, "%06o", sum);
 }
 
 /* Writes an entry with its content; returns its size in the archive. */
-static size_t add_entry(struct input *in, uint8_t *h)
+static size_t add_entry(struct input *in, uint8_t *header)
 {
 	static const char kinds[] = "0012345567gxLKSA0V";
 	uint8_t flags = next_byte(in);
 	size_t size;
 
-	memset(h, 0, BLOCK);
-	read_name(in, h);
-	h[156] = (uint8_t)kinds[(flags & 0x1f) % (sizeof kinds - 1)];
-	if (h[156] == '1' || h[156] == '2')
-		read_name(in, h + 157);
+	memset(header, 0, BLOCK);
+	read_name(in, header);
+	header[156] = (uint8_t)kinds[(flags & 0x1f) % (sizeof kinds - 1)];
+	if (header[156] == '1' || header[156] == '2')
+		read_name(in, header + 157);
 	size = (size_t)next_byte(in) * ((flags & 0x20) != 0 ? 97 : 1);
-	snprintf((char *)h + 100, 8, "%07o", 0644);
-	snprintf((char *)h + 124, 12, "%011zo", size);
-	memcpy(h + 257, "ustar\00000", 8);
+	snprintf((char *)header + 100, 8, "%07o", 0644);
+	snprintf((char *)header + 124, 12, "%011zo", size);
+	memcpy(header + 257, "ustar\00000", 8);
 	if ((flags & 0x40) != 0)
-		for (uint8_t at = next_byte(in), k = 0; k < 4; k++)
-			h[(at * 2 + k) % BLOCK] = next_byte(in);
-	set_checksum(h);
+		for (uint8_t offset = next_byte(in), k = 0; k < 4; k++)
+			header[(offset * 2 + k) % BLOCK] = next_byte(in);
+	set_checksum(header);
 	for (size_t i = 0; i < size; i++)
-		h[BLOCK + i] = in->n > 0 ? next_byte(in) : (uint8_t)i;
+		header[BLOCK + i] = in->n > 0 ? next_byte(in) : (uint8_t)i;
 	return BLOCK + (size + BLOCK - 1) / BLOCK * BLOCK;
 }
 
 static size_t make_tar(const uint8_t *p, size_t n, uint8_t *tar)
 {
 	struct input in = {p, n};
-	size_t at = 0;
+	size_t offset = 0;
 
-	while (in.n > 0 && at < TAR_MAX / 2)
-		at += add_entry(&in, tar + at);
-	return at + 2 * BLOCK;
+	while (in.n > 0 && offset < TAR_MAX / 2)
+		offset += add_entry(&in, tar + offset);
+	return offset + 2 * BLOCK;
 }
 
-static int hash(void *ctx, const void *p, size_t n, struct sw_error *err)
+static int hash_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
 	(void)err;
 	sw_sha256_add(ctx, p, n);
@@ -105,7 +105,7 @@ static void check_repack(const char *dir, const char *split, const char *diff_id
 	uint8_t sum[SW_SHA256_SIZE];
 	char hex[SW_SHA256_HEX];
 	struct sw_error err;
-	int rc = img_split_join(split, dir, hash, h, &err);
+	int rc = img_split_join(split, dir, hash_sink, h, &err);
 
 	sw_sha256_end(h, sum);
 	for (size_t i = 0; i < sizeof sum; i++)
@@ -123,8 +123,9 @@ static void split_only(const char *path, const uint8_t *tar, size_t n)
 
 	if (img_split_new(path, &s, &err) != 0)
 		abort();
-	for (size_t at = 0; at < n; at += 700) /* pieces that are not aligned to blocks */
-		img_split_add(s, tar + at, n - at < 700 ? n - at : 700);
+	for (size_t offset = 0; offset < n;
+	     offset += 700) /* pieces that are not aligned to blocks */
+		img_split_add(s, tar + offset, n - offset < 700 ? n - offset : 700);
 	if (img_split_end(s, &err) == 0 && unlink(path) != 0)
 		abort();
 }

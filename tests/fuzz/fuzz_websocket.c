@@ -1,5 +1,5 @@
 // links: dashboard
-/* A client's WebSocket frames. The first byte of the input is the size of the pieces in which they arrive. */
+/* Fuzzes a client's WebSocket frames. The first input byte sets the size of each read. */
 #include "base/assert.h"
 #include "base/str.h"
 #include "cli/dashboard/websocket.h"
@@ -39,9 +39,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
 	static const struct websocket_ops ops = {peer_on_text, peer_write};
 	struct peer p = {websocket_new(&ops, &p, MESSAGE_MAX)};
 
-	for (size_t at = 1, piece; at < n; at += piece) {
-		piece = n - at <= data[0] ? n - at : data[0] + 1u;
-		if (!websocket_feed(p.socket, data + at, piece))
+	for (size_t offset = 1, piece; offset < n; offset += piece) {
+		piece = n - offset <= data[0] ? n - offset : data[0] + 1u;
+		if (!websocket_feed(p.socket, data + offset, piece))
 			break;
 	}
 	websocket_free(p.socket);

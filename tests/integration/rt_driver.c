@@ -32,7 +32,7 @@ static int print_error(const struct sw_error *err)
 	return 1;
 }
 
-static void on_removed(struct rt_container *c, const struct sw_error *err, void *ctx)
+static void container_on_removed(struct rt_container *c, const struct sw_error *err, void *ctx)
 {
 	struct driver *d = ctx;
 
@@ -51,16 +51,11 @@ static void container_on_exit(struct rt_container *c, const struct rt_exit *e, v
 	printf("exit %s %d %s%s%s\n", rt_id(c), e->code, e->oom ? "oom " : "",
 	       e->lost ? "lost " : "", e->reason);
 	fflush(stdout);
-	if (rt_remove(c, on_removed, d, &err) < 0)
+	if (rt_remove(c, container_on_removed, d, &err) < 0)
 		d->status = print_error(&err);
 }
 
-/*
- * RT_EXEC is a script to run in the container once it has started. RT_EXEC_USER sets the user, and
- * RT_EXEC_TTY provides a terminal. RT_EXEC_STOP stops the script after its first output, by which
- * time its traps are set. The container is killed afterwards.
- */
-static void on_exec_end(const struct rt_process_end *e, void *ctx)
+static void exec_on_end(const struct rt_process_end *e, void *ctx)
 {
 	struct sw_error err;
 
@@ -69,7 +64,7 @@ static void on_exec_end(const struct rt_process_end *e, void *ctx)
 	(void)!rt_kill(ctx, SIGKILL, &err);
 }
 
-static void on_exec_terminal(int fd, void *ctx)
+static void exec_on_terminal(int fd, void *ctx)
 {
 	char buf[4096];
 	ssize_t n;
@@ -81,9 +76,14 @@ static void on_exec_terminal(int fd, void *ctx)
 	close(fd);
 }
 
+/*
+ * RT_EXEC is a script to run in the container once it has started. RT_EXEC_USER sets the user, and
+ * RT_EXEC_TTY provides a terminal. RT_EXEC_STOP stops the script after its first output, by which
+ * time its traps are set. The container is killed afterwards.
+ */
 static void exec_inside(struct rt_container *c)
 {
-	static const struct rt_process_ops ops = {on_exec_terminal, on_exec_end};
+	static const struct rt_process_ops ops = {exec_on_terminal, exec_on_end};
 	char *argv[] = {(char *)"sh", (char *)"-c", getenv("RT_EXEC"), NULL};
 	char *plain_argv[] = {getenv("RT_EXEC"), NULL};
 	char *env[] = {(char *)"FROM_EXEC=yes", NULL};
@@ -114,10 +114,10 @@ static void exec_inside(struct rt_container *c)
 	}
 }
 
-static void on_started(struct rt_container *c, const struct sw_error *err, void *ctx)
+static void container_on_started(struct rt_container *c, const struct sw_error *err, void *ctx)
 {
 	struct driver *d = ctx;
-	struct sw_error e;
+	struct sw_error call_err;
 
 	if (err == NULL) {
 		printf("running %s %d\n", rt_id(c), (int)rt_pid(c));
@@ -127,29 +127,29 @@ static void on_started(struct rt_container *c, const struct sw_error *err, void 
 		return;
 	}
 	d->status = print_error(err);
-	if (rt_remove(c, on_removed, d, &e) < 0)
-		print_error(&e);
+	if (rt_remove(c, container_on_removed, d, &call_err) < 0)
+		print_error(&call_err);
 }
 
-static void on_created(struct rt_container *c, const struct sw_error *err, void *ctx)
+static void container_on_created(struct rt_container *c, const struct sw_error *err, void *ctx)
 {
 	struct driver *d = ctx;
-	struct sw_error e;
+	struct sw_error call_err;
 
 	if (err != NULL) {
 		d->status = print_error(err);
-		if (rt_remove(c, on_removed, d, &e) < 0)
-			print_error(&e);
+		if (rt_remove(c, container_on_removed, d, &call_err) < 0)
+			print_error(&call_err);
 		return;
 	}
-	if (rt_start(c, on_started, d, &e) < 0)
-		d->status = print_error(&e);
+	if (rt_start(c, container_on_started, d, &call_err) < 0)
+		d->status = print_error(&call_err);
 }
 
-static int run(struct driver *d, char **argv)
+static int run_container(struct driver *d, char **argv)
 {
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
-	Pb__ContainerSpec cs = PB__CONTAINER_SPEC__INIT;
+	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 	Pb__Resources limits = PB__RESOURCES__INIT;
 	Pb__Mount volume = PB__MOUNT__INIT, *mounts[] = {&volume};
 	struct rt_file file = {"/run/secrets/key", "opensesame", 10, 0, 0, 0400};
@@ -163,28 +163,29 @@ static int run(struct driver *d, char **argv)
 	struct rt_container *c;
 	struct sw_error err;
 
-	task.container = &cs;
+	task.container = &container;
 	task.limits = &limits;
 	limits.memory = strtoull(argv[2], NULL, 10);
 	limits.pids = 64;
 	volume.type = PB__MOUNT_TYPE__MOUNT_VOLUME;
 	volume.source = (char *)"vol";
 	volume.target = (char *)"/etc";
-	cs.mounts = mounts;
-	cs.n_mounts = getenv("RT_VOLUME") != NULL;
-	cs._init_case = PB__CONTAINER_SPEC___INIT_INIT;
-	cs.init = getenv("RT_INIT") != NULL;
-	cs.user = getenv("RT_USER") != NULL ? getenv("RT_USER") : (char *)"";
-	cs.command = argv + 3;
-	while (cs.command[cs.n_command] != NULL)
-		cs.n_command++;
+	container.mounts = mounts;
+	container.n_mounts = getenv("RT_VOLUME") != NULL;
+	container._init_case = PB__CONTAINER_SPEC___INIT_INIT;
+	container.init = getenv("RT_INIT") != NULL;
+	container.user = getenv("RT_USER") != NULL ? getenv("RT_USER") : (char *)"";
+	container.command = argv + 3;
+	while (container.command[container.n_command] != NULL)
+		container.n_command++;
 	d->remaining = 1;
-	if (rt_create(d->rt, &spec, on_created, d, &c, &err) < 0)
+	if (rt_create(d->rt, &spec, container_on_created, d, &c, &err) < 0)
 		return print_error(&err);
 	return 0;
 }
 
-static void on_pulled(struct img_pull *p, const char *id, const struct sw_error *err, void *ctx)
+static void image_on_pulled(struct img_pull *p, const char *id, const struct sw_error *err,
+			    void *ctx)
 {
 	struct driver *d = ctx;
 
@@ -196,27 +197,27 @@ static void on_pulled(struct img_pull *p, const char *id, const struct sw_error 
 	uv_stop(&d->loop);
 }
 
-static int pull(struct driver *d, const char *name)
+static int pull_image(struct driver *d, const char *name)
 {
 	static struct img_registry_host mirror;
 	static char *urls[2];
-	struct img_puller_options o = {.registries.hosts = &mirror};
+	struct img_puller_options options = {.registries.hosts = &mirror};
 	struct img_puller *p;
 	struct sw_error err;
 
 	if (getenv("RT_MIRROR") != NULL) {
 		urls[0] = getenv("RT_MIRROR");
 		mirror = (struct img_registry_host){.host = "docker.io", .mirrors = urls};
-		o.registries.n = 1;
+		options.registries.n = 1;
 	}
-	p = img_puller_new(&d->loop, d->images, &o);
-	if (img_pull(p, name, NULL, on_pulled, d, &err) < 0)
+	p = img_puller_new(&d->loop, d->images, &options);
+	if (img_pull(p, name, NULL, image_on_pulled, d, &err) < 0)
 		return print_error(&err);
 	uv_run(&d->loop, UV_RUN_DEFAULT);
 	return d->status;
 }
 
-static int load(struct driver *d, const char *path)
+static int load_image(struct driver *d, const char *path)
 {
 	sw_autoclose int fd = open(path, O_RDONLY | O_CLOEXEC);
 	struct sw_error err;
@@ -230,23 +231,24 @@ static int load(struct driver *d, const char *path)
 	return 0;
 }
 
-static int list(struct driver *d)
+static int list_images(struct driver *d)
 {
-	struct img_image **v;
+	struct img_image **images;
 	struct sw_error err;
 	size_t n;
 
-	if (img_store_list(d->images, &v, &n, &err) < 0)
+	if (img_store_list(d->images, &images, &n, &err) < 0)
 		return print_error(&err);
 	for (size_t i = 0; i < n; i++)
-		printf("%s %s\n", v[i]->id, v[i]->names != NULL ? v[i]->names[0] : "-");
+		printf("%s %s\n", images[i]->id,
+		       images[i]->names != NULL ? images[i]->names[0] : "-");
 	return 0;
 }
 
 int main(int argc, char **argv)
 {
 	static struct driver d;
-	struct rt_options o = {
+	struct rt_options options = {
 		.ctx = &d, .on_exit = container_on_exit, .cgroup_parent = getenv("RT_CGROUP")};
 	struct sw_error err;
 	char *dir, *images, *volumes, *run_dir;
@@ -262,23 +264,23 @@ int main(int argc, char **argv)
 	if (img_store_open(images, &d.images, &err) < 0 || vol_open(volumes, &d.volumes, &err) < 0)
 		return print_error(&err);
 	if (sw_streq(argv[4], "load"))
-		return load(&d, argv[5]);
+		return load_image(&d, argv[5]);
 	if (sw_streq(argv[4], "pull"))
-		return pull(&d, argv[5]);
+		return pull_image(&d, argv[5]);
 	if (sw_streq(argv[4], "images"))
-		return list(&d);
-	o.state_dir = dir;
-	o.run_dir = run_dir;
-	o.shim = argv[2];
-	o.runtime = argv[3];
-	if (rt_open(&d.loop, &o, d.images, d.volumes, &d.rt, &err) < 0)
+		return list_images(&d);
+	options.state_dir = dir;
+	options.run_dir = run_dir;
+	options.shim = argv[2];
+	options.runtime = argv[3];
+	if (rt_open(&d.loop, &options, d.images, d.volumes, &d.rt, &err) < 0)
 		return print_error(&err);
 	for (struct rt_container *c = rt_next(d.rt, NULL); c != NULL; c = rt_next(d.rt, c)) {
 		printf("found %s %s\n", rt_id(c), rt_state_name(rt_state_of(c)));
 		d.remaining++;
 	}
 	fflush(stdout);
-	if (sw_streq(argv[4], "run") && run(&d, argv + 5) != 0)
+	if (sw_streq(argv[4], "run") && run_container(&d, argv + 5) != 0)
 		return 1;
 	uv_run(&d.loop, UV_RUN_DEFAULT);
 	return d.status;

@@ -17,7 +17,7 @@
 #include <sys/mount.h>
 #include <unistd.h>
 
-static char top[] = "/tmp/bundle.XXXXXX";
+static char temp_dir[] = "/tmp/bundle.XXXXXX";
 static struct vol_store *volumes;
 
 int bundle_setup(void **state)
@@ -27,7 +27,8 @@ int bundle_setup(void **state)
 		printf("skipped: mounts need root\n");
 		exit(77);
 	}
-	if (mkdtemp(top) == NULL || mount("tmpfs", top, "tmpfs", 0, NULL) != 0 || chdir(top) != 0)
+	if (mkdtemp(temp_dir) == NULL || mount("tmpfs", temp_dir, "tmpfs", 0, NULL) != 0 ||
+	    chdir(temp_dir) != 0)
 		return -1;
 	return system("mkdir -p layer/etc && printf 'one:x:1:11::/one:\\ntwo:x:2:12:::\\n' "
 		      ">layer/etc/passwd && "
@@ -41,29 +42,29 @@ int bundle_teardown(void **state)
 {
 	(void)state;
 	vol_close(volumes);
-	return chdir("/") ?: umount2(top, MNT_DETACH) ?: rmdir(top);
+	return chdir("/") ?: umount2(temp_dir, MNT_DETACH) ?: rmdir(temp_dir);
 }
 
 static void put_json(const char *path, json_t *j, struct sw_buf *out)
 {
 	const char *key;
-	json_t *v;
+	json_t *value;
 	size_t i;
 
 	if (sw_streq(path, ".linux.seccomp")) {
 		sw_buf_addf(out, "%s\n", path);
 	} else if (json_is_object(j)) {
 		json_object_del(j, "swap"); /* it depends on the host */
-		json_object_foreach(j, key, v)
+		json_object_foreach(j, key, value)
 		{
 			sw_autofree char *child_path = sw_asprintf("%s.%s", path, key);
 
-			put_json(child_path, v, out);
+			put_json(child_path, value, out);
 		}
 	} else if (json_is_object(json_array_get(j, 0))) {
-		json_array_foreach(j, i, v)
+		json_array_foreach(j, i, value)
 		{
-			sw_autofree char *text = json_dumps(v, JSON_COMPACT);
+			sw_autofree char *text = json_dumps(value, JSON_COMPACT);
 
 			sw_buf_addf(out, "%s %s\n", path, text);
 		}
@@ -122,39 +123,42 @@ static void put_sandbox(struct task *t, struct sw_buf *out)
 	free((void *)s.ports);
 }
 
-char **bundle_describe(const Pb__Revision *r)
+char **bundle_describe(const Pb__Revision *revision)
 {
 	const struct img_image image = {.layers = (char *[]){"layer", NULL},
 					.config = {.cmd = (char *[]){"serve", NULL},
 						   .workdir = "/image",
 						   .env = (char *[]){"A=image", "AB=image", NULL}}};
-	sw_automsg Pb__TaskAssignment *a =
+	sw_automsg Pb__TaskAssignment *assignment =
 		msg_text_read(&pb__task_assignment__descriptor, "task { }");
-	struct task t = {.assignment = a, .revision = (Pb__Revision *)r};
+	struct task t = {.assignment = assignment, .revision = (Pb__Revision *)revision};
 	sw_autofree char *hosts = task_hosts(&t, "host"), *resolv = task_resolv_conf(&t),
 			 *overlay = NULL;
-	const struct rt_spec spec = {
-		.id = "id", .task = r->task, .netns = "/ns", .hosts = hosts, .resolv_conf = resolv};
-	const struct rt_prepare p = {.spec = &spec,
-				     .dir = "bundle",
-				     .files = "files",
-				     .shim = "/shim",
-				     .cgroup_parent = "/swarm",
-				     .volumes = volumes,
-				     .image = &image};
+	const struct rt_spec spec = {.id = "id",
+				     .task = revision->task,
+				     .netns = "/ns",
+				     .hosts = hosts,
+				     .resolv_conf = resolv};
+	const struct rt_prepare prepare = {.spec = &spec,
+					   .dir = "bundle",
+					   .files = "files",
+					   .shim = "/shim",
+					   .cgroup_parent = "/swarm",
+					   .volumes = volumes,
+					   .image = &image};
 	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(1 << 20);
 	struct sw_error err;
 	json_t *config;
 
-	if (sw_mkdir_p(p.dir, 0700, &err) != 0 || rt_prepare(&p, &overlay, &err) != 0)
+	if (sw_mkdir_p(prepare.dir, 0700, &err) != 0 || rt_prepare(&prepare, &overlay, &err) != 0)
 		return sw_strv_add(NULL, err.msg);
-	rt_unmount_subpaths(p.dir);
+	rt_unmount_subpaths(prepare.dir);
 	config = json_load_file("bundle/config.json", 0, NULL);
 	put_json("", config, &out);
 	json_decref(config);
 	put_file("bundle/etc/hosts", &out);
 	put_file("bundle/etc/resolv.conf", &out);
-	put_health(r->task->container->healthcheck, &image.config, &out);
+	put_health(revision->task->container->healthcheck, &image.config, &out);
 	put_record(&spec, &out);
 	put_sandbox(&t, &out);
 	return sw_strv_split(sw_buf_str(&out), '\n');

@@ -13,4 +13,4 @@
 int bundle_setup(void **state);
 int bundle_teardown(void **state);
 /** Returns one line per setting, or the reason for a refusal. The caller frees the result. */
-char **bundle_describe(const Pb__Revision *r);
+char **bundle_describe(const Pb__Revision *revision);

@@ -8,15 +8,15 @@
 
 #include <stdio.h>
 
-char *canned_next(const char **at, const char *word, const char *name)
+char *canned_next(const char **cursor, const char *word, const char *name)
 {
 	sw_autofree char *head = sw_asprintf("%s %s", word, name);
 
-	while (**at != 0) {
-		size_t n = strcspn(*at, "\n");
-		const char *rest = sw_after(*at, head);
+	while (**cursor != 0) {
+		size_t n = strcspn(*cursor, "\n");
+		const char *rest = sw_after(*cursor, head);
 
-		*at += n + ((*at)[n] == '\n');
+		*cursor += n + ((*cursor)[n] == '\n');
 		if (rest != NULL && (*rest == ' ' || *rest == '\n' || *rest == 0))
 			return sw_strndup(rest + (*rest == ' '),
 					  strcspn(rest, "\n") - (*rest == ' '));
@@ -35,15 +35,15 @@ void canned_note(struct canned *c, const char *method, const ProtobufCMessage *m
 	sw_buf_fini(&b);
 }
 
-static const char *name_of(const struct rpc_method *m)
+static const char *method_name(const struct rpc_method *m)
 {
 	return strrchr(m->path, '/') + 1;
 }
 
 bool canned_refusal(struct canned *c, const char *name, struct sw_error *ret)
 {
-	const char *at = c->given;
-	sw_autofree char *text = canned_next(&at, "refuse", name);
+	const char *cursor = c->given;
+	sw_autofree char *text = canned_next(&cursor, "refuse", name);
 	int code = SW_EINTERNAL;
 	size_t n;
 
@@ -54,7 +54,7 @@ bool canned_refusal(struct canned *c, const char *name, struct sw_error *ret)
 		code--;
 	sw_fail(ret, code, "%s", text + n + (text[n] == ' '));
 	/* Consumes the line that was read last, so that it is not found again. */
-	for (char *p = c->given + (at - c->given) - 1; p > c->given && p[-1] != '\n';)
+	for (char *p = c->given + (cursor - c->given) - 1; p > c->given && p[-1] != '\n';)
 		*--p = '#';
 	return true;
 }
@@ -63,18 +63,18 @@ bool canned_refusal(struct canned *c, const char *name, struct sw_error *ret)
 static void send_answers(struct rpc_stream *s, const struct canned_method *method)
 {
 	const struct rpc_method *m = method->method;
-	const char *at = method->canned->given, *name = name_of(m);
+	const char *cursor = method->canned->given, *name = method_name(m);
 	char *text = NULL;
-	struct sw_error e;
-	bool any = false;
+	struct sw_error err;
+	bool sent_any = false;
 
-	if (canned_refusal(method->canned, name, &e)) {
-		rpc_stream_finish(s, &e);
+	if (canned_refusal(method->canned, name, &err)) {
+		rpc_stream_finish(s, &err);
 		return;
 	}
-	for (at = method->canned->given; !any || text != NULL; any = true) {
-		text = canned_next(&at, "answer", name);
-		if (text == NULL && (any || m->kind != RPC_UNARY))
+	for (cursor = method->canned->given; !sent_any || text != NULL; sent_any = true) {
+		text = canned_next(&cursor, "answer", name);
+		if (text == NULL && (sent_any || m->kind != RPC_UNARY))
 			break;
 		ProtobufCMessage *r = msg_text_read(m->out, text != NULL ? text : "");
 
@@ -91,7 +91,7 @@ static void canned_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 {
 	const struct canned_method *method = arg;
 
-	canned_note(method->canned, name_of(method->method), m);
+	canned_note(method->canned, method_name(method->method), m);
 	if (method->is_answered != NULL && method->is_answered(s, m))
 		send_answers(s, method);
 }
@@ -117,6 +117,6 @@ void canned_handle(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 		rpc_stream_set_ops(s, &ops, arg);
 		return;
 	}
-	canned_note(method->canned, name_of(method->method), m);
+	canned_note(method->canned, method_name(method->method), m);
 	send_answers(s, method);
 }

@@ -30,9 +30,9 @@ void canned_handle(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 void canned_note(struct canned *c, const char *method, const ProtobufCMessage *m);
 /**
- * Finds the next line "WORD NAME …" at or after *at, which starts at c->given. Returns the rest of
+ * Finds the next line "WORD NAME …" at or after *cursor (initially c->given). Returns the rest of
  * that line, which the caller frees, or NULL if there are no more.
  */
-char *canned_next(const char **at, const char *word, const char *name);
+char *canned_next(const char **cursor, const char *word, const char *name);
 /** Returns true and fills `ret` if the call should fail. Each refusal is used only once. */
 bool canned_refusal(struct canned *c, const char *method, struct sw_error *ret);

@@ -43,19 +43,19 @@ int world_load(const struct world *w, const char *first, const char *second,
 	       struct compose_result *ret)
 {
 	const char *order[] = {first, second};
-	struct compose_options o = {.files = order,
-				    .n_files = (first != NULL) + (second != NULL),
-				    .profiles = w->profiles,
-				    .name = "s",
-				    .working_dir = "/w",
-				    .getenv = shell_getenv,
-				    .read = read_file,
-				    .arg = (void *)w,
-				    .builds = true};
+	struct compose_options options = {.files = order,
+					  .n_files = (first != NULL) + (second != NULL),
+					  .profiles = w->profiles,
+					  .name = "s",
+					  .working_dir = "/w",
+					  .getenv = shell_getenv,
+					  .read = read_file,
+					  .arg = (void *)w,
+					  .builds = true};
 
-	while (w->profiles && w->profiles[o.n_profiles])
-		o.n_profiles++;
-	return compose_load(&o, ret);
+	while (w->profiles && w->profiles[options.n_profiles])
+		options.n_profiles++;
+	return compose_load(&options, ret);
 }
 
 void world_load_text(const char *text, struct compose_result *ret)
@@ -102,10 +102,10 @@ void world_assert_list(char *const *actual, size_t n, const char *want)
 	sw_autofree char *text = sw_strdup("");
 
 	for (size_t i = 0; i < n; i++) {
-		char *more = sw_asprintf("%s%s%s", text, i ? "," : "", actual[i]);
+		char *longer = sw_asprintf("%s%s%s", text, i ? "," : "", actual[i]);
 
 		free(text);
-		text = more;
+		text = longer;
 	}
 	assert_string_equal(text, want);
 }

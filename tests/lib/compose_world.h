@@ -11,12 +11,12 @@ struct world {
 	const char *const *profiles; /* values of --profile; NULL-terminated */
 };
 
-/** Loads the named files, or the default ones if both are NULL. The stack's name is s. */
+/** Loads the named files, or the default ones if both are NULL. The stack is named "s". */
 int world_load(const struct world *w, const char *first, const char *second,
 	       struct compose_result *ret);
 /** Loads the single file a.yml, which must be accepted. */
 void world_load_text(const char *text, struct compose_result *ret);
-/** Loads a.yml, which must be refused with a message that begins with this text. */
+/** Loads a.yml, which must be refused with a message that begins with `message`. */
 void world_expect_refused(const struct world *w, const char *message);
 void world_expect_text_refused(const char *text, const char *message);
 

@@ -8,19 +8,19 @@
 
 #define NS_PER_MS 1000000
 
-static void put_json(json_t *o, const char *key, json_t *value)
+static void put_json(json_t *object, const char *key, json_t *value)
 {
-	json_object_set_new(o, key, value);
+	json_object_set_new(object, key, value);
 }
 
-static void put_text(json_t *o, const char *key, const char *s)
+static void put_text(json_t *object, const char *key, const char *s)
 {
-	put_json(o, key, json_string(s));
+	put_json(object, key, json_string(s));
 }
 
-static void put_uint(json_t *o, const char *key, uint64_t v)
+static void put_uint(json_t *object, const char *key, uint64_t value)
 {
-	put_json(o, key, json_integer((json_int_t)v));
+	put_json(object, key, json_integer((json_int_t)value));
 }
 
 static bool is_before(const json_t *a, const json_t *b)
@@ -30,7 +30,7 @@ static bool is_before(const json_t *a, const json_t *b)
 	return json_integer_value(a) < json_integer_value(b);
 }
 
-/* Sorts a list by the value of `key`; the sort is stable. Takes the list and returns a sorted one. */
+/* Sorts a list by the value of `key`; the sort is stable. Frees `list` and returns a new one. */
 static json_t *sorted(json_t *list, const char *key)
 {
 	json_t *out = json_array(), *item;
@@ -38,33 +38,34 @@ static json_t *sorted(json_t *list, const char *key)
 
 	json_array_foreach(list, i, item)
 	{
-		size_t at = json_array_size(out);
+		size_t position = json_array_size(out);
 
-		while (at > 0 && is_before(json_object_get(item, key),
-					   json_object_get(json_array_get(out, at - 1), key)))
-			at--;
-		json_array_insert(out, at, item);
+		while (position > 0 &&
+		       is_before(json_object_get(item, key),
+				 json_object_get(json_array_get(out, position - 1), key)))
+			position--;
+		json_array_insert(out, position, item);
 	}
 	json_decref(list);
 	return out;
 }
 
-static json_t *strings_json(char *const *v, size_t n)
+static json_t *strings_json(char *const *strings, size_t n)
 {
 	json_t *list = json_array();
 
 	for (size_t i = 0; i < n; i++)
-		json_array_append_new(list, json_string(v[i]));
+		json_array_append_new(list, json_string(strings[i]));
 	return list;
 }
 
 static json_t *pairs_json(Pb__KeyValue *const *kv, size_t n)
 {
-	json_t *o = json_object();
+	json_t *object = json_object();
 
 	for (size_t i = 0; i < n; i++)
-		put_text(o, kv[i]->key, kv[i]->value);
-	return o;
+		put_text(object, kv[i]->key, kv[i]->value);
+	return object;
 }
 
 static json_t *base64_json(const ProtobufCBinaryData *d)
@@ -75,14 +76,14 @@ static json_t *base64_json(const ProtobufCBinaryData *d)
 	size_t n = 0;
 
 	for (size_t i = 0; i < d->len; i += 3) {
-		uint32_t v = (uint32_t)d->data[i] << 16;
+		uint32_t bits = (uint32_t)d->data[i] << 16;
 
-		v |= i + 1 < d->len ? (uint32_t)d->data[i + 1] << 8 : 0;
-		v |= i + 2 < d->len ? d->data[i + 2] : 0;
-		out[n++] = alphabet[v >> 18];
-		out[n++] = alphabet[v >> 12 & 63];
-		out[n++] = i + 1 < d->len ? alphabet[v >> 6 & 63] : '=';
-		out[n++] = i + 2 < d->len ? alphabet[v & 63] : '=';
+		bits |= i + 1 < d->len ? (uint32_t)d->data[i + 1] << 8 : 0;
+		bits |= i + 2 < d->len ? d->data[i + 2] : 0;
+		out[n++] = alphabet[bits >> 18];
+		out[n++] = alphabet[bits >> 12 & 63];
+		out[n++] = i + 1 < d->len ? alphabet[bits >> 6 & 63] : '=';
+		out[n++] = i + 2 < d->len ? alphabet[bits & 63] : '=';
 	}
 	out[n] = 0;
 	return json_string(out);
@@ -93,67 +94,69 @@ static json_t *base64_json(const ProtobufCBinaryData *d)
 static json_t *mount_json(const Pb__Mount *m)
 {
 	static const char *const types[] = {"bind", "volume", "tmpfs"};
-	json_t *o = json_object(), *driver = json_object();
+	json_t *object = json_object(), *driver = json_object();
 	json_t *volume = json_object();
 
-	put_text(o, "Type", types[m->type]);
-	put_text(o, "Source", m->source);
-	put_text(o, "Target", m->target);
-	put_json(o, "ReadOnly", json_boolean(m->read_only));
-	put_json(o, "BindOptions", json_pack("{ss}", "Propagation", m->propagation));
+	put_text(object, "Type", types[m->type]);
+	put_text(object, "Source", m->source);
+	put_text(object, "Target", m->target);
+	put_json(object, "ReadOnly", json_boolean(m->read_only));
+	put_json(object, "BindOptions", json_pack("{ss}", "Propagation", m->propagation));
 	put_json(volume, "NoCopy", json_boolean(m->no_copy));
 	put_json(volume, "Labels", pairs_json(m->labels, m->n_labels));
 	put_text(driver, "Name", m->driver);
 	put_json(driver, "Options", pairs_json(m->driver_opts, m->n_driver_opts));
 	put_json(volume, "DriverConfig", driver);
-	put_json(o, "VolumeOptions", volume);
-	put_json(o, "TmpfsOptions", json_pack("{sI}", "SizeBytes", (json_int_t)m->tmpfs_size));
-	return o;
+	put_json(object, "VolumeOptions", volume);
+	put_json(object, "TmpfsOptions", json_pack("{sI}", "SizeBytes", (json_int_t)m->tmpfs_size));
+	return object;
 }
 
 static json_t *file_ref_json(const Pb__FileRef *r, const char *name)
 {
-	json_t *o = json_object(), *f = json_object();
+	json_t *object = json_object(), *f = json_object();
 
 	put_text(f, "Name", r->target);
 	put_text(f, "UID", r->uid);
 	put_text(f, "GID", r->gid);
 	put_uint(f, "Mode", r->mode);
-	put_json(o, "File", f);
-	put_text(o, name, r->name);
-	return o;
+	put_json(object, "File", f);
+	put_text(object, name, r->name);
+	return object;
 }
 
 static json_t *healthcheck_json(const Pb__Healthcheck *h)
 {
-	json_t *o = json_object();
+	json_t *object = json_object();
 
 	if (h == NULL)
-		return o;
-	put_json(o, "Test", strings_json(h->test, h->n_test));
-	put_uint(o, "Interval", h->interval_ms * NS_PER_MS);
-	put_uint(o, "Timeout", h->timeout_ms * NS_PER_MS);
-	put_uint(o, "StartPeriod", h->start_period_ms * NS_PER_MS);
-	put_uint(o, "StartInterval", h->start_interval_ms * NS_PER_MS);
-	put_uint(o, "Retries", h->retries);
-	return o;
+		return object;
+	put_json(object, "Test", strings_json(h->test, h->n_test));
+	put_uint(object, "Interval", h->interval_ms * NS_PER_MS);
+	put_uint(object, "Timeout", h->timeout_ms * NS_PER_MS);
+	put_uint(object, "StartPeriod", h->start_period_ms * NS_PER_MS);
+	put_uint(object, "StartInterval", h->start_interval_ms * NS_PER_MS);
+	put_uint(object, "Retries", h->retries);
+	return object;
 }
 
 /* Converts "name:address" to the order of /etc/hosts. */
-static json_t *hosts_json(char *const *v, size_t n)
+static json_t *hosts_json(char *const *hosts, size_t n)
 {
 	json_t *list = json_array();
 
 	for (size_t i = 0; i < n; i++) {
-		size_t name = strcspn(v[i], ":");
+		size_t name_len = strcspn(hosts[i], ":");
 
-		json_array_append_new(list, json_sprintf("%s %.*s", v[i] + name + (v[i][name] != 0),
-							 (int)name, v[i]));
+		json_array_append_new(list,
+				      json_sprintf("%s %.*s",
+						   hosts[i] + name_len + (hosts[i][name_len] != 0),
+						   (int)name_len, hosts[i]));
 	}
 	return list;
 }
 
-static json_t *put_container_lists(const Pb__ContainerSpec *c, json_t *o)
+static json_t *put_container_lists(const Pb__ContainerSpec *c, json_t *object)
 {
 	json_t *mounts = json_array(), *secrets = json_array(), *configs = json_array();
 	json_t *ulimits = json_array();
@@ -168,109 +171,109 @@ static json_t *put_container_lists(const Pb__ContainerSpec *c, json_t *o)
 		json_array_append_new(ulimits, json_pack("{sssIsI}", "Name", c->ulimits[i]->name,
 							 "Soft", (json_int_t)c->ulimits[i]->soft,
 							 "Hard", (json_int_t)c->ulimits[i]->hard));
-	put_json(o, "Mounts", mounts);
-	put_json(o, "Secrets", sorted(secrets, "SecretName"));
-	put_json(o, "Configs", sorted(configs, "ConfigName"));
-	put_json(o, "Ulimits", ulimits);
-	return o;
+	put_json(object, "Mounts", mounts);
+	put_json(object, "Secrets", sorted(secrets, "SecretName"));
+	put_json(object, "Configs", sorted(configs, "ConfigName"));
+	put_json(object, "Ulimits", ulimits);
+	return object;
 }
 
 static json_t *container_json(const Pb__ContainerSpec *c)
 {
-	json_t *o = json_object(), *dns = json_object();
+	json_t *object = json_object(), *dns = json_object();
 
-	put_text(o, "Image", c->image);
-	put_json(o, "Labels", pairs_json(c->labels, c->n_labels));
-	put_json(o, "Command", strings_json(c->entrypoint, c->n_entrypoint));
-	put_json(o, "Args", strings_json(c->command, c->n_command));
-	put_json(o, "Env", strings_json(c->env, c->n_env));
-	put_text(o, "Hostname", c->hostname);
-	put_text(o, "Dir", c->workdir);
-	put_text(o, "User", c->user);
-	put_text(o, "StopSignal", c->stop_signal);
-	put_text(o, "Isolation", c->isolation);
-	put_json(o, "TTY", json_boolean(c->tty));
-	put_json(o, "OpenStdin", json_boolean(c->stdin_open));
-	put_json(o, "ReadOnly", json_boolean(c->read_only));
+	put_text(object, "Image", c->image);
+	put_json(object, "Labels", pairs_json(c->labels, c->n_labels));
+	put_json(object, "Command", strings_json(c->entrypoint, c->n_entrypoint));
+	put_json(object, "Args", strings_json(c->command, c->n_command));
+	put_json(object, "Env", strings_json(c->env, c->n_env));
+	put_text(object, "Hostname", c->hostname);
+	put_text(object, "Dir", c->workdir);
+	put_text(object, "User", c->user);
+	put_text(object, "StopSignal", c->stop_signal);
+	put_text(object, "Isolation", c->isolation);
+	put_json(object, "TTY", json_boolean(c->tty));
+	put_json(object, "OpenStdin", json_boolean(c->stdin_open));
+	put_json(object, "ReadOnly", json_boolean(c->read_only));
 	if (c->_init_case == PB__CONTAINER_SPEC___INIT_INIT)
-		put_text(o, "Init", c->init ? "true" : "false");
+		put_text(object, "Init", c->init ? "true" : "false");
 	if (c->_stop_grace_case == PB__CONTAINER_SPEC___STOP_GRACE_STOP_GRACE_MS)
-		put_uint(o, "StopGracePeriod", c->stop_grace_ms * NS_PER_MS);
-	put_json(o, "Healthcheck", healthcheck_json(c->healthcheck));
-	put_json(o, "Hosts", hosts_json(c->extra_hosts, c->n_extra_hosts));
+		put_uint(object, "StopGracePeriod", c->stop_grace_ms * NS_PER_MS);
+	put_json(object, "Healthcheck", healthcheck_json(c->healthcheck));
+	put_json(object, "Hosts", hosts_json(c->extra_hosts, c->n_extra_hosts));
 	put_json(dns, "Nameservers", strings_json(c->dns, c->n_dns));
 	put_json(dns, "Search", strings_json(c->dns_search, c->n_dns_search));
-	put_json(o, "DNSConfig", dns);
-	put_json(o, "Sysctls", pairs_json(c->sysctls, c->n_sysctls));
-	put_json(o, "CapabilityAdd", strings_json(c->cap_add, c->n_cap_add));
-	put_json(o, "CapabilityDrop", strings_json(c->cap_drop, c->n_cap_drop));
-	put_json(o, "OomScoreAdj", json_integer(c->oom_score_adj));
-	return put_container_lists(c, o);
+	put_json(object, "DNSConfig", dns);
+	put_json(object, "Sysctls", pairs_json(c->sysctls, c->n_sysctls));
+	put_json(object, "CapabilityAdd", strings_json(c->cap_add, c->n_cap_add));
+	put_json(object, "CapabilityDrop", strings_json(c->cap_drop, c->n_cap_drop));
+	put_json(object, "OomScoreAdj", json_integer(c->oom_score_adj));
+	return put_container_lists(c, object);
 }
 
 /* ---- the task ---- */
 
 static json_t *resources_json(const Pb__Resources *r)
 {
-	json_t *o = json_object(), *generic = json_array();
+	json_t *object = json_object(), *generic = json_array();
 
 	if (r == NULL) {
 		json_decref(generic);
-		return o;
+		return object;
 	}
-	put_uint(o, "NanoCPUs", r->nano_cpus);
-	put_uint(o, "MemoryBytes", r->memory);
-	put_uint(o, "Pids", r->pids);
+	put_uint(object, "NanoCPUs", r->nano_cpus);
+	put_uint(object, "MemoryBytes", r->memory);
+	put_uint(object, "Pids", r->pids);
 	for (size_t i = 0; i < r->n_generic; i++)
 		json_array_append_new(generic, json_pack("{s{sssI}}", "DiscreteResourceSpec",
 							 "Kind", r->generic[i]->kind, "Value",
 							 (json_int_t)r->generic[i]->amount));
-	put_json(o, "GenericResources", generic);
-	return o;
+	put_json(object, "GenericResources", generic);
+	return object;
 }
 
 static json_t *restart_json(const Pb__RestartPolicy *r)
 {
 	static const char *const conditions[] = {"any", "on-failure", "none"};
-	json_t *o = json_object();
+	json_t *object = json_object();
 
 	if (r == NULL)
-		return o;
-	put_text(o, "Condition", conditions[r->condition]);
+		return object;
+	put_text(object, "Condition", conditions[r->condition]);
 	if (r->_delay_case == PB__RESTART_POLICY___DELAY_DELAY_MS)
-		put_uint(o, "Delay", r->delay_ms * NS_PER_MS);
-	put_uint(o, "MaxAttempts", r->max_attempts);
-	put_uint(o, "Window", r->window_ms * NS_PER_MS);
-	return o;
+		put_uint(object, "Delay", r->delay_ms * NS_PER_MS);
+	put_uint(object, "MaxAttempts", r->max_attempts);
+	put_uint(object, "Window", r->window_ms * NS_PER_MS);
+	return object;
 }
 
 static json_t *placement_json(const Pb__Placement *p)
 {
-	json_t *o = json_object(), *prefs = json_array();
+	json_t *object = json_object(), *prefs = json_array();
 
 	if (p == NULL) {
 		json_decref(prefs);
-		return o;
+		return object;
 	}
-	put_json(o, "Constraints", strings_json(p->constraints, p->n_constraints));
+	put_json(object, "Constraints", strings_json(p->constraints, p->n_constraints));
 	for (size_t i = 0; i < p->n_spread; i++)
 		json_array_append_new(
 			prefs, json_pack("{s{ss}}", "Spread", "SpreadDescriptor", p->spread[i]));
-	put_json(o, "Preferences", prefs);
-	put_uint(o, "MaxReplicas", p->max_replicas_per_node);
-	return o;
+	put_json(object, "Preferences", prefs);
+	put_uint(object, "MaxReplicas", p->max_replicas_per_node);
+	return object;
 }
 
 static json_t *task_json(const Pb__TaskSpec *t)
 {
-	json_t *o = json_object(), *networks = json_array();
+	json_t *object = json_object(), *networks = json_array();
 
-	put_json(o, "ContainerSpec", container_json(t->container));
-	put_json(o, "Resources",
+	put_json(object, "ContainerSpec", container_json(t->container));
+	put_json(object, "Resources",
 		 json_pack("{soso}", "Limits", resources_json(t->limits), "Reservations",
 			   resources_json(t->reservations)));
-	put_json(o, "RestartPolicy", restart_json(t->restart));
-	put_json(o, "Placement", placement_json(t->placement));
+	put_json(object, "RestartPolicy", restart_json(t->restart));
+	put_json(object, "Placement", placement_json(t->placement));
 	for (size_t i = 0; i < t->n_networks; i++)
 		json_array_append_new(
 			networks,
@@ -281,12 +284,12 @@ static json_t *task_json(const Pb__TaskSpec *t)
 					     t->networks[i]->n_driver_opts)));
 	if (*t->network_mode)
 		json_array_append_new(networks, json_pack("{ss}", "Target", t->network_mode));
-	put_json(o, "Networks", networks);
+	put_json(object, "Networks", networks);
 	if (t->log)
-		put_json(o, "LogDriver",
+		put_json(object, "LogDriver",
 			 json_pack("{ssso}", "Name", t->log->name, "Options",
 				   pairs_json(t->log->options, t->log->n_options)));
-	return o;
+	return object;
 }
 
 /* ---- the service ---- */
@@ -295,18 +298,18 @@ static json_t *update_json(const Pb__UpdateConfig *u)
 {
 	static const char *const actions[] = {"", "continue", "rollback"};
 	static const char *const orders[] = {"", "start-first"};
-	json_t *o = json_object();
+	json_t *object = json_object();
 
 	if (u == NULL)
-		return o;
-	put_uint(o, "Parallelism", u->parallelism);
-	put_uint(o, "Delay", u->delay_ms * NS_PER_MS);
-	put_text(o, "FailureAction", actions[u->failure_action]);
+		return object;
+	put_uint(object, "Parallelism", u->parallelism);
+	put_uint(object, "Delay", u->delay_ms * NS_PER_MS);
+	put_text(object, "FailureAction", actions[u->failure_action]);
 	if (u->_monitor_case == PB__UPDATE_CONFIG___MONITOR_MONITOR_MS)
-		put_uint(o, "Monitor", u->monitor_ms * NS_PER_MS);
-	put_json(o, "MaxFailureRatio", json_real(u->max_failure_ratio));
-	put_text(o, "Order", orders[u->order]);
-	return o;
+		put_uint(object, "Monitor", u->monitor_ms * NS_PER_MS);
+	put_json(object, "MaxFailureRatio", json_real(u->max_failure_ratio));
+	put_text(object, "Order", orders[u->order]);
+	return object;
 }
 
 static json_t *mode_json(const Pb__ServiceSpec *s)
@@ -327,54 +330,55 @@ static json_t *mode_json(const Pb__ServiceSpec *s)
 	}
 }
 
-static json_t *ports_json(Pb__PortConfig *const *v, size_t n)
+static json_t *ports_json(Pb__PortConfig *const *ports, size_t n)
 {
 	static const char *const protocols[] = {"tcp", "udp", "sctp"};
 	json_t *list = json_array();
 
 	for (size_t i = 0; i < n; i++)
 		json_array_append_new(
-			list, json_pack("{sssisiss}", "Protocol", protocols[v[i]->protocol],
-					"TargetPort", (int)v[i]->target, "PublishedPort",
-					(int)v[i]->published, "PublishMode",
-					v[i]->mode == PB__PUBLISH_MODE__PUBLISH_HOST ? "host"
-										     : "ingress"));
+			list,
+			json_pack("{sssisiss}", "Protocol", protocols[ports[i]->protocol],
+				  "TargetPort", (int)ports[i]->target, "PublishedPort",
+				  (int)ports[i]->published, "PublishMode",
+				  ports[i]->mode == PB__PUBLISH_MODE__PUBLISH_HOST ? "host"
+										   : "ingress"));
 	return sorted(list, "PublishedPort");
 }
 
 static json_t *service_json(const Pb__ServiceSpec *s)
 {
-	json_t *o = json_object();
+	json_t *object = json_object();
 
-	put_text(o, "Name", s->name);
-	put_json(o, "Labels", pairs_json(s->labels, s->n_labels));
-	put_json(o, "TaskTemplate", task_json(s->task));
-	put_json(o, "Mode", mode_json(s));
-	put_json(o, "UpdateConfig", update_json(s->update));
-	put_json(o, "RollbackConfig", update_json(s->rollback));
-	put_json(o, "EndpointSpec",
+	put_text(object, "Name", s->name);
+	put_json(object, "Labels", pairs_json(s->labels, s->n_labels));
+	put_json(object, "TaskTemplate", task_json(s->task));
+	put_json(object, "Mode", mode_json(s));
+	put_json(object, "UpdateConfig", update_json(s->update));
+	put_json(object, "RollbackConfig", update_json(s->rollback));
+	put_json(object, "EndpointSpec",
 		 json_pack("{ssso}", "Mode",
 			   s->endpoint_mode == PB__ENDPOINT_MODE__ENDPOINT_DNSRR ? "dnsrr" : "",
 			   "Ports", ports_json(s->ports, s->n_ports)));
-	return o;
+	return object;
 }
 
 /* ---- the stack ---- */
 
 static json_t *network_json(const Pb__NetworkSpec *n)
 {
-	json_t *o = json_object(), *ipam = json_array();
+	json_t *object = json_object(), *ipam = json_array();
 
-	put_text(o, "Name", n->name);
-	put_text(o, "Driver", n->driver);
-	put_json(o, "Internal", json_boolean(n->internal));
-	put_json(o, "Attachable", json_boolean(n->attachable));
-	put_json(o, "Labels", pairs_json(n->labels, n->n_labels));
-	put_json(o, "Options", pairs_json(n->driver_opts, n->n_driver_opts));
+	put_text(object, "Name", n->name);
+	put_text(object, "Driver", n->driver);
+	put_json(object, "Internal", json_boolean(n->internal));
+	put_json(object, "Attachable", json_boolean(n->attachable));
+	put_json(object, "Labels", pairs_json(n->labels, n->n_labels));
+	put_json(object, "Options", pairs_json(n->driver_opts, n->n_driver_opts));
 	for (size_t i = 0; i < n->n_ipam; i++)
 		json_array_append_new(ipam, json_pack("{ss}", "Subnet", n->ipam[i]->subnet));
-	put_json(o, "IPAM", json_pack("{so}", "Config", ipam));
-	return o;
+	put_json(object, "IPAM", json_pack("{so}", "Config", ipam));
+	return object;
 }
 
 static json_t *file_object_json(const char *name, json_t *labels, const ProtobufCBinaryData *data,
@@ -386,7 +390,7 @@ static json_t *file_object_json(const char *name, json_t *labels, const Protobuf
 
 json_t *docker_api_stack(const Pb__StackSpec *s)
 {
-	json_t *o = json_object(), *networks = json_array(), *secrets = json_array();
+	json_t *object = json_object(), *networks = json_array(), *secrets = json_array();
 	json_t *configs = json_array(), *services = json_array();
 
 	for (size_t i = 0; i < s->n_networks; i++)
@@ -405,11 +409,11 @@ json_t *docker_api_stack(const Pb__StackSpec *s)
 					 &s->configs[i]->data, s->configs[i]->template_driver));
 	for (size_t i = 0; i < s->n_services; i++)
 		json_array_append_new(services, service_json(s->services[i]));
-	put_json(o, "networks", sorted(networks, "Name"));
-	put_json(o, "secrets", sorted(secrets, "Name"));
-	put_json(o, "configs", sorted(configs, "Name"));
-	put_json(o, "services", sorted(services, "Name"));
-	return o;
+	put_json(object, "networks", sorted(networks, "Name"));
+	put_json(object, "secrets", sorted(secrets, "Name"));
+	put_json(object, "configs", sorted(configs, "Name"));
+	put_json(object, "services", sorted(services, "Name"));
+	return object;
 }
 
 static bool is_zero_value(const json_t *j)
@@ -435,12 +439,12 @@ json_t *docker_api_trim(json_t *j)
 		json_array_append_new(out, docker_api_trim(json_incref(value)));
 	json_object_foreach(j, key, value)
 	{
-		json_t *v = docker_api_trim(json_incref(value));
+		json_t *trimmed = docker_api_trim(json_incref(value));
 
-		if (is_zero_value(v))
-			json_decref(v);
+		if (is_zero_value(trimmed))
+			json_decref(trimmed);
 		else
-			json_object_set_new(out, key, v);
+			json_object_set_new(out, key, trimmed);
 	}
 	json_decref(j);
 	return out;

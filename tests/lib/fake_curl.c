@@ -9,7 +9,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-enum { MAX_TEXT = 1 << 20, PIECE = 3 };
+enum { MAX_TEXT = 1 << 20, FIRST_PIECE_SIZE = 3 };
 
 struct request {
 	const char *url, *method, *range, *data;
@@ -88,7 +88,7 @@ static void print_request(const struct request *r)
 /* The body arrives in two pieces. */
 static CURLcode send_body(const struct request *r, char *p, size_t n)
 {
-	size_t first = n < PIECE ? n : PIECE;
+	size_t first = n < FIRST_PIECE_SIZE ? n : FIRST_PIECE_SIZE;
 
 	return r->on_body(p, 1, first, r->ctx) == first &&
 			       r->on_body(p + first, 1, n - first, r->ctx) == n - first
@@ -117,9 +117,9 @@ static CURLcode send_item(const struct request *r, char *item)
 	}
 }
 
-static CURLcode perform(CURL *h)
+static CURLcode perform(CURL *handle)
 {
-	struct request *r = h;
+	struct request *r = handle;
 	sw_autofree char *reply = NULL;
 	CURLcode rc = CURLE_OK;
 	char *rest;
@@ -135,9 +135,9 @@ static CURLcode perform(CURL *h)
 	return rc;
 }
 
-static CURLcode set_option(CURL *h, CURLoption option, ...)
+static CURLcode set_option(CURL *handle, CURLoption option, ...)
 {
-	struct request *r = h;
+	struct request *r = handle;
 	va_list ap;
 
 	va_start(ap, option);

@@ -8,7 +8,7 @@
 #include <stdbool.h>
 
 /**
- * "TIMES PART STATUS|ITEM|…" overrides the next replies to requests whose method and URL contain
+ * "TIMES PART STATUS|ITEM|…" overrides the next TIMES replies to requests whose method and URL contain
  * PART. An item is a header, "=TEXT" or "@BLOB" for the body, or "!MESSAGE" for a transport error.
  */
 void fake_curl_reply(char *args);

@@ -26,37 +26,38 @@ static char *ca_cert, *ca_key;
 /* ---- lists ---- */
 
 /* Fields are looked up by name, which is the same in every kind of object that has them. */
-static uint64_t id_field(const ProtobufCMessage *o, const char *field)
+static uint64_t id_field(const ProtobufCMessage *object, const char *field)
 {
 	const ProtobufCFieldDescriptor *f =
-		protobuf_c_message_descriptor_get_field_by_name(o->descriptor, field);
+		protobuf_c_message_descriptor_get_field_by_name(object->descriptor, field);
 
-	return f != NULL ? *(const uint64_t *)((const char *)o + f->offset) : 0;
+	return f != NULL ? *(const uint64_t *)((const char *)object + f->offset) : 0;
 }
 
-static const char *text_field(const ProtobufCMessage *o, const char *part, const char *field)
+static const char *text_field(const ProtobufCMessage *object, const char *part, const char *field)
 {
 	const ProtobufCFieldDescriptor *f;
 
 	if (part != NULL) {
-		f = protobuf_c_message_descriptor_get_field_by_name(o->descriptor, part);
-		o = f != NULL && f->type == PROTOBUF_C_TYPE_MESSAGE
-			    ? *(ProtobufCMessage *const *)((const char *)o + f->offset)
-			    : NULL;
+		f = protobuf_c_message_descriptor_get_field_by_name(object->descriptor, part);
+		object = f != NULL && f->type == PROTOBUF_C_TYPE_MESSAGE
+				 ? *(ProtobufCMessage *const *)((const char *)object + f->offset)
+				 : NULL;
 	}
-	f = o != NULL ? protobuf_c_message_descriptor_get_field_by_name(o->descriptor, field)
-		      : NULL;
+	f = object != NULL
+		    ? protobuf_c_message_descriptor_get_field_by_name(object->descriptor, field)
+		    : NULL;
 	return f != NULL && f->type == PROTOBUF_C_TYPE_STRING
-		       ? *(char *const *)((const char *)o + f->offset)
+		       ? *(char *const *)((const char *)object + f->offset)
 		       : "";
 }
 
-static bool matches_ref(const ProtobufCMessage *o, const char *ref)
+static bool matches_ref(const ProtobufCMessage *object, const char *ref)
 {
-	return *ref == 0 || sw_after(sw_id(id_field(o, "id")).s, ref) != NULL ||
-	       sw_streq(text_field(o, "spec", "name"), ref) ||
-	       sw_streq(text_field(o, NULL, "name"), ref) ||
-	       sw_streq(text_field(o, "description", "hostname"), ref);
+	return *ref == 0 || sw_after(sw_id(id_field(object, "id")).s, ref) != NULL ||
+	       sw_streq(text_field(object, "spec", "name"), ref) ||
+	       sw_streq(text_field(object, NULL, "name"), ref) ||
+	       sw_streq(text_field(object, "description", "hostname"), ref);
 }
 
 /* Returns the object with the next higher ID (the managers' order), or NULL if there is none. */
@@ -64,28 +65,30 @@ static ProtobufCMessage *object_after(Pb__Kind kind, uint64_t id)
 {
 	const ProtobufCEnumValue *e =
 		protobuf_c_enum_descriptor_get_value(&pb__kind__descriptor, kind);
-	const char *at = fake->canned.given;
+	const char *cursor = fake->canned.given;
 	ProtobufCMessage *best = NULL;
 
-	for (char *text; (text = canned_next(&at, "object", e->name + strlen("KIND_"))) != NULL;) {
-		ProtobufCMessage *o = msg_text_read(client_kind(kind), text);
-		bool better = id_field(o, "id") > id &&
-			      (best == NULL || id_field(o, "id") < id_field(best, "id"));
+	for (char *text;
+	     (text = canned_next(&cursor, "object", e->name + strlen("KIND_"))) != NULL;) {
+		ProtobufCMessage *object = msg_text_read(client_kind(kind), text);
+		bool better = id_field(object, "id") > id &&
+			      (best == NULL || id_field(object, "id") < id_field(best, "id"));
 
-		msg_free(better ? best : o);
-		best = better ? o : best;
+		msg_free(better ? best : object);
+		best = better ? object : best;
 		free(text);
 	}
 	return best;
 }
 
 /* A task belongs to its service's stack. */
-static uint64_t stack_of(const ProtobufCMessage *o)
+static uint64_t stack_of(const ProtobufCMessage *object)
 {
-	uint64_t service = id_field(o, "service_id"), stack = id_field(o, "stack_id"), id = 0;
+	uint64_t service = id_field(object, "service_id"), stack = id_field(object, "stack_id"),
+		 id = 0;
 
-	if (o->descriptor == &pb__stack__descriptor)
-		return id_field(o, "id");
+	if (object->descriptor == &pb__stack__descriptor)
+		return id_field(object, "id");
 	for (ProtobufCMessage *s;
 	     service != 0 && (s = object_after(PB__KIND__KIND_SERVICE, id)) != NULL;) {
 		id = id_field(s, "id");
@@ -95,48 +98,50 @@ static uint64_t stack_of(const ProtobufCMessage *o)
 	return stack;
 }
 
-static bool is_in_scope(const ProtobufCMessage *o, uint64_t stack, uint64_t service, uint64_t node)
+static bool is_in_scope(const ProtobufCMessage *object, uint64_t stack, uint64_t service,
+			uint64_t node)
 {
-	uint64_t owner_id = o->descriptor == &pb__service__descriptor ? id_field(o, "id")
-								      : id_field(o, "service_id");
+	uint64_t owner_id = object->descriptor == &pb__service__descriptor
+				    ? id_field(object, "id")
+				    : id_field(object, "service_id");
 
-	return (stack == 0 || stack_of(o) == stack) && (service == 0 || owner_id == service) &&
-	       (node == 0 || id_field(o, "node_id") == node);
+	return (stack == 0 || stack_of(object) == stack) && (service == 0 || owner_id == service) &&
+	       (node == 0 || id_field(object, "node_id") == node);
 }
 
 static void handle_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	const Pb__ListRequest *q = (const Pb__ListRequest *)m;
-	ProtobufCMessage *o;
-	struct sw_error e;
+	const Pb__ListRequest *request = (const Pb__ListRequest *)m;
+	ProtobufCMessage *object;
+	struct sw_error err;
 	uint64_t id = 0;
 	size_t n = 0;
 
 	canned_note(&fake->canned, "List", m);
 	(void)arg;
-	if (canned_refusal(&fake->canned, "List", &e)) {
-		rpc_stream_finish(s, &e);
+	if (canned_refusal(&fake->canned, "List", &err)) {
+		rpc_stream_finish(s, &err);
 		return;
 	}
-	while ((o = object_after(q->kind, id)) != NULL) {
+	while ((object = object_after(request->kind, id)) != NULL) {
 		Pb__ListReply r = PB__LIST_REPLY__INIT;
 		ProtobufCBinaryData packed;
 
-		id = id_field(o, "id");
-		if (matches_ref(o, q->ref) &&
-		    is_in_scope(o, q->stack_id, q->service_id, q->node_id)) {
-			packed.len = msg_pack(o, &packed.data);
+		id = id_field(object, "id");
+		if (matches_ref(object, request->ref) &&
+		    is_in_scope(object, request->stack_id, request->service_id, request->node_id)) {
+			packed.len = msg_pack(object, &packed.data);
 			r.objects = &packed;
 			r.n_objects = 1;
 			(void)!rpc_stream_send(s, &r.base);
 			free(packed.data);
 			n++;
 		}
-		msg_free(o);
+		msg_free(object);
 	}
-	if (n == 0 && *q->ref != 0) {
-		sw_fail(&e, SW_ENOTFOUND, "not found: %s", q->ref);
-		rpc_stream_finish(s, &e);
+	if (n == 0 && *request->ref != 0) {
+		sw_fail(&err, SW_ENOTFOUND, "not found: %s", request->ref);
+		rpc_stream_finish(s, &err);
 		return;
 	}
 	rpc_stream_finish(s, NULL);
@@ -144,7 +149,7 @@ static void handle_list(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 
 struct watcher {
 	struct rpc_stream *stream; /* NULL once the caller has ended it */
-	struct sw_error end;
+	struct sw_error status;
 	uv_timer_t timer;
 };
 
@@ -153,7 +158,7 @@ static void watcher_on_timer(uv_timer_t *t)
 	struct watcher *w = t->data;
 
 	if (w->stream != NULL)
-		rpc_stream_finish(w->stream, &w->end);
+		rpc_stream_finish(w->stream, &w->status);
 }
 
 static void watcher_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
@@ -164,30 +169,32 @@ static void watcher_on_end(struct rpc_stream *s, const struct sw_error *status, 
 
 static void send_later_changes(struct rpc_stream *s)
 {
-	Pb__WatchEvent e = PB__WATCH_EVENT__INIT;
+	Pb__WatchEvent event = PB__WATCH_EVENT__INIT;
 
-	for (const char *at = fake->canned.given; (at = strstr(at, "later ")) != NULL;) {
-		bool begins_line = at == fake->canned.given || at[-1] == '\n';
+	for (const char *cursor = fake->canned.given;
+	     (cursor = strstr(cursor, "later ")) != NULL;) {
+		bool begins_line = cursor == fake->canned.given || cursor[-1] == '\n';
 
-		at += strlen("later ");
+		cursor += strlen("later ");
 		if (!begins_line)
 			continue;
-		e.action =
-			*at == '-' ? PB__WATCH_EVENT__ACTION__REMOVE : PB__WATCH_EVENT__ACTION__PUT;
-		at += *at == '-';
-		sw_autofree char *line = sw_asprintf("KIND_%.*s", (int)strcspn(at, "\n"), at);
+		event.action = *cursor == '-' ? PB__WATCH_EVENT__ACTION__REMOVE
+					      : PB__WATCH_EVENT__ACTION__PUT;
+		cursor += *cursor == '-';
+		sw_autofree char *line =
+			sw_asprintf("KIND_%.*s", (int)strcspn(cursor, "\n"), cursor);
 		char *text = line;
 
-		e.kind = (Pb__Kind)protobuf_c_enum_descriptor_get_value_by_name(
-				 &pb__kind__descriptor, strsep(&text, " "))
-				 ->value;
-		sw_automsg ProtobufCMessage *o = msg_text_read(client_kind(e.kind), text);
+		event.kind = (Pb__Kind)protobuf_c_enum_descriptor_get_value_by_name(
+				     &pb__kind__descriptor, strsep(&text, " "))
+				     ->value;
+		sw_automsg ProtobufCMessage *object = msg_text_read(client_kind(event.kind), text);
 
-		e.id = id_field(o, "id");
-		e.index++;
-		e.object.len = msg_pack(o, &e.object.data);
-		(void)!rpc_stream_send(s, &e.base);
-		free(e.object.data);
+		event.id = id_field(object, "id");
+		event.index++;
+		event.object.len = msg_pack(object, &event.object.data);
+		(void)!rpc_stream_send(s, &event.base);
+		free(event.object.data);
 	}
 }
 
@@ -198,55 +205,57 @@ static void send_later_changes(struct rpc_stream *s)
 static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct rpc_stream_ops ops = {.on_end = watcher_on_end};
-	const Pb__WatchRequest *q = (const Pb__WatchRequest *)m;
+	const Pb__WatchRequest *request = (const Pb__WatchRequest *)m;
 	struct watcher *w = sw_new(struct watcher);
-	Pb__WatchEvent e = PB__WATCH_EVENT__INIT;
+	Pb__WatchEvent event = PB__WATCH_EVENT__INIT;
 
 	(void)arg;
 	canned_note(&fake->canned, "Watch", m);
 	w->stream = s;
 	rpc_stream_set_ops(s, &ops, w);
-	if (canned_refusal(&fake->canned, "Watch:now", &w->end)) {
-		rpc_stream_finish(s, &w->end);
+	if (canned_refusal(&fake->canned, "Watch:now", &w->status)) {
+		rpc_stream_finish(s, &w->status);
 		return;
 	}
 	uv_timer_init(&loop, &w->timer);
 	w->timer.data = w;
-	if (canned_refusal(&fake->canned, "Watch", &w->end))
+	if (canned_refusal(&fake->canned, "Watch", &w->status))
 		uv_timer_start(&w->timer, watcher_on_timer, TIMEOUT_MS, 0);
-	e.time_ms = sw_wall_ms();
-	for (size_t i = 0; i < q->n_kinds; i++) {
-		e.id = 0;
-		for (ProtobufCMessage *o; (o = object_after(q->kinds[i], e.id)) != NULL;) {
-			e.kind = q->kinds[i];
-			e.id = id_field(o, "id");
-			e.object.len = msg_pack(o, &e.object.data);
-			if (is_in_scope(o, q->stack_id, q->service_id, q->node_id))
-				(void)!rpc_stream_send(s, &e.base);
-			free(e.object.data);
-			msg_free(o);
+	event.time_ms = sw_wall_ms();
+	for (size_t i = 0; i < request->n_kinds; i++) {
+		event.id = 0;
+		for (ProtobufCMessage *object;
+		     (object = object_after(request->kinds[i], event.id)) != NULL;) {
+			event.kind = request->kinds[i];
+			event.id = id_field(object, "id");
+			event.object.len = msg_pack(object, &event.object.data);
+			if (is_in_scope(object, request->stack_id, request->service_id,
+					request->node_id))
+				(void)!rpc_stream_send(s, &event.base);
+			free(event.object.data);
+			msg_free(object);
 		}
 	}
-	e.kind = PB__KIND__KIND_NONE;
-	e.object = (ProtobufCBinaryData){0};
-	e.action = PB__WATCH_EVENT__ACTION__SYNC;
-	(void)!rpc_stream_send(s, &e.base);
+	event.kind = PB__KIND__KIND_NONE;
+	event.object = (ProtobufCBinaryData){0};
+	event.action = PB__WATCH_EVENT__ACTION__SYNC;
+	(void)!rpc_stream_send(s, &event.base);
 	send_later_changes(s);
 }
 
 /* ---- other methods ---- */
 
 /* Only the first file of a build is reported as new, unless "answer BuildNeed" lines name others. */
-static void ask_for_files(struct rpc_stream *s, const Pb__BuildRequest *q)
+static void ask_for_files(struct rpc_stream *s, const Pb__BuildRequest *request)
 {
 	Pb__BuildEvent r = PB__BUILD_EVENT__INIT;
 	Pb__BuildNeed need = PB__BUILD_NEED__INIT;
 	uint32_t first = 0;
-	const char *at = fake->canned.given;
+	const char *cursor = fake->canned.given;
 
-	if (q->part_case != PB__BUILD_REQUEST__PART_ENTRIES || !q->entries->last)
+	if (request->part_case != PB__BUILD_REQUEST__PART_ENTRIES || !request->entries->last)
 		return;
-	for (char *text; (text = canned_next(&at, "answer", "BuildNeed")) != NULL; free(text)) {
+	for (char *text; (text = canned_next(&cursor, "answer", "BuildNeed")) != NULL; free(text)) {
 		r.need = msg_text_read(&pb__build_need__descriptor, text);
 		(void)!rpc_stream_send(s, &r.base);
 		need.last = r.need->last;
@@ -257,7 +266,7 @@ static void ask_for_files(struct rpc_stream *s, const Pb__BuildRequest *q)
 	r.need = &need;
 	need.last = true;
 	need.index = &first;
-	need.n_index = q->entries->n_entries > 0;
+	need.n_index = request->entries->n_entries > 0;
 	(void)!rpc_stream_send(s, &r.base);
 }
 
@@ -273,21 +282,21 @@ static bool is_answered(struct rpc_stream *s, const ProtobufCMessage *m)
 		(exec->part_case == PB__EXEC_REQUEST__PART_START && !exec->start->input));
 }
 
-/* The registry has every image, unless an answer says otherwise. */
+/* Every image resolves, unless there is a canned answer. */
 static void handle_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	const Pb__ImageResolveRequest *q = (const Pb__ImageResolveRequest *)m;
+	const Pb__ImageResolveRequest *request = (const Pb__ImageResolveRequest *)m;
 	struct sw_buf b = SW_BUF_INIT(CANNED_TEXT / 4);
-	const char *at = fake->canned.given;
-	sw_autofree char *given = canned_next(&at, "answer", "ImageResolve");
+	const char *cursor = fake->canned.given;
+	sw_autofree char *answer = canned_next(&cursor, "answer", "ImageResolve");
 	ProtobufCMessage *r;
 
 	(void)arg;
 	canned_note(&fake->canned, "ImageResolve", m);
-	for (size_t i = 0; given == NULL && i < q->n_images; i++)
-		sw_buf_addf(&b, "images { pinned: \"%s@sha256:1f\" } ", q->images[i]->name);
+	for (size_t i = 0; answer == NULL && i < request->n_images; i++)
+		sw_buf_addf(&b, "images { pinned: \"%s@sha256:1f\" } ", request->images[i]->name);
 	r = msg_text_read(&pb__image_resolve_reply__descriptor,
-			  given != NULL ? given : sw_buf_str(&b));
+			  answer != NULL ? answer : sw_buf_str(&b));
 	rpc_stream_reply(s, r);
 	msg_free(r);
 	sw_buf_fini(&b);
@@ -308,11 +317,11 @@ static void send_row(struct rpc_stream *s, Pb__Kind kind)
 /* The canned answer is used as the backup's header. The state has two nodes and a secret. */
 static void handle_backup(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	const char *at = fake->canned.given;
-	sw_autofree char *given = canned_next(&at, "answer", "Backup");
+	const char *cursor = fake->canned.given;
+	sw_autofree char *answer = canned_next(&cursor, "answer", "Backup");
 	Pb__BackupPart r = PB__BACKUP_PART__INIT;
 	ProtobufCMessage *head =
-		msg_text_read(&pb__manager_bootstrap__descriptor, given != NULL ? given : "");
+		msg_text_read(&pb__manager_bootstrap__descriptor, answer != NULL ? answer : "");
 
 	(void)arg;
 	canned_note(&fake->canned, "Backup", m);
@@ -329,10 +338,10 @@ static void handle_backup(struct rpc_stream *s, const ProtobufCMessage *m, void 
 
 static char *sign(const char *csr, const char *name, const char *role)
 {
-	struct sw_error e;
+	struct sw_error err;
 	char *cert;
 
-	if (pki_sign(ca_cert, ca_key, csr, name, role, "c", 24 * 3600 * 1000, &cert, &e) != 0)
+	if (pki_sign(ca_cert, ca_key, csr, name, role, "c", 24 * 3600 * 1000, &cert, &err) != 0)
 		abort();
 	return cert;
 }
@@ -340,10 +349,10 @@ static char *sign(const char *csr, const char *name, const char *role)
 /* Issues a working context, which lists this process as two managers. */
 static void handle_issue(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	const Pb__OperatorIssueRequest *q = (const Pb__OperatorIssueRequest *)m;
+	const Pb__OperatorIssueRequest *request = (const Pb__OperatorIssueRequest *)m;
 	Pb__OperatorIssueReply r = PB__OPERATOR_ISSUE_REPLY__INIT;
-	sw_autofree char *csr = sw_strndup((char *)q->csr.data, q->csr.len);
-	sw_autofree char *cert = sign(csr, q->name, PKI_OU_OPERATOR);
+	sw_autofree char *csr = sw_strndup((char *)request->csr.data, request->csr.len);
+	sw_autofree char *cert = sign(csr, request->name, PKI_OU_OPERATOR);
 	sw_autofree char *address = sw_asprintf("127.0.0.1:%d", fake->port);
 
 	if (strstr(fake->canned.given, "OperatorIssue") != NULL) {
@@ -358,15 +367,15 @@ static void handle_issue(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	rpc_stream_reply(s, &r.base);
 }
 
-/* ---- every call ---- */
+/* ---- dispatching ---- */
 
 /* Returns the rest of the first line "WORD METHOD …", and disables that line. The caller frees. */
-static char *take_line(const char *word, const char *method)
+static char *consume_line(const char *word, const char *method)
 {
-	const char *at = fake->canned.given;
-	char *text = canned_next(&at, word, method), *given = fake->canned.given;
+	const char *cursor = fake->canned.given;
+	char *text = canned_next(&cursor, word, method), *given = fake->canned.given;
 
-	for (ptrdiff_t i = at - given - 2; text != NULL && i >= 0 && given[i] != '\n'; i--)
+	for (ptrdiff_t i = cursor - given - 2; text != NULL && i >= 0 && given[i] != '\n'; i--)
 		given[i] = '#';
 	return text;
 }
@@ -381,7 +390,7 @@ static void ignored_on_end(struct rpc_stream *s, const struct sw_error *status, 
 	(void)s, (void)status, (void)arg;
 }
 
-static struct canned_method args[METHOD_NR];
+static struct canned_method canned_methods[METHOD_NR];
 
 static void handle_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
@@ -398,27 +407,27 @@ static void handle_call(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	const struct canned_method *method = arg;
 	const char *name = strrchr(method->method->path, '/') + 1;
 	sw_autofree char *text = NULL;
-	struct sw_error e;
+	struct sw_error err;
 
-	if (method == &args[METHOD_Quorum] && strstr(fake->canned.given, name) == NULL) {
-		/* Every command makes this call when another one is slow, so it is not recorded. */
+	if (method == &canned_methods[METHOD_Quorum] && strstr(fake->canned.given, name) == NULL) {
+		/* Any command makes this call if one of its other calls is slow, so it is not recorded. */
 		rpc_stream_reply(s, &((Pb__QuorumReply)PB__QUORUM_REPLY__INIT).base);
 	} else if (++fake->calls == fake->failing_call) {
 		snprintf(fake->failed_method, sizeof fake->failed_method, "%s", name);
-		sw_fail(&e, SW_EDENIED, FAKE_FAILURE);
-		rpc_stream_finish(s, &e);
-	} else if ((text = take_line("interrupt", name)) != NULL) {
+		sw_fail(&err, SW_EDENIED, FAKE_FAILURE);
+		rpc_stream_finish(s, &err);
+	} else if ((text = consume_line("interrupt", name)) != NULL) {
 		if (m != NULL)
 			canned_note(&fake->canned, name, m);
 		rpc_stream_set_ops(s, &ignored, NULL);
 		kill(getppid(), SIGINT);
-	} else if ((text = take_line("once", name)) != NULL) {
+	} else if ((text = consume_line("once", name)) != NULL) {
 		sw_automsg ProtobufCMessage *r = msg_text_read(method->method->out, text);
 
 		canned_note(&fake->canned, name, m);
 		rpc_stream_reply(s, r);
 	} else {
-		(handlers[method - args] ?: canned_handle)(s, m, arg);
+		(handlers[method - canned_methods] ?: canned_handle)(s, m, arg);
 	}
 }
 
@@ -427,14 +436,15 @@ static void handle_call(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 static void listen_for_operators(struct rpc_server *server)
 {
 	struct rpc_tls *tls;
-	struct sw_error e;
+	struct sw_error err;
 	char *key, *csr;
 
-	if (pki_new_root("c", &ca_cert, &ca_key, &e) != 0 || pki_new_request(&key, &csr, &e) != 0 ||
-	    (tls = rpc_tls_new(sign(csr, "1node10000000", PKI_OU_MANAGER), key, ca_cert, &e)) ==
+	if (pki_new_root("c", &ca_cert, &ca_key, &err) != 0 ||
+	    pki_new_request(&key, &csr, &err) != 0 ||
+	    (tls = rpc_tls_new(sign(csr, "1node10000000", PKI_OU_MANAGER), key, ca_cert, &err)) ==
 		    NULL ||
-	    rpc_server_listen_tls(server, "127.0.0.1:0", tls, &e) != 0) {
-		fprintf(stderr, "%s\n", e.msg);
+	    rpc_server_listen_tls(server, "127.0.0.1:0", tls, &err) != 0) {
+		fprintf(stderr, "%s\n", err.msg);
 		_exit(1);
 	}
 	fake->port = rpc_server_port(server);
@@ -444,9 +454,9 @@ static _Noreturn void serve(const char *dir, int ready)
 {
 	static struct rpc_method methods[METHOD_NR][2];
 	static struct rpc_table tables[METHOD_NR + 1];
-	const struct rpc_server_options o = {.tables = tables};
+	const struct rpc_server_options options = {.tables = tables};
 	struct rpc_server *server;
-	struct sw_error e;
+	struct sw_error err;
 	size_t n = 0;
 
 	for (size_t i = 0; i < METHOD_NR; i++) {
@@ -458,17 +468,17 @@ static _Noreturn void serve(const char *dir, int ready)
 		m->roles = RPC_ROLE_LOCAL | RPC_ROLE_OPERATOR;
 		m->lead = RPC_ANY_MANAGER;
 		m->handle = handle_call;
-		args[i] = (struct canned_method){&fake->canned, m, is_answered};
-		tables[n++] = (struct rpc_table){m, &args[i]};
+		canned_methods[i] = (struct canned_method){&fake->canned, m, is_answered};
+		tables[n++] = (struct rpc_table){m, &canned_methods[i]};
 	}
 	uv_loop_init(&loop);
-	server = rpc_server_new(&loop, &o);
+	server = rpc_server_new(&loop, &options);
 	for (size_t i = 0; i < 2; i++) {
 		sw_autofree char *path =
 			sw_asprintf("%s/%s.sock", dir, i == 0 ? "manager" : "agent");
 
-		if (rpc_server_listen_unix(server, path, 0600, &e) != 0) {
-			fprintf(stderr, "%s\n", e.msg);
+		if (rpc_server_listen_unix(server, path, 0600, &err) != 0) {
+			fprintf(stderr, "%s\n", err.msg);
 			_exit(1);
 		}
 	}

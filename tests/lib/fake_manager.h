@@ -4,7 +4,7 @@
  *
  *     object SERVICE id: 5 spec { name: "web" }
  *
- * A canned refusal of a Watch is sent after a short delay. These lines script the rest:
+ * A canned refusal of a Watch is sent after a short delay. Further kinds of lines:
  *
  *     once ClusterGet self_id: 1     the reply to one call, before any "answer" is used
  *     later TASK id: 7               a change that watches report after their snapshot

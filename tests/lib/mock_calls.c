@@ -27,11 +27,11 @@ struct rpc_stream {
 	ProtobufCMessage *reply; /* delivered just before the end */
 	struct sw_error status;
 	size_t queued;
-	bool ended, paused, half_closed, awaits_room;
+	bool ended, paused, half_closed, awaits_writable;
 };
 
 static struct sw_list streams = {&streams, &streams};
-static json_t *answers; /* text by method; null for a method that is held */
+static json_t *answers; /* preset answers by method name; null if the method's calls stay open */
 static ProtobufCMessage *objects[OBJECTS_MAX];
 static size_t n_objects;
 
@@ -58,12 +58,12 @@ static void stream_end(struct rpc_stream *s, ProtobufCMessage *takes_reply)
 }
 
 /* The ID is the first field of every kind of object. */
-static uint64_t id_of(const ProtobufCMessage *o)
+static uint64_t object_id(const ProtobufCMessage *object)
 {
-	return *(const uint64_t *)((const char *)o + o->descriptor->fields[0].offset);
+	return *(const uint64_t *)((const char *)object + object->descriptor->fields[0].offset);
 }
 
-static void answer_list(struct rpc_stream *s, const Pb__ListRequest *q)
+static void answer_list(struct rpc_stream *s, const Pb__ListRequest *request)
 {
 	Pb__ListReply *r = msg_new(&pb__list_reply__descriptor);
 
@@ -71,8 +71,8 @@ static void answer_list(struct rpc_stream *s, const Pb__ListRequest *q)
 	for (size_t i = 0; i < n_objects; i++) {
 		ProtobufCBinaryData *packed = &r->objects[r->n_objects];
 
-		if (objects[i]->descriptor != client_kind(q->kind) ||
-		    (*q->ref != 0 && msg_text_id(q->ref) != id_of(objects[i])))
+		if (objects[i]->descriptor != client_kind(request->kind) ||
+		    (*request->ref != 0 && msg_text_id(request->ref) != object_id(objects[i])))
 			continue;
 		packed->len = msg_pack(objects[i], &packed->data);
 		r->n_objects++;
@@ -127,7 +127,7 @@ size_t rpc_stream_queued(const struct rpc_stream *s)
 
 void rpc_stream_notify_empty(struct rpc_stream *s)
 {
-	s->awaits_room = true;
+	s->awaits_writable = true;
 }
 
 void rpc_stream_half_close(struct rpc_stream *s)
@@ -197,17 +197,17 @@ void mock_calls_object(char *args)
 {
 	sw_autofree char *name = sw_asprintf("KIND_%s", transcript_word(&args));
 	int kind = protobuf_c_enum_descriptor_get_value_by_name(&pb__kind__descriptor, name)->value;
-	ProtobufCMessage *o = msg_text_read(client_kind((Pb__Kind)kind), args);
+	ProtobufCMessage *object = msg_text_read(client_kind((Pb__Kind)kind), args);
 	size_t i = 0;
 
-	while (i < n_objects && id_of(objects[i]) != id_of(o))
+	while (i < n_objects && object_id(objects[i]) != object_id(object))
 		i++;
 	SW_ASSERT(i < OBJECTS_MAX);
 	if (i < n_objects)
 		msg_free(objects[i]);
 	else
 		n_objects++;
-	objects[i] = o;
+	objects[i] = object;
 }
 
 void mock_calls_answer(char *args)
@@ -262,8 +262,8 @@ void mock_calls_queue(char *args)
 	struct rpc_stream *s = find_stream(&args);
 
 	s->queued = strtoul(args, NULL, 10);
-	if (s->queued == 0 && s->awaits_room) {
-		s->awaits_room = false;
+	if (s->queued == 0 && s->awaits_writable) {
+		s->awaits_writable = false;
 		s->ops.on_writable(s, s->arg);
 	}
 }

@@ -12,7 +12,7 @@
 
 /** The options of the last call of http_server_new. */
 extern struct http_server_options mock_http_server;
-/** The "Id" in the last response that had one. */
+/** The most recent "Id" seen in a response. */
 extern char mock_http_id[65];
 
 /** Parses "METHOD PATH [BODY] [| FIELD...]". Of JSON responses, only the given fields are shown. */

@@ -236,7 +236,7 @@ void http_abort(struct http_request *r)
 
 /* ---- commands ---- */
 
-static struct http_request *newest(void)
+static struct http_request *newest_request(void)
 {
 	SW_ASSERT(requests.prev != &requests);
 	return sw_list_entry(requests.prev, struct http_request, link);
@@ -254,7 +254,7 @@ void mock_http_header(char *args)
 
 void mock_http_feed(const void *p, size_t n)
 {
-	newest()->ops->on_data(newest(), p, n, newest()->arg);
+	newest_request()->ops->on_data(newest_request(), p, n, newest_request()->arg);
 }
 
 void mock_http_input(char *args)
@@ -264,7 +264,7 @@ void mock_http_input(char *args)
 
 void mock_http_input_end(char *args)
 {
-	newest()->ops->on_data_end(newest(), newest()->arg);
+	newest_request()->ops->on_data_end(newest_request(), newest_request()->arg);
 }
 
 void mock_http_stall(char *args)
@@ -276,18 +276,18 @@ void mock_http_drain(char *args)
 {
 	stalled = false;
 	if (requests.prev != &requests)
-		newest()->ops->on_writable(newest(), newest()->arg);
+		newest_request()->ops->on_writable(newest_request(), newest_request()->arg);
 }
 
 void mock_http_hang_up(char *args)
 {
-	request_end(newest());
+	request_end(newest_request());
 }
 
 void mock_http_reset(void)
 {
 	while (requests.prev != &requests)
-		request_end(newest());
+		request_end(newest_request());
 	json_decref(take_ptr(&headers));
 	stalled = false;
 }

@@ -8,7 +8,7 @@
 
 #include <sys/random.h>
 
-#define ON_REQUEST UINT64_MAX
+#define ON_REQUEST UINT64_MAX /* the due time of callbacks that only a transcript command runs */
 
 struct callback {
 	struct sw_list link;

@@ -95,14 +95,14 @@ int cons_recover(const char *dir, uint64_t raft_id, const char *address, const s
 	return 0;
 }
 
-int cons_open(uv_loop_t *loop, const struct cons_options *o, struct cons **ret,
+int cons_open(uv_loop_t *loop, const struct cons_options *options, struct cons **ret,
 	      struct sw_error *err)
 {
-	mock_print("raft: start as %" PRIu64 " at %s", o->raft_id, o->address);
-	raft = (struct cons){.options = *o};
+	mock_print("raft: start as %" PRIu64 " at %s", options->raft_id, options->address);
+	raft = (struct cons){.options = *options};
 	sw_list_init(&raft.waiting);
 	if (mock_raft_saved.len > 0) {
-		load_state(&o->fsm);
+		load_state(&options->fsm);
 		raft.index = saved_index;
 	}
 	*ret = &raft;

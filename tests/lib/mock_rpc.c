@@ -1,6 +1,6 @@
 /*
  * Replaces proto/rpc. Transcripts refer to streams by label; an outgoing call has the label ADDRESS/METHOD.
- * Incoming calls go straight to their handlers, whichever manager leads.
+ * Incoming calls go straight to their handlers, whichever manager is the leader.
  */
 #include "base/assert.h"
 #include "base/clock.h"
@@ -32,9 +32,9 @@ struct rpc_stream {
 	struct rpc_stream_ops ops;
 	void (*on_reply)(const ProtobufCMessage *reply, const struct sw_error *status, void *arg);
 	void *arg;
-	int room; /* how many more messages fit; negative if there is no limit */
+	int capacity; /* how many more messages fit; negative if there is no limit */
 	uint64_t deadline_ms;
-	bool ended, paused, awaits_room;
+	bool ended, paused, awaits_writable;
 	struct sw_error status;
 };
 
@@ -45,7 +45,7 @@ static struct rpc_server {
 	struct rpc_peer caller;
 	struct sw_id_text caller_name;
 	bool forwarded;
-	int room;
+	int capacity;
 } server;
 
 static struct sw_list streams = {&streams, &streams}, channels = {&channels, &channels};
@@ -61,7 +61,7 @@ static struct rpc_stream *stream_new(const struct rpc_method *m)
 	struct rpc_stream *s = sw_new(struct rpc_stream);
 
 	s->method = m;
-	s->room = -1;
+	s->capacity = -1;
 	sw_list_append(&streams, &s->link);
 	return s;
 }
@@ -105,23 +105,23 @@ void rpc_stream_set_ops(struct rpc_stream *s, const struct rpc_stream_ops *ops, 
 
 bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 {
-	if (s->room == 0) {
-		s->awaits_room = true;
+	if (s->capacity == 0) {
+		s->awaits_writable = true;
 		return false;
 	}
-	s->room--;
+	s->capacity--;
 	mock_print_message(s->label, m);
 	return true;
 }
 
 size_t rpc_stream_queued(const struct rpc_stream *s)
 {
-	return s->room == 0;
+	return s->capacity == 0;
 }
 
 void rpc_stream_notify_empty(struct rpc_stream *s)
 {
-	s->awaits_room = true;
+	s->awaits_writable = true;
 }
 
 void rpc_stream_half_close(struct rpc_stream *s)
@@ -182,7 +182,7 @@ void rpc_stream_reply(struct rpc_stream *s, const ProtobufCMessage *m)
 
 struct rpc_server *rpc_server_new(uv_loop_t *loop, const struct rpc_server_options *o)
 {
-	server = (struct rpc_server){.options = *o, .room = -1};
+	server = (struct rpc_server){.options = *o, .capacity = -1};
 	server.caller = (struct rpc_peer){.role = RPC_ROLE_LOCAL, .name = "", .address = "unix"};
 	for (size_t i = 0; o->tables[i].methods != NULL; i++)
 		server.tables[i] = o->tables[i];
@@ -305,9 +305,9 @@ void rpc_tls_unref(struct rpc_tls *t)
 
 /* ---- commands ---- */
 
-static _Noreturn void not_found(const char *what, const char *name)
+static _Noreturn void not_found(const char *kind, const char *name)
 {
-	fprintf(stderr, "no such %s: %s\n", what, name);
+	fprintf(stderr, "no such %s: %s\n", kind, name);
 	abort();
 }
 
@@ -352,8 +352,8 @@ void mock_rpc_call(const char *label, const char *method, const ProtobufCMessage
 
 	snprintf(s->label, sizeof s->label, "%s", label);
 	s->peer = server.caller;
-	s->room = server.room;
-	server.room = -1;
+	s->capacity = server.capacity;
+	server.capacity = -1;
 	if (s->peer.node_id != 0 && server.options.admit(server.options.arg, &s->peer, &err) != 0)
 		rpc_stream_finish(s, &err);
 	else
@@ -400,18 +400,18 @@ void mock_rpc_end(char *args)
 
 void mock_rpc_room(char *args)
 {
-	int room = atoi(transcript_word(&args));
+	int capacity = atoi(transcript_word(&args));
 	struct rpc_stream *s;
 
 	if (*args == 0) {
-		server.room = room;
+		server.capacity = capacity;
 		return;
 	}
 	s = find_stream(transcript_word(&args));
-	s->room = room;
-	if (room != 0 && !sw_streq(args, "silently") && s->awaits_room &&
+	s->capacity = capacity;
+	if (capacity != 0 && !sw_streq(args, "silently") && s->awaits_writable &&
 	    s->ops.on_writable != NULL) {
-		s->awaits_room = false;
+		s->awaits_writable = false;
 		s->ops.on_writable(s, s->arg);
 	}
 }

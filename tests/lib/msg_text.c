@@ -11,7 +11,7 @@
 
 /* ---- writing ---- */
 
-static size_t size_of(ProtobufCType type)
+static size_t type_size(ProtobufCType type)
 {
 	switch (type) {
 	case PROTOBUF_C_TYPE_BYTES:
@@ -86,7 +86,7 @@ static void put_value(const ProtobufCFieldDescriptor *f, const void *p, struct s
 		sw_buf_adds(out, sw_id(*(const uint64_t *)p).s);
 		break;
 	default:
-		if (size_of(f->type) == 8)
+		if (type_size(f->type) == 8)
 			sw_buf_addf(out, "%lld", *(const long long *)p);
 		else
 			sw_buf_addf(out, "%d", *(const int *)p);
@@ -105,8 +105,8 @@ static bool is_set(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f,
 	case PROTOBUF_C_TYPE_MESSAGE:
 		return *(void *const *)p != NULL;
 	default:
-		return size_of(f->type) == 8 ? *(const uint64_t *)p != 0
-					     : *(const uint32_t *)p != 0;
+		return type_size(f->type) == 8 ? *(const uint64_t *)p != 0
+					       : *(const uint32_t *)p != 0;
 	}
 }
 
@@ -122,7 +122,7 @@ static void put_field(const ProtobufCMessage *m, const ProtobufCFieldDescriptor 
 	} else if (!is_set(m, f, p)) {
 		return;
 	}
-	for (; n > 0; n--, p += size_of(f->type)) {
+	for (; n > 0; n--, p += type_size(f->type)) {
 		if (out->len > 0 && out->data[out->len - 1] != '\n')
 			sw_buf_addc(out, ' ');
 		put_value(f, p, out);
@@ -140,15 +140,16 @@ void msg_text_put_edit(const ProtobufCMessage *old, const ProtobufCMessage *next
 {
 	for (unsigned i = 0; i < old->descriptor->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &old->descriptor->fields[i];
-		sw_auto(sw_buf) struct sw_buf a = SW_BUF_INIT(out->max), b = SW_BUF_INIT(out->max);
+		sw_auto(sw_buf) struct sw_buf old_text = SW_BUF_INIT(out->max),
+					      next_text = SW_BUF_INIT(out->max);
 
-		put_field(old, f, &a);
-		put_field(next, f, &b);
-		if (sw_streq(sw_buf_str(&a), sw_buf_str(&b)))
+		put_field(old, f, &old_text);
+		put_field(next, f, &next_text);
+		if (sw_streq(sw_buf_str(&old_text), sw_buf_str(&next_text)))
 			continue;
-		if (b.len == 0) {
+		if (next_text.len == 0) {
 			sw_buf_addf(out, " -%s", f->name);
-		} else if (a.len > 0 && f->type == PROTOBUF_C_TYPE_MESSAGE &&
+		} else if (old_text.len > 0 && f->type == PROTOBUF_C_TYPE_MESSAGE &&
 			   f->label != PROTOBUF_C_LABEL_REPEATED) {
 			sw_buf_addf(out, " %s {", f->name);
 			msg_text_put_edit(*(void *const *)((const char *)old + f->offset),
@@ -162,9 +163,9 @@ void msg_text_put_edit(const ProtobufCMessage *old, const ProtobufCMessage *next
 
 /* ---- reading ---- */
 
-static _Noreturn void syntax_error(const char *what, const char *at)
+static _Noreturn void syntax_error(const char *problem, const char *position)
 {
-	fprintf(stderr, "%s: %.80s\n", what, at);
+	fprintf(stderr, "%s: %.80s\n", problem, position);
 	abort();
 }
 
@@ -174,15 +175,15 @@ static const char *skip_space(const char *s)
 }
 
 /* Reads a word or a quoted string. The caller frees. */
-static char *read_word(const char **s)
+static char *read_word(const char **cursor)
 {
 	struct sw_buf b = SW_BUF_INIT(1 << 20);
-	const char *p = skip_space(*s);
+	const char *p = skip_space(*cursor);
 
 	if (*p == '"') {
 		for (p++; *p != '"'; p++) {
 			if (*p == 0)
-				syntax_error("a quote is not closed", *s);
+				syntax_error("a quote is not closed", *cursor);
 			if (*p == '\\')
 				p++;
 			sw_buf_addc(&b, p[-1] == '\\' && *p == 'n' ? '\n' : *p);
@@ -195,7 +196,7 @@ static char *read_word(const char **s)
 			else
 				sw_buf_addc(&b, *p);
 	}
-	*s = skip_space(p);
+	*cursor = skip_space(p);
 	return sw_buf_take(&b);
 }
 
@@ -211,27 +212,27 @@ uint64_t msg_text_id(const char *word)
 
 static void read_fields(ProtobufCMessage *message, const char **s);
 
-static void read_value(const ProtobufCFieldDescriptor *f, void *p, const char **s)
+static void read_value(const ProtobufCFieldDescriptor *f, void *p, const char **cursor)
 {
 	const ProtobufCEnumValue *e;
 	sw_autofree char *word = NULL;
 
 	if (f->type == PROTOBUF_C_TYPE_MESSAGE) {
-		if (**s != '{')
-			syntax_error("expected {", *s);
-		++*s;
+		if (**cursor != '{')
+			syntax_error("expected {", *cursor);
+		++*cursor;
 		if (*(void **)p == NULL)
 			*(void **)p = msg_new(f->descriptor);
-		read_fields(*(void **)p, s);
-		if (**s != '}')
-			syntax_error("expected }", *s);
-		*s = skip_space(*s + 1);
+		read_fields(*(void **)p, cursor);
+		if (**cursor != '}')
+			syntax_error("expected }", *cursor);
+		*cursor = skip_space(*cursor + 1);
 		return;
 	}
-	if (**s != ':')
-		syntax_error("expected a colon", *s);
-	++*s;
-	word = read_word(s);
+	if (**cursor != ':')
+		syntax_error("expected a colon", *cursor);
+	++*cursor;
+	word = read_word(cursor);
 	switch (f->type) {
 	case PROTOBUF_C_TYPE_STRING:
 		*(char **)p = take_ptr(&word);
@@ -256,7 +257,7 @@ static void read_value(const ProtobufCFieldDescriptor *f, void *p, const char **
 		*(uint64_t *)p = msg_text_id(word);
 		break;
 	default:
-		if (size_of(f->type) == 8)
+		if (type_size(f->type) == 8)
 			*(long long *)p = strtoll(word, NULL, 0);
 		else
 			*(int *)p = (int)strtoll(word, NULL, 0);
@@ -272,7 +273,7 @@ static void clear_field(ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
 	const struct {
 		size_t offset, size;
 	} parts[] = {
-		{f->offset, is_list ? sizeof(void *) : size_of(f->type)},
+		{f->offset, is_list ? sizeof(void *) : type_size(f->type)},
 		{f->quantifier_offset, is_list ? sizeof(size_t) : sizeof(uint32_t)},
 	};
 
@@ -282,41 +283,42 @@ static void clear_field(ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
 	}
 }
 
-static void read_fields(ProtobufCMessage *message, const char **s)
+static void read_fields(ProtobufCMessage *message, const char **cursor)
 {
 	const ProtobufCMessageDescriptor *d = message->descriptor;
 	sw_autofree bool *seen = sw_new_n(bool, d->n_fields + 1);
-	char *m = (char *)message;
+	char *base = (char *)message;
 
-	for (*s = skip_space(*s); **s != 0 && **s != '}';) {
-		const char *at = *s;
-		sw_autofree char *name = read_word(s);
+	for (*cursor = skip_space(*cursor); **cursor != 0 && **cursor != '}';) {
+		const char *position = *cursor;
+		sw_autofree char *name = read_word(cursor);
 		const ProtobufCFieldDescriptor *f =
 			protobuf_c_message_descriptor_get_field_by_name(d, name + (*name == '-'));
 
 		if (f == NULL)
-			syntax_error("no such field", at);
+			syntax_error("no such field", position);
 		if (*name == '-') {
 			clear_field(message, f);
 			continue;
 		}
 		if (f->label == PROTOBUF_C_LABEL_REPEATED) {
-			size_t *n = (size_t *)(m + f->quantifier_offset), size = size_of(f->type);
-			char **list = (char **)(m + f->offset);
+			size_t *n = (size_t *)(base + f->quantifier_offset),
+			       size = type_size(f->type);
+			char **list = (char **)(base + f->offset);
 
 			if (!seen[f - d->fields])
 				clear_field(message, f);
 			seen[f - d->fields] = true;
 			*list = sw_realloc(*list, (*n + 1) * size);
 			memset(*list + *n * size, 0, size);
-			read_value(f, *list + (*n)++ * size, s);
+			read_value(f, *list + (*n)++ * size, cursor);
 			continue;
 		}
 		if (f->type != PROTOBUF_C_TYPE_MESSAGE)
 			clear_field(message, f);
 		if ((f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0)
-			*(uint32_t *)(m + f->quantifier_offset) = f->id;
-		read_value(f, m + f->offset, s);
+			*(uint32_t *)(base + f->quantifier_offset) = f->id;
+		read_value(f, base + f->offset, cursor);
 	}
 }
 

@@ -22,17 +22,17 @@
 
 #include <cmocka.h>
 
-enum { SOCKETS = 16, SERVERS = 2, FIRST_CLIENT_PORT = 20000, LISTED_RECORDS = 8, TEXT = 4096 };
+enum { SOCKETS = 16, SERVERS = 2, FIRST_CLIENT_PORT = 20000, LISTED_RECORDS = 8, TEXT_MAX = 4096 };
 
 static struct probe {
 	uv_loop_t *loop;
 	struct sw_buf *out;
-	int home, sockets[SOCKETS]; /* a stack, with the name servers at the bottom */
+	int home_ns, sockets[SOCKETS]; /* a stack, with the name servers at the bottom */
 	size_t n_sockets;
 	char **flows, **lines;
-} p;
+} probe;
 
-static void enter(const char *name)
+static void enter_namespace(const char *name)
 {
 	sw_autofree char *pattern = NULL;
 	sw_autoclose int fd = -1;
@@ -50,34 +50,34 @@ static void enter(const char *name)
 
 static void add_line(char *takes_line)
 {
-	p.lines = sw_strv_add(p.lines, takes_line);
+	probe.lines = sw_strv_add(probe.lines, takes_line);
 	free(takes_line);
 }
 
-static int by_text(const void *a, const void *b)
+static int compare_strings(const void *a, const void *b)
 {
 	return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
 static void put_sorted_lines(void)
 {
-	sw_autostrv char **lines = take_ptr(&p.lines);
+	sw_autostrv char **lines = take_ptr(&probe.lines);
 
 	if (lines == NULL)
 		return;
-	qsort(lines, sw_strv_len(lines), sizeof *lines, by_text);
+	qsort(lines, sw_strv_len(lines), sizeof *lines, compare_strings);
 	for (char **l = lines; *l != NULL; l++)
-		sw_buf_addf(p.out, "%s\n", *l);
+		sw_buf_addf(probe.out, "%s\n", *l);
 }
 
 void probe_shell(char *args)
 {
-	char line[TEXT];
+	char line[TEXT_MAX];
 	FILE *f;
 
-	enter(transcript_word(&args));
+	enter_namespace(transcript_word(&args));
 	f = popen(args, "r");
-	ns_return(p.home);
+	ns_return(probe.home_ns);
 	while (fgets(line, sizeof line, f) != NULL) {
 		const char *start = line + strspn(line, "\t ");
 		size_t n = strcspn(start, "\n");
@@ -85,17 +85,17 @@ void probe_shell(char *args)
 		while (n > 0 && start[n - 1] == ' ')
 			n--;
 		if (n > 0)
-			sw_buf_addf(p.out, "%.*s\n", (int)n, start);
+			sw_buf_addf(probe.out, "%.*s\n", (int)n, start);
 	}
 	if (pclose(f) != 0)
-		sw_buf_adds(p.out, "(fails)\n");
+		sw_buf_adds(probe.out, "(fails)\n");
 }
 
 /* ---- interfaces ---- */
 
 static char *link_text(const struct plan_state *s, const struct plan_link *l)
 {
-	struct sw_buf b = SW_BUF_INIT(TEXT);
+	struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
 
 	sw_buf_addf(&b, "%s mtu %u%s%s", l->name, l->mtu, l->up ? "" : " down",
 		    l->isolated ? " isolated" : "");
@@ -121,9 +121,9 @@ void probe_links(char *args)
 	struct plan_state s;
 	struct rtnetlink *rtnl;
 
-	enter(transcript_word(&args));
+	enter_namespace(transcript_word(&args));
 	assert_int_equal(rtnetlink_open(&rtnl, NULL), 0);
-	ns_return(p.home);
+	ns_return(probe.home_ns);
 	assert_int_equal(rtnetlink_read(rtnl, &s, NULL), 0);
 	/* Some kernels put unused tunnel devices into every namespace. */
 	for (size_t i = 0; i < s.n_links; i++)
@@ -151,9 +151,9 @@ static struct nfct_handle *open_tracker(const char *ns)
 {
 	struct nfct_handle *h;
 
-	enter(ns);
+	enter_namespace(ns);
 	h = nfct_open(CONNTRACK, 0);
-	ns_return(p.home);
+	ns_return(probe.home_ns);
 	assert_non_null(h);
 	return h;
 }
@@ -169,7 +169,7 @@ static void set_address(struct nf_conntrack *ct, enum nf_conntrack_attr ipv4,
 	nfct_set_attr(ct, family == AF_INET6 ? ipv6 : ipv4, &a);
 }
 
-/* The client's port tells probe_flows which connection an entry belongs to. */
+/* Each connection gets a different client port, by which probe_flows identifies its entry. */
 void probe_track(char *args)
 {
 	struct nfct_handle *h = open_tracker(transcript_word(&args));
@@ -177,8 +177,8 @@ void probe_track(char *args)
 	const char *kind, *to;
 
 	nfct_set_attr_u16(ct, ATTR_PORT_SRC,
-			  htons((uint16_t)(FIRST_CLIENT_PORT + sw_strv_len(p.flows))));
-	p.flows = sw_strv_add(p.flows, args);
+			  htons((uint16_t)(FIRST_CLIENT_PORT + sw_strv_len(probe.flows))));
+	probe.flows = sw_strv_add(probe.flows, args);
 	kind = transcript_word(&args);
 	to = transcript_word(&args);
 	nfct_set_attr_u8(ct, ATTR_L4PROTO, sw_streq(kind, "udp") ? IPPROTO_UDP : IPPROTO_TCP);
@@ -204,8 +204,8 @@ static int tracker_on_entry(enum nf_conntrack_msg_type type, struct nf_conntrack
 	size_t i = (size_t)ntohs(nfct_get_attr_u16(ct, ATTR_PORT_SRC)) - FIRST_CLIENT_PORT;
 
 	(void)type, (void)arg;
-	if (i < sw_strv_len(p.flows))
-		add_line(sw_strdup(p.flows[i]));
+	if (i < sw_strv_len(probe.flows))
+		add_line(sw_strdup(probe.flows[i]));
 	return NFCT_CB_CONTINUE;
 }
 
@@ -227,11 +227,11 @@ static int push_socket(const char *ns, int type, bool binds, const char *address
 	struct addr_bind parsed;
 	int fd;
 
-	assert_true(addr_bind_parse(address, "", &parsed) && p.n_sockets < SOCKETS);
+	assert_true(addr_bind_parse(address, "", &parsed) && probe.n_sockets < SOCKETS);
 	a.sin6_addr = parsed.at;
-	enter(ns);
-	fd = p.sockets[p.n_sockets++] = socket(AF_INET6, type | SOCK_CLOEXEC, 0);
-	ns_return(p.home);
+	enter_namespace(ns);
+	fd = probe.sockets[probe.n_sockets++] = socket(AF_INET6, type | SOCK_CLOEXEC, 0);
+	ns_return(probe.home_ns);
 	assert_int_equal((binds ? bind : connect)(fd, (struct sockaddr *)&a, sizeof a), 0);
 	return fd;
 }
@@ -251,7 +251,7 @@ void probe_listen(char *args)
 void probe_connect(char *args)
 {
 	const char *ns = transcript_word(&args), *address = transcript_word(&args);
-	int listener = p.sockets[p.n_sockets - 1];
+	int listener = probe.sockets[probe.n_sockets - 1];
 
 	push_socket(ns, SOCK_STREAM, false, address, atoi(args));
 	assert_int_equal(poll(&(struct pollfd){listener, POLLIN}, 1, -1), 1);
@@ -259,11 +259,11 @@ void probe_connect(char *args)
 
 void probe_read(char *args)
 {
-	sw_autoclose int fd = p.sockets[--p.n_sockets];
+	sw_autoclose int fd = probe.sockets[--probe.n_sockets];
 	char c;
 
 	(void)args;
-	sw_buf_addf(p.out, "%s\n", read(fd, &c, 1) < 0 ? strerror(errno) : "closed");
+	sw_buf_addf(probe.out, "%s\n", read(fd, &c, 1) < 0 ? strerror(errno) : "closed");
 }
 
 /* ---- names ---- */
@@ -273,19 +273,20 @@ void probe_query(char *args)
 	static const uint8_t opt[11] = {0, 0, DNS_OPT, 4}; /* accepts 1,024 bytes */
 	int fd = push_socket(transcript_word(&args), SOCK_DGRAM, false, "127.0.0.11", 53);
 	char *name = transcript_word(&args);
-	uint8_t q[DNS_UDP_SIZE] = {
+	/* The header: ID 7, 9; an opcode or "recursion desired"; one question; an OPT record for EDNS. */
+	uint8_t query[DNS_UDP_SIZE] = {
 		7, 9,
 		sw_streq(args, "status") ? 2 << 3 : 1, [5] = 1, [11] = sw_streq(args, "edns")};
 	size_t n = DNS_HEADER_SIZE;
 
-	for (const char *label; (label = strsep(&name, ".")) != NULL; n += q[n] + 1u) {
-		q[n] = (uint8_t)strlen(label);
-		memcpy(q + n + 1, label, q[n]);
+	for (const char *label; (label = strsep(&name, ".")) != NULL; n += query[n] + 1u) {
+		query[n] = (uint8_t)strlen(label);
+		memcpy(query + n + 1, label, query[n]);
 	}
-	q[n + 2] = sw_streq(args, "ptr") ? DNS_PTR : sw_streq(args, "aaaa") ? DNS_AAAA : DNS_A;
-	q[n + 4] = sw_streq(args, "chaos") ? 3 : DNS_IN;
-	memcpy(q + n + 5, opt, sizeof opt);
-	assert_true(send(fd, q, n + 5 + q[11] * sizeof opt, 0) > 0);
+	query[n + 2] = sw_streq(args, "ptr") ? DNS_PTR : sw_streq(args, "aaaa") ? DNS_AAAA : DNS_A;
+	query[n + 4] = sw_streq(args, "chaos") ? 3 : DNS_IN;
+	memcpy(query + n + 5, opt, sizeof opt);
+	assert_true(send(fd, query, n + 5 + query[11] * sizeof opt, 0) > 0);
 }
 
 static void serve_name(int fd, uint32_t address)
@@ -295,16 +296,16 @@ static void serve_name(int fd, uint32_t address)
 	struct sockaddr_in6 from;
 	socklen_t size = sizeof from;
 	ssize_t n = recvfrom(fd, in, sizeof in, MSG_DONTWAIT, (struct sockaddr *)&from, &size);
-	struct dns_query q;
+	struct dns_query query;
 
-	if (n > 0 && dns_read_query(in, (size_t)n, &q))
-		sendto(fd, out, dns_write_answer(in, &q, &a, out, sizeof out), 0,
+	if (n > 0 && dns_read_query(in, (size_t)n, &query))
+		sendto(fd, out, dns_write_answer(in, &query, &a, out, sizeof out), 0,
 		       (struct sockaddr *)&from, size);
 }
 
 static char *record_text(const uint8_t *r)
 {
-	struct sw_buf b = SW_BUF_INIT(TEXT);
+	struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
 
 	if (r[3] == DNS_A)
 		return sw_asprintf("%u.%u.%u.%u for %u s", r[12], r[13], r[14], r[15], r[9]);
@@ -317,39 +318,40 @@ void probe_reply(char *args)
 {
 	static const char *const codes[16] = {"no records", "FORMERR", "SERVFAIL", "NXDOMAIN",
 					      "NOTIMP"};
-	sw_autoclose int fd = p.sockets[--p.n_sockets];
-	uint8_t a[TEXT] = {0}, *record = a + DNS_HEADER_SIZE;
+	sw_autoclose int fd = probe.sockets[--probe.n_sockets];
+	uint8_t reply[TEXT_MAX] = {0}, *record = reply + DNS_HEADER_SIZE;
 
 	(void)args;
-	while (recv(fd, a, sizeof a, MSG_DONTWAIT) < 0) {
-		poll(&(struct pollfd){uv_backend_fd(p.loop), POLLIN}, 1, 1);
-		uv_run(p.loop, UV_RUN_NOWAIT);
+	while (recv(fd, reply, sizeof reply, MSG_DONTWAIT) < 0) {
+		poll(&(struct pollfd){uv_backend_fd(probe.loop), POLLIN}, 1, 1);
+		uv_run(probe.loop, UV_RUN_NOWAIT);
 		for (uint32_t i = 0; i < SERVERS; i++)
-			serve_name(p.sockets[i], INADDR_LOOPBACK + 1 + i);
+			serve_name(probe.sockets[i], INADDR_LOOPBACK + 1 + i);
 	}
-	assert_true(a[0] == 7 && a[1] == 9);
+	assert_true(reply[0] == 7 && reply[1] == 9);
 	record += strlen((char *)record) + 5;
-	if (a[7] == 0)
-		add_line(sw_strdup(codes[a[3] & 15]));
-	else if (a[7] > LISTED_RECORDS)
-		add_line(sw_asprintf("%u records%s", a[7], (a[2] & 2) != 0 ? ", truncated" : ""));
+	if (reply[7] == 0)
+		add_line(sw_strdup(codes[reply[3] & 15]));
+	else if (reply[7] > LISTED_RECORDS)
+		add_line(sw_asprintf("%u records%s", reply[7],
+				     (reply[2] & 2) != 0 ? ", truncated" : ""));
 	else
-		for (unsigned i = 0; i < a[7]; i++, record += 12 + record[11])
+		for (unsigned i = 0; i < reply[7]; i++, record += 12 + record[11])
 			add_line(record_text(record));
 	put_sorted_lines();
 }
 
 void probe_begin(uv_loop_t *loop, struct sw_buf *out)
 {
-	p = (struct probe){.loop = loop, .out = out, .home = ns_self()};
+	probe = (struct probe){.loop = loop, .out = out, .home_ns = ns_self()};
 	push_socket("host", SOCK_DGRAM, true, "127.0.0.2", 53);
 	push_socket("host", SOCK_DGRAM, true, "127.0.0.3", 53);
 }
 
 void probe_end(void)
 {
-	while (p.n_sockets > 0)
-		close(p.sockets[--p.n_sockets]);
-	close(p.home);
-	sw_strv_free(p.flows);
+	while (probe.n_sockets > 0)
+		close(probe.sockets[--probe.n_sockets]);
+	close(probe.home_ns);
+	sw_strv_free(probe.flows);
 }

@@ -1,5 +1,5 @@
 /**
- * Transcript commands that look at a host's networks from outside, for unit/test_net_host.c.
+ * Transcript commands that inspect a host's networks from outside, for unit/test_net_host.c.
  * NS is "host", "gate", or the ID of a task or a network that has a namespace in /run/netns.
  */
 #pragma once

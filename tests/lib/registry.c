@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <sys/socket.h>
 
-enum { MAX_BYTES = 64 << 20, CONNECTIONS = 64 };
+enum { MAX_BYTES = 64 << 20, CONNECTIONS = 64, TLS_HANDSHAKE = 22 };
 
 struct item {
 	char *type;
@@ -27,14 +27,14 @@ static struct {
 	pthread_mutex_t lock;   /* guards what follows */
 	struct sw_strmap items; /* "/v2/REPOSITORY/blobs/DIGEST", "…/manifests/TAG" */
 	struct sw_buf log;
-	int64_t cut;
+	int64_t cut_after; /* in bytes; 0 for no cut */
 } reg = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 struct request {
-	struct sw_buf all; /* head and body */
+	struct sw_buf raw; /* head and body */
 	char *method, *path;
 	const char *body;
-	size_t n;
+	size_t body_len;
 };
 
 /* ---- HTTP ---- */
@@ -43,10 +43,10 @@ struct request {
 static char *get_header(const struct request *r, const char *name)
 {
 	sw_autofree char *line = sw_asprintf("\r\n%s: ", name);
-	const char *at = strcasestr(sw_buf_str(&r->all), line);
+	const char *found = strcasestr(sw_buf_str(&r->raw), line);
 
-	return at != NULL && at < r->body
-		       ? sw_strndup(at + strlen(line), strcspn(at + strlen(line), "\r"))
+	return found != NULL && found < r->body
+		       ? sw_strndup(found + strlen(line), strcspn(found + strlen(line), "\r"))
 		       : NULL;
 }
 
@@ -55,31 +55,31 @@ static bool read_more(int fd, struct request *r)
 	char part[65536];
 	ssize_t n = recv(fd, part, sizeof part, 0);
 
-	return n > 0 && sw_buf_add(&r->all, part, (size_t)n);
+	return n > 0 && sw_buf_add(&r->raw, part, (size_t)n);
 }
 
-/* Returns false at the end of the stream, and for a TLS handshake: clients try https first. */
+/* Returns false at the end of the stream, and for a TLS handshake, since clients try https first. */
 static bool read_request(int fd, struct request *r)
 {
 	sw_autofree char *length = NULL;
 	const char *end = NULL, *s;
 	size_t head;
 
-	*r = (struct request){.all = SW_BUF_INIT(MAX_BYTES)};
+	*r = (struct request){.raw = SW_BUF_INIT(MAX_BYTES)};
 	while (end == NULL) {
-		if (!read_more(fd, r) || r->all.data[0] == 22)
+		if (!read_more(fd, r) || r->raw.data[0] == TLS_HANDSHAKE)
 			return false;
-		end = strstr(r->all.data, "\r\n\r\n");
+		end = strstr(r->raw.data, "\r\n\r\n");
 	}
-	head = (size_t)(end + 4 - r->all.data);
-	r->body = r->all.data + head;
+	head = (size_t)(end + 4 - r->raw.data);
+	r->body = r->raw.data + head;
 	length = get_header(r, "Content-Length");
-	r->n = length != NULL ? strtoul(length, NULL, 10) : 0;
-	while (r->all.len < head + r->n)
+	r->body_len = length != NULL ? strtoul(length, NULL, 10) : 0;
+	while (r->raw.len < head + r->body_len)
 		if (!read_more(fd, r))
 			return false;
-	r->body = r->all.data + head;
-	s = r->all.data;
+	r->body = r->raw.data + head;
+	s = r->raw.data;
 	r->method = sw_strndup(s, strcspn(s, " "));
 	s += strcspn(s, " ") + 1;
 	r->path = sw_strndup(s, strcspn(s, " "));
@@ -88,7 +88,7 @@ static bool read_request(int fd, struct request *r)
 
 static void request_fini(struct request *r)
 {
-	sw_buf_fini(&r->all);
+	sw_buf_fini(&r->raw);
 	free(r->method);
 	free(r->path);
 }
@@ -104,23 +104,23 @@ static void reply(struct sw_buf *out, const char *status, const char *more_heade
 /* Appends to the existing data, or replaces it. */
 static void store_item(bool append, const char *path, const char *type, const void *p, size_t n)
 {
-	struct item *i = sw_strmap_get(&reg.items, path);
+	struct item *item = sw_strmap_get(&reg.items, path);
 
-	if (i == NULL) {
-		i = sw_new(struct item);
-		i->content.max = MAX_BYTES;
-		sw_strmap_set(&reg.items, path, i);
+	if (item == NULL) {
+		item = sw_new(struct item);
+		item->content.max = MAX_BYTES;
+		sw_strmap_set(&reg.items, path, item);
 	}
-	free(i->type);
-	i->type = sw_strdup(type);
+	free(item->type);
+	item->type = sw_strdup(type);
 	if (!append)
-		sw_buf_reset(&i->content);
-	sw_buf_add(&i->content, p, n);
+		sw_buf_reset(&item->content);
+	sw_buf_add(&item->content, p, n);
 }
 
 static void handle_get(const struct request *r, struct sw_buf *out)
 {
-	const struct item *i = sw_strmap_get(&reg.items, r->path);
+	const struct item *item = sw_strmap_get(&reg.items, r->path);
 	sw_autofree char *range = get_header(r, "Range"), *headers = NULL;
 	char hex[SW_SHA256_HEX];
 	size_t from = 0, n;
@@ -129,29 +129,29 @@ static void handle_get(const struct request *r, struct sw_buf *out)
 		reply(out, "429 Too Many Requests", "Retry-After: 60\r\n", 0);
 		return;
 	}
-	if (i == NULL) {
+	if (item == NULL) {
 		reply(out, "404 Not Found", "", 0);
 		return;
 	}
 	if (range != NULL)
 		from = strtoul(strchr(range, '=') + 1, NULL, 10);
-	n = i->content.len - from;
+	n = item->content.len - from;
 	headers = sw_asprintf("Content-Type: %s\r\nDocker-Content-Digest: sha256:%s\r\n"
 			      "Content-Range: bytes %zu-%zu/%zu\r\n",
-			      i->type, sw_sha256_hex(i->content.data, i->content.len, hex), from,
-			      i->content.len - 1, i->content.len);
+			      item->type, sw_sha256_hex(item->content.data, item->content.len, hex),
+			      from, item->content.len - 1, item->content.len);
 	reply(out, from > 0 ? "206 Partial Content" : "200 OK", headers, n);
 	if (sw_streq(r->method, "GET"))
-		sw_buf_add(out, i->content.data + from, n);
+		sw_buf_add(out, item->content.data + from, n);
 }
 
 static void begin_upload(const char *repository)
 {
 	sw_autofree char *path = sw_asprintf("%s/blobs/uploads/1", repository);
-	struct item *i = sw_strmap_get(&reg.items, path);
+	struct item *item = sw_strmap_get(&reg.items, path);
 
-	if (i != NULL)
-		sw_buf_reset(&i->content);
+	if (item != NULL)
+		sw_buf_reset(&item->content);
 }
 
 static void handle_upload(const struct request *r, struct sw_buf *out)
@@ -160,7 +160,7 @@ static void handle_upload(const struct request *r, struct sw_buf *out)
 	sw_autofree char *repository = sw_strndup(r->path, strcspn(r->path + 4, "/") + 4);
 	sw_autofree char *bare = sw_strndup(r->path, strcspn(r->path, "?"));
 	sw_autofree char *headers = sw_asprintf("Location: %s/blobs/uploads/1\r\n", repository);
-	struct item *i = sw_strmap_get(&reg.items, bare);
+	struct item *item = sw_strmap_get(&reg.items, bare);
 
 	if (mount != NULL) {
 		const char *from = strstr(mount, "&from=") + 6;
@@ -168,26 +168,26 @@ static void handle_upload(const struct request *r, struct sw_buf *out)
 		sw_autofree char *old = sw_asprintf("/v2/%s/blobs/%s", from, name),
 				 *new = sw_asprintf("%s/blobs/%s", repository, name);
 
-		i = sw_strmap_get(&reg.items, old);
-		if (i != NULL)
-			store_item(false, new, i->type, i->content.data, i->content.len);
-		reply(out, i != NULL ? "201 Created" : "202 Accepted", headers, 0);
+		item = sw_strmap_get(&reg.items, old);
+		if (item != NULL)
+			store_item(false, new, item->type, item->content.data, item->content.len);
+		reply(out, item != NULL ? "201 Created" : "202 Accepted", headers, 0);
 	} else if (digest != NULL) {
 		sw_autofree char *path = sw_asprintf("%s/blobs/%s", repository, digest + 7);
 		char hex[SW_SHA256_HEX];
 		bool digest_matches =
-			i != NULL &&
-			sw_ends_with(digest, sw_sha256_hex(i->content.data, i->content.len, hex));
+			item != NULL && sw_ends_with(digest, sw_sha256_hex(item->content.data,
+									   item->content.len, hex));
 
 		if (digest_matches)
-			store_item(false, path, "application/octet-stream", i->content.data,
-				   i->content.len);
+			store_item(false, path, "application/octet-stream", item->content.data,
+				   item->content.len);
 		reply(out, digest_matches ? "201 Created" : "400 Bad Request", "", 0);
 	} else {
 		if (sw_streq(r->method, "POST"))
 			begin_upload(repository);
 		else if (sw_streq(r->method, "PATCH"))
-			store_item(true, bare, "", r->body, r->n);
+			store_item(true, bare, "", r->body, r->body_len);
 		reply(out, "202 Accepted", headers, 0);
 	}
 }
@@ -212,9 +212,9 @@ static void handle_request(const struct request *r, struct sw_buf *out)
 		handle_upload(r, out);
 	} else if (sw_streq(r->method, "PUT")) {
 		by_digest = sw_asprintf("%.*s/sha256:%s", (int)(strrchr(r->path, '/') - r->path),
-					r->path, sw_sha256_hex(r->body, r->n, hex));
-		store_item(false, r->path, type, r->body, r->n);
-		store_item(false, by_digest, type, r->body, r->n);
+					r->path, sw_sha256_hex(r->body, r->body_len, hex));
+		store_item(false, r->path, type, r->body, r->body_len);
+		store_item(false, by_digest, type, r->body, r->body_len);
 		reply(out, "201 Created", "", 0);
 	} else {
 		handle_get(r, out);
@@ -228,19 +228,19 @@ static bool send_all(int fd, const struct request *r, const struct sw_buf *out)
 	bool cut = false;
 
 	pthread_mutex_lock(&reg.lock);
-	if (reg.cut > 0 && sw_streq(r->method, "GET") && strstr(r->path, "/blobs/") != NULL &&
-	    (int64_t)out->len > reg.cut) {
-		n = (size_t)reg.cut;
-		reg.cut = 0;
+	if (reg.cut_after > 0 && sw_streq(r->method, "GET") && strstr(r->path, "/blobs/") != NULL &&
+	    (int64_t)out->len > reg.cut_after) {
+		n = (size_t)reg.cut_after;
+		reg.cut_after = 0;
 		cut = true;
 	}
 	pthread_mutex_unlock(&reg.lock);
-	for (size_t at = 0; at < n;) {
-		ssize_t sent = send(fd, out->data + at, n - at, MSG_NOSIGNAL);
+	for (size_t offset = 0; offset < n;) {
+		ssize_t sent = send(fd, out->data + offset, n - offset, MSG_NOSIGNAL);
 
 		if (sent <= 0)
 			return false;
-		at += (size_t)sent;
+		offset += (size_t)sent;
 	}
 	return !cut;
 }
@@ -299,7 +299,7 @@ const char *registry_start(void)
 void registry_cut(int64_t after)
 {
 	pthread_mutex_lock(&reg.lock);
-	reg.cut = after;
+	reg.cut_after = after;
 	pthread_mutex_unlock(&reg.lock);
 }
 
@@ -318,11 +318,11 @@ unsigned registry_count(const char *method, const char *part)
 
 static void item_free(void *p)
 {
-	struct item *i = p;
+	struct item *item = p;
 
-	sw_buf_fini(&i->content);
-	free(i->type);
-	free(i);
+	sw_buf_fini(&item->content);
+	free(item->type);
+	free(item);
 }
 
 void registry_stop(void)

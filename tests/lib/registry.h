@@ -1,7 +1,7 @@
 /**
- * An image registry over plain HTTP that runs in the test's threads and stores what is pushed. A repository
- * has the blobs of another only if they are mounted, and each call needs the credentials. Each file below
- * /files/ exists, and has its path as its content. The repository "busy" asks its readers to come back in a minute.
+ * An image registry over plain HTTP that runs in the test's threads and stores what is pushed. Repositories
+ * share blobs only through mounts, and every call needs the credentials. Any path below /files/ returns the
+ * path itself as content. Reads from the repository "busy" get status 429, with a retry after one minute.
  */
 #pragma once
 

@@ -16,9 +16,9 @@
 #include <sys/stat.h>
 
 #define HEX_DIGITS "0123456789abcdef"
-enum { MAX_TEXT = 1 << 20, SHORT_HASH = 12, LIMIT_S = 300 };
+enum { MAX_TEXT = 1 << 20, SHORT_HASH = 12, TIME_LIMIT_S = 300 };
 
-static char top[] = "/tmp/sandbox.XXXXXX";
+static char temp_dir[] = "/tmp/sandbox.XXXXXX";
 static const struct sandbox *sandbox;
 static struct sw_buf result = SW_BUF_INIT(MAX_TEXT);
 
@@ -98,8 +98,8 @@ static void put_result(struct transcript *t)
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 
 	for (const char *s = sw_buf_str(&result); *s != 0;) {
-		if (sw_after(s, top) != NULL) {
-			s += strlen(top) + 1;
+		if (sw_after(s, temp_dir) != NULL) {
+			s += strlen(temp_dir) + 1;
 		} else if (strspn(s, HEX_DIGITS) >= SHORT_HASH) {
 			sw_autofree char *name = sandbox_blob_name(s);
 
@@ -127,7 +127,7 @@ static void run_line(struct transcript *t, const char *text)
 static void begin_file(const char *file)
 {
 	(void)file;
-	SW_ASSERT(mount("tmpfs", top, "tmpfs", 0, "size=256m") == 0 && chdir(top) == 0);
+	SW_ASSERT(mount("tmpfs", temp_dir, "tmpfs", 0, "size=256m") == 0 && chdir(temp_dir) == 0);
 	SW_ASSERT(mkdir("blobs", 0755) == 0);
 	sandbox->begin();
 }
@@ -141,12 +141,12 @@ int sandbox_replay(const struct sandbox *s)
 		printf("skipped: namespaces need root\n");
 		return 77;
 	}
-	SW_ASSERT(mkdtemp(top) != NULL && unshare(CLONE_NEWPID) == 0);
-	alarm(LIMIT_S); /* This kills the parent, and with it everything in the namespace. */
+	SW_ASSERT(mkdtemp(temp_dir) != NULL && unshare(CLONE_NEWPID) == 0);
+	alarm(TIME_LIMIT_S); /* This kills the parent, and with it everything in the namespace. */
 	if ((pid = fork()) != 0) {
 		int status = sw_child_wait(pid);
 
-		rmdir(top);
+		rmdir(temp_dir);
 		_exit(status); /* The leak sanitizer can't start its helper in a dead namespace. */
 	}
 	prctl(PR_SET_PDEATHSIG, SIGKILL);

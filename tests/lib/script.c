@@ -7,7 +7,13 @@
 #include <stdarg.h>
 #include <sys/syscall.h>
 
-enum { MAX_TEXT = 4 << 20, MAX_STREAMS = 4096, IDLE_TURNS = 12, LIMIT_S = 120, SHOWN = 300 };
+enum {
+	MAX_TEXT = 4 << 20,
+	MAX_STREAMS = 4096,
+	IDLE_TURNS = 12,
+	TIME_LIMIT_S = 120,
+	SHOWN_CHARS = 300
+};
 
 struct rpc_stream {
 	const struct rpc_stream_ops *ops;
@@ -18,7 +24,7 @@ struct rpc_stream {
 
 uv_loop_t script_loop;
 static const struct script *script;
-static char dir[] = "/tmp/script.XXXXXX", failing[32];
+static char dir[] = "/tmp/script.XXXXXX", failing_operation[32];
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct sw_buf notes = SW_BUF_INIT(MAX_TEXT), thread_notes = SW_BUF_INIT(MAX_TEXT);
 /* `stream` points to the stream that was opened last. */
@@ -51,12 +57,13 @@ static void note_message(const char *prefix, const ProtobufCMessage *m)
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 
 	msg_text_put(m, &b);
-	script_note(">%s %.*s", prefix, SHOWN, b.len > 0 ? b.data : "(empty)");
+	script_note(">%s %.*s", prefix, SHOWN_CHARS, b.len > 0 ? b.data : "(empty)");
 }
 
 int script_result(const char *operation, struct sw_error *err)
 {
-	return sw_streq(operation, failing) ? sw_fail(err, SW_EIO, "%s failed", operation) : 0;
+	return sw_streq(operation, failing_operation) ? sw_fail(err, SW_EIO, "%s failed", operation)
+						      : 0;
 }
 
 /* ---- the loop ---- */
@@ -195,28 +202,28 @@ void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
 	script_note("disconnect");
 }
 
-struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, uint64_t ms,
+struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, uint64_t timeout_ms,
 			    const struct rpc_stream_ops *ops, void *arg)
 {
-	(void)c, (void)ms;
+	(void)c, (void)timeout_ms;
 	rpc_stream_set_ops(open_stream(m->out), ops, arg);
 	return stream;
 }
 
-void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const ProtobufCMessage *q,
-	       uint64_t ms, void (*cb)(const ProtobufCMessage *, const struct sw_error *, void *),
-	       void *arg)
+void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const ProtobufCMessage *request,
+	       uint64_t timeout_ms,
+	       void (*cb)(const ProtobufCMessage *, const struct sw_error *, void *), void *arg)
 {
 	sw_autofree char *name = sw_asprintf(" %s", strrchr(m->path, '/') + 1);
 
-	SW_ASSERT(c != NULL && ms > 0 && n_unaries < SW_COUNT(unaries));
-	note_message(name, q);
+	SW_ASSERT(c != NULL && timeout_ms > 0 && n_unaries < SW_COUNT(unaries));
+	note_message(name, request);
 	unaries[n_unaries++] = (struct unary){m, cb, arg};
 }
 
 /* ---- commands ---- */
 
-static struct sw_error status_of(const char *name)
+static struct sw_error parse_status(const char *name)
 {
 	static const int codes[] = {SW_EAUTH, SW_EREVOKED, SW_EUNAVAIL, SW_ENOTFOUND};
 
@@ -231,14 +238,14 @@ static void do_call(char *args)
 {
 	const char *name = transcript_word(&args);
 	const struct script_method *m = script->methods;
-	sw_automsg ProtobufCMessage *q = NULL;
+	sw_automsg ProtobufCMessage *request = NULL;
 
 	while (strcmp(m->name, name) != 0)
 		m++;
-	q = msg_text_read(m->in, args);
-	m->handle(open_stream(m->in), q, script->arg);
+	request = msg_text_read(m->in, args);
+	m->handle(open_stream(m->in), request, script->arg);
 	if (*args != 0 && stream->ops != NULL && stream->ops->on_message != NULL)
-		stream->ops->on_message(stream, q, stream->arg);
+		stream->ops->on_message(stream, request, stream->arg);
 }
 
 static void do_send(char *args)
@@ -251,9 +258,9 @@ static void do_send(char *args)
 static void do_send_large(char *args)
 {
 	sw_autofree char *filler = sw_asprintf("%0*d", atoi(transcript_word(&args)), 0);
-	const char *at = strchr(args, '%');
-	sw_autofree char *text =
-		sw_asprintf("%.*s\"%s\"%s", (int)(at - args), args, filler, at + 1);
+	const char *placeholder = strchr(args, '%');
+	sw_autofree char *text = sw_asprintf("%.*s\"%s\"%s", (int)(placeholder - args), args,
+					     filler, placeholder + 1);
 
 	do_send(text);
 }
@@ -266,7 +273,7 @@ static void do_half_close(char *args)
 
 static void do_end(char *args)
 {
-	const struct sw_error status = status_of(args);
+	const struct sw_error status = parse_status(args);
 
 	for (struct rpc_stream *s = streams; s <= stream; s++)
 		end_stream(s, &status);
@@ -311,7 +318,7 @@ static void do_deadline(char *args)
 
 static void do_fail(char *args)
 {
-	snprintf(failing, sizeof failing, "%s", args);
+	snprintf(failing_operation, sizeof failing_operation, "%s", args);
 }
 
 static void do_busy(char *args)
@@ -392,7 +399,7 @@ static void run_line(struct transcript *t, const char *line)
 	}
 	is_busy = false;
 	script_settle();
-	*failing = 0;
+	*failing_operation = 0;
 	transcript_put(t, "* ", sw_buf_str(&thread_notes));
 	transcript_put(t, "", sw_buf_str(&notes));
 	do_hide(NULL);
@@ -401,7 +408,7 @@ static void run_line(struct transcript *t, const char *line)
 void script_init(void)
 {
 	signal(SIGPIPE, SIG_IGN);
-	alarm(LIMIT_S);
+	alarm(TIME_LIMIT_S);
 	SW_ASSERT(mkdtemp(dir) != NULL && chdir(dir) == 0 && uv_loop_init(&script_loop) == 0);
 }
 

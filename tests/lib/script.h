@@ -1,6 +1,6 @@
 /**
  * Runs parts of the agent from transcripts (transcript.h). This file replaces proto/rpc and the
- * clocks: the transcript plays the other end of every call, and time passes only when it says so.
+ * clocks: the transcript plays the other end of every call, and time passes only on its "wait" command.
  * After each command, the loop runs until it is idle and all jobs have ended.
  *
  * In the results, ">" marks the agent's messages. Results from other threads are listed first, after "*".
@@ -37,7 +37,7 @@ void script_init(void);
 int script_replay(const struct script *s);
 /** Adds a line to the results. Any thread may call this. */
 void script_note(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
-/** Returns SW_EIO, and fills `err`, if the transcript has said "fail OPERATION". */
+/** Returns SW_EIO, and fills `err`, if the current line has run "fail OPERATION". */
 int script_result(const char *operation, struct sw_error *err);
 /** Runs the loop until it is idle. */
 void script_settle(void);

@@ -30,7 +30,7 @@ void transcript_put(struct transcript *t, const char *mark, const char *text)
 	}
 }
 
-/* Returns the file with its current results. The caller frees. */
+/* Runs the lines of `text` and returns it with the actual results. The caller frees. */
 static char *replay(const char *text, const struct transcript_ops *ops)
 {
 	struct transcript t = {.out = SW_BUF_INIT(MAX_TEXT)};
@@ -72,11 +72,11 @@ static void show_difference(const char *path, const char *actual)
 
 static bool replay_and_compare(const char *path, const struct transcript_ops *ops)
 {
-	struct sw_error e;
+	struct sw_error err;
 	sw_autofree char *text = NULL, *actual = NULL;
 
-	if (sw_read_file(path, MAX_TEXT, &text, NULL, &e) != 0) {
-		printf("%s\n", e.msg);
+	if (sw_read_file(path, MAX_TEXT, &text, NULL, &err) != 0) {
+		printf("%s\n", err.msg);
 		return false;
 	}
 	actual = replay(text, ops);
@@ -85,11 +85,11 @@ static bool replay_and_compare(const char *path, const struct transcript_ops *op
 	if (sw_is_empty(getenv("SW_ACCEPT")))
 		show_difference(path, actual);
 	else
-		(void)!sw_write_file_fast(path, actual, strlen(actual), 0644, &e);
+		(void)!sw_write_file_fast(path, actual, strlen(actual), 0644, &err);
 	return false;
 }
 
-static int by_name(const void *a, const void *b)
+static int compare_names(const void *a, const void *b)
 {
 	return strcmp(*(char *const *)a, *(char *const *)b);
 }
@@ -110,7 +110,7 @@ unsigned transcripts_replay(const char *folder, const struct transcript_ops *ops
 		return 1;
 	}
 	closedir(d);
-	qsort(files, sw_strv_len(files), sizeof *files, by_name);
+	qsort(files, sw_strv_len(files), sizeof *files, compare_names);
 	for (size_t i = 0; files[i] != NULL; i++) {
 		sw_autofree char *path = sw_asprintf("%s/%s", dir, files[i]);
 

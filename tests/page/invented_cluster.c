@@ -25,23 +25,23 @@ static struct {
 	struct store *store;
 	struct leader *leader;
 	struct sw_rand rand;
-	uint64_t nodes, silent;
+	uint64_t nodes, silent_node;
 	struct omap changed; /* tasks that have changed since the last tick */
 } cluster;
 
-static int apply(const struct store_tx *tx, struct sw_error *err)
+static int apply_tx(const struct store_tx *tx, struct sw_error *err)
 {
-	sw_autofree uint8_t *p = NULL;
-	size_t n = store_tx_pack(tx, &p);
+	sw_autofree uint8_t *entry = NULL;
+	size_t n = store_tx_pack(tx, &entry);
 
-	return store_apply(cluster.store, store_index(cluster.store) + 1, p, n, err);
+	return store_apply(cluster.store, store_index(cluster.store) + 1, entry, n, err);
 }
 
 static void add_node(struct store_tx *tx, uint64_t id, unsigned zones)
 {
 	static const char *const regions[] = {"fra", "ams", "lon", "mad", "par", "waw"};
 	unsigned zone = (unsigned)(id - 1) % zones, number = (unsigned)(id - 1) / zones + 1;
-	sw_autofree char *name =
+	sw_autofree char *zone_name =
 		sw_asprintf("%s-%c", regions[zone / 5 % SW_COUNT(regions)], 'a' + zone % 5);
 	Pb__Node *n = msg_new(&pb__node__descriptor);
 
@@ -50,11 +50,11 @@ static void add_node(struct store_tx *tx, uint64_t id, unsigned zones)
 	n->raft_id = id <= MANAGERS ? id : 0;
 	n->spec = msg_new(&pb__node_spec__descriptor);
 	n->role = n->spec->role = id <= MANAGERS ? PB__NODE_ROLE__MANAGER : PB__NODE_ROLE__WORKER;
-	msg_kv_set(&n->spec->labels, &n->spec->n_labels, "zone", name);
+	msg_kv_set(&n->spec->labels, &n->spec->n_labels, "zone", zone_name);
 	if (number >= 6 && number <= 8)
 		msg_kv_set(&n->spec->labels, &n->spec->n_labels, "disk", "ssd");
 	n->description = msg_new(&pb__node_description__descriptor);
-	n->description->hostname = sw_asprintf("%s-%02u", name, number);
+	n->description->hostname = sw_asprintf("%s-%02u", zone_name, number);
 	n->description->resources = msg_new(&pb__resources__descriptor);
 	n->description->resources->nano_cpus = 16000000000;
 	n->description->resources->memory = MEMORY;
@@ -74,7 +74,7 @@ static void create_cluster(unsigned zones)
 	store_tx_create(tx, PB__KIND__KIND_CLUSTER, c);
 	for (uint64_t id = 1; id <= cluster.nodes; id++)
 		add_node(tx, id, zones);
-	SW_ASSERT(apply(tx, NULL) == 0);
+	SW_ASSERT(apply_tx(tx, NULL) == 0);
 	store_tx_free(tx);
 }
 
@@ -87,7 +87,7 @@ static void store_on_change(void *arg, const struct store_change *c, uint64_t in
 		omap_set(&cluster.changed, omap_id(c->id), &cluster);
 }
 
-static void agent_report(const Pb__Task *t)
+static void report_task_status(const Pb__Task *t)
 {
 	const Pb__ContainerSpec *c = store_revision(cluster.store, t->revision_id)->task->container;
 	Pb__TaskStatus status = PB__TASK_STATUS__INIT;
@@ -109,26 +109,26 @@ static void cluster_on_tick(struct sw_timer *timer)
 	struct store_tx *tx;
 
 	for (uint64_t id = 1, now = sw_mono_ms(); id <= cluster.nodes; id++)
-		if (id != cluster.silent) {
+		if (id != cluster.silent_node) {
 			leader_alive(cluster.leader, id, now);
 			leader_applied(cluster.leader, id, store_index(cluster.store));
 		}
 	for (struct omap_iter it = omap_begin(&cluster.changed); omap_next(&it) != NULL;) {
 		const Pb__Task *t = store_task(cluster.store, it.key.a);
 
-		if (t != NULL && task_holds_resources(t) && t->node_id != cluster.silent)
-			agent_report(t);
+		if (t != NULL && task_holds_resources(t) && t->node_id != cluster.silent_node)
+			report_task_status(t);
 	}
 	omap_fini(&cluster.changed);
 	tx = leader_step(cluster.leader, sw_wall_ms(), sw_mono_ms());
 	sw_timer_set(timer, tx != NULL ? 0 : TICK_MS);
 	if (tx != NULL) {
-		leader_done(cluster.leader, apply(tx, NULL));
+		leader_done(cluster.leader, apply_tx(tx, NULL));
 		store_tx_free(tx);
 	}
 }
 
-static void agents_on_usage(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void handle_usage(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__UsageRequest *request = (const Pb__UsageRequest *)m;
 	sw_automsg Pb__UsageReply *reply = msg_new(&pb__usage_reply__descriptor);
@@ -154,7 +154,7 @@ static void agents_on_usage(struct rpc_stream *s, const ProtobufCMessage *m, voi
 static void cluster_on_signal(uv_signal_t *s, int number)
 {
 	(void)s, (void)number;
-	cluster.silent = SILENCED_NODE;
+	cluster.silent_node = SILENCED_NODE;
 }
 
 /* ---- stand-ins for Raft ---- */
@@ -165,7 +165,7 @@ static void propose(void *arg, const struct store_tx *tx,
 	struct sw_error err = {0};
 
 	(void)arg;
-	cb(cb_arg, apply(tx, &err), &err);
+	cb(cb_arg, apply_tx(tx, &err), &err);
 }
 
 static int64_t wall_ms(void *arg)
@@ -190,7 +190,7 @@ int main(int argc, char **argv)
 {
 	static const struct rpc_method agent_methods[] = {
 		{CONTROL_PATH "Usage", &pb__usage_request__descriptor, &pb__usage_reply__descriptor,
-		 RPC_UNARY, RPC_ROLE_LOCAL, RPC_ANY_MANAGER, agents_on_usage},
+		 RPC_UNARY, RPC_ROLE_LOCAL, RPC_ANY_MANAGER, handle_usage},
 		{0},
 	};
 	struct control_env env = {.proposer = {propose, wall_ms, &cluster.rand},

@@ -5,7 +5,7 @@
  *
  *	agent_sim [--seeds N --from S]
  *
- * Invariants: a task's state never goes back, a task that has ended does not run again, one that
+ * Invariants: a task's state never moves backwards, a task that has ended does not run again, one that
  * must stop is not started, and a task does not start while another in its slot is being stopped.
  * After a period without faults, each slot must have one running task, with nothing else left on
  * the host. Nothing at all may remain once the node has left its cluster.
@@ -22,7 +22,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define GOOD "good" /* an image whose program keeps running */
+#define GOOD_IMAGE "good" /* an image whose program keeps running */
 
 enum {
 	SLOTS = 12,
@@ -33,7 +33,7 @@ enum {
 	LEAVE_MS = 10000
 };
 
-struct desired_task { /* a task, as the managers know it */
+struct desired_task { /* the managers' record of a task */
 	uint64_t id;
 	uint32_t slot;
 	const char *image;
@@ -45,26 +45,27 @@ struct desired_task { /* a task, as the managers know it */
 struct world {
 	struct sim sim;
 	struct host host;
-	struct omap tasks, left;    /* (id, 0) -> struct desired_task; moved to `left` on leaving */
+	struct omap tasks;          /* (id, 0) -> struct desired_task */
+	struct omap former_tasks;   /* `tasks` is moved here when the node leaves */
 	uint64_t current[SLOTS];    /* each slot's task, or 0 if it has none yet */
-	uint64_t next_ms, start_ms; /* when the managers answer next; when a dead agent restarts */
+	uint64_t next_ms, start_ms; /* the managers' next step; the restart of a dead agent */
 	bool attached;
 	uint64_t created, kills;
 	char failure[300];
 };
 
-static void fail(void *arg, const char *what, uint64_t task)
+static void fail(void *arg, const char *message, uint64_t task)
 {
 	struct world *w = arg;
 
 	if (w->failure[0] == 0)
-		snprintf(w->failure, sizeof w->failure, "%s (task %s) at %llu ms", what,
+		snprintf(w->failure, sizeof w->failure, "%s (task %s) at %llu ms", message,
 			 sw_id(task).s, (unsigned long long)w->sim.now);
 }
 
 /* ---- the agent's reports and actions ---- */
 
-static void on_status(void *arg, const Pb__TaskStatus *s)
+static void agent_on_status(void *arg, const Pb__TaskStatus *s)
 {
 	struct world *w = arg;
 	struct desired_task *t = omap_get(&w->tasks, omap_id(s->task_id));
@@ -85,7 +86,7 @@ static bool should_stop(const struct desired_task *t)
 	return t->sent > PB__TASK_STATE__TASK_RUNNING;
 }
 
-static void on_start(void *arg, uint64_t task)
+static void host_on_start(void *arg, uint64_t task)
 {
 	struct world *w = arg;
 	const struct desired_task *t = omap_get(&w->tasks, omap_id(task));
@@ -97,8 +98,9 @@ static void on_start(void *arg, uint64_t task)
 		fail(w, "a task was started although it should wait", task);
 	else if (should_stop(t))
 		fail(w, "a task was started although it should stop", task);
-	for (const struct desired_task *o; t != NULL && (o = omap_next(&it)) != NULL;)
-		if (o != t && o->slot == t->slot && should_stop(o) && host_runs(&w->host, o->id))
+	for (const struct desired_task *other; t != NULL && (other = omap_next(&it)) != NULL;)
+		if (other != t && other->slot == t->slot && should_stop(other) &&
+		    host_runs(&w->host, other->id))
 			fail(w, "a task is started while another one of its slot is being stopped",
 			     task);
 }
@@ -128,8 +130,8 @@ static void kill_agent(struct world *w)
 
 static const char *random_image(struct world *w)
 {
-	static const char *const images[] = {GOOD,      HOST_CHECKED, HOST_CRASH,
-					     HOST_ONCE, HOST_BAD,     HOST_UNHEALTHY};
+	static const char *const images[] = {GOOD_IMAGE, HOST_CHECKED, HOST_CRASH,
+					     HOST_ONCE,  HOST_BAD,     HOST_UNHEALTHY};
 
 	return images[sw_rand_below(&w->sim.rand, w->host.calm ? 2 : SW_COUNT(images))];
 }
@@ -139,7 +141,7 @@ static bool has_ended(const struct desired_task *t)
 	return t == NULL || !task_state_of(t->state)->live;
 }
 
-static void replace(struct world *w, uint32_t slot, struct desired_task *old)
+static void replace_task(struct world *w, uint32_t slot, struct desired_task *old)
 {
 	struct desired_task *t = sw_new(struct desired_task);
 
@@ -159,11 +161,11 @@ static void replace(struct world *w, uint32_t slot, struct desired_task *old)
 static void reconcile_slot(struct world *w, uint32_t slot)
 {
 	struct desired_task *t = omap_get(&w->tasks, omap_id(w->current[slot]));
-	bool cannot_run = w->host.calm && t != NULL && !sw_streq(t->image, GOOD) &&
+	bool cannot_run = w->host.calm && t != NULL && !sw_streq(t->image, GOOD_IMAGE) &&
 			  !sw_streq(t->image, HOST_CHECKED);
 
 	if (has_ended(t) || cannot_run || (!w->host.calm && sim_chance(&w->sim, 1)))
-		replace(w, slot, t);
+		replace_task(w, slot, t);
 	else if (t->desired < PB__TASK_STATE__TASK_RUNNING && sim_chance(&w->sim, 10))
 		t->desired = PB__TASK_STATE__TASK_RUNNING;
 }
@@ -199,36 +201,36 @@ static bool is_removed(const struct world *w, const struct desired_task *t)
 }
 
 /* Sends changes, or everything in the first message of a session. */
-static void send_assignments(struct world *w, bool all)
+static void send_assignments(struct world *w, bool snapshot)
 {
 	Pb__Assignments *m = sw_new(Pb__Assignments);
 	struct omap_iter it = omap_begin(&w->tasks);
-	struct omap gone = {0};
+	struct omap removed = {0};
 
 	pb__assignments__init(m);
-	m->snapshot = all;
+	m->snapshot = snapshot;
 	m->removed_tasks = sw_new_n(uint64_t, omap_count(&w->tasks));
 	for (struct desired_task *t; (t = omap_next(&it)) != NULL;) {
 		if (is_removed(w, t)) {
 			m->removed_tasks[m->n_removed_tasks++] = t->id;
-			omap_set(&gone, it.key, t);
-		} else if (all || t->sent != t->desired) {
+			omap_set(&removed, it.key, t);
+		} else if (snapshot || t->sent != t->desired) {
 			add_task(m, t);
 			t->sent = t->desired;
 		}
 	}
-	if (all)
+	if (snapshot)
 		m->n_removed_tasks = 0; /* a snapshot lists no removals */
-	it = omap_begin(&gone);
+	it = omap_begin(&removed);
 	for (struct desired_task *t; (t = omap_next(&it)) != NULL;)
 		free(omap_remove(&w->tasks, omap_id(t->id)));
-	omap_fini(&gone);
-	if (all || m->n_tasks + m->n_removed_tasks > 0)
+	omap_fini(&removed);
+	if (snapshot || m->n_tasks + m->n_removed_tasks > 0)
 		tasks_assign(w->host.tasks, m);
 	msg_free(&m->base);
 }
 
-static void step(struct world *w)
+static void step_managers(struct world *w)
 {
 	w->next_ms = w->sim.now + 1 + sw_rand_below(&w->sim.rand, 2 * STEP_MS);
 	for (uint32_t i = 0; i < SLOTS; i++)
@@ -248,7 +250,7 @@ static void step(struct world *w)
 
 /* ---- the run ---- */
 
-static void run(struct world *w, uint64_t ms)
+static void run_for(struct world *w, uint64_t ms)
 {
 	for (uint64_t end = w->sim.now + ms; w->sim.now < end && w->failure[0] == 0;) {
 		bool dead = w->host.tasks == NULL;
@@ -263,18 +265,18 @@ static void run(struct world *w, uint64_t ms)
 		if (dead && w->sim.now >= w->start_ms)
 			start_agent(w);
 		if (w->sim.now >= w->next_ms)
-			step(w);
+			step_managers(w);
 	}
 }
 
-/* Everything on the host belongs to a task. */
-static void check_no_leftovers(struct world *w, const struct omap *m, const char *what)
+/* Everything on the host must belong to a task. */
+static void check_no_leftovers(struct world *w, const struct omap *m, const char *message)
 {
 	struct omap_iter it = omap_begin(m);
 
 	while (omap_next(&it) != NULL)
 		if (omap_get(&w->tasks, it.key) == NULL)
-			fail(w, what, it.key.a);
+			fail(w, message, it.key.a);
 }
 
 static void check_end(struct world *w)
@@ -294,19 +296,18 @@ static void check_end(struct world *w)
 	check_no_leftovers(w, &w->host.records, "a record is left");
 }
 
-static void on_drained(void *arg)
+static void tasks_on_drained(void *arg)
 {
 	*(bool *)arg = true;
 }
 
-/* The node leaves its cluster. */
-static void leave(struct world *w)
+static void leave_cluster(struct world *w)
 {
 	bool drained = false;
 
-	w->left = w->tasks;
+	w->former_tasks = w->tasks;
 	w->tasks = (struct omap){0};
-	tasks_drain(w->host.tasks, on_drained, &drained);
+	tasks_drain(w->host.tasks, tasks_on_drained, &drained);
 	while (sim_step(&w->sim, w->sim.now + LEAVE_MS) && !drained)
 		;
 	if (!drained)
@@ -328,34 +329,34 @@ static void free_tasks(struct omap *tasks)
 static bool run_seed(void *arg, uint64_t seed)
 {
 	static const struct host_ops ops = {
-		.status = on_status, .on_start = on_start, .on_violation = fail};
+		.status = agent_on_status, .on_start = host_on_start, .on_violation = fail};
 	struct world *w = sw_new(struct world);
-	bool good;
+	bool passed;
 
 	(void)arg;
 	sim_init(&w->sim, seed);
 	host_init(&w->host, &w->sim, &ops, w);
 	start_agent(w);
-	run(w, FAULTS_MS);
+	run_for(w, FAULTS_MS);
 	w->host.calm = true;
-	/* Containers without a record that this agent failed to remove are left to the next one. */
+	/* Restart the agent: if removing a container without a record fails, only the next run retries it. */
 	if (w->host.tasks != NULL)
 		kill_agent(w);
-	run(w, CALM_MS);
+	run_for(w, CALM_MS);
 	if (w->failure[0] == 0)
 		check_end(w);
 	if (w->failure[0] == 0)
-		leave(w);
-	good = w->failure[0] == 0;
+		leave_cluster(w);
+	passed = w->failure[0] == 0;
 	printf("seed %llu: %s, %llu tasks, %llu kills\n", (unsigned long long)seed,
-	       good ? "good" : w->failure, (unsigned long long)w->created,
+	       passed ? "good" : w->failure, (unsigned long long)w->created,
 	       (unsigned long long)w->kills);
 	sim_fini(&w->sim);
 	host_fini(&w->host);
 	free_tasks(&w->tasks);
-	free_tasks(&w->left);
+	free_tasks(&w->former_tasks);
 	free(w);
-	return good;
+	return passed;
 }
 
 int main(int argc, char **argv)

@@ -3,15 +3,15 @@
  * cluster_sim.c     the run: creates a cluster, injects faults, then heals it
  * cluster_manager.c managers with the real consensus core, store, passes and assignments
  * cluster_agent.c   agents with the real task code on simulated hosts, and their sessions
- * cluster_views.c   networks, as the nodes' kernels show them
+ * cluster_views.c   the network state in the nodes' kernels
  * cluster_client.c  operators' requests
  * cluster_files.c   versions of secrets and configs
  * cluster_stacks.c  a stack and its generations
  * cluster_data.c    a service with data on its nodes
- * cluster_kinds.c   a global service, one that needs devices, one that waits for another
+ * cluster_kinds.c   services that are global, need devices, or have a dependency
  * cluster_nodes.c   nodes that leave permanently, and nodes that join
  * cluster_releases.c upgrades, and the cluster's level
- * cluster_calm.c    operations while no host fails, when budgets must be met exactly
+ * cluster_calm.c    the phase without faults, in which budgets must never be exceeded
  * cluster_check.c   invariants, and checks of the final state
  * cluster_overview.c the dashboard's tallies, compared with a recount
  * cluster_indexes.c the managers' indexes, compared with their store */
@@ -58,7 +58,7 @@ struct pending { /* a manager's proposal */
 
 struct manager {
 	struct world *world;
-	int at; /* its index in the simulated network */
+	int net_index; /* in the simulated network */
 	struct sim_member raft;
 	struct store *store;
 	struct store_watcher watcher;
@@ -86,18 +86,18 @@ struct agent {
 	uint64_t attach_ms, report_ms;
 	uint64_t start_ms; /* when it restarts after a kill */
 	/* (task, network) -> struct seen_endpoint: which tasks get connections */
-	struct omap shown;
-	struct sw_list views; /* changes not yet applied by the kernel */
-	uint64_t seen; /* version of the last assignments that this run of the agent has received */
+	struct omap endpoints;
+	struct sw_list views;  /* changes not yet applied by the kernel */
+	uint64_t seen_version; /* of the last assignments that this run of the agent has received */
 	uint64_t last_version; /* the same, across all runs of the agent */
 	uint64_t not_ready_ms; /* when a manager last considered this node not ready */
 	bool down;             /* the host is down */
 	bool cut_off;          /* cut off from all managers */
-	uint64_t login;        /* version of the registry credentials that it last received, or 0 */
-	bool mute;             /* it applies no network changes, but otherwise works */
+	uint64_t login_version; /* of the registry credentials that it last received, or 0 */
+	bool mute;              /* it applies no network changes, but otherwise works */
 };
 
-struct service { /* a service as acknowledged to operators */
+struct service { /* what operators expect of a service after their acknowledged writes */
 	uint64_t id;
 	char name[32];
 	uint64_t replicas;               /* as last acknowledged */
@@ -135,7 +135,7 @@ struct world {
 	uint64_t last_node;            /* the highest ID that a node ever had */
 	uint64_t logins;               /* how often the registry's credentials were changed */
 	uint64_t networks; /* the number of additional networks that operators have created */
-	/* (task, 0) -> when managers first wanted it to stop, plus 1, as a pointer */
+	/* (task, 0) -> the time at which its stop was first requested, plus 1, as a pointer */
 	struct omap stopping;
 	/* (task, 0) -> the start of its uninterrupted run, plus 1, as a pointer */
 	struct omap arriving;
@@ -150,15 +150,15 @@ struct world {
 };
 
 /** Ends the run. Only the first failure is recorded, with two numbers that locate it. */
-void world_fail(struct world *w, const char *what, uint64_t a, uint64_t b);
+void world_fail(struct world *w, const char *message, uint64_t a, uint64_t b);
 void world_run(struct world *w, uint64_t ms, bool faults);
 /**
- * Ends the faults: after a while, every acknowledged change must hold. Then the calm phase begins
+ * Ends the faults: after a while, every acknowledged change must be in effect. Then the calm phase begins
  * (cluster_calm.c).
  */
 void world_heal(struct world *w);
 
-void manager_init(struct manager *m, struct world *w, int at);
+void manager_init(struct manager *m, struct world *w, int net_index);
 void manager_boot(struct manager *m);
 void manager_crash(struct manager *m);
 void manager_tick(struct manager *m);
@@ -170,14 +170,14 @@ bool manager_propose(struct manager *m, const struct store_tx *tx, void (*done)(
 		     void *arg);
 /** For sim_net: `arg` is the world. */
 void manager_deliver(void *arg, int from, int to, const uint8_t *p, size_t n);
-struct manager *leader_of(struct world *w);
+struct manager *find_leader(struct world *w);
 
 /* cluster_agent.c */
 void agent_init(struct agent *a, struct world *w, uint64_t node);
 /** Call this after sim_fini. */
 void agent_fini(struct agent *a);
 void agent_tick(struct agent *a);
-/** Kills the agent, and restarts it after `ms`. Its host and containers continue. */
+/** Kills the agent, and restarts it after `ms`. Its host and containers keep running. */
 void agent_kill(struct agent *a, uint64_t ms);
 /** Stops the host with its containers. */
 void agent_crash_host(struct agent *a);
@@ -194,14 +194,15 @@ void views_drop(struct agent *a, bool all);
  * Whether the host sends new connections to the task or, if `ready` is false, refuses them. This
  * covers connections from the host's own containers and those through the ingress.
  */
-bool views_answer(const struct agent *a, const struct store *s, const Pb__Task *t, bool ready);
+bool views_route_matches(const struct agent *a, const struct store *s, const Pb__Task *t,
+			 bool ready);
 
 void clients_tick(struct world *w);
 /** Returns the context in which the manager handles an operator's request. */
 struct control control_of(struct manager *m);
 /** Completion callback for manager_propose: `arg` is the service. */
-void client_done(void *arg, int rc);
-/** Like manager_propose, but keeps the API's order: a write that would have to wait for others is refused. */
+void client_on_done(void *arg, int rc);
+/** Like manager_propose, but refuses a write that the API would queue behind others. */
 bool client_propose(struct manager *m, const struct store_tx *tx, void (*done)(void *arg, int rc),
 		    void *arg);
 /** Updates the service to this image. */
@@ -217,9 +218,9 @@ bool is_failing_image(const char *image);
 void files_create(struct manager *m, struct store_tx *tx);
 /** Writes new content for one file: only the services that use it may be updated. */
 void files_change(struct manager *m, struct file *f);
-/** Picks some of the files, by name. */
+/** Adds references to a random subset of the files. */
 void files_use(struct world *w, Pb__ContainerSpec *c);
-/** For struct host_ops; `arg` is the agent. Containers get the versions in their revision. */
+/** For struct host_ops; `arg` is the agent. A container must get its revision's versions. */
 void files_check_create(void *arg, uint64_t task, const struct rt_spec *spec);
 void files_check_change(struct manager *m, const struct store_change *c);
 /** Whether the service uses the file, according to this manager's state. */
@@ -254,7 +255,7 @@ void nodes_settle(struct world *w, const struct store *s);
 /* cluster_releases.c */
 void releases_begin(struct world *w);
 void releases_tick(struct world *w, bool faults);
-/** The agent tells the leader which level it supports. */
+/** Reports the agent's supported level to the leader. */
 void releases_describe(const struct agent *a, struct manager *leader);
 /** After the faults, upgrades all hosts so that the level rises. */
 void releases_heal(struct world *w);
@@ -266,7 +267,7 @@ void stacks_check_change(struct manager *m, const struct store_change *c);
 void stacks_check_store(struct manager *m);
 void stacks_check_end(struct manager *m);
 /** Whether a revision, or a kept generation of the stack, uses the secret. */
-bool stacks_use_secret(const struct store *st, uint64_t id);
+bool stacks_use_secret(const struct store *store, uint64_t id);
 
 /** A store watcher's on_change; `arg` is the manager. */
 void check_change(void *arg, const struct store_change *c, uint64_t index);
@@ -288,11 +289,11 @@ void check_accepted(const struct agent *a, const Pb__Assignments *m);
 /** For struct host_ops; `arg` is the agent. */
 void check_start(void *arg, uint64_t task);
 void check_stop(void *arg, uint64_t task);
-void report_violation(void *arg, const char *what, uint64_t task);
+void report_violation(void *arg, const char *message, uint64_t task);
 void check_end(struct world *w);
 bool is_updating(const Pb__Service *s);
-bool has_failing_image(const struct store *st, const Pb__Service *s);
+bool has_failing_image(const struct store *store, const Pb__Service *s);
 /** The number of healthy containers of a service. */
-uint64_t count_running(struct world *w, const struct store *st, uint64_t service);
+uint64_t count_running(struct world *w, const struct store *store, uint64_t service);
 /** The same for each of the clients' services, in one pass over all containers. */
-void count_running_by_service(struct world *w, const struct store *st, uint64_t n[MAX_SERVICES]);
+void count_running_by_service(struct world *w, const struct store *store, uint64_t n[MAX_SERVICES]);

@@ -1,7 +1,7 @@
 /*
- * Agents: their real task code (agent/task) on simulated hosts. Their sessions with managers are simulated, without
- * agent/cluster/session.c and manager/dispatch/dispatch.c: a status goes to the leader at once, and all are repeated
- * when the session or the leader changes.
+ * Agents that run the real task code (agent/task) on simulated hosts. Sessions are simulated too, in place of
+ * agent/cluster/session.c and manager/dispatch/dispatch.c: each status reaches the leader at once, and all
+ * statuses are sent again when the session or the leader changes.
  */
 #include "proto/msg.h"
 #include "tests/sim/cluster.h"
@@ -16,14 +16,15 @@ static bool is_attached(const struct agent *a)
 /* The leader, if the agent's manager can reach it. */
 static struct manager *reachable_leader(const struct agent *a)
 {
-	struct manager *leader = leader_of(a->world);
+	struct manager *leader = find_leader(a->world);
 
-	return leader != NULL && is_attached(a) && !a->world->net.blocked[a->manager][leader->at]
+	return leader != NULL && is_attached(a) &&
+			       !a->world->net.blocked[a->manager][leader->net_index]
 		       ? leader
 		       : NULL;
 }
 
-static void on_status(void *arg, const Pb__TaskStatus *s)
+static void agent_on_status(void *arg, const Pb__TaskStatus *s)
 {
 	struct agent *a = arg;
 	struct manager *leader = reachable_leader(a);
@@ -34,7 +35,7 @@ static void on_status(void *arg, const Pb__TaskStatus *s)
 		a->epoch = 0;
 }
 
-static void report(struct agent *a)
+static void send_report(struct agent *a)
 {
 	struct manager *leader = reachable_leader(a);
 
@@ -52,19 +53,19 @@ static void report(struct agent *a)
 	tasks_report_all(a->host.tasks);
 }
 
-static void apply_assignments(struct agent *a, const Pb__Assignments *m)
+static void apply_assignments(struct agent *a, const Pb__Assignments *assignments)
 {
-	if (m->snapshot)
-		check_snapshot(a, m);
-	if (m->version < a->last_version)
+	if (assignments->snapshot)
+		check_snapshot(a, assignments);
+	if (assignments->version < a->last_version)
 		world_fail(a->world, "a node goes back to an older state", a->node,
-			   a->last_version - m->version);
-	a->last_version = m->version;
-	kinds_note_credentials(a, m);
-	if (m->version > a->seen)
-		a->seen = m->version;
-	tasks_assign(a->host.tasks, m);
-	check_accepted(a, m);
+			   a->last_version - assignments->version);
+	a->last_version = assignments->version;
+	kinds_note_credentials(a, assignments);
+	if (assignments->version > a->seen_version)
+		a->seen_version = assignments->version;
+	tasks_assign(a->host.tasks, assignments);
+	check_accepted(a, assignments);
 }
 
 static void detach(struct agent *a)
@@ -86,14 +87,14 @@ static void attach(struct agent *a)
 		return;
 	a->manager = i;
 	assign_attach(a->world->managers[i].assign, a->node,
-		      a->seen != 0 ? a->seen : ASSIGN_SEEN_UNKNOWN);
-	report(a);
+		      a->seen_version != 0 ? a->seen_version : ASSIGN_SEEN_UNKNOWN);
+	send_report(a);
 }
 
-/* Tells the leader that the host refuses connections to the agent's port (manager/hosts.c). */
+/* Reports to the leader that the host refuses connections to the agent's port (manager/hosts.c). */
 static void refuse_connections(const struct agent *a)
 {
-	struct manager *leader = leader_of(a->world);
+	struct manager *leader = find_leader(a->world);
 
 	if (leader != NULL && !a->cut_off)
 		leader_refused(leader->leader, a->node, a->world->sim.now);
@@ -102,7 +103,7 @@ static void refuse_connections(const struct agent *a)
 void agent_tick(struct agent *a)
 {
 	uint64_t now = a->world->sim.now;
-	Pb__Assignments *m;
+	Pb__Assignments *assignments;
 
 	if (a->down)
 		return;
@@ -116,14 +117,14 @@ void agent_tick(struct agent *a)
 		detach(a);
 	if (a->manager < 0 && now >= a->attach_ms)
 		attach(a);
-	while (a->manager >= 0 &&
-	       (m = assign_next(a->world->managers[a->manager].assign, a->node)) != NULL) {
-		apply_assignments(a, m);
-		msg_free(&m->base);
+	while (a->manager >= 0 && (assignments = assign_next(a->world->managers[a->manager].assign,
+							     a->node)) != NULL) {
+		apply_assignments(a, assignments);
+		msg_free(&assignments->base);
 	}
 	if (views_apply_due(a) || now >= a->report_ms) {
 		a->report_ms = now + REPORT_MS;
-		report(a);
+		send_report(a);
 	}
 }
 
@@ -131,7 +132,7 @@ void agent_kill(struct agent *a, uint64_t ms)
 {
 	detach(a);
 	host_kill_agent(&a->host);
-	a->seen = a->login = 0;
+	a->seen_version = a->login_version = 0;
 	a->start_ms = a->world->sim.now + ms;
 }
 
@@ -146,7 +147,7 @@ void agent_crash_host(struct agent *a)
 void agent_init(struct agent *a, struct world *w, uint64_t node)
 {
 	static const struct host_ops ops = {
-		.status = on_status,
+		.status = agent_on_status,
 		.on_pull = kinds_check_pull,
 		.on_create = files_check_create,
 		.on_start = check_start,

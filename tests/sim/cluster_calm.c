@@ -18,7 +18,7 @@ static uint64_t min_running_of(const Pb__Service *s)
 static void watch_budgets(struct world *w, uint64_t ms)
 {
 	for (uint64_t end = w->sim.now + ms; w->sim.now < end && w->failure[0] == 0;) {
-		struct manager *leader = leader_of(w);
+		struct manager *leader = find_leader(w);
 		uint64_t running[MAX_SERVICES];
 
 		world_run(w, 25, false);
@@ -38,7 +38,7 @@ static void watch_budgets(struct world *w, uint64_t ms)
 /* Updates every service to `image`, or to a random good image if it is NULL. */
 static void update_all(struct world *w, const char *image)
 {
-	struct manager *leader = leader_of(w);
+	struct manager *leader = find_leader(w);
 	static struct service no_service;
 	struct store_tx *tx;
 
@@ -54,14 +54,14 @@ static void update_all(struct world *w, const char *image)
 		w->services[i].min_running =
 			min_running_of(store_tx_get(tx, PB__KIND__KIND_SERVICE, s->id));
 	}
-	client_propose(leader, tx, client_done, &no_service);
+	client_propose(leader, tx, client_on_done, &no_service);
 	store_tx_free(tx);
 }
 
-/* A version that is never healthy is rolled back without an interruption. */
+/* A version that never becomes healthy must be rolled back without an interruption. */
 static void check_rolled_back(struct world *w)
 {
-	struct manager *leader = leader_of(w);
+	struct manager *leader = find_leader(w);
 
 	for (size_t i = 0; leader != NULL && i < w->n_services; i++) {
 		const Pb__Service *s = store_service(leader->store, w->services[i].id);
@@ -78,13 +78,13 @@ static void check_rolled_back(struct world *w)
 	}
 }
 
-/* A digest of the service's wanted tasks. */
-static uint64_t live_tasks_digest(const struct store *st, uint64_t service)
+/* A digest of the service's live tasks. */
+static uint64_t live_tasks_digest(const struct store *store, uint64_t service)
 {
 	struct store_iter it = {0};
 	uint64_t sum = 0;
 
-	for (const Pb__Task *t; (t = store_next_of_service(st, service, &it)) != NULL;)
+	for (const Pb__Task *t; (t = store_next_of_service(store, service, &it)) != NULL;)
 		if (task_is_live(t))
 			sum += t->id;
 	return sum;
@@ -98,11 +98,12 @@ static bool is_restarted_in_place(const Pb__Service *s)
 }
 
 /* Makes one of the service's tasks crash or become unhealthy. Returns false if it can't. */
-static bool fail_one_task(struct world *w, const struct store *st, uint64_t service, bool unhealthy)
+static bool fail_one_task(struct world *w, const struct store *store, uint64_t service,
+			  bool unhealthy)
 {
 	struct store_iter it = {0};
 
-	for (const Pb__Task *t; (t = store_next_of_service(st, service, &it)) != NULL;) {
+	for (const Pb__Task *t; (t = store_next_of_service(store, service, &it)) != NULL;) {
 		struct agent *a = agent_of(w, t->node_id);
 
 		if (a == NULL || !task_is_live(t) || !host_is_healthy(&a->host, t->id))
@@ -121,7 +122,7 @@ static bool fail_one_task(struct world *w, const struct store *st, uint64_t serv
  */
 static void fail_one_task_each(struct world *w, bool unhealthy, uint64_t ms)
 {
-	struct manager *leader = leader_of(w);
+	struct manager *leader = find_leader(w);
 
 	for (size_t i = 0; leader != NULL && i < w->n_services; i++) {
 		const Pb__Service *s = store_service(leader->store, w->services[i].id);
@@ -133,7 +134,7 @@ static void fail_one_task_each(struct world *w, bool unhealthy, uint64_t ms)
 		w->services[i].task_failed = fail_one_task(w, leader->store, s->id, unhealthy);
 	}
 	watch_budgets(w, ms);
-	leader = leader_of(w);
+	leader = find_leader(w);
 	for (size_t i = 0; leader != NULL && w->failure[0] == 0 && i < w->n_services; i++) {
 		const Pb__Service *s = store_service(leader->store, w->services[i].id);
 
@@ -152,7 +153,7 @@ static void fail_one_task_each(struct world *w, bool unhealthy, uint64_t ms)
 /* Restarts all agents, as an upgrade does. No container may exit, and no task may be replaced. */
 static void restart_agents(struct world *w)
 {
-	struct manager *leader = leader_of(w);
+	struct manager *leader = find_leader(w);
 
 	for (size_t i = 0; leader != NULL && i < w->n_services; i++) {
 		const Pb__Service *s = store_service(leader->store, w->services[i].id);
@@ -163,7 +164,7 @@ static void restart_agents(struct world *w)
 	for (int i = 0; i < AGENTS; i++)
 		agent_kill(&w->agents[i], sw_rand_below(&w->sim.rand, KILL_MS));
 	watch_budgets(w, KILL_MS + 5000);
-	leader = leader_of(w);
+	leader = find_leader(w);
 	for (size_t i = 0; leader != NULL && w->failure[0] == 0 && i < w->n_services; i++)
 		if (live_tasks_digest(leader->store, w->services[i].id) !=
 		    w->services[i].tasks_digest)
@@ -172,11 +173,11 @@ static void restart_agents(struct world *w)
 
 /* ---- versions ---- */
 
-/* Writes new content for a file: only its users' tasks are replaced, within their budgets. */
+/* Writes new content for a file: only services that use it may replace tasks, within their budgets. */
 static void rewrite_file(struct world *w)
 {
 	struct file *f = &w->files[sw_rand_below(&w->sim.rand, FILES)];
-	struct manager *leader = leader_of(w);
+	struct manager *leader = find_leader(w);
 
 	for (size_t i = 0; leader != NULL && i < w->n_services; i++) {
 		const Pb__Service *s = store_service(leader->store, w->services[i].id);
@@ -189,7 +190,7 @@ static void rewrite_file(struct world *w)
 	if (leader != NULL)
 		files_change(leader, f);
 	watch_budgets(w, 60000);
-	leader = leader_of(w);
+	leader = find_leader(w);
 	for (size_t i = 0; leader != NULL && w->failure[0] == 0 && i < w->n_services; i++) {
 		const Pb__Service *s = store_service(leader->store, w->services[i].id);
 
@@ -201,10 +202,10 @@ static void rewrite_file(struct world *w)
 	}
 }
 
-/* If nodes apply no changes, tasks are stopped late, but they are stopped. */
+/* If nodes apply no network changes, tasks must still be stopped, although later. */
 static void run_mute_phase(struct world *w)
 {
-	struct manager *leader = leader_of(w);
+	struct manager *leader = find_leader(w);
 	static struct service no_service;
 	struct store_tx *tx;
 
@@ -221,7 +222,7 @@ static void run_mute_phase(struct world *w)
 		w->services[i].replicas = s->spec->replicas - 1;
 		((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, s->id))->spec->replicas--;
 	}
-	client_propose(leader, tx, client_done, &no_service);
+	client_propose(leader, tx, client_on_done, &no_service);
 	store_tx_free(tx);
 	world_run(w, DRAIN_MS + 5000, false);
 	if (w->failure[0] == 0)
@@ -232,7 +233,7 @@ static void run_mute_phase(struct world *w)
 
 static void drain_two_nodes(struct world *w)
 {
-	struct manager *leader = leader_of(w);
+	struct manager *leader = find_leader(w);
 	static struct service no_service;
 	struct store_tx *tx;
 
@@ -246,11 +247,11 @@ static void drain_two_nodes(struct world *w)
 		if (store_service(leader->store, w->services[i].id) != NULL)
 			w->services[i].min_running =
 				min_running_of(store_service(leader->store, w->services[i].id));
-	client_propose(leader, tx, client_done, &no_service);
+	client_propose(leader, tx, client_on_done, &no_service);
 	store_tx_free(tx);
 	/* With bin packing, all of a service's tasks may be on one node, and they move one by one. */
 	watch_budgets(w, 60000);
-	leader = leader_of(w);
+	leader = find_leader(w);
 	for (int i = 0; i < 2; i++) {
 		struct omap_iter it = omap_begin(&w->agents[i].host.containers);
 
@@ -267,7 +268,7 @@ static void drain_two_nodes(struct world *w)
 /* If runs may overlap, no tick may be missed while there is a leader. */
 static uint64_t missed_ticks(struct world *w)
 {
-	struct manager *leader = leader_of(w);
+	struct manager *leader = find_leader(w);
 	const Pb__Service *s = leader != NULL ? store_service(leader->store, w->jobs[1]) : NULL;
 
 	return s != NULL && s->job != NULL &&
@@ -278,7 +279,7 @@ static uint64_t missed_ticks(struct world *w)
 
 static void run_calm_phase(struct world *w)
 {
-	struct manager *leader = leader_of(w);
+	struct manager *leader = find_leader(w);
 	struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
 	static struct service no_service;
 	uint64_t missed = missed_ticks(w);
@@ -292,7 +293,7 @@ static void run_calm_phase(struct world *w)
 	for (int i = 0; i < AGENTS; i++)
 		((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, w->agents[i].node))
 			->spec->availability = PB__AVAILABILITY__ACTIVE;
-	client_propose(leader, tx, client_done, &no_service);
+	client_propose(leader, tx, client_on_done, &no_service);
 	store_tx_free(tx);
 	update_all(w, NULL);
 	watch_budgets(w, 60000);
@@ -326,7 +327,7 @@ static void run_calm_phase(struct world *w)
 static void resume_schedule(struct world *w)
 {
 	for (int i = 0; i < 20 && w->failure[0] == 0; i++) {
-		struct manager *leader = leader_of(w);
+		struct manager *leader = find_leader(w);
 		const Pb__Service *s =
 			leader != NULL ? store_service(leader->store, w->jobs[1]) : NULL;
 
@@ -354,22 +355,22 @@ void world_heal(struct world *w)
 	}
 	/* Wait until every proposal has been answered. A disk may hang for 8 s. */
 	world_run(w, 10000, false);
-	leader = leader_of(w);
+	leader = find_leader(w);
 	if (leader != NULL)
 		nodes_settle(w, leader->store);
 	for (int i = 0; i < AGENTS; i++)
 		w->agents[i].down = w->agents[i].cut_off = w->agents[i].mute = false;
 	world_run(w, 5000, false);
 	releases_heal(w);
-	/* Drained nodes remain drained: at least one must accept tasks. */
-	leader = leader_of(w);
+	/* Healing does not undo drains, so make sure that at least one node accepts tasks. */
+	leader = find_leader(w);
 	if (leader != NULL && store_node(leader->store, w->agents[0].node) != NULL) {
 		struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
 		static struct service no_service;
 
 		((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, w->agents[0].node))
 			->spec->availability = PB__AVAILABILITY__ACTIVE;
-		client_propose(leader, tx, client_done, &no_service);
+		client_propose(leader, tx, client_on_done, &no_service);
 		store_tx_free(tx);
 	}
 	resume_schedule(w);

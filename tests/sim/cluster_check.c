@@ -13,9 +13,8 @@
 
 #include <string.h>
 
-enum {
-	PROPAGATION_MS = 1000
-}; /* in the calm phase, all nodes apply the managers' state within this time */
+/* In the calm phase, all nodes apply the managers' state within this time. */
+enum { PROPAGATION_MS = 1000 };
 
 static bool is_ready(const Pb__Node *n)
 {
@@ -43,11 +42,11 @@ const struct store *newest_store(const struct world *w)
 
 /* ---- agents' actions ---- */
 
-void report_violation(void *arg, const char *what, uint64_t task)
+void report_violation(void *arg, const char *message, uint64_t task)
 {
 	const struct agent *a = arg;
 
-	world_fail(a->world, what, task, a->node);
+	world_fail(a->world, message, task, a->node);
 }
 
 static bool lists_task(const Pb__Assignments *m, uint64_t task)
@@ -87,7 +86,7 @@ void check_accepted(const struct agent *a, const Pb__Assignments *m)
 	}
 }
 
-/* In the calm phase, a node that sent connections to a task learns when the task is down. */
+/* In the calm phase, no node may still send connections to a task that is being started or restarted. */
 void check_start(void *arg, uint64_t task)
 {
 	const struct agent *a = arg;
@@ -98,13 +97,13 @@ void check_start(void *arg, uint64_t task)
 	if (t != NULL && task_is_dead(t))
 		world_fail(w, "a task that has ended is started", task, a->node);
 	for (int i = 0; w->calm && t != NULL && i < AGENTS; i++)
-		if (!w->agents[i].mute && views_answer(&w->agents[i], s, t, true))
+		if (!w->agents[i].mute && views_route_matches(&w->agents[i], s, t, true))
 			world_fail(w, "a task that is down gets connections", task,
 				   w->agents[i].node);
 }
 
-/* A healthy program is stopped only if managers want that, and once no reachable node sends it new
- * connections, or the longest delay has passed. */
+/* A healthy program may be stopped only at the managers' request, and only once no ready node sends it new
+ * connections or DRAIN_MS has passed. */
 void check_stop(void *arg, uint64_t task)
 {
 	const struct agent *a = arg;
@@ -122,7 +121,7 @@ void check_stop(void *arg, uint64_t task)
 	for (int i = 0; i < AGENTS; i++)
 		if (w->agents[i].not_ready_ms + 1 < since &&
 		    is_ready(store_node(s, w->agents[i].node)) &&
-		    views_answer(&w->agents[i], s, t, true))
+		    views_route_matches(&w->agents[i], s, t, true))
 			world_fail(w, "a task was stopped while a node still sends to it", t->id,
 				   w->agents[i].node);
 	w->drained++;
@@ -138,7 +137,7 @@ static void note_arriving(struct world *w, const Pb__Task *t)
 		omap_set(&w->arriving, omap_id(t->id), (void *)(uintptr_t)(w->sim.now + 1));
 }
 
-/* A task counts as reachable when every reachable node sends it connections, or after the longest delay. */
+/* A task counts as reachable once every ready node sends it connections, or after DRAIN_MS. */
 static void check_arrival(const struct manager *m, const Pb__Task *old, const Pb__Task *next)
 {
 	struct world *w = m->world;
@@ -151,7 +150,7 @@ static void check_arrival(const struct manager *m, const Pb__Task *old, const Pb
 		const struct agent *a = &w->agents[i];
 
 		if (a->not_ready_ms + 1 < since && is_ready(store_node(m->store, a->node)) &&
-		    views_answer(a, m->store, next, false))
+		    views_route_matches(a, m->store, next, false))
 			world_fail(w,
 				   "a task is marked reachable although a node does not send to it",
 				   next->id, a->node);
@@ -182,11 +181,11 @@ void check_change(void *arg, const struct store_change *c, uint64_t index)
 	    (!is_ready((const Pb__Node *)c->old) || !is_ready((const Pb__Node *)c->new)))
 		agent_of(m->world, c->id)->not_ready_ms = m->world->sim.now;
 	if (c->kind == PB__KIND__KIND_SERVICE) {
-		const char *bad =
+		const char *violation =
 			work_check((const Pb__Service *)c->old, (const Pb__Service *)c->new);
 
-		if (bad != NULL)
-			world_fail(m->world, bad, c->id, index);
+		if (violation != NULL)
+			world_fail(m->world, violation, c->id, index);
 	}
 }
 
@@ -229,9 +228,9 @@ void check_store(struct manager *m)
 	struct omap ports = {0}, addresses = {0}, slots = {0}, vnis = {0}, numbers = {0};
 	struct store_iter it = {0};
 
-	for (const struct store_head *o;
-	     (o = store_next(m->store, PB__KIND__KIND_TASK, &it)) != NULL;) {
-		const Pb__Task *t = (const Pb__Task *)o;
+	for (const struct store_head *head;
+	     (head = store_next(m->store, PB__KIND__KIND_TASK, &it)) != NULL;) {
+		const Pb__Task *t = (const Pb__Task *)head;
 
 		for (size_t i = 0; i < t->n_networks && !task_is_dead(t); i++)
 			if (omap_set(&addresses,
@@ -246,13 +245,13 @@ void check_store(struct manager *m)
 			world_fail(m->world, "two tasks wanted in a slot", t->service_id, t->slot);
 	}
 	it = (struct store_iter){0};
-	for (const struct store_head *o;
-	     (o = store_next(m->store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
-		const Pb__Service *s = (const Pb__Service *)o;
-		const char *bad = s->job != NULL ? work_check_tasks(m->store, s) : NULL;
+	for (const struct store_head *head;
+	     (head = store_next(m->store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
+		const Pb__Service *s = (const Pb__Service *)head;
+		const char *violation = s->job != NULL ? work_check_tasks(m->store, s) : NULL;
 
-		if (bad != NULL)
-			world_fail(m->world, bad, s->id, 0);
+		if (violation != NULL)
+			world_fail(m->world, violation, s->id, 0);
 		check_ports(m, s, &ports);
 		for (size_t i = 0; i < s->n_vips; i++)
 			if (omap_set(&addresses,
@@ -262,9 +261,9 @@ void check_store(struct manager *m)
 					   s->vips[i]->address);
 	}
 	it = (struct store_iter){0};
-	for (const struct store_head *o;
-	     (o = store_next(m->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
-		const Pb__Node *n = (const Pb__Node *)o;
+	for (const struct store_head *head;
+	     (head = store_next(m->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
+		const Pb__Node *n = (const Pb__Node *)head;
 
 		if (n->number != 0 && omap_set(&numbers, omap_id(n->number), m) != NULL)
 			world_fail(m->world, "a duplicate node number", n->id, n->number);
@@ -272,9 +271,9 @@ void check_store(struct manager *m)
 		kinds_check_devices(m, n);
 	}
 	it = (struct store_iter){0};
-	for (const struct store_head *o;
-	     (o = store_next(m->store, PB__KIND__KIND_NETWORK, &it)) != NULL;) {
-		const Pb__Network *n = (const Pb__Network *)o;
+	for (const struct store_head *head;
+	     (head = store_next(m->store, PB__KIND__KIND_NETWORK, &it)) != NULL;) {
+		const Pb__Network *n = (const Pb__Network *)head;
 
 		if (n->vni != 0 && omap_set(&vnis, omap_id(n->vni), m) != NULL)
 			world_fail(m->world, "a duplicate VNI", n->id, n->vni);
@@ -287,27 +286,27 @@ void check_store(struct manager *m)
 	omap_fini(&numbers);
 }
 
-/* Calls `found` with the task of each healthy container. */
-static void each_running(struct world *w, const struct store *st,
-			 void (*found)(void *arg, const Pb__Task *t), void *arg)
+/* Calls `visit` with the task of each healthy container. */
+static void for_each_running(struct world *w, const struct store *store,
+			     void (*visit)(void *arg, const Pb__Task *t), void *arg)
 {
 	for (int i = 0; i < AGENTS; i++) {
 		struct omap_iter it = omap_begin(&w->agents[i].host.containers);
 
 		while (omap_next(&it) != NULL) {
-			const Pb__Task *t = store_task(st, it.key.a);
+			const Pb__Task *t = store_task(store, it.key.a);
 
 			if (t == NULL && host_runs(&w->agents[i].host, it.key.a))
 				world_fail(w, "an unknown container", it.key.a, w->agents[i].node);
 			if (t != NULL && host_is_healthy(&w->agents[i].host, t->id))
-				found(arg, t);
+				visit(arg, t);
 		}
 	}
 }
 
 struct tally {
 	const struct world *world;
-	uint64_t service, n, *each;
+	uint64_t service, n, *by_service;
 };
 
 static void count_if_in_service(void *arg, const Pb__Task *t)
@@ -317,11 +316,11 @@ static void count_if_in_service(void *arg, const Pb__Task *t)
 	tally->n += t->service_id == tally->service;
 }
 
-uint64_t count_running(struct world *w, const struct store *st, uint64_t service)
+uint64_t count_running(struct world *w, const struct store *store, uint64_t service)
 {
 	struct tally tally = {.service = service};
 
-	each_running(w, st, count_if_in_service, &tally);
+	for_each_running(w, store, count_if_in_service, &tally);
 	return tally.n;
 }
 
@@ -330,37 +329,38 @@ static void add_to_service_tally(void *arg, const Pb__Task *t)
 	struct tally *tally = arg;
 
 	for (size_t i = 0; i < tally->world->n_services; i++)
-		tally->each[i] += tally->world->services[i].id == t->service_id;
+		tally->by_service[i] += tally->world->services[i].id == t->service_id;
 }
 
-void count_running_by_service(struct world *w, const struct store *st, uint64_t n[MAX_SERVICES])
+void count_running_by_service(struct world *w, const struct store *store, uint64_t n[MAX_SERVICES])
 {
-	struct tally tally = {.world = w, .each = n};
+	struct tally tally = {.world = w, .by_service = n};
 
 	memset(n, 0, MAX_SERVICES * sizeof *n);
-	each_running(w, st, add_to_service_tally, &tally);
+	for_each_running(w, store, add_to_service_tally, &tally);
 }
 
-bool has_failing_image(const struct store *st, const Pb__Service *s)
+bool has_failing_image(const struct store *store, const Pb__Service *s)
 {
-	const Pb__Revision *r = store_revision(st, s->revision_id);
+	const Pb__Revision *r = store_revision(store, s->revision_id);
 
 	return r != NULL && is_failing_image(r->task->container->image);
 }
 
-/* No node refuses connections to a task that has run for a second. */
+/* No node may refuse connections to a task that has run for a second. */
 static void check_tasks_reachable(struct world *w, const struct store *s)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *o; (o = store_next(s, PB__KIND__KIND_TASK, &it)) != NULL;) {
-		const Pb__Task *t = (const Pb__Task *)o;
+	for (const struct store_head *head;
+	     (head = store_next(s, PB__KIND__KIND_TASK, &it)) != NULL;) {
+		const Pb__Task *t = (const Pb__Task *)head;
 		uint64_t since = (uint64_t)(uintptr_t)omap_get(&w->arriving, omap_id(t->id));
 
 		if (since == 0 || !task_is_live(t) || w->sim.now < since + PROPAGATION_MS)
 			continue;
 		for (int i = 0; i < AGENTS; i++)
-			if (!w->agents[i].mute && views_answer(&w->agents[i], s, t, false))
+			if (!w->agents[i].mute && views_route_matches(&w->agents[i], s, t, false))
 				world_fail(w, "a running task gets no connections", t->id,
 					   w->agents[i].node);
 	}
@@ -368,15 +368,15 @@ static void check_tasks_reachable(struct world *w, const struct store *s)
 
 /* After a rollback to a version that also crashes, the rollback only advances between in-place restarts, whose
  * delays keep growing. */
-static bool waits_for_restarts(const struct store *st, const Pb__Service *s)
+static bool waits_for_restarts(const struct store *store, const Pb__Service *s)
 {
-	return has_failing_image(st, s) && s->spec->task->restart == NULL &&
+	return has_failing_image(store, s) && s->spec->task->restart == NULL &&
 	       strcmp(s->spec->task->container->image, HOST_BAD) != 0;
 }
 
 void check_end(struct world *w)
 {
-	struct manager *leader = leader_of(w);
+	struct manager *leader = find_leader(w);
 
 	if (leader == NULL) {
 		world_fail(w, "no leader after healing", 0, 0);
@@ -393,11 +393,11 @@ void check_end(struct world *w)
 	kinds_check_end(leader);
 	for (size_t i = 0; i < SW_COUNT(w->jobs); i++) {
 		const Pb__Service *svc = store_service(leader->store, w->jobs[i]);
-		const char *bad =
+		const char *violation =
 			svc != NULL ? work_check_end(leader->store, svc, sw_wall_ms()) : NULL;
 
-		if (bad != NULL)
-			world_fail(w, bad, w->jobs[i], i);
+		if (violation != NULL)
+			world_fail(w, violation, w->jobs[i], i);
 		if (svc == NULL)
 			world_fail(w, "a job is lost", w->jobs[i], i);
 	}

@@ -1,3 +1,4 @@
+/* Random requests from operators, and the results that they expect. */
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -7,7 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-void client_done(void *arg, int rc)
+void client_on_done(void *arg, int rc)
 {
 	struct service *s = arg;
 
@@ -24,7 +25,7 @@ struct write {
 	bool exclusive;
 };
 
-static void on_written(void *arg, int rc)
+static void write_on_done(void *arg, int rc)
 {
 	struct write *write = arg;
 
@@ -50,7 +51,7 @@ bool client_propose(struct manager *m, const struct store_tx *tx, void (*done)(v
 		return false;
 	write = sw_new(struct write);
 	*write = (struct write){.manager = m, .done = done, .arg = arg, .exclusive = exclusive};
-	if (!manager_propose(m, tx, on_written, write)) {
+	if (!manager_propose(m, tx, write_on_done, write)) {
 		free(write);
 		return false;
 	}
@@ -119,7 +120,7 @@ static Pb__ServiceSpec *new_spec(struct world *w, const struct service *s)
 	return spec;
 }
 
-/* Like the API: replaces names by IDs, and creates a revision for a new spec. */
+/* Like the API: replaces names with IDs, and creates a revision for a new spec. */
 static void put_service(struct manager *m, struct store_tx *tx, Pb__ServiceSpec *takes_spec)
 {
 	struct control c = control_of(m);
@@ -134,9 +135,9 @@ static void put_service(struct manager *m, struct store_tx *tx, Pb__ServiceSpec 
 	ctl_put_service(&c, tx, takes_spec, 0, &changed);
 }
 
-/* Creates the service's own network in the same write, as a stack's deploy does. */
-static void add_own_network(struct store_tx *tx, const struct service *s, Pb__ServiceSpec *spec,
-			    uint64_t id)
+/* Creates a network for the service in the same write, as deploying a stack does. */
+static void add_dedicated_network(struct store_tx *tx, const struct service *s,
+				  Pb__ServiceSpec *spec, uint64_t id)
 {
 	Pb__Network *n = sw_new(Pb__Network);
 
@@ -159,11 +160,11 @@ static void create_service(struct world *w, struct manager *leader)
 	s->replicas = 1 + sw_rand_below(&w->sim.rand, 12);
 	spec = new_spec(w, s);
 	if (sim_chance(&w->sim, 50))
-		add_own_network(tx, s, spec, sw_id_new(&w->sim.rand));
+		add_dedicated_network(tx, s, spec, sw_id_new(&w->sim.rand));
 	put_service(leader, tx, spec);
 	if (w->failure[0] == 0 && ctl_find_named(tx, PB__KIND__KIND_SERVICE, s->name, &s->id) != 0)
 		world_fail(w, "a service was not created", w->n_services, 0);
-	if (!client_propose(leader, tx, client_done, s))
+	if (!client_propose(leader, tx, client_on_done, s))
 		w->n_services--;
 	store_tx_free(tx);
 }
@@ -174,7 +175,7 @@ struct change {
 	bool remove;
 };
 
-static void change_done(void *arg, int rc)
+static void change_on_done(void *arg, int rc)
 {
 	struct change *c = arg;
 
@@ -220,7 +221,8 @@ void begin_update(struct manager *m, struct store_tx *tx, uint64_t service, cons
 	put_service(m, tx, spec);
 }
 
-static void scale(struct manager *m, struct store_tx *tx, const Pb__Service *s, uint64_t replicas)
+static void scale_service(struct manager *m, struct store_tx *tx, const Pb__Service *s,
+			  uint64_t replicas)
 {
 	Pb__ServiceSpec *spec = msg_clone_of(Pb__ServiceSpec, s->spec);
 
@@ -251,9 +253,9 @@ static void change_service(struct world *w, struct manager *leader)
 		break;
 	default:
 		c->replicas = sw_rand_below(&w->sim.rand, 12);
-		scale(leader, tx, old, c->replicas);
+		scale_service(leader, tx, old, c->replicas);
 	}
-	if (!client_propose(leader, tx, change_done, c))
+	if (!client_propose(leader, tx, change_on_done, c))
 		free(c);
 	store_tx_free(tx);
 }
@@ -271,7 +273,7 @@ static void toggle_drain(struct world *w, struct manager *leader)
 	n = store_tx_edit(tx, PB__KIND__KIND_NODE, id);
 	n->spec->availability =
 		sim_chance(&w->sim, 60) ? PB__AVAILABILITY__ACTIVE : PB__AVAILABILITY__DRAIN;
-	client_propose(leader, tx, client_done, &no_service);
+	client_propose(leader, tx, client_on_done, &no_service);
 	store_tx_free(tx);
 }
 
@@ -288,7 +290,7 @@ static void create_network(struct world *w, struct manager *leader)
 	pb__network_spec__init(n->spec);
 	n->spec->name = sw_asprintf("more%llu", (unsigned long long)++w->networks);
 	store_tx_create(tx, PB__KIND__KIND_NETWORK, n);
-	client_propose(leader, tx, client_done, &no_service);
+	client_propose(leader, tx, client_on_done, &no_service);
 	store_tx_free(tx);
 }
 
@@ -305,13 +307,13 @@ void clients_suspend(struct world *w, struct manager *leader, bool suspend)
 	spec = msg_clone_of(Pb__ServiceSpec, s->spec);
 	spec->schedule->suspend = suspend;
 	put_service(leader, tx, spec);
-	client_propose(leader, tx, client_done, &no_service);
+	client_propose(leader, tx, client_on_done, &no_service);
 	store_tx_free(tx);
 }
 
 void clients_tick(struct world *w)
 {
-	struct manager *leader = leader_of(w);
+	struct manager *leader = find_leader(w);
 
 	if (leader == NULL || store_cluster(leader->store) == NULL || w->healing)
 		return;

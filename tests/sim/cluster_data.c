@@ -1,5 +1,5 @@
-/* A service whose slots have data on their nodes: tasks must not be placed elsewhere while managers know of
- * the data. */
+/* A service whose slots have data on their nodes: a task must not be placed elsewhere while the
+ * store records where its data is. */
 #include "base/mem.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
@@ -12,7 +12,7 @@ enum { REPLICAS = 4 };
 uint64_t data_create(struct store_tx *tx, struct control *c)
 {
 	Pb__ServiceSpec *spec = sw_new(Pb__ServiceSpec);
-	Pb__Mount *own = sw_new(Pb__Mount), *shared = sw_new(Pb__Mount);
+	Pb__Mount *per_slot = sw_new(Pb__Mount), *shared = sw_new(Pb__Mount);
 
 	pb__service_spec__init(spec);
 	msg_set_str(&spec->name, "data");
@@ -21,15 +21,15 @@ uint64_t data_create(struct store_tx *tx, struct control *c)
 	pb__task_spec__init(spec->task);
 	spec->task->container = sw_new(Pb__ContainerSpec);
 	pb__container_spec__init(spec->task->container);
-	pb__mount__init(own);
-	own->type = PB__MOUNT_TYPE__MOUNT_VOLUME;
-	msg_set_str(&own->target, "/own");
-	msg_set_str(&own->source, "own-{{.Task.Slot}}");
+	pb__mount__init(per_slot);
+	per_slot->type = PB__MOUNT_TYPE__MOUNT_VOLUME;
+	msg_set_str(&per_slot->target, "/own");
+	msg_set_str(&per_slot->source, "own-{{.Task.Slot}}");
 	pb__mount__init(shared);
 	shared->type = PB__MOUNT_TYPE__MOUNT_VOLUME;
 	msg_set_str(&shared->target, "/shared");
 	msg_set_str(&shared->source, "shared");
-	msg_add(&spec->task->container->mounts, &spec->task->container->n_mounts, own);
+	msg_add(&spec->task->container->mounts, &spec->task->container->n_mounts, per_slot);
 	msg_add(&spec->task->container->mounts, &spec->task->container->n_mounts, shared);
 	return ctl_create_service(c, tx, spec, 0);
 }
@@ -38,31 +38,32 @@ uint64_t data_create(struct store_tx *tx, struct control *c)
  * Returns the node of the slot's newest task that was ever started, or 0 if there is no such task
  * or its node was removed. Reports about older tasks may arrive later.
  */
-static uint64_t home_of(const struct store *s, const Pb__Task *t)
+static uint64_t data_node_of(const struct store *s, const Pb__Task *t)
 {
 	const Pb__Task *last = NULL;
 	struct store_iter it = {0};
 
-	for (const Pb__Task *o; (o = store_next_of_service(s, t->service_id, &it)) != NULL;)
-		if (o->slot == t->slot && (last == NULL || o->created_ms > last->created_ms) &&
-		    (o->running_ms != 0 || task_state_of(o->state)->started))
-			last = o;
+	for (const Pb__Task *other; (other = store_next_of_service(s, t->service_id, &it)) != NULL;)
+		if (other->slot == t->slot &&
+		    (last == NULL || other->created_ms > last->created_ms) &&
+		    (other->running_ms != 0 || task_state_of(other->state)->started))
+			last = other;
 	return last != NULL && store_node(s, last->node_id) != NULL ? last->node_id : 0;
 }
 
 void data_check_placed(struct manager *m, const Pb__Task *old, const Pb__Task *next)
 {
-	uint64_t home;
+	uint64_t data_node;
 
 	if (next->service_id != m->world->data || next->node_id == 0 ||
 	    (old != NULL && old->node_id == next->node_id))
 		return;
-	home = home_of(m->store, next);
-	if (home != 0 && home != next->node_id)
-		world_fail(m->world, "a task is placed without its data", home, next->node_id);
+	data_node = data_node_of(m->store, next);
+	if (data_node != 0 && data_node != next->node_id)
+		world_fail(m->world, "a task is placed without its data", data_node, next->node_id);
 }
 
-/* Each slot runs, or waits for a node that accepts no tasks. */
+/* Each slot must be running, or waiting for a node that accepts no tasks. */
 void data_check_end(struct manager *m)
 {
 	struct store_iter it = {0};

@@ -2,9 +2,9 @@
  * Secrets and configs. A version's content is a number that no other version has, so that a container with the
  * wrong version can be detected. Changes go through the code of the operator's API (manager/control/files.c).
  *
- * Checked: a version's content never changes; no version that a revision uses is removed; new content gives
- * exactly its users a new revision; no container starts with a version other than its revision's. At the end: no
- * unused version is left.
+ * Checked: a version's content never changes; no version that a revision uses is removed; new content
+ * creates a revision for exactly the services that use the file; no container starts with a version other
+ * than its revision's. At the end: no unused version is left.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -100,17 +100,17 @@ static void check_only_users_updated(struct manager *m, const struct store_tx *t
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *o;
-	     (o = store_next(m->store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
-		const Pb__Service *old = (const Pb__Service *)o,
-				  *new = store_tx_get(tx, PB__KIND__KIND_SERVICE, o->id);
+	for (const struct store_head *head;
+	     (head = store_next(m->store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
+		const Pb__Service *old = (const Pb__Service *)head,
+				  *new = store_tx_get(tx, PB__KIND__KIND_SERVICE, head->id);
 		bool uses = version_in(old->spec->task, f) != 0 && !old->removing;
 
 		if (uses != (new->revision_id != old->revision_id))
 			world_fail(m->world,
 				   uses ? "a user of a changed file was not updated"
 					: "a service is updated for a file that it does not use",
-				   o->id, id);
+				   head->id, id);
 	}
 }
 
@@ -119,9 +119,9 @@ static void check_users(struct manager *m, const struct file *f, uint64_t id)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *o;
-	     (o = store_next(m->store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
-		const Pb__Service *s = (const Pb__Service *)o;
+	for (const struct store_head *head;
+	     (head = store_next(m->store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
+		const Pb__Service *s = (const Pb__Service *)head;
 		const Pb__Revision *r = store_revision(m->store, s->revision_id);
 		uint64_t used_version = r != NULL ? version_in(r->task, f) : 0;
 
@@ -131,7 +131,7 @@ static void check_users(struct manager *m, const struct file *f, uint64_t id)
 	}
 }
 
-static void on_rewritten(void *arg, int rc)
+static void rewrite_on_done(void *arg, int rc)
 {
 	struct rewrite *r = arg;
 
@@ -155,7 +155,7 @@ void files_change(struct manager *m, struct file *f)
 		world_fail(m->world, "new content did not create a version", r->id, 0);
 	ctl_update_dependent_services(&c, tx, f->kind, r->id);
 	check_only_users_updated(m, tx, f, r->id);
-	if (!client_propose(m, tx, on_rewritten, r))
+	if (!client_propose(m, tx, rewrite_on_done, r))
 		free(r);
 	store_tx_free(tx);
 }
@@ -198,9 +198,9 @@ static void check_all_refs(struct manager *m)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *o;
-	     (o = store_next(m->store, PB__KIND__KIND_REVISION, &it)) != NULL;)
-		check_refs(m, (const Pb__Revision *)o);
+	for (const struct store_head *head;
+	     (head = store_next(m->store, PB__KIND__KIND_REVISION, &it)) != NULL;)
+		check_refs(m, (const Pb__Revision *)head);
 }
 
 void files_check_change(struct manager *m, const struct store_change *c)
@@ -222,13 +222,13 @@ bool files_is_used(const struct manager *m, const struct file *f, uint64_t servi
 	return s != NULL && version_in(s->spec->task, f) != 0;
 }
 
-static bool is_used_by_revision(const struct store *st, const struct file *f, uint64_t id)
+static bool is_used_by_revision(const struct store *store, const struct file *f, uint64_t id)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *o;
-	     (o = store_next(st, PB__KIND__KIND_REVISION, &it)) != NULL;)
-		if (version_in(((const Pb__Revision *)o)->task, f) == id)
+	for (const struct store_head *head;
+	     (head = store_next(store, PB__KIND__KIND_REVISION, &it)) != NULL;)
+		if (version_in(((const Pb__Revision *)head)->task, f) == id)
 			return true;
 	return false;
 }
@@ -237,14 +237,14 @@ static void check_no_unused_versions(struct manager *m, Pb__Kind kind)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *o; (o = store_next(m->store, kind, &it)) != NULL;) {
-		bool used = strchr(store_name_of(kind, o), '~') == NULL;
+	for (const struct store_head *head; (head = store_next(m->store, kind, &it)) != NULL;) {
+		bool used = strchr(store_name_of(kind, head), '~') == NULL;
 
 		for (int i = 0; i < FILES; i++)
 			used |= m->world->files[i].kind == kind &&
-				is_used_by_revision(m->store, &m->world->files[i], o->id);
-		if (!used && !stacks_use_secret(m->store, o->id))
-			world_fail(m->world, "an unused old version was kept", o->id, kind);
+				is_used_by_revision(m->store, &m->world->files[i], head->id);
+		if (!used && !stacks_use_secret(m->store, head->id))
+			world_fail(m->world, "an unused old version was kept", head->id, kind);
 	}
 }
 
@@ -255,9 +255,9 @@ void files_check_end(struct manager *m)
 	check_no_unused_versions(m, PB__KIND__KIND_CONFIG);
 	for (int i = 0; i < FILES; i++) {
 		const struct file *f = &m->world->files[i];
-		const struct store_head *o = store_find_name(m->store, f->kind, f->name);
+		const struct store_head *head = store_find_name(m->store, f->kind, f->name);
 
-		if (o == NULL || (!f->uncertain && o->id != f->id))
+		if (head == NULL || (!f->uncertain && head->id != f->id))
 			world_fail(m->world, "acknowledged content is lost", f->id, (uint64_t)i);
 	}
 }
@@ -273,17 +273,17 @@ static const struct rt_file *find_file(const struct rt_spec *spec, const char *n
 }
 
 static void check_file(const struct agent *a, uint64_t task, const struct rt_spec *spec,
-		       const Pb__FileRef *f)
+		       const Pb__FileRef *ref)
 {
-	const struct rt_file *given = find_file(spec, f->target[0] != 0 ? f->target : f->name);
+	const struct rt_file *file = find_file(spec, ref->target[0] != 0 ? ref->target : ref->name);
 
-	if (given == NULL)
+	if (file == NULL)
 		world_fail(a->world, "a task starts without a file of its revision", task,
-			   f->object_id);
-	else if (parse_number(given->data, given->n) !=
-		 (uintptr_t)omap_get(&a->world->versions, omap_id(f->object_id)))
+			   ref->object_id);
+	else if (parse_number(file->data, file->n) !=
+		 (uintptr_t)omap_get(&a->world->versions, omap_id(ref->object_id)))
 		world_fail(a->world, "a task starts with a version other than its revision's", task,
-			   f->object_id);
+			   ref->object_id);
 }
 
 void files_check_create(void *arg, uint64_t task, const struct rt_spec *spec)
@@ -294,7 +294,7 @@ void files_check_create(void *arg, uint64_t task, const struct rt_spec *spec)
 	const Pb__Revision *r = t != NULL ? store_revision(s, t->revision_id) : NULL;
 
 	if (r == NULL)
-		return; /* the managers that know the version are down */
+		return; /* the managers that have the revision are down */
 	for (size_t i = 0; i < r->task->container->n_secrets; i++)
 		check_file(a, task, spec, r->task->container->secrets[i]);
 	for (size_t i = 0; i < r->task->container->n_configs; i++)

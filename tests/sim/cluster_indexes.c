@@ -1,4 +1,4 @@
-/* The managers' indexes of reservations and addresses must always equal indexes that are built from the
+/* The managers' indexes of reservations and addresses must always equal indexes rebuilt from the
  * store. A leader's indexes may be ahead by a pass. */
 #include "manager/alloc/internal.h"
 #include "manager/sched/internal.h"
@@ -8,12 +8,13 @@
 
 static bool same_keys(const struct omap *a, const struct omap *b)
 {
-	struct omap_iter x = omap_begin(a), y = omap_begin(b);
+	struct omap_iter it_a = omap_begin(a), it_b = omap_begin(b);
 
 	if (omap_count(a) != omap_count(b))
 		return false;
-	while (omap_next(&x) != NULL)
-		if (omap_next(&y) == NULL || x.key.a != y.key.a || x.key.b != y.key.b)
+	while (omap_next(&it_a) != NULL)
+		if (omap_next(&it_b) == NULL || it_a.key.a != it_b.key.a ||
+		    it_a.key.b != it_b.key.b)
 			return false;
 	return true;
 }
@@ -21,10 +22,10 @@ static bool same_keys(const struct omap *a, const struct omap *b)
 /* Compares maps whose values are counts or owner IDs instead of pointers. */
 static bool same_numbers(const struct omap *a, const struct omap *b)
 {
-	struct omap_iter x = omap_begin(a), y = omap_begin(b);
+	struct omap_iter it_a = omap_begin(a), it_b = omap_begin(b);
 
-	for (void *v; (v = omap_next(&x)) != NULL;)
-		if (omap_next(&y) != v || x.key.a != y.key.a || x.key.b != y.key.b)
+	for (void *v; (v = omap_next(&it_a)) != NULL;)
+		if (omap_next(&it_b) != v || it_a.key.a != it_b.key.a || it_a.key.b != it_b.key.b)
 			return false;
 	return omap_count(a) == omap_count(b);
 }
@@ -34,12 +35,12 @@ static bool same_pools(const struct alloc *a, const struct alloc *b)
 	struct omap_iter it = omap_begin(&a->pools);
 
 	for (const struct pool *p; (p = omap_next(&it)) != NULL;) {
-		const struct pool *q = pool_get(b, p->network_id);
+		const struct pool *other = pool_get(b, p->network_id);
 		size_t bytes = (p->size + 63) / 64 * sizeof *p->used;
 
-		if (q == NULL || q->subnet != p->subnet || q->size != p->size ||
-		    memcmp(p->used, q->used, bytes) != 0 ||
-		    memcmp(p->claimed, q->claimed, bytes) != 0)
+		if (other == NULL || other->subnet != p->subnet || other->size != p->size ||
+		    memcmp(p->used, other->used, bytes) != 0 ||
+		    memcmp(p->claimed, other->claimed, bytes) != 0)
 			return false;
 	}
 	return omap_count(&a->pools) == omap_count(&b->pools);
@@ -50,20 +51,21 @@ static bool same_nodes(const struct sched *a, const struct sched *b)
 	struct omap_iter it = omap_begin(&a->nodes);
 
 	for (const struct node_info *n; (n = omap_next(&it)) != NULL;) {
-		const struct node_info *m = node_info_get(b, n->id);
+		const struct node_info *other = node_info_get(b, n->id);
 
-		if (m == NULL || m->node != n->node || m->tasks != n->tasks || m->cpus != n->cpus ||
-		    m->memory != n->memory || !same_numbers(&m->ports, &n->ports) ||
-		    !same_numbers(&m->generic, &n->generic))
+		if (other == NULL || other->node != n->node || other->tasks != n->tasks ||
+		    other->cpus != n->cpus || other->memory != n->memory ||
+		    !same_numbers(&other->ports, &n->ports) ||
+		    !same_numbers(&other->generic, &n->generic))
 			return false;
 	}
 	return omap_count(&a->nodes) == omap_count(&b->nodes);
 }
 
-static const char *alloc_differs(const struct alloc *a, const struct alloc *b)
+static const char *find_alloc_difference(const struct alloc *a, const struct alloc *b)
 {
 	const struct {
-		const char *what;
+		const char *name;
 		const struct omap *a, *b;
 	} sets[] = {
 		{"vnis", &a->vnis, &b->vnis},
@@ -77,13 +79,13 @@ static const char *alloc_differs(const struct alloc *a, const struct alloc *b)
 
 	for (size_t i = 0; i < SW_COUNT(sets); i++)
 		if (!same_keys(sets[i].a, sets[i].b))
-			return sets[i].what;
+			return sets[i].name;
 	if (!same_numbers(&a->ports, &b->ports))
 		return "port owners";
 	return same_pools(a, b) ? NULL : "addresses";
 }
 
-static const char *sched_differs(const struct sched *a, const struct sched *b)
+static const char *find_sched_difference(const struct sched *a, const struct sched *b)
 {
 	if (!same_nodes(a, b))
 		return "node reservations";
@@ -98,16 +100,16 @@ void check_indexes(struct manager *m)
 {
 	struct alloc *alloc = alloc_new(m->store);
 	struct sched *sched = sched_new(m->store);
-	const char *bad = alloc_differs(leader_alloc(m->leader), alloc);
+	const char *difference = find_alloc_difference(leader_alloc(m->leader), alloc);
 
-	if (bad == NULL)
-		bad = sched_differs(leader_sched(m->leader), sched);
-	if (bad != NULL) {
+	if (difference == NULL)
+		difference = find_sched_difference(leader_sched(m->leader), sched);
+	if (difference != NULL) {
 		char text[100];
 
 		snprintf(text, sizeof text, "a manager's cached indexes differ from its store: %s",
-			 bad);
-		world_fail(m->world, text, (uint64_t)m->at, store_index(m->store));
+			 difference);
+		world_fail(m->world, text, (uint64_t)m->net_index, store_index(m->store));
 	}
 	alloc_free(alloc);
 	sched_free(sched);

@@ -1,13 +1,14 @@
 /*
  * One service of each special kind:
  *
- *	everywhere  global, on a network of its own
+ *	everywhere  global, on the second network
  *	device      each task needs a device, and each node has one; its image is in a registry that
  *	            requires credentials
  *	last        waits for `device`, spreads over zones, and is on both networks
  *
  * Checked: no device is assigned twice; no task of `last` exists before all tasks of `device` have been started;
- * at the end each runs where it can, and every node that pulls from the registry knows its newest credentials.
+ * at the end each service runs wherever it can, and every node that pulls from the registry has the newest
+ * credentials.
  */
 #include "base/mem.h"
 #include "proto/generic.h"
@@ -100,16 +101,16 @@ void kinds_log_in(struct world *w, struct manager *leader)
 	}
 	snprintf(auth, sizeof auth, "%llu", (unsigned long long)++w->logins);
 	msg_set_str(&r->spec->auth, auth);
-	client_propose(leader, tx, client_done, &no_service);
+	client_propose(leader, tx, client_on_done, &no_service);
 	store_tx_free(tx);
 }
 
 void kinds_note_credentials(struct agent *a, const Pb__Assignments *m)
 {
 	for (size_t i = 0; i < m->n_registries; i++)
-		a->login = m->registries[i]->spec != NULL
-				   ? strtoull(m->registries[i]->spec->auth, NULL, 10)
-				   : 0;
+		a->login_version = m->registries[i]->spec != NULL
+					   ? strtoull(m->registries[i]->spec->auth, NULL, 10)
+					   : 0;
 }
 
 void kinds_check_pull(void *arg, const char *image, const char *auth)
@@ -117,9 +118,9 @@ void kinds_check_pull(void *arg, const char *image, const char *auth)
 	const struct agent *a = arg;
 
 	if (strncmp(image, REGISTRY, strlen(REGISTRY)) == 0 &&
-	    (auth != NULL ? strtoull(auth, NULL, 10) : 0) != a->login)
+	    (auth != NULL ? strtoull(auth, NULL, 10) : 0) != a->login_version)
 		world_fail(a->world, "an image is pulled with credentials other than the node's",
-			   a->node, a->login);
+			   a->node, a->login_version);
 }
 
 /* Every node that runs a `device` task must have the registry's newest credentials. */
@@ -133,9 +134,9 @@ static void check_logins(struct manager *m)
 		const struct agent *a = agent_of(m->world, t->node_id);
 
 		if (t->state == PB__TASK_STATE__TASK_RUNNING && task_is_live(t) && a != NULL &&
-		    a->login != strtoull(r->spec->auth, NULL, 10))
+		    a->login_version != strtoull(r->spec->auth, NULL, 10))
 			world_fail(m->world, "a node does not know a registry's credentials",
-				   a->node, a->login);
+				   a->node, a->login_version);
 	}
 }
 
@@ -186,9 +187,9 @@ void kinds_check_end(struct manager *m)
 	const Pb__Service *last = store_service(m->store, w->last);
 	uint64_t nodes = 0;
 
-	for (const struct store_head *o;
-	     (o = store_next(m->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
-		const Pb__Node *n = (const Pb__Node *)o;
+	for (const struct store_head *head;
+	     (head = store_next(m->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
+		const Pb__Node *n = (const Pb__Node *)head;
 		bool eligible = n->state == PB__NODE_STATE__NODE_READY &&
 				n->spec->availability == PB__AVAILABILITY__ACTIVE;
 

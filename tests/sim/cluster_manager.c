@@ -1,3 +1,4 @@
+/* Managers that run the real consensus core, store, passes and assignments. */
 #include "base/mem.h"
 #include "tests/sim/cluster.h"
 
@@ -40,7 +41,7 @@ static void apply(void *arg, uint64_t index, const struct cons_entry *e)
 	if (rc == SW_ECORRUPT)
 		world_fail(w, "an entry can't be decoded", index, 0);
 	if (rc == SW_EUNSUPP)
-		world_fail(w, "an entry needs a later release", index, (uint64_t)m->at);
+		world_fail(w, "an entry needs a later release", index, (uint64_t)m->net_index);
 	answer_proposals(m, index, e->term, rc);
 	if (index >= MAX_INDEX)
 		return;
@@ -48,11 +49,11 @@ static void apply(void *arg, uint64_t index, const struct cons_entry *e)
 	if (w->digests[index] == 0)
 		w->digests[index] = digest;
 	else if (w->digests[index] != digest)
-		world_fail(w, "two states at one index", index, (uint64_t)m->at);
+		world_fail(w, "two states at one index", index, (uint64_t)m->net_index);
 	if (!m->leading && index % 64 == 0)
 		check_indexes(m);
 	/* An error in a tally persists, so it is enough to check the managers in turn. */
-	if (index % (32 * MANAGERS) == 32u * m->at)
+	if (index % (32 * MANAGERS) == 32u * m->net_index)
 		check_overview(m);
 	if (index > w->applied) {
 		w->applied = index;
@@ -69,44 +70,44 @@ static int restore(void *arg, uint64_t index, const uint8_t *p, size_t n, struct
 	if (rc != 0)
 		world_fail(m->world, "a snapshot was refused", index, n);
 	else if (index < MAX_INDEX && m->world->digests[index] != (store_digest(m->store) | 1))
-		world_fail(m->world, "a snapshot differs", index, (uint64_t)m->at);
+		world_fail(m->world, "a snapshot differs", index, (uint64_t)m->net_index);
 	return rc;
 }
 
-static void on_role(void *arg, bool leading, uint64_t leader)
+static void member_on_role(void *arg, bool leading, uint64_t leader)
 {
 	(void)leader;
 	((struct manager *)arg)->leading = leading;
 }
 
-static void on_fatal(void *arg, const struct sw_error *why)
+static void member_on_fatal(void *arg, const struct sw_error *reason)
 {
-	world_fail(((struct manager *)arg)->world, why->msg, 0, 0);
+	world_fail(((struct manager *)arg)->world, reason->msg, 0, 0);
 }
 
-void manager_init(struct manager *m, struct world *w, int at)
+void manager_init(struct manager *m, struct world *w, int net_index)
 {
 	static const struct sim_member_ops ops = {
-		.take = take_snapshot,
+		.take_snapshot = take_snapshot,
 		.apply = apply,
 		.restore = restore,
-		.on_role = on_role,
-		.on_fatal = on_fatal,
+		.on_role = member_on_role,
+		.on_fatal = member_on_fatal,
 	};
 
 	m->world = w;
-	m->at = at;
+	m->net_index = net_index;
 	sw_list_init(&m->pending);
-	sim_member_init(&m->raft, &w->net, at, MANAGERS, &ops, m);
+	sim_member_init(&m->raft, &w->net, net_index, MANAGERS, &ops, m);
 }
 
 void manager_boot(struct manager *m)
 {
-	const struct cons_core_options o = {.seed = sw_rand_u64(&m->world->sim.rand),
-					    .install_ms = 3000,
-					    .snapshot_every = 300,
-					    .snapshot_keep = 100,
-					    .chunk = 4096};
+	const struct cons_core_options options = {.seed = sw_rand_u64(&m->world->sim.rand),
+						  .install_ms = 3000,
+						  .snapshot_every = 300,
+						  .snapshot_keep = 100,
+						  .chunk = 4096};
 
 	m->store = store_new();
 	store_set_supported_level(m->store, m->level);
@@ -116,8 +117,8 @@ void manager_boot(struct manager *m)
 	m->assign = assign_new(m->store);
 	m->overview = overview_new(m->store, &sim_overview_request);
 	m->leading = m->was_leading = false;
-	if (!sim_member_boot(&m->raft, o))
-		world_fail(m->world, "a restart was refused", (uint64_t)m->at, 0);
+	if (!sim_member_boot(&m->raft, options))
+		world_fail(m->world, "a restart was refused", (uint64_t)m->net_index, 0);
 }
 
 void manager_crash(struct manager *m)
@@ -157,7 +158,7 @@ bool manager_propose(struct manager *m, const struct store_tx *tx, void (*done)(
 	return true;
 }
 
-static void pass_done(void *arg, int rc)
+static void pass_on_done(void *arg, int rc)
 {
 	leader_done(((struct manager *)arg)->leader, rc);
 }
@@ -173,12 +174,12 @@ static void run_pass(struct manager *m)
 		world_fail(m->world, leader_bug(m->leader)->rule, leader_bug(m->leader)->id, now);
 	if (tx == NULL)
 		return;
-	if (!manager_propose(m, tx, pass_done, m))
+	if (!manager_propose(m, tx, pass_on_done, m))
 		leader_done(m->leader, SW_ENOTLEADER);
 	store_tx_free(tx);
 }
 
-static void lost_leadership(struct manager *m)
+static void end_leadership(struct manager *m)
 {
 	leader_end(m->leader);
 	for (struct sw_list *l; (l = sw_list_pop(&m->pending)) != NULL;) {
@@ -200,7 +201,7 @@ void manager_tick(struct manager *m)
 		leader_begin(m->leader, now);
 		m->epoch = ++m->world->epochs;
 	} else if (!m->leading && m->was_leading) {
-		lost_leadership(m);
+		end_leadership(m);
 	}
 	m->was_leading = m->leading;
 	if (m->leading && (leader_has_work(m->leader) || now >= m->due_ms ||
@@ -213,7 +214,7 @@ void manager_deliver(void *arg, int from, int to, const uint8_t *p, size_t n)
 	sim_member_receive(&((struct world *)arg)->managers[to].raft, from, p, n);
 }
 
-struct manager *leader_of(struct world *w)
+struct manager *find_leader(struct world *w)
 {
 	for (int i = 0; i < MANAGERS; i++)
 		if (w->managers[i].raft.core != NULL && w->managers[i].was_leading)

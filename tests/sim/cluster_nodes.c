@@ -34,16 +34,16 @@ struct agent *agent_of(struct world *w, uint64_t node)
 	return NULL;
 }
 
-/* Reinstalls the host, which joins as this node. */
+/* Reinstalls the host and joins it to the cluster with the ID `node`. */
 static void reinstall_as(struct agent *a, uint64_t node)
 {
 	host_wipe(&a->host);
 	a->node = node;
-	a->next_node = a->seen = a->last_version = 0;
+	a->next_node = a->seen_version = a->last_version = 0;
 	a->not_ready_ms = a->world->sim.now;
 }
 
-static void on_replaced(void *arg, int rc)
+static void replacement_on_done(void *arg, int rc)
 {
 	struct agent *a = arg;
 
@@ -67,7 +67,7 @@ void nodes_replace(struct world *w, struct manager *leader)
 	a->next_node = ++w->last_node;
 	store_tx_remove(tx, PB__KIND__KIND_NODE, a->node);
 	nodes_add(tx, a->next_node);
-	if (!client_propose(leader, tx, on_replaced, a))
+	if (!client_propose(leader, tx, replacement_on_done, a))
 		a->next_node = 0;
 	store_tx_free(tx);
 }

@@ -1,4 +1,4 @@
-/* A manager's incrementally updated overview must equal a new one, and match a scan of the store. */
+/* A manager's incrementally updated overview must equal a rebuilt one and match a scan of the store. */
 #include "tests/sim/cluster.h"
 
 #include "proto/msg.h"
@@ -52,15 +52,15 @@ void check_overview(struct manager *m)
 	/* Counts only a few tasks per call, so that Raft entries get applied while the initial count is still in
 	 * progress. */
 	sw_automsg Pb__OverviewReply *incremental = overview_picture(m->overview, &context, 100);
-	const char *bad = NULL;
+	const char *violation = NULL;
 
 	overview_free(recount);
 	if (incremental != NULL && !msg_equal(&incremental->base, &expected->base))
-		bad = "the overview differs from a recount";
+		violation = "the overview differs from a recount";
 	else if (!counts_running_tasks(expected, m->store))
-		bad = "the overview miscounts the running tasks";
+		violation = "the overview miscounts the running tasks";
 	else if (!reports_lost_nodes(expected, m->store))
-		bad = "the overview is wrong about lost nodes";
-	if (bad != NULL)
-		world_fail(m->world, bad, (uint64_t)m->at, store_index(m->store));
+		violation = "the overview is wrong about lost nodes";
+	if (violation != NULL)
+		world_fail(m->world, violation, (uint64_t)m->net_index, store_index(m->store));
 }

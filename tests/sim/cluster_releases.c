@@ -8,16 +8,16 @@
 #include "proto/msg.h"
 #include "tests/sim/cluster.h"
 
-enum { OLD = LEVEL(0, 1), NEW = LEVEL(0, 2), RECORD_LEVELS_MS = 100 };
+enum { OLD_LEVEL = LEVEL(0, 1), NEW_LEVEL = LEVEL(0, 2), RECORD_LEVELS_MS = 100 };
 
 void releases_begin(struct world *w)
 {
 	w->downgrades = sim_chance(&w->sim, 50);
 	for (int i = 0; i < MANAGERS; i++)
-		w->managers[i].level = OLD;
+		w->managers[i].level = OLD_LEVEL;
 	/* Faults keep hosts down for so long that the level would hardly ever rise if all had to be upgraded. */
 	for (int i = 0; i < AGENTS; i++)
-		w->agents[i].level = w->downgrades || i == 0 ? OLD : NEW;
+		w->agents[i].level = w->downgrades || i == 0 ? OLD_LEVEL : NEW_LEVEL;
 }
 
 static void install_manager_release(struct manager *m, uint32_t level)
@@ -55,7 +55,7 @@ static void record_manager_levels(struct world *w, struct manager *leader)
 		tx = store_tx_new(leader->store, sw_wall_ms());
 		((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, n->id))->manager_level =
 			w->managers[i].level;
-		manager_propose(leader, tx, client_done, &no_service);
+		manager_propose(leader, tx, client_on_done, &no_service);
 		store_tx_free(tx);
 	}
 }
@@ -77,7 +77,7 @@ void releases_describe(const struct agent *a, struct manager *leader)
 static void raise_level(struct manager *leader)
 {
 	const Pb__Cluster *cluster = store_cluster(leader->store);
-	Pb__ClusterUpdateRequest q = PB__CLUSTER_UPDATE_REQUEST__INIT;
+	Pb__ClusterUpdateRequest request = PB__CLUSTER_UPDATE_REQUEST__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 	struct control c = control_of(leader);
 	static struct service no_service;
@@ -86,48 +86,48 @@ static void raise_level(struct manager *leader)
 	if (cluster == NULL || cluster->next_level == 0)
 		return;
 	tx = store_tx_new(leader->store, sw_wall_ms());
-	q.cluster = (Pb__Cluster *)ctl_public_copy(PB__KIND__KIND_CLUSTER,
-						   (const struct store_head *)cluster);
-	q.cluster->level = cluster->next_level;
-	if (ctl_build_cluster_update(&c, tx, &q.base, &reply.base, NULL) != 0)
+	request.cluster = (Pb__Cluster *)ctl_public_copy(PB__KIND__KIND_CLUSTER,
+							 (const struct store_head *)cluster);
+	request.cluster->level = cluster->next_level;
+	if (ctl_build_cluster_update(&c, tx, &request.base, &reply.base, NULL) != 0)
 		world_fail(leader->world, "the level could not be raised", cluster->level,
 			   cluster->next_level);
 	else
-		client_propose(leader, tx, client_done, &no_service);
-	msg_free(&q.cluster->base);
+		client_propose(leader, tx, client_on_done, &no_service);
+	msg_free(&request.cluster->base);
 	store_tx_free(tx);
 }
 
 void releases_tick(struct world *w, bool faults)
 {
-	struct sw_rand *r = &w->sim.rand;
-	struct manager *leader = leader_of(w);
-	uint32_t level = w->downgrades && sim_chance(&w->sim, 50) ? OLD : NEW;
+	struct sw_rand *rng = &w->sim.rand;
+	struct manager *leader = find_leader(w);
+	uint32_t level = w->downgrades && sim_chance(&w->sim, 50) ? OLD_LEVEL : NEW_LEVEL;
 
 	if (leader != NULL && w->sim.now % RECORD_LEVELS_MS == 0)
 		record_manager_levels(w, leader);
 	if (!faults)
 		return;
-	if (sw_rand_below(r, 1500) == 0)
-		install_manager_release(&w->managers[sw_rand_below(r, MANAGERS)], level);
-	if (sw_rand_below(r, 500) == 0)
-		install_agent_release(&w->agents[sw_rand_below(r, AGENTS)], level);
-	if (leader != NULL && !w->downgrades && sw_rand_below(r, 100) == 0)
+	if (sw_rand_below(rng, 1500) == 0)
+		install_manager_release(&w->managers[sw_rand_below(rng, MANAGERS)], level);
+	if (sw_rand_below(rng, 500) == 0)
+		install_agent_release(&w->agents[sw_rand_below(rng, AGENTS)], level);
+	if (leader != NULL && !w->downgrades && sw_rand_below(rng, 100) == 0)
 		raise_level(leader);
 }
 
 void releases_heal(struct world *w)
 {
 	for (int i = 0; i < MANAGERS; i++)
-		install_manager_release(&w->managers[i], NEW);
+		install_manager_release(&w->managers[i], NEW_LEVEL);
 	for (int i = 0; i < AGENTS; i++)
-		install_agent_release(&w->agents[i], NEW);
+		install_agent_release(&w->agents[i], NEW_LEVEL);
 	for (int i = 0; i < 20 && w->failure[0] == 0; i++) {
 		struct manager *leader;
 
 		world_run(w, 1000, false);
-		leader = leader_of(w);
-		if (leader != NULL && level_of_cluster(store_cluster(leader->store)) == NEW)
+		leader = find_leader(w);
+		if (leader != NULL && level_of_cluster(store_cluster(leader->store)) == NEW_LEVEL)
 			return;
 		if (leader != NULL)
 			raise_level(leader);

@@ -17,10 +17,10 @@
 #include <stdio.h>
 #include <string.h>
 
-void world_fail(struct world *w, const char *what, uint64_t a, uint64_t b)
+void world_fail(struct world *w, const char *message, uint64_t a, uint64_t b)
 {
 	if (w->failure[0] == 0)
-		snprintf(w->failure, sizeof w->failure, "%s (%llu, %llu) at %llu ms", what,
+		snprintf(w->failure, sizeof w->failure, "%s (%llu, %llu) at %llu ms", message,
 			 (unsigned long long)a, (unsigned long long)b,
 			 (unsigned long long)w->sim.now);
 }
@@ -42,8 +42,8 @@ static void inject_fault(struct world *w)
 		break;
 	case 3:
 		for (int i = 0; i < MANAGERS; i++) {
-			w->net.blocked[m->at][i] = true;
-			w->net.blocked[i][m->at] = sim_chance(&w->sim, 80);
+			w->net.blocked[m->net_index][i] = true;
+			w->net.blocked[i][m->net_index] = sim_chance(&w->sim, 80);
 		}
 		break;
 	case 4:
@@ -92,7 +92,7 @@ void world_run(struct world *w, uint64_t ms, bool faults)
 	}
 }
 
-static void bootstrap_done(void *arg, int rc)
+static void bootstrap_on_done(void *arg, int rc)
 {
 	*(bool *)arg = rc == 0;
 }
@@ -118,7 +118,7 @@ static void bootstrap_cluster(struct world *w)
 		struct manager *leader;
 
 		world_run(w, 1000, false);
-		leader = leader_of(w);
+		leader = find_leader(w);
 		if (leader == NULL)
 			continue;
 		struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
@@ -142,7 +142,7 @@ static void bootstrap_cluster(struct world *w)
 		control = control_of(leader);
 		w->data = data_create(tx, &control);
 		kinds_create(w, tx, &control);
-		if (manager_propose(leader, tx, bootstrap_done, &done))
+		if (manager_propose(leader, tx, bootstrap_on_done, &done))
 			world_run(w, 500, false);
 		store_tx_free(tx);
 	}
@@ -153,7 +153,7 @@ static void bootstrap_cluster(struct world *w)
 static bool run_seed(void *arg, uint64_t seed)
 {
 	struct world *w = sw_new(struct world);
-	bool good;
+	bool passed;
 
 	(void)arg;
 	sim_init(&w->sim, seed);
@@ -175,12 +175,12 @@ static bool run_seed(void *arg, uint64_t seed)
 		world_run(w, FAULT_MS, true);
 	if (w->failure[0] == 0)
 		world_heal(w);
-	good = w->failure[0] == 0;
+	passed = w->failure[0] == 0;
 	printf("seed %llu: %s, %llu entries, %zu services, %llu drained, %llu arrived, "
 	       "%llu deployed\n",
-	       (unsigned long long)seed, good ? "good" : w->failure, (unsigned long long)w->applied,
-	       w->n_services, (unsigned long long)w->drained, (unsigned long long)w->arrived,
-	       (unsigned long long)w->deployed);
+	       (unsigned long long)seed, passed ? "good" : w->failure,
+	       (unsigned long long)w->applied, w->n_services, (unsigned long long)w->drained,
+	       (unsigned long long)w->arrived, (unsigned long long)w->deployed);
 	for (int i = 0; i < MANAGERS; i++)
 		if (w->managers[i].raft.core != NULL)
 			manager_crash(&w->managers[i]);
@@ -194,7 +194,7 @@ static bool run_seed(void *arg, uint64_t seed)
 	for (int i = 0; i < MANAGERS; i++)
 		sim_member_fini(&w->managers[i].raft);
 	free(w);
-	return good;
+	return passed;
 }
 
 int main(int argc, char **argv)

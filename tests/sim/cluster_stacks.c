@@ -4,7 +4,7 @@
  * deploy is described by two small numbers, the version of the image and that of the secret's
  * content, so that identical deploys occur as well.
  *
- * Checked: a generation never changes, and the contents that it names exist as long as it is kept;
+ * Checked: a generation never changes, and the secret versions that it refers to exist as long as it is kept;
  * at most ten generations are kept; right after an acknowledged deploy or rollback the services
  * match it; an identical deploy changes nothing. At the end: the stack matches its newest
  * generation, and runs.
@@ -51,27 +51,26 @@ static uint64_t content_of(const Pb__Secret *s)
 	return strtoull(text, NULL, 10);
 }
 
-static const Pb__Stack *find_stack(const struct store *st)
+static const Pb__Stack *find_stack(const struct store *store)
 {
-	return (const Pb__Stack *)store_find_name(st, PB__KIND__KIND_STACK, STACK);
+	return (const Pb__Stack *)store_find_name(store, PB__KIND__KIND_STACK, STACK);
 }
 
 /* A digest of the versions that the stack's services use; 0 if the services disagree. */
-static uint64_t current_digest(const struct store *st, uint64_t stack)
+static uint64_t current_digest(const struct store *store, uint64_t stack)
 {
 	struct store_iter it = {0};
 	uint64_t common = 0;
 	size_t n = 0;
 
-	for (const Pb__Service *s; (s = store_next_in_stack(st, stack, &it)) != NULL; n++) {
-		const Pb__Revision *r = store_revision(st, s->revision_id);
+	for (const Pb__Service *s; (s = store_next_in_stack(store, stack, &it)) != NULL; n++) {
+		const Pb__Revision *r = store_revision(store, s->revision_id);
 		const Pb__ContainerSpec *c = r != NULL ? r->task->container : NULL;
-		uint64_t digest =
-			c == NULL || c->n_secrets != 1
-				? 0
-				: spec_digest(
-					  parse_number(c->image),
-					  content_of(store_secret(st, c->secrets[0]->object_id)));
+		uint64_t digest = c == NULL || c->n_secrets != 1
+					  ? 0
+					  : spec_digest(parse_number(c->image),
+							content_of(store_secret(
+								store, c->secrets[0]->object_id)));
 
 		if (n > 0 && digest != common)
 			return 0;
@@ -116,7 +115,7 @@ static void note_generation(struct manager *m, const Pb__StackGeneration *g)
 	uintptr_t previous = (uintptr_t)omap_get(&m->world->generations, key_of(g)),
 		  current = (uintptr_t)spec_digest(image, content);
 
-	/* A restored manager has the rows in any order, possibly this one before the secret. */
+	/* A snapshot restores rows in any order, so the secret may not exist yet. */
 	if (content == 0)
 		return;
 	if (previous != 0 && previous != current)
@@ -145,14 +144,14 @@ void stacks_check_store(struct manager *m)
 		world_fail(m->world, "more than ten generations are kept", s->id, n);
 }
 
-bool stacks_use_secret(const struct store *st, uint64_t id)
+bool stacks_use_secret(const struct store *store, uint64_t id)
 {
-	const Pb__Stack *s = find_stack(st);
+	const Pb__Stack *s = find_stack(store);
 	struct store_iter it = {0};
 
-	for (const struct store_head *o;
-	     (o = store_next(st, PB__KIND__KIND_REVISION, &it)) != NULL;) {
-		const Pb__ContainerSpec *c = ((const Pb__Revision *)o)->task->container;
+	for (const struct store_head *head;
+	     (head = store_next(store, PB__KIND__KIND_REVISION, &it)) != NULL;) {
+		const Pb__ContainerSpec *c = ((const Pb__Revision *)head)->task->container;
 
 		for (size_t i = 0; i < c->n_secrets; i++)
 			if (c->secrets[i]->object_id == id)
@@ -160,7 +159,7 @@ bool stacks_use_secret(const struct store *st, uint64_t id)
 	}
 	it = (struct store_iter){0};
 	for (const Pb__StackGeneration *g;
-	     s != NULL && (g = store_next_generation(st, s->id, &it)) != NULL;)
+	     s != NULL && (g = store_next_generation(store, s->id, &it)) != NULL;)
 		for (size_t i = 0; i < g->n_secret_ids; i++)
 			if (g->secret_ids[i] == id)
 				return true;
@@ -169,7 +168,7 @@ bool stacks_use_secret(const struct store *st, uint64_t id)
 
 /* ---- operators ---- */
 
-static void publish(Pb__ServiceSpec *s)
+static void publish_port(Pb__ServiceSpec *s)
 {
 	Pb__PortConfig *p = sw_new(Pb__PortConfig);
 
@@ -202,7 +201,7 @@ static Pb__ServiceSpec *new_service(int i, uint64_t image)
 	msg_set_str(&r->target, "key");
 	msg_add(&c->secrets, &c->n_secrets, r);
 	if (image % SERVICES == (uint64_t)i)
-		publish(s);
+		publish_port(s);
 	return s;
 }
 
@@ -225,7 +224,7 @@ static Pb__StackSpec *new_stack(uint64_t image, uint64_t content)
 	return s;
 }
 
-static void on_deployed(void *arg, int rc)
+static void deploy_on_done(void *arg, int rc)
 {
 	struct deploy *d = arg;
 	struct world *w = d->manager->world;
@@ -252,7 +251,7 @@ static void propose(struct manager *leader, struct store_tx *tx, const Pb__Stack
 			     .stack = r->stack_id,
 			     .generation = r->generation,
 			     .digest = digest};
-	if (!client_propose(leader, tx, on_deployed, d))
+	if (!client_propose(leader, tx, deploy_on_done, d))
 		free(d);
 }
 
@@ -268,57 +267,57 @@ static void deploy(struct world *w, struct manager *leader)
 {
 	uint64_t image = 1 + sw_rand_below(&w->sim.rand, VERSIONS),
 		 content = 1 + sw_rand_below(&w->sim.rand, VERSIONS);
-	Pb__StackApplyRequest q = PB__STACK_APPLY_REQUEST__INIT;
-	Pb__StackApplyReply *r = new_reply();
+	Pb__StackApplyRequest request = PB__STACK_APPLY_REQUEST__INIT;
+	Pb__StackApplyReply *reply = new_reply();
 	struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
 	struct control c = control_of(leader);
 	const Pb__Stack *old = find_stack(leader->store);
-	bool same = old != NULL &&
-		    current_digest(leader->store, old->id) == spec_digest(image, content);
+	bool identical = old != NULL &&
+			 current_digest(leader->store, old->id) == spec_digest(image, content);
 	struct sw_error err;
 	int rc;
 
-	q.spec = new_stack(image, content);
-	rc = ctl_build_stack_apply(&c, tx, &q.base, &r->base, &err);
-	if (rc == 0 && r->changed && same)
+	request.spec = new_stack(image, content);
+	rc = ctl_build_stack_apply(&c, tx, &request.base, &reply->base, &err);
+	if (rc == 0 && reply->changed && identical)
 		world_fail(w, "an identical deploy changed something", image, content);
 	if (rc == 0)
-		propose(leader, tx, r, spec_digest(image, content));
+		propose(leader, tx, reply, spec_digest(image, content));
 	else if (rc != SW_EUNAVAIL) /* it is still being removed: retry */
 		world_fail(w, err.msg, image, content);
-	msg_free(&q.spec->base);
-	msg_free(&r->base);
+	msg_free(&request.spec->base);
+	msg_free(&reply->base);
 	store_tx_free(tx);
 }
 
-/* Rolls back to any kept generation. */
+/* Rolls back to a random kept generation. */
 static void roll_back(struct world *w, struct manager *leader, const Pb__Stack *s)
 {
-	Pb__StackRollbackRequest q = PB__STACK_ROLLBACK_REQUEST__INIT;
-	Pb__StackApplyReply *r = new_reply();
+	Pb__StackRollbackRequest request = PB__STACK_ROLLBACK_REQUEST__INIT;
+	Pb__StackApplyReply *reply = new_reply();
 	struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
 	struct control c = control_of(leader);
 	struct store_iter it = {0};
-	const Pb__StackGeneration *to = NULL;
+	const Pb__StackGeneration *target = NULL;
 	struct sw_error err;
 	int rc;
 
 	for (const Pb__StackGeneration *g;
 	     (g = store_next_generation(leader->store, s->id, &it)) != NULL;)
-		if (to == NULL || sim_chance(&w->sim, 30))
-			to = g;
-	q.ref = (char *)STACK;
-	q.generation = to->generation;
-	rc = ctl_build_stack_rollback(&c, tx, &q.base, &r->base, &err);
+		if (target == NULL || sim_chance(&w->sim, 30))
+			target = g;
+	request.ref = (char *)STACK;
+	request.generation = target->generation;
+	rc = ctl_build_stack_rollback(&c, tx, &request.base, &reply->base, &err);
 	if (rc == 0)
-		propose(leader, tx, r, (uintptr_t)omap_get(&w->generations, key_of(to)));
+		propose(leader, tx, reply, (uintptr_t)omap_get(&w->generations, key_of(target)));
 	else if (rc != SW_EUNAVAIL)
-		world_fail(w, err.msg, to->generation, s->generation);
-	msg_free(&r->base);
+		world_fail(w, err.msg, target->generation, s->generation);
+	msg_free(&reply->base);
 	store_tx_free(tx);
 }
 
-static void on_removed(void *arg, int rc)
+static void removal_on_done(void *arg, int rc)
 {
 	(void)arg;
 	(void)rc;
@@ -326,17 +325,17 @@ static void on_removed(void *arg, int rc)
 
 static void remove_stack(struct manager *leader)
 {
-	Pb__Ref q = PB__REF__INIT;
-	Pb__StackRemoveReply *r = sw_new(Pb__StackRemoveReply);
+	Pb__Ref request = PB__REF__INIT;
+	Pb__StackRemoveReply *reply = sw_new(Pb__StackRemoveReply);
 	struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
 	struct control c = control_of(leader);
 	struct sw_error err;
 
-	pb__stack_remove_reply__init(r);
-	q.ref = (char *)STACK;
-	if (ctl_build_stack_remove(&c, tx, &q.base, &r->base, &err) == 0)
-		client_propose(leader, tx, on_removed, NULL);
-	msg_free(&r->base);
+	pb__stack_remove_reply__init(reply);
+	request.ref = (char *)STACK;
+	if (ctl_build_stack_remove(&c, tx, &request.base, &reply->base, &err) == 0)
+		client_propose(leader, tx, removal_on_done, NULL);
+	msg_free(&reply->base);
 	store_tx_free(tx);
 }
 

@@ -11,7 +11,7 @@ struct seen_endpoint { /* a task on one of its networks */
 
 struct pending_view { /* a change that the kernel has yet to apply */
 	struct sw_list link;
-	uint64_t at, network, version;
+	uint64_t due_ms, network, version;
 	struct omap endpoints; /* (task, network) -> struct seen_endpoint: the changes */
 	bool snapshot;
 };
@@ -25,7 +25,7 @@ static void free_values(struct omap *m)
 	omap_fini(m);
 }
 
-static void put_seen(struct omap *m, struct omap_key k, bool ready)
+static void put_endpoint(struct omap *m, struct omap_key k, bool ready)
 {
 	struct seen_endpoint *e = sw_new(struct seen_endpoint);
 
@@ -40,18 +40,18 @@ static void drop_view(struct pending_view *p)
 	free(p);
 }
 
-static void drop_shown(struct agent *a, uint64_t network)
+static void drop_network_endpoints(struct agent *a, uint64_t network)
 {
 	struct omap keep = {0};
-	struct omap_iter it = omap_begin(&a->shown);
+	struct omap_iter it = omap_begin(&a->endpoints);
 
 	for (struct seen_endpoint *e; (e = omap_next(&it)) != NULL;)
 		if (it.key.b == network)
 			free(e);
 		else
 			omap_set(&keep, it.key, e);
-	omap_fini(&a->shown);
-	a->shown = keep;
+	omap_fini(&a->endpoints);
+	a->endpoints = keep;
 }
 
 void views_receive(void *arg, const Pb__NetworkView *v)
@@ -59,15 +59,15 @@ void views_receive(void *arg, const Pb__NetworkView *v)
 	struct agent *a = arg;
 	struct pending_view *p = sw_new(struct pending_view);
 
-	p->at = a->world->sim.now + sw_rand_below(&a->world->sim.rand, 200);
+	p->due_ms = a->world->sim.now + sw_rand_below(&a->world->sim.rand, 200);
 	p->network = v->network_id;
 	p->version = v->version;
 	p->snapshot = v->snapshot;
 	for (size_t i = 0; i < v->n_endpoints; i++)
-		put_seen(&p->endpoints, omap_pair(v->endpoints[i]->task_id, v->network_id),
-			 v->endpoints[i]->ready && !v->endpoints[i]->draining);
+		put_endpoint(&p->endpoints, omap_pair(v->endpoints[i]->task_id, v->network_id),
+			     v->endpoints[i]->ready && !v->endpoints[i]->draining);
 	for (size_t i = 0; i < v->n_removed; i++)
-		put_seen(&p->endpoints, omap_pair(v->removed[i], v->network_id), false);
+		put_endpoint(&p->endpoints, omap_pair(v->removed[i], v->network_id), false);
 	sw_list_append(&a->views, &p->link);
 }
 
@@ -81,30 +81,30 @@ void views_forget(void *arg, uint64_t network)
 		if (p->network == network)
 			drop_view(p);
 	}
-	drop_shown(a, network);
+	drop_network_endpoints(a, network);
 }
 
 bool views_apply_due(struct agent *a)
 {
-	bool any = false;
+	bool applied_any = false;
 
 	sw_list_each_safe (l, &a->views) {
 		struct pending_view *p = sw_list_entry(l, struct pending_view, link);
 		struct omap_iter it = omap_begin(&p->endpoints);
 
-		if (p->at > a->world->sim.now || a->mute)
+		if (p->due_ms > a->world->sim.now || a->mute)
 			break;
 		if (p->snapshot)
-			drop_shown(a, p->network);
+			drop_network_endpoints(a, p->network);
 		for (struct seen_endpoint *e; (e = omap_next(&it)) != NULL;)
-			put_seen(&a->shown, it.key, e->ready);
+			put_endpoint(&a->endpoints, it.key, e->ready);
 		if (a->manager >= 0)
 			assign_ack(a->world->managers[a->manager].assign, a->node, p->network,
 				   p->version);
 		drop_view(p);
-		any = true;
+		applied_any = true;
 	}
-	return any;
+	return applied_any;
 }
 
 void views_drop(struct agent *a, bool all)
@@ -112,7 +112,7 @@ void views_drop(struct agent *a, bool all)
 	sw_list_each_safe (l, &a->views)
 		drop_view(sw_list_entry(l, struct pending_view, link));
 	if (all)
-		free_values(&a->shown);
+		free_values(&a->endpoints);
 }
 
 /* Whether the host runs a container that may connect to the task. */
@@ -121,18 +121,18 @@ static bool has_clients(const struct agent *a, const struct store *s, const Pb__
 	struct omap_iter it = omap_begin(&a->host.containers);
 
 	while (t->n_networks > 0 && omap_next(&it) != NULL) {
-		const Pb__Task *c = store_task(s, it.key.a);
+		const Pb__Task *client = store_task(s, it.key.a);
 
-		if (c != NULL && c->n_networks > 0 && host_runs(&a->host, c->id) &&
-		    c->networks[0]->network_id == t->networks[0]->network_id)
+		if (client != NULL && client->n_networks > 0 && host_runs(&a->host, client->id) &&
+		    client->networks[0]->network_id == t->networks[0]->network_id)
 			return true;
 	}
 	return false;
 }
 
-static bool shows(const struct agent *a, uint64_t task, bool ready)
+static bool has_endpoint(const struct agent *a, uint64_t task, bool ready)
 {
-	struct omap_iter it = omap_seek(&a->shown, omap_id(task));
+	struct omap_iter it = omap_seek(&a->endpoints, omap_id(task));
 
 	for (const struct seen_endpoint *e; (e = omap_next_in(&it, task)) != NULL;)
 		if (e->ready == ready)
@@ -140,11 +140,12 @@ static bool shows(const struct agent *a, uint64_t task, bool ready)
 	return false;
 }
 
-bool views_answer(const struct agent *a, const struct store *s, const Pb__Task *t, bool ready)
+bool views_route_matches(const struct agent *a, const struct store *s, const Pb__Task *t,
+			 bool ready)
 {
 	const struct seen_endpoint *e =
-		omap_get(&a->shown, omap_pair(t->id, PB__NETWORK_ID__NETWORK_INGRESS));
+		omap_get(&a->endpoints, omap_pair(t->id, PB__NETWORK_ID__NETWORK_INGRESS));
 
 	return !a->down && ((e != NULL && e->ready == ready) ||
-			    (shows(a, t->id, ready) && has_clients(a, s, t)));
+			    (has_endpoint(a, t->id, ready) && has_clients(a, s, t)));
 }

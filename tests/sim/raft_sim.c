@@ -5,7 +5,7 @@
  *     raft_sim [--seeds N --from S] [--mode MODE] [--off MASK]
  *
  * Modes: `hostile`; `inorder`, where links lose and reorder nothing; `members` and
- * `members-inorder`, where members come and go as well. Each incarnation of a host has its own
+ * `members-inorder`, where members also join and leave. Each incarnation of a host has its own
  * index in the network: a removed member never returns under its old ID.
  */
 #include "base/list.h"
@@ -27,11 +27,11 @@ enum {
 	MAX_MEMBERS = 5
 };
 
-enum membership { MEMBER, JOINING, LEAVING, GONE };
+enum membership { MEMBER, JOINING, LEAVING, REMOVED };
 
 struct node {
 	struct cluster *cluster;
-	int at;
+	int net_index;
 	struct sim_member raft;
 	uint64_t digest, applied;
 	enum membership membership;
@@ -54,12 +54,12 @@ struct cluster {
 	uint64_t n_applied;
 };
 
-static void fail(struct cluster *cl, const char *what, uint64_t a, uint64_t b)
+static void fail(struct cluster *cluster, const char *message, uint64_t a, uint64_t b)
 {
-	if (cl->failure[0] == 0)
-		snprintf(cl->failure, sizeof cl->failure, "%s (%llu, %llu) at %llu ms", what,
-			 (unsigned long long)a, (unsigned long long)b,
-			 (unsigned long long)cl->sim.now);
+	if (cluster->failure[0] == 0)
+		snprintf(cluster->failure, sizeof cluster->failure, "%s (%llu, %llu) at %llu ms",
+			 message, (unsigned long long)a, (unsigned long long)b,
+			 (unsigned long long)cluster->sim.now);
 }
 
 static uint8_t *take_snapshot(void *arg, size_t *ret_n)
@@ -73,22 +73,23 @@ static uint8_t *take_snapshot(void *arg, size_t *ret_n)
 static void apply(void *arg, uint64_t index, const struct cons_entry *e)
 {
 	struct node *node = arg;
-	struct cluster *cl = node->cluster;
+	struct cluster *cluster = node->cluster;
 
 	if (index != node->applied + 1)
-		fail(cl, "applied out of order", index, node->applied);
+		fail(cluster, "applied out of order", index, node->applied);
 	node->applied = index;
 	node->digest = (node->digest * 31 + e->term) * 31 + e->type;
 	for (size_t i = 0; i < e->n; i++)
 		node->digest = (node->digest ^ e->data[i]) * 0x100000001b3u;
 	if (index >= MAX_INDEX)
 		return;
-	if (cl->committed[index] == 0)
-		cl->committed[index] = node->digest;
-	else if (cl->committed[index] != node->digest)
-		fail(cl, "two different entries at one index", index, (uint64_t)node->at);
-	if (index > cl->n_applied)
-		cl->n_applied = index;
+	if (cluster->committed[index] == 0)
+		cluster->committed[index] = node->digest;
+	else if (cluster->committed[index] != node->digest)
+		fail(cluster, "two different entries at one index", index,
+		     (uint64_t)node->net_index);
+	if (index > cluster->n_applied)
+		cluster->n_applied = index;
 }
 
 static int restore(void *arg, uint64_t index, const uint8_t *p, size_t n, struct sw_error *err)
@@ -101,27 +102,28 @@ static int restore(void *arg, uint64_t index, const uint8_t *p, size_t n, struct
 	memcpy(&node->digest, p, sizeof node->digest);
 	node->applied = index;
 	if (index < MAX_INDEX && node->cluster->committed[index] != node->digest)
-		fail(node->cluster, "snapshot differs", index, (uint64_t)node->at);
+		fail(node->cluster, "snapshot differs", index, (uint64_t)node->net_index);
 	return 0;
 }
 
-static void on_role(void *arg, bool leading, uint64_t leader)
+static void node_on_role(void *arg, bool leading, uint64_t leader)
 {
 	(void)arg;
 	(void)leading;
 	(void)leader;
 }
 
-static void on_fatal(void *arg, const struct sw_error *why)
+static void node_on_fatal(void *arg, const struct sw_error *reason)
 {
 	struct node *node = arg;
 
 	/* A member may learn of its removal before its leader does. */
-	if (why->code != SW_EREVOKED || (node->membership != GONE && node->membership != LEAVING))
-		fail(node->cluster, why->msg, (uint64_t)node->at, 0);
+	if (reason->code != SW_EREVOKED ||
+	    (node->membership != REMOVED && node->membership != LEAVING))
+		fail(node->cluster, reason->msg, (uint64_t)node->net_index, 0);
 }
 
-static void on_changed(void *arg, int status, uint64_t index)
+static void node_on_changed(void *arg, int status, uint64_t index)
 {
 	const struct node *node = arg;
 	struct node *subject = &node->cluster->nodes[node->change.subject];
@@ -129,7 +131,7 @@ static void on_changed(void *arg, int status, uint64_t index)
 	(void)index;
 	if (node->change.removal && subject->membership == LEAVING &&
 	    (status == 0 || status == SW_ENOTFOUND))
-		subject->membership = GONE;
+		subject->membership = REMOVED;
 	else if (!node->change.removal && subject->membership == JOINING && status == 0)
 		subject->membership = MEMBER;
 }
@@ -145,31 +147,31 @@ static void check_leader(void *arg)
 	if (term >= MAX_TERM)
 		return;
 	if (node->cluster->leaders[term] != 0 &&
-	    node->cluster->leaders[term] != (uint64_t)node->at + 1)
-		fail(node->cluster, "two leaders in a term", term, (uint64_t)node->at);
-	node->cluster->leaders[term] = (uint64_t)node->at + 1;
+	    node->cluster->leaders[term] != (uint64_t)node->net_index + 1)
+		fail(node->cluster, "two leaders in a term", term, (uint64_t)node->net_index);
+	node->cluster->leaders[term] = (uint64_t)node->net_index + 1;
 }
 
-static const struct sim_member_ops ops = {take_snapshot, apply,        restore,   on_role,
-					  on_fatal,      check_leader, on_changed};
+static const struct sim_member_ops ops = {take_snapshot, apply,        restore,        node_on_role,
+					  node_on_fatal, check_leader, node_on_changed};
 
 static void boot(struct node *node)
 {
-	const struct cons_core_options o = {
+	const struct cons_core_options options = {
 		.seed = sw_rand_u64(&node->cluster->sim.rand),
 		.install_ms = 600000,
 		.snapshot_every = 60,
 		.snapshot_keep = 20,
-		.snapshot_bytes =
-			300, /* entries have 8 bytes, so this limit is reached before the number of entries */
+		/* Entries have 8 bytes, so this limit is reached before snapshot_every. */
+		.snapshot_bytes = 300,
 		.snapshot_keep_bytes = 80,
 		.chunk = 5};
 
 	node->digest = node->applied = 0;
-	if (sim_member_boot(&node->raft, o))
+	if (sim_member_boot(&node->raft, options))
 		cons_core_disable_guards(node->raft.core, node->cluster->disabled_guards);
 	else
-		fail(node->cluster, "a restart was refused", (uint64_t)node->at, 0);
+		fail(node->cluster, "a restart was refused", (uint64_t)node->net_index, 0);
 }
 
 static void deliver(void *arg, int from, int to, const uint8_t *p, size_t n)
@@ -177,72 +179,77 @@ static void deliver(void *arg, int from, int to, const uint8_t *p, size_t n)
 	sim_member_receive(&((struct cluster *)arg)->nodes[to].raft, from, p, n);
 }
 
-static void propose(struct cluster *cl)
+static void propose(struct cluster *cluster)
 {
-	for (int i = 0; i < cl->n; i++) {
-		struct node *node = &cl->nodes[i];
-		uint64_t v = sw_rand_u64(&cl->sim.rand), first, term;
+	for (int i = 0; i < cluster->n; i++) {
+		struct node *node = &cluster->nodes[i];
+		uint64_t value = sw_rand_u64(&cluster->sim.rand), first, term;
 		struct cons_entry *e;
 
 		if (node->raft.core == NULL || !cons_core_is_raft_leader(node->raft.core))
 			continue;
-		e = cons_entry_new(0, CONS_COMMAND, &v, sizeof v);
-		cons_core_propose(node->raft.core, cl->sim.now, &e, 1, &first, &term);
+		e = cons_entry_new(0, CONS_COMMAND, &value, sizeof value);
+		cons_core_propose(node->raft.core, cluster->sim.now, &e, 1, &first, &term);
 		cons_entry_unref(e);
 	}
 }
 
-/* ---- members that come and go ---- */
+/* ---- membership changes ---- */
 
-static void add_node(struct cluster *cl, int members)
+static void add_node(struct cluster *cluster, int members)
 {
-	struct node *node = &cl->nodes[cl->n];
+	struct node *node = &cluster->nodes[cluster->n];
 
-	node->cluster = cl;
-	node->at = cl->n++;
-	sim_member_init(&node->raft, &cl->net, node->at, members, &ops, node);
+	node->cluster = cluster;
+	node->net_index = cluster->n++;
+	sim_member_init(&node->raft, &cluster->net, node->net_index, members, &ops, node);
 }
 
-static void boot_new_node(struct cluster *cl)
+static void boot_new_node(struct cluster *cluster)
 {
-	add_node(cl, 0);
-	cl->nodes[cl->n - 1].membership = JOINING;
-	boot(&cl->nodes[cl->n - 1]);
+	add_node(cluster, 0);
+	cluster->nodes[cluster->n - 1].membership = JOINING;
+	boot(&cluster->nodes[cluster->n - 1]);
 }
 
 /* Adds or removes a member. The last index is reserved for the end of the run. */
-static void plan_member_change(struct cluster *cl)
+static void plan_member_change(struct cluster *cluster)
 {
-	struct node *node = &cl->nodes[sw_rand_below(&cl->sim.rand, (uint64_t)cl->n)];
+	struct node *node =
+		&cluster->nodes[sw_rand_below(&cluster->sim.rand, (uint64_t)cluster->n)];
 	int members = 0;
 
-	for (int i = 0; i < cl->n; i++)
-		members += cl->nodes[i].membership == MEMBER || cl->nodes[i].membership == JOINING;
-	if (members < MAX_MEMBERS && cl->n < SIM_MAX_HOSTS - 1 && sim_chance(&cl->sim, 50))
-		boot_new_node(cl);
+	for (int i = 0; i < cluster->n; i++)
+		members += cluster->nodes[i].membership == MEMBER ||
+			   cluster->nodes[i].membership == JOINING;
+	if (members < MAX_MEMBERS && cluster->n < SIM_MAX_HOSTS - 1 &&
+	    sim_chance(&cluster->sim, 50))
+		boot_new_node(cluster);
 	else if (members > 1 && node->membership == MEMBER)
 		node->membership = LEAVING;
 }
 
 /* Repeats requests to the current leader until they succeed. */
-static void request_changes(struct cluster *cl)
+static void request_changes(struct cluster *cluster)
 {
-	struct node *subject = &cl->nodes[sw_rand_below(&cl->sim.rand, (uint64_t)cl->n)];
+	struct node *subject =
+		&cluster->nodes[sw_rand_below(&cluster->sim.rand, (uint64_t)cluster->n)];
 	char address[16];
 
-	snprintf(address, sizeof address, "m%d", subject->at);
+	snprintf(address, sizeof address, "m%d", subject->net_index);
 	for (int i = 0;
-	     i < cl->n && (subject->membership == JOINING || subject->membership == LEAVING); i++) {
-		struct node *node = &cl->nodes[i];
+	     i < cluster->n && (subject->membership == JOINING || subject->membership == LEAVING);
+	     i++) {
+		struct node *node = &cluster->nodes[i];
 		bool removal = subject->membership == LEAVING;
-		uint64_t id = (uint64_t)subject->at + 1;
+		uint64_t id = (uint64_t)subject->net_index + 1;
 
 		if (node->raft.core == NULL || !cons_core_is_raft_leader(node->raft.core))
 			continue;
-		if ((removal ? cons_core_remove(node->raft.core, cl->sim.now, id)
-			     : cons_core_add(node->raft.core, cl->sim.now, id, address)) != 0)
+		if ((removal ? cons_core_remove(node->raft.core, cluster->sim.now, id)
+			     : cons_core_add(node->raft.core, cluster->sim.now, id, address)) != 0)
 			continue;
-		node->change.subject = subject->at;
+		node->change.subject = subject->net_index;
 		node->change.removal = removal;
 	}
 }
@@ -253,23 +260,26 @@ static void request_changes(struct cluster *cl)
  * Breaks the others' connections to a member, which makes them campaign early. The member may still
  * be up.
  */
-static void hang_up(struct cluster *cl, int at)
+static void break_connections(struct cluster *cluster, int net_index)
 {
-	for (int i = 0; i < cl->n; i++)
-		if (i != at && cl->nodes[i].raft.core != NULL && sim_chance(&cl->sim, 80))
-			cons_core_peer_lost(cl->nodes[i].raft.core, cl->sim.now, (uint64_t)at + 1);
+	for (int i = 0; i < cluster->n; i++)
+		if (i != net_index && cluster->nodes[i].raft.core != NULL &&
+		    sim_chance(&cluster->sim, 80))
+			cons_core_peer_lost(cluster->nodes[i].raft.core, cluster->sim.now,
+					    (uint64_t)net_index + 1);
 }
 
-static void inject_fault(struct cluster *cl)
+static void inject_fault(struct cluster *cluster)
 {
-	struct node *node = &cl->nodes[sw_rand_below(&cl->sim.rand, (uint64_t)cl->n)];
-	int a = (int)sw_rand_below(&cl->sim.rand, (uint64_t)cl->n);
+	struct node *node =
+		&cluster->nodes[sw_rand_below(&cluster->sim.rand, (uint64_t)cluster->n)];
+	int isolated = (int)sw_rand_below(&cluster->sim.rand, (uint64_t)cluster->n);
 
-	switch (sw_rand_below(&cl->sim.rand, 7)) {
+	switch (sw_rand_below(&cluster->sim.rand, 7)) {
 	case 0:
 		if (node->raft.core != NULL)
 			sim_member_crash(&node->raft);
-		hang_up(cl, node->at);
+		break_connections(cluster, node->net_index);
 		break;
 	case 1:
 	case 2:
@@ -277,76 +287,78 @@ static void inject_fault(struct cluster *cl)
 			boot(node);
 		break;
 	case 3: /* cuts a member off, in one or both directions */
-		for (int i = 0; i < cl->n; i++) {
-			cl->net.blocked[a][i] = true;
-			cl->net.blocked[i][a] = sim_chance(&cl->sim, 80);
+		for (int i = 0; i < cluster->n; i++) {
+			cluster->net.blocked[isolated][i] = true;
+			cluster->net.blocked[i][isolated] = sim_chance(&cluster->sim, 80);
 		}
 		break;
 	case 4:
-		memset(cl->net.blocked, 0, sizeof cl->net.blocked);
+		memset(cluster->net.blocked, 0, sizeof cluster->net.blocked);
 		break;
 	case 5:
-		hang_up(cl, node->at);
+		break_connections(cluster, node->net_index);
 		break;
 	default:
 		if (node->raft.core != NULL)
-			cons_core_transfer(node->raft.core, cl->sim.now, 0);
+			cons_core_transfer(node->raft.core, cluster->sim.now, 0);
 	}
 }
 
-static void tick_all(struct cluster *cl)
+static void tick_all(struct cluster *cluster)
 {
-	for (int i = 0; i < cl->n; i++)
-		if (cl->nodes[i].raft.core != NULL)
-			sim_member_tick(&cl->nodes[i].raft);
+	for (int i = 0; i < cluster->n; i++)
+		if (cluster->nodes[i].raft.core != NULL)
+			sim_member_tick(&cluster->nodes[i].raft);
 }
 
-static void run_for(struct cluster *cl, uint64_t ms, bool faults)
+static void run_for(struct cluster *cluster, uint64_t ms, bool faults)
 {
-	for (uint64_t end = cl->sim.now + ms; cl->sim.now < end && cl->failure[0] == 0;) {
-		uint64_t until = cl->sim.now + 1;
+	for (uint64_t end = cluster->sim.now + ms;
+	     cluster->sim.now < end && cluster->failure[0] == 0;) {
+		uint64_t until = cluster->sim.now + 1;
 
-		while (sim_step(&cl->sim, until) && cl->failure[0] == 0)
+		while (sim_step(&cluster->sim, until) && cluster->failure[0] == 0)
 			;
-		tick_all(cl);
-		if (sim_chance(&cl->sim, 2))
-			propose(cl);
-		if (faults && sw_rand_below(&cl->sim.rand, 400) == 0)
-			inject_fault(cl);
-		if (cl->changing && faults && sw_rand_below(&cl->sim.rand, 600) == 0)
-			plan_member_change(cl);
-		if (cl->changing && sim_chance(&cl->sim, 5))
-			request_changes(cl);
+		tick_all(cluster);
+		if (sim_chance(&cluster->sim, 2))
+			propose(cluster);
+		if (faults && sw_rand_below(&cluster->sim.rand, 400) == 0)
+			inject_fault(cluster);
+		if (cluster->changing && faults && sw_rand_below(&cluster->sim.rand, 600) == 0)
+			plan_member_change(cluster);
+		if (cluster->changing && sim_chance(&cluster->sim, 5))
+			request_changes(cluster);
 	}
 }
 
-static void heal(struct cluster *cl)
+static void heal(struct cluster *cluster)
 {
 	uint64_t before;
 
-	memset(cl->net.blocked, 0, sizeof cl->net.blocked);
-	cl->net.loss = cl->net.dup = 0;
-	for (int i = 0; i < cl->n; i++) {
-		sim_disk_set_faults(cl->nodes[i].raft.disk, 0, 0);
-		if (cl->nodes[i].raft.core == NULL)
-			boot(&cl->nodes[i]);
+	memset(cluster->net.blocked, 0, sizeof cluster->net.blocked);
+	cluster->net.loss = cluster->net.dup = 0;
+	for (int i = 0; i < cluster->n; i++) {
+		sim_disk_set_faults(cluster->nodes[i].raft.disk, 0, 0);
+		if (cluster->nodes[i].raft.core == NULL)
+			boot(&cluster->nodes[i]);
 	}
-	before = cl->n_applied;
-	run_for(cl, HEAL_MS, false);
-	for (int i = 0; i < cl->n && cl->failure[0] == 0; i++)
-		if (cl->nodes[i].membership == MEMBER && cl->nodes[i].applied <= before)
-			fail(cl, "not caught up after healing", (uint64_t)i, before);
+	before = cluster->n_applied;
+	run_for(cluster, HEAL_MS, false);
+	for (int i = 0; i < cluster->n && cluster->failure[0] == 0; i++)
+		if (cluster->nodes[i].membership == MEMBER && cluster->nodes[i].applied <= before)
+			fail(cluster, "not caught up after healing", (uint64_t)i, before);
 }
 
-/* Whatever happened to the members, another one can join. */
-static void check_member_can_join(struct cluster *cl)
+/* After any history of changes, a new member must be able to join. */
+static void check_member_can_join(struct cluster *cluster)
 {
-	boot_new_node(cl);
-	run_for(cl, CHANGE_MS, false);
-	for (int i = 0; i < cl->n; i++)
-		if (cl->nodes[i].membership == JOINING || cl->nodes[i].membership == LEAVING)
-			fail(cl, "a membership change does not complete", (uint64_t)i,
-			     cl->nodes[i].membership);
+	boot_new_node(cluster);
+	run_for(cluster, CHANGE_MS, false);
+	for (int i = 0; i < cluster->n; i++)
+		if (cluster->nodes[i].membership == JOINING ||
+		    cluster->nodes[i].membership == LEAVING)
+			fail(cluster, "a membership change does not complete", (uint64_t)i,
+			     cluster->nodes[i].membership);
 }
 
 struct options {
@@ -358,41 +370,41 @@ static bool run_seed(void *arg, uint64_t seed)
 {
 	const struct options *options = arg;
 	static const int sizes[] = {3, 3, 5, 1};
-	struct cluster *cl = sw_new(struct cluster);
+	struct cluster *cluster = sw_new(struct cluster);
 	int members;
-	bool good;
+	bool passed;
 
-	sim_init(&cl->sim, seed);
-	members = sizes[sw_rand_below(&cl->sim.rand, 4)];
-	cl->disabled_guards = options->disabled_guards;
-	cl->changing = strncmp(options->mode, "members", 7) == 0;
-	cl->net = (struct sim_net){.sim = &cl->sim, .loss = 8, .dup = 8, .delay = 30};
-	cl->net.in_order = strstr(options->mode, "inorder") != NULL;
-	cl->net.deliver = deliver;
-	cl->net.arg = cl;
+	sim_init(&cluster->sim, seed);
+	members = sizes[sw_rand_below(&cluster->sim.rand, 4)];
+	cluster->disabled_guards = options->disabled_guards;
+	cluster->changing = strncmp(options->mode, "members", 7) == 0;
+	cluster->net = (struct sim_net){.sim = &cluster->sim, .loss = 8, .dup = 8, .delay = 30};
+	cluster->net.in_order = strstr(options->mode, "inorder") != NULL;
+	cluster->net.deliver = deliver;
+	cluster->net.arg = cluster;
 	for (int i = 0; i < members; i++)
-		add_node(cl, members);
-	run_for(cl, 50, false); /* the first entries reach the disks */
-	for (int i = 0; i < cl->n; i++) {
-		sim_disk_set_faults(cl->nodes[i].raft.disk, 1, 1);
-		boot(&cl->nodes[i]);
+		add_node(cluster, members);
+	run_for(cluster, 50, false); /* the first entries reach the disks */
+	for (int i = 0; i < cluster->n; i++) {
+		sim_disk_set_faults(cluster->nodes[i].raft.disk, 1, 1);
+		boot(&cluster->nodes[i]);
 	}
-	run_for(cl, FAULT_MS, true);
-	if (cl->failure[0] == 0)
-		heal(cl);
-	if (cl->failure[0] == 0 && cl->changing)
-		check_member_can_join(cl);
-	good = cl->failure[0] == 0;
+	run_for(cluster, FAULT_MS, true);
+	if (cluster->failure[0] == 0)
+		heal(cluster);
+	if (cluster->failure[0] == 0 && cluster->changing)
+		check_member_can_join(cluster);
+	passed = cluster->failure[0] == 0;
 	printf("seed %llu %s: %s, %llu entries\n", (unsigned long long)seed, options->mode,
-	       good ? "good" : cl->failure, (unsigned long long)cl->n_applied);
-	for (int i = 0; i < cl->n; i++)
-		if (cl->nodes[i].raft.core != NULL)
-			sim_member_crash(&cl->nodes[i].raft);
-	sim_fini(&cl->sim);
-	for (int i = 0; i < cl->n; i++)
-		sim_member_fini(&cl->nodes[i].raft);
-	free(cl);
-	return good;
+	       passed ? "good" : cluster->failure, (unsigned long long)cluster->n_applied);
+	for (int i = 0; i < cluster->n; i++)
+		if (cluster->nodes[i].raft.core != NULL)
+			sim_member_crash(&cluster->nodes[i].raft);
+	sim_fini(&cluster->sim);
+	for (int i = 0; i < cluster->n; i++)
+		sim_member_fini(&cluster->nodes[i].raft);
+	free(cluster);
+	return passed;
 }
 
 int main(int argc, char **argv)

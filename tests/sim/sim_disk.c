@@ -12,7 +12,7 @@ struct op {
 	struct cons_entry **entries;
 	size_t n;
 	struct cons_meta meta; /* snapshot metadata; the index is 0 for a log write */
-	uint8_t *p;
+	uint8_t *data;
 	size_t size;
 };
 
@@ -20,12 +20,12 @@ struct sim_disk {
 	struct sim *sim;
 	void (*done)(void *arg, uint64_t seq);
 	void *arg;
-	unsigned hang, refuse;
+	unsigned hang_percent, refuse_percent;
 	uint64_t generation; /* incremented by a crash, to ignore earlier completions */
 	uint64_t term, vote;
 	struct mlog log;
 	struct cons_meta snap;
-	uint8_t *p; /* the snapshot's content */
+	uint8_t *data; /* the snapshot's content */
 	size_t size;
 	struct sw_list queue;
 	bool busy;
@@ -36,37 +36,37 @@ struct completion {
 	uint64_t generation;
 };
 
-static void op_free(struct op *o)
+static void op_free(struct op *op)
 {
-	for (size_t i = 0; i < o->n; i++)
-		cons_entry_unref(o->entries[i]);
-	free(o->entries);
-	free(o->p);
-	cons_meta_fini(&o->meta);
-	free(o);
+	for (size_t i = 0; i < op->n; i++)
+		cons_entry_unref(op->entries[i]);
+	free(op->entries);
+	free(op->data);
+	cons_meta_fini(&op->meta);
+	free(op);
 }
 
-static void op_apply(struct sim_disk *d, struct op *o)
+static void op_apply(struct sim_disk *d, struct op *op)
 {
-	if (o->meta.index == 0) {
-		mlog_cut(&d->log, o->from);
-		for (size_t i = 0; i < o->n; i++)
-			mlog_append(&d->log, cons_entry_ref(o->entries[i]));
+	if (op->meta.index == 0) {
+		mlog_cut(&d->log, op->from);
+		for (size_t i = 0; i < op->n; i++)
+			mlog_append(&d->log, cons_entry_ref(op->entries[i]));
 		return;
 	}
-	cons_meta_copy(&d->snap, &o->meta);
-	free(d->p);
-	d->p = take_ptr(&o->p);
-	d->size = o->size;
-	if (o->from > 0)
-		mlog_drop(&d->log, o->from);
+	cons_meta_copy(&d->snap, &op->meta);
+	free(d->data);
+	d->data = take_ptr(&op->data);
+	d->size = op->size;
+	if (op->from > 0)
+		mlog_drop(&d->log, op->from);
 	else
 		mlog_reset(&d->log, d->snap.index, d->snap.term);
 }
 
 static void start_next_op(struct sim_disk *d);
 
-static void complete(void *arg, bool fire)
+static void op_on_complete(void *arg, bool fire)
 {
 	struct completion *c = arg;
 	struct sim_disk *d = c->disk;
@@ -77,11 +77,11 @@ static void complete(void *arg, bool fire)
 		return;
 	d->busy = false;
 	{
-		struct op *o = sw_list_entry(sw_list_pop(&d->queue), struct op, link);
-		uint64_t seq = o->seq;
+		struct op *op = sw_list_entry(sw_list_pop(&d->queue), struct op, link);
+		uint64_t seq = op->seq;
 
-		op_apply(d, o);
-		op_free(o);
+		op_apply(d, op);
+		op_free(op);
 		start_next_op(d);
 		d->done(d->arg, seq);
 	}
@@ -94,12 +94,12 @@ static void start_next_op(struct sim_disk *d)
 
 	if (d->busy || sw_list_empty(&d->queue))
 		return;
-	if (sim_chance(d->sim, d->hang))
+	if (sim_chance(d->sim, d->hang_percent))
 		ms = sw_rand_range(&d->sim->rand, 10, 8000);
 	d->busy = true;
 	c = sw_new(struct completion);
 	*c = (struct completion){d, d->generation};
-	sim_after(d->sim, ms, complete, c);
+	sim_after(d->sim, ms, op_on_complete, c);
 }
 
 struct sim_disk *sim_disk_new(struct sim *s, void (*done)(void *arg, uint64_t seq), void *arg)
@@ -116,8 +116,8 @@ struct sim_disk *sim_disk_new(struct sim *s, void (*done)(void *arg, uint64_t se
 
 void sim_disk_set_faults(struct sim_disk *d, unsigned hang, unsigned refuse)
 {
-	d->hang = hang;
-	d->refuse = refuse;
+	d->hang_percent = hang;
+	d->refuse_percent = refuse;
 }
 
 void sim_disk_crash(struct sim_disk *d)
@@ -128,12 +128,12 @@ void sim_disk_crash(struct sim_disk *d)
 	d->generation++;
 	d->busy = false;
 	while ((l = sw_list_pop(&d->queue)) != NULL) {
-		struct op *o = sw_list_entry(l, struct op, link);
+		struct op *op = sw_list_entry(l, struct op, link);
 
 		keep = keep && sim_chance(d->sim, 50);
 		if (keep)
-			op_apply(d, o);
-		op_free(o);
+			op_apply(d, op);
+		op_free(op);
 	}
 }
 
@@ -142,7 +142,7 @@ void sim_disk_free(struct sim_disk *d)
 	sim_disk_crash(d);
 	mlog_fini(&d->log);
 	cons_meta_fini(&d->snap);
-	free(d->p);
+	free(d->data);
 	free(d);
 }
 
@@ -156,44 +156,45 @@ void sim_disk_load(const struct sim_disk *d, struct cons_disk_state *ret, const 
 	ret->entries = sw_new_n(struct cons_entry *, d->log.n + 1);
 	for (size_t i = 0; i < d->log.n; i++)
 		ret->entries[i] = cons_entry_ref(mlog_get(&d->log, d->log.first + i));
-	*ret_snap = d->p;
+	*ret_snap = d->data;
 	*ret_n = d->size;
 }
 
 bool sim_disk_set_term(struct sim_disk *d, uint64_t term, uint64_t vote)
 {
-	if (sim_chance(d->sim, d->refuse))
+	if (sim_chance(d->sim, d->refuse_percent))
 		return false;
 	d->term = term;
 	d->vote = vote;
 	return true;
 }
 
-void sim_disk_write(struct sim_disk *d, uint64_t seq, uint64_t from, struct cons_entry *const *e,
-		    size_t n)
+void sim_disk_write(struct sim_disk *d, uint64_t seq, uint64_t from,
+		    struct cons_entry *const *entries, size_t n)
 {
-	struct op *o = sw_new(struct op);
+	struct op *op = sw_new(struct op);
 
-	o->seq = seq;
-	o->from = from;
-	o->n = n;
-	o->entries = sw_new_n(struct cons_entry *, n + 1);
+	op->seq = seq;
+	op->from = from;
+	op->n = n;
+	op->entries = sw_new_n(struct cons_entry *, n + 1);
 	for (size_t i = 0; i < n; i++) /* copies, because a real disk keeps no reference */
-		o->entries[i] = cons_entry_new(e[i]->term, e[i]->type, e[i]->data, e[i]->n);
-	sw_list_append(&d->queue, &o->link);
+		op->entries[i] = cons_entry_new(entries[i]->term, entries[i]->type,
+						entries[i]->data, entries[i]->n);
+	sw_list_append(&d->queue, &op->link);
 	start_next_op(d);
 }
 
 void sim_disk_snapshot(struct sim_disk *d, uint64_t seq, const struct cons_meta *m,
 		       uint64_t keep_from, const uint8_t *p, size_t n)
 {
-	struct op *o = sw_new(struct op);
+	struct op *op = sw_new(struct op);
 
-	o->seq = seq;
-	o->from = keep_from;
-	o->p = sw_memdup(p, n);
-	o->size = n;
-	cons_meta_copy(&o->meta, m);
-	sw_list_append(&d->queue, &o->link);
+	op->seq = seq;
+	op->from = keep_from;
+	op->data = sw_memdup(p, n);
+	op->size = n;
+	cons_meta_copy(&op->meta, m);
+	sw_list_append(&d->queue, &op->link);
 	start_next_op(d);
 }

@@ -20,8 +20,8 @@ void sim_disk_load(const struct sim_disk *d, struct cons_disk_state *ret, const 
 		   size_t *ret_n);
 
 bool sim_disk_set_term(struct sim_disk *d, uint64_t term, uint64_t vote);
-void sim_disk_write(struct sim_disk *d, uint64_t seq, uint64_t from, struct cons_entry *const *e,
-		    size_t n);
+void sim_disk_write(struct sim_disk *d, uint64_t seq, uint64_t from,
+		    struct cons_entry *const *entries, size_t n);
 /** Writes a snapshot, which is committed if keep_from > 0 and installed otherwise. */
 void sim_disk_snapshot(struct sim_disk *d, uint64_t seq, const struct cons_meta *m,
 		       uint64_t keep_from, const uint8_t *p, size_t n);

@@ -14,7 +14,7 @@
 
 enum { GRACE_MS = 1000, PULL_MS = 2000, JOIN_MS = 200, OP_MS = 100, LIFE_MS = 20000 };
 
-/* One run of the agent. Its tasks are never freed, so it stays until this process ends. */
+/* One run of the agent. Its tasks are never freed, so it is kept until this process exits. */
 struct agent_life {
 	struct sim_life life;
 	struct tasks *tasks;
@@ -89,7 +89,7 @@ static void schedule_answer(struct answer answer, uint64_t ms, void (*fn)(void *
 	sim_after(a->host->sim, ms, fn, a);
 }
 
-static void on_pull(void *arg, bool fire)
+static void pull_on_due(void *arg, bool fire)
 {
 	sw_autofree struct answer *a = arg;
 	struct sw_error err;
@@ -115,13 +115,13 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
 		h->ops->on_pull(h->arg, name, auth);
 	schedule_answer(
 		(struct answer){.host = h, .id = sw_hash_str(name), .pulled = done, .ctx = ctx},
-		random_delay(h, PULL_MS), on_pull);
+		random_delay(h, PULL_MS), pull_on_due);
 	return 0;
 }
 
 /* ---- networks ---- */
 
-static void on_join(void *arg, bool fire)
+static void join_on_due(void *arg, bool fire)
 {
 	sw_autofree struct answer *a = arg;
 	struct sw_error err;
@@ -144,7 +144,7 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *s,
 	struct host *h = (struct host *)n;
 
 	schedule_answer((struct answer){.host = h, .id = s->task_id, .joined = done, .ctx = arg},
-			random_delay(h, JOIN_MS), on_join);
+			random_delay(h, JOIN_MS), join_on_due);
 }
 
 static void drop_sandbox(struct host *h, uint64_t task)
@@ -232,7 +232,7 @@ struct pending_exit {
 	int code;
 };
 
-static void on_exit_due(void *arg, bool fire)
+static void exit_on_due(void *arg, bool fire)
 {
 	sw_autofree struct pending_exit *e = arg;
 
@@ -240,12 +240,12 @@ static void on_exit_due(void *arg, bool fire)
 		program_end(e->container, e->code);
 }
 
-static void end_after(struct rt_container *c, uint64_t ms, int code)
+static void schedule_exit(struct rt_container *c, uint64_t ms, int code)
 {
 	struct pending_exit *e = sw_new(struct pending_exit);
 
 	*e = (struct pending_exit){c, c->run, code};
-	sim_after(c->host->sim, ms, on_exit_due, e);
+	sim_after(c->host->sim, ms, exit_on_due, e);
 }
 
 static void program_begin(struct rt_container *c)
@@ -261,11 +261,11 @@ static void program_begin(struct rt_container *c)
 	if (omap_get(&h->sandboxes, omap_id(c->task)) == NULL)
 		h->ops->on_violation(h->arg, "a program is started without its network", c->task);
 	if (sw_streq(c->image, HOST_CRASH))
-		end_after(c, random_delay(h, LIFE_MS / 4), 1);
+		schedule_exit(c, random_delay(h, LIFE_MS / 4), 1);
 	else if (sw_streq(c->image, HOST_ONCE))
-		end_after(c, random_delay(h, LIFE_MS / 4), 0);
+		schedule_exit(c, random_delay(h, LIFE_MS / 4), 0);
 	else if (should_fail(h, 20))
-		end_after(c, random_delay(h, LIFE_MS), 1);
+		schedule_exit(c, random_delay(h, LIFE_MS), 1);
 }
 
 /* ---- containers ---- */
@@ -294,7 +294,7 @@ static void finish_start(struct rt_container *c)
 	}
 	program_begin(c);
 	if (sw_streq(c->image, HOST_CRASH) && sim_chance(c->host->sim, 30))
-		program_end(c, 1); /* before anyone knows that it was started */
+		program_end(c, 1); /* before the start is reported */
 	op_end(c, c->state, NULL);
 }
 
@@ -319,7 +319,7 @@ static void finish_removal(struct rt_container *c)
 	}
 }
 
-static void on_op(void *arg, bool fire)
+static void op_on_due(void *arg, bool fire)
 {
 	struct op *op = arg;
 	struct rt_container *c = op->container;
@@ -351,7 +351,7 @@ static int op_begin(struct rt_container *c, int kind, enum rt_state state, rt_do
 	op->ctx = ctx;
 	c->op = op;
 	c->state = state;
-	sim_after(c->host->sim, random_delay(c->host, OP_MS), on_op, op);
+	sim_after(c->host->sim, random_delay(c->host, OP_MS), op_on_due, op);
 	return 0;
 }
 
@@ -378,7 +378,7 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx
 	return op_begin(c, CREATE, RT_CREATING, done, ctx);
 }
 
-static int refuse(const struct rt_container *c, struct sw_error *err)
+static int fail_wrong_state(const struct rt_container *c, struct sw_error *err)
 {
 	return sw_fail(err, SW_EPRECOND, "container %s is in state %d", c->id, c->state);
 }
@@ -386,7 +386,7 @@ static int refuse(const struct rt_container *c, struct sw_error *err)
 int rt_start(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err)
 {
 	if (c->state != RT_CREATED)
-		return refuse(c, err);
+		return fail_wrong_state(c, err);
 	if (c->host->ops->on_start != NULL)
 		c->host->ops->on_start(c->host->arg, c->task);
 	return op_begin(c, START, RT_STARTING, done, ctx);
@@ -395,14 +395,15 @@ int rt_start(struct rt_container *c, rt_done done, void *ctx, struct sw_error *e
 int rt_remove(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err)
 {
 	if (c->state == RT_CREATING || c->state == RT_STARTING || c->state == RT_REMOVING)
-		return refuse(c, err);
+		return fail_wrong_state(c, err);
 	c->run++;
 	return op_begin(c, REMOVE, RT_REMOVING, done, ctx);
 }
 
 int rt_reset(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err)
 {
-	return c->state == RT_EXITED ? op_begin(c, RESET, RT_REMOVING, done, ctx) : refuse(c, err);
+	return c->state == RT_EXITED ? op_begin(c, RESET, RT_REMOVING, done, ctx)
+				     : fail_wrong_state(c, err);
 }
 
 void rt_stop(struct rt_container *c, int signal, int64_t grace_ms)
@@ -415,7 +416,7 @@ void rt_stop(struct rt_container *c, int signal, int64_t grace_ms)
 	if (h->ops->on_stop != NULL && !c->failing)
 		h->ops->on_stop(h->arg, c->task);
 	c->healthy_ms = UINT64_MAX; /* it accepts no more connections */
-	end_after(c, random_delay(c->host, GRACE_MS), 143);
+	schedule_exit(c, random_delay(c->host, GRACE_MS), 143);
 }
 
 struct rt_container *rt_find(struct rt *rt, const char *id)
@@ -470,7 +471,7 @@ void rt_set_ctx(struct rt_container *c, void *ctx)
 	(void)c, (void)ctx;
 }
 
-/* Half of the programs have had connections. */
+/* Half of the programs have accepted a connection. */
 uint64_t rt_accepted(pid_t pid)
 {
 	return (uint64_t)pid % 2;
@@ -502,7 +503,7 @@ struct rt_exec {
 	void *ctx;
 };
 
-static void on_exec(void *arg, bool fire)
+static void exec_on_due(void *arg, bool fire)
 {
 	sw_autofree struct rt_exec *e = arg;
 	struct rt_exec_result r = {0};
@@ -522,7 +523,7 @@ int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_e
 
 	(void)argv, (void)err;
 	*e = (struct rt_exec){c, c->host->life, done, ctx};
-	sim_after(c->host->sim, random_delay(c->host, timeout_ms), on_exec, e);
+	sim_after(c->host->sim, random_delay(c->host, timeout_ms), exec_on_due, e);
 	*ret = e;
 	return 0;
 }
@@ -534,7 +535,7 @@ void rt_exec_cancel(struct rt_exec *e)
 
 /* ---- records ---- */
 
-static struct host *host_of(const char *dir)
+static struct host *host_from_dir(const char *dir)
 {
 	void *h = NULL;
 
@@ -545,20 +546,20 @@ static struct host *host_of(const char *dir)
 int records_save(const char *dir, const Pb__TaskRecord *r, uint64_t *last, struct sw_error *err)
 {
 	(void)last, (void)err;
-	msg_free(omap_set(&host_of(dir)->records, omap_id(r->assignment->task->id),
+	msg_free(omap_set(&host_from_dir(dir)->records, omap_id(r->assignment->task->id),
 			  msg_clone(&r->base)));
 	return 0;
 }
 
 void records_remove(const char *dir, uint64_t task)
 {
-	msg_free(omap_remove(&host_of(dir)->records, omap_id(task)));
+	msg_free(omap_remove(&host_from_dir(dir)->records, omap_id(task)));
 }
 
 int records_load(const char *dir, void (*cb)(void *arg, Pb__TaskRecord *takes), void *arg,
 		 unsigned *ret_bad, struct sw_error *err)
 {
-	struct omap_iter it = omap_begin(&host_of(dir)->records);
+	struct omap_iter it = omap_begin(&host_from_dir(dir)->records);
 
 	(void)err;
 	*ret_bad = 0;
@@ -569,31 +570,31 @@ int records_load(const char *dir, void (*cb)(void *arg, Pb__TaskRecord *takes), 
 
 /* ---- the agent ---- */
 
-static void on_status(void *arg, const Pb__TaskStatus *s)
+static void agent_on_status(void *arg, const Pb__TaskStatus *s)
 {
 	const struct host *h = arg;
 
 	h->ops->status(h->arg, s);
 }
 
-static void on_pulled(void *arg)
+static void agent_on_pulled(void *arg)
 {
 	(void)arg;
 }
 
 /* Removes leftovers of earlier runs, and reports containers that have ended. */
-static void settle(struct host *h)
+static void clean_up_after_start(struct host *h)
 {
-	struct omap gone = {0};
+	struct omap stale = {0};
 	struct omap_iter it = omap_begin(&h->sandboxes);
 
-	for (const void *kept; (kept = omap_next(&it)) != NULL;)
-		if (kept != h->life)
-			omap_set(&gone, it.key, h);
-	it = omap_begin(&gone);
+	for (const void *owner; (owner = omap_next(&it)) != NULL;)
+		if (owner != h->life)
+			omap_set(&stale, it.key, h);
+	it = omap_begin(&stale);
 	while (omap_next(&it) != NULL)
 		drop_sandbox(h, it.key.a);
-	omap_fini(&gone);
+	omap_fini(&stale);
 	for (struct rt_container *c = h->all; c != NULL; c = c->next)
 		if (omap_get(&h->containers, omap_id(c->task)) == c && c->state == RT_EXITED)
 			tasks_on_exit(h->tasks, c, &c->exit);
@@ -612,8 +613,8 @@ void host_start_agent(struct host *h)
 				      .arch = "x86_64",
 				      .net = &h->net,
 				      .address = &h->address,
-				      .status = on_status,
-				      .pulled = on_pulled,
+				      .status = agent_on_status,
+				      .pulled = agent_on_pulled,
 				      .arg = h};
 	struct sw_error err;
 
@@ -625,7 +626,7 @@ void host_start_agent(struct host *h)
 	if (tasks_load(l->tasks, &err) != 0)
 		h->ops->on_violation(h->arg, "tasks are not loaded", 0);
 	h->tasks = l->tasks; /* exits are reported from now on */
-	settle(h);
+	clean_up_after_start(h);
 }
 
 /* The agent was killed during an operation, which may or may not have taken effect. */
@@ -634,7 +635,7 @@ static void interrupt_op(struct rt_container *c)
 	bool done = sim_chance(c->host->sim, 50);
 	int kind = c->op->kind;
 
-	c->op = NULL; /* its event frees it */
+	c->op = NULL; /* op_on_due frees it */
 	if (kind == START && done) {
 		program_begin(c);
 	} else if (kind == START || (kind == CREATE && done)) {

@@ -28,11 +28,11 @@ struct host_ops {
 	void (*on_pull)(void *arg, const char *image, const char *auth);
 	void (*on_create)(void *arg, uint64_t task, const struct rt_spec *spec);
 	void (*on_start)(void *arg, uint64_t task);
-	/** A healthy program was told to stop. */
+	/** Called when the agent stops a healthy program. */
 	void (*on_stop)(void *arg, uint64_t task);
 	void (*on_view)(void *arg, const Pb__NetworkView *v);
 	void (*on_forget)(void *arg, uint64_t network);
-	void (*on_violation)(void *arg, const char *what, uint64_t task);
+	void (*on_violation)(void *arg, const char *message, uint64_t task);
 };
 
 struct host {
@@ -40,16 +40,16 @@ struct host {
 	const struct host_ops *ops;
 	void *arg; /* passed to the callbacks in `ops` */
 	bool calm;
-	struct sim_life *life;  /* current run of the agent; NULL while none runs */
-	struct tasks *tasks;    /* the running agent's tasks */
-	struct net *net;        /* points to this struct, which stands in for the network */
-	char *address;          /* the node's IP address */
-	char records_dir[32];   /* a pointer to this struct, as text, in place of a path */
-	struct omap images;     /* the set of pulled images, keyed by (name hash, 0) */
-	struct omap containers; /* (task, 0) -> struct rt_container */
-	struct omap sandboxes;  /* (task, 0) -> the agent run that created or adopted it */
-	struct omap records;    /* (task, 0) -> Pb__TaskRecord */
-	struct rt_container *all;
+	struct sim_life *life;    /* current run of the agent; NULL while none runs */
+	struct tasks *tasks;      /* the running agent's tasks */
+	struct net *net;          /* points to this struct, which stands in for the network */
+	char *address;            /* the node's IP address */
+	char records_dir[32];     /* a pointer to this struct, as text, in place of a path */
+	struct omap images;       /* the set of pulled images, keyed by (name hash, 0) */
+	struct omap containers;   /* (task, 0) -> struct rt_container */
+	struct omap sandboxes;    /* (task, 0) -> the agent run that created or adopted it */
+	struct omap records;      /* (task, 0) -> Pb__TaskRecord */
+	struct rt_container *all; /* a list that includes removed containers */
 };
 
 /** Initializes the host, and switches this process's clocks to simulated time. */
@@ -63,13 +63,13 @@ void host_start_agent(struct host *h);
 void host_kill_agent(struct host *h);
 /** Restarts the host, without an agent. Its disk is kept, except for the last writes. */
 void host_reboot(struct host *h);
-/** Reinstalls the host: nothing is left. No agent runs. */
+/** Erases everything on the host, as a reinstallation does. No agent may be running. */
 void host_wipe(struct host *h);
 
 /** Whether the task's container is running. */
 bool host_runs(const struct host *h, uint64_t task);
 /**
- * Whether the task's program is running, has not been told to stop, and passes its health check, if
+ * Whether the task's program is running, is not being stopped, and passes its health check, if
  * any.
  */
 bool host_is_healthy(const struct host *h, uint64_t task);

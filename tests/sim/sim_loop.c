@@ -57,26 +57,26 @@ static struct one_shot *orphaned_events;
 
 static void one_shot_on_fire(void *arg, bool fire)
 {
-	struct one_shot *s = arg;
+	struct one_shot *shot = arg;
 
-	if (s->owner != NULL && (!fire || s->life->dead)) {
-		s->next = orphaned_events;
-		orphaned_events = s;
+	if (shot->owner != NULL && (!fire || shot->life->dead)) {
+		shot->next = orphaned_events;
+		orphaned_events = shot;
 		return;
 	}
-	if (s->owner != NULL)
-		s->fn(s->owner);
-	free(s);
+	if (shot->owner != NULL)
+		shot->fn(shot->owner);
+	free(shot);
 }
 
 static struct one_shot *schedule_once(uv_loop_t *loop, uint64_t ms, void (*fn)(void *owner),
 				      void *owner)
 {
-	struct one_shot *s = sw_new(struct one_shot);
+	struct one_shot *shot = sw_new(struct one_shot);
 
-	*s = (struct one_shot){.life = sim_life_of(loop), .fn = fn, .owner = owner};
-	sim_after(s->life->sim, ms, one_shot_on_fire, s);
-	return s;
+	*shot = (struct one_shot){.life = sim_life_of(loop), .fn = fn, .owner = owner};
+	sim_after(shot->life->sim, ms, one_shot_on_fire, shot);
+	return shot;
 }
 
 void sim_life_begin(struct sim_life *l, struct sim *sim)

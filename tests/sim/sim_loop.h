@@ -17,7 +17,7 @@ struct sim_life {
 	bool dead;
 };
 
-/** Makes the clocks show this simulation's time from now on. */
+/** Switches the clocks to this simulation's time. */
 void sim_set_clocks(const struct sim *sim);
 void sim_life_begin(struct sim_life *l, struct sim *sim);
 /** Returns the run that owns this loop. */

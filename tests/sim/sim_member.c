@@ -16,11 +16,11 @@ static void io_write(void *arg, uint64_t seq, uint64_t from, struct cons_entry *
 	sim_disk_write(((struct sim_member *)arg)->disk, seq, from, e, n);
 }
 
-static void io_commit(void *arg, uint64_t seq, const struct cons_meta *meta, uint64_t keep)
+static void io_commit(void *arg, uint64_t seq, const struct cons_meta *meta, uint64_t keep_from)
 {
 	struct sim_member *m = arg;
 
-	sim_disk_snapshot(m->disk, seq, meta, keep, m->snap, m->snap_n);
+	sim_disk_snapshot(m->disk, seq, meta, keep_from, m->snap, m->snap_n);
 }
 
 static void io_install(void *arg, uint64_t seq, const struct cons_meta *meta, const uint8_t *p,
@@ -35,7 +35,7 @@ static void io_take(void *arg, const struct cons_meta *meta)
 
 	(void)meta;
 	free(m->snap);
-	m->snap = m->ops->take(m->arg, &m->snap_n);
+	m->snap = m->ops->take_snapshot(m->arg, &m->snap_n);
 	m->snapshotting = true;
 }
 
@@ -47,36 +47,36 @@ static void io_ignore_index(void *arg, uint64_t index)
 
 struct snapshot_reader {
 	size_t n;
-	uint8_t p[];
+	uint8_t data[];
 };
 
 static void *io_open(void *arg, uint64_t index, uint64_t *size)
 {
 	struct sim_member *m = arg;
 	struct snapshot_reader *r = NULL;
-	struct cons_disk_state st;
+	struct cons_disk_state state;
 	const uint8_t *p;
 	size_t n;
 
-	sim_disk_load(m->disk, &st, &p, &n);
-	if (st.snapshot.index == index) {
+	sim_disk_load(m->disk, &state, &p, &n);
+	if (state.snapshot.index == index) {
 		r = sw_alloc(sizeof *r + n);
 		r->n = n;
-		memcpy(r->p, p, n);
+		memcpy(r->data, p, n);
 		*size = n;
 	}
-	cons_disk_state_fini(&st);
+	cons_disk_state_fini(&state);
 	return r;
 }
 
-static size_t io_read(void *arg, void *snapshot, uint64_t at, uint8_t *buf, size_t cap)
+static size_t io_read(void *arg, void *snapshot, uint64_t offset, uint8_t *buf, size_t cap)
 {
 	const struct snapshot_reader *r = snapshot;
 
 	(void)arg;
-	if (cap > r->n - at)
-		cap = r->n - at;
-	memcpy(buf, r->p + at, cap);
+	if (cap > r->n - offset)
+		cap = r->n - offset;
+	memcpy(buf, r->data + offset, cap);
 	return cap;
 }
 
@@ -91,7 +91,7 @@ static bool io_send(void *arg, uint64_t id, const char *address, const uint8_t *
 	struct sim_member *m = arg;
 
 	(void)address;
-	return sim_net_send(m->net, m->at, (int)id - 1, p, n);
+	return sim_net_send(m->net, m->net_index, (int)id - 1, p, n);
 }
 
 static void io_apply(void *arg, uint64_t index, const struct cons_entry *e)
@@ -128,22 +128,22 @@ static void io_changed(void *arg, int status, uint64_t index)
 		m->ops->on_changed(m->arg, status, index);
 }
 
-static void io_fatal(void *arg, const struct sw_error *why)
+static void io_fatal(void *arg, const struct sw_error *reason)
 {
 	struct sim_member *m = arg;
 
-	m->ops->on_fatal(m->arg, why);
+	m->ops->on_fatal(m->arg, reason);
 }
 
 /* ---- lifecycle ---- */
 
 static void after_step(struct sim_member *m)
 {
-	if (m->ops->after != NULL)
-		m->ops->after(m->arg);
+	if (m->ops->after_step != NULL)
+		m->ops->after_step(m->arg);
 }
 
-static void on_written(void *arg, uint64_t seq)
+static void disk_on_written(void *arg, uint64_t seq)
 {
 	struct sim_member *m = arg;
 
@@ -155,28 +155,28 @@ static void on_written(void *arg, uint64_t seq)
 /* Encodes a configuration as libraft does. */
 static size_t encode_configuration(int members, uint8_t out[128])
 {
-	size_t at = 9;
+	size_t offset = 9;
 
 	memset(out, 0, 128);
 	out[0] = 1;
 	out[1] = (uint8_t)members;
-	for (int i = 0; i < members; i++, at += 12) {
-		out[at] = (uint8_t)(i + 1);
-		out[at + 8] = 'm';
-		out[at + 9] = (uint8_t)('0' + i);
-		out[at + 11] = 1;
+	for (int i = 0; i < members; i++, offset += 12) {
+		out[offset] = (uint8_t)(i + 1);
+		out[offset + 8] = 'm';
+		out[offset + 9] = (uint8_t)('0' + i);
+		out[offset + 11] = 1;
 	}
-	return (at + 7) / 8 * 8;
+	return (offset + 7) / 8 * 8;
 }
 
-void sim_member_init(struct sim_member *m, struct sim_net *net, int at, int members,
+void sim_member_init(struct sim_member *m, struct sim_net *net, int net_index, int members,
 		     const struct sim_member_ops *ops, void *arg)
 {
 	uint8_t conf[128];
 	struct cons_entry *entry;
 
-	*m = (struct sim_member){.net = net, .at = at, .ops = ops, .arg = arg};
-	m->disk = sim_disk_new(net->sim, on_written, m);
+	*m = (struct sim_member){.net = net, .net_index = net_index, .ops = ops, .arg = arg};
+	m->disk = sim_disk_new(net->sim, disk_on_written, m);
 	if (members == 0)
 		return;
 	entry = cons_entry_new(1, CONS_CHANGE, conf, encode_configuration(members, conf));
@@ -191,23 +191,23 @@ void sim_member_fini(struct sim_member *m)
 	free(m->snap);
 }
 
-bool sim_member_boot(struct sim_member *m, struct cons_core_options o)
+bool sim_member_boot(struct sim_member *m, struct cons_core_options options)
 {
 	const struct cons_io io = {
 		io_set_term,     io_write, io_commit,  io_install, io_take,  io_ignore_index,
 		io_ignore_index, io_open,  io_read,    io_close,   io_send,  io_apply,
 		io_restore,      io_role,  io_members, io_changed, io_fatal, m};
-	struct cons_disk_state st;
+	struct cons_disk_state state;
 	const uint8_t *p;
 	size_t n;
 
-	o.id = (uint64_t)m->at + 1;
-	o.address = "m";
+	options.id = (uint64_t)m->net_index + 1;
+	options.address = "m";
 	m->snapshotting = false;
-	sim_disk_load(m->disk, &st, &p, &n);
-	if (st.snapshot.index > 0)
-		m->ops->restore(m->arg, st.snapshot.index, p, n, NULL);
-	return cons_core_new(&o, &io, &st, m->net->sim->now, &m->core, NULL) == 0;
+	sim_disk_load(m->disk, &state, &p, &n);
+	if (state.snapshot.index > 0)
+		m->ops->restore(m->arg, state.snapshot.index, p, n, NULL);
+	return cons_core_new(&options, &io, &state, m->net->sim->now, &m->core, NULL) == 0;
 }
 
 void sim_member_crash(struct sim_member *m)

@@ -9,20 +9,20 @@
 
 struct sim_member_ops {
 	/** Returns the current state as a snapshot of *ret_n bytes, which the member frees. */
-	uint8_t *(*take)(void *arg, size_t *ret_n);
+	uint8_t *(*take_snapshot)(void *arg, size_t *ret_n);
 	void (*apply)(void *arg, uint64_t index, const struct cons_entry *e);
 	int (*restore)(void *arg, uint64_t index, const uint8_t *p, size_t n, struct sw_error *err);
 	void (*on_role)(void *arg, bool leading, uint64_t leader);
-	void (*on_fatal)(void *arg, const struct sw_error *why);
+	void (*on_fatal)(void *arg, const struct sw_error *reason);
 	/** Called after every input to the core; may be NULL. */
-	void (*after)(void *arg);
-	/** Like the callback of struct cons_io; may be NULL. */
+	void (*after_step)(void *arg);
+	/** Reports the result of a membership change; may be NULL. */
 	void (*on_changed)(void *arg, int status, uint64_t index);
 };
 
 struct sim_member {
 	struct sim_net *net;
-	int at;                 /* index in the network; the Raft ID is at + 1 */
+	int net_index;          /* the Raft ID is net_index + 1 */
 	struct cons_core *core; /* NULL while the member is down */
 	struct sim_disk *disk;
 	bool snapshotting; /* a snapshot is being written */
@@ -36,14 +36,14 @@ struct sim_member {
  * Creates a member that is down. Its disk holds the first entry of a group of `members` voters. If
  * `members` is 0, the disk is empty and the member waits to join.
  */
-void sim_member_init(struct sim_member *m, struct sim_net *net, int at, int members,
+void sim_member_init(struct sim_member *m, struct sim_net *net, int net_index, int members,
 		     const struct sim_member_ops *ops, void *arg);
 void sim_member_fini(struct sim_member *m);
 /**
- * Starts the member from its disk, ignoring the ID and address in `o`. Returns false if the core
+ * Starts the member from its disk, ignoring the ID and address in `options`. Returns false if the core
  * refuses to start.
  */
-bool sim_member_boot(struct sim_member *m, struct cons_core_options o);
+bool sim_member_boot(struct sim_member *m, struct cons_core_options options);
 void sim_member_crash(struct sim_member *m);
 void sim_member_tick(struct sim_member *m);
 void sim_member_receive(struct sim_member *m, int from, const uint8_t *p, size_t n);

@@ -30,21 +30,21 @@ static bool run_forked(bool (*run)(void *arg, uint64_t seed), void *arg, uint64_
 
 int sim_seeds(int argc, char **argv, bool (*run)(void *arg, uint64_t seed), void *arg)
 {
-	uint64_t from = 1, count = 1, bad = 0;
+	uint64_t from = 1, count = 1, failures = 0;
 
 	for (int i = 1; i + 1 < argc; i += 2) {
-		uint64_t v = strtoull(argv[i + 1], NULL, 0);
+		uint64_t value = strtoull(argv[i + 1], NULL, 0);
 
 		if (sw_streq(argv[i], "--seed"))
-			from = v, count = 1;
+			from = value, count = 1;
 		else if (sw_streq(argv[i], "--seeds"))
-			count = v;
+			count = value;
 		else if (sw_streq(argv[i], "--from"))
-			from = sw_streq(argv[i + 1], "fresh") ? sw_rand_seed() >> 16 : v;
+			from = sw_streq(argv[i + 1], "fresh") ? sw_rand_seed() >> 16 : value;
 	}
 	sw_log_init("sim", count > 1 ? SW_LOG_ERROR : SW_LOG_INFO);
-	for (uint64_t s = from; s < from + count; s++)
-		bad += count > 1 ? !run_forked(run, arg, s) : !run(arg, s);
-	printf("%llu of %llu seeds bad\n", (unsigned long long)bad, (unsigned long long)count);
-	return bad > 0;
+	for (uint64_t seed = from; seed < from + count; seed++)
+		failures += count > 1 ? !run_forked(run, arg, seed) : !run(arg, seed);
+	printf("%llu of %llu seeds bad\n", (unsigned long long)failures, (unsigned long long)count);
+	return failures > 0;
 }

@@ -44,12 +44,12 @@ static struct sim_event pop(struct sim *s)
 
 	s->heap[0] = s->heap[--s->n];
 	for (;;) {
-		size_t l = 2 * i + 1, earliest = i;
+		size_t left = 2 * i + 1, earliest = i;
 
-		if (l < s->n && is_earlier(&s->heap[l], &s->heap[earliest]))
-			earliest = l;
-		if (l + 1 < s->n && is_earlier(&s->heap[l + 1], &s->heap[earliest]))
-			earliest = l + 1;
+		if (left < s->n && is_earlier(&s->heap[left], &s->heap[earliest]))
+			earliest = left;
+		if (left + 1 < s->n && is_earlier(&s->heap[left + 1], &s->heap[earliest]))
+			earliest = left + 1;
 		if (earliest == i)
 			return top;
 		swap(&s->heap[i], &s->heap[earliest]);

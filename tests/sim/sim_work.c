@@ -42,22 +42,23 @@ uint64_t work_create(struct store_tx *tx, struct sw_rand *rand, const char *name
 }
 
 /* Between two versions of a job, the schedule advances by as many ticks as were run or missed. */
-static const char *check_ticks(const Pb__JobStatus *a, const Pb__JobStatus *b, bool suspended,
-			       int64_t now)
+static const char *check_ticks(const Pb__JobStatus *before, const Pb__JobStatus *after,
+			       bool suspended, int64_t now)
 {
-	uint64_t ticks = b->runs + b->missed - a->runs - a->missed;
+	uint64_t ticks = after->runs + after->missed - before->runs - before->missed;
 
-	if (suspended && (b->runs != a->runs || b->missed != a->missed))
+	if (suspended && (after->runs != before->runs || after->missed != before->missed))
 		return "a suspended schedule ran";
-	if (a->next_ms == 0 && ticks != 0)
+	if (before->next_ms == 0 && ticks != 0)
 		return "a schedule ran without a tick";
-	if (a->next_ms == 0 && b->next_ms != 0 && b->next_ms <= now)
+	if (before->next_ms == 0 && after->next_ms != 0 && after->next_ms <= now)
 		return "a schedule caught up on ticks from its suspension";
-	if (a->next_ms == 0 || (suspended && b->next_ms == 0))
+	if (before->next_ms == 0 || (suspended && after->next_ms == 0))
 		return NULL; /* the schedule has just started or been suspended */
-	if (b->next_ms < a->next_ms || b->runs < a->runs || b->missed < a->missed)
+	if (after->next_ms < before->next_ms || after->runs < before->runs ||
+	    after->missed < before->missed)
 		return "a schedule moved backwards";
-	if ((uint64_t)(b->next_ms - a->next_ms) != ticks * WORK_EVERY_MS)
+	if ((uint64_t)(after->next_ms - before->next_ms) != ticks * WORK_EVERY_MS)
 		return "a tick was lost or repeated";
 	return NULL;
 }
@@ -68,16 +69,17 @@ static const char *check_ticks(const Pb__JobStatus *a, const Pb__JobStatus *b, b
  */
 static const char *check_runs(const Pb__Service *old, const Pb__Service *new)
 {
-	const Pb__JobStatus *a = old->job, *b = new->job;
-	const Pb__JobRun *last = b->n_history > 0 ? b->history[b->n_history - 1] : NULL;
+	const Pb__JobStatus *before = old->job, *after = new->job;
+	const Pb__JobRun *last = after->n_history > 0 ? after->history[after->n_history - 1] : NULL;
 	size_t active = 0;
 
-	if (b->runs != a->runs &&
-	    (last == NULL || last->run != b->runs ||
-	     (last->tick_ms != 0 && (last->tick_ms < a->next_ms || last->tick_ms >= b->next_ms))))
+	if (after->runs != before->runs &&
+	    (last == NULL || last->run != after->runs ||
+	     (last->tick_ms != 0 &&
+	      (last->tick_ms < before->next_ms || last->tick_ms >= after->next_ms))))
 		return "a tick's run is missing";
-	for (size_t i = 0; i < b->n_history; i++)
-		active += b->history[i]->state == PB__JOB_STATE__JOB_ACTIVE;
+	for (size_t i = 0; i < after->n_history; i++)
+		active += after->history[i]->state == PB__JOB_STATE__JOB_ACTIVE;
 	if (new->spec->schedule->overlap != PB__OVERLAP__OVERLAP_ALLOW && active > 1)
 		return "two runs overlap although the schedule forbids it";
 	return NULL;
@@ -99,23 +101,23 @@ static const char *check_history(const Pb__JobStatus *j)
 
 const char *work_check(const Pb__Service *old, const Pb__Service *new)
 {
-	const char *bad = NULL;
+	const char *violation = NULL;
 
 	if (new == NULL || new->job == NULL)
 		return NULL;
 	if (old != NULL && old->job != NULL && new->spec->schedule != NULL)
-		bad = check_ticks(old->job, new->job, new->spec->schedule->suspend,
-				  new->updated_ms);
-	if (bad == NULL && old != NULL && old->job != NULL && new->spec->schedule != NULL)
-		bad = check_runs(old, new);
-	return bad != NULL ? bad : check_history(new->job);
+		violation = check_ticks(old->job, new->job, new->spec->schedule->suspend,
+					new->updated_ms);
+	if (violation == NULL && old != NULL && old->job != NULL && new->spec->schedule != NULL)
+		violation = check_runs(old, new);
+	return violation != NULL ? violation : check_history(new->job);
 }
 
 const char *work_check_tasks(const struct store *s, const Pb__Service *svc)
 {
 	struct omap live = {0};
 	struct store_iter it = {0};
-	const char *bad = NULL;
+	const char *violation = NULL;
 
 	for (const Pb__Task *t; (t = store_next_of_service(s, svc->id, &it)) != NULL;) {
 		const struct omap_key run = {t->run, 0};
@@ -124,10 +126,10 @@ const char *work_check_tasks(const struct store *s, const Pb__Service *svc)
 		if (task_is_live(t))
 			omap_set(&live, run, (void *)(n + 1));
 		if (task_is_live(t) && n + 1 > svc->spec->max_concurrent)
-			bad = "a job exceeds its concurrency limit";
+			violation = "a job exceeds its concurrency limit";
 	}
 	omap_fini(&live);
-	return bad;
+	return violation;
 }
 
 const char *work_check_end(const struct store *s, const Pb__Service *svc, int64_t now)
@@ -135,12 +137,12 @@ const char *work_check_end(const struct store *s, const Pb__Service *svc, int64_
 	const Pb__JobRun *last = svc->job != NULL && svc->job->n_history > 0
 					 ? svc->job->history[svc->job->n_history - 1]
 					 : NULL;
-	const char *bad = work_check_tasks(s, svc);
+	const char *violation = work_check_tasks(s, svc);
 	struct store_iter it = {0};
 	size_t n = 0;
 
-	if (bad != NULL)
-		return bad;
+	if (violation != NULL)
+		return violation;
 	if (last == NULL)
 		return "a job never ran";
 	if (svc->spec->schedule == NULL && (last->state != PB__JOB_STATE__JOB_SUCCEEDED ||

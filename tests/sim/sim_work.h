@@ -16,7 +16,7 @@ uint64_t work_create(struct store_tx *tx, struct sw_rand *r, const char *name, b
  * the violation, or NULL.
  */
 const char *work_check(const Pb__Service *old, const Pb__Service *new);
-/** Checks the final state, after a while without faults. Returns the violation, or NULL. */
+/** Checks the final state, after a period without faults. Returns the violation, or NULL. */
 const char *work_check_end(const struct store *s, const Pb__Service *svc, int64_t now);
 /** A run must never have more concurrent tasks than allowed. */
 const char *work_check_tasks(const struct store *s, const Pb__Service *svc);

@@ -20,11 +20,11 @@ enum { SERVICE = 101, REVISION, TASK, REGISTRY };
 /* Commits and frees `tx`. *index is the store's last index. */
 static inline void commit_to(struct store *s, uint64_t *index, struct store_tx *tx)
 {
-	sw_autofree uint8_t *p = NULL;
-	size_t n = store_tx_pack(tx, &p);
+	sw_autofree uint8_t *entry = NULL;
+	size_t n = store_tx_pack(tx, &entry);
 
 	store_tx_free(tx);
-	assert_int_equal(store_apply(s, ++*index, p, n, NULL), 0);
+	assert_int_equal(store_apply(s, ++*index, entry, n, NULL), 0);
 }
 
 static inline void add_task(struct store_tx *tx, uint64_t node)

@@ -1,5 +1,5 @@
 /*
- * For tests that read their cases from the folder next to the project. They are skipped if the
+ * Support for tests that read their cases from a folder next to the project. Such tests are skipped if the
  * cases are missing.
  */
 #pragma once

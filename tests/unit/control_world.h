@@ -27,11 +27,11 @@ struct world {
 
 static inline void commit(struct world *w, struct store_tx *tx)
 {
-	uint8_t *p;
-	size_t n = store_tx_pack(tx, &p);
+	uint8_t *entry;
+	size_t n = store_tx_pack(tx, &entry);
 
-	assert_int_equal(store_apply(w->store, ++w->index, p, n, NULL), 0);
-	free(p);
+	assert_int_equal(store_apply(w->store, ++w->index, entry, n, NULL), 0);
+	free(entry);
 }
 
 static inline struct world *world_new(void)
@@ -150,15 +150,15 @@ static inline Pb__StackSpec *new_stack(const char *image, const char *key)
 	return s;
 }
 
-static inline int apply_with(struct world *w, Pb__StackSpec *spec, bool prune, bool dry,
+static inline int apply_with(struct world *w, Pb__StackSpec *spec, bool prune, bool dry_run,
 			     Pb__StackApplyReply *reply)
 {
-	Pb__StackApplyRequest q = PB__STACK_APPLY_REQUEST__INIT;
+	Pb__StackApplyRequest request = PB__STACK_APPLY_REQUEST__INIT;
 
-	q.spec = spec;
-	q.prune = prune;
-	q.dry_run = dry;
-	return call(w, ctl_build_stack_apply, &q, reply);
+	request.spec = spec;
+	request.prune = prune;
+	request.dry_run = dry_run;
+	return call(w, ctl_build_stack_apply, &request, reply);
 }
 
 static inline Pb__StackApplyReply *new_reply(void)
@@ -225,7 +225,7 @@ static inline void join_network(Pb__ServiceSpec *s, const char *network, const c
 
 static inline int create_secret(struct world *w, const char *name, size_t size, const char *driver)
 {
-	Pb__SecretCreateRequest q = PB__SECRET_CREATE_REQUEST__INIT;
+	Pb__SecretCreateRequest request = PB__SECRET_CREATE_REQUEST__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 	Pb__SecretSpec s = PB__SECRET_SPEC__INIT;
 	sw_autofree uint8_t *data = sw_alloc(size + 1);
@@ -234,6 +234,6 @@ static inline int create_secret(struct world *w, const char *name, size_t size, 
 	s.name = (char *)name;
 	s.data = (ProtobufCBinaryData){size, data};
 	s.template_driver = (char *)driver;
-	q.spec = &s;
-	return call(w, ctl_build_secret_create, &q, &reply);
+	request.spec = &s;
+	return call(w, ctl_build_secret_create, &request, &reply);
 }

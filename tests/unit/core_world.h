@@ -1,5 +1,5 @@
 /**
- * A single consensus core. The test plays its peers: it sends frames to the core and inspects the
+ * A single consensus core. The test acts as its peers: it sends frames to the core and inspects the
  * frames that the core sends. The test also decides when disk writes complete.
  */
 #pragma once
@@ -118,11 +118,11 @@ static void *fake_open(void *arg, uint64_t index, uint64_t *ret_size)
 	return &w;
 }
 
-static size_t fake_read(void *arg, void *snapshot, uint64_t at, uint8_t *buf, size_t cap)
+static size_t fake_read(void *arg, void *snapshot, uint64_t offset, uint8_t *buf, size_t cap)
 {
 	(void)arg;
 	(void)snapshot;
-	memcpy(buf, &"0123456789"[at], cap);
+	memcpy(buf, &"0123456789"[offset], cap);
 	return cap;
 }
 
@@ -180,10 +180,10 @@ static void fake_changed(void *arg, int status, uint64_t index)
 	w.changed = status;
 }
 
-static void fake_fatal(void *arg, const struct sw_error *why)
+static void fake_fatal(void *arg, const struct sw_error *reason)
 {
 	(void)arg;
-	w.fatal = *why;
+	w.fatal = *reason;
 }
 
 /* ---- the world ---- */
@@ -209,7 +209,7 @@ static inline void settle(void)
 		disk_done();
 }
 
-/* Advances the time a millisecond at a time, as cons.c does. */
+/* Advances the clock in steps of a millisecond, as cons.c does. */
 static inline void advance(uint64_t ms)
 {
 	for (uint64_t end = w.now + ms; w.now < end;) {
@@ -233,8 +233,8 @@ static inline void receive_frame(uint64_t from, struct cons_frame f)
 }
 
 /*
- * Finds the last frame of this type sent to `to` (to any peer if 0) since clear_sent. Its entries
- * have no contents.
+ * Finds the last frame of this type sent to `to` (to any peer if 0) since clear_sent. The contents
+ * of its entries are already freed.
  */
 static inline bool sent_to(uint64_t to, enum cons_frame_type type, struct cons_frame *ret)
 {
@@ -275,7 +275,7 @@ static inline bool was_sent(uint64_t index)
  * voter, s for a standby, - for no member. */
 static inline size_t put_conf(const char *roles, uint8_t out[CONF_MAX])
 {
-	size_t at = 9;
+	size_t offset = 9;
 
 	memset(out, 0, CONF_MAX);
 	out[0] = 1;
@@ -283,13 +283,13 @@ static inline size_t put_conf(const char *roles, uint8_t out[CONF_MAX])
 		if (roles[id - 1] == '-')
 			continue;
 		out[1]++;
-		out[at] = (uint8_t)id;
-		out[at + 8] = 'm';
-		out[at + 9] = (uint8_t)('0' + id);
-		out[at + 11] = roles[id - 1] == 'V';
-		at += 12;
+		out[offset] = (uint8_t)id;
+		out[offset + 8] = 'm';
+		out[offset + 9] = (uint8_t)('0' + id);
+		out[offset + 11] = roles[id - 1] == 'V';
+		offset += 12;
 	}
-	return (at + 7) / 8 * 8;
+	return (offset + 7) / 8 * 8;
 }
 
 /* Log entries as a test writes them: a term and, for a configuration entry, the members. */
@@ -334,13 +334,13 @@ static inline void start_core_from_snapshot(uint64_t id, uint64_t term, uint64_t
 		fake_set_term, fake_write, fake_commit,  fake_install, fake_take,  fake_discard,
 		fake_retire,   fake_open,  fake_read,    fake_close,   fake_send,  fake_apply,
 		fake_restore,  fake_role,  fake_members, fake_changed, fake_fatal, NULL};
-	struct cons_core_options o = next_options;
+	struct cons_core_options options = next_options;
 	struct cons_disk_state disk = {
 		.term = term, .vote = next_vote, .first = snapshot + 1, .n = n};
 	uint8_t conf[CONF_MAX];
 
-	o.id = o.seed = id;
-	o.address = "me";
+	options.id = options.seed = id;
+	options.address = "me";
 	next_options = (struct cons_core_options){0};
 	next_vote = 0;
 	memset(&w, 0, sizeof w);
@@ -359,7 +359,7 @@ static inline void start_core_from_snapshot(uint64_t id, uint64_t term, uint64_t
 					  ? cons_entry_new(rows[i].term, CONS_CHANGE, conf,
 							   put_conf(rows[i].roles, conf))
 					  : cons_entry_new(rows[i].term, CONS_COMMAND, "c", 1);
-	assert_int_equal(cons_core_new(&o, &io, &disk, w.now, &w.core, NULL), 0);
+	assert_int_equal(cons_core_new(&options, &io, &disk, w.now, &w.core, NULL), 0);
 	cons_core_tick(w.core, w.now);
 	settle();
 }
@@ -396,7 +396,7 @@ static inline void receive_rejection(uint64_t from, uint64_t rejected, uint64_t 
 	receive_frame(from, f);
 }
 
-/* The voters grant their votes; `second` may be 0. The core then leads its group, and has applied its barrier. */
+/* Elects the core with the votes of `voter` and `second` (which may be 0), and commits its barrier. */
 static inline void become_leader_with(uint64_t voter, uint64_t second)
 {
 	for (int i = 0; i < 5000 && !cons_core_is_raft_leader(w.core); i++) {

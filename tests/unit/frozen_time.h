@@ -1,4 +1,4 @@
-/** Replaces the clocks of base/clock.h: they stand still until the test advances them. */
+/** Replaces the clocks of base/clock.h with ones that move only when the test advances them. */
 #pragma once
 
 #include "base/clock.h"

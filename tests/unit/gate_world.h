@@ -1,4 +1,4 @@
-/* A fixture that takes a node's gate from one state to the next. */
+/* A fixture for testing the transitions between the states of a node's gate. */
 #pragma once
 
 #include "base/buf.h"
@@ -21,7 +21,7 @@ enum {
 struct gate_world {
 	struct seen_view seen;
 	struct gate *gate;
-	uint64_t shown;
+	uint64_t shown; /* the last state that was applied */
 };
 
 static inline uint32_t address_of_task(void *arg, uint64_t task_id)
@@ -61,36 +61,36 @@ static inline void put_task(struct seen_view *s, uint64_t service, uint64_t id, 
 /** Pass 0 for `vip` or `published` if the service has none. */
 static inline void put_service(struct seen_view *s, uint64_t id, uint32_t vip, uint32_t published)
 {
-	Pb__ServiceView v = PB__SERVICE_VIEW__INIT, *one = &v;
-	Pb__PortConfig p = PB__PORT_CONFIG__INIT, *port = &p;
+	Pb__ServiceView view = PB__SERVICE_VIEW__INIT, *views = &view;
+	Pb__PortConfig config = PB__PORT_CONFIG__INIT, *port = &config;
 
-	p.published = published;
-	p.target = PORT;
-	p.mode = PB__PUBLISH_MODE__PUBLISH_INGRESS;
-	v.service_id = id;
-	v.name = "s";
-	v.vip = vip;
-	v.ports = &port;
-	v.n_ports = published != 0;
-	feed_services(s, &one, 1);
+	config.published = published;
+	config.target = PORT;
+	config.mode = PB__PUBLISH_MODE__PUBLISH_INGRESS;
+	view.service_id = id;
+	view.name = "s";
+	view.vip = vip;
+	view.ports = &port;
+	view.n_ports = published != 0;
+	feed_services(s, &views, 1);
 }
 
 /** Gives the published port to `owner`, updating both WEB and OTHER in one message. */
 static inline void put_port_owner_for(struct seen_view *s, Pb__Protocol protocol, uint64_t owner)
 {
-	Pb__ServiceView v[2] = {PB__SERVICE_VIEW__INIT, PB__SERVICE_VIEW__INIT};
-	Pb__ServiceView *both[] = {&v[0], &v[1]};
-	Pb__PortConfig p = PB__PORT_CONFIG__INIT, *port = &p;
+	Pb__ServiceView view[2] = {PB__SERVICE_VIEW__INIT, PB__SERVICE_VIEW__INIT};
+	Pb__ServiceView *both[] = {&view[0], &view[1]};
+	Pb__PortConfig config = PB__PORT_CONFIG__INIT, *port = &config;
 
-	p.protocol = protocol;
-	p.published = PUBLISHED;
-	p.target = PORT;
-	p.mode = PB__PUBLISH_MODE__PUBLISH_INGRESS;
+	config.protocol = protocol;
+	config.published = PUBLISHED;
+	config.target = PORT;
+	config.mode = PB__PUBLISH_MODE__PUBLISH_INGRESS;
 	for (size_t i = 0; i < 2; i++) {
-		v[i].service_id = WEB + i;
-		v[i].name = "s";
-		v[i].ports = &port;
-		v[i].n_ports = v[i].service_id == owner;
+		view[i].service_id = WEB + i;
+		view[i].name = "s";
+		view[i].ports = &port;
+		view[i].n_ports = view[i].service_id == owner;
 	}
 	feed_services(s, both, 2);
 }

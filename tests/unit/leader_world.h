@@ -33,9 +33,9 @@ struct world {
 	const char *hang_image;  /* tasks with this image remain in preparation */
 	const char *short_image; /* tasks with this image end after `short_ms` */
 	uint64_t short_ms;
-	size_t entry_rows; /* larger passes are refused as too big; 0 for no limit */
+	size_t entry_rows; /* passes with more rows are refused; 0 for no limit */
 	bool short_fails;  /* short_image's tasks end with an error */
-	bool never_stops;  /* tasks that are told to stop do not report that they have stopped */
+	bool never_stops;  /* tasks ignore requests to stop */
 	bool down;         /* running tasks are between restarts, or unhealthy */
 };
 
@@ -47,11 +47,11 @@ static inline int64_t wall_ms(const struct world *w)
 static inline int commit(struct world *w, struct store_tx *tx)
 {
 	struct sw_error err = {0};
-	uint8_t *p;
-	size_t n = store_tx_pack(tx, &p);
-	int rc = store_apply(w->store, ++w->index, p, n, &err);
+	uint8_t *entry;
+	size_t n = store_tx_pack(tx, &entry);
+	int rc = store_apply(w->store, ++w->index, entry, n, &err);
 
-	free(p);
+	free(entry);
 	store_tx_free(tx);
 	return rc;
 }
@@ -133,9 +133,9 @@ static inline void agents_tick(struct world *w)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *o;
-	     (o = store_next(w->store, PB__KIND__KIND_TASK, &it)) != NULL;) {
-		const Pb__Task *t = (const Pb__Task *)o;
+	for (const struct store_head *head;
+	     (head = store_next(w->store, PB__KIND__KIND_TASK, &it)) != NULL;) {
+		const Pb__Task *t = (const Pb__Task *)head;
 		Pb__TaskStatus s = PB__TASK_STATUS__INIT;
 
 		if (t->node_id == 0 || w->dead[t->node_id] ||
@@ -156,9 +156,9 @@ static inline void check_invariants(struct world *w)
 	struct store_iter it = {0};
 	struct omap addresses = {0};
 
-	for (const struct store_head *o;
-	     (o = store_next(w->store, PB__KIND__KIND_TASK, &it)) != NULL;) {
-		const Pb__Task *t = (const Pb__Task *)o;
+	for (const struct store_head *head;
+	     (head = store_next(w->store, PB__KIND__KIND_TASK, &it)) != NULL;) {
+		const Pb__Task *t = (const Pb__Task *)head;
 
 		for (size_t i = 0; i < t->n_networks && !task_is_dead(t); i++)
 			assert_null(omap_set(

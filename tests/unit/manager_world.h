@@ -1,4 +1,4 @@
-/* Managers of one cluster in one event loop, each with its own folders. The first one creates the cluster. */
+/* Managers of one cluster in one event loop, with separate folders. The first one creates the cluster. */
 #pragma once
 
 #include "base/fs.h"
@@ -38,10 +38,10 @@ static inline const char *test_cluster_id(void)
 	return id.s;
 }
 
-static inline void on_fatal(void *arg, const struct sw_error *why)
+static inline void on_fatal(void *arg, const struct sw_error *reason)
 {
 	(void)arg;
-	fprintf(stderr, "a manager would exit: %s\n", why->msg);
+	fprintf(stderr, "a manager would exit: %s\n", reason->msg);
 	abort();
 }
 
@@ -63,11 +63,11 @@ static inline struct ident make_node_ident(const struct world *w, uint64_t node,
 {
 	sw_autofree char *csr = NULL;
 	struct ident id = {0};
-	struct sw_error e;
+	struct sw_error err;
 
-	assert_int_equal(pki_new_request(&id.key, &csr, &e), 0);
+	assert_int_equal(pki_new_request(&id.key, &csr, &err), 0);
 	assert_int_equal(pki_sign(w->ca, w->ca_key, csr, sw_id(node).s, ou, test_cluster_id(),
-				  life_ms, &id.cert, &e),
+				  life_ms, &id.cert, &err),
 			 0);
 	return id;
 }
@@ -75,10 +75,10 @@ static inline struct ident make_node_ident(const struct world *w, uint64_t node,
 static inline void write_file(const char *dir, const char *name, const void *p, size_t n)
 {
 	sw_autofree char *path = sw_asprintf("%s/%s", dir, name);
-	struct sw_error e;
+	struct sw_error err;
 
-	assert_int_equal(sw_mkdir_p(dir, 0700, &e), 0);
-	assert_int_equal(sw_write_file(path, p, n, 0600, &e), 0);
+	assert_int_equal(sw_mkdir_p(dir, 0700, &err), 0);
+	assert_int_equal(sw_write_file(path, p, n, 0600, &err), 0);
 }
 
 static inline void write_identity(const struct world *w, const struct member *m, uint64_t node,
@@ -110,19 +110,19 @@ static inline void write_bootstrap(const struct world *w, const struct member *m
 static inline void start(struct group *g, size_t i)
 {
 	struct member *m = &g->m[i];
-	const struct manager_options o = {.state_dir = m->dir,
-					  .identity_dir = m->identity,
-					  .socket = m->socket,
-					  .listen = m->address,
-					  .advertise = m->address,
-					  .join = m->join,
-					  .on_fatal = on_fatal,
-					  .arg = g};
-	struct sw_error e = {0};
+	const struct manager_options options = {.state_dir = m->dir,
+						.identity_dir = m->identity,
+						.socket = m->socket,
+						.listen = m->address,
+						.advertise = m->address,
+						.join = m->join,
+						.on_fatal = on_fatal,
+						.arg = g};
+	struct sw_error err = {0};
 
 	if (i > 0)
 		m->join[0] = g->m[0].address;
-	assert_int_equal(manager_new(&g->world->loop, &o, &m->manager, &e), 0);
+	assert_int_equal(manager_new(&g->world->loop, &options, &m->manager, &err), 0);
 }
 
 static inline const struct store *store_of(const struct group *g)
@@ -184,17 +184,17 @@ static inline void write_node(struct group *g, uint64_t id, Pb__NodeRole role)
 static inline size_t count_voters(const struct group *g)
 {
 	struct cons_member list[MAX_MEMBERS];
-	size_t n = cons_members(g->m[0].manager->cons, list, MAX_MEMBERS), k = 0;
+	size_t n = cons_members(g->m[0].manager->cons, list, MAX_MEMBERS), voters = 0;
 
 	for (size_t i = 0; i < n; i++)
-		k += list[i].voter;
-	return k;
+		voters += list[i].voter;
+	return voters;
 }
 
 static inline int group_setup(void **state)
 {
 	struct group *g = sw_new(struct group);
-	struct sw_error e;
+	struct sw_error err;
 	void *world;
 
 	*state = g;
@@ -202,7 +202,8 @@ static inline int group_setup(void **state)
 	g->world = world;
 	free(g->world->ca);
 	pki_free_key(g->world->ca_key);
-	assert_int_equal(pki_new_root(test_cluster_id(), &g->world->ca, &g->world->ca_key, &e), 0);
+	assert_int_equal(pki_new_root(test_cluster_id(), &g->world->ca, &g->world->ca_key, &err),
+			 0);
 	strcpy(g->dir, "/tmp/test_manager.XXXXXX");
 	assert_non_null(mkdtemp(g->dir));
 	for (size_t i = 0; i < MANAGERS; i++) {
@@ -242,10 +243,10 @@ static inline int group_teardown(void **state)
 {
 	struct group *g = *state;
 	void *world = g->world;
-	struct sw_error e;
+	struct sw_error err;
 
 	stop_all(g);
-	assert_int_equal(sw_remove_tree(g->dir, &e), 0);
+	assert_int_equal(sw_remove_tree(g->dir, &err), 0);
 	free(g);
 	return teardown(&world);
 }
@@ -255,12 +256,12 @@ static inline int group_teardown(void **state)
 static inline void connect_to(struct group *g, size_t i, uint64_t node, const char *ou)
 {
 	struct ident id = make_node_ident(g->world, node, ou, DAY_MS);
-	struct sw_error e;
+	struct sw_error err;
 
 	if (g->world->channel != NULL)
 		rpc_channel_close(g->world->channel, NULL, NULL);
 	strcpy(g->world->address, g->m[i].address);
-	start_channel(g->world, rpc_tls_new(id.cert, id.key, g->world->ca, &e));
+	start_channel(g->world, rpc_tls_new(id.cert, id.key, g->world->ca, &err));
 	free(id.cert);
 	pki_free_key(id.key);
 }

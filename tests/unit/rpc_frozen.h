@@ -28,7 +28,7 @@ static inline void advance(struct world *w, int64_t ms)
 	loop_time_advance(&w->loop, ms);
 }
 
-/** Waits until the client's `nth` call has ended, and checks its code and a part of its message. */
+/** Waits until the client's `nth` call has ended with `code` and a message that contains `text`. */
 static inline void expect_end(struct world *w, unsigned nth, int code, const char *text)
 {
 	UNTIL(w->ends >= nth);

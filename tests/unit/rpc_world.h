@@ -59,7 +59,7 @@ struct world {
 	unsigned connects, disconnects;
 	struct rpc_channel *leader;
 	bool no_leader, leading, refuse_all;
-	enum rpc_role lower_to; /* if 0, the certificate's role applies */
+	enum rpc_role lower_to; /* the role that admit() assigns; 0 keeps the certificate's */
 	bool peers_are_unknown;
 	unsigned leader_lookups;
 };
@@ -72,24 +72,25 @@ static inline void on_timeout(struct sw_timer *t)
 }
 
 static inline struct ident make_ident(const char *ca, const char *ca_key, const char *ou,
-				      const char *o, int64_t life_ms)
+				      const char *organization, int64_t life_ms)
 {
 	sw_autofree char *csr = NULL;
-	struct sw_error e;
+	struct sw_error err;
 	struct ident id = {0};
 	const char *cn = sw_streq(ou, PKI_OU_OPERATOR) ? "alice" : "0000000000abc";
 
-	assert_int_equal(pki_new_request(&id.key, &csr, &e), 0);
-	assert_int_equal(pki_sign(ca, ca_key, csr, cn, ou, o, life_ms, &id.cert, &e), 0);
+	assert_int_equal(pki_new_request(&id.key, &csr, &err), 0);
+	assert_int_equal(pki_sign(ca, ca_key, csr, cn, ou, organization, life_ms, &id.cert, &err),
+			 0);
 	return id;
 }
 
-static inline struct rpc_tls *make_tls(const struct world *w, const char *ou, const char *o,
-				       int64_t life_ms)
+static inline struct rpc_tls *make_tls(const struct world *w, const char *ou,
+				       const char *organization, int64_t life_ms)
 {
-	struct ident id = make_ident(w->ca, w->ca_key, ou, o, life_ms);
-	struct sw_error e;
-	struct rpc_tls *t = rpc_tls_new(id.cert, id.key, w->ca, &e);
+	struct ident id = make_ident(w->ca, w->ca_key, ou, organization, life_ms);
+	struct sw_error err;
+	struct rpc_tls *t = rpc_tls_new(id.cert, id.key, w->ca, &err);
 
 	assert_non_null(t);
 	free(id.cert);
@@ -100,13 +101,13 @@ static inline struct rpc_tls *make_tls(const struct world *w, const char *ou, co
 static inline int setup(void **state)
 {
 	struct world *w = sw_new(struct world);
-	struct sw_error e;
+	struct sw_error err;
 
 	assert_int_equal(uv_loop_init(&w->loop), 0);
 	sw_timer_init(&w->limit, &w->loop, &w->closer, on_timeout);
 	sw_timer_set(&w->limit, LIMIT_MS);
 	uv_unref((uv_handle_t *)&w->limit.uv);
-	assert_int_equal(pki_new_root("cluster1", &w->ca, &w->ca_key, &e), 0);
+	assert_int_equal(pki_new_root("cluster1", &w->ca, &w->ca_key, &err), 0);
 	*state = w;
 	return 0;
 }
@@ -176,10 +177,10 @@ static inline void srv_on_end(struct rpc_stream *s, const struct sw_error *statu
 static inline void srv_echo_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct world *w = arg;
-	const Pb__IssueRequest *q = (const Pb__IssueRequest *)m;
+	const Pb__IssueRequest *request = (const Pb__IssueRequest *)m;
 
 	w->server_messages++;
-	assert_true(send_reply(s, q->csr.len));
+	assert_true(send_reply(s, request->csr.len));
 }
 
 static inline void srv_echo_half_close(struct rpc_stream *s, void *arg)
@@ -194,7 +195,7 @@ static const struct rpc_stream_ops echo_ops = {
 	.on_end = srv_on_end,
 };
 
-static inline void srv_count_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static inline void count_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct world *w = arg;
 
@@ -202,7 +203,7 @@ static inline void srv_count_message(struct rpc_stream *s, const ProtobufCMessag
 	w->server_messages++;
 }
 
-static inline void srv_count_half_close(struct rpc_stream *s, void *arg)
+static inline void count_on_half_close(struct rpc_stream *s, void *arg)
 {
 	struct world *w = arg;
 	char text[32];
@@ -212,8 +213,8 @@ static inline void srv_count_half_close(struct rpc_stream *s, void *arg)
 }
 
 static const struct rpc_stream_ops count_ops = {
-	.on_message = srv_count_message,
-	.on_half_close = srv_count_half_close,
+	.on_message = count_on_message,
+	.on_half_close = count_on_half_close,
 	.on_end = srv_on_end,
 };
 
@@ -232,11 +233,11 @@ static inline void do_unary(struct rpc_stream *s, const ProtobufCMessage *m, voi
 
 static inline void do_error(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	struct sw_error e;
+	struct sw_error err;
 
 	(void)m, (void)arg;
-	sw_fail(&e, SW_ECONFLICT, "version 3%% \xc3\xa4lter\nas");
-	rpc_stream_finish(s, &e);
+	sw_fail(&err, SW_ECONFLICT, "version 3%% \xc3\xa4lter\nas");
+	rpc_stream_finish(s, &err);
 }
 
 static const struct rpc_stream_ops end_ops = {.on_end = srv_on_end};
@@ -373,37 +374,38 @@ static inline int admit(void *arg, struct rpc_peer *peer, struct sw_error *err)
 static inline void listen_on(struct world *w, struct rpc_server *s, const char *address)
 {
 	struct rpc_tls *tls = make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS);
-	struct sw_error e;
+	struct sw_error err;
 
-	assert_int_equal(rpc_server_listen_tls(s, address, tls, &e), 0);
+	assert_int_equal(rpc_server_listen_tls(s, address, tls, &err), 0);
 	rpc_tls_unref(tls);
 }
 
 static inline void start_server(struct world *w)
 {
 	const struct rpc_table tables[] = {{methods, w}, {0}};
-	const struct rpc_server_options o = {.tables = tables, .arg = w, .admit = admit};
+	const struct rpc_server_options options = {.tables = tables, .arg = w, .admit = admit};
 
-	w->server = rpc_server_new(&w->loop, &o);
+	w->server = rpc_server_new(&w->loop, &options);
 	listen_on(w, w->server, w->address[0] != 0 ? w->address : "127.0.0.1:0");
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 }
 
-static inline void on_state(struct rpc_channel *c, bool up, const struct sw_error *why, void *arg)
+static inline void on_state(struct rpc_channel *c, bool up, const struct sw_error *reason,
+			    void *arg)
 {
 	struct world *w = arg;
 
 	(void)c;
-	assert_true(up == (why == NULL));
+	assert_true(up == (reason == NULL));
 	*(up ? &w->connects : &w->disconnects) += 1;
 }
 
 static inline void start_channel(struct world *w, struct rpc_tls *tls)
 {
-	const struct rpc_channel_options o = {
+	const struct rpc_channel_options options = {
 		.address = w->address, .tls = tls, .on_state = on_state, .arg = w};
 
-	w->channel = rpc_channel_new(&w->loop, &o);
+	w->channel = rpc_channel_new(&w->loop, &options);
 	rpc_tls_unref(tls);
 }
 
@@ -474,10 +476,10 @@ static inline void on_unary(const ProtobufCMessage *m, const struct sw_error *st
 static inline void call(struct world *w, const struct rpc_method *m, const char *text,
 			uint64_t deadline)
 {
-	Pb__IssueRequest q = PB__ISSUE_REQUEST__INIT;
+	Pb__IssueRequest request = PB__ISSUE_REQUEST__INIT;
 
-	q.token = (char *)text;
-	rpc_unary(w->channel, m, &q.base, deadline, on_unary, w);
+	request.token = (char *)text;
+	rpc_unary(w->channel, m, &request.base, deadline, on_unary, w);
 }
 
 static inline void call_and_wait(struct world *w, const struct rpc_method *m)
@@ -491,10 +493,10 @@ static inline void call_and_wait(struct world *w, const struct rpc_method *m)
 static inline bool send_request(struct rpc_stream *s, size_t n)
 {
 	sw_autofree uint8_t *p = sw_alloc(n + 1);
-	Pb__IssueRequest q = PB__ISSUE_REQUEST__INIT;
+	Pb__IssueRequest request = PB__ISSUE_REQUEST__INIT;
 
-	q.csr = (ProtobufCBinaryData){.data = p, .len = n};
-	return rpc_stream_send(s, &q.base);
+	request.csr = (ProtobufCBinaryData){.data = p, .len = n};
+	return rpc_stream_send(s, &request.base);
 }
 
 /* Ignores SIGPIPE, as the daemons do. Otherwise a write to a peer that has just closed kills the test. */

@@ -1,4 +1,4 @@
-/* Loads nftables rules into the real kernel, in the test's own network namespace. Needs root. */
+/* Loads nftables rules into the real kernel, in a private network namespace. Needs root. */
 #pragma once
 
 #include "base/buf.h"
@@ -22,7 +22,7 @@
 enum { RULES_LINES = 1024, RULES_MAX = 1 << 20 };
 
 struct rules_world {
-	int home;
+	int home; /* the original network namespace */
 	struct nft_ctx *nft;
 };
 

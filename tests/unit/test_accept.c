@@ -1,5 +1,5 @@
 // links: container
-/* Parsing the kernel's lists of sockets. */
+/* Parsing the kernel's socket tables and TCP counters. */
 #include "base/mem.h"
 #include "runtime/container/accept.h"
 
@@ -15,7 +15,7 @@
 
 #include <cmocka.h>
 
-#define HEAD                                                                                  \
+#define HEADER                                                                                \
 	"  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  " \
 	"timeout inode\n"
 #define ROW(state, queues)                                    \
@@ -34,9 +34,9 @@ static unsigned count_waiting(const char *text)
 static void accept_queues_are_added_up(void **state)
 {
 	(void)state;
-	assert_int_equal(count_waiting(HEAD ROW("0A", "00000000:00000000")), 0);
+	assert_int_equal(count_waiting(HEADER ROW("0A", "00000000:00000000")), 0);
 	assert_int_equal(
-		count_waiting(HEAD ROW("0A", "00000000:0000000B") ROW("0A", "00000000:00000002")),
+		count_waiting(HEADER ROW("0A", "00000000:0000000B") ROW("0A", "00000000:00000002")),
 		13);
 }
 
@@ -44,17 +44,17 @@ static void bytes_waiting_in_open_connections_do_not_count(void **state)
 {
 	(void)state;
 	assert_int_equal(
-		count_waiting(HEAD ROW("0A", "00000000:00000001") ROW("01", "00000000:00000700")),
+		count_waiting(HEADER ROW("0A", "00000000:00000001") ROW("01", "00000000:00000700")),
 		1);
-	assert_int_equal(count_waiting(HEAD ROW("01", "00000000:00000700")), 0);
+	assert_int_equal(count_waiting(HEADER ROW("01", "00000000:00000700")), 0);
 }
 
 static void unexpected_text_counts_as_zero(void **state)
 {
 	(void)state;
 	assert_int_equal(count_waiting("\n"), 0);
-	assert_int_equal(count_waiting(HEAD "garbage\n"), 0);
-	assert_int_equal(count_waiting(HEAD "   0: 0B00007F:A1B2 00000000:0000 0A\n"), 0);
+	assert_int_equal(count_waiting(HEADER "garbage\n"), 0);
+	assert_int_equal(count_waiting(HEADER "   0: 0B00007F:A1B2 00000000:0000 0A\n"), 0);
 }
 
 static uint64_t count_accepted(const char *text)
@@ -89,16 +89,17 @@ static void connections_to_ipv4_and_ipv6_listeners_are_counted(void **state)
 	for (unsigned i = 0; i < SW_COUNT(families); i++) {
 		sw_autoclose int server = socket(families[i], SOCK_STREAM, 0);
 		sw_autoclose int client = socket(AF_INET, SOCK_STREAM, 0);
-		struct sockaddr_in a;
+		struct sockaddr_in addr;
 
 		if (server < 0)
 			skip();
 		assert_int_equal(ioctl(client, SIOCSIFFLAGS, &loopback) ?: listen(server, 1), 0);
 		/* The port is at the same offset in both families. */
-		assert_int_equal(getsockname(server, (struct sockaddr *)&a, &(socklen_t){sizeof a}),
-				 0);
-		a = (struct sockaddr_in){AF_INET, a.sin_port, {htonl(INADDR_LOOPBACK)}};
-		assert_int_equal(connect(client, (struct sockaddr *)&a, sizeof a), 0);
+		assert_int_equal(
+			getsockname(server, (struct sockaddr *)&addr, &(socklen_t){sizeof addr}),
+			0);
+		addr = (struct sockaddr_in){AF_INET, addr.sin_port, {htonl(INADDR_LOOPBACK)}};
+		assert_int_equal(connect(client, (struct sockaddr *)&addr, sizeof addr), 0);
 		assert_int_equal(poll(&(struct pollfd){server, POLLIN}, 1, -1), 1);
 		assert_int_equal(rt_accept_queue_length(getpid()), 1);
 		assert_int_equal(rt_accepted(getpid()), i + 1);

@@ -94,12 +94,12 @@ static void interface_names_are_validated(void **state)
 
 /* ---- plans ---- */
 
-static size_t count_steps(const struct plan *p, enum plan_op op, enum addr_family f)
+static size_t count_steps(const struct plan *plan, enum plan_op op, enum addr_family f)
 {
 	size_t n = 0;
 
-	for (size_t i = 0; i < p->n; i++)
-		n += p->steps[i].op == op && p->steps[i].family == f;
+	for (size_t i = 0; i < plan->n; i++)
+		n += plan->steps[i].op == op && plan->steps[i].family == f;
 	return n;
 }
 
@@ -117,20 +117,20 @@ static void a_sandbox_has_ipv6_only_for_egress(void **state)
 	static const struct plan_state empty;
 	struct plan_if ifs[2];
 	struct plan_box box = make_sandbox(ifs, true);
-	struct plan p = {0};
+	struct plan plan = {0};
 
 	(void)state;
-	plan_if_diff(&box, 0, &empty, &empty, &p);
-	assert_int_equal(count_steps(&p, PLAN_PUT_ADDR, ADDR_IPV4), 1);
-	assert_int_equal(count_steps(&p, PLAN_PUT_ADDR, ADDR_IPV6), 0);
-	plan_if_diff(&box, 1, &empty, &empty, &p);
-	plan_box_diff(&box, &empty, &p);
-	assert_int_equal(count_steps(&p, PLAN_PUT_ADDR, ADDR_IPV4), 2);
-	assert_int_equal(count_steps(&p, PLAN_PUT_ADDR, ADDR_IPV6), 1);
-	assert_int_equal(count_steps(&p, PLAN_PUT_GATEWAY, ADDR_IPV4), 1);
-	assert_int_equal(count_steps(&p, PLAN_PUT_GATEWAY, ADDR_IPV6), 1);
-	assert_int_equal(p.steps[p.n - 1].index, PLAN_ETH_INDEX + 1);
-	plan_fini(&p);
+	plan_if_diff(&box, 0, &empty, &empty, &plan);
+	assert_int_equal(count_steps(&plan, PLAN_PUT_ADDR, ADDR_IPV4), 1);
+	assert_int_equal(count_steps(&plan, PLAN_PUT_ADDR, ADDR_IPV6), 0);
+	plan_if_diff(&box, 1, &empty, &empty, &plan);
+	plan_box_diff(&box, &empty, &plan);
+	assert_int_equal(count_steps(&plan, PLAN_PUT_ADDR, ADDR_IPV4), 2);
+	assert_int_equal(count_steps(&plan, PLAN_PUT_ADDR, ADDR_IPV6), 1);
+	assert_int_equal(count_steps(&plan, PLAN_PUT_GATEWAY, ADDR_IPV4), 1);
+	assert_int_equal(count_steps(&plan, PLAN_PUT_GATEWAY, ADDR_IPV6), 1);
+	assert_int_equal(plan.steps[plan.n - 1].index, PLAN_ETH_INDEX + 1);
+	plan_fini(&plan);
 }
 
 static void existing_addresses_are_not_added_again(void **state)
@@ -145,56 +145,56 @@ static void existing_addresses_are_not_added_again(void **state)
 				    .gateways = {0xac120001, 0xac120001}};
 	struct plan_if ifs[2];
 	struct plan_box box = make_sandbox(ifs, true);
-	struct plan p = {0};
+	struct plan plan = {0};
 
 	(void)state;
-	plan_box_diff(&box, &actual, &p);
-	plan_put_addr(&p, PLAN_IN_BOX, &actual, PLAN_ETH_INDEX + 1, TASK, 16, true);
-	assert_int_equal(p.n, 0);
+	plan_box_diff(&box, &actual, &plan);
+	plan_put_addr(&plan, PLAN_IN_BOX, &actual, PLAN_ETH_INDEX + 1, TASK, 16, true);
+	assert_int_equal(plan.n, 0);
 	actual.gateways[ADDR_IPV6] = 0;
 	actual.n_addrs = 1;
-	plan_box_diff(&box, &actual, &p);
-	plan_put_addr(&p, PLAN_IN_BOX, &actual, PLAN_ETH_INDEX + 1, TASK, 16, true);
-	assert_int_equal(p.n, 2);
-	assert_int_equal(p.steps[0].family, ADDR_IPV6);
-	assert_int_equal(p.steps[1].family, ADDR_IPV6);
-	plan_fini(&p);
+	plan_box_diff(&box, &actual, &plan);
+	plan_put_addr(&plan, PLAN_IN_BOX, &actual, PLAN_ETH_INDEX + 1, TASK, 16, true);
+	assert_int_equal(plan.n, 2);
+	assert_int_equal(plan.steps[0].family, ADDR_IPV6);
+	assert_int_equal(plan.steps[1].family, ADDR_IPV6);
+	plan_fini(&plan);
 }
 
-static size_t count_ipv6_steps(const struct plan *p)
+static size_t count_ipv6_steps(const struct plan *plan)
 {
 	size_t n = 0;
 
-	for (size_t i = 0; i < p->n; i++)
-		n += p->steps[i].family == ADDR_IPV6;
+	for (size_t i = 0; i < plan->n; i++)
+		n += plan->steps[i].family == ADDR_IPV6;
 	return n;
 }
 
 static void a_gate_without_ipv6_gets_no_ipv6_addresses(void **state)
 {
 	static const struct plan_state empty;
-	struct plan_host h = {.address = 0xac120001,
-			      .prefix = 16,
-			      .mtu = 1450,
-			      .number = 3,
-			      .vni = 4096,
-			      .port = 4789,
-			      .up = "xup"};
-	struct plan p = {0};
+	struct plan_host host = {.address = 0xac120001,
+				 .prefix = 16,
+				 .mtu = 1450,
+				 .number = 3,
+				 .vni = 4096,
+				 .port = 4789,
+				 .up = "xup"};
+	struct plan plan = {0};
 
 	(void)state;
-	plan_gate_diff(&h, &empty, &p);
-	plan_link_diff(&h, &empty, &empty, &p);
-	assert_int_equal(count_ipv6_steps(&p), 0);
-	plan_fini(&p);
-	h.ipv6 = true;
-	plan_gate_diff(&h, &empty, &p);
+	plan_gate_diff(&host, &empty, &plan);
+	plan_link_diff(&host, &empty, &empty, &plan);
+	assert_int_equal(count_ipv6_steps(&plan), 0);
+	plan_fini(&plan);
+	host.ipv6 = true;
+	plan_gate_diff(&host, &empty, &plan);
 	/*
 	 * The steps add the addresses of gw0 and vx, the next hop, route and rule between gates,
 	 * and the filter between sandboxes.
 	 */
-	assert_int_equal(count_ipv6_steps(&p), 6);
-	plan_fini(&p);
+	assert_int_equal(count_ipv6_steps(&plan), 6);
+	plan_fini(&plan);
 }
 
 int main(void)

@@ -1,5 +1,5 @@
 // links: alloc
-/* The addresses of one network, compared with a plain array under random operations. */
+/* Applies random operations to a network's address pool and to a plain array, and compares the results. */
 #include "manager/alloc/internal.h"
 
 #include <setjmp.h>
@@ -35,10 +35,10 @@ static uint32_t model_take(struct model *m)
 	return 0;
 }
 
-static void compare(unsigned prefix)
+static void compare_with_model(unsigned prefix)
 {
-	struct alloc a = {0};
-	struct pool *p = pool_add(&a, NETWORK, SUBNET, prefix, SUBNET + 1);
+	struct alloc alloc = {0};
+	struct pool *pool = pool_add(&alloc, NETWORK, SUBNET, prefix, SUBNET + 1);
 	struct model m = {.size = 1U << (32 - prefix)};
 	unsigned seed = prefix;
 
@@ -50,37 +50,38 @@ static void compare(unsigned prefix)
 
 		switch (rand_r(&seed) % 6) {
 		case 0:
-			assert_int_equal(pool_take(p), model_take(&m));
+			assert_int_equal(pool_take(pool), model_take(&m));
 			break;
 		case 1:
-			assert_int_equal(pool_claim(p, SUBNET + i), !m.used[i] && model_use(&m, i));
+			assert_int_equal(pool_claim(pool, SUBNET + i),
+					 !m.used[i] && model_use(&m, i));
 			break;
 		case 2:
 			m.reserved[i] = rand_r(&seed) % 2;
-			pool_reserve(p, SUBNET + i, m.reserved[i]);
+			pool_reserve(pool, SUBNET + i, m.reserved[i]);
 			break;
 		default:
 			m.used[i] = false;
-			pool_set(p, SUBNET + i, false);
+			pool_set(pool, SUBNET + i, false);
 		}
 	}
-	assert_false(pool_claim(p, SUBNET - 1));
-	assert_false(pool_claim(p, SUBNET + m.size));
-	pool_remove(&a, NETWORK);
-	omap_fini(&a.pools);
+	assert_false(pool_claim(pool, SUBNET - 1));
+	assert_false(pool_claim(pool, SUBNET + m.size));
+	pool_remove(&alloc, NETWORK);
+	omap_fini(&alloc.pools);
 }
 
-static void addresses_are_taken_in_turn_unless_used_or_reserved(void **state)
+static void addresses_are_allocated_round_robin_unless_used_or_reserved(void **state)
 {
 	(void)state;
 	for (unsigned prefix = 24; prefix <= 30; prefix++)
-		compare(prefix);
+		compare_with_model(prefix);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(addresses_are_taken_in_turn_unless_used_or_reserved),
+		cmocka_unit_test(addresses_are_allocated_round_robin_unless_used_or_reserved),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

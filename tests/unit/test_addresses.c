@@ -67,7 +67,7 @@ static void add_service(struct world *w, uint64_t id, uint64_t replicas, uint64_
 	assert_int_equal(commit(w, tx), 0);
 }
 
-static size_t running_tasks(struct world *w, uint64_t service)
+static size_t count_running_tasks(struct world *w, uint64_t service)
 {
 	struct store_iter it = {0};
 	size_t n = 0;
@@ -120,8 +120,8 @@ static void enable_vip(struct world *w, uint64_t service)
 	assert_int_equal(commit(w, tx), 0);
 }
 
-/* One pass assigns the addresses of a stack's network, its services and its tasks. A later leader, which only
- * applied them, must not assign them again. */
+/* One pass assigns the addresses of a stack's network, its services and its tasks. A later leader, which saw
+ * that pass only as a follower, must not assign them again. */
 static void a_new_leader_assigns_no_address_twice(void **state)
 {
 	struct world *w = world_new();
@@ -134,12 +134,12 @@ static void a_new_leader_assigns_no_address_twice(void **state)
 	enable_vip(w, 100);
 	add_service(w, 101, 2, 1, 0, "10.9.0.20", "nobody"); /* reserved */
 	run(w, 200);
-	assert_int_equal(running_tasks(w, 100), 3);
+	assert_int_equal(count_running_tasks(w, 100), 3);
 	vip = store_service(w->store, 100)->vips[0]->address;
 	switch_leader(w, other);
 	add_service(w, 102, 100, 1, 0, "", NULL);
 	run(w, 500); /* checks that no two tasks have the same address */
-	assert_int_equal(running_tasks(w, 102), 100);
+	assert_int_equal(count_running_tasks(w, 102), 100);
 	struct store_iter it = {0};
 	for (const Pb__Task *t; (t = store_next_of_service(w->store, 102, &it)) != NULL;) {
 		assert_int_not_equal(t->networks[0]->address, vip);
@@ -150,7 +150,7 @@ static void a_new_leader_assigns_no_address_twice(void **state)
 }
 
 /* Nodes that are behind may still route connections to the removed tasks' addresses. */
-static void a_new_leader_does_not_reuse_an_address_at_once(void **state)
+static void a_new_leader_does_not_reuse_an_address_immediately(void **state)
 {
 	struct world *w = world_new();
 	struct leader *other = leader_new(w->store, 2);
@@ -168,7 +168,7 @@ static void a_new_leader_does_not_reuse_an_address_at_once(void **state)
 	switch_leader(w, other);
 	add_service(w, 101, 1, 1, 0, "", NULL);
 	run(w, 200);
-	assert_int_equal(running_tasks(w, 101), 1);
+	assert_int_equal(count_running_tasks(w, 101), 1);
 	it = (struct store_iter){0};
 	assert_int_equal(store_next_of_service(w->store, 101, &it)->networks[0]->address, last + 1);
 	world_free(w);
@@ -211,12 +211,12 @@ static void a_task_gets_all_its_addresses_or_none(void **state)
 	for (int i = 0; i < 20; i++) {
 		run(w, 20);
 		leader_end(w->leader);
-		leader_begin(w->leader, w->now); /* retries */
+		leader_begin(w->leader, w->now); /* a new term retries the allocation */
 	}
-	assert_int_equal(running_tasks(w, 100), 1);
+	assert_int_equal(count_running_tasks(w, 100), 1);
 	add_service(w, 101, 12, 1, 0, "", NULL);
 	run(w, 200);
-	assert_int_equal(running_tasks(w, 101), 12);
+	assert_int_equal(count_running_tasks(w, 101), 12);
 	world_free(w);
 }
 
@@ -230,16 +230,16 @@ static void a_waiting_task_gets_the_next_free_address(void **state)
 	run(w, 200);
 	add_service(w, 101, 1, 1, 0, "", NULL);
 	run(w, 200);
-	assert_int_equal(running_tasks(w, 100), 5);
-	assert_int_equal(running_tasks(w, 101), 0);
+	assert_int_equal(count_running_tasks(w, 100), 5);
+	assert_int_equal(count_running_tasks(w, 101), 0);
 	set_replicas(w, 100, 4);
 	run(w, 200);
-	assert_int_equal(running_tasks(w, 101), 1);
+	assert_int_equal(count_running_tasks(w, 101), 1);
 	world_free(w);
 }
 
 /* The address is reserved even while its slot has no task. */
-static void a_requested_address_is_not_given_to_others(void **state)
+static void a_requested_address_is_not_assigned_to_another_service(void **state)
 {
 	struct world *w = world_new();
 	struct store_iter it = {0};
@@ -250,8 +250,8 @@ static void a_requested_address_is_not_given_to_others(void **state)
 	add_service(w, 100, 2, 1, 0, "10.9.0.3", "nobody");
 	add_service(w, 101, 5, 1, 0, "", NULL);
 	run(w, 200);
-	assert_int_equal(running_tasks(w, 100), 0);
-	assert_int_equal(running_tasks(w, 101), 3);
+	assert_int_equal(count_running_tasks(w, 100), 0);
+	assert_int_equal(count_running_tasks(w, 101), 3);
 	for (const Pb__Task *t; (t = store_next_of_service(w->store, 101, &it)) != NULL;)
 		if (t->n_networks > 0)
 			assert_true(t->networks[0]->address != 0x0a090003 &&
@@ -321,7 +321,7 @@ static void request_port(struct world *w, uint64_t service, uint32_t target)
 	run(w, 20);
 }
 
-static void a_published_port_stays_the_same(void **state)
+static void a_published_port_is_kept_when_another_is_added(void **state)
 {
 	struct world *w = world_new();
 	uint32_t first;
@@ -348,15 +348,15 @@ static void each_slot_gets_the_address_that_it_asked_for(void **state)
 	add_network(w, 1, "10.9.0.0/24");
 	add_service(w, 100, 2, 1, 0, "10.9.0.20", NULL);
 	run(w, 200);
-	assert_int_equal(running_tasks(w, 100), 2);
+	assert_int_equal(count_running_tasks(w, 100), 2);
 	for (const Pb__Task *t; (t = store_next_of_service(w->store, 100, &it)) != NULL;)
 		assert_int_equal(t->networks[0]->address, 0x0a090013 + t->slot);
 	add_service(w, 101, 1, 1, 0, "10.9.0.21", NULL);
 	run(w, 200);
-	assert_int_equal(running_tasks(w, 101), 0);
+	assert_int_equal(count_running_tasks(w, 101), 0);
 	set_replicas(w, 100, 1);
 	run(w, 200);
-	assert_int_equal(running_tasks(w, 101), 1);
+	assert_int_equal(count_running_tasks(w, 101), 1);
 	world_free(w);
 }
 
@@ -378,7 +378,7 @@ static void a_virtual_address_is_freed_when_the_service_no_longer_needs_it(void 
 	assert_int_equal(store_service(w->store, 100)->n_vips, 0);
 	set_replicas(w, 100, 5);
 	run(w, 200);
-	assert_int_equal(running_tasks(w, 100), 5);
+	assert_int_equal(count_running_tasks(w, 100), 5);
 	world_free(w);
 }
 
@@ -480,14 +480,14 @@ int main(void)
 		cmocka_unit_test(automatic_ports_end_at_32767),
 		cmocka_unit_test(a_new_leader_assigns_no_vni_twice),
 		cmocka_unit_test(a_new_leader_assigns_no_address_twice),
-		cmocka_unit_test(a_new_leader_does_not_reuse_an_address_at_once),
+		cmocka_unit_test(a_new_leader_does_not_reuse_an_address_immediately),
 		cmocka_unit_test(the_number_of_a_removed_node_is_not_reused),
 		cmocka_unit_test(a_task_gets_all_its_addresses_or_none),
 		cmocka_unit_test(a_waiting_task_gets_the_next_free_address),
-		cmocka_unit_test(a_requested_address_is_not_given_to_others),
+		cmocka_unit_test(a_requested_address_is_not_assigned_to_another_service),
 		cmocka_unit_test(the_gateway_is_at_the_configured_address),
 		cmocka_unit_test(an_automatic_subnet_avoids_node_routes),
-		cmocka_unit_test(a_published_port_stays_the_same),
+		cmocka_unit_test(a_published_port_is_kept_when_another_is_added),
 		cmocka_unit_test(each_slot_gets_the_address_that_it_asked_for),
 		cmocka_unit_test(a_virtual_address_is_freed_when_the_service_no_longer_needs_it),
 		cmocka_unit_test(an_automatic_subnet_avoids_larger_networks),

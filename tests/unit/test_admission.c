@@ -4,10 +4,10 @@
 
 #include <arpa/inet.h>
 
-enum { IDLE = 300, MAX_PER_ADDRESS = 64, MAX_PER_PEER = 128 };
+enum { IDLE_CONNECTIONS = 300, MAX_PER_ADDRESS = 64, MAX_PER_PEER = 128 };
 
 /* Opens a connection that sends nothing. */
-static int idle_connection(const struct world *w)
+static int open_idle_connection(const struct world *w)
 {
 	struct sockaddr_in a = {.sin_family = AF_INET,
 				.sin_port = htons((uint16_t)rpc_server_port(w->server)),
@@ -22,30 +22,30 @@ static int idle_connection(const struct world *w)
 static void silent_connections_do_not_block_others(void **state)
 {
 	struct world *w = *state;
-	int fd[IDLE];
+	int fd[IDLE_CONNECTIONS];
 
 	start_server(w);
 	w->server->options.max_connections = MAX_PER_ADDRESS + 10;
-	for (int i = 0; i < IDLE; i++) {
-		fd[i] = idle_connection(w);
+	for (int i = 0; i < IDLE_CONNECTIONS; i++) {
+		fd[i] = open_idle_connection(w);
 		uv_run(&w->loop, UV_RUN_NOWAIT);
 	}
 	assert_true(w->server->n_conns <= MAX_PER_ADDRESS + 1);
 	start_channel(w, make_tls(w, PKI_OU_WORKER, "cluster1", DAY_MS));
 	call_and_wait(w, &methods[UNARY]);
 	assert_int_equal(w->end.code, 0);
-	for (int i = 0; i < IDLE; i++)
+	for (int i = 0; i < IDLE_CONNECTIONS; i++)
 		close(fd[i]);
 }
 
 static void a_server_can_require_a_certificate(void **state)
 {
 	struct world *w = *state;
-	struct sw_error e;
+	struct sw_error err;
 
 	start_server(w);
 	w->server->options.need_certificate = true;
-	start_channel(w, rpc_tls_new(NULL, NULL, w->ca, &e));
+	start_channel(w, rpc_tls_new(NULL, NULL, w->ca, &err));
 	call(w, &methods[OPEN], "x", 500);
 	run_until(w, &w->ends, 1);
 	assert_int_equal(w->end.code, SW_ETIMEOUT);
@@ -56,14 +56,14 @@ static struct rpc_tls *tls_of_another_worker(const struct world *w)
 {
 	sw_autofree char *csr = NULL, *cert = NULL;
 	struct rpc_tls *t;
-	struct sw_error e;
+	struct sw_error err;
 	char *key;
 
-	assert_int_equal(pki_new_request(&key, &csr, &e), 0);
+	assert_int_equal(pki_new_request(&key, &csr, &err), 0);
 	assert_int_equal(pki_sign(w->ca, w->ca_key, csr, "0000000000abd", PKI_OU_WORKER, "cluster1",
-				  DAY_MS, &cert, &e),
+				  DAY_MS, &cert, &err),
 			 0);
-	t = rpc_tls_new(cert, key, w->ca, &e);
+	t = rpc_tls_new(cert, key, w->ca, &err);
 	pki_free_key(key);
 	return t;
 }
@@ -71,15 +71,15 @@ static struct rpc_tls *tls_of_another_worker(const struct world *w)
 static void connections_per_certificate_are_limited(void **state)
 {
 	struct world *w = *state;
-	struct rpc_channel *c[MAX_PER_PEER + 1];
+	struct rpc_channel *channels[MAX_PER_PEER + 1];
 	struct rpc_tls *tls;
-	struct rpc_channel_options o = {.address = w->address};
+	struct rpc_channel_options options = {.address = w->address};
 
 	start_server(w);
 	tls = make_tls(w, PKI_OU_WORKER, "cluster1", DAY_MS);
-	o.tls = tls;
+	options.tls = tls;
 	for (int i = 0; i <= MAX_PER_PEER; i++) {
-		c[i] = w->channel = rpc_channel_new(&w->loop, &o);
+		channels[i] = w->channel = rpc_channel_new(&w->loop, &options);
 		call(w, &methods[UNARY], "x", i < MAX_PER_PEER ? 5000 : 3000);
 		run_until(w, &w->ends, (unsigned)i + 1);
 		assert_int_equal(w->end.code, i < MAX_PER_PEER ? 0 : SW_ETIMEOUT);
@@ -90,7 +90,7 @@ static void connections_per_certificate_are_limited(void **state)
 	assert_int_equal(w->end.code, 0);
 	rpc_channel_close(w->channel, NULL, NULL);
 	for (int i = 0; i <= MAX_PER_PEER; i++)
-		rpc_channel_close(c[i], NULL, NULL);
+		rpc_channel_close(channels[i], NULL, NULL);
 	rpc_tls_unref(tls);
 	start_channel(w, make_tls(w, PKI_OU_OPERATOR, "cluster1", DAY_MS));
 	call_and_wait(w, &methods[UNARY]);
@@ -161,16 +161,16 @@ static void a_demoted_manager_can_still_make_worker_calls(void **state)
 
 static void call_server(struct world *w, uint64_t node_id, int code)
 {
-	struct rpc_channel_options o = {.address = w->address,
-					.node_id = node_id,
-					.admit = admit,
-					.arg = w,
-					.fail_fast = true};
+	struct rpc_channel_options options = {.address = w->address,
+					      .node_id = node_id,
+					      .admit = admit,
+					      .arg = w,
+					      .fail_fast = true};
 	unsigned n = w->ends + 1;
 
-	o.tls = make_tls(w, PKI_OU_OPERATOR, "cluster1", DAY_MS);
-	w->channel = rpc_channel_new(&w->loop, &o);
-	rpc_tls_unref(o.tls);
+	options.tls = make_tls(w, PKI_OU_OPERATOR, "cluster1", DAY_MS);
+	w->channel = rpc_channel_new(&w->loop, &options);
+	rpc_tls_unref(options.tls);
 	call(w, &methods[UNARY], "x", 5000);
 	run_until(w, &w->ends, n);
 	assert_int_equal(w->end.code, code);
@@ -232,20 +232,20 @@ static void a_connection_that_relies_on_a_retired_root_is_closed_after_a_delay(v
 	pki_free_key(id.key);
 }
 
-#define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
+#define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		T(silent_connections_do_not_block_others),
-		T(a_server_can_require_a_certificate),
-		T(connections_per_certificate_are_limited),
-		T(a_refused_peer_cannot_make_calls),
-		T(a_peer_that_is_revoked_later_is_disconnected),
-		T(a_demoted_manager_can_still_make_worker_calls),
-		T(a_call_for_one_node_reaches_no_other_node),
-		T(a_channel_refuses_a_former_manager),
-		T(a_connection_that_relies_on_a_retired_root_is_closed_after_a_delay),
+		TEST(silent_connections_do_not_block_others),
+		TEST(a_server_can_require_a_certificate),
+		TEST(connections_per_certificate_are_limited),
+		TEST(a_refused_peer_cannot_make_calls),
+		TEST(a_peer_that_is_revoked_later_is_disconnected),
+		TEST(a_demoted_manager_can_still_make_worker_calls),
+		TEST(a_call_for_one_node_reaches_no_other_node),
+		TEST(a_channel_refuses_a_former_manager),
+		TEST(a_connection_that_relies_on_a_retired_root_is_closed_after_a_delay),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,7 +1,7 @@
 // links: agent
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 /*
- * How agent.c connects the parts of a node, and in which order it starts and stops them. The parts
+ * Tests how agent.c connects the parts of a node, and in which order it starts and stops them. The parts
  * only record their calls. The transcripts are in data/agent (lib/script.h).
  */
 #include "agent/agent.h"
@@ -41,15 +41,15 @@ static const char *or_none(const char *s)
 	return s ?: "none";
 }
 
-static void note_list(const char *what, char *const *v)
+static void note_list(const char *label, char *const *values)
 {
-	for (; v != NULL && *v != NULL; v++)
-		script_note("%s %s", what, *v);
+	for (; values != NULL && *values != NULL; values++)
+		script_note("%s %s", label, *values);
 }
 
 /* ---- stand-ins ---- */
 
-/* Defines PART_new, which keeps the part's environment in a variable of the part's name. */
+/* Defines PART_new, which keeps the part's environment in a variable named after the part. */
 #define PART(name)                                            \
 	static struct name##_env name;                        \
 	struct name *name##_new(const struct name##_env *env) \
@@ -115,8 +115,8 @@ RETURNS(0, int img_store_open(const char *dir, struct img_store **ret, struct sw
 RETURNS(NULL, struct journal *journal_new(const struct tasks *t))
 RETURNS(sw_strdup("this host"), char *managerd_address(const struct identity *id))
 RETURNS(NULL, char *net_gate_interface(const char *prefix))
-RETURNS("no runtime", const char *oci_problem(const struct oci *o))
-RETURNS("crun 1", const char *oci_version(const struct oci *o))
+RETURNS("no runtime", const char *oci_problem(const struct oci *options))
+RETURNS("crun 1", const char *oci_version(const struct oci *options))
 RETURNS((const void *)p, const struct img_peers *peers_source(const struct peers *p))
 RETURNS(m->index > 0, bool server_set_roster(struct server *s, const Pb__Roster *m))
 RETURNS(SW_EDENIED, int server_verify_manager(const struct server *s, const struct rpc_peer *p,
@@ -146,8 +146,8 @@ Pb__NodeDescription *describe_node(const struct describe_host *h)
 	return NULL;
 }
 
-int docker_socket_open(uv_loop_t *loop, const struct agent_options *o, struct docker_socket **ret,
-		       struct sw_error *err)
+int docker_socket_open(uv_loop_t *loop, const struct agent_options *options,
+		       struct docker_socket **ret, struct sw_error *err)
 {
 	script_note("docker_socket_open");
 	return script_result("docker", err);
@@ -161,9 +161,9 @@ int egress_subnet(const char *dir, const char *gate_link, char ret[EGRESS_TEXT_S
 }
 
 struct img_puller *img_puller_new(uv_loop_t *loop, struct img_store *store,
-				  const struct img_puller_options *o)
+				  const struct img_puller_options *options)
 {
-	puller = *o;
+	puller = *options;
 	return NULL;
 }
 
@@ -174,11 +174,13 @@ void managerd_stop(struct managerd *m, bool wipe, void (*cb)(void *), void *arg)
 		cb(arg);
 }
 
-int net_open(uv_loop_t *loop, const struct net_options *o, struct net **ret, struct sw_error *err)
+int net_open(uv_loop_t *loop, const struct net_options *options, struct net **ret,
+	     struct sw_error *err)
 {
-	script_note("net_open %s node=%d underlay=%x port=%u egress=%s", o->run_dir,
-		    (int)o->node_id, o->underlay, o->agent_port, o->egress_subnet);
-	net = *o;
+	script_note("net_open %s node=%d underlay=%x port=%u egress=%s", options->run_dir,
+		    (int)options->node_id, options->underlay, options->agent_port,
+		    options->egress_subnet);
+	net = *options;
 	*ret = (struct net *)&net;
 	return script_result("net", err);
 }
@@ -196,9 +198,9 @@ struct oci *oci_new(uv_loop_t *loop, const char *program, void (*changed)(void *
 	return NULL;
 }
 
-struct rpc_server *rpc_server_new(uv_loop_t *loop, const struct rpc_server_options *o)
+struct rpc_server *rpc_server_new(uv_loop_t *loop, const struct rpc_server_options *options)
 {
-	local = o->tables[0].arg;
+	local = options->tables[0].arg;
 	return NULL;
 }
 
@@ -221,11 +223,12 @@ int rpc_tls_renew(struct rpc_tls *t, const char *cert, const char *key, const ch
 	return 0;
 }
 
-int rt_open(uv_loop_t *loop, const struct rt_options *o, struct img_store *images,
+int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store *images,
 	    struct vol_store *volumes, struct rt **ret, struct sw_error *err)
 {
-	runtime = *o;
-	script_note("rt_open %s %s %s %s", o->state_dir, o->run_dir, o->runtime, o->shim);
+	runtime = *options;
+	script_note("rt_open %s %s %s %s", options->state_dir, options->run_dir, options->runtime,
+		    options->shim);
 	return script_result("runtime", err);
 }
 
@@ -273,44 +276,44 @@ static void do_start(char *args)
 			   *const mirrors[] = {"a=http://x", "b=http://y", NULL},
 			   *const insecure[] = {"c", "d", NULL};
 	static char *const lists[][2] = {{"certs"}, {"label"}, {"allow"}, {"generic"}};
-	struct agent_options o = {.state_dir = "state",
-				  .run_dir = "run",
-				  .runtime = "crun",
-				  .shim = "shim",
-				  .managerd = "managerd",
-				  .manager_user = "swarm",
-				  .hostname = "n1",
-				  .managers = managers,
-				  .mirrors = mirrors,
-				  .insecure = insecure,
-				  .registry_certs = lists[0],
-				  .labels = lists[1],
-				  .allow = lists[2],
-				  .generic = lists[3],
-				  .disk_watermark = 85,
-				  .peer_port = 2378,
-				  .reserve_nano_cpus = 5,
-				  .reserve_memory = 6,
-				  .metrics_addr = "eth1"};
+	struct agent_options options = {.state_dir = "state",
+					.run_dir = "run",
+					.runtime = "crun",
+					.shim = "shim",
+					.managerd = "managerd",
+					.manager_user = "swarm",
+					.hostname = "n1",
+					.managers = managers,
+					.mirrors = mirrors,
+					.insecure = insecure,
+					.registry_certs = lists[0],
+					.labels = lists[1],
+					.allow = lists[2],
+					.generic = lists[3],
+					.disk_watermark = 85,
+					.peer_port = 2378,
+					.reserve_nano_cpus = 5,
+					.reserve_memory = 6,
+					.metrics_addr = "eth1"};
 	struct agent *started;
 	struct sw_error err;
 
 	is_locked = sw_streq(args, "locked");
 	if (sw_streq(args, "configured")) {
-		o.advertise = "10.0.0.2";
-		o.listen = ":2";
-		o.egress_subnet = "given";
-		o.docker_socket = true;
+		options.advertise = "10.0.0.2";
+		options.listen = ":2";
+		options.egress_subnet = "given";
+		options.docker_socket = true;
 	}
-	if (agent_new(&script_loop, &o, &started, &err) != 0)
+	if (agent_new(&script_loop, &options, &started, &err) != 0)
 		script_note("%s", err.msg);
 }
 
 static void do_settings(char *args)
 {
-	const struct join_env *j = local->join;
-	const struct host_check_env *c = local->check;
-	const struct images_env *i = server.images;
+	const struct join_env *join = local->join;
+	const struct host_check_env *check = local->check;
+	const struct images_env *images = server.images;
 
 	script_note("managerd: %s %s %s %s %s %u:%u", managerd.program, managerd.identity_dir,
 		    managerd.manager_dir, managerd.run_dir, managerd.user, managerd.uid,
@@ -319,9 +322,11 @@ static void do_settings(char *args)
 		    autolock.run_dir, autolock.manager_gid);
 	script_note("renew: %s %u, session: %s", renew.identity_dir, renew.manager_gid,
 		    session.identity_dir);
-	script_note("join: %s %s %s %s %s %u:%u", j->identity_dir, j->manager_dir, j->run_dir,
-		    j->advertise, j->listen, j->manager_uid, j->manager_gid);
-	script_note("check: %s %s %s %u", c->advertise, c->listen, c->state_dir, c->peer_port);
+	script_note("join: %s %s %s %s %s %u:%u", join->identity_dir, join->manager_dir,
+		    join->run_dir, join->advertise, join->listen, join->manager_uid,
+		    join->manager_gid);
+	script_note("check: %s %s %s %u", check->advertise, check->listen, check->state_dir,
+		    check->peer_port);
 	script_note("tasks: %s %s %s %s", tasks.records_dir, tasks.hostname, tasks.arch,
 		    *tasks.allow);
 	script_note("disk: %s %s, image_gc: %s %u", disk.state_dir, disk.hostname,
@@ -329,9 +334,9 @@ static void do_settings(char *args)
 	script_note("metrics: %s %s %s", metrics.address, metrics.state_dir, metrics.run_dir);
 	script_note("server: %s %u %s %s", server.identity_dir, server.port,
 		    server.calls->state_dir, server.calls->hostname);
-	script_note("images: %s %s %s %s %s", i->state_dir, i->run_dir, i->runtime, i->shim,
-		    *i->registries->certs);
-	SW_ASSERT(puller.peers != NULL && sw_streq(i->cgroup_parent, runtime.cgroup_parent));
+	script_note("images: %s %s %s %s %s", images->state_dir, images->run_dir, images->runtime,
+		    images->shim, *images->registries->certs);
+	SW_ASSERT(puller.peers != NULL && sw_streq(images->cgroup_parent, runtime.cgroup_parent));
 	for (size_t k = 0; k < puller.registries.n; k++) {
 		const struct img_registry_host *h = &puller.registries.hosts[k];
 
@@ -355,7 +360,7 @@ static void do_state(char *args)
 	identity_fini(&saved);
 }
 
-static void on_stopped(void *arg)
+static void agent_on_stopped(void *arg)
 {
 	script_note("done");
 }
@@ -374,7 +379,8 @@ static void do_operator(char *args)
 		SW_ASSERT(identity_load("state/identity", session.id, &err) == 0 &&
 			  local->join->begin(*agent, &err) == 0);
 	else
-		(sw_streq(verb, "stop") ? local->stop : local->leave)(*agent, on_stopped, NULL);
+		(sw_streq(verb, "stop") ? local->stop : local->leave)(*agent, agent_on_stopped,
+								      NULL);
 }
 
 static void do_removed(char *args)
@@ -440,10 +446,10 @@ void _exit(int status)
 
 static void do_terminate(char *args)
 {
-	static jmp_buf here;
+	static jmp_buf jump_buffer;
 
-	exit_point = &here;
-	if (setjmp(here) == 0)
+	exit_point = &jump_buffer;
+	if (setjmp(jump_buffer) == 0)
 		agent_exit(*agent);
 }
 
@@ -452,10 +458,10 @@ static const struct transcript_command commands[] = {
 	{"terminate", do_terminate}, /* ends the agent, as SIGTERM does */
 	{"identity", do_identity},   /* OU: writes an identity to the disk */
 	{"start", do_start},         /* [locked|configured]: starts another agent */
-	{"settings", do_settings},   /* shows what the parts were given */
+	{"settings", do_settings},   /* shows each part's settings */
 	{"state", do_state},         /* shows the identity in memory and on disk */
 	{"operator", do_operator},   /* unlock KEY|rejoin|join|stop|leave */
-	{"removed", do_removed},     /* session|renew: that part learns of the node's removal */
+	{"removed", do_removed},     /* session|renew: that part reports the node's removal */
 	{"disk", do_disk},           /* full|free */
 	{"reports", do_reports},     /* each part calls each of its simple callbacks */
 	{"manager", do_roster},      /* FIELDS: a roster arrives; index 0 is outdated */
