@@ -11,7 +11,7 @@ static struct agent {
 	struct agent_options options;
 	uv_timer_t timer;
 } agent;
-static int systemd;
+static int notify_socket;
 
 uint64_t describe_nano_cpus(void)
 {
@@ -27,11 +27,11 @@ static void show_notification(void)
 {
 	char text[32] = "";
 
-	if (recv(systemd, text, sizeof text - 1, MSG_DONTWAIT) > 0)
+	if (recv(notify_socket, text, sizeof text - 1, MSG_DONTWAIT) > 0)
 		show("systemd", text);
 }
 
-static void on_running(uv_timer_t *t)
+static void timer_on_fire(uv_timer_t *t)
 {
 	struct rlimit files;
 
@@ -44,38 +44,38 @@ static void on_running(uv_timer_t *t)
 	raise(sw_streq(agent.options.hostname ?: "", "interrupted") ? SIGINT : SIGTERM);
 }
 
-int agent_new(uv_loop_t *loop, const struct agent_options *o, struct agent **ret,
+int agent_new(uv_loop_t *loop, const struct agent_options *options, struct agent **ret,
 	      struct sw_error *err)
 {
 	show_notification();
-	if (sw_streq(o->hostname ?: "", "broken"))
+	if (sw_streq(options->hostname ?: "", "broken"))
 		return sw_fail(err, SW_EIO, "broken");
-	show("state_dir", o->state_dir);
-	show("run_dir", o->run_dir);
-	show("advertise", o->advertise);
-	show("listen", o->listen);
-	show("runtime", o->runtime);
-	show("shim", o->shim);
-	show("managerd", o->managerd);
-	show("manager_user", o->manager_user);
-	show("hostname", o->hostname);
-	show("egress_subnet", o->egress_subnet);
-	show("docker_group", o->docker_group);
-	show("metrics_addr", o->metrics_addr);
-	show_list("managers", o->managers);
-	show_list("mirrors", o->mirrors);
-	show_list("insecure", o->insecure);
-	show_list("registry_certs", o->registry_certs);
-	show_list("labels", o->labels);
-	show_list("allow", o->allow);
-	show_list("generic", o->generic);
+	show("state_dir", options->state_dir);
+	show("run_dir", options->run_dir);
+	show("advertise", options->advertise);
+	show("listen", options->listen);
+	show("runtime", options->runtime);
+	show("shim", options->shim);
+	show("managerd", options->managerd);
+	show("manager_user", options->manager_user);
+	show("hostname", options->hostname);
+	show("egress_subnet", options->egress_subnet);
+	show("docker_group", options->docker_group);
+	show("metrics_addr", options->metrics_addr);
+	show_list("managers", options->managers);
+	show_list("mirrors", options->mirrors);
+	show_list("insecure", options->insecure);
+	show_list("registry_certs", options->registry_certs);
+	show_list("labels", options->labels);
+	show_list("allow", options->allow);
+	show_list("generic", options->generic);
 	dprintf(1, "docker_socket=%d watermark=%u peer_port=%u nano_cpus=%ju memory=%ju\n",
-		o->docker_socket, o->disk_watermark, o->peer_port, (uintmax_t)o->reserve_nano_cpus,
-		(uintmax_t)o->reserve_memory);
-	agent.options = *o;
+		options->docker_socket, options->disk_watermark, options->peer_port,
+		(uintmax_t)options->reserve_nano_cpus, (uintmax_t)options->reserve_memory);
+	agent.options = *options;
 	*ret = &agent;
 	uv_timer_init(loop, &agent.timer);
-	return uv_timer_start(&agent.timer, on_running, 0, 0);
+	return uv_timer_start(&agent.timer, timer_on_fire, 0, 0);
 }
 
 void agent_exit(struct agent *a)
@@ -89,9 +89,10 @@ int main(void)
 	struct rlimit files;
 
 	/* The kernel chooses an abstract name for the socket. */
-	systemd = socket(AF_UNIX, SOCK_DGRAM, 0);
-	SW_ASSERT(bind(systemd, (struct sockaddr *)&name, sizeof name.sun_family) == 0);
-	SW_ASSERT(getsockname(systemd, (struct sockaddr *)&name, &(socklen_t){sizeof name}) == 0);
+	notify_socket = socket(AF_UNIX, SOCK_DGRAM, 0);
+	SW_ASSERT(bind(notify_socket, (struct sockaddr *)&name, sizeof name.sun_family) == 0);
+	SW_ASSERT(getsockname(notify_socket, (struct sockaddr *)&name, &(socklen_t){sizeof name}) ==
+		  0);
 	name.sun_path[0] = '@';
 	setenv("NOTIFY_SOCKET", name.sun_path, 1);
 	getrlimit(RLIMIT_NOFILE, &files);

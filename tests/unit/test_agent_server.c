@@ -1,5 +1,5 @@
 // links: agent
-/* Who may call the port that an agent opens to its cluster. */
+/* Access control on the port that an agent opens to its cluster. */
 #include "agent/server.h"
 #include "base/fs.h"
 #include "base/listen.h"
@@ -10,7 +10,7 @@
 static struct world *world;
 static struct server *server;
 
-static int start(void **state)
+static int group_setup(void **state)
 {
 	static struct identity id = {.address = "127.94.17.5"};
 	static struct rpc_tls *tls;
@@ -31,17 +31,17 @@ static int start(void **state)
 }
 
 /* The call has no request, so it never reaches a handler. */
-static int status_of(const char *name, struct rpc_tls *takes_tls)
+static int call_status(const char *name, struct rpc_tls *takes_tls)
 {
-	const struct rpc_channel_options o = {
+	const struct rpc_channel_options options = {
 		.address = world->address, .tls = takes_tls, .fail_fast = true};
-	struct rpc_channel *channel = rpc_channel_new(&world->loop, &o);
+	struct rpc_channel *channel = rpc_channel_new(&world->loop, &options);
 	sw_autofree char *path = sw_asprintf("/swarm.v1.%s", name);
-	struct rpc_method m = methods[BIDI];
+	struct rpc_method method = methods[BIDI];
 
-	m.path = path;
+	method.path = path;
 	world->ends = 0;
-	rpc_stream_half_close(rpc_call(channel, &m, 0, &cli_ops, world));
+	rpc_stream_half_close(rpc_call(channel, &method, 0, &cli_ops, world));
 	run_until(world, &world->ends, 1);
 	rpc_channel_close(channel, NULL, NULL);
 	uv_run(&world->loop, UV_RUN_NOWAIT);
@@ -62,12 +62,12 @@ static void workers_may_only_fetch_images_and_strangers_cannot_connect(void **st
 	assert_true(server_set_roster(server, &roster));
 	for (size_t i = 0; i < SW_COUNT(denied); i++)
 		assert_int_equal(
-			status_of(denied[i], make_tls(world, PKI_OU_WORKER, "cluster1", DAY_MS)),
+			call_status(denied[i], make_tls(world, PKI_OU_WORKER, "cluster1", DAY_MS)),
 			SW_EDENIED);
 	assert_int_equal(
-		status_of("Peer/Image", make_tls(world, PKI_OU_WORKER, "cluster1", DAY_MS)),
+		call_status("Peer/Image", make_tls(world, PKI_OU_WORKER, "cluster1", DAY_MS)),
 		SW_EINVAL);
-	assert_int_equal(status_of("Peer/Image", rpc_tls_new(NULL, NULL, world->ca, NULL)),
+	assert_int_equal(call_status("Peer/Image", rpc_tls_new(NULL, NULL, world->ca, NULL)),
 			 SW_EUNAVAIL);
 }
 
@@ -80,39 +80,39 @@ static void revocations_survive_a_restart_and_are_dropped_on_leaving_the_cluster
 	struct identity id = {.cert = "", .node_id = 1};
 	const struct server_env env = {.loop = &loop, .id = &id, .identity_dir = mkdtemp(dir)};
 	const struct rpc_peer peer = {.name = name, .issued_ms = 1};
-	Pb__Roster m = PB__ROSTER__INIT;
+	Pb__Roster roster = PB__ROSTER__INIT;
 	struct sw_error err;
 
 	(void)state;
 	uv_loop_init(&loop);
 	first = server_new(&env);
-	m.index = 9;
-	m.revoked = &name;
-	for (m.n_revoked = 0; m.n_revoked <= 1;
-	     m.n_revoked++) /* the second roster arrives while the first is being saved */
-		assert_true(server_set_roster(first, &m));
+	roster.index = 9;
+	roster.revoked = &name;
+	/* The second roster arrives while the first is being saved. */
+	for (roster.n_revoked = 0; roster.n_revoked <= 1; roster.n_revoked++)
+		assert_true(server_set_roster(first, &roster));
 	uv_run(&loop, UV_RUN_DEFAULT);
 	second = server_new(&env);
 	assert_int_equal(server_verify_manager(second, &peer, &err), SW_EAUTH);
-	m.index = m.n_revoked = 1;
-	assert_false(server_set_roster(first, &m));
-	assert_true(server_set_roster(second, &m));
+	roster.index = roster.n_revoked = 1;
+	assert_false(server_set_roster(first, &roster));
+	assert_true(server_set_roster(second, &roster));
 	uv_run(&loop, UV_RUN_DEFAULT);
 	server_forget_cluster(second);
 	assert_int_equal(server_verify_manager(second, &peer, &err), 0);
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
 
-static void a_node_that_has_left_serves_nobody(void **state)
+static void a_node_that_has_left_refuses_all_calls(void **state)
 {
 	(void)state;
 	server_forget_cluster(server);
 	assert_int_equal(
-		status_of("Peer/Image", make_tls(world, PKI_OU_WORKER, "cluster1", DAY_MS)),
+		call_status("Peer/Image", make_tls(world, PKI_OU_WORKER, "cluster1", DAY_MS)),
 		SW_EAUTH);
 	server_start(server); /* it joins again */
 	assert_int_equal(
-		status_of("Peer/Image", make_tls(world, PKI_OU_WORKER, "cluster1", DAY_MS)),
+		call_status("Peer/Image", make_tls(world, PKI_OU_WORKER, "cluster1", DAY_MS)),
 		SW_EINVAL);
 }
 
@@ -120,10 +120,10 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(workers_may_only_fetch_images_and_strangers_cannot_connect),
-		cmocka_unit_test(a_node_that_has_left_serves_nobody),
+		cmocka_unit_test(a_node_that_has_left_refuses_all_calls),
 		cmocka_unit_test(
 			revocations_survive_a_restart_and_are_dropped_on_leaving_the_cluster),
 	};
 
-	return cmocka_run_group_tests(tests, start, NULL);
+	return cmocka_run_group_tests(tests, group_setup, NULL);
 }

@@ -1,5 +1,5 @@
 // links: leader
-/* When a node counts as silent. */
+/* Failure detection: when the leader considers a silent node dead. */
 #include "manager/leader/alive.h"
 
 #include "base/mem.h"
@@ -141,8 +141,8 @@ static void set_heartbeat(struct world *w, uint64_t index, uint64_t ms)
 	store_tx_free(tx);
 }
 
-/* A node with a heartbeat interval of 30 s does not count as silent after 4 s. */
-static void a_shorter_heartbeat_applies_once_the_node_knows_it(void **state)
+/* A node that still uses the old interval of 30 s does not count as dead after 4 s. */
+static void a_shorter_heartbeat_interval_applies_once_the_node_has_received_it(void **state)
 {
 	struct world w = world_new();
 
@@ -244,7 +244,8 @@ int main(void)
 		cmocka_unit_test(a_node_is_dead_after_the_grace_period),
 		cmocka_unit_test(a_host_that_refuses_connections_is_up),
 		cmocka_unit_test(a_host_that_stops_refusing_connections_is_down),
-		cmocka_unit_test(a_shorter_heartbeat_applies_once_the_node_knows_it),
+		cmocka_unit_test(
+			a_shorter_heartbeat_interval_applies_once_the_node_has_received_it),
 		cmocka_unit_test(a_leader_that_stalled_marks_no_node_as_down),
 		cmocka_unit_test(a_new_leader_waits_longer_while_nodes_are_still_reconnecting),
 		cmocka_unit_test(nodes_have_more_time_after_a_long_election),

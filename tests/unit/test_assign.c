@@ -1,14 +1,14 @@
 // links: dispatch
 /*
- * What an agent is sent, and what it must not be sent: state older than its own, or credentials
- * that it does not need.
+ * The assignments that a manager sends to an agent. They must never contain state older than the
+ * agent's, or credentials that the agent does not need.
  */
 #include "manager/dispatch/assign.h"
 #include "tests/unit/assignment_world.h"
 
 #include <stdlib.h>
 
-enum { PULLER = 1, OTHER, NEXT };
+enum { PULLER = 1, OTHER, NEXT }; /* node IDs; NEXT also serves as a task ID */
 
 struct world {
 	struct store *store;
@@ -182,13 +182,13 @@ static void no_revision_is_sent_for_an_ended_task(void **state)
 	expect_auth_sent(w, PULLER, "one");
 }
 
-/* The last task on a network ends, and another one is assigned before the agent is told. */
+/* The last task on a network ends, and another one is assigned before the agent is notified. */
 static void a_network_that_is_still_used_is_not_removed(void **state)
 {
 	struct world *w = *state;
 	struct store_tx *tx = store_tx_new(w->store, 1);
 	Pb__Network *n = sw_new(Pb__Network);
-	Pb__TaskNetwork *on = sw_new(Pb__TaskNetwork);
+	Pb__TaskNetwork *attachment = sw_new(Pb__TaskNetwork);
 	Pb__Assignments *m;
 	Pb__Task *t;
 
@@ -198,10 +198,10 @@ static void a_network_that_is_still_used_is_not_removed(void **state)
 	n->spec = sw_new(Pb__NetworkSpec);
 	pb__network_spec__init(n->spec);
 	store_tx_create(tx, PB__KIND__KIND_NETWORK, n);
-	pb__task_network__init(on);
-	on->network_id = 201;
+	pb__task_network__init(attachment);
+	attachment->network_id = 201;
 	t = store_tx_edit(tx, PB__KIND__KIND_TASK, TASK);
-	msg_add(&t->networks, &t->n_networks, on);
+	msg_add(&t->networks, &t->n_networks, attachment);
 	commit(w, tx);
 	assign_attach(w->assign, PULLER, 0);
 	expect_auth_sent(w, PULLER, "");
@@ -250,7 +250,7 @@ static void an_agent_is_not_sent_its_own_reports(void **state)
 	msg_free(&m->base);
 }
 
-static void put_node(struct store_tx *tx, uint64_t id, Pb__NodeState state)
+static void add_node(struct store_tx *tx, uint64_t id, Pb__NodeState state)
 {
 	Pb__Node *n = sw_new(Pb__Node);
 
@@ -265,8 +265,8 @@ static void put_node(struct store_tx *tx, uint64_t id, Pb__NodeState state)
 	store_tx_create(tx, PB__KIND__KIND_NODE, n);
 }
 
-/* From now on, every node is told about all nodes. */
-static void publish(struct store_tx *tx)
+/* Publishes a port, so that every node receives the addresses of all nodes. */
+static void publish_port(struct store_tx *tx)
 {
 	Pb__Service *s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, SERVICE);
 	Pb__PortConfig *p = sw_new(Pb__PortConfig);
@@ -276,8 +276,8 @@ static void publish(struct store_tx *tx)
 	msg_add(&s->ports, &s->n_ports, p);
 }
 
-/* Returns the only peer in the message. The others must be reported as removed. */
-static uint64_t only_peer(struct world *w, size_t n_removed)
+/* Returns the only peer in the message. `n_removed` others must be reported as removed. */
+static uint64_t expect_single_peer(struct world *w, size_t n_removed)
 {
 	Pb__Assignments *m = assign_next(w->assign, OTHER);
 	uint64_t id;
@@ -297,22 +297,22 @@ static void only_one_node_is_announced_for_an_address(void **state)
 	struct world *w = *state;
 	struct store_tx *tx = store_tx_new(w->store, 1);
 
-	put_node(tx, PULLER, PB__NODE_STATE__NODE_READY);
-	put_node(tx, NEXT, PB__NODE_STATE__NODE_DOWN);
-	publish(tx);
+	add_node(tx, PULLER, PB__NODE_STATE__NODE_READY);
+	add_node(tx, NEXT, PB__NODE_STATE__NODE_DOWN);
+	publish_port(tx);
 	commit(w, tx);
 	assign_attach(w->assign, OTHER, 1);
-	assert_int_equal(only_peer(w, 1), PULLER);
+	assert_int_equal(expect_single_peer(w, 1), PULLER);
 	tx = store_tx_new(w->store, 2);
 	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, PULLER))->state =
 		PB__NODE_STATE__NODE_DOWN;
 	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, NEXT))->state =
 		PB__NODE_STATE__NODE_READY;
 	commit(w, tx);
-	assert_int_equal(only_peer(w, 1), NEXT);
+	assert_int_equal(expect_single_peer(w, 1), NEXT);
 }
 
-static void move_node(struct world *w, uint64_t id, const char *address)
+static void set_node_address(struct world *w, uint64_t id, const char *address)
 {
 	struct store_tx *tx = store_tx_new(w->store, 1);
 	Pb__Node *n = store_tx_edit(tx, PB__KIND__KIND_NODE, id);
@@ -327,11 +327,11 @@ static void add_two_nodes(struct world *w)
 	struct store_tx *tx = store_tx_new(w->store, 1);
 	Pb__Assignments *m;
 
-	put_node(tx, PULLER, PB__NODE_STATE__NODE_READY);
-	put_node(tx, NEXT, PB__NODE_STATE__NODE_READY);
-	publish(tx);
+	add_node(tx, PULLER, PB__NODE_STATE__NODE_READY);
+	add_node(tx, NEXT, PB__NODE_STATE__NODE_READY);
+	publish_port(tx);
 	commit(w, tx);
-	move_node(w, NEXT, "10.0.0.3");
+	set_node_address(w, NEXT, "10.0.0.3");
 	assign_attach(w->assign, OTHER, 1);
 	m = assign_next(w->assign, OTHER);
 	assert_int_equal(m->networks[0]->n_peers, 2);
@@ -345,8 +345,8 @@ static void all_nodes_learn_the_new_address_of_a_node(void **state)
 	struct world *w = *state;
 
 	add_two_nodes(w);
-	move_node(w, NEXT, "10.0.0.4");
-	assert_int_equal(only_peer(w, 0), NEXT);
+	set_node_address(w, NEXT, "10.0.0.4");
+	assert_int_equal(expect_single_peer(w, 0), NEXT);
 }
 
 /* The leader compares addresses as text, so it would not notice that the address is taken. */
@@ -359,7 +359,7 @@ static void another_spelling_of_an_address_is_not_announced(void **state)
 	for (size_t i = 0; i < SW_COUNT(spellings); i++) {
 		Pb__Assignments *m;
 
-		move_node(w, NEXT, spellings[i]);
+		set_node_address(w, NEXT, spellings[i]);
 		m = assign_next(w->assign, OTHER);
 		assert_int_equal(m->networks[0]->n_peers, 1);
 		assert_int_equal(m->networks[0]->peers[0]->address, 0);
@@ -367,7 +367,7 @@ static void another_spelling_of_an_address_is_not_announced(void **state)
 	}
 }
 
-/* An agent's acknowledgement lets tasks stop, or makes them count as reachable. */
+/* This matters because an agent's acknowledgement lets tasks stop, or marks them as reachable. */
 static void an_unsent_version_does_not_count_as_applied(void **state)
 {
 	struct world *w = *state;
@@ -376,9 +376,9 @@ static void an_unsent_version_does_not_count_as_applied(void **state)
 	add_two_nodes(w);
 	assert_int_equal(assign_applied(w->assign, OTHER), w->index);
 	before = w->index;
-	move_node(w, NEXT, "10.0.0.4");
+	set_node_address(w, NEXT, "10.0.0.4");
 	assert_int_equal(assign_applied(w->assign, OTHER), before);
-	only_peer(w, 0);
+	expect_single_peer(w, 0);
 	assert_int_equal(assign_applied(w->assign, OTHER), before);
 	assign_ack(w->assign, OTHER, PB__NETWORK_ID__NETWORK_INGRESS, w->index);
 	assert_int_equal(assign_applied(w->assign, OTHER), w->index);
@@ -405,11 +405,11 @@ static void large_networks_are_sent_in_separate_messages(void **state)
 		t->node_id = i == 0 ? OTHER : PULLER;
 		t->state = PB__TASK_STATE__TASK_RUNNING;
 		for (uint64_t id = 201; id <= (i == 0 ? 202 : 201); id++) {
-			Pb__TaskNetwork *on = msg_new(&pb__task_network__descriptor);
+			Pb__TaskNetwork *attachment = msg_new(&pb__task_network__descriptor);
 
-			on->network_id = id;
-			on->address = 0x0a000002 + i;
-			msg_add(&t->networks, &t->n_networks, on);
+			attachment->network_id = id;
+			attachment->address = 0x0a000002 + i;
+			msg_add(&t->networks, &t->n_networks, attachment);
 		}
 		store_tx_create(tx, PB__KIND__KIND_TASK, t);
 	}

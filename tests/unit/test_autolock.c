@@ -30,7 +30,7 @@ static gid_t manager_group(void)
 	return geteuid() == 0 ? 60002 : getgid();
 }
 
-static void on_protect(void *arg)
+static void autolock_on_protect(void *arg)
 {
 	(void)arg;
 	protect_calls++;
@@ -45,14 +45,14 @@ static void apply_setting(bool enabled, const char *key)
 	autolock_follow(lock, &setting);
 }
 
-static bool is_readable(void)
+static bool key_is_readable(void)
 {
 	sw_autofree char *key = NULL;
 
 	return keyfile_read(KEY_FILE, &key, NULL, &err) == 0 && sw_streq(key, KEY);
 }
 
-static bool is_plaintext(void)
+static bool key_is_plaintext(void)
 {
 	sw_autofree char *file = NULL;
 	size_t n;
@@ -64,7 +64,7 @@ static bool is_plaintext(void)
 static bool boots_with(const char *unlock_key)
 {
 	autolock_forget(lock);
-	return autolock_open(lock, unlock_key, &err) == 0 && is_readable();
+	return autolock_open(lock, unlock_key, &err) == 0 && key_is_readable();
 }
 
 static int reset_node(void **state)
@@ -80,19 +80,19 @@ static void only_the_latest_key_unlocks(void **state)
 {
 	(void)state;
 	apply_setting(false, "");
-	assert_true(is_plaintext());
+	assert_true(key_is_plaintext());
 	apply_setting(true, "first");
-	assert_false(is_plaintext());
+	assert_false(key_is_plaintext());
 	assert_int_equal(protect_calls, 1);
 	assert_int_equal(autolock_open(lock, NULL, &err), 0); /* the agent restarts */
 	assert_false(boots_with(NULL));
-	assert_false(is_readable());
+	assert_false(key_is_readable());
 	assert_true(boots_with("first"));
 	apply_setting(true, "second");
 	assert_false(boots_with("first"));
 	assert_true(boots_with("second"));
 	assert_int_equal(keyfile_write(KEY_FILE, KEY, strlen(KEY), 0640, &err), 0); /* a renewal */
-	assert_false(is_plaintext());
+	assert_false(key_is_plaintext());
 }
 
 static void autolock_can_be_turned_off_and_on_again(void **state)
@@ -111,28 +111,28 @@ static void an_interrupted_change_is_completed(void **state)
 	(void)state;
 	assert_int_equal(mkdir("run/disk-key.new", 0700), 0); /* the second step fails */
 	apply_setting(true, "first");
-	assert_true(is_plaintext());
+	assert_true(key_is_plaintext());
 	assert_int_equal(rmdir("run/disk-key.new"), 0);
 	assert_true(boots_with("first"));
 	apply_setting(true, "first");
-	assert_false(is_plaintext());
+	assert_false(key_is_plaintext());
 	assert_true(boots_with("first"));
 }
 
-static void a_demoted_manager_stays_locked_until_its_state_is_gone(void **state)
+static void a_demoted_manager_stays_locked_until_its_state_is_deleted(void **state)
 {
 	(void)state;
 	assert_int_equal(mkdir("manager", 0700), 0);
 	apply_setting(true, "first");
 	apply_setting(true, "");
-	assert_false(is_plaintext());
+	assert_false(key_is_plaintext());
 	assert_int_equal(rmdir("manager"), 0);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_false(sw_path_exists("identity/disk-key"));
 	assert_true(boots_with(NULL));
 }
 
-static void damage_is_noticed(void **state)
+static void damage_is_detected(void **state)
 {
 	sw_autofree char *file = NULL;
 	char *key;
@@ -151,8 +151,12 @@ static void damage_is_noticed(void **state)
 
 static int setup(void **state)
 {
-	const struct autolock_env env = {&loop, "identity",      "manager",
-					 "run", manager_group(), on_protect};
+	const struct autolock_env env = {.loop = &loop,
+					 .identity_dir = "identity",
+					 .manager_dir = "manager",
+					 .run_dir = "run",
+					 .manager_gid = manager_group(),
+					 .protect = autolock_on_protect};
 
 	(void)state;
 	if (mkdtemp(dir) == NULL || chdir(dir) != 0 || mkdir("identity", 0700) != 0 ||
@@ -185,7 +189,7 @@ static void a_failed_change_is_retried(void **state)
 	assert_int_equal(rmdir("run/disk-key.new"), 0);
 	uv_walk(&loop, expire_timer, NULL);
 	uv_run(&loop, UV_RUN_DEFAULT);
-	assert_false(is_plaintext());
+	assert_false(key_is_plaintext());
 }
 
 static void assert_access(const char *path, mode_t mode, gid_t group)
@@ -223,9 +227,9 @@ int main(void)
 		cmocka_unit_test_setup(only_the_latest_key_unlocks, reset_node),
 		cmocka_unit_test_setup(autolock_can_be_turned_off_and_on_again, reset_node),
 		cmocka_unit_test_setup(an_interrupted_change_is_completed, reset_node),
-		cmocka_unit_test_setup(a_demoted_manager_stays_locked_until_its_state_is_gone,
+		cmocka_unit_test_setup(a_demoted_manager_stays_locked_until_its_state_is_deleted,
 				       reset_node),
-		cmocka_unit_test(damage_is_noticed),
+		cmocka_unit_test(damage_is_detected),
 		cmocka_unit_test_setup(a_failed_change_is_retried, reset_node),
 		cmocka_unit_test_setup(only_the_manager_can_read_the_keys, reset_node),
 		cmocka_unit_test_setup(the_unlocked_key_of_a_former_cluster_is_deleted, reset_node),

@@ -72,40 +72,40 @@ static void a_wrong_passphrase_is_refused(void **state)
 	expect_refused("wrong", SW_EAUTH, "passphrase is wrong");
 }
 
-/* Writes the first n bytes, with the byte at `at` changed. */
-static void write_damaged(const char *good, size_t n, size_t at)
+/* Writes the first n bytes, with a bit flipped at `offset` if that is less than n. */
+static void write_damaged(const char *intact, size_t n, size_t offset)
 {
-	char *p = sw_memdup(good, n);
+	char *p = sw_memdup(intact, n);
 
-	if (at < n)
-		p[at] ^= 1;
+	if (offset < n)
+		p[offset] ^= 1;
 	assert_int_equal(sw_write_file_fast(path, p, n, 0600, NULL), 0);
 	free(p);
 }
 
 static void damage_is_detected(void **state)
 {
-	char *good;
+	char *intact;
 	size_t n;
 
 	(void)state;
-	assert_int_equal(sw_read_file(path, STATE_SIZE * 2, &good, &n, NULL), 0);
-	write_damaged(good, n, 0);
+	assert_int_equal(sw_read_file(path, STATE_SIZE * 2, &intact, &n, NULL), 0);
+	write_damaged(intact, n, 0);
 	expect_refused("right", SW_EINVAL, "not a backup");
-	write_damaged(good, n, 20); /* the key is derived from the label */
+	write_damaged(intact, n, 20); /* the key is derived from the label */
 	expect_refused("right", SW_EAUTH, "damaged");
-	write_damaged(good, n, n / 2);
+	write_damaged(intact, n, n / 2);
 	expect_refused("right", SW_ECORRUPT, "after 1 MiB");
-	write_damaged(good, n, n - 1);
+	write_damaged(intact, n, n - 1);
 	expect_refused("right", SW_ECORRUPT, "after 3 MiB");
-	write_damaged(good, n - 1, n);
+	write_damaged(intact, n - 1, n);
 	expect_refused("right", SW_ECORRUPT, "cut off");
 	/*
-	 * Truncates at a chunk boundary, so that only the missing final chunk reveals the damage.
+	 * The file ends at a chunk boundary, so that only the missing final chunk reveals the damage.
 	 */
-	write_damaged(good, n - (4 + 4 + 4 + PASS_TAG_SIZE), n);
+	write_damaged(intact, n - (4 + 4 + 4 + PASS_TAG_SIZE), n);
 	expect_refused("right", SW_ECORRUPT, "cut off after 2 MiB");
-	free(good);
+	free(intact);
 }
 
 /* Both the content and the position of a chunk are authenticated. */
@@ -137,7 +137,7 @@ static void the_description_counts_each_kind(void **state)
 
 	(void)state;
 	backup_put_head(&rows, "header", 6);
-	/* There are as many rows of a kind as its number says. */
+	/* Each kind gets as many rows as its enum value. */
 	for (int kind = 1; kind <= PB__KIND__KIND_EVENT; kind++) {
 		Pb__Row row = PB__ROW__INIT;
 		uint8_t packed[32];

@@ -1,5 +1,5 @@
 // links: base
-/* Maps, IDs, strings, buffers, errors and the log. */
+/* The utilities in base/: maps, IDs, strings, buffers, errors, clocks, metrics and the log. */
 #include "base/backoff.h"
 #include "base/buf.h"
 #include "base/clock.h"
@@ -73,19 +73,19 @@ static void omap_agrees_with_a_model(void **state)
 	omap_fini(&m);
 }
 
-static void omap_walks_one_group(void **state)
+static void omap_iterates_over_a_single_group(void **state)
 {
 	struct omap m = {0};
 	struct omap_iter it;
-	char v[3];
+	char values[3];
 
 	(void)state;
-	omap_set(&m, omap_pair(1, 5), &v[0]);
-	omap_set(&m, omap_pair(2, 1), &v[1]);
-	omap_set(&m, omap_pair(2, 9), &v[2]);
+	omap_set(&m, omap_pair(1, 5), &values[0]);
+	omap_set(&m, omap_pair(2, 1), &values[1]);
+	omap_set(&m, omap_pair(2, 9), &values[2]);
 	it = omap_seek(&m, omap_id(2));
-	assert_ptr_equal(omap_next_in(&it, 2), &v[1]);
-	assert_ptr_equal(omap_next_in(&it, 2), &v[2]);
+	assert_ptr_equal(omap_next_in(&it, 2), &values[1]);
+	assert_ptr_equal(omap_next_in(&it, 2), &values[2]);
 	assert_null(omap_next_in(&it, 2));
 	omap_fini(&m);
 }
@@ -115,16 +115,16 @@ static void ids_survive_a_round_trip(void **state)
 static void strmap_is_sorted(void **state)
 {
 	struct sw_strmap m = {0};
-	char v[3];
+	char values[3];
 
 	(void)state;
-	assert_null(sw_strmap_set(&m, "b", &v[1]));
-	assert_null(sw_strmap_set(&m, "a", &v[0]));
-	assert_null(sw_strmap_set(&m, "c", &v[2]));
-	assert_ptr_equal(sw_strmap_set(&m, "b", &v[2]), &v[1]);
+	assert_null(sw_strmap_set(&m, "b", &values[1]));
+	assert_null(sw_strmap_set(&m, "a", &values[0]));
+	assert_null(sw_strmap_set(&m, "c", &values[2]));
+	assert_ptr_equal(sw_strmap_set(&m, "b", &values[2]), &values[1]);
 	assert_string_equal(m.entries[0].key, "a");
 	assert_string_equal(m.entries[2].key, "c");
-	assert_ptr_equal(sw_strmap_remove(&m, "a"), &v[0]);
+	assert_ptr_equal(sw_strmap_remove(&m, "a"), &values[0]);
 	assert_false(sw_strmap_has(&m, "a"));
 	assert_int_equal(m.n, 2);
 	sw_strmap_fini(&m, NULL);
@@ -168,13 +168,13 @@ static void base64_survives_a_round_trip(void **state)
 {
 	(void)state;
 	for (size_t n = 0; n < 20; n++) {
-		sw_autofree char *s = sw_base64("abcdefghijklmnopqrstuvwxyz", n);
-		size_t got;
-		sw_autofree char *p = sw_unbase64(s, &got);
+		sw_autofree char *encoded = sw_base64("abcdefghijklmnopqrstuvwxyz", n);
+		size_t len;
+		sw_autofree char *decoded = sw_unbase64(encoded, &len);
 
-		assert_non_null(p);
-		assert_int_equal(got, n);
-		assert_memory_equal(p, "abcdefghijklmnopqrstuvwxyz", n);
+		assert_non_null(decoded);
+		assert_int_equal(len, n);
+		assert_memory_equal(decoded, "abcdefghijklmnopqrstuvwxyz", n);
 	}
 	size_t n;
 	assert_null(sw_unbase64("a", &n));
@@ -185,15 +185,15 @@ static void backoff_doubles_to_its_cap(void **state)
 {
 	struct sw_backoff b = {.first_ms = 100, .max_ms = 1000};
 	struct sw_rand r;
-	uint64_t d = 0;
+	uint64_t delay_ms = 0;
 
 	(void)state;
 	sw_rand_init(&r, 7);
-	d = sw_backoff_next(&b, &r);
-	assert_in_range(d, 75, 125);
+	delay_ms = sw_backoff_next(&b, &r);
+	assert_in_range(delay_ms, 75, 125);
 	for (int i = 0; i < 10; i++)
-		d = sw_backoff_next(&b, &r);
-	assert_in_range(d, 750, 1250);
+		delay_ms = sw_backoff_next(&b, &r);
+	assert_in_range(delay_ms, 750, 1250);
 }
 
 static void error_codes_survive_the_wire_or_map_to_similar_ones(void **state)
@@ -214,7 +214,7 @@ static void error_codes_survive_the_wire_or_map_to_similar_ones(void **state)
 
 static void system_errors_are_mapped_to_codes(void **state)
 {
-	static const int kinds[][2] = {
+	static const int cases[][2] = {
 		{ENOENT, SW_ENOTFOUND},     {EEXIST, SW_EEXIST},
 		{EPERM, SW_EDENIED},        {ENOSPC, SW_EFULL},
 		{ETIMEDOUT, SW_ETIMEOUT},   {ECONNREFUSED, SW_EUNAVAIL},
@@ -228,15 +228,15 @@ static void system_errors_are_mapped_to_codes(void **state)
 	struct sw_error err;
 
 	(void)state;
-	for (size_t i = 0; i < SW_COUNT(kinds); i++)
-		assert_int_equal(sw_fail_sys(&err, kinds[i][0], "x"), kinds[i][1]);
+	for (size_t i = 0; i < SW_COUNT(cases); i++)
+		assert_int_equal(sw_fail_sys(&err, cases[i][0], "x"), cases[i][1]);
 	sw_fail_sys(&err, ENOENT, "open %s", "a");
 	assert_int_equal(sw_wrap(&err, "config %d", 1), SW_ENOTFOUND);
 	assert_string_equal(err.msg, "config 1: open a: No such file or directory");
 }
 
 /* Logs a sample warning, and expects a single line that contains `want`. */
-static void assert_logged(const char *want)
+static void assert_logged(const char *expected)
 {
 	int fd = memfd_create("log", MFD_CLOEXEC), saved_stderr = dup(STDERR_FILENO);
 	char line[500] = "";
@@ -247,7 +247,7 @@ static void assert_logged(const char *want)
 	sw_debug("below the log level");
 	dup2(saved_stderr, STDERR_FILENO);
 	assert_true(pread(fd, line, sizeof line - 1, 0) > 0);
-	assert_non_null(strstr(line, want));
+	assert_non_null(strstr(line, expected));
 	assert_ptr_equal(strchr(line, '\n'), line + strlen(line) - 1);
 	close(fd);
 	close(saved_stderr);
@@ -271,7 +271,7 @@ static void the_log_is_json_unless_it_goes_to_a_terminal(void **state)
 	close(saved_stderr);
 }
 
-static void an_id_is_complete_and_not_zero(void **state)
+static void incomplete_and_zero_ids_are_refused(void **state)
 {
 	uint64_t lo, hi;
 
@@ -305,7 +305,7 @@ static void timestamps_are_in_utc(void **state)
 	assert_string_equal(sw_time_rfc3339(1709211845007, text), "2024-02-29T13:04:05.007Z");
 }
 
-static void random_values_fill_their_range(void **state)
+static void random_values_cover_their_range(void **state)
 {
 	uint64_t secret[4] = {0}, seen = 0;
 	struct sw_rand r;
@@ -364,26 +364,27 @@ static void http_requests_are_restricted_bounded_and_cancellable(void **state)
 		{CURLOPT_NOPROGRESS, 0},      {CURLOPT_PASSWORD, 0},
 	};
 	const struct curl lib = {.easy_setopt = record_option, .easy_reset = reset_options};
-	sw_auto(omap) struct omap set = {0};
+	sw_auto(omap) struct omap options = {0};
 	char message[CURL_ERROR_SIZE];
 	curl_xferinfo_callback on_progress;
 	atomic_bool cancel = true;
 
 	(void)state;
-	record_option(&set, CURLOPT_PASSWORD, "of an earlier request");
-	sw_curl_prepare(&lib, &set, "http://a", message, &cancel);
-	assert_int_equal(omap_count(&set), 14);
+	record_option(&options, CURLOPT_PASSWORD, "of an earlier request");
+	sw_curl_prepare(&lib, &options, "http://a", message, &cancel);
+	assert_int_equal(omap_count(&options), 14);
 	for (size_t i = 0; i < SW_COUNT(numbers); i++)
-		assert_int_equal((uintptr_t)omap_get(&set, omap_id(numbers[i][0])), numbers[i][1]);
-	assert_string_equal(omap_get(&set, omap_id(CURLOPT_PROTOCOLS_STR)), "http,https");
-	assert_string_equal(omap_get(&set, omap_id(CURLOPT_REDIR_PROTOCOLS_STR)), "http,https");
+		assert_int_equal((uintptr_t)omap_get(&options, omap_id(numbers[i][0])),
+				 numbers[i][1]);
+	assert_string_equal(omap_get(&options, omap_id(CURLOPT_PROTOCOLS_STR)), "http,https");
+	assert_string_equal(omap_get(&options, omap_id(CURLOPT_REDIR_PROTOCOLS_STR)), "http,https");
 	on_progress = (curl_xferinfo_callback)(uintptr_t)omap_get(
-		&set, omap_id(CURLOPT_XFERINFOFUNCTION));
-	assert_true(on_progress(omap_get(&set, omap_id(CURLOPT_XFERINFODATA)), 0, 0, 0, 0));
+		&options, omap_id(CURLOPT_XFERINFOFUNCTION));
+	assert_true(on_progress(omap_get(&options, omap_id(CURLOPT_XFERINFODATA)), 0, 0, 0, 0));
 	assert_false(on_progress(NULL, 0, 0, 0, 0));
 }
 
-static void a_long_value_is_cut_and_its_log_line_still_ends(void **state)
+static void a_long_value_is_truncated_without_breaking_its_log_line(void **state)
 {
 	sw_autoclose int fd = memfd_create("log", MFD_CLOEXEC), saved_stderr = dup(STDERR_FILENO);
 	static char value[20000], line[sizeof value];
@@ -422,7 +423,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(omap_agrees_with_a_model),
-		cmocka_unit_test(omap_walks_one_group),
+		cmocka_unit_test(omap_iterates_over_a_single_group),
 		cmocka_unit_test(ids_survive_a_round_trip),
 		cmocka_unit_test(strmap_is_sorted),
 		cmocka_unit_test(buf_stops_at_its_limit),
@@ -432,11 +433,11 @@ int main(void)
 		cmocka_unit_test(error_codes_survive_the_wire_or_map_to_similar_ones),
 		cmocka_unit_test(system_errors_are_mapped_to_codes),
 		cmocka_unit_test(the_log_is_json_unless_it_goes_to_a_terminal),
-		cmocka_unit_test(a_long_value_is_cut_and_its_log_line_still_ends),
-		cmocka_unit_test(an_id_is_complete_and_not_zero),
+		cmocka_unit_test(a_long_value_is_truncated_without_breaking_its_log_line),
+		cmocka_unit_test(incomplete_and_zero_ids_are_refused),
 		cmocka_unit_test(only_transient_errors_are_retryable),
 		cmocka_unit_test(timestamps_are_in_utc),
-		cmocka_unit_test(random_values_fill_their_range),
+		cmocka_unit_test(random_values_cover_their_range),
 		cmocka_unit_test(metrics_are_escaped_and_histograms_are_cumulative),
 		cmocka_unit_test(http_requests_are_restricted_bounded_and_cancellable),
 		cmocka_unit_test(clocks_agree_with_the_kernel_to_their_last_digit),

@@ -14,17 +14,17 @@
 static struct {
 	struct link leader;
 	/* The callback for the call to the leader. */
-	void (*answer)(const ProtobufCMessage *reply, const struct sw_error *status, void *arg);
-	void *answer_arg;
+	void (*reply_cb)(const ProtobufCMessage *reply, const struct sw_error *status, void *arg);
+	void *reply_arg;
 	void (*deferred)(void *arg, int rc);
 	void *deferred_arg;
 	int deferred_rc;
-} w;
+} fake;
 
 struct link *links_leader(const struct manager *m, struct sw_error *err)
 {
 	(void)m, (void)err;
-	return &w.leader;
+	return &fake.leader;
 }
 
 const struct rpc_method raft_methods[RAFT_STATUS + 1] = {{0}};
@@ -35,16 +35,16 @@ void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const Protobuf
 	       void *arg)
 {
 	(void)c, (void)m, (void)request, (void)deadline_ms;
-	w.answer = cb;
-	w.answer_arg = arg;
+	fake.reply_cb = cb;
+	fake.reply_arg = arg;
 }
 
 void manager_defer(struct manager *m, void (*cb)(void *arg, int rc), void *arg, int rc)
 {
 	(void)m;
-	w.deferred = cb;
-	w.deferred_arg = arg;
-	w.deferred_rc = rc;
+	fake.deferred = cb;
+	fake.deferred_arg = arg;
+	fake.deferred_rc = rc;
 }
 
 void manager_arm_pass_timer(struct manager *m)
@@ -75,11 +75,18 @@ void compare_digest(struct manager *m, uint64_t node, const Pb__StatusBatch *b)
 	(void)m, (void)node, (void)b;
 }
 
-static void on_reported(void *arg, int rc, uint64_t index)
+struct outcome {
+	int calls;
+	int last_rc;
+};
+
+static void batch_on_reported(void *arg, int rc, uint64_t index)
 {
+	struct outcome *outcome = arg;
+
 	(void)index;
-	((int *)arg)[0]++;
-	((int *)arg)[1] = rc;
+	outcome->calls++;
+	outcome->last_rc = rc;
 }
 
 /* The report carries the agents' heartbeats, which the next leader needs at once. */
@@ -88,18 +95,18 @@ static void a_report_is_abandoned_when_the_leader_changes(void **state)
 	struct manager m = {.store = store_new()};
 	Pb__StatusBatch b = PB__STATUS_BATCH__INIT;
 	Pb__StatusReply reply = PB__STATUS_REPLY__INIT;
-	struct sw_error none = {0};
-	int got[2] = {0}; /* the number of callbacks, and the last result */
+	struct sw_error success = {0};
+	struct outcome outcome = {0};
 
 	(void)state;
-	batches_send(&m, &b, on_reported, got);
+	batches_send(&m, &b, batch_on_reported, &outcome);
 	batches_leader_changed(&m);
-	assert_int_equal(got[0], 0); /* the callback never runs inside the call */
-	w.deferred(w.deferred_arg, w.deferred_rc);
-	assert_int_equal(got[0], 1);
-	assert_int_equal(got[1], SW_EUNAVAIL);
-	w.answer(&reply.base, &none, w.answer_arg); /* the old leader answers after all */
-	assert_int_equal(got[0], 1);
+	assert_int_equal(outcome.calls, 0); /* the callback never runs inside the call */
+	fake.deferred(fake.deferred_arg, fake.deferred_rc);
+	assert_int_equal(outcome.calls, 1);
+	assert_int_equal(outcome.last_rc, SW_EUNAVAIL);
+	fake.reply_cb(&reply.base, &success, fake.reply_arg); /* the old leader answers after all */
+	assert_int_equal(outcome.calls, 1);
 	store_free(m.store);
 }
 

@@ -19,12 +19,12 @@ static const struct board_row three_rows[] = {
 };
 
 static void expect_board(const struct board_row *rows, size_t n, unsigned width, unsigned height,
-			 const char *wanted)
+			 const char *expected)
 {
 	struct sw_buf b = SW_BUF_INIT(1 << 16);
 
 	board_table(&b, rows, n, width, height);
-	assert_string_equal(sw_buf_str(&b), wanted);
+	assert_string_equal(sw_buf_str(&b), expected);
 	sw_buf_fini(&b);
 }
 
@@ -58,7 +58,7 @@ static void settled_services_are_hidden_first(void **state)
 		     "shop_db   1/1   converged\n");
 }
 
-static void long_lines_are_cut(void **state)
+static void long_lines_are_truncated(void **state)
 {
 	(void)state;
 	expect_board(three_rows + 1, 1, 24, 10,
@@ -69,18 +69,18 @@ static void long_lines_are_cut(void **state)
 		     "shop_web  \n");
 }
 
-static void no_line_is_longer_than_the_terminal(void **state)
+static void no_line_is_wider_than_the_terminal(void **state)
 {
 	struct board_row rows[40];
-	char name[64], why[300];
+	char name[64], reason[300];
 
 	(void)state;
 	memset(name, 'n', 63);
 	name[63] = 0;
-	memset(why, 'w', 299);
-	why[299] = 0;
+	memset(reason, 'w', 299);
+	reason[299] = 0;
 	for (size_t i = 0; i < 40; i++)
-		rows[i] = (struct board_row){name, i, 40, "starting", why, i % 3 == 0};
+		rows[i] = (struct board_row){name, i, 40, "starting", reason, i % 3 == 0};
 	for (unsigned width = 10; width < 300; width += 7)
 		for (unsigned height = 2; height < 50; height++) {
 			struct sw_buf b = SW_BUF_INIT(1 << 16);
@@ -99,16 +99,16 @@ static void no_line_is_longer_than_the_terminal(void **state)
 /* A reason may come from a registry or from a program in a container. */
 static void control_characters_do_not_reach_the_terminal(void **state)
 {
-	const struct board_row bad = {"a",
-				      0,
-				      1,
-				      "failed",
-				      "\033[2J\xc2\x9b"
-				      "x\r\n\xff\xc3\xa4",
-				      false};
+	const struct board_row hostile = {"a",
+					  0,
+					  1,
+					  "failed",
+					  "\033[2J\xc2\x9b"
+					  "x\r\n\xff\xc3\xa4",
+					  false};
 
 	(void)state;
-	expect_board(&bad, 1, 80, 10,
+	expect_board(&hostile, 1, 80, 10,
 		     "SERVICE   TASKS STATE\n"
 		     "a         0/1   failed: ?[2J?x???\xc3\xa4\n");
 }
@@ -151,8 +151,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_small_stack_is_shown_completely),
 		cmocka_unit_test(settled_services_are_hidden_first),
-		cmocka_unit_test(long_lines_are_cut),
-		cmocka_unit_test(no_line_is_longer_than_the_terminal),
+		cmocka_unit_test(long_lines_are_truncated),
+		cmocka_unit_test(no_line_is_wider_than_the_terminal),
 		cmocka_unit_test(control_characters_do_not_reach_the_terminal),
 		cmocka_unit_test(without_a_terminal_only_changes_are_printed),
 		cmocka_unit_test(wrapped_lines_are_counted),

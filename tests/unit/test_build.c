@@ -22,10 +22,10 @@
 #include <cmocka.h>
 
 struct world {
-	char top[64];
+	char dir[64];
 	struct img_store *store;
 	struct bld_context *context;
-	atomic_uint cached, done; /* step counts for the last build */
+	atomic_uint n_cached, n_done; /* step counts for the last build */
 	atomic_bool cancel;
 	struct img_image *image; /* the result of the last build */
 	struct sw_error err;
@@ -47,12 +47,12 @@ static int stub_network(void *ctx, const char **ret_netns, const char **ret_reso
 	return sw_fail(err, SW_EUNSUPP, "no network");
 }
 
-static void on_event(void *ctx, const struct bld_event *e)
+static void build_on_event(void *ctx, const struct bld_event *e)
 {
 	struct world *w = ctx;
 
-	w->cached += e->kind == BLD_EV_CACHED;
-	w->done += e->kind == BLD_EV_DONE;
+	w->n_cached += e->kind == BLD_EV_CACHED;
+	w->n_done += e->kind == BLD_EV_DONE;
 }
 
 static int setup(void **state)
@@ -61,10 +61,10 @@ static int setup(void **state)
 	sw_autofree char *store = NULL, *pool = NULL;
 
 	*state = w;
-	strcpy(w->top, "/tmp/test_build.XXXXXX");
-	if (mkdtemp(w->top) == NULL)
+	strcpy(w->dir, "/tmp/test_build.XXXXXX");
+	if (mkdtemp(w->dir) == NULL)
 		return -1;
-	store = sw_asprintf("%s/store", w->top);
+	store = sw_asprintf("%s/store", w->dir);
 	pool = sw_asprintf("%s/pool", store);
 	if (img_store_open(store, &w->store, &w->err) != 0)
 		return -1;
@@ -75,13 +75,13 @@ static int setup(void **state)
 static int teardown(void **state)
 {
 	struct world *w = *state;
-	sw_autofree char *secrets = sw_asprintf("%s/run/secrets", w->top);
+	sw_autofree char *secrets = sw_asprintf("%s/run/secrets", w->dir);
 
 	img_image_free(w->image);
 	bld_context_free(w->context);
 	img_store_close(w->store);
 	(void)umount2(secrets, MNT_DETACH); /* a tmpfs that is kept for the next build */
-	assert_int_equal(sw_remove_tree(w->top, &w->err), 0);
+	assert_int_equal(sw_remove_tree(w->dir, &w->err), 0);
 	free(w);
 	return 0;
 }
@@ -91,11 +91,11 @@ static int teardown(void **state)
 static void add_file(struct world *w, const char *path, mode_t mode, const char *text)
 {
 	char hex[SW_SHA256_HEX] = "";
-	bool file = S_ISREG(mode);
+	bool is_file = S_ISREG(mode);
 
-	if (file)
+	if (is_file)
 		sw_sha256_hex(text, strlen(text), hex);
-	assert_int_equal(bld_context_add(w->context, path, mode, file ? strlen(text) : 0, 0, hex,
+	assert_int_equal(bld_context_add(w->context, path, mode, is_file ? strlen(text) : 0, 0, hex,
 					 S_ISLNK(mode) ? text : "", &w->err),
 			 0);
 }
@@ -115,9 +115,9 @@ static void finish_context(struct world *w, const char *const *texts)
 				 0);
 }
 
-static int build(struct world *w, const char *text)
+static int build(struct world *w, const char *dockerfile)
 {
-	sw_autofree char *run = sw_asprintf("%s/run", w->top), *cache = sw_asprintf("%s/c", w->top);
+	sw_autofree char *run = sw_asprintf("%s/run", w->dir), *cache = sw_asprintf("%s/c", w->dir);
 	sw_autofree char *id = NULL;
 	const struct bld_host host = {.store = w->store,
 				      .run_dir = run,
@@ -127,22 +127,22 @@ static int build(struct world *w, const char *text)
 				      .cgroup_parent = "none",
 				      .image = stub_find_image,
 				      .network = stub_network,
-				      .event = on_event,
+				      .event = build_on_event,
 				      .ctx = w,
 				      .cancel = &w->cancel};
-	const struct bld_options o = {.file_name = "Dockerfile",
-				      .text = text,
-				      .n = strlen(text),
-				      .target = "",
-				      .context = w->context,
-				      .network = "",
-				      .platform = ""};
+	const struct bld_options options = {.file_name = "Dockerfile",
+					    .text = dockerfile,
+					    .n = strlen(dockerfile),
+					    .target = "",
+					    .context = w->context,
+					    .network = "",
+					    .platform = ""};
 	int rc;
 
-	w->cached = w->done = 0;
+	w->n_cached = w->n_done = 0;
 	img_image_free(w->image);
 	w->image = NULL;
-	rc = bld_build(&host, &o, &id, &w->err);
+	rc = bld_build(&host, &options, &id, &w->err);
 	if (rc != 0)
 		fprintf(stderr, "%s\n", w->err.msg);
 	return rc == 0 ? img_store_get(w->store, id, &w->image, &w->err) : rc;
@@ -152,9 +152,9 @@ static int build(struct world *w, const char *text)
 static bool find_in_image(const struct world *w, const char *path, struct stat *ret)
 {
 	for (size_t i = sw_strv_len(w->image->layers); i-- > 0;) {
-		sw_autofree char *at = sw_asprintf("%s%s", w->image->layers[i], path);
+		sw_autofree char *full_path = sw_asprintf("%s%s", w->image->layers[i], path);
 
-		if (lstat(at, ret) == 0)
+		if (lstat(full_path, ret) == 0)
 			return true;
 	}
 	return false;
@@ -172,7 +172,7 @@ static void add_two_files(struct world *w)
 
 /* ---- tests ---- */
 
-static void copied_files_belong_to_the_user_in_chown(void **state)
+static void copied_files_get_the_requested_owner_and_mode(void **state)
 {
 	struct world *w = *state;
 	struct stat st;
@@ -208,14 +208,14 @@ static void only_an_identical_step_is_cached(void **state)
 		skip();
 	add_two_files(w);
 	assert_int_equal(build(w, "FROM scratch\nCOPY --chown=5:6 a /x/\n"), 0);
-	assert_int_equal(w->cached, 0);
+	assert_int_equal(w->n_cached, 0);
 	assert_int_equal(build(w, "FROM scratch\nCOPY --chown=5:6 a /x/\n"), 0);
-	assert_int_equal(w->cached, 1);
+	assert_int_equal(w->n_cached, 1);
 	for (size_t i = 0; i < SW_COUNT(others); i++) {
 		sw_autofree char *text = sw_asprintf("FROM scratch\n%s\n", others[i]);
 
 		assert_int_equal(build(w, text), 0);
-		assert_int_equal(w->cached, 0);
+		assert_int_equal(w->n_cached, 0);
 	}
 }
 
@@ -277,8 +277,8 @@ static void only_add_unpacks_archives(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(copied_files_belong_to_the_user_in_chown, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(copied_files_get_the_requested_owner_and_mode,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(only_an_identical_step_is_cached, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_stage_copies_files_from_another, setup, teardown),
 		cmocka_unit_test_setup_teardown(only_add_unpacks_archives, setup, teardown),

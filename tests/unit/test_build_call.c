@@ -2,7 +2,7 @@
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 /*
  * The calls that build, pull and load images, with a simulated builder and puller. The transcripts
- * are in data/build_call (lib/script.h). A Dockerfile here is a list of words: see run_step.
+ * are in data/build_call (lib/script.h). A Dockerfile here is a list of words (see run_step).
  */
 #include "agent/image/images.h"
 #include "runtime/builder/solve.h"
@@ -25,57 +25,57 @@ int statvfs(const char *path, struct statvfs *s)
 	return 0;
 }
 
-static int run_step(const struct bld_host *h, const char *step, struct sw_error *err)
+static int run_step(const struct bld_host *host, const char *step, struct sw_error *err)
 {
 	const char *netns, *resolv;
 	struct img_image *image;
 
 	if (sw_streq(step, "from"))
-		return h->image(h->ctx, "b.example/base", false, &image, err);
+		return host->image(host->ctx, "b.example/base", false, &image, err);
 	if (sw_streq(step, "run")) {
-		if (h->network(h->ctx, &netns, &resolv, err) != 0)
+		if (host->network(host->ctx, &netns, &resolv, err) != 0)
 			return err->code;
 		script_note("run in %s with %.21s", netns, resolv);
 	}
 	if (sw_streq(step, "print"))
-		h->event(h->ctx,
-			 &(struct bld_event){.vertex = 2, .ms = 3, .name = "n", .text = "t"});
-	for (unsigned n = 0; sw_streq(step, "flood") && !*h->cancel; n++) {
+		host->event(host->ctx,
+			    &(struct bld_event){.vertex = 2, .ms = 3, .name = "n", .text = "t"});
+	for (unsigned n = 0; sw_streq(step, "flood") && !*host->cancel; n++) {
 		SW_ASSERT(n < 1000); /* the stream is full, so the queue must block */
 		if (n == 512)
 			script_note("the queue is full");
-		h->event(h->ctx, &(struct bld_event){0});
+		host->event(host->ctx, &(struct bld_event){0});
 	}
 	return 0;
 }
 
-static void note_options(const struct bld_host *h, const struct bld_options *o)
+static void note_options(const struct bld_host *host, const struct bld_options *options)
 {
-	script_note("%s %s %s %s %s", h->run_dir, h->cache_dir, h->runtime, h->shim,
-		    h->cgroup_parent);
+	script_note("%s %s %s %s %s", host->run_dir, host->cache_dir, host->runtime, host->shim,
+		    host->cgroup_parent);
 	script_note("epoch=%d keep_times=%d memory=%d nano_cpus=%d, %zu args, %zu labels",
-		    o->epoch == IMG_KEEP_TIMES ? 0 : (int)o->epoch, o->epoch == IMG_KEEP_TIMES,
-		    (int)o->memory, (int)o->nano_cpus, sw_strv_len(o->args),
-		    sw_strv_len(o->labels));
-	for (size_t i = 0; i < o->n_secrets; i++)
-		script_note("secret %s=%.*s", o->secrets[i].id, (int)o->secrets[i].n,
-			    (const char *)o->secrets[i].data);
-	for (size_t i = 0; i < o->n_named; i++) {
-		SW_ASSERT(o->named[i].context != o->context);
-		script_note("context %s: %s", o->named[i].name,
-			    o->named[i].context != NULL ? "files" : o->named[i].image);
+		    options->epoch == IMG_KEEP_TIMES ? 0 : (int)options->epoch,
+		    options->epoch == IMG_KEEP_TIMES, (int)options->memory, (int)options->nano_cpus,
+		    sw_strv_len(options->args), sw_strv_len(options->labels));
+	for (size_t i = 0; i < options->n_secrets; i++)
+		script_note("secret %s=%.*s", options->secrets[i].id, (int)options->secrets[i].n,
+			    (const char *)options->secrets[i].data);
+	for (size_t i = 0; i < options->n_named; i++) {
+		SW_ASSERT(options->named[i].context != options->context);
+		script_note("context %s: %s", options->named[i].name,
+			    options->named[i].context != NULL ? "files" : options->named[i].image);
 	}
 }
 
-int bld_build(const struct bld_host *h, const struct bld_options *o, char **ret_id,
+int bld_build(const struct bld_host *host, const struct bld_options *options, char **ret_id,
 	      struct sw_error *err)
 {
-	sw_autostrv char **steps = sw_strv_split(o->text, ' ');
+	sw_autostrv char **steps = sw_strv_split(options->text, ' ');
 
-	if (sw_streq(o->text, "options"))
-		note_options(h, o);
+	if (sw_streq(options->text, "options"))
+		note_options(host, options);
 	for (char **step = steps; *step != NULL; step++)
-		if (run_step(h, *step, err) != 0)
+		if (run_step(host, *step, err) != 0)
 			return err->code;
 	*ret_id = sw_strdup("built");
 	return 0;
@@ -159,15 +159,15 @@ static void do_sweep(char *args)
 	build_sweep(args, env.runtime);
 }
 
-static void do_state(char *args)
+static void do_set_state_dir(char *args)
 {
 	env.state_dir = sw_streq(args, "missing") ? "missing" : ".";
 }
 
 static const struct transcript_command commands[] = {
-	{"finish", do_finish}, /* pull|sandbox */
-	{"sweep", do_sweep},   /* FOLDER */
-	{"state", do_state},   /* missing|present: the state folder */
+	{"finish", do_finish},       /* pull|sandbox */
+	{"sweep", do_sweep},         /* FOLDER */
+	{"state", do_set_state_dir}, /* missing|present: the state folder */
 	{0},
 };
 

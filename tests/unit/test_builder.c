@@ -2,13 +2,13 @@
 // with: lib/sandbox.c lib/transcript.c
 // runs: swarm-tar
 /*
- * Whole builds, with their options, changing contexts and real commands, as transcripts in
- * data/builder (lib/sandbox.h).
+ * Complete builds, with options, changing contexts and real commands. The transcripts are in
+ * data/builder (lib/sandbox.h) and use these commands:
  *
  *     with KEY[=VALUE]…   sets options for the next build
  *     build TEXT          builds "FROM scratch" followed by TEXT, in which "\n" is a newline
  *     refuse TEXT         does the same, for a build that should fail
- *     file [TEXT]         builds TEXT alone, or else the file named Dockerfile
+ *     file [TEXT]         builds TEXT alone, or the file named Dockerfile if TEXT is omitted
  *     show KEY…           prints a part of the last image's configuration
  *
  * The context is the folder ctx. After a build, the link named top points to its topmost layer.
@@ -36,44 +36,45 @@
 enum { MAX_TEXT = 16 << 20, DEFAULT_EPOCH = 1000000000 };
 
 static struct {
-	char *run, *caches, *pool;
+	char *run_dir, *cache_dir, *pool_dir;
 	struct img_store *store;
 	char **options; /* KEY=VALUE, for the next build */
 	json_t *config; /* the last image's configuration */
 	pthread_mutex_t lock;
-	unsigned done, cached;
-	int locked_cache;
+	unsigned n_done, n_cached; /* step counts for the last build */
+	int locked_cache_fd;
 	atomic_bool cancel;
-} w = {.lock = PTHREAD_MUTEX_INITIALIZER, .locked_cache = -1};
+} world = {.lock = PTHREAD_MUTEX_INITIALIZER, .locked_cache_fd = -1};
 
 /* ---- the OCI runtime: this program, started by the builder ---- */
 
-static const char *text_of(const json_t *object, const char *key)
+static const char *string_member(const json_t *object, const char *key)
 {
 	return json_string_value(json_object_get(object, key));
 }
 
 static void make_mount(const json_t *m)
 {
-	const char *source = text_of(m, "source"), *target = text_of(m, "destination") + 1;
+	const char *source = string_member(m, "source"),
+		   *target = string_member(m, "destination") + 1;
 	sw_autofree char *folder = sw_asprintf("./%s", target);
 	sw_autofree char *options = json_dumps(json_object_get(m, "options"), 0);
-	bool bind = sw_streq(text_of(m, "type"), "bind");
+	bool is_bind = sw_streq(string_member(m, "type"), "bind");
 	struct stat st;
-	bool file = bind && stat(source, &st) == 0 && !S_ISDIR(st.st_mode);
+	bool is_file = is_bind && stat(source, &st) == 0 && !S_ISDIR(st.st_mode);
 
-	if (file)
+	if (is_file)
 		*strrchr(folder, '/') = 0;
 	SW_ASSERT(sw_mkdir_p(folder, 0755, NULL) == 0);
-	if (file)
+	if (is_file)
 		(void)mknod(target, S_IFREG | 0644, 0);
-	SW_ASSERT(mount(source, target, "tmpfs", bind ? MS_BIND : 0, NULL) == 0);
-	if (bind && strstr(options, "\"ro\"") != NULL)
+	SW_ASSERT(mount(source, target, "tmpfs", is_bind ? MS_BIND : 0, NULL) == 0);
+	if (is_bind && strstr(options, "\"ro\"") != NULL)
 		SW_ASSERT(mount(NULL, target, NULL, MS_REMOUNT | MS_BIND | MS_RDONLY, NULL) == 0);
 }
 
 /*
- * Makes the container's mounts, and runs its last argument in the host's shell. The container's
+ * Sets up the container's mounts, and runs its last argument in the host's shell. The container's
  * root is the working folder, $CONFIG is its configuration, and $TOP is the transcript's folder.
  */
 static void run_container(const char *bundle)
@@ -88,7 +89,7 @@ static void run_container(const char *bundle)
 	setenv("CONFIG", json_dumps(config, JSON_COMPACT), 1);
 	setenv("TOP", sw_asprintf("%s/../../..", bundle), 1);
 	SW_ASSERT(unshare(CLONE_NEWNS) == 0);
-	SW_ASSERT(chdir(text_of(json_object_get(config, "root"), "path")) == 0);
+	SW_ASSERT(chdir(string_member(json_object_get(config, "root"), "path")) == 0);
 	for (size_t i = 0; i < json_array_size(mounts); i++)
 		make_mount(json_array_get(mounts, i));
 	for (size_t i = 0; i < json_array_size(env); i++)
@@ -115,13 +116,13 @@ static void add_options(char *args)
 	for (const char *word; *(word = transcript_word(&args)) != 0;) {
 		sw_autofree char *pair = sw_asprintf("%s%s", word, strchr(word, '=') ? "" : "=1");
 
-		w.options = sw_strv_add(w.options, pair);
+		world.options = sw_strv_add(world.options, pair);
 	}
 }
 
 static const char *option(const char *key)
 {
-	return bld_env_get(w.options, key) ?: "";
+	return bld_env_get(world.options, key) ?: "";
 }
 
 static bool has_option(const char *key)
@@ -142,7 +143,7 @@ static int find_image(void *ctx, const char *name, bool pull, struct img_image *
 	(void)ctx;
 	if (pull)
 		return sw_fail(err, SW_EUNAVAIL, "%s can't be pulled", name);
-	return img_store_get(w.store, name, ret, err);
+	return img_store_get(world.store, name, ret, err);
 }
 
 static int find_network(void *ctx, const char **ret_netns, const char **ret_resolv,
@@ -160,31 +161,31 @@ static void prune_store(char *args)
 	size_t steps = 0, images = 0;
 
 	(void)args;
-	SW_ASSERT(img_store_step_prune(w.store, INT64_MAX, 0, &steps, NULL) == 0);
-	SW_ASSERT(img_store_prune(w.store, true, &images, &bytes, NULL) == 0);
+	SW_ASSERT(img_store_step_prune(world.store, INT64_MAX, 0, &steps, NULL) == 0);
+	SW_ASSERT(img_store_prune(world.store, true, &images, &bytes, NULL) == 0);
 	sandbox_print("%zu images pruned", images);
 }
 
-/* The options "cancel", "unlock" and "prune" act when a step's name or output begins with their value. */
-static void act_on(const char *text)
+/* The options "cancel", "unlock" and "prune" trigger when a step's name or output starts with their value. */
+static void run_triggers(const char *text)
 {
 	if (has_option("cancel") && sw_after(text, option("cancel")) != NULL)
-		w.cancel = true;
+		world.cancel = true;
 	if (has_option("unlock") && sw_after(text, option("unlock")) != NULL)
-		bld_cache_close(take_fd(&w.locked_cache));
+		bld_cache_close(take_fd(&world.locked_cache_fd));
 	if (has_option("prune") && sw_after(text, option("prune")) != NULL)
 		prune_store(NULL);
 }
 
-static void on_event(void *ctx, const struct bld_event *e)
+static void build_on_event(void *ctx, const struct bld_event *e)
 {
 	static const char *const kinds[] = {"start", "line", "cached", "done", "failed", "warning"};
 	const char *text = e->name ?: e->text ?: "";
 
 	(void)ctx;
-	pthread_mutex_lock(&w.lock);
-	w.done += e->kind == BLD_EV_DONE;
-	w.cached += e->kind == BLD_EV_CACHED;
+	pthread_mutex_lock(&world.lock);
+	world.n_done += e->kind == BLD_EV_DONE;
+	world.n_cached += e->kind == BLD_EV_CACHED;
 	if (has_option("events"))
 		sandbox_print("#%u %s%s%s", e->vertex, kinds[e->kind], *text != 0 ? " " : "", text);
 	else if (e->kind == BLD_EV_LINE && strlen(text) > 1000)
@@ -193,8 +194,8 @@ static void on_event(void *ctx, const struct bld_event *e)
 		sandbox_print("| %s", text);
 	else if (e->kind == BLD_EV_WARNING && !has_option("fails"))
 		sandbox_print("%.*s", (int)strcspn(text, "\n"), text);
-	act_on(text);
-	pthread_mutex_unlock(&w.lock);
+	run_triggers(text);
+	pthread_mutex_unlock(&world.lock);
 }
 
 /* ---- contexts ---- */
@@ -215,7 +216,7 @@ static void add_entry(struct bld_context *c, const char *path, const struct stat
 static struct bld_context *send_context(char *folder)
 {
 	FTS *tree = fts_open((char *[]){folder, NULL}, FTS_PHYSICAL | FTS_NOCHDIR, NULL);
-	struct bld_context *c = bld_context_new(w.pool);
+	struct bld_context *c = bld_context_new(world.pool_dir);
 	sw_autofree uint32_t *missing = NULL;
 	sw_autostrv char **paths = NULL;
 	uint64_t bytes;
@@ -250,23 +251,24 @@ static void report_leftovers(void)
 	globfree(&g);
 }
 
-static void keep_image(const char *id)
+static void record_image(const char *id)
 {
 	sw_autofree char *config = NULL, *manifest = NULL;
 	struct img_image *image;
-	size_t n, manifest_n;
+	size_t n, manifest_len;
 
-	SW_ASSERT(img_store_get(w.store, id, &image, NULL) == 0 && image->local);
+	SW_ASSERT(img_store_get(world.store, id, &image, NULL) == 0 && image->local);
 	if (image->layers != NULL)
 		SW_ASSERT(symlink(image->layers[sw_strv_len(image->layers) - 1], "top") == 0);
 	img_image_free(image);
-	SW_ASSERT(img_store_documents(w.store, id, &config, &n, &manifest, &manifest_n, NULL) == 0);
+	SW_ASSERT(img_store_documents(world.store, id, &config, &n, &manifest, &manifest_len,
+				      NULL) == 0);
 	SW_ASSERT(sw_write_file_fast("blobs/config", config, n, 0644, NULL) == 0);
-	SW_ASSERT(sw_write_file_fast("manifest", manifest, manifest_n, 0644, NULL) == 0);
-	json_decref(w.config);
-	w.config = json_loadb(config, n, 0, NULL);
-	if (w.done + w.cached > 0)
-		sandbox_print("%u done, %u cached", w.done, w.cached);
+	SW_ASSERT(sw_write_file_fast("manifest", manifest, manifest_len, 0644, NULL) == 0);
+	json_decref(world.config);
+	world.config = json_loadb(config, n, 0, NULL);
+	if (world.n_done + world.n_cached > 0)
+		sandbox_print("%u done, %u cached", world.n_done, world.n_cached);
 }
 
 static void run_build(const char *text, size_t n)
@@ -277,47 +279,47 @@ static void run_build(const char *text, size_t n)
 						  {"alias", NULL, "base"}};
 	sw_autostrv char **args = list_option("args"), **labels = list_option("labels");
 	sw_autostrv char **tags = list_option("tags");
-	const struct bld_host host = {.store = w.store,
-				      .run_dir = w.run,
-				      .cache_dir = w.caches,
+	const struct bld_host host = {.store = world.store,
+				      .run_dir = world.run_dir,
+				      .cache_dir = world.cache_dir,
 				      .runtime = RUNTIME,
 				      .shim = "/bin/false",
 				      .cgroup_parent = "parent",
 				      .slots = (unsigned)atoi(option("slots")),
 				      .image = find_image,
 				      .network = find_network,
-				      .event = on_event,
-				      .cancel = &w.cancel};
-	const struct bld_options o = {.file_name = "Dockerfile",
-				      .text = text,
-				      .n = n,
-				      .target = option("target"),
-				      .args = args,
-				      .labels = labels,
-				      .tags = tags,
-				      .no_cache = has_option("no-cache"),
-				      .pull = has_option("pull"),
-				      .context = send_context("ctx"),
-				      .named = named,
-				      .n_named = SW_COUNT(named),
-				      .secrets = secrets,
-				      .n_secrets = has_option("secrets") ? SW_COUNT(secrets) : 0,
-				      .network = option("network"),
-				      .platform = option("platform"),
-				      .epoch = has_option("no-epoch") ? IMG_KEEP_TIMES
-								      : DEFAULT_EPOCH,
-				      .nano_cpus = (uint64_t)atoi(option("cpus")) * 1000000000};
+				      .event = build_on_event,
+				      .cancel = &world.cancel};
+	const struct bld_options options = {
+		.file_name = "Dockerfile",
+		.text = text,
+		.n = n,
+		.target = option("target"),
+		.args = args,
+		.labels = labels,
+		.tags = tags,
+		.no_cache = has_option("no-cache"),
+		.pull = has_option("pull"),
+		.context = send_context("ctx"),
+		.named = named,
+		.n_named = SW_COUNT(named),
+		.secrets = secrets,
+		.n_secrets = has_option("secrets") ? SW_COUNT(secrets) : 0,
+		.network = option("network"),
+		.platform = option("platform"),
+		.epoch = has_option("no-epoch") ? IMG_KEEP_TIMES : DEFAULT_EPOCH,
+		.nano_cpus = (uint64_t)atoi(option("cpus")) * 1000000000};
 	sw_autofree char *id = NULL;
 	struct sw_error err = {0};
 
-	w.done = w.cached = 0;
-	w.cancel = false;
+	world.n_done = world.n_cached = 0;
+	world.cancel = false;
 	unlink("top");
-	if (sandbox_check(bld_build(&host, &o, &id, &err), &err))
-		keep_image(id);
-	bld_context_free(o.context);
+	if (sandbox_check(bld_build(&host, &options, &id, &err), &err))
+		record_image(id);
+	bld_context_free(options.context);
 	bld_context_free(named[0].context);
-	sw_strv_free(take_ptr(&w.options));
+	sw_strv_free(take_ptr(&world.options));
 	report_leftovers();
 }
 
@@ -349,13 +351,13 @@ static void build_stage(char *args)
 /* Like "build", but hides the warning that repeats the error. */
 static void build_faulty_stage(char *args)
 {
-	w.options = sw_strv_add(w.options, "fails=1");
+	world.options = sw_strv_add(world.options, "fails=1");
 	build_stage(args);
 }
 
 static void show_config(char *args)
 {
-	const json_t *part = w.config;
+	const json_t *part = world.config;
 	sw_autofree char *text = NULL;
 
 	for (const char *key; *(key = transcript_word(&args)) != 0;)
@@ -376,7 +378,7 @@ static void add_image(char *args)
 	struct sw_error err;
 
 	sandbox_check(
-		img_store_add_image(w.store, config, strlen(config), NULL, 0, names, &id, &err),
+		img_store_add_image(world.store, config, strlen(config), NULL, 0, names, &id, &err),
 		&err);
 }
 
@@ -384,39 +386,40 @@ static void use_cache(char *id)
 {
 	sw_autofree char *dir = NULL;
 
-	SW_ASSERT(bld_cache_open(w.caches, id, BLD_SHARED, &dir, &w.locked_cache, NULL) == 0);
+	SW_ASSERT(bld_cache_open(world.cache_dir, id, BLD_SHARED, &dir, &world.locked_cache_fd,
+				 NULL) == 0);
 }
 
 static void prune_pool(char *bytes)
 {
-	SW_ASSERT(bld_pool_prune(w.pool, (uint64_t)atoi(bytes), NULL) == 0);
+	SW_ASSERT(bld_pool_prune(world.pool_dir, (uint64_t)atoi(bytes), NULL) == 0);
 }
 
 static void sweep(char *args)
 {
 	(void)args;
-	bld_sweep(w.run, RUNTIME);
+	bld_sweep(world.run_dir, RUNTIME);
 	report_leftovers();
 }
 
-static void begin(void)
+static void begin_transcript(void)
 {
 	sw_autofree char *top = getcwd(NULL, 0), *store = sw_asprintf("%s/store", top);
 
-	w.run = sw_asprintf("%s/run", top);
-	w.caches = sw_asprintf("%s/caches", top);
-	w.pool = sw_asprintf("%s/pool", top);
+	world.run_dir = sw_asprintf("%s/run", top);
+	world.cache_dir = sw_asprintf("%s/caches", top);
+	world.pool_dir = sw_asprintf("%s/pool", top);
 	SW_ASSERT(mkdir("ctx", 0755) == 0 && mkdir("extra", 0755) == 0);
-	SW_ASSERT(img_store_open(store, &w.store, NULL) == 0);
+	SW_ASSERT(img_store_open(store, &world.store, NULL) == 0);
 }
 
-static void end(void)
+static void end_transcript(void)
 {
-	img_store_close(w.store);
-	json_decref(take_ptr(&w.config));
-	free(w.run);
-	free(w.caches);
-	free(w.pool);
+	img_store_close(world.store);
+	json_decref(take_ptr(&world.config));
+	free(world.run_dir);
+	free(world.cache_dir);
+	free(world.pool_dir);
 }
 
 int main(int argc, char **argv)
@@ -430,6 +433,6 @@ int main(int argc, char **argv)
 
 	if (argc > 5)
 		_exit(fake_runtime(argv));
-	return sandbox_replay(
-		&(struct sandbox){"builder", commands, SW_COUNT(commands), begin, end});
+	return sandbox_replay(&(struct sandbox){"builder", commands, SW_COUNT(commands),
+						begin_transcript, end_transcript});
 }

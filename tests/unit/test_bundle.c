@@ -23,12 +23,12 @@ static void run_line(struct transcript *t, const char *line)
 {
 	sw_automsg Pb__Revision *r =
 		msg_text_read(&pb__revision__descriptor, "task { container { } }");
-	sw_autostrv char **bare = bundle_describe(r), **facts = NULL;
+	sw_autostrv char **baseline = bundle_describe(r), **facts = NULL;
 
 	msg_text_edit(r->task, line);
 	facts = bundle_describe(r);
 	for (char **fact = facts; *fact != NULL; fact++)
-		if (!sw_strv_has(bare, *fact))
+		if (!sw_strv_has(baseline, *fact))
 			transcript_put(t, "", *fact);
 }
 

@@ -1,5 +1,8 @@
 // links: ca
-/* Managers admit a peer, and determine its role, by the cluster's state and not by its certificate. */
+/*
+ * Peer admission: a manager checks a peer's access and role against the cluster's state, not just its
+ * certificate.
+ */
 #include "base/id.h"
 #include "base/mem.h"
 #include "manager/ca/ca.h"
@@ -23,11 +26,11 @@ struct world {
 
 static void commit(struct world *w, struct store_tx *tx)
 {
-	uint8_t *p;
-	size_t n = store_tx_pack(tx, &p);
+	uint8_t *bytes;
+	size_t n = store_tx_pack(tx, &bytes);
 
-	assert_int_equal(store_apply(w->store, ++w->index, p, n, NULL), 0);
-	free(p);
+	assert_int_equal(store_apply(w->store, ++w->index, bytes, n, NULL), 0);
+	free(bytes);
 	store_tx_free(tx);
 }
 
@@ -97,25 +100,25 @@ static struct rpc_peer manager_peer(int64_t signed_ms)
 				 .issued_ms = signed_ms};
 }
 
-/* The role changes when the node leaves the Raft group. Until then, the others must accept its frames. */
+/* The role changes when the node leaves the Raft group; until then, its frames must be accepted. */
 static void a_demoted_manager_is_a_worker(void **state)
 {
 	struct world *w = world_new();
-	struct rpc_peer p = manager_peer(SIGNED_MS);
+	struct rpc_peer peer = manager_peer(SIGNED_MS);
 	struct sw_error err;
 
 	(void)state;
 	add_cluster(w);
 	add_node(w, PB__NODE_ROLE__MANAGER);
-	assert_int_equal(ca_admit(w->ca, &p, &err), 0);
-	assert_int_equal(p.role, RPC_ROLE_MANAGER);
-	assert_false(p.unknown);
+	assert_int_equal(ca_admit(w->ca, &peer, &err), 0);
+	assert_int_equal(peer.role, RPC_ROLE_MANAGER);
+	assert_false(peer.unknown);
 	set_role(w, PB__NODE_ROLE__WORKER, 3);
-	assert_int_equal(ca_admit(w->ca, &p, &err), 0);
-	assert_int_equal(p.role, RPC_ROLE_MANAGER);
+	assert_int_equal(ca_admit(w->ca, &peer, &err), 0);
+	assert_int_equal(peer.role, RPC_ROLE_MANAGER);
 	set_role(w, PB__NODE_ROLE__WORKER, 0);
-	assert_int_equal(ca_admit(w->ca, &p, &err), 0);
-	assert_int_equal(p.role, RPC_ROLE_WORKER);
+	assert_int_equal(ca_admit(w->ca, &peer, &err), 0);
+	assert_int_equal(peer.role, RPC_ROLE_WORKER);
 	world_free(w);
 }
 
@@ -126,19 +129,19 @@ static void a_demoted_manager_is_a_worker(void **state)
 static void a_certificate_newer_than_our_state_decides_the_role(void **state)
 {
 	struct world *w = world_new();
-	struct rpc_peer p = manager_peer(SIGNED_MS);
+	struct rpc_peer peer = manager_peer(SIGNED_MS);
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(ca_admit(w->ca, &p, &err), 0);
-	assert_int_equal(p.role, RPC_ROLE_MANAGER);
-	assert_true(p.unknown);
+	assert_int_equal(ca_admit(w->ca, &peer, &err), 0);
+	assert_int_equal(peer.role, RPC_ROLE_MANAGER);
+	assert_true(peer.unknown);
 	add_cluster(w);
 	add_node(w, PB__NODE_ROLE__WORKER);
-	p = manager_peer(SIGNED_MS);
-	assert_int_equal(ca_admit(w->ca, &p, &err), 0);
-	assert_int_equal(p.role, RPC_ROLE_MANAGER);
-	assert_true(p.unknown);
+	peer = manager_peer(SIGNED_MS);
+	assert_int_equal(ca_admit(w->ca, &peer, &err), 0);
+	assert_int_equal(peer.role, RPC_ROLE_MANAGER);
+	assert_true(peer.unknown);
 	world_free(w);
 }
 
@@ -158,23 +161,23 @@ static void add_operator(struct world *w, uint64_t id, const char *serial)
 static void an_operator_without_a_row_is_refused(void **state)
 {
 	struct world *w = world_new();
-	struct rpc_peer p = {.role = RPC_ROLE_OPERATOR, .name = "joe", .serial = "1"};
+	struct rpc_peer peer = {.role = RPC_ROLE_OPERATOR, .name = "joe", .serial = "1"};
 	struct store_tx *tx;
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(ca_admit(w->ca, &p, &err), SW_EUNAVAIL);
+	assert_int_equal(ca_admit(w->ca, &peer, &err), SW_EUNAVAIL);
 	add_cluster(w);
-	assert_int_equal(ca_admit(w->ca, &p, &err), SW_EAUTH);
+	assert_int_equal(ca_admit(w->ca, &peer, &err), SW_EAUTH);
 	add_operator(w, 1, "1");
-	assert_int_equal(ca_admit(w->ca, &p, &err), 0);
+	assert_int_equal(ca_admit(w->ca, &peer, &err), 0);
 	tx = store_tx_new(w->store, w->now);
 	store_tx_remove(tx, PB__KIND__KIND_OPERATOR, 1);
 	commit(w, tx);
-	assert_int_equal(ca_admit(w->ca, &p, &err), SW_EAUTH);
+	assert_int_equal(ca_admit(w->ca, &peer, &err), SW_EAUTH);
 	/* A new operator of the same name does not make the old certificate valid again. */
 	add_operator(w, 2, "2");
-	assert_int_equal(ca_admit(w->ca, &p, &err), SW_EAUTH);
+	assert_int_equal(ca_admit(w->ca, &peer, &err), SW_EAUTH);
 	world_free(w);
 }
 
@@ -182,7 +185,7 @@ static void an_operator_without_a_row_is_refused(void **state)
 static void a_revoked_certificate_is_refused(void **state)
 {
 	struct world *w = world_new();
-	struct rpc_peer p = manager_peer(SIGNED_MS);
+	struct rpc_peer peer = manager_peer(SIGNED_MS);
 	struct store_tx *tx;
 	Pb__Revocation *r = sw_new(Pb__Revocation);
 	struct sw_error err;
@@ -190,16 +193,16 @@ static void a_revoked_certificate_is_refused(void **state)
 	(void)state;
 	add_cluster(w);
 	add_node(w, PB__NODE_ROLE__MANAGER);
-	assert_int_equal(ca_admit(w->ca, &p, &err), 0);
+	assert_int_equal(ca_admit(w->ca, &peer, &err), 0);
 	tx = store_tx_new(w->store, w->now);
 	pb__revocation__init(r);
 	r->id = 1;
-	msg_set_str(&r->subject, p.name);
+	msg_set_str(&r->subject, peer.name);
 	store_tx_create(tx, PB__KIND__KIND_REVOCATION, r);
 	commit(w, tx);
-	assert_int_equal(ca_admit(w->ca, &p, &err), SW_EAUTH);
-	p.role = RPC_ROLE_WORKER;
-	assert_int_equal(ca_admit(w->ca, &p, &err), SW_EAUTH);
+	assert_int_equal(ca_admit(w->ca, &peer, &err), SW_EAUTH);
+	peer.role = RPC_ROLE_WORKER;
+	assert_int_equal(ca_admit(w->ca, &peer, &err), SW_EAUTH);
 	world_free(w);
 }
 
@@ -207,20 +210,20 @@ static void a_new_cluster_has_the_settings_of_its_first_node(void **state)
 {
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, w->now);
-	const struct ca_bootstrap b = {.cluster_id = 1,
-				       .node_id = NODE,
-				       .raft_id = 3,
-				       .ca_cert = "cert",
-				       .ca_key = "key",
-				       .manager_address = "10.0.0.1:2377",
-				       .subnet_size = 24,
-				       .availability = PB__AVAILABILITY__DRAIN};
+	const struct ca_bootstrap bootstrap = {.cluster_id = 1,
+					       .node_id = NODE,
+					       .raft_id = 3,
+					       .ca_cert = "cert",
+					       .ca_key = "key",
+					       .manager_address = "10.0.0.1:2377",
+					       .subnet_size = 24,
+					       .availability = PB__AVAILABILITY__DRAIN};
 	const Pb__Node *n;
 	struct sw_rand rand;
 
 	(void)state;
 	sw_rand_init(&rand, 1);
-	ca_fill_bootstrap(tx, &rand, &b);
+	ca_fill_bootstrap(tx, &rand, &bootstrap);
 	commit(w, tx);
 	n = store_node(w->store, NODE);
 	assert_int_equal(n->raft_id, 3);

@@ -19,13 +19,13 @@
 
 #include <cmocka.h>
 
-static char top[64];
+static char cache_root[64];
 
 static int setup(void **state)
 {
 	(void)state;
-	snprintf(top, sizeof top, "/tmp/test_caches.XXXXXX");
-	return mkdtemp(top) != NULL ? 0 : -1;
+	snprintf(cache_root, sizeof cache_root, "/tmp/test_caches.XXXXXX");
+	return mkdtemp(cache_root) != NULL ? 0 : -1;
 }
 
 static int teardown(void **state)
@@ -33,11 +33,11 @@ static int teardown(void **state)
 	struct sw_error err;
 
 	(void)state;
-	return sw_remove_tree(top, &err);
+	return sw_remove_tree(cache_root, &err);
 }
 
 /*
- * Makes a folder that contains a file of 64 KiB and was last used `seconds_ago` seconds ago.
+ * Creates a cache that contains a 64 KiB file and was last used `seconds_ago` seconds ago.
  * Returns its path.
  */
 static char *make_cache(const char *id, int64_t seconds_ago)
@@ -45,12 +45,12 @@ static char *make_cache(const char *id, int64_t seconds_ago)
 	static char data[64 << 10];
 	char *dir;
 	struct sw_error err;
-	int64_t at = sw_wall_ms() / 1000 - seconds_ago;
-	const struct timespec times[2] = {{.tv_sec = at}, {.tv_sec = at}};
+	int64_t used_s = sw_wall_ms() / 1000 - seconds_ago;
+	const struct timespec times[2] = {{.tv_sec = used_s}, {.tv_sec = used_s}};
 	int fd;
 
 	memset(data, 'x', sizeof data);
-	assert_int_equal(bld_cache_open(top, id, BLD_SHARED, &dir, &fd, &err), 0);
+	assert_int_equal(bld_cache_open(cache_root, id, BLD_SHARED, &dir, &fd, &err), 0);
 	sw_autofree char *file = sw_asprintf("%s/file", dir);
 	assert_int_equal(sw_write_file_fast(file, data, sizeof data, 0644, &err), 0);
 	bld_cache_close(fd);
@@ -64,7 +64,7 @@ static size_t prune(int64_t before_ms, uint64_t keep_bytes, uint64_t *bytes)
 	uint64_t ignored = 0;
 	size_t n = 0;
 
-	assert_int_equal(bld_caches_prune(top, before_ms, keep_bytes, &n,
+	assert_int_equal(bld_caches_prune(cache_root, before_ms, keep_bytes, &n,
 					  bytes != NULL ? bytes : &ignored, &err),
 			 0);
 	return n;
@@ -73,7 +73,7 @@ static size_t prune(int64_t before_ms, uint64_t keep_bytes, uint64_t *bytes)
 /* Counts the cache folders, including those that are being removed. */
 static size_t count_entries(void)
 {
-	DIR *d = opendir(top);
+	DIR *d = opendir(cache_root);
 	size_t n = 0;
 
 	for (struct dirent *e; (e = readdir(d)) != NULL;)
@@ -91,7 +91,7 @@ static void an_id_always_gets_the_same_folder(void **state)
 
 	(void)state;
 	assert_string_not_equal(a, b);
-	assert_int_equal(bld_cache_open(top, "a", BLD_SHARED, &reopened, &fd, &err), 0);
+	assert_int_equal(bld_cache_open(cache_root, "a", BLD_SHARED, &reopened, &fd, &err), 0);
 	assert_string_equal(a, reopened);
 	file = sw_asprintf("%s/file", reopened);
 	assert_true(sw_path_exists(file));
@@ -128,50 +128,53 @@ static void the_least_recently_used_caches_are_removed_first(void **state)
 
 static void a_cache_in_use_is_not_removed(void **state)
 {
-	sw_autofree char *a = make_cache("a", 1000), *same = NULL, *third = NULL;
+	sw_autofree char *a = make_cache("a", 1000), *first_dir = NULL, *second_dir = NULL;
 	struct sw_error err;
-	int one, two;
+	int first_fd, second_fd;
 
 	(void)state;
-	assert_int_equal(bld_cache_open(top, "a", BLD_SHARED, &same, &one, &err), 0);
-	/* two steps use it */
-	assert_int_equal(bld_cache_open(top, "a", BLD_SHARED, &third, &two, &err), 0);
+	assert_int_equal(bld_cache_open(cache_root, "a", BLD_SHARED, &first_dir, &first_fd, &err),
+			 0);
+	/* A second step uses the same cache. */
+	assert_int_equal(bld_cache_open(cache_root, "a", BLD_SHARED, &second_dir, &second_fd, &err),
+			 0);
 	assert_int_equal(prune(INT64_MAX, 0, NULL), 0);
-	bld_cache_close(one);
+	bld_cache_close(first_fd);
 	assert_int_equal(prune(INT64_MAX, 0, NULL), 0);
 	assert_true(sw_path_exists(a));
-	bld_cache_close(two);
+	bld_cache_close(second_fd);
 	assert_int_equal(prune(sw_wall_ms() - 500000, UINT64_MAX, NULL), 0); /* used just now */
 	assert_int_equal(prune(INT64_MAX, 0, NULL), 1);
 	assert_int_equal(count_entries(), 0);
 }
 
+/* Returns 1 if the cache is busy. */
 static int open_cache(enum bld_sharing sharing, char **dir, int *fd)
 {
 	struct sw_error err;
 
 	free(*dir);
 	*dir = NULL;
-	return bld_cache_open(top, "a", sharing, dir, fd, &err);
+	return bld_cache_open(cache_root, "a", sharing, dir, fd, &err);
 }
 
 static void a_locked_cache_is_used_by_one_step_at_a_time(void **state)
 {
 	sw_autofree char *dir = NULL, *other = NULL;
-	int one, two;
+	int first_fd, second_fd;
 
 	(void)state;
-	assert_int_equal(open_cache(BLD_LOCKED, &dir, &one), 0);
-	assert_int_equal(open_cache(BLD_LOCKED, &other, &two), 1);
-	assert_int_equal(open_cache(BLD_SHARED, &other, &two), 1);
+	assert_int_equal(open_cache(BLD_LOCKED, &dir, &first_fd), 0);
+	assert_int_equal(open_cache(BLD_LOCKED, &other, &second_fd), 1);
+	assert_int_equal(open_cache(BLD_SHARED, &other, &second_fd), 1);
 	assert_int_equal(prune(INT64_MAX, 0, NULL), 0);
-	bld_cache_close(one);
-	assert_int_equal(open_cache(BLD_SHARED, &other, &two), 0);
+	bld_cache_close(first_fd);
+	assert_int_equal(open_cache(BLD_SHARED, &other, &second_fd), 0);
 	assert_string_equal(dir, other);
-	assert_int_equal(open_cache(BLD_LOCKED, &dir, &one), 1);
-	bld_cache_close(two);
-	assert_int_equal(open_cache(BLD_LOCKED, &dir, &one), 0);
-	bld_cache_close(one);
+	assert_int_equal(open_cache(BLD_LOCKED, &dir, &first_fd), 1);
+	bld_cache_close(second_fd);
+	assert_int_equal(open_cache(BLD_LOCKED, &dir, &first_fd), 0);
+	bld_cache_close(first_fd);
 }
 
 static void private_caches_are_kept_but_not_shared(void **state)
@@ -181,9 +184,9 @@ static void private_caches_are_kept_but_not_shared(void **state)
 	int fds[BLD_PRIVATE_MAX], fd;
 
 	(void)state;
-	for (size_t k = 0; k < BLD_PRIVATE_MAX; k++) {
-		assert_int_equal(open_cache(BLD_PRIVATE, &dirs[k], &fds[k]), 0);
-		assert_true(k == 0 || !sw_streq(dirs[k], dirs[k - 1]));
+	for (size_t i = 0; i < BLD_PRIVATE_MAX; i++) {
+		assert_int_equal(open_cache(BLD_PRIVATE, &dirs[i], &fds[i]), 0);
+		assert_true(i == 0 || !sw_streq(dirs[i], dirs[i - 1]));
 	}
 	assert_int_equal(open_cache(BLD_PRIVATE, &reopened, &fd), 1);
 	assert_int_equal(count_entries(), BLD_PRIVATE_MAX);
@@ -191,10 +194,10 @@ static void private_caches_are_kept_but_not_shared(void **state)
 	assert_int_equal(open_cache(BLD_PRIVATE, &reopened, &fd), 0);
 	assert_string_equal(reopened, dirs[1]);
 	bld_cache_close(fd);
-	for (size_t k = 0; k < BLD_PRIVATE_MAX; k++) {
-		if (k != 1)
-			bld_cache_close(fds[k]);
-		free(dirs[k]);
+	for (size_t i = 0; i < BLD_PRIVATE_MAX; i++) {
+		if (i != 1)
+			bld_cache_close(fds[i]);
+		free(dirs[i]);
 	}
 	assert_int_equal(prune(INT64_MAX, 0, NULL), BLD_PRIVATE_MAX);
 }
@@ -204,7 +207,7 @@ static void leftovers_of_a_killed_agent_are_removed(void **state)
 	sw_autofree char *a = make_cache("a", 0), *half_removed = NULL;
 
 	(void)state;
-	half_removed = sw_asprintf("%s/.%s", top, strrchr(a, '/') + 1);
+	half_removed = sw_asprintf("%s/.%s", cache_root, strrchr(a, '/') + 1);
 	assert_int_equal(rename(a, half_removed), 0);
 	free(make_cache("a", 0));
 	assert_int_equal(prune(0, UINT64_MAX, NULL), 0);

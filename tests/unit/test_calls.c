@@ -32,22 +32,22 @@ static int call_method(struct group *g, const char *path, const ProtobufCMessage
 static void writes_succeed_before_and_after_an_exclusive_one(void **state)
 {
 	struct group *g = *state;
-	Pb__NetworkCreateRequest n = PB__NETWORK_CREATE_REQUEST__INIT;
+	Pb__NetworkCreateRequest request = PB__NETWORK_CREATE_REQUEST__INIT;
 	Pb__IpamConfig ipam = PB__IPAM_CONFIG__INIT, *list[] = {&ipam};
 	Pb__NetworkSpec net = PB__NETWORK_SPEC__INIT;
 
 	connect_as_operator(g);
-	n.spec = &net;
+	request.spec = &net;
 	net.name = (char *)"plain";
-	assert_int_equal(call_method(g, "/swarm.v1.Control/NetworkCreate", &n.base), 0);
+	assert_int_equal(call_method(g, "/swarm.v1.Control/NetworkCreate", &request.base), 0);
 	net.name = (char *)"chosen";
 	ipam.subnet = (char *)"10.9.0.0/24";
 	net.ipam = list;
 	net.n_ipam = 1;
-	assert_int_equal(call_method(g, "/swarm.v1.Control/NetworkCreate", &n.base), 0);
+	assert_int_equal(call_method(g, "/swarm.v1.Control/NetworkCreate", &request.base), 0);
 	net.name = (char *)"second";
 	net.n_ipam = 0;
-	assert_int_equal(call_method(g, "/swarm.v1.Control/NetworkCreate", &n.base), 0);
+	assert_int_equal(call_method(g, "/swarm.v1.Control/NetworkCreate", &request.base), 0);
 }
 
 /* ---- watches ---- */
@@ -56,7 +56,7 @@ static struct {
 	unsigned clusters, tokens, syncs;
 } seen;
 
-static void on_event(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void watch_on_event(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__WatchEvent *e = (const Pb__WatchEvent *)m;
 
@@ -80,15 +80,15 @@ static void on_event(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 
 static void a_watch_shows_no_secrets(void **state)
 {
-	static const struct rpc_stream_ops ops = {.on_message = on_event};
+	static const struct rpc_stream_ops ops = {.on_message = watch_on_event};
 	struct group *g = *state;
-	Pb__WatchRequest q = PB__WATCH_REQUEST__INIT;
+	Pb__WatchRequest request = PB__WATCH_REQUEST__INIT;
 	struct rpc_stream *s;
 
 	connect_as_operator(g);
-	q.snapshot = true;
+	request.snapshot = true;
 	s = rpc_call(g->world->channel, find_method("/swarm.v1.Control/Watch"), 0, &ops, NULL);
-	assert_true(rpc_stream_send(s, &q.base));
+	assert_true(rpc_stream_send(s, &request.base));
 	rpc_stream_half_close(s);
 	run_until(g->world, &seen.syncs, 1);
 	assert_int_equal(seen.clusters, 1);
@@ -98,53 +98,53 @@ static void a_watch_shows_no_secrets(void **state)
 
 /* ---- logs ---- */
 
-enum { SERVICE = 0x300, LINE_MS = 1234567, MAX_SEEN = 10 };
+enum { SERVICE = 0x300, LINE_MS = 1234567, MAX_REQUESTS = 10 };
 
 static struct {
 	unsigned requests;
-	int64_t since_ms[MAX_SEEN], tail[MAX_SEEN]; /* arguments of each request */
+	int64_t since_ms[MAX_REQUESTS], tail[MAX_REQUESTS]; /* arguments of each request */
 } agent;
 
 /* The stream breaks after its first line. */
-static void on_logs(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void agent_on_logs(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	const Pb__TaskLogsRequest *q = (const Pb__TaskLogsRequest *)m;
-	Pb__LogLine l = PB__LOG_LINE__INIT;
+	const Pb__TaskLogsRequest *request = (const Pb__TaskLogsRequest *)m;
+	Pb__LogLine line = PB__LOG_LINE__INIT;
 	struct sw_error err;
 
 	(void)arg;
-	assert_in_range(agent.requests, 0, MAX_SEEN - 1);
-	agent.since_ms[agent.requests] = q->since_ms;
-	agent.tail[agent.requests++] = q->tail;
-	l.time_ms = LINE_MS;
-	assert_true(rpc_stream_send(s, &l.base));
+	assert_in_range(agent.requests, 0, MAX_REQUESTS - 1);
+	agent.since_ms[agent.requests] = request->since_ms;
+	agent.tail[agent.requests++] = request->tail;
+	line.time_ms = LINE_MS;
+	assert_true(rpc_stream_send(s, &line.base));
 	sw_fail(&err, SW_EUNAVAIL, "the agent stops");
 	rpc_stream_finish(s, &err);
 }
 
-static const struct rpc_method served[] = {
+static const struct rpc_method agent_methods[] = {
 	{"/swarm.v1.Peer/Logs", &pb__task_logs_request__descriptor, &pb__log_line__descriptor,
-	 RPC_SERVER_STREAM, MEMBERS, RPC_ANY_MANAGER, on_logs},
+	 RPC_SERVER_STREAM, MEMBERS, RPC_ANY_MANAGER, agent_on_logs},
 	{0},
 };
 
 static void start_agent(struct group *g)
 {
-	const struct rpc_table tables[] = {{served, NULL}, {0}};
-	const struct rpc_server_options o = {.tables = tables};
+	const struct rpc_table tables[] = {{agent_methods, NULL}, {0}};
+	const struct rpc_server_options options = {.tables = tables};
 	struct ident id = make_node_ident(g->world, WORKER, PKI_OU_WORKER, DAY_MS);
-	struct sw_error e;
-	struct rpc_tls *tls = rpc_tls_new(id.cert, id.key, g->world->ca, &e);
+	struct sw_error err;
+	struct rpc_tls *tls = rpc_tls_new(id.cert, id.key, g->world->ca, &err);
 
-	g->world->second = rpc_server_new(&g->world->loop, &o);
-	assert_int_equal(rpc_server_listen_tls(g->world->second, "127.0.0.1:0", tls, &e), 0);
+	g->world->second = rpc_server_new(&g->world->loop, &options);
+	assert_int_equal(rpc_server_listen_tls(g->world->second, "127.0.0.1:0", tls, &err), 0);
 	rpc_tls_unref(tls);
 	free(id.cert);
 	pki_free_key(id.key);
 }
 
 /* Adds a service whose task runs on the agent's node. */
-static void fill_task(struct group *g, struct store_tx *tx)
+static void add_service_with_task(struct group *g, struct store_tx *tx)
 {
 	Pb__Node *n = store_tx_edit(tx, PB__KIND__KIND_NODE, WORKER);
 	Pb__Service *s = sw_new(Pb__Service);
@@ -193,21 +193,21 @@ static void run_with_heartbeat(struct group *g)
 static void a_followed_log_continues_after_its_last_line(void **state)
 {
 	struct group *g = *state;
-	Pb__LogsRequest q = PB__LOGS_REQUEST__INIT;
+	Pb__LogsRequest request = PB__LOGS_REQUEST__INIT;
 	struct rpc_stream *s;
 
 	start_agent(g);
 	write_node(g, WORKER, PB__NODE_ROLE__WORKER);
-	write_rows(g, fill_task);
+	write_rows(g, add_service_with_task);
 	while (store_node(store_of(g), WORKER)->state != PB__NODE_STATE__NODE_READY)
 		run_with_heartbeat(g);
 	connect_as_operator(g);
-	q.ref = (char *)"web";
-	q.follow = true;
-	q.tail = 5;
+	request.ref = (char *)"web";
+	request.follow = true;
+	request.tail = 5;
 	s = rpc_call(g->world->channel, find_method("/swarm.v1.Control/ServiceLogs"), 0, NULL,
 		     NULL);
-	assert_true(rpc_stream_send(s, &q.base));
+	assert_true(rpc_stream_send(s, &request.base));
 	rpc_stream_half_close(s);
 	while (agent.requests < 2)
 		run_with_heartbeat(g);

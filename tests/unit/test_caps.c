@@ -10,18 +10,19 @@
 
 #include <cmocka.h>
 
-#define EVERYTHING UINT64_MAX
+#define ALL_CAPS UINT64_MAX
 
 /* Whether a container with these options has the capability. */
-static bool has_cap(const char *add, const char *drop, uint64_t host, const char *cap)
+static bool has_cap(const char *add, const char *drop, uint64_t host_caps, const char *cap)
 {
-	char *a[] = {(char *)add}, *d[] = {(char *)drop};
+	char *add_list[] = {(char *)add}, *drop_list[] = {(char *)drop};
 	struct sw_error err;
 	json_t *list, *name;
 	bool found = false;
 	size_t i;
 
-	if (rt_caps(a, add != NULL, d, drop != NULL, false, host, &list, &err) != 0)
+	if (rt_caps(add_list, add != NULL, drop_list, drop != NULL, false, host_caps, &list,
+		    &err) != 0)
 		fail_msg("%s", err.msg);
 	json_array_foreach(list, i, name) found |= strcmp(json_string_value(name), cap) == 0;
 	json_decref(list);
@@ -31,28 +32,29 @@ static bool has_cap(const char *add, const char *drop, uint64_t host, const char
 static void capabilities_are_added_and_dropped(void **state)
 {
 	(void)state;
-	assert_true(has_cap(NULL, NULL, EVERYTHING, "CAP_CHOWN"));
-	assert_false(has_cap(NULL, NULL, EVERYTHING, "CAP_SYS_ADMIN"));
-	assert_true(has_cap("sys_admin", NULL, EVERYTHING, "CAP_SYS_ADMIN"));
-	assert_false(has_cap(NULL, "CAP_CHOWN", EVERYTHING, "CAP_CHOWN"));
-	assert_true(has_cap("CHOWN", "ALL", EVERYTHING, "CAP_CHOWN"));
-	assert_false(has_cap("CHOWN", "ALL", EVERYTHING, "CAP_KILL"));
-	assert_true(has_cap("ALL", "CHOWN", EVERYTHING, "CAP_SYS_ADMIN"));
-	assert_false(has_cap("ALL", "CHOWN", EVERYTHING, "CAP_CHOWN"));
+	assert_true(has_cap(NULL, NULL, ALL_CAPS, "CAP_CHOWN"));
+	assert_false(has_cap(NULL, NULL, ALL_CAPS, "CAP_SYS_ADMIN"));
+	assert_true(has_cap("sys_admin", NULL, ALL_CAPS, "CAP_SYS_ADMIN"));
+	assert_false(has_cap(NULL, "CAP_CHOWN", ALL_CAPS, "CAP_CHOWN"));
+	assert_true(has_cap("CHOWN", "ALL", ALL_CAPS, "CAP_CHOWN"));
+	assert_false(has_cap("CHOWN", "ALL", ALL_CAPS, "CAP_KILL"));
+	assert_true(has_cap("ALL", "CHOWN", ALL_CAPS, "CAP_SYS_ADMIN"));
+	assert_false(has_cap("ALL", "CHOWN", ALL_CAPS, "CAP_CHOWN"));
 }
 
 /* Otherwise the OCI runtime would refuse to start the container. */
 static void a_container_gets_no_capability_that_the_host_lacks(void **state)
 {
 	char *add[] = {(char *)"SYS_ADMIN"};
-	uint64_t host = EVERYTHING & ~((uint64_t)1 << 0 | (uint64_t)1 << 21); /* CHOWN, SYS_ADMIN */
+	uint64_t host_caps =
+		ALL_CAPS & ~((uint64_t)1 << 0 | (uint64_t)1 << 21); /* CHOWN, SYS_ADMIN */
 	struct sw_error err;
 	json_t *list;
 
 	(void)state;
-	assert_false(has_cap(NULL, NULL, host, "CAP_CHOWN"));
-	assert_false(has_cap("ALL", NULL, host, "CAP_SYS_ADMIN"));
-	assert_int_equal(rt_caps(add, 1, NULL, 0, false, host, &list, &err), SW_EUNSUPP);
+	assert_false(has_cap(NULL, NULL, host_caps, "CAP_CHOWN"));
+	assert_false(has_cap("ALL", NULL, host_caps, "CAP_SYS_ADMIN"));
+	assert_int_equal(rt_caps(add, 1, NULL, 0, false, host_caps, &list, &err), SW_EUNSUPP);
 }
 
 static void signals_can_be_names_or_numbers(void **state)
@@ -66,7 +68,7 @@ static void signals_can_be_names_or_numbers(void **state)
 	assert_int_equal(rt_signal_number("SIGNONE"), 0);
 }
 
-static void every_entry_of_both_lists_counts(void **state)
+static void every_added_and_dropped_capability_is_applied(void **state)
 {
 	char *add[] = {"BPF", "cap_syslog", "OTHER"}, *drop[] = {"KILL", "CHOWN", "all", "OTHER"};
 	static const struct {
@@ -81,7 +83,7 @@ static void every_entry_of_both_lists_counts(void **state)
 		json_t *list = NULL;
 
 		assert_int_equal(rt_caps(add, rows[i].n_add, drop, rows[i].n_drop,
-					 rows[i].privileged, EVERYTHING, &list, NULL),
+					 rows[i].privileged, ALL_CAPS, &list, NULL),
 				 rows[i].count > 0 ? 0 : SW_EINVAL);
 		assert_int_equal(json_array_size(list), rows[i].count);
 		json_decref(list);
@@ -94,7 +96,7 @@ int main(void)
 		cmocka_unit_test(capabilities_are_added_and_dropped),
 		cmocka_unit_test(a_container_gets_no_capability_that_the_host_lacks),
 		cmocka_unit_test(signals_can_be_names_or_numbers),
-		cmocka_unit_test(every_entry_of_both_lists_counts),
+		cmocka_unit_test(every_added_and_dropped_capability_is_applied),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

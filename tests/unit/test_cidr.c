@@ -1,5 +1,5 @@
 // links: base
-/* Parsing subnets, and allocating subnets from pools. */
+/* Parsing subnets, detecting overlaps and validating address pools. */
 #include "base/cidr.h"
 
 #include "base/mem.h"

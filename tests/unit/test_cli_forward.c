@@ -1,5 +1,5 @@
 // links: cli
-/* swarmctl port-forward, between real sockets and a stand-in for the calls of proto/rpc. */
+/* swarmctl port-forward, with real sockets on one side and a fake proto/rpc on the other. */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -15,7 +15,7 @@
 
 #include <cmocka.h>
 
-#pragma GCC diagnostic ignored "-Wunused-parameter" /* most stand-ins need none of theirs */
+#pragma GCC diagnostic ignored "-Wunused-parameter" /* most fakes ignore their parameters */
 
 enum { TASK = 77 };
 
@@ -34,13 +34,13 @@ static struct {
 	int output, client;
 	unsigned ports[2];
 	size_t in_transit;
-} w;
+} world;
 
 int cmd_open_task(struct cli *cli, const char *word, Pb__TaskLocation *ret,
 		  struct rpc_channel **ret_channel, uv_loop_t **ret_loop, struct sw_error *err)
 {
 	ret->task_id = TASK;
-	*ret_loop = &w.loop;
+	*ret_loop = &world.loop;
 	return 0;
 }
 
@@ -61,7 +61,7 @@ void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
 {
 }
 
-void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const ProtobufCMessage *q,
+void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const ProtobufCMessage *request,
 	       uint64_t ms, void (*cb)(const ProtobufCMessage *, const struct sw_error *, void *),
 	       void *arg)
 {
@@ -74,16 +74,16 @@ size_t rpc_stream_queued(const struct rpc_stream *s)
 
 bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 {
-	const Pb__ForwardRequest *q = (const void *)m;
+	const Pb__ForwardRequest *request = (const void *)m;
 
-	if (q->part_case == PB__FORWARD_REQUEST__PART_START) {
-		assert_int_equal(q->start->at->task_id, TASK);
-		s->port = q->start->port;
+	if (request->part_case == PB__FORWARD_REQUEST__PART_START) {
+		assert_int_equal(request->start->at->task_id, TASK);
+		s->port = request->start->port;
 		return true;
 	}
 	s->refusals += s->full;
 	if (!s->full)
-		strncat(s->received, (const char *)q->data.data, q->data.len);
+		strncat(s->received, (const char *)request->data.data, request->data.len);
 	return !s->full;
 }
 
@@ -110,41 +110,41 @@ static void end_call(int code)
 	ops->on_end(&peer, &(struct sw_error){.code = code, .msg = "the task has ended"}, peer.arg);
 }
 
-static void on_idle(uv_idle_t *h)
+static void script_on_idle(uv_idle_t *h)
 {
 	if (peer.cancelled && peer.ops != NULL)
 		end_call(SW_ECANCELED);
-	else if (*w.step != NULL && (*w.step)())
-		w.step++;
+	else if (*world.step != NULL && (*world.step)())
+		world.step++;
 }
 
 /* ---- steps ---- */
 
 static void connect_to(const char *address, unsigned port)
 {
-	struct sockaddr_in to = {AF_INET, htons((uint16_t)port), {inet_addr(address)}};
+	struct sockaddr_in addr = {AF_INET, htons((uint16_t)port), {inet_addr(address)}};
 
-	sw_close_p(&w.client);
+	sw_close_p(&world.client);
 	peer = (struct rpc_stream){0};
-	w.client = socket(AF_INET, SOCK_STREAM, 0);
-	assert_int_equal(connect(w.client, (struct sockaddr *)&to, sizeof to), 0);
+	world.client = socket(AF_INET, SOCK_STREAM, 0);
+	assert_int_equal(connect(world.client, (struct sockaddr *)&addr, sizeof addr), 0);
 }
 
 static bool connect_first(void)
 {
 	char text[200] = "";
 
-	assert_true(pread(w.output, text, sizeof text - 1, 0) > 0);
+	assert_true(pread(world.output, text, sizeof text - 1, 0) > 0);
 	assert_int_equal(sscanf(text, "127.0.0.1:%u -> port 8080 of task web\n127.0.0.2:%u",
-				&w.ports[0], &w.ports[1]),
+				&world.ports[0], &world.ports[1]),
 			 2);
-	connect_to("127.0.0.1", w.ports[0]);
+	connect_to("127.0.0.1", world.ports[0]);
 	return true;
 }
 
 static bool connect_second(void)
 {
-	connect_to("127.0.0.2", w.ports[1]);
+	connect_to("127.0.0.2", world.ports[1]);
 	return true;
 }
 
@@ -156,11 +156,11 @@ static bool call_begins(void)
 static bool client_sends(void)
 {
 	assert_int_equal(peer.port, 8080);
-	assert_int_equal(write(w.client, "ping", 4), 4);
-	return shutdown(w.client, SHUT_WR) == 0;
+	assert_int_equal(write(world.client, "ping", 4), 4);
+	return shutdown(world.client, SHUT_WR) == 0;
 }
 
-static bool full_stream_gets_room(void)
+static bool full_stream_becomes_writable(void)
 {
 	if (peer.refusals == 0)
 		return false;
@@ -180,21 +180,21 @@ static bool input_arrives(void)
 static bool task_sends_until_paused(void)
 {
 	static uint8_t data[1 << 16];
-	Pb__ForwardReply r = PB__FORWARD_REPLY__INIT;
+	Pb__ForwardReply reply = PB__FORWARD_REPLY__INIT;
 
-	assert_true(w.in_transit < 256 << 20);
-	r.data = (ProtobufCBinaryData){sizeof data, data};
-	w.in_transit += sizeof data;
-	peer.ops->on_message(&peer, &r.base, peer.arg);
+	assert_true(world.in_transit < 256 << 20);
+	reply.data = (ProtobufCBinaryData){sizeof data, data};
+	world.in_transit += sizeof data;
+	peer.ops->on_message(&peer, &reply.base, peer.arg);
 	return peer.paused;
 }
 
 static bool task_closes_its_output(void)
 {
-	Pb__ForwardReply r = PB__FORWARD_REPLY__INIT;
+	Pb__ForwardReply reply = PB__FORWARD_REPLY__INIT;
 
-	r.end = true;
-	peer.ops->on_message(&peer, &r.base, peer.arg);
+	reply.end = true;
+	peer.ops->on_message(&peer, &reply.base, peer.arg);
 	return true;
 }
 
@@ -214,12 +214,12 @@ static bool call_fails(void)
 static bool client_reads_to_the_end(void)
 {
 	static char data[1 << 16];
-	ssize_t n = recv(w.client, data, sizeof data, MSG_DONTWAIT);
+	ssize_t n = recv(world.client, data, sizeof data, MSG_DONTWAIT);
 
 	if (n > 0)
-		w.in_transit -= (size_t)n;
+		world.in_transit -= (size_t)n;
 	if (n == 0)
-		assert_int_equal(w.in_transit, 0);
+		assert_int_equal(world.in_transit, 0);
 	return n == 0;
 }
 
@@ -230,8 +230,9 @@ static bool stream_resumes(void)
 
 static bool client_resets(void)
 {
-	setsockopt(w.client, SOL_SOCKET, SO_LINGER, &(struct linger){1, 0}, sizeof(struct linger));
-	sw_close_p(&w.client);
+	setsockopt(world.client, SOL_SOCKET, SO_LINGER, &(struct linger){1, 0},
+		   sizeof(struct linger));
+	sw_close_p(&world.client);
 	return true;
 }
 
@@ -241,57 +242,58 @@ static bool call_is_cancelled(void)
 	return peer.cancelled;
 }
 
-static bool interrupt(void)
+static bool user_interrupts(void)
 {
 	return raise(SIGINT) == 0;
 }
 
-static bool terminate(void)
+static bool sigterm_arrives(void)
 {
 	return raise(SIGTERM) == 0;
 }
 
 /* ---- tests ---- */
 
-static int run(bool (*const *steps)(void))
+static int run_steps(bool (*const *steps)(void))
 {
 	char *argv[] = {"swarmctl", "port-forward", "web", "0:8080", "127.0.0.2:0:65535", NULL};
-	sw_autoclose int saved = dup(1);
+	sw_autoclose int saved_stdout = dup(1);
 	int status;
 
-	w.step = steps;
-	w.client = -1;
-	w.output = memfd_create("output", 0);
+	world.step = steps;
+	world.client = -1;
+	world.output = memfd_create("output", 0);
 	fflush(stdout);
-	dup2(w.output, 1);
-	uv_loop_init(&w.loop);
-	uv_idle_init(&w.loop, &w.idle);
-	uv_idle_start(&w.idle, on_idle);
+	dup2(world.output, 1);
+	uv_loop_init(&world.loop);
+	uv_idle_init(&world.loop, &world.idle);
+	uv_idle_start(&world.idle, script_on_idle);
 	status = cli_main(SW_COUNT(argv) - 1, argv);
-	dup2(saved, 1);
-	uv_close((uv_handle_t *)&w.idle, NULL);
-	uv_run(&w.loop, UV_RUN_DEFAULT);
-	assert_int_equal(uv_loop_close(&w.loop), 0);
-	assert_null(*w.step);
-	sw_close_p(&w.client);
-	sw_close_p(&w.output);
+	dup2(saved_stdout, 1);
+	uv_close((uv_handle_t *)&world.idle, NULL);
+	uv_run(&world.loop, UV_RUN_DEFAULT);
+	assert_int_equal(uv_loop_close(&world.loop), 0);
+	assert_null(*world.step);
+	sw_close_p(&world.client);
+	sw_close_p(&world.output);
 	return status;
 }
 
-#define RUN(...) run((bool (*const[])(void)){__VA_ARGS__, NULL})
+#define RUN(...) run_steps((bool (*const[])(void)){__VA_ARGS__, NULL})
 
 static void both_directions_wait_for_a_slow_reader(void **state)
 {
-	assert_int_equal(RUN(connect_first, call_begins, client_sends, full_stream_gets_room,
+	assert_int_equal(RUN(connect_first, call_begins, client_sends, full_stream_becomes_writable,
 			     input_arrives, task_sends_until_paused, task_closes_its_output,
-			     client_reads_to_the_end, stream_resumes, call_succeeds, terminate),
+			     client_reads_to_the_end, stream_resumes, call_succeeds,
+			     sigterm_arrives),
 			 0);
 }
 
 static void queued_data_outlasts_the_call(void **state)
 {
 	assert_int_equal(RUN(connect_first, call_begins, task_sends_until_paused, call_succeeds,
-			     client_reads_to_the_end, terminate),
+			     client_reads_to_the_end, sigterm_arrives),
 			 0);
 }
 
@@ -299,13 +301,13 @@ static void a_failure_on_either_side_ends_only_that_connection(void **state)
 {
 	assert_int_equal(RUN(connect_first, call_begins, client_resets, call_is_cancelled,
 			     connect_second, call_begins, call_fails, client_reads_to_the_end,
-			     terminate),
+			     sigterm_arrives),
 			 0);
 }
 
 static void an_interrupt_cancels_open_calls(void **state)
 {
-	assert_int_equal(RUN(connect_first, call_begins, interrupt), 130);
+	assert_int_equal(RUN(connect_first, call_begins, user_interrupts), 130);
 	assert_true(peer.cancelled);
 }
 

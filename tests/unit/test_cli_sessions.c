@@ -21,14 +21,14 @@
 
 #include <cmocka.h>
 
-enum { LIMIT_S = 300 };
+enum { TIMEOUT_S = 300 };
 
 static char dir[] = "/tmp/test_cli_sessions.XXXXXX";
 static struct fake_manager *fake;
 static int terminal;
 static pid_t child;
 
-static void start(const char *line, const char *answers)
+static void start_command(const char *line, const char *answers)
 {
 	sw_autostrv char **words = unit_words(line);
 
@@ -73,8 +73,8 @@ static bool has_echo(void)
 	return (settings.c_lflag & ECHO) != 0;
 }
 
-/* Returns the exit status, or 128 plus the signal. The terminal must be back in its normal mode. */
-static int finish(void)
+/* Returns the exit status, or 128 plus the signal number. The terminal's mode must have been restored. */
+static int wait_for_exit(void)
 {
 	int status;
 
@@ -95,13 +95,13 @@ static void secrets_are_not_echoed(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		start(rows[i].line, "answer Info locked: true\n");
+		start_command(rows[i].line, "answer Info locked: true\n");
 		read_until(": ");
 		while (has_echo())
 			usleep(1000);
 		send_text(terminal, "word\n");
 		assert_string_equal(read_until("\n"), "\r\n");
-		assert_int_equal(finish(), 0);
+		assert_int_equal(wait_for_exit(), 0);
 		assert_non_null(strstr(fake->canned.requests, rows[i].request));
 	}
 }
@@ -109,7 +109,7 @@ static void secrets_are_not_echoed(void **state)
 static void exec_forwards_every_key_and_the_size_of_the_terminal(void **state)
 {
 	(void)state;
-	start("swarmctl exec -it 1task1 sh", "answer Exec ended: true code: 3\n");
+	start_command("swarmctl exec -it 1task1 sh", "answer Exec ended: true code: 3\n");
 	await_request("Exec start");
 	while (has_echo())
 		usleep(1000);
@@ -117,7 +117,7 @@ static void exec_forwards_every_key_and_the_size_of_the_terminal(void **state)
 	await_request("Exec data: <1 bytes>");
 	assert_int_equal(ioctl(terminal, TIOCSWINSZ, &(struct winsize){.ws_row = 5, .ws_col = 9}),
 			 0);
-	assert_int_equal(finish(), 3);
+	assert_int_equal(wait_for_exit(), 3);
 	assert_non_null(strstr(fake->canned.requests, "Exec size { rows: 5 columns: 9 }"));
 }
 
@@ -129,7 +129,7 @@ static void exec_waits_for_a_slow_terminal(void **state)
 	size_t n = 0;
 
 	(void)state;
-	start("swarmctl exec -it 1task1 sh", answer);
+	start_command("swarmctl exec -it 1task1 sh", answer);
 	while (has_echo())
 		usleep(1000);
 	send_text(terminal, "a");
@@ -139,19 +139,19 @@ static void exec_waits_for_a_slow_terminal(void **state)
 	for (char c; read(terminal, &c, 1) == 1 && c == '0';)
 		n++;
 	assert_int_equal(n, SIZE);
-	assert_int_equal(finish(), 0);
+	assert_int_equal(wait_for_exit(), 0);
 }
 
-/* Reads the next line of port-forward, and connects to the port that it names. */
+/* Reads the next line that port-forward prints, and connects to the port that it names. */
 static int connect_to_forward(const char *address)
 {
-	struct sockaddr_in a = {.sin_family = AF_INET, .sin_addr.s_addr = inet_addr(address)};
+	struct sockaddr_in addr = {.sin_family = AF_INET, .sin_addr.s_addr = inet_addr(address)};
 	const char *colon = sw_after(read_until("\n"), address);
 	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
 	assert_non_null(colon);
-	a.sin_port = htons((uint16_t)strtol(colon + 1, NULL, 10));
-	assert_int_equal(connect(fd, (struct sockaddr *)&a, sizeof a), 0);
+	addr.sin_port = htons((uint16_t)strtol(colon + 1, NULL, 10));
+	assert_int_equal(connect(fd, (struct sockaddr *)&addr, sizeof addr), 0);
 	return fd;
 }
 
@@ -160,8 +160,8 @@ static void port_forward_relays_each_port_and_defaults_to_loopback(void **state)
 	char reply[16] = "";
 
 	(void)state;
-	start("swarmctl port-forward 1task1 0:80 127.0.0.2:0:81",
-	      "answer Forward data: \"pong\"\n");
+	start_command("swarmctl port-forward 1task1 0:80 127.0.0.2:0:81",
+		      "answer Forward data: \"pong\"\n");
 	sw_autoclose int idle = connect_to_forward("127.0.0.1");
 	await_request("node_id: 000000000000n } port: 80");
 	sw_autoclose int fd = connect_to_forward("127.0.0.2");
@@ -171,65 +171,66 @@ static void port_forward_relays_each_port_and_defaults_to_loopback(void **state)
 	assert_string_equal(reply, "pong");
 	assert_non_null(strstr(fake->canned.requests, "port: 81 }\nForward data: \"ping\""));
 	kill(child, SIGINT);
-	assert_int_equal(finish(), 130);
+	assert_int_equal(wait_for_exit(), 130);
 	assert_true(read(idle, reply, 1) <= 0);
 }
 
-static void port_forward_reports_a_refused_connection_and_goes_on(void **state)
+static void port_forward_reports_a_refused_connection_and_continues(void **state)
 {
 	(void)state;
-	start("swarmctl port-forward 1task1 0:80", "refuse Forward SW_EIO connection refused\n");
+	start_command("swarmctl port-forward 1task1 0:80",
+		      "refuse Forward SW_EIO connection refused\n");
 	close(connect_to_forward("127.0.0.1"));
 	read_until("port-forward: connection refused");
 	kill(child, SIGTERM);
-	assert_int_equal(finish(), 0);
+	assert_int_equal(wait_for_exit(), 0);
 }
 
 static void the_dashboard_is_read_only_by_default(void **state)
 {
 	(void)state;
-	start("swarmctl dashboard", "");
+	start_command("swarmctl dashboard", "");
 	assert_non_null(strstr(read_until("Ctrl-C"), "read-only"));
 	kill(child, SIGKILL);
-	finish();
+	wait_for_exit();
 }
 
-static void a_wait_shows_its_table_and_ends_on_sigterm(void **state)
+static void a_waiting_command_shows_its_table_and_exits_on_sigterm(void **state)
 {
 	(void)state;
-	start("swarmctl service scale web=1",
-	      "object SERVICE id: s spec { name: \"web\" replicas: 1 }\n");
+	start_command("swarmctl service scale web=1",
+		      "object SERVICE id: s spec { name: \"web\" replicas: 1 }\n");
 	read_until("0/1");
 	kill(child, SIGTERM);
 	read_until("Interrupted.");
-	assert_int_equal(finish(), 130);
+	assert_int_equal(wait_for_exit(), 130);
 }
 
-static void a_generated_service_name_comes_from_the_image(void **state)
+static void a_generated_service_name_is_based_on_the_image(void **state)
 {
 	(void)state;
-	start("swarmctl service create -d r.example:5000/team/my.app:1", "");
-	assert_int_equal(finish(), 0);
+	start_command("swarmctl service create -d r.example:5000/team/my.app:1", "");
+	assert_int_equal(wait_for_exit(), 0);
 	assert_non_null(strstr(fake->canned.requests, "spec { name: \"my-app_"));
 }
 
 static void a_large_build_context_is_sent_in_parts(void **state)
 {
 	static const char zeros[600 << 10];
-	struct sw_error e;
+	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(sw_mkdir_p("app", 0700, &e), 0);
-	assert_int_equal(sw_write_file_fast("Dockerfile", "FROM a", 6, 0600, &e), 0);
-	assert_int_equal(sw_write_file_fast("app/a", zeros, sizeof zeros, 0600, &e), 0);
+	assert_int_equal(sw_mkdir_p("app", 0700, &err), 0);
+	assert_int_equal(sw_write_file_fast("Dockerfile", "FROM a", 6, 0600, &err), 0);
+	assert_int_equal(sw_write_file_fast("app/a", zeros, sizeof zeros, 0600, &err), 0);
 	assert_int_equal(symlink("a", "link"), 0);
 	for (int i = 1; i <= 1000; i++) {
 		sw_autofree char *name = sw_asprintf("app/b%04d", i);
 
 		assert_int_equal(link("link", name), 0);
 	}
-	start("swarmctl build -q -f Dockerfile app", "answer ImageBuild image { }\n");
-	assert_int_equal(finish(), 0);
+	start_command("swarmctl build -q -f Dockerfile app", "answer ImageBuild image { }\n");
+	assert_int_equal(wait_for_exit(), 0);
 	assert_non_null(
 		strstr(fake->canned.requests, "ImageBuild entries { entries { path: \"b1000\""));
 	assert_true(sw_ends_with(fake->canned.requests,
@@ -242,7 +243,7 @@ static void a_large_build_context_is_sent_in_parts(void **state)
 static int setup(void **state)
 {
 	(void)state;
-	alarm(LIMIT_S);
+	alarm(TIMEOUT_S);
 	signal(SIGPIPE, SIG_IGN);
 	if (mkdtemp(dir) == NULL || chdir(dir) != 0)
 		return -1;
@@ -255,11 +256,11 @@ static int setup(void **state)
 
 static int teardown(void **state)
 {
-	struct sw_error e;
+	struct sw_error err;
 
 	(void)state;
 	fake_manager_stop(fake);
-	return sw_remove_tree(dir, &e);
+	return sw_remove_tree(dir, &err);
 }
 
 int main(void)
@@ -269,10 +270,10 @@ int main(void)
 		cmocka_unit_test(exec_forwards_every_key_and_the_size_of_the_terminal),
 		cmocka_unit_test(exec_waits_for_a_slow_terminal),
 		cmocka_unit_test(port_forward_relays_each_port_and_defaults_to_loopback),
-		cmocka_unit_test(port_forward_reports_a_refused_connection_and_goes_on),
+		cmocka_unit_test(port_forward_reports_a_refused_connection_and_continues),
 		cmocka_unit_test(the_dashboard_is_read_only_by_default),
-		cmocka_unit_test(a_wait_shows_its_table_and_ends_on_sigterm),
-		cmocka_unit_test(a_generated_service_name_comes_from_the_image),
+		cmocka_unit_test(a_waiting_command_shows_its_table_and_exits_on_sigterm),
+		cmocka_unit_test(a_generated_service_name_is_based_on_the_image),
 		cmocka_unit_test(a_large_build_context_is_sent_in_parts),
 	};
 

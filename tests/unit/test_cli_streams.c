@@ -1,5 +1,5 @@
 // links: cli
-/* The deadlines, retries and flow control of swarmctl. The test replaces the clock, and the calls of proto/rpc. */
+/* The deadlines, retries and flow control of swarmctl, with a fake clock and a fake proto/rpc. */
 #include "base/fs.h"
 #include "base/listen.h"
 #include "base/mem.h"
@@ -16,7 +16,7 @@
 
 #include <cmocka.h>
 
-#pragma GCC diagnostic ignored "-Wunused-parameter" /* most stand-ins ignore their parameters */
+#pragma GCC diagnostic ignored "-Wunused-parameter" /* most fakes ignore their parameters */
 
 static char dir[] = "/tmp/test_cli_streams.XXXXXX";
 static struct rpc_stream {
@@ -25,7 +25,7 @@ static struct rpc_stream {
 	void *arg;
 	struct sw_error status;
 	uint64_t deadline_ms;
-	bool full, ended, paused;
+	bool full, input_ended, paused;
 	unsigned calls;
 	int upload, download; /* the files that the other side writes and reads */
 } peer;
@@ -45,13 +45,13 @@ void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
 {
 }
 
-void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const ProtobufCMessage *q,
+void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const ProtobufCMessage *request,
 	       uint64_t ms, void (*cb)(const ProtobufCMessage *, const struct sw_error *, void *),
 	       void *arg)
 {
 }
 
-static void on_idle(uv_idle_t *h)
+static void peer_on_idle(uv_idle_t *h)
 {
 	static uint8_t data[2 << 20];
 	Pb__CopyReply part = PB__COPY_REPLY__INIT;
@@ -59,7 +59,7 @@ static void on_idle(uv_idle_t *h)
 
 	if (peer.ops->on_writable != NULL)
 		peer.ops->on_writable(&peer, peer.arg);
-	if (peer.paused || !peer.ended)
+	if (peer.paused || !peer.input_ended)
 		return;
 	if ((n = read(peer.download, data, sizeof data)) > 0) {
 		part.data = (ProtobufCBinaryData){(size_t)n, data};
@@ -76,10 +76,10 @@ struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, u
 	peer.ops = ops;
 	peer.arg = arg;
 	peer.deadline_ms = ms;
-	peer.ended = false;
+	peer.input_ended = false;
 	assert_true(++peer.calls < 200);
 	uv_idle_init((uv_loop_t *)c, &peer.idle);
-	uv_idle_start(&peer.idle, on_idle);
+	uv_idle_start(&peer.idle, peer_on_idle);
 	return &peer;
 }
 
@@ -88,18 +88,18 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 {
 	const Pb__CopyRequest *copy = (const void *)m;
 	const Pb__ExecRequest *exec = (const void *)m;
-	const ProtobufCBinaryData *d;
+	const ProtobufCBinaryData *data;
 
 	if (m->descriptor == &pb__copy_request__descriptor &&
 	    copy->part_case == PB__COPY_REQUEST__PART_DATA)
-		d = &copy->data;
+		data = &copy->data;
 	else if (m->descriptor == &pb__exec_request__descriptor &&
 		 exec->part_case == PB__EXEC_REQUEST__PART_DATA)
-		d = &exec->data;
+		data = &exec->data;
 	else
 		return true;
 	s->full = !s->full;
-	return !s->full && sw_write_all(s->upload, d->data, d->len) == 0;
+	return !s->full && sw_write_all(s->upload, data->data, data->len) == 0;
 }
 
 size_t rpc_stream_queued(const struct rpc_stream *s)
@@ -114,12 +114,12 @@ void rpc_stream_pause(struct rpc_stream *s, bool paused)
 
 void rpc_stream_half_close(struct rpc_stream *s)
 {
-	s->ended = true;
+	s->input_ended = true;
 }
 
 void rpc_stream_cancel(struct rpc_stream *s)
 {
-	s->ended = true;
+	s->input_ended = true;
 	s->status.code = SW_ECANCELED;
 }
 
@@ -151,7 +151,7 @@ static void calls_have_deadlines_and_only_safe_ones_are_retried(void **state)
 		{METHOD_HostStop, SW_EIO, 1800, false},
 		{METHOD_ClusterLeave, SW_EIO, 1800, false},
 	};
-	const Pb__ListRequest q = PB__LIST_REQUEST__INIT;
+	const Pb__ListRequest request = PB__LIST_REQUEST__INIT;
 	struct sw_error err;
 	struct client *c;
 
@@ -162,8 +162,8 @@ static void calls_have_deadlines_and_only_safe_ones_are_retried(void **state)
 
 		peer = (struct rpc_stream){.status.code = rows[i].code, .download = -1};
 		rc = rows[i].method == METHOD_List
-			     ? client_list(c, &q, NULL, &err)
-			     : client_call(c, rows[i].method, &q.base, NULL, &err);
+			     ? client_list(c, &request, NULL, &err)
+			     : client_call(c, rows[i].method, &request.base, NULL, &err);
 		assert_int_equal(rc, rows[i].code);
 		assert_int_equal(peer.deadline_ms, rows[i].deadline_s * 1000);
 		if (rows[i].retried)
@@ -174,8 +174,8 @@ static void calls_have_deadlines_and_only_safe_ones_are_retried(void **state)
 	client_free(c);
 }
 
-/* Runs a command with the file "big" as its input. What it sends is saved in the file "sent". */
-static int run(const char *line, const char *download)
+/* Runs a command with the file "big" as its input. The data it sends is saved in the file "sent". */
+static int run_command(const char *line, const char *download)
 {
 	sw_autostrv char **words = sw_strv_split(line, ' ');
 	sw_autoclose int in = open("big", O_RDONLY), up = creat("sent", 0600),
@@ -188,29 +188,33 @@ static int run(const char *line, const char *download)
 
 static void a_full_stream_loses_no_input(void **state)
 {
-	assert_int_equal(run("swarmctl cp - web:/", "") ?: system("cmp big sent"), 0);
-	assert_int_not_equal(run("swarmctl exec -i web cat", ""), 0); /* No exit status arrives. */
+	assert_int_equal(run_command("swarmctl cp - web:/", "") ?: system("cmp big sent"), 0);
+	assert_int_not_equal(run_command("swarmctl exec -i web cat", ""),
+			     0); /* No exit status arrives. */
 	assert_int_equal(system("cmp big sent"), 0);
 }
 
 static void an_upload_follows_a_link_only_on_request(void **state)
 {
-	assert_int_equal(run("swarmctl cp link web:/", "") ?: system("tar tvf sent | grep -q ^l"),
+	assert_int_equal(run_command("swarmctl cp link web:/", "")
+				 ?: system("tar tvf sent | grep -q ^l"),
 			 0);
-	assert_int_equal(run("swarmctl cp -L link web:/", "") ?: system("tar xOf sent | cmp big"),
+	assert_int_equal(run_command("swarmctl cp -L link web:/", "")
+				 ?: system("tar xOf sent | cmp big"),
 			 0);
 }
 
 static void a_failed_upload_is_cancelled(void **state)
 {
-	assert_int_not_equal(run("swarmctl cp missing web:/", ""), 0);
+	assert_int_not_equal(run_command("swarmctl cp missing web:/", ""), 0);
 	assert_int_equal(peer.status.code, SW_ECANCELED);
 }
 
 static void a_download_is_complete_when_cp_returns(void **state)
 {
 	assert_int_equal(system("tar cf big.tar big"), 0);
-	assert_int_equal(run("swarmctl cp web:/big copy", "big.tar") ?: system("cmp big copy"), 0);
+	assert_int_equal(
+		run_command("swarmctl cp web:/big copy", "big.tar") ?: system("cmp big copy"), 0);
 }
 
 static int setup(void **state)
@@ -244,9 +248,9 @@ void passphrase_free(char *p)
 /* A typing mistake would make the backup useless. */
 static void only_the_passphrase_of_a_new_backup_is_confirmed(void **state)
 {
-	assert_int_equal(run("swarmctl cluster backup file", ""), 1);
+	assert_int_equal(run_command("swarmctl cluster backup file", ""), 1);
 	assert_true(asked_twice);
-	assert_int_equal(run("swarmctl cluster backup --check file", ""), 1);
+	assert_int_equal(run_command("swarmctl cluster backup --check file", ""), 1);
 	assert_false(asked_twice);
 }
 

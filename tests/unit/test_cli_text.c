@@ -68,16 +68,16 @@ static void add_step(struct build_progress *p, const char *text)
 }
 
 /* Returns what `draw` writes to standard error, with runs of spaces shortened to one. */
-static const char *drawn_by(void (*draw)(struct build_progress *), struct build_progress *p)
+static const char *capture_drawing(void (*draw)(struct build_progress *), struct build_progress *p)
 {
 	static char text[4096];
-	sw_autoclose int saved = dup(STDERR_FILENO);
+	sw_autoclose int saved_stderr = dup(STDERR_FILENO);
 	FILE *f = tmpfile();
 	size_t n = 0;
 
 	dup2(fileno(f), STDERR_FILENO);
 	draw(p);
-	dup2(saved, STDERR_FILENO);
+	dup2(saved_stderr, STDERR_FILENO);
 	rewind(f);
 	for (int c, last = 0; n < sizeof text - 1 && (c = getc(f)) != EOF; last = c)
 		if (c != ' ' || last != ' ')
@@ -97,17 +97,18 @@ static void live_progress_keeps_the_last_output_of_a_failed_step(void **state)
 	add_step(p, "vertex: 2 kind: BUILD_STEP_LINE text: copying");
 	add_step(p, "kind: BUILD_STEP_WARNING text: careful");
 	fake_now_ms += 500;
-	assert_string_equal(drawn_by(build_progress_tick, p), "\033[2K[+] Building 0.5s (1/2) \n"
-							      "\033[2K => CACHED FROM 0.0s\n"
-							      "\033[2K => COPY 0.5s\n"
-							      "\033[2K => => # copying \n\033[J");
-	assert_string_equal(drawn_by(build_progress_tick, p), "");
+	assert_string_equal(capture_drawing(build_progress_tick, p),
+			    "\033[2K[+] Building 0.5s (1/2) \n"
+			    "\033[2K => CACHED FROM 0.0s\n"
+			    "\033[2K => COPY 0.5s\n"
+			    "\033[2K => => # copying \n\033[J");
+	assert_string_equal(capture_drawing(build_progress_tick, p), "");
 	add_step(p, "vertex: 3 name: RUN");
 	add_step(p, "vertex: 2 kind: BUILD_STEP_DONE ms: 700");
 	add_step(p, "vertex: 3 kind: BUILD_STEP_LINE text: first");
 	add_step(p, "vertex: 3 kind: BUILD_STEP_LINE text: second");
 	add_step(p, "vertex: 3 kind: BUILD_STEP_FAILED ms: 900");
-	assert_string_equal(drawn_by(build_progress_end, p),
+	assert_string_equal(capture_drawing(build_progress_end, p),
 			    "\033[4A\033[2K[+] Building 0.5s (3/3) \n"
 			    "\033[2K => CACHED FROM 0.0s\n"
 			    "\033[2K => COPY 0.7s\n"
@@ -119,7 +120,8 @@ static void live_progress_keeps_the_last_output_of_a_failed_step(void **state)
 static void a_quiet_build_draws_nothing_on_a_terminal(void **state)
 {
 	(void)state;
-	assert_string_equal(drawn_by(build_progress_end, build_progress_new(true, true)), "");
+	assert_string_equal(capture_drawing(build_progress_end, build_progress_new(true, true)),
+			    "");
 }
 
 int main(void)

@@ -2,20 +2,21 @@
 // with: lib/fake_manager.c lib/canned.c lib/msg_text.c lib/transcript.c
 /*
  * Runs every swarmctl command against managers and an agent that record their requests. In the
- * transcripts in data/commands (lib/transcript.h) a line "$ node rm n1" is run. Its results follow:
+ * transcripts (data/commands, lib/transcript.h), a line such as "$ node rm n1" runs a command and
+ * is followed by its results:
  *
  *     > NodeRemove ref: "n1"     a request
  *     n1                         a line of standard output
  *     ! warning: …               a line of standard error
  *     = 1                        an exit status that is not 0
  *
- * The lines before it set up the managers (lib/fake_manager.h): objects last for the rest of the
+ * The preceding lines set up the managers (lib/fake_manager.h): objects last for the rest of the
  * file, and answers apply to the next command only. "file NAME TEXT" creates a file, "stdin TEXT"
  * sets the input of the next command, and "look NAME" shows a file. There are also:
  *
  *     % node ls          runs a command like "$", but does not show its requests
  *     env NAME=VALUE     sets a variable for the next command
- *     terminal 1         makes this descriptor of the next command a terminal of 60 by 20
+ *     terminal 1         connects this descriptor of the next command to a 60x20 terminal
  *     disk-full          makes the next command's writes to standard output fail
  *     sh COMMAND         runs a shell command and shows its output
  *     no-reruns          from here on, the file's commands are not rerun with variations
@@ -49,7 +50,7 @@
 #include <cmocka.h>
 
 enum { NOW = 1780315200 }; /* 2026-06-01T12:00:00Z */
-enum { MAX_TEXT = 4 << 20, LIMIT_S = 120 };
+enum { MAX_TEXT = 4 << 20, TIMEOUT_S = 120 };
 
 /* The wall clock is frozen, so that output such as "3 hours ago" is stable. */
 int clock_gettime(clockid_t id, struct timespec *t)
@@ -86,7 +87,8 @@ int usleep(useconds_t us)
 
 static char dir[] = "/tmp/test_commands.XXXXXX";
 static struct fake_manager *fake;
-static struct sw_strmap seen; /* keyed by command and option, as in "node rm --force" */
+/* The commands and options that were run, such as "node rm --force". NULL marks an option without effect. */
+static struct sw_strmap seen;
 
 /* ---- one command ---- */
 
@@ -110,7 +112,7 @@ static char *read_all(int fd)
 
 static int test_stderr; /* standard error of the test */
 static char *current_command;
-static int terminal_fd = -1; /* the descriptor of the command that is a terminal */
+static int terminal_fd = -1; /* which of the command's descriptors is a terminal */
 static bool disk_full;
 
 /* Replaces `fd` with a terminal, and returns the side that receives the output. */
@@ -128,7 +130,7 @@ static int attach_terminal(int fd)
 	return master;
 }
 
-static void on_timeout(int signum)
+static void command_on_timeout(int signum)
 {
 	(void)signum;
 	(void)!write(test_stderr, current_command, strlen(current_command));
@@ -136,7 +138,7 @@ static void on_timeout(int signum)
 	_exit(1);
 }
 
-static struct result run(char **words, const char *given, const char *input)
+static struct result run_command(char **words, const char *given, const char *input)
 {
 	int saved_fds[3], files[3];
 	struct result r;
@@ -163,7 +165,7 @@ static struct result run(char **words, const char *given, const char *input)
 		dup2(full, STDOUT_FILENO);
 	}
 	test_stderr = saved_fds[2];
-	alarm(LIMIT_S);
+	alarm(TIMEOUT_S);
 	r.status = cli_main((int)sw_strv_len(words), words);
 	alarm(0);
 	fflush(NULL);
@@ -180,7 +182,7 @@ static struct result run(char **words, const char *given, const char *input)
 	return r;
 }
 
-static bool is_same(const struct result *a, const struct result *b)
+static bool results_equal(const struct result *a, const struct result *b)
 {
 	return a->status == b->status && sw_streq(a->requests, b->requests) &&
 	       sw_streq(a->out, b->out) && sw_streq(a->err, b->err);
@@ -200,9 +202,9 @@ static char *without_dir(const char *text)
 {
 	struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 
-	for (const char *at, *home = getenv("HOME"); (at = strstr(text, home)) != NULL;
-	     text = at + strlen(home)) {
-		sw_buf_add(&b, text, (size_t)(at - text));
+	for (const char *match, *home = getenv("HOME"); (match = strstr(text, home)) != NULL;
+	     text = match + strlen(home)) {
+		sw_buf_add(&b, text, (size_t)(match - text));
 		sw_buf_adds(&b, "~");
 	}
 	sw_buf_adds(&b, text);
@@ -222,7 +224,8 @@ static void put_result(struct transcript *t, const struct result *r)
 }
 
 /* Returns the option that `word` names, and stores the number of words it occupies in `ret_n`. */
-static const struct cli_option *option_of(const struct command *c, const char *word, size_t *ret_n)
+static const struct cli_option *find_option(const struct command *c, const char *word,
+					    size_t *ret_n)
 {
 	size_t len = strcspn(word, "=");
 
@@ -242,11 +245,11 @@ static const struct cli_option *option_of(const struct command *c, const char *w
 #define END_OF_EVENTS "refuse Watch SW_EINTERNAL nothing more happens\n"
 
 /*
- * Reruns the command with each option left out in turn; the result must differ. Without an option,
- * the command may wait forever.
+ * Reruns the command with each option left out in turn; the result must differ. Without the option,
+ * the command might wait forever, so its watches are made to fail.
  */
 static void check_options(char **words, const char *given, const char *input,
-			  const struct result *with)
+			  const struct result *with_option)
 {
 	sw_autofree char *bounded =
 		sw_asprintf("%s\n" END_OF_EVENTS END_OF_EVENTS END_OF_EVENTS, given);
@@ -259,22 +262,23 @@ static void check_options(char **words, const char *given, const char *input,
 	sw_strmap_set(&seen, c->words, &seen);
 	for (int i = command_words + 1; i < n && words[i][0] == '-' && words[i][1] != 0;
 	     i += (int)n_words) {
-		const struct cli_option *o = option_of(c, words[i], &n_words);
+		const struct cli_option *o = find_option(c, words[i], &n_words);
 		sw_autofree char *name =
 			sw_asprintf("%s --%s", c->words, o != NULL ? o->name : "help");
-		char **fewer = NULL;
-		struct result without;
+		char **remaining_words = NULL;
+		struct result without_option;
 
 		if (o == NULL || sw_strmap_get(&seen, name) != NULL)
 			continue;
 		for (int k = 0; k < n; k++)
 			if (k < i || k >= i + (int)n_words)
-				fewer = sw_strv_add(fewer, words[k]);
+				remaining_words = sw_strv_add(remaining_words, words[k]);
 		current_command = name;
-		without = run(fewer, bounded, input);
-		sw_strmap_set(&seen, name, is_same(with, &without) ? NULL : &seen);
-		result_fini(&without);
-		sw_strv_free(fewer);
+		without_option = run_command(remaining_words, bounded, input);
+		sw_strmap_set(&seen, name,
+			      results_equal(with_option, &without_option) ? NULL : &seen);
+		result_fini(&without_option);
+		sw_strv_free(remaining_words);
 	}
 }
 
@@ -306,7 +310,7 @@ static void check_failures(char **words, const char *given, const char *input, u
 		return;
 	sw_strmap_set(&seen, key, &seen);
 	for (fake->failing_call = 1; fake->failing_call <= calls; fake->failing_call++) {
-		struct result r = run(words, given, input);
+		struct result r = run_command(words, given, input);
 		sw_autofree char *name = sw_asprintf("%s: %s", c->words, fake->failed_method);
 		bool reported = r.status != 0 && strstr(r.err, FAKE_FAILURE) != NULL;
 
@@ -325,7 +329,7 @@ static struct {
 	struct sw_buf objects; /* for all commands */
 	struct sw_buf answers; /* for the next command only */
 	char *input;
-	char *variable, *former_value; /* set by "env" */
+	char *variable, *saved_value; /* set by "env" */
 	bool no_reruns;
 } script = {.objects = SW_BUF_INIT(CANNED_TEXT / 2), .answers = SW_BUF_INIT(CANNED_TEXT / 2)};
 
@@ -333,14 +337,13 @@ static void set_variable(const char *assignment)
 {
 	script.variable = sw_strndup(assignment, strcspn(assignment, "="));
 	if (getenv(script.variable) != NULL)
-		script.former_value = sw_strdup(getenv(script.variable));
+		script.saved_value = sw_strdup(getenv(script.variable));
 	setenv(script.variable, strchr(assignment, '=') + 1, 1);
 }
 
 static void restore_variable(void)
 {
-	sw_autofree char *name = take_ptr(&script.variable),
-			 *value = take_ptr(&script.former_value);
+	sw_autofree char *name = take_ptr(&script.variable), *value = take_ptr(&script.saved_value);
 
 	if (value != NULL)
 		setenv(name, value, 1);
@@ -353,15 +356,15 @@ static void run_line(struct transcript *t, const char *line, bool show_requests)
 {
 	sw_autofree char *given =
 		sw_asprintf("%s%s", sw_buf_str(&script.answers), sw_buf_str(&script.objects));
-	sw_autofree char *whole = sw_asprintf("swarmctl %s", line);
+	sw_autofree char *command_line = sw_asprintf("swarmctl %s", line);
 	const char *input = script.input != NULL ? script.input : "";
-	char **words = unit_words(whole);
+	char **words = unit_words(command_line);
 	struct result r;
 
-	current_command = whole;
+	current_command = command_line;
 	if (words == NULL)
 		fail_msg("a quote is not closed: %s", line);
-	r = run(words, given, input);
+	r = run_command(words, given, input);
 	if (!show_requests)
 		r.requests[0] = 0;
 	put_result(t, &r);
@@ -379,7 +382,7 @@ static void run_line(struct transcript *t, const char *line, bool show_requests)
 }
 
 /* Replaces each "\n" with a newline. */
-static char *unescaped(const char *s)
+static char *unescape(const char *s)
 {
 	struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 
@@ -397,25 +400,25 @@ static void make_file(const char *rest)
 {
 	const struct timespec times[] = {{.tv_sec = NOW}, {.tv_sec = NOW}};
 	sw_autofree char *name = sw_strndup(rest, strcspn(rest, " "));
-	sw_autofree char *text = unescaped(rest + strnlen(rest, strlen(name) + 1)),
+	sw_autofree char *text = unescape(rest + strnlen(rest, strlen(name) + 1)),
 			 *folder = sw_strdup(name);
-	struct sw_error e;
+	struct sw_error err;
 
 	if (strrchr(folder, '/') != NULL) {
 		*strrchr(folder, '/') = 0;
-		assert_int_equal(sw_mkdir_p(folder, 0755, &e), 0);
+		assert_int_equal(sw_mkdir_p(folder, 0755, &err), 0);
 	}
-	assert_int_equal(sw_write_file_fast(name, text, strlen(text), 0600, &e), 0);
+	assert_int_equal(sw_write_file_fast(name, text, strlen(text), 0600, &err), 0);
 	assert_int_equal(utimensat(AT_FDCWD, name, times, 0), 0);
 }
 
 static void show_file(struct transcript *t, const char *name)
 {
 	sw_autofree char *text = NULL;
-	struct sw_error e;
+	struct sw_error err;
 
-	if (sw_read_file(name, MAX_TEXT, &text, NULL, &e) != 0)
-		fail_msg("%s", e.msg);
+	if (sw_read_file(name, MAX_TEXT, &text, NULL, &err) != 0)
+		fail_msg("%s", err.msg);
 	transcript_put(t, "", text);
 }
 
@@ -464,7 +467,7 @@ static void handle_line(struct transcript *t, const char *line)
 	else if ((rest = sw_after(line, "look ")) != NULL)
 		show_file(t, rest);
 	else if ((rest = sw_after(line, "stdin ")) != NULL)
-		script.input = unescaped(rest);
+		script.input = unescape(rest);
 	else
 		fail_msg("unrecognized line: %s", line);
 }
@@ -537,12 +540,12 @@ static void every_command_and_option_has_a_transcript_and_an_effect(void **state
  */
 static int listen_at(const char *address, unsigned port)
 {
-	struct sockaddr_in a = {.sin_family = AF_INET, .sin_port = htons((uint16_t)port)};
+	struct sockaddr_in addr = {.sin_family = AF_INET, .sin_port = htons((uint16_t)port)};
 	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), on = 1;
 
-	inet_pton(AF_INET, address, &a.sin_addr);
+	inet_pton(AF_INET, address, &addr.sin_addr);
 	(void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
-	return bind(fd, (struct sockaddr *)&a, sizeof a) == 0 && listen(fd, 9) == 0 ? fd : -1;
+	return bind(fd, (struct sockaddr *)&addr, sizeof addr) == 0 && listen(fd, 9) == 0 ? fd : -1;
 }
 
 static int setup(void **state)
@@ -553,7 +556,7 @@ static int setup(void **state)
 
 	(void)state;
 	signal(SIGPIPE, SIG_IGN);
-	signal(SIGALRM, on_timeout);
+	signal(SIGALRM, command_on_timeout);
 	umask(022);
 	if (mkdtemp(dir) == NULL)
 		return -1;
@@ -563,7 +566,7 @@ static int setup(void **state)
 	setenv("LC_ALL", "C", 1); /* for the messages of tar */
 	setenv("SWARM_MONITOR", "0s", 1);
 	for (int tries = 0; listen_at("127.94.17.3", 2377) < 0; tries++)
-		if (tries > LIMIT_S || sleep(1) != 0)
+		if (tries > TIMEOUT_S || sleep(1) != 0)
 			return -1;
 	fake = fake_manager_start(dir);
 	return fake != NULL ? 0 : -1;
@@ -571,14 +574,14 @@ static int setup(void **state)
 
 static int teardown(void **state)
 {
-	struct sw_error e;
+	struct sw_error err;
 
 	(void)state;
 	fake_manager_stop(fake);
 	sw_strmap_fini(&seen, NULL);
 	sw_buf_fini(&script.objects);
 	sw_buf_fini(&script.answers);
-	return chdir("/") == 0 ? sw_remove_tree(dir, &e) : -1;
+	return chdir("/") == 0 ? sw_remove_tree(dir, &err) : -1;
 }
 
 int main(void)

@@ -2,8 +2,8 @@
 // with: lib/docker_api.c
 /*
  * Runs the shared stack file cases. The output of `stack config` and the objects that a deploy
- * would create are compared with what Docker's CLI makes of the same files. Intentional differences
- * are listed with their reasons, and must actually differ.
+ * would create are compared with the results of Docker's CLI for the same files. Cases that differ
+ * on purpose are listed with their reasons, and fail if they no longer differ.
  */
 #include "base/buf.h"
 #include "base/fs.h"
@@ -26,12 +26,13 @@
 
 /* ---- intentional differences ---- */
 
-#define SPEC          "the Compose specification has it"
+#define SPEC          "the Compose specification allows it"
 #define LENIENT_TYPES "like Compose, we accept any value that parses as the type, quoted or not"
 #define KEPT          "Docker's CLI drops it; we honour it"
 #define REFUSED_EARLY "Docker refuses it in the engine; we refuse it earlier, with its position"
 #define YAML          "Docker's CLI fails in its own JSON printer; there is nothing wrong with the file"
 #define VERSIONS      "Compose accepts version 2 files and unquoted versions"
+#define ROLLBACK      "in rollback_config, we treat failure_action: rollback as pause"
 #define CONTEXT       "like Compose, we print an absolute build context if the file has no version"
 
 static const struct {
@@ -59,7 +60,7 @@ static const struct {
 	{"oom-score-adj", KEPT},
 	{"tmpfs-one", KEPT},
 	{"restart-noq", "we honour restart: no; Docker's CLI drops it and always restarts"},
-	{"restart-no", "as restart-noq"},
+	{"restart-no", "same as restart-noq"},
 	{"duration-07", "durations are kept in ms: 1 µs becomes 1 ms"},
 	{"ports-long-05", REFUSED_EARLY},
 	{"ports-long-06", REFUSED_EARLY},
@@ -74,9 +75,9 @@ static const struct {
 	{"endpoint-bogus", REFUSED_EARLY},
 	{"secrets-driver", REFUSED_EARLY},
 	{"TestLoadSecretDriver#1", REFUSED_EARLY},
-	{"TestLoadV38#1", "credential_spec is for Windows: a warning, and nothing is looked up"},
-	{"promstack__cadvisor_docker-stack", "failure_action rollback of a rollback is pause"},
-	{"promstack__docker-stack", "failure_action rollback of a rollback is pause"},
+	{"TestLoadV38#1", "credential_spec is for Windows; we warn and ignore it"},
+	{"promstack__cadvisor_docker-stack", ROLLBACK},
+	{"promstack__docker-stack", ROLLBACK},
 	{"x-ext", KEPT},
 	{"yaml-bools", YAML},
 	{"TestNonStringKeys#2", YAML},
@@ -117,7 +118,7 @@ static const char *deviation_reason(const char *name)
 
 struct files {
 	const json_t *texts; /* name → text */
-	const char *folder;  /* holds the other files; may be NULL */
+	const char *folder;  /* contains the other files; may be NULL */
 	const json_t *env;
 	const char *stack;
 };
@@ -169,19 +170,20 @@ static struct compose_options options_of(const struct files *f, const char *cons
 	};
 }
 
-/* Returns a copy with the working folder's name filled in. */
-static json_t *with_folder(const json_t *j)
+/* Returns a copy in which the @WD placeholders are replaced with paths. */
+static json_t *expand_working_dir(const json_t *json)
 {
-	char *text = json_dumps(j, JSON_COMPACT), *at;
-	const char *out;
+	char *text = json_dumps(json, JSON_COMPACT), *match;
+	const char *rest;
 	struct sw_buf b = SW_BUF_INIT(64 << 20);
 	json_t *result;
 
-	for (out = text; (at = strstr(out, "@WD")) != NULL; out = strchr(at + 1, '@') + 1) {
-		sw_buf_add(&b, out, (size_t)(at - out));
-		sw_buf_adds(&b, sw_after(at, "@WD@") ? WD : "/up");
+	for (rest = text; (match = strstr(rest, "@WD")) != NULL;
+	     rest = strchr(match + 1, '@') + 1) {
+		sw_buf_add(&b, rest, (size_t)(match - rest));
+		sw_buf_adds(&b, sw_after(match, "@WD@") ? WD : "/up");
 	}
-	sw_buf_adds(&b, out);
+	sw_buf_adds(&b, rest);
 	result = json_loads(sw_buf_str(&b), 0, NULL);
 	sw_buf_fini(&b);
 	free(text);
@@ -189,55 +191,57 @@ static json_t *with_folder(const json_t *j)
 }
 
 /* Describes the first difference, or returns NULL if there is none. The caller frees the text. */
-static char *difference(const json_t *want, const json_t *actual, const char *path)
+static char *describe_difference(const json_t *expected, const json_t *actual, const char *path)
 {
 	const char *key;
 	json_t *value;
-	char *want_text, *actual_text, *text;
+	char *expected_text, *actual_text, *text;
 
-	if (json_equal(want, actual))
+	if (json_equal(expected, actual))
 		return NULL;
-	if (json_is_object(want) && json_is_object(actual)) {
-		json_object_foreach((json_t *)want, key, value)
+	if (json_is_object(expected) && json_is_object(actual)) {
+		json_object_foreach((json_t *)expected, key, value)
 		{
-			sw_autofree char *at = sw_asprintf("%s.%s", path, key);
+			sw_autofree char *item_path = sw_asprintf("%s.%s", path, key);
 
-			text = difference(value, json_object_get(actual, key), at);
+			text = describe_difference(value, json_object_get(actual, key), item_path);
 			if (text)
 				return text;
 		}
 		json_object_foreach((json_t *)actual, key,
-				    value) if (json_object_get(want, key) ==
+				    value) if (json_object_get(expected, key) ==
 					       NULL) return sw_asprintf("%s.%s: not wanted", path,
 									key);
 	}
-	if (json_is_array(want) && json_array_size(want) == json_array_size(actual))
-		for (size_t i = 0; i < json_array_size(want); i++) {
-			sw_autofree char *at = sw_asprintf("%s[%zu]", path, i);
+	if (json_is_array(expected) && json_array_size(expected) == json_array_size(actual))
+		for (size_t i = 0; i < json_array_size(expected); i++) {
+			sw_autofree char *item_path = sw_asprintf("%s[%zu]", path, i);
 
-			text = difference(json_array_get(want, i), json_array_get(actual, i), at);
+			text = describe_difference(json_array_get(expected, i),
+						   json_array_get(actual, i), item_path);
 			if (text)
 				return text;
 		}
-	want_text = want ? json_dumps(want, JSON_ENCODE_ANY | JSON_COMPACT) : NULL;
+	expected_text = expected ? json_dumps(expected, JSON_ENCODE_ANY | JSON_COMPACT) : NULL;
 	actual_text = actual ? json_dumps(actual, JSON_ENCODE_ANY | JSON_COMPACT) : NULL;
-	text = sw_asprintf("%s: want %.300s, have %.300s", path, want_text ? want_text : "nothing",
+	text = sw_asprintf("%s: want %.300s, have %.300s", path,
+			   expected_text ? expected_text : "nothing",
 			   actual_text ? actual_text : "nothing");
-	free(want_text);
+	free(expected_text);
 	free(actual_text);
 	return text;
 }
 
-/* Loads `text` with the same options, and returns how its stack differs from `wanted`, or NULL. */
+/* Loads `text` with the same options, and returns how its stack differs from `expected`, or NULL. */
 static char *check_deploy_of_text(const struct compose_options *options, const char *text,
-				  const json_t *wanted)
+				  const json_t *expected)
 {
 	const char *const order[] = {"printed.yml"};
 	struct files f = *(const struct files *)options->arg;
 	json_t *texts = f.texts ? json_copy((json_t *)f.texts) : json_object(), *actual;
 	struct compose_options o = *options;
-	struct compose_result r;
-	char *fault;
+	struct compose_result result;
+	char *failure;
 
 	json_object_set_new(texts, order[0], json_string(text));
 	f.texts = texts;
@@ -245,71 +249,72 @@ static char *check_deploy_of_text(const struct compose_options *options, const c
 	o.n_files = 1;
 	o.n_profiles = o.n_env_files = 0;
 	o.arg = &f;
-	if (compose_load(&o, &r) != 0) {
-		fault = sw_asprintf("what config prints is refused: %.300s", r.diagnostics);
+	if (compose_load(&o, &result) != 0) {
+		failure =
+			sw_asprintf("the output of config is refused: %.300s", result.diagnostics);
 	} else {
-		actual = docker_api_trim(docker_api_stack(r.spec));
-		fault = difference(wanted, actual, "deploy of config");
+		actual = docker_api_trim(docker_api_stack(result.spec));
+		failure = describe_difference(expected, actual, "deploy of config");
 		json_decref(actual);
 	}
-	compose_result_fini(&r);
+	compose_result_fini(&result);
 	json_decref(texts);
-	return fault;
+	return failure;
 }
 
 /*
  * The output of `stack config` must deploy the same stack as the files themselves. Docker's output
  * for stacks does not escape dollar signs, so they would be read as variables.
  */
-static char *check_printed(const struct compose_options *options, const json_t *wanted)
+static char *check_printed(const struct compose_options *options, const json_t *expected)
 {
 	struct compose_options o = *options;
-	struct compose_result r;
-	char *fault = NULL;
+	struct compose_result result;
+	char *failure = NULL;
 
 	o.config_only = true;
 	o.config = COMPOSE_YAML;
-	if (compose_load(&o, &r) != 0)
-		fault = sw_asprintf("config: refused: %.300s", r.diagnostics);
-	else if (strstr(r.config, "\nversion:") == NULL || strchr(r.config, '$') == NULL)
-		fault = check_deploy_of_text(options, r.config, wanted);
-	compose_result_fini(&r);
-	return fault;
+	if (compose_load(&o, &result) != 0)
+		failure = sw_asprintf("config: refused: %.300s", result.diagnostics);
+	else if (strstr(result.config, "\nversion:") == NULL || strchr(result.config, '$') == NULL)
+		failure = check_deploy_of_text(options, result.config, expected);
+	compose_result_fini(&result);
+	return failure;
 }
 
 /* Returns how the output of `stack config` differs from the case's, or NULL. */
-static char *check_config(const json_t *c, const struct files *f, const char *const *order,
+static char *check_config(const json_t *test_case, const struct files *f, const char *const *order,
 			  size_t n)
 {
-	struct compose_options o = options_of(f, order, n);
-	struct compose_result r;
-	char *fault = NULL;
+	struct compose_options options = options_of(f, order, n);
+	struct compose_result result;
+	char *failure = NULL;
 	int rc;
 
-	o.config_only = true;
-	o.config = COMPOSE_JSON;
-	rc = compose_load(&o, &r);
+	options.config_only = true;
+	options.config = COMPOSE_JSON;
+	rc = compose_load(&options, &result);
 
-	if (sw_streq(json_string_value(json_object_get(c, "expect")), "err")) {
+	if (sw_streq(json_string_value(json_object_get(test_case, "expect")), "err")) {
 		if (rc == 0)
-			fault = sw_strdup("was accepted");
-		else if (r.n_errors == 0 || strchr(r.diagnostics, ':') == NULL)
-			fault = sw_strdup("refused without a position");
+			failure = sw_strdup("was accepted");
+		else if (result.n_errors == 0 || strchr(result.diagnostics, ':') == NULL)
+			failure = sw_strdup("refused without a position");
 	} else if (rc) {
-		fault = sw_asprintf("refused: %.300s", r.diagnostics);
+		failure = sw_asprintf("refused: %.300s", result.diagnostics);
 	} else {
-		json_t *want = with_folder(json_object_get(c, "config"));
-		json_t *actual = json_loads(r.config, 0, NULL);
+		json_t *expected = expand_working_dir(json_object_get(test_case, "config"));
+		json_t *actual = json_loads(result.config, 0, NULL);
 
 		/* Docker adds a version to every file; we omit it if the file has none. */
 		if (json_object_get(actual, "version") == NULL)
-			json_object_del(want, "version");
-		fault = difference(want, actual, "config");
-		json_decref(want);
+			json_object_del(expected, "version");
+		failure = describe_difference(expected, actual, "config");
+		json_decref(expected);
 		json_decref(actual);
 	}
-	compose_result_fini(&r);
-	return fault;
+	compose_result_fini(&result);
+	return failure;
 }
 
 /* A config's relative target is resolved against the root folder. */
@@ -333,7 +338,7 @@ static void normalize_port(json_t *port)
 }
 
 /* Converts the notations of Docker's API to ours. */
-static void normalize(json_t *deploy)
+static void normalize_deploy(json_t *deploy)
 {
 	static const char *const file_kinds[] = {"Secrets", "Configs"};
 	json_t *service, *item;
@@ -341,19 +346,20 @@ static void normalize(json_t *deploy)
 
 	json_array_foreach(json_object_get(deploy, "services"), i, service)
 	{
-		json_t *t = json_object_get(service, "TaskTemplate");
-		json_t *c = json_object_get(t, "ContainerSpec");
-		json_t *mode = json_object_get(service, "Mode"), *init = json_object_get(c, "Init");
+		json_t *task = json_object_get(service, "TaskTemplate");
+		json_t *container = json_object_get(task, "ContainerSpec");
+		json_t *mode = json_object_get(service, "Mode"),
+		       *init = json_object_get(container, "Init");
 		json_t *replicated = json_object_get(mode, "Replicated");
 		json_t *replicas = json_object_get(replicated, "Replicas");
-		json_t *policy = json_object_get(t, "RestartPolicy");
+		json_t *policy = json_object_get(task, "RestartPolicy");
 		json_t *endpoint = json_object_get(service, "EndpointSpec");
 
-		json_object_del(c, "Privileges");
-		json_array_foreach(json_object_get(c, "CapabilityAdd"), k, item)
+		json_object_del(container, "Privileges");
+		json_array_foreach(json_object_get(container, "CapabilityAdd"), k, item)
 			json_string_set(item, sw_after(json_string_value(item), "CAP_"));
 		if (json_is_boolean(init))
-			json_object_set_new(c, "Init",
+			json_object_set_new(container, "Init",
 					    json_string(json_is_true(init) ? "true" : "false"));
 		if (replicated)
 			json_object_set_new(
@@ -376,19 +382,21 @@ static void normalize(json_t *deploy)
 			     "vip"))
 			json_object_del(endpoint, "Mode");
 		for (size_t n = 0; n < SW_COUNT(file_kinds); n++)
-			json_array_foreach(json_object_get(c, file_kinds[n]), k, item)
+			json_array_foreach(json_object_get(container, file_kinds[n]), k, item)
 				normalize_file(item);
 		json_array_foreach(json_object_get(endpoint, "Ports"), k, item)
 			normalize_port(item);
 		for (size_t n = 0; n < 2; n++) {
-			json_t *u = json_object_get(service, n ? "RollbackConfig" : "UpdateConfig");
-			const char *order = json_string_value(json_object_get(u, "Order"));
-			const char *action = json_string_value(json_object_get(u, "FailureAction"));
+			json_t *update =
+				json_object_get(service, n ? "RollbackConfig" : "UpdateConfig");
+			const char *order = json_string_value(json_object_get(update, "Order"));
+			const char *action =
+				json_string_value(json_object_get(update, "FailureAction"));
 
 			if (order && sw_streq(order, "stop-first"))
-				json_object_del(u, "Order");
+				json_object_del(update, "Order");
 			if (action && sw_streq(action, "pause"))
-				json_object_del(u, "FailureAction");
+				json_object_del(update, "FailureAction");
 		}
 	}
 	json_array_foreach(json_object_get(deploy, "networks"), i, item)
@@ -399,78 +407,78 @@ static void normalize(json_t *deploy)
 	}
 }
 
-static char *check_deploy(const json_t *c, const struct files *f, const char *const *order,
+static char *check_deploy(const json_t *test_case, const struct files *f, const char *const *order,
 			  size_t n)
 {
-	bool refused =
-		json_object_get(c, "deploy_error") || json_object_get(c, "deploy_errors_any_of");
-	struct compose_options o = options_of(f, order, n);
-	struct compose_result r;
-	json_t *want, *actual;
-	char *fault;
+	bool refused = json_object_get(test_case, "deploy_error") ||
+		       json_object_get(test_case, "deploy_errors_any_of");
+	struct compose_options options = options_of(f, order, n);
+	struct compose_result result;
+	json_t *expected, *actual;
+	char *failure;
 	int rc;
 
-	if (json_object_get(c, "deploy") == NULL && !refused)
+	if (json_object_get(test_case, "deploy") == NULL && !refused)
 		return NULL;
-	rc = compose_load(&o, &r);
+	rc = compose_load(&options, &result);
 	if (refused || rc) {
-		fault = refused == (rc != 0) ? NULL
-			: refused            ? sw_strdup("deploy: was accepted")
-				  : sw_asprintf("deploy: refused: %.300s", r.diagnostics);
-		compose_result_fini(&r);
-		return fault;
+		failure = refused == (rc != 0) ? NULL
+			  : refused            ? sw_strdup("deploy: was accepted")
+				    : sw_asprintf("deploy: refused: %.300s", result.diagnostics);
+		compose_result_fini(&result);
+		return failure;
 	}
-	want = with_folder(json_object_get(c, "deploy"));
-	normalize(want);
-	want = docker_api_trim(want);
-	actual = docker_api_trim(docker_api_stack(r.spec));
-	fault = difference(want, actual, "deploy");
-	if (fault == NULL)
-		fault = check_printed(&o, actual);
-	json_decref(want);
+	expected = expand_working_dir(json_object_get(test_case, "deploy"));
+	normalize_deploy(expected);
+	expected = docker_api_trim(expected);
+	actual = docker_api_trim(docker_api_stack(result.spec));
+	failure = describe_difference(expected, actual, "deploy");
+	if (failure == NULL)
+		failure = check_printed(&options, actual);
+	json_decref(expected);
 	json_decref(actual);
-	compose_result_fini(&r);
-	return fault;
+	compose_result_fini(&result);
+	return failure;
 }
 
 struct tally {
 	unsigned ran, failed, differ;
 };
 
-/* Frees `fault`. A case must fail if and only if it is listed in `deviations`. */
-static void record_result(struct tally *t, const char *set, const char *name, char *fault)
+/* Frees `failure`. A case must fail if and only if it is listed in `deviations`. */
+static void record_result(struct tally *t, const char *set, const char *name, char *failure)
 {
-	const char *why = deviation_reason(name);
+	const char *reason = deviation_reason(name);
 
 	t->ran++;
-	t->differ += fault && why;
-	if ((fault != NULL) != (why != NULL)) {
+	t->differ += failure && reason;
+	if ((failure != NULL) != (reason != NULL)) {
 		t->failed++;
 		printf("%s: %s: %s\n", set, name,
-		       fault ? fault : "no longer differs: take it off the list");
+		       failure ? failure : "no longer differs: take it off the list");
 	}
-	free(fault);
+	free(failure);
 }
 
-static void run(struct tally *t, const char *set, const char *name, const json_t *c,
-		const struct files *f, const char *const *order, size_t n)
+static void run_case(struct tally *t, const char *set, const char *name, const json_t *test_case,
+		     const struct files *f, const char *const *order, size_t n)
 {
-	char *fault = check_config(c, f, order, n);
+	char *failure = check_config(test_case, f, order, n);
 
-	record_result(t, set, name, fault ? fault : check_deploy(c, f, order, n));
+	record_result(t, set, name, failure ? failure : check_deploy(test_case, f, order, n));
 }
 
-/* ---- the sets ---- */
+/* ---- sets of cases ---- */
 
 static json_t *load_json(const char *name)
 {
 	sw_autofree char *path = sw_asprintf("%s/compose/%s", SW_CASES, name);
-	json_error_t e;
-	json_t *j = json_load_file(path, 0, &e);
+	json_error_t error;
+	json_t *json = json_load_file(path, 0, &error);
 
-	if (j == NULL)
+	if (json == NULL)
 		skip_without(path);
-	return j;
+	return json;
 }
 
 static void check_tally(const struct tally *t, const char *set, unsigned min_cases)
@@ -483,31 +491,32 @@ static void check_tally(const struct tally *t, const char *set, unsigned min_cas
 
 static void run_set(const char *set, unsigned min_cases)
 {
-	json_t *j = load_json(set), *cases = json_object_get(j, "cases"), *c;
+	json_t *json = load_json(set), *cases = json_object_get(json, "cases"), *test_case;
 	sw_autofree char *folder = sw_asprintf("%s/compose/loader", SW_CASES);
 	struct tally t = {0};
 	size_t i;
 
-	json_array_foreach(cases, i, c)
+	json_array_foreach(cases, i, test_case)
 	{
-		const json_t *input = json_object_get(c, "input"),
-			     *files = json_object_get(c, "files");
+		const json_t *input = json_object_get(test_case, "input"),
+			     *files = json_object_get(test_case, "files");
 		json_t *texts = json_is_object(files) ? json_deep_copy(files) : json_object();
-		const json_t *list = json_object_get(c, "order");
+		const json_t *list = json_object_get(test_case, "order");
 		const char *order[8] = {"stack.yml"};
 		size_t n = list ? json_array_size(list) : 1;
 		struct files f = {texts, json_is_array(files) ? folder : NULL,
-				  json_object_get(c, "env")};
+				  json_object_get(test_case, "env")};
 
 		assert_true(n <= SW_COUNT(order));
 		for (size_t k = 0; list && k < n; k++)
 			order[k] = json_string_value(json_array_get(list, k));
 		if (input)
 			json_object_set(texts, "stack.yml", (json_t *)input);
-		run(&t, set, json_string_value(json_object_get(c, "name")), c, &f, order, n);
+		run_case(&t, set, json_string_value(json_object_get(test_case, "name")), test_case,
+			 &f, order, n);
 		json_decref(texts);
 	}
-	json_decref(j);
+	json_decref(json);
 	check_tally(&t, set, min_cases);
 }
 
@@ -545,12 +554,12 @@ static void sort_list(json_t *list)
 	for (size_t i = 1; i < n; i++)
 		for (size_t k = i; k > 0; k--) {
 			json_t *a = json_array_get(list, k - 1), *b = json_array_get(list, k);
-			char *x = json_dumps(a, JSON_ENCODE_ANY | JSON_SORT_KEYS);
-			char *y = json_dumps(b, JSON_ENCODE_ANY | JSON_SORT_KEYS);
-			bool swap = strcmp(x, y) > 0;
+			char *a_text = json_dumps(a, JSON_ENCODE_ANY | JSON_SORT_KEYS);
+			char *b_text = json_dumps(b, JSON_ENCODE_ANY | JSON_SORT_KEYS);
+			bool swap = strcmp(a_text, b_text) > 0;
 
-			free(x);
-			free(y);
+			free(a_text);
+			free(b_text);
 			if (!swap)
 				break;
 			json_incref(a);
@@ -643,15 +652,15 @@ static void normalize_compose(json_t *config)
 		normalize_service(service);
 }
 
-static char *check_words(const json_t *c, const char *output)
+static char *check_words(const json_t *test_case, const char *output)
 {
-	const char *at = json_string_value(json_object_get(c, "at"));
+	const char *position = json_string_value(json_object_get(test_case, "at"));
 	json_t *word;
 	size_t i;
 
-	if (at && sw_after(output, at) == NULL)
-		return sw_asprintf("wanted a message at %s, got %.300s", at, output);
-	json_array_foreach(json_object_get(c, "words"), i,
+	if (position && sw_after(output, position) == NULL)
+		return sw_asprintf("wanted a message at %s, got %.300s", position, output);
+	json_array_foreach(json_object_get(test_case, "words"), i,
 			   word) if (strstr(output, json_string_value(word)) ==
 				     NULL) return sw_asprintf("wanted \"%s\" in %.300s",
 							      json_string_value(word), output);
@@ -662,71 +671,72 @@ static char *check_words(const json_t *c, const char *output)
 static json_t *parse_unescaping_dollars(const char *printed)
 {
 	struct sw_buf b = SW_BUF_INIT(1 << 20);
-	json_t *j;
+	json_t *json;
 
 	for (const char *p = printed; *p; p++) {
 		sw_buf_addc(&b, *p);
 		p += p[0] == '$' && p[1] == '$';
 	}
-	j = json_loads(sw_buf_str(&b), 0, NULL);
+	json = json_loads(sw_buf_str(&b), 0, NULL);
 	sw_buf_fini(&b);
-	return j;
+	return json;
 }
 
 /* Checks that deploying the files is the same as deploying their `stack config` output. */
-static char *check_round_trip(struct compose_options *o)
+static char *check_round_trip(struct compose_options *options)
 {
-	struct compose_result r;
+	struct compose_result result;
 	json_t *spec;
-	char *fault;
+	char *failure;
 
-	o->config_only = false;
-	o->config = COMPOSE_NO_CONFIG;
-	if (compose_load(o, &r) != 0) { /* some cases refer to missing files */
-		fault = strstr(r.diagnostics, "no such file")
-				? NULL
-				: sw_asprintf("deploy: refused: %.300s", r.diagnostics);
+	options->config_only = false;
+	options->config = COMPOSE_NO_CONFIG;
+	if (compose_load(options, &result) != 0) { /* some cases refer to missing files */
+		failure = strstr(result.diagnostics, "no such file")
+				  ? NULL
+				  : sw_asprintf("deploy: refused: %.300s", result.diagnostics);
 	} else {
-		spec = docker_api_trim(docker_api_stack(r.spec));
-		fault = check_printed(o, spec);
+		spec = docker_api_trim(docker_api_stack(result.spec));
+		failure = check_printed(options, spec);
 		json_decref(spec);
 	}
-	compose_result_fini(&r);
-	return fault;
+	compose_result_fini(&result);
+	return failure;
 }
 
-static char *check_compose(const json_t *c, struct compose_options *o)
+static char *check_compose(const json_t *test_case, struct compose_options *options)
 {
-	bool expect_error = sw_streq(json_string_value(json_object_get(c, "expect")), "err");
-	struct compose_result r;
-	json_t *want, *actual;
-	char *fault;
+	bool expect_error =
+		sw_streq(json_string_value(json_object_get(test_case, "expect")), "err");
+	struct compose_result result;
+	json_t *expected, *actual;
+	char *failure;
 	int rc;
 
-	o->config_only = !expect_error;
-	o->config = expect_error ? COMPOSE_NO_CONFIG : COMPOSE_JSON;
-	rc = compose_load(o, &r);
+	options->config_only = !expect_error;
+	options->config = expect_error ? COMPOSE_NO_CONFIG : COMPOSE_JSON;
+	rc = compose_load(options, &result);
 	if (expect_error || rc) {
-		fault = !expect_error ? sw_asprintf("refused: %.300s", r.diagnostics)
-			: rc          ? check_words(c, r.diagnostics)
-				      : sw_strdup("was accepted");
-		compose_result_fini(&r);
-		return fault;
+		failure = !expect_error ? sw_asprintf("refused: %.300s", result.diagnostics)
+			  : rc          ? check_words(test_case, result.diagnostics)
+					: sw_strdup("was accepted");
+		compose_result_fini(&result);
+		return failure;
 	}
-	want = with_folder(json_object_get(c, "config"));
-	actual = parse_unescaping_dollars(r.config);
-	normalize_compose(want);
+	expected = expand_working_dir(json_object_get(test_case, "config"));
+	actual = parse_unescaping_dollars(result.config);
+	normalize_compose(expected);
 	normalize_compose(actual);
-	fault = difference(want, actual, "config");
-	json_decref(want);
+	failure = describe_difference(expected, actual, "config");
+	json_decref(expected);
 	json_decref(actual);
-	compose_result_fini(&r);
-	return fault ? fault : check_round_trip(o);
+	compose_result_fini(&result);
+	return failure ? failure : check_round_trip(options);
 }
 
-static size_t texts_of(const json_t *c, const char *key, const char **ret, size_t max)
+static size_t get_strings(const json_t *test_case, const char *key, const char **ret, size_t max)
 {
-	const json_t *list = json_object_get(c, key);
+	const json_t *list = json_object_get(test_case, key);
 
 	assert_true(json_array_size(list) <= max);
 	for (size_t i = 0; i < json_array_size(list); i++)
@@ -746,22 +756,25 @@ static bool has_name(const json_t *files)
 
 static void compose_cases_pass(void **state)
 {
-	json_t *j = load_json("spec.json"), *cases = json_object_get(j, "cases"), *c;
+	json_t *json = load_json("spec.json"), *cases = json_object_get(json, "cases"), *test_case;
 	struct tally t = {0};
 	size_t i;
 
 	(void)state;
-	json_array_foreach(cases, i, c)
+	json_array_foreach(cases, i, test_case)
 	{
-		struct files f = {json_object_get(c, "files"), NULL, json_object_get(c, "env")};
+		struct files f = {json_object_get(test_case, "files"), NULL,
+				  json_object_get(test_case, "env")};
 		const char *order[8], *env_files[8], *profiles[8];
-		struct compose_options o = {
+		struct compose_options options = {
 			.files = order,
-			.n_files = texts_of(c, "order", order, SW_COUNT(order)),
+			.n_files = get_strings(test_case, "order", order, SW_COUNT(order)),
 			.env_files = env_files,
-			.n_env_files = texts_of(c, "env_files", env_files, SW_COUNT(env_files)),
+			.n_env_files =
+				get_strings(test_case, "env_files", env_files, SW_COUNT(env_files)),
 			.profiles = profiles,
-			.n_profiles = texts_of(c, "profiles", profiles, SW_COUNT(profiles)),
+			.n_profiles =
+				get_strings(test_case, "profiles", profiles, SW_COUNT(profiles)),
 			.name = has_name(f.texts) ? NULL : "stk",
 			.working_dir = WD,
 			.getenv = case_getenv,
@@ -769,36 +782,37 @@ static void compose_cases_pass(void **state)
 			.arg = &f,
 		};
 
-		record_result(&t, "spec.json", json_string_value(json_object_get(c, "name")),
-			      check_compose(c, &o));
+		record_result(&t, "spec.json",
+			      json_string_value(json_object_get(test_case, "name")),
+			      check_compose(test_case, &options));
 	}
-	json_decref(j);
+	json_decref(json);
 	check_tally(&t, "spec.json", 34);
 }
 
 static void run_file(struct tally *t, const char *set, const char *path, const char *expect)
 {
-	json_t *c = json_load_file(expect, 0, NULL), *texts;
+	json_t *test_case = json_load_file(expect, 0, NULL), *texts;
 	sw_autofree char *text = NULL;
 	const char *order[] = {"stack.yml"}, *name = strrchr(path, '/') + 1;
 	sw_autofree char *stem = sw_strndup(name, strcspn(name, "."));
 	sw_autofree char *folder = sw_strndup(path, (size_t)(name - path));
-	const char *title = json_string_value(json_object_get(c, "name"));
+	const char *title = json_string_value(json_object_get(test_case, "name"));
 	struct sw_error err;
-	struct files f = {NULL, folder, json_object_get(c, "env"),
+	struct files f = {NULL, folder, json_object_get(test_case, "env"),
 			  sw_streq(set, "atsea") ? set : NULL};
 	size_t n;
 
-	assert_non_null(c);
+	assert_non_null(test_case);
 	assert_int_equal(sw_read_file(path, 1 << 20, &text, &n, &err), 0);
-	texts = json_is_object(json_object_get(c, "files"))
-			? json_deep_copy(json_object_get(c, "files"))
+	texts = json_is_object(json_object_get(test_case, "files"))
+			? json_deep_copy(json_object_get(test_case, "files"))
 			: json_object();
 	json_object_set_new(texts, "stack.yml", json_string(text));
 	f.texts = texts;
-	run(t, set, title ? title : stem, c, &f, order, 1);
+	run_case(t, set, title ? title : stem, test_case, &f, order, 1);
 	json_decref(texts);
-	json_decref(c);
+	json_decref(test_case);
 }
 
 /* Real stack files from other projects. */
@@ -829,13 +843,13 @@ static void real_world_files_load_as_expected(void **state)
 	check_tally(&t, "wild", 49);
 }
 
-static void run_one(const char *set, const char *file, const char *expect)
+static void run_single_file(const char *set, const char *file, const char *expect)
 {
-	sw_autofree char *f = sw_asprintf("%s/%s", SW_CASES, file);
-	sw_autofree char *e = sw_asprintf("%s/%s", SW_CASES, expect);
+	sw_autofree char *path = sw_asprintf("%s/%s", SW_CASES, file);
+	sw_autofree char *expect_path = sw_asprintf("%s/%s", SW_CASES, expect);
 	struct tally t = {0};
 
-	run_file(&t, set, f, e);
+	run_file(&t, set, path, expect_path);
 	check_tally(&t, set, 1);
 }
 
@@ -843,8 +857,8 @@ static void the_full_example_loads(void **state)
 {
 	(void)state;
 	json_decref(load_json("loader/cases.json")); /* skips the test if the cases are missing */
-	run_one("full-example", "compose/loader/full-example.yml",
-		"compose/loader/full-example.expect.json");
+	run_single_file("full-example", "compose/loader/full-example.yml",
+			"compose/loader/full-example.expect.json");
 }
 
 /* Docker's sample application, which must run unchanged. */
@@ -852,7 +866,7 @@ static void the_atsea_stack_loads(void **state)
 {
 	(void)state;
 	json_decref(load_json("loader/cases.json")); /* skips the test if the cases are missing */
-	run_one("atsea", "atsea/docker-stack.yml", "atsea/expect/docker-stack.yml.json");
+	run_single_file("atsea", "atsea/docker-stack.yml", "atsea/expect/docker-stack.yml.json");
 }
 
 int main(void)

@@ -24,7 +24,7 @@ static const char *stub_getenv(void *arg, const char *name)
 	return NULL;
 }
 
-static int read_text(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
+static int stub_read(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
 		     struct sw_error *err)
 {
 	const char *const *files = arg;
@@ -45,29 +45,29 @@ static int load(const char *text, struct compose_result *ret)
 {
 	const char *files[] = {"stack.yml", text, NULL};
 	const char *order[] = {"stack.yml"};
-	struct compose_options o = {.files = order,
-				    .n_files = 1,
-				    .name = "s",
-				    .working_dir = "/w",
-				    .getenv = stub_getenv,
-				    .read = read_text,
-				    .arg = files};
+	struct compose_options options = {.files = order,
+					  .n_files = 1,
+					  .name = "s",
+					  .working_dir = "/w",
+					  .getenv = stub_getenv,
+					  .read = stub_read,
+					  .arg = files};
 
-	return compose_load(&o, ret);
+	return compose_load(&options, ret);
 }
 
 /* Returns the diagnostics, which the caller frees; the file must be refused. */
 static char *load_errors(const char *text)
 {
 	struct compose_result r;
-	char *out;
+	char *diagnostics;
 
 	assert_int_equal(load(text, &r), SW_EINVAL);
 	assert_null(r.spec);
 	assert_true(r.n_errors > 0);
-	out = sw_strdup(r.diagnostics);
+	diagnostics = sw_strdup(r.diagnostics);
 	compose_result_fini(&r);
-	return out;
+	return diagnostics;
 }
 
 /* Each row has a faulty file and the start of its message: position, key, reason. */
@@ -115,15 +115,16 @@ static void every_error_names_its_line_and_column(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		sw_autofree char *out = load_errors(rows[i].text);
+		sw_autofree char *diagnostics = load_errors(rows[i].text);
 
-		if (strncmp(out, rows[i].message, strlen(rows[i].message)) != 0)
-			fail_msg("%s\nexpected %s\ngot %s", rows[i].text, rows[i].message, out);
+		if (strncmp(diagnostics, rows[i].message, strlen(rows[i].message)) != 0)
+			fail_msg("%s\nexpected %s\ngot %s", rows[i].text, rows[i].message,
+				 diagnostics);
 	}
 }
 
 /* Valid Docker and Compose settings that have a different effect here, or none. */
-static void no_key_is_ignored_silently(void **state)
+static void no_key_is_silently_ignored(void **state)
 {
 #define SERVICE(text) "services:\n  a: {image: x, " text "}\n"
 #define NETWORK(text) "services:\n  a: {image: x, networks: [n]}\nnetworks:\n  n: {" text "}\n"
@@ -209,11 +210,12 @@ static void no_key_is_ignored_silently(void **state)
 		compose_result_fini(&r);
 	}
 	for (size_t i = 0; i < SW_COUNT(faulty); i++) {
-		sw_autofree char *out = load_errors(faulty[i].text);
-		const char *rest = sw_after(out, "stack.yml:");
+		sw_autofree char *diagnostics = load_errors(faulty[i].text);
+		const char *rest = sw_after(diagnostics, "stack.yml:");
 
 		if (rest == NULL || sw_after(rest, faulty[i].message) == NULL)
-			fail_msg("%s\nexpected %s\ngot %s", faulty[i].text, faulty[i].message, out);
+			fail_msg("%s\nexpected %s\ngot %s", faulty[i].text, faulty[i].message,
+				 diagnostics);
 	}
 }
 
@@ -255,19 +257,20 @@ static void manager_errors_are_traced_to_a_line_in_the_file(void **state)
 
 static void errors_are_sorted_and_show_the_line_with_a_caret(void **state)
 {
-	sw_autofree char *out = load_errors("services:\n"
-					    "  b: {image: x, ports: [a]}\n"
-					    "  a:\n"
-					    "    image: x\n"
-					    "    oops: 1\n"
-					    "    networks: [n]\n");
-	const char *first = strstr(out, "stack.yml:2:"), *second = strstr(out, "stack.yml:5:5:");
-	const char *third = strstr(out, "stack.yml:6:");
+	sw_autofree char *diagnostics = load_errors("services:\n"
+						    "  b: {image: x, ports: [a]}\n"
+						    "  a:\n"
+						    "    image: x\n"
+						    "    oops: 1\n"
+						    "    networks: [n]\n");
+	const char *first = strstr(diagnostics, "stack.yml:2:"),
+		   *second = strstr(diagnostics, "stack.yml:5:5:");
+	const char *third = strstr(diagnostics, "stack.yml:6:");
 
 	(void)state;
 	assert_non_null(first);
 	assert_true(first < second && second < third);
-	assert_non_null(strstr(out, "    5 |     oops: 1\n      |     ^\n"));
+	assert_non_null(strstr(diagnostics, "    5 |     oops: 1\n      |     ^\n"));
 }
 
 static char *repeat(const char *s, size_t n)
@@ -279,29 +282,29 @@ static char *repeat(const char *s, size_t n)
 	return sw_buf_take(&b);
 }
 
-static void expect_error(char *text, const char *what)
+static void expect_error(char *takes_text, const char *expected)
 {
-	sw_autofree char *out = load_errors(text);
+	sw_autofree char *diagnostics = load_errors(takes_text);
 
-	free(text);
-	if (strstr(out, what) == NULL)
-		fail_msg("expected \"%s\", got %.300s", what, out);
+	free(takes_text);
+	if (strstr(diagnostics, expected) == NULL)
+		fail_msg("expected \"%s\", got %.300s", expected, diagnostics);
 }
 
 static void oversized_input_is_refused(void **state)
 {
-	static const char levels[] = "a: &a [x,x,x,x,x,x,x,x,x,x]\n"
-				     "b: &b [*a,*a,*a,*a,*a,*a,*a,*a,*a,*a]\n"
-				     "c: &c [*b,*b,*b,*b,*b,*b,*b,*b,*b,*b]\n"
-				     "d: &d [*c,*c,*c,*c,*c,*c,*c,*c,*c,*c]\n"
-				     "e: &e [*d,*d,*d,*d,*d,*d,*d,*d,*d,*d]\n"
-				     "f: &f [*e,*e,*e,*e,*e,*e,*e,*e,*e,*e]\n"
-				     "g: [*f,*f,*f,*f,*f,*f,*f,*f,*f,*f]\n";
+	static const char billion_laughs[] = "a: &a [x,x,x,x,x,x,x,x,x,x]\n"
+					     "b: &b [*a,*a,*a,*a,*a,*a,*a,*a,*a,*a]\n"
+					     "c: &c [*b,*b,*b,*b,*b,*b,*b,*b,*b,*b]\n"
+					     "d: &d [*c,*c,*c,*c,*c,*c,*c,*c,*c,*c]\n"
+					     "e: &e [*d,*d,*d,*d,*d,*d,*d,*d,*d,*d]\n"
+					     "f: &f [*e,*e,*e,*e,*e,*e,*e,*e,*e,*e]\n"
+					     "g: [*f,*f,*f,*f,*f,*f,*f,*f,*f,*f]\n";
 
 	(void)state;
 	expect_error(repeat("[", 10000), "stack.yml:1:");
 	expect_error(repeat("{a: ", 10000), "stack.yml:1:");
-	expect_error(sw_strdup(levels), "too large");
+	expect_error(sw_strdup(billion_laughs), "too large");
 	expect_error(repeat("# a comment that says nothing\n", YAML_BYTES_MAX / 30 + 1), "bytes");
 	expect_error(repeat("- x\n", YAML_NODES_MAX + 1), "stack.yml");
 	expect_error(sw_strdup("\xff\xfe\x00"), "stack.yml");
@@ -310,31 +313,31 @@ static void oversized_input_is_refused(void **state)
 }
 
 /* Even a thousand errors produce a short report. */
-static void further_errors_are_only_counted(void **state)
+static void excess_errors_are_only_counted(void **state)
 {
 	struct sw_buf b = SW_BUF_INIT(1 << 20);
-	sw_autofree char *out = NULL;
+	sw_autofree char *diagnostics = NULL;
 
 	(void)state;
 	sw_buf_adds(&b, "services:\n");
 	for (int i = 0; i < 1000; i++)
 		sw_buf_addf(&b, "  s%d: {image: x, nope%d: 1}\n", i, i);
-	out = load_errors(sw_buf_str(&b));
+	diagnostics = load_errors(sw_buf_str(&b));
 	sw_buf_fini(&b);
-	assert_true(strlen(out) < 100000);
-	assert_non_null(strstr(out, "900 more"));
+	assert_true(strlen(diagnostics) < 100000);
+	assert_non_null(strstr(diagnostics, "900 more"));
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(every_error_names_its_line_and_column),
-		cmocka_unit_test(no_key_is_ignored_silently),
+		cmocka_unit_test(no_key_is_silently_ignored),
 		cmocka_unit_test(a_platform_restricts_placement),
 		cmocka_unit_test(manager_errors_are_traced_to_a_line_in_the_file),
 		cmocka_unit_test(errors_are_sorted_and_show_the_line_with_a_caret),
 		cmocka_unit_test(oversized_input_is_refused),
-		cmocka_unit_test(further_errors_are_only_counted),
+		cmocka_unit_test(excess_errors_are_only_counted),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

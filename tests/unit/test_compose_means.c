@@ -25,9 +25,10 @@ static void dotenv_supplies_variables(void **state)
 		".env",  "TAG=7 # the newest\nHOST=file\n",
 		"b.env", "TAG=8\n",
 		NULL};
-	static const char *const set[] = {"HOST", "shell", NULL};
-	static const char *const off[] = {"COMPOSE_DISABLE_ENV_FILE", "1", "TAG", "9", NULL};
-	struct world w = {.files = files, .shell = set};
+	static const char *const variables[] = {"HOST", "shell", NULL};
+	static const char *const dotenv_disabled[] = {"COMPOSE_DISABLE_ENV_FILE", "1", "TAG", "9",
+						      NULL};
+	struct world w = {.files = files, .shell = variables};
 	struct compose_result r;
 
 	(void)state;
@@ -35,7 +36,7 @@ static void dotenv_supplies_variables(void **state)
 	assert_string_equal(world_container(&r, "a")->image, "app:7");
 	assert_string_equal(world_container(&r, "a")->hostname, "shell");
 	compose_result_fini(&r);
-	w.shell = off;
+	w.shell = dotenv_disabled;
 	assert_int_equal(world_load(&w, "a.yml", NULL, &r), 0);
 	assert_string_equal(world_container(&r, "a")->image, "app:9");
 	compose_result_fini(&r);
@@ -62,12 +63,13 @@ static void the_project_name_becomes_the_stack_name(void **state)
 	static const char *const files[] = {
 		"a.yml", "name: other\nservices: {a: {image: x, user: '${COMPOSE_PROJECT_NAME}'}}",
 		NULL};
-	static const char *const set[] = {"COMPOSE_PROJECT_NAME", "shell", NULL};
+	static const char *const variables[] = {"COMPOSE_PROJECT_NAME", "shell", NULL};
 	struct compose_result r;
 
 	(void)state;
 	assert_int_equal(
-		world_load(&(struct world){.files = files, .shell = set}, "a.yml", NULL, &r), 0);
+		world_load(&(struct world){.files = files, .shell = variables}, "a.yml", NULL, &r),
+		0);
 	assert_string_equal(world_container(&r, "a")->user, "s");
 	compose_result_fini(&r);
 }
@@ -88,8 +90,8 @@ static void files_are_found_as_compose_finds_them(void **state)
 		"x/.env",
 		"TAG=2\nOWN=2",
 		NULL};
-	static const char *const named[] = {"COMPOSE_FILE", "x/one.yaml:compose.override.yml",
-					    "TAG", "1", NULL};
+	static const char *const variables[] = {"COMPOSE_FILE", "x/one.yaml:compose.override.yml",
+						"TAG", "1", NULL};
 	struct world w = {.files = files};
 	struct compose_result r;
 
@@ -98,7 +100,7 @@ static void files_are_found_as_compose_finds_them(void **state)
 	assert_string_equal(world_container(&r, "a")->image, "first:latest");
 	assert_string_equal(world_container(&r, "a")->user, "v");
 	compose_result_fini(&r);
-	w.shell = named;
+	w.shell = variables;
 	assert_int_equal(world_load(&w, NULL, NULL, &r), 0);
 	assert_string_equal(world_container(&r, "a")->image, "named:1");
 	assert_string_equal(world_container(&r, "a")->user, "v");
@@ -134,7 +136,7 @@ static void a_missing_file_is_reported(void **state)
 	compose_result_fini(&r);
 }
 
-static void further_yaml_documents_are_merged(void **state)
+static void additional_yaml_documents_are_merged(void **state)
 {
 	static const char *const text = "services: {a: {image: x, user: one}}\n---\nservices: {a: "
 					"{user: two}, b: {image: y}}\n";
@@ -161,7 +163,7 @@ static void further_yaml_documents_are_merged(void **state)
 				  "a.yml:3:15: no anchor &a above");
 }
 
-/* A second port 80 replaces the first one in stacks, and is added in Compose. */
+/* In a stack, a second mapping of port 80 replaces the first; in Compose, both are kept. */
 static void the_first_file_decides_between_compose_and_stack_rules(void **state)
 {
 	static const char *const files[] = {
@@ -197,19 +199,20 @@ static void environment_overrides_every_env_file(void **state)
 		"two.env", "B=2\nD=$C$B\n",
 		"old.yml", "version: '3'\nservices: {a: {image: x, environment: {A: own, E: ''}}}",
 		NULL};
-	static const char *const set[] = {"E", "shell", NULL};
+	static const char *const variables[] = {"E", "shell", NULL};
 	const Pb__ContainerSpec *c;
 	struct compose_result r;
 
 	(void)state;
-	assert_int_equal(
-		world_load(&(struct world){.files = files, .shell = set}, "a.yml", "b.yml", &r), 0);
+	assert_int_equal(world_load(&(struct world){.files = files, .shell = variables}, "a.yml",
+				    "b.yml", &r),
+			 0);
 	c = world_container(&r, "a");
 	world_assert_list(c->env, c->n_env, "A=own,B=2,C=own,D=own2,E=");
 	compose_result_fini(&r);
-	assert_int_equal(
-		world_load(&(struct world){.files = files, .shell = set}, "old.yml", "b.yml", &r),
-		0);
+	assert_int_equal(world_load(&(struct world){.files = files, .shell = variables}, "old.yml",
+				    "b.yml", &r),
+			 0);
 	c = world_container(&r, "a");
 	world_assert_list(c->env, c->n_env, "A=1,B=2,C=\"$A\",D=$C$B,E=shell");
 	compose_result_fini(&r);
@@ -273,11 +276,11 @@ static void a_service_whose_completion_is_awaited_becomes_a_job(void **state)
 }
 
 static void assert_aliases(const struct compose_result *r, const char *key, size_t network,
-			   const char *want)
+			   const char *expected)
 {
-	const Pb__NetworkUse *u = world_service(r, key)->task->networks[network];
+	const Pb__NetworkUse *use = world_service(r, key)->task->networks[network];
 
-	world_assert_list(u->aliases, u->n_aliases, want);
+	world_assert_list(use->aliases, use->n_aliases, expected);
 }
 
 static void container_names_and_links_become_aliases(void **state)
@@ -342,8 +345,8 @@ static void missing_bind_sources_are_created(void **state)
 
 static void duplicate_settings_must_agree(void **state)
 {
-#define LIMITS(own, deploy) \
-	"services:\n  a: {image: x, " own ", deploy: {resources: {" deploy "}}}\n"
+#define LIMITS(service, deploy) \
+	"services:\n  a: {image: x, " service ", deploy: {resources: {" deploy "}}}\n"
 	static const char *const rows[][2] = {
 		{LIMITS("cpus: 1", "limits: {cpus: '0.5'}"),
 		 "a.yml:2:23: services.a.cpus: differs from deploy.resources.limits.cpus, which is "
@@ -372,8 +375,9 @@ static void duplicate_settings_must_agree(void **state)
 
 static void an_optional_dependency_may_be_missing(void **state)
 {
-#define NEEDS(more) \
-	"services:\n  a: {image: x, depends_on: {b: {condition: service_started" more "}}}\n"
+#define NEEDS(extra_keys)                                                                         \
+	"services:\n  a: {image: x, depends_on: {b: {condition: service_started" extra_keys "}}}" \
+	"\n"
 	struct compose_result r;
 
 	(void)state;
@@ -390,27 +394,27 @@ static void an_optional_dependency_may_be_missing(void **state)
 
 static void port_ranges_work_in_short_and_long_form(void **state)
 {
-	struct compose_result a, b;
+	struct compose_result short_form, long_form;
 
 	(void)state;
 	world_load_text("services: {a: {image: x, ports: ['8000-8002:80/udp', '90-91:90-91']}}",
-			&a);
+			&short_form);
 	world_load_text(
 		"services: {a: {image: x, ports: [{target: 80, published: '8000-8002', protocol: "
 		"udp}, {target: '90-91', published: '90-91'}]}}",
-		&b);
-	assert_int_equal(world_service(&a, "a")->n_ports, 5);
-	assert_int_equal(world_service(&b, "a")->n_ports, 5);
+		&long_form);
+	assert_int_equal(world_service(&short_form, "a")->n_ports, 5);
+	assert_int_equal(world_service(&long_form, "a")->n_ports, 5);
 	for (size_t i = 0; i < 5; i++) {
-		const Pb__PortConfig *p = world_service(&a, "a")->ports[i],
-				     *q = world_service(&b, "a")->ports[i];
+		const Pb__PortConfig *expected = world_service(&short_form, "a")->ports[i],
+				     *actual = world_service(&long_form, "a")->ports[i];
 
-		assert_int_equal(p->published, q->published);
-		assert_int_equal(p->target, q->target);
-		assert_int_equal(p->protocol, q->protocol);
+		assert_int_equal(expected->published, actual->published);
+		assert_int_equal(expected->target, actual->target);
+		assert_int_equal(expected->protocol, actual->protocol);
 	}
-	compose_result_fini(&a);
-	compose_result_fini(&b);
+	compose_result_fini(&short_form);
+	compose_result_fini(&long_form);
 	world_expect_text_refused(
 		"services:\n  a: {image: x, ports: [{target: 80, published: 9-8}]}\n",
 		"a.yml:2:25: services.a.ports[0]: ");
@@ -465,7 +469,7 @@ int main(void)
 		cmocka_unit_test(files_are_found_as_compose_finds_them),
 		cmocka_unit_test(compose_file_can_be_set_in_dotenv),
 		cmocka_unit_test(a_missing_file_is_reported),
-		cmocka_unit_test(further_yaml_documents_are_merged),
+		cmocka_unit_test(additional_yaml_documents_are_merged),
 		cmocka_unit_test(the_first_file_decides_between_compose_and_stack_rules),
 		cmocka_unit_test(environment_overrides_every_env_file),
 		cmocka_unit_test(an_env_file_may_have_any_line_endings),

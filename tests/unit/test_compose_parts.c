@@ -50,7 +50,7 @@ static void an_included_project_has_its_own_folder_and_variables(void **state)
 		"db/third.yaml",
 		"services: {d: {image: 'd:${TAG:-none}'}}",
 		NULL};
-	static const char *const set[] = {"TAG", "shell", NULL};
+	static const char *const variables[] = {"TAG", "shell", NULL};
 	struct world w = {.files = files};
 	const Pb__ContainerSpec *c;
 	struct compose_result r;
@@ -71,13 +71,13 @@ static void an_included_project_has_its_own_folder_and_variables(void **state)
 	assert_string_equal(world_container(&r, "d")->image, "d:none");
 	compose_result_fini(&r);
 
-	w.shell = set;
+	w.shell = variables;
 	assert_int_equal(world_load(&w, "a.yml", NULL, &r), 0);
 	assert_string_equal(world_container(&r, "b")->image, "b:shell");
 	compose_result_fini(&r);
 }
 
-static void the_including_file_wins(void **state)
+static void the_including_file_takes_precedence(void **state)
 {
 	static const char *const files[] = {
 		"a.yml",
@@ -104,7 +104,7 @@ static void the_including_file_wins(void **state)
 	compose_result_fini(&r);
 }
 
-/* If two paths lead to one file, its unnamed list entries are not added twice. */
+/* Otherwise its list entries, which have no key to merge by, would be added twice. */
 static void a_file_that_is_included_twice_counts_once(void **state)
 {
 	static const char *const files[] = {
@@ -204,7 +204,7 @@ static void services_of_inactive_profiles_are_left_out(void **state)
 				 *const shell[] = {"COMPOSE_PROFILES", " all , tools", NULL};
 	const struct {
 		struct world w;
-		/* how many services there are, and how many web depends on */
+		/* the expected number of services, and of web's dependencies */
 		size_t services, dependencies;
 	} rows[] = {
 		{{.files = files}, 1, 0},
@@ -318,20 +318,20 @@ static void expect_chain_refused(const char *first, const char *fmt, int n, cons
 	sw_strv_free(list);
 }
 
-static char *repeat(const char *head, const char *each, int n)
+static char *repeat(const char *head, const char *line_fmt, int n)
 {
 	struct sw_buf b = SW_BUF_INIT(YAML_BYTES_MAX);
 
 	sw_buf_adds(&b, head);
 	for (int i = 0; i < n; i++)
-		sw_buf_addf(&b, each, i);
+		sw_buf_addf(&b, line_fmt, i);
 	return sw_buf_take(&b);
 }
 
 static void includes_are_bounded(void **state)
 {
-	sw_autofree char *wide = repeat("x: &x [", "%d,", 1000);
-	sw_autofree char *many = sw_asprintf("%s]\nservices: {b: {image: x}}\n", wide);
+	sw_autofree char *long_list = repeat("x: &x [", "%d,", 1000);
+	sw_autofree char *large_file = sw_asprintf("%s]\nservices: {b: {image: x}}\n", long_list);
 	sw_autofree char *repeated =
 		repeat("include:\n", "  - {path: many.yml, env_file: []} #%d\n", 999);
 	sw_autofree char *labels =
@@ -339,11 +339,11 @@ static void includes_are_bounded(void **state)
 	sw_autofree char *extenders = repeat(labels, "  s%d: {extends: b}\n", 1000);
 	sw_autofree char *caps =
 		repeat("services:\n  b:\n    image: x\n    cap_add:\n", "      - c%d\n", 50000);
-	sw_autofree char *more = sw_asprintf("%s      - more\n", caps);
-	const char *const files[] = {"a.yml", repeated, "many.yml", many, NULL};
+	sw_autofree char *more_caps = sw_asprintf("%s      - more\n", caps);
+	const char *const files[] = {"a.yml", repeated, "many.yml", large_file, NULL};
 	const char *const copies[] = {"a.yml", extenders, NULL};
 	const char *const lists[] = {
-		"a.yml", "include: [b.yml, c.yml]\n", "b.yml", caps, "c.yml", more, NULL};
+		"a.yml", "include: [b.yml, c.yml]\n", "b.yml", caps, "c.yml", more_caps, NULL};
 
 	(void)state;
 	expect_chain_refused("include: [0.yml]\n", "include: [#.yml]\n", 100,
@@ -363,7 +363,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(an_included_project_has_its_own_folder_and_variables),
-		cmocka_unit_test(the_including_file_wins),
+		cmocka_unit_test(the_including_file_takes_precedence),
 		cmocka_unit_test(a_file_that_is_included_twice_counts_once),
 		cmocka_unit_test(an_extended_base_keeps_its_paths_but_not_its_variables),
 		cmocka_unit_test(a_service_of_an_included_file_can_be_extended),

@@ -1,6 +1,6 @@
 // links: compose
 // with: lib/compose_world.c
-/* Values in stack files, on both sides of their limits. */
+/* Validation of values in stack files: each valid value is paired with a similar invalid one. */
 #include "base/mem.h"
 #include "tests/lib/compose_world.h"
 

@@ -14,7 +14,7 @@
 
 #include <cmocka.h>
 
-static json_t *config_of(Pb__ContainerSpec *c)
+static json_t *config_of(Pb__ContainerSpec *container)
 {
 	char *cmd[] = {(char *)"sh", NULL};
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
@@ -33,16 +33,16 @@ static json_t *config_of(Pb__ContainerSpec *c)
 				     .apparmor = "docker-default"};
 	sw_autofree char *text = NULL;
 	struct sw_error err;
-	json_t *j;
+	json_t *config;
 
-	task.container = c;
+	task.container = container;
 	assert_int_equal(rt_config_json(&plan, &text, &err), 0);
-	j = json_loads(text, 0, NULL);
-	assert_non_null(j);
-	return j;
+	config = json_loads(text, 0, NULL);
+	assert_non_null(config);
+	return config;
 }
 
-static const char *profile_in(const json_t *config)
+static const char *apparmor_profile(const json_t *config)
 {
 	return json_string_value(
 		json_object_get(json_object_get(config, "process"), "apparmorProfile"));
@@ -50,42 +50,42 @@ static const char *profile_in(const json_t *config)
 
 static void a_container_is_confined(void **state)
 {
-	Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;
-	json_t *j = config_of(&c), *l = json_object_get(j, "linux");
+	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
+	json_t *config = config_of(&container), *linux_section = json_object_get(config, "linux");
 
 	(void)state;
-	assert_string_equal(profile_in(j), "docker-default");
-	assert_non_null(json_object_get(l, "seccomp"));
-	assert_true(json_array_size(json_object_get(l, "maskedPaths")) > 0);
-	assert_true(json_array_size(json_object_get(l, "readonlyPaths")) > 0);
-	json_decref(j);
+	assert_string_equal(apparmor_profile(config), "docker-default");
+	assert_non_null(json_object_get(linux_section, "seccomp"));
+	assert_true(json_array_size(json_object_get(linux_section, "maskedPaths")) > 0);
+	assert_true(json_array_size(json_object_get(linux_section, "readonlyPaths")) > 0);
+	json_decref(config);
 }
 
-static void each_confinement_has_its_own_switch(void **state)
+static void each_confinement_can_be_disabled_separately(void **state)
 {
 	char *option[] = {(char *)"apparmor=unconfined"};
-	Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;
-	json_t *j;
+	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
+	json_t *config;
 
 	(void)state;
-	c.security_opt = option;
-	c.n_security_opt = 1;
-	j = config_of(&c);
-	assert_null(profile_in(j));
-	assert_non_null(json_object_get(json_object_get(j, "linux"), "seccomp"));
-	json_decref(j);
+	container.security_opt = option;
+	container.n_security_opt = 1;
+	config = config_of(&container);
+	assert_null(apparmor_profile(config));
+	assert_non_null(json_object_get(json_object_get(config, "linux"), "seccomp"));
+	json_decref(config);
 	option[0] = (char *)"seccomp:unconfined";
-	j = config_of(&c);
-	assert_non_null(profile_in(j));
-	assert_null(json_object_get(json_object_get(j, "linux"), "seccomp"));
-	json_decref(j);
+	config = config_of(&container);
+	assert_non_null(apparmor_profile(config));
+	assert_null(json_object_get(json_object_get(config, "linux"), "seccomp"));
+	json_decref(config);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_container_is_confined),
-		cmocka_unit_test(each_confinement_has_its_own_switch),
+		cmocka_unit_test(each_confinement_can_be_disabled_separately),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

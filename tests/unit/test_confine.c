@@ -1,5 +1,5 @@
 // links: tar
-/* What an attacker can still do after taking over swarm-tar with a malicious archive. */
+/* The confinement of swarm-tar, which limits an attacker who takes it over with a malicious archive. */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -23,27 +23,27 @@
 
 #include <cmocka.h>
 
-static char top[64];
+static char root_dir[64];
 
 /*
- * Returns 0 if `act` succeeds in a confined process, its errno if it fails, or 255 if the process
+ * Returns 0 if `action` succeeds in a confined process, its errno if it fails, or 255 if the process
  * can't be confined.
  */
-static int run_confined(enum tar_job job, int (*act)(void))
+static int run_confined(enum tar_job job, int (*action)(void))
 {
 	int status;
 	pid_t pid = fork();
 
 	if (pid == 0) {
 		struct sw_error err;
-		int fd = open(top, O_PATH | O_DIRECTORY);
+		int fd = open(root_dir, O_PATH | O_DIRECTORY);
 
 		dup2(fd, TAR_ROOT_FD);
 		if (tar_confine(job, &err) != 0) {
 			dprintf(2, "%s\n", err.msg);
 			_exit(255);
 		}
-		_exit(act() == 0 ? 0 : errno);
+		_exit(action() == 0 ? 0 : errno);
 	}
 	assert_int_equal(waitpid(pid, &status, 0), pid);
 	assert_true(WIFEXITED(status));
@@ -83,7 +83,7 @@ static int run_program(void)
 	return execl("/file", "file", NULL);
 }
 
-static int new_namespace(void)
+static int create_namespace(void)
 {
 	return unshare(CLONE_NEWUSER);
 }
@@ -107,13 +107,13 @@ static void the_unpacker_can_do_what_layers_need(void **state)
 
 static void the_unpacker_can_do_nothing_else(void **state)
 {
-	static int (*const acts[])(void) = {mount_proc, change_root, run_program, new_namespace,
-					    open_socket};
+	static int (*const actions[])(void) = {mount_proc, change_root, run_program,
+					       create_namespace, open_socket};
 
 	(void)state;
 	for (enum tar_job job = TAR_JOB_UNPACK; job <= TAR_JOB_OUT; job++)
-		for (size_t i = 0; i < SW_COUNT(acts); i++)
-			assert_int_equal(run_confined(job, acts[i]), ENOSYS);
+		for (size_t i = 0; i < SW_COUNT(actions); i++)
+			assert_int_equal(run_confined(job, actions[i]), ENOSYS);
 }
 
 static void the_unpacker_can_create_devices_but_not_open_them(void **state)
@@ -129,8 +129,8 @@ static int setup(void **state)
 		printf("skipped: not root\n");
 		exit(77);
 	}
-	snprintf(top, sizeof top, "/tmp/test_confine.XXXXXX");
-	return mkdtemp(top) == NULL;
+	snprintf(root_dir, sizeof root_dir, "/tmp/test_confine.XXXXXX");
+	return mkdtemp(root_dir) == NULL;
 }
 
 static int teardown(void **state)
@@ -138,10 +138,10 @@ static int teardown(void **state)
 	struct sw_error err;
 
 	(void)state;
-	return sw_remove_tree(top, &err);
+	return sw_remove_tree(root_dir, &err);
 }
 
-static int map_code(void)
+static int map_executable_memory(void)
 {
 	return mmap(NULL, 1, PROT_READ | PROT_EXEC, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0) ==
 	       MAP_FAILED;
@@ -157,10 +157,10 @@ static int mark_opaque(void)
 	return setxattr("/", "trusted.overlay.opaque", "y", 1, 0);
 }
 
-static void each_job_has_only_the_rights_that_it_needs(void **state)
+static void each_job_has_only_the_privileges_that_it_needs(void **state)
 {
 	(void)state;
-	assert_int_equal(run_confined(TAR_JOB_UNPACK, map_code), ENOSYS);
+	assert_int_equal(run_confined(TAR_JOB_UNPACK, map_executable_memory), ENOSYS);
 	assert_int_equal(run_confined(TAR_JOB_IN, mark_opaque), EPERM);
 	assert_int_equal(run_confined(TAR_JOB_OUT, change_owner), EPERM);
 }
@@ -171,7 +171,7 @@ int main(void)
 		cmocka_unit_test(the_unpacker_can_do_what_layers_need),
 		cmocka_unit_test(the_unpacker_can_do_nothing_else),
 		cmocka_unit_test(the_unpacker_can_create_devices_but_not_open_them),
-		cmocka_unit_test(each_job_has_only_the_rights_that_it_needs),
+		cmocka_unit_test(each_job_has_only_the_privileges_that_it_needs),
 	};
 
 	return cmocka_run_group_tests(tests, setup, teardown);

@@ -1,7 +1,7 @@
 // links: consensus
 /*
- * Raft members that run with libraft, SQLite and an event loop. The transport is an in-process
- * queue.
+ * Raft members with the real libraft, SQLite and event loop: replication, membership, damaged
+ * storage and recovery. The transport is an in-process queue.
  */
 #include "base/clock.h"
 #include "base/fs.h"
@@ -23,7 +23,7 @@
 
 enum { MAX_MEMBERS = 4, WAIT_MS = 20000 };
 
-/* A state machine that counts its entries and keeps a digest of them in order. */
+/* A state machine that counts its entries and keeps an order-dependent digest of them. */
 struct machine {
 	uint64_t count, digest;
 };
@@ -34,14 +34,14 @@ struct member {
 	char dir[200];
 	bool partitioned; /* no frame is sent or received */
 	bool fatal;
-	unsigned restored;
+	unsigned n_restores;
 };
 
 static uv_loop_t loop;
 static struct member members[MAX_MEMBERS + 1]; /* indexed by Raft ID */
 static char base_dir[100];
 
-static uint64_t mix(uint64_t digest, const uint8_t *p, size_t n)
+static uint64_t update_digest(uint64_t digest, const uint8_t *p, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
 		digest = (digest ^ p[i]) * 0x100000001b3u;
@@ -54,12 +54,12 @@ static void fsm_apply(void *arg, uint64_t index, const uint8_t *data, size_t n)
 
 	assert_true(index > 0);
 	m->machine.count++;
-	m->machine.digest = mix(m->machine.digest, data, n);
+	m->machine.digest = update_digest(m->machine.digest, data, n);
 }
 
-struct snap {
+struct snapshot_reader {
 	struct machine machine;
-	size_t at;
+	size_t offset;
 };
 
 /* A snapshot of this size takes several chunks. */
@@ -69,7 +69,7 @@ static unsigned snapshots_begun;
 
 static void *fsm_snapshot_begin(void *arg)
 {
-	struct snap *s = sw_new(struct snap);
+	struct snapshot_reader *s = sw_new(struct snapshot_reader);
 
 	snapshots_begun++;
 	s->machine = ((struct member *)arg)->machine;
@@ -78,12 +78,12 @@ static void *fsm_snapshot_begin(void *arg)
 
 static size_t fsm_snapshot_next(void *snapshot, uint8_t *buf, size_t cap)
 {
-	struct snap *s = snapshot;
+	struct snapshot_reader *s = snapshot;
 	size_t n = 0;
 
-	for (; n < cap && s->at < SNAP_SIZE; n++, s->at++)
-		buf[n] = s->at < sizeof s->machine ? ((uint8_t *)&s->machine)[s->at]
-						   : (uint8_t)s->at;
+	for (; n < cap && s->offset < SNAP_SIZE; n++, s->offset++)
+		buf[n] = s->offset < sizeof s->machine ? ((uint8_t *)&s->machine)[s->offset]
+						       : (uint8_t)s->offset;
 	return n;
 }
 
@@ -101,15 +101,15 @@ static int fsm_restore(void *arg, uint64_t index, const uint8_t *data, size_t n,
 	if (n != SNAP_SIZE || data[n - 1] != (uint8_t)(n - 1))
 		return sw_fail(err, SW_ECORRUPT, "not our snapshot");
 	memcpy(&m->machine, data, sizeof m->machine);
-	m->restored++;
+	m->n_restores++;
 	return 0;
 }
 
-static void member_on_fatal(void *arg, const struct sw_error *why)
+static void member_on_fatal(void *arg, const struct sw_error *err)
 {
 	struct member *m = arg;
 
-	(void)why;
+	(void)err;
 	m->fatal = true;
 }
 
@@ -196,48 +196,49 @@ static bool member_send(void *arg, uint64_t to, const char *address, const uint8
 	return true;
 }
 
-static int start(int id, struct sw_error *err)
+static int try_start_member(int id, struct sw_error *err)
 {
 	struct member *m = &members[id];
 	char address[32];
-	struct cons_options o = {.dir = m->dir, .raft_id = (uint64_t)id, .seed = (uint64_t)id};
+	struct cons_options options = {
+		.dir = m->dir, .raft_id = (uint64_t)id, .seed = (uint64_t)id};
 
 	snprintf(address, sizeof address, "m%d:1", id);
-	o.address = address;
-	o.fsm = (struct cons_fsm){.apply = fsm_apply,
-				  .snapshot_begin = fsm_snapshot_begin,
-				  .snapshot_next = fsm_snapshot_next,
-				  .snapshot_end = fsm_snapshot_end,
-				  .restore = fsm_restore,
-				  .on_fatal = member_on_fatal,
-				  .arg = m};
-	o.transport = (struct cons_transport){.send = member_send, .arg = m};
+	options.address = address;
+	options.fsm = (struct cons_fsm){.apply = fsm_apply,
+					.snapshot_begin = fsm_snapshot_begin,
+					.snapshot_next = fsm_snapshot_next,
+					.snapshot_end = fsm_snapshot_end,
+					.restore = fsm_restore,
+					.on_fatal = member_on_fatal,
+					.arg = m};
+	options.transport = (struct cons_transport){.send = member_send, .arg = m};
 	m->machine = (struct machine){0};
 	m->partitioned = m->fatal = false;
-	m->restored = 0;
-	return cons_open(&loop, &o, &m->cons, err);
+	m->n_restores = 0;
+	return cons_open(&loop, &options, &m->cons, err);
 }
 
-static void start_ok(int id)
+static void start_member(int id)
 {
 	struct sw_error err = {0};
 
-	if (start(id, &err) != 0)
+	if (try_start_member(id, &err) != 0)
 		fail_msg("%s", err.msg);
 }
 
-static void on_closed(void *arg)
+static void member_on_closed(void *arg)
 {
 	*(bool *)arg = true;
 }
 
-static void stop(int id)
+static void stop_member(int id)
 {
 	bool closed = false;
 	struct cons *c = members[id].cons;
 
 	members[id].cons = NULL;
-	cons_close(c, on_closed, &closed);
+	cons_close(c, member_on_closed, &closed);
 	while (!closed)
 		uv_run(&loop, UV_RUN_ONCE);
 	for (int i = 1; i <= MAX_MEMBERS; i++)
@@ -245,7 +246,7 @@ static void stop(int id)
 			cons_peer_lost(members[i].cons, (uint64_t)id);
 }
 
-static void on_wake(uv_timer_t *t)
+static void timer_on_wake(uv_timer_t *t)
 {
 	(void)t;
 }
@@ -257,7 +258,7 @@ static bool run_until(bool (*cond)(void *), void *arg)
 	uv_timer_t wake;
 
 	uv_timer_init(&loop, &wake);
-	uv_timer_start(&wake, on_wake, 5, 5);
+	uv_timer_start(&wake, timer_on_wake, 5, 5);
 	while (!cond(arg) && sw_mono_ms() < end)
 		uv_run(&loop, UV_RUN_ONCE);
 	uv_close((uv_handle_t *)&wake, NULL);
@@ -280,31 +281,32 @@ static bool has_leader(void *arg)
 	return find_leader() != 0;
 }
 
-struct wait {
-	int answered, bad, wanted, status;
+/* Counts the answers to outstanding requests. */
+struct waiter {
+	int answered, failed, expected, last_status;
 };
 
-static void on_done(void *arg, int status, uint64_t index)
+static void request_on_done(void *arg, int status, uint64_t index)
 {
-	struct wait *w = arg;
+	struct waiter *waiter = arg;
 
-	w->answered++;
-	w->status = status;
-	w->bad += status != 0;
+	waiter->answered++;
+	waiter->last_status = status;
+	waiter->failed += status != 0;
 	if (status == 0)
 		assert_true(index > 0);
 }
 
 static bool all_answered(void *arg)
 {
-	struct wait *w = arg;
+	struct waiter *waiter = arg;
 
-	return w->answered == w->wanted;
+	return waiter->answered == waiter->expected;
 }
 
 static void propose(int id, int n, size_t size)
 {
-	struct wait w = {.wanted = n};
+	struct waiter waiter = {.expected = n};
 	uint8_t *p = sw_alloc(size + 1);
 	int sent = 0;
 
@@ -313,36 +315,36 @@ static void propose(int id, int n, size_t size)
 
 		for (; sent < n && sent < before + 500; sent++) {
 			memset(p, sent, size);
-			cons_propose(members[id].cons, p, size, on_done, &w);
+			cons_propose(members[id].cons, p, size, request_on_done, &waiter);
 		}
-		w.wanted = sent;
-		assert_true(run_until(all_answered, &w));
+		waiter.expected = sent;
+		assert_true(run_until(all_answered, &waiter));
 	}
-	assert_int_equal(w.bad, 0);
+	assert_int_equal(waiter.failed, 0);
 	free(p);
 }
 
-static bool same_state(void *arg)
+static bool all_have_state(void *arg)
 {
-	struct machine *want = arg;
+	struct machine *expected = arg;
 
 	for (int i = 1; i <= MAX_MEMBERS; i++)
 		if (members[i].cons != NULL && !members[i].partitioned &&
-		    memcmp(&members[i].machine, want, sizeof *want) != 0)
+		    memcmp(&members[i].machine, expected, sizeof *expected) != 0)
 			return false;
 	return true;
 }
 
 static void add_member(int leader, int id)
 {
-	struct wait w = {.wanted = 1};
+	struct waiter waiter = {.expected = 1};
 	char address[32];
 
 	snprintf(address, sizeof address, "m%d:1", id);
-	start_ok(id);
-	cons_add(members[leader].cons, (uint64_t)id, address, on_done, &w);
-	assert_true(run_until(all_answered, &w));
-	assert_int_equal(w.status, 0);
+	start_member(id);
+	cons_add(members[leader].cons, (uint64_t)id, address, request_on_done, &waiter);
+	assert_true(run_until(all_answered, &waiter));
+	assert_int_equal(waiter.last_status, 0);
 }
 
 static int setup(void **state)
@@ -362,7 +364,7 @@ static int teardown(void **state)
 	(void)state;
 	for (int i = 1; i <= MAX_MEMBERS; i++)
 		if (members[i].cons != NULL)
-			stop(i);
+			stop_member(i);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
 	return sw_remove_tree(base_dir, NULL);
@@ -373,7 +375,7 @@ static void start_first_member(void)
 	struct sw_error err = {0};
 
 	assert_int_equal(cons_bootstrap(members[1].dir, 1, "m1:1", &err), 0);
-	start_ok(1);
+	start_member(1);
 	assert_true(run_until(has_leader, NULL));
 }
 
@@ -386,8 +388,8 @@ static void a_second_bootstrap_is_refused(void **state)
 	assert_int_equal(cons_bootstrap(members[1].dir, 1, "m1:1", &err), SW_EEXIST);
 	assert_non_null(strstr(err.msg, "in use"));
 	/* A member's folder counts as in use even while the member is waiting to join. */
-	start_ok(2);
-	stop(2);
+	start_member(2);
+	stop_member(2);
 	assert_int_equal(cons_bootstrap(members[2].dir, 2, "m2:1", &err), SW_EEXIST);
 }
 
@@ -395,7 +397,7 @@ static void a_second_bootstrap_is_refused(void **state)
 static void a_killed_member_recovers_from_its_disk(void **state)
 {
 	int fds[2], status;
-	struct machine m = {0};
+	struct machine saved = {0};
 	pid_t pid;
 
 	(void)state;
@@ -409,18 +411,18 @@ static void a_killed_member_recovers_from_its_disk(void **state)
 		for (size_t size = 0; size <= 64; size++)
 			propose(1, 1, size);
 		propose(1, 3, 100 * 1024);
-		if (write(fds[1], &members[1].machine, sizeof m) != sizeof m)
+		if (write(fds[1], &members[1].machine, sizeof saved) != sizeof saved)
 			_exit(1);
 		raise(SIGKILL);
 	}
-	assert_int_equal(read(fds[0], &m, sizeof m), sizeof m);
+	assert_int_equal(read(fds[0], &saved, sizeof saved), sizeof saved);
 	assert_int_equal(waitpid(pid, &status, 0), pid);
 	close(fds[0]);
 	close(fds[1]);
-	assert_int_equal(m.count, 1000 + 65 + 3);
-	start_ok(1);
+	assert_int_equal(saved.count, 1000 + 65 + 3);
+	start_member(1);
 	assert_true(run_until(has_leader, NULL));
-	assert_memory_equal(&members[1].machine, &m, sizeof m);
+	assert_memory_equal(&members[1].machine, &saved, sizeof saved);
 	propose(1, 10, 10);
 }
 
@@ -428,14 +430,14 @@ static void expect_start_refused(int code, const char *word)
 {
 	struct sw_error err = {0};
 
-	assert_int_equal(start(1, &err), code);
+	assert_int_equal(try_start_member(1, &err), code);
 	members[1].cons = NULL;
 	uv_run(&loop, UV_RUN_DEFAULT);
 	if (strstr(err.msg, word) == NULL)
 		fail_msg("\"%s\" does not say \"%s\"", err.msg, word);
 }
 
-static void flip_bits(const char *name, off_t at, uint8_t bits)
+static void flip_bits(const char *name, off_t offset, uint8_t bits)
 {
 	char path[300];
 	uint8_t b;
@@ -444,9 +446,9 @@ static void flip_bits(const char *name, off_t at, uint8_t bits)
 	snprintf(path, sizeof path, "%s/%s", members[1].dir, name);
 	fd = open(path, O_RDWR | O_CLOEXEC);
 	assert_true(fd >= 0);
-	assert_int_equal(pread(fd, &b, 1, at), 1);
+	assert_int_equal(pread(fd, &b, 1, offset), 1);
 	b ^= bits;
-	assert_int_equal(pwrite(fd, &b, 1, at), 1);
+	assert_int_equal(pwrite(fd, &b, 1, offset), 1);
 	close(fd);
 }
 
@@ -459,25 +461,25 @@ static void a_flipped_byte_is_refused(void **state)
 	(void)state;
 	start_first_member();
 	propose(1, 200, 500);
-	stop(1);
+	stop_member(1);
 	snprintf(path, sizeof path, "%s/raft.db", members[1].dir);
 	assert_int_equal(stat(path, &st), 0);
-	/* Damage may hit a free page and have no effect; then all entries must be there. */
-	for (off_t at = 300; at < st.st_size; at += st.st_size / 20, tries++) {
+	/* Damage to a free page has no effect; in that case, all entries must be intact. */
+	for (off_t offset = 300; offset < st.st_size; offset += st.st_size / 20, tries++) {
 		struct sw_error err = {0};
 
-		flip_bits("raft.db", at, 0x40);
-		if (start(1, &err) != 0) {
+		flip_bits("raft.db", offset, 0x40);
+		if (try_start_member(1, &err) != 0) {
 			members[1].cons = NULL;
 			assert_true(err.msg[0] != 0);
 			refusals++;
 		} else {
 			assert_true(run_until(has_leader, NULL));
 			assert_int_equal(members[1].machine.count, 200);
-			stop(1);
+			stop_member(1);
 		}
 		uv_run(&loop, UV_RUN_DEFAULT);
-		flip_bits("raft.db", at, 0x40);
+		flip_bits("raft.db", offset, 0x40);
 	}
 	assert_true(refusals > tries / 2);
 }
@@ -506,7 +508,7 @@ static void a_wrong_key_is_refused(void **state)
 	(void)state;
 	start_first_member();
 	propose(1, 5, 100);
-	stop(1);
+	stop_member(1);
 	flip_bits("key", 3, 1);
 	expect_start_refused(SW_ECORRUPT, "key");
 }
@@ -518,7 +520,7 @@ static void a_lost_database_is_refused(void **state)
 
 	(void)state;
 	start_first_member();
-	stop(1);
+	stop_member(1);
 	snprintf(path, sizeof path, "%s/raft.db", members[1].dir);
 	assert_int_equal(unlink(path), 0);
 	expect_start_refused(SW_ECORRUPT, "missing");
@@ -533,7 +535,7 @@ static void the_log_of_a_later_release_is_kept(void **state)
 {
 	(void)state;
 	start_first_member();
-	stop(1);
+	stop_member(1);
 	flip_bits("raft.db", 63, 1 ^ 2); /* SQLite's user_version */
 	expect_start_refused(SW_EUNSUPP, "install that release again");
 }
@@ -541,8 +543,8 @@ static void the_log_of_a_later_release_is_kept(void **state)
 static void three_members_replicate_and_replace_their_leader(void **state)
 {
 	int old_leader;
-	uint64_t t0;
-	struct wait w = {.wanted = 1};
+	uint64_t start_ms;
+	struct waiter waiter = {.expected = 1};
 
 	(void)state;
 	start_first_member();
@@ -550,32 +552,33 @@ static void three_members_replicate_and_replace_their_leader(void **state)
 	add_member(1, 2);
 	add_member(1, 3);
 	propose(1, 500, 100);
-	assert_true(run_until(same_state, &members[1].machine));
-	cons_barrier(members[1].cons, on_done, &w);
-	assert_true(run_until(all_answered, &w));
-	assert_int_equal(w.status, 0);
+	assert_true(run_until(all_have_state, &members[1].machine));
+	cons_barrier(members[1].cons, request_on_done, &waiter);
+	assert_true(run_until(all_answered, &waiter));
+	assert_int_equal(waiter.last_status, 0);
 
 	/* The leader stops: the others notice the broken connection and do not wait for a timeout. */
 	old_leader = find_leader();
-	t0 = sw_mono_ms();
-	stop(old_leader);
+	start_ms = sw_mono_ms();
+	stop_member(old_leader);
 	assert_true(run_until(has_leader, NULL));
-	print_message("new leader after %d ms\n", (int)(sw_mono_ms() - t0));
+	print_message("new leader after %d ms\n", (int)(sw_mono_ms() - start_ms));
 	propose(find_leader(), 50, 100);
 
-	start_ok(old_leader);
-	assert_true(run_until(same_state, &members[find_leader()].machine));
+	start_member(old_leader);
+	assert_true(run_until(all_have_state, &members[find_leader()].machine));
 
-	w = (struct wait){.wanted = 1};
+	waiter = (struct waiter){.expected = 1};
 	old_leader = find_leader();
-	cons_remove(members[old_leader].cons, (uint64_t)(old_leader % 3 + 1), on_done, &w);
-	assert_true(run_until(all_answered, &w));
-	assert_int_equal(w.status, 0);
+	cons_remove(members[old_leader].cons, (uint64_t)(old_leader % 3 + 1), request_on_done,
+		    &waiter);
+	assert_true(run_until(all_answered, &waiter));
+	assert_int_equal(waiter.last_status, 0);
 	propose(old_leader, 10, 10);
 	{
-		struct cons_member out[8];
+		struct cons_member list[8];
 
-		assert_int_equal(cons_members(members[old_leader].cons, out, 8), 2);
+		assert_int_equal(cons_members(members[old_leader].cons, list, 8), 2);
 	}
 }
 
@@ -588,70 +591,70 @@ static bool time_is_up(void *arg)
 }
 
 /* The host stalls for longer than an election timeout. The leader's frames are waiting to
- * be read, so nobody may count it as silent. */
+ * be read, so no follower may treat the leader as silent. */
 static void a_stalled_host_keeps_its_leader(void **state)
 {
-	int first;
+	int leader;
 
 	(void)state;
 	start_first_member();
 	add_member(1, 2);
 	add_member(1, 3);
-	first = find_leader();
+	leader = find_leader();
 	wire_open();
 	for (int i = 0; i < 5; i++) {
 		end_ms = sw_mono_ms() + 150;
 		run_until(time_is_up, NULL);
-		assert_int_equal(find_leader(), first);
+		assert_int_equal(find_leader(), leader);
 		usleep(900 * 1000); /* the host stalls */
 	}
 	end_ms = sw_mono_ms() + 150;
 	run_until(time_is_up, NULL);
-	assert_int_equal(find_leader(), first);
+	assert_int_equal(find_leader(), leader);
 }
 
 /* A leader that was cut off has its entries replaced by those of the next one. */
 static void a_replaced_proposal_is_not_reported_as_written(void **state)
 {
-	struct wait w = {.wanted = 1};
+	struct waiter waiter = {.expected = 1};
 
 	(void)state;
 	start_first_member();
 	add_member(1, 2);
 	add_member(1, 3);
 	propose(1, 10, 10);
-	assert_true(run_until(same_state, &members[1].machine));
+	assert_true(run_until(all_have_state, &members[1].machine));
 	members[1].partitioned = true;
-	cons_propose(members[1].cons, (const uint8_t *)"lost", 4, on_done, &w);
+	cons_propose(members[1].cons, (const uint8_t *)"lost", 4, request_on_done, &waiter);
 	cons_peer_lost(members[2].cons, 1);
 	cons_peer_lost(members[3].cons, 1);
 	assert_true(run_until(has_leader, NULL));
 	propose(find_leader(), 10, 10);
 	members[1].partitioned = false;
-	assert_true(run_until(all_answered, &w));
-	assert_int_equal(w.status, SW_EUNKNOWN);
-	assert_true(run_until(same_state, &members[find_leader()].machine));
+	assert_true(run_until(all_answered, &waiter));
+	assert_int_equal(waiter.last_status, SW_EUNKNOWN);
+	assert_true(run_until(all_have_state, &members[find_leader()].machine));
 }
 
-static void move_member(int id, const char *address)
+static void set_member_address(int id, const char *address)
 {
-	struct wait w = {.wanted = 1};
+	struct waiter waiter = {.expected = 1};
 
-	cons_add(members[find_leader()].cons, (uint64_t)id, address, on_done, &w);
-	assert_true(run_until(all_answered, &w));
-	assert_int_equal(w.status, 0);
+	cons_add(members[find_leader()].cons, (uint64_t)id, address, request_on_done, &waiter);
+	assert_true(run_until(all_answered, &waiter));
+	assert_int_equal(waiter.last_status, 0);
 }
 
 static const char *address_of(int id, char buf[128])
 {
-	struct cons_member out[8];
-	size_t n = cons_members(members[find_leader()].cons, out, 8);
+	struct cons_member list[8];
+	size_t n = cons_members(members[find_leader()].cons, list, 8);
 
 	assert_int_equal(n, 3);
 	for (size_t i = 0; i < n; i++)
-		if (out[i].raft_id == (uint64_t)id) {
-			assert_true(out[i].voter);
-			snprintf(buf, 128, "%s", out[i].address);
+		if (list[i].raft_id == (uint64_t)id) {
+			assert_true(list[i].voter);
+			snprintf(buf, 128, "%s", list[i].address);
 		}
 	return buf;
 }
@@ -665,23 +668,23 @@ static void members_can_change_their_addresses(void **state)
 	start_first_member();
 	add_member(1, 2);
 	add_member(1, 3);
-	move_member(1, "x1:1");
+	set_member_address(1, "x1:1");
 	assert_string_equal(address_of(1, buf), "x1:1");
-	move_member(2, "m3:1");
+	set_member_address(2, "m3:1");
 	assert_string_equal(address_of(2, buf), "m3:1");
 	assert_string_not_equal(address_of(3, other), "m3:1");
 	propose(find_leader(), 10, 10);
-	move_member(3, "m2:1");
+	set_member_address(3, "m2:1");
 	assert_string_equal(address_of(3, buf), "m2:1");
 	propose(find_leader(), 10, 10);
-	assert_true(run_until(same_state, &members[find_leader()].machine));
+	assert_true(run_until(all_have_state, &members[find_leader()].machine));
 }
 
 static bool has_three_members(void *arg)
 {
-	struct cons_member out[8];
+	struct cons_member list[8];
 
-	return cons_members(arg, out, 8) == 3;
+	return cons_members(arg, list, 8) == 3;
 }
 
 /* Two of the three members must find each other while the one that created the group is down. */
@@ -692,10 +695,10 @@ static void the_members_are_known_before_there_is_a_leader(void **state)
 	add_member(1, 2);
 	add_member(1, 3);
 	propose(1, 10, 10);
-	assert_true(run_until(same_state, &members[1].machine));
+	assert_true(run_until(all_have_state, &members[1].machine));
 	for (int i = 1; i <= 3; i++)
-		stop(i);
-	start_ok(2);
+		stop_member(i);
+	start_member(2);
 	assert_true(run_until(has_three_members, members[2].cons));
 }
 
@@ -706,21 +709,21 @@ static bool has_failed(void *arg)
 
 static void a_removed_member_is_notified(void **state)
 {
-	struct wait w = {.wanted = 1};
+	struct waiter waiter = {.expected = 1};
 
 	(void)state;
 	start_first_member();
 	add_member(1, 2);
 	add_member(1, 3);
 	members[3].partitioned = true;
-	cons_remove(members[1].cons, 3, on_done, &w);
-	assert_true(run_until(all_answered, &w));
-	assert_int_equal(w.status, 0);
+	cons_remove(members[1].cons, 3, request_on_done, &waiter);
+	assert_true(run_until(all_answered, &waiter));
+	assert_int_equal(waiter.last_status, 0);
 	members[3].partitioned = false;
 	assert_true(run_until(has_failed, &members[3]));
 }
 
-static void a_member_that_was_away_catches_up_by_snapshot(void **state)
+static void a_member_that_was_partitioned_catches_up_from_a_snapshot(void **state)
 {
 	(void)state;
 	start_first_member();
@@ -729,15 +732,15 @@ static void a_member_that_was_away_catches_up_by_snapshot(void **state)
 	members[3].partitioned = true;
 	propose(1, 20000, 20);
 	members[3].partitioned = false;
-	assert_true(run_until(same_state, &members[1].machine));
-	assert_true(members[3].restored > 0);
+	assert_true(run_until(all_have_state, &members[1].machine));
+	assert_true(members[3].n_restores > 0);
 	/* The same holds after a restart from its disk. */
-	stop(3);
-	start_ok(3);
-	assert_int_equal(members[3].restored, 1);
-	assert_true(run_until(same_state, &members[1].machine));
+	stop_member(3);
+	start_member(3);
+	assert_int_equal(members[3].n_restores, 1);
+	assert_true(run_until(all_have_state, &members[1].machine));
 	propose(find_leader(), 10, 10);
-	assert_true(run_until(same_state, &members[find_leader()].machine));
+	assert_true(run_until(all_have_state, &members[find_leader()].machine));
 }
 
 static void a_log_that_is_smaller_than_the_state_is_not_compacted(void **state)
@@ -749,7 +752,7 @@ static void a_log_that_is_smaller_than_the_state_is_not_compacted(void **state)
 	assert_int_equal(snapshots_begun, 1);
 }
 
-static void on_new_group(void *arg, uint64_t index)
+static void recovery_on_new_group(void *arg, uint64_t index)
 {
 	assert_true(index > (uint64_t)1 << 32);
 	fsm_apply(arg, index, (const uint8_t *)"new", 3);
@@ -768,7 +771,7 @@ static int recover_member(int id, struct sw_error *err)
 
 	m->machine = (struct machine){0};
 	snprintf(address, sizeof address, "m%d:1", id);
-	return cons_recover(m->dir, (uint64_t)id, address, &fsm, on_new_group, err);
+	return cons_recover(m->dir, (uint64_t)id, address, &fsm, recovery_on_new_group, err);
 }
 
 static bool others_have_failed(void *arg)
@@ -779,36 +782,37 @@ static bool others_have_failed(void *arg)
 static void the_last_of_three_members_can_recover_the_cluster(void **state)
 {
 	struct sw_error err = {0};
-	struct machine m;
+	struct machine saved;
 
 	(void)state;
 	start_first_member();
 	add_member(1, 2);
 	add_member(1, 3);
 	propose(1, 9000, 20); /* enough for a snapshot */
-	assert_true(run_until(same_state, &members[1].machine));
-	m = members[1].machine;
+	assert_true(run_until(all_have_state, &members[1].machine));
+	saved = members[1].machine;
 	for (int i = 1; i <= 3; i++)
-		stop(i);
+		stop_member(i);
 
 	assert_int_equal(recover_member(3, &err), 0);
-	assert_int_equal(members[3].machine.count, m.count + 1);
-	start_ok(3);
+	assert_int_equal(members[3].machine.count, saved.count + 1);
+	start_member(3);
 	assert_true(run_until(has_leader, NULL));
-	assert_int_equal(members[3].machine.count, m.count + 1);
-	assert_int_equal(members[3].machine.digest, mix(m.digest, (const uint8_t *)"new", 3));
+	assert_int_equal(members[3].machine.count, saved.count + 1);
+	assert_int_equal(members[3].machine.digest,
+			 update_digest(saved.digest, (const uint8_t *)"new", 3));
 	propose(3, 10, 10);
 
 	/* The old majority returns, but its members stop with a fatal error. */
-	start_ok(1);
-	start_ok(2);
+	start_member(1);
+	start_member(2);
 	assert_true(run_until(others_have_failed, &members[3]));
 	assert_int_equal(find_leader(), 3);
-	stop(1);
-	stop(2);
+	stop_member(1);
+	stop_member(2);
 	add_member(3, 4);
 	propose(3, 10, 10);
-	assert_true(run_until(same_state, &members[3].machine));
+	assert_true(run_until(all_have_state, &members[3].machine));
 }
 
 static void a_node_that_was_never_a_member_cannot_recover_the_cluster(void **state)
@@ -816,8 +820,8 @@ static void a_node_that_was_never_a_member_cannot_recover_the_cluster(void **sta
 	struct sw_error err = {0};
 
 	(void)state;
-	start_ok(2);
-	stop(2);
+	start_member(2);
+	stop_member(2);
 	assert_int_equal(recover_member(2, &err), SW_EPRECOND);
 	assert_non_null(strstr(err.msg, "never became a member"));
 }
@@ -844,8 +848,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(the_members_are_known_before_there_is_a_leader,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_removed_member_is_notified, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_member_that_was_away_catches_up_by_snapshot,
-						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			a_member_that_was_partitioned_catches_up_from_a_snapshot, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_log_that_is_smaller_than_the_state_is_not_compacted, setup, teardown),
 		cmocka_unit_test_setup_teardown(the_last_of_three_members_can_recover_the_cluster,

@@ -24,19 +24,19 @@
 #define FOLDER "state/containers/web1"
 
 static struct {
-	char top[40];
+	char dir[40];
 	uv_loop_t loop;
 	struct img_store *images;
 	struct vol_store *volumes;
 	struct rt *rt;
-	struct rt_container *ended;
+	struct rt_container *exited;
 	struct rt_exit exit;
-	bool reset;
-} w;
+	bool reset_done;
+} world;
 
 static char *path_of(const char *name)
 {
-	return sw_asprintf("%s/%s", w.top, name);
+	return sw_asprintf("%s/%s", world.dir, name);
 }
 
 static bool exists(const char *name)
@@ -57,34 +57,34 @@ static void write_file(const char *name, const char *text)
 static void container_on_exit(struct rt_container *c, const struct rt_exit *e, void *ctx)
 {
 	(void)ctx;
-	w.ended = c;
-	w.exit = *e;
+	world.exited = c;
+	world.exit = *e;
 }
 
-static void on_reset(struct rt_container *c, const struct sw_error *err, void *ctx)
+static void container_on_reset(struct rt_container *c, const struct sw_error *err, void *ctx)
 {
 	(void)ctx;
 	assert_null(err);
 	assert_null(c);
-	w.reset = true;
+	world.reset_done = true;
 }
 
 /* Creates the folder of a container that exited with status 3 while no agent was running. */
 static void make_exited_container(void)
 {
 	sw_autofree char *dir = path_of(FOLDER), *log = path_of(FOLDER "/log");
-	Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;
-	Pb__TaskSpec t = PB__TASK_SPEC__INIT;
-	const struct rt_spec spec = {.id = "web1", .task = &t};
-	struct rt_record r = {0};
+	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
+	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
+	const struct rt_spec spec = {.id = "web1", .task = &task};
+	struct rt_record record = {0};
 	struct sw_error err;
 
-	t.container = &c;
+	task.container = &container;
 	assert_int_equal(sw_mkdir_p(log, 0700, &err), 0);
-	assert_int_equal(rt_record_from(&r, &spec, 1000, 3, &err), 0);
-	r.volumes = sw_strv_add(r.volumes, "data");
-	assert_int_equal(rt_record_save(dir, &r, &err), 0);
-	rt_record_fini(&r);
+	assert_int_equal(rt_record_from(&record, &spec, 1000, 3, &err), 0);
+	record.volumes = sw_strv_add(record.volumes, "data");
+	assert_int_equal(rt_record_save(dir, &record, &err), 0);
+	rt_record_fini(&record);
 	write_file(FOLDER "/exit", "3 0 1234\n");
 	write_file(FOLDER "/shim.pid", "0\n");
 	write_file(FOLDER "/log/log", "a line\n");
@@ -92,7 +92,7 @@ static void make_exited_container(void)
 
 static int setup(void **state)
 {
-	sw_autofree char *images = NULL, *volumes = NULL, *state_dir = NULL, *run = NULL;
+	sw_autofree char *images = NULL, *volumes = NULL, *state_dir = NULL, *run_dir = NULL;
 	struct sw_error err;
 
 	(void)state;
@@ -100,24 +100,24 @@ static int setup(void **state)
 		printf("skipped: containers need root\n");
 		exit(77);
 	}
-	strcpy(w.top, "/tmp/test_container.XXXXXX");
-	if (mkdtemp(w.top) == NULL || uv_loop_init(&w.loop) != 0)
+	strcpy(world.dir, "/tmp/test_container.XXXXXX");
+	if (mkdtemp(world.dir) == NULL || uv_loop_init(&world.loop) != 0)
 		return -1;
 	images = path_of("images");
 	volumes = path_of("volumes");
 	state_dir = path_of("state");
-	run = path_of("run");
+	run_dir = path_of("run");
 	make_exited_container();
-	const struct rt_options o = {.state_dir = state_dir,
-				     .run_dir = run,
-				     .runtime = "/bin/true",
-				     .shim = "/bin/false",
-				     .cgroup_parent = "/none",
-				     .on_exit = container_on_exit};
-	if (img_store_open(images, &w.images, &err) != 0 ||
-	    vol_open(volumes, &w.volumes, &err) != 0)
+	const struct rt_options options = {.state_dir = state_dir,
+					   .run_dir = run_dir,
+					   .runtime = "/bin/true",
+					   .shim = "/bin/false",
+					   .cgroup_parent = "/none",
+					   .on_exit = container_on_exit};
+	if (img_store_open(images, &world.images, &err) != 0 ||
+	    vol_open(volumes, &world.volumes, &err) != 0)
 		return -1;
-	return rt_open(&w.loop, &o, w.images, w.volumes, &w.rt, &err);
+	return rt_open(&world.loop, &options, world.images, world.volumes, &world.rt, &err);
 }
 
 /* struct rt is never freed, so the loop stays open. */
@@ -127,15 +127,15 @@ static int teardown(void **state)
 	struct sw_error err;
 
 	(void)state;
-	img_store_close(w.images);
-	vol_close(w.volumes);
+	img_store_close(world.images);
+	vol_close(world.volumes);
 	umount2(files, MNT_DETACH);
-	return sw_remove_tree(w.top, &err);
+	return sw_remove_tree(world.dir, &err);
 }
 
 static void volumes_of_an_exited_container_are_still_in_use(void **state)
 {
-	sw_autostrv char **users = vol_users(w.volumes, "data");
+	sw_autostrv char **users = vol_users(world.volumes, "data");
 
 	(void)state;
 	assert_true(sw_strv_has(users, "web1"));
@@ -146,18 +146,18 @@ static void a_reset_removes_the_exit_status_and_secrets_but_keeps_the_log(void *
 	struct sw_error err;
 
 	(void)state;
-	while (w.ended == NULL)
-		uv_run(&w.loop, UV_RUN_ONCE);
-	assert_string_equal(rt_id(w.ended), "web1");
-	assert_int_equal(w.exit.code, 3);
-	assert_int_equal(w.exit.at_ms, 1234);
+	while (world.exited == NULL)
+		uv_run(&world.loop, UV_RUN_ONCE);
+	assert_string_equal(rt_id(world.exited), "web1");
+	assert_int_equal(world.exit.code, 3);
+	assert_int_equal(world.exit.at_ms, 1234);
 	sw_autofree char *secrets = path_of("run/files/web1");
 
 	assert_int_equal(sw_mkdir_p(secrets, 0700, &err), 0);
-	assert_int_equal(rt_reset(w.ended, on_reset, NULL, &err), 0);
-	while (!w.reset)
-		uv_run(&w.loop, UV_RUN_ONCE);
-	assert_null(rt_find(w.rt, "web1"));
+	assert_int_equal(rt_reset(world.exited, container_on_reset, NULL, &err), 0);
+	while (!world.reset_done)
+		uv_run(&world.loop, UV_RUN_ONCE);
+	assert_null(rt_find(world.rt, "web1"));
 	/* An old exit file would be mistaken for the next run's exit status. */
 	assert_false(exists(FOLDER "/exit"));
 	assert_false(exists(FOLDER "/shim.pid"));

@@ -17,38 +17,40 @@ static struct {
 	struct tasks_env env;
 	char *address;
 	Pb__TaskNetwork network, *networks[1];
-	Pb__Task pb;
+	Pb__Task pb_task;
 	Pb__TaskAssignment assignment;
 	Pb__ContainerSpec container;
 	Pb__TaskSpec spec;
 	Pb__Revision revision;
 	struct task task;
-} w;
+} world;
 
 static int setup(void **state)
 {
 	(void)state;
-	memset(&w, 0, sizeof w);
-	pb__task_network__init(&w.network);
-	pb__task__init(&w.pb);
-	pb__task_assignment__init(&w.assignment);
-	pb__container_spec__init(&w.container);
-	pb__task_spec__init(&w.spec);
-	pb__revision__init(&w.revision);
-	w.address = (char *)"192.168.77.1";
-	w.env = (struct tasks_env){.address = &w.address, .arch = "x86_64"};
-	w.network.address = 0x0a000102;
-	w.networks[0] = &w.network;
-	w.pb.networks = w.networks;
-	w.pb.n_networks = 1;
-	w.pb.id = 5;
-	w.pb.slot = 2;
-	w.assignment.task = &w.pb;
-	w.assignment.service_name = (char *)"web";
-	w.spec.container = &w.container;
-	w.revision.task = &w.spec;
-	w.task = (struct task){
-		.env = &w.env, .id = 5, .assignment = &w.assignment, .revision = &w.revision};
+	memset(&world, 0, sizeof world);
+	pb__task_network__init(&world.network);
+	pb__task__init(&world.pb_task);
+	pb__task_assignment__init(&world.assignment);
+	pb__container_spec__init(&world.container);
+	pb__task_spec__init(&world.spec);
+	pb__revision__init(&world.revision);
+	world.address = (char *)"192.168.77.1";
+	world.env = (struct tasks_env){.address = &world.address, .arch = "x86_64"};
+	world.network.address = 0x0a000102;
+	world.networks[0] = &world.network;
+	world.pb_task.networks = world.networks;
+	world.pb_task.n_networks = 1;
+	world.pb_task.id = 5;
+	world.pb_task.slot = 2;
+	world.assignment.task = &world.pb_task;
+	world.assignment.service_name = (char *)"web";
+	world.spec.container = &world.container;
+	world.revision.task = &world.spec;
+	world.task = (struct task){.env = &world.env,
+				   .id = 5,
+				   .assignment = &world.assignment,
+				   .revision = &world.revision};
 	return 0;
 }
 
@@ -58,10 +60,10 @@ static void hosts_file_has_the_container_and_extra_hosts(void **state)
 	sw_autofree char *text = NULL;
 
 	(void)state;
-	w.container.domainname = (char *)"example.org";
-	w.container.extra_hosts = extra;
-	w.container.n_extra_hosts = SW_COUNT(extra);
-	text = task_hosts(&w.task, "web2");
+	world.container.domainname = (char *)"example.org";
+	world.container.extra_hosts = extra;
+	world.container.n_extra_hosts = SW_COUNT(extra);
+	text = task_hosts(&world.task, "web2");
 	assert_non_null(strstr(text, "127.0.0.1\tlocalhost\n"));
 	assert_non_null(strstr(text, "\n10.0.1.2\tweb2.example.org web2\n"));
 	assert_non_null(strstr(text, "\n10.9.9.9\tdb\n"));
@@ -81,15 +83,15 @@ static void resolv_conf_uses_the_embedded_dns_server_except_in_host_mode(void **
 	     *options[] = {(char *)"rotate"};
 
 	(void)state;
-	w.container.dns = dns;
-	w.container.dns_search = search;
-	w.container.dns_options = options;
-	w.container.n_dns = w.container.n_dns_search = w.container.n_dns_options = 1;
+	world.container.dns = dns;
+	world.container.dns_search = search;
+	world.container.dns_options = options;
+	world.container.n_dns = world.container.n_dns_search = world.container.n_dns_options = 1;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *text = NULL;
 
-		w.spec.network_mode = (char *)rows[i].mode;
-		text = task_resolv_conf(&w.task);
+		world.spec.network_mode = (char *)rows[i].mode;
+		text = task_resolv_conf(&world.task);
 		assert_string_equal(text, rows[i].text);
 	}
 }
@@ -98,7 +100,7 @@ static void containers_have_the_same_labels_as_in_docker(void **state)
 {
 	sw_autofree char *id = sw_asprintf("com.docker.swarm.task.id=%s", sw_id(5).s);
 	sw_autofree char *name = sw_asprintf("com.docker.swarm.task.name=web.2.%s", sw_id(5).s);
-	char **labels = task_labels(&w.task);
+	char **labels = task_labels(&world.task);
 
 	(void)state;
 	assert_true(sw_strv_has(labels, id));
@@ -124,9 +126,9 @@ static void generic_resources_become_one_variable_per_kind(void **state)
 		claims[i].amount = rows[i].amount;
 		list[i] = &claims[i];
 	}
-	w.pb.claims = list;
-	w.pb.n_claims = SW_COUNT(rows);
-	env = task_claims(&w.task);
+	world.pb_task.claims = list;
+	world.pb_task.n_claims = SW_COUNT(rows);
+	env = task_claims(&world.task);
 	assert_int_equal(sw_strv_len(env), 2);
 	assert_string_equal(env[0], "DOCKER_RESOURCE_GPU=u1,u2");
 	assert_string_equal(env[1], "DOCKER_RESOURCE_FPGA_CARD=3");

@@ -34,9 +34,9 @@ static struct rt_process *process;
 static struct rt_exec *probe;
 static struct sw_error error;
 static bool op_done, process_done;
-static int clients[4][2], n_clients;
+static int clients[4][2], n_clients; /* each attached client's stdout and stderr */
 
-static bool ok(int rc)
+static bool check_result(int rc)
 {
 	return sandbox_check(rc, &error);
 }
@@ -59,26 +59,26 @@ static void container_on_exit(struct rt_container *c, const struct rt_exit *e, v
 /* "agent [LOG_SIZE LOG_FILES]" starts a new agent, as if the last one had been killed. */
 static void do_agent(char *args)
 {
-	sw_autofree char *top = getcwd(NULL, 0), *shim = sw_sibling_path("swarm-shim");
-	sw_autofree char *state = sw_asprintf("%s/state", top), *run = sw_asprintf("%s/run", top);
-	sw_autofree char *image_dir = sw_asprintf("%s/images", top),
-			 *volume_dir = sw_asprintf("%s/volumes", top);
-	struct rt_options o = {.state_dir = state,
-			       .run_dir = run,
-			       .runtime = SW_TEST_DATA "/containers/crun",
-			       .shim = shim,
-			       .cgroup_parent = "/parent",
-			       .on_exit = container_on_exit};
+	sw_autofree char *cwd = getcwd(NULL, 0), *shim = sw_sibling_path("swarm-shim");
+	sw_autofree char *state = sw_asprintf("%s/state", cwd), *run = sw_asprintf("%s/run", cwd);
+	sw_autofree char *image_dir = sw_asprintf("%s/images", cwd),
+			 *volume_dir = sw_asprintf("%s/volumes", cwd);
+	struct rt_options options = {.state_dir = state,
+				     .run_dir = run,
+				     .runtime = SW_TEST_DATA "/containers/crun",
+				     .shim = shim,
+				     .cgroup_parent = "/parent",
+				     .on_exit = container_on_exit};
 
-	o.log_max_size = atol(transcript_word(&args));
-	o.log_max_files = atoi(args);
-	o.ctx = agent = agent == NULL ? agents : agent + 1;
+	options.log_max_size = atol(transcript_word(&args));
+	options.log_max_files = atoi(args);
+	options.ctx = agent = agent == NULL ? agents : agent + 1;
 	SW_ASSERT(agent < agents + SW_COUNT(agents) && uv_loop_init(&agent->loop) == 0);
 	img_store_close(images);
 	vol_close(volumes);
 	SW_ASSERT(img_store_open(image_dir, &images, &error) == 0);
 	SW_ASSERT(vol_open(volume_dir, &volumes, &error) == 0);
-	SW_ASSERT(rt_open(&agent->loop, &o, images, volumes, &agent->rt, &error) == 0);
+	SW_ASSERT(rt_open(&agent->loop, &options, images, volumes, &agent->rt, &error) == 0);
 }
 
 static void do_list(char *args)
@@ -108,7 +108,7 @@ static void do_volumes(char *args)
 	sw_autostrv char **names = NULL;
 
 	(void)args;
-	ok(vol_list(volumes, &names, &error));
+	check_result(vol_list(volumes, &names, &error));
 	for (size_t i = 0; i < sw_strv_len(names); i++) {
 		sw_autostrv char **users = vol_users(volumes, names[i]);
 
@@ -118,7 +118,7 @@ static void do_volumes(char *args)
 
 static void do_remove_volume(char *args)
 {
-	ok(vol_remove(volumes, args, &error));
+	check_result(vol_remove(volumes, args, &error));
 }
 
 static void do_load(char *args)
@@ -127,18 +127,18 @@ static void do_load(char *args)
 	sw_autostrv char **ids = NULL;
 
 	(void)args;
-	ok(img_load(images, fd, &ids, &error));
+	check_result(img_load(images, fd, &ids, &error));
 }
 
 static void do_remove_image(char *args)
 {
 	(void)args;
-	ok(img_store_remove(images, "app", &error));
+	check_result(img_store_remove(images, "app", &error));
 }
 
 /* ---- containers ---- */
 
-static void on_done(struct rt_container *c, const struct sw_error *err, void *ctx)
+static void op_on_done(struct rt_container *c, const struct sw_error *err, void *ctx)
 {
 	SW_ASSERT(c == NULL || (rt_activity(c) == NULL && !rt_is_mounting(c)));
 	if (err != NULL)
@@ -149,9 +149,9 @@ static void on_done(struct rt_container *c, const struct sw_error *err, void *ct
 /* Waits for an operation. The container must refuse to be removed in the meantime. */
 static void await_op(int rc)
 {
-	if (!ok(rc))
+	if (!check_result(rc))
 		return;
-	SW_ASSERT(rt_remove(container, on_done, &op_done, &error) == SW_EPRECOND);
+	SW_ASSERT(rt_remove(container, op_on_done, &op_done, &error) == SW_EPRECOND);
 	if (rt_is_mounting(container))
 		sandbox_print("%s", rt_activity(container));
 	run_until(&op_done);
@@ -175,7 +175,7 @@ static void do_create(char *args)
 				     .labels = (char *[]){"tasks=wrong", "task=right", NULL},
 				     .files = files,
 				     .n_files = SW_COUNT(files)};
-	int rc = rt_create(agent->rt, &spec, on_done, &op_done, &container, &error);
+	int rc = rt_create(agent->rt, &spec, op_on_done, &op_done, &container, &error);
 
 	msg_free(&task->base);
 	await_op(rc);
@@ -184,19 +184,19 @@ static void do_create(char *args)
 static void do_start(char *args)
 {
 	(void)args;
-	await_op(rt_start(container, on_done, &op_done, &error));
+	await_op(rt_start(container, op_on_done, &op_done, &error));
 }
 
 static void do_reset(char *args)
 {
 	(void)args;
-	await_op(rt_reset(container, on_done, &op_done, &error));
+	await_op(rt_reset(container, op_on_done, &op_done, &error));
 }
 
 static void do_remove(char *args)
 {
 	(void)args;
-	await_op(rt_remove(container, on_done, &op_done, &error));
+	await_op(rt_remove(container, op_on_done, &op_done, &error));
 }
 
 /* "stop SIGNAL GRACE_MS" */
@@ -209,7 +209,7 @@ static void do_stop(char *args)
 
 static void do_kill(char *args)
 {
-	ok(rt_kill(container, atoi(args), &error));
+	check_result(rt_kill(container, atoi(args), &error));
 }
 
 /* Waits until the exit is reported, or until other processes delay the report. */
@@ -234,7 +234,7 @@ static void do_read(char *args)
 	sw_autoclose int root = -1;
 	sw_autofree char *text = NULL;
 
-	if (ok(rt_inside_root(container, &root, &error)))
+	if (check_result(rt_inside_root(container, &root, &error)))
 		sandbox_print("\"%s\"", text = rt_inside_text(container, root, args));
 }
 
@@ -243,12 +243,12 @@ static void do_read(char *args)
 /* "attach keep|close INPUT" */
 static void do_attach(char *args)
 {
-	bool last = sw_streq(transcript_word(&args), "close");
+	bool close_input = sw_streq(transcript_word(&args), "close");
 	sw_autoclose int in = rt_attach_input(container);
 	int out[2], err[2];
 
 	SW_ASSERT(pipe2(out, O_CLOEXEC) == 0 && pipe2(err, O_CLOEXEC) == 0);
-	ok(rt_attach_output(container, out[1], err[1], last, &error));
+	check_result(rt_attach_output(container, out[1], err[1], close_input, &error));
 	close(out[1]);
 	close(err[1]);
 	clients[n_clients][0] = out[0];
@@ -257,7 +257,7 @@ static void do_attach(char *args)
 		sandbox_print("the input is closed");
 }
 
-/* "receive CLIENT 1|2 BYTES" reads that much of a stream, and prints the end of it. */
+/* "receive CLIENT 1|2 BYTES" reads BYTES bytes of a client's stream, and prints the last few. */
 static void do_receive(char *args)
 {
 	int client, stream;
@@ -275,7 +275,7 @@ static void do_receive(char *args)
 static void do_resize(char *args)
 {
 	(void)args;
-	ok(rt_attach_resize(container, 24, 80, &error));
+	check_result(rt_attach_resize(container, 24, 80, &error));
 }
 
 /* ---- additional processes ---- */
@@ -294,17 +294,17 @@ static void do_exec(char *args)
 	const char *mode = transcript_word(&args);
 	sw_autoclose int in = open("stdin", O_RDONLY), out = creat("stdout", 0600),
 			 err = creat("stderr", 0600);
-	const struct rt_process_spec s = {.argv = (char *[]){"command", NULL},
-					  .user = args,
-					  .tty = sw_streq(mode, "tty"),
-					  .detach = sw_streq(mode, "detach"),
-					  .rows = 24,
-					  .columns = 80,
-					  .in = in,
-					  .out = out,
-					  .err = err};
+	const struct rt_process_spec spec = {.argv = (char *[]){"command", NULL},
+					     .user = args,
+					     .tty = sw_streq(mode, "tty"),
+					     .detach = sw_streq(mode, "detach"),
+					     .rows = 24,
+					     .columns = 80,
+					     .in = in,
+					     .out = out,
+					     .err = err};
 
-	ok(rt_process_start(container, &s, &ops, &process_done, &process, &error));
+	check_result(rt_process_start(container, &spec, &ops, &process_done, &process, &error));
 }
 
 /* "exec-with ARGUMENT VARIABLE FOLDER", where "%" stands for a byte that is not UTF-8 */
@@ -312,13 +312,13 @@ static void do_exec_with(char *args)
 {
 	static const struct rt_process_ops ops = {.on_end = process_on_end};
 	char *argv[] = {"command", NULL, NULL}, *env[] = {NULL, NULL};
-	struct rt_process_spec s = {.argv = argv, .env = env, .in = -1, .out = -1, .err = -1};
+	struct rt_process_spec spec = {.argv = argv, .env = env, .in = -1, .out = -1, .err = -1};
 
 	*strchr(args, '%') = '\xe9';
 	argv[1] = (char *)transcript_word(&args);
 	env[0] = (char *)transcript_word(&args);
-	s.cwd = args;
-	ok(rt_process_start(container, &s, &ops, &process_done, &process, &error));
+	spec.cwd = args;
+	check_result(rt_process_start(container, &spec, &ops, &process_done, &process, &error));
 }
 
 static void do_stop_exec(char *args)
@@ -348,8 +348,8 @@ static void probe_on_done(const struct rt_exec_result *r, void *ctx)
 /* "probe TIMEOUT_MS" */
 static void do_probe(char *args)
 {
-	ok(rt_exec(container, (char *[]){"check", NULL}, (uint64_t)atol(args), probe_on_done,
-		   &process_done, &probe, &error));
+	check_result(rt_exec(container, (char *[]){"check", NULL}, (uint64_t)atol(args),
+			     probe_on_done, &process_done, &probe, &error));
 }
 
 /* Cancels the probe, and waits until its folder has been removed. */
@@ -361,7 +361,7 @@ static void do_cancel_probe(char *args)
 		uv_run(&agent->loop, UV_RUN_ONCE);
 }
 
-static void begin(void)
+static void begin_transcript(void)
 {
 	sandbox_shell("prepare_host");
 	SW_ASSERT(mount("cgroup", "/sys/fs/cgroup", NULL, MS_BIND, NULL) == 0);
@@ -399,5 +399,6 @@ int main(void)
 		{"cancel-probe", do_cancel_probe},
 	};
 
-	return sandbox_replay(&(struct sandbox){"containers", commands, SW_COUNT(commands), begin});
+	return sandbox_replay(
+		&(struct sandbox){"containers", commands, SW_COUNT(commands), begin_transcript});
 }

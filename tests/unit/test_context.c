@@ -52,15 +52,15 @@ static void add_folders(struct bld_context *c, size_t from, size_t n)
 
 static void paths_outside_the_context_are_refused(void **state)
 {
-	static const char *const bad[] = {"",     "/",      "/etc", ".", "..",
-					  "../a", "a/../b", "a//b", "a/"};
+	static const char *const bad_paths[] = {"",     "/",      "/etc", ".", "..",
+						"../a", "a/../b", "a//b", "a/"};
 	struct bld_context *c = bld_context_new(pool);
 	char longest[BLD_CONTEXT_PATH_MAX + 2];
 	struct sw_error err;
 
 	(void)state;
-	for (size_t i = 0; i < SW_COUNT(bad); i++)
-		assert_int_equal(add_file(c, bad[i], "x", &err), SW_EINVAL);
+	for (size_t i = 0; i < SW_COUNT(bad_paths); i++)
+		assert_int_equal(add_file(c, bad_paths[i], "x", &err), SW_EINVAL);
 	memset(longest, 'a', sizeof longest);
 	longest[sizeof longest - 1] = 0;
 	assert_int_equal(add_file(c, longest, "x", &err), SW_EINVAL);
@@ -112,13 +112,14 @@ static void each_file_content_is_requested_once(void **state)
 static void truncated_content_is_requested_again(void **state)
 {
 	struct bld_context *c = bld_context_new(pool);
-	sw_autofree char *cut = sw_asprintf("find %s -type f -exec truncate -s 2 {} +", pool);
+	sw_autofree char *truncate_command =
+		sw_asprintf("find %s -type f -exec truncate -s 2 {} +", pool);
 	sw_autofree uint32_t *missing = NULL;
 	struct sw_error err;
 	uint64_t bytes;
 
 	(void)state;
-	assert_int_equal(system(cut), 0);
+	assert_int_equal(system(truncate_command), 0);
 	assert_int_equal(add_file(c, "b", "same", &err), 0);
 	assert_int_equal(bld_context_seal(c, &err), 0);
 	assert_int_equal(bld_context_missing(c, &missing, &bytes), 1);
@@ -165,7 +166,7 @@ static void the_number_of_files_is_bounded_across_all_contexts(void **state)
 	bld_context_free(b);
 }
 
-static void the_length_of_paths_is_bounded(void **state)
+static void the_total_length_of_paths_is_bounded(void **state)
 {
 	struct bld_context *c = bld_context_new(pool);
 	char path[BLD_CONTEXT_PATH_MAX + 1];
@@ -251,7 +252,7 @@ static void malformed_entries_and_parts_are_refused(void **state)
 
 static void an_interrupted_upload_leaves_no_file(void **state)
 {
-	sw_autofree char *search = sw_asprintf("! grep -rq unfinished %s", pool);
+	sw_autofree char *grep_command = sw_asprintf("! grep -rq unfinished %s", pool);
 	struct bld_context *c = bld_context_new(pool);
 	struct sw_error err;
 
@@ -260,7 +261,7 @@ static void an_interrupted_upload_leaves_no_file(void **state)
 	assert_int_equal(bld_context_seal(c, &err), 0);
 	assert_int_equal(bld_context_put(c, 0, "unfinished", 10, false, &err), 0);
 	bld_context_free(c);
-	assert_int_equal(system(search), 0);
+	assert_int_equal(system(grep_command), 0);
 }
 
 /* The digest of a link would not change with the file that it points to. */
@@ -299,7 +300,7 @@ int main(void)
 		cmocka_unit_test(truncated_content_is_requested_again),
 		cmocka_unit_test(file_sizes_do_not_overflow),
 		cmocka_unit_test(the_number_of_files_is_bounded_across_all_contexts),
-		cmocka_unit_test(the_length_of_paths_is_bounded),
+		cmocka_unit_test(the_total_length_of_paths_is_bounded),
 		cmocka_unit_test(the_digest_of_a_folder_depends_on_its_own_files_only),
 		cmocka_unit_test(a_path_through_or_to_a_link_has_no_digest),
 	};

@@ -8,37 +8,37 @@
 static void redeploying_the_same_file_changes_nothing(void **state)
 {
 	struct world *w = world_new();
-	Pb__StackApplyReply *r;
+	Pb__StackApplyReply *reply;
 	uint64_t before;
 
 	(void)state;
 	deploy_ok(w, new_stack("web:1", "k1"));
 	before = w->index;
-	r = deploy(w, new_stack("web:1", "k1"));
-	assert_false(r->changed);
-	assert_int_equal(r->generation, 1);
+	reply = deploy(w, new_stack("web:1", "k1"));
+	assert_false(reply->changed);
+	assert_int_equal(reply->generation, 1);
 	assert_int_equal(w->index, before);
-	msg_free(&r->base);
+	msg_free(&reply->base);
 	world_free(w);
 }
 
 static void a_changed_secret_updates_only_its_users(void **state)
 {
 	struct world *w = world_new();
-	uint64_t web, db, key;
+	uint64_t web_revision, db_revision, key_id;
 
 	(void)state;
 	deploy_ok(w, new_stack("web:1", "k1"));
-	web = find_service(w, "shop_web")->revision_id;
-	db = find_service(w, "shop_db")->revision_id;
-	key = find_secret(w, "shop_key")->id;
+	web_revision = find_service(w, "shop_web")->revision_id;
+	db_revision = find_service(w, "shop_db")->revision_id;
+	key_id = find_secret(w, "shop_key")->id;
 	deploy_ok(w, new_stack("web:1", "k2"));
-	assert_true(find_service(w, "shop_web")->revision_id != web);
-	assert_true(find_service(w, "shop_db")->revision_id == db);
-	assert_true(find_secret(w, "shop_key")->id != key);
+	assert_true(find_service(w, "shop_web")->revision_id != web_revision);
+	assert_true(find_service(w, "shop_db")->revision_id == db_revision);
+	assert_true(find_secret(w, "shop_key")->id != key_id);
 	assert_true(has_content(find_secret(w, "shop_key"), "k2"));
 	/* This counts as a single update, so a rollback restores the state before the deploy. */
-	assert_true(find_service(w, "shop_web")->prev_revision_id == web);
+	assert_true(find_service(w, "shop_web")->prev_revision_id == web_revision);
 	assert_int_equal(find_service(w, "shop_web")->update->state,
 			 PB__UPDATE_STATE__UPDATE_RUNNING);
 	assert_null(find_service(w, "shop_db")->update);
@@ -48,39 +48,39 @@ static void a_changed_secret_updates_only_its_users(void **state)
 static void a_rollback_restores_images_and_secrets(void **state)
 {
 	struct world *w = world_new();
-	Pb__StackRollbackRequest q = PB__STACK_ROLLBACK_REQUEST__INIT;
-	Pb__StackApplyReply *r = new_reply();
+	Pb__StackRollbackRequest request = PB__STACK_ROLLBACK_REQUEST__INIT;
+	Pb__StackApplyReply *reply = new_reply();
 
 	(void)state;
 	deploy_ok(w, new_stack("web:1", "k1"));
 	run_pass(w);
 	deploy_ok(w, new_stack("web:2", "k2"));
 	run_pass(w);
-	q.ref = (char *)"shop";
-	assert_int_equal(call(w, ctl_build_stack_rollback, &q, r), 0);
-	assert_int_equal(r->generation, 3);
+	request.ref = (char *)"shop";
+	assert_int_equal(call(w, ctl_build_stack_rollback, &request, reply), 0);
+	assert_int_equal(reply->generation, 3);
 	assert_string_equal(find_service(w, "shop_web")->spec->task->container->image, "web:1");
 	assert_true(has_content(find_secret(w, "shop_key"), "k1"));
-	msg_free(&r->base);
-	r = new_reply();
-	q.generation = 2;
-	assert_int_equal(call(w, ctl_build_stack_rollback, &q, r), 0);
+	msg_free(&reply->base);
+	reply = new_reply();
+	request.generation = 2;
+	assert_int_equal(call(w, ctl_build_stack_rollback, &request, reply), 0);
 	assert_true(has_content(find_secret(w, "shop_key"), "k2"));
-	assert_int_equal(r->generation, 4);
-	msg_free(&r->base);
-	r = new_reply();
-	q.generation = 99;
-	assert_int_equal(call(w, ctl_build_stack_rollback, &q, r), SW_ENOTFOUND);
+	assert_int_equal(reply->generation, 4);
+	msg_free(&reply->base);
+	reply = new_reply();
+	request.generation = 99;
+	assert_int_equal(call(w, ctl_build_stack_rollback, &request, reply), SW_ENOTFOUND);
 	assert_non_null(strstr(w->err.msg, "no generation 99"));
-	msg_free(&r->base);
+	msg_free(&reply->base);
 	world_free(w);
 }
 
 static void a_rollback_skips_generations_that_failed(void **state)
 {
 	struct world *w = world_new();
-	Pb__StackRollbackRequest q = PB__STACK_ROLLBACK_REQUEST__INIT;
-	Pb__StackApplyReply *r = new_reply();
+	Pb__StackRollbackRequest request = PB__STACK_ROLLBACK_REQUEST__INIT;
+	Pb__StackApplyReply *reply = new_reply();
 	struct store_iter it = {0};
 	struct store_tx *tx;
 
@@ -89,18 +89,18 @@ static void a_rollback_skips_generations_that_failed(void **state)
 	deploy_ok(w, new_stack("web:2", "k"));
 	deploy_ok(w, new_stack("web:3", "k"));
 	tx = store_tx_new(w->store, w->now);
-	for (const struct store_head *o;
-	     (o = store_next(w->store, PB__KIND__KIND_STACK_GENERATION, &it)) != NULL;)
-		if (((const Pb__StackGeneration *)o)->generation == 2)
+	for (const struct store_head *head;
+	     (head = store_next(w->store, PB__KIND__KIND_STACK_GENERATION, &it)) != NULL;)
+		if (((const Pb__StackGeneration *)head)->generation == 2)
 			((Pb__StackGeneration *)store_tx_edit(tx, PB__KIND__KIND_STACK_GENERATION,
-							      o->id))
+							      head->id))
 				->failed = true;
 	commit(w, tx);
 	store_tx_free(tx);
-	q.ref = (char *)"shop";
-	assert_int_equal(call(w, ctl_build_stack_rollback, &q, r), 0);
+	request.ref = (char *)"shop";
+	assert_int_equal(call(w, ctl_build_stack_rollback, &request, reply), 0);
 	assert_string_equal(find_service(w, "shop_web")->spec->task->container->image, "web:1");
-	msg_free(&r->base);
+	msg_free(&reply->base);
 	world_free(w);
 }
 
@@ -120,24 +120,25 @@ static void old_generations_are_removed(void **state)
 	assert_in_range(store_count(w->store, PB__KIND__KIND_SECRET), 10, 12);
 	/* No generation contains a secret's content. */
 	struct store_iter it = {0};
-	for (const struct store_head *o;
-	     (o = store_next(w->store, PB__KIND__KIND_STACK_GENERATION, &it)) != NULL;)
-		assert_int_equal(((const Pb__StackGeneration *)o)->spec->secrets[0]->data.len, 0);
+	for (const struct store_head *head;
+	     (head = store_next(w->store, PB__KIND__KIND_STACK_GENERATION, &it)) != NULL;)
+		assert_int_equal(((const Pb__StackGeneration *)head)->spec->secrets[0]->data.len,
+				 0);
 	world_free(w);
 }
 
-static const Pb__PlanItem *find_plan_item(const Pb__StackApplyReply *r, const char *what)
+static const Pb__PlanItem *find_plan_item(const Pb__StackApplyReply *reply, const char *subject)
 {
-	for (size_t i = 0; i < r->n_plan; i++)
-		if (strcmp(r->plan[i]->what, what) == 0)
-			return r->plan[i];
+	for (size_t i = 0; i < reply->n_plan; i++)
+		if (strcmp(reply->plan[i]->what, subject) == 0)
+			return reply->plan[i];
 	return NULL;
 }
 
-static bool has_change(const Pb__PlanItem *i, const char *line)
+static bool has_change(const Pb__PlanItem *item, const char *line)
 {
-	for (size_t k = 0; k < i->n_changes; k++)
-		if (strstr(i->changes[k], line) != NULL)
+	for (size_t k = 0; k < item->n_changes; k++)
+		if (strstr(item->changes[k], line) != NULL)
 			return true;
 	return false;
 }
@@ -145,66 +146,67 @@ static bool has_change(const Pb__PlanItem *i, const char *line)
 static void a_plan_changes_nothing(void **state)
 {
 	struct world *w = world_new();
-	Pb__StackApplyReply *r = new_reply();
-	Pb__StackSpec *s;
+	Pb__StackApplyReply *reply = new_reply();
+	Pb__StackSpec *spec;
 	uint64_t before;
 
 	(void)state;
 	deploy_ok(w, new_stack("web:1", "k1"));
 	run_pass(w);
 	before = w->index;
-	s = new_stack("web:2", "k2");
-	s->services[0]->replicas = 3;
-	msg_add_str(&s->services[0]->task->container->env, &s->services[0]->task->container->n_env,
-		    "A=1");
-	assert_int_equal(apply_with(w, s, false, true, r), 0);
+	spec = new_stack("web:2", "k2");
+	spec->services[0]->replicas = 3;
+	msg_add_str(&spec->services[0]->task->container->env,
+		    &spec->services[0]->task->container->n_env, "A=1");
+	assert_int_equal(apply_with(w, spec, false, true, reply), 0);
 	assert_int_equal(w->index, before);
-	assert_string_equal(find_plan_item(r, "service shop_web")->action, "update");
-	assert_true(has_change(find_plan_item(r, "service shop_web"),
+	assert_string_equal(find_plan_item(reply, "service shop_web")->action, "update");
+	assert_true(has_change(find_plan_item(reply, "service shop_web"),
 			       "task.container.image: web:1 -> web:2"));
-	assert_true(has_change(find_plan_item(r, "service shop_web"), "task.container.env: + A=1"));
-	assert_true(has_change(find_plan_item(r, "service shop_web"), "replicas: 1 -> 3"));
-	assert_true(has_change(find_plan_item(r, "service shop_web"),
+	assert_true(
+		has_change(find_plan_item(reply, "service shop_web"), "task.container.env: + A=1"));
+	assert_true(has_change(find_plan_item(reply, "service shop_web"), "replicas: 1 -> 3"));
+	assert_true(has_change(find_plan_item(reply, "service shop_web"),
 			       "task.container.secrets: another version of the same"));
-	assert_int_equal(find_plan_item(r, "service shop_web")->restarts, 1);
-	assert_string_equal(find_plan_item(r, "secret shop_key")->action, "replace");
-	assert_null(find_plan_item(r, "service shop_db"));
+	assert_int_equal(find_plan_item(reply, "service shop_web")->restarts, 1);
+	assert_string_equal(find_plan_item(reply, "secret shop_key")->action, "replace");
+	assert_null(find_plan_item(reply, "service shop_db"));
 	/* A plan never shows a secret's content. */
-	for (size_t i = 0; i < r->n_plan; i++)
-		for (size_t k = 0; k < r->plan[i]->n_changes; k++)
-			assert_null(strstr(r->plan[i]->changes[k], "k2"));
-	msg_free(&s->base);
-	msg_free(&r->base);
+	for (size_t i = 0; i < reply->n_plan; i++)
+		for (size_t k = 0; k < reply->plan[i]->n_changes; k++)
+			assert_null(strstr(reply->plan[i]->changes[k], "k2"));
+	msg_free(&spec->base);
+	msg_free(&reply->base);
 	world_free(w);
 }
 
-static void prune_removes_what_is_no_longer_in_the_file(void **state)
+static void prune_removes_objects_that_are_no_longer_in_the_file(void **state)
 {
 	struct world *w = world_new();
-	Pb__StackApplyReply *r = new_reply();
-	Pb__StackSpec *s = new_stack("web:1", "k1");
+	Pb__StackApplyReply *reply = new_reply();
+	Pb__StackSpec *spec = new_stack("web:1", "k1");
 
 	(void)state;
-	assert_int_equal(apply_with(w, s, false, false, r), 0);
-	msg_free(&r->base);
+	assert_int_equal(apply_with(w, spec, false, false, reply), 0);
+	msg_free(&reply->base);
 	/* Without web, nothing uses the secret. */
-	msg_free(&s->services[0]->base);
-	s->services[0] = s->services[--s->n_services];
-	msg_free(&s->secrets[--s->n_secrets]->base);
-	r = new_reply();
-	assert_int_equal(apply_with(w, s, true, true, r), 0);
-	assert_non_null(find_plan_item(r, "secret shop_key"));
-	assert_string_equal(find_plan_item(r, "secret shop_key")->action, "remove");
-	msg_free(&r->base);
-	r = new_reply();
-	assert_int_equal(apply_with(w, s, true, false, r), 0);
-	assert_int_equal(r->n_removed, 2);
-	msg_free(&r->base);
+	msg_free(&spec->services[0]->base);
+	spec->services[0] = spec->services[--spec->n_services];
+	msg_free(&spec->secrets[--spec->n_secrets]->base);
+	reply = new_reply();
+	assert_int_equal(apply_with(w, spec, true, true, reply), 0);
+	assert_non_null(find_plan_item(reply, "secret shop_key"));
+	assert_string_equal(find_plan_item(reply, "secret shop_key")->action, "remove");
+	msg_free(&reply->base);
+	reply = new_reply();
+	assert_int_equal(apply_with(w, spec, true, false, reply), 0);
+	assert_int_equal(reply->n_removed, 2);
+	msg_free(&reply->base);
 	run_pass(w);
 	assert_null(find_service(w, "shop_web"));
 	assert_non_null(find_service(w, "shop_db"));
 	assert_null(find_secret(w, "shop_key"));
-	msg_free(&s->base);
+	msg_free(&spec->base);
 	world_free(w);
 }
 
@@ -215,90 +217,90 @@ static void prune_removes_what_is_no_longer_in_the_file(void **state)
 static void a_removed_service_can_be_created_again(void **state)
 {
 	struct world *w = world_new();
-	Pb__StackApplyReply *r = new_reply();
-	Pb__StackSpec *s = new_stack("web:1", "k1");
-	size_t n = s->n_services;
+	Pb__StackApplyReply *reply = new_reply();
+	Pb__StackSpec *spec = new_stack("web:1", "k1");
+	size_t n = spec->n_services;
 
 	(void)state;
-	assert_int_equal(apply_with(w, s, false, false, r), 0);
-	msg_free(&r->base);
-	r = new_reply();
-	s->n_services = 1;
-	assert_int_equal(apply_with(w, s, true, false, r), 0);
-	msg_free(&r->base);
-	r = new_reply();
-	s->n_services = n;
-	assert_int_equal(apply_with(w, s, false, false, r), SW_EUNAVAIL);
+	assert_int_equal(apply_with(w, spec, false, false, reply), 0);
+	msg_free(&reply->base);
+	reply = new_reply();
+	spec->n_services = 1;
+	assert_int_equal(apply_with(w, spec, true, false, reply), 0);
+	msg_free(&reply->base);
+	reply = new_reply();
+	spec->n_services = n;
+	assert_int_equal(apply_with(w, spec, false, false, reply), SW_EUNAVAIL);
 	assert_string_equal(w->err.msg, "service shop_db is still being removed");
 	run_pass(w);
-	assert_int_equal(apply_with(w, s, false, false, r), 0);
-	msg_free(&r->base);
-	msg_free(&s->base);
+	assert_int_equal(apply_with(w, spec, false, false, reply), 0);
+	msg_free(&reply->base);
+	msg_free(&spec->base);
 	world_free(w);
 }
 
 static void a_placement_change_keeps_the_family(void **state)
 {
 	struct world *w = world_new();
-	Pb__StackSpec *s;
-	uint64_t first;
+	Pb__StackSpec *spec;
+	uint64_t first_revision;
 
 	(void)state;
 	deploy_ok(w, new_stack("web:1", "k1"));
-	first = find_service(w, "shop_db")->revision_id;
-	s = new_stack("web:1", "k1");
-	s->services[1]->task->placement = sw_new(Pb__Placement);
-	pb__placement__init(s->services[1]->task->placement);
-	msg_add_str(&s->services[1]->task->placement->constraints,
-		    &s->services[1]->task->placement->n_constraints, "node.role==worker");
-	deploy_ok(w, s);
-	assert_true(find_service(w, "shop_db")->revision_id != first);
+	first_revision = find_service(w, "shop_db")->revision_id;
+	spec = new_stack("web:1", "k1");
+	spec->services[1]->task->placement = sw_new(Pb__Placement);
+	pb__placement__init(spec->services[1]->task->placement);
+	msg_add_str(&spec->services[1]->task->placement->constraints,
+		    &spec->services[1]->task->placement->n_constraints, "node.role==worker");
+	deploy_ok(w, spec);
+	assert_true(find_service(w, "shop_db")->revision_id != first_revision);
 	assert_true(store_revision(w->store, find_service(w, "shop_db")->revision_id)->family_id ==
-		    first);
+		    first_revision);
 	world_free(w);
 }
 
 static void new_secret_data_updates_services_but_new_labels_do_not(void **state)
 {
 	struct world *w = world_new();
-	Pb__SecretUpdateRequest q = PB__SECRET_UPDATE_REQUEST__INIT;
+	Pb__SecretUpdateRequest request = PB__SECRET_UPDATE_REQUEST__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
-	uint64_t web, key;
+	uint64_t web_revision, key_id;
 
 	(void)state;
 	deploy_ok(w, new_stack("web:1", "k1"));
-	web = find_service(w, "shop_web")->revision_id;
-	key = find_secret(w, "shop_key")->id;
-	q.ref = (char *)"shop_key";
-	q.spec = new_secret("", "");
-	msg_kv_set(&q.spec->labels, &q.spec->n_labels, "a", "b");
-	assert_int_equal(call(w, ctl_build_secret_update, &q, &reply), 0);
-	assert_true(reply.id == key && has_content(find_secret(w, "shop_key"), "k1"));
-	assert_true(find_service(w, "shop_web")->revision_id == web);
-	msg_free(&q.spec->base);
-	q.spec = new_secret("", "k9");
-	assert_int_equal(call(w, ctl_build_secret_update, &q, &reply), 0);
-	assert_true(reply.id != key && has_content(find_secret(w, "shop_key"), "k9"));
-	assert_true(find_service(w, "shop_web")->revision_id != web);
+	web_revision = find_service(w, "shop_web")->revision_id;
+	key_id = find_secret(w, "shop_key")->id;
+	request.ref = (char *)"shop_key";
+	request.spec = new_secret("", "");
+	msg_kv_set(&request.spec->labels, &request.spec->n_labels, "a", "b");
+	assert_int_equal(call(w, ctl_build_secret_update, &request, &reply), 0);
+	assert_true(reply.id == key_id && has_content(find_secret(w, "shop_key"), "k1"));
+	assert_true(find_service(w, "shop_web")->revision_id == web_revision);
+	msg_free(&request.spec->base);
+	request.spec = new_secret("", "k9");
+	assert_int_equal(call(w, ctl_build_secret_update, &request, &reply), 0);
+	assert_true(reply.id != key_id && has_content(find_secret(w, "shop_key"), "k9"));
+	assert_true(find_service(w, "shop_web")->revision_id != web_revision);
 	assert_true(find_service(w, "shop_web")->spec->task->container->secrets[0]->object_id ==
 		    reply.id);
-	msg_free(&q.spec->base);
+	msg_free(&request.spec->base);
 	world_free(w);
 }
 
 static void unused_old_secrets_are_removed(void **state)
 {
 	struct world *w = world_new();
-	Pb__SecretUpdateRequest q = PB__SECRET_UPDATE_REQUEST__INIT;
+	Pb__SecretUpdateRequest request = PB__SECRET_UPDATE_REQUEST__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 
 	(void)state;
 	assert_int_equal(create_secret(w, "key", 3, ""), 0);
 	run_pass(w);
-	q.ref = (char *)"key";
-	q.spec = new_secret("", "new");
-	assert_int_equal(call(w, ctl_build_secret_update, &q, &reply), 0);
-	msg_free(&q.spec->base);
+	request.ref = (char *)"key";
+	request.spec = new_secret("", "new");
+	assert_int_equal(call(w, ctl_build_secret_update, &request, &reply), 0);
+	msg_free(&request.spec->base);
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_SECRET), 2);
 	run_pass(w);
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_SECRET), 1);
@@ -309,18 +311,18 @@ static void unused_old_secrets_are_removed(void **state)
 static void an_update_during_an_update_keeps_the_previous_version(void **state)
 {
 	struct world *w = world_new();
-	Pb__ServiceScaleRequest q = PB__SERVICE_SCALE_REQUEST__INIT;
+	Pb__ServiceScaleRequest request = PB__SERVICE_SCALE_REQUEST__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
-	uint64_t first;
+	uint64_t first_revision;
 
 	(void)state;
 	deploy_ok(w, new_stack("web:1", "k1"));
-	first = find_service(w, "shop_web")->revision_id;
+	first_revision = find_service(w, "shop_web")->revision_id;
 	deploy_ok(w, new_stack("web:2", "k1"));
-	q.ref = (char *)"shop_web";
-	q.replicas = 5;
-	assert_int_equal(call(w, ctl_build_service_scale, &q, &reply), 0);
-	assert_true(find_service(w, "shop_web")->prev_revision_id == first);
+	request.ref = (char *)"shop_web";
+	request.replicas = 5;
+	assert_int_equal(call(w, ctl_build_service_scale, &request, &reply), 0);
+	assert_true(find_service(w, "shop_web")->prev_revision_id == first_revision);
 	assert_string_equal(find_service(w, "shop_web")->prev_spec->task->container->image,
 			    "web:1");
 	assert_int_equal(find_service(w, "shop_web")->prev_spec->replicas, 5);
@@ -330,19 +332,19 @@ static void an_update_during_an_update_keeps_the_previous_version(void **state)
 static void a_rollback_cannot_be_rolled_back(void **state)
 {
 	struct world *w = world_new();
-	Pb__ServiceUpdateRequest q = PB__SERVICE_UPDATE_REQUEST__INIT;
+	Pb__ServiceUpdateRequest request = PB__SERVICE_UPDATE_REQUEST__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 
 	(void)state;
 	deploy_ok(w, new_stack("web:1", "k1"));
 	deploy_ok(w, new_stack("web:2", "k1"));
-	q.id = find_service(w, "shop_web")->id;
-	q.rollback = true;
-	assert_int_equal(call(w, ctl_build_service_update, &q, &reply), 0);
+	request.id = find_service(w, "shop_web")->id;
+	request.rollback = true;
+	assert_int_equal(call(w, ctl_build_service_update, &request, &reply), 0);
 	assert_int_equal(find_service(w, "shop_web")->update->state,
 			 PB__UPDATE_STATE__ROLLBACK_RUNNING);
 	assert_string_equal(find_service(w, "shop_web")->spec->task->container->image, "web:1");
-	assert_int_equal(call(w, ctl_build_service_update, &q, &reply), SW_EPRECOND);
+	assert_int_equal(call(w, ctl_build_service_update, &request, &reply), SW_EPRECOND);
 	assert_non_null(strstr(w->err.msg, "no earlier version"));
 	world_free(w);
 }
@@ -350,7 +352,7 @@ static void a_rollback_cannot_be_rolled_back(void **state)
 static void a_rollback_keeps_the_tasks_that_were_not_updated(void **state)
 {
 	struct world *w = world_new();
-	Pb__ServiceUpdateRequest q = PB__SERVICE_UPDATE_REQUEST__INIT;
+	Pb__ServiceUpdateRequest request = PB__SERVICE_UPDATE_REQUEST__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 	uint64_t original;
 
@@ -358,30 +360,30 @@ static void a_rollback_keeps_the_tasks_that_were_not_updated(void **state)
 	deploy_ok(w, new_stack("web:1", "k1"));
 	original = find_service(w, "shop_web")->revision_id;
 	deploy_ok(w, new_stack("web:2", "k1"));
-	q.id = find_service(w, "shop_web")->id;
-	q.rollback = true;
-	assert_int_equal(call(w, ctl_build_service_update, &q, &reply), 0);
+	request.id = find_service(w, "shop_web")->id;
+	request.rollback = true;
+	assert_int_equal(call(w, ctl_build_service_update, &request, &reply), 0);
 	assert_int_equal(find_service(w, "shop_web")->revision_id, original);
 	world_free(w);
 }
 
-static void a_rollback_cannot_take_a_port_that_is_in_use(void **state)
+static void a_rollback_cannot_claim_a_port_that_is_in_use(void **state)
 {
 	struct world *w = world_new();
-	Pb__ServiceUpdateRequest q = PB__SERVICE_UPDATE_REQUEST__INIT;
+	Pb__ServiceUpdateRequest request = PB__SERVICE_UPDATE_REQUEST__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 
 	(void)state;
 	for (size_t owner = 0; owner < 2; owner++) {
-		Pb__StackSpec *s = new_stack("web:1", "k1");
+		Pb__StackSpec *spec = new_stack("web:1", "k1");
 
-		publish(s->services[owner], 8080, PB__PUBLISH_MODE__PUBLISH_INGRESS);
-		deploy_ok(w, s);
+		publish(spec->services[owner], 8080, PB__PUBLISH_MODE__PUBLISH_INGRESS);
+		deploy_ok(w, spec);
 		run_pass(w);
 	}
-	q.id = find_service(w, "shop_web")->id;
-	q.rollback = true;
-	assert_int_not_equal(call(w, ctl_build_service_update, &q, &reply), 0);
+	request.id = find_service(w, "shop_web")->id;
+	request.rollback = true;
+	assert_int_not_equal(call(w, ctl_build_service_update, &request, &reply), 0);
 	assert_non_null(strstr(w->err.msg, "8080"));
 	world_free(w);
 }
@@ -389,7 +391,7 @@ static void a_rollback_cannot_take_a_port_that_is_in_use(void **state)
 static void a_plan_shows_reordered_arguments(void **state)
 {
 	struct world *w = world_new();
-	Pb__StackApplyReply *r = new_reply();
+	Pb__StackApplyReply *reply = new_reply();
 	Pb__StackSpec *specs[] = {new_stack("web:1", "k1"), new_stack("web:1", "k1")};
 
 	(void)state;
@@ -400,11 +402,11 @@ static void a_plan_shows_reordered_arguments(void **state)
 		msg_add_str(&c->command, &c->n_command, i == 0 ? "b" : "a");
 	}
 	deploy_ok(w, specs[0]);
-	assert_int_equal(apply_with(w, specs[1], false, true, r), 0);
-	assert_true(has_change(find_plan_item(r, "service shop_web"),
+	assert_int_equal(apply_with(w, specs[1], false, true, reply), 0);
+	assert_true(has_change(find_plan_item(reply, "service shop_web"),
 			       "task.container.command: reordered"));
 	msg_free(&specs[1]->base);
-	msg_free(&r->base);
+	msg_free(&reply->base);
 	world_free(w);
 }
 
@@ -412,14 +414,14 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_plan_shows_reordered_arguments),
-		cmocka_unit_test(a_rollback_cannot_take_a_port_that_is_in_use),
+		cmocka_unit_test(a_rollback_cannot_claim_a_port_that_is_in_use),
 		cmocka_unit_test(redeploying_the_same_file_changes_nothing),
 		cmocka_unit_test(a_changed_secret_updates_only_its_users),
 		cmocka_unit_test(a_rollback_restores_images_and_secrets),
 		cmocka_unit_test(a_rollback_skips_generations_that_failed),
 		cmocka_unit_test(old_generations_are_removed),
 		cmocka_unit_test(a_plan_changes_nothing),
-		cmocka_unit_test(prune_removes_what_is_no_longer_in_the_file),
+		cmocka_unit_test(prune_removes_objects_that_are_no_longer_in_the_file),
 		cmocka_unit_test(a_removed_service_can_be_created_again),
 		cmocka_unit_test(a_placement_change_keeps_the_family),
 		cmocka_unit_test(new_secret_data_updates_services_but_new_labels_do_not),

@@ -1,21 +1,22 @@
 // links: control
 // with: lib/canned.c lib/msg_text.c lib/transcript.c
 /*
- * The operator's API over the wire, with an in-memory store, a fake agent and no Raft: proposals are applied directly.
- * In the transcripts in data/control (lib/transcript.h) a line "$ NodeRemove ref: "n1"" is a call. Its results follow:
+ * The operator's API over the wire, with an in-memory store and a fake agent. There is no Raft, so
+ * proposals are applied directly. In the transcripts (data/control, lib/transcript.h), a line such
+ * as `$ NodeRemove ref: "n1"` makes a call and is followed by its results:
  *
- *     > Resolve name: "web"       what an agent was asked
- *     + SERVICE id: …             an object that was created,
- *     ~ NODE …: role: 0 -> 1      changed
- *     - NODE …                    or removed
+ *     > Resolve name: "web"       a request to an agent
+ *     + SERVICE id: …             a created object
+ *     ~ NODE …: role: 0 -> 1      a changed object
+ *     - NODE …                    a removed object
  *     id: …                       the reply
- *     ! SW_EPRECOND n1 is up      or why it was refused
+ *     ! SW_EPRECOND n1 is up      the error, if the call was refused
  *
  * Other lines:
  *
  *     object …                    stores an object
  *     edit KIND REF …             changes an object
- *     meanwhile KIND REF …        changes it after the next write is proposed, and before that is applied
+ *     meanwhile KIND REF …        changes an object while the next write is proposed but not yet applied
  *     answer …, refuse …          set how n1's agent responds during the next call
  *     pass                        runs the leader
  *     depose                      ends the leadership
@@ -52,7 +53,7 @@
 #include <cmocka.h>
 
 #define AGENT "127.94.17.4"
-enum { AGENT_PORT = 2378, LIMIT_MS = 20000, SOON_MS = 1000 };
+enum { AGENT_PORT = 2378, TIMEOUT_MS = 20000, SHORT_TIMEOUT_MS = 1000 };
 #define NOW    1780315200000 /* 2026-06-01T12:00:00Z */
 #define DAY_MS (24LL * 3600 * 1000)
 
@@ -69,23 +70,23 @@ static struct {
 	uint64_t index;
 	bool deposed;
 	/* Per call: */
-	char *meanwhile;
+	char *concurrent_edit;
 	struct transcript *transcript;
 	struct sw_buf answers, changes;
-	unsigned ended;
-	unsigned closed;
-} w;
+	unsigned n_ended;
+	unsigned n_closed;
+} world;
 
-static void on_closed(void *arg)
+static void handle_on_closed(void *arg)
 {
 	(void)arg;
-	w.closed++;
+	world.n_closed++;
 }
 
 static void run_until_closed(unsigned n)
 {
-	while (w.closed < n)
-		uv_run(&w.loop, UV_RUN_ONCE);
+	while (world.n_closed < n)
+		uv_run(&world.loop, UV_RUN_ONCE);
 }
 
 /* ---- certificates ---- */
@@ -94,13 +95,14 @@ static struct rpc_tls *tls_of(const char *name, const char *ou)
 {
 	sw_autofree char *csr = NULL, *cert = NULL;
 	struct rpc_tls *tls;
-	struct sw_error e;
+	struct sw_error err;
 	char *key;
 
-	assert_int_equal(pki_new_request(&key, &csr, &e), 0);
-	assert_int_equal(
-		pki_sign(w.ca, w.ca_key, csr, name, ou, "1clu000000000", DAY_MS, &cert, &e), 0);
-	tls = rpc_tls_new(cert, key, w.ca, &e);
+	assert_int_equal(pki_new_request(&key, &csr, &err), 0);
+	assert_int_equal(pki_sign(world.ca, world.ca_key, csr, name, ou, "1clu000000000", DAY_MS,
+				  &cert, &err),
+			 0);
+	tls = rpc_tls_new(cert, key, world.ca, &err);
 	assert_non_null(tls);
 	pki_free_key(key);
 	return tls;
@@ -110,43 +112,43 @@ static struct rpc_tls *tls_of(const char *name, const char *ou)
 
 static void note_line(void *arg, const char *line)
 {
-	sw_buf_addf(&w.changes, "~ %s: %s\n", (const char *)arg, line);
+	sw_buf_addf(&world.changes, "~ %s: %s\n", (const char *)arg, line);
 }
 
 static void note_changes(const struct store_tx *tx)
 {
 	for (int kind = 1; kind < STORE_KIND_NR; kind++) {
-		const ProtobufCEnumValue *e =
+		const ProtobufCEnumValue *kind_value =
 			protobuf_c_enum_descriptor_get_value(&pb__kind__descriptor, kind);
 		const struct store_head *next;
 		struct store_iter it = {0};
 		uint64_t id;
 
 		while (kind != PB__KIND__KIND_EVENT && store_tx_next(tx, kind, &it, &id, &next)) {
-			const struct store_head *old = store_get(w.store, kind, id);
-			const char *word = e->name + strlen("KIND_");
-			sw_autofree char *what = sw_asprintf("%s %s", word, sw_id(id).s);
+			const struct store_head *old = store_get(world.store, kind, id);
+			const char *word = kind_value->name + strlen("KIND_");
+			sw_autofree char *label = sw_asprintf("%s %s", word, sw_id(id).s);
 
 			if (next == NULL) {
-				sw_buf_addf(&w.changes, "- %s\n", what);
+				sw_buf_addf(&world.changes, "- %s\n", label);
 			} else if (old != NULL) {
 				msg_diff(next->base.descriptor, &old->base, &next->base, 40,
-					 note_line, what);
+					 note_line, label);
 			} else {
-				sw_buf_addf(&w.changes, "+ %s", word);
-				msg_text_put(&next->base, &w.changes);
-				sw_buf_addc(&w.changes, '\n');
+				sw_buf_addf(&world.changes, "+ %s", word);
+				msg_text_put(&next->base, &world.changes);
+				sw_buf_addc(&world.changes, '\n');
 			}
 		}
 	}
 }
 
-static int apply(const struct store_tx *tx, struct sw_error *err)
+static int apply_tx(const struct store_tx *tx, struct sw_error *err)
 {
 	sw_autofree uint8_t *p = NULL;
 	size_t n = store_tx_pack(tx, &p);
 
-	return store_apply(w.store, ++w.index, p, n, err);
+	return store_apply(world.store, ++world.index, p, n, err);
 }
 
 static void edit_object(const char *text)
@@ -156,12 +158,12 @@ static void edit_object(const char *text)
 	Pb__Kind kind = protobuf_c_enum_descriptor_get_value_by_name(&pb__kind__descriptor,
 								     transcript_word(&rest))
 				->value;
-	struct store_tx *tx = store_tx_new(w.store, NOW);
-	const struct store_head *o;
+	struct store_tx *tx = store_tx_new(world.store, NOW);
+	const struct store_head *head;
 
-	assert_int_equal(store_find_ref(w.store, kind, transcript_word(&rest), &o, NULL), 0);
-	msg_text_edit(store_tx_edit(tx, kind, o->id), rest);
-	assert_int_equal(apply(tx, NULL), 0);
+	assert_int_equal(store_find_ref(world.store, kind, transcript_word(&rest), &head, NULL), 0);
+	msg_text_edit(store_tx_edit(tx, kind, head->id), rest);
+	assert_int_equal(apply_tx(tx, NULL), 0);
 	store_tx_free(tx);
 }
 
@@ -171,7 +173,7 @@ struct proposal {
 	void (*cb)(void *arg, int rc, const struct sw_error *err);
 	void *arg;
 	struct sw_error err;
-	uv_timer_t later;
+	uv_timer_t timer;
 };
 
 static void proposal_on_closed(uv_handle_t *h)
@@ -179,17 +181,17 @@ static void proposal_on_closed(uv_handle_t *h)
 	free(h->data);
 }
 
-static void proposal_on_later(uv_timer_t *t)
+static void proposal_on_timer(uv_timer_t *t)
 {
 	struct proposal *p = t->data;
-	sw_autofree char *edit = take_ptr(&w.meanwhile);
+	sw_autofree char *edit = take_ptr(&world.concurrent_edit);
 
 	if (edit != NULL)
 		edit_object(edit);
-	if (w.deposed)
+	if (world.deposed)
 		sw_fail(&p->err, SW_ENOTLEADER, "deposed");
 	else
-		store_apply(w.store, ++w.index, p->entry, p->size, &p->err);
+		store_apply(world.store, ++world.index, p->entry, p->size, &p->err);
 	free(p->entry);
 	p->cb(p->arg, p->err.code, &p->err);
 	uv_close((uv_handle_t *)t, proposal_on_closed);
@@ -204,9 +206,9 @@ static void propose(void *arg, const struct store_tx *tx,
 	note_changes(tx);
 	*p = (struct proposal){.cb = cb, .arg = cb_arg};
 	p->size = store_tx_pack(tx, &p->entry);
-	uv_timer_init(&w.loop, &p->later);
-	p->later.data = p;
-	uv_timer_start(&p->later, proposal_on_later, 0, 0);
+	uv_timer_init(&world.loop, &p->timer);
+	p->timer.data = p;
+	uv_timer_start(&p->timer, proposal_on_timer, 0, 0);
 }
 
 static int64_t wall_ms(void *arg)
@@ -219,12 +221,12 @@ static int64_t wall_ms(void *arg)
 static size_t fake_managers(void *arg, Pb__ManagerStatus *out, size_t cap)
 {
 	struct store_iter it = {0};
-	size_t n = 0, up = 0;
+	size_t n = 0, n_reachable = 0;
 
 	(void)arg;
-	for (const struct store_head *o;
-	     n < cap && (o = store_next(w.store, PB__KIND__KIND_NODE, &it)) != NULL;) {
-		const Pb__Node *node = (const Pb__Node *)o;
+	for (const struct store_head *head;
+	     n < cap && (head = store_next(world.store, PB__KIND__KIND_NODE, &it)) != NULL;) {
+		const Pb__Node *node = (const Pb__Node *)head;
 
 		if (node->raft_id == 0)
 			continue;
@@ -232,9 +234,9 @@ static size_t fake_managers(void *arg, Pb__ManagerStatus *out, size_t cap)
 		out[n].node_id = node->id;
 		out[n].address = node->manager_address;
 		out[n].reachable = node->state == PB__NODE_STATE__NODE_READY;
-		up += out[n++].reachable;
+		n_reachable += out[n++].reachable;
 	}
-	if (2 * up > n)
+	if (2 * n_reachable > n)
 		out[0].leader = true;
 	return n;
 }
@@ -249,14 +251,14 @@ static void fake_newest(void *arg, uint64_t *ret_term, uint64_t *ret_entry)
 static int fake_recover(void *arg, struct sw_error *err)
 {
 	(void)arg, (void)err;
-	sw_buf_adds(&w.changes, "recovered as the only manager\n");
+	sw_buf_adds(&world.changes, "recovered as the only manager\n");
 	return 0;
 }
 
 static void stub_barrier(void *arg, void (*cb)(void *cb_arg, int rc), void *cb_arg)
 {
 	(void)arg;
-	cb(cb_arg, w.deposed ? SW_ENOTLEADER : 0);
+	cb(cb_arg, world.deposed ? SW_ENOTLEADER : 0);
 }
 
 static const struct sw_zone *stub_zone(void *arg, const char *name)
@@ -265,20 +267,21 @@ static const struct sw_zone *stub_zone(void *arg, const char *name)
 	return NULL;
 }
 
-static void put_object(const char *text)
+static void create_object(const char *text)
 {
 	sw_autofree char *word = sw_strndup(text, strcspn(text, " ")),
 			 *name = sw_asprintf("KIND_%s", word);
-	const ProtobufCEnumValue *e =
+	const ProtobufCEnumValue *kind_value =
 		protobuf_c_enum_descriptor_get_value_by_name(&pb__kind__descriptor, name);
-	struct store_tx *tx = store_tx_new(w.store, NOW);
+	struct store_tx *tx = store_tx_new(world.store, NOW);
 	struct sw_error err;
 
-	if (e == NULL)
+	if (kind_value == NULL)
 		fail_msg("no such kind: %s", word);
-	store_tx_create(tx, e->value,
-			msg_text_read(store_kinds[e->value].descriptor, text + strlen(word)));
-	if (apply(tx, &err) != 0)
+	store_tx_create(
+		tx, kind_value->value,
+		msg_text_read(store_kinds[kind_value->value].descriptor, text + strlen(word)));
+	if (apply_tx(tx, &err) != 0)
 		fail_msg("%s: %s", text, err.msg);
 	store_tx_free(tx);
 }
@@ -286,16 +289,16 @@ static void put_object(const char *text)
 /* Runs the leader, treating the agents of all ready nodes as reachable. */
 static void run_pass(void)
 {
-	struct leader *l = w.control->env.leader;
+	struct leader *leader = world.control->env.leader;
 	struct store_iter it = {0};
 	struct store_tx *tx;
 
-	for (const struct store_head *o;
-	     (o = store_next(w.store, PB__KIND__KIND_NODE, &it)) != NULL;)
-		if (((const Pb__Node *)o)->state == PB__NODE_STATE__NODE_READY)
-			leader_alive(l, o->id, NOW);
-	while ((tx = leader_step(l, NOW, NOW)) != NULL) {
-		leader_done(l, apply(tx, NULL));
+	for (const struct store_head *head;
+	     (head = store_next(world.store, PB__KIND__KIND_NODE, &it)) != NULL;)
+		if (((const Pb__Node *)head)->state == PB__NODE_STATE__NODE_READY)
+			leader_alive(leader, head->id, NOW);
+	while ((tx = leader_step(leader, NOW, NOW)) != NULL) {
+		leader_done(leader, apply_tx(tx, NULL));
 		store_tx_free(tx);
 	}
 }
@@ -309,61 +312,63 @@ static void begin_file(const char *file)
 					   {control_image_methods, NULL},
 					   {0}};
 	struct rpc_table filled[SW_COUNT(tables)];
-	const struct rpc_server_options o = {.tables = filled};
+	const struct rpc_server_options options = {.tables = filled};
 	Pb__Cluster *cluster = sw_new(Pb__Cluster);
 	struct control_env env = {.managers = fake_managers,
 				  .newest = fake_newest,
 				  .recover = fake_recover,
 				  .barrier = stub_barrier,
 				  .zone = stub_zone,
-				  .loop = &w.loop,
-				  .proposer = {propose, wall_ms, &w.rand, NULL}};
+				  .loop = &world.loop,
+				  .proposer = {propose, wall_ms, &world.rand, NULL}};
 	struct rpc_tls *tls = tls_of("1node10000000", PKI_OU_MANAGER);
 	struct store_tx *tx;
-	struct sw_error e;
+	struct sw_error err;
 
 	(void)file;
-	w.index = 0;
-	w.deposed = false;
-	sw_rand_init(&w.rand, 7);
-	env.store = w.store = store_new();
-	env.leader = leader_new(w.store, 1);
+	world.index = 0;
+	world.deposed = false;
+	sw_rand_init(&world.rand, 7);
+	env.store = world.store = store_new();
+	env.leader = leader_new(world.store, 1);
 	env.tls = tls;
 	sw_id_parse("1node10000000", &env.self_node);
-	tx = store_tx_new(w.store, NOW);
+	tx = store_tx_new(world.store, NOW);
 	pb__cluster__init(cluster);
 	sw_id_parse("1clu000000000", &cluster->id);
 	cluster->subnet_size = 24;
 	cluster->task_history_limit = 5;
 	cluster->node_cert_ms = 90 * DAY_MS;
-	cluster->ca_cert = (ProtobufCBinaryData){strlen(w.ca), (uint8_t *)sw_strdup(w.ca)};
-	cluster->ca_key = (ProtobufCBinaryData){strlen(w.ca_key), (uint8_t *)sw_strdup(w.ca_key)};
+	cluster->ca_cert = (ProtobufCBinaryData){strlen(world.ca), (uint8_t *)sw_strdup(world.ca)};
+	cluster->ca_key =
+		(ProtobufCBinaryData){strlen(world.ca_key), (uint8_t *)sw_strdup(world.ca_key)};
 	msg_add_str(&cluster->address_pools, &cluster->n_address_pools, "10.0.0.0/8");
 	store_tx_create(tx, PB__KIND__KIND_CLUSTER, cluster);
-	assert_int_equal(apply(tx, &e), 0);
+	assert_int_equal(apply_tx(tx, &err), 0);
 	store_tx_free(tx);
 	leader_begin(env.leader, NOW);
-	w.control = control_new(&env);
+	world.control = control_new(&env);
 	for (size_t i = 0; i < SW_COUNT(tables); i++)
-		filled[i] = (struct rpc_table){tables[i].methods, w.control};
-	w.server = rpc_server_new(&w.loop, &o);
-	assert_int_equal(rpc_server_listen_unix(w.server, w.socket, 0600, &e), 0);
-	assert_int_equal(rpc_server_listen_tls(w.server, "127.0.0.1:0", tls, &e), 0);
-	snprintf(w.address, sizeof w.address, "127.0.0.1:%d", rpc_server_port(w.server));
+		filled[i] = (struct rpc_table){tables[i].methods, world.control};
+	world.server = rpc_server_new(&world.loop, &options);
+	assert_int_equal(rpc_server_listen_unix(world.server, world.socket, 0600, &err), 0);
+	assert_int_equal(rpc_server_listen_tls(world.server, "127.0.0.1:0", tls, &err), 0);
+	snprintf(world.address, sizeof world.address, "127.0.0.1:%d",
+		 rpc_server_port(world.server));
 	rpc_tls_unref(tls);
 }
 
 static void end_file(void)
 {
-	struct leader *l = w.control->env.leader;
+	struct leader *leader = world.control->env.leader;
 
-	w.closed = 0;
-	rpc_server_close(w.server, 0, on_closed, NULL);
+	world.n_closed = 0;
+	rpc_server_close(world.server, 0, handle_on_closed, NULL);
 	run_until_closed(1);
-	control_free(w.control, on_closed, NULL);
+	control_free(world.control, handle_on_closed, NULL);
 	run_until_closed(2);
-	leader_free(l);
-	store_free(w.store);
+	leader_free(leader);
+	store_free(world.store);
 }
 
 /* ---- a call ---- */
@@ -382,23 +387,23 @@ static const struct rpc_method *method_of(const char *name)
 }
 
 /* Prints the objects that are packed in a reply. */
-static void put_objects(const ProtobufCBinaryData *list, size_t n, Pb__Kind kind)
+static void print_objects(const ProtobufCBinaryData *list, size_t n, Pb__Kind kind)
 {
 	for (size_t i = 0; i < n; i++) {
-		ProtobufCMessage *o =
+		ProtobufCMessage *object =
 			msg_unpack(store_kinds[kind].descriptor, list[i].data, list[i].len);
 
-		msg_text_put(o, &w.answers);
-		sw_buf_addc(&w.answers, '\n');
-		msg_free(o);
+		msg_text_put(object, &world.answers);
+		sw_buf_addc(&world.answers, '\n');
+		msg_free(object);
 	}
 }
 
 static void call_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__BackupPart *part = (const Pb__BackupPart *)m;
-	const Pb__ListRequest *q = arg;
-	Pb__ManagerBootstrap *h;
+	const Pb__ListRequest *request = arg;
+	Pb__ManagerBootstrap *bootstrap;
 
 	if (m->descriptor == &pb__watch_event__descriptor) {
 		const Pb__WatchEvent *e = (const Pb__WatchEvent *)m;
@@ -406,19 +411,20 @@ static void call_on_message(struct rpc_stream *s, const ProtobufCMessage *m, voi
 		if (e->action == PB__WATCH_EVENT__ACTION__SYNC)
 			rpc_stream_cancel(s);
 		else
-			put_objects(&e->object, 1, e->kind);
+			print_objects(&e->object, 1, e->kind);
 	} else if (m->descriptor == &pb__list_reply__descriptor) {
-		put_objects(((const Pb__ListReply *)m)->objects,
-			    ((const Pb__ListReply *)m)->n_objects, q->kind);
+		print_objects(((const Pb__ListReply *)m)->objects,
+			      ((const Pb__ListReply *)m)->n_objects, request->kind);
 	} else if (m->descriptor == &pb__backup_part__descriptor) {
-		h = msg_unpack(&pb__manager_bootstrap__descriptor, part->head.data, part->head.len);
-		h->saved_ms = 0;
-		msg_text_put(&h->base, &w.answers);
-		sw_buf_adds(&w.answers, part->data.len > 0 ? " and the state\n" : "\n");
-		msg_free(&h->base);
+		bootstrap = msg_unpack(&pb__manager_bootstrap__descriptor, part->head.data,
+				       part->head.len);
+		bootstrap->saved_ms = 0;
+		msg_text_put(&bootstrap->base, &world.answers);
+		sw_buf_adds(&world.answers, part->data.len > 0 ? " and the state\n" : "\n");
+		msg_free(&bootstrap->base);
 	} else {
-		msg_text_put(m, &w.answers);
-		sw_buf_addc(&w.answers, '\n');
+		msg_text_put(m, &world.answers);
+		sw_buf_addc(&world.answers, '\n');
 	}
 }
 
@@ -426,8 +432,8 @@ static void call_on_end(struct rpc_stream *s, const struct sw_error *status, voi
 {
 	(void)s, (void)arg;
 	if (status->code != 0 && status->code != SW_ECANCELED)
-		sw_buf_addf(&w.answers, "! %s %s\n", sw_code_name(status->code), status->msg);
-	w.ended++;
+		sw_buf_addf(&world.answers, "! %s %s\n", sw_code_name(status->code), status->msg);
+	world.n_ended++;
 }
 
 /* Masks long random words, which differ on each run. Digests supplied by a test are kept. */
@@ -452,13 +458,13 @@ static void put_masked(const char *mark, const char *text)
 {
 	sw_autofree char *masked = mask_random(text);
 
-	transcript_put(w.transcript, mark, masked);
+	transcript_put(world.transcript, mark, masked);
 }
 
-static void on_timeout(uv_timer_t *t)
+static void call_on_timeout(uv_timer_t *t)
 {
 	(void)t;
-	fprintf(stderr, "a call took more than %d ms\n", LIMIT_MS);
+	fprintf(stderr, "a call took more than %d ms\n", TIMEOUT_MS);
 	abort();
 }
 
@@ -482,63 +488,65 @@ static ProtobufCMessage *begin_call(struct rpc_channel *channel, char *text, uin
 	static const struct rpc_stream_ops ops = {.on_message = call_on_message,
 						  .on_end = call_on_end};
 	const struct rpc_method *m = method_of(transcript_word(&text));
-	ProtobufCMessage *q = msg_text_read(m->in, text);
-	struct rpc_stream *s = rpc_call(channel, m, limit_ms, &ops, q);
+	ProtobufCMessage *request = msg_text_read(m->in, text);
+	struct rpc_stream *s = rpc_call(channel, m, limit_ms, &ops, request);
 
-	assert_true(rpc_stream_send(s, q));
+	assert_true(rpc_stream_send(s, request));
 	rpc_stream_half_close(s);
-	return q;
+	return request;
 }
 
 static void call(const char *caller, const char *text)
 {
-	sw_autofree char *first = sw_strdup(text), *unix_address = sw_asprintf("unix:%s", w.socket);
+	sw_autofree char *first = sw_strdup(text),
+			 *unix_address = sw_asprintf("unix:%s", world.socket);
 	char *second = strstr(first, " && ");
 	struct rpc_tls *tls = tls_of_caller(caller);
-	const struct rpc_channel_options o = {.address = tls != NULL ? w.address : unix_address,
-					      .tls = tls};
-	struct rpc_channel *channel = rpc_channel_new(&w.loop, &o);
-	sw_automsg ProtobufCMessage *q = NULL, *other = NULL;
-	uv_timer_t limit;
+	const struct rpc_channel_options options = {
+		.address = tls != NULL ? world.address : unix_address, .tls = tls};
+	struct rpc_channel *channel = rpc_channel_new(&world.loop, &options);
+	sw_automsg ProtobufCMessage *request = NULL, *second_request = NULL;
+	uv_timer_t timeout;
 
-	uv_timer_init(&w.loop, &limit);
-	uv_timer_start(&limit, on_timeout, LIMIT_MS, 0);
-	w.ended = w.closed = 0;
+	uv_timer_init(&world.loop, &timeout);
+	uv_timer_start(&timeout, call_on_timeout, TIMEOUT_MS, 0);
+	world.n_ended = world.n_closed = 0;
 	if (second != NULL)
 		*second = 0;
-	q = begin_call(channel, first, sw_streq(caller, "soon") ? SOON_MS : LIMIT_MS / 2);
+	request = begin_call(channel, first,
+			     sw_streq(caller, "soon") ? SHORT_TIMEOUT_MS : TIMEOUT_MS / 2);
 	if (second != NULL)
-		other = begin_call(channel, second + strlen(" && "), LIMIT_MS / 2);
-	while (w.ended < (second != NULL ? 2 : 1))
-		uv_run(&w.loop, UV_RUN_ONCE);
-	rpc_channel_close(channel, on_closed, NULL);
-	uv_close((uv_handle_t *)&limit, NULL);
+		second_request = begin_call(channel, second + strlen(" && "), TIMEOUT_MS / 2);
+	while (world.n_ended < (second != NULL ? 2 : 1))
+		uv_run(&world.loop, UV_RUN_ONCE);
+	rpc_channel_close(channel, handle_on_closed, NULL);
+	uv_close((uv_handle_t *)&timeout, NULL);
 	run_until_closed(1);
-	uv_run(&w.loop, UV_RUN_NOWAIT);
+	uv_run(&world.loop, UV_RUN_NOWAIT);
 	if (tls != NULL)
 		rpc_tls_unref(tls);
 	if (sw_streq(caller, "setup")) {
-		sw_buf_reset(&w.changes);
-		sw_buf_drop(&w.answers, strcspn(sw_buf_str(&w.answers), "!"));
+		sw_buf_reset(&world.changes);
+		sw_buf_drop(&world.answers, strcspn(sw_buf_str(&world.answers), "!"));
 	}
-	put_masked("> ", w.canned->requests);
-	put_masked("", sw_buf_str(&w.changes));
-	put_masked("", sw_buf_str(&w.answers));
-	sw_buf_reset(&w.changes);
-	sw_buf_reset(&w.answers);
-	w.canned->requests[0] = w.canned->given[0] = 0;
+	put_masked("> ", world.canned->requests);
+	put_masked("", sw_buf_str(&world.changes));
+	put_masked("", sw_buf_str(&world.answers));
+	sw_buf_reset(&world.changes);
+	sw_buf_reset(&world.answers);
+	world.canned->requests[0] = world.canned->given[0] = 0;
 }
 
 static void run_line(struct transcript *t, const char *line)
 {
-	size_t given = strlen(w.canned->given);
+	size_t given = strlen(world.canned->given);
 	const char *rest;
 
-	w.transcript = t;
+	world.transcript = t;
 	if ((rest = sw_after(line, "object ")) != NULL) {
-		put_object(rest);
+		create_object(rest);
 	} else if (sw_after(line, "answer ") != NULL || sw_after(line, "refuse ") != NULL) {
-		snprintf(w.canned->given + given, CANNED_TEXT - given, "%s\n", line);
+		snprintf(world.canned->given + given, CANNED_TEXT - given, "%s\n", line);
 	} else if (*line == '$') {
 		sw_autofree char *caller = sw_strndup(line + 1, strcspn(line, " ") - 1);
 
@@ -546,9 +554,9 @@ static void run_line(struct transcript *t, const char *line)
 	} else if ((rest = sw_after(line, "edit ")) != NULL) {
 		edit_object(rest);
 	} else if ((rest = sw_after(line, "meanwhile ")) != NULL) {
-		w.meanwhile = sw_strdup(rest);
+		world.concurrent_edit = sw_strdup(rest);
 	} else if (sw_streq(line, "depose")) {
-		w.deposed = true;
+		world.deposed = true;
 	} else if (sw_streq(line, "pass")) {
 		run_pass();
 	} else {
@@ -574,9 +582,9 @@ struct mirror {
 	size_t received;
 };
 
-static void put_events(uint64_t first, uint64_t last, uint64_t removed)
+static void create_events(uint64_t first, uint64_t last, uint64_t removed)
 {
-	struct store_tx *tx = store_tx_new(w.store, NOW);
+	struct store_tx *tx = store_tx_new(world.store, NOW);
 
 	for (uint64_t id = first; id <= last; id++) {
 		Pb__Event *e = msg_new(&pb__event__descriptor);
@@ -586,7 +594,7 @@ static void put_events(uint64_t first, uint64_t last, uint64_t removed)
 		store_tx_create(tx, PB__KIND__KIND_EVENT, e);
 	}
 	store_tx_remove(tx, PB__KIND__KIND_EVENT, removed);
-	assert_int_equal(apply(tx, NULL), 0);
+	assert_int_equal(apply_tx(tx, NULL), 0);
 	store_tx_free(tx);
 }
 
@@ -603,31 +611,31 @@ static void mirror_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 		assert_non_null(omap_remove(&mirror->ids, omap_id(e->id)));
 	/* Adds and removes objects in both the sent and the unsent part. */
 	if (mirror->received++ == 0) {
-		put_events(1, 1, 2);
-		put_events(MANY_EVENTS + 1, MANY_EVENTS + 1, MANY_EVENTS);
+		create_events(1, 1, 2);
+		create_events(MANY_EVENTS + 1, MANY_EVENTS + 1, MANY_EVENTS);
 	}
 }
 
-static void a_snapshot_larger_than_the_queue_arrives_whole(void **state)
+static void a_snapshot_larger_than_the_queue_arrives_intact(void **state)
 {
 	static const struct rpc_stream_ops ops = {.on_message = mirror_on_message,
 						  .on_end = call_on_end};
-	sw_automsg Pb__WatchRequest *q =
+	sw_automsg Pb__WatchRequest *request =
 		msg_text_read(&pb__watch_request__descriptor, "kinds: KIND_EVENT snapshot: true");
-	sw_autofree char *address = sw_asprintf("unix:%s", w.socket);
+	sw_autofree char *address = sw_asprintf("unix:%s", world.socket);
 	struct rpc_channel *channel;
 	struct mirror mirror = {0};
 	struct rpc_stream *s;
 
 	(void)state;
 	begin_file("");
-	put_events(2, MANY_EVENTS, 0);
-	channel = rpc_channel_new(&w.loop, &(struct rpc_channel_options){.address = address});
-	s = rpc_call(channel, method_of("Watch"), 5 * LIMIT_MS, &ops, &mirror);
-	assert_true(rpc_stream_send(s, &q->base));
+	create_events(2, MANY_EVENTS, 0);
+	channel = rpc_channel_new(&world.loop, &(struct rpc_channel_options){.address = address});
+	s = rpc_call(channel, method_of("Watch"), 5 * TIMEOUT_MS, &ops, &mirror);
+	assert_true(rpc_stream_send(s, &request->base));
 	rpc_stream_half_close(s);
-	for (w.ended = 0; w.ended == 0;)
-		uv_run(&w.loop, UV_RUN_ONCE);
+	for (world.n_ended = 0; world.n_ended == 0;)
+		uv_run(&world.loop, UV_RUN_ONCE);
 	rpc_channel_close(channel, NULL, NULL);
 	end_file();
 	assert_int_equal(omap_count(&mirror.ids), MANY_EVENTS - 1);
@@ -651,7 +659,7 @@ static void viewers_are_read_only(void **state)
 			    "/ClusterGet/List/Watch/Overview/Explain/Quorum/ServiceLogs/Usage");
 }
 
-/* The agents' methods (proto/peer.proto), and calls that managers pass on to them. */
+/* Serves the agents' methods (proto/peer.proto) and the calls that managers forward to agents. */
 static void start_agent(void)
 {
 	static const struct rpc_method peer[] = {
@@ -677,33 +685,33 @@ static void start_agent(void)
 	static struct rpc_method served[SW_COUNT(peer)][2];
 	static struct canned_method args[SW_COUNT(peer)];
 	static struct rpc_table tables[SW_COUNT(peer) + 1];
-	const struct rpc_server_options o = {.tables = tables};
+	const struct rpc_server_options options = {.tables = tables};
 	struct rpc_tls *tls = tls_of("1node10000000", PKI_OU_WORKER);
 	sw_autofree char *address = sw_asprintf(AGENT ":%d", AGENT_PORT);
-	struct sw_error e;
+	struct sw_error err;
 
-	w.canned = sw_new(struct canned);
+	world.canned = sw_new(struct canned);
 	for (size_t i = 0; i < SW_COUNT(peer); i++) {
 		served[i][0] = peer[i];
 		served[i][0].roles = RPC_ROLE_MANAGER | RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL;
 		served[i][0].handle = canned_handle;
-		args[i] = (struct canned_method){w.canned, &served[i][0], NULL};
+		args[i] = (struct canned_method){world.canned, &served[i][0], NULL};
 		tables[i] = (struct rpc_table){served[i], &args[i]};
 	}
-	w.agent = rpc_server_new(&w.loop, &o);
-	assert_int_equal(rpc_server_listen_tls(w.agent, address, tls, &e), 0);
+	world.agent = rpc_server_new(&world.loop, &options);
+	assert_int_equal(rpc_server_listen_tls(world.agent, address, tls, &err), 0);
 	rpc_tls_unref(tls);
 }
 
 static int setup(void **state)
 {
-	struct sw_error e;
+	struct sw_error err;
 
 	(void)state;
-	uv_loop_init(&w.loop);
-	w.changes.max = w.answers.max = CANNED_TEXT;
-	snprintf(w.socket, sizeof w.socket, "/tmp/test_control_calls.%d", getpid());
-	assert_int_equal(pki_new_root("1clu000000000", &w.ca, &w.ca_key, &e), 0);
+	uv_loop_init(&world.loop);
+	world.changes.max = world.answers.max = CANNED_TEXT;
+	snprintf(world.socket, sizeof world.socket, "/tmp/test_control_calls.%d", getpid());
+	assert_int_equal(pki_new_root("1clu000000000", &world.ca, &world.ca_key, &err), 0);
 	start_agent();
 	return 0;
 }
@@ -711,16 +719,16 @@ static int setup(void **state)
 static int teardown(void **state)
 {
 	(void)state;
-	w.closed = 0;
-	rpc_server_close(w.agent, 0, on_closed, NULL);
+	world.n_closed = 0;
+	rpc_server_close(world.agent, 0, handle_on_closed, NULL);
 	run_until_closed(1);
-	uv_run(&w.loop, UV_RUN_DEFAULT);
-	uv_loop_close(&w.loop);
-	sw_buf_fini(&w.changes);
-	sw_buf_fini(&w.answers);
-	free(w.canned);
-	free(w.ca);
-	pki_free_key(w.ca_key);
+	uv_run(&world.loop, UV_RUN_DEFAULT);
+	uv_loop_close(&world.loop);
+	sw_buf_fini(&world.changes);
+	sw_buf_fini(&world.answers);
+	free(world.canned);
+	free(world.ca);
+	pki_free_key(world.ca_key);
 	return 0;
 }
 
@@ -734,22 +742,22 @@ static void a_list_of_many_pages_has_each_object_once(void **state)
 {
 	static const struct rpc_stream_ops ops = {.on_message = list_on_page,
 						  .on_end = call_on_end};
-	sw_automsg Pb__ListRequest *q =
+	sw_automsg Pb__ListRequest *request =
 		msg_text_read(&pb__list_request__descriptor, "kind: KIND_EVENT");
-	sw_autofree char *address = sw_asprintf("unix:%s", w.socket);
+	sw_autofree char *address = sw_asprintf("unix:%s", world.socket);
 	struct rpc_channel *channel;
 	struct rpc_stream *s;
 	size_t n = 0;
 
 	(void)state;
 	begin_file("");
-	put_events(1, MANY_EVENTS, 0);
-	channel = rpc_channel_new(&w.loop, &(struct rpc_channel_options){.address = address});
-	s = rpc_call(channel, method_of("List"), 5 * LIMIT_MS, &ops, &n);
-	assert_true(rpc_stream_send(s, &q->base));
+	create_events(1, MANY_EVENTS, 0);
+	channel = rpc_channel_new(&world.loop, &(struct rpc_channel_options){.address = address});
+	s = rpc_call(channel, method_of("List"), 5 * TIMEOUT_MS, &ops, &n);
+	assert_true(rpc_stream_send(s, &request->base));
 	rpc_stream_half_close(s);
-	for (w.ended = 0; w.ended == 0;)
-		uv_run(&w.loop, UV_RUN_ONCE);
+	for (world.n_ended = 0; world.n_ended == 0;)
+		uv_run(&world.loop, UV_RUN_ONCE);
 	rpc_channel_close(channel, NULL, NULL);
 	end_file();
 	assert_int_equal(n, MANY_EVENTS);
@@ -759,7 +767,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(calls_behave_as_in_their_transcripts),
-		cmocka_unit_test(a_snapshot_larger_than_the_queue_arrives_whole),
+		cmocka_unit_test(a_snapshot_larger_than_the_queue_arrives_intact),
 		cmocka_unit_test(viewers_are_read_only),
 		cmocka_unit_test(a_list_of_many_pages_has_each_object_once),
 	};

@@ -22,7 +22,7 @@ struct entry {
 	const char *name;
 	unsigned type;
 	const char *target; /* target of a link */
-	bool hard;
+	bool is_hard_link;
 };
 
 /* Creates the test's folder and makes it the working folder. It contains "in" and "outside". */
@@ -47,7 +47,7 @@ static int teardown(void **state)
 	return 0;
 }
 
-static int stream_of(const struct entry *e, size_t n)
+static int make_archive(const struct entry *entries, size_t n)
 {
 	struct archive *a = archive_write_new();
 	int fd = open("stream", O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
@@ -55,20 +55,21 @@ static int stream_of(const struct entry *e, size_t n)
 	archive_write_set_format_pax_restricted(a);
 	assert_int_equal(archive_write_open_fd(a, fd), ARCHIVE_OK);
 	for (size_t i = 0; i < n; i++) {
-		struct archive_entry *x = archive_entry_new();
+		struct archive_entry *header = archive_entry_new();
 
-		archive_entry_set_pathname(x, e[i].name);
-		archive_entry_set_filetype(x, e[i].type);
-		archive_entry_set_perm(x, 0755);
-		archive_entry_set_size(x, e[i].type == AE_IFREG && !e[i].hard ? 4 : 0);
-		if (e[i].target != NULL && e[i].hard)
-			archive_entry_set_hardlink(x, e[i].target);
-		else if (e[i].target != NULL)
-			archive_entry_set_symlink(x, e[i].target);
-		assert_int_equal(archive_write_header(a, x), ARCHIVE_OK);
-		if (archive_entry_size(x) > 0)
+		archive_entry_set_pathname(header, entries[i].name);
+		archive_entry_set_filetype(header, entries[i].type);
+		archive_entry_set_perm(header, 0755);
+		archive_entry_set_size(
+			header, entries[i].type == AE_IFREG && !entries[i].is_hard_link ? 4 : 0);
+		if (entries[i].target != NULL && entries[i].is_hard_link)
+			archive_entry_set_hardlink(header, entries[i].target);
+		else if (entries[i].target != NULL)
+			archive_entry_set_symlink(header, entries[i].target);
+		assert_int_equal(archive_write_header(a, header), ARCHIVE_OK);
+		if (archive_entry_size(header) > 0)
 			assert_int_equal(archive_write_data(a, "evil", 4), 4);
-		archive_entry_free(x);
+		archive_entry_free(header);
 	}
 	archive_write_free(a);
 	assert_int_equal(lseek(fd, 0, SEEK_SET), 0);
@@ -78,7 +79,7 @@ static int stream_of(const struct entry *e, size_t n)
 static void harmful_archives_are_refused(void **state)
 {
 	static const struct {
-		struct entry e[3];
+		struct entry entries[3];
 		size_t n;
 		const char *message;
 	} cases[] = {
@@ -96,7 +97,7 @@ static void harmful_archives_are_refused(void **state)
 	};
 
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		sw_autoclose int fd = stream_of(cases[i].e, cases[i].n);
+		sw_autoclose int fd = make_archive(cases[i].entries, cases[i].n);
 		sw_autofree char *in = sw_asprintf("%s/in", (char *)*state);
 		struct sw_error err = {0};
 
@@ -110,9 +111,9 @@ static void harmful_archives_are_refused(void **state)
 /* The link may have been created by the container. */
 static void existing_links_are_not_followed(void **state)
 {
-	static const struct entry e[] = {{"top", AE_IFDIR, NULL, false},
-					 {"top/x", AE_IFREG, NULL, false}};
-	sw_autoclose int fd = stream_of(e, 2);
+	static const struct entry entries[] = {{"top", AE_IFDIR, NULL, false},
+					       {"top/x", AE_IFREG, NULL, false}};
+	sw_autoclose int fd = make_archive(entries, 2);
 	sw_autofree char *in = sw_asprintf("%s/in", (char *)*state);
 	struct sw_error err = {0};
 
@@ -127,7 +128,7 @@ static void files_survive_a_round_trip(void **state)
 	sw_autofree char *target = sw_asprintf("%s/in/copy", (char *)*state);
 	sw_autofree char *text = NULL;
 	struct sw_error err = {0};
-	struct stat a, b;
+	struct stat first, second;
 	int fd;
 
 	assert_int_equal(mkdir("outside/deep", 0751), 0);
@@ -143,26 +144,26 @@ static void files_survive_a_round_trip(void **state)
 	assert_int_equal(chdir(target), 0);
 	assert_int_equal(sw_read_file("deep/f", 10, &text, NULL, &err), 0);
 	assert_string_equal(text, "text");
-	assert_int_equal(stat("twin", &a) | stat("deep/f", &b), 0);
-	assert_true(a.st_ino == b.st_ino && (a.st_mode & 0777) == 0640);
-	assert_int_equal(lstat("l", &a), 0);
-	assert_true(S_ISLNK(a.st_mode));
+	assert_int_equal(stat("twin", &first) | stat("deep/f", &second), 0);
+	assert_true(first.st_ino == second.st_ino && (first.st_mode & 0777) == 0640);
+	assert_int_equal(lstat("l", &first), 0);
+	assert_true(S_ISLNK(first.st_mode));
 }
 
 static void an_empty_stream_is_an_error(void **state)
 {
-	sw_autoclose int fd = stream_of(NULL, 0);
+	sw_autoclose int fd = make_archive(NULL, 0);
 	sw_autofree char *in = sw_asprintf("%s/in", (char *)*state);
 	struct sw_error err = {0};
 
 	assert_int_equal(copy_in(fd, "/top", in, false, &err), SW_ENOTFOUND);
 }
 
-/* The stream comes from a node, which must not get to choose a name in the destination. */
-static void the_requested_path_decides_the_local_name(void **state)
+/* The stream comes from a node, which must not be able to choose a name in the destination. */
+static void the_requested_path_determines_the_local_name(void **state)
 {
 	static const struct {
-		const char *source, *sent, *want; /* `want` is NULL if the copy must fail */
+		const char *source, *sent, *expected; /* `expected` is NULL if the copy must fail */
 	} rows[] = {
 		{"/x", ".bashrc", "in/x"},     {"/a/y/", "./.bashrc", "in/y/.bashrc"},
 		{"z", ".ssh/key", "in/z/key"}, {"/a/.", "./one", "in/one"},
@@ -172,15 +173,15 @@ static void the_requested_path_decides_the_local_name(void **state)
 
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autoclose int fd =
-			stream_of(&(struct entry){rows[i].sent, AE_IFREG, NULL, false}, 1);
+			make_archive(&(struct entry){rows[i].sent, AE_IFREG, NULL, false}, 1);
 		struct sw_error err;
 
 		assert_int_equal(copy_in(fd, rows[i].source, in, false, &err) == 0,
-				 rows[i].want != NULL);
+				 rows[i].expected != NULL);
 		assert_int_equal(chdir(*state), 0);
 		assert_false(sw_path_exists("in/.bashrc") || sw_path_exists("in/.ssh") ||
 			     sw_path_exists(".bashrc"));
-		assert_true(rows[i].want == NULL || sw_path_exists(rows[i].want));
+		assert_true(rows[i].expected == NULL || sw_path_exists(rows[i].expected));
 	}
 }
 
@@ -191,7 +192,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(existing_links_are_not_followed, setup, teardown),
 		cmocka_unit_test_setup_teardown(files_survive_a_round_trip, setup, teardown),
 		cmocka_unit_test_setup_teardown(an_empty_stream_is_an_error, setup, teardown),
-		cmocka_unit_test_setup_teardown(the_requested_path_decides_the_local_name, setup,
+		cmocka_unit_test_setup_teardown(the_requested_path_determines_the_local_name, setup,
 						teardown),
 	};
 

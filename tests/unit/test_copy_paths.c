@@ -22,7 +22,8 @@
 static void copies_arrive_where_docker_puts_them(void **state)
 {
 	static const struct {
-		const char *from, *to, *check; /* a shell command, or NULL if the copy must fail */
+		const char *from, *to; /* arguments of swarm-tar */
+		const char *check;     /* a shell command, or NULL if the copy must fail */
 	} rows[] = {
 		{"out /d/f", "in /new", "cmp a/d/f b/new"},
 		{"out /d/f", "in /dir", "cmp a/d/f b/dir/f"},

@@ -46,7 +46,7 @@ static void a_removed_member_is_notified(void **state)
 
 /* ---- frames from peers ---- */
 
-static struct cons_frame snapshot_of(uint64_t term, uint64_t index, uint8_t conf[CONF_MAX])
+static struct cons_frame snapshot_frame(uint64_t term, uint64_t index, uint8_t conf[CONF_MAX])
 {
 	struct cons_frame f = {.type = CONS_F_SNAPSHOT, .term = term};
 
@@ -70,7 +70,7 @@ static void a_snapshot_from_an_older_leader_is_rejected(void **state)
 
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}));
-	receive_frame(2, snapshot_of(4, 50, conf));
+	receive_frame(2, snapshot_frame(4, 50, conf));
 	assert_true(sent_to(2, CONS_F_APPEND_RESULT, &f));
 	assert_int_equal(f.term, 5);
 	assert_int_equal(f.append_result.rejected, 50);
@@ -105,7 +105,7 @@ static void an_older_leader_that_starts_at_the_beginning_is_rejected(void **stat
 	assert_int_equal(f.append_result.last, 0);
 }
 
-/* S4: the written entry is identified by its index, which another leader has since given to a different
+/* S4: a completed write is identified by its index, which a new leader may have reused for a different
  * entry. */
 static void an_entry_is_acknowledged_after_it_is_on_disk(void **state)
 {
@@ -145,7 +145,7 @@ static void the_last_voter_begins_a_new_term(void **state)
 
 /* S6: the candidate may have the longest log and be the only one that can lead, so it must learn the current
  * term. */
-static void a_refused_pre_vote_names_our_term(void **state)
+static void a_refused_pre_vote_carries_our_term(void **state)
 {
 	struct cons_frame f = {.type = CONS_F_VOTE, .term = 3};
 
@@ -167,14 +167,14 @@ static void one_snapshot_is_installed_at_a_time(void **state)
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}));
 	w.slow = true;
-	receive_frame(2, snapshot_of(5, 50, conf));
+	receive_frame(2, snapshot_frame(5, 50, conf));
 	assert_true(sent_to(2, CONS_F_SNAPSHOT_ACK, NULL));
 	clear_sent();
-	receive_frame(2, snapshot_of(5, 60, conf));
+	receive_frame(2, snapshot_frame(5, 60, conf));
 	assert_false(sent_to(2, CONS_F_SNAPSHOT_ACK, NULL));
 	disk_done();
 	assert_int_equal(w.restored, 50);
-	receive_frame(2, snapshot_of(5, 60, conf));
+	receive_frame(2, snapshot_frame(5, 60, conf));
 	disk_done();
 	assert_int_equal(w.restored, 60);
 }
@@ -281,7 +281,7 @@ static void two_dead_voters_do_not_block_each_others_removal(void **state)
 	assert_int_equal(cons_core_remove(w.core, w.now, 5), 0);
 	advance_with_two_followers(100);
 	assert_int_equal(cons_core_applied(w.core), last + 1);
-	/* Without a live voter, the two that remain would have no majority. */
+	/* A live voter cannot be removed while another voter is dead. */
 	assert_int_equal(cons_core_remove(w.core, w.now, 3), 0);
 	advance_with_two_followers(11000);
 	assert_int_equal(cons_core_last(w.core), last + 1);
@@ -393,16 +393,16 @@ static void an_entry_is_sent_at_once_after_an_idle_period(void **state)
 	(void)state;
 	start_core(1, 5, ROWS({1, "VV"}));
 	become_leader(2);
-	for (uint64_t quiet = 10; quiet < 400; quiet += 10) {
-		advance_with_replies(2, quiet);
+	for (uint64_t idle_ms = 10; idle_ms < 400; idle_ms += 10) {
+		advance_with_replies(2, idle_ms);
 		propose();
 		assert_true(sent_to(2, CONS_F_APPEND, &f));
 		assert_int_equal(f.append.n, 1);
 	}
 }
 
-/* S12: if the only voter crashed after writing the change, before the new voter received it, nobody could
- * lead. */
+/* S12: if the only voter crashed after writing the change, but before the new voter received it, no member
+ * could lead. */
 static void the_second_voter_writes_first(void **state)
 {
 	uint64_t last;
@@ -423,7 +423,7 @@ static void the_second_voter_writes_first(void **state)
 	assert_int_equal(w.changed, 0);
 }
 
-/* S12: the held change is part of the new leader's log, so it is written along with what follows. */
+/* S12: the held change is part of the new leader's log, so it is written along with later entries. */
 static void a_held_change_is_written_when_the_second_voter_takes_over(void **state)
 {
 	uint64_t last, term;
@@ -476,7 +476,7 @@ static void a_late_rejection_does_not_stop_replication(void **state)
 	become_leader(2);
 	last = cons_core_last(w.core);
 	receive_ack(3, last);
-	/* member 3 becomes unreachable, so it gets entries only with heartbeats */
+	/* Member 3 becomes unreachable, so it receives entries only with heartbeats. */
 	advance_with_follower(2, 1000);
 	receive_rejection(3, last, 1);
 	propose();
@@ -508,7 +508,7 @@ int main(void)
 		cmocka_unit_test_teardown(an_append_may_begin_before_our_snapshot, teardown),
 		cmocka_unit_test_teardown(an_entry_is_acknowledged_after_it_is_on_disk, teardown),
 		cmocka_unit_test_teardown(the_last_voter_begins_a_new_term, teardown),
-		cmocka_unit_test_teardown(a_refused_pre_vote_names_our_term, teardown),
+		cmocka_unit_test_teardown(a_refused_pre_vote_carries_our_term, teardown),
 		cmocka_unit_test_teardown(one_snapshot_is_installed_at_a_time, teardown),
 		cmocka_unit_test_teardown(a_late_vote_does_not_disturb_a_follower, teardown),
 		cmocka_unit_test_teardown(no_frame_is_sent_to_member_zero, teardown),

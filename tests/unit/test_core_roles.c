@@ -1,15 +1,15 @@
 // links: consensus
-/* A single consensus core in its ordinary work: elections, replication, snapshots and membership changes. */
+/* Normal operation of a single consensus core: elections, replication, snapshots and membership changes. */
 #include "tests/unit/core_world.h"
 
-static void follow(void)
+static void start_as_follower(void)
 {
 	start_core(1, 5, ROWS({1, "VVV"}));
 	receive_append(2, 5, 1, 1, 1, NULL, 0);
 	clear_sent();
 }
 
-static void lead(const char *roles)
+static void start_as_leader(const char *roles)
 {
 	start_core(1, 5, ROWS({1, roles}));
 	become_leader(2);
@@ -36,7 +36,7 @@ static bool grants_vote(uint64_t candidate, uint64_t term, uint64_t last, uint64
 	return sent_to(candidate, CONS_F_VOTE_RESULT, &f) && f.vote_result.granted;
 }
 
-static void a_vote_needs_a_complete_log_and_is_stored_for_its_sender(void **state)
+static void a_vote_requires_an_up_to_date_log_and_is_recorded_for_the_sender(void **state)
 {
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}, {4, NULL}));
@@ -90,7 +90,7 @@ static void a_member_that_is_cut_off_does_not_raise_its_term(void **state)
 static void only_a_handover_overrides_a_live_leader(void **state)
 {
 	(void)state;
-	follow();
+	start_as_follower();
 	assert_false(grants_vote(3, 6, 1, 1));
 	receive_frame(3, (struct cons_frame){CONS_F_VOTE, 6, .vote = {3, 1, 1, .disrupt = true}});
 	assert_true(last_sent(3, CONS_F_VOTE_RESULT).vote_result.granted);
@@ -99,7 +99,7 @@ static void only_a_handover_overrides_a_live_leader(void **state)
 static void the_chosen_successor_campaigns_at_once(void **state)
 {
 	(void)state;
-	follow();
+	start_as_follower();
 	receive_frame(2, (struct cons_frame){CONS_F_TIMEOUT_NOW, 5, .timeout_now = {1, 1}});
 	assert_true(last_sent(3, CONS_F_VOTE).vote.disrupt);
 }
@@ -125,7 +125,7 @@ static void followers_take_turns_to_replace_a_lost_leader(void **state)
 static void a_leader_that_reconnects_is_not_replaced(void **state)
 {
 	(void)state;
-	follow();
+	start_as_follower();
 	cons_core_peer_lost(w.core, w.now, 2);
 	receive_append(2, 5, 1, 1, 1, NULL, 0);
 	advance(300);
@@ -135,7 +135,7 @@ static void a_leader_that_reconnects_is_not_replaced(void **state)
 static void a_stalled_follower_postpones_the_election_once(void **state)
 {
 	(void)state;
-	follow();
+	start_as_follower();
 	w.now += 5000;
 	advance(99);
 	assert_int_equal(w.n_sent, 0);
@@ -146,7 +146,7 @@ static void a_stalled_follower_postpones_the_election_once(void **state)
 static void a_leader_steps_down_after_silence_but_not_after_its_own_stall(void **state)
 {
 	(void)state;
-	lead("VVV");
+	start_as_leader("VVV");
 	advance(150);
 	w.now += 5000;
 	advance(1);
@@ -160,7 +160,7 @@ static void leadership_is_announced_once_and_only_after_the_barrier(void **state
 	unsigned calls;
 
 	(void)state;
-	follow();
+	start_as_follower();
 	receive_frame(2, (struct cons_frame){CONS_F_TIMEOUT_NOW, 5, .timeout_now = {1, 1}});
 	receive_frame(2, (struct cons_frame){CONS_F_VOTE_RESULT, 6, .vote_result.granted = true});
 	assert_true(cons_core_is_raft_leader(w.core));
@@ -176,14 +176,14 @@ static void leadership_is_announced_once_and_only_after_the_barrier(void **state
 static void propose_large_entries(void)
 {
 	sw_autofree void *data = sw_alloc(400000);
-	struct cons_entry *e[3];
+	struct cons_entry *entries[3];
 	uint64_t first, term;
 
 	for (size_t i = 0; i < 3; i++)
-		e[i] = cons_entry_new(0, CONS_COMMAND, data, 400000);
-	assert_int_equal(cons_core_propose(w.core, w.now, e, 3, &first, &term), 0);
+		entries[i] = cons_entry_new(0, CONS_COMMAND, data, 400000);
+	assert_int_equal(cons_core_propose(w.core, w.now, entries, 3, &first, &term), 0);
 	for (size_t i = 0; i < 3; i++)
-		cons_entry_unref(e[i]);
+		cons_entry_unref(entries[i]);
 }
 
 static void large_batches_are_split_into_frames(void **state)
@@ -191,7 +191,7 @@ static void large_batches_are_split_into_frames(void **state)
 	struct cons_frame f;
 
 	(void)state;
-	lead("VVV");
+	start_as_leader("VVV");
 	propose_large_entries();
 	assert_int_equal(w.n_sent, 2 * 2);
 	f = last_sent(2, CONS_F_APPEND);
@@ -203,7 +203,7 @@ static void large_batches_are_split_into_frames(void **state)
 static void the_rest_of_a_batch_is_not_sent_after_a_frame_was_refused(void **state)
 {
 	(void)state;
-	lead("VVV");
+	start_as_leader("VVV");
 	w.send_fails = true;
 	propose_large_entries();
 	assert_int_equal(w.n_sent, 2);
@@ -212,7 +212,7 @@ static void the_rest_of_a_batch_is_not_sent_after_a_frame_was_refused(void **sta
 static void frames_from_impossible_senders_are_ignored(void **state)
 {
 	(void)state;
-	lead("VVV");
+	start_as_leader("VVV");
 	receive_append(0, 9, 2, 6, 2, ROWS({9, NULL}));
 	receive_append(1, 9, 2, 6, 2, ROWS({9, NULL}));
 	receive_append(2, 6, 2, 6, 2, ROWS({6, NULL}));
@@ -226,7 +226,7 @@ static void the_log_is_compacted_once_a_snapshot_is_durable(void **state)
 {
 	(void)state;
 	next_options = (struct cons_core_options){.snapshot_every = 4, .snapshot_keep = 2};
-	lead("VVV");
+	start_as_leader("VVV");
 	propose();
 	receive_ack(2, 3);
 	assert_int_equal(w.taken, 0);
@@ -247,15 +247,15 @@ static void the_log_is_compacted_once_a_snapshot_is_durable(void **state)
 	assert_non_null(cons_core_entry(w.core, 3));
 }
 
-/* Delivers two bytes of a four-byte snapshot, and returns how many bytes the core has. */
-static uint64_t receive_chunk(uint64_t index, uint64_t at, const char *bytes)
+/* Delivers two bytes of a four-byte snapshot, and returns the byte count that the core acknowledges. */
+static uint64_t receive_chunk(uint64_t index, uint64_t offset, const char *bytes)
 {
 	uint8_t conf[CONF_MAX];
 	uint32_t n = (uint32_t)put_conf("VVVs", conf);
 
 	clear_sent();
 	receive_frame(2, (struct cons_frame){CONS_F_SNAPSHOT, 5,
-					     .snapshot = {index, 4, 7, 4, at, conf,
+					     .snapshot = {index, 4, 7, 4, offset, conf,
 							  (const uint8_t *)bytes, n, 2}});
 	return last_sent(2, CONS_F_SNAPSHOT_ACK).ack.have;
 }
@@ -263,7 +263,7 @@ static uint64_t receive_chunk(uint64_t index, uint64_t at, const char *bytes)
 static void chunks_are_assembled_in_order_and_only_from_one_snapshot(void **state)
 {
 	(void)state;
-	follow();
+	start_as_follower();
 	assert_int_equal(receive_chunk(40, 0, "xx"), 2);
 	assert_int_equal(receive_chunk(50, 2, "cd"), 0);
 	assert_int_equal(receive_chunk(50, 0, "ab"), 2);
@@ -278,11 +278,11 @@ static void chunks_are_assembled_in_order_and_only_from_one_snapshot(void **stat
 	assert_int_equal(receive_chunk(50, 0, "ab"), 4);
 }
 
-static void a_snapshot_that_was_overtaken_is_discarded(void **state)
+static void a_superseded_snapshot_is_discarded(void **state)
 {
 	(void)state;
 	next_options.snapshot_every = 1;
-	follow();
+	start_as_follower();
 	receive_chunk(50, 0, "ab");
 	receive_chunk(50, 2, "cd");
 	cons_core_snapshot_taken(w.core, w.now, true, 1);
@@ -294,7 +294,7 @@ static void a_snapshot_that_was_overtaken_is_discarded(void **state)
 static void a_snapshot_that_cannot_be_restored_stops_the_member(void **state)
 {
 	(void)state;
-	follow();
+	start_as_follower();
 	w.restore_fails = true;
 	receive_chunk(50, 0, "ab");
 	receive_chunk(50, 2, "cd");
@@ -314,7 +314,7 @@ static void begin_transfer(void)
 	assert_int_equal(w.opened, 1);
 }
 
-static bool ack_brings_chunk(uint64_t term, uint64_t index, uint64_t have)
+static bool ack_triggers_chunk(uint64_t term, uint64_t index, uint64_t have)
 {
 	clear_sent();
 	receive_frame(3, (struct cons_frame){CONS_F_SNAPSHOT_ACK, term, .ack = {index, have}});
@@ -325,16 +325,16 @@ static void each_chunk_is_repeated_until_it_is_acknowledged(void **state)
 {
 	(void)state;
 	begin_transfer();
-	assert_false(ack_brings_chunk(5, 100, 4));
-	assert_false(ack_brings_chunk(6, 99, 4));
-	assert_true(ack_brings_chunk(6, 100, 4));
-	assert_false(ack_brings_chunk(6, 100, 4));
-	assert_false(ack_brings_chunk(6, 100, 0));
+	assert_false(ack_triggers_chunk(5, 100, 4));
+	assert_false(ack_triggers_chunk(6, 99, 4));
+	assert_true(ack_triggers_chunk(6, 100, 4));
+	assert_false(ack_triggers_chunk(6, 100, 4));
+	assert_false(ack_triggers_chunk(6, 100, 0));
 	advance_with_follower(2, 400);
 	assert_memory_equal(last_sent(3, CONS_F_SNAPSHOT).snapshot.p, "4567", 4);
-	assert_true(ack_brings_chunk(6, 100, 8));
+	assert_true(ack_triggers_chunk(6, 100, 8));
 	assert_int_equal(last_sent(3, CONS_F_SNAPSHOT).snapshot.n, 2);
-	assert_false(ack_brings_chunk(6, 100, 10));
+	assert_false(ack_triggers_chunk(6, 100, 10));
 	assert_int_equal(w.closed, 1);
 }
 
@@ -346,7 +346,7 @@ static void a_transfer_ends_at_its_deadline(void **state)
 	assert_int_equal(w.closed, 1);
 }
 
-static void a_transfer_ends_with_the_leadership(void **state)
+static void a_transfer_ends_when_leadership_is_lost(void **state)
 {
 	(void)state;
 	begin_transfer();
@@ -356,32 +356,32 @@ static void a_transfer_ends_with_the_leadership(void **state)
 
 /* ---- members ---- */
 
-static struct cons_member member(size_t id)
+static struct cons_member get_member(size_t id)
 {
-	struct cons_member all[4];
+	struct cons_member members[4];
 
-	assert_true(cons_core_members(w.core, all, 4) >= id);
-	assert_int_equal(all[id - 1].raft_id, id);
-	return all[id - 1];
+	assert_true(cons_core_members(w.core, members, 4) >= id);
+	assert_int_equal(members[id - 1].raft_id, id);
+	return members[id - 1];
 }
 
 static void the_member_list_shows_which_members_are_reachable_and_up_to_date(void **state)
 {
-	struct cons_member one;
+	struct cons_member first_member;
 
 	(void)state;
-	lead("VVVs");
-	assert_true(member(1).self && member(1).leader && member(1).reachable &&
-		    member(1).caught_up);
-	assert_true(member(3).voter && member(3).reachable && member(3).caught_up);
-	assert_false(member(3).self || member(3).leader);
-	assert_false(member(4).voter || member(4).reachable || member(4).caught_up);
+	start_as_leader("VVVs");
+	assert_true(get_member(1).self && get_member(1).leader && get_member(1).reachable &&
+		    get_member(1).caught_up);
+	assert_true(get_member(3).voter && get_member(3).reachable && get_member(3).caught_up);
+	assert_false(get_member(3).self || get_member(3).leader);
+	assert_false(get_member(4).voter || get_member(4).reachable || get_member(4).caught_up);
 	for (int i = 0; i < 65; i++)
 		propose();
 	advance_with_replies(2, 900);
-	assert_true(member(2).reachable && member(2).caught_up);
-	assert_false(member(3).reachable || member(3).caught_up);
-	assert_int_equal(cons_core_members(w.core, &one, 1), 1);
+	assert_true(get_member(2).reachable && get_member(2).caught_up);
+	assert_false(get_member(3).reachable || get_member(3).caught_up);
+	assert_int_equal(cons_core_members(w.core, &first_member, 1), 1);
 }
 
 static void changes_that_need_no_entry_are_answered(void **state)
@@ -389,7 +389,7 @@ static void changes_that_need_no_entry_are_answered(void **state)
 	char long_address[CONS_ADDRESS_MAX + 2] = "";
 
 	(void)state;
-	lead("VVV");
+	start_as_leader("VVV");
 	memset(long_address, 'a', CONS_ADDRESS_MAX + 1);
 	assert_int_equal(cons_core_add(w.core, w.now, 0, "m"), SW_EINVAL);
 	assert_int_equal(cons_core_add(w.core, w.now, 4, ""), SW_EINVAL);
@@ -407,11 +407,11 @@ static void changes_that_need_no_entry_are_answered(void **state)
 static void a_standby_that_never_catches_up_is_not_promoted_and_can_be_removed(void **state)
 {
 	(void)state;
-	lead("VV");
+	start_as_leader("VV");
 	assert_int_equal(cons_core_add(w.core, w.now, 3, "m3"), 0);
 	advance_with_replies(2, 60100);
 	assert_int_equal(w.changed, SW_ETIMEOUT);
-	assert_false(member(3).voter);
+	assert_false(get_member(3).voter);
 	assert_int_equal(cons_core_add(w.core, w.now, 3, "m3"), 0);
 	advance_with_replies(2, 100);
 	assert_int_equal(cons_core_remove(w.core, w.now, 3), 0);
@@ -427,7 +427,7 @@ static void a_silent_voter_can_be_removed_and_does_not_block_a_change_of_address
 	become_leader(2);
 	assert_int_equal(cons_core_add(w.core, w.now, 2, "m3"), 0);
 	advance_with_replies(2, 200);
-	assert_string_equal(member(3).address, "moved-3.invalid:1");
+	assert_string_equal(get_member(3).address, "moved-3.invalid:1");
 	assert_int_equal(cons_core_remove(w.core, w.now, 3), 0);
 	advance_with_replies(2, 200);
 	assert_int_equal(cons_core_members_index(w.core), 4);
@@ -436,7 +436,7 @@ static void a_silent_voter_can_be_removed_and_does_not_block_a_change_of_address
 static void a_submitted_change_has_an_unknown_outcome_when_leadership_is_lost(void **state)
 {
 	(void)state;
-	lead("VVV");
+	start_as_leader("VVV");
 	assert_int_equal(cons_core_remove(w.core, w.now, 3), 0);
 	advance(1500);
 	assert_int_equal(w.changed, SW_EUNKNOWN);
@@ -454,24 +454,23 @@ static void a_sole_voter_leads_again_if_the_second_disappears_during_its_promoti
 	advance(3000);
 	assert_int_equal(w.changed, SW_EUNKNOWN);
 	assert_true(w.leading);
-	assert_false(member(2).voter);
+	assert_false(get_member(2).voter);
 }
 
-static void only_a_non_member_is_told_that_it_was_removed(void **state)
+static void only_a_non_member_receives_a_removal_notice(void **state)
 {
 	(void)state;
-	lead("VVV");
+	start_as_leader("VVV");
 	assert_false(grants_vote(3, 6, 1, 1));
 	assert_false(sent_to(3, CONS_F_GONE, NULL));
 	assert_false(grants_vote(4, 9, 1, 1));
 	assert_int_equal(last_sent(4, CONS_F_GONE).gone.conf_index, 1);
 }
 
-static void
-a_member_stops_when_its_removal_is_committed_and_not_for_an_outdated_notice(void **state)
+static void a_member_stops_on_its_committed_removal_but_not_on_an_outdated_notice(void **state)
 {
 	(void)state;
-	follow();
+	start_as_follower();
 	receive_frame(2, (struct cons_frame){CONS_F_GONE, 5, .gone = {1}});
 	receive_append(2, 5, 1, 1, 1, ROWS({5, "-VV"}));
 	assert_int_equal(w.fatal.code, 0);
@@ -482,8 +481,8 @@ a_member_stops_when_its_removal_is_committed_and_not_for_an_outdated_notice(void
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(a_vote_needs_a_complete_log_and_is_stored_for_its_sender,
-					  teardown),
+		cmocka_unit_test_teardown(
+			a_vote_requires_an_up_to_date_log_and_is_recorded_for_the_sender, teardown),
 		cmocka_unit_test_teardown(a_restarted_member_does_not_vote_twice_in_a_term,
 					  teardown),
 		cmocka_unit_test_teardown(nothing_is_sent_until_the_vote_is_on_disk, teardown),
@@ -506,13 +505,13 @@ int main(void)
 					  teardown),
 		cmocka_unit_test_teardown(chunks_are_assembled_in_order_and_only_from_one_snapshot,
 					  teardown),
-		cmocka_unit_test_teardown(a_snapshot_that_was_overtaken_is_discarded, teardown),
+		cmocka_unit_test_teardown(a_superseded_snapshot_is_discarded, teardown),
 		cmocka_unit_test_teardown(a_snapshot_that_cannot_be_restored_stops_the_member,
 					  teardown),
 		cmocka_unit_test_teardown(each_chunk_is_repeated_until_it_is_acknowledged,
 					  teardown),
 		cmocka_unit_test_teardown(a_transfer_ends_at_its_deadline, teardown),
-		cmocka_unit_test_teardown(a_transfer_ends_with_the_leadership, teardown),
+		cmocka_unit_test_teardown(a_transfer_ends_when_leadership_is_lost, teardown),
 		cmocka_unit_test_teardown(
 			the_member_list_shows_which_members_are_reachable_and_up_to_date, teardown),
 		cmocka_unit_test_teardown(changes_that_need_no_entry_are_answered, teardown),
@@ -528,9 +527,9 @@ int main(void)
 		cmocka_unit_test_teardown(
 			a_sole_voter_leads_again_if_the_second_disappears_during_its_promotion,
 			teardown),
-		cmocka_unit_test_teardown(only_a_non_member_is_told_that_it_was_removed, teardown),
+		cmocka_unit_test_teardown(only_a_non_member_receives_a_removal_notice, teardown),
 		cmocka_unit_test_teardown(
-			a_member_stops_when_its_removal_is_committed_and_not_for_an_outdated_notice,
+			a_member_stops_on_its_committed_removal_but_not_on_an_outdated_notice,
 			teardown),
 	};
 

@@ -18,24 +18,25 @@
 /* Parses "2024-03-31 02:30:00" as UTC. */
 static int64_t parse_utc(const char *s)
 {
-	int y, mo, d, h, mi, se;
+	int year, month, day, hour, minute, second;
 
-	assert_int_equal(sscanf(s, "%d-%d-%d %d:%d:%d", &y, &mo, &d, &h, &mi, &se), 6);
-	return sw_days_from_date(y, mo, d) * 86400 + h * 3600 + mi * 60 + se;
+	assert_int_equal(
+		sscanf(s, "%d-%d-%d %d:%d:%d", &year, &month, &day, &hour, &minute, &second), 6);
+	return sw_days_from_date(year, month, day) * 86400 + hour * 3600 + minute * 60 + second;
 }
 
 static struct sw_zone *load_zone(const char *name)
 {
 	sw_autofree char *path = sw_asprintf("/usr/share/zoneinfo/%s", name);
-	struct sw_zone *z;
-	char *p;
+	struct sw_zone *zone;
+	char *data;
 	size_t n;
 
-	if (sw_read_file(path, SW_ZONE_MAX_FILE, &p, &n, NULL) != 0)
+	if (sw_read_file(path, SW_ZONE_MAX_FILE, &data, &n, NULL) != 0)
 		return NULL;
-	assert_int_equal(sw_zone_parse(p, n, &z, NULL), 0);
-	free(p);
-	return z;
+	assert_int_equal(sw_zone_parse(data, n, &zone, NULL), 0);
+	free(data);
+	return zone;
 }
 
 static struct sw_cron parse_cron(const char *s)
@@ -138,67 +139,68 @@ static void the_next_time_is_computed(void **state)
 /* Berlin: on 31 March 2024, 02:00 becomes 03:00; on 27 October 2024, 03:00 becomes 02:00. */
 static void daylight_saving_neither_skips_nor_repeats_a_tick(void **state)
 {
-	struct sw_zone *z = load_zone("Europe/Berlin");
+	struct sw_zone *zone = load_zone("Europe/Berlin");
 	struct sw_cron daily = parse_cron("30 2 * * *"), half_hourly = parse_cron("0,30 2 * * *");
-	struct sw_cron quarter = parse_cron("*/15 * * * *");
+	struct sw_cron quarter_hourly = parse_cron("*/15 * * * *");
 	int64_t t;
 
 	(void)state;
-	if (z == NULL)
+	if (zone == NULL)
 		skip();
-	assert_int_equal(sw_zone_offset(z, parse_utc("2024-01-15 00:00:00")), 3600);
-	assert_int_equal(sw_zone_offset(z, parse_utc("2024-07-15 00:00:00")), 7200);
+	assert_int_equal(sw_zone_offset(zone, parse_utc("2024-01-15 00:00:00")), 3600);
+	assert_int_equal(sw_zone_offset(zone, parse_utc("2024-07-15 00:00:00")), 7200);
 	/* A tick in the skipped hour runs once, when the clocks change. */
-	t = sw_cron_next(&daily, z, parse_utc("2024-03-30 01:30:00"));
+	t = sw_cron_next(&daily, zone, parse_utc("2024-03-30 01:30:00"));
 	assert_true(t == parse_utc("2024-03-31 01:00:00"));
-	assert_true(sw_cron_next(&daily, z, t) == parse_utc("2024-04-01 00:30:00"));
-	t = sw_cron_next(&half_hourly, z, parse_utc("2024-03-30 12:00:00"));
+	assert_true(sw_cron_next(&daily, zone, t) == parse_utc("2024-04-01 00:30:00"));
+	t = sw_cron_next(&half_hourly, zone, parse_utc("2024-03-30 12:00:00"));
 	assert_true(t == parse_utc("2024-03-31 01:00:00"));
-	assert_true(sw_cron_next(&half_hourly, z, t) == parse_utc("2024-04-01 00:00:00"));
+	assert_true(sw_cron_next(&half_hourly, zone, t) == parse_utc("2024-04-01 00:00:00"));
 	/* A tick in the repeated hour runs only on its first occurrence. */
-	t = sw_cron_next(&daily, z, parse_utc("2024-10-26 12:00:00"));
+	t = sw_cron_next(&daily, zone, parse_utc("2024-10-26 12:00:00"));
 	assert_true(t == parse_utc("2024-10-27 00:30:00"));
-	assert_true(sw_cron_next(&daily, z, t) == parse_utc("2024-10-28 01:30:00"));
+	assert_true(sw_cron_next(&daily, zone, t) == parse_utc("2024-10-28 01:30:00"));
 	/* A schedule with * in the hour field follows elapsed time. */
 	t = parse_utc("2024-10-27 00:00:00");
 	for (int i = 0; i < 12; i++) {
-		int64_t next = sw_cron_next(&quarter, z, t);
+		int64_t next = sw_cron_next(&quarter_hourly, zone, t);
 
 		assert_true(next == t + 900);
 		t = next;
 	}
-	sw_zone_free(z);
+	sw_zone_free(zone);
 }
 
 /* After the last transition in the file, the rule in its footer applies. */
 static void times_beyond_the_zone_file_are_computed(void **state)
 {
-	struct sw_zone *z = load_zone("America/New_York"), *south = load_zone("Australia/Sydney");
+	struct sw_zone *zone = load_zone("America/New_York"),
+		       *south = load_zone("Australia/Sydney");
 
 	(void)state;
-	if (z == NULL || south == NULL)
+	if (zone == NULL || south == NULL)
 		skip();
-	assert_int_equal(sw_zone_offset(z, parse_utc("2050-07-01 00:00:00")), -4 * 3600);
-	assert_int_equal(sw_zone_offset(z, parse_utc("2050-12-01 00:00:00")), -5 * 3600);
-	assert_int_equal(sw_zone_offset(z, parse_utc("2050-03-13 06:59:59")), -5 * 3600);
-	assert_int_equal(sw_zone_offset(z, parse_utc("2050-03-13 07:00:00")), -4 * 3600);
+	assert_int_equal(sw_zone_offset(zone, parse_utc("2050-07-01 00:00:00")), -4 * 3600);
+	assert_int_equal(sw_zone_offset(zone, parse_utc("2050-12-01 00:00:00")), -5 * 3600);
+	assert_int_equal(sw_zone_offset(zone, parse_utc("2050-03-13 06:59:59")), -5 * 3600);
+	assert_int_equal(sw_zone_offset(zone, parse_utc("2050-03-13 07:00:00")), -4 * 3600);
 	assert_int_equal(sw_zone_offset(south, parse_utc("2050-01-01 00:00:00")), 11 * 3600);
 	assert_int_equal(sw_zone_offset(south, parse_utc("2050-07-01 00:00:00")), 10 * 3600);
-	sw_zone_free(z);
+	sw_zone_free(zone);
 	sw_zone_free(south);
 }
 
 /* In March 2046, the fifth Sunday would be April 1. */
 static void the_last_sunday_of_a_month_is_found(void **state)
 {
-	struct sw_zone *z = load_zone("Europe/Berlin");
+	struct sw_zone *zone = load_zone("Europe/Berlin");
 
 	(void)state;
-	if (z == NULL)
+	if (zone == NULL)
 		skip();
-	assert_int_equal(sw_zone_offset(z, parse_utc("2046-03-25 00:59:59")), 3600);
-	assert_int_equal(sw_zone_offset(z, parse_utc("2046-03-25 01:00:00")), 7200);
-	sw_zone_free(z);
+	assert_int_equal(sw_zone_offset(zone, parse_utc("2046-03-25 00:59:59")), 3600);
+	assert_int_equal(sw_zone_offset(zone, parse_utc("2046-03-25 01:00:00")), 7200);
+	sw_zone_free(zone);
 }
 
 static void every_date_in_four_centuries_survives_a_round_trip(void **state)
@@ -218,18 +220,19 @@ static void every_date_in_four_centuries_survives_a_round_trip(void **state)
 
 static void damaged_zones_are_refused(void **state)
 {
-	struct sw_zone *z;
-	char *p;
+	struct sw_zone *zone;
+	char *data;
 	size_t n;
 
 	(void)state;
-	if (sw_read_file("/usr/share/zoneinfo/Europe/Berlin", SW_ZONE_MAX_FILE, &p, &n, NULL) != 0)
+	if (sw_read_file("/usr/share/zoneinfo/Europe/Berlin", SW_ZONE_MAX_FILE, &data, &n, NULL) !=
+	    0)
 		skip();
-	for (size_t cut = 0; cut + 40 < n; cut += 7)
-		assert_int_equal(sw_zone_parse(p, cut, &z, NULL), SW_ECORRUPT);
-	p[0] = 'X';
-	assert_int_equal(sw_zone_parse(p, n, &z, NULL), SW_ECORRUPT);
-	free(p);
+	for (size_t len = 0; len + 40 < n; len += 7)
+		assert_int_equal(sw_zone_parse(data, len, &zone, NULL), SW_ECORRUPT);
+	data[0] = 'X';
+	assert_int_equal(sw_zone_parse(data, n, &zone, NULL), SW_ECORRUPT);
+	free(data);
 	assert_true(sw_zone_is_name("Europe/Berlin") && sw_zone_is_name("Etc/GMT+3"));
 	assert_false(sw_zone_is_name("../etc/passwd") || sw_zone_is_name("/etc/passwd") ||
 		     sw_zone_is_name("a\nb") || sw_zone_is_name(""));
@@ -262,9 +265,9 @@ static void offsets_agree_with_the_c_library(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(names); i++) {
-		struct sw_zone *z = load_zone(names[i]);
+		struct sw_zone *zone = load_zone(names[i]);
 
-		if (z == NULL)
+		if (zone == NULL)
 			skip();
 		setenv("TZ", names[i], 1);
 		tzset();
@@ -273,10 +276,10 @@ static void offsets_agree_with_the_c_library(void **state)
 			struct tm tm;
 
 			for (time_t t = start; t < start + 260 * 86400; t += 3600)
-				if (sw_zone_offset(z, t) != localtime_r(&t, &tm)->tm_gmtoff)
+				if (sw_zone_offset(zone, t) != localtime_r(&t, &tm)->tm_gmtoff)
 					fail_msg("%s at %lld", names[i], (long long)t);
 		}
-		sw_zone_free(z);
+		sw_zone_free(zone);
 	}
 }
 
@@ -291,14 +294,14 @@ static void schedules_follow_the_local_clock(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		struct sw_zone *z = load_zone(cases[i][0]);
+		struct sw_zone *zone = load_zone(cases[i][0]);
 		struct sw_cron c = parse_cron(cases[i][1]);
 
-		if (z == NULL)
+		if (zone == NULL)
 			skip();
-		assert_int_equal(sw_cron_next(&c, z, parse_utc(cases[i][2])),
+		assert_int_equal(sw_cron_next(&c, zone, parse_utc(cases[i][2])),
 				 parse_utc(cases[i][3]));
-		sw_zone_free(z);
+		sw_zone_free(zone);
 	}
 }
 
@@ -314,7 +317,7 @@ static void months_end_where_the_next_begins(void **state)
 					 1);
 }
 
-static void a_long_expression_is_refused_rather_than_cut(void **state)
+static void a_long_expression_is_refused_rather_than_truncated(void **state)
 {
 	sw_autofree char *text = sw_asprintf("* * * * %0*d", SW_CRON_MAX_TEXT - 8, 1);
 	struct sw_cron c;
@@ -338,7 +341,7 @@ int main(void)
 		cmocka_unit_test(offsets_agree_with_the_c_library),
 		cmocka_unit_test(schedules_follow_the_local_clock),
 		cmocka_unit_test(months_end_where_the_next_begins),
-		cmocka_unit_test(a_long_expression_is_refused_rather_than_cut),
+		cmocka_unit_test(a_long_expression_is_refused_rather_than_truncated),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -41,7 +41,7 @@ static void only_our_own_host_and_origin_are_allowed(void **state)
 
 static void only_listed_calls_are_forwarded(void **state)
 {
-	sw_auto(sw_buf) struct sw_buf read_only = SW_BUF_INIT(1024), write = SW_BUF_INIT(1024);
+	sw_auto(sw_buf) struct sw_buf read_only = SW_BUF_INIT(1024), writable = SW_BUF_INIT(1024);
 	Pb__StackApplyRequest plan = {.dry_run = true};
 	Pb__ListRequest nodes = {.kind = PB__KIND__KIND_NODE},
 			configs = {.kind = PB__KIND__KIND_CONFIG};
@@ -53,11 +53,12 @@ static void only_listed_calls_are_forwarded(void **state)
 
 		if (allow_call(m->name, request) != ALLOW_NEVER)
 			sw_buf_addf(allow_call(m->name, request) == ALLOW_ALWAYS ? &read_only
-										 : &write,
+										 : &writable,
 				    " %s", m->name);
 	}
 	assert_string_equal(read_only.data, " Explain Overview ServiceLogs Usage");
-	assert_string_equal(write.data, " StackApply StackRollback ServiceUpdate NodeUpdate Exec");
+	assert_string_equal(writable.data,
+			    " StackApply StackRollback ServiceUpdate NodeUpdate Exec");
 	assert_int_equal(allow_call("StackApply", &plan.base), ALLOW_ALWAYS);
 	assert_int_equal(allow_call("List", &nodes.base), ALLOW_ALWAYS);
 	assert_int_equal(allow_call("List", &configs.base), ALLOW_NEVER);
@@ -78,6 +79,7 @@ static void record_bytes(void *log, const void *p, size_t n)
 static void frames_are_read_byte_by_byte(void **state)
 {
 	static const struct websocket_ops ops = {record_text, record_bytes};
+	/* Input in hex, and the resulting log: <text received>, bytes sent in hex, and "." for a close. */
 	static const char *const cases[][2] = {
 		{"818537fa213d7f9f4d5158", "<Hello>"},
 		{"0181000000006180810000000062", "<ab>"},        /* fragments */
@@ -113,7 +115,7 @@ static int stub_resolve(void *arg, const struct compose_result *loaded, struct s
 	return 0;
 }
 
-static void a_dropped_file_sees_only_what_came_with_it(void **state)
+static void a_dropped_file_can_use_only_the_files_and_variables_sent_with_it(void **state)
 {
 	static const struct dashboard_env env = {.resolve = stub_resolve};
 	static const char *const cases[][2] = {
@@ -167,7 +169,7 @@ int main(void)
 		cmocka_unit_test(only_our_own_host_and_origin_are_allowed),
 		cmocka_unit_test(only_listed_calls_are_forwarded),
 		cmocka_unit_test(frames_are_read_byte_by_byte),
-		cmocka_unit_test(a_dropped_file_sees_only_what_came_with_it),
+		cmocka_unit_test(a_dropped_file_can_use_only_the_files_and_variables_sent_with_it),
 		cmocka_unit_test(the_page_never_parses_text_as_markup),
 	};
 

@@ -74,37 +74,37 @@ static void start_task(struct world *w, uint64_t task)
 	store_tx_free(tx);
 }
 
-/* Updates the constraint and expects the warning `wanted`, or none if it is NULL. */
+/* Updates the constraint, and checks the warning. `expected` is NULL if there must be none. */
 static void expect_update_warning(struct world *w, uint64_t service, const char *constraint,
-				  const char *wanted)
+				  const char *expected)
 {
-	Pb__ServiceUpdateRequest q = PB__SERVICE_UPDATE_REQUEST__INIT;
+	Pb__ServiceUpdateRequest request = PB__SERVICE_UPDATE_REQUEST__INIT;
 	Pb__IdReply *reply = sw_new(Pb__IdReply);
 
 	pb__id_reply__init(reply);
-	q.id = service;
-	q.spec = database_spec(constraint);
-	assert_int_equal(call(w, ctl_build_service_update, &q, reply), 0);
-	assert_int_equal(reply->n_warnings, wanted != NULL);
-	if (wanted != NULL)
-		assert_string_equal(reply->warnings[0], wanted);
-	msg_free(&q.spec->base);
+	request.id = service;
+	request.spec = database_spec(constraint);
+	assert_int_equal(call(w, ctl_build_service_update, &request, reply), 0);
+	assert_int_equal(reply->n_warnings, expected != NULL);
+	if (expected != NULL)
+		assert_string_equal(reply->warnings[0], expected);
+	msg_free(&request.spec->base);
 	msg_free(&reply->base);
 }
 
 /* Creates two nodes and the service, but no task. */
 static uint64_t create_database(struct world *w)
 {
-	Pb__ServiceCreateRequest q = PB__SERVICE_CREATE_REQUEST__INIT;
+	Pb__ServiceCreateRequest request = PB__SERVICE_CREATE_REQUEST__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 
 	add_node(w, 1, "n1");
 	add_node(w, 2, "n2");
 	leader_begin(w->control.env.leader, w->now);
-	q.spec = database_spec(NULL);
-	assert_int_equal(call(w, ctl_build_service_create, &q, &reply), 0);
+	request.spec = database_spec(NULL);
+	assert_int_equal(call(w, ctl_build_service_create, &request, &reply), 0);
 	assert_int_equal(reply.n_warnings, 0);
-	msg_free(&q.spec->base);
+	msg_free(&request.spec->base);
 	return reply.id;
 }
 
@@ -117,7 +117,7 @@ static void expect_data_on_n2(struct world *w, uint64_t service)
 		"rows): it starts with an empty volume elsewhere");
 }
 
-static void a_constraint_that_excludes_the_data_gives_a_warning(void **state)
+static void a_constraint_that_excludes_the_node_with_the_data_causes_a_warning(void **state)
 {
 	struct world *w = world_new();
 	uint64_t service = create_database(w);
@@ -144,7 +144,7 @@ static void a_late_report_does_not_move_the_data_of_a_newer_task(void **state)
 	world_free(w);
 }
 
-static void add_copy(struct world *w, uint64_t node, int64_t used_ms)
+static void add_volume_copy(struct world *w, uint64_t node, int64_t used_ms)
 {
 	struct store_tx *tx = store_tx_new(w->store, w->now);
 	Pb__VolumeCopy *c = sw_new(Pb__VolumeCopy);
@@ -159,25 +159,25 @@ static void add_copy(struct world *w, uint64_t node, int64_t used_ms)
 	store_tx_free(tx);
 }
 
-static void a_task_goes_to_the_most_recently_used_copy_of_its_volume(void **state)
+static void a_task_is_placed_with_the_most_recently_used_copy_of_its_volume(void **state)
 {
 	(void)state;
 	for (uint64_t newer = 1; newer <= 2; newer++) {
 		struct world *w = world_new();
-		Pb__ServiceCreateRequest q = PB__SERVICE_CREATE_REQUEST__INIT;
+		Pb__ServiceCreateRequest request = PB__SERVICE_CREATE_REQUEST__INIT;
 		Pb__IdReply reply = PB__ID_REPLY__INIT;
 		struct store_iter it = {0};
 		const Pb__Task *t;
 
 		add_node(w, 1, "n1");
 		add_node(w, 2, "n2");
-		add_copy(w, newer, 20);
-		add_copy(w, 3 - newer, 10);
+		add_volume_copy(w, newer, 20);
+		add_volume_copy(w, 3 - newer, 10);
 		leader_begin(w->control.env.leader, w->now);
-		q.spec = database_spec(NULL);
-		q.spec->replicas = 1;
-		assert_int_equal(call(w, ctl_build_service_create, &q, &reply), 0);
-		msg_free(&q.spec->base);
+		request.spec = database_spec(NULL);
+		request.spec->replicas = 1;
+		assert_int_equal(call(w, ctl_build_service_create, &request, &reply), 0);
+		msg_free(&request.spec->base);
 		run_pass(w);
 		t = store_next_of_service(w->store, reply.id, &it);
 		assert_non_null(t);
@@ -189,9 +189,10 @@ static void a_task_goes_to_the_most_recently_used_copy_of_its_volume(void **stat
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_constraint_that_excludes_the_data_gives_a_warning),
+		cmocka_unit_test(
+			a_constraint_that_excludes_the_node_with_the_data_causes_a_warning),
 		cmocka_unit_test(a_late_report_does_not_move_the_data_of_a_newer_task),
-		cmocka_unit_test(a_task_goes_to_the_most_recently_used_copy_of_its_volume),
+		cmocka_unit_test(a_task_is_placed_with_the_most_recently_used_copy_of_its_volume),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,12 +1,12 @@
 // links: leader dispatch
 // with: lib/msg_text.c lib/transcript.c
 /*
- * What the leader decides and what agents are sent, one rule at a time. The transcripts in
+ * The leader's decisions and the messages to agents, one rule at a time. The transcripts in
  * data/decisions (lib/transcript.h) set up a state and show how it changes; `commands` below lists
  * the commands that they may use, and "; " separates commands on a line. Fields are written as in
  * lib/msg_text.h. IDs are words, and those that the leader generates are shown as @1, @2…
  *
- * The leader gets a pass only when it asks for one, as in a manager, so a missing wake-up shows as
+ * The leader gets a pass only when it asks for one, as in a manager, so a missing wake-up appears as
  * a missing change.
  */
 #include "base/id.h"
@@ -36,26 +36,26 @@
 
 enum { START_MS = 100000, MAX_TEXT = 1 << 20, MAX_PASSES = 100, MAX_GENERATED_IDS = 256 };
 
-static struct transcript *results;
+static struct transcript *transcript_out;
 static struct {
 	struct store *store;
 	struct leader *leader;
 	struct assign *assign;
 	struct sw_rand rand;
 	struct sw_zone *zone;
-	struct omap silent, woken; /* nodes */
+	struct omap silent, woken; /* sets of node IDs */
 	uint64_t now, generated_ids[MAX_GENERATED_IDS];
 	unsigned n_generated_ids, n_tasks;
-	bool events;
-} w;
+	bool show_events;
+} world;
 
 /* ---- words ---- */
 
-static uint64_t next_id(char **args)
+static uint64_t parse_id(char **args)
 {
 	const char *word = transcript_word(args);
 
-	return *word == '@' ? w.generated_ids[atoi(word + 1) - 1] : msg_text_id(word);
+	return *word == '@' ? world.generated_ids[atoi(word + 1) - 1] : msg_text_id(word);
 }
 
 static int enum_value(const ProtobufCEnumDescriptor *d, const char *prefix, const char *word)
@@ -80,12 +80,12 @@ static Pb__TaskState state_of(const char *word)
 
 static unsigned generated_id_number(uint64_t id)
 {
-	for (unsigned i = 0; i < w.n_generated_ids; i++)
-		if (w.generated_ids[i] == id)
+	for (unsigned i = 0; i < world.n_generated_ids; i++)
+		if (world.generated_ids[i] == id)
 			return i + 1;
-	assert_true(w.n_generated_ids < MAX_GENERATED_IDS);
-	w.generated_ids[w.n_generated_ids++] = id;
-	return w.n_generated_ids;
+	assert_true(world.n_generated_ids < MAX_GENERATED_IDS);
+	world.generated_ids[world.n_generated_ids++] = id;
+	return world.n_generated_ids;
 }
 
 /* Adds a result, shortening IDs and printing addresses in 10.0.0.0/8 in hexadecimal. */
@@ -107,14 +107,14 @@ static void show(const char *s)
 		else
 			sw_buf_adds(&b, word);
 	}
-	transcript_put(results, "", sw_buf_str(&b));
+	transcript_put(transcript_out, "", sw_buf_str(&b));
 }
 
 /* ---- the state ---- */
 
-static struct store_tx *begin(void)
+static struct store_tx *begin_tx(void)
 {
-	return store_tx_new(w.store, (int64_t)w.now);
+	return store_tx_new(world.store, (int64_t)world.now);
 }
 
 static void commit(struct store_tx *takes_tx)
@@ -122,40 +122,40 @@ static void commit(struct store_tx *takes_tx)
 	sw_autofree uint8_t *p = NULL;
 	size_t n = store_tx_pack(takes_tx, &p);
 
-	assert_int_equal(store_apply(w.store, store_index(w.store) + 1, p, n, NULL), 0);
+	assert_int_equal(store_apply(world.store, store_index(world.store) + 1, p, n, NULL), 0);
 	store_tx_free(takes_tx);
 }
 
 static void *edit_or_create(struct store_tx *tx, Pb__Kind kind, uint64_t id)
 {
-	struct store_head *o;
+	struct store_head *head;
 
 	if (store_tx_get(tx, kind, id) != NULL)
 		return store_tx_edit(tx, kind, id);
-	o = msg_new(store_kinds[kind].descriptor);
-	o->id = id;
-	return store_tx_create(tx, kind, o);
+	head = msg_new(store_kinds[kind].descriptor);
+	head->id = id;
+	return store_tx_create(tx, kind, head);
 }
 
-static struct store *copy_state(struct store *to)
+static struct store *copy_state(struct store *target)
 {
 	static uint8_t data[MAX_TEXT];
-	struct store_snapshot *snapshot = store_snapshot_begin(w.store);
+	struct store_snapshot *snapshot = store_snapshot_begin(world.store);
 	size_t n = 0, got;
 
 	while ((got = store_snapshot_next(snapshot, data + n, sizeof data - n)) > 0)
 		n += got;
 	store_snapshot_end(snapshot);
-	assert_int_equal(store_restore(to, data, n, NULL), 0);
-	return to;
+	assert_int_equal(store_restore(target, data, n, NULL), 0);
+	return target;
 }
 
-static void *without_stamps(const struct store_head *o)
+static void *without_timestamps(const struct store_head *head)
 {
-	struct store_head *copy = msg_clone(&o->base);
+	struct store_head *copy = msg_clone(&head->base);
 
 	msg_text_edit(copy, "-id -version -created_ms -updated_ms");
-	if (o->base.descriptor == &pb__task__descriptor)
+	if (head->base.descriptor == &pb__task__descriptor)
 		msg_text_edit(copy, "-state_ms");
 	return copy;
 }
@@ -163,44 +163,46 @@ static void *without_stamps(const struct store_head *o)
 static void put_change(Pb__Kind kind, const struct store_head *old, const struct store_head *next,
 		       struct sw_buf *out)
 {
-	sw_automsg ProtobufCMessage *a = old != NULL ? without_stamps(old)
-						     : msg_new(next->base.descriptor),
-				    *b = without_stamps(next);
+	sw_automsg ProtobufCMessage *before = old != NULL ? without_timestamps(old)
+							  : msg_new(next->base.descriptor),
+				    *after = without_timestamps(next);
 	const Pb__Task *t = kind == PB__KIND__KIND_TASK ? (const Pb__Task *)next : NULL;
 
-	if (msg_equal(a, b))
+	if (msg_equal(before, after))
 		return;
 	sw_buf_addf(out, "%c %s", old != NULL ? '~' : '+', enum_word(&pb__kind__descriptor, kind));
 	if (kind != PB__KIND__KIND_EVENT)
 		sw_buf_addf(out, " %s", sw_id(next->id).s);
 	if (t != NULL && (old == NULL || ((const Pb__Task *)old)->state != t->state))
-		assert_int_equal(t->state_ms, w.now);
+		assert_int_equal(t->state_ms, world.now);
 	if (t != NULL && old == NULL) {
 		sw_buf_addf(out, " %s %u %s %s/%s", sw_id(t->revision_id).s, t->slot,
 			    sw_id(t->node_id).s, enum_word(&pb__task_state__descriptor, t->state),
 			    enum_word(&pb__task_state__descriptor, t->desired));
-		msg_text_edit(b, "-service_id -revision_id -slot -node_id -state -desired");
+		msg_text_edit(after, "-service_id -revision_id -slot -node_id -state -desired");
 	}
-	msg_text_put_edit(a, b, out);
+	msg_text_put_edit(before, after, out);
 	sw_buf_addc(out, '\n');
 }
 
 static void show_changes(struct store *takes_before, bool with_time)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
-	sw_autofree char *time = sw_asprintf("at %llu:", (unsigned long long)w.now);
+	sw_autofree char *time = sw_asprintf("at %llu:", (unsigned long long)world.now);
 
 	for (int kind = 1; kind < STORE_KIND_NR; kind++) {
-		const struct store_head *o;
+		const struct store_head *head;
 
-		if (kind == PB__KIND__KIND_EVENT && !w.events)
+		if (kind == PB__KIND__KIND_EVENT && !world.show_events)
 			continue;
-		for (struct store_iter it = {0}; (o = store_next(takes_before, kind, &it)) != NULL;)
-			if (store_get(w.store, kind, o->id) == NULL)
+		for (struct store_iter it = {0};
+		     (head = store_next(takes_before, kind, &it)) != NULL;)
+			if (store_get(world.store, kind, head->id) == NULL)
 				sw_buf_addf(&b, "- %s %s\n", enum_word(&pb__kind__descriptor, kind),
-					    sw_id(o->id).s);
-		for (struct store_iter it = {0}; (o = store_next(w.store, kind, &it)) != NULL;)
-			put_change(kind, store_get(takes_before, kind, o->id), o, &b);
+					    sw_id(head->id).s);
+		for (struct store_iter it = {0};
+		     (head = store_next(world.store, kind, &it)) != NULL;)
+			put_change(kind, store_get(takes_before, kind, head->id), head, &b);
 	}
 	if (b.len > 0 && with_time)
 		show(time);
@@ -208,20 +210,20 @@ static void show_changes(struct store *takes_before, bool with_time)
 	store_free(takes_before);
 }
 
-/* Commits an operator's write, and shows its events if the case has asked for them. */
+/* Commits an operator's write, and shows its events if the case has enabled events. */
 static void commit_write(struct store_tx *takes_tx)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
-	const struct store_head *o;
+	const struct store_head *head;
 	uint64_t id;
 
-	if (w.events) {
-		events_record_changes(takes_tx, &w.rand);
+	if (world.show_events) {
+		events_record_changes(takes_tx, &world.rand);
 		events_set_actor(takes_tx, "ann");
 	}
 	for (struct store_iter it = {0};
-	     store_tx_next(takes_tx, PB__KIND__KIND_EVENT, &it, &id, &o);)
-		put_change(PB__KIND__KIND_EVENT, NULL, o, &b);
+	     store_tx_next(takes_tx, PB__KIND__KIND_EVENT, &it, &id, &head);)
+		put_change(PB__KIND__KIND_EVENT, NULL, head, &b);
 	show(sw_buf_str(&b));
 	commit(takes_tx);
 }
@@ -229,27 +231,27 @@ static void commit_write(struct store_tx *takes_tx)
 static void do_put(char *args)
 {
 	Pb__Kind kind = enum_value(&pb__kind__descriptor, "KIND_", transcript_word(&args));
-	struct store_tx *tx = begin();
-	void *o = edit_or_create(tx, kind, next_id(&args));
+	struct store_tx *tx = begin_tx();
+	void *object = edit_or_create(tx, kind, parse_id(&args));
 
-	msg_text_edit(o, args);
+	msg_text_edit(object, args);
 	commit_write(tx);
 }
 
 static void do_remove(char *args)
 {
 	Pb__Kind kind = enum_value(&pb__kind__descriptor, "KIND_", transcript_word(&args));
-	struct store_tx *tx = begin();
+	struct store_tx *tx = begin_tx();
 
 	while (*args != 0)
-		store_tx_remove(tx, kind, next_id(&args));
+		store_tx_remove(tx, kind, parse_id(&args));
 	commit_write(tx);
 }
 
 static void write_service(char *args, bool update)
 {
 	const char *name = transcript_word(&args);
-	struct store_tx *tx = begin();
+	struct store_tx *tx = begin_tx();
 	Pb__Service *s = edit_or_create(tx, PB__KIND__KIND_SERVICE, msg_text_id(name));
 
 	if (s->spec == NULL) {
@@ -258,12 +260,12 @@ static void write_service(char *args, bool update)
 		s->revision_id = s->id * 36 + 1;
 	} else if (update) {
 		msg_text_edit(s, "-prev_spec -update update { state: UPDATE_RUNNING }");
-		s->update->started_ms = (int64_t)w.now;
+		s->update->started_ms = (int64_t)world.now;
 		s->prev_spec = msg_clone(&s->spec->base);
 		s->prev_revision_id = s->revision_id++;
 	}
 	msg_text_edit(s->spec, args);
-	if (store_revision(w.store, s->revision_id) == NULL) {
+	if (store_revision(world.store, s->revision_id) == NULL) {
 		Pb__Revision *r = edit_or_create(tx, PB__KIND__KIND_REVISION, s->revision_id);
 
 		r->service_id = s->id;
@@ -287,18 +289,18 @@ static void do_update(char *args)
 /* Tasks count as created long ago, in the order in which they are declared. */
 static void do_task(char *args)
 {
-	struct store_tx *tx = begin();
-	Pb__Task *t = edit_or_create(tx, PB__KIND__KIND_TASK, next_id(&args));
+	struct store_tx *tx = begin_tx();
+	Pb__Task *t = edit_or_create(tx, PB__KIND__KIND_TASK, parse_id(&args));
 	char *states;
 
-	t->revision_id = next_id(&args);
+	t->revision_id = parse_id(&args);
 	t->service_id = t->revision_id / 36;
 	t->slot = (uint32_t)atoi(transcript_word(&args));
-	t->node_id = next_id(&args);
+	t->node_id = parse_id(&args);
 	states = transcript_word(&args);
 	t->state = state_of(*states != 0 ? strsep(&states, "/") : "RUNNING");
 	t->desired = state_of(sw_is_empty(states) ? "RUNNING" : states);
-	t->created_ms = t->state_ms = ++w.n_tasks;
+	t->created_ms = t->state_ms = ++world.n_tasks;
 	t->reachable = t->state == PB__TASK_STATE__TASK_RUNNING;
 	t->running_ms = t->reachable ? t->created_ms : 0;
 	msg_text_edit(t, args);
@@ -309,21 +311,21 @@ static void do_task(char *args)
 
 static void settle(void)
 {
-	const struct store_head *n;
+	const struct store_head *node;
 
 	for (struct store_iter it = {0};
-	     (n = store_next(w.store, PB__KIND__KIND_NODE, &it)) != NULL;)
-		if (!omap_has(&w.silent, omap_id(n->id)))
-			leader_alive(w.leader, n->id, w.now);
-	for (int i = 0;
-	     leader_has_work(w.leader) || leader_due_in(w.leader, (int64_t)w.now, w.now) == 0;
+	     (node = store_next(world.store, PB__KIND__KIND_NODE, &it)) != NULL;)
+		if (!omap_has(&world.silent, omap_id(node->id)))
+			leader_alive(world.leader, node->id, world.now);
+	for (int i = 0; leader_has_work(world.leader) ||
+			leader_due_in(world.leader, (int64_t)world.now, world.now) == 0;
 	     i++) {
-		struct store_tx *tx = leader_step(w.leader, (int64_t)w.now, w.now);
+		struct store_tx *tx = leader_step(world.leader, (int64_t)world.now, world.now);
 
-		assert_null(leader_bug(w.leader));
+		assert_null(leader_bug(world.leader));
 		if (tx != NULL) {
 			commit(tx);
-			leader_done(w.leader, 0);
+			leader_done(world.leader, 0);
 		}
 		if (i == MAX_PASSES) {
 			show("the leader does not come to rest");
@@ -334,21 +336,21 @@ static void settle(void)
 
 static void do_run(char *args)
 {
-	const uint64_t start = w.now, end = start + strtoull(args, NULL, 10);
+	const uint64_t start = world.now, end = start + strtoull(args, NULL, 10);
 	struct store *before = copy_state(store_new());
 
 	for (;;) {
-		uint64_t wait;
+		uint64_t wait_ms;
 
 		settle();
-		if (store_index(before) != store_index(w.store)) {
-			show_changes(before, w.now != start);
+		if (store_index(before) != store_index(world.store)) {
+			show_changes(before, world.now != start);
 			before = copy_state(store_new());
 		}
-		if (w.now == end)
+		if (world.now == end)
 			break;
-		wait = leader_due_in(w.leader, (int64_t)w.now, w.now);
-		w.now = wait > 0 && wait < end - w.now ? w.now + wait : end;
+		wait_ms = leader_due_in(world.leader, (int64_t)world.now, world.now);
+		world.now = wait_ms > 0 && wait_ms < end - world.now ? world.now + wait_ms : end;
 	}
 	store_free(before);
 }
@@ -361,32 +363,33 @@ static void do_settle(char *args)
 
 static void do_elect(char *args)
 {
-	leader_end(w.leader);
-	w.now += strtoull(args, NULL, 10);
-	leader_begin(w.leader, w.now);
+	leader_end(world.leader);
+	world.now += strtoull(args, NULL, 10);
+	leader_begin(world.leader, world.now);
 	if (*args != 0)
-		leader_was_missing(w.leader);
+		leader_was_missing(world.leader);
 }
 
 static void do_restore(char *args)
 {
 	(void)args;
-	copy_state(w.store);
+	copy_state(world.store);
 }
 
-/* Runs until nothing is left to do. Each pass is first refused, then lost with the leadership, and finally committed
- * after the leadership has ended again. */
+/* Runs until nothing is left to do. Each pass is tried three times: first it is refused, then it is
+ * dropped when the leadership ends, and finally it is committed after the leadership ends again. */
 static void do_run_interrupted(char *args)
 {
 	struct store *before = copy_state(store_new());
 	struct store_tx *tx;
 
-	for (int i = 0; (tx = leader_step(w.leader, (int64_t)w.now, w.now)) != NULL; i++) {
+	for (int i = 0; (tx = leader_step(world.leader, (int64_t)world.now, world.now)) != NULL;
+	     i++) {
 		assert_true(i < MAX_PASSES);
 		if (i % 3 == 0)
-			leader_done(w.leader, SW_ECONFLICT);
+			leader_done(world.leader, SW_ECONFLICT);
 		else
-			leader_end(w.leader);
+			leader_end(world.leader);
 		if (i % 3 == 2)
 			commit(tx);
 		else
@@ -394,15 +397,15 @@ static void do_run_interrupted(char *args)
 		if (i % 3 != 0)
 			do_elect(args);
 	}
-	assert_null(leader_bug(w.leader));
+	assert_null(leader_bug(world.leader));
 	show_changes(before, false);
 }
 
 static void do_moves(char *args)
 {
 	uint64_t ids[16];
-	size_t n = leader_plan_moves(w.leader, store_service(w.store, next_id(&args)),
-				     (int64_t)w.now, ids, SW_COUNT(ids));
+	size_t n = leader_plan_moves(world.leader, store_service(world.store, parse_id(&args)),
+				     (int64_t)world.now, ids, SW_COUNT(ids));
 
 	for (size_t i = 0; i < n; i++)
 		show(sw_id(ids[i]).s);
@@ -411,19 +414,19 @@ static void do_moves(char *args)
 static void do_events(char *args)
 {
 	(void)args;
-	w.events = true;
+	world.show_events = true;
 }
 
 static void do_refuse_large_passes(char *args)
 {
 	(void)args;
 	for (int i = 0; i < 6; i++) {
-		store_tx_free(leader_step(w.leader, (int64_t)w.now, w.now));
-		leader_done(w.leader, SW_ETOOBIG);
-		assert_null(leader_step(w.leader, (int64_t)w.now, w.now));
-		w.now += leader_due_in(w.leader, (int64_t)w.now, w.now);
+		store_tx_free(leader_step(world.leader, (int64_t)world.now, world.now));
+		leader_done(world.leader, SW_ETOOBIG);
+		assert_null(leader_step(world.leader, (int64_t)world.now, world.now));
+		world.now += leader_due_in(world.leader, (int64_t)world.now, world.now);
 	}
-	w.now = START_MS + 10000; /* The pauses have random lengths. */
+	world.now = START_MS + 10000; /* The pauses have random lengths. */
 }
 
 static void do_pass(char *args)
@@ -431,12 +434,12 @@ static void do_pass(char *args)
 	struct store *before = copy_state(store_new());
 
 	(void)args;
-	commit(leader_step(w.leader, (int64_t)w.now, w.now));
-	leader_done(w.leader, 0);
+	commit(leader_step(world.leader, (int64_t)world.now, world.now));
+	leader_done(world.leader, 0);
 	show_changes(before, false);
 }
 
-/* The only known zone is "East", which is an hour ahead of UTC. */
+/* The only time zone is "East", which is an hour ahead of UTC. */
 static const struct sw_zone *find_zone(void *arg, const char *name)
 {
 	static const uint8_t block[51] = {
@@ -463,16 +466,17 @@ static void show_and_free(char *takes_text)
 static void do_count(char *args)
 {
 	show_and_free(sw_asprintf(
-		"%zu", store_count(w.store, enum_value(&pb__kind__descriptor, "KIND_", args))));
+		"%zu", store_count(world.store, enum_value(&pb__kind__descriptor, "KIND_", args))));
 }
 
 static void do_find(char *args)
 {
 	Pb__Kind kind = enum_value(&pb__kind__descriptor, "KIND_", transcript_word(&args));
-	const struct store_head *o;
+	const struct store_head *head;
 	struct sw_error err;
 
-	show(store_find_ref(w.store, kind, args, &o, &err) == 0 ? sw_id(o->id).s : err.msg);
+	show(store_find_ref(world.store, kind, args, &head, &err) == 0 ? sw_id(head->id).s
+								       : err.msg);
 }
 
 static void show_answer(void *arg, const struct sched_answer *a)
@@ -487,16 +491,16 @@ static void show_answer(void *arg, const struct sched_answer *a)
 
 static void do_explain(char *args)
 {
-	const Pb__Task *t = store_task(w.store, next_id(&args));
+	const Pb__Task *t = store_task(world.store, parse_id(&args));
 
 	show(sched_reason_name(sched_reason_of(t)));
-	sched_explain(leader_sched(w.leader), t, show_answer, NULL);
+	sched_explain(leader_sched(world.leader), t, show_answer, NULL);
 }
 
 static void do_match(char *args)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
-	const struct store_head *n;
+	const struct store_head *node;
 	struct constraint c = {0};
 
 	if (constraint_parse(args, &c, NULL) != 0) {
@@ -505,9 +509,9 @@ static void do_match(char *args)
 	}
 	sw_buf_adds(&b, constraint_check_key(&c, NULL) == 0 ? "nodes:" : "unknown key");
 	for (struct store_iter it = {0};
-	     (n = store_next(w.store, PB__KIND__KIND_NODE, &it)) != NULL;)
-		if (constraint_node_ok(&c, (const Pb__Node *)n))
-			sw_buf_addf(&b, " %s", sw_id(n->id).s);
+	     (node = store_next(world.store, PB__KIND__KIND_NODE, &it)) != NULL;)
+		if (constraint_node_ok(&c, (const Pb__Node *)node))
+			sw_buf_addf(&b, " %s", sw_id(node->id).s);
 	show(sw_buf_str(&b));
 	constraint_fini(&c);
 }
@@ -516,8 +520,8 @@ static void do_check_service(char *args)
 {
 	const char *name = transcript_word(&args);
 	sw_automsg Pb__ServiceSpec *s = msg_text_read(&pb__service_spec__descriptor, args);
-	const struct alloc *a = leader_alloc(w.leader);
-	struct store_tx *tx = begin();
+	const struct alloc *a = leader_alloc(world.leader);
+	struct store_tx *tx = begin_tx();
 	struct sw_error err;
 
 	msg_set_str(&s->name, name);
@@ -531,10 +535,10 @@ static void do_check_service(char *args)
 static void do_check_network(char *args)
 {
 	sw_automsg Pb__NetworkSpec *s = msg_text_read(&pb__network_spec__descriptor, args);
-	struct store_tx *tx = begin();
+	struct store_tx *tx = begin_tx();
 	struct sw_error err;
 
-	if (alloc_check_network(leader_alloc(w.leader), tx, s, &err) != 0)
+	if (alloc_check_network(leader_alloc(world.leader), tx, s, &err) != 0)
 		show(err.msg);
 	store_tx_free(tx);
 }
@@ -546,16 +550,16 @@ static void do_check_together(char *args)
 	size_t n = 0;
 
 	while (*args != 0 && n < SW_COUNT(specs))
-		specs[n++] = store_service(w.store, next_id(&args))->spec;
+		specs[n++] = store_service(world.store, parse_id(&args))->spec;
 	if (alloc_check_batch(specs, n, &err) != 0)
 		show(err.msg);
 }
 
 static void do_check_data(char *args)
 {
-	struct store_tx *tx = begin();
+	struct store_tx *tx = begin_tx();
 	sw_autofree char *warning =
-		sched_data_left_behind(leader_sched(w.leader), tx, next_id(&args));
+		sched_data_left_behind(leader_sched(world.leader), tx, parse_id(&args));
 
 	show(warning ?: "");
 	store_tx_free(tx);
@@ -573,7 +577,7 @@ static void do_check_events(char *args)
 static void do_late(char *args)
 {
 	uint64_t ids[3];
-	size_t n = leader_late_nodes(w.leader, ids, (size_t)atoi(args));
+	size_t n = leader_late_nodes(world.leader, ids, (size_t)atoi(args));
 
 	for (size_t i = 0; i < n; i++)
 		show(sw_id(ids[i]).s);
@@ -583,7 +587,7 @@ static void do_late(char *args)
 
 static void do_report(char *args)
 {
-	const Pb__Task *t = store_task(w.store, next_id(&args));
+	const Pb__Task *t = store_task(world.store, parse_id(&args));
 	Pb__TaskState state = state_of(transcript_word(&args));
 	sw_automsg Pb__TaskStatus *s = msg_text_read(&pb__task_status__descriptor, args);
 
@@ -593,30 +597,30 @@ static void do_report(char *args)
 	}
 	s->task_id = t->id;
 	s->state = state;
-	leader_status(w.leader, t->node_id, s);
+	leader_status(world.leader, t->node_id, s);
 }
 
 static void do_describe(char *args)
 {
-	uint64_t node = next_id(&args);
+	uint64_t node = parse_id(&args);
 	sw_automsg Pb__NodeDescription *d = msg_text_read(&pb__node_description__descriptor, args);
 
-	leader_describe(w.leader, node, d);
+	leader_describe(world.leader, node, d);
 }
 
 static void do_silence(char *args)
 {
-	omap_set(&w.silent, omap_id(next_id(&args)), &w);
+	omap_set(&world.silent, omap_id(parse_id(&args)), &world);
 }
 
 static void do_revive(char *args)
 {
-	omap_remove(&w.silent, omap_id(next_id(&args)));
+	omap_remove(&world.silent, omap_id(parse_id(&args)));
 }
 
 static void do_refused(char *args)
 {
-	leader_refused(w.leader, next_id(&args), w.now);
+	leader_refused(world.leader, parse_id(&args), world.now);
 }
 
 static void do_down(char *args)
@@ -631,7 +635,7 @@ static void do_down(char *args)
 static void do_applied(char *args)
 {
 	while (*args != 0)
-		leader_applied(w.leader, next_id(&args), store_index(w.store));
+		leader_applied(world.leader, parse_id(&args), store_index(world.store));
 }
 
 static void session_on_wake(void *arg, uint64_t node)
@@ -641,7 +645,7 @@ static void session_on_wake(void *arg, uint64_t node)
 
 static void do_attach(char *args)
 {
-	assign_attach(w.assign, next_id(&args), 0);
+	assign_attach(world.assign, parse_id(&args), 0);
 }
 
 static void put_message(const char *name, void *m, const char *edit, struct sw_buf *out)
@@ -655,7 +659,7 @@ static void put_message(const char *name, void *m, const char *edit, struct sw_b
 /* Objects that are sent unchanged appear only with their IDs. */
 static void put_assignments(Pb__Assignments *m, struct sw_buf *b)
 {
-	assert_int_equal(m->version, store_index(w.store));
+	assert_int_equal(m->version, store_index(world.store));
 	for (size_t i = 0; i < m->n_tasks; i++) {
 		const Pb__Task *t = m->tasks[i]->task;
 
@@ -689,10 +693,10 @@ static void do_send(char *args)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 
-	for (uint64_t node = 0; (node = assign_next_node(w.assign, node)) != 0;) {
-		bool woken = omap_remove(&w.woken, omap_id(node)) != NULL;
+	for (uint64_t node = 0; (node = assign_next_node(world.assign, node)) != 0;) {
+		bool woken = omap_remove(&world.woken, omap_id(node)) != NULL;
 
-		for (Pb__Assignments *m; woken && (m = assign_next(w.assign, node)) != NULL;) {
+		for (Pb__Assignments *m; woken && (m = assign_next(world.assign, node)) != NULL;) {
 			put_assignments(m, &b);
 			msg_free(&m->base);
 			assert_false(b.overflow);
@@ -706,16 +710,16 @@ static void do_send(char *args)
 
 static void end_case(void)
 {
-	if (w.store == NULL)
+	if (world.store == NULL)
 		return;
-	assign_free(w.assign);
-	leader_free(w.leader);
-	store_free(w.store);
-	if (w.zone != NULL)
-		sw_zone_free(w.zone);
-	omap_fini(&w.silent);
-	omap_fini(&w.woken);
-	memset(&w, 0, sizeof w);
+	assign_free(world.assign);
+	leader_free(world.leader);
+	store_free(world.store);
+	if (world.zone != NULL)
+		sw_zone_free(world.zone);
+	omap_fini(&world.silent);
+	omap_fini(&world.woken);
+	memset(&world, 0, sizeof world);
 }
 
 static void do_case(char *args)
@@ -725,14 +729,14 @@ static void do_case(char *args)
 
 	(void)args;
 	end_case();
-	w.now = START_MS;
-	w.store = store_new();
-	w.leader = leader_new(w.store, 1);
-	leader_set_zones(w.leader, find_zone, &w.zone);
-	w.assign = assign_new(w.store);
-	assign_on_wake(w.assign, session_on_wake, &w.woken);
-	sw_rand_init(&w.rand, 2);
-	tx = begin();
+	world.now = START_MS;
+	world.store = store_new();
+	world.leader = leader_new(world.store, 1);
+	leader_set_zones(world.leader, find_zone, &world.zone);
+	world.assign = assign_new(world.store);
+	assign_on_wake(world.assign, session_on_wake, &world.woken);
+	sw_rand_init(&world.rand, 2);
+	tx = begin_tx();
 	c = edit_or_create(tx, PB__KIND__KIND_CLUSTER, 1);
 	cluster_set_defaults(c);
 	msg_text_edit(c, "address_pools: \"10.0.0.0/16\" subnet_size: 24 vxlan_port: 4789");
@@ -746,7 +750,7 @@ static void do_case(char *args)
 		msg_text_edit(edit_or_create(tx, PB__KIND__KIND_NODE, msg_text_id("n0") + i), text);
 	}
 	commit(tx);
-	leader_begin(w.leader, w.now);
+	leader_begin(world.leader, world.now);
 	settle();
 }
 
@@ -762,7 +766,7 @@ static void do_repeat(char *args)
 				sw_buf_addf(&line, "%d", i);
 			else
 				sw_buf_addc(&line, *p);
-		run_line(results, sw_buf_str(&line));
+		run_line(transcript_out, sw_buf_str(&line));
 	}
 }
 
@@ -811,7 +815,7 @@ static const struct transcript_command commands[] = {
 
 static void run_line(struct transcript *t, const char *line)
 {
-	results = t;
+	transcript_out = t;
 	transcript_run(line, commands, SW_COUNT(commands));
 }
 

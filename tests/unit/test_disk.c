@@ -1,6 +1,6 @@
 // links: agent_task
 /*
- * When a node's disk counts as full. The disk is simulated, and there is no delay between checks.
+ * Detecting that a node's disk is full. The disk is simulated, and there is no delay between checks.
  */
 #include "agent/task/disk.h"
 #include "base/fs.h"
@@ -25,23 +25,24 @@ static struct {
 	uint64_t free, size;
 	unsigned checks, changes;
 	bool full;
-} disk = {.size = 100000 * MB};
+} fake_disk = {.size = 100000 * MB};
 
 int statvfs(const char *path, struct statvfs *s)
 {
 	(void)path;
-	disk.checks++;
-	*s = (struct statvfs){.f_frsize = 1, .f_blocks = disk.size, .f_bavail = disk.free};
+	fake_disk.checks++;
+	*s = (struct statvfs){
+		.f_frsize = 1, .f_blocks = fake_disk.size, .f_bavail = fake_disk.free};
 	return 0;
 }
 
 int uv_timer_start(uv_timer_t *t, uv_timer_cb cb, uint64_t timeout, uint64_t repeat)
 {
-	int (*start)(uv_timer_t *, uv_timer_cb, uint64_t, uint64_t);
+	int (*real_start)(uv_timer_t *, uv_timer_cb, uint64_t, uint64_t);
 
 	(void)timeout;
-	*(void **)&start = dlsym(RTLD_NEXT, "uv_timer_start");
-	return start(t, cb, 1, repeat);
+	*(void **)&real_start = dlsym(RTLD_NEXT, "uv_timer_start");
+	return real_start(t, cb, 1, repeat);
 }
 
 void tasks_each_container(const struct tasks *tasks,
@@ -64,48 +65,48 @@ char *tasks_name(const Pb__TaskAssignment *a)
 	return sw_strdup(a->service_name);
 }
 
-static void on_changed(void *arg, bool full)
+static void disk_on_changed(void *arg, bool full)
 {
 	(void)arg;
-	disk.changes++;
-	disk.full = full;
+	fake_disk.changes++;
+	fake_disk.full = full;
 }
 
 /* Returns the number of changes after a few checks of a disk with this much space. */
-static unsigned changes_at(uv_loop_t *loop, uint64_t free_bytes)
+static unsigned changes_with_free_space(uv_loop_t *loop, uint64_t free_bytes)
 {
-	disk.free = free_bytes;
-	for (unsigned end = disk.checks + 20; disk.checks < end;)
+	fake_disk.free = free_bytes;
+	for (unsigned end = fake_disk.checks + 20; fake_disk.checks < end;)
 		uv_run(loop, UV_RUN_ONCE);
-	return disk.changes;
+	return fake_disk.changes;
 }
 
 static void a_disk_counts_as_full_until_twice_the_minimum_is_free(void **state)
 {
 	/* These are never freed. They are static so that the leak sanitizer can reach them. */
 	static uv_loop_t loop;
-	static const struct disk *d;
+	static const struct disk *disk;
 	char dir[] = "/tmp/test_disk.XXXXXX";
 	struct disk_env env = {
-		.loop = &loop, .state_dir = dir, .hostname = "n1", .changed = on_changed};
+		.loop = &loop, .state_dir = dir, .hostname = "n1", .changed = disk_on_changed};
 	struct sw_error err;
 
 	(void)state;
 	assert_non_null(mkdtemp(dir));
 	uv_loop_init(&loop);
 	assert_int_equal(vol_open(dir, &env.volumes, &err), 0);
-	disk.free = 40 * MB;
-	d = disk_new(&env);
-	assert_int_equal(changes_at(&loop, 40 * MB), 0);
-	disk.free = 20 * MB;
-	while (disk.changes == 0) /* waits for the scan of the disk to end */
+	fake_disk.free = 40 * MB;
+	disk = disk_new(&env);
+	assert_int_equal(changes_with_free_space(&loop, 40 * MB), 0);
+	fake_disk.free = 20 * MB;
+	while (fake_disk.changes == 0) /* waits for the scan of the disk to end */
 		uv_run(&loop, UV_RUN_ONCE);
-	assert_true(disk.full);
-	assert_non_null(strstr(disk_problem(d), "the disk of node n1 is full"));
-	assert_int_equal(changes_at(&loop, 40 * MB), 1);
-	assert_int_equal(changes_at(&loop, 80 * MB), 2);
-	assert_false(disk.full);
-	assert_null(disk_problem(d));
+	assert_true(fake_disk.full);
+	assert_non_null(strstr(disk_problem(disk), "the disk of node n1 is full"));
+	assert_int_equal(changes_with_free_space(&loop, 40 * MB), 1);
+	assert_int_equal(changes_with_free_space(&loop, 80 * MB), 2);
+	assert_false(fake_disk.full);
+	assert_null(disk_problem(disk));
 	vol_close(env.volumes);
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
@@ -123,35 +124,35 @@ static void the_largest_user_of_a_full_disk_is_named(void **state)
 	static uv_loop_t loop;
 	char dir[] = "/tmp/test_disk.XXXXXX";
 	sw_autofree char *volumes = sw_asprintf("%s/volumes", mkdtemp(dir));
-	sw_autofree char *sparse = sw_asprintf("%s/sparse/_data", volumes),
-			 *holes = sw_asprintf("%s/file", sparse);
+	sw_autofree char *sparse_dir = sw_asprintf("%s/sparse/_data", volumes),
+			 *sparse_file = sw_asprintf("%s/file", sparse_dir);
 	struct disk_env env = {
-		.loop = &loop, .state_dir = dir, .hostname = "n1", .changed = on_changed};
-	const struct disk *d;
+		.loop = &loop, .state_dir = dir, .hostname = "n1", .changed = disk_on_changed};
+	const struct disk *disk;
 
 	(void)state;
 	uv_loop_init(&loop);
 	assert_int_equal(vol_open(volumes, &env.volumes, NULL), 0);
 	vol_hold(env.volumes, "used", "b");
-	sw_rand_secret(content, sizeof content); /* the file system may compress */
-	/* A sparse file takes no room, however large it seems. */
-	assert_int_equal(sw_mkdir_p(sparse, 0700, NULL), 0);
-	assert_int_equal(sw_write_file_fast(holes, "", 0, 0600, NULL), 0);
-	assert_int_equal(truncate(holes, 100 * MB), 0);
-	disk.size = 320 * MB; /* on a disk this small, the limits are 10 and 20 MB */
-	d = disk_new(&env);
+	sw_rand_secret(content, sizeof content); /* random, in case the file system compresses */
+	/* A sparse file uses no space, whatever its apparent size. */
+	assert_int_equal(sw_mkdir_p(sparse_dir, 0700, NULL), 0);
+	assert_int_equal(sw_write_file_fast(sparse_file, "", 0, 0600, NULL), 0);
+	assert_int_equal(truncate(sparse_file, 100 * MB), 0);
+	fake_disk.size = 320 * MB; /* on a disk this small, the limits are 10 and 20 MB */
+	disk = disk_new(&env);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *folder = sw_asprintf("%s/%s", dir, rows[i][0]),
 				 *file = sw_asprintf("%s/file", folder);
 
 		assert_int_equal(sw_mkdir_p(folder, 0700, NULL), 0);
 		assert_int_equal(sw_write_file_fast(file, content, sizeof content, 0600, NULL), 0);
-		disk.changes = 0;
-		while (changes_at(&loop, 9 * MB) == 0)
+		fake_disk.changes = 0;
+		while (changes_with_free_space(&loop, 9 * MB) == 0)
 			continue;
-		assert_non_null(strstr(disk_problem(d), rows[i][1]));
-		assert_int_equal(changes_at(&loop, 19 * MB), 1);
-		assert_int_equal(changes_at(&loop, 20 * MB), 2);
+		assert_non_null(strstr(disk_problem(disk), rows[i][1]));
+		assert_int_equal(changes_with_free_space(&loop, 19 * MB), 1);
+		assert_int_equal(changes_with_free_space(&loop, 20 * MB), 2);
 		unlink(file);
 	}
 	vol_close(env.volumes);

@@ -5,8 +5,8 @@
 
 enum { MANAGERS = 3 };
 
-/* Creates a cluster of three managers, of which the first `full` have full disks. */
-static struct world *world_with_full_disks(unsigned full)
+/* Creates a cluster of three managers, of which the first `n_full` have full disks. */
+static struct world *world_with_full_disks(unsigned n_full)
 {
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, w->now);
@@ -21,8 +21,8 @@ static struct world *world_with_full_disks(unsigned full)
 		pb__node_spec__init(n->spec);
 		n->description = sw_new(Pb__NodeDescription);
 		pb__node_description__init(n->description);
-		n->description->disk_full = i < full;
-		msg_set_str(&n->description->trouble, i < full ? "the disk is full" : "");
+		n->description->disk_full = i < n_full;
+		msg_set_str(&n->description->trouble, i < n_full ? "the disk is full" : "");
 		store_tx_create(tx, PB__KIND__KIND_NODE, n);
 	}
 	commit(w, tx);
@@ -30,9 +30,9 @@ static struct world *world_with_full_disks(unsigned full)
 	return w;
 }
 
-static int check_with_full_disks(unsigned full, const char *path)
+static int check_with_full_disks(unsigned n_full, const char *path)
 {
-	struct world *w = world_with_full_disks(full);
+	struct world *w = world_with_full_disks(n_full);
 	const struct rpc_method m = {.path = path};
 	int rc = ctl_check_disk_space(w->store, &m, &w->err);
 

@@ -1,8 +1,8 @@
 // links: dispatch
 // with: lib/msg_text.c
 /*
- * Messages to an agent: changes reach an agent that sends nothing, even while another message is
- * queued.
+ * The dispatcher's session with one agent, over a real connection: assignments, reports to the
+ * leader, size limits and the end of the session.
  */
 #include "base/buf.h"
 #include "base/clock.h"
@@ -18,14 +18,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { LIMIT_MS = 20000, CLUSTER = 1, LARGE = 3 << 20, TURNS = 200 };
+enum { TIMEOUT_MS = 20000, CLUSTER = 1, LARGE_SIZE = 3 << 20, SETTLE_TURNS = 200 };
 #define DAY_MS (24LL * 3600 * 1000)
 static const char node_name[] = "0000000000abc";
 
 struct world {
 	uv_loop_t loop;
 	struct sw_closer closer;
-	struct sw_timer limit;
+	struct sw_timer timeout;
 	struct sw_later reported;
 	struct store *store;
 	struct dispatch *dispatch;
@@ -36,11 +36,11 @@ struct world {
 	uint64_t index, node;
 	void (*report_cb)(void *arg, int rc, uint64_t index);
 	void *report_arg;
-	/* Messages that the agent received. */
+	/* What the agent and the leader have received. */
 	char last_letter;           /* the credentials' first letter */
 	unsigned auth_messages;     /* messages with credentials */
 	unsigned reports;           /* reports that the leader received */
-	size_t largest;             /* size of the largest report */
+	size_t largest_report;      /* size of the largest report */
 	unsigned statuses_received; /* statuses in the reports */
 	bool drop_next, lost;       /* the next report with statuses is never answered */
 	size_t message_length;      /* the length of the status message in the last report */
@@ -53,14 +53,14 @@ struct world {
 	struct sw_buf parts;
 };
 
-static void on_timeout(struct sw_timer *t)
+static void world_on_timeout(struct sw_timer *t)
 {
 	(void)t;
-	fprintf(stderr, "the agent was not told within %d ms\n", LIMIT_MS);
+	fprintf(stderr, "the test did not finish within %d ms\n", TIMEOUT_MS);
 	abort();
 }
 
-static void on_reported(struct sw_later *l)
+static void leader_on_reported(struct sw_later *l)
 {
 	struct world *w = container_of(l, struct world, reported);
 
@@ -69,13 +69,13 @@ static void on_reported(struct sw_later *l)
 	w->lost = false;
 }
 
-static void report(void *arg, const Pb__StatusBatch *b,
-		   void (*cb)(void *cb_arg, int rc, uint64_t index), void *cb_arg)
+static void fake_report(void *arg, const Pb__StatusBatch *b,
+			void (*cb)(void *cb_arg, int rc, uint64_t index), void *cb_arg)
 {
 	struct world *w = arg;
 	size_t n = protobuf_c_message_get_packed_size(&b->base);
 
-	w->largest = n > w->largest ? n : w->largest;
+	w->largest_report = n > w->largest_report ? n : w->largest_report;
 	if (b->n_nodes > 0 && b->nodes[0]->n_statuses > 0) {
 		w->statuses_received += (unsigned)b->nodes[0]->n_statuses;
 		w->message_length = strlen(b->nodes[0]->statuses[0]->message);
@@ -114,7 +114,7 @@ static void add_node(struct world *w, struct store_tx *tx)
 	store_tx_create(tx, PB__KIND__KIND_NODE, n);
 }
 
-/* Stores credentials that consist of this many letters. */
+/* Stores credentials that consist of `n` copies of `letter`. */
 static void log_in(struct world *w, char letter, size_t n)
 {
 	sw_autofree char *auth = sw_alloc(n + 1);
@@ -126,17 +126,17 @@ static void log_in(struct world *w, char letter, size_t n)
 static struct rpc_tls *tls_of(struct world *w, const char *ou)
 {
 	sw_autofree char *csr = NULL, *cert = NULL;
-	struct sw_error e;
-	struct rpc_tls *t;
+	struct sw_error err;
+	struct rpc_tls *tls;
 	char *key = NULL;
 
-	assert_int_equal(pki_new_request(&key, &csr, &e), 0);
+	assert_int_equal(pki_new_request(&key, &csr, &err), 0);
 	assert_int_equal(
-		pki_sign(w->ca, w->ca_key, csr, node_name, ou, "cluster1", DAY_MS, &cert, &e), 0);
-	t = rpc_tls_new(cert, key, w->ca, &e);
-	assert_non_null(t);
+		pki_sign(w->ca, w->ca_key, csr, node_name, ou, "cluster1", DAY_MS, &cert, &err), 0);
+	tls = rpc_tls_new(cert, key, w->ca, &err);
+	assert_non_null(tls);
 	pki_free_key(key);
-	return t;
+	return tls;
 }
 
 static void record_assignments(struct world *w, const Pb__Assignments *a)
@@ -149,28 +149,29 @@ static void record_assignments(struct world *w, const Pb__Assignments *a)
 
 static void agent_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	const Pb__ManagerMessage *mm = (const Pb__ManagerMessage *)m;
+	const Pb__ManagerMessage *message = (const Pb__ManagerMessage *)m;
 	struct world *w = arg;
-	Pb__Assignments *all;
+	Pb__Assignments *assembled;
 
 	(void)s;
-	if (mm->assignments == NULL && mm->assignments_part.len == 0)
+	if (message->assignments == NULL && message->assignments_part.len == 0)
 		msg_text_put(m, &w->sent_text);
-	if (mm->autolock != NULL) {
-		w->autolock = mm->autolock->enabled;
-		w->has_unlock_key = *mm->autolock->key != 0;
+	if (message->autolock != NULL) {
+		w->autolock = message->autolock->enabled;
+		w->has_unlock_key = *message->autolock->key != 0;
 	}
-	if (mm->assignments != NULL)
-		record_assignments(w, mm->assignments);
-	if (mm->assignments_part.len == 0)
+	if (message->assignments != NULL)
+		record_assignments(w, message->assignments);
+	if (message->assignments_part.len == 0)
 		return;
-	assert_true(sw_buf_add(&w->parts, mm->assignments_part.data, mm->assignments_part.len));
-	if (!mm->last_part)
+	assert_true(sw_buf_add(&w->parts, message->assignments_part.data,
+			       message->assignments_part.len));
+	if (!message->last_part)
 		return;
-	all = msg_unpack(&pb__assignments__descriptor, w->parts.data, w->parts.len);
-	assert_non_null(all);
-	record_assignments(w, all);
-	msg_free(&all->base);
+	assembled = msg_unpack(&pb__assignments__descriptor, w->parts.data, w->parts.len);
+	assert_non_null(assembled);
+	record_assignments(w, assembled);
+	msg_free(&assembled->base);
 	sw_buf_reset(&w->parts);
 }
 
@@ -187,30 +188,30 @@ static void agent_on_end(struct rpc_stream *s, const struct sw_error *status, vo
 static const struct rpc_stream_ops agent_ops = {.on_message = agent_on_message,
 						.on_end = agent_on_end};
 
-static void serve(struct world *w)
+static void start_dispatcher(struct world *w)
 {
 	const struct dispatch_env env = {.store = w->store,
 					 .loop = &w->loop,
-					 .report = report,
+					 .report = fake_report,
 					 .managers = stub_managers,
 					 .arg = w};
 	struct rpc_table tables[2] = {{dispatch_methods, NULL}, {0}};
-	const struct rpc_server_options o = {.tables = tables};
-	struct rpc_channel_options co = {0};
+	const struct rpc_server_options server_options = {.tables = tables};
+	struct rpc_channel_options channel_options = {0};
 	struct rpc_tls *tls = tls_of(w, PKI_OU_MANAGER);
 	sw_autofree char *address = NULL;
-	struct sw_error e;
+	struct sw_error err;
 
 	w->dispatch = dispatch_new(&env);
 	tables[0].arg = w->dispatch;
-	w->server = rpc_server_new(&w->loop, &o);
-	assert_int_equal(rpc_server_listen_tls(w->server, "127.0.0.1:0", tls, &e), 0);
+	w->server = rpc_server_new(&w->loop, &server_options);
+	assert_int_equal(rpc_server_listen_tls(w->server, "127.0.0.1:0", tls, &err), 0);
 	rpc_tls_unref(tls);
 	address = sw_asprintf("127.0.0.1:%d", rpc_server_port(w->server));
 	tls = tls_of(w, PKI_OU_WORKER);
-	co.address = address;
-	co.tls = tls;
-	w->channel = rpc_channel_new(&w->loop, &co);
+	channel_options.address = address;
+	channel_options.tls = tls;
+	w->channel = rpc_channel_new(&w->loop, &channel_options);
 	rpc_tls_unref(tls);
 }
 
@@ -218,9 +219,9 @@ static void serve(struct world *w)
 static void attach(struct world *w)
 {
 	Pb__AgentMessage m = PB__AGENT_MESSAGE__INIT;
-	Pb__AgentHello h = PB__AGENT_HELLO__INIT;
+	Pb__AgentHello hello = PB__AGENT_HELLO__INIT;
 
-	m.hello = &h;
+	m.hello = &hello;
 	w->stream = rpc_call(w->channel, &dispatch_methods[0], 0, &agent_ops, w);
 	assert_true(rpc_stream_send(w->stream, &m.base));
 	while (w->auth_messages == 0 || w->reports == 0)
@@ -230,7 +231,7 @@ static void attach(struct world *w)
 /* Runs until all pending messages have been sent. */
 static void settle(struct world *w)
 {
-	for (unsigned i = 0; i < TURNS; i++)
+	for (unsigned i = 0; i < SETTLE_TURNS; i++)
 		uv_run(&w->loop, UV_RUN_NOWAIT);
 }
 
@@ -238,34 +239,34 @@ static int setup(void **state)
 {
 	struct world *w = sw_new(struct world);
 	struct store_tx *tx;
-	struct sw_error e;
+	struct sw_error err;
 
 	assert_true(sw_id_parse(node_name, &w->node));
 	w->sent_text.max = w->reported_text.max = w->parts.max = 64 << 20;
 	assert_int_equal(uv_loop_init(&w->loop), 0);
-	sw_timer_init(&w->limit, &w->loop, &w->closer, on_timeout);
-	sw_timer_set(&w->limit, LIMIT_MS);
-	sw_later_init(&w->reported, &w->loop, &w->closer, on_reported);
-	assert_int_equal(pki_new_root("cluster1", &w->ca, &w->ca_key, &e), 0);
+	sw_timer_init(&w->timeout, &w->loop, &w->closer, world_on_timeout);
+	sw_timer_set(&w->timeout, TIMEOUT_MS);
+	sw_later_init(&w->reported, &w->loop, &w->closer, leader_on_reported);
+	assert_int_equal(pki_new_root("cluster1", &w->ca, &w->ca_key, &err), 0);
 	w->store = store_new();
 	tx = store_tx_new(w->store, 1);
 	add_node(w, tx);
 	add_task(tx, w->node);
 	commit(w, tx);
 	log_in(w, 'a', 1);
-	serve(w);
+	start_dispatcher(w);
 	attach(w);
 	settle(w);
 	*state = w;
 	return 0;
 }
 
-static void on_dispatch_closed(void *arg)
+static void dispatch_on_closed(void *arg)
 {
 	((struct world *)arg)->dispatch = NULL;
 }
 
-static void on_all_closed(struct sw_closer *c)
+static void closer_on_closed(struct sw_closer *c)
 {
 	(void)c;
 }
@@ -274,14 +275,14 @@ static int teardown(void **state)
 {
 	struct world *w = *state;
 
-	dispatch_close(w->dispatch, on_dispatch_closed, w);
+	dispatch_close(w->dispatch, dispatch_on_closed, w);
 	while (w->dispatch != NULL)
 		uv_run(&w->loop, UV_RUN_ONCE);
 	rpc_channel_close(w->channel, NULL, NULL);
 	rpc_server_close(w->server, 0, NULL, NULL);
 	sw_later_close(&w->reported);
-	sw_timer_close(&w->limit);
-	sw_closer_close(&w->closer, on_all_closed);
+	sw_timer_close(&w->timeout);
+	sw_closer_close(&w->closer, closer_on_closed);
 	uv_run(&w->loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&w->loop), 0);
 	store_free(w->store);
@@ -313,7 +314,7 @@ static void changes_during_a_message_are_sent_after_it(void **state)
 	unsigned before = w->auth_messages;
 
 	rpc_stream_pause(w->stream, true);
-	log_in(w, 'b', LARGE);
+	log_in(w, 'b', LARGE_SIZE);
 	settle(w);
 	log_in(w, 'c', 1);
 	settle(w);
@@ -349,23 +350,23 @@ static void assignments_of_any_size_arrive(void **state)
 	assert_false(w->ended);
 }
 
-enum { STATUSES = 1000, TEXT = 1000 };
+enum { STATUSES = 1000, MESSAGE_LENGTH = 1000 };
 
 /* Sends statuses with messages of this length. The managers do not know these tasks. */
 static bool send_statuses(struct world *w, uint64_t first, size_t n, size_t length)
 {
 	sw_autofree char *letters = sw_alloc(length + 1);
-	sw_autofree Pb__TaskStatus *all = sw_new_n(Pb__TaskStatus, n);
+	sw_autofree Pb__TaskStatus *statuses = sw_new_n(Pb__TaskStatus, n);
 	sw_autofree Pb__TaskStatus **list = sw_new_n(Pb__TaskStatus *, n);
 	Pb__AgentMessage m = PB__AGENT_MESSAGE__INIT;
 
 	memset(letters, 'x', length);
 	letters[length] = 0;
 	for (size_t i = 0; i < n; i++) {
-		pb__task_status__init(&all[i]);
-		all[i].task_id = first + i;
-		all[i].message = letters;
-		list[i] = &all[i];
+		pb__task_status__init(&statuses[i]);
+		statuses[i].task_id = first + i;
+		statuses[i].message = letters;
+		list[i] = &statuses[i];
 	}
 	m.statuses = list;
 	m.n_statuses = n;
@@ -382,12 +383,12 @@ static void a_report_to_the_leader_fits_in_one_message(void **state)
 		uv_run(&w->loop, UV_RUN_ONCE);
 	assert_int_equal(w->message_length, 1024);
 	for (unsigned i = 1; i <= 5; i++) {
-		while (!send_statuses(w, i * 10000, STATUSES, TEXT))
+		while (!send_statuses(w, i * 10000, STATUSES, MESSAGE_LENGTH))
 			uv_run(&w->loop, UV_RUN_ONCE);
 	}
 	while (w->statuses_received < 5 * STATUSES + 1)
 		uv_run(&w->loop, UV_RUN_ONCE);
-	assert_in_range(w->largest, 500000, 1100000);
+	assert_in_range(w->largest_report, 500000, 1100000);
 }
 
 /* The manager must repeat a lost report, because the agent does not. */
@@ -429,15 +430,15 @@ static void long_descriptions_are_refused(void **state)
 {
 	struct world *w = *state;
 	Pb__AgentMessage m = PB__AGENT_MESSAGE__INIT;
-	Pb__AgentHello h = PB__AGENT_HELLO__INIT;
-	Pb__NodeDescription d = PB__NODE_DESCRIPTION__INIT;
+	Pb__AgentHello hello = PB__AGENT_HELLO__INIT;
+	Pb__NodeDescription description = PB__NODE_DESCRIPTION__INIT;
 	sw_autofree char *name = sw_alloc(65537);
 
 	memset(name, 'x', 65536);
 	name[65536] = 0;
-	d.hostname = name;
-	h.description = &d;
-	m.hello = &h;
+	description.hostname = name;
+	hello.description = &description;
+	m.hello = &hello;
 	assert_true(rpc_stream_send(w->stream, &m.base));
 	expect_end(w, SW_ETOOBIG);
 	assert_non_null(strstr(w->end.msg, "65536 are allowed"));
@@ -451,7 +452,7 @@ static void a_flood_of_empty_statuses_is_refused(void **state)
 	sw_autofree uint8_t *p = sw_alloc(2 * MANY);
 
 	for (size_t i = 0; i < MANY; i++) {
-		p[2 * i] = 2 << 3 | 2;
+		p[2 * i] = 2 << 3 | 2; /* field 2, length-delimited */
 		p[2 * i + 1] = 0;
 	}
 	assert_true(rpc_stream_send_packed(w->stream, p, 2 * MANY));
@@ -481,15 +482,15 @@ static void a_worker_does_not_get_the_unlock_key(void **state)
 }
 
 /* Creates or edits an object, or removes it if no text is given. */
-static void put(struct world *w, Pb__Kind kind, uint64_t id, const char *text)
+static void put_object(struct world *w, Pb__Kind kind, uint64_t id, const char *text)
 {
 	struct store_tx *tx = store_tx_new(w->store, 1);
 
 	if (store_get(w->store, kind, id) == NULL) {
-		struct store_head *o = msg_new(store_kinds[kind].descriptor);
+		struct store_head *head = msg_new(store_kinds[kind].descriptor);
 
-		o->id = id;
-		store_tx_create(tx, kind, o);
+		head->id = id;
+		store_tx_create(tx, kind, head);
 	}
 	if (text != NULL)
 		msg_text_edit(store_tx_edit(tx, kind, id), text);
@@ -516,25 +517,25 @@ static void an_agent_learns_of_roles_keys_and_revocations(void **state)
 {
 	struct world *w = *state;
 
-	put(w, PB__KIND__KIND_CLUSTER, CLUSTER, "heartbeat_ms: 7000");
+	put_object(w, PB__KIND__KIND_CLUSTER, CLUSTER, "heartbeat_ms: 7000");
 	await_text(w, &w->sent_text, "heartbeat_ms: 7000");
-	put(w, PB__KIND__KIND_CLUSTER, CLUSTER, "ca_cert: one former_ca: old");
+	put_object(w, PB__KIND__KIND_CLUSTER, CLUSTER, "ca_cert: one former_ca: old");
 	await_text(w, &w->sent_text, "roots: \"oneold\"");
-	put(w, PB__KIND__KIND_CLUSTER, CLUSTER, "ca_cert: two");
+	put_object(w, PB__KIND__KIND_CLUSTER, CLUSTER, "ca_cert: two");
 	await_text(w, &w->sent_text, "roots: \"twoold\"");
-	put(w, PB__KIND__KIND_CLUSTER, CLUSTER, "-former_ca");
+	put_object(w, PB__KIND__KIND_CLUSTER, CLUSTER, "-former_ca");
 	await_text(w, &w->sent_text, "roots: \"two\"");
-	put(w, PB__KIND__KIND_REVOCATION, 1, "subject: expired expires_ms: 1");
-	put(w, PB__KIND__KIND_REVOCATION, 2, "subject: gone expires_ms: 9000000000000");
+	put_object(w, PB__KIND__KIND_REVOCATION, 1, "subject: expired expires_ms: 1");
+	put_object(w, PB__KIND__KIND_REVOCATION, 2, "subject: gone expires_ms: 9000000000000");
 	await_text(w, &w->sent_text, "revoked: \"gone\"");
 	assert_null(strstr(w->sent_text.data, "expired"));
 	assert_null(strstr(w->sent_text.data, "managers:"));
-	put(w, PB__KIND__KIND_NODE, w->node, "spec { role: MANAGER }");
+	put_object(w, PB__KIND__KIND_NODE, w->node, "spec { role: MANAGER }");
 	await_text(w, &w->sent_text, "managers: 0000000000abc");
 	assert_non_null(strstr(w->sent_text.data, "role: MANAGER"));
-	put(w, PB__KIND__KIND_CLUSTER, CLUSTER, "autolock: true unlock_key: open");
+	put_object(w, PB__KIND__KIND_CLUSTER, CLUSTER, "autolock: true unlock_key: open");
 	await_text(w, &w->sent_text, "key: \"open\"");
-	put(w, PB__KIND__KIND_NODE, w->node, NULL);
+	put_object(w, PB__KIND__KIND_NODE, w->node, NULL);
 	await_text(w, &w->sent_text, "removed: true");
 }
 
@@ -593,7 +594,7 @@ static void attach_again(struct world *w, const char *hello)
 	agent_sends(w, hello);
 }
 
-static void a_session_ends_if_it_is_replaced_or_ahead_or_has_no_node(void **state)
+static void a_session_ends_if_it_is_replaced_is_ahead_of_the_manager_or_has_no_node(void **state)
 {
 	struct world *w = *state;
 
@@ -603,7 +604,7 @@ static void a_session_ends_if_it_is_replaced_or_ahead_or_has_no_node(void **stat
 	mono_shift_ms += 3000;
 	expect_end(w, SW_EUNAVAIL);
 	assert_int_equal(w->auth_messages, 1);
-	put(w, PB__KIND__KIND_NODE, w->node, NULL);
+	put_object(w, PB__KIND__KIND_NODE, w->node, NULL);
 	attach_again(w, "hello { }");
 	expect_end(w, SW_ENOTFOUND);
 }
@@ -640,7 +641,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(a_manager_without_a_leader_disconnects_its_agents,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			a_session_ends_if_it_is_replaced_or_ahead_or_has_no_node, setup, teardown),
+			a_session_ends_if_it_is_replaced_is_ahead_of_the_manager_or_has_no_node,
+			setup, teardown),
 	};
 	signal(SIGPIPE, SIG_IGN);
 	return cmocka_run_group_tests(tests, NULL, NULL);

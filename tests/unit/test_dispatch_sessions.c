@@ -1,6 +1,6 @@
 // links: dispatch
 // with: lib/msg_text.c
-/* The sessions of several agents on one manager. The test plays the streams, the clock and the leader. */
+/* The sessions of several agents on one manager. The streams, the clock and the leader are fakes. */
 #include "base/loop.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -27,22 +27,22 @@ struct rpc_stream {
 	void *arg;
 	struct sw_buf received;
 	bool full, wants_writable;
-	int status;
+	int status; /* OPEN, or the code that the stream was finished with */
 };
 
 static struct {
 	uv_loop_t loop;
 	uv_timer_t *timer;
-	uv_timer_cb on_timer;
+	uv_timer_cb timer_cb;
 	struct store *store;
 	struct dispatch *dispatch;
 	struct rpc_stream agents[3];   /* the streams of nodes 1, 2 and 3 */
 	const Pb__StatusBatch *report; /* NULL unless a report is in flight */
-	void (*on_reported)(void *arg, int rc, uint64_t index);
+	void (*report_cb)(void *arg, int rc, uint64_t index);
 	void *report_arg;
-} w;
-static struct rpc_stream *const one = w.agents, *const two = w.agents + 1,
-				*const three = w.agents + 2;
+} world;
+static struct rpc_stream *const agent1 = world.agents, *const agent2 = world.agents + 1,
+				*const agent3 = world.agents + 2;
 
 /* ---- fakes ---- */
 
@@ -50,8 +50,8 @@ int uv_timer_start(uv_timer_t *timer, uv_timer_cb cb, uint64_t timeout, uint64_t
 {
 	(void)timeout;
 	(void)repeat;
-	w.timer = timer;
-	w.on_timer = cb;
+	world.timer = timer;
+	world.timer_cb = cb;
 	return 0;
 }
 
@@ -91,17 +91,17 @@ void rpc_stream_finish(struct rpc_stream *s, const struct sw_error *err)
 	s->status = err != NULL ? err->code : 0;
 }
 
-static void report(void *arg, const Pb__StatusBatch *b, void (*cb)(void *, int, uint64_t),
-		   void *cb_arg)
+static void fake_report(void *arg, const Pb__StatusBatch *b, void (*cb)(void *, int, uint64_t),
+			void *cb_arg)
 {
 	(void)arg;
-	assert_null(w.report);
-	w.report = b;
-	w.on_reported = cb;
-	w.report_arg = cb_arg;
+	assert_null(world.report);
+	world.report = b;
+	world.report_cb = cb;
+	world.report_arg = cb_arg;
 }
 
-static char **managers(void *arg)
+static char **fake_managers(void *arg)
 {
 	(void)arg;
 	return sw_strv_split("m1 m2", ' ');
@@ -109,10 +109,10 @@ static char **managers(void *arg)
 
 /* ---- steps ---- */
 
-static void turn(void)
+static void run_turn(void)
 {
-	uv_run(&w.loop, UV_RUN_NOWAIT);
-	for (struct rpc_stream *s = one; s <= three; s++)
+	uv_run(&world.loop, UV_RUN_NOWAIT);
+	for (struct rpc_stream *s = agent1; s <= agent3; s++)
 		while (s->wants_writable && !s->full && s->status == OPEN) {
 			s->wants_writable = false;
 			s->ops->on_writable(s, s->arg);
@@ -122,37 +122,37 @@ static void turn(void)
 static void fire_timer_after(uint64_t ms)
 {
 	fake_now_ms += ms;
-	assert_non_null(w.timer);
-	w.on_timer(take_ptr(&w.timer));
-	turn();
+	assert_non_null(world.timer);
+	world.timer_cb(take_ptr(&world.timer));
+	run_turn();
 }
 
 static void answer_report(int rc)
 {
-	assert_non_null(take_ptr(&w.report));
-	w.on_reported(w.report_arg, rc, store_index(w.store));
-	turn();
+	assert_non_null(take_ptr(&world.report));
+	world.report_cb(world.report_arg, rc, store_index(world.store));
+	run_turn();
 }
 
 /* Creates or edits an object, or removes it if no text is given. */
-static void put(Pb__Kind kind, uint64_t id, const char *text)
+static void put_object(Pb__Kind kind, uint64_t id, const char *text)
 {
-	struct store_tx *tx = store_tx_new(w.store, 1);
+	struct store_tx *tx = store_tx_new(world.store, 1);
 	sw_autofree uint8_t *p = NULL;
 	size_t n;
 
-	if (store_get(w.store, kind, id) == NULL) {
-		struct store_head *o = msg_new(store_kinds[kind].descriptor);
+	if (store_get(world.store, kind, id) == NULL) {
+		struct store_head *head = msg_new(store_kinds[kind].descriptor);
 
-		o->id = id;
-		store_tx_create(tx, kind, o);
+		head->id = id;
+		store_tx_create(tx, kind, head);
 	}
 	if (text != NULL)
 		msg_text_edit(store_tx_edit(tx, kind, id), text);
 	else
 		store_tx_remove(tx, kind, id);
 	n = store_tx_pack(tx, &p);
-	assert_int_equal(store_apply(w.store, store_index(w.store) + 1, p, n, NULL), 0);
+	assert_int_equal(store_apply(world.store, store_index(world.store) + 1, p, n, NULL), 0);
 	store_tx_free(tx);
 }
 
@@ -161,7 +161,7 @@ static void agent_sends(struct rpc_stream *s, const char *text)
 	sw_automsg ProtobufCMessage *m = msg_text_read(&pb__agent_message__descriptor, text);
 
 	s->ops->on_message(s, m, s->arg);
-	turn();
+	run_turn();
 }
 
 static void send_statuses(struct rpc_stream *s, uint64_t n)
@@ -178,12 +178,12 @@ static void send_statuses(struct rpc_stream *s, uint64_t n)
 static void open_session(struct rpc_stream *s)
 {
 	s->status = OPEN;
-	dispatch_methods[0].handle(s, NULL, w.dispatch);
+	dispatch_methods[0].handle(s, NULL, world.dispatch);
 }
 
-static bool was_told(struct rpc_stream *s, const char *text)
+static bool has_received(struct rpc_stream *s, const char *text)
 {
-	turn();
+	run_turn();
 	return strstr(sw_buf_str(&s->received), text) != NULL;
 }
 
@@ -191,16 +191,18 @@ static bool was_told(struct rpc_stream *s, const char *text)
 static int setup(void **state)
 {
 	(void)state;
-	memset(&w, 0, sizeof w);
-	assert_int_equal(uv_loop_init(&w.loop), 0);
-	w.store = store_new();
-	put(PB__KIND__KIND_CLUSTER, 1, "");
-	w.dispatch = dispatch_new(&(struct dispatch_env){w.store, &w.loop, report, managers, NULL});
-	for (uint64_t i = 0; i < SW_COUNT(w.agents); i++) {
-		w.agents[i] = (struct rpc_stream){.peer.node_id = i + 1, .received.max = MAX_TEXT};
-		put(PB__KIND__KIND_NODE, i + 1, "spec { }");
+	memset(&world, 0, sizeof world);
+	assert_int_equal(uv_loop_init(&world.loop), 0);
+	world.store = store_new();
+	put_object(PB__KIND__KIND_CLUSTER, 1, "");
+	world.dispatch = dispatch_new(
+		&(struct dispatch_env){world.store, &world.loop, fake_report, fake_managers, NULL});
+	for (uint64_t i = 0; i < SW_COUNT(world.agents); i++) {
+		world.agents[i] =
+			(struct rpc_stream){.peer.node_id = i + 1, .received.max = MAX_TEXT};
+		put_object(PB__KIND__KIND_NODE, i + 1, "spec { }");
 	}
-	for (struct rpc_stream *s = one; s <= two; s++) {
+	for (struct rpc_stream *s = agent1; s <= agent2; s++) {
 		open_session(s);
 		agent_sends(s, "hello { description { } }");
 		answer_report(0);
@@ -209,7 +211,7 @@ static int setup(void **state)
 	return 0;
 }
 
-static void on_closed(void *arg)
+static void dispatch_on_closed(void *arg)
 {
 	store_free(arg);
 }
@@ -217,16 +219,16 @@ static void on_closed(void *arg)
 static int teardown(void **state)
 {
 	(void)state;
-	if (w.dispatch != NULL)
-		dispatch_close(w.dispatch, on_closed, w.store);
-	if (w.report != NULL)
+	if (world.dispatch != NULL)
+		dispatch_close(world.dispatch, dispatch_on_closed, world.store);
+	if (world.report != NULL)
 		answer_report(SW_ECANCELED);
-	uv_run(&w.loop, UV_RUN_DEFAULT);
-	for (struct rpc_stream *s = one; s <= three; s++) {
+	uv_run(&world.loop, UV_RUN_DEFAULT);
+	for (struct rpc_stream *s = agent1; s <= agent3; s++) {
 		assert_int_not_equal(s->status, OPEN);
 		sw_buf_fini(&s->received);
 	}
-	return uv_loop_close(&w.loop);
+	return uv_loop_close(&world.loop);
 }
 
 /* ---- messages to agents ---- */
@@ -234,78 +236,78 @@ static int teardown(void **state)
 static void a_new_agent_gets_its_tasks_after_the_leader_has_answered_its_own_report(void **state)
 {
 	(void)state;
-	open_session(three);
-	dispatch_managers_changed(w.dispatch);
-	agent_sends(three, "heartbeat: true");
+	open_session(agent3);
+	dispatch_managers_changed(world.dispatch);
+	agent_sends(agent3, "heartbeat: true");
 	fire_timer_after(1000);
-	assert_int_equal(three->received.len + w.report->n_nodes, 0);
-	agent_sends(three, "hello { }");
-	assert_true(was_told(three, "role_set: true"));
-	assert_true(was_told(three, "node_id: 0000000000003"));
-	assert_true(was_told(three, "roster"));
+	assert_int_equal(agent3->received.len + world.report->n_nodes, 0);
+	agent_sends(agent3, "hello { }");
+	assert_true(has_received(agent3, "role_set: true"));
+	assert_true(has_received(agent3, "node_id: 0000000000003"));
+	assert_true(has_received(agent3, "roster"));
 	answer_report(0);
 	answer_report(SW_EUNAVAIL);
 	fire_timer_after(250);
-	assert_false(was_told(three, "snapshot"));
+	assert_false(has_received(agent3, "snapshot"));
 	answer_report(0);
-	assert_true(was_told(three, "snapshot"));
+	assert_true(has_received(agent3, "snapshot"));
 }
 
 static void an_agent_that_is_ahead_is_served_when_the_manager_has_caught_up(void **state)
 {
 	(void)state;
-	open_session(three);
-	agent_sends(three, "hello { seen: 5 }");
+	open_session(agent3);
+	agent_sends(agent3, "hello { seen: 5 }");
 	fire_timer_after(2000);
-	assert_false(was_told(three, "snapshot"));
-	put(PB__KIND__KIND_EVENT, 1, "");
-	agent_sends(three, "heartbeat: true");
-	assert_true(was_told(three, "snapshot"));
+	assert_false(has_received(agent3, "snapshot"));
+	put_object(PB__KIND__KIND_EVENT, 1, "");
+	agent_sends(agent3, "heartbeat: true");
+	assert_true(has_received(agent3, "snapshot"));
 }
 
 static void every_agent_learns_of_all_managers_and_revocations(void **state)
 {
 	(void)state;
-	dispatch_managers_changed(w.dispatch);
-	assert_true(was_told(two, "managers: \"m1\" managers: \"m2\""));
-	put(PB__KIND__KIND_NODE, 1, "spec { role: MANAGER }");
-	put(PB__KIND__KIND_NODE, 3, "raft_id: 7");
-	put(PB__KIND__KIND_REVOCATION, 1, "subject: a expires_ms: 9000000");
-	put(PB__KIND__KIND_REVOCATION, 2, "subject: b expires_ms: 9000000");
-	assert_true(was_told(two, "managers: 0000000000001 managers: 0000000000003"));
-	assert_true(was_told(two, "revoked: \"a\" revoked: \"b\""));
-	assert_true(was_told(two, "index: 8"));
-	assert_true(was_told(two, "time_ms:"));
-	put(PB__KIND__KIND_NODE, 3, "-raft_id");
-	assert_true(was_told(two, "index: 9"));
-	put(PB__KIND__KIND_NODE, 1, NULL);
-	assert_true(was_told(two, "index: 10"));
+	dispatch_managers_changed(world.dispatch);
+	assert_true(has_received(agent2, "managers: \"m1\" managers: \"m2\""));
+	put_object(PB__KIND__KIND_NODE, 1, "spec { role: MANAGER }");
+	put_object(PB__KIND__KIND_NODE, 3, "raft_id: 7");
+	put_object(PB__KIND__KIND_REVOCATION, 1, "subject: a expires_ms: 9000000");
+	put_object(PB__KIND__KIND_REVOCATION, 2, "subject: b expires_ms: 9000000");
+	assert_true(has_received(agent2, "managers: 0000000000001 managers: 0000000000003"));
+	assert_true(has_received(agent2, "revoked: \"a\" revoked: \"b\""));
+	assert_true(has_received(agent2, "index: 8"));
+	assert_true(has_received(agent2, "time_ms:"));
+	put_object(PB__KIND__KIND_NODE, 3, "-raft_id");
+	assert_true(has_received(agent2, "index: 9"));
+	put_object(PB__KIND__KIND_NODE, 1, NULL);
+	assert_true(has_received(agent2, "index: 10"));
 }
 
-static void a_removed_worker_is_told_at_once(void **state)
+static void a_removed_worker_is_notified_at_once(void **state)
 {
 	(void)state;
-	put(PB__KIND__KIND_NODE, 2, NULL);
-	assert_true(was_told(two, "removed: true"));
-	assert_int_equal(one->received.len, 0);
+	put_object(PB__KIND__KIND_NODE, 2, NULL);
+	assert_true(has_received(agent2, "removed: true"));
+	assert_int_equal(agent1->received.len, 0);
 }
 
 static void expect_after_refusal(const char *text)
 {
-	one->full = true;
-	assert_false(was_told(one, text));
-	one->full = false;
-	assert_true(was_told(one, text));
+	agent1->full = true;
+	assert_false(has_received(agent1, text));
+	agent1->full = false;
+	assert_true(has_received(agent1, text));
 }
 
 static void messages_that_a_full_stream_refused_are_sent_later(void **state)
 {
 	(void)state;
-	dispatch_managers_changed(w.dispatch);
+	dispatch_managers_changed(world.dispatch);
 	expect_after_refusal("m1");
-	put(PB__KIND__KIND_REVOCATION, 1, "");
+	put_object(PB__KIND__KIND_REVOCATION, 1, "");
 	expect_after_refusal("roster");
-	put(PB__KIND__KIND_TASK, 1, "node_id: 1 state: TASK_FAILED");
+	put_object(PB__KIND__KIND_TASK, 1, "node_id: 1 state: TASK_FAILED");
 	expect_after_refusal("TASK_FAILED");
 }
 
@@ -313,16 +315,16 @@ static void the_first_message_has_all_tasks_and_later_changes_are_sent_in_parts(
 {
 	(void)state;
 	for (uint64_t id = 1; id <= 501; id++)
-		put(PB__KIND__KIND_TASK, id, "node_id: 1 state: TASK_FAILED");
-	put(PB__KIND__KIND_TASK, 501, "message: last");
-	assert_true(was_told(one, "last"));
-	assert_non_null(strstr(strstr(one->received.data, "tasks {"), "assignments {"));
-	sw_buf_reset(&one->received);
-	open_session(one);
-	one->status = OPEN; /* The replaced session used the same stream object. */
-	agent_sends(one, "hello { seen: 1 }");
-	assert_true(was_told(one, "last"));
-	assert_null(strstr(strstr(one->received.data, "tasks {"), "assignments {"));
+		put_object(PB__KIND__KIND_TASK, id, "node_id: 1 state: TASK_FAILED");
+	put_object(PB__KIND__KIND_TASK, 501, "message: last");
+	assert_true(has_received(agent1, "last"));
+	assert_non_null(strstr(strstr(agent1->received.data, "tasks {"), "assignments {"));
+	sw_buf_reset(&agent1->received);
+	open_session(agent1);
+	agent1->status = OPEN; /* The replaced session used the same stream object. */
+	agent_sends(agent1, "hello { seen: 1 }");
+	assert_true(has_received(agent1, "last"));
+	assert_null(strstr(strstr(agent1->received.data, "tasks {"), "assignments {"));
 }
 
 /* ---- reports ---- */
@@ -330,27 +332,28 @@ static void the_first_message_has_all_tasks_and_later_changes_are_sent_in_parts(
 static void heartbeats_wait_for_the_timer_and_only_changes_are_reported(void **state)
 {
 	(void)state;
-	agent_sends(one, "statuses { task_id: a } statuses { task_id: b }");
-	assert_null(w.report->nodes[0]->description);
+	agent_sends(agent1, "statuses { task_id: a } statuses { task_id: b }");
+	assert_null(world.report->nodes[0]->description);
 	answer_report(0);
-	agent_sends(one, "statuses { task_id: a }");
-	agent_sends(two, "heartbeat: true");
-	assert_null(w.report);
+	agent_sends(agent1, "statuses { task_id: a }");
+	agent_sends(agent2, "heartbeat: true");
+	assert_null(world.report);
 	fire_timer_after(250);
-	assert_int_equal(w.report->n_nodes, 2);
+	assert_int_equal(world.report->n_nodes, 2);
 	answer_report(0);
-	agent_sends(one, "hello { description { hostname: new } } statuses { task_id: b pid: 7 }");
-	assert_int_equal(w.report->nodes[0]->n_statuses, 1);
-	assert_string_equal(w.report->nodes[0]->description->hostname, "new");
-	assert_int_equal(one->received.len, 0);
+	agent_sends(agent1,
+		    "hello { description { hostname: new } } statuses { task_id: b pid: 7 }");
+	assert_int_equal(world.report->nodes[0]->n_statuses, 1);
+	assert_string_equal(world.report->nodes[0]->description->hostname, "new");
+	assert_int_equal(agent1->received.len, 0);
 }
 
 static void expect_full_report(void)
 {
-	assert_int_equal(w.report->n_nodes, 2);
+	assert_int_equal(world.report->n_nodes, 2);
 	for (size_t i = 0; i < 2; i++) {
-		assert_int_equal(w.report->nodes[i]->n_statuses, 2);
-		assert_non_null(w.report->nodes[i]->description);
+		assert_int_equal(world.report->nodes[i]->n_statuses, 2);
+		assert_non_null(world.report->nodes[i]->description);
 	}
 }
 
@@ -358,18 +361,18 @@ static void
 everything_but_removed_tasks_is_repeated_for_a_new_leader_and_after_a_failure(void **state)
 {
 	(void)state;
-	put(PB__KIND__KIND_TASK, 3, "node_id: 1");
-	send_statuses(one, 3);
-	send_statuses(two, 2);
-	turn();
+	put_object(PB__KIND__KIND_TASK, 3, "node_id: 1");
+	send_statuses(agent1, 3);
+	send_statuses(agent2, 2);
+	run_turn();
 	answer_report(0);
-	put(PB__KIND__KIND_TASK, 3, NULL);
-	turn();
-	dispatch_resend_reports(w.dispatch);
-	turn();
+	put_object(PB__KIND__KIND_TASK, 3, NULL);
+	run_turn();
+	dispatch_resend_reports(world.dispatch);
+	run_turn();
 	expect_full_report();
 	answer_report(SW_EUNAVAIL);
-	assert_null(w.report);
+	assert_null(world.report);
 	fire_timer_after(250);
 	expect_full_report();
 }
@@ -379,30 +382,31 @@ static void a_flood_of_statuses_is_bounded_and_does_not_hold_up_other_nodes(void
 	size_t total = 0;
 
 	(void)state;
-	send_statuses(one, 20001);
-	agent_sends(two, "statuses { task_id: a }");
-	for (int i = 0; w.report != NULL; i++) {
-		assert_int_equal(w.report->nodes[0]->node_id, i == 1 ? 2 : 1);
-		for (size_t k = 0; k < w.report->n_nodes; k++)
-			total += w.report->nodes[k]->n_statuses;
+	send_statuses(agent1, 20001);
+	agent_sends(agent2, "statuses { task_id: a }");
+	for (int i = 0; world.report != NULL; i++) {
+		assert_int_equal(world.report->nodes[0]->node_id, i == 1 ? 2 : 1);
+		for (size_t k = 0; k < world.report->n_nodes; k++)
+			total += world.report->nodes[k]->n_statuses;
 		answer_report(0);
 	}
 	assert_int_equal(total, 20000 + 1);
 }
 
-static void a_node_has_applied_as_much_as_its_slowest_network(void **state)
+static void the_applied_version_of_a_node_is_that_of_its_slowest_network(void **state)
 {
 	(void)state;
-	put(PB__KIND__KIND_TASK, 1,
-	    "node_id: 1 revision_id: r state: TASK_RUNNING networks { network_id: a } networks { "
-	    "network_id: b }");
-	turn();
-	agent_sends(one, "acks { network_id: a version: 3 } acks { network_id: b version: 4 }");
-	assert_int_equal(w.report->nodes[0]->applied, 3);
+	put_object(PB__KIND__KIND_TASK, 1,
+		   "node_id: 1 revision_id: r state: TASK_RUNNING networks { network_id: a } "
+		   "networks { "
+		   "network_id: b }");
+	run_turn();
+	agent_sends(agent1, "acks { network_id: a version: 3 } acks { network_id: b version: 4 }");
+	assert_int_equal(world.report->nodes[0]->applied, 3);
 	answer_report(0);
-	put(PB__KIND__KIND_EVENT, 1, "");
-	agent_sends(one, "acks { network_id: a version: 5 } acks { network_id: b version: 5 }");
-	assert_int_equal(w.report->nodes[0]->applied, 6);
+	put_object(PB__KIND__KIND_EVENT, 1, "");
+	agent_sends(agent1, "acks { network_id: a version: 5 } acks { network_id: b version: 5 }");
+	assert_int_equal(world.report->nodes[0]->applied, 6);
 }
 
 /* ---- the end of a session ---- */
@@ -418,69 +422,69 @@ static void sessions_end_only_after_ten_seconds_without_a_leader(void **state)
 	answer_report(SW_EUNAVAIL);
 	fire_timer_after(9999);
 	answer_report(SW_EUNAVAIL);
-	assert_int_equal(one->status, OPEN);
-	open_session(three);
-	agent_sends(three, "hello { seen: 1 }");
+	assert_int_equal(agent1->status, OPEN);
+	open_session(agent3);
+	agent_sends(agent3, "hello { seen: 1 }");
 	fire_timer_after(1);
-	assert_int_equal(one->status, SW_EUNAVAIL);
-	assert_int_equal(two->status, SW_EUNAVAIL);
-	assert_int_equal(three->status, OPEN);
+	assert_int_equal(agent1->status, SW_EUNAVAIL);
+	assert_int_equal(agent2->status, SW_EUNAVAIL);
+	assert_int_equal(agent3->status, OPEN);
 }
 
 static void an_agent_can_leave_while_its_report_is_in_flight(void **state)
 {
 	(void)state;
-	agent_sends(one, "statuses { task_id: a }");
-	one->ops->on_half_close(one, one->arg);
-	assert_int_equal(one->status, 0);
-	one->ops->on_end(one, &(struct sw_error){0}, one->arg);
+	agent_sends(agent1, "statuses { task_id: a }");
+	agent1->ops->on_half_close(agent1, agent1->arg);
+	assert_int_equal(agent1->status, 0);
+	agent1->ops->on_end(agent1, &(struct sw_error){0}, agent1->arg);
 	answer_report(SW_EUNAVAIL);
 	fire_timer_after(1000);
-	assert_int_equal(w.report->n_nodes, 0);
+	assert_int_equal(world.report->n_nodes, 0);
 }
 
 static void an_agent_below_the_level_of_the_cluster_is_refused(void **state)
 {
 	(void)state;
-	store_set_supported_level(w.store, 2);
-	put(PB__KIND__KIND_CLUSTER, 1, "level: 2");
-	agent_sends(one, "hello { description { level: 1 } }");
-	agent_sends(two, "hello { description { level: 2 } }");
-	assert_true(one->status < 0);
-	assert_int_equal(two->status, OPEN);
+	store_set_supported_level(world.store, 2);
+	put_object(PB__KIND__KIND_CLUSTER, 1, "level: 2");
+	agent_sends(agent1, "hello { description { level: 1 } }");
+	agent_sends(agent2, "hello { description { level: 2 } }");
+	assert_true(agent1->status < 0);
+	assert_int_equal(agent2->status, OPEN);
 }
 
 static void a_manager_without_state_refuses_agents(void **state)
 {
 	(void)state;
-	put(PB__KIND__KIND_CLUSTER, 1, NULL);
-	open_session(three);
-	assert_int_equal(three->status, SW_EUNAVAIL);
+	put_object(PB__KIND__KIND_CLUSTER, 1, NULL);
+	open_session(agent3);
+	assert_int_equal(agent3->status, SW_EUNAVAIL);
 }
 
 /* The snapshot may contain revocations and changes of role that this manager never saw as entries. */
 static void agents_are_brought_up_to_date_after_a_snapshot(void **state)
 {
-	struct store_snapshot *snapshot = store_snapshot_begin(w.store);
+	struct store_snapshot *snapshot = store_snapshot_begin(world.store);
 	uint8_t data[1024];
 	size_t n = store_snapshot_next(snapshot, data, sizeof data);
 
 	(void)state;
 	store_snapshot_end(snapshot);
-	assert_int_equal(store_restore(w.store, data, n, NULL), 0);
-	assert_true(was_told(two, "snapshot: true"));
-	assert_true(was_told(two, "roster"));
-	assert_true(was_told(two, "role_set: true"));
+	assert_int_equal(store_restore(world.store, data, n, NULL), 0);
+	assert_true(has_received(agent2, "snapshot: true"));
+	assert_true(has_received(agent2, "roster"));
+	assert_true(has_received(agent2, "role_set: true"));
 }
 
-static void a_manager_that_is_stopping_turns_agents_away(void **state)
+static void a_manager_that_is_stopping_refuses_agents(void **state)
 {
 	(void)state;
-	dispatch_close(w.dispatch, on_closed, w.store);
-	open_session(three);
-	w.dispatch = NULL;
-	assert_int_equal(one->status, SW_EUNAVAIL);
-	assert_int_equal(three->status, SW_EUNAVAIL);
+	dispatch_close(world.dispatch, dispatch_on_closed, world.store);
+	open_session(agent3);
+	world.dispatch = NULL;
+	assert_int_equal(agent1->status, SW_EUNAVAIL);
+	assert_int_equal(agent3->status, SW_EUNAVAIL);
 }
 
 int main(void)
@@ -494,7 +498,8 @@ int main(void)
 			teardown),
 		cmocka_unit_test_setup_teardown(every_agent_learns_of_all_managers_and_revocations,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(a_removed_worker_is_told_at_once, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_removed_worker_is_notified_at_once, setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(messages_that_a_full_stream_refused_are_sent_later,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
@@ -509,8 +514,9 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			a_flood_of_statuses_is_bounded_and_does_not_hold_up_other_nodes, setup,
 			teardown),
-		cmocka_unit_test_setup_teardown(a_node_has_applied_as_much_as_its_slowest_network,
-						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			the_applied_version_of_a_node_is_that_of_its_slowest_network, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(
 			sessions_end_only_after_ten_seconds_without_a_leader, setup, teardown),
 		cmocka_unit_test_setup_teardown(an_agent_can_leave_while_its_report_is_in_flight,
@@ -521,7 +527,7 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(agents_are_brought_up_to_date_after_a_snapshot,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(a_manager_that_is_stopping_turns_agents_away, setup,
+		cmocka_unit_test_setup_teardown(a_manager_that_is_stopping_refuses_agents, setup,
 						teardown),
 	};
 

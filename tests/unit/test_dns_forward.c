@@ -1,6 +1,6 @@
 // links: overlay
 /*
- * Where a sandbox's queries for external names are sent. The test has its own network namespace, so
+ * Forwarding a sandbox's queries for external names. The test has its own network namespace, so
  * that it can listen on port 53.
  */
 #include "base/mem.h"
@@ -24,67 +24,72 @@ static const uint8_t query[] = {0, 9,   1, 0,   0,   1,   0, 0, 0, 0, 0, 0,
 				1, 'a', 3, 'o', 'r', 'g', 0, 0, 1, 0, 1};
 static uv_loop_t loop;
 
-static size_t no_views(void *arg, uint64_t task, const struct view **ret, size_t max)
+static size_t stub_no_views(void *arg, uint64_t task, const struct view **ret, size_t max)
 {
 	(void)arg, (void)task, (void)ret, (void)max;
 	return 0;
 }
 
-static void on_closed(struct sw_closer *c)
+static void closer_on_closed(struct sw_closer *c)
 {
 	(void)c;
 }
 
 static int open_udp(const char *address, bool listens)
 {
-	struct sockaddr_in a = {
+	struct sockaddr_in addr = {
 		.sin_family = AF_INET, .sin_port = htons(53), .sin_addr = {inet_addr(address)}};
 	int fd = socket(AF_INET, SOCK_DGRAM | SOCK_NONBLOCK, 0);
 
-	assert_int_equal((listens ? bind : connect)(fd, (struct sockaddr *)&a, sizeof a), 0);
+	assert_int_equal((listens ? bind : connect)(fd, (struct sockaddr *)&addr, sizeof addr), 0);
 	return fd;
 }
 
 /* Sends a forged answer, with the wrong ID, and then the real one with this response code. */
-static void serve(int fd, uint8_t code)
+static void answer_query(int fd, uint8_t code)
 {
-	uint8_t p[sizeof query];
+	uint8_t packet[sizeof query];
 	struct sockaddr_in from;
 	socklen_t n = sizeof from;
 
-	if (recvfrom(fd, p, sizeof p, 0, (struct sockaddr *)&from, &n) < 0)
+	if (recvfrom(fd, packet, sizeof packet, 0, (struct sockaddr *)&from, &n) < 0)
 		return;
-	p[2] |= 0x80;
+	packet[2] |= 0x80;
 	for (int real = 0; real <= 1; real++) {
-		p[0] ^= 1;
-		p[3] = real ? code : 15;
-		sendto(fd, p, sizeof p, 0, (struct sockaddr *)&from, n);
+		packet[0] ^= 1;
+		packet[3] = real ? code : 15;
+		sendto(fd, packet, sizeof packet, 0, (struct sockaddr *)&from, n);
 	}
 }
 
 /* Of the container's own servers, the first refuses and the second is silent. */
-static void queries_go_upstream_unless_the_container_is_internal(void **state)
+static void queries_are_forwarded_unless_the_container_is_internal(void **state)
 {
+	/* The response code shows which server has answered. */
 	enum { SERVFAIL = 2, FROM_HOST = 8, FROM_OWN = 9 };
-	static char *const host_servers[] = {"127.0.0.2", NULL}, *const own[] = {"127.0.0.99",
-										 "127.0.0.4",
-										 "127.0.0.3", NULL};
+	static char *const host_servers[] = {"127.0.0.2", NULL}, *const own_servers[] = {
+									 "127.0.0.99", "127.0.0.4",
+									 "127.0.0.3", NULL};
 	static const struct {
 		char *const *servers;
 		bool egress;
 		int code;
-	} rows[] = {{NULL, true, FROM_HOST}, {own, true, FROM_OWN}, {own, false, SERVFAIL}};
+	} rows[] = {{NULL, true, FROM_HOST},
+		    {own_servers, true, FROM_OWN},
+		    {own_servers, false, SERVFAIL}};
 
 	(void)state;
 	uv_loop_init(&loop);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		struct sw_closer closer = {0};
-		struct dns_server *d = dns_server_new(&loop, &closer, host_servers, no_views, NULL);
-		struct dns_box *box = dns_box_open(d, 1, open_udp("127.0.0.11", true),
+		struct dns_server *server =
+			dns_server_new(&loop, &closer, host_servers, stub_no_views, NULL);
+		struct dns_box *box = dns_box_open(server, 1, open_udp("127.0.0.11", true),
 						   rows[i].servers, rows[i].egress);
 		sw_autoclose int client = open_udp("127.0.0.11", false),
-				 first = open_udp(host_servers[0], true),
-				 second = open_udp(own[2], true), silent = open_udp(own[1], true);
+				 host_upstream = open_udp(host_servers[0], true),
+				 own_upstream = open_udp(own_servers[2], true),
+				 silent = open_udp(own_servers[1], true);
 		uint8_t answer[512];
 
 		(void)silent;
@@ -92,14 +97,14 @@ static void queries_go_upstream_unless_the_container_is_internal(void **state)
 		while (recv(client, answer, sizeof answer, 0) < 0) {
 			poll(&(struct pollfd){uv_backend_fd(&loop), POLLIN}, 1, 10);
 			uv_run(&loop, UV_RUN_NOWAIT);
-			serve(first, FROM_HOST);
-			serve(second, FROM_OWN);
+			answer_query(host_upstream, FROM_HOST);
+			answer_query(own_upstream, FROM_OWN);
 		}
 		assert_memory_equal(answer, query, 2);
 		assert_int_equal(answer[3] & 15, rows[i].code);
 		dns_box_close(box);
-		dns_server_close(d);
-		sw_closer_close(&closer, on_closed);
+		dns_server_close(server);
+		sw_closer_close(&closer, closer_on_closed);
 		uv_run(&loop, UV_RUN_DEFAULT);
 	}
 	assert_int_equal(uv_loop_close(&loop), 0);
@@ -111,16 +116,16 @@ static void a_flood_from_one_container_does_not_starve_another(void **state)
 	sw_autoclose int sink = -1, upstream = -1, flooder = -1, client = -1;
 	struct sw_closer closer = {0};
 	struct dns_box *boxes[2];
-	struct dns_server *d;
+	struct dns_server *server;
 	uint8_t answer[512];
 
 	(void)state;
 	sink = open_udp(silent[0], true);
 	upstream = open_udp(working[0], true);
 	uv_loop_init(&loop);
-	d = dns_server_new(&loop, &closer, working, no_views, NULL);
-	boxes[0] = dns_box_open(d, 1, open_udp("127.0.5.3", true), silent, true);
-	boxes[1] = dns_box_open(d, 2, open_udp("127.0.5.4", true), NULL, true);
+	server = dns_server_new(&loop, &closer, working, stub_no_views, NULL);
+	boxes[0] = dns_box_open(server, 1, open_udp("127.0.5.3", true), silent, true);
+	boxes[1] = dns_box_open(server, 2, open_udp("127.0.5.4", true), NULL, true);
 	flooder = open_udp("127.0.5.3", false);
 	client = open_udp("127.0.5.4", false);
 	for (int i = 0; i < 1100; i++) {
@@ -130,13 +135,13 @@ static void a_flood_from_one_container_does_not_starve_another(void **state)
 	assert_true(send(client, query, sizeof query, 0) > 0);
 	while (recv(client, answer, sizeof answer, 0) < 0) {
 		uv_run(&loop, UV_RUN_NOWAIT);
-		serve(upstream, 0);
+		answer_query(upstream, 0);
 	}
 	assert_int_equal(answer[3] & 15, 0);
 	dns_box_close(boxes[0]);
 	dns_box_close(boxes[1]);
-	dns_server_close(d);
-	sw_closer_close(&closer, on_closed);
+	dns_server_close(server);
+	sw_closer_close(&closer, closer_on_closed);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
 }
@@ -144,7 +149,7 @@ static void a_flood_from_one_container_does_not_starve_another(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(queries_go_upstream_unless_the_container_is_internal),
+		cmocka_unit_test(queries_are_forwarded_unless_the_container_is_internal),
 		cmocka_unit_test(a_flood_from_one_container_does_not_starve_another),
 	};
 

@@ -1,5 +1,5 @@
 // links: overlay
-/* DNS messages, byte by byte (RFC 1035, RFC 6891). */
+/* Reading and writing DNS messages, checked byte by byte (RFC 1035, RFC 6891). */
 #include "base/mem.h"
 #include "overlay/dns_msg.h"
 
@@ -19,13 +19,13 @@
 /* ID 0x0102, recursion desired, answers of up to 1,024 bytes. */
 static const uint8_t query[] = "\1\2\1\0"
 			       "\0\1\0\0\0\0\0\1" QUESTION OPT("\4\0");
-enum { SIZE = sizeof query - 1, QUESTION_END = DNS_HEADER_SIZE + sizeof QUESTION - 1 };
+enum { QUERY_SIZE = sizeof query - 1, QUESTION_END = DNS_HEADER_SIZE + sizeof QUESTION - 1 };
 
 static struct dns_query parse_query(void)
 {
 	struct dns_query q;
 
-	assert_true(dns_read_query(query, SIZE, &q));
+	assert_true(dns_read_query(query, QUERY_SIZE, &q));
 	return q;
 }
 
@@ -42,32 +42,32 @@ static void a_query_is_read_in_lower_case(void **state)
 static void truncated_and_malformed_queries_are_refused(void **state)
 {
 	static const uint8_t changes[][2] = {
-		{2, 0x81},     /* a response */
-		{5, 2},        /* two questions */
-		{7, 1},        /* an answer */
-		{9, 1},        /* a missing record */
-		{12, 0xc0},    /* a pointer */
-		{14, '.'},     /* a dot in a label */
-		{SIZE - 1, 1}, /* data beyond the end */
+		{2, 0x81},           /* a response */
+		{5, 2},              /* two questions */
+		{7, 1},              /* an answer */
+		{9, 1},              /* a missing record */
+		{12, 0xc0},          /* a pointer */
+		{14, '.'},           /* a dot in a label */
+		{QUERY_SIZE - 1, 1}, /* data beyond the end */
 	};
 	struct dns_query q;
-	uint8_t copy[SIZE];
+	uint8_t copy[QUERY_SIZE];
 
 	(void)state;
-	for (size_t n = 0; n < SIZE; n++)
+	for (size_t n = 0; n < QUERY_SIZE; n++)
 		assert_false(dns_read_query(query, n, &q));
 	for (size_t i = 0; i < SW_COUNT(changes); i++) {
-		memcpy(copy, query, SIZE);
+		memcpy(copy, query, QUERY_SIZE);
 		copy[changes[i][0]] = changes[i][1];
-		assert_false(dns_read_query(copy, SIZE, &q));
+		assert_false(dns_read_query(copy, QUERY_SIZE, &q));
 	}
 }
 
 static void an_answer_repeats_the_question(void **state)
 {
-	static const char want[] = "\1\2\205\200\0\1\0\2\0\0\0\1" QUESTION
-				   "\300\14\0\1\0\1\0\1\0\2\0\4\12\0\1\2" /* A */
-				   "\300\14\0\14\0\1\0\1\0\2\0\5\1x\1y\0" /* PTR */
+	static const char expected[] = "\1\2\205\200\0\1\0\2\0\0\0\1" QUESTION
+				       "\300\14\0\1\0\1\0\1\0\2\0\4\12\0\1\2" /* A */
+				       "\300\14\0\14\0\1\0\1\0\2\0\5\1x\1y\0" /* PTR */
 		OPT("\20\0");
 	const struct dns_answer a = {.ttl = 0x10002,
 				     .addresses = &(uint32_t){0x0a000102},
@@ -77,8 +77,8 @@ static void an_answer_repeats_the_question(void **state)
 	uint8_t out[DNS_UDP_SIZE];
 
 	(void)state;
-	assert_int_equal(dns_write_answer(query, &q, &a, out, sizeof out), sizeof want - 1);
-	assert_memory_equal(out, want, sizeof want - 1);
+	assert_int_equal(dns_write_answer(query, &q, &a, out, sizeof out), sizeof expected - 1);
+	assert_memory_equal(out, expected, sizeof expected - 1);
 	assert_int_equal(dns_write_error(query, DNS_FORMERR, out), DNS_HEADER_SIZE);
 	assert_memory_equal(out, "\1\2\201\201\0\0\0\0\0\0\0\0", DNS_HEADER_SIZE);
 }
@@ -102,31 +102,31 @@ static void an_answer_that_does_not_fit_is_marked_as_truncated(void **state)
 static void an_upstream_answer_must_match_its_query(void **state)
 {
 	static const struct {
-		uint8_t at, value;
+		uint8_t offset, value;
 		bool matches;
 	} rows[] = {{13, 'w', true},      {13, 'x'}, {1, 3}, {2, 1}, {5, 0}, {5, 2},
 		    {QUESTION_END - 1, 2}};
-	uint8_t answer[SIZE];
+	uint8_t answer[QUERY_SIZE];
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		memcpy(answer, query, SIZE);
+		memcpy(answer, query, QUERY_SIZE);
 		answer[2] |= 0x80;
-		answer[rows[i].at] = rows[i].value;
-		assert_int_equal(dns_is_answer(query, SIZE, QUESTION_END, answer, SIZE),
+		answer[rows[i].offset] = rows[i].value;
+		assert_int_equal(dns_is_answer(query, QUERY_SIZE, QUESTION_END, answer, QUERY_SIZE),
 				 rows[i].matches);
 	}
 	dns_write_error(query, DNS_REFUSED, answer);
-	assert_true(dns_is_answer(query, SIZE, QUESTION_END, answer, DNS_HEADER_SIZE));
+	assert_true(dns_is_answer(query, QUERY_SIZE, QUESTION_END, answer, DNS_HEADER_SIZE));
 }
 
 static void service_names_may_contain_underscores_and_hyphens(void **state)
 {
-	static const uint8_t named[] = "\1\2\1\0\0\1\0\0\0\0\0\0\5s_w-1\0\0\1\0\1";
+	static const uint8_t packet[] = "\1\2\1\0\0\1\0\0\0\0\0\0\5s_w-1\0\0\1\0\1";
 	struct dns_query q;
 
 	(void)state;
-	assert_true(dns_read_query(named, sizeof named - 1, &q));
+	assert_true(dns_read_query(packet, sizeof packet - 1, &q));
 	assert_string_equal(q.name, "s_w-1");
 }
 
@@ -139,28 +139,29 @@ static void names_and_labels_have_a_maximum_length(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		uint8_t p[DNS_UDP_SIZE] = {[5] = 1}, *at = p + DNS_HEADER_SIZE;
+		uint8_t packet[DNS_UDP_SIZE] = {[5] = 1}, *cursor = packet + DNS_HEADER_SIZE;
 		struct dns_query q;
 
-		for (const uint8_t *n = rows[i].labels; *n != 0; at += *n++) {
-			*at++ = *n;
-			memset(at, 'a', *n);
+		for (const uint8_t *n = rows[i].labels; *n != 0; cursor += *n++) {
+			*cursor++ = *n;
+			memset(cursor, 'a', *n);
 		}
-		assert_int_equal(dns_read_query(p, sizeof p, &q), rows[i].valid);
+		assert_int_equal(dns_read_query(packet, sizeof packet, &q), rows[i].valid);
 	}
 }
 
 static void other_records_are_skipped_but_a_second_opt_is_refused(void **state)
 {
-	static const uint8_t other[] =
+	static const uint8_t with_other_record[] =
 		"\1\2\1\0\0\1\0\0\0\0\0\2" QUESTION "\1k\300\14\0\20\0\1\0\0\0\0\0\1x" OPT("\0\1");
-	static const uint8_t twice[] = "\1\2\1\0\0\1\0\0\0\0\0\2" QUESTION OPT("\4\0") OPT("\4\0");
+	static const uint8_t two_opts[] =
+		"\1\2\1\0\0\1\0\0\0\0\0\2" QUESTION OPT("\4\0") OPT("\4\0");
 	struct dns_query q;
 
 	(void)state;
-	assert_true(dns_read_query(other, sizeof other - 1, &q) && q.edns);
+	assert_true(dns_read_query(with_other_record, sizeof with_other_record - 1, &q) && q.edns);
 	assert_int_equal(q.udp_size, DNS_UDP_SIZE); /* smaller sizes are ignored */
-	assert_false(dns_read_query(twice, sizeof twice - 1, &q));
+	assert_false(dns_read_query(two_opts, sizeof two_opts - 1, &q));
 }
 
 int main(void)

@@ -1,5 +1,5 @@
 // links: overlay
-/* The resolver's sockets close in any order, and the server closes last. */
+/* The embedded DNS server: the order of shutdown, and queries that must wait for network rules. */
 #include "base/mem.h"
 #include "overlay/dns_msg.h"
 #include "overlay/dns_server.h"
@@ -18,7 +18,7 @@
 
 static bool closed;
 
-static void on_closed(struct sw_closer *c)
+static void closer_on_closed(struct sw_closer *c)
 {
 	(void)c;
 	closed = true;
@@ -42,22 +42,22 @@ static void the_server_outlives_its_sandboxes(void **state)
 	char *upstreams[] = {(char *)"192.0.2.1", NULL};
 	struct sw_closer closer = {0};
 	struct dns_box *boxes[3];
-	struct dns_server *d;
+	struct dns_server *server;
 	uv_loop_t loop;
 
 	(void)state;
 	assert_int_equal(uv_loop_init(&loop), 0);
-	d = dns_server_new(&loop, &closer, upstreams, stub_no_views, NULL);
+	server = dns_server_new(&loop, &closer, upstreams, stub_no_views, NULL);
 	for (size_t i = 0; i < SW_COUNT(boxes); i++) {
 		int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 
 		assert_true(fd >= 0);
-		boxes[i] = dns_box_open(d, i + 1, fd, NULL, true);
+		boxes[i] = dns_box_open(server, i + 1, fd, NULL, true);
 	}
 	for (size_t i = 0; i < SW_COUNT(boxes); i++)
 		dns_box_close(boxes[i]);
-	dns_server_close(d);
-	sw_closer_close(&closer, on_closed);
+	dns_server_close(server);
+	sw_closer_close(&closer, closer_on_closed);
 	assert_false(closed);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_true(closed);
@@ -94,12 +94,12 @@ static int send_query(int server_fd)
 {
 	static const uint8_t query[] = {0, 9, 1,   0,   0,   1, 0, 0, 0, 0, 0,
 					0, 3, 'w', 'e', 'b', 0, 0, 1, 0, 1};
-	struct sockaddr_in a;
-	socklen_t n = sizeof a;
+	struct sockaddr_in addr;
+	socklen_t n = sizeof addr;
 	int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 
-	assert_int_equal(getsockname(server_fd, (struct sockaddr *)&a, &n), 0);
-	assert_int_equal(connect(fd, (struct sockaddr *)&a, sizeof a), 0);
+	assert_int_equal(getsockname(server_fd, (struct sockaddr *)&addr, &n), 0);
+	assert_int_equal(connect(fd, (struct sockaddr *)&addr, sizeof addr), 0);
 	assert_int_equal(send(fd, query, sizeof query, 0), sizeof query);
 	return fd;
 }
@@ -114,24 +114,25 @@ static int response_code(int fd)
 
 static void a_query_waits_for_the_rules_but_not_forever(void **state)
 {
-	const struct sockaddr_in here = {.sin_family = AF_INET,
-					 .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+	const struct sockaddr_in loopback = {.sin_family = AF_INET,
+					     .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
 	char *upstreams[] = {(char *)"192.0.2.1", NULL};
 
 	(void)state;
 	for (int rules_arrive = 0; rules_arrive < 2; rules_arrive++) {
 		struct sw_closer closer = {0};
 		uint64_t started = fake_now_ms;
-		struct dns_server *d;
+		struct dns_server *server;
 		struct dns_box *box;
 		int server_fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0), fd, code = -1;
 		uv_loop_t loop;
 
 		feed_web();
 		assert_int_equal(uv_loop_init(&loop), 0);
-		d = dns_server_new(&loop, &closer, upstreams, stub_one_view, NULL);
-		assert_int_equal(bind(server_fd, (const struct sockaddr *)&here, sizeof here), 0);
-		box = dns_box_open(d, 1, server_fd, NULL, true);
+		server = dns_server_new(&loop, &closer, upstreams, stub_one_view, NULL);
+		assert_int_equal(
+			bind(server_fd, (const struct sockaddr *)&loopback, sizeof loopback), 0);
+		box = dns_box_open(server, 1, server_fd, NULL, true);
 		fd = send_query(server_fd);
 		uv_run(&loop, UV_RUN_ONCE);
 		assert_int_equal(response_code(fd), -1);
@@ -139,13 +140,13 @@ static void a_query_waits_for_the_rules_but_not_forever(void **state)
 			view_applied(seen.view, seen.version);
 		for (int i = 0; i < 10 && code < 0; i++) {
 			fake_now_ms += 1000;
-			dns_server_retry_waiting(d);
+			dns_server_retry_waiting(server);
 			code = response_code(fd);
 		}
 		assert_int_equal(code, rules_arrive ? 0 : DNS_SERVFAIL);
 		assert_int_equal(fake_now_ms - started, rules_arrive ? 1000 : 3000);
 		dns_box_close(box);
-		dns_server_close(d);
+		dns_server_close(server);
 		uv_run(&loop, UV_RUN_DEFAULT);
 		assert_int_equal(uv_loop_close(&loop), 0);
 		close(fd);

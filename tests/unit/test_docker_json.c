@@ -1,12 +1,13 @@
 // links: cli
 // with: lib/msg_text.c lib/transcript.c
 /*
- * Every field of the conversions to and from Docker's JSON. In the transcripts in data/docker_json,
+ * Every field of the conversions to and from Docker's JSON. The transcripts in
+ * data/docker_json use these commands:
  *
  *     object TYPE FIELDS     sets the object of that type, and makes it the current one
  *     edit FIELDS            changes the current object
  *     show [PATH...]         prints its JSON; `inspect`, `template` and `summary` are other views
- *     read TYPE JSON         prints what a request becomes
+ *     read TYPE JSON         prints the message that a request is converted to
  *     image JSON             sets the image of containers
  */
 #include "base/assert.h"
@@ -31,16 +32,16 @@ enum type {
 	EVENT,
 	VOLUME,
 	SECRET,
-	TYPES
+	N_TYPES
 };
 
-static const ProtobufCMessageDescriptor *const types[TYPES] = {
+static const ProtobufCMessageDescriptor *const types[N_TYPES] = {
 	&pb__service__descriptor,    &pb__task__descriptor,      &pb__node__descriptor,
 	&pb__network__descriptor,    &pb__revision__descriptor,  &pb__cluster_reply__descriptor,
 	&pb__info_reply__descriptor, &pb__container__descriptor, &pb__image_summary__descriptor,
 	&pb__event__descriptor,      &pb__volume__descriptor,    &pb__secret__descriptor,
 };
-static ProtobufCMessage *objects[TYPES];
+static ProtobufCMessage *objects[N_TYPES];
 static enum type current;
 static json_t *image;
 static struct transcript *output;
@@ -50,7 +51,7 @@ static void set_object(char *args)
 	const char *name = transcript_word(&args);
 
 	for (current = 0; !sw_streq(types[current]->short_name, name); current++)
-		SW_ASSERT(current + 1 < TYPES);
+		SW_ASSERT(current + 1 < N_TYPES);
 	msg_free(objects[current]);
 	objects[current] = msg_text_read(types[current], args);
 }
@@ -64,44 +65,45 @@ static void edit_object(char *args)
 
 static json_t *convert(const struct docker_view *v)
 {
-	const void *o = objects[current];
+	const void *object = objects[current];
 
 	switch (current) {
 	case CLUSTER:
 		return docker_cluster(v->cluster->cluster, v);
 	case HOST:
-		return json_pack("{soso}", "info", docker_info(o, 7, 8, v), "version",
-				 docker_version(o));
+		return json_pack("{soso}", "info", docker_info(object, 7, 8, v), "version",
+				 docker_version(object));
 	case CONTAINER:
-		return docker_container(o, image, v);
+		return docker_container(object, image, v);
 	case IMAGE:
-		return docker_image_summary(o);
+		return docker_image_summary(object);
 	case EVENT:
-		return docker_event(o);
+		return docker_event(object);
 	case VOLUME:
-		return docker_volume(o, NULL);
+		return docker_volume(object, NULL);
 	default:
-		return docker_object(o, v);
+		return docker_object(object, v);
 	}
 }
 
 /* A long object is printed member by member. */
-static void print_value(const char *path, json_t *j)
+static void print_value(const char *path, json_t *json)
 {
-	sw_autofree char *text = json_dumps(j, JSON_COMPACT | JSON_ENCODE_ANY);
+	sw_autofree char *text = json_dumps(json, JSON_COMPACT | JSON_ENCODE_ANY);
 	sw_autofree char *label = sw_asprintf("%s%s", path, *path != 0 ? ": " : "");
 	const char *key;
 	json_t *value;
 
-	if (!json_is_object(j) || strlen(text) <= LINE_WIDTH) {
+	if (!json_is_object(json) || strlen(text) <= LINE_WIDTH) {
 		transcript_put(output, label, text ?: "absent");
 		return;
 	}
-	json_object_foreach(j, key, value)
+	json_object_foreach(json, key, value)
 	{
-		sw_autofree char *inner = sw_asprintf("%s%s%s", path, *path != 0 ? "." : "", key);
+		sw_autofree char *member_path =
+			sw_asprintf("%s%s%s", path, *path != 0 ? "." : "", key);
 
-		print_value(inner, value);
+		print_value(member_path, value);
 	}
 }
 
@@ -110,16 +112,16 @@ static void print_paths(json_t *takes_json, char *paths)
 	do {
 		const char *path = transcript_word(&paths);
 		sw_autofree char *keys = sw_strdup(path);
-		json_t *j = takes_json;
+		json_t *json = takes_json;
 
 		for (char *rest = keys; !sw_is_empty(rest);)
-			j = json_object_get(j, strsep(&rest, "."));
-		print_value(path, j);
+			json = json_object_get(json, strsep(&rest, "."));
+		print_value(path, json);
 	} while (*paths != 0);
 	json_decref(takes_json);
 }
 
-static const struct docker_view *view(bool with_extensions, bool all_fields)
+static const struct docker_view *make_view(bool with_extensions, bool all_fields)
 {
 	static struct docker_view v;
 
@@ -133,23 +135,23 @@ static const struct docker_view *view(bool with_extensions, bool all_fields)
 
 static void show_for_api(char *args)
 {
-	print_paths(convert(view(false, false)), args);
+	print_paths(convert(make_view(false, false)), args);
 }
 
 static void show_for_inspect(char *args)
 {
-	print_paths(convert(view(true, false)), args);
+	print_paths(convert(make_view(true, false)), args);
 }
 
 static void show_for_template(char *args)
 {
-	print_paths(convert(view(true, true)), args);
+	print_paths(convert(make_view(true, true)), args);
 }
 
 static void show_summary(char *args)
 {
 	print_paths(docker_container_summary((Pb__Container *)objects[CONTAINER], image, NOW_MS,
-					     view(false, false)),
+					     make_view(false, false)),
 		    args);
 }
 
@@ -162,7 +164,7 @@ static void set_image(char *args)
 
 /* ---- reading ---- */
 
-static ProtobufCMessage *read_json(const char *type, const json_t *j, json_t *warnings,
+static ProtobufCMessage *read_json(const char *type, const json_t *json, json_t *warnings,
 				   struct sw_error *err)
 {
 	const Pb__Service *stored = (Pb__Service *)objects[SERVICE];
@@ -172,19 +174,19 @@ static ProtobufCMessage *read_json(const char *type, const json_t *j, json_t *wa
 	int rc;
 
 	if (name != NULL) {
-		rc = docker_read_container(j, &(struct docker_run){name, image, 1, warnings},
+		rc = docker_read_container(json, &(struct docker_run){name, image, 1, warnings},
 					   &service, err);
 	} else if (sw_streq(type, "service") || sw_streq(type, "update")) {
-		rc = docker_read_service(j, sw_streq(type, "update") ? stored->spec : NULL,
-					 view(false, false), &service, err);
+		rc = docker_read_service(json, sw_streq(type, "update") ? stored->spec : NULL,
+					 make_view(false, false), &service, err);
 	} else if (sw_streq(type, "cluster")) {
 		m = msg_clone(&((Pb__ClusterReply *)objects[CLUSTER])->cluster->base);
-		rc = docker_read_cluster(j, m, err);
+		rc = docker_read_cluster(json, m, err);
 	} else {
 		m = msg_new(sw_streq(type, "network")  ? &pb__network_spec__descriptor
 			    : sw_streq(type, "volume") ? &pb__volume_spec__descriptor
 						       : &pb__secret_spec__descriptor);
-		rc = docker_read_spec(j, m, err);
+		rc = docker_read_spec(json, m, err);
 	}
 	SW_ASSERT(rc == err->code);
 	return m ?: service;
@@ -193,9 +195,9 @@ static ProtobufCMessage *read_json(const char *type, const json_t *j, json_t *wa
 static void read_request(char *args)
 {
 	const char *type = transcript_word(&args);
-	sw_autojson json_t *j = json_loads(args, 0, NULL), *warnings = json_array();
+	sw_autojson json_t *json = json_loads(args, 0, NULL), *warnings = json_array();
 	struct sw_error err = {0};
-	sw_automsg ProtobufCMessage *m = read_json(type, j, warnings, &err);
+	sw_automsg ProtobufCMessage *m = read_json(type, json, warnings, &err);
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
 
 	if (err.code != 0)
@@ -222,7 +224,7 @@ static void run_line(struct transcript *t, const char *line)
 
 static void end_file(void)
 {
-	for (size_t i = 0; i < TYPES; i++)
+	for (size_t i = 0; i < N_TYPES; i++)
 		msg_free(take_ptr(&objects[i]));
 	json_decref(take_ptr(&image));
 }

@@ -25,13 +25,13 @@ static char *with_double_quotes(const char *text)
 	return s;
 }
 
-static json_t *parse(const char *text)
+static json_t *parse_json(const char *text)
 {
 	sw_autofree char *s = with_double_quotes(text);
-	json_t *j = json_loads(s, JSON_DECODE_ANY, NULL);
+	json_t *json = json_loads(s, JSON_DECODE_ANY, NULL);
 
-	assert_non_null(j);
-	return j;
+	assert_non_null(json);
+	return json;
 }
 
 static void *parse_message(const ProtobufCMessageDescriptor *d, const char *text)
@@ -41,9 +41,9 @@ static void *parse_message(const ProtobufCMessageDescriptor *d, const char *text
 	return msg_text_read(d, s);
 }
 
-static void assert_json(const json_t *j, const char *path, const char *expected)
+static void assert_json(const json_t *json, const char *path, const char *expected)
 {
-	sw_autofree char *found = json_dumps(map_get(j, path) ?: json_null(),
+	sw_autofree char *found = json_dumps(map_get(json, path) ?: json_null(),
 					     JSON_ENCODE_ANY | JSON_COMPACT),
 			 *s = with_double_quotes(expected);
 
@@ -52,13 +52,14 @@ static void assert_json(const json_t *j, const char *path, const char *expected)
 
 static void assert_message(const void *m, const char *expected)
 {
-	sw_auto(sw_buf) struct sw_buf found = SW_BUF_INIT(1 << 16), wanted = SW_BUF_INIT(1 << 16);
-	sw_automsg ProtobufCMessage *other =
+	sw_auto(sw_buf) struct sw_buf found = SW_BUF_INIT(1 << 16),
+				      expected_text = SW_BUF_INIT(1 << 16);
+	sw_automsg ProtobufCMessage *expected_message =
 		parse_message(((const ProtobufCMessage *)m)->descriptor, expected);
 
 	msg_text_put(m, &found);
-	msg_text_put(other, &wanted);
-	assert_string_equal(sw_buf_str(&found), sw_buf_str(&wanted));
+	msg_text_put(expected_message, &expected_text);
+	assert_string_equal(sw_buf_str(&found), sw_buf_str(&expected_text));
 }
 
 static json_t *spec_to_json(const Pb__ServiceSpec *spec)
@@ -66,9 +67,9 @@ static json_t *spec_to_json(const Pb__ServiceSpec *spec)
 	Pb__Service s = PB__SERVICE__INIT;
 
 	s.spec = (Pb__ServiceSpec *)spec;
-	sw_autojson json_t *j = docker_service(&s, &plain_view);
+	sw_autojson json_t *json = docker_service(&s, &plain_view);
 
-	return json_incref(map_get(j, "Spec"));
+	return json_incref(map_get(json, "Spec"));
 }
 
 /* ---- services ---- */
@@ -104,16 +105,16 @@ static void every_docker_field_survives_a_round_trip(void **state)
 		"security_opt: 'no-new-privileges' "
 		"security_opt: 'seccomp=unconfined' oom_score_adj: -5 } }";
 	sw_automsg Pb__ServiceSpec *spec = parse_message(&pb__service_spec__descriptor, text),
-				   *back = NULL;
-	sw_autojson json_t *j = spec_to_json(spec);
+				   *reread = NULL;
+	sw_autojson json_t *json = spec_to_json(spec);
 
 	(void)state;
-	assert_json(j, "TaskTemplate.ContainerSpec.Command", "['e']");
-	assert_json(j, "TaskTemplate.ContainerSpec.Hosts", "['::1 six']");
-	assert_json(j, "UpdateConfig.Delay", "3000000");
-	assert_json(j, "Mode", "{'ReplicatedJob':{'MaxConcurrent':2,'TotalCompletions':5}}");
-	assert_int_equal(docker_read_service(j, NULL, &plain_view, &back, &err), 0);
-	assert_message(back, text);
+	assert_json(json, "TaskTemplate.ContainerSpec.Command", "['e']");
+	assert_json(json, "TaskTemplate.ContainerSpec.Hosts", "['::1 six']");
+	assert_json(json, "UpdateConfig.Delay", "3000000");
+	assert_json(json, "Mode", "{'ReplicatedJob':{'MaxConcurrent':2,'TotalCompletions':5}}");
+	assert_int_equal(docker_read_service(json, NULL, &plain_view, &reread, &err), 0);
+	assert_message(reread, text);
 }
 
 #define IMAGE "task { container { image: 'i' } } "
@@ -121,7 +122,7 @@ static void every_docker_field_survives_a_round_trip(void **state)
 static void an_update_keeps_fields_that_docker_lacks(void **state)
 {
 	static const struct {
-		/* a NULL `result` means that the stored spec is unchanged */
+		/* A NULL `result` means that the stored spec is unchanged. */
 		const char *stored, *path, *value, *result;
 	} cases[] = {
 		{IMAGE "depends_on { service: 'db' }", "Mode.Replicated.Replicas", "5",
@@ -157,11 +158,11 @@ static void an_update_keeps_fields_that_docker_lacks(void **state)
 		sw_automsg Pb__ServiceSpec *stored = parse_message(&pb__service_spec__descriptor,
 								   cases[i].stored),
 					   *merged = NULL;
-		sw_autojson json_t *j = spec_to_json(stored);
+		sw_autojson json_t *json = spec_to_json(stored);
 
-		map_set(j, cases[i].path, parse(cases[i].value));
+		map_set(json, cases[i].path, parse_json(cases[i].value));
 		assert_int_equal(
-			docker_read_service(j, stored,
+			docker_read_service(json, stored,
 					    &(struct docker_view){.networks = {&network, 1}},
 					    &merged, &err),
 			0);
@@ -185,10 +186,11 @@ static void errors_name_the_field(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		sw_autojson json_t *j = parse(cases[i][0]);
+		sw_autojson json_t *json = parse_json(cases[i][0]);
 		sw_automsg Pb__ServiceSpec *spec = NULL;
 
-		assert_int_equal(docker_read_service(j, NULL, &plain_view, &spec, &err), SW_EINVAL);
+		assert_int_equal(docker_read_service(json, NULL, &plain_view, &spec, &err),
+				 SW_EINVAL);
 		assert_string_equal(err.msg, cases[i][1]);
 	}
 }
@@ -207,9 +209,9 @@ static void tasks_are_shown_as_clients_expect(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		sw_automsg Pb__Task *t = parse_message(&pb__task__descriptor, cases[i][0]);
-		sw_autojson json_t *j = docker_task(t, &plain_view);
+		sw_autojson json_t *json = docker_task(t, &plain_view);
 
-		assert_json(j, cases[i][1], cases[i][2]);
+		assert_json(json, cases[i][1], cases[i][2]);
 	}
 }
 
@@ -217,20 +219,20 @@ static void tasks_are_shown_as_clients_expect(void **state)
 
 static void docker_run_becomes_a_service_on_this_node(void **state)
 {
-	sw_autojson json_t *image = parse(
+	sw_autojson json_t *image = parse_json(
 				   "{'Id':'sha256:0f','Config':{'ExposedPorts':{'53/udp':{}}}}"),
 			   *warnings = json_array();
-	sw_autojson json_t *j =
-		parse("{'Image':'web','Cmd':'go','Entrypoint':[''],'StopTimeout':2,'Volumes':{'/"
-		      "v':{}},'HostConfig':{'Binds':['vol:/v:ro'],"
-		      "'Tmpfs':{'/t':'size=1k'},'PublishAllPorts':true,'PortBindings':{'80/"
-		      "tcp':[{'HostIp':'::1','HostPort':'8'}]},"
-		      "'CpuQuota':50000,'PidsLimit':-1,'CpuShares':2,'NetworkMode':'net','"
-		      "RestartPolicy':{'Name':'unless-stopped'}}}");
+	sw_autojson json_t *json = parse_json(
+		"{'Image':'web','Cmd':'go','Entrypoint':[''],'StopTimeout':2,'Volumes':{'/"
+		"v':{}},'HostConfig':{'Binds':['vol:/v:ro'],"
+		"'Tmpfs':{'/t':'size=1k'},'PublishAllPorts':true,'PortBindings':{'80/"
+		"tcp':[{'HostIp':'::1','HostPort':'8'}]},"
+		"'CpuQuota':50000,'PidsLimit':-1,'CpuShares':2,'NetworkMode':'net','"
+		"RestartPolicy':{'Name':'unless-stopped'}}}");
 	sw_automsg Pb__ServiceSpec *spec = NULL;
 
 	(void)state;
-	assert_int_equal(docker_read_container(j, &(struct docker_run){"w", image, 1, warnings},
+	assert_int_equal(docker_read_container(json, &(struct docker_run){"w", image, 1, warnings},
 					       &spec, &err),
 			 0);
 	assert_message(spec,
@@ -263,17 +265,17 @@ static void a_container_id_maps_back_to_its_task(void **state)
 
 static void the_read_only_socket_shows_no_secrets(void **state)
 {
-	sw_autojson json_t *j = parse(
+	sw_autojson json_t *json = parse_json(
 		"{'a':[{'env':['A=b=c','B=d']},{'Spec':{'Data':'eA=='}},{'Options':"
 		"{'o':'secret=x','p':'y'}},{'Labels':{'Env':'prod'}}],"
 		"'b':[{'LogConfig':{'Config':{'token':'x'}}},{'IPAM':{},'Options':{'mtu':'9'}}]}");
 
 	(void)state;
-	docker_redact(j);
-	assert_json(j, "a",
+	docker_redact(json);
+	assert_json(json, "a",
 		    "[{'env':['A=','B=']},{'Spec':{}},{'Options':{'o':'','p':''}},{'Labels':{'Env':"
 		    "'prod'}}]");
-	assert_json(j, "b",
+	assert_json(json, "b",
 		    "[{'LogConfig':{'Config':{'token':''}}},{'IPAM':{},'Options':{'mtu':'9'}}]");
 }
 
@@ -311,18 +313,18 @@ static void paths_are_routed_to_their_handlers(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		struct route_match m;
+		struct route_match match;
 
-		assert_int_equal(
-			routes_find(cases[i].method, cases[i].path, cases[i].read_only, &m, &err),
-			cases[i].rc);
-		assert_true(cases[i].rc != 0 || (m.route->handle == cases[i].handle &&
-						 sw_streq(m.name, cases[i].name)));
-		free(m.name);
+		assert_int_equal(routes_find(cases[i].method, cases[i].path, cases[i].read_only,
+					     &match, &err),
+				 cases[i].rc);
+		assert_true(cases[i].rc != 0 || (match.route->handle == cases[i].handle &&
+						 sw_streq(match.name, cases[i].name)));
+		free(match.name);
 	}
 }
 
-static void any_filter_value_may_match_but_all_labels_must(void **state)
+static void a_filter_matches_any_of_its_values_but_requires_all_labels(void **state)
 {
 	static const struct filter known[] = {{"name", "Name", FILTER_PATTERN},
 					      {"id", "Id", FILTER_PREFIX},
@@ -350,7 +352,7 @@ static void any_filter_value_may_match_but_all_labels_must(void **state)
 		{"{'name':'web'}", SW_EINVAL},
 		{"{'name':['((a{255}){255}){255}']}", SW_EINVAL},
 	};
-	sw_autojson json_t *object = parse("{'Name':'web','Id':'abc','Labels':{'a.b':'1'}}");
+	sw_autojson json_t *object = parse_json("{'Name':'web','Id':'abc','Labels':{'a.b':'1'}}");
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
@@ -367,12 +369,12 @@ static void assert_routes(const char *const *requests, int rc, unsigned mask, un
 {
 	for (; *requests != NULL; requests++) {
 		sw_autofree char *method = sw_strndup(*requests, strcspn(*requests, " "));
-		struct route_match m;
+		struct route_match match;
 
-		if (routes_find(method, strchr(*requests, '/'), false, &m, &err) != rc ||
-		    (m.route->flags & mask) != flags)
+		if (routes_find(method, strchr(*requests, '/'), false, &match, &err) != rc ||
+		    (match.route->flags & mask) != flags)
 			fail_msg("%s", *requests);
-		free(m.name);
+		free(match.name);
 	}
 }
 
@@ -464,7 +466,7 @@ static void unsupported_requests_are_recognized(void **state)
 	assert_routes(requests, SW_EUNSUPP, 0, 0);
 }
 
-static json_t *repeated(size_t n, size_t length)
+static json_t *make_string_list(size_t n, size_t length)
 {
 	json_t *list = json_array();
 
@@ -487,8 +489,9 @@ static void filters_are_bounded(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		sw_autojson json_t *given = json_pack("{so}", cases[i].key,
-						      repeated(cases[i].n, cases[i].length)),
+		sw_autojson json_t *given =
+					   json_pack("{so}", cases[i].key,
+						     make_string_list(cases[i].n, cases[i].length)),
 				   *filters = NULL;
 		sw_autofree char *text = json_dumps(given, 0);
 
@@ -502,12 +505,13 @@ static void lists_in_requests_are_bounded(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(paths); i++) {
-		sw_autojson json_t *j = json_object();
+		sw_autojson json_t *json = json_object();
 		sw_automsg Pb__ServiceSpec *spec = NULL;
 
-		map_set(j, paths[i], repeated(10001, 1));
-		assert_int_equal(docker_read_container(j, &(struct docker_run){"c"}, &spec, &err),
-				 SW_EINVAL);
+		map_set(json, paths[i], make_string_list(10001, 1));
+		assert_int_equal(
+			docker_read_container(json, &(struct docker_run){"c"}, &spec, &err),
+			SW_EINVAL);
 		assert_non_null(strstr(err.msg, "at most 10000 entries"));
 	}
 }
@@ -537,7 +541,7 @@ int main(void)
 		cmocka_unit_test(a_container_id_maps_back_to_its_task),
 		cmocka_unit_test(the_read_only_socket_shows_no_secrets),
 		cmocka_unit_test(paths_are_routed_to_their_handlers),
-		cmocka_unit_test(any_filter_value_may_match_but_all_labels_must),
+		cmocka_unit_test(a_filter_matches_any_of_its_values_but_requires_all_labels),
 		cmocka_unit_test(only_cluster_requests_need_a_manager),
 		cmocka_unit_test(a_container_in_the_wrong_state_is_a_conflict),
 		cmocka_unit_test(unsupported_requests_are_recognized),

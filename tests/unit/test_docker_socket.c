@@ -22,13 +22,13 @@
 
 static const char *const paths[] = {"/run/swarm/docker.sock", "/run/swarm/docker-ro.sock"};
 static uv_loop_t loop;
-static unsigned starts;
+static unsigned start_attempts;
 
 /* swarm-dockerd is never found, so each attempt to start it can be counted. */
 int posix_spawnp(void);
 int posix_spawnp(void)
 {
-	starts++;
+	start_attempts++;
 	return ENOENT;
 }
 
@@ -42,20 +42,23 @@ struct group *getgrnam(const char *name)
 
 static struct docker_socket *open_sockets(void)
 {
-	static const struct agent_options o = {
+	static const struct agent_options options = {
 		.run_dir = "/run/swarm", .state_dir = "state", .docker_group = "docker"};
-	struct docker_socket *d;
+	struct docker_socket *sockets;
 	struct sw_error err;
 	struct stat st;
 
-	starts = 0;
-	assert_int_equal(docker_socket_open(&loop, &o, &d, &err), 0);
+	start_attempts = 0;
+	assert_int_equal(docker_socket_open(&loop, &options, &sockets, &err), 0);
 	for (size_t i = 0; i < SW_COUNT(paths); i++)
 		assert_true(stat(paths[i], &st) == 0 && st.st_gid == 12);
-	return d;
+	return sockets;
 }
 
-/* Starts a process that listens on `n` of the sockets. Each gets a hard link, which simulates a container's mount. */
+/*
+ * Starts a process that listens on `n` of the sockets. Each socket gets a hard link, which
+ * simulates a container's mount.
+ */
 static pid_t start_listener(int n)
 {
 	pid_t pid = fork();
@@ -83,7 +86,7 @@ static bool is_still_mounted(const char *path)
 	return stat(path, &st) == 0 && st.st_nlink == 2;
 }
 
-static void the_sockets_are_taken_from_the_old_server(void **state)
+static void the_sockets_are_taken_over_from_the_old_server(void **state)
 {
 	pid_t old = start_listener(2);
 
@@ -92,7 +95,7 @@ static void the_sockets_are_taken_from_the_old_server(void **state)
 	kill(old, SIGTERM);
 	assert_int_equal(sw_child_wait(old), 128 + SIGKILL);
 	assert_true(is_still_mounted(paths[0]) && is_still_mounted(paths[1]));
-	assert_int_equal(starts, 1);
+	assert_int_equal(start_attempts, 1);
 }
 
 static void another_program_is_not_killed(void **state)
@@ -104,29 +107,29 @@ static void another_program_is_not_killed(void **state)
 	kill(other, SIGTERM);
 	assert_int_equal(sw_child_wait(other), 128 + SIGTERM);
 	assert_false(is_still_mounted(paths[0]));
-	assert_int_equal(starts, 0);
+	assert_int_equal(start_attempts, 0);
 }
 
-static void expect_source(struct docker_socket *d, const char *given, const char *want)
+static void expect_source(struct docker_socket *sockets, const char *given, const char *expected)
 {
 	sw_automsg Pb__Mount *m = msg_new(&pb__mount__descriptor);
 
 	msg_set_str(&m->source, given);
-	docker_socket_mount(d, m);
-	assert_string_equal(m->source, want);
+	docker_socket_mount(sockets, m);
+	assert_string_equal(m->source, expected);
 }
 
 static void our_socket_is_used_only_if_the_docker_socket_is_missing(void **state)
 {
-	struct docker_socket *d = open_sockets();
+	struct docker_socket *sockets = open_sockets();
 
 	(void)state;
-	expect_source(d, "/var/run/docker.sock", paths[0]);
-	expect_source(d, "/run/docker.sock", paths[0]);
-	expect_source(d, "/run/other.sock", "/run/other.sock");
+	expect_source(sockets, "/var/run/docker.sock", paths[0]);
+	expect_source(sockets, "/run/docker.sock", paths[0]);
+	expect_source(sockets, "/run/other.sock", "/run/other.sock");
 	assert_int_equal(link(paths[0], "/run/docker.sock"), 0);
-	expect_source(d, "/run/docker.sock", "/run/docker.sock");
-	assert_int_equal(starts, 2);
+	expect_source(sockets, "/run/docker.sock", "/run/docker.sock");
+	assert_int_equal(start_attempts, 2);
 }
 
 static int setup(void **state)
@@ -150,13 +153,13 @@ static void no_client_is_left_waiting_if_the_server_cannot_start(void **state)
 	(void)state;
 	open_sockets();
 	for (size_t i = 0; i < SW_COUNT(paths); i++) {
-		struct sockaddr_un to = {.sun_family = AF_UNIX};
+		struct sockaddr_un addr = {.sun_family = AF_UNIX};
 
-		strcpy(to.sun_path, paths[i]);
+		strcpy(addr.sun_path, paths[i]);
 		clients[i] = socket(AF_UNIX, SOCK_STREAM, 0);
-		assert_int_equal(connect(clients[i], (struct sockaddr *)&to, sizeof to), 0);
+		assert_int_equal(connect(clients[i], (struct sockaddr *)&addr, sizeof addr), 0);
 	}
-	while (starts == 0)
+	while (start_attempts == 0)
 		uv_run(&loop, UV_RUN_ONCE);
 	for (size_t i = 0; i < SW_COUNT(paths); i++) {
 		assert_int_equal(recv(clients[i], &(char){0}, 1, MSG_DONTWAIT), 0);
@@ -169,8 +172,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(
 			no_client_is_left_waiting_if_the_server_cannot_start, setup, NULL),
-		cmocka_unit_test_setup_teardown(the_sockets_are_taken_from_the_old_server, setup,
-						NULL),
+		cmocka_unit_test_setup_teardown(the_sockets_are_taken_over_from_the_old_server,
+						setup, NULL),
 		cmocka_unit_test_setup_teardown(another_program_is_not_killed, setup, NULL),
 		cmocka_unit_test_setup_teardown(
 			our_socket_is_used_only_if_the_docker_socket_is_missing, setup, NULL),

@@ -2,17 +2,18 @@
 // with: lib/fake_manager.c lib/canned.c lib/msg_text.c lib/transcript.c
 // runs: swarm-dockerd swarm-tar
 /*
- * The Docker API, served by swarm-dockerd in front of a fake manager and agent (lib/fake_manager.h). A request in the
- * transcripts in data/dockerd (lib/transcript.h) has the form
+ * The Docker API, served by swarm-dockerd in front of a fake manager and agent (lib/fake_manager.h).
+ * A request in the transcripts in data/dockerd (lib/transcript.h) has the form
  *
  *     [read-only] METHOD PATH [BODY] [| FIELD...]
  *
- * Below it are the calls that it caused, except plain lookups, then the status and the body, or the given fields of the
- * body. $ID stands for the ID of the last exec instance. Answers and "header NAME: VALUE" apply to the next request;
- * "keep" makes the answers above it the defaults for the rest of the file. The body "tar" stands for a build context.
+ * It is followed by the calls that it caused (except plain lookups), the status, and the body or the
+ * given fields of the body. $ID stands for the ID of the last exec instance, and the body "tar" for a
+ * build context. Answers and "header NAME: VALUE" apply to the next request; "keep" makes the
+ * preceding answers the defaults for the rest of the file.
  *
- * A successful request is then repeated with each of its calls failing in turn. Failures that the
- * client is not told about, or that are followed by more calls, are listed after "!".
+ * A successful request is then repeated with each of its calls failing in turn. Failures that are
+ * not reported to the client, or that are followed by more calls, are listed after "!".
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -36,7 +37,7 @@
 
 #include <cmocka.h>
 
-enum { MAX_TEXT = CANNED_TEXT / 4, MAX_RESPONSE = 64 << 20, LIMIT_S = 60 };
+enum { MAX_TEXT = CANNED_TEXT / 4, MAX_RESPONSE = 64 << 20, TIMEOUT_S = 60 };
 
 static char dir[] = "/tmp/test_dockerd.XXXXXX", exec_id[65] = "$ID";
 static struct sockaddr_un sockets[2]; /* the second is read-only */
@@ -45,37 +46,38 @@ static struct sw_buf defaults = SW_BUF_INIT(MAX_TEXT), answers = SW_BUF_INIT(MAX
 static struct fake_manager *fake;
 static pid_t dockerd;
 
-static char *replace(const char *text, const char *old, const char *new)
+static char *replace_first(const char *text, const char *old, const char *new)
 {
-	const char *at = strstr(text, old);
+	const char *match = strstr(text, old);
 
-	return at != NULL ? sw_asprintf("%.*s%s%s", (int)(at - text), text, new, at + strlen(old))
-			  : sw_strdup(text);
+	return match != NULL ? sw_asprintf("%.*s%s%s", (int)(match - text), text, new,
+					   match + strlen(old))
+			     : sw_strdup(text);
 }
 
-/* Ends `text` at the separator, and returns what followed it. */
+/* Terminates `text` at the separator, and returns what followed it. */
 static char *split_at(char *text, const char *separator)
 {
-	char *at = strstr(text, separator);
+	char *match = strstr(text, separator);
 
-	if (at == NULL)
+	if (match == NULL)
 		return text + strlen(text);
-	*at = 0;
-	return at + strlen(separator);
+	*match = 0;
+	return match + strlen(separator);
 }
 
 /*
  * Returns the whole response, without carriage returns and with other control characters in octal.
  */
-static char *exchange(bool read_only, const char *request, const struct sw_buf *body)
+static char *send_request(bool read_only, const char *request, const struct sw_buf *body)
 {
 	sw_autoclose int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-	const struct timeval limit = {.tv_sec = LIMIT_S};
+	const struct timeval timeout = {.tv_sec = TIMEOUT_S};
 	struct sw_buf b = SW_BUF_INIT(MAX_RESPONSE);
 	uint8_t part[4096];
 	ssize_t n;
 
-	setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
+	setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
 	assert_int_equal(connect(fd, (struct sockaddr *)&sockets[read_only], sizeof *sockets), 0);
 	(void)!writev(fd,
 		      (struct iovec[]){{(char *)request, strlen(request)}, {body->data, body->len}},
@@ -92,50 +94,50 @@ static char *exchange(bool read_only, const char *request, const struct sw_buf *
 }
 
 /*
- * Adds the lines of `text` that begin with one of the prefixes, or all the other lines if `wanted`
+ * Adds the lines of `text` that begin with one of the prefixes, or all the other lines if `matching`
  * is false.
  */
 static void put_lines(struct transcript *t, const char *mark, char *text,
-		      const char *const *prefixes, bool wanted)
+		      const char *const *prefixes, bool matching)
 {
 	for (char *line; (line = strsep(&text, "\n")) != NULL;) {
 		bool found = false;
 
 		for (size_t i = 0; prefixes[i] != NULL; i++)
 			found |= sw_after(line, prefixes[i]) != NULL;
-		if (found == wanted)
+		if (found == matching)
 			transcript_put(t, mark, line);
 	}
 }
 
-static void put_fields(struct transcript *t, const json_t *j, char **fields)
+static void put_fields(struct transcript *t, const json_t *json, char **fields)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 
-	for (size_t i = 0; i < json_array_size(j); i++)
-		put_fields(t, json_array_get(j, i), fields);
-	for (; !json_is_array(j) && *fields != NULL; fields++) {
+	for (size_t i = 0; i < json_array_size(json); i++)
+		put_fields(t, json_array_get(json, i), fields);
+	for (; !json_is_array(json) && *fields != NULL; fields++) {
 		sw_autofree char *text =
-			json_dumps(map_get(j, *fields), JSON_COMPACT | JSON_ENCODE_ANY);
+			json_dumps(map_get(json, *fields), JSON_COMPACT | JSON_ENCODE_ANY);
 
 		sw_buf_addf(&b, "%s%s", b.len > 0 ? " " : "", text ?: "-");
 	}
 	transcript_put(t, "", sw_buf_str(&b));
 }
 
-static void put_response(struct transcript *t, char *response, const char *wanted)
+static void put_response(struct transcript *t, char *response, const char *field_list)
 {
 	static const char *const shown[] = {"Swarm:", "X-Docker-", "Content-Type: application/vnd",
 					    "Content-Type: application/x-tar", NULL};
-	sw_autofree char *body = replace(split_at(response, "\n\n"), exec_id, "$ID");
+	sw_autofree char *body = replace_first(split_at(response, "\n\n"), exec_id, "$ID");
 	sw_autofree char *status = sw_strndup(response + strlen("HTTP/1.1 "), 3);
-	sw_autojson json_t *j = json_loads(body, 0, NULL);
-	sw_autostrv char **fields = unit_words(wanted);
+	sw_autojson json_t *json = json_loads(body, 0, NULL);
+	sw_autostrv char **fields = unit_words(field_list);
 
 	transcript_put(t, "= ", status);
 	put_lines(t, "", response, shown, true);
-	if (*wanted != 0 && *status == '2')
-		put_fields(t, j, fields);
+	if (*field_list != 0 && *status == '2')
+		put_fields(t, json, fields);
 	else
 		transcript_put(t, "", body);
 }
@@ -169,7 +171,7 @@ static void fail_each_call(struct transcript *t, const char *request, const stru
 		sw_autofree char *response = NULL;
 
 		reset_fake(i);
-		response = exchange(false, request, body);
+		response = send_request(false, request, body);
 		if (strstr(response, FAKE_FAILURE) == NULL)
 			transcript_put(t, "! hides a failure of ", fake->failed_method);
 		else if (fake->calls > i)
@@ -181,9 +183,9 @@ static void run_request(struct transcript *t, const char *line)
 {
 	static const char *const lookups[] = {
 		"Info", "List", "ClusterGet", "Containers", "ImageList", "ImageInspect", NULL};
-	const char *limited = sw_after(line, "read-only ");
-	sw_autofree char *method = replace(limited ?: line, "$ID", exec_id), *request = NULL,
-			 *response = NULL;
+	const char *read_only_line = sw_after(line, "read-only ");
+	sw_autofree char *method = replace_first(read_only_line ?: line, "$ID", exec_id),
+			 *request = NULL, *response = NULL;
 	char *fields = split_at(method, " | "), *path = split_at(method, " "),
 	     *body = split_at(path, " ");
 	sw_auto(sw_buf) struct sw_buf content = SW_BUF_INIT(MAX_TEXT);
@@ -195,14 +197,14 @@ static void run_request(struct transcript *t, const char *line)
 	reset_fake(0);
 	request = sw_asprintf("%s %s HTTP/1.0\r\n%sContent-Length: %zu\r\n\r\n", method, path,
 			      sw_buf_str(&headers), content.len);
-	response = exchange(limited != NULL, request, &content);
+	response = send_request(read_only_line != NULL, request, &content);
 	assert_non_null(sw_after(response, "HTTP/1.1 "));
 	if (sw_ends_with(path, "/exec"))
 		(void)sscanf(response, "%*[^{]{\"Id\":\"%64[0-9a-f]", exec_id);
 	put_lines(t, "> ", fake->canned.requests, lookups, false);
 	put_response(t, response, fields);
-	/* An exec starts only once, HEAD has no room for a message, and filters only repeat calls. */
-	if (limited == NULL && sw_after(response, "HTTP/1.1 2") != NULL &&
+	/* An exec starts only once, HEAD can't return an error message, and filters add no new calls. */
+	if (read_only_line == NULL && sw_after(response, "HTTP/1.1 2") != NULL &&
 	    sw_after(path, "/exec/") == NULL && !sw_streq(method, "HEAD") &&
 	    !sw_streq(body, "tar") && strstr(path, "filters=") == NULL)
 		fail_each_call(t, request, &content);
@@ -265,16 +267,17 @@ static void stop_dockerd(void)
 	dockerd = 0;
 }
 
-static void start_dockerd(char *idle)
+static void start_dockerd(char *idle_timeout)
 {
 	sw_autofree char *program = sw_sibling_path("swarm-dockerd");
-	char *argv[] = {program, "--run-dir", dir, "--state-dir", dir, "--idle", idle, NULL};
+	char *argv[] = {program, "--run-dir", dir,          "--state-dir",
+			dir,     "--idle",    idle_timeout, NULL};
 	sw_autoclose int full = open_socket(0), read_only = open_socket(1);
-	struct sw_error e;
+	struct sw_error err;
 
 	stop_dockerd();
-	assert_int_equal(sw_spawn(argv, (const int[]){-1, -1, 2, full, read_only}, 5, &dockerd, &e),
-			 0);
+	assert_int_equal(
+		sw_spawn(argv, (const int[]){-1, -1, 2, full, read_only}, 5, &dockerd, &err), 0);
 }
 
 static void set_answers(const char *text)
@@ -287,7 +290,7 @@ static void set_answers(const char *text)
 
 static void assert_response(const char *request, const char *part)
 {
-	sw_autofree char *response = exchange(false, request, &(struct sw_buf){0});
+	sw_autofree char *response = send_request(false, request, &(struct sw_buf){0});
 
 	if (strstr(response, part) == NULL)
 		fail_msg("expected %s in %s", part, response);
@@ -345,24 +348,25 @@ static void top_lists_the_processes_of_a_cgroup(void **state)
 static void cpu_times_are_spread_over_all_processors(void **state)
 {
 	long cpus = sysconf(_SC_NPROCESSORS_ONLN);
-	sw_autofree char *wanted = sw_asprintf(
+	sw_autofree char *expected = sw_asprintf(
 		"%ld]},\"system_cpu_usage\":%ld,\"online_cpus\":%ld}", 6000 / cpus, 7 * cpus, cpus);
 
 	(void)state;
 	set_answers(
 		"answer Containers containers { assignment { task { } } revision { task { } } }\n"
 		"answer TaskUsage time_ns: 7 tasks { cpu_ns: 6000 }\n");
-	assert_response("GET /containers/c/stats?stream=0&one-shot=1 HTTP/1.0\r\n\r\n", wanted);
+	assert_response("GET /containers/c/stats?stream=0&one-shot=1 HTTP/1.0\r\n\r\n", expected);
 }
 
 /* Returns the server's exit status, or -1 once it has made `n` more calls. */
 static int await_exit_or_calls(unsigned n)
 {
-	unsigned wanted = fake->calls + n;
+	unsigned target_calls = fake->calls + n;
 	int status = -1;
 
-	for (unsigned ms = 0; fake->calls < wanted && !sw_child_ended(dockerd, &status); ms++) {
-		assert_true(ms < LIMIT_S * 1000);
+	for (unsigned ms = 0; fake->calls < target_calls && !sw_child_ended(dockerd, &status);
+	     ms++) {
+		assert_true(ms < TIMEOUT_S * 1000);
 		usleep(1000);
 	}
 	if (status >= 0)
@@ -395,7 +399,8 @@ static void a_mounted_socket_or_a_client_keeps_the_server_running(void **state)
 		assert_int_equal(await_exit_or_calls(5), -1);
 		assert_int_equal(connect(fd, (struct sockaddr *)&sockets[i], sizeof *sockets), 0);
 		assert_int_equal(await_exit_or_calls(5), -1);
-		fake->canned.given[0] = '#'; /* the containers are gone */
+		fake->canned.given[0] =
+			'#'; /* comments out the answer, so there are no containers */
 		assert_int_equal(await_exit_or_calls(5), -1);
 		close(fd);
 		assert_int_equal(await_exit_or_calls(1000), 0);
@@ -414,7 +419,7 @@ static int setup(void **state)
 
 static int teardown(void **state)
 {
-	struct sw_error e;
+	struct sw_error err;
 
 	(void)state;
 	stop_dockerd();
@@ -422,7 +427,7 @@ static int teardown(void **state)
 	sw_buf_fini(&defaults);
 	sw_buf_fini(&answers);
 	sw_buf_fini(&headers);
-	return sw_remove_tree(dir, &e);
+	return sw_remove_tree(dir, &err);
 }
 
 int main(void)

@@ -18,19 +18,19 @@
 
 #include "tests/unit/cases.h"
 
-static json_t *load(const char *name)
+static json_t *load_cases(const char *name)
 {
 	sw_autofree char *path = sw_asprintf("%s/dockerfile/%s", SW_CASES, name);
-	json_t *j = json_load_file(path, 0, NULL);
+	json_t *json = json_load_file(path, 0, NULL);
 
-	if (j == NULL)
+	if (json == NULL)
 		skip_without(path);
-	return j;
+	return json;
 }
 
-static const char *field(const json_t *c, const char *key)
+static const char *string_field(const json_t *test_case, const char *key)
 {
-	return json_string_value(json_object_get(c, key));
+	return json_string_value(json_object_get(test_case, key));
 }
 
 /* ---- words ---- */
@@ -38,12 +38,12 @@ static const char *field(const json_t *c, const char *key)
 static const char *env_get(void *ctx, const char *name)
 {
 	size_t i;
-	json_t *v;
+	json_t *entry;
 	const char *found = NULL;
 
-	json_array_foreach((json_t *)ctx, i, v)
+	json_array_foreach((json_t *)ctx, i, entry)
 	{
-		const char *s = json_string_value(v);
+		const char *s = json_string_value(entry);
 		size_t n = strlen(name);
 
 		if (strncmp(s, name, n) == 0 && s[n] == '=')
@@ -54,39 +54,40 @@ static const char *env_get(void *ctx, const char *name)
 
 static void run_word_cases(const char *file, bool split)
 {
-	json_t *j = load(file), *c;
+	json_t *json = load_cases(file), *test_case;
 	size_t i, k;
 
-	json_array_foreach(json_object_get(j, "cases"), i, c)
+	json_array_foreach(json_object_get(json, "cases"), i, test_case)
 	{
-		json_t *env = json_object_get(c, "env"), *want = json_object_get(c, "words"), *w;
-		struct bld_shell s = {.get = env_get, .ctx = env};
-		const char *input = field(c, "input");
-		bool ok = sw_streq(field(c, "expect"), "ok");
+		json_t *env = json_object_get(test_case, "env"),
+		       *expected = json_object_get(test_case, "words"), *item;
+		struct bld_shell shell = {.get = env_get, .ctx = env};
+		const char *input = string_field(test_case, "input");
+		bool ok = sw_streq(string_field(test_case, "expect"), "ok");
 		struct sw_error err = {0};
-		sw_autofree char *one = NULL;
-		char **many = NULL;
+		sw_autofree char *word = NULL;
+		char **words = NULL;
 		int rc;
 
 		if (env == NULL)
-			s.ctx = json_object_get(j, "env");
-		rc = split ? bld_shell_words(&s, input, &many, &err)
-			   : bld_shell_word(&s, input, &one, &err);
+			shell.ctx = json_object_get(json, "env");
+		rc = split ? bld_shell_words(&shell, input, &words, &err)
+			   : bld_shell_word(&shell, input, &word, &err);
 		if ((rc == 0) != ok)
 			fail_msg("%s: %s gave %d %s", file, input, rc, err.msg);
-		if (!ok && field(c, "error_contains") != NULL)
-			assert_non_null(strstr(err.msg, field(c, "error_contains")));
-		if (ok && !split && !sw_streq(one, field(c, "value")))
-			fail_msg("%s: %s gave \"%s\", not \"%s\"", file, input, one,
-				 field(c, "value"));
+		if (!ok && string_field(test_case, "error_contains") != NULL)
+			assert_non_null(strstr(err.msg, string_field(test_case, "error_contains")));
+		if (ok && !split && !sw_streq(word, string_field(test_case, "value")))
+			fail_msg("%s: %s gave \"%s\", not \"%s\"", file, input, word,
+				 string_field(test_case, "value"));
 		if (ok && split) {
-			assert_int_equal(sw_strv_len(many), json_array_size(want));
-			json_array_foreach(want, k, w)
-				assert_string_equal(many[k], json_string_value(w));
+			assert_int_equal(sw_strv_len(words), json_array_size(expected));
+			json_array_foreach(expected, k, item)
+				assert_string_equal(words[k], json_string_value(item));
 		}
-		sw_strv_free(many);
+		sw_strv_free(words);
 	}
-	json_decref(j);
+	json_decref(json);
 }
 
 static void variables_in_words_are_expanded(void **state)
@@ -113,28 +114,28 @@ static void word_nesting_and_size_are_bounded(void **state)
 	struct sw_buf b = SW_BUF_INIT(1 << 20);
 	struct sw_error err;
 	sw_autofree char *ret = NULL;
-	struct bld_shell s = {0};
+	struct bld_shell shell = {0};
 
 	(void)state;
 	for (int i = 0; i < 1000; i++)
 		sw_buf_adds(&b, "${a:-");
-	assert_int_equal(bld_shell_word(&s, sw_buf_str(&b), &ret, &err), SW_ETOOBIG);
+	assert_int_equal(bld_shell_word(&shell, sw_buf_str(&b), &ret, &err), SW_ETOOBIG);
 	sw_buf_reset(&b);
 	sw_autofree char *big = sw_alloc(100001);
 	memset(big, 'x', 100000);
 	for (int i = 0; i < 100; i++)
 		sw_buf_adds(&b, "$a");
-	s.get = constant_value;
-	s.ctx = big;
-	assert_int_equal(bld_shell_word(&s, sw_buf_str(&b), &ret, &err), SW_ETOOBIG);
+	shell.get = constant_value;
+	shell.ctx = big;
+	assert_int_equal(bld_shell_word(&shell, sw_buf_str(&b), &ret, &err), SW_ETOOBIG);
 	/* A pathological pattern also terminates, whether it matches or not. */
-	(void)!bld_shell_word(&s, "${a//*a*b*c*d*e*f*g*h*i*j*k/y}", &ret, &err);
+	(void)!bld_shell_word(&shell, "${a//*a*b*c*d*e*f*g*h*i*j*k/y}", &ret, &err);
 	sw_buf_fini(&b);
 }
 
 /* ---- the parser ---- */
 
-static void quote(struct sw_buf *b, const char *s)
+static void put_quoted(struct sw_buf *b, const char *s)
 {
 	sw_buf_addc(b, '"');
 	for (; *s != 0; s++) {
@@ -160,12 +161,12 @@ static void dump_node(struct sw_buf *b, const struct bld_node *n)
 		sw_buf_addc(b, (char)(*s >= 'A' && *s <= 'Z' ? *s | 0x20 : *s));
 	for (size_t i = 0; i < sw_strv_len(n->flags); i++) {
 		sw_buf_adds(b, i == 0 ? " [" : " ");
-		quote(b, n->flags[i]);
+		put_quoted(b, n->flags[i]);
 	}
 	sw_buf_adds(b, n->flags != NULL ? "]" : "");
 	for (size_t i = 0; i < sw_strv_len(n->args); i++) {
 		sw_buf_addc(b, ' ');
-		quote(b, n->args[i]);
+		put_quoted(b, n->args[i]);
 		if (pairs && i % 2 == 1)
 			sw_buf_adds(b, n->pair_form == BLD_PAIR_EQUALS ? " \"=\"" : " \"\"");
 	}
@@ -176,7 +177,7 @@ static void dump_node(struct sw_buf *b, const struct bld_node *n)
 	sw_buf_addc(b, ')');
 }
 
-static char *dump(const struct bld_file *f)
+static char *dump_file(const struct bld_file *f)
 {
 	struct sw_buf b = SW_BUF_INIT(1 << 20);
 
@@ -189,10 +190,10 @@ static char *dump(const struct bld_file *f)
 }
 
 /* The reference parser accepts \u0000 in an argument. No program can receive it, so we refuse it. */
-static void cut_zero_byte_line(char *text, size_t *len, char *want)
+static void remove_zero_byte_line(char *text, size_t *len, char *expected)
 {
 	char *line = strstr(text, "\\u0000");
-	char *result = strstr(want, "\\x00");
+	char *result = strstr(expected, "\\x00");
 	struct bld_file f;
 	struct sw_error err;
 
@@ -201,7 +202,7 @@ static void cut_zero_byte_line(char *text, size_t *len, char *want)
 	assert_int_equal(bld_file_parse(text, *len, &f, NULL, &err), SW_EINVAL);
 	while (line > text && line[-1] != '\n')
 		line--;
-	while (result > want && result[-1] != '\n')
+	while (result > expected && result[-1] != '\n')
 		result--;
 	*line = *result = 0;
 	*len = strlen(text);
@@ -219,7 +220,7 @@ static void the_parser_agrees_with_the_reference_dumps(void **state)
 	for (struct dirent *e; (e = readdir(d)) != NULL;) {
 		sw_autofree char *in = sw_asprintf("%s/%s/Dockerfile", dir, e->d_name);
 		sw_autofree char *out = sw_asprintf("%s/%s/result", dir, e->d_name);
-		sw_autofree char *text = NULL, *want = NULL, *got = NULL;
+		sw_autofree char *text = NULL, *expected = NULL, *actual = NULL;
 		struct bld_file f;
 		struct sw_error err;
 		size_t len;
@@ -227,17 +228,17 @@ static void the_parser_agrees_with_the_reference_dumps(void **state)
 		if (*e->d_name == '.')
 			continue;
 		assert_int_equal(sw_read_file(in, 1 << 20, &text, &len, &err), 0);
-		assert_int_equal(sw_read_file(out, 1 << 20, &want, NULL, &err), 0);
+		assert_int_equal(sw_read_file(out, 1 << 20, &expected, NULL, &err), 0);
 		if (sw_streq(e->d_name, "json"))
-			cut_zero_byte_line(text, &len, want);
+			remove_zero_byte_line(text, &len, expected);
 		if (bld_file_parse(text, len, &f, NULL, &err) != 0)
 			fail_msg("%s: %s", e->d_name, err.msg);
-		got = dump(&f);
-		want[strcspn(want, "\r")] = 0;
-		for (size_t k = strlen(want); k > 0 && want[k - 1] == '\n';)
-			want[--k] = 0;
-		if (!sw_streq(got, want))
-			fail_msg("%s:\n%s\n--- wanted\n%s", e->d_name, got, want);
+		actual = dump_file(&f);
+		expected[strcspn(expected, "\r")] = 0;
+		for (size_t k = strlen(expected); k > 0 && expected[k - 1] == '\n';)
+			expected[--k] = 0;
+		if (!sw_streq(actual, expected))
+			fail_msg("%s:\n%s\n--- wanted\n%s", e->d_name, actual, expected);
 		bld_file_fini(&f);
 		n++;
 	}
@@ -247,61 +248,63 @@ static void the_parser_agrees_with_the_reference_dumps(void **state)
 
 /* ---- instructions ---- */
 
-static json_t *strings(char **v, size_t from, size_t to)
+static json_t *string_array(char **strv, size_t from, size_t to)
 {
 	json_t *a = json_array();
 
 	for (size_t i = from; i < to; i++)
-		json_array_append_new(a, json_string(v[i]));
+		json_array_append_new(a, json_string(strv[i]));
 	return a;
 }
 
-static json_t *pairs(char **v)
+static json_t *pair_array(char **strv)
 {
 	json_t *a = json_array();
 
-	for (size_t i = 0; v[i] != NULL; i += 2)
-		json_array_append_new(a, strings(v, i, i + 2));
+	for (size_t i = 0; strv[i] != NULL; i += 2)
+		json_array_append_new(a, string_array(strv, i, i + 2));
 	return a;
 }
 
-static void put_string(json_t *o, const char *key, const char *value)
+static void put_string(json_t *object, const char *key, const char *value)
 {
 	if (value != NULL)
-		json_object_set_new(o, key, json_string(value));
+		json_object_set_new(object, key, json_string(value));
 }
 
-static void put_copy(json_t *o, const struct bld_instr *i)
+static void put_copy(json_t *object, const struct bld_instr *instr)
 {
-	char **a = i->node->args;
-	size_t n = sw_strv_len(a);
+	char **args = instr->node->args;
+	size_t n = sw_strv_len(args);
 	json_t *docs = json_array(), *sources = json_array();
 
 	for (size_t k = 0; k + 1 < n; k++) {
-		int h = bld_heredoc_index(i->node, k);
+		int heredoc = bld_heredoc_index(instr->node, k);
 
-		if (h < 0)
-			json_array_append_new(sources, json_string(a[k]));
+		if (heredoc < 0)
+			json_array_append_new(sources, json_string(args[k]));
 		else
-			json_array_append_new(docs, json_pack("{s:s, s:s}", "data",
-							      i->node->heredocs[h].text, "path",
-							      i->node->heredocs[h].name));
+			json_array_append_new(docs,
+					      json_pack("{s:s, s:s}", "data",
+							instr->node->heredocs[heredoc].text, "path",
+							instr->node->heredocs[heredoc].name));
 	}
-	put_string(o, "dest", a[n - 1]);
-	put_string(o, "from", sw_is_empty(i->flag[BLD_F_FROM]) ? NULL : i->flag[BLD_F_FROM]);
-	put_string(o, "chown", i->flag[BLD_F_CHOWN]);
-	put_string(o, "chmod", i->flag[BLD_F_CHMOD]);
-	if (bld_instr_has_flag(i, BLD_F_LINK))
-		json_object_set_new(o, "link", json_true());
-	json_object_set_new(o, "sources",
+	put_string(object, "dest", args[n - 1]);
+	put_string(object, "from",
+		   sw_is_empty(instr->flag[BLD_F_FROM]) ? NULL : instr->flag[BLD_F_FROM]);
+	put_string(object, "chown", instr->flag[BLD_F_CHOWN]);
+	put_string(object, "chmod", instr->flag[BLD_F_CHMOD]);
+	if (bld_instr_has_flag(instr, BLD_F_LINK))
+		json_object_set_new(object, "link", json_true());
+	json_object_set_new(object, "sources",
 			    json_array_size(sources) > 0 ? json_incref(sources) : json_null());
 	if (json_array_size(docs) > 0)
-		json_object_set(o, "heredocs", docs);
+		json_object_set(object, "heredocs", docs);
 	json_decref(docs);
 	json_decref(sources);
 }
 
-static void put_run(json_t *o, const struct bld_instr *i)
+static void put_run(json_t *object, const struct bld_instr *instr)
 {
 	static const struct {
 		enum bld_flag flag;
@@ -310,63 +313,63 @@ static void put_run(json_t *o, const struct bld_instr *i)
 		{BLD_F_MOUNT, "mount"}, {BLD_F_NETWORK, "network"}, {BLD_F_SECURITY, "security"}};
 	json_t *files = json_array(), *used = json_array();
 
-	for (size_t k = 0; k < i->node->n_heredocs; k++)
+	for (size_t k = 0; k < instr->node->n_heredocs; k++)
 		json_array_append_new(files,
-				      json_pack("{s:s, s:s}", "name", i->node->heredocs[k].name,
-						"data", i->node->heredocs[k].text));
+				      json_pack("{s:s, s:s}", "name", instr->node->heredocs[k].name,
+						"data", instr->node->heredocs[k].text));
 	for (size_t k = 0; k < SW_COUNT(shown); k++)
-		if (i->flag[shown[k].flag] != NULL)
+		if (instr->flag[shown[k].flag] != NULL)
 			json_array_append_new(used, json_string(shown[k].name));
 	if (json_array_size(files) > 0)
-		json_object_set(o, "files", files);
+		json_object_set(object, "files", files);
 	if (json_array_size(used) > 0)
-		json_object_set(o, "flags", used);
+		json_object_set(object, "flags", used);
 	json_decref(files);
 	json_decref(used);
 }
 
-static void put_health(json_t *o, const struct bld_instr *i)
+static void put_health(json_t *object, const struct bld_instr *instr)
 {
-	char **a = i->node->args;
-	json_t *h = json_object(), *test;
+	char **args = instr->node->args;
+	json_t *health = json_object(), *test;
 
-	if (strcasecmp(a[0], "NONE") == 0) {
+	if (strcasecmp(args[0], "NONE") == 0) {
 		test = json_pack("[s]", "NONE");
 	} else {
 		test = json_array();
-		json_array_append_new(test, json_string(i->node->json ? "CMD" : "CMD-SHELL"));
-		json_t *rest = strings(a, 1, sw_strv_len(a));
+		json_array_append_new(test, json_string(instr->node->json ? "CMD" : "CMD-SHELL"));
+		json_t *rest = string_array(args, 1, sw_strv_len(args));
 		json_array_extend(test, rest);
 		json_decref(rest);
 	}
-	json_object_set_new(h, "test", test);
+	json_object_set_new(health, "test", test);
 	const struct {
 		const char *key;
 		uint64_t value;
-	} times[] = {{"interval_ns", i->health.interval_ns},
-		     {"timeout_ns", i->health.timeout_ns},
-		     {"start_period_ns", i->health.start_period_ns},
-		     {"start_interval_ns", i->health.start_interval_ns},
-		     {"retries", (uint64_t)i->health.retries}};
+	} times[] = {{"interval_ns", instr->health.interval_ns},
+		     {"timeout_ns", instr->health.timeout_ns},
+		     {"start_period_ns", instr->health.start_period_ns},
+		     {"start_interval_ns", instr->health.start_interval_ns},
+		     {"retries", (uint64_t)instr->health.retries}};
 	for (size_t k = 0; k < SW_COUNT(times); k++)
 		if (times[k].value != 0)
-			json_object_set_new(h, times[k].key,
+			json_object_set_new(health, times[k].key,
 					    json_integer((json_int_t)times[k].value));
-	json_object_set_new(o, "health", h);
+	json_object_set_new(object, "health", health);
 }
 
-static int by_text(const void *a, const void *b)
+static int compare_strings(const void *a, const void *b)
 {
 	return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-static json_t *args_of(char **a)
+static json_t *args_of(char **args)
 {
 	json_t *out = json_array();
 
-	for (; *a != NULL; a++) {
-		const char *eq = strchr(*a, '=');
-		sw_autofree char *key = sw_strndup(*a, strcspn(*a, "="));
+	for (; *args != NULL; args++) {
+		const char *eq = strchr(*args, '=');
+		sw_autofree char *key = sw_strndup(*args, strcspn(*args, "="));
 
 		json_array_append_new(out, json_pack("{s:s, s:s?}", "key", key, "value",
 						     eq != NULL ? eq + 1 : NULL));
@@ -374,65 +377,66 @@ static json_t *args_of(char **a)
 	return out;
 }
 
-static json_t *command_json(const struct bld_instr *i)
+static json_t *command_json(const struct bld_instr *instr)
 {
-	json_t *o = json_pack("{s:s}", "name", i->node->name);
-	char **a = i->node->args;
-	size_t n = sw_strv_len(a);
+	json_t *object = json_pack("{s:s}", "name", instr->node->name);
+	char **args = instr->node->args;
+	size_t n = sw_strv_len(args);
 	sw_autofree char *trigger = NULL;
 
-	switch (i->kind) {
+	switch (instr->kind) {
 	case BLD_CMD:
 	case BLD_ENTRYPOINT:
 	case BLD_RUN:
-		json_object_set_new(o, "cmd", strings(a, 0, n));
-		json_object_set_new(o, "shell_form", json_boolean(!i->node->json));
-		if (i->kind == BLD_RUN)
-			put_run(o, i);
+		json_object_set_new(object, "cmd", string_array(args, 0, n));
+		json_object_set_new(object, "shell_form", json_boolean(!instr->node->json));
+		if (instr->kind == BLD_RUN)
+			put_run(object, instr);
 		break;
 	case BLD_ADD:
 	case BLD_COPY:
-		put_copy(o, i);
+		put_copy(object, instr);
 		break;
 	case BLD_ENV:
 	case BLD_LABEL:
-		json_object_set_new(o, i->kind == BLD_ENV ? "env" : "labels", pairs(a));
+		json_object_set_new(object, instr->kind == BLD_ENV ? "env" : "labels",
+				    pair_array(args));
 		break;
 	case BLD_EXPOSE:
-		qsort(a, n, sizeof *a, by_text);
-		json_object_set_new(o, "ports", strings(a, 0, n));
+		qsort(args, n, sizeof *args, compare_strings);
+		json_object_set_new(object, "ports", string_array(args, 0, n));
 		break;
 	case BLD_VOLUME:
-		json_object_set_new(o, "volumes", strings(a, 0, n));
+		json_object_set_new(object, "volumes", string_array(args, 0, n));
 		break;
 	case BLD_SHELL:
-		json_object_set_new(o, "shell", strings(a, 0, n));
+		json_object_set_new(object, "shell", string_array(args, 0, n));
 		break;
 	case BLD_ARG:
-		json_object_set_new(o, "args", args_of(a));
+		json_object_set_new(object, "args", args_of(args));
 		break;
 	case BLD_HEALTHCHECK:
-		put_health(o, i);
+		put_health(object, instr);
 		break;
 	case BLD_ONBUILD:
-		trigger = bld_instr_trigger(i);
-		put_string(o, "expression", trigger);
+		trigger = bld_instr_trigger(instr);
+		put_string(object, "expression", trigger);
 		break;
 	default:
-		put_string(o,
-			   i->kind == BLD_MAINTAINER   ? "maintainer"
-			   : i->kind == BLD_WORKDIR    ? "path"
-			   : i->kind == BLD_STOPSIGNAL ? "signal"
-						       : "user",
-			   a[0]);
+		put_string(object,
+			   instr->kind == BLD_MAINTAINER   ? "maintainer"
+			   : instr->kind == BLD_WORKDIR    ? "path"
+			   : instr->kind == BLD_STOPSIGNAL ? "signal"
+							   : "user",
+			   args[0]);
 	}
-	return o;
+	return object;
 }
 
-/* The reference parser keeps the tabs of <<- in RUN's text and removes them later; ours removes them at once. */
-static void strip_heredoc_tabs(const struct bld_instr *i, json_t *c)
+/* The reference parser keeps the tabs of <<- in RUN's text until later; ours removes them at once. */
+static void strip_heredoc_tabs(const struct bld_instr *instr, json_t *command)
 {
-	json_t *files = json_object_get(c, "files"), *f;
+	json_t *files = json_object_get(command, "files"), *f;
 	size_t k;
 
 	json_array_foreach(files, k, f)
@@ -440,7 +444,7 @@ static void strip_heredoc_tabs(const struct bld_instr *i, json_t *c)
 		struct sw_buf b = SW_BUF_INIT(1 << 20);
 		const char *data = json_string_value(json_object_get(f, "data"));
 
-		if (k >= i->node->n_heredocs || !i->node->heredocs[k].chomp)
+		if (k >= instr->node->n_heredocs || !instr->node->heredocs[k].chomp)
 			continue;
 		for (const char *s = data; *s != 0; s++)
 			if (*s != '\t' || (s != data && s[-1] != '\n' && s[-1] != '\t'))
@@ -451,91 +455,104 @@ static void strip_heredoc_tabs(const struct bld_instr *i, json_t *c)
 }
 
 /* An empty list and a missing one are equivalent here. */
-static void drop_nulls(json_t *j)
+static void drop_nulls(json_t *json)
 {
 	const char *key;
-	json_t *v;
+	json_t *value;
 	void *tmp;
 
-	json_object_foreach_safe(j, tmp, key, v) if (json_is_null(v) ||
-						     (json_is_array(v) && json_array_size(v) == 0))
-		json_object_del(j, key);
+	json_object_foreach_safe(json, tmp, key,
+				 value) if (json_is_null(value) ||
+					    (json_is_array(value) && json_array_size(value) == 0))
+		json_object_del(json, key);
 }
 
-static void compare_stages(const char *name, const struct bld_program *p, json_t *want)
+static void compare_stages(const char *name, const struct bld_program *p, json_t *expected)
 {
-	assert_int_equal(p->n, json_array_size(want));
+	assert_int_equal(p->n, json_array_size(expected));
 	for (size_t s = 0; s < p->n; s++) {
-		json_t *w = json_array_get(want, s), *cmds = json_object_get(w, "commands");
-		const struct bld_stage *st = &p->stages[s];
+		json_t *expected_stage = json_array_get(expected, s),
+		       *cmds = json_object_get(expected_stage, "commands");
+		const struct bld_stage *stage = &p->stages[s];
 
-		assert_string_equal(st->base, field(w, "base"));
-		assert_string_equal(st->name != NULL ? st->name : "",
-				    field(w, "name") != NULL ? field(w, "name") : "");
-		assert_string_equal(st->platform != NULL ? st->platform : "",
-				    field(w, "platform") != NULL ? field(w, "platform") : "");
-		assert_int_equal(st->n, json_array_size(cmds));
-		for (size_t k = 0; k < st->n; k++) {
-			json_t *got = command_json(&st->instr[k]), *c = json_array_get(cmds, k);
+		assert_string_equal(stage->base, string_field(expected_stage, "base"));
+		assert_string_equal(stage->name != NULL ? stage->name : "",
+				    string_field(expected_stage, "name") != NULL
+					    ? string_field(expected_stage, "name")
+					    : "");
+		assert_string_equal(stage->platform != NULL ? stage->platform : "",
+				    string_field(expected_stage, "platform") != NULL
+					    ? string_field(expected_stage, "platform")
+					    : "");
+		assert_int_equal(stage->n, json_array_size(cmds));
+		for (size_t k = 0; k < stage->n; k++) {
+			json_t *actual = command_json(&stage->instr[k]),
+			       *command = json_array_get(cmds, k);
 
-			drop_nulls(got);
-			drop_nulls(c);
-			strip_heredoc_tabs(&st->instr[k], c);
-			if (!json_equal(got, c))
+			drop_nulls(actual);
+			drop_nulls(command);
+			strip_heredoc_tabs(&stage->instr[k], command);
+			if (!json_equal(actual, command))
 				fail_msg("%s: %s\n--- expected %s", name,
-					 json_dumps(got, JSON_SORT_KEYS),
-					 json_dumps(c, JSON_SORT_KEYS));
-			json_decref(got);
+					 json_dumps(actual, JSON_SORT_KEYS),
+					 json_dumps(command, JSON_SORT_KEYS));
+			json_decref(actual);
 		}
 	}
 }
 
-static void run_case(const json_t *c)
+static void run_case(const json_t *test_case)
 {
-	sw_autofree char *text = sw_asprintf(
-		"%s%s", field(c, "stage_prefix") != NULL ? field(c, "stage_prefix") : "",
-		field(c, "dockerfile"));
+	sw_autofree char *text = sw_asprintf("%s%s",
+					     string_field(test_case, "stage_prefix") != NULL
+						     ? string_field(test_case, "stage_prefix")
+						     : "",
+					     string_field(test_case, "dockerfile"));
 	struct bld_file f = {0};
 	struct bld_program p = {0};
 	struct sw_error err = {0};
-	bool ok = sw_streq(field(c, "expect"), "ok");
-	const char *want =
-		field(c, "error_contains") != NULL ? field(c, "error_contains") : field(c, "error");
+	bool ok = sw_streq(string_field(test_case, "expect"), "ok");
+	const char *expected = string_field(test_case, "error_contains") != NULL
+				       ? string_field(test_case, "error_contains")
+				       : string_field(test_case, "error");
 	int rc = bld_file_parse(text, strlen(text), &f, NULL, &err);
 
 	if (rc == 0)
 		rc = bld_program_make(&f, &p, NULL, &err);
 	if ((rc == 0) != ok)
-		fail_msg("%s: gave %d %s", field(c, "name"), rc, err.msg);
-	if (!ok && want != NULL) {
-		const char *line = strstr(want, "on line ");
-		const char *cut = line != NULL ? strstr(line, ": ") : NULL;
+		fail_msg("%s: gave %d %s", string_field(test_case, "name"), rc, err.msg);
+	if (!ok && expected != NULL) {
+		const char *line = strstr(expected, "on line ");
+		const char *colon = line != NULL ? strstr(line, ": ") : NULL;
 		/* Several suggestions may be equally close, so this one is not compared. */
-		const char *hint = strstr(want, " (did you mean A");
-		sw_autofree char *message = sw_strdup(cut != NULL ? cut + 2 : want);
+		const char *hint = strstr(expected, " (did you mean A");
+		sw_autofree char *message = sw_strdup(colon != NULL ? colon + 2 : expected);
 
 		if (hint != NULL)
 			message[strcspn(message, "(") - 1] = 0;
 		if (strchr(message, '(') != NULL && strstr(message, "did you mean a") != NULL)
 			message[strcspn(message, "(") - 1] = 0;
 		if (strstr(err.msg, message) == NULL)
-			fail_msg("%s: says \"%s\", expected \"%s\"", field(c, "name"), err.msg,
-				 message);
+			fail_msg("%s: says \"%s\", expected \"%s\"",
+				 string_field(test_case, "name"), err.msg, message);
 	}
 	if (ok) {
-		const char *want_dump = field(c, "dump");
-		sw_autofree char *got = dump(&f);
-		json_t *warnings = json_object_get(c, "warnings"), *w;
+		const char *expected_dump = string_field(test_case, "dump");
+		sw_autofree char *actual = dump_file(&f);
+		json_t *warnings = json_object_get(test_case, "warnings"), *warning;
 		size_t k;
 
-		if (want_dump != NULL && !sw_streq(got, want_dump))
-			fail_msg("%s:\n%s\n--- wanted\n%s", field(c, "name"), got, want_dump);
+		if (expected_dump != NULL && !sw_streq(actual, expected_dump))
+			fail_msg("%s:\n%s\n--- wanted\n%s", string_field(test_case, "name"), actual,
+				 expected_dump);
 		assert_int_equal(p.n_meta > 0 ? 1 : 0,
-				 json_array_size(json_object_get(c, "meta_args")) > 0 ? 1 : 0);
-		compare_stages(field(c, "name"), &p, json_object_get(c, "stages"));
+				 json_array_size(json_object_get(test_case, "meta_args")) > 0 ? 1
+											      : 0);
+		compare_stages(string_field(test_case, "name"), &p,
+			       json_object_get(test_case, "stages"));
 		assert_int_equal(f.warnings.n, json_array_size(warnings));
-		json_array_foreach(warnings, k, w)
-			assert_string_equal(f.warnings.items[k].text, json_string_value(w));
+		json_array_foreach(warnings, k, warning)
+			assert_string_equal(f.warnings.items[k].text, json_string_value(warning));
 	}
 	bld_program_fini(&p);
 	bld_file_fini(&f);
@@ -543,11 +560,11 @@ static void run_case(const json_t *c)
 
 static void run_instruction_cases(const char *file)
 {
-	json_t *j = load(file), *c;
+	json_t *json = load_cases(file), *test_case;
 	size_t i;
 
-	json_array_foreach(json_object_get(j, "cases"), i, c) run_case(c);
-	json_decref(j);
+	json_array_foreach(json_object_get(json, "cases"), i, test_case) run_case(test_case);
+	json_decref(json);
 }
 
 static void instruction_cases_pass(void **state)
@@ -595,30 +612,30 @@ static void stages_are_found_by_name_and_number(void **state)
 
 static void instructions_have_the_right_line_numbers(void **state)
 {
-	json_t *j = load("line-numbers.json"), *c;
+	json_t *json = load_cases("line-numbers.json"), *test_case;
 	size_t i;
 
 	(void)state;
-	json_array_foreach(json_object_get(j, "cases"), i, c)
+	json_array_foreach(json_object_get(json, "cases"), i, test_case)
 	{
-		json_t *lines = json_object_get(c, "child_lines");
-		const char *text = field(c, "dockerfile");
+		json_t *lines = json_object_get(test_case, "child_lines");
+		const char *text = string_field(test_case, "dockerfile");
 		struct bld_file f;
 		struct sw_error err;
 
 		assert_int_equal(bld_file_parse(text, strlen(text), &f, NULL, &err), 0);
 		assert_int_equal(f.n, json_array_size(lines));
 		for (size_t k = 0; k < f.n; k++) {
-			json_t *l = json_array_get(lines, k);
+			json_t *range = json_array_get(lines, k);
 
 			assert_int_equal(f.nodes[k].pos.line,
-					 json_integer_value(json_array_get(l, 0)));
+					 json_integer_value(json_array_get(range, 0)));
 			assert_int_equal(f.nodes[k].pos.last_line,
-					 json_integer_value(json_array_get(l, 1)));
+					 json_integer_value(json_array_get(range, 1)));
 		}
 		bld_file_fini(&f);
 	}
-	json_decref(j);
+	json_decref(json);
 }
 
 static void a_message_shows_the_line_and_a_caret(void **state)
@@ -714,14 +731,14 @@ static void docker_build_checks_give_warnings(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		struct bld_warnings w = {0};
-		sw_autofree char *off =
+		sw_autofree char *with_skip =
 			sw_asprintf("# check=skip=%s\n%s", cases[i].rule, cases[i].text);
 
 		check_text(cases[i].text, &w);
 		if (!has_warning(&w, cases[i].rule, cases[i].line))
 			fail_msg("no %s for %s", cases[i].rule, cases[i].text);
 		bld_warnings_fini(&w);
-		check_text(off, &w);
+		check_text(with_skip, &w);
 		if (has_warning(&w, cases[i].rule, cases[i].line + 1))
 			fail_msg("%s in spite of skip", cases[i].rule);
 		bld_warnings_fini(&w);
@@ -754,7 +771,7 @@ static void a_value_begins_after_the_first_equals_sign(void **state)
 }
 
 /* Each ONBUILD is parsed by one more level of recursion. */
-static void a_long_chain_of_onbuild_is_refused_in_any_case(void **state)
+static void a_long_chain_of_onbuild_is_refused_regardless_of_letter_case(void **state)
 {
 	struct bld_node n = {0};
 
@@ -782,7 +799,7 @@ int main(void)
 		cmocka_unit_test(docker_build_checks_give_warnings),
 		cmocka_unit_test(a_clean_file_gives_no_warning),
 		cmocka_unit_test(a_value_begins_after_the_first_equals_sign),
-		cmocka_unit_test(a_long_chain_of_onbuild_is_refused_in_any_case),
+		cmocka_unit_test(a_long_chain_of_onbuild_is_refused_regardless_of_letter_case),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

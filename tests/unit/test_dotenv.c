@@ -48,18 +48,18 @@ static void every_form_of_a_line_is_parsed(void **state)
 		{"SHELLISH", "1"},      {"SINGLE", "$HOST"},
 		{"USES", "one two-h1"}, {"a_b.c-9", "xqy\n"},
 	};
-	struct sw_strmap m = {0};
-	struct dotenv_place at;
+	struct sw_strmap variables = {0};
+	struct dotenv_place place;
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(dotenv_parse(text, &env, &m, &at, &err), 0);
-	assert_int_equal(m.n, SW_COUNT(expected));
-	for (size_t i = 0; i < m.n; i++) {
-		assert_string_equal(m.entries[i].key, expected[i][0]);
-		assert_string_equal(m.entries[i].value, expected[i][1]);
+	assert_int_equal(dotenv_parse(text, &env, &variables, &place, &err), 0);
+	assert_int_equal(variables.n, SW_COUNT(expected));
+	for (size_t i = 0; i < variables.n; i++) {
+		assert_string_equal(variables.entries[i].key, expected[i][0]);
+		assert_string_equal(variables.entries[i].value, expected[i][1]);
 	}
-	sw_strmap_fini(&m, free);
+	sw_strmap_fini(&variables, free);
 }
 
 static void errors_name_their_line(void **state)
@@ -77,15 +77,16 @@ static void errors_name_their_line(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		struct sw_strmap m = {0};
-		struct dotenv_place at;
+		struct sw_strmap variables = {0};
+		struct dotenv_place place;
 		struct sw_error err;
 
-		assert_int_equal(dotenv_parse(rows[i].text, &env, &m, &at, &err), SW_EINVAL);
+		assert_int_equal(dotenv_parse(rows[i].text, &env, &variables, &place, &err),
+				 SW_EINVAL);
 		assert_string_equal(err.msg, rows[i].message);
-		assert_int_equal(at.line, rows[i].line);
-		assert_int_equal(at.col, rows[i].col);
-		sw_strmap_fini(&m, free);
+		assert_int_equal(place.line, rows[i].line);
+		assert_int_equal(place.col, rows[i].col);
+		sw_strmap_fini(&variables, free);
 	}
 }
 
@@ -96,19 +97,19 @@ static void errors_name_their_line(void **state)
 static void values_that_expand_without_bound_are_refused(void **state)
 {
 	struct sw_buf b = SW_BUF_INIT(4096);
-	struct sw_strmap m = {0};
-	struct dotenv_place at;
+	struct sw_strmap variables = {0};
+	struct dotenv_place place;
 	struct sw_error err;
 
 	(void)state;
 	sw_buf_adds(&b, "A0=0123456789abcdef\n");
 	for (int i = 1; i < 30; i++)
 		sw_buf_addf(&b, "A%d=$A%d$A%d\n", i, i - 1, i - 1);
-	assert_int_equal(dotenv_parse(sw_buf_str(&b), &env, &m, &at, &err), SW_EINVAL);
+	assert_int_equal(dotenv_parse(sw_buf_str(&b), &env, &variables, &place, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "the values are larger than 1 MB in total");
-	assert_int_equal(at.line, 17);
+	assert_int_equal(place.line, 17);
 	sw_buf_fini(&b);
-	sw_strmap_fini(&m, free);
+	sw_strmap_fini(&variables, free);
 }
 
 int main(void)

@@ -1,5 +1,5 @@
 // links: container
-/* Parsing of /proc/PID/cgroup and of error messages from OCI runtimes. */
+/* Running OCI runtimes, and parsing their error messages and /proc/PID/cgroup. */
 #include "base/mem.h"
 #include "base/str.h"
 #include "runtime/container/driver.h"
@@ -11,14 +11,15 @@
 
 #include <cmocka.h>
 
-static void expect_cgroup_dir(const char *text, bool v2, const char *controller, const char *want)
+static void expect_cgroup_dir(const char *text, bool v2, const char *controller,
+			      const char *expected)
 {
-	sw_autofree char *copy = sw_strdup(text), *got = rt_cgroup_parse(copy, v2, controller);
+	sw_autofree char *copy = sw_strdup(text), *actual = rt_cgroup_parse(copy, v2, controller);
 
-	if (want == NULL)
-		assert_null(got);
+	if (expected == NULL)
+		assert_null(actual);
 	else
-		assert_string_equal(got != NULL ? got : "nothing", want);
+		assert_string_equal(actual != NULL ? actual : "nothing", expected);
 }
 
 static void each_cgroup_controller_has_its_folder(void **state)

@@ -44,10 +44,10 @@ int fdatasync(int fd)
 	return fsync(fd);
 }
 
-static void expect_synced(int rc, const char *want)
+static void expect_synced(int rc, const char *expected)
 {
 	assert_int_equal(rc, 0);
-	assert_string_equal(synced, want);
+	assert_string_equal(synced, expected);
 	*synced = 0;
 }
 
@@ -71,7 +71,7 @@ static void node_addresses_are_synced(void **state)
 	expect_synced(egress_subnet("d", "gate", subnet, &err), "egress.tmp 644, d 755");
 }
 
-static void a_plain_key_is_erased_once_its_encrypted_copy_is_synced(void **state)
+static void a_plaintext_key_is_erased_once_its_encrypted_copy_is_synced(void **state)
 {
 	char old[3];
 
@@ -134,7 +134,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_new_certificate_is_synced_before_its_key),
 		cmocka_unit_test(node_addresses_are_synced),
-		cmocka_unit_test(a_plain_key_is_erased_once_its_encrypted_copy_is_synced),
+		cmocka_unit_test(a_plaintext_key_is_erased_once_its_encrypted_copy_is_synced),
 		cmocka_unit_test(every_change_of_the_raft_id_is_synced),
 		cmocka_unit_test(operator_files_are_private_and_synced),
 	};

@@ -17,12 +17,13 @@ static const struct egress_route routes[] = {
 	{"xup", 0xac160000, 16},             /* 172.22.0.0/16 */
 };
 
-static void expect_subnet(const char *wanted, const char *last, const char *own, size_t n)
+static void expect_subnet(const char *expected, const char *previous, const char *own_interface,
+			  size_t n_routes)
 {
 	char text[EGRESS_TEXT_SIZE];
 
-	egress_choose(last, own, routes, n, text);
-	assert_string_equal(text, wanted);
+	egress_choose(previous, own_interface, routes, n_routes, text);
+	assert_string_equal(text, expected);
 }
 
 static void the_first_free_subnet_is_chosen(void **state)
@@ -46,8 +47,9 @@ static void the_previous_subnet_is_kept_if_it_is_still_free(void **state)
 
 static void a_host_without_a_free_subnet_gets_the_first(void **state)
 {
-	static const struct egress_route all = {"eth0", 0, 1}, rest = {"eth0", 0x80000000, 1};
-	const struct egress_route both[] = {all, rest};
+	static const struct egress_route lower_half = {"eth0", 0, 1},
+					 upper_half = {"eth0", 0x80000000, 1};
+	const struct egress_route both[] = {lower_half, upper_half};
 	char text[EGRESS_TEXT_SIZE];
 
 	(void)state;

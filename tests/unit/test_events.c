@@ -56,7 +56,7 @@ static void commit(struct world *w, struct store_tx *tx)
 	w->now += 10;
 }
 
-static void put_secret(struct store_tx *tx, uint64_t id)
+static void add_secret(struct store_tx *tx, uint64_t id)
 {
 	Pb__Secret *s = sw_new(Pb__Secret);
 	sw_autofree char *name = sw_asprintf("s%llu", (unsigned long long)id);
@@ -72,10 +72,10 @@ static void put_secret(struct store_tx *tx, uint64_t id)
 static const Pb__Event *last_event(const struct world *w)
 {
 	struct store_iter it = {0};
-	const struct store_head *o, *found = NULL;
+	const struct store_head *head, *found = NULL;
 
-	while ((o = store_next(w->store, PB__KIND__KIND_EVENT, &it)) != NULL)
-		found = o;
+	while ((head = store_next(w->store, PB__KIND__KIND_EVENT, &it)) != NULL)
+		found = head;
 	return (const Pb__Event *)found;
 }
 
@@ -84,7 +84,7 @@ static void creations_and_removals_produce_events(void **state)
 	struct world *w = *state;
 	struct store_tx *tx = store_tx_new(w->store, w->now);
 
-	put_secret(tx, 7);
+	add_secret(tx, 7);
 	commit(w, tx);
 	assert_string_equal(last_event(w)->kind, "secret");
 	assert_string_equal(last_event(w)->action, "create");
@@ -101,7 +101,7 @@ static void the_event_for_a_failed_task_gives_the_reason(void **state)
 {
 	struct world *w = *state;
 	struct store_tx *tx = store_tx_new(w->store, w->now);
-	Pb__Task *t = sw_new(Pb__Task), *e;
+	Pb__Task *t = sw_new(Pb__Task), *edited;
 
 	pb__task__init(t);
 	t->id = 9;
@@ -111,27 +111,27 @@ static void the_event_for_a_failed_task_gives_the_reason(void **state)
 	commit(w, tx);
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_EVENT), 0);
 	tx = store_tx_new(w->store, w->now);
-	e = store_tx_edit(tx, PB__KIND__KIND_TASK, 9);
-	e->health = PB__TASK_HEALTH__HEALTH_HEALTHY;
+	edited = store_tx_edit(tx, PB__KIND__KIND_TASK, 9);
+	edited->health = PB__TASK_HEALTH__HEALTH_HEALTHY;
 	commit(w, tx);
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_EVENT), 0);
 	tx = store_tx_new(w->store, w->now);
-	e = store_tx_edit(tx, PB__KIND__KIND_TASK, 9);
-	e->health = PB__TASK_HEALTH__HEALTH_UNHEALTHY;
-	msg_set_str(&e->message, "unhealthy: no");
+	edited = store_tx_edit(tx, PB__KIND__KIND_TASK, 9);
+	edited->health = PB__TASK_HEALTH__HEALTH_UNHEALTHY;
+	msg_set_str(&edited->message, "unhealthy: no");
 	commit(w, tx);
 	assert_string_equal(last_event(w)->action, "unhealthy");
 	assert_string_equal(last_event(w)->message, "unhealthy: no");
 	tx = store_tx_new(w->store, w->now);
-	e = store_tx_edit(tx, PB__KIND__KIND_TASK, 9);
-	e->desired = PB__TASK_STATE__TASK_SHUTDOWN;
+	edited = store_tx_edit(tx, PB__KIND__KIND_TASK, 9);
+	edited->desired = PB__TASK_STATE__TASK_SHUTDOWN;
 	commit(w, tx);
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_EVENT), 1);
 	w->now += 10;
 	tx = store_tx_new(w->store, w->now);
-	e = store_tx_edit(tx, PB__KIND__KIND_TASK, 9);
-	e->state = PB__TASK_STATE__TASK_FAILED;
-	msg_set_str(&e->message, "exit 3");
+	edited = store_tx_edit(tx, PB__KIND__KIND_TASK, 9);
+	edited->state = PB__TASK_STATE__TASK_FAILED;
+	msg_set_str(&edited->message, "exit 3");
 	commit(w, tx);
 	assert_string_equal(last_event(w)->action, "fail");
 	assert_string_equal(last_event(w)->message, "exit 3");
@@ -143,17 +143,17 @@ static void events_beyond_the_limit_are_counted(void **state)
 	struct world *w = *state;
 	struct store_tx *tx = store_tx_new(w->store, w->now);
 	struct store_iter it = {0};
-	const struct store_head *o;
-	bool more = false;
+	const struct store_head *head;
+	bool has_summary = false;
 
 	for (uint64_t id = 1; id <= EVENTS_PER_TX + 25; id++)
-		put_secret(tx, id);
+		add_secret(tx, id);
 	commit(w, tx);
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_EVENT), EVENTS_PER_TX + 1);
-	while ((o = store_next(w->store, PB__KIND__KIND_EVENT, &it)) != NULL)
-		more |= strcmp(((const Pb__Event *)o)->message, "and 25 more at the same time") ==
-			0;
-	assert_true(more);
+	while ((head = store_next(w->store, PB__KIND__KIND_EVENT, &it)) != NULL)
+		has_summary |= strcmp(((const Pb__Event *)head)->message,
+				      "and 25 more at the same time") == 0;
+	assert_true(has_summary);
 }
 
 static void the_oldest_events_are_removed(void **state)
@@ -165,7 +165,7 @@ static void the_oldest_events_are_removed(void **state)
 	for (uint64_t id = 1; id <= EVENTS_KEPT + 1000; id++) {
 		struct store_tx *tx = store_tx_new(w->store, w->now);
 
-		put_secret(tx, id);
+		add_secret(tx, id);
 		commit(w, tx);
 		assert_true(store_count(w->store, PB__KIND__KIND_EVENT) <= EVENTS_KEPT + 300);
 	}

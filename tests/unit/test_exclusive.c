@@ -17,7 +17,7 @@ static bool is_exclusive(struct world *w, build_fn build, const void *request, v
 static void a_write_that_removes_a_name_is_exclusive(void **state)
 {
 	struct world *w = world_new();
-	Pb__SecretUpdateRequest q = PB__SECRET_UPDATE_REQUEST__INIT;
+	Pb__SecretUpdateRequest request = PB__SECRET_UPDATE_REQUEST__INIT;
 	Pb__SecretCreateRequest create = PB__SECRET_CREATE_REQUEST__INIT;
 	Pb__NetworkCreateRequest network = PB__NETWORK_CREATE_REQUEST__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
@@ -29,14 +29,14 @@ static void a_write_that_removes_a_name_is_exclusive(void **state)
 	assert_false(is_exclusive(w, ctl_build_secret_create, &create, &reply));
 	assert_int_equal(call(w, ctl_build_secret_create, &create, &reply), 0);
 	msg_free(&create.spec->base);
-	q.ref = ref.ref = (char *)"key";
-	q.spec = new_secret("", "");
-	msg_kv_set(&q.spec->labels, &q.spec->n_labels, "a", "b");
-	assert_false(is_exclusive(w, ctl_build_secret_update, &q, &reply));
-	msg_free(&q.spec->base);
-	q.spec = new_secret("", "two");
-	assert_true(is_exclusive(w, ctl_build_secret_update, &q, &reply));
-	msg_free(&q.spec->base);
+	request.ref = ref.ref = (char *)"key";
+	request.spec = new_secret("", "");
+	msg_kv_set(&request.spec->labels, &request.spec->n_labels, "a", "b");
+	assert_false(is_exclusive(w, ctl_build_secret_update, &request, &reply));
+	msg_free(&request.spec->base);
+	request.spec = new_secret("", "two");
+	assert_true(is_exclusive(w, ctl_build_secret_update, &request, &reply));
+	msg_free(&request.spec->base);
 	assert_true(is_exclusive(w, ctl_build_secret_remove, &ref, &reply));
 
 	net.name = (char *)"net";
@@ -48,15 +48,15 @@ static void a_write_that_removes_a_name_is_exclusive(void **state)
 	world_free(w);
 }
 
-/* Neither write is in the store yet: they are checked against each other. */
-static void two_services_of_a_stack_cannot_publish_one_port(void **state)
+/* Neither service is in the store yet, so they are checked against each other. */
+static void two_services_of_a_stack_cannot_claim_the_same_port_or_address(void **state)
 {
 	const Pb__PublishMode ingress = PB__PUBLISH_MODE__PUBLISH_INGRESS,
 			      host = PB__PUBLISH_MODE__PUBLISH_HOST;
 	const struct {
 		Pb__PublishMode web, db;
 		uint32_t web_port, db_port;
-		bool good;
+		bool accepted;
 	} rows[] = {
 		{ingress, ingress, 8080, 8080, false}, {ingress, host, 8080, 8080, false},
 		{host, ingress, 8080, 8080, false},    {host, host, 8080, 8080, true},
@@ -66,63 +66,64 @@ static void two_services_of_a_stack_cannot_publish_one_port(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		struct world *w = world_new();
-		Pb__StackApplyReply *r = new_reply();
-		Pb__StackSpec *s = new_stack("web:1", "one");
+		Pb__StackApplyReply *reply = new_reply();
+		Pb__StackSpec *spec = new_stack("web:1", "one");
 
-		publish(s->services[0], rows[i].web_port, rows[i].web);
-		publish(s->services[1], rows[i].db_port, rows[i].db);
-		assert_int_equal(apply_with(w, s, false, false, r), rows[i].good ? 0 : SW_EINVAL);
-		if (!rows[i].good)
+		publish(spec->services[0], rows[i].web_port, rows[i].web);
+		publish(spec->services[1], rows[i].db_port, rows[i].db);
+		assert_int_equal(apply_with(w, spec, false, false, reply),
+				 rows[i].accepted ? 0 : SW_EINVAL);
+		if (!rows[i].accepted)
 			assert_string_equal(w->err.msg, "service shop_db: port 8080 is already "
 							"published by service shop_web");
-		msg_free(&s->base);
-		msg_free(&r->base);
+		msg_free(&spec->base);
+		msg_free(&reply->base);
 		world_free(w);
 	}
 	struct world *w = world_new();
-	Pb__StackApplyReply *r = new_reply();
-	Pb__StackSpec *s = new_stack("web:1", "one");
+	Pb__StackApplyReply *reply = new_reply();
+	Pb__StackSpec *spec = new_stack("web:1", "one");
 
-	s->services[0]->replicas = 5;
-	join_network(s->services[0], "net", "10.9.0.10");
-	join_network(s->services[1], "net", "10.9.0.14");
-	assert_int_equal(apply_with(w, s, false, false, r), SW_EINVAL);
+	spec->services[0]->replicas = 5;
+	join_network(spec->services[0], "net", "10.9.0.10");
+	join_network(spec->services[1], "net", "10.9.0.14");
+	assert_int_equal(apply_with(w, spec, false, false, reply), SW_EINVAL);
 	assert_string_equal(w->err.msg,
 			    "service shop_db: address 10.9.0.14 is already requested by "
 			    "service shop_web");
-	msg_free(&s->base);
-	msg_free(&r->base);
+	msg_free(&spec->base);
+	msg_free(&reply->base);
 	world_free(w);
 }
 
 static void deploy_ports(struct world *w, uint32_t web, uint32_t db)
 {
-	Pb__StackSpec *s = new_stack("web:1", "one");
+	Pb__StackSpec *spec = new_stack("web:1", "one");
 
 	if (web != 0)
-		publish(s->services[0], web, PB__PUBLISH_MODE__PUBLISH_INGRESS);
+		publish(spec->services[0], web, PB__PUBLISH_MODE__PUBLISH_INGRESS);
 	if (db != 0)
-		publish(s->services[1], db, PB__PUBLISH_MODE__PUBLISH_INGRESS);
-	deploy_ok(w, s);
+		publish(spec->services[1], db, PB__PUBLISH_MODE__PUBLISH_INGRESS);
+	deploy_ok(w, spec);
 }
 
 static void expect_port_owner(struct world *w, uint32_t port, const char *owner)
 {
-	Pb__ServiceCreateRequest q = PB__SERVICE_CREATE_REQUEST__INIT;
+	Pb__ServiceCreateRequest request = PB__SERVICE_CREATE_REQUEST__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
-	sw_autofree char *why = sw_asprintf(
+	sw_autofree char *expected = sw_asprintf(
 		"service other: port %u is already published by service %s", port, owner);
 
-	q.spec = new_service("other", "a:1");
-	publish(q.spec, port, PB__PUBLISH_MODE__PUBLISH_INGRESS);
-	assert_int_equal(call(w, ctl_build_service_create, &q, &reply), SW_EPRECOND);
-	assert_string_equal(w->err.msg, why);
-	msg_free(&q.spec->base);
+	request.spec = new_service("other", "a:1");
+	publish(request.spec, port, PB__PUBLISH_MODE__PUBLISH_INGRESS);
+	assert_int_equal(call(w, ctl_build_service_create, &request, &reply), SW_EPRECOND);
+	assert_string_equal(w->err.msg, expected);
+	msg_free(&request.spec->base);
 }
 
 /*
- * A proxy takes over the port of another service in the same deploy, whichever of the two comes
- * first in the file. The proxy owns the port at once, even before a pass has assigned it.
+ * A service can take over another's port in a single deploy, whichever of the two comes first in
+ * the file. It owns the port at once, even before a pass has assigned it.
  */
 static void a_port_can_move_between_services_in_one_deploy(void **state)
 {
@@ -149,23 +150,23 @@ static void a_port_can_move_between_services_in_one_deploy(void **state)
 static void the_port_of_a_pruned_service_is_free(void **state)
 {
 	struct world *w = world_new();
-	Pb__StackSpec *s = new_stack("web:1", "one");
+	Pb__StackSpec *spec = new_stack("web:1", "one");
 	Pb__StackApplyReply *reply = new_reply();
 
 	(void)state;
 	deploy_ports(w, 8080, 0);
 	run_pass(w);
-	msg_set_str(&s->services[0]->name, "shop_front");
-	publish(s->services[0], 8080, PB__PUBLISH_MODE__PUBLISH_INGRESS);
-	assert_int_equal(apply_with(w, s, false, false, reply), SW_EPRECOND);
+	msg_set_str(&spec->services[0]->name, "shop_front");
+	publish(spec->services[0], 8080, PB__PUBLISH_MODE__PUBLISH_INGRESS);
+	assert_int_equal(apply_with(w, spec, false, false, reply), SW_EPRECOND);
 	assert_non_null(strstr(w->err.msg, "port 8080 is already published by service shop_web"));
-	assert_int_equal(apply_with(w, s, true, false, reply), 0);
+	assert_int_equal(apply_with(w, spec, true, false, reply), 0);
 	expect_port_owner(w, 8080, "shop_front");
 	run_pass(w);
 	expect_port_owner(w, 8080, "shop_front");
 	assert_int_equal(find_service(w, "shop_front")->ports[0]->published, 8080);
 	msg_free(&reply->base);
-	msg_free(&s->base);
+	msg_free(&spec->base);
 	world_free(w);
 }
 
@@ -173,76 +174,76 @@ static void the_port_of_a_pruned_service_is_free(void **state)
  * A node holds the port until the task has ended. A deploy cannot wait for a service that it is
  * itself removing.
  */
-static void a_host_port_is_free_when_its_service_is_gone(void **state)
+static void a_host_port_is_free_only_after_its_service_is_removed(void **state)
 {
 	struct world *w = world_new();
-	Pb__StackSpec *s = new_stack("web:1", "one");
+	Pb__StackSpec *spec = new_stack("web:1", "one");
 	Pb__StackApplyReply *reply = new_reply();
 	Pb__IdReply removed = PB__ID_REPLY__INIT;
 	Pb__Ref web = PB__REF__INIT;
 
 	(void)state;
-	publish(s->services[0], 8080, PB__PUBLISH_MODE__PUBLISH_HOST);
-	assert_int_equal(apply_with(w, s, false, false, reply), 0);
-	msg_set_str(&s->services[0]->name, "shop_front");
-	s->services[0]->ports[0]->mode = PB__PUBLISH_MODE__PUBLISH_INGRESS;
-	assert_int_equal(apply_with(w, s, true, false, reply), SW_EPRECOND);
+	publish(spec->services[0], 8080, PB__PUBLISH_MODE__PUBLISH_HOST);
+	assert_int_equal(apply_with(w, spec, false, false, reply), 0);
+	msg_set_str(&spec->services[0]->name, "shop_front");
+	spec->services[0]->ports[0]->mode = PB__PUBLISH_MODE__PUBLISH_INGRESS;
+	assert_int_equal(apply_with(w, spec, true, false, reply), SW_EPRECOND);
 	assert_non_null(strstr(w->err.msg, "shop_web, which must first be removed"));
 	web.ref = (char *)"shop_web";
 	assert_int_equal(call(w, ctl_build_service_remove, &web, &removed), 0);
-	assert_int_equal(apply_with(w, s, true, false, reply), SW_EUNAVAIL);
+	assert_int_equal(apply_with(w, spec, true, false, reply), SW_EUNAVAIL);
 	assert_non_null(strstr(w->err.msg, "still published in host mode by service shop_web"));
 	run_pass(w);
-	assert_int_equal(apply_with(w, s, true, false, reply), 0);
+	assert_int_equal(apply_with(w, spec, true, false, reply), 0);
 	msg_free(&reply->base);
-	msg_free(&s->base);
+	msg_free(&spec->base);
 	world_free(w);
 }
 
 /* Otherwise two concurrent writes could both see the same port as free. */
-static void a_write_that_takes_a_unique_value_is_exclusive(void **state)
+static void a_write_that_claims_a_unique_value_is_exclusive(void **state)
 {
 	struct world *w = world_new();
-	Pb__ServiceCreateRequest q = PB__SERVICE_CREATE_REQUEST__INIT;
-	Pb__ServiceUpdateRequest u = PB__SERVICE_UPDATE_REQUEST__INIT;
-	Pb__NetworkCreateRequest n = PB__NETWORK_CREATE_REQUEST__INIT;
+	Pb__ServiceCreateRequest request = PB__SERVICE_CREATE_REQUEST__INIT;
+	Pb__ServiceUpdateRequest update = PB__SERVICE_UPDATE_REQUEST__INIT;
+	Pb__NetworkCreateRequest network = PB__NETWORK_CREATE_REQUEST__INIT;
 	Pb__NetworkSpec net = PB__NETWORK_SPEC__INIT;
 	Pb__IpamConfig ipam = PB__IPAM_CONFIG__INIT, *list[] = {&ipam};
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
-	Pb__ServiceSpec *s = new_service("plain", "a:1");
+	Pb__ServiceSpec *spec = new_service("plain", "a:1");
 
 	(void)state;
-	q.spec = s;
-	assert_false(is_exclusive(w, ctl_build_service_create, &q, &reply));
-	publish(s, 0, PB__PUBLISH_MODE__PUBLISH_INGRESS);
-	assert_false(is_exclusive(w, ctl_build_service_create, &q, &reply));
-	publish(s, 80, PB__PUBLISH_MODE__PUBLISH_INGRESS);
-	assert_true(is_exclusive(w, ctl_build_service_create, &q, &reply));
-	assert_int_equal(call(w, ctl_build_service_create, &q, &reply), 0);
-	u.id = reply.id;
+	request.spec = spec;
+	assert_false(is_exclusive(w, ctl_build_service_create, &request, &reply));
+	publish(spec, 0, PB__PUBLISH_MODE__PUBLISH_INGRESS);
+	assert_false(is_exclusive(w, ctl_build_service_create, &request, &reply));
+	publish(spec, 80, PB__PUBLISH_MODE__PUBLISH_INGRESS);
+	assert_true(is_exclusive(w, ctl_build_service_create, &request, &reply));
+	assert_int_equal(call(w, ctl_build_service_create, &request, &reply), 0);
+	update.id = reply.id;
 	/* This holds even before a pass has assigned the value. */
-	msg_set_str(&s->name, "second");
-	assert_int_equal(call(w, ctl_build_service_create, &q, &reply), SW_EPRECOND);
+	msg_set_str(&spec->name, "second");
+	assert_int_equal(call(w, ctl_build_service_create, &request, &reply), SW_EPRECOND);
 	assert_string_equal(w->err.msg,
 			    "service second: port 80 is already published by service plain");
-	msg_set_str(&s->name, "plain");
-	u.spec = s;
-	s->replicas = 4;
-	assert_false(is_exclusive(w, ctl_build_service_update, &u, &reply));
-	publish(s, 81, PB__PUBLISH_MODE__PUBLISH_INGRESS);
-	assert_true(is_exclusive(w, ctl_build_service_update, &u, &reply));
-	msg_free(&s->base);
+	msg_set_str(&spec->name, "plain");
+	update.spec = spec;
+	spec->replicas = 4;
+	assert_false(is_exclusive(w, ctl_build_service_update, &update, &reply));
+	publish(spec, 81, PB__PUBLISH_MODE__PUBLISH_INGRESS);
+	assert_true(is_exclusive(w, ctl_build_service_update, &update, &reply));
+	msg_free(&spec->base);
 
 	net.name = (char *)"net";
-	n.spec = &net;
-	assert_false(is_exclusive(w, ctl_build_network_create, &n, &reply));
+	network.spec = &net;
+	assert_false(is_exclusive(w, ctl_build_network_create, &network, &reply));
 	ipam.subnet = (char *)"10.9.0.0/24";
 	net.ipam = list;
 	net.n_ipam = 1;
-	assert_true(is_exclusive(w, ctl_build_network_create, &n, &reply));
-	assert_int_equal(call(w, ctl_build_network_create, &n, &reply), 0);
+	assert_true(is_exclusive(w, ctl_build_network_create, &network, &reply));
+	assert_int_equal(call(w, ctl_build_network_create, &network, &reply), 0);
 	net.name = (char *)"second";
-	assert_int_equal(call(w, ctl_build_network_create, &n, &reply), SW_EPRECOND);
+	assert_int_equal(call(w, ctl_build_network_create, &network, &reply), SW_EPRECOND);
 	assert_string_equal(w->err.msg, "network second: subnet 10.9.0.0/24 overlaps that of "
 					"network net");
 	world_free(w);
@@ -261,7 +262,7 @@ static void fixed_addresses_of_different_services_must_not_overlap(void **state)
 		    {"10.9.0.253", SW_EINVAL}};
 	struct world *w = world_new();
 	Pb__ServiceCreateRequest create = PB__SERVICE_CREATE_REQUEST__INIT;
-	Pb__NetworkCreateRequest n = PB__NETWORK_CREATE_REQUEST__INIT;
+	Pb__NetworkCreateRequest network = PB__NETWORK_CREATE_REQUEST__INIT;
 	Pb__IpamConfig ipam = PB__IPAM_CONFIG__INIT, *list[] = {&ipam};
 	Pb__NetworkSpec net = PB__NETWORK_SPEC__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
@@ -271,8 +272,8 @@ static void fixed_addresses_of_different_services_must_not_overlap(void **state)
 	net.name = (char *)"net";
 	net.ipam = list;
 	net.n_ipam = 1;
-	n.spec = &net;
-	assert_int_equal(call(w, ctl_build_network_create, &n, &reply), 0);
+	network.spec = &net;
+	assert_int_equal(call(w, ctl_build_network_create, &network, &reply), 0);
 	create.spec = new_service("first", "nginx");
 	create.spec->replicas = 5;
 	join_network(create.spec, "net", "10.9.0.20");
@@ -302,7 +303,8 @@ static void a_removed_service_frees_its_port_at_once_and_its_name_later(void **s
 	Pb__NetworkCreateRequest network = PB__NETWORK_CREATE_REQUEST__INIT;
 	Pb__NetworkSpec net = PB__NETWORK_SPEC__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
-	Pb__ServiceSpec *old = new_service("web", "nginx"), *same = new_service("web", "nginx"),
+	Pb__ServiceSpec *old = new_service("web", "nginx"),
+			*same_name = new_service("web", "nginx"),
 			*next = new_service("next", "nginx"), *user = new_service("user", "nginx");
 	Pb__Ref web = PB__REF__INIT, net_ref = PB__REF__INIT;
 
@@ -321,14 +323,14 @@ static void a_removed_service_frees_its_port_at_once_and_its_name_later(void **s
 	run_pass(w);
 
 	/* The service still exists, so these requests are refused. */
-	create.spec = same;
+	create.spec = same_name;
 	assert_int_equal(call(w, ctl_build_service_create, &create, &reply), SW_EEXIST);
 	create.spec = next;
 	assert_int_equal(call(w, ctl_build_service_create, &create, &reply), SW_EPRECOND);
 	assert_int_equal(call(w, ctl_build_network_remove, &net_ref, &reply), SW_EPRECOND);
 
 	assert_int_equal(call(w, ctl_build_service_remove, &web, &reply), 0);
-	create.spec = same;
+	create.spec = same_name;
 	assert_int_equal(call(w, ctl_build_service_create, &create, &reply), SW_EUNAVAIL);
 	assert_non_null(strstr(w->err.msg, "service web is still being removed"));
 	create.spec = next;
@@ -342,7 +344,7 @@ static void a_removed_service_frees_its_port_at_once_and_its_name_later(void **s
 	run_pass(w);
 	assert_int_equal(find_service(w, "next")->ports[0]->published, 8080);
 	msg_free(&old->base);
-	msg_free(&same->base);
+	msg_free(&same_name->base);
 	msg_free(&next->base);
 	msg_free(&user->base);
 	world_free(w);
@@ -352,11 +354,11 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_write_that_removes_a_name_is_exclusive),
-		cmocka_unit_test(two_services_of_a_stack_cannot_publish_one_port),
+		cmocka_unit_test(two_services_of_a_stack_cannot_claim_the_same_port_or_address),
 		cmocka_unit_test(a_port_can_move_between_services_in_one_deploy),
 		cmocka_unit_test(the_port_of_a_pruned_service_is_free),
-		cmocka_unit_test(a_host_port_is_free_when_its_service_is_gone),
-		cmocka_unit_test(a_write_that_takes_a_unique_value_is_exclusive),
+		cmocka_unit_test(a_host_port_is_free_only_after_its_service_is_removed),
+		cmocka_unit_test(a_write_that_claims_a_unique_value_is_exclusive),
 		cmocka_unit_test(fixed_addresses_of_different_services_must_not_overlap),
 		cmocka_unit_test(a_removed_service_frees_its_port_at_once_and_its_name_later),
 	};

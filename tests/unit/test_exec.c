@@ -1,5 +1,8 @@
 // links: container
-/* Commands in a running container: the arguments for the OCI runtime, and the exit code. The runtime is a script. */
+/*
+ * Running commands in a container: the arguments for the OCI runtime, and the exit code. A script
+ * acts as the runtime.
+ */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -81,7 +84,7 @@ static int teardown(void **state)
 	return 0;
 }
 
-static void on_end(const struct rt_process_end *e, void *ctx)
+static void process_on_end(const struct rt_process_end *e, void *ctx)
 {
 	struct world *w = ctx;
 
@@ -89,14 +92,14 @@ static void on_end(const struct rt_process_end *e, void *ctx)
 	w->ended = true;
 }
 
-static void run(struct world *w, const char *runtime, const struct rt_process_spec *s)
+static void run_process(struct world *w, const char *runtime, const struct rt_process_spec *spec)
 {
-	static const struct rt_process_ops ops = {.on_end = on_end};
+	static const struct rt_process_ops ops = {.on_end = process_on_end};
 	struct rt_process *p;
 	struct sw_error err;
 
 	write_file(w, "runtime", runtime);
-	if (rt_process_start(&w->container, s, &ops, w, &p, &err) != 0)
+	if (rt_process_start(&w->container, spec, &ops, w, &p, &err) != 0)
 		fail_msg("%s", err.msg);
 	uv_run(&w->loop, UV_RUN_DEFAULT);
 	assert_true(w->ended);
@@ -106,14 +109,14 @@ static void a_command_adds_its_environment_to_that_of_the_container(void **state
 {
 	static char *argv[] = {(char *)"id", (char *)"-u", NULL};
 	static char *env[] = {(char *)"HOME=/home", (char *)"B=2", NULL};
-	const struct rt_process_spec s = {
+	const struct rt_process_spec spec = {
 		.argv = argv, .env = env, .cwd = "/tmp", .in = -1, .out = -1, .err = -1};
 	struct world *w = *state;
 	sw_autofree char *path = sw_asprintf("%s/process", w->dir), *text = NULL;
 	struct sw_error err;
 	json_t *process;
 
-	run(w, copying_runtime, &s);
+	run_process(w, copying_runtime, &spec);
 	assert_true(w->end.started);
 	assert_int_equal(w->end.code, 3);
 	assert_int_equal(sw_read_file(path, 4096, &text, NULL, &err), 0);
@@ -131,10 +134,10 @@ static void a_command_adds_its_environment_to_that_of_the_container(void **state
 static void a_missing_command_is_reported(void **state)
 {
 	static char *argv[] = {(char *)"nothing", NULL};
-	const struct rt_process_spec s = {.argv = argv, .in = -1, .out = -1, .err = -1};
+	const struct rt_process_spec spec = {.argv = argv, .in = -1, .out = -1, .err = -1};
 	struct world *w = *state;
 
-	run(w, failing_runtime, &s);
+	run_process(w, failing_runtime, &spec);
 	assert_false(w->end.started);
 	assert_int_equal(w->end.code, 127);
 	assert_string_equal(w->end.reason, "exec: \"nothing\": not found");
@@ -143,17 +146,17 @@ static void a_missing_command_is_reported(void **state)
 static void a_node_runs_at_most_256_commands_and_only_in_running_containers(void **state)
 {
 	static char *argv[] = {(char *)"id", NULL};
-	const struct rt_process_spec s = {.argv = argv, .in = -1, .out = -1, .err = -1};
+	const struct rt_process_spec spec = {.argv = argv, .in = -1, .out = -1, .err = -1};
 	struct world *w = *state;
 	struct rt_process *p;
 	struct sw_error err;
 
 	w->rt.n_processes = 255;
-	run(w, copying_runtime, &s);
+	run_process(w, copying_runtime, &spec);
 	assert_int_equal(w->rt.n_processes++, 255);
-	assert_int_equal(rt_process_start(&w->container, &s, NULL, w, &p, &err), SW_EFULL);
+	assert_int_equal(rt_process_start(&w->container, &spec, NULL, w, &p, &err), SW_EFULL);
 	w->container.state = RT_CREATED;
-	assert_int_equal(rt_process_start(&w->container, &s, NULL, w, &p, &err), SW_EPRECOND);
+	assert_int_equal(rt_process_start(&w->container, &spec, NULL, w, &p, &err), SW_EPRECOND);
 }
 
 int main(void)

@@ -1,5 +1,5 @@
 // links: proto base
-/* Placeholders in containers, secrets and configs. */
+/* Expanding template placeholders in container specs, secrets and configs. */
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -42,13 +42,13 @@ static Pb__ContainerSpec *make_container(void)
 	return c;
 }
 
-static void each_placeholder_has_its_value(void **state)
+static void each_placeholder_expands_to_its_value(void **state)
 {
 	Pb__ContainerSpec *c = make_container();
 	json_t *data = expand_data(&values);
 	sw_autofree char *task = sw_strdup(sw_id(2).s), *service = sw_strdup(sw_id(1).s);
 	sw_autofree char *node = sw_strdup(sw_id(3).s);
-	sw_autofree char *want =
+	sw_autofree char *expected =
 		sw_asprintf("A=%s shop_web front|%s shop_web.4.%s 4|%s n1 linux x86_64", service,
 			    task, task, node);
 	struct sw_error err = {0};
@@ -65,7 +65,7 @@ static void each_placeholder_has_its_value(void **state)
 	assert_int_equal(expand_check_container(c, &err), 0);
 	assert_string_equal(c->hostname, "web-{{.Task.Slot}}"); /* the check changes nothing */
 	assert_int_equal(expand_container(c, data, &err), 0);
-	assert_string_equal(c->env[0], want);
+	assert_string_equal(c->env[0], expected);
 	assert_string_equal(c->env[1], "B={not one}");
 	assert_string_equal(c->hostname, "web-4");
 	assert_string_equal(c->mounts[0]->source, "shop_web-4");
@@ -76,18 +76,18 @@ static void each_placeholder_has_its_value(void **state)
 
 static void the_slot_of_a_global_task_is_its_node(void **state)
 {
-	struct expand_values v = values;
+	struct expand_values global_values = values;
 	Pb__ContainerSpec *c = make_container();
-	sw_autofree char *want = sw_strdup(sw_id(3).s);
+	sw_autofree char *expected = sw_strdup(sw_id(3).s);
 	struct sw_error err = {0};
 	json_t *data;
 
 	(void)state;
-	v.slot = 0;
-	data = expand_data(&v);
+	global_values.slot = 0;
+	data = expand_data(&global_values);
 	msg_set_str(&c->hostname, "{{.Task.Slot}}");
 	assert_int_equal(expand_container(c, data, &err), 0);
-	assert_string_equal(c->hostname, want);
+	assert_string_equal(c->hostname, expected);
 	json_decref(data);
 	msg_free(&c->base);
 }
@@ -136,7 +136,7 @@ static void long_hostnames_are_refused(void **state)
 
 /* ---- contents ---- */
 
-static const ProtobufCBinaryData *data_of(void *arg, const Pb__FileRef *ref, bool secret)
+static const ProtobufCBinaryData *fake_file_data(void *arg, const Pb__FileRef *ref, bool secret)
 {
 	static const ProtobufCBinaryData binary = {3, (uint8_t *)"a\0\xff"};
 	static const ProtobufCBinaryData password = {3, (uint8_t *)"pw\n"};
@@ -160,7 +160,7 @@ static Pb__FileRef *make_ref(const char *name, const char *target)
 static int render(const char *text, char **ret, size_t *ret_n, struct sw_error *err)
 {
 	Pb__ContainerSpec *c = make_container();
-	const struct expand_files f = {c, data_of, NULL};
+	const struct expand_files f = {c, fake_file_data, NULL};
 	const ProtobufCBinaryData in = {strlen(text), (uint8_t *)text};
 	json_t *data = expand_data(&values);
 	int rc;
@@ -179,18 +179,18 @@ static int render(const char *text, char **ret, size_t *ret_n, struct sw_error *
 	return rc;
 }
 
-static void assert_content(const char *text, const char *want, size_t n)
+static void assert_content(const char *text, const char *expected, size_t n)
 {
 	const ProtobufCBinaryData in = {strlen(text), (uint8_t *)text};
 	struct sw_error err = {0};
-	char *got;
-	size_t got_n;
+	char *actual;
+	size_t actual_len;
 
 	assert_int_equal(expand_check_content(&in, &err), 0);
-	assert_int_equal(render(text, &got, &got_n, &err), 0);
-	assert_int_equal(got_n, n);
-	assert_memory_equal(got, want, n);
-	free(got);
+	assert_int_equal(render(text, &actual, &actual_len, &err), 0);
+	assert_int_equal(actual_len, n);
+	assert_memory_equal(actual, expected, n);
+	free(actual);
 }
 
 static void templates_can_read_env_secrets_and_configs(void **state)
@@ -206,24 +206,24 @@ static void templates_can_read_env_secrets_and_configs(void **state)
 
 static void a_template_that_fails_gives_the_reason(void **state)
 {
-	const ProtobufCBinaryData zero = {2, (uint8_t *)"a\0"};
+	const ProtobufCBinaryData with_zero_byte = {2, (uint8_t *)"a\0"};
 	struct sw_error err = {0};
-	char *got;
+	char *actual;
 	size_t n;
 
 	(void)state;
-	assert_int_equal(render("{{secret \"none\"}}", &got, &n, &err), SW_EINVAL);
+	assert_int_equal(render("{{secret \"none\"}}", &actual, &n, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "template:1:3: the service has no secret \"none\"");
-	assert_int_equal(render("{{secret \"away\"}}", &got, &n, &err), SW_EINVAL);
+	assert_int_equal(render("{{secret \"away\"}}", &actual, &n, &err), SW_EINVAL);
 	assert_non_null(strstr(err.msg, "has not arrived from the manager"));
-	assert_int_equal(expand_check_content(&zero, &err), SW_EINVAL);
+	assert_int_equal(expand_check_content(&with_zero_byte, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "a template can't contain a zero byte");
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(each_placeholder_has_its_value),
+		cmocka_unit_test(each_placeholder_expands_to_its_value),
 		cmocka_unit_test(the_slot_of_a_global_task_is_its_node),
 		cmocka_unit_test(errors_name_the_position),
 		cmocka_unit_test(long_hostnames_are_refused),

@@ -1,7 +1,7 @@
 // links: sched
 /*
- * The reasons why a node can't run a task: the scheduler's filters explain themselves with figures
- * or names.
+ * The scheduler's explanations of why a node can't run a task, including the relevant figures and
+ * names.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -17,7 +17,7 @@
 
 #include <cmocka.h>
 
-enum { SERVICE = 1, REVISION, TASK, NETWORK, OTHER, NODE = 10 };
+enum { SERVICE = 1, REVISION, TASK, NETWORK, OTHER_TASK, NODE = 10 };
 
 struct world {
 	struct store *store;
@@ -130,7 +130,7 @@ static int teardown(void **state)
 	return 0;
 }
 
-static void keep_line(void *arg, const struct sched_answer *a)
+static void record_answer(void *arg, const struct sched_answer *a)
 {
 	char **out = arg;
 
@@ -140,19 +140,19 @@ static void keep_line(void *arg, const struct sched_answer *a)
 				 : sw_strdup(a->reason);
 }
 
-static void expect_reason(struct world *w, const char *wanted)
+static void expect_reason(struct world *w, const char *expected)
 {
 	sw_autofree uint8_t *p = NULL;
-	sw_autofree char *why = NULL;
+	sw_autofree char *actual = NULL;
 	size_t n = store_tx_pack(w->tx, &p);
 
 	store_tx_free(w->tx);
 	assert_int_equal(store_apply(w->store, 1, p, n, NULL), 0);
 	sched_reset(w->sched);
-	sched_explain(w->sched, store_task(w->store, TASK), keep_line, &why);
-	assert_non_null(why);
-	if (strcmp(why, wanted) != 0)
-		fail_msg("expected \"%s\", got \"%s\"", wanted, why);
+	sched_explain(w->sched, store_task(w->store, TASK), record_answer, &actual);
+	assert_non_null(actual);
+	if (strcmp(actual, expected) != 0)
+		fail_msg("expected \"%s\", got \"%s\"", expected, actual);
 }
 
 static void a_suitable_node_is_explained(void **state)
@@ -244,29 +244,28 @@ static void a_node_whose_port_is_taken_is_explained(void **state)
 {
 	struct world *w = *state;
 
-	add_task(w, OTHER, NODE);
+	add_task(w, OTHER_TASK, NODE);
 	expect_reason(w, "host-mode port already in use (8081/tcp)");
 }
 
-static void a_node_with_enough_replicas_is_explained(void **state)
+static void a_node_at_the_replica_limit_is_explained(void **state)
 {
 	struct world *w = *state;
 
 	w->revision->ports[0]->mode = PB__PUBLISH_MODE__PUBLISH_INGRESS;
 	w->task->placement->max_replicas_per_node = 1;
-	add_task(w, OTHER, NODE);
+	add_task(w, OTHER_TASK, NODE);
 	expect_reason(w, "max replicas per node limit reached (1)");
 }
 
 /*
- * This filter gives no details, which once crashed the manager. Details are optional for every
- * filter.
+ * This filter gives no details, which are optional. Their absence once crashed the manager.
  */
 static void a_node_that_cannot_encrypt_is_explained(void **state)
 {
 	struct world *w = *state;
 	Pb__Network *n = sw_new(Pb__Network);
-	Pb__NetworkUse *u = sw_new(Pb__NetworkUse);
+	Pb__NetworkUse *use = sw_new(Pb__NetworkUse);
 
 	pb__network__init(n);
 	n->id = NETWORK;
@@ -275,9 +274,9 @@ static void a_node_that_cannot_encrypt_is_explained(void **state)
 	msg_set_str(&n->spec->driver, "overlay");
 	msg_kv_set(&n->spec->driver_opts, &n->spec->n_driver_opts, "encrypted", "");
 	store_tx_create(w->tx, PB__KIND__KIND_NETWORK, n);
-	pb__network_use__init(u);
-	u->network_id = NETWORK;
-	msg_add(&w->task->networks, &w->task->n_networks, u);
+	pb__network_use__init(use);
+	use->network_id = NETWORK;
+	msg_add(&w->task->networks, &w->task->n_networks, use);
 	msg_set_str(&w->node->description->wireguard_key, "");
 	expect_reason(w, "cannot encrypt the task's network: install wireguard-go");
 }
@@ -303,7 +302,7 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(a_node_whose_port_is_taken_is_explained, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(a_node_with_enough_replicas_is_explained, setup,
+		cmocka_unit_test_setup_teardown(a_node_at_the_replica_limit_is_explained, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_node_that_cannot_encrypt_is_explained, setup,
 						teardown),

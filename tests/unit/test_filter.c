@@ -57,7 +57,7 @@ static int try_syscalls(const char *program, bool may_chroot)
 		return 8;
 	if (personality(0xffffffff) == -1 || personality(READ_IMPLIES_EXEC) != -1)
 		return 9;
-	/* The kernel refuses CLONE_THREAD on its own with EINVAL, if the filter lets it through. */
+	/* If the filter allows the call, the kernel refuses a lone CLONE_THREAD with EINVAL. */
 	for (long flag = CLONE_NEWNS; flag <= CLONE_NEWNET; flag <<= 1)
 		if (syscall(SYS_clone, flag | CLONE_THREAD, 0L, 0L, 0L, 0L) != -1 ||
 		    (errno == EPERM) != (flag == CLONE_NEWNS || flag >= CLONE_NEWCGROUP))
@@ -65,10 +65,10 @@ static int try_syscalls(const char *program, bool may_chroot)
 	return 0;
 }
 
-static void expect_enforced(struct rt_filters *f, const char *cap)
+static void expect_enforced(struct rt_filters *filters, const char *cap)
 {
 	json_t *profile = profile_with(cap);
-	sw_autofree char *program = rt_filters_get(f, profile);
+	sw_autofree char *program = rt_filters_get(filters, profile);
 	int status = -1;
 	pid_t pid;
 
@@ -84,18 +84,18 @@ static void expect_enforced(struct rt_filters *f, const char *cap)
 
 static void a_seccomp_profile_is_enforced(void **state)
 {
-	struct rt_filters *f = rt_filters_new();
+	struct rt_filters *filters = rt_filters_new();
 
 	(void)state;
-	expect_enforced(f, NULL);
-	expect_enforced(f, "CAP_SYS_CHROOT");
-	expect_enforced(f, NULL); /* from the cache */
-	rt_filters_free(f);
+	expect_enforced(filters, NULL);
+	expect_enforced(filters, "CAP_SYS_CHROOT");
+	expect_enforced(filters, NULL); /* from the cache */
+	rt_filters_free(filters);
 }
 
 static void unknown_profiles_are_left_to_the_runtime(void **state)
 {
-	struct rt_filters *f = rt_filters_new();
+	struct rt_filters *filters = rt_filters_new();
 	json_t *unsupported[] = {
 		json_pack("{s:s}", "defaultAction", "SCMP_ACT_TRACE"),
 		json_pack("{s:s, s:[s]}", "defaultAction", "SCMP_ACT_ERRNO", "architectures",
@@ -107,13 +107,13 @@ static void unknown_profiles_are_left_to_the_runtime(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(unsupported); i++) {
-		assert_null(rt_filters_get(f, unsupported[i]));
+		assert_null(rt_filters_get(filters, unsupported[i]));
 		json_decref(unsupported[i]);
 	}
-	rt_filters_free(f);
+	rt_filters_free(filters);
 }
 
-static bool mentions(const char *cap, const char *word)
+static bool profile_mentions(const char *cap, const char *word)
 {
 	json_t *profile = profile_with(cap);
 	sw_autofree char *text = json_dumps(profile, 0), *quoted = sw_asprintf("\"%s\"", word);
@@ -145,12 +145,13 @@ static void dangerous_calls_need_their_capability(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autostrv char **calls = sw_strv_split(rows[i][1], ' ');
 
-		for (char **c = calls; *c != NULL; c++) {
-			assert_false(mentions(NULL, *c));
-			assert_true(rows[i][0] == NULL || mentions(rows[i][0], *c));
+		for (char **call = calls; *call != NULL; call++) {
+			assert_false(profile_mentions(NULL, *call));
+			assert_true(rows[i][0] == NULL || profile_mentions(rows[i][0], *call));
 		}
 	}
-	assert_false(mentions("CAP_SYS_ADMIN", "errnoRet")); /* clone3 is no longer refused. */
+	assert_false(
+		profile_mentions("CAP_SYS_ADMIN", "errnoRet")); /* With it, clone3 is allowed. */
 }
 
 int main(void)

@@ -1,5 +1,5 @@
 // links: overlay
-/* Getting through other programs' firewalls: which chains need a rule, and where it goes. */
+/* Letting our traffic through other programs' firewalls: which chains need a rule, and at which position. */
 #include "base/mem.h"
 #include "overlay/firewall.h"
 
@@ -15,15 +15,15 @@ enum { TEXT_MAX = 1 << 16 };
 
 static const struct firewall_path our_path = {.up = "abcup", .chain = "swarm-abc"};
 
-/** Returns the changes that are needed, given this `iptables -S` output. */
+/* Returns the changes that are needed, given this `iptables -S` output. */
 static char *changes_for(const char *listing, const struct firewall_path *path)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
-	struct firewall *f = firewall_new();
+	struct firewall *firewall = firewall_new();
 
-	firewall_read_iptables(f, "ip", listing);
-	firewall_iptables_text(f, path, &text);
-	firewall_free(f);
+	firewall_read_iptables(firewall, "ip", listing);
+	firewall_iptables_text(firewall, path, &text);
+	firewall_free(firewall);
 	return sw_buf_take(&text);
 }
 
@@ -65,8 +65,8 @@ static void only_chains_that_drop_by_default_get_a_rule(void **state)
 	expect_no_change("-P FORWARD ACCEPT\n-N a\n-A FORWARD -j a\n-A a -j a\n"); /* a cycle */
 }
 
-/* The administrator's rules come first: what they forbid stays forbidden. */
-static void rules_that_forbid_something_come_before_ours(void **state)
+/* The administrator's rules come first, so that traffic they block stays blocked. */
+static void blocking_rules_come_before_ours(void **state)
 {
 	(void)state;
 	expect_jump("-P FORWARD DROP\n-N DOCKER-USER\n-A FORWARD -j DOCKER-USER\n"
@@ -76,7 +76,7 @@ static void rules_that_forbid_something_come_before_ours(void **state)
 	expect_jump("-P FORWARD ACCEPT\n-A FORWARD -p tcp -j DROP\n-A FORWARD -j LOG\n"
 		    "-A FORWARD -j REJECT\n-A FORWARD -i eth1 -j ACCEPT\n",
 		    "-I FORWARD 2 ");
-	/* As with ufw, the last chains are empty or log what will be dropped. */
+	/* As with ufw, the last chains are empty or log the packets that will be dropped. */
 	expect_jump("-P FORWARD DROP\n-N before\n-N log\n-N reject\n-A FORWARD -j before\n"
 		    "-A FORWARD -j log\n-A FORWARD -j reject\n-A before -p icmp -j ACCEPT\n"
 		    "-A log -m limit --limit 3/min -j LOG --log-prefix \"[UFW BLOCK] \"\n",
@@ -114,7 +114,7 @@ static void a_rule_is_written_once(void **state)
 }
 
 /*
- * Our containers, like everyone else, can reach Docker's containers only through published ports.
+ * Our containers, like any other client, can reach Docker's containers only through published ports.
  */
 static void docker_containers_are_reachable_only_at_their_ports(void **state)
 {
@@ -177,37 +177,37 @@ static const char nft_listing[] =
 static void nftables_is_read_and_written(void **state)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
-	struct firewall *f = firewall_new();
-	struct firewall_table t;
+	struct firewall *firewall = firewall_new();
+	struct firewall_table table;
 	struct sw_error err;
-	size_t at = 0;
+	size_t cursor = 0;
 
 	(void)state;
-	assert_int_equal(firewall_read_nft(f, nft_listing, &err), 0);
-	assert_true(firewall_next_table(f, &at, &t));
-	assert_string_equal(t.family, "ip");
-	assert_string_equal(t.name, "filter");
-	assert_false(firewall_next_table(f, &at, &t));
-	firewall_nft_text(f, &our_path, &text);
+	assert_int_equal(firewall_read_nft(firewall, nft_listing, &err), 0);
+	assert_true(firewall_next_table(firewall, &cursor, &table));
+	assert_string_equal(table.family, "ip");
+	assert_string_equal(table.name, "filter");
+	assert_false(firewall_next_table(firewall, &cursor, &table));
+	firewall_nft_text(firewall, &our_path, &text);
 	assert_string_equal(sw_buf_str(&text),
 			    "add chain ip filter swarm-abc\nflush chain ip filter swarm-abc\n"
 			    "add rule ip filter swarm-abc oifname \"abcup\" counter accept\n"
 			    "add rule ip filter swarm-abc iifname \"abcup\" counter accept\n"
 			    "insert rule ip filter FORWARD handle 6 counter jump swarm-abc comment "
 			    "\"swarm: published ports and container egress\"\n");
-	sw_autostrv char **names = firewall_dropping_chains(f);
+	sw_autostrv char **names = firewall_dropping_chains(firewall);
 	assert_int_equal(sw_strv_len(names), 1);
 	assert_string_equal(names[0], "ip filter FORWARD");
-	assert_int_equal(firewall_read_nft(f, "{", &err), SW_EIO);
-	assert_int_equal(firewall_read_nft(f, "[]", &err), SW_EIO);
+	assert_int_equal(firewall_read_nft(firewall, "{", &err), SW_EIO);
+	assert_int_equal(firewall_read_nft(firewall, "[]", &err), SW_EIO);
 	sw_buf_fini(&text);
-	firewall_free(f);
+	firewall_free(firewall);
 }
 
-/* All dropping chains of a table share our one chain. */
+/* All dropping chains of a table jump to the same chain of ours. */
 static void two_chains_of_a_table_share_our_chain(void **state)
 {
-	static const char two[] =
+	static const char listing[] =
 		"{\"nftables\": ["
 		"{\"chain\": {\"family\": \"inet\", \"table\": \"t\", \"name\": \"a\","
 		" \"hook\": \"forward\", \"policy\": \"drop\"}},"
@@ -215,19 +215,19 @@ static void two_chains_of_a_table_share_our_chain(void **state)
 		" \"hook\": \"forward\", \"policy\": \"accept\"}},"
 		"{\"chain\": {\"family\": \"inet\", \"table\": \"t\", \"name\": \"swarm-abc\"}}]}";
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
-	struct firewall *f = firewall_new();
+	struct firewall *firewall = firewall_new();
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(firewall_read_nft(f, two, &err), 0);
-	firewall_nft_text(f, &our_path, &text);
+	assert_int_equal(firewall_read_nft(firewall, listing, &err), 0);
+	firewall_nft_text(firewall, &our_path, &text);
 	assert_non_null(strstr(sw_buf_str(&text), "add rule inet t a counter jump swarm-abc"));
 	assert_null(strstr(sw_buf_str(&text), "delete chain"));
 	sw_buf_fini(&text);
-	firewall_free(f);
+	firewall_free(firewall);
 }
 
-static void a_chain_that_ends_in_an_unconditional_drop_is_named(void **state)
+static void a_chain_that_ends_in_an_unconditional_drop_is_reported(void **state)
 {
 	static const struct {
 		const char *statement;
@@ -243,13 +243,13 @@ static void a_chain_that_ends_in_an_unconditional_drop_is_named(void **state)
 			"{\"rule\": {\"family\": \"ip\", \"table\": \"t\", \"chain\": \"c\", "
 			"\"expr\": [{\"%s\": {}}, {\"drop\": null}]}}]}",
 			rows[i].statement);
-		struct firewall *f = firewall_new();
+		struct firewall *firewall = firewall_new();
 		sw_autostrv char **names = NULL;
 
-		assert_int_equal(firewall_read_nft(f, listing, NULL), 0);
-		names = firewall_dropping_chains(f);
+		assert_int_equal(firewall_read_nft(firewall, listing, NULL), 0);
+		names = firewall_dropping_chains(firewall);
 		assert_int_equal(sw_strv_len(names), rows[i].dropping);
-		firewall_free(f);
+		firewall_free(firewall);
 	}
 }
 
@@ -257,13 +257,13 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_chains_that_drop_by_default_get_a_rule),
-		cmocka_unit_test(rules_that_forbid_something_come_before_ours),
+		cmocka_unit_test(blocking_rules_come_before_ours),
 		cmocka_unit_test(a_rule_is_written_once),
 		cmocka_unit_test(docker_containers_are_reachable_only_at_their_ports),
 		cmocka_unit_test(our_rules_are_removed_completely),
 		cmocka_unit_test(nftables_is_read_and_written),
 		cmocka_unit_test(two_chains_of_a_table_share_our_chain),
-		cmocka_unit_test(a_chain_that_ends_in_an_unconditional_drop_is_named),
+		cmocka_unit_test(a_chain_that_ends_in_an_unconditional_drop_is_reported),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 // links: cli compose
-/* The spec after `service create` and then `service update`, flag by flag. */
+/* The effect of each flag of `service create` and `service update` on the service's spec. */
 #include "base/error.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -18,8 +18,8 @@
 #include <cmocka.h>
 
 /* Splits words at spaces; "~" in a word stands for a space. */
-static int apply(const char *command, const char *flags, const char *arg, Pb__ServiceSpec *s,
-		 struct sw_error *err)
+static int apply_flags(const char *command, const char *flags, const char *arg,
+		       Pb__ServiceSpec *spec, struct sw_error *err)
 {
 	sw_autofree char *line =
 		sw_asprintf("%s%s%s %s", command, *flags != 0 ? " " : "", flags, arg);
@@ -35,32 +35,32 @@ static int apply(const char *command, const char *flags, const char *arg, Pb__Se
 	assert_non_null(c);
 	rc = cli_parse(&cli, c, (int)sw_strv_len(words) - n, words + n, err);
 	if (rc == 0)
-		rc = service_flags_apply(&cli, s, err);
+		rc = service_flags_apply(&cli, spec, err);
 	cli_fini(&cli);
 	sw_strv_free(words);
 	return rc;
 }
 
 /* Returns the spec after both commands, or the error. The caller frees the result. */
-static char *result_of(const char *create, const char *update)
+static char *spec_after(const char *create, const char *update)
 {
-	Pb__ServiceSpec *s = service_flags_spec();
+	Pb__ServiceSpec *spec = service_flags_spec();
 	struct sw_error err = {0};
-	int rc = apply("service create", create, "image", s, &err);
-	json_t *j;
+	int rc = apply_flags("service create", create, "image", spec, &err);
+	json_t *json;
 	char *text;
 
 	if (rc == 0 && update != NULL)
-		rc = apply("service update", update, "name", s, &err);
-	j = describe_object(&s->base, false);
-	text = rc == 0 ? json_dumps(j, JSON_COMPACT | JSON_SORT_KEYS) : sw_strdup(err.msg);
-	json_decref(j);
-	msg_free(&s->base);
+		rc = apply_flags("service update", update, "name", spec, &err);
+	json = describe_object(&spec->base, false);
+	text = rc == 0 ? json_dumps(json, JSON_COMPACT | JSON_SORT_KEYS) : sw_strdup(err.msg);
+	json_decref(json);
+	msg_free(&spec->base);
 	return text;
 }
 
 static const struct {
-	const char *create, *update, *want, *forbidden;
+	const char *create, *update, *expected, *forbidden;
 } cases[] = {
 	/* variables */
 	{"-e A=1 -e A=2", NULL, "\"Env\":[\"A=2\"]", NULL},
@@ -171,13 +171,13 @@ static void flags_set_the_expected_fields(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		sw_autofree char *actual = result_of(cases[i].create, cases[i].update);
+		sw_autofree char *actual = spec_after(cases[i].create, cases[i].update);
 
-		if (strstr(actual, cases[i].want) != NULL &&
+		if (strstr(actual, cases[i].expected) != NULL &&
 		    (cases[i].forbidden == NULL || strstr(actual, cases[i].forbidden) == NULL))
 			continue;
 		printf("create %s, update %s:\nwanted %s\nfound  %s\n", cases[i].create,
-		       cases[i].update != NULL ? cases[i].update : "-", cases[i].want, actual);
+		       cases[i].update != NULL ? cases[i].update : "-", cases[i].expected, actual);
 		failed++;
 	}
 	assert_int_equal(failed, 0);
@@ -189,7 +189,7 @@ static void invalid_command_lines_fail_before_connecting(void **state)
 	static const struct {
 		const char *line;
 		int status;
-	} all[] = {
+	} rows[] = {
 		{"service create --name s image", EXIT_UNREACHABLE},
 		{"service create --name s Bad:Image", EXIT_FAILED},
 		{"run Bad:Image", EXIT_FAILED},
@@ -208,15 +208,15 @@ static void invalid_command_lines_fail_before_connecting(void **state)
 	};
 
 	(void)state;
-	for (size_t i = 0; i < SW_COUNT(all); i++) {
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *line =
-			sw_asprintf("swarmctl --run-dir /nonexistent %s", all[i].line);
+			sw_asprintf("swarmctl --run-dir /nonexistent %s", rows[i].line);
 		char **words = sw_strv_split(line, ' ');
 		int status = cli_main((int)sw_strv_len(words), words);
 
-		if (status != all[i].status)
-			printf("%s: %d\n", all[i].line, status);
-		assert_int_equal(status, all[i].status);
+		if (status != rows[i].status)
+			printf("%s: %d\n", rows[i].line, status);
+		assert_int_equal(status, rows[i].status);
 		sw_strv_free(words);
 	}
 }
@@ -282,14 +282,14 @@ static void values_are_checked_at_their_limits(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++)
 		for (size_t k = 1; k <= 2; k++) {
 			sw_autofree char *flag = sw_asprintf("--%s=%s", rows[i][0], rows[i][k]),
-					 *result = result_of(flag, NULL);
+					 *result = spec_after(flag, NULL);
 
 			if ((*result == '{') != (k == 1))
 				fail_msg("%s: %s", flag, result);
 		}
 }
 
-static void points_in_time_are_named_as_docker_names_them(void **state)
+static void timestamps_are_named_as_in_docker(void **state)
 {
 	static const struct {
 		const ProtobufCMessageDescriptor *type;
@@ -304,24 +304,24 @@ static void points_in_time_are_named_as_docker_names_them(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_automsg ProtobufCMessage *m = msg_new(rows[i].type);
-		json_t *j = describe_object(m, true);
+		json_t *json = describe_object(m, true);
 
-		if (json_object_get(j, rows[i].name) == NULL)
+		if (json_object_get(json, rows[i].name) == NULL)
 			fail_msg("%s has no %s", rows[i].type->name, rows[i].name);
-		json_decref(j);
+		json_decref(json);
 	}
 }
 
 static void negative_numbers_keep_their_sign(void **state)
 {
 	Pb__Task task = PB__TASK__INIT;
-	json_t *j;
+	json_t *json;
 
 	(void)state;
 	task.exit_code = -1;
-	j = describe_object(&task.base, false);
-	assert_true(json_integer_value(json_object_get(j, "ExitCode")) == -1);
-	json_decref(j);
+	json = describe_object(&task.base, false);
+	assert_true(json_integer_value(json_object_get(json, "ExitCode")) == -1);
+	json_decref(json);
 }
 
 int main(void)
@@ -330,7 +330,7 @@ int main(void)
 		cmocka_unit_test(flags_set_the_expected_fields),
 		cmocka_unit_test(invalid_command_lines_fail_before_connecting),
 		cmocka_unit_test(values_are_checked_at_their_limits),
-		cmocka_unit_test(points_in_time_are_named_as_docker_names_them),
+		cmocka_unit_test(timestamps_are_named_as_in_docker),
 		cmocka_unit_test(negative_numbers_keep_their_sign),
 	};
 
