@@ -42,7 +42,7 @@ static int add_flow(uint16_t port, uint32_t backend)
 	return rc;
 }
 
-static int on_entry(enum nf_conntrack_msg_type type, struct nf_conntrack *ct, void *arg)
+static int sum_on_entry(enum nf_conntrack_msg_type type, struct nf_conntrack *ct, void *arg)
 {
 	(void)type;
 	*(unsigned *)arg += ntohs(nfct_get_attr_u16(ct, ATTR_ORIG_PORT_DST));
@@ -56,7 +56,7 @@ static unsigned sum_of_ports(void)
 	uint32_t family = AF_INET;
 	unsigned sum = 0;
 
-	nfct_callback_register(h, NFCT_T_ALL, on_entry, &sum);
+	nfct_callback_register(h, NFCT_T_ALL, sum_on_entry, &sum);
 	assert_int_equal(nfct_query(h, NFCT_Q_DUMP, &family), 0);
 	nfct_close(h);
 	return sum;
@@ -64,8 +64,8 @@ static unsigned sum_of_ports(void)
 
 static void only_matching_connections_are_ended(void **state)
 {
-	const struct lb_flow port = {.vip = VIP, .port = 53},
-			     gone = {.backend = OTHER, .all = true};
+	const struct lb_flow by_port = {.vip = VIP, .port = 53},
+			     by_backend = {.backend = OTHER, .all = true};
 	struct sw_error err;
 
 	(void)state;
@@ -74,23 +74,23 @@ static void only_matching_connections_are_ended(void **state)
 	assert_int_equal(add_flow(100, BACKEND), 0);
 	assert_int_equal(add_flow(1000, OTHER), 0);
 	assert_int_equal(sum_of_ports(), 1153);
-	assert_int_equal(flows_end(&port, 1, &err), 0);
+	assert_int_equal(flows_end(&by_port, 1, &err), 0);
 	assert_int_equal(sum_of_ports(), 1100);
-	assert_int_equal(flows_end(&gone, 1, &err), 0);
+	assert_int_equal(flows_end(&by_backend, 1, &err), 0);
 	assert_int_equal(sum_of_ports(), 100);
 }
 
 /* Runs between the listing and the removal: the client starts a new connection from the same port. */
-static bool reconnect(const void *arg, const struct udp_flow *f)
+static bool reconnect(const void *arg, const struct udp_flow *flow)
 {
 	const struct lb_flow old = {.backend = BACKEND};
 	struct sw_error err;
 
 	(void)arg;
-	if (addr_embedded_ipv4(&f->receiver) != BACKEND)
+	if (addr_embedded_ipv4(&flow->receiver) != BACKEND)
 		return false;
 	assert_int_equal(flows_end(&old, 1, &err), 0);
-	assert_int_equal(add_flow(f->port, OTHER), 0);
+	assert_int_equal(add_flow(flow->port, OTHER), 0);
 	return true;
 }
 

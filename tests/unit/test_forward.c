@@ -92,7 +92,7 @@ static void a_follower_forwards_calls_to_the_leader(void **state)
 	run_until(w, &w->server_ends, 2);
 }
 
-static void a_follower_without_a_leader_says_so(void **state)
+static void a_follower_reports_that_there_is_no_leader(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
@@ -155,7 +155,7 @@ static void a_call_waits_for_a_leader(void **state)
 	assert_int_equal(w->calls, 2);
 }
 
-/* The number of waiting calls is bounded, and calls that end free their places. */
+/* The number of waiting calls is bounded, and a call stops counting once it has ended. */
 static void calls_that_wait_for_a_leader_are_bounded(void **state)
 {
 	enum { CALLS = 40, MAX_CALLS = 16 };
@@ -270,7 +270,7 @@ static void a_call_does_not_wait_for_a_deposed_leader(void **state)
 }
 
 /* The old leader is silent, and a third manager has been elected. */
-static void the_next_leader_is_asked_instead(void **state)
+static void a_call_is_retried_with_the_next_leader(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 	struct rpc_tls *tls = make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS);
@@ -462,7 +462,7 @@ static struct rpc_stream *only_stream(const struct rpc_server *s)
 	return sw_list_entry(newest_conn(s)->streams.next, struct rpc_stream, link);
 }
 
-static void a_slow_caller_holds_the_leader_back(void **state)
+static void a_slow_caller_throttles_the_leader(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 	struct rpc_stream *s = start_call(w, &methods[FLOODS]);
@@ -478,7 +478,7 @@ static void a_slow_caller_holds_the_leader_back(void **state)
 	assert_int_equal(w->bytes, FLOOD * FLOOD_BYTES);
 }
 
-static void a_slow_receiver_holds_a_forwarded_upload_back(void **state)
+static void a_slow_receiver_throttles_a_forwarded_upload(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 	struct rpc_stream *s = rpc_call(w->channel, &methods[COUNT], 0, &cli_ops, w);
@@ -504,7 +504,7 @@ int main(void)
 #define FROZEN(f) cmocka_unit_test_setup_teardown(f, setup_frozen, teardown_frozen)
 	const struct CMUnitTest tests[] = {
 		FROZEN(a_follower_forwards_calls_to_the_leader),
-		T(a_follower_without_a_leader_says_so),
+		T(a_follower_reports_that_there_is_no_leader),
 		T(a_call_waits_for_a_leader),
 		T(calls_that_wait_for_a_leader_are_bounded),
 		T(a_call_is_forwarded_when_its_request_is_complete),
@@ -512,7 +512,7 @@ int main(void)
 		T(the_outcome_of_a_write_is_unknown_when_the_leader_is_lost),
 		T(idempotent_calls_are_repeated),
 		T(a_call_does_not_wait_for_a_deposed_leader),
-		T(the_next_leader_is_asked_instead),
+		T(a_call_is_retried_with_the_next_leader),
 		T(forwarding_does_not_loop),
 		FROZEN(the_reason_for_waiting_arrives_before_a_short_deadline),
 		FROZEN(the_leader_sees_the_deadline_identity_and_disconnection_of_the_caller),
@@ -524,8 +524,8 @@ int main(void)
 		FROZEN(a_partly_answered_call_is_not_repeated),
 		FROZEN(a_follower_refuses_oversized_and_excess_requests),
 		FROZEN(anonymous_callers_share_the_quota_of_their_address),
-		FROZEN(a_slow_caller_holds_the_leader_back),
-		FROZEN(a_slow_receiver_holds_a_forwarded_upload_back),
+		FROZEN(a_slow_caller_throttles_the_leader),
+		FROZEN(a_slow_receiver_throttles_a_forwarded_upload),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -24,20 +24,20 @@ enum { DEEP = 5000, FEW_FILES = 64, SMALL_STACK = 128 << 10 };
 static char top[64];
 
 /* Puts a file into each folder, because non-empty folders are harder to remove. */
-static void make_deep_tree(const char *in, int depth)
+static void make_deep_tree(const char *parent, int depth)
 {
-	int at = open(in, O_RDONLY | O_DIRECTORY);
+	int fd = open(parent, O_RDONLY | O_DIRECTORY);
 
 	for (int i = 0; i < depth; i++) {
 		int next;
 
-		assert_int_equal(mkdirat(at, "d", 0700), 0);
-		next = openat(at, "d", O_RDONLY | O_DIRECTORY);
-		close(at);
-		at = next;
-		close(openat(at, "file", O_WRONLY | O_CREAT, 0600));
+		assert_int_equal(mkdirat(fd, "d", 0700), 0);
+		next = openat(fd, "d", O_RDONLY | O_DIRECTORY);
+		close(fd);
+		fd = next;
+		close(openat(fd, "file", O_WRONLY | O_CREAT, 0600));
 	}
-	close(at);
+	close(fd);
 }
 
 static void *remove_tree(void *arg)
@@ -49,33 +49,33 @@ static void *remove_tree(void *arg)
 
 static void a_tree_of_any_depth_is_removed(void **state)
 {
-	struct rlimit files, few;
-	pthread_attr_t small;
+	struct rlimit original, lowered;
+	pthread_attr_t attr;
 	struct sw_error err;
 	pthread_t thread;
-	void *done;
+	void *result;
 
 	(void)state;
 	make_deep_tree(top, DEEP);
-	getrlimit(RLIMIT_NOFILE, &files);
-	few = (struct rlimit){FEW_FILES, files.rlim_max};
-	setrlimit(RLIMIT_NOFILE, &few);
-	pthread_attr_init(&small);
-	pthread_attr_setstacksize(&small, SMALL_STACK);
-	assert_int_equal(pthread_create(&thread, &small, remove_tree, &err), 0);
-	pthread_join(thread, &done);
-	pthread_attr_destroy(&small);
-	setrlimit(RLIMIT_NOFILE, &files);
-	assert_non_null(done);
+	getrlimit(RLIMIT_NOFILE, &original);
+	lowered = (struct rlimit){FEW_FILES, original.rlim_max};
+	setrlimit(RLIMIT_NOFILE, &lowered);
+	pthread_attr_init(&attr);
+	pthread_attr_setstacksize(&attr, SMALL_STACK);
+	assert_int_equal(pthread_create(&thread, &attr, remove_tree, &err), 0);
+	pthread_join(thread, &result);
+	pthread_attr_destroy(&attr);
+	setrlimit(RLIMIT_NOFILE, &original);
+	assert_non_null(result);
 	assert_false(sw_path_exists(top));
 }
 
-/* A volume that is still mounted there must keep its files. */
+/* A volume that is still mounted inside the tree must keep its files. */
 static void removal_does_not_enter_mounts(void **state)
 {
 	sw_autofree char *data = sw_asprintf("%s/data", top), *file = sw_asprintf("%s/file", data);
 	sw_autofree char *tree = sw_asprintf("%s/tree", top);
-	sw_autofree char *point = sw_asprintf("%s/a/b", tree);
+	sw_autofree char *mount_point = sw_asprintf("%s/a/b", tree);
 	struct sw_error err;
 
 	(void)state;
@@ -83,11 +83,11 @@ static void removal_does_not_enter_mounts(void **state)
 		skip();
 	assert_int_equal(sw_mkdir_p(data, 0700, &err), 0);
 	assert_int_equal(sw_write_file(file, "x", 1, 0600, &err), 0);
-	assert_int_equal(sw_mkdir_p(point, 0700, &err), 0);
-	assert_int_equal(mount(data, point, NULL, MS_BIND, NULL), 0);
+	assert_int_equal(sw_mkdir_p(mount_point, 0700, &err), 0);
+	assert_int_equal(mount(data, mount_point, NULL, MS_BIND, NULL), 0);
 	assert_int_not_equal(sw_remove_tree(tree, &err), 0);
 	assert_true(sw_path_exists(file));
-	assert_int_equal(umount2(point, 0), 0);
+	assert_int_equal(umount2(mount_point, 0), 0);
 	assert_int_equal(sw_remove_tree(tree, &err), 0);
 	assert_true(sw_path_exists(file));
 }
@@ -158,16 +158,18 @@ static void files_are_durable_bounded_and_exclusively_locked(void **state)
 
 static void removal_does_not_enter_a_tmpfs(void **state)
 {
-	sw_autofree char *point = sw_asprintf("%s/m", top), *file = sw_asprintf("%s/m/data", top);
+	sw_autofree char *mount_point = sw_asprintf("%s/m", top),
+			 *file = sw_asprintf("%s/m/data", top);
 
 	(void)state;
 	if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0)
 		skip();
-	assert_int_equal(mkdir(point, 0700) ?: mount("tmpfs", point, "tmpfs", 0, NULL), 0);
+	assert_int_equal(mkdir(mount_point, 0700) ?: mount("tmpfs", mount_point, "tmpfs", 0, NULL),
+			 0);
 	assert_int_equal(sw_write_file_fast(file, "", 0, 0600, NULL), 0);
 	assert_int_not_equal(sw_remove_tree(top, NULL), 0);
 	assert_true(sw_path_exists(file));
-	assert_int_equal(umount(point), 0);
+	assert_int_equal(umount(mount_point), 0);
 }
 
 static struct stat stat_of(const char *path)
@@ -255,9 +257,9 @@ static void removal_does_not_follow_links(void **state)
 }
 
 /* Mounts "data" on "tree/raced" just after the first attempt to remove that folder. */
-int unlinkat(int at, const char *name, int flags)
+int unlinkat(int dir_fd, const char *name, int flags)
 {
-	int rc = (int)syscall(SYS_unlinkat, at, name, flags);
+	int rc = (int)syscall(SYS_unlinkat, dir_fd, name, flags);
 
 	if (rc != 0 && errno == ENOTEMPTY && strcmp(name, "raced") == 0)
 		assert_int_equal(mount("data", "tree/raced", NULL, MS_BIND, NULL), 0);

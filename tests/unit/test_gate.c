@@ -107,7 +107,7 @@ static void nodes_begin_with_different_tasks(void **state)
 
 /*
  * Update this test whenever a rule changes. Without it, only the cluster tests would notice a
- * missing rule. overlay/gate_text.c explains each one.
+ * missing rule. overlay/gate_text.c explains each rule.
  */
 static void the_rules_are_as_expected(void **state)
 {
@@ -207,7 +207,7 @@ static void removing_a_port_removes_its_chains(void **state)
 	assert_true(contains(&text, "delete element inet gate svc { tcp . 8081 }"));
 	assert_true(contains(&text, "delete chain inet gate l_tcp_8081"));
 	assert_false(contains(&text, "8080"));
-	/* Deleting them again would fail the next change. */
+	/* Deleting the chains again would make the next change fail. */
 	put_node(&g.seen, SELF + 1, UNDERLAY + 1);
 	gate_apply_next(&g, &text);
 	assert_false(contains(&text, "delete"));
@@ -270,17 +270,17 @@ static void an_old_node_with_our_address_is_ignored(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(ids); i++) {
-		Pb__NodePeer before = PB__NODE_PEER__INIT;
+		Pb__NodePeer old_row = PB__NODE_PEER__INIT;
 		struct gate_world g;
 		struct sw_buf text;
 		size_t peers;
 
 		gate_begin(&g, &text);
-		before.node_id = ids[i];
-		before.number = SELF + 50;
-		before.address = UNDERLAY;
-		before.down = true;
-		feed_peer(&g.seen, &before);
+		old_row.node_id = ids[i];
+		old_row.number = SELF + 50;
+		old_row.address = UNDERLAY;
+		old_row.down = true;
+		feed_peer(&g.seen, &old_row);
 		gate_apply_next(&g, &text);
 		assert_int_equal(gate_number(g.gate), SELF);
 		gate_peers(g.gate, &peers);
@@ -290,8 +290,8 @@ static void an_old_node_with_our_address_is_ignored(void **state)
 }
 
 /**
- * Only a table with the same stamp is taken over: the commands name the stamp first and fail if it is
- * missing.
+ * A table is taken over only if it has the same stamp. The first command refers to the stamp, and fails if
+ * the stamp is missing.
  */
 static void rules_of_an_earlier_run_are_recognized(void **state)
 {
@@ -318,8 +318,8 @@ static void rules_of_an_earlier_run_are_recognized(void **state)
 }
 
 /**
- * After a failed command, the next one creates everything again, and completes what the failed one should
- * have done.
+ * After a failed command, the next one creates everything again, and does the work that the failed
+ * command left undone.
  */
 static void ending_connections_is_retried_until_it_succeeds(void **state)
 {

@@ -77,23 +77,21 @@ static void a_failed_takeover_leaves_the_rules_unchanged(void **state)
 
 /* ---- arbitrary transitions ---- */
 
-/*
- * The owner of each port. As on the managers, each combination of port and protocol belongs to one
- * service.
- */
 enum { SERVICES = 3, NODES = 3, PORTS = 4, NO_OWNER = SERVICES, ROUNDS = 300 };
 
+/* As on the managers, each combination of port and protocol belongs to at most one service. */
 struct fixture {
 	struct gate_world g;
 	struct sw_rand rand;
 	unsigned owner[2 * PORTS]; /* the TCP ports, followed by the UDP ports */
 	uint32_t target[2 * PORTS];
-	uint32_t self, shown; /* this node's number, and the number in the loaded rules */
+	uint32_t own_number;    /* this node's number */
+	uint32_t loaded_number; /* its number in the loaded rules */
 };
 
-static size_t random_below(struct fixture *f, size_t below)
+static size_t random_below(struct fixture *f, size_t limit)
 {
-	return (size_t)(sw_rand_u64(&f->rand) % below);
+	return (size_t)(sw_rand_u64(&f->rand) % limit);
 }
 
 /** Puts all services into one message, so that a port moves between them in one update. */
@@ -123,7 +121,7 @@ static void publish(struct fixture *f)
 	feed_services(&f->g.seen, services, SERVICES);
 }
 
-static void reassign_port(struct fixture *f)
+static void reassign_random_ports(struct fixture *f)
 {
 	for (size_t n = 1 + random_below(f, 3); n > 0; n--) {
 		size_t port = random_below(f, SW_COUNT(f->owner));
@@ -136,12 +134,12 @@ static void reassign_port(struct fixture *f)
 
 static void remove_random_service(struct fixture *f)
 {
-	unsigned which = (unsigned)random_below(f, SERVICES);
+	unsigned service = (unsigned)random_below(f, SERVICES);
 
 	for (size_t i = 0; i < SW_COUNT(f->owner); i++)
-		if (f->owner[i] == which)
+		if (f->owner[i] == service)
 			f->owner[i] = NO_OWNER;
-	feed_service_removal(&f->g.seen, WEB + which);
+	feed_service_removal(&f->g.seen, WEB + service);
 }
 
 static void put_random_task(struct fixture *f)
@@ -181,32 +179,32 @@ static void remove_random_node(struct fixture *f)
 static void renumber_self(struct fixture *f)
 {
 	if (random_below(f, 4) == 0)
-		f->self = SELF + 100 + (uint32_t)random_below(f, 2);
-	put_node(&f->g.seen, f->self, UNDERLAY);
+		f->own_number = SELF + 100 + (uint32_t)random_below(f, 2);
+	put_node(&f->g.seen, f->own_number, UNDERLAY);
 }
 
 static const struct {
 	size_t weight;
 	void (*change)(struct fixture *f);
 } changes[] = {
-	{5, reassign_port},      {1, remove_random_service}, {2, put_random_node},
-	{1, remove_random_node}, {1, renumber_self},         {1, remove_random_task},
+	{5, reassign_random_ports}, {1, remove_random_service}, {2, put_random_node},
+	{1, remove_random_node},    {1, renumber_self},         {1, remove_random_task},
 	{5, put_random_task},
 };
 
 static void make_random_change(struct fixture *f)
 {
-	size_t all = 0, at;
+	size_t total_weight = 0, pick;
 
 	for (size_t i = 0; i < SW_COUNT(changes); i++)
-		all += changes[i].weight;
-	at = random_below(f, all);
+		total_weight += changes[i].weight;
+	pick = random_below(f, total_weight);
 	for (size_t i = 0; i < SW_COUNT(changes); i++) {
-		if (at < changes[i].weight) {
+		if (pick < changes[i].weight) {
 			changes[i].change(f);
 			return;
 		}
-		at -= changes[i].weight;
+		pick -= changes[i].weight;
 	}
 }
 
@@ -216,7 +214,7 @@ static void load_next(struct fixture *f, struct rules_world *w)
 
 	gate_write_next(&f->g, 0, &text);
 	rules_load(w, &text);
-	f->shown = gate_number(f->g.gate);
+	f->loaded_number = gate_number(f->g.gate);
 	sw_buf_fini(&text);
 }
 
@@ -226,7 +224,7 @@ static void take_over(struct fixture *f, struct rules_world *w)
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 
 	gate_refresh(f->g.gate, f->g.seen.view, SELF, 0);
-	if (gate_number(f->g.gate) == f->shown) {
+	if (gate_number(f->g.gate) == f->loaded_number) {
 		gate_text_takeover(f->g.gate, &text);
 		rules_load(w, &text);
 		f->g.shown = gate_state(f->g.gate);
@@ -256,7 +254,7 @@ static void change_and_compare(struct fixture *f, struct rules_world *w)
 /** The rules must be the same however many changes arrive at once. */
 static void changes_in_place_give_the_same_rules_as_a_fresh_start(void **state)
 {
-	struct fixture f = {.self = SELF};
+	struct fixture f = {.own_number = SELF};
 	struct rules_world w;
 
 	(void)state;

@@ -20,13 +20,13 @@
 
 #include <cmocka.h>
 
-static json_t *load(const char *name)
+static json_t *load_cases(const char *name)
 {
 	sw_autofree char *path = sw_asprintf("%s/sched/%s", SW_CASES, name);
 	json_t *j = json_load_file(path, 0, NULL);
 
 	if (j == NULL)
-		print_message("skipped: no cases beside the project (%s)\n", name);
+		print_message("skipped: the reference cases were not found (%s)\n", name);
 	return j;
 }
 
@@ -38,7 +38,7 @@ static Pb__Resources *new_resources(void)
 	return r;
 }
 
-static int parse(const char *list, Pb__Resources *r)
+static int parse_resources(const char *list, Pb__Resources *r)
 {
 	char **parts = sw_strv_split(list, ',');
 	int rc = 0;
@@ -59,7 +59,7 @@ static bool has_resource(const Pb__Resources *r, const char *kind, const char *v
 
 static void generic_node_resources_are_parsed(void **state)
 {
-	json_t *root = load("generic-parse.json"), *c, *v, *name;
+	json_t *root = load_cases("generic-parse.json"), *c, *value, *name;
 	const char *kind;
 	size_t i, k;
 
@@ -72,14 +72,16 @@ static void generic_node_resources_are_parsed(void **state)
 		Pb__Resources *r = new_resources();
 		bool ok = sw_streq(json_string_value(json_object_get(c, "expect")), "ok");
 
-		assert_int_equal(parse(json_string_value(json_object_get(c, "input")), r) == 0, ok);
-		json_object_foreach(json_object_get(c, "discrete"), kind, v) assert_int_equal(
-			generic_count(r->generic, r->n_generic, kind), json_integer_value(v));
-		json_object_foreach(json_object_get(c, "named"), kind, v)
+		assert_int_equal(
+			parse_resources(json_string_value(json_object_get(c, "input")), r) == 0,
+			ok);
+		json_object_foreach(json_object_get(c, "discrete"), kind, value) assert_int_equal(
+			generic_count(r->generic, r->n_generic, kind), json_integer_value(value));
+		json_object_foreach(json_object_get(c, "named"), kind, value)
 		{
 			assert_int_equal(generic_count(r->generic, r->n_generic, kind),
-					 json_array_size(v));
-			json_array_foreach(v, k, name)
+					 json_array_size(value));
+			json_array_foreach(value, k, name)
 				assert_true(has_resource(r, kind, json_string_value(name)));
 		}
 		msg_free(&r->base);
@@ -88,25 +90,25 @@ static void generic_node_resources_are_parsed(void **state)
 }
 
 /* Converts JSON such as {"apple": 2} or {"apple": ["red", "blue"]}. */
-static Pb__Resources *resources_from_json(const json_t *o)
+static Pb__Resources *resources_from_json(const json_t *object)
 {
 	Pb__Resources *r = new_resources();
 	const char *kind;
-	json_t *v, *name;
+	json_t *value, *name;
 	size_t i;
 
-	json_object_foreach((json_t *)o, kind, v)
+	json_object_foreach((json_t *)object, kind, value)
 	{
-		json_array_foreach(v, i, name)
+		json_array_foreach(value, i, name)
 		{
 			sw_autofree char *text =
 				sw_asprintf("%s=%s", kind, json_string_value(name));
 
 			assert_int_equal(generic_add(r, text, NULL), 0);
 		}
-		if (json_is_integer(v)) {
+		if (json_is_integer(value)) {
 			sw_autofree char *text =
-				sw_asprintf("%s=%lld", kind, (long long)json_integer_value(v));
+				sw_asprintf("%s=%lld", kind, (long long)json_integer_value(value));
 
 			assert_int_equal(generic_add(r, text, NULL), 0);
 		}
@@ -114,7 +116,7 @@ static Pb__Resources *resources_from_json(const json_t *o)
 	return r;
 }
 
-static void run_claim(const json_t *c)
+static void run_claim_case(const json_t *c)
 {
 	Pb__Resources *node = resources_from_json(json_object_get(c, "node")),
 		      *request = resources_from_json(json_object_get(c, "ask"));
@@ -152,7 +154,7 @@ static void a_named_resource_is_claimed_once(void **state)
 		      request = PB__RESOURCES__INIT;
 
 	(void)state;
-	assert_int_equal(parse("gpu=a,gpu=b", node), 0);
+	assert_int_equal(parse_resources("gpu=a,gpu=b", node), 0);
 	first.kind = second.kind = (char *)"gpu";
 	first.amount = second.amount = 1;
 	request.generic = list;
@@ -165,13 +167,13 @@ static void a_named_resource_is_claimed_once(void **state)
 
 static void tasks_claim_generic_resources(void **state)
 {
-	json_t *root = load("generic-claim.json"), *c;
+	json_t *root = load_cases("generic-claim.json"), *c;
 	size_t i;
 
 	(void)state;
 	if (root == NULL)
 		skip();
-	json_array_foreach(json_object_get(root, "cases"), i, c) run_claim(c);
+	json_array_foreach(json_object_get(root, "cases"), i, c) run_claim_case(c);
 	json_decref(root);
 }
 
@@ -181,7 +183,7 @@ static void named_resources_are_reused_when_free(void **state)
 	Pb__Resources *a = new_resources(), *b = new_resources(), *c = new_resources();
 
 	(void)state;
-	assert_int_equal(parse("gpu=one,gpu=two,gpu=three", node), 0);
+	assert_int_equal(parse_resources("gpu=one,gpu=two,gpu=three", node), 0);
 	assert_int_equal(generic_add(want, "gpu=2", NULL), 0);
 	generic_claim(node, want, NULL, 0, &a->generic, &a->n_generic);
 	assert_string_equal(a->generic[0]->value, "one");

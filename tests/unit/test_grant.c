@@ -10,15 +10,15 @@
 
 #include <cmocka.h>
 
-static void expect_grant(Pb__ContainerSpec *c, const char *word, const char *given)
+static void expect_missing_grant(Pb__ContainerSpec *c, const char *missing, const char *granted)
 {
-	char *list[] = {(char *)given};
-	const char *got = grant_missing(c, list, given != NULL ? 1 : 0);
+	char *list[] = {(char *)granted};
+	const char *got = grant_missing(c, list, granted != NULL ? 1 : 0);
 
-	if (word == NULL)
+	if (missing == NULL)
 		assert_null(got);
 	else
-		assert_string_equal(word, got);
+		assert_string_equal(missing, got);
 }
 
 static void each_privilege_needs_its_own_grant(void **state)
@@ -26,23 +26,23 @@ static void each_privilege_needs_its_own_grant(void **state)
 	Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;
 
 	(void)state;
-	expect_grant(&c, NULL, NULL);
+	expect_missing_grant(&c, NULL, NULL);
 	c.privileged = true;
-	expect_grant(&c, "privileged", NULL);
-	expect_grant(&c, "privileged", "pid-host");
-	expect_grant(&c, NULL, "privileged");
+	expect_missing_grant(&c, "privileged", NULL);
+	expect_missing_grant(&c, "privileged", "pid-host");
+	expect_missing_grant(&c, NULL, "privileged");
 	c.privileged = false;
 	c.pid_mode = (char *)"host";
-	expect_grant(&c, "pid-host", "privileged");
-	expect_grant(&c, NULL, "pid-host");
+	expect_missing_grant(&c, "pid-host", "privileged");
+	expect_missing_grant(&c, NULL, "pid-host");
 	c.pid_mode = (char *)"";
 	char *opts[] = {(char *)"no-new-privileges:true", (char *)"seccomp=unconfined"};
 	c.security_opt = opts;
 	c.n_security_opt = 1;
-	expect_grant(&c, NULL, NULL);
+	expect_missing_grant(&c, NULL, NULL);
 	c.n_security_opt = 2;
-	expect_grant(&c, "unconfined", NULL);
-	expect_grant(&c, NULL, "unconfined");
+	expect_missing_grant(&c, "unconfined", NULL);
+	expect_missing_grant(&c, NULL, "unconfined");
 }
 
 static void device_grants_are_matched(void **state)
@@ -54,28 +54,28 @@ static void device_grants_are_matched(void **state)
 	c.devices = list;
 	c.n_devices = 1;
 	d.source = (char *)"/dev/dri/card0";
-	expect_grant(&c, "devices", NULL);
-	expect_grant(&c, NULL, "devices");
-	expect_grant(&c, NULL, "devices=/dev/dri/*");
-	expect_grant(&c, "devices", "devices=/dev/snd/*");
-	expect_grant(&c, "devices", "devices=/dev/*");
+	expect_missing_grant(&c, "devices", NULL);
+	expect_missing_grant(&c, NULL, "devices");
+	expect_missing_grant(&c, NULL, "devices=/dev/dri/*");
+	expect_missing_grant(&c, "devices", "devices=/dev/snd/*");
+	expect_missing_grant(&c, "devices", "devices=/dev/*");
 	d.source = (char *)"/dev/dri/../sda";
-	expect_grant(&c, "devices", "devices=/dev/dri/*");
-	expect_grant(&c, "devices", "devices=/dev/dri/*/sda");
+	expect_missing_grant(&c, "devices", "devices=/dev/dri/*");
+	expect_missing_grant(&c, "devices", "devices=/dev/dri/*/sda");
 }
 
 static void grant_syntax_is_validated(void **state)
 {
-	static const char *const good[] = {"privileged", "devices", "devices=/dev/fuse",
-					   "ipc-host"};
-	static const char *const bad[] = {"", "all", "devices=", "devices=sda", "Privileged"};
+	static const char *const valid[] = {"privileged", "devices", "devices=/dev/fuse",
+					    "ipc-host"};
+	static const char *const invalid[] = {"", "all", "devices=", "devices=sda", "Privileged"};
 	struct sw_error err;
 
 	(void)state;
-	for (size_t i = 0; i < SW_COUNT(good); i++)
-		assert_int_equal(0, grant_check(good[i], &err));
-	for (size_t i = 0; i < SW_COUNT(bad); i++)
-		assert_int_equal(SW_EINVAL, grant_check(bad[i], &err));
+	for (size_t i = 0; i < SW_COUNT(valid); i++)
+		assert_int_equal(0, grant_check(valid[i], &err));
+	for (size_t i = 0; i < SW_COUNT(invalid); i++)
+		assert_int_equal(SW_EINVAL, grant_check(invalid[i], &err));
 }
 
 int main(void)

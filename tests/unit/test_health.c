@@ -1,4 +1,5 @@
 // links: agent_task
+/* Health checks: how probe results change a task's health, and which check applies to a container. */
 #include "agent/task/health.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -116,12 +117,12 @@ static void an_agent_restart_does_not_reset_the_start_period(void **state)
 
 /* ---- which check applies: runtime/container/health.h ---- */
 
-static char *join_words(const char *const *w)
+static char *join_words(const char *const *words)
 {
 	char *s = sw_strdup("");
 
-	for (; w != NULL && *w != NULL; w++) {
-		char *longer = sw_asprintf("%s[%s]", s, *w);
+	for (; words != NULL && *words != NULL; words++) {
+		char *longer = sw_asprintf("%s[%s]", s, *words);
 
 		free(s);
 		s = longer;
@@ -155,11 +156,11 @@ static void assert_check(const Pb__Healthcheck *spec, const struct img_config *i
 	struct rt_health h = rt_health_of(spec, image);
 	json_t *j = rt_health_save(&h);
 	struct rt_health loaded = rt_health_load(j);
-	sw_autofree char *a = join_words((const char *const *)h.argv);
-	sw_autofree char *b = join_words((const char *const *)loaded.argv);
+	sw_autofree char *original_argv = join_words((const char *const *)h.argv);
+	sw_autofree char *loaded_argv = join_words((const char *const *)loaded.argv);
 
-	assert_string_equal(a, want);
-	assert_string_equal(b, want);
+	assert_string_equal(original_argv, want);
+	assert_string_equal(loaded_argv, want);
 	if (h.argv != NULL) {
 		assert_int_equal(loaded.interval_ms, h.interval_ms);
 		assert_int_equal(loaded.timeout_ms, h.timeout_ms);
@@ -180,21 +181,21 @@ static void health_checks_are_commands_or_shell_text(void **state)
 	char *image_test[] = {(char *)"CMD", (char *)"image", NULL};
 	char *shell[] = {(char *)"/bin/bash", (char *)"-ec", NULL};
 	struct img_config image = {0};
-	Pb__Healthcheck h = PB__HEALTHCHECK__INIT;
+	Pb__Healthcheck spec = PB__HEALTHCHECK__INIT;
 
 	(void)state;
 	assert_check(NULL, &image, "");
-	assert_check(&h, &image, "");
-	h.test = cmd, h.n_test = 3;
-	assert_check(&h, &image, "[a b][c]");
-	h.test = text, h.n_test = 2;
-	assert_check(&h, &image, "[/bin/sh][-c][a b]");
+	assert_check(&spec, &image, "");
+	spec.test = cmd, spec.n_test = 3;
+	assert_check(&spec, &image, "[a b][c]");
+	spec.test = text, spec.n_test = 2;
+	assert_check(&spec, &image, "[/bin/sh][-c][a b]");
 	image.shell = shell;
-	assert_check(&h, &image, "[/bin/bash][-ec][a b]");
+	assert_check(&spec, &image, "[/bin/bash][-ec][a b]");
 	image.health = image_test;
 	assert_check(NULL, &image, "[image]");
-	h.test = none, h.n_test = 1;
-	assert_check(&h, &image, "");
+	spec.test = none, spec.n_test = 1;
+	assert_check(&spec, &image, "");
 }
 
 static void the_health_check_of_the_image_is_the_default(void **state)

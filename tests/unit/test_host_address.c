@@ -87,15 +87,15 @@ static void an_interface_is_resolved_again_at_each_start(void **state)
 			 SW_EINVAL);
 	/* No address was configured, and the previous one no longer belongs to this host. */
 	if (host_address_resolve("", "192.0.2.77", host, &err) == 0) {
-		sw_autofree char *now = sw_strdup(host);
+		sw_autofree char *resolved = sw_strdup(host);
 
-		assert_string_not_equal(now, "192.0.2.77");
-		assert_int_equal(host_address_resolve("", now, host, &err), 0);
-		assert_string_equal(host, now);
+		assert_string_not_equal(resolved, "192.0.2.77");
+		assert_int_equal(host_address_resolve("", resolved, host, &err), 0);
+		assert_string_equal(host, resolved);
 	}
 }
 
-static void a_port_is_taken_while_a_socket_listens_on_it(void **state)
+static void a_port_is_in_use_while_a_socket_listens_on_it(void **state)
 {
 	struct sockaddr_in a = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
 	int fd = socket(AF_INET, SOCK_STREAM, 0);
@@ -138,7 +138,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(an_address_may_have_a_port),
 		cmocka_unit_test(an_interface_is_resolved_again_at_each_start),
-		cmocka_unit_test(a_port_is_taken_while_a_socket_listens_on_it),
+		cmocka_unit_test(a_port_is_in_use_while_a_socket_listens_on_it),
 		cmocka_unit_test(an_address_is_guessed_only_if_there_is_just_one),
 	};
 

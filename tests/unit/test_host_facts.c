@@ -96,7 +96,7 @@ static int open_port(int type, uint16_t port)
 	return fd;
 }
 
-static void ports_that_other_programs_hold_are_found(void **state)
+static void ports_in_use_by_other_programs_are_found(void **state)
 {
 	const int fds[] = {open_port(SOCK_STREAM, 2000), open_port(SOCK_STREAM, 2001),
 			   open_port(SOCK_DGRAM, 4789), open_port(SOCK_DGRAM, WIREGUARD_PORT)};
@@ -104,7 +104,9 @@ static void ports_that_other_programs_hold_are_found(void **state)
 	pid_t other;
 
 	(void)state;
-	assert_null(read_facts("", false)->ports[HOST_PORT_NODE].user); /* this process holds it */
+	assert_null(read_facts("", false)
+			    ->ports[HOST_PORT_NODE]
+			    .user); /* this process is not reported */
 	other = fork();
 	if (other == 0) {
 		prctl(PR_SET_PDEATHSIG, SIGKILL);
@@ -182,7 +184,7 @@ static void a_description_lists_each_routed_subnet_once(void **state)
 	assert_string_equal(keyless->wireguard_error, "a reason");
 }
 
-static void the_default_route_decides_when_the_last_address_is_gone(void **state)
+static void the_default_route_is_used_if_the_previous_address_no_longer_exists(void **state)
 {
 	struct sw_error err;
 	char host[64];
@@ -266,25 +268,25 @@ static void invalid_options_are_refused(void **state)
 	}
 }
 
-static void on_info(const ProtobufCMessage *reply, const struct sw_error *status, void *arg)
+static void info_on_reply(const ProtobufCMessage *reply, const struct sw_error *status, void *arg)
 {
 	assert_int_equal(status->code, 0);
 	*(ProtobufCMessage **)arg = msg_clone(&((const Pb__InfoReply *)reply)->description->base);
 }
 
-static Pb__NodeDescription *ask_for_description(void)
+static Pb__NodeDescription *fetch_description(void)
 {
 	static const struct rpc_method info = {
 		"/swarm.v1.Local/Info", &pb__info_request__descriptor, &pb__info_reply__descriptor};
 	sw_autofree char *address = sw_asprintf("unix:%s/run/agent.sock", dir);
-	sw_automsg ProtobufCMessage *q = msg_text_read(info.in, "describe: true");
+	sw_automsg ProtobufCMessage *request = msg_text_read(info.in, "describe: true");
 	ProtobufCMessage *d = NULL;
 	struct rpc_channel *c;
 	uv_loop_t loop;
 
 	uv_loop_init(&loop);
 	c = rpc_channel_new(&loop, &(struct rpc_channel_options){.address = address});
-	rpc_unary(c, &info, q, LIMIT_S * 1000, on_info, &d);
+	rpc_unary(c, &info, request, LIMIT_S * 1000, info_on_reply, &d);
 	while (d == NULL)
 		uv_run(&loop, UV_RUN_ONCE);
 	rpc_channel_close(c, NULL, NULL);
@@ -293,7 +295,7 @@ static Pb__NodeDescription *ask_for_description(void)
 	return (Pb__NodeDescription *)d;
 }
 
-static void an_agent_applies_its_options_and_tells_systemd_that_it_is_ready(void **state)
+static void an_agent_applies_its_options_and_notifies_systemd_when_ready(void **state)
 {
 	const struct sockaddr_un name = {AF_UNIX, "\0notify"};
 	sw_autoclose int notify = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
@@ -316,7 +318,7 @@ static void an_agent_applies_its_options_and_tells_systemd_that_it_is_ready(void
 	assert_true(read(notify, text, sizeof text - 1) > 0);
 	assert_string_equal(text, "READY=1");
 	kill(pid, SIGPIPE);
-	d = ask_for_description();
+	d = fetch_description();
 	assert_string_equal(d->hostname, "n7");
 	assert_string_equal(d->engine_labels[0]->key, "a");
 	assert_string_equal(d->allow[0], "pid-host");
@@ -367,14 +369,15 @@ static int teardown(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(ports_that_other_programs_hold_are_found),
+		cmocka_unit_test(ports_in_use_by_other_programs_are_found),
 		cmocka_unit_test(a_leased_address_is_noted_unless_its_interface_was_given),
 		cmocka_unit_test(the_kernel_and_the_configuration_are_read),
 		cmocka_unit_test(a_description_lists_each_routed_subnet_once),
-		cmocka_unit_test(the_default_route_decides_when_the_last_address_is_gone),
+		cmocka_unit_test(
+			the_default_route_is_used_if_the_previous_address_no_longer_exists),
 		cmocka_unit_test(the_egress_subnet_is_kept_while_it_is_free),
 		cmocka_unit_test(invalid_options_are_refused),
-		cmocka_unit_test(an_agent_applies_its_options_and_tells_systemd_that_it_is_ready),
+		cmocka_unit_test(an_agent_applies_its_options_and_notifies_systemd_when_ready),
 	};
 
 	if (unshare(CLONE_NEWNET | CLONE_NEWNS) != 0) {

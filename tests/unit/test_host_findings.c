@@ -38,14 +38,14 @@ static void expect_finding(const struct host_facts *f, const char *item, int ver
 	pb__host_check_reply__init(r);
 	host_findings(f, r);
 	for (size_t i = 0; i < r->n_findings; i++) {
-		const Pb__HostFinding *one = r->findings[i];
+		const Pb__HostFinding *finding = r->findings[i];
 
-		if (!sw_streq(one->item, item)) {
-			assert_int_equal(one->verdict, FINE);
+		if (!sw_streq(finding->item, item)) {
+			assert_int_equal(finding->verdict, FINE);
 			continue;
 		}
-		if ((int)one->verdict != verdict || strstr(one->text, message) == NULL)
-			fail_msg("%s: %d, %s", one->item, one->verdict, one->text);
+		if ((int)finding->verdict != verdict || strstr(finding->text, message) == NULL)
+			fail_msg("%s: %d, %s", finding->item, finding->verdict, finding->text);
 		found = true;
 	}
 	assert_true(found);
@@ -75,7 +75,7 @@ static void missing_kernel_features_are_reported(void **state)
 	expect_finding(&f, "encryption", WARNING, "wg is not installed");
 }
 
-/* Docker's managers use the same port. Ours picks another, unless the user set the port. */
+/* Docker's managers use the same port. Ours picks another, unless the user has specified one. */
 static void ports_in_use_are_reported(void **state)
 {
 	struct host_facts f = good_host();
@@ -97,7 +97,7 @@ static void ports_in_use_are_reported(void **state)
 	expect_finding(&f, "ports", WARNING, "encrypted");
 }
 
-static void a_firewall_is_named(void **state)
+static void chains_that_drop_packets_are_listed(void **state)
 {
 	struct host_facts f = good_host();
 
@@ -129,18 +129,18 @@ static void a_clock_difference_of_a_few_seconds_is_accepted(void **state)
 
 static void one_reachable_manager_is_enough(void **state)
 {
-	struct host_manager both[] = {
+	struct host_manager managers[] = {
 		{.address = (char *)"a:1", .error = (char *)"does not answer"},
 		{.address = (char *)"b:1"}};
 	struct host_facts f = good_host();
 
 	(void)state;
-	f.managers = both;
+	f.managers = managers;
 	f.n_managers = 2;
 	expect_finding(&f, "managers", WARNING, "a:1 does not answer");
 	f.n_managers = 1;
 	expect_finding(&f, "managers", REFUSED, "a:1 does not answer");
-	both[0] = (struct host_manager){.address = (char *)"a:1", .drops_large_packets = true};
+	managers[0] = (struct host_manager){.address = (char *)"a:1", .drops_large_packets = true};
 	expect_finding(&f, "managers", WARNING, "MTU");
 }
 
@@ -189,7 +189,7 @@ int main(void)
 		cmocka_unit_test(a_good_host_has_no_findings),
 		cmocka_unit_test(missing_kernel_features_are_reported),
 		cmocka_unit_test(ports_in_use_are_reported),
-		cmocka_unit_test(a_firewall_is_named),
+		cmocka_unit_test(chains_that_drop_packets_are_listed),
 		cmocka_unit_test(a_clock_difference_of_a_few_seconds_is_accepted),
 		cmocka_unit_test(one_reachable_manager_is_enough),
 		cmocka_unit_test(an_ambiguous_address_is_refused_and_a_leased_one_gives_a_warning),

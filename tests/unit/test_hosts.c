@@ -17,7 +17,7 @@
 
 enum { NODE = 7 };
 
-static unsigned refused;
+static unsigned refusals;
 
 size_t leader_late_nodes(const struct leader *l, uint64_t *ret, size_t max)
 {
@@ -31,7 +31,7 @@ void leader_refused(struct leader *l, uint64_t node_id, uint64_t now_ms)
 {
 	(void)l, (void)now_ms;
 	assert_int_equal(node_id, NODE);
-	refused++;
+	refusals++;
 }
 
 /* Returns a store with one node, whose agent is at `port` on this host. */
@@ -83,14 +83,14 @@ static void only_a_refused_connection_shows_that_a_host_is_up(void **state)
 	sw_list_init(&m.probes);
 	hosts_probe_late(&m); /* nothing is listening */
 	uv_run(&loop, UV_RUN_DEFAULT);
-	assert_int_equal(refused, 1);
+	assert_int_equal(refusals, 1);
 	assert_int_equal(listen(fd, 1), 0);
 	hosts_probe_late(&m);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	hosts_probe_late(&m);
 	hosts_close(&m); /* as after the timeout */
 	uv_run(&loop, UV_RUN_DEFAULT);
-	assert_int_equal(refused, 1);
+	assert_int_equal(refusals, 1);
 	assert_int_equal(uv_loop_close(&loop), 0);
 	close(fd);
 	store_free(store);

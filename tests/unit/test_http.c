@@ -1,5 +1,5 @@
 // links: http
-/* The HTTP server, from the client's end of real sockets. */
+/* The HTTP server, tested by clients over real sockets. */
 #include "base/buf.h"
 #include "base/listen.h"
 #include "base/str.h"
@@ -30,11 +30,12 @@ static struct {
 
 static const char zeros[16 << 10];
 
-#define RUN_UNTIL(condition)                                                                      \
-	for (time_t until = time(NULL) + TIMEOUT_S; !(condition); uv_run(&w.loop, UV_RUN_NOWAIT)) \
-	assert_true(time(NULL) < until)
+#define RUN_UNTIL(condition)                                         \
+	for (time_t deadline = time(NULL) + TIMEOUT_S; !(condition); \
+	     uv_run(&w.loop, UV_RUN_NOWAIT))                         \
+	assert_true(time(NULL) < deadline)
 
-static void on_body(struct http_request *r, const char *body, size_t n, void *arg)
+static void request_on_body(struct http_request *r, const char *body, size_t n, void *arg)
 {
 	(void)arg;
 	if (http_query(r, "hijack") != NULL)
@@ -43,13 +44,13 @@ static void on_body(struct http_request *r, const char *body, size_t n, void *ar
 		http_reply(r, 200, NULL, body, n);
 }
 
-static void on_data(struct http_request *r, const void *p, size_t n, void *arg)
+static void request_on_data(struct http_request *r, const void *p, size_t n, void *arg)
 {
 	(void)arg;
 	http_write(r, p, n);
 }
 
-static void on_data_end(struct http_request *r, void *arg)
+static void request_on_data_end(struct http_request *r, void *arg)
 {
 	(void)arg;
 	http_finish(r);
@@ -66,15 +67,16 @@ static void flood(struct http_request *r, void *arg)
 	http_finish(r);
 }
 
-static void on_end(struct http_request *r, void *arg)
+static void request_on_end(struct http_request *r, void *arg)
 {
 	(void)r, (void)arg;
 	w.ended++;
 }
 
-static void on_request(struct http_request *r, void *arg)
+static void server_on_request(struct http_request *r, void *arg)
 {
-	static const struct http_request_ops ops = {on_body, on_data, on_data_end, flood, on_end};
+	static const struct http_request_ops ops = {request_on_body, request_on_data,
+						    request_on_data_end, flood, request_on_end};
 	const char *path = http_path(r);
 
 	w.held = r;
@@ -100,16 +102,16 @@ static void on_request(struct http_request *r, void *arg)
 	}
 }
 
-static void on_connections(unsigned n, void *arg)
+static void server_on_connections(unsigned n, void *arg)
 {
 	(void)arg;
 	w.connections = n;
 }
 
-static void start(int family, uint64_t timeout_ms)
+static void start_server(int family, uint64_t timeout_ms)
 {
-	struct http_server_options o = {.on_request = on_request,
-					.on_connections = on_connections,
+	struct http_server_options o = {.on_request = server_on_request,
+					.on_connections = server_on_connections,
 					.max_connections = 2,
 					.max_head = 256,
 					.timeout_ms = timeout_ms};
@@ -129,7 +131,7 @@ static void start(int family, uint64_t timeout_ms)
 	http_server_listen(w.server, fd);
 }
 
-static void stop(void)
+static void stop_server(void)
 {
 	http_server_close(w.server, NULL, NULL);
 	uv_run(&w.loop, UV_RUN_DEFAULT);
@@ -180,95 +182,100 @@ static int status_of(const char *response)
 	return atoi(sw_after(response, "HTTP/1.1 ") ?: "");
 }
 
-#define V         " HTTP/1.1\r\n"
+#define HTTP11    " HTTP/1.1\r\n"
 #define OK        "HTTP/1.1 200 OK\r\n"
 #define CHUNKED   "Transfer-Encoding: chunked\r\n\r\n"
 #define LENGTH(n) "Content-Length: " #n "\r\n\r\n"
 #define UPGRADE   "Connection: Upgrade\r\nUpgrade: tcp\r\n"
 
-static void good_requests_are_answered(void **state)
+static void valid_requests_are_answered(void **state)
 {
 	static const char *const cases[][2] = {
-		{"GET /a%2Fb+" V "\r\n", OK LENGTH(5) "/a/b+"},
-		{"GET /?q=1&&z&q=a+%26=" V "\r\n", OK LENGTH(4) "a &="},
-		{"GET /" V "Empty:\r\nX:  y z \r\n\r\n", OK LENGTH(3) "y z"},
-		{"GET /?header=a%0d%0ab" V "\r\n", OK "X: a  b\r\n" LENGTH(1) "/"},
-		{"HEAD /a" V "\r\nGET /b" V "\r\n", OK LENGTH(2) OK LENGTH(2) "/b"},
-		{"GET /a" V UPGRADE "\r\nGET /b" V "\r\n", OK LENGTH(2) "/a" OK LENGTH(2) "/b"},
-		{"POST /body" V "\r\n", OK LENGTH(0)},
-		{"POST /body" V LENGTH(2) "abGET /" V "\r\n", OK LENGTH(2) "ab" OK LENGTH(1) "/"},
-		{"POST /body" V CHUNKED "1\r\na\r\n1\r\nb\r\n0\r\nX: y\r\n\r\nGET /" V "\r\n",
+		{"GET /a%2Fb+" HTTP11 "\r\n", OK LENGTH(5) "/a/b+"},
+		{"GET /?q=1&&z&q=a+%26=" HTTP11 "\r\n", OK LENGTH(4) "a &="},
+		{"GET /" HTTP11 "Empty:\r\nX:  y z \r\n\r\n", OK LENGTH(3) "y z"},
+		{"GET /?header=a%0d%0ab" HTTP11 "\r\n", OK "X: a  b\r\n" LENGTH(1) "/"},
+		{"HEAD /a" HTTP11 "\r\nGET /b" HTTP11 "\r\n", OK LENGTH(2) OK LENGTH(2) "/b"},
+		{"GET /a" HTTP11 UPGRADE "\r\nGET /b" HTTP11 "\r\n",
+		 OK LENGTH(2) "/a" OK LENGTH(2) "/b"},
+		{"POST /body" HTTP11 "\r\n", OK LENGTH(0)},
+		{"POST /body" HTTP11 LENGTH(2) "abGET /" HTTP11 "\r\n",
 		 OK LENGTH(2) "ab" OK LENGTH(1) "/"},
-		{"POST /body" V "Expect: 100-continue\r\n" LENGTH(1) "a",
+		{"POST /body" HTTP11 CHUNKED "1\r\na\r\n1\r\nb\r\n0\r\nX: y\r\n\r\nGET /" HTTP11
+		 "\r\n",
+		 OK LENGTH(2) "ab" OK LENGTH(1) "/"},
+		{"POST /body" HTTP11 "Expect: 100-continue\r\n" LENGTH(1) "a",
 		 "HTTP/1.1 100 Continue\r\n\r\n" OK LENGTH(1) "a"},
 		/* An unread body must not be parsed as the next request. */
-		{"POST /" V LENGTH(18) "GET /" V "\r\n", OK "Connection: close\r\n" LENGTH(1) "/"},
-		{"POST /stream" V LENGTH(2) "ab", OK CHUNKED "2\r\nab\r\n0\r\n\r\n"},
-		{"POST /stream" V LENGTH(3) "ab", OK CHUNKED "2\r\nab\r\n"},
+		{"POST /" HTTP11 LENGTH(18) "GET /" HTTP11 "\r\n",
+		 OK "Connection: close\r\n" LENGTH(1) "/"},
+		{"POST /stream" HTTP11 LENGTH(2) "ab", OK CHUNKED "2\r\nab\r\n0\r\n\r\n"},
+		{"POST /stream" HTTP11 LENGTH(3) "ab", OK CHUNKED "2\r\nab\r\n"},
 		{"POST /stream HTTP/1.0\r\n" LENGTH(2) "ab", OK "Connection: close\r\n\r\nab"},
-		{"POST /body?hijack" V UPGRADE LENGTH(2) "{}raw",
+		{"POST /body?hijack" HTTP11 UPGRADE LENGTH(2) "{}raw",
 		 "HTTP/1.1 101 Switching Protocols\r\n" UPGRADE "\r\nraw"},
-		{"POST /body?hijack" V "\r\nraw", OK "\r\nraw"},
-		{"GET /a" V "Connection: close\r\n\r\nGET /b" V "\r\n",
+		{"POST /body?hijack" HTTP11 "\r\nraw", OK "\r\nraw"},
+		{"GET /a" HTTP11 "Connection: close\r\n\r\nGET /b" HTTP11 "\r\n",
 		 OK "Connection: close\r\n" LENGTH(2) "/a"},
-		{"GET /?Q=1&q=2&%71=3" V "\r\n", OK LENGTH(1) "3"},
-		{"GET /" V "X: a\t\r\nX: b\r\n\r\n", OK LENGTH(1) "a"},
-		{"POST /body" V LENGTH(8) "12345678", OK LENGTH(8) "12345678"},
-		{"HEAD /stream" V LENGTH(2) "ab", OK CHUNKED},
+		{"GET /?Q=1&q=2&%71=3" HTTP11 "\r\n", OK LENGTH(1) "3"},
+		{"GET /" HTTP11 "X: a\t\r\nX: b\r\n\r\n", OK LENGTH(1) "a"},
+		{"POST /body" HTTP11 LENGTH(8) "12345678", OK LENGTH(8) "12345678"},
+		{"HEAD /stream" HTTP11 LENGTH(2) "ab", OK CHUNKED},
 		{"POST /body HTTP/1.0\r\nExpect: 100-continue\r\n" LENGTH(1) "a",
 		 OK "Connection: close\r\n" LENGTH(1) "a"},
 	};
 
 	(void)state;
-	start(AF_UNIX, 0);
+	start_server(AF_UNIX, 0);
 	for (size_t i = 0; i < SW_COUNT(cases); i++)
 		assert_string_equal(exchange(cases[i][0]), cases[i][1]);
-	stop();
+	stop_server();
 }
 
-static void bad_requests_are_refused(void **state)
+static void invalid_requests_are_refused(void **state)
 {
-	sw_autofree char *long_head = sw_asprintf("GET /" V "X: %0300d\r\n\r\n", 0);
+	sw_autofree char *long_head = sw_asprintf("GET /" HTTP11 "X: %0300d\r\n\r\n", 0);
 	const struct {
 		int status;
 		const char *request;
 	} cases[] = {
 		{400, "\x16\x03\x01"},
-		{400, "GET /" V "X: half"},
-		{400, "GET /" V "X: a\rY: b\r\n\r\n"},
-		{400, "GET /" V "Host: a\r\nhost: b\r\n\r\n"},
-		{400, "GET /%00" V "\r\n"},
-		{400, "GET /?a=%f" V "\r\n"},
-		{400, "GET http://a/" V "\r\n"},
+		{400, "GET /" HTTP11 "X: half"},
+		{400, "GET /" HTTP11 "X: a\rY: b\r\n\r\n"},
+		{400, "GET /" HTTP11 "Host: a\r\nhost: b\r\n\r\n"},
+		{400, "GET /%00" HTTP11 "\r\n"},
+		{400, "GET /?a=%f" HTTP11 "\r\n"},
+		{400, "GET http://a/" HTTP11 "\r\n"},
 		{400, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"},
-		{400, "POST /body" V "Content-Length: 1\r\n" CHUNKED "0\r\n\r\n"},
-		{400, "POST /body" V CHUNKED "x\r\n"},
-		{400, "POST /body" V LENGTH(2) "a"},
-		{413, "POST /body" V "Expect: 100-continue\r\n" LENGTH(9)},
-		{413, "POST /body" V CHUNKED "9\r\n123456789\r\n"},
+		{400, "POST /body" HTTP11 "Content-Length: 1\r\n" CHUNKED "0\r\n\r\n"},
+		{400, "POST /body" HTTP11 CHUNKED "x\r\n"},
+		{400, "POST /body" HTTP11 LENGTH(2) "a"},
+		{413, "POST /body" HTTP11 "Expect: 100-continue\r\n" LENGTH(9)},
+		{413, "POST /body" HTTP11 CHUNKED "9\r\n123456789\r\n"},
 		{431, long_head},
 		{400, "GET / HTTP/2.0\r\n\r\n"},
-		{400, "GET /?%zz=1" V "\r\n"},
+		{400, "GET /?%zz=1" HTTP11 "\r\n"},
 	};
 
 	(void)state;
-	start(AF_INET, 0);
+	start_server(AF_INET, 0);
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		if (status_of(exchange(cases[i].request)) != cases[i].status)
 			fail_msg("%s: %s", cases[i].request, w.received.data);
 		RUN_UNTIL(w.connections == 0);
 	}
-	stop();
+	stop_server();
 }
 
 static void silent_clients_are_dropped(void **state)
 {
 	(void)state;
-	start(AF_UNIX, 20);
+	start_server(AF_UNIX, 20);
 	assert_string_equal(read_response(connect_client("")), "");
 	assert_int_equal(status_of(read_response(connect_client("GET /"))), 408);
-	assert_int_equal(status_of(read_response(connect_client("POST /body" V LENGTH(2)))), 408);
-	stop();
+	assert_int_equal(status_of(read_response(connect_client("POST /body" HTTP11 LENGTH(2)))),
+			 408);
+	stop_server();
 }
 
 static void connections_are_limited(void **state)
@@ -276,42 +283,44 @@ static void connections_are_limited(void **state)
 	sw_autoclose int first = -1, second = -1;
 
 	(void)state;
-	start(AF_UNIX, 0);
-	first = connect_client("GET /stream?paused" V "\r\n");
+	start_server(AF_UNIX, 0);
+	first = connect_client("GET /stream?paused" HTTP11 "\r\n");
 	second = connect_client("");
-	assert_int_equal(status_of(exchange("GET /" V "\r\n")), 503);
+	assert_int_equal(status_of(exchange("GET /" HTTP11 "\r\n")), 503);
 	sw_close_p(&second);
 	RUN_UNTIL(w.connections == 1);
-	assert_int_equal(status_of(exchange("GET /" V "\r\n")), 200);
+	assert_int_equal(status_of(exchange("GET /" HTTP11 "\r\n")), 200);
 	assert_true(first >= 0 && w.ended < w.started);
-	stop();
+	stop_server();
 }
 
-static void a_slow_reader_holds_the_handler_back(void **state)
+static void a_slow_reader_throttles_the_handler(void **state)
 {
 	int fd;
 
 	(void)state;
-	start(AF_UNIX, 0);
+	start_server(AF_UNIX, 0);
 	fd = connect_client("GET /flood HTTP/1.0\r\n\r\n");
 	for (int i = 0; i < 1000; i++)
 		uv_run(&w.loop, UV_RUN_NOWAIT);
 	assert_in_range(w.flooded, 1, LARGE_SIZE / 2);
 	read_response(fd);
 	assert_int_equal(w.received.len - strlen(w.received.data), LARGE_SIZE);
-	stop();
+	stop_server();
 }
 
-static void a_paused_handler_holds_the_client_back(void **state)
+static void a_paused_handler_throttles_the_client(void **state)
 {
 	size_t sent = 0;
 	int fd;
 
 	(void)state;
-	start(AF_UNIX, 0);
-	fd = connect_client("POST /body?hijack" V "\r\n");
+	start_server(AF_UNIX, 0);
+	fd = connect_client("POST /body?hijack" HTTP11 "\r\n");
 	RUN_UNTIL(w.held != NULL);
-	http_set_ops(w.held, &(struct http_request_ops){NULL, on_data, on_data_end, NULL, on_end},
+	http_set_ops(w.held,
+		     &(struct http_request_ops){NULL, request_on_data, request_on_data_end, NULL,
+						request_on_end},
 		     NULL);
 	http_pause(w.held, true);
 	for (size_t i = 0; i < LARGE_SIZE / sizeof zeros; i++) {
@@ -325,7 +334,7 @@ static void a_paused_handler_holds_the_client_back(void **state)
 	http_pause(w.held, false);
 	read_response(fd);
 	assert_int_equal(w.received.len - strlen(w.received.data), sent);
-	stop();
+	stop_server();
 }
 
 static void a_hang_up_ends_a_quiet_stream(void **state)
@@ -334,12 +343,12 @@ static void a_hang_up_ends_a_quiet_stream(void **state)
 	for (int i = 0; i < 2; i++) {
 		int fd;
 
-		start(i == 0 ? AF_UNIX : AF_INET, 0);
-		fd = connect_client("GET /stream?paused" V "\r\n");
+		start_server(i == 0 ? AF_UNIX : AF_INET, 0);
+		fd = connect_client("GET /stream?paused" HTTP11 "\r\n");
 		RUN_UNTIL(!read_reaches_end(fd) && w.received.len > 0);
 		close(fd);
 		RUN_UNTIL(w.ended == 1);
-		stop();
+		stop_server();
 	}
 }
 
@@ -348,10 +357,10 @@ static void a_request_without_an_on_end_callback_outlives_its_server(void **stat
 	int fd;
 
 	(void)state;
-	start(AF_UNIX, 0);
-	fd = connect_client("GET /later" V "\r\n");
+	start_server(AF_UNIX, 0);
+	fd = connect_client("GET /later" HTTP11 "\r\n");
 	RUN_UNTIL(w.held != NULL);
-	stop();
+	stop_server();
 	assert_string_equal(http_path(w.held), "/later");
 	http_reply_text(take_ptr(&w.held), 200, "late");
 	close(fd);
@@ -362,16 +371,16 @@ static void an_aborted_response_closes_the_connection_without_its_last_chunk(voi
 	int fd;
 
 	(void)state;
-	start(AF_UNIX, 10 * TIMEOUT_S * 1000);
-	fd = connect_client("GET /later" V "\r\n");
+	start_server(AF_UNIX, 10 * TIMEOUT_S * 1000);
+	fd = connect_client("GET /later" HTTP11 "\r\n");
 	RUN_UNTIL(w.held != NULL);
 	http_begin(w.held, 200, NULL);
 	http_abort(w.held);
 	assert_null(strstr(read_response(fd), "0\r\n\r\n"));
-	stop();
+	stop_server();
 }
 
-/* Sends a request and waits until the handler has it. */
+/* Sends a request and waits until the handler has received it. */
 static int hold_request(const char *request)
 {
 	int fd = connect_client(request);
@@ -393,7 +402,7 @@ static void progress_extends_the_deadline_of_a_body_but_not_of_a_head(void **sta
 
 	(void)state;
 	loop_time_freeze();
-	start(AF_UNIX, 0);
+	start_server(AF_UNIX, 0);
 	head = connect_client("GET /");
 	body = hold_request("POST /body HTTP/1.0\r\n" LENGTH(2));
 	loop_time_advance(&w.loop, 59999);
@@ -405,17 +414,17 @@ static void progress_extends_the_deadline_of_a_body_but_not_of_a_head(void **sta
 	assert_int_equal(write(body, "b", 1), 1);
 	loop_time_advance(&w.loop, 100000);
 	assert_int_equal(status_of(read_response(body)), 200);
-	stop();
+	stop_server();
 	loop_time_resume();
 }
 
-static void a_body_gets_its_own_time_however_late_its_head_was(void **state)
+static void a_body_gets_the_full_timeout_however_late_its_head_was(void **state)
 {
 	int fd;
 
 	(void)state;
 	loop_time_freeze();
-	start(AF_UNIX, 1000);
+	start_server(AF_UNIX, 1000);
 	fd = connect_client("POST /body HTTP/1.0\r\n");
 	RUN_UNTIL(w.connections == 1);
 	loop_time_advance(&w.loop, 999);
@@ -425,20 +434,20 @@ static void a_body_gets_its_own_time_however_late_its_head_was(void **state)
 	assert_int_equal(w.ended, 0);
 	send_text(fd, "a");
 	assert_int_equal(status_of(read_response(fd)), 200);
-	stop();
+	stop_server();
 	loop_time_resume();
 }
 
 static void paused_uploads_and_hijacked_connections_have_no_deadline(void **state)
 {
 	static const char *const cases[][2] = {
-		{"POST /body?hijack" V "\r\n", OK "\r\na"},
-		{"POST /stream?paused" V LENGTH(1), OK CHUNKED "1\r\na\r\n0\r\n\r\n"},
+		{"POST /body?hijack" HTTP11 "\r\n", OK "\r\na"},
+		{"POST /stream?paused" HTTP11 LENGTH(1), OK CHUNKED "1\r\na\r\n0\r\n\r\n"},
 	};
 
 	(void)state;
 	loop_time_freeze();
-	start(AF_UNIX, 1000);
+	start_server(AF_UNIX, 1000);
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		int fd = hold_request(cases[i][0]);
 
@@ -449,7 +458,7 @@ static void paused_uploads_and_hijacked_connections_have_no_deadline(void **stat
 		shutdown(fd, SHUT_WR);
 		assert_string_equal(read_response(fd), cases[i][1]);
 	}
-	stop();
+	stop_server();
 	loop_time_resume();
 }
 
@@ -460,8 +469,8 @@ static void a_client_is_dropped_only_when_it_stops_reading(void **state)
 
 	(void)state;
 	loop_time_freeze();
-	start(AF_UNIX, 1000);
-	fd = hold_request("GET /later" V "\r\n");
+	start_server(AF_UNIX, 1000);
+	fd = hold_request("GET /later" HTTP11 "\r\n");
 	http_reply(w.held, 200, NULL, body, LARGE_SIZE / 4);
 	for (int i = 0; i < 4; i++) {
 		loop_time_advance(&w.loop, 999);
@@ -471,22 +480,22 @@ static void a_client_is_dropped_only_when_it_stops_reading(void **state)
 	}
 	loop_time_advance(&w.loop, 1000);
 	assert_int_equal(w.connections, 0);
-	stop();
+	stop_server();
 	loop_time_resume();
 }
 
 static void some_statuses_have_no_body(void **state)
 {
 	(void)state;
-	start(AF_UNIX, 0);
+	start_server(AF_UNIX, 0);
 	for (int status = 204; status <= 304; status += 100) {
-		int fd = hold_request("GET /later" V "\r\n");
+		int fd = hold_request("GET /later" HTTP11 "\r\n");
 
 		http_reply(w.held, status, "a/b", "body", 4);
 		shutdown(fd, SHUT_WR);
 		assert_string_equal(strchr(read_response(fd), '\n'), "\nContent-Type: a/b\r\n\r\n");
 	}
-	stop();
+	stop_server();
 }
 
 static void an_empty_write_does_not_end_a_stream(void **state)
@@ -494,14 +503,14 @@ static void an_empty_write_does_not_end_a_stream(void **state)
 	int fd;
 
 	(void)state;
-	start(AF_UNIX, 0);
-	fd = hold_request("POST /later" V LENGTH(1));
+	start_server(AF_UNIX, 0);
+	fd = hold_request("POST /later" HTTP11 LENGTH(1));
 	http_begin(w.held, 200, NULL);
 	assert_true(http_write(w.held, "", 0) && http_write(w.held, "0123456789", 10));
 	http_finish(w.held);
 	assert_string_equal(read_response(fd),
 			    OK "Connection: close\r\n" CHUNKED "a\r\n0123456789\r\n0\r\n\r\n");
-	stop();
+	stop_server();
 }
 
 static void the_rest_of_an_abandoned_upload_is_not_a_request(void **state)
@@ -509,12 +518,12 @@ static void the_rest_of_an_abandoned_upload_is_not_a_request(void **state)
 	int fd;
 
 	(void)state;
-	start(AF_UNIX, 0);
-	fd = hold_request("POST /stream?paused" V LENGTH(18) "GET /" V "\r\n");
+	start_server(AF_UNIX, 0);
+	fd = hold_request("POST /stream?paused" HTTP11 LENGTH(18) "GET /" HTTP11 "\r\n");
 	http_finish(w.held);
 	shutdown(fd, SHUT_WR);
 	assert_string_equal(read_response(fd), OK CHUNKED "0\r\n\r\n");
-	stop();
+	stop_server();
 }
 
 static void a_half_closed_client_still_gets_its_response(void **state)
@@ -524,9 +533,9 @@ static void a_half_closed_client_still_gets_its_response(void **state)
 	for (int tcp = 0; tcp <= 1; tcp++) {
 		int fd;
 
-		start(tcp ? AF_INET : AF_UNIX, 0);
-		fd = hold_request("POST /later" V LENGTH(2) "{}");
-		http_set_ops(w.held, &(struct http_request_ops){.on_data = on_data}, NULL);
+		start_server(tcp ? AF_INET : AF_UNIX, 0);
+		fd = hold_request("POST /later" HTTP11 LENGTH(2) "{}");
+		http_set_ops(w.held, &(struct http_request_ops){.on_data = request_on_data}, NULL);
 		if (tcp)
 			http_hijack(w.held, NULL, NULL);
 		else
@@ -536,7 +545,7 @@ static void a_half_closed_client_still_gets_its_response(void **state)
 		http_write(w.held, "late", 4);
 		http_finish(w.held);
 		assert_non_null(strstr(read_response(fd), "\r\nlate"));
-		stop();
+		stop_server();
 	}
 	loop_time_resume();
 }
@@ -546,14 +555,14 @@ static void connections_far_over_the_limit_are_closed_at_once(void **state)
 	int fds[2 + 16];
 
 	(void)state;
-	start(AF_UNIX, 10 * TIMEOUT_S * 1000);
+	start_server(AF_UNIX, 10 * TIMEOUT_S * 1000);
 	for (size_t i = 0; i < SW_COUNT(fds); i++)
 		fds[i] = connect_client("");
 	assert_string_equal(read_response(connect_client("")), "");
 	assert_int_equal(w.connections, SW_COUNT(fds));
 	for (size_t i = 0; i < SW_COUNT(fds); i++)
 		close(fds[i]);
-	stop();
+	stop_server();
 }
 
 static void accepting_pauses_while_descriptors_are_exhausted(void **state)
@@ -563,7 +572,7 @@ static void accepting_pauses_while_descriptors_are_exhausted(void **state)
 
 	(void)state;
 	loop_time_freeze();
-	start(AF_UNIX, 0);
+	start_server(AF_UNIX, 0);
 	fd = connect_client("GET / HTTP/1.0\r\n\r\n");
 	getrlimit(RLIMIT_NOFILE, &files);
 	setrlimit(RLIMIT_NOFILE, &(struct rlimit){0, files.rlim_max});
@@ -573,17 +582,17 @@ static void accepting_pauses_while_descriptors_are_exhausted(void **state)
 	assert_int_equal(w.connections, 0);
 	loop_time_advance(&w.loop, 100);
 	assert_int_equal(status_of(read_response(fd)), 200);
-	stop();
+	stop_server();
 	loop_time_resume();
 }
 
-static void on_refusal(struct http_request *r, int status, const char *message, void *arg)
+static void server_on_refusal(struct http_request *r, int status, const char *message, void *arg)
 {
 	(void)message;
 	http_reply(r, status, NULL, arg, strlen(arg));
 }
 
-static void on_closed(void *arg)
+static void server_on_closed(void *arg)
 {
 	*(bool *)arg = true;
 }
@@ -591,13 +600,13 @@ static void on_closed(void *arg)
 static void a_restarted_server_uses_its_own_headers_and_error_format(void **state)
 {
 	const struct http_server_options o = {
-		.on_refusal = on_refusal, .arg = (char *)"{}", .headers = "A: b\r\n"};
+		.on_refusal = server_on_refusal, .arg = (char *)"{}", .headers = "A: b\r\n"};
 	bool closed = false;
 	int fd;
 
 	(void)state;
-	start(AF_UNIX, 0);
-	http_server_close(w.server, on_closed, &closed);
+	start_server(AF_UNIX, 0);
+	http_server_close(w.server, server_on_closed, &closed);
 	uv_run(&w.loop, UV_RUN_DEFAULT);
 	assert_true(closed);
 	assert_int_equal(
@@ -607,18 +616,18 @@ static void a_restarted_server_uses_its_own_headers_and_error_format(void **stat
 	assert_string_equal(
 		exchange("?"),
 		"HTTP/1.1 400 Bad Request\r\nA: b\r\nConnection: close\r\n" LENGTH(2) "{}");
-	stop();
+	stop_server();
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(good_requests_are_answered),
-		cmocka_unit_test(bad_requests_are_refused),
+		cmocka_unit_test(valid_requests_are_answered),
+		cmocka_unit_test(invalid_requests_are_refused),
 		cmocka_unit_test(silent_clients_are_dropped),
 		cmocka_unit_test(connections_are_limited),
-		cmocka_unit_test(a_slow_reader_holds_the_handler_back),
-		cmocka_unit_test(a_paused_handler_holds_the_client_back),
+		cmocka_unit_test(a_slow_reader_throttles_the_handler),
+		cmocka_unit_test(a_paused_handler_throttles_the_client),
 		cmocka_unit_test(a_hang_up_ends_a_quiet_stream),
 		cmocka_unit_test(a_request_without_an_on_end_callback_outlives_its_server),
 		cmocka_unit_test(an_aborted_response_closes_the_connection_without_its_last_chunk),
@@ -632,7 +641,7 @@ int main(void)
 		cmocka_unit_test(connections_far_over_the_limit_are_closed_at_once),
 		cmocka_unit_test(accepting_pauses_while_descriptors_are_exhausted),
 		cmocka_unit_test(a_restarted_server_uses_its_own_headers_and_error_format),
-		cmocka_unit_test(a_body_gets_its_own_time_however_late_its_head_was),
+		cmocka_unit_test(a_body_gets_the_full_timeout_however_late_its_head_was),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

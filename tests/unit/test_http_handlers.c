@@ -86,7 +86,7 @@ static void add_exec_bytes(char *args)
 	dockerd.exec_bytes += (size_t)atol(args);
 }
 
-/* ---- the connection to a build's thread, which is always behind ---- */
+/* ---- the connection to a build's thread, whose input is always full ---- */
 
 static struct relay *build_relay;
 static const struct relay_ops *build_ops;
@@ -257,7 +257,7 @@ static const struct transcript_command commands[] = {
 	{"hang-up", mock_http_hang_up},
 	{"object", mock_calls_object},  /* KIND FIELDS: adds or replaces it */
 	{"answer", mock_calls_answer},  /* METHOD FIELDS: answers every such call */
-	{"hold", mock_calls_hold},      /* METHOD: removes that answer */
+	{"hold", mock_calls_hold},      /* METHOD: removes the answer set by "answer" */
 	{"send", mock_calls_send},      /* METHOD FIELDS */
 	{"event", mock_calls_event},    /* METHOD FIELDS of an Event */
 	{"reply", mock_calls_reply},    /* METHOD FIELDS: the last message */
@@ -306,7 +306,7 @@ static void end_file(void)
 	mock_loop_settle();
 	run_jobs(NULL);
 	mock_calls_reset();
-	/* The next file gets the same random IDs, and only exec.c can free these. */
+	/* The next file gets the same random IDs, so the execs are set aside: only exec.c can free them. */
 	sw_list_each_safe (l, &dockerd.execs) {
 		sw_list_remove(l);
 		sw_list_append(&old_execs, l);

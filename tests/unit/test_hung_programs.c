@@ -13,7 +13,7 @@
 
 #include <cmocka.h>
 
-static char *const hang[] = {"/bin/sleep", "1000", NULL};
+static char *const hanging_command[] = {"/bin/sleep", "1000", NULL};
 
 /* Every wait times out at once, and advances the clock. */
 int poll(void *fds, unsigned long n, int ms);
@@ -24,18 +24,18 @@ int poll(void *fds, unsigned long n, int ms)
 	return 0;
 }
 
-static void a_network_tool_gets_ten_seconds(void **state)
+static void a_network_tool_is_killed_after_ten_seconds(void **state)
 {
 	uint64_t start = fake_now_ms;
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(program_run(hang, "", NULL, &err), SW_ETIMEOUT);
+	assert_int_equal(program_run(hanging_command, "", NULL, &err), SW_ETIMEOUT);
 	assert_in_range(fake_now_ms - start, 10000, 10100);
 	assert_int_equal(waitpid(-1, NULL, WNOHANG), -1);
 }
 
-static void creating_a_container_may_take_two_minutes(void **state)
+static void creating_a_container_times_out_after_two_minutes(void **state)
 {
 	uint64_t start = fake_now_ms;
 	struct sw_error err;
@@ -43,7 +43,7 @@ static void creating_a_container_may_take_two_minutes(void **state)
 	int status;
 
 	(void)state;
-	assert_int_equal(rt_spawn_shim(hang, -1, &container, &err), SW_ETIMEOUT);
+	assert_int_equal(rt_spawn_shim(hanging_command, -1, &container, &err), SW_ETIMEOUT);
 	assert_int_equal(fake_now_ms - start, 120000);
 	assert_true(wait(&status) > 0 && WTERMSIG(status) == SIGKILL);
 }
@@ -51,8 +51,8 @@ static void creating_a_container_may_take_two_minutes(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_network_tool_gets_ten_seconds),
-		cmocka_unit_test(creating_a_container_may_take_two_minutes),
+		cmocka_unit_test(a_network_tool_is_killed_after_ten_seconds),
+		cmocka_unit_test(creating_a_container_times_out_after_two_minutes),
 	};
 
 	alarm(300);

@@ -17,17 +17,17 @@
 
 static void unchanged_managers_are_not_written_again(void **state)
 {
-	char *two[] = {(char *)"10.0.0.1:2377", (char *)"10.0.0.2:2377"};
+	char *managers[] = {(char *)"10.0.0.1:2377", (char *)"10.0.0.2:2377"};
 	char *other[] = {(char *)"10.0.0.1:2377", (char *)"10.0.0.3:2377"};
 	struct identity id = {0};
 
 	(void)state;
-	assert_true(identity_set_managers(&id, two, 2));
-	assert_false(identity_set_managers(&id, two, 2));
+	assert_true(identity_set_managers(&id, managers, 2));
+	assert_false(identity_set_managers(&id, managers, 2));
 	assert_true(identity_set_managers(&id, other, 2));
 	assert_true(identity_set_managers(&id, other, 1));
 	assert_false(identity_set_managers(&id, other, 1));
-	assert_true(identity_set_managers(&id, two, 2));
+	assert_true(identity_set_managers(&id, managers, 2));
 	identity_fini(&id);
 }
 
@@ -127,7 +127,7 @@ static void an_interrupted_renewal_leaves_a_usable_identity(void **state)
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
 
-/* Otherwise `init` or `join` would be allowed, and would delete the manager's state. */
+/* If it counted as missing, `init` or `join` would be allowed, and would delete the manager's state. */
 static void an_unreadable_identity_is_not_a_missing_one(void **state)
 {
 	char dir[] = "/tmp/test-identity-XXXXXX";

@@ -14,43 +14,43 @@
 
 #include "tests/unit/cases.h"
 
-static json_t *load(const char *name)
+static json_t *load_cases(const char *name)
 {
 	sw_autofree char *path = sw_asprintf("%s/ignore/%s", SW_CASES, name);
-	json_t *j = json_load_file(path, 0, NULL);
+	json_t *root = json_load_file(path, 0, NULL);
 
-	if (j == NULL)
+	if (root == NULL)
 		skip_without(path);
-	return j;
+	return root;
 }
 
-static char **strings(const json_t *a)
+static char **strv_from_json(const json_t *array)
 {
-	char **v = NULL;
+	char **strv = NULL;
 
-	for (size_t i = 0; i < json_array_size(a); i++)
-		v = sw_strv_add(v, json_string_value(json_array_get(a, i)));
-	return v;
+	for (size_t i = 0; i < json_array_size(array); i++)
+		strv = sw_strv_add(strv, json_string_value(json_array_get(array, i)));
+	return strv;
 }
 
 static bool expects_error(const json_t *c)
 {
-	const char *e = json_string_value(json_object_get(c, "expect"));
+	const char *expected = json_string_value(json_object_get(c, "expect"));
 
-	return e != NULL && sw_streq(e, "err");
+	return expected != NULL && sw_streq(expected, "err");
 }
 
-static void lines_are_read(void **state)
+static void lines_are_parsed_into_patterns(void **state)
 {
-	json_t *j = load("ignorefile.json"), *c;
+	json_t *root = load_cases("ignorefile.json"), *c;
 	size_t i;
 
 	(void)state;
-	json_array_foreach(json_object_get(j, "cases"), i, c)
+	json_array_foreach(json_object_get(root, "cases"), i, c)
 	{
 		const char *text = json_string_value(json_object_get(c, "text"));
 		char **got = bld_ignore_lines(text, strlen(text));
-		char **want = strings(json_object_get(c, "patterns"));
+		char **want = strv_from_json(json_object_get(c, "patterns"));
 
 		assert_int_equal(sw_strv_len(got), sw_strv_len(want));
 		for (size_t k = 0; k < sw_strv_len(got); k++)
@@ -58,18 +58,18 @@ static void lines_are_read(void **state)
 		sw_strv_free(got);
 		sw_strv_free(want);
 	}
-	json_decref(j);
+	json_decref(root);
 }
 
-static void patterns_match(void **state)
+static void patterns_match_the_expected_paths(void **state)
 {
-	json_t *j = load("patterns.json"), *c;
+	json_t *root = load_cases("patterns.json"), *c;
 	size_t i;
 
 	(void)state;
-	json_array_foreach(json_object_get(j, "cases"), i, c)
+	json_array_foreach(json_object_get(root, "cases"), i, c)
 	{
-		char **patterns = strings(json_object_get(c, "patterns"));
+		char **patterns = strv_from_json(json_object_get(c, "patterns"));
 		const char *text = json_string_value(json_object_get(c, "text"));
 		struct bld_ignore *ignore = NULL;
 		struct sw_error err;
@@ -83,7 +83,7 @@ static void patterns_match(void **state)
 		bld_ignore_free(ignore);
 		sw_strv_free(patterns);
 	}
-	json_decref(j);
+	json_decref(root);
 }
 
 /*
@@ -104,24 +104,24 @@ static bool is_sent(const struct bld_ignore *ignore, const char *path)
 	       sw_streq(path, ".dockerignore");
 }
 
-static bool contains(const json_t *a, const char *s)
+static bool contains(const json_t *array, const char *s)
 {
-	for (size_t i = 0; i < json_array_size(a); i++)
-		if (sw_streq(json_string_value(json_array_get(a, i)), s))
+	for (size_t i = 0; i < json_array_size(array); i++)
+		if (sw_streq(json_string_value(json_array_get(array, i)), s))
 			return true;
 	return false;
 }
 
-/* Cases marked legacy_walker differ intentionally: like BuildKit, we look into an excluded folder if a "!"
+/* Cases marked legacy_walker differ intentionally: like BuildKit, we enter an excluded folder if a "!"
  * pattern with a wildcard may match files in it. */
 static void ignored_files_are_left_out_of_the_context(void **state)
 {
-	json_t *j = load("contexts.json"), *c, *p;
-	json_t *tree = json_object_get(j, "tree");
+	json_t *root = load_cases("contexts.json"), *c, *entry;
+	json_t *tree = json_object_get(root, "tree");
 	size_t i, k;
 
 	(void)state;
-	json_array_foreach(json_object_get(j, "cases"), i, c)
+	json_array_foreach(json_object_get(root, "cases"), i, c)
 	{
 		const char *text = json_string_value(json_object_get(c, "dockerignore"));
 		char **lines = bld_ignore_lines(text, strlen(text));
@@ -132,9 +132,9 @@ static void ignored_files_are_left_out_of_the_context(void **state)
 		if ((rc < 0) != expects_error(c))
 			fail_msg("%s: gave %d", json_string_value(json_object_get(c, "name")), rc);
 		if (rc == 0 && !json_is_true(json_object_get(c, "legacy_walker"))) {
-			json_array_foreach(tree, k, p)
+			json_array_foreach(tree, k, entry)
 			{
-				const char *path = json_string_value(p);
+				const char *path = json_string_value(entry);
 
 				if (is_sent(ignore, path) !=
 				    contains(json_object_get(c, "sent"), path))
@@ -146,7 +146,7 @@ static void ignored_files_are_left_out_of_the_context(void **state)
 		bld_ignore_free(ignore);
 		sw_strv_free(lines);
 	}
-	json_decref(j);
+	json_decref(root);
 }
 
 static void paths_are_cleaned(void **state)
@@ -182,22 +182,22 @@ static void slow_patterns_terminate(void **state)
 static void the_number_of_patterns_is_limited(void **state)
 {
 	sw_autofree char **patterns = sw_new_n(char *, BLD_IGNORE_PATTERNS_MAX + 2);
-	struct bld_ignore *g;
+	struct bld_ignore *ignore;
 
 	(void)state;
 	for (size_t i = 0; i <= BLD_IGNORE_PATTERNS_MAX; i++)
 		patterns[i] = (char *)"a";
-	assert_int_equal(bld_ignore_new(patterns, &g, NULL), SW_ETOOBIG);
-	assert_int_equal(bld_ignore_new(patterns + 1, &g, NULL), 0);
-	assert_true(bld_ignore_match(g, "a"));
-	bld_ignore_free(g);
+	assert_int_equal(bld_ignore_new(patterns, &ignore, NULL), SW_ETOOBIG);
+	assert_int_equal(bld_ignore_new(patterns + 1, &ignore, NULL), 0);
+	assert_true(bld_ignore_match(ignore, "a"));
+	bld_ignore_free(ignore);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(lines_are_read),
-		cmocka_unit_test(patterns_match),
+		cmocka_unit_test(lines_are_parsed_into_patterns),
+		cmocka_unit_test(patterns_match_the_expected_paths),
 		cmocka_unit_test(ignored_files_are_left_out_of_the_context),
 		cmocka_unit_test(paths_are_cleaned),
 		cmocka_unit_test(slow_patterns_terminate),

@@ -22,7 +22,7 @@ struct rpc_channel *session_channel(const struct session *s)
 	return manager.world->channel;
 }
 
-static void on_keep(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void manager_on_keep(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	Pb__ImageKeepReply r = PB__IMAGE_KEEP_REPLY__INIT;
 
@@ -34,9 +34,9 @@ static void on_keep(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	rpc_stream_reply(s, &r.base);
 }
 
-static const struct rpc_method served[] = {
+static const struct rpc_method manager_methods[] = {
 	{"/swarm.v1.Images/Keep", &pb__image_keep__descriptor, &pb__image_keep_reply__descriptor,
-	 RPC_UNARY, MEMBERS, RPC_ANY_MANAGER, on_keep},
+	 RPC_UNARY, MEMBERS, RPC_ANY_MANAGER, manager_on_keep},
 	{0},
 };
 
@@ -59,11 +59,11 @@ static char *add_image(struct img_store *s, const char *name, bool local)
 
 static bool has_image(struct img_store *s, const char *id)
 {
-	struct img_image *i = NULL;
+	struct img_image *image = NULL;
 	struct sw_error err;
-	bool found = img_store_get(s, id, &i, &err) == 0;
+	bool found = img_store_get(s, id, &image, &err) == 0;
 
-	img_image_free(i);
+	img_image_free(image);
 	return found;
 }
 
@@ -83,9 +83,9 @@ static void images_that_may_be_needed_are_kept(void **state)
 {
 	struct world *w = *state;
 	char dir[] = "/tmp/test_image_gc.XXXXXX";
-	const struct rpc_table tables[] = {{served, NULL}, {0}};
+	const struct rpc_table tables[] = {{manager_methods, NULL}, {0}};
 	const struct rpc_server_options o = {.tables = tables};
-	struct img_store *s;
+	struct img_store *store;
 	struct statvfs disk;
 	struct sw_error err;
 	unsigned threads_before;
@@ -93,38 +93,38 @@ static void images_that_may_be_needed_are_kept(void **state)
 	if (statvfs("/tmp", &disk) != 0 || (disk.f_blocks - disk.f_bfree) < disk.f_blocks / 50)
 		skip(); /* the disk is too empty for the test */
 	assert_non_null(mkdtemp(dir));
-	assert_int_equal(img_store_open(dir, &s, &err), 0);
+	assert_int_equal(img_store_open(dir, &store, &err), 0);
 	manager.world = w;
 	w->server = rpc_server_new(&w->loop, &o);
 	listen_on(w, w->server, "127.0.0.1:0");
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 	start_channel(w, make_tls(w, PKI_OU_WORKER, "cluster1", DAY_MS));
 
-	sw_autofree char *unused = add_image(s, "docker.io/library/unused:1", false);
-	sw_autofree char *named = add_image(s, "docker.io/library/web:1", false);
-	sw_autofree char *pinned = add_image(s, "docker.io/library/pinned:1", false);
-	sw_autofree char *last_copy = add_image(s, "docker.io/library/only:1", true);
-	sw_autofree char *spare_copy = add_image(s, "docker.io/library/twice:1", true);
+	sw_autofree char *unused = add_image(store, "docker.io/library/unused:1", false);
+	sw_autofree char *named = add_image(store, "docker.io/library/web:1", false);
+	sw_autofree char *pinned = add_image(store, "docker.io/library/pinned:1", false);
+	sw_autofree char *last_copy = add_image(store, "docker.io/library/only:1", true);
+	sw_autofree char *spare_copy = add_image(store, "docker.io/library/twice:1", true);
 	const struct image_gc_env env = {
-		.loop = &w->loop, .store = s, .state_dir = dir, .watermark = 1};
+		.loop = &w->loop, .store = store, .state_dir = dir, .watermark = 1};
 	struct image_gc *gc = image_gc_new(&env);
 
 	manager.images[manager.n_images++] = (char *)"web:1";
 	manager.spare[manager.n_spare++] = spare_copy;
-	img_store_pin(s, pinned); /* as a container does */
+	img_store_pin(store, pinned); /* as a container does */
 	threads_before = count_threads();
 	image_gc_now(gc);
-	while (has_image(s, unused))
+	while (has_image(store, unused))
 		uv_run(&w->loop, UV_RUN_NOWAIT);
 	/* A thread stays listed for a moment after it was joined, so the loop must not block. */
 	while (count_threads() > threads_before)
 		uv_run(&w->loop, UV_RUN_NOWAIT);
-	assert_false(has_image(s, unused));
-	assert_false(has_image(s, spare_copy));
-	assert_true(has_image(s, named));
-	assert_true(has_image(s, pinned));
-	assert_true(has_image(s, last_copy));
-	img_store_close(s);
+	assert_false(has_image(store, unused));
+	assert_false(has_image(store, spare_copy));
+	assert_true(has_image(store, named));
+	assert_true(has_image(store, pinned));
+	assert_true(has_image(store, last_copy));
+	img_store_close(store);
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
 

@@ -1,4 +1,5 @@
 // links: proto
+/* Image names: how they are normalized, pinned to a digest, shortened and matched. */
 #include "proto/image_name.h"
 
 #include "base/mem.h"
@@ -12,8 +13,8 @@
 
 #include <cmocka.h>
 
-#define D1 "sha256:0000000000000000000000000000000000000000000000000000000000000001"
-#define D2 "sha256:0000000000000000000000000000000000000000000000000000000000000002"
+#define DIGEST1 "sha256:0000000000000000000000000000000000000000000000000000000000000001"
+#define DIGEST2 "sha256:0000000000000000000000000000000000000000000000000000000000000002"
 
 static void expect_and_free(char *got, const char *expected)
 {
@@ -21,11 +22,11 @@ static void expect_and_free(char *got, const char *expected)
 	free(got);
 }
 
-static void full_names_have_host_folder_and_tag(void **state)
+static void full_names_have_a_host_a_namespace_and_a_tag(void **state)
 {
 	(void)state;
 	expect_and_free(image_full_name("app"), "docker.io/library/app:latest");
-	expect_and_free(image_full_name("app:1@" D1), "docker.io/library/app:1");
+	expect_and_free(image_full_name("app:1@" DIGEST1), "docker.io/library/app:1");
 	expect_and_free(image_full_name("shop/app"), "docker.io/shop/app:latest");
 	expect_and_free(image_full_name("docker.io/app:1"), "docker.io/library/app:1");
 	expect_and_free(image_full_name("index.docker.io/shop/app"), "docker.io/shop/app:latest");
@@ -36,16 +37,16 @@ static void full_names_have_host_folder_and_tag(void **state)
 static void pinning_keeps_the_tag_and_replaces_the_digest(void **state)
 {
 	(void)state;
-	expect_and_free(image_pin("app", D1), "app:latest@" D1);
-	expect_and_free(image_pin("reg:5000/app", D1), "reg:5000/app:latest@" D1);
-	expect_and_free(image_pin("app:1@" D1, D2), "app:1@" D2);
+	expect_and_free(image_pin("app", DIGEST1), "app:latest@" DIGEST1);
+	expect_and_free(image_pin("reg:5000/app", DIGEST1), "reg:5000/app:latest@" DIGEST1);
+	expect_and_free(image_pin("app:1@" DIGEST1, DIGEST2), "app:1@" DIGEST2);
 }
 
 static void lists_show_the_tag_or_else_the_digest(void **state)
 {
 	(void)state;
-	expect_and_free(image_without_digest("app:1@" D1), "app:1");
-	expect_and_free(image_without_digest("reg:5000/app@" D1), "reg:5000/app@" D1);
+	expect_and_free(image_without_digest("app:1@" DIGEST1), "app:1");
+	expect_and_free(image_without_digest("reg:5000/app@" DIGEST1), "reg:5000/app@" DIGEST1);
 	expect_and_free(image_familiar_name("docker.io/library/app"), "app");
 	expect_and_free(image_familiar_name("docker.io/shop/app"), "shop/app");
 	expect_and_free(image_familiar_name("reg:5000/app"), "reg:5000/app");
@@ -54,7 +55,7 @@ static void lists_show_the_tag_or_else_the_digest(void **state)
 static void the_same_tag_may_be_written_differently(void **state)
 {
 	(void)state;
-	assert_true(image_same_tag("app", "docker.io/library/app:latest@" D1));
+	assert_true(image_same_tag("app", "docker.io/library/app:latest@" DIGEST1));
 	assert_false(image_same_tag("app:1", "app:2"));
 	assert_false(image_same_tag("app", "reg:5000/app"));
 }
@@ -73,8 +74,8 @@ static void registries_are_recognised(void **state)
 static void a_pattern_may_omit_the_digest_and_the_tag(void **state)
 {
 	(void)state;
-	assert_true(image_matches("reg:5000/app:1@" D1, "reg:5000/app"));
-	assert_true(image_matches("app:1@" D1, "a*:1"));
+	assert_true(image_matches("reg:5000/app:1@" DIGEST1, "reg:5000/app"));
+	assert_true(image_matches("app:1@" DIGEST1, "a*:1"));
 	assert_false(image_matches("app:1", "app:2"));
 	assert_false(image_matches("shop/app", "*app"));
 }
@@ -82,7 +83,7 @@ static void a_pattern_may_omit_the_digest_and_the_tag(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(full_names_have_host_folder_and_tag),
+		cmocka_unit_test(full_names_have_a_host_a_namespace_and_a_tag),
 		cmocka_unit_test(pinning_keeps_the_tag_and_replaces_the_digest),
 		cmocka_unit_test(lists_show_the_tag_or_else_the_digest),
 		cmocka_unit_test(the_same_tag_may_be_written_differently),

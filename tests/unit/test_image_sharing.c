@@ -1,7 +1,7 @@
 // links: agent_image
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 /*
- * How a node reports, serves, fetches and collects images. The store and the disk are simulated, and
+ * How a node reports, serves, fetches and garbage-collects images. The store and the disk are simulated, and
  * the transcripts in data/image_sharing (lib/script.h) play the managers and the other nodes.
  */
 #include "agent/image/answer.h"
@@ -25,7 +25,7 @@ static struct peers *peers;
 static struct image_gc *gc;
 static struct {
 	struct sw_job job;
-	char what[16];
+	char operation[16];
 	atomic_bool cancel, held;
 	size_t bytes;
 } pull;
@@ -67,27 +67,27 @@ int img_store_list(struct img_store *s, struct img_image ***ret, size_t *ret_n,
 	*ret_n = 0;
 	for (size_t k = n_images; k-- > 0;) {
 		const Pb__ImageChange *c = images[k];
-		struct img_image *i;
+		struct img_image *image;
 
 		if (c == NULL)
 			continue;
-		(*ret)[(*ret_n)++] = i = sw_new(struct img_image);
-		*i = (struct img_image){.id = sw_strdup(c->image_id),
-					.digest = sw_strdup(c->digest),
-					.size = c->size,
-					.local = c->local};
+		(*ret)[(*ret_n)++] = image = sw_new(struct img_image);
+		*image = (struct img_image){.id = sw_strdup(c->image_id),
+					    .digest = sw_strdup(c->digest),
+					    .size = c->size,
+					    .local = c->local};
 		for (size_t n = 0; n < c->n_names; n++)
-			i->names = sw_strv_add(i->names, c->names[n]);
+			image->names = sw_strv_add(image->names, c->names[n]);
 	}
 	return 0;
 }
 
-void img_image_free(struct img_image *i)
+void img_image_free(struct img_image *image)
 {
-	free(i->id);
-	free(i->digest);
-	sw_strv_free(i->names);
-	free(i);
+	free(image->id);
+	free(image->digest);
+	sw_strv_free(image->names);
+	free(image);
 }
 
 static void do_remove(char *id)
@@ -108,9 +108,9 @@ int img_store_remove(struct img_store *s, const char *name, struct sw_error *err
 	return 0;
 }
 
-static int note_pruning(const char *what, int64_t before_ms, uint64_t keep_bytes)
+static int note_pruning(const char *label, int64_t before_ms, uint64_t keep_bytes)
 {
-	script_note("%s: keep %d h, %d GiB", what,
+	script_note("%s: keep %d h, %d GiB", label,
 		    before_ms == INT64_MAX ? 0 : (int)((sw_wall_ms() - before_ms) / HOUR_MS),
 		    (int)(keep_bytes >> 30));
 	return 0;
@@ -194,34 +194,35 @@ static int pull_on_data(void *ctx, const void *p, size_t n, struct sw_error *err
 
 static void pull_work(struct sw_job *j)
 {
-	const struct img_peers *p = peers_source(peers);
+	const struct img_peers *source = peers_source(peers);
 	sw_autofree char *config = NULL, *manifest = NULL;
-	struct img_location l = {0};
+	struct img_location location = {0};
 	size_t config_n = 0, manifest_n = 0;
 	struct sw_error err;
 	int rc;
 
 	(void)j;
-	if (sw_streq(pull.what, "find")) {
-		rc = p->find(p->ctx, "app", &pull.cancel, &l, &err);
-		script_note("id=%s local=%d n2=%d n3=%d", l.id ?: "", l.local,
-			    sw_strv_has(l.peers, "n2"), sw_strv_has(l.peers, "n3"));
-	} else if (sw_streq(pull.what, "documents")) {
-		rc = p->documents(p->ctx, "n2", "i", &pull.cancel, &config, &config_n, &manifest,
-				  &manifest_n, &err);
+	if (sw_streq(pull.operation, "find")) {
+		rc = source->find(source->ctx, "app", &pull.cancel, &location, &err);
+		script_note("id=%s local=%d n2=%d n3=%d", location.id ?: "", location.local,
+			    sw_strv_has(location.peers, "n2"), sw_strv_has(location.peers, "n3"));
+	} else if (sw_streq(pull.operation, "documents")) {
+		rc = source->documents(source->ctx, "n2", "i", &pull.cancel, &config, &config_n,
+				       &manifest, &manifest_n, &err);
 		script_note("%s (%zu), %s (%zu)", config ?: "none", config_n, manifest ?: "none",
 			    manifest_n);
 	} else {
-		rc = p->layer(p->ctx, "n2", "l", 7, &pull.cancel, pull_on_data, NULL, &err);
+		rc = source->layer(source->ctx, "n2", "l", 7, &pull.cancel, pull_on_data, NULL,
+				   &err);
 		script_note("%zu bytes", pull.bytes);
 	}
 	if (rc != 0)
 		script_note("%s %s", sw_code_name(rc), err.msg);
-	free(l.id);
-	sw_strv_free(l.peers);
+	free(location.id);
+	sw_strv_free(location.peers);
 }
 
-static void pull_done(struct sw_job *j)
+static void pull_on_done(struct sw_job *j)
 {
 	(void)j;
 	pull.bytes = 0;
@@ -232,8 +233,8 @@ static void pull_done(struct sw_job *j)
 
 static void do_pull(char *args)
 {
-	snprintf(pull.what, sizeof pull.what, "%s", args);
-	sw_job_start_dedicated(&pull.job, &script_loop, NULL, pull_work, pull_done);
+	snprintf(pull.operation, sizeof pull.operation, "%s", args);
+	sw_job_start_dedicated(&pull.job, &script_loop, NULL, pull_work, pull_on_done);
 }
 
 static void do_cancel(char *args)
@@ -269,7 +270,7 @@ static void do_session(char *args)
 		peers_start(peers);
 }
 
-static void on_reported(void *arg)
+static void report_on_done(void *arg)
 {
 	(void)arg;
 	script_note("reported");
@@ -277,7 +278,7 @@ static void on_reported(void *arg)
 
 static void do_report(char *args)
 {
-	peers_report(peers, on_reported, args);
+	peers_report(peers, report_on_done, args);
 }
 
 static void do_collect(char *args)
@@ -296,7 +297,7 @@ static void slow_work(struct answer *a)
 	a->report_to = peers;
 }
 
-static void on_slow_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void server_on_slow_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	answer_in_thread(&script_loop, arg, s, m, slow_work);
 }
@@ -304,7 +305,7 @@ static void on_slow_call(struct rpc_stream *s, const ProtobufCMessage *m, void *
 static const struct transcript_command commands[] = {
 	{"image", do_image},     /* FIELDS: adds or replaces an image */
 	{"remove", do_remove},   /* ID */
-	{"changed", do_changed}, /* the store counts a change */
+	{"changed", do_changed}, /* increments the store's change counter */
 	{"session", do_session}, /* on|off|new: "new" is a session with another cluster */
 	{"report", do_report},   /* a caller waits until the images have been reported */
 	{"pull", do_pull},       /* find|documents|layer */
@@ -317,7 +318,7 @@ static const struct transcript_command commands[] = {
 static const struct script_method methods[] = {
 	{"Image", &pb__peer_image_request__descriptor, peers_on_image},
 	{"Layer", &pb__peer_layer_request__descriptor, peers_on_layer},
-	{"Slow", &pb__peer_image_request__descriptor, on_slow_call},
+	{"Slow", &pb__peer_image_request__descriptor, server_on_slow_call},
 	{0},
 };
 

@@ -47,7 +47,7 @@ static char *or_null(char *s)
 	return *s != 0 ? s : NULL;
 }
 
-static int to_file(void *ctx, const void *p, size_t n, struct sw_error *err)
+static int write_to_file(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
 	return sw_write_all(*(int *)ctx, p, n) == 0 ? 0
 						    : sw_fail(err, SW_EFULL, "the disk is full");
@@ -114,12 +114,12 @@ static void do_open_twice(char *args)
 
 static void print_image(struct img_image *takes_image)
 {
-	const struct img_image *i = takes_image;
+	const struct img_image *image = takes_image;
 
-	sandbox_print("%s, manifest %s, %llu bytes%s", i->id, or_null(i->digest) ?: "none",
-		      (unsigned long long)i->size, i->local ? ", local" : "");
-	for (size_t k = 0; k < sw_strv_len(i->names); k++)
-		sandbox_print("  %s", i->names[k]);
+	sandbox_print("%s, manifest %s, %llu bytes%s", image->id, or_null(image->digest) ?: "none",
+		      (unsigned long long)image->size, image->local ? ", local" : "");
+	for (size_t k = 0; k < sw_strv_len(image->names); k++)
+		sandbox_print("  %s", image->names[k]);
 	img_image_free(takes_image);
 }
 
@@ -136,21 +136,22 @@ static void do_list(char *args)
 
 static void do_get(char *args)
 {
-	struct img_image *i;
+	struct img_image *image;
 
-	if (ok(img_store_get(store, args, &i, &error)))
-		print_image(i);
+	if (ok(img_store_get(store, args, &image, &error)))
+		print_image(image);
 }
 
 /* "get-prefix DIGITS HASH" */
 static void do_get_prefix(char *args)
 {
 	int n = atoi(transcript_word(&args));
-	struct img_image *i = NULL;
+	struct img_image *image = NULL;
 
 	args[n] = 0;
-	sandbox_print("%s", img_store_get(store, args, &i, &error) == 0 ? i->id : "not found");
-	img_image_free(i);
+	sandbox_print("%s",
+		      img_store_get(store, args, &image, &error) == 0 ? image->id : "not found");
+	img_image_free(image);
 }
 
 /* Writes the image's details and history to the file "out". */
@@ -158,13 +159,13 @@ static void do_inspect(char *args)
 {
 	sw_autofree char *details = NULL, *history = NULL;
 	sw_autoclose int fd = creat("out", 0600);
-	struct img_image *i;
+	struct img_image *image;
 
-	SW_ASSERT(img_store_get(store, args, &i, &error) == 0);
+	SW_ASSERT(img_store_get(store, args, &image, &error) == 0);
 	SW_ASSERT(img_history_json(store, args, &history, &error) == 0);
-	details = img_image_json(i);
+	details = img_image_json(image);
 	dprintf(fd, "%s%s", details, history);
-	img_image_free(i);
+	img_image_free(image);
 }
 
 static void do_tag(char *args)
@@ -274,9 +275,9 @@ static void do_save(char *args)
 	sw_autoclose int fd = creat("out", 0600);
 
 	if (sw_streq(format, "root"))
-		ok(img_save_root(store, args, to_file, &fd, &error));
+		ok(img_save_root(store, args, write_to_file, &fd, &error));
 	else
-		ok(img_save(store, names, sw_streq(format, "oci"), to_file, &fd, &error));
+		ok(img_save(store, names, sw_streq(format, "oci"), write_to_file, &fd, &error));
 }
 
 /* ---- single calls to a registry ---- */
@@ -325,7 +326,7 @@ static void do_download(char *args)
 	int64_t size = atol(transcript_word(&args));
 	sw_autoclose int fd = creat(args, 0600);
 
-	ok(img_registry_blob(registry, "digits", 0, size, to_file, &fd, &error));
+	ok(img_registry_blob(registry, "digits", 0, size, write_to_file, &fd, &error));
 }
 
 static void do_upload(char *args)
@@ -344,7 +345,7 @@ static struct {
 } nodes;
 
 /*
- * "nodes IMAGE built|pulled SECONDS NODE…" says which nodes have the image from that time on. The node
+ * "nodes IMAGE built|pulled SECONDS NODE…" sets which nodes have the image from that time on. The node
  * "down" never answers, and "empty" has lost its layers. Without arguments, there is no cluster.
  */
 static void do_nodes(char *args)
@@ -419,7 +420,7 @@ struct outcome {
 	struct sw_error err;
 };
 
-static void on_pulled(struct img_pull *p, const char *id, const struct sw_error *err, void *ctx)
+static void pull_on_done(struct img_pull *p, const char *id, const struct sw_error *err, void *ctx)
 {
 	struct outcome *o = ctx;
 
@@ -431,7 +432,7 @@ static void on_pulled(struct img_pull *p, const char *id, const struct sw_error 
 		snprintf(o->id, sizeof o->id, "%s", id);
 }
 
-static void on_closed(void *ctx)
+static void puller_on_closed(void *ctx)
 {
 	(void)ctx;
 }
@@ -446,7 +447,7 @@ static void do_pull(char *args)
 	size_t n = 0;
 
 	while (*args != 0)
-		n += ok(img_pull(puller, transcript_word(&args), NULL, on_pulled, &outcomes[n],
+		n += ok(img_pull(puller, transcript_word(&args), NULL, pull_on_done, &outcomes[n],
 				 &error));
 	for (struct outcome *o = outcomes; o < outcomes + n; o++) {
 		while (!o->done)
@@ -454,11 +455,11 @@ static void do_pull(char *args)
 		if (sandbox_check(o->err.code, &o->err))
 			sandbox_print("pulled %s", o->id);
 	}
-	img_puller_close(puller, on_closed, NULL);
+	img_puller_close(puller, puller_on_closed, NULL);
 	uv_run(uv_default_loop(), UV_RUN_DEFAULT);
 }
 
-static void on_progress(void *ctx, const char *line)
+static void push_on_progress(void *ctx, const char *line)
 {
 	(void)ctx;
 	sandbox_print("%s", line);
@@ -467,13 +468,13 @@ static void on_progress(void *ctx, const char *line)
 static void do_push(char *args)
 {
 	const struct img_push_options o = {
-		.registries = &registries, .line = on_progress, .cancel = &cancelled};
+		.registries = &registries, .line = push_on_progress, .cancel = &cancelled};
 	sw_autofree char *digest = NULL;
 
 	ok(img_push(store, args, &o, &digest, &error));
 }
 
-static void begin(void)
+static void begin_file(void)
 {
 	do_clock("1");
 	do_nodes("");
@@ -481,7 +482,7 @@ static void begin(void)
 	do_reopen("");
 }
 
-static void end(void)
+static void end_file(void)
 {
 	img_store_close(take_ptr(&store));
 	img_registry_free(take_ptr(&registry));
@@ -528,5 +529,5 @@ int main(void)
 	};
 
 	return sandbox_replay(
-		&(struct sandbox){"images", commands, SW_COUNT(commands), begin, end});
+		&(struct sandbox){"images", commands, SW_COUNT(commands), begin_file, end_file});
 }

@@ -6,7 +6,7 @@
 
 #include <time.h>
 
-enum { MANAGER = 11, WORKER, OTHER, IMAGES = 5000, NAMES = 200 };
+enum { MANAGER = 11, WORKER, OTHER_MANAGER, IMAGES = 5000, NAMES = 200 };
 
 static void add_node(struct world *w, uint64_t id, bool manager)
 {
@@ -24,7 +24,7 @@ static void add_node(struct world *w, uint64_t id, bool manager)
 	store_tx_free(tx);
 }
 
-/* CPU time of other processes does not count. */
+/* Returns this process's CPU time, which does not depend on the machine's load. */
 static long cpu_ms(void)
 {
 	struct timespec t;
@@ -39,7 +39,7 @@ static int setup(void **state)
 
 	add_node(w, MANAGER, true);
 	add_node(w, WORKER, false);
-	add_node(w, OTHER, true);
+	add_node(w, OTHER_MANAGER, true);
 	*state = w;
 	return 0;
 }
@@ -60,21 +60,21 @@ static char *image_id(uint64_t number, char letter)
 	return sw_asprintf("sha256:%016llx%s", (unsigned long long)number, rest);
 }
 
-static Pb__ImageChange *make_update(uint64_t number, char letter, const char *name,
+static Pb__ImageChange *make_change(uint64_t number, char letter, const char *name,
 				    const char *digest)
 {
-	Pb__ImageChange *n = sw_new(Pb__ImageChange);
+	Pb__ImageChange *change = sw_new(Pb__ImageChange);
 
-	pb__image_change__init(n);
-	n->image_id = image_id(number, letter);
-	msg_set_str(&n->digest, digest);
+	pb__image_change__init(change);
+	change->image_id = image_id(number, letter);
+	msg_set_str(&change->digest, digest);
 	if (name != NULL)
-		msg_add_str(&n->names, &n->n_names, name);
-	return n;
+		msg_add_str(&change->names, &change->n_names, name);
+	return change;
 }
 
-/* Reports the update as `node`, and frees it. */
-static int report(struct world *w, uint64_t node, bool full, Pb__ImageChange *update)
+/* Reports the change as `node`, and frees it. */
+static int report(struct world *w, uint64_t node, bool full, Pb__ImageChange *change)
 {
 	Pb__ImageReport r = PB__IMAGE_REPORT__INIT;
 	Pb__ImageReportReply reply = PB__IMAGE_REPORT_REPLY__INIT;
@@ -82,44 +82,44 @@ static int report(struct world *w, uint64_t node, bool full, Pb__ImageChange *up
 
 	r.node_id = node;
 	r.full = full;
-	r.images = &update;
+	r.images = &change;
 	r.n_images = 1;
 	rc = call(w, ctl_build_image_report, &r, &reply);
-	msg_free(&update->base);
+	msg_free(&change->base);
 	return rc;
 }
 
 static uint64_t resolve_name(struct world *w, const char *name)
 {
-	const Pb__Image *i = ctl_find_image(w->store, name);
+	const Pb__Image *image = ctl_find_image(w->store, name);
 
-	return i != NULL ? i->id : 0;
+	return image != NULL ? image->id : 0;
 }
 
 static void a_name_refers_to_the_most_recently_tagged_image(void **state)
 {
 	struct world *w = *state;
 
-	assert_int_equal(report(w, MANAGER, false, make_update(1, 'a', "app:1", "")), 0);
+	assert_int_equal(report(w, MANAGER, false, make_change(1, 'a', "app:1", "")), 0);
 	assert_int_equal(resolve_name(w, "app:1"), 1);
-	assert_int_equal(report(w, OTHER, false, make_update(2, 'a', "app:1", "")), 0);
+	assert_int_equal(report(w, OTHER_MANAGER, false, make_change(2, 'a', "app:1", "")), 0);
 	assert_int_equal(resolve_name(w, "app:1"), 2);
 	assert_int_equal(store_image(w->store, 1)->n_names, 0);
-	/* A node that returns may have old data. */
-	assert_int_equal(report(w, MANAGER, true, make_update(1, 'a', "app:1", "")), 0);
+	/* A node that reconnects may report outdated names. */
+	assert_int_equal(report(w, MANAGER, true, make_change(1, 'a', "app:1", "")), 0);
 	assert_int_equal(resolve_name(w, "app:1"), 2);
-	assert_int_equal(report(w, WORKER, false, make_update(3, 'a', "app:1", "")), 0);
+	assert_int_equal(report(w, WORKER, false, make_change(3, 'a', "app:1", "")), 0);
 	assert_int_equal(resolve_name(w, "app:1"), 2);
 }
 
 static void an_invented_image_id_creates_no_row(void **state)
 {
 	struct world *w = *state;
-	sw_autofree char *own = image_id(1, 'a');
+	sw_autofree char *original = image_id(1, 'a');
 
-	assert_int_equal(report(w, MANAGER, false, make_update(1, 'a', "app:1", "")), 0);
-	assert_int_equal(report(w, WORKER, false, make_update(1, 'b', NULL, "sha256:bad")), 0);
-	assert_string_equal(store_image(w->store, 1)->image_id, own);
+	assert_int_equal(report(w, MANAGER, false, make_change(1, 'a', "app:1", "")), 0);
+	assert_int_equal(report(w, WORKER, false, make_change(1, 'b', NULL, "sha256:bad")), 0);
+	assert_string_equal(store_image(w->store, 1)->image_id, original);
 	assert_string_equal(store_image(w->store, 1)->digest, "");
 	assert_int_equal(store_image(w->store, 1)->n_nodes, 1);
 }
@@ -128,21 +128,22 @@ static void a_worker_cannot_change_a_digest(void **state)
 {
 	struct world *w = *state;
 
-	assert_int_equal(report(w, MANAGER, false, make_update(1, 'a', "app:1", "sha256:good")), 0);
-	assert_int_equal(report(w, WORKER, false, make_update(1, 'a', NULL, "sha256:bad")), 0);
+	assert_int_equal(report(w, MANAGER, false, make_change(1, 'a', "app:1", "sha256:good")), 0);
+	assert_int_equal(report(w, WORKER, false, make_change(1, 'a', NULL, "sha256:bad")), 0);
 	assert_string_equal(store_image(w->store, 1)->digest, "sha256:good");
 	assert_int_equal(store_image(w->store, 1)->n_nodes, 2);
 }
 
-/* Services are pinned to the digest, so the worker could make them run an image of its own. */
+/* Services are pinned to the digest, so the worker could otherwise make them run an image of its choice. */
 static void a_worker_cannot_add_a_digest_to_an_imported_image(void **state)
 {
 	struct world *w = *state;
 
-	assert_int_equal(report(w, MANAGER, false, make_update(1, 'a', "app:1", "")), 0);
-	assert_int_equal(report(w, WORKER, false, make_update(1, 'a', NULL, "sha256:bad")), 0);
+	assert_int_equal(report(w, MANAGER, false, make_change(1, 'a', "app:1", "")), 0);
+	assert_int_equal(report(w, WORKER, false, make_change(1, 'a', NULL, "sha256:bad")), 0);
 	assert_string_equal(store_image(w->store, 1)->digest, "");
-	assert_int_equal(report(w, OTHER, false, make_update(1, 'a', NULL, "sha256:good")), 0);
+	assert_int_equal(report(w, OTHER_MANAGER, false, make_change(1, 'a', NULL, "sha256:good")),
+			 0);
 	assert_string_equal(store_image(w->store, 1)->digest, "sha256:good");
 }
 
@@ -177,11 +178,12 @@ static void only_nodes_that_run_an_image_may_fetch_it(void **state)
 	struct world *w = *state;
 	sw_autofree char *pulled = image_id(1, 'a'), *built = image_id(2, 'a'),
 			 *other = image_id(1, 'b');
-	Pb__ImageChange *own = make_update(2, 'a', NULL, "");
+	Pb__ImageChange *local_change = make_change(2, 'a', NULL, "");
 
-	own->local = true;
-	assert_int_equal(report(w, OTHER, false, make_update(1, 'a', NULL, "sha256:d1")), 0);
-	assert_int_equal(report(w, OTHER, false, own), 0);
+	local_change->local = true;
+	assert_int_equal(report(w, OTHER_MANAGER, false, make_change(1, 'a', NULL, "sha256:d1")),
+			 0);
+	assert_int_equal(report(w, OTHER_MANAGER, false, local_change), 0);
 	assert_true(ctl_may_have_image(w->store, MANAGER, pulled));
 	assert_true(ctl_may_have_image(w->store, WORKER, built));
 	assert_false(ctl_may_have_image(w->store, WORKER, pulled));
@@ -190,33 +192,33 @@ static void only_nodes_that_run_an_image_may_fetch_it(void **state)
 	assert_false(ctl_may_have_image(w->store, WORKER, other));
 }
 
-/* This once kept the leader's only thread busy for minutes. */
+/* Regression test: a report with many names kept the leader's only thread busy for minutes. */
 static void many_names_are_resolved_in_one_pass(void **state)
 {
 	struct world *w = *state;
 	Pb__ImageReport *r = sw_new(Pb__ImageReport);
 	Pb__ImageReportReply reply = PB__IMAGE_REPORT_REPLY__INIT;
-	long from;
+	long start_ms;
 
 	pb__image_report__init(r);
 	r->node_id = MANAGER;
 	for (uint64_t i = 1; i <= IMAGES; i++) {
-		Pb__ImageChange *n = make_update(i, 'a', NULL, "");
+		Pb__ImageChange *change = make_change(i, 'a', NULL, "");
 
 		for (unsigned k = 0; k < NAMES; k++) {
 			sw_autofree char *name =
 				sw_asprintf("app%llu:%u", (unsigned long long)i, k);
 
-			msg_add_str(&n->names, &n->n_names, name);
+			msg_add_str(&change->names, &change->n_names, name);
 		}
-		msg_add(&r->images, &r->n_images, n);
+		msg_add(&r->images, &r->n_images, change);
 	}
-	from = cpu_ms();
+	start_ms = cpu_ms();
 	assert_int_equal(call(w, ctl_build_image_report, r, &reply), 0);
 	assert_int_equal(resolve_name(w, "app77:7"), 77);
 	r->full = true;
 	assert_int_equal(call(w, ctl_build_image_report, r, &reply), 0);
-	assert_true(cpu_ms() - from < 20000);
+	assert_true(cpu_ms() - start_ms < 20000);
 	msg_free(&r->base);
 }
 

@@ -45,17 +45,18 @@ static void add_zstd(struct sw_buf *b, size_t from, size_t to)
 	b->len += ZSTD_compress(sw_buf_room(b, SIZE), SIZE, plain + from, to - from, 1);
 }
 
-static void (*const formats[])(struct sw_buf *, size_t, size_t) = {add_gzip, add_zstd};
+static void (*const compressors[])(struct sw_buf *, size_t, size_t) = {add_gzip, add_zstd};
 
-/* Decompresses `b` in pieces. If that succeeds, the result must be the first `size` plain bytes. */
-static int decompress(const struct sw_buf *b, size_t piece, size_t size)
+/* Decompresses `b` in chunks. If that succeeds, the result must be the first `size` plain bytes. */
+static int decompress(const struct sw_buf *b, size_t chunk_size, size_t size)
 {
 	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(size);
 	struct img_inflate *z = img_inflate_new(collect, &out);
 	int rc = 0;
 
-	for (size_t at = 0; rc == 0 && at < b->len; at += piece)
-		rc = img_inflate_add(z, b->data + at, b->len - at < piece ? b->len - at : piece,
+	for (size_t offset = 0; rc == 0 && offset < b->len; offset += chunk_size)
+		rc = img_inflate_add(z, b->data + offset,
+				     b->len - offset < chunk_size ? b->len - offset : chunk_size,
 				     NULL);
 	rc = rc ?: img_inflate_end(z, NULL);
 	img_inflate_free(z);
@@ -66,20 +67,20 @@ static int decompress(const struct sw_buf *b, size_t piece, size_t size)
 static void concatenated_streams_are_read_and_damage_is_reported(void **state)
 {
 	(void)state;
-	for (size_t i = 0; i < SW_COUNT(formats); i++) {
+	for (size_t i = 0; i < SW_COUNT(compressors); i++) {
 		sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(2 * SIZE);
-		size_t second;
+		size_t second_start;
 
-		formats[i](&b, 0, 1000);
+		compressors[i](&b, 0, 1000);
 		assert_int_equal(decompress(&b, 1, 1000), 0);
 		assert_int_equal(decompress(&b, 1, 999), SW_ETOOBIG);
-		second = b.len;
-		formats[i](&b, 1000, SIZE);
+		second_start = b.len;
+		compressors[i](&b, 1000, SIZE);
 		assert_int_equal(decompress(&b, SIZE, SIZE), 0);
 		b.len--;
 		assert_int_equal(decompress(&b, SIZE, SIZE), SW_ECORRUPT);
 		b.len++;
-		b.data[second] ^= 1;
+		b.data[second_start] ^= 1;
 		assert_int_equal(decompress(&b, SIZE, SIZE), SW_ECORRUPT);
 	}
 }
@@ -92,17 +93,17 @@ static void gzip_may_be_padded_but_its_checksum_must_match(void **state)
 	add_gzip(&b, 0, 1000);
 	sw_buf_add(&b, (char[20]){0}, 20);
 	assert_int_equal(decompress(&b, SIZE, 1000), 0);
-	b.data[b.len - 28] ^= 1;
+	b.data[b.len - 28] ^= 1; /* the checksum, which starts 8 bytes before the padding */
 	assert_int_equal(decompress(&b, SIZE, 1000), SW_ECORRUPT);
 }
 
 static void a_stream_may_end_exactly_at_the_end_of_the_buffer(void **state)
 {
 	(void)state;
-	for (size_t i = 0; i < SW_COUNT(formats); i++) {
+	for (size_t i = 0; i < SW_COUNT(compressors); i++) {
 		sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(2 * SIZE);
 
-		formats[i](&b, 0, BUFFER);
+		compressors[i](&b, 0, BUFFER);
 		assert_int_equal(decompress(&b, SIZE, BUFFER), 0);
 	}
 }

@@ -8,10 +8,10 @@
  *     | sh -c make               the OCI runtime's command and settings (fake_runtime below)
  *     + /a 0644 5:6 text         the files of its layers
  *     {"Cmd": …}                 the configuration
- *     (cached)                   where a step came from the cache
- *     ! no such file             or why it failed
+ *     (cached)                   a step that came from the cache
+ *     ! no such file             the error, if the build failed
  *
- * "steps …" builds too, but shows only how many steps came from the cache. "image …" shows the last
+ * "steps …" also builds, but shows only how many steps came from the cache. "image …" shows the last
  * image as `swarmctl image …` would. The context has the files a ("one") and d/b ("two") and a link
  * l that points to a. http://HOST/files/ serves any file (lib/registry.h). Each build gets the
  * arguments below and a secret named "pass".
@@ -66,14 +66,14 @@ static struct {
 
 static void show_bind(const char *target, const char *source, const char *mode)
 {
-	struct sw_error e;
+	struct sw_error err;
 	struct stat st = {0};
 	char *text;
 	DIR *d;
 
 	(void)stat(source, &st);
 	printf("%s %s, %04o %u:%u:", target, mode, st.st_mode & 07777, st.st_uid, st.st_gid);
-	if (sw_read_file(source, MAX_TEXT, &text, NULL, &e) == 0) {
+	if (sw_read_file(source, MAX_TEXT, &text, NULL, &err) == 0) {
 		printf(" %s", text);
 		free(text);
 	} else if ((d = opendir(source)) != NULL) {
@@ -88,16 +88,16 @@ static void show_bind(const char *target, const char *source, const char *mode)
 	printf("\n");
 }
 
-/* Like a real runtime, it creates missing mount points. */
-static void make_target(const char *root, const char *target, bool folder)
+/* Creates the mount point if it is missing, as a real runtime does. */
+static void make_mount_point(const char *root, const char *target, bool folder)
 {
 	sw_autofree char *path = sw_asprintf("%s%s", root, target);
-	struct sw_error e;
+	struct sw_error err;
 	int fd;
 
 	if (!folder)
 		*strrchr(path, '/') = 0;
-	(void)!sw_mkdir_p(path, 0755, &e);
+	(void)!sw_mkdir_p(path, 0755, &err);
 	if (folder)
 		return;
 	path[strlen(path)] = '/';
@@ -108,11 +108,11 @@ static void make_target(const char *root, const char *target, bool folder)
 
 static bool has_option(const json_t *mount, const char *word)
 {
-	const json_t *o;
+	const json_t *option;
 	size_t i;
 
 	json_array_foreach(json_object_get(mount, "options"), i,
-			   o) if (sw_streq(json_string_value(o), word)) return true;
+			   option) if (sw_streq(json_string_value(option), word)) return true;
 	return false;
 }
 
@@ -131,7 +131,8 @@ static void show_mounts(const json_t *config, const char *root)
 
 		if (sw_after(target, "/dev/") != NULL || sw_after(target, "/sys/") != NULL)
 			continue; /* in another mount */
-		make_target(root, target, !bind || (stat(source, &st) == 0 && S_ISDIR(st.st_mode)));
+		make_mount_point(root, target,
+				 !bind || (stat(source, &st) == 0 && S_ISDIR(st.st_mode)));
 		if (bind && sw_after(target, "/etc/host") == NULL)
 			show_bind(target, source, has_option(m, "ro") ? "ro" : "rw");
 		else if (sw_streq(type, "tmpfs") && sw_after(target, "/dev") == NULL)
@@ -141,19 +142,19 @@ static void show_mounts(const json_t *config, const char *root)
 
 static void show_limits(const json_t *config)
 {
-	const json_t *linux_ = json_object_get(config, "linux"), *n;
-	const json_t *r = json_object_get(linux_, "resources");
+	const json_t *linux_ = json_object_get(config, "linux"), *ns;
+	const json_t *resources = json_object_get(linux_, "resources");
 	json_int_t memory =
-		json_integer_value(json_object_get(json_object_get(r, "memory"), "limit"));
+		json_integer_value(json_object_get(json_object_get(resources, "memory"), "limit"));
 	size_t i;
 
 	if (memory > 0)
 		printf("memory %lld\n", memory);
 	json_array_foreach(
 		json_object_get(linux_, "namespaces"), i,
-		n) if (sw_streq(json_string_value(json_object_get(n, "type")), "network"))
-		printf("network %s\n", json_object_get(n, "path") != NULL
-					       ? json_string_value(json_object_get(n, "path"))
+		ns) if (sw_streq(json_string_value(json_object_get(ns, "type")), "network"))
+		printf("network %s\n", json_object_get(ns, "path") != NULL
+					       ? json_string_value(json_object_get(ns, "path"))
 					       : "of its own");
 }
 
@@ -168,28 +169,28 @@ static int fake_runtime(int argc, char **argv)
 	       *process = json_object_get(config, "process");
 	const char *root =
 		json_string_value(json_object_get(json_object_get(config, "root"), "path"));
-	const json_t *user = json_object_get(process, "user"), *v;
+	const json_t *user = json_object_get(process, "user"), *value;
 	const char *last = "", *rest;
 	size_t i;
 
 	if (argc < 6 || !sw_streq(argv[3], "run") || config == NULL)
 		return 0; /* for example, `delete` */
-	json_array_foreach(json_object_get(process, "args"), i, v)
+	json_array_foreach(json_object_get(process, "args"), i, value)
 	{
-		last = json_string_value(v);
+		last = json_string_value(value);
 		printf("%s%s", i > 0 ? " " : "", last);
 	}
 	printf("\nin %s as %lld:%lld\n", json_string_value(json_object_get(process, "cwd")),
 	       json_integer_value(json_object_get(user, "uid")),
 	       json_integer_value(json_object_get(user, "gid")));
 	json_array_foreach(json_object_get(process, "env"), i,
-			   v) if (sw_after(json_string_value(v), "PATH=") == NULL &&
-				  sw_after(json_string_value(v), "HOSTNAME=") == NULL)
-		printf("%s\n", json_string_value(v));
+			   value) if (sw_after(json_string_value(value), "PATH=") == NULL &&
+				      sw_after(json_string_value(value), "HOSTNAME=") == NULL)
+		printf("%s\n", json_string_value(value));
 	show_mounts(config, root);
 	show_limits(config);
 	if ((rest = sw_after(last, "write ")) != NULL)
-		make_target(root, rest, false);
+		make_mount_point(root, rest, false);
 	rest = sw_after(last, "exit ");
 	return rest != NULL ? atoi(rest) : 0;
 }
@@ -212,35 +213,36 @@ static int fake_network(void *ctx, const char **ret_netns, const char **ret_reso
 	return 0;
 }
 
-static void on_event(void *ctx, const struct bld_event *e)
+static void build_on_event(void *ctx, const struct bld_event *event)
 {
 	(void)ctx;
-	if (e->kind == BLD_EV_LINE)
-		sw_buf_addf(&w.result, "| %s\n", e->text);
-	else if (e->kind == BLD_EV_WARNING)
-		sw_buf_addf(&w.result, "warning: %.*s\n", (int)strcspn(e->text, "\n"), e->text);
-	else if (e->kind == BLD_EV_CACHED)
+	if (event->kind == BLD_EV_LINE)
+		sw_buf_addf(&w.result, "| %s\n", event->text);
+	else if (event->kind == BLD_EV_WARNING)
+		sw_buf_addf(&w.result, "warning: %.*s\n", (int)strcspn(event->text, "\n"),
+			    event->text);
+	else if (event->kind == BLD_EV_CACHED)
 		sw_buf_adds(&w.result, "(cached)\n");
 }
 
 /* ---- results ---- */
 
-static int is_shown(const struct dirent *e)
+static int is_shown(const struct dirent *entry)
 {
-	return !sw_streq(e->d_name, ".") && !sw_streq(e->d_name, "..");
+	return !sw_streq(entry->d_name, ".") && !sw_streq(entry->d_name, "..");
 }
 
-static void put_files(const char *layer, const char *below)
+static void put_files(const char *layer, const char *subdir)
 {
-	sw_autofree char *dir = sw_asprintf("%s%s", layer, below);
+	sw_autofree char *dir = sw_asprintf("%s%s", layer, subdir);
 	struct dirent **list;
 	int n = scandir(dir, &list, is_shown, alphasort);
 
 	for (int i = 0; i < n; i++) {
-		sw_autofree char *name = sw_asprintf("%s/%s", below, list[i]->d_name);
+		sw_autofree char *name = sw_asprintf("%s/%s", subdir, list[i]->d_name);
 		sw_autofree char *path = sw_asprintf("%s%s", layer, name), *text = NULL;
 		char target[100] = "";
-		struct sw_error e;
+		struct sw_error err;
 		struct stat st;
 
 		if (lstat(path, &st) != 0)
@@ -250,7 +252,7 @@ static void put_files(const char *layer, const char *below)
 		if (S_ISLNK(st.st_mode) && readlink(path, target, sizeof target - 1) > 0)
 			text = sw_asprintf("-> %s", target);
 		if (S_ISREG(st.st_mode))
-			(void)!sw_read_file(path, MAX_TEXT, &text, NULL, &e);
+			(void)!sw_read_file(path, MAX_TEXT, &text, NULL, &err);
 		sw_buf_addf(&w.result, "+ %s %04o %u:%u%s%s\n", name, st.st_mode & 07777, st.st_uid,
 			    st.st_gid,
 			    text != NULL          ? " "
@@ -269,11 +271,12 @@ static void put_config(void)
 {
 	sw_autofree char *config = NULL, *manifest = NULL, *text = NULL;
 	size_t n, manifest_n;
-	struct sw_error e;
+	struct sw_error err;
 	json_t *doc, *c;
 
 	assert_int_equal(
-		img_store_documents(w.store, w.image, &config, &n, &manifest, &manifest_n, &e), 0);
+		img_store_documents(w.store, w.image, &config, &n, &manifest, &manifest_n, &err),
+		0);
 	doc = json_loadb(config, n, 0, NULL);
 	c = json_object_get(doc, "config");
 	if (json_object_get(doc, "author") != NULL)
@@ -299,7 +302,7 @@ static void build(const char *line)
 				      .cgroup_parent = "none",
 				      .image = find_image,
 				      .network = fake_network,
-				      .event = on_event,
+				      .event = build_on_event,
 				      .cancel = &w.cancel};
 	const struct bld_options o = {.file_name = "Dockerfile",
 				      .text = text,
@@ -320,15 +323,15 @@ static void build(const char *line)
 		return;
 	}
 	assert_int_equal(img_store_get(w.store, w.image, &image, &err), 0);
-	for (char **l = image->layers; l != NULL && *l != NULL; l++)
-		put_files(*l, "");
+	for (char **layer = image->layers; layer != NULL && *layer != NULL; layer++)
+		put_files(*layer, "");
 	img_image_free(image);
 	put_config();
 }
 
 /* ---- the last image in other forms ---- */
 
-static int write_out(void *ctx, const void *p, size_t n, struct sw_error *err)
+static int write_to_fd(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
 	(void)err;
 	return sw_write_all(*(int *)ctx, p, n);
@@ -338,12 +341,12 @@ static void show_saved(bool oci)
 {
 	int fd = memfd_create("saved", MFD_CLOEXEC);
 	char *ids[] = {w.image, NULL}, **loaded = NULL;
-	struct sw_error e;
+	struct sw_error err;
 
-	assert_int_equal(img_save(w.store, ids, oci, write_out, &fd, &e), 0);
+	assert_int_equal(img_save(w.store, ids, oci, write_to_fd, &fd, &err), 0);
 	lseek(fd, 0, SEEK_SET);
-	if (img_load(w.store, fd, &loaded, &e) != 0)
-		sw_buf_addf(&w.result, "! %s\n", e.msg);
+	if (img_load(w.store, fd, &loaded, &err) != 0)
+		sw_buf_addf(&w.result, "! %s\n", err.msg);
 	else
 		sw_buf_addf(&w.result, "%s\n",
 			    sw_streq(loaded[0], w.image) ? "the same image" : "another image");
@@ -351,19 +354,19 @@ static void show_saved(bool oci)
 	close(fd);
 }
 
-static void show_image(const char *how)
+static void show_image(const char *command)
 {
 	struct img_image *image = NULL;
 	sw_autofree char *text = NULL;
-	struct sw_error e;
+	struct sw_error err;
 
-	if (sw_streq(how, "save"))
+	if (sw_streq(command, "save"))
 		show_saved(false);
-	else if (sw_streq(how, "save --format oci"))
+	else if (sw_streq(command, "save --format oci"))
 		show_saved(true);
-	else if (sw_streq(how, "history"))
-		assert_int_equal(img_history_json(w.store, w.image, &text, &e), 0);
-	else if (img_store_get(w.store, w.image, &image, &e) == 0)
+	else if (sw_streq(command, "history"))
+		assert_int_equal(img_history_json(w.store, w.image, &text, &err), 0);
+	else if (img_store_get(w.store, w.image, &image, &err) == 0)
 		text = img_image_json(image);
 	img_image_free(image);
 	if (text != NULL)
@@ -372,7 +375,7 @@ static void show_image(const char *how)
 
 /* ---- the tests ---- */
 
-static char *unescaped(const char *s)
+static char *expand_line(const char *s)
 {
 	struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 
@@ -425,26 +428,26 @@ static void run_line(struct transcript *t, const char *line)
 	const char *rest;
 
 	if ((rest = sw_after(line, "base ")) != NULL) {
-		sw_autofree char *text = unescaped(rest);
+		sw_autofree char *text = expand_line(rest);
 
 		sw_buf_addf(&w.base, "%s\n", text);
 		return;
 	}
 	if ((rest = sw_after(line, "steps ")) != NULL) {
-		sw_autofree char *text = unescaped(rest);
+		sw_autofree char *text = expand_line(rest);
 		unsigned n = 0;
 
 		build(text);
 		assert_null(strstr(sw_buf_str(&w.result), "\n! "));
-		for (const char *at = sw_buf_str(&w.result); (at = strstr(at, "(cached)")) != NULL;
-		     at++)
+		for (const char *match = sw_buf_str(&w.result);
+		     (match = strstr(match, "(cached)")) != NULL; match++)
 			n++;
 		sw_buf_reset(&w.result);
 		sw_buf_addf(&w.result, "%u cached", n);
 	} else if ((rest = sw_after(line, "image ")) != NULL) {
 		show_image(rest);
 	} else {
-		sw_autofree char *text = unescaped(line);
+		sw_autofree char *text = expand_line(line);
 
 		build(text);
 	}
@@ -470,18 +473,19 @@ static void instructions_give_the_expected_configuration(void **state)
 static void add_file(const char *path, const char *text)
 {
 	char hex[SW_SHA256_HEX];
-	struct sw_error e;
+	struct sw_error err;
 
 	sw_sha256_hex(text, strlen(text), hex);
 	assert_int_equal(
-		bld_context_add(w.context, path, S_IFREG | 0644, strlen(text), 0, hex, "", &e), 0);
+		bld_context_add(w.context, path, S_IFREG | 0644, strlen(text), 0, hex, "", &err),
+		0);
 }
 
 static int setup(void **state)
 {
 	static const char *const texts[] = {"one", "", "two"};
 	sw_autofree char *store = NULL, *pool = NULL;
-	struct sw_error e;
+	struct sw_error err;
 	uint64_t bytes;
 
 	(void)state;
@@ -496,20 +500,20 @@ static int setup(void **state)
 	w.http = registry_start();
 	store = sw_asprintf("%s/store", w.top);
 	pool = sw_asprintf("%s/pool", store);
-	if (img_store_open(store, &w.store, &e) != 0)
+	if (img_store_open(store, &w.store, &err) != 0)
 		return -1;
 	w.context = bld_context_new(pool);
 	add_file("a", texts[0]);
-	assert_int_equal(bld_context_add(w.context, "d", S_IFDIR | 0755, 0, 0, "", "", &e), 0);
+	assert_int_equal(bld_context_add(w.context, "d", S_IFDIR | 0755, 0, 0, "", "", &err), 0);
 	add_file("d/b", texts[2]);
-	assert_int_equal(bld_context_add(w.context, "l", S_IFLNK | 0777, 0, 0, "", "a", &e), 0);
-	assert_int_equal(bld_context_seal(w.context, &e), 0);
+	assert_int_equal(bld_context_add(w.context, "l", S_IFLNK | 0777, 0, 0, "", "a", &err), 0);
+	assert_int_equal(bld_context_seal(w.context, &err), 0);
 	sw_autofree uint32_t *missing = NULL;
 	size_t n = bld_context_missing(w.context, &missing, &bytes);
 
 	for (size_t i = 0; i < n; i++)
 		assert_int_equal(bld_context_put(w.context, missing[i], texts[missing[i]],
-						 strlen(texts[missing[i]]), true, &e),
+						 strlen(texts[missing[i]]), true, &err),
 				 0);
 	return 0;
 }
@@ -517,7 +521,7 @@ static int setup(void **state)
 static int teardown(void **state)
 {
 	sw_autofree char *secrets = sw_asprintf("%s/run/secrets", w.top);
-	struct sw_error e;
+	struct sw_error err;
 
 	(void)state;
 	free(w.image);
@@ -527,7 +531,7 @@ static int teardown(void **state)
 	img_store_close(w.store);
 	registry_stop();
 	(void)umount2(secrets, MNT_DETACH); /* a tmpfs that is kept for the next build */
-	return sw_remove_tree(w.top, &e);
+	return sw_remove_tree(w.top, &err);
 }
 
 int main(int argc, char **argv)

@@ -1,5 +1,5 @@
 // links: ca
-/* The certificate authority's answers to nodes that join and renew: who gets a certificate, and for which
+/* The certificate authority's answers to nodes that join and renew: which of them get a certificate, and for which
  * role. */
 #include "base/clock.h"
 #include "manager/ca/ca.h"
@@ -17,8 +17,8 @@ static struct authority {
 	void (*cb)(void *arg, int rc, const struct sw_error *err);
 	void *cb_arg;
 	/* The last answer. */
-	struct sw_error end;
-	unsigned ends;
+	struct sw_error status;
+	unsigned replies;
 	Pb__NodeRole role;
 	char ou[33];
 	struct pki_subject subject;
@@ -44,7 +44,7 @@ static void propose(void *arg, const struct store_tx *tx,
 	sw_later_call(&authority.applied);
 }
 
-static void on_applied(struct sw_later *l)
+static void proposal_on_applied(struct sw_later *l)
 {
 	(void)l;
 	authority.cb(authority.cb_arg, 0, NULL);
@@ -75,7 +75,7 @@ static int fixture_setup(void **state)
 	w = *state;
 	memset(&authority, 0, sizeof authority);
 	sw_rand_init(&authority.rand, 1);
-	sw_later_init(&authority.applied, &w->loop, &w->closer, on_applied);
+	sw_later_init(&authority.applied, &w->loop, &w->closer, proposal_on_applied);
 	authority.store = store_new();
 	env.store = authority.store;
 	env.proposer = (struct proposer){propose, wall_ms, &authority.rand, NULL};
@@ -102,13 +102,13 @@ static int fixture_teardown(void **state)
 	return 0;
 }
 
-static void on_issued(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
+static void issue_on_reply(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
 {
 	const Pb__IssueReply *r = (const Pb__IssueReply *)m;
 
 	(void)arg;
-	authority.end = *status;
-	authority.ends++;
+	authority.status = *status;
+	authority.replies++;
 	if (r == NULL)
 		return;
 	sw_autofree char *cert = sw_strndup((char *)r->certificate.data, r->certificate.len);
@@ -127,41 +127,41 @@ static void on_issued(const ProtobufCMessage *m, const struct sw_error *status, 
  * Calls the authority over a new connection, with a certificate for the role `ou`, or with none if
  * `ou` is NULL. Returns the status code.
  */
-static int request(struct world *w, const char *ou, const Pb__IssueRequest *q)
+static int call_issue(struct world *w, const char *ou, const Pb__IssueRequest *request)
 {
-	struct sw_error e;
+	struct sw_error err;
 
 	start_channel(w, ou != NULL ? make_tls(w, ou, "cluster1", DAY_MS)
-				    : rpc_tls_new(NULL, NULL, w->ca, &e));
-	authority.ends = 0;
-	rpc_unary(w->channel, &ca_methods[1], &q->base, 5000, on_issued, w);
-	run_until(w, &authority.ends, 1);
+				    : rpc_tls_new(NULL, NULL, w->ca, &err));
+	authority.replies = 0;
+	rpc_unary(w->channel, &ca_methods[1], &request->base, 5000, issue_on_reply, w);
+	run_until(w, &authority.replies, 1);
 	rpc_channel_close(w->channel, NULL, NULL);
 	w->channel = NULL;
-	return authority.end.code;
+	return authority.status.code;
 }
 
 static int request_with_token(struct world *w, const char *ou, const char *token)
 {
-	Pb__IssueRequest q = PB__ISSUE_REQUEST__INIT;
+	Pb__IssueRequest request = PB__ISSUE_REQUEST__INIT;
 	sw_autofree char *csr = NULL;
 	char *key;
 
 	assert_int_equal(pki_new_request(&key, &csr, NULL), 0);
 	pki_free_key(key);
-	q.token = (char *)token;
-	q.csr = (ProtobufCBinaryData){strlen(csr), (uint8_t *)csr};
-	return request(w, ou, &q);
+	request.token = (char *)token;
+	request.csr = (ProtobufCBinaryData){strlen(csr), (uint8_t *)csr};
+	return call_issue(w, ou, &request);
 }
 
 static const Pb__JoinToken *token_row(Pb__NodeRole role)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *o;
-	     (o = store_next(authority.store, PB__KIND__KIND_JOIN_TOKEN, &it)) != NULL;)
-		if (((const Pb__JoinToken *)o)->role == role)
-			return (const Pb__JoinToken *)o;
+	for (const struct store_head *head;
+	     (head = store_next(authority.store, PB__KIND__KIND_JOIN_TOKEN, &it)) != NULL;)
+		if (((const Pb__JoinToken *)head)->role == role)
+			return (const Pb__JoinToken *)head;
 	return NULL;
 }
 
@@ -175,9 +175,9 @@ static void the_token_decides_the_role(void **state)
 	struct world *w = *state;
 
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		sw_autofree char *t = pki_token(w->ca, token_row(rows[i].role)->secret, NULL);
+		sw_autofree char *token = pki_token(w->ca, token_row(rows[i].role)->secret, NULL);
 
-		assert_int_equal(request_with_token(w, NULL, t), 0);
+		assert_int_equal(request_with_token(w, NULL, token), 0);
 		assert_int_equal(authority.role, rows[i].role);
 		assert_string_equal(authority.ou, rows[i].ou);
 		assert_int_not_equal(authority.node, NODE);
@@ -200,7 +200,7 @@ static void other_tokens_are_refused(void **state)
 	pki_free_key(key);
 	assert_int_equal(request_with_token(w, NULL, wrong), SW_EAUTH);
 	assert_int_equal(request_with_token(w, NULL, foreign), SW_EAUTH);
-	assert_non_null(strstr(authority.end.msg, "another cluster"));
+	assert_non_null(strstr(authority.status.msg, "another cluster"));
 	assert_int_equal(request_with_token(w, NULL, ""), SW_EAUTH);
 	assert_int_equal(store_count(authority.store, PB__KIND__KIND_NODE), 1);
 }
@@ -230,31 +230,31 @@ static void a_renewed_certificate_has_the_stored_role_of_the_node(void **state)
 
 /* ---- after months without power ---- */
 
-/* Presents the certificate in the request, which is made with this key. */
+/* Sends a request that presents `cert` as the expired certificate and is signed with `key`. */
 static int request_with_expired(struct world *w, const char *cert, const char *key)
 {
-	Pb__IssueRequest q = PB__ISSUE_REQUEST__INIT;
+	Pb__IssueRequest request = PB__ISSUE_REQUEST__INIT;
 	sw_autofree char *csr = NULL;
 
 	assert_int_equal(pki_request(key, &csr, NULL), 0);
-	q.csr = (ProtobufCBinaryData){strlen(csr), (uint8_t *)csr};
-	q.expired = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
-	return request(w, NULL, &q);
+	request.csr = (ProtobufCBinaryData){strlen(csr), (uint8_t *)csr};
+	request.expired = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
+	return call_issue(w, NULL, &request);
 }
 
-static void ident_free(struct ident *i)
+static void ident_free(struct ident *ident)
 {
-	free(i->cert);
-	pki_free_key(i->key);
+	free(ident->cert);
+	pki_free_key(ident->key);
 }
 
 static void an_expired_certificate_is_renewed(void **state)
 {
 	struct world *w = *state;
 	struct ident old = make_ident(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
-	struct sw_error e;
+	struct sw_error err;
 
-	assert_int_not_equal(pki_check(old.cert, old.key, w->ca, &e), 0);
+	assert_int_not_equal(pki_check(old.cert, old.key, w->ca, &err), 0);
 	assert_int_equal(request_with_expired(w, old.cert, old.key), 0);
 	assert_int_equal(authority.node, NODE);
 	assert_int_equal(authority.role, PB__NODE_ROLE__MANAGER); /* the role comes from its row */
@@ -267,7 +267,8 @@ static void other_expired_certificates_are_refused(void **state)
 {
 	struct world *w = *state;
 	struct ident old = make_ident(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
-	struct ident user = make_ident(w->ca, w->ca_key, PKI_OU_OPERATOR, "cluster1", -DAY_MS / 2);
+	struct ident person =
+		make_ident(w->ca, w->ca_key, PKI_OU_OPERATOR, "cluster1", -DAY_MS / 2);
 	struct ident other, foreign;
 	struct store_tx *tx;
 	char *ca, *ca_key;
@@ -279,7 +280,7 @@ static void other_expired_certificates_are_refused(void **state)
 	other = make_ident(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
 	assert_int_equal(request_with_expired(w, old.cert, other.key), SW_EAUTH);
 	assert_int_equal(request_with_expired(w, foreign.cert, foreign.key), SW_EAUTH);
-	assert_int_equal(request_with_expired(w, user.cert, user.key), SW_EAUTH);
+	assert_int_equal(request_with_expired(w, person.cert, person.key), SW_EAUTH);
 
 	/* The node has since received a newer certificate. */
 	tx = store_tx_new(authority.store, 1);
@@ -287,7 +288,7 @@ static void other_expired_certificates_are_refused(void **state)
 	apply(tx);
 	store_tx_free(tx);
 	assert_int_equal(request_with_expired(w, old.cert, old.key), SW_EAUTH);
-	assert_non_null(strstr(authority.end.msg, "latest"));
+	assert_non_null(strstr(authority.status.msg, "latest"));
 
 	tx = store_tx_new(authority.store, 1);
 	store_tx_remove(tx, PB__KIND__KIND_NODE, NODE);
@@ -295,7 +296,7 @@ static void other_expired_certificates_are_refused(void **state)
 	store_tx_free(tx);
 	assert_int_equal(request_with_expired(w, old.cert, old.key), SW_EREVOKED);
 	ident_free(&old);
-	ident_free(&user);
+	ident_free(&person);
 	ident_free(&other);
 	ident_free(&foreign);
 }
@@ -322,9 +323,9 @@ static void set_ca(const char *cert, const char *key)
 	store_tx_free(tx);
 }
 
-/* The node that was away presents a certificate from the former CA, and still has its last key. Whoever has the former
+/* A node that was offline presents a certificate from the former CA, and still has its last key. Anyone who has the former
  * CA's key can sign the same certificate for another key. */
-static void a_node_that_was_away_is_recognized_by_its_key(void **state)
+static void a_node_that_was_offline_is_recognized_by_its_key(void **state)
 {
 	struct world *w = *state;
 	struct ident identity = make_ident(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", DAY_MS);
@@ -405,7 +406,7 @@ int main(void)
 						fixture_teardown),
 		cmocka_unit_test_setup_teardown(other_expired_certificates_are_refused,
 						fixture_setup, fixture_teardown),
-		cmocka_unit_test_setup_teardown(a_node_that_was_away_is_recognized_by_its_key,
+		cmocka_unit_test_setup_teardown(a_node_that_was_offline_is_recognized_by_its_key,
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(
 			a_node_gets_a_valid_certificate_after_the_clock_jumps, fixture_setup,

@@ -83,7 +83,7 @@ static void a_failing_job_is_retried_and_then_abandoned(void **state)
 	world_free(w);
 }
 
-/* A task was given up and retried because its node was lost, but it completed after all. */
+/* A task was abandoned and retried because its node was lost, but it completed after all. */
 static void late_completions_do_not_count_for_the_next_run(void **state)
 {
 	struct world *w = job_world(PB__SERVICE_MODE__REPLICATED_JOB, 2, 0);
@@ -96,9 +96,10 @@ static void late_completions_do_not_count_for_the_next_run(void **state)
 	(void)state;
 	w->short_ms = 1000000;
 	run(w, 500);
-	for (const Pb__Task *o; (o = store_next_of_service(w->store, web_id(w), &it)) != NULL;)
-		if (o->slot == 1)
-			first = o;
+	for (const Pb__Task *task;
+	     (task = store_next_of_service(w->store, web_id(w), &it)) != NULL;)
+		if (task->slot == 1)
+			first = task;
 	assert_non_null(first);
 	id = first->id;
 	tx = store_tx_new(w->store, wall_ms(w));
@@ -292,7 +293,7 @@ static void an_unknown_time_zone_is_reported(void **state)
 /* ---- depends_on ---- */
 
 /* Creates a service "app" that depends on "web", which exists already or is created later. */
-static uint64_t new_dependent(struct world *w, Pb__Condition c)
+static uint64_t new_dependent(struct world *w, Pb__Condition condition)
 {
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 	Pb__Service *s = sw_new(Pb__Service);
@@ -308,7 +309,7 @@ static uint64_t new_dependent(struct world *w, Pb__Condition c)
 	s->spec->replicas = 2;
 	pb__dependency__init(d);
 	msg_set_str(&d->service, "web");
-	d->condition = c;
+	d->condition = condition;
 	msg_add(&s->spec->depends_on, &s->spec->n_depends_on, d);
 	r = new_revision(w, id, "app");
 	s->revision_id = r->id;
@@ -328,7 +329,7 @@ static size_t count_service_tasks(struct world *w, uint64_t service)
 	return n;
 }
 
-static void a_service_waits_for_its_dependency_only_once_and_says_why(void **state)
+static void a_service_waits_for_its_dependency_only_once_and_reports_why(void **state)
 {
 	struct world *w = world_new();
 	uint64_t app = new_dependent(w, PB__CONDITION__SERVICE_HEALTHY);
@@ -415,7 +416,7 @@ int main(void)
 		cmocka_unit_test(the_overlap_policy_is_respected),
 		cmocka_unit_test(a_suspended_schedule_starts_nothing),
 		cmocka_unit_test(an_unknown_time_zone_is_reported),
-		cmocka_unit_test(a_service_waits_for_its_dependency_only_once_and_says_why),
+		cmocka_unit_test(a_service_waits_for_its_dependency_only_once_and_reports_why),
 		cmocka_unit_test(a_dependency_on_completion_waits_for_the_job),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

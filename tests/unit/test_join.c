@@ -14,12 +14,12 @@ enum { NODE = 0xabc };
 static const char cluster[] = "0000000000xyz";
 
 struct node {
-	bool overtaken; /* the node gets another identity while its request is being answered */
+	bool identity_replaced; /* the node gets another identity while its request is being answered */
 	struct world *world;
 	struct join_env env;
 	struct identity id;
 	struct sw_rand rand;
-	char dir[40], identity[60], manager[60], run[60];
+	char dir[40], identity_dir[60], manager_dir[60], run_dir[60];
 	char *token;
 	unsigned started, requests;
 	bool wrong_key;          /* the manager certifies the wrong key */
@@ -31,7 +31,7 @@ struct node {
 
 /* ---- the manager, and the node's own socket ---- */
 
-static void on_root(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void ca_on_root(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const struct node *n = arg;
 	Pb__RootReply r = PB__ROOT_REPLY__INIT;
@@ -41,17 +41,18 @@ static void on_root(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	rpc_stream_reply(s, &r.base);
 }
 
-static void on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
+static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
 {
-	const Pb__IssueRequest *q = (const Pb__IssueRequest *)msg;
+	const Pb__IssueRequest *request = (const Pb__IssueRequest *)msg;
 	Pb__IssueReply r = PB__ISSUE_REPLY__INIT;
 	struct node *n = arg;
 	char *managers[] = {(char *)"10.0.0.1:2377", (char *)"10.0.0.2:2377"};
-	sw_autofree char *csr = sw_strndup((char *)q->csr.data, q->csr.len), *cert = NULL;
+	sw_autofree char *csr = sw_strndup((char *)request->csr.data, request->csr.len),
+			 *cert = NULL;
 	struct sw_error err;
 
 	n->requests++;
-	if (n->overtaken)
+	if (n->identity_replaced)
 		n->id.cert = sw_strdup("of another cluster");
 	if (n->wrong_key) {
 		char *key;
@@ -60,8 +61,8 @@ static void on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void *ar
 		assert_int_equal(pki_new_request(&key, &csr, &err), 0);
 		pki_free_key(key);
 	}
-	assert_string_equal(q->token, n->token);
-	assert_int_equal(q->level, level_highest);
+	assert_string_equal(request->token, n->token);
+	assert_int_equal(request->level, level_highest);
 	if (n->refusal.code != 0) {
 		rpc_stream_finish(s, &n->refusal);
 		return;
@@ -77,17 +78,17 @@ static void on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void *ar
 	rpc_stream_reply(s, &r.base);
 }
 
-static void on_join(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void local_on_join(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	join_cluster(&((struct node *)arg)->env, s, (const Pb__JoinRequest *)m);
 }
 
-static void on_init(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void local_on_init(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	join_new_cluster(&((struct node *)arg)->env, s, (const Pb__InitRequest *)m);
 }
 
-static void on_token(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void control_on_token(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	Pb__JoinTokenReply r = PB__JOIN_TOKEN_REPLY__INIT;
 	struct node *n = arg;
@@ -104,30 +105,31 @@ static void on_token(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 
 enum { JOIN = 2, INIT };
 
-static const struct rpc_method served[] = {
+static const struct rpc_method server_methods[] = {
 	{"/swarm.v1.Ca/Root", &pb__root_request__descriptor, &pb__root_reply__descriptor, RPC_UNARY,
-	 MEMBERS | RPC_ROLE_NONE, RPC_ANY_MANAGER, on_root},
+	 MEMBERS | RPC_ROLE_NONE, RPC_ANY_MANAGER, ca_on_root},
 	{"/swarm.v1.Ca/Issue", &pb__issue_request__descriptor, &pb__issue_reply__descriptor,
-	 RPC_UNARY, MEMBERS | RPC_ROLE_NONE, RPC_ANY_MANAGER, on_issue},
+	 RPC_UNARY, MEMBERS | RPC_ROLE_NONE, RPC_ANY_MANAGER, ca_on_issue},
 	{"/swarm.v1.Local/ClusterJoin", &pb__join_request__descriptor, &pb__join_reply__descriptor,
-	 RPC_UNARY, MEMBERS, RPC_ANY_MANAGER, on_join},
+	 RPC_UNARY, MEMBERS, RPC_ANY_MANAGER, local_on_join},
 	{"/swarm.v1.Local/ClusterInit", &pb__init_request__descriptor, &pb__init_reply__descriptor,
-	 RPC_UNARY, MEMBERS, RPC_ANY_MANAGER, on_init},
+	 RPC_UNARY, MEMBERS, RPC_ANY_MANAGER, local_on_init},
 	{0},
 };
 
 static const struct rpc_method first_manager_methods[] = {
 	{"/swarm.v1.Control/JoinTokenGet", &pb__join_token_request__descriptor,
-	 &pb__join_token_reply__descriptor, RPC_UNARY, RPC_ROLE_LOCAL, RPC_ANY_MANAGER, on_token},
+	 &pb__join_token_reply__descriptor, RPC_UNARY, RPC_ROLE_LOCAL, RPC_ANY_MANAGER,
+	 control_on_token},
 	{0},
 };
 
-static int begin(void *arg, struct sw_error *err)
+static int start_node(void *arg, struct sw_error *err)
 {
 	struct node *n = arg;
 	const struct rpc_table tables[] = {{first_manager_methods, n}, {0}};
 	const struct rpc_server_options o = {.tables = tables};
-	sw_autofree char *dir = sw_asprintf("%s/manager", n->run),
+	sw_autofree char *dir = sw_asprintf("%s/manager", n->run_dir),
 			 *path = sw_asprintf("%s/manager.sock", dir);
 
 	n->started++;
@@ -143,7 +145,7 @@ static int begin(void *arg, struct sw_error *err)
 static int fixture_setup(void **state)
 {
 	struct node *n = sw_new(struct node);
-	const struct rpc_table tables[] = {{served, n}, {0}};
+	const struct rpc_table tables[] = {{server_methods, n}, {0}};
 	const struct rpc_server_options o = {.tables = tables};
 	sw_autofree char *secret = pki_token_secret();
 	struct sw_error err;
@@ -153,22 +155,22 @@ static int fixture_setup(void **state)
 	w = n->world;
 	strcpy(n->dir, "/tmp/test_join.XXXXXX");
 	assert_non_null(mkdtemp(n->dir));
-	snprintf(n->identity, sizeof n->identity, "%s/identity", n->dir);
-	snprintf(n->manager, sizeof n->manager, "%s/manager", n->dir);
-	snprintf(n->run, sizeof n->run, "%s/run", n->dir);
+	snprintf(n->identity_dir, sizeof n->identity_dir, "%s/identity", n->dir);
+	snprintf(n->manager_dir, sizeof n->manager_dir, "%s/manager", n->dir);
+	snprintf(n->run_dir, sizeof n->run_dir, "%s/run", n->dir);
 	sw_rand_init(&n->rand, 1);
 	n->token = pki_token(w->ca, secret, &err);
 	n->env = (struct join_env){.loop = &w->loop,
 				   .rand = &n->rand,
 				   .id = &n->id,
-				   .identity_dir = n->identity,
-				   .manager_dir = n->manager,
-				   .run_dir = n->run,
+				   .identity_dir = n->identity_dir,
+				   .manager_dir = n->manager_dir,
+				   .run_dir = n->run_dir,
 				   .advertise = "127.0.0.7",
 				   .manager_user = "its user",
 				   .manager_uid = geteuid(),
 				   .manager_gid = getegid(),
-				   .begin = begin,
+				   .begin = start_node,
 				   .arg = n};
 	w->server = rpc_server_new(&w->loop, &o);
 	listen_on(w, w->server, "127.0.0.1:0");
@@ -191,7 +193,7 @@ static int fixture_teardown(void **state)
 	return 0;
 }
 
-static void on_joined(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
+static void join_on_reply(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
 {
 	struct node *n = arg;
 
@@ -204,13 +206,14 @@ static void on_joined(const ProtobufCMessage *m, const struct sw_error *status, 
 static int join(struct node *n, const char *first, const char *advertise)
 {
 	char *managers[] = {(char *)first, n->world->address};
-	Pb__JoinRequest q = PB__JOIN_REQUEST__INIT;
+	Pb__JoinRequest request = PB__JOIN_REQUEST__INIT;
 
-	q.token = n->token;
-	q.managers = first != NULL ? managers : managers + 1;
-	q.n_managers = first != NULL ? 2 : 1;
-	q.advertise = (char *)advertise;
-	rpc_unary(n->world->channel, &served[JOIN], &q.base, LIMIT_MS, on_joined, n);
+	request.token = n->token;
+	request.managers = first != NULL ? managers : managers + 1;
+	request.n_managers = first != NULL ? 2 : 1;
+	request.advertise = (char *)advertise;
+	rpc_unary(n->world->channel, &server_methods[JOIN], &request.base, LIMIT_MS, join_on_reply,
+		  n);
 	run_until(n->world, &n->world->ends, 1);
 	return n->world->end.code;
 }
@@ -218,7 +221,7 @@ static int join(struct node *n, const char *first, const char *advertise)
 static void joining_tries_the_next_manager_if_one_is_unreachable(void **state)
 {
 	struct node *n = *state;
-	struct identity kept = {0};
+	struct identity saved = {0};
 	struct sw_error err;
 
 	assert_int_equal(join(n, "127.0.0.1:1", ""), 0);
@@ -226,11 +229,11 @@ static void joining_tries_the_next_manager_if_one_is_unreachable(void **state)
 	assert_int_equal(n->started, 1);
 	assert_string_equal(n->id.address, "127.0.0.7");
 	assert_string_equal(n->id.listen, "0.0.0.0:2377");
-	assert_int_equal(identity_load(n->identity, &kept, &err), 0);
-	assert_int_equal(kept.node_id, NODE);
-	assert_string_equal(kept.address, "127.0.0.7");
-	assert_string_equal(kept.managers[1], "10.0.0.2:2377");
-	identity_fini(&kept);
+	assert_int_equal(identity_load(n->identity_dir, &saved, &err), 0);
+	assert_int_equal(saved.node_id, NODE);
+	assert_string_equal(saved.address, "127.0.0.7");
+	assert_string_equal(saved.managers[1], "10.0.0.2:2377");
+	identity_fini(&saved);
 }
 
 static void the_node_reports_its_address_when_it_joins(void **state)
@@ -273,7 +276,7 @@ static void a_manager_of_another_cluster_gets_no_token(void **state)
 
 /* ---- a new cluster ---- */
 
-static void on_created(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
+static void init_on_reply(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
 {
 	const Pb__InitReply *r = (const Pb__InitReply *)m;
 	struct node *n = arg;
@@ -286,11 +289,12 @@ static void on_created(const ProtobufCMessage *m, const struct sw_error *status,
 	n->world->ends++;
 }
 
-static int init(struct node *n, const Pb__InitRequest *q)
+static int init(struct node *n, const Pb__InitRequest *request)
 {
 	unsigned ends = n->world->ends;
 
-	rpc_unary(n->world->channel, &served[INIT], &q->base, LIMIT_MS, on_created, n);
+	rpc_unary(n->world->channel, &server_methods[INIT], &request->base, LIMIT_MS, init_on_reply,
+		  n);
 	run_until(n->world, &n->world->ends, ends + 1);
 	return n->world->end.code;
 }
@@ -305,7 +309,7 @@ static void write_file(const char *dir, const char *name, const char *text)
 }
 
 /* Reads a file in the manager's folder. Returns NULL unless it is private to the manager. */
-static char *read_file(const char *dir, const char *name, size_t *ret_n)
+static char *read_private_file(const char *dir, const char *name, size_t *ret_n)
 {
 	sw_autofree char *path = sw_asprintf("%s/%s", dir, name);
 	struct sw_error err;
@@ -320,7 +324,7 @@ static char *read_file(const char *dir, const char *name, size_t *ret_n)
 static Pb__ManagerBootstrap *bootstrap_of(const struct node *n)
 {
 	size_t size = 0;
-	sw_autofree char *bytes = read_file(n->manager, "bootstrap", &size);
+	sw_autofree char *bytes = read_private_file(n->manager_dir, "bootstrap", &size);
 
 	assert_non_null(bytes);
 	return msg_unpack(&pb__manager_bootstrap__descriptor, (uint8_t *)bytes, size);
@@ -329,85 +333,85 @@ static Pb__ManagerBootstrap *bootstrap_of(const struct node *n)
 static void a_new_cluster_begins_with_this_node_as_its_manager(void **state)
 {
 	char *pools[] = {(char *)"10.1.0.0/16", (char *)"10.2.0.0/16"};
-	Pb__InitRequest q = PB__INIT_REQUEST__INIT;
+	Pb__InitRequest request = PB__INIT_REQUEST__INIT;
 	sw_autofree char *old = NULL;
 	struct node *n = *state;
-	Pb__ManagerBootstrap *m;
-	struct identity kept = {0};
+	Pb__ManagerBootstrap *bootstrap;
+	struct identity saved = {0};
 	struct sw_error err;
 
-	write_file(n->manager, "old", "of an earlier cluster");
-	q.address_pools = pools;
-	q.n_address_pools = 2;
-	q.subnet_size = 26;
-	q.vxlan_port = 4790;
-	q.availability = PB__AVAILABILITY__DRAIN;
-	assert_int_equal(init(n, &q), 0);
+	write_file(n->manager_dir, "old", "of an earlier cluster");
+	request.address_pools = pools;
+	request.n_address_pools = 2;
+	request.subnet_size = 26;
+	request.vxlan_port = 4790;
+	request.availability = PB__AVAILABILITY__DRAIN;
+	assert_int_equal(init(n, &request), 0);
 	assert_string_equal(n->reply, "the node at 127.0.0.7:2377, token SWMTKN-1");
-	assert_int_equal(identity_load(n->identity, &kept, &err), 0);
-	assert_int_equal(kept.role, PB__NODE_ROLE__MANAGER);
-	assert_int_equal(kept.node_id, n->id.node_id);
-	assert_string_equal(kept.managers[0], "127.0.0.7:2377");
-	old = sw_asprintf("%s/old", n->manager);
+	assert_int_equal(identity_load(n->identity_dir, &saved, &err), 0);
+	assert_int_equal(saved.role, PB__NODE_ROLE__MANAGER);
+	assert_int_equal(saved.node_id, n->id.node_id);
+	assert_string_equal(saved.managers[0], "127.0.0.7:2377");
+	old = sw_asprintf("%s/old", n->manager_dir);
 	assert_int_equal(access(old, F_OK), -1);
-	m = bootstrap_of(n);
-	assert_int_equal(m->cluster_id, kept.cluster_id);
-	assert_int_equal(m->n_address_pools, 2);
-	assert_string_equal(m->address_pools[1], pools[1]);
-	assert_int_equal(m->subnet_size, 26);
-	assert_int_equal(m->vxlan_port, 4790);
-	assert_int_equal(m->availability, PB__AVAILABILITY__DRAIN);
-	assert_int_equal(m->term, 0);
-	msg_free(&m->base);
-	identity_fini(&kept);
-	assert_int_equal(init(n, &q), SW_EPRECOND); /* it is in a cluster now */
+	bootstrap = bootstrap_of(n);
+	assert_int_equal(bootstrap->cluster_id, saved.cluster_id);
+	assert_int_equal(bootstrap->n_address_pools, 2);
+	assert_string_equal(bootstrap->address_pools[1], pools[1]);
+	assert_int_equal(bootstrap->subnet_size, 26);
+	assert_int_equal(bootstrap->vxlan_port, 4790);
+	assert_int_equal(bootstrap->availability, PB__AVAILABILITY__DRAIN);
+	assert_int_equal(bootstrap->term, 0);
+	msg_free(&bootstrap->base);
+	identity_fini(&saved);
+	assert_int_equal(init(n, &request), SW_EPRECOND); /* the node is in a cluster now */
 	assert_int_equal(n->started, 1);
 }
 
 static void a_restored_cluster_keeps_its_authority_and_state(void **state)
 {
-	Pb__ManagerBootstrap head = PB__MANAGER_BOOTSTRAP__INIT, *m;
-	Pb__InitRequest q = PB__INIT_REQUEST__INIT;
+	Pb__ManagerBootstrap head = PB__MANAGER_BOOTSTRAP__INIT, *bootstrap;
+	Pb__InitRequest request = PB__INIT_REQUEST__INIT;
 	sw_autofree uint8_t *bytes = NULL;
-	sw_autofree char *given = NULL, *kept = NULL;
+	sw_autofree char *source = NULL, *saved = NULL;
 	struct node *n = *state;
 	size_t size;
 
-	write_file(n->run, "restore", "the state");
+	write_file(n->run_dir, "restore", "the state");
 	head.cluster_id = 0x123;
 	head.ca_cert = (ProtobufCBinaryData){strlen(n->world->ca), (uint8_t *)n->world->ca};
 	head.ca_key = (ProtobufCBinaryData){strlen(n->world->ca_key), (uint8_t *)n->world->ca_key};
-	q.restore.len = msg_pack(&head.base, &bytes);
-	q.restore.data = bytes;
-	assert_int_equal(init(n, &q), SW_EINVAL); /* a backup without a term is invalid */
+	request.restore.len = msg_pack(&head.base, &bytes);
+	request.restore.data = bytes;
+	assert_int_equal(init(n, &request), SW_EINVAL); /* a backup without a term is invalid */
 	free(take_ptr(&bytes));
 	head.term = 7;
-	q.restore.len = msg_pack(&head.base, &bytes);
-	q.restore.data = bytes;
-	assert_int_equal(init(n, &q), 0);
+	request.restore.len = msg_pack(&head.base, &bytes);
+	request.restore.data = bytes;
+	assert_int_equal(init(n, &request), 0);
 	assert_string_equal(n->id.ca, n->world->ca);
 	assert_int_equal(n->id.cluster_id, 0x123);
-	kept = read_file(n->manager, "restore", &size);
-	assert_string_equal(kept, "the state");
-	given = sw_asprintf("%s/restore", n->run);
-	assert_int_equal(access(given, F_OK), -1);
-	m = bootstrap_of(n);
-	assert_int_equal(m->term, 7);
-	msg_free(&m->base);
+	saved = read_private_file(n->manager_dir, "restore", &size);
+	assert_string_equal(saved, "the state");
+	source = sw_asprintf("%s/restore", n->run_dir);
+	assert_int_equal(access(source, F_OK), -1);
+	bootstrap = bootstrap_of(n);
+	assert_int_equal(bootstrap->term, 7);
+	msg_free(&bootstrap->base);
 }
 
 static void a_cluster_without_usable_addresses_is_not_created(void **state)
 {
 	char *pools[] = {(char *)"10.1.0.0/30"};
-	Pb__InitRequest q = PB__INIT_REQUEST__INIT;
+	Pb__InitRequest request = PB__INIT_REQUEST__INIT;
 	struct node *n = *state;
 
-	q.address_pools = pools;
-	q.n_address_pools = 1;
-	assert_int_equal(init(n, &q), SW_EINVAL);
-	q.n_address_pools = 0;
-	q.advertise = (char *)"127.0.0.1:x";
-	assert_int_not_equal(init(n, &q), 0);
+	request.address_pools = pools;
+	request.n_address_pools = 1;
+	assert_int_equal(init(n, &request), SW_EINVAL);
+	request.n_address_pools = 0;
+	request.advertise = (char *)"127.0.0.1:x";
+	assert_int_not_equal(init(n, &request), 0);
 	assert_null(n->id.cert);
 	assert_int_equal(n->started, 0);
 }
@@ -424,24 +428,24 @@ static void init_waits_until_its_manager_is_ready(void **state)
 static void joining_saves_the_addresses_and_deletes_old_manager_state(void **state)
 {
 	struct node *n = *state;
-	sw_autofree char *key = sw_asprintf("%s/key.pem", n->identity);
-	struct identity kept;
+	sw_autofree char *key = sw_asprintf("%s/key.pem", n->identity_dir);
+	struct identity saved;
 	struct stat st;
 
-	write_file(n->manager, "old", "of an earlier cluster");
+	write_file(n->manager_dir, "old", "of an earlier cluster");
 	n->env.listen = "127.0.0.9:98";
 	if (geteuid() == 0)
 		n->env.manager_gid = 60002;
 	assert_int_equal(join(n, NULL, "127.0.0.8:99"), 0);
-	assert_false(sw_path_exists(n->manager));
-	assert_int_equal(identity_load(n->identity, &kept, NULL), 0);
-	assert_string_equal(kept.advertise, "127.0.0.8:99");
-	assert_string_equal(kept.listen, "127.0.0.9:98");
-	identity_fini(&kept);
+	assert_false(sw_path_exists(n->manager_dir));
+	assert_int_equal(identity_load(n->identity_dir, &saved, NULL), 0);
+	assert_string_equal(saved.advertise, "127.0.0.8:99");
+	assert_string_equal(saved.listen, "127.0.0.9:98");
+	identity_fini(&saved);
 	assert_int_equal(stat(key, &st), 0);
 	assert_int_equal(st.st_mode & 0777, 0640);
 	assert_int_equal(st.st_gid, n->env.manager_gid);
-	assert_int_equal(stat(n->identity, &st), 0);
+	assert_int_equal(stat(n->identity_dir, &st), 0);
 	assert_int_equal(st.st_mode & S_IRWXO, 0);
 	assert_int_equal(st.st_gid, n->env.manager_gid);
 }
@@ -462,41 +466,41 @@ static void a_certificate_for_another_key_is_refused(void **state)
 
 	n->wrong_key = true;
 	assert_int_not_equal(join(n, NULL, ""), 0);
-	assert_false(sw_path_exists(n->identity));
+	assert_false(sw_path_exists(n->identity_dir));
 }
 
-static void a_cluster_is_not_created_on_a_port_that_is_taken(void **state)
+static void a_cluster_is_not_created_on_a_port_that_is_in_use(void **state)
 {
-	Pb__InitRequest q = PB__INIT_REQUEST__INIT;
+	Pb__InitRequest request = PB__INIT_REQUEST__INIT;
 	struct node *n = *state;
 
-	q.listen = n->world->address;
-	assert_int_equal(init(n, &q), SW_EPRECOND);
-	assert_false(sw_path_exists(n->identity));
+	request.listen = n->world->address;
+	assert_int_equal(init(n, &request), SW_EPRECOND);
+	assert_false(sw_path_exists(n->identity_dir));
 }
 
 static void pools_are_checked_against_the_requested_subnet_size(void **state)
 {
-	Pb__InitRequest q = PB__INIT_REQUEST__INIT;
+	Pb__InitRequest request = PB__INIT_REQUEST__INIT;
 
-	q.address_pools = (char *[]){"10.0.0.0/8", "172.16.0.0/20"};
-	q.n_address_pools = 2;
-	q.subnet_size = 16;
-	assert_int_equal(init(*state, &q), SW_EINVAL);
+	request.address_pools = (char *[]){"10.0.0.0/8", "172.16.0.0/20"};
+	request.n_address_pools = 2;
+	request.subnet_size = 16;
+	assert_int_equal(init(*state, &request), SW_EINVAL);
 }
 
 static void init_avoids_the_port_of_a_docker_manager(void **state)
 {
-	const Pb__InitRequest q = PB__INIT_REQUEST__INIT;
+	const Pb__InitRequest request = PB__INIT_REQUEST__INIT;
 	sw_autoclose int docker = -1;
 	struct node *n = *state;
 	struct stat st;
 
 	assert_int_equal(sw_listen_tcp("127.0.0.1:2377", &docker, NULL), 0);
-	assert_int_equal(init(n, &q), 0);
+	assert_int_equal(init(n, &request), 0);
 	assert_string_equal(n->reply, "the node at 127.0.0.7:2387, token SWMTKN-1");
 	assert_string_equal(n->id.listen, "0.0.0.0:2387");
-	assert_true(stat(n->manager, &st) == 0 && (st.st_mode & 0777) == 0700);
+	assert_true(stat(n->manager_dir, &st) == 0 && (st.st_mode & 0777) == 0700);
 }
 
 /* The user interrupts a slow `join` and runs `init`, and then the manager's reply arrives. */
@@ -504,11 +508,11 @@ static void a_late_certificate_does_not_replace_a_newer_identity(void **state)
 {
 	struct node *n = *state;
 
-	write_file(n->manager, "raft", "of the new cluster");
-	n->overtaken = true;
+	write_file(n->manager_dir, "raft", "of the new cluster");
+	n->identity_replaced = true;
 	assert_int_equal(join(n, NULL, ""), SW_EPRECOND);
 	assert_string_equal(n->id.cert, "of another cluster");
-	assert_true(sw_path_exists(n->manager));
+	assert_true(sw_path_exists(n->manager_dir));
 }
 
 int main(void)
@@ -543,7 +547,7 @@ int main(void)
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(a_certificate_for_another_key_is_refused,
 						fixture_setup, fixture_teardown),
-		cmocka_unit_test_setup_teardown(a_cluster_is_not_created_on_a_port_that_is_taken,
+		cmocka_unit_test_setup_teardown(a_cluster_is_not_created_on_a_port_that_is_in_use,
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(pools_are_checked_against_the_requested_subnet_size,
 						fixture_setup, fixture_teardown),

@@ -75,34 +75,36 @@ static void the_key_derived_from_a_passphrase_is_stable(void **state)
 
 static void secrets_and_salts_are_never_reused(void **state)
 {
-	sw_autofree char *one = keyfile_new_secret(), *two = keyfile_new_secret(), *a = NULL,
-			 *b = NULL;
+	sw_autofree char *one = keyfile_new_secret(), *two = keyfile_new_secret(),
+			 *first_file = NULL, *second_file = NULL;
 
 	(void)state;
 	assert_int_equal(strlen(one), 52);
 	assert_string_not_equal(one + 40, two + 40);
 	for (int i = 0; i < 2; i++) {
 		assert_int_equal(keyfile_write_with(one, "file", "key", 3, 0600, NULL), 0);
-		assert_int_equal(sw_read_file("file", 100, i == 0 ? &a : &b, NULL, NULL), 0);
+		assert_int_equal(
+			sw_read_file("file", 100, i == 0 ? &first_file : &second_file, NULL, NULL),
+			0);
 	}
-	assert_memory_not_equal(a, b, 24);
+	assert_memory_not_equal(first_file, second_file, 24);
 }
 
 static void protecting_wipes_the_plain_key_and_releasing_restores_it(void **state)
 {
-	sw_autoclose int old = -1;
+	sw_autoclose int plain_fd = -1;
 	char bytes[3];
 
 	(void)state;
 	assert_int_equal(keyfile_write("file", "key", 3, 0640, NULL), 0);
 	expect_key(false);
-	old = open("file", O_RDONLY);
+	plain_fd = open("file", O_RDONLY);
 	assert_int_equal(sw_write_file_fast("disk-key", SECRET, strlen(SECRET), 0600, NULL), 0);
 	for (int i = 0; i < 2; i++) {
 		assert_int_equal(keyfile_protect("file", 0640, NULL), 0);
 		expect_key(true);
 	}
-	assert_int_equal(read(old, bytes, 3), 3);
+	assert_int_equal(read(plain_fd, bytes, 3), 3);
 	assert_memory_equal(bytes, "\0\0\0", 3);
 	assert_int_equal(keyfile_write("file", "key", 3, 0640, NULL), 0);
 	assert_int_equal(mkdir("file.tmp", 0700), 0); /* This makes writing fail. */
@@ -117,7 +119,7 @@ static void protecting_wipes_the_plain_key_and_releasing_restores_it(void **stat
 	}
 }
 
-static void a_file_with_another_name_is_not_wiped(void **state)
+static void a_file_with_a_second_hard_link_is_not_wiped(void **state)
 {
 	(void)state;
 	assert_int_equal(keyfile_write("file", "key", 3, 0640, NULL) ?: link("file", "other"), 0);
@@ -143,7 +145,7 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(
 			protecting_wipes_the_plain_key_and_releasing_restores_it, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_file_with_another_name_is_not_wiped, setup,
+		cmocka_unit_test_setup_teardown(a_file_with_a_second_hard_link_is_not_wiped, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(nothing_is_written_if_the_disk_key_is_unreadable,
 						setup, teardown),

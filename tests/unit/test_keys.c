@@ -17,14 +17,14 @@
 
 /* Keys whose values are never stored. */
 static const struct {
-	const char *path, *why;
+	const char *path, *reason;
 } not_stored[] = {
 	{"version", "it selects the rules that apply"},
 	{"name", "the command line supplies the name"},
 	{"include*", "test_compose_parts: it names other files"},
 	{"services.*.extends*", "test_compose_parts: it names another service"},
 	{"services.*.profiles", "test_compose_parts: it leaves services out"},
-	{"services.*.depends_on.*.required", "test_compose_parts: it is for services left out"},
+	{"services.*.depends_on.*.required", "test_compose_parts: it concerns omitted services"},
 	{"services.*.build*", "test_compose: it is for `stack deploy --build`"},
 	{"services.*.credential_spec.*", "it is for Windows"},
 	{"services.*.env_file[].required", "test_dotenv: whether a missing file is an error"},
@@ -67,7 +67,7 @@ static const struct {
 
 /* Two different values, for keys that cannot use the default values of their type. */
 static const struct {
-	const char *path, *one, *two;
+	const char *path, *first, *second;
 } values[] = {
 	{"services.*.deploy.mode", "\"replicated\"", "\"global\""},
 	{"services.*.deploy.*_config.failure_action", "\"pause\"", "\"continue\""},
@@ -130,7 +130,7 @@ static const struct {
 	{"*.template_driver", "\"golang\"", "null"},
 };
 
-static const char base[] =
+static const char base_file[] =
 	"{\"services\": {\"a\": {\"image\": \"a:1\", \"networks\": {\"n\": {}},"
 	"  \"volumes\": [{\"type\": \"volume\", \"source\": \"v\", \"target\": \"/v\"}],"
 	"  \"secrets\": [{\"source\": \"s\"}], \"configs\": [{\"source\": \"c\"}]},"
@@ -183,7 +183,7 @@ static json_t *value_of(const char *path, const struct schema_key *k, bool secon
 {
 	for (size_t i = 0; i < SW_COUNT(values); i++)
 		if (matches(values[i].path, path))
-			return parse_json(second ? values[i].two : values[i].one);
+			return parse_json(second ? values[i].second : values[i].first);
 	return parse_json(value_by_type(k->type, second));
 }
 
@@ -201,14 +201,14 @@ static const char *name_for(const char *level)
 	return NULL;
 }
 
-/* Returns the object or list below `at`, creating it if it is missing. */
-static json_t *ensure_child(json_t *at, const char *key, bool list)
+/* Returns the child `key` of `parent`, or its first item if it is a list. Creates it if it is missing. */
+static json_t *ensure_child(json_t *parent, const char *key, bool list)
 {
-	json_t *next = json_object_get(at, key);
+	json_t *next = json_object_get(parent, key);
 
 	if (next == NULL || json_is_null(next)) {
 		next = list ? json_pack("[{}]") : json_object();
-		json_object_set_new(at, key, next);
+		json_object_set_new(parent, key, next);
 	}
 	return list ? json_array_get(next, 0) : next;
 }
@@ -239,24 +239,24 @@ static void set_path(json_t *doc, const char *path, json_t *value)
 
 static char *file_with(const char *path, json_t *value)
 {
-	json_t *doc = parse_json(base),
+	json_t *doc = parse_json(base_file),
 	       *service = json_object_get(json_object_get(doc, "services"), "a");
-	const char *more = "{}", *key;
-	json_t *j, *v;
+	const char *companions_text = "{}", *key;
+	json_t *companions, *companion;
 	char *text;
 
 	for (size_t i = 0; i < SW_COUNT(companion_keys); i++)
 		if (strncmp(companion_keys[i].path, path, strlen(companion_keys[i].path)) == 0)
-			more = companion_keys[i].service;
-	j = parse_json(more);
-	json_object_foreach(j, key, v)
+			companions_text = companion_keys[i].service;
+	companions = parse_json(companions_text);
+	json_object_foreach(companions, key, companion)
 	{
-		if (json_is_null(v))
+		if (json_is_null(companion))
 			json_object_del(service, key);
 		else
-			json_object_set(service, key, v);
+			json_object_set(service, key, companion);
 	}
-	json_decref(j);
+	json_decref(companions);
 	/* A secret or config has only one source. */
 	if (sw_streq(path, "secrets.*.file") || sw_streq(path, "secrets.*.environment"))
 		set_path(doc, "secrets.*.content", json_null());
@@ -304,7 +304,7 @@ static int load_text(const char *text, struct compose_result *ret)
 	return compose_load(&o, ret);
 }
 
-static void pack(struct sw_buf *out, const ProtobufCMessage *m)
+static void append_packed(struct sw_buf *out, const ProtobufCMessage *m)
 {
 	uint8_t *p;
 	size_t n = msg_pack(m, &p);
@@ -319,11 +319,11 @@ static struct store *restore_copy(struct store *s)
 	static uint8_t buf[1 << 20];
 	struct store_snapshot *snap = store_snapshot_begin(s);
 	size_t n = store_snapshot_next(snap, buf, sizeof buf);
-	struct store *to = store_new();
+	struct store *restored = store_new();
 
 	store_snapshot_end(snap);
-	assert_int_equal(store_restore(to, buf, n, NULL), 0);
-	return to;
+	assert_int_equal(store_restore(restored, buf, n, NULL), 0);
+	return restored;
 }
 
 /*
@@ -339,8 +339,9 @@ static void pack_rows(struct store *s, struct sw_buf *out)
 	for (size_t i = 0; i < SW_COUNT(kinds); i++) {
 		struct store_iter it = {0};
 
-		for (const struct store_head *o; (o = store_next(s, kinds[i], &it)) != NULL;) {
-			ProtobufCMessage *m = msg_clone(&o->base);
+		for (const struct store_head *head;
+		     (head = store_next(s, kinds[i], &it)) != NULL;) {
+			ProtobufCMessage *m = msg_clone(&head->base);
 
 			if (kinds[i] == PB__KIND__KIND_SERVICE) {
 				Pb__Service *svc = (Pb__Service *)m;
@@ -348,7 +349,7 @@ static void pack_rows(struct store *s, struct sw_buf *out)
 				msg_free(&svc->spec->task->base);
 				svc->spec->task = NULL;
 			}
-			pack(out, m);
+			append_packed(out, m);
 			msg_free(m);
 		}
 	}
@@ -363,7 +364,7 @@ static char *store_file(const char *text, bool should_deploy, struct sw_buf *out
 	if (load_text(text, &r) != 0) {
 		error = sw_strdup(r.diagnostics);
 	} else if (!should_deploy) {
-		pack(out, &r.spec->base);
+		append_packed(out, &r.spec->base);
 	} else {
 		struct world *w = world_new();
 		Pb__StackApplyReply *reply = new_reply();
@@ -465,7 +466,7 @@ static void check_key_reaches_runtime(void *arg, const char *path, const struct 
 {
 	const char *key = sw_after(path, "services.*.");
 	struct walk *walk = arg;
-	Pb__Revision r[2] = {PB__REVISION__INIT, PB__REVISION__INIT};
+	Pb__Revision revisions[2] = {PB__REVISION__INIT, PB__REVISION__INIT};
 	struct compose_result loaded[2];
 
 	if (key == NULL || !is_stored(path, k))
@@ -477,11 +478,12 @@ static void check_key_reaches_runtime(void *arg, const char *path, const struct 
 		sw_autofree char *text = file_with(path, value_of(path, k, i == 1));
 
 		assert_int_equal(load_text(text, &loaded[i]), 0);
-		r[i].task = loaded[i].spec->services[0]->task;
+		revisions[i].task = loaded[i].spec->services[0]->task;
 	}
 	/* Nodes get only the task's spec; the other keys are for the managers. */
-	if (!msg_equal(&r[0].base, &r[1].base)) {
-		sw_autostrv char **one = bundle_describe(&r[0]), **two = bundle_describe(&r[1]);
+	if (!msg_equal(&revisions[0].base, &revisions[1].base)) {
+		sw_autostrv char **one = bundle_describe(&revisions[0]),
+				 **two = bundle_describe(&revisions[1]);
 		bool refused = one[1] == NULL || two[1] == NULL,
 		     same = sw_strv_len(one) == sw_strv_len(two);
 

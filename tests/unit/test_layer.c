@@ -57,26 +57,26 @@ static void write_file(const char *dir, const char *name, const char *text, mode
 static char *make_folder(const char *name)
 {
 	char *dir = sw_asprintf("%s/%s", top, name);
-	sw_autofree char *sub = sw_asprintf("%s/sub", dir), *gone = sw_asprintf("%s/gone", dir);
-	sw_autofree char *f = sw_asprintf("%s/b", dir), *hard = sw_asprintf("%s/sub/hard", dir);
+	sw_autofree char *sub = sw_asprintf("%s/sub", dir), *whiteout = sw_asprintf("%s/gone", dir);
+	sw_autofree char *file = sw_asprintf("%s/b", dir), *hard = sw_asprintf("%s/sub/hard", dir);
 	sw_autofree char *sym = sw_asprintf("%s/link", dir), *fifo = sw_asprintf("%s/fifo", dir);
-	char deep[300];
+	char long_name[300];
 
-	memset(deep, 'n', 200);
-	strcpy(deep + 200, "\xc3\xbc.txt");
+	memset(long_name, 'n', 200);
+	strcpy(long_name + 200, "\xc3\xbc.txt");
 	assert_int_equal(mkdir(dir, 0755), 0);
 	assert_int_equal(mkdir(sub, 0711), 0);
 	write_file(dir, "b", "content\n", 0640);
 	write_file(dir, "a", "", 0755);
-	write_file(dir, deep, "long name", 0600);
-	assert_int_equal(link(f, hard), 0);
+	write_file(dir, long_name, "long name", 0600);
+	assert_int_equal(link(file, hard), 0);
 	assert_int_equal(symlink("../etc/passwd", sym), 0);
 	assert_int_equal(mkfifo(fifo, 0600), 0);
-	assert_int_equal(mknod(gone, S_IFCHR, 0), 0);
+	assert_int_equal(mknod(whiteout, S_IFCHR, 0), 0);
 	assert_int_equal(setxattr(sub, "trusted.overlay.opaque", "y", 1, 0), 0);
 	assert_int_equal(setxattr(sub, "trusted.overlay.impure", "y", 1, 0), 0);
-	assert_int_equal(lchown(f, 1000, 3000000), 0);
-	(void)!setxattr(f, "user.note", "v\0w", 3, 0);
+	assert_int_equal(lchown(file, 1000, 3000000), 0);
+	(void)!setxattr(file, "user.note", "v\0w", 3, 0);
 	return dir;
 }
 
@@ -105,9 +105,9 @@ static void identical_files_give_identical_archives(void **state)
 	/* overlayfs's own attributes are removed from the disk, too, except for the one that marks opaque
 	 * folders. */
 	sw_autofree char *sub = sw_asprintf("%s/sub", one);
-	char v[8];
-	assert_int_equal(getxattr(sub, "trusted.overlay.impure", v, sizeof v), -1);
-	assert_int_equal(getxattr(sub, "trusted.overlay.opaque", v, sizeof v), 1);
+	char value[8];
+	assert_int_equal(getxattr(sub, "trusted.overlay.impure", value, sizeof value), -1);
+	assert_int_equal(getxattr(sub, "trusted.overlay.opaque", value, sizeof value), 1);
 	sw_buf_fini(&a);
 	sw_buf_fini(&b);
 }
@@ -119,10 +119,10 @@ static void a_layer_survives_a_round_trip(void **state)
 	sw_autofree char *dir = make_folder("round"), *split = sw_asprintf("%s/split", top);
 	sw_autofree char *to = sw_asprintf("%s/to", top),
 			 *to_split = sw_asprintf("%s/to.split", top);
-	struct sw_buf a = SW_BUF_INIT(1 << 20), b = SW_BUF_INIT(1 << 20);
+	struct sw_buf original = SW_BUF_INIT(1 << 20), joined = SW_BUF_INIT(1 << 20);
 	struct img_pack_result packed, again;
 	struct img_unpack_result unpacked;
-	struct img_unpack *u;
+	struct img_unpack *unpack;
 	struct sw_error err;
 	/* cap_net_raw, as on ping: struct vfs_cap_data, revision 2 */
 	static const uint8_t caps[20] = {0, 0, 0, 2, 0, 0x20};
@@ -131,26 +131,26 @@ static void a_layer_survives_a_round_trip(void **state)
 
 	(void)state;
 	assert_int_equal(setxattr(ping, "security.capability", caps, sizeof caps, 0), 0);
-	assert_int_equal(img_pack(dir, 1000, split, buf_sink, &a, &packed, &err), 0);
-	assert_int_equal(img_split_join(split, dir, buf_sink, &b, &err), 0);
-	assert_int_equal(a.len, b.len);
-	assert_memory_equal(a.data, b.data, a.len);
+	assert_int_equal(img_pack(dir, 1000, split, buf_sink, &original, &packed, &err), 0);
+	assert_int_equal(img_split_join(split, dir, buf_sink, &joined, &err), 0);
+	assert_int_equal(original.len, joined.len);
+	assert_memory_equal(original.data, joined.data, original.len);
 	assert_int_equal(mkdir(to, 0755), 0);
-	assert_int_equal(img_unpack_start(to, TAR_LAYER, NULL, &u, &err), 0);
-	assert_int_equal(img_unpack_add(u, a.data, a.len, &err), 0);
-	assert_int_equal(img_unpack_end(u, &unpacked, &err), 0);
+	assert_int_equal(img_unpack_start(to, TAR_LAYER, NULL, &unpack, &err), 0);
+	assert_int_equal(img_unpack_add(unpack, original.data, original.len, &err), 0);
+	assert_int_equal(img_unpack_end(unpack, &unpacked, &err), 0);
 	assert_string_equal(unpacked.diff_id, packed.diff_id);
 	assert_int_equal(getxattr(unpacked_path, "security.capability", got, sizeof got),
 			 sizeof caps);
 	assert_memory_equal(got, caps, sizeof caps);
-	sw_buf_reset(&b);
-	assert_int_equal(img_split_join(to_split, to, buf_sink, &b, &err), 0);
-	assert_int_equal(a.len, b.len);
-	assert_memory_equal(a.data, b.data, a.len);
+	sw_buf_reset(&joined);
+	assert_int_equal(img_split_join(to_split, to, buf_sink, &joined, &err), 0);
+	assert_int_equal(original.len, joined.len);
+	assert_memory_equal(original.data, joined.data, original.len);
 	assert_int_equal(img_pack(to, 1000, NULL, NULL, NULL, &again, &err), 0);
 	assert_string_equal(again.diff_id, packed.diff_id);
-	sw_buf_fini(&a);
-	sw_buf_fini(&b);
+	sw_buf_fini(&original);
+	sw_buf_fini(&joined);
 }
 
 /* An archive written by the installed tar is reproduced exactly, whatever its format. */
@@ -171,7 +171,7 @@ static void archives_from_other_tools_are_read(void **state)
 		sw_autofree char *cmd =
 			sw_asprintf("tar -C %s --format=%s -cf %s .", dir, formats[i], tar);
 		struct sw_buf b = SW_BUF_INIT(1 << 20);
-		struct img_unpack_result r;
+		struct img_unpack_result unpacked;
 		size_t n;
 		int fd;
 
@@ -180,7 +180,7 @@ static void archives_from_other_tools_are_read(void **state)
 		assert_int_equal(sw_read_file(tar, 1 << 20, &data, &n, &err), 0);
 		assert_int_equal(mkdir(to, 0755), 0);
 		fd = open(tar, O_RDONLY);
-		assert_int_equal(img_unpack_fd(fd, to, TAR_LAYER, NULL, &r, &err), 0);
+		assert_int_equal(img_unpack_fd(fd, to, TAR_LAYER, NULL, &unpacked, &err), 0);
 		close(fd);
 		assert_int_equal(img_split_join(split, to, buf_sink, &b, &err), 0);
 		assert_int_equal(b.len, n);
@@ -194,16 +194,16 @@ static void a_duplicate_name_in_an_archive_is_reported(void **state)
 	sw_autofree char *path = sw_asprintf("%s/twice", top);
 	sw_autofree char *dir = make_folder("twice_of");
 	struct sw_buf tar = SW_BUF_INIT(1 << 20), out = SW_BUF_INIT(1 << 20);
-	struct img_pack_result r;
-	struct img_split *s;
+	struct img_pack_result packed;
+	struct img_split *splitter;
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(img_pack(dir, 0, NULL, buf_sink, &tar, &r, &err), 0);
-	assert_int_equal(img_split_new(path, &s, &err), 0);
-	img_split_add(s, tar.data, tar.len - 1024);
-	img_split_add(s, tar.data, tar.len);
-	assert_int_equal(img_split_end(s, &err), 0);
+	assert_int_equal(img_pack(dir, 0, NULL, buf_sink, &tar, &packed, &err), 0);
+	assert_int_equal(img_split_new(path, &splitter, &err), 0);
+	img_split_add(splitter, tar.data, tar.len - 1024);
+	img_split_add(splitter, tar.data, tar.len);
+	assert_int_equal(img_split_end(splitter, &err), 0);
 	assert_int_equal(img_split_join(path, dir, buf_sink, &out, &err), SW_EUNSUPP);
 	sw_buf_fini(&tar);
 	sw_buf_fini(&out);
@@ -223,63 +223,64 @@ static void the_store_keeps_layers_that_steps_need(void **state)
 	sw_autofree char *path = sw_asprintf("%s/store", top);
 	sw_autofree char *tmp = NULL, *split = NULL, *found = NULL, *dir = NULL;
 	sw_autofree char *again = NULL, *again_split = NULL;
-	struct img_pack_result r;
-	struct img_store *s;
+	struct img_pack_result packed;
+	struct img_store *store;
 	struct sw_error err;
 	size_t n = 0;
 
 	(void)state;
-	assert_int_equal(img_store_open(path, &s, &err), 0);
-	assert_int_equal(img_store_tmp(s, &tmp, &err), 0);
+	assert_int_equal(img_store_open(path, &store, &err), 0);
+	assert_int_equal(img_store_tmp(store, &tmp, &err), 0);
 	write_file(tmp, "file", "12345", 0644);
 	split = sw_asprintf("%s.split", tmp);
-	assert_int_equal(img_pack(tmp, 0, split, NULL, NULL, &r, &err), 0);
-	img_store_hold_layer(s, r.diff_id);
-	assert_int_equal(img_store_add_layer(s, r.diff_id, tmp, r.size, &err), 0);
-	assert_int_equal(img_store_step_find(s, "k", &found, &err), SW_ENOTFOUND);
-	assert_int_equal(img_store_step_add(s, "k", r.diff_id, &err), 0);
-	img_store_release_layer(s, r.diff_id);
-	img_store_close(s);
+	assert_int_equal(img_pack(tmp, 0, split, NULL, NULL, &packed, &err), 0);
+	img_store_hold_layer(store, packed.diff_id);
+	assert_int_equal(img_store_add_layer(store, packed.diff_id, tmp, packed.size, &err), 0);
+	assert_int_equal(img_store_step_find(store, "k", &found, &err), SW_ENOTFOUND);
+	assert_int_equal(img_store_step_add(store, "k", packed.diff_id, &err), 0);
+	img_store_release_layer(store, packed.diff_id);
+	img_store_close(store);
 
-	assert_int_equal(img_store_open(path, &s, &err), 0);
-	assert_int_equal(img_store_step_find(s, "k", &found, &err), 0);
-	assert_string_equal(found, r.diff_id);
+	assert_int_equal(img_store_open(path, &store, &err), 0);
+	assert_int_equal(img_store_step_find(store, "k", &found, &err), 0);
+	assert_string_equal(found, packed.diff_id);
 	n = 0;
-	assert_int_equal(img_store_export_layer(s, r.diff_id, count_bytes, &n, &err), 0);
-	assert_int_equal(n, r.size);
-	assert_int_equal(img_store_layer(s, r.diff_id, &dir, NULL, &err), 0);
+	assert_int_equal(img_store_export_layer(store, packed.diff_id, count_bytes, &n, &err), 0);
+	assert_int_equal(n, packed.size);
+	assert_int_equal(img_store_layer(store, packed.diff_id, &dir, NULL, &err), 0);
 	write_file(dir, "file", "54321", 0644);
-	assert_int_equal(img_store_export_layer(s, r.diff_id, count_bytes, &n, &err), SW_ECORRUPT);
+	assert_int_equal(img_store_export_layer(store, packed.diff_id, count_bytes, &n, &err),
+			 SW_ECORRUPT);
 	/* The layer counts as missing, and the next download repairs it. */
-	assert_false(img_store_has_layer(s, r.diff_id));
-	assert_int_equal(img_store_tmp(s, &again, &err), 0);
+	assert_false(img_store_has_layer(store, packed.diff_id));
+	assert_int_equal(img_store_tmp(store, &again, &err), 0);
 	write_file(again, "file", "12345", 0644);
 	again_split = sw_asprintf("%s.split", again);
-	assert_int_equal(img_pack(again, 0, again_split, NULL, NULL, &r, &err), 0);
-	assert_int_equal(img_store_add_layer(s, r.diff_id, again, r.size, &err), 0);
-	assert_int_equal(img_store_export_layer(s, r.diff_id, count_bytes, &n, &err), 0);
-	img_store_release_layer(s, r.diff_id);
-	assert_int_equal(img_store_step_prune(s, INT64_MAX, 1 << 20, &n, &err), 0);
+	assert_int_equal(img_pack(again, 0, again_split, NULL, NULL, &packed, &err), 0);
+	assert_int_equal(img_store_add_layer(store, packed.diff_id, again, packed.size, &err), 0);
+	assert_int_equal(img_store_export_layer(store, packed.diff_id, count_bytes, &n, &err), 0);
+	img_store_release_layer(store, packed.diff_id);
+	assert_int_equal(img_store_step_prune(store, INT64_MAX, 1 << 20, &n, &err), 0);
 	assert_int_equal(n, 1);
-	assert_false(img_store_has_layer(s, r.diff_id));
+	assert_false(img_store_has_layer(store, packed.diff_id));
 	assert_false(sw_path_exists(dir));
-	img_store_close(s);
+	img_store_close(store);
 }
 
 /* Adds a layer with one file. */
-static void add_layer(struct img_store *s, const char *text, struct img_pack_result *r)
+static void add_layer(struct img_store *store, const char *text, struct img_pack_result *packed)
 {
 	sw_autofree char *tmp = NULL, *split = NULL;
 	struct sw_error err;
 
-	assert_int_equal(img_store_tmp(s, &tmp, &err), 0);
+	assert_int_equal(img_store_tmp(store, &tmp, &err), 0);
 	write_file(tmp, "file", text, 0644);
 	split = sw_asprintf("%s.split", tmp);
-	assert_int_equal(img_pack(tmp, 0, split, NULL, NULL, r, &err), 0);
-	assert_int_equal(img_store_add_layer(s, r->diff_id, tmp, r->size, &err), 0);
+	assert_int_equal(img_pack(tmp, 0, split, NULL, NULL, packed, &err), 0);
+	assert_int_equal(img_store_add_layer(store, packed->diff_id, tmp, packed->size, &err), 0);
 }
 
-static void add_image(struct img_store *s, const char *name, const char *diff_id)
+static void add_image(struct img_store *store, const char *name, const char *diff_id)
 {
 	sw_autofree char *config =
 		sw_asprintf("{\"architecture\":\"amd64\",\"os\":\"linux\",\"rootfs\":{\"type\":"
@@ -288,152 +289,152 @@ static void add_image(struct img_store *s, const char *name, const char *diff_id
 	char *names[] = {(char *)name, NULL};
 	struct sw_error err;
 
-	assert_int_equal(img_store_add_image(s, config, strlen(config), NULL, 0, names, NULL, &err),
-			 0);
+	assert_int_equal(
+		img_store_add_image(store, config, strlen(config), NULL, 0, names, NULL, &err), 0);
 }
 
 static void a_removal_does_not_disturb_unfinished_work(void **state)
 {
 	sw_autofree char *path = sw_asprintf("%s/unfinished", top);
-	struct img_pack_result half, whole, built, nameless;
-	struct img_store *s;
+	struct img_pack_result partial, whole, built, nameless;
+	struct img_store *store;
 	struct sw_error err;
 	uint64_t bytes;
 	size_t n;
 
 	(void)state;
-	assert_int_equal(img_store_open(path, &s, &err), 0);
-	add_layer(s, "of a pull that was cut off", &half);
-	add_layer(s, "of an image", &whole);
-	add_layer(s, "of a build", &built);
-	add_layer(s, "of an image without a name", &nameless);
-	add_image(s, "docker.io/library/whole:1", whole.diff_id);
-	add_image(s, "docker.io/library/moved:1", nameless.diff_id);
+	assert_int_equal(img_store_open(path, &store, &err), 0);
+	add_layer(store, "of a pull that was cut off", &partial);
+	add_layer(store, "of an image", &whole);
+	add_layer(store, "of a build", &built);
+	add_layer(store, "of an image without a name", &nameless);
+	add_image(store, "docker.io/library/whole:1", whole.diff_id);
+	add_image(store, "docker.io/library/moved:1", nameless.diff_id);
 	/* The name moves to another image. */
-	add_image(s, "docker.io/library/moved:1", built.diff_id);
-	assert_int_equal(img_store_step_add(s, "k", built.diff_id, &err), 0);
+	add_image(store, "docker.io/library/moved:1", built.diff_id);
+	assert_int_equal(img_store_step_add(store, "k", built.diff_id, &err), 0);
 
-	assert_int_equal(img_store_remove(s, "whole:1", &err), 0);
-	assert_false(img_store_has_layer(s, whole.diff_id));
-	assert_true(img_store_has_layer(s, half.diff_id));
-	assert_int_equal(img_store_prune(s, false, &n, &bytes, &err), 0);
+	assert_int_equal(img_store_remove(store, "whole:1", &err), 0);
+	assert_false(img_store_has_layer(store, whole.diff_id));
+	assert_true(img_store_has_layer(store, partial.diff_id));
+	assert_int_equal(img_store_prune(store, false, &n, &bytes, &err), 0);
 	assert_int_equal(n, 1);
-	assert_false(img_store_has_layer(s, nameless.diff_id));
-	assert_true(img_store_has_layer(s, half.diff_id));
-	assert_int_equal(img_store_remove(s, "moved:1", &err), 0);
-	assert_true(img_store_has_layer(s, built.diff_id)); /* a build step uses it */
-	assert_int_equal(img_store_step_prune(s, INT64_MAX, 0, &n, &err), 0);
-	assert_false(img_store_has_layer(s, built.diff_id));
-	assert_true(img_store_has_layer(s, half.diff_id));
+	assert_false(img_store_has_layer(store, nameless.diff_id));
+	assert_true(img_store_has_layer(store, partial.diff_id));
+	assert_int_equal(img_store_remove(store, "moved:1", &err), 0);
+	assert_true(img_store_has_layer(store, built.diff_id)); /* a build step uses it */
+	assert_int_equal(img_store_step_prune(store, INT64_MAX, 0, &n, &err), 0);
+	assert_false(img_store_has_layer(store, built.diff_id));
+	assert_true(img_store_has_layer(store, partial.diff_id));
 	/* A full prune also removes the layers of unfinished work. */
-	assert_int_equal(img_store_prune(s, true, &n, &bytes, &err), 0);
-	assert_false(img_store_has_layer(s, half.diff_id));
-	img_store_close(s);
+	assert_int_equal(img_store_prune(store, true, &n, &bytes, &err), 0);
+	assert_false(img_store_has_layer(store, partial.diff_id));
+	img_store_close(store);
 }
 
-static void an_image_stays_while_it_has_a_name(void **state)
+static void an_image_is_kept_while_it_has_a_name(void **state)
 {
 	sw_autofree char *path = sw_asprintf("%s/names", top);
 	struct img_pack_result layer;
 	struct img_image *image;
-	struct img_store *s;
+	struct img_store *store;
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(img_store_open(path, &s, &err), 0);
-	add_layer(s, "of an image with two names", &layer);
-	add_image(s, "docker.io/library/a:1", layer.diff_id);
-	add_image(s, "docker.io/library/b:1", layer.diff_id);
-	assert_int_equal(img_store_remove(s, "a:1", &err), 0);
-	assert_int_equal(img_store_get(s, "a:1", &image, &err), SW_ENOTFOUND);
-	assert_int_equal(img_store_get(s, "b:1", &image, &err), 0);
+	assert_int_equal(img_store_open(path, &store, &err), 0);
+	add_layer(store, "of an image with two names", &layer);
+	add_image(store, "docker.io/library/a:1", layer.diff_id);
+	add_image(store, "docker.io/library/b:1", layer.diff_id);
+	assert_int_equal(img_store_remove(store, "a:1", &err), 0);
+	assert_int_equal(img_store_get(store, "a:1", &image, &err), SW_ENOTFOUND);
+	assert_int_equal(img_store_get(store, "b:1", &image, &err), 0);
 	img_image_free(image);
-	assert_int_equal(img_store_remove(s, "b:1", &err), 0);
-	assert_false(img_store_has_layer(s, layer.diff_id));
-	img_store_close(s);
+	assert_int_equal(img_store_remove(store, "b:1", &err), 0);
+	assert_false(img_store_has_layer(store, layer.diff_id));
+	img_store_close(store);
 }
 
 /* An image may be in use by an unfinished pull or build, or by a container. */
 static void images_in_use_are_not_removed(void **state)
 {
 	sw_autofree char *path = sw_asprintf("%s/used", top);
-	struct img_pack_result held, run;
+	struct img_pack_result held, running;
 	struct img_image *image;
-	struct img_store *s;
+	struct img_store *store;
 	struct sw_error err;
 	uint64_t bytes;
 	size_t n;
 
 	(void)state;
-	assert_int_equal(img_store_open(path, &s, &err), 0);
-	add_layer(s, "of a pull that goes on", &held);
-	add_layer(s, "of an image that runs", &run);
-	add_image(s, "docker.io/library/run:1", run.diff_id);
-	img_store_hold_layer(s, held.diff_id);
-	assert_int_equal(img_store_get_pinned(s, "run:1", &image, &err), 0);
+	assert_int_equal(img_store_open(path, &store, &err), 0);
+	add_layer(store, "of a pull in progress", &held);
+	add_layer(store, "of an image that runs", &running);
+	add_image(store, "docker.io/library/run:1", running.diff_id);
+	img_store_hold_layer(store, held.diff_id);
+	assert_int_equal(img_store_get_pinned(store, "run:1", &image, &err), 0);
 
-	assert_int_equal(img_store_prune(s, true, &n, &bytes, &err), 0);
-	assert_true(img_store_has_layer(s, held.diff_id));
-	assert_true(img_store_has_layer(s, run.diff_id));
-	assert_int_equal(img_store_remove(s, "run:1", &err), SW_EPRECOND);
+	assert_int_equal(img_store_prune(store, true, &n, &bytes, &err), 0);
+	assert_true(img_store_has_layer(store, held.diff_id));
+	assert_true(img_store_has_layer(store, running.diff_id));
+	assert_int_equal(img_store_remove(store, "run:1", &err), SW_EPRECOND);
 	assert_non_null(strstr(err.msg, "is used by a container"));
-	assert_true(img_store_has_layer(s, run.diff_id));
+	assert_true(img_store_has_layer(store, running.diff_id));
 
-	img_store_release_layer(s, held.diff_id);
-	img_store_unpin(s, image->id);
+	img_store_release_layer(store, held.diff_id);
+	img_store_unpin(store, image->id);
 	img_image_free(image);
-	assert_int_equal(img_store_prune(s, true, &n, &bytes, &err), 0);
-	assert_false(img_store_has_layer(s, held.diff_id));
-	assert_false(img_store_has_layer(s, run.diff_id));
-	img_store_close(s);
+	assert_int_equal(img_store_prune(store, true, &n, &bytes, &err), 0);
+	assert_false(img_store_has_layer(store, held.diff_id));
+	assert_false(img_store_has_layer(store, running.diff_id));
+	img_store_close(store);
 }
 
 static struct {
-	struct img_store *store; /* store of the image that is being added */
-	unsigned times;
-	bool recorded;
+	struct img_store *store; /* the store to which an image is being added */
+	unsigned calls;
+	bool image_was_recorded;
 } synced;
 
 /* Overrides libc's syncfs to record the store's calls. */
 int syncfs(int fd)
 {
-	struct img_image *i = NULL;
+	struct img_image *image = NULL;
 	struct sw_error err;
 
 	(void)fd;
-	synced.times++;
-	if (synced.store != NULL && img_store_get(synced.store, "new:1", &i, &err) == 0) {
-		synced.recorded = true;
-		img_image_free(i);
+	synced.calls++;
+	if (synced.store != NULL && img_store_get(synced.store, "new:1", &image, &err) == 0) {
+		synced.image_was_recorded = true;
+		img_image_free(image);
 	}
 	return 0;
 }
 
 /* Otherwise a power failure would leave an image with empty files. */
-static void layers_are_on_the_disk_before_their_image(void **state)
+static void layers_are_synced_before_their_image_is_recorded(void **state)
 {
 	sw_autofree char *path = sw_asprintf("%s/synced", top);
-	struct img_pack_result r;
-	struct img_store *s;
+	struct img_pack_result packed;
+	struct img_store *store;
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(img_store_open(path, &s, &err), 0);
-	add_layer(s, "x", &r);
-	synced.store = s;
-	synced.times = 0;
-	add_image(s, "docker.io/library/new:1", r.diff_id);
+	assert_int_equal(img_store_open(path, &store, &err), 0);
+	add_layer(store, "x", &packed);
+	synced.store = store;
+	synced.calls = 0;
+	add_image(store, "docker.io/library/new:1", packed.diff_id);
 	synced.store = NULL;
-	assert_int_equal(synced.times, 1);
-	assert_false(synced.recorded);
-	img_store_close(s);
+	assert_int_equal(synced.calls, 1);
+	assert_false(synced.image_was_recorded);
+	img_store_close(store);
 }
 
 /* Returns the CPU time in milliseconds that it takes to pack n files with two names each. */
 static long pack_links(int n)
 {
 	sw_autofree char *dir = sw_asprintf("%s/links%d", top, n);
-	struct img_pack_result r;
+	struct img_pack_result packed;
 	struct rusage before, after;
 	struct sw_error err;
 
@@ -446,9 +447,9 @@ static long pack_links(int n)
 		assert_int_equal(link(a, b), 0);
 	}
 	getrusage(RUSAGE_SELF, &before);
-	assert_int_equal(img_pack(dir, 0, NULL, NULL, NULL, &r, &err), 0);
+	assert_int_equal(img_pack(dir, 0, NULL, NULL, NULL, &packed, &err), 0);
 	getrusage(RUSAGE_SELF, &after);
-	assert_int_equal(r.entries, 2 * n);
+	assert_int_equal(packed.entries, 2 * n);
 	return (after.ru_utime.tv_sec - before.ru_utime.tv_sec) * 1000 +
 	       (after.ru_utime.tv_usec - before.ru_utime.tv_usec) / 1000;
 }
@@ -466,7 +467,7 @@ static void special_files_and_metadata_survive_packing_and_unpacking(void **stat
 	sw_auto(sw_buf) struct sw_buf tar = SW_BUF_INIT(1 << 20);
 	struct img_unpack_result unpacked;
 	struct img_pack_result packed;
-	struct img_unpack *u;
+	struct img_unpack *unpack;
 	struct sw_error err;
 
 	(void)state;
@@ -478,9 +479,9 @@ static void special_files_and_metadata_survive_packing_and_unpacking(void **stat
 		0);
 	assert_int_equal(mknod("special/socket", S_IFSOCK, 0), 0); /* Sockets are left out. */
 	assert_int_equal(img_pack("special", 1000, NULL, buf_sink, &tar, &packed, &err), 0);
-	assert_int_equal(img_unpack_start("copy", TAR_ARCHIVE, NULL, &u, &err), 0);
-	assert_int_equal(img_unpack_add(u, tar.data, tar.len, &err), 0);
-	assert_int_equal(img_unpack_end(u, &unpacked, &err), 0);
+	assert_int_equal(img_unpack_start("copy", TAR_ARCHIVE, NULL, &unpack, &err), 0);
+	assert_int_equal(img_unpack_add(unpack, tar.data, tar.len, &err), 0);
+	assert_int_equal(img_unpack_end(unpack, &unpacked, &err), 0);
 	assert_int_equal(system("cd copy && cmp f ../special/f && stat -c '%n %A %u:%g %t:%T %Y' * "
 				"| diff ../before -"),
 			 0);
@@ -497,8 +498,8 @@ int main(void)
 		cmocka_unit_test(the_store_keeps_layers_that_steps_need),
 		cmocka_unit_test(a_removal_does_not_disturb_unfinished_work),
 		cmocka_unit_test(images_in_use_are_not_removed),
-		cmocka_unit_test(an_image_stays_while_it_has_a_name),
-		cmocka_unit_test(layers_are_on_the_disk_before_their_image),
+		cmocka_unit_test(an_image_is_kept_while_it_has_a_name),
+		cmocka_unit_test(layers_are_synced_before_their_image_is_recorded),
 		cmocka_unit_test(packing_hard_links_takes_linear_time),
 		cmocka_unit_test(special_files_and_metadata_survive_packing_and_unpacking),
 	};

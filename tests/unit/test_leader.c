@@ -39,8 +39,8 @@ static void one_pass_creates_and_places_tasks(void **state)
 	world_free(w);
 }
 
-/* A deadline in the past would be set again and again, and nothing else on the loop would run: the leader
- * once lost its leadership that way. */
+/* A deadline in the past would be set again and again, and nothing else on the loop would run. That
+ * would cost the leader its leadership. */
 static void nothing_is_due_while_a_pass_is_in_flight(void **state)
 {
 	struct world *w = world_new();
@@ -60,7 +60,7 @@ static void nothing_is_due_while_a_pass_is_in_flight(void **state)
 	world_free(w);
 }
 
-static void report(struct world *w, uint64_t node, const Pb__Task *t, Pb__TaskState state)
+static void report_state(struct world *w, uint64_t node, const Pb__Task *t, Pb__TaskState state)
 {
 	Pb__TaskStatus s = PB__TASK_STATUS__INIT;
 
@@ -86,7 +86,7 @@ static void reports_in_a_refused_pass_are_not_lost(void **state)
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, 0);
 	tx = leader_step(w->leader, wall_ms(w), w->now);
 	leader_done(w->leader, commit(w, tx));
-	report(w, first_task(w)->node_id, first_task(w), PB__TASK_STATE__TASK_RUNNING);
+	report_state(w, first_task(w)->node_id, first_task(w), PB__TASK_STATE__TASK_RUNNING);
 	tx = leader_step(w->leader, wall_ms(w), w->now);
 	assert_non_null(tx);
 	store_tx_free(tx);
@@ -99,7 +99,7 @@ static void reports_in_a_refused_pass_are_not_lost(void **state)
 	world_free(w);
 }
 
-/* A pass is refused if an operator's write came first, but its work must still be done. */
+/* A pass is refused if an operator's write was committed first, but its work must still be done. */
 static void a_refused_pass_is_repeated(void **state)
 {
 	struct world *w = world_new();
@@ -131,8 +131,8 @@ static void a_node_can_only_report_on_its_own_tasks(void **state)
 	tx = leader_step(w->leader, wall_ms(w), w->now);
 	leader_done(w->leader, commit(w, tx));
 	owner = first_task(w)->node_id;
-	report(w, owner % NODES + 1, first_task(w), PB__TASK_STATE__TASK_FAILED);
-	report(w, owner, first_task(w), PB__TASK_STATE__TASK_RUNNING);
+	report_state(w, owner % NODES + 1, first_task(w), PB__TASK_STATE__TASK_FAILED);
+	report_state(w, owner, first_task(w), PB__TASK_STATE__TASK_RUNNING);
 	tx = leader_step(w->leader, wall_ms(w), w->now);
 	assert_non_null(tx);
 	leader_done(w->leader, commit(w, tx));
@@ -151,10 +151,10 @@ static void progress_of_a_large_service_is_batched_but_failures_are_not(void **s
 	for (struct store_tx *tx; (tx = leader_step(w->leader, wall_ms(w), w->now)) != NULL;)
 		leader_done(w->leader, commit(w, tx));
 	t = store_next_of_service(w->store, web_id(w), &it);
-	report(w, t->node_id, t, PB__TASK_STATE__TASK_RUNNING);
+	report_state(w, t->node_id, t, PB__TASK_STATE__TASK_RUNNING);
 	assert_false(leader_has_work(w->leader));
 	assert_int_equal(leader_due_in(w->leader, wall_ms(w), w->now), 50);
-	report(w, t->node_id, t, PB__TASK_STATE__TASK_FAILED);
+	report_state(w, t->node_id, t, PB__TASK_STATE__TASK_FAILED);
 	assert_true(leader_has_work(w->leader));
 	world_free(w);
 }
@@ -187,7 +187,7 @@ static void a_pass_that_is_too_large_is_repeated_with_fewer_rows(void **state)
 	world_free(w);
 }
 
-static void describe(struct world *w, uint64_t node, const char *address)
+static void report_address(struct world *w, uint64_t node, const char *address)
 {
 	Pb__NodeDescription d = PB__NODE_DESCRIPTION__INIT;
 
@@ -202,9 +202,9 @@ static void the_address_of_a_live_node_cannot_be_claimed(void **state)
 	struct sw_id_text id = sw_id(2);
 
 	(void)state;
-	describe(w, 2, "10.0.0.2");
+	report_address(w, 2, "10.0.0.2");
 	run(w, 100);
-	describe(w, 1, "10.0.0.2");
+	report_address(w, 1, "10.0.0.2");
 	run(w, 100);
 	assert_int_equal(store_node(w->store, 2)->state, PB__NODE_STATE__NODE_READY);
 	assert_int_equal(store_node(w->store, 1)->state, PB__NODE_STATE__NODE_DOWN);
@@ -219,7 +219,7 @@ static void the_address_of_a_live_node_cannot_be_claimed(void **state)
 	run(w, 1000);
 	assert_int_equal(store_node(w->store, 2)->state, PB__NODE_STATE__NODE_READY);
 	assert_int_equal(store_node(w->store, 1)->state, PB__NODE_STATE__NODE_DOWN);
-	describe(w, 1, "10.0.0.1");
+	report_address(w, 1, "10.0.0.1");
 	run(w, 100);
 	assert_int_equal(store_node(w->store, 1)->state, PB__NODE_STATE__NODE_READY);
 	world_free(w);
@@ -241,7 +241,7 @@ static void tasks_of_a_dead_node_are_replaced_and_stopped_when_it_returns(void *
 	run(w, 1000);
 	assert_int_equal(store_node(w->store, 2)->state, PB__NODE_STATE__NODE_READY);
 	assert_int_equal(count_running(w, 0), 6);
-	/* The old tasks were told to stop, and did. */
+	/* The old tasks have been stopped. */
 	struct store_iter it = {0};
 	for (const Pb__Task *t; (t = store_next_of_node(w->store, 2, &it)) != NULL;)
 		assert_true(task_is_dead(t));
@@ -269,7 +269,7 @@ static void a_leader_that_was_paused_declares_no_node_dead(void **state)
 }
 
 /* There are more nodes than the managers can accept within the grace period. */
-static void a_new_leader_waits_while_nodes_arrive(void **state)
+static void a_new_leader_waits_while_nodes_are_still_connecting(void **state)
 {
 	struct world *w = world_new();
 
@@ -482,7 +482,7 @@ static void a_long_run_resets_the_back_off(void **state)
 }
 
 /*
- * One failure in three is tolerated; the second pauses the update, but only if the first is still
+ * One failure among three tasks is tolerated; the second pauses the update, but only if the first is still
  * counted.
  */
 static void an_update_counts_failures_even_without_task_history(void **state)
@@ -512,18 +512,18 @@ static void a_thousand_crash_loops_need_few_log_entries(void **state)
 {
 	enum { TASKS = 1000, SECONDS = 60 };
 	struct world *w = world_new();
-	struct sw_rand r;
+	struct sw_rand rand;
 	int64_t *due = sw_new_n(int64_t, TASKS);
 	uint32_t *restarts = sw_new_n(uint32_t, TASKS);
 	uint64_t before;
 
 	(void)state;
-	sw_rand_init(&r, 3);
+	sw_rand_init(&rand, 3);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, TASKS, 0);
 	run(w, 1000);
 	assert_int_equal(count_running(w, 0), TASKS);
 	for (int i = 0; i < TASKS; i++)
-		due[i] = (int64_t)(w->now + sw_rand_below(&r, 30000));
+		due[i] = (int64_t)(w->now + sw_rand_below(&rand, 30000));
 	before = w->index;
 	for (uint64_t end = w->now + SECONDS * 1000; w->now < end; w->now++) {
 		struct store_iter it = {0};
@@ -561,7 +561,7 @@ static void a_thousand_crash_loops_need_few_log_entries(void **state)
 	world_free(w);
 }
 
-static void rejected_tasks_back_off_as_well(void **state)
+static void rejected_tasks_are_retried_with_a_back_off(void **state)
 {
 	struct world *w = world_new();
 	uint64_t before;
@@ -658,7 +658,7 @@ static void add_idle_service(struct world *w, struct store_tx *tx, unsigned i)
 	store_tx_create(tx, PB__KIND__KIND_SERVICE, s);
 }
 
-static void a_removed_service_leaves_nothing(void **state)
+static void a_removed_service_leaves_nothing_behind(void **state)
 {
 	struct world *w = world_new();
 	struct store_tx *tx;
@@ -705,7 +705,7 @@ static void a_new_leader_examines_everything_in_small_passes(void **state)
 	world_free(w);
 }
 
-static void new_reasons_for_many_waiting_tasks_are_spread_over_passes(void **state)
+static void updating_the_messages_of_many_pending_tasks_is_spread_over_passes(void **state)
 {
 	struct world *w = world_new();
 	struct store_iter it = {0};
@@ -752,11 +752,11 @@ int main(void)
 		cmocka_unit_test(progress_of_a_large_service_is_batched_but_failures_are_not),
 		cmocka_unit_test(a_pass_that_is_too_large_is_repeated_with_fewer_rows),
 		cmocka_unit_test(an_update_of_all_tasks_at_once_is_spread_over_passes),
-		cmocka_unit_test(new_reasons_for_many_waiting_tasks_are_spread_over_passes),
+		cmocka_unit_test(updating_the_messages_of_many_pending_tasks_is_spread_over_passes),
 		cmocka_unit_test(the_address_of_a_live_node_cannot_be_claimed),
 		cmocka_unit_test(tasks_of_a_dead_node_are_replaced_and_stopped_when_it_returns),
 		cmocka_unit_test(a_leader_that_was_paused_declares_no_node_dead),
-		cmocka_unit_test(a_new_leader_waits_while_nodes_arrive),
+		cmocka_unit_test(a_new_leader_waits_while_nodes_are_still_connecting),
 		cmocka_unit_test(the_former_ca_is_trusted_while_a_node_needs_it),
 		cmocka_unit_test(drain_moves_tasks_and_pause_does_not),
 		cmocka_unit_test(a_global_service_follows_the_nodes),
@@ -766,10 +766,10 @@ int main(void)
 		cmocka_unit_test(a_long_run_resets_the_back_off),
 		cmocka_unit_test(an_update_counts_failures_even_without_task_history),
 		cmocka_unit_test(a_thousand_crash_loops_need_few_log_entries),
-		cmocka_unit_test(rejected_tasks_back_off_as_well),
+		cmocka_unit_test(rejected_tasks_are_retried_with_a_back_off),
 		cmocka_unit_test(a_node_that_confirms_nothing_does_not_block_a_stop),
 		cmocka_unit_test(addresses_are_returned_to_the_network),
-		cmocka_unit_test(a_removed_service_leaves_nothing),
+		cmocka_unit_test(a_removed_service_leaves_nothing_behind),
 		cmocka_unit_test(a_new_leader_examines_everything_in_small_passes),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

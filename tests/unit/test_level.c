@@ -42,7 +42,7 @@ static void a_newer_field_is_found_at_any_depth(void **state)
 	msg_free(&s->base);
 }
 
-/* A presence bit counts, even if the value is zero. */
+/* A field that is explicitly set counts as used, even if its value is zero. */
 static void an_explicit_zero_is_found(void **state)
 {
 	static const struct level_change changes[] = {
@@ -117,7 +117,7 @@ static void a_node_supports_the_lower_of_its_agent_and_manager_levels(void **sta
 	assert_int_equal(level_of_node(&n), LEVEL(0, 2));
 }
 
-static void a_node_below_the_level_is_told_which_release_it_needs(void **state)
+static void the_error_for_an_unsupported_level_names_the_required_release(void **state)
 {
 	Pb__Cluster c = PB__CLUSTER__INIT;
 	struct sw_error err;
@@ -134,7 +134,7 @@ static void a_node_below_the_level_is_told_which_release_it_needs(void **state)
 	assert_non_null(strstr(err.msg, "install release 1.3"));
 }
 
-static void only_the_named_field_counts_but_in_any_list_item(void **state)
+static void only_the_named_field_is_found_and_every_list_item_is_searched(void **state)
 {
 	static const struct level_change changes[] = {
 		{LEVEL(0, 2), &pb__mount__descriptor, "cache"}, {0}};
@@ -158,8 +158,8 @@ int main(void)
 		cmocka_unit_test(agent_reports_are_exempt),
 		cmocka_unit_test(every_new_field_has_a_level),
 		cmocka_unit_test(a_node_supports_the_lower_of_its_agent_and_manager_levels),
-		cmocka_unit_test(a_node_below_the_level_is_told_which_release_it_needs),
-		cmocka_unit_test(only_the_named_field_counts_but_in_any_list_item),
+		cmocka_unit_test(the_error_for_an_unsupported_level_names_the_required_release),
+		cmocka_unit_test(only_the_named_field_is_found_and_every_list_item_is_searched),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -30,9 +30,9 @@
 
 enum { MAX_TEXT = 1 << 16, MAX_AGENTS = 256, MAX_TASKS = 36, STEP_MS = 100, OP_MS = 1 };
 
-/* Everything that the host knows about a task; the index is the task's ID, a single letter. */
+/* The fake host's state for one task. `host.tasks` is indexed by the task's ID, a single letter. */
 struct rt_container {
-	bool exists, checked, in_network;
+	bool exists, has_health_check, in_network;
 	struct sw_id_text id;
 	enum rt_state state;
 	struct rt_exit exit;
@@ -61,18 +61,18 @@ static struct {
 	uint64_t noted_ms;
 } host;
 
-static void begin_note(const struct rt_container *c, const char *what)
+static void begin_note(const struct rt_container *c, const char *text)
 {
 	if (sim.now >= host.noted_ms + STEP_MS) {
 		sw_buf_addf(&out, "\nafter %.1f s:", (double)(sim.now - host.noted_ms) / 1000);
 		host.noted_ms = sim.now;
 	}
-	sw_buf_addf(&out, "%s%s", out.len > 0 ? " " : "", what);
+	sw_buf_addf(&out, "%s%s", out.len > 0 ? " " : "", text);
 	if (c != NULL && c != &host.tasks[msg_text_id("a")])
 		sw_buf_addf(&out, "@%c", sw_id((uint64_t)(c - host.tasks)).s[SW_ID_LEN - 1]);
 }
 
-/* ---- operations that end later ---- */
+/* ---- asynchronous operations ---- */
 
 static void op_on_due(void *arg, bool fire)
 {
@@ -214,7 +214,7 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx
 		note_spec(spec);
 	c->exists = true;
 	c->id = sw_id(msg_text_id(spec->id));
-	c->checked = spec->task->container->healthcheck != NULL;
+	c->has_health_check = spec->task->container->healthcheck != NULL;
 	c->state = RT_CREATING;
 	c->done = done;
 	*ret = c;
@@ -311,7 +311,7 @@ const struct rt_health *rt_health(const struct rt_container *c)
 	static const struct rt_health check = {
 		.interval_ms = 10000, .timeout_ms = 3000, .start_interval_ms = 10000, .retries = 2};
 
-	return c->checked ? &check : NULL;
+	return c->has_health_check ? &check : NULL;
 }
 
 const char *rt_id(const struct rt_container *c)
@@ -369,7 +369,7 @@ unsigned rt_accept_queue_length(pid_t pid)
 
 /* ---- the agent ---- */
 
-static void on_status(void *arg, const Pb__TaskStatus *s)
+static void tasks_on_status(void *arg, const Pb__TaskStatus *s)
 {
 	sw_automsg ProtobufCMessage *rest = msg_clone(&s->base);
 	sw_autofree char *word = sw_asprintf("=%s", task_state_of(s->state)->name);
@@ -383,23 +383,23 @@ static void on_status(void *arg, const Pb__TaskStatus *s)
 		sw_buf_addf(&out, "(%s)", b.data);
 }
 
-static void on_event(void *arg, uint64_t task, enum task_event what)
+static void tasks_on_event(void *arg, uint64_t task, enum task_event event)
 {
 	static const char *const words[] = {"!create",  "!starting",  "!start",  "!fail",
 					    "!healthy", "!unhealthy", "!kill",   "!stop",
 					    "!oom",     "!die",       "!destroy"};
 
 	(void)arg;
-	begin_note(&host.tasks[task], words[what]);
+	begin_note(&host.tasks[task], words[event]);
 }
 
-static void on_pulled(void *arg)
+static void tasks_on_pulled(void *arg)
 {
 	(void)arg;
 	begin_note(NULL, "!pulled");
 }
 
-static void on_drained(void *arg)
+static void tasks_on_drained(void *arg)
 {
 	(void)arg;
 	begin_note(NULL, "!drained");
@@ -443,9 +443,9 @@ static void do_agent(char *args)
 						     .allow = allow,
 						     .net = &net,
 						     .address = &address,
-						     .status = on_status,
-						     .pulled = on_pulled,
-						     .event = on_event,
+						     .status = tasks_on_status,
+						     .pulled = tasks_on_pulled,
+						     .event = tasks_on_event,
 						     .mount_docker = mount_docker});
 	assert_int_equal(tasks_load(agent->tasks, &err), 0);
 	tasks_report_all(agent->tasks);
@@ -625,7 +625,7 @@ static void do_wait(char *args)
 
 static void do_drain(char *args)
 {
-	tasks_drain(agent->tasks, on_drained, args);
+	tasks_drain(agent->tasks, tasks_on_drained, args);
 }
 
 static void do_set(char *args)
@@ -640,12 +640,12 @@ static void do_hide(char *args)
 }
 
 static const struct transcript_command commands[] = {
-	{"case", do_case}, /* TITLE: an empty node */
+	{"case", do_case}, /* TITLE: starts over with an empty node */
 	/* no-image|verbose: removes the image, or shows what containers are created with */
 	{"set", do_set},
 	{"spec", do_spec}, /* FIELDS: edits the TaskSpec of new tasks */
 	{"with", do_with}, /* FIELDS: adds to the next assignment */
-	/* LETTERS FIELDS: one task for each letter; results name every task except "a" */
+	/* LETTERS FIELDS: one task for each letter; results for tasks other than "a" get @LETTER */
 	{"assign", do_assign},
 	{"send", do_send},   /* FIELDS: any other assignment */
 	{"exit", do_exit},   /* TASK CODE [oom] [lost] [incomplete] [unseen] */

@@ -45,10 +45,10 @@ static void the_mtu_leaves_room_for_each_tunnel(void **state)
 	}
 }
 
-static void interfaces_created_by_ip_are_read_correctly(void **state)
+static void interfaces_created_with_the_ip_command_are_read_correctly(void **state)
 {
-	const struct plan_link *bridge, *open, *tunnel;
-	struct plan_state s = {0};
+	const struct plan_link *bridge, *veth, *tunnel;
+	struct plan_state links = {0};
 	struct rtnetlink *rtnl;
 	struct sw_error err;
 
@@ -65,22 +65,22 @@ static void interfaces_created_by_ip_are_read_correctly(void **state)
 		       "ip address add 10.0.0.1/24 dev br0 && ip route add default via 10.0.0.9"),
 		0);
 	assert_int_equal(rtnetlink_open(&rtnl, &err), 0);
-	assert_int_equal(rtnetlink_read(rtnl, &s, &err), 0);
-	bridge = plan_find(&s, "br0");
-	open = plan_find(&s, "open");
-	tunnel = plan_find(&s, "tunnel");
+	assert_int_equal(rtnetlink_read(rtnl, &links, &err), 0);
+	bridge = plan_find(&links, "br0");
+	veth = plan_find(&links, "open");
+	tunnel = plan_find(&links, "tunnel");
 	assert_true(bridge->kind == PLAN_BRIDGE && bridge->up);
-	assert_true(open->master == bridge->index && !open->up && !open->isolated);
-	assert_true(open->mtu == 1400 && open->mac[5] == 7);
+	assert_true(veth->master == bridge->index && !veth->up && !veth->isolated);
+	assert_true(veth->mtu == 1400 && veth->mac[5] == 7);
 	assert_true(tunnel->kind == PLAN_VXLAN && tunnel->isolated);
 	assert_true(tunnel->vni == 5 && tunnel->local == 0x0a000001 && tunnel->port == 4790);
-	assert_int_equal(s.gateways[0], 0x0a000009);
-	plan_state_fini(&s);
-	s = (struct plan_state){0};
-	assert_int_equal(rtnetlink_find(rtnl, "missing", &s, &err), 0);
-	assert_int_equal(rtnetlink_find(rtnl, "open", &s, &err), 0);
-	assert_int_equal(s.n_links, 1);
-	plan_state_fini(&s);
+	assert_int_equal(links.gateways[0], 0x0a000009);
+	plan_state_fini(&links);
+	links = (struct plan_state){0};
+	assert_int_equal(rtnetlink_find(rtnl, "missing", &links, &err), 0);
+	assert_int_equal(rtnetlink_find(rtnl, "open", &links, &err), 0);
+	assert_int_equal(links.n_links, 1);
+	plan_state_fini(&links);
 	rtnetlink_close(rtnl);
 }
 
@@ -88,7 +88,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_mtu_leaves_room_for_each_tunnel),
-		cmocka_unit_test(interfaces_created_by_ip_are_read_correctly),
+		cmocka_unit_test(interfaces_created_with_the_ip_command_are_read_correctly),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

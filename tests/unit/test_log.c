@@ -14,7 +14,7 @@
 
 #include <cmocka.h>
 
-enum { LINES = 400000, FILES = 3, SECOND_LINES = 1000 };
+enum { LINES = 400000, FILES = 3, LINES_PER_SECOND = 1000 };
 
 static char dir[64], path[80];
 
@@ -25,10 +25,10 @@ static void write_lines(const char *name, int from, int to)
 
 	assert_non_null(f);
 	for (int n = from; n < to; n++) {
-		int s = n / SECOND_LINES;
+		int s = n / LINES_PER_SECOND;
 
 		fprintf(f, "2026-12-17T10:%02d:%02d.%09dZ stdout F line %d\n", s / 60, s % 60,
-			n % SECOND_LINES * 1000000, n);
+			n % LINES_PER_SECOND * 1000000, n);
 	}
 	fclose(f);
 }
@@ -78,8 +78,8 @@ static void the_last_lines_are_found_without_reading_the_whole_log(void **state)
 		int64_t since, tail;
 		int first;
 	} cases[] = {
-		{0, 3, LINES - 3},     {399, -1, LINES - SECOND_LINES},
-		{399, 10, LINES - 10}, {398, 100000, LINES - 2 * SECOND_LINES},
+		{0, 3, LINES - 3},     {399, -1, LINES - LINES_PER_SECOND},
+		{399, 10, LINES - 10}, {398, 100000, LINES - 2 * LINES_PER_SECOND},
 		{100000, -1, -1},      {0, 0, -1},
 	};
 
@@ -102,15 +102,15 @@ static void the_last_lines_are_found_without_reading_the_whole_log(void **state)
 
 static void the_log_is_read_completely_and_in_order(void **state)
 {
-	struct log_reader *all = open_log(0, -1, false), *many = open_log(0, LINES - 5, false);
+	struct log_reader *all = open_log(0, -1, false), *long_tail = open_log(0, LINES - 5, false);
 
 	(void)state;
 	for (int n = 0; n < LINES; n++)
 		assert_int_equal(next_number(all), n);
 	assert_int_equal(next_number(all), -1);
-	assert_int_equal(next_number(many), 5);
+	assert_int_equal(next_number(long_tail), 5);
 	log_reader_close(all);
-	log_reader_close(many);
+	log_reader_close(long_tail);
 }
 
 /* One call never occupies its thread for long, whatever the log contains. */
@@ -135,43 +135,44 @@ static void each_call_reads_a_bounded_amount(void **state)
 	log_reader_close(r);
 }
 
-/* The container may write faster than the reader can keep up. */
+/* Otherwise the reader might never finish, because the container may write faster than it reads. */
 static void a_reader_that_does_not_follow_stops_at_the_original_end(void **state)
 {
-	struct log_reader *once = open_log(0, 2, false), *following = open_log(0, 2, true);
+	struct log_reader *not_following = open_log(0, 2, false), *following = open_log(0, 2, true);
 	sw_autofree char *older = sw_asprintf("%s.3", path);
 
 	(void)state;
-	assert_int_equal(next_number(once), LINES - 2);
+	assert_int_equal(next_number(not_following), LINES - 2);
 	assert_int_equal(next_number(following), LINES - 2);
 	write_lines(path, LINES, LINES + 2);
-	assert_int_equal(next_number(once), LINES - 1);
-	assert_int_equal(next_number(once), -1);
+	assert_int_equal(next_number(not_following), LINES - 1);
+	assert_int_equal(next_number(not_following), -1);
 	for (int n = -1; n < 2; n++)
 		assert_int_equal(next_number(following), LINES + n);
 	assert_int_equal(next_number(following), -1);
 	assert_int_equal(rename(path, older), 0); /* a rotation */
 	write_lines(path, LINES + 2, LINES + 3);
-	assert_int_equal(next_number(once), -1);
-	log_reader_close(once);
+	assert_int_equal(next_number(not_following), -1);
+	log_reader_close(not_following);
 	log_reader_close(following);
 }
 
-/* The file being read was removed by a rotation: reading continues with the oldest remaining file. */
+/* The file being read was removed by a rotation, so reading continues with the oldest remaining file. */
 static void a_slow_reader_only_misses_rotated_lines(void **state)
 {
-	sw_autofree char *own = sw_asprintf("%s/own", dir), *older = sw_asprintf("%s.1", own);
+	sw_autofree char *log_path = sw_asprintf("%s/own", dir),
+			 *older = sw_asprintf("%s.1", log_path);
 	const struct log_options o = {.tail = -1, .follow = true};
 	struct log_reader *r;
 
 	(void)state;
-	write_lines(own, 0, 3);
-	r = log_reader_open(own, &o);
+	write_lines(log_path, 0, 3);
+	r = log_reader_open(log_path, &o);
 	for (int n = 0; n < 3; n++)
 		assert_int_equal(next_number(r), n);
 	for (int k = 1; k < 3; k++) {
-		assert_int_equal(rename(own, older), 0);
-		write_lines(own, 3 * k, 3 * k + 3);
+		assert_int_equal(rename(log_path, older), 0);
+		write_lines(log_path, 3 * k, 3 * k + 3);
 	}
 	for (int n = 3; n < 9; n++)
 		assert_int_equal(next_number(r), n);

@@ -38,15 +38,15 @@ static int restore(void *arg, uint64_t index, const uint8_t *p, size_t n, struct
 	return 0;
 }
 
-static void on_role(void *arg, bool leading, uint64_t leader)
+static void member_on_role(void *arg, bool leading, uint64_t leader)
 {
 	(void)arg, (void)leading, (void)leader;
 }
 
-static void on_fatal(void *arg, const struct sw_error *why)
+static void member_on_fatal(void *arg, const struct sw_error *reason)
 {
 	(void)arg;
-	fail_msg("%s", why->msg);
+	fail_msg("%s", reason->msg);
 }
 
 /* Advances the time by a millisecond. */
@@ -89,8 +89,8 @@ static void propose(struct sim *s, struct sim_member *m)
 
 static void the_log_is_bounded_in_bytes(void **state)
 {
-	static const struct sim_member_ops ops = {take_snapshot, apply,    restore,
-						  on_role,       on_fatal, NULL};
+	static const struct sim_member_ops ops = {take_snapshot,  apply,           restore,
+						  member_on_role, member_on_fatal, NULL};
 	struct sim s;
 	struct sim_net net = {.sim = &s};
 	struct sim_member m = {0};
@@ -108,7 +108,7 @@ static void the_log_is_bounded_in_bytes(void **state)
 		assert_true(m.core->log.bytes <= MAX_KEPT_MIB * (size_t)MIB);
 	}
 	assert_true(applied >= ENTRIES);
-	/* A member that was briefly away still finds the entries that it missed. */
+	/* Enough entries remain for a member that was briefly offline to catch up. */
 	assert_true(m.core->log.bytes >= 10 * (size_t)MIB);
 	sim_member_crash(&m);
 	sim_fini(&s);

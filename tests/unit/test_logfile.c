@@ -55,7 +55,7 @@ static void append(struct world *w, const char *text)
 }
 
 /* The lines of a file without timestamps; "" when the file does not exist. */
-static char *text_of(const struct world *w, const char *suffix)
+static char *read_log(const struct world *w, const char *suffix)
 {
 	sw_autofree char *path = sw_asprintf("%s%s", w->path, suffix), *all = NULL;
 	char *ret = sw_strdup(""), *save = NULL;
@@ -63,8 +63,9 @@ static char *text_of(const struct world *w, const char *suffix)
 
 	if (sw_read_file(path, 1 << 20, &all, NULL, &err) != 0)
 		return ret;
-	for (char *l = strtok_r(all, "\n", &save); l != NULL; l = strtok_r(NULL, "\n", &save)) {
-		char *longer = sw_asprintf("%s%s|", ret, strchr(l, ' ') + 1);
+	for (char *line = strtok_r(all, "\n", &save); line != NULL;
+	     line = strtok_r(NULL, "\n", &save)) {
+		char *longer = sw_asprintf("%s%s|", ret, strchr(line, ' ') + 1);
 
 		free(ret);
 		ret = longer;
@@ -81,30 +82,30 @@ static void lines_are_complete_however_they_arrive(void **state)
 	append(w, "a");
 	append(w, "b\nc\n\nd");
 	log_flush(&w->log, &w->out);
-	text = text_of(w, "");
+	text = read_log(w, "");
 	assert_string_equal(text, "stdout F ab|stdout F c|stdout F |stdout P d|");
 }
 
 static void log_files_are_rotated_and_the_oldest_removed(void **state)
 {
 	struct world *w = *state;
-	sw_autofree char *now = NULL, *before = NULL, *gone = NULL;
+	sw_autofree char *current = NULL, *previous = NULL, *oldest = NULL;
 	struct stat st;
 
 	w->log.max_size = 100; /* two lines of 42 bytes */
 	w->log.max_files = 2;
 	log_open(&w->log);
-	for (const char *l = "1\n2\n3\n4\n5\n"; *l != 0; l += 2) {
-		log_add(&w->log, &w->out, l, 2);
+	for (const char *line = "1\n2\n3\n4\n5\n"; *line != 0; line += 2) {
+		log_add(&w->log, &w->out, line, 2);
 		assert_int_equal(stat(w->path, &st), 0);
 		assert_true(st.st_size <= w->log.max_size);
 	}
-	now = text_of(w, "");
-	before = text_of(w, ".1");
-	gone = text_of(w, ".2");
-	assert_string_equal(now, "stdout F 5|");
-	assert_string_equal(before, "stdout F 3|stdout F 4|");
-	assert_string_equal(gone, "");
+	current = read_log(w, "");
+	previous = read_log(w, ".1");
+	oldest = read_log(w, ".2");
+	assert_string_equal(current, "stdout F 5|");
+	assert_string_equal(previous, "stdout F 3|stdout F 4|");
+	assert_string_equal(oldest, "");
 }
 
 static void a_long_line_is_split_and_read_back_with_its_stream_and_time(void **state)
@@ -141,7 +142,7 @@ static void lines_of_an_earlier_run_count_towards_the_limit(void **state)
 	w->log.size = 0;
 	log_open(&w->log);
 	append(w, "3\n");
-	text = text_of(w, "");
+	text = read_log(w, "");
 	assert_string_equal(text, "stdout F 3|");
 }
 

@@ -12,29 +12,29 @@
 
 #include <cmocka.h>
 
-enum { MANY = 100 };
+enum { MAX_FIRINGS = 100 };
 
 struct world {
 	struct sw_closer closer;
 	struct sw_timer timer;
 	struct sw_later later;
 	unsigned fired;
-	unsigned fired_before_later; /* the value of `fired` when on_later ran */
+	unsigned fired_before_later; /* the value of `fired` when later_on_run ran */
 };
 
 /* Stays busy for longer than one clock tick, like a pass over a large state. */
-static void on_timer(struct sw_timer *t)
+static void busy_timer_on_due(struct sw_timer *t)
 {
 	struct world *w = container_of(t, struct world, timer);
 	uint64_t until = sw_mono_ms() + 2;
 
 	while (sw_mono_ms() < until)
 		continue;
-	if (++w->fired < MANY)
+	if (++w->fired < MAX_FIRINGS)
 		sw_timer_set(t, 0);
 }
 
-static void on_later(struct sw_later *l)
+static void later_on_run(struct sw_later *l)
 {
 	struct world *w = container_of(l, struct world, later);
 
@@ -43,7 +43,7 @@ static void on_later(struct sw_later *l)
 	sw_later_close(&w->later);
 }
 
-static void on_closed(struct sw_closer *c)
+static void world_on_closed(struct sw_closer *c)
 {
 	(void)c;
 }
@@ -55,12 +55,12 @@ static void a_timer_that_is_always_due_does_not_block_the_loop(void **state)
 
 	(void)state;
 	assert_int_equal(uv_loop_init(&loop), 0);
-	sw_timer_init(&w.timer, &loop, &w.closer, on_timer);
-	sw_later_init(&w.later, &loop, &w.closer, on_later);
+	sw_timer_init(&w.timer, &loop, &w.closer, busy_timer_on_due);
+	sw_later_init(&w.later, &loop, &w.closer, later_on_run);
 	sw_timer_set(&w.timer, 0);
 	sw_later_call(&w.later);
 	uv_run(&loop, UV_RUN_DEFAULT);
-	sw_closer_close(&w.closer, on_closed);
+	sw_closer_close(&w.closer, world_on_closed);
 	assert_int_equal(uv_loop_close(&loop), 0);
 	assert_in_range(w.fired_before_later, 0, 2);
 }

@@ -14,15 +14,15 @@ static void join_all(struct group *g)
 	}
 }
 
-static int ask_to_join(struct group *g, uint64_t node)
+static int request_raft_join(struct group *g, uint64_t node)
 {
-	Pb__RaftJoinRequest q = PB__RAFT_JOIN_REQUEST__INIT;
+	Pb__RaftJoinRequest request = PB__RAFT_JOIN_REQUEST__INIT;
 	unsigned before = g->ends;
 
 	connect_to(g, 0, node, PKI_OU_MANAGER);
-	q.raft_id = 12345;
-	q.address = (char *)"127.0.0.1:1";
-	rpc_unary(g->world->channel, &raft_methods[RAFT_JOIN], &q.base, 5000, on_reply, g);
+	request.raft_id = 12345;
+	request.address = (char *)"127.0.0.1:1";
+	rpc_unary(g->world->channel, &raft_methods[RAFT_JOIN], &request.base, 5000, on_reply, g);
 	run_until(g->world, &g->ends, before + 1);
 	return g->end.code;
 }
@@ -32,13 +32,13 @@ static void only_managers_can_join_the_raft_group(void **state)
 	struct group *g = *state;
 
 	write_node(g, WORKER, PB__NODE_ROLE__WORKER);
-	assert_int_equal(ask_to_join(g, WORKER), SW_EDENIED);
-	assert_int_equal(ask_to_join(g, WORKER + 1), SW_EDENIED);
+	assert_int_equal(request_raft_join(g, WORKER), SW_EDENIED);
+	assert_int_equal(request_raft_join(g, WORKER + 1), SW_EDENIED);
 	assert_int_equal(count_voters(g), 1);
 	assert_int_equal(store_node(store_of(g), WORKER)->raft_id, 0);
 }
 
-static void on_stream_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void stream_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	(void)s;
 	on_reply(NULL, status, arg);
@@ -47,7 +47,7 @@ static void on_stream_end(struct rpc_stream *s, const struct sw_error *status, v
 /* Opens a Raft stream whose greeting claims to come from `raft_id`. */
 static struct rpc_stream *open_stream_as(struct group *g, uint64_t raft_id)
 {
-	static const struct rpc_stream_ops ops = {.on_end = on_stream_end};
+	static const struct rpc_stream_ops ops = {.on_end = stream_on_end};
 	Pb__RaftFrame f = PB__RAFT_FRAME__INIT;
 	struct rpc_stream *s = rpc_call(g->world->channel, &raft_methods[RAFT_STREAM], 0, &ops, g);
 
@@ -72,7 +72,7 @@ static void a_member_cannot_use_the_id_of_another(void **state)
 
 static void a_follower_forwards_agent_reports(void **state)
 {
-	static const struct rpc_stream_ops ops = {.on_end = on_stream_end};
+	static const struct rpc_stream_ops ops = {.on_end = stream_on_end};
 	struct group *g = *state;
 	Pb__AgentMessage m = PB__AGENT_MESSAGE__INIT;
 	Pb__AgentHello h = PB__AGENT_HELLO__INIT;
@@ -118,7 +118,7 @@ static bool is_known_everywhere(const struct group *g, const struct member *m)
 
 /*
  * All managers know the first one's new address, as they would from DNS. The first one knows only
- * its own.
+ * its own address.
  */
 static void managers_that_have_all_moved_find_each_other(void **state)
 {
@@ -158,8 +158,9 @@ static bool has_event(const struct store *s, const char *action)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *o; (o = store_next(s, PB__KIND__KIND_EVENT, &it)) != NULL;)
-		if (sw_streq(((const Pb__Event *)o)->action, action))
+	for (const struct store_head *head;
+	     (head = store_next(s, PB__KIND__KIND_EVENT, &it)) != NULL;)
+		if (sw_streq(((const Pb__Event *)head)->action, action))
 			return true;
 	return false;
 }
@@ -168,19 +169,19 @@ static void managers_with_different_states_raise_an_alarm(void **state)
 {
 	struct group *g = *state;
 	struct manager *m = g->m[0].manager;
-	Pb__StatusBatch b = PB__STATUS_BATCH__INIT;
+	Pb__StatusBatch batch = PB__STATUS_BATCH__INIT;
 
-	b.index = store_index(m->store);
-	b.digest = store_digest(m->store);
-	compare_digest(m, FIRST, &b);
+	batch.index = store_index(m->store);
+	batch.digest = store_digest(m->store);
+	compare_digest(m, FIRST, &batch);
 	assert_int_equal(omap_count(&m->diverged), 0);
-	b.digest++;
-	compare_digest(m, FIRST, &b);
+	batch.digest++;
+	compare_digest(m, FIRST, &batch);
 	while (!has_event(m->store, "diverged"))
 		uv_run(&g->world->loop, UV_RUN_ONCE);
 }
 
-static void managers_say_which_level_they_support(void **state)
+static void managers_report_which_level_they_support(void **state)
 {
 	struct group *g = *state;
 
@@ -202,7 +203,7 @@ static void a_manager_below_the_level_cannot_join(void **state)
 	write_node(g, WORKER, PB__NODE_ROLE__MANAGER);
 	store_set_supported_level(g->m[0].manager->store, LEVEL(9, 0));
 	write_rows(g, raise_level);
-	assert_int_equal(ask_to_join(g, WORKER), SW_EPRECOND);
+	assert_int_equal(request_raft_join(g, WORKER), SW_EPRECOND);
 	assert_non_null(strstr(g->end.msg, "needs release 9.0"));
 }
 
@@ -241,8 +242,8 @@ int main(void)
 						group_teardown),
 		cmocka_unit_test_setup_teardown(managers_with_different_states_raise_an_alarm,
 						group_setup, group_teardown),
-		cmocka_unit_test_setup_teardown(managers_say_which_level_they_support, group_setup,
-						group_teardown),
+		cmocka_unit_test_setup_teardown(managers_report_which_level_they_support,
+						group_setup, group_teardown),
 		cmocka_unit_test_setup_teardown(a_manager_below_the_level_cannot_join, group_setup,
 						group_teardown),
 		cmocka_unit_test_setup_teardown(a_follower_forwards_agent_reports, group_setup,

@@ -6,8 +6,7 @@
  *
  * A line has commands from the table below, separated by "; ". It may end in " | REGEX" to show only the
  * results that match. Failed calls are always shown, so " | !" shows nothing else.
- * <3*text> repeats a text, with each %
- * replaced by 1, 2 and 3, and <csr> is a signing request.
+ * <3*text> repeats the text three times, with % replaced by 1, 2 and 3. <csr> is a signing request.
  */
 #include "base/clock.h"
 #include "base/curl.h"
@@ -40,8 +39,8 @@ static struct {
 	char **join;
 	struct store_watcher watcher;
 	struct sw_buf out;
-	bool editing; /* the transcript itself is changing the state */
-	char *lost_unlink;
+	bool editing;      /* the transcript itself is changing the state */
+	char *lost_unlink; /* a file that survives its next removal */
 	long http_status;
 } w = {.out = SW_BUF_INIT(TEXT_MAX)};
 
@@ -98,10 +97,10 @@ static void print_fields(const char *label, const ProtobufCMessage *m)
 	mock_print("%s %s", label, field);
 }
 
-static void print_object(const char *label, const struct store_head *o)
+static void print_object(const char *label, const struct store_head *object)
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
-	sw_automsg struct store_head *copy = msg_clone(&o->base);
+	sw_automsg struct store_head *copy = msg_clone(&object->base);
 
 	copy->version = copy->created_ms = copy->updated_ms = 0;
 	msg_text_put(&copy->base, &text);
@@ -315,12 +314,12 @@ static void apply_tx(struct store_tx *takes_tx)
 static void do_add(char *args)
 {
 	Pb__Kind kind = parse_kind(&args);
-	struct store_head *o = msg_text_read(store_kinds[kind].descriptor, "");
-	uint64_t id = o->id = msg_text_id(transcript_word(&args));
+	struct store_head *object = msg_text_read(store_kinds[kind].descriptor, "");
+	uint64_t id = object->id = msg_text_id(transcript_word(&args));
 	struct store_tx *tx = begin_tx();
 
-	msg_text_edit(o, args);
-	store_tx_create(tx, kind, o);
+	msg_text_edit(object, args);
+	store_tx_create(tx, kind, object);
 	apply_tx(tx);
 	assert_non_null(store_get(w.manager->store, kind, id));
 }
@@ -329,9 +328,9 @@ static void do_edit(char *args)
 {
 	Pb__Kind kind = parse_kind(&args);
 	struct store_tx *tx = begin_tx();
-	void *o = store_tx_edit(tx, kind, msg_text_id(transcript_word(&args)));
+	void *object = store_tx_edit(tx, kind, msg_text_id(transcript_word(&args)));
 
-	msg_text_edit(o, args);
+	msg_text_edit(object, args);
 	apply_tx(tx);
 }
 
@@ -349,8 +348,9 @@ static void do_show(char *args)
 	Pb__Kind kind = parse_kind(&args);
 	struct store_iter it = {0};
 
-	for (const struct store_head *o; (o = store_next(w.manager->store, kind, &it)) != NULL;)
-		print_object(o->base.descriptor->short_name, o);
+	for (const struct store_head *object;
+	     (object = store_next(w.manager->store, kind, &it)) != NULL;)
+		print_object(object->base.descriptor->short_name, object);
 }
 
 __attribute__((format(printf, 2, 3))) static void run_command(void (*command)(char *),
@@ -609,7 +609,7 @@ static const struct transcript_command commands[] = {
 	{"service", do_service}, /* ID FIELDS: adds a service and a revision with that ID */
 	{"task", do_task},       /* ID SERVICE NODE FIELDS: adds a running task */
 
-	{"as", mock_rpc_as},     /* ROLE [NODE [forwarded]]: is the caller from now on */
+	{"as", mock_rpc_as},     /* ROLE [NODE [forwarded]]: sets the caller of later calls */
 	{"open", mock_rpc_open}, /* LABEL METHOD FIELDS */
 	{"$", do_call},          /* METHOD FIELDS: opens a call with the label < */
 	{"send", mock_rpc_send}, /* LABEL FIELDS */
@@ -708,7 +708,7 @@ static void the_manager_behaves_as_in_its_transcripts(void **state)
 {
 	static const struct transcript_ops ops = {begin_file, run_line, end_file};
 	char folder[] = "/tmp/test_manager_parts.XXXXXX";
-	unsigned different;
+	unsigned changed;
 
 	assert_non_null(mkdtemp(folder));
 	assert_int_equal(chdir(folder), 0);
@@ -717,9 +717,9 @@ static void the_manager_behaves_as_in_its_transcripts(void **state)
 	assert_int_equal(pki_new_request(&w.key, &w.csr, NULL), 0);
 	write_file("identity/key.pem", w.key, strlen(w.key));
 	write_file("identity/ca.pem", w.ca, strlen(w.ca));
-	different = transcripts_replay("manager", &ops);
+	changed = transcripts_replay("manager", &ops);
 	assert_int_equal(sw_remove_tree(folder, NULL), 0);
-	assert_int_equal(different, 0);
+	assert_int_equal(changed, 0);
 }
 
 int main(void)

@@ -36,7 +36,7 @@ static void managers_restart_one_after_the_other_and_the_leader_last(void **stat
 	assert_null(turns_ask(&t, &one, now + TURN_LEADER_WAIT_MS));
 }
 
-static void a_manager_that_does_not_start_stops_the_upgrade(void **state)
+static void a_manager_that_fails_to_start_halts_the_upgrade(void **state)
 {
 	struct turn_request two = request_from(2), three = request_from(3);
 	struct turns t = {0};
@@ -74,7 +74,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(managers_restart_one_after_the_other_and_the_leader_last),
-		cmocka_unit_test(a_manager_that_does_not_start_stops_the_upgrade),
+		cmocka_unit_test(a_manager_that_fails_to_start_halts_the_upgrade),
 		cmocka_unit_test(a_lost_manager_does_not_delay_the_others_if_they_have_a_quorum),
 		cmocka_unit_test(a_single_manager_need_not_wait),
 	};

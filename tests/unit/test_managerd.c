@@ -1,6 +1,6 @@
 // links: agent_cluster
 /*
- * How the agent supervises swarm-managerd. When it is started with arguments, the test program acts
+ * How the agent supervises swarm-managerd. If this test program is started with arguments, it acts
  * as the manager.
  */
 #include "agent/cluster/managerd.h"
@@ -40,9 +40,9 @@ struct world {
 
 /* ---- the manager ---- */
 
-static void increment(const char *state, const char *what)
+static void increment_counter(const char *state, const char *counter)
 {
-	sw_autofree char *path = sw_asprintf("%s/%s", state, what);
+	sw_autofree char *path = sw_asprintf("%s/%s", state, counter);
 	FILE *f = fopen(path, "a");
 
 	if (f == NULL)
@@ -64,22 +64,22 @@ static int fake_manager_main(const char *state)
 		signal(SIGTERM, SIG_IGN);
 	sigprocmask(SIG_BLOCK, &hup, NULL);
 	if (getsid(0) == getpid() && prctl(PR_GET_NO_NEW_PRIVS, 0, 0, 0, 0) == 1)
-		increment(state, "confined");
+		increment_counter(state, "confined");
 	if (getuid() == USER && getgid() == GROUP && getgroups(0, NULL) == 0 &&
 	    fcntl(STRAY_FD, F_GETFD) < 0)
-		increment(state, "unprivileged");
-	increment(state, "starts");
+		increment_counter(state, "unprivileged");
+	increment_counter(state, "starts");
 	if (access(broken, F_OK) == 0)
 		return 1;
 	alarm(LIMIT_MS / 1000); /* in case the test ends without its teardown */
 	for (;;)
 		if (sigwait(&hup, &sig) == 0)
-			increment(state, "reloads");
+			increment_counter(state, "reloads");
 }
 
 /* ---- the agent ---- */
 
-static void on_poll(struct sw_timer *t)
+static void poll_timer_on_due(struct sw_timer *t)
 {
 	sw_timer_set(t, 2);
 }
@@ -100,7 +100,7 @@ static struct managerd *make_managerd(struct world *w, uv_loop_t *loop)
 	return managerd_new(&env);
 }
 
-/* struct managerd is never freed. The worlds are static, so that the leak sanitizer sees them. */
+/* struct managerd is never freed. The worlds are static, so that the leak sanitizer ignores it. */
 static int setup(void **state)
 {
 	static struct world worlds[16], *next = worlds;
@@ -122,12 +122,12 @@ static int setup(void **state)
 	w->id.listen = (char *)"127.0.0.1:2377";
 	w->id.address = (char *)"127.0.0.1";
 	w->managerd = make_managerd(w, &w->loop);
-	sw_timer_init(&w->poll_timer, &w->loop, NULL, on_poll);
+	sw_timer_init(&w->poll_timer, &w->loop, NULL, poll_timer_on_due);
 	sw_timer_set(&w->poll_timer, 2);
 	return 0;
 }
 
-static void on_stopped(void *arg)
+static void managerd_on_stopped(void *arg)
 {
 	((struct world *)arg)->stopped++;
 }
@@ -138,16 +138,16 @@ static int teardown(void **state)
 	struct sw_error err;
 	unsigned n = w->stopped;
 
-	managerd_stop(w->managerd, false, on_stopped, w);
+	managerd_stop(w->managerd, false, managerd_on_stopped, w);
 	while (w->stopped == n)
 		uv_run(&w->loop, UV_RUN_ONCE);
 	assert_int_equal(sw_remove_tree(w->top, &err), 0);
 	return 0;
 }
 
-static unsigned read_counter(const struct world *w, const char *what)
+static unsigned read_counter(const struct world *w, const char *counter)
 {
-	sw_autofree char *path = sw_asprintf("%s/%s", w->state, what);
+	sw_autofree char *path = sw_asprintf("%s/%s", w->state, counter);
 	struct stat st;
 
 	return stat(path, &st) == 0 ? (unsigned)st.st_size : 0;
@@ -158,11 +158,11 @@ static unsigned count_starts(const struct world *w)
 	return read_counter(w, "starts");
 }
 
-static void run_until_counted(struct world *w, const char *what, unsigned n)
+static void run_until_counted(struct world *w, const char *counter, unsigned n)
 {
 	uint64_t end = sw_mono_ms() + LIMIT_MS;
 
-	while (read_counter(w, what) < n) {
+	while (read_counter(w, counter) < n) {
 		assert_true(sw_mono_ms() < end);
 		uv_run(&w->loop, UV_RUN_ONCE);
 	}
@@ -220,7 +220,7 @@ static void a_start_requested_during_a_stop_takes_effect_afterwards(void **state
 		skip();
 	managerd_start(w->managerd);
 	run_until_started(w, 1);
-	managerd_stop(w->managerd, false, on_stopped, w);
+	managerd_stop(w->managerd, false, managerd_on_stopped, w);
 	managerd_start(w->managerd);
 	assert_int_equal(w->stopped, 0);
 	run_until_started(w, 2);
@@ -235,7 +235,7 @@ static void the_state_of_a_former_manager_is_deleted_before_the_next_start(void 
 		skip();
 	managerd_start(w->managerd);
 	run_until_started(w, 1);
-	managerd_stop(w->managerd, true, on_stopped, w);
+	managerd_stop(w->managerd, true, managerd_on_stopped, w);
 	managerd_start(w->managerd);
 	while (w->stopped == 0)
 		uv_run(&w->loop, UV_RUN_ONCE);
@@ -269,7 +269,7 @@ static void a_manager_is_restarted_when_its_options_change(void **state)
 	run_until_started(w, 2);
 }
 
-/* The mark survives even if the next agent is killed before the manager's turn. */
+/* The mark survives even if the next agent is killed before it is the manager's turn to restart. */
 static void an_outdated_manager_stays_marked_until_it_restarts(void **state)
 {
 	struct world *w = *state;
@@ -308,7 +308,7 @@ static void a_manager_has_its_own_session_and_keeps_its_state_when_stopped(void 
 	managerd_start(w->managerd);
 	run_until_started(w, 1);
 	assert_int_equal(read_counter(w, "confined"), 1);
-	managerd_stop(w->managerd, false, on_stopped, w);
+	managerd_stop(w->managerd, false, managerd_on_stopped, w);
 	while (w->stopped == 0)
 		uv_run(&w->loop, UV_RUN_ONCE);
 	assert_false(managerd_is_wanted(w->managerd));
@@ -367,11 +367,11 @@ static void a_manager_that_does_not_stop_is_killed(void **state)
 	uv_walk(&w->loop, expire_timer, NULL);
 	run_until_started(w, 2);
 	unsetenv("IGNORE_SIGTERM");
-	managerd_stop(w->managerd, false, on_stopped, w);
+	managerd_stop(w->managerd, false, managerd_on_stopped, w);
 	uv_walk(&w->loop, expire_timer, NULL);
 	while (w->stopped == 0)
 		uv_run(&w->loop, UV_RUN_ONCE);
-	assert_true(sw_mono_ms() < end); /* otherwise its own alarm has ended it */
+	assert_true(sw_mono_ms() < end); /* otherwise the manager was killed by its own alarm */
 }
 
 static void a_worker_stops_the_manager_of_an_earlier_agent(void **state)
@@ -381,7 +381,7 @@ static void a_worker_stops_the_manager_of_an_earlier_agent(void **state)
 	if (geteuid() != 0)
 		skip();
 	run_earlier_agent(w, false);
-	managerd_stop(w->managerd, false, on_stopped, w);
+	managerd_stop(w->managerd, false, managerd_on_stopped, w);
 	assert_int_equal(w->stopped, 0);
 	while (w->stopped == 0)
 		uv_run(&w->loop, UV_RUN_ONCE);

@@ -152,13 +152,14 @@ static void docker_and_oci_layer_types_are_accepted(void **state)
 
 static void the_number_of_layers_is_limited(void **state)
 {
-	sw_auto(sw_buf) struct sw_buf more = SW_BUF_INIT(1 << 20);
+	sw_auto(sw_buf) struct sw_buf descriptors = SW_BUF_INIT(1 << 20);
 
 	(void)state;
 	for (int n = 1; n <= IMG_LAYERS_MAX + 1; n++) {
-		sw_buf_adds(&more, ",{" DESCRIPTOR "}");
+		sw_buf_adds(&descriptors, ",{" DESCRIPTOR "}");
 		if (n >= IMG_LAYERS_MAX) {
-			sw_autofree char *layers = sw_asprintf("'layers':[%s]", more.data + 1);
+			sw_autofree char *layers =
+				sw_asprintf("'layers':[%s]", descriptors.data + 1);
 
 			assert_int_equal(is_accepted(MANIFEST, layers), n == IMG_LAYERS_MAX);
 		}

@@ -1,6 +1,6 @@
 // links: compose
-/* Merging stack files: each case has two files and the expected result. All cases run with
- * the rules of Compose, and again, with a version added, under those of Docker's stacks. */
+/* Merging stack files: each case has two files and the expected result. Every case runs twice: under
+ * Compose's rules, and with a `version` key added, under the rules of Docker's stacks. */
 #include "base/error.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -21,8 +21,8 @@ static const char *stub_getenv(void *arg, const char *name)
 }
 
 /* A file's name is its content; there is no .env. */
-static int read_name(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
-		     struct sw_error *err)
+static int read_path_as_content(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
+				struct sw_error *err)
 {
 	(void)arg;
 	(void)max;
@@ -41,7 +41,7 @@ static char *config_of(const char *const *files, size_t n)
 				    .name = "s",
 				    .working_dir = "/w",
 				    .getenv = stub_getenv,
-				    .read = read_name,
+				    .read = read_path_as_content,
 				    .config_only = true,
 				    .config = COMPOSE_JSON};
 	struct compose_result r;
@@ -53,8 +53,8 @@ static char *config_of(const char *const *files, size_t n)
 	return text;
 }
 
-#define WEB(body)  "services: {web: {image: i, " body "}}"
-#define OVER(body) "services: {web: {" body "}}"
+#define WEB(body)      "services: {web: {image: i, " body "}}"
+#define OVERRIDE(body) "services: {web: {" body "}}"
 
 static const struct {
 	const char *name, *base, *override, *merged;
@@ -65,73 +65,75 @@ static const struct {
 	 "services: {test: {image: j}}", "services: {test: {image: j, user: u}}"},
 	{"a service called command", "services: {command: {image: i, user: u}}",
 	 "services: {command: {tty: true}}", "services: {command: {image: i, user: u, tty: true}}"},
-	{"a list in an extension field", WEB("x-a: {ports: [1, 2]}"), OVER("x-a: {ports: [3]}"),
+	{"a list in an extension field", WEB("x-a: {ports: [1, 2]}"), OVERRIDE("x-a: {ports: [3]}"),
 	 WEB("x-a: {ports: [1, 2, 3]}")},
-	{"secrets of a build", WEB("build: {secrets: [a]}"), OVER("build: {secrets: [b]}"),
+	{"secrets of a build", WEB("build: {secrets: [a]}"), OVERRIDE("build: {secrets: [b]}"),
 	 WEB("build: {secrets: [a, b]}")},
 
 	/* empty values have no effect */
-	{"deploy: nothing", WEB("deploy: {replicas: 3}"), OVER("deploy: "),
+	{"deploy: nothing", WEB("deploy: {replicas: 3}"), OVERRIDE("deploy: "),
 	 WEB("deploy: {replicas: 3}")},
-	{"command: nothing", WEB("command: [a]"), OVER("command: "), WEB("command: [a]")},
+	{"command: nothing", WEB("command: [a]"), OVERRIDE("command: "), WEB("command: [a]")},
 	{"options: nothing", WEB("logging: {driver: local, options: {max-file: '3'}}"),
-	 OVER("logging: {options: }"), WEB("logging: {driver: local, options: {max-file: '3'}}")},
+	 OVERRIDE("logging: {options: }"),
+	 WEB("logging: {driver: local, options: {max-file: '3'}}")},
 	{"a network: nothing", "networks: {n: {internal: true}}", "networks: {n: }",
 	 "networks: {n: {internal: true}}"},
-	{"an empty command", WEB("command: [a]"), OVER("command: []"), WEB("command: []")},
+	{"an empty command", WEB("command: [a]"), OVERRIDE("command: []"), WEB("command: []")},
 
 	/* networks of a service */
-	{"a network named again", WEB("networks: {n: {aliases: [a], ipv4_address: 10.0.0.5}}"),
-	 OVER("networks: [n, m]"),
+	{"a network that is listed again",
+	 WEB("networks: {n: {aliases: [a], ipv4_address: 10.0.0.5}}"), OVERRIDE("networks: [n, m]"),
 	 WEB("networks: {n: {aliases: [a], ipv4_address: 10.0.0.5}, m: }")},
 	{"other aliases", WEB("networks: {n: {aliases: [a], ipv4_address: 10.0.0.5}}"),
-	 OVER("networks: {n: {aliases: [b, a]}}"),
+	 OVERRIDE("networks: {n: {aliases: [b, a]}}"),
 	 WEB("networks: {n: {aliases: [a, b], ipv4_address: 10.0.0.5}}"),
 	 WEB("networks: {n: {aliases: [b, a], ipv4_address: 10.0.0.5}}")},
 	{"another address", WEB("networks: {n: {aliases: [a], ipv4_address: 10.0.0.5}}"),
-	 OVER("networks: {n: {ipv4_address: 10.0.0.6}}"),
+	 OVERRIDE("networks: {n: {ipv4_address: 10.0.0.6}}"),
 	 WEB("networks: {n: {aliases: [a], ipv4_address: 10.0.0.6}}")},
 
 	/* builds */
-	{"a build context with added args", WEB("build: ./dir"), OVER("build: {args: {A: '1'}}"),
-	 WEB("build: {context: ./dir, args: {A: '1'}}")},
-	{"another context", WEB("build: {context: a, args: {A: '1'}}"), OVER("build: b"),
+	{"a build context with added args", WEB("build: ./dir"),
+	 OVERRIDE("build: {args: {A: '1'}}"), WEB("build: {context: ./dir, args: {A: '1'}}")},
+	{"another context", WEB("build: {context: a, args: {A: '1'}}"), OVERRIDE("build: b"),
 	 WEB("build: {context: b, args: {A: '1'}}")},
 	{"arguments of both kinds", WEB("build: {args: {A: '1', B: '2'}}"),
-	 OVER("build: {args: ['B=3=4', C]}"), WEB("build: {args: {A: '1', B: '3=4', C: }}")},
-	{"labels as lists", WEB("build: {labels: [a=1]}"), OVER("build: {labels: [a=2, b=3]}"),
+	 OVERRIDE("build: {args: ['B=3=4', C]}"), WEB("build: {args: {A: '1', B: '3=4', C: }}")},
+	{"labels as lists", WEB("build: {labels: [a=1]}"), OVERRIDE("build: {labels: [a=2, b=3]}"),
 	 WEB("build: {labels: {a: '2', b: '3'}}")},
 
 	/* lists */
 	{"duplicate entries",
 	 WEB("tmpfs: /run, cap_add: [A], dns: [1.1.1.1], deploy: {placement: {constraints: "
 	     "[a==b]}}"),
-	 OVER("tmpfs: [/run, /tmp], cap_add: [A, B], dns: 1.1.1.1, "
-	      "deploy: {placement: {constraints: [a==b, c==d]}}"),
+	 OVERRIDE("tmpfs: [/run, /tmp], cap_add: [A, B], dns: 1.1.1.1, "
+		  "deploy: {placement: {constraints: [a==b, c==d]}}"),
 	 WEB("tmpfs: [/run, /tmp], cap_add: [A, B], dns: [1.1.1.1], "
 	     "deploy: {placement: {constraints: [a==b, c==d]}}")},
 
 	/* lists of objects: which entries count as the same */
 	{"a port at another address", WEB("ports: ['127.0.0.1:90:9090', '80:80']"),
-	 OVER("ports: ['90:9090', {target: 80, published: 80, mode: ingress, protocol: tcp}]"),
+	 OVERRIDE("ports: ['90:9090', {target: 80, published: 80, mode: ingress, protocol: tcp}]"),
 	 WEB("ports: ['127.0.0.1:90:9090', '80:80', '90:9090']"),
 	 WEB("ports: ['80:80', '90:9090']")},
-	{"another port in the container", WEB("ports: ['80:80']"), OVER("ports: ['80:8080']"),
+	{"another port in the container", WEB("ports: ['80:80']"), OVERRIDE("ports: ['80:8080']"),
 	 WEB("ports: ['80:80', '80:8080']"), WEB("ports: ['80:8080']")},
-	{"a secret in two places", WEB("secrets: [k]"), OVER("secrets: [{source: k, target: o}]"),
-	 WEB("secrets: [k, {source: k, target: o}]"), WEB("secrets: [{source: k, target: o}]")},
+	{"a secret in two places", WEB("secrets: [k]"),
+	 OVERRIDE("secrets: [{source: k, target: o}]"), WEB("secrets: [k, {source: k, target: o}]"),
+	 WEB("secrets: [{source: k, target: o}]")},
 	{"a secret in one place", WEB("secrets: [k]"),
-	 OVER("secrets: [{source: j, target: /run/secrets/k}]"),
+	 OVERRIDE("secrets: [{source: j, target: /run/secrets/k}]"),
 	 WEB("secrets: [{source: j, target: /run/secrets/k}]"),
 	 WEB("secrets: [{source: j, target: /run/secrets/k}, k]")},
 	{"a config in one place", WEB("configs: [{source: k, target: c}]"),
-	 OVER("configs: [{source: j, target: /c}]"), WEB("configs: [{source: j, target: /c}]"),
+	 OVERRIDE("configs: [{source: j, target: /c}]"), WEB("configs: [{source: j, target: /c}]"),
 	 WEB("configs: [{source: j, target: /c}, {source: k, target: c}]")},
 	{"a device in one place", WEB("devices: ['/dev/a:/dev/x', /dev/c]"),
-	 OVER("devices: ['/dev/b:/dev/x:r', '/dev/c:r']"),
+	 OVERRIDE("devices: ['/dev/b:/dev/x:r', '/dev/c:r']"),
 	 WEB("devices: ['/dev/b:/dev/x:r', '/dev/c:r']"),
 	 WEB("devices: ['/dev/a:/dev/x', /dev/c, '/dev/b:/dev/x:r', '/dev/c:r']")},
-	{"a duplicate within one file", WEB("ports: ['80:80', '80:80']"), OVER("tty: true"),
+	{"a duplicate within one file", WEB("ports: ['80:80', '80:80']"), OVERRIDE("tty: true"),
 	 WEB("ports: ['80:80'], tty: true"), WEB("ports: ['80:80', '80:80'], tty: true")},
 
 	/* top-level objects */
@@ -144,7 +146,7 @@ static const struct {
 	 "10.2.0.0/24}]}}}",
 	 "networks: {n: {ipam: {config: [{subnet: 10.1.0.0/24, gateway: 10.1.0.9}, {subnet: "
 	 "10.2.0.0/24}]}}}"},
-	{"a gateway that stays",
+	{"a gateway that is not repeated",
 	 "networks: {n: {ipam: {config: [{subnet: 10.1.0.0/24, gateway: 10.1.0.9}]}}}",
 	 "networks: {n: {ipam: {config: [{subnet: 10.1.0.0/24}]}}}",
 	 "networks: {n: {ipam: {config: [{subnet: 10.1.0.0/24, gateway: 10.1.0.9}]}}}",
@@ -162,20 +164,20 @@ static const struct {
 	{"resetting what was never set",
 	 "services: {db: !reset , web: {image: i, ports: !reset []}}", "networks: !reset ",
 	 "services: {web: {image: i}}"},
-	{"no port", WEB("ports: ['80:80']"), OVER("ports: !reset []"),
+	{"no port", WEB("ports: ['80:80']"), OVERRIDE("ports: !reset []"),
 	 "services: {web: {image: i}}"},
-	{"other ports", WEB("ports: ['80:80']"), OVER("ports: !override ['81:80']"),
+	{"other ports", WEB("ports: ['80:80']"), OVERRIDE("ports: !override ['81:80']"),
 	 WEB("ports: ['81:80']")},
 };
 
-static unsigned check(const char *name, const char *version, const char *base, const char *override,
-		      const char *merged)
+static unsigned check_merge(const char *name, const char *version, const char *base,
+			    const char *override, const char *merged)
 {
-	sw_autofree char *a = sw_asprintf("%s%s", version, base);
-	sw_autofree char *b = sw_asprintf("%s%s", version, override);
-	sw_autofree char *c = sw_asprintf("%s%s", version, merged);
-	const char *two[] = {a, b}, *whole[] = {c};
-	sw_autofree char *actual = config_of(two, 2), *want = config_of(whole, 1);
+	sw_autofree char *base_text = sw_asprintf("%s%s", version, base);
+	sw_autofree char *override_text = sw_asprintf("%s%s", version, override);
+	sw_autofree char *merged_text = sw_asprintf("%s%s", version, merged);
+	const char *inputs[] = {base_text, override_text}, *expected[] = {merged_text};
+	sw_autofree char *actual = config_of(inputs, 2), *want = config_of(expected, 1);
 
 	assert_true(*want == '{'); /* JSON, not an error message */
 	if (sw_streq(actual, want))
@@ -192,10 +194,10 @@ static void files_merge_as_in_compose(void **state)
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		const char *stacks = cases[i].stacks ? cases[i].stacks : cases[i].merged;
 
-		failed +=
-			check(cases[i].name, "", cases[i].base, cases[i].override, cases[i].merged);
-		failed += check(cases[i].name, "version: '3.13'\n", cases[i].base,
-				cases[i].override, stacks);
+		failed += check_merge(cases[i].name, "", cases[i].base, cases[i].override,
+				      cases[i].merged);
+		failed += check_merge(cases[i].name, "version: '3.13'\n", cases[i].base,
+				      cases[i].override, stacks);
 	}
 	assert_int_equal(failed, 0);
 }

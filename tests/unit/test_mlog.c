@@ -38,7 +38,7 @@ static void the_size_of_a_batch_is_limited(void **state)
 	mlog_fini(&l);
 }
 
-static void entries_keep_their_index(void **state)
+static void entries_keep_their_index_when_the_log_is_trimmed(void **state)
 {
 	struct mlog l = make_log();
 
@@ -60,7 +60,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_size_of_a_batch_is_limited),
-		cmocka_unit_test(entries_keep_their_index),
+		cmocka_unit_test(entries_keep_their_index_when_the_log_is_trimmed),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

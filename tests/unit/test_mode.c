@@ -1,5 +1,5 @@
 // links: front
-/* --chmod: octal modes, and symbolic ones as in chmod. */
+/* The --chmod option of COPY and ADD: octal modes, and symbolic modes as in chmod(1). */
 #include "base/mem.h"
 #include "runtime/builder/front/mode.h"
 

@@ -47,13 +47,13 @@ static void commit(struct store_tx *tx)
 /* The object's ID is the number of objects so far. */
 static void put_object(Pb__Kind kind, const char *fields)
 {
-	struct store_head *o = msg_text_read(store_kinds[kind].descriptor, fields);
+	struct store_head *object = msg_text_read(store_kinds[kind].descriptor, fields);
 	struct store_tx *tx = store_tx_new(store, 1);
 
-	o->id = store_index(store) + 1;
+	object->id = store_index(store) + 1;
 	if (kind == PB__KIND__KIND_TASK)
-		((Pb__Task *)o)->service_id = 1;
-	store_tx_create(tx, kind, o);
+		((Pb__Task *)object)->service_id = 1;
+	store_tx_create(tx, kind, object);
 	commit(tx);
 }
 
@@ -65,7 +65,7 @@ static void expect_line(const char *line)
 		fail_msg("no line %s", line);
 }
 
-static void labels_are_escaped_and_buckets_add_up(void **state)
+static void labels_are_escaped_and_buckets_are_cumulative(void **state)
 {
 	struct sw_histogram h = {0};
 
@@ -170,13 +170,13 @@ static void a_backlog_is_split_at_log_entry_boundaries(void **state)
 
 static void misspelled_events_are_refused(void **state)
 {
-	static const char *const bad[] = {"", "nodes", "node.", "task.failed", "task.down"};
+	static const char *const invalid[] = {"", "nodes", "node.", "task.failed", "task.down"};
 
 	(void)state;
 	assert_int_equal(events_check_name("node", NULL), 0);
 	assert_int_equal(events_check_name("task.fail", NULL), 0);
-	for (size_t i = 0; i < SW_COUNT(bad); i++)
-		assert_int_equal(events_check_name(bad[i], NULL), SW_EINVAL);
+	for (size_t i = 0; i < SW_COUNT(invalid); i++)
+		assert_int_equal(events_check_name(invalid[i], NULL), SW_EINVAL);
 }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -184,7 +184,7 @@ static void misspelled_events_are_refused(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(labels_are_escaped_and_buckets_add_up),
+		TEST(labels_are_escaped_and_buckets_are_cumulative),
 		TEST(metrics_reflect_the_cluster_state),
 		TEST(selected_events_are_sent_once_even_if_the_clock_goes_back),
 		TEST(a_backlog_is_split_at_log_entry_boundaries),

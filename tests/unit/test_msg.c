@@ -17,14 +17,14 @@
 enum { SMALL = 100, LARGE = 500 * 1000 };
 
 /* An empty entry of BuildEntries takes two bytes on the wire and about 100 bytes in memory. */
-static void a_small_message_does_not_become_a_large_one(void **state)
+static void a_small_message_may_not_decode_into_a_huge_one(void **state)
 {
 	static uint8_t p[2 * LARGE];
 	Pb__BuildEntries *m;
 
 	(void)state;
 	for (size_t i = 0; i < LARGE; i++)
-		p[2 * i] = 2 << 3 | 2;
+		p[2 * i] = 2 << 3 | 2; /* field 2, length-delimited; the length is 0 */
 	m = msg_unpack(&pb__build_entries__descriptor, p, 2 * SMALL);
 	assert_non_null(m);
 	assert_int_equal(m->n_entries, SMALL);
@@ -62,7 +62,7 @@ static void the_heap_size_includes_lists_strings_and_bytes(void **state)
 	assert_in_range(msg_heap_size(&c->base) - before, 2000, 2100);
 }
 
-static void the_last_of_two_equal_keys_counts(void **state)
+static void the_last_of_two_equal_keys_wins(void **state)
 {
 	sw_automsg Pb__Mount *m = msg_text_read(
 		&pb__mount__descriptor, "labels { key: \"a\" } labels { key: \"a\" value: \"1\" }");
@@ -73,7 +73,7 @@ static void the_last_of_two_equal_keys_counts(void **state)
 	assert_string_equal(msg_kv_get(m->labels, 2, "a"), "2");
 }
 
-static void a_merge_keeps_what_the_client_cannot_see(void **state)
+static void a_merge_keeps_fields_that_the_client_cannot_see(void **state)
 {
 	/* The columns are: stored, shown, sent, result. */
 	static const char *const cases[][4] = {
@@ -120,11 +120,11 @@ static void a_merge_keeps_what_the_client_cannot_see(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_small_message_does_not_become_a_large_one),
+		cmocka_unit_test(a_small_message_may_not_decode_into_a_huge_one),
 		cmocka_unit_test(fields_of_a_newer_release_survive_whole_copies_and_merges),
 		cmocka_unit_test(the_heap_size_includes_lists_strings_and_bytes),
-		cmocka_unit_test(the_last_of_two_equal_keys_counts),
-		cmocka_unit_test(a_merge_keeps_what_the_client_cannot_see),
+		cmocka_unit_test(the_last_of_two_equal_keys_wins),
+		cmocka_unit_test(a_merge_keeps_fields_that_the_client_cannot_see),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

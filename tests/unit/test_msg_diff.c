@@ -16,7 +16,7 @@
 
 #include <cmocka.h>
 
-static void on_line(void *arg, const char *line)
+static void diff_on_line(void *arg, const char *line)
 {
 	sw_buf_addf(arg, "%s\n", line);
 }
@@ -27,7 +27,7 @@ static void expect_diff(const Pb__ContainerSpec *a, const Pb__ContainerSpec *b, 
 	struct sw_buf out = SW_BUF_INIT(4096);
 
 	msg_diff(&pb__container_spec__descriptor, a != NULL ? &a->base : NULL,
-		 b != NULL ? &b->base : NULL, max, on_line, &out);
+		 b != NULL ? &b->base : NULL, max, diff_on_line, &out);
 	assert_string_equal(sw_buf_str(&out), want);
 	sw_buf_fini(&out);
 }
@@ -54,15 +54,16 @@ static void each_difference_is_reported_once(void **state)
 
 static void differences_within_list_items_are_named(void **state)
 {
-	Pb__Mount one = PB__MOUNT__INIT, two = PB__MOUNT__INIT, *x[] = {&one}, *y[] = {&two};
+	Pb__Mount one = PB__MOUNT__INIT, two = PB__MOUNT__INIT, *old_mounts[] = {&one},
+		  *new_mounts[] = {&two};
 	Pb__ContainerSpec a = PB__CONTAINER_SPEC__INIT, b = PB__CONTAINER_SPEC__INIT;
 
 	(void)state;
 	one.source = two.source = (char *)"data";
 	one.target = two.target = (char *)"/data";
 	two.read_only = true;
-	a.mounts = x;
-	b.mounts = y;
+	a.mounts = old_mounts;
+	b.mounts = new_mounts;
 	a.n_mounts = b.n_mounts = 1;
 	expect_diff(&a, &b, 10,
 		    "mounts: - {source: data, target: /data}\n"
@@ -106,20 +107,22 @@ static void bytes_are_compared_but_not_shown(void **state)
 	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(4096);
 
 	(void)state;
-	msg_diff(a->descriptor, a, b, 10, on_line, &out);
+	msg_diff(a->descriptor, a, b, 10, diff_on_line, &out);
 	assert_string_equal(sw_buf_str(&out),
 			    "ca_cert: (0 bytes) -> (2 bytes)\nca_key: new content\n");
 }
 
 static void a_change_of_a_long_value_is_reported(void **state)
 {
-	sw_autofree char *x = sw_asprintf("A=1%5000s", ""), *y = sw_asprintf("A=2%5000s", "");
-	sw_autofree char *want = sw_asprintf("env: - %.200s\nenv: + %.200s\n", x, y);
+	sw_autofree char *old_value = sw_asprintf("A=1%5000s", ""),
+			 *new_value = sw_asprintf("A=2%5000s", "");
+	sw_autofree char *want =
+		sw_asprintf("env: - %.200s\nenv: + %.200s\n", old_value, new_value);
 	Pb__ContainerSpec a = PB__CONTAINER_SPEC__INIT, b = PB__CONTAINER_SPEC__INIT;
 
 	(void)state;
-	a.env = &x;
-	b.env = &y;
+	a.env = &old_value;
+	b.env = &new_value;
 	a.n_env = b.n_env = 1;
 	expect_diff(&a, &b, 10, want);
 }

@@ -125,7 +125,7 @@ static void our_nat_rules_precede_the_docker_rules(void **state)
 	sw_buf_fini(&b);
 }
 
-/* These containers' addresses mean nothing on other nodes, whose answers would be lost. */
+/* These containers' addresses are not routable from other nodes, so replies would be lost. */
 static void connections_from_docker_containers_use_the_host_address(void **state)
 {
 	struct plan_link links[] = {{.name = "docker0", .kind = PLAN_BRIDGE, .index = 3},
@@ -167,7 +167,7 @@ static void datagram_flows_to_a_former_task_are_ended(void **state)
 		{"fd77::1", "fd77::1", 514, true},
 		{"127.0.0.1", "127.0.0.1", 53, true},
 		{"10.0.0.1", "10.0.0.1", 54, false},
-		/* the same TCP port does not count */
+		/* this port is published for TCP only */
 		{"10.0.0.1", "10.0.0.1", 8080, false},
 		/* from containers or the host to external addresses */
 		{"9.9.9.9", "9.9.9.9", 53, false},
@@ -233,7 +233,7 @@ static void a_port_is_free_once_its_socket_is_closed(void **state)
 {
 	struct sockaddr_in to = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
 	struct nat_port udp, tcp;
-	int fd = bind_free_port(SOCK_DGRAM, &udp), client, served;
+	int fd = bind_free_port(SOCK_DGRAM, &udp), client, accepted;
 	struct sw_error err;
 	char c;
 
@@ -248,8 +248,8 @@ static void a_port_is_free_once_its_socket_is_closed(void **state)
 	to.sin_port = htons(tcp.published);
 	client = socket(AF_INET, SOCK_STREAM, 0);
 	assert_int_equal(connect(client, (struct sockaddr *)&to, sizeof to), 0);
-	served = accept(fd, NULL, NULL);
-	close(served);
+	accepted = accept(fd, NULL, NULL);
+	close(accepted);
 	assert_int_equal(read(client, &c, 1), 0);
 	close(client);
 	close(fd);

@@ -37,7 +37,7 @@ enum {
 	SERVICE = 5,
 	ROUNDS = 10,
 	TASK = 7,
-	/* FD_SETSIZE: select aborts a process that waits for a higher descriptor */
+	/* FD_SETSIZE: a process aborts if it calls select on a higher descriptor */
 	SELECT_MAX = 1024,
 	TIMEOUT_MS = 10000,
 	SILENCE_MS = 500,
@@ -49,7 +49,7 @@ struct world {
 	struct net *net;
 	char dir[64];
 	char *netns[MAX_TASKS]; /* the namespaces of the tasks created so far */
-	size_t n;
+	size_t n_tasks;
 	bool closed;
 	unsigned applied, refused; /* how many versions of the view were applied or refused */
 };
@@ -60,7 +60,7 @@ static void run(const char *command)
 		fail_msg("%s", command);
 }
 
-static void on_applied(void *arg, uint64_t id, uint64_t version, const struct sw_error *err)
+static void net_on_applied(void *arg, uint64_t id, uint64_t version, const struct sw_error *err)
 {
 	struct world *w = arg;
 
@@ -74,7 +74,7 @@ static void world_init(struct world *w)
 	struct net_options o = {.prefix = "t",
 				.underlay = UNDERLAY,
 				.agent_port = AGENT_PORT,
-				.on_applied = on_applied};
+				.on_applied = net_on_applied};
 	struct sw_error err;
 
 	*w = (struct world){.dir = "/tmp/test-net-XXXXXX"};
@@ -90,55 +90,55 @@ static void world_init(struct world *w)
 	net_settle(w->net);
 }
 
-static void on_closed(void *arg)
+static void net_on_closed(void *arg)
 {
 	((struct world *)arg)->closed = true;
 }
 
 static void world_fini(struct world *w)
 {
-	net_destroy(w->net, on_closed, w);
+	net_destroy(w->net, net_on_closed, w);
 	uv_run(&w->loop, UV_RUN_DEFAULT);
 	assert_true(w->closed);
 	assert_int_equal(uv_loop_close(&w->loop), 0);
 	assert_int_equal(sw_remove_tree(w->dir, NULL), 0);
-	for (size_t i = 0; i < w->n; i++)
+	for (size_t i = 0; i < w->n_tasks; i++)
 		free(w->netns[i]);
 }
 
-static void on_created(void *arg, const char *netns, const struct sw_error *err)
+static void sandbox_on_created(void *arg, const char *netns, const struct sw_error *err)
 {
 	struct world *w = arg;
 
 	if (netns == NULL)
 		fail_msg("%s", err->msg);
-	w->netns[w->n++] = sw_strdup(netns);
+	w->netns[w->n_tasks++] = sw_strdup(netns);
 }
 
-static void run_in(const struct world *w, const char *command)
+static void run_in_last_task(const struct world *w, const char *command)
 {
-	char all[256];
+	char line[256];
 
-	snprintf(all, sizeof all, "nsenter --net=%s %s", w->netns[w->n - 1], command);
-	run(all);
+	snprintf(line, sizeof line, "nsenter --net=%s %s", w->netns[w->n_tasks - 1], command);
+	run(line);
 }
 
-/** The task joins the given network, or none if it is 0. */
+/** Creates a task in the given network, or in no network if it is 0. */
 static void make_task(struct world *w, uint64_t network)
 {
 	Pb__TaskNetwork n = PB__TASK_NETWORK__INIT;
 	const Pb__TaskNetwork *networks[] = {&n};
-	const struct net_sandbox s = {.task_id = TASK + w->n,
+	const struct net_sandbox s = {.task_id = TASK + w->n_tasks,
 				      .egress = true,
 				      .networks = networks,
 				      .n_networks = network != 0};
 
-	size_t before = w->n;
+	size_t before = w->n_tasks;
 
 	n.network_id = network;
 	n.address = SUBNET + 2;
-	net_sandbox_create(w->net, &s, on_created, w);
-	while (w->n == before)
+	net_sandbox_create(w->net, &s, sandbox_on_created, w);
+	while (w->n_tasks == before)
 		uv_run(&w->loop, UV_RUN_ONCE);
 }
 
@@ -147,7 +147,7 @@ static int task_socket(const struct world *w, int type)
 {
 	int home = ns_self(), ns, fd;
 
-	assert_int_equal(ns_open(w->netns[w->n - 1], &ns, NULL), 0);
+	assert_int_equal(ns_open(w->netns[w->n_tasks - 1], &ns, NULL), 0);
 	assert_int_equal(ns_enter(ns, NULL), 0);
 	fd = socket(AF_INET, type | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 	ns_return(home);
@@ -179,7 +179,7 @@ static int resolve(struct world *w)
 	return answer[3] & 15;
 }
 
-/* An agent has several descriptors for each container, and others may connect to it as often as they like. */
+/* An agent has several descriptors for each container, and clients may open any number of connections. */
 static void networking_works_with_a_thousand_open_files(void **state)
 {
 	struct rlimit limit = {4 * SELECT_MAX, 4 * SELECT_MAX};
@@ -240,14 +240,14 @@ static int try_connection(int fd, uint32_t address, uint16_t port, int ms)
 		.sin_family = AF_INET, .sin_port = htons(port), .sin_addr.s_addr = htonl(address)};
 	struct pollfd p = {.fd = fd, .events = POLLOUT};
 	socklen_t size = sizeof(int);
-	int e = EINPROGRESS;
+	int error = EINPROGRESS;
 
 	if (connect(p.fd, (struct sockaddr *)&to, sizeof to) < 0 && errno != EINPROGRESS)
-		e = errno;
+		error = errno;
 	else if (poll(&p, 1, ms) == 1)
-		getsockopt(p.fd, SOL_SOCKET, SO_ERROR, &e, &size);
+		getsockopt(p.fd, SOL_SOCKET, SO_ERROR, &error, &size);
 	close(p.fd);
-	return e;
+	return error;
 }
 
 /** Connects from the most recently created task to an address that answers. */
@@ -256,9 +256,9 @@ static int connect_to(const struct world *w, uint32_t address, uint16_t port)
 	return try_connection(task_socket(w, SOCK_STREAM), address, port, TIMEOUT_MS);
 }
 
-/* If a packet leaves before the rule for its virtual address exists, the kernel asks for that address by ARP,
- * and nobody answers. */
-static void a_name_is_answered_once_a_connection_would_succeed(void **state)
+/* If a packet leaves before the rule for its virtual address exists, the kernel sends an ARP request for that
+ * address, which is never answered. */
+static void a_name_resolves_only_once_its_address_is_reachable(void **state)
 {
 	struct world w;
 
@@ -283,10 +283,10 @@ static void a_sandbox_can_be_recreated_while_its_predecessor_is_being_removed(vo
 	make_task(&w, 0);
 	for (int i = 0; i < 3; i++) {
 		net_sandbox_remove(w.net, TASK);
-		w.n = 0;
+		w.n_tasks = 0;
 		free(w.netns[0]);
 		make_task(&w, 0); /* fails the test if it can't be made */
-		run_in(&w, "true");
+		run_in_last_task(&w, "true");
 	}
 	world_fini(&w);
 }
@@ -301,7 +301,7 @@ static void the_vxlan_port_and_the_broadcast_address_are_configured(void **state
 	world_init(&w);
 	feed_network(&w);
 	make_task(&w, NETWORK);
-	run_in(&w, "ip -4 addr | grep -q 'brd 10.8.8.255'");
+	run_in_last_task(&w, "ip -4 addr | grep -q 'brd 10.8.8.255'");
 	command = sw_asprintf("for n in $(find %s -type f); do nsenter --net=$n ip -d link "
 			      "2>/dev/null; done | grep -q 'dstport 4789'",
 			      w.dir);
@@ -350,8 +350,8 @@ static void an_encrypted_network_is_not_created_without_encryption(void **state)
 }
 
 /*
- * A packet addressed to the gateway's MAC address used to be forwarded regardless of which networks
- * the task had joined.
+ * A packet addressed to the gateway's MAC address must not be forwarded to a container that shares
+ * no network with the sender.
  */
 static void containers_do_not_reach_each_other_through_the_gateway(void **state)
 {
@@ -361,7 +361,7 @@ static void containers_do_not_reach_each_other_through_the_gateway(void **state)
 	world_init(&w);
 	make_task(&w, 0);
 	make_task(&w, 0);
-	run_in(&w, "ip route add 172.18.0.2 via 172.18.0.1");
+	run_in_last_task(&w, "ip route add 172.18.0.2 via 172.18.0.1");
 	assert_int_equal(connect_to(&w, GATEWAY + 1, 80), EHOSTUNREACH);
 	world_fini(&w);
 }
@@ -380,12 +380,12 @@ static void containers_do_not_reach_agents(void **state)
 	world_fini(&w);
 }
 
-/* Clients may use any source port. One in 64,000 used to get no answer. */
+/* Clients may use any source port. One in 64,000 happens to pick the agent's, and must still get an answer. */
 static void a_client_may_use_the_same_port_number_as_the_agent(void **state)
 {
-	struct sockaddr_in own = {.sin_family = AF_INET,
-				  .sin_port = htons(AGENT_PORT),
-				  .sin_addr.s_addr = htonl(UNDERLAY)};
+	struct sockaddr_in source = {.sin_family = AF_INET,
+				     .sin_port = htons(AGENT_PORT),
+				     .sin_addr.s_addr = htonl(UNDERLAY)};
 	struct world w;
 	int fd;
 
@@ -393,7 +393,7 @@ static void a_client_may_use_the_same_port_number_as_the_agent(void **state)
 	world_init(&w);
 	make_task(&w, 0);
 	fd = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-	assert_int_equal(bind(fd, (struct sockaddr *)&own, sizeof own), 0);
+	assert_int_equal(bind(fd, (struct sockaddr *)&source, sizeof source), 0);
 	assert_int_equal(try_connection(fd, GATEWAY + 1, 80, TIMEOUT_MS), ECONNREFUSED);
 	world_fini(&w);
 }
@@ -401,11 +401,11 @@ static void a_client_may_use_the_same_port_number_as_the_agent(void **state)
 /** The kernel activates interfaces with a delay when there are many. */
 static int connect_with_retries(const struct world *w, uint32_t address, uint16_t port)
 {
-	int e = EINPROGRESS;
+	int error = EINPROGRESS;
 
-	for (int tries = TIMEOUT_MS / SILENCE_MS; tries > 0 && e == EINPROGRESS; tries--)
-		e = try_connection(task_socket(w, SOCK_STREAM), address, port, SILENCE_MS);
-	return e;
+	for (int tries = TIMEOUT_MS / SILENCE_MS; tries > 0 && error == EINPROGRESS; tries--)
+		error = try_connection(task_socket(w, SOCK_STREAM), address, port, SILENCE_MS);
+	return error;
 }
 
 /* A bridge has at most 1,023 interfaces. */
@@ -415,10 +415,10 @@ static void more_than_a_thousand_containers_fit_on_a_node(void **state)
 
 	(void)state;
 	world_init(&w);
-	while (w.n < MAX_TASKS)
+	while (w.n_tasks < MAX_TASKS)
 		make_task(&w, 0);
 	assert_int_equal(connect_with_retries(&w, UNDERLAY, 80), ECONNREFUSED);
-	run_in(&w, "ip route add 172.18.0.2 via 172.18.0.1");
+	run_in_last_task(&w, "ip route add 172.18.0.2 via 172.18.0.1");
 	assert_int_equal(connect_to(&w, GATEWAY + 1, 80), EHOSTUNREACH);
 	world_fini(&w);
 }
@@ -427,7 +427,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(networking_works_with_a_thousand_open_files),
-		cmocka_unit_test(a_name_is_answered_once_a_connection_would_succeed),
+		cmocka_unit_test(a_name_resolves_only_once_its_address_is_reachable),
 		cmocka_unit_test(containers_do_not_reach_each_other_through_the_gateway),
 		cmocka_unit_test(a_sandbox_can_be_recreated_while_its_predecessor_is_being_removed),
 		cmocka_unit_test(the_vxlan_port_and_the_broadcast_address_are_configured),

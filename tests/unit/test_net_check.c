@@ -89,14 +89,14 @@ static const Pb__TaskState running = PB__TASK_STATE__TASK_RUNNING;
 
 static Pb__NetCheckReply *make_plan(struct world *w, const char *service)
 {
-	Pb__NetCheckRequest q = PB__NET_CHECK_REQUEST__INIT;
+	Pb__NetCheckRequest request = PB__NET_CHECK_REQUEST__INIT;
 	Pb__NetCheckReply *r = sw_new(Pb__NetCheckReply);
 	char *names[] = {(char *)service};
 
 	pb__net_check_reply__init(r);
-	q.services = names;
-	q.n_services = service != NULL;
-	if (ctl_plan_net_check(&w->control, &q, r, &w->err) != 0)
+	request.services = names;
+	request.n_services = service != NULL;
+	if (ctl_plan_net_check(&w->control, &request, r, &w->err) != 0)
 		fail_msg("%s", w->err.msg);
 	return r;
 }
@@ -186,11 +186,11 @@ static void a_port_bound_to_all_ipv4_addresses_is_probed_from_other_nodes(void *
 	expect_probes(w, "n1>n1 n1>n2 n2>n2 n2>n1");
 }
 
-static void probes_name_their_addresses(void **state)
+static void probes_carry_the_address_and_port_of_their_target(void **state)
 {
 	struct world *w = world_with_nodes(2, 0);
 	Pb__NetCheckReply *r;
-	Pb__ProbeRequest *q;
+	Pb__ProbeRequest *request;
 
 	(void)state;
 	add_service(w, 10, make_port(8080, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 1u << 1,
@@ -198,16 +198,16 @@ static void probes_name_their_addresses(void **state)
 	add_service(w, 11, make_port(5432, PB__PUBLISH_MODE__PUBLISH_INGRESS, "127.0.0.1"), 1u << 1,
 		    running);
 	r = make_plan(w, NULL);
-	q = ctl_probes_of(w->store, r, 0);
-	assert_int_equal(q->n_targets, 3);
-	assert_string_equal(q->targets[0]->address, "10.0.0.1");
-	assert_string_equal(q->targets[1]->address, "10.0.0.2");
-	assert_int_equal(q->targets[1]->port, 8080);
-	assert_false(q->targets[1]->own);
-	assert_string_equal(q->targets[2]->address, "127.0.0.1");
-	assert_int_equal(q->targets[2]->port, 5432);
-	assert_true(q->targets[2]->own);
-	msg_free(&q->base);
+	request = ctl_probes_of(w->store, r, 0);
+	assert_int_equal(request->n_targets, 3);
+	assert_string_equal(request->targets[0]->address, "10.0.0.1");
+	assert_string_equal(request->targets[1]->address, "10.0.0.2");
+	assert_int_equal(request->targets[1]->port, 8080);
+	assert_false(request->targets[1]->own);
+	assert_string_equal(request->targets[2]->address, "127.0.0.1");
+	assert_int_equal(request->targets[2]->port, 5432);
+	assert_true(request->targets[2]->own);
+	msg_free(&request->base);
 	msg_free(&r->base);
 	world_free(w);
 }
@@ -269,7 +269,7 @@ static void ports_that_are_not_probed_have_a_reason(void **state)
 static void the_check_can_be_limited_to_services(void **state)
 {
 	struct world *w = world_with_nodes(1, 0);
-	Pb__NetCheckRequest q = PB__NET_CHECK_REQUEST__INIT;
+	Pb__NetCheckRequest request = PB__NET_CHECK_REQUEST__INIT;
 	Pb__NetCheckReply *r;
 	char *unknown[] = {(char *)"nothing"};
 
@@ -279,12 +279,12 @@ static void the_check_can_be_limited_to_services(void **state)
 	r = make_plan(w, "s11");
 	assert_int_equal(r->n_ports, 1);
 	assert_int_equal(r->ports[0]->port, 81);
-	q.services = unknown;
-	q.n_services = 1;
+	request.services = unknown;
+	request.n_services = 1;
 	msg_free(&r->base);
 	r = sw_new(Pb__NetCheckReply);
 	pb__net_check_reply__init(r);
-	assert_int_equal(ctl_plan_net_check(&w->control, &q, r, &w->err), SW_ENOTFOUND);
+	assert_int_equal(ctl_plan_net_check(&w->control, &request, r, &w->err), SW_ENOTFOUND);
 	msg_free(&r->base);
 	world_free(w);
 }
@@ -322,7 +322,7 @@ static void results_of_a_large_cluster_fit_in_a_message(void **state)
 	enum { MANY = 1000 };
 	struct world *w = world_with_nodes(MANY, 0);
 	Pb__NetCheckReply *r;
-	size_t all = 0;
+	size_t total = 0;
 
 	(void)state;
 	for (uint64_t id = 10; id < 60; id++)
@@ -331,17 +331,17 @@ static void results_of_a_large_cluster_fit_in_a_message(void **state)
 	r = make_plan(w, NULL);
 	for (size_t i = 0; i < r->n_nodes; i++) {
 		for (size_t k = 0; k < r->nodes[i]->n_probes; k++) {
-			Pb__ProbeResult *x = sw_new(Pb__ProbeResult);
+			Pb__ProbeResult *result = sw_new(Pb__ProbeResult);
 
-			pb__probe_result__init(x);
-			x->outcome = PB__PROBE_OUTCOME__PROBE_FAILED;
-			x->us = 1000000;
-			msg_set_str(&x->error, "Network is unreachable");
-			r->nodes[i]->probes[k]->result = x;
+			pb__probe_result__init(result);
+			result->outcome = PB__PROBE_OUTCOME__PROBE_FAILED;
+			result->us = 1000000;
+			msg_set_str(&result->error, "Network is unreachable");
+			r->nodes[i]->probes[k]->result = result;
 		}
-		all += r->nodes[i]->n_probes;
+		total += r->nodes[i]->n_probes;
 	}
-	assert_int_equal(all, CTL_PROBES_MAX);
+	assert_int_equal(total, CTL_PROBES_MAX);
 	assert_in_range(protobuf_c_message_get_packed_size(&r->base), 1, 4 << 20);
 	msg_free(&r->base);
 	world_free(w);
@@ -356,7 +356,7 @@ int main(void)
 		cmocka_unit_test(host_ports_are_probed_where_a_task_runs),
 		cmocka_unit_test(a_port_bound_to_one_address_is_probed_only_locally),
 		cmocka_unit_test(a_port_bound_to_all_ipv4_addresses_is_probed_from_other_nodes),
-		cmocka_unit_test(probes_name_their_addresses),
+		cmocka_unit_test(probes_carry_the_address_and_port_of_their_target),
 		cmocka_unit_test(ports_that_are_not_probed_have_a_reason),
 		cmocka_unit_test(the_check_can_be_limited_to_services),
 		cmocka_unit_test(too_many_ports_are_reported),

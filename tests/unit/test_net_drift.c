@@ -16,9 +16,9 @@
 
 #include <cmocka.h>
 
-enum { NET = 77, LOCAL_ADDR = 0x0a000001, MINUTE = 60 /* ticks */ };
+enum { NET = 77, LOCAL_ADDR = 0x0a000001, TICKS_PER_MINUTE = 60 };
 
-/* The kernel threads are simulated: each order completes at once. */
+/* The applier threads are simulated: each order completes at once. */
 static struct {
 	void (*done)(void *arg, struct sync *s);
 	void *arg;
@@ -52,7 +52,8 @@ void applier_stop(struct applier *applier, void (*cb)(void *arg))
 	cb(w.arg);
 }
 
-static void on_applied(void *arg, uint64_t network, uint64_t version, const struct sw_error *err)
+static void net_on_applied(void *arg, uint64_t network, uint64_t version,
+			   const struct sw_error *err)
 {
 	(void)arg, (void)network, (void)version, (void)err;
 }
@@ -91,7 +92,7 @@ static int setup(void **state)
 				.node_id = 1,
 				.underlay = LOCAL_ADDR,
 				.underlay_mtu = 1500,
-				.on_applied = on_applied};
+				.on_applied = net_on_applied};
 	struct sw_error err;
 	struct net *n;
 
@@ -121,7 +122,7 @@ static void tick(struct net *n)
 
 static void the_whole_kernel_state_is_compared_within_a_minute(void **state)
 {
-	for (int i = 0; i < MINUTE; i++)
+	for (int i = 0; i < TICKS_PER_MINUTE; i++)
 		tick(*state);
 	assert_in_range(w.full_comparisons, 1, 4);
 }

@@ -6,7 +6,7 @@
  *
  * The test replaces the applier threads and the clock. After each line, it completes orders until
  * none is left. In files named kernel_*, the orders change the real kernel; in the others, they
- * succeed unless the file says otherwise. The commands are described at their functions, here and in
+ * succeed unless the file says otherwise. Each command is described above its function, here and in
  * lib/net_probe.h. A line of the form "in NS COMMAND" runs a shell command.
  */
 #include "base/fs.h"
@@ -34,7 +34,7 @@
 
 #include <cmocka.h>
 
-enum { NODES = 0x0a000000, ITEMS = 4, TEXT = 1 << 20, MAX_ORDERS = 100 };
+enum { NODE_SUBNET = 0x0a000000, MAX_ITEMS = 4, TEXT_MAX = 1 << 20, MAX_ORDERS = 100 };
 
 struct applier {
 	struct worker worker;
@@ -55,7 +55,7 @@ static struct world {
 #define PUT(...) sw_buf_addf(&w.out, __VA_ARGS__)
 #define IP(a)    addr_text(ADDR_IPV4, a).s
 
-static bool shows(const char *part)
+static bool is_shown(const char *part)
 {
 	return sw_strv_has(w.shown, part);
 }
@@ -92,9 +92,10 @@ static void put_network(const struct sync_net *n)
 static void put_box(const struct sync_box *b)
 {
 	PUT("%s %s", b->probe ? "create" : "check", sw_id(b->plan.task_id).s);
-	for (const struct plan_if *f = b->plan.ifs; f < b->plan.ifs + b->plan.n_ifs; f++)
-		PUT(", %s/%u mtu %u as %s on %s", IP(f->address), f->prefix, f->mtu, f->outer,
-		    f->bridge);
+	for (const struct plan_if *interface = b->plan.ifs; interface < b->plan.ifs + b->plan.n_ifs;
+	     interface++)
+		PUT(", %s/%u mtu %u as %s on %s", IP(interface->address), interface->prefix,
+		    interface->mtu, interface->outer, interface->bridge);
 	if (b->plan.gateway != 0)
 		PUT(", via %s", IP(b->plan.gateway));
 	PUT("%s\n", b->plan.ipv6 ? " with ipv6" : "");
@@ -122,51 +123,51 @@ static void put_ports(const struct sync *s)
 	}
 }
 
-static void put_update(const char *who, const char *text, const struct lb_flow *f, size_t n)
+static void put_update(const char *target, const char *text, const struct lb_flow *flows, size_t n)
 {
 	/* test_gate.c checks the fixed tables that precede this command. */
 	const char *rest = strstr(text, "add element inet gate identity ");
 
-	if (shows("updates"))
+	if (is_shown("updates"))
 		PUT("%s the rules of %s\n",
-		    strstr(text, "delete table") != NULL ? "replace" : "update", who);
-	if (shows("rules"))
+		    strstr(text, "delete table") != NULL ? "replace" : "update", target);
+	if (is_shown("rules"))
 		PUT("%s", rest != NULL ? rest : text);
-	for (size_t i = 0; i < n && shows("flows"); i++) {
-		PUT("end %s flows in %s:", f[i].all ? "all" : "UDP", who);
-		if (f[i].vip != 0)
-			PUT(" through %s", IP(f[i].vip));
-		if (f[i].backend != 0)
-			PUT(" to %s", IP(f[i].backend));
-		if (f[i].mask != 0)
-			PUT(" mark %#x/%#x", f[i].mark, f[i].mask);
-		if (f[i].port != 0)
-			PUT(" port %u", f[i].port);
+	for (size_t i = 0; i < n && is_shown("flows"); i++) {
+		PUT("end %s flows in %s:", flows[i].all ? "all" : "UDP", target);
+		if (flows[i].vip != 0)
+			PUT(" through %s", IP(flows[i].vip));
+		if (flows[i].backend != 0)
+			PUT(" to %s", IP(flows[i].backend));
+		if (flows[i].mask != 0)
+			PUT(" mark %#x/%#x", flows[i].mark, flows[i].mask);
+		if (flows[i].port != 0)
+			PUT(" port %u", flows[i].port);
 		PUT("\n");
 	}
 }
 
 static void put_order(const struct sync *s)
 {
-	if (shows("host") && !s->cleanup && !s->teardown)
+	if (is_shown("host") && !s->cleanup && !s->teardown)
 		put_host(s);
-	if (shows("wireguard") && s->wireguard.want)
+	if (is_shown("wireguard") && s->wireguard.want)
 		PUT("wireguard: number %u mtu %u\n%s", s->wireguard.number, s->wireguard.mtu,
 		    s->wireguard.text);
-	for (size_t i = 0; i < s->n_nets && shows("networks"); i++)
+	for (size_t i = 0; i < s->n_nets && is_shown("networks"); i++)
 		put_network(&s->nets[i]);
-	for (size_t i = 0; i < s->n_boxes && shows("boxes"); i++)
+	for (size_t i = 0; i < s->n_boxes && is_shown("boxes"); i++)
 		put_box(&s->boxes[i]);
 	for (size_t i = 0; i < s->n_lbs; i++)
 		put_update(sw_id(s->lbs[i].task_id).s, s->lbs[i].text, s->lbs[i].flows,
 			   s->lbs[i].n_flows);
-	if (s->gate.takeover != NULL && shows("updates"))
+	if (s->gate.takeover != NULL && is_shown("updates"))
 		PUT("try to take over the gate\n");
 	if (s->gate.text != NULL)
 		put_update("gate", s->gate.text, s->gate.flows, s->gate.n_flows);
-	if (shows("ports"))
+	if (is_shown("ports"))
 		put_ports(s);
-	for (size_t i = 0; i < s->n_drops && shows("removals"); i++)
+	for (size_t i = 0; i < s->n_drops && is_shown("removals"); i++)
 		PUT("remove %s, %s %u\n", s->drops[i].path, s->drops[i].box ? "offset" : "vni",
 		    s->drops[i].number);
 }
@@ -266,7 +267,7 @@ static void set_words(char ***list, const char *args)
 	*list = sw_strv_split(args, ' ');
 }
 
-/* PART...: selects what put_order and on_applied print from now on. */
+/* PART...: selects what put_order and net_on_applied print from now on. */
 static void run_show(char *args)
 {
 	set_words(&w.shown, args);
@@ -296,24 +297,24 @@ static void run_tick(char *args)
 	}
 }
 
-/* ---- the agent's life ---- */
+/* ---- opening, closing and status ---- */
 
-static void on_applied(void *arg, uint64_t id, uint64_t version, const struct sw_error *err)
+static void net_on_applied(void *arg, uint64_t id, uint64_t version, const struct sw_error *err)
 {
 	assert_ptr_equal(arg, &w);
-	if (err != NULL || shows("applied"))
+	if (err != NULL || is_shown("applied"))
 		PUT("version %u of %s: %s\n", (unsigned)version,
 		    id == PB__NETWORK_ID__NETWORK_INGRESS ? "ingress" : sw_id(id).s,
 		    err != NULL ? err->msg : "applied");
 }
 
-static void on_underlay(void *arg)
+static void net_on_underlay(void *arg)
 {
 	(void)arg;
 	PUT("the managers are told of MTU %u\n", net_underlay_mtu(w.net));
 }
 
-static void on_closed(void *arg)
+static void net_on_closed(void *arg)
 {
 	((struct world *)arg)->net = NULL;
 }
@@ -327,13 +328,13 @@ static void run_open(char *args)
 		.run_dir = "/run",
 		.prefix = sw_streq(key, "prefix") ? args : "t",
 		.node_id = 1,
-		.underlay = NODES + 1,
+		.underlay = NODE_SUBNET + 1,
 		.underlay_mtu = sw_streq(key, "mtu") ? (uint32_t)atoi(args) : 0,
 		.agent_port = 2378,
 		.egress_subnet = sw_streq(key, "subnet") ? args : NULL,
 		.upstream_dns = sw_streq(key, "dns") ? words : NULL,
-		.on_applied = on_applied,
-		.on_underlay = on_underlay,
+		.on_applied = net_on_applied,
+		.on_underlay = net_on_underlay,
 		.arg = &w,
 	};
 	struct sw_error err;
@@ -349,7 +350,7 @@ static void run_open(char *args)
 /* [destroy] */
 static void run_close(char *args)
 {
-	(*args != 0 ? net_destroy : net_close)(w.net, on_closed, &w);
+	(*args != 0 ? net_destroy : net_close)(w.net, net_on_closed, &w);
 	set_words(&w.held, "");
 	while (w.net != NULL)
 		complete_orders();
@@ -387,7 +388,7 @@ static void run_check_kernel(char *args)
 		PUT("%s drops\n", dropping[i]);
 }
 
-/* FOLDERS: sets where programs are looked for. */
+/* FOLDERS: sets the search path for programs. */
 static void run_path(char *args)
 {
 	setenv("PATH", args, 1);
@@ -438,7 +439,7 @@ static void run_node(char *args)
 
 	send_view(network, sw_asprintf("peers { node_id: %d number: %d address: %d wireguard_key: "
 				       "\"%d+/AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=\" %s }",
-				       n, n, NODES + n, n, args));
+				       n, n, NODE_SUBNET + n, n, args));
 }
 
 /* NETWORK NAME VIP [FIELDS] */
@@ -459,9 +460,10 @@ static void run_task(char *args)
 	int node = atoi(transcript_word(&args));
 	uint32_t address = parse_address(transcript_word(&args));
 
-	send_view(network, sw_asprintf("endpoints { task_id: %s service_id: %s service: %s "
-				       "node_id: %d node_address: %d address: %u ready: true %s }",
-				       id, service, service, node, NODES + node, address, args));
+	send_view(network,
+		  sw_asprintf("endpoints { task_id: %s service_id: %s service: %s "
+			      "node_id: %d node_address: %d address: %u ready: true %s }",
+			      id, service, service, node, NODE_SUBNET + node, address, args));
 }
 
 /* NETWORK COUNT: adds tasks of the service "many" on node 2. */
@@ -483,7 +485,7 @@ static void run_forget(char *args)
 
 /* ---- sandboxes ---- */
 
-static void on_created(void *arg, const char *netns, const struct sw_error *err)
+static void sandbox_on_created(void *arg, const char *netns, const struct sw_error *err)
 {
 	sw_autofree char *id = arg;
 
@@ -504,10 +506,11 @@ static struct net_port parse_port(Pb__Protocol protocol, char *text)
 static void declare_sandbox(char *args, bool keep)
 {
 	const char *id = transcript_word(&args), *path;
-	Pb__TaskNetwork networks[ITEMS];
-	const Pb__TaskNetwork *list[ITEMS] = {networks, networks + 1, networks + 2, networks + 3};
-	struct net_port ports[ITEMS];
-	char *dns[ITEMS];
+	Pb__TaskNetwork networks[MAX_ITEMS];
+	const Pb__TaskNetwork *list[MAX_ITEMS] = {networks, networks + 1, networks + 2,
+						  networks + 3};
+	struct net_port ports[MAX_ITEMS];
+	char *dns[MAX_ITEMS];
 	struct net_sandbox s = {.task_id = msg_text_id(id),
 				.networks = list,
 				.egress = true,
@@ -530,7 +533,7 @@ static void declare_sandbox(char *args, bool keep)
 				.network_id = msg_text_id(key), .address = parse_address(value)};
 	}
 	if (!keep) {
-		net_sandbox_create(w.net, &s, on_created, sw_strdup(id));
+		net_sandbox_create(w.net, &s, sandbox_on_created, sw_strdup(id));
 		return;
 	}
 	path = net_keep(w.net, &s);
@@ -595,7 +598,7 @@ static void run_line(struct transcript *t, const char *line)
 }
 
 /* The WireGuard programs are scripts, and the private key is Alice's from RFC 7748. */
-static const char setup[] =
+static const char setup_script[] =
 	"set -e; cd /run; mkdir bin\n"
 	"ip link set lo up mtu 1500; ip address add 10.0.0.1 dev lo\n"
 	"printf dwdtCnMYpX08FsFyUbJmRd9ML4frwJkqsXf7pR25LCo= >wire.key\n"
@@ -605,11 +608,12 @@ static const char setup[] =
 
 static void begin_file(const char *file)
 {
-	w = (struct world){.out = SW_BUF_INIT(TEXT), .kernel = sw_after(file, "kernel_") != NULL};
+	w = (struct world){.out = SW_BUF_INIT(TEXT_MAX),
+			   .kernel = sw_after(file, "kernel_") != NULL};
 	assert_int_equal(unshare(CLONE_NEWNET), 0);
 	assert_int_equal(mount("tmpfs", "/run", "tmpfs", 0, NULL), 0);
 	setenv("PATH", "/run/bin:/usr/sbin:/usr/bin:/sbin:/bin", 1);
-	assert_int_equal(system(setup), 0);
+	assert_int_equal(system(setup_script), 0);
 	assert_int_equal(uv_loop_init(&w.loop), 0);
 	probe_begin(&w.loop, &w.out);
 }

@@ -1,5 +1,5 @@
 // links: overlay
-/* The orders that the kernel thread is given for a network. */
+/* The orders that the agent hands to the applier thread, and how it handles their results. */
 #include "base/mem.h"
 #include "base/str.h"
 #include "overlay/net_internal.h"
@@ -80,7 +80,7 @@ static void a_network_waits_until_its_predecessor_is_removed(void **state)
 {
 	static const struct {
 		uint64_t number;
-		enum removal_kind what;
+		enum removal_kind kind;
 		bool waits;
 	} rows[] = {{VNI, REMOVAL_VNI, true},
 		    /* left by an earlier run, so it may have any VNI */
@@ -91,7 +91,7 @@ static void a_network_waits_until_its_predecessor_is_removed(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		struct omap_key k = {rows[i].number, rows[i].what};
+		struct omap_key k = {rows[i].number, rows[i].kind};
 		struct world w;
 
 		world_init(&w);
@@ -200,12 +200,12 @@ static void a_network_does_not_count_as_applied_if_a_sandbox_failed(void **state
 	world_fini(&w);
 }
 
-static void on_underlay(void *arg)
+static void net_on_underlay(void *arg)
 {
 	++*(unsigned *)arg;
 }
 
-/* The other nodes must be notified: overlays use the smallest underlay MTU. */
+/* The other nodes must be notified, because overlays use the smallest underlay MTU. */
 static void a_new_underlay_mtu_is_reported(void **state)
 {
 	unsigned reported = 0;
@@ -213,7 +213,7 @@ static void a_new_underlay_mtu_is_reported(void **state)
 			  .mtu = 1500,
 			  .smallest_mtu = 1500,
 			  .closing = true,
-			  .on_underlay = on_underlay,
+			  .on_underlay = net_on_underlay,
 			  .arg = &reported};
 
 	(void)state;
@@ -286,7 +286,8 @@ static void balancing_rules_are_written_again_after_a_failure_or_a_foreign_chang
 	world_fini(&w);
 }
 
-static void on_applied(void *arg, uint64_t network, uint64_t version, const struct sw_error *err)
+static void net_on_applied(void *arg, uint64_t network, uint64_t version,
+			   const struct sw_error *err)
 {
 	(void)network, (void)version;
 	*(int *)arg = err != NULL ? err->code : 1;
@@ -310,7 +311,7 @@ static void a_failed_gate_update_is_retried_and_acknowledged_once(void **state)
 	omap_set(&w.net.networks, omap_id(PB__NETWORK_ID__NETWORK_INGRESS), &w.network);
 	w.net.gate = gate_new(gate_local_address, &w.net);
 	w.net.run_dir = "/nonexistent";
-	w.net.on_applied = on_applied;
+	w.net.on_applied = net_on_applied;
 	w.net.arg = &reported;
 	w.net.host.number = 1;
 	put_peer(&w.seen, 1, LOCAL_ADDR);

@@ -1,5 +1,5 @@
 // links: overlay
-/* Sandboxes whose networks the managers never describe. Needs root. */
+/* Sandboxes time out if the managers never send a view of their networks. Needs root. */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "overlay/net.h"
@@ -21,7 +21,7 @@ enum { SANDBOXES = 5, TICK_MS = 1000, WAIT_MS = 30000 };
 static unsigned callbacks;
 static bool closed;
 
-static void on_created(void *arg, const char *netns, const struct sw_error *err)
+static void sandbox_on_created(void *arg, const char *netns, const struct sw_error *err)
 {
 	(void)arg;
 	assert_null(netns);
@@ -29,13 +29,13 @@ static void on_created(void *arg, const char *netns, const struct sw_error *err)
 	callbacks++;
 }
 
-static void on_closed(void *arg)
+static void net_on_closed(void *arg)
 {
 	(void)arg;
 	closed = true;
 }
 
-static void on_timeout(uv_timer_t *t)
+static void timer_on_timeout(uv_timer_t *t)
 {
 	*(bool *)t->data = true;
 }
@@ -48,7 +48,7 @@ static void tick(uv_loop_t *loop)
 
 	uv_timer_init(loop, &t);
 	t.data = &timed_out;
-	uv_timer_start(&t, on_timeout, TICK_MS + TICK_MS / 2, 0);
+	uv_timer_start(&t, timer_on_timeout, TICK_MS + TICK_MS / 2, 0);
 	while (!timed_out)
 		uv_run(loop, UV_RUN_ONCE);
 	uv_close((uv_handle_t *)&t, NULL);
@@ -79,7 +79,7 @@ static void all_overdue_sandboxes_fail_at_once(void **state)
 	for (uint64_t i = 1; i <= SANDBOXES; i++) {
 		const struct net_sandbox s = {.task_id = i, .networks = networks, .n_networks = 1};
 
-		net_sandbox_create(net, &s, on_created, NULL);
+		net_sandbox_create(net, &s, sandbox_on_created, NULL);
 	}
 	fake_now_ms += WAIT_MS;
 	tick(&loop);
@@ -87,7 +87,7 @@ static void all_overdue_sandboxes_fail_at_once(void **state)
 	fake_now_ms++;
 	tick(&loop);
 	assert_int_equal(callbacks, SANDBOXES);
-	net_destroy(net, on_closed, NULL);
+	net_destroy(net, net_on_closed, NULL);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_true(closed);
 	assert_int_equal(uv_loop_close(&loop), 0);

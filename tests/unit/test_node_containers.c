@@ -15,7 +15,7 @@ enum { SERVICE_TASK = 1, PLAIN_TASK, TASKS = PLAIN_TASK };
 static Pb__Container *containers[TASKS];
 static struct call_env env;
 /* A log of the calls to the tasks and of the replies to the caller. */
-static struct sw_buf seen = SW_BUF_INIT(1 << 20);
+static struct sw_buf trace = SW_BUF_INIT(1 << 20);
 
 bool tasks_describe_next(const struct tasks *tasks, uint64_t after, Pb__Container *ret)
 {
@@ -52,22 +52,22 @@ struct rt_container *tasks_created_container(const struct tasks *tasks, uint64_t
 int tasks_start(struct tasks *tasks, uint64_t task, struct sw_error *err)
 {
 	(void)tasks, (void)task, (void)err;
-	sw_buf_adds(&seen, "start;");
+	sw_buf_adds(&trace, "start;");
 	return 0;
 }
 
-int tasks_stop(struct tasks *tasks, uint64_t task, int signal, int64_t grace_ms, bool again,
+int tasks_stop(struct tasks *tasks, uint64_t task, int signal, int64_t grace_ms, bool restart,
 	       struct sw_error *err)
 {
 	(void)tasks, (void)task, (void)err;
-	sw_buf_addf(&seen, "%s %d %d;", again ? "restart" : "stop", signal, (int)grace_ms);
+	sw_buf_addf(&trace, "%s %d %d;", restart ? "restart" : "stop", signal, (int)grace_ms);
 	return 0;
 }
 
 int tasks_kill(struct tasks *tasks, uint64_t task, int signal, struct sw_error *err)
 {
 	(void)tasks, (void)task, (void)err;
-	sw_buf_addf(&seen, "kill %d;", signal);
+	sw_buf_addf(&trace, "kill %d;", signal);
 	return 0;
 }
 
@@ -75,12 +75,12 @@ int rt_attach_resize(const struct rt_container *c, unsigned rows, unsigned colum
 		     struct sw_error *err)
 {
 	(void)c, (void)err;
-	sw_buf_addf(&seen, "resize %ux%u;", columns, rows);
+	sw_buf_addf(&trace, "resize %ux%u;", columns, rows);
 	return 0;
 }
 
 enum { LIST, ACT, EVENTS };
-static const struct rpc_method served[] = {
+static const struct rpc_method server_methods[] = {
 	{"/test.T/List", &pb__containers_request__descriptor, &pb__containers_reply__descriptor,
 	 RPC_UNARY, MEMBERS, RPC_ANY_MANAGER, containers_on_list},
 	{"/test.T/Act", &pb__container_act_request__descriptor,
@@ -103,55 +103,56 @@ static void note_event(const Pb__WatchEvent *m)
 		assert_non_null(msg_kv_get(e->attributes, e->n_attributes, "image"));
 	}
 	if (m->action == PB__WATCH_EVENT__ACTION__SYNC)
-		sw_buf_adds(&seen, "sync;");
+		sw_buf_adds(&trace, "sync;");
 	else
-		sw_buf_addf(&seen, "%s %s %s;", e->name, e->action,
+		sw_buf_addf(&trace, "%s %s %s;", e->name, e->action,
 			    msg_kv_get(e->attributes, e->n_attributes, "exitCode") ?: "-");
 }
 
-static void on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void stream_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__ContainersReply *list = (const Pb__ContainersReply *)m;
 	const Pb__ContainerActReply *act = (const Pb__ContainerActReply *)m;
 
 	(void)s;
 	((struct world *)arg)->messages++;
-	if (m->descriptor == served[EVENTS].out)
+	if (m->descriptor == server_methods[EVENTS].out)
 		note_event((const Pb__WatchEvent *)m);
-	if (m->descriptor == served[ACT].out && act->done)
-		sw_buf_addf(&seen, "done %d", act->exit_code);
-	for (size_t i = 0; m->descriptor == served[LIST].out && i < list->n_containers; i++)
-		sw_buf_addf(&seen, "%d", (int)list->containers[i]->assignment->task->id);
-	if (m->descriptor == served[LIST].out) {
+	if (m->descriptor == server_methods[ACT].out && act->done)
+		sw_buf_addf(&trace, "done %d", act->exit_code);
+	for (size_t i = 0; m->descriptor == server_methods[LIST].out && i < list->n_containers; i++)
+		sw_buf_addf(&trace, "%d", (int)list->containers[i]->assignment->task->id);
+	if (m->descriptor == server_methods[LIST].out) {
 		assert_int_equal(list->n_networks, 2); /* the ingress network is left out */
-		sw_buf_adds(&seen, list->more ? " and more" : "");
+		sw_buf_adds(&trace, list->more ? " and more" : "");
 	}
 }
 
 /* Returns after the first message, or the end of the call. */
 static void call_method(struct world *w, int method, const char *text)
 {
-	static const struct rpc_stream_ops ops = {.on_message = on_message, .on_end = cli_on_end};
-	sw_automsg ProtobufCMessage *q = msg_text_read(served[method].in, text);
-	struct rpc_stream *s = rpc_call(w->channel, &served[method], 0, &ops, w);
+	static const struct rpc_stream_ops ops = {.on_message = stream_on_message,
+						  .on_end = cli_on_end};
+	sw_automsg ProtobufCMessage *request = msg_text_read(server_methods[method].in, text);
+	struct rpc_stream *s = rpc_call(w->channel, &server_methods[method], 0, &ops, w);
 
-	sw_buf_reset(&seen);
+	sw_buf_reset(&trace);
 	w->messages = w->ends = 0;
-	assert_true(rpc_stream_send(s, q));
+	assert_true(rpc_stream_send(s, request));
 	rpc_stream_half_close(s);
 	while (w->messages + w->ends == 0)
 		uv_run(&w->loop, UV_RUN_ONCE);
 }
 
-static const char *outcome(struct world *w)
+static const char *wait_for_outcome(struct world *w)
 {
 	run_until(w, &w->ends, 1);
-	return w->end.code != 0 ? sw_code_name(w->end.code) : sw_buf_str(&seen);
+	return w->end.code != 0 ? sw_code_name(w->end.code) : sw_buf_str(&trace);
 }
 
 static int fixture_setup(void **state)
 {
-	static const struct rpc_table tables[] = {{served, &env}, {0}};
+	static const struct rpc_table tables[] = {{server_methods, &env}, {0}};
 	int rc = setup(state);
 	struct world *w = *state;
 
@@ -193,7 +194,7 @@ static void a_name_takes_precedence_over_an_id_prefix(void **state)
 
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		call_method(*state, LIST, rows[i][0]);
-		assert_string_equal(outcome(*state), rows[i][1]);
+		assert_string_equal(wait_for_outcome(*state), rows[i][1]);
 	}
 }
 
@@ -234,7 +235,7 @@ static void an_action_is_answered_when_it_has_taken_effect(void **state)
 			status->exit_code++;
 			journal_add(env.journal, rows[i].task, events[k]);
 		}
-		assert_string_equal(outcome(*state), rows[i].want);
+		assert_string_equal(wait_for_outcome(*state), rows[i].want);
 	}
 }
 
@@ -242,10 +243,10 @@ static void a_start_request_fails_if_its_container_fails(void **state)
 {
 	call_method(*state, ACT, "task_id: 0000000000002 verb: VERB_START");
 	journal_add(env.journal, PLAIN_TASK, TASK_EVENT_FAIL);
-	assert_string_equal(outcome(*state), "SW_EPRECOND");
+	assert_string_equal(wait_for_outcome(*state), "SW_EPRECOND");
 	call_method(*state, ACT, "task_id: 0000000000002 verb: VERB_START");
 	journal_add(env.journal, PLAIN_TASK, TASK_EVENT_DESTROY);
-	assert_string_equal(outcome(*state), "SW_EPRECOND");
+	assert_string_equal(wait_for_outcome(*state), "SW_EPRECOND");
 }
 
 static void readers_get_new_events_and_can_ask_for_recent_ones(void **state)
@@ -259,28 +260,28 @@ static void readers_get_new_events_and_can_ask_for_recent_ones(void **state)
 	journal_add(env.journal, PLAIN_TASK, TASK_EVENT_START);
 	journal_add(env.journal, PLAIN_TASK, TASK_EVENT_DIE);
 	run_until(w, &w->messages, 3);
-	assert_string_equal(sw_buf_str(&seen), "sync;00 start -;00 die 0;");
+	assert_string_equal(sw_buf_str(&trace), "sync;00 start -;00 die 0;");
 	call_method(w, EVENTS, "past: true");
-	while (!sw_ends_with(sw_buf_str(&seen), "sync;"))
+	while (!sw_ends_with(sw_buf_str(&trace), "sync;"))
 		uv_run(&w->loop, UV_RUN_ONCE);
-	assert_true(sw_ends_with(sw_buf_str(&seen), "00 die 0;sync;"));
+	assert_true(sw_ends_with(sw_buf_str(&trace), "00 die 0;sync;"));
 	assert_in_range(w->messages, 100, 500);
 }
 
-static void a_long_list_comes_in_pages(void **state)
+static void a_long_list_is_paginated(void **state)
 {
 	containers[0]->status->message = sw_asprintf("%300000s", "");
 	call_method(*state, LIST, "");
-	assert_string_equal(outcome(*state), "1 and more");
+	assert_string_equal(wait_for_outcome(*state), "1 and more");
 }
 
 static void a_container_is_found_by_its_hostname(void **state)
 {
 	msg_text_edit(containers[1], "assignment { task { id: 1xyzxyzxyzxyz } }");
 	call_method(*state, LIST, "ref: 1xyzxyzxyzxy");
-	assert_null(strstr(outcome(*state), "SW_"));
+	assert_null(strstr(wait_for_outcome(*state), "SW_"));
 	call_method(*state, LIST, "ref: 1xyz");
-	assert_string_equal(outcome(*state), "SW_ENOTFOUND");
+	assert_string_equal(wait_for_outcome(*state), "SW_ENOTFOUND");
 }
 
 static void events_have_the_same_names_as_in_docker(void **state)
@@ -291,7 +292,7 @@ static void events_have_the_same_names_as_in_docker(void **state)
 	for (enum task_event e = TASK_EVENT_CREATE; e <= TASK_EVENT_DESTROY; e++)
 		journal_add(env.journal, PLAIN_TASK, e);
 	run_until(w, &w->messages, 10);
-	assert_string_equal(sw_buf_str(&seen),
+	assert_string_equal(sw_buf_str(&trace),
 			    "sync;00 create -;00 start -;00 health_status: healthy -;"
 			    "00 health_status: unhealthy -;00 kill -;00 stop -;00 oom -;"
 			    "00 die 0;00 destroy -;");
@@ -308,7 +309,7 @@ int main(void)
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(readers_get_new_events_and_can_ask_for_recent_ones,
 						fixture_setup, fixture_teardown),
-		cmocka_unit_test_setup_teardown(a_long_list_comes_in_pages, fixture_setup,
+		cmocka_unit_test_setup_teardown(a_long_list_is_paginated, fixture_setup,
 						fixture_teardown),
 		cmocka_unit_test_setup_teardown(a_container_is_found_by_its_hostname, fixture_setup,
 						fixture_teardown),

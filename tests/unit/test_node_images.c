@@ -5,10 +5,10 @@
  * fake registry (lib/registry.h). In the transcripts in data/node (lib/transcript.h) a line "$
  * ImageTag source: "a"" is a call, and below it are its replies, or "! CODE message".
  *
- * Archives that come back are kept, and the next ImageLoad sends the last one. The initial archive
- * holds the file "a" ("one") and also serves as the build context. HOST is the registry's address,
+ * Archives in replies are kept, and the next ImageLoad sends the last one. The initial archive
+ * contains the file "a" ("one") and also serves as the build context. HOST is the registry's address,
  * AUTH its credentials, and #1 the first digest that appeared. "drop NAME" removes a file from the
- * kept archive, and "be WORKER" or "be MANAGER" puts the node into a cluster. It can also be LOCKED,
+ * kept archive, and "be WORKER" or "be MANAGER" puts the node into a cluster. "be" also accepts LOCKED,
  * LEAVING or STOPPED. "cache ID" leaves a small cache folder, as RUN --mount=type=cache does.
  */
 #include "agent/local.h"
@@ -37,7 +37,7 @@
 
 #include <cmocka.h>
 
-enum { LIMIT_MS = 20000, MAX_BYTES = 1 << 20, HEX = 64, BLOCK = 512 };
+enum { LIMIT_MS = 20000, MAX_BYTES = 1 << 20, DIGEST_DIGITS = 64, TAR_BLOCK = 512 };
 
 static char content[300000]; /* too large for one message */
 
@@ -51,7 +51,7 @@ static struct {
 	struct rpc_tls *tls;
 	struct net *net;
 	struct sw_rand rand;
-	struct session *session; /* never started: no manager is told */
+	struct session *session; /* never started, so no manager is notified */
 	struct images_env env;
 	struct local_env local;
 	struct img_registry_host host;
@@ -84,11 +84,11 @@ static char *mask_varying(const char *s)
 
 		if (rest == NULL)
 			rest = s;
-		if (strspn(rest, "0123456789abcdef") == HEX) {
-			sw_autofree char *digest = sw_strndup(rest, HEX);
+		if (strspn(rest, "0123456789abcdef") == DIGEST_DIGITS) {
+			sw_autofree char *digest = sw_strndup(rest, DIGEST_DIGITS);
 
 			sw_buf_addf(&b, "#%u", digest_number(digest));
-			s = rest + HEX;
+			s = rest + DIGEST_DIGITS;
 		} else if (rest != s && strspn(rest, "0123456789abcdef") == 12) {
 			sw_buf_adds(&b, "#…"); /* compressed digests vary by library */
 			s = rest + 12;
@@ -151,7 +151,7 @@ static char *expand_placeholders(const char *s)
 
 /* ---- archives ---- */
 
-static int keep_bytes(void *ctx, const void *p, size_t n, struct sw_error *err)
+static int append_to_archive(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
 	(void)ctx, (void)err;
 	assert_true(sw_buf_add(&w.archive, p, n));
@@ -162,24 +162,26 @@ static void make_archive(void)
 {
 	sw_autofree char *dir = sw_asprintf("%s/files", w.top), *path = sw_asprintf("%s/a", dir);
 	struct img_pack_result r;
-	struct sw_error e;
+	struct sw_error err;
 
 	assert_int_equal(mkdir(dir, 0755), 0);
-	assert_int_equal(sw_write_file_fast(path, content, strlen(content), 0644, &e), 0);
-	assert_int_equal(img_pack(dir, 0, NULL, keep_bytes, NULL, &r, &e), 0);
+	assert_int_equal(sw_write_file_fast(path, content, strlen(content), 0644, &err), 0);
+	assert_int_equal(img_pack(dir, 0, NULL, append_to_archive, NULL, &r, &err), 0);
 }
 
 static size_t entry_size(const char *head)
 {
-	return BLOCK + (strtoul(head + 124, NULL, 8) + BLOCK - 1) / BLOCK * BLOCK;
+	/* A tar header has the file's size at offset 124, in octal. */
+	return TAR_BLOCK + (strtoul(head + 124, NULL, 8) + TAR_BLOCK - 1) / TAR_BLOCK * TAR_BLOCK;
 }
 
 static void put_archive(void)
 {
 	sw_buf_adds(&w.result, "an archive with");
-	for (size_t at = 0; at + BLOCK <= w.archive.len && w.archive.data[at] != 0;) {
-		sw_buf_addf(&w.result, " %.100s", w.archive.data + at);
-		at += entry_size(w.archive.data + at);
+	for (size_t offset = 0;
+	     offset + TAR_BLOCK <= w.archive.len && w.archive.data[offset] != 0;) {
+		sw_buf_addf(&w.result, " %.100s", w.archive.data + offset);
+		offset += entry_size(w.archive.data + offset);
 	}
 	sw_buf_addc(&w.result, '\n');
 }
@@ -197,12 +199,12 @@ static void add_cache(const char *id)
 
 static void drop_file(const char *name)
 {
-	size_t at = 0, n;
+	size_t offset = 0, n;
 
-	while (!sw_streq(w.archive.data + at, name))
-		at += entry_size(w.archive.data + at);
-	n = entry_size(w.archive.data + at);
-	memmove(w.archive.data + at, w.archive.data + at + n, w.archive.len - at - n);
+	while (!sw_streq(w.archive.data + offset, name))
+		offset += entry_size(w.archive.data + offset);
+	n = entry_size(w.archive.data + offset);
+	memmove(w.archive.data + offset, w.archive.data + offset + n, w.archive.len - offset - n);
 	w.archive.len -= n;
 }
 
@@ -249,7 +251,7 @@ static void send_needed(struct rpc_stream *s, const Pb__BuildNeed *need)
 
 /* ---- calls ---- */
 
-static void on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void stream_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__BuildEvent *event = (const Pb__BuildEvent *)m;
 	const ProtobufCBinaryData *data = NULL;
@@ -262,7 +264,7 @@ static void on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *ar
 		if (!*(bool *)arg)
 			sw_buf_reset(&w.archive);
 		*(bool *)arg = true;
-		(void)!keep_bytes(NULL, data->data, data->len, NULL);
+		(void)!append_to_archive(NULL, data->data, data->len, NULL);
 	} else if (m->descriptor == &pb__build_event__descriptor && event->need != NULL) {
 		send_needed(s, event->need);
 	} else {
@@ -271,7 +273,7 @@ static void on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *ar
 	}
 }
 
-static void on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void stream_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	(void)s;
 	if (*(bool *)arg)
@@ -281,13 +283,13 @@ static void on_end(struct rpc_stream *s, const struct sw_error *status, void *ar
 	w.ended = true;
 }
 
-static void on_closed(void *arg)
+static void handle_on_closed(void *arg)
 {
 	(void)arg;
 	w.closed = true;
 }
 
-static void on_timeout(uv_timer_t *t)
+static void call_on_timeout(uv_timer_t *t)
 {
 	(void)t;
 	fprintf(stderr, "a call took more than %d ms\n", LIMIT_MS);
@@ -375,22 +377,23 @@ static void set_role(const char *role)
 
 static void send_request(struct rpc_stream *s, const struct rpc_method *m, const char *text)
 {
-	ProtobufCMessage *q = msg_text_read(m->in, text);
+	ProtobufCMessage *request = msg_text_read(m->in, text);
 
 	if (m->in == &pb__image_load_request__descriptor)
-		((Pb__ImageLoadRequest *)q)->data = (ProtobufCBinaryData){
+		((Pb__ImageLoadRequest *)request)->data = (ProtobufCBinaryData){
 			w.archive.len, sw_memdup(w.archive.data, w.archive.len)};
-	assert_true(rpc_stream_send(s, q));
-	msg_free(q);
+	assert_true(rpc_stream_send(s, request));
+	msg_free(request);
 	if (m->in == &pb__build_request__descriptor)
 		send_entries(s);
 	else
 		rpc_stream_half_close(s);
 }
 
-static void call(struct transcript *t, const char *line)
+static void run_line(struct transcript *t, const char *line)
 {
-	static const struct rpc_stream_ops ops = {.on_message = on_message, .on_end = on_end};
+	static const struct rpc_stream_ops ops = {.on_message = stream_on_message,
+						  .on_end = stream_on_end};
 	const struct rpc_channel_options o = {.address = w.address};
 	sw_autofree char *name = NULL, *text = expand_placeholders(line), *masked = NULL;
 	struct rpc_channel *channel;
@@ -408,7 +411,7 @@ static void call(struct transcript *t, const char *line)
 		return;
 	}
 	uv_update_time(&w.loop);
-	uv_timer_start(&w.timeout, on_timeout, LIMIT_MS, 0);
+	uv_timer_start(&w.timeout, call_on_timeout, LIMIT_MS, 0);
 	channel = rpc_channel_new(&w.loop, &o);
 	name = sw_strndup(words, strcspn(words, " "));
 	m = method_of(name);
@@ -417,7 +420,7 @@ static void call(struct transcript *t, const char *line)
 		     words + strlen(name));
 	while (!w.ended)
 		uv_run(&w.loop, UV_RUN_ONCE);
-	rpc_channel_close(channel, on_closed, NULL);
+	rpc_channel_close(channel, handle_on_closed, NULL);
 	while (!w.closed)
 		uv_run(&w.loop, UV_RUN_ONCE);
 	masked = mask_varying(sw_buf_str(&w.result));
@@ -434,7 +437,7 @@ static void begin_file(const char *file)
 
 static void image_calls_behave_as_in_their_transcripts(void **state)
 {
-	static const struct transcript_ops ops = {.begin = begin_file, .run = call};
+	static const struct transcript_ops ops = {.begin = begin_file, .run = run_line};
 
 	(void)state;
 	assert_int_equal(transcripts_replay("node", &ops), 0);
@@ -447,10 +450,11 @@ static void start_server(void)
 					   {peer_methods, &w.env},
 					   {0}};
 	const struct rpc_server_options o = {.tables = tables};
-	struct sw_error e;
+	struct sw_error err;
 
 	w.server = rpc_server_new(&w.loop, &o);
-	assert_int_equal(rpc_server_listen_unix(w.server, strchr(w.address, ':') + 1, 0600, &e), 0);
+	assert_int_equal(rpc_server_listen_unix(w.server, strchr(w.address, ':') + 1, 0600, &err),
+			 0);
 }
 
 static int setup(void **state)
@@ -462,7 +466,7 @@ static int setup(void **state)
 	struct image_gc_env gc = {.loop = &w.loop};
 	sw_autofree char *store = NULL, *volumes = NULL, *volume = NULL;
 	static struct join_env join;
-	struct sw_error e;
+	struct sw_error err;
 
 	(void)state;
 	if (geteuid() != 0) {
@@ -494,7 +498,7 @@ static int setup(void **state)
 				    .runtime = "/bin/false",
 				    .shim = "/bin/false",
 				    .cgroup_parent = "none"};
-	assert_int_equal(img_store_open(store, &w.env.store, &e), 0);
+	assert_int_equal(img_store_open(store, &w.env.store, &err), 0);
 	gc.session = peers.session = w.session = session_new(&session);
 	gc.store = peers.store = w.env.store;
 	gc.state_dir = w.top;
@@ -509,9 +513,9 @@ static int setup(void **state)
 				     .leave = leave};
 	w.id.managers = sw_strv_split("m:1 m:2", ' ');
 	join = (struct join_env){.loop = &w.loop, .id = &w.id};
-	assert_int_equal(vol_open(volumes, &w.local.volumes, &e), 0);
+	assert_int_equal(vol_open(volumes, &w.local.volumes, &err), 0);
 	volume = sw_asprintf("%s/data/_data", volumes);
-	assert_int_equal(sw_mkdir_p(volume, 0755, &e), 0);
+	assert_int_equal(sw_mkdir_p(volume, 0755, &err), 0);
 	w.env.peers = peers_new(&peers);
 	w.env.gc = image_gc_new(&gc);
 	puller.registries = w.registries;
@@ -524,15 +528,15 @@ static int setup(void **state)
 static int teardown(void **state)
 {
 	sw_autofree char *secrets = sw_asprintf("%s/build/secrets", w.top);
-	struct sw_error e;
+	struct sw_error err;
 
 	(void)state;
 	w.closed = false;
-	rpc_server_close(w.server, 0, on_closed, NULL);
+	rpc_server_close(w.server, 0, handle_on_closed, NULL);
 	while (!w.closed)
 		uv_run(&w.loop, UV_RUN_ONCE);
 	w.closed = false;
-	img_puller_close(w.env.puller, on_closed, NULL);
+	img_puller_close(w.env.puller, handle_on_closed, NULL);
 	while (!w.closed)
 		uv_run(&w.loop, UV_RUN_ONCE);
 	registry_stop();
@@ -541,7 +545,7 @@ static int teardown(void **state)
 	sw_buf_fini(&w.archive);
 	sw_buf_fini(&w.result);
 	umount2(secrets, MNT_DETACH);
-	return sw_remove_tree(w.top, &e);
+	return sw_remove_tree(w.top, &err);
 }
 
 int main(void)

@@ -46,25 +46,25 @@ static Pb__NodeDescription *describe(void *arg)
 	return msg_new(&pb__node_description__descriptor);
 }
 
-static void on_attached(void *arg)
+static void session_on_attached(void *arg)
 {
 	(void)arg;
 	script_note("attached");
 }
 
-static void on_distrusted(void *arg)
+static void session_on_distrusted(void *arg)
 {
 	(void)arg;
 	script_note("distrusted");
 }
 
-static void on_assign(void *arg, const Pb__Assignments *m)
+static void session_on_assign(void *arg, const Pb__Assignments *m)
 {
 	(void)arg;
 	script_note("assignments %d", (int)m->version);
 }
 
-static void on_roster(void *arg, const Pb__Roster *m, const Pb__Autolock *autolock)
+static void session_on_roster(void *arg, const Pb__Roster *m, const Pb__Autolock *autolock)
 {
 	(void)arg;
 	script_note("roster %d, key %s", (int)m->index, autolock->key);
@@ -153,16 +153,16 @@ void http_reply_text(struct http_request *r, int status, const char *text)
 	script_note("> %d %s", status, text);
 }
 
-/* Comments and the release are left out. */
+/* Prints the metrics without comments. A line is cut at its labels, which omits the release. */
 void http_reply(struct http_request *r, int status, const char *type, const void *p, size_t n)
 {
 	sw_autofree char *text = sw_strndup(p, n);
 	sw_autostrv char **lines = sw_strv_split(text, '\n');
 
 	http_reply_text(r, status, type);
-	for (char **l = lines; *l != NULL; l++)
-		if (**l != '#' && **l != 0)
-			script_note("> %.*s", (int)strcspn(*l, "{"), *l);
+	for (char **line = lines; *line != NULL; line++)
+		if (**line != '#' && **line != 0)
+			script_note("> %.*s", (int)strcspn(*line, "{"), *line);
 }
 
 static void do_metrics(char *args)
@@ -206,10 +206,10 @@ const char *net_firewall_error(const struct net *n)
 	return id.cert != NULL ? "FORWARD drops" : "";
 }
 
-void host_facts_read(const struct host_query *q, struct host_facts *ret)
+void host_facts_read(const struct host_query *query, struct host_facts *ret)
 {
-	script_note("facts: %s %s %s %u, member=%d", q->advertise, q->listen, q->state_dir,
-		    q->peer_port, ret->is_member);
+	script_note("facts: %s %s %s %u, member=%d", query->advertise, query->listen,
+		    query->state_dir, query->peer_port, ret->is_member);
 }
 
 void host_findings(const struct host_facts *f, Pb__HostCheckReply *ret)
@@ -231,7 +231,7 @@ void host_facts_fini(struct host_facts *f)
 	free(f->firewall_error);
 }
 
-static void on_host_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void server_on_host_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct host_check_env env = {&script_loop, &id,     &net, "eth0",
 						  ":99",        "state", 2378};
@@ -360,7 +360,7 @@ static const struct transcript_command commands[] = {
 int main(void)
 {
 	static const struct script_method methods[] = {
-		{"HostCheck", &pb__host_check_request__descriptor, on_host_check}, {0}};
+		{"HostCheck", &pb__host_check_request__descriptor, server_on_host_check}, {0}};
 	static struct rpc_tls *const tls = (struct rpc_tls *)&id;
 	static struct sw_rand rand;
 
@@ -374,9 +374,9 @@ int main(void)
 						    .tls = &tls,
 						    .trust = trust,
 						    .describe = describe,
-						    .attached = on_attached,
-						    .assign = on_assign,
-						    .roster = on_roster,
-						    .distrusted = on_distrusted});
+						    .attached = session_on_attached,
+						    .assign = session_on_assign,
+						    .roster = session_on_roster,
+						    .distrusted = session_on_distrusted});
 	return script_replay(&(struct script){"node_parts", methods, commands, NULL});
 }

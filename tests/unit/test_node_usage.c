@@ -143,8 +143,8 @@ static const char *call_handler(void (*handler)(struct rpc_stream *, const Proto
 
 static void usage_lists_each_running_task(void **state)
 {
-	Pb__UsageRequest q = PB__USAGE_REQUEST__INIT;
-	const char *text = call_handler(usage_on_call, &q.base);
+	Pb__UsageRequest request = PB__USAGE_REQUEST__INIT;
+	const char *text = call_handler(usage_on_call, &request.base);
 
 	(void)state;
 	assert_non_null(strstr(text, "node_id: 0000000000007 node: \"host1\" time_ns: "));
@@ -159,12 +159,12 @@ static void usage_lists_each_running_task(void **state)
 
 static void host_only_usage_omits_the_tasks(void **state)
 {
-	Pb__UsageRequest q = PB__USAGE_REQUEST__INIT;
+	Pb__UsageRequest request = PB__USAGE_REQUEST__INIT;
 	sw_automsg Pb__NodeUsage *u = NULL;
 
 	(void)state;
-	q.host_only = true;
-	u = msg_text_read(&pb__node_usage__descriptor, call_handler(usage_on_call, &q.base));
+	request.host_only = true;
+	u = msg_text_read(&pb__node_usage__descriptor, call_handler(usage_on_call, &request.base));
 	assert_int_equal(u->n_tasks, 0);
 	assert_in_range(u->host->cpu_busy, 1, u->host->cpu_total);
 	assert_in_range(u->host->memory_used, 1, u->memory);
@@ -174,12 +174,12 @@ static void host_only_usage_omits_the_tasks(void **state)
 static void volumes_are_listed_with_their_users_after_a_prune(void **state)
 {
 	char *names[] = {(char *)"old", (char *)"data", (char *)"none"};
-	Pb__VolumesRequest q = PB__VOLUMES_REQUEST__INIT;
+	Pb__VolumesRequest request = PB__VOLUMES_REQUEST__INIT;
 
 	(void)state;
-	q.remove = names;
-	q.n_remove = SW_COUNT(names);
-	assert_string_equal(call_handler(volumes_on_call, &q.base),
+	request.remove = names;
+	request.n_remove = SW_COUNT(names);
+	assert_string_equal(call_handler(volumes_on_call, &request.base),
 			    "node_id: 0000000000007 node: \"host1\" "
 			    "volumes { name: \"old\" removed: true "
 			    "mountpoint: \"/tmp/volumes/old/_data\" } "

@@ -2,7 +2,7 @@
 /* Operators' changes to nodes: role, availability, removal. */
 #include "tests/unit/control_world.h"
 
-enum { FIRST = 101, SECOND, WORKER };
+enum { FIRST_MANAGER = 101, SECOND_MANAGER, WORKER };
 
 static void add_node(struct world *w, uint64_t id, uint64_t raft_id)
 {
@@ -21,7 +21,8 @@ static void add_node(struct world *w, uint64_t id, uint64_t raft_id)
 	store_tx_free(tx);
 }
 
-static int update(struct world *w, uint64_t id, Pb__NodeRole role, Pb__Availability availability)
+static int update_node(struct world *w, uint64_t id, Pb__NodeRole role,
+		       Pb__Availability availability)
 {
 	Pb__NodeUpdateRequest r = PB__NODE_UPDATE_REQUEST__INIT;
 	Pb__NodeSpec spec = PB__NODE_SPEC__INIT;
@@ -37,7 +38,7 @@ static int update(struct world *w, uint64_t id, Pb__NodeRole role, Pb__Availabil
 
 static int demote(struct world *w, uint64_t id)
 {
-	return update(w, id, PB__NODE_ROLE__WORKER, PB__AVAILABILITY__ACTIVE);
+	return update_node(w, id, PB__NODE_ROLE__WORKER, PB__AVAILABILITY__ACTIVE);
 }
 
 static int remove_node(struct world *w, uint64_t id, bool force)
@@ -56,15 +57,16 @@ static void the_last_manager_cannot_be_demoted(void **state)
 	struct world *w = world_new();
 
 	(void)state;
-	add_node(w, FIRST, 1);
-	add_node(w, SECOND, 2);
+	add_node(w, FIRST_MANAGER, 1);
+	add_node(w, SECOND_MANAGER, 2);
 	add_node(w, WORKER, 0);
-	assert_int_equal(demote(w, FIRST), 0);
-	assert_int_equal(demote(w, SECOND), SW_EPRECOND);
+	assert_int_equal(demote(w, FIRST_MANAGER), 0);
+	assert_int_equal(demote(w, SECOND_MANAGER), SW_EPRECOND);
 	assert_non_null(strstr(w->err.msg, "is the last manager"));
 	/* The demoted node still has a manager's certificate and a vote. */
-	assert_int_equal(update(w, FIRST, PB__NODE_ROLE__MANAGER, PB__AVAILABILITY__ACTIVE),
-			 SW_EUNAVAIL);
+	assert_int_equal(
+		update_node(w, FIRST_MANAGER, PB__NODE_ROLE__MANAGER, PB__AVAILABILITY__ACTIVE),
+		SW_EUNAVAIL);
 	world_free(w);
 }
 
@@ -73,9 +75,9 @@ static void running_nodes_and_managers_are_not_removed(void **state)
 	struct world *w = world_new();
 
 	(void)state;
-	add_node(w, FIRST, 1);
+	add_node(w, FIRST_MANAGER, 1);
 	add_node(w, WORKER, 0);
-	assert_int_equal(remove_node(w, FIRST, true), SW_EPRECOND);
+	assert_int_equal(remove_node(w, FIRST_MANAGER, true), SW_EPRECOND);
 	assert_int_equal(remove_node(w, WORKER, false), SW_EPRECOND);
 	assert_int_equal(remove_node(w, WORKER, true), 0);
 	assert_null(store_node(w->store, WORKER));
@@ -94,10 +96,11 @@ static void the_start_of_a_drain_is_recorded(void **state)
 
 	(void)state;
 	add_node(w, WORKER, 0);
-	assert_int_equal(update(w, WORKER, PB__NODE_ROLE__WORKER, PB__AVAILABILITY__DRAIN), 0);
+	assert_int_equal(update_node(w, WORKER, PB__NODE_ROLE__WORKER, PB__AVAILABILITY__DRAIN), 0);
 	started = store_node(w->store, WORKER)->availability_ms;
 	assert_int_equal(started, w->now);
-	assert_int_equal(update(w, WORKER, PB__NODE_ROLE__MANAGER, PB__AVAILABILITY__DRAIN), 0);
+	assert_int_equal(update_node(w, WORKER, PB__NODE_ROLE__MANAGER, PB__AVAILABILITY__DRAIN),
+			 0);
 	assert_int_equal(store_node(w->store, WORKER)->availability_ms, started);
 	world_free(w);
 }

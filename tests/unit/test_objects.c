@@ -148,7 +148,7 @@ static void a_webhook_change_is_distinguished_from_other_changes(void **state)
 		     cluster_equal_ignoring_webhooks(a, NULL));
 }
 
-static void a_container_id_begins_with_its_task(void **state)
+static void a_container_id_begins_with_its_task_id(void **state)
 {
 	uint64_t task;
 
@@ -234,7 +234,7 @@ static void only_named_local_volumes_tie_a_task_to_its_node(void **state)
 	}
 }
 
-static void a_grant_is_needed_whatever_else_is_granted(void **state)
+static void other_grants_do_not_replace_a_missing_grant(void **state)
 {
 	static const char *const cases[][2] = {
 		{"ipc_mode: \"host\"", "ipc-host"},
@@ -307,11 +307,11 @@ int main(void)
 		cmocka_unit_test(update_states_have_the_names_that_docker_uses),
 		cmocka_unit_test(cluster_settings_have_exact_limits),
 		cmocka_unit_test(a_webhook_change_is_distinguished_from_other_changes),
-		cmocka_unit_test(a_container_id_begins_with_its_task),
+		cmocka_unit_test(a_container_id_begins_with_its_task_id),
 		cmocka_unit_test(only_the_containers_of_services_get_swarm_labels),
 		cmocka_unit_test(both_docker_sockets_are_recognised),
 		cmocka_unit_test(only_named_local_volumes_tie_a_task_to_its_node),
-		cmocka_unit_test(a_grant_is_needed_whatever_else_is_granted),
+		cmocka_unit_test(other_grants_do_not_replace_a_missing_grant),
 		cmocka_unit_test(generic_resources_of_different_kinds_are_independent),
 		cmocka_unit_test(placeholders_are_expanded_in_every_list_item),
 	};

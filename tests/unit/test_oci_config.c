@@ -58,24 +58,24 @@ static json_t *config_of(const struct world *w)
 {
 	struct sw_error err;
 	char *text;
-	json_t *j;
+	json_t *config;
 
 	if (rt_config_json(&w->plan, &text, &err) != 0)
 		fail_msg("%s", err.msg);
-	j = json_loads(text, 0, NULL);
+	config = json_loads(text, 0, NULL);
 	free(text);
-	return j;
+	return config;
 }
 
 /* Looks up a dotted path, such as "linux.maskedPaths". */
-static json_t *json_at(json_t *j, const char *path)
+static json_t *json_at(json_t *json, const char *path)
 {
 	char **parts = sw_strv_split(path, '.');
 
 	for (char **p = parts; *p != NULL; p++)
-		j = json_object_get(j, *p);
+		json = json_object_get(json, *p);
 	sw_strv_free(parts);
-	return j;
+	return json;
 }
 
 static void expect_json(json_t *config, const char *path, const char *wanted)
@@ -101,26 +101,26 @@ static const char docker_caps[] =
 static void a_container_is_confined_as_in_docker(void **state)
 {
 	struct world w;
-	json_t *j;
+	json_t *config;
 
 	(void)state;
 	world_init(&w);
-	j = config_of(&w);
+	config = config_of(&w);
 	expect_json(
-		j, "linux.maskedPaths",
+		config, "linux.maskedPaths",
 		"[\"/proc/asound\", \"/proc/acpi\", \"/proc/kcore\", \"/proc/keys\","
 		" \"/proc/latency_stats\", \"/proc/timer_list\", \"/proc/timer_stats\","
 		" \"/proc/sched_debug\", \"/proc/scsi\", \"/proc/interrupts\", \"/sys/firmware\","
 		" \"/sys/devices/virtual/powercap\"]");
-	expect_json(j, "linux.readonlyPaths",
+	expect_json(config, "linux.readonlyPaths",
 		    "[\"/proc/bus\", \"/proc/fs\", \"/proc/irq\", \"/proc/sys\", "
 		    "\"/proc/sysrq-trigger\"]");
-	expect_json(j, "linux.namespaces",
+	expect_json(config, "linux.namespaces",
 		    "[{\"type\": \"mount\"}, {\"type\": \"uts\"}, {\"type\": \"pid\"}, {\"type\": "
 		    "\"ipc\"},"
 		    " {\"type\": \"cgroup\"}, {\"type\": \"network\", \"path\": \"/ns\"}]");
-	expect_json(j, "linux.devices", "[]");
-	expect_json(j, "linux.resources.devices",
+	expect_json(config, "linux.devices", "[]");
+	expect_json(config, "linux.resources.devices",
 		    "[{\"allow\": false, \"access\": \"rwm\"},"
 		    " {\"allow\": true, \"type\": \"c\", \"access\": \"m\"},"
 		    " {\"allow\": true, \"type\": \"b\", \"access\": \"m\"},"
@@ -141,36 +141,36 @@ static void a_container_is_confined_as_in_docker(void **state)
 		    " {\"allow\": true, \"type\": \"c\", \"major\": 5, \"minor\": 2, \"access\": "
 		    "\"rwm\"},"
 		    " {\"allow\": true, \"type\": \"c\", \"major\": 136, \"access\": \"rwm\"}]");
-	expect_json(j, "linux.seccomp.defaultAction", "\"SCMP_ACT_ERRNO\"");
+	expect_json(config, "linux.seccomp.defaultAction", "\"SCMP_ACT_ERRNO\"");
 	for (size_t i = 0; i < 3; i++) {
 		static const char *const sets[] = {"process.capabilities.bounding",
 						   "process.capabilities.effective",
 						   "process.capabilities.permitted"};
 
-		expect_json(j, sets[i], docker_caps);
+		expect_json(config, sets[i], docker_caps);
 	}
-	assert_null(json_at(j, "process.capabilities.ambient"));
-	expect_json(j, "process.oomScoreAdj", "0"); /* the agent's own value is -900 */
-	assert_null(json_at(j, "process.capabilities.inheritable"));
-	expect_json(j, "process.apparmorProfile", "\"docker-default\"");
-	expect_json(j, "root.readonly", "false");
-	json_decref(j);
+	assert_null(json_at(config, "process.capabilities.ambient"));
+	expect_json(config, "process.oomScoreAdj", "0"); /* the agent's own value is -900 */
+	assert_null(json_at(config, "process.capabilities.inheritable"));
+	expect_json(config, "process.apparmorProfile", "\"docker-default\"");
+	expect_json(config, "root.readonly", "false");
+	json_decref(config);
 }
 
 static const char *options_of(json_t *config, const char *target, char text[200])
 {
 	size_t i, k;
-	json_t *m, *o;
+	json_t *mount, *option;
 
 	text[0] = 0;
-	json_array_foreach(json_object_get(config, "mounts"), i, m)
+	json_array_foreach(json_object_get(config, "mounts"), i, mount)
 	{
-		if (!sw_streq(json_string_value(json_object_get(m, "destination")), target))
+		if (!sw_streq(json_string_value(json_object_get(mount, "destination")), target))
 			continue;
-		json_array_foreach(json_object_get(m, "options"), k, o)
+		json_array_foreach(json_object_get(mount, "options"), k, option)
 		{
 			strcat(text, k > 0 ? "," : "");
-			strcat(text, json_string_value(o));
+			strcat(text, json_string_value(option));
 		}
 	}
 	return text;
@@ -196,32 +196,32 @@ static void mounts_are_as_restricted_as_in_docker(void **state)
 	static const struct rt_mount binds[] = {
 		{.source = (char *)"/a", .target = (char *)"/read-only", .read_only = true},
 		{.source = (char *)"/b", .target = (char *)"/written"}};
-	Pb__Mount tmp = PB__MOUNT__INIT, *own[] = {&tmp};
+	Pb__Mount tmp = PB__MOUNT__INIT, *mounts[] = {&tmp};
 	struct world w;
 	char text[200];
-	json_t *j;
+	json_t *config;
 
 	(void)state;
 	world_init(&w);
 	tmp.type = PB__MOUNT_TYPE__MOUNT_TMPFS;
 	tmp.target = (char *)"/tmp";
 	tmp.read_only = true;
-	w.container.mounts = own;
+	w.container.mounts = mounts;
 	w.container.n_mounts = 1;
 	w.plan.mounts = binds;
 	w.plan.n_mounts = SW_COUNT(binds);
-	j = config_of(&w);
+	config = config_of(&w);
 	for (size_t i = 0; i < SW_COUNT(rows); i++)
-		assert_string_equal(options_of(j, rows[i].target, text), rows[i].options);
-	assert_int_equal(json_array_size(json_object_get(j, "mounts")), SW_COUNT(rows));
-	json_decref(j);
+		assert_string_equal(options_of(config, rows[i].target, text), rows[i].options);
+	assert_int_equal(json_array_size(json_object_get(config, "mounts")), SW_COUNT(rows));
+	json_decref(config);
 }
 
 static void each_option_loosens_only_its_own_restriction(void **state)
 {
 	static const struct {
 		const char *option;
-		bool privileged, masked, seccomp, apparmor, no_new;
+		bool privileged, masked, seccomp, apparmor, no_new_privileges;
 	} rows[] = {
 		{"", false, true, true, true, false},
 		{"systempaths=unconfined", false, false, true, true, false},
@@ -238,47 +238,49 @@ static void each_option_loosens_only_its_own_restriction(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		char *options[] = {(char *)rows[i].option}, text[200];
 		struct world w;
-		json_t *j;
+		json_t *config;
 
 		world_init(&w);
 		w.container.security_opt = options;
 		w.container.n_security_opt = rows[i].option[0] != 0;
 		w.container.privileged = rows[i].privileged;
-		j = config_of(&w);
-		assert_int_equal(json_at(j, "linux.maskedPaths") != NULL, rows[i].masked);
-		assert_int_equal(json_at(j, "linux.readonlyPaths") != NULL, rows[i].masked);
-		assert_int_equal(json_at(j, "linux.seccomp") != NULL, rows[i].seccomp);
-		assert_int_equal(json_at(j, "process.apparmorProfile") != NULL, rows[i].apparmor);
-		assert_int_equal(json_is_true(json_at(j, "process.noNewPrivileges")),
-				 rows[i].no_new);
+		config = config_of(&w);
+		assert_int_equal(json_at(config, "linux.maskedPaths") != NULL, rows[i].masked);
+		assert_int_equal(json_at(config, "linux.readonlyPaths") != NULL, rows[i].masked);
+		assert_int_equal(json_at(config, "linux.seccomp") != NULL, rows[i].seccomp);
+		assert_int_equal(json_at(config, "process.apparmorProfile") != NULL,
+				 rows[i].apparmor);
+		assert_int_equal(json_is_true(json_at(config, "process.noNewPrivileges")),
+				 rows[i].no_new_privileges);
 		assert_int_equal(
 			json_is_true(json_at(
-				json_array_get(json_at(j, "linux.resources.devices"), 0), "allow")),
+				json_array_get(json_at(config, "linux.resources.devices"), 0),
+				"allow")),
 			rows[i].privileged);
-		assert_string_equal(options_of(j, "/sys", text),
+		assert_string_equal(options_of(config, "/sys", text),
 				    rows[i].privileged ? "nosuid,noexec,nodev"
 						       : "nosuid,noexec,nodev,ro");
-		json_decref(j);
+		json_decref(config);
 	}
 }
 
 static void a_non_root_user_starts_without_capabilities(void **state)
 {
 	struct world w;
-	json_t *j;
+	json_t *config;
 
 	(void)state;
 	world_init(&w);
 	w.user.uid = 1000;
-	j = config_of(&w);
-	expect_json(j, "process.capabilities.bounding", docker_caps);
-	assert_null(json_at(j, "process.capabilities.effective"));
-	assert_null(json_at(j, "process.capabilities.permitted"));
-	expect_json(j, "process.user", "{\"uid\": 1000, \"gid\": 0, \"additionalGids\": []}");
-	json_decref(j);
+	config = config_of(&w);
+	expect_json(config, "process.capabilities.bounding", docker_caps);
+	assert_null(json_at(config, "process.capabilities.effective"));
+	assert_null(json_at(config, "process.capabilities.permitted"));
+	expect_json(config, "process.user", "{\"uid\": 1000, \"gid\": 0, \"additionalGids\": []}");
+	json_decref(config);
 }
 
-/* As with Docker: the image's command belongs to the image's entrypoint. */
+/* As in Docker, the image's command belongs to the image's entrypoint. */
 static void a_custom_entrypoint_clears_the_image_command(void **state)
 {
 	static char *entry[] = {(char *)"own"}, *command[] = {(char *)"arg"};
@@ -296,7 +298,7 @@ static void a_custom_entrypoint_clears_the_image_command(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		struct world w;
-		json_t *j;
+		json_t *config;
 
 		world_init(&w);
 		w.container.entrypoint = entry;
@@ -306,9 +308,9 @@ static void a_custom_entrypoint_clears_the_image_command(void **state)
 		w.container._init_case = rows[i].init ? PB__CONTAINER_SPEC___INIT_INIT
 						      : PB__CONTAINER_SPEC___INIT__NOT_SET;
 		w.container.init = rows[i].init;
-		j = config_of(&w);
-		expect_json(j, "process.args", rows[i].args);
-		json_decref(j);
+		config = config_of(&w);
+		expect_json(config, "process.args", rows[i].args);
+		json_decref(config);
 	}
 }
 
@@ -316,7 +318,7 @@ static void limits_are_set(void **state)
 {
 	Pb__Resources limits = PB__RESOURCES__INIT;
 	struct world w;
-	json_t *j;
+	json_t *config;
 
 	(void)state;
 	world_init(&w);
@@ -324,19 +326,19 @@ static void limits_are_set(void **state)
 	limits.nano_cpus = 500000000;
 	limits.pids = 7;
 	w.task.limits = &limits;
-	j = config_of(&w);
-	expect_json(j, "linux.resources.memory", "{\"limit\": 67108864}");
-	expect_json(j, "linux.resources.cpu", "{\"quota\": 50000, \"period\": 100000}");
-	expect_json(j, "linux.resources.pids", "{\"limit\": 7}");
-	json_decref(j);
+	config = config_of(&w);
+	expect_json(config, "linux.resources.memory", "{\"limit\": 67108864}");
+	expect_json(config, "linux.resources.cpu", "{\"quota\": 50000, \"period\": 100000}");
+	expect_json(config, "linux.resources.pids", "{\"limit\": 7}");
+	json_decref(config);
 }
 
 /* A container must not inherit the agent's high limit on open files. */
 static void open_files_are_limited_as_in_docker(void **state)
 {
 	static const struct {
-		uint64_t host;
-		const char *own, *wanted;
+		uint64_t host_limit;
+		const char *ulimit_name, *wanted;
 	} rows[] = {
 		{1 << 20, NULL,
 		 "[{\"type\": \"RLIMIT_NOFILE\", \"soft\": 1024, \"hard\": 524288}]"},
@@ -352,25 +354,25 @@ static void open_files_are_limited_as_in_docker(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		Pb__Ulimit u = PB__ULIMIT__INIT, *list[] = {&u};
 		struct world w;
-		json_t *j;
+		json_t *config;
 
 		world_init(&w);
-		w.plan.host_file_limit = rows[i].host;
-		u.name = (char *)rows[i].own;
+		w.plan.host_file_limit = rows[i].host_limit;
+		u.name = (char *)rows[i].ulimit_name;
 		u.soft = 5;
 		u.hard = 6;
 		w.container.ulimits = list;
-		w.container.n_ulimits = rows[i].own != NULL;
-		j = config_of(&w);
-		expect_json(j, "process.rlimits", rows[i].wanted);
-		json_decref(j);
+		w.container.n_ulimits = rows[i].ulimit_name != NULL;
+		config = config_of(&w);
+		expect_json(config, "process.rlimits", rows[i].wanted);
+		json_decref(config);
 	}
 }
 
 static void service_variables_override_or_remove_image_variables(void **state)
 {
 	struct world w;
-	json_t *j;
+	json_t *config;
 
 	(void)state;
 	world_init(&w);
@@ -378,19 +380,19 @@ static void service_variables_override_or_remove_image_variables(void **state)
 	w.container.env = (char *[]){"A=service", "B", "HOME=/srv"};
 	w.container.n_env = 3;
 	w.container.tty = true;
-	j = config_of(&w);
+	config = config_of(&w);
 	expect_json(
-		j, "process.env",
+		config, "process.env",
 		"[\"PATH=/bin\", \"HOSTNAME=host\", \"TERM=xterm\", \"A=service\", \"BB=image\", "
 		"\"HOME=/srv\"]");
-	json_decref(j);
+	json_decref(config);
 }
 
 static void a_device_is_allowed_with_its_permissions_only(void **state)
 {
 	Pb__Device d = PB__DEVICE__INIT;
 	struct sw_error err;
-	json_t *j, *rules;
+	json_t *config, *rules;
 	struct world w;
 	char *text;
 
@@ -401,12 +403,12 @@ static void a_device_is_allowed_with_its_permissions_only(void **state)
 	d.source = "/dev/null";
 	d.target = "/dev/other";
 	d.permissions = "r";
-	j = config_of(&w);
-	rules = json_at(j, "linux.resources.devices");
-	expect_json(json_array_get(json_at(j, "linux.devices"), 0), "path", "\"/dev/other\"");
+	config = config_of(&w);
+	rules = json_at(config, "linux.resources.devices");
+	expect_json(json_array_get(json_at(config, "linux.devices"), 0), "path", "\"/dev/other\"");
 	expect_json(json_array_get(rules, json_array_size(rules) - 1), "access", "\"r\"");
 	expect_json(json_array_get(rules, json_array_size(rules) - 1), "minor", "3");
-	json_decref(j);
+	json_decref(config);
 	d.permissions = "x";
 	assert_int_equal(rt_config_json(&w.plan, &text, &err), SW_EINVAL);
 	d.permissions = "";
@@ -424,15 +426,15 @@ static void each_host_mode_shares_only_its_own_namespace(void **state)
 		char **modes[] = {&w.container.pid_mode, &w.container.ipc_mode,
 				  &w.container.cgroupns_mode};
 		sw_autofree char *text = NULL;
-		json_t *j;
+		json_t *config;
 
 		world_init(&w);
 		*modes[i] = (char *)"host";
-		j = config_of(&w);
-		text = json_dumps(json_at(j, "linux.namespaces"), 0);
+		config = config_of(&w);
+		text = json_dumps(json_at(config, "linux.namespaces"), 0);
 		for (size_t k = 0; k < SW_COUNT(names); k++)
 			assert_int_equal(strstr(text, names[k]) == NULL, k == i);
-		json_decref(j);
+		json_decref(config);
 	}
 }
 
@@ -477,16 +479,16 @@ static void settings_are_applied_on_a_host_with_swap_and_cgroup_v1(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		Pb__TaskSpec *task = msg_text_read(&pb__task_spec__descriptor, rows[i].task);
 		struct world w;
-		json_t *j;
+		json_t *config;
 
 		world_init(&w);
 		w.plan.task = task;
 		w.plan.netns = rows[i].netns;
 		w.plan.swap = true;
 		w.plan.cgroup_v2 = false;
-		j = config_of(&w);
-		expect_json(j, rows[i].path, rows[i].wanted);
-		json_decref(j);
+		config = config_of(&w);
+		expect_json(config, rows[i].path, rows[i].wanted);
+		json_decref(config);
 		msg_free(&task->base);
 	}
 }
@@ -495,22 +497,22 @@ static void a_privileged_container_has_all_capabilities_and_writable_cgroups(voi
 {
 	struct world w;
 	char text[200];
-	json_t *j;
+	json_t *config;
 
 	(void)state;
 	world_init(&w);
 	w.container.privileged = true;
-	j = config_of(&w);
-	assert_int_equal(json_array_size(json_at(j, "process.capabilities.effective")), 41);
-	assert_string_equal(options_of(j, "/sys/fs/cgroup", text),
+	config = config_of(&w);
+	assert_int_equal(json_array_size(json_at(config, "process.capabilities.effective")), 41);
+	assert_string_equal(options_of(config, "/sys/fs/cgroup", text),
 			    "rw,nosuid,noexec,nodev,relatime");
-	json_decref(j);
+	json_decref(config);
 }
 
 static void text_that_is_not_utf8_is_refused(void **state)
 {
 	static const struct {
-		const char *spec, *what;
+		const char *spec, *subject;
 	} rows[] = {
 		{"command: a command: \"b%\"", "argument 2 of the command"},
 		{"entrypoint: \"%\"", "argument 1 of the entrypoint"},
@@ -525,7 +527,7 @@ static void text_that_is_not_utf8_is_refused(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *spec = sw_strdup(rows[i].spec), *text = NULL;
-		sw_autofree char *want = sw_asprintf("%s is not valid UTF-8", rows[i].what);
+		sw_autofree char *want = sw_asprintf("%s is not valid UTF-8", rows[i].subject);
 		struct sw_error err = {0};
 		struct world w;
 		int rc;

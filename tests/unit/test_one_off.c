@@ -5,17 +5,17 @@
 static void a_one_off_command_becomes_a_job(void **state)
 {
 	struct world *w = world_new();
-	Pb__ServiceRunRequest q = PB__SERVICE_RUN_REQUEST__INIT;
+	Pb__ServiceRunRequest request = PB__SERVICE_RUN_REQUEST__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 	char *command[] = {(char *)"migrate"};
 	const Pb__Service *s;
 
 	(void)state;
 	deploy_ok(w, new_stack("web:1", "k1"));
-	q.ref = (char *)"shop_web";
-	q.command = command;
-	q.n_command = 1;
-	assert_int_equal(call(w, ctl_build_service_run, &q, &reply), 0);
+	request.ref = (char *)"shop_web";
+	request.command = command;
+	request.n_command = 1;
+	assert_int_equal(call(w, ctl_build_service_run, &request, &reply), 0);
 	s = store_service(w->store, reply.id);
 	assert_true(s->one_off && s->stack_id == find_service(w, "shop_web")->stack_id);
 	assert_int_equal(s->spec->mode, PB__SERVICE_MODE__REPLICATED_JOB);
@@ -35,19 +35,19 @@ static void a_one_off_command_becomes_a_job(void **state)
 static void a_one_off_task_inherits_no_names_or_ports_from_its_service(void **state)
 {
 	struct world *w = world_new();
-	Pb__NetworkCreateRequest nq = PB__NETWORK_CREATE_REQUEST__INIT;
+	Pb__NetworkCreateRequest network_request = PB__NETWORK_CREATE_REQUEST__INIT;
 	Pb__NetworkSpec net = PB__NETWORK_SPEC__INIT;
 	Pb__ServiceCreateRequest create = PB__SERVICE_CREATE_REQUEST__INIT;
-	Pb__ServiceRunRequest q = PB__SERVICE_RUN_REQUEST__INIT;
+	Pb__ServiceRunRequest request = PB__SERVICE_RUN_REQUEST__INIT;
 	Pb__NetworkUse *use = sw_new(Pb__NetworkUse);
 	Pb__PortConfig *port = sw_new(Pb__PortConfig);
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 	const Pb__Service *s;
 
 	(void)state;
-	nq.spec = &net;
+	network_request.spec = &net;
 	net.name = (char *)"net";
-	assert_int_equal(call(w, ctl_build_network_create, &nq, &reply), 0);
+	assert_int_equal(call(w, ctl_build_network_create, &network_request, &reply), 0);
 	create.spec = new_service("web", "web:1");
 	pb__network_use__init(use);
 	msg_set_str(&use->name, "net");
@@ -58,8 +58,8 @@ static void a_one_off_task_inherits_no_names_or_ports_from_its_service(void **st
 	msg_add(&create.spec->ports, &create.spec->n_ports, port);
 	assert_int_equal(call(w, ctl_build_service_create, &create, &reply), 0);
 	msg_free(&create.spec->base);
-	q.ref = (char *)"web";
-	assert_int_equal(call(w, ctl_build_service_run, &q, &reply), 0);
+	request.ref = (char *)"web";
+	assert_int_equal(call(w, ctl_build_service_run, &request, &reply), 0);
 	s = store_service(w->store, reply.id);
 	assert_int_equal(s->spec->n_ports, 0);
 	assert_int_equal(s->spec->task->n_networks, 1);
@@ -68,11 +68,11 @@ static void a_one_off_task_inherits_no_names_or_ports_from_its_service(void **st
 }
 
 /* A network that is not attachable can be used only by services. */
-static void run_joins_attachable_networks_only(void **state)
+static void a_standalone_task_joins_only_attachable_networks(void **state)
 {
 	struct world *w = world_new();
-	Pb__ServiceRunRequest q = PB__SERVICE_RUN_REQUEST__INIT;
-	Pb__NetworkCreateRequest nq = PB__NETWORK_CREATE_REQUEST__INIT;
+	Pb__ServiceRunRequest request = PB__SERVICE_RUN_REQUEST__INIT;
+	Pb__NetworkCreateRequest network_request = PB__NETWORK_CREATE_REQUEST__INIT;
 	Pb__NetworkSpec net = PB__NETWORK_SPEC__INIT;
 	Pb__ServiceSpec spec = PB__SERVICE_SPEC__INIT;
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
@@ -82,24 +82,24 @@ static void run_joins_attachable_networks_only(void **state)
 	const Pb__Service *s;
 
 	(void)state;
-	nq.spec = &net;
+	network_request.spec = &net;
 	net.name = (char *)"closed";
 	net.driver = (char *)"overlay";
-	assert_int_equal(call(w, ctl_build_network_create, &nq, &reply), 0);
+	assert_int_equal(call(w, ctl_build_network_create, &network_request, &reply), 0);
 	net.name = (char *)"open";
 	net.attachable = true;
-	assert_int_equal(call(w, ctl_build_network_create, &nq, &reply), 0);
+	assert_int_equal(call(w, ctl_build_network_create, &network_request, &reply), 0);
 	container.image = (char *)"tool:1";
 	task.container = &container;
 	task.networks = uses;
 	task.n_networks = 1;
 	spec.task = &task;
-	q.spec = &spec;
+	request.spec = &spec;
 	use.name = (char *)"closed";
-	assert_int_equal(call(w, ctl_build_service_run, &q, &reply), SW_EPRECOND);
+	assert_int_equal(call(w, ctl_build_service_run, &request, &reply), SW_EPRECOND);
 	assert_non_null(strstr(w->err.msg, "network closed is for services only"));
 	use.name = (char *)"open";
-	assert_int_equal(call(w, ctl_build_service_run, &q, &reply), 0);
+	assert_int_equal(call(w, ctl_build_service_run, &request, &reply), 0);
 	s = store_service(w->store, reply.id);
 	assert_true(s->one_off && s->stack_id == 0);
 	assert_memory_equal(s->spec->name, "run_", 4);
@@ -113,7 +113,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_one_off_command_becomes_a_job),
 		cmocka_unit_test(a_one_off_task_inherits_no_names_or_ports_from_its_service),
-		cmocka_unit_test(run_joins_attachable_networks_only),
+		cmocka_unit_test(a_standalone_task_joins_only_attachable_networks),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -71,12 +71,12 @@ static void a_saved_context_is_readable_only_by_its_owner(void **state)
 
 static void invalid_contexts_are_refused(void **state)
 {
-	sw_autofree char *old = make_context(-60 * 1000), *text = make_context(60 * 1000);
+	sw_autofree char *expired = make_context(-60 * 1000), *text = make_context(60 * 1000);
 	struct context c;
 	struct sw_error err;
 
 	(void)state;
-	assert_int_not_equal(context_parse(old, &c, &err), 0);
+	assert_int_not_equal(context_parse(expired, &c, &err), 0);
 	*strstr(strstr(text, "PRIVATE KEY") - 20, "-----BEGIN") = 0; /* removes the private key */
 	assert_int_equal(context_parse(text, &c, &err), SW_EINVAL);
 	assert_int_equal(context_save("../lab", text, &err), SW_EINVAL);

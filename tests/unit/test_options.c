@@ -80,7 +80,7 @@ static void the_command_line_overrides_the_file_which_overrides_the_defaults(voi
 	assert_string_equal(w->labels[1], "y=2");
 }
 
-static void unknown_options_are_refused_with_their_line(void **state)
+static void unknown_options_are_refused_with_their_line_number(void **state)
 {
 	struct world *w = *state;
 	const char *const none[] = {NULL}, *const abbreviated[] = {"--nam", "a", NULL},
@@ -144,8 +144,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			the_command_line_overrides_the_file_which_overrides_the_defaults, setup,
 			teardown),
-		cmocka_unit_test_setup_teardown(unknown_options_are_refused_with_their_line, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(unknown_options_are_refused_with_their_line_number,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_flag_takes_no_argument_and_the_last_value_wins,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_missing_configuration_file_is_an_error, setup,

@@ -10,7 +10,7 @@
 #include <jansson.h>
 
 static const struct {
-	const char *name, *why;
+	const char *name, *reason;
 } deviations[] = {
 	/* Its first part is tested; a constraint on node.name is refused here as an unknown key. */
 	{"update-placement-only-keeps-tasks", "node.name is not a valid key: node.role is used"},
@@ -69,20 +69,20 @@ static uint64_t count_records(struct world *w)
 
 /* ---- the service ---- */
 
-static void create_service(struct run *r, const json_t *s)
+static void create_service(struct run *r, const json_t *service)
 {
 	struct world *w = r->world;
-	const json_t *restart = json_object_get(s, "restart");
+	const json_t *restart = json_object_get(service, "restart");
 	const char *condition = json_string_value(json_object_get(restart, "condition"));
-	bool global = sw_streq(json_string_value(json_object_get(s, "mode")) != NULL
-				       ? json_string_value(json_object_get(s, "mode"))
+	bool global = sw_streq(json_string_value(json_object_get(service, "mode")) != NULL
+				       ? json_string_value(json_object_get(service, "mode"))
 				       : "",
 			       "global");
 	struct store_tx *tx;
 	Pb__Revision *rev;
 
 	new_service(w, global ? PB__SERVICE_MODE__GLOBAL : PB__SERVICE_MODE__REPLICATED,
-		    (uint64_t)json_integer_value(json_object_get(s, "replicas")), 0);
+		    (uint64_t)json_integer_value(json_object_get(service, "replicas")), 0);
 	tx = store_tx_new(w->store, wall_ms(w));
 	rev = store_tx_edit(tx, PB__KIND__KIND_REVISION, web_service(w)->revision_id);
 	if (restart != NULL) {
@@ -100,33 +100,33 @@ static void create_service(struct run *r, const json_t *s)
 		}
 		rev->task->restart = p;
 	}
-	if (json_object_get(s, "task_history_limit") != NULL)
+	if (json_object_get(service, "task_history_limit") != NULL)
 		((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->task_history_limit =
-			(int32_t)json_integer_value(json_object_get(s, "task_history_limit"));
+			(int32_t)json_integer_value(json_object_get(service, "task_history_limit"));
 	assert_int_equal(commit(w, tx), 0);
 	run(w, 1000);
 }
 
 /* ---- steps ---- */
 
-static void update(struct run *r, const json_t *d)
+static void update_image(struct run *r, const json_t *action)
 {
-	const json_t *u = json_object_get(d, "update");
-	const char *order = json_string_value(json_object_get(u, "order"));
+	const json_t *config = json_object_get(action, "update");
+	const char *order = json_string_value(json_object_get(config, "order"));
 	struct store_tx *tx;
 
-	begin_update(r->world, json_string_value(json_object_get(d, "image")),
-		     (uint64_t)json_integer_value(json_object_get(u, "parallelism")),
+	begin_update(r->world, json_string_value(json_object_get(action, "image")),
+		     (uint64_t)json_integer_value(json_object_get(config, "parallelism")),
 		     order != NULL && sw_streq(order, "start-first") ? PB__UPDATE_ORDER__START_FIRST
 								     : PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	edit_service(r->world, &tx)->spec->update->delay_ms =
-		(uint64_t)json_integer_value(json_object_get(u, "delay_ms"));
+		(uint64_t)json_integer_value(json_object_get(config, "delay_ms"));
 	assert_int_equal(commit(r->world, tx), 0);
 }
 
 /* Adds a revision of the same family, as the API does when only the placement changes. */
-static void constrain(struct run *r)
+static void add_constraint(struct run *r)
 {
 	struct store_tx *tx;
 	Pb__Service *s = edit_service(r->world, &tx);
@@ -145,10 +145,10 @@ static void constrain(struct run *r)
 	assert_int_equal(commit(r->world, tx), 0);
 }
 
-static void end_task(struct run *r, const json_t *e)
+static void end_task(struct run *r, const json_t *exit_spec)
 {
-	bool failed = sw_streq(json_string_value(json_object_get(e, "state")), "failed");
-	json_int_t slot = json_integer_value(json_object_get(e, "slot"));
+	bool failed = sw_streq(json_string_value(json_object_get(exit_spec, "state")), "failed");
+	json_int_t slot = json_integer_value(json_object_get(exit_spec, "slot"));
 	struct store_iter it = {0};
 
 	for (const Pb__Task *t;
@@ -183,33 +183,33 @@ static void set_node(struct run *r, uint64_t id, const char *availability, const
 
 static void run_action(struct run *r)
 {
-	const json_t *d = json_object_get(r->step, "do"), *v;
+	const json_t *action = json_object_get(r->step, "do"), *value;
 	const char *key;
 
 	r->n = running_ids(r->world, r->ids, SW_COUNT(r->ids));
 	r->records = count_records(r->world);
-	json_object_foreach((json_t *)d, key, v)
+	json_object_foreach((json_t *)action, key, value)
 	{
 		const char *name;
 		json_t *word;
 
 		if (sw_streq(key, "image"))
-			update(r, d);
+			update_image(r, action);
 		else if (sw_streq(key, "constraints"))
-			constrain(r);
+			add_constraint(r);
 		else if (sw_streq(key, "task_exit"))
-			end_task(r, v);
+			end_task(r, value);
 		else if (sw_streq(key, "stop_never_acknowledged"))
 			r->world->never_stops = true;
 		else if (sw_streq(key, "drain_node"))
-			set_node(r, node_of(json_string_value(v)), "drain", NULL);
+			set_node(r, node_of(json_string_value(value)), "drain", NULL);
 		else if (sw_streq(key, "undrain_node"))
-			set_node(r, node_of(json_string_value(v)), "active", NULL);
+			set_node(r, node_of(json_string_value(value)), "active", NULL);
 		else if (sw_streq(key, "availability"))
-			json_object_foreach((json_t *)v, name, word)
+			json_object_foreach((json_t *)value, name, word)
 				set_node(r, node_of(name), json_string_value(word), NULL);
 		else if (sw_streq(key, "state"))
-			json_object_foreach((json_t *)v, name, word)
+			json_object_foreach((json_t *)value, name, word)
 				set_node(r, node_of(name), NULL, json_string_value(word));
 		else /* registry_auth: credentials are separate objects, not part of any spec */
 			assert_true(sw_streq(key, "registry_auth") || sw_streq(key, "update") ||
@@ -221,9 +221,9 @@ static void run_action(struct run *r)
 
 static int64_t expected(const struct run *r, const char *key, int64_t fallback)
 {
-	const json_t *v = json_object_get(json_object_get(r->step, "expect"), key);
+	const json_t *value = json_object_get(json_object_get(r->step, "expect"), key);
 
-	return v != NULL ? json_integer_value(v) : fallback;
+	return value != NULL ? json_integer_value(value) : fallback;
 }
 
 static const char *expected_text(const struct run *r, const char *key)
@@ -231,38 +231,38 @@ static const char *expected_text(const struct run *r, const char *key)
 	return json_string_value(json_object_get(json_object_get(r->step, "expect"), key));
 }
 
-/* Runs until nothing changes any more, and checks the state at every step. */
+/* Runs long enough for the service to settle, and checks the state at every step. */
 static void settle(struct run *r)
 {
 	int64_t min_running = expected(r, "min_running", 0), gap = expected(r, "min_gap_ms", 0);
-	uint64_t until = r->world->never_stops ? 400000 : 12000, last = 0;
-	size_t seen = r->world->never_stops ? 0 : count_running(r->world, 0);
+	uint64_t until = r->world->never_stops ? 400000 : 12000, last_start_ms = 0;
+	size_t initial = r->world->never_stops ? 0 : count_running(r->world, 0);
 	const char *image = expected_text(r, "all_images");
 	size_t previous =
 		image != NULL ? count_tasks(r->world, 0, image, PB__TASK_STATE__TASK_RUNNING) : 0;
 
 	if (expected(r, "max_unavailable", 0) > 0)
-		min_running = (int64_t)seen - expected(r, "max_unavailable", 0);
+		min_running = (int64_t)initial - expected(r, "max_unavailable", 0);
 	for (uint64_t ms = 0; ms < until; ms += 10) {
 		run(r->world, 10);
 		assert_true((int64_t)count_running(r->world, 0) >= min_running);
-		size_t now = image != NULL
-				     ? count_tasks(r->world, 0, image, PB__TASK_STATE__TASK_RUNNING)
-				     : 0;
-		if (now > previous && last != 0)
-			assert_true(ms - last >= (uint64_t)gap);
-		last = now > previous ? ms : last;
-		previous = now;
+		size_t updated = image != NULL ? count_tasks(r->world, 0, image,
+							     PB__TASK_STATE__TASK_RUNNING)
+					       : 0;
+		if (updated > previous && last_start_ms != 0)
+			assert_true(ms - last_start_ms >= (uint64_t)gap);
+		last_start_ms = updated > previous ? ms : last_start_ms;
+		previous = updated;
 	}
 }
 
-static uint64_t replacements(const struct run *r)
+static uint64_t count_replacements(const struct run *r)
 {
 	return count_records(r->world) - r->records;
 }
 
 /* Whether each task that ran before the step still runs. */
-static bool same_tasks(const struct run *r)
+static bool same_tasks_are_running(const struct run *r)
 {
 	for (size_t i = 0; i < r->n; i++) {
 		const Pb__Task *t = store_task(r->world->store, r->ids[i]);
@@ -291,7 +291,7 @@ static void expect_delay(struct run *r)
 	assert_int_equal(count_running(r->world, 0), r->n - 1);
 }
 
-static void check(struct run *r)
+static void check_step(struct run *r)
 {
 	const char *image = expected_text(r, "all_images");
 
@@ -304,8 +304,9 @@ static void check(struct run *r)
 			 expected(r, "running", (int64_t)count_running(r->world, 0)));
 	if (json_object_get(json_object_get(r->step, "expect"), "same_task_ids") != NULL ||
 	    json_object_get(json_object_get(r->step, "expect"), "no_task_moves_back") != NULL)
-		assert_true(same_tasks(r));
-	assert_int_equal(replacements(r), expected(r, "replacements", (int64_t)replacements(r)));
+		assert_true(same_tasks_are_running(r));
+	assert_int_equal(count_replacements(r),
+			 expected(r, "replacements", (int64_t)count_replacements(r)));
 	expect_node(r, "task_gone_from", 0);
 	expect_node(r, "tasks_leave", 0);
 	expect_node(r, "task_on", 1);
@@ -335,7 +336,7 @@ static void swarmkit_scenarios_have_the_same_outcome(void **state)
 		{
 			r.step = step;
 			run_action(&r);
-			check(&r);
+			check_step(&r);
 		}
 		world_free(r.world);
 	}

@@ -1,5 +1,6 @@
 // links: cli
 // with: lib/msg_text.c
+/* How the CLI decides whether a service has converged, has failed, or is still in progress. */
 #include "base/mem.h"
 #include "cli/outcome.h"
 #include "tests/lib/msg_text.h"
@@ -172,7 +173,7 @@ static void scaling_down_waits_for_the_tasks_to_stop(void **state)
 	world_fini(&w);
 }
 
-static void a_service_whose_tasks_keep_ending_has_failed(void **state)
+static void a_service_whose_tasks_keep_exiting_has_failed(void **state)
 {
 	struct world w;
 
@@ -186,7 +187,7 @@ static void a_service_whose_tasks_keep_ending_has_failed(void **state)
 	w.tasks[1].restarts = 3;
 	assert_true(outcome_failed(&w.outcome, &w.service));
 	assert_ptr_equal(outcome_crashing(&w.outcome, &w.service), &w.tasks[1]);
-	w.outcome.now_ms += 5000; /* it stayed up in the end */
+	w.outcome.now_ms += 5000; /* the task finally stays up */
 	assert_false(outcome_failed(&w.outcome, &w.service));
 	assert_true(outcome_converged(&w.outcome, &w.service));
 	world_fini(&w);
@@ -201,54 +202,54 @@ static void a_service_whose_tasks_keep_ending_has_failed(void **state)
 /* Each row edits a service with two replicas, and its two tasks, which have long been running. */
 static void the_outcome_follows_the_service_and_its_tasks(void **state)
 {
-	enum { WAITS, CONVERGED, HAS_FAILED };
+	enum { WAITING, CONVERGED, HAS_FAILED };
 	static const struct {
 		int outcome;
 		unsigned running;
 		const char *service, *tasks[2];
 	} rows[] = {
 		{CONVERGED, 2, ""},
-		{WAITS, 1, "", {"down: true"}},
-		{WAITS, 2, "", {"-reachable"}},
-		{WAITS, 1, "", {"service_id: other"}},
-		{WAITS, 1, "", {"desired: TASK_SHUTDOWN state_ms: 1000000"}},
-		{WAITS, 2, "spec { replicas: 1 }"},
+		{WAITING, 1, "", {"down: true"}},
+		{WAITING, 2, "", {"-reachable"}},
+		{WAITING, 1, "", {"service_id: other"}},
+		{WAITING, 1, "", {"desired: TASK_SHUTDOWN state_ms: 1000000"}},
+		{WAITING, 2, "spec { replicas: 1 }"},
 		{CONVERGED, 2, "spec { replicas: 3 } removing: true"},
 		{CONVERGED, 2, "spec { mode: GLOBAL -replicas }"},
-		{WAITS, 1, "spec { mode: GLOBAL -replicas }", {"state: TASK_READY"}},
-		{WAITS, 0, "spec { mode: GLOBAL -replicas }", {FAILED, FAILED}},
-		{WAITS, 2, "spec { update { } }", {"running_ms: 1000000", "running_ms: 1000000"}},
-		{WAITS, 2, "update { state: UPDATE_RUNNING }"},
-		{WAITS, 1, "update { state: UPDATE_RUNNING }", {"revision_id: old"}},
+		{WAITING, 1, "spec { mode: GLOBAL -replicas }", {"state: TASK_READY"}},
+		{WAITING, 0, "spec { mode: GLOBAL -replicas }", {FAILED, FAILED}},
+		{WAITING, 2, "spec { update { } }", {"running_ms: 1000000", "running_ms: 1000000"}},
+		{WAITING, 2, "update { state: UPDATE_RUNNING }"},
+		{WAITING, 1, "update { state: UPDATE_RUNNING }", {"revision_id: old"}},
 		{CONVERGED, 2, "update { state: UPDATE_COMPLETED }", {"revision_id: old"}},
 		{HAS_FAILED, 2, "update { state: UPDATE_PAUSED }"},
 		{HAS_FAILED, 2, "update { state: ROLLBACK_PAUSED }"},
 		{HAS_FAILED, 2, "update { state: ROLLBACK_COMPLETED }"},
-		{WAITS, 1, "spec { task { restart { } } }", {FAILED}},
+		{WAITING, 1, "spec { task { restart { } } }", {FAILED}},
 		{HAS_FAILED, 1, NO_RESTARTS, {FAILED}},
-		{WAITS, 1, NO_RESTARTS, {FAILED "revision_id: old"}},
-		{WAITS, 1, NO_RESTARTS, {FAILED "service_id: other"}},
-		{WAITS, 1, NO_RESTARTS "spec { replicas: 3 }", {FAILED}},
+		{WAITING, 1, NO_RESTARTS, {FAILED "revision_id: old"}},
+		{WAITING, 1, NO_RESTARTS, {FAILED "service_id: other"}},
+		{WAITING, 1, NO_RESTARTS "spec { replicas: 3 }", {FAILED}},
 		{CONVERGED, 1, NO_RESTARTS "spec { replicas: 1 }", {FAILED}},
-		{WAITS, 0, NO_RESTARTS "spec { replicas: 1 }", {FAILED, "state: TASK_READY"}},
+		{WAITING, 0, NO_RESTARTS "spec { replicas: 1 }", {FAILED, "state: TASK_READY"}},
 		{HAS_FAILED, 1, "", {"restarts: 9 down: true"}},
-		{WAITS, 1, "", {"restarts: 9 down: true revision_id: old"}},
-		{WAITS, 1, "", {"restarts: 9 " FAILED}},
-		{WAITS,
+		{WAITING, 1, "", {"restarts: 9 down: true revision_id: old"}},
+		{WAITING, 1, "", {"restarts: 9 " FAILED}},
+		{WAITING,
 		 1,
 		 JOB("JOB_ACTIVE"),
 		 {"run: 1 state: TASK_COMPLETE", "run: 2 state: TASK_COMPLETE"}},
 		{CONVERGED, 2, JOB("JOB_SUCCEEDED completed: 2"), {"run: 2 state: TASK_COMPLETE"}},
 		{HAS_FAILED, 0, JOB("JOB_FAILED")},
-		{WAITS, 3, JOB("JOB_ACTIVE trimmed: 3 completed: 9")},
-		{WAITS, 0, JOB("JOB_ACTIVE"), {"run: 2 restarts: 9 down: true"}},
-		{WAITS, 0, JOB("JOB_ACTIVE") NO_RESTARTS, {FAILED, FAILED}},
-		{WAITS, 0, NO_RESTARTS "spec { mode: GLOBAL -replicas }", {FAILED, FAILED}},
-		{WAITS, 1, NO_RESTARTS "update { state: UPDATE_RUNNING }", {FAILED}},
-		{WAITS, 2, NO_RESTARTS, {"-reachable"}},
-		{WAITS, 1, "", {"restarts: 9 down: true service_id: other"}},
-		{WAITS, 1, "spec { replicas: 1 }", {"running_ms: 1000000", FAILED}},
-		{WAITS, 1, "spec { replicas: 1 }", {"running_ms: 1000000", "service_id: other"}},
+		{WAITING, 3, JOB("JOB_ACTIVE trimmed: 3 completed: 9")},
+		{WAITING, 0, JOB("JOB_ACTIVE"), {"run: 2 restarts: 9 down: true"}},
+		{WAITING, 0, JOB("JOB_ACTIVE") NO_RESTARTS, {FAILED, FAILED}},
+		{WAITING, 0, NO_RESTARTS "spec { mode: GLOBAL -replicas }", {FAILED, FAILED}},
+		{WAITING, 1, NO_RESTARTS "update { state: UPDATE_RUNNING }", {FAILED}},
+		{WAITING, 2, NO_RESTARTS, {"-reachable"}},
+		{WAITING, 1, "", {"restarts: 9 down: true service_id: other"}},
+		{WAITING, 1, "spec { replicas: 1 }", {"running_ms: 1000000", FAILED}},
+		{WAITING, 1, "spec { replicas: 1 }", {"running_ms: 1000000", "service_id: other"}},
 		{CONVERGED, 0, JOB("JOB_FAILED") "spec { schedule { } }"},
 	};
 
@@ -287,7 +288,7 @@ int main(void)
 		cmocka_unit_test(a_passed_health_check_is_enough),
 		cmocka_unit_test(scaling_up_a_stable_service_is_not_monitored),
 		cmocka_unit_test(scaling_down_waits_for_the_tasks_to_stop),
-		cmocka_unit_test(a_service_whose_tasks_keep_ending_has_failed),
+		cmocka_unit_test(a_service_whose_tasks_keep_exiting_has_failed),
 		cmocka_unit_test(the_outcome_follows_the_service_and_its_tasks),
 	};
 

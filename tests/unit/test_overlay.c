@@ -48,7 +48,7 @@ static void put_task(struct fixture *f, uint64_t id, uint64_t service, const cha
 	refresh(f);
 }
 
-static void drop_task(struct fixture *f, uint64_t id)
+static void remove_task(struct fixture *f, uint64_t id)
 {
 	feed_task_removal(&f->seen, id);
 	refresh(f);
@@ -57,7 +57,7 @@ static void drop_task(struct fixture *f, uint64_t id)
 static int setup(void **state)
 {
 	struct fixture *f = sw_new(struct fixture);
-	Pb__ServiceView s = PB__SERVICE_VIEW__INIT, *one = &s;
+	Pb__ServiceView s = PB__SERVICE_VIEW__INIT, *services = &s;
 	char *alias = "front";
 
 	feed_network(&f->seen, NET);
@@ -68,7 +68,7 @@ static int setup(void **state)
 	s.vip = VIP;
 	s.aliases = &alias;
 	s.n_aliases = 1;
-	feed_services(&f->seen, &one, 1);
+	feed_services(&f->seen, &services, 1);
 	put_task(f, 1, WEB, "shop_web", 0x0a00000a, true);
 	put_task(f, 2, WEB, "shop_web", 0x0a00000b, true);
 	put_task(f, 3, DB, "shop_db", 0x0a00000c, true);
@@ -92,12 +92,12 @@ static int teardown(void **state)
 static struct zone_result lookup(struct fixture *f, const char *name, uint16_t type,
 				 enum zone_verdict want)
 {
-	struct dns_query q = {.class = DNS_IN, .type = type};
+	struct dns_query query = {.class = DNS_IN, .type = type};
 	const struct view *v = f->seen.view;
 	struct zone_result r;
 
-	snprintf(q.name, sizeof q.name, "%s", name);
-	assert_int_equal(zone_answer(&v, 1, &q, &f->rand, &r), want);
+	snprintf(query.name, sizeof query.name, "%s", name);
+	assert_int_equal(zone_answer(&v, 1, &query, &f->rand, &r), want);
 	return r;
 }
 
@@ -221,62 +221,63 @@ static char *rules_since(struct fixture *f, uint64_t since)
 
 static void a_fresh_sandbox_gets_the_whole_table(void **state)
 {
-	sw_autofree char *t = rules_since(*state, 0);
+	sw_autofree char *rules = rules_since(*state, 0);
 
-	assert_non_null(strstr(t, "delete table ip lb_"));
-	assert_non_null(strstr(t, "dnat to numgen inc mod 2 map { 0 : 10.0.0.10, 1 : 10.0.0.11 }"));
-	assert_non_null(strstr(t, "vips { 10.0.0.5 : jump s_"));
-	assert_null(strstr(t, "10.0.0.12"));
+	assert_non_null(strstr(rules, "delete table ip lb_"));
+	assert_non_null(
+		strstr(rules, "dnat to numgen inc mod 2 map { 0 : 10.0.0.10, 1 : 10.0.0.11 }"));
+	assert_non_null(strstr(rules, "vips { 10.0.0.5 : jump s_"));
+	assert_null(strstr(rules, "10.0.0.12"));
 }
 
-static void a_change_rewrites_only_what_changed(void **state)
+static void a_change_rewrites_only_the_affected_rules(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t before = lb_state(f->lb);
-	sw_autofree char *t = NULL, *none = rules_since(f, before);
+	sw_autofree char *rules = NULL, *none = rules_since(f, before);
 
 	assert_string_equal(none, "");
 	put_task(f, 3, DB, "shop_db", 0x0a00000c, false);
 	assert_int_equal(lb_state(f->lb), before);
 	put_task(f, 2, WEB, "shop_web", 0x0a00000b, false);
-	t = rules_since(f, before);
-	assert_null(strstr(t, "delete table"));
-	assert_non_null(strstr(t, "dnat to 10.0.0.10\n"));
+	rules = rules_since(f, before);
+	assert_null(strstr(rules, "delete table"));
+	assert_non_null(strstr(rules, "dnat to 10.0.0.10\n"));
 }
 
 static void a_service_without_backends_refuses_connections(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t before = lb_state(f->lb);
-	sw_autofree char *t = NULL;
+	sw_autofree char *rules = NULL;
 
-	drop_task(f, 1);
-	drop_task(f, 2);
-	t = rules_since(f, before);
-	assert_non_null(strstr(t, "reject with tcp reset"));
-	assert_non_null(strstr(t, "reject with icmp"));
-	assert_null(strstr(t, "dnat"));
+	remove_task(f, 1);
+	remove_task(f, 2);
+	rules = rules_since(f, before);
+	assert_non_null(strstr(rules, "reject with tcp reset"));
+	assert_non_null(strstr(rules, "reject with icmp"));
+	assert_null(strstr(rules, "dnat"));
 }
 
 /* The service returns before all sandboxes have applied its removal. */
 static void a_service_that_returns_is_added_again(void **state)
 {
 	struct fixture *f = *state;
-	Pb__ServiceView s = PB__SERVICE_VIEW__INIT, *one = &s;
+	Pb__ServiceView s = PB__SERVICE_VIEW__INIT, *services = &s;
 	uint64_t before = lb_state(f->lb);
-	sw_autofree char *t = NULL;
+	sw_autofree char *rules = NULL;
 
 	feed_service_removal(&f->seen, WEB);
 	refresh(f);
 	s.service_id = WEB;
 	s.name = (char *)"shop_web";
 	s.vip = VIP;
-	feed_services(&f->seen, &one, 1);
+	feed_services(&f->seen, &services, 1);
 	refresh(f);
-	t = rules_since(f, before);
-	assert_non_null(strstr(t, "add element"));
-	assert_null(strstr(t, "delete element"));
-	assert_non_null(strstr(t, "10.0.0.11"));
+	rules = rules_since(f, before);
+	assert_non_null(strstr(rules, "add element"));
+	assert_null(strstr(rules, "delete element"));
+	assert_non_null(strstr(rules, "10.0.0.11"));
 }
 
 static void draining_a_backend_ends_udp_flows_and_removing_it_ends_all_flows(void **state)
@@ -293,7 +294,7 @@ static void draining_a_backend_ends_udp_flows_and_removing_it_ends_all_flows(voi
 	assert_false(flows[0].all);
 	assert_int_equal(flows[0].backend, 0x0a00000a);
 	n = 0;
-	drop_task(f, 1);
+	remove_task(f, 1);
 	lb_flows(f->lb, between, &flows, &n, &cap);
 	assert_int_equal(n, 1);
 	assert_true(flows[0].all);
@@ -331,12 +332,12 @@ static void a_node_that_is_down_loses_all_connections(void **state)
 	node.down = false;
 	feed_peer(&f->seen, &node);
 	refresh(f);
-	assert_true(lb_state(f->lb) > before); /* it gets connections again */
+	assert_true(lb_state(f->lb) > before); /* the node gets connections again */
 	free(flows);
 }
 
 /*
- * As long as a sandbox's orders keep failing, nothing is forgotten, but memory use stays bounded.
+ * As long as a sandbox's orders keep failing, no stale connection is forgotten, but memory use stays bounded.
  */
 static void stale_connections_are_recorded_once(void **state)
 {
@@ -347,7 +348,7 @@ static void stale_connections_are_recorded_once(void **state)
 
 	for (int i = 0; i < 50; i++) {
 		put_task(f, 1, WEB, "shop_web", 0x0a00000a, false);
-		drop_task(f, 1);
+		remove_task(f, 1);
 		put_task(f, 1, WEB, "shop_web", 0x0a00000a, true);
 	}
 	lb_flows(f->lb, before, &flows, &n, &cap);
@@ -363,12 +364,12 @@ static void removing_a_service_removes_its_chain(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t before = lb_state(f->lb);
-	sw_autofree char *t = NULL, *all = NULL;
+	sw_autofree char *rules = NULL, *all = NULL;
 
 	feed_service_removal(&f->seen, WEB);
 	refresh(f);
-	t = rules_since(f, before);
-	assert_non_null(strstr(t, "delete chain"));
+	rules = rules_since(f, before);
+	assert_non_null(strstr(rules, "delete chain"));
 	all = rules_since(f, 0);
 	assert_null(strstr(all, "10.0.0.5"));
 	lb_forget(f->lb, lb_state(f->lb));
@@ -428,13 +429,13 @@ static void a_removed_service_is_kept_for_sandboxes_that_are_behind(void **state
 {
 	struct fixture *f = *state;
 	uint64_t before = lb_state(f->lb);
-	sw_autofree char *t = NULL;
+	sw_autofree char *rules = NULL;
 
 	feed_service_removal(&f->seen, WEB);
 	refresh(f);
 	lb_forget(f->lb, before);
-	t = rules_since(f, before);
-	assert_non_null(strstr(t, "delete chain"));
+	rules = rules_since(f, before);
+	assert_non_null(strstr(rules, "delete chain"));
 }
 
 int main(void)
@@ -454,7 +455,7 @@ int main(void)
 		T(addresses_resolve_to_names),
 		T(known_names_have_no_ipv6_address),
 		T(a_fresh_sandbox_gets_the_whole_table),
-		T(a_change_rewrites_only_what_changed),
+		T(a_change_rewrites_only_the_affected_rules),
 		T(a_service_without_backends_refuses_connections),
 		T(a_service_that_returns_is_added_again),
 		T(draining_a_backend_ends_udp_flows_and_removing_it_ends_all_flows),
