@@ -245,6 +245,12 @@ static void switch_to_console(struct shim *s)
 	dup3(fd, ATTACH_INPUT_FD, O_CLOEXEC);
 }
 
+/* A signal counts as 128 plus its number, as in a shell. */
+static int exit_code(int wait_status)
+{
+	return WIFEXITED(wait_status) ? WEXITSTATUS(wait_status) : 128 + WTERMSIG(wait_status);
+}
+
 static int read_pid(const struct shim *s)
 {
 	char path[4200], buf[32] = {0};
@@ -282,7 +288,7 @@ static bool handle_create_exit(struct shim *s, int status)
 		if (s->reason_n == 0)
 			s->reason_n = (size_t)snprintf(s->reason, REASON_MAX,
 						       "OCI runtime %s create ended with status %d",
-						       s->runtime, status);
+						       s->runtime, exit_code(status));
 		while (s->reason_n > 0 && s->reason[s->reason_n - 1] == '\n')
 			s->reason_n--;
 		s->reason[s->reason_n] = 0;
@@ -405,8 +411,7 @@ static int run_shim(struct shim *s)
 		return 1;
 	log_flush(&s->log, &s->out);
 	log_flush(&s->log, &s->err);
-	snprintf(text, sizeof text, "%d %d %lld\n",
-		 WIFEXITED(s->status) ? WEXITSTATUS(s->status) : 128 + WTERMSIG(s->status),
+	snprintf(text, sizeof text, "%d %d %lld\n", exit_code(s->status),
 		 WIFSIGNALED(s->status) ? WTERMSIG(s->status) : 0, now_ms(CLOCK_REALTIME));
 	return write_file(s->dir, "exit", text, true) < 0;
 }

@@ -357,8 +357,10 @@ static int copy_tree(int from, int to, int depth)
 			continue;
 		if (fstatat(from, e->d_name, &st, AT_SYMLINK_NOFOLLOW) < 0) {
 			rc = -errno;
+		} else if (S_ISDIR(st.st_mode) && depth >= DEPTH_MAX) {
+			rc = -ENAMETOOLONG;
 		} else if (S_ISDIR(st.st_mode)) {
-			rc = depth < DEPTH_MAX && mkdirat(to, e->d_name, 0700) == 0 ? 0 : -errno;
+			rc = mkdirat(to, e->d_name, 0700) == 0 ? 0 : -errno;
 			sw_autoclose int in = openat(
 				from, e->d_name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 			sw_autoclose int out = openat(
