@@ -97,8 +97,10 @@ static void derive_names(struct agent *a)
 		(void)gethostname(a->hostname, sizeof a->hostname - 1);
 }
 
-/* Records the name of this agent's cgroup (the same in every hierarchy), for tools that clean up after
- * the agent. */
+/*
+ * Records the name of this agent's cgroup (the same in every hierarchy), for tools that clean up
+ * after the agent.
+ */
 static int record_cgroup(const struct agent *a, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/cgroup", a->options.run_dir);
@@ -127,7 +129,7 @@ static int find_manager_user(struct agent *a, struct sw_error *err)
 
 static void refresh_description(void *arg)
 {
-	session_describe(((struct agent *)arg)->session);
+	session_send_description(((struct agent *)arg)->session);
 }
 
 static void agent_on_network_applied(void *arg, uint64_t network_id, uint64_t version,
@@ -196,7 +198,10 @@ static int find_address(struct agent *a, struct sw_error *err)
 	return identity_save_addresses(&a->id, a->identity_dir, err);
 }
 
-/* Sets the addresses to try when no known manager answers: those in agent.conf and the one on this host. */
+/*
+ * Sets the addresses to try when no known manager answers: those in agent.conf and the one on this
+ * host.
+ */
 static void set_fallback_managers(struct agent *a)
 {
 	sw_strv_free(a->id.fallbacks);
@@ -408,9 +413,9 @@ static void agent_on_roster(void *arg, const Pb__Roster *m, const Pb__Autolock *
 
 	if (!server_set_roster(a->server, m))
 		return;
-	renew_roots(a->renew, &m->roots);
+	renew_set_roots(a->renew, &m->roots);
 	if (autolock != NULL)
-		autolock_follow(a->autolock, autolock);
+		autolock_apply_setting(a->autolock, autolock);
 }
 
 static void reload_manager(void *arg)
@@ -430,7 +435,7 @@ static void agent_on_distrusted(void *arg)
 
 static void agent_on_role(void *arg, Pb__NodeRole role)
 {
-	renew_role(((struct agent *)arg)->renew, role);
+	renew_set_role(((struct agent *)arg)->renew, role);
 }
 
 static void agent_on_left(void *arg)
@@ -613,7 +618,7 @@ static int open_runtime(struct agent *a, struct sw_error *err)
 
 static void agent_on_task_status(void *arg, const Pb__TaskStatus *status)
 {
-	session_status(((struct agent *)arg)->session, status);
+	session_send_status(((struct agent *)arg)->session, status);
 }
 
 static void agent_on_pulled(void *arg)
@@ -635,7 +640,7 @@ static void agent_on_disk_changed(void *arg, bool full)
 {
 	struct agent *a = arg;
 
-	session_describe(a->session);
+	session_send_description(a->session);
 	if (full)
 		image_gc_now(a->image_gc);
 }
@@ -805,7 +810,10 @@ int agent_new(uv_loop_t *loop, const struct agent_options *o, struct agent **ret
 	return 0;
 }
 
-/* Nothing is closed: the next agent recovers its state from the disk and the kernel, as it would after a crash. Only exec commands are killed, because their callers could not reconnect to them. */
+/*
+ * Nothing is closed: the next agent recovers its state from the disk and the kernel, as it would
+ * after a crash. Only exec commands are killed, because their callers could not reconnect to them.
+ */
 void agent_exit(struct agent *a)
 {
 	managerd_mark_outdated(a->managerd);

@@ -1,5 +1,7 @@
-/** Local.HostCheck: whether this host can be a node. Collects facts, contacts the given managers, and evaluates
- * the results. */
+/**
+ * Local.HostCheck: whether this host can be a node. Collects facts, contacts the given managers,
+ * and evaluates the results.
+ */
 #pragma once
 
 #include "agent/cluster/identity.h"

@@ -309,7 +309,9 @@ static int create_cluster(struct enrollment *enrollment, const Pb__InitRequest *
 	return rc;
 }
 
-/* The cluster keeps its certificate authority, so certificates, tokens and contexts remain valid. */
+/*
+ * The cluster keeps its certificate authority, so certificates, tokens and contexts remain valid.
+ */
 static int restore_cluster(struct enrollment *enrollment, const Pb__InitRequest *r,
 			   struct sw_error *err)
 {
@@ -494,7 +496,7 @@ static void join_on_root(const ProtobufCMessage *reply, const struct sw_error *s
 	}
 	explicit_bzero(secret, sizeof secret);
 	free(take_ptr(&enrollment->ca));
-	if (pki_root_of_digest(received_roots, digest, &enrollment->ca, &reason) != 0) {
+	if (pki_root_matching_digest(received_roots, digest, &enrollment->ca, &reason) != 0) {
 		sw_fail(&err, SW_EAUTH,
 			"the manager at %s is not in the cluster that the join token is for: %s",
 			enrollment->managers[enrollment->current_manager], reason.msg);

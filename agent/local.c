@@ -198,7 +198,7 @@ static void local_on_info(struct rpc_stream *s, const ProtobufCMessage *m, void 
 		r.state = (char *)"locked";
 	if (env->id->stopped)
 		r.state = (char *)"stopped";
-	r.running = (uint32_t)tasks_running(env->tasks);
+	r.running = (uint32_t)tasks_count_running(env->tasks);
 	rpc_stream_reply(s, &r.base);
 }
 

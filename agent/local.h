@@ -22,7 +22,9 @@ struct local_env {
 	/** Unlocks and starts the node. A wrong key is not an error, but leaves the node locked.
 	 * After an error, the program must exit. */
 	int (*unlock)(void *arg, const char *key, struct sw_error *err);
-	/** Leaves the cluster; cb is called when all cluster state has been removed from this host. */
+	/**
+	 * Leaves the cluster; cb is called when all cluster state has been removed from this host.
+	 */
 	void (*leave)(void *arg, void (*cb)(void *cb_arg), void *cb_arg);
 	/**
 	 * Like `leave`, but the identity and the manager's state stay on disk for the next agent.

@@ -1,4 +1,7 @@
-/** Serves /metrics and /healthz over HTTP, for this node and its manager (docs/operate/monitoring.md). */
+/**
+ * Serves /metrics and /healthz over HTTP, for this node and its manager
+ * (docs/operate/monitoring.md).
+ */
 #pragma once
 
 #include "agent/cluster/session.h"
@@ -19,6 +22,7 @@ struct metrics_env {
 };
 
 /**
- * A single instance lasts for the life of the program. If the port is in use, for example by dockerd, the node still starts: the server logs a warning and keeps retrying.
+ * A single instance lasts for the life of the program. If the port is in use, for example by
+ * dockerd, the node still starts: the server logs a warning and keeps retrying.
  */
 struct metrics *metrics_new(const struct metrics_env *env);

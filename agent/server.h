@@ -1,8 +1,8 @@
 /**
  * The server for other nodes, managers and operators: its methods, and who may call them.
  *
- * Managers send the roster of the cluster's members, which is stored so that it survives a restart. A single instance lasts
- * for the life of the program.
+ * Managers send the roster of the cluster's members, which is stored so that it survives a restart.
+ * A single instance lasts for the life of the program.
  */
 #pragma once
 

@@ -1,4 +1,7 @@
-/** Assertions catch bugs; failures that the environment can cause are errors. Assertions stay on in release builds. */
+/**
+ * Assertions catch bugs; failures that the environment can cause are errors. Assertions stay on in
+ * release builds.
+ */
 #pragma once
 
 _Noreturn void sw_assert_failed(const char *expr, const char *file, int line);

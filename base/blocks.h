@@ -1,7 +1,7 @@
 /**
- * Keeps blocking calls off the event loop. A function that may wait for a disk, a server or
- * another program starts with SW_BLOCKS(). If it is called on a loop's thread it logs a warning,
- * and the integration tests fail when they see that warning. With a slow disk, such a call would make the
+ * Keeps blocking calls off the event loop. A function that may wait for a disk, a server or another
+ * program starts with SW_BLOCKS(). If it is called on a loop's thread it logs a warning, and the
+ * integration tests fail when they see that warning. With a slow disk, such a call would make the
  * node miss its heartbeats, and the managers would start its tasks elsewhere.
  */
 #pragma once

@@ -20,7 +20,7 @@ void sw_buf_reset(struct sw_buf *b)
 		b->data[0] = 0;
 }
 
-void *sw_buf_room(struct sw_buf *b, size_t n)
+void *sw_buf_reserve(struct sw_buf *b, size_t n)
 {
 	if (n > b->max || b->len > b->max - n) {
 		b->overflow = true;
@@ -32,7 +32,7 @@ void *sw_buf_room(struct sw_buf *b, size_t n)
 
 bool sw_buf_add(struct sw_buf *b, const void *p, size_t n)
 {
-	void *space = sw_buf_room(b, n);
+	void *space = sw_buf_reserve(b, n);
 
 	if (space == NULL)
 		return false;
@@ -63,7 +63,7 @@ bool sw_buf_addf(struct sw_buf *b, const char *fmt, ...)
 	va_copy(aq, ap);
 	n = vsnprintf(NULL, 0, fmt, ap);
 	va_end(ap);
-	space = n < 0 ? NULL : sw_buf_room(b, (size_t)n);
+	space = n < 0 ? NULL : sw_buf_reserve(b, (size_t)n);
 	if (space != NULL) {
 		vsnprintf(space, (size_t)n + 1, fmt, aq);
 		b->len += (size_t)n;

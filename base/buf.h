@@ -27,10 +27,10 @@ bool sw_buf_adds(struct sw_buf *b, const char *s);
 bool sw_buf_addc(struct sw_buf *b, char c);
 bool sw_buf_addf(struct sw_buf *b, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 /**
- * Reserves n more bytes after len and returns their address, or NULL if that would exceed the limit. The caller then
- * advances len.
+ * Reserves n more bytes after len and returns their address, or NULL if that would exceed the
+ * limit. The caller then advances len.
  */
-void *sw_buf_room(struct sw_buf *b, size_t n);
+void *sw_buf_reserve(struct sw_buf *b, size_t n);
 /** Drops the first n bytes. */
 void sw_buf_drop(struct sw_buf *b, size_t n);
 /** Returns the content as a string that the caller frees; the buffer is empty afterwards. */

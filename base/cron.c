@@ -235,8 +235,8 @@ static int64_t next_by_clock(const struct sw_cron *c, const struct sw_zone *z, i
 }
 
 /*
- * Handles expressions that match every hour. They follow elapsed time instead of the local clock, so that
- * clock changes neither repeat nor skip a run.
+ * Handles expressions that match every hour. They follow elapsed time instead of the local clock,
+ * so that clock changes neither repeat nor skip a run.
  */
 static int64_t next_by_elapsed_time(const struct sw_cron *c, const struct sw_zone *z, int64_t after)
 {

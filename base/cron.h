@@ -1,16 +1,17 @@
 /**
  * Parses cron expressions and computes when they are next due. Does no I/O.
  *
- *	[second] minute hour day-of-month month day-of-week
- *	@yearly @monthly @weekly @daily @hourly
+ * 	[second] minute hour day-of-month month day-of-week
+ * 	@yearly @monthly @weekly @daily @hourly
  *
- * A field is a comma-separated list of *, N or A-B, each with an optional /STEP. Months and weekdays may be
- * given by name (jan, mon), and both 0 and 7 mean Sunday. If both day fields are restricted, either may
- * match, as in cron. If there are only five fields, the seconds field defaults to 0.
+ * A field is a comma-separated list of *, N or A-B, each with an optional /STEP. Months and
+ * weekdays may be given by name (jan, mon), and both 0 and 7 mean Sunday. If both day fields are
+ * restricted, either may match, as in cron. If there are only five fields, the seconds field
+ * defaults to 0.
  *
- * When clocks change, an expression with a fixed hour is due exactly once for each time that it names: at the
- * moment of the change if the clock skips that time, and at the first occurrence if the time occurs twice. An
- * expression that matches every hour (*) follows elapsed time instead.
+ * When clocks change, an expression with a fixed hour is due exactly once for each time that it
+ * names: at the moment of the change if the clock skips that time, and at the first occurrence if
+ * the time occurs twice. An expression that matches every hour (*) follows elapsed time instead.
  */
 #pragma once
 

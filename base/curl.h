@@ -32,14 +32,15 @@ struct curl {
 };
 
 /**
- * Creates a handle, which the caller frees with (*ret_lib)->easy_cleanup. This function is thread-safe.
- * Fails if the host does not have the library.
+ * Creates a handle, which the caller frees with (*ret_lib)->easy_cleanup. This function is
+ * thread-safe. Fails if the host does not have the library.
  */
 int sw_curl_open(const struct curl **ret_lib, CURL **ret, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Resets the handle and sets the options that all requests share: HTTP and HTTPS only, a limit on redirects,
- * and an abort when no data arrives for a long time or *cancel (may be NULL) is set. libcurl writes the
- * reason for a failure to `message`. Both pointers are used until the request has ended.
+ * Resets the handle and sets the options that all requests share: HTTP and HTTPS only, a limit on
+ * redirects, and an abort when no data arrives for a long time or *cancel (may be NULL) is set.
+ * libcurl writes the reason for a failure to `message`. Both pointers are used until the request
+ * has ended.
  */
 void sw_curl_prepare(const struct curl *lib, CURL *h, const char *url,
 		     char message[CURL_ERROR_SIZE], const atomic_bool *cancel);

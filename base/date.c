@@ -7,8 +7,11 @@ static int64_t floor_div(int64_t a, int64_t b)
 	return a / b - (a % b < 0);
 }
 
-/* Years begin in March here, so that the leap day is the last day of the year, and 400 years always have the same
- * number of days (146097). 719468 is the number of days from 1 March of year 0 to 1 January 1970. */
+/*
+ * Years begin in March here, so that the leap day is the last day of the year, and 400 years always
+ * have the same number of days (146097). 719468 is the number of days from 1 March of year 0 to 1
+ * January 1970.
+ */
 int64_t sw_days_from_date(int64_t year, int month, int day)
 {
 	int64_t y = month <= 2 ? year - 1 : year, era = floor_div(y, 400), in_era = y - era * 400;

@@ -187,8 +187,11 @@ int sw_mkdir_p(const char *path, mode_t mode, struct sw_error *err)
 	}
 }
 
-/* A container can nest tens of thousands of folders. Folders deeper than this are moved to the top and removed
- * from there, so that neither the number of open descriptors nor the stack grows with the depth. */
+/*
+ * A container can nest tens of thousands of folders. Folders deeper than this are moved to the top
+ * and removed from there, so that neither the number of open descriptors nor the stack grows with
+ * the depth.
+ */
 enum { REMOVE_DEPTH = 32 };
 
 struct removal {

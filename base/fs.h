@@ -18,7 +18,10 @@ int sw_read_file(const char *path, size_t max, char **ret, size_t *ret_n,
 int sw_write_file(const char *path, const void *p, size_t n, mode_t mode,
 		  struct sw_error *err) SW_MUST_CHECK;
 
-/** Like sw_write_file without fsync, for files that need not survive a reboot, such as those in /run. */
+/**
+ * Like sw_write_file without fsync, for files that need not survive a reboot, such as those in
+ * /run.
+ */
 int sw_write_file_fast(const char *path, const void *p, size_t n, mode_t mode,
 		       struct sw_error *err) SW_MUST_CHECK;
 
@@ -28,7 +31,9 @@ int sw_rename(const char *from, const char *to, struct sw_error *err) SW_MUST_CH
 /** Like mkdir -p. The last component gets `mode`, its parents get 0755. */
 int sw_mkdir_p(const char *path, mode_t mode, struct sw_error *err) SW_MUST_CHECK;
 
-/** Like rm -rf, to any depth. Does not follow symbolic links or cross mount points. A missing path is not an error.
+/**
+ * Like rm -rf, to any depth. Does not follow symbolic links or cross mount points. A missing path
+ * is not an error.
  */
 int sw_remove_tree(const char *path, struct sw_error *err) SW_MUST_CHECK;
 

@@ -1,9 +1,9 @@
 /**
  * Object IDs are 64 random bits, written as 13 base-36 digits (zero-padded, lower case).
  *
- * The ID 0 means "no object". IDs are generated when a change is proposed, never when it is applied. Among a
- * million live objects of one kind, the chance of a collision is 3 in 10^8. Creating an object with an
- * existing ID fails.
+ * The ID 0 means "no object". IDs are generated when a change is proposed, never when it is
+ * applied. Among a million live objects of one kind, the chance of a collision is 3 in 10^8.
+ * Creating an object with an existing ID fails.
  */
 #pragma once
 
@@ -20,7 +20,10 @@ struct sw_id_text {
 };
 
 uint64_t sw_id_new(struct sw_rand *r); /* never 0 */
-/** Formats an ID. The text is returned by value, so it can be used in an argument list: sw_id(task->id).s */
+/**
+ * Formats an ID. The text is returned by value, so it can be used in an argument list:
+ * sw_id(task->id).s
+ */
 struct sw_id_text sw_id(uint64_t id);
 /** Parses a complete ID, not a prefix. */
 bool sw_id_parse(const char *s, uint64_t *ret_id);

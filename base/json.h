@@ -9,7 +9,10 @@ static inline void sw_json_drop_p(json_t **j)
 }
 #define sw_autojson __attribute__((cleanup(sw_json_drop_p)))
 
-/** Returns an array of strings. A string that is not valid UTF-8 is kept, so that json_dumps fails instead of omitting it. */
+/**
+ * Returns an array of strings. A string that is not valid UTF-8 is kept, so that json_dumps fails
+ * instead of omitting it.
+ */
 static inline json_t *sw_json_strings(const char *const *strings, size_t n)
 {
 	json_t *array = json_array();

@@ -9,7 +9,10 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Values are cut short once a line has VALUES_END bytes, which leaves room for the remaining keys and the end of the line. */
+/*
+ * Values are cut short once a line has VALUES_END bytes, which leaves room for the remaining keys
+ * and the end of the line.
+ */
 enum { LINE_BYTES = 16384, VALUES_END = LINE_BYTES - 1024 };
 
 static struct {

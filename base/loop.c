@@ -56,7 +56,10 @@ void sw_timer_init(struct sw_timer *t, uv_loop_t *loop, struct sw_closer *closer
 void sw_timer_set(struct sw_timer *t, uint64_t delay_ms)
 {
 	uv_update_time(t->uv.loop);
-	/* libuv runs all timers that are due before it polls sockets again. A timer that rearmed itself with a delay of 0 would therefore starve everything else. */
+	/*
+	 * libuv runs all timers that are due before it polls sockets again. A timer that rearmed
+	 * itself with a delay of 0 would therefore starve everything else.
+	 */
 	SW_ASSERT(uv_timer_start(&t->uv, timer_on_fire, delay_ms > 0 ? delay_ms : 1, 0) == 0);
 }
 

@@ -1,9 +1,10 @@
 /**
- * The parts of libuv's loop that we use besides streams: one-shot timers, callbacks deferred to the end of
- * the current turn, and jobs that run on another thread.
+ * The parts of libuv's loop that we use besides streams: one-shot timers, callbacks deferred to the
+ * end of the current turn, and jobs that run on another thread.
  *
  * Each is embedded in its owner. A timer's or job's callback never runs inside the call that
- * started it. After *_close, the memory must stay valid until the next turn of the loop; a closer reports when it can be freed.
+ * started it. After *_close, the memory must stay valid until the next turn of the loop; a closer
+ * reports when it can be freed.
  */
 #pragma once
 
@@ -11,7 +12,9 @@
 
 #include <uv.h>
 
-/** Counts an object's open handles. Its callback fires once, when closing has been requested and the count is zero.
+/**
+ * Counts an object's open handles. Its callback fires once, when closing has been requested and the
+ * count is zero.
  */
 struct sw_closer {
 	unsigned pending;
@@ -53,8 +56,10 @@ void sw_later_init(struct sw_later *l, uv_loop_t *loop, struct sw_closer *closer
 void sw_later_call(struct sw_later *l);
 void sw_later_close(struct sw_later *l);
 
-/** Blocking work that runs in libuv's thread pool. `work` touches only what it was given; `done` runs on the
- * loop. */
+/**
+ * Blocking work that runs in libuv's thread pool. `work` touches only what it was given; `done`
+ * runs on the loop.
+ */
 struct sw_job {
 	union {
 		uv_work_t uv;
@@ -72,7 +77,8 @@ void sw_job_start(struct sw_job *j, uv_loop_t *loop, struct sw_closer *closer,
 		  void (*work)(struct sw_job *), void (*done)(struct sw_job *));
 
 /**
- * Like sw_job_start, but on a dedicated thread. Use it for work that may take minutes or wait for a server, because the shared pool has only four threads. The caller limits how many run at once.
+ * Like sw_job_start, but on a dedicated thread. Use it for work that may take minutes or wait for a
+ * server, because the shared pool has only four threads. The caller limits how many run at once.
  */
 void sw_job_start_dedicated(struct sw_job *j, uv_loop_t *loop, struct sw_closer *closer,
 			    void (*work)(struct sw_job *), void (*done)(struct sw_job *));

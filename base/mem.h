@@ -1,9 +1,9 @@
 /**
  * Memory allocation, and automatic cleanup at the end of a scope.
  *
- * sw_alloc and related functions are for small, bounded sizes and abort when out of memory: a manager that
- * handled an allocation error while applying a log entry would diverge from the others. sw_try_alloc takes a
- * limit, and is for sizes that come from untrusted input.
+ * sw_alloc and related functions are for small, bounded sizes and abort when out of memory: a
+ * manager that handled an allocation error while applying a log entry would diverge from the
+ * others. sw_try_alloc takes a limit, and is for sizes that come from untrusted input.
  */
 #pragma once
 
@@ -25,7 +25,9 @@ void *sw_try_alloc(size_t max, size_t n);
 #define sw_new(type)      ((type *)sw_alloc(sizeof(type)))
 #define sw_new_n(type, n) ((type *)sw_alloc(sizeof(type) * (size_t)(n)))
 
-/** Grows `vec` (capacity `cap`) so that it holds at least `need` elements, by doubling its capacity. */
+/**
+ * Grows `vec` (capacity `cap`) so that it holds at least `need` elements, by doubling its capacity.
+ */
 #define sw_grow(vec, cap, need)                                          \
 	do {                                                             \
 		size_t _need = (size_t)(need);                           \
@@ -53,7 +55,9 @@ static inline void sw_close_p(int *fd)
 /** Locals that are released at the end of their scope. take_ptr and take_fd pass ownership on. */
 #define sw_autofree  __attribute__((cleanup(sw_free_p)))
 #define sw_autoclose __attribute__((cleanup(sw_close_p)))
-/** Calls TYPE_fini on a local struct at the end of its scope, as in sw_auto(sw_buf) struct sw_buf b. */
+/**
+ * Calls TYPE_fini on a local struct at the end of its scope, as in sw_auto(sw_buf) struct sw_buf b.
+ */
 #define sw_auto(type) __attribute__((cleanup(type##_fini)))
 
 #define take_ptr(pp)                          \

@@ -73,8 +73,8 @@ static void insert_chunk(struct omap *m, size_t index, struct omap_chunk *chunk)
 }
 
 /*
- * Splits a full chunk. When appending to the map, the old chunk is left almost full, so that keys inserted
- * in ascending order (as from a snapshot) waste no space.
+ * Splits a full chunk. When appending to the map, the old chunk is left almost full, so that keys
+ * inserted in ascending order (as from a snapshot) waste no space.
  */
 static void split_chunk(struct omap *m, size_t index, bool at_end)
 {

@@ -1,9 +1,10 @@
 /**
  * Ordered map from a pair of 64-bit keys to a pointer: the basis of every table and index.
  *
- * Entries are stored in sorted chunks under a sorted directory. With a million entries this takes about 26
- * bytes each, and iteration reads memory sequentially. Iteration is in key order, the same on every machine.
- * Values are not owned. Changing the map invalidates every iterator: use omap_seek to continue.
+ * Entries are stored in sorted chunks under a sorted directory. With a million entries this takes
+ * about 26 bytes each, and iteration reads memory sequentially. Iteration is in key order, the same
+ * on every machine. Values are not owned. Changing the map invalidates every iterator: use
+ * omap_seek to continue.
  */
 #pragma once
 

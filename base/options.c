@@ -29,7 +29,10 @@ static void print_help(const char *program, const struct sw_option *table)
 	printf("  --%-20s %s\n", "config", "File of \"name = value\" lines");
 }
 
-/* If `keep_existing` is true, a string that is already set is not replaced. Returns false if a flag's value is invalid. */
+/*
+ * If `keep_existing` is true, a string that is already set is not replaced. Returns false if a
+ * flag's value is invalid.
+ */
 static bool set_option(const struct sw_option *option, const char *value, bool keep_existing)
 {
 	switch (option->kind) {

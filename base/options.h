@@ -1,5 +1,7 @@
 /**
- * Command-line options of a daemon, from a table: --name VALUE, --name=VALUE, or a flag. Every option can also be given in a file of `name = value` lines (--config FILE); the command line takes precedence.
+ * Command-line options of a daemon, from a table: --name VALUE, --name=VALUE, or a flag. Every
+ * option can also be given in a file of `name = value` lines (--config FILE); the command line
+ * takes precedence.
  */
 #pragma once
 
@@ -18,8 +20,8 @@ struct sw_option {
 };
 
 /**
- * Parses the command line. The table ends with a row whose name is NULL. For --help and --version, prints
- * the text and exits with status 0.
+ * Parses the command line. The table ends with a row whose name is NULL. For --help and --version,
+ * prints the text and exits with status 0.
  */
 int sw_options_parse(const char *program, const struct sw_option *table, int argc, char **argv,
 		     struct sw_error *err) SW_MUST_CHECK;

@@ -113,7 +113,9 @@ bool sw_child_ended(pid_t pid, int *ret_status)
 	return reap_child(pid, WNOHANG, ret_status);
 }
 
-/* A pid can be reused once its process is reaped, so reaping is delayed until just before on_end. */
+/*
+ * A pid can be reused once its process is reaped, so reaping is delayed until just before on_end.
+ */
 static void child_on_close(uv_handle_t *h)
 {
 	struct sw_child *c = container_of((uv_poll_t *)h, struct sw_child, poll);

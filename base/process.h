@@ -1,6 +1,6 @@
 /**
- * Starts programs, waits for them, and reports their exit on a loop. Safe in a process with threads: no code of ours
- * runs between fork and exec.
+ * Starts programs, waits for them, and reports their exit on a loop. Safe in a process with
+ * threads: no code of ours runs between fork and exec.
  */
 #pragma once
 
@@ -14,9 +14,9 @@ enum { SW_SPAWN_FILES = 5 }; /* the maximum number of descriptors that sw_spawn 
 
 /**
  * Starts argv (looked up in PATH) in a new session, so that kill(-PID) also reaches its children.
- * fds[i] becomes descriptor i of the program; entries of -1, and standard streams that are not given,
- * become /dev/null. No other file is inherited, even if a library opened it without CLOEXEC. Does
- * not wait for the program.
+ * fds[i] becomes descriptor i of the program; entries of -1, and standard streams that are not
+ * given, become /dev/null. No other file is inherited, even if a library opened it without CLOEXEC.
+ * Does not wait for the program.
  */
 int sw_spawn(char *const *argv, const int *fds, size_t n, pid_t *ret,
 	     struct sw_error *err) SW_MUST_CHECK;

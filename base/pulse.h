@@ -1,6 +1,6 @@
 /**
- * Logs a warning when a loop stalls for a second or more, because a callback blocked or the host was overloaded or
- * paused. The warning explains delays and timeouts around that time.
+ * Logs a warning when a loop stalls for a second or more, because a callback blocked or the host
+ * was overloaded or paused. The warning explains delays and timeouts around that time.
  */
 #pragma once
 

@@ -16,6 +16,8 @@ uint64_t sw_rand_below(struct sw_rand *r, uint64_t n);
 /** Returns a uniformly distributed number in [lo, hi]. */
 uint64_t sw_rand_range(struct sw_rand *r, uint64_t lo, uint64_t hi);
 
-/** Random bytes from the kernel, for keys, tokens and seeds. Aborts if the kernel can't supply them. */
+/**
+ * Random bytes from the kernel, for keys, tokens and seeds. Aborts if the kernel can't supply them.
+ */
 void sw_rand_secret(void *p, size_t n);
 uint64_t sw_rand_seed(void);

@@ -7,7 +7,9 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-/* The queue grows beyond this only if the owner keeps writing after relay_write has returned false. */
+/*
+ * The queue grows beyond this only if the owner keeps writing after relay_write has returned false.
+ */
 enum { OUT_MAX = 64 << 20 };
 
 static void update_poll(struct relay *r);

@@ -1,6 +1,6 @@
 /**
- * Reads and writes a pipe, terminal or socket on the loop, with bounded buffers and flow control in both
- * directions.
+ * Reads and writes a pipe, terminal or socket on the loop, with bounded buffers and flow control in
+ * both directions.
  *
  * Embedded in its owner, whose memory must last until on_closed.
  */
@@ -62,5 +62,8 @@ void relay_resume(struct relay *r);
 bool relay_write(struct relay *r, const void *p, size_t n);
 /** Closes the writing side when everything queued has been written. */
 void relay_finish(struct relay *r);
-/** Closes the file and later calls on_closed. Queued data is lost. Does nothing if the file is already closed. */
+/**
+ * Closes the file and later calls on_closed. Queued data is lost. Does nothing if the file is
+ * already closed.
+ */
 void relay_close(struct relay *r);

@@ -29,8 +29,8 @@ static inline bool sw_ends_with(const char *s, const char *suffix)
 }
 
 /**
- * Copies the text. If it is longer than `max` bytes, it is cut at a character boundary and "…" is appended.
- * The caller frees the result.
+ * Copies the text. If it is longer than `max` bytes, it is cut at a character boundary and "…" is
+ * appended. The caller frees the result.
  */
 char *sw_shorten(const char *s, size_t max);
 
@@ -48,7 +48,10 @@ char *sw_base64(const void *p, size_t n);
 /** Returns NULL if `s` is not base64. */
 void *sw_unbase64(const char *s, size_t *ret_n);
 
-/** FNV-1a with a final mix. It is suitable for hash tables, but is not safe against deliberate collisions. */
+/**
+ * FNV-1a with a final mix. It is suitable for hash tables, but is not safe against deliberate
+ * collisions.
+ */
 uint64_t sw_hash(const void *p, size_t n);
 uint64_t sw_hash_str(const char *s);
 

@@ -157,8 +157,8 @@ static int set_variable(struct eval *e, const char *name, bool declares, json_t 
 static int eval_pipeline(struct eval *e, const json_t *dot, json_t **ret);
 
 /*
- * As in Go, fields begin with a capital letter. Labels and the like are maps, in which a missing key is not
- * an error.
+ * As in Go, fields begin with a capital letter. Labels and the like are maps, in which a missing
+ * key is not an error.
  */
 static bool has_fields(const json_t *v)
 {
@@ -548,7 +548,10 @@ static char **sorted_keys(json_t *v)
 	return keys;
 }
 
-/* Evaluates the body of a loop once. The last variable gets the element, and the one before it the key. */
+/*
+ * Evaluates the body of a loop once. The last variable gets the element, and the one before it the
+ * key.
+ */
 static int eval_iteration(struct eval *e, const struct targets *targets, json_t *key,
 			  json_t *element, bool taken, const char **ret_keyword)
 {
@@ -681,8 +684,8 @@ static int eval_action(struct eval *e, const json_t *dot, const char **ret_keywo
 }
 
 /*
- * Evaluates up to the end of the text or the next {{else}} or {{end}}. Sets *ret_keyword to the keyword that
- * ended the block.
+ * Evaluates up to the end of the text or the next {{else}} or {{end}}. Sets *ret_keyword to the
+ * keyword that ended the block.
  */
 static int eval_block(struct eval *e, const json_t *dot, const char **ret_keyword)
 {

@@ -1,9 +1,10 @@
 /**
- * The subset of Go templates that is commonly used with Docker: text, fields, pipelines, variables, if, with,
- * range, comments, and the functions in template_functions.c. Template definitions are not supported.
+ * The subset of Go templates that is commonly used with Docker: text, fields, pipelines, variables,
+ * if, with, range, comments, and the functions in template_functions.c. Template definitions are
+ * not supported.
  *
- * A template's output is bounded by the buffer's limit, and its running time by a maximum number of steps. Errors
- * begin with "template:LINE:COLUMN: ".
+ * A template's output is bounded by the buffer's limit, and its running time by a maximum number of
+ * steps. Errors begin with "template:LINE:COLUMN: ".
  */
 #pragma once
 
@@ -20,8 +21,9 @@ int template_render(const char *text, const json_t *data, struct sw_buf *out,
 
 struct template_rules {
 	/**
-	 * Checks the template without its values, including branches that are not taken. A null in the data
-	 * stands for a value that is not known yet and may have any field. No lookups are made.
+	 * Checks the template without its values, including branches that are not taken. A null in
+	 * the data stands for a value that is not known yet and may have any field. No lookups are
+	 * made.
 	 */
 	bool check;
 	const char *const

@@ -289,7 +289,10 @@ static json_t *fn_slice(json_t *const *args, size_t n)
 	return list;
 }
 
-/* Returns whether left < right, or left <= right if `or_equal` is set. Only two numbers or two strings can be compared. */
+/*
+ * Returns whether left < right, or left <= right if `or_equal` is set. Only two numbers or two
+ * strings can be compared.
+ */
 static json_t *is_less(const json_t *left, const json_t *right, bool or_equal)
 {
 	if (or_equal && json_equal(left, right))

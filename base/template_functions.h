@@ -19,7 +19,9 @@ const struct template_function *template_function(const char *name);
 
 /** As in Go, everything is true except false, zero, null and empty values. */
 bool template_is_true(const json_t *v);
-/** Prints like Go's %v: plain strings, maps as map[k:v], lists as [a b]. Callers pass a depth of 0. */
+/**
+ * Prints like Go's %v: plain strings, maps as map[k:v], lists as [a b]. Callers pass a depth of 0.
+ */
 void template_format(const json_t *v, struct sw_buf *b, unsigned depth);
 /** Returns a new reference. */
 json_t *template_string(const char *s, size_t n);

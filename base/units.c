@@ -299,8 +299,8 @@ bool unit_float(const char *s, double *ret)
 }
 
 /*
- * The shortest text that reads back as v, in Go's %v form: with an exponent only for very large or very
- * small values.
+ * The shortest text that reads back as v, in Go's %v form: with an exponent only for very large or
+ * very small values.
  */
 static void float_text(double v, char out[64])
 {

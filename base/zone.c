@@ -14,8 +14,8 @@ struct change {
 };
 
 /*
- * A yearly clock change, such as "the second Sunday of March at 02:00". Week 5 means the last week, and
- * `second` counts from midnight.
+ * A yearly clock change, such as "the second Sunday of March at 02:00". Week 5 means the last week,
+ * and `second` counts from midnight.
  */
 struct rule {
 	int month, week, day;
@@ -152,7 +152,10 @@ static bool parse_rule(struct cursor *c, struct rule *r)
 	       (!accept_char(c, '/') || parse_time(c, &r->second));
 }
 
-/* POSIX counts offsets westward. If the footer can't be parsed, the last change in the file stays in force. */
+/*
+ * POSIX counts offsets westward. If the footer can't be parsed, the last change in the file stays
+ * in force.
+ */
 static void read_footer(struct sw_zone *z, const char *p, size_t n)
 {
 	struct cursor c = {p, p + n};
@@ -185,7 +188,10 @@ int sw_zone_parse(const void *p, size_t n, struct sw_zone **ret, struct sw_error
 	size_t v1_size;
 	bool valid = n <= SW_ZONE_MAX_FILE && read_counts(bytes, n, &c) && bytes[4] >= '2';
 
-	/* The first part of the file has 32-bit times, for old readers. The second repeats it with 64 bits. */
+	/*
+	 * The first part of the file has 32-bit times, for old readers. The second repeats it with
+	 * 64 bits.
+	 */
 	if (valid) {
 		v1_size = HEADER_SIZE + body_size(&c, 4);
 		valid = v1_size <= n && read_counts(bytes + v1_size, n - v1_size, &c) &&
@@ -264,8 +270,8 @@ int32_t sw_zone_offset(const struct sw_zone *z, int64_t utc)
 }
 
 /*
- * Tries the offsets of the day before and the day after, which bracket any nearby clock change. One of them gives
- * the right time, unless the change skips that time.
+ * Tries the offsets of the day before and the day after, which bracket any nearby clock change. One
+ * of them gives the right time, unless the change skips that time.
  */
 int64_t sw_zone_to_utc(const struct sw_zone *z, int64_t local)
 {
@@ -289,7 +295,7 @@ int64_t sw_zone_to_utc(const struct sw_zone *z, int64_t local)
 	return hi;
 }
 
-bool sw_zone_is_name(const char *name)
+bool sw_zone_name_is_valid(const char *name)
 {
 	size_t n = strlen(name);
 

@@ -1,8 +1,8 @@
 /**
  * Time zones, parsed from TZif files (RFC 8536). Does no I/O; the caller reads the file.
  *
- * After the last transition in the file, its footer rule applies (EST5EDT,M3.2.0,M11.1.0). Only this
- * form of POSIX rule is supported, because tzdata uses no other.
+ * After the last transition in the file, its footer rule applies (EST5EDT,M3.2.0,M11.1.0). Only
+ * this form of POSIX rule is supported, because tzdata uses no other.
  */
 #pragma once
 
@@ -25,12 +25,12 @@ void sw_zone_free(struct sw_zone *z);
  */
 int32_t sw_zone_offset(const struct sw_zone *z, int64_t utc);
 /**
- * Converts a local date and time (given as if it were UTC) to UTC. A time that a clock change skips becomes the
- * moment of the change; one that occurs twice becomes its first occurrence.
+ * Converts a local date and time (given as if it were UTC) to UTC. A time that a clock change skips
+ * becomes the moment of the change; one that occurs twice becomes its first occurrence.
  */
 int64_t sw_zone_to_utc(const struct sw_zone *z, int64_t local);
 /**
  * Whether the name is safe to append to a path: it has only letters, digits, + - _ and /, and no
  * "..".
  */
-bool sw_zone_is_name(const char *name);
+bool sw_zone_name_is_valid(const char *name);

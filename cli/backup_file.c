@@ -59,7 +59,7 @@ static void encrypt_chunks(struct sw_buf *file, struct pass_key *key, const stru
 		uint8_t *sealed;
 
 		put_length(file, n + PASS_TAG_SIZE);
-		sealed = sw_buf_room(file, n + PASS_TAG_SIZE);
+		sealed = sw_buf_reserve(file, n + PASS_TAG_SIZE);
 		SW_ASSERT(sealed != NULL);
 		pass_seal(key, i++, offset + n == content->len,
 			  (const uint8_t *)content->data + offset, n, sealed);

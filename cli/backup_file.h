@@ -1,4 +1,7 @@
-/** The file that `cluster backup` writes: the cluster's state, sealed with a passphrase. See docs/formats/backup.md. */
+/**
+ * The file that `cluster backup` writes: the cluster's state, sealed with a passphrase. See
+ * docs/formats/backup.md.
+ */
 #pragma once
 
 #include "base/buf.h"

@@ -51,7 +51,7 @@ static void line_put(struct line *l, const char *s)
 	}
 }
 
-void board_printable(struct sw_buf *b, const char *text)
+void board_add_printable(struct sw_buf *b, const char *text)
 {
 	line_put(&(struct line){.out = b}, text);
 }

@@ -23,14 +23,14 @@ struct board_row { /* The strings are borrowed. Unprintable characters in them a
 };
 
 /** Appends the text, with "?" for characters that could control a terminal. */
-void board_printable(struct sw_buf *b, const char *text);
+void board_add_printable(struct sw_buf *b, const char *text);
 /** Appends all rows in full, without a header. Used when the output is not a terminal. */
 void board_plain(struct sw_buf *b, const struct board_row *rows, size_t n);
 /** Appends the lines of `after` that are not in `before`. Both texts come from board_plain. */
 void board_changes(struct sw_buf *b, const char *before, const char *after);
 /**
- * Appends at most `height` lines of at most `width` columns, each ended by a line feed. Smaller sizes are raised to
- * 2 lines and 10 columns.
+ * Appends at most `height` lines of at most `width` columns, each ended by a line feed. Smaller
+ * sizes are raised to 2 lines and 10 columns.
  */
 void board_table(struct sw_buf *b, const struct board_row *rows, size_t n, unsigned width,
 		 unsigned height);

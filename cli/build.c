@@ -20,8 +20,8 @@ struct missing_file {
 };
 
 /*
- * The state of one build call. The client sends the start message and the file list, waits for the builder to list the
- * files it lacks, sends those, and then follows the build.
+ * The state of one build call. The client sends the start message and the file list, waits for the
+ * builder to list the files it lacks, sends those, and then follows the build.
  */
 struct exchange {
 	struct client *client;
@@ -93,7 +93,7 @@ void build_add_image(struct build_request *b, const char *name, const char *imag
 	msg_set_str(&add_context(b, name)->image, image);
 }
 
-void build_add_text(char ***list, size_t *n, const char *text)
+void build_add_string(char ***list, size_t *n, const char *text)
 {
 	*list = sw_realloc(*list, sizeof **list * (*n + 1));
 	(*list)[(*n)++] = sw_strdup(text);
@@ -311,7 +311,10 @@ static bool is_requested_tag(const Pb__BuildStart *s, const char *name)
 	return false;
 }
 
-/* Drops tags that were not requested. The builder may be a worker, which must not hijack other images' names. */
+/*
+ * Drops tags that were not requested. The builder may be a worker, which must not hijack other
+ * images' names.
+ */
 static void keep_requested_tags(const Pb__BuildStart *s, Pb__ImageSummary *image)
 {
 	size_t n = 0;
@@ -325,7 +328,10 @@ static void keep_requested_tags(const Pb__BuildStart *s, Pb__ImageSummary *image
 	image->n_names = n;
 }
 
-/* The client registers the tags, because the builder may be a worker, which can't tag images for the cluster. */
+/*
+ * The client registers the tags, because the builder may be a worker, which can't tag images for
+ * the cluster.
+ */
 static int name_image(struct client *c, const Pb__ImageSummary *image, struct sw_error *err)
 {
 	Pb__ImageNameRequest request = PB__IMAGE_NAME_REQUEST__INIT;

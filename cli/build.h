@@ -22,7 +22,7 @@ int build_add_files(struct build_request *b, const char *name, const char *root,
 		    const struct bld_ignore *ignore, struct sw_error *err) SW_MUST_CHECK;
 void build_add_image(struct build_request *b, const char *name, const char *image);
 /** Appends to one of the string lists in the BuildStart message. */
-void build_add_text(char ***list, size_t *n, const char *text);
+void build_add_string(char ***list, size_t *n, const char *text);
 /**
  * Reads the Dockerfile, its ignore file and the context's files. If `file` is NULL, reads
  * CONTEXT/Dockerfile.

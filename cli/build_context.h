@@ -27,8 +27,8 @@ struct build_files {
 };
 
 /**
- * Lists the folder, without the files that `ignore` (may be NULL) excludes, and hashes every file. Fails as soon as
- * a limit in front/ignore.h would be exceeded.
+ * Lists the folder, without the files that `ignore` (may be NULL) excludes, and hashes every file.
+ * Fails as soon as a limit in front/ignore.h would be exceeded.
  */
 int build_files_read(const char *root, const struct bld_ignore *ignore, struct build_files *ret,
 		     struct sw_error *err) SW_MUST_CHECK;

@@ -432,7 +432,7 @@ struct rpc_channel *client_new_channel(struct client *c, size_t attempt, char **
 	return rpc_channel_new(&c->loop, &o);
 }
 
-void client_pause(struct sw_backoff *b)
+void client_backoff_sleep(struct sw_backoff *b)
 {
 	struct sw_rand r;
 
@@ -441,8 +441,9 @@ void client_pause(struct sw_backoff *b)
 }
 
 /*
- * Managers are briefly unavailable during an election or a restart. Calls that were certainly not executed, and
- * idempotent ones, are retried for a few seconds. With a context, the other managers are tried too.
+ * Managers are briefly unavailable during an election or a restart. Calls that were certainly not
+ * executed, and idempotent ones, are retried for a few seconds. With a context, the other managers
+ * are tried too.
  */
 bool client_may_retry(enum cli_method m, const struct sw_error *err)
 {
@@ -471,7 +472,7 @@ static bool prepare_retry(struct client *c, enum cli_method m, struct retry *ret
 					.backoff = {.first_ms = 50, .max_ms = 1000}};
 	if (sw_mono_ms() >= retry->deadline)
 		return false;
-	client_pause(&retry->backoff);
+	client_backoff_sleep(&retry->backoff);
 	if (c->remote) {
 		struct rpc_channel *old = c->control;
 
@@ -521,7 +522,7 @@ int client_call(struct client *c, enum cli_method m, const ProtobufCMessage *req
 
 /* ---- lists ---- */
 
-const ProtobufCMessageDescriptor *client_kind(Pb__Kind kind)
+const ProtobufCMessageDescriptor *client_kind_descriptor(Pb__Kind kind)
 {
 	static const ProtobufCMessageDescriptor *const kinds[] = {
 		[PB__KIND__KIND_CLUSTER] = &pb__cluster__descriptor,
@@ -590,7 +591,7 @@ int client_list(struct client *c, const Pb__ListRequest *request, struct objects
 {
 	static const struct client_stream_ops ops = {.on_message = collect_page,
 						     .deadline_ms = CALL_MS};
-	struct collector col = {.descriptor = client_kind(request->kind)};
+	struct collector col = {.descriptor = client_kind_descriptor(request->kind)};
 	struct retry retry = {0};
 	int rc;
 

@@ -1,6 +1,6 @@
 /**
- * A blocking RPC client with its own event loop. Calls go over the sockets of this host or, with a context, over
- * TLS to the managers that it lists. If one manager is down, the next is tried.
+ * A blocking RPC client with its own event loop. Calls go over the sockets of this host or, with a
+ * context, over TLS to the managers that it lists. If one manager is down, the next is tried.
  */
 #pragma once
 
@@ -50,7 +50,7 @@ void client_stop(struct client *c);
 /** Whether a call that failed this way can safely be repeated, and may then succeed. */
 bool client_may_retry(enum cli_method m, const struct sw_error *err);
 /** Sleeps for the next back-off delay. */
-void client_pause(struct sw_backoff *b);
+void client_backoff_sleep(struct sw_backoff *b);
 
 /**
  * Returns the channel to the Control service and its loop, for callers that run the loop themselves
@@ -61,8 +61,8 @@ int client_open(struct client *c, struct rpc_channel **ret, uv_loop_t **ret_loop
 
 /**
  * Opens another channel on that loop. Its calls fail at once while its manager is down. It connects
- * to this host's manager or, with a context, to the manager selected round-robin by `attempt`. The caller
- * closes the channel and frees the name.
+ * to this host's manager or, with a context, to the manager selected round-robin by `attempt`. The
+ * caller closes the channel and frees the name.
  */
 struct rpc_channel *client_new_channel(struct client *c, size_t attempt, char **ret_name);
 
@@ -83,4 +83,4 @@ void objects_fini(struct objects *o);
 bool objects_add_page(struct objects *o, size_t *cap, const ProtobufCMessageDescriptor *kind,
 		      const Pb__ListReply *page);
 /** Returns the message descriptor for `kind`, or NULL if that kind is never listed. */
-const ProtobufCMessageDescriptor *client_kind(Pb__Kind kind);
+const ProtobufCMessageDescriptor *client_kind_descriptor(Pb__Kind kind);

@@ -21,7 +21,10 @@ enum { SECRET_MAX = 500 << 10 };
 
 /* ---- options of a build ---- */
 
-/* Reads --build-arg, --tag and --label. A build argument without "=" takes its value from the environment. */
+/*
+ * Reads --build-arg, --tag and --label. A build argument without "=" takes its value from the
+ * environment.
+ */
 static void read_args(struct cli *cli, Pb__BuildStart *s)
 {
 	const char *option;
@@ -31,12 +34,12 @@ static void read_args(struct cli *cli, Pb__BuildStart *s)
 		sw_autofree char *pair = value != NULL ? sw_asprintf("%s=%s", option, value) : NULL;
 
 		if (pair != NULL || strchr(option, '=') != NULL)
-			build_add_text(&s->args, &s->n_args, pair != NULL ? pair : option);
+			build_add_string(&s->args, &s->n_args, pair != NULL ? pair : option);
 	}
 	for (size_t i = 0; (option = cli_nth(cli, "tag", i)) != NULL; i++)
-		build_add_text(&s->tags, &s->n_tags, option);
+		build_add_string(&s->tags, &s->n_tags, option);
 	for (size_t i = 0; (option = cli_nth(cli, "label", i)) != NULL; i++)
-		build_add_text(&s->labels, &s->n_labels, option);
+		build_add_string(&s->labels, &s->n_labels, option);
 }
 
 static char *field_value(char *const *fields, const char *key)

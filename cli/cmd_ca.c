@@ -107,14 +107,14 @@ static int wait_rotated(struct cli *cli, struct client *c, uint64_t timeout_ms,
 				       "some nodes do not have new certificates yet: the rotation "
 				       "continues, and the former root CA is trusted until then");
 		}
-		client_pause(&backoff);
+		client_backoff_sleep(&backoff);
 	}
 	return rc;
 }
 
 /*
- * Renews the current context, which the rotation invalidates like any other. This is possible because its open
- * connection keeps working for a short time.
+ * Renews the current context, which the rotation invalidates like any other. This is possible
+ * because its open connection keeps working for a short time.
  */
 static int renew_context(struct cli *cli, struct client *c, struct sw_error *err)
 {

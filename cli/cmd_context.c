@@ -1,6 +1,6 @@
 /*
- * `operator issue` and the `context` commands, which let an operator manage a cluster from another host with a personal
- * certificate.
+ * `operator issue` and the `context` commands, which let an operator manage a cluster from another
+ * host with a personal certificate.
  */
 #include "cli/cmd.h"
 
@@ -159,7 +159,7 @@ int cmd_context_rm(struct cli *cli, struct sw_error *err)
 		sw_autofree char *path = NULL;
 		sw_autofree char *current = context_current();
 
-		if (!context_name_ok(cli->args[i]))
+		if (!context_name_is_valid(cli->args[i]))
 			return sw_fail(err, SW_EINVAL, "\"%s\" is not a context name",
 				       cli->args[i]);
 		path = context_path(cli->args[i]);

@@ -1,8 +1,9 @@
 /*
- * cp: copies files between a task and this host, as a tar stream. One side is TASK:PATH, the other a local
- * path; "-" is a tar stream on standard input or output.
+ * cp: copies files between a task and this host, as a tar stream. One side is TASK:PATH, the other
+ * a local path; "-" is a tar stream on standard input or output.
  *
- * A thread creates or reads the tar stream at the other end of a pipe, so that the loop never blocks.
+ * A thread creates or reads the tar stream at the other end of a pipe, so that the loop never
+ * blocks.
  */
 #include "cli/cmd.h"
 

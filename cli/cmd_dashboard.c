@@ -1,4 +1,7 @@
-/* dashboard: connects cli/dashboard/ to the operator's context, and runs until a signal terminates the process. */
+/*
+ * dashboard: connects cli/dashboard/ to the operator's context, and runs until a signal terminates
+ * the process.
+ */
 #include "base/str.h"
 #include "cli/cmd.h"
 #include "cli/dashboard/dashboard.h"

@@ -1,4 +1,7 @@
-/* port-forward: listens locally, and relays each connection to the task's port over a separate stream. */
+/*
+ * port-forward: listens locally, and relays each connection to the task's port over a separate
+ * stream.
+ */
 #include "cli/cmd.h"
 
 #include "base/list.h"

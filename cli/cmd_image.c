@@ -55,8 +55,8 @@ static bool matches_argument(const struct cli *cli, const char *full_name)
 }
 
 /*
- * Returns the pattern of the `reference` filter that matches the image, or "". The generic row filter only matches
- * prefixes, so the pattern itself is stored in the row to make it pass.
+ * Returns the pattern of the `reference` filter that matches the image, or "". The generic row
+ * filter only matches prefixes, so the pattern itself is stored in the row to make it pass.
  */
 static const char *matching_reference(const struct cli *cli, const char *full_name)
 {
@@ -250,5 +250,5 @@ static int remove_image(struct cli *cli, size_t i, void *ctx, struct sw_error *e
 
 int cmd_image_rm(struct cli *cli, struct sw_error *err)
 {
-	return cmd_each(cli, remove_image, NULL, err);
+	return cmd_for_each_arg(cli, remove_image, NULL, err);
 }

@@ -1,6 +1,6 @@
 /*
- * inspect, `info --format` and `version --format`. They print Docker's JSON (see cli/map), extended with our own
- * fields.
+ * inspect, `info --format` and `version --format`. They print Docker's JSON (see cli/map), extended
+ * with our own fields.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -64,7 +64,9 @@ static int load_related(struct inspection *inspection, Pb__Kind kind, struct sw_
 	return rc;
 }
 
-/* As in Docker, a network lists its containers on this host. Does nothing if the host has no agent. */
+/*
+ * As in Docker, a network lists its containers on this host. Does nothing if the host has no agent.
+ */
 static void add_members(struct cli *cli, ProtobufCMessage *network, struct forms *f)
 {
 	const struct docker_view v = {.networks = {&network, 1}};
@@ -223,7 +225,7 @@ int cmd_inspect(struct cli *cli, struct sw_error *err)
 	if (cli_flag(cli, "pretty") && cli_get(cli, "format") != NULL)
 		return sw_fail(err, SW_EINVAL,
 			       "--format is incompatible with human friendly format");
-	rc = cmd_each(cli, inspect_argument, &inspection, err);
+	rc = cmd_for_each_arg(cli, inspect_argument, &inspection, err);
 	fwrite(sw_buf_str(&inspection.text), 1, inspection.text.len, stdout);
 	if (json_array_size(all) > 0)
 		(void)!cmd_print_inspected(cli, all, err);

@@ -221,8 +221,8 @@ static int update_node(struct cli *cli, const char *ref, const char *role, struc
 }
 
 /*
- * Retries on two transient errors: a node can't be promoted until its demotion has finished, and the node's record may
- * have changed since it was read.
+ * Retries on two transient errors: a node can't be promoted until its demotion has finished, and
+ * the node's record may have changed since it was read.
  */
 static int update_node_with_retry(struct cli *cli, const char *ref, const char *role,
 				  struct sw_error *err)
@@ -235,7 +235,7 @@ static int update_node_with_retry(struct cli *cli, const char *ref, const char *
 		rc = update_node(cli, ref, role, err);
 		if (rc != SW_EUNAVAIL && rc != SW_ECONFLICT)
 			break;
-		client_pause(&backoff);
+		client_backoff_sleep(&backoff);
 	} while (sw_mono_ms() < deadline);
 	return rc;
 }
@@ -297,7 +297,7 @@ static int promote_node(struct cli *cli, size_t i, void *ctx, struct sw_error *e
 
 int cmd_node_promote(struct cli *cli, struct sw_error *err)
 {
-	return cmd_each(cli, promote_node, NULL, err);
+	return cmd_for_each_arg(cli, promote_node, NULL, err);
 }
 
 static int demote_node(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
@@ -312,7 +312,7 @@ static int demote_node(struct cli *cli, size_t i, void *ctx, struct sw_error *er
 
 int cmd_node_demote(struct cli *cli, struct sw_error *err)
 {
-	return cmd_each(cli, demote_node, NULL, err);
+	return cmd_for_each_arg(cli, demote_node, NULL, err);
 }
 
 int cmd_rebalance(struct cli *cli, struct sw_error *err)
@@ -356,5 +356,5 @@ static int remove_node(struct cli *cli, size_t i, void *ctx, struct sw_error *er
 
 int cmd_node_rm(struct cli *cli, struct sw_error *err)
 {
-	return cmd_each(cli, remove_node, NULL, err);
+	return cmd_for_each_arg(cli, remove_node, NULL, err);
 }

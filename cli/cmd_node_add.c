@@ -30,8 +30,8 @@ static void add_quoted(struct sw_buf *script, const char *word)
 }
 
 /*
- * Copies this machine's apt source, including its signing key, to the host. If this machine has none, the
- * host's existing sources are used.
+ * Copies this machine's apt source, including its signing key, to the host. If this machine has
+ * none, the host's existing sources are used.
  */
 static int add_install_commands(const struct cli *cli, struct sw_buf *script, struct sw_error *err)
 {
@@ -86,7 +86,10 @@ static int add_join_command(struct cli *cli, struct sw_buf *script, struct sw_er
 	return 0;
 }
 
-/* The script is passed on standard input, which keeps the token out of ssh's command line and sudo's log. */
+/*
+ * The script is passed on standard input, which keeps the token out of ssh's command line and
+ * sudo's log.
+ */
 static int run_over_ssh(const struct cli *cli, const char *host, const struct sw_buf *script,
 			struct sw_error *err)
 {

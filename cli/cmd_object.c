@@ -179,7 +179,7 @@ static int await_object_removal(struct cli *cli, size_t i, void *ctx, struct sw_
 
 	if (r->ids[i] == 0 || r->kind->kind != PB__KIND__KIND_SERVICE)
 		return 0;
-	rc = wait_gone(cli, r->kind->kind, r->ids[i], cli->args[i], err);
+	rc = wait_removed(cli, r->kind->kind, r->ids[i], cli->args[i], err);
 	if (rc == 0)
 		printf("%s\n", cli->args[i]);
 	return rc;

@@ -57,7 +57,7 @@ static int wait_until_leading(struct client *c, struct sw_error *err)
 				       "the manager has not become the leader after %d s: "
 				       "its log says why (journalctl -u swarm-agentd)",
 				       RECOVER_MS / 1000);
-		client_pause(&backoff);
+		client_backoff_sleep(&backoff);
 	}
 }
 

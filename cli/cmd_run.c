@@ -1,6 +1,7 @@
 /*
- * `run` starts a one-off task from an image, and `stack run` starts one from a service. The manager turns the spec into
- * a job. This command shows the job's output, exits with its status, and removes the job.
+ * `run` starts a one-off task from an image, and `stack run` starts one from a service. The manager
+ * turns the spec into a job. This command shows the job's output, exits with its status, and
+ * removes the job.
  */
 #include "cli/cmd.h"
 

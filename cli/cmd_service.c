@@ -233,7 +233,7 @@ static int scale_service(struct cli *cli, size_t i, void *ids, struct sw_error *
 int cmd_service_scale(struct cli *cli, struct sw_error *err)
 {
 	uint64_t *ids = sw_new_n(uint64_t, cli->n_args);
-	int rc = cmd_each(cli, scale_service, ids, err);
+	int rc = cmd_for_each_arg(cli, scale_service, ids, err);
 
 	for (size_t i = 0; rc == 0 && !cli_flag(cli, "detach") && i < cli->n_args; i++)
 		rc = wait_converged(cli, 0, ids[i], false, err);
@@ -317,7 +317,10 @@ static int try_update(struct cli *cli, bool rollback, uint64_t *ret_id, struct s
 	return 0;
 }
 
-/* Retries on a conflict: another user or a running update may have changed the service since it was read. */
+/*
+ * Retries on a conflict: another user or a running update may have changed the service since it was
+ * read.
+ */
 static int update_with_retry(struct cli *cli, bool rollback, struct sw_error *err)
 {
 	struct sw_backoff backoff = {.first_ms = 50, .max_ms = 1000};
@@ -326,7 +329,7 @@ static int update_with_retry(struct cli *cli, bool rollback, struct sw_error *er
 
 	while ((rc = try_update(cli, rollback, &id, err)) == SW_ECONFLICT &&
 	       sw_mono_ms() < deadline)
-		client_pause(&backoff);
+		client_backoff_sleep(&backoff);
 	if (rc != 0)
 		return rc;
 	printf("%s\n", cli->args[0]);
@@ -354,7 +357,10 @@ struct logs {
 	struct client *client;
 	bool is_container; /* a container's lines are printed without a prefix */
 	bool interrupted;
-	/* Long lines arrive in pieces. These are the stream and the task of a line that has not ended yet. */
+	/*
+	 * Long lines arrive in pieces. These are the stream and the task of a line that has not
+	 * ended yet.
+	 */
 	FILE *open_line;
 	uint64_t open_task;
 };

@@ -226,7 +226,7 @@ int settings_change(struct cli *cli, struct sw_error *err)
 	int rc = try_update(cli, err);
 
 	for (int i = 1; rc == SW_ECONFLICT && i < MAX_ATTEMPTS; i++) {
-		client_pause(&backoff);
+		client_backoff_sleep(&backoff);
 		rc = try_update(cli, err);
 	}
 	return rc;

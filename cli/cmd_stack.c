@@ -382,7 +382,7 @@ static int await_stack_removal(struct cli *cli, size_t i, void *ctx, struct sw_e
 
 	if (ids[i] == 0 || cli_flag(cli, "detach"))
 		return 0;
-	return wait_gone(cli, PB__KIND__KIND_STACK, ids[i], cli->args[i], err);
+	return wait_removed(cli, PB__KIND__KIND_STACK, ids[i], cli->args[i], err);
 }
 
 int cmd_stack_rm(struct cli *cli, struct sw_error *err)

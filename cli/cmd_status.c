@@ -15,7 +15,7 @@ static void print_line(const char *prefix, const char *text)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(LINE_BYTES);
 
-	board_printable(&b, text);
+	board_add_printable(&b, text);
 	printf("%s%s\n", prefix, sw_buf_str(&b));
 }
 

@@ -143,7 +143,10 @@ static json_t *inspect_node(const Pb__NodeUsage *n, const Pb__VolumeUsage *u,
 	return object;
 }
 
-/* Returns Docker's fields plus the nodes that have the volume. Mountpoint is that of the first node. */
+/*
+ * Returns Docker's fields plus the nodes that have the volume. Mountpoint is that of the first
+ * node.
+ */
 static json_t *inspect_volume(const char *name, const struct objects *declared,
 			      const Pb__UsageReply *r, const struct objects *copies)
 {
@@ -215,7 +218,7 @@ static int forget_volume(struct cli *cli, size_t i, void *ctx, struct sw_error *
 
 int cmd_volume_forget(struct cli *cli, struct sw_error *err)
 {
-	return cmd_each(cli, forget_volume, NULL, err);
+	return cmd_for_each_arg(cli, forget_volume, NULL, err);
 }
 
 /* ---- rm ---- */
@@ -293,8 +296,8 @@ static bool is_any_releasing(const struct cli *cli, const Pb__UsageReply *r)
 }
 
 /*
- * Waits for the volumes to be released first: `stack rm` returns once the tasks have stopped, but the nodes
- * remove the containers a moment later.
+ * Waits for the volumes to be released first: `stack rm` returns once the tasks have stopped, but
+ * the nodes remove the containers a moment later.
  */
 int cmd_volume_rm(struct cli *cli, struct sw_error *err)
 {
@@ -306,10 +309,10 @@ int cmd_volume_rm(struct cli *cli, struct sw_error *err)
 	while ((rc = query_volumes(cli, NULL, &before, err)) == 0 &&
 	       is_any_releasing(cli, before) && sw_mono_ms() < deadline) {
 		msg_free(&take_ptr(&before)->base);
-		client_pause(&backoff);
+		client_backoff_sleep(&backoff);
 	}
 	if (rc == 0)
-		rc = cmd_each(cli, remove_volume, before, err);
+		rc = cmd_for_each_arg(cli, remove_volume, before, err);
 	return rc;
 }
 

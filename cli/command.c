@@ -99,7 +99,10 @@ static int check_output(struct sw_error *err)
 	return sw_fail(err, SW_EIO, "standard output could not be written");
 }
 
-/* Restores the flags of standard input: polling makes it non-blocking, which would affect later readers. */
+/*
+ * Restores the flags of standard input: polling makes it non-blocking, which would affect later
+ * readers.
+ */
 static int run_command(const struct command *c, struct cli *cli, struct sw_error *err)
 {
 	int flags = fcntl(STDIN_FILENO, F_GETFL), rc = c->run(cli, err);
@@ -183,8 +186,8 @@ int cli_main(int argc, char **argv)
 		return 0;
 	}
 	n_leading = argc > 0 && sw_streq(argv[argc - 1], "--version")
-			    ? cli_count_leading(argc - 1, argv)
-			    : cli_count_leading(argc, argv);
+			    ? cli_count_leading_options(argc - 1, argv)
+			    : cli_count_leading_options(argc, argv);
 	if (cli_parse(&cli, NULL, n_leading, argv, &err) != 0) {
 		cli_fini(&cli);
 		return usage_error(&err, NULL);

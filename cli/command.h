@@ -20,7 +20,10 @@ enum {
 struct cli_option {
 	const char *name; /* long form */
 	char letter;      /* short form, or 0 */
-	/* The name of the value in the help text. NULL for a flag, which also accepts =true and =false. */
+	/*
+	 * The name of the value in the help text. NULL for a flag, which also accepts =true and
+	 * =false.
+	 */
 	const char *arg;
 	const char *help;
 };
@@ -73,7 +76,9 @@ void cli_print_error(const struct cli *cli, const struct sw_error *err);
 void cli_warn(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
 /** Redirects this thread's warnings to the file, or back to standard error if `to` is NULL. */
 void cli_redirect_warnings(FILE *to);
-/** Returns the context selected by --context, SWARM_CONTEXT or `context use`. "" means this host. */
+/**
+ * Returns the context selected by --context, SWARM_CONTEXT or `context use`. "" means this host.
+ */
 const char *cli_context(struct cli *cli);
 /** Creates the client, without connecting. */
 int cli_client(struct cli *cli, struct client **ret, struct sw_error *err) SW_MUST_CHECK;
@@ -83,7 +88,7 @@ bool cli_is_remote(struct cli *cli);
 
 /* ---- parse.c ---- */
 /** Returns the number of arguments that precede the command, i.e. the options and their values. */
-int cli_count_leading(int argc, char **argv);
+int cli_count_leading_options(int argc, char **argv);
 /** If the arguments begin with `words`, returns the number of words; otherwise 0. */
 int cli_match_words(const char *words, int argc, char **argv);
 const struct command *cli_find_command(int argc, char **argv, int *ret_words);
@@ -94,7 +99,8 @@ void cli_fini(struct cli *cli);
 /* ---- help.c ---- */
 void cli_help(const struct command *c, struct sw_buf *out);
 /**
- * Lists the commands that begin with this word, as for "swarmctl node". Returns false if there are none.
+ * Lists the commands that begin with this word, as for "swarmctl node". Returns false if there are
+ * none.
  */
 bool cli_help_group(const char *word, struct sw_buf *out);
 /** Appends the manual page in troff format. */

@@ -98,7 +98,7 @@ char *context_text(const struct context *c)
 	return sw_buf_take(&b);
 }
 
-bool context_name_ok(const char *name)
+bool context_name_is_valid(const char *name)
 {
 	size_t n = strlen(name);
 
@@ -128,7 +128,7 @@ char *context_path(const char *name)
 
 static int check_name(const char *name, struct sw_error *err)
 {
-	return context_name_ok(name)
+	return context_name_is_valid(name)
 		       ? 0
 		       : sw_fail(err, SW_EINVAL,
 				 "context name \"%s\": expected 1 to %d letters, digits, "

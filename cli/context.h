@@ -1,7 +1,7 @@
 /**
- * Operator contexts: the managers of a remote cluster, and the operator's identity. A context is a file of
- * `address` lines and PEM blocks (the cluster's certificate, the operator's certificate and key), with mode
- * 0600, in the user's configuration folder.
+ * Operator contexts: the managers of a remote cluster, and the operator's identity. A context is a
+ * file of `address` lines and PEM blocks (the cluster's certificate, the operator's certificate and
+ * key), with mode 0600, in the user's configuration folder.
  */
 #pragma once
 
@@ -20,10 +20,10 @@ int context_parse(const char *text, struct context *ret, struct sw_error *err) S
 /** Serializes a context. The caller frees the result. */
 char *context_text(const struct context *c);
 /**
- * Names are used as file names, so they may contain only letters, digits, '-', '_' and '.', and must not begin with a
- * dot.
+ * Names are used as file names, so they may contain only letters, digits, '-', '_' and '.', and
+ * must not begin with a dot.
  */
-bool context_name_ok(const char *name);
+bool context_name_is_valid(const char *name);
 /** Returns $XDG_CONFIG_HOME/swarm or ~/.config/swarm; the caller frees. */
 char *context_dir(void);
 char *context_path(const char *name);

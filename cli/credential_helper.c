@@ -1,4 +1,6 @@
-/* Runs `docker-credential-NAME get`, which reads a server name and prints its credentials as JSON. */
+/*
+ * Runs `docker-credential-NAME get`, which reads a server name and prints its credentials as JSON.
+ */
 #include "cli/credential_helper.h"
 
 #include "base/fs.h"
@@ -61,7 +63,7 @@ static char *encode_auth(const char *user, const char *secret)
 	return auth;
 }
 
-char *credential_helper_ask(const char *name, const char *server)
+char *credential_helper_get(const char *name, const char *server)
 {
 	sw_autofree char *program = sw_asprintf("docker-credential-%s", name);
 	sw_autofree char *output = sw_alloc(MAX_OUTPUT + 1);

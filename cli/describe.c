@@ -14,7 +14,10 @@
 
 enum { MAX_DEPTH = 12 };
 
-/* Converts a field name to Docker's style: service_id → ServiceID, created_ms → CreatedAt, n_cpus → NCpus */
+/*
+ * Converts a field name to Docker's style: service_id → ServiceID, created_ms → CreatedAt, n_cpus →
+ * NCpus
+ */
 static char *json_field_name(const char *field)
 {
 	struct sw_buf b = {.max = 128};

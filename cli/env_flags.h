@@ -3,13 +3,17 @@
 
 #include "base/error.h"
 
-/** Converts an --env argument for a spec: a bare name takes its value from the environment. The caller frees. */
+/**
+ * Converts an --env argument for a spec: a bare name takes its value from the environment. The
+ * caller frees.
+ */
 int env_flag(const char *text, char **ret, struct sw_error *err) SW_MUST_CHECK;
 
 typedef int (*env_flag_fn)(void *arg, const char *line, struct sw_error *err);
 /**
- * Calls `on_variable` for each NAME=VALUE line in a file. Lines are taken literally, as with Docker's
- * --env-file. For env_file in stack files, which has quotes and placeholders, see cli/compose/env_file.c.
+ * Calls `on_variable` for each NAME=VALUE line in a file. Lines are taken literally, as with
+ * Docker's --env-file. For env_file in stack files, which has quotes and placeholders, see
+ * cli/compose/env_file.c.
  */
 int env_flag_file(const char *path, env_flag_fn on_variable, void *arg,
 		  struct sw_error *err) SW_MUST_CHECK;

@@ -1,6 +1,7 @@
 /*
- * Filters are matched against the rows that are about to be printed. A row's FilterOnly member holds extra values that
- * can be matched but are not printed. A string matches by prefix, or by substring if it is wrapped in a list.
+ * Filters are matched against the rows that are about to be printed. A row's FilterOnly member
+ * holds extra values that can be matched but are not printed. A string matches by prefix, or by
+ * substring if it is wrapped in a list.
  */
 #include "cli/filter.h"
 

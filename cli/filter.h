@@ -1,4 +1,6 @@
-/** --filter key=value: different values of one key are alternatives; all keys and labels must match. */
+/**
+ * --filter key=value: different values of one key are alternatives; all keys and labels must match.
+ */
 #pragma once
 
 #include <jansson.h>
@@ -6,10 +8,14 @@
 
 /**
  * Whether a row passes. A key is a field of the row, compared without regard to case or dashes
- * ("desired-state"); "label" and "node.label" search LabelMap for KEY or KEY=VALUE. Text matches by prefix.
+ * ("desired-state"); "label" and "node.label" search LabelMap for KEY or KEY=VALUE. Text matches by
+ * prefix.
  */
 bool filter_match(const json_t *row, const char *const *filters, size_t n);
 /** Whether rows like this one have the filter's key. */
 bool filter_known(const json_t *row, const char *filter);
-/** The keys of rows like this one, as the user types them: "id, name, desired-state". The caller frees. */
+/**
+ * The keys of rows like this one, as the user types them: "id, name, desired-state". The caller
+ * frees.
+ */
 char *filter_keys(const json_t *row);

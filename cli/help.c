@@ -6,7 +6,10 @@
 
 #include <stdio.h>
 
-/* The main help text has one line for each of these groups, instead of a line for each of their commands. */
+/*
+ * The main help text has one line for each of these groups, instead of a line for each of their
+ * commands.
+ */
 static const struct {
 	const char *word, *summary;
 } groups[] = {
@@ -153,7 +156,9 @@ static void complete_options(const struct cli_option *o, const char *prefix, str
 			sw_buf_addf(out, "--%s\n", o->name);
 }
 
-/* Finds the word of `c` that completes the last argument. The earlier arguments must match exactly. */
+/*
+ * Finds the word of `c` that completes the last argument. The earlier arguments must match exactly.
+ */
 static bool next_word(const struct command *c, int argc, char **argv, char word[64])
 {
 	const char *w = c->words;

@@ -70,7 +70,9 @@ bool host_task_of(struct cli *cli, const char *word, uint64_t *ret)
 	const char *dot = strrchr(word, '.');
 	struct sw_error ignored;
 
-	/* A container's name has two dots, and ends with the task's ID. SERVICE.NODE has only one. */
+	/*
+	 * A container's name has two dots, and ends with the task's ID. SERVICE.NODE has only one.
+	 */
 	if (container_id_parse(word, ret) ||
 	    (dot != strchr(word, '.') && sw_id_parse(dot + 1, ret)))
 		return true;

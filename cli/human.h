@@ -10,9 +10,15 @@
 char *human_duration(int64_t seconds, char out[32]);
 /** Formats an age, such as "2 hours ago". */
 char *human_ago(int64_t then_ms, int64_t now_ms, char out[48]);
-/** Formats a size in powers of 1000 with three significant digits ("13.3kB"), as `docker images` does. */
+/**
+ * Formats a size in powers of 1000 with three significant digits ("13.3kB"), as `docker images`
+ * does.
+ */
 char *human_size(uint64_t bytes, char out[32]);
-/** Formats a size in powers of 1024 with four significant digits ("1.934MiB"), as `docker stats` does. */
+/**
+ * Formats a size in powers of 1024 with four significant digits ("1.934MiB"), as `docker stats`
+ * does.
+ */
 char *human_memory(uint64_t bytes, char out[32]);
 /** Compares in natural order, so that service-2 comes before service-10. */
 int human_compare(const char *a, const char *b);

@@ -50,7 +50,10 @@ static bool matches_slot_or_node(const Pb__Task *t, const char *suffix, const st
 	       (n != NULL && n->description != NULL && sw_streq(n->description->hostname, suffix));
 }
 
-/* Prefers a task whose actual and desired states are both running, then the lowest slot, then the newest task. */
+/*
+ * Prefers a task whose actual and desired states are both running, then the lowest slot, then the
+ * newest task.
+ */
 static bool is_better(const Pb__Task *a, const Pb__Task *b)
 {
 	bool a_running = a->state == PB__TASK_STATE__TASK_RUNNING && a->desired == a->state;

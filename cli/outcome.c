@@ -7,7 +7,9 @@ enum {
 	DEFAULT_MONITOR_MS = 5000, /* the same default as for updates */
 };
 
-/* Counts the completed tasks of the job's last run, including those that have since been deleted. */
+/*
+ * Counts the completed tasks of the job's last run, including those that have since been deleted.
+ */
 static struct outcome_tally count_job(const struct outcome *o, const Pb__Service *s)
 {
 	const Pb__JobRun *run = service_last_run(s);
@@ -68,8 +70,8 @@ struct outcome_tally outcome_count(const struct outcome *o, const Pb__Service *s
 	int64_t monitor_ms;
 
 	/*
-	 * Once an update has finished, tasks of an earlier revision also count, because that revision can differ
-	 * only in placement.
+	 * Once an update has finished, tasks of an earlier revision also count, because that
+	 * revision can differ only in placement.
 	 */
 	bool rolling = service_is_rolling(s);
 
@@ -116,7 +118,10 @@ bool outcome_rolled_back(const struct outcome *o, const Pb__Service *s)
 	       s->update->state == PB__UPDATE_STATE__ROLLBACK_COMPLETED;
 }
 
-/* Whether some tasks have failed, the restart policy will not replace them, and no other tasks are starting. */
+/*
+ * Whether some tasks have failed, the restart policy will not replace them, and no other tasks are
+ * starting.
+ */
 static bool has_given_up(const struct outcome *o, const Pb__Service *s)
 {
 	const Pb__RestartPolicy *p = s->spec->task != NULL ? s->spec->task->restart : NULL;
@@ -137,7 +142,7 @@ static bool has_given_up(const struct outcome *o, const Pb__Service *s)
 	       !outcome_converged(o, s) && !service_is_rolling(s);
 }
 
-const Pb__Task *outcome_crashing(const struct outcome *o, const Pb__Service *s)
+const Pb__Task *outcome_crashing_task(const struct outcome *o, const Pb__Service *s)
 {
 	struct omap_iter it = omap_begin(&o->tasks);
 	int64_t monitor_ms = monitor_period(o, s);
@@ -155,11 +160,11 @@ const Pb__Task *outcome_crashing(const struct outcome *o, const Pb__Service *s)
 bool outcome_failed(const struct outcome *o, const Pb__Service *s)
 {
 	return service_is_paused(s) || outcome_rolled_back(o, s) || has_given_up(o, s) ||
-	       outcome_crashing(o, s) != NULL ||
+	       outcome_crashing_task(o, s) != NULL ||
 	       (service_last_run_is(s, PB__JOB_STATE__JOB_FAILED) && s->spec->schedule == NULL);
 }
 
-const char *outcome_word(const struct outcome *o, const Pb__Service *s)
+const char *outcome_label(const struct outcome *o, const Pb__Service *s)
 {
 	struct outcome_tally tally = outcome_count(o, s);
 	const struct service_progress progress = {

@@ -1,7 +1,7 @@
 /**
- * Decides whether services that were created or changed have converged, have failed, or are still in progress. A
- * new task counts once it has stayed up for the monitor time of its service. This module does no I/O; wait.c
- * supplies the data.
+ * Decides whether services that were created or changed have converged, have failed, or are still
+ * in progress. A new task counts once it has stayed up for the monitor time of its service. This
+ * module does no I/O; wait.c supplies the data.
  */
 #pragma once
 
@@ -29,6 +29,6 @@ bool outcome_converged(const struct outcome *o, const Pb__Service *s);
 bool outcome_failed(const struct outcome *o, const Pb__Service *s);
 bool outcome_rolled_back(const struct outcome *o, const Pb__Service *s);
 /** Returns a task that is in a crash loop, or NULL. */
-const Pb__Task *outcome_crashing(const struct outcome *o, const Pb__Service *s);
+const Pb__Task *outcome_crashing_task(const struct outcome *o, const Pb__Service *s);
 /** The service's state as a word, for display. */
-const char *outcome_word(const struct outcome *o, const Pb__Service *s);
+const char *outcome_label(const struct outcome *o, const Pb__Service *s);

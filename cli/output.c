@@ -84,7 +84,7 @@ int cmd_print_rows(struct cli *cli, json_t *rows, const char *columns, const cha
 	return rc;
 }
 
-int cmd_each(struct cli *cli, cmd_step *step, void *ctx, struct sw_error *err)
+int cmd_for_each_arg(struct cli *cli, cmd_step *step, void *ctx, struct sw_error *err)
 {
 	int rc = 0;
 
@@ -106,8 +106,8 @@ int cmd_begin_and_await_each(struct cli *cli, cmd_step *begin, cmd_step *await, 
 			     struct sw_error *err)
 {
 	struct sw_error await_err;
-	int rc = cmd_each(cli, begin, ctx, err);
-	int await_rc = cmd_each(cli, await, ctx, &await_err);
+	int rc = cmd_for_each_arg(cli, begin, ctx, err);
+	int await_rc = cmd_for_each_arg(cli, await, ctx, &await_err);
 
 	if (await_rc == 0)
 		return rc;

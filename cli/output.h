@@ -1,5 +1,6 @@
 /**
- * Helpers for command handlers: fetching lists of objects, and printing them according to --format and --filter.
+ * Helpers for command handlers: fetching lists of objects, and printing them according to --format
+ * and --filter.
  */
 #pragma once
 
@@ -9,11 +10,15 @@
 
 typedef int cmd_step(struct cli *cli, size_t i, void *ctx, struct sw_error *err);
 /**
- * Calls `step` for each argument. A failure is reported and does not stop the remaining arguments. Returns the last
- * error.
+ * Calls `step` for each argument. A failure is reported and does not stop the remaining arguments.
+ * Returns the last error.
  */
-int cmd_each(struct cli *cli, cmd_step *step, void *ctx, struct sw_error *err) SW_MUST_CHECK;
-/** Like cmd_each, in two rounds: `begin` for all arguments, then `await`, so that the changes proceed in parallel. */
+int cmd_for_each_arg(struct cli *cli, cmd_step *step, void *ctx,
+		     struct sw_error *err) SW_MUST_CHECK;
+/**
+ * Like cmd_for_each_arg, in two rounds: `begin` for all arguments, then `await`, so that the
+ * changes proceed in parallel.
+ */
 int cmd_begin_and_await_each(struct cli *cli, cmd_step *begin, cmd_step *await, void *ctx,
 			     struct sw_error *err) SW_MUST_CHECK;
 /** The ID as printed: 12 digits unless --no-trunc is given. */
@@ -58,9 +63,10 @@ void cmd_count_tasks(const Pb__Service *s, const struct objects *tasks, uint64_t
 bool cmd_count_completed(const Pb__Service *s, const struct objects *tasks, uint64_t *ret_completed,
 			 uint64_t *ret_total);
 /**
- * Finds the task that a word refers to: an ID or ID prefix, SERVICE.SLOT, SERVICE.NODE for a global service, or
- * just SERVICE (its first running task). If a slot has several tasks, the one that should be running is preferred.
- * Also returns a channel for calls to the task, and the channel's loop (see client_open).
+ * Finds the task that a word refers to: an ID or ID prefix, SERVICE.SLOT, SERVICE.NODE for a global
+ * service, or just SERVICE (its first running task). If a slot has several tasks, the one that
+ * should be running is preferred. Also returns a channel for calls to the task, and the channel's
+ * loop (see client_open).
  */
 int cmd_open_task(struct cli *cli, const char *word, struct Pb__TaskLocation *ret,
 		  struct rpc_channel **ret_channel, uv_loop_t **ret_loop,

@@ -206,7 +206,7 @@ bool cli_flag(const struct cli *cli, const char *name)
 	return value != NULL && !sw_streq(value, "false");
 }
 
-int cli_count_leading(int argc, char **argv)
+int cli_count_leading_options(int argc, char **argv)
 {
 	int i = 0;
 

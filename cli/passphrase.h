@@ -3,6 +3,8 @@
 
 #include "cli/command.h"
 
-/** Reads the first line of --passphrase-file, or prompts for the passphrase (twice with `confirm`). */
+/**
+ * Reads the first line of --passphrase-file, or prompts for the passphrase (twice with `confirm`).
+ */
 int passphrase_read(struct cli *cli, bool confirm, char **ret, struct sw_error *err) SW_MUST_CHECK;
 void passphrase_free(char *passphrase);

@@ -68,7 +68,7 @@ char *registry_auth_of(const char *host)
 	char *found = NULL;
 
 	if (helper != NULL)
-		found = credential_helper_ask(helper, config_key(host));
+		found = credential_helper_get(helper, config_key(host));
 	else if (!sw_is_empty(auth))
 		found = sw_strdup(auth);
 	json_decref(config);

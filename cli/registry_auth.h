@@ -1,6 +1,6 @@
 /**
- * Reads and writes registry credentials where `docker login` stores them: in config.json in $DOCKER_CONFIG or
- * ~/.docker, and in the helpers that it names (credsStore, credHelpers). Source:
+ * Reads and writes registry credentials where `docker login` stores them: in config.json in
+ * $DOCKER_CONFIG or ~/.docker, and in the helpers that it names (credsStore, credHelpers). Source:
  * https://docs.docker.com/reference/cli/docker/login/
  */
 #pragma once
@@ -12,8 +12,13 @@
  * frees.
  */
 char *registry_auth(const char *image);
-/** Like registry_auth, given the registry's host name. If a helper fails, its message is shown as a warning. */
+/**
+ * Like registry_auth, given the registry's host name. If a helper fails, its message is shown as a
+ * warning.
+ */
 char *registry_auth_of(const char *host);
 
-/** Stores the credentials in config.json, which only this user can read. A NULL `auth` removes them. */
+/**
+ * Stores the credentials in config.json, which only this user can read. A NULL `auth` removes them.
+ */
 int registry_auth_save(const char *host, const char *auth, struct sw_error *err) SW_MUST_CHECK;

@@ -106,8 +106,10 @@ static void pin_image(char **image, const Pb__ResolvedImage *resolved, const cha
 		msg_set_str(image, resolved->pinned);
 }
 
-/* Whether the image must be looked up. A pinned image, such as one just built, is looked up only to compare it
- * with `recorded`. */
+/*
+ * Whether the image must be looked up. A pinned image, such as one just built, is looked up only to
+ * compare it with `recorded`.
+ */
 static bool needs_lookup(const char *image, const char *recorded, enum resolve_when when)
 {
 	if (image_is_pinned(image))

@@ -1,6 +1,6 @@
 /**
- * Resolves image names to digests: a service is created with "nginx:1.25@sha256:…", so that all of its tasks
- * run the same image, on any node and at any time.
+ * Resolves image names to digests: a service is created with "nginx:1.25@sha256:…", so that all of
+ * its tasks run the same image, on any node and at any time.
  */
 #pragma once
 
@@ -18,9 +18,9 @@ enum resolve_when {
 int resolve_when(const char *word, enum resolve_when *ret, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Pins each image that has no digest. If `old` has a service with the same name and tag, that service's digest is
- * kept unless a lookup finds different content. An image that can't be resolved causes a warning and is pulled by
- * its tag.
+ * Pins each image that has no digest. If `old` has a service with the same name and tag, that
+ * service's digest is kept unless a lookup finds different content. An image that can't be resolved
+ * causes a warning and is pulled by its tag.
  */
 int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
 		   const struct objects *old, enum resolve_when when,
@@ -28,7 +28,8 @@ int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
 /** Like resolve_images, for a new service or a changed image; respects `--no-resolve-image`. */
 int resolve_image(struct cli *cli, Pb__ServiceSpec *spec, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Resolves images that the file does not pin, taking into account the digests that the stack's services already use.
+ * Resolves images that the file does not pin, taking into account the digests that the stack's
+ * services already use.
  */
 int resolve_stack(struct cli *cli, const struct compose_result *loaded, enum resolve_when when,
 		  struct sw_error *err) SW_MUST_CHECK;

@@ -1,4 +1,7 @@
-/* Prepares a loaded stack for a deploy: pins its images, and warns about folders and images that the nodes may lack. */
+/*
+ * Prepares a loaded stack for a deploy: pins its images, and warns about folders and images that
+ * the nodes may lack.
+ */
 #include "cli/resolve.h"
 
 #include "base/mem.h"
@@ -6,7 +9,10 @@
 #include "cli/output.h"
 #include "proto/msg.h"
 
-/* With Compose, a bind mount refers to a folder on the local host. In a cluster, the task may run on any node. */
+/*
+ * With Compose, a bind mount refers to a folder on the local host. In a cluster, the task may run
+ * on any node.
+ */
 static int warn_about_local_folders(struct cli *cli, const struct compose_result *loaded,
 				    struct sw_error *err)
 {

@@ -64,7 +64,10 @@ static int first_reachable(char *const *managers, size_t n)
 	return found;
 }
 
-/* Fails if the original cluster is still running, because the two clusters would compete for the same nodes. */
+/*
+ * Fails if the original cluster is still running, because the two clusters would compete for the
+ * same nodes.
+ */
 static int check_managers(const ProtobufCBinaryData *head, struct sw_error *err)
 {
 	sw_automsg Pb__ManagerBootstrap *bootstrap =

@@ -1,4 +1,7 @@
-/** `init --from-backup`: prepares a backup so that this host's agent can restore the cluster from it. */
+/**
+ * `init --from-backup`: prepares a backup so that this host's agent can restore the cluster from
+ * it.
+ */
 #pragma once
 
 #include "cli/command.h"
@@ -6,8 +9,9 @@
 #include <protobuf-c/protobuf-c.h>
 
 /**
- * Decrypts the backup, writes its state to a file for the agent, and returns its header for InitRequest.restore.
- * The caller frees the header. Fails if a manager of that cluster is still reachable, unless --force is given.
+ * Decrypts the backup, writes its state to a file for the agent, and returns its header for
+ * InitRequest.restore. The caller frees the header. Fails if a manager of that cluster is still
+ * reachable, unless --force is given.
  */
 int restore_prepare(struct cli *cli, const char *path, ProtobufCBinaryData *ret_head,
 		    struct sw_error *err) SW_MUST_CHECK;

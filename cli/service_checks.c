@@ -35,8 +35,8 @@ static char *target_path(const char *flag, const char *value)
 }
 
 /*
- * An option may replace one of the service's existing mounts or files, but giving the same target twice on one
- * command line is a mistake.
+ * An option may replace one of the service's existing mounts or files, but giving the same target
+ * twice on one command line is a mistake.
  */
 static int check_targets(const struct cli *cli, struct sw_error *err)
 {

@@ -1,4 +1,7 @@
-/** Rejects options of `service create` and `service update` that conflict with each other or with the service. */
+/**
+ * Rejects options of `service create` and `service update` that conflict with each other or with
+ * the service.
+ */
 #pragma once
 
 #include "cli/command.h"

@@ -139,7 +139,10 @@ static bool is_empty(const ProtobufCMessage *m)
 	return m != NULL && protobuf_c_message_get_packed_size(m) == 0;
 }
 
-/* Removes empty submessages, which would count as a change to the spec and cause all tasks to be replaced. */
+/*
+ * Removes empty submessages, which would count as a change to the spec and cause all tasks to be
+ * replaced.
+ */
 static void drop_empty_parts(Pb__ServiceSpec *spec)
 {
 	Pb__TaskSpec *t = spec->task;

@@ -1,6 +1,6 @@
 /**
- * The options of `service create` and `service update` that change a service's spec, one row each. Lists have
- * three names: for example, --env for `create`, and --env-add and --env-rm for `update`.
+ * The options of `service create` and `service update` that change a service's spec, one row each.
+ * Lists have three names: for example, --env for `create`, and --env-add and --env-rm for `update`.
  *
  * Columns: name, name of the value, the function that applies it (service_values.c), help.
  */
@@ -137,6 +137,9 @@ int service_flags_image(Pb__ServiceSpec *spec, const char *image,
 			struct sw_error *err) SW_MUST_CHECK;
 /** Sets the command. If there are no words, the image's command is used. */
 void service_flags_command(Pb__ServiceSpec *spec, char *const *words, size_t n);
-/** Applies the options to the spec: removals first, then the others in the order of the command line. */
+/**
+ * Applies the options to the spec: removals first, then the others in the order of the command
+ * line.
+ */
 int service_flags_apply(const struct cli *cli, Pb__ServiceSpec *spec,
 			struct sw_error *err) SW_MUST_CHECK;

@@ -140,8 +140,8 @@ ADD(host)
 }
 
 /*
- * If the capability is in the opposite list, it is only removed from there, which restores the node's default. The
- * special name RESET is the only way to clear a list.
+ * If the capability is in the opposite list, it is only removed from there, which restores the
+ * node's default. The special name RESET is the only way to clear a list.
  */
 static int add_cap(char ***list, size_t *n, char **other, size_t *n_other, const char *value)
 {
@@ -466,8 +466,10 @@ ADD(port)
 	return rc;
 }
 
-/* Accepts TARGET[/PROTOCOL] or the long form of --publish-add. As in Docker, the published port is not
- * compared: 8080:80 matches every port whose target is 80. */
+/*
+ * Accepts TARGET[/PROTOCOL] or the long form of --publish-add. As in Docker, the published port is
+ * not compared: 8080:80 matches every port whose target is 80.
+ */
 static bool port_matches(const ProtobufCMessage *m, const char *value)
 {
 	const Pb__PortConfig *p = (const Pb__PortConfig *)m;

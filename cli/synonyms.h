@@ -1,12 +1,18 @@
-/** Translates Docker's command names to swarmctl's, and suggests alternatives to commands that swarmctl lacks. */
+/**
+ * Translates Docker's command names to swarmctl's, and suggests alternatives to commands that
+ * swarmctl lacks.
+ */
 #pragma once
 
 /**
- * Returns the command line with the command's name translated: "swarm init" becomes "init". The caller frees it with
- * sw_strv_free.
+ * Returns the command line with the command's name translated: "swarm init" becomes "init". The
+ * caller frees it with sw_strv_free.
  */
 char **synonyms_apply(int argc, char **argv);
 /** The alternative to a Docker command, or NULL. */
 const char *synonyms_advise_command(int argc, char **argv);
-/** Like synonyms_advise_command, for an option such as "-v" or "--volume". `command` is "" for a global option. */
+/**
+ * Like synonyms_advise_command, for an option such as "-v" or "--volume". `command` is "" for a
+ * global option.
+ */
 const char *synonyms_advise_option(const char *command, const char *option);

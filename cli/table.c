@@ -1,6 +1,6 @@
 /*
- * Aligns columns like Go's tabwriter: each is at least 10 characters wide, including 3 spaces of padding. The last
- * column is not padded.
+ * Aligns columns like Go's tabwriter: each is at least 10 characters wide, including 3 spaces of
+ * padding. The last column is not padded.
  */
 #include "cli/table.h"
 
@@ -23,8 +23,8 @@ static size_t text_width(const char *s, size_t n)
 }
 
 /*
- * Unlike Go's tabwriter, this does not restart the alignment after a line without tabs, because lists have no such
- * lines.
+ * Unlike Go's tabwriter, this does not restart the alignment after a line without tabs, because
+ * lists have no such lines.
  */
 static void align_columns(const char *text, struct sw_buf *out)
 {

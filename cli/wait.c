@@ -22,7 +22,7 @@ enum { TIMEOUT_MS = 10 * 60 * 1000, TICK_MS = 100, OUTPUT_LINES = 10, OUTPUT_TIM
 struct wait {
 	struct cli *cli;
 	struct client *client;
-	Pb__Kind gone_kind; /* the kind of object that wait_gone waits for */
+	Pb__Kind gone_kind; /* the kind of object that wait_removed waits for */
 	uint64_t gone_id, deadline_ms;
 	struct outcome outcome;
 	int64_t clock_offset_ms; /* difference between the managers' clock and ours */
@@ -92,7 +92,7 @@ static struct board_row progress_row(const struct wait *w, const Pb__Service *s)
 		.name = s->spec->name,
 		.running = tally.running,
 		.wanted = tally.wanted,
-		.state = outcome_word(&w->outcome, s),
+		.state = outcome_label(&w->outcome, s),
 		.reason = tally.failing != NULL && !settled ? tally.failing->message : "",
 		.settled = settled};
 }
@@ -104,7 +104,10 @@ static int compare_by_name(const void *pa, const void *pb)
 	return human_compare(a->name, b->name);
 }
 
-/* Replaces the previous table, which is just above the cursor. The terminal may have been resized since. */
+/*
+ * Replaces the previous table, which is just above the cursor. The terminal may have been resized
+ * since.
+ */
 static void redraw(struct wait *w, const struct board_row *rows, size_t n)
 {
 	struct winsize size = {0};
@@ -199,7 +202,7 @@ static void print_last_output(struct wait *w)
 	struct omap_iter it = omap_begin(&w->outcome.services);
 
 	for (const Pb__Service *s; (s = omap_next(&it)) != NULL;) {
-		const Pb__Task *t = outcome_crashing(&w->outcome, s),
+		const Pb__Task *t = outcome_crashing_task(&w->outcome, s),
 			       *ended = outcome_count(&w->outcome, s).failing;
 		Pb__LogsRequest req = PB__LOGS_REQUEST__INIT;
 		struct sw_id_text id;
@@ -296,7 +299,10 @@ static void clear_objects(struct omap *objects)
 	omap_fini(objects);
 }
 
-/* A watch may end early, because the leader changed or we were too slow. It is then restarted with a fresh snapshot. */
+/*
+ * A watch may end early, because the leader changed or we were too slow. It is then restarted with
+ * a fresh snapshot.
+ */
 static int follow_services(struct wait *w, const Pb__WatchRequest *req, struct sw_error *err)
 {
 	const struct client_stream_ops ops = {.on_message = wait_on_message,
@@ -318,7 +324,7 @@ static int follow_services(struct wait *w, const Pb__WatchRequest *req, struct s
 		    rc != SW_ETIMEOUT && rc != SW_EUNKNOWN && rc != SW_ECANCELED)
 			return rc;
 		if (rc != 0)
-			client_pause(&backoff); /* another manager is taking over */
+			client_backoff_sleep(&backoff); /* another manager is taking over */
 		if (sw_mono_ms() >= w->deadline_ms)
 			w->timed_out = true;
 	} while (!w->done && !w->timed_out && !w->interrupted);
@@ -387,7 +393,8 @@ int wait_converged(struct cli *cli, uint64_t stack, uint64_t service, bool rollb
 	return rc;
 }
 
-int wait_gone(struct cli *cli, Pb__Kind kind, uint64_t id, const char *name, struct sw_error *err)
+int wait_removed(struct cli *cli, Pb__Kind kind, uint64_t id, const char *name,
+		 struct sw_error *err)
 {
 	Pb__WatchRequest req = PB__WATCH_REQUEST__INIT;
 	struct wait w = {.gone_kind = kind, .gone_id = id};

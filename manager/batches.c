@@ -4,8 +4,8 @@
 #include "base/clock.h"
 
 /*
- * Reports carry the heartbeats and are sent one at a time, so this timeout must be well below the nodes' grace
- * period (manager/leader/alive.h).
+ * Reports carry the heartbeats and are sent one at a time, so this timeout must be well below the
+ * nodes' grace period (manager/leader/alive.h).
  */
 enum { REPORT_TIMEOUT_MS = 1500 };
 
@@ -16,12 +16,12 @@ static void apply_reports(struct manager *m, const Pb__StatusBatch *b)
 	for (size_t i = 0; i < b->n_nodes; i++) {
 		const Pb__NodeReport *r = b->nodes[i];
 
-		leader_alive(m->leader, r->node_id, now);
-		leader_applied(m->leader, r->node_id, r->applied);
+		leader_record_heartbeat(m->leader, r->node_id, now);
+		leader_record_applied(m->leader, r->node_id, r->applied);
 		if (r->description != NULL)
-			leader_describe(m->leader, r->node_id, r->description);
+			leader_record_description(m->leader, r->node_id, r->description);
 		for (size_t k = 0; k < r->n_statuses; k++)
-			leader_status(m->leader, r->node_id, r->statuses[k]);
+			leader_record_status(m->leader, r->node_id, r->statuses[k]);
 	}
 	if (leader_has_work(m->leader))
 		sw_later_call(&m->pass);

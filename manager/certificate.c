@@ -1,9 +1,9 @@
 /*
  * The manager uses its node's certificate, which the agent renews.
  *
- * If the cluster has been switched off for months, all certificates have expired: the managers refuse each other,
- * and no leader can issue new ones. However, each manager has the root CA's key in its log, so it extends its own
- * certificate, in memory, until its agent has obtained a new one.
+ * If the cluster has been switched off for months, all certificates have expired: the managers
+ * refuse each other, and no leader can issue new ones. However, each manager has the root CA's key
+ * in its log, so it extends its own certificate, in memory, until its agent has obtained a new one.
  */
 #include "manager/internal.h"
 
@@ -57,7 +57,9 @@ static int load_subject(struct manager *m, const char *cert, struct sw_error *er
 
 /* ---- expired certificates ---- */
 
-/* A search for the cluster row that contains the private key of the root CA trusted by this node. */
+/*
+ * A search for the cluster row that contains the private key of the root CA trusted by this node.
+ */
 struct root_search {
 	const char *trusted; /* the text of ca.pem, which begins with that root */
 	Pb__Cluster *cluster;
@@ -88,8 +90,10 @@ static void search_entry(void *arg, uint64_t index, const uint8_t *data, size_t 
 	msg_free(entry != NULL ? &entry->base : NULL);
 }
 
-/* After a restart, no entries are applied until there is a leader, so the row may be in an unapplied entry. The
- * entry need not be committed, because this node already trusts that root. */
+/*
+ * After a restart, no entries are applied until there is a leader, so the row may be in an
+ * unapplied entry. The entry need not be committed, because this node already trusts that root.
+ */
 static Pb__Cluster *find_root(const struct manager *m, const char *trusted)
 {
 	struct root_search search = {.trusted = trusted};
@@ -97,7 +101,7 @@ static Pb__Cluster *find_root(const struct manager *m, const char *trusted)
 
 	if (c != NULL && has_root(&search, c))
 		return msg_clone_of(Pb__Cluster, c);
-	cons_unapplied(m->cons, search_entry, &search);
+	cons_for_each_unapplied(m->cons, search_entry, &search);
 	return search.cluster;
 }
 

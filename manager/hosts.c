@@ -51,7 +51,7 @@ static void probe_on_connect(uv_connect_t *c, int status)
 	struct probe *p = container_of(c, struct probe, connect);
 
 	if (status == UV_ECONNREFUSED)
-		leader_refused(p->manager->leader, p->node, sw_mono_ms());
+		leader_record_refusal(p->manager->leader, p->node, sw_mono_ms());
 	probe_close(p);
 }
 
@@ -97,7 +97,7 @@ static void probe_host(struct manager *m, uint64_t node)
 		probe_close(p);
 }
 
-void hosts_probe_late(struct manager *m)
+void hosts_probe_late_nodes(struct manager *m)
 {
 	uint64_t late[LATE_NODES_MAX];
 	size_t n = m->closer.closing ? 0 : leader_late_nodes(m->leader, late, LATE_NODES_MAX);

@@ -1,7 +1,9 @@
-/* Shared by the files of the manager program: manager.c connects its parts, certificate.c loads the node's
- * certificate, links.c connects to the other managers, membership.c joins and leaves the Raft
- * group, batches.c forwards agents' reports to the leader, compare.c compares the managers' states,
- * and restarts.c decides when a manager may restart. */
+/*
+ * Shared by the files of the manager program: manager.c connects its parts, certificate.c loads the
+ * node's certificate, links.c connects to the other managers, membership.c joins and leaves the
+ * Raft group, batches.c forwards agents' reports to the leader, compare.c compares the managers'
+ * states, and restarts.c decides when a manager may restart.
+ */
 #pragma once
 
 #include "base/backoff.h"
@@ -75,14 +77,14 @@ struct manager {
 	/* (raft index, 0) -> struct sw_error: our own entries that the store refused to apply */
 	struct omap failures;
 	bool leading, bootstrapping;
-	uint64_t leaderless_ms; /* monotonic time at which the leader was lost, or 0 */
-	bool was_leaderless;    /* there was no leader for a long time before this one */
+	uint64_t leaderless_since_ms; /* monotonic time at which the leader was lost, or 0 */
+	bool was_leaderless;          /* there was no leader for a long time before this one */
 	Pb__ManagerBootstrap *bootstrap;
 
 	struct omap links;     /* (Raft ID, 0) -> struct link */
 	struct report *report; /* the report in flight to the leader, or NULL */
 	struct rpc_channel *join_channel;
-	size_t join_at;
+	size_t join_address_index;
 	struct sw_timer join_timer;
 	struct sw_timer removal_timer; /* when to retry removing a member */
 	struct sw_backoff removal_backoff;
@@ -131,8 +133,8 @@ bool links_record_address(struct manager *m, uint64_t node_id, uint64_t raft_id,
 const char *links_address(const struct manager *m, const struct cons_member *member);
 bool links_send(void *arg, uint64_t raft_id, const char *address, const uint8_t *p, size_t n);
 /**
- * Returns the link to the leader, or NULL if we are the leader. If there is no leader, returns NULL and sets
- * *err.
+ * Returns the link to the leader, or NULL if we are the leader. If there is no leader, returns NULL
+ * and sets *err.
  */
 struct link *links_leader(const struct manager *m, struct sw_error *err);
 /** Like links_leader, but returns the channel for calls to the leader. */
@@ -152,15 +154,20 @@ void membership_reconcile(struct manager *m);
 void membership_remove(void *arg, uint64_t raft_id,
 		       void (*cb)(void *cb_arg, int rc, const struct sw_error *err), void *cb_arg);
 /** Returns the node ID of the member with that Raft ID, or 0 if there is no such member. */
-uint64_t membership_node(const struct manager *m, uint64_t raft_id);
+uint64_t membership_node_id(const struct manager *m, uint64_t raft_id);
 char **membership_addresses(void *arg);
 size_t membership_status(void *arg, Pb__ManagerStatus *out, size_t cap);
 
 /* recovery.c */
-/** Makes the next start create a new group with only this manager. Shuts the program down cleanly. */
+/**
+ * Makes the next start create a new group with only this manager. Shuts the program down cleanly.
+ */
 int recovery_schedule(void *arg, struct sw_error *err);
 int recovery_run_if_marked(struct manager *m, const char *raft_dir, struct sw_error *err);
-/** Creates the group in `raft_dir` from the backup's state, which `init` has put into the state folder. */
+/**
+ * Creates the group in `raft_dir` from the backup's state, which `init` has put into the state
+ * folder.
+ */
 int recovery_restore_backup(struct manager *m, const char *raft_dir, struct sw_error *err);
 void recovery_drop_backup(const struct manager *m);
 
@@ -169,7 +176,7 @@ void recovery_drop_backup(const struct manager *m);
  * Checks whether the hosts of nodes that miss heartbeats are up. May be called at any time; does
  * nothing unless this manager is the leader.
  */
-void hosts_probe_late(struct manager *m);
+void hosts_probe_late_nodes(struct manager *m);
 void hosts_close(struct manager *m);
 
 /* batches.c */

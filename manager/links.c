@@ -2,8 +2,9 @@
  * The connections to the other managers: two channels to each member, one for Raft frames and
  * heartbeat reports, and one for calls that are forwarded to the leader.
  *
- * A member's address is the one that it last announced, unless a later configuration has another one. When all
- * addresses have changed, members must find each other before they can agree on a configuration.
+ * A member's address is the one that it last announced, unless a later configuration has another
+ * one. When all addresses have changed, members must find each other before they can agree on a
+ * configuration.
  */
 #include "manager/internal.h"
 
@@ -75,7 +76,10 @@ static void link_on_state(struct rpc_channel *c, bool up, const struct sw_error 
 		cons_peer_lost(l->manager->cons, l->raft_id);
 }
 
-/* Without this check, a removed manager that has taken over a member's address would receive the log. */
+/*
+ * Without this check, a removed manager that has taken over a member's address would receive the
+ * log.
+ */
 static int admit_link(void *arg, struct rpc_peer *peer, struct sw_error *err)
 {
 	return ca_admit(((struct link *)arg)->manager->ca, peer, err);
@@ -163,8 +167,10 @@ static void link_move(struct link *l, const char *address)
 	sw_later_call(&l->manager->members_changed); /* agents need the address, too */
 }
 
-/* Adopts the configured address only if it has changed. A configuration change for another member repeats this
- * member's old address, which must not override one that it has announced since. */
+/*
+ * Adopts the configured address only if it has changed. A configuration change for another member
+ * repeats this member's old address, which must not override one that it has announced since.
+ */
 static void apply_configured_address(struct manager *m, const struct cons_member *member,
 				     uint64_t index)
 {
@@ -247,7 +253,7 @@ static bool is_raft_id_of_node(const struct manager *m, uint64_t node, uint64_t 
 		return true;
 	if (n != NULL && n->raft_id != 0 && m->leading)
 		return false;
-	return membership_node(m, raft_id) == 0;
+	return membership_node_id(m, raft_id) == 0;
 }
 
 /* Switches to the address that the member itself has announced. */
@@ -260,7 +266,7 @@ static void apply_announced_address(struct manager *m, uint64_t raft_id, const c
 		link_add(m, raft_id, address);
 	else
 		link_move(l, address);
-	cons_newest(m->cons, &term, &find_link(m, raft_id)->announced_index);
+	cons_last_entry(m->cons, &term, &find_link(m, raft_id)->announced_index);
 }
 
 bool links_record_address(struct manager *m, uint64_t node_id, uint64_t raft_id,
@@ -315,8 +321,8 @@ static void inbound_on_message(struct rpc_stream *s, const ProtobufCMessage *msg
 		return;
 	}
 	/*
-	 * Ensures that there is a link for the answer, even if the sender is not in our configuration yet,
-	 * or has been removed and must be told so.
+	 * Ensures that there is a link for the answer, even if the sender is not in our
+	 * configuration yet, or has been removed and must be told so.
 	 */
 	apply_announced_address(in->manager, in->raft_id, in->address);
 	cons_receive(in->manager->cons, in->raft_id, in->address, frame->message.data,
@@ -324,8 +330,8 @@ static void inbound_on_message(struct rpc_stream *s, const ProtobufCMessage *msg
 }
 
 /*
- * A member that merely reconnects (SW_ECANCELED), for example after a rotation of the root CA, does not
- * count as lost.
+ * A member that merely reconnects (SW_ECANCELED), for example after a rotation of the root CA, does
+ * not count as lost.
  */
 static void inbound_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {

@@ -161,7 +161,7 @@ static void pass_on_done(void *arg, int rc, const struct sw_error *err)
 
 	if (rc != 0 && rc != SW_ECONFLICT)
 		sw_warn("pass not committed", SW_ERR(err));
-	leader_done(m->leader, rc);
+	leader_finish_pass(m->leader, rc);
 	schedule_pass(m);
 	manager_arm_pass_timer(m);
 }
@@ -170,7 +170,7 @@ static void run_pass(struct manager *m)
 {
 	struct store_tx *tx = leader_step(m->leader, sw_wall_ms(), sw_mono_ms());
 
-	hosts_probe_late(m);
+	hosts_probe_late_nodes(m);
 	if (leader_bug(m->leader) != NULL)
 		sw_err("pass dropped: it would break a rule",
 		       SW_STR("rule", leader_bug(m->leader)->rule),
@@ -316,9 +316,12 @@ static void fsm_on_role(void *arg, bool leading, uint64_t leader_id)
 
 	if (leading != m->leading)
 		sw_info(leading ? "leading" : "following", SW_ID("leader", leader_id));
-	/* The new leader's ID is reported some time before `leading` becomes true, even on the leader itself. */
-	if (leader_id != 0 && m->leaderless_ms != 0)
-		m->was_leaderless = sw_mono_ms() > m->leaderless_ms + LEADERLESS_MS;
+	/*
+	 * The new leader's ID is reported some time before `leading` becomes true, even on the
+	 * leader itself.
+	 */
+	if (leader_id != 0 && m->leaderless_since_ms != 0)
+		m->was_leaderless = sw_mono_ms() > m->leaderless_since_ms + LEADERLESS_MS;
 	if (leading && level_check_lowest(level_lowest, store_cluster(m->store), &err) != 0)
 		manager_fatal(m, &err);
 	if (leading && !m->leading) {
@@ -326,15 +329,15 @@ static void fsm_on_role(void *arg, bool leading, uint64_t leader_id)
 		turns_begin(&m->turns, sw_mono_ms());
 		compare_reset(m);
 		if (m->was_leaderless)
-			leader_was_missing(m->leader);
+			leader_allow_reconnect_time(m->leader);
 	} else if (!leading && m->leading) {
 		leader_end(m->leader);
 		census_fini(&m->census);
 	}
 	if (leader_id != 0)
-		m->leaderless_ms = 0;
-	else if (m->leaderless_ms == 0)
-		m->leaderless_ms = sw_mono_ms();
+		m->leaderless_since_ms = 0;
+	else if (m->leaderless_since_ms == 0)
+		m->leaderless_since_ms = sw_mono_ms();
 	m->leading = leading;
 	webhooks_set_leading(m->webhooks, leading);
 	if (m->closer.closing)
@@ -525,7 +528,7 @@ static void read_barrier(void *arg, void (*cb)(void *cb_arg, int rc), void *cb_a
 
 static void get_newest_entry(void *arg, uint64_t *ret_term, uint64_t *ret_entry)
 {
-	cons_newest(((struct manager *)arg)->cons, ret_term, ret_entry);
+	cons_last_entry(((struct manager *)arg)->cons, ret_term, ret_entry);
 }
 
 static void create_parts(struct manager *m)
@@ -604,7 +607,7 @@ int manager_new(uv_loop_t *loop, const struct manager_options *options, struct m
 
 	m->loop = loop;
 	m->options = *options;
-	m->leaderless_ms = sw_mono_ms();
+	m->leaderless_since_ms = sw_mono_ms();
 	sw_rand_init(&m->rand, sw_rand_seed());
 	sw_list_init(&m->deferred);
 	sw_list_init(&m->probes);

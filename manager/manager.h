@@ -1,4 +1,7 @@
-/** Runs all parts of a manager on one event loop. main.c creates the manager from the command-line options. */
+/**
+ * Runs all parts of a manager on one event loop. main.c creates the manager from the command-line
+ * options.
+ */
 #pragma once
 
 #include "base/error.h"

@@ -4,8 +4,9 @@
  * release. It may ask any manager, which records its address and forwards the call to the leader,
  * if there is one. A node that should no longer be a manager leaves the group.
  *
- * The nodes' rows are the desired state: a member whose Raft ID is in no row is removed. A manager that has lost its
- * state therefore joins with a new Raft ID, and the member with its old ID is removed.
+ * The nodes' rows are the desired state: a member whose Raft ID is in no row is removed. A manager
+ * that has lost its state therefore joins with a new Raft ID, and the member with its old ID is
+ * removed.
  */
 #include "manager/internal.h"
 
@@ -135,7 +136,7 @@ static int check_join(const struct manager *m, const Pb__Node *n, const Pb__Raft
 		return sw_fail(err, SW_EDENIED, "this node was not promoted to manager");
 	if (r->raft_id == 0 || strlen(r->address) >= MAX_ADDRESS || strchr(r->address, ':') == NULL)
 		return sw_fail(err, SW_EINVAL, "a Raft ID and a host:port address are needed");
-	if (n->raft_id != r->raft_id && membership_node(m, r->raft_id) != 0)
+	if (n->raft_id != r->raft_id && membership_node_id(m, r->raft_id) != 0)
 		return sw_fail(err, SW_EDENIED, "this Raft ID belongs to another node");
 	if (n->raft_id != r->raft_id && find_member(m, n->raft_id).reachable)
 		return sw_fail(
@@ -211,7 +212,7 @@ void membership_on_join(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 /* The next manager is asked soon; the backoff applies only after all of them have been tried. */
 static void schedule_join_retry(struct manager *m)
 {
-	bool end_of_round = m->join_at % sw_strv_len(m->options.join) == 0;
+	bool end_of_round = m->join_address_index % sw_strv_len(m->options.join) == 0;
 
 	if (!m->membership_closed)
 		sw_timer_set(&m->join_timer, end_of_round
@@ -263,10 +264,11 @@ void membership_join(struct manager *m)
 	if (n == 0 || m->joining)
 		return;
 	/* If the chosen manager does not answer, the next one is asked. */
-	const struct rpc_channel_options options = {.address = m->options.join[m->join_at++ % n],
-						    .tls = m->tls,
-						    .connect_ms = 1000,
-						    .fail_fast = true};
+	const struct rpc_channel_options options = {
+		.address = m->options.join[m->join_address_index++ % n],
+		.tls = m->tls,
+		.connect_ms = 1000,
+		.fail_fast = true};
 	r.address = (char *)m->options.advertise;
 	r.raft_id = m->raft_id;
 	r.level = level_highest;
@@ -365,7 +367,7 @@ static uint64_t find_orphan(const struct manager *m)
 	size_t n = cons_members(m->cons, members, MAX_MEMBERS);
 
 	for (size_t i = 0; i < n; i++)
-		if (!members[i].self && membership_node(m, members[i].raft_id) == 0)
+		if (!members[i].self && membership_node_id(m, members[i].raft_id) == 0)
 			return members[i].raft_id;
 	return 0;
 }
@@ -416,7 +418,7 @@ char **membership_addresses(void *arg)
 	return addresses;
 }
 
-uint64_t membership_node(const struct manager *m, uint64_t raft_id)
+uint64_t membership_node_id(const struct manager *m, uint64_t raft_id)
 {
 	struct store_iter it = {0};
 
@@ -438,7 +440,7 @@ size_t membership_status(void *arg, Pb__ManagerStatus *out, size_t cap)
 		pb__manager_status__init(&out[i]);
 		snprintf(addresses[i], sizeof addresses[i], "%s", members[i].address);
 		out[i].raft_id = members[i].raft_id;
-		out[i].node_id = membership_node(m, members[i].raft_id);
+		out[i].node_id = membership_node_id(m, members[i].raft_id);
 		out[i].address = addresses[i];
 		out[i].leader = members[i].leader;
 		out[i].reachable = members[i].reachable || members[i].self;

@@ -11,7 +11,7 @@ static void write_own_metrics(const struct manager *m, struct sw_buf *out)
 	uint64_t term, newest, applied = cons_applied(m->cons);
 	const char *leader;
 
-	cons_newest(m->cons, &term, &newest);
+	cons_last_entry(m->cons, &term, &newest);
 	sw_metric_gauge(out, "swarm_manager_leader", "Whether this manager is the leader.",
 			m->leading);
 	sw_metric_gauge(out, "swarm_raft_has_leader", "Whether this manager knows of a leader.",
@@ -37,7 +37,8 @@ static void write_cluster_metrics(const struct manager *m, struct sw_buf *out)
 	for (size_t i = 0; i < n; i++) {
 		voters += members[i].voter;
 		reachable += members[i].voter && (members[i].self || members[i].reachable);
-		diverged += omap_has(&m->diverged, omap_id(membership_node(m, members[i].raft_id)));
+		diverged +=
+			omap_has(&m->diverged, omap_id(membership_node_id(m, members[i].raft_id)));
 	}
 	metric = sw_metric_begin(out, "swarm_raft_members", "gauge", "Managers that have a vote.");
 	sw_metric_add(metric, reachable, "state", "reachable", NULL);

@@ -1,7 +1,7 @@
 /*
- * A manager's Raft ID, which is stored beside its log. Each ID is used for one membership only: a manager that was
- * removed from the group gets a new ID and an empty log. Its agent normally deletes the whole state on demotion, but
- * the node may be promoted again before that happens.
+ * A manager's Raft ID, which is stored beside its log. Each ID is used for one membership only: a
+ * manager that was removed from the group gets a new ID and an empty log. Its agent normally
+ * deletes the whole state on demotion, but the node may be promoted again before that happens.
  */
 #pragma once
 
@@ -9,7 +9,10 @@
 
 #include <stdint.h>
 
-/* Reads the ID, or generates one. If the last one was retired, its log is first moved to "raft.removed". */
+/*
+ * Reads the ID, or generates one. If the last one was retired, its log is first moved to
+ * "raft.removed".
+ */
 int raft_id_load(const char *state_dir, uint64_t *ret, struct sw_error *err);
 /* Records that the group has removed this member. */
 void raft_id_retire(const char *state_dir);

@@ -1,10 +1,10 @@
 /*
- * Disaster recovery: continues an existing cluster in a new Raft group with this manager as its only member,
- * either after a permanent loss of quorum or from a backup.
+ * Disaster recovery: continues an existing cluster in a new Raft group with this manager as its
+ * only member, either after a permanent loss of quorum or from a backup.
  *
- * After a loss of quorum, the operator's call writes a marker file to the state folder, and the manager exits. On
- * its next start it creates the group and then removes the marker. A crash in between repeats the recovery, which
- * is safe because no other manager has joined yet.
+ * After a loss of quorum, the operator's call writes a marker file to the state folder, and the
+ * manager exits. On its next start it creates the group and then removes the marker. A crash in
+ * between repeats the recovery, which is safe because no other manager has joined yet.
  */
 #include "manager/internal.h"
 
@@ -100,7 +100,9 @@ static void recovery_on_new_group(void *arg, uint64_t index)
 		edited->spec_version = edited->version + 1;
 		edited->raft_id = 0;
 		msg_set_str(&edited->manager_address, "");
-		/* This also invalidates any certificate that the other managers have issued since. */
+		/*
+		 * This also invalidates any certificate that the other managers have issued since.
+		 */
 		edited->manager_cert_ms = store_tx_now(tx);
 		if (r->lost != NULL && strstr(r->lost, sw_id(head->id).s) == NULL)
 			continue;
@@ -189,7 +191,7 @@ int recovery_run_if_marked(struct manager *m, const char *raft_dir, struct sw_er
 	if (rc == 0)
 		sw_info("cluster recovered with this manager as its only one");
 	/* Agents have lost their managers, and are slow to reconnect. */
-	m->leaderless_ms = 1;
+	m->leaderless_since_ms = 1;
 	return rc;
 }
 
@@ -219,7 +221,7 @@ int recovery_restore_backup(struct manager *m, const char *raft_dir, struct sw_e
 		explicit_bzero(state, n);
 	free(state);
 	store_free(r.store);
-	m->leaderless_ms = 1; /* agents will be slow to reconnect */
+	m->leaderless_since_ms = 1; /* agents will be slow to reconnect */
 	return rc;
 }
 

@@ -18,12 +18,12 @@ static void restarts_on_turn(struct rpc_stream *s, const ProtobufCMessage *msg, 
 	(void)msg;
 	r.is_leader = r.node == m->node_id;
 	for (size_t i = 0; i < n; i++) {
-		bool is_other = membership_node(m, members[i].raft_id) != r.node;
+		bool is_other = membership_node_id(m, members[i].raft_id) != r.node;
 
 		r.others += is_other;
 		r.caught_up += is_other && members[i].reachable && members[i].caught_up;
 	}
-	reason = turns_ask(&m->turns, &r, sw_mono_ms());
+	reason = turns_request(&m->turns, &r, sw_mono_ms());
 	reply.granted = reason == NULL;
 	if (reason != NULL)
 		reply.why = (char *)reason;

@@ -15,7 +15,7 @@ const struct sw_zone *zones_get(void *arg, const char *name)
 	char *data = NULL;
 	size_t size;
 
-	if (zone != NULL || !sw_zone_is_name(name))
+	if (zone != NULL || !sw_zone_name_is_valid(name))
 		return zone;
 	sw_autofree char *path = sw_asprintf("%s/%s", ZONES_DIR, name);
 	if (sw_read_file(path, SW_ZONE_MAX_FILE, &data, &size, &err) != 0 ||

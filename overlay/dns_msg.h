@@ -51,7 +51,10 @@ struct dns_answer {
 	const char *ptr; /* the name for a PTR record, or NULL */
 };
 
-/** Writes an answer of at most max bytes (512..65535). `p` is the query as received. Returns the length. */
+/**
+ * Writes an answer of at most max bytes (512..65535). `p` is the query as received. Returns the
+ * length.
+ */
 size_t dns_write_answer(const uint8_t *p, const struct dns_query *q, const struct dns_answer *a,
 			uint8_t *out, size_t max);
 /**

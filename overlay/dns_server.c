@@ -145,7 +145,10 @@ void dns_server_close(struct dns_server *server)
 	server_maybe_free(server);
 }
 
-/* Half of the node's limit is reserved for sandboxes with few queries, so that a flood can't starve them. */
+/*
+ * Half of the node's limit is reserved for sandboxes with few queries, so that a flood can't starve
+ * them.
+ */
 static bool is_below_query_limit(const struct dns_box *b)
 {
 	return b->server->in_flight <
@@ -366,7 +369,7 @@ static void answer_query(struct dns_box *b, const uint8_t *p, size_t n, const st
 				       q.udp_size < UDP_ANSWER_MAX ? q.udp_size : UDP_ANSWER_MAX));
 }
 
-void dns_server_retry_waiting(struct dns_server *server)
+void dns_server_retry_deferred(struct dns_server *server)
 {
 	struct sw_list pending;
 

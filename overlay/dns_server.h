@@ -23,7 +23,7 @@ typedef size_t dns_views_fn(void *arg, uint64_t task_id, const struct view **ret
 struct dns_server *dns_server_new(uv_loop_t *loop, struct sw_closer *closer, char *const *upstreams,
 				  dns_views_fn *views, void *arg);
 /** Retries the deferred queries. Call it when addresses become reachable, and once a second. */
-void dns_server_retry_waiting(struct dns_server *d);
+void dns_server_retry_deferred(struct dns_server *d);
 /** Call this after every dns_box of the server has been closed. */
 void dns_server_close(struct dns_server *d);
 

@@ -128,7 +128,7 @@ enum zone_verdict zone_answer(const struct view *const *views, size_t n, const s
 
 		s.view = views[i];
 		n_matches += view_find_service(views[i], name, collect_vip, &s);
-		n_matches += view_find(views[i], name, collect_endpoint, &s);
+		n_matches += view_find_endpoints(views[i], name, collect_endpoint, &s);
 	}
 	if (n_matches == 0)
 		return ZONE_FORWARD;

@@ -55,7 +55,10 @@ static bool flow_matches(const struct lb_flow *f, const struct nf_conntrack *ct)
 
 static bool matches_any_flow(const struct search *s, const struct nf_conntrack *ct)
 {
-	/* Most entries belong to closed connections, and the next SYN from the same port replaces those. */
+	/*
+	 * Most entries belong to closed connections, and the next SYN from the same port replaces
+	 * those.
+	 */
 	if (nfct_get_attr_u8(ct, ATTR_TCP_STATE) == TCP_CONNTRACK_TIME_WAIT)
 		return false;
 	for (size_t i = 0; i < s->n; i++)

@@ -69,8 +69,10 @@ static bool is_same_flow(const struct lb_flow *a, const struct lb_flow *b)
 	       a->mask == b->mask && a->port == b->port && a->all == b->all;
 }
 
-/* Entries are unique, so that even repeated failures can't make the list longer than the number of addresses
- * and ports. */
+/*
+ * Entries are unique, so that even repeated failures can't make the list longer than the number of
+ * addresses and ports.
+ */
 static void gate_log_flow(struct gate *g, struct lb_flow flow)
 {
 	for (size_t i = 0; i < g->n_log; i++) {

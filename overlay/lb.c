@@ -95,7 +95,10 @@ static size_t members_of(const struct view *v, uint64_t service, struct member *
 	return n;
 }
 
-/* Entries are unique, so that even repeated failures can't make the list longer than the number of addresses. */
+/*
+ * Entries are unique, so that even repeated failures can't make the list longer than the number of
+ * addresses.
+ */
 static void lb_log_flow(struct lb *lb, uint32_t vip, uint32_t backend, bool all)
 {
 	for (size_t i = 0; i < lb->n_log; i++) {
@@ -263,8 +266,10 @@ static void add_backends(const struct lb *lb, const struct service *s, struct sw
  * the client would wait for seconds. */
 static const char dispatch_rule[] = "ct state new ip daddr vmap @vips";
 
-/* While the agent restarts, nothing listens on the resolver's port. A client that gets "port unreachable" fails the
- * lookup at once; one that gets no reply sends its query again. */
+/*
+ * While the agent restarts, nothing listens on the resolver's port. A client that gets "port
+ * unreachable" fails the lookup at once; one that gets no reply sends its query again.
+ */
 static const char silence_resolver[] = "ip saddr 127.0.0.11 icmp type destination-unreachable drop";
 
 /** The commands work regardless of the sandbox's previous rules for the service. */

@@ -144,7 +144,10 @@ static void add_ports(const char *prefix, const struct plan_host *host, enum add
 		add_matches(prefix, host, f, out);
 }
 
-/* These chains run just before those of dockerd and others. With equal priorities, the newest chain would run first. */
+/*
+ * These chains run just before those of dockerd and others. With equal priorities, the newest chain
+ * would run first.
+ */
 static void add_inbound_chains(enum addr_family f, struct sw_buf *out)
 {
 	sw_buf_addf(out,
@@ -350,7 +353,10 @@ int nat_run(struct nft_ctx *ctx, const char *commands, char **ret_out, struct sw
 	return 0;
 }
 
-/* Lists one table at a time: if two tables are listed in one run, nftables only prints the last family. */
+/*
+ * Lists one table at a time: if two tables are listed in one run, nftables only prints the last
+ * family.
+ */
 int nat_list(struct nft_ctx *ctx, const char *prefix, bool ipv6, char **ret, struct sw_error *err)
 {
 	sw_autofree char *all = sw_strdup("");

@@ -177,7 +177,10 @@ static void maybe_submit_order(struct net *n)
 
 	if (n->order_running || n->closing || !n->dirty)
 		return;
-	/* Until the caller has declared what it wants to keep, an order would drop the earlier run's ports. */
+	/*
+	 * Until the caller has declared what it wants to keep, an order would drop the earlier
+	 * run's ports.
+	 */
 	if (!n->settled && n->n_drops == 0 && omap_count(&n->networks) == 0 &&
 	    omap_count(&n->boxes) == 0)
 		return;
@@ -238,7 +241,7 @@ static void record_network_results(struct net *n, const struct sync *s)
 	     network->update_failed = false)
 		if (network->kernel_version != 0 && !network->update_failed)
 			notify_applied(n, network, network->kernel_version, NULL);
-	dns_server_retry_waiting(n->dns);
+	dns_server_retry_deferred(n->dns);
 }
 
 unsigned net_pending(const struct net *n)
@@ -285,12 +288,12 @@ static void net_on_order_done(void *arg, struct sync *s)
 	s->to_close.n = 0;
 	if (s->full)
 		n->next_full_ms = sw_mono_ms() + 2 * (sw_mono_ms() - n->ordered_ms);
-	balance_results(n, s);
+	balance_record_results(n, s);
 	record_network_results(n, s);
-	gate_result(n, s);
+	gate_record_result(n, s);
 	record_firewall_result(n, s);
 	for (size_t i = 0; i < s->n_boxes; i++)
-		box_result(n, &s->boxes[i]);
+		box_record_result(n, &s->boxes[i]);
 	sync_free(s);
 	if (n->closing) {
 		continue_closing(n);
@@ -365,7 +368,7 @@ static void net_on_tick(struct sw_timer *t)
 
 	fail_overdue_boxes(n);
 	net_follow_underlay(n, full);
-	dns_server_retry_waiting(n->dns);
+	dns_server_retry_deferred(n->dns);
 	if (full)
 		net_mark_all_dirty(n);
 	if (full)
@@ -391,7 +394,7 @@ void net_apply(struct net *n, const Pb__NetworkView *v)
 	n->host.port = (uint16_t)network->view->vxlan_port;
 	n->host.wireguard_port = (uint16_t)(n->host.port + 1);
 	if (v->network_id == PB__NETWORK_ID__NETWORK_INGRESS) {
-		n->gate_stored = false;
+		n->gate_from_saved_state = false;
 		gate_changed(n);
 	} else
 		lb_refresh(network->lb, network->view, sw_rand_u64(&n->rand));

@@ -158,7 +158,10 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *s,
 	net_kick(n);
 }
 
-/** Stops sending connections to the sandbox's endpoints, without waiting for the managers to remove them. */
+/**
+ * Stops sending connections to the sandbox's endpoints, without waiting for the managers to remove
+ * them.
+ */
 static void drop_endpoints(struct net *n, const struct box *b)
 {
 	for (size_t i = 0; i < b->n_networks; i++) {
@@ -276,7 +279,7 @@ void box_plan(const struct net *n, const struct box *b, struct sync *s)
 	item->plan.ipv6 = n->host.ipv6;
 }
 
-void box_ports(const struct net *n, const struct box *b, struct sync *s)
+void box_order_ports(const struct net *n, const struct box *b, struct sync *s)
 {
 	for (size_t i = 0; b->egress && i < b->n_ports; i++) {
 		const struct net_port *p = &b->ports[i];
@@ -292,7 +295,7 @@ void box_ports(const struct net *n, const struct box *b, struct sync *s)
 	}
 }
 
-void box_result(struct net *n, struct sync_box *result)
+void box_record_result(struct net *n, struct sync_box *result)
 {
 	struct box *b = box_get(n, result->plan.task_id);
 	void (*done)(void *, const char *, const struct sw_error *);

@@ -106,7 +106,7 @@ void gate_load(struct net *n)
 	saved = pb__network_view__unpack(NULL, size, (const uint8_t *)data);
 	if (saved == NULL)
 		return;
-	n->gate_stored = true;
+	n->gate_from_saved_state = true;
 	view_merge(network_add(n, PB__NETWORK_ID__NETWORK_INGRESS)->view, saved);
 	pb__network_view__free_unpacked(saved, NULL);
 	gate_changed(n);
@@ -131,12 +131,12 @@ void gate_order(struct net *n, struct sync *s)
 		return;
 	peers = gate_peers(n->gate, &s->host.n_peers);
 	s->host.peers = sw_memdup(peers, s->host.n_peers * sizeof *peers);
-	s->n_entries = gate_ports(n->gate, n->gate_stored, &s->entries);
-	if (n->gate_stored)
+	s->n_entries = gate_ports(n->gate, n->gate_from_saved_state, &s->entries);
+	if (n->gate_from_saved_state)
 		return; /* keep the existing rules, since the saved state has no tasks */
-	if (n->gate_saved != gate_layout(n->gate)) {
+	if (n->gate_saved_layout != gate_layout(n->gate)) {
 		gate_save(n);
-		n->gate_saved = gate_layout(n->gate);
+		n->gate_saved_layout = gate_layout(n->gate);
 	}
 	s->gate.rules = n->gate_rules;
 	s->gate.version = network != NULL ? network->view->version : 0;
@@ -152,7 +152,7 @@ void gate_order(struct net *n, struct sync *s)
 	s->gate.text = text.len > 0 ? sw_buf_take(&text) : sw_strdup("");
 }
 
-void gate_result(struct net *n, const struct sync *s)
+void gate_record_result(struct net *n, const struct sync *s)
 {
 	const struct sw_error *err = s->gate.err.code != 0 ? &s->gate.err
 				     : s->err.code != 0    ? &s->err

@@ -74,9 +74,9 @@ struct net {
 	struct wireguard_key key;
 	char *wireguard_error; /* why this host can't encrypt */
 	struct gate *gate;
-	bool gate_taken_over; /* the previous run's rules have been taken over */
-	bool gate_stored;     /* no view has arrived yet: the contents are from an earlier run */
-	uint64_t gate_saved;  /* the gate_layout that was last saved */
+	bool gate_taken_over;       /* the previous run's rules have been taken over */
+	bool gate_from_saved_state; /* no view has arrived yet: the contents are from an earlier run */
+	uint64_t gate_saved_layout;           /* the gate_layout that was last saved */
 	uint64_t gate_applied, gate_reported; /* state in the kernel; version last reported */
 	int rules_fd;                         /* socket for rules_generation */
 	uint32_t gate_rules, rules; /* rule generations of the gate (as loaded) and of the host */
@@ -124,19 +124,22 @@ bool box_can_be_created(const struct net *n, const struct box *b);
 size_t box_views(void *arg, uint64_t task_id, const struct view **ret, size_t max);
 char *box_path(const struct net *n, uint64_t task_id, uint32_t offset);
 void box_plan(const struct net *n, const struct box *b, struct sync *s);
-void box_ports(const struct net *n, const struct box *b, struct sync *s);
-void box_result(struct net *n, struct sync_box *result);
+void box_order_ports(const struct net *n, const struct box *b, struct sync *s);
+void box_record_result(struct net *n, struct sync_box *result);
 
 /* net_gate.c: the ingress network */
 uint32_t gate_local_address(void *arg, uint64_t task_id);
 /** Call this when the view of the ingress network, or this node's part in it, has changed. */
 void gate_changed(struct net *n);
 void gate_task_changed(struct net *n, uint64_t task_id);
-/** Loads the state of the previous run, so that published ports keep working until a manager is connected. */
+/**
+ * Loads the state of the previous run, so that published ports keep working until a manager is
+ * connected.
+ */
 void gate_load(struct net *n);
 void gate_remove_saved(const struct net *n);
 void gate_order(struct net *n, struct sync *s);
-void gate_result(struct net *n, const struct sync *s);
+void gate_record_result(struct net *n, const struct sync *s);
 
 /* net_wireguard.c: the WireGuard interface */
 void wireguard_open(struct net *n);
@@ -147,7 +150,7 @@ uint32_t wireguard_own_number(const struct net *n, const struct view *v);
 /* net_lb.c: virtual addresses in the sandboxes */
 /** Adds the sandbox's missing rules to the order. Call it after box_plan. */
 void box_balance(const struct net *n, const struct box *b, struct sync *s);
-void balance_results(struct net *n, struct sync *s);
+void balance_record_results(struct net *n, struct sync *s);
 /** For each network, drops the load-balancing history that all of its sandboxes have applied. */
 void balance_trim_history(struct net *n);
 /** Marks the sandbox's rules as unknown, so that the next order rewrites them all. */
@@ -172,7 +175,10 @@ struct network *network_add(struct net *n, uint64_t id);
 /** `number` has the same meaning as in struct sync_drop. */
 void net_drop_path(struct net *n, char *takes_path, uint64_t id, uint32_t number, bool box);
 bool net_is_removing(const struct net *n, uint64_t id, enum removal_kind kind);
-/** Whether the network must wait for a pending removal: its own, or that of another network with the same VNI. */
+/**
+ * Whether the network must wait for a pending removal: its own, or that of another network with the
+ * same VNI.
+ */
 bool network_awaits_removal(const struct net *n, const struct network *network);
 void net_kick(struct net *n);
 /** Marks everything dirty, so that it is compared with the kernel again. */

@@ -57,7 +57,7 @@ static void mark_update_failed(const struct net *n, struct sync *s, uint64_t id,
 			s->nets[i].err = *err;
 }
 
-void balance_results(struct net *n, struct sync *s)
+void balance_record_results(struct net *n, struct sync *s)
 {
 	n->lb_failed = false;
 	for (size_t i = 0; i < s->n_lbs; i++) {

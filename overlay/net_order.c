@@ -119,7 +119,7 @@ void net_order_boxes(struct net *n, struct sync *s)
 	for (struct box *b; (b = omap_next(&it)) != NULL;) {
 		if (b->state != BOX_CREATING && b->state != BOX_READY)
 			continue;
-		box_ports(n, b, s);
+		box_order_ports(n, b, s);
 		if (s->full || b->state == BOX_CREATING)
 			box_balance(n, b, s);
 	}

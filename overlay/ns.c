@@ -95,8 +95,10 @@ static void set_ipv6(bool ipv6)
 
 void ns_shorten_conntrack_timeouts(void)
 {
-	/* If a task ends before the client has acknowledged its last data, its connection stays in LAST_ACK
-	 * for half a minute. In that time, a busy client may reuse the port. */
+	/*
+	 * If a task ends before the client has acknowledged its last data, its connection stays in
+	 * LAST_ACK for half a minute. In that time, a busy client may reuse the port.
+	 */
 	static const char *const settings[][2] = {
 		{"nf_conntrack_tcp_timeout_time_wait", "1"},
 		{"nf_conntrack_tcp_timeout_last_ack", "2"},
@@ -106,7 +108,7 @@ void ns_shorten_conntrack_timeouts(void)
 	set_sysctls_in("/proc/sys/net/netfilter", settings, SW_COUNT(settings));
 }
 
-int ns_make(const char *path, int home, bool ipv6, int *ret_fd, struct sw_error *err)
+int ns_create(const char *path, int home, bool ipv6, int *ret_fd, struct sw_error *err)
 {
 	sw_autoclose int file = open(path, O_RDONLY | O_CREAT | O_CLOEXEC, 0444);
 	int rc = 0;

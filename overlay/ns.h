@@ -11,7 +11,8 @@ int ns_self(void);
 /** Returns SW_ENOTFOUND if nothing is mounted there. */
 int ns_open(const char *path, int *ret_fd, struct sw_error *err) SW_MUST_CHECK;
 /** Creates a namespace, with or without IPv6, and mounts it at path. */
-int ns_make(const char *path, int home, bool ipv6, int *ret_fd, struct sw_error *err) SW_MUST_CHECK;
+int ns_create(const char *path, int home, bool ipv6, int *ret_fd,
+	      struct sw_error *err) SW_MUST_CHECK;
 /** Unmounts and unlinks the namespace. A missing one is not an error. */
 int ns_remove(const char *path, struct sw_error *err) SW_MUST_CHECK;
 

@@ -76,7 +76,7 @@ void plan_bridge_name(char name[PLAN_NAME_SIZE], uint32_t offset)
 	snprintf(name, PLAN_NAME_SIZE, "gw%u", offset / PLAN_BRANCH_SIZE);
 }
 
-const struct plan_link *plan_find(const struct plan_state *s, const char *name)
+const struct plan_link *plan_find_link(const struct plan_state *s, const char *name)
 {
 	for (size_t i = 0; i < s->n_links; i++)
 		if (strcmp(s->links[i].name, name) == 0)
@@ -103,7 +103,8 @@ bool plan_is_foreign_bridge(const struct plan_state *s, int index)
 	return is_bridge;
 }
 
-struct plan_step *plan_put(struct plan *p, enum plan_op op, enum plan_side side, const char *name)
+struct plan_step *plan_add_step(struct plan *p, enum plan_op op, enum plan_side side,
+				const char *name)
 {
 	struct plan_step *s;
 
@@ -133,7 +134,7 @@ void plan_put_addr(struct plan *p, enum plan_side side, const struct plan_state 
 
 		if (has_addr(have, f, index, address, prefix))
 			continue;
-		s = plan_put(p, PLAN_PUT_ADDR, side, NULL);
+		s = plan_add_step(p, PLAN_PUT_ADDR, side, NULL);
 		s->family = f;
 		s->index = index;
 		s->address = address;
@@ -143,17 +144,17 @@ void plan_put_addr(struct plan *p, enum plan_side side, const struct plan_state 
 
 static void bridge_diff(const struct plan_net *net, const struct plan_state *have, struct plan *p)
 {
-	const struct plan_link *br = plan_find(have, "br0");
+	const struct plan_link *br = plan_find_link(have, "br0");
 	struct plan_step *s;
 
 	if (br != NULL && br->kind == PLAN_BRIDGE && br->index == PLAN_BR_INDEX) {
 		if (br->mtu != net->mtu || !br->up)
-			plan_put(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "br0")->mtu = net->mtu;
+			plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "br0")->mtu = net->mtu;
 		return;
 	}
 	if (br != NULL)
-		plan_put(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, "br0");
-	s = plan_put(p, PLAN_ADD_BRIDGE, PLAN_AT_BRIDGE, "br0");
+		plan_add_step(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, "br0");
+	s = plan_add_step(p, PLAN_ADD_BRIDGE, PLAN_AT_BRIDGE, "br0");
 	s->index = PLAN_BR_INDEX;
 	s->mtu = net->mtu;
 }
@@ -161,30 +162,30 @@ static void bridge_diff(const struct plan_net *net, const struct plan_state *hav
 /** Returns true if the existing device is kept, along with its entries. */
 static bool vxlan_diff(const struct plan_net *net, const struct plan_state *have, struct plan *p)
 {
-	const struct plan_link *vx = plan_find(have, "vxlan0");
-	const struct plan_link *br = plan_find(have, "br0");
+	const struct plan_link *vx = plan_find_link(have, "vxlan0");
+	const struct plan_link *br = plan_find_link(have, "br0");
 	struct plan_step *s;
 
 	if (vx != NULL && net->vxlan && vx->kind == PLAN_VXLAN && vx->vni == net->vni &&
 	    vx->port == net->port && vx->local == net->local && vx->index == PLAN_VX_INDEX) {
 		if (vx->mtu != net->mtu || !vx->up || vx->master != PLAN_BR_INDEX || br == NULL) {
-			s = plan_put(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "vxlan0");
+			s = plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "vxlan0");
 			s->mtu = net->mtu;
 			s->master = PLAN_BR_INDEX;
 		}
 		return true;
 	}
 	if (vx != NULL)
-		plan_put(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, "vxlan0");
+		plan_add_step(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, "vxlan0");
 	if (!net->vxlan)
 		return false;
-	s = plan_put(p, PLAN_ADD_VXLAN, PLAN_AT_BRIDGE, "vxlan0");
+	s = plan_add_step(p, PLAN_ADD_VXLAN, PLAN_AT_BRIDGE, "vxlan0");
 	s->index = PLAN_VX_INDEX;
 	s->vni = net->vni;
 	s->port = net->port;
 	s->address = net->local;
 	s->mtu = net->mtu;
-	s = plan_put(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "vxlan0");
+	s = plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "vxlan0");
 	s->mtu = net->mtu;
 	s->master = PLAN_BR_INDEX;
 	return false;
@@ -212,7 +213,7 @@ static int by_address(const void *a, const void *b)
  * would send its packets to the other node for minutes. */
 static void forget_learned_mac(struct plan *p, const char *device, const uint8_t mac[6])
 {
-	struct plan_step *s = plan_put(p, PLAN_FORGET_MAC, PLAN_AT_BRIDGE, device);
+	struct plan_step *s = plan_add_step(p, PLAN_FORGET_MAC, PLAN_AT_BRIDGE, device);
 
 	s->index = PLAN_VX_INDEX;
 	memcpy(s->mac, mac, 6);
@@ -222,7 +223,7 @@ static void fdb_step(struct plan *p, enum plan_op op, const char *device, const 
 		     uint32_t node)
 {
 	bool is_gate = strcmp(device, "vx") == 0; /* the gate's device is not on a bridge */
-	struct plan_step *s = plan_put(p, op, PLAN_AT_BRIDGE, device);
+	struct plan_step *s = plan_add_step(p, op, PLAN_AT_BRIDGE, device);
 
 	s->index = is_gate ? PLAN_MESH_INDEX : PLAN_VX_INDEX;
 	memcpy(s->mac, mac, 6);
@@ -233,7 +234,7 @@ static void fdb_step(struct plan *p, enum plan_op op, const char *device, const 
 
 static void neigh_step(struct plan *p, enum plan_op op, uint32_t address)
 {
-	struct plan_step *s = plan_put(p, op, PLAN_AT_BRIDGE, "vxlan0");
+	struct plan_step *s = plan_add_step(p, op, PLAN_AT_BRIDGE, "vxlan0");
 
 	s->index = PLAN_VX_INDEX;
 	s->address = address;
@@ -323,8 +324,8 @@ void plan_if_diff(const struct plan_box *box, size_t i, const struct plan_state 
 		  const struct plan_state *outer, struct plan *p)
 {
 	const struct plan_if *want = &box->ifs[i];
-	const struct plan_link *br = plan_find(outer, want->bridge);
-	const struct plan_link *outer_link = plan_find(outer, want->outer), *inner_link;
+	const struct plan_link *br = plan_find_link(outer, want->bridge);
+	const struct plan_link *outer_link = plan_find_link(outer, want->outer), *inner_link;
 	int index = PLAN_ETH_INDEX + (int)i, master = br != NULL ? br->index : 0;
 	bool isolated = want->network_id == 0;
 	static const struct plan_state empty_state;
@@ -334,15 +335,15 @@ void plan_if_diff(const struct plan_box *box, size_t i, const struct plan_state 
 
 	snprintf(name, sizeof name, "eth%zu", i);
 	plan_mac(want->address, mac);
-	inner_link = plan_find(have, name);
+	inner_link = plan_find_link(have, name);
 	if (inner_link == NULL || outer_link == NULL || inner_link->index != index ||
 	    memcmp(inner_link->mac, mac, 6) != 0) {
 		if (inner_link != NULL)
-			plan_put(p, PLAN_DEL_LINK, PLAN_IN_BOX, name);
+			plan_add_step(p, PLAN_DEL_LINK, PLAN_IN_BOX, name);
 		else if (outer_link != NULL)
-			plan_put(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, want->outer)->network_id =
+			plan_add_step(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, want->outer)->network_id =
 				want->network_id;
-		s = plan_put(p, PLAN_ADD_VETH, PLAN_AT_BRIDGE, want->outer);
+		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_AT_BRIDGE, want->outer);
 		s->network_id = want->network_id;
 		snprintf(s->inner, sizeof s->inner, "%s", name);
 		s->inner_index = index;
@@ -352,7 +353,7 @@ void plan_if_diff(const struct plan_box *box, size_t i, const struct plan_state 
 	}
 	if (outer_link == NULL || outer_link->mtu != want->mtu || !outer_link->up ||
 	    outer_link->master != master) {
-		s = plan_put(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, want->outer);
+		s = plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, want->outer);
 		s->network_id = want->network_id;
 		s->mtu = want->mtu;
 		s->master = master;
@@ -360,12 +361,12 @@ void plan_if_diff(const struct plan_box *box, size_t i, const struct plan_state 
 	/* Isolation is a setting of the bridge port, which exists only after the interface has
 	 * joined the bridge. */
 	if (outer_link == NULL ? isolated : outer_link->isolated != isolated) {
-		s = plan_put(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, want->outer);
+		s = plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, want->outer);
 		s->network_id = want->network_id;
 		s->isolated = isolated;
 	}
 	if (inner_link == NULL || inner_link->mtu != want->mtu || !inner_link->up)
-		plan_put(p, PLAN_SET_LINK, PLAN_IN_BOX, name)->mtu = want->mtu;
+		plan_add_step(p, PLAN_SET_LINK, PLAN_IN_BOX, name)->mtu = want->mtu;
 	/* Only egress uses IPv6. */
 	plan_put_addr(p, PLAN_IN_BOX, inner_link != NULL ? have : &empty_state, index,
 		      want->address, want->prefix, box->ipv6 && want->network_id == 0);
@@ -381,7 +382,7 @@ static int egress_ifindex(const struct plan_box *box)
 
 void plan_box_diff(const struct plan_box *box, const struct plan_state *have, struct plan *p)
 {
-	const struct plan_link *lo = plan_find(have, "lo");
+	const struct plan_link *lo = plan_find_link(have, "lo");
 	bool links_changed = false;
 	struct plan_step *s;
 
@@ -390,12 +391,12 @@ void plan_box_diff(const struct plan_box *box, const struct plan_state *have, st
 			links_changed || p->steps[i].op == PLAN_ADD_VETH ||
 			(p->steps[i].op == PLAN_SET_LINK && p->steps[i].where == PLAN_IN_BOX);
 	if (lo == NULL || !lo->up)
-		plan_put(p, PLAN_SET_LINK, PLAN_IN_BOX, "lo");
+		plan_add_step(p, PLAN_SET_LINK, PLAN_IN_BOX, "lo");
 	for (enum addr_family f = ADDR_IPV4;
 	     box->gateway != 0 && f <= (box->ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
 		if (have->gateways[f] == box->gateway && !links_changed)
 			continue;
-		s = plan_put(p, PLAN_PUT_GATEWAY, PLAN_IN_BOX, NULL);
+		s = plan_add_step(p, PLAN_PUT_GATEWAY, PLAN_IN_BOX, NULL);
 		s->family = f;
 		s->gateway = box->gateway;
 		s->index = egress_ifindex(box);

@@ -52,8 +52,10 @@ struct plan_link {
 	uint16_t port;
 };
 
-/* Only IPv6 addresses derived from IPv4 ones (overlay/addr.h) are listed; the prefix length is reduced
- * by 96. */
+/*
+ * Only IPv6 addresses derived from IPv4 ones (overlay/addr.h) are listed; the prefix length is
+ * reduced by 96.
+ */
 struct plan_addr {
 	int index;
 	enum addr_family family;
@@ -83,7 +85,7 @@ struct plan_state {
 };
 
 void plan_state_fini(struct plan_state *s);
-const struct plan_link *plan_find(const struct plan_state *s, const char *name);
+const struct plan_link *plan_find_link(const struct plan_state *s, const char *name);
 /**
  * Whether the interface is a bridge with nothing but containers on it, such as docker0. A bridge
  * that leads outside either has one of the host's interfaces attached or is on the subnet of the
@@ -208,7 +210,10 @@ struct plan {
 };
 
 void plan_fini(struct plan *p);
-/** Whether the plan changes the state. Routes, rules and neighbours are written every time, and don't count. */
+/**
+ * Whether the plan changes the state. Routes, rules and neighbours are written every time, and
+ * don't count.
+ */
 bool plan_changes_state(const struct plan *p);
 const char *plan_op_name(enum plan_op op);
 
@@ -216,7 +221,8 @@ const char *plan_op_name(enum plan_op op);
 void plan_mac(uint32_t address, uint8_t mac[6]);
 
 /** Appends a step and returns it. `name` may be NULL. */
-struct plan_step *plan_put(struct plan *p, enum plan_op op, enum plan_side side, const char *name);
+struct plan_step *plan_add_step(struct plan *p, enum plan_op op, enum plan_side side,
+				const char *name);
 /** Plans the address unless it already exists. With `ipv6`, also plans its IPv6 counterpart. */
 void plan_put_addr(struct plan *p, enum plan_side side, const struct plan_state *have, int index,
 		   uint32_t address, uint8_t prefix, bool ipv6);
@@ -239,7 +245,7 @@ void plan_branch_diff(const struct plan_host *want, const char *name, const stru
  * Returns the name of another interface that has an address in the sandboxes' subnet, and so would
  * receive replies meant for them. Returns NULL if there is none.
  */
-const char *plan_conflicting_route(const struct plan_host *want, const struct plan_state *host);
+const char *plan_conflicting_interface(const struct plan_host *want, const struct plan_state *host);
 /** Plans the link between the host (PLAN_AT_BRIDGE) and the gate (PLAN_IN_BOX). */
 void plan_link_diff(const struct plan_host *want, const struct plan_state *host,
 		    const struct plan_state *gate, struct plan *p);

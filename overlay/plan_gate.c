@@ -54,20 +54,20 @@ uint32_t plan_link_gate(const struct plan_host *h)
 static void gate_bridge_diff(const struct plan_host *h, const struct plan_state *have,
 			     struct plan *p)
 {
-	const struct plan_link *link = plan_find(have, "gw0");
+	const struct plan_link *link = plan_find_link(have, "gw0");
 	struct plan_step *s;
 
 	if (link != NULL && (link->kind != PLAN_BRIDGE || link->index != PLAN_BR_INDEX)) {
-		plan_put(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, "gw0");
+		plan_add_step(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, "gw0");
 		link = NULL;
 	}
 	if (link == NULL) {
-		s = plan_put(p, PLAN_ADD_BRIDGE, PLAN_AT_BRIDGE, "gw0");
+		s = plan_add_step(p, PLAN_ADD_BRIDGE, PLAN_AT_BRIDGE, "gw0");
 		s->index = PLAN_BR_INDEX;
 		s->mtu = h->mtu;
 		plan_mac(h->address, s->mac);
 	} else if (link->mtu != h->mtu || !link->up) {
-		plan_put(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "gw0")->mtu = h->mtu;
+		plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "gw0")->mtu = h->mtu;
 	}
 	plan_put_addr(p, PLAN_AT_BRIDGE, link != NULL ? have : &empty_state, PLAN_BR_INDEX,
 		      h->address, h->prefix, h->ipv6);
@@ -77,7 +77,7 @@ static void gate_bridge_diff(const struct plan_host *h, const struct plan_state 
 static bool gate_vxlan_diff(const struct plan_host *h, const struct plan_state *have,
 			    struct plan *p)
 {
-	const struct plan_link *link = plan_find(have, "vx");
+	const struct plan_link *link = plan_find_link(have, "vx");
 	uint8_t mac[6];
 	struct plan_step *s;
 
@@ -86,39 +86,39 @@ static bool gate_vxlan_diff(const struct plan_host *h, const struct plan_state *
 	    link->port == h->port && link->local == h->underlay && link->index == PLAN_MESH_INDEX &&
 	    memcmp(link->mac, mac, 6) == 0) {
 		if (link->mtu != h->mtu || !link->up)
-			plan_put(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "vx")->mtu = h->mtu;
+			plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "vx")->mtu = h->mtu;
 		return true;
 	}
 	if (link != NULL)
-		plan_put(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, "vx");
+		plan_add_step(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, "vx");
 	if (h->number == 0)
 		return false;
-	s = plan_put(p, PLAN_ADD_VXLAN, PLAN_AT_BRIDGE, "vx");
+	s = plan_add_step(p, PLAN_ADD_VXLAN, PLAN_AT_BRIDGE, "vx");
 	s->index = PLAN_MESH_INDEX;
 	s->vni = h->vni;
 	s->port = h->port;
 	s->address = h->underlay;
 	s->mtu = h->mtu;
 	memcpy(s->mac, mac, 6);
-	plan_put(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "vx")->mtu = h->mtu;
+	plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "vx")->mtu = h->mtu;
 	return false;
 }
 
 /** The route between gates. It fails closed: no gate has the MAC address of the next hop. */
 static void add_mesh_route(enum addr_family f, struct plan *p)
 {
-	struct plan_step *s = plan_put(p, PLAN_PUT_NEIGH, PLAN_AT_BRIDGE, "vx");
+	struct plan_step *s = plan_add_step(p, PLAN_PUT_NEIGH, PLAN_AT_BRIDGE, "vx");
 
 	s->family = f;
 	s->index = PLAN_MESH_INDEX;
 	s->address = NEXT_HOP;
 	plan_mac(NEXT_HOP, s->mac);
-	s = plan_put(p, PLAN_PUT_ROUTE, PLAN_AT_BRIDGE, "vx");
+	s = plan_add_step(p, PLAN_PUT_ROUTE, PLAN_AT_BRIDGE, "vx");
 	s->family = f;
 	s->index = PLAN_MESH_INDEX;
 	s->gateway = NEXT_HOP;
 	s->table = PLAN_GATE_TABLE;
-	s = plan_put(p, PLAN_PUT_RULE, PLAN_AT_BRIDGE, NULL);
+	s = plan_add_step(p, PLAN_PUT_RULE, PLAN_AT_BRIDGE, NULL);
 	s->family = f;
 	s->table = PLAN_GATE_TABLE;
 }
@@ -138,9 +138,9 @@ static void branch_link_diff(const struct plan_host *h, unsigned branch,
 
 	snprintf(up, sizeof up, "gu%u", branch);
 	snprintf(down, sizeof down, "gd%u", branch);
-	link = plan_find(have, up);
+	link = plan_find_link(have, up);
 	if (link == NULL) {
-		s = plan_put(p, PLAN_ADD_VETH, PLAN_AT_BRIDGE, down);
+		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_AT_BRIDGE, down);
 		snprintf(s->inner, sizeof s->inner, "%s", up);
 		s->inner_index = PLAN_BRANCH_LINK_INDEX + (int)branch;
 		s->mtu = h->mtu;
@@ -148,13 +148,13 @@ static void branch_link_diff(const struct plan_host *h, unsigned branch,
 	}
 	if (link != NULL && link->mtu == h->mtu && link->up && link->isolated)
 		return;
-	s = plan_put(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, down);
+	s = plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, down);
 	s->mtu = h->mtu;
 	s->master = PLAN_BRANCH_INDEX + (int)branch;
-	s = plan_put(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, up);
+	s = plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, up);
 	s->mtu = h->mtu;
 	s->master = PLAN_BR_INDEX;
-	plan_put(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, up)->isolated = true;
+	plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, up)->isolated = true;
 }
 
 /* The end at gw0 is isolated like a sandbox, so that sandboxes on different branches can't reach
@@ -162,16 +162,16 @@ static void branch_link_diff(const struct plan_host *h, unsigned branch,
 void plan_branch_diff(const struct plan_host *h, const char *name, const struct plan_state *have,
 		      struct plan *p)
 {
-	const struct plan_link *link = plan_find(have, name);
+	const struct plan_link *link = plan_find_link(have, name);
 	unsigned branch = branch_number(name);
 	struct plan_step *s;
 
 	if (link == NULL) {
-		s = plan_put(p, PLAN_ADD_BRIDGE, PLAN_AT_BRIDGE, name);
+		s = plan_add_step(p, PLAN_ADD_BRIDGE, PLAN_AT_BRIDGE, name);
 		s->index = PLAN_BRANCH_INDEX + (int)branch;
 		s->mtu = h->mtu;
 	} else if (link->mtu != h->mtu || !link->up) {
-		plan_put(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, name)->mtu = h->mtu;
+		plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, name)->mtu = h->mtu;
 	}
 	branch_link_diff(h, branch, have, p);
 }
@@ -192,7 +192,7 @@ static void branches_diff(const struct plan_host *h, const struct plan_state *ha
 static void add_isolation(const struct plan_host *h, struct plan *p)
 {
 	for (enum addr_family f = ADDR_IPV4; f <= (h->ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
-		struct plan_step *s = plan_put(p, PLAN_PUT_BLOCK_RULE, PLAN_AT_BRIDGE, "gw0");
+		struct plan_step *s = plan_add_step(p, PLAN_PUT_BLOCK_RULE, PLAN_AT_BRIDGE, "gw0");
 
 		s->family = f;
 		s->address = h->address & (UINT32_MAX << (32 - h->prefix));
@@ -202,11 +202,11 @@ static void add_isolation(const struct plan_host *h, struct plan *p)
 
 void plan_gate_diff(const struct plan_host *h, const struct plan_state *have, struct plan *p)
 {
-	const struct plan_link *lo = plan_find(have, "lo");
+	const struct plan_link *lo = plan_find_link(have, "lo");
 	bool kept;
 
 	if (lo == NULL || !lo->up)
-		plan_put(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "lo");
+		plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "lo");
 	gate_bridge_diff(h, have, p);
 	branches_diff(h, have, p);
 	add_isolation(h, p);
@@ -227,7 +227,7 @@ static void add_route(const struct plan_host *h, struct plan *p, enum plan_side 
 		      uint32_t address, uint8_t prefix, uint32_t gateway)
 {
 	for (enum addr_family f = ADDR_IPV4; f <= (h->ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
-		struct plan_step *s = plan_put(p, PLAN_PUT_ROUTE, side, NULL);
+		struct plan_step *s = plan_add_step(p, PLAN_PUT_ROUTE, side, NULL);
 
 		s->family = f;
 		s->address = address;
@@ -237,7 +237,7 @@ static void add_route(const struct plan_host *h, struct plan *p, enum plan_side 
 	}
 }
 
-const char *plan_conflicting_route(const struct plan_host *h, const struct plan_state *host)
+const char *plan_conflicting_interface(const struct plan_host *h, const struct plan_state *host)
 {
 	for (size_t i = 0; i < host->n_addrs; i++) {
 		const struct plan_addr *a = &host->addrs[i];
@@ -253,32 +253,35 @@ const char *plan_conflicting_route(const struct plan_host *h, const struct plan_
 	return NULL;
 }
 
-/* The kernel chooses the index of the host's end, so its address can only be assigned once it exists. */
+/*
+ * The kernel chooses the index of the host's end, so its address can only be assigned once it
+ * exists.
+ */
 void plan_link_diff(const struct plan_host *h, const struct plan_state *host,
 		    const struct plan_state *gate, struct plan *p)
 {
-	const struct plan_link *host_end = plan_find(host, h->up),
-			       *gate_end = plan_find(gate, "up0");
+	const struct plan_link *host_end = plan_find_link(host, h->up),
+			       *gate_end = plan_find_link(gate, "up0");
 	uint32_t subnet = h->address & (UINT32_MAX << (32 - h->prefix));
 	struct plan_step *s;
 
 	if (host_end == NULL || gate_end == NULL || gate_end->index != PLAN_UP_INDEX) {
 		if (gate_end != NULL)
-			plan_put(p, PLAN_DEL_LINK, PLAN_IN_BOX, "up0");
+			plan_add_step(p, PLAN_DEL_LINK, PLAN_IN_BOX, "up0");
 		else if (host_end != NULL)
-			plan_put(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, h->up);
-		s = plan_put(p, PLAN_ADD_VETH, PLAN_AT_BRIDGE, h->up);
+			plan_add_step(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, h->up);
+		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_AT_BRIDGE, h->up);
 		snprintf(s->inner, sizeof s->inner, "up0");
 		s->inner_index = PLAN_UP_INDEX;
 		s->mtu = h->underlay_mtu;
 		plan_mac(plan_link_gate(h), s->mac);
-		plan_put(p, PLAN_SET_LINK, PLAN_IN_BOX, "up0")->mtu = h->underlay_mtu;
+		plan_add_step(p, PLAN_SET_LINK, PLAN_IN_BOX, "up0")->mtu = h->underlay_mtu;
 		return;
 	}
 	if (!host_end->up || host_end->mtu != h->underlay_mtu)
-		plan_put(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, h->up)->mtu = h->underlay_mtu;
+		plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, h->up)->mtu = h->underlay_mtu;
 	if (!gate_end->up || gate_end->mtu != h->underlay_mtu)
-		plan_put(p, PLAN_SET_LINK, PLAN_IN_BOX, "up0")->mtu = h->underlay_mtu;
+		plan_add_step(p, PLAN_SET_LINK, PLAN_IN_BOX, "up0")->mtu = h->underlay_mtu;
 	plan_put_addr(p, PLAN_AT_BRIDGE, host, host_end->index, plan_link_host(h), 30, h->ipv6);
 	plan_put_addr(p, PLAN_IN_BOX, gate, PLAN_UP_INDEX, plan_link_gate(h), 30, h->ipv6);
 	add_route(h, p, PLAN_IN_BOX, 0, 0, plan_link_host(h));

@@ -104,7 +104,7 @@ int netns_open(struct worker *w, struct netns *netns, const char *path, enum net
 
 	netns->created = rc == SW_ENOTFOUND && mode != NETNS_FIND;
 	if (netns->created)
-		rc = ns_make(path, w->home, mode == NETNS_CREATE_IPV6, &netns->fd, &reason);
+		rc = ns_create(path, w->home, mode == NETNS_CREATE_IPV6, &netns->fd, &reason);
 	if (rc < 0)
 		return sw_fail(err, reason.code, "%s", reason.msg);
 	rc = ns_enter(netns->fd, err);
@@ -144,7 +144,7 @@ int execute_plan(struct worker *w, struct netns *bridge, struct netns *box, cons
 	return rc;
 }
 
-bool box_failed(const struct sync *s, uint64_t task_id)
+bool box_creation_failed(const struct sync *s, uint64_t task_id)
 {
 	for (size_t i = 0; i < s->n_boxes; i++)
 		if (s->boxes[i].plan.task_id == task_id)
@@ -274,7 +274,7 @@ static int apply_interfaces(struct worker *w, const struct sync *s, const struct
 		if (bridge_ns == NULL)
 			return SW_EIO;
 		rc = find_outer(bridge_ns, &want->ifs[i], &outer, err);
-		if (rc == 0 && id == 0 && plan_find(&outer, want->ifs[i].bridge) == NULL) {
+		if (rc == 0 && id == 0 && plan_find_link(&outer, want->ifs[i].bridge) == NULL) {
 			rc = create_branch(w, &s->host, want->ifs[i].bridge, err);
 			if (rc == 0)
 				rc = find_outer(bridge_ns, &want->ifs[i], &outer, err);
@@ -432,10 +432,10 @@ static int drop_namespace(struct worker *w, const struct sync_drop *d, struct sw
 	    netns_load(&netns, NULL) == 0) {
 		for (size_t i = 0; i < netns.state.n_links; i++)
 			if (netns.state.links[i].kind != PLAN_OTHER)
-				plan_put(&plan, PLAN_MARK_LINK, PLAN_AT_BRIDGE,
-					 netns.state.links[i].name);
+				plan_add_step(&plan, PLAN_MARK_LINK, PLAN_AT_BRIDGE,
+					      netns.state.links[i].name);
 		if (plan.n > 0)
-			plan_put(&plan, PLAN_DEL_MARKED_LINKS, PLAN_AT_BRIDGE, NULL);
+			plan_add_step(&plan, PLAN_DEL_MARKED_LINKS, PLAN_AT_BRIDGE, NULL);
 		if (execute_plan(w, &netns, NULL, &plan, err) < 0)
 			err = NULL; /* keep the first error; the mount is removed anyway */
 		plan_fini(&plan);
@@ -458,13 +458,13 @@ static void drop_egress_links(struct worker *w, const struct sync *s)
 	for (size_t i = 0; i < s->n_drops; i++) {
 		if (!s->drops[i].box || s->drops[i].number == 0)
 			continue;
-		plan_outer_name(plan_put(&plan, PLAN_MARK_LINK, PLAN_AT_BRIDGE, NULL)->name,
+		plan_outer_name(plan_add_step(&plan, PLAN_MARK_LINK, PLAN_AT_BRIDGE, NULL)->name,
 				s->prefix, s->drops[i].number);
 		if (plan.n % DROP_BATCH == 0)
-			plan_put(&plan, PLAN_DEL_MARKED_LINKS, PLAN_AT_BRIDGE, NULL);
+			plan_add_step(&plan, PLAN_DEL_MARKED_LINKS, PLAN_AT_BRIDGE, NULL);
 	}
 	if (plan.n > 0)
-		plan_put(&plan, PLAN_DEL_MARKED_LINKS, PLAN_AT_BRIDGE, NULL);
+		plan_add_step(&plan, PLAN_DEL_MARKED_LINKS, PLAN_AT_BRIDGE, NULL);
 	if (plan.n > 0 && netns_open(w, &gate, path, NETNS_FIND, NULL) == 0 &&
 	    execute_plan(w, &gate, NULL, &plan, &err) < 0)
 		sw_warn("egress interfaces not removed in one batch",
@@ -528,7 +528,7 @@ void sync_run(struct worker *w, struct sync *s)
 	for (size_t i = 0; i < s->n_lbs; i++) {
 		struct sync_lb *lb = &s->lbs[i];
 
-		if (!box_failed(s, lb->task_id) && apply_balancer(w, s, lb, &lb->err) < 0)
+		if (!box_creation_failed(s, lb->task_id) && apply_balancer(w, s, lb, &lb->err) < 0)
 			sw_wrap(&lb->err, "virtual addresses of task %s", sw_id(lb->task_id).s);
 	}
 	if (s->gate.text != NULL && apply_gate_ports(w, s, &s->gate.err) < 0)

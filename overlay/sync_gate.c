@@ -34,7 +34,10 @@ static void write_gate_settings(void)
 		{"/proc/sys/net/ipv4/conf/all/send_redirects", "0"},
 		{"/proc/sys/net/ipv6/conf/all/forwarding", "1"},
 		{"/proc/sys/net/ipv6/fwmark_reflect", "1"},
-		/* When it forwards a packet, the gate needs a link-local address for neighbour discovery. */
+		/*
+		 * When it forwards a packet, the gate needs a link-local address for neighbour
+		 * discovery.
+		 */
 		{"/proc/sys/net/ipv6/conf/gw0/addr_gen_mode", "0"},
 		{"/proc/sys/net/ipv6/conf/up0/addr_gen_mode", "0"},
 		{"/proc/sys/net/bridge/bridge-nf-call-iptables", "0"},
@@ -93,7 +96,9 @@ static void enable_ipv6_forwarding(void)
 	ns_set_sysctl("/proc/sys/net/ipv6/conf/all/forwarding", "1");
 }
 
-/** Call this before the host's end of the link comes up, so that its addresses are usable at once. */
+/**
+ * Call this before the host's end of the link comes up, so that its addresses are usable at once.
+ */
 static void write_host_settings(const struct plan_host *h)
 {
 	set_interface_sysctl("ipv4", h->up, "route_localnet", "1");
@@ -122,7 +127,7 @@ static int apply_gate_devices(struct worker *w, const struct plan_host *h, struc
 static int check_route_conflict(const struct plan_host *h, const struct plan_state *host,
 				struct sw_error *err)
 {
-	const char *conflict = plan_conflicting_route(h, host);
+	const char *conflict = plan_conflicting_interface(h, host);
 
 	if (conflict == NULL)
 		return 0;
@@ -139,8 +144,8 @@ static int apply_host_link(struct worker *w, const struct plan_host *h, struct s
 	int rc = 0;
 
 	for (int round = 0; round < 2 && rc == 0; round++) {
-		bool existed = plan_find(&w->gate.state, "up0") != NULL &&
-			       plan_find(&w->host.state, h->up) != NULL;
+		bool existed = plan_find_link(&w->gate.state, "up0") != NULL &&
+			       plan_find_link(&w->host.state, h->up) != NULL;
 		struct plan p = {0};
 
 		write_host_settings(h);

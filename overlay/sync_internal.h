@@ -44,7 +44,7 @@ int tear_down_gate(struct worker *w, const struct sync *s, struct sw_error *err)
  * Whether the order failed to create the sandbox. A failed repair does not count, because that
  * sandbox is still in use.
  */
-bool box_failed(const struct sync *s, uint64_t task_id);
+bool box_creation_failed(const struct sync *s, uint64_t task_id);
 void netns_fini(struct netns *netns);
 /** Reads the current state. The cost grows with the number of interfaces. */
 int netns_load(struct netns *netns, struct sw_error *err) SW_MUST_CHECK;
@@ -81,7 +81,9 @@ struct worker {
 	size_t n_namespaces;
 	struct nft_ctx *nft;
 	uint64_t wireguard_digest; /* digest of the WireGuard settings; 0 = none yet */
-	/* The host's tables as we wrote them, and as nftables then printed them; NULL = not known. */
+	/*
+	 * The host's tables as we wrote them, and as nftables then printed them; NULL = not known.
+	 */
 	char *nat_base, *nat_ports, *nat_listing;
 	bool no_udp_ports; /* the current rules publish no UDP port */
 };

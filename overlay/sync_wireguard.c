@@ -22,7 +22,7 @@ static int create_device(struct worker *w, const char *name, struct sw_error *er
 static int configure_device(struct worker *w, const struct plan_host *h,
 			    const struct sync_wireguard *wireguard, struct sw_error *err)
 {
-	const struct plan_link *link = plan_find(&w->host.state, h->wireguard);
+	const struct plan_link *link = plan_find_link(&w->host.state, h->wireguard);
 	struct plan p = {0};
 	struct plan_step *s;
 	int rc;
@@ -30,11 +30,11 @@ static int configure_device(struct worker *w, const struct plan_host *h,
 	if (link == NULL)
 		return sw_fail(err, SW_EIO, "the WireGuard interface %s did not appear",
 			       h->wireguard);
-	s = plan_put(&p, PLAN_PUT_ADDR, PLAN_AT_BRIDGE, h->wireguard);
+	s = plan_add_step(&p, PLAN_PUT_ADDR, PLAN_AT_BRIDGE, h->wireguard);
 	s->index = link->index;
 	s->address = wireguard_address(wireguard->number);
 	s->prefix = 16;
-	plan_put(&p, PLAN_SET_LINK, PLAN_AT_BRIDGE, h->wireguard)->mtu = wireguard->mtu;
+	plan_add_step(&p, PLAN_SET_LINK, PLAN_AT_BRIDGE, h->wireguard)->mtu = wireguard->mtu;
 	rc = execute_plan(w, &w->host, NULL, &p, err);
 	plan_fini(&p);
 	return rc;
@@ -46,7 +46,7 @@ int apply_wireguard(struct worker *w, const struct plan_host *h,
 	uint64_t digest = (sw_hash_str(wireguard->text) ^ (uint64_t)wireguard->mtu << 32) | 1;
 	int rc = 0;
 
-	if (plan_find(&w->host.state, h->wireguard) == NULL) {
+	if (plan_find_link(&w->host.state, h->wireguard) == NULL) {
 		w->wireguard_digest = 0;
 		rc = create_device(w, h->wireguard, err);
 		if (rc == 0)

@@ -402,8 +402,8 @@ static bool name_differs(void *arg, const char *name)
 	return strcasecmp(arg, name) != 0;
 }
 
-size_t view_find(const struct view *v, const char *name,
-		 void (*visit)(void *arg, const Pb__Endpoint *e), void *arg)
+size_t view_find_endpoints(const struct view *v, const char *name,
+			   void (*visit)(void *arg, const Pb__Endpoint *e), void *arg)
 {
 	uint64_t hash = hash_name(name);
 	struct omap_iter it = omap_seek(&v->names, omap_id(hash));

@@ -63,9 +63,9 @@ uint32_t view_mtu(const struct view *v, uint32_t underlay_mtu);
  * of a service with a virtual address resolve to that address; its endpoints are found under
  * "tasks.NAME" and so on.
  */
-size_t view_find(const struct view *v, const char *name,
-		 void (*visit)(void *arg, const Pb__Endpoint *e), void *arg);
-/** Like view_find, but finds services by name and alias. */
+size_t view_find_endpoints(const struct view *v, const char *name,
+			   void (*visit)(void *arg, const Pb__Endpoint *e), void *arg);
+/** Like view_find_endpoints, but finds services by name and alias. */
 size_t view_find_service(const struct view *v, const char *name,
 			 void (*visit)(void *arg, const Pb__ServiceView *s), void *arg);
 const Pb__ServiceView *view_service(const struct view *v, uint64_t service_id);

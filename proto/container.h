@@ -7,7 +7,10 @@
 
 #define STACK_LABEL "com.docker.stack.namespace"
 
-/** 64 hex digits. The first 16 are the task's ID, so that a manager can find any container of the cluster. */
+/**
+ * 64 hex digits. The first 16 are the task's ID, so that a manager can find any container of the
+ * cluster.
+ */
 struct container_id {
 	char s[65];
 };

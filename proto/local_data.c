@@ -24,7 +24,9 @@ bool local_data_is_used(const Pb__TaskSpec *spec)
 	return false;
 }
 
-/* Expands "data-{{.Task.Slot}}" to "data-1". Returns NULL for a template that the node will refuse. */
+/*
+ * Expands "data-{{.Task.Slot}}" to "data-1". Returns NULL for a template that the node will refuse.
+ */
 static char *expand_volume_name(const char *source, const Pb__Service *s, const Pb__Task *t)
 {
 	const struct expand_values values = {.service_id = t->service_id,

@@ -205,7 +205,7 @@ void *msg_clone(const ProtobufCMessage *m)
 	return clone_message(m, false);
 }
 
-void *msg_clone_whole(const ProtobufCMessage *m)
+void *msg_clone_with_unknown(const ProtobufCMessage *m)
 {
 	return clone_message(m, true);
 }

@@ -23,7 +23,7 @@ void *msg_unpack(const ProtobufCMessageDescriptor *d, const void *p, size_t n);
 void *msg_clone(const ProtobufCMessage *m);
 /** Like msg_clone, but keeps unknown fields from a newer release. Use it for objects that are
  * written back. */
-void *msg_clone_whole(const ProtobufCMessage *m);
+void *msg_clone_with_unknown(const ProtobufCMessage *m);
 bool msg_equal(const ProtobufCMessage *a, const ProtobufCMessage *b);
 /** NULL is allowed. */
 void msg_free(ProtobufCMessage *m);

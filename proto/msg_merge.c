@@ -144,7 +144,7 @@ void *msg_merge(const ProtobufCMessage *stored, const ProtobufCMessage *shown,
 		const ProtobufCMessage *sent)
 {
 	const struct merge m = {
-		.result = msg_clone_whole(stored), .sent = msg_clone(sent), .shown = shown};
+		.result = msg_clone_with_unknown(stored), .sent = msg_clone(sent), .shown = shown};
 
 	for (unsigned i = 0; i < stored->descriptor->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &stored->descriptor->fields[i];

@@ -1,4 +1,7 @@
-/** Three-way merge of messages, for clients that send a whole message back but understand only a part of it. */
+/**
+ * Three-way merge of messages, for clients that send a whole message back but understand only a
+ * part of it.
+ */
 #pragma once
 
 #include <protobuf-c/protobuf-c.h>

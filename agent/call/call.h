@@ -70,5 +70,8 @@ void call_answer(struct call *c, const struct sw_error *err);
 void call_reply(struct call *c, const ProtobufCMessage *m);
 /** Ends a stream that was closed without a request. */
 void call_ended_early(struct call *c);
-/** Frees the owner once its handles have closed and its jobs have finished. No new ones may be started. */
+/**
+ * Frees the owner once its handles have closed and its jobs have finished. No new ones may be
+ * started.
+ */
 void call_close(struct call *c);

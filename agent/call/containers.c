@@ -1,4 +1,7 @@
-/* Local.Containers lists this node's containers. Local.ContainerAct acts on one, and waits for the result. */
+/*
+ * Local.Containers lists this node's containers. Local.ContainerAct acts on one, and waits for the
+ * result.
+ */
 #include "agent/call/call.h"
 #include "agent/call/journal.h"
 #include "base/id.h"
@@ -15,7 +18,10 @@ enum { PAGE_BYTES = 256 * 1024, HOSTNAME_DIGITS = 12 };
 
 /* ---- list ---- */
 
-/* A name takes precedence over an ID prefix. Programs look up their own container by hostname, which is a prefix of the task's ID. */
+/*
+ * A name takes precedence over an ID prefix. Programs look up their own container by hostname,
+ * which is a prefix of the task's ID.
+ */
 static int add_matching_container(const struct tasks *tasks, const char *ref,
 				  Pb__ContainersReply *reply, struct sw_error *err)
 {

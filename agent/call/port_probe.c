@@ -1,6 +1,6 @@
 /*
- * Each attempt is one non-blocking socket, and ends when poll reports a result or it times out. At most
- * PROBE_CONCURRENT_MAX are open; when one ends, the next target is tried.
+ * Each attempt is one non-blocking socket, and ends when poll reports a result or it times out. At
+ * most PROBE_CONCURRENT_MAX are open; when one ends, the next target is tried.
  */
 #include "agent/call/port_probe.h"
 
@@ -180,7 +180,10 @@ static void begin_attempt(struct port_probe *probe, size_t target_index)
 				 now_us + transports[t->protocol].wait_ms * 1000};
 }
 
-/* Handles sockets with events and those that timed out. The last attempt moves into the slot of a closed one. */
+/*
+ * Handles sockets with events and those that timed out. The last attempt moves into the slot of a
+ * closed one.
+ */
 static void finish_attempts(struct port_probe *probe, const struct pollfd *fds)
 {
 	uint64_t now_us = sw_mono_us();

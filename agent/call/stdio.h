@@ -46,8 +46,8 @@ struct stdio_pipes {
 int stdio_make_pipes(struct stdio_pipes *p, const bool wanted[STDIO_FILES],
 		     struct sw_error *err) SW_MUST_CHECK;
 /**
- * Closes the program's ends of the pipes. Starts using our ends if the program was started, and closes them
- * otherwise.
+ * Closes the program's ends of the pipes. Starts using our ends if the program was started, and
+ * closes them otherwise.
  */
 void stdio_adopt_pipes(struct stdio *io, struct stdio_pipes *p, bool started);
 /** Starts relaying a descriptor. A terminal uses STDIO_OUT for both input and output. */

@@ -1,4 +1,7 @@
-/* Peer.Volumes: lists or removes this node's volumes, and reports the tasks that use them. The disk is accessed on a thread. */
+/*
+ * Peer.Volumes: lists or removes this node's volumes, and reports the tasks that use them. The disk
+ * is accessed on a thread.
+ */
 #include "agent/call/call.h"
 
 #include "base/mem.h"

@@ -67,7 +67,9 @@ int host_address(const char *given, unsigned default_port, char ret_host[64], un
 	return 0;
 }
 
-/* The source address of packets that take the default route. Connecting a UDP socket sends nothing. */
+/*
+ * The source address of packets that take the default route. Connecting a UDP socket sends nothing.
+ */
 static bool default_route_address(char ret[64])
 {
 	struct sockaddr_in to = {.sin_family = AF_INET, .sin_port = htons(9)}, from;

@@ -116,7 +116,10 @@ static int enable_lock(struct autolock *a, const char *unlock_key, struct sw_err
 	return 0;
 }
 
-/* A demoted manager discards its disk key, so that nobody can decrypt what is left of its deleted log. */
+/*
+ * A demoted manager discards its disk key, so that nobody can decrypt what is left of its deleted
+ * log.
+ */
 static int discard_disk_key(struct autolock *a, struct sw_error *err)
 {
 	int rc;
@@ -162,7 +165,7 @@ static void drop_setting(struct autolock *a)
 	msg_free(&take_ptr(&a->setting)->base);
 }
 
-void autolock_follow(struct autolock *a, const Pb__Autolock *setting)
+void autolock_apply_setting(struct autolock *a, const Pb__Autolock *setting)
 {
 	if (a->setting != NULL && msg_equal(&a->setting->base, &setting->base))
 		return;

@@ -33,7 +33,7 @@ struct autolock *autolock_new(const struct autolock_env *env);
  */
 int autolock_open(struct autolock *a, const char *unlock_key, struct sw_error *err) SW_MUST_CHECK;
 /** Changes the files to match the cluster's setting, now or as soon as that is possible. */
-void autolock_follow(struct autolock *a, const Pb__Autolock *setting);
+void autolock_apply_setting(struct autolock *a, const Pb__Autolock *setting);
 /** Discards the setting and the decrypted disk key. Call this after the node has left its
  * cluster. */
 void autolock_forget(struct autolock *a);

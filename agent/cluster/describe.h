@@ -1,5 +1,6 @@
 /**
- * Describes this host for the scheduler and for `node inspect`. Reads everything from the kernel each time.
+ * Describes this host for the scheduler and for `node inspect`. Reads everything from the kernel
+ * each time.
  */
 #pragma once
 

@@ -54,7 +54,8 @@ struct egress_route *egress_routes(size_t *ret_n)
 }
 
 /**
- * Returns the first route that overlaps the subnet. Considers only routes through `gate_link` if `via_gate` is set, and only routes through other interfaces otherwise.
+ * Returns the first route that overlaps the subnet. Considers only routes through `gate_link` if
+ * `via_gate` is set, and only routes through other interfaces otherwise.
  */
 static const struct egress_route *find_route(const struct egress_route *routes, size_t n,
 					     uint32_t address, unsigned prefix,

@@ -1,6 +1,6 @@
 /**
- * The subnet from which this host's containers get their egress addresses. It must be free on this host: other
- * programs, such as Docker, use such ranges as well.
+ * The subnet from which this host's containers get their egress addresses. It must be free on this
+ * host: other programs, such as Docker, use such ranges as well.
  */
 #pragma once
 

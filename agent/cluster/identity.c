@@ -84,7 +84,7 @@ static int finish_renewal(const char *dir, const char *key_path, struct identity
 	struct stat folder;
 	int rc;
 
-	if (next == NULL || pki_check_signed(next, id->key, id->ca, &mismatch) != 0)
+	if (next == NULL || pki_check_ignoring_time(next, id->key, id->ca, &mismatch) != 0)
 		return 0;
 	if (stat(dir, &folder) < 0)
 		return sw_fail_sys(err, errno, "stat %s", dir);
@@ -114,7 +114,7 @@ int identity_load(const char *dir, struct identity *ret, struct sw_error *err)
 	if (rc == 0)
 		rc = finish_renewal(dir, key_path, &id, err);
 	if (rc == 0)
-		rc = pki_check_signed(id.cert, id.key, id.ca, err);
+		rc = pki_check_ignoring_time(id.cert, id.key, id.ca, err);
 	if (rc == 0)
 		rc = read_subject(&id, err);
 	if (rc != 0) {
@@ -149,8 +149,10 @@ static int write_text_file(const char *dir, const char *name, const char *text, 
 	return rc == 0 ? set_group(path, group, err) : rc;
 }
 
-/* The new certificate is on disk before the key is replaced, so that after a crash one of the two certificates matches
- * the key. Without cert.pem, the node is not in a cluster. */
+/*
+ * The new certificate is on disk before the key is replaced, so that after a crash one of the two
+ * certificates matches the key. Without cert.pem, the node is not in a cluster.
+ */
 int identity_write(const char *dir, gid_t group, const char *cert, const char *key, const char *ca,
 		   struct sw_error *err)
 {

@@ -1,7 +1,8 @@
 /**
  * This node's certificate, key and cluster addresses, stored under STATE/identity.
  *
- * There is one struct identity, which the parts of the agent share. It is read and changed on the loop only.
+ * There is one struct identity, which the parts of the agent share. It is read and changed on the
+ * loop only.
  */
 #pragma once
 
@@ -54,7 +55,9 @@ int identity_write_managers(const char *dir, char *const *managers,
 			    struct sw_error *err) SW_MUST_CHECK;
 int identity_save_addresses(const struct identity *id, const char *dir,
 			    struct sw_error *err) SW_MUST_CHECK;
-/** Adds "host[:port]" to a list of managers, with the default port if it has none. Returns the list. */
+/**
+ * Adds "host[:port]" to a list of managers, with the default port if it has none. Returns the list.
+ */
 char **identity_add_manager(char **managers, const char *address);
 /** Changes the addresses in memory only. Returns false if nothing changed. */
 bool identity_set_managers(struct identity *id, char *const *managers, size_t n);

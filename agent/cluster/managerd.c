@@ -1,6 +1,7 @@
 /*
  * Runs swarm-managerd as an unprivileged child in its own session while this node is a manager. The
- * manager outlives the agent, and the next agent finds it by a pid file and the program's name. If the manager exits unexpectedly, it is restarted after a back-off.
+ * manager outlives the agent, and the next agent finds it by a pid file and the program's name. If
+ * the manager exits unexpectedly, it is restarted after a back-off.
  */
 #include "agent/cluster/managerd.h"
 
@@ -66,7 +67,10 @@ static char *marker_path(const struct managerd *m)
 	return sw_asprintf("%s/manager.outdated", m->env.run_dir);
 }
 
-/* The marker file stays until a new manager process starts, because this agent may be killed before then. */
+/*
+ * The marker file stays until a new manager process starts, because this agent may be killed before
+ * then.
+ */
 void managerd_mark_outdated(const struct managerd *m)
 {
 	sw_autofree char *path = marker_path(m);
@@ -221,7 +225,10 @@ static bool is_managerd(pid_t pid)
 	return name != NULL && sw_after(name, "/swarm-managerd") != NULL;
 }
 
-/* Whether the process has the options that a new one would get. They differ if this host's address has changed. The program's path is ignored. */
+/*
+ * Whether the process has the options that a new one would get. They differ if this host's address
+ * has changed. The program's path is ignored.
+ */
 static bool has_current_arguments(const struct managerd *m, pid_t pid)
 {
 	sw_autofree char *path = sw_asprintf("/proc/%d/cmdline", (int)pid);

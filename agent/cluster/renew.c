@@ -210,7 +210,10 @@ static bool is_signed_by_old_root(const struct renew *r)
 	return r->roots != NULL && !pki_is_signed_by(r->env.id->cert, r->roots);
 }
 
-/* Whether the certificate is expired or untrusted. If so, it is sent inside the renewal request, which is signed with the certificate's key. */
+/*
+ * Whether the certificate is expired or untrusted. If so, it is sent inside the renewal request,
+ * which is signed with the certificate's key.
+ */
 static bool is_unusable(const struct renew *r)
 {
 	return r->distrusted || !identity_is_valid(r->env.id, sw_wall_ms());
@@ -308,7 +311,10 @@ static void schedule_renewal(struct renew *r)
 	arm_renewal_timer(r);
 }
 
-/* Wall clocks can jump and hosts can sleep, so the time is checked every minute. The timer also fires after a failure or a change of role. */
+/*
+ * Wall clocks can jump and hosts can sleep, so the time is checked every minute. The timer also
+ * fires after a failure or a change of role.
+ */
 static void renew_on_timer(struct sw_timer *t)
 {
 	struct renew *r = container_of(t, struct renew, timer);
@@ -326,7 +332,7 @@ static void renew_on_timer(struct sw_timer *t)
 
 /* The random delay spreads the load: all nodes learn of a rotation at once, and each new
  * certificate adds an entry to the managers' log. */
-void renew_roots(struct renew *r, const ProtobufCBinaryData *roots)
+void renew_set_roots(struct renew *r, const ProtobufCBinaryData *roots)
 {
 	if (roots->len == 0)
 		return;
@@ -358,7 +364,7 @@ void renew_start(struct renew *r)
 	schedule_renewal(r);
 }
 
-void renew_role(struct renew *r, Pb__NodeRole role)
+void renew_set_role(struct renew *r, Pb__NodeRole role)
 {
 	r->wants_manager = role == PB__NODE_ROLE__MANAGER;
 	if (role == r->env.id->role)

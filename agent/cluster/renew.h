@@ -1,6 +1,6 @@
 /**
- * Renews the node's certificate, before it expires and when the node's role changes. The role in the
- * certificate decides whether swarm-managerd runs.
+ * Renews the node's certificate, before it expires and when the node's role changes. The role in
+ * the certificate decides whether swarm-managerd runs.
  *
  * A certificate that has expired (for example, because the host was off for months) or that
  * predates a CA rotation must be renewed first, because managers accept it for no other request.
@@ -39,9 +39,12 @@ struct renew *renew_new(const struct renew_env *env);
 /** Keeps the node's certificate valid from now on. Call this once the node has an identity. */
 void renew_start(struct renew *r);
 /** Requests a certificate for the role that the managers have assigned to this node. */
-void renew_role(struct renew *r, Pb__NodeRole role);
-/** Records the root certificates (PEM) that the managers trust. The first one signs new certificates. */
-void renew_roots(struct renew *r, const ProtobufCBinaryData *roots);
+void renew_set_role(struct renew *r, Pb__NodeRole role);
+/**
+ * Records the root certificates (PEM) that the managers trust. The first one signs new
+ * certificates.
+ */
+void renew_set_roots(struct renew *r, const ProtobufCBinaryData *roots);
 /** Requests a new certificate. Call this when a manager does not trust the root that signed our
  * certificate. */
 void renew_distrusted(struct renew *r);

@@ -1,6 +1,7 @@
 /*
- * The stream to a manager, chosen with manager_choice.h. If it breaks, another manager is tried after a
- * back-off. Without a stream, or while it is full, the latest status of each task is queued here.
+ * The stream to a manager, chosen with manager_choice.h. If it breaks, another manager is tried
+ * after a back-off. Without a stream, or while it is full, the latest status of each task is queued
+ * here.
  */
 #include "agent/cluster/session.h"
 
@@ -48,9 +49,9 @@ struct session {
 	uint64_t detached_ms;   /* when the last session ended, or 0 if there has been none */
 	uint64_t heartbeat_ms;
 	/*
-	 * The version of the newest cluster state that managers have sent to this node. It is 0 while unknown,
-	 * because an earlier agent may have seen a newer state than its records show; the manager
-	 * then asks the leader.
+	 * The version of the newest cluster state that managers have sent to this node. It is 0
+	 * while unknown, because an earlier agent may have seen a newer state than its records
+	 * show; the manager then asks the leader.
 	 */
 	uint64_t seen_version;
 	struct sw_buf parts;  /* parts of assignments, until the last has arrived */
@@ -140,7 +141,7 @@ static void session_on_flush(struct sw_later *l)
 			return;
 }
 
-void session_describe(struct session *s)
+void session_send_description(struct session *s)
 {
 	s->description_changed = true;
 	sw_later_call(&s->flush);
@@ -162,7 +163,7 @@ static void session_on_writable(struct rpc_stream *stream, void *arg)
 	session_on_flush(&((struct session *)arg)->flush);
 }
 
-void session_status(struct session *s, const Pb__TaskStatus *status)
+void session_send_status(struct session *s, const Pb__TaskStatus *status)
 {
 	Pb__TaskStatus *old =
 		omap_set(&s->statuses, omap_id(status->task_id), msg_clone(&status->base));
@@ -377,7 +378,10 @@ static void dial(struct session *s)
 		.tls = *s->env.tls,
 		.max_message = 16 << 20,
 		.connect_ms = 2000,
-		/* If a manager's host dies, this node must attach to another before the node is marked as down. */
+		/*
+		 * If a manager's host dies, this node must attach to another before the node is
+		 * marked as down.
+		 */
 		.keepalive_ms = 1000,
 		.fail_fast = true, /* the next attempt uses another manager */
 		.admit = s->env.trust,

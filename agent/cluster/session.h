@@ -1,9 +1,9 @@
 /**
- * The stream to a manager: receives assignments and sends statuses. It is kept open while the node is in a
- * cluster: if it breaks, another manager is tried after a back-off.
+ * The stream to a manager: receives assignments and sends statuses. It is kept open while the node
+ * is in a cluster: if it breaks, another manager is tried after a back-off.
  *
- * A single instance lasts for the life of the program. Callbacks fire on the loop; only `describe` is also called
- * within session_start.
+ * A single instance lasts for the life of the program. Callbacks fire on the loop; only `describe`
+ * is also called within session_start.
  */
 #pragma once
 
@@ -47,14 +47,14 @@ void session_start(struct session *s);
 /** Ends the stream and does not reconnect until started again. */
 void session_stop(struct session *s);
 /** Sends a status; only the latest status of each task matters. */
-void session_status(struct session *s, const Pb__TaskStatus *st);
+void session_send_status(struct session *s, const Pb__TaskStatus *st);
 /**
  * Reports that the kernel has applied this version of the network or, if `err` is set, why it has
  * not.
  */
 void session_ack(struct session *s, uint64_t network, uint64_t version, const struct sw_error *err);
 /** Sends this host's changed description to the managers, if there is a session. */
-void session_describe(struct session *s);
+void session_send_description(struct session *s);
 const char *session_manager(const struct session *s); /* NULL while detached */
 /**
  * Returns the channel to the session's manager, for other calls, or NULL while detached. The

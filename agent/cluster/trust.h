@@ -1,6 +1,6 @@
 /**
- * The cluster's members, as reported by managers: which nodes are managers now, and which certificates have
- * been revoked before they expired. Decides who may connect to this agent.
+ * The cluster's members, as reported by managers: which nodes are managers now, and which
+ * certificates have been revoked before they expired. Decides who may connect to this agent.
  */
 #pragma once
 
@@ -24,8 +24,9 @@ bool trust_set_roster(struct trust *t, const Pb__Roster *m, struct rpc_server *s
 int trust_manager(const struct trust *t, const struct rpc_peer *manager,
 		  struct sw_error *err) SW_MUST_CHECK;
 /**
- * Implements rpc_server_options.admit. Returns SW_EAUTH if the peer was removed. A demoted node that
- * still has a manager's certificate is treated as a worker, so that it can't make
- * calls on behalf of others. Operators are refused: their calls must go through a manager, because only managers have the list of operators.
+ * Implements rpc_server_options.admit. Returns SW_EAUTH if the peer was removed. A demoted node
+ * that still has a manager's certificate is treated as a worker, so that it can't make calls on
+ * behalf of others. Operators are refused: their calls must go through a manager, because only
+ * managers have the list of operators.
  */
 int trust_admit(const struct trust *t, struct rpc_peer *peer, struct sw_error *err) SW_MUST_CHECK;

@@ -133,7 +133,10 @@ static void read_ports(const struct host_query *query, struct host_facts *facts)
 
 /* ---- addresses ---- */
 
-/** Returns the name of the interface that has the address, if the address is leased (has a limited lifetime), and NULL otherwise. */
+/**
+ * Returns the name of the interface that has the address, if the address is leased (has a limited
+ * lifetime), and NULL otherwise.
+ */
 static char *find_leased_interface(uint32_t address)
 {
 	struct plan_state s = {0};
@@ -187,8 +190,10 @@ static void read_resolvers(struct host_facts *facts)
 
 /* ---- kernel and disk ---- */
 
-/** Whether the controller is enabled. `text` is a list of names (cgroup v2) or, if `is_table` is set,
- * the contents of /proc/cgroups, where an enabled controller's line ends in 1. */
+/**
+ * Whether the controller is enabled. `text` is a list of names (cgroup v2) or, if `is_table` is
+ * set, the contents of /proc/cgroups, where an enabled controller's line ends in 1.
+ */
 static bool has_controller(const char *text, const char *name, bool is_table)
 {
 	sw_autostrv char **parts = sw_strv_split(text, is_table ? '\n' : ' ');
@@ -275,7 +280,9 @@ static void read_all_facts(void *arg)
 	struct sw_error err;
 	char **missing_features;
 
-	/* libnftables can't wait on a descriptor above 1023, and an agent may have thousands open. */
+	/*
+	 * libnftables can't wait on a descriptor above 1023, and an agent may have thousands open.
+	 */
 	if (unshare(CLONE_FILES) == 0)
 		close_range(STDERR_FILENO + 1, ~0U, 0);
 	if (!facts->is_member) {

@@ -13,8 +13,8 @@ struct answer {
 	ProtobufCMessage *reply;   /* set on success; freed with msg_free */
 	struct sw_error err;       /* set on failure */
 	/**
-	 * Optional. If set, this node's images are reported to the managers before the reply is sent, because the
-	 * caller's next step depends on that.
+	 * Optional. If set, this node's images are reported to the managers before the reply is
+	 * sent, because the caller's next step depends on that.
 	 */
 	struct peers *report_to;
 	/* for answer.c only */

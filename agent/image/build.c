@@ -1,10 +1,12 @@
 /*
- * ImageBuild: receives a context (receive.c), builds on threads of runtime/builder, and reports the progress.
+ * ImageBuild: receives a context (receive.c), builds on threads of runtime/builder, and reports the
+ * progress.
  *
- *	RECEIVING → BUILDING → DONE
+ * 	RECEIVING → BUILDING → DONE
  *
- * The build's threads never touch the loop: their messages and requests (for an image or a network) go
- * through a bounded queue with a lock and an async handle. A thread with a request waits on a condition variable.
+ * The build's threads never touch the loop: their messages and requests (for an image or a network)
+ * go through a bounded queue with a lock and an async handle. A thread with a request waits on a
+ * condition variable.
  */
 #include "agent/image/images.h"
 #include "agent/image/receive.h"
@@ -580,7 +582,7 @@ static void build_on_received(void *arg, const struct sw_error *err)
 		abort_build(call, err);
 		return;
 	}
-	receive_take(call->receive, call->contexts);
+	receive_take_contexts(call->receive, call->contexts);
 	receive_free(take_ptr(&call->receive));
 	begin_build(call);
 }

@@ -7,8 +7,12 @@
  * (Other runs skip this, because every file must be checked.) It removes entries that no build has
  * used for BUILD_KEEP_MS, and then the least recently used ones until the rest fit the limit.
  *
- * If the images' file system is fuller than the watermark, the collector frees space until usage is SLACK_PERCENT below it. It first removes the whole build cache and all unused cache folders, and then images, oldest first. It keeps images that a container uses, or that a current or previous revision of a service refers to. An image that is not in any registry is only removed if another node keeps it.
- * Only the managers have this information, so no image is removed while they are unreachable.
+ * If the images' file system is fuller than the watermark, the collector frees space until usage is
+ * SLACK_PERCENT below it. It first removes the whole build cache and all unused cache folders, and
+ * then images, oldest first. It keeps images that a container uses, or that a current or previous
+ * revision of a service refers to. An image that is not in any registry is only removed if another
+ * node keeps it. Only the managers have this information, so no image is removed while they are
+ * unreachable.
  */
 #include "agent/image/image_gc.h"
 

@@ -1,6 +1,6 @@
 /*
- * Reports this node's images to the managers. A timer checks whether the image store has changed, a job lists
- * its images, and the differences from the last report are sent to a manager.
+ * Reports this node's images to the managers. A timer checks whether the image store has changed, a
+ * job lists its images, and the differences from the last report are sent to a manager.
  */
 #include "agent/image/peers_internal.h"
 #include "base/log.h"

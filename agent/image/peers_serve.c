@@ -58,7 +58,10 @@ static void peers_serve_on_authorized(const ProtobufCMessage *reply, const struc
 	free(pending);
 }
 
-/* Asks a manager whether the caller may have the image. Layers need no such check, because a node can learn a layer's digest only from the image's documents. */
+/*
+ * Asks a manager whether the caller may have the image. Layers need no such check, because a node
+ * can learn a layer's digest only from the image's documents.
+ */
 void peers_on_image(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct peers *p = arg;
@@ -101,7 +104,10 @@ static int upload_remainder(void *arg, const void *p, size_t n, struct sw_error 
 	return skipped == n ? 0 : u->sink(u->ctx, (const char *)p + skipped, n - skipped, err);
 }
 
-/* Reads the whole layer, including the part that the receiver has, because its digest can only be verified in full. */
+/*
+ * Reads the whole layer, including the part that the receiver has, because its digest can only be
+ * verified in full.
+ */
 static int upload_work(void *arg, img_sink sink, void *ctx, const atomic_bool *cancel,
 		       struct sw_error *err)
 {

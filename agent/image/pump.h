@@ -20,8 +20,8 @@ struct pump_ops {
 	/** Runs on the loop after a success, before the stream is finished; may be NULL. */
 	void (*send_final)(struct rpc_stream *s, void *arg);
 	/**
-	 * Runs on the loop after a success, before `send_final`: calls cb when the caller may be answered. May be
-	 * NULL.
+	 * Runs on the loop after a success, before `send_final`: calls cb when the caller may be
+	 * answered. May be NULL.
 	 */
 	void (*before_reply)(void *arg, void (*cb)(void *cb_arg), void *cb_arg);
 	void (*free)(void *arg);

@@ -104,7 +104,7 @@ void receive_free(struct receive *r)
 		receive_destroy(r);
 }
 
-void receive_take(struct receive *r, struct bld_context **ret)
+void receive_take_contexts(struct receive *r, struct bld_context **ret)
 {
 	for (size_t i = 0; i < r->n_contexts; i++)
 		ret[i] = take_ptr(&r->contexts[i]);

@@ -32,4 +32,4 @@ void receive_finish(struct receive *r);
 /** Call this when the stream has room again. */
 void receive_writable(struct receive *r);
 /** Transfers ownership of the contexts to the caller. Call this after `ready`. */
-void receive_take(struct receive *r, struct bld_context **ret);
+void receive_take_contexts(struct receive *r, struct bld_context **ret);

@@ -115,7 +115,7 @@ static bool is_first_of_kind(const Pb__Task *t, size_t i)
 	return true;
 }
 
-char **task_claims(const struct task *task)
+char **task_resource_env(const struct task *task)
 {
 	const Pb__Task *t = task->assignment->task;
 	char **variables = NULL;

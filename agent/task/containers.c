@@ -85,7 +85,10 @@ struct rt_container *tasks_created_container(const struct tasks *tasks, uint64_t
 	return tasks_container(tasks, task, err);
 }
 
-/* The desired state is recorded first, so that the next agent can finish the operation if this one is killed. */
+/*
+ * The desired state is recorded first, so that the next agent can finish the operation if this one
+ * is killed.
+ */
 static void set_desired_running(struct task *t, bool running)
 {
 	if (!task_is_plain(t))

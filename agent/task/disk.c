@@ -1,7 +1,7 @@
 /*
- * Watches the free space of the node's state folder. When it runs out, a thread sums the file sizes of each
- * container and volume to find the largest. The search is limited to a second, which is enough in practice,
- * because a disk that fills quickly is filled by only a few files.
+ * Watches the free space of the node's state folder. When it runs out, a thread sums the file sizes
+ * of each container and volume to find the largest. The search is limited to a second, which is
+ * enough in practice, because a disk that fills quickly is filled by only a few files.
  */
 #include "agent/task/disk.h"
 
@@ -22,7 +22,10 @@ enum {
 	DEPTH_MAX = 32,   /* deeper folders are not searched */
 };
 
-/* The disk counts as full when its free space drops below FULL_BYTES, until it exceeds RECOVERED_BYTES. On small disks, the thresholds are a fraction of the disk's size. */
+/*
+ * The disk counts as full when its free space drops below FULL_BYTES, until it exceeds
+ * RECOVERED_BYTES. On small disks, the thresholds are a fraction of the disk's size.
+ */
 #define FULL_BYTES      ((uint64_t)32 << 20)
 #define RECOVERED_BYTES ((uint64_t)64 << 20)
 enum { FULL_DIVISOR = 32 };

@@ -2,8 +2,8 @@
  * Watches the disk that holds this node's state. When it is full, finds the task or volume that
  * filled it.
  *
- * The search runs on its own thread; the callback fires on the loop. A single instance lasts for the life of the
- * program.
+ * The search runs on its own thread; the callback fires on the loop. A single instance lasts for
+ * the life of the program.
  */
 #pragma once
 

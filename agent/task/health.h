@@ -33,5 +33,5 @@ struct health health_resume(uint64_t now_ms, uint64_t first_ms);
  * Records the result of a probe that began at `began_ms`. Returns true if the probe succeeded or
  * its failure counted.
  */
-bool health_probed(struct health *h, const struct rt_health *check, bool success, uint64_t began_ms,
-		   uint64_t now_ms);
+bool health_record_probe(struct health *h, const struct rt_health *check, bool success,
+			 uint64_t began_ms, uint64_t now_ms);

@@ -11,8 +11,8 @@
 struct oci;
 
 /**
- * Blocks during the first search. `changed` is called if a later search finds the runtime. `program` must outlive
- * the object.
+ * Blocks during the first search. `changed` is called if a later search finds the runtime.
+ * `program` must outlive the object.
  */
 struct oci *oci_new(uv_loop_t *loop, const char *program, void (*changed)(void *arg), void *arg);
 /**

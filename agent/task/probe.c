@@ -1,6 +1,7 @@
 /*
- * Runs health checks when they are due (as computed by health.c). Between two probes, a container costs only an entry in `due`. At most CONCURRENT_MAX run in parallel, so that hanging checks don't fill the host with processes;
- * the others are delayed, but never skipped.
+ * Runs health checks when they are due (as computed by health.c). Between two probes, a container
+ * costs only an entry in `due`. At most CONCURRENT_MAX run in parallel, so that hanging checks
+ * don't fill the host with processes; the others are delayed, but never skipped.
  */
 #include "agent/task/task.h"
 
@@ -61,12 +62,15 @@ static void apply_result(struct task *t, const struct rt_exec_result *r)
 {
 	enum health_state previous = t->health.state;
 	bool success = r->code == 0 && !r->timed_out, was_failing = t->failing;
-	bool counts = health_probed(&t->health, t->check, success, t->probe_ms, sw_mono_ms());
+	bool counts = health_record_probe(&t->health, t->check, success, t->probe_ms, sw_mono_ms());
 	sw_autofree char *text = success ? sw_strdup("") : format_output(t, r);
 
 	if (task_is_plain(t) && t->health.state == HEALTH_UNHEALTHY) /* it may recover */
 		t->health.next_ms = sw_mono_ms() + t->check->interval_ms;
-	/* Only state changes, recoveries, the first failure and the first counted failure are reported to the managers. */
+	/*
+	 * Only state changes, recoveries, the first failure and the first counted failure are
+	 * reported to the managers.
+	 */
 	t->failing = !success;
 	if (t->health.state != previous || (success && was_failing) ||
 	    (!success && (!was_failing || (counts && t->health.streak == 1))))

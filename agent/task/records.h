@@ -10,8 +10,8 @@
 
 int records_open(const char *dir, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Writes nothing if the record is the one that was saved last. *last_digest holds that record's digest, or
- * 0 if none was saved.
+ * Writes nothing if the record is the one that was saved last. *last_digest holds that record's
+ * digest, or 0 if none was saved.
  */
 int records_save(const char *dir, const Pb__TaskRecord *r, uint64_t *last_digest,
 		 struct sw_error *err) SW_MUST_CHECK;

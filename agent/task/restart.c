@@ -1,13 +1,14 @@
 /*
- * Restarts in place: the agent restarts a container that has exited, as long as its restart policy allows. The container keeps its files, log, addresses and task. The managers see no new task,
+ * Restarts in place: the agent restarts a container that has exited, as long as its restart policy
+ * allows. The container keeps its files, log, addresses and task. The managers see no new task,
  * only `restarts` and `down` in its status. The policy sets the delay. If it sets none, the delay
  * doubles from a second to five minutes, with jitter, and is reset when a run has lasted a minute.
  * If a task is restarted too many times in a row, this node gives up, and the task is replaced
  * elsewhere.
  *
- * Jobs are not restarted in place (each attempt is a task), nor are tasks whose policy limits the attempts
- * within a window (the managers count those).
- * A plain container is never replaced, so its node never gives up.
+ * Jobs are not restarted in place (each attempt is a task), nor are tasks whose policy limits the
+ * attempts within a window (the managers count those). A plain container is never replaced, so its
+ * node never gives up.
  */
 #include "agent/task/task.h"
 

@@ -1,11 +1,12 @@
 /**
  * Decides when to send the stop signal to a task.
  *
- * The task gets no new connections (the managers ensure that), but the last ones may still be in transit on busy hosts, or in the accept queues of its sockets, and the kernel would reset them when the program
- * stops listening. So the signal is sent when these queues are empty and no connection has arrived for a
- * moment, or after a maximum time. A task that has never had a connection is stopped at once. The idle period is
- * counted in checks, not in time: on a host that is too busy to run this agent, connections are late as well.
- * This module does no I/O.
+ * The task gets no new connections (the managers ensure that), but the last ones may still be in
+ * transit on busy hosts, or in the accept queues of its sockets, and the kernel would reset them
+ * when the program stops listening. So the signal is sent when these queues are empty and no
+ * connection has arrived for a moment, or after a maximum time. A task that has never had a
+ * connection is stopped at once. The idle period is counted in checks, not in time: on a host that
+ * is too busy to run this agent, connections are late as well. This module does no I/O.
  */
 #pragma once
 
@@ -28,8 +29,8 @@ struct stop_delay {
 };
 
 /**
- * Whether the number of waiting connections matters now. Counting them takes milliseconds, because the kernel
- * scans all connections on the host.
+ * Whether the number of waiting connections matters now. Counting them takes milliseconds, because
+ * the kernel scans all connections on the host.
  */
 bool stop_delay_needs_queue_length(const struct stop_delay *d, uint64_t now_ms, uint64_t accepted);
 /**

@@ -1,16 +1,16 @@
 /*
  * The life cycle of a task on this node.
  *
- *	IDLE → PULLING → JOINING → CREATING → CREATED → STARTING → RUNNING → (STOPPING) → ENDED
- *	                                      (waits while the desired state is READY)
+ * 	IDLE → PULLING → JOINING → CREATING → CREATED → STARTING → RUNNING → (STOPPING) → ENDED
+ * 	                                      (waits while the desired state is READY)
  *
- * With a health check, the task's state is STARTING until the first success, although the container runs. An
- * unhealthy container is stopped, which counts as a failure whatever its exit status.
+ * With a health check, the task's state is STARTING until the first success, although the container
+ * runs. An unhealthy container is stopped, which counts as a failure whatever its exit status.
  *
- * task_advance compares the desired state (desired, removed) with the task's step, and begins the next one. Each
- * callback records its result and calls task_advance again. A failure ends the task: it is REJECTED
- * if it had no process yet, and FAILED otherwise. ENDED keeps the container for its log until the
- * task is removed; it then moves to CLEANING and REMOVED.
+ * task_advance compares the desired state (desired, removed) with the task's step, and begins the
+ * next one. Each callback records its result and calls task_advance again. A failure ends the task:
+ * it is REJECTED if it had no process yet, and FAILED otherwise. ENDED keeps the container for its
+ * log until the task is removed; it then moves to CLEANING and REMOVED.
  */
 #include "agent/task/task.h"
 
@@ -292,7 +292,10 @@ static void begin_join(struct task *t)
 {
 	struct net_sandbox sandbox;
 
-	/* After a restart, keep the recorded egress setting: the networks may not have been described again yet. */
+	/*
+	 * After a restart, keep the recorded egress setting: the networks may not have been
+	 * described again yet.
+	 */
 	if (t->status.restarts == 0 && t->started_wall_ms == 0)
 		t->egress = has_egress(t);
 	if (!task_fill_sandbox(t, &sandbox)) {
@@ -346,7 +349,7 @@ static int create_container(struct task *t, Pb__TaskSpec *task, struct sw_error 
 	const char *hostname = c->hostname[0] != 0 ? c->hostname : short_id;
 	sw_autofree char *hosts = task_hosts(t, hostname);
 	sw_autofree char *resolv = task_resolv_conf(t);
-	char **labels = task_labels(t), **env = task_claims(t);
+	char **labels = task_labels(t), **env = task_resource_env(t);
 	const struct rt_spec spec = {
 		.id = id.s,
 		.image = image_of(t),
@@ -833,8 +836,8 @@ static void task_on_incomplete_removed(struct rt_container *c, const struct sw_e
 }
 
 /*
- * The previous agent exited while creating the container. That is not the task's fault, so the task starts
- * again.
+ * The previous agent exited while creating the container. That is not the task's fault, so the task
+ * starts again.
  */
 static bool recreate_container(struct task *t, struct rt_container *c)
 {

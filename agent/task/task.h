@@ -1,9 +1,9 @@
 /**
  * A task on this node. This header is private to its folder.
  *
- * A task belongs to its struct tasks, which frees it once it has been cleaned up (tasks_delete_task). Everything here runs
- * on the loop. task_advance may be called at any time and begins the next step; operations that it begins call back
- * later.
+ * A task belongs to its struct tasks, which frees it once it has been cleaned up
+ * (tasks_delete_task). Everything here runs on the loop. task_advance may be called at any time and
+ * begins the next step; operations that it begins call back later.
  */
 #pragma once
 
@@ -187,7 +187,8 @@ bool tasks_slot_is_taken(struct tasks *tasks, struct task *t);
  * ended. */
 void tasks_release_slot(struct tasks *tasks, const struct task *t);
 /**
- * Whether the task's container may be created now (agent/task/turns.h). If not, task_advance is called when its turn comes.
+ * Whether the task's container may be created now (agent/task/turns.h). If not, task_advance is
+ * called when its turn comes.
  */
 bool tasks_take_turn(struct tasks *tasks, struct task *t);
 void tasks_end_turn(struct tasks *tasks, struct task *t);
@@ -202,7 +203,7 @@ char *task_resolv_conf(const struct task *t);
 char **task_labels(const struct task *t);
 /** Returns environment variables for the assigned generic resources, such as
  * DOCKER_RESOURCE_GPU=UUID1,UUID2. */
-char **task_claims(const struct task *t);
+char **task_resource_env(const struct task *t);
 /** Returns the values for template placeholders. The result points into the task. */
 struct expand_values task_values(const struct task *t);
 

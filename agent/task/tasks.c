@@ -1,7 +1,7 @@
 /*
- * The set of tasks: compares the manager's assignments with the tasks that exist here. Records on disk let a
- * restarted agent continue without a manager. Secrets and configs are in memory only, and are sent again with
- * each session.
+ * The set of tasks: compares the manager's assignments with the tasks that exist here. Records on
+ * disk let a restarted agent continue without a manager. Secrets and configs are in memory only,
+ * and are sent again with each session.
  */
 #include "agent/task/records.h"
 #include "agent/task/task.h"
@@ -184,12 +184,15 @@ void tasks_save(struct tasks *tasks, struct task *t)
 void tasks_task_changed(struct tasks *tasks, struct task *t)
 {
 	/*
-	 * A queued task leaves nothing for the next agent to take over, and writing a thousand records would delay
-	 * the first container.
+	 * A queued task leaves nothing for the next agent to take over, and writing a thousand
+	 * records would delay the first container.
 	 */
 	bool queued = t->step == STEP_IDLE || turn_is_queued(&t->turn);
 
-	/* The next agent needs the record to recognize the container, and to know its spec and how it ended. */
+	/*
+	 * The next agent needs the record to recognize the container, and to know its spec and how
+	 * it ended.
+	 */
 	if ((t->status.state <= PB__TASK_STATE__TASK_PREPARING && !queued) ||
 	    !task_state_of(t->status.state)->live)
 		tasks_save(tasks, t);
@@ -318,7 +321,10 @@ static void apply_networks(struct tasks *tasks, const Pb__Assignments *m)
 		forget_network(tasks, m->removed_networks[i]);
 }
 
-/* Networks may have been removed while this node had no session, so after a snapshot, those that no task uses are dropped. */
+/*
+ * Networks may have been removed while this node had no session, so after a snapshot, those that no
+ * task uses are dropped.
+ */
 static void drop_unused_networks(struct tasks *tasks)
 {
 	struct omap used = {0}, unused = {0};
@@ -362,7 +368,10 @@ static void apply_task(struct tasks *tasks, const Pb__TaskAssignment *assignment
 	t->assignment = msg_clone_of(Pb__TaskAssignment, assignment);
 	if (t->revision == NULL)
 		t->revision = msg_clone_of(Pb__Revision, r);
-	/* Record the stop, so that after a crash the task is not started again and its successor waits for it. */
+	/*
+	 * Record the stop, so that after a crash the task is not started again and its successor
+	 * waits for it.
+	 */
 	if (t->step > STEP_IDLE && t->step < STEP_ENDED &&
 	    pb->desired > PB__TASK_STATE__TASK_RUNNING)
 		tasks_save(tasks, t);
@@ -390,8 +399,10 @@ static void drop_unlisted(struct tasks *tasks, const Pb__Assignments *m, struct 
 	omap_fini(&listed);
 }
 
-/* Runs after the whole message has been handled, because a task may have to wait for another that the same
- * message stops. */
+/*
+ * Runs after the whole message has been handled, because a task may have to wait for another that
+ * the same message stops.
+ */
 static void advance_changed(struct omap *changed)
 {
 	struct omap_iter it = omap_begin(changed);
@@ -567,7 +578,7 @@ size_t tasks_count(const struct tasks *tasks)
 	return omap_count(&tasks->tasks);
 }
 
-size_t tasks_running(const struct tasks *tasks)
+size_t tasks_count_running(const struct tasks *tasks)
 {
 	struct omap_iter it = omap_begin(&tasks->tasks);
 	size_t n = 0;

@@ -1,11 +1,11 @@
 /**
- * The tasks of this node: compares those that the managers assign with those that exist, and acts on the
- * difference.
+ * The tasks of this node: compares those that the managers assign with those that exist, and acts
+ * on the difference.
  *
- * task.c advances each task one step at a time; images, networks and containers call back on the loop.
- * Records on disk let a restarted agent continue without a manager. Secrets and configs stay in memory and
- * arrive with each session. There is one set for the life of the program: it is never freed, and the next
- * agent takes over its containers.
+ * task.c advances each task one step at a time; images, networks and containers call back on the
+ * loop. Records on disk let a restarted agent continue without a manager. Secrets and configs stay
+ * in memory and arrive with each session. There is one set for the life of the program: it is never
+ * freed, and the next agent takes over its containers.
  */
 #pragma once
 
@@ -75,7 +75,7 @@ void tasks_on_exit(struct tasks *tasks, struct rt_container *c, const struct rt_
 void tasks_drain(struct tasks *tasks, void (*cb)(void *), void *arg);
 
 size_t tasks_count(const struct tasks *tasks);
-size_t tasks_running(const struct tasks *tasks);
+size_t tasks_count_running(const struct tasks *tasks);
 /** Whether the task's container has ended, or there is no such task. */
 bool tasks_task_ended(const struct tasks *tasks, uint64_t task);
 /** Returns the container of a running task. If there is none, returns NULL and sets `err`. */
@@ -115,7 +115,8 @@ struct rt_container *tasks_created_container(const struct tasks *tasks, uint64_t
 /** Only plain containers can be started. */
 int tasks_start(struct tasks *tasks, uint64_t task, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Stops the container as rt_stop does. A plain container stays stopped unless `restart` is set; other containers follow their restart policy.
+ * Stops the container as rt_stop does. A plain container stays stopped unless `restart` is set;
+ * other containers follow their restart policy.
  */
 int tasks_stop(struct tasks *tasks, uint64_t task, int signal, int64_t grace_ms, bool restart,
 	       struct sw_error *err) SW_MUST_CHECK;

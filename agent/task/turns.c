@@ -1,6 +1,9 @@
 #include "agent/task/turns.h"
 
-/* Several turns per processor keep the kernel busy: while one task waits for its networks, another can create its container. */
+/*
+ * Several turns per processor keep the kernel busy: while one task waits for its networks, another
+ * can create its container.
+ */
 enum { TURNS_PER_CPU = 4, TURNS_MIN = 8 };
 
 void turns_init(struct turns *t, unsigned processors)

@@ -1,4 +1,7 @@
-/* Reads each service's `build:` section for `stack deploy --build`: what to build, and under which name. */
+/*
+ * Reads each service's `build:` section for `stack deploy --build`: what to build, and under which
+ * name.
+ */
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/compose.h"
@@ -58,7 +61,7 @@ static char **read_tags(struct load *l, const struct yaml_node *build,
 	return out;
 }
 
-char *load_context(const struct load *l, const struct yaml_node *context)
+char *load_build_context(const struct load *l, const struct yaml_node *context)
 {
 	if (strstr(context->text, "://") != NULL)
 		return sw_strdup(context->text);
@@ -95,8 +98,8 @@ static void fill_build(struct load *l, const struct yaml_node *build,
 {
 	const struct yaml_node *context = yaml_get(build, "context");
 
-	b->context =
-		context != NULL ? load_context(l, context) : scope_path(scope_of(l, build), ".");
+	b->context = context != NULL ? load_build_context(l, context)
+				     : scope_path(scope_of(l, build), ".");
 	b->dockerfile = copy_text(build, "dockerfile");
 	b->inline_text = copy_text(build, "dockerfile_inline");
 	b->target = copy_text(build, "target");

@@ -133,7 +133,10 @@ static bool check_pair_value(struct check *c, struct yaml_node *n, const struct 
 	return true;
 }
 
-/* Whether, under this key, a name without a value is looked up in the environment instead of being empty. */
+/*
+ * Whether, under this key, a name without a value is looked up in the environment instead of being
+ * empty.
+ */
 static bool bare_name_is_null(const struct schema_key *k)
 {
 	return sw_streq(k->name, "environment") || sw_streq(k->name, "args");

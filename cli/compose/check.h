@@ -1,4 +1,7 @@
-/** Checks an expanded tree for wrong types and unknown keys, and replaces short forms with long ones. */
+/**
+ * Checks an expanded tree for wrong types and unknown keys, and replaces short forms with long
+ * ones.
+ */
 #pragma once
 
 #include "cli/compose/schema.h"

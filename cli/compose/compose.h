@@ -1,15 +1,17 @@
 /**
- * Turns one or more stack files into a StackSpec for the managers. Accepts the Compose v3 format, and also the current
- * Compose specification where the two don't conflict.
+ * Turns one or more stack files into a StackSpec for the managers. Accepts the Compose v3 format,
+ * and also the current Compose specification where the two don't conflict.
  *
- * The text is parsed into nodes with positions (yaml.c). Aliases, `<<` and variables are replaced (expand.c). Keys are
- * checked against the schema, and short forms are replaced by long ones (check.c). Included files (include.c) and
- * extended services (extends.c) are resolved, and the files are merged (merge.c). Services of inactive profiles are
- * removed (profiles.c), and the result is converted to a StackSpec (convert.c). The tree keeps the position of every
- * value until the end, so any step can report a line and column. All errors are collected, sorted and shown at once.
+ * The text is parsed into nodes with positions (yaml.c). Aliases, `<<` and variables are replaced
+ * (expand.c). Keys are checked against the schema, and short forms are replaced by long ones
+ * (check.c). Included files (include.c) and extended services (extends.c) are resolved, and the
+ * files are merged (merge.c). Services of inactive profiles are removed (profiles.c), and the
+ * result is converted to a StackSpec (convert.c). The tree keeps the position of every value until
+ * the end, so any step can report a line and column. All errors are collected, sorted and shown at
+ * once.
  *
- * Only the named files, files that they refer to (include, extends, env_file, configs, secrets), and .env are read.
- * They may be untrusted: their number, depth and size are limited (load.h).
+ * Only the named files, files that they refer to (include, extends, env_file, configs, secrets),
+ * and .env are read. They may be untrusted: their number, depth and size are limited (load.h).
  */
 #pragma once
 
@@ -28,8 +30,8 @@ typedef int (*compose_read_fn)(void *arg, const char *path, size_t max, char **r
 
 struct compose_options {
 	/*
-	 * The files to merge, in order; "-" is standard input. If there are none, Compose's default file names are
-	 * tried.
+	 * The files to merge, in order; "-" is standard input. If there are none, Compose's default
+	 * file names are tried.
 	 */
 	const char *const *files;
 	size_t n_files;
@@ -39,7 +41,10 @@ struct compose_options {
 	size_t n_profiles;
 	/* The stack's name. Defaults to COMPOSE_PROJECT_NAME, or else to the file's `name:`. */
 	const char *name;
-	/* An absolute path. Defaults to the folder of the first file, or to the current folder for standard input. */
+	/*
+	 * An absolute path. Defaults to the folder of the first file, or to the current folder for
+	 * standard input.
+	 */
 	const char *working_dir;
 	compose_getenv_fn getenv; /* if NULL, the process's environment is used */
 	compose_read_fn read;     /* if NULL, files are read from disk or stdin */
@@ -82,7 +87,8 @@ struct compose_result {
 };
 
 /**
- * Returns 0, or SW_EINVAL if there are errors. `ret` is filled in either way; free it with compose_result_fini.
+ * Returns 0, or SW_EINVAL if there are errors. `ret` is filled in either way; free it with
+ * compose_result_fini.
  */
 int compose_load(const struct compose_options *o, struct compose_result *ret);
 void compose_result_fini(struct compose_result *r);

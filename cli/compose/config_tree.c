@@ -78,7 +78,7 @@ static struct yaml_node *render_bytes(struct load *l, const char *level, const c
 /* Compose prints a build context as an absolute path; `docker stack config` leaves it as it is. */
 static struct yaml_node *render_context(struct load *l, struct yaml_node *n)
 {
-	sw_autofree char *full = l->stack_rules ? NULL : load_context(l, n);
+	sw_autofree char *full = l->stack_rules ? NULL : load_build_context(l, n);
 
 	return full ? yaml_new_text(l->pool, full, n) : n;
 }
@@ -112,7 +112,9 @@ static struct yaml_node *render_unknown(struct load *l, const struct yaml_node *
 	return out;
 }
 
-/* Returns the short form of a mapping that was generated from one, or NULL to print the long form. */
+/*
+ * Returns the short form of a mapping that was generated from one, or NULL to print the long form.
+ */
 static struct yaml_node *short_form(struct load *l, const struct schema_level *level,
 				    const struct yaml_node *map)
 {
@@ -237,7 +239,10 @@ static struct yaml_node *render_level(struct load *l, const struct schema_level 
 	return out;
 }
 
-/* Doubles dollar signs, except in the placeholder for the stack's name, which is replaced at deploy time. */
+/*
+ * Doubles dollar signs, except in the placeholder for the stack's name, which is replaced at deploy
+ * time.
+ */
 static struct yaml_node *escape_text(struct load *l, struct yaml_node *n)
 {
 	bool name_is_deferred = sw_streq(l->name, LOAD_NAME_PLACEHOLDER);
@@ -278,7 +283,10 @@ struct yaml_node *config_tree(struct load *l, const struct yaml_node *root)
 	snprintf(newest, sizeof newest, "3.%d", SCHEMA_LATEST);
 	if (version == NULL || *version == 0 || sw_streq(version, "3"))
 		version = newest;
-	/* A version makes the stack file rules apply to the output, so it is kept only if they applied to the input. */
+	/*
+	 * A version makes the stack file rules apply to the output, so it is kept only if they
+	 * applied to the input.
+	 */
 	if (l->stack_rules)
 		yaml_set(l->pool, out, "version", yaml_new_text(l->pool, version, root));
 	else

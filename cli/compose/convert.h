@@ -1,4 +1,6 @@
-/** Helpers shared by the files that convert a merged tree to a StackSpec. Internal to this folder. */
+/**
+ * Helpers shared by the files that convert a merged tree to a StackSpec. Internal to this folder.
+ */
 #pragma once
 
 #include "base/strmap.h"
@@ -28,11 +30,14 @@ uint64_t convert_ms(const struct yaml_node *map, const char *key);
 uint64_t convert_bytes(const struct yaml_node *map, const char *key);
 void convert_pairs(const struct yaml_node *map, const char *key, Pb__KeyValue ***kv, size_t *n);
 void convert_texts(const struct yaml_node *map, const char *key, char ***texts, size_t *n);
-/** Like convert_int, but reports an error and returns 0 if the number is negative or above `max`. */
+/**
+ * Like convert_int, but reports an error and returns 0 if the number is negative or above `max`.
+ */
 uint64_t convert_count(struct convert *c, const struct yaml_node *map, const char *key,
 		       uint64_t fallback, uint64_t max, const struct compose_path *path);
 /**
- * Returns the index of the text in `names` (NULL-terminated). Reports an error and returns 0 if the text is not listed.
+ * Returns the index of the text in `names` (NULL-terminated). Reports an error and returns 0 if the
+ * text is not listed.
  */
 int convert_choice(struct convert *c, const struct yaml_node *map, const char *key,
 		   const char *const *names, const struct compose_path *path);

@@ -12,7 +12,10 @@ static const char *const orders[] = {"stop-first", "start-first", NULL};
 static const char *const conditions[] = {"any", "on-failure", "none", "always", NULL};
 static const char *const endpoints[] = {"vip", "dnsrr", NULL};
 
-/* As in `docker compose up`, a service whose completion others await runs once, unless configured otherwise. */
+/*
+ * As in `docker compose up`, a service whose completion others await runs once, unless configured
+ * otherwise.
+ */
 static bool runs_once(const struct convert *c, const struct yaml_node *service, const char *key)
 {
 	const struct yaml_node *deploy = yaml_get(service, "deploy");
@@ -69,7 +72,10 @@ static void convert_history(struct convert *c, Pb__Schedule *out, const struct y
 	}
 }
 
-/* Converts deploy.schedule, or the service's x-cron. The expression is parsed here, so that errors have a position. */
+/*
+ * Converts deploy.schedule, or the service's x-cron. The expression is parsed here, so that errors
+ * have a position.
+ */
 static Pb__Schedule *convert_schedule(struct convert *c, const struct yaml_node *parent,
 				      const char *key, const struct compose_path *path)
 {
@@ -197,7 +203,10 @@ static Pb__Resources *ensure_resources(Pb__Resources **slot)
 	return *slot;
 }
 
-/* Applies a limit that is set at the service level. If `deploy` sets it too, the two values must agree. */
+/*
+ * Applies a limit that is set at the service level. If `deploy` sets it too, the two values must
+ * agree.
+ */
 static void merge_shorthand(struct convert *c, const struct yaml_node *service, const char *key,
 			    uint64_t value, const char *deploy_value, const char *deploy_key,
 			    uint64_t *ret, const struct compose_path *path)

@@ -8,7 +8,10 @@
 
 static const char *const types[] = {"bind", "volume", "tmpfs", NULL};
 
-/* Resolves a reference to a top-level volume. As in Docker, its full name, driver and labels are part of the mount. */
+/*
+ * Resolves a reference to a top-level volume. As in Docker, its full name, driver and labels are
+ * part of the mount.
+ */
 static void use_volume(struct convert *c, Pb__Mount *m, const struct yaml_node *entry,
 		       const struct compose_path *path)
 {
@@ -51,7 +54,10 @@ static void convert_options(struct convert *c, Pb__Mount *m, const struct yaml_n
 	const char *subpath = yaml_get_text(volume, "subpath");
 
 	msg_set_str(&m->propagation, propagation ? propagation : "");
-	/* By default, a missing host folder is created under Compose's rules, but not under stack rules. */
+	/*
+	 * By default, a missing host folder is created under Compose's rules, but not under stack
+	 * rules.
+	 */
 	m->create_host_path =
 		yaml_get(bind, "create_host_path")
 			? convert_bool(bind, "create_host_path")
@@ -63,7 +69,9 @@ static void convert_options(struct convert *c, Pb__Mount *m, const struct yaml_n
 	m->tmpfs_mode = (uint32_t)convert_count(c, tmpfs, "mode", 0, 07777, path);
 }
 
-/* The caller of compose_load decides whether to warn, because that depends on the number of nodes. */
+/*
+ * The caller of compose_load decides whether to warn, because that depends on the number of nodes.
+ */
 static void record_local_folder(struct load *l, const struct yaml_node *source,
 				const struct compose_path *path)
 {
@@ -103,7 +111,10 @@ static void convert_mount(struct convert *c, Pb__ContainerSpec *out, const struc
 	}
 }
 
-/* Converts an entry such as "/run:size=64m,mode=1777". Options other than size, mode, ro and rw are errors. */
+/*
+ * Converts an entry such as "/run:size=64m,mode=1777". Options other than size, mode, ro and rw are
+ * errors.
+ */
 static void convert_tmpfs(struct convert *c, Pb__ContainerSpec *out, const struct yaml_node *item,
 			  const struct compose_path *path)
 {

@@ -1,6 +1,7 @@
 /*
- * Adds a service's alternative names, as Compose does: its container_name, and any alias that another
- * service gives it in `links`. A link alias applies only on the networks that the two services share.
+ * Adds a service's alternative names, as Compose does: its container_name, and any alias that
+ * another service gives it in `links`. A link alias applies only on the networks that the two
+ * services share.
  */
 #include "base/mem.h"
 #include "base/str.h"

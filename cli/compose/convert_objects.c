@@ -205,7 +205,10 @@ void convert_objects(struct convert *c)
 	const struct yaml_node *volumes = yaml_get(c->root, "volumes");
 	struct compose_path top = {NULL, "networks", 0};
 
-	/* Networks and volumes are created only if a service uses them; secrets and configs always are. */
+	/*
+	 * Networks and volumes are created only if a service uses them; secrets and configs always
+	 * are.
+	 */
 	for (size_t i = 0; i < c->used_networks.n; i++) {
 		const char *key = c->used_networks.entries[i].key;
 		struct compose_path key_path = {&top, key, 0};

@@ -133,8 +133,8 @@ static void convert_networks(struct convert *c, Pb__ServiceSpec *out, const char
 		return;
 	}
 	/*
-	 * Sharing another service's network may be a security measure (a VPN, for example), so it is an error
-	 * rather than a fallback to a different network.
+	 * Sharing another service's network may be a security measure (a VPN, for example), so it
+	 * is an error rather than a fallback to a different network.
 	 */
 	if (mode && (sw_after(mode->text, "service:") || sw_after(mode->text, "container:")))
 		convert_error(c, mode, &mode_path, NULL,

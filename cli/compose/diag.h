@@ -1,6 +1,6 @@
 /**
- * Errors and warnings in stack files, with their position and key. They are printed in source order,
- * with the source line and a caret.
+ * Errors and warnings in stack files, with their position and key. They are printed in source
+ * order, with the source line and a caret.
  */
 #pragma once
 
@@ -20,7 +20,8 @@ enum {
 };
 
 /**
- * One step on the path from the root to a value. It lives on the stack of the function that walks the tree.
+ * One step on the path from the root to a value. It lives on the stack of the function that walks
+ * the tree.
  */
 struct compose_path {
 	const struct compose_path *up; /* NULL for a top-level key */
@@ -55,5 +56,8 @@ size_t diag_warnings(const struct diag *d);
 char *diag_place(const struct diag *d, const struct yaml_node *n, const struct compose_path *path);
 /** Returns text such as "services.web.ports[0]"; the caller frees. */
 char *compose_path_text(const struct compose_path *p);
-/** Formats all messages, sorted by file, line and column. Returns "" if there are none. The caller frees. */
+/**
+ * Formats all messages, sorted by file, line and column. Returns "" if there are none. The caller
+ * frees.
+ */
 char *diag_render(struct diag *d);

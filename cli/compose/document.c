@@ -100,7 +100,7 @@ static void normalize_objects(struct load *l, struct yaml_node *root)
 	}
 }
 
-void environments_resolve(struct load *l, struct yaml_node *root)
+void env_resolve_all(struct load *l, struct yaml_node *root)
 {
 	struct yaml_node *services = yaml_get(root, "services");
 	struct compose_path top = {NULL, "services", 0};
@@ -130,11 +130,14 @@ bool document_check(struct load *l, struct yaml_node *root)
 	normalize_objects(l, root);
 	/* In stack files, a later env_file takes precedence over an earlier `environment`. */
 	if (l->stack_rules)
-		environments_resolve(l, root);
+		env_resolve_all(l, root);
 	return true;
 }
 
-/* Reports an unreadable file at the place that names it, or against the file itself if `from` is NULL. */
+/*
+ * Reports an unreadable file at the place that names it, or against the file itself if `from` is
+ * NULL.
+ */
 static void report_unreadable(struct load *l, const struct scope *scope, const char *path,
 			      const struct yaml_node *from, const char *reason)
 {

@@ -51,7 +51,10 @@ static void skip_line(struct parser *parser)
 	parser->pos += strcspn(parser->pos, "\n");
 }
 
-/* Returns the text unchanged if it can't be interpolated, for example because of a stray dollar sign. */
+/*
+ * Returns the text unchanged if it can't be interpolated, for example because of a stray dollar
+ * sign.
+ */
 static char *expand_variables(struct parser *parser, const char *text)
 {
 	const struct interpolate_env env = {.getenv = dotenv_lookup, .arg = parser};

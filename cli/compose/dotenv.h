@@ -1,13 +1,15 @@
 /**
- * Parses Compose's env file format, which is used for `.env` and, under Compose's rules, for env_file.
+ * Parses Compose's env file format, which is used for `.env` and, under Compose's rules, for
+ * env_file.
  *
- *	PLAIN=the rest of the line   # a comment begins after a space
- *	DOUBLE="two\nlines, $VARIABLES"
- *	SINGLE='as it is'
- *	export ALSO=this
- *	FROM_THE_SHELL
+ * 	PLAIN=the rest of the line   # a comment begins after a space
+ * 	DOUBLE="two\nlines, $VARIABLES"
+ * 	SINGLE='as it is'
+ * 	export ALSO=this
+ * 	FROM_THE_SHELL
  *
- * Quoted values may span several lines. $X is looked up in the environment first, and then in earlier lines.
+ * Quoted values may span several lines. $X is looked up in the environment first, and then in
+ * earlier lines.
  */
 #pragma once
 
@@ -19,8 +21,8 @@ struct dotenv_place { /* 1-based */
 };
 
 /**
- * Adds the entries to `variables` (name -> char *, which the caller frees). Omits bare names without a value.
- * On failure, `error_place` receives the position of the error.
+ * Adds the entries to `variables` (name -> char *, which the caller frees). Omits bare names
+ * without a value. On failure, `error_place` receives the position of the error.
  */
 int dotenv_parse(const char *text, const struct interpolate_env *env, struct sw_strmap *variables,
 		 struct dotenv_place *error_place, struct sw_error *err) SW_MUST_CHECK;

@@ -1,7 +1,7 @@
 /*
- * Reports values that are valid in Compose but unsupported or ineffective here. Checking them now gives the user a
- * position in the file; otherwise a task would report them later, if at all. Keys that never have an effect are
- * marked in the schema.
+ * Reports values that are valid in Compose but unsupported or ineffective here. Checking them now
+ * gives the user a position in the file; otherwise a task would report them later, if at all. Keys
+ * that never have an effect are marked in the schema.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -12,7 +12,10 @@
 
 enum { WORDS_MAX = 5, MTU_MIN = 576, MTU_MAX = 65535 };
 
-/* For each key, the supported values, and the severity and message with which other values are reported. */
+/*
+ * For each key, the supported values, and the severity and message with which other values are
+ * reported.
+ */
 static const struct {
 	const char *key;
 	const char *words[WORDS_MAX]; /* NULL-terminated */

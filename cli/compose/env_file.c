@@ -1,4 +1,6 @@
-/* Builds the environment of a service: the contents of its env_file, overridden by `environment`. */
+/*
+ * Builds the environment of a service: the contents of its env_file, overridden by `environment`.
+ */
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/dotenv.h"
@@ -16,7 +18,10 @@ struct reader {
 	struct sw_strmap values;             /* the variables read so far: name -> char * */
 };
 
-/* Looks up a variable that an env file uses, first in the project and then in the service's `environment`. */
+/*
+ * Looks up a variable that an env file uses, first in the project and then in the service's
+ * `environment`.
+ */
 static const char *env_lookup(void *arg, const char *name)
 {
 	const struct reader *r = arg;
@@ -110,7 +115,10 @@ static void read_env_file(struct reader *r, const struct yaml_node *item,
 		diag_at(r->load->diag, DIAG_ERROR, item, path, "%s", err.msg);
 }
 
-/* A bare name gets the project's value; in stack files, as in Docker, so does a name with an empty value. */
+/*
+ * A bare name gets the project's value; in stack files, as in Docker, so does a name with an empty
+ * value.
+ */
 static struct yaml_node *resolve_value(const struct reader *r, const struct yaml_pair *pair)
 {
 	bool inherits =

@@ -77,7 +77,10 @@ struct merge_state {
 
 static void merge_value(struct expand *e, struct merge_state *m, const struct yaml_node *from);
 
-/* Adds the pairs whose keys are not yet present, so that explicit keys override those merged with `<<`. */
+/*
+ * Adds the pairs whose keys are not yet present, so that explicit keys override those merged with
+ * `<<`.
+ */
 static void add_pairs(struct expand *e, struct merge_state *m, const struct yaml_node *from)
 {
 	for (size_t i = 0; i < from->n && !e->too_large; i++) {

@@ -1,9 +1,14 @@
-/* extends: merges a service with its base service, which may be in the same file or a different one. */
+/*
+ * extends: merges a service with its base service, which may be in the same file or a different
+ * one.
+ */
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/load.h"
 
-/* Services that can be extended: those of the current document, or of a file that `extends` names. */
+/*
+ * Services that can be extended: those of the current document, or of a file that `extends` names.
+ */
 struct base_file {
 	struct base_file *next;
 	const struct scope *outer; /* the scope that it was read in, which provides its variables */
@@ -115,7 +120,10 @@ static bool is_circular_or_too_long(struct load *l, const struct chain *chain,
 	return chain->length > LOAD_EXTENDS_MAX;
 }
 
-/* Returns the service merged with its base. If the base is missing, reports that and marks the service damaged. */
+/*
+ * Returns the service merged with its base. If the base is missing, reports that and marks the
+ * service damaged.
+ */
 static struct yaml_node *extend_service(struct load *l, struct base_file *f,
 					struct yaml_node *service, const struct chain *current)
 {

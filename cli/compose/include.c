@@ -6,7 +6,10 @@
 #include "base/str.h"
 #include "cli/compose/load.h"
 
-/* The project's folder is `project_directory`, or else that of its first file. Outer variables take precedence. */
+/*
+ * The project's folder is `project_directory`, or else that of its first file. Outer variables take
+ * precedence.
+ */
 static struct scope *scope_of_project(struct load *l, const struct yaml_node *item,
 				      const char *first_path)
 {
@@ -79,7 +82,10 @@ static bool is_equal(const struct yaml_node *a, const struct yaml_node *b)
 	return equal;
 }
 
-/* Drops objects that are already present and identical, because merging would duplicate the items of their lists. */
+/*
+ * Drops objects that are already present and identical, because merging would duplicate the items
+ * of their lists.
+ */
 static struct yaml_node *without_duplicates(struct load *l, const struct yaml_node *map,
 					    const struct yaml_node *existing)
 {

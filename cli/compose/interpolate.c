@@ -50,7 +50,10 @@ static void record_unset(struct walk *w, const char *name, size_t n)
 		*w->env->unset = sw_strv_add(*w->env->unset, copy);
 }
 
-/* Parses the operator and the word that follow "${NAME", and appends either the variable's value or the word. */
+/*
+ * Parses the operator and the word that follow "${NAME", and appends either the variable's value or
+ * the word.
+ */
 static int expand_operator(struct walk *w, const char *start, const char **cursor, const char *name,
 			   size_t name_len, struct sw_buf *out, struct sw_error *err)
 {

@@ -1,7 +1,7 @@
 /**
- * Expands variables in values: $V ${V} ${V:-d} ${V-d} ${V:?e} ${V?e} ${V:+a} ${V+a}; $$ is a literal dollar sign. In
- * the word after an operator, ${…} can be nested, as in Compose. A bare $ is an ordinary character there, as in Docker,
- * so that ${PASSWORD:-$2y$05$…} keeps the hash.
+ * Expands variables in values: $V ${V} ${V:-d} ${V-d} ${V:?e} ${V?e} ${V:+a} ${V+a}; $$ is a
+ * literal dollar sign. In the word after an operator, ${…} can be nested, as in Compose. A bare $
+ * is an ordinary character there, as in Docker, so that ${PASSWORD:-$2y$05$…} keeps the hash.
  */
 #pragma once
 
@@ -15,6 +15,9 @@ struct interpolate_env {
 	char ***unset;
 };
 
-/** The caller frees *ret. Returns SW_EINVAL for invalid syntax or a required variable without a value. */
+/**
+ * The caller frees *ret. Returns SW_EINVAL for invalid syntax or a required variable without a
+ * value.
+ */
 int interpolate(const char *s, const struct interpolate_env *env, char **ret,
 		struct sw_error *err) SW_MUST_CHECK;

@@ -100,8 +100,8 @@ static void check_same_version(struct load *l, const struct yaml_node *a, const 
 }
 
 /*
- * Chooses the stack's name as Compose does, if the user gave none: COMPOSE_PROJECT_NAME, or else the name in the last
- * file that has one.
+ * Chooses the stack's name as Compose does, if the user gave none: COMPOSE_PROJECT_NAME, or else
+ * the name in the last file that has one.
  */
 static void find_name(struct load *l, const struct scope *scope, const struct yaml_node *docs)
 {
@@ -114,7 +114,9 @@ static void find_name(struct load *l, const struct scope *scope, const struct ya
 			text = yaml_get_text(docs->items[i], "name");
 	if (sw_is_empty(chosen) && text && interpolate(text, &scope->env, &name, &ignored) == 0)
 		chosen = name;
-	/* `stack config` has no stack name, so the variable is left to be expanded at deploy time. */
+	/*
+	 * `stack config` has no stack name, so the variable is left to be expanded at deploy time.
+	 */
 	if (sw_is_empty(chosen) && l->options->config_only)
 		chosen = LOAD_NAME_PLACEHOLDER;
 	if (!sw_is_empty(chosen))
@@ -146,7 +148,7 @@ struct yaml_node *load_files(struct load *l, const struct scope *scope, char *co
 		merged = merged ? merge_files(l, merged, root) : root;
 	}
 	if (merged)
-		merge_end(l, merged);
+		merge_finalize(l, merged);
 	return broken ? NULL : merged;
 }
 
@@ -161,8 +163,9 @@ static char *project_folder(char *const *paths)
 }
 
 /*
- * Reads .env, unlike Docker's `stack deploy`, where "app:${TAG}" ends up as "app:" (moby/moby#29133). If no
- * file is named, the .env of the current folder is read as well, because it may contain COMPOSE_FILE.
+ * Reads .env, unlike Docker's `stack deploy`, where "app:${TAG}" ends up as "app:"
+ * (moby/moby#29133). If no file is named, the .env of the current folder is read as well, because
+ * it may contain COMPOSE_FILE.
  */
 static struct yaml_node *load_project(struct load *l)
 {
@@ -201,7 +204,7 @@ static struct yaml_node *load_project(struct load *l)
 	if (root)
 		profiles_apply(l, root, project);
 	if (root && !l->stack_rules)
-		environments_resolve(l, root);
+		env_resolve_all(l, root);
 	return root;
 }
 

@@ -36,27 +36,34 @@ struct load {
 	size_t compared;              /* number of values compared while merging */
 	size_t bytes;                 /* total size of the files read */
 	char **local_folders;         /* becomes compose_result.local_folders */
-	/* Set if the first file has version 3.x. The rules of `docker stack deploy` then apply instead of Compose's. */
+	/*
+	 * Set if the first file has version 3.x. The rules of `docker stack deploy` then apply
+	 * instead of Compose's.
+	 */
 	bool stack_rules;
 	bool rules_chosen; /* the first file has set stack_rules */
 };
 
 int load_read(struct load *l, const char *path, size_t max, char **ret, size_t *ret_n,
 	      struct sw_error *err) SW_MUST_CHECK;
-/** Adds `values` to the total. Returns false if that exceeds the limit, which is reported once, at `origin`. */
+/**
+ * Adds `values` to the total. Returns false if that exceeds the limit, which is reported once, at
+ * `origin`.
+ */
 bool load_count_values(struct load *l, size_t values, const struct yaml_node *origin);
 /** Like diag_add_source, for a file whose relative paths and variables refer to `s`. */
 uint16_t load_source(struct load *l, const struct scope *s, const char *path, const char *text,
 		     size_t n);
 
 /**
- * Returns the absolute path of another stack file; the caller frees. Reports an error and returns NULL if
- * the path can't be used.
+ * Returns the absolute path of another stack file; the caller frees. Reports an error and returns
+ * NULL if the path can't be used.
  */
 char *load_local_path(struct load *l, const struct yaml_node *file);
 
 /**
- * Finds the default stack files. Returns a NULL-terminated list, or NULL if there are none. Free it with sw_strv_free.
+ * Finds the default stack files. Returns a NULL-terminated list, or NULL if there are none. Free it
+ * with sw_strv_free.
  */
 char **files_find(const struct scope *current);
 
@@ -77,8 +84,8 @@ struct include_chain {
 	const char *path;
 };
 /**
- * Merges the files into one tree, with include and extends resolved. Returns NULL after an error. `paths`
- * is NULL-terminated; `from` is the list that names them, or NULL.
+ * Merges the files into one tree, with include and extends resolved. Returns NULL after an error.
+ * `paths` is NULL-terminated; `from` is the list that names them, or NULL.
  */
 struct yaml_node *load_files(struct load *l, const struct scope *s, char *const *paths,
 			     const struct yaml_node *from,
@@ -93,20 +100,23 @@ void extends_free_files(struct load *l);
 /** Removes services whose profiles are not active. */
 void profiles_apply(struct load *l, struct yaml_node *root, const struct scope *project);
 
-/** These complete the `environment` of one service or of every service by reading env_file and resolving bare names. */
+/**
+ * These complete the `environment` of one service or of every service by reading env_file and
+ * resolving bare names.
+ */
 void env_resolve(struct load *l, struct yaml_node *service, const struct compose_path *path);
-void environments_resolve(struct load *l, struct yaml_node *root);
+void env_resolve_all(struct load *l, struct yaml_node *root);
 /** Merges `override` on top of `base`, both normalised. The result shares nodes with them. */
 struct yaml_node *merge_files(struct load *l, struct yaml_node *base, struct yaml_node *override);
 struct yaml_node *merge_services(struct load *l, struct yaml_node *base,
 				 struct yaml_node *override);
 /** Removes repeated items, and keys still marked !reset because no earlier file had them. */
-void merge_end(struct load *l, struct yaml_node *root);
+void merge_finalize(struct load *l, struct yaml_node *root);
 /** Adds every service's `build:` section to ret->builds. */
 void load_builds(struct load *l, const char *stack, const struct yaml_node *root,
 		 struct compose_result *ret);
 /** Resolves a build context to an absolute path or a URL; the caller frees. */
-char *load_context(const struct load *l, const struct yaml_node *context);
+char *load_build_context(const struct load *l, const struct yaml_node *context);
 /** Adds the positions of all objects to ret->places. */
 void load_places(struct load *l, const char *stack, const struct yaml_node *root,
 		 struct compose_result *ret);

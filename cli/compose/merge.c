@@ -1,4 +1,7 @@
-/* Merges several files, with later ones taking precedence. A table defines the merge rule for each path. */
+/*
+ * Merges several files, with later ones taking precedence. A table defines the merge rule for each
+ * path.
+ */
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/load.h"
@@ -297,7 +300,10 @@ static bool exceeds_limit(struct load *l, const struct yaml_node *base,
 	return l->compared > LOAD_COMPARISONS_MAX;
 }
 
-/* A null does not replace a list or a mapping, because commenting out the contents of `deploy:` leaves a null. */
+/*
+ * A null does not replace a list or a mapping, because commenting out the contents of `deploy:`
+ * leaves a null.
+ */
 static bool is_noop_override(const struct yaml_node *base, const struct yaml_node *override)
 {
 	return base->kind != YAML_SCALAR &&
@@ -395,7 +401,7 @@ static void finalize_value(struct load *l, const struct compose_path *path, stru
 	n->n = kept;
 }
 
-void merge_end(struct load *l, struct yaml_node *root)
+void merge_finalize(struct load *l, struct yaml_node *root)
 {
 	finalize_value(l, NULL, root);
 }

@@ -1,5 +1,6 @@
 /*
- * Replaces short forms with long ones: lists of strings become lists of mappings, and keep their source positions.
+ * Replaces short forms with long ones: lists of strings become lists of mappings, and keep their
+ * source positions.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -375,7 +376,9 @@ static struct yaml_node *hosts_from_map(struct check *c, const struct yaml_node 
 	return list;
 }
 
-/* Converts a mapping, or a list of "name=address" or "name:address", to a list of "name:address". */
+/*
+ * Converts a mapping, or a list of "name=address" or "name:address", to a list of "name:address".
+ */
 struct yaml_node *normalize_extra_hosts(struct check *c, struct yaml_node *n,
 					const struct compose_path *path)
 {
@@ -427,7 +430,10 @@ struct yaml_node *normalize_devices(struct check *c, struct yaml_node *n,
 	return n;
 }
 
-/* `external: {name: x}` is the old form of `external: true` with `name: x`; document.c moves the name. */
+/*
+ * `external: {name: x}` is the old form of `external: true` with `name: x`; document.c moves the
+ * name.
+ */
 struct yaml_node *normalize_external(struct check *c, struct yaml_node *n,
 				     const struct compose_path *path)
 {

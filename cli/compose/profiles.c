@@ -35,7 +35,10 @@ static bool is_active(const struct yaml_node *service, char *const *active)
 	return false;
 }
 
-/* The required dependencies of an active service must be active too. Inactive optional ones are dropped. */
+/*
+ * The required dependencies of an active service must be active too. Inactive optional ones are
+ * dropped.
+ */
 static void check_dependencies(struct load *l, const struct yaml_pair *service,
 			       const struct yaml_node *inactive)
 {

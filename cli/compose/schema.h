@@ -1,6 +1,6 @@
 /**
- * Describes every key of a stack file, in one table per level: the version that introduced the key, the type of its
- * value, and its effect. The checker and the error messages use these tables.
+ * Describes every key of a stack file, in one table per level: the version that introduced the key,
+ * the type of its value, and its effect. The checker and the error messages use these tables.
  */
 #pragma once
 
@@ -39,7 +39,8 @@ struct schema_key {
 	const char *name;
 	enum schema_type type;
 	/*
-	 * The minor version of 3.x that introduced the key, or SCHEMA_SPEC if it comes from the Compose specification.
+	 * The minor version of 3.x that introduced the key, or SCHEMA_SPEC if it comes from the
+	 * Compose specification.
 	 */
 	unsigned char since;
 	enum schema_class class;
@@ -68,7 +69,9 @@ struct schema_level {
 extern const struct schema_level schema_top;
 
 const struct schema_key *schema_find(const struct schema_level *l, const char *name);
-/** Returns the most similar key for a "did you mean" suggestion, or NULL if none is close enough. */
+/**
+ * Returns the most similar key for a "did you mean" suggestion, or NULL if none is close enough.
+ */
 const char *schema_nearest(const struct schema_level *l, const char *name);
 const char *schema_type_text(enum schema_type t);
 const char *schema_class_text(enum schema_class c);

@@ -12,19 +12,24 @@ struct yaml_node;
 
 struct scope {
 	struct load *load;
-	/* The enclosing scope, or NULL. Its variables and the shell's take precedence over `vars`. */
+	/*
+	 * The enclosing scope, or NULL. Its variables and the shell's take precedence over `vars`.
+	 */
 	const struct scope *outer;
 	char *dir;             /* absolute */
 	struct sw_strmap vars; /* variables from env files: name -> value */
 	struct interpolate_env env;
 };
 
-/** Creates a scope that lives until the end of the load. `dir` may be relative to the outer scope's folder. */
+/**
+ * Creates a scope that lives until the end of the load. `dir` may be relative to the outer scope's
+ * folder.
+ */
 struct scope *scope_new(struct load *l, const struct scope *outer, const char *dir);
 void scope_free_all(struct load *l);
 /**
- * Adds the variables in a file, whose path is relative to the scope's folder. `from` is the node that names
- * it, or NULL. Reports an error if a required file does not exist.
+ * Adds the variables in a file, whose path is relative to the scope's folder. `from` is the node
+ * that names it, or NULL. Reports an error if a required file does not exist.
  */
 void scope_read(struct scope *s, const char *path, const struct yaml_node *from, bool required);
 /** Reads `.env` in the scope's folder, unless COMPOSE_DISABLE_ENV_FILE is "1" or "true". */

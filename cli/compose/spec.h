@@ -1,28 +1,34 @@
-/** One-line notations for objects, shared by stack files (short forms) and by swarmctl's options. */
+/**
+ * One-line notations for objects, shared by stack files (short forms) and by swarmctl's options.
+ */
 #pragma once
 
 #include "base/error.h"
 #include "proto/types.pb-c.h"
 
 /**
- * Parses "[[ip:]published:]target[/protocol]", where ports may be ranges, and appends the result to a repeated field.
+ * Parses "[[ip:]published:]target[/protocol]", where ports may be ranges, and appends the result to
+ * a repeated field.
  */
 int spec_ports(const char *s, Pb__PortConfig ***ports, size_t *n,
 	       struct sw_error *err) SW_MUST_CHECK;
-/** Parses --publish: either the form that spec_ports accepts, or target=80,published=8080,protocol=tcp,mode=host. */
+/**
+ * Parses --publish: either the form that spec_ports accepts, or
+ * target=80,published=8080,protocol=tcp,mode=host.
+ */
 int spec_publish(const char *s, Pb__PortConfig ***ports, size_t *n,
 		 struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Parses "[source:]target[:options]". A source that begins with '.', '/' or '~' denotes a bind mount. Relative paths
- * are not resolved.
+ * Parses "[source:]target[:options]". A source that begins with '.', '/' or '~' denotes a bind
+ * mount. Relative paths are not resolved.
  */
 int spec_volume(const char *s, Pb__Mount **ret, struct sw_error *err) SW_MUST_CHECK;
 /** Parses --mount: type=volume,source=…,target=… */
 int spec_mount(const char *s, Pb__Mount **ret, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Returns an error message if the mount is invalid, or NULL otherwise. Detects options that belong to
- * another mount type, and a missing source or target.
+ * Returns an error message if the mount is invalid, or NULL otherwise. Detects options that belong
+ * to another mount type, and a missing source or target.
  */
 const char *spec_mount_error(const Pb__Mount *m);
 
@@ -36,8 +42,8 @@ int spec_ulimit(const char *s, Pb__Ulimit **ret, struct sw_error *err) SW_MUST_C
 int spec_device(const char *s, Pb__Device **ret, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Converts an image reference to Docker's short form: without "docker.io/library/", and with ":latest" if it has
- * neither a tag nor a digest. The caller frees *ret.
+ * Converts an image reference to Docker's short form: without "docker.io/library/", and with
+ * ":latest" if it has neither a tag nor a digest. The caller frees *ret.
  */
 int spec_image(const char *s, char **ret, struct sw_error *err) SW_MUST_CHECK;
 

@@ -73,7 +73,10 @@ static void add_port(Pb__PortConfig ***ports, size_t *n, const Pb__PortConfig *p
 	msg_add(ports, n, p);
 }
 
-/* Ranges of equal length are mapped one to one. A single target is published on every port of the published range. */
+/*
+ * Ranges of equal length are mapped one to one. A single target is published on every port of the
+ * published range.
+ */
 static int add_range(const char *s, const Pb__PortConfig *prototype, const struct range *target,
 		     const struct range *published, Pb__PortConfig ***ports, size_t *n,
 		     struct sw_error *err)

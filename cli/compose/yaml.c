@@ -87,7 +87,10 @@ struct yaml_node *yaml_new_text(struct yaml_pool *p, const char *text,
 	return n;
 }
 
-/* Grows an array in the pool. The old copy stays until the pool is freed, which at most doubles the memory. */
+/*
+ * Grows an array in the pool. The old copy stays until the pool is freed, which at most doubles the
+ * memory.
+ */
 static void *grow_array(struct yaml_pool *p, void *old, size_t n, size_t *cap, size_t size)
 {
 	void *grown;
@@ -307,7 +310,10 @@ static int by_key(const void *pa, const void *pb)
 	return order ? order : (*a < *b ? -1 : *a > *b);
 }
 
-/* Reports repeated keys, including `<<`. They are sorted first, so that a long mapping takes O(n log n) time. */
+/*
+ * Reports repeated keys, including `<<`. They are sorted first, so that a long mapping takes O(n
+ * log n) time.
+ */
 static void check_duplicates(struct yaml_reader *r, const struct yaml_node *map)
 {
 	sw_autofree const struct yaml_pair **sorted = NULL;

@@ -1,7 +1,7 @@
 /**
- * Parses YAML into a tree of nodes with positions, from libyaml's events. Types are not resolved here: a
- * scalar consists of its text and whether it was quoted. An alias is a pointer to the anchored node, never a
- * copy, so the tree is really a directed acyclic graph.
+ * Parses YAML into a tree of nodes with positions, from libyaml's events. Types are not resolved
+ * here: a scalar consists of its text and whether it was quoted. An alias is a pointer to the
+ * anchored node, never a copy, so the tree is really a directed acyclic graph.
  */
 #pragma once
 
@@ -84,7 +84,7 @@ const char *yaml_get_text(const struct yaml_node *map, const char *key);
 bool yaml_is_null(const struct yaml_node *n);
 const char *yaml_kind_name(const struct yaml_node *n);
 /**
- * Returns how much the node counts towards YAML_VALUES_MAX, excluding its children. A long string counts
- * as several values.
+ * Returns how much the node counts towards YAML_VALUES_MAX, excluding its children. A long string
+ * counts as several values.
  */
 size_t yaml_weight(const struct yaml_node *n);

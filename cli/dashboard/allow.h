@@ -1,6 +1,6 @@
 /**
- * Access control for the dashboard: decides which requests come from our own page, and which calls are forwarded to the
- * managers. It does no I/O.
+ * Access control for the dashboard: decides which requests come from our own page, and which calls
+ * are forwarded to the managers. It does no I/O.
  */
 #pragma once
 
@@ -8,7 +8,10 @@
 
 #include <stdbool.h>
 
-/** Whether the Host header names this server. Other names are refused to prevent DNS rebinding attacks. */
+/**
+ * Whether the Host header names this server. Other names are refused to prevent DNS rebinding
+ * attacks.
+ */
 bool allow_host(const char *host, unsigned port);
 /** Whether the Origin header is that of the page at `host`. */
 bool allow_origin(const char *origin, const char *host);
@@ -17,5 +20,7 @@ enum allow { ALLOW_NEVER, ALLOW_WITH_WRITE, ALLOW_ALWAYS };
 
 /** `request` must have the method's request type. */
 enum allow allow_call(const char *method, const ProtobufCMessage *request);
-/** Returns the message descriptor for `kind`, or NULL if the page may not list or watch that kind. */
-const ProtobufCMessageDescriptor *allow_kind(Pb__Kind kind);
+/**
+ * Returns the message descriptor for `kind`, or NULL if the page may not list or watch that kind.
+ */
+const ProtobufCMessageDescriptor *allow_kind_descriptor(Pb__Kind kind);

@@ -1,6 +1,7 @@
 /**
- * The server behind `swarmctl dashboard`: the page's files, and one WebSocket per page that carries its calls to a
- * manager (docs/protocols/dashboard.md). It listens on the loopback address only, and runs until the process exits.
+ * The server behind `swarmctl dashboard`: the page's files, and one WebSocket per page that carries
+ * its calls to a manager (docs/protocols/dashboard.md). It listens on the loopback address only,
+ * and runs until the process exits.
  */
 #pragma once
 
@@ -18,11 +19,14 @@ struct dashboard_env {
 	const struct rpc_method *methods; /* the methods of the Control service */
 	size_t n_methods;
 	/**
-	 * Opens a channel to a manager; `attempt` selects the manager round-robin. The caller closes
-	 * the channel, and frees the name.
+	 * Opens a channel to a manager; `attempt` selects the manager round-robin. The caller
+	 * closes the channel, and frees the name.
 	 */
 	struct rpc_channel *(*connect)(void *arg, size_t attempt, char **ret_name);
-	/** Pins the images of a loaded stack, and adds lines to `warnings`. Runs on a dedicated thread. */
+	/**
+	 * Pins the images of a loaded stack, and adds lines to `warnings`. Runs on a dedicated
+	 * thread.
+	 */
 	int (*resolve)(void *arg, const struct compose_result *loaded, struct sw_buf *warnings,
 		       struct sw_error *err);
 	void *arg;

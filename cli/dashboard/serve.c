@@ -1,4 +1,7 @@
-/* Handles HTTP requests: serves the page's files, which contain no secrets, and upgrades connections to a WebSocket. */
+/*
+ * Handles HTTP requests: serves the page's files, which contain no secrets, and upgrades
+ * connections to a WebSocket.
+ */
 #include "base/digest.h"
 #include "base/listen.h"
 #include "base/rand.h"
@@ -67,7 +70,7 @@ static void serve_socket(struct dashboard *d, struct http_request *r)
 		http_reply_text(r, 400, "expected a version 13 WebSocket handshake");
 		return;
 	}
-	accept = websocket_accept(key);
+	accept = websocket_accept_value(key);
 	http_add_header(r, "Sec-WebSocket-Accept", accept);
 	http_hijack(r, "websocket", NULL);
 	session_start(d, r);

@@ -1,6 +1,6 @@
 /*
- * Serves the WebSocket of one page: checks the page's key, and then relays its calls. The calls' streams
- * are paused whenever the page can't keep up.
+ * Serves the WebSocket of one page: checks the page's key, and then relays its calls. The calls'
+ * streams are paused whenever the page can't keep up.
  */
 #include "base/list.h"
 #include "base/loop.h"
@@ -100,14 +100,16 @@ static void session_end_call(struct session *s, json_int_t id, json_t *takes_mes
 
 static json_t *object_to_json(Pb__Kind kind, const ProtobufCBinaryData *packed)
 {
-	const ProtobufCMessageDescriptor *type = allow_kind(kind);
+	const ProtobufCMessageDescriptor *type = allow_kind_descriptor(kind);
 	sw_automsg ProtobufCMessage *object =
 		type != NULL ? msg_unpack(type, packed->data, packed->len) : NULL;
 
 	return object != NULL ? msg_to_json(object) : json_null();
 }
 
-/* List and Watch carry packed objects, which are unpacked here because the page can't decode them. */
+/*
+ * List and Watch carry packed objects, which are unpacked here because the page can't decode them.
+ */
 static void call_on_message(struct rpc_stream *stream, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__WatchEvent *event = (const Pb__WatchEvent *)m;

@@ -8,8 +8,8 @@
 #include <limits.h>
 
 /*
- * The virtual folder that contains the uploaded files. It is deeply nested, so that paths with ".." stay below
- * ROOT and can still be recognized as relative.
+ * The virtual folder that contains the uploaded files. It is deeply nested, so that paths with ".."
+ * stay below ROOT and can still be recognized as relative.
  */
 #define ROOT   "/(dropped)"
 #define FOLDER ROOT "/-/-/-/-/-/-/-/-/-/-/-/-/-/-/-/-"

@@ -1,6 +1,6 @@
 /**
- * The two dashboard calls that swarmctl answers itself instead of forwarding (docs/protocols/dashboard.md). Each
- * returns NULL on an error.
+ * The two dashboard calls that swarmctl answers itself instead of forwarding
+ * (docs/protocols/dashboard.md). Each returns NULL on an error.
  */
 #pragma once
 

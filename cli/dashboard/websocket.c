@@ -15,7 +15,7 @@ struct websocket {
 	size_t n_input;
 };
 
-char *websocket_accept(const char *key)
+char *websocket_accept_value(const char *key)
 {
 	sw_autofree char *text = sw_asprintf("%s258EAFA5-E914-47DA-95CA-C5AB0DC85B11", key);
 	uint8_t digest[SHA_DIGEST_LENGTH];

@@ -1,4 +1,7 @@
-/** The server's end of a WebSocket (RFC 6455) with text messages. It does no I/O; wslay handles the framing. */
+/**
+ * The server's end of a WebSocket (RFC 6455) with text messages. It does no I/O; wslay handles the
+ * framing.
+ */
 #pragma once
 
 #include <stdbool.h>
@@ -8,8 +11,8 @@
 struct websocket;
 
 /**
- * Both callbacks are called from within the functions below. on_text may send and close, but must not free the
- * WebSocket.
+ * Both callbacks are called from within the functions below. on_text may send and close, but must
+ * not free the WebSocket.
  */
 struct websocket_ops {
 	void (*on_text)(void *arg, const char *text, size_t n);
@@ -18,7 +21,7 @@ struct websocket_ops {
 };
 
 /** Computes Sec-WebSocket-Accept from Sec-WebSocket-Key. The caller frees the result. */
-char *websocket_accept(const char *key);
+char *websocket_accept_value(const char *key);
 
 struct websocket *websocket_new(const struct websocket_ops *ops, void *arg, size_t max_message);
 void websocket_free(struct websocket *w);

@@ -1,4 +1,7 @@
-/* Makes RPCs on behalf of a handler, and caches the answers. The handler runs again when each answer arrives. */
+/*
+ * Makes RPCs on behalf of a handler, and caches the answers. The handler runs again when each
+ * answer arrives.
+ */
 #include "base/assert.h"
 #include "cli/docker/request.h"
 
@@ -11,8 +14,8 @@ enum {
 };
 
 /*
- * Clients of the read-only socket are not trusted. Without a limit, each of their connections could keep a
- * list of all tasks in memory.
+ * Clients of the read-only socket are not trusted. Without a limit, each of their connections could
+ * keep a list of all tasks in memory.
  */
 enum { READ_ONLY_BYTES_MAX = 128 << 20 };
 
@@ -29,7 +32,7 @@ struct answer {
 	size_t cap;
 };
 
-void ask_forget(struct request *r)
+void ask_discard_last(struct request *r)
 {
 	struct answer *a = r->answers[--r->n_answers];
 
@@ -46,7 +49,7 @@ void ask_forget(struct request *r)
 void ask_close(struct request *r)
 {
 	while (r->n_answers > 0)
-		ask_forget(r);
+		ask_discard_last(r);
 	free(r->answers);
 }
 
@@ -57,7 +60,7 @@ static uint64_t age_ms(const struct request *r)
 
 void ask_retry_in(struct request *r, uint64_t delay_ms)
 {
-	ask_forget(r);
+	ask_discard_last(r);
 	r->waiting = true;
 	sw_timer_set(&r->timer, delay_ms);
 }
@@ -127,7 +130,7 @@ static void begin_call(struct request *r, enum cli_method m, const void *message
 	a->method = m;
 	a->reply = msg_new(cli_methods[m].out);
 	if (m == METHOD_List)
-		a->kind = client_kind(((const Pb__ListRequest *)message)->kind);
+		a->kind = client_kind_descriptor(((const Pb__ListRequest *)message)->kind);
 	a->stream = rpc_call(m < METHOD_CONTROL_NR ? r->dockerd->manager : r->dockerd->agent,
 			     &cli_methods[m], deadline_ms, &ops, a);
 	(void)!rpc_stream_send(a->stream, message);

@@ -1,10 +1,10 @@
 /*
- * POST /build, the classic builder's protocol: the client sends its context as a tar archive, and reads lines of
- * progress.
+ * POST /build, the classic builder's protocol: the client sends its context as a tar archive, and
+ * reads lines of progress.
  *
- * A thread unpacks the archive into a folder with swarm-tar, and then builds it as `swarmctl image build` would. A
- * socket pair carries the archive from the loop to the thread, and the progress back. Closing the socket cancels the
- * build.
+ * A thread unpacks the archive into a folder with swarm-tar, and then builds it as `swarmctl image
+ * build` would. A socket pair carries the archive from the loop to the thread, and the progress
+ * back. Closing the socket cancels the build.
  */
 #include "base/fs.h"
 #include "base/process.h"
@@ -161,7 +161,10 @@ static void send_image_id(struct request *r, const struct builder *b)
 	}
 }
 
-/* EOF arrives only after builder_on_done has closed the socket, so the thread's results can be read here. */
+/*
+ * EOF arrives only after builder_on_done has closed the socket, so the thread's results can be read
+ * here.
+ */
 static void relay_on_eof(struct relay *relay, int sys)
 {
 	struct builder *b = container_of(relay, struct builder, relay);

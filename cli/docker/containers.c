@@ -137,7 +137,10 @@ const Pb__Container *find_local_container(struct request *r)
 
 /* ---- showing ---- */
 
-/* `cache` maps IDs to the images already fetched. A container is shown even if its image can't be read. */
+/*
+ * `cache` maps IDs to the images already fetched. A container is shown even if its image can't be
+ * read.
+ */
 static const json_t *cached_image(struct request *r, const Pb__Container *c, json_t *cache)
 {
 	if (*c->image_id != 0 && json_object_get(cache, c->image_id) == NULL) {

@@ -1,6 +1,6 @@
 /**
- * swarm-dockerd: serves the Docker Engine API, as a client of this host's agent and manager. It runs on a single event
- * loop.
+ * swarm-dockerd: serves the Docker Engine API, as a client of this host's agent and manager. It
+ * runs on a single event loop.
  */
 #pragma once
 

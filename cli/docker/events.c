@@ -1,6 +1,6 @@
 /*
- * GET /events: container events from this node's agent and, on a manager, cluster events. When the leader
- * changes, the cluster's events resume where they left off, and the client notices nothing.
+ * GET /events: container events from this node's agent and, on a manager, cluster events. When the
+ * leader changes, the cluster's events resume where they left off, and the client notices nothing.
  */
 #include "base/clock.h"
 #include "base/omap.h"
@@ -70,7 +70,10 @@ static void events_on_close(struct request *r)
 	state->buffered = (struct omap){0};
 }
 
-/* Sends the headers and the buffered events. Clients assume that they miss no event after the headers. */
+/*
+ * Sends the headers and the buffered events. Clients assume that they miss no event after the
+ * headers.
+ */
 static void begin_events(struct request *r)
 {
 	struct events *state = r->state;

@@ -247,8 +247,10 @@ void exec_start(struct request *r)
 
 /* ---- attach ---- */
 
-/* The client starts the container as soon as it gets our headers, so we delay them until the agent's first
- * message. */
+/*
+ * The client starts the container as soon as it gets our headers, so we delay them until the
+ * agent's first message.
+ */
 static void attach_on_message(struct request *r, const ProtobufCMessage *m)
 {
 	if (r->body == BODY_NONE)

@@ -1,4 +1,7 @@
-/* The /secrets and /configs endpoints, whose messages have the same layout (manager/control/files.c). */
+/*
+ * The /secrets and /configs endpoints, whose messages have the same layout
+ * (manager/control/files.c).
+ */
 #include "base/id.h"
 #include "cli/docker/request.h"
 

@@ -5,7 +5,9 @@
 
 /* ---- services.c ---- */
 
-/** Services that are being removed, and those of plain containers, are hidden from Docker's clients. */
+/**
+ * Services that are being removed, and those of plain containers, are hidden from Docker's clients.
+ */
 bool service_is_shown(const Pb__Service *s);
 const Pb__Service *find_service(struct request *r, const char *ref);
 
@@ -22,11 +24,17 @@ struct container {
 	Pb__TaskStatus status;
 };
 
-/** Finds the container named in the request path. On a manager, other nodes are searched too. Sets r->view.networks. */
+/**
+ * Finds the container named in the request path. On a manager, other nodes are searched too. Sets
+ * r->view.networks.
+ */
 bool find_container(struct request *r, struct container *ret);
 /** Like find_container, but fails for a container on another node. */
 const Pb__Container *find_local_container(struct request *r);
-/** Returns this node's containers, newest first, NULL-terminated. The caller frees the array. Sets r->view.networks. */
+/**
+ * Returns this node's containers, newest first, NULL-terminated. The caller frees the array. Sets
+ * r->view.networks.
+ */
 const Pb__Container **find_containers(struct request *r);
 
 /* ---- images.c ---- */

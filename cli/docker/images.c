@@ -12,7 +12,10 @@ static const void *ask_image(struct request *r, enum cli_method m, const char *n
 		return NULL;
 	req.ref = (char *)name;
 	reply = m == METHOD_ImageRemove ? ask_within(r, m, &req, 0) : ask(r, m, &req);
-	/* Clients match on this message. `docker inspect` also tries names that are not valid image names. */
+	/*
+	 * Clients match on this message. `docker inspect` also tries names that are not valid image
+	 * names.
+	 */
 	if (r->err.code == SW_ENOTFOUND || (r->err.code == SW_EINVAL && m == METHOD_ImageInspect))
 		sw_fail(&r->err, SW_ENOTFOUND, "No such image: %s", name);
 	return reply;

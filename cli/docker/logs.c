@@ -74,7 +74,9 @@ static struct logs *begin_logs(struct request *r, const Pb__TaskSpec *spec, bool
 	return l;
 }
 
-/* `seen_version` is the version of the service or task. The local manager may still be behind it. */
+/*
+ * `seen_version` is the version of the service or task. The local manager may still be behind it.
+ */
 static void stream_from_manager(struct request *r, uint64_t id, uint64_t seen_version, bool follow,
 				bool until_end)
 {

@@ -1,4 +1,7 @@
-/* swarm-dockerd: gets its two listening sockets from the agent (agent/docker_socket.h), and exits when it is idle. */
+/*
+ * swarm-dockerd: gets its two listening sockets from the agent (agent/docker_socket.h), and exits
+ * when it is idle.
+ */
 #include "base/fs.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -124,7 +127,10 @@ static int listener_open(struct program *p, int i, struct sw_error *err)
 			   "Server: swarm/" SW_VERSION " (linux)\r\n",
 	};
 
-	/* Calling listen() records us in the socket's peer credentials, where a restarted agent finds us. */
+	/*
+	 * Calling listen() records us in the socket's peer credentials, where a restarted agent
+	 * finds us.
+	 */
 	if (listen(FIRST_FD + i, SOMAXCONN) < 0)
 		return sw_fail_sys(err, errno,
 				   "expected a socket from swarm-agentd as descriptor %d",
@@ -176,7 +182,10 @@ static int program_start(struct program *p, int argc, char **argv, struct sw_err
 	return rc != 0 ? rc : sw_remove_tree(p->dockerd.builds_dir, err);
 }
 
-/* The agent is protected from the OOM killer, and we inherit that. We should be killed before any container. */
+/*
+ * The agent is protected from the OOM killer, and we inherit that. We should be killed before any
+ * container.
+ */
 static void drop_oom_protection(void)
 {
 	sw_autoclose int fd = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);

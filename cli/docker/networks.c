@@ -1,4 +1,7 @@
-/* The /networks endpoints. A manager shows all the cluster's networks; a worker shows those that it uses. */
+/*
+ * The /networks endpoints. A manager shows all the cluster's networks; a worker shows those that it
+ * uses.
+ */
 #include "base/id.h"
 #include "cli/docker/find.h"
 #include "proto/container.h"

@@ -1,5 +1,6 @@
 /**
- * Parses the query parameters and headers of Docker's clients: filters, flags, times and credentials. It does no I/O.
+ * Parses the query parameters and headers of Docker's clients: filters, flags, times and
+ * credentials. It does no I/O.
  */
 #pragma once
 
@@ -17,14 +18,16 @@ enum filter_match {
 
 struct filter {
 	const char *key;
-	/* the path of its value in a listed object; NULL if the handler applies the filter itself */
+	/*
+	 * the path of its value in a listed object; NULL if the handler applies the filter itself
+	 */
 	const char *json;
 	enum filter_match match;
 };
 
 /**
- * Reads {"key": {"value": true}} as the Go client sends it, or {"key": ["value"]}; *ret has the second form. `text`
- * may be NULL. `known` ends with a zeroed row.
+ * Reads {"key": {"value": true}} as the Go client sends it, or {"key": ["value"]}; *ret has the
+ * second form. `text` may be NULL. `known` ends with a zeroed row.
  */
 int filters_parse(const char *text, const struct filter *known, json_t **ret,
 		  struct sw_error *err) SW_MUST_CHECK;
@@ -42,7 +45,9 @@ bool filters_allow_object(const json_t *filters, const struct filter *known, con
 bool query_flag(const char *text);
 /** Parses seconds since 1970, such as "1700000000.5". NULL and "" give 0. */
 bool query_time(const char *text, int64_t *ret_ms);
-/** Decodes a header that contains JSON in base64url. Returns NULL if the header is NULL or invalid. */
+/**
+ * Decodes a header that contains JSON in base64url. Returns NULL if the header is NULL or invalid.
+ */
 json_t *query_header_json(const char *header);
 /** Turns Docker's AuthConfig into base64 of USER:PASSWORD, or "". The caller frees *ret. */
 int query_credentials(const json_t *config, char **ret, struct sw_error *err) SW_MUST_CHECK;

@@ -23,8 +23,8 @@ void registry_login(struct request *r)
 }
 
 /*
- * Verifies the credentials first. The nodes keep one login per registry, so invalid credentials would break other
- * services too.
+ * Verifies the credentials first. The nodes keep one login per registry, so invalid credentials
+ * would break other services too.
  */
 void registry_share_auth(struct request *r, const char *image)
 {
@@ -43,8 +43,10 @@ void registry_share_auth(struct request *r, const char *image)
 	ask(r, METHOD_RegistrySet, &req);
 }
 
-/* The CLI pins a service's image to this digest. An image that was built in the cluster resolves to its digest
- * in the cluster. */
+/*
+ * The CLI pins a service's image to this digest. An image that was built in the cluster resolves to
+ * its digest in the cluster.
+ */
 void registry_resolve(struct request *r)
 {
 	sw_autofree char *auth = request_auth(r);
@@ -80,8 +82,9 @@ static void send_status_line(struct request *r, const char *first, const char *s
 }
 
 /*
- * The first message arrives only after the image is found, so a missing image or a wrong password can still be
- * reported as an HTTP status. r->state is the ID of the image that had this name before the pull.
+ * The first message arrives only after the image is found, so a missing image or a wrong password
+ * can still be reported as an HTTP status. r->state is the ID of the image that had this name
+ * before the pull.
  */
 static void pull_on_message(struct request *r, const ProtobufCMessage *m)
 {

@@ -4,7 +4,8 @@
 #include <endian.h>
 
 /*
- * The charset is omitted because Go's client shows an error's message only if the content type matches exactly.
+ * The charset is omitted because Go's client shows an error's message only if the content type
+ * matches exactly.
  */
 #define JSON_TYPE "application/json"
 

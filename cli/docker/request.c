@@ -1,12 +1,15 @@
-/* The lifecycle of a request: its route, its body, the runs of its handler, and the streams that it opens. */
+/*
+ * The lifecycle of a request: its route, its body, the runs of its handler, and the streams that it
+ * opens.
+ */
 #include "cli/docker/request.h"
 
 #include "base/clock.h"
 
 enum { BODY_MAX = 4 << 20 }; /* large enough for the largest config in base64 */
 /*
- * The client is paused once this many bytes are queued on a stream. That is far below the stream's limit, so the
- * next message always fits.
+ * The client is paused once this many bytes are queued on a stream. That is far below the stream's
+ * limit, so the next message always fits.
  */
 enum { SEND_AHEAD = 128 * 1024 };
 

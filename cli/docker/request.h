@@ -1,19 +1,21 @@
 /**
  * A request from a Docker client, and the functions available to its handler.
  *
- * Most handlers need several answers from the agent or the manager, each depending on the last. They are written as
- * sequential code anyway. If the answer to an `ask` has not arrived, the call is started, the result is NULL, and the
- * handler returns. When the answer arrives, the handler runs again from the top, and every `ask` that it made before
- * returns its stored answer, so no call is made twice.
+ * Most handlers need several answers from the agent or the manager, each depending on the last.
+ * They are written as sequential code anyway. If the answer to an `ask` has not arrived, the call
+ * is started, the result is NULL, and the handler returns. When the answer arrives, the handler
+ * runs again from the top, and every `ask` that it made before returns its stored answer, so no
+ * call is made twice.
  *
- *	const Pb__Node *n = ask_object(r, PB__KIND__KIND_NODE, r->name);
+ * 	const Pb__Node *n = ask_object(r, PB__KIND__KIND_NODE, r->name);
  *
- *	if (n != NULL)
- *		reply_json(r, 200, docker_node(n, &r->view));
+ * 	if (n != NULL)
+ * 		reply_json(r, 200, docker_node(n, &r->view));
  *
- * So a handler must make the same calls in the same order when it gets the same answers, and must do nothing else
- * before its last `ask`. While a request waits or after it has failed, every `ask` returns NULL and every `reply` does
- * nothing: one check is enough after several calls. To fail, a handler fills r->err.
+ * So a handler must make the same calls in the same order when it gets the same answers, and must
+ * do nothing else before its last `ask`. While a request waits or after it has failed, every `ask`
+ * returns NULL and every `reply` does nothing: one check is enough after several calls. To fail, a
+ * handler fills r->err.
  */
 #pragma once
 
@@ -27,7 +29,9 @@
 
 enum { REQUEST_STREAMS = 2 };
 
-/** The form of a streamed response, which also decides how an error is reported after the headers. */
+/**
+ * The form of a streamed response, which also decides how an error is reported after the headers.
+ */
 enum body {
 	BODY_NONE, /* not started */
 	BODY_JSON,
@@ -38,8 +42,8 @@ enum body {
 };
 
 /**
- * Callbacks for a request that continues after its handler's last run. Any may be NULL. None is called
- * after the response has ended.
+ * Callbacks for a request that continues after its handler's last run. Any may be NULL. None is
+ * called after the response has ended.
  */
 struct flow {
 	void (*on_message)(struct request *r, const ProtobufCMessage *m);
@@ -111,8 +115,8 @@ bool request_filters_match(const struct request *r, const json_t *object);
 void request_run(struct request *r);
 
 /**
- * Starts a call in a free slot of r->streams, and delivers its messages to `flow`. The stream is paused while the
- * client can't keep up.
+ * Starts a call in a free slot of r->streams, and delivers its messages to `flow`. The stream is
+ * paused while the client can't keep up.
  */
 void stream_open(struct request *r, const struct flow *flow, enum cli_method m, const void *first);
 /** Sends a message on the first stream. The client is paused while the stream can't keep up. */
@@ -122,19 +126,28 @@ void stream_send(struct request *r, const void *message);
 
 /** Returns the reply, or the last message of a stream. */
 const void *ask(struct request *r, enum cli_method m, const void *question);
-/** Like ask, with a different deadline. A deadline of 0 lets the call run until the client disconnects. */
+/**
+ * Like ask, with a different deadline. A deadline of 0 lets the call run until the client
+ * disconnects.
+ */
 const void *ask_within(struct request *r, enum cli_method m, const void *question,
 		       uint64_t deadline_ms);
 /** Like ask, for the methods that take a Ref. */
 const Pb__IdReply *ask_by_ref(struct request *r, enum cli_method m, const char *ref);
 /** Discards the last answer, so that the next run repeats its call. */
-void ask_forget(struct request *r);
+void ask_discard_last(struct request *r);
 /** Discards the last answer, and runs the handler again after a pause. */
 void ask_retry_in(struct request *r, uint64_t in_ms);
-/** Like ask_retry_in, for polling. After two minutes the request fails with a message that includes `what`. */
+/**
+ * Like ask_retry_in, for polling. After two minutes the request fails with a message that includes
+ * `what`.
+ */
 void ask_until(struct request *r, const char *what);
 
-/** Returns all objects of a kind, or those of one service. The list is empty where ask would return NULL. */
+/**
+ * Returns all objects of a kind, or those of one service. The list is empty where ask would return
+ * NULL.
+ */
 struct objects ask_list(struct request *r, Pb__Kind kind, uint64_t service);
 const void *ask_object(struct request *r, Pb__Kind kind, const char *ref);
 const Pb__ClusterReply *ask_cluster(struct request *r);

@@ -1,6 +1,7 @@
 /*
- * The lifecycle of containers. A plain container is a service with one task on this node (PlainContainer in
- * proto/types.proto): the managers create and remove it, and the agent starts and stops it.
+ * The lifecycle of containers. A plain container is a service with one task on this node
+ * (PlainContainer in proto/types.proto): the managers create and remove it, and the agent starts
+ * and stops it.
  */
 #include "base/id.h"
 #include "cli/docker/find.h"
@@ -24,7 +25,9 @@ static void report_create_error(struct request *r, const char *reason)
 		reason);
 }
 
-/* Returns the service's task once its container exists. If creation fails, the service is removed. */
+/*
+ * Returns the service's task once its container exists. If creation fails, the service is removed.
+ */
 static const Pb__Task *await_created(struct request *r, uint64_t service)
 {
 	struct objects tasks = ask_list(r, PB__KIND__KIND_TASK, service);
@@ -189,8 +192,10 @@ static void act_if_exists(struct request *r, const Pb__Container *c, Pb__Contain
 	request_ignore_error(r, SW_ENOTFOUND);
 }
 
-/* The service is removed first, so that the removal completes even if we crash. We respond once the name, ports and
- * volumes are free. */
+/*
+ * The service is removed first, so that the removal completes even if we crash. We respond once the
+ * name, ports and volumes are free.
+ */
 static void remove_plain(struct request *r, const Pb__Container *c)
 {
 	struct sw_id_text service = sw_id(c->assignment->task->service_id);
@@ -231,8 +236,8 @@ void run_remove(struct request *r)
 }
 
 /*
- * Prunes only plain containers. The containers of old tasks belong to their service's history, which the managers
- * trim.
+ * Prunes only plain containers. The containers of old tasks belong to their service's history,
+ * which the managers trim.
  */
 void run_prune(struct request *r)
 {

@@ -1,5 +1,7 @@
-/* The /services and /tasks endpoints. Filters are applied before any JSON is built, because a waiting client polls five
- * times a second. */
+/*
+ * The /services and /tasks endpoints. Filters are applied before any JSON is built, because a
+ * waiting client polls five times a second.
+ */
 #include "base/id.h"
 #include "cli/docker/find.h"
 #include "cli/output.h"
@@ -198,7 +200,9 @@ static json_t *task_item(struct request *r, size_t i, const void *arg)
 	const Pb__Node *n = cmd_find(&lists->nodes, t->node_id);
 	sw_autofree char *name = NULL;
 
-	/* `docker stack rm --detach=false` hangs if it sees a finished task that later disappears. */
+	/*
+	 * `docker stack rm --detach=false` hangs if it sees a finished task that later disappears.
+	 */
 	if (s == NULL || s->spec->task->plain != NULL || (s->removing && task_is_dead(t)) ||
 	    cmd_find(&r->view.revisions, t->revision_id) == NULL)
 		return NULL;

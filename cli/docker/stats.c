@@ -124,8 +124,10 @@ static json_t *process_row(const char *pid)
 		map_string(command));
 }
 
-/* Lists the processes in the container's cgroups. The columns are fixed. `ps_args` only selects the title of the last
- * one, which ps calls CMD with -ef, the default, and COMMAND with aux or -o args. */
+/*
+ * Lists the processes in the container's cgroups. The columns are fixed. `ps_args` only selects the
+ * title of the last one, which ps calls CMD with -ef, the default, and COMMAND with aux or -o args.
+ */
 void stats_processes(struct request *r)
 {
 	const Pb__Container *c = find_local_container(r);

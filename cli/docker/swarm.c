@@ -59,8 +59,10 @@ void swarm_unlock(struct request *r)
 	reply_empty(r, 200);
 }
 
-/* `stored` comes from the latest answer. The managers' own writes can make it stale at any time, in which case
- * it is read again. */
+/*
+ * `stored` comes from the latest answer. The managers' own writes can make it stale at any time, in
+ * which case it is read again.
+ */
 static void change_settings(struct request *r, const json_t *spec, const Pb__Cluster *stored)
 {
 	sw_automsg Pb__ClusterUpdateRequest *req = msg_new(&pb__cluster_update_request__descriptor);
@@ -75,7 +77,7 @@ static void change_settings(struct request *r, const json_t *spec, const Pb__Clu
 	if (!msg_equal(&req->cluster->base, &stored->base))
 		ask(r, METHOD_ClusterUpdate, req);
 	if (request_ignore_error(r, SW_ECONFLICT)) {
-		ask_forget(r);
+		ask_discard_last(r);
 		ask_until(r, "other changes to the swarm to finish");
 	}
 }
@@ -108,8 +110,8 @@ void swarm_update(struct request *r)
 }
 
 /*
- * Clients always send Docker's default port. Drop it, so that our default applies, which avoids that port if Docker
- * is using it.
+ * Clients always send Docker's default port. Drop it, so that our default applies, which avoids
+ * that port if Docker is using it.
  */
 static void drop_default_listen(char **listen)
 {

@@ -101,8 +101,8 @@ void volumes_create(struct request *r)
 }
 
 /*
- * A volume with copies on other nodes is not removed. The managers would lose track of those copies, and would stop
- * scheduling tasks back to their data.
+ * A volume with copies on other nodes is not removed. The managers would lose track of those
+ * copies, and would stop scheduling tasks back to their data.
  */
 static void remove_from_cluster(struct request *r, const char *name, uint64_t node)
 {

@@ -188,8 +188,8 @@ static json_t *network_endpoint(const Pb__NetworkUse *use, const Pb__Task *t,
 	for (size_t i = 0; i < use->n_aliases; i++)
 		json_array_append_new(aliases, json_string(use->aliases[i]));
 	/*
-	 * If the container's short ID were not among its aliases, docker-compose would disconnect the container to add
-	 * that alias.
+	 * If the container's short ID were not among its aliases, docker-compose would disconnect
+	 * the container to add that alias.
 	 */
 	json_array_append_new(aliases, json_sprintf("%.12s", container_id(t->id).s));
 	map_set(j, "Aliases", aliases);

@@ -1,6 +1,7 @@
 /**
- * Converts our objects to the Docker Engine API's JSON, and its requests to our specs, for swarm-dockerd and for
- * swarmctl's `inspect`. It does no I/O. The caller owns every result; *ret is set even after an error.
+ * Converts our objects to the Docker Engine API's JSON, and its requests to our specs, for
+ * swarm-dockerd and for swarmctl's `inspect`. It does no I/O. The caller owns every result; *ret is
+ * set even after an error.
  *
  * https://docs.docker.com/reference/api/engine/version/v1.47/
  */
@@ -14,14 +15,14 @@
 #define DOCKER_API_VERSION "1.47"
 #define DOCKER_API_OLDEST  "1.24"
 /*
- * The release of Docker that has this API. Scripts compare the version with strings such as "17.05", so our own
- * version number would look too old.
+ * The release of Docker that has this API. Scripts compare the version with strings such as
+ * "17.05", so our own version number would look too old.
  */
 #define DOCKER_ENGINE_VERSION "27.5.1"
 
 /**
- * The context of a conversion: related objects, and options that select the fields to write. Fields that need a missing
- * list or cluster are omitted.
+ * The context of a conversion: related objects, and options that select the fields to write. Fields
+ * that need a missing list or cluster are omitted.
  */
 struct docker_view {
 	struct objects networks, revisions; /* borrowed, in the order of their IDs */
@@ -42,8 +43,8 @@ json_t *docker_cluster(const Pb__Cluster *c, const struct docker_view *view);
 /** The networks that every Docker host has, keyed by name. */
 json_t *docker_predefined_networks(bool in_cluster);
 /**
- * Converts a volume that is known to the cluster (`row`), to this node (`local`), or to both. One of the two may be
- * NULL.
+ * Converts a volume that is known to the cluster (`row`), to this node (`local`), or to both. One
+ * of the two may be NULL.
  */
 json_t *docker_volume(const Pb__Volume *row, const Pb__VolumeUsage *local);
 /** Returns NULL if Docker has no such event. */
@@ -97,7 +98,7 @@ int docker_read_container(const json_t *j, const struct docker_run *run, Pb__Ser
 			  struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Removes the values of environment variables, the data of configs and the options of volume and log
- * drivers, at any depth.
+ * Removes the values of environment variables, the data of configs and the options of volume and
+ * log drivers, at any depth.
  */
 void docker_redact(json_t *j);

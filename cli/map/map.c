@@ -383,7 +383,10 @@ static int compare_by_key(const void *a, const void *b)
 	return strcmp((*(Pb__KeyValue *const *)a)->key, (*(Pb__KeyValue *const *)b)->key);
 }
 
-/* The pairs are sorted: JSON objects have no order, and a different order must not look like a change. */
+/*
+ * The pairs are sorted: JSON objects have no order, and a different order must not look like a
+ * change.
+ */
 static int read_pairs(const json_t *j, Pb__KeyValue ***list, size_t *n, struct sw_error *err)
 {
 	const char *key;

@@ -1,10 +1,10 @@
 /**
- * Tables that relate the fields of a message to Docker's JSON, and drive the conversion in both directions. There is no
- * I/O.
+ * Tables that relate the fields of a message to Docker's JSON, and drive the conversion in both
+ * directions. There is no I/O.
  *
- * The field's type decides how its value is written: an ID as text, a time as RFC 3339, a duration in nanoseconds,
- * bytes in base64, and a list of KeyValue as an object. Like Go, the reader matches names case-insensitively, and
- * ignores nulls and unknown names.
+ * The field's type decides how its value is written: an ID as text, a time as RFC 3339, a duration
+ * in nanoseconds, bytes in base64, and a list of KeyValue as an object. Like Go, the reader matches
+ * names case-insensitively, and ignores nulls and unknown names.
  */
 #pragma once
 
@@ -45,7 +45,10 @@ json_t *map_write(const struct map *map, const void *message, const struct docke
 /** `messages` is the array of a repeated field. */
 json_t *map_write_list(const struct map *map, const void *messages, size_t n,
 		       const struct docker_view *view);
-/** Sets the fields that `j` names, and appends to lists. After an error the message can still be freed. */
+/**
+ * Sets the fields that `j` names, and appends to lists. After an error the message can still be
+ * freed.
+ */
 int map_read(const struct map *map, const json_t *j, void *message,
 	     struct sw_error *err) SW_MUST_CHECK;
 /**

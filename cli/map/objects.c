@@ -218,8 +218,10 @@ json_t *docker_image(const char *inspected)
 
 /* ---- events ---- */
 
-/* The first matching row wins. A NULL `action` matches any action; a NULL `docker_name` leaves the action's name
- * unchanged. */
+/*
+ * The first matching row wins. A NULL `action` matches any action; a NULL `docker_name` leaves the
+ * action's name unchanged.
+ */
 static const struct {
 	const char *kind, *action, *docker_name;
 } events[] = {
@@ -280,7 +282,9 @@ static void redact_environment(json_t *list)
 	}
 }
 
-/* Any option of a volume or log driver may be a credential: o=password=…, o=secret=…, splunk-token. */
+/*
+ * Any option of a volume or log driver may be a credential: o=password=…, o=secret=…, splunk-token.
+ */
 static void redact_options(json_t *options)
 {
 	for (void *it = json_object_iter(options); it != NULL;

@@ -170,7 +170,10 @@ static int check_supported(const json_t *j, json_t *warnings, struct sw_error *e
 	return 0;
 }
 
-/* Services have stricter names than containers. If the name is not a valid service name, one is derived from it. */
+/*
+ * Services have stricter names than containers. If the name is not a valid service name, one is
+ * derived from it.
+ */
 static int read_name(const char *name, Pb__ServiceSpec *s, struct sw_error *err)
 {
 	size_t n =
@@ -344,7 +347,10 @@ static int read_networks(const json_t *j, Pb__ServiceSpec *s, struct sw_error *e
 	return s->task->n_networks == 0 ? add_network(s, mode, NULL, err) : 0;
 }
 
-/* `key` has the form "80/tcp". If the binding is missing or has no host port, the managers choose one. */
+/*
+ * `key` has the form "80/tcp". If the binding is missing or has no host port, the managers choose
+ * one.
+ */
 static int add_port(Pb__ServiceSpec *s, const char *key, const json_t *binding,
 		    struct sw_error *err)
 {
@@ -404,8 +410,8 @@ int docker_read_container(const json_t *j, const struct docker_run *run, Pb__Ser
 		sw_asprintf("node.id==%s", sw_id(run->node).s));
 	t->container = msg_new(&pb__container_spec__descriptor);
 	/*
-	 * The image is pinned by ID, because the container's files depend on it and the tag may move before the
-	 * next start.
+	 * The image is pinned by ID, because the container's files depend on it and the tag may
+	 * move before the next start.
 	 */
 	msg_set_str(&t->container->image, map_text(run->image, "Id"));
 	msg_set_str(&t->container->pull_policy, "never");

@@ -122,7 +122,9 @@ static const struct map_row spec_rows[] = {
 };
 static const struct map spec = {spec_rows, spec_write, spec_read};
 
-/* Moves the networks into TaskTemplate and replaces their names with IDs, to match what we write. */
+/*
+ * Moves the networks into TaskTemplate and replaces their names with IDs, to match what we write.
+ */
 static void normalize_networks(json_t *j, const struct docker_view *view)
 {
 	json_t *task = map_get(j, "TaskTemplate"), *list;
@@ -143,8 +145,8 @@ static void normalize_networks(json_t *j, const struct docker_view *view)
 }
 
 /*
- * If the client removed UpdateConfig or RollbackConfig, the merged message keeps only our progress deadline.
- * Restore the default parallelism, because 0 would mean "all at once".
+ * If the client removed UpdateConfig or RollbackConfig, the merged message keeps only our progress
+ * deadline. Restore the default parallelism, because 0 would mean "all at once".
  */
 static void restore_default_parallelism(const json_t *j, const char *path, Pb__UpdateConfig *merged)
 {
@@ -172,8 +174,8 @@ int docker_read_service(const json_t *given, const Pb__ServiceSpec *stored,
 /* ---- the service ---- */
 
 /*
- * Returns NULL if there is no address yet, because clients reject the whole response if they can't parse one
- * of its addresses.
+ * Returns NULL if there is no address yet, because clients reject the whole response if they can't
+ * parse one of its addresses.
  */
 static const Pb__Network *network_if_assigned(const Pb__TaskNetwork *use,
 					      const struct docker_view *view)
@@ -188,7 +190,10 @@ static void write_job(json_t *j, const Pb__Service *s)
 	const Pb__JobRun *last = s->job != NULL && s->job->n_history > 0
 					 ? s->job->history[s->job->n_history - 1]
 					 : NULL;
-	/* A client that waits for a job reads the iteration number once, perhaps before the run has begun. */
+	/*
+	 * A client that waits for a job reads the iteration number once, perhaps before the run has
+	 * begun.
+	 */
 	bool run_pending =
 		s->spec->schedule == NULL && (last == NULL || last->revision_id != s->revision_id);
 
@@ -249,7 +254,10 @@ json_t *docker_service(const Pb__Service *s, const struct docker_view *view)
 
 static void write_status(json_t *j, const Pb__Task *t, const struct docker_view *view)
 {
-	/* Proxies send requests to any task that is "running", so a task that is down shows as "starting". */
+	/*
+	 * Proxies send requests to any task that is "running", so a task that is down shows as
+	 * "starting".
+	 */
 	const char *state = t->down ? "starting" : task_state_of(t->state)->name;
 	/* If Err is set, the CLI shows it instead of the progress bar. */
 	bool has_error = task_state_of(t->state)->failed || t->down ||

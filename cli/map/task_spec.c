@@ -288,7 +288,10 @@ static const struct map_row log_driver_rows[] = {
 };
 static const struct map log_driver = {log_driver_rows};
 
-/* Target is the network's ID in responses. In requests it may also be a name, which the managers resolve. */
+/*
+ * Target is the network's ID in responses. In requests it may also be a name, which the managers
+ * resolve.
+ */
 static int network_use_read(const json_t *j, void *message, struct sw_error *err)
 {
 	msg_set_str(&((Pb__NetworkUse *)message)->name, map_text(j, "Target"));

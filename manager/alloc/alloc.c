@@ -103,8 +103,8 @@ static void alloc_network_changed(struct alloc *a, const Pb__Network *old, const
 		omap_remove(&a->networks, omap_id(new->id));
 		pool_ensure(a, new->id);
 		/*
-		 * Services may have requested addresses before the network had a subnet, and no change to
-		 * those services will be reported now.
+		 * Services may have requested addresses before the network had a subnet, and no
+		 * change to those services will be reported now.
 		 */
 		if (old != NULL && old->prefix == 0 && has_explicit_subnet(new->spec))
 			alloc_reserve_claims(a, NULL, new->id);
@@ -114,8 +114,10 @@ static void alloc_network_changed(struct alloc *a, const Pb__Network *old, const
 	}
 }
 
-/* Node numbers are reused as late as possible. Other nodes may still track a removed node's connections, and
- * must not attribute them to a new node. */
+/*
+ * Node numbers are reused as late as possible. Other nodes may still track a removed node's
+ * connections, and must not attribute them to a new node.
+ */
 static void alloc_node_changed(struct alloc *a, const Pb__Node *old, const Pb__Node *new)
 {
 	if (old != NULL && old->number != 0)
@@ -243,8 +245,8 @@ static void allocate_node_number(struct alloc *a, struct store_tx *tx, uint64_t 
 }
 
 /*
- * Allocates the address that the service requests for this slot, or else any free address. On failure, returns 0 and
- * sets `err`.
+ * Allocates the address that the service requests for this slot, or else any free address. On
+ * failure, returns 0 and sets `err`.
  */
 static uint32_t choose_address(struct alloc *a, const Pb__Network *n, const Pb__NetworkUse *use,
 			       const Pb__Task *t, struct sw_error *err)
@@ -268,7 +270,7 @@ static uint32_t choose_address(struct alloc *a, const Pb__Network *n, const Pb__
 			      alloc_ip(address).s, n->spec->name);
 		return 0;
 	}
-	address = pool_take(p);
+	address = pool_allocate(p);
 	if (address == 0)
 		(void)sw_fail(err, SW_EFULL, "network %s has no free address: all %u are taken",
 			      n->spec->name, p->size - 3);

@@ -1,8 +1,9 @@
 /**
  * The allocator: subnets and VNIs for networks, addresses for tasks, published ports for services.
  *
- * It does no I/O. The set of resources in use is derived from the stored objects (alloc_reset), so nothing can
- * leak: an address is free when no live task has it, and a subnet is free when no network has it.
+ * It does no I/O. The set of resources in use is derived from the stored objects (alloc_reset), so
+ * nothing can leak: an address is free when no live task has it, and a subnet is free when no
+ * network has it.
  */
 #pragma once
 
@@ -14,8 +15,8 @@ struct alloc *alloc_new(struct store *s);
 void alloc_free(struct alloc *a);
 
 /**
- * Call this for every committed change, on every manager. alloc_reset rebuilds from the store; call it after a
- * failed commit.
+ * Call this for every committed change, on every manager. alloc_reset rebuilds from the store; call
+ * it after a failed commit.
  */
 void alloc_on_change(struct alloc *a, const struct store_change *c);
 void alloc_reset(struct alloc *a);
@@ -26,22 +27,22 @@ void alloc_reset(struct alloc *a);
 void alloc_retry(struct alloc *a);
 
 /**
- * Allocates resources to objects that are committed or that `tx` creates: networks get a VNI and a subnet, services
- * their published ports, and NEW tasks their addresses, after which they are PENDING. If something is not
- * available, the task's message says so. Stops handling tasks once `tx` has more than 2 * `max` rows, and then
- * returns true.
+ * Allocates resources to objects that are committed or that `tx` creates: networks get a VNI and a
+ * subnet, services their published ports, and NEW tasks their addresses, after which they are
+ * PENDING. If something is not available, the task's message says so. Stops handling tasks once
+ * `tx` has more than 2 * `max` rows, and then returns true.
  */
 bool alloc_run(struct alloc *a, struct store_tx *tx, uint64_t max);
 
 /**
- * Checks that a network with this spec can be created: its subnets are valid and overlap neither another
- * network (including those that `tx` creates) nor any node's routes.
+ * Checks that a network with this spec can be created: its subnets are valid and overlap neither
+ * another network (including those that `tx` creates) nor any node's routes.
  */
 int alloc_check_network(const struct alloc *a, const struct store_tx *tx,
 			const Pb__NetworkSpec *spec, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Checks services that are created or changed together: no two publish the same port on every node or request
- * the same address.
+ * Checks services that are created or changed together: no two publish the same port on every node
+ * or request the same address.
  */
 int alloc_check_batch(Pb__ServiceSpec *const *specs, size_t n, struct sw_error *err) SW_MUST_CHECK;
 /**

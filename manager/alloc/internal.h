@@ -39,19 +39,19 @@ struct alloc {
 
 struct pool *pool_get(const struct alloc *a, uint64_t network_id);
 /**
- * Like pool_get, but creates a missing pool if the network has a subnet. One change can give a network its subnet
- * and assign addresses in it to tasks, and the tasks may be reported first.
+ * Like pool_get, but creates a missing pool if the network has a subnet. One change can give a
+ * network its subnet and assign addresses in it to tasks, and the tasks may be reported first.
  */
 struct pool *pool_ensure(struct alloc *a, uint64_t network_id);
 struct pool *pool_add(struct alloc *a, uint64_t network_id, uint32_t subnet, unsigned prefix,
 		      uint32_t gateway);
 void pool_remove(struct alloc *a, uint64_t network_id);
 /** Allocates a free address. Returns 0 if there is none. */
-uint32_t pool_take(struct pool *p);
+uint32_t pool_allocate(struct pool *p);
 /** Allocates this specific address. Returns false if it is already in use or not in the pool. */
 bool pool_claim(struct pool *p, uint32_t address);
 void pool_set(struct pool *p, uint32_t address, bool used);
-/** Reserves the address for the service that requests it, so that pool_take skips it. */
+/** Reserves the address for the service that requests it, so that pool_allocate skips it. */
 void pool_reserve(struct pool *p, uint32_t address, bool reserved);
 
 struct alloc_ip {
@@ -73,8 +73,8 @@ uint32_t alloc_requested_address(const Pb__NetworkUse *use, uint32_t slot);
 int subnet_choose(const struct alloc *a, const struct store_tx *tx, uint32_t *ret_subnet,
 		  unsigned *ret_prefix, struct sw_error *err);
 /**
- * Returns a node that has a route overlapping the subnet, or NULL if there is none. The route is stored in
- * *ret_route and *ret_prefix.
+ * Returns a node that has a route overlapping the subnet, or NULL if there is none. The route is
+ * stored in *ret_route and *ret_prefix.
  */
 const Pb__Node *subnet_find_overlapping_route(const struct alloc *a, uint32_t subnet,
 					      unsigned prefix, uint32_t *ret_route,

@@ -1,6 +1,6 @@
 /*
- * Allocates a service's resources: its published ports, a virtual IP in each of its networks, and the addresses that it
- * requests for its slots.
+ * Allocates a service's resources: its published ports, a virtual IP in each of its networks, and
+ * the addresses that it requests for its slots.
  */
 #include "manager/alloc/internal.h"
 
@@ -49,8 +49,8 @@ bool alloc_wants_vip(const Pb__Service *s, uint64_t network)
 }
 
 /*
- * A service that is being removed releases its ports. It accepts no new connections, and another service may
- * publish the ports immediately, as with Docker.
+ * A service that is being removed releases its ports. It accepts no new connections, and another
+ * service may publish the ports immediately, as with Docker.
  */
 static size_t n_requested_ports(const Pb__Service *s)
 {
@@ -166,8 +166,8 @@ static void mark_ports(struct alloc *a, uint64_t service, Pb__PortConfig *const 
 }
 
 /*
- * Whether the service's spec still requests this assigned port. A request without a published port matches
- * by its target port.
+ * Whether the service's spec still requests this assigned port. A request without a published port
+ * matches by its target port.
  */
 static bool still_requests(const Pb__Service *s, const Pb__PortConfig *assigned)
 {
@@ -187,8 +187,9 @@ static void mark_service(struct alloc *a, const Pb__Service *s, bool in_use)
 	if (s == NULL)
 		return;
 	/*
-	 * Marks the service's assigned ports, and the requested ones that the next pass will assign. A port that it
-	 * no longer requests may already belong to another service as a result of the same write.
+	 * Marks the service's assigned ports, and the requested ones that the next pass will
+	 * assign. A port that it no longer requests may already belong to another service as a
+	 * result of the same write.
 	 */
 	for (size_t i = 0; i < s->n_ports; i++)
 		if (!in_use || still_requests(s, s->ports[i]))
@@ -233,8 +234,8 @@ static bool has_port(Pb__PortConfig *const *ports, size_t n, const Pb__PortConfi
 }
 
 /*
- * The port that this service already has for the same target, so that updates don't change it. Ports
- * that the spec names, or that are `taken` by its earlier entries, don't count.
+ * The port that this service already has for the same target, so that updates don't change it.
+ * Ports that the spec names, or that are `taken` by its earlier entries, don't count.
  */
 static uint32_t previous_port(const Pb__Service *s, const Pb__PortConfig *want,
 			      Pb__PortConfig *const *taken, size_t n_taken)
@@ -302,7 +303,7 @@ static void allocate_vips(struct alloc *a, Pb__Service *s)
 
 		if (!alloc_wants_vip(s, id) || vip_of(s, id) != NULL || p == NULL)
 			continue;
-		address = pool_take(p);
+		address = pool_allocate(p);
 		if (address == 0)
 			continue; /* the service's tasks report the reason */
 		vip = sw_new(Pb__TaskNetwork);
@@ -314,8 +315,8 @@ static void allocate_vips(struct alloc *a, Pb__Service *s)
 }
 
 /*
- * Whether a pass can assign a virtual address. If it can't, the service must not be edited, or else every
- * pass would repeat the same write.
+ * Whether a pass can assign a virtual address. If it can't, the service must not be edited, or else
+ * every pass would repeat the same write.
  */
 static bool can_allocate_vip(struct alloc *a, const Pb__Service *s)
 {
@@ -328,7 +329,7 @@ static bool can_allocate_vip(struct alloc *a, const Pb__Service *s)
 
 		if (!alloc_wants_vip(s, id) || vip_of(s, id) != NULL || p == NULL)
 			continue;
-		address = pool_take(p);
+		address = pool_allocate(p);
 		if (address == 0)
 			continue;
 		pool_set(p, address, false);
@@ -358,8 +359,10 @@ void allocate_service(struct alloc *a, struct store_tx *tx, uint64_t id)
 
 /* ---- checks ---- */
 
-/* Whether the service's removal is already committed, so its ports will soon be free. A removal in the current
- * write does not count. */
+/*
+ * Whether the service's removal is already committed, so its ports will soon be free. A removal in
+ * the current write does not count.
+ */
 static bool is_being_removed(const struct alloc *a, const Pb__Service *s)
 {
 	const Pb__Service *committed = store_service(a->store, s->id);
@@ -367,8 +370,10 @@ static bool is_being_removed(const struct alloc *a, const Pb__Service *s)
 	return committed != NULL && committed->removing;
 }
 
-/* Refuses an ingress port that another service publishes in host mode. Otherwise the other service would answer
- * on the nodes where it runs, and this one on all the rest. */
+/*
+ * Refuses an ingress port that another service publishes in host mode. Otherwise the other service
+ * would answer on the nodes where it runs, and this one on all the rest.
+ */
 static int check_host_ports(const struct alloc *a, const struct store_tx *tx, uint64_t self,
 			    const Pb__PortConfig *p, struct sw_error *err)
 {
@@ -429,7 +434,10 @@ int alloc_check_ports(const struct alloc *a, const struct store_tx *tx, uint64_t
 	return 0;
 }
 
-/* Returns an earlier spec that publishes one of the same ports, or NULL. *ret is the port, for the error message. */
+/*
+ * Returns an earlier spec that publishes one of the same ports, or NULL. *ret is the port, for the
+ * error message.
+ */
 static const Pb__ServiceSpec *find_port_conflict(struct omap *ingress, struct omap *host,
 						 const Pb__ServiceSpec *s, uint32_t *ret)
 {
@@ -492,7 +500,9 @@ int alloc_check_batch(Pb__ServiceSpec *const *specs, size_t n, struct sw_error *
 	return rc;
 }
 
-/** Finds another service that requests one of the `n` addresses starting at `first` in this network. */
+/**
+ * Finds another service that requests one of the `n` addresses starting at `first` in this network.
+ */
 static const Pb__Service *find_claimant(const struct alloc *a, uint64_t self, uint64_t network,
 					uint32_t first, uint64_t n)
 {

@@ -309,7 +309,7 @@ void pool_reserve(struct pool *p, uint32_t address, bool reserved)
 		p->claimed[i / 64] &= ~(1ULL << (i % 64));
 }
 
-uint32_t pool_take(struct pool *p)
+uint32_t pool_allocate(struct pool *p)
 {
 	for (uint32_t k = 0; k < p->size; k++) {
 		uint32_t i = (p->next + k) % p->size;

@@ -52,8 +52,11 @@ static int admit_operator(const struct store *store, const struct rpc_peer *peer
 	return 0;
 }
 
-/* If this manager was offline for a while, or has only just joined, its state may be older than the certificate.
- * It must still accept Raft messages from such a peer, or there may be no majority to elect a leader. */
+/*
+ * If this manager was offline for a while, or has only just joined, its state may be older than the
+ * certificate. It must still accept Raft messages from such a peer, or there may be no majority to
+ * elect a leader.
+ */
 static void admit_manager(const struct store *store, struct rpc_peer *peer)
 {
 	const Pb__Node *n = store_node(store, peer->node_id);
@@ -151,8 +154,8 @@ static int check_token(struct ca *c, const char *token, Pb__NodeRole *ret_role,
 }
 
 /*
- * Whether the certificate has the key that the cluster last certified for the node. An attacker with the former
- * CA's key could sign any certificate, but would not have the node's key.
+ * Whether the certificate has the key that the cluster last certified for the node. An attacker
+ * with the former CA's key could sign any certificate, but would not have the node's key.
  */
 static bool has_certified_key(const Pb__Node *n, const struct pki_subject *subject)
 {
@@ -161,10 +164,11 @@ static bool has_certified_key(const Pb__Node *n, const struct pki_subject *subje
 }
 
 /*
- * Checks a certificate that TLS no longer accepts, because it has expired or the CA was rotated while the node was
- * offline. The node sends it in the request instead. The request must be signed with the certificate's key. Only
- * the node's latest certificate is accepted, so an old copy is useless. A revocation is deleted once the node's
- * last certificate has expired, so we also require that the node still has a row.
+ * Checks a certificate that TLS no longer accepts, because it has expired or the CA was rotated
+ * while the node was offline. The node sends it in the request instead. The request must be signed
+ * with the certificate's key. Only the node's latest certificate is accepted, so an old copy is
+ * useless. A revocation is deleted once the node's last certificate has expired, so we also require
+ * that the node still has a row.
  */
 static int check_expired_cert(const struct ca *c, const Pb__IssueRequest *req, uint64_t *ret_node,
 			      struct sw_error *err)
@@ -188,7 +192,7 @@ static int check_expired_cert(const struct ca *c, const Pb__IssueRequest *req, u
 	n = store_node(c->env.store, *ret_node);
 	key_matches = has_certified_key(n, &subject);
 	if (!key_matches && !access_is_revoked(c->env.store, subject.cn) &&
-	    (rc = pki_check_signed(cert, NULL, ca, err)) != 0)
+	    (rc = pki_check_ignoring_time(cert, NULL, ca, err)) != 0)
 		return rc;
 	if (n == NULL)
 		return sw_fail(err, SW_EREVOKED, "node %s was removed from the cluster",
@@ -290,7 +294,9 @@ static void issue_on_end(struct rpc_stream *s, const struct sw_error *status, vo
 
 static const struct rpc_stream_ops issue_ops = {.on_end = issue_on_end};
 
-/* A member with stale state uses manager_cert_ms to distinguish a new manager from a demoted one. */
+/*
+ * A member with stale state uses manager_cert_ms to distinguish a new manager from a demoted one.
+ */
 void ca_record_cert(Pb__Node *n, const struct pki_subject *cert, uint32_t ca_number)
 {
 	n->cert_ms = cert->issued_ms;

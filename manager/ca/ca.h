@@ -1,10 +1,12 @@
 /**
- * The cluster's certificate authority. It runs on the leader and decides which nodes may join, and in which role.
+ * The cluster's certificate authority. It runs on the leader and decides which nodes may join, and
+ * in which role.
  *
- * A joining node presents a token, and gets a node row and a certificate for the token's role. A node that
- * renews its certificate presents the old one and gets one for the role in its row: this is how promotions and
- * demotions take effect. Its latest certificate is accepted for this even if it has expired (for example,
- * because all hosts were off for months) or the CA was rotated while the node was offline.
+ * A joining node presents a token, and gets a node row and a certificate for the token's role. A
+ * node that renews its certificate presents the old one and gets one for the role in its row: this
+ * is how promotions and demotions take effect. Its latest certificate is accepted for this even if
+ * it has expired (for example, because all hosts were off for months) or the CA was rotated while
+ * the node was offline.
  */
 #pragma once
 

@@ -135,8 +135,9 @@ static const uint8_t *get_bytes(struct reader *r, size_t n)
 }
 
 /*
- * libraft encodes a configuration as a format byte (1) and an 8-byte count, followed by each member's 8-byte
- * ID, NUL-terminated address and role byte. The result is padded with zeros to a multiple of 8 bytes.
+ * libraft encodes a configuration as a format byte (1) and an 8-byte count, followed by each
+ * member's 8-byte ID, NUL-terminated address and role byte. The result is padded with zeros to a
+ * multiple of 8 bytes.
  */
 bool cons_conf_valid(const uint8_t *p, size_t n)
 {

@@ -1,7 +1,8 @@
 /**
- * Encodes and decodes the frames that members exchange (docs/protocols/raft.md). Decoding trusts nothing: every
- * length is checked before memory is allocated. The conditions that libraft asserts (entry types, order of terms,
- * well-formed configurations) are checked here, because Debian builds it without assertions.
+ * Encodes and decodes the frames that members exchange (docs/protocols/raft.md). Decoding trusts
+ * nothing: every length is checked before memory is allocated. The conditions that libraft asserts
+ * (entry types, order of terms, well-formed configurations) are checked here, because Debian builds
+ * it without assertions.
  */
 #pragma once
 

@@ -207,8 +207,8 @@ static void answer_proposal(struct cons *c, struct proposal *p, int status)
 }
 
 /*
- * A proposal succeeds when its index is applied with its term. If the applied entry has a different term,
- * the outcome is unknown.
+ * A proposal succeeds when its index is applied with its term. If the applied entry has a different
+ * term, the outcome is unknown.
  */
 static void answer_up_to(struct cons *c, uint64_t index, uint64_t term)
 {
@@ -362,7 +362,10 @@ static void move_pending(struct cons *c, bool proposals, uint64_t index, uint64_
 	}
 }
 
-/* Submits all of this turn's proposals in one batch. If readers are waiting, one shared barrier is appended. */
+/*
+ * Submits all of this turn's proposals in one batch. If readers are waiting, one shared barrier is
+ * appended.
+ */
 static void submit_proposals(struct cons *c)
 {
 	static const uint8_t barrier_payload[8];
@@ -441,7 +444,7 @@ static void log_disk_state(struct cons *c)
 
 static void arm_timer(struct cons *c)
 {
-	uint64_t now = sw_mono_ms(), next = cons_core_next(c->core);
+	uint64_t now = sw_mono_ms(), next = cons_core_next_tick(c->core);
 
 	if (next == UINT64_MAX)
 		sw_timer_stop(&c->timer);
@@ -457,12 +460,12 @@ static void run_turn(struct cons *c)
 		return;
 	c->in_turn = true;
 	if (!c->closing && !c->fatal) {
-		cons_core_written(c->core, sw_mono_ms(), cons_disk_done(c->disk));
+		cons_core_written(c->core, sw_mono_ms(), cons_disk_durable_seq(c->disk));
 		handle_events(c);
 	}
 	if (!c->closing && !c->fatal && !sw_list_empty(&c->pending))
 		submit_proposals(c);
-	if (!c->closing && !c->fatal && cons_core_next(c->core) <= sw_mono_ms())
+	if (!c->closing && !c->fatal && cons_core_next_tick(c->core) <= sw_mono_ms())
 		cons_core_tick(c->core, sw_mono_ms());
 	if (c->closing || c->fatal) {
 		fail_proposals(c, &c->pending, SW_ENOTLEADER);
@@ -563,7 +566,10 @@ static void teardown(struct cons *c)
 {
 	c->torn_down = true;
 	if (c->disk != NULL) {
-		/* The disk is closed first, because it may be writing a received snapshot that the core owns. */
+		/*
+		 * The disk is closed first, because it may be writing a received snapshot that the
+		 * core owns.
+		 */
 		cons_disk_close(c->disk);
 		cons_core_free(c->core);
 	}
@@ -742,9 +748,10 @@ uint64_t cons_applied(const struct cons *c)
 	return cons_core_applied(c->core);
 }
 
-void cons_unapplied(const struct cons *c,
-		    void (*on_entry)(void *arg, uint64_t index, const uint8_t *data, size_t n),
-		    void *arg)
+void cons_for_each_unapplied(const struct cons *c,
+			     void (*on_entry)(void *arg, uint64_t index, const uint8_t *data,
+					      size_t n),
+			     void *arg)
 {
 	for (uint64_t i = cons_core_applied(c->core) + 1; i <= cons_core_last(c->core); i++) {
 		const struct cons_entry *e = cons_core_entry(c->core, i);
@@ -754,7 +761,7 @@ void cons_unapplied(const struct cons *c,
 	}
 }
 
-void cons_newest(const struct cons *c, uint64_t *ret_term, uint64_t *ret_index)
+void cons_last_entry(const struct cons *c, uint64_t *ret_term, uint64_t *ret_index)
 {
 	*ret_index = cons_core_last(c->core);
 	*ret_term = cons_core_last_term(c->core);

@@ -1,6 +1,6 @@
 /**
- * A member of the cluster's Raft group. It wraps libraft's step API in guards, keeps the log in SQLite, and
- * sends messages over our own channels. No other folder includes raft.h.
+ * A member of the cluster's Raft group. It wraps libraft's step API in guards, keeps the log in
+ * SQLite, and sends messages over our own channels. No other folder includes raft.h.
  *
  * `cons` does not interpret proposals: they are opaque bytes, and the state machine gets them back
  * in the same order on every member. One thread (the loop's) owns it; the disk has its own worker.
@@ -34,8 +34,8 @@ struct cons_fsm {
 	/** Applies the committed entry `index`. Must not fail. */
 	void (*apply)(void *arg, uint64_t index, const uint8_t *data, size_t n);
 	/**
-	 * Begins a snapshot as of the last applied index. A worker thread then passes the result to `snapshot_next`
-	 * until that returns 0.
+	 * Begins a snapshot as of the last applied index. A worker thread then passes the result to
+	 * `snapshot_next` until that returns 0.
 	 */
 	void *(*snapshot_begin)(void *arg);
 	size_t (*snapshot_next)(void *snapshot, uint8_t *buf, size_t cap);
@@ -44,16 +44,16 @@ struct cons_fsm {
 	int (*restore)(void *arg, uint64_t index, const uint8_t *data, size_t n,
 		       struct sw_error *err);
 	/**
-	 * Leadership was won or lost. `leading` is reported only after the barrier entry of the new term has
-	 * been applied, so the state includes every acknowledged write. `leader_id` is 0 if no
-	 * leader is known.
+	 * Leadership was won or lost. `leading` is reported only after the barrier entry of the new
+	 * term has been applied, so the state includes every acknowledged write. `leader_id` is 0
+	 * if no leader is known.
 	 */
 	void (*on_role)(void *arg, bool leading, uint64_t leader_id);
 	/** A membership change was applied. */
 	void (*on_members)(void *arg);
 	/**
-	 * This member can't continue: its disk is damaged, its log diverged, or it was removed from the
-	 * group (SW_EREVOKED). The error says what to do. The process should stop.
+	 * This member can't continue: its disk is damaged, its log diverged, or it was removed from
+	 * the group (SW_EREVOKED). The error says what to do. The process should stop.
 	 */
 	void (*on_fatal)(void *arg, const struct sw_error *reason);
 	void *arg;
@@ -92,16 +92,16 @@ int cons_create_group(const char *dir, uint64_t raft_id, const char *address, ui
 		      void (*on_new_group)(void *arg, uint64_t index),
 		      struct sw_error *err) SW_MUST_CHECK;
 /**
- * Creates a new group from one member of a group that has lost its quorum (recovery.c). No process may have the
- * member's folder open. The state machine receives every entry in the member's log, committed or not. Then
- * `on_new_group` may change that state, as of the new group's first index.
+ * Creates a new group from one member of a group that has lost its quorum (recovery.c). No process
+ * may have the member's folder open. The state machine receives every entry in the member's log,
+ * committed or not. Then `on_new_group` may change that state, as of the new group's first index.
  */
 int cons_recover(const char *dir, uint64_t raft_id, const char *address, const struct cons_fsm *fsm,
 		 void (*on_new_group)(void *arg, uint64_t index),
 		 struct sw_error *err) SW_MUST_CHECK;
 /**
- * Loads the state from disk, restores the snapshot and starts. With a pristine folder, this member waits to
- * be added to a group.
+ * Loads the state from disk, restores the snapshot and starts. With a pristine folder, this member
+ * waits to be added to a group.
  */
 int cons_open(uv_loop_t *loop, const struct cons_options *o, struct cons **ret,
 	      struct sw_error *err) SW_MUST_CHECK;
@@ -122,15 +122,16 @@ void cons_peer_lost(struct cons *c, uint64_t raft_id);
 void cons_disowned(struct cons *c);
 
 /**
- * Proposes a copy of this entry. All proposals of one turn are sent as one batch. cb is called exactly once, on a
- * later turn: with 0 and the entry's index once it has been applied here, SW_ENOTLEADER if it was certainly not
- * accepted, or SW_EUNKNOWN if leadership was lost and the entry may or may not be committed.
+ * Proposes a copy of this entry. All proposals of one turn are sent as one batch. cb is called
+ * exactly once, on a later turn: with 0 and the entry's index once it has been applied here,
+ * SW_ENOTLEADER if it was certainly not accepted, or SW_EUNKNOWN if leadership was lost and the
+ * entry may or may not be committed.
  */
 void cons_propose(struct cons *c, const uint8_t *p, size_t n,
 		  void (*cb)(void *arg, int status, uint64_t index), void *arg);
 /**
- * Provides linearizable reads on the leader: cb is called when everything acknowledged before this call has been
- * applied here. Readers that wait share one barrier.
+ * Provides linearizable reads on the leader: cb is called when everything acknowledged before this
+ * call has been applied here. Readers that wait share one barrier.
  */
 void cons_barrier(struct cons *c, void (*cb)(void *arg, int status, uint64_t index), void *arg);
 
@@ -141,35 +142,39 @@ uint64_t cons_applied(const struct cons *c);
 /** Whether writes to the log are currently failing. */
 bool cons_has_disk_error(const struct cons *c);
 /**
- * Calls `on_entry` for the commands in the log that have not been applied, in order. They may or may not be
- * committed.
+ * Calls `on_entry` for the commands in the log that have not been applied, in order. They may or
+ * may not be committed.
  */
-void cons_unapplied(const struct cons *c,
-		    void (*on_entry)(void *arg, uint64_t index, const uint8_t *data, size_t n),
-		    void *arg);
-/** The last entry of the log, committed or not. Of several members, the one with the highest term and then the highest
- * index is the most up to date. */
-void cons_newest(const struct cons *c, uint64_t *ret_term, uint64_t *ret_index);
+void cons_for_each_unapplied(const struct cons *c,
+			     void (*on_entry)(void *arg, uint64_t index, const uint8_t *data,
+					      size_t n),
+			     void *arg);
+/**
+ * The last entry of the log, committed or not. Of several members, the one with the highest term
+ * and then the highest index is the most up to date.
+ */
+void cons_last_entry(const struct cons *c, uint64_t *ret_term, uint64_t *ret_index);
 /** The number of proposals in flight. Callers should pause above a few hundred. */
 size_t cons_in_flight(const struct cons *c);
 
 /**
- * Fills `out` with the members of the last applied configuration, or of the newest one while there is no
- * leader. Returns their number.
+ * Fills `out` with the members of the last applied configuration, or of the newest one while there
+ * is no leader. Returns their number.
  */
 size_t cons_members(const struct cons *c, struct cons_member *out, size_t cap);
 /** The index of the last applied configuration. */
 uint64_t cons_members_index(const struct cons *c);
 /**
- * Only the leader can change the membership, and only one change at a time (SW_EPRECOND while another is in
- * progress). cb is called as for cons_propose. cons_add adds the member as a standby, lets it catch
- * up and then makes it a voter. If the member is already a voter, only its address is changed.
+ * Only the leader can change the membership, and only one change at a time (SW_EPRECOND while
+ * another is in progress). cb is called as for cons_propose. cons_add adds the member as a standby,
+ * lets it catch up and then makes it a voter. If the member is already a voter, only its address is
+ * changed.
  */
 void cons_add(struct cons *c, uint64_t raft_id, const char *address,
 	      void (*cb)(void *arg, int status, uint64_t index), void *arg);
 /**
- * A leader that is asked to remove itself transfers leadership and then fails with SW_ENOTLEADER. The caller
- * must repeat the request on the new leader.
+ * A leader that is asked to remove itself transfers leadership and then fails with SW_ENOTLEADER.
+ * The caller must repeat the request on the new leader.
  */
 void cons_remove(struct cons *c, uint64_t raft_id,
 		 void (*cb)(void *arg, int status, uint64_t index), void *arg);

@@ -1,6 +1,7 @@
 /*
- * The core's events: frames from peers, completed disk writes, proposals, and startup. Each becomes one or
- * more steps of raft (step.c). After that, the core applies any committed entries, and begins a snapshot if one is due.
+ * The core's events: frames from peers, completed disk writes, proposals, and startup. Each becomes
+ * one or more steps of raft (step.c). After that, the core applies any committed entries, and
+ * begins a snapshot if one is due.
  */
 #include "manager/consensus/core.h"
 
@@ -162,7 +163,10 @@ static void start_raft(struct cons_core *c)
 	free(rows);
 }
 
-/* Restarts raft from disk once everything queued has been written. Until then, nothing is sent or received. */
+/*
+ * Restarts raft from disk once everything queued has been written. Until then, nothing is sent or
+ * received.
+ */
 void core_restart(struct cons_core *c)
 {
 	if (c->restarting)
@@ -170,7 +174,7 @@ void core_restart(struct cons_core *c)
 	c->restarting = true;
 	transfer_stop_all(c);
 	if (c->hold_from != 0)
-		mlog_cut(&c->log, c->hold_from);
+		mlog_truncate_from(&c->log, c->hold_from);
 	c->hold_from = c->unsent_from = 0;
 	members_abort_change(c);
 	if (!c->installing) {
@@ -269,8 +273,9 @@ static void apply_committed(struct cons_core *c)
 }
 
 /*
- * A snapshot writes the whole state. Waiting until the log is as large as the last snapshot keeps the cost per
- * entry independent of the cluster's size. The log's memory limit can still force an earlier snapshot.
+ * A snapshot writes the whole state. Waiting until the log is as large as the last snapshot keeps
+ * the cost per entry independent of the cluster's size. The log's memory limit can still force an
+ * earlier snapshot.
  */
 static bool is_snapshot_due(const struct cons_core *c)
 {
@@ -361,7 +366,7 @@ static void snapshot_committed(struct cons_core *c)
 	cons_meta_fini(&c->snap);
 	c->snap = c->new_snapshot;
 	c->new_snapshot = (struct cons_meta){0};
-	mlog_drop(&c->log, c->snap.index - c->new_snapshot_keep + 1);
+	mlog_compact_below(&c->log, c->snap.index - c->new_snapshot_keep + 1);
 	c->log.snap_index = c->snap.index;
 	c->log.snap_term = c->snap.term;
 	c->io.snapshot_retire(c->io.arg, c->snap.index);
@@ -419,7 +424,10 @@ void core_drain_ops(struct cons_core *c)
 		struct disk_op op = c->ops[0];
 
 		memmove(c->ops, c->ops + 1, --c->n_ops * sizeof *c->ops);
-		/* Consecutive completed writes are reported as one, unless the log was truncated between them. */
+		/*
+		 * Consecutive completed writes are reported as one, unless the log was truncated
+		 * between them.
+		 */
 		if (op.kind == OP_WRITE && c->n_ops > 0 && c->ops[0].kind == OP_WRITE &&
 		    c->ops[0].seq <= c->done_seq && c->ops[0].last >= op.last)
 			continue;
@@ -450,16 +458,16 @@ void cons_core_snapshot_taken(struct cons_core *c, uint64_t now, bool ok, size_t
 	if (c->failed)
 		return;
 	/*
-	 * If the disk failed, or an installed snapshot has superseded this one, discard it. maybe_snapshot starts a new
-	 * one when it is due.
+	 * If the disk failed, or an installed snapshot has superseded this one, discard it.
+	 * maybe_snapshot starts a new one when it is due.
 	 */
 	if (!ok || c->installing || c->snap.index >= c->new_snapshot.index) {
 		c->io.snapshot_discard(c->io.arg, c->new_snapshot.index);
 		cons_meta_fini(&c->new_snapshot);
 	} else {
 		c->new_snapshot_keep =
-			mlog_fit(&c->log, c->new_snapshot.index, c->options.snapshot_keep,
-				 c->options.snapshot_keep_bytes);
+			mlog_count_fitting(&c->log, c->new_snapshot.index, c->options.snapshot_keep,
+					   c->options.snapshot_keep_bytes);
 		c->bytes_since_snapshot -= c->new_snapshot_bytes;
 		c->last_snapshot_size = size;
 		c->snapshot_committing = true;
@@ -544,7 +552,9 @@ static void receive_control_frame(struct cons_core *c, uint64_t from, const char
 		m.request_vote.pre_vote = f->vote.pre;
 		break;
 	case CONS_F_VOTE_RESULT:
-		/* S14: unless we are a candidate, libraft would read the wrong member of a union. */
+		/*
+		 * S14: unless we are a candidate, libraft would read the wrong member of a union.
+		 */
 		if (raft_state(&c->raft) != RAFT_CANDIDATE && guard_enabled(c, CONS_S14))
 			return;
 		m.type = RAFT_REQUEST_VOTE_RESULT;
@@ -586,8 +596,10 @@ static void record_contact(struct cons_core *c, uint64_t from)
 	c->contacts[slot].time_ms = c->now;
 }
 
-/* A removed member that was never notified keeps asking for votes. Only a leader that has applied an entry of
- * its own term can be sure that the sender is not a member. */
+/*
+ * A removed member that was never notified keeps asking for votes. Only a leader that has applied
+ * an entry of its own term can be sure that the sender is not a member.
+ */
 static bool send_gone(struct cons_core *c, uint64_t from, const char *address,
 		      const struct cons_frame *f)
 {
@@ -603,9 +615,9 @@ static bool send_gone(struct cons_core *c, uint64_t from, const char *address,
 }
 
 /*
- * Whether a committed configuration ever included us. If the leader fails while adding a member, the addition may
- * be lost. Such a member has not been removed, and will be added again. Being a voter also proves membership,
- * because only members are promoted.
+ * Whether a committed configuration ever included us. If the leader fails while adding a member,
+ * the addition may be lost. Such a member has not been removed, and will be added again. Being a
+ * voter also proves membership, because only members are promoted.
  */
 static bool was_member(const struct cons_core *c)
 {
@@ -637,7 +649,10 @@ void cons_core_receive(struct cons_core *c, uint64_t now, uint64_t from, const c
 		cons_frame_fini(&f);
 		return;
 	}
-	/* A term has only one leader: a frame that claims otherwise is forged, or an echo of our own. */
+	/*
+	 * A term has only one leader: a frame that claims otherwise is forged, or an echo of our
+	 * own.
+	 */
 	if ((f.type == CONS_F_APPEND || f.type == CONS_F_SNAPSHOT) &&
 	    f.term == raft_current_term(&c->raft) && raft_state(&c->raft) == RAFT_LEADER) {
 		cons_frame_fini(&f);
@@ -780,7 +795,10 @@ int cons_core_new(const struct cons_core_options *o, const struct cons_io *io,
 	for (size_t i = 0; i < disk->n; i++)
 		mlog_append(&c->log, cons_entry_ref(disk->entries[i]));
 	cons_disk_state_fini(disk);
-	/* Raft starts with the first tick, which is due immediately. By then the caller is ready for raft's output. */
+	/*
+	 * Raft starts with the first tick, which is due immediately. By then the caller is ready
+	 * for raft's output.
+	 */
 	c->restarting = true;
 	*ret = c;
 	return 0;

@@ -1,10 +1,11 @@
 /**
- * The pure half of a Raft member: libraft's raft_step behind guards (guards.c), with no clock, no loop, no disk and
- * no network of its own. The time is passed in as `now` (monotonic milliseconds), and all I/O goes through `struct
- * cons_io`. cons.c runs one core, and tests/sim runs many at once on virtual time.
+ * The pure half of a Raft member: libraft's raft_step behind guards (guards.c), with no clock, no
+ * loop, no disk and no network of its own. The time is passed in as `now` (monotonic milliseconds),
+ * and all I/O goes through `struct cons_io`. cons.c runs one core, and tests/sim runs many at once
+ * on virtual time.
  *
- * No function of struct cons_io may call back into the core; the core's owner passes results in later. After each
- * call, cons_core_next returns the time at which to call cons_core_tick.
+ * No function of struct cons_io may call back into the core; the core's owner passes results in
+ * later. After each call, cons_core_next_tick returns the time at which to call cons_core_tick.
  */
 #pragma once
 
@@ -17,7 +18,10 @@
 
 enum cons_entry_type { CONS_COMMAND = 1, CONS_BARRIER = 2, CONS_CHANGE = 3 };
 
-/** A log entry, shared by the log in memory and pending writes. It is reference-counted and not thread-safe. */
+/**
+ * A log entry, shared by the log in memory and pending writes. It is reference-counted and not
+ * thread-safe.
+ */
 struct cons_entry {
 	uint64_t term;
 	uint32_t refs;
@@ -31,8 +35,8 @@ struct cons_entry *cons_entry_ref(struct cons_entry *e);
 void cons_entry_unref(struct cons_entry *e);
 
 /**
- * The index, term and members that a snapshot covers. `conf` is an encoded configuration (codec.h), which
- * the struct owns.
+ * The index, term and members that a snapshot covers. `conf` is an encoded configuration (codec.h),
+ * which the struct owns.
  */
 struct cons_meta {
 	uint64_t index, term, conf_index;
@@ -44,8 +48,8 @@ void cons_meta_fini(struct cons_meta *m);
 void cons_meta_copy(struct cons_meta *to, const struct cons_meta *from);
 
 /**
- * The content of a Raft folder. `snapshot.index` is 0 if there is no snapshot. The entries start at index
- * `first`, with no gap after the snapshot.
+ * The content of a Raft folder. `snapshot.index` is 0 if there is no snapshot. The entries start at
+ * index `first`, with no gap after the snapshot.
  */
 struct cons_disk_state {
 	uint64_t term, vote;
@@ -64,26 +68,31 @@ struct cons_io {
 	 */
 	bool (*set_term)(void *arg, uint64_t term, uint64_t vote);
 
-	/* The disk queue: a single FIFO. cons_core_written reports the highest seq that is durable. */
+	/*
+	 * The disk queue: a single FIFO. cons_core_written reports the highest seq that is durable.
+	 */
 	/**
-	 * Deletes every entry from index `from` on, then appends. The array belongs to the caller, so take a
-	 * reference to each entry that you keep.
+	 * Deletes every entry from index `from` on, then appends. The array belongs to the caller,
+	 * so take a reference to each entry that you keep.
 	 */
 	void (*write)(void *arg, uint64_t seq, uint64_t from, struct cons_entry *const *e,
 		      size_t n);
-	/** Makes a finished snapshot the current one and deletes the entries below keep_from, atomically. */
+	/**
+	 * Makes a finished snapshot the current one and deletes the entries below keep_from,
+	 * atomically.
+	 */
 	void (*snapshot_commit)(void *arg, uint64_t seq, const struct cons_meta *m,
 				uint64_t keep_from);
 	/**
-	 * Stores a received snapshot, makes it current, and deletes every entry. `p` stays valid until this
-	 * is done.
+	 * Stores a received snapshot, makes it current, and deletes every entry. `p` stays valid
+	 * until this is done.
 	 */
 	void (*install)(void *arg, uint64_t seq, const struct cons_meta *m, const uint8_t *p,
 			size_t n);
 
 	/**
-	 * Writes the current state of the state machine to a snapshot file, outside the queue. The result is
-	 * reported to cons_core_snapshot_taken.
+	 * Writes the current state of the state machine to a snapshot file, outside the queue. The
+	 * result is reported to cons_core_snapshot_taken.
 	 */
 	void (*snapshot_take)(void *arg, const struct cons_meta *m);
 	/** Deletes a finished snapshot that is already out of date. */
@@ -134,8 +143,8 @@ struct cons_core_options {
 struct cons_core;
 
 /**
- * Takes ownership of the contents of `disk`, which is empty afterwards. The state machine has loaded the
- * snapshot already.
+ * Takes ownership of the contents of `disk`, which is empty afterwards. The state machine has
+ * loaded the snapshot already.
  */
 int cons_core_new(const struct cons_core_options *o, const struct cons_io *io,
 		  struct cons_disk_state *disk, uint64_t now, struct cons_core **ret,
@@ -149,15 +158,16 @@ void cons_core_written(struct cons_core *c, uint64_t now, uint64_t seq);
 /** `size` is the size of the snapshot's state in bytes. */
 void cons_core_snapshot_taken(struct cons_core *c, uint64_t now, bool ok, size_t size);
 void cons_core_tick(struct cons_core *c, uint64_t now);
-uint64_t cons_core_next(const struct cons_core *c);
+uint64_t cons_core_next_tick(const struct cons_core *c);
 void cons_core_peer_lost(struct cons_core *c, uint64_t now, uint64_t id);
 /** See cons_disowned. */
 void cons_core_disowned(struct cons_core *c, uint64_t now);
 
 /**
- * Proposes n entries (commands or barriers, whose terms are set here) at once. They get consecutive indexes
- * starting at *ret_first, and the term *ret_term. The caller keeps its references. Returns SW_ENOTLEADER if
- * this member is not the leader, or SW_EUNAVAIL while the term or vote can't be written.
+ * Proposes n entries (commands or barriers, whose terms are set here) at once. They get consecutive
+ * indexes starting at *ret_first, and the term *ret_term. The caller keeps its references. Returns
+ * SW_ENOTLEADER if this member is not the leader, or SW_EUNAVAIL while the term or vote can't be
+ * written.
  */
 int cons_core_propose(struct cons_core *c, uint64_t now, struct cons_entry **e, size_t n,
 		      uint64_t *ret_first, uint64_t *ret_term);

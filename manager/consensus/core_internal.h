@@ -19,7 +19,10 @@ struct disk_op {
 	bool superseded; /* OP_WRITE: a snapshot was installed after it */
 };
 
-/** A snapshot being sent to a peer. One chunk is in flight at a time, and is resent until it is acknowledged. */
+/**
+ * A snapshot being sent to a peer. One chunk is in flight at a time, and is resent until it is
+ * acknowledged.
+ */
 struct transfer {
 	uint64_t peer;
 	char address[128];
@@ -73,7 +76,10 @@ struct cons_core {
 	size_t n_ops, cap_ops;
 	uint64_t seq, done_seq;
 
-	/* The term or vote could not be written: the update in `held` and all other work are suspended. */
+	/*
+	 * The term or vote could not be written: the update in `held` and all other work are
+	 * suspended.
+	 */
 	bool stalled;
 	struct raft_update held;
 	struct cons_entry **held_rows;
@@ -114,8 +120,9 @@ struct cons_core {
 	struct sw_buf out;
 
 	/*
-	 * S17: the snapshot that raft believes it is sending to a member. It counts as lost if `lost_at` has passed
-	 * and no transfer is running. An index of 0 means that there is no such snapshot.
+	 * S17: the snapshot that raft believes it is sending to a member. It counts as lost if
+	 * `lost_at` has passed and no transfer is running. An index of 0 means that there is no
+	 * such snapshot.
 	 */
 	struct snapshot_request {
 		uint64_t id, index, lost_at;
@@ -133,8 +140,8 @@ static inline bool guard_enabled(const struct cons_core *c, uint32_t bit)
 }
 
 /**
- * Runs after each event: applies entries, takes snapshots, reports role changes, and restarts raft if
- * necessary.
+ * Runs after each event: applies entries, takes snapshots, reports role changes, and restarts raft
+ * if necessary.
  */
 void core_settle(struct cons_core *c);
 void core_fatal(struct cons_core *c, int code, const char *fmt, ...)
@@ -189,7 +196,8 @@ void transfer_tick(struct cons_core *c);
 uint64_t transfer_next(const struct cons_core *c);
 void transfer_stop_all(struct cons_core *c);
 /**
- * Returns the index of a snapshot that raft believes it is sending to this member but that will never arrive, or
+ * Returns the index of a snapshot that raft believes it is sending to this member but that will
+ * never arrive, or
  * 0. Each loss is reported once.
  */
 uint64_t transfer_lost(struct cons_core *c, uint64_t peer);

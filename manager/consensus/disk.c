@@ -51,8 +51,8 @@ static void job_free_all(struct disk_job *j)
 }
 
 /*
- * Detaches the first jobs, up to BATCH_BYTES, from the queue, so that jobs added later can't join the batch
- * while it is being written. Call it with the lock held.
+ * Detaches the first jobs, up to BATCH_BYTES, from the queue, so that jobs added later can't join
+ * the batch while it is being written. Call it with the lock held.
  */
 static struct disk_job *batch_dequeue(struct cons_disk *d)
 {
@@ -197,7 +197,7 @@ bool cons_disk_set_term(struct cons_disk *d, uint64_t term, uint64_t vote)
 	return false;
 }
 
-uint64_t cons_disk_done(struct cons_disk *d)
+uint64_t cons_disk_durable_seq(struct cons_disk *d)
 {
 	struct disk_job *j;
 	uint64_t done;
@@ -262,7 +262,7 @@ void cons_disk_close(struct cons_disk *d)
 	pthread_cond_signal(&d->wake);
 	pthread_mutex_unlock(&d->lock);
 	pthread_join(d->thread, NULL);
-	cons_disk_done(d);
+	cons_disk_durable_seq(d);
 	job_free_all(d->batch);
 	job_free_all(d->head);
 	disk_db_close(d->db);

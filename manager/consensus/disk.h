@@ -1,10 +1,11 @@
 /**
- * A member's data folder. The log, term and vote are kept in SQLite (WAL, synchronous=FULL, exclusive
- * locking), and snapshots in separate files. Everything is encrypted. See docs/formats/raft-log.md.
+ * A member's data folder. The log, term and vote are kept in SQLite (WAL, synchronous=FULL,
+ * exclusive locking), and snapshots in separate files. Everything is encrypted. See
+ * docs/formats/raft-log.md.
  *
- * One worker thread processes the queue in order, batching the waiting operations into one transaction. A
- * failed transaction is repeated until it succeeds, and is not reported until then; `cons_disk_error` gives
- * the reason.
+ * One worker thread processes the queue in order, batching the waiting operations into one
+ * transaction. A failed transaction is repeated until it succeeds, and is not reported until then;
+ * `cons_disk_error` gives the reason.
  */
 #pragma once
 
@@ -16,9 +17,9 @@ struct cons_disk;
 int cons_disk_bootstrap(const char *dir, uint64_t raft_id, const char *address,
 			struct sw_error *err) SW_MUST_CHECK;
 /**
- * Loads and verifies the folder's contents. The caller frees *ret_snapshot, which is NULL if there is no snapshot.
- * A missing or empty folder is initialized for a new member. `notify` is called on the worker thread whenever a
- * batch has become durable.
+ * Loads and verifies the folder's contents. The caller frees *ret_snapshot, which is NULL if there
+ * is no snapshot. A missing or empty folder is initialized for a new member. `notify` is called on
+ * the worker thread whenever a batch has become durable.
  */
 int cons_disk_open(const char *dir, uint64_t raft_id, void (*notify)(void *), void *arg,
 		   struct cons_disk **ret, struct cons_disk_state *ret_state,
@@ -31,11 +32,13 @@ void cons_disk_write(struct cons_disk *d, uint64_t seq, uint64_t from,
 		     struct cons_entry *const *entries, size_t n);
 void cons_disk_snapshot_commit(struct cons_disk *d, uint64_t seq, const struct cons_meta *m,
 			       uint64_t keep_from);
-/** `p` must stay valid until cons_disk_done reaches `seq`. */
+/** `p` must stay valid until cons_disk_durable_seq reaches `seq`. */
 void cons_disk_install(struct cons_disk *d, uint64_t seq, const struct cons_meta *m,
 		       const uint8_t *p, size_t n);
-/** The highest seq that is durable. Call it on the loop's thread, because it frees finished jobs. */
-uint64_t cons_disk_done(struct cons_disk *d);
+/**
+ * The highest seq that is durable. Call it on the loop's thread, because it frees finished jobs.
+ */
+uint64_t cons_disk_durable_seq(struct cons_disk *d);
 /** Returns true, and stores the reason in *ret, if writes are currently failing. */
 bool cons_disk_error(struct cons_disk *d, struct sw_error *ret);
 

@@ -34,9 +34,9 @@ static const char *const sql[N_QUERIES] = {
 };
 
 /*
- * Space reserved on the disk beyond the end of each file. Even when tasks have filled the disk, the log
- * entries that remove those tasks can still be written. Reserved blocks belong to the file, so nothing else
- * can take them.
+ * Space reserved on the disk beyond the end of each file. Even when tasks have filled the disk, the
+ * log entries that remove those tasks can still be written. Reserved blocks belong to the file, so
+ * nothing else can take them.
  */
 #define RESERVE_BYTES ((off_t)16 << 20)
 
@@ -137,8 +137,11 @@ static void open_reservations(struct disk_db *d)
 
 /* ---- the mark file: a transaction count kept outside the database ---- */
 
-/* SQLite can lose commits silently: recovery of a WAL stops at the first bad frame, and without the WAL the
- * database reverts to the last checkpoint. The mark, written after each commit, reveals such a loss. */
+/*
+ * SQLite can lose commits silently: recovery of a WAL stops at the first bad frame, and without the
+ * WAL the database reverts to the last checkpoint. The mark, written after each commit, reveals
+ * such a loss.
+ */
 static int write_mark(struct disk_db *d, struct sw_error *err)
 {
 	uint8_t b[16];
@@ -585,8 +588,8 @@ static int load_rows(struct disk_db *d, struct cons_disk_state *state, struct sw
 }
 
 /*
- * Checks that there is no gap between the snapshot and the log. Without a snapshot, the log must begin at
- * index 1.
+ * Checks that there is no gap between the snapshot and the log. Without a snapshot, the log must
+ * begin at index 1.
  */
 static int check_rows(const struct disk_db *d, struct cons_disk_state *state, struct sw_error *err)
 {

@@ -1,6 +1,7 @@
 /*
- * Guards that make libraft's core safe to use, one function each, numbered as in docs/protocols/raft.md.
- * Guards that depend on the order of steps (S5, S7, S8, S11, S12) are in core.c, members.c and transfer.c.
+ * Guards that make libraft's core safe to use, one function each, numbered as in
+ * docs/protocols/raft.md. Guards that depend on the order of steps (S5, S7, S8, S11, S12) are in
+ * core.c, members.c and transfer.c.
  */
 #include "manager/consensus/core_internal.h"
 
@@ -28,8 +29,9 @@ bool guard_stale_term(struct cons_core *c, uint64_t from, const char *address,
 }
 
 /*
- * S2: entries up to our commit index match the leader's, and may have been compacted away. An AppendEntries
- * that starts below the commit index is trimmed to start there. Returns false if the frame must be dropped.
+ * S2: entries up to our commit index match the leader's, and may have been compacted away. An
+ * AppendEntries that starts below the commit index is trimmed to start there. Returns false if the
+ * frame must be dropped.
  */
 bool guard_trim_append(struct cons_core *c, struct cons_frame *f)
 {
@@ -51,8 +53,11 @@ bool guard_trim_append(struct cons_core *c, struct cons_frame *f)
 	return true;
 }
 
-/* S3: returns how many of these entries may be passed on at once. libraft assumes that a configuration change
- * has the index of the batch's first entry, so a change must come first in its batch. */
+/*
+ * S3: returns how many of these entries may be passed on at once. libraft assumes that a
+ * configuration change has the index of the batch's first entry, so a change must come first in its
+ * batch.
+ */
 uint32_t guard_batch_length(const struct cons_core *c, const struct cons_span *rows, uint32_t n)
 {
 	if (!guard_enabled(c, CONS_S3))
@@ -64,9 +69,9 @@ uint32_t guard_batch_length(const struct cons_core *c, const struct cons_span *r
 }
 
 /*
- * S4: the entries from `from` on are being deleted. Pending writes that include them report only the earlier
- * entries. libraft tracks written entries by index alone, and would otherwise acknowledge entries that are
- * not durable.
+ * S4: the entries from `from` on are being deleted. Pending writes that include them report only
+ * the earlier entries. libraft tracks written entries by index alone, and would otherwise
+ * acknowledge entries that are not durable.
  */
 void guard_cut_writes(struct cons_core *c, uint64_t from)
 {
@@ -80,10 +85,10 @@ void guard_cut_writes(struct cons_core *c, uint64_t from)
 }
 
 /*
- * S17: raft waits for a result that names the index of the snapshot it asked to send, but its heartbeats
- * meanwhile refer to the newest snapshot. If a newer snapshot overtakes the transfer, or the result is lost, no
- * rejection ever names the awaited index, and nothing is sent until install_snapshot_timeout. So the next
- * rejection is rewritten to name the lost snapshot.
+ * S17: raft waits for a result that names the index of the snapshot it asked to send, but its
+ * heartbeats meanwhile refer to the newest snapshot. If a newer snapshot overtakes the transfer, or
+ * the result is lost, no rejection ever names the awaited index, and nothing is sent until
+ * install_snapshot_timeout. So the next rejection is rewritten to name the lost snapshot.
  */
 void guard_lost_snapshot(struct cons_core *c, uint64_t from, struct cons_frame *f)
 {
@@ -140,8 +145,10 @@ void guard_outgoing(struct cons_core *c, struct raft_message *m)
 {
 	struct raft_request_vote_result *vote = &m->request_vote_result;
 
-	/* S6: a refused pre-vote must carry our term. Otherwise a member with a longer log and a lower term may
-	 * never catch up. */
+	/*
+	 * S6: a refused pre-vote must carry our term. Otherwise a member with a longer log and a
+	 * lower term may never catch up.
+	 */
 	if (m->type == RAFT_REQUEST_VOTE_RESULT && vote->pre_vote && !vote->vote_granted &&
 	    vote->term < raft_current_term(&c->raft) && guard_enabled(c, CONS_S6))
 		vote->term = raft_current_term(&c->raft);
@@ -150,8 +157,8 @@ void guard_outgoing(struct cons_core *c, struct raft_message *m)
 }
 
 /*
- * Counts the voters, other than the member that is being changed, that have replicated our barrier and the last
- * configuration. *ret_behind counts the voters that have not.
+ * Counts the voters, other than the member that is being changed, that have replicated our barrier
+ * and the last configuration. *ret_behind counts the voters that have not.
  */
 static unsigned count_current_voters(struct cons_core *c, uint64_t member_id, unsigned *ret_behind)
 {
@@ -176,10 +183,11 @@ static unsigned count_current_voters(struct cons_core *c, uint64_t member_id, un
 }
 
 /*
- * S7: the membership may change only when the barrier of our term is applied, and all other voters are current.
- * There are two exceptions. An address change does not affect the majority, and other members may be waiting for
- * their own address changes. The removal of an unreachable member needs only a majority of the remaining voters,
- * which can then elect a leader by themselves; otherwise two dead members would block each other's removal.
+ * S7: the membership may change only when the barrier of our term is applied, and all other voters
+ * are current. There are two exceptions. An address change does not affect the majority, and other
+ * members may be waiting for their own address changes. The removal of an unreachable member needs
+ * only a majority of the remaining voters, which can then elect a leader by themselves; otherwise
+ * two dead members would block each other's removal.
  */
 bool guard_change_allowed(struct cons_core *c, uint64_t member_id, bool same_roles)
 {

@@ -1,6 +1,6 @@
 /*
- * Changes the membership, one member at a time. Adding a member makes it a standby, lets it catch up, and
- * then makes it a voter. Each step waits until guard_change_allowed (guard S7) permits it.
+ * Changes the membership, one member at a time. Adding a member makes it a standby, lets it catch
+ * up, and then makes it a voter. Each step waits until guard_change_allowed (guard S7) permits it.
  */
 #include "base/mem.h"
 #include "manager/consensus/core_internal.h"
@@ -18,8 +18,9 @@ static void change_end(struct cons_core *c, int status, uint64_t index)
 }
 
 /*
- * Returns the address to record for `s`. If the member being added has taken that address, `s` gets a
- * placeholder until it reports its new one, because libraft refuses a configuration with duplicates.
+ * Returns the address to record for `s`. If the member being added has taken that address, `s` gets
+ * a placeholder until it reports its new one, because libraft refuses a configuration with
+ * duplicates.
  */
 static const char *displaced_address(const struct cons_core *c, const struct raft_server *s,
 				     char buf[64])
@@ -90,8 +91,9 @@ static bool is_caught_up(const struct cons_core *c, uint64_t id)
 }
 
 /*
- * A standby becomes a voter once it has caught up. libraft's own CATCH_UP rounds are not used, because a round that
- * begins when the standby is already up to date would only end with the next entry, which may never come.
+ * A standby becomes a voter once it has caught up. libraft's own CATCH_UP rounds are not used,
+ * because a round that begins when the standby is already up to date would only end with the next
+ * entry, which may never come.
  */
 static void change_catch_up(struct cons_core *c)
 {
@@ -205,7 +207,10 @@ int cons_core_remove(struct cons_core *c, uint64_t now, uint64_t id)
 		cons_core_transfer(c, now, 0);
 		return SW_ENOTLEADER;
 	}
-	/* A standby that never catches up would otherwise block its own removal until ADD_TIMEOUT_MS. */
+	/*
+	 * A standby that never catches up would otherwise block its own removal until
+	 * ADD_TIMEOUT_MS.
+	 */
 	if (c->change.kind == CHANGE_ADD && c->change.id == id && c->change.step == STEP_CATCH_UP)
 		change_end(c, SW_ECANCELED, 0);
 	return change_request(c, now, CHANGE_REMOVE, id, NULL);

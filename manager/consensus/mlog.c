@@ -62,7 +62,7 @@ static size_t mlog_slot(const struct mlog *l, size_t i)
 
 void mlog_fini(struct mlog *l)
 {
-	mlog_cut(l, l->first);
+	mlog_truncate_from(l, l->first);
 	free(l->entries);
 	*l = (struct mlog){0};
 }
@@ -112,7 +112,8 @@ static void release_row(struct mlog *l, size_t i)
 	cons_entry_unref(e);
 }
 
-uint64_t mlog_fit(const struct mlog *l, uint64_t index, uint64_t max_rows, size_t max_bytes)
+uint64_t mlog_count_fitting(const struct mlog *l, uint64_t index, uint64_t max_rows,
+			    size_t max_bytes)
 {
 	const struct cons_entry *e = mlog_get(l, index);
 	size_t bytes = e != NULL ? e->n : 0;
@@ -126,7 +127,7 @@ uint64_t mlog_fit(const struct mlog *l, uint64_t index, uint64_t max_rows, size_
 	return rows;
 }
 
-void mlog_cut(struct mlog *l, uint64_t index)
+void mlog_truncate_from(struct mlog *l, uint64_t index)
 {
 	while (l->n > 0 && mlog_last(l) >= index) {
 		release_row(l, l->n - 1);
@@ -134,7 +135,7 @@ void mlog_cut(struct mlog *l, uint64_t index)
 	}
 }
 
-void mlog_drop(struct mlog *l, uint64_t index)
+void mlog_compact_below(struct mlog *l, uint64_t index)
 {
 	while (l->n > 0 && l->first < index) {
 		release_row(l, 0);
@@ -146,7 +147,7 @@ void mlog_drop(struct mlog *l, uint64_t index)
 
 void mlog_reset(struct mlog *l, uint64_t index, uint64_t term)
 {
-	mlog_cut(l, l->first);
+	mlog_truncate_from(l, l->first);
 	l->first = index + 1;
 	l->snap_index = index;
 	l->snap_term = term;

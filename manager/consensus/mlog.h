@@ -1,6 +1,6 @@
 /**
- * The log in memory: every entry from `first` on, whether or not it is on disk yet, and the index and term
- * of the snapshot before it.
+ * The log in memory: every entry from `first` on, whether or not it is on disk yet, and the index
+ * and term of the snapshot before it.
  */
 #pragma once
 
@@ -23,13 +23,17 @@ static inline uint64_t mlog_last(const struct mlog *l)
 struct cons_entry *mlog_get(const struct mlog *l, uint64_t index);
 /** Returns 0 if the term is not known. */
 uint64_t mlog_term(const struct mlog *l, uint64_t index);
-/** Returns how many entries, counting back from `index`, fit within both limits. The result is at least 1. */
-uint64_t mlog_fit(const struct mlog *l, uint64_t index, uint64_t max_rows, size_t max_bytes);
+/**
+ * Returns how many entries, counting back from `index`, fit within both limits. The result is at
+ * least 1.
+ */
+uint64_t mlog_count_fitting(const struct mlog *l, uint64_t index, uint64_t max_rows,
+			    size_t max_bytes);
 /** Takes over the caller's reference. */
 void mlog_append(struct mlog *l, struct cons_entry *e);
 /** Deletes entries >= index. */
-void mlog_cut(struct mlog *l, uint64_t index);
+void mlog_truncate_from(struct mlog *l, uint64_t index);
 /** Deletes entries < index. */
-void mlog_drop(struct mlog *l, uint64_t index);
+void mlog_compact_below(struct mlog *l, uint64_t index);
 /** Empties the log, so that it continues from a snapshot with this index and term. */
 void mlog_reset(struct mlog *l, uint64_t index, uint64_t term);

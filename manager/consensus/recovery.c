@@ -1,10 +1,10 @@
 /*
  * Creates a new Raft group from one member of a group that has lost its quorum.
  *
- * The new group begins with a snapshot of everything in that member's log, at an index and a term that the old
- * group never reached. Agents follow the managers with the newest state, so they follow this one at once,
- * regardless of what they last received from the lost members. A lost member that comes back finds a higher term
- * and a newer configuration, and steps down.
+ * The new group begins with a snapshot of everything in that member's log, at an index and a term
+ * that the old group never reached. Agents follow the managers with the newest state, so they
+ * follow this one at once, regardless of what they last received from the lost members. A lost
+ * member that comes back finds a higher term and a newer configuration, and steps down.
  */
 #include "manager/consensus/cons.h"
 
@@ -41,7 +41,7 @@ static int serialize_snapshot(const struct cons_fsm *fsm, struct sw_buf *out, st
 	void *chunk;
 	size_t n = 0;
 
-	while ((chunk = sw_buf_room(out, CHUNK_BYTES)) != NULL &&
+	while ((chunk = sw_buf_reserve(out, CHUNK_BYTES)) != NULL &&
 	       (n = fsm->snapshot_next(snapshot, chunk, CHUNK_BYTES)) > 0)
 		out->len += n;
 	fsm->snapshot_end(snapshot);
@@ -50,7 +50,10 @@ static int serialize_snapshot(const struct cons_fsm *fsm, struct sw_buf *out, st
 				       (unsigned long long)(CONS_SNAPSHOT_MAX >> 20));
 }
 
-/* If the process dies between the two writes, the old group has a member with a high term, which does no harm. */
+/*
+ * If the process dies between the two writes, the old group has a member with a high term, which
+ * does no harm.
+ */
 static int write_group(struct disk_db *db, uint64_t term, const struct cons_meta *meta,
 		       const struct sw_buf *state, struct sw_error *err)
 {

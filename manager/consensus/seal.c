@@ -17,8 +17,8 @@ enum { NONCE_OFFSET = 2, BODY_OFFSET = NONCE_OFFSET + NONCE_SIZE };
 struct seal {
 	uint8_t key[KEY_SIZE];
 	/*
-	 * A nonce is 8 random bytes, chosen at startup, followed by a counter. It is therefore never used
-	 * twice with the same key, however often the process starts.
+	 * A nonce is 8 random bytes, chosen at startup, followed by a counter. It is therefore
+	 * never used twice with the same key, however often the process starts.
 	 */
 	uint8_t prefix[8];
 	uint32_t counter;

@@ -10,10 +10,16 @@ struct seal;
 
 enum { SEAL_OVERHEAD = 30 }; /* format (1 byte), key ID (1), nonce (12) and tag (16) */
 
-/** Loads the 32-byte key from `path`. If the file is missing and `create` is set, generates it with mode 0600. */
+/**
+ * Loads the 32-byte key from `path`. If the file is missing and `create` is set, generates it with
+ * mode 0600.
+ */
 int seal_open(const char *path, bool create, struct seal **ret, struct sw_error *err) SW_MUST_CHECK;
 void seal_close(struct seal *s);
-/** Identifies a record. It is authenticated as associated data, so that one record can't be substituted for another. */
+/**
+ * Identifies a record. It is authenticated as associated data, so that one record can't be
+ * substituted for another.
+ */
 struct seal_name {
 	uint64_t kind;
 	uint64_t index, detail; /* their meaning depends on the kind */

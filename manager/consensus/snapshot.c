@@ -47,8 +47,8 @@ static size_t fill_chunk(size_t (*next)(void *arg, uint8_t *buf, size_t cap), vo
 }
 
 /*
- * The name of a chunk records whether it is the last one, so a file that was truncated between chunks is
- * detected.
+ * The name of a chunk records whether it is the last one, so a file that was truncated between
+ * chunks is detected.
  */
 static struct seal_name chunk_name(uint64_t index, uint64_t number, bool last)
 {
@@ -249,8 +249,8 @@ void snapshot_remove_below(const char *dir, uint64_t index)
 		if (digits == NULL)
 			continue;
 		/*
-		 * Even unfinished files are removed only if they are below `index`, because another thread may be
-		 * writing a newer one.
+		 * Even unfinished files are removed only if they are below `index`, because another
+		 * thread may be writing a newer one.
 		 */
 		index_in_name = strtoull(digits, NULL, 10);
 		if (index_in_name < index)

@@ -1,6 +1,6 @@
 /**
- * Reads and writes snapshot files. They are named snap-INDEX, live in the member's folder, and consist of
- * encrypted 1 MiB chunks (docs/formats).
+ * Reads and writes snapshot files. They are named snap-INDEX, live in the member's folder, and
+ * consist of encrypted 1 MiB chunks (docs/formats).
  */
 #pragma once
 
@@ -11,8 +11,8 @@
 #include <stdint.h>
 
 /**
- * Writes the data that `next` supplies, until it returns 0. The file appears whole and durable, or not at
- * all. Each thread needs its own seal.
+ * Writes the data that `next` supplies, until it returns 0. The file appears whole and durable, or
+ * not at all. Each thread needs its own seal.
  */
 int snapshot_write(const char *dir, struct seal *seal, uint64_t index,
 		   size_t (*next)(void *arg, uint8_t *buf, size_t cap), void *arg,

@@ -1,6 +1,7 @@
 /*
- * Passes one event to raft, and carries out the resulting update in the order that libraft requires. The term and
- * vote are made durable first. Entries, snapshot, messages, state and commit follow.
+ * Passes one event to raft, and carries out the resulting update in the order that libraft
+ * requires. The term and vote are made durable first. Entries, snapshot, messages, state and commit
+ * follow.
  */
 #include "manager/consensus/core.h"
 
@@ -94,8 +95,11 @@ static void send_message(struct cons_core *c, struct raft_message *m)
 	core_send(c, m->server_id, m->server_address, &f);
 }
 
-/* Takes ownership of the entries in an update and frees the memory that libraft leaves to its caller. This happens
- * before the update can be postponed, because the frame's bytes are only valid during this call. */
+/*
+ * Takes ownership of the entries in an update and frees the memory that libraft leaves to its
+ * caller. This happens before the update can be postponed, because the frame's bytes are only valid
+ * during this call.
+ */
 static void collect_rows(struct cons_core *c, struct raft_update *u)
 {
 	unsigned n = u->entries.n;
@@ -119,7 +123,9 @@ static void collect_rows(struct cons_core *c, struct raft_update *u)
 		raft_free(u->entries.batch[0].batch); /* the token, or raft's own barrier */
 }
 
-/* S12: detects when this leader changes the number of voters from one to two, or from two to one. */
+/*
+ * S12: detects when this leader changes the number of voters from one to two, or from two to one.
+ */
 static void check_voter_count_change(struct cons_core *c, uint64_t index,
 				     const struct cons_entry *e)
 {
@@ -159,7 +165,7 @@ void step_queue_rows(struct cons_core *c, uint64_t from)
 
 static void append_held_rows(struct cons_core *c, uint64_t from)
 {
-	mlog_cut(&c->log, from);
+	mlog_truncate_from(&c->log, from);
 	SW_ASSERT(from == mlog_last(&c->log) + 1);
 	if (c->unsent_from != 0 && from <= c->unsent_from && c->submitting == 0)
 		c->unsent_from = 0;
@@ -175,8 +181,10 @@ static void append_held_rows(struct cons_core *c, uint64_t from)
 		c->hold_from = 0;
 		step_queue_rows(c, from);
 	} else if (raft_state(&c->raft) != RAFT_LEADER) {
-		/* The new leader's log includes the change, so the new voter has it. If the change itself was
-		 * just replaced, the same call writes its replacement. */
+		/*
+		 * The new leader's log includes the change, so the new voter has it. If the change
+		 * itself was just replaced, the same call writes its replacement.
+		 */
 		uint64_t hold = c->hold_from;
 
 		c->hold_from = 0;

@@ -1,6 +1,7 @@
 /*
- * The core's timers: heartbeats, elections, quick fail-over after the connection to the leader breaks, and checks
- * for whether this member was removed. Also computes when the core must be called next.
+ * The core's timers: heartbeats, elections, quick fail-over after the connection to the leader
+ * breaks, and checks for whether this member was removed. Also computes when the core must be
+ * called next.
  */
 #include "manager/consensus/core.h"
 
@@ -26,9 +27,9 @@ static void step_timeout(struct cons_core *c)
 }
 
 /*
- * Whether this process was starved of CPU time. If it was, the leader's messages may be waiting unread, or
- * the leader may have stalled as well. So the election waits for one more heartbeat, once per period of
- * silence.
+ * Whether this process was starved of CPU time. If it was, the leader's messages may be waiting
+ * unread, or the leader may have stalled as well. So the election waits for one more heartbeat,
+ * once per period of silence.
  */
 static bool was_starved(struct cons_core *c)
 {
@@ -53,8 +54,10 @@ static void tick_election(struct cons_core *c)
 		step_timeout(c);
 }
 
-/* Whether the newest configuration we received (committed or not) excludes us. In that case no leader sends us
- * anything, and we may not campaign. A new member has no configuration at all. */
+/*
+ * Whether the newest configuration we received (committed or not) excludes us. In that case no
+ * leader sends us anything, and we may not campaign. A new member has no configuration at all.
+ */
 static bool is_excluded(const struct cons_core *c)
 {
 	return c->up && !c->failed && !c->restarting && c->raft.configuration.n > 0 &&
@@ -62,8 +65,8 @@ static bool is_excluded(const struct cons_core *c)
 }
 
 /*
- * Asks the leader whether we were removed, by sending a pre-vote request. The request changes no term, and
- * the leader answers if we are no longer a member (send_gone).
+ * Asks the leader whether we were removed, by sending a pre-vote request. The request changes no
+ * term, and the leader answers if we are no longer a member (send_gone).
  */
 static void tick_excluded(struct cons_core *c)
 {
@@ -159,7 +162,7 @@ static uint64_t next_election(const struct cons_core *c)
 	return due > c->next_election ? due : c->next_election;
 }
 
-uint64_t cons_core_next(const struct cons_core *c)
+uint64_t cons_core_next_tick(const struct cons_core *c)
 {
 	uint64_t next, due;
 

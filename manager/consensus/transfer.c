@@ -1,7 +1,7 @@
 /*
- * Transfers snapshots between members. When raft asks for a snapshot, its file is sent in chunks, one at a
- * time, and each chunk is resent until it is acknowledged. The receiver assembles the chunks in memory, and
- * raft gets a single InstallSnapshot at the end.
+ * Transfers snapshots between members. When raft asks for a snapshot, its file is sent in chunks,
+ * one at a time, and each chunk is resent until it is acknowledged. The receiver assembles the
+ * chunks in memory, and raft gets a single InstallSnapshot at the end.
  */
 #include "base/mem.h"
 #include "manager/consensus/core_internal.h"
@@ -151,8 +151,8 @@ void transfer_ack(struct cons_core *c, uint64_t from, const struct cons_frame *f
 		return;
 	}
 	/*
-	 * A late acknowledgement of an earlier chunk is no reason to send again. If the peer keeps reporting an
-	 * earlier offset, it has restarted and lost the chunks that it had.
+	 * A late acknowledgement of an earlier chunk is no reason to send again. If the peer keeps
+	 * reporting an earlier offset, it has restarted and lost the chunks that it had.
 	 */
 	if (f->ack.have < t->offset && c->now < t->sent_ms + CHUNK_RETRY_MS)
 		return;
@@ -236,8 +236,11 @@ static void incoming_deliver(struct cons_core *c, uint64_t from, const char *add
 	m.install_snapshot.data.len = 1;
 	ev.receive.message = &m;
 	core_step(c, &ev);
-	/* If the update included the snapshot (now being installed, or held until the term is written), we must
-	 * free the message's configuration and data. Otherwise raft has freed them. */
+	/*
+	 * If the update included the snapshot (now being installed, or held until the term is
+	 * written), we must free the message's configuration and data. Otherwise raft has freed
+	 * them.
+	 */
 	if (c->installing || (c->stalled && (c->held.flags & (RAFT_UPDATE_SNAPSHOT)) != 0)) {
 		raft_configuration_close(&m.install_snapshot.conf);
 		raft_free(m.install_snapshot.data.base);
@@ -255,8 +258,8 @@ void incoming_chunk(struct cons_core *c, uint64_t from, const char *address,
 	struct incoming_snapshot *incoming = c->incoming;
 
 	/*
-	 * S8: while a snapshot is being installed, or our own is being made current, incoming chunks are
-	 * dropped.
+	 * S8: while a snapshot is being installed, or our own is being made current, incoming
+	 * chunks are dropped.
 	 */
 	if (c->installing || c->snapshot_committing)
 		return;

@@ -65,7 +65,9 @@ static void backup_on_end(struct rpc_stream *s, const struct sw_error *status, v
 static const struct rpc_stream_ops backup_ops = {.on_writable = backup_on_writable,
 						 .on_end = backup_on_end};
 
-/* Packs the information that the restored cluster's first manager needs before it loads the state. */
+/*
+ * Packs the information that the restored cluster's first manager needs before it loads the state.
+ */
 static void pack_head(struct control *c, const Pb__Cluster *cluster, ProtobufCBinaryData *ret)
 {
 	Pb__ManagerBootstrap head = PB__MANAGER_BOOTSTRAP__INIT;
@@ -114,7 +116,10 @@ void ctl_on_backup(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	struct backup *b;
 
 	(void)m;
-	/* The state includes the key of the certificate authority: anyone who has it controls the cluster. */
+	/*
+	 * The state includes the key of the certificate authority: anyone who has it controls the
+	 * cluster.
+	 */
 	if (rpc_stream_peer(s)->role != RPC_ROLE_LOCAL || store_cluster(c->env.store) == NULL) {
 		sw_fail(&err, SW_EDENIED,
 			"only root on a manager's own host can make a backup: run this command "
@@ -132,8 +137,8 @@ void ctl_on_backup(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 }
 
 /*
- * Records the time of the backup. This is a separate call because only the client knows when the file is
- * safely on disk.
+ * Records the time of the backup. This is a separate call because only the client knows when the
+ * file is safely on disk.
  */
 int ctl_build_backup_done(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			  ProtobufCMessage *reply, struct sw_error *err)

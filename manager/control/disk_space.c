@@ -1,7 +1,7 @@
 /*
- * When the managers' disks are full, they can only write to the space that they reserved (consensus/disk_db.c).
- * That space is kept for changes that remove objects. Changes that grow the state are refused with an error that
- * names the full node.
+ * When the managers' disks are full, they can only write to the space that they reserved
+ * (consensus/disk_db.c). That space is kept for changes that remove objects. Changes that grow the
+ * state are refused with an error that names the full node.
  */
 #include "manager/control/internal.h"
 

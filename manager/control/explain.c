@@ -1,6 +1,6 @@
 /*
- * Control.Explain: the reasons for the state of a task, service or node, as data and as text. Tasks and
- * nodes with the same reason are grouped, so the answer is short in a cluster of any size.
+ * Control.Explain: the reasons for the state of a task, service or node, as data and as text. Tasks
+ * and nodes with the same reason are grouped, so the answer is short in a cluster of any size.
  */
 #include "manager/control/internal.h"
 
@@ -154,7 +154,10 @@ static Pb__ExplainTask *describe_task(const struct store *store, const Pb__Task 
 	return explanation;
 }
 
-/* Adds the task to the reply, unless a listed task has the same reason, in which case it is only counted. */
+/*
+ * Adds the task to the reply, unless a listed task has the same reason, in which case it is only
+ * counted.
+ */
 static void add_task(struct control *c, Pb__ExplainReply *reply, const Pb__Task *t)
 {
 	const char *reason = wait_reason(c->env.store, t);
@@ -222,8 +225,9 @@ static struct omap_key slot_key(const Pb__Task *t)
 }
 
 /*
- * `up` is the running task of the same slot, or NULL. A failure is skipped if its slot is running again
- * (`service ps` still shows it), unless `up` is the old task that the failed one was meant to replace.
+ * `up` is the running task of the same slot, or NULL. A failure is skipped if its slot is running
+ * again (`service ps` still shows it), unless `up` is the old task that the failed one was meant to
+ * replace.
  */
 static bool needs_explaining(const Pb__Service *s, const Pb__Task *t, const Pb__Task *up)
 {
@@ -264,8 +268,8 @@ static void explain_service(struct control *c, Pb__ExplainReply *reply, const Pb
 }
 
 /*
- * Finds the nodes that now run the replacements of a lost node's tasks. Each affected service is scanned
- * only once.
+ * Finds the nodes that now run the replacements of a lost node's tasks. Each affected service is
+ * scanned only once.
  */
 static void find_replacements(const struct store *store, Pb__ExplainReply *reply)
 {

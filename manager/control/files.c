@@ -1,8 +1,8 @@
 /*
  * Secrets and configs, which are alike except for their type and their size limit. The content of
- * an object never changes. Storing new content under an existing name creates a new object; the old one is
- * renamed to NAME~ID, which running tasks still refer to, and is removed when nothing uses it
- * (manager/orch/stacks.c).
+ * an object never changes. Storing new content under an existing name creates a new object; the old
+ * one is renamed to NAME~ID, which running tasks still refer to, and is removed when nothing uses
+ * it (manager/orch/stacks.c).
  */
 #include "manager/control/internal.h"
 
@@ -126,7 +126,7 @@ static int build_create(struct control *c, struct store_tx *tx, Pb__Kind kind,
 	if (spec == NULL)
 		return sw_fail(err, SW_EINVAL, "the request has no spec");
 	if ((rc = ctl_check_file(kind, spec, err)) != 0 ||
-	    (rc = ctl_refuse_taken_name(tx, kind, s->name, err)) != 0 ||
+	    (rc = ctl_check_name_available(tx, kind, s->name, err)) != 0 ||
 	    (rc = ctl_join_stack(c, tx, s->labels, s->n_labels, &stack, err)) != 0)
 		return rc;
 	((Pb__IdReply *)reply)->id = create_file_object(c, tx, kind, spec, stack);

@@ -1,6 +1,7 @@
 /*
- * Keeps the most recent generations of each stack. The contents of secrets and configs stay in their
- * objects, which are kept as long as one of these generations refers to them (manager/orch/stacks.c).
+ * Keeps the most recent generations of each stack. The contents of secrets and configs stay in
+ * their objects, which are kept as long as one of these generations refers to them
+ * (manager/orch/stacks.c).
  */
 #include "manager/control/internal.h"
 
@@ -76,7 +77,9 @@ static void restore_data(const struct store *s, Pb__Kind kind, uint64_t id,
 	content->data = sw_memdup(secret->spec->data.data, content->len);
 }
 
-/* If `generation` is 0, finds the newest generation that precedes the current one and did not fail. */
+/*
+ * If `generation` is 0, finds the newest generation that precedes the current one and did not fail.
+ */
 static const Pb__StackGeneration *find_generation(const struct store *s, const Pb__Stack *stack,
 						  uint64_t generation)
 {

@@ -1,6 +1,6 @@
 /*
- * Tracks which nodes have which images. Agents report their images (Report). A node that needs one asks a
- * manager which nodes have it (Find), and then fetches it from those agents.
+ * Tracks which nodes have which images. Agents report their images (Report). A node that needs one
+ * asks a manager which nodes have it (Find), and then fetches it from those agents.
  */
 #include "manager/control/internal.h"
 
@@ -15,10 +15,15 @@
 
 #include <stdio.h>
 
-/* A hostile worker can report anything. These limits bound the leader's work, and the size of the state. */
+/*
+ * A hostile worker can report anything. These limits bound the leader's work, and the size of the
+ * state.
+ */
 enum { REPORT_MAX = 2 << 20, REPORTED_IMAGES_MAX = 5000, IMAGES_MAX = 5000 };
 enum { NAMES_MAX = 1000, TEXT_MAX = 1500, PEERS_MAX = 64 };
-/* The name in a query is compared with every image. A valid reference has at most 1024 characters. */
+/*
+ * The name in a query is compared with every image. A valid reference has at most 1024 characters.
+ */
 enum { FIND_MAX = 4096 };
 
 /* The first 64 bits of "sha256:0123456789abcdef…", or 0. */
@@ -100,8 +105,10 @@ static bool changes_image(const Pb__Image *old, const Pb__ImageChange *change, u
 	       is_new_digest(old, change->digest, trusted);
 }
 
-/* Only operators decide which image a name refers to. Root on a manager counts as an operator; a name
- * assigned on a worker is valid on that node alone. */
+/*
+ * Only operators decide which image a name refers to. Root on a manager counts as an operator; a
+ * name assigned on a worker is valid on that node alone.
+ */
 static bool may_assign_names(const struct store_tx *tx, uint64_t node)
 {
 	const Pb__Node *n = store_tx_get(tx, PB__KIND__KIND_NODE, node);
@@ -138,7 +145,9 @@ static void put_image(struct store_tx *tx, const Pb__ImageChange *change, uint64
 	if (old == NULL || is_new_digest(image, change->digest, trusted))
 		set_digest(image, change->digest, trusted);
 	image->size = change->size;
-	/* Every node may fetch a local image, so a worker can't declare another node's image local. */
+	/*
+	 * Every node may fetch a local image, so a worker can't declare another node's image local.
+	 */
 	image->local = image->local || (change->local && (trusted || old == NULL));
 	add_node(image, node);
 }
@@ -198,8 +207,8 @@ static int check_report(const Pb__ImageReport *r, struct sw_error *err)
 }
 
 /*
- * Removes the node from the images that a full report omits. Returns how many images are still recorded for
- * the node.
+ * Removes the node from the images that a full report omits. Returns how many images are still
+ * recorded for the node.
  */
 static size_t reconcile_node_images(struct store_tx *tx, const Pb__ImageReport *r)
 {
@@ -403,8 +412,9 @@ static void images_on_access_check(struct rpc_stream *s, const ProtobufCMessage 
 }
 
 /*
- * Whether another node is responsible for keeping the image. That duty falls to the first ready node in the
- * image's list. A caller that has not reported the image yet counts as last in the list.
+ * Whether another node is responsible for keeping the image. That duty falls to the first ready
+ * node in the image's list. A caller that has not reported the image yet counts as last in the
+ * list.
  */
 static bool is_kept_elsewhere(const struct store *s, const Pb__Image *image, uint64_t caller)
 {
@@ -504,7 +514,7 @@ static const Pb__Node *choose_node(struct control *c, const char *ref, struct sw
 	return best;
 }
 
-struct rpc_channel *ctl_agent(struct control *c, const Pb__Node *n)
+struct rpc_channel *ctl_agent_channel(struct control *c, const Pb__Node *n)
 {
 	sw_autofree char *address =
 		sw_asprintf("%s:%u", n->description->address, n->description->peer_port);
@@ -532,7 +542,10 @@ void ctl_close_agents(struct control *c)
 	c->agents = (struct sw_strmap){0};
 }
 
-/* The first message names the node. All further messages are relayed between the caller and that node. */
+/*
+ * The first message names the node. All further messages are relayed between the caller and that
+ * node.
+ */
 static void build_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__BuildRequest *r = (const Pb__BuildRequest *)m;
@@ -545,7 +558,7 @@ static void build_on_message(struct rpc_stream *s, const ProtobufCMessage *m, vo
 	else
 		n = choose_node(c, r->start->node, &err);
 	if (n != NULL) {
-		rpc_forward(s, ctl_agent(c, n), m);
+		rpc_forward(s, ctl_agent_channel(c, n), m);
 		return;
 	}
 	rpc_stream_set_ops(s, NULL, NULL);

@@ -67,7 +67,7 @@ int ctl_check_disk_space(const struct store *s, const struct rpc_method *m,
 
 /* images.c */
 /** The channel to the node's agent. The node must have an address and a port. */
-struct rpc_channel *ctl_agent(struct control *c, const Pb__Node *n);
+struct rpc_channel *ctl_agent_channel(struct control *c, const Pb__Node *n);
 void ctl_close_agents(struct control *c);
 /** Finds an image by full name, "repository@digest" or ID; returns NULL if no node has it. */
 const Pb__Image *ctl_find_image(const struct store *s, const char *name);
@@ -92,9 +92,9 @@ void ctl_on_image_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void 
 
 /* ask_nodes.c */
 /**
- * A request that is sent to all nodes' agents in parallel. The answers that arrive within wait_ms make up
- * the result. Once `reply` has been sent, both it and this struct are freed, so an enclosing struct must
- * have this one as its first member.
+ * A request that is sent to all nodes' agents in parallel. The answers that arrive within wait_ms
+ * make up the result. Once `reply` has been sent, both it and this struct are freed, so an
+ * enclosing struct must have this one as its first member.
  */
 struct ctl_ask {
 	const struct rpc_method *method; /* the method to call on the agents */
@@ -126,11 +126,15 @@ void ctl_on_net_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg
 /* net_plan.c: decides which node probes which port. Does no I/O. */
 /* The limit on the probes of all nodes together, so that the results fit in one message. */
 enum { CTL_PROBES_MAX = 80000 };
-/** Fills the ports and nodes of an empty reply. Each node's probes are listed, but have no results yet. */
+/**
+ * Fills the ports and nodes of an empty reply. Each node's probes are listed, but have no results
+ * yet.
+ */
 int ctl_plan_net_check(struct control *c, const Pb__NetCheckRequest *r, Pb__NetCheckReply *ret,
 		       struct sw_error *err) SW_MUST_CHECK;
 /** The request for the node with that index; the caller frees it. */
-Pb__ProbeRequest *ctl_probes_of(const struct store *s, const Pb__NetCheckReply *plan, size_t node);
+Pb__ProbeRequest *ctl_build_probe_request(const struct store *s, const Pb__NetCheckReply *plan,
+					  size_t node);
 
 /* cluster.c */
 /** The longest lifetime of any certificate issued so far. */
@@ -142,8 +146,8 @@ void ctl_on_volumes(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 /* objects.c */
 /** Returns SW_EPRECOND if a service mounts the volume of that name. */
-int ctl_refuse_mounted(const struct control *c, const char *volume,
-		       struct sw_error *err) SW_MUST_CHECK;
+int ctl_check_volume_unmounted(const struct control *c, const char *volume,
+			       struct sw_error *err) SW_MUST_CHECK;
 
 /* read.c */
 void ctl_on_cluster_get(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
@@ -151,14 +155,16 @@ void ctl_on_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void ctl_on_recover(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void ctl_on_backup(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void ctl_on_quorum(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
-/** Returns a copy of the object without its secret data and keys, which operators may not read back. */
+/**
+ * Returns a copy of the object without its secret data and keys, which operators may not read back.
+ */
 struct store_head *ctl_public_copy(Pb__Kind kind, const struct store_head *object);
 /**
  * Like ctl_public_copy, for the caller of a stream. Viewers don't get the URLs of webhooks either,
  * which often contain a token.
  */
-struct store_head *ctl_copy_for(const struct rpc_stream *s, Pb__Kind kind,
-				const struct store_head *object);
+struct store_head *ctl_copy_for_caller(const struct rpc_stream *s, Pb__Kind kind,
+				       const struct store_head *object);
 
 /* explain.c */
 void ctl_on_explain(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
@@ -183,8 +189,8 @@ int ctl_check_ports_free(const struct control *c, const struct store_tx *tx, uin
 int ctl_check_name(const char *kind_name, const char *name, struct sw_error *err) SW_MUST_CHECK;
 
 /* objects.c */
-int ctl_refuse_taken_name(const struct store_tx *tx, Pb__Kind kind, const char *name,
-			  struct sw_error *err) SW_MUST_CHECK;
+int ctl_check_name_available(const struct store_tx *tx, Pb__Kind kind, const char *name,
+			     struct sw_error *err) SW_MUST_CHECK;
 int ctl_remove_unused(struct control *c, struct store_tx *tx, Pb__Kind kind, const char *ref,
 		      ProtobufCMessage *reply, struct sw_error *err) SW_MUST_CHECK;
 
@@ -204,8 +210,8 @@ void ctl_retire_file(struct store_tx *tx, Pb__Kind kind, uint64_t id);
 
 /* stack_label.c: an object that is created individually belongs to the stack named in its label. */
 /**
- * Sets *ret to the stack of a new object with these labels, and creates that stack if necessary. *ret is 0
- * if the labels name no stack.
+ * Sets *ret to the stack of a new object with these labels, and creates that stack if necessary.
+ * *ret is 0 if the labels name no stack.
  */
 int ctl_join_stack(struct control *c, struct store_tx *tx, Pb__KeyValue *const *labels, size_t n,
 		   uint64_t *ret, struct sw_error *err) SW_MUST_CHECK;
@@ -216,8 +222,10 @@ int ctl_join_stack(struct control *c, struct store_tx *tx, Pb__KeyValue *const *
 void ctl_leave_stack(struct store_tx *tx, uint64_t stack);
 
 /* spelling.c */
-/** Where `next` differs from `old` only in order or notation, rewrites it to match `old`, so that no task
- * restarts. */
+/**
+ * Where `next` differs from `old` only in order or notation, rewrites it to match `old`, so that no
+ * task restarts.
+ */
 void ctl_keep_spelling(const Pb__ServiceSpec *old, Pb__ServiceSpec *next);
 
 /**
@@ -270,9 +278,9 @@ int ctl_find_named(const struct store_tx *tx, Pb__Kind kind, const char *name, u
 int ctl_find_service(struct control *c, const char *ref, const Pb__Service **ret,
 		     struct sw_error *err) SW_MUST_CHECK;
 /** A checked and resolved copy of the spec, which the caller frees. A NULL spec is refused. */
-int ctl_checked_copy(struct control *c, struct store_tx *tx, uint64_t self,
-		     const Pb__ServiceSpec *spec, Pb__ServiceSpec **ret,
-		     struct sw_error *err) SW_MUST_CHECK;
+int ctl_copy_checked_spec(struct control *c, struct store_tx *tx, uint64_t self,
+			  const Pb__ServiceSpec *spec, Pb__ServiceSpec **ret,
+			  struct sw_error *err) SW_MUST_CHECK;
 /** Returns the service's ID. */
 uint64_t ctl_create_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *takes_spec,
 			    uint64_t stack_id);

@@ -3,8 +3,9 @@
  * has any of its tasks (Peer.Logs). If a node can't be reached, the reader gets a notice with the
  * node's name, and the other logs continue. A slow reader pauses all streams: nothing is dropped.
  *
- * With --follow, the streams are kept up to date: when tasks or nodes change, or some time after a stream
- * broke, every node that lacks a stream gets one, which continues after the last line received.
+ * With --follow, the streams are kept up to date: when tasks or nodes change, or some time after a
+ * stream broke, every node that lacks a stream gets one, which continues after the last line
+ * received.
  */
 #include "manager/control/internal.h"
 
@@ -282,7 +283,10 @@ static void count_tasks(struct log_reader *r)
 		count_service_tasks(r, s->id);
 }
 
-/* Gives up on a node that is down, because its connection may stay open without delivering anything. */
+/*
+ * Gives up on a node that is down, because its connection may stay open without delivering
+ * anything.
+ */
 static void abandon_source(struct source *src)
 {
 	if (src->stream != NULL) {

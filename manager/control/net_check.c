@@ -9,8 +9,11 @@
 #include "proto/probe.h"
 #include "proto/probe.pb-c.h"
 
-/* An agent runs up to PROBE_CONCURRENT_MAX probes at once, each for at most a second. It answers a
- * second before the deadline with the results it has; the rest of the margin allows for slow machines. */
+/*
+ * An agent runs up to PROBE_CONCURRENT_MAX probes at once, each for at most a second. It answers a
+ * second before the deadline with the results it has; the rest of the margin allows for slow
+ * machines.
+ */
 enum { MARGIN_MS = 3000 };
 
 static const struct rpc_method probe_method = {
@@ -23,7 +26,8 @@ static const struct rpc_method probe_method = {
 static ProtobufCMessage *build_probe_request(struct ctl_ask *a, size_t index, const Pb__Node *n)
 {
 	(void)n;
-	return &ctl_probes_of(a->control->env.store, (const Pb__NetCheckReply *)a->reply, index)
+	return &ctl_build_probe_request(a->control->env.store, (const Pb__NetCheckReply *)a->reply,
+					index)
 			->base;
 }
 

@@ -1,7 +1,8 @@
 /*
- * Decides which node probes which published port: each node probes its own ports, and those of the next node
- * in order of IDs. So every port is tried on every node, both locally and over the network, with two probes
- * per node, regardless of the cluster's size. A node that is down neither probes nor is probed.
+ * Decides which node probes which published port: each node probes its own ports, and those of the
+ * next node in order of IDs. So every port is tried on every node, both locally and over the
+ * network, with two probes per node, regardless of the cluster's size. A node that is down neither
+ * probes nor is probed.
  */
 #include "manager/control/internal.h"
 
@@ -301,7 +302,8 @@ int ctl_plan_net_check(struct control *c, const Pb__NetCheckRequest *r, Pb__NetC
 	return rc;
 }
 
-Pb__ProbeRequest *ctl_probes_of(const struct store *s, const Pb__NetCheckReply *plan, size_t node)
+Pb__ProbeRequest *ctl_build_probe_request(const struct store *s, const Pb__NetCheckReply *plan,
+					  size_t node)
 {
 	const Pb__NetCheckNode *from = plan->nodes[node];
 	Pb__ProbeRequest *r = sw_new(Pb__ProbeRequest);

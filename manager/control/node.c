@@ -80,8 +80,8 @@ static void revoke_certificate(struct control *c, struct store_tx *tx, uint64_t 
 }
 
 /*
- * Forgets the volumes on a node that is being removed, so that tasks stop waiting for them. Unless `force`
- * is set, fails if services still use any of them.
+ * Forgets the volumes on a node that is being removed, so that tasks stop waiting for them. Unless
+ * `force` is set, fails if services still use any of them.
  */
 static int remove_volume_copies(struct control *c, struct store_tx *tx, const Pb__Node *n,
 				bool force, struct sw_error *err)
@@ -193,8 +193,8 @@ int ctl_build_join_token_get(struct control *c, struct store_tx *tx, const Proto
 }
 
 /*
- * Removes the operator if its certificate predates the last CA rotation, so that a new one can be issued.
- * Returns whether it did.
+ * Removes the operator if its certificate predates the last CA rotation, so that a new one can be
+ * issued. Returns whether it did.
  */
 static bool drop_outdated_operator(struct store_tx *tx, const Pb__Cluster *cluster, uint64_t id)
 {

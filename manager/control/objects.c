@@ -9,8 +9,8 @@
 #include "base/str.h"
 #include "proto/msg.h"
 
-int ctl_refuse_taken_name(const struct store_tx *tx, Pb__Kind kind, const char *name,
-			  struct sw_error *err)
+int ctl_check_name_available(const struct store_tx *tx, Pb__Kind kind, const char *name,
+			     struct sw_error *err)
 {
 	const void *object;
 	uint64_t id;
@@ -55,8 +55,8 @@ static const Pb__Service *find_using_service(const struct store *s, uint64_t id)
 }
 
 /*
- * If tasks that are being stopped still use the object, it is retired now and removed once they have stopped
- * (orch/stacks.c).
+ * If tasks that are being stopped still use the object, it is retired now and removed once they
+ * have stopped (orch/stacks.c).
  */
 int ctl_remove_unused(struct control *c, struct store_tx *tx, Pb__Kind kind, const char *ref,
 		      ProtobufCMessage *reply, struct sw_error *err)
@@ -95,7 +95,7 @@ int ctl_build_network_create(struct control *c, struct store_tx *tx, const Proto
 	if (sw_streq(spec->name, "host") || sw_streq(spec->name, "none"))
 		return sw_fail(err, SW_EINVAL, "network name %s is predefined", spec->name);
 	if ((rc = ctl_check_name("network", spec->name, err)) != 0 ||
-	    (rc = ctl_refuse_taken_name(tx, PB__KIND__KIND_NETWORK, spec->name, err)) != 0 ||
+	    (rc = ctl_check_name_available(tx, PB__KIND__KIND_NETWORK, spec->name, err)) != 0 ||
 	    (rc = alloc_check_network(leader_alloc(c->env.leader), tx, spec, err)) != 0 ||
 	    (rc = ctl_join_stack(c, tx, spec->labels, spec->n_labels, &stack, err)) != 0)
 		return rc;
@@ -125,7 +125,7 @@ int ctl_build_volume_create(struct control *c, struct store_tx *tx, const Protob
 	if (spec == NULL)
 		return sw_fail(err, SW_EINVAL, "the request has no spec");
 	if ((rc = ctl_check_name("volume", spec->name, err)) != 0 ||
-	    (rc = ctl_refuse_taken_name(tx, PB__KIND__KIND_VOLUME, spec->name, err)) != 0)
+	    (rc = ctl_check_name_available(tx, PB__KIND__KIND_VOLUME, spec->name, err)) != 0)
 		return rc;
 	if (spec->driver[0] != 0 && !sw_streq(spec->driver, "local"))
 		return sw_fail(
@@ -153,7 +153,7 @@ static bool mounts_volume(const Pb__Revision *r, const char *name)
 	return false;
 }
 
-int ctl_refuse_mounted(const struct control *c, const char *volume, struct sw_error *err)
+int ctl_check_volume_unmounted(const struct control *c, const char *volume, struct sw_error *err)
 {
 	struct store_iter it = {0};
 
@@ -212,7 +212,7 @@ int ctl_build_volume_remove(struct control *c, struct store_tx *tx, const Protob
 	const char *name = rc == 0 ? store_name_of(PB__KIND__KIND_VOLUME, head) : ref;
 
 	if (rc == 0 || rc == SW_ENOTFOUND) {
-		int refused = ctl_refuse_mounted(c, name, err);
+		int refused = ctl_check_volume_unmounted(c, name, err);
 
 		if (refused != 0)
 			return refused;

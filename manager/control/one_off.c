@@ -1,7 +1,8 @@
 /*
- * One-off tasks, which are either derived from a service (`stack run`) or have their own spec (`run`). Each
- * is a job with one task that is not retried. orch/jobs.c removes it an hour after it ends
- * (Service.one_off). A plain container is created here too, but is never removed automatically.
+ * One-off tasks, which are either derived from a service (`stack run`) or have their own spec
+ * (`run`). Each is a job with one task that is not retried. orch/jobs.c removes it an hour after it
+ * ends (Service.one_off). A plain container is created here too, but is never removed
+ * automatically.
  */
 #include "manager/control/internal.h"
 
@@ -27,8 +28,8 @@ static void make_one_off(Pb__ServiceSpec *s)
 }
 
 /*
- * The task runs alongside the service, with the service's files and networks, but without its name and
- * ports.
+ * The task runs alongside the service, with the service's files and networks, but without its name
+ * and ports.
  */
 static Pb__ServiceSpec *derive_spec(const Pb__ServiceSpec *source, const Pb__ServiceRunRequest *r,
 				    uint64_t id)
@@ -111,7 +112,7 @@ static int one_off_from_spec(struct control *c, struct store_tx *tx,
 	s = copy_with_default_name(requested, ctl_new_id(c));
 	if (s->task->plain == NULL)
 		make_one_off(s);
-	rc = ctl_checked_copy(c, tx, 0, s, ret, err);
+	rc = ctl_copy_checked_spec(c, tx, 0, s, ret, err);
 	msg_free(&s->base);
 	return rc == 0 ? check_attachable(tx, *ret, err) : rc;
 }
@@ -126,7 +127,7 @@ int ctl_build_service_run(struct control *c, struct store_tx *tx, const Protobuf
 				 : one_off_from_service(c, r, &spec, &stack, err);
 
 	if (rc == 0)
-		rc = ctl_refuse_taken_name(tx, PB__KIND__KIND_SERVICE, spec->name, err);
+		rc = ctl_check_name_available(tx, PB__KIND__KIND_SERVICE, spec->name, err);
 	if (rc != 0) {
 		msg_free(spec != NULL ? &spec->base : NULL);
 		return rc;

@@ -1,7 +1,7 @@
 /*
- * Control.Overview: sends each reader a picture of the cluster every second (manager/overview/overview.h).
- * Any manager can serve it, and it uses no memory while there are no readers. A slow reader misses pictures,
- * so its queue does not grow.
+ * Control.Overview: sends each reader a picture of the cluster every second
+ * (manager/overview/overview.h). Any manager can serve it, and it uses no memory while there are no
+ * readers. A slow reader misses pictures, so its queue does not grow.
  */
 #include "manager/overview/overview.h"
 #include "manager/control/internal.h"

@@ -52,8 +52,8 @@ struct store_head *ctl_public_copy(Pb__Kind kind, const struct store_head *head)
 	return copy;
 }
 
-struct store_head *ctl_copy_for(const struct rpc_stream *s, Pb__Kind kind,
-				const struct store_head *head)
+struct store_head *ctl_copy_for_caller(const struct rpc_stream *s, Pb__Kind kind,
+				       const struct store_head *head)
 {
 	struct store_head *copy = ctl_public_copy(kind, head);
 	Pb__Cluster *cluster = (Pb__Cluster *)copy;
@@ -69,7 +69,7 @@ struct store_head *ctl_copy_for(const struct rpc_stream *s, Pb__Kind kind,
 static void add_outdated_nodes(const struct store *st, Pb__ClusterReply *r)
 {
 	struct store_iter it = {0};
-	uint32_t limit = upgrade_limit(st);
+	uint32_t limit = upgrade_highest_level(st);
 
 	for (const struct store_head *head;
 	     (head = store_next(st, PB__KIND__KIND_NODE, &it)) != NULL;) {
@@ -101,7 +101,7 @@ void ctl_on_cluster_get(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 		fail_read(s, &err);
 		return;
 	}
-	copy = ctl_copy_for(s, PB__KIND__KIND_CLUSTER, (const struct store_head *)cluster);
+	copy = ctl_copy_for_caller(s, PB__KIND__KIND_CLUSTER, (const struct store_head *)cluster);
 	r.cluster = (Pb__Cluster *)copy;
 	r.self_id = c->env.self_node;
 	r.n_managers = c->env.managers(c->env.arg, statuses, SW_COUNT(statuses));
@@ -207,7 +207,7 @@ static void fill_page(struct list *l, Pb__ListReply *page)
 		}
 		if (head->id <= l->last_id || !is_listed(l->control->env.store, l->request, head))
 			continue;
-		struct store_head *copy = ctl_copy_for(l->stream, l->request->kind, head);
+		struct store_head *copy = ctl_copy_for_caller(l->stream, l->request->kind, head);
 		ProtobufCBinaryData packed = {0};
 
 		packed.len = msg_pack(&copy->base, &packed.data);
@@ -278,7 +278,7 @@ static void reply_with_object(struct control *c, struct rpc_stream *s, const Pb_
 		fail_read(s, &err);
 		return;
 	}
-	copy = ctl_copy_for(s, r->kind, head);
+	copy = ctl_copy_for_caller(s, r->kind, head);
 	packed.len = msg_pack(&copy->base, &packed.data);
 	msg_free(&copy->base);
 	page.objects = &packed;

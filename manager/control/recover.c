@@ -1,5 +1,7 @@
-/* Handles the loss of the managers' majority: reports which managers are missing, and recovers without
- * them. */
+/*
+ * Handles the loss of the managers' majority: reports which managers are missing, and recovers
+ * without them.
+ */
 #include "manager/control/internal.h"
 
 #include "base/str.h"

@@ -1,9 +1,10 @@
 /*
- * Control.ImageResolve: finds the digest that a tag refers to now. Services are created with that digest, so
- * that every node runs the same image even if the tag moves later.
+ * Control.ImageResolve: finds the digest that a tag refers to now. Services are created with that
+ * digest, so that every node runs the same image even if the tag moves later.
  *
- * An image that was built or loaded in the cluster and never pushed takes precedence over a registry's image
- * of the same name, which could belong to a stranger. The reply includes a warning if both exist.
+ * An image that was built or loaded in the cluster and never pushed takes precedence over a
+ * registry's image of the same name, which could belong to a stranger. The reply includes a warning
+ * if both exist.
  */
 #include "manager/control/internal.h"
 
@@ -41,9 +42,9 @@ struct lookup {
 };
 
 /*
- * The digest that identifies an image's content to every node: the manifest's digest, or the configuration's
- * digest if the image was loaded without a manifest. The same applies if only a worker has reported the
- * manifest's digest, since that could be the digest of an image of its own.
+ * The digest that identifies an image's content to every node: the manifest's digest, or the
+ * configuration's digest if the image was loaded without a manifest. The same applies if only a
+ * worker has reported the manifest's digest, since that could be the digest of an image of its own.
  */
 static const char *digest_of(const Pb__Image *image)
 {

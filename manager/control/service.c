@@ -139,7 +139,10 @@ enum rollout {
 	ROLLOUT_TASKS,
 };
 
-/* Copies the spec without its placement, and without its pull policy, which does not affect running tasks. */
+/*
+ * Copies the spec without its placement, and without its pull policy, which does not affect running
+ * tasks.
+ */
 static Pb__TaskSpec *without_placement(const Pb__TaskSpec *t)
 {
 	Pb__TaskSpec *copy = msg_clone_of(Pb__TaskSpec, t);
@@ -185,8 +188,10 @@ static uint64_t new_revision(struct control *c, struct store_tx *tx, uint64_t se
 	return r->id;
 }
 
-/* Saves the current version as the rollback target. During an update, the target remains the version from before
- * that update. Takes ownership of s->spec. */
+/*
+ * Saves the current version as the rollback target. During an update, the target remains the
+ * version from before that update. Takes ownership of s->spec.
+ */
 static void save_rollback_target(Pb__Service *s, const Pb__ServiceSpec *next)
 {
 	bool rolling = s->update != NULL && s->update->state == PB__UPDATE_STATE__UPDATE_RUNNING;
@@ -245,8 +250,8 @@ static bool same_schedule(const Pb__ServiceSpec *a, const Pb__ServiceSpec *b)
 }
 
 /*
- * Returns the previous revision if `spec` reverts an unfinished update to it, and NULL otherwise. The tasks
- * that the update has not reached keep running.
+ * Returns the previous revision if `spec` reverts an unfinished update to it, and NULL otherwise.
+ * The tasks that the update has not reached keep running.
  */
 static const Pb__Revision *find_reverted_revision(const struct store_tx *tx, const Pb__Service *s,
 						  const Pb__ServiceSpec *spec)
@@ -417,8 +422,8 @@ static int refuse_plain_container(const Pb__Service *s, struct sw_error *err)
 		       s->spec->name);
 }
 
-int ctl_checked_copy(struct control *c, struct store_tx *tx, uint64_t self,
-		     const Pb__ServiceSpec *spec, Pb__ServiceSpec **ret, struct sw_error *err)
+int ctl_copy_checked_spec(struct control *c, struct store_tx *tx, uint64_t self,
+			  const Pb__ServiceSpec *spec, Pb__ServiceSpec **ret, struct sw_error *err)
 {
 	Pb__ServiceSpec *copy;
 	int rc = spec == NULL ? sw_fail(err, SW_EINVAL, "the request has no spec")
@@ -457,11 +462,11 @@ int ctl_build_service_create(struct control *c, struct store_tx *tx, const Proto
 	const Pb__ServiceCreateRequest *r = (const Pb__ServiceCreateRequest *)m;
 	uint64_t stack = 0;
 	Pb__ServiceSpec *spec;
-	int rc = ctl_checked_copy(c, tx, 0, r->spec, &spec, err);
+	int rc = ctl_copy_checked_spec(c, tx, 0, r->spec, &spec, err);
 
 	if (rc != 0)
 		return rc;
-	rc = ctl_refuse_taken_name(tx, PB__KIND__KIND_SERVICE, spec->name, err);
+	rc = ctl_check_name_available(tx, PB__KIND__KIND_SERVICE, spec->name, err);
 	if (rc == 0)
 		rc = ctl_join_stack(c, tx, spec->labels, spec->n_labels, &stack, err);
 	if (rc != 0) {
@@ -523,7 +528,7 @@ int ctl_build_service_update(struct control *c, struct store_tx *tx, const Proto
 	id_reply->id = old->id;
 	if (r->rollback)
 		return roll_back(c, tx, old, err);
-	rc = ctl_checked_copy(c, tx, old->id, r->spec, &spec, err);
+	rc = ctl_copy_checked_spec(c, tx, old->id, r->spec, &spec, err);
 	if (rc != 0)
 		return rc;
 	if (!sw_streq(spec->name, old->spec->name)) {

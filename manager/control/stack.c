@@ -1,7 +1,7 @@
 /*
- * Stacks: one call creates and updates everything in a stack file as a single transaction. Existing networks
- * stay as they are (Docker's rule). Secrets and configs with new content become new objects, so that only the
- * services that use them get a new revision.
+ * Stacks: one call creates and updates everything in a stack file as a single transaction. Existing
+ * networks stay as they are (Docker's rule). Secrets and configs with new content become new
+ * objects, so that only the services that use them get a new revision.
  */
 #include "manager/control/internal.h"
 
@@ -407,8 +407,8 @@ static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackSp
 }
 
 /*
- * Returns a digest of the state on which a plan is based: the stack's generation and its services' specs.
- * The digest is never 0.
+ * Returns a digest of the state on which a plan is based: the stack's generation and its services'
+ * specs. The digest is never 0.
  */
 static uint64_t plan_basis(const struct store *st, const char *name)
 {

@@ -1,6 +1,7 @@
 /*
- * Docker's clients create and remove the objects of a stack one by one, and know the stack only as a label.
- * The stack's row is created with the first such object, at generation 0, and is removed with the last.
+ * Docker's clients create and remove the objects of a stack one by one, and know the stack only as
+ * a label. The stack's row is created with the first such object, at generation 0, and is removed
+ * with the last.
  *
  * ctl_join_stack and ctl_leave_stack edit the row even if nothing in it changes. Concurrent writes
  * to a stack therefore conflict and are retried, so that no object joins a stack that another write

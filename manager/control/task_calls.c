@@ -1,7 +1,8 @@
 /*
- * Forwards calls that address a task (exec, copy and port forwarding). The first message names the task and
- * its node. All further messages are relayed between the operator and that node's agent. This file only
- * decides whether the node can be reached; the agent decides whether the task is running.
+ * Forwards calls that address a task (exec, copy and port forwarding). The first message names the
+ * task and its node. All further messages are relayed between the operator and that node's agent.
+ * This file only decides whether the node can be reached; the agent decides whether the task is
+ * running.
  */
 #include "manager/control/internal.h"
 
@@ -59,7 +60,7 @@ struct rpc_channel *control_agent(struct control *c, uint64_t node, struct sw_er
 		 *n->description->address == 0)
 		sw_fail(err, SW_EPRECOND, "can't be reached: its agent runs without a peer port");
 	else
-		return ctl_agent(c, n);
+		return ctl_agent_channel(c, n);
 	return NULL;
 }
 

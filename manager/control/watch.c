@@ -1,6 +1,7 @@
 /*
- * Control.Watch: sends changes to each watching stream as they are applied. If a reader is too slow, its stream
- * ends with "read again", because the queue is bounded and no change may be dropped silently.
+ * Control.Watch: sends changes to each watching stream as they are applied. If a reader is too
+ * slow, its stream ends with "read again", because the queue is bounded and no change may be
+ * dropped silently.
  *
  * A snapshot is sent in pages, as fast as the reader consumes them. Meanwhile, changes are sent
  * only for the objects that the snapshot has already covered, so the reader has a consistent state
@@ -20,8 +21,8 @@ struct watch {
 	struct rpc_stream *stream;
 	Pb__WatchRequest *request;
 	/*
-	 * The last object that the snapshot has covered. The kind is STORE_KIND_NR once the snapshot is
-	 * complete.
+	 * The last object that the snapshot has covered. The kind is STORE_KIND_NR once the
+	 * snapshot is complete.
 	 */
 	Pb__Kind cursor_kind;
 	uint64_t cursor_id;
@@ -104,7 +105,7 @@ static bool send_event(struct watch *w, Pb__Kind kind, Pb__WatchEvent__Action ac
 	if (action == PB__WATCH_EVENT__ACTION__SYNC)
 		e.time_ms = w->control->env.proposer.wall_ms(w->control->env.proposer.arg);
 	if (head != NULL) {
-		struct store_head *copy = ctl_copy_for(w->stream, kind, head);
+		struct store_head *copy = ctl_copy_for_caller(w->stream, kind, head);
 
 		e.id = head->id;
 		e.object.len = msg_pack(&copy->base, &e.object.data);

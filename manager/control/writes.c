@@ -1,8 +1,8 @@
 /*
- * Executes writes: builds a transaction from the current state, proposes it and replies. After a conflict,
- * the transaction is built again. If `build` returns SW_EUNAVAIL, the write waits for the next change. A
- * write that must not overlap with others (exclusive.c) waits until those in flight have ended, and delays
- * later ones. A waiting write is dropped when its stream ends.
+ * Executes writes: builds a transaction from the current state, proposes it and replies. After a
+ * conflict, the transaction is built again. If `build` returns SW_EUNAVAIL, the write waits for the
+ * next change. A write that must not overlap with others (exclusive.c) waits until those in flight
+ * have ended, and delays later ones. A waiting write is dropped when its stream ends.
  */
 #include "manager/control/internal.h"
 

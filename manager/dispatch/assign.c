@@ -38,7 +38,7 @@ static void session_free(struct session *s)
 	omap_fini(&s->dirty);
 	omap_fini(&s->sent);
 	omap_fini(&s->revisions);
-	omap_fini(&s->gone_networks);
+	omap_fini(&s->networks_to_remove);
 	omap_fini(&s->logins);
 	free(s);
 }
@@ -63,7 +63,7 @@ void session_ref_network(struct session *s, uint64_t id)
 		use->full = true;
 		omap_set(&s->networks, omap_id(id), use);
 		omap_set(&s->owner->users, omap_pair(id, s->node), s);
-		omap_remove(&s->gone_networks, omap_id(id));
+		omap_remove(&s->networks_to_remove, omap_id(id));
 		session_wake(s);
 	}
 	use->tasks++;
@@ -77,7 +77,7 @@ void session_unref_network(struct session *s, uint64_t id)
 		return;
 	omap_remove(&s->networks, omap_id(id));
 	omap_remove(&s->owner->users, omap_pair(id, s->node));
-	omap_set(&s->gone_networks, omap_id(id), s);
+	omap_set(&s->networks_to_remove, omap_id(id), s);
 	net_use_free(use);
 }
 
@@ -140,7 +140,10 @@ uint64_t assign_next_node(const struct assign *a, uint64_t after)
 
 /* ---- events ---- */
 
-/* Whether the task's stop is held back until the leader learns that no other node uses its endpoint. */
+/*
+ * Whether the task's stop is held back until the leader learns that no other node uses its
+ * endpoint.
+ */
 static bool is_held(const Pb__Task *t)
 {
 	return t->desired > PB__TASK_STATE__TASK_RUNNING && !t->released &&
@@ -282,7 +285,8 @@ void assign_free(struct assign *a)
 	free(a);
 }
 
-void assign_on_wake(struct assign *a, void (*on_wake)(void *arg, uint64_t node), void *arg)
+void assign_set_wake_callback(struct assign *a, void (*on_wake)(void *arg, uint64_t node),
+			      void *arg)
 {
 	a->on_wake = on_wake;
 	a->arg = arg;
@@ -363,9 +367,11 @@ static void revision_unref(struct session *s, uint64_t id)
 		omap_remove(&s->revisions, omap_id(id));
 }
 
-/* A task that ended before the agent learned of it is still listed, so that the agent does not delete its
- * leftovers. It holds no reference to its revision, because an agent keeps nothing for a task that it does not
- * know. */
+/*
+ * A task that ended before the agent learned of it is still listed, so that the agent does not
+ * delete its leftovers. It holds no reference to its revision, because an agent keeps nothing for a
+ * task that it does not know.
+ */
 static void add_task(struct session *s, Pb__Assignments *m, const Pb__Task *t)
 {
 	const struct store *st = s->owner->store;
@@ -437,15 +443,15 @@ static void flush_networks(struct session *s, Pb__Assignments *m)
 	for (struct net_use *use; endpoints < MAX_ENDPOINTS && (use = omap_next(&it)) != NULL;) {
 		if (!net_use_is_dirty(use))
 			continue;
-		Pb__NetworkView *v = view_of(s, it.key.a, use);
+		Pb__NetworkView *v = build_network_view(s, it.key.a, use);
 
 		endpoints += v->n_endpoints;
 		msg_add(&m->networks, &m->n_networks, v);
 	}
-	it = omap_begin(&s->gone_networks);
+	it = omap_begin(&s->networks_to_remove);
 	while (omap_next(&it) != NULL)
 		add_id(&m->removed_networks, &m->n_removed_networks, it.key.a);
-	omap_fini(&s->gone_networks);
+	omap_fini(&s->networks_to_remove);
 }
 
 void assign_confirm(struct assign *a, uint64_t node, uint64_t index)
@@ -500,7 +506,7 @@ void assign_ack(struct assign *a, uint64_t node, uint64_t network, uint64_t vers
 		use->acked = version;
 }
 
-uint64_t assign_applied(const struct assign *a, uint64_t node)
+uint64_t assign_applied_index(const struct assign *a, uint64_t node)
 {
 	struct session *s = session_of(a, node);
 	uint64_t index = store_index(a->store);

@@ -24,13 +24,14 @@ void assign_free(struct assign *a);
  * Calls `on_wake` when a session has something to send, and not again until assign_next has
  * returned NULL.
  */
-void assign_on_wake(struct assign *a, void (*on_wake)(void *arg, uint64_t node), void *arg);
+void assign_set_wake_callback(struct assign *a, void (*on_wake)(void *arg, uint64_t node),
+			      void *arg);
 
 /**
- * assign_attach starts a session for a node's agent, beginning with a snapshot. `seen` is the newest state that
- * the agent has received, as in Assignments.version. The agent is sent nothing until this manager's store
- * has reached that state. With an older state, the agent would stop tasks that are newer, and send
- * connections to tasks that have been released.
+ * assign_attach starts a session for a node's agent, beginning with a snapshot. `seen` is the
+ * newest state that the agent has received, as in Assignments.version. The agent is sent nothing
+ * until this manager's store has reached that state. With an older state, the agent would stop
+ * tasks that are newer, and send connections to tasks that have been released.
  *
  * An agent that does not know its version (because it or its host has just started) passes
  * ASSIGN_SEEN_UNKNOWN. It is sent nothing until assign_confirm has supplied the leader's index.
@@ -63,4 +64,4 @@ void assign_ack(struct assign *a, uint64_t node, uint64_t network, uint64_t vers
  * index if the node has acknowledged everything. A task that began to drain at that index or
  * earlier gets no new connections from that node.
  */
-uint64_t assign_applied(const struct assign *a, uint64_t node);
+uint64_t assign_applied_index(const struct assign *a, uint64_t node);

@@ -24,7 +24,7 @@ struct session {
 	struct omap revisions; /* (revision, 0) -> how many sent tasks use it */
 	struct omap logins;    /* (registry, 0): credentials to be sent */
 	struct omap networks;  /* (network, 0) -> struct net_use */
-	struct omap gone_networks; /* (network, 0): networks to be removed */
+	struct omap networks_to_remove; /* (network, 0): networks to be removed */
 };
 
 struct assign {
@@ -58,4 +58,4 @@ void views_node_changed(struct assign *a, const Pb__Node *old, const Pb__Node *n
 void views_network_changed(struct assign *a, uint64_t id);
 bool net_use_is_dirty(const struct net_use *use);
 void net_use_free(struct net_use *use);
-Pb__NetworkView *view_of(struct session *s, uint64_t id, struct net_use *use);
+Pb__NetworkView *build_network_view(struct session *s, uint64_t id, struct net_use *use);

@@ -20,11 +20,16 @@ enum { ALIVE_FLUSH_MS = 250, BEHIND_MS = 3000, ISOLATED_MS = 10000 };
  * states.
  */
 enum { EMPTY_REPORT_MS = 1000 };
-/* Larger assignments are split into parts of this size, so that other messages can be sent between them. */
+/*
+ * Larger assignments are split into parts of this size, so that other messages can be sent between
+ * them.
+ */
 enum { PART_BYTES = 1 << 20 };
 /* Statuses kept for each node: enough for a thousand tasks with their history. */
 enum { MAX_STATUSES = 20000 };
-/* Limits of one report to the leader. They do not apply to heartbeats, which are always included. */
+/*
+ * Limits of one report to the leader. They do not apply to heartbeats, which are always included.
+ */
 enum { BATCH_ROWS = 2000, BATCH_BYTES = 1 << 20 };
 
 struct task_report { /* a task, as last reported by its agent */
@@ -160,8 +165,11 @@ static void send_part(struct session *s)
 		wipe_packed(s);
 }
 
-/* Sends one message at a time: changes that happen while a message is queued are merged into the next one.
- * assign_next must be called after each message, because `on_wake` is not called again until then. */
+/*
+ * Sends one message at a time: changes that happen while a message is queued are merged into the
+ * next one. assign_next must be called after each message, because `on_wake` is not called again
+ * until then.
+ */
 static void send_assignments(struct session *s)
 {
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
@@ -238,7 +246,7 @@ static Pb__NodeReport *build_node_report(struct session *s, struct budget *budge
 
 	pb__node_report__init(r);
 	r->node_id = s->node;
-	r->applied = assign_applied(s->dispatch->assign, s->node);
+	r->applied = assign_applied_index(s->dispatch->assign, s->node);
 	if (!s->description_sent && s->description != NULL) {
 		complete = spend_budget(budget, &s->description->base);
 		if (complete)
@@ -386,9 +394,9 @@ static void check_lagging_sessions(struct dispatch *d)
 }
 
 /*
- * Ends the sessions if this manager can't reach a leader, because the other managers may have one. If they
- * have rotated the CA meanwhile, this manager can't rejoin them until its own agent has asked one of them
- * for a new certificate.
+ * Ends the sessions if this manager can't reach a leader, because the other managers may have one.
+ * If they have rotated the CA meanwhile, this manager can't rejoin them until its own agent has
+ * asked one of them for a new certificate.
  */
 static void end_sessions_if_isolated(struct dispatch *d)
 {
@@ -670,7 +678,7 @@ struct dispatch *dispatch_new(const struct dispatch_env *env)
 
 	d->env = *env;
 	d->assign = assign_new(env->store);
-	assign_on_wake(d->assign, dispatch_on_wake, d);
+	assign_set_wake_callback(d->assign, dispatch_on_wake, d);
 	sw_later_init(&d->flush, env->loop, &d->closer, dispatch_on_flush);
 	sw_timer_init(&d->heartbeat_timer, env->loop, &d->closer, dispatch_on_heartbeat_timer);
 	sw_timer_set(&d->heartbeat_timer, ALIVE_FLUSH_MS);

@@ -2,8 +2,8 @@
  * Runs the agents' sessions on this manager, sending assignments and receiving reports. assign.h
  * decides what to send.
  *
- * Each session remembers the last reported status of each task, so that agents need not repeat anything for a
- * new leader: dispatch_resend_reports sends everything again.
+ * Each session remembers the last reported status of each task, so that agents need not repeat
+ * anything for a new leader: dispatch_resend_reports sends everything again.
  */
 #pragma once
 

@@ -1,6 +1,6 @@
 /**
- * Checks agents' reports before they are stored: their size, and whether they match the cluster's state.
- * An agent's host may be under an attacker's control.
+ * Checks agents' reports before they are stored: their size, and whether they match the cluster's
+ * state. An agent's host may be under an attacker's control.
  */
 #pragma once
 

@@ -1,8 +1,9 @@
 /*
- * Builds the network views that sessions send to agents: endpoints, services with virtual addresses, and nodes.
+ * Builds the network views that sessions send to agents: endpoints, services with virtual
+ * addresses, and nodes.
  *
- * The ingress network is a network like any other, except that every session uses it and that its members are
- * the tasks of services that publish a port on every node.
+ * The ingress network is a network like any other, except that every session uses it and that its
+ * members are the tasks of services that publish a port on every node.
  */
 #include "manager/dispatch/assign_internal.h"
 
@@ -143,7 +144,10 @@ void views_task_changed(struct assign *a, const Pb__Task *old, const Pb__Task *n
 {
 	if (same_task_view(old, next))
 		return;
-	/* A placed task never changes its node. Only a task that was a member has endpoints to withdraw. */
+	/*
+	 * A placed task never changes its node. Only a task that was a member has endpoints to
+	 * withdraw.
+	 */
 	for_each_network(a, next != NULL ? next : old, mark_endpoint);
 	if (next != NULL && task_uses_networks(next))
 		for_each_network(a, next, index_member);
@@ -327,7 +331,9 @@ void views_index(struct assign *a)
 
 /* ---- messages ---- */
 
-/* Accepts only one spelling of each address, because the leader finds conflicts by comparing text. */
+/*
+ * Accepts only one spelling of each address, because the leader finds conflicts by comparing text.
+ */
 static uint32_t parse_ipv4(const char *s)
 {
 	struct in_addr in;
@@ -509,7 +515,7 @@ static Pb__Network *ingress_network(void)
 	return n;
 }
 
-Pb__NetworkView *view_of(struct session *s, uint64_t id, struct net_use *use)
+Pb__NetworkView *build_network_view(struct session *s, uint64_t id, struct net_use *use)
 {
 	const struct assign *a = s->owner;
 	const Pb__Cluster *c = store_cluster(a->store);

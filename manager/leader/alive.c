@@ -49,8 +49,8 @@ static uint64_t listening_time_at(const struct alive *a, uint64_t mono_ms)
 }
 
 /*
- * Restarts every node's grace period when the heartbeat interval is shortened, so that nodes still using the
- * old interval don't count as late.
+ * Restarts every node's grace period when the heartbeat interval is shortened, so that nodes still
+ * using the old interval don't count as late.
  */
 static void extend_grace(struct alive *a)
 {
@@ -104,7 +104,7 @@ void alive_begin(struct alive *a, uint64_t mono_ms)
 			reset_contact(a, head->id);
 }
 
-void alive_was_leaderless(struct alive *a)
+void alive_allow_reconnect_time(struct alive *a)
 {
 	a->reconnect_deadline_ms = a->listened_ms + ALIVE_RETURN_MS;
 }
@@ -118,7 +118,7 @@ void alive_end(struct alive *a)
 	omap_fini(&a->contacts);
 }
 
-void alive_heard(struct alive *a, uint64_t node)
+void alive_record_heartbeat(struct alive *a, uint64_t node)
 {
 	struct contact *c = reset_contact(a, node);
 
@@ -127,7 +127,7 @@ void alive_heard(struct alive *a, uint64_t node)
 	c->heard = true;
 }
 
-void alive_refused(struct alive *a, uint64_t node)
+void alive_record_refusal(struct alive *a, uint64_t node)
 {
 	struct contact *c = omap_get(&a->contacts, omap_id(node));
 
@@ -142,7 +142,7 @@ bool alive_is_host_refusing(const struct alive *a, uint64_t node)
 	return c != NULL && c->refused_ms != 0;
 }
 
-void alive_removed(struct alive *a, uint64_t node)
+void alive_forget_node(struct alive *a, uint64_t node)
 {
 	free(omap_remove(&a->contacts, omap_id(node)));
 }

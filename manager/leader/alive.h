@@ -21,7 +21,9 @@ enum {
 	/* how long a new leader waits for nodes while others are still arriving */
 	ALIVE_GATHER_MS = 60000,
 	ALIVE_RESTART_MS = 60000, /* enough for a package upgrade or a slow start */
-	/* how long agents may need to reconnect, as they back off and may try dead managers first */
+	/*
+	 * how long agents may need to reconnect, as they back off and may try dead managers first
+	 */
 	ALIVE_RETURN_MS = 30000,
 };
 
@@ -29,26 +31,29 @@ struct alive *alive_new(const struct store *s);
 void alive_free(struct alive *a);
 
 /**
- * Call this when this manager becomes the leader. Every ready node counts as alive, though it has not been
- * heard from yet.
+ * Call this when this manager becomes the leader. Every ready node counts as alive, though it has
+ * not been heard from yet.
  */
 void alive_begin(struct alive *a, uint64_t mono_ms);
 /**
  * Gives agents ALIVE_RETURN_MS to reconnect. Call this after alive_begin if there has been no
  * leader for some time.
  */
-void alive_was_leaderless(struct alive *a);
+void alive_allow_reconnect_time(struct alive *a);
 /** Forgets all nodes. */
 void alive_end(struct alive *a);
 /** Sets the current time; call at least every ALIVE_GAP_MS. */
 void alive_set_time(struct alive *a, uint64_t mono_ms);
-void alive_heard(struct alive *a, uint64_t node);
-/** Fills `ret` with the ready nodes that have been silent for half the grace period, and returns their number. */
+void alive_record_heartbeat(struct alive *a, uint64_t node);
+/**
+ * Fills `ret` with the ready nodes that have been silent for half the grace period, and returns
+ * their number.
+ */
 size_t alive_late_nodes(const struct alive *a, uint64_t *ret, size_t max);
 /** Records that the node's host refused a connection to its agent. */
-void alive_refused(struct alive *a, uint64_t node);
+void alive_record_refusal(struct alive *a, uint64_t node);
 bool alive_is_host_refusing(const struct alive *a, uint64_t node);
-void alive_removed(struct alive *a, uint64_t node);
+void alive_forget_node(struct alive *a, uint64_t node);
 
 /** Whether the node was alive at the last alive_set_time. */
 bool alive_is_node_alive(const struct alive *a, uint64_t node);

@@ -134,7 +134,7 @@ void drain_begin(struct drain *d)
 	free_with_values(&d->progress);
 }
 
-bool drain_applied(struct drain *d, uint64_t node, uint64_t index)
+bool drain_record_applied(struct drain *d, uint64_t node, uint64_t index)
 {
 	struct node_progress *p = omap_get(&d->progress, omap_id(node));
 
@@ -204,8 +204,10 @@ static bool is_published(const struct store_tx *tx, const Pb__Task *t)
 	return false;
 }
 
-/* There is no need to wait for a task without an address, or for a stopping task that never ran or whose node is
- * down: nothing can connect to such a task. */
+/*
+ * There is no need to wait for a task without an address, or for a stopping task that never ran or
+ * whose node is down: nothing can connect to such a task.
+ */
 static bool can_skip_wait(const struct store_tx *tx, const Pb__Task *t)
 {
 	const Pb__Node *n = store_tx_get(tx, PB__KIND__KIND_NODE, t->node_id);
@@ -246,7 +248,10 @@ static void end_waits_in_tx(struct store_tx *tx)
 	while (store_tx_next(tx, PB__KIND__KIND_TASK, &it, &id, &head)) {
 		const Pb__Task *t = (const Pb__Task *)head;
 
-		/* The row is in the transaction already, so editing it again does not disturb the iteration. */
+		/*
+		 * The row is in the transaction already, so editing it again does not disturb the
+		 * iteration.
+		 */
 		if (awaited_event(t) != WAIT_NONE && can_skip_wait(tx, t))
 			end_wait(tx, t);
 	}

@@ -1,5 +1,6 @@
 /**
- * Waits for the nodes to apply their network views before a task counts as reachable, and before it may be stopped.
+ * Waits for the nodes to apply their network views before a task counts as reachable, and before it
+ * may be stopped.
  *
  * Views show a task's endpoint as ready from the log entry that marks the task as running, and as
  * draining from the entry that marks it to be stopped. Each node reports the index up to which its
@@ -24,18 +25,21 @@ void drain_free(struct drain *d);
 /** Call this for every committed change, on every manager; drain_reset rebuilds from the store. */
 void drain_on_change(struct drain *d, const struct store_change *c, uint64_t index);
 void drain_reset(struct drain *d);
-/** Call this when this manager becomes the leader, because it does not know yet what the nodes have applied. */
+/**
+ * Call this when this manager becomes the leader, because it does not know yet what the nodes have
+ * applied.
+ */
 void drain_begin(struct drain *d);
 
 /**
- * Records that the node has applied all its views up to `index`. Returns true if a task may be waiting for
- * that.
+ * Records that the node has applied all its views up to `index`. Returns true if a task may be
+ * waiting for that.
  */
-bool drain_applied(struct drain *d, uint64_t node, uint64_t index);
+bool drain_record_applied(struct drain *d, uint64_t node, uint64_t index);
 
 /**
- * Marks the tasks whose wait is over as reachable or released, including those that `tx` changes. Changes at
- * most `max_rows` rows.
+ * Marks the tasks whose wait is over as reachable or released, including those that `tx` changes.
+ * Changes at most `max_rows` rows.
  */
 void drain_run(struct drain *d, struct store_tx *tx, uint64_t mono_ms, size_t max_rows);
 /** Returns the milliseconds until the next wait times out, or UINT64_MAX if nothing is waiting. */

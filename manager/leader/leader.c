@@ -21,17 +21,19 @@
 #include <stdio.h>
 
 /*
- * The maximum number of rows in a pass. They fill about a quarter of the largest entry, so that a pass is
- * quick to write and read.
+ * The maximum number of rows in a pass. They fill about a quarter of the largest entry, so that a
+ * pass is quick to write and read.
  */
 enum { MAX_ROWS = 2000 };
 /*
- * Reports that contain only in-place restarts are batched, so that even many crash-looping tasks cause only
- * a few entries a second.
+ * Reports that contain only in-place restarts are batched, so that even many crash-looping tasks
+ * cause only a few entries a second.
  */
 enum { BATCH_MS = 250 };
-/* A pass reads all tasks of a changed service. So while a large service starts, its reports are batched, for a
- * time proportional to its number of replicas. */
+/*
+ * A pass reads all tasks of a changed service. So while a large service starts, its reports are
+ * batched, for a time proportional to its number of replicas.
+ */
 enum { LARGE_SERVICE = 200, REPLICAS_PER_MS = 10 };
 /* A pass that follows a failed one would most likely fail too, so there is a pause first. */
 enum { RETRY_MS = 50, MAX_RETRY_MS = 5000 };
@@ -75,7 +77,7 @@ static void leader_on_change(void *arg, const struct store_change *c, uint64_t i
 	if (!l->leading)
 		return;
 	if (c->kind == PB__KIND__KIND_NODE && c->new == NULL)
-		alive_removed(l->alive, c->id);
+		alive_forget_node(l->alive, c->id);
 	orch_on_change(l->orch, c);
 	l->changed = true;
 }
@@ -117,7 +119,7 @@ static struct orch_placement placement_of(const struct leader *l)
 		.may_stay = sched_may_stay,
 		.is_eligible = sched_is_eligible,
 		.accepts = sched_accepts,
-		.packs = sched_packs,
+		.packs = sched_uses_binpack,
 		.arg = l->sched,
 	};
 }
@@ -190,9 +192,9 @@ void leader_begin(struct leader *l, uint64_t mono_ms)
 	rescan_all(l);
 }
 
-void leader_was_missing(struct leader *l)
+void leader_allow_reconnect_time(struct leader *l)
 {
-	alive_was_leaderless(l->alive);
+	alive_allow_reconnect_time(l->alive);
 }
 
 void leader_end(struct leader *l)
@@ -226,7 +228,7 @@ static uint64_t batch_ms(const struct leader *l, const Pb__Task *t, const Pb__Ta
 
 /* A node may report only on its own tasks. A report on another node's task would hide that node's
  * own reports. */
-void leader_status(struct leader *l, uint64_t node, const Pb__TaskStatus *s)
+void leader_record_status(struct leader *l, uint64_t node, const Pb__TaskStatus *s)
 {
 	const Pb__Task *t = store_task(l->store, s->task_id);
 	uint64_t wait_ms;
@@ -241,14 +243,14 @@ void leader_status(struct leader *l, uint64_t node, const Pb__TaskStatus *s)
 		l->batch_due_ms = l->mono_ms + wait_ms;
 }
 
-void leader_alive(struct leader *l, uint64_t node, uint64_t mono_ms)
+void leader_record_heartbeat(struct leader *l, uint64_t node, uint64_t mono_ms)
 {
 	const Pb__Node *n;
 
 	if (!l->leading)
 		return;
 	set_clock(l, mono_ms);
-	alive_heard(l->alive, node);
+	alive_record_heartbeat(l->alive, node);
 	n = store_node(l->store, node);
 	if (n != NULL && n->state != PB__NODE_STATE__NODE_READY)
 		l->changed = true;
@@ -259,15 +261,15 @@ size_t leader_late_nodes(const struct leader *l, uint64_t *ret, size_t max)
 	return l->leading ? alive_late_nodes(l->alive, ret, max) : 0;
 }
 
-void leader_refused(struct leader *l, uint64_t node, uint64_t mono_ms)
+void leader_record_refusal(struct leader *l, uint64_t node, uint64_t mono_ms)
 {
 	if (!l->leading)
 		return;
 	set_clock(l, mono_ms);
-	alive_refused(l->alive, node);
+	alive_record_refusal(l->alive, node);
 }
 
-void leader_describe(struct leader *l, uint64_t node, const Pb__NodeDescription *d)
+void leader_record_description(struct leader *l, uint64_t node, const Pb__NodeDescription *d)
 {
 	if (!l->leading)
 		return;
@@ -275,9 +277,9 @@ void leader_describe(struct leader *l, uint64_t node, const Pb__NodeDescription 
 	l->changed = true;
 }
 
-void leader_applied(struct leader *l, uint64_t node, uint64_t index)
+void leader_record_applied(struct leader *l, uint64_t node, uint64_t index)
 {
-	if (l->leading && drain_applied(l->drain, node, index))
+	if (l->leading && drain_record_applied(l->drain, node, index))
 		l->changed = true;
 }
 
@@ -352,7 +354,7 @@ static bool must_wait(const struct leader *l, uint64_t mono_ms)
 static bool breaks_rule(struct leader *l, const struct store_tx *tx)
 {
 	l->bug = (struct leader_bug){0};
-	l->bug.rule = rules_broken_by(tx, &l->bug.id);
+	l->bug.rule = rules_check_tx(tx, &l->bug.id);
 	return l->bug.rule != NULL;
 }
 
@@ -377,7 +379,7 @@ struct store_tx *leader_step(struct leader *l, int64_t wall_ms, uint64_t mono_ms
 	more |= sched_run(l->sched, tx, l->max_rows);
 	l->changed = more || l->urgent;
 	if (store_tx_is_empty(tx)) {
-		reports_done(l->reports, /* committed */ true);
+		reports_finish_pass(l->reports, /* committed */ true);
 		store_tx_free(tx);
 		return NULL;
 	}
@@ -386,7 +388,7 @@ struct store_tx *leader_step(struct leader *l, int64_t wall_ms, uint64_t mono_ms
 	l->in_flight = true;
 	if (breaks_rule(l, tx)) {
 		store_tx_free(tx);
-		leader_done(l, SW_EINTERNAL);
+		leader_finish_pass(l, SW_EINTERNAL);
 		return NULL;
 	}
 	return tx;
@@ -415,12 +417,12 @@ static void plan_retry(struct leader *l, int rc)
 	}
 }
 
-void leader_done(struct leader *l, int rc)
+void leader_finish_pass(struct leader *l, int rc)
 {
 	if (!l->in_flight)
 		return;
 	plan_retry(l, rc);
-	reports_done(l->reports, rc == 0);
+	reports_finish_pass(l->reports, rc == 0);
 	if (rc != 0) {
 		abandon_pass(l);
 		rescan_all(l);

@@ -9,8 +9,8 @@
  * conflicts with them is simply computed again. This module does no I/O: it is given the time and
  * returns a transaction.
  *
- * Every manager keeps the derived state (free resources, addresses, draining tasks) up to date, so that a new
- * leader need not scan a million tasks before its first pass.
+ * Every manager keeps the derived state (free resources, addresses, draining tasks) up to date, so
+ * that a new leader need not scan a million tasks before its first pass.
  */
 #pragma once
 
@@ -28,12 +28,15 @@ void leader_free(struct leader *l);
 void leader_set_zones(struct leader *l, const struct sw_zone *(*zone)(void *arg, const char *name),
 		      void *arg);
 
-/** Call this when this manager becomes the leader. All nodes count as last heard from at `mono_ms`. */
+/**
+ * Call this when this manager becomes the leader. All nodes count as last heard from at `mono_ms`.
+ */
 void leader_begin(struct leader *l, uint64_t mono_ms);
 /**
- * Call this after leader_begin if there has been no leader for some time (alive_was_leaderless).
+ * Call this after leader_begin if there has been no leader for some time
+ * (alive_allow_reconnect_time).
  */
-void leader_was_missing(struct leader *l);
+void leader_allow_reconnect_time(struct leader *l);
 void leader_end(struct leader *l);
 bool leader_is_leading(const struct leader *l);
 
@@ -41,26 +44,29 @@ bool leader_is_leading(const struct leader *l);
  * Records agents' reports, which any manager may send. The latest for each task is kept until the
  * next pass.
  */
-void leader_status(struct leader *l, uint64_t node, const Pb__TaskStatus *s);
-void leader_alive(struct leader *l, uint64_t node, uint64_t mono_ms);
+void leader_record_status(struct leader *l, uint64_t node, const Pb__TaskStatus *s);
+void leader_record_heartbeat(struct leader *l, uint64_t node, uint64_t mono_ms);
 /** Fills `ret` with the nodes that are missing heartbeats, and returns their number. */
 size_t leader_late_nodes(const struct leader *l, uint64_t *ret, size_t max);
 /** Records that the node's host is up, but nothing is listening on the agent's port. */
-void leader_refused(struct leader *l, uint64_t node, uint64_t mono_ms);
-/** Records that the node's kernel has applied its network views up to this index (manager/leader/drain.h). */
-void leader_applied(struct leader *l, uint64_t node, uint64_t index);
-void leader_describe(struct leader *l, uint64_t node, const Pb__NodeDescription *d);
+void leader_record_refusal(struct leader *l, uint64_t node, uint64_t mono_ms);
+/**
+ * Records that the node's kernel has applied its network views up to this index
+ * (manager/leader/drain.h).
+ */
+void leader_record_applied(struct leader *l, uint64_t node, uint64_t index);
+void leader_record_description(struct leader *l, uint64_t node, const Pb__NodeDescription *d);
 
 /**
  * Computes a pass. Returns NULL if there is nothing to propose; while leader_has_work is true, the
  * next call may find something. Otherwise propose the transaction, and report the outcome to
- * leader_done.
+ * leader_finish_pass.
  */
 struct store_tx *leader_step(struct leader *l, int64_t wall_ms, uint64_t mono_ms);
 /**
  * The rule (manager/leader/rules.h) that the last pass would have broken, and the offending object.
- * leader_bug returns NULL if no rule was broken. A pass that breaks one is dropped, and computed again after
- * a pause.
+ * leader_bug returns NULL if no rule was broken. A pass that breaks one is dropped, and computed
+ * again after a pause.
  */
 struct leader_bug {
 	const char *rule;
@@ -68,22 +74,22 @@ struct leader_bug {
 };
 const struct leader_bug *leader_bug(const struct leader *l);
 /** `rc` is the result of the proposal. The caller frees the pass's transaction. */
-void leader_done(struct leader *l, int rc);
+void leader_finish_pass(struct leader *l, int rc);
 /** Whether a pass now could find something to do. */
 bool leader_has_work(const struct leader *l);
 /** Whether reports are being collected into a batch until the time that leader_due_in returns. */
 bool leader_is_batching(const struct leader *l);
 /**
  * Returns the milliseconds until leader_step must be called, or UINT64_MAX if no call is scheduled
- * or leader_done must come first. If the call comes later than that, the leader assumes that it was
- * paused, and extends the nodes' heartbeat deadlines.
+ * or leader_finish_pass must come first. If the call comes later than that, the leader assumes that
+ * it was paused, and extends the nodes' heartbeat deadlines.
  */
 uint64_t leader_due_in(const struct leader *l, int64_t wall_ms, uint64_t mono_ms);
 
 const struct alloc *leader_alloc(const struct leader *l);
 /**
- * Fills `ret` with the IDs of the tasks that should move to spread the service evenly, and returns their
- * number.
+ * Fills `ret` with the IDs of the tasks that should move to spread the service evenly, and returns
+ * their number.
  */
 size_t leader_plan_moves(const struct leader *l, const Pb__Service *s, int64_t wall_ms,
 			 uint64_t *ret, size_t max);

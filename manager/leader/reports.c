@@ -82,7 +82,10 @@ void reports_add_description(struct reports *r, uint64_t node, const Pb__NodeDes
 	add_report(r, omap_pair(node, 1), report);
 }
 
-/* Applies a status to its task. Even if the state is unchanged, the message or other details may be new. */
+/*
+ * Applies a status to its task. Even if the state is unchanged, the message or other details may be
+ * new.
+ */
 static void fold_status(struct store_tx *tx, const struct report *report)
 {
 	const Pb__TaskStatus *s = report->status;
@@ -145,7 +148,7 @@ bool reports_fold(struct reports *r, struct store_tx *tx, size_t max_rows)
 	return true;
 }
 
-void reports_done(struct reports *r, bool committed)
+void reports_finish_pass(struct reports *r, bool committed)
 {
 	struct omap_iter it = omap_begin(&r->folded);
 

@@ -1,6 +1,6 @@
 /**
- * Agents' reports that are not part of the state yet: the latest for each task and node. A report is kept
- * until the pass that includes it is committed, because it is not sent again.
+ * Agents' reports that are not part of the state yet: the latest for each task and node. A report
+ * is kept until the pass that includes it is committed, because it is not sent again.
  */
 #pragma once
 
@@ -25,6 +25,6 @@ bool reports_fold(struct reports *r, struct store_tx *tx, size_t max_rows);
  * Call this when the pass has been committed or refused. After a refusal, its reports are queued
  * for the next pass.
  */
-void reports_done(struct reports *r, bool committed);
+void reports_finish_pass(struct reports *r, bool committed);
 /** Whether reports are waiting for a pass. */
 bool reports_are_waiting(const struct reports *r);

@@ -61,14 +61,14 @@ static rule_check_fn *const checks[STORE_KIND_NR] = {
 	[PB__KIND__KIND_NETWORK] = check_network,
 };
 
-const char *rules_broken(const struct store_change *c)
+const char *rules_check_change(const struct store_change *c)
 {
 	return checks[c->kind] != NULL && c->old != NULL && c->new != NULL
 		       ? checks[c->kind](c->old, c->new)
 		       : NULL;
 }
 
-const char *rules_broken_by(const struct store_tx *tx, uint64_t *ret_id)
+const char *rules_check_tx(const struct store_tx *tx, uint64_t *ret_id)
 {
 	for (int kind = 0; kind < STORE_KIND_NR; kind++) {
 		struct store_change c = {.kind = (Pb__Kind)kind};
@@ -78,7 +78,7 @@ const char *rules_broken_by(const struct store_tx *tx, uint64_t *ret_id)
 			const char *rule;
 
 			c.old = store_get(store_tx_store(tx), c.kind, c.id);
-			rule = rules_broken(&c);
+			rule = rules_check_change(&c);
 			if (rule != NULL) {
 				*ret_id = c.id;
 				return rule;

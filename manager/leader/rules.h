@@ -11,9 +11,9 @@
 #include "manager/store/tx.h"
 
 /** The rule that the change breaks, or NULL. */
-const char *rules_broken(const struct store_change *c);
+const char *rules_check_change(const struct store_change *c);
 /**
- * Like rules_broken, for all edits of a transaction. Sets *ret_id to the ID of the offending
+ * Like rules_check_change, for all edits of a transaction. Sets *ret_id to the ID of the offending
  * object.
  */
-const char *rules_broken_by(const struct store_tx *tx, uint64_t *ret_id);
+const char *rules_check_tx(const struct store_tx *tx, uint64_t *ret_id);

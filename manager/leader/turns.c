@@ -13,7 +13,7 @@ static bool is_safe_to_restart(const struct turn_request *r)
 	return r->caught_up == r->others || r->caught_up > (r->others + 1) / 2;
 }
 
-const char *turns_ask(struct turns *t, const struct turn_request *r, uint64_t mono_ms)
+const char *turns_request(struct turns *t, const struct turn_request *r, uint64_t mono_ms)
 {
 	if (!r->is_leader || t->asked_ms == 0)
 		t->asked_ms = mono_ms;

@@ -2,8 +2,10 @@
 
 #include "proto/level.h"
 
-/* Returns the next node that has reported its level. A new node that has not reported yet was checked when it
- * joined. */
+/*
+ * Returns the next node that has reported its level. A new node that has not reported yet was
+ * checked when it joined.
+ */
 static const Pb__Node *next_node_with_level(const struct store_tx *tx, struct store_iter *it)
 {
 	const Pb__Node *n;
@@ -56,7 +58,7 @@ int64_t upgrade_due(const struct store *s)
 	return c == NULL || c->next_level == 0 || c->level_held ? INT64_MAX : c->next_level_ms;
 }
 
-uint32_t upgrade_limit(const struct store *s)
+uint32_t upgrade_highest_level(const struct store *s)
 {
 	struct store_iter it = {0};
 	uint32_t highest = 0;

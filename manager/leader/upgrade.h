@@ -11,7 +11,10 @@
 
 #define UPGRADE_WAIT_MS ((int64_t)24 * 3600 * 1000)
 
-/** Records that all nodes support a higher level, and raises the cluster's level when the wait is over. */
+/**
+ * Records that all nodes support a higher level, and raises the cluster's level when the wait is
+ * over.
+ */
 void upgrade_run(struct store_tx *tx);
 /**
  * The wall-clock time at which upgrade_run is next due, unless a node changes first, or INT64_MAX
@@ -19,4 +22,4 @@ void upgrade_run(struct store_tx *tx);
  */
 int64_t upgrade_due(const struct store *s);
 /** The highest level that any node supports. */
-uint32_t upgrade_limit(const struct store *s);
+uint32_t upgrade_highest_level(const struct store *s);

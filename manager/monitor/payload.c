@@ -60,8 +60,8 @@ char *payload_next(const struct store *s, const Pb__Webhook *hook, uint64_t *ret
 	size_t omitted = 0;
 
 	/*
-	 * Events are sorted by version, which follows the log, because their IDs depend on the clocks of
-	 * different leaders.
+	 * Events are sorted by version, which follows the log, because their IDs depend on the
+	 * clocks of different leaders.
 	 */
 	for (const struct store_head *head;
 	     (head = store_next(s, PB__KIND__KIND_EVENT, &all)) != NULL;)

@@ -1,8 +1,8 @@
 /**
  * Posts the cluster's events to its webhooks while this manager is the leader.
  *
- * The cluster's row records each webhook's progress, so a new leader loses no event, but may repeat some. Each
- * webhook has at most one post in flight, and one that fails does not delay the others.
+ * The cluster's row records each webhook's progress, so a new leader loses no event, but may repeat
+ * some. Each webhook has at most one post in flight, and one that fails does not delay the others.
  */
 #pragma once
 

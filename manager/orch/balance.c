@@ -77,8 +77,8 @@ static bool is_chosen(const uint64_t *ids, size_t n, uint64_t id)
 }
 
 /*
- * Chooses the youngest task that has run long enough, because older tasks have built up more state that a
- * move would lose.
+ * Chooses the youngest task that has run long enough, because older tasks have built up more state
+ * that a move would lose.
  */
 static const Pb__Task *choose_task(const struct store *s, const Pb__Service *svc, uint64_t node,
 				   int64_t started_by, const uint64_t *chosen, size_t n,

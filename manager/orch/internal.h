@@ -75,7 +75,7 @@ Pb__Service *view_edit_service(struct view *v);
  * Whether the task's node is no longer available, because it has been removed, is down, or is past
  * its drain deadline.
  */
-bool view_node_lost(const struct view *v, const Pb__Task *t);
+bool view_is_node_lost(const struct view *v, const Pb__Task *t);
 /**
  * Whether the task must leave its node, because it is marked as moving, or the node is drained or
  * excluded by the constraints.
@@ -134,7 +134,10 @@ void run_stop(struct view *v, uint64_t run, Pb__TaskState desired);
 void slot_settle(struct view *v, const struct slot *s);
 /** Moves a task from READY to RUNNING after its restart delay. */
 void slot_promote(struct view *v, const Pb__Task *t);
-/** Restarts and promotes tasks and removes duplicates. Call it only for slots that the service should keep. */
+/**
+ * Restarts and promotes tasks and removes duplicates. Call it only for slots that the service
+ * should keep.
+ */
 void slot_reconcile(struct view *v, const struct slot *s);
 /** Whether the slot has no live task and, under its restart policy, will get no new one. */
 bool slot_is_done(const struct view *v, const struct slot *s);
@@ -142,7 +145,7 @@ bool slot_is_done(const struct view *v, const struct slot *s);
  * Whether restart.c is handling the death of the slot's current task, so that no other task should
  * be created.
  */
-bool slot_is_retried(const struct view *v, const struct slot *s);
+bool slot_is_restarting(const struct view *v, const struct slot *s);
 /**
  * Whether the old task keeps running until the new one runs, either because of the spec's update
  * order, or because it is only being moved to rebalance the service.
@@ -154,11 +157,14 @@ const Pb__Task *slot_live_task(const struct view *v, const struct slot *s, bool 
 
 /* restart.c */
 /** Whether the task `dead`, the newest of its revision in the slot, gets a successor, and when. */
-bool restart_wanted(const struct view *v, const struct slot *s, const Pb__Task *dead,
-		    int64_t *ret_not_before, uint32_t *ret_attempt);
+bool restart_is_needed(const struct view *v, const struct slot *s, const Pb__Task *dead,
+		       int64_t *ret_not_before, uint32_t *ret_attempt);
 
 /* update.c */
-/** Returns the rollback settings during a rollback, and the update settings otherwise. Never returns NULL. */
+/**
+ * Returns the rollback settings during a rollback, and the update settings otherwise. Never returns
+ * NULL.
+ */
 const Pb__UpdateConfig *update_config(const Pb__Service *s);
 bool update_starts_first(const struct view *v);
 void update_reconcile(struct view *v);

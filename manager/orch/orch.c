@@ -6,8 +6,8 @@
 #include "proto/task_state.h"
 
 /*
- * The maximum number of services that one run checks. A new leader has to check all services, and this limit
- * lets it accept writes in between.
+ * The maximum number of services that one run checks. A new leader has to check all services, and
+ * this limit lets it accept writes in between.
  */
 enum { MAX_VISITS = 128 };
 
@@ -58,7 +58,9 @@ static void mark_stacks(struct orch *o)
 		mark_stack(o, head->id);
 }
 
-/* Services that depend on the set of nodes: global ones, and those that rebalance onto new nodes. */
+/*
+ * Services that depend on the set of nodes: global ones, and those that rebalance onto new nodes.
+ */
 static bool depends_on_nodes(const Pb__Service *s)
 {
 	return service_is_global(s) || s->spec->rebalance != PB__REBALANCE__REBALANCE_NEVER;
@@ -157,8 +159,11 @@ static void remove_service(struct view *v)
 	bool had_tasks = v->n_tasks > 0;
 	struct store_iter it = {0};
 
-	/* As in the reaper, revisions outlive the last task by one pass. A single change may both end and remove
-	 * a task, and the revision is needed to look up the resources that the task held. */
+	/*
+	 * As in the reaper, revisions outlive the last task by one pass. A single change may both
+	 * end and remove a task, and the revision is needed to look up the resources that the task
+	 * held.
+	 */
 	if (!reaper_drain(v) || had_tasks)
 		return;
 	for (const Pb__Revision *r;
@@ -167,8 +172,10 @@ static void remove_service(struct view *v)
 	store_tx_remove(v->tx, PB__KIND__KIND_SERVICE, v->service->id);
 }
 
-/* A plain container keeps its one task whatever happens to its node, since its files are there. If the task was
- * rejected, its creator reads the reason and removes it. */
+/*
+ * A plain container keeps its one task whatever happens to its node, since its files are there. If
+ * the task was rejected, its creator reads the reason and removes it.
+ */
 static void plain_reconcile(struct view *v)
 {
 	const Pb__Task *t = v->n_tasks > 0 ? v->tasks[0] : NULL;

@@ -42,8 +42,8 @@ struct orch *orch_new(struct store *s, const struct orch_placement *p);
 void orch_free(struct orch *o);
 
 /**
- * The source of time zones: returns NULL for an unknown name. Its results stay valid. Until orch_set_zones
- * is called, only UTC is known.
+ * The source of time zones: returns NULL for an unknown name. Its results stay valid. Until
+ * orch_set_zones is called, only UTC is known.
  */
 typedef const struct sw_zone *(*orch_zone_fn)(void *arg, const char *name);
 void orch_set_zones(struct orch *o, orch_zone_fn zone, void *arg);

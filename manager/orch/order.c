@@ -1,6 +1,6 @@
 /*
- * Makes a service wait for its dependencies before it gets its first task (depends_on). A condition needs to
- * be met only once: a dependency that fails later does not stop the service.
+ * Makes a service wait for its dependencies before it gets its first task (depends_on). A condition
+ * needs to be met only once: a dependency that fails later does not stop the service.
  */
 #include "manager/orch/internal.h"
 

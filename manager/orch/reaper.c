@@ -18,8 +18,10 @@ static int64_t history_limit(const struct view *v)
 
 	if (keep >= 0 && p != NULL && p->max_attempts > 0 && keep < (int64_t)p->max_attempts + 1)
 		keep = (int64_t)p->max_attempts + 1;
-	/* As in Docker, the limit includes the live task. Tasks that failed in an update are needed by later
-	 * passes. */
+	/*
+	 * As in Docker, the limit includes the live task. Tasks that failed in an update are needed
+	 * by later passes.
+	 */
 	keep = keep > 0 ? keep - 1 : keep;
 	return keep == 0 && service_is_rolling(v->service) ? 1 : keep;
 }
@@ -43,8 +45,10 @@ static void remove_task(struct view *v, size_t i)
 	store_tx_remove(v->tx, PB__KIND__KIND_TASK, v->tasks[i]->id);
 }
 
-/* The completed task of a job's slot is not history: without it, the slot would run again. run.c removes both
- * together. */
+/*
+ * The completed task of a job's slot is not history: without it, the slot would run again. run.c
+ * removes both together.
+ */
 static bool is_history(const Pb__Task *t)
 {
 	return t->desired == PB__TASK_STATE__TASK_SHUTDOWN && task_is_dead(t) &&

@@ -76,8 +76,11 @@ static void remove_slots(struct view *v, size_t excess)
 	free(candidates);
 }
 
-/* New slots get the lowest numbers without a task that should run. If a task is still being stopped there, it
- * ends first (the agent ensures that), and the new one gets its volumes and its name. Slots are sorted. */
+/*
+ * New slots get the lowest numbers without a task that should run. If a task is still being stopped
+ * there, it ends first (the agent ensures that), and the new one gets its volumes and its name.
+ * Slots are sorted.
+ */
 static void add_slots(struct view *v, uint64_t missing)
 {
 	uint64_t number = 1;

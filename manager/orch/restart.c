@@ -77,8 +77,8 @@ static uint32_t failure_streak(const struct slot *s, const Pb__Task *dead)
 	return n > 0 ? n - 1 : 0;
 }
 
-bool restart_wanted(const struct view *v, const struct slot *s, const Pb__Task *dead,
-		    int64_t *ret_not_before, uint32_t *ret_attempt)
+bool restart_is_needed(const struct view *v, const struct slot *s, const Pb__Task *dead,
+		       int64_t *ret_not_before, uint32_t *ret_attempt)
 {
 	const Pb__RestartPolicy *p = v->revision != NULL && v->revision->task != NULL
 					     ? v->revision->task->restart

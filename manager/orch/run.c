@@ -76,7 +76,10 @@ static void stop_other_tasks(struct view *v, const struct slot *s, const Pb__Tas
 			view_stop_task(v, s->tasks[i], PB__TASK_STATE__TASK_SHUTDOWN);
 }
 
-/* A completed task of a job is never restarted: for jobs, the restart condition "any" means "on-failure". */
+/*
+ * A completed task of a job is never restarted: for jobs, the restart condition "any" means
+ * "on-failure".
+ */
 static void reconcile_run_slot(struct view *v, struct tally *tally, const struct slot *s)
 {
 	const Pb__Task *live, *completed = find_completed(s);
@@ -96,7 +99,7 @@ static void reconcile_run_slot(struct view *v, struct tally *tally, const struct
 	if (live != NULL) {
 		tally->live++;
 		slot_promote(v, live);
-	} else if (restart_wanted(v, s, s->tasks[s->n - 1], &not_before, &attempt)) {
+	} else if (restart_is_needed(v, s, s->tasks[s->n - 1], &not_before, &attempt)) {
 		tally->live++;
 		if (s->tasks[s->n - 1]->state == PB__TASK_STATE__TASK_REJECTED &&
 		    not_before > v->now)

@@ -26,7 +26,10 @@ const Pb__Task *slot_live_task(const struct view *v, const struct slot *s, bool 
 	return best;
 }
 
-/* The newest dead or lost task of the current revision, or NULL. Tasks that were told to stop don't count. */
+/*
+ * The newest dead or lost task of the current revision, or NULL. Tasks that were told to stop don't
+ * count.
+ */
 static const Pb__Task *last_dead_task(const struct view *v, const struct slot *s)
 {
 	for (size_t i = s->n; i-- > 0;) {
@@ -49,15 +52,15 @@ static int64_t grace_ms(const struct view *v, const Pb__Task *t)
 }
 
 /*
- * Whether the task was told to stop and has not ended yet, on a node that can still report. One minute after
- * its grace period, it no longer delays anything.
+ * Whether the task was told to stop and has not ended yet, on a node that can still report. One
+ * minute after its grace period, it no longer delays anything.
  */
 static bool is_stopping(struct view *v, const Pb__Task *t)
 {
 	int64_t timeout_ms = grace_ms(v, t) + STOP_TIMEOUT_MS;
 
 	if (t->desired <= PB__TASK_STATE__TASK_RUNNING || task_is_dead(t) || t->node_id == 0 ||
-	    view_node_lost(v, t))
+	    view_is_node_lost(v, t))
 		return false;
 	if (t->updated_ms + timeout_ms <= v->now)
 		return false;
@@ -123,8 +126,8 @@ static void promote_task(struct view *v, const struct slot *s, const Pb__Task *t
 }
 
 /*
- * A slot needs at most one current and one old live task. Of each kind, the task that has progressed
- * furthest is kept. There are two old ones when one update overtakes another.
+ * A slot needs at most one current and one old live task. Of each kind, the task that has
+ * progressed furthest is kept. There are two old ones when one update overtakes another.
  */
 static void stop_duplicates(struct view *v, const struct slot *s, bool current)
 {
@@ -146,10 +149,10 @@ bool slot_is_done(const struct view *v, const struct slot *s)
 
 	return last != NULL && slot_live_task(v, s, SLOT_CURRENT) == NULL &&
 	       slot_live_task(v, s, SLOT_OUTDATED) == NULL &&
-	       !restart_wanted(v, s, last, &not_before, &attempt);
+	       !restart_is_needed(v, s, last, &not_before, &attempt);
 }
 
-bool slot_is_retried(const struct view *v, const struct slot *s)
+bool slot_is_restarting(const struct view *v, const struct slot *s)
 {
 	const Pb__Task *last = last_dead_task(v, s), *old = slot_live_task(v, s, SLOT_OUTDATED);
 
@@ -172,12 +175,14 @@ void slot_reconcile(struct view *v, const struct slot *s)
 		return;
 	}
 	last = last_dead_task(v, s);
-	if (last != NULL && !restart_wanted(v, s, last, &not_before, &attempt))
+	if (last != NULL && !restart_is_needed(v, s, last, &not_before, &attempt))
 		return;
-	if (old != NULL && !slot_is_retried(v, s))
+	if (old != NULL && !slot_is_restarting(v, s))
 		return; /* update.c decides when this task is stopped */
-	/* A task that could not be prepared would fail again at once, so its successor is created after the
-	 * delay. The successor of a task that ran is prepared during the delay. */
+	/*
+	 * A task that could not be prepared would fail again at once, so its successor is created
+	 * after the delay. The successor of a task that ran is prepared during the delay.
+	 */
 	if (last != NULL && last->state == PB__TASK_STATE__TASK_REJECTED && not_before > v->now) {
 		view_wake_at(v, not_before);
 		return;

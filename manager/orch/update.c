@@ -1,12 +1,12 @@
 /*
- * Rolls out a new revision, and moves tasks off nodes where they may not stay. In both cases old tasks are
- * replaced with current ones, as many at a time as the update settings allow. Progress is derived from the
- * tasks alone. A slot is one of:
+ * Rolls out a new revision, and moves tasks off nodes where they may not stay. In both cases old
+ * tasks are replaced with current ones, as many at a time as the update settings allow. Progress is
+ * derived from the tasks alone. A slot is one of:
  *
- *	old     a live task of another revision, or one that must move; none that is current
- *	busy    a current task exists but does not run yet, or has run for less than the delay
- *	new     a current task runs
- *	failed  its current task failed within the monitor time, or did not start in time
+ * 	old     a live task of another revision, or one that must move; none that is current
+ * 	busy    a current task exists but does not run yet, or has run for less than the delay
+ * 	new     a current task runs
+ * 	failed  its current task failed within the monitor time, or did not start in time
  *
  * As many old slots are updated at once as parallelism allows. Start-first stops the old task when
  * the new one runs. Stop-first stops it when the new one is prepared, so that the service stays up
@@ -114,8 +114,10 @@ static bool is_stuck(struct view *v, const struct slot *s)
 	return false;
 }
 
-/* Nodes that are down or unavailable don't take part in an update: a global service's tasks there wait, and
- * so do tasks that have their data there (Task.home_id). */
+/*
+ * Nodes that are down or unavailable don't take part in an update: a global service's tasks there
+ * wait, and so do tasks that have their data there (Task.home_id).
+ */
 static bool is_excluded(const struct view *v, const struct slot *s)
 {
 	const Pb__Node *n;
@@ -165,7 +167,7 @@ static void tally_slot(struct view *v, struct tally *tally, const struct slot *s
 	if (failed != NULL || (rolling && !is_running && is_stuck(v, s))) {
 		tally->failed++;
 		tally->failed_task = failed != NULL ? failed : tally->failed_task;
-	} else if (current == NULL && old != NULL && !slot_is_retried(v, s)) {
+	} else if (current == NULL && old != NULL && !slot_is_restarting(v, s)) {
 		tally->old += rolling || view_must_move(v, old);
 	} else if (is_running) {
 		tally_running(v, tally, current);
@@ -193,9 +195,11 @@ static bool is_on_drained_node(const struct view *v, const Pb__Task *t)
 	return n != NULL && node_drain_deadline(n) != INT64_MAX;
 }
 
-/* With start-first, the old task stops when the new one runs; with stop-first, when the new one is ready to run.
- * If the new task can't be placed, the old one also stops if it may be blocking the placement or must leave its
- * node. On a node that is being drained, however, it keeps running. */
+/*
+ * With start-first, the old task stops when the new one runs; with stop-first, when the new one is
+ * ready to run. If the new task can't be placed, the old one also stops if it may be blocking the
+ * placement or must leave its node. On a node that is being drained, however, it keeps running.
+ */
 static bool should_stop_old(const struct view *v, const struct slot *s, const Pb__Task *old,
 			    const Pb__Task *current)
 {
@@ -231,7 +235,7 @@ static void start_replacements(struct view *v, size_t budget)
 		const Pb__Task *old = slot_live_task(v, s, SLOT_OUTDATED);
 
 		if (old == NULL || slot_live_task(v, s, SLOT_CURRENT) != NULL ||
-		    is_excluded(v, s) || slot_is_retried(v, s) ||
+		    is_excluded(v, s) || slot_is_restarting(v, s) ||
 		    (!rolling && !view_must_move(v, old)))
 			continue;
 		bool wait_for_old = !slot_starts_first(v, s) && old->node_id != 0;
@@ -246,8 +250,10 @@ static void start_replacements(struct view *v, size_t budget)
 	}
 }
 
-/* Sets a wake-up for each drain's deadline. Until then, tasks wait for their turn to move; afterwards
- * view_node_lost applies. */
+/*
+ * Sets a wake-up for each drain's deadline. Until then, tasks wait for their turn to move;
+ * afterwards view_is_node_lost applies.
+ */
 static void wake_for_drains(struct view *v)
 {
 	for (size_t i = 0; i < v->n_tasks; i++) {

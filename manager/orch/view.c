@@ -127,7 +127,7 @@ int64_t node_drain_deadline(const Pb__Node *n)
 	return since + (n->spec->drain_ms != 0 ? (int64_t)n->spec->drain_ms : DEFAULT_DRAIN_MS);
 }
 
-bool view_node_lost(const struct view *v, const Pb__Task *t)
+bool view_is_node_lost(const struct view *v, const Pb__Task *t)
 {
 	const Pb__Node *n;
 
@@ -158,10 +158,13 @@ bool view_must_move(const struct view *v, const Pb__Task *t)
 	return t->node_id != 0 && (t->moving || view_is_excluded(v, t));
 }
 
-/* A task that must move counts as live only if it is running. Before that, it can be replaced at no cost. */
+/*
+ * A task that must move counts as live only if it is running. Before that, it can be replaced at no
+ * cost.
+ */
 bool view_is_live(const struct view *v, const Pb__Task *t)
 {
-	return task_is_live(t) && !view_node_lost(v, t) &&
+	return task_is_live(t) && !view_is_node_lost(v, t) &&
 	       (t->state == PB__TASK_STATE__TASK_RUNNING || !view_must_move(v, t));
 }
 

@@ -97,7 +97,10 @@ static bool *choose_singles(const struct axis *a, struct span span, size_t free_
 	return single;
 }
 
-/* Each group is a fold. If there is only one group, or there are too many, the folds are runs of equal length. */
+/*
+ * Each group is a fold. If there is only one group, or there are too many, the folds are runs of
+ * equal length.
+ */
 static void add_folds(struct axis *a, struct span span, size_t max)
 {
 	size_t groups = 1, runs = max / 2, run_length = (span.to - span.from + runs - 1) / runs,

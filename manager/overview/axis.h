@@ -1,7 +1,7 @@
 /**
- * One axis of the dashboard's grid: the nodes or the services, in order, and how they fold into a bounded
- * number of lines (columns or rows). Healthy items are folded, and the others get their own lines. Does no
- * I/O.
+ * One axis of the dashboard's grid: the nodes or the services, in order, and how they fold into a
+ * bounded number of lines (columns or rows). Healthy items are folded, and the others get their own
+ * lines. Does no I/O.
  */
 #pragma once
 
@@ -41,8 +41,8 @@ void axis_clear(struct axis *a);
 void axis_add(struct axis *a, uint64_t id, const char *group, const char *name);
 void axis_sort(struct axis *a);
 /**
- * Arranges the items of the range `opened` in at most `max` lines. Uses all items if `opened` is NULL, or if
- * its first or last item no longer exists.
+ * Arranges the items of the range `opened` in at most `max` lines. Uses all items if `opened` is
+ * NULL, or if its first or last item no longer exists.
  */
 void axis_fold(struct axis *a, const Pb__OverviewRange *opened, size_t max);
 /** The caller frees the result. */

@@ -48,7 +48,10 @@ static void add_columns(struct picture *p)
 					p->context);
 }
 
-/* While a row is being filled, it has a cell for each column, and a last one for tasks without a node. */
+/*
+ * While a row is being filled, it has a cell for each column, and a last one for tasks without a
+ * node.
+ */
 static void add_empty_row(struct picture *p, size_t line)
 {
 	Pb__OverviewRow *row = msg_new(&pb__overview_row__descriptor);

@@ -1,6 +1,6 @@
 /*
- * Shared by overview.c (the layout), grid.c (rows, columns and cells) and needs.c (the problems and the
- * summary).
+ * Shared by overview.c (the layout), grid.c (rows, columns and cells) and needs.c (the problems and
+ * the summary).
  */
 #pragma once
 
@@ -25,7 +25,10 @@ struct overview {
 	struct tally tally;
 	struct axis nodes, services;
 	bool nodes_sorted, services_sorted;
-	/* Finding a near miss checks every node, so it is done for only a few tasks, and the results are cached. */
+	/*
+	 * Finding a near miss checks every node, so it is done for only a few tasks, and the
+	 * results are cached.
+	 */
 	struct near_miss near_misses[3];
 };
 

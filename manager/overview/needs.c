@@ -46,8 +46,10 @@ static const char *tasks_are(uint64_t n)
 	return n == 1 ? "task is" : "tasks are";
 }
 
-/* Inserts a new need after all needs that are at least as urgent. The list holds one more entry than is sent, so
- * there is always room. */
+/*
+ * Inserts a new need after all needs that are at least as urgent. The list holds one more entry
+ * than is sent, so there is always room.
+ */
 static Pb__Need *need_new(struct picture *p, Pb__NeedKind kind, int64_t since_ms, char *takes_title)
 {
 	Pb__OverviewReply *r = p->reply;
@@ -91,8 +93,8 @@ static void need_append_message(Pb__Need *need, const char *message)
 /* ---- services ---- */
 
 /*
- * Adds a need with the title "NAME PREDICATE" and the command "swarmctl VERB NAME", where NAME is the
- * service's name.
+ * Adds a need with the title "NAME PREDICATE" and the command "swarmctl VERB NAME", where NAME is
+ * the service's name.
  */
 static Pb__Need *service_need(struct picture *p, const Pb__Service *s, Pb__NeedKind kind,
 			      int64_t since_ms, const char *predicate, const char *verb)

@@ -141,8 +141,8 @@ static enum axis_priority priority_of(const struct overview *o, const struct axi
 }
 
 /*
- * Computes each service's verdict and folds the service axis. Also adds the nodes with failing tasks to the
- * set `failing`.
+ * Computes each service's verdict and folds the service axis. Also adds the nodes with failing
+ * tasks to the set `failing`.
  */
 static void fold_services(struct picture *p, struct omap *failing)
 {
@@ -179,14 +179,14 @@ static void fold_nodes(struct overview *o, const struct omap *failing)
 /* Returns false if it stopped early, after recounting more than `max_tasks` tasks. */
 static bool assign_columns(struct overview *o, size_t max_tasks)
 {
-	size_t moved = tally_assign(&o->tally, 0, 0), i = 0;
+	size_t moved = tally_assign_column(&o->tally, 0, 0), i = 0;
 
 	for (; i < o->nodes.n_items && moved <= max_tasks; i++) {
 		const struct axis_item *item = &o->nodes.items[i];
 
-		moved += tally_assign(&o->tally, item->id,
-				      item->line == AXIS_HIDDEN ? HIDDEN_COLUMN
-								: o->nodes.lines[item->line].key);
+		moved += tally_assign_column(
+			&o->tally, item->id,
+			item->line == AXIS_HIDDEN ? HIDDEN_COLUMN : o->nodes.lines[item->line].key);
 	}
 	return i == o->nodes.n_items;
 }
@@ -204,8 +204,8 @@ Pb__OverviewReply *overview_picture(struct overview *o, const struct overview_co
 	if (!o->services_sorted)
 		sort_services(o);
 	/*
-	 * The verdicts can be computed only when all nodes' tasks are counted. They then determine which
-	 * nodes get columns of their own.
+	 * The verdicts can be computed only when all nodes' tasks are counted. They then determine
+	 * which nodes get columns of their own.
 	 */
 	if (!assign_columns(o, max_tasks))
 		return NULL;

@@ -1,9 +1,9 @@
 /**
  * One reader's view of the cluster (proto/overview.proto). Does no I/O.
  *
- * Tasks are counted once, in several steps, and the counts are then updated incrementally. Building a
- * picture takes time in proportion to the nodes, the services and the tasks that have failed, but not to the
- * healthy tasks.
+ * Tasks are counted once, in several steps, and the counts are then updated incrementally. Building
+ * a picture takes time in proportion to the nodes, the services and the tasks that have failed, but
+ * not to the healthy tasks.
  */
 #pragma once
 

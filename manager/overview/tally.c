@@ -79,7 +79,7 @@ static size_t tally_count_node(struct tally *t, uint64_t node, int sign)
 	return n;
 }
 
-size_t tally_assign(struct tally *t, uint64_t node, uint64_t column)
+size_t tally_assign_column(struct tally *t, uint64_t node, uint64_t column)
 {
 	uint64_t *assigned = omap_get(&t->columns, omap_id(node));
 

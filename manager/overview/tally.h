@@ -43,7 +43,7 @@ void tally_on_change(struct tally *t, const struct store_change *c);
  * Counts a node's tasks in that column from now on. Node 0 represents the unplaced tasks. Returns
  * how many tasks were recounted.
  */
-size_t tally_assign(struct tally *t, uint64_t node, uint64_t column);
+size_t tally_assign_column(struct tally *t, uint64_t node, uint64_t column);
 /** Stops counting the tasks of nodes that were removed. */
 void tally_drop_removed_nodes(struct tally *t);
 uint64_t tally_column_of(const struct tally *t, uint64_t node);

@@ -6,7 +6,10 @@
 #include "proto/msg.h"
 #include "proto/task_state.h"
 
-/* Resources held by tasks on the node, committed or placed in this pass. The tasks own the elements. */
+/*
+ * Resources held by tasks on the node, committed or placed in this pass. The tasks own the
+ * elements.
+ */
 struct held_resources {
 	Pb__GenericResource **items;
 	size_t n, cap;
@@ -20,8 +23,8 @@ static void add_held(struct held_resources *held, const Pb__Task *t)
 	}
 }
 
-void sched_claim(const struct sched *s, struct node_info *n, const Pb__Revision *r,
-		 Pb__Task *const *placed, size_t n_placed, Pb__Task *t)
+void sched_claim_generic(const struct sched *s, struct node_info *n, const Pb__Revision *r,
+			 Pb__Task *const *placed, size_t n_placed, Pb__Task *t)
 {
 	const Pb__Resources *requested =
 		r != NULL && r->task != NULL ? r->task->reservations : NULL;

@@ -280,7 +280,7 @@ static bool arch_matches(const struct constraint *c, const char *actual)
 	return c->op == CONSTRAINT_EQ || c->op == CONSTRAINT_IN ? listed : !listed;
 }
 
-bool constraint_node_ok(const struct constraint *c, const Pb__Node *n)
+bool constraint_matches_node(const struct constraint *c, const Pb__Node *n)
 {
 	char buf[64];
 	const char *rest;

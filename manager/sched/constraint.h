@@ -1,7 +1,7 @@
 /**
  * Placement constraints: `key OP value`, with == and != as in Docker, and the extensions `key in
- * (a, b)`, `key notin (a, b)`, `has key`, `!has key`. Values are compared ignoring case, and wildcards are
- * not supported.
+ * (a, b)`, `key notin (a, b)`, `has key`, `!has key`. Values are compared ignoring case, and
+ * wildcards are not supported.
  */
 #pragma once
 
@@ -29,8 +29,8 @@ void constraint_fini(struct constraint *c);
 /** Checks the syntax only. */
 int constraint_parse(const char *s, struct constraint *ret, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Checks that the key is known: node.id, .hostname, .ip, .role, .platform.os, .platform.arch, node.labels.X,
- * engine.labels.X.
+ * Checks that the key is known: node.id, .hostname, .ip, .role, .platform.os, .platform.arch,
+ * node.labels.X, engine.labels.X.
  */
 int constraint_check_key(const struct constraint *c, struct sw_error *err) SW_MUST_CHECK;
 /**
@@ -38,6 +38,6 @@ int constraint_check_key(const struct constraint *c, struct sw_error *err) SW_MU
  * value.
  */
 bool constraint_match(const struct constraint *c, const char *actual);
-bool constraint_node_ok(const struct constraint *c, const Pb__Node *n);
+bool constraint_matches_node(const struct constraint *c, const Pb__Node *n);
 /** The value of a key for a node, or NULL; buf is scratch space. */
 const char *constraint_node_value(const char *key, const Pb__Node *n, char buf[64]);

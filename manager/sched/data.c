@@ -79,8 +79,10 @@ static void add_user(struct store_tx *tx, const char *name, const Pb__Service *s
 	}
 }
 
-/* A node that was unreachable may report a task's start late. If the slot's next task has started elsewhere
- * since, the newer task's node has the data. */
+/*
+ * A node that was unreachable may report a task's start late. If the slot's next task has started
+ * elsewhere since, the newer task's node has the data.
+ */
 static bool is_superseded(const struct store_tx *tx, const Pb__Task *t)
 {
 	struct store_iter it = {0};
@@ -195,8 +197,10 @@ static const Pb__Revision *revision_of(const struct search *search, uint64_t id)
 				  : store_revision(search->sched->store, id);
 }
 
-/* A volume of a single service exists on each node with one of its slots. A shared volume exists only once,
- * unless the slots must be on different nodes. */
+/*
+ * A volume of a single service exists on each node with one of its slots. A shared volume exists
+ * only once, unless the slots must be on different nodes.
+ */
 static bool is_shared(const struct search *search, const char *name)
 {
 	const Pb__Placement *p = search->service->spec->task->placement;
@@ -345,7 +349,7 @@ static char *describe_node_problem(const struct node_info *n, int filter)
 			   (int)(strlen(text) - strlen(strstr(text, " %s") ?: "")), text);
 }
 
-char *sched_home_problem(const struct sched *s, const struct home *h, int filter)
+char *sched_explain_home_wait(const struct sched *s, const struct home *h, int filter)
 {
 	const struct node_info *n = node_info_get(s, h->node);
 	sw_autofree char *problem = describe_node_problem(n, filter);

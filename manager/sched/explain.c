@@ -67,7 +67,7 @@ void explain_constraints(const struct group *g, const struct node_info *n, struc
 		char text[64];
 
 		if (constraint_parse(p->constraints[i], &c, NULL) != 0 ||
-		    constraint_node_ok(&c, n->node)) {
+		    constraint_matches_node(&c, n->node)) {
 			constraint_fini(&c);
 			continue;
 		}

@@ -26,7 +26,7 @@ void group_init(struct group *g, const struct sched *s, const struct store_tx *t
 				 : store_revision(s->store, t->revision_id);
 	if (g->revision == NULL || g->revision->task == NULL)
 		return;
-	g->packs = sched_packs(s->store, g->revision->task);
+	g->packs = sched_uses_binpack(s->store, g->revision->task);
 	if ((p = g->revision->task->placement) == NULL)
 		return;
 	g->constraints = sw_new_n(struct constraint, p->n_constraints);
@@ -91,7 +91,7 @@ static bool constraints_ok(const struct sched *s, const struct group *g, const s
 {
 	(void)s;
 	for (size_t i = 0; i < g->n_constraints; i++)
-		if (!constraint_node_ok(&g->constraints[i], n->node))
+		if (!constraint_matches_node(&g->constraints[i], n->node))
 			return false;
 	return true;
 }
@@ -270,7 +270,7 @@ static bool spec_constraints_ok(const Pb__TaskSpec *spec, const Pb__Node *n)
 	for (size_t i = 0; p != NULL && i < p->n_constraints; i++) {
 		struct constraint c = {0};
 		bool ok = constraint_parse(p->constraints[i], &c, NULL) == 0 &&
-			  constraint_node_ok(&c, n);
+			  constraint_matches_node(&c, n);
 
 		constraint_fini(&c);
 		if (!ok)

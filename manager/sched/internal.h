@@ -51,8 +51,8 @@ struct filter {
 	const char *name; /* the label used in metrics */
 	bool (*ok)(const struct sched *s, const struct group *g, const struct node_info *n);
 	/**
-	 * The reason for a refusal. A %s in it becomes "on 2 nodes"; if `count_first` is set, "2 nodes" is put
-	 * before the text instead.
+	 * The reason for a refusal. A %s in it becomes "on 2 nodes"; if `count_first` is set, "2
+	 * nodes" is put before the text instead.
 	 */
 	const char *text;
 	bool count_first;
@@ -91,10 +91,10 @@ uint64_t sched_service_count(const struct sched *s, uint64_t service, uint64_t n
 uint64_t sched_family_count(const struct sched *s, const Pb__Revision *r, uint64_t node);
 bool sched_is_faulty(const struct sched *s, uint64_t revision, uint64_t node, int64_t now_ms);
 /** The share of the node in use, out of SHARE_WHOLE (share.c). */
-uint64_t sched_share(const struct node_info *n);
+uint64_t sched_dominant_share(const struct node_info *n);
 /** Reserves a task's resources on its node, or releases them. */
-void sched_account(struct sched *s, struct node_info *n, const Pb__Task *t, const Pb__Revision *r,
-		   int sign);
+void sched_account_task(struct sched *s, struct node_info *n, const Pb__Task *t,
+			const Pb__Revision *r, int sign);
 /** The node that has a task's data (data.c). */
 struct home {
 	uint64_t node;
@@ -106,15 +106,21 @@ bool sched_find_home(const struct sched *s, const struct store_tx *tx, const str
 /** Whether the service's other slots must be placed on the same node as the first. */
 bool sched_keeps_together(const struct sched *s, const struct store_tx *tx, const struct group *g,
 			  const Pb__Task *t);
-/** Explains why the task is waiting for its home node, which `filter` has refused. The caller frees the result. */
-char *sched_home_problem(const struct sched *s, const struct home *h, int filter);
+/**
+ * Explains why the task is waiting for its home node, which `filter` has refused. The caller frees
+ * the result.
+ */
+char *sched_explain_home_wait(const struct sched *s, const struct home *h, int filter);
 /** Gives the task its share of the node's generic resources (claims.c). */
-void sched_claim(const struct sched *s, struct node_info *n, const Pb__Revision *r,
-		 Pb__Task *const *placed, size_t n_placed, Pb__Task *t);
+void sched_claim_generic(const struct sched *s, struct node_info *n, const Pb__Revision *r,
+			 Pb__Task *const *placed, size_t n_placed, Pb__Task *t);
 /**
  * Chooses and reserves a port on the node for each host-mode port that the revision leaves
  * unspecified.
  */
 void sched_choose_ports(struct node_info *n, const Pb__Revision *r, Pb__Task *t);
-/** Like sched_account, for a task placed in this pass. Its family is counted here until the commit. */
+/**
+ * Like sched_account_task, for a task placed in this pass. Its family is counted here until the
+ * commit.
+ */
 void sched_account_placed(struct sched *s, const Pb__Task *t, const Pb__Revision *r, int sign);

@@ -133,8 +133,8 @@ static void account_port(struct node_info *n, const Pb__PortConfig *p, uint32_t 
 		count_add(&n->ports, port_key(p, number), sign);
 }
 
-void sched_account(struct sched *s, struct node_info *n, const Pb__Task *t, const Pb__Revision *r,
-		   int sign)
+void sched_account_task(struct sched *s, struct node_info *n, const Pb__Task *t,
+			const Pb__Revision *r, int sign)
 {
 	const Pb__Resources *requested =
 		r != NULL && r->task != NULL ? r->task->reservations : NULL;
@@ -175,7 +175,7 @@ void sched_choose_ports(struct node_info *n, const Pb__Revision *r, Pb__Task *t)
 
 void sched_account_placed(struct sched *s, const Pb__Task *t, const Pb__Revision *r, int sign)
 {
-	sched_account(s, node_info_get(s, t->node_id), t, r, sign);
+	sched_account_task(s, node_info_get(s, t->node_id), t, r, sign);
 	if (r != NULL)
 		count_add(&s->family_tasks, family_key(r, t->node_id), sign);
 }
@@ -186,8 +186,10 @@ static bool is_waiting(const Pb__Task *t)
 	       t->desired <= PB__TASK_STATE__TASK_RUNNING;
 }
 
-/* Revisions never change and outlive their tasks, so a task's resources can be looked up both at its start
- * and at its end. */
+/*
+ * Revisions never change and outlive their tasks, so a task's resources can be looked up both at
+ * its start and at its end.
+ */
 static void sched_task_changed(struct sched *s, const Pb__Task *old, const Pb__Task *next)
 {
 	bool held = old != NULL && task_holds_resources(old);
@@ -195,14 +197,14 @@ static void sched_task_changed(struct sched *s, const Pb__Task *old, const Pb__T
 
 	family_changed(s, old, next);
 	if (held && (!holds || old->node_id != next->node_id)) {
-		sched_account(s, node_info_get(s, old->node_id), old,
-			      store_revision(s->store, old->revision_id), -1);
+		sched_account_task(s, node_info_get(s, old->node_id), old,
+				   store_revision(s->store, old->revision_id), -1);
 		s->capacity_changed = true;
 		held = false;
 	}
 	if (holds && !held)
-		sched_account(s, node_info_get(s, next->node_id), next,
-			      store_revision(s->store, next->revision_id), 1);
+		sched_account_task(s, node_info_get(s, next->node_id), next,
+				   store_revision(s->store, next->revision_id), 1);
 	if (next != NULL && task_state_of(next->state)->failed && next->node_id != 0 &&
 	    (old == NULL || !task_state_of(old->state)->failed))
 		record_failure(s, next);
@@ -215,7 +217,9 @@ static void sched_task_changed(struct sched *s, const Pb__Task *old, const Pb__T
 	}
 }
 
-/* Called before the node's tasks are counted: a new node has a new ID and therefore no tasks yet. */
+/*
+ * Called before the node's tasks are counted: a new node has a new ID and therefore no tasks yet.
+ */
 static void add_node(struct sched *s, const Pb__Node *node)
 {
 	struct node_info *n = sw_new(struct node_info);

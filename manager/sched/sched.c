@@ -1,8 +1,8 @@
 /*
- * A scheduling pass places waiting tasks in groups, each with the same service and revision. The nodes that
- * pass all filters form a tree of spread preferences, whose leaves are heaps ordered by rank. Each task gets
- * the best node of the emptiest branch. Resources are reserved as tasks are placed, and released at the end
- * of the pass, because the commit then reserves them permanently.
+ * A scheduling pass places waiting tasks in groups, each with the same service and revision. The
+ * nodes that pass all filters form a tree of spread preferences, whose leaves are heaps ordered by
+ * rank. Each task gets the best node of the emptiest branch. Resources are reserved as tasks are
+ * placed, and released at the end of the pass, because the commit then reserves them permanently.
  */
 #include "manager/sched/internal.h"
 
@@ -65,7 +65,7 @@ static bool rank_less(const struct rank *a, const struct rank *b)
 
 static void rank_share(struct rank *r, bool packs)
 {
-	r->share = sched_share(r->info);
+	r->share = sched_dominant_share(r->info);
 	r->free_share = packs ? SHARE_WHOLE - r->share + 1 : 0;
 }
 
@@ -86,7 +86,9 @@ static void sift_down(struct rank *heap, size_t n, size_t i)
 	}
 }
 
-/* Returns the child with this label value, creating it if necessary. Children are ordered by value. */
+/*
+ * Returns the child with this label value, creating it if necessary. Children are ordered by value.
+ */
 static struct branch *child_for(struct branch *b, const char *value)
 {
 	size_t i = 0;
@@ -220,7 +222,7 @@ static void assign_task(struct pass *p, const struct group *g, Pb__Task *t)
 {
 	struct node_info *n = node_info_get(p->sched, t->node_id);
 
-	sched_claim(p->sched, n, g->revision, p->placed, p->n_placed, t);
+	sched_claim_generic(p->sched, n, g->revision, p->placed, p->n_placed, t);
 	sched_choose_ports(n, g->revision, t);
 	t->state = PB__TASK_STATE__TASK_ASSIGNED;
 	t->state_ms = store_tx_now(p->tx);
@@ -290,7 +292,7 @@ static bool place_at_home(struct pass *p, const struct group *g, const Pb__Task 
 	} else if (n != NULL && refusal < 0) {
 		place_on_node(p, g, t->id, home.node);
 	} else if (n != NULL) {
-		sw_autofree char *reason = sched_home_problem(p->sched, &home, refusal);
+		sw_autofree char *reason = sched_explain_home_wait(p->sched, &home, refusal);
 
 		wait_for_home(p, t, sched_filters[refusal].ok == filter_ready ? home.node : 0,
 			      reason);

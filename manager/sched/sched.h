@@ -19,12 +19,15 @@ struct sched *sched_new(struct store *s);
 void sched_free(struct sched *s);
 
 /**
- * Call this for every committed change, on every manager. sched_reset rebuilds from the store: call it for a
- * new state (start, snapshot) and after a failed commit.
+ * Call this for every committed change, on every manager. sched_reset rebuilds from the store: call
+ * it for a new state (start, snapshot) and after a failed commit.
  */
 void sched_on_change(struct sched *s, const struct store_change *c);
 void sched_reset(struct sched *s);
-/** Makes the next pass retry every waiting task, because a new leader does not know what its predecessor tried. */
+/**
+ * Makes the next pass retry every waiting task, because a new leader does not know what its
+ * predecessor tried.
+ */
 void sched_retry(struct sched *s);
 
 /**
@@ -41,23 +44,26 @@ bool sched_may_stay(const Pb__TaskSpec *spec, const Pb__Node *n);
 bool sched_is_eligible(const Pb__TaskSpec *spec, const Pb__Node *n);
 
 /**
- * Whether a task of the revision could move to the node: it has enough resources, and the revision does not
- * keep failing there. `sched` is a struct sched.
+ * Whether a task of the revision could move to the node: it has enough resources, and the revision
+ * does not keep failing there. `sched` is a struct sched.
  */
 bool sched_accepts(void *sched, uint64_t service, uint64_t revision, uint64_t node, int64_t now_ms);
 
-/** Records that the task's node now has the data of its local volumes. Call this when the task starts. */
+/**
+ * Records that the task's node now has the data of its local volumes. Call this when the task
+ * starts.
+ */
 void sched_record_data_location(struct store_tx *tx, const Pb__Task *t);
 
 /**
- * Returns a warning for the operator if the service's constraints exclude the node with its data, so that
- * it will start with an empty volume elsewhere. Returns NULL if no data is left behind. The caller
- * frees the result.
+ * Returns a warning for the operator if the service's constraints exclude the node with its data,
+ * so that it will start with an empty volume elsewhere. Returns NULL if no data is left behind. The
+ * caller frees the result.
  */
 char *sched_data_left_behind(const struct sched *s, const struct store_tx *tx, uint64_t service);
 
 /** Whether tasks of this spec are bin-packed rather than spread. */
-bool sched_packs(const struct store *s, const Pb__TaskSpec *spec);
+bool sched_uses_binpack(const struct store *s, const Pb__TaskSpec *spec);
 
 /** Whether one node can take a task, and why. */
 struct sched_answer {

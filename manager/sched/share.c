@@ -1,6 +1,6 @@
 /*
- * Computes how full a node is from its tasks' reservations. The measure is the dominant share: the largest
- * fraction of any one resource that is reserved.
+ * Computes how full a node is from its tasks' reservations. The measure is the dominant share: the
+ * largest fraction of any one resource that is reserved.
  */
 #include "manager/sched/internal.h"
 
@@ -20,7 +20,7 @@ static uint64_t larger(uint64_t a, uint64_t b)
 	return a > b ? a : b;
 }
 
-uint64_t sched_share(const struct node_info *n)
+uint64_t sched_dominant_share(const struct node_info *n)
 {
 	const Pb__Resources *capacity =
 		n->node->description != NULL ? n->node->description->resources : NULL;
@@ -41,7 +41,7 @@ uint64_t sched_share(const struct node_info *n)
 	return share;
 }
 
-bool sched_packs(const struct store *s, const Pb__TaskSpec *spec)
+bool sched_uses_binpack(const struct store *s, const Pb__TaskSpec *spec)
 {
 	const Pb__Cluster *c = store_cluster(s);
 	const Pb__Resources *requested = spec->reservations;

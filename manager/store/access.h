@@ -10,5 +10,8 @@
 Pb__NodeRole access_role(const Pb__Node *n);
 /** Whether the node or operator was removed, which revokes its certificate. */
 bool access_is_revoked(const struct store *s, const char *name);
-/** Whether the change affects revocations, operators, the set of managers, the trusted roots or the unlock key. */
+/**
+ * Whether the change affects revocations, operators, the set of managers, the trusted roots or the
+ * unlock key.
+ */
 bool access_is_affected(const struct store_change *c);

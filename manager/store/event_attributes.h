@@ -1,10 +1,12 @@
 /**
- * Machine-readable attributes of a change, under Docker's keys, such as "replicas.old" and "replicas.new".
- * Does no I/O.
+ * Machine-readable attributes of a change, under Docker's keys, such as "replicas.old" and
+ * "replicas.new". Does no I/O.
  */
 #pragma once
 
 #include "manager/store/store.h"
 
-/** `old` is NULL for a new object, `new` for a removed one, and both for an event without an object. */
+/**
+ * `old` is NULL for a new object, `new` for a removed one, and both for an event without an object.
+ */
 void event_attributes(Pb__Event *e, const struct store_head *old, const struct store_head *new);

@@ -1,7 +1,7 @@
 /**
- * The durable log of events: rows of kind Event, written in the same transaction as the change that they
- * describe, so that every change has its event and every event its change. The oldest events are removed to
- * limit the log's size. This module does no I/O.
+ * The durable log of events: rows of kind Event, written in the same transaction as the change that
+ * they describe, so that every change has its event and every event its change. The oldest events
+ * are removed to limit the log's size. This module does no I/O.
  */
 #pragma once
 
@@ -25,13 +25,18 @@ void events_add(struct store_tx *tx, struct sw_rand *rand, const struct event *f
  * than EVENTS_PER_TX, a final row records how many were omitted. IDs grow with time.
  */
 void events_record_changes(struct store_tx *tx, struct sw_rand *rand);
-/** Records the actor in the events and the stack generations that the transaction creates, and in the objects that
- * it removes. */
+/**
+ * Records the actor in the events and the stack generations that the transaction creates, and in
+ * the objects that it removes.
+ */
 void events_set_actor(struct store_tx *tx, const char *actor);
 /**
  * Removes the oldest events beyond EVENTS_KEPT, in batches. Only the leader's pass does this,
  * because two writers that removed the same row would conflict.
  */
 void events_trim(struct store_tx *tx);
-/** Checks that there are events of this name: a kind ("node"), or a kind and an action ("node.down"). */
+/**
+ * Checks that there are events of this name: a kind ("node"), or a kind and an action
+ * ("node.down").
+ */
 int events_check_name(const char *name, struct sw_error *err) SW_MUST_CHECK;

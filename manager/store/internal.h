@@ -28,7 +28,7 @@ void store_put(struct store *s, struct store_obj *takes_obj);
 void store_reset(struct store *s, uint64_t index);
 void store_notify_reset(struct store *s);
 /** Remembers the digest at the current index. */
-void store_note_digest(struct store *s);
+void store_record_digest(struct store *s);
 /**
  * Returns SW_EUNSUPP if `subject`, which was written at that level, needs a later release than this
  * one.

@@ -173,7 +173,7 @@ int store_restore(struct store *s, const void *p, size_t n, struct sw_error *err
 		return sw_fail(err, SW_ECORRUPT, "the snapshot is damaged after row %llu of %llu",
 			       (unsigned long long)rows, (unsigned long long)expected_rows);
 	}
-	store_note_digest(s);
+	store_record_digest(s);
 	store_notify_reset(s);
 	return 0;
 }

@@ -1,7 +1,8 @@
 /*
- * The store's tables and indexes, and the code that applies commands and notifies watchers. A table is an
- * ordered map from (id) to a reference-counted object; names are a map from (hash of the name, id); further
- * indexes map (key, id). All iterations are in key order, and therefore the same on every manager.
+ * The store's tables and indexes, and the code that applies commands and notifies watchers. A table
+ * is an ordered map from (id) to a reference-counted object; names are a map from (hash of the
+ * name, id); further indexes map (key, id). All iterations are in key order, and therefore the same
+ * on every manager.
  */
 #include "manager/store/store.h"
 
@@ -332,7 +333,7 @@ int store_apply(struct store *s, uint64_t index, const void *p, size_t n, struct
 	}
 	plan_fini(&plan);
 	msg_free(&c->base);
-	store_note_digest(s);
+	store_record_digest(s);
 	return rc;
 }
 
@@ -361,7 +362,7 @@ uint64_t store_digest(const struct store *s)
 	return s->digest;
 }
 
-void store_note_digest(struct store *s)
+void store_record_digest(struct store *s)
 {
 	s->recent[s->index % RECENT_DIGESTS].index = s->index;
 	s->recent[s->index % RECENT_DIGESTS].digest = s->digest;

@@ -2,8 +2,8 @@
  * The cluster's state in memory: a table of immutable objects per kind, with indexes.
  *
  * Objects are the messages of proto/types.proto. A committed object never changes: a transaction
- * (manager/store/tx.h) contains new objects and becomes a command, which replaces the old ones when it is
- * applied. The store uses no clock, randomness or I/O, and iterates in the order of IDs.
+ * (manager/store/tx.h) contains new objects and becomes a command, which replaces the old ones when
+ * it is applied. The store uses no clock, randomness or I/O, and iterates in the order of IDs.
  *
  * A `const Pb__X *` from here is valid until the next apply.
  */
@@ -80,13 +80,16 @@ struct store_watcher {
 struct store *store_new(void);
 void store_free(struct store *s);
 /**
- * Makes the store support levels up to the given one instead of level_highest. For tests with managers of
- * different releases.
+ * Makes the store support levels up to the given one instead of level_highest. For tests with
+ * managers of different releases.
  */
 void store_set_supported_level(struct store *s, uint32_t level);
 
 /* ---- changes and snapshots ---- */
-/** The caller owns the watcher, which must exist until it is removed. Not to be called from a callback. */
+/**
+ * The caller owns the watcher, which must exist until it is removed. Not to be called from a
+ * callback.
+ */
 void store_watch(struct store *s, struct store_watcher *w);
 void store_unwatch(struct store *s, struct store_watcher *w);
 
@@ -98,8 +101,10 @@ void store_unwatch(struct store *s, struct store_watcher *w);
  */
 int store_apply(struct store *s, uint64_t index, const void *p, size_t n, struct sw_error *err);
 
-/** Replaces the state with a snapshot (store_snapshot_*). An unusable header leaves the state unchanged;
- * after any other error, the store is empty. */
+/**
+ * Replaces the state with a snapshot (store_snapshot_*). An unusable header leaves the state
+ * unchanged; after any other error, the store is empty.
+ */
 int store_restore(struct store *s, const void *p, size_t n, struct sw_error *err) SW_MUST_CHECK;
 
 /** Freezes the current state, at the cost of one reference per object. */
@@ -141,7 +146,9 @@ struct store_iter {
 	int phase;
 };
 const struct store_head *store_next(const struct store *s, Pb__Kind kind, struct store_iter *it);
-/** Returns the object with the lowest ID above `id`. Use it to iterate while changes may be applied. */
+/**
+ * Returns the object with the lowest ID above `id`. Use it to iterate while changes may be applied.
+ */
 const struct store_head *store_after(const struct store *s, Pb__Kind kind, uint64_t id);
 /** Iterates over the nodes' copies of the local volume of that name. */
 const Pb__VolumeCopy *store_next_volume_copy(const struct store *s, const char *name,
@@ -188,8 +195,8 @@ struct store_kind {
 extern const struct store_kind store_kinds[STORE_KIND_NR];
 const char *store_name_of(Pb__Kind kind, const struct store_head *head); /* "" if it has none */
 /**
- * These two functions take a network, secret or config. They return its stack's ID, and whether it is
- * retired, that is, kept only until nothing uses it.
+ * These two functions take a network, secret or config. They return its stack's ID, and whether it
+ * is retired, that is, kept only until nothing uses it.
  */
 uint64_t store_stack_of(Pb__Kind kind, const struct store_head *head);
 bool store_is_retired(Pb__Kind kind, const struct store_head *head);

@@ -79,7 +79,7 @@ void *store_tx_edit(struct store_tx *tx, Pb__Kind kind, uint64_t id)
 	e = sw_new(struct edit);
 	e->expect = old->version;
 	/* Keep unknown fields: a leader of a newer release wrote them, and may read them again. */
-	e->head = msg_clone_whole(&old->base);
+	e->head = msg_clone_with_unknown(&old->base);
 	e->head->updated_ms = tx->now_ms;
 	omap_set(&tx->edits, edit_key(kind, id), e);
 	return e->head;

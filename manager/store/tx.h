@@ -1,8 +1,8 @@
 /**
  * A transaction: edits on top of the committed state, packed into one command for Raft.
  *
- * Reads through the transaction see its own edits. The store does not change until the command is applied;
- * then either all rows take effect or none (store_apply).
+ * Reads through the transaction see its own edits. The store does not change until the command is
+ * applied; then either all rows take effect or none (store_apply).
  */
 #pragma once
 

@@ -13,7 +13,10 @@ enum {
 	IN_MAX = 64 << 10,
 	OUT_FULL = 256 << 10,
 	OUT_MAX = 256 << 20,
-	/* Closing a socket with unread input resets it, and the client may lose the response. So we keep reading. */
+	/*
+	 * Closing a socket with unread input resets it, and the client may lose the response. So we
+	 * keep reading.
+	 */
 	LINGER_MS = 5000,
 };
 
@@ -22,7 +25,7 @@ static size_t queued_bytes(const struct http_connection *c)
 	return c->out.len - c->out_sent;
 }
 
-void http_connection_break(struct http_connection *c)
+void http_connection_abort(struct http_connection *c)
 {
 	c->broken = true;
 	sw_later_call(&c->step);
@@ -203,8 +206,10 @@ static void connection_on_deadline(struct sw_timer *t)
 static void connection_wait(struct http_connection *c)
 {
 	const struct http_request *r = c->request;
-	/* libuv has no hang-up event: it reports a hang-up as whichever events are being watched. So we watch
-	 * for urgent data in order to see hang-ups. */
+	/*
+	 * libuv has no hang-up event: it reports a hang-up as whichever events are being watched.
+	 * So we watch for urgent data in order to see hang-ups.
+	 */
 	int events = !c->eof && c->in.len < IN_MAX ? UV_READABLE : UV_PRIORITIZED;
 
 	uv_poll_start(&c->poll, events | (queued_bytes(c) > 0 ? UV_WRITABLE : 0),

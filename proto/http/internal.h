@@ -1,4 +1,7 @@
-/* Shared by server.c (the listener), connection.c (reading, writing, deadlines) and request.c (the handler's calls). */
+/*
+ * Shared by server.c (the listener), connection.c (reading, writing, deadlines) and request.c (the
+ * handler's calls).
+ */
 #pragma once
 
 #include "base/list.h"
@@ -74,8 +77,11 @@ void http_server_on_connection_closed(struct http_server *s);
 void http_connection_open(struct http_server *s, int takes_fd, bool surplus);
 /** Queues bytes. Returns false if the queue is full. */
 bool http_connection_send(struct http_connection *c, const void *p, size_t n);
-void http_connection_break(struct http_connection *c);
+void http_connection_abort(struct http_connection *c);
 
 struct http_request *http_request_new(struct http_connection *c);
-/** Detaches the request from its connection, notifies its handler, and frees it unless the handler still holds it. */
+/**
+ * Detaches the request from its connection, notifies its handler, and frees it unless the handler
+ * still holds it.
+ */
 void http_request_end(struct http_request *r);

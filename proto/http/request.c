@@ -173,8 +173,10 @@ static void response_begin(struct http_request *r, int status, const char *type,
 		return;
 	SW_ASSERT(r->output == HTTP_OUTPUT_NONE);
 	c->last_request |= last || !r->head->keep_alive;
-	/* An unread body forces us to close the connection. Tell the client, or it would try to reuse the
-	 * connection. */
+	/*
+	 * An unread body forces us to close the connection. Tell the client, or it would try to
+	 * reuse the connection.
+	 */
 	c->last_request |= r->input == HTTP_INPUT_PENDING && !r->body_complete;
 	if (type != NULL)
 		http_add_header(r, "Content-Type", type);
@@ -270,6 +272,6 @@ void http_finish(struct http_request *r)
 void http_abort(struct http_request *r)
 {
 	if (r->connection != NULL)
-		http_connection_break(r->connection);
+		http_connection_abort(r->connection);
 	response_end(r);
 }

@@ -33,7 +33,10 @@ static void server_on_poll(uv_poll_t *poll, int status, int events)
 		sw_autoclose int fd = accept4(s->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
 
 		if (fd < 0 && errno != EAGAIN) {
-			/* Without free descriptors the socket stays readable, and the loop would spin. */
+			/*
+			 * Without free descriptors the socket stays readable, and the loop would
+			 * spin.
+			 */
 			uv_poll_stop(&s->poll);
 			sw_timer_set(&s->retry, RETRY_MS);
 		}
@@ -100,6 +103,6 @@ void http_server_close(struct http_server *s, void (*cb)(void *), void *arg)
 	sw_close_p(&s->fd);
 	sw_timer_close(&s->retry);
 	sw_list_each (link, &s->connections)
-		http_connection_break(sw_list_entry(link, struct http_connection, link));
+		http_connection_abort(sw_list_entry(link, struct http_connection, link));
 	sw_closer_close(&s->closer, server_on_closed);
 }

@@ -73,7 +73,9 @@ const char *http_method(const struct http_request *r);
 const char *http_path(const struct http_request *r);
 /** The first header with that name, ignoring case, or NULL. */
 const char *http_header(const struct http_request *r, const char *name);
-/** The decoded value of the first query parameter of that name, or NULL. "?all" has the value "". */
+/**
+ * The decoded value of the first query parameter of that name, or NULL. "?all" has the value "".
+ */
 const char *http_query(const struct http_request *r, const char *name);
 /** Like http_query, for a parameter that is repeated; `i` counts from 0. */
 const char *http_query_nth(const struct http_request *r, const char *name, size_t i);
@@ -85,7 +87,10 @@ struct http_request_ops {
 	void (*on_body)(struct http_request *r, const char *body, size_t n, void *arg);
 	/** Receives the next bytes, after http_stream_body or http_hijack. */
 	void (*on_data)(struct http_request *r, const void *p, size_t n, void *arg);
-	/** The streamed body is complete, or the client of a hijacked connection has closed its sending side. */
+	/**
+	 * The streamed body is complete, or the client of a hijacked connection has closed its
+	 * sending side.
+	 */
 	void (*on_data_end)(struct http_request *r, void *arg);
 	/** The queue is empty again after http_write returned false. */
 	void (*on_writable)(struct http_request *r, void *arg);
@@ -94,7 +99,10 @@ struct http_request_ops {
 	void (*on_end)(struct http_request *r, void *arg);
 };
 
-/** `ops` is not copied, and can be replaced. A handler that wants on_end sets it before on_request returns. */
+/**
+ * `ops` is not copied, and can be replaced. A handler that wants on_end sets it before on_request
+ * returns.
+ */
 void http_set_ops(struct http_request *r, const struct http_request_ops *ops, void *arg);
 /**
  * Collects the body for on_body. A body of more than `max` bytes is refused with 413. No body is
@@ -102,7 +110,10 @@ void http_set_ops(struct http_request *r, const struct http_request_ops *ops, vo
  * require an on_end callback, because the body may never arrive.
  */
 void http_read_body(struct http_request *r, size_t max);
-/** Passes the body to on_data as it arrives, without a limit. The response may begin before the body ends. */
+/**
+ * Passes the body to on_data as it arrives, without a limit. The response may begin before the body
+ * ends.
+ */
 void http_stream_body(struct http_request *r);
 /** Pauses and resumes on_data and on_data_end; the socket then applies backpressure to the
  * client. */

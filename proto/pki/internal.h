@@ -1,4 +1,6 @@
-/** Shared by the files of proto/pki and by proto/rpc, which handles certificates as OpenSSL objects. */
+/**
+ * Shared by the files of proto/pki and by proto/rpc, which handles certificates as OpenSSL objects.
+ */
 #pragma once
 
 #include "proto/pki/pki.h"

@@ -92,7 +92,10 @@ int keyfile_read_with(const char *secret, const char *path, char **ret, size_t *
 	return rc;
 }
 
-/* Overwriting is best effort: flash memory and copy-on-write file systems may still keep the old blocks. */
+/*
+ * Overwriting is best effort: flash memory and copy-on-write file systems may still keep the old
+ * blocks.
+ */
 static void wipe_unlinked_file(int fd)
 {
 	sw_autofree char *zeros = sw_alloc(MAX_FILE);

@@ -20,7 +20,9 @@ int keyfile_read(const char *path, char **ret, size_t *ret_n, struct sw_error *e
 /** Replaces the file atomically. */
 int keyfile_write(const char *path, const void *p, size_t n, mode_t mode,
 		  struct sw_error *err) SW_MUST_CHECK;
-/** Encrypts a file that was written before there was a disk key. Does nothing while there is none. */
+/**
+ * Encrypts a file that was written before there was a disk key. Does nothing while there is none.
+ */
 int keyfile_protect(const char *path, mode_t mode, struct sw_error *err) SW_MUST_CHECK;
 /** Decrypts the last file that needs the disk key, and removes the disk key. */
 int keyfile_release(const char *path, mode_t mode, struct sw_error *err) SW_MUST_CHECK;

@@ -27,8 +27,8 @@ void pass_key_free(struct pass_key *k);
 void pass_seal(struct pass_key *k, uint64_t index, bool last, const uint8_t *p, size_t n,
 	       uint8_t *out);
 /**
- * Decrypts n + PASS_TAG_SIZE bytes into n bytes. Returns false if the chunk is misplaced or damaged, or
- * if the passphrase is wrong.
+ * Decrypts n + PASS_TAG_SIZE bytes into n bytes. Returns false if the chunk is misplaced or
+ * damaged, or if the passphrase is wrong.
  */
 bool pass_open(struct pass_key *k, uint64_t index, bool last, const uint8_t *p, size_t n,
 	       uint8_t *out);

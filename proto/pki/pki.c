@@ -361,7 +361,10 @@ int pki_sign(const char *ca_cert, const char *ca_key, const char *csr, const cha
 
 /* ---- Reading certificates ---- */
 
-/* Requires exactly one entry of `nid`: with two OUs, the reader and the signer could disagree on the role. */
+/*
+ * Requires exactly one entry of `nid`: with two OUs, the reader and the signer could disagree on
+ * the role.
+ */
 static bool get_name(const X509_NAME *name, int nid, char *out, size_t size)
 {
 	int index = X509_NAME_get_index_by_NID(name, nid, -1);
@@ -524,7 +527,7 @@ int pki_check(const char *cert, const char *key, const char *ca, struct sw_error
 	return check_certificate(cert, key, ca, 0, err);
 }
 
-int pki_check_signed(const char *cert, const char *key, const char *ca, struct sw_error *err)
+int pki_check_ignoring_time(const char *cert, const char *key, const char *ca, struct sw_error *err)
 {
 	return check_certificate(cert, key, ca, X509_V_FLAG_NO_CHECK_TIME, err);
 }
@@ -569,8 +572,8 @@ int pki_root_digest(const char *ca_cert, char ret_digest[51], struct sw_error *e
 	return 0;
 }
 
-int pki_root_of_digest(const char *sent, const char digest[51], char **ret_cert,
-		       struct sw_error *err)
+int pki_root_matching_digest(const char *sent, const char digest[51], char **ret_cert,
+			     struct sw_error *err)
 {
 	auto_x509 *x509 = read_cert(sent, err);
 	sw_autofree char *cert = x509 != NULL ? write_cert(x509) : NULL;

@@ -70,8 +70,8 @@ static inline bool pki_is_valid_at(const struct pki_subject *s, int64_t wall_ms)
 int pki_check(const char *cert, const char *key, const char *ca,
 	      struct sw_error *err) SW_MUST_CHECK;
 /** Like pki_check, but ignores the validity period. */
-int pki_check_signed(const char *cert, const char *key, const char *ca,
-		     struct sw_error *err) SW_MUST_CHECK;
+int pki_check_ignoring_time(const char *cert, const char *key, const char *ca,
+			    struct sw_error *err) SW_MUST_CHECK;
 /** Checks that the request is signed with the certificate's key. */
 int pki_check_request(const char *csr, const char *cert, struct sw_error *err) SW_MUST_CHECK;
 void pki_free_key(char *key_pem);
@@ -91,7 +91,7 @@ int pki_root_digest(const char *ca_cert, char ret_digest[51], struct sw_error *e
  * join token's digest, and returns a copy. Returns SW_EAUTH if the digest differs or if `sent`
  * contains anything else, since extra certificates would be trusted too.
  */
-int pki_root_of_digest(const char *sent, const char digest[51], char **ret_cert,
-		       struct sw_error *err) SW_MUST_CHECK;
+int pki_root_matching_digest(const char *sent, const char digest[51], char **ret_cert,
+			     struct sw_error *err) SW_MUST_CHECK;
 /** Compares in constant time. */
 bool pki_secret_equal(const char *a, const char *b);

@@ -62,12 +62,17 @@ struct rpc_peer *forward_caller(const struct rpc_stream *s)
 	return p;
 }
 
-/* A leader is elected within a second. A call can wait for several elections, and retries at this interval. */
+/*
+ * A leader is elected within a second. A call can wait for several elections, and retries at this
+ * interval.
+ */
 enum { POLL_MS = 50, FINAL_STATUS_MS = 100 };
 /* Limits the memory for requests that may be retried, since anybody may ask for a certificate. */
 enum { MAX_FORWARDS = 20000, MAX_BUFFERED_BYTES = 64 << 20 };
-/* The connection to the leader carries 1000 calls at a time (RPC_MAX_STREAMS). No single node, and no single
- * address without a certificate, may use them all. */
+/*
+ * The connection to the leader carries 1000 calls at a time (RPC_MAX_STREAMS). No single node, and
+ * no single address without a certificate, may use them all.
+ */
 enum { MAX_PER_ANONYMOUS = 16, MAX_PER_NODE = 128 };
 
 struct forward {

@@ -5,7 +5,7 @@
 
 static uint8_t *put_head(struct sw_buf *out, size_t n)
 {
-	uint8_t *p = n <= UINT32_MAX ? sw_buf_room(out, RPC_FRAME_HEAD + n) : NULL;
+	uint8_t *p = n <= UINT32_MAX ? sw_buf_reserve(out, RPC_FRAME_HEAD + n) : NULL;
 
 	if (p == NULL)
 		return NULL;

@@ -171,8 +171,10 @@ int h2_start(struct conn *c)
 	nghttp2_option_set_no_auto_window_update(options, 1);
 	nghttp2_option_set_no_closed_streams(options, 1);
 	nghttp2_option_set_max_continuations(options, 8);
-	/* nghttp2's default limit (1000, then 33/s) is meant for anonymous clients. Cancelled calls are normal here,
-	 * and hitting the limit would end the whole connection. */
+	/*
+	 * nghttp2's default limit (1000, then 33/s) is meant for anonymous clients. Cancelled calls
+	 * are normal here, and hitting the limit would end the whole connection.
+	 */
 	if (c->peer.role != RPC_ROLE_NONE)
 		nghttp2_option_set_stream_reset_rate_limit(options, 10000, 1000);
 	rc = c->server != NULL ? nghttp2_session_server_new2(&c->h2, cb, c, options)

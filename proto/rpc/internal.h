@@ -186,7 +186,10 @@ int rpc_tls_peer(struct conn *c, struct sw_error *err) SW_MUST_CHECK;
 
 /* ---- stream.c, frame.c ---- */
 
-/** The phases of a stream; stream.c has a diagram. Compared by order: later phases have greater values. */
+/**
+ * The phases of a stream; stream.c has a diagram. Compared by order: later phases have greater
+ * values.
+ */
 enum phase {
 	/* a client is waiting for a connection; a server has not dispatched the request yet */
 	PHASE_WAITING,
@@ -360,8 +363,8 @@ const char *role_name(enum rpc_role r);
 /* ---- channel.c ---- */
 
 /**
- * Takes ownership of `on_behalf_of`, which is the original caller of a forwarded call, or NULL for our own
- * calls.
+ * Takes ownership of `on_behalf_of`, which is the original caller of a forwarded call, or NULL for
+ * our own calls.
  */
 struct rpc_stream *channel_call(struct rpc_channel *c, const struct rpc_method *m,
 				uint64_t deadline_ms, struct rpc_peer *on_behalf_of,

@@ -181,7 +181,10 @@ ssize_t stream_provide_data(struct rpc_stream *s, uint8_t *buf, size_t n, uint32
 	if (count > 0) {
 		memcpy(buf, s->out.data + s->out_sent, count);
 		s->out_sent += count;
-		/* Moves the remaining bytes to the front only when that is cheap compared to what was sent. */
+		/*
+		 * Moves the remaining bytes to the front only when that is cheap compared to what
+		 * was sent.
+		 */
 		if (s->out_sent == s->out.len || s->out_sent > RPC_QUEUE_BYTES / 2) {
 			sw_buf_drop(&s->out, s->out_sent);
 			s->out_sent = 0;

@@ -1,6 +1,6 @@
 /**
- * The folders of RUN --mount=type=cache, which are kept between builds. A step holds a lock on each folder
- * that it uses, so that only unused ones are removed. Safe across threads and processes.
+ * The folders of RUN --mount=type=cache, which are kept between builds. A step holds a lock on each
+ * folder that it uses, so that only unused ones are removed. Safe across threads and processes.
  */
 #pragma once
 

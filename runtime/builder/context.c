@@ -329,8 +329,8 @@ static void digest_entry(struct sw_sha256 *hash, const struct entry *e, const ch
 }
 
 /*
- * Hashes everything below a folder. Searches for "a/" rather than "a", because a sibling such as "a.b" sorts between
- * the folder and its entries.
+ * Hashes everything below a folder. Searches for "a/" rather than "a", because a sibling such as
+ * "a.b" sorts between the folder and its entries.
  */
 static void digest_below(struct sw_sha256 *hash, const struct bld_context *c, const char *dir,
 			 const struct bld_ignore *exclude)

@@ -146,7 +146,10 @@ static int set_metadata(const struct bld_copy *c, int dir_fd, const char *name,
 	return 0;
 }
 
-/* A regular file gets its owner here, before its extended attributes, because chown clears file capabilities. */
+/*
+ * A regular file gets its owner here, before its extended attributes, because chown clears file
+ * capabilities.
+ */
 static int fill_file(const struct bld_copy *c, int in, int out, const char *name,
 		     struct sw_error *err)
 {

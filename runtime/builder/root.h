@@ -37,12 +37,15 @@ void bld_root_close(struct bld_root *r, char **ret_upper);
 void bld_root_sweep(const char *mounts);
 
 /**
- * Calls openat2 inside the root. On failure, returns -1 and sets errno. The path may lead to a device,
- * so use O_PATH; sw_open_regular opens a file for reading.
+ * Calls openat2 inside the root. On failure, returns -1 and sets errno. The path may lead to a
+ * device, so use O_PATH; sw_open_regular opens a file for reading.
  */
 int bld_root_openat(const struct bld_root *r, const char *path, int flags);
 bool bld_root_stat(const struct bld_root *r, const char *path, struct stat *ret);
-/** Opens the folder with O_PATH. Creates it and any missing parents with mode 0755, owned by uid and gid. */
+/**
+ * Opens the folder with O_PATH. Creates it and any missing parents with mode 0755, owned by uid and
+ * gid.
+ */
 int bld_root_mkdir(const struct bld_root *r, const char *path, uid_t uid, gid_t gid, int *ret_fd,
 		   struct sw_error *err) SW_MUST_CHECK;
 /** The text of a file, or "" if the file does not exist; the caller frees the result. */

@@ -1,6 +1,6 @@
 /**
- * The state of one RUN: step_run.c fills it in; run_mounts.c and run_bundle.c prepare what the OCI runtime
- * needs.
+ * The state of one RUN: step_run.c fills it in; run_mounts.c and run_bundle.c prepare what the OCI
+ * runtime needs.
  */
 #pragma once
 

@@ -399,8 +399,10 @@ static int bind_source(struct run *r, const struct bld_root *root, const struct 
 	return 0;
 }
 
-/* Sorts by ID, so that two steps with the same two caches never deadlock. The strictest sharing mode of an ID
- * comes first. */
+/*
+ * Sorts by ID, so that two steps with the same two caches never deadlock. The strictest sharing
+ * mode of an ID comes first.
+ */
 static int compare_caches(const void *a, const void *b)
 {
 	const struct run_mount *x = *(const struct run_mount *const *)a,

@@ -1,9 +1,9 @@
 /**
- * Builds an image from a Dockerfile. Each stage that the target needs has its own thread. A step takes its
- * layer from the cache, or runs in its own root.
+ * Builds an image from a Dockerfile. Each stage that the target needs has its own thread. A step
+ * takes its layer from the cache, or runs in its own root.
  *
- * The cache key is a digest of the layers below the step, of the instruction with its variables expanded, and
- * of the content of the files that it reads.
+ * The cache key is a digest of the layers below the step, of the instruction with its variables
+ * expanded, and of the content of the files that it reads.
  */
 #pragma once
 

@@ -1,4 +1,6 @@
-/** A tree that COPY, ADD or RUN --mount reads from: a context, or the layers of a stage or an image. */
+/**
+ * A tree that COPY, ADD or RUN --mount reads from: a context, or the layers of a stage or an image.
+ */
 #pragma once
 
 #include "runtime/builder/context.h"

@@ -1,5 +1,6 @@
 /**
- * The stages of a build. Each runs on its own thread, and waits for the stages it builds on or copies from.
+ * The stages of a build. Each runs on its own thread, and waits for the stages it builds on or
+ * copies from.
  */
 #pragma once
 
@@ -21,9 +22,15 @@ struct stage {
 	struct bld_state image; /* valid when DONE */
 };
 
-/** Sets build->meta: the predefined arguments and the ARGs before the first FROM. Call before a stage starts. */
+/**
+ * Sets build->meta: the predefined arguments and the ARGs before the first FROM. Call before a
+ * stage starts.
+ */
 int stage_read_args(struct build *b, struct sw_error *err) SW_MUST_CHECK;
-/** Starts the stage and all stages that it names as a base or a source, so that they run in parallel. */
+/**
+ * Starts the stage and all stages that it names as a base or a source, so that they run in
+ * parallel.
+ */
 void stage_start(struct build *b, size_t index);
 /**
  * Starts the stage if it has not been started, and waits for it to finish. Returns an error if the

@@ -1,6 +1,7 @@
 /**
- * One instruction of a stage. An instruction that may change files first adds everything that its result
- * depends on to the key, then calls step_layer, which takes the layer from the cache or builds it.
+ * One instruction of a stage. An instruction that may change files first adds everything that its
+ * result depends on to the key, then calls step_layer, which takes the layer from the cache or
+ * builds it.
  */
 #pragma once
 

@@ -1,6 +1,6 @@
 /*
- * RUN starts the OCI runtime on the stage's root, with the limits, capabilities and system call filter
- * of containers.
+ * RUN starts the OCI runtime on the stage's root, with the limits, capabilities and system call
+ * filter of containers.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -95,7 +95,10 @@ static int read_network(struct run *r)
 	    !sw_streq(network, "host"))
 		return sw_fail(r->step->err, SW_EINVAL,
 			       "network \"%.40s\": expected default, none or host", network);
-	/* The author of a Dockerfile is not trusted with the node's network: the caller must allow it. */
+	/*
+	 * The author of a Dockerfile is not trusted with the node's network: the caller must allow
+	 * it.
+	 */
 	if (sw_streq(network, "host") && !sw_streq(r->step->build->options->network, "host"))
 		return sw_fail(r->step->err, SW_EDENIED,
 			       "RUN --network=host would give the command access to the builder's "

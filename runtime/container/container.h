@@ -2,10 +2,10 @@
  * Containers, as the agent sees them. All calls are made on the loop's thread; blocking work runs
  * as jobs.
  *
- * Everything that is needed to find a container again is in its folder and in the kernel: when an agent is
- * killed, its containers keep running and logging, and the next rt_open takes them over.
+ * Everything that is needed to find a container again is in its folder and in the kernel: when an
+ * agent is killed, its containers keep running and logging, and the next rt_open takes them over.
  *
- *	CREATING --> CREATED --start--> RUNNING --(on_exit)--> EXITED --remove--> freed
+ * 	CREATING --> CREATED --start--> RUNNING --(on_exit)--> EXITED --remove--> freed
  */
 #pragma once
 
@@ -89,8 +89,9 @@ int rt_runtime_version(const char *runtime, char *buf, size_t n,
 typedef void (*rt_done)(struct rt_container *c, const struct sw_error *err, void *ctx);
 
 /**
- * Creates a container: image, volumes, root, namespaces, cgroup. Its process waits to be started. If this
- * fails (`err` is set in the callback), the container is EXITED and must be removed like any other.
+ * Creates a container: image, volumes, root, namespaces, cgroup. Its process waits to be started.
+ * If this fails (`err` is set in the callback), the container is EXITED and must be removed like
+ * any other.
  */
 int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx,
 	      struct rt_container **ret, struct sw_error *err) SW_MUST_CHECK;

@@ -1,4 +1,6 @@
-/** Runs other programs: the OCI runtime, and the shim that runs it. Blocks, so call it from a job. */
+/**
+ * Runs other programs: the OCI runtime, and the shim that runs it. Blocks, so call it from a job.
+ */
 #pragma once
 
 #include "base/error.h"
@@ -36,6 +38,8 @@ char *rt_cgroup(pid_t pid, const char *controller);
 char *rt_cgroup_parse(char *text, bool v2, const char *controller);
 /** Sends SIGKILL to every process in the cgroup and below. Returns false if there were none. */
 bool rt_cgroup_kill(const char *folder);
-/** The number of processes that the kernel has killed in the cgroup for lack of memory; 0 if it can't
- * be read. */
+/**
+ * The number of processes that the kernel has killed in the cgroup for lack of memory; 0 if it
+ * can't be read.
+ */
 uint64_t rt_cgroup_ooms(const char *folder);

@@ -1,9 +1,10 @@
 /*
  * Blocking operations on containers: they run on threads, in two lanes.
  *
- * The runtime lane is limited to the number of processors, because the OCI runtime is CPU-bound and more
- * parallelism only adds latency. Mounting volumes and deleting files may wait for a server or a disk for minutes.
- * That happens in a lane of its own, so that one dead file server does not keep other containers from starting.
+ * The runtime lane is limited to the number of processors, because the OCI runtime is CPU-bound and
+ * more parallelism only adds latency. Mounting volumes and deleting files may wait for a server or
+ * a disk for minutes. That happens in a lane of its own, so that one dead file server does not keep
+ * other containers from starting.
  */
 #include "runtime/container/container_internal.h"
 
@@ -26,7 +27,10 @@
 
 enum {
 	RUNTIME_TIMEOUT_MS = 60000,
-	/* The runtime often waits for the kernel, so one job per processor would leave the processors idle. */
+	/*
+	 * The runtime often waits for the kernel, so one job per processor would leave the
+	 * processors idle.
+	 */
 	RUNTIME_SLOTS_PER_CPU = 2,
 	RUNTIME_SLOTS_MAX =
 		16,           /* more would only contend for the kernel's mount and cgroup locks */

@@ -340,8 +340,9 @@ static bool signal_process(const struct rt_process *p, int sig)
 	    parent != p->exec.pid)
 		return false;
 	/*
-	 * The process's whole group gets the signal; with crun, an intermediate process leads that group. If it
-	 * is the group of the runtime's exec command itself, only the process gets the signal.
+	 * The process's whole group gets the signal; with crun, an intermediate process leads that
+	 * group. If it is the group of the runtime's exec command itself, only the process gets the
+	 * signal.
 	 */
 	if (group > 1 && group != p->exec.pid)
 		(void)kill((pid_t)-group, sig);

@@ -48,7 +48,7 @@ int rt_process_start(struct rt_container *c, const struct rt_process_spec *spec,
 		     const struct rt_process_ops *ops, void *ctx, struct rt_process **ret,
 		     struct sw_error *err) SW_MUST_CHECK;
 /**
- * Sends SIGHUP now and SIGKILL after the grace period, to the process and its group; without a grace period,
- * kills them at once. on_end follows.
+ * Sends SIGHUP now and SIGKILL after the grace period, to the process and its group; without a
+ * grace period, kills them at once. on_end follows.
  */
 void rt_process_stop(struct rt_process *p, uint64_t grace_ms);

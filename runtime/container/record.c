@@ -137,7 +137,10 @@ int rt_record_save(const char *dir, const struct rt_record *r, struct sw_error *
 	return sw_write_file_fast(path, text, strlen(text), 0600, err);
 }
 
-/* Uses a separate file, because replacing the record just after writing it would make the kernel flush it to disk. */
+/*
+ * Uses a separate file, because replacing the record just after writing it would make the kernel
+ * flush it to disk.
+ */
 int rt_record_save_memory(const char *dir, const char *cgroup, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/memory", dir);

@@ -1,4 +1,7 @@
-/** The small files of a container's folder: container.json, memory, pid, shim.pid, exit. All calls block. */
+/**
+ * The small files of a container's folder: container.json, memory, pid, shim.pid, exit. All calls
+ * block.
+ */
 #pragma once
 
 #include "runtime/container/container.h"
@@ -26,7 +29,9 @@ int rt_record_from(struct rt_record *r, const struct rt_spec *s, int64_t log_siz
 void rt_record_add_image(struct rt_record *r, const struct rt_spec *s,
 			 const struct img_image *image);
 int rt_record_save(const char *dir, const struct rt_record *r, struct sw_error *err) SW_MUST_CHECK;
-/** Stores memory_cgroup, which is known later than the rest and is not written by rt_record_save. */
+/**
+ * Stores memory_cgroup, which is known later than the rest and is not written by rt_record_save.
+ */
 int rt_record_save_memory(const char *dir, const char *cgroup, struct sw_error *err) SW_MUST_CHECK;
 int rt_record_load(const char *dir, struct rt_record *r, struct sw_error *err) SW_MUST_CHECK;
 /** Lists the folders in `containers`. */

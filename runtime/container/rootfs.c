@@ -62,8 +62,8 @@ int rt_files_dir(const char *dir, struct sw_error *err)
 }
 
 /*
- * Reads a file from the topmost layer that has it, without mounting the image. Returns NULL if there
- * is none. Paths are resolved with the layer as their root, so no link can escape from it.
+ * Reads a file from the topmost layer that has it, without mounting the image. Returns NULL if
+ * there is none. Paths are resolved with the layer as their root, so no link can escape from it.
  */
 static char *read_image_file(const struct img_image *image, const char *path)
 {
@@ -175,8 +175,10 @@ static int write_secret_files(const struct rt_prepare *p, struct binds *b, struc
 	return rc;
 }
 
-/* Copies the image's own files at `target` into a new volume, through a temporary mount of the container's
- * root. */
+/*
+ * Copies the image's own files at `target` into a new volume, through a temporary mount of the
+ * container's root.
+ */
 static int fill_volume(const struct rt_prepare *p, const char *overlay, const char *volume,
 		       const char *target, struct sw_error *err)
 {
@@ -246,9 +248,11 @@ int rt_mount_volumes(struct vol_store *volumes, const struct rt_spec *s, struct 
 	return rc;
 }
 
-/* A container that uses the volume can replace the folder with a symbolic link at any time. The path is
- * therefore resolved with the volume as its root, and the result is mounted where no container can change it;
- * the OCI runtime uses that mount. */
+/*
+ * A container that uses the volume can replace the folder with a symbolic link at any time. The
+ * path is therefore resolved with the volume as its root, and the result is mounted where no
+ * container can change it; the OCI runtime uses that mount.
+ */
 static int mount_subpath(const struct rt_prepare *p, const char *name, const char *subpath,
 			 size_t i, char **path, struct sw_error *err)
 {

@@ -20,7 +20,9 @@ struct rt_prepare { /* the job's inputs, which must stay valid until it finishes
  * options, which the caller frees.
  */
 int rt_prepare(const struct rt_prepare *p, char **ret_overlay, struct sw_error *err) SW_MUST_CHECK;
-/** Removes the mounts that rt_prepare made for the OCI runtime. Call it after the runtime has run. */
+/**
+ * Removes the mounts that rt_prepare made for the OCI runtime. Call it after the runtime has run.
+ */
 void rt_unmount_subpaths(const char *container);
 
 /** Creates and mounts the named volumes, before rt_prepare. May wait for file servers. */

@@ -284,7 +284,10 @@ static int build_process(const struct draft *d, const json_t *caps, json_t **ret
 	if (d->plan->apparmor != NULL && !d->spec->privileged &&
 	    !has_security_opt(d, "apparmor=unconfined"))
 		json_object_set_new(process, "apparmorProfile", json_string(d->plan->apparmor));
-	/* Set even if it is 0: otherwise containers would inherit the agent's protection from the OOM killer. */
+	/*
+	 * Set even if it is 0: otherwise containers would inherit the agent's protection from the
+	 * OOM killer.
+	 */
 	json_object_set_new(process, "oomScoreAdj", json_integer(d->spec->oom_score_adj));
 	rc = build_rlimits(d, process, err);
 	if (rc < 0) {
@@ -492,8 +495,10 @@ static json_t *build_resources(const struct draft *d)
 	return resources;
 }
 
-/* The mount propagation that the container's root needs, so that mounts can propagate between the host and a bind.
- * Otherwise the OCI runtime makes all mounts private first. */
+/*
+ * The mount propagation that the container's root needs, so that mounts can propagate between the
+ * host and a bind. Otherwise the OCI runtime makes all mounts private first.
+ */
 static const char *root_propagation(const struct draft *d)
 {
 	const char *propagation = NULL;

@@ -19,7 +19,9 @@
  */
 int copy_out(const char *path, bool follow, int fd, struct sw_error *err) SW_MUST_CHECK;
 
-/** The first component of all names that copy_out writes for `path`. The caller frees the result. */
+/**
+ * The first component of all names that copy_out writes for `path`. The caller frees the result.
+ */
 char *copy_top_name(const char *path);
 
 /**
@@ -43,7 +45,7 @@ int copy_in(int fd, const char *source, const char *dest, bool owners,
 int copy_extract(int fd, const char *dest, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Writes "MODE SIZE MTIME TARGET" to `fd`, or nothing if there is no such file. The numbers are decimal; TARGET is the path
- * that a link leads to.
+ * Writes "MODE SIZE MTIME TARGET" to `fd`, or nothing if there is no such file. The numbers are
+ * decimal; TARGET is the path that a link leads to.
  */
 int copy_stat(const char *path, int fd, struct sw_error *err) SW_MUST_CHECK;

@@ -84,7 +84,9 @@ int img_config_parse(const void *p, size_t n, struct img_config *ret,
 /** Validates the contents of an oci-layout file. */
 int img_layout_parse(const void *p, size_t n, struct sw_error *err) SW_MUST_CHECK;
 
-/** Whether the document is an index or a manifest list, according to its media type or its fields. */
+/**
+ * Whether the document is an index or a manifest list, according to its media type or its fields.
+ */
 bool img_is_index(const char *media_type, const void *p, size_t n);
 
 /** Returns the entry that best matches the platform, or NULL if none does. The variant in `want`

@@ -37,8 +37,8 @@ struct img_peers {
 		     const atomic_bool *cancel, img_sink sink, void *sink_ctx,
 		     struct sw_error *err);
 	/**
-	 * Reports that `peer` sent a corrupt layer, so that its copy can be repaired. `peer` is NULL if the bytes
-	 * were kept by an earlier pull. The layer is requested from other nodes.
+	 * Reports that `peer` sent a corrupt layer, so that its copy can be repaired. `peer` is
+	 * NULL if the bytes were kept by an earlier pull. The layer is requested from other nodes.
 	 */
 	void (*on_corrupt)(void *ctx, const char *peer, const char *diff_id,
 			   const struct sw_error *err);
@@ -53,8 +53,8 @@ struct img_puller_options { /* its pointers must outlive the puller */
 struct img_puller *img_puller_new(uv_loop_t *loop, struct img_store *store,
 				  const struct img_puller_options *options);
 /**
- * Cancels running pulls (their callbacks get SW_ECANCELED), then calls cb. By then, the puller has been
- * freed.
+ * Cancels running pulls (their callbacks get SW_ECANCELED), then calls cb. By then, the puller has
+ * been freed.
  */
 void img_puller_close(struct img_puller *p, void (*cb)(void *ctx), void *ctx);
 

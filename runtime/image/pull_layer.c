@@ -1,7 +1,7 @@
 /*
- * Fetches one layer from other nodes or the registry, falling back from one to the other. It is hashed,
- * decompressed and unpacked as it arrives. The received bytes are also kept (part.h), so that the next
- * attempt can resume from any source.
+ * Fetches one layer from other nodes or the registry, falling back from one to the other. It is
+ * hashed, decompressed and unpacked as it arrives. The received bytes are also kept (part.h), so
+ * that the next attempt can resume from any source.
  */
 #include "base/clock.h"
 #include "base/mem.h"
@@ -113,8 +113,8 @@ static int unpack_and_part_sink(void *ctx, const void *p, size_t n, struct sw_er
 }
 
 /*
- * Replays the bytes kept from an interrupted attempt into the unpacker, because that attempt's folder is gone and
- * the digest covers the whole layer.
+ * Replays the bytes kept from an interrupted attempt into the unpacker, because that attempt's
+ * folder is gone and the digest covers the whole layer.
  */
 static int begin_from_part(struct fetch *f, struct img_unpack *u, const char *digest, int64_t size,
 			   struct sw_error *err)
@@ -288,8 +288,8 @@ static int get_from_registry(struct img_pull *pull, struct img_registry *registr
 }
 
 /*
- * Waits for `ms`, polling for nodes that have pulled the image meanwhile. Returns true if one of them supplied the
- * layer.
+ * Waits for `ms`, polling for nodes that have pulled the image meanwhile. Returns true if one of
+ * them supplied the layer.
  */
 static bool wait_polling_peers(struct img_pull *pull, size_t i, int64_t ms,
 			       struct sw_error *peer_err)

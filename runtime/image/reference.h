@@ -19,7 +19,9 @@ void img_ref_fini(struct img_ref *r);
 /** Parses a name as users write it: "redis" means docker.io/library/redis. Adds no tag. */
 int img_ref_parse(const char *s, struct img_ref *ret, struct sw_error *err) SW_MUST_CHECK;
 
-/** Parses a name without defaults: the part before the first slash is the domain if it can be one. */
+/**
+ * Parses a name without defaults: the part before the first slash is the domain if it can be one.
+ */
 int img_ref_parse_raw(const char *s, struct img_ref *ret, struct sw_error *err) SW_MUST_CHECK;
 
 /** Parses a name for pulling: the tag defaults to "latest", and is dropped if there is a digest. */

@@ -384,7 +384,9 @@ static int get_token(struct img_registry *r, const char *challenge, bool with_au
 	return rc;
 }
 
-/* Builds an error like "404 MANIFEST_UNKNOWN: manifest unknown" from the registry's error document. */
+/*
+ * Builds an error like "404 MANIFEST_UNKNOWN: manifest unknown" from the registry's error document.
+ */
 static int fail_with_response(const struct call *c, const char *base, struct sw_error *err)
 {
 	json_t *reply = json_loadb(sw_buf_str(&c->body), c->body.len, 0, NULL);
@@ -446,7 +448,9 @@ int img_registry_request(struct call *c, size_t i, const char *accept, int64_t f
 	}
 }
 
-/* Puts the registry's Retry-After delay at the start of the message, because the rest may be long. */
+/*
+ * Puts the registry's Retry-After delay at the start of the message, because the rest may be long.
+ */
 static int prefix_retry_after(struct img_registry *r, int64_t seconds, struct sw_error *err)
 {
 	struct sw_date d = sw_date_of(sw_wall_ms() / 1000 + seconds);
@@ -487,7 +491,10 @@ static int fetch_with_retry(struct call *c, const char *kind, const char *refere
 			if (rc == SW_ECANCELED || c->sink_rc < 0)
 				return rc;
 			retry |= sw_code_is_retryable(rc) && (streaming || c->status != 0);
-			/* Fall back to http only if the registry has no https, not if it refused the request. */
+			/*
+			 * Fall back to http only if the registry has no https, not if it refused
+			 * the request.
+			 */
 			if (i >= r->origin && c->status != 0)
 				break;
 		}
@@ -551,8 +558,10 @@ int img_registry_manifest(struct img_registry *r, const char *reference, char **
 	return rc;
 }
 
-/* Uses HEAD, which Docker Hub does not count as a pull. If the registry omits the header, the document is
- * downloaded. */
+/*
+ * Uses HEAD, which Docker Hub does not count as a pull. If the registry omits the header, the
+ * document is downloaded.
+ */
 int img_registry_resolve(struct img_registry *r, const char *tag, char **ret, struct sw_error *err)
 {
 	struct call c = {.registry = r, .method = "HEAD", .body = SW_BUF_INIT(IMG_DOC_MAX)};

@@ -1,6 +1,6 @@
 /**
- * Keeps some space on the store's disk in reserve, so that the image database can still be opened, and images
- * removed, when the disk is full.
+ * Keeps some space on the store's disk in reserve, so that the image database can still be opened,
+ * and images removed, when the disk is full.
  */
 #pragma once
 

@@ -283,7 +283,9 @@ static void handle_header(struct img_split *s)
 	if (kind == '0' || kind == 0 || kind == '7') {
 		handle_file(s, size);
 	} else {
-		/* Other entries with a payload do not occur in images, and are not worth splitting. */
+		/*
+		 * Other entries with a payload do not occur in images, and are not worth splitting.
+		 */
 		if (size != 0 && strchr("23456", kind) == NULL)
 			s->broken = true;
 		else if (kind == '1' || kind == '2')

@@ -1,12 +1,12 @@
 /**
  * A split file holds the parts of a layer's tar that its unpacked files lack: headers, padding,
- * order. With this file and the folder, the archive can be rebuilt byte for byte. A layer is thus stored
- * only once, yet can still be sent as an archive.
+ * order. With this file and the folder, the archive can be rebuilt byte for byte. A layer is thus
+ * stored only once, yet can still be sent as an archive.
  *
  * The file is one zstd stream of records, each consisting of a type letter, a varint size, and:
- *	R  that many bytes of the archive
- *	F  the path (a varint length and bytes) of a file of that size, whose content belongs here
- *	X  nothing (size 0): the archive can't be rebuilt (it has duplicate names or sparse files)
+ * 	R  that many bytes of the archive
+ * 	F  the path (a varint length and bytes) of a file of that size, whose content belongs here
+ * 	X  nothing (size 0): the archive can't be rebuilt (it has duplicate names or sparse files)
  */
 #pragma once
 
@@ -20,7 +20,9 @@ struct img_split;
 
 /** Writes to `path`, which must not exist. */
 int img_split_new(const char *path, struct img_split **ret, struct sw_error *err) SW_MUST_CHECK;
-/** Consumes the bytes of the (decompressed) tar as they arrive. img_split_end reports write errors. */
+/**
+ * Consumes the bytes of the (decompressed) tar as they arrive. img_split_end reports write errors.
+ */
 void img_split_add(struct img_split *s, const void *p, size_t n);
 /** Frees s. If this returns 0, the file is complete; otherwise it has been removed. */
 int img_split_end(struct img_split *s, struct sw_error *err) SW_MUST_CHECK;

@@ -170,7 +170,9 @@ void img_store_close(struct img_store *s)
 	free(s);
 }
 
-/* The name under which a reference is looked up: with the digest if it has one, else with the tag. */
+/*
+ * The name under which a reference is looked up: with the digest if it has one, else with the tag.
+ */
 static int lookup_name(const char *name, char **ret, struct sw_error *err)
 {
 	struct img_ref r = {0};
@@ -328,8 +330,9 @@ static int collect_unused(struct img_store *s, struct sw_strmap *ret, struct sw_
 }
 
 /*
- * Removes layers that no image or build step uses, except those in `keep`. Rows are deleted first, so a crash leaves
- * only folders, which the sweep removes. The folders are just renamed and added to *trash; empty_trash deletes them.
+ * Removes layers that no image or build step uses, except those in `keep`. Rows are deleted first,
+ * so a crash leaves only folders, which the sweep removes. The folders are just renamed and added
+ * to *trash; empty_trash deletes them.
  */
 static int drop_unused(struct img_store *s, int64_t before_ms, const struct sw_strmap *keep,
 		       char ***trash, struct sw_error *err)

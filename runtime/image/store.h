@@ -39,7 +39,9 @@ const char *img_store_dir(const struct img_store *s);
 /** Finds an image by reference or by ID ("sha256:…", or a prefix of at least 6 digits). */
 int img_store_get(struct img_store *s, const char *name, struct img_image **ret,
 		  struct sw_error *err) SW_MUST_CHECK;
-/** Like img_store_get, but also pins the image: its layers are not removed before img_store_unpin. */
+/**
+ * Like img_store_get, but also pins the image: its layers are not removed before img_store_unpin.
+ */
 int img_store_get_pinned(struct img_store *s, const char *name, struct img_image **ret,
 			 struct sw_error *err) SW_MUST_CHECK;
 /** Lists all images, newest first; the caller frees each image and the array. */
@@ -67,7 +69,9 @@ enum { IMG_UNFINISHED_KEEP_MS = 24 * 3600 * 1000 };
 /** Removes leftovers of interrupted pulls and builds that are older than `before_ms`. */
 int img_store_tidy(struct img_store *s, int64_t before_ms, struct sw_error *err) SW_MUST_CHECK;
 
-/** Pins are only in memory, and must be set again after a restart. These two functions never block. */
+/**
+ * Pins are only in memory, and must be set again after a restart. These two functions never block.
+ */
 void img_store_pin(struct img_store *s, const char *id);
 void img_store_unpin(struct img_store *s, const char *id);
 
@@ -78,7 +82,10 @@ uint64_t img_store_changes(const struct img_store *s);
 
 /* ---- for pulls and builds ---- */
 
-/** Creates an empty folder on the store's file system, for img_store_add_layer or img_store_drop_tmp. */
+/**
+ * Creates an empty folder on the store's file system, for img_store_add_layer or
+ * img_store_drop_tmp.
+ */
 int img_store_tmp(struct img_store *s, char **ret_dir, struct sw_error *err) SW_MUST_CHECK;
 /** Removes the folder, and the split file beside it. */
 void img_store_drop_tmp(const char *dir);

@@ -141,8 +141,8 @@ static int query_one_string(struct img_db *db, sqlite3_stmt *st, char **ret, str
 }
 
 /*
- * Commits of layers and build steps are not synced, since a power failure may lose their files anyway. The commit of
- * an image is synced, which makes the earlier commits durable too.
+ * Commits of layers and build steps are not synced, since a power failure may lose their files
+ * anyway. The commit of an image is synced, which makes the earlier commits durable too.
  */
 static void set_synchronous(struct img_db *db, bool full)
 {
@@ -569,8 +569,8 @@ int img_db_step_find(struct img_db *db, const char *key, char **ret_diff_id, str
 	}
 	sqlite3_finalize(st);
 	/*
-	 * The time of last use is updated at most once an hour, so that a build of a hundred cached steps rarely
-	 * writes.
+	 * The time of last use is updated at most once an hour, so that a build of a hundred cached
+	 * steps rarely writes.
 	 */
 	if (rc == 0)
 		rc = db_run(db,

@@ -1,5 +1,6 @@
 /**
- * The image store's database. These functions do no locking: only the store calls them, and it serialises the calls.
+ * The image store's database. These functions do no locking: only the store calls them, and it
+ * serialises the calls.
  */
 #pragma once
 
@@ -10,15 +11,15 @@ struct img_db;
 int img_db_open(const char *path, struct img_db **ret, struct sw_error *err) SW_MUST_CHECK;
 void img_db_close(struct img_db *db);
 /**
- * Removes folders in `layers` that have no row. If the host has rebooted (`boot` differs from the stored value),
- * first removes the layers added since the last image, and their build steps, because their files may not have
- * reached the disk.
+ * Removes folders in `layers` that have no row. If the host has rebooted (`boot` differs from the
+ * stored value), first removes the layers added since the last image, and their build steps,
+ * because their files may not have reached the disk.
  */
 int img_db_sweep(struct img_db *db, const char *layers, const char *boot,
 		 struct sw_error *err) SW_MUST_CHECK;
 /**
- * Returns the newest layer's number. Read it before syncing the file system and pass it to img_db_add_image, which
- * records the layers up to that number as durable.
+ * Returns the newest layer's number. Read it before syncing the file system and pass it to
+ * img_db_add_image, which records the layers up to that number as durable.
  */
 int64_t img_db_last_layer(struct img_db *db);
 /** Returns the total size of all layers. */

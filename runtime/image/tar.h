@@ -1,9 +1,9 @@
 /**
- * A tar writer whose output depends only on its input: ustar, with pax headers for values that don't
- * fit, numeric owners, and only modification times, in whole seconds.
+ * A tar writer whose output depends only on its input: ustar, with pax headers for values that
+ * don't fit, numeric owners, and only modification times, in whole seconds.
  *
- * We have our own writer because the digest of its output identifies a layer: two nodes must agree on
- * every byte, whatever library versions they have.
+ * We have our own writer because the digest of its output identifies a layer: two nodes must agree
+ * on every byte, whatever library versions they have.
  */
 #pragma once
 

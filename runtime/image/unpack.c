@@ -221,7 +221,10 @@ int img_unpack_end(struct img_unpack *u, struct img_unpack_result *ret, struct s
 	struct img_unpack_result result;
 	int rc = img_inflate_end(u->inflate, err);
 
-	/* Some writers (umoci) leave the last block unpadded; most tar readers accept that, but libarchive does not. */
+	/*
+	 * Some writers (umoci) leave the last block unpadded; most tar readers accept that, but
+	 * libarchive does not.
+	 */
 	if (rc == 0 && u->plain % 512 != 0) {
 		static const char zeros[512];
 

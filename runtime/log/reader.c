@@ -19,8 +19,8 @@ enum {
 };
 
 /*
- * The reader first searches for the starting point, from the newest file to the oldest: by binary search
- * for a time, backwards for a number of lines. Then it reads forwards from there.
+ * The reader first searches for the starting point, from the newest file to the oldest: by binary
+ * search for a time, backwards for a number of lines. Then it reads forwards from there.
  */
 struct log_reader {
 	char *path;

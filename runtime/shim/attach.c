@@ -76,7 +76,7 @@ int attach_find_full_pipe(const struct attach *a)
 	return -1;
 }
 
-void attach_make_room(const struct attach *a)
+void attach_enlarge_pipes(const struct attach *a)
 {
 	for (int i = 0; i < a->n; i++)
 		for (int k = 0; k < 2; k++)

@@ -1,17 +1,18 @@
 /*
  * swarm-shim: the parent of one container.
  *
- * It runs in a separate session, so it outlives the agent that started it. It mounts the container's root
- * in a private mount namespace (so nothing needs unmounting afterwards) and has the OCI runtime create the
- * container. It then copies the container's output to the log and finally writes the exit file.
+ * It runs in a separate session, so it outlives the agent that started it. It mounts the
+ * container's root in a private mount namespace (so nothing needs unmounting afterwards) and has
+ * the OCI runtime create the container. It then copies the container's output to the log and
+ * finally writes the exit file.
  *
- *	swarm-shim run KEY=VALUE…    fd 3: one line back to the agent, "ok PID" or "err REASON"
- *	                             fd 4: a lock that is held until the shim exits
- *	swarm-shim init -- COMMAND…  process 1 of a container with init
+ * 	swarm-shim run KEY=VALUE…    fd 3: one line back to the agent, "ok PID" or "err REASON"
+ * 	                             fd 4: a lock that is held until the shim exits
+ * 	swarm-shim init -- COMMAND…  process 1 of a container with init
  *
- * Keys: dir bundle id runtime root log log_size log_files overlay merged shared tty stdin attach. With tty=1
- * the container has a terminal, whose output is logged as stdout; with stdin=1 its input stays open,
- * and with attach=1 clients can write to it and get the output (runtime/shim/attach.h).
+ * Keys: dir bundle id runtime root log log_size log_files overlay merged shared tty stdin attach.
+ * With tty=1 the container has a terminal, whose output is logged as stdout; with stdin=1 its input
+ * stays open, and with attach=1 clients can write to it and get the output (runtime/shim/attach.h).
  */
 #include "runtime/shim/attach.h"
 #include "runtime/shim/shim.h"
@@ -314,7 +315,7 @@ static bool reap_children(struct shim *s)
 			return false;
 		if (s->container != 0 && pid == s->container) {
 			s->exited = true;
-			attach_make_room(&s->attach);
+			attach_enlarge_pipes(&s->attach);
 			s->status = status;
 			s->deadline_ms = now_ms(CLOCK_MONOTONIC) + DRAIN_MS;
 		}
@@ -323,8 +324,9 @@ static bool reap_children(struct shim *s)
 }
 
 /*
- * A grandchild may hold the pipes open forever, so after the exit the shim waits for output for only
- * DRAIN_MS. On a busy host, output may still be unread by then; up to LATE_READS more reads collect it.
+ * A grandchild may hold the pipes open forever, so after the exit the shim waits for output for
+ * only DRAIN_MS. On a busy host, output may still be unread by then; up to LATE_READS more reads
+ * collect it.
  */
 static void event_loop(struct shim *s)
 {

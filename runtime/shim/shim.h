@@ -55,7 +55,7 @@ void attach_accept(struct attach *a);
 /** Returns a pipe that has no room for PIPE_BUF bytes, or -1. */
 int attach_find_full_pipe(const struct attach *a);
 /** Enlarges the clients' pipes to hold the remaining output of a container that has exited. */
-void attach_make_room(const struct attach *a);
+void attach_enlarge_pipes(const struct attach *a);
 /** Writes to all clients, and drops those that don't accept the data. */
 void attach_write(struct attach *a, bool is_stderr, const char *p, size_t n);
 

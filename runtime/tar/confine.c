@@ -2,9 +2,10 @@
  * An attacker who takes over this process through a malicious archive can only read and write
  * files below one folder.
  *
- * Two of the capabilities would allow more. Marking a folder as opaque for overlayfs needs CAP_SYS_ADMIN,
- * and CAP_MKNOD can create a node for the host's disk. Therefore the filter allows no system call that
- * mounts, enters a namespace or traces, and devices below the folder of a layer can't be opened.
+ * Two of the capabilities would allow more. Marking a folder as opaque for overlayfs needs
+ * CAP_SYS_ADMIN, and CAP_MKNOD can create a node for the host's disk. Therefore the filter allows
+ * no system call that mounts, enters a namespace or traces, and devices below the folder of a layer
+ * can't be opened.
  */
 #include "runtime/tar/tar.h"
 
@@ -139,7 +140,10 @@ static int allow_memory(scmp_filter_ctx filter)
 					  not_executable);
 }
 
-/* Calls that are not listed fail with ENOSYS, as on an older kernel, so that the C library falls back. */
+/*
+ * Calls that are not listed fail with ENOSYS, as on an older kernel, so that the C library falls
+ * back.
+ */
 static int install_seccomp_filter(struct sw_error *err)
 {
 	scmp_filter_ctx filter = seccomp_init(SCMP_ACT_ERRNO(ENOSYS));

@@ -26,8 +26,10 @@ int main(int argc, char **argv)
 	/* Exit with the parent, the only reader of the result. */
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	signal(SIGPIPE, SIG_IGN);
-	/* Names are bytes, but in the C locale libarchive would alter non-ASCII ones. This must come
-	 * before the chroot, or the C library would look for locales in the new root. */
+	/*
+	 * Names are bytes, but in the C locale libarchive would alter non-ASCII ones. This must
+	 * come before the chroot, or the C library would look for locales in the new root.
+	 */
 	(void)setlocale(LC_CTYPE, "C.UTF-8");
 	if (argc == 5 && sw_streq(argv[1], "unpack"))
 		_exit(unpack_main(argv + 2));

@@ -1,6 +1,6 @@
 /*
- * The root of this process is the target folder, so no symbolic link and no name can lead out of it. This
- * file decides what an archive may create at all. Any refusal fails the whole layer.
+ * The root of this process is the target folder, so no symbolic link and no name can lead out of
+ * it. This file decides what an archive may create at all. Any refusal fails the whole layer.
  *
  * Whiteouts (OCI image-spec, layer.md): ".wh.NAME" hides NAME in the layers below and becomes
  * overlayfs's 0:0 character device; ".wh..wh..opq" hides the folder's contents in those layers and
@@ -81,7 +81,9 @@ static bool is_whiteout(const struct stat *st)
 	return S_ISCHR(st->st_mode) && st->st_rdev == makedev(0, 0);
 }
 
-/* The last component of u->path is ".wh.…". It hides only lower layers: this layer's file is kept. */
+/*
+ * The last component of u->path is ".wh.…". It hides only lower layers: this layer's file is kept.
+ */
 static int apply_whiteout(struct unpacker *u, char *base)
 {
 	sw_autofree char *target = NULL;

@@ -36,7 +36,9 @@ static const struct mount_flag {
 	{"strictatime", MS_STRICTATIME, 0},
 };
 
-/* The arguments for mount(2). Options that are not flags are passed to the file system in `data`. */
+/*
+ * The arguments for mount(2). Options that are not flags are passed to the file system in `data`.
+ */
 struct mount_args {
 	const char *type, *device;
 	unsigned long flags;

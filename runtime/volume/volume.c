@@ -115,7 +115,10 @@ static int ensure_options(const char *dir, const char *name, char *const *option
 {
 	sw_autofree char *path = sw_asprintf("%s/options", dir), *wanted = join_options(options);
 	sw_autofree char *data = sw_asprintf("%s/_data", dir);
-	/* With options, _data may be mounted from a dead server: access(2) would hang, unlike mkdir. */
+	/*
+	 * With options, _data may be mounted from a dead server: access(2) would hang, unlike
+	 * mkdir.
+	 */
 	bool is_new = !sw_path_exists(path) && !sw_path_exists(data);
 	int rc = vol_options_check(options, err);
 
@@ -135,7 +138,10 @@ static int ensure_options(const char *dir, const char *name, char *const *option
 	return rc;
 }
 
-/* Searches the mount table, because a bind mount within one file system can't be detected otherwise. */
+/*
+ * Searches the mount table, because a bind mount within one file system can't be detected
+ * otherwise.
+ */
 static bool is_mounted(const char *path)
 {
 	FILE *f = fopen("/proc/self/mountinfo", "re");
@@ -206,8 +212,10 @@ static void release_volume(struct vol_store *s, const char *name)
 	pthread_cond_broadcast(&s->released);
 }
 
-/* The caller holds the lock and a claim. The lock is released during the unmount. Unmounting writes back cached
- * data, which takes seconds on a disk and longer with a server that is down. */
+/*
+ * The caller holds the lock and a claim. The lock is released during the unmount. Unmounting writes
+ * back cached data, which takes seconds on a disk and longer with a server that is down.
+ */
 static void unmount_if_unused(struct vol_store *s, const char *name)
 {
 	sw_autofree char *path = sw_asprintf("%s/%s/_data", s->dir, name);
@@ -274,7 +282,10 @@ void vol_release(struct vol_store *s, const char *user)
 			sw_strmap_remove(&s->uses, use);
 		}
 	for (char **name = names; name != NULL && *name != NULL; name++) {
-		/* The last user unmounts. Others must not wait for a claim, whose owner may be waiting for a server. */
+		/*
+		 * The last user unmounts. Others must not wait for a claim, whose owner may be
+		 * waiting for a server.
+		 */
 		if (find_use(s, *name) != NULL)
 			continue;
 		claim_volume(s, *name);
@@ -309,7 +320,10 @@ static int copy_bytes(int from, int to)
 	}
 }
 
-/* A running container that shares the volume can replace any name with a link, so this takes a descriptor. */
+/*
+ * A running container that shares the volume can replace any name with a link, so this takes a
+ * descriptor.
+ */
 static int set_attributes(int fd, const struct stat *st)
 {
 	const struct timespec times[2] = {st->st_atim, st->st_mtim};

@@ -14,14 +14,17 @@ void vol_close(struct vol_store *s);
 bool vol_name_ok(const char *name);
 
 /**
- * Creates the volume when it is first used, and marks it as used by `user`. *ret_path is the data folder.
- * `options` (options.h) are stored with a new volume; later users must pass the same options or none. The
- * volume stays mounted while in use, so this may wait for a file server. Call vol_release even after
- * a failure.
+ * Creates the volume when it is first used, and marks it as used by `user`. *ret_path is the data
+ * folder. `options` (options.h) are stored with a new volume; later users must pass the same
+ * options or none. The volume stays mounted while in use, so this may wait for a file server. Call
+ * vol_release even after a failure.
  */
 int vol_use(struct vol_store *s, const char *name, char *const *options, const char *user,
 	    char **ret_path, struct sw_error *err) SW_MUST_CHECK;
-/** Like vol_use, for a container that an earlier agent created; creates and mounts nothing. Never blocks. */
+/**
+ * Like vol_use, for a container that an earlier agent created; creates and mounts nothing. Never
+ * blocks.
+ */
 void vol_hold(struct vol_store *s, const char *name, const char *user);
 /** Ends all uses by `user`, and unmounts volumes that nobody uses any more. May wait for a server.
  */
@@ -29,7 +32,10 @@ void vol_release(struct vol_store *s, const char *user);
 
 /** Whether the volume's data folder is empty. */
 bool vol_is_empty(const char *path);
-/** Copies the content of the folder `from` (with owners, modes, times and links) into an empty volume. */
+/**
+ * Copies the content of the folder `from` (with owners, modes, times and links) into an empty
+ * volume.
+ */
 int vol_fill(const char *path, const char *from, struct sw_error *err) SW_MUST_CHECK;
 
 /** The name of a container's anonymous volume for its mount `i`; the caller frees the result. */

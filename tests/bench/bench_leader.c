@@ -110,7 +110,7 @@ int main(int argc, char **argv)
 		tx = leader_step(w.leader, 1000, 0);
 		if (tx == NULL)
 			continue;
-		leader_done(w.leader, commit(&w, tx, &apply_us));
+		leader_finish_pass(w.leader, commit(&w, tx, &apply_us));
 		passes++;
 	}
 	elapsed_us = sw_mono_us() - start_us;

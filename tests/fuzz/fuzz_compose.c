@@ -1,6 +1,9 @@
 // links: compose
-/* Input: a stack file, up to two others that it may include or extend, and a .env file, separated by form
- * feeds. Loading always terminates; it gives a reason for each refusal and a complete result otherwise. */
+/*
+ * Input: a stack file, up to two others that it may include or extend, and a .env file, separated
+ * by form feeds. Loading always terminates; it gives a reason for each refusal and a complete
+ * result otherwise.
+ */
 #include "base/assert.h"
 #include "base/error.h"
 #include "base/mem.h"

@@ -1,7 +1,7 @@
 // links: proto
 /*
- * Fuzzes JSON requests to the operator's API. Random bytes would rarely spell field names, so the input
- * selects fields and values. Accepted input must survive a round trip.
+ * Fuzzes JSON requests to the operator's API. Random bytes would rarely spell field names, so the
+ * input selects fields and values. Accepted input must survive a round trip.
  */
 #include "base/assert.h"
 #include "base/mem.h"

@@ -1,5 +1,8 @@
 // links: pki
-/* Fuzzes signing requests, tokens and certificates from unauthenticated peers, and damaged key files. */
+/*
+ * Fuzzes signing requests, tokens and certificates from unauthenticated peers, and damaged key
+ * files.
+ */
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/pki/keyfile.h"

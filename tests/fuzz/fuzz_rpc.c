@@ -1,8 +1,8 @@
 // links: rpc
 /*
- * Fuzzes the server's side of a connection without TLS. The first input byte sets the size of each read. Its
- * bit 7 prepends the client's preface, an empty SETTINGS frame and the headers of a call, so that the fuzzer
- * need not discover them.
+ * Fuzzes the server's side of a connection without TLS. The first input byte sets the size of each
+ * read. Its bit 7 prepends the client's preface, an empty SETTINGS frame and the headers of a call,
+ * so that the fuzzer need not discover them.
  */
 #include "base/assert.h"
 #include "base/mem.h"

@@ -1,9 +1,9 @@
 // links: image
 /*
- * Fuzzes layers made of arbitrary entries. Every layer is split. Unpacking starts a process (as root), so
- * only one in sixteen is also unpacked and reassembled, which must reproduce the archive.
- * The input describes entries: kind, name, link, size, and bytes anywhere in the
- * header. Checksums are corrected, since the fuzzer would never guess them.
+ * Fuzzes layers made of arbitrary entries. Every layer is split. Unpacking starts a process (as
+ * root), so only one in sixteen is also unpacked and reassembled, which must reproduce the archive.
+ * The input describes entries: kind, name, link, size, and bytes anywhere in the header. Checksums
+ * are corrected, since the fuzzer would never guess them.
  */
 #include "base/digest.h"
 #include "base/fs.h"

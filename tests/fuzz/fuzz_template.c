@@ -1,7 +1,7 @@
 // links: proto base
 /*
- * The input is used both as a --format template and as a config's content. Expansion terminates within its
- * limits.
+ * The input is used both as a --format template and as a config's content. Expansion terminates
+ * within its limits.
  */
 #include "base/mem.h"
 #include "base/str.h"

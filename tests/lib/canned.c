@@ -24,7 +24,7 @@ char *canned_next(const char **cursor, const char *word, const char *name)
 	return NULL;
 }
 
-void canned_note(struct canned *c, const char *method, const ProtobufCMessage *m)
+void canned_record(struct canned *c, const char *method, const ProtobufCMessage *m)
 {
 	struct sw_buf b = SW_BUF_INIT(CANNED_TEXT / 2);
 	size_t n = strlen(c->requests);
@@ -91,7 +91,7 @@ static void canned_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 {
 	const struct canned_method *method = arg;
 
-	canned_note(method->canned, method_name(method->method), m);
+	canned_record(method->canned, method_name(method->method), m);
 	if (method->is_answered != NULL && method->is_answered(s, m))
 		send_answers(s, method);
 }
@@ -117,6 +117,6 @@ void canned_handle(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 		rpc_stream_set_ops(s, &ops, arg);
 		return;
 	}
-	canned_note(method->canned, method_name(method->method), m);
+	canned_record(method->canned, method_name(method->method), m);
 	send_answers(s, method);
 }

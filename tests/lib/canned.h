@@ -21,14 +21,17 @@ struct canned {
 struct canned_method {
 	struct canned *canned;
 	const struct rpc_method *method;
-	/** For client streams: whether to answer after this message, before the stream ends. May be NULL. */
+	/**
+	 * For client streams: whether to answer after this message, before the stream ends. May be
+	 * NULL.
+	 */
 	bool (*is_answered)(struct rpc_stream *s, const ProtobufCMessage *m);
 };
 void canned_handle(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 /* ---- helpers for custom handlers ---- */
 
-void canned_note(struct canned *c, const char *method, const ProtobufCMessage *m);
+void canned_record(struct canned *c, const char *method, const ProtobufCMessage *m);
 /**
  * Finds the next line "WORD NAME …" at or after *cursor (initially c->given). Returns the rest of
  * that line, which the caller frees, or NULL if there are no more.

@@ -1,6 +1,6 @@
 /**
- * An in-memory folder /w with stack files and the files that they name, and the shell's variables. Both are
- * lists of alternating names and texts, terminated by NULL.
+ * An in-memory folder /w with stack files and the files that they name, and the shell's variables.
+ * Both are lists of alternating names and texts, terminated by NULL.
  */
 #pragma once
 

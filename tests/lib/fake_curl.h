@@ -8,8 +8,9 @@
 #include <stdbool.h>
 
 /**
- * "TIMES PART STATUS|ITEM|…" overrides the next TIMES replies to requests whose method and URL contain
- * PART. An item is a header, "=TEXT" or "@BLOB" for the body, or "!MESSAGE" for a transport error.
+ * "TIMES PART STATUS|ITEM|…" overrides the next TIMES replies to requests whose method and URL
+ * contain PART. An item is a header, "=TEXT" or "@BLOB" for the body, or "!MESSAGE" for a transport
+ * error.
  */
 void fake_curl_reply(char *args);
 /** Selects what is printed for each request: "off", "urls" or "headers". */

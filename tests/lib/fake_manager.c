@@ -70,7 +70,7 @@ static ProtobufCMessage *object_after(Pb__Kind kind, uint64_t id)
 
 	for (char *text;
 	     (text = canned_next(&cursor, "object", e->name + strlen("KIND_"))) != NULL;) {
-		ProtobufCMessage *object = msg_text_read(client_kind(kind), text);
+		ProtobufCMessage *object = msg_text_read(client_kind_descriptor(kind), text);
 		bool better = id_field(object, "id") > id &&
 			      (best == NULL || id_field(object, "id") < id_field(best, "id"));
 
@@ -117,7 +117,7 @@ static void handle_list(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	uint64_t id = 0;
 	size_t n = 0;
 
-	canned_note(&fake->canned, "List", m);
+	canned_record(&fake->canned, "List", m);
 	(void)arg;
 	if (canned_refusal(&fake->canned, "List", &err)) {
 		rpc_stream_finish(s, &err);
@@ -188,7 +188,8 @@ static void send_later_changes(struct rpc_stream *s)
 		event.kind = (Pb__Kind)protobuf_c_enum_descriptor_get_value_by_name(
 				     &pb__kind__descriptor, strsep(&text, " "))
 				     ->value;
-		sw_automsg ProtobufCMessage *object = msg_text_read(client_kind(event.kind), text);
+		sw_automsg ProtobufCMessage *object =
+			msg_text_read(client_kind_descriptor(event.kind), text);
 
 		event.id = id_field(object, "id");
 		event.index++;
@@ -210,7 +211,7 @@ static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	Pb__WatchEvent event = PB__WATCH_EVENT__INIT;
 
 	(void)arg;
-	canned_note(&fake->canned, "Watch", m);
+	canned_record(&fake->canned, "Watch", m);
 	w->stream = s;
 	rpc_stream_set_ops(s, &ops, w);
 	if (canned_refusal(&fake->canned, "Watch:now", &w->status)) {
@@ -245,7 +246,9 @@ static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *
 
 /* ---- other methods ---- */
 
-/* Only the first file of a build is reported as new, unless "answer BuildNeed" lines name others. */
+/*
+ * Only the first file of a build is reported as new, unless "answer BuildNeed" lines name others.
+ */
 static void ask_for_files(struct rpc_stream *s, const Pb__BuildRequest *request)
 {
 	Pb__BuildEvent r = PB__BUILD_EVENT__INIT;
@@ -292,7 +295,7 @@ static void handle_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void
 	ProtobufCMessage *r;
 
 	(void)arg;
-	canned_note(&fake->canned, "ImageResolve", m);
+	canned_record(&fake->canned, "ImageResolve", m);
 	for (size_t i = 0; answer == NULL && i < request->n_images; i++)
 		sw_buf_addf(&b, "images { pinned: \"%s@sha256:1f\" } ", request->images[i]->name);
 	r = msg_text_read(&pb__image_resolve_reply__descriptor,
@@ -324,7 +327,7 @@ static void handle_backup(struct rpc_stream *s, const ProtobufCMessage *m, void 
 		msg_text_read(&pb__manager_bootstrap__descriptor, answer != NULL ? answer : "");
 
 	(void)arg;
-	canned_note(&fake->canned, "Backup", m);
+	canned_record(&fake->canned, "Backup", m);
 	r.head.len = msg_pack(head, &r.head.data);
 	(void)!rpc_stream_send(s, &r.base);
 	send_row(s, PB__KIND__KIND_NODE); /* in place of the snapshot's header */
@@ -359,7 +362,7 @@ static void handle_issue(struct rpc_stream *s, const ProtobufCMessage *m, void *
 		canned_handle(s, m, arg);
 		return;
 	}
-	canned_note(&fake->canned, "OperatorIssue", m);
+	canned_record(&fake->canned, "OperatorIssue", m);
 	r.certificate = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
 	r.ca_cert = (ProtobufCBinaryData){strlen(ca_cert), (uint8_t *)ca_cert};
 	r.addresses = (char *[]){address, address};
@@ -410,7 +413,10 @@ static void handle_call(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	struct sw_error err;
 
 	if (method == &canned_methods[METHOD_Quorum] && strstr(fake->canned.given, name) == NULL) {
-		/* Any command makes this call if one of its other calls is slow, so it is not recorded. */
+		/*
+		 * Any command makes this call if one of its other calls is slow, so it is not
+		 * recorded.
+		 */
 		rpc_stream_reply(s, &((Pb__QuorumReply)PB__QUORUM_REPLY__INIT).base);
 	} else if (++fake->calls == fake->failing_call) {
 		snprintf(fake->failed_method, sizeof fake->failed_method, "%s", name);
@@ -418,13 +424,13 @@ static void handle_call(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 		rpc_stream_finish(s, &err);
 	} else if ((text = consume_line("interrupt", name)) != NULL) {
 		if (m != NULL)
-			canned_note(&fake->canned, name, m);
+			canned_record(&fake->canned, name, m);
 		rpc_stream_set_ops(s, &ignored, NULL);
 		kill(getppid(), SIGINT);
 	} else if ((text = consume_line("once", name)) != NULL) {
 		sw_automsg ProtobufCMessage *r = msg_text_read(method->method->out, text);
 
-		canned_note(&fake->canned, name, m);
+		canned_record(&fake->canned, name, m);
 		rpc_stream_reply(s, r);
 	} else {
 		(handlers[method - canned_methods] ?: canned_handle)(s, m, arg);

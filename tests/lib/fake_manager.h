@@ -1,6 +1,7 @@
 /**
- * A process that serves all calls from swarmctl, on manager.sock and agent.sock in a folder. It records requests and
- * answers as described in lib/canned.h. It also lists and shows objects declared as
+ * A process that serves all calls from swarmctl, on manager.sock and agent.sock in a folder. It
+ * records requests and answers as described in lib/canned.h. It also lists and shows objects
+ * declared as
  *
  *     object SERVICE id: 5 spec { name: "web" }
  *

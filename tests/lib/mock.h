@@ -1,7 +1,7 @@
 /**
- * Scripted replacements for everything below a manager: the event loop and the clocks, RPC, and Raft.
- * They print the manager's calls, and act only on a transcript's commands.
- * The functions that take `args` are transcript commands, which test_manager_parts.c lists.
+ * Scripted replacements for everything below a manager: the event loop and the clocks, RPC, and
+ * Raft. They print the manager's calls, and act only on a transcript's commands. The functions that
+ * take `args` are transcript commands, which test_manager_parts.c lists.
  */
 #pragma once
 

@@ -71,7 +71,7 @@ static void answer_list(struct rpc_stream *s, const Pb__ListRequest *request)
 	for (size_t i = 0; i < n_objects; i++) {
 		ProtobufCBinaryData *packed = &r->objects[r->n_objects];
 
-		if (objects[i]->descriptor != client_kind(request->kind) ||
+		if (objects[i]->descriptor != client_kind_descriptor(request->kind) ||
 		    (*request->ref != 0 && msg_text_id(request->ref) != object_id(objects[i])))
 			continue;
 		packed->len = msg_pack(objects[i], &packed->data);
@@ -197,7 +197,7 @@ void mock_calls_object(char *args)
 {
 	sw_autofree char *name = sw_asprintf("KIND_%s", transcript_word(&args));
 	int kind = protobuf_c_enum_descriptor_get_value_by_name(&pb__kind__descriptor, name)->value;
-	ProtobufCMessage *object = msg_text_read(client_kind((Pb__Kind)kind), args);
+	ProtobufCMessage *object = msg_text_read(client_kind_descriptor((Pb__Kind)kind), args);
 	size_t i = 0;
 
 	while (i < n_objects && object_id(objects[i]) != object_id(object))

@@ -1,4 +1,7 @@
-/* Replaces base/loop.c with a queue of callbacks in virtual time, and makes random numbers repeatable. */
+/*
+ * Replaces base/loop.c with a queue of callbacks in virtual time, and makes random numbers
+ * repeatable.
+ */
 #include "base/assert.h"
 #include "base/list.h"
 #include "base/loop.h"

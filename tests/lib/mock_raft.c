@@ -1,4 +1,7 @@
-/* Replaces manager/consensus. Proposals and barriers succeed at once unless they are held; membership changes always wait. */
+/*
+ * Replaces manager/consensus. Proposals and barriers succeed at once unless they are held;
+ * membership changes always wait.
+ */
 #include "base/assert.h"
 #include "base/fs.h"
 #include "base/list.h"
@@ -206,7 +209,7 @@ uint64_t cons_applied(const struct cons *c)
 	return c->index;
 }
 
-void cons_newest(const struct cons *c, uint64_t *ret_term, uint64_t *ret_index)
+void cons_last_entry(const struct cons *c, uint64_t *ret_term, uint64_t *ret_index)
 {
 	*ret_term = TERM;
 	*ret_index = c->index;
@@ -214,9 +217,9 @@ void cons_newest(const struct cons *c, uint64_t *ret_term, uint64_t *ret_index)
 		++*ret_index;
 }
 
-void cons_unapplied(const struct cons *c,
-		    void (*each)(void *arg, uint64_t index, const uint8_t *data, size_t n),
-		    void *arg)
+void cons_for_each_unapplied(const struct cons *c,
+			     void (*each)(void *arg, uint64_t index, const uint8_t *data, size_t n),
+			     void *arg)
 {
 }
 

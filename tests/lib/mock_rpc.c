@@ -1,6 +1,6 @@
 /*
- * Replaces proto/rpc. Transcripts refer to streams by label; an outgoing call has the label ADDRESS/METHOD.
- * Incoming calls go straight to their handlers, whichever manager is the leader.
+ * Replaces proto/rpc. Transcripts refer to streams by label; an outgoing call has the label
+ * ADDRESS/METHOD. Incoming calls go straight to their handlers, whichever manager is the leader.
  */
 #include "base/assert.h"
 #include "base/clock.h"

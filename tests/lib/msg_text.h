@@ -13,8 +13,8 @@ void msg_text_put(const ProtobufCMessage *m, struct sw_buf *out);
 /** Parses a message; a syntax error ends the program. The caller frees. */
 void *msg_text_read(const ProtobufCMessageDescriptor *d, const char *text);
 /**
- * Changes the fields that the text names. Nested messages are edited in the same way, a list is replaced as a whole,
- * and `-name` clears a field.
+ * Changes the fields that the text names. Nested messages are edited in the same way, a list is
+ * replaced as a whole, and `-name` clears a field.
  */
 void msg_text_edit(void *m, const char *text);
 /** Appends the edit that turns `old` into `next`. */

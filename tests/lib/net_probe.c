@@ -273,7 +273,10 @@ void probe_query(char *args)
 	static const uint8_t opt[11] = {0, 0, DNS_OPT, 4}; /* accepts 1,024 bytes */
 	int fd = push_socket(transcript_word(&args), SOCK_DGRAM, false, "127.0.0.11", 53);
 	char *name = transcript_word(&args);
-	/* The header: ID 7, 9; an opcode or "recursion desired"; one question; an OPT record for EDNS. */
+	/*
+	 * The header: ID 7, 9; an opcode or "recursion desired"; one question; an OPT record for
+	 * EDNS.
+	 */
 	uint8_t query[DNS_UDP_SIZE] = {
 		7, 9,
 		sw_streq(args, "status") ? 2 << 3 : 1, [5] = 1, [11] = sw_streq(args, "edns")};

@@ -8,7 +8,9 @@
 
 #include <uv.h>
 
-/** Results go to `out`. Starts name servers at 127.0.0.2 and .3 that answer with their own address. */
+/**
+ * Results go to `out`. Starts name servers at 127.0.0.2 and .3 that answer with their own address.
+ */
 void probe_begin(uv_loop_t *loop, struct sw_buf *out);
 void probe_end(void);
 
@@ -25,6 +27,9 @@ void probe_listen(char *args);
 /** NS ADDRESS PORT: connects to the latest listener. probe_read waits until the connection ends. */
 void probe_connect(char *args);
 void probe_read(char *args);
-/** NS NAME [ptr|aaaa|chaos|status|edns]: sends a DNS query. probe_reply waits for the latest unread reply. */
+/**
+ * NS NAME [ptr|aaaa|chaos|status|edns]: sends a DNS query. probe_reply waits for the latest unread
+ * reply.
+ */
 void probe_query(char *args);
 void probe_reply(char *args);

@@ -58,7 +58,9 @@ static bool read_more(int fd, struct request *r)
 	return n > 0 && sw_buf_add(&r->raw, part, (size_t)n);
 }
 
-/* Returns false at the end of the stream, and for a TLS handshake, since clients try https first. */
+/*
+ * Returns false at the end of the stream, and for a TLS handshake, since clients try https first.
+ */
 static bool read_request(int fd, struct request *r)
 {
 	sw_autofree char *length = NULL;

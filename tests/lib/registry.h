@@ -1,7 +1,8 @@
 /**
- * An image registry over plain HTTP that runs in the test's threads and stores what is pushed. Repositories
- * share blobs only through mounts, and every call needs the credentials. Any path below /files/ returns the
- * path itself as content. Reads from the repository "busy" get status 429, with a retry after one minute.
+ * An image registry over plain HTTP that runs in the test's threads and stores what is pushed.
+ * Repositories share blobs only through mounts, and every call needs the credentials. Any path
+ * below /files/ returns the path itself as content. Reads from the repository "busy" get status
+ * 429, with a retry after one minute.
  */
 #pragma once
 

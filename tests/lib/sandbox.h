@@ -17,7 +17,9 @@ struct sandbox {
 	void (*begin)(void), (*end)(void); /* called for each file */
 };
 
-/** Replays the transcripts, and returns the exit status of the test. Skips it unless run as root. */
+/**
+ * Replays the transcripts, and returns the exit status of the test. Skips it unless run as root.
+ */
 int sandbox_replay(const struct sandbox *s);
 /** Adds a line to the result of the current command. Only one thread may call it at a time. */
 void sandbox_print(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
@@ -25,5 +27,7 @@ void sandbox_print(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
 bool sandbox_check(int rc, const struct sw_error *err);
 /** Runs a shell command, and prints its output and any status other than 0. */
 void sandbox_shell(const char *command);
-/** Returns the name of the file in blobs/ whose hash starts with `hex`, or "?". The caller frees. */
+/**
+ * Returns the name of the file in blobs/ whose hash starts with `hex`, or "?". The caller frees.
+ */
 char *sandbox_blob_name(const char *hex);

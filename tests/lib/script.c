@@ -39,7 +39,7 @@ static struct unary {
 } unaries[64]; /* the agent's calls that have no answer yet */
 static size_t n_unaries;
 
-void script_note(const char *fmt, ...)
+void script_print(const char *fmt, ...)
 {
 	char text[2000];
 	va_list ap;
@@ -57,10 +57,10 @@ static void note_message(const char *prefix, const ProtobufCMessage *m)
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 
 	msg_text_put(m, &b);
-	script_note(">%s %.*s", prefix, SHOWN_CHARS, b.len > 0 ? b.data : "(empty)");
+	script_print(">%s %.*s", prefix, SHOWN_CHARS, b.len > 0 ? b.data : "(empty)");
 }
 
-int script_result(const char *operation, struct sw_error *err)
+int script_injected_error(const char *operation, struct sw_error *err)
 {
 	return sw_streq(operation, failing_operation) ? sw_fail(err, SW_EIO, "%s failed", operation)
 						      : 0;
@@ -142,7 +142,7 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 void rpc_stream_pause(struct rpc_stream *s, bool paused)
 {
 	if (s->paused != paused)
-		script_note(paused ? "paused" : "resumed");
+		script_print(paused ? "paused" : "resumed");
 	s->paused = paused;
 }
 
@@ -150,9 +150,9 @@ void rpc_stream_finish(struct rpc_stream *s, const struct sw_error *err)
 {
 	SW_ASSERT(s->ops == NULL); /* otherwise on_end would reach an owner that has been freed */
 	if (err != NULL && err->code != 0)
-		script_note("> %s %s", sw_code_name(err->code), err->msg);
+		script_print("> %s %s", sw_code_name(err->code), err->msg);
 	else
-		script_note("> OK");
+		script_print("> OK");
 }
 
 void rpc_stream_reply(struct rpc_stream *s, const ProtobufCMessage *m)
@@ -164,13 +164,13 @@ void rpc_stream_reply(struct rpc_stream *s, const ProtobufCMessage *m)
 void rpc_stream_half_close(struct rpc_stream *s)
 {
 	(void)s;
-	script_note("> half-close");
+	script_print("> half-close");
 }
 
 void rpc_stream_cancel(struct rpc_stream *s)
 {
 	if (!s->cancelled)
-		script_note("> cancel");
+		script_print("> cancel");
 	s->cancelled = true;
 }
 
@@ -190,16 +190,17 @@ uint64_t rpc_stream_deadline(const struct rpc_stream *s)
 
 struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_options *o)
 {
-	script_note("connect to %s%s%s%s%s%s", o->address, o->tls != NULL ? ", TLS" : "",
-		    o->fail_fast ? ", fail fast" : "", o->any_node ? ", any node" : "",
-		    o->admit != NULL ? ", checked" : "", o->keepalive_ms != 0 ? ", keepalive" : "");
+	script_print("connect to %s%s%s%s%s%s", o->address, o->tls != NULL ? ", TLS" : "",
+		     o->fail_fast ? ", fail fast" : "", o->any_node ? ", any node" : "",
+		     o->admit != NULL ? ", checked" : "",
+		     o->keepalive_ms != 0 ? ", keepalive" : "");
 	return (struct rpc_channel *)loop;
 }
 
 void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
 {
 	(void)c, (void)cb, (void)arg;
-	script_note("disconnect");
+	script_print("disconnect");
 }
 
 struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, uint64_t timeout_ms,

@@ -1,10 +1,10 @@
 /**
  * Runs parts of the agent from transcripts (transcript.h). This file replaces proto/rpc and the
- * clocks: the transcript plays the other end of every call, and time passes only on its "wait" command.
- * After each command, the loop runs until it is idle and all jobs have ended.
+ * clocks: the transcript plays the other end of every call, and time passes only on its "wait"
+ * command. After each command, the loop runs until it is idle and all jobs have ended.
  *
- * In the results, ">" marks the agent's messages. Results from other threads are listed first, after "*".
- * The commands that all tests share are listed at the end of script.c.
+ * In the results, ">" marks the agent's messages. Results from other threads are listed first,
+ * after "*". The commands that all tests share are listed at the end of script.c.
  */
 #pragma once
 
@@ -36,8 +36,8 @@ void script_init(void);
 /** Replays the transcripts, removes the folder, and returns the program's exit status. */
 int script_replay(const struct script *s);
 /** Adds a line to the results. Any thread may call this. */
-void script_note(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
+void script_print(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
 /** Returns SW_EIO, and fills `err`, if the current line has run "fail OPERATION". */
-int script_result(const char *operation, struct sw_error *err);
+int script_injected_error(const char *operation, struct sw_error *err);
 /** Runs the loop until it is idle. */
 void script_settle(void);

@@ -1,6 +1,6 @@
 /**
- * Transcripts: files with lines that a test runs, and the expected results indented below.
- * Empty lines and comments (#) stay as they are. Text indented below "object …" and "answer …" continues
+ * Transcripts: files with lines that a test runs, and the expected results indented below. Empty
+ * lines and comments (#) stay as they are. Text indented below "object …" and "answer …" continues
  * that line.
  *
  * SW_ACCEPT=1 writes the new results into the files: read the diff before you commit it.

@@ -101,7 +101,7 @@ static void report_task_status(const Pb__Task *t)
 		status.message = (char *)"exited with code 1";
 	}
 	if (status.state > t->state)
-		leader_status(cluster.leader, t->node_id, &status);
+		leader_record_status(cluster.leader, t->node_id, &status);
 }
 
 static void cluster_on_tick(struct sw_timer *timer)
@@ -110,8 +110,8 @@ static void cluster_on_tick(struct sw_timer *timer)
 
 	for (uint64_t id = 1, now = sw_mono_ms(); id <= cluster.nodes; id++)
 		if (id != cluster.silent_node) {
-			leader_alive(cluster.leader, id, now);
-			leader_applied(cluster.leader, id, store_index(cluster.store));
+			leader_record_heartbeat(cluster.leader, id, now);
+			leader_record_applied(cluster.leader, id, store_index(cluster.store));
 		}
 	for (struct omap_iter it = omap_begin(&cluster.changed); omap_next(&it) != NULL;) {
 		const Pb__Task *t = store_task(cluster.store, it.key.a);
@@ -123,7 +123,7 @@ static void cluster_on_tick(struct sw_timer *timer)
 	tx = leader_step(cluster.leader, sw_wall_ms(), sw_mono_ms());
 	sw_timer_set(timer, tx != NULL ? 0 : TICK_MS);
 	if (tx != NULL) {
-		leader_done(cluster.leader, apply_tx(tx, NULL));
+		leader_finish_pass(cluster.leader, apply_tx(tx, NULL));
 		store_tx_free(tx);
 	}
 }

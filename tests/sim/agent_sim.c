@@ -3,12 +3,12 @@
  * on a host where everything fails now and then. Managers replace tasks, the session breaks, and
  * the agent is killed at random moments.
  *
- *	agent_sim [--seeds N --from S]
+ * 	agent_sim [--seeds N --from S]
  *
- * Invariants: a task's state never moves backwards, a task that has ended does not run again, one that
- * must stop is not started, and a task does not start while another in its slot is being stopped.
- * After a period without faults, each slot must have one running task, with nothing else left on
- * the host. Nothing at all may remain once the node has left its cluster.
+ * Invariants: a task's state never moves backwards, a task that has ended does not run again, one
+ * that must stop is not started, and a task does not start while another in its slot is being
+ * stopped. After a period without faults, each slot must have one running task, with nothing else
+ * left on the host. Nothing at all may remain once the node has left its cluster.
  */
 #include "base/digest.h"
 #include "base/id.h"
@@ -339,7 +339,10 @@ static bool run_seed(void *arg, uint64_t seed)
 	start_agent(w);
 	run_for(w, FAULTS_MS);
 	w->host.calm = true;
-	/* Restart the agent: if removing a container without a record fails, only the next run retries it. */
+	/*
+	 * Restart the agent: if removing a container without a record fails, only the next run
+	 * retries it.
+	 */
 	if (w->host.tasks != NULL)
 		kill_agent(w);
 	run_for(w, CALM_MS);

@@ -153,8 +153,8 @@ struct world {
 void world_fail(struct world *w, const char *message, uint64_t a, uint64_t b);
 void world_run(struct world *w, uint64_t ms, bool faults);
 /**
- * Ends the faults: after a while, every acknowledged change must be in effect. Then the calm phase begins
- * (cluster_calm.c).
+ * Ends the faults: after a while, every acknowledged change must be in effect. Then the calm phase
+ * begins (cluster_calm.c).
  */
 void world_heal(struct world *w);
 
@@ -207,7 +207,9 @@ bool client_propose(struct manager *m, const struct store_tx *tx, void (*done)(v
 		    void *arg);
 /** Updates the service to this image. */
 void begin_update(struct manager *m, struct store_tx *tx, uint64_t service, const char *image);
-/** Returns an update config that continues after failures, because nobody resumes a paused update. */
+/**
+ * Returns an update config that continues after failures, because nobody resumes a paused update.
+ */
 Pb__UpdateConfig *clients_update_config(void);
 /** Suspends or resumes the schedule. */
 void clients_suspend(struct world *w, struct manager *leader, bool suspend);

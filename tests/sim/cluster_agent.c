@@ -1,7 +1,7 @@
 /*
- * Agents that run the real task code (agent/task) on simulated hosts. Sessions are simulated too, in place of
- * agent/cluster/session.c and manager/dispatch/dispatch.c: each status reaches the leader at once, and all
- * statuses are sent again when the session or the leader changes.
+ * Agents that run the real task code (agent/task) on simulated hosts. Sessions are simulated too,
+ * in place of agent/cluster/session.c and manager/dispatch/dispatch.c: each status reaches the
+ * leader at once, and all statuses are sent again when the session or the leader changes.
  */
 #include "proto/msg.h"
 #include "tests/sim/cluster.h"
@@ -30,7 +30,7 @@ static void agent_on_status(void *arg, const Pb__TaskStatus *s)
 	struct manager *leader = reachable_leader(a);
 
 	if (leader != NULL && a->epoch == leader->epoch)
-		leader_status(leader->leader, a->node, s);
+		leader_record_status(leader->leader, a->node, s);
 	else
 		a->epoch = 0;
 }
@@ -41,11 +41,12 @@ static void send_report(struct agent *a)
 
 	if (leader == NULL)
 		return;
-	leader_alive(leader->leader, a->node, a->world->sim.now);
+	leader_record_heartbeat(leader->leader, a->node, a->world->sim.now);
 	assign_confirm(a->world->managers[a->manager].assign, a->node, store_index(leader->store));
 	if (!a->mute)
-		leader_applied(leader->leader, a->node,
-			       assign_applied(a->world->managers[a->manager].assign, a->node));
+		leader_record_applied(
+			leader->leader, a->node,
+			assign_applied_index(a->world->managers[a->manager].assign, a->node));
 	if (a->epoch == leader->epoch)
 		return;
 	a->epoch = leader->epoch;
@@ -97,7 +98,7 @@ static void refuse_connections(const struct agent *a)
 	struct manager *leader = find_leader(a->world);
 
 	if (leader != NULL && !a->cut_off)
-		leader_refused(leader->leader, a->node, a->world->sim.now);
+		leader_record_refusal(leader->leader, a->node, a->world->sim.now);
 }
 
 void agent_tick(struct agent *a)

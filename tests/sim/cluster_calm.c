@@ -173,7 +173,9 @@ static void restart_agents(struct world *w)
 
 /* ---- versions ---- */
 
-/* Writes new content for a file: only services that use it may replace tasks, within their budgets. */
+/*
+ * Writes new content for a file: only services that use it may replace tasks, within their budgets.
+ */
 static void rewrite_file(struct world *w)
 {
 	struct file *f = &w->files[sw_rand_below(&w->sim.rand, FILES)];
@@ -249,7 +251,9 @@ static void drain_two_nodes(struct world *w)
 				min_running_of(store_service(leader->store, w->services[i].id));
 	client_propose(leader, tx, client_on_done, &no_service);
 	store_tx_free(tx);
-	/* With bin packing, all of a service's tasks may be on one node, and they move one by one. */
+	/*
+	 * With bin packing, all of a service's tasks may be on one node, and they move one by one.
+	 */
 	watch_budgets(w, 60000);
 	leader = find_leader(w);
 	for (int i = 0; i < 2; i++) {

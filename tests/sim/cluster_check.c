@@ -1,9 +1,9 @@
 /*
- * Invariants. After every entry: the rules of manager/leader/rules.h hold; addresses, VNIs and ports are unique; a
- * slot has one wanted task, except during an update; a task is reachable only if every node sends to it. When an
- * agent acts: no wanted task is stopped or dropped, and none is stopped while a node still sends it new
- * connections. After the faults: no acknowledged write is lost, and exactly the wanted tasks run and get
- * connections.
+ * Invariants. After every entry: the rules of manager/leader/rules.h hold; addresses, VNIs and
+ * ports are unique; a slot has one wanted task, except during an update; a task is reachable only
+ * if every node sends to it. When an agent acts: no wanted task is stopped or dropped, and none is
+ * stopped while a node still sends it new connections. After the faults: no acknowledged write is
+ * lost, and exactly the wanted tasks run and get connections.
  */
 #include "manager/leader/drain.h"
 #include "manager/leader/rules.h"
@@ -73,7 +73,10 @@ void check_snapshot(const struct agent *a, const Pb__Assignments *m)
 	}
 }
 
-/* An agent rejects a task without its revision, which managers send only once (manager/dispatch/assign.c). */
+/*
+ * An agent rejects a task without its revision, which managers send only once
+ * (manager/dispatch/assign.c).
+ */
 void check_accepted(const struct agent *a, const Pb__Assignments *m)
 {
 	for (size_t i = 0; i < m->n_tasks; i++) {
@@ -86,7 +89,10 @@ void check_accepted(const struct agent *a, const Pb__Assignments *m)
 	}
 }
 
-/* In the calm phase, no node may still send connections to a task that is being started or restarted. */
+/*
+ * In the calm phase, no node may still send connections to a task that is being started or
+ * restarted.
+ */
 void check_start(void *arg, uint64_t task)
 {
 	const struct agent *a = arg;
@@ -102,8 +108,10 @@ void check_start(void *arg, uint64_t task)
 				   w->agents[i].node);
 }
 
-/* A healthy program may be stopped only at the managers' request, and only once no ready node sends it new
- * connections or DRAIN_MS has passed. */
+/*
+ * A healthy program may be stopped only at the managers' request, and only once no ready node sends
+ * it new connections or DRAIN_MS has passed.
+ */
 void check_stop(void *arg, uint64_t task)
 {
 	const struct agent *a = arg;
@@ -161,7 +169,7 @@ static void check_arrival(const struct manager *m, const Pb__Task *old, const Pb
 void check_change(void *arg, const struct store_change *c, uint64_t index)
 {
 	struct manager *m = arg;
-	const char *rule = rules_broken(c);
+	const char *rule = rules_check_change(c);
 
 	if (rule != NULL)
 		world_fail(m->world, rule, c->id, index);
@@ -366,8 +374,10 @@ static void check_tasks_reachable(struct world *w, const struct store *s)
 	}
 }
 
-/* After a rollback to a version that also crashes, the rollback only advances between in-place restarts, whose
- * delays keep growing. */
+/*
+ * After a rollback to a version that also crashes, the rollback only advances between in-place
+ * restarts, whose delays keep growing.
+ */
 static bool waits_for_restarts(const struct store *store, const Pb__Service *s)
 {
 	return has_failing_image(store, s) && s->spec->task->restart == NULL &&

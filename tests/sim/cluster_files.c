@@ -1,10 +1,11 @@
 /*
- * Secrets and configs. A version's content is a number that no other version has, so that a container with the
- * wrong version can be detected. Changes go through the code of the operator's API (manager/control/files.c).
+ * Secrets and configs. A version's content is a number that no other version has, so that a
+ * container with the wrong version can be detected. Changes go through the code of the operator's
+ * API (manager/control/files.c).
  *
- * Checked: a version's content never changes; no version that a revision uses is removed; new content
- * creates a revision for exactly the services that use the file; no container starts with a version other
- * than its revision's. At the end: no unused version is left.
+ * Checked: a version's content never changes; no version that a revision uses is removed; new
+ * content creates a revision for exactly the services that use the file; no container starts with a
+ * version other than its revision's. At the end: no unused version is left.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -114,7 +115,9 @@ static void check_only_users_updated(struct manager *m, const struct store_tx *t
 	}
 }
 
-/* Right after a file changes, all its users must have version `id`, whatever else was in progress. */
+/*
+ * Right after a file changes, all its users must have version `id`, whatever else was in progress.
+ */
 static void check_users(struct manager *m, const struct file *f, uint64_t id)
 {
 	struct store_iter it = {0};

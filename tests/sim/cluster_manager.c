@@ -160,7 +160,7 @@ bool manager_propose(struct manager *m, const struct store_tx *tx, void (*done)(
 
 static void pass_on_done(void *arg, int rc)
 {
-	leader_done(((struct manager *)arg)->leader, rc);
+	leader_finish_pass(((struct manager *)arg)->leader, rc);
 }
 
 static void run_pass(struct manager *m)
@@ -175,7 +175,7 @@ static void run_pass(struct manager *m)
 	if (tx == NULL)
 		return;
 	if (!manager_propose(m, tx, pass_on_done, m))
-		leader_done(m->leader, SW_ENOTLEADER);
+		leader_finish_pass(m->leader, SW_ENOTLEADER);
 	store_tx_free(tx);
 }
 

@@ -1,4 +1,7 @@
-/* A manager's incrementally updated overview must equal a rebuilt one and match a scan of the store. */
+/*
+ * A manager's incrementally updated overview must equal a rebuilt one and match a scan of the
+ * store.
+ */
 #include "tests/sim/cluster.h"
 
 #include "proto/msg.h"
@@ -49,8 +52,10 @@ void check_overview(struct manager *m)
 	const struct overview_context context = {.now_ms = (int64_t)m->world->sim.now};
 	struct overview *recount = overview_new(m->store, &sim_overview_request);
 	sw_automsg Pb__OverviewReply *expected = overview_picture(recount, &context, SIZE_MAX);
-	/* Counts only a few tasks per call, so that Raft entries get applied while the initial count is still in
-	 * progress. */
+	/*
+	 * Counts only a few tasks per call, so that Raft entries get applied while the initial
+	 * count is still in progress.
+	 */
 	sw_automsg Pb__OverviewReply *incremental = overview_picture(m->overview, &context, 100);
 	const char *violation = NULL;
 

@@ -15,7 +15,10 @@ void releases_begin(struct world *w)
 	w->downgrades = sim_chance(&w->sim, 50);
 	for (int i = 0; i < MANAGERS; i++)
 		w->managers[i].level = OLD_LEVEL;
-	/* Faults keep hosts down for so long that the level would hardly ever rise if all had to be upgraded. */
+	/*
+	 * Faults keep hosts down for so long that the level would hardly ever rise if all had to be
+	 * upgraded.
+	 */
 	for (int i = 0; i < AGENTS; i++)
 		w->agents[i].level = w->downgrades || i == 0 ? OLD_LEVEL : NEW_LEVEL;
 }
@@ -69,7 +72,7 @@ void releases_describe(const struct agent *a, struct manager *leader)
 		return;
 	d = msg_clone_of(Pb__NodeDescription, n->description);
 	d->level = a->level;
-	leader_describe(leader->leader, a->node, d);
+	leader_record_description(leader->leader, a->node, d);
 	msg_free(&d->base);
 }
 

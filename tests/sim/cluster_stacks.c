@@ -4,9 +4,9 @@
  * deploy is described by two small numbers, the version of the image and that of the secret's
  * content, so that identical deploys occur as well.
  *
- * Checked: a generation never changes, and the secret versions that it refers to exist as long as it is kept;
- * at most ten generations are kept; right after an acknowledged deploy or rollback the services
- * match it; an identical deploy changes nothing. At the end: the stack matches its newest
+ * Checked: a generation never changes, and the secret versions that it refers to exist as long as
+ * it is kept; at most ten generations are kept; right after an acknowledged deploy or rollback the
+ * services match it; an identical deploy changes nothing. At the end: the stack matches its newest
  * generation, and runs.
  */
 #include "base/mem.h"

@@ -49,7 +49,7 @@ static void op_free(struct op *op)
 static void op_apply(struct sim_disk *d, struct op *op)
 {
 	if (op->meta.index == 0) {
-		mlog_cut(&d->log, op->from);
+		mlog_truncate_from(&d->log, op->from);
 		for (size_t i = 0; i < op->n; i++)
 			mlog_append(&d->log, cons_entry_ref(op->entries[i]));
 		return;
@@ -59,7 +59,7 @@ static void op_apply(struct sim_disk *d, struct op *op)
 	d->data = take_ptr(&op->data);
 	d->size = op->size;
 	if (op->from > 0)
-		mlog_drop(&d->log, op->from);
+		mlog_compact_below(&d->log, op->from);
 	else
 		mlog_reset(&d->log, d->snap.index, d->snap.term);
 }

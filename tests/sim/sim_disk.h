@@ -1,6 +1,6 @@
 /**
- * A simulated disk for a consensus core: a queue whose operations complete later and may hang. After a crash,
- * any prefix of the unreported operations survives.
+ * A simulated disk for a consensus core: a queue whose operations complete later and may hang.
+ * After a crash, any prefix of the unreported operations survives.
  */
 #pragma once
 
@@ -12,7 +12,8 @@ struct sim_disk;
 struct sim_disk *sim_disk_new(struct sim *s, void (*done)(void *arg, uint64_t seq), void *arg);
 void sim_disk_free(struct sim_disk *d);
 /**
- * Sets the chances, in percent, that an operation takes up to 8 s, and that term and vote can't be written.
+ * Sets the chances, in percent, that an operation takes up to 8 s, and that term and vote can't be
+ * written.
  */
 void sim_disk_set_faults(struct sim_disk *d, unsigned hang, unsigned refuse);
 void sim_disk_crash(struct sim_disk *d);

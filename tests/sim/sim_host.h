@@ -3,8 +3,9 @@
  * task code (agent/task) runs. Link this file instead of runtime/, overlay/ and
  * agent/task/records.c.
  *
- * Containers, networks and records outlive the agent. Until the calm phase, everything fails now and then, and programs
- * crash. Requests that an agent must never make are reported by `on_violation`.
+ * Containers, networks and records outlive the agent. Until the calm phase, everything fails now
+ * and then, and programs crash. Requests that an agent must never make are reported by
+ * `on_violation`.
  */
 #pragma once
 

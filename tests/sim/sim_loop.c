@@ -52,7 +52,10 @@ struct one_shot {
 	struct one_shot *next;
 };
 
-/* Events of killed programs. Nobody frees them; the list keeps them reachable for the leak sanitizer. */
+/*
+ * Events of killed programs. Nobody frees them; the list keeps them reachable for the leak
+ * sanitizer.
+ */
 static struct one_shot *orphaned_events;
 
 static void one_shot_on_fire(void *arg, bool fire)

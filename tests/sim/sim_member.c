@@ -226,7 +226,7 @@ void sim_member_tick(struct sim_member *m)
 		/* A size of 0 keeps snapshots frequent. */
 		cons_core_snapshot_taken(m->core, now, sim_chance(m->net->sim, 90), 0);
 	}
-	if (cons_core_next(m->core) <= now)
+	if (cons_core_next_tick(m->core) <= now)
 		cons_core_tick(m->core, now);
 	after_step(m);
 }

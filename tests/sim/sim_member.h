@@ -1,6 +1,6 @@
 /**
- * A member of a simulated Raft group: the real consensus core on a simulated disk and network. The owner
- * defines the replicated state.
+ * A member of a simulated Raft group: the real consensus core on a simulated disk and network. The
+ * owner defines the replicated state.
  */
 #pragma once
 
@@ -40,8 +40,8 @@ void sim_member_init(struct sim_member *m, struct sim_net *net, int net_index, i
 		     const struct sim_member_ops *ops, void *arg);
 void sim_member_fini(struct sim_member *m);
 /**
- * Starts the member from its disk, ignoring the ID and address in `options`. Returns false if the core
- * refuses to start.
+ * Starts the member from its disk, ignoring the ID and address in `options`. Returns false if the
+ * core refuses to start.
  */
 bool sim_member_boot(struct sim_member *m, struct cons_core_options options);
 void sim_member_crash(struct sim_member *m);

@@ -1,4 +1,7 @@
-/** The main function that the simulators share: runs one simulation for each seed that the command line names. */
+/**
+ * The main function that the simulators share: runs one simulation for each seed that the command
+ * line names.
+ */
 #pragma once
 
 #include <stdbool.h>

@@ -1,4 +1,6 @@
-/** Jobs and schedules in the simulated cluster: their creation, and the invariants of their rows. */
+/**
+ * Jobs and schedules in the simulated cluster: their creation, and the invariants of their rows.
+ */
 #pragma once
 
 #include "base/rand.h"
@@ -7,8 +9,8 @@
 enum { WORK_TOTAL = 20, WORK_CONCURRENT = 5, WORK_EVERY_MS = 3000, WORK_LATE_MS = 1000 };
 
 /**
- * Creates a job with WORK_TOTAL completions or, with `cron`, one that runs a task every WORK_EVERY_MS. The ID
- * is random.
+ * Creates a job with WORK_TOTAL completions or, with `cron`, one that runs a task every
+ * WORK_EVERY_MS. The ID is random.
  */
 uint64_t work_create(struct store_tx *tx, struct sw_rand *r, const char *name, bool cron);
 /**

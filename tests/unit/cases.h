@@ -1,6 +1,6 @@
 /*
- * Support for tests that read their cases from a folder next to the project. Such tests are skipped if the
- * cases are missing.
+ * Support for tests that read their cases from a folder next to the project. Such tests are skipped
+ * if the cases are missing.
  */
 #pragma once
 
@@ -14,7 +14,7 @@
 #include <cmocka.h>
 
 /* Frees `path` (allocated by malloc) before skip(), which jumps out of the test. */
-static inline void skip_without(char *path)
+static inline void skip_for_missing_path(char *path)
 {
 	printf("skipped: no %s\n", path);
 	free(path);

@@ -82,7 +82,9 @@ static inline int call(struct world *w, build_fn build, const void *request, voi
 	return rc;
 }
 
-/* Runs the leader until it has nothing left to do. Among other things, it removes unused objects. */
+/*
+ * Runs the leader until it has nothing left to do. Among other things, it removes unused objects.
+ */
 static inline void run_pass(struct world *w)
 {
 	struct store_tx *tx;
@@ -91,7 +93,7 @@ static inline void run_pass(struct world *w)
 	while ((tx = leader_step(w->control.env.leader, w->now, (uint64_t)w->now)) != NULL) {
 		commit(w, tx);
 		store_tx_free(tx);
-		leader_done(w->control.env.leader, 0);
+		leader_finish_pass(w->control.env.leader, 0);
 	}
 }
 

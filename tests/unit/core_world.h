@@ -214,7 +214,7 @@ static inline void advance(uint64_t ms)
 {
 	for (uint64_t end = w.now + ms; w.now < end;) {
 		w.now++;
-		if (cons_core_next(w.core) <= w.now)
+		if (cons_core_next_tick(w.core) <= w.now)
 			cons_core_tick(w.core, w.now);
 		settle();
 	}
@@ -271,8 +271,10 @@ static inline bool was_sent(uint64_t index)
 
 /* ---- rows ---- */
 
-/* Encodes a configuration as libraft does. `roles` has one letter for each member, from ID 1 on: V for a
- * voter, s for a standby, - for no member. */
+/*
+ * Encodes a configuration as libraft does. `roles` has one letter for each member, from ID 1 on: V
+ * for a voter, s for a standby, - for no member.
+ */
 static inline size_t put_conf(const char *roles, uint8_t out[CONF_MAX])
 {
 	size_t offset = 9;
@@ -396,7 +398,9 @@ static inline void receive_rejection(uint64_t from, uint64_t rejected, uint64_t 
 	receive_frame(from, f);
 }
 
-/* Elects the core with the votes of `voter` and `second` (which may be 0), and commits its barrier. */
+/*
+ * Elects the core with the votes of `voter` and `second` (which may be 0), and commits its barrier.
+ */
 static inline void become_leader_with(uint64_t voter, uint64_t second)
 {
 	for (int i = 0; i < 5000 && !cons_core_is_raft_leader(w.core); i++) {

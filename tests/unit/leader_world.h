@@ -1,6 +1,6 @@
 /*
- * The leader's pure logic with simulated agents: no Raft, no I/O, virtual time. Passes are applied at once;
- * each agent moves its tasks one state per tick, according to a script.
+ * The leader's pure logic with simulated agents: no Raft, no I/O, virtual time. Passes are applied
+ * at once; each agent moves its tasks one state per tick, according to a script.
  */
 #pragma once
 
@@ -144,11 +144,11 @@ static inline void agents_tick(struct world *w)
 		s.task_id = t->id;
 		s.state = next_state(w, t);
 		s.down = w->down && s.state == PB__TASK_STATE__TASK_RUNNING;
-		leader_status(w->leader, t->node_id, &s);
+		leader_record_status(w->leader, t->node_id, &s);
 	}
 	for (uint64_t id = 1; id <= NODES; id++)
 		if (!w->dead[id])
-			leader_alive(w->leader, id, w->now);
+			leader_record_heartbeat(w->leader, id, w->now);
 }
 
 static inline void check_invariants(struct world *w)
@@ -177,12 +177,12 @@ static inline void run(struct world *w, uint64_t ms)
 		while ((tx = leader_step(w->leader, wall_ms(w), w->now)) != NULL) {
 			if (w->entry_rows != 0 && store_tx_rows(tx) > w->entry_rows) {
 				store_tx_free(tx);
-				leader_done(w->leader, SW_ETOOBIG);
+				leader_finish_pass(w->leader, SW_ETOOBIG);
 				break;
 			}
 			int rc = commit(w, tx);
 
-			leader_done(w->leader, rc);
+			leader_finish_pass(w->leader, rc);
 			assert_int_equal(rc, 0);
 			check_invariants(w);
 		}

@@ -1,4 +1,7 @@
-/* Managers of one cluster in one event loop, with separate folders. The first one creates the cluster. */
+/*
+ * Managers of one cluster in one event loop, with separate folders. The first one creates the
+ * cluster.
+ */
 #pragma once
 
 #include "base/fs.h"

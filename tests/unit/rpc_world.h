@@ -59,7 +59,7 @@ struct world {
 	unsigned connects, disconnects;
 	struct rpc_channel *leader;
 	bool no_leader, leading, refuse_all;
-	enum rpc_role lower_to; /* the role that admit() assigns; 0 keeps the certificate's */
+	enum rpc_role demoted_role; /* the role that admit() assigns; 0 keeps the certificate's */
 	bool peers_are_unknown;
 	unsigned leader_lookups;
 };
@@ -174,7 +174,7 @@ static inline void srv_on_end(struct rpc_stream *s, const struct sw_error *statu
 	w->server_end = *status;
 }
 
-static inline void srv_echo_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static inline void echo_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct world *w = arg;
 	const Pb__IssueRequest *request = (const Pb__IssueRequest *)m;
@@ -183,15 +183,15 @@ static inline void srv_echo_message(struct rpc_stream *s, const ProtobufCMessage
 	assert_true(send_reply(s, request->csr.len));
 }
 
-static inline void srv_echo_half_close(struct rpc_stream *s, void *arg)
+static inline void echo_on_half_close(struct rpc_stream *s, void *arg)
 {
 	(void)arg;
 	rpc_stream_finish(s, NULL);
 }
 
 static const struct rpc_stream_ops echo_ops = {
-	.on_message = srv_echo_message,
-	.on_half_close = srv_echo_half_close,
+	.on_message = echo_on_message,
+	.on_half_close = echo_on_half_close,
 	.on_end = srv_on_end,
 };
 
@@ -366,8 +366,8 @@ static inline int admit(void *arg, struct rpc_peer *peer, struct sw_error *err)
 		return sw_fail(err, SW_EDENIED, "revoked yesterday");
 	if (w->peers_are_unknown)
 		peer->unknown = true;
-	if (w->lower_to != 0)
-		peer->role = w->lower_to;
+	if (w->demoted_role != 0)
+		peer->role = w->demoted_role;
 	return 0;
 }
 
@@ -499,7 +499,10 @@ static inline bool send_request(struct rpc_stream *s, size_t n)
 	return rpc_stream_send(s, &request.base);
 }
 
-/* Ignores SIGPIPE, as the daemons do. Otherwise a write to a peer that has just closed kills the test. */
+/*
+ * Ignores SIGPIPE, as the daemons do. Otherwise a write to a peer that has just closed kills the
+ * test.
+ */
 __attribute__((constructor)) static void ignore_sigpipe(void)
 {
 	signal(SIGPIPE, SIG_IGN);

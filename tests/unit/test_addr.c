@@ -1,5 +1,8 @@
 // links: overlay
-/* Addresses of both families, bind addresses of published ports, and the address plan of gates and sandboxes. */
+/*
+ * Addresses of both families, bind addresses of published ports, and the address plan of gates and
+ * sandboxes.
+ */
 #include "overlay/addr.h"
 #include "overlay/plan.h"
 

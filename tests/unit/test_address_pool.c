@@ -1,5 +1,8 @@
 // links: alloc
-/* Applies random operations to a network's address pool and to a plain array, and compares the results. */
+/*
+ * Applies random operations to a network's address pool and to a plain array, and compares the
+ * results.
+ */
 #include "manager/alloc/internal.h"
 
 #include <setjmp.h>
@@ -50,7 +53,7 @@ static void compare_with_model(unsigned prefix)
 
 		switch (rand_r(&seed) % 6) {
 		case 0:
-			assert_int_equal(pool_take(pool), model_take(&m));
+			assert_int_equal(pool_allocate(pool), model_take(&m));
 			break;
 		case 1:
 			assert_int_equal(pool_claim(pool, SUBNET + i),

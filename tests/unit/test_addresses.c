@@ -120,8 +120,10 @@ static void enable_vip(struct world *w, uint64_t service)
 	assert_int_equal(commit(w, tx), 0);
 }
 
-/* One pass assigns the addresses of a stack's network, its services and its tasks. A later leader, which saw
- * that pass only as a follower, must not assign them again. */
+/*
+ * One pass assigns the addresses of a stack's network, its services and its tasks. A later leader,
+ * which saw that pass only as a follower, must not assign them again.
+ */
 static void a_new_leader_assigns_no_address_twice(void **state)
 {
 	struct world *w = world_new();
@@ -293,7 +295,7 @@ static void an_automatic_subnet_avoids_node_routes(void **state)
 	(void)state;
 	d.routes = routes;
 	d.n_routes = 2;
-	leader_describe(w->leader, 2, &d);
+	leader_record_description(w->leader, 2, &d);
 	run(w, 20);
 	for (uint64_t id = 1; id <= 300; id++)
 		add_network(w, id, NULL);

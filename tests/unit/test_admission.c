@@ -145,14 +145,14 @@ static void a_demoted_manager_can_still_make_worker_calls(void **state)
 	rpc_call(w->channel, &methods[MANAGER_BIDI], 0, &cli_ops, w);
 	call(w, &methods[SLOW], "x", 0);
 	run_until(w, &w->calls, 2);
-	w->lower_to = RPC_ROLE_WORKER;
+	w->demoted_role = RPC_ROLE_WORKER;
 	rpc_server_recheck_admission(w->server);
 	run_until(w, &w->ends, 1);
 	assert_int_equal(w->end.code, SW_EDENIED);
 	assert_non_null(w->held);
 	call_and_wait(w, &methods[MANAGER]);
 	assert_int_equal(w->end.code, SW_EDENIED);
-	w->lower_to = 0;
+	w->demoted_role = 0;
 	rpc_server_recheck_admission(w->server);
 	call_and_wait(w, &methods[MANAGER]);
 	assert_int_equal(w->end.code, 0);
@@ -198,9 +198,9 @@ static void a_channel_refuses_a_former_manager(void **state)
 	start_server(w);
 	w->server->options.admit = NULL;
 	call_server(w, 0, 0);
-	w->lower_to = RPC_ROLE_WORKER;
+	w->demoted_role = RPC_ROLE_WORKER;
 	call_server(w, 0, SW_EUNAVAIL);
-	w->lower_to = 0;
+	w->demoted_role = 0;
 	w->refuse_all = true;
 	call_server(w, 0, SW_EUNAVAIL);
 	assert_int_equal(w->calls, 1);

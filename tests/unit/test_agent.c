@@ -1,8 +1,8 @@
 // links: agent
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 /*
- * Tests how agent.c connects the parts of a node, and in which order it starts and stops them. The parts
- * only record their calls. The transcripts are in data/agent (lib/script.h).
+ * Tests how agent.c connects the parts of a node, and in which order it starts and stops them. The
+ * parts only record their calls. The transcripts are in data/agent (lib/script.h).
  */
 #include "agent/agent.h"
 #include "agent/call/journal.h"
@@ -44,7 +44,7 @@ static const char *or_none(const char *s)
 static void note_list(const char *label, char *const *values)
 {
 	for (; values != NULL && *values != NULL; values++)
-		script_note("%s %s", label, *values);
+		script_print("%s %s", label, *values);
 }
 
 /* ---- stand-ins ---- */
@@ -58,10 +58,10 @@ static void note_list(const char *label, char *const *values)
 		return (struct name *)&name;                  \
 	}
 /* Defines a function that only records its call. */
-#define RECORDED(name, ...)         \
-	void name(__VA_ARGS__)      \
-	{                           \
-		script_note(#name); \
+#define RECORDED(name, ...)          \
+	void name(__VA_ARGS__)       \
+	{                            \
+		script_print(#name); \
 	}
 /* Defines a function with a fixed result. */
 #define RETURNS(result, ...)   \
@@ -80,7 +80,7 @@ PART(renew)
 PART(server)
 PART(session)
 PART(tasks)
-RECORDED(autolock_follow, struct autolock *a, const Pb__Autolock *setting)
+RECORDED(autolock_apply_setting, struct autolock *a, const Pb__Autolock *setting)
 RECORDED(autolock_forget, struct autolock *a)
 RECORDED(build_sweep, const char *run_dir, const char *program)
 RECORDED(docker_socket_mount, struct docker_socket *d, Pb__Mount *m)
@@ -93,17 +93,17 @@ RECORDED(managerd_start, struct managerd *m)
 RECORDED(net_settle, struct net *n)
 RECORDED(peers_start, struct peers *p)
 RECORDED(renew_distrusted, struct renew *r)
-RECORDED(renew_role, struct renew *r, Pb__NodeRole role)
-RECORDED(renew_roots, struct renew *r, const ProtobufCBinaryData *roots)
+RECORDED(renew_set_role, struct renew *r, Pb__NodeRole role)
+RECORDED(renew_set_roots, struct renew *r, const ProtobufCBinaryData *roots)
 RECORDED(renew_start, struct renew *r)
 RECORDED(renew_stop, struct renew *r)
 RECORDED(rt_processes_kill, struct rt *rt)
 RECORDED(server_forget_cluster, struct server *s)
 RECORDED(server_roots_changed, struct server *s)
 RECORDED(server_start, struct server *s)
-RECORDED(session_describe, struct session *s)
+RECORDED(session_send_description, struct session *s)
 RECORDED(session_start, struct session *s)
-RECORDED(session_status, struct session *s, const Pb__TaskStatus *st)
+RECORDED(session_send_status, struct session *s, const Pb__TaskStatus *st)
 RECORDED(session_stop, struct session *s)
 RECORDED(tasks_assign, struct tasks *t, const Pb__Assignments *m)
 RECORDED(tasks_on_exit, struct tasks *t, struct rt_container *c, const struct rt_exit *e)
@@ -139,18 +139,18 @@ int autolock_open(struct autolock *a, const char *key, struct sw_error *err)
 
 Pb__NodeDescription *describe_node(const struct describe_host *h)
 {
-	script_note("%s at %s:%u with %s, %s, disk_full=%d net=%d, %s %s %s, reserves %d and %d",
-		    h->hostname, h->address, h->peer_port, h->runtime, h->trouble, h->disk_full,
-		    h->net != NULL, *h->labels, *h->allow, *h->generic, (int)h->reserve_nano_cpus,
-		    (int)h->reserve_memory);
+	script_print("%s at %s:%u with %s, %s, disk_full=%d net=%d, %s %s %s, reserves %d and %d",
+		     h->hostname, h->address, h->peer_port, h->runtime, h->trouble, h->disk_full,
+		     h->net != NULL, *h->labels, *h->allow, *h->generic, (int)h->reserve_nano_cpus,
+		     (int)h->reserve_memory);
 	return NULL;
 }
 
 int docker_socket_open(uv_loop_t *loop, const struct agent_options *options,
 		       struct docker_socket **ret, struct sw_error *err)
 {
-	script_note("docker_socket_open");
-	return script_result("docker", err);
+	script_print("docker_socket_open");
+	return script_injected_error("docker", err);
 }
 
 int egress_subnet(const char *dir, const char *gate_link, char ret[EGRESS_TEXT_SIZE],
@@ -169,7 +169,7 @@ struct img_puller *img_puller_new(uv_loop_t *loop, struct img_store *store,
 
 void managerd_stop(struct managerd *m, bool wipe, void (*cb)(void *), void *arg)
 {
-	script_note("managerd_stop wipe=%d", wipe);
+	script_print("managerd_stop wipe=%d", wipe);
 	if (cb != NULL)
 		cb(arg);
 }
@@ -177,17 +177,17 @@ void managerd_stop(struct managerd *m, bool wipe, void (*cb)(void *), void *arg)
 int net_open(uv_loop_t *loop, const struct net_options *options, struct net **ret,
 	     struct sw_error *err)
 {
-	script_note("net_open %s node=%d underlay=%x port=%u egress=%s", options->run_dir,
-		    (int)options->node_id, options->underlay, options->agent_port,
-		    options->egress_subnet);
+	script_print("net_open %s node=%d underlay=%x port=%u egress=%s", options->run_dir,
+		     (int)options->node_id, options->underlay, options->agent_port,
+		     options->egress_subnet);
 	net = *options;
 	*ret = (struct net *)&net;
-	return script_result("net", err);
+	return script_injected_error("net", err);
 }
 
 void net_destroy(struct net *n, void (*cb)(void *), void *arg)
 {
-	script_note("net_destroy");
+	script_print("net_destroy");
 	cb(arg);
 }
 
@@ -207,7 +207,7 @@ struct rpc_server *rpc_server_new(uv_loop_t *loop, const struct rpc_server_optio
 int rpc_server_listen_unix(struct rpc_server *s, const char *path, unsigned mode,
 			   struct sw_error *err)
 {
-	script_note("listen on %s, mode %o", path, mode);
+	script_print("listen on %s, mode %o", path, mode);
 	return 0;
 }
 
@@ -219,7 +219,7 @@ struct rpc_tls *rpc_tls_new(const char *cert, const char *key, const char *ca, s
 int rpc_tls_renew(struct rpc_tls *t, const char *cert, const char *key, const char *ca,
 		  struct sw_error *err)
 {
-	script_note("rpc_tls_renew");
+	script_print("rpc_tls_renew");
 	return 0;
 }
 
@@ -227,25 +227,25 @@ int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store 
 	    struct vol_store *volumes, struct rt **ret, struct sw_error *err)
 {
 	runtime = *options;
-	script_note("rt_open %s %s %s %s", options->state_dir, options->run_dir, options->runtime,
-		    options->shim);
-	return script_result("runtime", err);
+	script_print("rt_open %s %s %s %s", options->state_dir, options->run_dir, options->runtime,
+		     options->shim);
+	return script_injected_error("runtime", err);
 }
 
 void session_ack(struct session *s, uint64_t network, uint64_t version, const struct sw_error *err)
 {
-	script_note("session_ack %d %d %s", (int)network, (int)version, err->msg);
+	script_print("session_ack %d %d %s", (int)network, (int)version, err->msg);
 }
 
 int tasks_load(struct tasks *t, struct sw_error *err)
 {
-	script_note("tasks_load");
-	return script_result("tasks", err);
+	script_print("tasks_load");
+	return script_injected_error("tasks", err);
 }
 
 void tasks_drain(struct tasks *t, void (*cb)(void *), void *arg)
 {
-	script_note("tasks_drain");
+	script_print("tasks_drain");
 	cb(arg);
 }
 
@@ -306,7 +306,7 @@ static void do_start(char *args)
 		options.docker_socket = true;
 	}
 	if (agent_new(&script_loop, &options, &started, &err) != 0)
-		script_note("%s", err.msg);
+		script_print("%s", err.msg);
 }
 
 static void do_settings(char *args)
@@ -315,32 +315,32 @@ static void do_settings(char *args)
 	const struct host_check_env *check = local->check;
 	const struct images_env *images = server.images;
 
-	script_note("managerd: %s %s %s %s %s %u:%u", managerd.program, managerd.identity_dir,
-		    managerd.manager_dir, managerd.run_dir, managerd.user, managerd.uid,
-		    managerd.gid);
-	script_note("autolock: %s %s %s %u", autolock.identity_dir, autolock.manager_dir,
-		    autolock.run_dir, autolock.manager_gid);
-	script_note("renew: %s %u, session: %s", renew.identity_dir, renew.manager_gid,
-		    session.identity_dir);
-	script_note("join: %s %s %s %s %s %u:%u", join->identity_dir, join->manager_dir,
-		    join->run_dir, join->advertise, join->listen, join->manager_uid,
-		    join->manager_gid);
-	script_note("check: %s %s %s %u", check->advertise, check->listen, check->state_dir,
-		    check->peer_port);
-	script_note("tasks: %s %s %s %s", tasks.records_dir, tasks.hostname, tasks.arch,
-		    *tasks.allow);
-	script_note("disk: %s %s, image_gc: %s %u", disk.state_dir, disk.hostname,
-		    image_gc.state_dir, image_gc.watermark);
-	script_note("metrics: %s %s %s", metrics.address, metrics.state_dir, metrics.run_dir);
-	script_note("server: %s %u %s %s", server.identity_dir, server.port,
-		    server.calls->state_dir, server.calls->hostname);
-	script_note("images: %s %s %s %s %s", images->state_dir, images->run_dir, images->runtime,
-		    images->shim, *images->registries->certs);
+	script_print("managerd: %s %s %s %s %s %u:%u", managerd.program, managerd.identity_dir,
+		     managerd.manager_dir, managerd.run_dir, managerd.user, managerd.uid,
+		     managerd.gid);
+	script_print("autolock: %s %s %s %u", autolock.identity_dir, autolock.manager_dir,
+		     autolock.run_dir, autolock.manager_gid);
+	script_print("renew: %s %u, session: %s", renew.identity_dir, renew.manager_gid,
+		     session.identity_dir);
+	script_print("join: %s %s %s %s %s %u:%u", join->identity_dir, join->manager_dir,
+		     join->run_dir, join->advertise, join->listen, join->manager_uid,
+		     join->manager_gid);
+	script_print("check: %s %s %s %u", check->advertise, check->listen, check->state_dir,
+		     check->peer_port);
+	script_print("tasks: %s %s %s %s", tasks.records_dir, tasks.hostname, tasks.arch,
+		     *tasks.allow);
+	script_print("disk: %s %s, image_gc: %s %u", disk.state_dir, disk.hostname,
+		     image_gc.state_dir, image_gc.watermark);
+	script_print("metrics: %s %s %s", metrics.address, metrics.state_dir, metrics.run_dir);
+	script_print("server: %s %u %s %s", server.identity_dir, server.port,
+		     server.calls->state_dir, server.calls->hostname);
+	script_print("images: %s %s %s %s %s", images->state_dir, images->run_dir, images->runtime,
+		     images->shim, *images->registries->certs);
 	SW_ASSERT(puller.peers != NULL && sw_streq(images->cgroup_parent, runtime.cgroup_parent));
 	for (size_t k = 0; k < puller.registries.n; k++) {
 		const struct img_registry_host *h = &puller.registries.hosts[k];
 
-		script_note("registry %s insecure=%d", h->host, h->insecure);
+		script_print("registry %s insecure=%d", h->host, h->insecure);
 		note_list("mirror", h->mirrors);
 	}
 }
@@ -350,19 +350,19 @@ static void do_state(char *args)
 	const struct identity *id = local->id;
 	struct identity saved = {0};
 
-	script_note("in_cluster=%d locked=%d stopped=%d listen=%s", identity_in_cluster(id),
-		    id->locked, id->stopped, or_none(id->listen));
+	script_print("in_cluster=%d locked=%d stopped=%d listen=%s", identity_in_cluster(id),
+		     id->locked, id->stopped, or_none(id->listen));
 	note_list("fallback", id->fallbacks);
 	(void)!identity_load("state/identity", &saved, &(struct sw_error){0});
-	script_note("saved address %s, folder of records %d, record %d", or_none(saved.address),
-		    sw_path_exists("state/tasks"), sw_path_exists("state/tasks/a"));
+	script_print("saved address %s, folder of records %d, record %d", or_none(saved.address),
+		     sw_path_exists("state/tasks"), sw_path_exists("state/tasks/a"));
 	note_list("saved manager", saved.managers);
 	identity_fini(&saved);
 }
 
 static void agent_on_stopped(void *arg)
 {
-	script_note("done");
+	script_print("done");
 }
 
 static void do_operator(char *args)
@@ -395,7 +395,7 @@ static void do_disk(char *args)
 	session.describe(session.arg);
 }
 
-#define REPORT(call) (script_note("%.*s:", (int)strcspn(#call, "("), #call), call)
+#define REPORT(call) (script_print("%.*s:", (int)strcspn(#call, "("), #call), call)
 
 static void do_reports(char *args)
 {
@@ -431,7 +431,7 @@ static void do_modes(char *args)
 	struct stat st;
 
 	for (const char *path; stat(path = transcript_word(&args), &st) == 0;)
-		script_note("%s %o", path, st.st_mode & 0777);
+		script_print("%s %o", path, st.st_mode & 0777);
 }
 
 static jmp_buf *exit_point;
@@ -440,7 +440,7 @@ void _exit(int status)
 {
 	while (exit_point == NULL)
 		syscall(SYS_exit_group, status);
-	script_note("exit %d", status);
+	script_print("exit %d", status);
 	longjmp(*take_ptr(&exit_point), 1);
 }
 

@@ -58,7 +58,7 @@ static void advance(struct world *w, uint64_t ms, uint64_t last_live_node)
 		w->now += 100;
 		alive_set_time(w->alive, w->now);
 		for (uint64_t id = 1; id <= last_live_node; id++)
-			alive_heard(w->alive, id);
+			alive_record_heartbeat(w->alive, id);
 	}
 }
 
@@ -94,7 +94,7 @@ static void a_host_that_refuses_connections_is_up(void **state)
 	assert_int_equal(late[0], NODES);
 	for (uint64_t ms = GRACE_MS / 2; ms < ALIVE_RESTART_MS; ms += 500) {
 		assert_true(alive_is_node_alive(w.alive, NODES));
-		alive_refused(w.alive, NODES);
+		alive_record_refusal(w.alive, NODES);
 		advance(&w, 500, NODES - 1);
 	}
 	assert_false(alive_is_node_alive(w.alive, NODES));
@@ -108,7 +108,7 @@ static void a_host_that_stops_refusing_connections_is_down(void **state)
 	(void)state;
 	advance(&w, 1000, NODES);
 	advance(&w, 3000, NODES - 1);
-	alive_refused(w.alive, NODES);
+	alive_record_refusal(w.alive, NODES);
 	advance(&w, GRACE_MS - 100, NODES - 1);
 	assert_true(alive_is_node_alive(w.alive, NODES));
 	advance(&w, 100, NODES - 1);
@@ -187,7 +187,7 @@ static void a_new_leader_waits_longer_while_nodes_are_still_reconnecting(void **
 
 	(void)state;
 	advance(&w, GRACE_MS - 100, 0);
-	alive_heard(w.alive, 1);
+	alive_record_heartbeat(w.alive, 1);
 	advance(&w, GRACE_MS / 2 - 100, 1);
 	assert_true(alive_is_node_alive(w.alive, NODES));
 	advance(&w, 100, 1);
@@ -196,11 +196,11 @@ static void a_new_leader_waits_longer_while_nodes_are_still_reconnecting(void **
 	alive_begin(w.alive, w.now);
 	for (uint64_t t = 0; t < ALIVE_GATHER_MS - 1000; t += 1000) {
 		advance(&w, 1000, 1);
-		alive_heard(w.alive, newcomer++);
+		alive_record_heartbeat(w.alive, newcomer++);
 		assert_true(alive_is_node_alive(w.alive, NODES));
 	}
 	for (int i = 0; i < 2; i++) {
-		alive_heard(w.alive, newcomer++);
+		alive_record_heartbeat(w.alive, newcomer++);
 		advance(&w, 1000, 1);
 	}
 	assert_false(alive_is_node_alive(w.alive, NODES));
@@ -213,7 +213,7 @@ static void nodes_have_more_time_after_a_long_election(void **state)
 	struct world w = world_new();
 
 	(void)state;
-	alive_was_leaderless(w.alive);
+	alive_allow_reconnect_time(w.alive);
 	advance(&w, GRACE_MS + 3000, 1);
 	assert_true(alive_is_node_alive(w.alive, NODES));
 	advance(&w, ALIVE_RETURN_MS - GRACE_MS - 3000, 1);
@@ -230,7 +230,7 @@ static void unknown_and_removed_nodes_are_not_alive(void **state)
 
 	(void)state;
 	assert_false(alive_is_node_alive(w.alive, 77));
-	alive_removed(w.alive, 1);
+	alive_forget_node(w.alive, 1);
 	assert_false(alive_is_node_alive(w.alive, 1));
 	alive_end(w.alive);
 	assert_false(alive_is_node_alive(w.alive, 2));

@@ -142,8 +142,10 @@ static void unneeded_credentials_are_withdrawn(void **state)
 	expect_auth_sent(w, PULLER, "-");
 }
 
-/* An agent keeps no revision for a task that ended before it was assigned. Such a task does not count as a
- * user of the revision, so the next task's message includes the revision. */
+/*
+ * An agent keeps no revision for a task that ended before it was assigned. Such a task does not
+ * count as a user of the revision, so the next task's message includes the revision.
+ */
 static void no_revision_is_sent_for_an_ended_task(void **state)
 {
 	struct world *w = *state;
@@ -374,14 +376,14 @@ static void an_unsent_version_does_not_count_as_applied(void **state)
 	uint64_t before;
 
 	add_two_nodes(w);
-	assert_int_equal(assign_applied(w->assign, OTHER), w->index);
+	assert_int_equal(assign_applied_index(w->assign, OTHER), w->index);
 	before = w->index;
 	set_node_address(w, NEXT, "10.0.0.4");
-	assert_int_equal(assign_applied(w->assign, OTHER), before);
+	assert_int_equal(assign_applied_index(w->assign, OTHER), before);
 	expect_single_peer(w, 0);
-	assert_int_equal(assign_applied(w->assign, OTHER), before);
+	assert_int_equal(assign_applied_index(w->assign, OTHER), before);
 	assign_ack(w->assign, OTHER, PB__NETWORK_ID__NETWORK_INGRESS, w->index);
-	assert_int_equal(assign_applied(w->assign, OTHER), w->index);
+	assert_int_equal(assign_applied_index(w->assign, OTHER), w->index);
 }
 
 static void a_late_acknowledgement_changes_nothing(void **state)
@@ -390,7 +392,7 @@ static void a_late_acknowledgement_changes_nothing(void **state)
 
 	add_two_nodes(w);
 	assign_ack(w->assign, OTHER, PB__NETWORK_ID__NETWORK_INGRESS, w->index - 1);
-	assert_int_equal(assign_applied(w->assign, OTHER), w->index);
+	assert_int_equal(assign_applied_index(w->assign, OTHER), w->index);
 }
 
 static void large_networks_are_sent_in_separate_messages(void **state)

@@ -42,7 +42,7 @@ static void apply_setting(bool enabled, const char *key)
 
 	setting.enabled = enabled;
 	setting.key = (char *)key;
-	autolock_follow(lock, &setting);
+	autolock_apply_setting(lock, &setting);
 }
 
 static bool key_is_readable(void)

@@ -101,7 +101,8 @@ static void damage_is_detected(void **state)
 	write_damaged(intact, n - 1, n);
 	expect_refused("right", SW_ECORRUPT, "cut off");
 	/*
-	 * The file ends at a chunk boundary, so that only the missing final chunk reveals the damage.
+	 * The file ends at a chunk boundary, so that only the missing final chunk reveals the
+	 * damage.
 	 */
 	write_damaged(intact, n - (4 + 4 + 4 + PASS_TAG_SIZE), n);
 	expect_refused("right", SW_ECORRUPT, "cut off after 2 MiB");

@@ -1,6 +1,8 @@
 // links: cli
-/* The progress display of a deploy: how it fits the terminal, what it omits, and which characters it must
- * never print. */
+/*
+ * The progress display of a deploy: how it fits the terminal, what it omits, and which characters
+ * it must never print.
+ */
 #include "cli/board.h"
 
 #include <setjmp.h>

@@ -35,7 +35,7 @@ static int run_step(const struct bld_host *host, const char *step, struct sw_err
 	if (sw_streq(step, "run")) {
 		if (host->network(host->ctx, &netns, &resolv, err) != 0)
 			return err->code;
-		script_note("run in %s with %.21s", netns, resolv);
+		script_print("run in %s with %.21s", netns, resolv);
 	}
 	if (sw_streq(step, "print"))
 		host->event(host->ctx,
@@ -43,7 +43,7 @@ static int run_step(const struct bld_host *host, const char *step, struct sw_err
 	for (unsigned n = 0; sw_streq(step, "flood") && !*host->cancel; n++) {
 		SW_ASSERT(n < 1000); /* the stream is full, so the queue must block */
 		if (n == 512)
-			script_note("the queue is full");
+			script_print("the queue is full");
 		host->event(host->ctx, &(struct bld_event){0});
 	}
 	return 0;
@@ -51,19 +51,20 @@ static int run_step(const struct bld_host *host, const char *step, struct sw_err
 
 static void note_options(const struct bld_host *host, const struct bld_options *options)
 {
-	script_note("%s %s %s %s %s", host->run_dir, host->cache_dir, host->runtime, host->shim,
-		    host->cgroup_parent);
-	script_note("epoch=%d keep_times=%d memory=%d nano_cpus=%d, %zu args, %zu labels",
-		    options->epoch == IMG_KEEP_TIMES ? 0 : (int)options->epoch,
-		    options->epoch == IMG_KEEP_TIMES, (int)options->memory, (int)options->nano_cpus,
-		    sw_strv_len(options->args), sw_strv_len(options->labels));
+	script_print("%s %s %s %s %s", host->run_dir, host->cache_dir, host->runtime, host->shim,
+		     host->cgroup_parent);
+	script_print("epoch=%d keep_times=%d memory=%d nano_cpus=%d, %zu args, %zu labels",
+		     options->epoch == IMG_KEEP_TIMES ? 0 : (int)options->epoch,
+		     options->epoch == IMG_KEEP_TIMES, (int)options->memory,
+		     (int)options->nano_cpus, sw_strv_len(options->args),
+		     sw_strv_len(options->labels));
 	for (size_t i = 0; i < options->n_secrets; i++)
-		script_note("secret %s=%.*s", options->secrets[i].id, (int)options->secrets[i].n,
-			    (const char *)options->secrets[i].data);
+		script_print("secret %s=%.*s", options->secrets[i].id, (int)options->secrets[i].n,
+			     (const char *)options->secrets[i].data);
 	for (size_t i = 0; i < options->n_named; i++) {
 		SW_ASSERT(options->named[i].context != options->context);
-		script_note("context %s: %s", options->named[i].name,
-			    options->named[i].context != NULL ? "files" : options->named[i].image);
+		script_print("context %s: %s", options->named[i].name,
+			     options->named[i].context != NULL ? "files" : options->named[i].image);
 	}
 }
 
@@ -83,7 +84,7 @@ int bld_build(const struct bld_host *host, const struct bld_options *options, ch
 
 void bld_sweep(const char *run_dir, const char *runtime)
 {
-	script_note("sweep %s with %s", run_dir, runtime);
+	script_print("sweep %s with %s", run_dir, runtime);
 }
 
 Pb__ImageSummary *images_summary(struct img_store *s, const char *id)
@@ -99,10 +100,10 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
 	     void *ctx, struct sw_error *err)
 {
 	(void)p;
-	script_note("pull %s as %s", name, auth ?: "nobody");
+	script_print("pull %s as %s", name, auth ?: "nobody");
 	pull_done = done;
 	pull_ctx = ctx;
-	return script_result("pull", err);
+	return script_injected_error("pull", err);
 }
 
 bool img_pull_progress(const struct img_puller *p, const void *ctx, unsigned *ret_done,
@@ -119,7 +120,7 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *s,
 			void *arg)
 {
 	(void)n;
-	script_note("create a sandbox, egress=%d", s->egress);
+	script_print("create a sandbox, egress=%d", s->egress);
 	sandbox_id = s->task_id;
 	sandbox_done = done;
 	sandbox_arg = arg;
@@ -128,25 +129,25 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *s,
 void net_sandbox_remove(struct net *n, uint64_t task_id)
 {
 	(void)n;
-	script_note("remove %s sandbox", task_id == sandbox_id ? "the" : "another");
+	script_print("remove %s sandbox", task_id == sandbox_id ? "the" : "another");
 }
 
 void image_gc_now(struct image_gc *gc)
 {
 	(void)gc;
-	script_note("collect");
+	script_print("collect");
 }
 
 void peers_report(struct peers *p, void (*cb)(void *arg), void *arg)
 {
 	(void)p;
-	script_note("report");
+	script_print("report");
 	cb(arg);
 }
 
 static void do_finish(char *args)
 {
-	struct sw_error err, *result = script_result(args, &err) != 0 ? &err : NULL;
+	struct sw_error err, *result = script_injected_error(args, &err) != 0 ? &err : NULL;
 
 	if (sw_streq(args, "pull"))
 		pull_done(NULL, "pulled", result, take_ptr(&pull_ctx));

@@ -166,7 +166,10 @@ static void prune_store(char *args)
 	sandbox_print("%zu images pruned", images);
 }
 
-/* The options "cancel", "unlock" and "prune" trigger when a step's name or output starts with their value. */
+/*
+ * The options "cancel", "unlock" and "prune" trigger when a step's name or output starts with their
+ * value.
+ */
 static void run_triggers(const char *text)
 {
 	if (has_option("cancel") && sw_after(text, option("cancel")) != NULL)

@@ -1,7 +1,7 @@
 // links: ca
 /*
- * Peer admission: a manager checks a peer's access and role against the cluster's state, not just its
- * certificate.
+ * Peer admission: a manager checks a peer's access and role against the cluster's state, not just
+ * its certificate.
  */
 #include "base/id.h"
 #include "base/mem.h"

@@ -73,7 +73,10 @@ static bool has_echo(void)
 	return (settings.c_lflag & ECHO) != 0;
 }
 
-/* Returns the exit status, or 128 plus the signal number. The terminal's mode must have been restored. */
+/*
+ * Returns the exit status, or 128 plus the signal number. The terminal's mode must have been
+ * restored.
+ */
 static int wait_for_exit(void)
 {
 	int status;

@@ -174,7 +174,9 @@ static void calls_have_deadlines_and_only_safe_ones_are_retried(void **state)
 	client_free(c);
 }
 
-/* Runs a command with the file "big" as its input. The data it sends is saved in the file "sent". */
+/*
+ * Runs a command with the file "big" as its input. The data it sends is saved in the file "sent".
+ */
 static int run_command(const char *line, const char *download)
 {
 	sw_autostrv char **words = sw_strv_split(line, ' ');

@@ -87,7 +87,10 @@ int usleep(useconds_t us)
 
 static char dir[] = "/tmp/test_commands.XXXXXX";
 static struct fake_manager *fake;
-/* The commands and options that were run, such as "node rm --force". NULL marks an option without effect. */
+/*
+ * The commands and options that were run, such as "node rm --force". NULL marks an option without
+ * effect.
+ */
 static struct sw_strmap seen;
 
 /* ---- one command ---- */

@@ -232,7 +232,9 @@ static char *describe_difference(const json_t *expected, const json_t *actual, c
 	return text;
 }
 
-/* Loads `text` with the same options, and returns how its stack differs from `expected`, or NULL. */
+/*
+ * Loads `text` with the same options, and returns how its stack differs from `expected`, or NULL.
+ */
 static char *check_deploy_of_text(const struct compose_options *options, const char *text,
 				  const json_t *expected)
 {
@@ -477,7 +479,7 @@ static json_t *load_json(const char *name)
 	json_t *json = json_load_file(path, 0, &error);
 
 	if (json == NULL)
-		skip_without(path);
+		skip_for_missing_path(path);
 	return json;
 }
 
@@ -825,7 +827,7 @@ static void real_world_files_load_as_expected(void **state)
 
 	(void)state;
 	if (n < 0)
-		skip_without(dir);
+		skip_for_missing_path(dir);
 	for (int i = 0; i < n; i++) {
 		const char *ending = strstr(names[i]->d_name, ".expect.json");
 

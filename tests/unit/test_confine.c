@@ -1,5 +1,8 @@
 // links: tar
-/* The confinement of swarm-tar, which limits an attacker who takes it over with a malicious archive. */
+/*
+ * The confinement of swarm-tar, which limits an attacker who takes it over with a malicious
+ * archive.
+ */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -26,8 +29,8 @@
 static char root_dir[64];
 
 /*
- * Returns 0 if `action` succeeds in a confined process, its errno if it fails, or 255 if the process
- * can't be confined.
+ * Returns 0 if `action` succeeds in a confined process, its errno if it fails, or 255 if the
+ * process can't be confined.
  */
 static int run_confined(enum tar_job job, int (*action)(void))
 {

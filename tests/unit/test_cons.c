@@ -557,7 +557,9 @@ static void three_members_replicate_and_replace_their_leader(void **state)
 	assert_true(run_until(all_answered, &waiter));
 	assert_int_equal(waiter.last_status, 0);
 
-	/* The leader stops: the others notice the broken connection and do not wait for a timeout. */
+	/*
+	 * The leader stops: the others notice the broken connection and do not wait for a timeout.
+	 */
 	old_leader = find_leader();
 	start_ms = sw_mono_ms();
 	stop_member(old_leader);

@@ -128,7 +128,7 @@ static void generic_resources_become_one_variable_per_kind(void **state)
 	}
 	world.pb_task.claims = list;
 	world.pb_task.n_claims = SW_COUNT(rows);
-	env = task_claims(&world.task);
+	env = task_resource_env(&world.task);
 	assert_int_equal(sw_strv_len(env), 2);
 	assert_string_equal(env[0], "DOCKER_RESOURCE_GPU=u1,u2");
 	assert_string_equal(env[1], "DOCKER_RESOURCE_FPGA_CARD=3");

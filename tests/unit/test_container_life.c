@@ -2,9 +2,9 @@
 // with: lib/msg_text.c lib/sandbox.c lib/transcript.c
 // runs: swarm-shim
 /*
- * Containers from creation to removal, with the real shim, mounts and stores. The transcripts are in
- * data/containers (lib/sandbox.h), along with a script that acts as the OCI runtime. All containers
- * share one cgroup, which is the ordinary folder "cgroup".
+ * Containers from creation to removal, with the real shim, mounts and stores. The transcripts are
+ * in data/containers (lib/sandbox.h), along with a script that acts as the OCI runtime. All
+ * containers share one cgroup, which is the ordinary folder "cgroup".
  */
 #include "base/assert.h"
 #include "base/fs.h"

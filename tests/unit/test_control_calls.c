@@ -217,7 +217,9 @@ static int64_t wall_ms(void *arg)
 	return NOW;
 }
 
-/* The managers are the nodes with a Raft ID; the first one leads. Those that are down don't answer. */
+/*
+ * The managers are the nodes with a Raft ID; the first one leads. Those that are down don't answer.
+ */
 static size_t fake_managers(void *arg, Pb__ManagerStatus *out, size_t cap)
 {
 	struct store_iter it = {0};
@@ -296,9 +298,9 @@ static void run_pass(void)
 	for (const struct store_head *head;
 	     (head = store_next(world.store, PB__KIND__KIND_NODE, &it)) != NULL;)
 		if (((const Pb__Node *)head)->state == PB__NODE_STATE__NODE_READY)
-			leader_alive(leader, head->id, NOW);
+			leader_record_heartbeat(leader, head->id, NOW);
 	while ((tx = leader_step(leader, NOW, NOW)) != NULL) {
-		leader_done(leader, apply_tx(tx, NULL));
+		leader_finish_pass(leader, apply_tx(tx, NULL));
 		store_tx_free(tx);
 	}
 }

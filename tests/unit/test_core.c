@@ -14,8 +14,10 @@ static void receive_gone(uint64_t from, uint64_t term, uint64_t conf_index)
 	receive_frame(from, f);
 }
 
-/* The leader was lost before this member's addition was committed: the member asks the new leader, and waits
- * to be added again. */
+/*
+ * The leader was lost before this member's addition was committed: the member asks the new leader,
+ * and waits to be added again.
+ */
 static void a_new_member_is_not_mistaken_for_a_removed_one(void **state)
 {
 	(void)state;
@@ -105,8 +107,10 @@ static void an_older_leader_that_starts_at_the_beginning_is_rejected(void **stat
 	assert_int_equal(f.append_result.last, 0);
 }
 
-/* S4: a completed write is identified by its index, which a new leader may have reused for a different
- * entry. */
+/*
+ * S4: a completed write is identified by its index, which a new leader may have reused for a
+ * different entry.
+ */
 static void an_entry_is_acknowledged_after_it_is_on_disk(void **state)
 {
 	struct cons_frame f;
@@ -127,8 +131,10 @@ static void an_entry_is_acknowledged_after_it_is_on_disk(void **state)
 	assert_int_equal(f.append_result.last, 3);
 }
 
-/* S5: a follower that becomes the only member leads in a new term, because another member may have led in the
- * current one. */
+/*
+ * S5: a follower that becomes the only member leads in a new term, because another member may have
+ * led in the current one.
+ */
 static void the_last_voter_begins_a_new_term(void **state)
 {
 	(void)state;
@@ -143,8 +149,10 @@ static void the_last_voter_begins_a_new_term(void **state)
 	assert_int_equal(w.vote, 1);
 }
 
-/* S6: the candidate may have the longest log and be the only one that can lead, so it must learn the current
- * term. */
+/*
+ * S6: the candidate may have the longest log and be the only one that can lead, so it must learn
+ * the current term.
+ */
 static void a_refused_pre_vote_carries_our_term(void **state)
 {
 	struct cons_frame f = {.type = CONS_F_VOTE, .term = 3};
@@ -358,7 +366,9 @@ static void only_one_snapshot_is_sent_at_a_time(void **state)
 	assert_int_equal(w.opened, 1);
 }
 
-/* S17: the follower had received the whole snapshot, and restarted before it could acknowledge it. */
+/*
+ * S17: the follower had received the whole snapshot, and restarted before it could acknowledge it.
+ */
 static void a_snapshot_that_was_lost_is_sent_again(void **state)
 {
 	struct cons_frame f = {.type = CONS_F_SNAPSHOT_ACK};
@@ -401,8 +411,10 @@ static void an_entry_is_sent_at_once_after_an_idle_period(void **state)
 	}
 }
 
-/* S12: if the only voter crashed after writing the change, but before the new voter received it, no member
- * could lead. */
+/*
+ * S12: if the only voter crashed after writing the change, but before the new voter received it, no
+ * member could lead.
+ */
 static void the_second_voter_writes_first(void **state)
 {
 	uint64_t last;
@@ -423,7 +435,9 @@ static void the_second_voter_writes_first(void **state)
 	assert_int_equal(w.changed, 0);
 }
 
-/* S12: the held change is part of the new leader's log, so it is written along with later entries. */
+/*
+ * S12: the held change is part of the new leader's log, so it is written along with later entries.
+ */
 static void a_held_change_is_written_when_the_second_voter_takes_over(void **state)
 {
 	uint64_t last, term;

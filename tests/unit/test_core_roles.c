@@ -1,5 +1,8 @@
 // links: consensus
-/* Normal operation of a single consensus core: elections, replication, snapshots and membership changes. */
+/*
+ * Normal operation of a single consensus core: elections, replication, snapshots and membership
+ * changes.
+ */
 #include "tests/unit/core_world.h"
 
 static void start_as_follower(void)
@@ -247,7 +250,10 @@ static void the_log_is_compacted_once_a_snapshot_is_durable(void **state)
 	assert_non_null(cons_core_entry(w.core, 3));
 }
 
-/* Delivers two bytes of a four-byte snapshot, and returns the byte count that the core acknowledges. */
+/*
+ * Delivers two bytes of a four-byte snapshot, and returns the byte count that the core
+ * acknowledges.
+ */
 static uint64_t receive_chunk(uint64_t index, uint64_t offset, const char *bytes)
 {
 	uint8_t conf[CONF_MAX];

@@ -233,9 +233,10 @@ static void damaged_zones_are_refused(void **state)
 	data[0] = 'X';
 	assert_int_equal(sw_zone_parse(data, n, &zone, NULL), SW_ECORRUPT);
 	free(data);
-	assert_true(sw_zone_is_name("Europe/Berlin") && sw_zone_is_name("Etc/GMT+3"));
-	assert_false(sw_zone_is_name("../etc/passwd") || sw_zone_is_name("/etc/passwd") ||
-		     sw_zone_is_name("a\nb") || sw_zone_is_name(""));
+	assert_true(sw_zone_name_is_valid("Europe/Berlin") && sw_zone_name_is_valid("Etc/GMT+3"));
+	assert_false(sw_zone_name_is_valid("../etc/passwd") ||
+		     sw_zone_name_is_valid("/etc/passwd") || sw_zone_name_is_valid("a\nb") ||
+		     sw_zone_name_is_valid(""));
 }
 
 static void the_next_tick_may_be_in_the_same_minute(void **state)

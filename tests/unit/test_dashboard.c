@@ -79,7 +79,10 @@ static void record_bytes(void *log, const void *p, size_t n)
 static void frames_are_read_byte_by_byte(void **state)
 {
 	static const struct websocket_ops ops = {record_text, record_bytes};
-	/* Input in hex, and the resulting log: <text received>, bytes sent in hex, and "." for a close. */
+	/*
+	 * Input in hex, and the resulting log: <text received>, bytes sent in hex, and "." for a
+	 * close.
+	 */
 	static const char *const cases[][2] = {
 		{"818537fa213d7f9f4d5158", "<Hello>"},
 		{"0181000000006180810000000062", "<ab>"},        /* fragments */
@@ -89,7 +92,7 @@ static void frames_are_read_byte_by_byte(void **state)
 		{"818100000000ff", "880203ef."},                 /* not UTF-8 */
 		{"81ff7fffffffffffffff0000000061", "880203f1."}, /* too long */
 	};
-	sw_autofree char *accept = websocket_accept("dGhlIHNhbXBsZSBub25jZQ==");
+	sw_autofree char *accept = websocket_accept_value("dGhlIHNhbXBsZSBub25jZQ==");
 
 	(void)state;
 	assert_string_equal(accept, "s3pPLMBiTxaQ9kYGzzhZRbK+xOo=");

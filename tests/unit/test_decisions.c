@@ -6,8 +6,8 @@
  * the commands that they may use, and "; " separates commands on a line. Fields are written as in
  * lib/msg_text.h. IDs are words, and those that the leader generates are shown as @1, @2…
  *
- * The leader gets a pass only when it asks for one, as in a manager, so a missing wake-up appears as
- * a missing change.
+ * The leader gets a pass only when it asks for one, as in a manager, so a missing wake-up appears
+ * as a missing change.
  */
 #include "base/id.h"
 #include "base/mem.h"
@@ -316,7 +316,7 @@ static void settle(void)
 	for (struct store_iter it = {0};
 	     (node = store_next(world.store, PB__KIND__KIND_NODE, &it)) != NULL;)
 		if (!omap_has(&world.silent, omap_id(node->id)))
-			leader_alive(world.leader, node->id, world.now);
+			leader_record_heartbeat(world.leader, node->id, world.now);
 	for (int i = 0; leader_has_work(world.leader) ||
 			leader_due_in(world.leader, (int64_t)world.now, world.now) == 0;
 	     i++) {
@@ -325,7 +325,7 @@ static void settle(void)
 		assert_null(leader_bug(world.leader));
 		if (tx != NULL) {
 			commit(tx);
-			leader_done(world.leader, 0);
+			leader_finish_pass(world.leader, 0);
 		}
 		if (i == MAX_PASSES) {
 			show("the leader does not come to rest");
@@ -367,7 +367,7 @@ static void do_elect(char *args)
 	world.now += strtoull(args, NULL, 10);
 	leader_begin(world.leader, world.now);
 	if (*args != 0)
-		leader_was_missing(world.leader);
+		leader_allow_reconnect_time(world.leader);
 }
 
 static void do_restore(char *args)
@@ -387,7 +387,7 @@ static void do_run_interrupted(char *args)
 	     i++) {
 		assert_true(i < MAX_PASSES);
 		if (i % 3 == 0)
-			leader_done(world.leader, SW_ECONFLICT);
+			leader_finish_pass(world.leader, SW_ECONFLICT);
 		else
 			leader_end(world.leader);
 		if (i % 3 == 2)
@@ -422,7 +422,7 @@ static void do_refuse_large_passes(char *args)
 	(void)args;
 	for (int i = 0; i < 6; i++) {
 		store_tx_free(leader_step(world.leader, (int64_t)world.now, world.now));
-		leader_done(world.leader, SW_ETOOBIG);
+		leader_finish_pass(world.leader, SW_ETOOBIG);
 		assert_null(leader_step(world.leader, (int64_t)world.now, world.now));
 		world.now += leader_due_in(world.leader, (int64_t)world.now, world.now);
 	}
@@ -435,7 +435,7 @@ static void do_pass(char *args)
 
 	(void)args;
 	commit(leader_step(world.leader, (int64_t)world.now, world.now));
-	leader_done(world.leader, 0);
+	leader_finish_pass(world.leader, 0);
 	show_changes(before, false);
 }
 
@@ -510,7 +510,7 @@ static void do_match(char *args)
 	sw_buf_adds(&b, constraint_check_key(&c, NULL) == 0 ? "nodes:" : "unknown key");
 	for (struct store_iter it = {0};
 	     (node = store_next(world.store, PB__KIND__KIND_NODE, &it)) != NULL;)
-		if (constraint_node_ok(&c, (const Pb__Node *)node))
+		if (constraint_matches_node(&c, (const Pb__Node *)node))
 			sw_buf_addf(&b, " %s", sw_id(node->id).s);
 	show(sw_buf_str(&b));
 	constraint_fini(&c);
@@ -597,7 +597,7 @@ static void do_report(char *args)
 	}
 	s->task_id = t->id;
 	s->state = state;
-	leader_status(world.leader, t->node_id, s);
+	leader_record_status(world.leader, t->node_id, s);
 }
 
 static void do_describe(char *args)
@@ -605,7 +605,7 @@ static void do_describe(char *args)
 	uint64_t node = parse_id(&args);
 	sw_automsg Pb__NodeDescription *d = msg_text_read(&pb__node_description__descriptor, args);
 
-	leader_describe(world.leader, node, d);
+	leader_record_description(world.leader, node, d);
 }
 
 static void do_silence(char *args)
@@ -620,7 +620,7 @@ static void do_revive(char *args)
 
 static void do_refused(char *args)
 {
-	leader_refused(world.leader, parse_id(&args), world.now);
+	leader_record_refusal(world.leader, parse_id(&args), world.now);
 }
 
 static void do_down(char *args)
@@ -635,7 +635,7 @@ static void do_down(char *args)
 static void do_applied(char *args)
 {
 	while (*args != 0)
-		leader_applied(world.leader, parse_id(&args), store_index(world.store));
+		leader_record_applied(world.leader, parse_id(&args), store_index(world.store));
 }
 
 static void session_on_wake(void *arg, uint64_t node)
@@ -734,7 +734,7 @@ static void do_case(char *args)
 	world.leader = leader_new(world.store, 1);
 	leader_set_zones(world.leader, find_zone, &world.zone);
 	world.assign = assign_new(world.store);
-	assign_on_wake(world.assign, session_on_wake, &world.woken);
+	assign_set_wake_callback(world.assign, session_on_wake, &world.woken);
 	sw_rand_init(&world.rand, 2);
 	tx = begin_tx();
 	c = edit_or_create(tx, PB__KIND__KIND_CLUSTER, 1);

@@ -1,6 +1,8 @@
 // links: dispatch
 // with: lib/msg_text.c
-/* The sessions of several agents on one manager. The streams, the clock and the leader are fakes. */
+/*
+ * The sessions of several agents on one manager. The streams, the clock and the leader are fakes.
+ */
 #include "base/loop.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -462,7 +464,9 @@ static void a_manager_without_state_refuses_agents(void **state)
 	assert_int_equal(agent3->status, SW_EUNAVAIL);
 }
 
-/* The snapshot may contain revocations and changes of role that this manager never saw as entries. */
+/*
+ * The snapshot may contain revocations and changes of role that this manager never saw as entries.
+ */
 static void agents_are_brought_up_to_date_after_a_snapshot(void **state)
 {
 	struct store_snapshot *snapshot = store_snapshot_begin(world.store);

@@ -140,7 +140,7 @@ static void a_query_waits_for_the_rules_but_not_forever(void **state)
 			view_applied(seen.view, seen.version);
 		for (int i = 0; i < 10 && code < 0; i++) {
 			fake_now_ms += 1000;
-			dns_server_retry_waiting(server);
+			dns_server_retry_deferred(server);
 			code = response_code(fd);
 		}
 		assert_int_equal(code, rules_arrive ? 0 : DNS_SERVFAIL);

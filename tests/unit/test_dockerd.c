@@ -2,14 +2,15 @@
 // with: lib/fake_manager.c lib/canned.c lib/msg_text.c lib/transcript.c
 // runs: swarm-dockerd swarm-tar
 /*
- * The Docker API, served by swarm-dockerd in front of a fake manager and agent (lib/fake_manager.h).
- * A request in the transcripts in data/dockerd (lib/transcript.h) has the form
+ * The Docker API, served by swarm-dockerd in front of a fake manager and agent
+ * (lib/fake_manager.h). A request in the transcripts in data/dockerd (lib/transcript.h) has the
+ * form
  *
  *     [read-only] METHOD PATH [BODY] [| FIELD...]
  *
- * It is followed by the calls that it caused (except plain lookups), the status, and the body or the
- * given fields of the body. $ID stands for the ID of the last exec instance, and the body "tar" for a
- * build context. Answers and "header NAME: VALUE" apply to the next request; "keep" makes the
+ * It is followed by the calls that it caused (except plain lookups), the status, and the body or
+ * the given fields of the body. $ID stands for the ID of the last exec instance, and the body "tar"
+ * for a build context. Answers and "header NAME: VALUE" apply to the next request; "keep" makes the
  * preceding answers the defaults for the rest of the file.
  *
  * A successful request is then repeated with each of its calls failing in turn. Failures that are
@@ -94,8 +95,8 @@ static char *send_request(bool read_only, const char *request, const struct sw_b
 }
 
 /*
- * Adds the lines of `text` that begin with one of the prefixes, or all the other lines if `matching`
- * is false.
+ * Adds the lines of `text` that begin with one of the prefixes, or all the other lines if
+ * `matching` is false.
  */
 static void put_lines(struct transcript *t, const char *mark, char *text,
 		      const char *const *prefixes, bool matching)
@@ -203,7 +204,10 @@ static void run_request(struct transcript *t, const char *line)
 		(void)sscanf(response, "%*[^{]{\"Id\":\"%64[0-9a-f]", exec_id);
 	put_lines(t, "> ", fake->canned.requests, lookups, false);
 	put_response(t, response, fields);
-	/* An exec starts only once, HEAD can't return an error message, and filters add no new calls. */
+	/*
+	 * An exec starts only once, HEAD can't return an error message, and filters add no new
+	 * calls.
+	 */
 	if (read_only_line == NULL && sw_after(response, "HTTP/1.1 2") != NULL &&
 	    sw_after(path, "/exec/") == NULL && !sw_streq(method, "HEAD") &&
 	    !sw_streq(body, "tar") && strstr(path, "filters=") == NULL)

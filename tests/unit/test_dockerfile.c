@@ -24,7 +24,7 @@ static json_t *load_cases(const char *name)
 	json_t *json = json_load_file(path, 0, NULL);
 
 	if (json == NULL)
-		skip_without(path);
+		skip_for_missing_path(path);
 	return json;
 }
 
@@ -189,7 +189,9 @@ static char *dump_file(const struct bld_file *f)
 	return sw_buf_take(&b);
 }
 
-/* The reference parser accepts \u0000 in an argument. No program can receive it, so we refuse it. */
+/*
+ * The reference parser accepts \u0000 in an argument. No program can receive it, so we refuse it.
+ */
 static void remove_zero_byte_line(char *text, size_t *len, char *expected)
 {
 	char *line = strstr(text, "\\u0000");
@@ -216,7 +218,7 @@ static void the_parser_agrees_with_the_reference_dumps(void **state)
 
 	(void)state;
 	if (d == NULL)
-		skip_without(dir);
+		skip_for_missing_path(dir);
 	for (struct dirent *e; (e = readdir(d)) != NULL;) {
 		sw_autofree char *in = sw_asprintf("%s/%s/Dockerfile", dir, e->d_name);
 		sw_autofree char *out = sw_asprintf("%s/%s/result", dir, e->d_name);
@@ -433,7 +435,9 @@ static json_t *command_json(const struct bld_instr *instr)
 	return object;
 }
 
-/* The reference parser keeps the tabs of <<- in RUN's text until later; ours removes them at once. */
+/*
+ * The reference parser keeps the tabs of <<- in RUN's text until later; ours removes them at once.
+ */
 static void strip_heredoc_tabs(const struct bld_instr *instr, json_t *command)
 {
 	json_t *files = json_object_get(command, "files"), *f;

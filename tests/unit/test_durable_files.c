@@ -1,5 +1,7 @@
 // links: agent manager cli
-/* Files that must survive a power failure are synced in the right order, and have the right modes. */
+/*
+ * Files that must survive a power failure are synced in the right order, and have the right modes.
+ */
 #include "agent/cluster/egress.h"
 #include "agent/cluster/identity.h"
 #include "base/fs.h"

@@ -249,7 +249,9 @@ static void a_write_that_claims_a_unique_value_is_exclusive(void **state)
 	world_free(w);
 }
 
-/* A service with ipv4_address uses one address per replica; the next addresses are free for others. */
+/*
+ * A service with ipv4_address uses one address per replica; the next addresses are free for others.
+ */
 static void fixed_addresses_of_different_services_must_not_overlap(void **state)
 {
 	static const struct {

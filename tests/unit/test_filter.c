@@ -31,7 +31,10 @@ static json_t *profile_with(const char *cap)
 	return profile;
 }
 
-/* Runs in the child. Returns 0 if everything is as expected, otherwise the number of the failed check. */
+/*
+ * Runs in the child. Returns 0 if everything is as expected, otherwise the number of the failed
+ * check.
+ */
 static int try_syscalls(const char *program, bool may_chroot)
 {
 	size_t n = 0;

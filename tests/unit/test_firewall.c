@@ -1,5 +1,8 @@
 // links: overlay
-/* Letting our traffic through other programs' firewalls: which chains need a rule, and at which position. */
+/*
+ * Letting our traffic through other programs' firewalls: which chains need a rule, and at which
+ * position.
+ */
 #include "base/mem.h"
 #include "overlay/firewall.h"
 
@@ -114,7 +117,8 @@ static void a_rule_is_written_once(void **state)
 }
 
 /*
- * Our containers, like any other client, can reach Docker's containers only through published ports.
+ * Our containers, like any other client, can reach Docker's containers only through published
+ * ports.
  */
 static void docker_containers_are_reachable_only_at_their_ports(void **state)
 {

@@ -80,7 +80,9 @@ static void only_matching_connections_are_ended(void **state)
 	assert_int_equal(sum_of_ports(), 100);
 }
 
-/* Runs between the listing and the removal: the client starts a new connection from the same port. */
+/*
+ * Runs between the listing and the removal: the client starts a new connection from the same port.
+ */
 static bool reconnect(const void *arg, const struct udp_flow *flow)
 {
 	const struct lb_flow old = {.backend = BACKEND};

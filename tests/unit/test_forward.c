@@ -349,7 +349,7 @@ static void only_a_known_manager_may_act_for_others(void **state)
 	admission_recheck(w->server);
 	expect_call(w, LEADER_CALL, 0, "");
 	assert_int_equal(w->role, RPC_ROLE_OPERATOR);
-	w->lower_to = RPC_ROLE_WORKER;
+	w->demoted_role = RPC_ROLE_WORKER;
 	rpc_server_recheck_admission(w->server);
 	expect_end(w, 3, SW_EDENIED, "no longer a manager");
 	expect_call(w, LEADER_CALL, 0, "");

@@ -290,8 +290,8 @@ static void an_old_node_with_our_address_is_ignored(void **state)
 }
 
 /**
- * A table is taken over only if it has the same stamp. The first command refers to the stamp, and fails if
- * the stamp is missing.
+ * A table is taken over only if it has the same stamp. The first command refers to the stamp, and
+ * fails if the stamp is missing.
  */
 static void rules_of_an_earlier_run_are_recognized(void **state)
 {

@@ -1,6 +1,8 @@
 // links: overlay
-/* The gate's rules in the real kernel: rules that were changed in place must equal newly created ones. Needs
- * root. */
+/*
+ * The gate's rules in the real kernel: rules that were changed in place must equal newly created
+ * ones. Needs root.
+ */
 #include "base/rand.h"
 #include "tests/unit/gate_world.h"
 #include "tests/unit/rules_world.h"

@@ -1,5 +1,7 @@
 // links: agent_task
-/* Health checks: how probe results change a task's health, and which check applies to a container. */
+/*
+ * Health checks: how probe results change a task's health, and which check applies to a container.
+ */
 #include "agent/task/health.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -24,7 +26,7 @@ static void the_first_success_makes_a_task_healthy_and_slows_the_probes(void **s
 
 	(void)state;
 	assert_int_equal(h.next_ms, 6000);
-	assert_true(health_probed(&h, &check, true, 6000, 6100));
+	assert_true(health_record_probe(&h, &check, true, 6000, 6100));
 	assert_int_equal(h.state, HEALTH_HEALTHY);
 	assert_int_equal(h.next_ms, 36100);
 }
@@ -35,7 +37,7 @@ static void early_failures_do_not_count(void **state)
 
 	(void)state;
 	for (uint64_t t = 6000; t < 31000; t += 5000) {
-		assert_false(health_probed(&h, &check, false, t, t));
+		assert_false(health_record_probe(&h, &check, false, t, t));
 		assert_int_equal(h.state, HEALTH_STARTING);
 		assert_int_equal(h.next_ms, t + 5000);
 	}
@@ -52,7 +54,7 @@ static uint64_t time_until_unhealthy(const struct rt_health *config, uint64_t st
 
 	while (h.state != HEALTH_UNHEALTHY) {
 		now = h.next_ms;
-		health_probed(&h, config, false, now, now);
+		health_record_probe(&h, config, false, now, now);
 	}
 	assert_int_equal(h.next_ms, UINT64_MAX);
 	return now - start;
@@ -78,12 +80,12 @@ static void every_failure_counts_after_the_task_has_been_healthy(void **state)
 	struct health h = health_begin(&check, 0, 0);
 
 	(void)state;
-	health_probed(&h, &check, true, 5000, 5000);
-	assert_true(health_probed(&h, &check, false, 35000, 35000));
-	assert_true(health_probed(&h, &check, false, 65000, 65000));
+	health_record_probe(&h, &check, true, 5000, 5000);
+	assert_true(health_record_probe(&h, &check, false, 35000, 35000));
+	assert_true(health_record_probe(&h, &check, false, 65000, 65000));
 	assert_int_equal(h.state, HEALTH_HEALTHY);
 	assert_int_equal(h.streak, 2);
-	assert_true(health_probed(&h, &check, false, 95000, 95000));
+	assert_true(health_record_probe(&h, &check, false, 95000, 95000));
 	assert_int_equal(h.state, HEALTH_UNHEALTHY);
 }
 
@@ -93,11 +95,11 @@ static void a_success_ends_a_streak(void **state)
 
 	(void)state;
 	assert_int_equal(h.next_ms, 10);
-	health_probed(&h, &check, false, 10, 10);
-	health_probed(&h, &check, false, 20, 20);
-	health_probed(&h, &check, true, 30, 30);
-	health_probed(&h, &check, false, 40, 40);
-	health_probed(&h, &check, false, 50, 50);
+	health_record_probe(&h, &check, false, 10, 10);
+	health_record_probe(&h, &check, false, 20, 20);
+	health_record_probe(&h, &check, true, 30, 30);
+	health_record_probe(&h, &check, false, 40, 40);
+	health_record_probe(&h, &check, false, 50, 50);
 	assert_int_equal(h.state, HEALTH_HEALTHY);
 	assert_int_equal(h.streak, 2);
 }
@@ -112,7 +114,7 @@ static void an_agent_restart_does_not_reset_the_start_period(void **state)
 	config.start_period_ms = 60000;
 	h = health_begin(&config, 1000, 200000);
 	assert_int_equal(h.next_ms, 205000);
-	assert_true(health_probed(&h, &config, false, 205000, 205000));
+	assert_true(health_record_probe(&h, &config, false, 205000, 205000));
 }
 
 /* ---- which check applies: runtime/container/health.h ---- */

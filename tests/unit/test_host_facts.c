@@ -2,8 +2,8 @@
 // with: lib/msg_text.c
 // runs: swarm-agentd
 /*
- * The facts that an agent collects about its host, and how it applies its options. The test runs in its own
- * network and mount namespaces.
+ * The facts that an agent collects about its host, and how it applies its options. The test runs in
+ * its own network and mount namespaces.
  */
 #include "agent/cluster/address.h"
 #include "agent/cluster/describe.h"

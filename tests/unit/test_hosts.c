@@ -27,7 +27,7 @@ size_t leader_late_nodes(const struct leader *l, uint64_t *ret, size_t max)
 	return 1;
 }
 
-void leader_refused(struct leader *l, uint64_t node_id, uint64_t now_ms)
+void leader_record_refusal(struct leader *l, uint64_t node_id, uint64_t now_ms)
 {
 	(void)l, (void)now_ms;
 	assert_int_equal(node_id, NODE);
@@ -81,13 +81,13 @@ static void only_a_refused_connection_shows_that_a_host_is_up(void **state)
 	uv_loop_init(&loop);
 	m.loop = &loop;
 	sw_list_init(&m.probes);
-	hosts_probe_late(&m); /* nothing is listening */
+	hosts_probe_late_nodes(&m); /* nothing is listening */
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(refusals, 1);
 	assert_int_equal(listen(fd, 1), 0);
-	hosts_probe_late(&m);
+	hosts_probe_late_nodes(&m);
 	uv_run(&loop, UV_RUN_DEFAULT);
-	hosts_probe_late(&m);
+	hosts_probe_late_nodes(&m);
 	hosts_close(&m); /* as after the timeout */
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(refusals, 1);

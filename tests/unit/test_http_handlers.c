@@ -306,7 +306,10 @@ static void end_file(void)
 	mock_loop_settle();
 	run_jobs(NULL);
 	mock_calls_reset();
-	/* The next file gets the same random IDs, so the execs are set aside: only exec.c can free them. */
+	/*
+	 * The next file gets the same random IDs, so the execs are set aside: only exec.c can free
+	 * them.
+	 */
 	sw_list_each_safe (l, &dockerd.execs) {
 		sw_list_remove(l);
 		sw_list_append(&old_execs, l);

@@ -127,7 +127,10 @@ static void an_interrupted_renewal_leaves_a_usable_identity(void **state)
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
 
-/* If it counted as missing, `init` or `join` would be allowed, and would delete the manager's state. */
+/*
+ * If it counted as missing, `init` or `join` would be allowed, and would delete the manager's
+ * state.
+ */
 static void an_unreadable_identity_is_not_a_missing_one(void **state)
 {
 	char dir[] = "/tmp/test-identity-XXXXXX";

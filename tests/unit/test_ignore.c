@@ -20,7 +20,7 @@ static json_t *load_cases(const char *name)
 	json_t *root = json_load_file(path, 0, NULL);
 
 	if (root == NULL)
-		skip_without(path);
+		skip_for_missing_path(path);
 	return root;
 }
 
@@ -112,8 +112,10 @@ static bool contains(const json_t *array, const char *s)
 	return false;
 }
 
-/* Cases marked legacy_walker differ intentionally: like BuildKit, we enter an excluded folder if a "!"
- * pattern with a wildcard may match files in it. */
+/*
+ * Cases marked legacy_walker differ intentionally: like BuildKit, we enter an excluded folder if a
+ * "!" pattern with a wildcard may match files in it.
+ */
 static void ignored_files_are_left_out_of_the_context(void **state)
 {
 	json_t *root = load_cases("contexts.json"), *c, *entry;

@@ -1,8 +1,9 @@
 // links: agent_image
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 /*
- * How a node reports, serves, fetches and garbage-collects images. The store and the disk are simulated, and
- * the transcripts in data/image_sharing (lib/script.h) play the managers and the other nodes.
+ * How a node reports, serves, fetches and garbage-collects images. The store and the disk are
+ * simulated, and the transcripts in data/image_sharing (lib/script.h) play the managers and the
+ * other nodes.
  */
 #include "agent/image/answer.h"
 #include "agent/image/image_gc.h"
@@ -100,9 +101,9 @@ static void do_remove(char *id)
 int img_store_remove(struct img_store *s, const char *name, struct sw_error *err)
 {
 	(void)s;
-	if (script_result(name, err) != 0)
+	if (script_injected_error(name, err) != 0)
 		return err->code;
-	script_note("remove %s", name);
+	script_print("remove %s", name);
 	do_remove((char *)name);
 	used_percent -= IMAGE_PERCENT;
 	return 0;
@@ -110,9 +111,9 @@ int img_store_remove(struct img_store *s, const char *name, struct sw_error *err
 
 static int note_pruning(const char *label, int64_t before_ms, uint64_t keep_bytes)
 {
-	script_note("%s: keep %d h, %d GiB", label,
-		    before_ms == INT64_MAX ? 0 : (int)((sw_wall_ms() - before_ms) / HOUR_MS),
-		    (int)(keep_bytes >> 30));
+	script_print("%s: keep %d h, %d GiB", label,
+		     before_ms == INT64_MAX ? 0 : (int)((sw_wall_ms() - before_ms) / HOUR_MS),
+		     (int)(keep_bytes >> 30));
 	return 0;
 }
 
@@ -147,7 +148,7 @@ int img_store_documents(struct img_store *s, const char *id, char **ret_config,
 			struct sw_error *err)
 {
 	(void)s;
-	if (script_result("read", err) != 0)
+	if (script_injected_error("read", err) != 0)
 		return err->code;
 	*ret_config_n = strlen(*ret_config = sw_asprintf("config of %s", id));
 	*ret_manifest_n = strlen(*ret_manifest = sw_asprintf("manifest of %s", id));
@@ -178,7 +179,7 @@ int img_store_export_layer(struct img_store *s, const char *diff_id, img_sink si
 	}
 	for (; rc == 0 && *diff_id != 0; diff_id += 2)
 		rc = sink(ctx, diff_id, 2, err);
-	return rc != 0 ? rc : script_result("read", err);
+	return rc != 0 ? rc : script_injected_error("read", err);
 }
 
 /* ---- the thread of a pull ---- */
@@ -189,7 +190,7 @@ static int pull_on_data(void *ctx, const void *p, size_t n, struct sw_error *err
 	while (pull.held)
 		usleep(200);
 	pull.bytes += n;
-	return script_result("write", err);
+	return script_injected_error("write", err);
 }
 
 static void pull_work(struct sw_job *j)
@@ -204,20 +205,20 @@ static void pull_work(struct sw_job *j)
 	(void)j;
 	if (sw_streq(pull.operation, "find")) {
 		rc = source->find(source->ctx, "app", &pull.cancel, &location, &err);
-		script_note("id=%s local=%d n2=%d n3=%d", location.id ?: "", location.local,
-			    sw_strv_has(location.peers, "n2"), sw_strv_has(location.peers, "n3"));
+		script_print("id=%s local=%d n2=%d n3=%d", location.id ?: "", location.local,
+			     sw_strv_has(location.peers, "n2"), sw_strv_has(location.peers, "n3"));
 	} else if (sw_streq(pull.operation, "documents")) {
 		rc = source->documents(source->ctx, "n2", "i", &pull.cancel, &config, &config_n,
 				       &manifest, &manifest_n, &err);
-		script_note("%s (%zu), %s (%zu)", config ?: "none", config_n, manifest ?: "none",
-			    manifest_n);
+		script_print("%s (%zu), %s (%zu)", config ?: "none", config_n, manifest ?: "none",
+			     manifest_n);
 	} else {
 		rc = source->layer(source->ctx, "n2", "l", 7, &pull.cancel, pull_on_data, NULL,
 				   &err);
-		script_note("%zu bytes", pull.bytes);
+		script_print("%zu bytes", pull.bytes);
 	}
 	if (rc != 0)
-		script_note("%s %s", sw_code_name(rc), err.msg);
+		script_print("%s %s", sw_code_name(rc), err.msg);
 	free(location.id);
 	sw_strv_free(location.peers);
 }
@@ -273,7 +274,7 @@ static void do_session(char *args)
 static void report_on_done(void *arg)
 {
 	(void)arg;
-	script_note("reported");
+	script_print("reported");
 }
 
 static void do_report(char *args)

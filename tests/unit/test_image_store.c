@@ -85,7 +85,9 @@ static int fake_poll(struct pollfd *fds, nfds_t n, int ms)
 }
 int poll(struct pollfd *fds, nfds_t n, int ms) __attribute__((alias("fake_poll")));
 
-/* "clock" prints the time, "clock SECONDS" sets it, and "clock +HOURS" sets it ahead of file times. */
+/*
+ * "clock" prints the time, "clock SECONDS" sets it, and "clock +HOURS" sets it ahead of file times.
+ */
 static void do_clock(char *args)
 {
 	if (*args == 0)
@@ -345,8 +347,9 @@ static struct {
 } nodes;
 
 /*
- * "nodes IMAGE built|pulled SECONDS NODE…" sets which nodes have the image from that time on. The node
- * "down" never answers, and "empty" has lost its layers. Without arguments, there is no cluster.
+ * "nodes IMAGE built|pulled SECONDS NODE…" sets which nodes have the image from that time on. The
+ * node "down" never answers, and "empty" has lost its layers. Without arguments, there is no
+ * cluster.
  */
 static void do_nodes(char *args)
 {

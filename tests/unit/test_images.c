@@ -134,7 +134,10 @@ static void a_worker_cannot_change_a_digest(void **state)
 	assert_int_equal(store_image(w->store, 1)->n_nodes, 2);
 }
 
-/* Services are pinned to the digest, so the worker could otherwise make them run an image of its choice. */
+/*
+ * Services are pinned to the digest, so the worker could otherwise make them run an image of its
+ * choice.
+ */
 static void a_worker_cannot_add_a_digest_to_an_imported_image(void **state)
 {
 	struct world *w = *state;

@@ -42,7 +42,7 @@ static void add_gzip(struct sw_buf *b, size_t from, size_t to)
 
 static void add_zstd(struct sw_buf *b, size_t from, size_t to)
 {
-	b->len += ZSTD_compress(sw_buf_room(b, SIZE), SIZE, plain + from, to - from, 1);
+	b->len += ZSTD_compress(sw_buf_reserve(b, SIZE), SIZE, plain + from, to - from, 1);
 }
 
 static void (*const compressors[])(struct sw_buf *, size_t, size_t) = {add_gzip, add_zstd};

@@ -11,9 +11,9 @@
  *     (cached)                   a step that came from the cache
  *     ! no such file             the error, if the build failed
  *
- * "steps …" also builds, but shows only how many steps came from the cache. "image …" shows the last
- * image as `swarmctl image …` would. The context has the files a ("one") and d/b ("two") and a link
- * l that points to a. http://HOST/files/ serves any file (lib/registry.h). Each build gets the
+ * "steps …" also builds, but shows only how many steps came from the cache. "image …" shows the
+ * last image as `swarmctl image …` would. The context has the files a ("one") and d/b ("two") and a
+ * link l that points to a. http://HOST/files/ serves any file (lib/registry.h). Each build gets the
  * arguments below and a secret named "pass".
  */
 #include "base/digest.h"

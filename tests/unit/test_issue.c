@@ -1,6 +1,8 @@
 // links: ca
-/* The certificate authority's answers to nodes that join and renew: which of them get a certificate, and for which
- * role. */
+/*
+ * The certificate authority's answers to nodes that join and renew: which of them get a
+ * certificate, and for which role.
+ */
 #include "base/clock.h"
 #include "manager/ca/ca.h"
 #include "tests/unit/rpc_world.h"
@@ -323,8 +325,10 @@ static void set_ca(const char *cert, const char *key)
 	store_tx_free(tx);
 }
 
-/* A node that was offline presents a certificate from the former CA, and still has its last key. Anyone who has the former
- * CA's key can sign the same certificate for another key. */
+/*
+ * A node that was offline presents a certificate from the former CA, and still has its last key.
+ * Anyone who has the former CA's key can sign the same certificate for another key.
+ */
 static void a_node_that_was_offline_is_recognized_by_its_key(void **state)
 {
 	struct world *w = *state;

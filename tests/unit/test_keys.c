@@ -201,7 +201,10 @@ static const char *name_for(const char *level)
 	return NULL;
 }
 
-/* Returns the child `key` of `parent`, or its first item if it is a list. Creates it if it is missing. */
+/*
+ * Returns the child `key` of `parent`, or its first item if it is a list. Creates it if it is
+ * missing.
+ */
 static json_t *ensure_child(json_t *parent, const char *key, bool list)
 {
 	json_t *next = json_object_get(parent, key);

@@ -102,8 +102,10 @@ static void identical_files_give_identical_archives(void **state)
 	assert_int_equal(r1.entries, 9);
 	assert_int_equal(stat(one, &st), 0);
 	assert_int_equal(st.st_mtime, 1000);
-	/* overlayfs's own attributes are removed from the disk, too, except for the one that marks opaque
-	 * folders. */
+	/*
+	 * overlayfs's own attributes are removed from the disk, too, except for the one that marks
+	 * opaque folders.
+	 */
 	sw_autofree char *sub = sw_asprintf("%s/sub", one);
 	char value[8];
 	assert_int_equal(getxattr(sub, "trusted.overlay.impure", value, sizeof value), -1);
@@ -112,8 +114,10 @@ static void identical_files_give_identical_archives(void **state)
 	sw_buf_fini(&b);
 }
 
-/* Packs a folder, unpacks it elsewhere, assembles the archive, and packs it again: the bytes are the same
- * each time. */
+/*
+ * Packs a folder, unpacks it elsewhere, assembles the archive, and packs it again: the bytes are
+ * the same each time.
+ */
 static void a_layer_survives_a_round_trip(void **state)
 {
 	sw_autofree char *dir = make_folder("round"), *split = sw_asprintf("%s/split", top);
@@ -217,7 +221,9 @@ static int count_bytes(void *ctx, const void *p, size_t n, struct sw_error *err)
 	return 0;
 }
 
-/* A build step's layer exists as long as the step does, and a changed file on the disk is detected. */
+/*
+ * A build step's layer exists as long as the step does, and a changed file on the disk is detected.
+ */
 static void the_store_keeps_layers_that_steps_need(void **state)
 {
 	sw_autofree char *path = sw_asprintf("%s/store", top);

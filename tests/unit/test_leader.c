@@ -34,7 +34,7 @@ static void one_pass_creates_and_places_tasks(void **state)
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 100, 0);
 	tx = leader_step(w->leader, wall_ms(w), w->now);
 	assert_non_null(tx);
-	leader_done(w->leader, commit(w, tx));
+	leader_finish_pass(w->leader, commit(w, tx));
 	assert_int_equal(count_tasks(w, 0, NULL, PB__TASK_STATE__TASK_ASSIGNED), 100);
 	world_free(w);
 }
@@ -55,7 +55,7 @@ static void nothing_is_due_while_a_pass_is_in_flight(void **state)
 	assert_non_null(tx);
 	w->now += 60000;
 	assert_true(leader_due_in(w->leader, wall_ms(w), w->now) == UINT64_MAX);
-	leader_done(w->leader, commit(w, tx));
+	leader_finish_pass(w->leader, commit(w, tx));
 	assert_true(leader_due_in(w->leader, wall_ms(w), w->now) < UINT64_MAX);
 	world_free(w);
 }
@@ -66,7 +66,7 @@ static void report_state(struct world *w, uint64_t node, const Pb__Task *t, Pb__
 
 	s.task_id = t->id;
 	s.state = state;
-	leader_status(w->leader, node, &s);
+	leader_record_status(w->leader, node, &s);
 }
 
 static const Pb__Task *first_task(struct world *w)
@@ -85,16 +85,16 @@ static void reports_in_a_refused_pass_are_not_lost(void **state)
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, 0);
 	tx = leader_step(w->leader, wall_ms(w), w->now);
-	leader_done(w->leader, commit(w, tx));
+	leader_finish_pass(w->leader, commit(w, tx));
 	report_state(w, first_task(w)->node_id, first_task(w), PB__TASK_STATE__TASK_RUNNING);
 	tx = leader_step(w->leader, wall_ms(w), w->now);
 	assert_non_null(tx);
 	store_tx_free(tx);
-	leader_done(w->leader, SW_ECONFLICT);
+	leader_finish_pass(w->leader, SW_ECONFLICT);
 	assert_true(leader_has_work(w->leader));
 	tx = leader_step(w->leader, wall_ms(w), w->now);
 	assert_non_null(tx);
-	leader_done(w->leader, commit(w, tx));
+	leader_finish_pass(w->leader, commit(w, tx));
 	assert_int_equal(first_task(w)->state, PB__TASK_STATE__TASK_RUNNING);
 	world_free(w);
 }
@@ -111,11 +111,11 @@ static void a_refused_pass_is_repeated(void **state)
 	tx = leader_step(w->leader, wall_ms(w), w->now);
 	assert_non_null(tx);
 	store_tx_free(tx);
-	leader_done(w->leader, SW_ECONFLICT);
+	leader_finish_pass(w->leader, SW_ECONFLICT);
 	assert_true(leader_has_work(w->leader));
 	tx = leader_step(w->leader, wall_ms(w), w->now);
 	assert_non_null(tx);
-	leader_done(w->leader, commit(w, tx));
+	leader_finish_pass(w->leader, commit(w, tx));
 	assert_int_equal(count_tasks(w, 0, NULL, PB__TASK_STATE__TASK_ASSIGNED), 10);
 	world_free(w);
 }
@@ -129,13 +129,13 @@ static void a_node_can_only_report_on_its_own_tasks(void **state)
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, 0);
 	tx = leader_step(w->leader, wall_ms(w), w->now);
-	leader_done(w->leader, commit(w, tx));
+	leader_finish_pass(w->leader, commit(w, tx));
 	owner = first_task(w)->node_id;
 	report_state(w, owner % NODES + 1, first_task(w), PB__TASK_STATE__TASK_FAILED);
 	report_state(w, owner, first_task(w), PB__TASK_STATE__TASK_RUNNING);
 	tx = leader_step(w->leader, wall_ms(w), w->now);
 	assert_non_null(tx);
-	leader_done(w->leader, commit(w, tx));
+	leader_finish_pass(w->leader, commit(w, tx));
 	assert_int_equal(first_task(w)->state, PB__TASK_STATE__TASK_RUNNING);
 	world_free(w);
 }
@@ -149,7 +149,7 @@ static void progress_of_a_large_service_is_batched_but_failures_are_not(void **s
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 500, 0);
 	for (struct store_tx *tx; (tx = leader_step(w->leader, wall_ms(w), w->now)) != NULL;)
-		leader_done(w->leader, commit(w, tx));
+		leader_finish_pass(w->leader, commit(w, tx));
 	t = store_next_of_service(w->store, web_id(w), &it);
 	report_state(w, t->node_id, t, PB__TASK_STATE__TASK_RUNNING);
 	assert_false(leader_has_work(w->leader));
@@ -174,13 +174,13 @@ static void a_pass_that_is_too_large_is_repeated_with_fewer_rows(void **state)
 		assert_true(i == 0 || (wait > 0 && wait < 10000));
 		assert_true(i == 0 || !leader_has_work(w->leader));
 		w->now += i > 0 ? wait : 0;
-		leader_alive(w->leader, 1, w->now);
+		leader_record_heartbeat(w->leader, 1, w->now);
 		tx = leader_step(w->leader, wall_ms(w), w->now);
 		assert_non_null(tx);
 		assert_true(i < 2 || store_tx_rows(tx) < rows);
 		rows = store_tx_rows(tx);
 		store_tx_free(tx);
-		leader_done(w->leader, SW_ETOOBIG);
+		leader_finish_pass(w->leader, SW_ETOOBIG);
 	}
 	run(w, 2000);
 	assert_int_equal(count_running(w, 0), 1000);
@@ -192,7 +192,7 @@ static void report_address(struct world *w, uint64_t node, const char *address)
 	Pb__NodeDescription d = PB__NODE_DESCRIPTION__INIT;
 
 	d.address = (char *)address;
-	leader_describe(w->leader, node, &d);
+	leader_record_description(w->leader, node, &d);
 }
 
 /* A node that claimed another node's address would receive its traffic. */
@@ -482,8 +482,8 @@ static void a_long_run_resets_the_back_off(void **state)
 }
 
 /*
- * One failure among three tasks is tolerated; the second pauses the update, but only if the first is still
- * counted.
+ * One failure among three tasks is tolerated; the second pauses the update, but only if the first
+ * is still counted.
  */
 static void an_update_counts_failures_even_without_task_history(void **state)
 {
@@ -530,7 +530,7 @@ static void a_thousand_crash_loops_need_few_log_entries(void **state)
 		int i = 0;
 
 		for (uint64_t id = 1; id <= NODES && w->now % 100 == 0; id++)
-			leader_alive(w->leader, id, w->now);
+			leader_record_heartbeat(w->leader, id, w->now);
 		for (const Pb__Task *t;
 		     (t = store_next_of_service(w->store, web_id(w), &it)) != NULL; i++) {
 			Pb__TaskStatus s = PB__TASK_STATUS__INIT;
@@ -542,7 +542,7 @@ static void a_thousand_crash_loops_need_few_log_entries(void **state)
 			s.down = restarts[i] % 2 == 0;
 			s.restarts = ++restarts[i];
 			due[i] = (int64_t)w->now + (s.down ? 30000 : 20);
-			leader_status(w->leader, t->node_id, &s);
+			leader_record_status(w->leader, t->node_id, &s);
 		}
 		while (leader_has_work(w->leader) ||
 		       leader_due_in(w->leader, wall_ms(w), w->now) == 0) {
@@ -550,7 +550,7 @@ static void a_thousand_crash_loops_need_few_log_entries(void **state)
 
 			if (tx == NULL)
 				break;
-			leader_done(w->leader, commit(w, tx));
+			leader_finish_pass(w->leader, commit(w, tx));
 		}
 	}
 	print_message("%llu entries a second\n", (unsigned long long)(w->index - before) / SECONDS);
@@ -675,8 +675,10 @@ static void a_removed_service_leaves_nothing_behind(void **state)
 	world_free(w);
 }
 
-/* A new leader checks all services in small steps, so that writes continue between the steps and new services
- * need not wait. */
+/*
+ * A new leader checks all services in small steps, so that writes continue between the steps and
+ * new services need not wait.
+ */
 static void a_new_leader_examines_everything_in_small_passes(void **state)
 {
 	enum { OTHERS = 5000, STEPS = 10 };
@@ -693,12 +695,12 @@ static void a_new_leader_examines_everything_in_small_passes(void **state)
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 3, 0);
 	tx = leader_step(w->leader, wall_ms(w), w->now);
 	assert_non_null(tx);
-	leader_done(w->leader, commit(w, tx));
+	leader_finish_pass(w->leader, commit(w, tx));
 	assert_int_equal(count_tasks(w, 0, NULL, PB__TASK_STATE__TASK_ASSIGNED), 3);
 	for (; leader_has_work(w->leader); steps++) {
 		tx = leader_step(w->leader, wall_ms(w), w->now);
 		if (tx != NULL)
-			leader_done(w->leader, commit(w, tx));
+			leader_finish_pass(w->leader, commit(w, tx));
 		assert_true(steps < OTHERS);
 	}
 	assert_true(steps > STEPS);

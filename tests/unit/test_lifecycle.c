@@ -590,7 +590,7 @@ static void do_list(char *args)
 {
 	Pb__Container c;
 
-	sw_buf_addf(&out, "%zu of %zu run:", tasks_running(agent->tasks),
+	sw_buf_addf(&out, "%zu of %zu run:", tasks_count_running(agent->tasks),
 		    tasks_count(agent->tasks));
 	tasks_each_container(agent->tasks, note_container, args);
 	for (uint64_t id = 0; tasks_describe_next(agent->tasks, id, &c);) {

@@ -66,9 +66,9 @@ static void interfaces_created_with_the_ip_command_are_read_correctly(void **sta
 		0);
 	assert_int_equal(rtnetlink_open(&rtnl, &err), 0);
 	assert_int_equal(rtnetlink_read(rtnl, &links, &err), 0);
-	bridge = plan_find(&links, "br0");
-	veth = plan_find(&links, "open");
-	tunnel = plan_find(&links, "tunnel");
+	bridge = plan_find_link(&links, "br0");
+	veth = plan_find_link(&links, "open");
+	tunnel = plan_find_link(&links, "tunnel");
 	assert_true(bridge->kind == PLAN_BRIDGE && bridge->up);
 	assert_true(veth->master == bridge->index && !veth->up && !veth->isolated);
 	assert_true(veth->mtu == 1400 && veth->mac[5] == 7);

@@ -157,7 +157,10 @@ static void a_reader_that_does_not_follow_stops_at_the_original_end(void **state
 	log_reader_close(following);
 }
 
-/* The file being read was removed by a rotation, so reading continues with the oldest remaining file. */
+/*
+ * The file being read was removed by a rotation, so reading continues with the oldest remaining
+ * file.
+ */
 static void a_slow_reader_only_misses_rotated_lines(void **state)
 {
 	sw_autofree char *log_path = sw_asprintf("%s/own", dir),

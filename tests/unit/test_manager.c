@@ -1,5 +1,8 @@
 // links: manager
-/* Several managers in one event loop: Raft membership, peer authentication, and forwarded agent reports. */
+/*
+ * Several managers in one event loop: Raft membership, peer authentication, and forwarded agent
+ * reports.
+ */
 #include "proto/level.h"
 #include "tests/unit/manager_world.h"
 

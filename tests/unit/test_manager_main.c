@@ -1,6 +1,9 @@
 // links: manager
 // with: lib/transcript.c
-/* The options and signals of swarm-managerd. The name of the state folder selects the fake manager's behaviour. */
+/*
+ * The options and signals of swarm-managerd. The name of the state folder selects the fake
+ * manager's behaviour.
+ */
 #include "tests/unit/daemon_world.h"
 
 #define main daemon_main

@@ -1,11 +1,12 @@
 // links: manager
 // with: lib/mock_loop.c lib/mock_raft.c lib/mock_rpc.c lib/msg_text.c lib/transcript.c
 /*
- * A whole manager (node n1, Raft ID 1) whose clock, peers and Raft group are scripted by the transcripts
- * in data/manager. This allows any order of events: slow readers, late answers, proposals in flight.
+ * A whole manager (node n1, Raft ID 1) whose clock, peers and Raft group are scripted by the
+ * transcripts in data/manager. This allows any order of events: slow readers, late answers,
+ * proposals in flight.
  *
- * A line has commands from the table below, separated by "; ". It may end in " | REGEX" to show only the
- * results that match. Failed calls are always shown, so " | !" shows nothing else.
+ * A line has commands from the table below, separated by "; ". It may end in " | REGEX" to show
+ * only the results that match. Failed calls are always shown, so " | !" shows nothing else.
  * <3*text> repeats the text three times, with % replaced by 1, 2 and 3. <csr> is a signing request.
  */
 #include "base/clock.h"
@@ -57,7 +58,10 @@ void mock_print(const char *format, ...)
 	sw_buf_addf(&w.out, "%s\n", text);
 }
 
-/* Shortens the transcript's own IDs, and masks generated ones and other long words. The caller frees. */
+/*
+ * Shortens the transcript's own IDs, and masks generated ones and other long words. The caller
+ * frees.
+ */
 static char *abbreviate(const char *s)
 {
 	struct sw_buf b = SW_BUF_INIT(TEXT_MAX);

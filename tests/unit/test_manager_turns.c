@@ -23,17 +23,17 @@ static void managers_restart_one_after_the_other_and_the_leader_last(void **stat
 	(void)state;
 	turns_begin(&t, now);
 	now += TURN_SETTLE_MS;
-	assert_non_null(turns_ask(&t, &two, now - 1));
-	assert_non_null(turns_ask(&t, &one, now));
-	assert_null(turns_ask(&t, &two, now));
-	assert_null(turns_ask(&t, &two, now)); /* the answer was lost */
-	assert_non_null(turns_ask(&t, &three, now));
+	assert_non_null(turns_request(&t, &two, now - 1));
+	assert_non_null(turns_request(&t, &one, now));
+	assert_null(turns_request(&t, &two, now));
+	assert_null(turns_request(&t, &two, now)); /* the answer was lost */
+	assert_non_null(turns_request(&t, &three, now));
 	turns_started(&t, 2);
-	assert_non_null(turns_ask(&t, &one, now));
-	assert_null(turns_ask(&t, &three, now));
+	assert_non_null(turns_request(&t, &one, now));
+	assert_null(turns_request(&t, &three, now));
 	turns_started(&t, 3);
-	assert_non_null(turns_ask(&t, &one, now));
-	assert_null(turns_ask(&t, &one, now + TURN_LEADER_WAIT_MS));
+	assert_non_null(turns_request(&t, &one, now));
+	assert_null(turns_request(&t, &one, now + TURN_LEADER_WAIT_MS));
 }
 
 static void a_manager_that_fails_to_start_halts_the_upgrade(void **state)
@@ -42,11 +42,11 @@ static void a_manager_that_fails_to_start_halts_the_upgrade(void **state)
 	struct turns t = {0};
 
 	(void)state;
-	assert_null(turns_ask(&t, &two, 1000));
+	assert_null(turns_request(&t, &two, 1000));
 	three.caught_up = 1;
-	assert_non_null(turns_ask(&t, &three, 1000 + 10 * TURN_MS));
+	assert_non_null(turns_request(&t, &three, 1000 + 10 * TURN_MS));
 	three.caught_up = 2;
-	assert_null(turns_ask(&t, &three, 1000 + 10 * TURN_MS));
+	assert_null(turns_request(&t, &three, 1000 + 10 * TURN_MS));
 }
 
 static void a_lost_manager_does_not_delay_the_others_if_they_have_a_quorum(void **state)
@@ -55,9 +55,9 @@ static void a_lost_manager_does_not_delay_the_others_if_they_have_a_quorum(void 
 	struct turns t = {0};
 
 	(void)state;
-	assert_null(turns_ask(&t, &r, 1000));
+	assert_null(turns_request(&t, &r, 1000));
 	r.caught_up = 2;
-	assert_non_null(turns_ask(&t, &r, 1000));
+	assert_non_null(turns_request(&t, &r, 1000));
 }
 
 static void a_single_manager_need_not_wait(void **state)
@@ -67,7 +67,7 @@ static void a_single_manager_need_not_wait(void **state)
 
 	(void)state;
 	turns_begin(&t, 1000);
-	assert_null(turns_ask(&t, &r, 1000));
+	assert_null(turns_request(&t, &r, 1000));
 }
 
 int main(void)

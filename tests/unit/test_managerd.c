@@ -51,7 +51,10 @@ static void increment_counter(const char *state, const char *counter)
 	fclose(f);
 }
 
-/* Appends a byte to STATE/starts, then one to STATE/reloads for each SIGHUP. Exits at once if STATE/../broken exists. */
+/*
+ * Appends a byte to STATE/starts, then one to STATE/reloads for each SIGHUP. Exits at once if
+ * STATE/../broken exists.
+ */
 static int fake_manager_main(const char *state)
 {
 	sw_autofree char *broken = sw_asprintf("%s/../broken", state);

@@ -166,7 +166,9 @@ static void the_number_of_layers_is_limited(void **state)
 	}
 }
 
-/* Two parsers could read a repeated key differently, and so see different images under one digest. */
+/*
+ * Two parsers could read a repeated key differently, and so see different images under one digest.
+ */
 static void a_document_is_one_bounded_object_without_repeated_keys(void **state)
 {
 	sw_autofree char *valid = make_document(DESCRIPTOR, "'size':1");

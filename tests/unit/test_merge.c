@@ -1,6 +1,8 @@
 // links: compose
-/* Merging stack files: each case has two files and the expected result. Every case runs twice: under
- * Compose's rules, and with a `version` key added, under the rules of Docker's stacks. */
+/*
+ * Merging stack files: each case has two files and the expected result. Every case runs twice:
+ * under Compose's rules, and with a `version` key added, under the rules of Docker's stacks.
+ */
 #include "base/error.h"
 #include "base/mem.h"
 #include "base/str.h"

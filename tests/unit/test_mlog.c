@@ -30,11 +30,11 @@ static void the_size_of_a_batch_is_limited(void **state)
 	struct mlog l = make_log();
 
 	(void)state;
-	assert_int_equal(mlog_fit(&l, 100, 50, 1000), 50);
-	assert_int_equal(mlog_fit(&l, 100, 50, 3 * SIZE), 3);
-	assert_int_equal(mlog_fit(&l, 100, 50, 3 * SIZE - 1), 2);
-	assert_int_equal(mlog_fit(&l, 100, 50, 1), 1);
-	assert_int_equal(mlog_fit(&l, 2, 50, 1000), 2);
+	assert_int_equal(mlog_count_fitting(&l, 100, 50, 1000), 50);
+	assert_int_equal(mlog_count_fitting(&l, 100, 50, 3 * SIZE), 3);
+	assert_int_equal(mlog_count_fitting(&l, 100, 50, 3 * SIZE - 1), 2);
+	assert_int_equal(mlog_count_fitting(&l, 100, 50, 1), 1);
+	assert_int_equal(mlog_count_fitting(&l, 2, 50, 1000), 2);
 	mlog_fini(&l);
 }
 
@@ -43,10 +43,10 @@ static void entries_keep_their_index_when_the_log_is_trimmed(void **state)
 	struct mlog l = make_log();
 
 	(void)state;
-	mlog_drop(&l, 100);
+	mlog_compact_below(&l, 100);
 	assert_int_equal(mlog_term(&l, 99), 0);
 	assert_int_equal(mlog_term(&l, 100), 100);
-	mlog_cut(&l, 150);
+	mlog_truncate_from(&l, 150);
 	assert_int_equal(mlog_last(&l), 149);
 	assert_int_equal(l.bytes, 50 * SIZE);
 	for (uint64_t i = 150; i <= 300; i++)

@@ -41,7 +41,7 @@ static void fields_of_a_newer_release_survive_whole_copies_and_merges(void **sta
 	msg_add(&c->mounts, &c->n_mounts,
 		msg_unpack(&pb__mount__descriptor, "\xf0\x7f\1\xf8\x7f\2", 6));
 	sw_automsg Pb__ContainerSpec *known = msg_clone(&c->base),
-				     *whole = msg_clone_whole(&c->base);
+				     *whole = msg_clone_with_unknown(&c->base);
 	sw_automsg ProtobufCMessage *merged = msg_merge(&c->base, &empty.base, &empty.base);
 
 	assert_int_equal(known->mounts[0]->base.n_unknown_fields, 0);

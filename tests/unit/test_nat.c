@@ -1,6 +1,8 @@
 // links: overlay
-/* The host's rules as text: address families, bind addresses, and connections that outlive a change of the
- * rules. */
+/*
+ * The host's rules as text: address families, bind addresses, and connections that outlive a change
+ * of the rules.
+ */
 #include "overlay/nat_flows.h"
 
 #include <arpa/inet.h>

@@ -179,7 +179,10 @@ static int resolve(struct world *w)
 	return answer[3] & 15;
 }
 
-/* An agent has several descriptors for each container, and clients may open any number of connections. */
+/*
+ * An agent has several descriptors for each container, and clients may open any number of
+ * connections.
+ */
 static void networking_works_with_a_thousand_open_files(void **state)
 {
 	struct rlimit limit = {4 * SELECT_MAX, 4 * SELECT_MAX};
@@ -256,8 +259,10 @@ static int connect_to(const struct world *w, uint32_t address, uint16_t port)
 	return try_connection(task_socket(w, SOCK_STREAM), address, port, TIMEOUT_MS);
 }
 
-/* If a packet leaves before the rule for its virtual address exists, the kernel sends an ARP request for that
- * address, which is never answered. */
+/*
+ * If a packet leaves before the rule for its virtual address exists, the kernel sends an ARP
+ * request for that address, which is never answered.
+ */
 static void a_name_resolves_only_once_its_address_is_reachable(void **state)
 {
 	struct world w;
@@ -380,7 +385,10 @@ static void containers_do_not_reach_agents(void **state)
 	world_fini(&w);
 }
 
-/* Clients may use any source port. One in 64,000 happens to pick the agent's, and must still get an answer. */
+/*
+ * Clients may use any source port. One in 64,000 happens to pick the agent's, and must still get an
+ * answer.
+ */
 static void a_client_may_use_the_same_port_number_as_the_agent(void **state)
 {
 	struct sockaddr_in source = {.sin_family = AF_INET,

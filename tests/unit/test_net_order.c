@@ -192,7 +192,7 @@ static void a_network_does_not_count_as_applied_if_a_sandbox_failed(void **state
 	sw_fail(&lb->err, SW_EIO, "no rules");
 	w.order->lbs = lb;
 	w.order->n_lbs = w.order->cap_lbs = 1;
-	balance_results(&w.net, w.order);
+	balance_record_results(&w.net, w.order);
 	assert_int_equal(w.order->nets[0].err.code, SW_EIO);
 	assert_true(w.network.update_failed && w.net.lb_failed);
 	assert_int_equal(balanced, 0); /* all rules are loaded again */
@@ -249,7 +249,7 @@ static bool balance(struct world *w, struct box *b, int code)
 		s->lbs[0].err.code = code;
 		s->lbs[0].rules = 7;
 	}
-	balance_results(&w->net, s);
+	balance_record_results(&w->net, s);
 	assert_int_equal(b->rules, code == 0 ? 7 : 0);
 	balance_trim_history(&w->net);
 	assert_int_equal(w->net.lb_failed, code != 0);
@@ -327,12 +327,12 @@ static void a_failed_gate_update_is_retried_and_acknowledged_once(void **state)
 		assert_int_equal(s->gate.text != NULL, rounds[i].written);
 		s->gate.err.code = rounds[i].code;
 		/*
-		 * Setting `closing` keeps gate_result from waking the loop, which does not exist
-		 * here.
+		 * Setting `closing` keeps gate_record_result from waking the loop, which does not
+		 * exist here.
 		 */
 		s->gate.rules_changed = w.net.closing = rounds[i].rules_changed;
 		reported = w.net.lb_failed = false;
-		gate_result(&w.net, s);
+		gate_record_result(&w.net, s);
 		assert_int_equal(reported, rounds[i].reported);
 		assert_int_equal(w.net.lb_failed, rounds[i].code != 0);
 		sync_free(s);

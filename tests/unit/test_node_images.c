@@ -6,10 +6,11 @@
  * ImageTag source: "a"" is a call, and below it are its replies, or "! CODE message".
  *
  * Archives in replies are kept, and the next ImageLoad sends the last one. The initial archive
- * contains the file "a" ("one") and also serves as the build context. HOST is the registry's address,
- * AUTH its credentials, and #1 the first digest that appeared. "drop NAME" removes a file from the
- * kept archive, and "be WORKER" or "be MANAGER" puts the node into a cluster. "be" also accepts LOCKED,
- * LEAVING or STOPPED. "cache ID" leaves a small cache folder, as RUN --mount=type=cache does.
+ * contains the file "a" ("one") and also serves as the build context. HOST is the registry's
+ * address, AUTH its credentials, and #1 the first digest that appeared. "drop NAME" removes a file
+ * from the kept archive, and "be WORKER" or "be MANAGER" puts the node into a cluster. "be" also
+ * accepts LOCKED, LEAVING or STOPPED. "cache ID" leaves a small cache folder, as RUN
+ * --mount=type=cache does.
  */
 #include "agent/local.h"
 #include "base/digest.h"
@@ -319,10 +320,10 @@ static const struct rpc_method *method_of(const char *name)
 
 size_t tasks_count(const struct tasks *t)
 {
-	return tasks_running(t) + 1;
+	return tasks_count_running(t) + 1;
 }
 
-size_t tasks_running(const struct tasks *t)
+size_t tasks_count_running(const struct tasks *t)
 {
 	(void)t;
 	return 3;

@@ -1,8 +1,8 @@
 // links: agent
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 /*
- * A node's session, metrics, host check, Docker sockets and search for a runtime, in virtual time. The
- * transcripts are in data/node_parts (lib/script.h).
+ * A node's session, metrics, host check, Docker sockets and search for a runtime, in virtual time.
+ * The transcripts are in data/node_parts (lib/script.h).
  */
 #include "agent/docker_socket.h"
 #include "agent/host/facts.h"
@@ -49,25 +49,25 @@ static Pb__NodeDescription *describe(void *arg)
 static void session_on_attached(void *arg)
 {
 	(void)arg;
-	script_note("attached");
+	script_print("attached");
 }
 
 static void session_on_distrusted(void *arg)
 {
 	(void)arg;
-	script_note("distrusted");
+	script_print("distrusted");
 }
 
 static void session_on_assign(void *arg, const Pb__Assignments *m)
 {
 	(void)arg;
-	script_note("assignments %d", (int)m->version);
+	script_print("assignments %d", (int)m->version);
 }
 
 static void session_on_roster(void *arg, const Pb__Roster *m, const Pb__Autolock *autolock)
 {
 	(void)arg;
-	script_note("roster %d, key %s", (int)m->index, autolock->key);
+	script_print("roster %d, key %s", (int)m->index, autolock->key);
 }
 
 static void do_session(char *args)
@@ -77,14 +77,14 @@ static void do_session(char *args)
 	else if (sw_streq(args, "stop"))
 		session_stop(session);
 	else
-		session_describe(session);
+		session_send_description(session);
 }
 
 static void do_status(char *args)
 {
 	sw_automsg Pb__TaskStatus *status = msg_text_read(&pb__task_status__descriptor, args);
 
-	session_status(session, status);
+	session_send_status(session, status);
 }
 
 static void do_ack(char *args)
@@ -111,9 +111,9 @@ unsigned net_pending(const struct net *n)
 
 int sw_listen_tcp(const char *address, int *ret_fd, struct sw_error *err)
 {
-	script_note("listen on %s", address);
+	script_print("listen on %s", address);
 	*ret_fd = -1;
-	return script_result("listen", err);
+	return script_injected_error("listen", err);
 }
 
 struct http_server *http_server_new(uv_loop_t *loop, const struct http_server_options *o)
@@ -126,7 +126,7 @@ struct http_server *http_server_new(uv_loop_t *loop, const struct http_server_op
 void http_server_listen(struct http_server *s, int fd)
 {
 	(void)s, (void)fd;
-	script_note("serving");
+	script_print("serving");
 }
 
 const char *http_method(const struct http_request *r)
@@ -144,13 +144,13 @@ const char *http_path(const struct http_request *r)
 void http_add_header(struct http_request *r, const char *name, const char *value)
 {
 	(void)r;
-	script_note("> %s: %s", name, value);
+	script_print("> %s: %s", name, value);
 }
 
 void http_reply_text(struct http_request *r, int status, const char *text)
 {
 	(void)r;
-	script_note("> %d %s", status, text);
+	script_print("> %d %s", status, text);
 }
 
 /* Prints the metrics without comments. A line is cut at its labels, which omits the release. */
@@ -162,7 +162,7 @@ void http_reply(struct http_request *r, int status, const char *type, const void
 	http_reply_text(r, status, type);
 	for (char **line = lines; *line != NULL; line++)
 		if (**line != '#' && **line != 0)
-			script_note("> %.*s", (int)strcspn(*line, "{"), *line);
+			script_print("> %.*s", (int)strcspn(*line, "{"), *line);
 }
 
 static void do_metrics(char *args)
@@ -208,17 +208,17 @@ const char *net_firewall_error(const struct net *n)
 
 void host_facts_read(const struct host_query *query, struct host_facts *ret)
 {
-	script_note("facts: %s %s %s %u, member=%d", query->advertise, query->listen,
-		    query->state_dir, query->peer_port, ret->is_member);
+	script_print("facts: %s %s %s %u, member=%d", query->advertise, query->listen,
+		     query->state_dir, query->peer_port, ret->is_member);
 }
 
 void host_findings(const struct host_facts *f, Pb__HostCheckReply *ret)
 {
 	(void)ret;
-	script_note("firewall: %s", f->firewall_error ?: "fine");
+	script_print("firewall: %s", f->firewall_error ?: "fine");
 	for (const struct host_manager *m = f->managers; m < f->managers + f->n_managers; m++)
-		script_note("%s %s, ahead_ms=%d drops_large_packets=%d", m->address,
-			    m->error ?: "answers", (int)m->ahead_ms, m->drops_large_packets);
+		script_print("%s %s, ahead_ms=%d drops_large_packets=%d", m->address,
+			     m->error ?: "answers", (int)m->ahead_ms, m->drops_large_packets);
 }
 
 void host_facts_fini(struct host_facts *f)
@@ -258,7 +258,7 @@ int sw_listen_unix(const char *name, unsigned mode, int *ret_fd, struct sw_error
 	const struct sockaddr_un a = unix_address(name);
 
 	(void)err;
-	script_note("listen on %s, mode %o", name, mode);
+	script_print("listen on %s, mode %o", name, mode);
 	*ret_fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0);
 	return bind(*ret_fd, (const struct sockaddr *)&a, sizeof a) ?: listen(*ret_fd, 1);
 }
@@ -270,12 +270,12 @@ char *sw_sibling_path(const char *name)
 
 int sw_spawn(char *const *argv, const int *fds, size_t n, pid_t *ret, struct sw_error *err)
 {
-	script_note("%s %s %s %s %s", argv[0], argv[1], argv[2], argv[3], argv[4]);
-	if (script_result("start", err) != 0)
+	script_print("%s %s %s %s %s", argv[0], argv[1], argv[2], argv[3], argv[4]);
+	if (script_injected_error("start", err) != 0)
 		return err->code;
 	for (size_t i = STDERR_FILENO + 1; i < n; i++)
 		if (close(accept(fds[i], NULL, NULL)) == 0)
-			script_note("a client waits at descriptor %zu", i);
+			script_print("a client waits at descriptor %zu", i);
 	*ret = 1;
 	return 0;
 }
@@ -296,7 +296,7 @@ static void do_sockets(char *args)
 
 	o.docker_group = *args != 0 ? args : NULL;
 	if (docker_socket_open(&script_loop, &o, &docker, &err) != 0)
-		script_note("%s", err.msg);
+		script_print("%s", err.msg);
 }
 
 static void do_connect(char *args)
@@ -327,13 +327,13 @@ static struct oci *oci;
 int rt_runtime_version(const char *runtime, char *buf, size_t n, struct sw_error *err)
 {
 	snprintf(buf, n, "%s 1.8", runtime);
-	return script_result("search", err);
+	return script_injected_error("search", err);
 }
 
 static void note_runtime(void *arg)
 {
 	(void)arg;
-	script_note("version \"%s\", %s", oci_version(oci), oci_problem(oci) ?: "no problem");
+	script_print("version \"%s\", %s", oci_version(oci), oci_problem(oci) ?: "no problem");
 }
 
 static void do_runtime(char *args)

@@ -161,7 +161,7 @@ static void end_task(struct run *r, const json_t *exit_spec)
 		s.task_id = t->id;
 		s.state = failed ? PB__TASK_STATE__TASK_FAILED : PB__TASK_STATE__TASK_COMPLETE;
 		s.exit_code = failed;
-		leader_status(r->world->leader, t->node_id, &s);
+		leader_record_status(r->world->leader, t->node_id, &s);
 		return;
 	}
 }
@@ -323,7 +323,7 @@ static void swarmkit_scenarios_have_the_same_outcome(void **state)
 
 	(void)state;
 	if (root == NULL)
-		skip_without(path);
+		skip_for_missing_path(path);
 	assert_true(json_array_size(json_object_get(root, "cases")) > 0);
 	json_array_foreach(json_object_get(root, "cases"), i, c)
 	{

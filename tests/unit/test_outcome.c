@@ -75,7 +75,7 @@ static void new_tasks_are_watched_for_the_monitor_time(void **state)
 	add_running_task(&w, 1, START_MS + 500);
 	w.outcome.now_ms = START_MS + 5499;
 	assert_false(outcome_converged(&w.outcome, &w.service));
-	assert_string_equal(outcome_word(&w.outcome, &w.service), "running");
+	assert_string_equal(outcome_label(&w.outcome, &w.service), "running");
 	w.outcome.now_ms++;
 	assert_true(outcome_converged(&w.outcome, &w.service));
 	world_fini(&w);
@@ -167,7 +167,7 @@ static void scaling_down_waits_for_the_tasks_to_stop(void **state)
 	add_running_task(&w, 1, START_MS - 9000);
 	w.spec.replicas = 0;
 	assert_false(outcome_converged(&w.outcome, &w.service));
-	assert_string_equal(outcome_word(&w.outcome, &w.service), "stopping");
+	assert_string_equal(outcome_label(&w.outcome, &w.service), "stopping");
 	w.tasks[0].desired = w.tasks[1].desired = PB__TASK_STATE__TASK_REMOVE;
 	assert_true(outcome_converged(&w.outcome, &w.service));
 	world_fini(&w);
@@ -186,7 +186,7 @@ static void a_service_whose_tasks_keep_exiting_has_failed(void **state)
 	assert_false(outcome_failed(&w.outcome, &w.service)); /* a dependency may be starting */
 	w.tasks[1].restarts = 3;
 	assert_true(outcome_failed(&w.outcome, &w.service));
-	assert_ptr_equal(outcome_crashing(&w.outcome, &w.service), &w.tasks[1]);
+	assert_ptr_equal(outcome_crashing_task(&w.outcome, &w.service), &w.tasks[1]);
 	w.outcome.now_ms += 5000; /* the task finally stays up */
 	assert_false(outcome_failed(&w.outcome, &w.service));
 	assert_true(outcome_converged(&w.outcome, &w.service));

@@ -337,7 +337,8 @@ static void a_node_that_is_down_loses_all_connections(void **state)
 }
 
 /*
- * As long as a sandbox's orders keep failing, no stale connection is forgotten, but memory use stays bounded.
+ * As long as a sandbox's orders keep failing, no stale connection is forgotten, but memory use
+ * stays bounded.
  */
 static void stale_connections_are_recorded_once(void **state)
 {

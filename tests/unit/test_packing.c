@@ -1,5 +1,7 @@
 // links: leader
-/* Where tasks are placed if the cluster packs them, and which node is preferred if it spreads them. */
+/*
+ * Where tasks are placed if the cluster packs them, and which node is preferred if it spreads them.
+ */
 #include "tests/unit/leader_world.h"
 
 /* Creates a cluster that packs or spreads, with nodes that have this much memory. */

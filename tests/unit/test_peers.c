@@ -144,7 +144,10 @@ struct pull {
 	int rc;
 };
 
-/* Reads nothing until the queue is full. The sender then continues only if it is told that there is room. */
+/*
+ * Reads nothing until the queue is full. The sender then continues only if it is told that there is
+ * room.
+ */
 static int sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
 	struct pull *x = ctx;

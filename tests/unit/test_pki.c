@@ -145,8 +145,8 @@ static void extending_a_certificate_changes_only_its_validity_period(void **stat
 			 0);
 	ahead_s = 0;
 	assert_int_equal(pki_check(cert, key, c->cert, &e), SW_EAUTH);
-	assert_int_equal(pki_check_signed(cert, key, c->cert, &e), 0);
-	assert_int_equal(pki_check_signed(cert, key, c->other_cert, &e), SW_EAUTH);
+	assert_int_equal(pki_check_ignoring_time(cert, key, c->cert, &e), 0);
+	assert_int_equal(pki_check_ignoring_time(cert, key, c->other_cert, &e), SW_EAUTH);
 	assert_int_equal(pki_extend(c->cert, c->other_key, cert, HOUR_MS, &longer, &e), SW_EINVAL);
 	assert_int_equal(pki_extend(c->cert, c->key, cert, HOUR_MS, &longer, &e), 0);
 	assert_int_equal(pki_check(longer, key, c->cert, &e), 0);
@@ -182,8 +182,10 @@ static void a_request_proves_possession_of_the_key(void **state)
 	pki_free_key(other_key);
 }
 
-/* The clocks of the leader that signs and of the node that verifies may differ: a certificate is valid from
- * an hour before its creation. */
+/*
+ * The clocks of the leader that signs and of the node that verifies may differ: a certificate is
+ * valid from an hour before its creation.
+ */
 static void clocks_may_differ_by_an_hour(void **state)
 {
 	static const struct {
@@ -270,11 +272,11 @@ static void a_token_accepts_exactly_one_root(void **state)
 	struct sw_error e;
 
 	assert_int_equal(pki_root_digest(c->cert, digest, &e), 0);
-	assert_int_equal(pki_root_of_digest(two, digest, &cert, &e), SW_EAUTH);
-	assert_int_equal(pki_root_of_digest(reversed, digest, &cert, &e), SW_EAUTH);
-	assert_int_equal(pki_root_of_digest(c->other_cert, digest, &cert, &e), SW_EAUTH);
+	assert_int_equal(pki_root_matching_digest(two, digest, &cert, &e), SW_EAUTH);
+	assert_int_equal(pki_root_matching_digest(reversed, digest, &cert, &e), SW_EAUTH);
+	assert_int_equal(pki_root_matching_digest(c->other_cert, digest, &cert, &e), SW_EAUTH);
 	assert_null(cert);
-	assert_int_equal(pki_root_of_digest(c->cert, digest, &cert, &e), 0);
+	assert_int_equal(pki_root_matching_digest(c->cert, digest, &cert, &e), 0);
 	assert_string_equal(cert, c->cert);
 }
 
@@ -415,7 +417,7 @@ static void a_node_cannot_sign_and_extending_never_shortens_validity(void **stat
 	assert_int_equal(pki_sign(node, key, csr, "m", PKI_OU_MANAGER, "c", 9000000, &forged, &e),
 			 0);
 	chain = sw_asprintf("%s%s", forged, node);
-	assert_int_equal(pki_check_signed(chain, NULL, root, &e), SW_EAUTH);
+	assert_int_equal(pki_check_ignoring_time(chain, NULL, root, &e), SW_EAUTH);
 	assert_int_equal(pki_extend(root, root_key, node, 1000, &extended, &e), 0);
 	assert_int_equal(pki_subject_of(node, &before, &e) ?: pki_subject_of(extended, &after, &e),
 			 0);
@@ -504,7 +506,7 @@ static void damaged_pem_never_passes_a_check(void **state)
 		assert_int_equal(pki_check(c->cert, texts[i], c->cert, &e), SW_EINVAL);
 		assert_int_equal(pki_check(c->cert, NULL, texts[i], &e), SW_EINVAL);
 		assert_int_equal(pki_check_request(texts[i], c->cert, &e), SW_EINVAL);
-		assert_int_equal(pki_root_of_digest(texts[i], digest, &out, &e), SW_EINVAL);
+		assert_int_equal(pki_root_matching_digest(texts[i], digest, &out, &e), SW_EINVAL);
 		assert_false(pki_is_signed_by(texts[i], c->cert));
 	}
 }

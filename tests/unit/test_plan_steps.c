@@ -42,7 +42,7 @@ static struct {
 
 static struct plan_link *find_link(struct plan_state *s, const char *name)
 {
-	return (struct plan_link *)plan_find(s, name);
+	return (struct plan_link *)plan_find_link(s, name);
 }
 
 static struct plan_link *add_link(struct plan_state *s, const char *name, enum plan_kind kind,
@@ -129,8 +129,8 @@ static void set_link(struct plan_state *s, const struct plan_step *p)
 /* Both ends of a pair are removed together. */
 static void remove_pair(struct plan_state *at, struct plan_state *in, const char *name)
 {
-	const struct plan_link *l =
-		plan_find(at, name) != NULL ? plan_find(at, name) : plan_find(in, name);
+	const struct plan_link *l = plan_find_link(at, name) != NULL ? plan_find_link(at, name)
+								     : plan_find_link(in, name);
 	bool veth = l != NULL && l->kind == PLAN_VETH;
 
 	remove_link(at, name);
@@ -162,7 +162,7 @@ static void do_step(const struct plan_step *p, struct plan_state *at, struct pla
 		break;
 	case PLAN_ADD_BRIDGE:
 	case PLAN_ADD_VXLAN:
-		assert_null(plan_find(s, p->name));
+		assert_null(plan_find_link(s, p->name));
 		l = add_link(s, p->name, p->op == PLAN_ADD_BRIDGE ? PLAN_BRIDGE : PLAN_VXLAN,
 			     p->index);
 		l->up = p->op == PLAN_ADD_BRIDGE;

@@ -1,7 +1,9 @@
 // links: image
 // with: lib/registry.c
-/* Pulling a layer from nodes that disconnect, send wrong data, or both. The nodes are functions that follow a
- * script and count what they send. */
+/*
+ * Pulling a layer from nodes that disconnect, send wrong data, or both. The nodes are functions
+ * that follow a script and count what they send.
+ */
 #include "base/buf.h"
 #include "base/digest.h"
 #include "base/fs.h"
@@ -437,7 +439,10 @@ static void pin(const char *config_digest)
 			     sw_sha256_hex(w.manifest, strlen(w.manifest), hex));
 }
 
-/* A node sends the pinned manifest with another configuration. Accepting it would run the wrong image. */
+/*
+ * A node sends the pinned manifest with another configuration. Accepting it would run the wrong
+ * image.
+ */
 static void a_manifest_must_match_its_configuration(void **state)
 {
 	char hex[SW_SHA256_HEX];

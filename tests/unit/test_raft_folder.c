@@ -1,5 +1,8 @@
 // links: consensus
-/* A member's data folder: what survives a restart, which damage is detected, and how failures reach callers. */
+/*
+ * A member's data folder: what survives a restart, which damage is detected, and how failures reach
+ * callers.
+ */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -102,7 +105,10 @@ static void append(uint64_t from, const char *letters)
 		cons_entry_unref(e[i]);
 }
 
-/* Queues a snapshot up to entry 10: a received one, or else the member's own, which keeps the entries from 9 on. */
+/*
+ * Queues a snapshot up to entry 10: a received one, or else the member's own, which keeps the
+ * entries from 9 on.
+ */
 static void queue_snapshot(bool received)
 {
 	struct cons_meta m = {.index = 10, .term = 3, .conf_index = 2};
@@ -194,10 +200,10 @@ static void a_write_counts_only_once_it_is_synced_and_is_retried_until_then(void
 	while (!cons_disk_error(w.disk, &w.err))
 		usleep(1000);
 	assert_non_null(strstr(w.err.msg, "raft.db"));
-	assert_int_equal(cons_disk_done(w.disk), 0);
+	assert_int_equal(cons_disk_durable_seq(w.disk), 0);
 	sync_fails = false;
 	append(2, "b");
-	while (cons_disk_done(w.disk) != 2)
+	while (cons_disk_durable_seq(w.disk) != 2)
 		usleep(1000);
 	assert_false(cons_disk_error(w.disk, &w.err));
 	expect_log(1, "ab");
@@ -513,7 +519,7 @@ static void closing_answers_every_request(void **state)
 	while (!cons_has_disk_error(w.member))
 		uv_run(&w.loop, UV_RUN_ONCE);
 	assert_string_equal(w.state, "");
-	cons_unapplied(w.member, apply, NULL);
+	cons_for_each_unapplied(w.member, apply, NULL);
 	assert_string_equal(w.state, "a");
 	cons_propose(w.member, NULL, 0, on_answer, &queued);
 	cons_remove(w.member, 2, on_answer, &change);

@@ -23,7 +23,7 @@ static json_t *load(const char *name)
 	json_t *j = json_load_file(path, 0, NULL);
 
 	if (j == NULL)
-		skip_without(path);
+		skip_for_missing_path(path);
 	return j;
 }
 

@@ -117,7 +117,7 @@ int rpc_tls_renew(struct rpc_tls *t, const char *cert, const char *key, const ch
 {
 	(void)t;
 	w.installed++;
-	return pki_check_signed(cert, key, ca, err);
+	return pki_check_ignoring_time(cert, key, ca, err);
 }
 
 void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const ProtobufCMessage *q,
@@ -342,12 +342,12 @@ static void a_rotation_renews_the_certificate_and_then_drops_the_old_root(void *
 	pki_free_key(w.ca_key);
 	assert_int_equal(pki_new_root(cluster, &w.ca, &w.ca_key, NULL), 0);
 	both = sw_asprintf("%s%s", w.ca, old);
-	renew_roots(w.renew, &(ProtobufCBinaryData){strlen(both), (uint8_t *)both});
+	renew_set_roots(w.renew, &(ProtobufCBinaryData){strlen(both), (uint8_t *)both});
 	assert_true(w.timer_ms < 1000);
 	fire();
 	grant(SAME_KEY);
 	assert_string_equal(w.id.ca, both);
-	renew_roots(w.renew, &(ProtobufCBinaryData){strlen(w.ca), (uint8_t *)w.ca});
+	renew_set_roots(w.renew, &(ProtobufCBinaryData){strlen(w.ca), (uint8_t *)w.ca});
 	assert_true(w.timer_ms < 1000);
 	fire();
 	assert_null(w.request);
@@ -455,14 +455,14 @@ static void nothing_is_renewed_without_a_reason(void **state)
 	(void)state;
 	renew_distrusted(w.renew);
 	answer(NULL, SW_EUNAVAIL);
-	renew_roots(w.renew, &(ProtobufCBinaryData){5, (uint8_t *)"other"});
+	renew_set_roots(w.renew, &(ProtobufCBinaryData){5, (uint8_t *)"other"});
 	renew_stop(w.renew); /* those reasons belong to the former cluster */
 	assert_null(w.timer);
 	renew_start(w.renew);
-	renew_role(w.renew, PB__NODE_ROLE__MANAGER);
-	renew_roots(w.renew, &(ProtobufCBinaryData){0, (uint8_t *)""});
+	renew_set_role(w.renew, PB__NODE_ROLE__MANAGER);
+	renew_set_roots(w.renew, &(ProtobufCBinaryData){0, (uint8_t *)""});
 	fire();
-	renew_roots(w.renew, &(ProtobufCBinaryData){strlen(w.ca), (uint8_t *)w.ca});
+	renew_set_roots(w.renew, &(ProtobufCBinaryData){strlen(w.ca), (uint8_t *)w.ca});
 	fire();
 	assert_null(w.request);
 	assert_int_equal(w.installed, 0);

@@ -14,7 +14,10 @@ static void report(struct reports *r, const Pb__Task *t, const char *text)
 	reports_add_status(r, t->node_id, s);
 }
 
-/* Runs a pass without applying it. The changed task must contain `want`; NULL means that it must not change. */
+/*
+ * Runs a pass without applying it. The changed task must contain `want`; NULL means that it must
+ * not change.
+ */
 static void expect_pass(struct world *w, struct reports *r, const Pb__Task *t, const char *want)
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(4096);
@@ -61,7 +64,7 @@ static void each_status_change_is_stored(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		report(r, t, rows[i][0]);
 		expect_pass(w, r, t, rows[i][1]);
-		reports_done(r, true);
+		reports_finish_pass(r, true);
 		assert_false(reports_are_waiting(r));
 	}
 	reports_free(r);
@@ -79,10 +82,10 @@ static void the_newest_report_survives_a_refused_pass(void **state)
 	report(r, t, "state: TASK_RUNNING restarts: 2");
 	report(r, t, "state: TASK_STARTING");
 	expect_pass(w, r, t, "restarts: 2");
-	reports_done(r, false);
+	reports_finish_pass(r, false);
 	expect_pass(w, r, t, "restarts: 2");
 	report(r, t, "state: TASK_RUNNING restarts: 3");
-	reports_done(r, false);
+	reports_finish_pass(r, false);
 	expect_pass(w, r, t, "restarts: 3");
 	reports_free(r);
 	world_free(w);
@@ -114,7 +117,7 @@ static void the_address_timestamp_changes_only_with_the_address(void **state)
 			msg_text_read(&pb__node_description__descriptor, descriptions[i]);
 		int64_t before = store_node(w->store, 1)->address_ms;
 
-		leader_describe(w->leader, 1, d);
+		leader_record_description(w->leader, 1, d);
 		run(w, 20);
 		assert_int_equal(store_node(w->store, 1)->address_ms == before, i == 1);
 	}
@@ -132,7 +135,7 @@ static void reports_in_a_pass_are_forgotten_with_the_leadership(void **state)
 	report(r, t, "state: TASK_RUNNING restarts: 1");
 	expect_pass(w, r, t, "restarts: 1");
 	reports_clear(r);
-	reports_done(r, false);
+	reports_finish_pass(r, false);
 	assert_false(reports_are_waiting(r));
 	reports_free(r);
 	world_free(w);

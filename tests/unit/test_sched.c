@@ -27,7 +27,7 @@ static json_t *load(const char *name)
 	json_t *j = sw_path_exists(path) ? json_load_file(path, 0, &e) : NULL;
 
 	if (j == NULL)
-		skip_without(path);
+		skip_for_missing_path(path);
 	return j;
 }
 
@@ -130,7 +130,7 @@ static bool passes(const json_t *constraints, const Pb__Node *n, bool *ret_valid
 		if (constraint_parse(expr, &constraint, NULL) != 0)
 			*ret_valid = false;
 		else
-			ok &= constraint_node_ok(&constraint, n);
+			ok &= constraint_matches_node(&constraint, n);
 		constraint_fini(&constraint);
 	}
 	return ok;
@@ -185,7 +185,7 @@ static void our_extended_constraint_operators_work(void **state)
 		assert_int_equal(constraint_parse(cases[i].expr, &constraint, NULL) == 0,
 				 cases[i].valid);
 		if (cases[i].valid)
-			assert_int_equal(constraint_node_ok(&constraint, n), cases[i].ok);
+			assert_int_equal(constraint_matches_node(&constraint, n), cases[i].ok);
 		constraint_fini(&constraint);
 	}
 	struct constraint constraint;
@@ -680,7 +680,10 @@ static void a_moving_task_frees_its_place(void **state)
 	json_decref(c);
 }
 
-/* Resources are free when a task has ended, not when it was told to stop: passes may happen in between. */
+/*
+ * Resources are free when a task has ended, not when it was told to stop: passes may happen in
+ * between.
+ */
 static void waiting_tasks_get_freed_resources(void **state)
 {
 	json_t *c = parse_scenario(

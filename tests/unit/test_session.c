@@ -1,6 +1,8 @@
 // links: agent_cluster
-/* A node's session with a manager, and the renewal of its certificate. The manager runs in the same process.
- * The objects are never freed, so each test has a loop of its own. */
+/*
+ * A node's session with a manager, and the renewal of its certificate. The manager runs in the same
+ * process. The objects are never freed, so each test has a loop of its own.
+ */
 #include "agent/cluster/renew.h"
 #include "agent/cluster/session.h"
 
@@ -261,7 +263,7 @@ static void report_status(struct node *n, Pb__TaskState s)
 
 	st.task_id = TASK;
 	st.state = s;
-	session_status(n->session, &st);
+	session_send_status(n->session, &st);
 }
 
 static void only_the_latest_status_is_sent_after_a_reconnect(void **state)
@@ -356,7 +358,7 @@ static void the_session_reports_the_host_and_its_networks(void **state)
 	session_ack(n->session, 5, 6, &why);
 	run_until(*state, &n->manager.acks, 2);
 	assert_string_equal(n->manager.last_ack, "5: 0 no VXLAN");
-	session_describe(n->session);
+	session_send_description(n->session);
 	run_until(*state, &n->manager.hellos, 2);
 	assert_int_equal(node_stop(n), 0);
 	assert_null(session_manager(n->session));
@@ -427,7 +429,7 @@ static void a_new_role_is_requested_until_it_is_granted(void **state)
 	renew_start(r);
 	n->manager.refusals = 2;
 	n->manager.role = PB__NODE_ROLE__WORKER;
-	renew_role(r, PB__NODE_ROLE__WORKER);
+	renew_set_role(r, PB__NODE_ROLE__WORKER);
 	while (n->id.role != PB__NODE_ROLE__WORKER)
 		uv_run(managerd_env.loop, UV_RUN_ONCE);
 	assert_int_equal(n->manager.issued, 1);

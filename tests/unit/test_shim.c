@@ -336,7 +336,10 @@ static void unfinished_lines_are_kept_although_an_orphan_holds_the_streams(void 
 	assert_non_null(strstr(w.log, "stderr"));
 }
 
-/* Attaches a client that reads output and errors from `ret`. With NULL, the client has left already. */
+/*
+ * Attaches a client that reads output and errors from `ret`. With NULL, the client has left
+ * already.
+ */
 static void attach_client(int ret[2])
 {
 	struct sockaddr_un a = {.sun_family = AF_UNIX};

@@ -1,6 +1,8 @@
 // links: leader
-/* Which tasks a service has: when the first ones are created (depends_on), and which are removed when it is
- * scaled down. */
+/*
+ * Which tasks a service has: when the first ones are created (depends_on), and which are removed
+ * when it is scaled down.
+ */
 #include "tests/unit/leader_world.h"
 
 /* Gives node 1 room for `n` tasks that reserve 100 bytes each. The other nodes have no room. */

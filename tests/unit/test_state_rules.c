@@ -8,7 +8,7 @@ static const char *broken_rule(Pb__Kind kind, void *old, void *next)
 {
 	struct store_change c = {.kind = kind, .old = old, .new = next};
 
-	return rules_broken(&c);
+	return rules_check_change(&c);
 }
 
 static void the_state_of_a_task_only_advances(void **state)

@@ -1,5 +1,7 @@
 // links: agent_call
-/* The status that the caller of a copy gets. swarm-tar is replaced by child processes of the test. */
+/*
+ * The status that the caller of a copy gets. swarm-tar is replaced by child processes of the test.
+ */
 #include "agent/call/call.h"
 #include "base/process.h"
 #include "proto/look.pb-c.h"

@@ -1,6 +1,7 @@
 /**
- * Parses a Dockerfile's text into instructions: joins lines, removes comments and parser directives, splits
- * flags and arguments, and reads heredocs. It does not expand variables or interpret instructions.
+ * Parses a Dockerfile's text into instructions: joins lines, removes comments and parser
+ * directives, splits flags and arguments, and reads heredocs. It does not expand variables or
+ * interpret instructions.
  *
  * The parser does no I/O. It limits the size of the file and of each line, and the number of
  * instructions and heredocs.
