@@ -26,20 +26,21 @@ static struct {
 	Pb__ManagerStatus managers[3];
 	struct sw_buf text;
 	int64_t now;
-} w;
+} world;
 
 static void commit(struct store_tx *takes_tx)
 {
-	sw_autofree uint8_t *p = NULL;
-	size_t n = store_tx_pack(takes_tx, &p);
+	sw_autofree uint8_t *packed = NULL;
+	size_t n = store_tx_pack(takes_tx, &packed);
 
 	store_tx_free(takes_tx);
-	assert_int_equal(store_apply(w.store, store_index(w.store) + 1, p, n, NULL), 0);
+	assert_int_equal(store_apply(world.store, store_index(world.store) + 1, packed, n, NULL),
+			 0);
 }
 
 static void remove_object(Pb__Kind kind, uint64_t id)
 {
-	struct store_tx *tx = store_tx_new(w.store, ++w.now);
+	struct store_tx *tx = store_tx_new(world.store, ++world.now);
 
 	store_tx_remove(tx, kind, id);
 	commit(tx);
@@ -48,12 +49,12 @@ static void remove_object(Pb__Kind kind, uint64_t id)
 /* Creates the object, replacing any earlier one. */
 static void put_object(Pb__Kind kind, uint64_t id, char *takes_text)
 {
-	struct store_head *o = msg_text_read(store_kinds[kind].descriptor, takes_text);
+	struct store_head *object = msg_text_read(store_kinds[kind].descriptor, takes_text);
 	struct store_tx *tx;
 
-	remove_object(kind, o->id = id);
-	tx = store_tx_new(w.store, w.now);
-	store_tx_create(tx, kind, o);
+	remove_object(kind, object->id = id);
+	tx = store_tx_new(world.store, world.now);
+	store_tx_create(tx, kind, object);
 	commit(tx);
 	free(takes_text);
 }
@@ -63,7 +64,7 @@ static void put_node(unsigned id, const char *state, const char *spec)
 	put_object(PB__KIND__KIND_NODE, id,
 		   sw_asprintf("state: NODE_%s state_ms: %lld spec { %s } description { hostname: "
 			       "\"n%u\" }",
-			       state, (long long)w.now, spec, id));
+			       state, (long long)world.now, spec, id));
 }
 
 static void put_web(const char *spec, const char *rest)
@@ -75,33 +76,34 @@ static void put_web(const char *spec, const char *rest)
 
 static void put_task(unsigned id, unsigned slot, unsigned node, unsigned revision, const char *rest)
 {
-	sw_autofree char *place = node != 0 ? sw_asprintf("node_id: %s", sw_id(node).s) : NULL;
+	sw_autofree char *node_field = node != 0 ? sw_asprintf("node_id: %s", sw_id(node).s) : NULL;
 
 	put_object(PB__KIND__KIND_TASK, id,
 		   sw_asprintf("service_id: %s revision_id: %s slot: %u %s %s", sw_id(WEB).s,
-			       sw_id(revision).s, slot, place ?: "", rest));
+			       sw_id(revision).s, slot, node_field ?: "", rest));
 }
 
-#define RUNS   "desired: TASK_RUNNING state: TASK_RUNNING "
-#define FAILED "desired: TASK_SHUTDOWN state: TASK_FAILED "
+#define RUNNING "desired: TASK_RUNNING state: TASK_RUNNING "
+#define FAILED  "desired: TASK_SHUTDOWN state: TASK_FAILED "
 
 static const Pb__OverviewReply *refresh(void)
 {
-	const struct overview_context context = {w.now, w.managers, SW_COUNT(w.managers)};
+	const struct overview_context context = {world.now, world.managers,
+						 SW_COUNT(world.managers)};
 
-	msg_free((ProtobufCMessage *)w.reply);
-	while ((w.reply = overview_picture(w.overview, &context, 10)) == NULL)
+	msg_free((ProtobufCMessage *)world.reply);
+	while ((world.reply = overview_picture(world.overview, &context, 10)) == NULL)
 		continue;
-	sw_buf_reset(&w.text);
-	return w.reply;
+	sw_buf_reset(&world.text);
+	return world.reply;
 }
 
 static const char *problems_text(void)
 {
 	refresh();
-	for (size_t i = 0; i < w.reply->n_needs; i++)
-		sw_buf_addf(&w.text, "%s%s", i > 0 ? "; " : "", w.reply->needs[i]->title);
-	return sw_buf_str(&w.text);
+	for (size_t i = 0; i < world.reply->n_needs; i++)
+		sw_buf_addf(&world.text, "%s%s", i > 0 ? "; " : "", world.reply->needs[i]->title);
+	return sw_buf_str(&world.text);
 }
 
 /* Describes each cell of the first row by its node and the first letter of each task's state. */
@@ -114,20 +116,21 @@ static const char *cells_text(void)
 		const uint32_t counts[] = {c->running, c->updated, c->starting,
 					   c->failing, c->waiting, c->lost};
 
-		sw_buf_addf(&w.text, "%s%u:", i > 0 ? " " : "", (unsigned)c->column);
+		sw_buf_addf(&world.text, "%s%u:", i > 0 ? " " : "", (unsigned)c->column);
 		for (size_t k = 0; k < SW_COUNT(counts); k++)
 			for (uint32_t n = 0; n < counts[k]; n++)
-				sw_buf_addc(&w.text, "rusfwl"[k]);
+				sw_buf_addc(&world.text, "rusfwl"[k]);
 	}
-	return sw_buf_str(&w.text);
+	return sw_buf_str(&world.text);
 }
 
 static const char *columns_text(void)
 {
 	refresh();
-	for (size_t i = 0; i < w.reply->n_columns; i++)
-		sw_buf_addf(&w.text, "%s%s", i > 0 ? ", " : "", w.reply->columns[i]->heading->name);
-	return sw_buf_str(&w.text);
+	for (size_t i = 0; i < world.reply->n_columns; i++)
+		sw_buf_addf(&world.text, "%s%s", i > 0 ? ", " : "",
+			    world.reply->columns[i]->heading->name);
+	return sw_buf_str(&world.text);
 }
 
 static void set_view(const Pb__OverviewRange *nodes, const char *find)
@@ -137,21 +140,21 @@ static void set_view(const Pb__OverviewRange *nodes, const char *find)
 	request.max_columns = 8;
 	request.nodes = (Pb__OverviewRange *)nodes;
 	request.find = (char *)find;
-	if (w.overview != NULL)
-		overview_free(w.overview);
-	w.overview = overview_new(w.store, &request);
+	if (world.overview != NULL)
+		overview_free(world.overview);
+	world.overview = overview_new(world.store, &request);
 }
 
 static int setup(void **state)
 {
 	(void)state;
-	memset(&w, 0, sizeof w);
-	w.text.max = 4096;
-	w.store = store_new();
+	memset(&world, 0, sizeof world);
+	world.text.max = 4096;
+	world.store = store_new();
 	set_view(NULL, "");
 	for (unsigned i = 0; i < 3; i++) {
 		put_node(i + 1, "READY", "");
-		w.managers[i] =
+		world.managers[i] =
 			(Pb__ManagerStatus){.node_id = i + 1, .leader = i == 0, .reachable = true};
 	}
 	for (unsigned id = OLD; id <= NEW; id++)
@@ -159,8 +162,8 @@ static int setup(void **state)
 			   sw_asprintf("service_id: %s task { reservations { memory: 5 } }",
 				       sw_id(WEB).s));
 	put_web("", "");
-	put_task(1, 1, 1, NEW, RUNS);
-	put_task(2, 2, 2, NEW, RUNS);
+	put_task(1, 1, 1, NEW, RUNNING);
+	put_task(2, 2, 2, NEW, RUNNING);
 	assert_string_equal(refresh()->headline, "All 2 tasks are running.");
 	return 0;
 }
@@ -168,45 +171,45 @@ static int setup(void **state)
 static int teardown(void **state)
 {
 	(void)state;
-	msg_free(&w.reply->base);
-	overview_free(w.overview);
-	store_free(w.store);
-	sw_buf_fini(&w.text);
+	msg_free(&world.reply->base);
+	overview_free(world.overview);
+	store_free(world.store);
+	sw_buf_fini(&world.text);
 	return 0;
 }
 
-static void a_failure_is_shown_until_its_slot_runs_again(void **state)
+static void a_failure_is_shown_until_its_slot_recovers(void **state)
 {
 	(void)state;
 	put_task(2, 2, 2, NEW, FAILED);
 	assert_string_equal(cells_text(), "1:r 2:f");
 	assert_string_equal(problems_text(), "");
-	w.now += 10000;
+	world.now += 10000;
 	assert_string_equal(problems_text(), "web has failed");
 	put_task(3, 2, 3, NEW, FAILED "attempt: 3");
 	assert_string_equal(cells_text(), "1:r 3:f");
 	assert_string_equal(problems_text(), "web keeps failing");
-	assert_int_equal(w.reply->needs[0]->task_id, 3);
-	put_task(4, 2, 1, NEW, RUNS "restarts: 4");
+	assert_int_equal(world.reply->needs[0]->task_id, 3);
+	put_task(4, 2, 1, NEW, RUNNING "restarts: 4");
 	assert_string_equal(cells_text(), "1:rr");
-	assert_int_equal(w.reply->columns[0]->reserved_memory, 10);
+	assert_int_equal(world.reply->columns[0]->reserved_memory, 10);
 	assert_string_equal(problems_text(), "web keeps failing");
-	w.now += 10000;
+	world.now += 10000;
 	assert_string_equal(problems_text(), "");
 }
 
 static void a_paused_update_shows_both_versions(void **state)
 {
 	(void)state;
-	put_task(2, 2, 2, OLD, RUNS);
+	put_task(2, 2, 2, OLD, RUNNING);
 	put_task(3, 2, 3, NEW, FAILED);
 	put_web("", "update { state: UPDATE_PAUSED } prev_spec { }");
 	assert_string_equal(cells_text(), "1:u 2:r 3:f");
 	assert_string_equal(problems_text(), "web cannot update");
-	assert_true(w.reply->needs[0]->can_roll_back);
+	assert_true(world.reply->needs[0]->can_roll_back);
 }
 
-static void notices_last_an_hour(void **state)
+static void notices_expire_after_an_hour(void **state)
 {
 	static const char *const cases[][3] = {
 		{"", "update { state: ROLLBACK_COMPLETED completed_ms: 1 }", ""},
@@ -220,9 +223,9 @@ static void notices_last_an_hour(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		put_web(cases[i][0], cases[i][1]);
-		w.now = HOUR_MS;
+		world.now = HOUR_MS;
 		assert_string_equal(problems_text(), cases[i][2]);
-		w.now++;
+		world.now++;
 		assert_string_equal(problems_text(), "");
 	}
 }
@@ -231,20 +234,20 @@ static void problems_are_sorted_by_urgency(void **state)
 {
 	(void)state;
 	put_node(2, "DOWN", "");
-	w.managers[1].reachable = false;
+	world.managers[1].reachable = false;
 	put_task(2, 2, 2, NEW, "desired: TASK_SHUTDOWN state: TASK_RUNNING");
 	put_task(3, 2, 0, NEW, "desired: TASK_RUNNING state: TASK_PENDING message: \"no room\"");
 	assert_string_equal(cells_text(), "1:r 2:l 0:w");
 	assert_string_equal(problems_text(), "1 of 3 managers is unreachable; n2 is down");
-	w.now += HOUR_MS;
+	world.now += HOUR_MS;
 	assert_string_equal(cells_text(), "1:r 0:w");
 	assert_string_equal(
 		problems_text(),
 		"1 of 3 managers is unreachable; n2 is down; web has no suitable node for 1 task");
-	assert_string_equal(w.reply->headline, "Three things need you.");
+	assert_string_equal(world.reply->headline, "Three things need you.");
 	remove_object(PB__KIND__KIND_TASK, 1);
 	put_node(2, "DOWN", "availability: DRAIN");
-	w.managers[0].leader = false;
+	world.managers[0].leader = false;
 	assert_string_equal(
 		problems_text(),
 		"web has no suitable node for 1 task; No leader: nothing can be changed now");
@@ -257,19 +260,19 @@ static void healthy_parts_are_folded(void **state)
 		put_node(id, "READY",
 			 id <= 200 ? "labels { key: \"zone\" value: \"a\" }"
 				   : "labels { key: \"zone\" value: \"b\" }");
-		put_task(id, id, id, NEW, RUNS);
+		put_task(id, id, id, NEW, RUNNING);
 	}
 	assert_string_equal(columns_text(), "a, b");
-	put_task(7, 7, 7, NEW, RUNS "down: true");
+	put_task(7, 7, 7, NEW, RUNNING "down: true");
 	assert_string_equal(columns_text(), "a, n7, b");
-	assert_int_equal(w.reply->rows[0]->cells[0]->running, 199);
-	put_task(7, 7, 7, NEW, RUNS);
+	assert_int_equal(world.reply->rows[0]->cells[0]->running, 199);
+	put_task(7, 7, 7, NEW, RUNNING);
 	assert_string_equal(columns_text(), "a, b");
-	assert_int_equal(w.reply->rows[0]->cells[0]->running, 200);
-	set_view(w.reply->columns[1]->heading->fold, "N333");
+	assert_int_equal(world.reply->rows[0]->cells[0]->running, 200);
+	set_view(world.reply->columns[1]->heading->fold, "N333");
 	assert_string_equal(columns_text(),
 			    "n201 to n250, n251 to n300, n301 to n350, n333, n351 to n400");
-	assert_int_equal(w.reply->rows[0]->total->running, 400);
+	assert_int_equal(world.reply->rows[0]->total->running, 400);
 }
 
 static void the_overview_stays_bounded_in_a_mass_failure(void **state)
@@ -281,23 +284,23 @@ static void the_overview_stays_bounded_in_a_mass_failure(void **state)
 			   sw_asprintf("spec { name: \"s%u\" } job { missed_ms: 1 }", id));
 	}
 	assert_string_equal(refresh()->needs[0]->title, "1,000 nodes are down");
-	assert_string_equal(w.reply->headline, "1,001 things need you.");
-	assert_int_equal(w.reply->n_needs, 24);
-	assert_int_equal(w.reply->n_columns, 8);
-	assert_in_range(w.reply->n_rows, 2, 60);
+	assert_string_equal(world.reply->headline, "1,001 things need you.");
+	assert_int_equal(world.reply->n_needs, 24);
+	assert_int_equal(world.reply->n_columns, 8);
+	assert_in_range(world.reply->n_rows, 2, 60);
 }
 
 static void only_changes_are_sent(void **state)
 {
-	sw_automsg Pb__OverviewReply *before = take_ptr(&w.reply);
+	sw_automsg Pb__OverviewReply *before = take_ptr(&world.reply);
 
 	(void)state;
 	put_node(3, "READY", "availability: PAUSE");
 	refresh();
-	overview_drop_unchanged(w.reply, before);
-	assert_int_equal(w.reply->n_rows, 0);
-	assert_int_equal(w.reply->n_columns, 1);
-	assert_int_equal(w.reply->n_column_keys, 3);
+	overview_drop_unchanged(world.reply, before);
+	assert_int_equal(world.reply->n_rows, 0);
+	assert_int_equal(world.reply->n_columns, 1);
+	assert_int_equal(world.reply->n_column_keys, 3);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -307,21 +310,21 @@ static const char *details_text(void)
 	const Pb__Need *need;
 
 	assert_int_equal(refresh()->n_needs, 1);
-	need = w.reply->needs[0];
+	need = world.reply->needs[0];
 	for (size_t i = 0; i < need->n_details; i++)
-		sw_buf_addf(&w.text, "%s ", need->details[i]);
-	sw_buf_adds(&w.text, need->command);
-	return sw_buf_str(&w.text);
+		sw_buf_addf(&world.text, "%s ", need->details[i]);
+	sw_buf_adds(&world.text, need->command);
+	return sw_buf_str(&world.text);
 }
 
 static void a_lost_node_counts_only_tasks_that_can_be_replaced(void **state)
 {
 	(void)state;
 	put_task(3, 2, 3, NEW, "desired: TASK_SHUTDOWN state: TASK_RUNNING");
-	put_task(4, 0, 3, NEW, RUNS);
+	put_task(4, 0, 3, NEW, RUNNING);
 	put_task(5, 3, 3, NEW, "desired: TASK_REMOVE state: TASK_RUNNING");
-	put_task(2, 2, 2, NEW, RUNS);
-	put_task(6, 4, 3, NEW, RUNS);
+	put_task(2, 2, 2, NEW, RUNNING);
+	put_task(6, 4, 3, NEW, RUNNING);
 	put_node(3, "DOWN", "");
 	assert_non_null(strstr(details_text(), ": 1 of 2."));
 }
@@ -330,7 +333,7 @@ static void a_problem_names_its_cause_and_the_next_command(void **state)
 {
 	(void)state;
 	put_task(2, 2, 2, NEW, "desired: TASK_SHUTDOWN state: TASK_REJECTED message: \"no image\"");
-	w.now += 10000;
+	world.now += 10000;
 	assert_string_equal(details_text(),
 			    "No image. 1 of 2 tasks are running. swarmctl explain web");
 	put_task(2, 2, 2, NEW, FAILED "attempt: 2 restarts: 1 message: \"exit 1\"");
@@ -355,7 +358,7 @@ static void only_failures_that_leave_a_gap_are_shown(void **state)
 		{"", "", "", FAILED "revision_id: 1", false},
 		{"", "", "", FAILED "desired: TASK_REMOVE", false},
 		{"", "", "", FAILED "state: TASK_REJECTED", true},
-		{"", "", "", RUNS "down: true", true},
+		{"", "", "", RUNNING "down: true", true},
 		{job, active, "", FAILED "run: 2", true},
 		{job, active, "", FAILED "run: 1", false},
 		{job, "job { history { run: 2 revision_id: 2 state: JOB_SUCCEEDED } }", "",
@@ -372,16 +375,16 @@ static void only_failures_that_leave_a_gap_are_shown(void **state)
 		put_node(2, "READY", rows[i].node);
 		put_task(2, 2, 2, NEW, rows[i].task);
 		if ((refresh()->n_rows > 0 && strchr(cells_text(), 'f') != NULL) != rows[i].shown)
-			fail_msg("row %zu: %s", i, sw_buf_str(&w.text));
+			fail_msg("row %zu: %s", i, sw_buf_str(&world.text));
 	}
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(a_failure_is_shown_until_its_slot_runs_again),
+		TEST(a_failure_is_shown_until_its_slot_recovers),
 		TEST(a_paused_update_shows_both_versions),
-		TEST(notices_last_an_hour),
+		TEST(notices_expire_after_an_hour),
 		TEST(problems_are_sorted_by_urgency),
 		TEST(healthy_parts_are_folded),
 		TEST(the_overview_stays_bounded_in_a_mass_failure),

@@ -1,8 +1,8 @@
 // links: leader
-/* Where tasks are placed if the cluster packs them, and which node is preferred if it spreads them. */
+/* The placement strategies: which nodes receive tasks under binpack and under spread. */
 #include "tests/unit/leader_world.h"
 
-/* Creates a cluster that packs or spreads, with nodes that have this much memory. */
+/* Creates a cluster with the given strategy, whose nodes have the given amounts of memory. */
 static struct world *make_cluster(const uint64_t memory[NODES], Pb__PlacementStrategy placement)
 {
 	struct world *w = world_new();
@@ -34,7 +34,7 @@ static void tasks_with_reservations_fill_one_node_after_another(void **state)
 		uint64_t nodes[NODES];
 		Pb__PlacementStrategy placement;
 		uint64_t replicas, memory, cpus;
-		size_t wanted[NODES];
+		size_t expected[NODES];
 	} rows[] = {
 		{{1000, 1000, 1000}, spread, 6, 100, 0, {2, 2, 2}},
 		{{1000, 1000, 1000}, binpack, 6, 100, 0, {6, 0, 0}},
@@ -63,7 +63,7 @@ static void tasks_with_reservations_fill_one_node_after_another(void **state)
 
 		deploy(w, rows[i].replicas, rows[i].memory, rows[i].cpus);
 		for (uint64_t id = 1; id <= NODES; id++)
-			if (count_running(w, id) != rows[i].wanted[id - 1])
+			if (count_running(w, id) != rows[i].expected[id - 1])
 				fail_msg("row %zu, node %d: %zu tasks", i, (int)id,
 					 count_running(w, id));
 		world_free(w);
@@ -76,7 +76,7 @@ static void spread_preferences_take_precedence_over_packing(void **state)
 	const uint64_t nodes[NODES] = {1000, 1000, 1000};
 	struct world *w = make_cluster(nodes, PB__PLACEMENT_STRATEGY__PLACEMENT_BINPACK);
 	struct store_tx *tx;
-	Pb__TaskSpec *t;
+	Pb__TaskSpec *task;
 
 	(void)state;
 	tx = store_tx_new(w->store, wall_ms(w));
@@ -88,10 +88,11 @@ static void spread_preferences_take_precedence_over_packing(void **state)
 	assert_int_equal(commit(w, tx), 0);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 6, 0);
 	tx = store_tx_new(w->store, wall_ms(w));
-	t = reserve(w, tx, 100, 0);
-	t->placement = sw_new(Pb__Placement);
-	pb__placement__init(t->placement);
-	msg_add_str(&t->placement->spread, &t->placement->n_spread, "spread=node.labels.zone");
+	task = reserve(w, tx, 100, 0);
+	task->placement = sw_new(Pb__Placement);
+	pb__placement__init(task->placement);
+	msg_add_str(&task->placement->spread, &task->placement->n_spread,
+		    "spread=node.labels.zone");
 	assert_int_equal(commit(w, tx), 0);
 	run(w, 2000);
 	assert_int_equal(count_running(w, 3), 3);
@@ -100,7 +101,7 @@ static void spread_preferences_take_precedence_over_packing(void **state)
 	world_free(w);
 }
 
-/* The host reserves more for itself than before: its tasks remain, and it is the fullest node. */
+/* When a host keeps more resources for itself, its tasks remain and it counts as the fullest node. */
 static void a_node_may_shrink_below_its_reservations(void **state)
 {
 	const uint64_t nodes[NODES] = {1000, 1000, 1000};

@@ -1,5 +1,5 @@
 // links: cli
-/* Command lines: commands, their options and arguments. */
+/* Parsing of command lines: commands, options and arguments. */
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/command.h"
@@ -12,7 +12,7 @@
 
 #include <cmocka.h>
 
-/* Parses "service ls -q"; words are separated by one space. */
+/* Parses a line such as "service ls -q", whose words are separated by single spaces. */
 static int parse(const char *line, struct cli *cli, struct sw_error *err)
 {
 	char **argv = sw_strv_split(line, ' ');
@@ -95,7 +95,7 @@ static void short_options_have_several_forms(void **state)
 static void each_command_takes_as_many_arguments_as_its_usage_says(void **state)
 {
 	enum { MANY = 16 };
-	unsigned wrong = 0;
+	unsigned mismatches = 0;
 
 	(void)state;
 	for (const struct command *c = cli_commands; c->words != NULL; c++) {
@@ -120,14 +120,14 @@ static void each_command_takes_as_many_arguments_as_its_usage_says(void **state)
 		if (min != c->min_args || max != c->max_args) {
 			print_message("%s %s: takes %zu to %zu\n", c->words, c->usage, c->min_args,
 				      c->max_args);
-			wrong++;
+			mismatches++;
 		}
 	}
-	assert_int_equal(wrong, 0);
+	assert_int_equal(mismatches, 0);
 }
 
 /* These are the letters that scripts written for Docker rely on. */
-static void options_have_the_letters_that_docker_gives_them(void **state)
+static void short_options_use_the_same_letters_as_docker(void **state)
 {
 	static const char *const rows[][2] = {
 		{"config create", "l=label"},
@@ -181,7 +181,7 @@ int main(void)
 		cmocka_unit_test(options_can_be_mixed_with_arguments),
 		cmocka_unit_test(short_options_have_several_forms),
 		cmocka_unit_test(each_command_takes_as_many_arguments_as_its_usage_says),
-		cmocka_unit_test(options_have_the_letters_that_docker_gives_them),
+		cmocka_unit_test(short_options_use_the_same_letters_as_docker),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

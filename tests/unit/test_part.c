@@ -48,7 +48,7 @@ static int buf_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 static void a_partial_download_is_resumed(void **state)
 {
 	struct img_part *p = img_part_open(top, DIGEST, SIZE);
-	struct sw_buf got = SW_BUF_INIT(SIZE);
+	struct sw_buf replayed = SW_BUF_INIT(SIZE);
 	struct sw_error err;
 
 	(void)state;
@@ -61,15 +61,15 @@ static void a_partial_download_is_resumed(void **state)
 	p = img_part_open(top, DIGEST, SIZE);
 	assert_int_equal(img_part_size(p), 701000);
 	img_part_add(p, data + 701000, SIZE - 701000);
-	assert_int_equal(img_part_replay(p, buf_sink, &got, &err), 0);
-	assert_int_equal(got.len, SIZE);
-	assert_memory_equal(got.data, data, SIZE);
+	assert_int_equal(img_part_replay(p, buf_sink, &replayed, &err), 0);
+	assert_int_equal(replayed.len, SIZE);
+	assert_memory_equal(replayed.data, data, SIZE);
 	img_part_end(p, false);
 	assert_false(sw_path_exists(path));
-	sw_buf_fini(&got);
+	sw_buf_fini(&replayed);
 }
 
-static void a_partial_download_has_one_writer(void **state)
+static void a_partial_download_has_only_one_writer(void **state)
 {
 	struct img_part *p = img_part_open(top, DIGEST, SIZE);
 
@@ -103,7 +103,7 @@ static void bytes_beyond_the_blob_are_discarded(void **state)
 static void small_blobs_are_not_kept(void **state)
 {
 	struct img_part *none = img_part_open(top, DIGEST, 1000);
-	struct sw_buf got = SW_BUF_INIT(10);
+	struct sw_buf replayed = SW_BUF_INIT(10);
 	struct sw_error err;
 
 	(void)state;
@@ -111,7 +111,7 @@ static void small_blobs_are_not_kept(void **state)
 	assert_null(img_part_open(top, "sha512:00", SIZE));
 	img_part_add(none, data, 10);
 	assert_int_equal(img_part_size(none), 0);
-	assert_int_equal(img_part_replay(none, buf_sink, &got, &err), 0);
+	assert_int_equal(img_part_replay(none, buf_sink, &replayed, &err), 0);
 	img_part_end(none, true);
 }
 
@@ -147,7 +147,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_partial_download_is_resumed),
-		cmocka_unit_test(a_partial_download_has_one_writer),
+		cmocka_unit_test(a_partial_download_has_only_one_writer),
 		cmocka_unit_test(bytes_beyond_the_blob_are_discarded),
 		cmocka_unit_test(small_blobs_are_not_kept),
 		cmocka_unit_test(a_blob_of_unknown_size_is_kept),

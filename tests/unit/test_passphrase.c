@@ -1,5 +1,5 @@
 // links: cli
-/* Passphrases: how they are asked for, and what a sealed chunk is bound to. */
+/* Prompting for a passphrase, and the binding of a sealed chunk to its position and salt. */
 #include "base/mem.h"
 #include "cli/passphrase.h"
 #include "cli/terminal.h"
@@ -13,7 +13,7 @@
 
 #include <cmocka.h>
 
-static const char *const *typed;
+static const char *const *typed_answers;
 
 int isatty(int fd)
 {
@@ -26,11 +26,11 @@ const char *cli_get(const struct cli *cli, const char *name)
 	return NULL;
 }
 
-int terminal_ask(const char *what, bool secret, char **ret, struct sw_error *err)
+int terminal_ask(const char *prompt, bool secret, char **ret, struct sw_error *err)
 {
-	(void)what, (void)err;
+	(void)prompt, (void)err;
 	assert_true(secret);
-	*ret = sw_strdup(*typed++);
+	*ret = sw_strdup(*typed_answers++);
 	return 0;
 }
 
@@ -39,7 +39,7 @@ static void a_new_passphrase_must_be_typed_twice(void **state)
 	sw_autofree char *passphrase = NULL;
 
 	(void)state;
-	typed = (const char *const[]){"one", "two", "three", "three"};
+	typed_answers = (const char *const[]){"one", "two", "three", "three"};
 	assert_int_equal(passphrase_read(NULL, true, &passphrase, NULL), SW_EINVAL);
 	assert_int_equal(passphrase_read(NULL, true, &passphrase, NULL), 0);
 	assert_string_equal(passphrase, "three");

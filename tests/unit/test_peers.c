@@ -1,8 +1,8 @@
 // links: agent_image
 // with: lib/msg_text.c
 /*
- * A node finds an image through a manager and downloads it from another node. All three run in this
- * process.
+ * Image transfer between peers: a node locates an image through a manager and downloads it from
+ * another node. All three run in this process.
  */
 #include "agent/cluster/session.h"
 #include "agent/image/peers.h"
@@ -48,7 +48,7 @@ struct rpc_channel *session_channel(const struct session *s)
 
 /* ---- the manager, and the other node ---- */
 
-static void on_find(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void manager_on_find(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	Pb__ImageFindReply r = PB__IMAGE_FIND_REPLY__INIT;
 	Pb__ImagePeer p = PB__IMAGE_PEER__INIT, *all[] = {&p};
@@ -64,7 +64,7 @@ static void on_find(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	rpc_stream_reply(s, &r.base);
 }
 
-static void on_authorize(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void manager_on_authorize(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	Pb__ImageAccessReply r = PB__IMAGE_ACCESS_REPLY__INIT;
 
@@ -73,7 +73,7 @@ static void on_authorize(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	rpc_stream_reply(s, &r.base);
 }
 
-static void on_report(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void manager_on_report(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	Pb__ImageReportReply r = PB__IMAGE_REPORT_REPLY__INIT;
 
@@ -83,7 +83,7 @@ static void on_report(struct rpc_stream *s, const ProtobufCMessage *m, void *arg
 	rpc_stream_reply(s, &r.base);
 }
 
-static void send_more(struct rpc_stream *s, void *arg)
+static void send_pieces(struct rpc_stream *s, void *arg)
 {
 	static uint8_t piece[PIECE];
 	Pb__PeerData d = PB__PEER_DATA__INIT;
@@ -100,28 +100,29 @@ static void send_more(struct rpc_stream *s, void *arg)
 	rpc_stream_finish(s, NULL);
 }
 
-static void on_layer(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void fake_peer_on_layer(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	static const struct rpc_stream_ops ops = {.on_writable = send_more};
+	static const struct rpc_stream_ops ops = {.on_writable = send_pieces};
 
 	node.sent = ((const Pb__PeerLayerRequest *)m)->offset / PIECE;
 	rpc_stream_set_ops(s, &ops, arg);
-	send_more(s, arg);
+	send_pieces(s, arg);
 }
 
 static const struct rpc_method manager_methods[] = {
 	{"/swarm.v1.Images/Find", &pb__image_find__descriptor, &pb__image_find_reply__descriptor,
-	 RPC_UNARY, MEMBERS, RPC_ANY_MANAGER, on_find},
+	 RPC_UNARY, MEMBERS, RPC_ANY_MANAGER, manager_on_find},
 	{"/swarm.v1.Images/May", &pb__image_access__descriptor, &pb__image_access_reply__descriptor,
-	 RPC_UNARY, MEMBERS, RPC_ANY_MANAGER, on_authorize},
+	 RPC_UNARY, MEMBERS, RPC_ANY_MANAGER, manager_on_authorize},
 	{"/swarm.v1.Images/Report", &pb__image_report__descriptor,
-	 &pb__image_report_reply__descriptor, RPC_UNARY, MEMBERS, RPC_ANY_MANAGER, on_report},
+	 &pb__image_report_reply__descriptor, RPC_UNARY, MEMBERS, RPC_ANY_MANAGER,
+	 manager_on_report},
 	{0},
 };
 
-static const struct rpc_method other_methods[] = {
+static const struct rpc_method fake_peer_methods[] = {
 	{"/swarm.v1.Peer/Layer", &pb__peer_layer_request__descriptor, &pb__peer_data__descriptor,
-	 RPC_SERVER_STREAM, MEMBERS, RPC_ANY_MANAGER, on_layer},
+	 RPC_SERVER_STREAM, MEMBERS, RPC_ANY_MANAGER, fake_peer_on_layer},
 	{0},
 };
 
@@ -136,93 +137,95 @@ static const struct rpc_method peer_methods[] = {
 /* ---- the thread of a pull ---- */
 
 struct pull {
-	const struct img_peers *from;
+	const struct img_peers *source;
 	atomic_bool cancel, finished;
-	struct img_location found, none;
+	struct img_location found, missing;
 	size_t bytes;
 	bool in_order;
 	int rc;
 };
 
-/* Reads nothing until the queue is full. The sender then continues only if it is told that there is room. */
-static int sink(void *ctx, const void *p, size_t n, struct sw_error *err)
+/* Stalls until the send queue is full, so that the sender has to resume from its on_writable callback. */
+static int stalling_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
-	struct pull *x = ctx;
+	struct pull *pull = ctx;
 
 	(void)err;
 	while (atomic_load(&node.refused) == 0)
 		usleep(1000);
-	for (size_t i = 0; i < n; i++, x->bytes++)
-		x->in_order &= ((const uint8_t *)p)[i] == x->bytes / PIECE;
+	for (size_t i = 0; i < n; i++, pull->bytes++)
+		pull->in_order &= ((const uint8_t *)p)[i] == pull->bytes / PIECE;
 	return 0;
 }
 
-static void *pull(void *arg)
+static void *run_pull(void *arg)
 {
-	struct pull *x = arg;
-	const struct img_peers *f = x->from;
+	struct pull *pull = arg;
+	const struct img_peers *source = pull->source;
 	struct sw_error err;
 
-	x->rc = f->find(f->ctx, "docker.io/library/app:1", &x->cancel, &x->found, &err);
-	if (x->rc == 0)
-		x->rc = f->find(f->ctx, "docker.io/library/app:2", &x->cancel, &x->none, &err);
-	if (x->rc == 0)
-		x->rc = f->layer(f->ctx, x->found.peers[0], "sha256:2", 0, &x->cancel, sink, x,
-				 &err);
-	atomic_store(&x->finished, true);
+	pull->rc = source->find(source->ctx, "docker.io/library/app:1", &pull->cancel, &pull->found,
+				&err);
+	if (pull->rc == 0)
+		pull->rc = source->find(source->ctx, "docker.io/library/app:2", &pull->cancel,
+					&pull->missing, &err);
+	if (pull->rc == 0)
+		pull->rc = source->layer(source->ctx, pull->found.peers[0], "sha256:2", 0,
+					 &pull->cancel, stalling_sink, pull, &err);
+	atomic_store(&pull->finished, true);
 	return NULL;
 }
 
-static void on_reported(void *arg)
+static void report_on_done(void *arg)
 {
 	++*(unsigned *)arg;
 }
 
-static void a_layer_larger_than_the_queue_arrives_complete(void **state)
+static void a_layer_larger_than_the_queue_arrives_intact(void **state)
 {
 	struct world *w = *state;
 	struct rpc_tls *tls = make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS);
 	struct peers_env env = {.loop = &w->loop, .tls = &tls};
-	const struct rpc_table tables[] = {{manager_methods, NULL}, {other_methods, NULL}, {0}};
-	const struct rpc_server_options o = {.tables = tables};
-	struct pull x = {.in_order = true};
+	const struct rpc_table tables[] = {{manager_methods, NULL}, {fake_peer_methods, NULL}, {0}};
+	const struct rpc_server_options server_options = {.tables = tables};
+	struct pull pull = {.in_order = true};
 	char dir[] = "/tmp/test_peers.XXXXXX";
 	struct peers *peers;
 	unsigned reports = 0;
 	struct sw_error err;
-	pthread_t t;
+	pthread_t thread;
 
 	assert_non_null(mkdtemp(dir));
 	assert_int_equal(img_store_open(dir, &env.store, &err), 0);
 
 	use_world(w);
-	w->server = rpc_server_new(&w->loop, &o);
+	w->server = rpc_server_new(&w->loop, &server_options);
 	listen_on(w, w->server, "127.0.0.1:0");
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 	start_channel(w, rpc_tls_ref(tls));
 	peers = peers_new(&env);
-	x.from = peers_source(peers);
-	assert_int_equal(pthread_create(&t, NULL, pull, &x), 0);
-	/* The end of the thread does not wake the loop, so the loop must not block. */
-	for (; !atomic_load(&x.finished); usleep(100))
+	pull.source = peers_source(peers);
+	assert_int_equal(pthread_create(&thread, NULL, run_pull, &pull), 0);
+	/* The thread does not wake the loop when it exits, so the loop must not block. */
+	for (; !atomic_load(&pull.finished); usleep(100))
 		uv_run(&w->loop, UV_RUN_NOWAIT);
-	pthread_join(t, NULL);
-	assert_int_equal(x.rc, 0);
-	assert_true(x.found.local);
-	assert_string_equal(x.found.id, "sha256:1");
-	assert_null(x.none.id);
-	assert_int_equal(x.bytes, (size_t)PIECES * PIECE);
-	assert_true(x.in_order);
-	/* The callback comes only after the report's thread has ended. */
-	peers_report(peers, on_reported, &reports);
+	pthread_join(thread, NULL);
+	assert_int_equal(pull.rc, 0);
+	assert_true(pull.found.local);
+	assert_string_equal(pull.found.id, "sha256:1");
+	assert_null(pull.missing.id);
+	assert_int_equal(pull.bytes, (size_t)PIECES * PIECE);
+	assert_true(pull.in_order);
+	/* The callback runs only after the report's thread has exited. */
+	peers_report(peers, report_on_done, &reports);
 	run_until(w, &reports, 1);
-	img_location_fini(&x.found);
+	img_location_fini(&pull.found);
 	img_store_close(env.store);
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 	rpc_tls_unref(tls);
 }
 
-static void on_image(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
+static void client_on_image(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
 {
 	struct world *w = arg;
 
@@ -239,31 +242,31 @@ static void an_image_is_served_only_to_nodes_that_the_manager_approves(void **st
 	struct rpc_tls *tls = make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS);
 	struct peers_env env = {.loop = &w->loop, .tls = &tls};
 	char dir[] = "/tmp/test_peers.XXXXXX", *names[] = {(char *)"docker.io/library/app:1", NULL};
-	Pb__PeerImageRequest q = PB__PEER_IMAGE_REQUEST__INIT;
+	Pb__PeerImageRequest request = PB__PEER_IMAGE_REQUEST__INIT;
 	struct sw_error err;
 
 	assert_non_null(mkdtemp(dir));
 	assert_int_equal(img_store_open(dir, &env.store, &err), 0);
 	assert_int_equal(img_store_add_image(env.store, config, strlen(config), NULL, 0, names,
-					     &q.image_id, &err),
+					     &request.image_id, &err),
 			 0);
 	const struct rpc_table tables[] = {
 		{manager_methods, NULL}, {peer_methods, peers_new(&env)}, {0}};
-	const struct rpc_server_options o = {.tables = tables};
+	const struct rpc_server_options server_options = {.tables = tables};
 	use_world(w);
-	w->server = rpc_server_new(&w->loop, &o);
+	w->server = rpc_server_new(&w->loop, &server_options);
 	listen_on(w, w->server, "127.0.0.1:0");
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 	start_channel(w, rpc_tls_ref(tls));
-	rpc_unary(w->channel, &peer_methods[0], &q.base, LIMIT_MS, on_image, w);
+	rpc_unary(w->channel, &peer_methods[0], &request.base, LIMIT_MS, client_on_image, w);
 	run_until(w, &w->ends, 1);
 	assert_int_equal(w->end.code, SW_ENOTFOUND);
 	node.authorized = true;
-	rpc_unary(w->channel, &peer_methods[0], &q.base, LIMIT_MS, on_image, w);
+	rpc_unary(w->channel, &peer_methods[0], &request.base, LIMIT_MS, client_on_image, w);
 	run_until(w, &w->ends, 2);
 	assert_int_equal(w->end.code, 0);
 	assert_int_equal(w->bytes, strlen(config));
-	free(q.image_id);
+	free(request.image_id);
 	img_store_close(env.store);
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 	rpc_tls_unref(tls);
@@ -278,7 +281,7 @@ static int file_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 }
 
 /* Imports an image that contains the file "a". */
-static void import(const char *top, struct img_store *s)
+static void import_image(const char *top, struct img_store *s)
 {
 	sw_autofree char *dir = sw_asprintf("%s/files", top), *path = sw_asprintf("%s/a", dir);
 	sw_autoclose int fd = memfd_create("tar", MFD_CLOEXEC);
@@ -292,7 +295,7 @@ static void import(const char *top, struct img_store *s)
 	assert_int_equal(img_import(s, fd, "app:1", &node.id, &err), 0);
 }
 
-static void on_pulled(struct img_pull *p, const char *id, const struct sw_error *err, void *ctx)
+static void pull_on_done(struct img_pull *p, const char *id, const struct sw_error *err, void *ctx)
 {
 	struct world *w = ctx;
 
@@ -303,7 +306,7 @@ static void on_pulled(struct img_pull *p, const char *id, const struct sw_error 
 	w->ends++;
 }
 
-static void on_puller_closed(void *arg)
+static void puller_on_closed(void *arg)
 {
 	((struct world *)arg)->ends++;
 }
@@ -319,7 +322,7 @@ static void rename_table(const char *store, const char *from, const char *to)
 	sqlite3_close(db);
 }
 
-static void an_image_can_come_from_another_node(void **state)
+static void an_image_can_be_pulled_from_another_node(void **state)
 {
 	struct world *w = *state;
 	struct rpc_tls *tls = make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS);
@@ -340,19 +343,19 @@ static void an_image_can_come_from_another_node(void **state)
 	second = sw_asprintf("%s/2", top);
 	assert_int_equal(img_store_open(first, &source_env.store, &err), 0);
 	assert_int_equal(img_store_open(second, &target_env.store, &err), 0);
-	import(top, source_env.store);
+	import_image(top, source_env.store);
 	peers = peers_new(&source_env);
 	const struct rpc_table tables[] = {{manager_methods, NULL}, {peer_methods, peers}, {0}};
-	const struct rpc_server_options o = {.tables = tables};
+	const struct rpc_server_options server_options = {.tables = tables};
 	use_world(w);
 	node.authorized = true;
 	node.reported.max = 1 << 16;
-	w->server = rpc_server_new(&w->loop, &o);
+	w->server = rpc_server_new(&w->loop, &server_options);
 	listen_on(w, w->server, "127.0.0.1:0");
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 	start_channel(w, rpc_tls_ref(tls));
 
-	peers_report(peers, on_reported, &reports);
+	peers_report(peers, report_on_done, &reports);
 	run_until(w, &reports, 1);
 	report = sw_asprintf("full: true images { image_id: \"%s\" "
 			     "names: \"docker.io/library/app:1\" size: ",
@@ -361,13 +364,13 @@ static void an_image_can_come_from_another_node(void **state)
 
 	options.peers = peers_source(peers_new(&target_env));
 	puller = img_puller_new(&w->loop, target_env.store, &options);
-	assert_int_equal(img_pull(puller, "app:1", NULL, on_pulled, w, &err), 0);
+	assert_int_equal(img_pull(puller, "app:1", NULL, pull_on_done, w, &err), 0);
 	run_until(w, &w->ends, 1);
 	assert_int_equal(img_store_get(target_env.store, "app:1", &image, &err), 0);
 	path = sw_asprintf("%s/a", image->layers[0]);
 	assert_int_equal(sw_read_file(path, 10, &text, NULL, &err), 0);
 	assert_string_equal(text, "one");
-	img_puller_close(puller, on_puller_closed, w);
+	img_puller_close(puller, puller_on_closed, w);
 	run_until(w, &w->ends, 2);
 
 	/* A store that can't be read is not reported as empty. */
@@ -375,14 +378,14 @@ static void an_image_can_come_from_another_node(void **state)
 	assert_int_equal(img_store_tag(source_env.store, node.id, "app:1", &err), 0);
 	rename_table(first, "images", "hidden");
 	reports = 0;
-	peers_report(peers, on_reported, &reports);
+	peers_report(peers, report_on_done, &reports);
 	run_until(w, &reports, 1);
 	assert_string_equal(sw_buf_str(&node.reported), "");
 	rename_table(first, "hidden", "images");
 
 	assert_int_equal(img_store_remove(source_env.store, "app:1", &err), 0);
 	reports = 0;
-	peers_report(peers, on_reported, &reports);
+	peers_report(peers, report_on_done, &reports);
 	run_until(w, &reports, 1);
 	free(take_ptr(&report));
 	report = sw_asprintf("images { image_id: \"%s\" gone: true }\n", node.id);
@@ -400,10 +403,10 @@ static void an_image_can_come_from_another_node(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup(a_layer_larger_than_the_queue_arrives_complete, setup),
+		cmocka_unit_test_setup(a_layer_larger_than_the_queue_arrives_intact, setup),
 		cmocka_unit_test_setup(an_image_is_served_only_to_nodes_that_the_manager_approves,
 				       setup),
-		cmocka_unit_test_setup(an_image_can_come_from_another_node, setup),
+		cmocka_unit_test_setup(an_image_can_be_pulled_from_another_node, setup),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -39,122 +39,123 @@ struct ca {
 
 static int setup(void **state)
 {
-	struct ca *c = sw_new(struct ca);
-	struct sw_error e;
+	struct ca *ca = sw_new(struct ca);
+	struct sw_error err;
 
-	assert_int_equal(pki_new_root("cluster1", &c->cert, &c->key, &e), 0);
-	assert_int_equal(pki_new_root("cluster1", &c->other_cert, &c->other_key, &e), 0);
-	*state = c;
+	assert_int_equal(pki_new_root("cluster1", &ca->cert, &ca->key, &err), 0);
+	assert_int_equal(pki_new_root("cluster1", &ca->other_cert, &ca->other_key, &err), 0);
+	*state = ca;
 	return 0;
 }
 
 static int teardown(void **state)
 {
-	struct ca *c = *state;
+	struct ca *ca = *state;
 
-	free(c->cert);
-	pki_free_key(c->key);
-	free(c->other_cert);
-	pki_free_key(c->other_key);
-	free(c);
+	free(ca->cert);
+	pki_free_key(ca->key);
+	free(ca->other_cert);
+	pki_free_key(ca->other_key);
+	free(ca);
 	return 0;
 }
 
 static void a_signed_certificate_has_its_subject(void **state)
 {
-	struct ca *c = *state;
+	struct ca *ca = *state;
 	sw_autofree char *csr = NULL;
 	sw_autofree char *cert = NULL;
-	struct pki_subject s;
-	struct sw_error e;
+	struct pki_subject subject;
+	struct sw_error err;
 	char *key, *key2;
 	sw_autofree char *csr2 = NULL;
 
-	assert_int_equal(pki_new_request(&key, &csr, &e), 0);
-	assert_int_equal(pki_sign(c->cert, c->key, csr, "0000000000abc", PKI_OU_WORKER, "cluster1",
-				  HOUR_MS, &cert, &e),
+	assert_int_equal(pki_new_request(&key, &csr, &err), 0);
+	assert_int_equal(pki_sign(ca->cert, ca->key, csr, "0000000000abc", PKI_OU_WORKER,
+				  "cluster1", HOUR_MS, &cert, &err),
 			 0);
-	assert_int_equal(pki_subject_of(cert, &s, &e), 0);
-	assert_string_equal(s.cn, "0000000000abc");
-	assert_string_equal(s.ou, PKI_OU_WORKER);
-	assert_string_equal(s.o, "cluster1");
-	assert_int_equal(strlen(s.serial), 32);
-	assert_int_equal(s.not_after_ms - s.not_before_ms, 2 * HOUR_MS);
-	assert_int_equal(pki_check(cert, key, c->cert, &e), 0);
-	assert_int_equal(pki_check(cert, NULL, c->cert, &e), 0);
+	assert_int_equal(pki_subject_of(cert, &subject, &err), 0);
+	assert_string_equal(subject.cn, "0000000000abc");
+	assert_string_equal(subject.ou, PKI_OU_WORKER);
+	assert_string_equal(subject.o, "cluster1");
+	assert_int_equal(strlen(subject.serial), 32);
+	assert_int_equal(subject.not_after_ms - subject.not_before_ms, 2 * HOUR_MS);
+	assert_int_equal(pki_check(cert, key, ca->cert, &err), 0);
+	assert_int_equal(pki_check(cert, NULL, ca->cert, &err), 0);
 
-	assert_int_equal(pki_check(cert, key, c->other_cert, &e), SW_EAUTH);
-	assert_int_equal(pki_new_request(&key2, &csr2, &e), 0);
-	assert_int_equal(pki_check(cert, key2, c->cert, &e), SW_EAUTH);
+	assert_int_equal(pki_check(cert, key, ca->other_cert, &err), SW_EAUTH);
+	assert_int_equal(pki_new_request(&key2, &csr2, &err), 0);
+	assert_int_equal(pki_check(cert, key2, ca->cert, &err), SW_EAUTH);
 	pki_free_key(key);
 	pki_free_key(key2);
 }
 
-/* Otherwise a certificate would be used after others stopped accepting it, and never be renewed. */
+/* Otherwise a node would keep using, and never renew, a certificate that its peers no longer accept. */
 static void no_certificate_outlives_its_root(void **state)
 {
-	struct ca *c = *state;
+	struct ca *ca = *state;
 	sw_autofree char *csr = NULL;
 	sw_autofree char *cert = NULL;
-	struct pki_subject root, s;
-	struct sw_error e;
+	struct pki_subject root, subject;
+	struct sw_error err;
 	char *key;
 
-	assert_int_equal(pki_new_request(&key, &csr, &e), 0);
-	assert_int_equal(pki_sign(c->cert, c->key, csr, "0000000000abc", PKI_OU_WORKER, "cluster1",
-				  50 * 365 * 24 * HOUR_MS, &cert, &e),
+	assert_int_equal(pki_new_request(&key, &csr, &err), 0);
+	assert_int_equal(pki_sign(ca->cert, ca->key, csr, "0000000000abc", PKI_OU_WORKER,
+				  "cluster1", 50 * 365 * 24 * HOUR_MS, &cert, &err),
 			 0);
-	assert_int_equal(pki_subject_of(c->cert, &root, &e), 0);
-	assert_int_equal(pki_subject_of(cert, &s, &e), 0);
-	assert_int_equal(s.not_after_ms, root.not_after_ms);
+	assert_int_equal(pki_subject_of(ca->cert, &root, &err), 0);
+	assert_int_equal(pki_subject_of(cert, &subject, &err), 0);
+	assert_int_equal(subject.not_after_ms, root.not_after_ms);
 	pki_free_key(key);
 }
 
 static void an_expired_certificate_is_not_valid(void **state)
 {
-	struct ca *c = *state;
+	struct ca *ca = *state;
 	sw_autofree char *csr = NULL;
 	sw_autofree char *cert = NULL;
-	struct sw_error e;
+	struct sw_error err;
 	char *key;
 
-	assert_int_equal(pki_new_request(&key, &csr, &e), 0);
-	assert_int_equal(
-		pki_sign(c->cert, c->key, csr, "x", PKI_OU_WORKER, "cluster1", -60000, &cert, &e),
-		0);
-	assert_int_equal(pki_check(cert, key, c->cert, &e), SW_EAUTH);
-	assert_non_null(strstr(e.msg, "expired"));
+	assert_int_equal(pki_new_request(&key, &csr, &err), 0);
+	assert_int_equal(pki_sign(ca->cert, ca->key, csr, "x", PKI_OU_WORKER, "cluster1", -60000,
+				  &cert, &err),
+			 0);
+	assert_int_equal(pki_check(cert, key, ca->cert, &err), SW_EAUTH);
+	assert_non_null(strstr(err.msg, "expired"));
 	pki_free_key(key);
 }
 
 /* A manager extends its own certificate after months without power. */
 static void extending_a_certificate_changes_only_its_validity_period(void **state)
 {
-	struct ca *c = *state;
+	struct ca *ca = *state;
 	sw_autofree char *csr = NULL;
 	sw_autofree char *cert = NULL;
-	sw_autofree char *longer = NULL;
+	sw_autofree char *extended = NULL;
 	struct pki_subject before, after;
-	struct sw_error e;
+	struct sw_error err;
 	char *key;
 
-	assert_int_equal(pki_new_request(&key, &csr, &e), 0);
+	assert_int_equal(pki_new_request(&key, &csr, &err), 0);
 	ahead_s = -100 * 24 * 3600;
-	assert_int_equal(pki_sign(c->cert, c->key, csr, "0000000000abc", PKI_OU_MANAGER, "cluster1",
-				  90 * 24 * HOUR_MS, &cert, &e),
+	assert_int_equal(pki_sign(ca->cert, ca->key, csr, "0000000000abc", PKI_OU_MANAGER,
+				  "cluster1", 90 * 24 * HOUR_MS, &cert, &err),
 			 0);
 	ahead_s = 0;
-	assert_int_equal(pki_check(cert, key, c->cert, &e), SW_EAUTH);
-	assert_int_equal(pki_check_signed(cert, key, c->cert, &e), 0);
-	assert_int_equal(pki_check_signed(cert, key, c->other_cert, &e), SW_EAUTH);
-	assert_int_equal(pki_extend(c->cert, c->other_key, cert, HOUR_MS, &longer, &e), SW_EINVAL);
-	assert_int_equal(pki_extend(c->cert, c->key, cert, HOUR_MS, &longer, &e), 0);
-	assert_int_equal(pki_check(longer, key, c->cert, &e), 0);
-	assert_int_equal(pki_subject_of(cert, &before, &e), 0);
-	assert_int_equal(pki_subject_of(longer, &after, &e), 0);
+	assert_int_equal(pki_check(cert, key, ca->cert, &err), SW_EAUTH);
+	assert_int_equal(pki_check_signed(cert, key, ca->cert, &err), 0);
+	assert_int_equal(pki_check_signed(cert, key, ca->other_cert, &err), SW_EAUTH);
+	assert_int_equal(pki_extend(ca->cert, ca->other_key, cert, HOUR_MS, &extended, &err),
+			 SW_EINVAL);
+	assert_int_equal(pki_extend(ca->cert, ca->key, cert, HOUR_MS, &extended, &err), 0);
+	assert_int_equal(pki_check(extended, key, ca->cert, &err), 0);
+	assert_int_equal(pki_subject_of(cert, &before, &err), 0);
+	assert_int_equal(pki_subject_of(extended, &after, &err), 0);
 	assert_string_equal(after.cn, before.cn);
 	assert_string_equal(after.ou, before.ou);
-	/* The time of issue tells an extended certificate from a newer one. */
+	/* The time of issue distinguishes an extended certificate from a newer one. */
 	assert_int_equal(after.issued_ms, before.issued_ms);
 	assert_string_not_equal(after.serial, before.serial);
 	pki_free_key(key);
@@ -162,22 +163,22 @@ static void extending_a_certificate_changes_only_its_validity_period(void **stat
 
 static void a_request_proves_possession_of_the_key(void **state)
 {
-	struct ca *c = *state;
+	struct ca *ca = *state;
 	sw_autofree char *csr = NULL;
-	sw_autofree char *again = NULL;
-	sw_autofree char *other = NULL;
+	sw_autofree char *same_key_csr = NULL;
+	sw_autofree char *other_csr = NULL;
 	sw_autofree char *cert = NULL;
-	struct sw_error e;
+	struct sw_error err;
 	char *key, *other_key;
 
-	assert_int_equal(pki_new_request(&key, &csr, &e), 0);
-	assert_int_equal(pki_new_request(&other_key, &other, &e), 0);
-	assert_int_equal(
-		pki_sign(c->cert, c->key, csr, "x", PKI_OU_WORKER, "cluster1", HOUR_MS, &cert, &e),
-		0);
-	assert_int_equal(pki_request(key, &again, &e), 0);
-	assert_int_equal(pki_check_request(again, cert, &e), 0);
-	assert_int_equal(pki_check_request(other, cert, &e), SW_EAUTH);
+	assert_int_equal(pki_new_request(&key, &csr, &err), 0);
+	assert_int_equal(pki_new_request(&other_key, &other_csr, &err), 0);
+	assert_int_equal(pki_sign(ca->cert, ca->key, csr, "x", PKI_OU_WORKER, "cluster1", HOUR_MS,
+				  &cert, &err),
+			 0);
+	assert_int_equal(pki_request(key, &same_key_csr, &err), 0);
+	assert_int_equal(pki_check_request(same_key_csr, cert, &err), 0);
+	assert_int_equal(pki_check_request(other_csr, cert, &err), SW_EAUTH);
 	pki_free_key(key);
 	pki_free_key(other_key);
 }
@@ -188,94 +189,95 @@ static void clocks_may_differ_by_an_hour(void **state)
 {
 	static const struct {
 		int ahead_min;
-		bool good;
+		bool valid;
 	} rows[] = {{0, true}, {50, true}, {70, false}, {-30, true}, {-130, false}};
-	struct ca *c = *state;
+	struct ca *ca = *state;
 
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *csr = NULL;
 		sw_autofree char *cert = NULL;
-		struct sw_error e;
+		struct sw_error err;
 		char *key;
 		int rc;
 
-		assert_int_equal(pki_new_request(&key, &csr, &e), 0);
+		assert_int_equal(pki_new_request(&key, &csr, &err), 0);
 		ahead_s = rows[i].ahead_min * 60;
-		rc = pki_sign(c->cert, c->key, csr, "x", PKI_OU_WORKER, "cluster1", 2 * HOUR_MS,
-			      &cert, &e);
+		rc = pki_sign(ca->cert, ca->key, csr, "x", PKI_OU_WORKER, "cluster1", 2 * HOUR_MS,
+			      &cert, &err);
 		ahead_s = 0;
 		assert_int_equal(rc, 0);
-		assert_int_equal(pki_check(cert, key, c->cert, &e), rows[i].good ? 0 : SW_EAUTH);
+		assert_int_equal(pki_check(cert, key, ca->cert, &err),
+				 rows[i].valid ? 0 : SW_EAUTH);
 		pki_free_key(key);
 	}
 }
 
 static void invalid_requests_are_not_signed(void **state)
 {
-	struct ca *c = *state;
+	struct ca *ca = *state;
 	sw_autofree char *csr = NULL;
 	char *key, *cert = NULL, *line;
-	struct sw_error e;
+	struct sw_error err;
 
 	assert_int_equal(
-		pki_sign(c->cert, c->key, "hello", "x", PKI_OU_WORKER, "o", HOUR_MS, &cert, &e),
+		pki_sign(ca->cert, ca->key, "hello", "x", PKI_OU_WORKER, "o", HOUR_MS, &cert, &err),
 		SW_EINVAL);
-	assert_int_equal(
-		pki_sign(c->cert, c->key, c->cert, "x", PKI_OU_WORKER, "o", HOUR_MS, &cert, &e),
-		SW_EINVAL);
-	assert_int_equal(pki_new_request(&key, &csr, &e), 0);
+	assert_int_equal(pki_sign(ca->cert, ca->key, ca->cert, "x", PKI_OU_WORKER, "o", HOUR_MS,
+				  &cert, &err),
+			 SW_EINVAL);
+	assert_int_equal(pki_new_request(&key, &csr, &err), 0);
 	/* The key belongs to another CA. */
-	assert_int_equal(
-		pki_sign(c->cert, c->other_key, csr, "x", PKI_OU_WORKER, "o", HOUR_MS, &cert, &e),
-		SW_EINVAL);
+	assert_int_equal(pki_sign(ca->cert, ca->other_key, csr, "x", PKI_OU_WORKER, "o", HOUR_MS,
+				  &cert, &err),
+			 SW_EINVAL);
 	/* Changes a character in the middle of the key or the signature. */
 	line = strchr(csr, '\n') + 130;
 	*line = *line == 'A' ? 'B' : 'A';
 	assert_int_not_equal(
-		pki_sign(c->cert, c->key, csr, "x", PKI_OU_WORKER, "o", HOUR_MS, &cert, &e), 0);
+		pki_sign(ca->cert, ca->key, csr, "x", PKI_OU_WORKER, "o", HOUR_MS, &cert, &err), 0);
 	assert_null(cert);
 	pki_free_key(key);
 }
 
-static void a_token_names_its_root(void **state)
+static void a_token_identifies_its_root(void **state)
 {
-	struct ca *c = *state;
+	struct ca *ca = *state;
 	sw_autofree char *secret = pki_token_secret();
 	sw_autofree char *secret2 = pki_token_secret();
 	sw_autofree char *token = NULL;
-	char digest[51], actual[51], got[26];
-	struct sw_error e;
+	char digest[51], actual[51], parsed_secret[26];
+	struct sw_error err;
 
 	assert_int_equal(strlen(secret), 25);
 	assert_string_not_equal(secret, secret2);
-	token = pki_token(c->cert, secret, &e);
+	token = pki_token(ca->cert, secret, &err);
 	assert_non_null(token);
 	assert_int_equal(strlen(token), 9 + 50 + 1 + 25);
-	assert_int_equal(pki_token_parse(token, digest, got, &e), 0);
-	assert_int_equal(pki_root_digest(c->cert, actual, &e), 0);
+	assert_int_equal(pki_token_parse(token, digest, parsed_secret, &err), 0);
+	assert_int_equal(pki_root_digest(ca->cert, actual, &err), 0);
 	assert_string_equal(digest, actual);
-	assert_string_equal(got, secret);
-	assert_int_equal(pki_root_digest(c->other_cert, actual, &e), 0);
+	assert_string_equal(parsed_secret, secret);
+	assert_int_equal(pki_root_digest(ca->other_cert, actual, &err), 0);
 	assert_string_not_equal(digest, actual);
 }
 
-/* An impostor sends the true root certificate, followed by its own. */
+/* An impostor sends the genuine root certificate, followed by its own. */
 static void a_token_accepts_exactly_one_root(void **state)
 {
-	struct ca *c = *state;
-	sw_autofree char *two = sw_asprintf("%s%s", c->cert, c->other_cert);
-	sw_autofree char *reversed = sw_asprintf("%s%s", c->other_cert, c->cert);
+	struct ca *ca = *state;
+	sw_autofree char *both = sw_asprintf("%s%s", ca->cert, ca->other_cert);
+	sw_autofree char *reversed = sw_asprintf("%s%s", ca->other_cert, ca->cert);
 	sw_autofree char *cert = NULL;
 	char digest[51];
-	struct sw_error e;
+	struct sw_error err;
 
-	assert_int_equal(pki_root_digest(c->cert, digest, &e), 0);
-	assert_int_equal(pki_root_of_digest(two, digest, &cert, &e), SW_EAUTH);
-	assert_int_equal(pki_root_of_digest(reversed, digest, &cert, &e), SW_EAUTH);
-	assert_int_equal(pki_root_of_digest(c->other_cert, digest, &cert, &e), SW_EAUTH);
+	assert_int_equal(pki_root_digest(ca->cert, digest, &err), 0);
+	assert_int_equal(pki_root_of_digest(both, digest, &cert, &err), SW_EAUTH);
+	assert_int_equal(pki_root_of_digest(reversed, digest, &cert, &err), SW_EAUTH);
+	assert_int_equal(pki_root_of_digest(ca->other_cert, digest, &cert, &err), SW_EAUTH);
 	assert_null(cert);
-	assert_int_equal(pki_root_of_digest(c->cert, digest, &cert, &e), 0);
-	assert_string_equal(cert, c->cert);
+	assert_int_equal(pki_root_of_digest(ca->cert, digest, &cert, &err), 0);
+	assert_string_equal(cert, ca->cert);
 }
 
 static void a_mistyped_token_is_explained(void **state)
@@ -296,12 +298,12 @@ static void a_mistyped_token_is_explained(void **state)
 		 "is 49 digits"},
 	};
 	char digest[51], secret[26];
-	struct sw_error e;
+	struct sw_error err;
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		assert_int_equal(pki_token_parse(cases[i].token, digest, secret, &e), SW_EINVAL);
-		assert_non_null(strstr(e.msg, cases[i].message));
+		assert_int_equal(pki_token_parse(cases[i].token, digest, secret, &err), SW_EINVAL);
+		assert_non_null(strstr(err.msg, cases[i].message));
 	}
 }
 
@@ -311,37 +313,37 @@ static void a_mistyped_token_is_explained(void **state)
  */
 static void a_bridge_leads_from_the_former_root_to_the_next(void **state)
 {
-	struct ca *c = *state;
+	struct ca *ca = *state;
 	sw_autofree char *bridge = NULL;
 	sw_autofree char *csr = NULL;
 	sw_autofree char *cert = NULL;
 	sw_autofree char *old = NULL;
-	struct sw_error e;
+	struct sw_error err;
 	char *key;
 
-	assert_int_equal(pki_cross_sign(c->other_cert, c->cert, c->key, &bridge, &e), 0);
-	assert_int_equal(pki_new_request(&key, &csr, &e), 0);
-	assert_int_equal(pki_sign(c->other_cert, c->other_key, csr, "0000000000abc", PKI_OU_WORKER,
-				  "cluster1", HOUR_MS, &cert, &e),
+	assert_int_equal(pki_cross_sign(ca->other_cert, ca->cert, ca->key, &bridge, &err), 0);
+	assert_int_equal(pki_new_request(&key, &csr, &err), 0);
+	assert_int_equal(pki_sign(ca->other_cert, ca->other_key, csr, "0000000000abc",
+				  PKI_OU_WORKER, "cluster1", HOUR_MS, &cert, &err),
 			 0);
-	assert_int_equal(pki_sign(c->cert, c->key, csr, "0000000000abc", PKI_OU_WORKER, "cluster1",
-				  HOUR_MS, &old, &e),
+	assert_int_equal(pki_sign(ca->cert, ca->key, csr, "0000000000abc", PKI_OU_WORKER,
+				  "cluster1", HOUR_MS, &old, &err),
 			 0);
 	sw_autofree char *chain = sw_asprintf("%s%s", cert, bridge);
 	sw_autofree char *old_chain = sw_asprintf("%s%s", old, bridge);
-	sw_autofree char *both = sw_asprintf("%s%s", c->other_cert, c->cert);
+	sw_autofree char *both = sw_asprintf("%s%s", ca->other_cert, ca->cert);
 
-	assert_int_equal(pki_check(cert, key, c->cert, &e), SW_EAUTH);
-	assert_int_equal(pki_check(chain, key, c->cert, &e), 0);
-	assert_int_equal(pki_check(chain, key, c->other_cert, &e), 0);
-	assert_int_equal(pki_check(old_chain, key, c->other_cert, &e), SW_EAUTH);
-	assert_int_equal(pki_check(old, key, both, &e), 0);
+	assert_int_equal(pki_check(cert, key, ca->cert, &err), SW_EAUTH);
+	assert_int_equal(pki_check(chain, key, ca->cert, &err), 0);
+	assert_int_equal(pki_check(chain, key, ca->other_cert, &err), 0);
+	assert_int_equal(pki_check(old_chain, key, ca->other_cert, &err), SW_EAUTH);
+	assert_int_equal(pki_check(old, key, both, &err), 0);
 	assert_true(pki_is_signed_by(chain, both));
 	assert_false(pki_is_signed_by(old, both));
 	pki_free_key(key);
 }
 
-static void secrets_are_compared(void **state)
+static void only_identical_secrets_compare_equal(void **state)
 {
 	(void)state;
 	assert_true(pki_secret_equal("abc", "abc"));
@@ -358,7 +360,7 @@ static void the_time_of_issue_is_not_backdated(void **state)
 {
 	sw_autofree char *root = NULL, *root_key = NULL, *key = NULL, *csr = NULL, *cert = NULL;
 	int64_t before = sw_wall_ms();
-	struct pki_subject s;
+	struct pki_subject subject;
 
 	(void)state;
 	assert_int_equal(pki_new_root("cluster", &root, &root_key, NULL), 0);
@@ -366,8 +368,8 @@ static void the_time_of_issue_is_not_backdated(void **state)
 	assert_int_equal(pki_sign(root, root_key, csr, "node", PKI_OU_WORKER, "cluster", 3600000,
 				  &cert, NULL),
 			 0);
-	assert_int_equal(pki_subject_of(cert, &s, NULL), 0);
-	assert_in_range(s.issued_ms, before - 2000, sw_wall_ms());
+	assert_int_equal(pki_subject_of(cert, &subject, NULL), 0);
+	assert_in_range(subject.issued_ms, before - 2000, sw_wall_ms());
 }
 
 /* Asks a new CA to sign a request for a key on this curve. */
@@ -378,7 +380,7 @@ static int sign_request(const char *curve, bool forged)
 	X509_REQ *request = X509_REQ_new();
 	BIO *pem = BIO_new(BIO_s_mem());
 	char text[2000] = "";
-	struct sw_error e;
+	struct sw_error err;
 
 	X509_REQ_set_pubkey(request, key);
 	assert_true(X509_REQ_sign(request, forged ? other : key, EVP_sha256()) > 0);
@@ -388,8 +390,8 @@ static int sign_request(const char *curve, bool forged)
 	X509_REQ_free(request);
 	EVP_PKEY_free(key);
 	EVP_PKEY_free(other);
-	assert_int_equal(pki_new_root("c", &root, &root_key, &e), 0);
-	return pki_sign(root, root_key, text, "n", PKI_OU_WORKER, "c", 1000, &cert, &e);
+	assert_int_equal(pki_new_root("c", &root, &root_key, &err), 0);
+	return pki_sign(root, root_key, text, "n", PKI_OU_WORKER, "c", 1000, &cert, &err);
 }
 
 static void a_request_must_be_signed_with_its_own_strong_key(void **state)
@@ -405,30 +407,30 @@ static void a_node_cannot_sign_and_extending_never_shortens_validity(void **stat
 	sw_autofree char *root = NULL, *root_key = NULL, *key = NULL, *csr = NULL, *node = NULL,
 			 *forged = NULL, *chain = NULL, *extended = NULL;
 	struct pki_subject before, after;
-	struct sw_error e;
+	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(pki_new_root("c", &root, &root_key, &e), 0);
-	assert_int_equal(pki_new_request(&key, &csr, &e), 0);
-	assert_int_equal(pki_sign(root, root_key, csr, "n", PKI_OU_WORKER, "c", 9000000, &node, &e),
-			 0);
-	assert_int_equal(pki_sign(node, key, csr, "m", PKI_OU_MANAGER, "c", 9000000, &forged, &e),
+	assert_int_equal(pki_new_root("c", &root, &root_key, &err), 0);
+	assert_int_equal(pki_new_request(&key, &csr, &err), 0);
+	assert_int_equal(
+		pki_sign(root, root_key, csr, "n", PKI_OU_WORKER, "c", 9000000, &node, &err), 0);
+	assert_int_equal(pki_sign(node, key, csr, "m", PKI_OU_MANAGER, "c", 9000000, &forged, &err),
 			 0);
 	chain = sw_asprintf("%s%s", forged, node);
-	assert_int_equal(pki_check_signed(chain, NULL, root, &e), SW_EAUTH);
-	assert_int_equal(pki_extend(root, root_key, node, 1000, &extended, &e), 0);
-	assert_int_equal(pki_subject_of(node, &before, &e) ?: pki_subject_of(extended, &after, &e),
-			 0);
+	assert_int_equal(pki_check_signed(chain, NULL, root, &err), SW_EAUTH);
+	assert_int_equal(pki_extend(root, root_key, node, 1000, &extended, &err), 0);
+	assert_int_equal(
+		pki_subject_of(node, &before, &err) ?: pki_subject_of(extended, &after, &err), 0);
 	assert_int_equal(after.not_after_ms, before.not_after_ms);
 }
 
-static X509 *decode(const char *pem)
+static X509 *decode_certificate(const char *pem)
 {
 	BIO *b = BIO_new_mem_buf(pem, -1);
-	X509 *x = PEM_read_bio_X509(b, NULL, NULL, NULL);
+	X509 *x509 = PEM_read_bio_X509(b, NULL, NULL, NULL);
 
 	BIO_free(b);
-	return x;
+	return x509;
 }
 
 static void an_ambiguous_role_is_refused(void **state)
@@ -439,38 +441,38 @@ static void an_ambiguous_role_is_refused(void **state)
 		bool replaces;
 		int code;
 	} cases[] = {{"a", 1, true, 0}, {"a", 1, false, SW_EINVAL}, {"a\0b", 3, true, SW_EINVAL}};
-	struct ca *c = *state;
+	struct ca *ca = *state;
 
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		X509 *x = decode(c->cert);
-		X509_NAME *name = X509_get_subject_name(x);
-		struct pki_subject s;
+		X509 *x509 = decode_certificate(ca->cert);
+		X509_NAME *name = X509_get_subject_name(x509);
+		struct pki_subject subject;
 
 		if (cases[i].replaces)
 			X509_NAME_ENTRY_free(X509_NAME_delete_entry(name, 1));
 		X509_NAME_add_entry_by_txt(name, "OU", MBSTRING_UTF8,
 					   (const uint8_t *)cases[i].role, cases[i].length, -1, 0);
-		assert_int_equal(pki_subject_of_x509(x, &s, NULL), cases[i].code);
-		X509_free(x);
+		assert_int_equal(pki_subject_of_x509(x509, &subject, NULL), cases[i].code);
+		X509_free(x509);
 	}
 }
 
 static void a_leaf_has_limited_uses_and_its_own_key_digest(void **state)
 {
-	struct ca *c = *state;
+	struct ca *ca = *state;
 	sw_autofree char *key = NULL, *csr = NULL, *cert = NULL, *extended = NULL;
 	struct pki_subject root, leaf, later;
-	X509 *x;
+	X509 *x509;
 
 	assert_int_equal(pki_new_request(&key, &csr, NULL), 0);
-	assert_int_equal(pki_sign(c->cert, c->key, csr, "n", "u", "c", HOUR_MS, &cert, NULL), 0);
-	x = decode(cert);
-	assert_false(X509_get_extension_flags(x) & EXFLAG_CA);
-	assert_int_equal(X509_get_key_usage(x), KU_DIGITAL_SIGNATURE);
-	assert_int_equal(X509_get_extended_key_usage(x), XKU_SSL_SERVER | XKU_SSL_CLIENT);
-	X509_free(x);
-	assert_int_equal(pki_extend(c->cert, c->key, cert, 3 * HOUR_MS, &extended, NULL), 0);
-	assert_int_equal(pki_subject_of(c->cert, &root, NULL), 0);
+	assert_int_equal(pki_sign(ca->cert, ca->key, csr, "n", "u", "c", HOUR_MS, &cert, NULL), 0);
+	x509 = decode_certificate(cert);
+	assert_false(X509_get_extension_flags(x509) & EXFLAG_CA);
+	assert_int_equal(X509_get_key_usage(x509), KU_DIGITAL_SIGNATURE);
+	assert_int_equal(X509_get_extended_key_usage(x509), XKU_SSL_SERVER | XKU_SSL_CLIENT);
+	X509_free(x509);
+	assert_int_equal(pki_extend(ca->cert, ca->key, cert, 3 * HOUR_MS, &extended, NULL), 0);
+	assert_int_equal(pki_subject_of(ca->cert, &root, NULL), 0);
 	assert_int_equal(pki_subject_of(cert, &leaf, NULL), 0);
 	assert_int_equal(pki_subject_of(extended, &later, NULL), 0);
 	assert_memory_not_equal(leaf.key, root.key, sizeof leaf.key);
@@ -481,31 +483,31 @@ static void a_leaf_has_limited_uses_and_its_own_key_digest(void **state)
 
 static void a_bridge_lasts_as_long_as_the_former_root(void **state)
 {
-	struct ca *c = *state;
+	struct ca *ca = *state;
 	sw_autofree char *bridge = NULL;
-	struct pki_subject root, s;
+	struct pki_subject root, subject;
 
-	assert_int_equal(pki_cross_sign(c->other_cert, c->cert, c->key, &bridge, NULL), 0);
-	assert_int_equal(pki_subject_of(c->cert, &root, NULL), 0);
-	assert_int_equal(pki_subject_of(bridge, &s, NULL), 0);
-	assert_int_equal(s.not_after_ms, root.not_after_ms);
+	assert_int_equal(pki_cross_sign(ca->other_cert, ca->cert, ca->key, &bridge, NULL), 0);
+	assert_int_equal(pki_subject_of(ca->cert, &root, NULL), 0);
+	assert_int_equal(pki_subject_of(bridge, &subject, NULL), 0);
+	assert_int_equal(subject.not_after_ms, root.not_after_ms);
 }
 
 static void damaged_pem_never_passes_a_check(void **state)
 {
-	struct ca *c = *state;
-	sw_autofree char *too_long = sw_asprintf("%s%s%65536s", c->cert, c->key, "");
+	struct ca *ca = *state;
+	sw_autofree char *too_long = sw_asprintf("%s%s%65536s", ca->cert, ca->key, "");
 	const char *const texts[] = {"", "damaged", too_long};
 	char digest[51] = "", *out;
-	struct sw_error e;
+	struct sw_error err;
 
 	for (size_t i = 0; i < SW_COUNT(texts); i++) {
-		assert_int_equal(pki_check(texts[i], NULL, c->cert, &e), SW_EINVAL);
-		assert_int_equal(pki_check(c->cert, texts[i], c->cert, &e), SW_EINVAL);
-		assert_int_equal(pki_check(c->cert, NULL, texts[i], &e), SW_EINVAL);
-		assert_int_equal(pki_check_request(texts[i], c->cert, &e), SW_EINVAL);
-		assert_int_equal(pki_root_of_digest(texts[i], digest, &out, &e), SW_EINVAL);
-		assert_false(pki_is_signed_by(texts[i], c->cert));
+		assert_int_equal(pki_check(texts[i], NULL, ca->cert, &err), SW_EINVAL);
+		assert_int_equal(pki_check(ca->cert, texts[i], ca->cert, &err), SW_EINVAL);
+		assert_int_equal(pki_check(ca->cert, NULL, texts[i], &err), SW_EINVAL);
+		assert_int_equal(pki_check_request(texts[i], ca->cert, &err), SW_EINVAL);
+		assert_int_equal(pki_root_of_digest(texts[i], digest, &out, &err), SW_EINVAL);
+		assert_false(pki_is_signed_by(texts[i], ca->cert));
 	}
 }
 
@@ -530,11 +532,11 @@ int main(void)
 		cmocka_unit_test(a_request_proves_possession_of_the_key),
 		cmocka_unit_test(clocks_may_differ_by_an_hour),
 		cmocka_unit_test(invalid_requests_are_not_signed),
-		cmocka_unit_test(a_token_names_its_root),
+		cmocka_unit_test(a_token_identifies_its_root),
 		cmocka_unit_test(a_token_accepts_exactly_one_root),
 		cmocka_unit_test(a_mistyped_token_is_explained),
 		cmocka_unit_test(a_bridge_leads_from_the_former_root_to_the_next),
-		cmocka_unit_test(secrets_are_compared),
+		cmocka_unit_test(only_identical_secrets_compare_equal),
 		cmocka_unit_test(the_time_of_issue_is_not_backdated),
 		cmocka_unit_test(a_request_must_be_signed_with_its_own_strong_key),
 		cmocka_unit_test(a_node_cannot_sign_and_extending_never_shortens_validity),

@@ -1,7 +1,7 @@
 // links: overlay
 /*
- * The changes that bring a network's forwarding entries to their desired state, and what is left to
- * other programs.
+ * Planning the changes that bring a network's forwarding entries to their desired state, without
+ * touching the bridges and routes of other programs.
  */
 #include "overlay/plan.h"
 
@@ -14,7 +14,7 @@
 
 #include <cmocka.h>
 
-enum { A = 0x0a090001, B, C, HOST = 0x0a000001, OTHER };
+enum { A = 0x0a090001, B, C, HOST = 0x0a000001, OTHER_HOST };
 
 /*
  * Checks the steps for these endpoints when the device already has the entries in `existing`. "+1"
@@ -50,7 +50,8 @@ static void expect_steps(const struct plan_peer *want, size_t n, const struct pl
 
 static void only_differences_are_changed(void **state)
 {
-	const struct plan_peer both[] = {{A, HOST}, {B, HOST}}, moved[] = {{A, HOST}, {B, OTHER}},
+	const struct plan_peer both[] = {{A, HOST}, {B, HOST}},
+			       moved[] = {{A, HOST}, {B, OTHER_HOST}},
 			       next[] = {{B, HOST}, {C, HOST}};
 
 	(void)state;
@@ -96,8 +97,8 @@ static void foreign_routes_are_left_alone(void **state)
 {
 	struct plan_host taken = {.address = 0xac120001, .prefix = 16, .up = "xup"};
 	struct plan_host unused = {.address = 0xac130001, .prefix = 16, .up = "xup"};
-	struct plan_link in = {.name = "up0", .kind = PLAN_VETH, .index = PLAN_UP_INDEX};
-	const struct plan_state gate = {.links = &in, .n_links = 1};
+	struct plan_link uplink = {.name = "up0", .kind = PLAN_VETH, .index = PLAN_UP_INDEX};
+	const struct plan_state gate = {.links = &uplink, .n_links = 1};
 	struct plan p = {0};
 	unsigned routes = 0;
 

@@ -1,5 +1,5 @@
 // links: agent_call
-/* Probes this process's own sockets, and checks how each kind of answer is interpreted. */
+/* Port probes: how each kind of response is interpreted. The targets are this process's own sockets. */
 #include "agent/call/port_probe.h"
 
 #include "base/clock.h"
@@ -23,7 +23,7 @@
 enum { MAX_PROBES = 200 };
 
 struct world {
-	Pb__ProbeTarget targets[MAX_PROBES], *to[MAX_PROBES];
+	Pb__ProbeTarget targets[MAX_PROBES], *target_list[MAX_PROBES];
 	Pb__ProbeResult *results[MAX_PROBES];
 	size_t n;
 };
@@ -48,7 +48,7 @@ static void add_probe(struct world *w, const char *address, unsigned port, Pb__P
 	w->targets[i].address = (char *)address;
 	w->targets[i].port = port;
 	w->targets[i].protocol = protocol;
-	w->to[i] = &w->targets[i];
+	w->target_list[i] = &w->targets[i];
 	w->results[i] = sw_new(Pb__ProbeResult);
 	pb__probe_result__init(w->results[i]);
 }
@@ -66,7 +66,7 @@ static int bind_loopback(int type, unsigned *ret_port)
 	return fd;
 }
 
-static void answers_are_distinguished(void **state)
+static void each_kind_of_response_has_a_distinct_outcome(void **state)
 {
 	struct world *w = world_new();
 	unsigned open, closed, udp_open, udp_closed;
@@ -85,7 +85,7 @@ static void answers_are_distinguished(void **state)
 	add_probe(w, "nowhere", 80, PB__PROTOCOL__TCP);
 	add_probe(w, "127.0.0.1", 65536 + open, PB__PROTOCOL__TCP);
 	add_probe(w, "127.0.0.1", open, PB__PROTOCOL__SCTP);
-	port_probe(w->to, w->results, w->n, sw_mono_ms() + 10000, -1);
+	port_probe(w->target_list, w->results, w->n, sw_mono_ms() + 10000, -1);
 	assert_int_equal(w->results[0]->outcome, PB__PROBE_OUTCOME__PROBE_OK);
 	assert_in_range(w->results[0]->us, 1, 1000000);
 	assert_int_equal(w->results[1]->outcome, PB__PROBE_OUTCOME__PROBE_REFUSED);
@@ -129,18 +129,18 @@ static void black_hole_close(const struct black_hole *hole)
 static void a_silent_port_times_out(void **state)
 {
 	struct world *w = world_new();
-	uint64_t started = sw_mono_ms(), took;
+	uint64_t started = sw_mono_ms(), elapsed_ms;
 	struct black_hole hole;
 
 	(void)state;
 	black_hole_open(&hole);
 	for (size_t i = 0; i < PROBE_CONCURRENT_MAX; i++)
 		add_probe(w, "127.0.0.1", hole.port, PB__PROTOCOL__TCP);
-	port_probe(w->to, w->results, w->n, sw_mono_ms() + 10000, -1);
-	took = sw_mono_ms() - started;
+	port_probe(w->target_list, w->results, w->n, sw_mono_ms() + 10000, -1);
+	elapsed_ms = sw_mono_ms() - started;
 	for (size_t i = 0; i < w->n; i++)
 		assert_int_equal(w->results[i]->outcome, PB__PROBE_OUTCOME__PROBE_SILENT);
-	assert_in_range(took, PROBE_TCP_MS, 2 * PROBE_TCP_MS - 1); /* all in parallel */
+	assert_in_range(elapsed_ms, PROBE_TCP_MS, 2 * PROBE_TCP_MS - 1); /* all in parallel */
 	black_hole_close(&hole);
 	world_free(w);
 }
@@ -154,7 +154,7 @@ static void probes_that_would_miss_the_deadline_are_skipped(void **state)
 	black_hole_open(&hole);
 	for (size_t i = 0; i < MAX_PROBES; i++)
 		add_probe(w, "127.0.0.1", hole.port, PB__PROTOCOL__TCP);
-	port_probe(w->to, w->results, w->n, sw_mono_ms() + PROBE_TCP_MS * 3 / 2, -1);
+	port_probe(w->target_list, w->results, w->n, sw_mono_ms() + PROBE_TCP_MS * 3 / 2, -1);
 	for (size_t i = 0; i < MAX_PROBES; i++)
 		assert_int_equal(w->results[i]->outcome,
 				 i < PROBE_CONCURRENT_MAX ? PB__PROBE_OUTCOME__PROBE_SILENT
@@ -163,7 +163,7 @@ static void probes_that_would_miss_the_deadline_are_skipped(void **state)
 	world_free(w);
 }
 
-static void a_cancelled_probe_ends(void **state)
+static void a_cancelled_probe_returns_at_once(void **state)
 {
 	struct world *w = world_new();
 	sw_autoclose int stop = eventfd(1, EFD_CLOEXEC);
@@ -174,7 +174,7 @@ static void a_cancelled_probe_ends(void **state)
 	black_hole_open(&hole);
 	for (size_t i = 0; i < MAX_PROBES; i++)
 		add_probe(w, "127.0.0.1", hole.port, PB__PROTOCOL__TCP);
-	port_probe(w->to, w->results, w->n, sw_mono_ms() + 10000, stop);
+	port_probe(w->target_list, w->results, w->n, sw_mono_ms() + 10000, stop);
 	assert_in_range(sw_mono_ms() - started, 0, PROBE_TCP_MS - 1);
 	assert_int_equal(w->results[0]->outcome, PB__PROBE_OUTCOME__PROBE_NOT_TRIED);
 	black_hole_close(&hole);
@@ -191,7 +191,7 @@ static void all_probes_run_even_if_they_outnumber_the_slots(void **state)
 	assert_int_equal(listen(fd, MAX_PROBES), 0);
 	for (size_t i = 0; i < MAX_PROBES; i++)
 		add_probe(w, "127.0.0.1", port, PB__PROTOCOL__TCP);
-	port_probe(w->to, w->results, w->n, sw_mono_ms() + 10000, -1);
+	port_probe(w->target_list, w->results, w->n, sw_mono_ms() + 10000, -1);
 	for (size_t i = 0; i < MAX_PROBES; i++)
 		assert_int_equal(w->results[i]->outcome, PB__PROBE_OUTCOME__PROBE_OK);
 	world_free(w);
@@ -218,21 +218,21 @@ static void addresses_of_other_hosts_are_not_probed(void **state)
 		add_probe(w, rows[i].address, port, PB__PROTOCOL__TCP);
 		w->targets[i].own = true;
 	}
-	port_probe(w->to, w->results, w->n, sw_mono_ms() + 10000, -1);
+	port_probe(w->target_list, w->results, w->n, sw_mono_ms() + 10000, -1);
 	for (size_t i = 0; i < SW_COUNT(rows); i++)
 		assert_int_equal(w->results[i]->outcome, rows[i].outcome);
 	world_free(w);
 }
 
-/* The host's interfaces. Some have no address. */
+/* Overrides libc's getifaddrs with a fixed list of interfaces, one of which has no address. */
 int getifaddrs(struct ifaddrs **ret)
 {
 	static struct sockaddr_in first = {AF_INET}, last = {AF_INET};
 	static struct sockaddr_in6 middle = {AF_INET6};
-	static struct ifaddrs all[] = {
-		{.ifa_next = all + 1, .ifa_addr = (struct sockaddr *)&first},
-		{.ifa_next = all + 2},
-		{.ifa_next = all + 3, .ifa_addr = (struct sockaddr *)&middle},
+	static struct ifaddrs interfaces[] = {
+		{.ifa_next = interfaces + 1, .ifa_addr = (struct sockaddr *)&first},
+		{.ifa_next = interfaces + 2},
+		{.ifa_next = interfaces + 3, .ifa_addr = (struct sockaddr *)&middle},
 		{.ifa_addr = (struct sockaddr *)&last},
 	};
 
@@ -240,13 +240,13 @@ int getifaddrs(struct ifaddrs **ret)
 	inet_pton(AF_INET, "224.0.0.1", &first.sin_addr);
 	inet_pton(AF_INET6, "ff05::1", &middle.sin6_addr);
 	inet_pton(AF_INET, "224.0.0.2", &last.sin_addr);
-	*ret = all;
+	*ret = interfaces;
 	return 0;
 }
 
-void freeifaddrs(struct ifaddrs *all)
+void freeifaddrs(struct ifaddrs *interfaces)
 {
-	(void)all;
+	(void)interfaces;
 }
 
 static void the_address_of_every_interface_is_probed(void **state)
@@ -260,7 +260,7 @@ static void the_address_of_every_interface_is_probed(void **state)
 		add_probe(w, addresses[i], 1, PB__PROTOCOL__TCP);
 		w->targets[i].own = true;
 	}
-	port_probe(w->to, w->results, w->n, sw_mono_ms() + 10000, -1);
+	port_probe(w->target_list, w->results, w->n, sw_mono_ms() + 10000, -1);
 	for (size_t i = 0; i < w->n; i++)
 		assert_int_equal(w->results[i]->outcome == PB__PROBE_OUTCOME__PROBE_ELSEWHERE,
 				 i >= 4);
@@ -270,10 +270,10 @@ static void the_address_of_every_interface_is_probed(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(answers_are_distinguished),
+		cmocka_unit_test(each_kind_of_response_has_a_distinct_outcome),
 		cmocka_unit_test(a_silent_port_times_out),
 		cmocka_unit_test(probes_that_would_miss_the_deadline_are_skipped),
-		cmocka_unit_test(a_cancelled_probe_ends),
+		cmocka_unit_test(a_cancelled_probe_returns_at_once),
 		cmocka_unit_test(all_probes_run_even_if_they_outnumber_the_slots),
 		cmocka_unit_test(addresses_of_other_hosts_are_not_probed),
 		cmocka_unit_test(the_address_of_every_interface_is_probed),

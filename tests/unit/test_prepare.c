@@ -31,20 +31,20 @@ static void add_image(void)
 {
 	sw_autofree char *tmp = NULL, *split = NULL, *file = NULL, *config = NULL;
 	char *names[] = {(char *)"docker.io/library/app:1", NULL};
-	struct img_pack_result r;
+	struct img_pack_result packed;
 	struct sw_error err;
 
 	assert_int_equal(img_store_tmp(images, &tmp, &err), 0);
 	file = sw_asprintf("%s/file", tmp);
 	split = sw_asprintf("%s.split", tmp);
 	assert_int_equal(sw_write_file_fast(file, "x", 1, 0644, &err), 0);
-	assert_int_equal(img_pack(tmp, 0, split, NULL, NULL, &r, &err), 0);
-	assert_int_equal(img_store_add_layer(images, r.diff_id, tmp, r.size, &err), 0);
+	assert_int_equal(img_pack(tmp, 0, split, NULL, NULL, &packed, &err), 0);
+	assert_int_equal(img_store_add_layer(images, packed.diff_id, tmp, packed.size, &err), 0);
 	config = sw_asprintf(
 		"{\"architecture\":\"amd64\",\"os\":\"linux\",\"config\":{\"Cmd\":[\"x\"],"
 		"\"StopSignal\":\"SIGUSR1\"},\"rootfs\":{\"type\":\"layers\","
 		"\"diff_ids\":[\"%s\"]}}",
-		r.diff_id);
+		packed.diff_id);
 	assert_int_equal(
 		img_store_add_image(images, config, strlen(config), NULL, 0, names, NULL, &err), 0);
 	assert_int_equal(img_store_get(images, "app:1", &image, &err), 0);
@@ -79,18 +79,17 @@ static int teardown(void **state)
 	return sw_remove_tree(top, &err);
 }
 
-/* The mode of the bind mount at `target`: "ro" or "rw". */
-static const char *access_of(const json_t *config, const char *target)
+/* Returns the mode of the bind mount at `target`: "ro", "rw", or "none" if there is no such mount. */
+static const char *mount_mode(const json_t *config, const char *target)
 {
 	size_t i;
 	json_t *m;
 
-	json_array_foreach(json_object_get(config, "mounts"), i, m) if (
-		sw_streq(
-			json_string_value(json_object_get(m, "destination")),
-			target)) return json_string_value(json_array_get(json_object_get(m,
-											 "options"),
-									 2));
+	json_array_foreach(json_object_get(config, "mounts"), i, m)
+	{
+		if (sw_streq(json_string_value(json_object_get(m, "destination")), target))
+			return json_string_value(json_array_get(json_object_get(m, "options"), 2));
+	}
 	return "none";
 }
 
@@ -100,23 +99,23 @@ static void read_only_binds_are_read_only(void **state)
 			 *file = sw_asprintf("%s/config.json", dir);
 	sw_autofree char *files = sw_asprintf("%s/f", top), *overlay = NULL;
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
-	Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;
+	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 	Pb__Mount mounts[2] = {PB__MOUNT__INIT, PB__MOUNT__INIT}, *all[] = {&mounts[0], &mounts[1]};
 	const struct rt_spec spec = {.id = "task", .image = "app:1", .task = &task, .netns = ""};
-	const struct rt_prepare p = {.spec = &spec,
-				     .dir = dir,
-				     .files = files,
-				     .shim = "/shim",
-				     .cgroup_parent = "/swarm",
-				     .images = images,
-				     .image = image};
+	const struct rt_prepare prepare = {.spec = &spec,
+					   .dir = dir,
+					   .files = files,
+					   .shim = "/shim",
+					   .cgroup_parent = "/swarm",
+					   .images = images,
+					   .image = image};
 	struct sw_error err;
 	json_t *config;
 
 	(void)state;
-	task.container = &c;
-	c.mounts = all;
-	c.n_mounts = 2;
+	task.container = &container;
+	container.mounts = all;
+	container.n_mounts = 2;
 	for (size_t i = 0; i < 2; i++) {
 		mounts[i].type = PB__MOUNT_TYPE__MOUNT_BIND;
 		mounts[i].source = top;
@@ -124,11 +123,11 @@ static void read_only_binds_are_read_only(void **state)
 		mounts[i].read_only = i == 0;
 	}
 	assert_int_equal(sw_mkdir_p(dir, 0700, &err), 0);
-	if (rt_prepare(&p, &overlay, &err) != 0)
+	if (rt_prepare(&prepare, &overlay, &err) != 0)
 		fail_msg("%s", err.msg);
 	config = json_load_file(file, 0, NULL);
-	assert_string_equal(access_of(config, "/read-only"), "ro");
-	assert_string_equal(access_of(config, "/written"), "rw");
+	assert_string_equal(mount_mode(config, "/read-only"), "ro");
+	assert_string_equal(mount_mode(config, "/written"), "rw");
 	json_decref(config);
 }
 
@@ -142,23 +141,23 @@ static void the_stop_signal_of_the_image_is_used(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		Pb__TaskSpec task = PB__TASK_SPEC__INIT;
-		Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;
+		Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 		const struct rt_spec spec = {.id = "task", .task = &task, .netns = ""};
-		struct rt_record r = {0};
+		struct rt_record record = {0};
 		struct sw_error err;
 
-		task.container = &c;
-		c.stop_signal = (char *)rows[i].spec_signal;
-		assert_int_equal(rt_record_from(&r, &spec, 1, 1, &err), 0);
-		rt_record_add_image(&r, &spec, image);
-		assert_int_equal(r.stop_signal, rows[i].signal);
-		assert_string_equal(r.image, image->id);
-		rt_record_fini(&r);
+		task.container = &container;
+		container.stop_signal = (char *)rows[i].spec_signal;
+		assert_int_equal(rt_record_from(&record, &spec, 1, 1, &err), 0);
+		rt_record_add_image(&record, &spec, image);
+		assert_int_equal(record.stop_signal, rows[i].signal);
+		assert_string_equal(record.image, image->id);
+		rt_record_fini(&record);
 	}
 }
 
-/* Adds a layer with etc/passwd, or one that removes it; returns its diff ID in *ret. */
-static void add_passwd(const char *text, struct img_pack_result *ret)
+/* Adds a layer whose etc/passwd contains `text`, or that removes the file if `text` is NULL. */
+static void add_passwd_layer(const char *text, struct img_pack_result *ret)
 {
 	sw_autofree char *tmp = NULL, *split = NULL, *etc = NULL, *file = NULL;
 	struct sw_error err;
@@ -183,42 +182,42 @@ static void a_user_name_is_refused_if_an_upper_layer_removes_passwd(void **state
 	char *layers[3] = {NULL};
 	struct img_image layered = *image;
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
-	Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;
+	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 	const struct rt_spec spec = {.id = "task", .image = "app:1", .task = &task, .netns = ""};
-	const struct rt_prepare p = {.spec = &spec,
-				     .dir = dir,
-				     .files = dir,
-				     .shim = "/shim",
-				     .cgroup_parent = "/swarm",
-				     .images = images,
-				     .image = &layered};
+	const struct rt_prepare prepare = {.spec = &spec,
+					   .dir = dir,
+					   .files = dir,
+					   .shim = "/shim",
+					   .cgroup_parent = "/swarm",
+					   .images = images,
+					   .image = &layered};
 	struct sw_error err;
 
 	(void)state;
-	add_passwd("app:x:1000:1000::/:\n", &lower);
-	add_passwd(NULL, &upper);
+	add_passwd_layer("app:x:1000:1000::/:\n", &lower);
+	add_passwd_layer(NULL, &upper);
 	assert_int_equal(img_store_layer(images, lower.diff_id, &layers[0], NULL, &err), 0);
 	layered.layers = layers;
-	task.container = &c;
-	c.user = (char *)"app";
-	assert_int_equal(rt_prepare(&p, &overlay, &err), 0);
+	task.container = &container;
+	container.user = (char *)"app";
+	assert_int_equal(rt_prepare(&prepare, &overlay, &err), 0);
 	assert_int_equal(img_store_layer(images, upper.diff_id, &layers[1], NULL, &err), 0);
 	free(take_ptr(&overlay));
-	assert_int_equal(rt_prepare(&p, &overlay, &err), SW_EINVAL);
+	assert_int_equal(rt_prepare(&prepare, &overlay, &err), SW_EINVAL);
 	free(layers[0]);
 	free(layers[1]);
 }
 
 /* Whether a new volume at /etc gets the image's passwd file. */
-static bool is_filled(const struct rt_prepare *p, Pb__Mount *m, const char *name)
+static bool new_volume_is_filled(const struct rt_prepare *prepare, Pb__Mount *m, const char *name)
 {
 	sw_autofree char *overlay = NULL, *path = NULL;
 	struct sw_error err;
 
 	m->source = (char *)name;
-	if (rt_prepare(p, &overlay, &err) != 0)
+	if (rt_prepare(prepare, &overlay, &err) != 0)
 		fail_msg("%s", err.msg);
-	assert_int_equal(vol_use(p->volumes, name, NULL, "test", &path, &err), 0);
+	assert_int_equal(vol_use(prepare->volumes, name, NULL, "test", &path, &err), 0);
 	return !vol_is_empty(path);
 }
 
@@ -226,17 +225,17 @@ static void a_new_volume_is_filled_from_the_image_unless_nocopy_is_set(void **st
 {
 	sw_autofree char *dir = sw_asprintf("%s/v", top), *volumes = sw_asprintf("%s/volumes", top);
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
-	Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;
+	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 	Pb__Mount m = PB__MOUNT__INIT, *mounts[] = {&m};
 	const struct rt_spec spec = {.id = "task", .image = "app:1", .task = &task, .netns = ""};
 	struct img_image with_etc = *image;
-	struct rt_prepare p = {.spec = &spec,
-			       .dir = dir,
-			       .files = dir,
-			       .shim = "/shim",
-			       .cgroup_parent = "/swarm",
-			       .images = images,
-			       .image = &with_etc};
+	struct rt_prepare prepare = {.spec = &spec,
+				     .dir = dir,
+				     .files = dir,
+				     .shim = "/shim",
+				     .cgroup_parent = "/swarm",
+				     .images = images,
+				     .image = &with_etc};
 	struct img_pack_result layer;
 	char *layers[2] = {NULL};
 	struct sw_error err;
@@ -246,20 +245,20 @@ static void a_new_volume_is_filled_from_the_image_unless_nocopy_is_set(void **st
 	assert_int_equal(sw_mkdir_p(dir, 0700, &err), 0);
 	if (mount("tmpfs", dir, "tmpfs", 0, NULL) != 0)
 		skip();
-	add_passwd("root:x:0:0::/:\n", &layer);
+	add_passwd_layer("root:x:0:0::/:\n", &layer);
 	assert_int_equal(img_store_layer(images, layer.diff_id, &layers[0], NULL, &err), 0);
-	assert_int_equal(vol_open(volumes, &p.volumes, &err), 0);
+	assert_int_equal(vol_open(volumes, &prepare.volumes, &err), 0);
 	with_etc.layers = layers;
-	task.container = &c;
-	c.mounts = mounts;
-	c.n_mounts = 1;
+	task.container = &container;
+	container.mounts = mounts;
+	container.n_mounts = 1;
 	m.type = PB__MOUNT_TYPE__MOUNT_VOLUME;
 	m.target = "/etc";
-	assert_true(is_filled(&p, &m, "first"));
+	assert_true(new_volume_is_filled(&prepare, &m, "first"));
 	m.no_copy = true;
-	assert_false(is_filled(&p, &m, "second"));
+	assert_false(new_volume_is_filled(&prepare, &m, "second"));
 	assert_int_equal(umount2(dir, MNT_DETACH), 0);
-	vol_close(p.volumes);
+	vol_close(prepare.volumes);
 	free(layers[0]);
 }
 
@@ -276,7 +275,8 @@ static void a_filled_volume_has_the_owner_and_mode_of_the_image_folder(void **st
 	assert_true(st.st_uid == 7 && st.st_gid == 8 && (st.st_mode & 07777) == 02750);
 }
 
-static void assert_owned(const char *dir, const char *name, unsigned uid, unsigned gid, mode_t mode)
+static void assert_owner_and_mode(const char *dir, const char *name, unsigned uid, unsigned gid,
+				  mode_t mode)
 {
 	sw_autofree char *path = sw_asprintf("%s/%s", dir, name);
 	struct stat st;
@@ -293,30 +293,30 @@ static void secrets_are_read_only_and_have_their_owner_and_mode(void **state)
 			 *file = sw_asprintf("%s/config.json", dir),
 			 *files = sw_asprintf("%s/secrets", top), *overlay = NULL;
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
-	Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;
+	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 	const struct rt_file secret = {"/run/secrets/key", "hush", 4, 5, 6, 04440};
 	const struct rt_spec spec = {
 		.id = "task", .task = &task, .netns = "", .files = &secret, .n_files = 1};
-	const struct rt_prepare p = {.spec = &spec,
-				     .dir = dir,
-				     .files = files,
-				     .cgroup_parent = "/swarm",
-				     .image = image};
+	const struct rt_prepare prepare = {.spec = &spec,
+					   .dir = dir,
+					   .files = files,
+					   .cgroup_parent = "/swarm",
+					   .image = image};
 	struct sw_error err;
 	json_t *config;
 
 	(void)state;
-	task.container = &c;
+	task.container = &container;
 	assert_int_equal(sw_mkdir_p(dir, 0700, &err), 0);
-	assert_int_equal(rt_prepare(&p, &overlay, &err), 0);
-	assert_owned(files, ".", 0, 0, S_IFDIR | 0700);
-	assert_owned(files, "0", 5, 6, S_IFREG | 0440);
+	assert_int_equal(rt_prepare(&prepare, &overlay, &err), 0);
+	assert_owner_and_mode(files, ".", 0, 0, S_IFDIR | 0700);
+	assert_owner_and_mode(files, "0", 5, 6, S_IFREG | 0440);
 	config = json_load_file(file, 0, NULL);
-	assert_string_equal(access_of(config, secret.path), "ro");
+	assert_string_equal(mount_mode(config, secret.path), "ro");
 	json_decref(config);
 }
 
-static void a_volume_is_filled_with_folders_and_links_as_they_are(void **state)
+static void filling_a_volume_preserves_owners_modes_and_links(void **state)
 {
 	sw_autofree char
 		*from = sw_asprintf("%s/from", top),
@@ -330,9 +330,9 @@ static void a_volume_is_filled_with_folders_and_links_as_they_are(void **state)
 	(void)state;
 	assert_int_equal(system(script), 0);
 	assert_int_equal(vol_fill(to, from, &err), 0);
-	assert_owned(to, "d", 5, 6, S_IFDIR | 0710);
-	assert_owned(to, "d/f", 5, 6, S_IFREG | 04750);
-	assert_owned(to, "l", 5, 6, S_IFLNK | 0777);
+	assert_owner_and_mode(to, "d", 5, 6, S_IFDIR | 0710);
+	assert_owner_and_mode(to, "d/f", 5, 6, S_IFREG | 04750);
+	assert_owner_and_mode(to, "l", 5, 6, S_IFLNK | 0777);
 }
 
 static void only_anonymous_volumes_are_removed_with_their_container(void **state)
@@ -340,25 +340,25 @@ static void only_anonymous_volumes_are_removed_with_their_container(void **state
 	sw_autofree char *dir = sw_asprintf("%s/own", top), *own = vol_anonymous_name("a", 0),
 			 *other = vol_anonymous_name("ab", 0), *outside = NULL;
 	const char *const uses[][2] = {{own, "a"}, {"named", "a"}, {other, "ab"}};
-	sw_autostrv char **left = NULL;
-	struct vol_store *s;
+	sw_autostrv char **remaining = NULL;
+	struct vol_store *store;
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(vol_open(dir, &s, &err), 0);
-	assert_int_not_equal(vol_use(s, "../outside", NULL, "a", &outside, &err), 0);
+	assert_int_equal(vol_open(dir, &store, &err), 0);
+	assert_int_not_equal(vol_use(store, "../outside", NULL, "a", &outside, &err), 0);
 	for (size_t i = 0; i < SW_COUNT(uses); i++) {
 		sw_autofree char *path = NULL;
 
-		assert_int_equal(vol_use(s, uses[i][0], NULL, uses[i][1], &path, &err), 0);
+		assert_int_equal(vol_use(store, uses[i][0], NULL, uses[i][1], &path, &err), 0);
 	}
-	vol_release(s, "a");
-	assert_int_equal(vol_remove_anonymous(s, "a", &err), 0);
-	assert_int_not_equal(vol_remove(s, other, &err), 0);
-	assert_int_equal(vol_list(s, &left, &err), 0);
-	assert_int_equal(sw_strv_len(left), 2);
-	assert_false(sw_strv_has(left, own));
-	vol_close(s);
+	vol_release(store, "a");
+	assert_int_equal(vol_remove_anonymous(store, "a", &err), 0);
+	assert_int_not_equal(vol_remove(store, other, &err), 0);
+	assert_int_equal(vol_list(store, &remaining, &err), 0);
+	assert_int_equal(sw_strv_len(remaining), 2);
+	assert_false(sw_strv_has(remaining, own));
+	vol_close(store);
 }
 
 static void hosts_and_resolver_files_are_mounted_only_if_given(void **state)
@@ -368,37 +368,37 @@ static void hosts_and_resolver_files_are_mounted_only_if_given(void **state)
 		sw_autofree char *dir = sw_asprintf("%s/etc%d", top, given),
 				 *file = sw_asprintf("%s/config.json", dir), *overlay = NULL;
 		Pb__TaskSpec task = PB__TASK_SPEC__INIT;
-		Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;
+		Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 		const struct rt_spec spec = {.id = "task",
 					     .image = "app:1",
 					     .task = &task,
 					     .netns = "",
 					     .hosts = given & 1 ? "hosts" : NULL,
 					     .resolv_conf = given & 2 ? "resolver" : NULL};
-		const struct rt_prepare p = {.spec = &spec,
-					     .dir = dir,
-					     .files = dir,
-					     .shim = "/shim",
-					     .cgroup_parent = "/swarm",
-					     .images = images,
-					     .image = image};
+		const struct rt_prepare prepare = {.spec = &spec,
+						   .dir = dir,
+						   .files = dir,
+						   .shim = "/shim",
+						   .cgroup_parent = "/swarm",
+						   .images = images,
+						   .image = image};
 		struct sw_error err;
 		json_t *config;
 
-		task.container = &c;
+		task.container = &container;
 		assert_int_equal(sw_mkdir_p(dir, 0700, &err), 0);
-		assert_int_equal(rt_prepare(&p, &overlay, &err), 0);
+		assert_int_equal(rt_prepare(&prepare, &overlay, &err), 0);
 		config = json_load_file(file, 0, NULL);
-		assert_string_equal(access_of(config, "/etc/hosts"),
+		assert_string_equal(mount_mode(config, "/etc/hosts"),
 				    spec.hosts != NULL ? "rw" : "none");
-		assert_string_equal(access_of(config, "/etc/resolv.conf"),
+		assert_string_equal(mount_mode(config, "/etc/resolv.conf"),
 				    spec.resolv_conf != NULL ? "rw" : "none");
 		json_decref(config);
 	}
 }
 
-/* Folders are numbered in base 36, so this reaches names of two digits. */
-static void many_layers_each_get_a_folder_of_their_own(void **state)
+/* Folders are numbered in base 36, so 80 layers are enough to need two-digit names. */
+static void each_of_many_layers_gets_a_separate_folder(void **state)
 {
 	(void)state;
 	for (int i = 0; i < 80; i++) {
@@ -424,10 +424,10 @@ int main(void)
 		cmocka_unit_test(a_new_volume_is_filled_from_the_image_unless_nocopy_is_set),
 		cmocka_unit_test(a_filled_volume_has_the_owner_and_mode_of_the_image_folder),
 		cmocka_unit_test(secrets_are_read_only_and_have_their_owner_and_mode),
-		cmocka_unit_test(a_volume_is_filled_with_folders_and_links_as_they_are),
+		cmocka_unit_test(filling_a_volume_preserves_owners_modes_and_links),
 		cmocka_unit_test(only_anonymous_volumes_are_removed_with_their_container),
 		cmocka_unit_test(hosts_and_resolver_files_are_mounted_only_if_given),
-		cmocka_unit_test(many_layers_each_get_a_folder_of_their_own),
+		cmocka_unit_test(each_of_many_layers_gets_a_separate_folder),
 	};
 
 	return cmocka_run_group_tests(tests, setup, teardown);

@@ -24,7 +24,7 @@ static struct world {
 	unsigned started, changes;
 	rt_exec_done done; /* callback of the last check */
 	void *ctx;
-} worlds[2], *w;
+} worlds[2], *world;
 
 /* ---- containers ---- */
 
@@ -45,9 +45,9 @@ int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_e
 	    void *ctx, struct rt_exec **ret, struct sw_error *err)
 {
 	(void)c, (void)argv, (void)timeout_ms, (void)err;
-	w->started++;
-	w->done = done;
-	w->ctx = ctx;
+	world->started++;
+	world->done = done;
+	world->ctx = ctx;
 	*ret = (struct rt_exec *)ctx;
 	return 0;
 }
@@ -60,13 +60,13 @@ void rt_exec_cancel(struct rt_exec *e)
 struct probes *tasks_probes(const struct tasks *tasks)
 {
 	(void)tasks;
-	return w->probes;
+	return world->probes;
 }
 
 void task_health_changed(struct task *t, const char *text)
 {
 	(void)t, (void)text;
-	w->changes++;
+	world->changes++;
 }
 
 /* ---- the tests ---- */
@@ -77,43 +77,43 @@ static int setup(void **state)
 	static Pb__Revision revision = {.task = &spec};
 
 	(void)state;
-	w = w == NULL ? &worlds[0] : &worlds[1];
-	sw_rand_init(&w->rand, 1);
-	uv_loop_init(&w->loop);
-	w->probes = probes_new(&w->loop, &w->rand);
+	world = world == NULL ? &worlds[0] : &worlds[1];
+	sw_rand_init(&world->rand, 1);
+	uv_loop_init(&world->loop);
+	world->probes = probes_new(&world->loop, &world->rand);
 	for (unsigned i = 0; i < TASKS; i++) {
-		w->tasks[i].id = i + 1;
-		w->tasks[i].revision = &revision;
-		probes_begin(w->probes, &w->tasks[i], false);
+		world->tasks[i].id = i + 1;
+		world->tasks[i].revision = &revision;
+		probes_begin(world->probes, &world->tasks[i], false);
 	}
 	return 0;
 }
 
-/* Runs the loop until no more checks can start. */
-static unsigned run(void)
+/* Runs the loop until no more checks can start, and returns how many have started so far. */
+static unsigned run_loop(void)
 {
-	uv_run(&w->loop, UV_RUN_DEFAULT);
-	return w->started;
+	uv_run(&world->loop, UV_RUN_DEFAULT);
+	return world->started;
 }
 
 static void concurrent_probes_are_limited(void **state)
 {
-	const struct rt_exec_result good = {.code = 0};
+	const struct rt_exec_result success = {.code = 0};
 
 	(void)state;
-	assert_int_equal(run(), MAX_CONCURRENT);
-	w->done(&good, w->ctx);
-	assert_int_equal(w->changes, 1);
-	assert_int_equal(run(), MAX_CONCURRENT + 1);
+	assert_int_equal(run_loop(), MAX_CONCURRENT);
+	world->done(&success, world->ctx);
+	assert_int_equal(world->changes, 1);
+	assert_int_equal(run_loop(), MAX_CONCURRENT + 1);
 }
 
 static void a_task_that_ends_frees_its_probe_slot(void **state)
 {
 	(void)state;
-	assert_int_equal(run(), MAX_CONCURRENT);
-	probes_end(w->probes, w->ctx);
-	assert_int_equal(run(), MAX_CONCURRENT + 1);
-	assert_int_equal(w->changes, 0);
+	assert_int_equal(run_loop(), MAX_CONCURRENT);
+	probes_end(world->probes, world->ctx);
+	assert_int_equal(run_loop(), MAX_CONCURRENT + 1);
+	assert_int_equal(world->changes, 0);
 }
 
 int main(void)

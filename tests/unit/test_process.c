@@ -43,7 +43,7 @@ static void read_output(const char *script, char *out, size_t size)
 
 /* ---- inheritance ---- */
 
-static void no_other_file_is_inherited(void **state)
+static void only_the_listed_descriptors_are_inherited(void **state)
 {
 	/* This descriptor lacks O_CLOEXEC, like those of some libraries. */
 	int forgotten = open("/dev/zero", O_RDONLY);
@@ -59,7 +59,7 @@ static void no_other_file_is_inherited(void **state)
 }
 
 /* Opens a pipe with high descriptor numbers. */
-static void high_pipe(int ends[2])
+static void open_high_pipe(int ends[2])
 {
 	int fds[2];
 
@@ -78,8 +78,8 @@ static void descriptors_can_be_swapped(void **state)
 	pid_t pid;
 
 	(void)state;
-	high_pipe(a);
-	high_pipe(b);
+	open_high_pipe(a);
+	open_high_pipe(b);
 	assert_int_equal(dup3(a[1], 3, O_CLOEXEC), 3);
 	assert_int_equal(dup3(b[1], 4, O_CLOEXEC), 4);
 	pid = run_script("printf b >&3; printf a >&4", (const int[]){-1, -1, -1, 4, 3}, 5);
@@ -170,7 +170,7 @@ enum { MANY = 100 };
 struct watched {
 	struct sw_child child;
 	int status;
-	unsigned ends;
+	unsigned exits;
 };
 
 struct world {
@@ -185,7 +185,7 @@ static void watched_on_end(struct sw_child *c, int status)
 	struct watched *w = container_of(c, struct watched, child);
 
 	w->status = status;
-	w->ends++;
+	w->exits++;
 }
 
 static void world_on_closed(struct sw_closer *closer)
@@ -193,8 +193,8 @@ static void world_on_closed(struct sw_closer *closer)
 	container_of(closer, struct world, closer)->closed = true;
 }
 
-/* Runs the loop until no handle is open, and frees it. */
-static void finish(struct world *w)
+/* Runs the loop until no handle is open, then frees the world. */
+static void world_free(struct world *w)
 {
 	sw_closer_close(&w->closer, world_on_closed);
 	uv_run(&w->loop, UV_RUN_DEFAULT);
@@ -225,11 +225,11 @@ static void simultaneous_exits_are_each_reported_once(void **state)
 	}
 	uv_run(&w->loop, UV_RUN_DEFAULT);
 	for (int i = 0; i < MANY; i++) {
-		assert_int_equal(w->watched[i].ends, 1);
+		assert_int_equal(w->watched[i].exits, 1);
 		assert_int_equal(w->watched[i].status, i % 10 == 9 ? 128 + SIGKILL : i);
 		assert_false(sw_child_is_watched(&w->watched[i].child));
 	}
-	finish(w);
+	world_free(w);
 }
 
 static void rewatch_on_end(struct sw_child *c, int status)
@@ -237,7 +237,7 @@ static void rewatch_on_end(struct sw_child *c, int status)
 	struct watched *w = container_of(c, struct watched, child);
 
 	watched_on_end(c, status);
-	if (w->ends < 3)
+	if (w->exits < 3)
 		assert_true(sw_child_watch(c, c->poll.loop, c->closer,
 					   run_script("exit 5", NULL, 0), rewatch_on_end));
 }
@@ -245,18 +245,18 @@ static void rewatch_on_end(struct sw_child *c, int status)
 static void the_exit_callback_may_watch_another_process(void **state)
 {
 	struct world *w = world_new();
-	struct watched *v = &w->watched[0];
+	struct watched *watched = &w->watched[0];
 
 	(void)state;
-	assert_true(sw_child_watch(&v->child, &w->loop, &w->closer, run_script("exit 4", NULL, 0),
-				   rewatch_on_end));
+	assert_true(sw_child_watch(&watched->child, &w->loop, &w->closer,
+				   run_script("exit 4", NULL, 0), rewatch_on_end));
 	uv_run(&w->loop, UV_RUN_DEFAULT);
-	assert_int_equal(v->ends, 3);
-	assert_int_equal(v->status, 5);
-	finish(w);
+	assert_int_equal(watched->exits, 3);
+	assert_int_equal(watched->status, 5);
+	world_free(w);
 }
 
-static void an_ended_process_cannot_be_watched(void **state)
+static void a_reaped_process_cannot_be_watched(void **state)
 {
 	struct world *w = world_new();
 	pid_t pid = run_script("exit 0", NULL, 0);
@@ -266,11 +266,11 @@ static void an_ended_process_cannot_be_watched(void **state)
 	assert_false(
 		sw_child_watch(&w->watched[0].child, &w->loop, &w->closer, pid, watched_on_end));
 	assert_false(sw_child_watch(&w->watched[0].child, &w->loop, &w->closer, 0, watched_on_end));
-	finish(w);
+	world_free(w);
 }
 
 /* The shell's child outlives it, and is then adopted by another process. */
-static void the_status_of_a_process_that_is_not_our_child_is_not_known(void **state)
+static void the_status_is_unknown_if_the_process_is_not_our_child(void **state)
 {
 	struct world *w = world_new();
 	char out[40];
@@ -281,9 +281,9 @@ static void the_status_of_a_process_that_is_not_our_child_is_not_known(void **st
 				   watched_on_end));
 	kill(atoi(out), SIGKILL);
 	uv_run(&w->loop, UV_RUN_DEFAULT);
-	assert_int_equal(w->watched[0].ends, 1);
+	assert_int_equal(w->watched[0].exits, 1);
 	assert_int_equal(w->watched[0].status, -1);
-	finish(w);
+	world_free(w);
 }
 
 static void a_group_leader_is_watched_without_leaking_descriptors(void **state)
@@ -300,7 +300,7 @@ static void a_group_leader_is_watched_without_leaking_descriptors(void **state)
 		sw_child_watch(&w->watched[0].child, &w->loop, &w->closer, pid, watched_on_end));
 	pidfd = w->watched[0].child.pidfd;
 	assert_int_equal(kill(-pid, SIGKILL), 0);
-	finish(w);
+	world_free(w);
 	assert_int_equal(fcntl(pidfd, F_GETFD), -1);
 }
 
@@ -322,7 +322,7 @@ static void the_first_executable_on_the_path_is_found(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(no_other_file_is_inherited),
+		cmocka_unit_test(only_the_listed_descriptors_are_inherited),
 		cmocka_unit_test(descriptors_can_be_swapped),
 		cmocka_unit_test(ignored_and_blocked_signals_are_reset),
 		cmocka_unit_test(an_attached_program_stays_in_our_session),
@@ -331,8 +331,8 @@ int main(void)
 		cmocka_unit_test(a_status_can_be_read_without_waiting),
 		cmocka_unit_test(simultaneous_exits_are_each_reported_once),
 		cmocka_unit_test(the_exit_callback_may_watch_another_process),
-		cmocka_unit_test(an_ended_process_cannot_be_watched),
-		cmocka_unit_test(the_status_of_a_process_that_is_not_our_child_is_not_known),
+		cmocka_unit_test(a_reaped_process_cannot_be_watched),
+		cmocka_unit_test(the_status_is_unknown_if_the_process_is_not_our_child),
 		cmocka_unit_test(a_group_leader_is_watched_without_leaking_descriptors),
 		cmocka_unit_test(the_first_executable_on_the_path_is_found),
 	};

@@ -1,5 +1,5 @@
 // links: overlay
-/* Network tools get their input and return their output, however large these are. */
+/* Running external network tools: input and output of any size, and error messages. */
 #include "base/mem.h"
 #include "overlay/program.h"
 

@@ -18,7 +18,7 @@
 
 #include <cmocka.h>
 
-enum { NOISE = 4 << 20, LAYER_MAX = NOISE + (1 << 20), KEPT = 2 << 20 };
+enum { NOISE_SIZE = 4 << 20, LAYER_MAX = NOISE_SIZE + (1 << 20), PART_SIZE = 2 << 20 };
 
 static struct {
 	char top[64];
@@ -27,7 +27,7 @@ static struct {
 	struct img_puller puller;
 	unsigned calls;
 	int64_t from; /* offset of the last call */
-} w;
+} world;
 
 /* ---- the registry ---- */
 
@@ -35,11 +35,11 @@ int img_registry_blob(struct img_registry *r, const char *digest, int64_t from, 
 		      img_sink sink, void *ctx, struct sw_error *err)
 {
 	(void)r;
-	assert_string_equal(digest, w.packed.diff_id);
-	assert_int_equal(size, w.layer.len);
-	w.calls++;
-	w.from = from;
-	return sink(ctx, w.layer.data + from, w.layer.len - (size_t)from, err);
+	assert_string_equal(digest, world.packed.diff_id);
+	assert_int_equal(size, world.layer.len);
+	world.calls++;
+	world.from = from;
+	return sink(ctx, world.layer.data + from, world.layer.len - (size_t)from, err);
 }
 
 int64_t img_registry_retry_after(const struct img_registry *r)
@@ -48,9 +48,9 @@ int64_t img_registry_retry_after(const struct img_registry *r)
 	return 0;
 }
 
-void img_location_fini(struct img_location *f)
+void img_location_fini(struct img_location *location)
 {
-	(void)f;
+	(void)location;
 }
 
 /* ---- the tests ---- */
@@ -62,7 +62,7 @@ static int buf_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 
 static int setup(void **state)
 {
-	sw_autofree char *dir = NULL, *path = NULL, *store = NULL, *noise = sw_alloc(NOISE);
+	sw_autofree char *dir = NULL, *path = NULL, *store = NULL, *noise = sw_alloc(NOISE_SIZE);
 	struct sw_error err;
 	uint32_t x = 1;
 
@@ -71,20 +71,20 @@ static int setup(void **state)
 		printf("skipped: layers need root\n");
 		exit(77);
 	}
-	memset(&w, 0, sizeof w);
-	strcpy(w.top, "/tmp/test_pull_layer.XXXXXX");
-	if (mkdtemp(w.top) == NULL)
+	memset(&world, 0, sizeof world);
+	strcpy(world.top, "/tmp/test_pull_layer.XXXXXX");
+	if (mkdtemp(world.top) == NULL)
 		return -1;
-	dir = sw_asprintf("%s/files", w.top);
+	dir = sw_asprintf("%s/files", world.top);
 	path = sw_asprintf("%s/noise", dir);
-	store = sw_asprintf("%s/store", w.top);
-	for (size_t i = 0; i < NOISE; i++)
+	store = sw_asprintf("%s/store", world.top);
+	for (size_t i = 0; i < NOISE_SIZE; i++)
 		noise[i] = (char)((x = x * 1664525u + 1013904223u) >> 24);
-	w.layer = (struct sw_buf)SW_BUF_INIT(LAYER_MAX);
-	if (mkdir(dir, 0755) != 0 || sw_write_file_fast(path, noise, NOISE, 0644, &err) != 0 ||
-	    img_pack(dir, 0, NULL, buf_sink, &w.layer, &w.packed, &err) != 0)
+	world.layer = (struct sw_buf)SW_BUF_INIT(LAYER_MAX);
+	if (mkdir(dir, 0755) != 0 || sw_write_file_fast(path, noise, NOISE_SIZE, 0644, &err) != 0 ||
+	    img_pack(dir, 0, NULL, buf_sink, &world.layer, &world.packed, &err) != 0)
 		return -1;
-	return img_store_open(store, &w.puller.store, &err);
+	return img_store_open(store, &world.puller.store, &err);
 }
 
 static int teardown(void **state)
@@ -92,36 +92,36 @@ static int teardown(void **state)
 	struct sw_error err;
 
 	(void)state;
-	img_store_close(w.puller.store);
-	sw_buf_fini(&w.layer);
-	return sw_remove_tree(w.top, &err);
+	img_store_close(world.puller.store);
+	sw_buf_fini(&world.layer);
+	return sw_remove_tree(world.top, &err);
 }
 
 /*
- * Pulls the layer with its first bytes already on disk. If `wrong_at` is not 0, the byte at that
+ * Pulls the layer with its first bytes already on disk. If `corrupt_at` is not 0, the byte at that
  * offset is damaged.
  */
-static void pull_with_part(size_t wrong_at)
+static void pull_with_part(size_t corrupt_at)
 {
-	sw_autofree char *dir = sw_asprintf("%s/part", img_store_dir(w.puller.store));
-	sw_autofree char *path = sw_asprintf("%s/%s", dir, strchr(w.packed.diff_id, ':') + 1);
-	sw_autofree char *kept = sw_memdup(w.layer.data, KEPT);
-	char *diff_ids[] = {w.packed.diff_id, NULL};
-	struct img_desc layer = {.digest = w.packed.diff_id, .size = (int64_t)w.layer.len};
-	struct img_pull pull = {.puller = &w.puller};
+	sw_autofree char *dir = sw_asprintf("%s/part", img_store_dir(world.puller.store));
+	sw_autofree char *path = sw_asprintf("%s/%s", dir, strchr(world.packed.diff_id, ':') + 1);
+	sw_autofree char *part = sw_memdup(world.layer.data, PART_SIZE);
+	char *diff_ids[] = {world.packed.diff_id, NULL};
+	struct img_desc layer = {.digest = world.packed.diff_id, .size = (int64_t)world.layer.len};
+	struct img_pull pull = {.puller = &world.puller};
 	struct sw_error err;
 
-	if (wrong_at != 0)
-		kept[wrong_at] ^= 1;
+	if (corrupt_at != 0)
+		part[corrupt_at] ^= 1;
 	assert_int_equal(sw_mkdir_p(dir, 0700, &err), 0);
-	assert_int_equal(sw_write_file_fast(path, kept, KEPT, 0600, &err), 0);
+	assert_int_equal(sw_write_file_fast(path, part, PART_SIZE, 0600, &err), 0);
 	pull.manifest.layers = &layer;
 	pull.config.diff_ids = diff_ids;
 	pthread_mutex_init(&pull.lock, NULL);
-	if (img_pull_layer(&pull, (struct img_registry *)&w, 0, &err) != 0)
+	if (img_pull_layer(&pull, (struct img_registry *)&world, 0, &err) != 0)
 		fail_msg("%s", err.msg);
 	pthread_mutex_destroy(&pull.lock);
-	assert_true(img_store_has_layer(w.puller.store, w.packed.diff_id));
+	assert_true(img_store_has_layer(world.puller.store, world.packed.diff_id));
 	assert_false(sw_path_exists(path));
 }
 
@@ -129,16 +129,16 @@ static void only_the_missing_part_is_requested(void **state)
 {
 	(void)state;
 	pull_with_part(0);
-	assert_int_equal(w.calls, 1);
-	assert_int_equal(w.from, KEPT);
+	assert_int_equal(world.calls, 1);
+	assert_int_equal(world.from, PART_SIZE);
 }
 
 static void a_damaged_part_is_requested_again(void **state)
 {
 	(void)state;
-	pull_with_part(KEPT / 2);
-	assert_int_equal(w.calls, 2);
-	assert_int_equal(w.from, 0);
+	pull_with_part(PART_SIZE / 2);
+	assert_int_equal(world.calls, 2);
+	assert_int_equal(world.from, 0);
 }
 
 int main(void)

@@ -1,5 +1,5 @@
 // links: base
-/* Stalls of an event loop. */
+/* The pulse timer, which measures how long an event loop has stalled. */
 #include "base/pulse.h"
 #include "tests/unit/frozen_time.h"
 
@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-static uint64_t stalled_after(struct sw_pulse *p, uv_loop_t *loop, uint64_t late_ms)
+static uint64_t total_stall_after_late_tick(struct sw_pulse *p, uv_loop_t *loop, uint64_t late_ms)
 {
 	assert_true(sw_timer_is_set(&p->timer));
 	fake_now_ms = p->due_ms + late_ms;
@@ -30,9 +30,9 @@ static void stalls_of_a_second_or_more_add_up(void **state)
 	sw_pulse_start(&p, &loop);
 	assert_false(uv_loop_alive(&loop));
 	uv_ref((uv_handle_t *)&p.timer.uv);
-	assert_int_equal(stalled_after(&p, &loop, 999), 0);
-	assert_int_equal(stalled_after(&p, &loop, 1000), 1000);
-	assert_int_equal(stalled_after(&p, &loop, 2500), 3500);
+	assert_int_equal(total_stall_after_late_tick(&p, &loop, 999), 0);
+	assert_int_equal(total_stall_after_late_tick(&p, &loop, 1000), 1000);
+	assert_int_equal(total_stall_after_late_tick(&p, &loop, 2500), 3500);
 	sw_pulse_stop(&p);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);

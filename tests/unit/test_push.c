@@ -1,6 +1,6 @@
 // links: image
 /*
- * Pushes to a registry that temporarily refuses requests. The registry is a thread that follows a
+ * Pushing to a registry that temporarily refuses requests. The registry is a thread that follows a
  * script: it answers 429 a few times, with or without Retry-After, and then succeeds.
  */
 #include "base/buf.h"
@@ -24,15 +24,15 @@
 #include <cmocka.h>
 
 #define DIGEST "sha256:00000000000000000000000000000000000000000000000000000000000000aa"
-enum { SIZE = 100000, REQUEST_MAX = 64 << 10 };
+enum { SIZE = 100000, REQUEST_MAX = 64 << 10, TLS_HANDSHAKE = 22 };
 
 /* ---- the registry ---- */
 
 enum { HEAD_BLOB, POST_MOUNT, POST_UPLOAD, GET_UPLOAD, PATCH_UPLOAD, PUT_UPLOAD, KINDS };
 
 static const struct {
-	const char *method, *part; /* a method and a part of the path */
-	const char *success;       /* its response, without the length */
+	const char *method, *path_fragment;
+	const char *success; /* the normal response, without Content-Length */
 } kinds[KINDS] = {
 	[HEAD_BLOB] = {"HEAD", "/blobs/", "404 Not Found\r\n"},
 	[POST_MOUNT] = {"POST", "mount=", "201 Created\r\n"},
@@ -48,29 +48,30 @@ static struct {
 	char host[32];
 	pthread_t thread;
 	/* the script */
-	int kind;            /* the kind of request that is refused */
-	unsigned times;      /* how many times it is refused */
-	const char *refusal; /* the response that refuses it */
-	const char *after;   /* the response after the refusals, or NULL for success */
-	bool stored;         /* HEAD reports that the blob exists */
+	int kind;                   /* the kind of request that is refused */
+	unsigned refusals;          /* how many times it is refused */
+	const char *refusal;        /* the response that refuses it */
+	const char *final_response; /* the response after the refusals, or NULL for success */
+	bool stored;                /* HEAD reports that the blob exists */
 	/* the received data */
 	unsigned seen[KINDS];
 	size_t bytes; /* total size of received chunks */
-} reg;
+} registry;
 
 /* Reads one request with its body. Returns false at EOF, or if the client speaks TLS. */
-static bool read_request(int fd, struct sw_buf *head, size_t *body)
+static bool read_request(int fd, struct sw_buf *head, size_t *ret_body_size)
 {
 	const char *end = NULL, *length;
 	uint64_t n = 0;
-	char c[4096];
+	char chunk[4096];
 	size_t received;
 
 	sw_buf_reset(head);
 	while (end == NULL) {
-		ssize_t got = recv(fd, c, sizeof c, 0);
+		ssize_t got = recv(fd, chunk, sizeof chunk, 0);
 
-		if (got <= 0 || !sw_buf_add(head, c, (size_t)got) || head->data[0] == 22)
+		if (got <= 0 || !sw_buf_add(head, chunk, (size_t)got) ||
+		    head->data[0] == TLS_HANDSHAKE)
 			return false;
 		end = strstr(sw_buf_str(head), "\r\n\r\n");
 	}
@@ -83,13 +84,13 @@ static bool read_request(int fd, struct sw_buf *head, size_t *body)
 	}
 	received = head->len - (size_t)(end + 4 - sw_buf_str(head));
 	while (received < n) {
-		ssize_t got = recv(fd, c, sizeof c, 0);
+		ssize_t got = recv(fd, chunk, sizeof chunk, 0);
 
 		if (got <= 0)
 			return false;
 		received += (size_t)got;
 	}
-	*body = n;
+	*ret_body_size = n;
 	return true;
 }
 
@@ -98,7 +99,8 @@ static int kind_of(const char *request)
 	sw_autofree char *line = sw_strndup(request, strcspn(request, "\r"));
 
 	for (int k = 0; k < KINDS; k++)
-		if (sw_after(line, kinds[k].method) != NULL && strstr(line, kinds[k].part) != NULL)
+		if (sw_after(line, kinds[k].method) != NULL &&
+		    strstr(line, kinds[k].path_fragment) != NULL)
 			return k;
 	return -1;
 }
@@ -109,20 +111,22 @@ static void serve(int fd)
 	size_t body;
 
 	while (read_request(fd, &head, &body)) {
-		int k = kind_of(sw_buf_str(&head));
-		bool refused = k >= 0 && k == reg.kind && reg.seen[k] < reg.times;
-		const char *status = k < 0                                ? "400 Bad Request\r\n"
-				     : refused                            ? reg.refusal
-				     : k == HEAD_BLOB && reg.stored       ? "200 OK\r\n"
-				     : k == reg.kind && reg.after != NULL ? reg.after
-									  : kinds[k].success;
+		int kind = kind_of(sw_buf_str(&head));
+		bool refused = kind >= 0 && kind == registry.kind &&
+			       registry.seen[kind] < registry.refusals;
+		const char *status = kind < 0                               ? "400 Bad Request\r\n"
+				     : refused                              ? registry.refusal
+				     : kind == HEAD_BLOB && registry.stored ? "200 OK\r\n"
+				     : kind == registry.kind && registry.final_response != NULL
+					     ? registry.final_response
+					     : kinds[kind].success;
 		sw_autofree char *text =
 			sw_asprintf("HTTP/1.1 %sContent-Length: 0\r\n\r\n", status);
 
-		if (k >= 0)
-			reg.seen[k]++;
-		if (k == PATCH_UPLOAD && !refused)
-			reg.bytes += body;
+		if (kind >= 0)
+			registry.seen[kind]++;
+		if (kind == PATCH_UPLOAD && !refused)
+			registry.bytes += body;
 		if (send(fd, text, strlen(text), MSG_NOSIGNAL) < 0)
 			break;
 	}
@@ -134,10 +138,10 @@ static void *registry_thread(void *arg)
 	int fd;
 
 	(void)arg;
-	while ((fd = accept(reg.fd, NULL, NULL)) >= 0) {
-		atomic_store(&reg.conn, fd);
+	while ((fd = accept(registry.fd, NULL, NULL)) >= 0) {
+		atomic_store(&registry.conn, fd);
 		serve(fd);
-		atomic_store(&reg.conn, -1);
+		atomic_store(&registry.conn, -1);
 		close(fd);
 	}
 	return NULL;
@@ -149,23 +153,23 @@ static int setup(void **state)
 	socklen_t n = sizeof a;
 
 	(void)state;
-	memset(&reg, 0, sizeof reg);
-	atomic_store(&reg.conn, -1);
-	reg.fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-	if (bind(reg.fd, (struct sockaddr *)&a, sizeof a) < 0 || listen(reg.fd, 8) < 0 ||
-	    getsockname(reg.fd, (struct sockaddr *)&a, &n) < 0)
+	memset(&registry, 0, sizeof registry);
+	atomic_store(&registry.conn, -1);
+	registry.fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	if (bind(registry.fd, (struct sockaddr *)&a, sizeof a) < 0 || listen(registry.fd, 8) < 0 ||
+	    getsockname(registry.fd, (struct sockaddr *)&a, &n) < 0)
 		return -1;
-	snprintf(reg.host, sizeof reg.host, "127.0.0.1:%u", ntohs(a.sin_port));
-	return pthread_create(&reg.thread, NULL, registry_thread, NULL);
+	snprintf(registry.host, sizeof registry.host, "127.0.0.1:%u", ntohs(a.sin_port));
+	return pthread_create(&registry.thread, NULL, registry_thread, NULL);
 }
 
 static int teardown(void **state)
 {
 	(void)state;
-	shutdown(reg.fd, SHUT_RDWR);
-	shutdown(atomic_load(&reg.conn), SHUT_RDWR);
-	pthread_join(reg.thread, NULL);
-	close(reg.fd);
+	shutdown(registry.fd, SHUT_RDWR);
+	shutdown(atomic_load(&registry.conn), SHUT_RDWR);
+	pthread_join(registry.thread, NULL);
+	close(registry.fd);
 	return 0;
 }
 
@@ -173,7 +177,7 @@ static int teardown(void **state)
 
 static struct img_registry *make_client(void)
 {
-	struct img_ref ref = {.domain = reg.host, .path = (char *)"r"};
+	struct img_ref ref = {.domain = registry.host, .path = (char *)"r"};
 	const struct img_registries none = {0};
 	struct img_registry *r = img_registry_new(&ref, &none, NULL, NULL);
 
@@ -195,9 +199,9 @@ static int push(struct sw_error *err)
 
 static void refuse(int kind, unsigned times, const char *response)
 {
-	reg.kind = kind;
-	reg.times = times;
-	reg.refusal = response;
+	registry.kind = kind;
+	registry.refusals = times;
+	registry.refusal = response;
 }
 
 #define BUSY "429 Too Many Requests\r\n"
@@ -210,7 +214,7 @@ static void a_mount_waits_for_the_registry(void **state)
 	refuse(POST_MOUNT, 1, BUSY "Retry-After: 1\r\n");
 	r = make_client();
 	assert_true(img_registry_mount(r, DIGEST));
-	assert_int_equal(reg.seen[POST_MOUNT], 2);
+	assert_int_equal(registry.seen[POST_MOUNT], 2);
 	img_registry_free(r);
 }
 
@@ -222,7 +226,7 @@ static void a_refused_mount_is_not_repeated(void **state)
 	refuse(POST_MOUNT, UINT32_MAX, "405 Method Not Allowed\r\n");
 	r = make_client();
 	assert_false(img_registry_mount(r, DIGEST));
-	assert_int_equal(reg.seen[POST_MOUNT], 1);
+	assert_int_equal(registry.seen[POST_MOUNT], 1);
 	img_registry_free(r);
 }
 
@@ -233,9 +237,9 @@ static void a_failed_chunk_resumes_at_the_offset_that_the_registry_reports(void 
 	(void)state;
 	refuse(PATCH_UPLOAD, 1, BUSY "Retry-After: 1\r\n");
 	assert_int_equal(push(&err), 0);
-	assert_int_equal(reg.seen[PATCH_UPLOAD], 2);
-	assert_int_equal(reg.seen[GET_UPLOAD], 1);
-	assert_int_equal(reg.bytes, SIZE);
+	assert_int_equal(registry.seen[PATCH_UPLOAD], 2);
+	assert_int_equal(registry.seen[GET_UPLOAD], 1);
+	assert_int_equal(registry.bytes, SIZE);
 }
 
 static void the_final_put_is_retried(void **state)
@@ -245,7 +249,7 @@ static void the_final_put_is_retried(void **state)
 	(void)state;
 	refuse(PUT_UPLOAD, 1, BUSY "Retry-After: 1\r\n");
 	assert_int_equal(push(&err), 0);
-	assert_int_equal(reg.seen[PUT_UPLOAD], 2);
+	assert_int_equal(registry.seen[PUT_UPLOAD], 2);
 }
 
 static void the_final_put_is_retried_even_without_retry_after(void **state)
@@ -255,19 +259,19 @@ static void the_final_put_is_retried_even_without_retry_after(void **state)
 	(void)state;
 	refuse(PUT_UPLOAD, 2, "503 Service Unavailable\r\n");
 	assert_int_equal(push(&err), 0);
-	assert_int_equal(reg.seen[PUT_UPLOAD], 3);
+	assert_int_equal(registry.seen[PUT_UPLOAD], 3);
 }
 
-static void an_upload_whose_answer_was_lost_is_complete(void **state)
+static void an_upload_succeeds_if_only_its_response_was_lost(void **state)
 {
 	struct sw_error err = {0};
 
 	(void)state;
 	refuse(PUT_UPLOAD, 1, "502 Bad Gateway\r\n");
-	reg.after = "404 Not Found\r\n"; /* this upload no longer exists */
+	registry.final_response = "404 Not Found\r\n"; /* this upload no longer exists */
 	assert_int_equal(push(&err), SW_ENOTFOUND);
-	reg.seen[PUT_UPLOAD] = 0;
-	reg.stored = true;
+	registry.seen[PUT_UPLOAD] = 0;
+	registry.stored = true;
 	assert_int_equal(push(&err), 0);
 }
 
@@ -277,25 +281,25 @@ static void a_permanent_failure_of_an_upload_is_reported(void **state)
 
 	(void)state;
 	refuse(PUT_UPLOAD, UINT32_MAX, "400 Bad Request\r\n");
-	reg.stored = true; /* the error is reported even though the blob exists */
+	registry.stored = true; /* the error is reported even though the blob exists */
 	assert_int_equal(push(&err), SW_EIO);
-	assert_int_equal(reg.seen[PUT_UPLOAD], 1);
+	assert_int_equal(registry.seen[PUT_UPLOAD], 1);
 }
 
 static void a_retry_after_of_an_hour_fails_the_push_at_once(void **state)
 {
-	static const int all[] = {POST_UPLOAD, PATCH_UPLOAD, PUT_UPLOAD};
+	static const int refused_kinds[] = {POST_UPLOAD, PATCH_UPLOAD, PUT_UPLOAD};
 	struct sw_error err;
 
 	(void)state;
-	for (size_t i = 0; i < SW_COUNT(all); i++) {
-		memset(reg.seen, 0, sizeof reg.seen);
-		refuse(all[i], UINT32_MAX, BUSY "Retry-After: 3600\r\n");
+	for (size_t i = 0; i < SW_COUNT(refused_kinds); i++) {
+		memset(registry.seen, 0, sizeof registry.seen);
+		refuse(refused_kinds[i], UINT32_MAX, BUSY "Retry-After: 3600\r\n");
 		err = (struct sw_error){0};
 		assert_int_equal(push(&err), SW_EUNAVAIL);
 		assert_non_null(strstr(err.msg, "answered 429"));
 		assert_non_null(strstr(err.msg, "3600 s"));
-		assert_int_equal(reg.seen[all[i]], 1);
+		assert_int_equal(registry.seen[refused_kinds[i]], 1);
 	}
 }
 
@@ -307,7 +311,7 @@ static void retry_after_can_be_a_date(void **state)
 	refuse(PATCH_UPLOAD, UINT32_MAX, BUSY "Retry-After: Fri, 31 Dec 2060 23:59:59 GMT\r\n");
 	assert_int_equal(push(&err), SW_EUNAVAIL);
 	assert_non_null(strstr(err.msg, "asks to retry"));
-	assert_int_equal(reg.seen[PATCH_UPLOAD], 1);
+	assert_int_equal(registry.seen[PATCH_UPLOAD], 1);
 }
 
 /* ---- the retry policy ---- */
@@ -321,7 +325,7 @@ static void retry_after_is_honoured(void **state)
 	(void)state;
 	sw_rand_init(&rand, 1);
 	img_retry_begin(&retry, now);
-	for (int k = 0; k < 3; k++) { /* does not count as an attempt */
+	for (int k = 0; k < 3; k++) { /* these waits do not count as attempts */
 		assert_int_equal(img_retry_wait(&retry, now, 30, &rand), 30000);
 		now += 30000;
 	}
@@ -376,7 +380,7 @@ int main(void)
 		WITH_REGISTRY(a_failed_chunk_resumes_at_the_offset_that_the_registry_reports),
 		WITH_REGISTRY(the_final_put_is_retried),
 		WITH_REGISTRY(the_final_put_is_retried_even_without_retry_after),
-		WITH_REGISTRY(an_upload_whose_answer_was_lost_is_complete),
+		WITH_REGISTRY(an_upload_succeeds_if_only_its_response_was_lost),
 		WITH_REGISTRY(a_permanent_failure_of_an_upload_is_reported),
 		WITH_REGISTRY(a_retry_after_of_an_hour_fails_the_push_at_once),
 		WITH_REGISTRY(retry_after_can_be_a_date),

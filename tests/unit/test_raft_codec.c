@@ -12,7 +12,7 @@
 			1                                    \
 		}                                            \
 	}
-/* The arguments are the index, its term, the configuration's index, the size, and the offset of two bytes. */
+/* The arguments are the index, its term, the configuration's index, the size, and the offset of a two-byte chunk. */
 #define SNAPSHOT(...)                             \
 	{                                         \
 		CONS_F_SNAPSHOT, 5, .snapshot = { \
@@ -29,21 +29,21 @@ static uint8_t zeros[CONS_MAX_ENTRY + 1];
 
 static int decode(const void *p, size_t n)
 {
-	sw_auto(sw_buf) struct sw_buf again = SW_BUF_INIT(CONS_FRAME_MAX);
+	sw_auto(sw_buf) struct sw_buf encoded = SW_BUF_INIT(CONS_FRAME_MAX);
 	sw_autofree uint8_t *exact = sw_memdup(p, n);
 	struct cons_frame f;
 	int rc = cons_frame_decode(exact, n, &f, NULL);
 
 	if (rc != 0)
 		return rc;
-	cons_frame_encode(&f, &again);
+	cons_frame_encode(&f, &encoded);
 	cons_frame_fini(&f);
-	assert_int_equal(again.len, n);
-	assert_memory_equal(again.data, p, n);
+	assert_int_equal(encoded.len, n);
+	assert_memory_equal(encoded.data, p, n);
 	return 0;
 }
 
-static void frames_are_accepted_only_whole_and_in_our_version(void **state)
+static void only_complete_frames_of_our_version_are_accepted(void **state)
 {
 	const struct cons_frame frames[] = {
 		APPEND(3, 2, 5, zeros, 3, CONS_COMMAND),
@@ -111,7 +111,7 @@ static void impossible_frames_are_refused(void **state)
 static void damaged_configurations_are_refused(void **state)
 {
 	static const struct {
-		uint8_t at, value;
+		uint8_t offset, value;
 	} damage[] = {
 		{0, 2},  /* an unknown format */
 		{1, 1},  /* more members than the count */
@@ -128,7 +128,7 @@ static void damaged_configurations_are_refused(void **state)
 		size_t n = put_conf("VV", conf);
 
 		assert_true(cons_conf_valid(conf, n));
-		conf[damage[i].at] = damage[i].value;
+		conf[damage[i].offset] = damage[i].value;
 		assert_false(cons_conf_valid(conf, n));
 	}
 	for (size_t n = 0; n <= CONS_ADDRESS_MAX + 1; n++) {
@@ -144,7 +144,7 @@ static void damaged_configurations_are_refused(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(frames_are_accepted_only_whole_and_in_our_version),
+		cmocka_unit_test(only_complete_frames_of_our_version_are_accepted),
 		cmocka_unit_test(impossible_frames_are_refused),
 		cmocka_unit_test(damaged_configurations_are_refused),
 	};

@@ -35,7 +35,7 @@ static struct {
 	struct sw_error err;
 	char state[32]; /* the state machine, which appends each command */
 	bool state_read;
-} w;
+} world;
 
 int fsync(int fd)
 {
@@ -49,36 +49,36 @@ int fdatasync(int fd)
 	return fsync(fd);
 }
 
-static void ignore(void *arg)
+static void do_nothing(void *arg)
 {
 	(void)arg;
 }
 
 static void close_all(void)
 {
-	if (w.disk != NULL)
-		cons_disk_close(take_ptr(&w.disk));
-	if (w.member != NULL)
-		cons_close(take_ptr(&w.member), NULL, NULL);
-	uv_run(&w.loop, UV_RUN_DEFAULT);
-	cons_disk_state_fini(&w.loaded);
-	free(take_ptr(&w.snapshot));
+	if (world.disk != NULL)
+		cons_disk_close(take_ptr(&world.disk));
+	if (world.member != NULL)
+		cons_close(take_ptr(&world.member), NULL, NULL);
+	uv_run(&world.loop, UV_RUN_DEFAULT);
+	cons_disk_state_fini(&world.loaded);
+	free(take_ptr(&world.snapshot));
 }
 
 static int reopen(void)
 {
 	close_all();
-	return cons_disk_open("raft", 1, ignore, NULL, &w.disk, &w.loaded, &w.snapshot,
-			      &w.snapshot_size, &w.err);
+	return cons_disk_open("raft", 1, do_nothing, NULL, &world.disk, &world.loaded,
+			      &world.snapshot, &world.snapshot_size, &world.err);
 }
 
 static int setup(void **state)
 {
 	(void)state;
-	memset(&w, 0, sizeof w);
-	strcpy(w.dir, "/tmp/test_raft_folder.XXXXXX");
+	memset(&world, 0, sizeof world);
+	strcpy(world.dir, "/tmp/test_raft_folder.XXXXXX");
 	umask(0);
-	return chdir(mkdtemp(w.dir)) ?: uv_loop_init(&w.loop);
+	return chdir(mkdtemp(world.dir)) ?: uv_loop_init(&world.loop);
 }
 
 static int teardown(void **state)
@@ -86,43 +86,43 @@ static int teardown(void **state)
 	(void)state;
 	sync_fails = false;
 	close_all();
-	return uv_loop_close(&w.loop) ?: chdir("/") ?: sw_remove_tree(w.dir, NULL);
+	return uv_loop_close(&world.loop) ?: chdir("/") ?: sw_remove_tree(world.dir, NULL);
 }
 
 /* Queues an entry for each letter. */
 static void append(uint64_t from, const char *letters)
 {
-	struct cons_entry *e[8] = {0};
+	struct cons_entry *entries[8] = {0};
 	size_t n = strlen(letters);
 
 	for (size_t i = 0; i < n; i++)
-		e[i] = cons_entry_new(3, CONS_COMMAND, letters + i, 1);
-	cons_disk_write(w.disk, from, from, e, n);
+		entries[i] = cons_entry_new(3, CONS_COMMAND, letters + i, 1);
+	cons_disk_write(world.disk, from, from, entries, n);
 	for (size_t i = 0; i < n; i++)
-		cons_entry_unref(e[i]);
+		cons_entry_unref(entries[i]);
 }
 
-/* Queues a snapshot up to entry 10: a received one, or else the member's own, which keeps the entries from 9 on. */
+/* Queues a snapshot up to entry 10, either received or taken locally. A local one keeps entries 9 and up. */
 static void queue_snapshot(bool received)
 {
-	struct cons_meta m = {.index = 10, .term = 3, .conf_index = 2};
+	struct cons_meta meta = {.index = 10, .term = 3, .conf_index = 2};
 
-	m.conf = cons_core_first_conf(1, "m1", &m.conf_n);
+	meta.conf = cons_core_first_conf(1, "m1", &meta.conf_n);
 	if (received)
-		cons_disk_install(w.disk, 10, &m, (const uint8_t *)"S", 1);
+		cons_disk_install(world.disk, 10, &meta, (const uint8_t *)"S", 1);
 	else
-		cons_disk_snapshot_commit(w.disk, 10, &m, 9);
-	cons_meta_fini(&m);
+		cons_disk_snapshot_commit(world.disk, 10, &meta, 9);
+	cons_meta_fini(&meta);
 }
 
 static void expect_log(uint64_t first, const char *letters)
 {
 	assert_int_equal(reopen(), 0);
-	assert_int_equal(w.loaded.first, first);
-	assert_int_equal(w.loaded.n, strlen(letters));
-	for (size_t i = 0; i < w.loaded.n; i++) {
-		assert_int_equal(w.loaded.entries[i]->data[0], letters[i]);
-		assert_int_equal(w.loaded.entries[i]->term, 3);
+	assert_int_equal(world.loaded.first, first);
+	assert_int_equal(world.loaded.n, strlen(letters));
+	for (size_t i = 0; i < world.loaded.n; i++) {
+		assert_int_equal(world.loaded.entries[i]->data[0], letters[i]);
+		assert_int_equal(world.loaded.entries[i]->term, 3);
 	}
 }
 
@@ -140,15 +140,15 @@ static void the_term_the_vote_and_a_truncation_survive_a_restart(void **state)
 {
 	(void)state;
 	expect_log(1, "");
-	assert_true(cons_disk_set_term(w.disk, 7, UINT64_MAX - 1));
+	assert_true(cons_disk_set_term(world.disk, 7, UINT64_MAX - 1));
 	append(1, "abcd");
 	append(2, "x");
 	expect_log(1, "ax");
-	assert_int_equal(w.loaded.term, 7);
-	assert_int_equal(w.loaded.vote, UINT64_MAX - 1);
+	assert_int_equal(world.loaded.term, 7);
+	assert_int_equal(world.loaded.vote, UINT64_MAX - 1);
 }
 
-static void a_received_snapshot_replaces_the_log_and_our_own_trims_it(void **state)
+static void a_received_snapshot_replaces_the_log_and_a_local_one_trims_it(void **state)
 {
 	(void)state;
 	expect_log(1, "");
@@ -157,8 +157,8 @@ static void a_received_snapshot_replaces_the_log_and_our_own_trims_it(void **sta
 	assert_int_equal(link("raft/mark", "raft/snap-9.tmp"), 0);
 	expect_log(11, "");
 	assert_false(sw_path_exists("raft/snap-9.tmp"));
-	assert_int_equal(w.loaded.snapshot.term, 3);
-	assert_int_equal(w.loaded.snapshot.conf_index, 2);
+	assert_int_equal(world.loaded.snapshot.term, 3);
+	assert_int_equal(world.loaded.snapshot.conf_index, 2);
 	append(7, "abcde");
 	queue_snapshot(false);
 	expect_log(9, "cde");
@@ -166,7 +166,7 @@ static void a_received_snapshot_replaces_the_log_and_our_own_trims_it(void **sta
 	assert_int_equal(reopen(), SW_ECORRUPT);
 }
 
-static void the_folder_is_private_and_has_one_user(void **state)
+static void the_folder_is_private_and_cannot_be_opened_twice(void **state)
 {
 	struct disk_db *second;
 
@@ -191,15 +191,15 @@ static void a_write_counts_only_once_it_is_synced_and_is_retried_until_then(void
 	expect_log(1, "");
 	sync_fails = true;
 	append(1, "a");
-	while (!cons_disk_error(w.disk, &w.err))
+	while (!cons_disk_error(world.disk, &world.err))
 		usleep(1000);
-	assert_non_null(strstr(w.err.msg, "raft.db"));
-	assert_int_equal(cons_disk_done(w.disk), 0);
+	assert_non_null(strstr(world.err.msg, "raft.db"));
+	assert_int_equal(cons_disk_done(world.disk), 0);
 	sync_fails = false;
 	append(2, "b");
-	while (cons_disk_done(w.disk) != 2)
+	while (cons_disk_done(world.disk) != 2)
 		usleep(1000);
-	assert_false(cons_disk_error(w.disk, &w.err));
+	assert_false(cons_disk_error(world.disk, &world.err));
 	expect_log(1, "ab");
 }
 
@@ -208,8 +208,8 @@ static void a_failing_disk_refuses_a_vote_and_can_still_be_closed(void **state)
 	(void)state;
 	expect_log(1, "");
 	sync_fails = true;
-	assert_false(cons_disk_set_term(w.disk, 7, 2));
-	assert_true(cons_disk_error(w.disk, &w.err));
+	assert_false(cons_disk_set_term(world.disk, 7, 2));
+	assert_true(cons_disk_error(world.disk, &world.err));
 	append(1, "a");
 	close_all();
 }
@@ -286,19 +286,19 @@ static void nonces_and_keys_differ_and_every_byte_is_authenticated(void **state)
 {
 	const struct seal_name name = {1, 2, 3}, others[] = {{9, 2, 3}, {1, 9, 3}, {1, 2, 9}};
 	uint8_t plain[8] = {0}, sealed[3][sizeof plain + SEAL_OVERHEAD];
-	struct seal *first, *restarted, *stranger;
+	struct seal *first, *restarted, *other_key;
 	const size_t n = sizeof sealed[0];
 
 	(void)state;
 	assert_int_equal(seal_open("key", true, &first, NULL), 0);
 	assert_int_equal(seal_open("key", true, &restarted, NULL), 0);
-	assert_int_equal(seal_open("other", true, &stranger, NULL), 0);
+	assert_int_equal(seal_open("other", true, &other_key, NULL), 0);
 	for (size_t i = 0; i < 3; i++)
 		seal_encrypt(i < 2 ? first : restarted, name, plain, sizeof plain, sealed[i]);
 	assert_memory_not_equal(sealed[0], sealed[1], n);
 	assert_memory_not_equal(sealed[0], sealed[2], n);
 	assert_true(seal_decrypt(restarted, name, sealed[0], n, plain));
-	assert_false(seal_decrypt(stranger, name, sealed[0], n, plain));
+	assert_false(seal_decrypt(other_key, name, sealed[0], n, plain));
 	for (size_t i = 0; i < SW_COUNT(others); i++)
 		assert_false(seal_decrypt(first, others[i], sealed[0], n, plain));
 	for (size_t i = 0; i < n; i++) {
@@ -309,7 +309,7 @@ static void nonces_and_keys_differ_and_every_byte_is_authenticated(void **state)
 	}
 	seal_close(first);
 	seal_close(restarted);
-	seal_close(stranger);
+	seal_close(other_key);
 }
 
 /* Supplies 2 MiB: a quarter each of a, b, c and d. */
@@ -338,8 +338,9 @@ static void a_snapshot_is_read_at_any_offset_and_only_under_its_own_index(void *
 	assert_memory_equal(got, "bc", 2);
 	snapshot_close(f);
 	assert_int_equal(rename("snap-00000000000000000007", "snap-00000000000000000008"), 0);
-	assert_int_equal(snapshot_load(".", seal, 8, 2 * MIB, &w.snapshot, &w.snapshot_size, NULL),
-			 SW_ECORRUPT);
+	assert_int_equal(
+		snapshot_load(".", seal, 8, 2 * MIB, &world.snapshot, &world.snapshot_size, NULL),
+		SW_ECORRUPT);
 	snapshot_remove(".", 8);
 	sync_fails = true;
 	assert_int_not_equal(snapshot_write(".", seal, 8, next_quarter, &n, NULL), 0);
@@ -353,12 +354,12 @@ static void apply(void *arg, uint64_t index, const uint8_t *p, size_t n)
 {
 	(void)arg;
 	(void)index;
-	strncat(w.state, (const char *)p, n);
+	strncat(world.state, (const char *)p, n);
 }
 
 static int restore(void *arg, uint64_t index, const uint8_t *p, size_t n, struct sw_error *err)
 {
-	if (*w.state != 0)
+	if (*world.state != 0)
 		return sw_fail(err, SW_EUNSUPP, "the state is not empty");
 	apply(arg, index, p, n);
 	return 0;
@@ -366,33 +367,33 @@ static int restore(void *arg, uint64_t index, const uint8_t *p, size_t n, struct
 
 static void *begin_snapshot(void *arg)
 {
-	w.state_read = false;
+	world.state_read = false;
 	return arg;
 }
 
 static size_t read_state(void *arg, uint8_t *buf, size_t cap)
 {
-	size_t n = w.state_read ? 0 : strlen(w.state);
+	size_t n = world.state_read ? 0 : strlen(world.state);
 
 	(void)arg;
 	assert_true(n <= cap);
-	memcpy(buf, w.state, n);
-	w.state_read = true;
+	memcpy(buf, world.state, n);
+	world.state_read = true;
 	return n;
 }
 
-static void on_fatal(void *arg, const struct sw_error *reason)
+static void fsm_on_fatal(void *arg, const struct sw_error *reason)
 {
 	(void)arg;
-	w.err = *reason;
+	world.err = *reason;
 }
 
-static void on_new_group(void *arg, uint64_t index)
+static void recovery_on_new_group(void *arg, uint64_t index)
 {
 	apply(arg, index, (const uint8_t *)"!", 1);
 }
 
-static void on_answer(void *arg, int status, uint64_t index)
+static void request_on_answer(void *arg, int status, uint64_t index)
 {
 	(void)index;
 	*(int *)arg = status;
@@ -402,13 +403,13 @@ static const struct cons_options options = {
 	.dir = "raft",
 	.raft_id = 1,
 	.address = "m1",
-	.fsm = {apply, begin_snapshot, read_state, ignore, restore, .on_fatal = on_fatal}};
+	.fsm = {apply, begin_snapshot, read_state, do_nothing, restore, .on_fatal = fsm_on_fatal}};
 
 static void expect_answer(int *answer, int status)
 {
 	assert_int_equal(*answer, PENDING);
 	while (*answer == PENDING)
-		uv_run(&w.loop, UV_RUN_ONCE);
+		uv_run(&world.loop, UV_RUN_ONCE);
 	assert_int_equal(*answer, status);
 	*answer = PENDING;
 }
@@ -416,19 +417,19 @@ static void expect_answer(int *answer, int status)
 static void start_leader(void)
 {
 	assert_int_equal(cons_bootstrap("raft", 1, "m1", NULL), 0);
-	assert_int_equal(cons_open(&w.loop, &options, &w.member, NULL), 0);
-	while (!cons_is_leader(w.member))
-		uv_run(&w.loop, UV_RUN_ONCE);
+	assert_int_equal(cons_open(&world.loop, &options, &world.member, NULL), 0);
+	while (!cons_is_leader(world.member))
+		uv_run(&world.loop, UV_RUN_ONCE);
 }
 
 static void expect_new_group(uint64_t old_index, uint64_t old_term, const char *state)
 {
 	expect_log(old_index + (1ULL << 32) + 1, "");
-	assert_int_equal(w.loaded.term, old_term + 1000);
-	assert_int_equal(w.loaded.snapshot.term, w.loaded.term);
-	assert_int_equal(w.loaded.snapshot.conf_index, w.loaded.snapshot.index);
-	assert_int_equal(w.snapshot_size, strlen(state));
-	assert_memory_equal(w.snapshot, state, w.snapshot_size);
+	assert_int_equal(world.loaded.term, old_term + 1000);
+	assert_int_equal(world.loaded.snapshot.term, world.loaded.term);
+	assert_int_equal(world.loaded.snapshot.conf_index, world.loaded.snapshot.index);
+	assert_int_equal(world.snapshot_size, strlen(state));
+	assert_memory_equal(world.snapshot, state, world.snapshot_size);
 	close_all();
 }
 
@@ -438,20 +439,22 @@ static void recovery_applies_each_entry_once_and_jumps_ahead_of_the_old_group(vo
 	expect_log(1, "");
 	queue_snapshot(true);
 	append(9, "abcd");
-	assert_true(cons_disk_set_term(w.disk, 7, 0));
+	assert_true(cons_disk_set_term(world.disk, 7, 0));
 	close_all();
-	assert_int_equal(cons_recover("raft", 1, "m1", &options.fsm, on_new_group, NULL), 0);
+	assert_int_equal(cons_recover("raft", 1, "m1", &options.fsm, recovery_on_new_group, NULL),
+			 0);
 	expect_new_group(12, 7, "Scd!");
 }
 
 static void a_group_is_restored_only_into_a_new_folder(void **state)
 {
 	(void)state;
-	assert_int_equal(
-		cons_create_group("raft", 1, "m1", 50, 7, &options.fsm, on_new_group, NULL), 0);
-	assert_int_equal(
-		cons_create_group("raft", 1, "m1", 60, 8, &options.fsm, on_new_group, NULL),
-		SW_EEXIST);
+	assert_int_equal(cons_create_group("raft", 1, "m1", 50, 7, &options.fsm,
+					   recovery_on_new_group, NULL),
+			 0);
+	assert_int_equal(cons_create_group("raft", 1, "m1", 60, 8, &options.fsm,
+					   recovery_on_new_group, NULL),
+			 SW_EEXIST);
 	expect_new_group(50, 7, "!");
 }
 
@@ -459,9 +462,9 @@ static void a_snapshot_that_the_state_machine_refuses_prevents_start_and_recover
 {
 	(void)state;
 	create_folder();
-	strcpy(w.state, "x");
-	assert_int_equal(cons_open(&w.loop, &options, &w.member, NULL), SW_EUNSUPP);
-	assert_int_equal(cons_recover("raft", 1, "m1", &options.fsm, on_new_group, NULL),
+	strcpy(world.state, "x");
+	assert_int_equal(cons_open(&world.loop, &options, &world.member, NULL), SW_EUNSUPP);
+	assert_int_equal(cons_recover("raft", 1, "m1", &options.fsm, recovery_on_new_group, NULL),
 			 SW_EUNSUPP);
 }
 
@@ -473,33 +476,33 @@ static void a_reader_waits_for_earlier_writes_and_entries_are_limited_in_size(vo
 	(void)state;
 	start_leader();
 	*large = 'a';
-	cons_propose(w.member, large, CONS_MAX_ENTRY + 1, on_answer, &answer);
+	cons_propose(world.member, large, CONS_MAX_ENTRY + 1, request_on_answer, &answer);
 	expect_answer(&answer, SW_ETOOBIG);
-	cons_propose(w.member, large, CONS_MAX_ENTRY, NULL, NULL);
-	cons_propose(w.member, (const uint8_t *)"b", 1, NULL, NULL);
-	cons_barrier(w.member, on_answer, &answer);
+	cons_propose(world.member, large, CONS_MAX_ENTRY, NULL, NULL);
+	cons_propose(world.member, (const uint8_t *)"b", 1, NULL, NULL);
+	cons_barrier(world.member, request_on_answer, &answer);
 	expect_answer(&answer, 0);
-	assert_string_equal(w.state, "ab");
+	assert_string_equal(world.state, "ab");
 	assert_int_equal(reopen(), 0);
 }
 
-static void a_member_that_does_not_lead_refuses_requests_and_bounds_their_number(void **state)
+static void a_non_leader_refuses_requests_and_limits_how_many_are_queued(void **state)
 {
 	int answer = PENDING, reader = PENDING;
 
 	(void)state;
-	assert_int_equal(cons_open(&w.loop, &options, &w.member, NULL), 0);
-	cons_barrier(w.member, on_answer, &answer);
+	assert_int_equal(cons_open(&world.loop, &options, &world.member, NULL), 0);
+	cons_barrier(world.member, request_on_answer, &answer);
 	expect_answer(&answer, SW_ENOTLEADER);
-	cons_add(w.member, 2, "m2", on_answer, &answer);
+	cons_add(world.member, 2, "m2", request_on_answer, &answer);
 	expect_answer(&answer, SW_ENOTLEADER);
 	for (int i = 0; i < 8192; i++)
-		cons_barrier(w.member, NULL, NULL);
-	cons_barrier(w.member, on_answer, &reader);
-	cons_propose(w.member, NULL, 0, on_answer, &answer);
+		cons_barrier(world.member, NULL, NULL);
+	cons_barrier(world.member, request_on_answer, &reader);
+	cons_propose(world.member, NULL, 0, request_on_answer, &answer);
 	expect_answer(&answer, SW_EUNAVAIL);
 	assert_int_equal(reader, SW_EUNAVAIL);
-	assert_int_equal(cons_in_flight(w.member), 0);
+	assert_int_equal(cons_in_flight(world.member), 0);
 }
 
 static void closing_answers_every_request(void **state)
@@ -509,14 +512,14 @@ static void closing_answers_every_request(void **state)
 	(void)state;
 	start_leader();
 	sync_fails = true;
-	cons_propose(w.member, (const uint8_t *)"a", 1, on_answer, &submitted);
-	while (!cons_has_disk_error(w.member))
-		uv_run(&w.loop, UV_RUN_ONCE);
-	assert_string_equal(w.state, "");
-	cons_unapplied(w.member, apply, NULL);
-	assert_string_equal(w.state, "a");
-	cons_propose(w.member, NULL, 0, on_answer, &queued);
-	cons_remove(w.member, 2, on_answer, &change);
+	cons_propose(world.member, (const uint8_t *)"a", 1, request_on_answer, &submitted);
+	while (!cons_has_disk_error(world.member))
+		uv_run(&world.loop, UV_RUN_ONCE);
+	assert_string_equal(world.state, "");
+	cons_unapplied(world.member, apply, NULL);
+	assert_string_equal(world.state, "a");
+	cons_propose(world.member, NULL, 0, request_on_answer, &queued);
+	cons_remove(world.member, 2, request_on_answer, &change);
 	close_all();
 	assert_int_equal(submitted, SW_EUNKNOWN);
 	assert_int_equal(queued, SW_ENOTLEADER);
@@ -529,11 +532,11 @@ static void a_member_that_the_leader_has_disowned_stops(void **state)
 
 	(void)state;
 	start_leader();
-	cons_disowned(w.member);
-	cons_barrier(w.member, on_answer, &answer);
+	cons_disowned(world.member);
+	cons_barrier(world.member, request_on_answer, &answer);
 	expect_answer(&answer, SW_ENOTLEADER);
-	assert_int_equal(w.err.code, SW_EREVOKED);
-	assert_false(cons_is_leader(w.member));
+	assert_int_equal(world.err.code, SW_EREVOKED);
+	assert_false(cons_is_leader(world.member));
 }
 
 int main(void)
@@ -542,9 +545,10 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			the_term_the_vote_and_a_truncation_survive_a_restart, setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			a_received_snapshot_replaces_the_log_and_our_own_trims_it, setup, teardown),
-		cmocka_unit_test_setup_teardown(the_folder_is_private_and_has_one_user, setup,
-						teardown),
+			a_received_snapshot_replaces_the_log_and_a_local_one_trims_it, setup,
+			teardown),
+		cmocka_unit_test_setup_teardown(the_folder_is_private_and_cannot_be_opened_twice,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(space_is_reserved_for_the_log, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_write_counts_only_once_it_is_synced_and_is_retried_until_then, setup,
@@ -574,7 +578,7 @@ int main(void)
 			a_reader_waits_for_earlier_writes_and_entries_are_limited_in_size, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
-			a_member_that_does_not_lead_refuses_requests_and_bounds_their_number, setup,
+			a_non_leader_refuses_requests_and_limits_how_many_are_queued, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(closing_answers_every_request, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_member_that_the_leader_has_disowned_stops, setup,

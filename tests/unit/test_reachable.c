@@ -76,7 +76,7 @@ static void the_wait_for_a_node_that_never_confirms_times_out(void **state)
 	world_free(w);
 }
 
-static void add_running(struct store_tx *tx, uint64_t id, uint64_t node)
+static void add_running_task(struct store_tx *tx, uint64_t id, uint64_t node)
 {
 	Pb__Task *t = sw_new(Pb__Task);
 	Pb__TaskNetwork *n = sw_new(Pb__TaskNetwork);
@@ -100,8 +100,8 @@ static void only_live_nodes_of_the_network_count(void **state)
 	struct drain *d = drain_new(w->store);
 
 	(void)state;
-	add_running(tx, 11, 1);
-	add_running(tx, 12, 2);
+	add_running_task(tx, 11, 1);
+	add_running_task(tx, 12, 2);
 	assert_int_equal(commit(w, tx), 0);
 	for (int down = 0; down < 2; down++) {
 		tx = store_tx_new(w->store, wall_ms(w));

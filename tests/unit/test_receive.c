@@ -21,8 +21,8 @@ static struct {
 	uint32_t need[FILES];
 	size_t n;
 	bool last;
-	unsigned full; /* number of messages to reject because the send queue is full */
-} calls;
+	unsigned sends_to_reject; /* simulates a full send queue */
+} stream;
 
 struct world {
 	uv_loop_t loop;
@@ -38,13 +38,13 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 	const Pb__BuildNeed *need = ((const Pb__BuildEvent *)m)->need;
 
 	(void)s;
-	if (calls.full > 0) {
-		calls.full--;
+	if (stream.sends_to_reject > 0) {
+		stream.sends_to_reject--;
 		return false;
 	}
 	for (size_t i = 0; i < need->n_index; i++)
-		calls.need[calls.n++] = need->index[i];
-	calls.last = need->last;
+		stream.need[stream.n++] = need->index[i];
+	stream.last = need->last;
 	return true;
 }
 
@@ -53,7 +53,7 @@ void rpc_stream_pause(struct rpc_stream *s, bool paused)
 	(void)s, (void)paused;
 }
 
-static void on_ready(void *arg, const struct sw_error *err)
+static void receive_on_ready(void *arg, const struct sw_error *err)
 {
 	struct world *w = arg;
 
@@ -66,12 +66,12 @@ static int setup(void **state)
 	struct world *w = sw_new(struct world);
 
 	*state = w;
-	memset(&calls, 0, sizeof calls);
+	memset(&stream, 0, sizeof stream);
 	strcpy(w->dir, "/tmp/test_receive.XXXXXX");
 	if (mkdtemp(w->dir) == NULL || uv_loop_init(&w->loop) != 0 ||
 	    img_store_open(w->dir, &w->store, &w->err) != 0)
 		return -1;
-	w->receive = receive_new(&w->loop, w->store, NULL, 1, on_ready, w);
+	w->receive = receive_new(&w->loop, w->store, NULL, 1, receive_on_ready, w);
 	return 0;
 }
 
@@ -89,7 +89,7 @@ static int teardown(void **state)
 }
 
 /* Runs the loop until all jobs have ended. */
-static void run(struct world *w)
+static void run_jobs(struct world *w)
 {
 	uv_run(&w->loop, UV_RUN_DEFAULT);
 }
@@ -97,22 +97,22 @@ static void run(struct world *w)
 static void send_list(struct world *w)
 {
 	uint8_t digests[FILES][32];
-	Pb__BuildEntry files[FILES], *all[FILES];
+	Pb__BuildEntry files[FILES], *entries[FILES];
 	Pb__BuildEntries m = PB__BUILD_ENTRIES__INIT;
 
 	for (size_t i = 0; i < FILES; i++) {
-		pb__build_entry__init(all[i] = &files[i]);
+		pb__build_entry__init(entries[i] = &files[i]);
 		sw_sha256_of(texts[i], strlen(texts[i]), digests[i]);
 		files[i].path = (char *)texts[i];
 		files[i].mode = S_IFREG | 0644;
 		files[i].size = strlen(texts[i]);
 		files[i].digest = (ProtobufCBinaryData){32, digests[i]};
 	}
-	m.entries = all;
+	m.entries = entries;
 	m.n_entries = FILES;
 	m.last = true;
 	assert_int_equal(receive_entries(w->receive, &m, &w->err), 0);
-	run(w);
+	run_jobs(w);
 }
 
 static void send_file(struct world *w, uint32_t i)
@@ -128,34 +128,34 @@ static void send_file(struct world *w, uint32_t i)
 static void files_that_arrive_during_a_write_are_written(void **state)
 {
 	struct world *w = *state;
-	struct bld_context *c;
+	struct bld_context *context;
 	sw_autofree char *text = NULL;
 	size_t n;
 
 	send_list(w);
-	assert_true(calls.last);
-	assert_int_equal(calls.n, FILES);
+	assert_true(stream.last);
+	assert_int_equal(stream.n, FILES);
 	for (uint32_t i = 0; i < FILES; i++)
 		send_file(w, i);
-	run(w);
+	run_jobs(w);
 	assert_int_equal(w->ready_calls, 1);
 	assert_int_equal(w->err.code, 0);
-	receive_take(w->receive, &c);
-	assert_int_equal(bld_context_text(c, "three", 100, &text, &n, &w->err), 0);
+	receive_take(w->receive, &context);
+	assert_int_equal(bld_context_text(context, "three", 100, &text, &n, &w->err), 0);
 	assert_int_equal(n, 5);
-	bld_context_free(c);
+	bld_context_free(context);
 }
 
-static void requests_for_files_wait_for_room_in_the_stream(void **state)
+static void file_requests_wait_until_the_stream_is_writable(void **state)
 {
 	struct world *w = *state;
 
-	calls.full = 1;
+	stream.sends_to_reject = 1;
 	send_list(w);
-	assert_false(calls.last);
+	assert_false(stream.last);
 	receive_writable(w->receive);
-	assert_true(calls.last);
-	assert_int_equal(calls.n, FILES);
+	assert_true(stream.last);
+	assert_int_equal(stream.n, FILES);
 }
 
 static void a_sender_that_stops_early_gets_an_error(void **state)
@@ -166,7 +166,7 @@ static void a_sender_that_stops_early_gets_an_error(void **state)
 	send_file(w, 0);
 	receive_finish(w->receive);
 	assert_int_equal(w->ready_calls, 0); /* the file is still being written */
-	run(w);
+	run_jobs(w);
 	assert_int_equal(w->ready_calls, 1);
 	assert_int_equal(w->err.code, SW_EINVAL);
 }
@@ -176,7 +176,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(files_that_arrive_during_a_write_are_written, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(requests_for_files_wait_for_room_in_the_stream,
+		cmocka_unit_test_setup_teardown(file_requests_wait_until_the_stream_is_writable,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_sender_that_stops_early_gets_an_error, setup,
 						teardown),

@@ -1,5 +1,5 @@
 // links: container
-/* The record of a container, which the next agent reads. */
+/* Saving and loading a container's record, which the agent reads after a restart. */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -106,7 +106,7 @@ static void the_default_grace_period_is_ten_seconds(void **state)
 	rt_record_fini(&r);
 }
 
-/* The next agent would otherwise run the check without that argument. */
+/* A restarted agent would otherwise run the check without that argument. */
 static void a_health_check_that_is_not_utf8_is_refused(void **state)
 {
 	const struct rt_record r = {.health.argv = (char *[]){"check", "\xe9", NULL}};

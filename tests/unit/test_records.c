@@ -1,5 +1,5 @@
 // links: agent_task
-/* The records of a node's tasks on its disk. */
+/* Saving, loading and removing the task records that a node keeps on disk. */
 #include "agent/task/records.h"
 #include "base/fs.h"
 #include "base/mem.h"
@@ -16,7 +16,7 @@
 
 static unsigned loaded;
 
-static void on_record(void *arg, Pb__TaskRecord *takes_record)
+static void records_on_load(void *arg, Pb__TaskRecord *takes_record)
 {
 	(void)arg;
 	assert_int_equal(takes_record->assignment->task->id, 5);
@@ -33,10 +33,10 @@ static void a_record_that_could_not_be_written_is_written_later(void **state)
 	Pb__Revision revision = PB__REVISION__INIT;
 	Pb__Task task = PB__TASK__INIT;
 	Pb__TaskAssignment assignment = PB__TASK_ASSIGNMENT__INIT;
-	Pb__TaskRecord r = PB__TASK_RECORD__INIT;
+	Pb__TaskRecord record = PB__TASK_RECORD__INIT;
 	sw_autofree char *dir = NULL, *damaged = NULL;
 	uint64_t last = 0;
-	unsigned bad;
+	unsigned n_damaged;
 	struct sw_error err;
 
 	(void)state;
@@ -48,18 +48,18 @@ static void a_record_that_could_not_be_written_is_written_later(void **state)
 	revision.task = &spec;
 	task.id = 5;
 	assignment.task = &task;
-	r.assignment = &assignment;
-	r.revision = &revision;
-	assert_int_not_equal(records_save(dir, &r, &last, &err), 0); /* no such folder */
+	record.assignment = &assignment;
+	record.revision = &revision;
+	assert_int_not_equal(records_save(dir, &record, &last, &err), 0); /* no such folder */
 	assert_int_equal(records_open(dir, &err), 0);
-	assert_int_equal(records_save(dir, &r, &last, &err), 0);
+	assert_int_equal(records_save(dir, &record, &last, &err), 0);
 	assert_int_equal(sw_write_file_fast(damaged, "x", 1, 0600, &err), 0);
-	assert_int_equal(records_load(dir, on_record, NULL, &bad, &err), 0);
+	assert_int_equal(records_load(dir, records_on_load, NULL, &n_damaged, &err), 0);
 	assert_int_equal(loaded, 1);
-	assert_int_equal(bad, 1);
+	assert_int_equal(n_damaged, 1);
 	assert_false(sw_path_exists(damaged));
 	records_remove(dir, 5);
-	assert_int_equal(records_load(dir, on_record, NULL, &bad, &err), 0);
+	assert_int_equal(records_load(dir, records_on_load, NULL, &n_damaged, &err), 0);
 	assert_int_equal(loaded, 1);
 	assert_int_equal(sw_remove_tree(top, &err), 0);
 }

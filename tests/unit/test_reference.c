@@ -1,5 +1,5 @@
 // links: image
-/* Tests image names against the shared cases of distribution/reference. Also tests layer paths. */
+/* Image names and documents, checked against the cases of distribution/reference and OCI. Also layer paths. */
 #include "base/digest.h"
 #include "base/fs.h"
 #include "base/mem.h"
@@ -17,48 +17,48 @@
 
 #include "tests/unit/cases.h"
 
-static json_t *load(const char *name)
+static json_t *load_cases(const char *name)
 {
 	sw_autofree char *path = sw_asprintf("%s/%s", SW_CASES, name);
-	json_t *j = json_load_file(path, 0, NULL);
+	json_t *json = json_load_file(path, 0, NULL);
 
-	if (j == NULL)
+	if (json == NULL)
 		skip_without(path);
-	return j;
+	return json;
 }
 
-static const char *field(const json_t *c, const char *key)
+static const char *field(const json_t *test_case, const char *key)
 {
-	return json_string_value(json_object_get(c, key));
+	return json_string_value(json_object_get(test_case, key));
 }
 
 static void run_cases(const char *file,
 		      int (*parse)(const char *, struct img_ref *, struct sw_error *))
 {
-	json_t *j = load(file), *cases = json_object_get(j, "cases");
+	json_t *json = load_cases(file), *cases = json_object_get(json, "cases");
 
 	assert_true(json_array_size(cases) > 0);
 	for (size_t i = 0; i < json_array_size(cases); i++) {
-		const json_t *c = json_array_get(cases, i);
-		struct img_ref r = {0};
+		const json_t *test_case = json_array_get(cases, i);
+		struct img_ref ref = {0};
 		struct sw_error err;
-		int rc = parse(field(c, "input"), &r, &err);
+		int rc = parse(field(test_case, "input"), &ref, &err);
 
-		if ((rc == 0) != sw_streq(field(c, "expect"), "ok"))
-			fail_msg("%s: \"%s\" gave %d", file, field(c, "input"), rc);
-		if (rc == 0 && field(c, "full") != NULL) {
-			sw_autofree char *full = img_ref_full(&r);
+		if ((rc == 0) != sw_streq(field(test_case, "expect"), "ok"))
+			fail_msg("%s: \"%s\" gave %d", file, field(test_case, "input"), rc);
+		if (rc == 0 && field(test_case, "full") != NULL) {
+			sw_autofree char *full = img_ref_full(&ref);
 
-			assert_string_equal(full, field(c, "full"));
+			assert_string_equal(full, field(test_case, "full"));
 		}
-		if (rc == 0 && field(c, "familiar") != NULL) {
-			sw_autofree char *familiar = img_ref_familiar(&r);
+		if (rc == 0 && field(test_case, "familiar") != NULL) {
+			sw_autofree char *familiar = img_ref_familiar(&ref);
 
-			assert_string_equal(familiar, field(c, "familiar"));
+			assert_string_equal(familiar, field(test_case, "familiar"));
 		}
-		img_ref_fini(&r);
+		img_ref_fini(&ref);
 	}
-	json_decref(j);
+	json_decref(json);
 }
 
 static void names_are_normalized(void **state)
@@ -80,62 +80,63 @@ static void names_are_normalized(void **state)
  * Whether the whole input matches the rule that `test` names: a domain, a name, a reference or a
  * 64-digit ID.
  */
-static bool matches_rule(const char *test, const char *input, struct img_ref *r)
+static bool matches_rule(const char *test, const char *input, struct img_ref *ref)
 {
 	struct sw_error ignored;
 
 	if (sw_streq(test, "TestDomainRegexp")) {
 		sw_autofree char *name = sw_asprintf("%s/x", input);
 
-		return img_ref_parse_raw(name, r, &ignored) == 0 && sw_streq(r->domain, input);
+		return img_ref_parse_raw(name, ref, &ignored) == 0 && sw_streq(ref->domain, input);
 	}
 	if (sw_streq(test, "TestIdentifierRegexp")) {
 		sw_autofree char *digest = sw_asprintf("sha256:%s", input);
 
 		return img_digest_valid(digest);
 	}
-	return img_ref_parse_raw(input, r, &ignored) == 0 &&
-	       (sw_streq(test, "TestReferenceRegexp") || (r->tag == NULL && r->digest == NULL));
+	return img_ref_parse_raw(input, ref, &ignored) == 0 &&
+	       (sw_streq(test, "TestReferenceRegexp") || (ref->tag == NULL && ref->digest == NULL));
 }
 
-/* One case contains a Go expression instead of a string. */
-static void expect_field(const json_t *c, size_t i, const char *what, const char *got)
+/* Checks submatch `i`, unless the case gives a Go expression instead of a string (one case does). */
+static void expect_field(const json_t *test_case, size_t i, const char *part, const char *got)
 {
-	const char *want = json_string_value(json_array_get(json_object_get(c, "subs"), i));
+	const char *want = json_string_value(json_array_get(json_object_get(test_case, "subs"), i));
 
 	if (want != NULL && !sw_streq(want, got != NULL ? got : ""))
-		fail_msg("%s of %s: \"%s\", expected \"%s\"", what, field(c, "input"), got, want);
+		fail_msg("%s of %s: \"%s\", expected \"%s\"", part, field(test_case, "input"), got,
+			 want);
 }
 
 static void references_follow_the_grammar(void **state)
 {
-	json_t *j = load("refs/regexp.json"), *c;
+	json_t *json = load_cases("refs/regexp.json"), *test_case;
 	size_t i;
 
 	(void)state;
-	assert_true(json_array_size(json_object_get(j, "cases")) > 0);
-	json_array_foreach(json_object_get(j, "cases"), i, c)
+	assert_true(json_array_size(json_object_get(json, "cases")) > 0);
+	json_array_foreach(json_object_get(json, "cases"), i, test_case)
 	{
-		const char *test = field(c, "test");
-		struct img_ref r = {0};
+		const char *test = field(test_case, "test");
+		struct img_ref ref = {0};
 
-		bool valid = matches_rule(test, field(c, "input"), &r);
+		bool valid = matches_rule(test, field(test_case, "input"), &ref);
 
 		/* Our parser also limits the total length of a name; the grammar does not. */
-		if (valid != json_is_true(json_object_get(c, "match")) &&
-		    strlen(field(c, "input")) < 256)
-			fail_msg("%s: \"%s\"", test, field(c, "input"));
-		if (valid && json_array_size(json_object_get(c, "subs")) == 2) {
-			expect_field(c, 0, "domain", r.domain);
-			expect_field(c, 1, "path", r.path);
-		} else if (valid && json_array_size(json_object_get(c, "subs")) == 3) {
-			expect_field(c, 0, "name", r.path);
-			expect_field(c, 1, "tag", r.tag);
-			expect_field(c, 2, "digest", r.digest);
+		if (valid != json_is_true(json_object_get(test_case, "match")) &&
+		    strlen(field(test_case, "input")) < 256)
+			fail_msg("%s: \"%s\"", test, field(test_case, "input"));
+		if (valid && json_array_size(json_object_get(test_case, "subs")) == 2) {
+			expect_field(test_case, 0, "domain", ref.domain);
+			expect_field(test_case, 1, "path", ref.path);
+		} else if (valid && json_array_size(json_object_get(test_case, "subs")) == 3) {
+			expect_field(test_case, 0, "name", ref.path);
+			expect_field(test_case, 1, "tag", ref.tag);
+			expect_field(test_case, 2, "digest", ref.digest);
 		}
-		img_ref_fini(&r);
+		img_ref_fini(&ref);
 	}
-	json_decref(j);
+	json_decref(json);
 }
 
 /* If a name has both a tag and a digest, the digest wins, because the tag may have moved. */
@@ -144,93 +145,95 @@ static void a_digest_takes_precedence_over_a_tag(void **state)
 	static const char digest[] =
 		"sha256:00000000000000000000000000000000000000000000000000000000000000aa";
 	sw_autofree char *both = sw_asprintf("app:1@%s", digest);
-	struct img_ref r;
+	struct img_ref ref;
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(img_ref_parse_pull(both, &r, &err), 0);
-	assert_null(r.tag);
-	assert_string_equal(r.digest, digest);
-	img_ref_fini(&r);
-	assert_int_equal(img_ref_parse_pull("app", &r, &err), 0);
-	assert_string_equal(r.tag, "latest");
-	assert_null(r.digest);
-	img_ref_fini(&r);
+	assert_int_equal(img_ref_parse_pull(both, &ref, &err), 0);
+	assert_null(ref.tag);
+	assert_string_equal(ref.digest, digest);
+	img_ref_fini(&ref);
+	assert_int_equal(img_ref_parse_pull("app", &ref, &err), 0);
+	assert_string_equal(ref.tag, "latest");
+	assert_null(ref.digest);
+	img_ref_fini(&ref);
 }
 
 /* A canonical name is printed unchanged. */
 static void names_are_split(void **state)
 {
-	json_t *j = load("refs/split.json"), *c;
+	json_t *json = load_cases("refs/split.json"), *test_case;
 	size_t i;
 
 	(void)state;
-	assert_true(json_array_size(json_object_get(j, "cases")) > 0);
-	json_array_foreach(json_object_get(j, "cases"), i, c)
+	assert_true(json_array_size(json_object_get(json, "cases")) > 0);
+	json_array_foreach(json_object_get(json, "cases"), i, test_case)
 	{
-		bool named = sw_streq(field(c, "test"), "TestParseNamed");
-		struct img_ref r = {0};
+		bool named = sw_streq(field(test_case, "test"), "TestParseNamed");
+		struct img_ref ref = {0};
 		struct sw_error err;
-		int rc = (named ? img_ref_parse : img_ref_parse_raw)(field(c, "input"), &r, &err);
-		sw_autofree char *full = rc == 0 ? img_ref_full(&r) : NULL;
-		bool ok = rc == 0 && (!named || sw_streq(full, field(c, "input")));
+		int rc = (named ? img_ref_parse : img_ref_parse_raw)(field(test_case, "input"),
+								     &ref, &err);
+		sw_autofree char *full = rc == 0 ? img_ref_full(&ref) : NULL;
+		bool ok = rc == 0 && (!named || sw_streq(full, field(test_case, "input")));
 
-		if (ok != sw_streq(field(c, "expect"), "ok"))
-			fail_msg("%s: \"%s\"", field(c, "test"), field(c, "input"));
+		if (ok != sw_streq(field(test_case, "expect"), "ok"))
+			fail_msg("%s: \"%s\"", field(test_case, "test"), field(test_case, "input"));
 		if (ok) {
-			assert_string_equal(r.domain, field(c, "domain"));
-			assert_string_equal(r.path, field(c, "path"));
+			assert_string_equal(ref.domain, field(test_case, "domain"));
+			assert_string_equal(ref.path, field(test_case, "path"));
 		}
-		img_ref_fini(&r);
+		img_ref_fini(&ref);
 	}
-	json_decref(j);
+	json_decref(json);
 }
 
 static int parse_doc(const char *type, const char *doc, size_t n, struct sw_error *err)
 {
-	struct img_manifest m = {0};
-	struct img_index x = {0};
-	struct img_config k = {0};
-	struct img_desc d = {0};
-	int rc = sw_streq(type, "manifest")     ? img_manifest_parse(doc, n, &m, err)
-		 : sw_streq(type, "imageIndex") ? img_index_parse(doc, n, &x, err)
-		 : sw_streq(type, "config")     ? img_config_parse(doc, n, &k, err)
+	struct img_manifest manifest = {0};
+	struct img_index index = {0};
+	struct img_config config = {0};
+	struct img_desc descriptor = {0};
+	int rc = sw_streq(type, "manifest")     ? img_manifest_parse(doc, n, &manifest, err)
+		 : sw_streq(type, "imageIndex") ? img_index_parse(doc, n, &index, err)
+		 : sw_streq(type, "config")     ? img_config_parse(doc, n, &config, err)
 		 : sw_streq(type, "layout")     ? img_layout_parse(doc, n, err)
-						: img_desc_parse(doc, n, &d, err);
+						: img_desc_parse(doc, n, &descriptor, err);
 
-	img_manifest_fini(&m);
-	img_index_fini(&x);
-	img_config_fini(&k);
-	img_desc_fini(&d);
+	img_manifest_fini(&manifest);
+	img_index_fini(&index);
+	img_config_fini(&config);
+	img_desc_fini(&descriptor);
 	return rc;
 }
 
-/* If `type` is NULL, each case names its own. */
+/* If `type` is NULL, each case specifies its document type. */
 static void run_docs(const char *file, const char *type)
 {
-	json_t *j = load(file), *c;
+	json_t *json = load_cases(file), *test_case;
 	size_t i;
 
-	assert_true(json_array_size(json_object_get(j, "cases")) > 0);
-	json_array_foreach(json_object_get(j, "cases"), i, c)
+	assert_true(json_array_size(json_object_get(json, "cases")) > 0);
+	json_array_foreach(json_object_get(json, "cases"), i, test_case)
 	{
-		const char *doc = field(c, "doc"), *why = field(c, "why");
+		const char *doc = field(test_case, "doc"), *reason = field(test_case, "why");
 		struct sw_error err = {0};
-		int rc = parse_doc(type != NULL ? type : field(c, "type"), doc, strlen(doc), &err);
+		int rc = parse_doc(type != NULL ? type : field(test_case, "type"), doc, strlen(doc),
+				   &err);
 
 		/* URLs are not checked: layers are never fetched from them. */
-		if (why != NULL && strstr(why, "urls does not match format") != NULL)
+		if (reason != NULL && strstr(reason, "urls does not match format") != NULL)
 			rc = rc == 0 ? SW_EINVAL : rc;
-		if ((rc == 0) != sw_streq(field(c, "expect"), "ok"))
-			fail_msg("%s: %s: %s", file, why != NULL ? why : doc, err.msg);
-		if (field(c, "digest") != NULL) {
+		if ((rc == 0) != sw_streq(field(test_case, "expect"), "ok"))
+			fail_msg("%s: %s: %s", file, reason != NULL ? reason : doc, err.msg);
+		if (field(test_case, "digest") != NULL) {
 			char hex[SW_SHA256_HEX];
 
 			assert_string_equal(sw_sha256_hex(doc, strlen(doc), hex),
-					    field(c, "digest") + strlen("sha256:"));
+					    field(test_case, "digest") + strlen("sha256:"));
 		}
 	}
-	json_decref(j);
+	json_decref(json);
 }
 
 static void image_documents_are_validated(void **state)
@@ -274,12 +277,12 @@ static void tags_hosts_and_digests_are_checked_at_their_limits(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *name = sw_asprintf("%s%.*d", rows[i].start, rows[i].zeros, 0);
-		struct img_ref r = {0};
+		struct img_ref ref = {0};
 		sw_autofree char *shown =
-			img_ref_parse(name, &r, NULL) == 0 ? img_ref_familiar(&r) : NULL;
+			img_ref_parse(name, &ref, NULL) == 0 ? img_ref_familiar(&ref) : NULL;
 
 		assert_string_equal(shown ?: "", rows[i].valid ? name : "");
-		img_ref_fini(&r);
+		img_ref_fini(&ref);
 	}
 }
 

@@ -8,16 +8,17 @@
 
 struct step {
 	int code;
-	const char *request; /* as in lib/msg_text.h */
+	const char *request; /* in the format of lib/msg_text.h */
 };
 
-static void run_steps(struct world *w, build_fn build, const ProtobufCMessageDescriptor *in,
-		      const ProtobufCMessageDescriptor *out, const struct step *step)
+static void run_steps(struct world *w, build_fn build,
+		      const ProtobufCMessageDescriptor *request_type,
+		      const ProtobufCMessageDescriptor *reply_type, const struct step *step)
 {
 	for (; step->request != NULL; step++) {
-		sw_automsg ProtobufCMessage *q = msg_text_read(in, step->request),
-					    *reply = msg_new(out);
-		int rc = call(w, build, q, reply);
+		sw_automsg ProtobufCMessage *request = msg_text_read(request_type, step->request),
+					    *reply = msg_new(reply_type);
+		int rc = call(w, build, request, reply);
 
 		if (rc != step->code)
 			fail_msg("%s: %s %s", step->request, sw_code_name(rc), w->err.msg);
@@ -29,7 +30,7 @@ static void run_steps(struct world *w, build_fn build, const ProtobufCMessageDes
 	run_steps(w, ctl_build_##name, &pb__##name##_request__descriptor, \
 		  &pb__##reply##_reply__descriptor, (const struct step[]){__VA_ARGS__, {0}})
 #define NETWORK(name, subnet) "networks { name: " name " ipam { subnet: \"" subnet "\" } } "
-#define ON(network, address)                                                                     \
+#define TASK_ON(network, address)                                                                \
 	" task { container { image: app } networks { name: " network " ipv4_address: \"" address \
 	"\" } } "
 
@@ -59,15 +60,15 @@ static void a_fixed_address_needs_a_subnet_a_slot_and_stop_first(void **state)
 	(void)state;
 	STEPS(stack_apply, stack_apply,
 	      {0, "spec { name: a networks { name: any } " NETWORK("x", "10.9.0.0/24") "}"});
-	STEPS(service_create, id, {SW_EINVAL, "spec { name: a replicas: 1" ON("x", "ten") "}"},
-	      {SW_EINVAL, "spec { name: a replicas: 1" ON("any", "10.0.0.9") "}"},
-	      {SW_EINVAL, "spec { name: a replicas: 1" ON("x", "10.9.1.9") "}"},
-	      {SW_EINVAL, "spec { name: a replicas: 2" ON("x", "10.9.0.254") "}"},
-	      {SW_EINVAL, "spec { name: a mode: GLOBAL" ON("x", "10.9.0.9") "}"},
-	      {SW_EINVAL,
-	       "spec { name: a replicas: 1 update { order: START_FIRST }" ON("x", "10.9.0.9") "}"},
-	      {0, "spec { name: a replicas: 1" ON("x", "10.9.0.254") "}"},
-	      {0, "spec { name: all mode: GLOBAL" ON("x", "") "}"});
+	STEPS(service_create, id, {SW_EINVAL, "spec { name: a replicas: 1" TASK_ON("x", "ten") "}"},
+	      {SW_EINVAL, "spec { name: a replicas: 1" TASK_ON("any", "10.0.0.9") "}"},
+	      {SW_EINVAL, "spec { name: a replicas: 1" TASK_ON("x", "10.9.1.9") "}"},
+	      {SW_EINVAL, "spec { name: a replicas: 2" TASK_ON("x", "10.9.0.254") "}"},
+	      {SW_EINVAL, "spec { name: a mode: GLOBAL" TASK_ON("x", "10.9.0.9") "}"},
+	      {SW_EINVAL, "spec { name: a replicas: 1 update { order: START_FIRST }" TASK_ON(
+				  "x", "10.9.0.9") "}"},
+	      {0, "spec { name: a replicas: 1" TASK_ON("x", "10.9.0.254") "}"},
+	      {0, "spec { name: all mode: GLOBAL" TASK_ON("x", "") "}"});
 	STEPS(service_scale, id, {SW_EPRECOND, "ref: all replicas: 2"},
 	      {SW_EINVAL, "ref: a replicas: 1000001"});
 	world_free(w);
@@ -77,15 +78,15 @@ static void a_fixed_address_needs_a_subnet_a_slot_and_stop_first(void **state)
 static int update_cluster(struct world *w, const char *fields)
 {
 	sw_automsg Pb__Cluster *change = msg_text_read(&pb__cluster__descriptor, fields);
-	Pb__ClusterUpdateRequest q = PB__CLUSTER_UPDATE_REQUEST__INIT;
+	Pb__ClusterUpdateRequest request = PB__CLUSTER_UPDATE_REQUEST__INIT;
 	Pb__Cluster next = *store_cluster(w->store);
 
 	next.unlock_key = ""; /* operators never see it */
 	next.autolock = change->autolock;
 	next.webhooks = change->webhooks;
 	next.n_webhooks = change->n_webhooks;
-	q.cluster = &next;
-	return call(w, ctl_build_cluster_update, &q, &(Pb__IdReply)PB__ID_REPLY__INIT);
+	request.cluster = &next;
+	return call(w, ctl_build_cluster_update, &request, &(Pb__IdReply)PB__ID_REPLY__INIT);
 }
 
 static void webhooks_have_distinct_http_urls_and_get_no_past_events(void **state)
@@ -115,21 +116,21 @@ static void an_unlock_key_exists_only_with_autolock(void **state)
 	sw_autofree char *first = NULL;
 
 	(void)state;
-	for (int on = 1; on >= 0; on--) {
-		assert_int_equal(update_cluster(w, on ? "autolock: true" : ""), 0);
+	for (int autolock = 1; autolock >= 0; autolock--) {
+		assert_int_equal(update_cluster(w, autolock ? "autolock: true" : ""), 0);
 		free(first);
 		first = sw_strdup(store_cluster(w->store)->unlock_key);
-		assert_int_equal(*first != 0, on);
+		assert_int_equal(*first != 0, autolock);
 		for (int rotate = 0; rotate <= 1; rotate++) {
 			sw_automsg Pb__UnlockKeyReply *reply =
 				msg_new(&pb__unlock_key_reply__descriptor);
-			Pb__UnlockKeyRequest q = PB__UNLOCK_KEY_REQUEST__INIT;
+			Pb__UnlockKeyRequest request = PB__UNLOCK_KEY_REQUEST__INIT;
 
-			q.rotate = rotate;
-			assert_int_equal(call(w, ctl_build_unlock_key_get, &q, reply),
-					 on ? 0 : SW_EPRECOND);
+			request.rotate = rotate;
+			assert_int_equal(call(w, ctl_build_unlock_key_get, &request, reply),
+					 autolock ? 0 : SW_EPRECOND);
 			assert_string_equal(reply->key, store_cluster(w->store)->unlock_key);
-			assert_int_equal(!sw_streq(reply->key, first), on && rotate);
+			assert_int_equal(!sw_streq(reply->key, first), autolock && rotate);
 		}
 	}
 	world_free(w);

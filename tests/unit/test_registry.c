@@ -57,17 +57,17 @@ static struct {
 	atomic_bool leaked;                           /* a token was sent to the wrong server */
 } server;
 
-static void answer(int fd, const char *request)
+static void respond(int fd, const char *request)
 {
-	bool mirror = strstr(request, "Host: 127.0.0.1") != NULL;
-	bool token = strstr(request, "Bearer of-the-mirror") != NULL;
+	bool is_mirror = strstr(request, "Host: 127.0.0.1") != NULL;
+	bool has_token = strstr(request, "Bearer of-the-mirror") != NULL;
 	sw_autofree char *text = NULL;
 
 	if (sw_after(request, "GET /token") != NULL) {
 		text = sw_strdup(
 			"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 25\r\n\r\n"
 			"{\"token\":\"of-the-mirror\"}");
-	} else if (mirror && !token) {
+	} else if (is_mirror && !has_token) {
 		text = sw_asprintf(
 			"HTTP/1.1 401 Unauthorized\r\nConnection: close\r\nContent-Length: 0\r\n"
 			"WWW-Authenticate: Bearer realm=\"http://127.0.0.1:%u/token\"\r\n\r\n",
@@ -75,8 +75,8 @@ static void answer(int fd, const char *request)
 	} else {
 		text = sw_strdup(
 			"HTTP/1.1 404 Not Found\r\nConnection: close\r\nContent-Length: 0\r\n\r\n");
-		atomic_fetch_add(mirror ? &server.mirror_requests : &server.origin_requests, 1);
-		if (!mirror && token)
+		atomic_fetch_add(is_mirror ? &server.mirror_requests : &server.origin_requests, 1);
+		if (!is_mirror && has_token)
 			atomic_store(&server.leaked, true);
 	}
 	(void)!send(fd, text, strlen(text), MSG_NOSIGNAL);
@@ -94,7 +94,7 @@ static void *serve(void *arg)
 		atomic_store(&server.conn, fd);
 		if ((n = recv(fd, request, sizeof request - 1, 0)) > 0 && request[0] == 'G') {
 			request[n] = 0;
-			answer(fd, request);
+			respond(fd, request);
 		}
 		atomic_store(&server.conn, -1);
 		close(fd);

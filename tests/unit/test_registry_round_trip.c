@@ -22,13 +22,13 @@
 
 #include <cmocka.h>
 
-enum { NOISE = 1 << 20 };
+enum { NOISE_SIZE = 1 << 20 };
 
 static struct {
 	char top[40], *name, *id;
 	struct img_store *store;
 	struct sw_buf output;
-} w;
+} world;
 
 static int file_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
@@ -37,79 +37,80 @@ static int file_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 }
 
 /* Imports an image with one incompressible file. */
-static void import(void)
+static void import_image(void)
 {
-	sw_autofree char *dir = sw_asprintf("%s/files", w.top),
+	sw_autofree char *dir = sw_asprintf("%s/files", world.top),
 			 *path = sw_asprintf("%s/noise", dir);
-	sw_autofree char *tar = sw_asprintf("%s/tar", w.top), *noise = sw_alloc(NOISE);
+	sw_autofree char *tar = sw_asprintf("%s/tar", world.top), *noise = sw_alloc(NOISE_SIZE);
 	sw_autoclose int fd = open(tar, O_RDWR | O_CREAT, 0600);
-	struct img_pack_result r;
-	struct sw_error e;
+	struct img_pack_result packed;
+	struct sw_error err;
 	uint32_t x = 1;
 
-	for (size_t i = 0; i < NOISE; i++)
+	for (size_t i = 0; i < NOISE_SIZE; i++)
 		noise[i] = (char)((x = x * 1664525u + 1013904223u) >> 24);
 	assert_int_equal(mkdir(dir, 0755), 0);
-	assert_int_equal(sw_write_file_fast(path, noise, NOISE, 0644, &e), 0);
-	assert_int_equal(img_pack(dir, 0, NULL, file_sink, &fd, &r, &e), 0);
+	assert_int_equal(sw_write_file_fast(path, noise, NOISE_SIZE, 0644, &err), 0);
+	assert_int_equal(img_pack(dir, 0, NULL, file_sink, &fd, &packed, &err), 0);
 	lseek(fd, 0, SEEK_SET);
-	assert_int_equal(img_import(w.store, fd, w.name, &w.id, &e), 0);
+	assert_int_equal(img_import(world.store, fd, world.name, &world.id, &err), 0);
 }
 
 static int setup(void **state)
 {
 	sw_autofree char *dir = NULL;
-	struct sw_error e;
+	struct sw_error err;
 
 	(void)state;
 	if (geteuid() != 0) {
 		printf("skipped: layers need root\n");
 		exit(77);
 	}
-	strcpy(w.top, "/tmp/test_registry_trip.XXXXXX");
-	if (mkdtemp(w.top) == NULL)
+	strcpy(world.top, "/tmp/test_registry_trip.XXXXXX");
+	if (mkdtemp(world.top) == NULL)
 		return -1;
-	dir = sw_asprintf("%s/store", w.top);
-	w.output.max = 1 << 16;
-	w.name = sw_asprintf("%s/own:1", registry_start());
-	if (img_store_open(dir, &w.store, &e) != 0)
+	dir = sw_asprintf("%s/store", world.top);
+	world.output.max = 1 << 16;
+	world.name = sw_asprintf("%s/own:1", registry_start());
+	if (img_store_open(dir, &world.store, &err) != 0)
 		return -1;
-	import();
+	import_image();
 	return 0;
 }
 
 static int teardown(void **state)
 {
-	struct sw_error e;
+	struct sw_error err;
 
 	(void)state;
 	registry_stop();
-	img_store_close(w.store);
-	sw_buf_fini(&w.output);
-	free(w.name);
-	free(w.id);
-	return sw_remove_tree(w.top, &e);
+	img_store_close(world.store);
+	sw_buf_fini(&world.output);
+	free(world.name);
+	free(world.id);
+	return sw_remove_tree(world.top, &err);
 }
 
-static void on_line(void *ctx, const char *line)
+static void push_on_line(void *ctx, const char *line)
 {
 	(void)ctx;
-	sw_buf_addf(&w.output, "%s\n", line);
+	sw_buf_addf(&world.output, "%s\n", line);
 }
 
 static int push(const char *name, const char *auth, struct sw_error *err)
 {
 	static const struct img_registries none;
-	const struct img_push_options o = {.registries = &none, .auth = auth, .line = on_line};
+	const struct img_push_options options = {
+		.registries = &none, .auth = auth, .line = push_on_line};
 	sw_autofree char *digest = NULL;
 
-	sw_buf_reset(&w.output);
-	return img_push(w.store, name, &o, &digest, err);
+	sw_buf_reset(&world.output);
+	return img_push(world.store, name, &options, &digest, err);
 }
 
-static bool has_output(const char *what)
+static bool has_output(const char *text)
 {
-	return strstr(sw_buf_str(&w.output), what) != NULL;
+	return strstr(sw_buf_str(&world.output), text) != NULL;
 }
 
 struct pull_state {
@@ -118,12 +119,12 @@ struct pull_state {
 	struct sw_error err;
 };
 
-static void on_closed(void *ctx)
+static void puller_on_closed(void *ctx)
 {
 	(void)ctx;
 }
 
-static void on_pulled(struct img_pull *p, const char *id, const struct sw_error *err, void *ctx)
+static void pull_on_done(struct img_pull *p, const char *id, const struct sw_error *err, void *ctx)
 {
 	struct pull_state *ps = ctx;
 
@@ -131,19 +132,19 @@ static void on_pulled(struct img_pull *p, const char *id, const struct sw_error 
 	ps->id = sw_strdup(id);
 	if (err != NULL)
 		ps->err = *err;
-	img_puller_close(ps->puller, on_closed, NULL);
+	img_puller_close(ps->puller, puller_on_closed, NULL);
 }
 
 static struct pull_state pull(const char *auth)
 {
-	const struct img_puller_options o = {0};
+	const struct img_puller_options options = {0};
 	struct pull_state ps = {0};
-	struct sw_error e;
+	struct sw_error err;
 	uv_loop_t loop;
 
 	assert_int_equal(uv_loop_init(&loop), 0);
-	ps.puller = img_puller_new(&loop, w.store, &o);
-	assert_int_equal(img_pull(ps.puller, w.name, auth, on_pulled, &ps, &e), 0);
+	ps.puller = img_puller_new(&loop, world.store, &options);
+	assert_int_equal(img_pull(ps.puller, world.name, auth, pull_on_done, &ps, &err), 0);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
 	return ps;
@@ -151,19 +152,19 @@ static struct pull_state pull(const char *auth)
 
 static void existing_blobs_are_not_uploaded_again(void **state)
 {
-	sw_autofree char *other = sw_strdup(w.name);
-	struct sw_error e;
+	sw_autofree char *other = sw_strdup(world.name);
+	struct sw_error err;
 
 	(void)state;
 	memcpy(strstr(other, "/own"), "/two", 4);
-	assert_int_equal(push(w.name, REGISTRY_AUTH, &e), 0);
+	assert_int_equal(push(world.name, REGISTRY_AUTH, &err), 0);
 	assert_true(has_output("Pushed"));
 	/* The layer and the configuration were uploaded. */
 	assert_int_equal(registry_count("PATCH", "uploads"), 2);
-	assert_int_equal(push(w.name, REGISTRY_AUTH, &e), 0);
+	assert_int_equal(push(world.name, REGISTRY_AUTH, &err), 0);
 	assert_true(has_output("Layer already exists"));
-	assert_int_equal(img_store_tag(w.store, w.id, other, &e), 0);
-	assert_int_equal(push(other, REGISTRY_AUTH, &e), 0);
+	assert_int_equal(img_store_tag(world.store, world.id, other, &err), 0);
+	assert_int_equal(push(other, REGISTRY_AUTH, &err), 0);
 	assert_true(has_output("Mounted from another repository"));
 	/* Only the configuration is uploaded again. */
 	assert_int_equal(registry_count("PATCH", "uploads"), 3);
@@ -172,34 +173,34 @@ static void existing_blobs_are_not_uploaded_again(void **state)
 static void missing_credentials_are_reported(void **state)
 {
 	struct pull_state ps;
-	struct sw_error e;
+	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(push(w.name, "Ym9iOnBhc3M=", &e), SW_EAUTH);
-	assert_int_equal(img_store_remove(w.store, w.id, &e), 0);
+	assert_int_equal(push(world.name, "Ym9iOnBhc3M=", &err), SW_EAUTH);
+	assert_int_equal(img_store_remove(world.store, world.id, &err), 0);
 	ps = pull(NULL);
 	assert_int_equal(ps.err.code, SW_EAUTH);
 	assert_null(ps.id);
 }
 
-static void an_image_survives_a_round_trip_and_broken_downloads(void **state)
+static void an_image_survives_a_round_trip_with_interrupted_downloads(void **state)
 {
-	struct img_image *i = NULL;
-	struct sw_error e;
+	struct img_image *image = NULL;
+	struct sw_error err;
 	struct pull_state ps;
 	struct stat st;
 
 	(void)state;
-	registry_cut(NOISE / 2);
+	registry_cut(NOISE_SIZE / 2);
 	ps = pull(REGISTRY_AUTH);
 	assert_string_equal(ps.err.msg, "");
-	assert_string_equal(ps.id, w.id);
-	assert_int_equal(img_store_get(w.store, w.name, &i, &e), 0);
-	assert_int_equal(sw_strv_len(i->layers), 1);
-	sw_autofree char *path = sw_asprintf("%s/noise", i->layers[0]);
+	assert_string_equal(ps.id, world.id);
+	assert_int_equal(img_store_get(world.store, world.name, &image, &err), 0);
+	assert_int_equal(sw_strv_len(image->layers), 1);
+	sw_autofree char *path = sw_asprintf("%s/noise", image->layers[0]);
 	assert_int_equal(stat(path, &st), 0);
-	assert_int_equal(st.st_size, NOISE);
-	img_image_free(i);
+	assert_int_equal(st.st_size, NOISE_SIZE);
+	img_image_free(image);
 	free(ps.id);
 }
 
@@ -208,7 +209,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(existing_blobs_are_not_uploaded_again),
 		cmocka_unit_test(missing_credentials_are_reported),
-		cmocka_unit_test(an_image_survives_a_round_trip_and_broken_downloads),
+		cmocka_unit_test(an_image_survives_a_round_trip_with_interrupted_downloads),
 	};
 
 	return cmocka_run_group_tests(tests, setup, teardown);

@@ -24,47 +24,48 @@ struct world {
 	uv_loop_t loop;
 	struct sw_timer timeout;
 	struct relay relay;
-	int other; /* the other end of the relay's socket */
-	struct sw_buf got;
+	int peer_fd; /* the other end of the relay's socket */
+	struct sw_buf received;
 	int expected_error;
 	bool accepts, drained, eof, closed, timed_out;
 };
 
-static bool on_data(struct relay *r, const void *p, size_t n)
+static bool relay_on_data(struct relay *r, const void *p, size_t n)
 {
 	struct world *w = container_of(r, struct world, relay);
 
-	return w->accepts && sw_buf_add(&w->got, p, n);
+	return w->accepts && sw_buf_add(&w->received, p, n);
 }
 
-static void on_eof(struct relay *r, int sys)
+static void relay_on_eof(struct relay *r, int error)
 {
-	assert_int_equal(sys, container_of(r, struct world, relay)->expected_error);
+	assert_int_equal(error, container_of(r, struct world, relay)->expected_error);
 	container_of(r, struct world, relay)->eof = true;
 }
 
-static void on_drained(struct relay *r)
+static void relay_on_drained(struct relay *r)
 {
 	container_of(r, struct world, relay)->drained = true;
 }
 
-static void on_closed(struct relay *r)
+static void relay_on_closed(struct relay *r)
 {
 	container_of(r, struct world, relay)->closed = true;
 }
 
-static void on_timeout(struct sw_timer *t)
+static void world_on_timeout(struct sw_timer *t)
 {
 	container_of(t, struct world, timeout)->timed_out = true;
 }
 
-static const struct relay_ops ops = {on_data, on_eof, on_drained, on_closed};
+static const struct relay_ops ops = {relay_on_data, relay_on_eof, relay_on_drained,
+				     relay_on_closed};
 
-static void run_until(struct world *w, const bool *what)
+static void run_until(struct world *w, const bool *condition)
 {
-	while (!*what && !w->timed_out)
+	while (!*condition && !w->timed_out)
 		uv_run(&w->loop, UV_RUN_ONCE);
-	assert_true(*what);
+	assert_true(*condition);
 }
 
 static int setup(void **state)
@@ -74,13 +75,13 @@ static int setup(void **state)
 	int ends[2];
 
 	*state = w;
-	w->got = (struct sw_buf)SW_BUF_INIT(LARGE_SIZE);
+	w->received = (struct sw_buf)SW_BUF_INIT(LARGE_SIZE);
 	assert_int_equal(uv_loop_init(&w->loop), 0);
 	assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, ends),
 			 0);
-	w->other = ends[1];
+	w->peer_fd = ends[1];
 	assert_int_equal(relay_open(&w->relay, &w->loop, ends[0], true, &ops, &err), 0);
-	sw_timer_init(&w->timeout, &w->loop, NULL, on_timeout);
+	sw_timer_init(&w->timeout, &w->loop, NULL, world_on_timeout);
 	sw_timer_set(&w->timeout, TIMEOUT_MS);
 	return 0;
 }
@@ -94,8 +95,8 @@ static int teardown(void **state)
 	sw_timer_close(&w->timeout);
 	uv_run(&w->loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&w->loop), 0);
-	sw_close_p(&w->other);
-	sw_buf_fini(&w->got);
+	sw_close_p(&w->peer_fd);
+	sw_buf_fini(&w->received);
 	free(w);
 	return 0;
 }
@@ -104,20 +105,20 @@ static void refused_data_is_offered_again(void **state)
 {
 	struct world *w = *state;
 
-	assert_int_equal(sw_write_all(w->other, "one", 3), 0);
+	assert_int_equal(sw_write_all(w->peer_fd, "one", 3), 0);
 	while (w->relay.n == 0 && !w->timed_out)
 		uv_run(&w->loop, UV_RUN_ONCE);
-	assert_int_equal(w->got.len, 0);
+	assert_int_equal(w->received.len, 0);
 	w->accepts = true;
 	relay_resume(&w->relay);
-	assert_string_equal(sw_buf_str(&w->got), "one");
-	assert_int_equal(sw_write_all(w->other, "two", 3), 0);
-	assert_int_equal(shutdown(w->other, SHUT_WR), 0);
+	assert_string_equal(sw_buf_str(&w->received), "one");
+	assert_int_equal(sw_write_all(w->peer_fd, "two", 3), 0);
+	assert_int_equal(shutdown(w->peer_fd, SHUT_WR), 0);
 	run_until(w, &w->eof);
-	assert_string_equal(sw_buf_str(&w->got), "onetwo");
+	assert_string_equal(sw_buf_str(&w->received), "onetwo");
 }
 
-static void data_waits_for_room_in_the_pipe(void **state)
+static void data_is_queued_until_the_socket_is_writable(void **state)
 {
 	struct world *w = *state;
 	sw_autofree char *payload = sw_alloc(LARGE_SIZE), *received = sw_alloc(LARGE_SIZE + 1);
@@ -130,7 +131,7 @@ static void data_waits_for_room_in_the_pipe(void **state)
 	assert_false(relay_is_drained(&w->relay));
 	relay_finish(&w->relay);
 	while (k != 0 && !w->timed_out) { /* until end of file, which follows all data */
-		k = read(w->other, received + n, LARGE_SIZE + 1 - n);
+		k = read(w->peer_fd, received + n, LARGE_SIZE + 1 - n);
 		n += k > 0 ? (size_t)k : 0;
 		uv_run(&w->loop, UV_RUN_NOWAIT);
 	}
@@ -144,17 +145,17 @@ static void nothing_is_read_while_data_is_held(void **state)
 	struct world *w = *state;
 
 	for (const char *p = "abc"; *p != 0; p++) {
-		assert_int_equal(sw_write_all(w->other, p, 1), 0);
+		assert_int_equal(sw_write_all(w->peer_fd, p, 1), 0);
 		uv_run(&w->loop, UV_RUN_NOWAIT);
 	}
 	assert_false(uv_is_active((uv_handle_t *)&w->relay.poll));
-	shutdown(w->other, SHUT_WR);
+	shutdown(w->peer_fd, SHUT_WR);
 	relay_finish(&w->relay);
 	assert_false(relay_is_finished(&w->relay));
 	w->accepts = true;
 	relay_resume(&w->relay);
 	run_until(w, &w->eof);
-	assert_string_equal(sw_buf_str(&w->got), "abc");
+	assert_string_equal(sw_buf_str(&w->received), "abc");
 	assert_true(relay_is_finished(&w->relay));
 }
 
@@ -167,11 +168,11 @@ static void later_writes_do_not_overtake_queued_ones(void **state)
 		ssize_t n, k;
 
 		assert_false(relay_write(&w->relay, zeros, LARGE_SIZE));
-		n = read(w->other, received, LARGE_SIZE);
+		n = read(w->peer_fd, received, LARGE_SIZE);
 		assert_false(relay_write(&w->relay, "x", 1));
 		for (; n <= LARGE_SIZE; n += k) {
 			uv_run(&w->loop, UV_RUN_NOWAIT);
-			k = read(w->other, received + n, (size_t)(LARGE_SIZE + 1 - n));
+			k = read(w->peer_fd, received + n, (size_t)(LARGE_SIZE + 1 - n));
 			assert_true(k > 0);
 		}
 		assert_int_equal(received[LARGE_SIZE], 'x');
@@ -186,7 +187,7 @@ static void a_reset_is_reported_and_releases_the_writer(void **state)
 	signal(SIGPIPE, SIG_IGN);
 	w->expected_error = ECONNRESET;
 	assert_false(relay_write(&w->relay, zeros, LARGE_SIZE));
-	sw_close_p(&w->other);
+	sw_close_p(&w->peer_fd);
 	run_until(w, &w->drained);
 	run_until(w, &w->eof);
 	assert_true(relay_write(&w->relay, "x", 1));
@@ -214,7 +215,7 @@ static void finishing_closes_a_pipe(void **state)
 	close(ends[0]);
 }
 
-static void a_closed_terminal_is_an_ordinary_end(void **state)
+static void a_closed_terminal_counts_as_end_of_file(void **state)
 {
 	struct world *w = *state;
 	int ours, theirs;
@@ -229,7 +230,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(refused_data_is_offered_again, setup, teardown),
-		cmocka_unit_test_setup_teardown(data_waits_for_room_in_the_pipe, setup, teardown),
+		cmocka_unit_test_setup_teardown(data_is_queued_until_the_socket_is_writable, setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(nothing_is_read_while_data_is_held, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(later_writes_do_not_overtake_queued_ones, setup,
@@ -237,7 +239,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(a_reset_is_reported_and_releases_the_writer, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(finishing_closes_a_pipe, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_closed_terminal_is_an_ordinary_end, setup,
+		cmocka_unit_test_setup_teardown(a_closed_terminal_counts_as_end_of_file, setup,
 						teardown),
 	};
 

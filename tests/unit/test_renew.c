@@ -50,40 +50,41 @@ void managerd_reload(struct managerd *m)
 	(void)m;
 }
 
-static void on_roots_changed(void *arg)
+static void node_on_roots_changed(void *arg)
 {
 	(void)arg;
 }
 
-static void assign(Pb__NodeRole role)
+static void assign_role(Pb__NodeRole role)
 {
 	node.assigned = role;
 	renew_role(node.renew, role);
 }
 
 /* The node is promoted while the reply is on its way. */
-static void on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
+static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
 {
-	const Pb__IssueRequest *q = (const Pb__IssueRequest *)msg;
+	const Pb__IssueRequest *request = (const Pb__IssueRequest *)msg;
 	const struct world *w = arg;
 	const char *ou = node.assigned == PB__NODE_ROLE__MANAGER ? PKI_OU_MANAGER : PKI_OU_WORKER;
-	sw_autofree char *csr = sw_strndup((char *)q->csr.data, q->csr.len), *cert = NULL;
+	sw_autofree char *csr = sw_strndup((char *)request->csr.data, request->csr.len),
+			 *cert = NULL;
 
 	assert_int_equal(pki_sign(w->ca, w->ca_key, csr, sw_id(node.id.node_id).s, ou, cluster,
 				  DAY_MS, &cert, NULL),
 			 0);
 	reply(s, cert);
-	assign(PB__NODE_ROLE__MANAGER);
+	assign_role(PB__NODE_ROLE__MANAGER);
 }
 
 static void start_manager_node(struct world *w, const char *identity_dir)
 {
-	static const struct rpc_method served[] = {
+	static const struct rpc_method ca_methods[] = {
 		{"/swarm.v1.Ca/Issue", &pb__issue_request__descriptor, &pb__issue_reply__descriptor,
-		 RPC_UNARY, MEMBERS, RPC_ANY_MANAGER, on_issue},
+		 RPC_UNARY, MEMBERS, RPC_ANY_MANAGER, ca_on_issue},
 		{0},
 	};
-	const struct rpc_table tables[] = {{served, w}, {0}};
+	const struct rpc_table tables[] = {{ca_methods, w}, {0}};
 	struct ident first = make_ident(w->ca, w->ca_key, PKI_OU_MANAGER, cluster, DAY_MS);
 	struct sw_error err;
 
@@ -103,7 +104,7 @@ static void start_manager_node(struct world *w, const char *identity_dir)
 						   .identity_dir = identity_dir,
 						   .manager_gid = getgid(),
 						   .tls = &node.tls,
-						   .roots_changed = on_roots_changed});
+						   .roots_changed = node_on_roots_changed});
 	renew_start(node.renew);
 }
 
@@ -117,7 +118,7 @@ static void a_promotion_during_a_renewal_takes_effect(void **state)
 	sw_autofree char *identity = sw_asprintf("%s/identity", mkdtemp(dir));
 
 	start_manager_node(*state, identity);
-	assign(PB__NODE_ROLE__WORKER);
+	assign_role(PB__NODE_ROLE__WORKER);
 	run_until(*state, &node.starts, 1);
 	assert_int_equal(node.stops, 1);
 	assert_int_equal(node.id.role, PB__NODE_ROLE__MANAGER);

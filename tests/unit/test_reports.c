@@ -6,22 +6,23 @@
 #include "tests/lib/msg_text.h"
 #include "tests/unit/leader_world.h"
 
-static void report(struct reports *r, const Pb__Task *t, const char *text)
+static void report(struct reports *reports, const Pb__Task *t, const char *text)
 {
 	sw_automsg Pb__TaskStatus *s = msg_text_read(&pb__task_status__descriptor, text);
 
 	s->task_id = t->id;
-	reports_add_status(r, t->node_id, s);
+	reports_add_status(reports, t->node_id, s);
 }
 
 /* Runs a pass without applying it. The changed task must contain `want`; NULL means that it must not change. */
-static void expect_pass(struct world *w, struct reports *r, const Pb__Task *t, const char *want)
+static void expect_pass(struct world *w, struct reports *reports, const Pb__Task *t,
+			const char *want)
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(4096);
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 	const Pb__Task *after;
 
-	assert_true(reports_fold(r, tx, 10));
+	assert_true(reports_fold(reports, tx, 10));
 	assert_int_equal(store_tx_is_empty(tx), want == NULL);
 	after = store_tx_get(tx, PB__KIND__KIND_TASK, t->id);
 	msg_text_put(&after->base, &text);
@@ -55,16 +56,16 @@ static void each_status_change_is_stored(void **state)
 	};
 	struct world *w = world_new();
 	const Pb__Task *t = running_task(w);
-	struct reports *r = reports_new();
+	struct reports *reports = reports_new();
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		report(r, t, rows[i][0]);
-		expect_pass(w, r, t, rows[i][1]);
-		reports_done(r, true);
-		assert_false(reports_are_waiting(r));
+		report(reports, t, rows[i][0]);
+		expect_pass(w, reports, t, rows[i][1]);
+		reports_done(reports, true);
+		assert_false(reports_are_waiting(reports));
 	}
-	reports_free(r);
+	reports_free(reports);
 	world_free(w);
 }
 
@@ -72,19 +73,19 @@ static void the_newest_report_survives_a_refused_pass(void **state)
 {
 	struct world *w = world_new();
 	const Pb__Task *t = running_task(w);
-	struct reports *r = reports_new();
+	struct reports *reports = reports_new();
 
 	(void)state;
-	report(r, t, "state: TASK_RUNNING restarts: 1");
-	report(r, t, "state: TASK_RUNNING restarts: 2");
-	report(r, t, "state: TASK_STARTING");
-	expect_pass(w, r, t, "restarts: 2");
-	reports_done(r, false);
-	expect_pass(w, r, t, "restarts: 2");
-	report(r, t, "state: TASK_RUNNING restarts: 3");
-	reports_done(r, false);
-	expect_pass(w, r, t, "restarts: 3");
-	reports_free(r);
+	report(reports, t, "state: TASK_RUNNING restarts: 1");
+	report(reports, t, "state: TASK_RUNNING restarts: 2");
+	report(reports, t, "state: TASK_STARTING");
+	expect_pass(w, reports, t, "restarts: 2");
+	reports_done(reports, false);
+	expect_pass(w, reports, t, "restarts: 2");
+	report(reports, t, "state: TASK_RUNNING restarts: 3");
+	reports_done(reports, false);
+	expect_pass(w, reports, t, "restarts: 3");
+	reports_free(reports);
 	world_free(w);
 }
 
@@ -92,12 +93,12 @@ static void a_report_from_another_node_is_ignored(void **state)
 {
 	struct world *w = world_new();
 	const Pb__Task *t = running_task(w);
-	struct reports *r = reports_new();
+	struct reports *reports = reports_new();
 
 	(void)state;
-	report(r, &(Pb__Task){.id = t->id, .node_id = t->node_id + 1}, "state: TASK_FAILED");
-	expect_pass(w, r, t, NULL);
-	reports_free(r);
+	report(reports, &(Pb__Task){.id = t->id, .node_id = t->node_id + 1}, "state: TASK_FAILED");
+	expect_pass(w, reports, t, NULL);
+	reports_free(reports);
 	world_free(w);
 }
 
@@ -121,20 +122,20 @@ static void the_address_timestamp_changes_only_with_the_address(void **state)
 	world_free(w);
 }
 
-/* By the time that this manager leads again, they may be out of date. */
-static void reports_in_a_pass_are_forgotten_with_the_leadership(void **state)
+/* The reports may be out of date by the time this manager leads again. */
+static void reports_in_flight_are_dropped_when_leadership_is_lost(void **state)
 {
 	struct world *w = world_new();
 	const Pb__Task *t = running_task(w);
-	struct reports *r = reports_new();
+	struct reports *reports = reports_new();
 
 	(void)state;
-	report(r, t, "state: TASK_RUNNING restarts: 1");
-	expect_pass(w, r, t, "restarts: 1");
-	reports_clear(r);
-	reports_done(r, false);
-	assert_false(reports_are_waiting(r));
-	reports_free(r);
+	report(reports, t, "state: TASK_RUNNING restarts: 1");
+	expect_pass(w, reports, t, "restarts: 1");
+	reports_clear(reports);
+	reports_done(reports, false);
+	assert_false(reports_are_waiting(reports));
+	reports_free(reports);
 	world_free(w);
 }
 
@@ -145,7 +146,7 @@ int main(void)
 		cmocka_unit_test(the_newest_report_survives_a_refused_pass),
 		cmocka_unit_test(a_report_from_another_node_is_ignored),
 		cmocka_unit_test(the_address_timestamp_changes_only_with_the_address),
-		cmocka_unit_test(reports_in_a_pass_are_forgotten_with_the_leadership),
+		cmocka_unit_test(reports_in_flight_are_dropped_when_leadership_is_lost),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -14,8 +14,8 @@
 
 #include <cmocka.h>
 
-#define D1 "sha256:0000000000000000000000000000000000000000000000000000000000000001"
-#define D2 "sha256:0000000000000000000000000000000000000000000000000000000000000002"
+#define DIGEST1 "sha256:0000000000000000000000000000000000000000000000000000000000000001"
+#define DIGEST2 "sha256:0000000000000000000000000000000000000000000000000000000000000002"
 
 static struct {
 	const char *pinned, *digests[2], *error;
@@ -55,14 +55,14 @@ int client_call(struct client *c, enum cli_method m, const ProtobufCMessage *req
 	assert_int_equal(m, METHOD_ImageResolve);
 	pb__image_resolve_reply__init(r);
 	for (size_t i = 0; i < ((const Pb__ImageResolveRequest *)request)->n_images; i++) {
-		Pb__ResolvedImage *to = sw_new(Pb__ResolvedImage);
+		Pb__ResolvedImage *resolved = sw_new(Pb__ResolvedImage);
 
-		pb__resolved_image__init(to);
-		msg_set_str(&to->pinned, registry.pinned);
-		msg_set_str(&to->error, registry.error != NULL ? registry.error : "");
+		pb__resolved_image__init(resolved);
+		msg_set_str(&resolved->pinned, registry.pinned);
+		msg_set_str(&resolved->error, registry.error != NULL ? registry.error : "");
 		for (size_t k = 0; k < 2 && registry.digests[k] != NULL; k++)
-			msg_add_str(&to->digests, &to->n_digests, registry.digests[k]);
-		msg_add(&r->images, &r->n_images, to);
+			msg_add_str(&resolved->digests, &resolved->n_digests, registry.digests[k]);
+		msg_add(&r->images, &r->n_images, resolved);
 		registry.requests++;
 	}
 	*(Pb__ImageResolveReply **)ret = r;
@@ -103,25 +103,25 @@ static void expect_resolved(const char *recorded, enum resolve_when when, const 
 static void the_digest_changes_only_if_the_content_has_changed(void **state)
 {
 	(void)state;
-	registry.pinned = "app:1@" D2;
-	registry.digests[0] = D2;
-	expect_resolved("app:1@" D1, RESOLVE_ALWAYS, "app:1@" D2);
-	expect_resolved("app:2@" D1, RESOLVE_CHANGED, "app:1@" D2);
-	registry.digests[1] = D1; /* the same image, in another manifest list */
-	expect_resolved("app:1@" D1, RESOLVE_ALWAYS, "app:1@" D1);
+	registry.pinned = "app:1@" DIGEST2;
+	registry.digests[0] = DIGEST2;
+	expect_resolved("app:1@" DIGEST1, RESOLVE_ALWAYS, "app:1@" DIGEST2);
+	expect_resolved("app:2@" DIGEST1, RESOLVE_CHANGED, "app:1@" DIGEST2);
+	registry.digests[1] = DIGEST1; /* the same image, in another manifest list */
+	expect_resolved("app:1@" DIGEST1, RESOLVE_ALWAYS, "app:1@" DIGEST1);
 }
 
 static void a_recorded_version_needs_no_registry(void **state)
 {
 	(void)state;
 	registry.requests = 0;
-	expect_resolved("app:1@" D1, RESOLVE_CHANGED, "app:1@" D1);
-	expect_resolved("app:1@" D1, RESOLVE_NEVER, "app:1@" D1);
+	expect_resolved("app:1@" DIGEST1, RESOLVE_CHANGED, "app:1@" DIGEST1);
+	expect_resolved("app:1@" DIGEST1, RESOLVE_NEVER, "app:1@" DIGEST1);
 	assert_int_equal(registry.requests, 0);
 	registry.pinned = "";
 	registry.error = "the registry is down";
-	expect_resolved("app:1@" D1, RESOLVE_ALWAYS, "app:1@" D1);
-	expect_resolved("app:2@" D1, RESOLVE_ALWAYS, "app:1");
+	expect_resolved("app:1@" DIGEST1, RESOLVE_ALWAYS, "app:1@" DIGEST1);
+	expect_resolved("app:2@" DIGEST1, RESOLVE_ALWAYS, "app:1");
 }
 
 int main(void)

@@ -10,10 +10,10 @@
 
 #include <cmocka.h>
 
-enum { IN_A_ROW = 10, MINUTE = 60 * 1000 };
+enum { MAX_CONSECUTIVE = 10, MINUTE_MS = 60 * 1000 };
 
 static struct sw_rand rng;
-static Pb__Task row;
+static Pb__Task stored_task;
 static Pb__TaskAssignment assignment;
 static Pb__TaskSpec spec;
 static Pb__Revision revision;
@@ -22,33 +22,33 @@ static struct task new_task(void)
 {
 	static const struct tasks_env env = {.rand = &rng};
 
-	pb__task__init(&row);
+	pb__task__init(&stored_task);
 	pb__task_assignment__init(&assignment);
 	pb__task_spec__init(&spec);
 	pb__revision__init(&revision);
-	assignment.task = &row;
+	assignment.task = &stored_task;
 	revision.task = &spec;
 	return (struct task){.env = &env, .assignment = &assignment, .revision = &revision};
 }
 
-/* Starts the task and ends it after the given time. Returns false if it is not restarted. */
-static bool run_and_restart(struct task *t, uint64_t runs_ms, uint64_t *ret_delay)
+/* Simulates a run that fails after the given time. Returns false if the task is not restarted. */
+static bool run_and_restart(struct task *t, uint64_t run_time_ms, uint64_t *ret_delay)
 {
-	const struct rt_exit e = {.code = 1};
+	const struct rt_exit failure = {.code = 1};
 
 	t->started_ms = fake_now_ms;
-	fake_now_ms += runs_ms;
-	return restart_begin(t, &e, ret_delay);
+	fake_now_ms += run_time_ms;
+	return restart_begin(t, &failure, ret_delay);
 }
 
-static void a_long_run_ends_a_series_of_restarts(void **state)
+static void a_long_run_resets_the_backoff(void **state)
 {
 	struct task t = new_task();
 	uint64_t delay;
 
 	(void)state;
-	for (int i = 0; i < 3 * IN_A_ROW; i++) {
-		assert_true(run_and_restart(&t, MINUTE, &delay));
+	for (int i = 0; i < 3 * MAX_CONSECUTIVE; i++) {
+		assert_true(run_and_restart(&t, MINUTE_MS, &delay));
 		assert_in_range(delay, 1000, 1100);
 	}
 }
@@ -59,12 +59,12 @@ static void restarts_stop_after_too_many_in_a_row(void **state)
 	uint64_t delay, min_delay = 1000;
 
 	(void)state;
-	for (int i = 0; i < IN_A_ROW; i++) {
-		assert_true(run_and_restart(&t, MINUTE - 1, &delay));
+	for (int i = 0; i < MAX_CONSECUTIVE; i++) {
+		assert_true(run_and_restart(&t, MINUTE_MS - 1, &delay));
 		assert_in_range(delay, min_delay, min_delay + min_delay / 10);
-		min_delay = min_delay * 2 < 5 * MINUTE ? min_delay * 2 : 5 * MINUTE;
+		min_delay = min_delay * 2 < 5 * MINUTE_MS ? min_delay * 2 : 5 * MINUTE_MS;
 	}
-	assert_false(run_and_restart(&t, MINUTE - 1, &delay));
+	assert_false(run_and_restart(&t, MINUTE_MS - 1, &delay));
 }
 
 static void max_attempts_counts_all_restarts(void **state)
@@ -78,17 +78,17 @@ static void max_attempts_counts_all_restarts(void **state)
 	p.max_attempts = 3;
 	p._delay_case = PB__RESTART_POLICY___DELAY_DELAY_MS;
 	p.delay_ms = 7;
-	row.attempt = 1; /* created by the managers, after a failure on another node */
-	assert_true(run_and_restart(&t, MINUTE, &delay));
+	stored_task.attempt = 1; /* created by the managers, after a failure on another node */
+	assert_true(run_and_restart(&t, MINUTE_MS, &delay));
 	assert_int_equal(delay, 7);
-	assert_true(run_and_restart(&t, MINUTE, &delay));
-	assert_false(run_and_restart(&t, MINUTE, &delay));
+	assert_true(run_and_restart(&t, MINUTE_MS, &delay));
+	assert_false(run_and_restart(&t, MINUTE_MS, &delay));
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_long_run_ends_a_series_of_restarts),
+		cmocka_unit_test(a_long_run_resets_the_backoff),
 		cmocka_unit_test(restarts_stop_after_too_many_in_a_row),
 		cmocka_unit_test(max_attempts_counts_all_restarts),
 	};

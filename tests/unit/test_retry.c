@@ -19,11 +19,11 @@ static void only_temporary_errors_are_retried(void **state)
 	assert_false(img_retry_is_retryable(0, SW_ECORRUPT));
 }
 
-static void pauses_grow_and_are_bounded(void **state)
+static void delays_grow_and_attempts_are_limited(void **state)
 {
 	struct img_retry retry;
 	struct sw_rand rand;
-	int64_t before = 0;
+	int64_t previous_ms = 0;
 
 	(void)state;
 	sw_rand_init(&rand, 1);
@@ -31,8 +31,8 @@ static void pauses_grow_and_are_bounded(void **state)
 	for (int i = 1; i < IMG_RETRY_TRIES; i++) {
 		int64_t ms = img_retry_wait(&retry, 1000, 0, &rand);
 
-		assert_true(ms > before);
-		before = ms;
+		assert_true(ms > previous_ms);
+		previous_ms = ms;
 	}
 	assert_int_equal(img_retry_wait(&retry, 1000, 0, &rand), -1);
 	assert_false(retry.delay_too_long);
@@ -54,7 +54,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_temporary_errors_are_retried),
-		cmocka_unit_test(pauses_grow_and_are_bounded),
+		cmocka_unit_test(delays_grow_and_attempts_are_limited),
 		cmocka_unit_test(retry_after_is_respected),
 	};
 

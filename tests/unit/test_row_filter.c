@@ -78,12 +78,12 @@ static void filter_keys_are_listed_as_users_type_them(void **state)
 
 int main(void)
 {
-#define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
+#define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		T(values_match_by_prefix),
-		T(labels_match_by_key_or_value),
-		T(values_of_one_key_are_alternatives_and_all_keys_must_match),
-		T(filter_keys_are_listed_as_users_type_them),
+		TEST(values_match_by_prefix),
+		TEST(labels_match_by_key_or_value),
+		TEST(values_of_one_key_are_alternatives_and_all_keys_must_match),
+		TEST(filter_keys_are_listed_as_users_type_them),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -98,7 +98,7 @@ static void an_empty_queue_is_reported_on_request(void **state)
 	assert_int_equal(w->writable, 2);
 }
 
-static void errors_keep_code_and_text(void **state)
+static void errors_keep_their_code_and_text(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
 
@@ -110,7 +110,7 @@ static void errors_keep_code_and_text(void **state)
 	assert_non_null(strstr(w->end.msg, "/test.T/Nothing"));
 }
 
-static void a_refused_caller_is_told_the_required_role(void **state)
+static void a_refusal_names_the_required_role(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_OPERATOR);
 
@@ -127,10 +127,10 @@ static void a_refused_caller_is_told_the_required_role(void **state)
 static void without_a_certificate_only_open_methods_work(void **state)
 {
 	struct world *w = *state;
-	struct sw_error e;
+	struct sw_error err;
 
 	start_server(w);
-	start_channel(w, rpc_tls_new(NULL, NULL, NULL, &e));
+	start_channel(w, rpc_tls_new(NULL, NULL, NULL, &err));
 	call_and_wait(w, &methods[UNARY]);
 	assert_int_equal(w->end.code, SW_EAUTH);
 	call_and_wait(w, &methods[OPEN]);
@@ -165,15 +165,15 @@ static void an_expired_certificate_is_refused(void **state)
 static void a_foreign_ca_is_refused(void **state)
 {
 	struct world *w = *state;
-	struct sw_error e;
+	struct sw_error err;
 	char *ca, *key;
 	struct ident id;
 
 	start_server(w);
-	assert_int_equal(pki_new_root("cluster1", &ca, &key, &e), 0);
+	assert_int_equal(pki_new_root("cluster1", &ca, &key, &err), 0);
 	id = make_ident(ca, key, PKI_OU_MANAGER, "cluster1", DAY_MS);
 	/* The client trusts our server, so the server must be the one that refuses. */
-	expect_no_connection(w, rpc_tls_new(id.cert, id.key, w->ca, &e));
+	expect_no_connection(w, rpc_tls_new(id.cert, id.key, w->ca, &err));
 	free(ca);
 	pki_free_key(key);
 	free(id.cert);
@@ -183,12 +183,12 @@ static void a_foreign_ca_is_refused(void **state)
 static void a_server_signed_by_a_foreign_ca_is_refused(void **state)
 {
 	struct world *w = *state;
-	struct sw_error e;
+	struct sw_error err;
 	char *ca, *key;
 
 	start_server(w);
-	assert_int_equal(pki_new_root("cluster1", &ca, &key, &e), 0);
-	expect_no_connection(w, rpc_tls_new(NULL, NULL, ca, &e));
+	assert_int_equal(pki_new_root("cluster1", &ca, &key, &err), 0);
+	expect_no_connection(w, rpc_tls_new(NULL, NULL, ca, &err));
 	free(ca);
 	pki_free_key(key);
 }
@@ -201,12 +201,12 @@ static void a_worker_that_poses_as_a_manager_is_refused(void **state)
 {
 	struct world *w = *state;
 	const struct rpc_table tables[] = {{methods, w}, {0}};
-	const struct rpc_server_options o = {.tables = tables, .arg = w};
+	const struct rpc_server_options options = {.tables = tables, .arg = w};
 	struct rpc_tls *tls = make_tls(w, PKI_OU_WORKER, "cluster1", DAY_MS);
-	struct sw_error e;
+	struct sw_error err;
 
-	w->server = rpc_server_new(&w->loop, &o);
-	assert_int_equal(rpc_server_listen_tls(w->server, "127.0.0.1:0", tls, &e), 0);
+	w->server = rpc_server_new(&w->loop, &options);
+	assert_int_equal(rpc_server_listen_tls(w->server, "127.0.0.1:0", tls, &err), 0);
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 	expect_no_connection(w, tls);
 	assert_non_null(strstr(w->end.msg, "expected a manager"));
@@ -221,7 +221,7 @@ static void another_cluster_is_refused(void **state)
 	assert_non_null(strstr(w->end.msg, "cluster"));
 }
 
-static void a_refused_peer_is_told_the_reason(void **state)
+static void a_refused_peer_receives_the_reason(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
@@ -250,7 +250,7 @@ static void a_deadline_ends_both_sides(void **state)
 	assert_true(w->server_end.code == SW_ETIMEOUT || w->server_end.code == SW_ECANCELED);
 }
 
-static void the_earliest_deadline_comes_first(void **state)
+static void the_earliest_deadline_expires_first(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
@@ -260,7 +260,7 @@ static void the_earliest_deadline_comes_first(void **state)
 	assert_int_equal(w->end.code, SW_ETIMEOUT);
 }
 
-static void a_cancel_reaches_the_other_side(void **state)
+static void a_cancellation_reaches_the_other_side(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
 	struct rpc_stream *s = rpc_call(w->channel, &methods[SLOW], 0, &cli_ops, w);
@@ -293,7 +293,7 @@ static void a_late_answer_is_dropped(void **state)
 	run_until(w, &w->calls, 1);
 	rpc_stream_cancel(s);
 	run_until(w, &w->ends, 1);
-	call_and_wait(w, &methods[UNARY]); /* the cancellation arrives before the message */
+	call_and_wait(w, &methods[UNARY]); /* ensures that the cancellation has arrived */
 	reply(w->held, "late");
 	call_and_wait(w, &methods[UNARY]);
 	assert_int_equal(w->end.code, 0);
@@ -303,7 +303,7 @@ static void an_oversized_message_is_refused(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
 	static char big[RPC_MAX_MESSAGE + 100];
-	struct rpc_channel_options o = {.tls = NULL};
+	struct rpc_channel_options options = {.tls = NULL};
 	struct rpc_tls *tls = make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS);
 
 	memset(big, 'x', sizeof big - 1);
@@ -312,8 +312,9 @@ static void an_oversized_message_is_refused(void **state)
 	assert_int_equal(w->end.code, SW_ETOOBIG); /* refused by the client */
 
 	rpc_channel_close(w->channel, NULL, NULL);
-	o = (struct rpc_channel_options){.address = w->address, .tls = tls, .max_message = 8 << 20};
-	w->channel = rpc_channel_new(&w->loop, &o);
+	options = (struct rpc_channel_options){
+		.address = w->address, .tls = tls, .max_message = 8 << 20};
+	w->channel = rpc_channel_new(&w->loop, &options);
 	rpc_tls_unref(tls);
 	call(w, &methods[UNARY], big, 5000);
 	run_until(w, &w->ends, 2);
@@ -358,14 +359,14 @@ static void connection_on_close(uv_handle_t *h)
 }
 
 /* Accepts a connection and closes it. */
-static void listener_on_connection(uv_stream_t *l, int status)
+static void listener_on_connection(uv_stream_t *listener, int status)
 {
 	uv_tcp_t *connection = sw_new(uv_tcp_t);
-	unsigned *accepted = l->data;
+	unsigned *accepted = listener->data;
 
 	assert_int_equal(status, 0);
-	uv_tcp_init(l->loop, connection);
-	assert_int_equal(uv_accept(l, (uv_stream_t *)connection), 0);
+	uv_tcp_init(listener->loop, connection);
+	assert_int_equal(uv_accept(listener, (uv_stream_t *)connection), 0);
 	uv_close((uv_handle_t *)connection, connection_on_close);
 	++*accepted;
 }
@@ -373,23 +374,23 @@ static void listener_on_connection(uv_stream_t *l, int status)
 static void reconnects_back_off(void **state)
 {
 	struct world *w = *state;
-	uv_tcp_t *l = sw_new(uv_tcp_t);
+	uv_tcp_t *listener = sw_new(uv_tcp_t);
 	unsigned accepted = 0;
 	struct sockaddr_in a;
 	int n = sizeof a;
 	uint64_t started = sw_mono_ms();
 
-	uv_tcp_init(&w->loop, l);
-	l->data = &accepted;
+	uv_tcp_init(&w->loop, listener);
+	listener->data = &accepted;
 	uv_ip4_addr("127.0.0.1", 0, &a);
-	assert_int_equal(uv_tcp_bind(l, (struct sockaddr *)&a, 0), 0);
-	assert_int_equal(uv_listen((uv_stream_t *)l, 8, listener_on_connection), 0);
-	uv_tcp_getsockname(l, (struct sockaddr *)&a, &n);
+	assert_int_equal(uv_tcp_bind(listener, (struct sockaddr *)&a, 0), 0);
+	assert_int_equal(uv_listen((uv_stream_t *)listener, 8, listener_on_connection), 0);
+	uv_tcp_getsockname(listener, (struct sockaddr *)&a, &n);
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", ntohs(a.sin_port));
 	start_channel(w, make_tls(w, PKI_OU_WORKER, "cluster1", DAY_MS));
 	rpc_channel_keep_connected(w->channel, true);
 	run_until(w, &accepted, 3);
-	uv_close((uv_handle_t *)l, connection_on_close);
+	uv_close((uv_handle_t *)listener, connection_on_close);
 	/* The delays are 100 and 200 ms, minus at most 25 % jitter. */
 	assert_in_range(sw_mono_ms() - started, 225, LIMIT_MS);
 }
@@ -413,16 +414,16 @@ static void a_closing_server_lets_calls_finish(void **state)
 static void callers_on_a_unix_socket_have_the_local_role(void **state)
 {
 	struct world *w = *state;
-	struct rpc_channel_options o = {0};
+	struct rpc_channel_options options = {0};
 	char address[96];
-	struct sw_error e;
+	struct sw_error err;
 
 	start_server(w);
 	snprintf(w->path, sizeof w->path, "/tmp/test-rpc-%d.sock", (int)getpid());
-	assert_int_equal(rpc_server_listen_unix(w->server, w->path, 0600, &e), 0);
+	assert_int_equal(rpc_server_listen_unix(w->server, w->path, 0600, &err), 0);
 	snprintf(address, sizeof address, "unix:%s", w->path);
-	o.address = address;
-	w->channel = rpc_channel_new(&w->loop, &o);
+	options.address = address;
+	w->channel = rpc_channel_new(&w->loop, &options);
 	call_and_wait(w, &methods[UNARY]);
 	assert_int_equal(w->end.code, 0);
 	assert_int_equal(w->role, RPC_ROLE_LOCAL);
@@ -430,7 +431,7 @@ static void callers_on_a_unix_socket_have_the_local_role(void **state)
 	assert_int_equal(w->end.code, SW_EDENIED);
 }
 
-static void many_quick_cancels_do_not_close_the_connection(void **state)
+static void many_quick_cancellations_do_not_close_the_connection(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
 
@@ -466,13 +467,13 @@ static const struct rpc_stream_ops health_ops = {
 static void calls_that_wait_for_a_connection_are_bounded(void **state)
 {
 	struct world *w = *state;
-	Pb__IssueRequest q = PB__ISSUE_REQUEST__INIT;
-	struct sw_error e;
+	Pb__IssueRequest request = PB__ISSUE_REQUEST__INIT;
+	struct sw_error err;
 
 	snprintf(w->address, sizeof w->address, "127.0.0.1:1");
-	start_channel(w, rpc_tls_new(NULL, NULL, w->ca, &e));
+	start_channel(w, rpc_tls_new(NULL, NULL, w->ca, &err));
 	for (unsigned i = 0; i <= RPC_MAX_WAITING; i++)
-		rpc_unary(w->channel, &methods[0], &q.base, 0, on_unary, w);
+		rpc_unary(w->channel, &methods[0], &request.base, 0, on_unary, w);
 	run_until(w, &w->ends, 1);
 	assert_int_equal(w->end.code, SW_EFULL);
 	assert_int_equal(w->ends, 1);
@@ -481,14 +482,14 @@ static void calls_that_wait_for_a_connection_are_bounded(void **state)
 static void health_can_be_checked_and_watched(void **state)
 {
 	struct world *w = *state;
-	Pb__HealthCheckRequest q = PB__HEALTH_CHECK_REQUEST__INIT;
+	Pb__HealthCheckRequest request = PB__HEALTH_CHECK_REQUEST__INIT;
 	struct rpc_stream *s;
-	struct sw_error e;
+	struct sw_error err;
 
 	start_server(w);
-	start_channel(w, rpc_tls_new(NULL, NULL, w->ca, &e));
+	start_channel(w, rpc_tls_new(NULL, NULL, w->ca, &err));
 	s = rpc_call(w->channel, &health_methods[1], 0, &health_ops, w);
-	assert_true(rpc_stream_send(s, &q.base));
+	assert_true(rpc_stream_send(s, &request.base));
 	rpc_stream_half_close(s);
 	run_until(w, &w->messages, 1);
 	assert_int_equal(w->bytes, PB__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVING);
@@ -497,8 +498,8 @@ static void health_can_be_checked_and_watched(void **state)
 	assert_int_equal(w->bytes, PB__HEALTH_CHECK_RESPONSE__SERVING_STATUS__NOT_SERVING);
 	rpc_stream_cancel(s);
 	run_until(w, &w->ends, 1);
-	q.service = (char *)"no.such";
-	rpc_unary(w->channel, &health_methods[0], &q.base, 5000, on_unary, w);
+	request.service = (char *)"no.such";
+	rpc_unary(w->channel, &health_methods[0], &request.base, 5000, on_unary, w);
 	run_until(w, &w->ends, 2);
 	assert_int_equal(w->end.code, SW_ENOTFOUND);
 }
@@ -541,7 +542,7 @@ static void no_message_contains_itself(void **state)
 	assert_true(seen > 100);
 }
 
-static void status_texts_are_encoded(void **state)
+static void timeouts_are_parsed_and_status_texts_are_percent_encoded(void **state)
 {
 	static const struct {
 		const char *text;
@@ -583,22 +584,22 @@ static void messages_are_framed(void **state)
 {
 	struct sw_buf b = SW_BUF_INIT(1000);
 	const void *p;
-	struct sw_error e;
-	size_t at = 0, n;
+	struct sw_error err;
+	size_t offset = 0, n;
 
 	(void)state;
-	assert_int_equal(frame_next(&b, &at, 10, &p, &n, &e), 0);
+	assert_int_equal(frame_next(&b, &offset, 10, &p, &n, &err), 0);
 	assert_true(frame_wrap(&b, "hello", 5));
 	assert_true(frame_wrap(&b, "", 0));
 	assert_true(frame_wrap(&b, "01234567890", 11));
-	assert_int_equal(frame_next(&b, &at, 10, &p, &n, &e), 1);
+	assert_int_equal(frame_next(&b, &offset, 10, &p, &n, &err), 1);
 	assert_int_equal(n, 5);
 	assert_memory_equal(p, "hello", 5);
-	assert_int_equal(frame_next(&b, &at, 10, &p, &n, &e), 1);
+	assert_int_equal(frame_next(&b, &offset, 10, &p, &n, &err), 1);
 	assert_int_equal(n, 0);
-	assert_int_equal(frame_next(&b, &at, 10, &p, &n, &e), SW_ETOOBIG);
-	b.data[at] = 1;
-	assert_int_equal(frame_next(&b, &at, 100, &p, &n, &e), SW_EUNSUPP);
+	assert_int_equal(frame_next(&b, &offset, 10, &p, &n, &err), SW_ETOOBIG);
+	b.data[offset] = 1;
+	assert_int_equal(frame_next(&b, &offset, 100, &p, &n, &err), SW_EUNSUPP);
 	sw_buf_fini(&b);
 }
 
@@ -638,7 +639,7 @@ static void other_users_may_not_use_a_unix_socket(void **state)
 {
 	struct world *w = *state;
 	struct sockaddr_un a = {.sun_family = AF_UNIX};
-	struct sw_error e;
+	struct sw_error err;
 	ssize_t n;
 	char byte;
 	int fd;
@@ -647,7 +648,7 @@ static void other_users_may_not_use_a_unix_socket(void **state)
 		skip();
 	start_server(w);
 	snprintf(a.sun_path, sizeof a.sun_path, "/tmp/test-rpc-%d.sock", (int)getpid());
-	assert_int_equal(rpc_server_listen_unix(w->server, a.sun_path, 0666, &e), 0);
+	assert_int_equal(rpc_server_listen_unix(w->server, a.sun_path, 0666, &err), 0);
 	fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0);
 	assert_int_equal(seteuid(65534), 0);
 	n = connect(fd, (struct sockaddr *)&a, sizeof a);
@@ -661,40 +662,40 @@ static void other_users_may_not_use_a_unix_socket(void **state)
 
 int main(void)
 {
-#define T(f)      cmocka_unit_test_setup_teardown(f, setup, teardown)
+#define TEST(f)   cmocka_unit_test_setup_teardown(f, setup, teardown)
 #define FROZEN(f) cmocka_unit_test_setup_teardown(f, setup_frozen, teardown_frozen)
 	const struct CMUnitTest tests[] = {
-		T(unary_calls_work_over_tls),
-		T(streams_of_all_kinds_work),
-		T(a_slow_reader_holds_the_sender_back),
-		T(an_empty_queue_is_reported_on_request),
-		T(errors_keep_code_and_text),
-		T(a_refused_caller_is_told_the_required_role),
-		T(without_a_certificate_only_open_methods_work),
+		TEST(unary_calls_work_over_tls),
+		TEST(streams_of_all_kinds_work),
+		TEST(a_slow_reader_holds_the_sender_back),
+		TEST(an_empty_queue_is_reported_on_request),
+		TEST(errors_keep_their_code_and_text),
+		TEST(a_refusal_names_the_required_role),
+		TEST(without_a_certificate_only_open_methods_work),
 		FROZEN(an_expired_certificate_is_refused),
 		FROZEN(a_foreign_ca_is_refused),
 		FROZEN(a_server_signed_by_a_foreign_ca_is_refused),
 		FROZEN(a_worker_that_poses_as_a_manager_is_refused),
 		FROZEN(another_cluster_is_refused),
-		FROZEN(a_refused_peer_is_told_the_reason),
+		FROZEN(a_refused_peer_receives_the_reason),
 		FROZEN(a_deadline_ends_both_sides),
-		T(the_earliest_deadline_comes_first),
-		T(a_cancel_reaches_the_other_side),
-		T(a_late_answer_is_dropped),
-		T(an_oversized_message_is_refused),
-		T(losing_the_server_ends_calls_at_once_and_the_channel_reconnects),
-		T(reconnects_back_off),
-		T(a_closing_server_lets_calls_finish),
-		T(callers_on_a_unix_socket_have_the_local_role),
-		T(many_quick_cancels_do_not_close_the_connection),
-		T(calls_that_wait_for_a_connection_are_bounded),
-		T(health_can_be_checked_and_watched),
+		TEST(the_earliest_deadline_expires_first),
+		TEST(a_cancellation_reaches_the_other_side),
+		TEST(a_late_answer_is_dropped),
+		TEST(an_oversized_message_is_refused),
+		TEST(losing_the_server_ends_calls_at_once_and_the_channel_reconnects),
+		TEST(reconnects_back_off),
+		TEST(a_closing_server_lets_calls_finish),
+		TEST(callers_on_a_unix_socket_have_the_local_role),
+		TEST(many_quick_cancellations_do_not_close_the_connection),
+		TEST(calls_that_wait_for_a_connection_are_bounded),
+		TEST(health_can_be_checked_and_watched),
 		cmocka_unit_test(no_message_contains_itself),
-		cmocka_unit_test(status_texts_are_encoded),
+		cmocka_unit_test(timeouts_are_parsed_and_status_texts_are_percent_encoded),
 		cmocka_unit_test(messages_are_framed),
-		T(an_undecodable_request_is_blamed_on_the_caller),
-		T(a_unary_call_has_exactly_one_request),
-		T(other_users_may_not_use_a_unix_socket),
+		TEST(an_undecodable_request_is_blamed_on_the_caller),
+		TEST(a_unary_call_has_exactly_one_request),
+		TEST(other_users_may_not_use_a_unix_socket),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

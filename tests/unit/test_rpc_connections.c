@@ -14,16 +14,16 @@
 
 #include <cmocka.h>
 
-/* Replaces the channel with one that fails fast. By default, a worker calls the server. */
-static void reopen(struct world *w, struct rpc_channel_options o)
+/* Replaces the channel with one that fails fast. By default, it connects to the server as a worker. */
+static void reopen(struct world *w, struct rpc_channel_options options)
 {
 	if (w->channel != NULL)
 		rpc_channel_close(w->channel, NULL, NULL);
-	o.address = o.address ?: w->address;
-	o.tls = o.tls ?: make_tls(w, PKI_OU_WORKER, "cluster1", DAY_MS);
-	o.fail_fast = true;
-	w->channel = rpc_channel_new(&w->loop, &o);
-	rpc_tls_unref(o.tls);
+	options.address = options.address ?: w->address;
+	options.tls = options.tls ?: make_tls(w, PKI_OU_WORKER, "cluster1", DAY_MS);
+	options.fail_fast = true;
+	w->channel = rpc_channel_new(&w->loop, &options);
+	rpc_tls_unref(options.tls);
 }
 
 #define REOPEN(...) reopen(w, (struct rpc_channel_options){__VA_ARGS__})
@@ -58,10 +58,10 @@ static struct rpc_stream *hold_call(struct world *w)
 
 /* ---- Timeouts ---- */
 
-static void keepalives_tell_an_idle_server_from_a_dead_one(void **state)
+static void keepalives_distinguish_an_idle_server_from_a_dead_one(void **state)
 {
 	static const struct {
-		unsigned option, idle, answer;
+		unsigned keepalive_ms, idle_ms, answer_ms;
 	} cases[] = {{0, 20000, 10000}, {1000, 1000, 1500}};
 	struct world *w = *state;
 
@@ -69,19 +69,19 @@ static void keepalives_tell_an_idle_server_from_a_dead_one(void **state)
 	for (unsigned i = 0; i < SW_COUNT(cases); i++) {
 		struct conn *c;
 
-		REOPEN(.keepalive_ms = cases[i].option);
+		REOPEN(.keepalive_ms = cases[i].keepalive_ms);
 		c = hold_call(w)->conn;
 		expect_call(w, UNARY, 0, "");
 		for (int ping = 0; ping < 10; ping++) {
-			advance(w, cases[i].idle + cases[i].answer);
+			advance(w, cases[i].idle_ms + cases[i].answer_ms);
 			UNTIL(c->last_received_ms == uv_now(&w->loop));
 		}
-		advance(w, cases[i].answer - 1);
+		advance(w, cases[i].answer_ms - 1);
 		expect_call(w, UNARY, 0, ""); /* Traffic postpones the next ping. */
 		uv_read_stop(&newest_conn(w->server)->uv.stream);
-		advance(w, cases[i].idle - 1);
+		advance(w, cases[i].idle_ms - 1);
 		advance(w, 1);
-		advance(w, cases[i].answer - 1);
+		advance(w, cases[i].answer_ms - 1);
 		assert_true(rpc_channel_is_up(w->channel));
 		advance(w, 1);
 		expect_end(w, 3 * (i + 1), SW_EUNAVAIL, "no answer to a keepalive");
@@ -126,7 +126,7 @@ static void unauthenticated_connections_expire(void **state)
 	assert_int_equal(w->server->n_anonymous, 0);
 }
 
-static void a_refused_peer_that_stays_is_dropped(void **state)
+static void a_refused_peer_that_stays_connected_is_dropped(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
@@ -169,7 +169,7 @@ static void a_deadline_of_days_reaches_the_server(void **state)
 	assert_int_equal(rpc_stream_deadline(w->held), uv_now(&w->loop) + 3 * DAY_MS);
 }
 
-static void the_back_off_starts_again_after_a_connection_succeeds(void **state)
+static void a_successful_connection_resets_the_backoff(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
@@ -244,7 +244,7 @@ static void a_connection_that_runs_out_of_stream_ids_is_replaced(void **state)
 
 /* ---- Addresses ---- */
 
-/* The name "managers" has two addresses. Nothing listens on the first. */
+/* Overrides libc's resolver: the name "managers" has two addresses. Nothing listens on the first. */
 int getaddrinfo(const char *name, const char *port, const struct addrinfo *hints,
 		struct addrinfo **ret)
 {
@@ -330,18 +330,18 @@ static void listening_needs_a_free_port_and_a_certificate(void **state)
 {
 	struct world *w = *state;
 	struct rpc_tls *tls = make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS);
-	struct sw_error e;
+	struct sw_error err;
 
 	start_server(w);
-	assert_int_not_equal(rpc_server_listen_tls(w->server, w->address, tls, &e), 0);
-	assert_int_equal(e.sys, EADDRINUSE);
-	assert_int_equal(rpc_tls_renew(tls, NULL, NULL, w->ca, &e), 0);
-	assert_int_equal(rpc_server_listen_tls(w->server, "127.0.0.1:0", tls, &e), SW_EINVAL);
+	assert_int_not_equal(rpc_server_listen_tls(w->server, w->address, tls, &err), 0);
+	assert_int_equal(err.sys, EADDRINUSE);
+	assert_int_equal(rpc_tls_renew(tls, NULL, NULL, w->ca, &err), 0);
+	assert_int_equal(rpc_server_listen_tls(w->server, "127.0.0.1:0", tls, &err), SW_EINVAL);
 	rpc_tls_unref(tls);
 	advance(w, 0);
 }
 
-static void a_socket_file_has_its_mode_and_is_removed_on_closing(void **state)
+static void a_socket_file_has_the_requested_mode_and_is_removed_on_close(void **state)
 {
 	struct world *w = *state;
 	char dir[] = "/tmp/test_rpc.XXXXXX";
@@ -355,7 +355,7 @@ static void a_socket_file_has_its_mode_and_is_removed_on_closing(void **state)
 	assert_int_equal(rmdir(dir), 0);
 }
 
-static void the_kernel_sends_at_once_and_detects_dead_clients(void **state)
+static void sockets_use_nodelay_keepalive_and_a_user_timeout(void **state)
 {
 	static const int options[][3] = {{IPPROTO_TCP, TCP_NODELAY, 1},
 					 {SOL_SOCKET, SO_KEEPALIVE, 1},
@@ -467,7 +467,7 @@ static void a_channel_to_any_node_accepts_a_worker(void **state)
 
 /* ---- Limits ---- */
 
-static void a_flood_evicts_the_oldest_silent_connection_of_its_own_address(void **state)
+static void a_flood_evicts_the_oldest_silent_connection_from_the_same_address(void **state)
 {
 	struct world *w = *state;
 	int fds[66];
@@ -652,11 +652,11 @@ static void health_on_reply(const ProtobufCMessage *m, const struct sw_error *st
 
 static int health_of(struct world *w, const char *service)
 {
-	Pb__HealthCheckRequest q = PB__HEALTH_CHECK_REQUEST__INIT;
+	Pb__HealthCheckRequest request = PB__HEALTH_CHECK_REQUEST__INIT;
 	int result = 0;
 
-	q.service = (char *)service;
-	rpc_unary(w->channel, &health_methods[0], &q.base, 0, health_on_reply, &result);
+	request.service = (char *)service;
+	rpc_unary(w->channel, &health_methods[0], &request.base, 0, health_on_reply, &result);
 	while (result == 0)
 		uv_run(&w->loop, UV_RUN_ONCE);
 	return result;
@@ -686,12 +686,12 @@ static void health_on_end(struct rpc_stream *s, const struct sw_error *status, v
 	health_on_reply(NULL, status, arg);
 }
 
-static void a_health_watch_follows_the_state_from_any_start(void **state)
+static void a_health_watch_reports_changes_from_either_initial_state(void **state)
 {
 	static const struct rpc_stream_ops ops = {.on_message = health_on_message,
 						  .on_end = health_on_end};
 	struct world *w = setup_connected(state, PKI_OU_VIEWER);
-	Pb__HealthCheckRequest q = PB__HEALTH_CHECK_REQUEST__INIT;
+	Pb__HealthCheckRequest request = PB__HEALTH_CHECK_REQUEST__INIT;
 
 	for (int start = 0; start < 2; start++) {
 		static int seen;
@@ -700,7 +700,7 @@ static void a_health_watch_follows_the_state_from_any_start(void **state)
 		seen = 0;
 		rpc_server_set_serving(w->server, start);
 		s = rpc_call(w->channel, &health_methods[1], 0, &ops, &seen);
-		assert_true(rpc_stream_send(s, &q.base));
+		assert_true(rpc_stream_send(s, &request.base));
 		rpc_stream_half_close(s);
 		for (int i = start; i < start + 3; i++) {
 			rpc_server_set_serving(w->server, i % 2);
@@ -717,19 +717,19 @@ static void a_frame_may_be_as_large_as_the_limit(void **state)
 {
 	static const char message[0x010203];
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(RPC_FRAME_HEAD + sizeof message);
-	size_t at = 0, n;
+	size_t offset = 0, n;
 	const void *p;
 
 	(void)state;
 	assert_true(frame_wrap(&b, message, sizeof message));
 	assert_memory_equal(b.data, "\0\0\1\2\3", RPC_FRAME_HEAD);
-	assert_int_equal(frame_next(&b, &at, sizeof message - 1, &p, &n, NULL), SW_ETOOBIG);
+	assert_int_equal(frame_next(&b, &offset, sizeof message - 1, &p, &n, NULL), SW_ETOOBIG);
 	b.len--;
-	assert_int_equal(frame_next(&b, &at, sizeof message, &p, &n, NULL), 0);
+	assert_int_equal(frame_next(&b, &offset, sizeof message, &p, &n, NULL), 0);
 	b.len++;
-	assert_int_equal(frame_next(&b, &at, sizeof message, &p, &n, NULL), 1);
+	assert_int_equal(frame_next(&b, &offset, sizeof message, &p, &n, NULL), 1);
 	assert_int_equal(n, sizeof message);
-	assert_int_equal(at, b.len);
+	assert_int_equal(offset, b.len);
 	assert_false(frame_wrap(&b, "", 0)); /* The buffer is full. */
 }
 
@@ -747,46 +747,46 @@ static void a_peer_is_known_as_soon_as_the_state_has_caught_up(void **state)
 
 int main(void)
 {
-#define T(f) cmocka_unit_test_setup_teardown(f, setup_frozen, teardown_frozen)
+#define TEST(f) cmocka_unit_test_setup_teardown(f, setup_frozen, teardown_frozen)
 	const struct CMUnitTest tests[] = {
-		T(keepalives_tell_an_idle_server_from_a_dead_one),
-		T(connecting_to_a_silent_server_times_out),
-		T(unauthenticated_connections_expire),
-		T(a_refused_peer_that_stays_is_dropped),
-		T(each_call_ends_at_its_own_deadline),
-		T(a_deadline_of_days_reaches_the_server),
-		T(the_back_off_starts_again_after_a_connection_succeeds),
-		T(idle_clients_and_watchers_do_not_delay_closing),
-		T(calls_in_flight_get_the_whole_grace_period),
-		T(closing_a_channel_cancels_open_and_later_calls),
-		T(a_connection_that_runs_out_of_stream_ids_is_replaced),
-		T(every_address_of_a_name_is_tried_eventually),
-		T(unusable_addresses_are_explained),
-		T(the_address_of_a_node_is_never_a_local_socket),
-		T(calls_work_over_ipv6),
-		T(listening_needs_a_free_port_and_a_certificate),
-		T(a_socket_file_has_its_mode_and_is_removed_on_closing),
-		T(the_kernel_sends_at_once_and_detects_dead_clients),
-		T(the_peer_is_described_by_its_certificate),
-		T(a_failed_renewal_keeps_the_working_certificate),
-		T(each_kind_of_refusal_has_its_own_code),
-		T(a_new_root_needs_its_bridge_and_replaces_old_connections),
-		T(a_channel_to_any_node_accepts_a_worker),
-		T(a_flood_evicts_the_oldest_silent_connection_of_its_own_address),
-		T(anonymous_connections_from_many_addresses_are_limited),
-		T(connections_over_the_limit_are_closed),
-		T(anonymous_callers_get_small_messages_and_few_calls),
-		T(oversized_headers_and_replies_fail_only_their_call),
-		T(unprocessed_data_is_counted_and_limited),
-		T(packed_messages_respect_the_queue_limit),
-		T(a_paused_reader_gets_its_messages_before_the_end),
-		T(a_unary_call_needs_exactly_one_valid_reply),
-		T(plain_http_replies_are_errors),
-		T(every_error_code_arrives_unchanged),
-		T(a_health_check_reports_the_state_of_a_known_service),
-		T(a_health_watch_follows_the_state_from_any_start),
-		T(a_frame_may_be_as_large_as_the_limit),
-		T(a_peer_is_known_as_soon_as_the_state_has_caught_up),
+		TEST(keepalives_distinguish_an_idle_server_from_a_dead_one),
+		TEST(connecting_to_a_silent_server_times_out),
+		TEST(unauthenticated_connections_expire),
+		TEST(a_refused_peer_that_stays_connected_is_dropped),
+		TEST(each_call_ends_at_its_own_deadline),
+		TEST(a_deadline_of_days_reaches_the_server),
+		TEST(a_successful_connection_resets_the_backoff),
+		TEST(idle_clients_and_watchers_do_not_delay_closing),
+		TEST(calls_in_flight_get_the_whole_grace_period),
+		TEST(closing_a_channel_cancels_open_and_later_calls),
+		TEST(a_connection_that_runs_out_of_stream_ids_is_replaced),
+		TEST(every_address_of_a_name_is_tried_eventually),
+		TEST(unusable_addresses_are_explained),
+		TEST(the_address_of_a_node_is_never_a_local_socket),
+		TEST(calls_work_over_ipv6),
+		TEST(listening_needs_a_free_port_and_a_certificate),
+		TEST(a_socket_file_has_the_requested_mode_and_is_removed_on_close),
+		TEST(sockets_use_nodelay_keepalive_and_a_user_timeout),
+		TEST(the_peer_is_described_by_its_certificate),
+		TEST(a_failed_renewal_keeps_the_working_certificate),
+		TEST(each_kind_of_refusal_has_its_own_code),
+		TEST(a_new_root_needs_its_bridge_and_replaces_old_connections),
+		TEST(a_channel_to_any_node_accepts_a_worker),
+		TEST(a_flood_evicts_the_oldest_silent_connection_from_the_same_address),
+		TEST(anonymous_connections_from_many_addresses_are_limited),
+		TEST(connections_over_the_limit_are_closed),
+		TEST(anonymous_callers_get_small_messages_and_few_calls),
+		TEST(oversized_headers_and_replies_fail_only_their_call),
+		TEST(unprocessed_data_is_counted_and_limited),
+		TEST(packed_messages_respect_the_queue_limit),
+		TEST(a_paused_reader_gets_its_messages_before_the_end),
+		TEST(a_unary_call_needs_exactly_one_valid_reply),
+		TEST(plain_http_replies_are_errors),
+		TEST(every_error_code_arrives_unchanged),
+		TEST(a_health_check_reports_the_state_of_a_known_service),
+		TEST(a_health_watch_reports_changes_from_either_initial_state),
+		TEST(a_frame_may_be_as_large_as_the_limit),
+		TEST(a_peer_is_known_as_soon_as_the_state_has_caught_up),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

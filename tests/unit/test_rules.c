@@ -1,9 +1,9 @@
 // links: overlay
-/* The kernel's generation counter reveals changes to its rules by any program. */
+/* Detecting changes to the nftables rules, by any program, through the kernel's generation counter. */
 #include "overlay/rules.h"
 #include "tests/unit/rules_world.h"
 
-static void load(struct rules_world *w, const char *commands)
+static void load_commands(struct rules_world *w, const char *commands)
 {
 	struct sw_buf text = SW_BUF_INIT(RULES_MAX);
 
@@ -14,24 +14,24 @@ static void load(struct rules_world *w, const char *commands)
 
 static void changes_are_counted_per_namespace(void **state)
 {
-	int here;
+	int fd;
 	uint32_t first, second;
 	struct rules_world w;
 
 	(void)state;
 	rules_enter(&w);
-	here = rules_open();
-	load(&w, "table ip a { }\n");
-	first = rules_generation(here);
+	fd = rules_open();
+	load_commands(&w, "table ip a { }\n");
+	first = rules_generation(fd);
 	assert_int_not_equal(first, 0);
-	assert_int_equal(rules_generation(here), first);
-	load(&w, "flush ruleset\n");
-	second = rules_generation(here);
+	assert_int_equal(rules_generation(fd), first);
+	load_commands(&w, "flush ruleset\n");
+	second = rules_generation(fd);
 	assert_int_not_equal(second, first);
 	/* A socket belongs to the namespace in which it was created. */
 	rules_leave(&w);
-	assert_int_equal(rules_generation(here), second);
-	close(here);
+	assert_int_equal(rules_generation(fd), second);
+	close(fd);
 }
 
 static void without_a_socket_changes_are_unknown(void **state)

@@ -1,5 +1,5 @@
 // links: dispatch
-/* What managers accept from an agent. */
+/* The checks and limits that managers apply to an agent's statuses and node description. */
 #include "base/str.h"
 #include "manager/dispatch/sanitize.h"
 #include "proto/generic.h"
@@ -7,7 +7,7 @@
 
 #include <string.h>
 
-enum { OWNER = 1, STRANGER };
+enum { ASSIGNED_NODE = 1, OTHER_NODE };
 
 static void statuses_are_truncated_and_accepted_only_from_the_assigned_node(void **state)
 {
@@ -18,18 +18,18 @@ static void statuses_are_truncated_and_accepted_only_from_the_assigned_node(void
 	uint64_t index = 0;
 
 	(void)state;
-	add_task(tx, OWNER);
+	add_task(tx, ASSIGNED_NODE);
 	commit_to(s, &index, tx);
 	memset(text, 'x', sizeof text - 1);
 	reported.task_id = TASK;
 	reported.message = text;
-	assert_null(sanitize_status(s, STRANGER, &reported));
-	accepted = sanitize_status(s, OWNER, &reported);
+	assert_null(sanitize_status(s, OTHER_NODE, &reported));
+	accepted = sanitize_status(s, ASSIGNED_NODE, &reported);
 	assert_int_equal(strlen(accepted->message), AGENT_TEXT_MAX);
 	msg_free(&accepted->base);
 	reported.task_id = TASK + 1000; /* not known here yet */
 	reported.message = (char *)"starting";
-	accepted = sanitize_status(s, STRANGER, &reported);
+	accepted = sanitize_status(s, OTHER_NODE, &reported);
 	assert_string_equal(accepted->message, "starting");
 	msg_free(&accepted->base);
 	store_free(s);
@@ -49,17 +49,17 @@ static void the_size_of_a_description_is_limited(void **state)
 	assert_int_equal(sanitize_description(&d, &err), SW_ETOOBIG);
 }
 
-/* The scheduler's work for a node grows with the square of their number. */
+/* The scheduler's work for a node grows with the square of the number of its generic resources. */
 static void the_number_of_generic_resources_is_limited(void **state)
 {
-	Pb__GenericResource one = PB__GENERIC_RESOURCE__INIT, *list[GENERIC_MAX + 1];
+	Pb__GenericResource resource = PB__GENERIC_RESOURCE__INIT, *list[GENERIC_MAX + 1];
 	Pb__NodeDescription d = PB__NODE_DESCRIPTION__INIT;
 	Pb__Resources resources = PB__RESOURCES__INIT;
 	struct sw_error err;
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(list); i++)
-		list[i] = &one;
+		list[i] = &resource;
 	d.resources = &resources;
 	resources.generic = list;
 	resources.n_generic = GENERIC_MAX;

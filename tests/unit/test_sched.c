@@ -20,20 +20,20 @@
 
 #include "tests/unit/cases.h"
 
-static json_t *load(const char *name)
+static json_t *load_cases(const char *name)
 {
 	sw_autofree char *path = sw_asprintf("%s/sched/%s", SW_CASES, name);
-	json_error_t e;
-	json_t *j = sw_path_exists(path) ? json_load_file(path, 0, &e) : NULL;
+	json_error_t err;
+	json_t *j = sw_path_exists(path) ? json_load_file(path, 0, &err) : NULL;
 
 	if (j == NULL)
 		skip_without(path);
 	return j;
 }
 
-static const char *string_field(const json_t *o, const char *key)
+static const char *string_field(const json_t *object, const char *key)
 {
-	const char *s = json_string_value(json_object_get(o, key));
+	const char *s = json_string_value(json_object_get(object, key));
 
 	return s != NULL ? s : "";
 }
@@ -47,7 +47,7 @@ static bool expects_ok(const json_t *c)
 
 static void constraints_parse_and_match(void **state)
 {
-	json_t *root = load("constraint-parse.json"), *c;
+	json_t *root = load_cases("constraint-parse.json"), *c;
 	size_t i;
 
 	(void)state;
@@ -66,12 +66,15 @@ static void constraints_parse_and_match(void **state)
 	json_decref(root);
 }
 
-static void set_labels(const json_t *o, Pb__KeyValue ***kv, size_t *n)
+static void set_labels(const json_t *object, Pb__KeyValue ***kv, size_t *n)
 {
 	const char *key;
 	json_t *v;
 
-	json_object_foreach((json_t *)o, key, v) msg_kv_set(kv, n, key, json_string_value(v));
+	json_object_foreach((json_t *)object, key, v)
+	{
+		msg_kv_set(kv, n, key, json_string_value(v));
+	}
 }
 
 static Pb__Node *new_node(void)
@@ -115,16 +118,16 @@ static char *with_our_id(const char *expr)
 	return sw_asprintf("%.*s%s%s", (int)(at - expr), expr, sw_id(1).s, at + 8);
 }
 
-static bool passes(const json_t *constraints, const Pb__Node *n, bool *ret_valid)
+static bool satisfies_constraints(const json_t *constraints, const Pb__Node *n, bool *ret_valid)
 {
 	bool ok = true;
 	size_t i;
-	json_t *e;
+	json_t *item;
 
 	*ret_valid = true;
-	json_array_foreach(constraints, i, e)
+	json_array_foreach(constraints, i, item)
 	{
-		sw_autofree char *expr = with_our_id(json_string_value(e));
+		sw_autofree char *expr = with_our_id(json_string_value(item));
 		struct constraint constraint = {0};
 
 		if (constraint_parse(expr, &constraint, NULL) != 0)
@@ -138,7 +141,7 @@ static bool passes(const json_t *constraints, const Pb__Node *n, bool *ret_valid
 
 static void constraints_choose_nodes(void **state)
 {
-	json_t *root = load("constraint-node.json"), *c;
+	json_t *root = load_cases("constraint-node.json"), *c;
 	size_t i;
 
 	(void)state;
@@ -146,7 +149,7 @@ static void constraints_choose_nodes(void **state)
 	{
 		const json_t *list = json_object_get(c, "constraints");
 		Pb__Node *n = node_of_case(json_object_get(c, "node"));
-		bool valid, ok = passes(list, n, &valid);
+		bool valid, ok = satisfies_constraints(list, n, &valid);
 		json_t *want = json_object_get(c, "match");
 
 		if (sw_streq(string_field(c, "expect"), "err"))
@@ -208,10 +211,10 @@ struct world {
 	size_t n_nodes;
 	const char *services[8];
 	size_t n_services;
-	uint64_t new_from; /* tasks from this ID on belong to this step */
+	uint64_t first_new_task; /* the ID of the first task that the current step created */
 };
 
-static void on_change(void *arg, const struct store_change *c, uint64_t index)
+static void world_on_change(void *arg, const struct store_change *c, uint64_t index)
 {
 	(void)index;
 	sched_on_change(((struct world *)arg)->sched, c);
@@ -252,26 +255,26 @@ static Pb__Resources *resources_of(const json_t *r)
 {
 	Pb__Resources *out = sw_new(Pb__Resources);
 	const char *kind;
-	json_t *v, *name;
+	json_t *value, *name;
 	size_t i;
 
 	pb__resources__init(out);
 	out->nano_cpus = (uint64_t)json_integer_value(json_object_get(r, "nano_cpus"));
 	out->memory = (uint64_t)json_integer_value(json_object_get(r, "memory_bytes"));
-	json_object_foreach(json_object_get(r, "generic"), kind, v)
+	json_object_foreach(json_object_get(r, "generic"), kind, value)
 	{
-		size_t n = json_is_array(v) ? json_array_size(v) : 1;
+		size_t n = json_is_array(value) ? json_array_size(value) : 1;
 
 		for (i = 0; i < n; i++) {
 			Pb__GenericResource *g = sw_new(Pb__GenericResource);
 
 			pb__generic_resource__init(g);
 			msg_set_str(&g->kind, kind);
-			name = json_array_get(v, i);
+			name = json_array_get(value, i);
 			if (name != NULL)
 				msg_set_str(&g->value, json_string_value(name));
 			else
-				g->amount = (uint64_t)json_integer_value(v);
+				g->amount = (uint64_t)json_integer_value(value);
 			msg_add(&out->generic, &out->n_generic, g);
 		}
 	}
@@ -282,15 +285,15 @@ static void add_node(struct world *w, const json_t *j)
 {
 	struct store_tx *tx = store_tx_new(w->store, 1);
 	Pb__Node *n = node_of_case(j);
-	const char *a = string_field(j, "availability");
+	const char *availability = string_field(j, "availability");
 
 	w->nodes[w->n_nodes++] = string_field(j, "id");
 	n->id = w->n_nodes;
 	n->state = sw_streq(string_field(j, "state"), "ready") ? PB__NODE_STATE__NODE_READY
 							       : PB__NODE_STATE__NODE_UNKNOWN;
-	n->spec->availability = sw_streq(a, "drain")   ? PB__AVAILABILITY__DRAIN
-				: sw_streq(a, "pause") ? PB__AVAILABILITY__PAUSE
-						       : PB__AVAILABILITY__ACTIVE;
+	n->spec->availability = sw_streq(availability, "drain")   ? PB__AVAILABILITY__DRAIN
+				: sw_streq(availability, "pause") ? PB__AVAILABILITY__PAUSE
+								  : PB__AVAILABILITY__ACTIVE;
 	n->description->resources = resources_of(json_object_get(j, "resources"));
 	store_tx_create(tx, PB__KIND__KIND_NODE, n);
 	commit(w, tx);
@@ -303,14 +306,14 @@ static void add_ports(Pb__Revision *r, const json_t *ports)
 
 	json_array_foreach(ports, i, p)
 	{
-		Pb__PortConfig *c = sw_new(Pb__PortConfig);
+		Pb__PortConfig *port = sw_new(Pb__PortConfig);
 		const char *s = json_string_value(p);
 
-		pb__port_config__init(c);
-		c->mode = PB__PUBLISH_MODE__PUBLISH_HOST;
-		c->target = c->published = (uint32_t)strtoul(s, NULL, 10);
-		c->protocol = sw_ends_with(s, "udp") ? PB__PROTOCOL__UDP : PB__PROTOCOL__TCP;
-		msg_add(&r->ports, &r->n_ports, c);
+		pb__port_config__init(port);
+		port->mode = PB__PUBLISH_MODE__PUBLISH_HOST;
+		port->target = port->published = (uint32_t)strtoul(s, NULL, 10);
+		port->protocol = sw_ends_with(s, "udp") ? PB__PROTOCOL__UDP : PB__PROTOCOL__TCP;
+		msg_add(&r->ports, &r->n_ports, port);
 	}
 }
 
@@ -321,7 +324,7 @@ static void add_service(struct world *w, const char *name, const json_t *j)
 	Pb__Revision *r = sw_new(Pb__Revision);
 	Pb__Placement *p = sw_new(Pb__Placement);
 	size_t i;
-	json_t *e;
+	json_t *item;
 
 	w->services[w->n_services++] = name;
 	pb__revision__init(r);
@@ -330,10 +333,10 @@ static void add_service(struct world *w, const char *name, const json_t *j)
 	pb__task_spec__init(r->task);
 	pb__placement__init(p);
 	r->task->placement = p;
-	json_array_foreach(json_object_get(j, "constraints"), i, e)
-		msg_add_str(&p->constraints, &p->n_constraints, json_string_value(e));
-	json_array_foreach(json_object_get(j, "preferences"), i, e)
-		msg_add_str(&p->spread, &p->n_spread, json_string_value(e));
+	json_array_foreach(json_object_get(j, "constraints"), i, item)
+		msg_add_str(&p->constraints, &p->n_constraints, json_string_value(item));
+	json_array_foreach(json_object_get(j, "preferences"), i, item)
+		msg_add_str(&p->spread, &p->n_spread, json_string_value(item));
 	p->max_replicas_per_node = (uint64_t)json_integer_value(json_object_get(j, "max_replicas"));
 	if (json_object_get(j, "reservations") != NULL)
 		r->task->reservations = resources_of(json_object_get(j, "reservations"));
@@ -356,7 +359,7 @@ static Pb__Task *add_task(struct world *w, struct store_tx *tx, uint64_t service
 	return store_tx_create(tx, PB__KIND__KIND_TASK, t);
 }
 
-static void place(struct world *w)
+static void run_scheduler(struct world *w)
 {
 	struct store_tx *tx = store_tx_new(w->store, 1000);
 
@@ -370,27 +373,34 @@ static void add_given_tasks(struct world *w, const json_t *given)
 	const char *svc, *node;
 	json_t *per_node, *n;
 
-	json_object_foreach(json_object_get(given, "running"), svc, per_node) json_object_foreach(
-		per_node, node, n) for (json_int_t i = 0; i < json_integer_value(n); i++)
-		add_task(w, tx, service_id(w, svc), node_id(w, node));
+	json_object_foreach(json_object_get(given, "running"), svc, per_node)
+	{
+		json_object_foreach(per_node, node, n)
+		{
+			for (json_int_t i = 0; i < json_integer_value(n); i++)
+				add_task(w, tx, service_id(w, svc), node_id(w, node));
+		}
+	}
 	commit(w, tx);
 }
 
-static void run_actions(struct world *w, const json_t *todo, const json_t *expect)
+static void run_actions(struct world *w, const json_t *actions, const json_t *expect)
 {
 	struct store_tx *tx = store_tx_new(w->store, 1);
 	const char *svc;
 	json_t *n;
 
-	w->new_from = w->next_task + 1;
-	json_object_foreach(json_object_get(todo, "create"), svc,
-			    n) for (json_int_t i = 0; i < json_integer_value(n); i++)
-		add_task(w, tx, service_id(w, svc), 0);
+	w->first_new_task = w->next_task + 1;
+	json_object_foreach(json_object_get(actions, "create"), svc, n)
+	{
+		for (json_int_t i = 0; i < json_integer_value(n); i++)
+			add_task(w, tx, service_id(w, svc), 0);
+	}
 	commit(w, tx);
-	if (json_object_get(todo, "add_node") != NULL)
-		add_node(w, json_object_get(todo, "add_node"));
-	place(w);
-	json_object_foreach(json_object_get(todo, "create_and_fail"), svc, n)
+	if (json_object_get(actions, "add_node") != NULL)
+		add_node(w, json_object_get(actions, "add_node"));
+	run_scheduler(w);
+	json_object_foreach(json_object_get(actions, "create_and_fail"), svc, n)
 	{
 		for (json_int_t i = 0; i < json_integer_value(n); i++) {
 			json_t *want =
@@ -400,7 +410,7 @@ static void run_actions(struct world *w, const json_t *todo, const json_t *expec
 			tx = store_tx_new(w->store, 1);
 			add_task(w, tx, service_id(w, svc), 0);
 			commit(w, tx);
-			place(w);
+			run_scheduler(w);
 			tx = store_tx_new(w->store, 1);
 			t = store_tx_edit(tx, PB__KIND__KIND_TASK, w->next_task);
 			assert_string_equal(w->nodes[t->node_id - 1], json_string_value(want));
@@ -419,7 +429,7 @@ static json_int_t count_tasks(const struct world *w, const char *service, uint64
 
 	for (const Pb__Task *t;
 	     (t = store_next_of_service(w->store, service_id(w, service), &it)) != NULL;)
-		n += t->node_id == node && (!new_only || t->id >= w->new_from);
+		n += t->node_id == node && (!new_only || t->id >= w->first_new_task);
 	return n;
 }
 
@@ -428,21 +438,24 @@ static int cmp_int(const void *a, const void *b)
 	return *(const int *)a - *(const int *)b;
 }
 
-static void check_counts(const struct world *w, const char *key, const json_t *e)
+static void check_counts(const struct world *w, const char *key, const json_t *expected)
 {
 	bool new_only = sw_ends_with(key, "_new");
 	sw_autofree char *svc = sw_strndup(key, strlen(key) - (new_only ? 4 : 0));
-	json_t *counts = json_object_get(e, "counts"), *n;
-	json_t *sorted = json_object_get(e, "sorted_counts");
-	const char *where;
+	json_t *counts = json_object_get(expected, "counts"), *n;
+	json_t *sorted = json_object_get(expected, "sorted_counts");
+	const char *node_name;
 	int actual[16];
 	size_t k = 0, i;
 
-	json_object_foreach(counts, where, n) assert_int_equal(
-		count_tasks(w, svc, node_id(w, where), new_only), json_integer_value(n));
-	json_object_foreach(json_object_get(e, "sum"), where, n)
+	json_object_foreach(counts, node_name, n)
 	{
-		char **parts = sw_strv_split(where, '+');
+		assert_int_equal(count_tasks(w, svc, node_id(w, node_name), new_only),
+				 json_integer_value(n));
+	}
+	json_object_foreach(json_object_get(expected, "sum"), node_name, n)
+	{
+		char **parts = sw_strv_split(node_name, '+');
 		json_int_t sum = 0;
 
 		for (i = 0; parts[i] != NULL; i++)
@@ -466,7 +479,7 @@ static void check_pending(const struct world *w, const json_t *expect)
 	size_t i;
 
 	for (const Pb__Task *t; (t = store_next_of_node(w->store, 0, &it)) != NULL;) {
-		if (t->id < w->new_from)
+		if (t->id < w->first_new_task)
 			continue;
 		pending++;
 		if (json_object_get(expect, "error") != NULL)
@@ -481,15 +494,15 @@ static void check_pending(const struct world *w, const json_t *expect)
 
 static void run_step(struct world *w, const json_t *step)
 {
-	json_t *expect = json_object_get(step, "expect"), *e;
+	json_t *expect = json_object_get(step, "expect"), *expected;
 	const char *key;
 
 	add_given_tasks(w, json_object_get(step, "given"));
 	run_actions(w, json_object_get(step, "do"), expect);
-	json_object_foreach(expect, key, e)
+	json_object_foreach(expect, key, expected)
 	{
-		if (json_is_object(e))
-			check_counts(w, key, e);
+		if (json_is_object(expected))
+			check_counts(w, key, expected);
 		if (sw_streq(key, "different_nodes")) {
 			/* Each service has one task, and the two must be on different nodes. */
 			for (size_t i = 0; i < w->n_nodes; i++)
@@ -510,7 +523,7 @@ static void world_init(struct world *w, const json_t *c)
 
 	w->store = store_new();
 	w->sched = sched_new(w->store);
-	w->watcher = (struct store_watcher){.on_change = on_change, .arg = w};
+	w->watcher = (struct store_watcher){.on_change = world_on_change, .arg = w};
 	store_watch(w->store, &w->watcher);
 	json_array_foreach(json_object_get(c, "nodes"), i, j) add_node(w, j);
 	json_object_foreach(json_object_get(c, "services"), name, j) add_service(w, name, j);
@@ -535,7 +548,7 @@ static void run_case(const json_t *c)
 
 static void tasks_are_placed_as_in_swarmkit(void **state)
 {
-	json_t *root = load("placement.json"), *c;
+	json_t *root = load_cases("placement.json"), *c;
 	size_t i;
 
 	(void)state;
@@ -551,11 +564,11 @@ static void tasks_are_placed_as_in_swarmkit(void **state)
 
 static json_t *parse_scenario(const char *text)
 {
-	json_error_t e;
-	json_t *j = json_loads(text, 0, &e);
+	json_error_t err;
+	json_t *j = json_loads(text, 0, &err);
 
 	if (j == NULL)
-		fail_msg("%s", e.text);
+		fail_msg("%s", err.text);
 	return j;
 }
 
@@ -591,7 +604,7 @@ static uint64_t node_of_task(const struct world *w, uint64_t task)
 
 static void a_named_resource_belongs_to_one_task(void **state)
 {
-	json_t *c = parse_scenario(
+	json_t *scenario = parse_scenario(
 		"{\"nodes\": [{\"id\": \"A\", \"state\": \"ready\","
 		"  \"resources\": {\"generic\": {\"gpu\": 1}}}],"
 		" \"services\": {\"a\": {\"reservations\": {\"generic\": {\"gpu\": 1}}}}}");
@@ -599,91 +612,91 @@ static void a_named_resource_belongs_to_one_task(void **state)
 	uint64_t first, second;
 
 	(void)state;
-	world_init(&w, c);
+	world_init(&w, scenario);
 	first = add_one_task(&w, 0);
-	place(&w);
+	run_scheduler(&w);
 	assert_int_equal(node_of_task(&w, first), 1);
 	second = add_one_task(&w, 0);
-	place(&w);
+	run_scheduler(&w);
 	assert_int_equal(node_of_task(&w, second), 0);
 	set_task_state(&w, first, PB__TASK_STATE__TASK_SHUTDOWN, PB__TASK_STATE__TASK_SHUTDOWN,
 		       false);
-	place(&w);
+	run_scheduler(&w);
 	assert_int_equal(node_of_task(&w, second), 1);
 	world_fini(&w);
-	json_decref(c);
+	json_decref(scenario);
 }
 
 static void tasks_placed_in_one_pass_get_different_named_resources(void **state)
 {
-	json_t *c = parse_scenario(
+	json_t *scenario = parse_scenario(
 		"{\"nodes\": [{\"id\": \"A\", \"state\": \"ready\","
 		"  \"resources\": {\"generic\": {\"gpu\": [\"x\", \"y\"]}}}],"
 		" \"services\": {\"a\": {\"reservations\": {\"generic\": {\"gpu\": 1}}}}}");
 	struct world w = {0};
 	const Pb__Task *first, *second;
-	uint64_t one, two;
+	uint64_t first_id, second_id;
 
 	(void)state;
-	world_init(&w, c);
-	one = add_one_task(&w, 0);
-	two = add_one_task(&w, 0);
-	place(&w);
-	first = store_task(w.store, one);
-	second = store_task(w.store, two);
+	world_init(&w, scenario);
+	first_id = add_one_task(&w, 0);
+	second_id = add_one_task(&w, 0);
+	run_scheduler(&w);
+	first = store_task(w.store, first_id);
+	second = store_task(w.store, second_id);
 	assert_int_equal(first->n_claims, 1);
 	assert_int_equal(second->n_claims, 1);
 	assert_string_not_equal(first->claims[0]->value, second->claims[0]->value);
 	world_fini(&w);
-	json_decref(c);
+	json_decref(scenario);
 }
 
-/* Stopping tasks will soon be gone: the node that keeps fewer tasks gets the next one. */
+/* Stopping tasks will soon exit, so the next task is placed on the node with fewer running ones. */
 static void stopping_tasks_count_for_less_than_running_ones(void **state)
 {
-	json_t *c = parse_scenario("{\"nodes\": [{\"id\": \"A\", \"state\": \"ready\"},"
-				   "            {\"id\": \"B\", \"state\": \"ready\"}],"
-				   " \"services\": {\"a\": {}}}");
+	json_t *scenario = parse_scenario("{\"nodes\": [{\"id\": \"A\", \"state\": \"ready\"},"
+					  "            {\"id\": \"B\", \"state\": \"ready\"}],"
+					  " \"services\": {\"a\": {}}}");
 	struct world w = {0};
 	uint64_t next;
 
 	(void)state;
-	world_init(&w, c);
+	world_init(&w, scenario);
 	for (int i = 0; i < 2; i++)
 		set_task_state(&w, add_one_task(&w, 1), PB__TASK_STATE__TASK_SHUTDOWN,
 			       PB__TASK_STATE__TASK_RUNNING, false);
 	add_one_task(&w, 2);
 	next = add_one_task(&w, 0);
-	place(&w);
+	run_scheduler(&w);
 	assert_int_equal(node_of_task(&w, next), 1);
 	world_fini(&w);
-	json_decref(c);
+	json_decref(scenario);
 }
 
-static void a_moving_task_frees_its_place(void **state)
+static void a_moving_task_does_not_count_towards_max_replicas(void **state)
 {
-	json_t *c = parse_scenario("{\"nodes\": [{\"id\": \"A\", \"state\": \"ready\"}],"
-				   " \"services\": {\"a\": {\"max_replicas\": 1}}}");
+	json_t *scenario = parse_scenario("{\"nodes\": [{\"id\": \"A\", \"state\": \"ready\"}],"
+					  " \"services\": {\"a\": {\"max_replicas\": 1}}}");
 	struct world w = {0};
 	uint64_t first, next;
 
 	(void)state;
-	world_init(&w, c);
+	world_init(&w, scenario);
 	first = add_one_task(&w, 1);
 	next = add_one_task(&w, 0);
-	place(&w);
+	run_scheduler(&w);
 	assert_int_equal(node_of_task(&w, next), 0);
 	set_task_state(&w, first, PB__TASK_STATE__TASK_RUNNING, PB__TASK_STATE__TASK_RUNNING, true);
-	place(&w);
+	run_scheduler(&w);
 	assert_int_equal(node_of_task(&w, next), 1);
 	world_fini(&w);
-	json_decref(c);
+	json_decref(scenario);
 }
 
-/* Resources are free when a task has ended, not when it was told to stop: passes may happen in between. */
+/* Resources are freed when a task has exited, not when it is asked to stop. Passes may run in between. */
 static void waiting_tasks_get_freed_resources(void **state)
 {
-	json_t *c = parse_scenario(
+	json_t *scenario = parse_scenario(
 		"{\"nodes\": [{\"id\": \"A\", \"state\": \"ready\","
 		"  \"resources\": {\"memory_bytes\": 100}}],"
 		" \"services\": {\"a\": {\"reservations\": {\"memory_bytes\": 100}}}}");
@@ -691,21 +704,21 @@ static void waiting_tasks_get_freed_resources(void **state)
 	uint64_t first, next;
 
 	(void)state;
-	world_init(&w, c);
+	world_init(&w, scenario);
 	first = add_one_task(&w, 1);
 	next = add_one_task(&w, 0);
-	place(&w);
+	run_scheduler(&w);
 	set_task_state(&w, first, PB__TASK_STATE__TASK_SHUTDOWN, PB__TASK_STATE__TASK_RUNNING,
 		       false);
-	place(&w);
-	place(&w);
+	run_scheduler(&w);
+	run_scheduler(&w);
 	assert_int_equal(node_of_task(&w, next), 0);
 	set_task_state(&w, first, PB__TASK_STATE__TASK_SHUTDOWN, PB__TASK_STATE__TASK_SHUTDOWN,
 		       false);
-	place(&w);
+	run_scheduler(&w);
 	assert_int_equal(node_of_task(&w, next), 1);
 	world_fini(&w);
-	json_decref(c);
+	json_decref(scenario);
 }
 
 int main(void)
@@ -718,7 +731,7 @@ int main(void)
 		cmocka_unit_test(a_named_resource_belongs_to_one_task),
 		cmocka_unit_test(tasks_placed_in_one_pass_get_different_named_resources),
 		cmocka_unit_test(stopping_tasks_count_for_less_than_running_ones),
-		cmocka_unit_test(a_moving_task_frees_its_place),
+		cmocka_unit_test(a_moving_task_does_not_count_towards_max_replicas),
 		cmocka_unit_test(waiting_tasks_get_freed_resources),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

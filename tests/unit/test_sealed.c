@@ -52,7 +52,7 @@ static int teardown(void **state)
 	return 0;
 }
 
-static void expect_output(const struct world *w, const char *wanted)
+static void expect_output(const struct world *w, const char *expected)
 {
 	char *argv[] = {(char *)rt_sealed_path(w->sealed), (char *)"/proc/self/exe", NULL};
 	char out[200];
@@ -61,7 +61,7 @@ static void expect_output(const struct world *w, const char *wanted)
 
 	assert_int_equal(rt_run(argv, 10000, out, sizeof out, &code, &err), 0);
 	assert_int_equal(code, 0);
-	assert_string_equal(out, wanted);
+	assert_string_equal(out, expected);
 }
 
 static void a_program_runs_from_its_sealed_copy(void **state)

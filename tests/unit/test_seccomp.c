@@ -6,7 +6,7 @@
 #include "runtime/container/profile.h"
 #include "tests/lib/transcript.h"
 
-static char **allowed_with(const char *cap)
+static char **syscalls_allowed_with(const char *cap)
 {
 	json_t *caps = json_pack("[s]", cap), *profile = rt_seccomp(caps);
 	json_t *names =
@@ -20,9 +20,10 @@ static char **allowed_with(const char *cap)
 	return calls;
 }
 
-static void list_calls(struct transcript *t, const char *cap)
+static void list_syscalls(struct transcript *t, const char *cap)
 {
-	sw_autostrv char **always = allowed_with("none"), **calls = allowed_with(cap);
+	sw_autostrv char **always = syscalls_allowed_with("none"),
+			 **calls = syscalls_allowed_with(cap);
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(1 << 16);
 	unsigned n = 0;
 
@@ -33,5 +34,5 @@ static void list_calls(struct transcript *t, const char *cap)
 
 int main(void)
 {
-	return transcripts_replay("seccomp", &(struct transcript_ops){.run = list_calls}) != 0;
+	return transcripts_replay("seccomp", &(struct transcript_ops){.run = list_syscalls}) != 0;
 }

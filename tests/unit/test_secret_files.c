@@ -50,9 +50,9 @@ static void expect_file(const struct rt_file *f, const char *path, const char *t
 static void secrets_have_the_requested_path_and_owner(void **state)
 {
 	Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;
-	Pb__FileRef plain = make_ref(1, "key"), own = make_ref(1, "key"),
+	Pb__FileRef plain = make_ref(1, "key"), custom = make_ref(1, "key"),
 		    config = make_ref(2, "conf");
-	Pb__FileRef *secrets[] = {&plain, &own}, *configs[] = {&config};
+	Pb__FileRef *secrets[] = {&plain, &custom}, *configs[] = {&config};
 	struct task t = {0};
 	struct rt_file *files;
 	struct sw_error err;
@@ -61,10 +61,10 @@ static void secrets_have_the_requested_path_and_owner(void **state)
 	(void)state;
 	secret_spec.data = (ProtobufCBinaryData){4, (uint8_t *)"1234"};
 	config_spec.data = (ProtobufCBinaryData){3, (uint8_t *)"a=b"};
-	own.target = (char *)"/etc/key";
-	own.uid = (char *)"1000";
-	own.gid = (char *)"50";
-	own.mode = 0400;
+	custom.target = (char *)"/etc/key";
+	custom.uid = (char *)"1000";
+	custom.gid = (char *)"50";
+	custom.mode = 0400;
 	c.secrets = secrets;
 	c.n_secrets = 2;
 	c.configs = configs;
@@ -80,7 +80,7 @@ static void secrets_have_the_requested_path_and_owner(void **state)
 	task_files_free(files, n);
 }
 
-static void a_missing_secret_is_named(void **state)
+static void the_error_names_a_missing_secret(void **state)
 {
 	Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;
 	Pb__FileRef missing = make_ref(3, "key"), *secrets[] = {&missing};
@@ -101,7 +101,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(secrets_have_the_requested_path_and_owner),
-		cmocka_unit_test(a_missing_secret_is_named),
+		cmocka_unit_test(the_error_names_a_missing_secret),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -5,7 +5,7 @@
 #include "tests/lib/msg_text.h"
 #include "tests/unit/control_world.h"
 
-/* Fields of the service, its task and its container, as in lib/msg_text.h. */
+/* Fields of the service, its task and its container, in the format of lib/msg_text.h. */
 struct fields {
 	const char *service, *task, *container;
 };
@@ -84,7 +84,7 @@ static void services_have_stricter_names_than_other_objects(void **state)
 {
 	static const struct {
 		const char *name;
-		bool service, other;
+		bool valid_for_service, valid_for_secret;
 	} rows[] = {{"a-_b", true, true},
 		    {SIXTY_CHARS "123", true, true},
 		    {"a.b", false, true},
@@ -100,9 +100,10 @@ static void services_have_stricter_names_than_other_objects(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_automsg Pb__ServiceSpec *s = new_service(rows[i].name, "app");
 
-		assert_int_equal(ctl_check_service(&w->control, s, &w->err) == 0, rows[i].service);
+		assert_int_equal(ctl_check_service(&w->control, s, &w->err) == 0,
+				 rows[i].valid_for_service);
 		assert_int_equal(ctl_check_name("secret", rows[i].name, &w->err) == 0,
-				 rows[i].other);
+				 rows[i].valid_for_secret);
 	}
 	world_free(w);
 }

@@ -1,6 +1,8 @@
 // links: agent_cluster
-/* A node's session with a manager, and the renewal of its certificate. The manager runs in the same process.
- * The objects are never freed, so each test has a loop of its own. */
+/*
+ * A node's session with a manager, and the renewal of its certificate. The manager runs in the same
+ * process. The objects are never freed, so each test has a separate loop.
+ */
 #include "agent/cluster/renew.h"
 #include "agent/cluster/session.h"
 
@@ -18,10 +20,10 @@ enum { NODE = 0xabc, TASK = 5 };
 struct manager {
 	struct world *world;
 	struct rpc_stream *session;
-	unsigned hellos, ends, statuses, refusals, issued, beats, acks;
+	unsigned hellos, ends, statuses, refusals, issued, heartbeats, acks;
 	char last_ack[40];
 	uint64_t seen;
-	Pb__TaskState last;
+	Pb__TaskState last_state;
 	Pb__NodeRole role;
 };
 
@@ -52,7 +54,7 @@ static void session_on_message(struct rpc_stream *s, const ProtobufCMessage *msg
 		answer.node_id = NODE;
 		assert_true(rpc_stream_send(s, &answer.base));
 	}
-	manager->beats += m->heartbeat;
+	manager->heartbeats += m->heartbeat;
 	for (size_t i = 0; i < m->n_acks; i++) {
 		snprintf(manager->last_ack, sizeof manager->last_ack, "%llu: %llu%s",
 			 (unsigned long long)m->acks[i]->network_id,
@@ -60,7 +62,7 @@ static void session_on_message(struct rpc_stream *s, const ProtobufCMessage *msg
 		manager->acks++;
 	}
 	for (size_t i = 0; i < m->n_statuses; i++) {
-		manager->last = m->statuses[i]->state;
+		manager->last_state = m->statuses[i]->state;
 		manager->statuses++;
 	}
 }
@@ -75,7 +77,7 @@ static void session_on_end(struct rpc_stream *s, const struct sw_error *status, 
 	manager->ends++;
 }
 
-static void on_session(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void manager_on_session(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct rpc_stream_ops ops = {.on_message = session_on_message,
 						  .on_end = session_on_end};
@@ -86,9 +88,9 @@ static void on_session(struct rpc_stream *s, const ProtobufCMessage *m, void *ar
 	rpc_stream_set_ops(s, &ops, manager);
 }
 
-static void on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
+static void manager_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
 {
-	const Pb__IssueRequest *q = (const Pb__IssueRequest *)msg;
+	const Pb__IssueRequest *request = (const Pb__IssueRequest *)msg;
 	Pb__IssueReply r = PB__ISSUE_REPLY__INIT;
 	struct manager *manager = arg;
 	struct sw_error err;
@@ -100,7 +102,7 @@ static void on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void *ar
 		rpc_stream_finish(s, &err);
 		return;
 	}
-	sw_autofree char *csr = sw_strndup((char *)q->csr.data, q->csr.len);
+	sw_autofree char *csr = sw_strndup((char *)request->csr.data, request->csr.len);
 	assert_int_equal(
 		pki_sign(manager->world->ca, manager->world->ca_key, csr, sw_id(NODE).s,
 			 manager->role == PB__NODE_ROLE__MANAGER ? PKI_OU_MANAGER : PKI_OU_WORKER,
@@ -113,9 +115,9 @@ static void on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void *ar
 
 static const struct rpc_method manager_methods[] = {
 	{"/swarm.v1.Dispatch/Session", &pb__agent_message__descriptor,
-	 &pb__manager_message__descriptor, RPC_BIDI, MEMBERS, RPC_ANY_MANAGER, on_session},
+	 &pb__manager_message__descriptor, RPC_BIDI, MEMBERS, RPC_ANY_MANAGER, manager_on_session},
 	{"/swarm.v1.Ca/Issue", &pb__issue_request__descriptor, &pb__issue_reply__descriptor,
-	 RPC_UNARY, MEMBERS, RPC_ANY_MANAGER, on_issue},
+	 RPC_UNARY, MEMBERS, RPC_ANY_MANAGER, manager_on_issue},
 	{0},
 };
 
@@ -130,28 +132,28 @@ static Pb__NodeDescription *describe(void *arg)
 	return d;
 }
 
-static void on_attached(void *arg)
+static void node_on_attached(void *arg)
 {
 	((struct node *)arg)->attached++;
 }
 
-static void on_assign(void *arg, const Pb__Assignments *m)
+static void node_on_assign(void *arg, const Pb__Assignments *m)
 {
-	struct node *n = arg;
+	struct node *node = arg;
 
-	n->tasks = (unsigned)m->n_tasks;
-	n->assigned++;
+	node->tasks = (unsigned)m->n_tasks;
+	node->assigned++;
 }
 
-static void on_role(void *arg, Pb__NodeRole role)
+static void node_on_role(void *arg, Pb__NodeRole role)
 {
-	struct node *n = arg;
+	struct node *node = arg;
 
-	n->role = role;
-	n->roles++;
+	node->role = role;
+	node->roles++;
 }
 
-static void on_removed(void *arg)
+static void node_on_removed(void *arg)
 {
 	((struct node *)arg)->removed++;
 }
@@ -161,291 +163,292 @@ static struct node *node_new(struct world *w, const char *ou)
 	/* Sessions are never freed. Nodes are static, so that the leak sanitizer sees them. */
 	static struct node nodes[16], *next = nodes;
 	static const struct rpc_table none = {0};
-	struct node *n = next++;
-	const struct rpc_table tables[] = {{manager_methods, &n->manager}, none};
-	const struct rpc_server_options o = {.tables = tables};
+	struct node *node = next++;
+	const struct rpc_table tables[] = {{manager_methods, &node->manager}, none};
+	const struct rpc_server_options options = {.tables = tables};
 	struct sw_error err;
 	struct ident identity;
 
 	free(w->ca);
 	pki_free_key(w->ca_key);
 	assert_int_equal(pki_new_root(cluster, &w->ca, &w->ca_key, &err), 0);
-	n->manager.world = w;
-	w->server = rpc_server_new(&w->loop, &o);
-	n->tls = make_tls(w, PKI_OU_MANAGER, cluster, DAY_MS);
-	assert_int_equal(rpc_server_listen_tls(w->server, "127.0.0.1:0", n->tls, &err), 0);
-	rpc_tls_unref(n->tls);
+	node->manager.world = w;
+	w->server = rpc_server_new(&w->loop, &options);
+	node->tls = make_tls(w, PKI_OU_MANAGER, cluster, DAY_MS);
+	assert_int_equal(rpc_server_listen_tls(w->server, "127.0.0.1:0", node->tls, &err), 0);
+	rpc_tls_unref(node->tls);
 
 	identity = make_ident(w->ca, w->ca_key, ou, cluster, DAY_MS);
-	n->tls = rpc_tls_new(identity.cert, identity.key, w->ca, &err);
-	assert_int_equal(identity_set_credentials(&n->id, identity.cert, identity.key,
+	node->tls = rpc_tls_new(identity.cert, identity.key, w->ca, &err);
+	assert_int_equal(identity_set_credentials(&node->id, identity.cert, identity.key,
 						  sw_strdup(w->ca), &err),
 			 0);
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
-	n->id.managers = sw_strv_add(NULL, w->address);
-	strcpy(n->dir, "/tmp/test-session-XXXXXX");
-	assert_non_null(mkdtemp(n->dir));
-	sw_rand_init(&n->rand, 1);
+	node->id.managers = sw_strv_add(NULL, w->address);
+	strcpy(node->dir, "/tmp/test-session-XXXXXX");
+	assert_non_null(mkdtemp(node->dir));
+	sw_rand_init(&node->rand, 1);
 
 	const struct session_env env = {.loop = &w->loop,
-					.rand = &n->rand,
-					.id = &n->id,
-					.identity_dir = n->dir,
-					.tls = &n->tls,
+					.rand = &node->rand,
+					.id = &node->id,
+					.identity_dir = node->dir,
+					.tls = &node->tls,
 					.describe = describe,
-					.attached = on_attached,
-					.assign = on_assign,
-					.role = on_role,
-					.removed = on_removed,
-					.arg = n};
-	n->session = session_new(&env);
-	return n;
+					.attached = node_on_attached,
+					.assign = node_on_assign,
+					.role = node_on_role,
+					.removed = node_on_removed,
+					.arg = node};
+	node->session = session_new(&env);
+	return node;
 }
 
 /* Stops the node and its manager. The session is never freed, so the loop stays open. */
-static int node_stop(struct node *n)
+static int node_stop(struct node *node)
 {
-	struct world *w = n->manager.world;
+	struct world *w = node->manager.world;
 	struct sw_error err;
-	unsigned ends = n->manager.ends;
+	unsigned ends = node->manager.ends;
 
-	session_stop(n->session);
-	if (n->manager.session != NULL)
-		run_until(w, &n->manager.ends, ends + 1);
+	session_stop(node->session);
+	if (node->manager.session != NULL)
+		run_until(w, &node->manager.ends, ends + 1);
 	rpc_server_close(w->server, 0, NULL, NULL);
 	for (int i = 0; i < 100; i++)
 		uv_run(&w->loop, UV_RUN_NOWAIT);
-	rpc_tls_unref(n->tls);
-	return sw_remove_tree(n->dir, &err);
+	rpc_tls_unref(node->tls);
+	return sw_remove_tree(node->dir, &err);
 }
 
 /* ---- the session ---- */
 
-static void assign(struct node *n, uint64_t version)
+static void send_assignments(struct node *node, uint64_t version)
 {
 	Pb__Assignments a = PB__ASSIGNMENTS__INIT;
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
-	sw_autofree uint8_t *p = NULL;
-	unsigned before = n->assigned;
+	sw_autofree uint8_t *packed = NULL;
+	unsigned before = node->assigned;
 
 	a.version = version;
-	m.assignments_part.len = msg_pack(&a.base, &p);
-	m.assignments_part.data = p;
+	m.assignments_part.len = msg_pack(&a.base, &packed);
+	m.assignments_part.data = packed;
 	m.last_part = true;
-	assert_true(rpc_stream_send(n->manager.session, &m.base));
-	run_until(n->manager.world, &n->assigned, before + 1);
+	assert_true(rpc_stream_send(node->manager.session, &m.base));
+	run_until(node->manager.world, &node->assigned, before + 1);
 }
 
 static void the_newest_version_seen_is_forgotten_on_leaving_the_cluster(void **state)
 {
-	struct node *n = node_new(*state, PKI_OU_WORKER);
+	struct node *node = node_new(*state, PKI_OU_WORKER);
 
-	session_start(n->session);
-	run_until(*state, &n->attached, 1);
-	assign(n, 7);
-	assign(n, 3);
-	rpc_stream_cancel(n->manager.session);
-	run_until(*state, &n->attached, 2);
-	assert_int_equal(n->manager.seen, 7);
-	session_stop(n->session);
-	run_until(*state, &n->manager.ends, 2);
-	session_start(n->session); /* as after leaving and joining another cluster */
-	run_until(*state, &n->attached, 3);
-	assert_int_equal(n->manager.seen, 0);
-	assert_int_equal(node_stop(n), 0);
+	session_start(node->session);
+	run_until(*state, &node->attached, 1);
+	send_assignments(node, 7);
+	send_assignments(node, 3);
+	rpc_stream_cancel(node->manager.session);
+	run_until(*state, &node->attached, 2);
+	assert_int_equal(node->manager.seen, 7);
+	session_stop(node->session);
+	run_until(*state, &node->manager.ends, 2);
+	session_start(node->session); /* as after leaving and joining another cluster */
+	run_until(*state, &node->attached, 3);
+	assert_int_equal(node->manager.seen, 0);
+	assert_int_equal(node_stop(node), 0);
 }
 
-static void report_status(struct node *n, Pb__TaskState s)
+static void report_status(struct node *node, Pb__TaskState s)
 {
 	Pb__TaskStatus st = PB__TASK_STATUS__INIT;
 
 	st.task_id = TASK;
 	st.state = s;
-	session_status(n->session, &st);
+	session_status(node->session, &st);
 }
 
 static void only_the_latest_status_is_sent_after_a_reconnect(void **state)
 {
-	struct node *n = node_new(*state, PKI_OU_WORKER);
+	struct node *node = node_new(*state, PKI_OU_WORKER);
 
-	report_status(n, PB__TASK_STATE__TASK_STARTING);
-	report_status(n, PB__TASK_STATE__TASK_RUNNING);
-	session_start(n->session);
-	run_until(*state, &n->manager.statuses, 1);
-	assert_int_equal(n->manager.last, PB__TASK_STATE__TASK_RUNNING);
-	rpc_stream_cancel(n->manager.session);
-	run_until(*state, &n->attached, 2); /* it reconnects by itself */
-	report_status(n, PB__TASK_STATE__TASK_COMPLETE);
-	run_until(*state, &n->manager.statuses, 2);
-	assert_int_equal(n->manager.last, PB__TASK_STATE__TASK_COMPLETE);
-	assert_int_equal(node_stop(n), 0);
+	report_status(node, PB__TASK_STATE__TASK_STARTING);
+	report_status(node, PB__TASK_STATE__TASK_RUNNING);
+	session_start(node->session);
+	run_until(*state, &node->manager.statuses, 1);
+	assert_int_equal(node->manager.last_state, PB__TASK_STATE__TASK_RUNNING);
+	rpc_stream_cancel(node->manager.session);
+	run_until(*state, &node->attached, 2); /* it reconnects by itself */
+	report_status(node, PB__TASK_STATE__TASK_COMPLETE);
+	run_until(*state, &node->manager.statuses, 2);
+	assert_int_equal(node->manager.last_state, PB__TASK_STATE__TASK_COMPLETE);
+	assert_int_equal(node_stop(node), 0);
 }
 
 static void assignments_can_arrive_in_parts(void **state)
 {
-	struct node *n = node_new(*state, PKI_OU_WORKER);
+	struct node *node = node_new(*state, PKI_OU_WORKER);
 	Pb__Task task = PB__TASK__INIT;
-	Pb__TaskAssignment ta = PB__TASK_ASSIGNMENT__INIT, *all[] = {&ta, &ta};
+	Pb__TaskAssignment assignment = PB__TASK_ASSIGNMENT__INIT,
+			   *all[] = {&assignment, &assignment};
 	Pb__Assignments a = PB__ASSIGNMENTS__INIT;
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
-	sw_autofree uint8_t *p = NULL;
+	sw_autofree uint8_t *packed = NULL;
 	size_t size;
 
-	ta.task = &task;
+	assignment.task = &task;
 	task.id = TASK;
 	a.tasks = all;
 	a.n_tasks = 2;
 	a.version = 9;
-	size = msg_pack(&a.base, &p);
-	session_start(n->session);
-	run_until(*state, &n->attached, 1);
-	for (size_t at = 0; at < size; at++) {
-		m.assignments_part = (ProtobufCBinaryData){1, p + at};
-		m.last_part = at + 1 == size;
-		assert_true(rpc_stream_send(n->manager.session, &m.base));
+	size = msg_pack(&a.base, &packed);
+	session_start(node->session);
+	run_until(*state, &node->attached, 1);
+	for (size_t offset = 0; offset < size; offset++) {
+		m.assignments_part = (ProtobufCBinaryData){1, packed + offset};
+		m.last_part = offset + 1 == size;
+		assert_true(rpc_stream_send(node->manager.session, &m.base));
 	}
-	run_until(*state, &n->assigned, 1);
-	assert_int_equal(n->tasks, 2);
-	rpc_stream_cancel(n->manager.session);
-	run_until(*state, &n->attached, 2);
-	assert_int_equal(n->manager.seen, 9);
-	assert_int_equal(node_stop(n), 0);
+	run_until(*state, &node->assigned, 1);
+	assert_int_equal(node->tasks, 2);
+	rpc_stream_cancel(node->manager.session);
+	run_until(*state, &node->attached, 2);
+	assert_int_equal(node->manager.seen, 9);
+	assert_int_equal(node_stop(node), 0);
 }
 
 static void manager_addresses_are_saved(void **state)
 {
-	struct node *n = node_new(*state, PKI_OU_WORKER);
+	struct node *node = node_new(*state, PKI_OU_WORKER);
 	char *first[] = {(char *)"10.0.0.1:2377"},
 	     *second[] = {(char *)"10.0.0.2:2377", (char *)"10.0.0.3:2377"};
-	sw_autofree char *path = sw_asprintf("%s/managers", n->dir), *text = NULL;
+	sw_autofree char *path = sw_asprintf("%s/managers", node->dir), *text = NULL;
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
 
-	session_start(n->session);
-	run_until(*state, &n->attached, 1);
+	session_start(node->session);
+	run_until(*state, &node->attached, 1);
 	m.managers = first;
 	m.n_managers = 1;
-	assert_true(rpc_stream_send(n->manager.session, &m.base));
+	assert_true(rpc_stream_send(node->manager.session, &m.base));
 	m.managers = second; /* arrives while the first list is being written */
 	m.n_managers = 2;
-	assert_true(rpc_stream_send(n->manager.session, &m.base));
+	assert_true(rpc_stream_send(node->manager.session, &m.base));
 	while (text == NULL || !sw_streq(text, "10.0.0.2:2377\n10.0.0.3:2377\n")) {
 		free(take_ptr(&text));
 		uv_run(&((struct world *)*state)->loop, UV_RUN_ONCE);
 		(void)!sw_read_file(path, 1000, &text, NULL, NULL);
 	}
-	assert_string_equal(n->id.managers[1], second[1]);
-	assert_int_equal(node_stop(n), 0);
+	assert_string_equal(node->id.managers[1], second[1]);
+	assert_int_equal(node_stop(node), 0);
 }
 
 static void the_session_reports_the_host_and_its_networks(void **state)
 {
-	struct node *n = node_new(*state, PKI_OU_WORKER);
-	struct sw_error why;
+	struct node *node = node_new(*state, PKI_OU_WORKER);
+	struct sw_error err;
 
-	assert_null(session_manager(n->session));
-	assert_null(session_channel(n->session));
-	session_start(n->session);
-	run_until(*state, &n->attached, 1);
-	assert_string_equal(session_manager(n->session), ((struct world *)*state)->address);
-	assert_non_null(session_channel(n->session));
-	session_ack(n->session, 5, 3, NULL);
-	session_ack(n->session, 5, 4, NULL);
-	run_until(*state, &n->manager.acks, 1);
-	assert_string_equal(n->manager.last_ack, "5: 4");
-	sw_fail(&why, SW_EIO, " no VXLAN");
-	session_ack(n->session, 5, 6, &why);
-	run_until(*state, &n->manager.acks, 2);
-	assert_string_equal(n->manager.last_ack, "5: 0 no VXLAN");
-	session_describe(n->session);
-	run_until(*state, &n->manager.hellos, 2);
-	assert_int_equal(node_stop(n), 0);
-	assert_null(session_manager(n->session));
+	assert_null(session_manager(node->session));
+	assert_null(session_channel(node->session));
+	session_start(node->session);
+	run_until(*state, &node->attached, 1);
+	assert_string_equal(session_manager(node->session), ((struct world *)*state)->address);
+	assert_non_null(session_channel(node->session));
+	session_ack(node->session, 5, 3, NULL);
+	session_ack(node->session, 5, 4, NULL);
+	run_until(*state, &node->manager.acks, 1);
+	assert_string_equal(node->manager.last_ack, "5: 4");
+	sw_fail(&err, SW_EIO, " no VXLAN");
+	session_ack(node->session, 5, 6, &err);
+	run_until(*state, &node->manager.acks, 2);
+	assert_string_equal(node->manager.last_ack, "5: 0 no VXLAN");
+	session_describe(node->session);
+	run_until(*state, &node->manager.hellos, 2);
+	assert_int_equal(node_stop(node), 0);
+	assert_null(session_manager(node->session));
 }
 
 static void the_managers_set_the_heartbeat_and_the_role(void **state)
 {
-	struct node *n = node_new(*state, PKI_OU_WORKER);
+	struct node *node = node_new(*state, PKI_OU_WORKER);
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
 
-	session_start(n->session);
-	run_until(*state, &n->attached, 1);
+	session_start(node->session);
+	run_until(*state, &node->attached, 1);
 	m.heartbeat_ms = 20;
-	assert_true(rpc_stream_send(n->manager.session, &m.base));
-	run_until(*state, &n->manager.beats, 5);
+	assert_true(rpc_stream_send(node->manager.session, &m.base));
+	run_until(*state, &node->manager.heartbeats, 5);
 	m.role = PB__NODE_ROLE__MANAGER;
 	m.role_set = true;
-	assert_true(rpc_stream_send(n->manager.session, &m.base));
-	run_until(*state, &n->roles, 1);
-	assert_int_equal(n->role, PB__NODE_ROLE__MANAGER);
-	assert_int_equal(n->removed, 0);
+	assert_true(rpc_stream_send(node->manager.session, &m.base));
+	run_until(*state, &node->roles, 1);
+	assert_int_equal(node->role, PB__NODE_ROLE__MANAGER);
+	assert_int_equal(node->removed, 0);
 	m.removed = true;
-	assert_true(rpc_stream_send(n->manager.session, &m.base));
-	run_until(*state, &n->removed, 1);
-	assert_int_equal(n->roles, 1);
-	assert_int_equal(node_stop(n), 0);
+	assert_true(rpc_stream_send(node->manager.session, &m.base));
+	run_until(*state, &node->removed, 1);
+	assert_int_equal(node->roles, 1);
+	assert_int_equal(node_stop(node), 0);
 }
 
 static void a_revoked_certificate_means_that_the_node_was_removed(void **state)
 {
-	struct node *n = node_new(*state, PKI_OU_WORKER);
-	struct sw_error why;
+	struct node *node = node_new(*state, PKI_OU_WORKER);
+	struct sw_error err;
 
-	session_start(n->session);
-	run_until(*state, &n->attached, 1);
-	sw_fail(&why, SW_EREVOKED, "removed");
-	rpc_stream_finish(n->manager.session, &why);
-	n->manager.session = NULL;
-	run_until(*state, &n->removed, 1);
-	assert_int_equal(node_stop(n), 0);
+	session_start(node->session);
+	run_until(*state, &node->attached, 1);
+	sw_fail(&err, SW_EREVOKED, "removed");
+	rpc_stream_finish(node->manager.session, &err);
+	node->manager.session = NULL;
+	run_until(*state, &node->removed, 1);
+	assert_int_equal(node_stop(node), 0);
 }
 
 /* ---- certificates ---- */
 
-static void on_roots_changed(void *arg)
+static void node_on_roots_changed(void *arg)
 {
 	(void)arg;
 }
 
 static void a_new_role_is_requested_until_it_is_granted(void **state)
 {
-	struct node *n = node_new(*state, PKI_OU_MANAGER);
+	struct node *node = node_new(*state, PKI_OU_MANAGER);
 	const struct managerd_env managerd_env = {.loop = &((struct world *)*state)->loop,
-						  .rand = &n->rand};
+						  .rand = &node->rand};
 	const struct renew_env env = {.loop = managerd_env.loop,
-				      .rand = &n->rand,
-				      .id = &n->id,
-				      .identity_dir = n->dir,
-				      .tls = &n->tls,
-				      .session = n->session,
+				      .rand = &node->rand,
+				      .id = &node->id,
+				      .identity_dir = node->dir,
+				      .tls = &node->tls,
+				      .session = node->session,
 				      .managerd = managerd_new(&managerd_env),
-				      .roots_changed = on_roots_changed};
-	static struct renew *r;
+				      .roots_changed = node_on_roots_changed};
+	static struct renew *renew;
 
-	r = renew_new(&env);
-	session_start(n->session);
-	run_until(*state, &n->attached, 1);
-	renew_start(r);
-	n->manager.refusals = 2;
-	n->manager.role = PB__NODE_ROLE__WORKER;
-	renew_role(r, PB__NODE_ROLE__WORKER);
-	while (n->id.role != PB__NODE_ROLE__WORKER)
+	renew = renew_new(&env);
+	session_start(node->session);
+	run_until(*state, &node->attached, 1);
+	renew_start(renew);
+	node->manager.refusals = 2;
+	node->manager.role = PB__NODE_ROLE__WORKER;
+	renew_role(renew, PB__NODE_ROLE__WORKER);
+	while (node->id.role != PB__NODE_ROLE__WORKER)
 		uv_run(managerd_env.loop, UV_RUN_ONCE);
-	assert_int_equal(n->manager.issued, 1);
-	renew_stop(r);
-	assert_int_equal(node_stop(n), 0);
+	assert_int_equal(node->manager.issued, 1);
+	renew_stop(renew);
+	assert_int_equal(node_stop(node), 0);
 }
 
 static void a_detached_node_counts_as_attached_only_for_a_while(void **state)
 {
-	struct node *n = node_new(*state, PKI_OU_WORKER);
+	struct node *node = node_new(*state, PKI_OU_WORKER);
 
-	assert_false(session_was_attached(n->session, UINT64_MAX));
-	session_start(n->session);
-	run_until(*state, &n->attached, 1);
-	assert_true(session_was_attached(n->session, 0));
-	assert_int_equal(node_stop(n), 0);
-	assert_true(session_was_attached(n->session, UINT64_MAX));
-	assert_false(session_was_attached(n->session, 0));
+	assert_false(session_was_attached(node->session, UINT64_MAX));
+	session_start(node->session);
+	run_until(*state, &node->attached, 1);
+	assert_true(session_was_attached(node->session, 0));
+	assert_int_equal(node_stop(node), 0);
+	assert_true(session_was_attached(node->session, UINT64_MAX));
+	assert_false(session_was_attached(node->session, 0));
 }
 
 int main(void)

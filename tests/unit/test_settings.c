@@ -1,6 +1,6 @@
 // links: control
 // with: lib/msg_text.c
-/* Changes to the cluster's own settings. */
+/* Which changes to the cluster's settings are accepted, and what they preserve. */
 #include "proto/pki/pki.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/control_world.h"
@@ -13,11 +13,11 @@ static Pb__Cluster *read_settings(const struct world *w)
 
 static int write_settings(struct world *w, Pb__Cluster *c)
 {
-	Pb__ClusterUpdateRequest q = PB__CLUSTER_UPDATE_REQUEST__INIT;
+	Pb__ClusterUpdateRequest request = PB__CLUSTER_UPDATE_REQUEST__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 
-	q.cluster = c;
-	return call(w, ctl_build_cluster_update, &q, &reply);
+	request.cluster = c;
+	return call(w, ctl_build_cluster_update, &request, &reply);
 }
 
 static void set_history(Pb__Cluster *c)
@@ -45,58 +45,58 @@ static void add_pool(Pb__Cluster *c)
 	msg_add_str(&c->address_pools, &c->n_address_pools, "172.20.0.0/16");
 }
 
-static void bad_history(Pb__Cluster *c)
+static void set_invalid_history(Pb__Cluster *c)
 {
 	c->task_history_limit = -2;
 }
 
-static void short_heartbeat(Pb__Cluster *c)
+static void set_too_short_heartbeat(Pb__Cluster *c)
 {
 	c->heartbeat_ms = 499;
 }
 
-static void long_heartbeat(Pb__Cluster *c)
+static void set_too_long_heartbeat(Pb__Cluster *c)
 {
 	c->heartbeat_ms = 300001;
 }
 
-static void short_expiry(Pb__Cluster *c)
+static void set_too_short_expiry(Pb__Cluster *c)
 {
 	c->node_cert_ms = 3600 * 1000 - 1;
 }
 
-static void long_expiry(Pb__Cluster *c)
+static void set_too_long_expiry(Pb__Cluster *c)
 {
 	c->node_cert_ms = UINT64_MAX;
 }
 
-static void bad_placement(Pb__Cluster *c)
+static void set_invalid_placement(Pb__Cluster *c)
 {
 	c->placement = (Pb__PlacementStrategy)2;
 }
 
-static void no_pool(Pb__Cluster *c)
+static void remove_all_pools(Pb__Cluster *c)
 {
 	while (c->n_address_pools > 0)
 		free(c->address_pools[--c->n_address_pools]);
 }
 
-static void overlapping_pool(Pb__Cluster *c)
+static void add_overlapping_pool(Pb__Cluster *c)
 {
 	msg_add_str(&c->address_pools, &c->n_address_pools, "10.9.0.0/16");
 }
 
-static void small_pool(Pb__Cluster *c)
+static void add_too_small_pool(Pb__Cluster *c)
 {
 	msg_add_str(&c->address_pools, &c->n_address_pools, "192.168.0.0/24");
 }
 
-static void pool_with_host_bits(Pb__Cluster *c)
+static void add_pool_with_host_bits(Pb__Cluster *c)
 {
 	msg_add_str(&c->address_pools, &c->n_address_pools, "192.168.1.1/16");
 }
 
-static void many_pools(Pb__Cluster *c)
+static void add_too_many_pools(Pb__Cluster *c)
 {
 	for (unsigned i = 0; i < 64; i++) {
 		sw_autofree char *pool = sw_asprintf("172.%u.0.0/16", i);
@@ -105,18 +105,18 @@ static void many_pools(Pb__Cluster *c)
 	}
 }
 
-static void other_port(Pb__Cluster *c)
+static void change_vxlan_port(Pb__Cluster *c)
 {
 	c->vxlan_port = 4790;
 }
 
-static void other_root(Pb__Cluster *c)
+static void change_root_certificate(Pb__Cluster *c)
 {
 	c->ca_cert.data = (uint8_t *)sw_strdup("x");
 	c->ca_cert.len = 1;
 }
 
-static void old_version(Pb__Cluster *c)
+static void set_stale_version(Pb__Cluster *c)
 {
 	c->version--;
 }
@@ -129,26 +129,26 @@ static void each_setting_can_be_changed(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(changes); i++) {
 		struct world *w = world_new();
-		Pb__Cluster *c = read_settings(w), *now;
+		Pb__Cluster *c = read_settings(w), *after;
 
 		changes[i](c);
 		assert_int_equal(write_settings(w, c), 0);
-		now = read_settings(w);
-		assert_true(now->version > c->version);
-		assert_in_range(now->spec_version, c->version + 1, now->version);
-		now->spec_version = c->spec_version;
-		now->version = c->version;
-		now->updated_ms = c->updated_ms;
-		assert_int_equal(now->longest_cert_ms, 90ULL * 24 * 3600 * 1000);
-		now->longest_cert_ms = c->longest_cert_ms;
-		assert_true(msg_equal(&now->base, &c->base));
-		msg_free(&now->base);
+		after = read_settings(w);
+		assert_true(after->version > c->version);
+		assert_in_range(after->spec_version, c->version + 1, after->version);
+		after->spec_version = c->spec_version;
+		after->version = c->version;
+		after->updated_ms = c->updated_ms;
+		assert_int_equal(after->longest_cert_ms, 90ULL * 24 * 3600 * 1000);
+		after->longest_cert_ms = c->longest_cert_ms;
+		assert_true(msg_equal(&after->base, &c->base));
+		msg_free(&after->base);
 		msg_free(&c->base);
 		world_free(w);
 	}
 }
 
-static void unchanged_settings_change_nothing(void **state)
+static void writing_unchanged_settings_keeps_the_version(void **state)
 {
 	struct world *w = world_new();
 	Pb__Cluster *c = read_settings(w);
@@ -169,7 +169,7 @@ static void old_invalid_pools_do_not_block_other_changes(void **state)
 	Pb__Cluster *c = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1);
 
 	(void)state;
-	small_pool(c);
+	add_too_small_pool(c);
 	commit(w, tx);
 	store_tx_free(tx);
 	c = read_settings(w);
@@ -184,7 +184,7 @@ static void a_removed_node_is_refused_for_as_long_as_its_certificate_lasts(void 
 {
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, w->now);
-	Pb__NodeRemoveRequest q = PB__NODE_REMOVE_REQUEST__INIT;
+	Pb__NodeRemoveRequest request = PB__NODE_REMOVE_REQUEST__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 	Pb__Node *n = sw_new(Pb__Node);
 	struct store_iter it = {0};
@@ -202,8 +202,8 @@ static void a_removed_node_is_refused_for_as_long_as_its_certificate_lasts(void 
 	set_expiry(c);
 	assert_int_equal(write_settings(w, c), 0);
 	msg_free(&c->base);
-	q.ref = (char *)sw_id(99).s;
-	assert_int_equal(call(w, ctl_build_node_remove, &q, &reply), 0);
+	request.ref = (char *)sw_id(99).s;
+	assert_int_equal(call(w, ctl_build_node_remove, &request, &reply), 0);
 	const Pb__Revocation *r =
 		(const Pb__Revocation *)store_next(w->store, PB__KIND__KIND_REVOCATION, &it);
 
@@ -240,20 +240,20 @@ static void invalid_settings_are_refused_completely(void **state)
 		int code;
 		const char *message;
 	} rows[] = {
-		{bad_history, SW_EINVAL, "history"},
-		{short_heartbeat, SW_EINVAL, "heartbeat 499 ms"},
-		{long_heartbeat, SW_EINVAL, "heartbeat"},
-		{short_expiry, SW_EINVAL, "expiry 3599999 ms: expected 1h"},
-		{long_expiry, SW_EINVAL, "expected 1h to"},
-		{bad_placement, SW_EINVAL, "strategy 2"},
-		{no_pool, SW_EINVAL, "0 address pools"},
-		{many_pools, SW_EINVAL, "65 address pools"},
-		{overlapping_pool, SW_EINVAL, "10.9.0.0/16 overlaps address pool 10.0.0.0/8"},
-		{small_pool, SW_EINVAL, "a network's subnet is a /20"},
-		{pool_with_host_bits, SW_EINVAL, "host bits"},
-		{other_port, SW_EINVAL, "can be changed"},
-		{other_root, SW_EINVAL, "can be changed"},
-		{old_version, SW_ECONFLICT, "read them again"},
+		{set_invalid_history, SW_EINVAL, "history"},
+		{set_too_short_heartbeat, SW_EINVAL, "heartbeat 499 ms"},
+		{set_too_long_heartbeat, SW_EINVAL, "heartbeat"},
+		{set_too_short_expiry, SW_EINVAL, "expiry 3599999 ms: expected 1h"},
+		{set_too_long_expiry, SW_EINVAL, "expected 1h to"},
+		{set_invalid_placement, SW_EINVAL, "strategy 2"},
+		{remove_all_pools, SW_EINVAL, "0 address pools"},
+		{add_too_many_pools, SW_EINVAL, "65 address pools"},
+		{add_overlapping_pool, SW_EINVAL, "10.9.0.0/16 overlaps address pool 10.0.0.0/8"},
+		{add_too_small_pool, SW_EINVAL, "a network's subnet is a /20"},
+		{add_pool_with_host_bits, SW_EINVAL, "host bits"},
+		{change_vxlan_port, SW_EINVAL, "can be changed"},
+		{change_root_certificate, SW_EINVAL, "can be changed"},
+		{set_stale_version, SW_ECONFLICT, "read them again"},
 	};
 
 	(void)state;
@@ -303,7 +303,7 @@ static void other_changes_keep_the_unlock_key_and_webhook_delivery_positions(voi
 	world_free(w);
 }
 
-static void a_rotation_makes_a_new_root_that_the_old_one_vouches_for(void **state)
+static void a_rotation_creates_a_new_root_cross_signed_by_the_old_one(void **state)
 {
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, 1);
@@ -336,13 +336,13 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(each_setting_can_be_changed),
-		cmocka_unit_test(unchanged_settings_change_nothing),
+		cmocka_unit_test(writing_unchanged_settings_keeps_the_version),
 		cmocka_unit_test(old_invalid_pools_do_not_block_other_changes),
 		cmocka_unit_test(a_removed_node_is_refused_for_as_long_as_its_certificate_lasts),
 		cmocka_unit_test(the_ca_key_cannot_be_changed),
 		cmocka_unit_test(invalid_settings_are_refused_completely),
 		cmocka_unit_test(other_changes_keep_the_unlock_key_and_webhook_delivery_positions),
-		cmocka_unit_test(a_rotation_makes_a_new_root_that_the_old_one_vouches_for),
+		cmocka_unit_test(a_rotation_creates_a_new_root_cross_signed_by_the_old_one),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -9,7 +9,7 @@
  *     await FIFO            waits until the test opens the FIFO
  *     orphan                leaves a process behind that keeps both streams open
  *     exit N, signal N      exits, or raises the signal
- *     refuse TEXT           makes the runtime fail to create it
+ *     refuse TEXT           makes the runtime fail to create the container
  */
 #include "base/buf.h"
 #include "base/fs.h"
@@ -46,7 +46,7 @@ enum { MAX_TEXT = 1 << 20, LIMIT_S = 60 };
 
 /* ---- the OCI runtime ---- */
 
-static const char *value_of(int argc, char **argv, const char *option)
+static const char *option_value(int argc, char **argv, const char *option)
 {
 	for (int i = 1; i + 1 < argc; i++)
 		if (sw_streq(argv[i], option))
@@ -58,21 +58,21 @@ static _Noreturn void run_script(char *script)
 {
 	const char *rest;
 
-	for (char *l = strtok(script, "\n"); l != NULL; l = strtok(NULL, "\n")) {
-		if ((rest = sw_after(l, "out ")) != NULL)
+	for (char *line = strtok(script, "\n"); line != NULL; line = strtok(NULL, "\n")) {
+		if ((rest = sw_after(line, "out ")) != NULL)
 			dprintf(1, "%s\n", rest);
-		else if ((rest = sw_after(l, "err ")) != NULL)
+		else if ((rest = sw_after(line, "err ")) != NULL)
 			dprintf(2, "%s\n", rest);
-		else if ((rest = sw_after(l, "unfinished ")) != NULL)
+		else if ((rest = sw_after(line, "unfinished ")) != NULL)
 			dprintf(1, "%s", rest), dprintf(2, "%s", rest);
-		else if ((rest = sw_after(l, "await ")) != NULL)
+		else if ((rest = sw_after(line, "await ")) != NULL)
 			close(open(rest, O_RDONLY));
-		else if (sw_streq(l, "orphan") && fork() == 0)
-			_exit(poll(&(struct pollfd){.fd = 1}, 1,
-				   -1)); /* returns when the shim has gone */
-		else if ((rest = sw_after(l, "exit ")) != NULL)
+		else if (sw_streq(line, "orphan") && fork() == 0)
+			/* The poll returns when the shim has exited. */
+			_exit(poll(&(struct pollfd){.fd = 1}, 1, -1));
+		else if ((rest = sw_after(line, "exit ")) != NULL)
 			_exit(atoi(rest));
-		else if ((rest = sw_after(l, "signal ")) != NULL)
+		else if ((rest = sw_after(line, "signal ")) != NULL)
 			raise(atoi(rest));
 	}
 	_exit(0);
@@ -84,11 +84,13 @@ static void open_terminal(const char *name)
 	struct sockaddr_un a = {.sun_family = AF_UNIX};
 	union {
 		struct cmsghdr h;
-		char room[CMSG_SPACE(sizeof(int))];
-	} c = {.h = {CMSG_LEN(sizeof(int)), SOL_SOCKET, SCM_RIGHTS}};
-	struct iovec v = {(char *)"tty", 3};
-	struct msghdr m = {
-		.msg_iov = &v, .msg_iovlen = 1, .msg_control = &c, .msg_controllen = sizeof c};
+		char buffer[CMSG_SPACE(sizeof(int))];
+	} control = {.h = {CMSG_LEN(sizeof(int)), SOL_SOCKET, SCM_RIGHTS}};
+	struct iovec iov = {(char *)"tty", 3};
+	struct msghdr m = {.msg_iov = &iov,
+			   .msg_iovlen = 1,
+			   .msg_control = &control,
+			   .msg_controllen = sizeof control};
 	int sock = socket(AF_UNIX, SOCK_STREAM, 0), master = posix_openpt(O_RDWR | O_NOCTTY), slave;
 	struct termios t;
 
@@ -100,7 +102,7 @@ static void open_terminal(const char *name)
 	tcgetattr(slave, &t);
 	t.c_oflag &= ~(tcflag_t)OPOST;
 	tcsetattr(slave, TCSANOW, &t);
-	memcpy(CMSG_DATA(&c.h), &master, sizeof master);
+	memcpy(CMSG_DATA(&control.h), &master, sizeof master);
 	(void)!sendmsg(sock, &m, 0);
 	close(sock);
 	close(master);
@@ -110,14 +112,14 @@ static void open_terminal(const char *name)
 
 static int fake_runtime(int argc, char **argv)
 {
-	const char *bundle = value_of(argc, argv, "--bundle"), *refusal;
-	const char *console = value_of(argc, argv, "--console-socket");
+	const char *bundle = option_value(argc, argv, "--bundle"), *refusal;
+	const char *console = option_value(argc, argv, "--console-socket");
 	sw_autofree char *path = sw_asprintf("%s/script", bundle), *script = NULL;
-	struct sw_error e;
+	struct sw_error err;
 	char pid[16];
 	pid_t runtime = getpid(), child;
 
-	if (sw_read_file(path, MAX_TEXT, &script, NULL, &e) != 0)
+	if (sw_read_file(path, MAX_TEXT, &script, NULL, &err) != 0)
 		return 9;
 	if ((refusal = sw_after(script, "refuse ")) != NULL) {
 		fputs(refusal, stderr);
@@ -133,85 +135,86 @@ static int fake_runtime(int argc, char **argv)
 		run_script(script);
 	}
 	snprintf(pid, sizeof pid, "%d", (int)child);
-	return sw_write_file_fast(value_of(argc, argv, "--pid-file"), pid, strlen(pid), 0600, &e);
+	return sw_write_file_fast(option_value(argc, argv, "--pid-file"), pid, strlen(pid), 0600,
+				  &err);
 }
 
 /* ---- the agent ---- */
 
 static struct {
 	char dir[40], *answer, *log, *exit;
-} w;
+} world;
 
 static char *read_text(const char *name)
 {
-	sw_autofree char *path = sw_asprintf("%s/%s", w.dir, name);
-	struct sw_error e;
+	sw_autofree char *path = sw_asprintf("%s/%s", world.dir, name);
+	struct sw_error err;
 	char *text = NULL;
 
-	(void)!sw_read_file(path, MAX_TEXT, &text, NULL, &e);
+	(void)!sw_read_file(path, MAX_TEXT, &text, NULL, &err);
 	return text != NULL ? text : sw_strdup("");
 }
 
 static int setup(void **state)
 {
 	(void)state;
-	strcpy(w.dir, "/tmp/test_shim.XXXXXX");
-	return mkdtemp(w.dir) != NULL ? 0 : -1;
+	strcpy(world.dir, "/tmp/test_shim.XXXXXX");
+	return mkdtemp(world.dir) != NULL ? 0 : -1;
 }
 
 static int teardown(void **state)
 {
-	struct sw_error e;
+	struct sw_error err;
 
 	(void)state;
-	free(take_ptr(&w.answer));
-	free(take_ptr(&w.log));
-	free(take_ptr(&w.exit));
-	return sw_remove_tree(w.dir, &e);
+	free(take_ptr(&world.answer));
+	free(take_ptr(&world.log));
+	free(take_ptr(&world.exit));
+	return sw_remove_tree(world.dir, &err);
 }
 
 /* Returns the shim's PID once it has answered. */
-static pid_t start(const char *script, const char *option)
+static pid_t start_shim(const char *script, const char *option)
 {
 	sw_autofree char *shim = sw_sibling_path("swarm-shim"),
 			 *self = realpath("/proc/self/exe", NULL);
-	sw_autofree char *path = sw_asprintf("%s/script", w.dir),
-			 *dir = sw_asprintf("dir=%s", w.dir),
-			 *bundle = sw_asprintf("bundle=%s", w.dir),
+	sw_autofree char *path = sw_asprintf("%s/script", world.dir),
+			 *dir = sw_asprintf("dir=%s", world.dir),
+			 *bundle = sw_asprintf("bundle=%s", world.dir),
 			 *runtime = sw_asprintf("runtime=%s", self),
-			 *root = sw_asprintf("root=%s", w.dir),
-			 *log = sw_asprintf("log=%s/log", w.dir);
+			 *root = sw_asprintf("root=%s", world.dir),
+			 *log = sw_asprintf("log=%s/log", world.dir);
 	char *argv[] = {shim,    (char *)"run", dir, bundle,         (char *)"id=c1",
 			runtime, root,          log, (char *)option, NULL};
 	int fds[2], null = open("/dev/null", O_RDWR);
-	struct sw_error e;
+	struct sw_error err;
 	char answer[400];
 	ssize_t n;
 	pid_t pid;
 
-	assert_int_equal(sw_write_file_fast(path, script, strlen(script), 0600, &e), 0);
+	assert_int_equal(sw_write_file_fast(path, script, strlen(script), 0600, &err), 0);
 	assert_int_equal(pipe2(fds, O_CLOEXEC), 0);
-	assert_int_equal(sw_spawn(argv, (const int[]){-1, -1, -1, fds[1], null}, 5, &pid, &e), 0);
+	assert_int_equal(sw_spawn(argv, (const int[]){-1, -1, -1, fds[1], null}, 5, &pid, &err), 0);
 	close(fds[1]);
 	n = read(fds[0], answer, sizeof answer - 1);
 	answer[n > 0 ? n : 0] = 0;
 	close(fds[0]);
 	close(null);
-	w.answer = sw_strdup(answer);
+	world.answer = sw_strdup(answer);
 	return pid;
 }
 
-static void finish(pid_t shim)
+static void wait_for_shim(pid_t shim)
 {
 	(void)sw_child_wait(shim);
-	w.log = read_text("log");
-	w.exit = read_text("exit");
+	world.log = read_text("log");
+	world.exit = read_text("exit");
 }
 
 /* Runs a container until it exits. */
-static void run(const char *script, const char *option)
+static void run_container(const char *script, const char *option)
 {
-	finish(start(script, option));
+	wait_for_shim(start_shim(script, option));
 }
 
 /* Compares the log's lines, without their timestamps. */
@@ -219,8 +222,8 @@ static void expect_log(const char *want)
 {
 	struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 
-	for (char *l = strtok(w.log, "\n"); l != NULL; l = strtok(NULL, "\n"))
-		sw_buf_addf(&b, "%s\n", strchr(l, ' ') + 1);
+	for (char *line = strtok(world.log, "\n"); line != NULL; line = strtok(NULL, "\n"))
+		sw_buf_addf(&b, "%s\n", strchr(line, ' ') + 1);
 	assert_string_equal(sw_buf_str(&b), want);
 	sw_buf_fini(&b);
 }
@@ -230,14 +233,14 @@ static void the_shim_keeps_output_and_exit_status(void **state)
 	sw_autofree char *pid = NULL, *ok = NULL;
 
 	(void)state;
-	run("out one\nerr two\nout three\nexit 7\n", "log_files=2");
+	run_container("out one\nerr two\nout three\nexit 7\n", "log_files=2");
 	pid = read_text("pid");
 	ok = sw_asprintf("ok %s\n", pid);
-	assert_string_equal(w.answer, ok);
-	assert_non_null(sw_after(w.exit, "7 0 1"));
-	assert_non_null(strstr(w.log, "stdout F one\n"));
-	assert_non_null(strstr(w.log, "stdout F three\n"));
-	assert_non_null(strstr(w.log, "stderr F two\n"));
+	assert_string_equal(world.answer, ok);
+	assert_non_null(sw_after(world.exit, "7 0 1"));
+	assert_non_null(strstr(world.log, "stdout F one\n"));
+	assert_non_null(strstr(world.log, "stdout F three\n"));
+	assert_non_null(strstr(world.log, "stderr F two\n"));
 }
 
 /* Reads the log from a FIFO, as slowly as a busy disk would write it, and counts its lines. */
@@ -258,7 +261,7 @@ static int count_lines_slowly(const char *fifo)
 static void a_slow_disk_does_not_lose_the_last_output(void **state)
 {
 	enum { LINES = 100 };
-	sw_autofree char *fifo = sw_asprintf("%s/log", w.dir);
+	sw_autofree char *fifo = sw_asprintf("%s/log", world.dir);
 	struct sw_buf script = SW_BUF_INIT(MAX_TEXT);
 	pid_t disk;
 	int status;
@@ -270,7 +273,7 @@ static void a_slow_disk_does_not_lose_the_last_output(void **state)
 		_exit(count_lines_slowly(fifo));
 	for (int i = 0; i < LINES; i++)
 		sw_buf_addf(&script, "out %01000d\n", i);
-	run(sw_buf_str(&script), "log_files=2");
+	run_container(sw_buf_str(&script), "log_files=2");
 	sw_buf_fini(&script);
 	assert_int_equal(waitpid(disk, &status, 0), disk);
 	assert_int_equal(WEXITSTATUS(status), LINES);
@@ -279,23 +282,23 @@ static void a_slow_disk_does_not_lose_the_last_output(void **state)
 static void a_signal_is_distinguished_from_an_exit_status(void **state)
 {
 	(void)state;
-	run("signal 9\n", "log_files=2");
-	assert_non_null(sw_after(w.exit, "137 9 1"));
+	run_container("signal 9\n", "log_files=2");
+	assert_non_null(sw_after(world.exit, "137 9 1"));
 }
 
 static void a_runtime_error_is_reported(void **state)
 {
 	(void)state;
-	run("refuse no such file: /srv\n", "log_files=2");
-	assert_string_equal(w.answer, "err no such file: /srv\n");
-	assert_string_equal(w.exit, "");
+	run_container("refuse no such file: /srv\n", "log_files=2");
+	assert_string_equal(world.answer, "err no such file: /srv\n");
+	assert_string_equal(world.exit, "");
 }
 
 static void a_container_does_not_inherit_ignored_signals(void **state)
 {
 	(void)state;
-	run("signal 13\nout survived\n", "log_files=2");
-	assert_null(strstr(w.log, "survived"));
+	run_container("signal 13\nout survived\n", "log_files=2");
+	assert_null(strstr(world.log, "survived"));
 }
 
 static void output_is_discarded_without_a_log(void **state)
@@ -303,15 +306,15 @@ static void output_is_discarded_without_a_log(void **state)
 	sw_autofree char *script = sw_asprintf("out %0100000d\nexit 7\n", 0);
 
 	(void)state;
-	run(script, "log=/no/such/folder/log");
-	assert_non_null(sw_after(w.exit, "7 0 "));
+	run_container(script, "log=/no/such/folder/log");
+	assert_non_null(sw_after(world.exit, "7 0 "));
 }
 
-static void a_terminal_is_logged_as_output(void **state)
+static void terminal_output_is_logged_as_stdout(void **state)
 {
 	(void)state;
-	run("out one\nerr two\nexit 0\n", "tty=1");
-	assert_non_null(sw_after(w.exit, "0 0 1"));
+	run_container("out one\nerr two\nexit 0\n", "tty=1");
+	assert_non_null(sw_after(world.exit, "0 0 1"));
 	expect_log("stdout F one\nstdout F two\n");
 }
 
@@ -320,7 +323,7 @@ static void the_size_of_a_log_is_limited(void **state)
 	sw_autofree char *older = NULL;
 
 	(void)state;
-	run("out one\nout two\nout three\n", "log_size=50");
+	run_container("out one\nout two\nout three\n", "log_size=50");
 	expect_log("stdout F three\n");
 	older = read_text("log.1");
 	assert_string_equal(older, ""); /* only one file is kept by default */
@@ -329,31 +332,32 @@ static void the_size_of_a_log_is_limited(void **state)
 static void unfinished_lines_are_kept_although_an_orphan_holds_the_streams(void **state)
 {
 	(void)state;
-	run("orphan\nunfinished last\nexit 3\n", "log_files=2");
-	assert_non_null(sw_after(w.exit, "3 0 1"));
-	assert_non_null(strstr(w.log, " last\n"));
-	assert_non_null(strstr(w.log, "stdout"));
-	assert_non_null(strstr(w.log, "stderr"));
+	run_container("orphan\nunfinished last\nexit 3\n", "log_files=2");
+	assert_non_null(sw_after(world.exit, "3 0 1"));
+	assert_non_null(strstr(world.log, " last\n"));
+	assert_non_null(strstr(world.log, "stdout"));
+	assert_non_null(strstr(world.log, "stderr"));
 }
 
-/* Attaches a client that reads output and errors from `ret`. With NULL, the client has left already. */
+/* Attaches a client that reads output and errors from `ret`. If `ret` is NULL, the client has
+ * already disconnected. */
 static void attach_client(int ret[2])
 {
 	struct sockaddr_un a = {.sun_family = AF_UNIX};
 	union {
 		struct cmsghdr h;
-		char room[CMSG_SPACE(2 * sizeof(int))];
-	} c = {.h = {CMSG_LEN(2 * sizeof(int)), SOL_SOCKET, SCM_RIGHTS}};
+		char buffer[CMSG_SPACE(2 * sizeof(int))];
+	} control = {.h = {CMSG_LEN(2 * sizeof(int)), SOL_SOCKET, SCM_RIGHTS}};
 	struct msghdr m = {.msg_name = &a,
 			   .msg_namelen = sizeof a,
 			   .msg_iov = &(struct iovec){&(char){ATTACH_KEEP_INPUT}, 1},
 			   .msg_iovlen = 1,
-			   .msg_control = &c,
-			   .msg_controllen = sizeof c};
+			   .msg_control = &control,
+			   .msg_controllen = sizeof control};
 	sw_autoclose int sock = socket(AF_UNIX, SOCK_DGRAM, 0);
 	int ends[2];
 
-	snprintf(a.sun_path, sizeof a.sun_path, "%s/" ATTACH_SOCKET, w.dir);
+	snprintf(a.sun_path, sizeof a.sun_path, "%s/" ATTACH_SOCKET, world.dir);
 	for (int i = 0; i < 2; i++) {
 		int fds[2];
 
@@ -364,7 +368,7 @@ static void attach_client(int ret[2])
 		else
 			close(fds[0]);
 	}
-	memcpy(CMSG_DATA(&c.h), ends, sizeof ends);
+	memcpy(CMSG_DATA(&control.h), ends, sizeof ends);
 	assert_int_equal(sendmsg(sock, &m, 0), 1);
 	close(ends[0]);
 	close(ends[1]);
@@ -379,22 +383,22 @@ static void expect_received(int takes_fd, const char *want)
 	close(takes_fd);
 }
 
-static void only_clients_that_are_still_there_count_towards_the_limit(void **state)
+static void only_connected_clients_count_towards_the_limit(void **state)
 {
-	sw_autofree char *fifo = sw_asprintf("%s/go", w.dir),
+	sw_autofree char *fifo = sw_asprintf("%s/go", world.dir),
 			 *script = sw_asprintf("await %s\nout one\nerr two\n", fifo);
 	int clients[ATTACH_CLIENTS + 1][2];
 	pid_t shim;
 
 	(void)state;
 	assert_int_equal(mkfifo(fifo, 0600), 0);
-	shim = start(script, "attach=1");
+	shim = start_shim(script, "attach=1");
 	for (int i = 0; i <= ATTACH_CLIENTS; i++) {
 		attach_client(NULL);
 		attach_client(clients[i]);
 	}
 	close(open(fifo, O_WRONLY));
-	finish(shim);
+	wait_for_shim(shim);
 	for (int i = 0; i <= ATTACH_CLIENTS; i++) {
 		expect_received(clients[i][0], i < ATTACH_CLIENTS ? "one\n" : "");
 		expect_received(clients[i][1], i < ATTACH_CLIENTS ? "two\n" : "");
@@ -409,14 +413,14 @@ static int run_init(const char *script, int signum)
 	char *argv[] = {shim,         (char *)"init", (char *)"--", (char *)"/bin/sh",
 			(char *)"-c", (char *)script, NULL};
 	int fds[2];
-	struct sw_error e;
+	struct sw_error err;
 	pid_t pid;
-	char c;
+	char byte;
 
 	assert_int_equal(pipe2(fds, O_CLOEXEC), 0);
-	assert_int_equal(sw_spawn(argv, (const int[]){-1, fds[1], -1}, 3, &pid, &e), 0);
+	assert_int_equal(sw_spawn(argv, (const int[]){-1, fds[1], -1}, 3, &pid, &err), 0);
 	close(fds[1]);
-	assert_int_equal(read(fds[0], &c, 1), 1); /* the script has started */
+	assert_int_equal(read(fds[0], &byte, 1), 1); /* the script has started */
 	if (signum != 0)
 		kill(pid, signum);
 	close(fds[0]);
@@ -446,7 +450,7 @@ static void init_reports_why_a_command_cannot_run(void **state)
 	}
 }
 
-/* This test comes last, because it makes fsync fail for good in this process and its children. */
+/* This test comes last, because it makes fsync fail permanently in this process and its children. */
 static void the_exit_file_appears_only_after_it_is_synced(void **state)
 {
 	struct sock_filter code[] = {
@@ -460,9 +464,9 @@ static void the_exit_file_appears_only_after_it_is_synced(void **state)
 	(void)state;
 	assert_int_equal(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), 0);
 	assert_int_equal(prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &filter), 0);
-	run("exit 0\n", "log_files=2");
-	assert_non_null(sw_after(w.answer, "ok "));
-	assert_string_equal(w.exit, "");
+	run_container("exit 0\n", "log_files=2");
+	assert_non_null(sw_after(world.answer, "ok "));
+	assert_string_equal(world.exit, "");
 }
 
 int main(int argc, char **argv)
@@ -471,8 +475,8 @@ int main(int argc, char **argv)
 		cmocka_unit_test_setup_teardown(
 			unfinished_lines_are_kept_although_an_orphan_holds_the_streams, setup,
 			teardown),
-		cmocka_unit_test_setup_teardown(
-			only_clients_that_are_still_there_count_towards_the_limit, setup, teardown),
+		cmocka_unit_test_setup_teardown(only_connected_clients_count_towards_the_limit,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_slow_disk_does_not_lose_the_last_output, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_container_does_not_inherit_ignored_signals, setup,
@@ -483,7 +487,8 @@ int main(int argc, char **argv)
 		cmocka_unit_test_setup_teardown(a_signal_is_distinguished_from_an_exit_status,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_runtime_error_is_reported, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_terminal_is_logged_as_output, setup, teardown),
+		cmocka_unit_test_setup_teardown(terminal_output_is_logged_as_stdout, setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(the_size_of_a_log_is_limited, setup, teardown),
 		cmocka_unit_test(init_forwards_signals_and_the_exit_status),
 		cmocka_unit_test_setup_teardown(init_reports_why_a_command_cannot_run, setup,

@@ -1,9 +1,11 @@
 // links: leader
-/* Which tasks a service has: when the first ones are created (depends_on), and which are removed when it is
- * scaled down. */
+/*
+ * The tasks of a service: when the first ones are created (depends_on), and which ones are removed
+ * when the service is scaled down.
+ */
 #include "tests/unit/leader_world.h"
 
-/* Gives node 1 room for `n` tasks that reserve 100 bytes each. The other nodes have no room. */
+/* Gives node 1 enough memory for `n` tasks that reserve 100 bytes each. No task fits on the other nodes. */
 static void set_capacity(struct world *w, uint64_t n)
 {
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));

@@ -19,7 +19,7 @@
 
 enum { SIZE = 3000000 };
 
-static char synced[16]; /* f for a file, d for a folder */
+static char synced[16]; /* one letter per fsync call: f for a file, d for a folder */
 
 int fsync(int fd)
 {
@@ -32,14 +32,14 @@ int fsync(int fd)
 
 static size_t next_part(void *arg, uint8_t *buf, size_t cap)
 {
-	size_t *left = arg, n = *left < cap ? *left : cap;
+	size_t *remaining = arg, n = *remaining < cap ? *remaining : cap;
 
 	memset(buf, 'x', n);
-	*left -= n;
+	*remaining -= n;
 	return n;
 }
 
-static bool loads(struct seal *seal, uint64_t max)
+static bool can_load(struct seal *seal, uint64_t max)
 {
 	sw_autofree uint8_t *p = NULL;
 	struct sw_error err;
@@ -51,7 +51,7 @@ static bool loads(struct seal *seal, uint64_t max)
 static void a_snapshot_is_synced_and_checked(void **state)
 {
 	char dir[] = "/tmp/test_snapshot_file.XXXXXX";
-	size_t left = SIZE;
+	size_t remaining = SIZE;
 	struct seal *seal;
 	struct sw_error err;
 	glob_t files;
@@ -60,18 +60,18 @@ static void a_snapshot_is_synced_and_checked(void **state)
 	assert_int_equal(chdir(mkdtemp(dir)) ?: mkdir("s", 0700), 0);
 	assert_int_equal(seal_open("key", true, &seal, &err), 0);
 	*synced = 0;
-	assert_int_equal(snapshot_write("s", seal, 7, next_part, &left, &err), 0);
+	assert_int_equal(snapshot_write("s", seal, 7, next_part, &remaining, &err), 0);
 	assert_string_equal(synced, "fd");
 	snapshot_remove_below("s", 6);
 	snapshot_remove_below("s", 7);
-	assert_true(loads(seal, SIZE));
-	assert_false(loads(seal, SIZE - 1));
+	assert_true(can_load(seal, SIZE));
+	assert_false(can_load(seal, SIZE - 1));
 	assert_int_equal(glob("s/*", 0, NULL, &files), 0);
 	sw_autoclose int fd = open(files.gl_pathv[0], O_WRONLY);
 
 	globfree(&files);
 	assert_int_equal(pwrite(fd, "damaged!", 8, SIZE / 2), 8);
-	assert_false(loads(seal, SIZE));
+	assert_false(can_load(seal, SIZE));
 	snapshot_remove_below("s", 8);
 	assert_int_equal(rmdir("s"), 0);
 	seal_close(seal);

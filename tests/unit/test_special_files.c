@@ -1,7 +1,7 @@
 // links: build
 /*
- * An image may have a device where a file is expected, and merely opening a device can affect the
- * host. FIFOs stand in for devices here, and inotify tells whether they were opened.
+ * Special files in an image are never opened. An image may have a device where a file is expected, and merely opening a device can affect the
+ * host. FIFOs stand in for devices here, and inotify shows whether they were opened.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -92,7 +92,7 @@ static void a_build_opens_no_special_file(void **state)
 	assert_false(was_opened());
 }
 
-static void looking_into_a_container_opens_no_special_file(void **state)
+static void reading_from_a_container_opens_no_special_file(void **state)
 {
 	const struct rt_container c = {.pid = getpid()};
 	sw_autofree char *text = NULL;
@@ -112,7 +112,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(preparing_a_container_opens_no_special_file, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_build_opens_no_special_file, setup, teardown),
-		cmocka_unit_test_setup_teardown(looking_into_a_container_opens_no_special_file,
+		cmocka_unit_test_setup_teardown(reading_from_a_container_opens_no_special_file,
 						setup, teardown),
 	};
 

@@ -24,10 +24,10 @@
 #include "tests/unit/cases.h"
 
 static const struct {
-	const char *input, *why;
+	const char *input, *reason;
 } deviations[] = {
 	{"name=docknet1,mac-address=52:0f:f3:dc:50:10",
-	 "addresses of interfaces follow from the IP"},
+	 "MAC addresses are derived from the IP address"},
 	{"name=docknet1,link-local-ip=169.254.169.254,link-local-ip=169.254.10.10",
 	 "link-local addresses are not assigned"},
 	{"type=bind,source=/foo,target=/bar,bind-recursive=disabled", "binds are recursive"},
@@ -37,52 +37,52 @@ static const char *deviation_reason(const char *input)
 {
 	for (size_t i = 0; i < SW_COUNT(deviations); i++)
 		if (sw_streq(deviations[i].input, input))
-			return deviations[i].why;
+			return deviations[i].reason;
 	return NULL;
 }
 
-static const char *field(const json_t *c, const char *key)
+static const char *string_field(const json_t *test_case, const char *key)
 {
-	return json_string_value(json_object_get(c, key));
+	return json_string_value(json_object_get(test_case, key));
 }
 
-static int64_t number(const json_t *c, const char *key)
+static int64_t number_field(const json_t *test_case, const char *key)
 {
-	return (int64_t)json_number_value(json_object_get(c, key));
+	return (int64_t)json_number_value(json_object_get(test_case, key));
 }
 
-static bool expects_ok(const json_t *c)
+static bool expects_ok(const json_t *test_case)
 {
-	return !sw_streq(field(c, "expect") ?: "ok", "err");
+	return !sw_streq(string_field(test_case, "expect") ?: "ok", "err");
 }
 
 /*
  * Runs `check` on the cases whose "fn" is `fn`, or on all of them if `fn` is NULL. `check` returns
  * false on a mismatch.
  */
-static void run(const char *file, const char *fn, unsigned min_cases,
-		bool (*check)(const json_t *c))
+static void run_cases(const char *file, const char *fn, unsigned min_cases,
+		      bool (*check)(const json_t *test_case))
 {
 	sw_autofree char *path = sw_asprintf("%s/%s", SW_CASES, file);
-	json_t *j = json_load_file(path, JSON_DECODE_INT_AS_REAL, NULL), *c;
+	json_t *j = json_load_file(path, JSON_DECODE_INT_AS_REAL, NULL), *test_case;
 	unsigned ran = 0, failed = 0;
 	size_t i;
 
 	if (j == NULL)
 		skip_without(path);
-	json_array_foreach(json_object_get(j, "cases"), i, c)
+	json_array_foreach(json_object_get(j, "cases"), i, test_case)
 	{
-		const char *input = field(c, "input") ?: "";
-		bool intentional = deviation_reason(input) != NULL, good;
+		const char *input = string_field(test_case, "input") ?: "";
+		bool intentional = deviation_reason(input) != NULL, matches;
 
-		if (fn && !sw_streq(field(c, "fn"), fn))
+		if (fn && !sw_streq(string_field(test_case, "fn"), fn))
 			continue;
 		ran++;
-		good = check(c);
-		if (good == !intentional)
+		matches = check(test_case);
+		if (matches == !intentional)
 			continue;
 		failed++;
-		printf("%s: \"%s\"%s\n", file, input, good ? " no longer differs" : "");
+		printf("%s: \"%s\"%s\n", file, input, matches ? " no longer differs" : "");
 	}
 	json_decref(j);
 	printf("%s %s: %u cases\n", file, fn ? fn : "", ran);
@@ -98,22 +98,22 @@ static const char *case_env(void *arg, const char *name)
 	return sw_streq(name, "FOO") ? "first" : sw_streq(name, "BAR") ? "" : NULL;
 }
 
-static bool check_interpolation(const json_t *c)
+static bool check_interpolation(const json_t *test_case)
 {
 	struct interpolate_env env = {case_env, NULL};
 	sw_autofree char *out = NULL;
 	struct sw_error err = {0};
-	int rc = interpolate(field(c, "input"), &env, &out, &err);
+	int rc = interpolate(string_field(test_case, "input"), &env, &out, &err);
 
-	if (!expects_ok(c))
+	if (!expects_ok(test_case))
 		return rc != 0 && err.msg[0] != 0;
-	return rc == 0 && sw_streq(out, field(c, "value"));
+	return rc == 0 && sw_streq(out, string_field(test_case, "value"));
 }
 
 static void variables_are_interpolated(void **state)
 {
 	(void)state;
-	run("compose/interpolation.json", NULL, 14, check_interpolation);
+	run_cases("compose/interpolation.json", NULL, 14, check_interpolation);
 }
 
 /* ---- which keys each file version supports ---- */
@@ -130,85 +130,87 @@ static int read_text(void *arg, const char *path, size_t max, char **ret, size_t
 }
 
 /* The cases can be loaded directly, because JSON is valid YAML. */
-static bool check_schema(const json_t *c)
+static bool check_schema(const json_t *test_case)
 {
-	const char *key = strrchr(field(c, "what"), '.') + 1, *order[] = {"stack.yml"};
-	char *value = json_dumps(json_object_get(c, "value"), JSON_ENCODE_ANY);
+	const char *key = strrchr(string_field(test_case, "what"), '.') + 1,
+		   *order[] = {"stack.yml"};
+	char *value = json_dumps(json_object_get(test_case, "value"), JSON_ENCODE_ANY);
 	sw_autofree char *text =
 		sw_asprintf("version: \"%s\"\nservices:\n  foo:\n    image: busybox\n    %s: %s\n",
-			    field(c, "version"), key, value);
-	struct compose_options o = {.files = order,
-				    .n_files = 1,
-				    .working_dir = "/",
-				    .name = "s",
-				    .read = read_text,
-				    .getenv = case_env,
-				    .arg = text,
-				    .config_only = true};
+			    string_field(test_case, "version"), key, value);
+	struct compose_options options = {.files = order,
+					  .n_files = 1,
+					  .working_dir = "/",
+					  .name = "s",
+					  .read = read_text,
+					  .getenv = case_env,
+					  .arg = text,
+					  .config_only = true};
 	struct compose_result r;
-	int rc = compose_load(&o, &r);
+	int rc = compose_load(&options, &r);
 
 	free(value);
 	compose_result_fini(&r);
-	return (rc == 0) == expects_ok(c);
+	return (rc == 0) == expects_ok(test_case);
 }
 
 static void files_are_checked_against_the_schema(void **state)
 {
 	(void)state;
-	run("compose/schema.json", NULL, 18, check_schema);
+	run_cases("compose/schema.json", NULL, 18, check_schema);
 }
 
 /* ---- sizes and ages ---- */
 
-static bool check_size(const json_t *c, unsigned base)
+static bool check_size(const json_t *test_case, unsigned base)
 {
-	int64_t v = -1;
-	bool ok = unit_bytes(field(c, "input"), base, &v);
+	int64_t bytes = -1;
+	bool ok = unit_bytes(string_field(test_case, "input"), base, &bytes);
 
-	return ok == expects_ok(c) && (!ok || v == number(c, "bytes"));
+	return ok == expects_ok(test_case) && (!ok || bytes == number_field(test_case, "bytes"));
 }
 
-static bool check_human_size(const json_t *c)
+static bool check_human_size(const json_t *test_case)
 {
-	return check_size(c, 1000);
+	return check_size(test_case, 1000);
 }
 
-static bool check_ram(const json_t *c)
+static bool check_ram(const json_t *test_case)
 {
-	return check_size(c, 1024);
+	return check_size(test_case, 1024);
 }
 
 /* We print three digits, so cases with four are skipped, as are those above 64 bits. */
-static bool check_print_size(const json_t *c)
+static bool check_print_size(const json_t *test_case)
 {
-	double v = json_number_value(json_object_get(c, "input"));
-	size_t digits = strspn(field(c, "string"), "0123456789.");
+	double bytes = json_number_value(json_object_get(test_case, "input"));
+	size_t digits = strspn(string_field(test_case, "string"), "0123456789.");
 	char out[32];
 
-	return v > 1.8e19 || digits > 4 ||
-	       sw_streq(human_size((uint64_t)v, out), field(c, "string"));
+	return bytes > 1.8e19 || digits > 4 ||
+	       sw_streq(human_size((uint64_t)bytes, out), string_field(test_case, "string"));
 }
 
 static void sizes_are_parsed_and_printed(void **state)
 {
 	(void)state;
-	run("specs/bytes.json", "FromHumanSize", 30, check_human_size);
-	run("specs/bytes.json", "RAMInBytes", 12, check_ram);
-	run("specs/bytes.json", "HumanSize", 5, check_print_size);
+	run_cases("specs/bytes.json", "FromHumanSize", 30, check_human_size);
+	run_cases("specs/bytes.json", "RAMInBytes", 12, check_ram);
+	run_cases("specs/bytes.json", "HumanSize", 5, check_print_size);
 }
 
-static bool check_age(const json_t *c)
+static bool check_age(const json_t *test_case)
 {
 	char out[32];
 
-	return sw_streq(human_duration(number(c, "ns") / 1000000000, out), field(c, "string"));
+	return sw_streq(human_duration(number_field(test_case, "ns") / 1000000000, out),
+			string_field(test_case, "string"));
 }
 
 static void ages_are_printed(void **state)
 {
 	(void)state;
-	run("specs/human-duration.json", NULL, 23, check_age);
+	run_cases("specs/human-duration.json", NULL, 23, check_age);
 }
 
 /* Go's notations for durations, from its documentation. */
@@ -234,30 +236,30 @@ static void durations_are_parsed(void **state)
 
 static void words_are_split(void **state)
 {
-	char **w = unit_words("/bin/sh -c \"a ; \\ b\" 'c\\d' e\\ f # g\nh");
+	char **words = unit_words("/bin/sh -c \"a ; \\ b\" 'c\\d' e\\ f # g\nh");
 	static const char *const want[] = {"/bin/sh", "-c", "a ;  b", "c\\d", "e f", "h"};
 
 	(void)state;
-	assert_non_null(w);
-	assert_int_equal(sw_strv_len(w), SW_COUNT(want));
+	assert_non_null(words);
+	assert_int_equal(sw_strv_len(words), SW_COUNT(want));
 	for (size_t i = 0; i < SW_COUNT(want); i++)
-		assert_string_equal(w[i], want[i]);
-	sw_strv_free(w);
+		assert_string_equal(words[i], want[i]);
+	sw_strv_free(words);
 	assert_null(unit_words("a 'b"));
 	/* Only the white space that Docker recognizes separates words. */
-	w = unit_words("\v\n\a \f");
-	assert_int_equal(sw_strv_len(w), 3);
-	assert_string_equal(w[0], "\v");
-	sw_strv_free(w);
+	words = unit_words("\v\n\a \f");
+	assert_int_equal(sw_strv_len(words), 3);
+	assert_string_equal(words[0], "\v");
+	sw_strv_free(words);
 }
 
 /* ---- ports ---- */
 
-static void free_ports(Pb__PortConfig **v, size_t n)
+static void free_ports(Pb__PortConfig **configs, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
-		msg_free(&v[i]->base);
-	free(v);
+		msg_free(&configs[i]->base);
+	free(configs);
 }
 
 static const char *const protocols[] = {"tcp", "udp", "sctp"};
@@ -268,63 +270,66 @@ static bool same_mapping(const Pb__PortConfig *p, const json_t *m)
 	sw_autofree char *published =
 		p->published ? sw_asprintf("%u", p->published) : sw_strdup("");
 
-	return sw_streq(target, field(m, "container")) &&
-	       sw_streq(published, field(m, "host_port")) &&
-	       sw_streq(p->host_ip, field(m, "host_ip"));
+	return sw_streq(target, string_field(m, "container")) &&
+	       sw_streq(published, string_field(m, "host_port")) &&
+	       sw_streq(p->host_ip, string_field(m, "host_ip"));
 }
 
-static bool check_port_spec(const json_t *c)
+static bool check_port_spec(const json_t *test_case)
 {
-	const json_t *mappings = json_object_get(c, "mappings");
-	Pb__PortConfig **v = NULL;
+	const json_t *mappings = json_object_get(test_case, "mappings");
+	Pb__PortConfig **configs = NULL;
 	struct sw_error err;
 	size_t n = 0;
-	bool ok = spec_ports(field(c, "input"), &v, &n, &err) == 0, good = ok == expects_ok(c);
+	bool ok = spec_ports(string_field(test_case, "input"), &configs, &n, &err) == 0,
+	     matches = ok == expects_ok(test_case);
 
-	good = good && (!ok || n == json_array_size(mappings));
-	for (size_t i = 0; ok && good && i < n; i++)
-		good = same_mapping(v[i], json_array_get(mappings, i));
-	free_ports(v, n);
-	return good;
+	matches = matches && (!ok || n == json_array_size(mappings));
+	for (size_t i = 0; ok && matches && i < n; i++)
+		matches = same_mapping(configs[i], json_array_get(mappings, i));
+	free_ports(configs, n);
+	return matches;
 }
 
 static bool same_port(const Pb__PortConfig *p, const json_t *m)
 {
-	return sw_streq(protocols[p->protocol], field(m, "Protocol")) &&
-	       p->target == number(m, "TargetPort") && p->published == number(m, "PublishedPort") &&
+	return sw_streq(protocols[p->protocol], string_field(m, "Protocol")) &&
+	       p->target == number_field(m, "TargetPort") &&
+	       p->published == number_field(m, "PublishedPort") &&
 	       sw_streq(p->mode == PB__PUBLISH_MODE__PUBLISH_HOST ? "host" : "ingress",
-			field(m, "PublishMode"));
+			string_field(m, "PublishMode"));
 }
 
-static bool check_publish(const json_t *c)
+static bool check_publish(const json_t *test_case)
 {
-	const json_t *ports = json_object_get(c, "ports");
-	Pb__PortConfig **v = NULL;
+	const json_t *ports = json_object_get(test_case, "ports");
+	Pb__PortConfig **configs = NULL;
 	struct sw_error err;
 	size_t n = 0;
-	bool ok = spec_publish(field(c, "input"), &v, &n, &err) == 0, good = ok == expects_ok(c);
+	bool ok = spec_publish(string_field(test_case, "input"), &configs, &n, &err) == 0,
+	     matches = ok == expects_ok(test_case);
 
 	/* Docker says "hostip is not supported", but we support it. */
-	if (ok && !expects_ok(c) && strstr(field(c, "error"), "hostip"))
-		good = true;
+	if (ok && !expects_ok(test_case) && strstr(string_field(test_case, "error"), "hostip"))
+		matches = true;
 	else
-		good = good && (!ok || n == json_array_size(ports));
-	for (size_t i = 0; ports && ok && good && i < n; i++) {
+		matches = matches && (!ok || n == json_array_size(ports));
+	for (size_t i = 0; ports && ok && matches && i < n; i++) {
 		bool found = false;
 
 		for (size_t k = 0; k < n; k++)
-			found = found || same_port(v[k], json_array_get(ports, i));
-		good = found;
+			found = found || same_port(configs[k], json_array_get(ports, i));
+		matches = found;
 	}
-	free_ports(v, n);
-	return good;
+	free_ports(configs, n);
+	return matches;
 }
 
 static void ports_are_parsed(void **state)
 {
 	(void)state;
-	run("specs/ports-nat.json", "ParsePortSpec", 15, check_port_spec);
-	run("specs/publish.json", NULL, 15, check_publish);
+	run_cases("specs/ports-nat.json", "ParsePortSpec", 15, check_port_spec);
+	run_cases("specs/publish.json", NULL, 15, check_publish);
 }
 
 /* ---- mounts ---- */
@@ -338,9 +343,11 @@ static bool same_pairs(Pb__KeyValue *const *kv, size_t n, const json_t *want)
 
 	if (n != json_object_size(want))
 		return false;
-	json_object_foreach((json_t *)want, key,
-			    value) if (!sw_streq(msg_kv_get(kv, n, key) ?: "?",
-						 json_string_value(value))) return false;
+	json_object_foreach((json_t *)want, key, value)
+	{
+		if (!sw_streq(msg_kv_get(kv, n, key) ?: "?", json_string_value(value)))
+			return false;
+	}
 	return true;
 }
 
@@ -351,17 +358,17 @@ static bool same_mount(const Pb__Mount *m, const json_t *want)
 	const json_t *tmpfs = json_object_get(want, "TmpfsOptions");
 	const json_t *driver = json_object_get(volume, "DriverConfig");
 
-	return sw_streq(mount_types[m->type], field(want, "Type")) &&
-	       sw_streq(m->source, field(want, "Source") ?: "") &&
-	       sw_streq(m->target, field(want, "Target") ?: "") &&
+	return sw_streq(mount_types[m->type], string_field(want, "Type")) &&
+	       sw_streq(m->source, string_field(want, "Source") ?: "") &&
+	       sw_streq(m->target, string_field(want, "Target") ?: "") &&
 	       m->read_only == json_is_true(json_object_get(want, "ReadOnly")) &&
-	       sw_streq(m->propagation, field(bind, "Propagation") ?: "") &&
+	       sw_streq(m->propagation, string_field(bind, "Propagation") ?: "") &&
 	       m->no_copy == json_is_true(json_object_get(volume, "NoCopy")) &&
 	       same_pairs(m->labels, m->n_labels, json_object_get(volume, "Labels")) &&
-	       sw_streq(m->driver, field(driver, "Name") ?: "") &&
+	       sw_streq(m->driver, string_field(driver, "Name") ?: "") &&
 	       same_pairs(m->driver_opts, m->n_driver_opts, json_object_get(driver, "Options")) &&
-	       m->tmpfs_size == (uint64_t)number(tmpfs, "SizeBytes") &&
-	       m->tmpfs_mode == (uint32_t)number(tmpfs, "Mode");
+	       m->tmpfs_size == (uint64_t)number_field(tmpfs, "SizeBytes") &&
+	       m->tmpfs_mode == (uint32_t)number_field(tmpfs, "Mode");
 }
 
 static bool same_field(const Pb__Mount *m, const char *name, bool want)
@@ -373,90 +380,96 @@ static bool same_field(const Pb__Mount *m, const char *name, bool want)
 	return sw_streq(name, "BindOptions.CreateMountpoint") && m->create_host_path == want;
 }
 
-static bool check_mount(const json_t *c)
+static bool check_mount(const json_t *test_case)
 {
 	Pb__Mount *m = NULL;
 	struct sw_error err;
-	bool ok = spec_mount(field(c, "input"), &m, &err) == 0, good = ok == expects_ok(c);
+	bool ok = spec_mount(string_field(test_case, "input"), &m, &err) == 0,
+	     matches = ok == expects_ok(test_case);
 
-	if (ok && good && field(c, "field"))
-		good = same_field(m, field(c, "field"), json_is_true(json_object_get(c, "value")));
-	else if (ok && good)
-		good = same_mount(m, json_object_get(c, "mount"));
+	if (ok && matches && string_field(test_case, "field"))
+		matches = same_field(m, string_field(test_case, "field"),
+				     json_is_true(json_object_get(test_case, "value")));
+	else if (ok && matches)
+		matches = same_mount(m, json_object_get(test_case, "mount"));
 	msg_free(m ? &m->base : NULL);
-	return good;
+	return matches;
 }
 
-static bool check_volume(const json_t *c)
+static bool check_volume(const json_t *test_case)
 {
-	const json_t *has_source = json_object_get(c, "has_source");
+	const json_t *has_source = json_object_get(test_case, "has_source");
 	Pb__Mount *m = NULL;
 	struct sw_error err;
-	bool ok = spec_volume(field(c, "input"), &m, &err) == 0, good;
+	bool ok = spec_volume(string_field(test_case, "input"), &m, &err) == 0, matches;
 
 	if (has_source)
-		good = (ok && *m->source) == json_is_true(has_source);
+		matches = (ok && *m->source) == json_is_true(has_source);
 	else
-		good = ok == expects_ok(c) && (!ok || same_mount(m, json_object_get(c, "volume")));
+		matches = ok == expects_ok(test_case) &&
+			  (!ok || same_mount(m, json_object_get(test_case, "volume")));
 	msg_free(m ? &m->base : NULL);
-	return good;
+	return matches;
 }
 
 static void mounts_are_parsed(void **state)
 {
 	(void)state;
-	run("specs/mount.json", NULL, 34, check_mount);
-	run("specs/volume-short.json", NULL, 34, check_volume);
+	run_cases("specs/mount.json", NULL, 34, check_mount);
+	run_cases("specs/volume-short.json", NULL, 34, check_volume);
 }
 
 /* ---- other values ---- */
 
-static bool check_file_ref(const json_t *c)
+static bool check_file_ref(const json_t *test_case)
 {
 	Pb__FileRef *r = NULL;
 	struct sw_error err;
-	bool ok = spec_file_ref(field(c, "input"), &r, &err) == 0;
-	bool good = ok == expects_ok(c) &&
-		    (!ok || (sw_streq(r->name, field(c, "source")) &&
-			     sw_streq(r->target, field(c, "target")) &&
-			     sw_streq(r->uid, field(c, "uid")) &&
-			     sw_streq(r->gid, field(c, "gid")) && r->mode == number(c, "mode")));
+	bool ok = spec_file_ref(string_field(test_case, "input"), &r, &err) == 0;
+	bool matches = ok == expects_ok(test_case) &&
+		       (!ok || (sw_streq(r->name, string_field(test_case, "source")) &&
+				sw_streq(r->target, string_field(test_case, "target")) &&
+				sw_streq(r->uid, string_field(test_case, "uid")) &&
+				sw_streq(r->gid, string_field(test_case, "gid")) &&
+				r->mode == number_field(test_case, "mode")));
 
 	msg_free(r ? &r->base : NULL);
-	return good;
+	return matches;
 }
 
-static bool check_network(const json_t *c)
+static bool check_network(const json_t *test_case)
 {
-	const json_t *want = json_array_get(json_object_get(c, "attach"), 0);
-	Pb__NetworkUse *u = NULL;
+	const json_t *want = json_array_get(json_object_get(test_case, "attach"), 0);
+	Pb__NetworkUse *use = NULL;
 	struct sw_error err;
-	bool ok = spec_network(field(c, "input"), &u, &err) == 0, good = ok == expects_ok(c);
+	bool ok = spec_network(string_field(test_case, "input"), &use, &err) == 0,
+	     matches = ok == expects_ok(test_case);
 
-	good = good && (!ok || sw_streq(u->name, field(want, "Target")));
-	msg_free(u ? &u->base : NULL);
-	return good;
+	matches = matches && (!ok || sw_streq(use->name, string_field(want, "Target")));
+	msg_free(use ? &use->base : NULL);
+	return matches;
 }
 
-static bool check_ulimit(const json_t *c)
+static bool check_ulimit(const json_t *test_case)
 {
 	Pb__Ulimit *u = NULL;
 	struct sw_error err;
-	bool ok = spec_ulimit(field(c, "input"), &u, &err) == 0;
-	bool good = ok == expects_ok(c) &&
-		    (!ok || (sw_streq(u->name, field(c, "name")) && u->soft == number(c, "soft") &&
-			     u->hard == number(c, "hard")));
+	bool ok = spec_ulimit(string_field(test_case, "input"), &u, &err) == 0;
+	bool matches = ok == expects_ok(test_case) &&
+		       (!ok || (sw_streq(u->name, string_field(test_case, "name")) &&
+				u->soft == number_field(test_case, "soft") &&
+				u->hard == number_field(test_case, "hard")));
 
 	msg_free(u ? &u->base : NULL);
-	return good;
+	return matches;
 }
 
 static void other_values_are_parsed(void **state)
 {
 	(void)state;
-	run("specs/secret-config.json", NULL, 6, check_file_ref);
-	run("specs/network-attach.json", NULL, 7, check_network);
-	run("specs/ulimit.json", NULL, 9, check_ulimit);
+	run_cases("specs/secret-config.json", NULL, 6, check_file_ref);
+	run_cases("specs/network-attach.json", NULL, 7, check_network);
+	run_cases("specs/ulimit.json", NULL, 9, check_ulimit);
 }
 
 static void every_ulimit_that_docker_knows_is_accepted(void **state)

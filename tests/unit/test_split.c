@@ -16,7 +16,7 @@
 
 #include <cmocka.h>
 
-static int collect(void *ctx, const void *p, size_t n, struct sw_error *err)
+static int buf_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
 	(void)err;
 	return sw_buf_add(ctx, p, n) ? 0 : SW_ETOOBIG;
@@ -31,7 +31,7 @@ static void a_split_archive_is_reassembled_exactly(void **state)
 		"tar cf tar -C files -H v7 a",
 		/* The headers fill more than one record, and the set of names has to grow. */
 		"cd files && touch $(seq 600) && tar cf ../tar a $(seq 600)",
-		"tar cf tar -C files a && truncate -s 1100 tar", /* it ends within a block */
+		"tar cf tar -C files a && truncate -s 1100 tar", /* the archive ends in mid-block */
 		/* Only the extended header has the size, as for a file of 8 GiB. */
 		("tar cf tar -C files -H pax --pax-option=size:=4 a && "
 		 "printf 00000000000 | dd of=tar bs=1 seek=1148 conv=notrunc status=none"),
@@ -57,21 +57,21 @@ static void a_split_archive_is_reassembled_exactly(void **state)
 				 0);
 		assert_int_equal(sw_read_file("tar", joined.max, &tar, &n, &err), 0);
 		assert_int_equal(img_split_new("split", &s, &err), 0);
-		for (size_t at = 0; at < n; at += 100)
-			img_split_add(s, tar + at, n - at < 100 ? n - at : 100);
+		for (size_t offset = 0; offset < n; offset += 100)
+			img_split_add(s, tar + offset, n - offset < 100 ? n - offset : 100);
 		assert_int_equal(img_split_end(s, &err), 0);
-		assert_int_equal(img_split_join("split", "files", collect, &joined, &err), 0);
+		assert_int_equal(img_split_join("split", "files", buf_sink, &joined, &err), 0);
 		assert_int_equal(joined.len, n);
 		assert_memory_equal(joined.data, tar, n);
 		assert_int_equal(truncate("files/a", 1), 0);
-		assert_int_not_equal(img_split_join("split", "files", collect, &joined, &err), 0);
+		assert_int_not_equal(img_split_join("split", "files", buf_sink, &joined, &err), 0);
 	}
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
 }
 
-static void headers_that_do_not_compress_are_kept_completely(void **state)
+static void incompressible_headers_are_kept_in_full(void **state)
 {
-	enum { NOISE = 100000 };
+	enum { NOISE_SIZE = 100000 };
 	sw_auto(sw_buf) struct sw_buf tar = SW_BUF_INIT(1 << 20), joined = SW_BUF_INIT(1 << 20);
 	char dir[] = "/tmp/test_split.XXXXXX", header[512] = {[156] = 'g'};
 	struct img_split *s;
@@ -80,14 +80,14 @@ static void headers_that_do_not_compress_are_kept_completely(void **state)
 
 	(void)state;
 	assert_int_equal(chdir(mkdtemp(dir)), 0);
-	snprintf(header + 124, 12, "%011o", NOISE);
+	snprintf(header + 124, 12, "%011o", NOISE_SIZE);
 	sw_buf_add(&tar, header, sizeof header);
-	for (int i = 0; i < NOISE; i++)
+	for (int i = 0; i < NOISE_SIZE; i++)
 		sw_buf_addc(&tar, (char)(rand_r(&seed) >> 8));
 	assert_int_equal(img_split_new("split", &s, &err), 0);
 	img_split_add(s, tar.data, tar.len);
 	assert_int_equal(img_split_end(s, &err), 0);
-	assert_int_equal(img_split_join("split", ".", collect, &joined, &err), 0);
+	assert_int_equal(img_split_join("split", ".", buf_sink, &joined, &err), 0);
 	assert_int_equal(joined.len, tar.len);
 	assert_memory_equal(joined.data, tar.data, tar.len);
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
@@ -97,7 +97,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_split_archive_is_reassembled_exactly),
-		cmocka_unit_test(headers_that_do_not_compress_are_kept_completely),
+		cmocka_unit_test(incompressible_headers_are_kept_in_full),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

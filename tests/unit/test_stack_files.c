@@ -105,7 +105,7 @@ static void run_line(struct transcript *t, const char *line)
 	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(1 << 16);
 	sw_autofree char *copy = sw_strdup(line);
 	char *text = copy, *verb = transcript_word(&text), *second = strstr(text, " + ");
-	struct compose_result r;
+	struct compose_result result;
 
 	if (*verb == '-') {
 		put_option(t, verb, text);
@@ -123,15 +123,15 @@ static void run_line(struct transcript *t, const char *line)
 	}
 	add_file("a.yml", text, sw_streq(verb, "service"));
 	if (world_load(&(struct world){(const char *const *)files, shell}, "a.yml",
-		       second != NULL ? "b.yml" : NULL, &r) == 0)
-		put_stack(r.spec, &out);
-	for (size_t i = 0; i < r.n_builds; i++)
-		put_build(&r.builds[i], &out);
-	for (char *rest = r.diagnostics, *message; (message = strsep(&rest, "\n")) != NULL;)
+		       second != NULL ? "b.yml" : NULL, &result) == 0)
+		put_stack(result.spec, &out);
+	for (size_t i = 0; i < result.n_builds; i++)
+		put_build(&result.builds[i], &out);
+	for (char *rest = result.diagnostics, *message; (message = strsep(&rest, "\n")) != NULL;)
 		if (*message != ' ')
 			transcript_put(t, "! ", message);
 	transcript_put(t, "", sw_buf_str(&out));
-	compose_result_fini(&r);
+	compose_result_fini(&result);
 	sw_strv_free(take_ptr(&files));
 }
 
@@ -159,20 +159,20 @@ static int read_binary(void *arg, const char *path, size_t max, char **ret, size
 
 static void a_secret_file_is_read_byte_for_byte(void **state)
 {
-	const struct compose_options o = {
+	const struct compose_options options = {
 		.files = (const char *[]){"a.yml"},
 		.n_files = 1,
 		.name = "s",
 		.working_dir = "/w",
 		.read = read_binary,
 		.arg = "{services: {a: {image: i, secrets: [k]}}, secrets: {k: {file: key}}}"};
-	struct compose_result r;
+	struct compose_result result;
 
 	(void)state;
-	assert_int_equal(compose_load(&o, &r), 0);
-	assert_int_equal(r.spec->secrets[0]->data.len, sizeof binary - 1);
-	assert_memory_equal(r.spec->secrets[0]->data.data, binary, sizeof binary - 1);
-	compose_result_fini(&r);
+	assert_int_equal(compose_load(&options, &result), 0);
+	assert_int_equal(result.spec->secrets[0]->data.len, sizeof binary - 1);
+	assert_memory_equal(result.spec->secrets[0]->data.data, binary, sizeof binary - 1);
+	compose_result_fini(&result);
 }
 
 int main(void)

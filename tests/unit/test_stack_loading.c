@@ -1,9 +1,9 @@
 // links: compose
 // with: lib/sandbox.c lib/transcript.c
 /*
- * Stack files on disk, as transcripts in data/stack_loading (lib/sandbox.h). "config ARGUMENTS"
- * prints the merged file, and "load ARGUMENTS" what a deployment needs besides the specs. An
- * argument is a file, an option, or NAME=VALUE for a variable of the shell.
+ * Loading stack files from disk, tested with the transcripts in data/stack_loading (lib/sandbox.h). "config ARGUMENTS"
+ * prints the merged file, and "load ARGUMENTS" prints what a deployment needs besides the specs. An
+ * argument is a file, an option, or NAME=VALUE for an environment variable.
  */
 #include "base/assert.h"
 #include "base/mem.h"
@@ -16,62 +16,63 @@
 
 enum { ARGUMENTS_MAX = 8 };
 
-static void show_result(const struct compose_options *o, const struct compose_result *r)
+static void show_result(const struct compose_options *options, const struct compose_result *result)
 {
-	json_t *json = o->config == COMPOSE_JSON ? json_loads(r->config, 0, NULL) : NULL;
+	json_t *json = options->config == COMPOSE_JSON ? json_loads(result->config, 0, NULL) : NULL;
 	sw_autofree char *line = json_dumps(json, 0);
 
 	json_decref(json);
-	if (r->config != NULL)
-		sandbox_print("%s", line ?: r->config);
-	if (r->spec != NULL)
-		sandbox_print("stack %s", r->spec->name);
-	for (size_t i = 0; i < r->n_places; i++)
-		sandbox_print("%s at %s", r->places[i].what, r->places[i].where);
-	for (size_t i = 0; i < sw_strv_len(r->local_folders); i++)
-		sandbox_print("local folder at %s", r->local_folders[i]);
-	for (const struct compose_build *b = r->builds; r->n_builds > (size_t)(b - r->builds); b++)
+	if (result->config != NULL)
+		sandbox_print("%s", line ?: result->config);
+	if (result->spec != NULL)
+		sandbox_print("stack %s", result->spec->name);
+	for (size_t i = 0; i < result->n_places; i++)
+		sandbox_print("%s at %s", result->places[i].what, result->places[i].where);
+	for (size_t i = 0; i < sw_strv_len(result->local_folders); i++)
+		sandbox_print("local folder at %s", result->local_folders[i]);
+	for (const struct compose_build *b = result->builds;
+	     result->n_builds > (size_t)(b - result->builds); b++)
 		sandbox_print("build %s for %s: %s", b->image, b->service, b->inline_text ?: "-");
 }
 
-static void load(struct compose_options o, char *args)
+static void load(struct compose_options options, char *args)
 {
 	const char *files[ARGUMENTS_MAX], *env_files[ARGUMENTS_MAX], *profiles[ARGUMENTS_MAX];
 	char *variables[ARGUMENTS_MAX] = {0}, **next = variables, **saved = environ;
-	struct compose_result r;
+	struct compose_result result;
 	int rc;
 
-	o.files = files;
-	o.env_files = env_files;
-	o.profiles = profiles;
+	options.files = files;
+	options.env_files = env_files;
+	options.profiles = profiles;
 	for (char *word; *(word = transcript_word(&args)) != 0;) {
 		if (sw_streq(word, "--env-file"))
-			env_files[o.n_env_files++] = transcript_word(&args);
+			env_files[options.n_env_files++] = transcript_word(&args);
 		else if (sw_streq(word, "--profile"))
-			profiles[o.n_profiles++] = transcript_word(&args);
+			profiles[options.n_profiles++] = transcript_word(&args);
 		else if (sw_streq(word, "--yaml"))
-			o.config = COMPOSE_YAML;
+			options.config = COMPOSE_YAML;
 		else if (sw_streq(word, "--build"))
-			o.builds = true;
+			options.builds = true;
 		else if (sw_streq(word, "--skip-interpolation"))
-			o.no_interpolation = true;
+			options.no_interpolation = true;
 		else if (*word == '<')
 			SW_ASSERT(freopen(word + 1, "r", stdin) != NULL);
 		else if (strchr(word, '=') != NULL)
 			*next++ = word;
 		else
-			files[o.n_files++] = word;
+			files[options.n_files++] = word;
 	}
 	environ = variables;
-	rc = compose_load(&o, &r);
+	rc = compose_load(&options, &result);
 	environ = saved;
-	if (*r.diagnostics != 0)
-		sandbox_print("%s", r.diagnostics);
+	if (*result.diagnostics != 0)
+		sandbox_print("%s", result.diagnostics);
 	if (rc == 0)
-		show_result(&o, &r);
+		show_result(&options, &result);
 	else
-		SW_ASSERT(r.spec == NULL && r.config == NULL);
-	compose_result_fini(&r);
+		SW_ASSERT(result.spec == NULL && result.config == NULL);
+	compose_result_fini(&result);
 }
 
 static void load_config(char *args)

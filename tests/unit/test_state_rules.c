@@ -1,5 +1,5 @@
 // links: leader
-/* Rules that every change follows, and what happens to a pass that breaks one. */
+/* The rules that every change to the stored state must follow, and what happens to a pass that breaks one. */
 #include "base/str.h"
 #include "manager/leader/rules.h"
 #include "tests/unit/leader_world.h"
@@ -58,8 +58,8 @@ static void the_state_of_a_task_only_advances(void **state)
 static void a_virtual_address_never_changes(void **state)
 {
 	Pb__ServiceSpec spec = PB__SERVICE_SPEC__INIT;
-	Pb__TaskNetwork at[] = {PB__TASK_NETWORK__INIT, PB__TASK_NETWORK__INIT};
-	Pb__TaskNetwork *a = &at[0], *b = &at[1];
+	Pb__TaskNetwork vips[] = {PB__TASK_NETWORK__INIT, PB__TASK_NETWORK__INIT};
+	Pb__TaskNetwork *a = &vips[0], *b = &vips[1];
 	Pb__Service old = PB__SERVICE__INIT, next = PB__SERVICE__INIT;
 
 	(void)state;

@@ -1,5 +1,5 @@
 // links: agent_task
-/* How long a stop waits for the last connections. */
+/* How long the stop signal of a task is delayed for its last connections. */
 #include "agent/task/stop_delay.h"
 
 #include <setjmp.h>
@@ -18,7 +18,8 @@ static void a_task_without_connections_stops_at_once(void **state)
 }
 
 /* Polls at the agent's interval; returns the time at which the signal is sent. */
-static uint64_t wait_from(struct stop_delay *d, uint64_t now, uint64_t accepted, unsigned waiting)
+static uint64_t poll_until_stop(struct stop_delay *d, uint64_t now, uint64_t accepted,
+				unsigned waiting)
 {
 	while (!stop_delay_poll(d, now, accepted, waiting))
 		now += STOP_DELAY_POLL_MS;
@@ -33,10 +34,10 @@ static void a_stop_waits_for_a_gap_in_new_connections(void **state)
 	assert_false(stop_delay_poll(&d, 5000, 9, 0));
 	assert_int_equal(d.poll_ms, 5000 + STOP_DELAY_POLL_MS);
 	assert_false(stop_delay_poll(&d, 5040, 10, 0));
-	assert_int_equal(wait_from(&d, 5050, 10, 0), 5040 + STOP_DELAY_IDLE_MS);
+	assert_int_equal(poll_until_stop(&d, 5050, 10, 0), 5040 + STOP_DELAY_IDLE_MS);
 }
 
-/* A pause of the whole host once caused eight connections in flight to be refused. */
+/* Regression test: a pause of the whole host caused eight connections in flight to be refused. */
 static void a_short_pause_is_not_enough(void **state)
 {
 	struct stop_delay d = {0};
@@ -59,8 +60,8 @@ static void a_stop_waits_for_queued_connections(void **state)
 }
 
 /*
- * A thousand tasks that were stopped together once kept the agent busy counting queued connections
- * for five seconds.
+ * Regression test: stopping a thousand tasks together kept the agent busy for five seconds, counting
+ * queued connections.
  */
 static void queues_are_counted_only_when_needed(void **state)
 {

@@ -20,11 +20,11 @@ static uint64_t next_index;
 static int commit(struct store *s, struct store_tx *tx)
 {
 	struct sw_error err = {0};
-	uint8_t *p;
-	size_t n = store_tx_pack(tx, &p);
-	int rc = store_apply(s, ++next_index, p, n, &err);
+	uint8_t *packed;
+	size_t n = store_tx_pack(tx, &packed);
+	int rc = store_apply(s, ++next_index, packed, n, &err);
 
-	free(p);
+	free(packed);
 	store_tx_free(tx);
 	return rc;
 }
@@ -63,7 +63,7 @@ static struct store *store_with_service(uint64_t id, const char *name)
 	return s;
 }
 
-static void objects_carry_version_and_times(void **state)
+static void objects_have_a_version_and_timestamps(void **state)
 {
 	struct store *s = store_with_service(7, "web");
 	struct store_tx *tx = store_tx_new(s, 2000);
@@ -122,22 +122,24 @@ static void names_are_unique_but_can_move_in_one_command(void **state)
 static void references_resolve_by_id_then_name_then_prefix(void **state)
 {
 	struct store *s = store_with_service(0x1234567890abcdefULL, "web");
-	struct sw_id_text t = sw_id(0x1234567890abcdefULL);
-	const struct store_head *o;
+	struct sw_id_text id_text = sw_id(0x1234567890abcdefULL);
+	const struct store_head *head;
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, t.s, &o, &err), 0);
-	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, "web", &o, &err), 0);
-	t.s[4] = 0;
-	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, t.s, &o, &err), 0);
-	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, "zz", &o, &err), SW_ENOTFOUND);
+	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, id_text.s, &head, &err), 0);
+	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, "web", &head, &err), 0);
+	id_text.s[4] = 0;
+	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, id_text.s, &head, &err), 0);
+	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, "zz", &head, &err),
+			 SW_ENOTFOUND);
 	assert_string_equal(err.msg, "no such service: zz");
 
 	struct store_tx *tx = store_tx_new(s, 1);
 	store_tx_create(tx, PB__KIND__KIND_SERVICE, new_service(0x1234567890abcdeeULL, "b"));
 	assert_int_equal(commit(s, tx), 0);
-	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, t.s, &o, &err), SW_EINVAL);
+	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, id_text.s, &head, &err),
+			 SW_EINVAL);
 	store_free(s);
 }
 
@@ -169,7 +171,7 @@ static void tasks_are_found_by_service_and_node(void **state)
 	store_free(s);
 }
 
-static size_t save(struct store *s, uint8_t *buf, size_t cap, size_t step)
+static size_t save_snapshot(struct store *s, uint8_t *buf, size_t cap, size_t step)
 {
 	struct store_snapshot *snap = store_snapshot_begin(s);
 	size_t n = 0, got;
@@ -182,7 +184,7 @@ static size_t save(struct store *s, uint8_t *buf, size_t cap, size_t step)
 
 static void a_snapshot_survives_a_round_trip(void **state)
 {
-	struct store *s = store_with_service(7, "web"), *c = store_new();
+	struct store *s = store_with_service(7, "web"), *restored = store_new();
 	struct store_tx *tx = store_tx_new(s, 1);
 	static uint8_t a[100000], b[100000];
 	struct sw_error err = {0};
@@ -192,27 +194,27 @@ static void a_snapshot_survives_a_round_trip(void **state)
 	for (uint64_t i = 1; i <= 300; i++)
 		store_tx_create(tx, PB__KIND__KIND_TASK, new_task(i, 7, i));
 	assert_int_equal(commit(s, tx), 0);
-	n = save(s, a, sizeof a, 7);
-	assert_int_equal(store_restore(c, a, n, &err), 0);
-	assert_int_equal(store_index(c), store_index(s));
-	assert_true(store_digest(c) == store_digest(s));
-	assert_int_equal(save(c, b, sizeof b, 4096), n);
+	n = save_snapshot(s, a, sizeof a, 7);
+	assert_int_equal(store_restore(restored, a, n, &err), 0);
+	assert_int_equal(store_index(restored), store_index(s));
+	assert_true(store_digest(restored) == store_digest(s));
+	assert_int_equal(save_snapshot(restored, b, sizeof b, 4096), n);
 	assert_memory_equal(a, b, n);
 
-	assert_int_equal(store_restore(c, a, n - 1, &err), SW_ECORRUPT);
-	assert_int_equal(store_count(c, PB__KIND__KIND_TASK), 0);
+	assert_int_equal(store_restore(restored, a, n - 1, &err), SW_ECORRUPT);
+	assert_int_equal(store_count(restored, PB__KIND__KIND_TASK), 0);
 	for (size_t i = 0; i < n; i += 97) {
 		a[i] ^= 0x40;
-		(void)!store_restore(c, a, n, &err); /* may fail, but must not crash */
+		(void)!store_restore(restored, a, n, &err); /* may fail, but must not crash */
 		a[i] ^= 0x40;
 	}
 	store_free(s);
-	store_free(c);
+	store_free(restored);
 }
 
-static void a_snapshot_has_every_kind(void **state)
+static void a_snapshot_contains_every_kind_of_object(void **state)
 {
-	struct store *s = store_new(), *c = store_new();
+	struct store *s = store_new(), *restored = store_new();
 	struct store_tx *tx = store_tx_new(s, 1);
 	static uint8_t buf[100000];
 	struct sw_error err = {0};
@@ -221,33 +223,34 @@ static void a_snapshot_has_every_kind(void **state)
 	next_index = 0;
 	for (int k = 1; k < STORE_KIND_NR; k++) {
 		const ProtobufCMessageDescriptor *d = store_kinds[k].descriptor;
-		struct store_head *o = sw_alloc(d->sizeof_message);
+		struct store_head *head = sw_alloc(d->sizeof_message);
 
-		d->message_init(&o->base);
-		o->id = 1;
-		store_tx_create(tx, (Pb__Kind)k, o);
+		d->message_init(&head->base);
+		head->id = 1;
+		store_tx_create(tx, (Pb__Kind)k, head);
 	}
 	assert_int_equal(commit(s, tx), 0);
-	if (store_restore(c, buf, save(s, buf, sizeof buf, 4096), &err) != 0)
+	if (store_restore(restored, buf, save_snapshot(s, buf, sizeof buf, 4096), &err) != 0)
 		fail_msg("%s", err.msg);
 	for (int k = 1; k < STORE_KIND_NR; k++)
-		if (store_count(c, (Pb__Kind)k) != 1)
+		if (store_count(restored, (Pb__Kind)k) != 1)
 			fail_msg("%s is not in the snapshot", store_kinds[k].name);
 	store_free(s);
-	/* A later snapshot leaves nothing of any kind behind. */
+	/* Restoring an empty snapshot removes the objects of every kind. */
 	s = store_new();
-	assert_int_equal(store_restore(c, buf, save(s, buf, sizeof buf, 4096), &err), 0);
+	assert_int_equal(
+		store_restore(restored, buf, save_snapshot(s, buf, sizeof buf, 4096), &err), 0);
 	for (int k = 1; k < STORE_KIND_NR; k++)
-		assert_int_equal(store_count(c, (Pb__Kind)k), 0);
+		assert_int_equal(store_count(restored, (Pb__Kind)k), 0);
 	store_free(s);
-	store_free(c);
+	store_free(restored);
 }
 
 struct seen {
 	int creates, updates, removes;
 };
 
-static void on_change(void *arg, const struct store_change *c, uint64_t index)
+static void watcher_on_change(void *arg, const struct store_change *c, uint64_t index)
 {
 	struct seen *seen = arg;
 
@@ -261,7 +264,7 @@ static void watchers_see_the_old_and_the_new_object(void **state)
 {
 	struct store *s = store_with_service(7, "web");
 	struct seen seen = {0};
-	struct store_watcher w = {.on_change = on_change, .arg = &seen};
+	struct store_watcher w = {.on_change = watcher_on_change, .arg = &seen};
 	struct store_tx *tx = store_tx_new(s, 1);
 
 	(void)state;
@@ -279,27 +282,28 @@ static void watchers_see_the_old_and_the_new_object(void **state)
 	store_free(s);
 }
 
-static void on_reset(void *arg)
+static void watcher_on_reset(void *arg)
 {
 	++*(int *)arg;
 }
 
 /* Watchers keep pointers to objects that a restore frees. */
-static void watchers_are_told_of_a_restored_snapshot(void **state)
+static void watchers_are_notified_of_a_restored_snapshot(void **state)
 {
-	struct store *s = store_with_service(7, "web"), *c = store_new();
+	struct store *s = store_with_service(7, "web"), *restored = store_new();
 	int resets = 0;
-	struct store_watcher w = {.on_reset = on_reset, .arg = &resets};
+	struct store_watcher w = {.on_reset = watcher_on_reset, .arg = &resets};
 	struct sw_error err = {0};
 	uint8_t buf[4096];
 
 	(void)state;
-	store_watch(c, &w);
-	assert_int_equal(store_restore(c, buf, save(s, buf, sizeof buf, 512), &err), 0);
+	store_watch(restored, &w);
+	assert_int_equal(store_restore(restored, buf, save_snapshot(s, buf, sizeof buf, 512), &err),
+			 0);
 	assert_int_equal(resets, 1);
-	store_unwatch(c, &w);
+	store_unwatch(restored, &w);
 	store_free(s);
-	store_free(c);
+	store_free(restored);
 }
 
 static void invalid_commands_are_refused(void **state)
@@ -315,7 +319,7 @@ static void invalid_commands_are_refused(void **state)
 }
 
 /* Packs a row with an unknown field, as a later release would write it. */
-static size_t pack_future(uint8_t **ret, int kind)
+static size_t pack_row_with_unknown_field(uint8_t **ret, int kind)
 {
 	uint8_t extra[] = {0x80, 0x7d, 0x2a}; /* field 2000, a varint: 42 */
 	Pb__Service *svc = new_service(9, "future");
@@ -341,14 +345,14 @@ static size_t pack_future(uint8_t **ret, int kind)
 static void fields_of_a_newer_release_survive_an_edit(void **state)
 {
 	struct store *s = store_with_service(7, "web");
-	uint8_t *p;
-	size_t n = pack_future(&p, PB__KIND__KIND_SERVICE);
+	uint8_t *packed;
+	size_t n = pack_row_with_unknown_field(&packed, PB__KIND__KIND_SERVICE);
 	const Pb__Service *svc;
 	struct store_tx *tx;
 
 	(void)state;
-	assert_int_equal(store_apply(s, ++next_index, p, n, NULL), 0);
-	free(p);
+	assert_int_equal(store_apply(s, ++next_index, packed, n, NULL), 0);
+	free(packed);
 	tx = store_tx_new(s, 2000);
 	((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, 9))->spec->replicas = 3;
 	assert_int_equal(commit(s, tx), 0);
@@ -365,13 +369,13 @@ static void an_object_of_an_unknown_kind_stops_the_manager(void **state)
 {
 	struct store *s = store_with_service(7, "web");
 	struct sw_error err;
-	uint8_t *p;
-	size_t n = pack_future(&p, STORE_KIND_NR);
+	uint8_t *packed;
+	size_t n = pack_row_with_unknown_field(&packed, STORE_KIND_NR);
 
 	(void)state;
-	assert_int_equal(store_apply(s, ++next_index, p, n, &err), SW_EUNSUPP);
+	assert_int_equal(store_apply(s, ++next_index, packed, n, &err), SW_EUNSUPP);
 	assert_non_null(strstr(err.msg, "upgrade this manager"));
-	free(p);
+	free(packed);
 	store_free(s);
 }
 
@@ -387,15 +391,15 @@ static void an_entry_of_a_later_release_names_that_release(void **state)
 {
 	struct store *s = store_with_service(7, "web");
 	struct sw_error err;
-	uint8_t *p;
-	size_t n = pack_level(LEVEL(3, 4), &p);
+	uint8_t *packed;
+	size_t n = pack_level(LEVEL(3, 4), &packed);
 
 	(void)state;
-	assert_int_equal(store_apply(s, ++next_index, p, n, &err), SW_EUNSUPP);
+	assert_int_equal(store_apply(s, ++next_index, packed, n, &err), SW_EUNSUPP);
 	assert_string_equal(err.msg, "entry 2 needs release 3.4: upgrade this manager");
 	store_set_supported_level(s, LEVEL(3, 4));
-	assert_int_equal(store_apply(s, ++next_index, p, n, &err), 0);
-	free(p);
+	assert_int_equal(store_apply(s, ++next_index, packed, n, &err), 0);
+	free(packed);
 	store_free(s);
 }
 
@@ -531,15 +535,16 @@ static void a_snapshot_replaces_everything_and_must_be_intact(void **state)
 	store_free(to);
 }
 
-static void a_name_is_forgotten_by_a_restore_although_its_object_lives_on(void **state)
+static void a_restore_frees_a_name_even_if_its_object_is_still_referenced(void **state)
 {
 	struct store *s = store_with_service(7, "web"), *empty = store_new();
 	struct store_snapshot *in_transfer = store_snapshot_begin(s); /* keeps the object alive */
 	uint8_t data[256];
 
 	(void)state;
-	assert_int_equal(store_restore(s, data, save(empty, data, sizeof data, sizeof data), NULL),
-			 0);
+	assert_int_equal(
+		store_restore(s, data, save_snapshot(empty, data, sizeof data, sizeof data), NULL),
+		0);
 	assert_null(store_find_name(s, PB__KIND__KIND_SERVICE, "web"));
 	store_snapshot_end(in_transfer);
 	store_free(empty);
@@ -549,15 +554,15 @@ static void a_name_is_forgotten_by_a_restore_although_its_object_lives_on(void *
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(objects_carry_version_and_times),
+		cmocka_unit_test(objects_have_a_version_and_timestamps),
 		cmocka_unit_test(the_second_of_two_conflicting_edits_fails_completely),
 		cmocka_unit_test(names_are_unique_but_can_move_in_one_command),
 		cmocka_unit_test(references_resolve_by_id_then_name_then_prefix),
 		cmocka_unit_test(tasks_are_found_by_service_and_node),
 		cmocka_unit_test(a_snapshot_survives_a_round_trip),
-		cmocka_unit_test(a_snapshot_has_every_kind),
+		cmocka_unit_test(a_snapshot_contains_every_kind_of_object),
 		cmocka_unit_test(watchers_see_the_old_and_the_new_object),
-		cmocka_unit_test(watchers_are_told_of_a_restored_snapshot),
+		cmocka_unit_test(watchers_are_notified_of_a_restored_snapshot),
 		cmocka_unit_test(invalid_commands_are_refused),
 		cmocka_unit_test(fields_of_a_newer_release_survive_an_edit),
 		cmocka_unit_test(an_object_of_an_unknown_kind_stops_the_manager),
@@ -569,7 +574,7 @@ int main(void)
 		cmocka_unit_test(an_object_that_is_created_and_removed_leaves_no_row),
 		cmocka_unit_test(a_name_is_not_freed_by_an_edit_that_keeps_it),
 		cmocka_unit_test(a_snapshot_replaces_everything_and_must_be_intact),
-		cmocka_unit_test(a_name_is_forgotten_by_a_restore_although_its_object_lives_on),
+		cmocka_unit_test(a_restore_frees_a_name_even_if_its_object_is_still_referenced),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 // links: base
-/* Numbers, encodings and socket addresses that are read from text. */
+/* Parsing numbers, encodings and socket addresses, truncating text, and listening on a port. */
 #include "base/listen.h"
 #include "base/mem.h"
 #include "base/str.h"

@@ -1,6 +1,6 @@
 // links: overlay
 /*
- * Changes rules in the real kernel while clients connect, and checks that no connection is refused.
+ * Changes nftables rules in the real kernel while clients connect, and checks that no connection is refused.
  * A packet that arrives just as new rules take effect may find its element in neither the old rules
  * nor the new. That is why each map lookup has a fallback rule, and maps are never recreated.
  */
@@ -34,10 +34,10 @@ struct helper {
 };
 
 /* Results of the connecting process, in shared memory. */
-static struct seen {
+static struct client_results {
 	volatile unsigned tries, failed;
-	int why; /* errno of the last failure */
-} * seen;
+	int last_errno;
+} * results;
 
 /** Starts a helper, in a new network namespace if `new_netns` is set. */
 static struct helper helper_start(bool new_netns, void (*body)(int in, int out))
@@ -67,7 +67,7 @@ static struct helper helper_start(bool new_netns, void (*body)(int in, int out))
 	return h;
 }
 
-static void helper_end(struct helper *h)
+static void helper_stop(struct helper *h)
 {
 	kill(h->pid, SIGKILL);
 	waitpid(h->pid, NULL, 0);
@@ -96,25 +96,25 @@ static void abort_connection(int fd)
 static void serve(int in, int out)
 {
 	struct sockaddr_in6 a;
-	int fd = socket(AF_INET6, SOCK_STREAM, 0), on = 1, c;
+	int fd = socket(AF_INET6, SOCK_STREAM, 0), on = 1, connection;
 
 	setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
 	if (read(in, &a, sizeof a) != sizeof a || bind(fd, (struct sockaddr *)&a, sizeof a) < 0 ||
 	    listen(fd, 4096) < 0 || write(out, "l", 1) != 1)
 		return;
-	while ((c = accept(fd, NULL, NULL)) >= 0) {
-		(void)!write(c, "a", 1);
-		close(c);
+	while ((connection = accept(fd, NULL, NULL)) >= 0) {
+		(void)!write(connection, "a", 1);
+		close(connection);
 	}
 }
 
 static void serve_at(const struct helper *h, struct in6_addr address, uint16_t port)
 {
 	struct sockaddr_in6 a = make_sockaddr(address, port);
-	char word;
+	char byte;
 
 	helper_send(h, &a, sizeof a);
-	assert_int_equal(read(h->out, &word, 1), 1);
+	assert_int_equal(read(h->out, &byte, 1), 1);
 }
 
 /** Connects repeatedly until another command arrives. */
@@ -124,7 +124,7 @@ static void connect_repeatedly(int in, int out)
 	struct timeval timeout = {
 		.tv_usec = 900000}; /* shorter than the time until a lost SYN is retransmitted */
 	struct sockaddr_in6 a;
-	char word;
+	char byte;
 
 	if (read(in, &a, sizeof a) != sizeof a)
 		return;
@@ -133,15 +133,15 @@ static void connect_repeatedly(int in, int out)
 
 		setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
 		if (connect(fd, (struct sockaddr *)&a, sizeof a) < 0) {
-			seen->failed++;
-			seen->why = errno;
+			results->failed++;
+			results->last_errno = errno;
 		} else {
-			(void)!read(fd, &word, 1);
+			(void)!read(fd, &byte, 1);
 		}
-		seen->tries++;
+		results->tries++;
 		abort_connection(fd);
 	}
-	if (read(in, &word, 1) == 1 && write(out, "e", 1) == 1)
+	if (read(in, &byte, 1) == 1 && write(out, "e", 1) == 1)
 		connect_repeatedly(in, out);
 }
 
@@ -169,9 +169,9 @@ static int teardown(void **state)
 	struct world *w = *state;
 
 	if (w->client.pid > 0)
-		helper_end(&w->client);
+		helper_stop(&w->client);
 	for (size_t i = 0; i < w->n_servers; i++)
-		helper_end(&w->servers[i]);
+		helper_stop(&w->servers[i]);
 	rules_leave(&w->rules);
 	free(w);
 	return 0;
@@ -189,20 +189,21 @@ static unsigned count_refused(struct world *w, struct in6_addr address, uint16_t
 	struct sockaddr_in6 a = make_sockaddr(address, port);
 	struct timespec start, now;
 	unsigned round = 0;
-	char word;
+	char byte;
 
 	ns_shorten_conntrack_timeouts();
-	*seen = (struct seen){0};
+	*results = (struct client_results){0};
 	helper_send(&w->client, &a, sizeof a);
 	clock_gettime(CLOCK_MONOTONIC, &start);
 	do {
 		change(w, arg, round++);
 		clock_gettime(CLOCK_MONOTONIC, &now);
-	} while (ms_between(&start, &now) < STRESS_MS || round <= 10 || seen->tries <= 100);
+	} while (ms_between(&start, &now) < STRESS_MS || round <= 10 || results->tries <= 100);
 	helper_send(&w->client, "x", 1);
-	assert_int_equal(read(w->client.out, &word, 1), 1);
-	print_message("%u changes, %u connections, %u failed\n", round, seen->tries, seen->failed);
-	return seen->failed;
+	assert_int_equal(read(w->client.out, &byte, 1), 1);
+	print_message("%u changes, %u connections, %u failed\n", round, results->tries,
+		      results->failed);
+	return results->failed;
 }
 
 /** A one-second kernel stall looks like a lost packet, so only a repeated failure counts. */
@@ -212,8 +213,8 @@ static void expect_none_refused(struct world *w, struct in6_addr address, uint16
 {
 	if (count_refused(w, address, port, change, arg) > 0 &&
 	    count_refused(w, address, port, change, arg) > 0)
-		fail_msg("%u of %u connections failed, the last: %s", seen->failed, seen->tries,
-			 strerror(seen->why));
+		fail_msg("%u of %u connections failed, the last: %s", results->failed,
+			 results->tries, strerror(results->last_errno));
 }
 
 /* ---- virtual addresses ---- */
@@ -224,70 +225,70 @@ struct lb_world {
 	uint64_t shown;
 };
 
-static void apply_backends(struct world *w, struct lb_world *l, unsigned round)
+static void apply_backends(struct world *w, struct lb_world *lb_world, unsigned round)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 
-	lb_refresh(l->lb, l->seen.view, round);
-	lb_text(l->lb, l->shown, &text);
+	lb_refresh(lb_world->lb, lb_world->seen.view, round);
+	lb_text(lb_world->lb, lb_world->shown, &text);
 	rules_load(&w->rules, &text);
-	l->shown = lb_state(l->lb);
-	lb_forget(l->lb, l->shown);
+	lb_world->shown = lb_state(lb_world->lb);
+	lb_forget(lb_world->lb, lb_world->shown);
 	sw_buf_fini(&text);
 }
 
 static void change_backends(struct world *w, void *arg, unsigned round)
 {
-	struct lb_world *l = arg;
+	struct lb_world *lb_world = arg;
 
-	put_task(&l->seen, WEB, 3, VIP + 3, round % 2 == 0);
-	apply_backends(w, l, round);
+	put_task(&lb_world->seen, WEB, 3, VIP + 3, round % 2 == 0);
+	apply_backends(w, lb_world, round);
 }
 
 /** Scales from three tasks to one and back. */
 static void change_two_backends(struct world *w, void *arg, unsigned round)
 {
-	struct lb_world *l = arg;
+	struct lb_world *lb_world = arg;
 
-	put_task(&l->seen, WEB, 2, VIP + 2, round % 4 >= 2);
-	change_backends(w, l, round);
+	put_task(&lb_world->seen, WEB, 2, VIP + 2, round % 4 >= 2);
+	change_backends(w, lb_world, round);
 }
 
 /** Another service appears, with up to three tasks, and disappears. */
-static void change_others(struct world *w, void *arg, unsigned round)
+static void change_other_service(struct world *w, void *arg, unsigned round)
 {
-	struct lb_world *l = arg;
+	struct lb_world *lb_world = arg;
 
 	if (round % 8 == 7)
-		feed_service_removal(&l->seen, OTHER);
+		feed_service_removal(&lb_world->seen, OTHER);
 	else
-		put_service(&l->seen, OTHER, VIP + 100, 0);
+		put_service(&lb_world->seen, OTHER, VIP + 100, 0);
 	for (uint32_t i = 0; i < 3; i++)
-		put_task(&l->seen, OTHER, 10 + i, VIP + 10 + i, round % 4 <= i);
-	apply_backends(w, l, round);
+		put_task(&lb_world->seen, OTHER, 10 + i, VIP + 10 + i, round % 4 <= i);
+	apply_backends(w, lb_world, round);
 }
 
 static void changing_a_virtual_address_refuses_no_connection(void **state)
 {
 	struct world *w = *state;
-	struct lb_world l = {.lb = lb_new(NET)};
+	struct lb_world lb_world = {.lb = lb_new(NET)};
 
-	feed_network(&l.seen, NET);
+	feed_network(&lb_world.seen, NET);
 	run("ip address add 10.9.1.1/32 dev lo");
-	put_service(&l.seen, WEB, VIP, 0);
+	put_service(&lb_world.seen, WEB, VIP, 0);
 	for (uint32_t i = 1; i <= 3; i++) {
 		run("ip address add 10.9.1.%u/32 dev lo", i + 1);
 		w->servers[w->n_servers++] = helper_start(false, serve);
 		serve_at(&w->servers[i - 1], addr_mapped(VIP + i), PORT);
-		put_task(&l.seen, WEB, i, VIP + i, false);
+		put_task(&lb_world.seen, WEB, i, VIP + i, false);
 	}
 	w->client = helper_start(false, connect_repeatedly);
-	apply_backends(w, &l, 1);
-	expect_none_refused(w, addr_mapped(VIP), PORT, change_backends, &l);
-	expect_none_refused(w, addr_mapped(VIP), PORT, change_two_backends, &l);
-	expect_none_refused(w, addr_mapped(VIP), PORT, change_others, &l);
-	lb_free(l.lb);
-	view_free(l.seen.view);
+	apply_backends(w, &lb_world, 1);
+	expect_none_refused(w, addr_mapped(VIP), PORT, change_backends, &lb_world);
+	expect_none_refused(w, addr_mapped(VIP), PORT, change_two_backends, &lb_world);
+	expect_none_refused(w, addr_mapped(VIP), PORT, change_other_service, &lb_world);
+	lb_free(lb_world.lb);
+	view_free(lb_world.seen.view);
 }
 
 /* ---- published ports: the gate ---- */
@@ -404,8 +405,8 @@ static struct row {
 	void (*change)(struct world *w, void *arg, unsigned round);
 } rows[] = {
 	{"a port whose tasks change", change_tasks},
-	{"a port while another comes and goes", change_ports},
-	{"a port while nodes come and go", change_nodes},
+	{"a port while another is added and removed", change_ports},
+	{"a port while nodes join and leave", change_nodes},
 	{"a port that moves", move_port},
 	{"a port that is handed over", hand_over_port},
 	{"a gate that is taken over", take_over},
@@ -490,7 +491,8 @@ int main(void)
 		print_message("skipped: network namespaces need root\n");
 		return 77;
 	}
-	seen = mmap(NULL, sizeof *seen, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-	assert_true(seen != MAP_FAILED);
+	results = mmap(NULL, sizeof *results, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS,
+		       -1, 0);
+	assert_true(results != MAP_FAILED);
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,7 +1,7 @@
 // links: agent_task
 /*
- * Tasks on their node, from assignment to end. Images, networks and containers are simulated: w->calls
- * records the requests of a task, and the test answers them. Everything else is the agent's real code.
+ * The life of a task on its node, from assignment to removal. Images, networks and containers are simulated: world->calls
+ * records the requests that a task makes, and the test answers them. Everything else is the agent's real code.
  */
 #include "agent/task/task.h"
 #include "base/clock.h"
@@ -56,12 +56,11 @@ static struct world {
 	bool has_image;    /* the image is present */
 	uint64_t accepted; /* the total number of connections that the task has accepted */
 	unsigned waiting;  /* connections still in its accept queue */
-	bool slow;         /* networks are joined only when the test says so */
 	const char *policy;
 	bool plain; /* tasks are plain containers (`docker run`) */
 	const Pb__RestartPolicy *restart;
 	bool secret; /* tasks use a secret */
-} * w;
+} * world;
 
 static void append_word(char *list, size_t size, const char *word)
 {
@@ -70,9 +69,9 @@ static void append_word(char *list, size_t size, const char *word)
 	snprintf(list + n, size - n, "%s%s", n > 0 ? " " : "", word);
 }
 
-static void record_call(const char *what)
+static void record_call(const char *name)
 {
-	append_word(w->calls, sizeof w->calls, what);
+	append_word(world->calls, sizeof world->calls, name);
 }
 
 /* ---- images ---- */
@@ -82,7 +81,7 @@ int img_store_get(struct img_store *s, const char *name, struct img_image **ret,
 {
 	(void)s, (void)name;
 	*ret = NULL;
-	return w->has_image ? 0 : sw_fail(err, SW_ENOTFOUND, "not here");
+	return world->has_image ? 0 : sw_fail(err, SW_ENOTFOUND, "not here");
 }
 
 void img_image_free(struct img_image *i)
@@ -95,8 +94,8 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
 {
 	(void)p, (void)name, (void)auth, (void)err;
 	record_call("pull");
-	w->pulled = done;
-	w->pulled_ctx = ctx;
+	world->pulled = done;
+	world->pulled_ctx = ctx;
 	return 0;
 }
 
@@ -108,8 +107,8 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *s,
 {
 	(void)n, (void)s;
 	record_call("join");
-	w->joined = done;
-	w->joined_arg = arg;
+	world->joined = done;
+	world->joined_arg = arg;
 }
 
 void net_sandbox_remove(struct net *n, uint64_t task_id)
@@ -136,9 +135,9 @@ void net_forget(struct net *n, uint64_t network_id)
 
 /* ---- containers ---- */
 
-static int begin_op(struct rt_container *c, const char *what, rt_done done, void *ctx)
+static int begin_op(struct rt_container *c, const char *name, rt_done done, void *ctx)
 {
-	record_call(what);
+	record_call(name);
 	c->done = done;
 	c->ctx = ctx;
 	return 0;
@@ -151,8 +150,8 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx
 
 	(void)rt, (void)err;
 	snprintf(c->id, sizeof c->id, "%s", spec->id);
-	c->next = w->containers;
-	w->containers = *ret = c;
+	c->next = world->containers;
+	world->containers = *ret = c;
 	return begin_op(c, "create", done, ctx);
 }
 
@@ -210,7 +209,7 @@ void rt_exec_cancel(struct rt_exec *e)
 
 struct rt_container *rt_find(struct rt *rt, const char *id)
 {
-	struct rt_container *c = w->containers;
+	struct rt_container *c = world->containers;
 
 	(void)rt;
 	while (c != NULL && !sw_streq(c->id, id))
@@ -273,31 +272,31 @@ bool rt_is_mounting(const struct rt_container *c)
 uint64_t rt_accepted(pid_t pid)
 {
 	(void)pid;
-	return w->accepted;
+	return world->accepted;
 }
 
 unsigned rt_accept_queue_length(pid_t pid)
 {
 	(void)pid;
-	return w->waiting;
+	return world->waiting;
 }
 
 /* ---- the managers ---- */
 
-static void on_status(void *arg, const Pb__TaskStatus *s)
+static void node_on_status(void *arg, const Pb__TaskStatus *s)
 {
 	const char *name = task_state_of(s->state)->name;
 
 	(void)arg;
-	if (s->state != w->state)
-		append_word(w->reported, sizeof w->reported, name);
-	w->state = s->state;
-	w->restarts = s->restarts;
-	w->down = s->down;
-	snprintf(w->message, sizeof w->message, "%s", s->message);
+	if (s->state != world->state)
+		append_word(world->reported, sizeof world->reported, name);
+	world->state = s->state;
+	world->restarts = s->restarts;
+	world->down = s->down;
+	snprintf(world->message, sizeof world->message, "%s", s->message);
 }
 
-static void on_pulled(void *arg)
+static void node_on_pulled(void *arg)
 {
 	(void)arg;
 }
@@ -312,50 +311,50 @@ struct desired_task {
  * Assigns several tasks of a service in one message. If they use a secret, the message is the first
  * of a session.
  */
-static void assign_all(const struct desired_task *v, size_t n)
+static void assign_all(const struct desired_task *desired, size_t n)
 {
-	Pb__SecretSpec text = PB__SECRET_SPEC__INIT;
+	Pb__SecretSpec secret_spec = PB__SECRET_SPEC__INIT;
 	Pb__Secret secret = PB__SECRET__INIT, *secrets[] = {&secret};
 	Pb__FileRef ref = PB__FILE_REF__INIT, *refs[] = {&ref};
-	Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;
+	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 	Pb__PlainContainer plain = PB__PLAIN_CONTAINER__INIT;
 	Pb__TaskSpec spec = PB__TASK_SPEC__INIT;
-	Pb__Revision r = PB__REVISION__INIT, *revisions[] = {&r};
-	Pb__Task t[2];
-	Pb__TaskAssignment a[2], *tasks[2];
-	Pb__Assignments m = PB__ASSIGNMENTS__INIT;
+	Pb__Revision revision = PB__REVISION__INIT, *revisions[] = {&revision};
+	Pb__Task stored[2];
+	Pb__TaskAssignment assignments[2], *tasks[2];
+	Pb__Assignments message = PB__ASSIGNMENTS__INIT;
 
-	c.image = (char *)"web:1";
-	c.pull_policy = (char *)w->policy;
+	container.image = (char *)"web:1";
+	container.pull_policy = (char *)world->policy;
 	secret.id = ref.object_id = 11;
-	secret.spec = &text;
+	secret.spec = &secret_spec;
 	ref.name = (char *)"key";
-	c.secrets = refs;
-	c.n_secrets = w->secret;
-	m.secrets = secrets;
-	m.n_secrets = w->secret;
-	m.snapshot = w->secret;
-	spec.container = &c;
-	spec.plain = w->plain ? &plain : NULL;
-	spec.restart = (Pb__RestartPolicy *)w->restart;
-	r.id = 9;
-	r.task = &spec;
+	container.secrets = refs;
+	container.n_secrets = world->secret;
+	message.secrets = secrets;
+	message.n_secrets = world->secret;
+	message.snapshot = world->secret;
+	spec.container = &container;
+	spec.plain = world->plain ? &plain : NULL;
+	spec.restart = (Pb__RestartPolicy *)world->restart;
+	revision.id = 9;
+	revision.task = &spec;
 	for (size_t i = 0; i < n; i++) {
-		pb__task__init(&t[i]);
-		t[i].id = v[i].id;
-		t[i].service_id = SERVICE;
-		t[i].revision_id = r.id;
-		t[i].slot = v[i].slot;
-		t[i].desired = v[i].desired;
-		pb__task_assignment__init(&a[i]);
-		a[i].task = &t[i];
-		tasks[i] = &a[i];
+		pb__task__init(&stored[i]);
+		stored[i].id = desired[i].id;
+		stored[i].service_id = SERVICE;
+		stored[i].revision_id = revision.id;
+		stored[i].slot = desired[i].slot;
+		stored[i].desired = desired[i].desired;
+		pb__task_assignment__init(&assignments[i]);
+		assignments[i].task = &stored[i];
+		tasks[i] = &assignments[i];
 	}
-	m.tasks = tasks;
-	m.n_tasks = n;
-	m.revisions = revisions;
-	m.n_revisions = 1;
-	tasks_assign(w->tasks, &m);
+	message.tasks = tasks;
+	message.n_tasks = n;
+	message.revisions = revisions;
+	message.n_revisions = 1;
+	tasks_assign(world->tasks, &message);
 }
 
 static void assign(uint64_t id, uint32_t slot, Pb__TaskState desired)
@@ -369,12 +368,12 @@ static void unassign(uint64_t id)
 
 	m.removed_tasks = &id;
 	m.n_removed_tasks = 1;
-	tasks_assign(w->tasks, &m);
+	tasks_assign(world->tasks, &m);
 }
 
 /* ---- time ---- */
 
-static void on_tick(uv_timer_t *t)
+static void timer_on_tick(uv_timer_t *t)
 {
 	(void)t;
 }
@@ -385,26 +384,26 @@ static void run_until(const char *calls, uint64_t ms)
 	uint64_t end = sw_mono_ms() + ms;
 	uv_timer_t tick_timer;
 
-	uv_timer_init(&w->loop, &tick_timer);
-	uv_timer_start(&tick_timer, on_tick, 0, 5);
-	while (!sw_streq(w->calls, calls) && sw_mono_ms() < end)
-		uv_run(&w->loop, UV_RUN_ONCE);
+	uv_timer_init(&world->loop, &tick_timer);
+	uv_timer_start(&tick_timer, timer_on_tick, 0, 5);
+	while (!sw_streq(world->calls, calls) && sw_mono_ms() < end)
+		uv_run(&world->loop, UV_RUN_ONCE);
 	uv_close((uv_handle_t *)&tick_timer, NULL);
-	uv_run(&w->loop, UV_RUN_NOWAIT);
+	uv_run(&world->loop, UV_RUN_NOWAIT);
 }
 
 /* Expects exactly these requests, in this order. */
 static void expect_calls(const char *calls)
 {
 	run_until(calls, TIMEOUT_MS);
-	assert_string_equal(w->calls, calls);
-	w->calls[0] = 0;
+	assert_string_equal(world->calls, calls);
+	world->calls[0] = 0;
 }
 
 static void expect_no_calls(void)
 {
 	run_until("something", SETTLE_MS);
-	assert_string_equal(w->calls, "");
+	assert_string_equal(world->calls, "");
 }
 
 /* ---- answers ---- */
@@ -421,37 +420,37 @@ static void complete_op(struct rt_container *c, const struct sw_error *err)
 
 static void exit_container(struct rt_container *c, int code)
 {
-	const struct rt_exit e = {.code = code};
+	const struct rt_exit result = {.code = code};
 
-	tasks_on_exit(w->tasks, c, &e);
+	tasks_on_exit(world->tasks, c, &result);
 }
 
 /* ---- a node ---- */
 
 static int setup(void **state)
 {
-	struct world *previous = w;
+	struct world *previous = world;
 	struct sw_error err;
 
 	(void)state;
-	w = sw_new(struct world);
-	w->previous = previous;
-	w->policy = "";
-	uv_loop_init(&w->loop);
-	sw_rand_init(&w->rand, 1);
-	snprintf(w->dir, sizeof w->dir, "/tmp/test-task-XXXXXX");
-	assert_non_null(mkdtemp(w->dir));
-	w->net = (struct net *)&w->loop;
-	w->env = (struct tasks_env){.loop = &w->loop,
-				    .rand = &w->rand,
-				    .records_dir = w->dir,
-				    .hostname = "n1",
-				    .arch = "x86_64",
-				    .net = &w->net,
-				    .status = on_status,
-				    .pulled = on_pulled};
-	w->tasks = tasks_new(&w->env);
-	return tasks_load(w->tasks, &err);
+	world = sw_new(struct world);
+	world->previous = previous;
+	world->policy = "";
+	uv_loop_init(&world->loop);
+	sw_rand_init(&world->rand, 1);
+	snprintf(world->dir, sizeof world->dir, "/tmp/test-task-XXXXXX");
+	assert_non_null(mkdtemp(world->dir));
+	world->net = (struct net *)&world->loop;
+	world->env = (struct tasks_env){.loop = &world->loop,
+					.rand = &world->rand,
+					.records_dir = world->dir,
+					.hostname = "n1",
+					.arch = "x86_64",
+					.net = &world->net,
+					.status = node_on_status,
+					.pulled = node_on_pulled};
+	world->tasks = tasks_new(&world->env);
+	return tasks_load(world->tasks, &err);
 }
 
 static int teardown(void **state)
@@ -459,28 +458,28 @@ static int teardown(void **state)
 	struct sw_error err;
 
 	(void)state;
-	return sw_remove_tree(w->dir, &err);
+	return sw_remove_tree(world->dir, &err);
 }
 
 /* Advances a task until its container is created but not started. The image is present. */
 static struct rt_container *make_container(uint64_t id, uint32_t slot)
 {
-	w->has_image = true;
+	world->has_image = true;
 	assign(id, slot, PB__TASK_STATE__TASK_RUNNING);
 	expect_calls("join");
-	w->joined(w->joined_arg, "/ns", NULL);
+	world->joined(world->joined_arg, "/ns", NULL);
 	expect_calls("create");
-	return w->containers;
+	return world->containers;
 }
 
-static struct rt_container *run(uint64_t id, uint32_t slot)
+static struct rt_container *run_task(uint64_t id, uint32_t slot)
 {
 	struct rt_container *c = make_container(id, slot);
 
 	complete_op(c, NULL);
 	expect_calls("start");
 	complete_op(c, NULL);
-	assert_int_equal(w->state, PB__TASK_STATE__TASK_RUNNING);
+	assert_int_equal(world->state, PB__TASK_STATE__TASK_RUNNING);
 	return c;
 }
 
@@ -493,19 +492,19 @@ static void a_task_pulls_its_image_joins_its_networks_and_starts(void **state)
 	(void)state;
 	assign(5, 1, PB__TASK_STATE__TASK_RUNNING);
 	expect_calls("pull");
-	w->pulled(NULL, "sha256:1", NULL, w->pulled_ctx);
+	world->pulled(NULL, "sha256:1", NULL, world->pulled_ctx);
 	expect_calls("join");
-	w->joined(w->joined_arg, "/ns", NULL);
+	world->joined(world->joined_arg, "/ns", NULL);
 	expect_calls("create");
-	c = w->containers;
+	c = world->containers;
 	assert_string_equal(c->id, sw_id(5).s);
-	assert_int_equal(tasks_running(w->tasks), 0);
+	assert_int_equal(tasks_running(world->tasks), 0);
 	complete_op(c, NULL);
 	expect_calls("start");
 	complete_op(c, NULL);
 	expect_no_calls();
-	assert_string_equal(w->reported, "preparing ready starting running");
-	assert_int_equal(tasks_running(w->tasks), 1);
+	assert_string_equal(world->reported, "preparing ready starting running");
+	assert_int_equal(tasks_running(world->tasks), 1);
 }
 
 static void an_image_is_pulled_according_to_the_policy(void **state)
@@ -526,14 +525,14 @@ static void an_image_is_pulled_according_to_the_policy(void **state)
 
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		setup(state);
-		w->policy = rows[i].policy;
-		w->has_image = rows[i].has_image;
+		world->policy = rows[i].policy;
+		world->has_image = rows[i].has_image;
 		assign(5, 1, PB__TASK_STATE__TASK_RUNNING);
 		if (rows[i].calls[0] != 0)
 			expect_calls(rows[i].calls);
 		else
 			expect_no_calls();
-		assert_int_equal(w->state, rows[i].state);
+		assert_int_equal(world->state, rows[i].state);
 		teardown(state);
 	}
 }
@@ -546,10 +545,10 @@ static void a_task_that_is_stopped_while_it_pulls_is_not_created(void **state)
 	expect_calls("pull");
 	assign(5, 1, PB__TASK_STATE__TASK_SHUTDOWN);
 	expect_no_calls();
-	w->pulled(NULL, "sha256:1", NULL, w->pulled_ctx);
+	world->pulled(NULL, "sha256:1", NULL, world->pulled_ctx);
 	expect_no_calls();
-	assert_string_equal(w->reported, "preparing shutdown");
-	assert_true(tasks_task_ended(w->tasks, 5));
+	assert_string_equal(world->reported, "preparing shutdown");
+	assert_true(tasks_task_ended(world->tasks, 5));
 }
 
 /* The managers wait before they retry a failed task, and longer if it could not even be prepared. */
@@ -563,8 +562,8 @@ static void an_error_after_the_process_started_fails_the_task(void **state)
 	complete_op(c, NULL);
 	expect_calls("start");
 	complete_op(c, &err);
-	assert_int_equal(w->state, PB__TASK_STATE__TASK_FAILED);
-	assert_non_null(strstr(w->message, "no such program"));
+	assert_int_equal(world->state, PB__TASK_STATE__TASK_FAILED);
+	assert_non_null(strstr(world->message, "no such program"));
 }
 
 static void a_task_whose_process_never_started_is_rejected(void **state)
@@ -575,11 +574,11 @@ static void a_task_whose_process_never_started_is_rejected(void **state)
 	(void)state;
 	(void)sw_fail(&err, SW_EINTERNAL, "no room");
 	complete_op(c, &err);
-	assert_int_equal(w->state, PB__TASK_STATE__TASK_REJECTED);
-	assert_string_equal(w->message, "no room");
+	assert_int_equal(world->state, PB__TASK_STATE__TASK_REJECTED);
+	assert_string_equal(world->message, "no room");
 }
 
-static void a_task_that_ends_unhealthy_has_failed(void **state)
+static void a_task_that_exits_while_unhealthy_counts_as_failed(void **state)
 {
 	static const struct {
 		bool unhealthy;
@@ -606,13 +605,13 @@ static void a_task_that_ends_unhealthy_has_failed(void **state)
 
 		setup(state);
 		p.condition = rows[i].condition;
-		w->restart = &p;
-		c = run(5, 1);
+		world->restart = &p;
+		c = run_task(5, 1);
 		if (rows[i].unhealthy)
 			c->task->health_error = sw_strdup("unhealthy: no answer");
 		exit_container(c, rows[i].code);
 		assert_int_equal(c->task->step, rows[i].step);
-		assert_int_equal(w->state, rows[i].state);
+		assert_int_equal(world->state, rows[i].state);
 		teardown(state);
 	}
 }
@@ -621,7 +620,7 @@ static void a_task_that_ends_unhealthy_has_failed(void **state)
  * The container keeps its files and networks: the image is not pulled again, nor are the networks
  * joined again.
  */
-static void a_container_that_ends_is_restarted_in_place(void **state)
+static void a_container_that_exits_is_restarted_in_place(void **state)
 {
 	enum { DELAY_MS = 300 };
 	Pb__RestartPolicy p = PB__RESTART_POLICY__INIT;
@@ -631,29 +630,29 @@ static void a_container_that_ends_is_restarted_in_place(void **state)
 	(void)state;
 	p._delay_case = PB__RESTART_POLICY___DELAY_DELAY_MS;
 	p.delay_ms = DELAY_MS;
-	w->restart = &p;
-	c = run(5, 1);
+	world->restart = &p;
+	c = run_task(5, 1);
 	/* Timers use the loop's clock, which may lag behind sw_mono_ms. */
-	uv_update_time(&w->loop);
-	ended_ms = uv_now(&w->loop);
+	uv_update_time(&world->loop);
+	ended_ms = uv_now(&world->loop);
 	exit_container(c, 3);
-	assert_true(w->down);
-	assert_string_equal(w->message, "restart 1 in 0.3 s: task: non-zero exit (3)");
+	assert_true(world->down);
+	assert_string_equal(world->message, "restart 1 in 0.3 s: task: non-zero exit (3)");
 	expect_calls("reset");
-	assert_true(uv_now(&w->loop) - ended_ms >= DELAY_MS);
+	assert_true(uv_now(&world->loop) - ended_ms >= DELAY_MS);
 	complete_op(c, NULL);
 	expect_calls("create");
-	c = w->containers;
+	c = world->containers;
 	complete_op(c, NULL);
 	expect_calls("start");
-	assert_true(w->down);
+	assert_true(world->down);
 	complete_op(c, NULL);
-	assert_false(w->down);
-	assert_int_equal(w->restarts, 1);
-	assert_string_equal(w->reported, "preparing ready starting running");
+	assert_false(world->down);
+	assert_int_equal(world->restarts, 1);
+	assert_string_equal(world->reported, "preparing ready starting running");
 }
 
-/* Secrets are not stored on disk, so the next agent has to get them from a manager. */
+/* Secrets are not stored on disk, so a restarted agent has to get them from a manager. */
 static void a_restart_in_place_waits_for_the_secrets(void **state)
 {
 	Pb__RestartPolicy p = PB__RESTART_POLICY__INIT;
@@ -662,20 +661,20 @@ static void a_restart_in_place_waits_for_the_secrets(void **state)
 
 	(void)state;
 	p._delay_case = PB__RESTART_POLICY___DELAY_DELAY_MS;
-	w->restart = &p;
-	w->secret = true;
-	c = run(5, 1);
-	w->tasks = tasks_new(&w->env);
-	assert_int_equal(tasks_load(w->tasks, &err), 0);
+	world->restart = &p;
+	world->secret = true;
+	c = run_task(5, 1);
+	world->tasks = tasks_new(&world->env);
+	assert_int_equal(tasks_load(world->tasks, &err), 0);
 	exit_container(c, 3);
 	expect_calls("reset");
 	complete_op(c, NULL);
 	expect_calls("join");
-	w->joined(w->joined_arg, "/ns", NULL);
+	world->joined(world->joined_arg, "/ns", NULL);
 	expect_no_calls();
 	assign(5, 1, PB__TASK_STATE__TASK_RUNNING);
 	expect_calls("create");
-	complete_op(w->containers, NULL);
+	complete_op(world->containers, NULL);
 	expect_calls("start");
 }
 
@@ -686,28 +685,28 @@ static void a_restart_in_place_waits_for_the_secrets(void **state)
 static void a_stop_waits_until_connections_have_drained(void **state)
 {
 	(void)state;
-	(void)run(5, 1);
-	w->accepted = 3;
-	w->waiting = 1;
+	(void)run_task(5, 1);
+	world->accepted = 3;
+	world->waiting = 1;
 	assign(5, 1, PB__TASK_STATE__TASK_SHUTDOWN);
 	expect_no_calls();
-	w->waiting = 0;
+	world->waiting = 0;
 	expect_calls("stop");
 }
 
 static void a_task_that_had_no_connections_stops_at_once(void **state)
 {
 	(void)state;
-	(void)run(5, 1);
+	(void)run_task(5, 1);
 	assign(5, 1, PB__TASK_STATE__TASK_SHUTDOWN);
-	assert_string_equal(w->calls, "stop");
+	assert_string_equal(world->calls, "stop");
 }
 
 /* The container's processes may be waiting for a file server that will come back. */
 static void a_failed_container_removal_is_retried(void **state)
 {
-	sw_autofree char *record = sw_asprintf("%s/%s", w->dir, sw_id(5).s);
-	struct rt_container *c = run(5, 1);
+	sw_autofree char *record = sw_asprintf("%s/%s", world->dir, sw_id(5).s);
+	struct rt_container *c = run_task(5, 1);
 	struct sw_error err;
 
 	(void)state;
@@ -728,7 +727,7 @@ static void a_failed_container_removal_is_retried(void **state)
 }
 
 /* Otherwise both containers would use the slot's volumes at once. */
-static void a_task_waits_for_the_one_before_it_in_its_slot(void **state)
+static void a_task_waits_for_its_predecessor_in_the_slot(void **state)
 {
 	static const struct {
 		uint32_t slot;
@@ -739,14 +738,14 @@ static void a_task_waits_for_the_one_before_it_in_its_slot(void **state)
 		struct rt_container *old, *next;
 
 		setup(state);
-		old = run(5, 1);
+		old = run_task(5, 1);
 		assign(5, 1, PB__TASK_STATE__TASK_SHUTDOWN);
 		expect_calls("stop");
 		next = make_container(6, rows[i].slot);
 		complete_op(next, NULL);
 		if (rows[i].waits) {
 			expect_no_calls();
-			assert_string_equal(w->message,
+			assert_string_equal(world->message,
 					    "the previous task of its slot is being stopped");
 			exit_container(old, 0);
 			expect_calls("leave start");
@@ -766,12 +765,12 @@ static void a_task_waits_for_a_predecessor_stopped_by_the_same_message(void **st
 		struct rt_container *old;
 
 		setup(state);
-		old = run(5, 1);
+		old = run_task(5, 1);
 		assign(next, 1, PB__TASK_STATE__TASK_READY);
 		expect_calls("join");
-		w->joined(w->joined_arg, "/ns", NULL);
+		world->joined(world->joined_arg, "/ns", NULL);
 		expect_calls("create");
-		complete_op(w->containers, NULL);
+		complete_op(world->containers, NULL);
 		assign_all(both, 2);
 		expect_calls("stop");
 		expect_no_calls();
@@ -791,8 +790,8 @@ static void a_container_that_could_not_be_restarted_is_removed(void **state)
 	(void)state;
 	(void)sw_fail(&err, SW_EIO, "a process does not end");
 	p._delay_case = PB__RESTART_POLICY___DELAY_DELAY_MS;
-	w->restart = &p;
-	c = run(5, 1);
+	world->restart = &p;
+	c = run_task(5, 1);
 	exit_container(c, 3);
 	expect_calls("reset");
 	unassign(5);
@@ -808,35 +807,35 @@ static void a_plain_container_runs_only_on_request(void **state)
 	struct sw_error err;
 
 	(void)state;
-	w->plain = true;
+	world->plain = true;
 	c = make_container(5, 1);
 	complete_op(c, NULL);
-	assert_string_equal(w->calls, "");
-	assert_int_equal(tasks_kill(w->tasks, 5, SIGHUP, &err), SW_EPRECOND);
-	assert_int_equal(tasks_stop(w->tasks, 5, 0, -1, false, &err), SW_EEXIST);
-	assert_int_equal(tasks_start(w->tasks, 4, &err), SW_ENOTFOUND);
-	assert_int_equal(tasks_start(w->tasks, 5, &err), 0);
+	assert_string_equal(world->calls, "");
+	assert_int_equal(tasks_kill(world->tasks, 5, SIGHUP, &err), SW_EPRECOND);
+	assert_int_equal(tasks_stop(world->tasks, 5, 0, -1, false, &err), SW_EEXIST);
+	assert_int_equal(tasks_start(world->tasks, 4, &err), SW_ENOTFOUND);
+	assert_int_equal(tasks_start(world->tasks, 5, &err), 0);
 	expect_calls("start");
 	complete_op(c, NULL);
-	assert_int_equal(tasks_start(w->tasks, 5, &err), SW_EEXIST);
-	assert_int_equal(tasks_kill(w->tasks, 5, SIGHUP, &err), 0);
+	assert_int_equal(tasks_start(world->tasks, 5, &err), SW_EEXIST);
+	assert_int_equal(tasks_kill(world->tasks, 5, SIGHUP, &err), 0);
 	assert_true(c->task->wanted);
-	assert_int_equal(tasks_stop(w->tasks, 5, 0, -1, false, &err), 0);
+	assert_int_equal(tasks_stop(world->tasks, 5, 0, -1, false, &err), 0);
 	expect_calls("kill stop");
 	exit_container(c, 0);
-	assert_null(tasks_created_container(w->tasks, 5, &err));
+	assert_null(tasks_created_container(world->tasks, 5, &err));
 	assert_false(c->task->wanted);
-	assert_int_equal(tasks_stop(w->tasks, 5, 0, -1, true, &err), 0);
+	assert_int_equal(tasks_stop(world->tasks, 5, 0, -1, true, &err), 0);
 	expect_calls("reset");
 }
 
-static void a_task_of_a_service_cannot_be_started_by_hand(void **state)
+static void a_task_of_a_service_cannot_be_started_manually(void **state)
 {
 	struct sw_error err;
 
 	(void)state;
 	(void)make_container(5, 1);
-	assert_int_equal(tasks_start(w->tasks, 5, &err), SW_EPRECOND);
+	assert_int_equal(tasks_start(world->tasks, 5, &err), SW_EPRECOND);
 }
 
 int main(void)
@@ -847,17 +846,17 @@ int main(void)
 		TEST(a_task_that_is_stopped_while_it_pulls_is_not_created),
 		TEST(an_error_after_the_process_started_fails_the_task),
 		TEST(a_task_whose_process_never_started_is_rejected),
-		cmocka_unit_test(a_task_that_ends_unhealthy_has_failed),
-		TEST(a_container_that_ends_is_restarted_in_place),
+		cmocka_unit_test(a_task_that_exits_while_unhealthy_counts_as_failed),
+		TEST(a_container_that_exits_is_restarted_in_place),
 		TEST(a_restart_in_place_waits_for_the_secrets),
 		TEST(a_stop_waits_until_connections_have_drained),
 		TEST(a_task_that_had_no_connections_stops_at_once),
 		TEST(a_failed_container_removal_is_retried),
-		cmocka_unit_test(a_task_waits_for_the_one_before_it_in_its_slot),
+		cmocka_unit_test(a_task_waits_for_its_predecessor_in_the_slot),
 		cmocka_unit_test(a_task_waits_for_a_predecessor_stopped_by_the_same_message),
 		TEST(a_container_that_could_not_be_restarted_is_removed),
 		TEST(a_plain_container_runs_only_on_request),
-		TEST(a_task_of_a_service_cannot_be_started_by_hand),
+		TEST(a_task_of_a_service_cannot_be_started_manually),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -187,7 +187,8 @@ int sw_spawn(char *const *argv, const int *fds, size_t n, pid_t *ret, struct sw_
 	}
 	close(status[0]);
 	helper_socket = status[1];
-	SW_ASSERT(read(helper_socket, &digit, 1) == 1); /* it has closed what it inherited */
+	SW_ASSERT(read(helper_socket, &digit, 1) ==
+		  1); /* the helper has closed its inherited files */
 	return 0;
 }
 
@@ -298,11 +299,11 @@ static void do_terminal(char *args)
 
 static void do_size(char *args)
 {
-	struct winsize w;
+	struct winsize size;
 
 	(void)args;
-	SW_ASSERT(ioctl(files[IN], TIOCGWINSZ, &w) == 0);
-	script_note("the terminal is %ux%u", w.ws_col, w.ws_row);
+	SW_ASSERT(ioctl(files[IN], TIOCGWINSZ, &size) == 0);
+	script_note("the terminal is %ux%u", size.ws_col, size.ws_row);
 }
 
 static void do_exit(char *args)
@@ -353,7 +354,7 @@ static const struct transcript_command commands[] = {
 	{"terminal", do_terminal}, /* the process gets its terminal */
 	{"size", do_size},
 	{"exit", do_exit},     /* CODE: 127 means that the process could not start */
-	{"helper", do_helper}, /* CODE|killed: swarm-tar ends, and the agent reaps it */
+	{"helper", do_helper}, /* CODE|killed: swarm-tar exits, and the agent reaps it */
 	{"log", do_log},       /* SECOND STREAM F|P TEXT */
 	{"leaks", do_leaks},   /* shows the files that the agent still has open */
 	{0},

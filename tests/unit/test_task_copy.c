@@ -1,5 +1,5 @@
 // links: agent_call
-/* The status that the caller of a copy gets. swarm-tar is replaced by child processes of the test. */
+/* The data and status that the caller of a copy receives. swarm-tar is replaced by child processes of the test. */
 #include "agent/call/call.h"
 #include "base/process.h"
 #include "proto/look.pb-c.h"
@@ -57,13 +57,13 @@ int sw_spawn(char *const *argv, const int *fds, size_t n, pid_t *ret, struct sw_
 
 /* ---- the caller ---- */
 
-static void on_data(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void client_on_data(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	(void)s;
 	((struct world *)arg)->bytes += ((const Pb__CopyReply *)m)->data.len;
 }
 
-static const struct rpc_method served[] = {
+static const struct rpc_method served_methods[] = {
 	{"/swarm.v1.Control/Copy", &pb__copy_request__descriptor, &pb__copy_reply__descriptor,
 	 RPC_BIDI, MEMBERS, RPC_ANY_MANAGER, copy_on_call},
 	{0},
@@ -80,27 +80,28 @@ static const struct rpc_stream *served_stream(const struct world *w)
 }
 
 /* If `slow` is set, the caller reads nothing until the server's queue is full. */
-static void copy(struct world *w, bool slow)
+static void run_copy(struct world *w, bool slow)
 {
-	static const struct rpc_stream_ops ops = {.on_message = on_data, .on_end = cli_on_end};
+	static const struct rpc_stream_ops ops = {.on_message = client_on_data,
+						  .on_end = cli_on_end};
 	struct call_env env = {.loop = &w->loop};
-	const struct rpc_table tables[] = {{served, &env}, {0}};
-	const struct rpc_server_options o = {.tables = tables};
-	Pb__CopyRequest q = PB__COPY_REQUEST__INIT;
+	const struct rpc_table tables[] = {{served_methods, &env}, {0}};
+	const struct rpc_server_options options = {.tables = tables};
+	Pb__CopyRequest request = PB__COPY_REQUEST__INIT;
 	Pb__CopyStart start = PB__COPY_START__INIT;
-	Pb__TaskLocation at = PB__TASK_LOCATION__INIT;
+	Pb__TaskLocation location = PB__TASK_LOCATION__INIT;
 	struct rpc_stream *s;
 
-	w->server = rpc_server_new(&w->loop, &o);
+	w->server = rpc_server_new(&w->loop, &options);
 	listen_on(w, w->server, "127.0.0.1:0");
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 	start_channel(w, make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS));
-	start.at = &at;
+	start.at = &location;
 	start.path = (char *)"etc";
-	q.part_case = PB__COPY_REQUEST__PART_START;
-	q.start = &start;
-	s = rpc_call(w->channel, &served[0], 0, &ops, w);
-	assert_true(rpc_stream_send(s, &q.base));
+	request.part_case = PB__COPY_REQUEST__PART_START;
+	request.start = &start;
+	s = rpc_call(w->channel, &served_methods[0], 0, &ops, w);
+	assert_true(rpc_stream_send(s, &request.base));
 	rpc_stream_half_close(s);
 	rpc_stream_pause(s, slow);
 	while (slow &&
@@ -111,60 +112,61 @@ static void copy(struct world *w, bool slow)
 	assert_int_equal(w->bytes, size);
 }
 
-static void a_copy_that_succeeds_is_complete(void **state)
+static void a_successful_copy_delivers_all_data(void **state)
 {
 	struct world *w = *state;
 
 	error_text = NULL;
 	fatal_signal = 0;
 	size = 4;
-	copy(w, false);
+	run_copy(w, false);
 	assert_int_equal(w->end.code, 0);
 }
 
-static void a_large_copy_is_complete_with_a_slow_reader(void **state)
+static void a_large_copy_delivers_all_data_to_a_slow_reader(void **state)
 {
 	struct world *w = *state;
 
 	error_text = NULL;
 	fatal_signal = 0;
 	size = 8 << 20;
-	copy(w, true);
+	run_copy(w, true);
 	assert_int_equal(w->end.code, 0);
 }
 
-static void a_failed_copy_gives_the_reason(void **state)
+static void a_failed_copy_reports_the_reason(void **state)
 {
 	struct world *w = *state;
 
 	error_text = "etc: no such file";
 	fatal_signal = 0;
 	size = 4;
-	copy(w, false);
+	run_copy(w, false);
 	assert_int_equal(w->end.code, SW_EPRECOND);
 	assert_string_equal(w->end.msg, error_text);
 }
 
-static void a_copy_whose_program_was_killed_is_incomplete(void **state)
+static void a_copy_fails_if_its_program_is_killed(void **state)
 {
 	struct world *w = *state;
 
 	error_text = NULL;
 	fatal_signal = SIGKILL;
 	size = 4;
-	copy(w, false);
+	run_copy(w, false);
 	assert_int_equal(w->end.code, SW_EPRECOND);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(a_copy_that_succeeds_is_complete, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_large_copy_is_complete_with_a_slow_reader, setup,
+		cmocka_unit_test_setup_teardown(a_successful_copy_delivers_all_data, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(a_failed_copy_gives_the_reason, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_copy_whose_program_was_killed_is_incomplete,
+		cmocka_unit_test_setup_teardown(a_large_copy_delivers_all_data_to_a_slow_reader,
 						setup, teardown),
+		cmocka_unit_test_setup_teardown(a_failed_copy_reports_the_reason, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_copy_fails_if_its_program_is_killed, setup,
+						teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

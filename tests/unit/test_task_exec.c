@@ -64,7 +64,7 @@ void rt_process_stop(struct rt_process *p, uint64_t grace_ms)
 	process.stopped++;
 }
 
-static void on_reply(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void client_on_reply(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__ExecReply *r = (const Pb__ExecReply *)m;
 
@@ -75,7 +75,7 @@ static void on_reply(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 		((struct world *)arg)->bytes = (size_t)r->code;
 }
 
-static const struct rpc_method served[] = {
+static const struct rpc_method served_methods[] = {
 	{"/swarm.v1.Control/Exec", &pb__exec_request__descriptor, &pb__exec_reply__descriptor,
 	 RPC_BIDI, MEMBERS, RPC_ANY_MANAGER, exec_on_call},
 	{0},
@@ -83,35 +83,36 @@ static const struct rpc_method served[] = {
 
 static struct rpc_stream *start_exec(struct world *w, struct call_env *env, bool detach)
 {
-	static const struct rpc_stream_ops ops = {.on_message = on_reply, .on_end = cli_on_end};
-	const struct rpc_table tables[] = {{served, env}, {0}};
-	const struct rpc_server_options o = {.tables = tables};
+	static const struct rpc_stream_ops ops = {.on_message = client_on_reply,
+						  .on_end = cli_on_end};
+	const struct rpc_table tables[] = {{served_methods, env}, {0}};
+	const struct rpc_server_options options = {.tables = tables};
 	char *command[] = {(char *)"sleep"};
-	Pb__ExecRequest q = PB__EXEC_REQUEST__INIT;
+	Pb__ExecRequest request = PB__EXEC_REQUEST__INIT;
 	Pb__ExecStart start = PB__EXEC_START__INIT;
-	Pb__TaskLocation at = PB__TASK_LOCATION__INIT;
+	Pb__TaskLocation location = PB__TASK_LOCATION__INIT;
 	struct rpc_stream *s;
 
 	memset(&process, 0, sizeof process);
 	env->loop = &w->loop;
-	w->server = rpc_server_new(&w->loop, &o);
+	w->server = rpc_server_new(&w->loop, &options);
 	listen_on(w, w->server, "127.0.0.1:0");
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 	start_channel(w, make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS));
-	at.task_id = 5;
-	start.at = &at;
+	location.task_id = 5;
+	start.at = &location;
 	start.command = command;
 	start.n_command = 1;
 	start.detach = detach;
-	q.part_case = PB__EXEC_REQUEST__PART_START;
-	q.start = &start;
-	s = rpc_call(w->channel, &served[0], 0, &ops, w);
-	assert_true(rpc_stream_send(s, &q.base));
+	request.part_case = PB__EXEC_REQUEST__PART_START;
+	request.start = &start;
+	s = rpc_call(w->channel, &served_methods[0], 0, &ops, w);
+	assert_true(rpc_stream_send(s, &request.base));
 	run_until(w, &process.started, 1);
 	return s;
 }
 
-static void an_exec_command_ends_with_its_caller(void **state)
+static void a_command_is_stopped_when_its_caller_cancels(void **state)
 {
 	struct world *w = *state;
 	struct call_env env = {.hostname = "n1"};
@@ -152,15 +153,16 @@ static void invalid_commands_are_not_started(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *text =
 			sw_asprintf("start { at { task_id: 0000000000005 } %s }", rows[i]);
-		sw_automsg ProtobufCMessage *q = msg_text_read(served[0].in, text);
+		sw_automsg ProtobufCMessage *request = msg_text_read(served_methods[0].in, text);
 
-		assert_true(rpc_stream_send(rpc_call(w->channel, &served[0], 0, &ops, w), q));
+		assert_true(rpc_stream_send(rpc_call(w->channel, &served_methods[0], 0, &ops, w),
+					    request));
 		run_until(w, &w->ends, w->ends + 1);
 		assert_int_equal(w->end.code, SW_EINVAL);
 	}
 }
 
-static void on_tick(uv_timer_t *t)
+static void timer_on_tick(uv_timer_t *t)
 {
 	++*(unsigned *)t->data;
 }
@@ -183,10 +185,10 @@ static void a_slow_reader_gets_all_output_before_the_exit_code(void **state)
 	assert_int_equal(write(fds[1], "e", 1), 1);
 	fcntl(fds[0], F_SETFL, O_NONBLOCK);
 	for (int stalled = 0; stalled < 100; uv_run(&w->loop, UV_RUN_NOWAIT)) {
-		bool taken = write(fds[0], chunk, sizeof chunk) > 0;
+		bool accepted = write(fds[0], chunk, sizeof chunk) > 0;
 
-		written += taken * sizeof chunk;
-		stalled = taken ? 0 : stalled + 1;
+		written += accepted * sizeof chunk;
+		stalled = accepted ? 0 : stalled + 1;
 		assert_true(written < 100 << 20);
 	}
 	end_process(3);
@@ -196,7 +198,7 @@ static void a_slow_reader_gets_all_output_before_the_exit_code(void **state)
 	 */
 	uv_timer_init(&w->loop, &timer);
 	timer.data = &ticks;
-	uv_timer_start(&timer, on_tick, 300, 10);
+	uv_timer_start(&timer, timer_on_tick, 300, 10);
 	run_until(w, &ticks, 1);
 	uv_close((uv_handle_t *)&timer, NULL);
 	rpc_stream_pause(s, false);
@@ -211,7 +213,7 @@ static void a_slow_reader_gets_all_output_before_the_exit_code(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(an_exec_command_ends_with_its_caller, setup,
+		cmocka_unit_test_setup_teardown(a_command_is_stopped_when_its_caller_cancels, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(the_caller_gets_the_exit_code, setup, teardown),
 		cmocka_unit_test_setup_teardown(invalid_commands_are_not_started, setup, teardown),

@@ -16,7 +16,7 @@
 static struct {
 	int listener, netns;
 	int blocker; /* a connection that fills the listen queue, or -1 */
-	char got[20];
+	char received[20];
 } service;
 
 struct rt_container *tasks_container(const struct tasks *tasks, uint64_t task, struct sw_error *err)
@@ -32,10 +32,10 @@ int rt_inside_netns(const struct rt_container *c, int *ret_fd, struct sw_error *
 	return 0;
 }
 
-/* The service's socket is in a network namespace of its own, as a task's is. */
+/* The service's socket is in a separate network namespace, like a task's socket. */
 static void open_listener(bool is_busy)
 {
-	sw_autoclose int home = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC);
+	sw_autoclose int original_netns = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC);
 	struct ifreq up = {.ifr_name = "lo", .ifr_flags = IFF_UP};
 
 	assert_int_equal(unshare(CLONE_NEWNET), 0);
@@ -43,7 +43,7 @@ static void open_listener(bool is_busy)
 	service.listener = socket(AF_INET, SOCK_STREAM, 0);
 	service.blocker = is_busy ? socket(AF_INET, SOCK_STREAM, 0) : -1;
 	assert_int_equal(ioctl(service.listener, SIOCSIFFLAGS, &up), 0);
-	assert_int_equal(setns(home, CLONE_NEWNET), 0);
+	assert_int_equal(setns(original_netns, CLONE_NEWNET), 0);
 }
 
 /* Sends a greeting, shuts down its sending side, and then reads what the client sends. */
@@ -59,16 +59,16 @@ static void *serve(void *arg)
 		close(service.blocker);
 	}
 	fd = accept(service.listener, NULL, NULL);
-	memset(service.got, 0, sizeof service.got);
+	memset(service.received, 0, sizeof service.received);
 	assert_int_equal(write(fd, "hello", 5), 5);
 	shutdown(fd, SHUT_WR);
-	for (ssize_t r; (r = read(fd, service.got + n, sizeof service.got - 1 - n)) > 0;)
+	for (ssize_t r; (r = read(fd, service.received + n, sizeof service.received - 1 - n)) > 0;)
 		n += (size_t)r;
 	close(fd);
 	return NULL;
 }
 
-static void on_data(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void client_on_data(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__ForwardReply *r = (const Pb__ForwardReply *)m;
 	struct world *w = arg;
@@ -78,7 +78,7 @@ static void on_data(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	w->messages += r->end;
 }
 
-static const struct rpc_method served[] = {
+static const struct rpc_method served_methods[] = {
 	{"/swarm.v1.Control/Forward", &pb__forward_request__descriptor,
 	 &pb__forward_reply__descriptor, RPC_BIDI, MEMBERS, RPC_ANY_MANAGER, forward_on_call},
 	{0},
@@ -86,15 +86,16 @@ static const struct rpc_method served[] = {
 
 static void forward_one_connection(struct world *w, bool is_busy)
 {
-	static const struct rpc_stream_ops ops = {.on_message = on_data, .on_end = cli_on_end};
+	static const struct rpc_stream_ops ops = {.on_message = client_on_data,
+						  .on_end = cli_on_end};
 	struct call_env env = {.loop = &w->loop};
-	const struct rpc_table tables[] = {{served, &env}, {0}};
-	const struct rpc_server_options o = {.tables = tables};
+	const struct rpc_table tables[] = {{served_methods, &env}, {0}};
+	const struct rpc_server_options options = {.tables = tables};
 	struct sockaddr_in a = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
 	socklen_t n = sizeof a;
-	Pb__ForwardRequest q = PB__FORWARD_REQUEST__INIT;
+	Pb__ForwardRequest request = PB__FORWARD_REQUEST__INIT;
 	Pb__ForwardStart start = PB__FORWARD_START__INIT;
-	Pb__TaskLocation at = PB__TASK_LOCATION__INIT;
+	Pb__TaskLocation location = PB__TASK_LOCATION__INIT;
 	struct rpc_stream *s;
 	pthread_t thread;
 
@@ -107,28 +108,28 @@ static void forward_one_connection(struct world *w, bool is_busy)
 	if (is_busy)
 		assert_int_equal(connect(service.blocker, (struct sockaddr *)&a, n), 0);
 	assert_int_equal(pthread_create(&thread, NULL, serve, NULL), 0);
-	w->server = rpc_server_new(&w->loop, &o);
+	w->server = rpc_server_new(&w->loop, &options);
 	listen_on(w, w->server, "127.0.0.1:0");
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 	start_channel(w, make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS));
-	at.task_id = 5;
-	start.at = &at;
+	location.task_id = 5;
+	start.at = &location;
 	start.port = ntohs(a.sin_port);
-	q.part_case = PB__FORWARD_REQUEST__PART_START;
-	q.start = &start;
-	s = rpc_call(w->channel, &served[0], 0, &ops, w);
-	assert_true(rpc_stream_send(s, &q.base));
+	request.part_case = PB__FORWARD_REQUEST__PART_START;
+	request.start = &start;
+	s = rpc_call(w->channel, &served_methods[0], 0, &ops, w);
+	assert_true(rpc_stream_send(s, &request.base));
 	run_until(w, &w->messages, 1); /* until the service has shut down its sending side */
 	assert_int_equal(w->bytes, 5);
-	q.part_case = PB__FORWARD_REQUEST__PART_DATA;
-	q.data = (ProtobufCBinaryData){3, (uint8_t *)"bye"};
+	request.part_case = PB__FORWARD_REQUEST__PART_DATA;
+	request.data = (ProtobufCBinaryData){3, (uint8_t *)"bye"};
 	assert_int_equal(w->ends, 0);
-	assert_true(rpc_stream_send(s, &q.base));
+	assert_true(rpc_stream_send(s, &request.base));
 	rpc_stream_half_close(s);
 	run_until(w, &w->ends, 1);
 	assert_int_equal(w->end.code, 0);
 	pthread_join(thread, NULL);
-	assert_string_equal(service.got, "bye");
+	assert_string_equal(service.received, "bye");
 	close(service.listener);
 	close(service.netns);
 }

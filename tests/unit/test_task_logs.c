@@ -81,51 +81,52 @@ static size_t add_task(const char *dir, unsigned lines)
 static struct {
 	char text[4000];
 	unsigned lines, ends;
-} got;
+} received;
 
-static void on_line(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void reader_on_line(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__LogLine *l = (const Pb__LogLine *)m;
-	size_t n = strlen(got.text);
+	size_t n = strlen(received.text);
 
 	(void)s, (void)arg;
 	assert_int_equal(l->node_id, node);
-	snprintf(got.text + n, sizeof got.text - n, "%s:%.*s ", l->task, (int)l->line.len,
+	snprintf(received.text + n, sizeof received.text - n, "%s:%.*s ", l->task, (int)l->line.len,
 		 l->line.data);
-	got.lines++;
+	received.lines++;
 }
 
-static void on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void reader_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	(void)s, (void)arg;
 	assert_int_equal(status->code, 0);
-	got.ends++;
+	received.ends++;
 }
 
-static const struct rpc_method served[] = {
+static const struct rpc_method served_methods[] = {
 	{"/swarm.v1.Peer/Logs", &pb__task_logs_request__descriptor, &pb__log_line__descriptor,
 	 RPC_SERVER_STREAM, MEMBERS, RPC_ANY_MANAGER, logs_on_call},
 	{0},
 };
 
 static struct rpc_stream *request_logs(struct world *w, const struct call_env *env,
-				       Pb__TaskLogsRequest *q)
+				       Pb__TaskLogsRequest *request)
 {
-	static const struct rpc_stream_ops ops = {.on_message = on_line, .on_end = on_end};
+	static const struct rpc_stream_ops ops = {.on_message = reader_on_line,
+						  .on_end = reader_on_end};
 	static uint64_t service = 7;
-	const struct rpc_table tables[] = {{served, (void *)env}, {0}};
-	const struct rpc_server_options o = {.tables = tables};
+	const struct rpc_table tables[] = {{served_methods, (void *)env}, {0}};
+	const struct rpc_server_options options = {.tables = tables};
 	struct rpc_stream *s;
 
-	memset(&got, 0, sizeof got);
-	w->server = rpc_server_new(&w->loop, &o);
+	memset(&received, 0, sizeof received);
+	w->server = rpc_server_new(&w->loop, &options);
 	listen_on(w, w->server, "127.0.0.1:0");
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 	start_channel(w, make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS));
-	q->service_ids = &service;
-	q->n_service_ids = 1;
-	s = rpc_call(w->channel, &served[0], 0, &ops, NULL);
-	assert_true(rpc_stream_send(s, &q->base));
+	request->service_ids = &service;
+	request->n_service_ids = 1;
+	s = rpc_call(w->channel, &served_methods[0], 0, &ops, NULL);
+	assert_true(rpc_stream_send(s, &request->base));
 	rpc_stream_half_close(s);
 	return s;
 }
@@ -141,16 +142,16 @@ static void tail_applies_to_each_task(void **state)
 	struct world *w = *state;
 	const struct call_env env = {.loop = &w->loop, .hostname = "n1", .node_id = &node};
 	char dir[] = "/tmp/test_task_logs.XXXXXX";
-	Pb__TaskLogsRequest q = PB__TASK_LOGS_REQUEST__INIT;
+	Pb__TaskLogsRequest request = PB__TASK_LOGS_REQUEST__INIT;
 	struct sw_error err;
 
 	assert_non_null(mkdtemp(dir));
 	add_task(dir, 5);
 	add_task(dir, 1);
-	q.tail = 2;
-	request_logs(w, &env, &q);
-	run_until(w, &got.ends, 1);
-	assert_string_equal(got.text, "web.1:1-4 web.1:1-5 web.2:2-1 ");
+	request.tail = 2;
+	request_logs(w, &env, &request);
+	run_until(w, &received.ends, 1);
+	assert_string_equal(received.text, "web.1:1-4 web.1:1-5 web.2:2-1 ");
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
 
@@ -159,38 +160,38 @@ static void a_followed_log_includes_new_tasks_and_last_lines(void **state)
 	struct world *w = *state;
 	const struct call_env env = {.loop = &w->loop, .hostname = "n1", .node_id = &node};
 	char dir[] = "/tmp/test_task_logs.XXXXXX";
-	Pb__TaskLogsRequest q = PB__TASK_LOGS_REQUEST__INIT;
+	Pb__TaskLogsRequest request = PB__TASK_LOGS_REQUEST__INIT;
 	struct sw_error err;
 
 	assert_non_null(mkdtemp(dir));
 	add_task(dir, 3);
-	q.tail = 1;
-	q.follow = q.until_end = true;
-	request_logs(w, &env, &q);
-	run_until(w, &got.lines, 1);
+	request.tail = 1;
+	request.follow = request.until_end = true;
+	request_logs(w, &env, &request);
+	run_until(w, &received.lines, 1);
 	add_task(dir, 3);
-	run_until(w, &got.lines, 4);
-	assert_string_equal(got.text, "web.1:1-3 web.2:2-1 web.2:2-2 web.2:2-3 ");
+	run_until(w, &received.lines, 4);
+	assert_string_equal(received.text, "web.1:1-3 web.2:2-1 web.2:2-2 web.2:2-3 ");
 	write_line(0, "last");
 	tasks.ended = true;
-	run_until(w, &got.ends, 1);
-	assert_non_null(strstr(got.text, "web.1:last"));
+	run_until(w, &received.ends, 1);
+	assert_non_null(strstr(received.text, "web.1:last"));
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
 
-static void a_long_log_arrives_whole(void **state)
+static void a_long_log_arrives_in_full(void **state)
 {
 	struct world *w = *state;
 	const struct call_env env = {.loop = &w->loop, .hostname = "n1", .node_id = &node};
 	char dir[] = "/tmp/test_task_logs.XXXXXX";
-	Pb__TaskLogsRequest q = PB__TASK_LOGS_REQUEST__INIT;
+	Pb__TaskLogsRequest request = PB__TASK_LOGS_REQUEST__INIT;
 
 	assert_non_null(mkdtemp(dir));
 	add_task(dir, 5000);
-	q.tail = -1;
-	request_logs(w, &env, &q);
-	run_until(w, &got.ends, 1);
-	assert_int_equal(got.lines, 5000);
+	request.tail = -1;
+	request_logs(w, &env, &request);
+	run_until(w, &received.ends, 1);
+	assert_int_equal(received.lines, 5000);
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);
 }
 
@@ -211,21 +212,21 @@ static void the_log_of_a_removed_task_is_closed(void **state)
 	struct world *w = *state;
 	const struct call_env env = {.loop = &w->loop, .hostname = "n1", .node_id = &node};
 	char dir[] = "/tmp/test_task_logs.XXXXXX";
-	Pb__TaskLogsRequest q = PB__TASK_LOGS_REQUEST__INIT;
+	Pb__TaskLogsRequest request = PB__TASK_LOGS_REQUEST__INIT;
 	struct rpc_stream *s;
 
 	assert_non_null(mkdtemp(dir));
 	add_task(dir, 1);
 	add_task(dir, 1);
-	q.tail = -1;
-	q.follow = true;
-	s = request_logs(w, &env, &q);
-	run_until(w, &got.lines, 2);
+	request.tail = -1;
+	request.follow = true;
+	s = request_logs(w, &env, &request);
+	run_until(w, &received.lines, 2);
 	write_line(0, "next");
 	write_line(1, "last");
 	tasks.n = 1;
 	tasks.ended = true;
-	run_until(w, &got.lines, 4);
+	run_until(w, &received.lines, 4);
 	assert_true(is_open(tasks.path[0]));
 	assert_false(is_open(tasks.path[1]));
 	rpc_stream_set_ops(s, NULL, NULL);
@@ -241,7 +242,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(tail_applies_to_each_task, fixture_setup, teardown),
 		cmocka_unit_test_setup_teardown(a_followed_log_includes_new_tasks_and_last_lines,
 						fixture_setup, teardown),
-		cmocka_unit_test_setup_teardown(a_long_log_arrives_whole, fixture_setup, teardown),
+		cmocka_unit_test_setup_teardown(a_long_log_arrives_in_full, fixture_setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(the_log_of_a_removed_task_is_closed, fixture_setup,
 						teardown),
 	};

@@ -32,17 +32,17 @@ static int lookup(void *arg, const char *function, const char *key, json_t **ret
 static const char *const lookups[] = {"env", "secret", NULL};
 
 /* Returns the rendered text or the error message. */
-static char *run(const char *text, bool check, unsigned *calls)
+static char *expand(const char *text, bool check, unsigned *calls)
 {
 	const struct template_rules rules = {
 		.check = check, .lookups = lookups, .lookup = lookup, .arg = calls};
 	struct sw_buf out = SW_BUF_INIT(200);
 	struct sw_error err = {0};
-	json_t *d = sample_data();
-	int rc = template_expand(text, &rules, d, &out, &err);
+	json_t *data = sample_data();
+	int rc = template_expand(text, &rules, data, &out, &err);
 	char *s = sw_strdup(rc == 0 ? sw_buf_str(&out) : err.msg);
 
-	json_decref(d);
+	json_decref(data);
 	sw_buf_fini(&out);
 	return s;
 }
@@ -50,26 +50,26 @@ static char *run(const char *text, bool check, unsigned *calls)
 static void assert_renders(const char *text, const char *want)
 {
 	unsigned calls = 0;
-	sw_autofree char *got = run(text, false, &calls);
-	sw_autofree char *result = run(text, true, &calls);
+	sw_autofree char *rendered = expand(text, false, &calls);
+	sw_autofree char *result = expand(text, true, &calls);
 
-	assert_string_equal(got, want);
+	assert_string_equal(rendered, want);
 	assert_null(strstr(result, "template:")); /* a valid template passes the check */
 }
 
 static void assert_refused(const char *text, const char *want)
 {
 	unsigned calls = 0;
-	sw_autofree char *got = run(text, false, &calls);
+	sw_autofree char *rendered = expand(text, false, &calls);
 
-	assert_string_equal(got, want);
+	assert_string_equal(rendered, want);
 }
 
-/* The check refuses the template, too, without requesting any value. */
+/* Asserts that both rendering and the check refuse the template, and that the check looks up no value. */
 static void assert_check_refuses(const char *text, const char *want)
 {
 	unsigned calls = 0;
-	sw_autofree char *result = run(text, true, &calls);
+	sw_autofree char *result = expand(text, true, &calls);
 
 	assert_string_equal(result, want);
 	assert_int_equal(calls, 0);
@@ -148,14 +148,16 @@ static void errors_name_their_position(void **state)
 static void unreached_branches_are_checked(void **state)
 {
 	unsigned calls = 0;
-	sw_autofree char *a = run("{{if false}}{{.Nope}}{{end}}", true, &calls);
-	sw_autofree char *b = run("{{range split \"\" \"\"}}{{nope}}{{end}}", true, &calls);
-	sw_autofree char *c = run("{{.Unknown.what.ever}}{{index .Unknown \"x\"}}", true, &calls);
+	sw_autofree char *unknown_field = expand("{{if false}}{{.Nope}}{{end}}", true, &calls);
+	sw_autofree char *unknown_function =
+		expand("{{range split \"\" \"\"}}{{nope}}{{end}}", true, &calls);
+	sw_autofree char *null_value =
+		expand("{{.Unknown.what.ever}}{{index .Unknown \"x\"}}", true, &calls);
 
 	(void)state;
-	assert_string_equal(a, "template:1:15: can't evaluate field Nope");
-	assert_string_equal(b, "template:1:24: function \"nope\" not defined");
-	assert_null(strstr(c, "template:"));
+	assert_string_equal(unknown_field, "template:1:15: can't evaluate field Nope");
+	assert_string_equal(unknown_function, "template:1:24: function \"nope\" not defined");
+	assert_null(strstr(null_value, "template:"));
 	/* Only rendering can detect this error, because it depends on the value. */
 	assert_refused("{{.Unknown.what}}", "template:1:11: can't evaluate field what");
 }

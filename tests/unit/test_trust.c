@@ -8,19 +8,19 @@
 
 #include <cmocka.h>
 
-enum { STATE_TIME = 5000 };
+enum { ROSTER_TIME_MS = 5000 };
 
 static void apply_roster(struct trust *t, uint64_t index, uint64_t manager, const char *revoked)
 {
-	Pb__Roster m = PB__ROSTER__INIT;
+	Pb__Roster roster = PB__ROSTER__INIT;
 
-	m.index = index;
-	m.managers = &manager;
-	m.n_managers = manager != 0;
-	m.revoked = (char **)&revoked;
-	m.n_revoked = revoked != NULL;
-	m.time_ms = STATE_TIME;
-	trust_set_roster(t, &m, NULL);
+	roster.index = index;
+	roster.managers = &manager;
+	roster.n_managers = manager != 0;
+	roster.revoked = (char **)&revoked;
+	roster.n_revoked = revoked != NULL;
+	roster.time_ms = ROSTER_TIME_MS;
+	trust_set_roster(t, &roster, NULL);
 }
 
 static struct rpc_peer make_peer(enum rpc_role role, uint64_t node, const char *name)
@@ -54,7 +54,7 @@ static void a_former_manager_counts_as_a_worker(void **state)
 	struct sw_error err;
 
 	(void)state;
-	/* Nothing is known yet, so no peer is trusted as a manager. */
+	/* There is no roster yet, so no peer is trusted as a manager. */
 	assert_int_equal(trust_admit(t, &p, &err), 0);
 	assert_int_equal(p.role, RPC_ROLE_WORKER);
 	apply_roster(t, 5, 1, NULL);
@@ -78,7 +78,7 @@ static void assignments_from_a_former_manager_are_refused(void **state)
 	struct sw_error err;
 
 	(void)state;
-	p.issued_ms = STATE_TIME - 1;
+	p.issued_ms = ROSTER_TIME_MS - 1;
 	/* This node has just joined and has no roster yet. */
 	assert_int_equal(trust_manager(t, &p, &err), 0);
 	apply_roster(t, 5, 1, NULL);
@@ -86,7 +86,7 @@ static void assignments_from_a_former_manager_are_refused(void **state)
 	apply_roster(t, 6, 2, NULL);
 	assert_int_equal(trust_manager(t, &p, &err), SW_EDENIED);
 	/* All managers may have been replaced while this node was down. */
-	p.issued_ms = STATE_TIME + 1;
+	p.issued_ms = ROSTER_TIME_MS + 1;
 	assert_int_equal(trust_manager(t, &p, &err), 0);
 	apply_roster(t, 7, 2, "0000000000001");
 	assert_int_equal(trust_manager(t, &p, &err), SW_EAUTH);
@@ -113,14 +113,14 @@ void rpc_server_recheck_admission(struct rpc_server *s)
 	++*(unsigned *)s;
 }
 
-static void open_connections_are_checked_against_each_new_state(void **state)
+static void open_connections_are_checked_against_each_new_roster(void **state)
 {
 	struct trust *t = trust_new();
-	Pb__Roster m = PB__ROSTER__INIT;
+	Pb__Roster roster = PB__ROSTER__INIT;
 	unsigned checks = 0;
 
 	(void)state;
-	assert_true(trust_set_roster(t, &m, (struct rpc_server *)&checks));
+	assert_true(trust_set_roster(t, &roster, (struct rpc_server *)&checks));
 	assert_int_equal(checks, 1);
 	trust_free(t);
 }
@@ -132,7 +132,7 @@ int main(void)
 		cmocka_unit_test(a_former_manager_counts_as_a_worker),
 		cmocka_unit_test(assignments_from_a_former_manager_are_refused),
 		cmocka_unit_test(a_manager_with_older_state_is_ignored),
-		cmocka_unit_test(open_connections_are_checked_against_each_new_state),
+		cmocka_unit_test(open_connections_are_checked_against_each_new_roster),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -11,22 +11,22 @@
 
 enum { PROCESSORS = 2, MAX_CONCURRENT = 8, MANY = 100 };
 
-static void turns_are_limited_and_in_order(void **state)
+static void turns_are_limited_and_granted_in_order(void **state)
 {
-	struct turn all[MANY] = {0};
+	struct turn tasks[MANY] = {0};
 	struct turns t;
 
 	(void)state;
 	turns_init(&t, PROCESSORS);
 	for (size_t i = 0; i < MANY; i++)
-		assert_int_equal(turns_take(&t, &all[i]), i < MAX_CONCURRENT);
+		assert_int_equal(turns_take(&t, &tasks[i]), i < MAX_CONCURRENT);
 	assert_null(turns_next(&t));
 	for (size_t i = 0; i < MANY; i++) {
-		assert_true(turns_take(&t, &all[i]));
-		assert_int_equal(turns_end(&t, &all[i]), i + MAX_CONCURRENT < MANY);
+		assert_true(turns_take(&t, &tasks[i]));
+		assert_int_equal(turns_end(&t, &tasks[i]), i + MAX_CONCURRENT < MANY);
 		if (i + MAX_CONCURRENT < MANY) {
-			assert_ptr_equal(turns_next(&t), &all[i + MAX_CONCURRENT]);
-			assert_true(turns_take(&t, &all[i + MAX_CONCURRENT]));
+			assert_ptr_equal(turns_next(&t), &tasks[i + MAX_CONCURRENT]);
+			assert_true(turns_take(&t, &tasks[i + MAX_CONCURRENT]));
 		}
 	}
 	assert_int_equal(t.active, 0);
@@ -35,24 +35,24 @@ static void turns_are_limited_and_in_order(void **state)
 
 static void a_task_that_no_longer_needs_its_turn_is_skipped(void **state)
 {
-	struct turn all[MAX_CONCURRENT + 2] = {0};
+	struct turn tasks[MAX_CONCURRENT + 2] = {0};
 	struct turns t;
 
 	(void)state;
 	turns_init(&t, PROCESSORS);
 	for (size_t i = 0; i < MAX_CONCURRENT + 2; i++)
-		turns_take(&t, &all[i]);
-	assert_false(turns_end(&t, &all[MAX_CONCURRENT])); /* it was still waiting */
-	assert_true(turns_end(&t, &all[0]));
-	assert_ptr_equal(turns_next(&t), &all[MAX_CONCURRENT + 1]);
-	assert_false(turns_end(&t, &all[0])); /* its turn has already ended */
+		turns_take(&t, &tasks[i]);
+	assert_false(turns_end(&t, &tasks[MAX_CONCURRENT])); /* it was still waiting */
+	assert_true(turns_end(&t, &tasks[0]));
+	assert_ptr_equal(turns_next(&t), &tasks[MAX_CONCURRENT + 1]);
+	assert_false(turns_end(&t, &tasks[0])); /* its turn has already ended */
 	assert_int_equal(t.active, MAX_CONCURRENT - 1);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(turns_are_limited_and_in_order),
+		cmocka_unit_test(turns_are_limited_and_granted_in_order),
 		cmocka_unit_test(a_task_that_no_longer_needs_its_turn_is_skipped),
 	};
 

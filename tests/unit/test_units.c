@@ -1,5 +1,5 @@
 // links: base
-/* The value formats of stack files and options. */
+/* Parsing and printing the values in stack files and options: durations, sizes, numbers and commands. */
 #include "base/buf.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -79,7 +79,7 @@ static bool parse_memory(const char *text, int64_t *ret)
 	return unit_bytes(text, 1024, ret);
 }
 
-static void sizes_are_powers_of_their_base(void **state)
+static void size_suffixes_are_powers_of_the_base(void **state)
 {
 	static const struct row rows[] = {
 		{"5", 5},         {"5B", 5},         {"1.5k", 1536},    {"2 MiB", 2 << 20},
@@ -93,7 +93,7 @@ static void sizes_are_powers_of_their_base(void **state)
 	assert_true(unit_bytes("2m", 1000, &n) && n == 2000000);
 }
 
-static void cpus_are_exact(void **state)
+static void cpu_counts_are_parsed_without_rounding(void **state)
 {
 	static const struct row rows[] = {
 		{"+2", 2000000000},
@@ -183,7 +183,7 @@ static void commands_are_split_into_shell_words(void **state)
 	assert_null(unit_words("a 'b"));
 }
 
-static void each_typing_mistake_counts_once(void **state)
+static void each_typo_adds_one_to_the_edit_distance(void **state)
 {
 	static const struct row rows[] = {
 		{"image", 0},   {"imagge", 1}, {"imge", 1},  {"mage", 1},  {"imoge", 1},
@@ -202,12 +202,12 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(durations_are_parsed_as_in_go),
 		cmocka_unit_test(durations_are_printed_as_in_go),
-		cmocka_unit_test(sizes_are_powers_of_their_base),
-		cmocka_unit_test(cpus_are_exact),
+		cmocka_unit_test(size_suffixes_are_powers_of_the_base),
+		cmocka_unit_test(cpu_counts_are_parsed_without_rounding),
 		cmocka_unit_test(integers_and_booleans_are_parsed_as_in_yaml),
 		cmocka_unit_test(numbers_are_printed_as_in_docker),
 		cmocka_unit_test(commands_are_split_into_shell_words),
-		cmocka_unit_test(each_typing_mistake_counts_once),
+		cmocka_unit_test(each_typo_adds_one_to_the_edit_distance),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

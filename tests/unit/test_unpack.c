@@ -1,6 +1,6 @@
 // links: image
 /*
- * Hostile layers: paths and links that leave the folder, decompression bombs, too many entries,
+ * Unpacking hostile layers: paths and links that escape from the folder, decompression bombs, too many entries,
  * damaged data.
  */
 #include "base/clock.h"
@@ -27,7 +27,7 @@
 #include <cmocka.h>
 
 struct packed {
-	uint8_t *p;
+	uint8_t *data;
 	size_t n;
 };
 
@@ -48,7 +48,7 @@ static struct packed tar_of(const struct item *items, size_t n)
 
 	archive_write_set_format_pax_restricted(a);
 	archive_write_add_filter_gzip(a);
-	archive_write_open_memory(a, out.p, 1 << 20, &out.n);
+	archive_write_open_memory(a, out.data, 1 << 20, &out.n);
 	for (size_t i = 0; i < n; i++) {
 		struct archive_entry *e = archive_entry_new();
 		size_t size = items[i].kind == 'f' ? strlen(items[i].content) : 0;
@@ -89,7 +89,7 @@ static int unpack(const struct packed *packed, const struct tar_limits *limits,
 	(void)!sw_remove_tree(dir, err);
 	assert_int_equal(mkdir(dir, 0755), 0);
 	assert_int_equal(img_unpack_start(dir, TAR_LAYER, limits, &u, err), 0);
-	rc = img_unpack_add(u, packed->p, packed->n, err);
+	rc = img_unpack_add(u, packed->data, packed->n, err);
 	if (rc != 0) {
 		img_unpack_abort(u);
 		return rc;
@@ -111,14 +111,14 @@ static bool exists(const char *name)
 		struct packed t_ = tar_of(items_, SW_COUNT(items_)); \
 		int rc_ = unpack(&t_, limits, &result, &err);        \
                                                                      \
-		free(t_.p);                                          \
+		free(t_.data);                                       \
 		rc_;                                                 \
 	})
 
 static struct img_unpack_result result;
 static struct sw_error err;
 
-static void a_good_layer_is_unpacked(void **state)
+static void a_valid_layer_is_unpacked(void **state)
 {
 	(void)state;
 	assert_int_equal(UNPACK(NULL, {'d', "etc/", ""}, {'f', "etc/hosts", "x"},
@@ -187,11 +187,11 @@ static void names_with_dot_dot_are_refused(void **state)
 static void links_cannot_lead_outside(void **state)
 {
 	sw_autofree char *target = sw_asprintf("%s", top);
-	sw_autofree char *below = sw_strdup("out/escaped");
+	sw_autofree char *through_link = sw_strdup("out/escaped");
 
 	(void)state;
-	(void)!UNPACK(NULL, {'s', "out", target}, {'f', below, "x"});
-	(void)!UNPACK(NULL, {'s', "out", ".."}, {'f', below, "x"});
+	(void)!UNPACK(NULL, {'s', "out", target}, {'f', through_link, "x"});
+	(void)!UNPACK(NULL, {'s', "out", ".."}, {'f', through_link, "x"});
 	(void)!UNPACK(NULL, {'s', "a", "/"}, {'s', "a/out", "../.."}, {'f', "a/out/escaped", "x"});
 	assert_false(exists("escaped"));
 }
@@ -232,7 +232,7 @@ static void a_decompression_bomb_is_stopped(void **state)
 	(void)state;
 	archive_write_set_format_pax_restricted(a);
 	archive_write_add_filter_gzip(a);
-	archive_write_open_memory(a, packed.p, 1 << 20, &packed.n);
+	archive_write_open_memory(a, packed.data, 1 << 20, &packed.n);
 	archive_entry_set_pathname(e, "zeros");
 	archive_entry_set_filetype(e, AE_IFREG);
 	archive_entry_set_perm(e, 0644);
@@ -245,7 +245,7 @@ static void a_decompression_bomb_is_stopped(void **state)
 	archive_write_free(a);
 	free(zeros);
 	assert_int_equal(unpack(&packed, &limits, &result, &err), SW_ECORRUPT);
-	free(packed.p);
+	free(packed.data);
 }
 
 static void damage_is_detected(void **state)
@@ -259,17 +259,17 @@ static void damage_is_detected(void **state)
 	 * and truncation must cause an error.
 	 */
 	for (size_t i = 10; i < packed.n; i++) {
-		packed.p[i] ^= 0xff;
+		packed.data[i] ^= 0xff;
 		(void)!unpack(&packed, NULL, &result, &err);
-		packed.p[i] ^= 0xff;
+		packed.data[i] ^= 0xff;
 	}
 	for (size_t n = 1; n < packed.n; n += 7) {
-		struct packed cut = {packed.p, n};
+		struct packed truncated = {packed.data, n};
 
-		assert_int_not_equal(unpack(&cut, NULL, &result, &err), 0);
+		assert_int_not_equal(unpack(&truncated, NULL, &result, &err), 0);
 	}
 	assert_int_equal(unpack(&packed, NULL, &result, &err), 0);
-	free(packed.p);
+	free(packed.data);
 }
 
 static atomic_bool stop_locales;
@@ -282,7 +282,7 @@ static void *make_locales(void *arg)
 	return NULL;
 }
 
-/* A forked child would wait forever for the locale lock that this thread often holds. */
+/* A forked child would wait forever for the locale lock that the other thread often holds. */
 static void the_unpacker_cannot_deadlock_on_locks_of_other_threads(void **state)
 {
 	pthread_t thread;
@@ -326,8 +326,8 @@ static void a_stuck_unpacker_is_killed(void **state)
 		assert_int_equal(mkdir(dir, 0755), 0);
 		assert_int_equal(img_unpack_start(dir, TAR_FILES, &limits, &u, &err), 0);
 		kill(only_child(), stalls ? SIGSTOP : SIGKILL);
-		rc = img_unpack_add(u, stalls ? zeros : packed.p, stalls ? sizeof zeros : packed.n,
-				    &err);
+		rc = img_unpack_add(u, stalls ? zeros : packed.data,
+				    stalls ? sizeof zeros : packed.n, &err);
 		if (rc == 0)
 			rc = img_unpack_end(u, &result, &err);
 		else
@@ -335,7 +335,7 @@ static void a_stuck_unpacker_is_killed(void **state)
 		assert_int_equal(rc, stalls ? SW_ETIMEOUT : SW_EIO);
 		assert_non_null(strstr(err.msg, stalls ? "nothing was written" : "signal 9"));
 	}
-	free(packed.p);
+	free(packed.data);
 }
 
 static int setup(void **state)
@@ -370,7 +370,7 @@ static void a_whiteout_hides_only_lower_layers(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_good_layer_is_unpacked),
+		cmocka_unit_test(a_valid_layer_is_unpacked),
 		cmocka_unit_test(overlayfs_attributes_in_a_layer_are_not_applied),
 		cmocka_unit_test(a_folder_that_replaces_a_whiteout_is_opaque),
 		cmocka_unit_test(a_whiteout_needs_a_name),

@@ -89,7 +89,7 @@ static void the_version_before_an_update_is_kept(void **state)
 }
 
 /* The progress deadline applies to tasks that do not run; the update as a whole may take longer. */
-static void running_tasks_meet_the_deadline(void **state)
+static void the_progress_deadline_does_not_limit_the_whole_update(void **state)
 {
 	struct world *w = world_with_replicas(3);
 
@@ -153,7 +153,7 @@ static void a_failure_within_the_ratio_is_tolerated(void **state)
 	begin_update(w, "v2", 1, PB__UPDATE_ORDER__STOP_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
 	SET_UPDATE_FIELD(w, max_failure_ratio, 0.5);
 	run(w, 150);
-	w->short_image = NULL; /* one or two have failed, the others run */
+	w->short_image = NULL; /* one or two tasks have failed; the others will run */
 	run(w, 5000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_COMPLETED);
 	assert_int_equal(count_with_image(w, "v2"), 4);
@@ -167,7 +167,7 @@ static void a_failure_after_the_monitor_time_does_not_fail_the_update(void **sta
 	(void)state;
 	w->short_image = "v2";
 	w->short_fails = true;
-	w->short_ms = 600; /* the monitor time is 500 */
+	w->short_ms = 600; /* the monitor time is 500 ms */
 	begin_update(w, "v2", 1, PB__UPDATE_ORDER__STOP_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
 	SET_UPDATE_FIELD(w, delay_ms, 1000);
 	run(w, 2500);
@@ -178,7 +178,7 @@ static void a_failure_after_the_monitor_time_does_not_fail_the_update(void **sta
 	world_free(w);
 }
 
-static void a_paused_update_gives_the_reason_and_a_new_update_replaces_it(void **state)
+static void a_paused_update_reports_the_reason_and_a_new_update_replaces_it(void **state)
 {
 	struct world *w = world_with_replicas(3);
 
@@ -200,7 +200,7 @@ static void a_paused_update_gives_the_reason_and_a_new_update_replaces_it(void *
 static void the_update_delay_separates_starts(void **state)
 {
 	struct world *w = world_with_replicas(3);
-	size_t seen[4] = {0};
+	size_t first_seen_ms[4] = {0};
 
 	(void)state;
 	begin_update(w, "v2", 1, PB__UPDATE_ORDER__STOP_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
@@ -208,12 +208,13 @@ static void the_update_delay_separates_starts(void **state)
 	for (size_t ms = 0; ms < 6000; ms += 10) {
 		size_t n = count_with_image(w, "v2");
 
-		if (seen[n] == 0)
-			seen[n] = ms + 1;
+		if (first_seen_ms[n] == 0)
+			first_seen_ms[n] = ms + 1;
 		run(w, 10);
 	}
-	assert_true(seen[2] > 0 && seen[3] > 0);
-	assert_true(seen[2] - seen[1] >= 1000 && seen[3] - seen[2] >= 1000);
+	assert_true(first_seen_ms[2] > 0 && first_seen_ms[3] > 0);
+	assert_true(first_seen_ms[2] - first_seen_ms[1] >= 1000 &&
+		    first_seen_ms[3] - first_seen_ms[2] >= 1000);
 	world_free(w);
 }
 
@@ -253,7 +254,7 @@ static void a_drain_keeps_the_replica_count_and_follows_the_update_order(void **
  * If the node's tasks fit nowhere else, a drain stops none of them until its deadline, and then
  * stops them all.
  */
-static void a_drain_without_room_waits_for_its_deadline(void **state)
+static void a_drain_without_spare_capacity_waits_for_its_deadline(void **state)
 {
 	struct world *w = world_with_replicas(3);
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
@@ -291,8 +292,7 @@ static void start_first_may_exceed_max_replicas_per_node(void **state)
 	assert_int_equal(commit(w, tx), 0);
 	run(w, 300);
 	assert_int_equal(count_running(w, 0), 3);
-	/* The new revision has the same limit for each node, and every node is full: start-first must not
-	 * deadlock. */
+	/* The new revision has the same per-node limit and every node is full. This must not deadlock. */
 	tx = store_tx_new(w->store, wall_ms(w));
 	Pb__Placement *p = msg_clone_of(
 		Pb__Placement,
@@ -490,7 +490,7 @@ static void the_last_task_is_monitored_as_well(void **state)
 	world_free(w);
 }
 
-/* All running tasks, including those that were told to stop. */
+/* Counts all running tasks, including those that have been asked to stop. */
 static size_t count_all_running(struct world *w)
 {
 	struct store_iter it = {0};
@@ -560,15 +560,15 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(an_update_to_a_missing_image_rolls_back_at_the_deadline),
 		cmocka_unit_test(the_version_before_an_update_is_kept),
-		cmocka_unit_test(running_tasks_meet_the_deadline),
+		cmocka_unit_test(the_progress_deadline_does_not_limit_the_whole_update),
 		cmocka_unit_test(failure_action_continue_reports_the_failures),
 		cmocka_unit_test(old_tasks_stop_when_late_successors_run),
 		cmocka_unit_test(a_failure_within_the_ratio_is_tolerated),
 		cmocka_unit_test(a_failure_after_the_monitor_time_does_not_fail_the_update),
-		cmocka_unit_test(a_paused_update_gives_the_reason_and_a_new_update_replaces_it),
+		cmocka_unit_test(a_paused_update_reports_the_reason_and_a_new_update_replaces_it),
 		cmocka_unit_test(the_update_delay_separates_starts),
 		cmocka_unit_test(a_drain_keeps_the_replica_count_and_follows_the_update_order),
-		cmocka_unit_test(a_drain_without_room_waits_for_its_deadline),
+		cmocka_unit_test(a_drain_without_spare_capacity_waits_for_its_deadline),
 		cmocka_unit_test(start_first_may_exceed_max_replicas_per_node),
 		cmocka_unit_test(a_node_that_is_down_does_not_delay_an_update),
 		cmocka_unit_test(a_dying_node_does_not_fail_an_update),

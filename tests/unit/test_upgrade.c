@@ -1,5 +1,5 @@
 // links: leader
-/* When the cluster's level rises. */
+/* When the leader raises the cluster's level after its nodes have been upgraded. */
 #include "manager/leader/upgrade.h"
 
 #include "proto/level.h"
@@ -31,10 +31,10 @@ static uint32_t cluster_level(const struct world *w)
 	return level_of_cluster(store_cluster(w->store));
 }
 
-/* Advances the time by a day minus `left` ms. */
-static void skip_day(struct world *w, uint64_t left)
+/* Advances the time by a day minus `remaining_ms`. */
+static void skip_day(struct world *w, uint64_t remaining_ms)
 {
-	w->now += UPGRADE_WAIT_MS - left;
+	w->now += UPGRADE_WAIT_MS - remaining_ms;
 	leader_begin(w->leader, w->now);
 }
 

@@ -1,5 +1,5 @@
 // links: container
-/* Parsing the kernel's CPU, memory and disk usage files. */
+/* Parsing the kernel's CPU, memory and network usage files. */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "runtime/container/driver.h"

@@ -54,18 +54,18 @@ static void names_and_numbers_are_looked_up(void **state)
 
 static void supplementary_groups_are_added_once(void **state)
 {
-	char *add[] = {(char *)"video", (char *)"audio", (char *)"77", NULL},
-	     *none[] = {(char *)"x", NULL};
+	char *extra[] = {(char *)"video", (char *)"audio", (char *)"77", NULL},
+	     *unknown[] = {(char *)"x", NULL};
 	struct rt_user u;
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(rt_user_resolve("app", add, passwd, group, &u, &err), 0);
+	assert_int_equal(rt_user_resolve("app", extra, passwd, group, &u, &err), 0);
 	assert_int_equal(u.n, 4);
 	assert_int_equal(u.groups[2], 45);
 	assert_int_equal(u.groups[3], 77);
 	rt_user_fini(&u);
-	assert_int_equal(rt_user_resolve("app", none, passwd, group, &u, &err), SW_EINVAL);
+	assert_int_equal(rt_user_resolve("app", unknown, passwd, group, &u, &err), SW_EINVAL);
 	assert_int_equal(rt_user_resolve("bob", NULL, passwd, group, &u, &err), SW_EINVAL);
 }
 

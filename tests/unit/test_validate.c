@@ -19,7 +19,7 @@ static void networks_that_nodes_cannot_create_are_refused(void **state)
 		{"overlay", "", "10.2.0.1", "gateway 10.2.0.1 needs a subnet"},
 	};
 	struct world *w = world_new();
-	Pb__NetworkCreateRequest q = PB__NETWORK_CREATE_REQUEST__INIT;
+	Pb__NetworkCreateRequest request = PB__NETWORK_CREATE_REQUEST__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 
 	(void)state;
@@ -35,18 +35,18 @@ static void networks_that_nodes_cannot_create_are_refused(void **state)
 		net.driver = (char *)rows[i].driver;
 		net.ipam = list;
 		net.n_ipam = 1;
-		q.spec = &net;
-		rc = call(w, ctl_build_network_create, &q, &reply);
+		request.spec = &net;
+		rc = call(w, ctl_build_network_create, &request, &reply);
 		if ((rc == 0) != (rows[i].message == NULL) ||
 		    (rc != 0 && strstr(w->err.msg, rows[i].message) == NULL))
 			fail_msg("row %zu: %d, %s", i, rc, w->err.msg);
 		net.n_ipam = 2;
-		assert_int_not_equal(call(w, ctl_build_network_create, &q, &reply), 0);
+		assert_int_not_equal(call(w, ctl_build_network_create, &request, &reply), 0);
 	}
 	world_free(w);
 }
 
-static void sizes_and_drivers_are_checked(void **state)
+static void secret_sizes_and_template_drivers_are_checked(void **state)
 {
 	struct world *w = world_new();
 
@@ -83,12 +83,12 @@ static void expect_refused(struct world *w, Pb__StackSpec *s, const char *messag
 	msg_free(&r->base);
 }
 
-static void add_dependency(Pb__ServiceSpec *s, const char *on)
+static void add_dependency(Pb__ServiceSpec *s, const char *service)
 {
 	Pb__Dependency *d = sw_new(Pb__Dependency);
 
 	pb__dependency__init(d);
-	msg_set_str(&d->service, on);
+	msg_set_str(&d->service, service);
 	msg_add(&s->depends_on, &s->n_depends_on, d);
 }
 
@@ -175,7 +175,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(networks_that_nodes_cannot_create_are_refused),
-		cmocka_unit_test(sizes_and_drivers_are_checked),
+		cmocka_unit_test(secret_sizes_and_template_drivers_are_checked),
 		cmocka_unit_test(impossible_specs_are_refused),
 	};
 

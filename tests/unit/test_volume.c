@@ -1,5 +1,5 @@
 // links: volume
-/* Volumes of one node: who uses them, and what their driver options mean. */
+/* A node's volumes: tracking their users, checking their driver options, and filling them from an image. */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -21,7 +21,7 @@
 static void volume_options_are_checked_before_mounting(void **state)
 {
 	static const struct {
-		const char *a, *b, *c, *message;
+		const char *option1, *option2, *option3, *message;
 	} cases[] = {
 		{NULL, NULL, NULL, NULL},
 		{"type=tmpfs", NULL, NULL, NULL},
@@ -37,9 +37,10 @@ static void volume_options_are_checked_before_mounting(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		char *v[] = {(char *)cases[i].a, (char *)cases[i].b, (char *)cases[i].c, NULL};
+		char *options[] = {(char *)cases[i].option1, (char *)cases[i].option2,
+				   (char *)cases[i].option3, NULL};
 		struct sw_error err = {0};
-		int rc = vol_options_check(v, &err);
+		int rc = vol_options_check(options, &err);
 
 		assert_int_equal(rc == 0, cases[i].message == NULL);
 		if (cases[i].message != NULL)
@@ -77,8 +78,8 @@ static void a_volume_in_use_cannot_be_removed_or_reconfigured(void **state)
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
 
-/* The kernel ignores other flags when it creates a bind mount: they need a second mount call. */
-static void a_bound_folder_can_be_read_only(void **state)
+/* The kernel ignores other flags when it creates a bind mount, so they need a second mount call. */
+static void a_bind_mounted_folder_can_be_read_only(void **state)
 {
 	char dir[] = "/tmp/test-volume-XXXXXX";
 	sw_autofree char *path = NULL, *file = NULL, *device = NULL;
@@ -113,13 +114,13 @@ static void *use_and_remove(void *arg)
 	struct sw_error err;
 
 	for (int i = 0; i < ROUNDS; i++) {
-		sw_autofree char *a = NULL, *b = NULL, *file = NULL;
-		int rc = vol_use(shared, "memory", options, user, &a, &err);
+		sw_autofree char *memory_path = NULL, *plain_path = NULL, *file = NULL;
+		int rc = vol_use(shared, "memory", options, user, &memory_path, &err);
 
 		if (rc == 0)
-			rc = vol_use(shared, "plain", NULL, user, &b, &err);
+			rc = vol_use(shared, "plain", NULL, user, &plain_path, &err);
 		if (rc == 0) {
-			file = sw_asprintf("%s/%s", a, user);
+			file = sw_asprintf("%s/%s", memory_path, user);
 			rc = sw_write_file_fast(file, "x", 1, 0600, &err);
 		}
 		if (rc != 0 || !sw_path_exists(file))
@@ -209,7 +210,7 @@ ssize_t sendfile(int to, int from, off_t *offset, size_t n)
 }
 
 /* A running container that shares the volume can replace anything in it at any time. */
-static void filling_does_not_follow_a_link_that_appears_meanwhile(void **state)
+static void filling_does_not_follow_a_link_that_appears_during_the_copy(void **state)
 {
 	static const char *const attacks[] = {"ln -sf ../../host volume/d/f",
 					      "mv volume/d volume/e && ln -s ../host volume/d"};
@@ -263,9 +264,9 @@ int main(void)
 		cmocka_unit_test(a_volume_in_use_cannot_be_removed_or_reconfigured),
 		cmocka_unit_test(a_volume_stays_mounted_while_it_is_used),
 		cmocka_unit_test(a_new_volume_has_the_owner_of_the_image_folder),
-		cmocka_unit_test(a_bound_folder_can_be_read_only),
+		cmocka_unit_test(a_bind_mounted_folder_can_be_read_only),
 		cmocka_unit_test(filling_copies_large_files_and_times_and_reports_failures),
-		cmocka_unit_test(filling_does_not_follow_a_link_that_appears_meanwhile),
+		cmocka_unit_test(filling_does_not_follow_a_link_that_appears_during_the_copy),
 		cmocka_unit_test(users_are_listed_for_the_exact_name),
 	};
 

@@ -17,21 +17,21 @@
 
 #include <cmocka.h>
 
-static char last[200];
+static char last_mount[200];
 static unsigned long last_flags;
 
 /*
  * While this is set, access() and mount() release a container's volumes in that store. This
  * deadlocks if the store holds its lock during I/O.
  */
-static struct vol_store *busy;
+static struct vol_store *busy_store;
 static unsigned data_accesses;
 
 int access(const char *path, int mode)
 {
 	data_accesses += sw_ends_with(path, "/_data");
-	if (busy != NULL)
-		vol_release(busy, "unrelated");
+	if (busy_store != NULL)
+		vol_release(busy_store, "unrelated");
 	return faccessat(AT_FDCWD, path, mode, 0);
 }
 
@@ -39,11 +39,11 @@ int mount(const char *source, const char *target, const char *type, unsigned lon
 	  const void *data)
 {
 	(void)target;
-	snprintf(last, sizeof last, "%s %s %s", source ?: "-", type ?: "-",
+	snprintf(last_mount, sizeof last_mount, "%s %s %s", source ?: "-", type ?: "-",
 		 (const char *)data ?: "-");
 	last_flags = flags;
-	if (busy != NULL)
-		vol_release(busy, "first");
+	if (busy_store != NULL)
+		vol_release(busy_store, "first");
 	return 0;
 }
 
@@ -82,11 +82,11 @@ static void options_become_flags_and_data(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autostrv char **options = sw_strv_split(rows[i].options, ' ');
 
-		*last = 0;
+		*last_mount = 0;
 		last_flags = 0;
 		assert_int_equal(vol_options_mount(options, "/volume", NULL),
 				 rows[i].want != NULL ? 0 : SW_EINVAL);
-		assert_string_equal(last, rows[i].want ?: "");
+		assert_string_equal(last_mount, rows[i].want ?: "");
 		assert_int_equal(last_flags, rows[i].flags);
 	}
 }
@@ -128,13 +128,13 @@ static void a_dead_file_server_does_not_block_removals(void **state)
 	assert_int_equal(vol_use(s, "v", options, "first", &first, NULL), 0);
 	vol_hold(s, "other", "unrelated");
 	alarm(20);
-	busy = s;
+	busy_store = s;
 	data_accesses = 0;
 	assert_int_equal(vol_use(s, "v", options, "second", &second, NULL), 0);
 	assert_int_equal(data_accesses, 0);
 	vol_release(s, "second");
 	assert_int_equal(vol_remove(s, "v", NULL), 0);
-	busy = NULL;
+	busy_store = NULL;
 	alarm(0);
 	vol_close(s);
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);

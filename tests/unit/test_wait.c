@@ -18,13 +18,13 @@
 
 #include <cmocka.h>
 
-enum { MINUTE = 60 * 1000 };
+enum { MINUTE_MS = 60 * 1000 };
 
 static struct {
 	const char *timeout;
-	bool runs; /* the task of the service runs */
+	bool task_runs;
 	bool stopped;
-	bool shown;           /* progress is printed, and the task had a predecessor that failed */
+	bool shows_progress;  /* progress is printed, and the task had a predecessor that failed */
 	unsigned disconnects; /* how many times the stream breaks before it stays open */
 	unsigned streams;
 } fake;
@@ -38,7 +38,7 @@ const char *cli_get(const struct cli *cli, const char *name)
 bool cli_flag(const struct cli *cli, const char *name)
 {
 	(void)cli;
-	return strcmp(name, "quiet") == 0 && !fake.shown;
+	return strcmp(name, "quiet") == 0 && !fake.shows_progress;
 }
 
 int cli_client(struct cli *cli, struct client **ret, struct sw_error *err)
@@ -61,18 +61,19 @@ void client_pause(struct sw_backoff *b)
 }
 
 static void send_object(const struct client_stream_ops *ops, void *arg, Pb__Kind kind,
-			ProtobufCMessage *o)
+			ProtobufCMessage *object)
 {
-	Pb__WatchEvent e = PB__WATCH_EVENT__INIT;
+	Pb__WatchEvent event = PB__WATCH_EVENT__INIT;
 
-	e.kind = kind;
-	e.action = o != NULL ? PB__WATCH_EVENT__ACTION__PUT : PB__WATCH_EVENT__ACTION__SYNC;
-	e.id = kind == PB__KIND__KIND_TASK ? ((Pb__Task *)o)->id : 5;
-	e.time_ms = sw_wall_ms();
-	if (o != NULL)
-		e.object.len = msg_pack(o, &e.object.data);
-	ops->on_message(&e.base, arg);
-	free(e.object.data);
+	event.kind = kind;
+	event.action =
+		object != NULL ? PB__WATCH_EVENT__ACTION__PUT : PB__WATCH_EVENT__ACTION__SYNC;
+	event.id = kind == PB__KIND__KIND_TASK ? ((Pb__Task *)object)->id : 5;
+	event.time_ms = sw_wall_ms();
+	if (object != NULL)
+		event.object.len = msg_pack(object, &event.object.data);
+	ops->on_message(&event.base, arg);
+	free(event.object.data);
 }
 
 int client_stream(struct client *c, enum cli_method m, const ProtobufCMessage *request,
@@ -96,11 +97,11 @@ int client_stream(struct client *c, enum cli_method m, const ProtobufCMessage *r
 	t.id = 5;
 	t.slot = 1;
 	t.desired = PB__TASK_STATE__TASK_RUNNING;
-	t.state = fake.runs ? PB__TASK_STATE__TASK_RUNNING : PB__TASK_STATE__TASK_PENDING;
-	t.reachable = fake.runs;
+	t.state = fake.task_runs ? PB__TASK_STATE__TASK_RUNNING : PB__TASK_STATE__TASK_PENDING;
+	t.reachable = fake.task_runs;
 	t.created_ms = t.running_ms = sw_wall_ms();
 	send_object(ops, arg, PB__KIND__KIND_SERVICE, &s.base);
-	if (fake.shown) {
+	if (fake.shows_progress) {
 		Pb__Task failed = t;
 
 		failed.id = 4;
@@ -122,7 +123,7 @@ int client_stream(struct client *c, enum cli_method m, const ProtobufCMessage *r
 	return 0;
 }
 
-static int wait_for(uint64_t *ret_ms)
+static int run_wait(uint64_t *ret_ms)
 {
 	struct cli cli = {0};
 	struct sw_error err = {0};
@@ -138,18 +139,19 @@ static void a_wait_respects_its_timeout(void **state)
 	static const struct {
 		const char *timeout;
 		uint64_t ms;
-	} rows[] = {{NULL, 10 * MINUTE}, {"90s", 90 * 1000}, {"1h", 60 * MINUTE}, {"500ms", 500}};
+	} rows[] = {
+		{NULL, 10 * MINUTE_MS}, {"90s", 90 * 1000}, {"1h", 60 * MINUTE_MS}, {"500ms", 500}};
 	uint64_t ms;
 
 	(void)state;
 	memset(&fake, 0, sizeof fake);
 	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
 		fake.timeout = rows[i].timeout;
-		assert_int_equal(wait_for(&ms), SW_ETIMEOUT);
+		assert_int_equal(run_wait(&ms), SW_ETIMEOUT);
 		assert_in_range(ms, rows[i].ms, rows[i].ms + 200);
 	}
 	fake.timeout = "90";
-	assert_int_equal(wait_for(&ms), SW_EINVAL);
+	assert_int_equal(run_wait(&ms), SW_EINVAL);
 }
 
 static void a_task_that_runs_for_its_monitor_time_has_converged(void **state)
@@ -158,14 +160,14 @@ static void a_task_that_runs_for_its_monitor_time_has_converged(void **state)
 
 	(void)state;
 	memset(&fake, 0, sizeof fake);
-	fake.runs = true;
+	fake.task_runs = true;
 	fake.disconnects = 2;
-	assert_int_equal(wait_for(&ms), 0);
+	assert_int_equal(run_wait(&ms), 0);
 	assert_in_range(ms, 5000, 5500);
 	assert_int_equal(fake.streams, 3);
 }
 
-static void progress_shows_neither_half_a_snapshot_nor_a_failure_that_is_over(void **state)
+static void progress_ignores_partial_snapshots_and_shows_a_past_failure_only_once(void **state)
 {
 	int saved = dup(1), output = memfd_create("output", 0), rc;
 	char text[1000] = "";
@@ -174,10 +176,10 @@ static void progress_shows_neither_half_a_snapshot_nor_a_failure_that_is_over(vo
 
 	(void)state;
 	memset(&fake, 0, sizeof fake);
-	fake.runs = fake.shown = true;
+	fake.task_runs = fake.shows_progress = true;
 	fflush(stdout);
 	dup2(output, 1);
-	rc = wait_for(&ms);
+	rc = run_wait(&ms);
 	fflush(stdout);
 	dup2(saved, 1);
 	assert_int_equal(rc, 0);
@@ -194,7 +196,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_wait_respects_its_timeout),
 		cmocka_unit_test(a_task_that_runs_for_its_monitor_time_has_converged),
-		cmocka_unit_test(progress_shows_neither_half_a_snapshot_nor_a_failure_that_is_over),
+		cmocka_unit_test(
+			progress_ignores_partial_snapshots_and_shows_a_past_failure_only_once),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

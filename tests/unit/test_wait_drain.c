@@ -16,7 +16,7 @@
 
 static struct {
 	unsigned streams;
-	bool stopped, stays;
+	bool stopped, task_remains;
 } fake;
 
 const char *cli_get(const struct cli *cli, const char *name)
@@ -63,19 +63,19 @@ int client_get(struct client *c, Pb__Kind kind, const char *ref, void *ret, stru
 
 static void send_task(const struct client_stream_ops *ops, void *arg, uint64_t task)
 {
-	Pb__WatchEvent e = PB__WATCH_EVENT__INIT;
+	Pb__WatchEvent event = PB__WATCH_EVENT__INIT;
 	Pb__Task t = PB__TASK__INIT;
 
-	e.action = task != 0 ? PB__WATCH_EVENT__ACTION__PUT : PB__WATCH_EVENT__ACTION__SYNC;
-	e.id = t.id = task;
+	event.action = task != 0 ? PB__WATCH_EVENT__ACTION__PUT : PB__WATCH_EVENT__ACTION__SYNC;
+	event.id = t.id = task;
 	t.state = PB__TASK_STATE__TASK_RUNNING;
 	if (task != 0)
-		e.object.len = msg_pack(&t.base, &e.object.data);
-	ops->on_message(&e.base, arg);
-	free(e.object.data);
+		event.object.len = msg_pack(&t.base, &event.object.data);
+	ops->on_message(&event.base, arg);
+	free(event.object.data);
 }
 
-/* The first stream shows two tasks and breaks. One or both of them end before the second stream. */
+/* The first stream shows two tasks and breaks. One or both tasks exit before the second stream. */
 int client_stream(struct client *c, enum cli_method m, const ProtobufCMessage *request,
 		  const struct client_stream_ops *ops, void *arg, struct sw_error *err)
 {
@@ -89,7 +89,7 @@ int client_stream(struct client *c, enum cli_method m, const ProtobufCMessage *r
 		return sw_fail(err, SW_EUNAVAIL, "the leader has changed");
 	}
 	fake.stopped = false;
-	if (fake.stays)
+	if (fake.task_remains)
 		send_task(ops, arg, 2);
 	send_task(ops, arg, 0);
 	for (; !fake.stopped; fake_now_ms += ops->tick_ms)
@@ -104,7 +104,7 @@ static void tasks_that_ended_during_a_reconnect_do_not_prolong_the_wait(void **s
 
 	(void)state;
 	fake.streams = 0;
-	fake.stays = false;
+	fake.task_remains = false;
 	assert_int_equal(wait_drained(&cli, "n1", &err), 0);
 	assert_int_equal(fake.streams, 2);
 }
@@ -116,7 +116,7 @@ static void the_wait_continues_while_tasks_remain(void **state)
 
 	(void)state;
 	fake.streams = 0;
-	fake.stays = true;
+	fake.task_remains = true;
 	assert_int_equal(wait_drained(&cli, "n1", &err), SW_ETIMEOUT);
 }
 

@@ -15,10 +15,10 @@ static void each_step_has_a_description(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(steps); i++) {
-		sw_autofree char *why = wait_reason(steps[i], NULL, "");
+		sw_autofree char *reason = wait_reason(steps[i], NULL, "");
 
-		assert_non_null(why);
-		assert_true(*why != 0);
+		assert_non_null(reason);
+		assert_true(*reason != 0);
 	}
 }
 

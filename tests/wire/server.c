@@ -1,5 +1,5 @@
 /*
- * The wire test's server: wire_server FOLDER. Makes a CA and certificates in FOLDER (ca.pem,
+ * The wire test's server: wire_server FOLDER. Creates a CA and certificates in FOLDER (ca.pem,
  * worker.pem/.key, manager.pem/.key), prints its port, and serves until its standard input ends.
  */
 #include "base/fs.h"
@@ -13,13 +13,13 @@
 
 #define DAY_MS (24LL * 3600 * 1000)
 
-static void die(const struct sw_error *e)
+static void die(const struct sw_error *err)
 {
-	fprintf(stderr, "wire_server: %s\n", e->msg);
+	fprintf(stderr, "wire_server: %s\n", err->msg);
 	exit(1);
 }
 
-static void do_unary(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void unary_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	(void)arg;
 	rpc_stream_reply(s, m);
@@ -29,18 +29,18 @@ static void do_unary(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 
 struct counter {
 	ProtobufCBinaryData data;
-	uint32_t at, count;
+	uint32_t sent, count;
 };
 
 static void repeat_send(struct rpc_stream *s, void *arg)
 {
 	struct counter *counter = arg;
 
-	for (; counter->at < counter->count; counter->at++) {
+	for (; counter->sent < counter->count; counter->sent++) {
 		Wire__Msg m = WIRE__MSG__INIT;
 
 		m.data = counter->data;
-		m.count = counter->at + 1;
+		m.count = counter->sent + 1;
 		if (!rpc_stream_send(s, &m.base))
 			return;
 	}
@@ -59,16 +59,16 @@ static void counter_on_end(struct rpc_stream *s, const struct sw_error *status, 
 static const struct rpc_stream_ops repeat_ops = {.on_writable = repeat_send,
 						 .on_end = counter_on_end};
 
-static void do_server(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void repeat_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	const Wire__Msg *q = (const Wire__Msg *)m;
+	const Wire__Msg *request = (const Wire__Msg *)m;
 	struct counter *counter = sw_new(struct counter);
 
 	(void)arg;
-	counter->count = q->count;
-	if (q->data.len > 0)
-		counter->data.data = sw_memdup(q->data.data, q->data.len);
-	counter->data.len = q->data.len;
+	counter->count = request->count;
+	if (request->data.len > 0)
+		counter->data.data = sw_memdup(request->data.data, request->data.len);
+	counter->data.len = request->data.len;
 	rpc_stream_set_ops(s, &repeat_ops, counter);
 	repeat_send(s, counter);
 }
@@ -98,7 +98,7 @@ static const struct rpc_stream_ops count_ops = {
 	.on_end = counter_on_end,
 };
 
-static void do_client(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void count_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	(void)m, (void)arg;
 	rpc_stream_set_ops(s, &count_ops, sw_new(struct counter));
@@ -124,19 +124,19 @@ static const struct rpc_stream_ops bidi_ops = {
 	.on_half_close = bidi_on_half_close,
 };
 
-static void do_bidi(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void bidi_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	(void)m;
 	rpc_stream_set_ops(s, &bidi_ops, arg);
 }
 
-static void do_error(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void error_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	struct sw_error e;
+	struct sw_error err;
 
 	(void)m, (void)arg;
-	sw_fail(&e, SW_ENOTFOUND, "no 100%% m\xc3\xa4tch");
-	rpc_stream_finish(s, &e);
+	sw_fail(&err, SW_ENOTFOUND, "no 100%% m\xc3\xa4tch");
+	rpc_stream_finish(s, &err);
 }
 
 static void slow_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
@@ -149,7 +149,7 @@ static void slow_on_end(struct rpc_stream *s, const struct sw_error *status, voi
 static const struct rpc_stream_ops slow_ops = {.on_end = slow_on_end};
 
 /* Never answers: the call ends by a deadline or a cancellation. */
-static void do_slow(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void slow_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	(void)m;
 	rpc_stream_set_ops(s, &slow_ops, arg);
@@ -163,13 +163,13 @@ static void do_slow(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	}
 
 static const struct rpc_method methods[] = {
-	ROW("Unary", RPC_UNARY, MEMBERS, do_unary),
-	ROW("Server", RPC_SERVER_STREAM, MEMBERS, do_server),
-	ROW("Client", RPC_CLIENT_STREAM, MEMBERS, do_client),
-	ROW("Bidi", RPC_BIDI, MEMBERS, do_bidi),
-	ROW("Error", RPC_UNARY, MEMBERS, do_error),
-	ROW("Slow", RPC_UNARY, MEMBERS, do_slow),
-	ROW("Manager", RPC_UNARY, RPC_ROLE_MANAGER, do_unary),
+	ROW("Unary", RPC_UNARY, MEMBERS, unary_on_call),
+	ROW("Server", RPC_SERVER_STREAM, MEMBERS, repeat_on_call),
+	ROW("Client", RPC_CLIENT_STREAM, MEMBERS, count_on_call),
+	ROW("Bidi", RPC_BIDI, MEMBERS, bidi_on_call),
+	ROW("Error", RPC_UNARY, MEMBERS, error_on_call),
+	ROW("Slow", RPC_UNARY, MEMBERS, slow_on_call),
+	ROW("Manager", RPC_UNARY, RPC_ROLE_MANAGER, unary_on_call),
 	{0},
 };
 
@@ -178,23 +178,23 @@ static const struct rpc_method methods[] = {
 static void write_file(const char *folder, const char *name, const char *text)
 {
 	sw_autofree char *path = sw_asprintf("%s/%s", folder, name);
-	struct sw_error e;
+	struct sw_error err;
 
-	if (sw_write_file_fast(path, text, strlen(text), 0600, &e) != 0)
-		die(&e);
+	if (sw_write_file_fast(path, text, strlen(text), 0600, &err) != 0)
+		die(&err);
 }
 
-static void issue(const char *folder, const char *ca, const char *ca_key, const char *name,
-		  const char *ou, char **ret_cert, char **ret_key)
+static void issue_certificate(const char *folder, const char *ca, const char *ca_key,
+			      const char *name, const char *ou, char **ret_cert, char **ret_key)
 {
 	sw_autofree char *file_cert = sw_asprintf("%s.pem", name);
 	sw_autofree char *file_key = sw_asprintf("%s.key", name);
 	sw_autofree char *csr = NULL;
-	struct sw_error e;
+	struct sw_error err;
 
-	if (pki_new_request(ret_key, &csr, &e) != 0 ||
-	    pki_sign(ca, ca_key, csr, "0000000000abc", ou, "wire", DAY_MS, ret_cert, &e) != 0)
-		die(&e);
+	if (pki_new_request(ret_key, &csr, &err) != 0 ||
+	    pki_sign(ca, ca_key, csr, "0000000000abc", ou, "wire", DAY_MS, ret_cert, &err) != 0)
+		die(&err);
 	write_file(folder, file_cert, *ret_cert);
 	write_file(folder, file_key, *ret_key);
 }
@@ -203,16 +203,16 @@ static struct rpc_tls *make_tls(const char *folder)
 {
 	char *ca, *ca_key, *cert, *key, *worker, *worker_key;
 	struct rpc_tls *tls;
-	struct sw_error e;
+	struct sw_error err;
 
-	if (pki_new_root("wire", &ca, &ca_key, &e) != 0)
-		die(&e);
+	if (pki_new_root("wire", &ca, &ca_key, &err) != 0)
+		die(&err);
 	write_file(folder, "ca.pem", ca);
-	issue(folder, ca, ca_key, "manager", PKI_OU_MANAGER, &cert, &key);
-	issue(folder, ca, ca_key, "worker", PKI_OU_WORKER, &worker, &worker_key);
-	tls = rpc_tls_new(cert, key, ca, &e);
+	issue_certificate(folder, ca, ca_key, "manager", PKI_OU_MANAGER, &cert, &key);
+	issue_certificate(folder, ca, ca_key, "worker", PKI_OU_WORKER, &worker, &worker_key);
+	tls = rpc_tls_new(cert, key, ca, &err);
 	if (tls == NULL)
-		die(&e);
+		die(&err);
 	free(ca);
 	free(cert);
 	free(worker);
@@ -224,7 +224,7 @@ static struct rpc_tls *make_tls(const char *folder)
 
 /* ---- Serving until standard input ends ---- */
 
-static void on_closed(void *arg)
+static void server_on_closed(void *arg)
 {
 	(void)arg;
 }
@@ -243,16 +243,16 @@ static void stdin_on_read(uv_stream_t *in, ssize_t n, const uv_buf_t *buf)
 	if (n >= 0)
 		return;
 	uv_close((uv_handle_t *)in, NULL);
-	rpc_server_close(in->data, 200, on_closed, NULL);
+	rpc_server_close(in->data, 200, server_on_closed, NULL);
 }
 
 int main(int argc, char **argv)
 {
 	const struct rpc_table tables[] = {{methods, NULL}, {0}};
-	const struct rpc_server_options o = {.tables = tables};
+	const struct rpc_server_options options = {.tables = tables};
 	struct rpc_server *s;
 	struct rpc_tls *tls;
-	struct sw_error e;
+	struct sw_error err;
 	uv_loop_t loop;
 	uv_pipe_t in;
 
@@ -260,9 +260,9 @@ int main(int argc, char **argv)
 		return 2;
 	uv_loop_init(&loop);
 	tls = make_tls(argv[1]);
-	s = rpc_server_new(&loop, &o);
-	if (rpc_server_listen_tls(s, "127.0.0.1:0", tls, &e) != 0)
-		die(&e);
+	s = rpc_server_new(&loop, &options);
+	if (rpc_server_listen_tls(s, "127.0.0.1:0", tls, &err) != 0)
+		die(&err);
 	rpc_tls_unref(tls);
 	uv_pipe_init(&loop, &in, 0);
 	uv_pipe_open(&in, 0);
