@@ -101,7 +101,9 @@ static void spread_preferences_take_precedence_over_packing(void **state)
 	world_free(w);
 }
 
-/* When a host keeps more resources for itself, its tasks remain and it counts as the fullest node. */
+/*
+ * When a host keeps more resources for itself, its tasks remain and it counts as the fullest node.
+ */
 static void a_node_may_shrink_below_its_reservations(void **state)
 {
 	const uint64_t nodes[NODES] = {1000, 1000, 1000};

@@ -145,7 +145,10 @@ struct pull {
 	int rc;
 };
 
-/* Stalls until the send queue is full, so that the sender has to resume from its on_writable callback. */
+/*
+ * Stalls until the send queue is full, so that the sender has to resume from its on_writable
+ * callback.
+ */
 static int stalling_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
 	struct pull *pull = ctx;

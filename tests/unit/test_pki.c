@@ -90,7 +90,10 @@ static void a_signed_certificate_has_its_subject(void **state)
 	pki_free_key(key2);
 }
 
-/* Otherwise a node would keep using, and never renew, a certificate that its peers no longer accept. */
+/*
+ * Otherwise a node would keep using, and never renew, a certificate that its peers no longer
+ * accept.
+ */
 static void no_certificate_outlives_its_root(void **state)
 {
 	struct ca *ca = *state;
@@ -145,8 +148,8 @@ static void extending_a_certificate_changes_only_its_validity_period(void **stat
 			 0);
 	ahead_s = 0;
 	assert_int_equal(pki_check(cert, key, ca->cert, &err), SW_EAUTH);
-	assert_int_equal(pki_check_signed(cert, key, ca->cert, &err), 0);
-	assert_int_equal(pki_check_signed(cert, key, ca->other_cert, &err), SW_EAUTH);
+	assert_int_equal(pki_check_ignoring_time(cert, key, ca->cert, &err), 0);
+	assert_int_equal(pki_check_ignoring_time(cert, key, ca->other_cert, &err), SW_EAUTH);
 	assert_int_equal(pki_extend(ca->cert, ca->other_key, cert, HOUR_MS, &extended, &err),
 			 SW_EINVAL);
 	assert_int_equal(pki_extend(ca->cert, ca->key, cert, HOUR_MS, &extended, &err), 0);
@@ -183,8 +186,10 @@ static void a_request_proves_possession_of_the_key(void **state)
 	pki_free_key(other_key);
 }
 
-/* The clocks of the leader that signs and of the node that verifies may differ: a certificate is valid from
- * an hour before its creation. */
+/*
+ * The clocks of the leader that signs and of the node that verifies may differ: a certificate is
+ * valid from an hour before its creation.
+ */
 static void clocks_may_differ_by_an_hour(void **state)
 {
 	static const struct {
@@ -272,11 +277,11 @@ static void a_token_accepts_exactly_one_root(void **state)
 	struct sw_error err;
 
 	assert_int_equal(pki_root_digest(ca->cert, digest, &err), 0);
-	assert_int_equal(pki_root_of_digest(both, digest, &cert, &err), SW_EAUTH);
-	assert_int_equal(pki_root_of_digest(reversed, digest, &cert, &err), SW_EAUTH);
-	assert_int_equal(pki_root_of_digest(ca->other_cert, digest, &cert, &err), SW_EAUTH);
+	assert_int_equal(pki_root_matching_digest(both, digest, &cert, &err), SW_EAUTH);
+	assert_int_equal(pki_root_matching_digest(reversed, digest, &cert, &err), SW_EAUTH);
+	assert_int_equal(pki_root_matching_digest(ca->other_cert, digest, &cert, &err), SW_EAUTH);
 	assert_null(cert);
-	assert_int_equal(pki_root_of_digest(ca->cert, digest, &cert, &err), 0);
+	assert_int_equal(pki_root_matching_digest(ca->cert, digest, &cert, &err), 0);
 	assert_string_equal(cert, ca->cert);
 }
 
@@ -417,7 +422,7 @@ static void a_node_cannot_sign_and_extending_never_shortens_validity(void **stat
 	assert_int_equal(pki_sign(node, key, csr, "m", PKI_OU_MANAGER, "c", 9000000, &forged, &err),
 			 0);
 	chain = sw_asprintf("%s%s", forged, node);
-	assert_int_equal(pki_check_signed(chain, NULL, root, &err), SW_EAUTH);
+	assert_int_equal(pki_check_ignoring_time(chain, NULL, root, &err), SW_EAUTH);
 	assert_int_equal(pki_extend(root, root_key, node, 1000, &extended, &err), 0);
 	assert_int_equal(
 		pki_subject_of(node, &before, &err) ?: pki_subject_of(extended, &after, &err), 0);
@@ -506,7 +511,7 @@ static void damaged_pem_never_passes_a_check(void **state)
 		assert_int_equal(pki_check(ca->cert, texts[i], ca->cert, &err), SW_EINVAL);
 		assert_int_equal(pki_check(ca->cert, NULL, texts[i], &err), SW_EINVAL);
 		assert_int_equal(pki_check_request(texts[i], ca->cert, &err), SW_EINVAL);
-		assert_int_equal(pki_root_of_digest(texts[i], digest, &out, &err), SW_EINVAL);
+		assert_int_equal(pki_root_matching_digest(texts[i], digest, &out, &err), SW_EINVAL);
 		assert_false(pki_is_signed_by(texts[i], ca->cert));
 	}
 }

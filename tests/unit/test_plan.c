@@ -62,7 +62,10 @@ static void only_differences_are_changed(void **state)
 	expect_steps(moved, 2, both, 2, "+2"); /* the address is on another node now */
 }
 
-/* The host as dockerd leaves it: eth0, docker_gwbridge with one container, and a bridge for virtual machines. */
+/*
+ * The host as dockerd leaves it: eth0, docker_gwbridge with one container, and a bridge for virtual
+ * machines.
+ */
 static struct plan_link links[] = {
 	{.name = "eth0", .kind = PLAN_OTHER, .index = 2},
 	{.name = "docker_gwbridge", .kind = PLAN_BRIDGE, .index = 3},
@@ -103,8 +106,8 @@ static void foreign_routes_are_left_alone(void **state)
 	unsigned routes = 0;
 
 	(void)state;
-	assert_string_equal(plan_conflicting_route(&taken, &docker_host), "docker_gwbridge");
-	assert_null(plan_conflicting_route(&unused, &docker_host));
+	assert_string_equal(plan_conflicting_interface(&taken, &docker_host), "docker_gwbridge");
+	assert_null(plan_conflicting_interface(&unused, &docker_host));
 	plan_link_diff(&unused, &docker_host, &gate, &p);
 	for (size_t i = 0; i < p.n; i++)
 		if (p.steps[i].op == PLAN_PUT_ROUTE && p.steps[i].where == PLAN_AT_BRIDGE) {

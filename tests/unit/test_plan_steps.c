@@ -42,7 +42,7 @@ static struct {
 
 static struct plan_link *find_link(struct plan_state *s, const char *name)
 {
-	return (struct plan_link *)plan_find(s, name);
+	return (struct plan_link *)plan_find_link(s, name);
 }
 
 static struct plan_link *add_link(struct plan_state *s, const char *name, enum plan_kind kind,
@@ -129,8 +129,9 @@ static void set_link(struct plan_state *s, const struct plan_step *step)
 /* Both ends of a pair are removed together. */
 static void remove_pair(struct plan_state *outside, struct plan_state *inside, const char *name)
 {
-	const struct plan_link *l = plan_find(outside, name) != NULL ? plan_find(outside, name)
-								     : plan_find(inside, name);
+	const struct plan_link *l = plan_find_link(outside, name) != NULL
+					    ? plan_find_link(outside, name)
+					    : plan_find_link(inside, name);
 	bool veth = l != NULL && l->kind == PLAN_VETH;
 
 	remove_link(outside, name);
@@ -163,7 +164,7 @@ static void apply_step(const struct plan_step *step, struct plan_state *outside,
 		break;
 	case PLAN_ADD_BRIDGE:
 	case PLAN_ADD_VXLAN:
-		assert_null(plan_find(s, step->name));
+		assert_null(plan_find_link(s, step->name));
 		l = add_link(s, step->name, step->op == PLAN_ADD_BRIDGE ? PLAN_BRIDGE : PLAN_VXLAN,
 			     step->index);
 		l->up = step->op == PLAN_ADD_BRIDGE;

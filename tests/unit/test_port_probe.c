@@ -1,5 +1,8 @@
 // links: agent_call
-/* Port probes: how each kind of response is interpreted. The targets are this process's own sockets. */
+/*
+ * Port probes: how each kind of response is interpreted. The targets are this process's own
+ * sockets.
+ */
 #include "agent/call/port_probe.h"
 
 #include "base/clock.h"

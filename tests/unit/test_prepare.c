@@ -79,7 +79,9 @@ static int teardown(void **state)
 	return sw_remove_tree(top, &err);
 }
 
-/* Returns the mode of the bind mount at `target`: "ro", "rw", or "none" if there is no such mount. */
+/*
+ * Returns the mode of the bind mount at `target`: "ro", "rw", or "none" if there is no such mount.
+ */
 static const char *mount_mode(const json_t *config, const char *target)
 {
 	size_t i;

@@ -450,7 +450,10 @@ static void pin_manifest(const char *config_digest)
 				 sw_sha256_hex(world.manifest, strlen(world.manifest), hex));
 }
 
-/* A node sends the pinned manifest with another configuration. Accepting it would run the wrong image. */
+/*
+ * A node sends the pinned manifest with another configuration. Accepting it would run the wrong
+ * image.
+ */
 static void a_manifest_must_match_its_configuration(void **state)
 {
 	char hex[SW_SHA256_HEX];

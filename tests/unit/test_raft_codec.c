@@ -1,5 +1,7 @@
 // links: consensus
-/* Raft frames: valid ones survive a round trip, and those that would mislead libraft are refused. */
+/*
+ * Raft frames: valid ones survive a round trip, and those that would mislead libraft are refused.
+ */
 #include "tests/unit/core_world.h"
 
 #define APPEND(prev, prev_term, ...)                         \
@@ -12,7 +14,10 @@
 			1                                    \
 		}                                            \
 	}
-/* The arguments are the index, its term, the configuration's index, the size, and the offset of a two-byte chunk. */
+/*
+ * The arguments are the index, its term, the configuration's index, the size, and the offset of a
+ * two-byte chunk.
+ */
 #define SNAPSHOT(...)                             \
 	{                                         \
 		CONS_F_SNAPSHOT, 5, .snapshot = { \

@@ -1,5 +1,8 @@
 // links: consensus
-/* A member's data folder: what survives a restart, which damage is detected, and how failures reach callers. */
+/*
+ * A member's data folder: what survives a restart, which damage is detected, and how failures reach
+ * callers.
+ */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -102,7 +105,10 @@ static void append(uint64_t from, const char *letters)
 		cons_entry_unref(entries[i]);
 }
 
-/* Queues a snapshot up to entry 10, either received or taken locally. A local one keeps entries 9 and up. */
+/*
+ * Queues a snapshot up to entry 10, either received or taken locally. A local one keeps entries 9
+ * and up.
+ */
 static void queue_snapshot(bool received)
 {
 	struct cons_meta meta = {.index = 10, .term = 3, .conf_index = 2};
@@ -194,10 +200,10 @@ static void a_write_counts_only_once_it_is_synced_and_is_retried_until_then(void
 	while (!cons_disk_error(world.disk, &world.err))
 		usleep(1000);
 	assert_non_null(strstr(world.err.msg, "raft.db"));
-	assert_int_equal(cons_disk_done(world.disk), 0);
+	assert_int_equal(cons_disk_durable_seq(world.disk), 0);
 	sync_fails = false;
 	append(2, "b");
-	while (cons_disk_done(world.disk) != 2)
+	while (cons_disk_durable_seq(world.disk) != 2)
 		usleep(1000);
 	assert_false(cons_disk_error(world.disk, &world.err));
 	expect_log(1, "ab");
@@ -516,7 +522,7 @@ static void closing_answers_every_request(void **state)
 	while (!cons_has_disk_error(world.member))
 		uv_run(&world.loop, UV_RUN_ONCE);
 	assert_string_equal(world.state, "");
-	cons_unapplied(world.member, apply, NULL);
+	cons_for_each_unapplied(world.member, apply, NULL);
 	assert_string_equal(world.state, "a");
 	cons_propose(world.member, NULL, 0, request_on_answer, &queued);
 	cons_remove(world.member, 2, request_on_answer, &change);

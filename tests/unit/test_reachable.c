@@ -52,10 +52,10 @@ static void a_task_is_reachable_once_each_node_of_its_network_confirms_it(void *
 	assert_int_equal(count_running(w, 0), NODES);
 	assert_int_equal(count_reachable(w), 0);
 	for (uint64_t id = 1; id < NODES; id++)
-		leader_applied(w->leader, id, w->index);
+		leader_record_applied(w->leader, id, w->index);
 	run(w, 100);
 	assert_int_equal(count_reachable(w), 0);
-	leader_applied(w->leader, NODES, w->index);
+	leader_record_applied(w->leader, NODES, w->index);
 	run(w, 100);
 	assert_int_equal(count_reachable(w), NODES);
 	world_free(w);
@@ -109,7 +109,7 @@ static void only_live_nodes_of_the_network_count(void **state)
 			((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, 2))->state =
 				PB__NODE_STATE__NODE_DOWN;
 		drain_reset(d);
-		drain_applied(d, 1, w->index);
+		drain_record_applied(d, 1, w->index);
 		drain_run(d, tx, 1, 100);
 		assert_int_equal(
 			((const Pb__Task *)store_tx_get(tx, PB__KIND__KIND_TASK, 11))->reachable,

@@ -1,5 +1,8 @@
 // links: image
-/* Image names and documents, checked against the cases of distribution/reference and OCI. Also layer paths. */
+/*
+ * Image names and documents, checked against the cases of distribution/reference and OCI. Also
+ * layer paths.
+ */
 #include "base/digest.h"
 #include "base/fs.h"
 #include "base/mem.h"
@@ -23,7 +26,7 @@ static json_t *load_cases(const char *name)
 	json_t *json = json_load_file(path, 0, NULL);
 
 	if (json == NULL)
-		skip_without(path);
+		skip_for_missing_path(path);
 	return json;
 }
 
@@ -98,7 +101,9 @@ static bool matches_rule(const char *test, const char *input, struct img_ref *re
 	       (sw_streq(test, "TestReferenceRegexp") || (ref->tag == NULL && ref->digest == NULL));
 }
 
-/* Checks submatch `i`, unless the case gives a Go expression instead of a string (one case does). */
+/*
+ * Checks submatch `i`, unless the case gives a Go expression instead of a string (one case does).
+ */
 static void expect_field(const json_t *test_case, size_t i, const char *part, const char *got)
 {
 	const char *want = json_string_value(json_array_get(json_object_get(test_case, "subs"), i));

@@ -58,7 +58,7 @@ static void node_on_roots_changed(void *arg)
 static void assign_role(Pb__NodeRole role)
 {
 	node.assigned = role;
-	renew_role(node.renew, role);
+	renew_set_role(node.renew, role);
 }
 
 /* The node is promoted while the reply is on its way. */

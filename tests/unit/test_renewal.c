@@ -117,7 +117,7 @@ int rpc_tls_renew(struct rpc_tls *t, const char *cert, const char *key, const ch
 {
 	(void)t;
 	world.installed++;
-	return pki_check_signed(cert, key, ca, err);
+	return pki_check_ignoring_time(cert, key, ca, err);
 }
 
 void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const ProtobufCMessage *request,
@@ -196,7 +196,10 @@ static void finish_job(void)
 		j->done(j);
 }
 
-/* Advances time and fires the timer. It must never be set far ahead, since the wall clock may jump at any time. */
+/*
+ * Advances time and fires the timer. It must never be set far ahead, since the wall clock may jump
+ * at any time.
+ */
 static void fire_timer(void)
 {
 	struct sw_timer *t = take_ptr(&world.timer);
@@ -344,12 +347,12 @@ static void a_rotation_renews_the_certificate_and_then_drops_the_old_root(void *
 	pki_free_key(world.ca_key);
 	assert_int_equal(pki_new_root(cluster, &world.ca, &world.ca_key, NULL), 0);
 	both = sw_asprintf("%s%s", world.ca, old);
-	renew_roots(world.renew, &(ProtobufCBinaryData){strlen(both), (uint8_t *)both});
+	renew_set_roots(world.renew, &(ProtobufCBinaryData){strlen(both), (uint8_t *)both});
 	assert_true(world.timer_ms < 1000);
 	fire_timer();
 	grant_request(SAME_KEY);
 	assert_string_equal(world.id.ca, both);
-	renew_roots(world.renew, &(ProtobufCBinaryData){strlen(world.ca), (uint8_t *)world.ca});
+	renew_set_roots(world.renew, &(ProtobufCBinaryData){strlen(world.ca), (uint8_t *)world.ca});
 	assert_true(world.timer_ms < 1000);
 	fire_timer();
 	assert_null(world.request);
@@ -457,14 +460,14 @@ static void nothing_is_renewed_without_a_reason(void **state)
 	(void)state;
 	renew_distrusted(world.renew);
 	answer_call(NULL, SW_EUNAVAIL);
-	renew_roots(world.renew, &(ProtobufCBinaryData){5, (uint8_t *)"other"});
+	renew_set_roots(world.renew, &(ProtobufCBinaryData){5, (uint8_t *)"other"});
 	renew_stop(world.renew); /* the reasons above apply only to the former cluster */
 	assert_null(world.timer);
 	renew_start(world.renew);
-	renew_role(world.renew, PB__NODE_ROLE__MANAGER);
-	renew_roots(world.renew, &(ProtobufCBinaryData){0, (uint8_t *)""});
+	renew_set_role(world.renew, PB__NODE_ROLE__MANAGER);
+	renew_set_roots(world.renew, &(ProtobufCBinaryData){0, (uint8_t *)""});
 	fire_timer();
-	renew_roots(world.renew, &(ProtobufCBinaryData){strlen(world.ca), (uint8_t *)world.ca});
+	renew_set_roots(world.renew, &(ProtobufCBinaryData){strlen(world.ca), (uint8_t *)world.ca});
 	fire_timer();
 	assert_null(world.request);
 	assert_int_equal(world.installed, 0);

@@ -14,7 +14,10 @@ static void report(struct reports *reports, const Pb__Task *t, const char *text)
 	reports_add_status(reports, t->node_id, s);
 }
 
-/* Runs a pass without applying it. The changed task must contain `want`; NULL means that it must not change. */
+/*
+ * Runs a pass without applying it. The changed task must contain `want`; NULL means that it must
+ * not change.
+ */
 static void expect_pass(struct world *w, struct reports *reports, const Pb__Task *t,
 			const char *want)
 {
@@ -62,7 +65,7 @@ static void each_status_change_is_stored(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		report(reports, t, rows[i][0]);
 		expect_pass(w, reports, t, rows[i][1]);
-		reports_done(reports, true);
+		reports_finish_pass(reports, true);
 		assert_false(reports_are_waiting(reports));
 	}
 	reports_free(reports);
@@ -80,10 +83,10 @@ static void the_newest_report_survives_a_refused_pass(void **state)
 	report(reports, t, "state: TASK_RUNNING restarts: 2");
 	report(reports, t, "state: TASK_STARTING");
 	expect_pass(w, reports, t, "restarts: 2");
-	reports_done(reports, false);
+	reports_finish_pass(reports, false);
 	expect_pass(w, reports, t, "restarts: 2");
 	report(reports, t, "state: TASK_RUNNING restarts: 3");
-	reports_done(reports, false);
+	reports_finish_pass(reports, false);
 	expect_pass(w, reports, t, "restarts: 3");
 	reports_free(reports);
 	world_free(w);
@@ -115,7 +118,7 @@ static void the_address_timestamp_changes_only_with_the_address(void **state)
 			msg_text_read(&pb__node_description__descriptor, descriptions[i]);
 		int64_t before = store_node(w->store, 1)->address_ms;
 
-		leader_describe(w->leader, 1, d);
+		leader_record_description(w->leader, 1, d);
 		run(w, 20);
 		assert_int_equal(store_node(w->store, 1)->address_ms == before, i == 1);
 	}
@@ -133,7 +136,7 @@ static void reports_in_flight_are_dropped_when_leadership_is_lost(void **state)
 	report(reports, t, "state: TASK_RUNNING restarts: 1");
 	expect_pass(w, reports, t, "restarts: 1");
 	reports_clear(reports);
-	reports_done(reports, false);
+	reports_finish_pass(reports, false);
 	assert_false(reports_are_waiting(reports));
 	reports_free(reports);
 	world_free(w);

@@ -1,5 +1,7 @@
 // links: rpc
-/* Calls of all kinds between a server and a client: permissions, how calls end, and back-pressure. */
+/*
+ * Calls of all kinds between a server and a client: permissions, how calls end, and back-pressure.
+ */
 #include "base/clock.h"
 #include "tests/unit/rpc_frozen.h"
 #include <sys/un.h>
@@ -50,7 +52,9 @@ static void streams_of_all_kinds_work(void **state)
 	assert_int_equal(w->messages, 4);
 }
 
-/* Sends 6.4 MB to a reader that stops after the first message: the server's queue remains bounded. */
+/*
+ * Sends 6.4 MB to a reader that stops after the first message: the server's queue remains bounded.
+ */
 static void a_slow_reader_holds_the_sender_back(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);

@@ -14,7 +14,9 @@
 
 #include <cmocka.h>
 
-/* Replaces the channel with one that fails fast. By default, it connects to the server as a worker. */
+/*
+ * Replaces the channel with one that fails fast. By default, it connects to the server as a worker.
+ */
 static void reopen(struct world *w, struct rpc_channel_options options)
 {
 	if (w->channel != NULL)
@@ -244,7 +246,9 @@ static void a_connection_that_runs_out_of_stream_ids_is_replaced(void **state)
 
 /* ---- Addresses ---- */
 
-/* Overrides libc's resolver: the name "managers" has two addresses. Nothing listens on the first. */
+/*
+ * Overrides libc's resolver: the name "managers" has two addresses. Nothing listens on the first.
+ */
 int getaddrinfo(const char *name, const char *port, const struct addrinfo *hints,
 		struct addrinfo **ret)
 {

@@ -1,5 +1,7 @@
 // links: overlay
-/* Detecting changes to the nftables rules, by any program, through the kernel's generation counter. */
+/*
+ * Detecting changes to the nftables rules, by any program, through the kernel's generation counter.
+ */
 #include "overlay/rules.h"
 #include "tests/unit/rules_world.h"
 

@@ -27,7 +27,7 @@ static json_t *load_cases(const char *name)
 	json_t *j = sw_path_exists(path) ? json_load_file(path, 0, &err) : NULL;
 
 	if (j == NULL)
-		skip_without(path);
+		skip_for_missing_path(path);
 	return j;
 }
 
@@ -133,7 +133,7 @@ static bool satisfies_constraints(const json_t *constraints, const Pb__Node *n, 
 		if (constraint_parse(expr, &constraint, NULL) != 0)
 			*ret_valid = false;
 		else
-			ok &= constraint_node_ok(&constraint, n);
+			ok &= constraint_matches_node(&constraint, n);
 		constraint_fini(&constraint);
 	}
 	return ok;
@@ -188,7 +188,7 @@ static void our_extended_constraint_operators_work(void **state)
 		assert_int_equal(constraint_parse(cases[i].expr, &constraint, NULL) == 0,
 				 cases[i].valid);
 		if (cases[i].valid)
-			assert_int_equal(constraint_node_ok(&constraint, n), cases[i].ok);
+			assert_int_equal(constraint_matches_node(&constraint, n), cases[i].ok);
 		constraint_fini(&constraint);
 	}
 	struct constraint constraint;
@@ -693,7 +693,10 @@ static void a_moving_task_does_not_count_towards_max_replicas(void **state)
 	json_decref(scenario);
 }
 
-/* Resources are freed when a task has exited, not when it is asked to stop. Passes may run in between. */
+/*
+ * Resources are freed when a task has exited, not when it is asked to stop. Passes may run in
+ * between.
+ */
 static void waiting_tasks_get_freed_resources(void **state)
 {
 	json_t *scenario = parse_scenario(

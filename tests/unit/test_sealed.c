@@ -1,5 +1,8 @@
 // links: container
-/* The in-memory copy of the OCI runtime, tested with programs that print the file they were started from. */
+/*
+ * The in-memory copy of the OCI runtime, tested with programs that print the file they were started
+ * from.
+ */
 #include "base/mem.h"
 #include "base/str.h"
 #include "runtime/container/driver.h"

@@ -1,6 +1,9 @@
 // links: container
 // with: lib/transcript.c
-/* Lists the system calls that each capability allows, so that no change to the profile goes unnoticed. */
+/*
+ * Lists the system calls that each capability allows, so that no change to the profile goes
+ * unnoticed.
+ */
 #include "base/mem.h"
 #include "base/str.h"
 #include "runtime/container/profile.h"

@@ -263,7 +263,7 @@ static void report_status(struct node *node, Pb__TaskState s)
 
 	st.task_id = TASK;
 	st.state = s;
-	session_status(node->session, &st);
+	session_send_status(node->session, &st);
 }
 
 static void only_the_latest_status_is_sent_after_a_reconnect(void **state)
@@ -359,7 +359,7 @@ static void the_session_reports_the_host_and_its_networks(void **state)
 	session_ack(node->session, 5, 6, &err);
 	run_until(*state, &node->manager.acks, 2);
 	assert_string_equal(node->manager.last_ack, "5: 0 no VXLAN");
-	session_describe(node->session);
+	session_send_description(node->session);
 	run_until(*state, &node->manager.hellos, 2);
 	assert_int_equal(node_stop(node), 0);
 	assert_null(session_manager(node->session));
@@ -430,7 +430,7 @@ static void a_new_role_is_requested_until_it_is_granted(void **state)
 	renew_start(renew);
 	node->manager.refusals = 2;
 	node->manager.role = PB__NODE_ROLE__WORKER;
-	renew_role(renew, PB__NODE_ROLE__WORKER);
+	renew_set_role(renew, PB__NODE_ROLE__WORKER);
 	while (node->id.role != PB__NODE_ROLE__WORKER)
 		uv_run(managerd_env.loop, UV_RUN_ONCE);
 	assert_int_equal(node->manager.issued, 1);

@@ -450,7 +450,9 @@ static void init_reports_why_a_command_cannot_run(void **state)
 	}
 }
 
-/* This test comes last, because it makes fsync fail permanently in this process and its children. */
+/*
+ * This test comes last, because it makes fsync fail permanently in this process and its children.
+ */
 static void the_exit_file_appears_only_after_it_is_synced(void **state)
 {
 	struct sock_filter code[] = {

@@ -5,7 +5,10 @@
  */
 #include "tests/unit/leader_world.h"
 
-/* Gives node 1 enough memory for `n` tasks that reserve 100 bytes each. No task fits on the other nodes. */
+/*
+ * Gives node 1 enough memory for `n` tasks that reserve 100 bytes each. No task fits on the other
+ * nodes.
+ */
 static void set_capacity(struct world *w, uint64_t n)
 {
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));

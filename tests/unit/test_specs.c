@@ -69,7 +69,7 @@ static void run_cases(const char *file, const char *fn, unsigned min_cases,
 	size_t i;
 
 	if (j == NULL)
-		skip_without(path);
+		skip_for_missing_path(path);
 	json_array_foreach(json_object_get(j, "cases"), i, test_case)
 	{
 		const char *input = string_field(test_case, "input") ?: "";

@@ -1,9 +1,9 @@
 // links: compose
 // with: lib/sandbox.c lib/transcript.c
 /*
- * Loading stack files from disk, tested with the transcripts in data/stack_loading (lib/sandbox.h). "config ARGUMENTS"
- * prints the merged file, and "load ARGUMENTS" prints what a deployment needs besides the specs. An
- * argument is a file, an option, or NAME=VALUE for an environment variable.
+ * Loading stack files from disk, tested with the transcripts in data/stack_loading (lib/sandbox.h).
+ * "config ARGUMENTS" prints the merged file, and "load ARGUMENTS" prints what a deployment needs
+ * besides the specs. An argument is a file, an option, or NAME=VALUE for an environment variable.
  */
 #include "base/assert.h"
 #include "base/mem.h"

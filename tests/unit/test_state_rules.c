@@ -1,5 +1,8 @@
 // links: leader
-/* The rules that every change to the stored state must follow, and what happens to a pass that breaks one. */
+/*
+ * The rules that every change to the stored state must follow, and what happens to a pass that
+ * breaks one.
+ */
 #include "base/str.h"
 #include "manager/leader/rules.h"
 #include "tests/unit/leader_world.h"
@@ -8,7 +11,7 @@ static const char *broken_rule(Pb__Kind kind, void *old, void *next)
 {
 	struct store_change c = {.kind = kind, .old = old, .new = next};
 
-	return rules_broken(&c);
+	return rules_check_change(&c);
 }
 
 static void the_state_of_a_task_only_advances(void **state)

@@ -60,8 +60,8 @@ static void a_stop_waits_for_queued_connections(void **state)
 }
 
 /*
- * Regression test: stopping a thousand tasks together kept the agent busy for five seconds, counting
- * queued connections.
+ * Regression test: stopping a thousand tasks together kept the agent busy for five seconds,
+ * counting queued connections.
  */
 static void queues_are_counted_only_when_needed(void **state)
 {

@@ -1,8 +1,9 @@
 // links: overlay
 /*
- * Changes nftables rules in the real kernel while clients connect, and checks that no connection is refused.
- * A packet that arrives just as new rules take effect may find its element in neither the old rules
- * nor the new. That is why each map lookup has a fallback rule, and maps are never recreated.
+ * Changes nftables rules in the real kernel while clients connect, and checks that no connection is
+ * refused. A packet that arrives just as new rules take effect may find its element in neither the
+ * old rules nor the new. That is why each map lookup has a fallback rule, and maps are never
+ * recreated.
  */
 #include "overlay/lb.h"
 #include "tests/unit/gate_world.h"

@@ -1,7 +1,8 @@
 // links: agent_task
 /*
- * The life of a task on its node, from assignment to removal. Images, networks and containers are simulated: world->calls
- * records the requests that a task makes, and the test answers them. Everything else is the agent's real code.
+ * The life of a task on its node, from assignment to removal. Images, networks and containers are
+ * simulated: world->calls records the requests that a task makes, and the test answers them.
+ * Everything else is the agent's real code.
  */
 #include "agent/task/task.h"
 #include "base/clock.h"
@@ -498,13 +499,13 @@ static void a_task_pulls_its_image_joins_its_networks_and_starts(void **state)
 	expect_calls("create");
 	c = world->containers;
 	assert_string_equal(c->id, sw_id(5).s);
-	assert_int_equal(tasks_running(world->tasks), 0);
+	assert_int_equal(tasks_count_running(world->tasks), 0);
 	complete_op(c, NULL);
 	expect_calls("start");
 	complete_op(c, NULL);
 	expect_no_calls();
 	assert_string_equal(world->reported, "preparing ready starting running");
-	assert_int_equal(tasks_running(world->tasks), 1);
+	assert_int_equal(tasks_count_running(world->tasks), 1);
 }
 
 static void an_image_is_pulled_according_to_the_policy(void **state)
@@ -551,7 +552,9 @@ static void a_task_that_is_stopped_while_it_pulls_is_not_created(void **state)
 	assert_true(tasks_task_ended(world->tasks, 5));
 }
 
-/* The managers wait before they retry a failed task, and longer if it could not even be prepared. */
+/*
+ * The managers wait before they retry a failed task, and longer if it could not even be prepared.
+ */
 static void an_error_after_the_process_started_fails_the_task(void **state)
 {
 	struct rt_container *c = make_container(5, 1);

@@ -1,8 +1,9 @@
 // links: agent_call
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 /*
- * Calls that reach into a task: exec, attach, cp, port forwarding, logs, events and port checks. The
- * transcripts in data/task_calls (lib/script.h) play both the caller and the process in the task.
+ * Calls that reach into a task: exec, attach, cp, port forwarding, logs, events and port checks.
+ * The transcripts in data/task_calls (lib/script.h) play both the caller and the process in the
+ * task.
  */
 #include "agent/call/call.h"
 #include "agent/call/journal.h"
@@ -44,8 +45,8 @@ static void set_files(int in, int out, int error)
 	set_file(IN, in);
 	set_file(OUT, out);
 	set_file(ERR, error);
-	script_note("files:%s%s%s", in >= 0 ? " in" : "", out >= 0 ? " out" : "",
-		    error >= 0 ? " err" : "");
+	script_print("files:%s%s%s", in >= 0 ? " in" : "", out >= 0 ? " out" : "",
+		     error >= 0 ? " err" : "");
 }
 
 /* ---- the tasks ---- */
@@ -61,7 +62,7 @@ struct rt_container *tasks_container(const struct tasks *t, uint64_t task, struc
 {
 	Pb__Container c;
 
-	if (tasks_describe(t, task, &c, err) != 0 || script_result("lookup", err) != 0)
+	if (tasks_describe(t, task, &c, err) != 0 || script_injected_error("lookup", err) != 0)
 		return NULL;
 	return (struct rt_container *)container;
 }
@@ -103,7 +104,7 @@ const char *rt_log_path(const struct rt_container *c)
 int rt_inside_root(const struct rt_container *c, int *ret_fd, struct sw_error *err)
 {
 	(void)c;
-	if (script_result("enter", err) != 0)
+	if (script_injected_error("enter", err) != 0)
 		return err->code;
 	*ret_fd = open(".", O_PATH);
 	return 0;
@@ -118,14 +119,14 @@ int rt_process_start(struct rt_container *c, const struct rt_process_spec *s,
 		     const struct rt_process_ops *ops, void *ctx, struct rt_process **ret,
 		     struct sw_error *err)
 {
-	if (script_result("start", err) != 0)
+	if (script_injected_error("start", err) != 0)
 		return err->code;
 	for (char *const *a = s->argv; *a != NULL; a++)
-		script_note("argument %s", *a);
+		script_print("argument %s", *a);
 	for (char *const *e = s->env; *e != NULL; e++)
-		script_note("variable %s", *e);
-	script_note("user=%s cwd=%s tty=%d detach=%d size=%ux%u", s->user, s->cwd, s->tty,
-		    s->detach, s->columns, s->rows);
+		script_print("variable %s", *e);
+	script_print("user=%s cwd=%s tty=%d detach=%d size=%ux%u", s->user, s->cwd, s->tty,
+		     s->detach, s->columns, s->rows);
 	set_files(s->in, s->out, s->err);
 	process_ops = ops;
 	process_ctx = ctx;
@@ -136,7 +137,7 @@ int rt_process_start(struct rt_container *c, const struct rt_process_spec *s,
 void rt_process_stop(struct rt_process *p, uint64_t grace_ms)
 {
 	(void)p;
-	script_note("stop within %d ms", (int)grace_ms);
+	script_print("stop within %d ms", (int)grace_ms);
 }
 
 int rt_attach_input(const struct rt_container *c)
@@ -147,7 +148,7 @@ int rt_attach_input(const struct rt_container *c)
 	SW_ASSERT(pipe(fds) == 0);
 	set_file(IN, fds[0]);
 	close(fds[0]);
-	script_note("input attached");
+	script_print("input attached");
 	return fds[1];
 }
 
@@ -157,8 +158,8 @@ int rt_attach_output(const struct rt_container *c, int out, int error, bool last
 	(void)c;
 	set_file(OUT, out);
 	set_file(ERR, error);
-	script_note("output attached, last_input=%d", last_input);
-	return script_result("attach", err);
+	script_print("output attached, last_input=%d", last_input);
+	return script_injected_error("attach", err);
 }
 
 char *sw_sibling_path(const char *name)
@@ -171,11 +172,11 @@ int sw_spawn(char *const *argv, const int *fds, size_t n, pid_t *ret, struct sw_
 	int status[2];
 	char digit = '0';
 
-	if (script_result("start", err) != 0)
+	if (script_injected_error("start", err) != 0)
 		return err->code;
 	SW_ASSERT(n == FILES + 1 && fds[FILES] >= 0 &&
 		  socketpair(AF_UNIX, SOCK_STREAM, 0, status) == 0);
-	script_note("%s %s %s", argv[0], argv[1], argv[2]);
+	script_print("%s %s %s", argv[0], argv[1], argv[2]);
 	set_files(fds[IN], fds[OUT], fds[ERR]);
 	*ret = helper = fork();
 	if (helper == 0) {
@@ -228,7 +229,7 @@ const char *net_firewall_error(const struct net *n)
 void port_probe(Pb__ProbeTarget *const *targets, Pb__ProbeResult *const *results, size_t n,
 		uint64_t until_ms, int stop)
 {
-	script_note("probe for %d ms", (int)(until_ms - sw_mono_ms()));
+	script_print("probe for %d ms", (int)(until_ms - sw_mono_ms()));
 	for (size_t i = 0; i < n; i++)
 		results[i]->us = targets[i]->port;
 	if (n == 0)
@@ -273,7 +274,7 @@ static void do_read(char *args)
 	poll(&(struct pollfd){files[IN], POLLIN, 0}, 1, -1);
 	for ((void)args; (n = read(files[IN], text, sizeof text)) > 0; script_settle())
 		total += n;
-	script_note("read %zd bytes%s", total, n == 0 ? " and the end of input" : "");
+	script_print("read %zd bytes%s", total, n == 0 ? " and the end of input" : "");
 }
 
 static void do_close(char *args)
@@ -303,7 +304,7 @@ static void do_size(char *args)
 
 	(void)args;
 	SW_ASSERT(ioctl(files[IN], TIOCGWINSZ, &size) == 0);
-	script_note("the terminal is %ux%u", size.ws_col, size.ws_row);
+	script_print("the terminal is %ux%u", size.ws_col, size.ws_row);
 }
 
 static void do_exit(char *args)
@@ -339,8 +340,8 @@ static void do_leaks(char *args)
 	for (int fd = 0; fd < MAX_FD; fd++)
 		n += fcntl(fd, F_GETFD) >= 0;
 	if (baseline != 0)
-		script_note("%d open files, %u active handles", n - baseline,
-			    script_loop.active_handles);
+		script_print("%d open files, %u active handles", n - baseline,
+			     script_loop.active_handles);
 	baseline = n;
 }
 

@@ -1,5 +1,8 @@
 // links: agent_call
-/* The data and status that the caller of a copy receives. swarm-tar is replaced by child processes of the test. */
+/*
+ * The data and status that the caller of a copy receives. swarm-tar is replaced by child processes
+ * of the test.
+ */
 #include "agent/call/call.h"
 #include "base/process.h"
 #include "proto/look.pb-c.h"

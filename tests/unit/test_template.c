@@ -65,7 +65,10 @@ static void assert_refused(const char *text, const char *want)
 	assert_string_equal(rendered, want);
 }
 
-/* Asserts that both rendering and the check refuse the template, and that the check looks up no value. */
+/*
+ * Asserts that both rendering and the check refuse the template, and that the check looks up no
+ * value.
+ */
 static void assert_check_refuses(const char *text, const char *want)
 {
 	unsigned calls = 0;

@@ -1,5 +1,8 @@
 // links: base
-/* Parsing and printing the values in stack files and options: durations, sizes, numbers and commands. */
+/*
+ * Parsing and printing the values in stack files and options: durations, sizes, numbers and
+ * commands.
+ */
 #include "base/buf.h"
 #include "base/mem.h"
 #include "base/str.h"

@@ -1,7 +1,7 @@
 // links: image
 /*
- * Unpacking hostile layers: paths and links that escape from the folder, decompression bombs, too many entries,
- * damaged data.
+ * Unpacking hostile layers: paths and links that escape from the folder, decompression bombs, too
+ * many entries, damaged data.
  */
 #include "base/clock.h"
 #include "base/fs.h"

@@ -119,7 +119,10 @@ static void failure_action_continue_reports_the_failures(void **state)
 	world_free(w);
 }
 
-/* Start-first keeps the running task until its successor runs, even long after the update has ended. */
+/*
+ * Start-first keeps the running task until its successor runs, even long after the update has
+ * ended.
+ */
 static void old_tasks_stop_when_late_successors_run(void **state)
 {
 	struct world *w = world_with_replicas(4);
@@ -292,7 +295,10 @@ static void start_first_may_exceed_max_replicas_per_node(void **state)
 	assert_int_equal(commit(w, tx), 0);
 	run(w, 300);
 	assert_int_equal(count_running(w, 0), 3);
-	/* The new revision has the same per-node limit and every node is full. This must not deadlock. */
+	/*
+	 * The new revision has the same per-node limit and every node is full. This must not
+	 * deadlock.
+	 */
 	tx = store_tx_new(w->store, wall_ms(w));
 	Pb__Placement *p = msg_clone_of(
 		Pb__Placement,
@@ -357,7 +363,10 @@ static void set_availability(struct world *w, uint64_t node, Pb__Availability a)
 	assert_int_equal(commit(w, tx), 0);
 }
 
-/* A node that returns gets its share if the service allows rebalancing, and no replica is missing meanwhile. */
+/*
+ * A node that returns gets its share if the service allows rebalancing, and no replica is missing
+ * meanwhile.
+ */
 static void tasks_move_to_a_node_that_returns(void **state)
 {
 	for (int rebalance = 0; rebalance < 2; rebalance++) {
@@ -432,12 +441,12 @@ static void report_new_task(struct world *w, Pb__TaskState state, uint32_t resta
 	s.task_id = t->id;
 	s.state = state;
 	s.restarts = restarts;
-	leader_status(w->leader, t->node_id, &s);
+	leader_record_status(w->leader, t->node_id, &s);
 	w->now += 300; /* reports of restarts are sent in batches */
 	for (uint64_t id = 1; id <= NODES; id++)
-		leader_alive(w->leader, id, w->now);
+		leader_record_heartbeat(w->leader, id, w->now);
 	while ((tx = leader_step(w->leader, wall_ms(w), w->now)) != NULL)
-		leader_done(w->leader, commit(w, tx));
+		leader_finish_pass(w->leader, commit(w, tx));
 }
 
 static void run_until_updated(struct world *w, size_t n)

@@ -12,7 +12,7 @@ static void report_level(struct world *w, uint64_t node, uint32_t level)
 	Pb__NodeDescription d = PB__NODE_DESCRIPTION__INIT;
 
 	d.level = level;
-	leader_describe(w->leader, node, &d);
+	leader_record_description(w->leader, node, &d);
 	run(w, 100);
 }
 
@@ -46,7 +46,7 @@ static void the_level_rises_a_day_after_the_last_node_supports_it(void **state)
 	report_level(w, 1, NEWER);
 	report_level(w, 2, NEW);
 	assert_int_equal(upgrade_due(w->store), INT64_MAX);
-	assert_int_equal(upgrade_limit(w->store), NEWER);
+	assert_int_equal(upgrade_highest_level(w->store), NEWER);
 	report_level(w, 3, NEWER);
 	assert_int_equal(store_cluster(w->store)->next_level, NEW);
 	skip_day(w, 1000);

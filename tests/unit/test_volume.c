@@ -1,5 +1,8 @@
 // links: volume
-/* A node's volumes: tracking their users, checking their driver options, and filling them from an image. */
+/*
+ * A node's volumes: tracking their users, checking their driver options, and filling them from an
+ * image.
+ */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"

@@ -44,7 +44,7 @@ void client_stop(struct client *c)
 	fake.stopped = true;
 }
 
-void client_pause(struct sw_backoff *b)
+void client_backoff_sleep(struct sw_backoff *b)
 {
 	(void)b;
 }
