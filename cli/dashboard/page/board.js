@@ -19,7 +19,7 @@ const board = byId('board');
 let layout, width = innerWidth, heads = [], rows = [], meters = [];
 
 const isDown = column => column.down === column.heading.count;
-const inTrack = place => ({ 'grid-column': place.track });
+const trackStyle = place => ({ 'grid-column': place.track });
 
 /** Selects a service or a node, or opens a collapsed group ("fold"). */
 export function open(axis, heading) {
@@ -45,7 +45,7 @@ function columnHead(column, i) {
 
 	return gridCell('columnheader', `/${column.heading.key}`, {
 		classes: { node: true, down: column.down, off: column.availability !== 'ACTIVE', upright: place.upright },
-		style: inTrack(place),
+		style: trackStyle(place),
 		'aria-label': describeColumn(column),
 		onclick: () => open('nodes', column.heading),
 	}, column.manager && h('i.ring', { classes: { leader: column.leader } }), h('span', place.label));
@@ -57,12 +57,12 @@ const headings = () => h('div.heads', { role: 'rowgroup' },
 	h('div.row', { role: 'row' },
 		gridCell('columnheader', '/service', { class: 'label' }, h('span.unseen', 'Service'), legend()),
 		h('span.networks', { 'aria-hidden': 'true' }, 'networks'),
-		gridCell('columnheader', '/', { class: 'unplaced', style: inTrack(layout.unplaced) }, h('span', 'no node')),
+		gridCell('columnheader', '/', { class: 'unplaced', style: trackStyle(layout.unplaced) }, h('span', 'no node')),
 		heads));
 
 // ---- rows ----
 
-/** Each network is a line from its first service to its last. Lines that don't overlap share a lane. */
+/** Each network is drawn as a line from its first service to its last. Lines that don't overlap share a lane. */
 function networkLines() {
 	const lines = new Map(), laneEnds = Array(NETWORK_LANES).fill(-1);
 
@@ -85,7 +85,8 @@ const networksAt = (lines, i, joined) => h('span.networks', { 'aria-hidden': 'tr
 const stackHeading = (row, networks) => h('div.row.stack', { 'aria-hidden': 'true' },
 	h('span.label', h('b', row.heading.group), `generation ${row.generation}`),
 	networks,
-	cluster.picture.columns.map((column, i) => isDown(column) && h('i.hatched', { style: inTrack(layout.places[i]) })));
+	cluster.picture.columns.map((column, i) =>
+		isDown(column) && h('i.hatched', { style: trackStyle(layout.places[i]) })));
 
 function newRow({ heading }, networks) {
 	const newCell = (column, place) => ({
@@ -95,7 +96,7 @@ function newRow({ heading }, networks) {
 		capacity: column ? layout.capacity : 4,
 		element: gridCell('gridcell', `${heading.key}/${column?.heading.key}`, {
 			class: column && isDown(column) ? 'cell hatched' : 'cell',
-			style: inTrack(place),
+			style: trackStyle(place),
 		}),
 	});
 	const cells = [newCell(null, layout.unplaced), ...cluster.picture.columns.map((c, i) => newCell(c, layout.places[i]))];
@@ -164,12 +165,12 @@ function newMeters(resource) {
 	const total = h('span.state');
 	const cells = cluster.picture.columns.map((column, i) => gridCell('gridcell', `${resource.key}/${column.heading.key}`, {
 		class: isDown(column) ? 'hatched' : 'meter',
-		style: inTrack(layout.places[i]),
+		style: trackStyle(layout.places[i]),
 		onclick: () => open('nodes', column.heading),
 	}));
 	const element = h(`div.row.usage.${resource.key}`, { role: 'row', 'data-name': resource.title },
 		gridCell('rowheader', resource.key, { class: 'label' }, h('span.name', resource.title), total),
-		gridCell('gridcell', `${resource.key}/`, { style: inTrack(layout.unplaced) }),
+		gridCell('gridcell', `${resource.key}/`, { style: trackStyle(layout.unplaced) }),
 		cells);
 
 	return { resource, element, total, cells };

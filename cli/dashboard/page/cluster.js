@@ -18,9 +18,9 @@ export const cluster = {
 const changes = new EventTarget();
 let wire, overview, deadline = Infinity;
 
-/** Subscribes to changes. `what` is 'picture', 'connection', 'selection', 'find' or 'usage'. */
-export const on = (what, listener, signal) => changes.addEventListener(what, () => listener(), { signal });
-export const emit = what => changes.dispatchEvent(new Event(what));
+/** Subscribes to changes. `topic` is 'picture', 'connection', 'selection', 'find' or 'usage'. */
+export const on = (topic, listener, signal) => changes.addEventListener(topic, () => listener(), { signal });
+export const emit = topic => changes.dispatchEvent(new Event(topic));
 
 export const stream = (...call) => wire.stream(...call);
 
@@ -67,7 +67,7 @@ export function setFind(text) {
 		overview.abort();
 }
 
-function merged(keys, before = [], changed) {
+function mergeByKey(keys, before = [], changed) {
 	const lines = new Map([...before, ...changed].map(line => [line.heading.key, line]));
 
 	return keys.map(key => lines.get(key));
@@ -76,8 +76,8 @@ function merged(keys, before = [], changed) {
 function handleOverview(reply) {
 	const wasLive = cluster.live;
 
-	reply.rows = merged(reply.row_keys, cluster.picture?.rows, reply.rows);
-	reply.columns = merged(reply.column_keys, cluster.picture?.columns, reply.columns);
+	reply.rows = mergeByKey(reply.row_keys, cluster.picture?.rows, reply.rows);
+	reply.columns = mergeByKey(reply.column_keys, cluster.picture?.columns, reply.columns);
 	Object.assign(cluster, { picture: reply, live: true, outage: null });
 	emit('picture');
 	if (!wasLive)

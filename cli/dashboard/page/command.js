@@ -6,7 +6,7 @@ import { byName, bytesOf, quoted } from './text.js';
 
 const OUTPUT_LENGTH = 100e3;
 
-/** Plain words are run as they are, so that they also work in an image without a shell. */
+/** A command made of plain words is run directly, so that it also works in an image without a shell. */
 const argumentsOf = line => /^[\w./:@,+ -]+$/.test(line) ? line.trim().split(/ +/) : ['sh', '-c', line];
 
 export async function commandPane(pane, { id }, signal) {

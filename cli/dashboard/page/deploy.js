@@ -1,5 +1,5 @@
-// Deploys stack files that are dropped, pasted or chosen. The sheet asks for the
-// variables and the files that they refer to.
+// Deploys stack files that are dropped, pasted or chosen. The dialog ("sheet") asks for any variables and
+// other files that the stack files refer to.
 import { planStack } from './actions.js';
 import { call, cluster } from './cluster.js';
 import { byId, h } from './dom.js';
@@ -16,7 +16,7 @@ const base64Of = file => new Promise((resolve, reject) => {
 	reader.readAsDataURL(file);
 });
 
-async function encoded(files) {
+async function encodeFiles(files) {
 	const bytes = sum([...files.values()], file => file.size);
 
 	if (bytes > BYTES_MAX)
@@ -57,7 +57,7 @@ function deploy(dropped) {
 	}
 
 	async function plan(signal) {
-		const loaded = await call('LoadStack', { name: name.value, stack_files, files: await encoded(files), variables }, signal);
+		const loaded = await call('LoadStack', { name: name.value, stack_files, files: await encodeFiles(files), variables }, signal);
 		const diagnostics = loaded.diagnostics && h('pre.diagnostics', loaded.diagnostics);
 
 		for (const variable of Object.keys(loaded.variables))
@@ -95,12 +95,12 @@ export function chooseFiles() {
 
 for (const type of ['dragover', 'dragleave', 'drop'])
 	addEventListener(type, event => {
-		const ours = event.dataTransfer.types.includes('Files') && event.target.type !== 'file';
+		const isFileDrag = event.dataTransfer.types.includes('Files') && event.target.type !== 'file';
 
-		byId('drop').hidden = !ours || type !== 'dragover';
-		if (ours)
+		byId('drop').hidden = !isFileDrag || type !== 'dragover';
+		if (isFileDrag)
 			event.preventDefault();
-		if (ours && type === 'drop')
+		if (isFileDrag && type === 'drop')
 			deploy([...event.dataTransfer.files]);
 	});
 

@@ -12,7 +12,7 @@ import { nodePane, whyPane } from './why.js';
 const TABS = { why: whyPane, logs: logsPane, command: commandPane, versions: versionsPane };
 
 const desk = byId('desk');
-let shown = new AbortController();
+let paneController = new AbortController();
 
 export function showTab(tab) {
 	if (cluster.selection?.kind === 'service')
@@ -42,13 +42,14 @@ function draw() {
 	const corner = selection ? button('Back to the last hour', () => select(null), { class: 'quiet corner' })
 		: h('span.corner.hint.soft', h('kbd', '↑'), ' ', h('kbd', '↓'), ' move over the board, ', h('kbd', '?'), ' all keys');
 
-	shown.abort();
-	shown = new AbortController();
+	paneController.abort();
+	paneController = new AbortController();
 	mark(desk, { tall: selection });
 	fill(desk, h('div.tabs', h('h2', title), tab && tabList(tab), corner), pane);
 	if (hadFocus)
 		selection ? (desk.querySelector('[aria-selected=true]') ?? pane).focus() : focusBoard();
-	(TABS[tab] ?? (selection ? nodePane : hourPane))(pane, selection, shown.signal).catch(error => pane.prepend(problem(error)));
+	(TABS[tab] ?? (selection ? nodePane : hourPane))(pane, selection, paneController.signal)
+		.catch(error => pane.prepend(problem(error)));
 }
 
 on('selection', () => {
@@ -60,5 +61,5 @@ on('selection', () => {
 // fetched again, so it stays.
 on('connection', () => {
 	if (cluster.selection?.tab !== 'command')
-		cluster.live ? draw() : shown.abort();
+		cluster.live ? draw() : paneController.abort();
 });

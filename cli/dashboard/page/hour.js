@@ -12,7 +12,8 @@ const WORDS = {
 const UPDATE_STATE = /^(?:UPDATE|ROLLBACK)_[A-Z]+: /;
 
 const isPause = event => /^[A-Z]+_PAUSED/.test(event.message);
-const isBad = event => ['fail', 'reject', 'unhealthy', 'down', 'disconnected'].includes(event.action) || isPause(event);
+const isFailure = event =>
+	['fail', 'reject', 'unhealthy', 'down', 'disconnected'].includes(event.action) || isPause(event);
 const wordOf = event => WORDS[event.action] ?? event.action;
 const messageOf = event => event.message.replace(UPDATE_STATE, '').replace('->', '→');
 
@@ -29,7 +30,7 @@ function line(events) {
 		events.find(({ name }) => name) ?? events[0];
 	const subject = UPDATE_STATE.test(main.message) ? main.name : `${main.kind} ${main.name} ${wordOf(main)}`;
 
-	return h('li', h('time.soft', clock(main.created_ms)), h('span', { classes: { bad: events.some(isBad) } },
+	return h('li', h('time.soft', clock(main.created_ms)), h('span', { classes: { bad: events.some(isFailure) } },
 		subject,
 		main.message && `: ${messageOf(main)}`,
 		main.actor && `, by ${main.actor}`,
@@ -43,12 +44,13 @@ function line(events) {
 const position = age => 100 * (1 - Math.log1p(Math.max(age, 0) / 60e3) / Math.log1p(60));
 
 /**
- * Returns { lane, label, tone, from, to }. A mark without `to` is a point. `later` holds the
- * object's later events.
+ * Returns { lane, label, tone, from, to }. A mark without `to` is a point. `later` contains the later events of the
+ * same object.
  */
 function markOf(event, later, now) {
 	const lane = event.kind === 'node' ? 'Nodes' : event.name.split(/[_.]/)[0], name = stripPrefix(lane, event.name);
-	const mark = { lane, label: `${name} ${wordOf(event)}`, tone: isBad(event) ? 'fails' : 'calm', from: event.created_ms };
+	const tone = isFailure(event) ? 'fails' : 'calm';
+	const mark = { lane, label: `${name} ${wordOf(event)}`, tone, from: event.created_ms };
 	const ends = { down: ['ready'], drain: ['active', 'pause'], pause: ['active', 'drain'] }[event.action];
 
 	if (event.kind === 'node' && ends)
@@ -77,7 +79,7 @@ function lane(marks, now, percentPerCharacter) {
 
 		if (mark.to && tracks.length < TRACKS_MAX && !tracks.some(track => isFree(track, from, to)))
 			tracks.push([]);
-		const track = tracks.find(each => isFree(each, from, to));
+		const track = tracks.find(candidate => isFree(candidate, from, to));
 
 		if (!track)
 			continue;
@@ -95,12 +97,12 @@ function timeline(events, now, width) {
 	// Where points overlap, only the first is drawn, so a stack comes before its services.
 	const drawn = ['node', 'stack', 'service', 'task'].flatMap(kind => events.filter(event => event.kind === kind));
 	const marks = [...Map.groupBy(drawn, event => event.object_id).values()]
-		.flatMap(own => own.map((event, i) => markOf(event, own.slice(i + 1), now) ?? []).flat())
+		.flatMap(group => group.map((event, i) => markOf(event, group.slice(i + 1), now) ?? []).flat())
 		.sort((a, b) => (b.to ?? b.from) - (a.to ?? a.from));
 	const lanes = [...Map.groupBy(marks, mark => mark.lane)].slice(0, LANES_MAX).sort(([a], [b]) => a < b ? -1 : 1);
 
 	return [
-		lanes.map(([name, own]) => [h('span.soft', shorten(name, 9)), lane(own, now, 700 / (width - 80))]),
+		lanes.map(([name, group]) => [h('span.soft', shorten(name, 9)), lane(group, now, 700 / (width - 80))]),
 		h('div.axis.soft', TICKS.map(([minutes, label]) => h('span', { style: { left: `${position(minutes * 60e3)}%` } }, label))),
 	];
 }

@@ -74,7 +74,8 @@ function drawLamps() {
 }
 
 function drawTab() {
-	const { total_needs = 0, cluster: given } = cluster.picture ?? {}, name = given && given !== 'default' ? given : 'swarm';
+	const { total_needs = 0, cluster: clusterName } = cluster.picture ?? {};
+	const name = clusterName && clusterName !== 'default' ? clusterName : 'swarm';
 	const state = cluster.outage ? 'lost' : total_needs > 0 ? 'needs' : 'well', [colour, shape] = ICONS[state];
 
 	if (!changed(document.head, [state, total_needs, name]))

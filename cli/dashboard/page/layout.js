@@ -5,7 +5,7 @@ const LABEL_PX = 300, NETWORKS_PX = 60, UNPLACED_PX = 36, CHARACTER_PX = 7, ROOM
 
 export const narrow = matchMedia('(max-width: 760px)');
 
-/** Gives each column its section ("fra-b"), its label ("07") and its track of the grid. */
+/** Assigns each column a section ("fra-b"), a label ("07") and a grid track. */
 export function layOut(columns, width) {
 	const fixed = narrow.matches ? [16] : [LABEL_PX, NETWORKS_PX, UNPLACED_PX], gap = narrow.matches ? 4 : 12;
 	const tracks = fixed.map(px => `${px}px`), sections = [];

@@ -41,8 +41,8 @@ export async function lastLine(task, signal) {
 export async function logsPane(pane, { id, name, task }, signal) {
 	// Explain needs a leader but logs do not, so a failure is ignored.
 	const { tasks, running } = await call('Explain', { ref: id }, signal).catch(() => ({ tasks: [], running: [] }));
-	const failing = tasks.filter(each => each.failing), isFailing = new Set([task, ...failing.map(each => each.at.task_id)]);
-	const option = each => h('option', { value: each.at.task_id }, `${each.name} on ${each.node}`, each.failing && ' (failed)');
+	const failing = tasks.filter(t => t.failing), failingIds = new Set([task, ...failing.map(t => t.at.task_id)]);
+	const option = t => h('option', { value: t.at.task_id }, `${t.name} on ${t.node}`, t.failing && ' (failed)');
 	const source = h('select', { 'aria-label': 'Tasks', onchange: read },
 		task && h('option', { value: task }, 'The task that failed'),
 		Math.max(running.length, rowOf(id)?.wanted ?? 0) < TASKS_MAX && h('option', { value: name }, 'All tasks'),
@@ -60,9 +60,9 @@ export async function logsPane(pane, { id, name, task }, signal) {
 			line.hidden = !matches(line);
 	}
 
-	// Each task's lines come in order, but lines of different tasks may not.
+	// Each task's lines arrive in order, but lines of different tasks may not.
 	function insert(entry) {
-		const line = h('div', { classes: { failed: isFailing.has(entry.task_id) } },
+		const line = h('div', { classes: { failed: failingIds.has(entry.task_id) } },
 			h('span.soft', clock(entry.time_ms)), h('span', entry.task), h('span.soft', entry.node), h('span', coloured(entry.line)));
 		let before = lines.lastChild;
 

@@ -11,7 +11,7 @@ import { showSheet } from './sheet.js';
 const find = byId('find'), root = document.documentElement;
 
 /** Moves the key from the address bar to storage that is private to this tab and survives a reload. */
-function takeKey() {
+function loadKey() {
 	const key = new URLSearchParams(location.hash.slice(1)).get('k');
 
 	if (key)
@@ -67,17 +67,17 @@ function goBack() {
 }
 
 /** Opens a tab of the focused service, or else of the selected one. */
-function tabKey(tab) {
+function openServiceTab(tab) {
 	document.activeElement.closest('.service[aria-selected=false]')?.click();
 	showTab(tab);
 }
 
 const KEYS = {
 	'/': ['find', () => find.select()],
-	w: ['explain the state of a service', () => tabKey('why')],
-	l: ['its logs', () => tabKey('logs')],
-	c: ['run a command in it', () => tabKey('command')],
-	v: ['its versions', () => tabKey('versions')],
+	w: ['explain the state of a service', () => openServiceTab('why')],
+	l: ['its logs', () => openServiceTab('logs')],
+	c: ['run a command in it', () => openServiceTab('command')],
+	v: ['its versions', () => openServiceTab('versions')],
 	n: ['the next thing that needs you', openNextNeed],
 	d: ['deploy a stack file', chooseFiles],
 	Escape: ['back', goBack],
@@ -117,4 +117,4 @@ byId('theme').onclick = () => {
 
 root.dataset.theme = localStorage.getItem('theme') ?? '';
 addEventListener('hashchange', () => location.reload());
-connect(takeKey());
+connect(loadKey());

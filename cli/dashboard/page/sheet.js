@@ -3,7 +3,7 @@ import { mayWrite, readOnlyReason, on } from './cluster.js';
 import { button, byId, commandBox, fill, h, problem, setText } from './dom.js';
 
 const sheet = byId('sheet');
-let shown = new AbortController();
+let sheetController = new AbortController();
 
 /**
  * Returns a signal that is aborted when the sheet closes. The close button gets the initial focus.
@@ -11,19 +11,19 @@ let shown = new AbortController();
 export function showSheet(title, body, footer = {}) {
 	const close = button(footer.confirm ? 'Not now' : 'Close', () => sheet.close());
 
-	shown.abort();
-	shown = new AbortController();
+	sheetController.abort();
+	sheetController = new AbortController();
 	fill(sheet, h('h2', { id: 'sheet-title' }, title), body, h('div.footer', footer.before, close, footer.confirm));
 	if (!sheet.open)
 		sheet.showModal();
 	close.focus({ preventScroll: true });
-	return shown.signal;
+	return sheetController.signal;
 }
 
 sheet.addEventListener('close', () => {
 	if (sheet.open)
 		return;
-	shown.abort();
+	sheetController.abort();
 	fill(sheet);
 });
 
@@ -52,7 +52,7 @@ export function propose({ title, verb, command, form, plan }) {
 	const signal = showSheet(title, [form, body], { before: [remark, readOnlyNote, commandSlot], confirm: mayWrite() && confirm });
 	let apply, planning, timer;
 
-	function allow(next) {
+	function setApply(next) {
 		apply = next;
 		confirm.disabled = !apply || readOnlyReason() !== '';
 		setText(readOnlyNote, readOnlyReason());
@@ -61,7 +61,7 @@ export function propose({ title, verb, command, form, plan }) {
 	function discardPlan() {
 		planning?.abort();
 		clearTimeout(timer);
-		allow(null);
+		setApply(null);
 	}
 
 	async function makePlan() {
@@ -75,13 +75,13 @@ export function propose({ title, verb, command, form, plan }) {
 		fill(byId('sheet-title'), planned.title ?? title);
 		fill(body, planned.body);
 		fill(commandSlot, commandBox(command()));
-		allow(planned.apply);
+		setApply(planned.apply);
 	}
 
 	async function applyPlan() {
 		const applying = apply(signal);
 
-		allow(null);
+		setApply(null);
 		try {
 			await applying;
 			sheet.close();
@@ -96,8 +96,8 @@ export function propose({ title, verb, command, form, plan }) {
 		discardPlan();
 		timer = setTimeout(makePlan, 300);
 	});
-	on('picture', () => allow(apply), signal);
-	on('connection', () => allow(apply), signal);
+	on('picture', () => setApply(apply), signal);
+	on('connection', () => setApply(apply), signal);
 	fill(body, h('p.soft', 'Asking the managers what would change…'));
 	makePlan();
 }

@@ -15,7 +15,7 @@ export const count = (n, noun) => `${number(n)} ${noun}${n === 1 ? '' : 's'}`;
 export const percent = share => `${Math.round(share * 100)}%`;
 export const clock = ms => new Date(ms).toTimeString().slice(0, 8);
 export const cpus = nano => `${Number((nano / 1e9).toFixed(2))} CPU${nano === 1e9 ? '' : 's'}`;
-export const sum = (list, of) => list.reduce((total, item) => total + of(item), 0);
+export const sum = (list, valueOf) => list.reduce((total, item) => total + valueOf(item), 0);
 export const byName = (a, b) => a.name.localeCompare(b.name, 'en', { numeric: true });
 
 /** Turns TASK_RUNNING into "running". */
@@ -25,7 +25,7 @@ export const enumWord = value => String(value).replace(/^[A-Z]+_/, '').toLowerCa
 export const stripPrefix = (prefix, name) =>
 	prefix && name.startsWith(prefix) && name.slice(prefix.length).replace(/^[-_.]/, '') || name;
 
-/** Quotes a word for a command that somebody may paste into a shell. */
+/** Quotes a word for a command that the user may paste into a shell. */
 export const quoted = word => /^[\w./:=@-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 
 export function size(bytes) {

@@ -5,7 +5,7 @@ import { sum } from './text.js';
 
 const POLL_INTERVAL_MS = 5000;
 
-let hosts = new Map(), inFlight = false, due = 0;
+let hosts = new Map(), inFlight = false, nextPollAt = 0;
 
 /** The share of 'cpu', 'memory' or 'disk' that is in use in a column, or NaN. */
 export function usedShare(column, resource) {
@@ -14,7 +14,7 @@ export function usedShare(column, resource) {
 	return Math.min(Math.max(sum(shares, share => share) / shares.length, 0), 1);
 }
 
-function reading({ node_id, host, memory }) {
+function usageEntry({ node_id, host, memory }) {
 	const before = hosts.get(node_id)?.host;
 
 	return [node_id, {
@@ -28,14 +28,14 @@ function reading({ node_id, host, memory }) {
 on('picture', async () => {
 	const nodes = cluster.picture.columns.flatMap(column => column.sample);
 
-	if (inFlight || Date.now() < due || document.hidden || nodes.length === 0)
+	if (inFlight || Date.now() < nextPollAt || document.hidden || nodes.length === 0)
 		return;
 	inFlight = true;
 	const reply = await call('Usage', { nodes, host_only: true }).catch(() => ({ nodes: [] }));
 
-	hosts = new Map(reply.nodes.filter(node => node.host).map(reading));
+	hosts = new Map(reply.nodes.filter(node => node.host).map(usageEntry));
 	// CPU usage is calculated from two readings.
-	due = [...hosts.values()].some(host => host.cpu === undefined) ? 0 : Date.now() + POLL_INTERVAL_MS;
+	nextPollAt = [...hosts.values()].some(host => host.cpu === undefined) ? 0 : Date.now() + POLL_INTERVAL_MS;
 	inFlight = false;
 	emit('usage');
 });

@@ -10,23 +10,23 @@ const BLOCKS_MAX = 96, REFRESH_MS = 10e3, LAST_LINES = 3;
 
 /** Draws an object with its explanation. The leader is asked again when `fingerprint()` changes, and periodically. */
 function follow(pane, kind, id, signal, fingerprint, draw) {
-	const trouble = h('div');
+	const errorBox = h('div');
 	let inFlight = false;
 
 	async function refresh() {
-		if (inFlight || !changed(trouble, [fingerprint(), Math.floor(cluster.picture.time_ms / REFRESH_MS)]))
+		if (inFlight || !changed(errorBox, [fingerprint(), Math.floor(cluster.picture.time_ms / REFRESH_MS)]))
 			return;
 		inFlight = true;
 		try {
 			draw(...await Promise.all([getObject(kind, id, signal), call('Explain', { ref: id }, signal)]));
-			fill(trouble);
+			fill(errorBox);
 		} catch (error) {
-			fill(trouble, problem(error));
+			fill(errorBox, problem(error));
 		}
 		inFlight = false;
 	}
 
-	pane.prepend(trouble);
+	pane.prepend(errorBox);
 	on('picture', refresh, signal);
 	refresh();
 }
