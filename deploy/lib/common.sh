@@ -46,5 +46,5 @@ wait_for() {
 	done
 }
 
-# has_ended PID: succeeds if all threads of the process have exited, even if nobody has reaped it yet.
+# has_ended PID: succeeds if all threads of the process have exited, even if it has not been reaped yet.
 has_ended() { ! grep -qs '^State:.[^ZX]' "/proc/$1"/task/*/status; }

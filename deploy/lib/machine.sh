@@ -1,8 +1,8 @@
 # Builds the disk image and apt sources for deploy/vms. Sourced, with `top` set to the project's folder.
 # shellcheck shell=bash
 
-# make_system FOLDER APT-URL: builds a plain Debian 12 with systemd and sshd, once. The folder gets its `disk`, its `kernel`,
-# dpkg's `status`, and the ssh `key` with which root logs in.
+# make_system FOLDER APT-URL: builds a plain Debian 12 with systemd and sshd, once. It writes `disk`,
+# `kernel`, dpkg's `status`, and the ssh `key` for root into the folder.
 make_system() {
 	local folder=$1 url=$2 root=$1/root
 	[ ! -e "$folder/disk" ] || return 0
