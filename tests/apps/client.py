@@ -1,8 +1,8 @@
 """Simulates an application's users, and records their writes.
 
 client.py use PORT JOURNAL FLAG RATE ADDRESS...
-    Sends requests at a steady rate, each on a new connection to the next address, until the file FLAG is gone: rows and
-    files are written and the page's edition is read. JOURNAL gets a line for each row and file that was acknowledged.
+    Sends requests at a steady rate, each on a new connection to the next address, until the file FLAG is removed. It
+    writes rows and files, and reads the page's edition. JOURNAL gets a line for each acknowledged row and file.
     Prints "N requests, F failed" and each kind of failure, with where and when it was first and last seen; exits 1
     when any failed.
 client.py read PORT FLAG RATE ADDRESS...
@@ -75,14 +75,14 @@ def use(port, journal, flag, rate, addresses):
             time.sleep(max(0, start + n / rate - time.monotonic()))
             sent = f"{time.strftime('%T')} to {addresses[n % len(addresses)]}"
             try:
-                line, why = send_one(n), None
+                line, error_text = send_one(n), None
             except (OSError, ValueError, http.client.HTTPException) as e:
-                line, why = "", f"{type(e).__name__}: {e}"
+                line, error_text = "", f"{type(e).__name__}: {e}"
             with lock:
                 total += 1
                 journal_file.write(line)
-                if why:
-                    failures[why].append(sent)
+                if error_text:
+                    failures[error_text].append(sent)
 
     with open(journal or os.devnull, "a", encoding="ascii") as journal_file:
         threads = [threading.Thread(target=work) for _ in range(THREADS)]
@@ -92,7 +92,7 @@ def use(port, journal, flag, rate, addresses):
             t.join()
     print(f"{total} requests, {sum(map(len, failures.values()))} failed", end="")
     print("" if journal else f", {next(retries)} asked twice")
-    for why, sent in failures.items():
+    for error_text, sent in failures.items():
         print(f"  {len(sent)} x {why}, sent from {min(sent)} until {max(sent)}")
     return 1 if failures or not total else 0
 

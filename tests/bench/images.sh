@@ -13,15 +13,15 @@ now_ms() { echo $(($(date +%s%N) / 1000000)); }
 elapsed_ms() { local t; t=$(now_ms); "$@" >"$work/output" 2>&1 || echo "     $* failed: $(tail -n 1 "$work/output")" >&2; echo $(($(now_ms) - t)); }
 median() { sort -n | awk '{ v[NR] = $1 } END { print v[int((NR + 1) / 2)] }'; }
 print_row() { printf '%-62s %12s   %s\n' "$1" "$2" "${3:-}"; }
-# measure WHAT AIM BEFORE COMMAND...: BEFORE (a function) runs before each repetition and is not timed.
+# measure LABEL TARGET SETUP COMMAND...: SETUP (a function) runs before each repetition and is not timed.
 measure() {
-	local what=$1 aim=$2 before=$3 i
+	local label=$1 target=$2 setup=$3 i
 	shift 3
 	for ((i = 0; i < runs; i++)); do
-		$before >/dev/null 2>&1
+		$setup >/dev/null 2>&1
 		elapsed_ms "$@"
 	done | median >"$work/ms"
-	print_row "$what" "$(cat "$work/ms") ms" "$aim"
+	print_row "$label" "$(cat "$work/ms") ms" "$target"
 }
 outside() { nsenter --net="/run/netns/swl-$LAB-reg" "$@"; }
 build() { ctl "$1" image build -q "${@:2}"; }

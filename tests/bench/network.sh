@@ -12,9 +12,9 @@ print_row() { printf '%-64s %18s   %s\n' "$1" "$2" "${3:-}"; }
 inside() { local n=$1 ns=$2; shift 2; on "$n" nsenter --net="$ns" "$@"; } # NODE NETNS COMMAND...
 gbits() { awk -v b="$1" 'BEGIN { printf "%.2f Gbit/s", b / 1e9 }'; }
 listens() { "$@" ss -ltn | grep -q :5201; }
-# measure WHAT AIM ADDRESS SERVER-COMMAND-PREFIX -- CLIENT-COMMAND-PREFIX
+# measure LABEL TARGET ADDRESS SERVER-COMMAND-PREFIX -- CLIENT-COMMAND-PREFIX
 measure() {
-	local what=$1 aim=$2 address=$3 server=() client rate rtt
+	local label=$1 target=$2 address=$3 server=() client rate rtt
 	shift 3
 	while [ "$1" != -- ]; do server+=("$1"); shift; done
 	shift
@@ -24,7 +24,7 @@ measure() {
 	rate=$("${client[@]}" iperf3 -c "$address" -t "$each" -J 2>/dev/null | jq '.end.sum_received.bits_per_second // 0')
 	wait $!
 	rtt=$("${client[@]}" ping -q -i 0.01 -c 200 "$address" 2>/dev/null | sed -n 's|.*= [0-9.]*/\([0-9.]*\)/.*|\1|p')
-	print_row "$what" "$(gbits "$rate")" "round trip ${rtt:-?} ms   $aim"
+	print_row "$label" "$(gbits "$rate")" "round trip ${rtt:-?} ms   $target"
 }
 rate() { # NETNS-COMMAND... URL: prints the rate of sequential connections
 	local url=${!#}

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Starts a thousand containers of one service on one node, then adds a hundred stacks, each with a network and a
-# port. Measures what a container costs, and whether anything grows faster than their number.
+# port. Measures what a container costs, and whether anything grows faster than the number of containers.
 # REPLICAS (1000) and STACKS (100) set the sizes.
 set -uo pipefail
 LAB=${LAB:-b1000}
@@ -26,8 +26,8 @@ c=$(cpu "$agent") m=$(cpu "$manager")
 t=$(now_ms)
 ctl n1 service create -q -d --name many --replicas "$replicas" ${NETWORK:+--network "$NETWORK"} busybox \
 	sh -c 'trap "exit 0" TERM; sleep 100000 & wait' >/dev/null
-print_row "$replicas containers of one service: the first runs" "$(($(wait_until_running many 1) - t)) ms" "<= 500"
-print_row "all run" "$(($(wait_until_running many "$replicas") - t)) ms" "<= 25000 on 2 cores; peer 279000"
+print_row "$replicas containers of one service: the first is running" "$(($(wait_until_running many 1) - t)) ms" "<= 500"
+print_row "all are running" "$(($(wait_until_running many "$replicas") - t)) ms" "<= 25000 on 2 cores; peer 279000"
 print_row "processor time: agent, manager" "$(($(cpu "$agent") - c)), $(($(cpu "$manager") - m)) ms"
 print_row "descriptors of the agent" "$(find "/proc/$agent/fd" -type l | wc -l)"
 print_row "memory of the agent" "$(awk '/^VmRSS/ { printf "%.0f MiB", $2 / 1024 }' "/proc/$agent/status")"
@@ -44,7 +44,7 @@ YML
 done
 t=$(now_ms)
 for ((i = 1; i <= stacks; i++)); do ctl n1 stack deploy -q -d -c "$work/s$i.yml" "s$i" >/dev/null; done
-print_row "$stacks stacks with a network and a port each: all run" "$(($(wait_until_running '^s[0-9]+_web' "$stacks") - t)) ms"
+print_row "$stacks stacks with a network and a port each: all running" "$(($(wait_until_running '^s[0-9]+_web' "$stacks") - t)) ms"
 if [ "$stacks" != 0 ]; then
 	t=$(now_ms)
 	ctl n1 stack rm $(seq -f 's%.0f' "$stacks") >/dev/null

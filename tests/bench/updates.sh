@@ -1,7 +1,7 @@
 #!/bin/bash
 # Counts failed requests to a published port while its service changes: 1,000 requests/s, each on a new
 # connection, through every node, during rolling updates, scaling and a drain. The service has a health
-# check: without one a task takes connections before its server is listening. The script also measures
+# check, since without one a task gets connections before its server is listening. The script also measures
 # how long updates take.
 # UPDATES (100) and RATE (1000) set the load. CLIENT_PORTS="20000 22000" makes clients reuse their ports within seconds.
 set -uo pipefail
@@ -74,7 +74,7 @@ clients_stop() {
 		/responses$/ { all += $2; if ($1 != "[200]") bad += $2 }
 		/^Error distribution/ { errors = 1 }
 		errors && /^  \[/ { gsub(/[][]/, "", $1); bad += $1; all += $1 }
-		END { printf "%d of %d", bad, all }' "$work"/hey?)" "aim 0 failed"
+		END { printf "%d of %d", bad, all }' "$work"/hey?)" "target: 0 failed"
 	grep -h -A5 '^Error distribution' "$work"/hey? | grep '^  \[' | sort | uniq -c | sed 's/^/     /'
 	cat "$work/silent"
 }

@@ -6,7 +6,7 @@ LAB=${LAB:-address}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 start 2 1
 
-deploy() { # NAME, the file on standard input
+deploy() { # NAME: deploys the stack file on standard input
 	cat >"$work/$1.yml"
 	ctl n1 stack deploy -c "$work/$1.yml" "$1"
 }
@@ -49,7 +49,7 @@ check "the service is updated" ctl n1 service update --force a_fixed
 check "the addresses are unchanged" within 10 is "10.77.0.50/24 10.77.0.51/24 " slot_addresses
 
 echo "== invalid settings"
-refused() { # PATTERN, the file on standard input
+refused() { # PATTERN: expects the stack file on standard input to be refused
 	cat >"$work/r.yml"
 	says "$1" ctl n1 stack deploy -c "$work/r.yml" r && not says . ctl n1 stack ls --format '{{.Name}}' --filter name=r
 }

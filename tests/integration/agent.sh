@@ -40,13 +40,13 @@ task=$(task_of data) old=$(first_pid n2 "$(task_of data)")
 kill -9 "$(cat "$state/n2/containers/containers/$task/shim.pid")"
 replacement_runs() { local now; now=$(first_pid n2 "$(task_of data)"); [ -n "$now" ] && [ "$now" != "$old" ]; }
 check "the task is replaced" within 15 replacement_runs
-check "the old one is gone by then" gone "$old"
+check "the old process has exited by then" gone "$old"
 task=$(task_of data) old=$(first_pid n2 "$(task_of data)")
 "$lab" kill n2 agent
 kill -9 "$(cat "$state/n2/containers/containers/$task/shim.pid")"
 "$lab" start n2 >/dev/null 2>&1
 check "the task is replaced even if no agent saw the kill" within 15 replacement_runs
-check "the old one is gone by then" gone "$old"
+check "the old process has exited by then" gone "$old"
 
 echo "== a file server whose name does not resolve"
 printf 'nameserver 127.0.0.9\noptions timeout:12 attempts:1\n' >"$work/resolv.conf"
@@ -86,7 +86,7 @@ folder=$state/n2/containers/containers/$(task_of held)
 on n2 mkdir "$folder/log/held"
 on n2 mount -t tmpfs held "$folder/log/held"
 ctl n1 service rm held >/dev/null
-check "the reason is in the log" within 10 grep -q 'container not removed.*busy' "$run/n2/agent.log"
+check "the log gives the reason why it is not removed" within 10 grep -q 'container not removed.*busy' "$run/n2/agent.log"
 on n2 umount "$folder/log/held"
 check "it is removed as soon as possible" within 15 not ls -d "$folder"
 
@@ -110,7 +110,7 @@ ctl n1 service create -q -d --stop-grace-period 1m --name slow --constraint node
 check "a task that is slow to stop is running" within 15 test -e "$work/began"
 ctl n2 leave --force >/dev/null &
 leaving=$!
-check "it is told to stop" within 15 test -e "$work/stopping"
+check "it receives the stop signal" within 15 test -e "$work/stopping"
 check "joining is refused meanwhile" says 'still leaving' join 192.168.77.2
 touch "$work/end"
 wait $leaving

@@ -45,7 +45,7 @@ check "removing a missing stack succeeds" says "Nothing found in stack: nope" ct
 
 echo "== a worker is asked to deploy"
 printf 'services: { made: { image: made, build: { dockerfile_inline: "FROM busybox" } } }\n' >"$work/made.yml"
-check "it says where to deploy" fails "not a manager: run this on" ctl n3 stack deploy --build -c "$work/made.yml" made
+check "the error says where to deploy" fails "not a manager: run this on" ctl n3 stack deploy --build -c "$work/made.yml" made
 check "the worker has built nothing" not says made ctl n3 image ls
 
 echo "== an agent that exits between two connections"
@@ -86,5 +86,5 @@ check "logs prints the existing lines and exits" timeout "$(scaled 60)" sh -c "'
 echo "== the last manager"
 check "n2 is demoted" ctl n1 node demote n2
 check "leave warns that it would erase the cluster" fails "last manager.*erases all.* 3 services" ctl n1 leave
-check "nothing has happened" node_is n1 ready
+check "the node is still in the cluster" node_is n1 ready
 finish

@@ -75,7 +75,7 @@ for docker in $(printf '%s\n' /usr/bin/docker "$preferred" | uniq); do
 	check "info on a worker reports that it is not a manager" is "active false 0" at n4 d info -f '{{.Swarm.LocalNodeState}} {{.Swarm.ControlAvailable}} {{.Swarm.Nodes}}'
 	check "info works without a format" says "Is Manager: true" d info
 	check "node ls matches swarmctl" same_output node ls --format '{{.Hostname}}:{{.Self}}:{{.Status}}:{{.Availability}}'
-	check "a worker refuses it" refused "not a swarm manager" at n4 d node ls
+	check "a worker refuses node ls" refused "not a swarm manager" at n4 d node ls
 	check "stack ls matches swarmctl" same_output stack ls --format '{{.Name}}:{{.Services}}'
 	check "stack services matches swarmctl" same_output stack services shop --format '{{.Name}}:{{.Replicas}}:{{.Image}}'
 	check "stack ps matches swarmctl" same_output stack ps shop --format '{{.Name}}:{{.Node}}:{{.DesiredState}}'
@@ -143,7 +143,7 @@ check "swarmctl lists it" is s2 ctl n1 stack ls --format '{{.Name}}'
 tasks=$(task_ids s2) revisions=$(field s2_web .RevisionID)$(field s2_data .RevisionID)
 check "docker deploys it again" d stack deploy $(new_cli && echo --detach=false) -c "$work/stack.yml" s2
 check "swarmctl deploys it" ctl n1 stack deploy -c "$work/stack.yml" s2
-check "docker deploys it once more" d stack deploy -c "$work/stack.yml" s2
+check "docker deploys it a third time" d stack deploy -c "$work/stack.yml" s2
 check "no task has restarted" is "$tasks" task_ids s2
 check "no revision has changed" is "$revisions" echo "$(field s2_web .RevisionID)$(field s2_data .RevisionID)"
 check "depends_on is still there" is '"s2_data"' field s2_web '.Spec.DependsOn[0].Service'
@@ -159,14 +159,14 @@ check "the update completes" within 120 is completed d service inspect -f '{{.Up
 check "the other service has kept its tasks" is "$tasks" web_tasks
 echo second >"$work/page"
 check "a config gets new content, which Docker would refuse" d stack deploy -c "$work/stack.yml" s2
-check "it is served" within 120 is second outside curl -s -m 5 192.168.77.4:8080
+check "the new content is served" within 120 is second outside curl -s -m 5 192.168.77.4:8080
 check "old contents are not listed" is s2_page d config ls --format '{{.Name}}'
 check "a task is configured to take an hour to stop" d service update -q --stop-signal CONT --stop-grace-period 1h --secret-add s2_first s2_data
 slow=$(d ps -q -f name=s2_data)
 check "stack rm does not wait for it" d stack rm s2
 check "nothing of the stack is listed" is "" echo "$(d service ls -q)$(d secret ls -q)$(d network ls -q -f type=custom)"
 d stack deploy -c "$work/stack.yml" s2 >"$work/again" 2>&1 &
-check "the task was still there" d kill "$slow"
+check "the slow task is still running, and is killed" d kill "$slow"
 check "the next deploy succeeds" wait $!
 check "swarmctl removes docker's stack" ctl n1 stack rm s2
 check "its network is gone" is "" ctl n1 network ls -q
@@ -199,7 +199,7 @@ check "the label is rolled back" d service rollback -d web
 check "no task is replaced" is "$tasks" sorted d service ps -q -f desired-state=running web
 many_updates() { for i in $(seq 50); do d service update -d --label-add "a=$i" web || return; done; }
 check "an update begins" d service update -d --force --update-delay 1s web
-check "50 more succeed meanwhile" many_updates
+check "50 more updates succeed meanwhile" many_updates
 check "the managers' own changes don't invalidate a version" client bookkeeping web
 check "another client's changes invalidate it" says "^500 update out of sequence" client two_writers web
 ten_at_once() { seq 10 | xargs -P 10 -I N "$lab" ctl n1 service update -d --label-add personN=1 web; }
@@ -237,7 +237,7 @@ echo "correct horse battery" >"$work/passphrase"
 check "a backup is made" ctl n1 cluster backup --passphrase-file "$work/passphrase" "$work/backup"
 check "the backup is recorded in the swarm's object" within 60 not is "$version" swarm_version
 check "an update that can't be completed is refused" is 400 set_history 6 '&rotateManagerUnlockKey=true'
-check "neither of them invalidates a version" is 200 set_history 7
+check "neither the backup nor the refused update invalidates the version" is 200 set_history 7
 check "a change of the settings invalidates it" is 500 set_history 8
 
 echo "== nodes"

@@ -62,7 +62,7 @@ check "a task on a worker finds itself through its mounted socket" is web inside
 actions() { d events --since 1h --until 0s -f "container=$1" --format '{{.Action}}' | xargs; }
 check "stop succeeds" d stop "$id"
 check "the task restarts" within 120 is "create start kill stop die start" actions "$id"
-check "rm says what to do instead" refused "service update --force" d rm -f "$id"
+check "rm is refused, and suggests an alternative" refused "service update --force" d rm -f "$id"
 
 echo "== images"
 check "pull downloads the image" says "Downloaded newer image for nginx" d pull nginx
@@ -105,7 +105,7 @@ check "its volume is in use" refused "in use" d volume rm files
 check "a file is created in the container" d exec w.1 touch /kept
 check "stop succeeds" d stop w.1
 check "it has exited" is exited state w.1
-check "cp says what to do" refused "start w.1 again" d cp w.1:/kept "$work/"
+check "cp is refused, and suggests starting the container" refused "start w.1 again" d cp w.1:/kept "$work/"
 check "a second stop changes nothing" is 304 status /containers/w.1/stop -X POST
 check "a container starts with --restart always" d run -d --restart always --name always busybox sleep 100000
 "$lab" kill n1 agent
@@ -183,7 +183,7 @@ check "truncated requests are refused" fault half
 check "nothing has changed" within 60 is web ctl n1 service ls --format '{{.Name}}'
 check "connections beyond 256 are refused" at n3 fault crowd 256
 check "the read-only socket allows 128 connections" at n2 read_only fault crowd 128
-check "then there is room again" within 60 is OK at n3 api /_ping
+check "connections are accepted again afterwards" within 60 is OK at n3 api /_ping
 check "too many patterns are refused" says "at most 32" read_only api "/networks?filters=$(jq -rn '{name: [range(33) | tostring]} | tojson | @uri')"
 check "large services are created" client heavy_services
 check "read-only clients can't hold unlimited lists" read_only fault hoard /services
@@ -235,12 +235,12 @@ check "a list request is retried" wait $list
 if wait $write; then
 	check "a write that succeeds is stored" d secret inspect during
 else
-	check "a write that is cut off says so" grep "Error response from daemon" "$work/write"
+	check "an interrupted write reports an error" grep "Error response from daemon" "$work/write"
 fi
 if wait $copy; then
 	check "a copy that succeeds is complete" cmp "$work/big" "$work/late"
 else
-	check "a copy that is cut off says so" test -s "$work/copy"
+	check "an interrupted copy reports an error" test -s "$work/copy"
 fi
 for stream in log exec; do
 	check "the $stream ends" within 120 not kill -0 "${!stream}"

@@ -24,7 +24,7 @@ def resolve(name):
 
 
 def check_handshake(s):
-    """A lost SYN or ARP request costs a second. The kernel's figures leave out the time spent waiting for a processor."""
+    """A lost SYN or ARP request costs a second. The kernel's figures exclude time spent waiting for a CPU."""
     rtt_us, retransmits = struct.unpack("68xI28xI", s.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 104))
     if retransmits or rtt_us > 900_000:
         raise ValueError("a packet was lost while connecting")

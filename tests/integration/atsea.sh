@@ -6,7 +6,7 @@ LAB=${LAB:-atsea}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 . "$top/deploy/lib/images.sh"
 shop=$top/../shared/cases/atsea
-[ -d "$shop" ] || { echo "skipped: no cases beside the project"; exit 77; }
+[ -d "$shop" ] || { echo "skipped: ../shared/cases is missing"; exit 77; }
 [ -e /dev/net/tun ] || { echo "skipped: no /dev/net/tun"; exit 77; }
 
 . "$here/api/lib.sh"
@@ -126,10 +126,10 @@ fi
 check "the plan for the same file shows no changes" says "no changes" ctl n1 stack plan -c "$shop/docker-stack.yml" atsea
 
 echo "== the payment gateway"
-check "it waits for a node" runs n1 atsea_payment_gateway 0
+check "the gateway waits for a node" runs n1 atsea_payment_gateway 0
 check "explain says which node it needs" says "pcidss" ctl n1 explain atsea_payment_gateway
 check "a worker is labelled" ctl n1 node update --label-add pcidss=yes n2
-check "it runs" within 30 runs n1 atsea_payment_gateway 1
+check "the gateway runs" within 30 runs n1 atsea_payment_gateway 1
 check "it runs on the labelled worker" is n2 nodes_of atsea_payment_gateway
 digest=$(sha256sum <"$work/token" | cut -c 1-16)
 check "it has its secret, and the application reaches it" within 20 says "token $digest" page n1 '?pay'
@@ -148,7 +148,7 @@ check "no secret is on a disk" not grep -rqsF -f "$work/token" "/var/lib/swarm-l
 
 echo "== a broken application"
 before=$(image_of atsea_appserver)
-check "an update to it is rolled back" says "rolled back|rollback" ctl n1 service update --image $samples/atsea_app:broken atsea_appserver
+check "an update to the broken image is rolled back" says "rolled back|rollback" ctl n1 service update --image $samples/atsea_app:broken atsea_appserver
 check "the previous image is back" within 60 is "$before" image_of atsea_appserver
 check "the shop keeps working" lists_products n1
 check "two application tasks run" within 60 runs n1 atsea_appserver 2

@@ -63,7 +63,7 @@ check "autolock is on again" ctl n1 update --autolock
 check "the change is saved to disk" within 120 is_protected n1
 "$lab" reboot n1
 check "the manager is locked" state_is n1 locked
-check "it does not leave by accident" says "force" not ctl n1 leave
+check "it does not leave without --force" says "force" not ctl n1 leave
 check "it leaves when forced" ctl n1 leave --force
 check "it can create a new cluster" says SWMKEY-1- ctl n1 init --autolock
 check "the new keys are encrypted" within 120 is_protected n1

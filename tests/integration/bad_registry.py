@@ -1,4 +1,4 @@
-"""A registry that misbehaves: the repository's name says how. Usage: bad_registry.py ADDRESS PORT"""
+"""A registry that misbehaves in a way selected by the repository's name. Usage: bad_registry.py ADDRESS PORT"""
 
 import collections
 import gzip
@@ -88,9 +88,9 @@ MANIFESTS = {
     "nolayers": b'{"schemaVersion":2,"layers":"none"}',
     "huge": b"{" + b" " * (20 << 20) + b"}",
 }
-def merge_manifests(one, two):
+def merge_manifests(first, second):
     """Returns the manifest of an image that combines the layers of two images."""
-    parts = [json.loads(m) for m in (one, two)]
+    parts = [json.loads(m) for m in (first, second)]
     configs = [json.loads(CONTENT[p["config"]["digest"]]) for p in parts]
     configs[0]["rootfs"]["diff_ids"] += configs[1]["rootfs"]["diff_ids"]
     config = json.dumps(configs[0]).encode()
@@ -110,7 +110,7 @@ def layer_of(name):
     return json.loads(MANIFESTS[name])["layers"][0]["digest"]
 
 
-# repository -> layer, how often it is served before it is refused once, and the Retry-After value
+# repository -> layer, number of successful requests before the one that is refused, and the Retry-After value
 BUSY = {"busy": (layer_of("busy"), 1, "50"), "rush": (layer_of("rush"), 1, "50"), "pause": (layer_of("pause"), 0, "7")}
 BLOB_REQUESTS = collections.Counter()
 REQUEST_COUNTS = collections.Counter()  # requests by repository
@@ -143,7 +143,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return self.answer(200, b"{}")
         if self.path.startswith("/token"):
             return self.fail(500, "UNKNOWN", "no tokens today")
-        _, _, repo, what, which = self.path.split("/", 4)
+        _, _, repo, section, digest = self.path.split("/", 4)
         REQUEST_COUNTS[repo] += 1
         if repo == "locked":
             return self.fail(401, "UNAUTHORIZED", "log in first", WWW_Authenticate='Basic realm="x"')
@@ -155,16 +155,16 @@ class Handler(http.server.BaseHTTPRequestHandler):
             self.close_connection = True
             return None
         if repo == "seen":  # /v2/seen/REPOSITORY/
-            return self.answer(200, str(REQUEST_COUNTS[what]).encode(), "text/plain")
+            return self.answer(200, str(REQUEST_COUNTS[section]).encode(), "text/plain")
         if repo == "sent":  # /v2/sent/REPOSITORY/
-            return self.answer(200, str(SENT[what]).encode(), "text/plain")
+            return self.answer(200, str(SENT[section]).encode(), "text/plain")
         if repo == "reset":
-            SENT[what] = 0
+            SENT[section] = 0
             return self.answer(200, b"")
         if repo == "size":  # the size of the repository's first layer
-            size = json.loads(MANIFESTS[what])["layers"][0]["size"]
+            size = json.loads(MANIFESTS[section])["layers"][0]["size"]
             return self.answer(200, str(size).encode(), "text/plain")
-        if repo == "hurried" and what == "manifests" and REQUEST_COUNTS[repo] <= 2:
+        if repo == "hurried" and section == "manifests" and REQUEST_COUNTS[repo] <= 2:
             return self.fail(429, "TOOMANYREQUESTS", "slow down", Retry_After="1")
         if repo == "later":
             return self.fail(429, "TOOMANYREQUESTS", "pull rate limit reached", Retry_After="300")
@@ -178,20 +178,20 @@ class Handler(http.server.BaseHTTPRequestHandler):
             time.sleep(3600)
         if repo not in MANIFESTS:
             return self.fail(404, "NAME_UNKNOWN", "repository name not known to registry")
-        if what == "manifests":
+        if section == "manifests":
             return self.answer(200, MANIFESTS[repo], "application/vnd.oci.image.manifest.v1+json")
-        data = CONTENT.get(which)
+        data = CONTENT.get(digest)
         if data is None:
             return self.fail(404, "BLOB_UNKNOWN", "blob unknown to registry")
-        if which == BADCONFIG:
+        if digest == BADCONFIG:
             data = data.replace(b"amd64", b"amd65")
-        if repo in BUSY and which == BUSY[repo][0]:
+        if repo in BUSY and digest == BUSY[repo][0]:
             BLOB_REQUESTS[repo] += 1
             if BLOB_REQUESTS[repo] == BUSY[repo][1] + 1:
                 return self.fail(429, "TOOMANYREQUESTS", "slow down", Retry_After=BUSY[repo][2])
-        if which == LYING:
+        if digest == LYING:
             data = data[:-9] + b"\0" + data[-8:]
-        if which == SHORT:
+        if digest == SHORT:
             self.send_response(200)
             self.send_header("Content-Length", str(len(data)))
             self.end_headers()
@@ -199,7 +199,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             self.wfile.flush()
             self.close_connection = True
             return None
-        if which == FLAKY and "Range" not in self.headers:
+        if digest == FLAKY and "Range" not in self.headers:
             self.send_response(200)
             self.send_header("Content-Length", str(len(data)))
             self.end_headers()
@@ -207,7 +207,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             self.wfile.flush()
             self.close_connection = True
             return None
-        if which == FLAKY:
+        if digest == FLAKY:
             start = int(self.headers["Range"].removeprefix("bytes=").removesuffix("-"))
             span = f"bytes {start}-{len(data) - 1}/{len(data)}"
             return self.answer(206, data[start:], "application/octet-stream", Content_Range=span)

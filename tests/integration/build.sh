@@ -78,14 +78,14 @@ cp "$work/out" "$work/first"
 check "an unused stage is not built" sh -c "! grep -q unused '$work/first'"
 check "both used stages are built" sh -c "grep -q 'front 3/3' '$work/first' && grep -q 'back 3/5' '$work/first'"
 began=$(date +%s%N)
-check "the second time it is cached" build n1 "${args[@]}"
+check "the second build uses the cache" build n1 "${args[@]}"
 took=$((($(date +%s%N) - began) / 1000000))
 if output_has 'DONE'; then bad "a step was rebuilt: $(grep DONE "$work/out" | head -n 1)"; else ok "nothing is rebuilt (it took $took ms)"; fi
 check "the build succeeds on another node with an empty cache" build n2 "${args[@]}"
 if [ -n "$(layers n1 app:1)" ] && [ "$(layers n1 app:1)" = "$(layers n2 app:1)" ]; then ok "both nodes produce the same digests"; else bad "digests differ"; fi
 echo 'int main2;' >"$work/ctx/src/main.c"
 check "the build succeeds after one file has changed" build n1 "${args[@]}"
-if grep -q 'base 1/2' "$work/out" && grep -A1 'back 3/5' "$work/out" | grep -q CACHED && ! grep -A1 'front 2/3' "$work/out" | grep -q CACHED; then ok "only the affected steps are rebuilt"; else bad "cache"; fi
+if grep -q 'base 1/2' "$work/out" && grep -A1 'back 3/5' "$work/out" | grep -q CACHED && ! grep -A1 'front 2/3' "$work/out" | grep -q CACHED; then ok "only the affected steps are rebuilt"; else bad "the wrong steps were rebuilt"; fi
 check "the result runs" sh -c "printf 'services:\n  app:\n    image: app:1\n    deploy: {placement: {constraints: [node.hostname == n1]}}\n' >'$work/s.yml' && '$lab' ctl n1 stack deploy --timeout $(scaled 20)s -c '$work/s.yml' st"
 check "it prints the expected output" within 5 sh -c "'$lab' ctl n1 service logs st_app | grep -q 'started with x'"
 
@@ -137,7 +137,7 @@ check "the other node loads a saved archive" sh -c "'$lab' ctl n1 image save app
 check "--iidfile writes the image ID" sh -c "'$lab' ctl n1 image build -q --secret id=key,src=$work/secret --iidfile $work/iid '$work/ctx' && grep -q '^sha256:' '$work/iid'"
 check "history lists the steps" sh -c "'$lab' ctl n1 image history app:1 | grep -q 'COPY --from=front'"
 
-echo "== files that are refused"
+echo "== Dockerfiles that are refused"
 refused "an unknown instruction" 'did you mean ENTRYPOINT' build_inline 'FROM scratch\nFNTRYPOINT x\n'
 refused "no FROM" 'no build stage' build_inline 'RUN x\n'
 refused "an unknown stage" 'target stage "x"' build_inline 'FROM scratch\n' --target x
@@ -149,7 +149,7 @@ refused "a command that fails, with its status" 'exit code: 3' build_inline 'FRO
 refused "a variable that must be set" 'X: is needed' build_inline 'FROM scratch\nENV A="${X:?is needed}"\n'
 refused "an unknown base image" 'FROM|pull' build_inline 'FROM 127.0.0.1:1/no/such:1\n'
 check "a warning names its rule" build_inline 'FROM scratch\nENV a b\nCOPY <<E /x\nE\n'
-if output_has 'Dockerfile:2: LegacyKeyValueFormat'; then ok "the warning names its line"; else bad "no line"; fi
+if output_has 'Dockerfile:2: LegacyKeyValueFormat'; then ok "the warning names its line"; else bad "the warning lacks its line"; fi
 
 echo "== paths that try to escape the context"
 mkdir -p "$work/out1/d"
@@ -157,7 +157,7 @@ ln -s /etc/passwd "$work/out1/link"
 ln -s ../../../../../../etc "$work/out1/d/up"
 printf 'FROM scratch\nCOPY . /x/\n' >"$work/out1/Dockerfile"
 check "links are copied as links" build n1 -t out1 "$work/out1"
-if ctl n1 image build -q -o "$work/out1o" "$work/out1" >/dev/null 2>&1 && [ "$(readlink "$work/out1o/x/link")" = /etc/passwd ]; then ok "links keep their targets"; else bad "links"; fi
+if ctl n1 image build -q -o "$work/out1o" "$work/out1" >/dev/null 2>&1 && [ "$(readlink "$work/out1o/x/link")" = /etc/passwd ]; then ok "links keep their targets"; else bad "a link's target has changed"; fi
 printf 'FROM scratch\nCOPY link /x\n' >"$work/out1/Dockerfile"
 refused "a source that escapes the context" 'not found' build n1 "$work/out1"
 printf 'FROM scratch\nCOPY d/up/hostname /x\n' >"$work/out1/Dockerfile"
@@ -191,14 +191,14 @@ digest=$(layers n1 app:1)
 for i in $(seq "${KILLS:-8}"); do
 	build n1 --no-cache "${args[@]}" >/dev/null 2>&1 &
 	client=$!
-	sleep "0.$((RANDOM % 5))$((RANDOM % 10))" # the kill comes at a random moment
+	sleep "0.$((RANDOM % 5))$((RANDOM % 10))" # kill the agent at a random moment
 	"$lab" kill n1 agent >/dev/null
 	wait $client 2>/dev/null
 	"$lab" start n1 >/dev/null || bad "start after kill $i"
-	has_no_build_leftovers n1 || { bad "left after kill $i"; ls -R /run/swarm-lab/"$LAB"/n1/run/build | head -20; }
+	has_no_build_leftovers n1 || { bad "leftovers after kill $i"; ls -R /run/swarm-lab/"$LAB"/n1/run/build | head -20; }
 done
 check "the next build works" build n1 "${args[@]}"
-[ "$(layers n1 app:1)" = "$digest" ] && ok "its digests are right" || bad "digests after the kills"
+[ "$(layers n1 app:1)" = "$digest" ] && ok "its digests are correct" || bad "digests after the kills"
 [ -z "$(ls /var/lib/swarm-lab/"$LAB"/n1/images/tmp)" ] && ok "no partial results are on the disk" || bad "tmp: $(ls /var/lib/swarm-lab/"$LAB"/n1/images/tmp | head -3)"
 
 finish

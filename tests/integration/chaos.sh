@@ -1,6 +1,6 @@
 #!/bin/bash
-# chaos.sh [SECONDS [SEED]]: services are scaled, updated, removed and recreated, agents, managers and whole nodes are
-# killed, and cables are cut, while clients ask each service for its own name. No answer may ever come from another
+# chaos.sh [SECONDS [SEED]]: clients ask each service for its own name while services are scaled, updated, removed and
+# recreated, agents, managers and nodes are killed, and links are cut. No answer may ever come from another
 # service, and after recovery there must be no errors either.
 set -uo pipefail
 LAB=${LAB:-chaos}
@@ -36,7 +36,7 @@ YML
 ports() { local s i=0; for s in "${names[@]}"; do i=$((i + 1)); echo "$s=$((8100 + i))"; done; }
 
 clients=()
-start_clients() { # FILE: clients write there until `stop_clients`
+start_clients() { # FILE: the clients write to FILE.N until `stop_clients`
 	local i
 	for i in 1 2 3; do
 		# shellcheck disable=SC2046
@@ -49,7 +49,7 @@ stop_clients() { kill "${clients[@]}"; wait "${clients[@]}" 2>/dev/null; clients
 
 # At most one node is down or cut off at a time, so that managers have a majority.
 ill='' ill_until=0
-inject_fault() { # HOW NODE
+inject_fault() { # kill|cut NODE
 	[ -z "$ill" ] || return
 	case $1 in
 	kill) "$lab" kill "$2" all ;;
@@ -88,11 +88,11 @@ while [ $SECONDS -lt $end ]; do
 	random_action >>"$work/acts" 2>&1
 	acts=$((acts + 1))
 	[ -z "$ill" ] || [ $SECONDS -lt $ill_until ] || heal >>"$work/acts" 2>&1
-	sleep "0.$((RANDOM % 10))" # the next fault comes at a random moment
+	sleep "0.$((RANDOM % 10))" # the next fault is injected at a random moment
 done
 stop_clients
 heal >>"$work/acts" 2>&1
-ok "$acts actions ran, $(cat "$work"/chaos.* | awk '/ asked$/ { n += $1 } / error / { e++ } END { print n " questions, " e + 0 " without an answer" }')"
+ok "$acts actions ran, $(cat "$work"/chaos.* | awk '/ asked$/ { n += $1 } / error / { e++ } END { print n " requests, " e + 0 " without an answer" }')"
 check "no answer came from another service" is "" grep -h ' wrong ' "$work"/chaos.1 "$work"/chaos.2 "$work"/chaos.3
 
 echo "== after recovery"
@@ -105,5 +105,5 @@ start_clients "$work/calm"
 sleep 10 # no request may fail during this time
 stop_clients
 check "every request is answered" is "" grep -h ' error \| wrong ' "$work"/calm.1 "$work"/calm.2 "$work"/calm.3
-ok "$(cat "$work"/calm.* | awk '/ asked$/ { n += $1 } END { print n }') questions"
+ok "$(cat "$work"/calm.* | awk '/ asked$/ { n += $1 } END { print n }') requests were sent"
 finish

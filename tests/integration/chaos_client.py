@@ -74,7 +74,7 @@ def fetch(address, port):
 
 
 def enter_random_container(found):
-    """Enters the network namespace of one of these processes. Some of them may have ended."""
+    """Enters the network namespace of one of these processes. Some of them may have exited."""
     while True:
         pid = random.choice(found)
         try:

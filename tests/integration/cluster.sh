@@ -23,7 +23,7 @@ check "there are five nodes" is 5 sh -c "'$lab' ctl n1 node ls -q | wc -l"
 check "stack deploy converges" ctl n2 stack deploy -c "$work/stack.yml" shop
 check "20 replicas run" within 10 runs n1 shop_web 20
 check "redeploying the same file changes nothing" says "no changes" ctl n1 stack deploy -c "$work/stack.yml" shop
-check "logs come from every task" within 10 is 20 sh -c "'$lab' ctl n1 service logs shop_web 2>&1 | grep -c 'started on'"
+check "the logs include every task" within 10 is 20 sh -c "'$lab' ctl n1 service logs shop_web 2>&1 | grep -c 'started on'"
 
 echo "== agents are killed"
 containers >"$work/before"
@@ -117,11 +117,11 @@ check "it is no longer a member" within 20 is "" manager_state n4
 old=$(leader)
 m=$([ "$old" = n1 ] && echo n2 || echo n1)
 check "the leader can be demoted" ctl $m node demote "$old"
-check "another manager leads" within 10 says "^n[^${old#n}]\$" leader $m
-check "it is promoted again" ctl $m node promote "$old"
+check "another manager becomes the leader" within 10 says "^n[^${old#n}]\$" leader $m
+check "the former leader is promoted again" ctl $m node promote "$old"
 check "there are three managers again" within 20 is 3 sh -c "'$lab' ctl $m node ls --format '{{.ManagerStatus}}' | grep -cwiE 'leader|reachable'"
 check "it accepts calls" within 10 ctl n1 node ls
-check "a node that is up is not removed" within 10 says "down|leave|force" ctl n1 node rm n5
+check "removing a node that is up is refused" within 10 says "down|leave|force" ctl n1 node rm n5
 check "a node leaves" ctl n5 leave
 check "it is removed" within 15 ctl n1 node rm n5
 check "it runs nothing" within 10 is 0 count_containers n5
@@ -129,7 +129,7 @@ check "a mistyped token is refused with an explanation" says token ctl n5 join -
 old=$(ctl n1 join-token -q worker)
 check "a token is rotated" ctl n1 join-token --rotate -q worker
 check "the old one is refused with an explanation" says "token" ctl n5 join --token "$old" 192.168.77.1:2377
-check "it joins again" ctl n5 join --token "$(ctl n1 join-token -q worker)" --advertise-addr 192.168.77.5 192.168.77.1:2377
+check "the node joins again" ctl n5 join --token "$(ctl n1 join-token -q worker)" --advertise-addr 192.168.77.5 192.168.77.1:2377
 check "it is ready" within 15 node_is n5 ready
 check "a node is removed by force" ctl n1 node rm --force n4
 check "its containers are gone" within 15 is 0 count_containers n4

@@ -21,7 +21,7 @@ check "an operator's context is issued" within 60 ctl n1 operator issue ann -o "
 check "a read-only context is issued" within 60 ctl n1 operator issue --look wall -o "$work/wall.ctx"
 for name in ann wall; do check "context $name is imported" "${laptop[@]}" context import "$work/$name.ctx"; done
 check "a service is created" within 60 with_context ann service create -d --name web --init busybox sh -c 'echo hello; exec sleep 100000'
-check "the event says who created it" within 60 says "service create .* web \(by ann\)" with_context wall events --since 1h --until now
+check "the event names the operator who created it" within 60 says "service create .* web \(by ann\)" with_context wall events --since 1h --until now
 check "a viewer reads logs" within 120 says hello with_context wall service logs web
 check "status exits with 0" within 60 with_context wall status
 for command in "service rm web" "exec web true" "join-token manager" "operator issue other"; do
@@ -48,7 +48,7 @@ file=$(echo 'services: { a: { image: busybox, environment: ["A=${SECRET:-unset}"
 check "loading a stack file pins its images and ignores the environment" within 60 says 'busybox:latest@sha256:.*A=unset' \
 	browse look LoadStack '{"name":"s","stack_files":["s.yml"],"files":{"s.yml":"'"$file"'"}}'
 check "the service is removed" with_context ann service rm web
-check "the event says who removed it" within 120 says "service remove .* web \(by ann\)" ctl n1 events --since 1h --until now
+check "the event names the operator who removed it" within 120 says "service remove .* web \(by ann\)" ctl n1 events --since 1h --until now
 
 echo "== node failures"
 "$lab" kill n3 all

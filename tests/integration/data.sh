@@ -44,15 +44,15 @@ echo "== the database's node goes down"
 "$lab" kill "$home" all
 check "the node is down" within 15 node_is "$home" down
 waits="its data .volume s_db. is on $home, which has been down since .* UTC. To start with an empty volume elsewhere: swarmctl volume forget s_db"
-check "service ps says what it waits for" within 10 says "$waits" ctl n1 service ps --no-trunc s_db
-check "explain says the same" says "$waits" ctl n1 explain s_db
-check "a service with only a cache there moves" within 15 runs n1 s_scratch 1
+check "service ps shows what the task is waiting for" within 10 says "$waits" ctl n1 service ps --no-trunc s_db
+check "explain gives the same reason" says "$waits" ctl n1 explain s_db
+check "a service whose volume is only a cache moves to another node" within 15 runs n1 s_scratch 1
 "$lab" start "$home"
 check "the database runs again when its node returns" within 30 runs n1 s_db 1
 check "it runs on its original node" is "$home" task_node s_db
 check "the database has its old row and a new one" within 5 is 2 rows s_db
 
-echo "== a stack that is removed leaves its data"
+echo "== removing a stack keeps its data"
 check "the stack is removed" ctl n1 stack rm s
 check "the stack is deployed again" ctl n1 stack deploy -c "$work/s.yml" s
 check "it runs where the data is" is "$home" task_node s_db

@@ -44,7 +44,7 @@ check "a pull from a registry fails" fails_disk_full ctl n2 image pull "$registr
 ctl n1 image save big:1 >"$work/big.tar"
 check "a load fails" fails_disk_full sh -c "'$lab' ctl n2 image load <'$work/big.tar'"
 check "a build with a large context fails" fails_disk_full build n2 "$work/big"
-check "the error comes before the upload" says 'not enough disk space on the builder: .* 110 MiB, .* are free.*dockerignore' build n2 "$work/big"
+check "the error is reported before the upload" says 'not enough disk space on the builder: .* 110 MiB, .* are free.*dockerignore' build n2 "$work/big"
 check "a build command fails" fails_disk_full build_inline n2 'FROM small\nRUN dd if=/dev/zero of=/zeros bs=1M count=200\n'
 check "no partial result is kept" within 10 no_partial_files
 check "an image that fits is built" build_inline n2 'FROM small\nRUN echo fits > /fits\n' -t fits
@@ -72,7 +72,7 @@ prune_says() { says "$1" ctl n2 image prune --build-cache; }
 build_inline n2 'FROM small\nRUN --mount=type=cache,target=/c echo kept > /c/x; until [ -e /c/go ]; do sleep 0.1; done\n' >"$work/slow.log" 2>&1 &
 slow=$!
 check "a running build uses a cache folder" within 20 cached
-check "a prune leaves it" prune_says 'and 0 cache folders'
+check "a prune does not remove it" prune_says 'and 0 cache folders'
 check "the folder still exists" cached
 touch "$(dirname "$(cached)")/go"
 check "the build completes" wait $slow
@@ -101,6 +101,6 @@ check "the removed image is pulled again" ctl n2 image pull three:1
 check "now the other unreferenced image is removed" within 20 lacks_image four:1
 for i in one two three own; do check "$i stays" has_image $i:1; done
 check "the source node keeps all its images" is 4 sh -c "'$lab' ctl n1 image ls --format '{{.Repository}}' | grep -cE '(^|/)(one|two|three|four)\$'"
-check "the agent reported it" grep -q 'above the watermark' "$run/n2/agent.log"
+check "the agent logged that the disk was above the watermark" grep -q 'above the watermark' "$run/n2/agent.log"
 
 finish

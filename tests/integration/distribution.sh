@@ -97,7 +97,7 @@ check "the node is named in the log" grep -q 'a node sent a damaged layer.*192.1
 check "no corrupt data is kept" sh -c "[ -z \"\$(ls $(store n3)/tmp)\" ]"
 
 echo "== registry and nodes"
-check "a rebuild repairs it" ctl n2 image build -q --no-cache -t "$registry/team/app:1" "$work/ctx"
+check "a rebuild repairs the corrupt layer" ctl n2 image build -q --no-cache -t "$registry/team/app:1" "$work/ctx"
 check "the image is pushed" ctl n2 image push "$registry/team/app:1"
 check "a second push sends nothing" says 'already exists' ctl n2 image push "$registry/team/app:1"
 ctl n2 image tag "$registry/team/app:1" "$registry/team/copy:1"
@@ -113,7 +113,7 @@ for i in $(seq "${KILLS:-6}"); do
 	remove_image n3 "$registry/team/app:1"
 	ctl n3 image pull "$registry/team/app:1" >/dev/null 2>&1 &
 	client=$!
-	sleep "0.$((RANDOM % 3))$((RANDOM % 10))" # the kill comes at a random moment
+	sleep "0.$((RANDOM % 3))$((RANDOM % 10))" # kill the agent at a random moment
 	"$lab" kill n3 agent >/dev/null
 	wait $client 2>/dev/null
 	"$lab" start n3 >/dev/null || { echo "FAIL start after kill $i"; failed=1; }

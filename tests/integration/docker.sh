@@ -95,7 +95,7 @@ check "the new network works" within 20 docker_works second two 8001
 check "a Docker task reaches our port on its own host" says '^there 192.168.77.1 ' on n1 nsenter --net="$(docker_net n1 first)" python3 "$here/echo.py" ask tcp 192.168.77.1 9000
 check "no Docker interface has an address in our subnet" not grep -h 'egress-subnet' "$run/n1/agent.log" "$run/n2/agent.log"
 
-echo "== a service moves from Docker to us"
+echo "== a service moves from Docker to our cluster"
 cat >"$work/move.yml" <<'YML'
 services:
   web:
@@ -125,7 +125,7 @@ check "our service has the same port, and no task yet" ctl n1 stack deploy -c "$
 check "Docker still answers" within 5 docker_works first one 8000
 outside python3 "$work/clients.py" "$work/moved" >"$work/clients" 2>&1 &
 clients=$!
-check "it gets two tasks" ctl n1 service scale m_web=2
+check "our service is scaled to two tasks" ctl n1 service scale m_web=2
 check "Docker no longer answers" within 5 not docker_works first one 8000
 touch "$work/moved"
 wait $clients

@@ -22,7 +22,7 @@ build_produces() {
 		got=$(cat "$work/o/${w%%=*}" 2>&1)
 		case $w in
 		*!) [ -e "$work/o/${w%!}" ] && { bad "$what: ${w%!} is there"; return; } ;;
-		*) [ "$got" = "${w#*=}" ] || { bad "$what: ${w%%=*} holds '$got', wanted '${w#*=}'"; return; } ;;
+		*) [ "$got" = "${w#*=}" ] || { bad "$what: ${w%%=*} contains '$got', expected '${w#*=}'"; return; } ;;
 		esac
 	done
 	ok "$what"
@@ -139,7 +139,7 @@ FROM base
 RUN --mount=type=cache,id=of-locked,sharing=locked,target=/c [ -z "$(ls /c)" ]
 D
 second=$!
-check "cache: a second build waits for a locked cache and says so" within 60 grep -q 'waiting for the cache of-locked' "$work/second.log"
+check "cache: a second build waits for a locked cache and reports this" within 60 grep -q 'waiting for the cache of-locked' "$work/second.log"
 touch "$(dirname "$(cache_is_held)")/go"
 check "the first build succeeds" wait $holder
 check "then the second build succeeds" wait $second
@@ -181,11 +181,11 @@ refused "a wrong checksum is refused" 'sha256:[0-9a-f]+' "$ctx" <<D
 FROM base
 ADD --checksum=sha256:$(printf '0%.0s' $(seq 64)) $url/file.txt /a
 D
-refused "a missing source" '404' "$ctx" <<D
+refused "a missing source is an error" '404' "$ctx" <<D
 FROM base
 ADD $url/nosuch /a
 D
-refused "an unreachable server" 'refused|connect' "$ctx" <<D
+refused "an unreachable server is an error" 'refused|connect' "$ctx" <<D
 FROM base
 ADD http://192.168.77.250:9/x /a
 D
@@ -273,7 +273,7 @@ WORKDIR /a
 WORKDIR b
 RUN echo "-ec $(pwd)" > /out
 D
-refused "a shell that stops at the first failure" 'exit code: 1' "$ctx" <<'D'
+refused "SHELL with -e stops at the first failure" 'exit code: 1' "$ctx" <<'D'
 FROM base
 SHELL ["/bin/sh", "-ec"]
 RUN false; true
@@ -306,7 +306,7 @@ FROM one AS two
 RUN printf 2 >> /out
 FROM two
 D
-check "the configuration is built" sh -c "printf '%s\n' 'FROM base' 'LABEL a=b \"c d\"=e' 'EXPOSE 80 53/udp' 'STOPSIGNAL 9' 'USER 5:6' 'WORKDIR /w' 'VOLUME [\"/v\"]' 'HEALTHCHECK --interval=7s --retries=4 CMD test -f /w' 'ENTRYPOINT [\"sleep\"]' 'CMD [\"100000\"]' | '$lab' ctl n1 image build -q -t conf --label x=y -"
+check "an image with configuration instructions is built" sh -c "printf '%s\n' 'FROM base' 'LABEL a=b \"c d\"=e' 'EXPOSE 80 53/udp' 'STOPSIGNAL 9' 'USER 5:6' 'WORKDIR /w' 'VOLUME [\"/v\"]' 'HEALTHCHECK --interval=7s --retries=4 CMD test -f /w' 'ENTRYPOINT [\"sleep\"]' 'CMD [\"100000\"]' | '$lab' ctl n1 image build -q -t conf --label x=y -"
 check "the configuration has the expected values" is '{"User":"5:6","ExposedPorts":{"53/udp":{},"80/tcp":{}},"Labels":{"a":"b","c d":"e","x":"y"},"StopSignal":"9","Healthcheck":{"Test":["CMD-SHELL","test -f /w"],"Interval":7000000000,"Retries":4}}' \
 	sh -c "'$lab' ctl n1 image inspect conf | jq -c '.[0].Config | { User, ExposedPorts, Labels, StopSignal, Healthcheck }'"
 build_produces "SOURCE_DATE_EPOCH sets the modification times" "out=1000000000" -- --build-arg SOURCE_DATE_EPOCH=1000000000 "$ctx" <<'D'
@@ -320,7 +320,7 @@ D
 echo "== large and unusual contexts"
 mkdir -p "$run/many/a" # on tmpfs, to leave the disk to the builder
 (cd "$run/many/a" && seq -f '%06g' 70000 | xargs touch)
-build_produces "70,000 identical files: more than the hard link limit" out=70000 -- "$run/many" <<'D'
+build_produces "70,000 identical files are copied, although that exceeds the hard link limit" out=70000 -- "$run/many" <<'D'
 FROM base
 COPY a /a
 RUN ls /a | wc -l > /out && rm -r /a
@@ -353,7 +353,7 @@ D
 if grep -q '^3 sockets, pipes or devices are left out of the context' "$work/out"; then ok "the skipped pipe is reported"; else bad "the skipped pipe is not reported"; fi
 truncate -s 3G "$work/odd/sparse"
 rm "$work/odd/fifo" "$work/odd/device" "$work/odd/socket"
-build_produces "a sparse file of three gigabytes" out=3221225472 -- "$work/odd" <<'D'
+build_produces "a 3 GiB sparse file is copied" out=3221225472 -- "$work/odd" <<'D'
 FROM base AS big
 COPY sparse /s
 RUN stat -c %s /s > /out
@@ -373,7 +373,7 @@ os.chdir(sys.argv[1])
 for _ in range(int(sys.argv[3])): os.mkdir(sys.argv[2]); os.chdir(sys.argv[2])' "$@"
 }
 make_nested "$work/long" "$(printf 'x%.0s' {1..200})" 25
-refused "paths longer than the kernel allows" 'a path of [0-9]+ bytes; at most 4095 are allowed.*dockerignore' "$work/long" <<'D'
+refused "paths longer than the kernel allows are refused" 'a path of [0-9]+ bytes; at most 4095 are allowed.*dockerignore' "$work/long" <<'D'
 FROM base
 COPY . /x
 D

@@ -22,7 +22,7 @@ networks:
   net:
 YML
 inside() { on n1 nsenter --net="$(netns n1 t_client)" "$@"; }
-# answers COMMAND...: succeeds several times in a row, so that each backend is asked.
+# answers COMMAND...: requires several successes in a row, so that each backend gets a request.
 answers() { for _ in 1 2 3 4; do "$@" || return 1; done; }
 port() { nsenter --net="/run/netns/swl-$LAB" curl -sf -o /dev/null -m 1 http://192.168.77.1:8080/; }
 vip=
@@ -40,7 +40,7 @@ echo "== the host's rules"
 has_rules() { on n1 nft list tables | grep -qv theirs; }
 theirs='flush ruleset; add table inet theirs'
 on n1 nft "$theirs" # repaired within a second, too quickly to check that the port was closed
-check "they are soon restored" within 5 has_rules
+check "the host's rules are soon restored" within 5 has_rules
 check "the port answers" within 5 answers port
 
 echo "== other rules, links and settings"

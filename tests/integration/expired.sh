@@ -5,7 +5,7 @@ set -uo pipefail
 LAB=${LAB:-expired}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 ldd "${SWARM_BIN:-$top/build/release/bin}/swarm-agentd" 2>/dev/null | grep -qE 'lib[at]san' &&
-	{ echo "skipped: a build with sanitizers takes no library before theirs"; exit 77; }
+	{ echo "skipped: libfaketime can't be preloaded into a build with sanitizers"; exit 77; }
 
 later="LD_PRELOAD=$(echo /usr/lib/*/faketime/libfaketimeMT.so.1) FAKETIME=+100d FAKETIME_DONT_FAKE_MONOTONIC=1"
 days_left() { # NODE: prints how many days its certificate has left on day 100
@@ -48,7 +48,7 @@ SWARM_AGENT_ENV=$later "$lab" reboot n1 n2 n3 n4 n5 n6
 check "all nodes are ready" within 30 ready "n1 n2 n3 n4 n5"
 check "their certificates are new" within 10 renewed n1 n2 n3 n4 n5
 check "the stack runs" within 30 runs n1 t_web 5
-check "the volume's task is where its data is" within 20 is n5 nodes_of t_data
+check "the task with a volume runs on the node that has its data" within 20 is n5 nodes_of t_data
 check "the published port answers" within 10 fetch http://192.168.77.4:8080/
 check "the removed worker has left by itself" within 20 says 'Swarm: inactive' ctl n6 info
 check "writes succeed" ctl n1 service scale t_web=7

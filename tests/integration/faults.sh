@@ -16,7 +16,8 @@ within 60 at_registry "" || exit 1
 ctl n1 service create -q --name steady --replicas 2 busybox sleep 100000 >/dev/null
 check "a steady service runs" within 10 runs n1 steady 2
 
-# refused NAME IMAGE REASON [SECONDS]: a service with that image shows the reason in ps and explain, and is removed.
+# refused NAME IMAGE REASON [SECONDS]: creates a service with that image, checks that ps and explain
+# show the reason, and removes the service.
 refused() {
 	local reason=$3 seconds=${4:-10}
 	ctl n1 service create -d --name "$1" "$2" >/dev/null
@@ -61,7 +62,7 @@ check "a pull waits out a temporary rate limit" ctl n1 image pull $reg/hurried:1
 check "a pull says when to retry" says "again in 300 s, at 20[0-9-]+T[0-9:]+Z.*rate limit" not ctl n1 image pull $reg/later:1
 check "a rate-limited layer is retried" ctl n1 image pull $reg/pause:1
 check "one node pulls an image" ctl n1 image pull $reg/busy:1
-check "the layer is fetched from that node when the registry rate-limits another" timeout "$(scaled 20)" "$lab" ctl n2 image pull $reg/busy:1
+check "a second node that the registry rate-limits fetches the layer from the first" timeout "$(scaled 20)" "$lab" ctl n2 image pull $reg/busy:1
 ctl n2 image pull $reg/rush:1 >"$work/rush" 2>&1 &
 rush=$!
 check "two nodes pull at once although the registry serves only one" timeout "$(scaled 30)" "$lab" ctl n1 image pull $reg/rush:1
@@ -124,9 +125,9 @@ echo "== the runtime binary is missing"
 SWARM_AGENT_OPTIONS="$SWARM_AGENT_OPTIONS --runtime $work/late-runtime" "$lab" start n2 >/dev/null 2>&1
 check "the steady service runs elsewhere" within 20 runs n1 steady 2
 ctl n1 service create -d --name late --constraint node.hostname==n2 busybox sleep 100000 >/dev/null
-check "explain reports it" within 10 says "late-runtime" ctl n1 explain late
+check "explain names the missing runtime" within 10 says "late-runtime" ctl n1 explain late
 ln -s "$(command -v crun)" "$work/late-runtime"
-check "it is found once it is installed" within 20 runs n1 late 1
+check "the runtime is found once it is installed" within 20 runs n1 late 1
 
 check "a stalled blob is requested again" wait $stall
 check "the download resumes where it stopped" is "$(at_registry size/stall/x)" at_registry sent/stall/x

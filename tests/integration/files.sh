@@ -99,7 +99,7 @@ check "owner and mode are as set in the stack file" is "33 34 440 tmpfs" file_at
 check "an absolute target is used as given" is "0 0 400 tmpfs" file_attributes s_web /run/url
 check "the secret is read-only" not writes_in s_web /run/secrets/pw
 check "its content is correct" is hunter2unique read_in s_web /run/secrets/pw
-check "none of it is on the worker's disk" is "" grep -rla hunter2unique "/var/lib/swarm-lab/$LAB/n2"
+check "the secret is not on the worker's disk" is "" grep -rla hunter2unique "/var/lib/swarm-lab/$LAB/n2"
 web=$(tasks s_web) other=$(tasks s_other)
 printf 'hunter3' >"$work/pw"
 check "new content is deployed" ctl n1 stack deploy -c "$work/stack.yml" s
@@ -117,7 +117,7 @@ printf 'a\nb {{if}}' >"$work/conf"
 check "a config that does not parse is refused" says 'config s_conf: template:2:7: expected a value' ctl n1 stack deploy -c "$work/stack.yml" s
 check "nothing was changed" is "$web" tasks s_web
 check "-e names a variable that is unset on the client" env -u HOSTNAME "$lab" ctl n1 service create -q --name bare -e HOSTNAME -e B=1 busybox sleep 100000
-check "the variable is not set, whatever the node or the image says" is "" env_of bare HOSTNAME
+check "the variable is not set, regardless of the node and the image" is "" env_of bare HOSTNAME
 check "other variables are set" is 1 env_of bare B
 printf '{{.Service.Labels.none}}' | ctl n1 config create --template-driver golang late - >/dev/null
 check "a template with an error that validation can't detect is accepted" ctl n1 service create -d --name late --restart-condition none --config source=late,target=/late busybox sleep 100000

@@ -12,7 +12,7 @@ serve() { # NODE SERVICE NAME PORT
 	on "$1" nsenter --net="$(netns "$1" "$2")" python3 "$here/echo.py" serve "$3" "$4" >/dev/null 2>&1 &
 	servers+=($!)
 }
-# The rules of each kind of firewall, in the node's network.
+# These functions add the rules of each kind of firewall to a node's network namespace.
 docker_rules() { # COMMAND NODE: adds the rules that dockerd 20.10 creates
 	on "$2" sh -c "
 		$1 -P FORWARD DROP
@@ -119,14 +119,14 @@ echo "== published ports and egress"
 for n in n1 n2 n3; do check "$n lets the traffic pass" within 5 passes $n; done
 
 echo "== the firewall is reloaded"
-check "n1: FORWARD is emptied, and so our rule is gone" on n1 iptables-nft -F FORWARD
+check "n1: FORWARD is flushed, which removes our rule" on n1 iptables-nft -F FORWARD
 check "traffic passes again" within 5 passes n1
 docker_rules iptables-nft n1 >/dev/null 2>&1
 check "n2: all rules are replaced" on n2 nft delete table inet filter
 nft_rules n2
 check "traffic passes again" within 5 passes n2
 if [ -n "$legacy" ]; then
-	check "n3: FORWARD is emptied in iptables-legacy" on n3 iptables-legacy -F FORWARD
+	check "n3: FORWARD is flushed in iptables-legacy" on n3 iptables-legacy -F FORWARD
 	check "traffic passes again" within 5 passes n3
 else
 	echo "     (this kernel has no iptables-legacy)"

@@ -1,6 +1,7 @@
 #!/bin/bash
 # Containers fill the disks of managers. If one disk in three is full, only task placement changes. When all are full,
-# removals still work, and the errors say whose disk is full and which task filled it. Set MANAGERS=1 to test a single node.
+# removals still work, and the errors name the node whose disk is full and the task that filled it.
+# Set MANAGERS=1 to test a single node.
 set -uo pipefail
 LAB=${LAB:-ifull}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -27,7 +28,7 @@ check "a steady service runs" within 10 runs n1 steady 1
 echo "== one disk"
 fill greedy --constraint node.hostname==n1
 check "a task fills the disk of n1" within 20 is_full n1
-check "the node says so" within 3 says "disk of node n1 is full: task greedy[.]1 holds" ctl n1 node inspect n1
+check "the node reports its full disk" within 3 says "disk of node n1 is full: task greedy[.]1 holds" ctl n1 node inspect n1
 if [ "$managers" -gt 1 ]; then
 	check "the cluster still accepts writes" timeout "$(scaled 5)" "$lab" ctl n1 service create -q -d --name more busybox sleep 100000
 	check "new tasks run" within 10 runs n1 more 1
@@ -43,7 +44,7 @@ check "a new service is refused with that reason" within 5 refused
 [ "$managers" = 1 ] || check "the service that fills the disks can be removed" timeout "$(scaled 5)" "$lab" ctl n1 service rm everywhere
 check "the removal does not wait" timeout "$(scaled 5)" "$lab" ctl n1 service rm greedy
 # shellcheck disable=SC2086
-check "then there is room" within 15 has_room $all
+check "space is freed afterwards" within 15 has_room $all
 check "a new service is accepted" within 5 ctl n1 service create -q -d --name again busybox sleep 100000
 check "it runs" within 10 runs n1 again 1
 check "the steady service still runs" runs n1 steady 1

@@ -27,7 +27,7 @@ resolve() {
 	p=$(node_and_pid "$2")
 	nsenter -t "${p#* }" -n -m busybox nslookup "tasks.$1" 127.0.0.11 2>/dev/null | awk '/^Address/ && !/127.0.0.11/ { print $NF }' | wc -l
 }
-count_commands() { # counts the processes in this lab's containers whose command line contains WORD
+count_commands() { # WORD: counts the processes in this lab's containers whose command line contains WORD
 	local n=0 p
 	for p in $(for p in $(cat "$run"/n*/run/cgroup); do cat /sys/fs/cgroup/pids/"$p"/*/cgroup.procs /sys/fs/cgroup/"$p"/*/cgroup.procs 2>/dev/null; done); do
 		tr '\0' ' ' <"/proc/$p/cmdline" 2>/dev/null | grep -qF -- "$1" && n=$((n + 1))
@@ -72,15 +72,15 @@ YML
 check "the stack is deployed" ctl n1 stack deploy -d -c "$work/stack.yml" h
 check "the client runs" within 20 runs n1 h_client 1
 check "db starts" within 10 says '^starting .*\(starting\).*no file' states h_db
-check "explain says why" says "waiting for its first successful health check" ctl n1 explain h_db
+check "explain shows why db is not running yet" says "waiting for its first successful health check" ctl n1 explain h_db
 check "app waits for it" says "waiting for service h_db to be healthy" ctl n1 explain h_app
 check "DNS does not return it" is 0 resolve db h_client
 within 10 touch_in h_db /ok
-check "then it runs" within 10 says '^running .*\(healthy\)' states h_db
+check "db runs once its check succeeds" within 10 says '^running .*\(healthy\)' states h_db
 check "the failure message is cleared" not says 'no file' states h_db
 check "app runs" within 10 runs n1 h_app 1
 check "DNS returns it" within 5 is 1 resolve db h_client
-check "inspect shows it" says '"health": *"healthy"' sh -c "'$lab' ctl n1 task inspect $(tasks h_db)"
+check "inspect shows the task as healthy" says '"health": *"healthy"' sh -c "'$lab' ctl n1 task inspect $(tasks h_db)"
 
 echo "== the agent dies"
 db=$(node_and_pid h_db)
@@ -132,7 +132,7 @@ check "a restarted agent kills the leftover check" within 5 test ! -e "/proc/$ol
 check "the agent starts its own check" within 10 hanging_pid
 ctl n1 service rm bad hangs slow long >/dev/null
 check "the check ends with its container" within 10 not hanging_pid
-check "an event reports it" says 'unhealthy.*no file' ctl n1 events --since 10m --until now
+check "an event reports the unhealthy task" says 'unhealthy.*no file' ctl n1 events --since 10m --until now
 
 echo "== the image's health check"
 mkdir "$work/img"
@@ -143,7 +143,7 @@ CMD ["sleep", "100000"]
 D
 check "the image is built" ctl n1 image build -t checked "$work/img"
 check "the service is created" ctl n1 service create -d --name checked --stop-grace-period 1s checked
-check "it is checked as its image says" within 20 says '^starting .*\(starting\)' states checked
+check "the image's health check is used" within 20 says '^starting .*\(starting\)' states checked
 check "the health check is turned off" ctl n1 service update -d --no-healthcheck checked
 check "it runs unchecked" within 20 says '^running [^(]*$' states checked
 ctl n1 service rm checked >/dev/null

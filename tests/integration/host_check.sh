@@ -15,7 +15,7 @@ time.sleep(1000)" >"$work/held$3" &
 	servers+=($!)
 	within 60 test -s "$work/held$3"
 }
-# finds ITEM RESULT PATTERN: n2's host check, run with the options in $with, prints this line
+# finds ITEM RESULT PATTERN: succeeds if n2's host check, with the options in $with, prints a matching line
 finds() { says "^$1 +$2 +.*$3" ctl n2 host check "${with[@]}"; }
 refuses() { # PATTERN COMMAND...: expects the command to fail with matching output
 	local pattern=$1 out
@@ -26,7 +26,7 @@ refuses() { # PATTERN COMMAND...: expects the command to fail with matching outp
 
 start 3 3 --empty
 with=()
-check "nothing is wrong" ctl n2 host check
+check "a clean host passes the check" ctl n2 host check
 check "each item is listed" is "address clock disk encryption firewall kernel managers pools ports " \
 	bash -c "'$lab' ctl n2 host check --format '{{.Item}}' | sort -u | tr '\n' ' '"
 check "the check leaves nothing behind" not ls "/var/lib/swarm-lab/$LAB/n2/check"
@@ -35,7 +35,7 @@ token=$(ctl n1 join-token -q manager)
 
 echo "== ports"
 check "a program holds port 2377" hold n2 tcp 2377
-check "another port is used" finds ports warning '2377/tcp is in use by python3.*2387'
+check "the check warns that the fallback port will be used" finds ports warning '2377/tcp is in use by python3.*2387'
 with=(--listen-addr 0.0.0.0:2377)
 check "an explicit port that is taken is refused" refuses '2377/tcp is in use by python3' ctl n2 host check "${with[@]}"
 with=()
@@ -70,7 +70,7 @@ on n1 sh -c "(
 ) | nft -i" >/dev/null 2>&1 &
 servers+=($!)
 check "a table owned by another program causes a warning" within 10 says 'firewall +warning .*table inet own can.t be changed .*accept what is forwarded' ctl n1 host check
-check "net check says so, too" says 'n1 +table inet own can.t be changed' ctl n1 net check
+check "net check reports that table too" says 'n1 +table inet own can.t be changed' ctl n1 net check
 on n2 iptables -P FORWARD DROP
 check "a firewall with a DROP policy is accepted" finds firewall ok 'ip filter FORWARD'
 "$lab" kill n3 agent

@@ -1,11 +1,11 @@
 """Sends hostile traffic, with a stolen key or with none. HTTP/2 and messages are encoded by hand, since our own
-client would refuse. hostile.sh checks the effects.
+client would refuse to send them. hostile.sh checks the effects.
 
     hostile.py idle ADDRESS COUNT           silent connections, reopened when they are closed
     hostile.py begun ADDRESS COUNT          COUNT certificate requests that are never completed
     hostile.py early KEY ADDRESS PATH HEX   a call in the last packet of the handshake, posing as an
                                             operator whose call a manager forwards
-    hostile.py node KEY ADDRESS WHAT [ARG]  attaches as the key's owner, and sends WHAT (see PAYLOADS)
+    hostile.py node KEY ADDRESS WHAT [ARG]  attaches as the key's owner, and sends the payload WHAT (see PAYLOADS)
     hostile.py images KEY ADDRESS...        reports a million image names
     hostile.py between ADDRESS ROOT CERT    answers joining nodes, with its own root next to the real one
 
@@ -83,7 +83,7 @@ class Connection:
         self.socket = socket.create_connection(parse_address(address), 5)
         self.incoming, self.out = ssl.MemoryBIO(), ssl.MemoryBIO()
         self.tls = ctx.wrap_bio(self.incoming, self.out)
-        self.window, self.stream_window, self.got, self.answered = 65535, 65535, b"", False
+        self.window, self.stream_window, self.buffer, self.answered = 65535, 65535, b"", False
         while True:
             try:
                 self.tls.do_handshake()
@@ -112,15 +112,15 @@ class Connection:
         self.incoming.write(data)
         try:
             while True:
-                self.got += self.tls.read(1 << 20)
+                self.buffer += self.tls.read(1 << 20)
         except ssl.SSLWantReadError:
             pass
         except ssl.SSLError:
             return False
-        while len(self.got) >= 9 and len(self.got) >= 9 + int.from_bytes(self.got[:3], "big"):
-            n = 9 + int.from_bytes(self.got[:3], "big")
-            self.on_frame(self.got[3], self.got[4], int.from_bytes(self.got[5:9], "big"), self.got[9:n])
-            self.got = self.got[n:]
+        while len(self.buffer) >= 9 and len(self.buffer) >= 9 + int.from_bytes(self.buffer[:3], "big"):
+            n = 9 + int.from_bytes(self.buffer[:3], "big")
+            self.on_frame(self.buffer[3], self.buffer[4], int.from_bytes(self.buffer[5:9], "big"), self.buffer[9:n])
+            self.buffer = self.buffer[n:]
         return True
 
     def on_frame(self, kind, flags, stream, body):

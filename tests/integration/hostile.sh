@@ -10,7 +10,7 @@ node_ip() { echo "192.168.77.$1"; }
 outside=(nsenter --net="/run/netns/swl-$LAB")
 hostile=(python3 "$here/hostile.py")
 # Starts an attack that lasts until `stop_attack`, and waits for its first output. Takes a program, not a shell function:
-# `stop_attack` would only end the shell.
+# `stop_attack` would kill only the subshell.
 start_attack() { # PROGRAM ARGUMENTS...
 	rm -f "$work/attack" # otherwise the last attack's output would end the wait
 	"$@" >"$work/attack" 2>&1 &
@@ -23,7 +23,7 @@ stop_attack() {
 	wait "$attack" 2>/dev/null
 }
 
-# Compares elections, nodes that went down and agents' processes with what `record_baseline` recorded.
+# These functions compare elections, node failures and agents' processes with the values from `record_baseline`.
 count_elections() { cat "$run"/n[123]/agent.log | grep -c '"event":"leading"'; }
 # A busy machine may cause an election without any attack. An attack that causes one does so every time.
 same_leader() {
@@ -39,7 +39,7 @@ record_baseline() {
 	agents=$(cat "$run"/n[123]/agent.pid)
 }
 count_node_downs() { ctl n1 events --since 10m --until now --filter type=node --format '{{json .}}' | grep -E '"n[123]"' | grep -ci down; }
-check_undisturbed() { # WHO [AGAIN]: AGAIN repeats the attacks
+check_undisturbed() { # ATTACKER [FUNCTION]: FUNCTION repeats the attacks
 	again=${2:-}
 	check "$1: the leader is unchanged" same_leader
 	check "no other node went down" is 0 count_node_downs
@@ -127,7 +127,7 @@ check "writes succeed while it reports on other nodes' tasks" ctl n1 service upd
 check "those tasks are unchanged" is "$tasks" ctl n1 service ps web --no-trunc -q --filter desired-state=running
 stop_attack
 start_attack "${steals[@]}" address "$(node_ip 1)"
-check "it claims another node's address, and is refused" within 10 says "$(node_ip 1) belongs to node" ctl n1 node inspect "$(ctl n1 node ls --format '{{.ID}} {{.Hostname}}' | awk '$2 == "stolen" { print $1 }')"
+check "the attacker's claim to another node's address is refused" within 10 says "$(node_ip 1) belongs to node" ctl n1 node inspect "$(ctl n1 node ls --format '{{.ID}} {{.Hostname}}' | awk '$2 == "stolen" { print $1 }')"
 check "the other node stays up" node_is n1 ready
 stop_attack
 worker_names_images() {

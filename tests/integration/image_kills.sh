@@ -1,6 +1,6 @@
 #!/bin/bash
 # The agent is killed KILLS (20) times at random moments during builds, pulls, loads and pushes. Nothing is damaged,
-# nothing is left behind, and in the end the digests are right. Set SEED to repeat a run.
+# nothing is left behind, and in the end the digests are correct. Set SEED to repeat a run.
 set -uo pipefail
 LAB=${LAB:-tkill}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -75,7 +75,7 @@ for kind in "l", "s":
         print(f"{kind}/{name}: " + ("no row" if name in there else "not there"))
 for (n,) in db.execute("SELECT n FROM layers WHERE n NOT IN (SELECT layer FROM image_layers)"
                        " AND n NOT IN (SELECT layer FROM steps WHERE layer IS NOT NULL)"):
-    print(f"layer {base36(n)}: nothing names it")
+    print(f"layer {base36(n)}: not referenced")
 PY
 }
 
@@ -114,7 +114,7 @@ for ((i = 0; i < kills; i++)); do
 		;;
 	esac
 	client=$!
-	sleep "$(printf '%d.%03d' $((moment / 1000)) $((moment % 1000)))" # the moment of the kill
+	sleep "$(printf '%d.%03d' $((moment / 1000)) $((moment % 1000)))" # wait until the moment chosen for the kill
 	"$lab" kill n2 agent
 	wait $client
 	"$lab" heal

@@ -182,7 +182,7 @@ check "a port bound to an interface answers over IPv4 and IPv6" bash -c "ask tcp
 check "it is closed if the interface is missing, and on other interfaces" bash -c "ask tcp 192.168.77.1 9701 | grep -q Refused && on n1 python3 $here/echo.py ask tcp 127.0.0.1 9700 | grep -q Refused"
 check "a port can be bound to both an interface and an address" bash -c "ask tcp 192.168.77.3 9702 | grep -q '^at $me ' && ask tcp 192.168.77.1 9702 | grep -q Refused"
 check "a host-mode port can be bound to an interface" bash -c "ask tcp 192.168.77.2 9703 | grep -q '^at $me ' && ask tcp 192.168.77.1 9703 | grep -q Refused"
-check "an invalid name is refused" bash -c "ctl n1 service create --name odd --publish target=80,published=9710,interface='a b' busybox 2>&1 | grep -q 'not an interface name'"
+check "an invalid interface name is refused" bash -c "ctl n1 service create --name odd --publish target=80,published=9710,interface='a b' busybox 2>&1 | grep -q 'not an interface name'"
 outside ip route add 198.18.0.0/15 via 192.168.77.1
 outside ip route add 172.18.0.0/16 via 192.168.77.1
 made=fd6e:86b3:4c05:: # the internal IPv6 prefix; see overlay/addr.h
@@ -242,7 +242,7 @@ check "the other probes pass" fails 'net check: 1 of [0-9]+ probes failed$' net 
 on n2 nft delete table ip wall
 # shellcheck disable=SC2086
 check "all probes pass without the firewall" net $every
-check "another manager can be asked" ctl n3 net check t_remote
+check "the check also works through another manager" ctl n3 net check t_remote
 check "an unknown service is reported" fails 'nothing' net nothing
 
 echo "== datagrams from a client that keeps sending from one port"
@@ -251,7 +251,7 @@ for a in 192.168.77.3 fd77::3; do
 done >/dev/null 2>&1
 late="--detach --constraint node.hostname==n3 --stop-grace-period 1s"
 # shellcheck disable=SC2086
-check "two services publish ports that it is already sending to" bash -c "ctl n1 service create --name late1 $late --publish published=9800,target=9000,protocol=udp,mode=host busybox sleep 100000 && ctl n1 service create --name late2 $late --publish published=9801,target=9000,protocol=udp busybox sleep 100000"
+check "two services publish ports that the client is already sending to" bash -c "ctl n1 service create --name late1 $late --publish published=9800,target=9000,protocol=udp,mode=host busybox sleep 100000 && ctl n1 service create --name late2 $late --publish published=9801,target=9000,protocol=udp busybox sleep 100000"
 within 10 runs n1 late1 1 && within 10 runs n1 late2 1
 check_udp_reply() { # WHAT NAME PORT
 	check "$1" within 5 bash -c "ask udp 192.168.77.3 $3 42000 | grep -q '^$2 $me 42000 ' && ask udp fd77::3 $3 42000 | grep -q '^$2 $me6 42000 '"
@@ -295,7 +295,7 @@ done
 echo "== agents and nodes die"
 for n in n1 n2 n3; do "$lab" kill $n agent; "$lab" start $n; done
 for n in 1 2 3; do
-	check "n$n answers while its agent comes back" bash -c "ask tcp 192.168.77.$n 9000 | grep -q '^remote $me ' && ask tcp fd77::$n 9000 | grep -q '^remote $me6 '"
+	check "n$n answers while its agent restarts" bash -c "ask tcp 192.168.77.$n 9000 | grep -q '^remote $me ' && ask tcp fd77::$n 9000 | grep -q '^remote $me6 '"
 done
 coproc HELD { hold tcp 192.168.77.1 9000; }
 echo >&"${HELD[1]}"
@@ -311,14 +311,14 @@ read -r -t "$(scaled 5)" line <&"${HELD[0]}"
 check "the connection survives the restart of all agents" test "${line%% *}" = remote
 "$lab" cut n2
 check "only the task's node is down" within 10 bash -c "ctl n1 node ls --format '{{.Hostname}} {{.Status}}' | grep -i down | tr '\n' ' ' | grep -qix 'n2 down '"
-check "the port check reports it" fails '^- +- +n2 +- +node n2 is down' net
-# A connection that began before n2's tasks were forgotten may have gone there.
+check "the port check reports the dead node" fails '^- +- +n2 +- +node n2 is down' net
+# A connection that began before n2's tasks were removed from the rules may have been sent to n2.
 check "the port check probes the others" within 5 fails '^t_all +9100/tcp +\* +\* +ok on 2 nodes' net t_all
 echo >&"${HELD[1]}"
 read -r -t "$(scaled 5)" line <&"${HELD[0]}"
 check "a connection to a dead node is reset (got: $line)" test "$line" = ConnectionResetError
 "$lab" heal
-check "it is back" within 15 bash -c "ctl n1 node ls --format '{{.Hostname}} {{.Status}}' | grep -qi 'n2 ready'"
+check "n2 is back" within 15 bash -c "ctl n1 node ls --format '{{.Hostname}} {{.Status}}' | grep -qi 'n2 ready'"
 check "everything converges again" within 20 bash -c "[ \"\$(ctl n1 service ps t_remote --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' | grep -c 'n2 Running')\" = 1 ]"
 serve_again n2 t_remote remote 9000
 check "the port answers again via every node" within 5 bash -c "for n in 1 2 3; do ask tcp 192.168.77.\$n 9000 | grep -q '^remote $me ' && ask tcp fd77::\$n 9000 | grep -q '^remote $me6 ' || exit 1; done"
@@ -334,7 +334,7 @@ echo "== an agent hangs"
 pid=$(cat "$run/n2/agent.pid")
 kill -STOP "$pid"
 began=$SECONDS
-check "the port check names it" fails '^- +- +n2 +- +node n2 (did not answer|is down)' net t_all
+check "the port check names the node whose agent hangs" fails '^- +- +n2 +- +node n2 (did not answer|is down)' net t_all
 check "the port check waits only a few seconds for it (got: $((SECONDS - began)))" test $((SECONDS - began)) -le "$(scaled 15)"
 check "the other nodes run their probes" fails '^t_all +9100/tcp +n1 +n1 ' net --all t_all
 kill -CONT "$pid"

@@ -39,7 +39,7 @@ runs_here() { # NODE IMAGE: runs it once as a service, and expects the output co
 	ctl "$1" service create -q -d --name "r$ran" --restart-condition none --constraint "node.hostname==$1" "$2" >/dev/null &&
 		within 20 says "started as 7:8 in /work with x y, v=one two" ctl "$1" service logs "r$ran"
 }
-pulls_and_runs() { # WHAT IMAGE: pulls and runs it
+pulls_and_runs() { # DESCRIPTION IMAGE
 	check "$1: pulled" ctl n2 image pull "$2"
 	check "$1: runs here" runs_here n2 "$2"
 }
@@ -104,7 +104,7 @@ check "podman runs the archive" sh -c "true && $(declare -f outside run_podman);
 
 echo "== from skopeo and umoci"
 cp -a "$work/layout" "$work/umoci"
-check "umoci changes it" umoci config --image "$work/umoci:1" --tag 2 --config.label by=umoci
+check "umoci changes the image's configuration" umoci config --image "$work/umoci:1" --tag 2 --config.label by=umoci
 for form in "oci gzip" "oci zstd" "v2s2 gzip"; do
 	set -- $form
 	check "skopeo pushes $1, $2" outside skopeo copy -q --format "$1" --dest-compress-format "$2" --dest-tls-verify=false \

@@ -6,7 +6,7 @@ LAB=${LAB:-ikeys}
 export SWARM_AGENT_OPTIONS="--allow unconfined"
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-deploy() { # NAME, the file on standard input
+deploy() { # NAME [STACK]: deploys the stack file on standard input
 	cat >"$work/$1.yml"
 	ctl n1 stack deploy -c "$work/$1.yml" "${2:-$1}"
 }
@@ -164,8 +164,8 @@ for i in $(seq 8); do
 done
 won=0
 for i in $(seq 8); do wait "${races[i]}" && won=$((won + 1)); done
-check "one of eight gets it (got $won)" test $won = 1
-check "the others are told whose it is" is 7 sh -c "grep -l 'port 8099 is already published by service race' $work/race? | wc -l"
+check "exactly one of eight services gets the port (got $won)" test $won = 1
+check "the other seven get an error that names the port's owner" is 7 sh -c "grep -l 'port 8099 is already published by service race' $work/race? | wc -l"
 ctl n1 stack rm k >/dev/null
 
 echo "== one-off tasks"
@@ -187,7 +187,7 @@ ctl n1 run -e WORD=seven busybox sh -c '[ "$WORD" = seven ] && exit 7' >/dev/nul
 check "its exit status is passed on" is 7 echo $status
 check "a named task starts in the background" ctl n1 run -d --name tool --network a_open busybox sleep 100000
 check "it runs" within 10 runs n1 tool 1
-check "others find it" within 5 ctl n1 exec a_web nslookup tool
+check "other tasks can resolve its name" within 5 ctl n1 exec a_web nslookup tool
 check "exec works in it" is here ctl n1 exec tool echo here
 check "it is removed like a service" ctl n1 service rm tool
 check "the other one-off tasks are gone" within 10 not says "run_" ctl n1 service ls

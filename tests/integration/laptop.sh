@@ -28,9 +28,9 @@ laptop() {
 	nsenter --net="/run/netns/swl-$LAB" unshare --mount sh -c 'mount -t tmpfs none /run && mount -t tmpfs none /var/lib && shift && exec "$@"' \
 		x x env -i HOME="$work/home" PATH=/usr/bin:/bin "$work/bin/swarmctl" "$@"
 }
-check "without a context, swarmctl says what to do" says "context|operator|agent" laptop node ls
+check "without a context, swarmctl explains what is missing" says "context|operator|agent" laptop node ls
 check "a context file is issued" ctl n1 operator issue ann -o "$work/ann.ctx"
-check "nobody else may read it" is 600 stat -c %a "$work/ann.ctx"
+check "only its owner can read it" is 600 stat -c %a "$work/ann.ctx"
 check "the context is imported" laptop context import "$work/ann.ctx"
 check "the context is selected" laptop context use ann
 check "node ls lists the nodes" says n2 laptop node ls

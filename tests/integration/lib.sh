@@ -22,7 +22,7 @@ clean_up() {
 		echo "--- log of $n"
 		tail -n 8 "$run/$n/agent.log"
 	done
-	for n in $(pgrep -P $$); do # the pid of a server that has ended may belong to another test by now
+	for n in $(pgrep -P $$); do # the pid of a server that has exited may belong to another test by now
 		[[ " ${servers[*]} " != *" $n "* ]] || kill "$n" 2>/dev/null
 	done
 	"$lab" down >/dev/null 2>&1
@@ -34,7 +34,7 @@ start() { # NODES MANAGERS [OPTION...]
 	echo "== lab of $1 nodes, $2 managers"
 	"$lab" up --nodes "$1" --managers "$2" "${@:3}" || { echo "FAIL lab up"; failed=1; exit 1; }
 }
-# Lists what a stopped lab has left behind, which should be nothing.
+# Lists anything that a stopped lab has left behind. The list should be empty.
 leftovers() { # CGROUP-PREFIX...
 	local p
 	ip netns list 2>/dev/null | grep -E "^swl-$LAB( |\$|-)"
@@ -51,7 +51,7 @@ leftovers() { # CGROUP-PREFIX...
 finish() {
 	local prefixes
 	check "no event loop waited for a disk or a server" is "" grep -hs 'blocking call on the event loop' "$run"/n*/agent.log
-	check "no data race" is "" grep -hs 'WARNING: ThreadSanitizer' "$run"/n*/agent.log # in ThreadSanitizer builds
+	check "no data race was detected" is "" grep -hs 'WARNING: ThreadSanitizer' "$run"/n*/agent.log # in ThreadSanitizer builds
 	[ $failed = 0 ] || exit 1 # the trap shows logs and takes the lab down
 	prefixes=$(cat "$run"/n*/run/cgroup 2>/dev/null | tr '\n' ' ')
 	"$lab" down
@@ -74,7 +74,7 @@ within() { # SECONDS COMMAND...
 	local began=$SECONDS limit=$1 tries=0
 	shift
 	until "$@" >/dev/null 2>&1; do
-		[ $((SECONDS - began)) -le "$(scaled "$limit")" ] || { "$@"; return; } # once more, to show its output
+		[ $((SECONDS - began)) -le "$(scaled "$limit")" ] || { "$@"; return; } # one last run, to show its output
 		sleep $((++tries < 10 ? 100 : 300))e-3 # poll less often during a long wait, to save CPU time
 	done
 }

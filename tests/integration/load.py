@@ -22,9 +22,9 @@ phase = threading.local()
 def request():
     with socket.socket(family, socket.SOCK_STREAM) as s:
         s.settimeout(5 * max(1, os.getloadavg()[0] / os.cpu_count()))
-        phase.what = "connect"
+        phase.name = "connect"
         s.connect((host, port))
-        phase.what = "answer"
+        phase.name = "answer"
         s.sendall(b"GET / HTTP/1.0\r\nHost: x\r\n\r\n")
         data = b""
         while chunk := s.recv(65536):
@@ -45,13 +45,13 @@ def work(k):
             return
         time.sleep(max(0, due - time.monotonic()))
         try:
-            body, why = request(), None
+            body, error_text = request(), None
         except (OSError, ValueError) as e:
-            why = f"{phase.what}: {type(e).__name__}: {e}"
+            error_text = f"{phase.name}: {type(e).__name__}: {e}"
         with lock:
             done += 1
-            if why:
-                failures[f"{why} at {time.strftime('%T')}"] += 1
+            if error_text:
+                failures[f"{error_text} at {time.strftime('%T')}"] += 1
             else:
                 bodies[body] += 1
         i += 1
@@ -63,6 +63,6 @@ for t in threads:
 for t in threads:
     t.join()
 print(f"{done} requests, {sum(failures.values())} failed, {len(bodies)} answered")
-for why, n in failures.most_common(9):
-    print(f"  {n} x {why}")
+for error_text, n in failures.most_common(9):
+    print(f"  {n} x {error_text}")
 sys.exit(1 if failures or not done else 0)

@@ -43,7 +43,7 @@ services:
 YML
 check "the stack is deployed" ctl n1 stack deploy -c "$work/stack.yml" s
 
-# exits STATUS COMMAND...
+# exits STATUS COMMAND...: succeeds if the command exits with that status
 exits() {
 	local wanted=$1 got
 	shift
@@ -95,7 +95,7 @@ remote_ctl() { on n4 env HOME="$work/home" "$(cat "$run/bin")/swarmctl" "$@"; } 
 check "an operator's file is created" ctl n1 operator issue joe -o "$work/joe.ctx"
 check "the file is imported" remote_ctl context import "$work/joe.ctx"
 check "a remote operator can use exec" is red remote_ctl --context joe exec s_web.1 sh -c 'echo $COLOR'
-check "a worker's local socket refuses" says "not a manager|context" ctl n4 exec s_web.1 true
+check "a worker's local socket refuses exec" says "not a manager|context" ctl n4 exec s_web.1 true
 
 echo "== exec with a terminal"
 check "job control and resizing work in a shell" exits 5 in_terminal 'expect #
@@ -126,7 +126,7 @@ caller=$!
 check "a command runs in a task" within 30 is 1 count "sleep 7263 $"
 ctl n1 service scale -d s_web=1 >/dev/null
 check "it ends when the task ends" within 20 not kill -0 $caller
-check "the caller is told why" grep -q "task .* ended on node n4" "$work/ended"
+check "the caller receives the reason" grep -q "task .* ended on node n4" "$work/ended"
 check "a task that has ended accepts no commands" says "has no task s_web.2|has ended" ctl n1 exec s_web.2 true
 
 echo "== cp"
@@ -138,7 +138,7 @@ ln "$work/tree/one" "$work/tree/deep/twin"
 chmod 751 "$work/tree/deep"
 chmod 4755 "$work/tree/one"
 check "a folder is copied into a task" ctl n2 cp "$work/tree" s_web.1:/tmp
-check "it is all there" is "$(cd "$work/tree" && echo $(sha256sum deep/er/data one)) ../one 751 4755" ctl n1 exec -w /tmp/tree s_web.1 sh -c 'echo $(sha256sum deep/er/data one) $(readlink deep/link) $(stat -c %a deep) $(stat -c %a one)'
+check "contents, links and modes are preserved" is "$(cd "$work/tree" && echo $(sha256sum deep/er/data one)) ../one 751 4755" ctl n1 exec -w /tmp/tree s_web.1 sh -c 'echo $(sha256sum deep/er/data one) $(readlink deep/link) $(stat -c %a deep) $(stat -c %a one)'
 check "cp copies it back out through another manager" ctl n3 cp s_web.1:/tmp/tree "$work/local"
 check "the content is unchanged" diff -r --no-dereference "$work/tree" "$work/local/tree"
 check "modes are preserved" is "751" stat -c %a "$work/local/tree/deep"
@@ -172,7 +172,7 @@ f = tarfile.TarInfo("top/l/evil-cp"); f.size = 4; t.addfile(f, io.BytesIO(b"evil
 t.close()
 PY
 check "an archive that writes through its own link is refused" says "symlink" sh -c "LAB=$LAB $lab ctl n1 cp - s_web.1:/mnt <$work/evil.tar"
-check "nothing went through it" not ctl n1 exec s_web.1 ls /tmp/evil-cp
+check "nothing was written through the link" not ctl n1 exec s_web.1 ls /tmp/evil-cp
 
 echo "== port-forward"
 check "a file is copied to the server" within 10 ctl n1 cp "$work/data" s_serve:/tmp/data
@@ -192,7 +192,8 @@ except OSError: pass # closed by the other end
 print(r.decode().strip())' "$1" "$2"
 }
 check "the reply arrives after a half-close" is 2000000 send 18081 2000000
-# These go to httpd, whose backlog is 9. The backlog of nc is 2, and the kernel may reset connections beyond it.
+# These connections go to httpd, whose backlog is 9. The backlog of nc is only 2, and the kernel may reset
+# connections beyond it.
 ctl n1 exec s_serve sh -c 'for i in $(seq 8); do seq ${i}000 >/tmp/$i; done'
 fetch_eight() {
 	local i
@@ -235,12 +236,12 @@ check "-f shows tasks that start later, from their first line" within 20 grep -q
 echo "== a node is lost"
 "$lab" cut n4
 SECONDS=0
-check "logs do not wait for it" exits 0 ctl n1 logs s_much
+check "logs does not wait for the lost node" exits 0 ctl n1 logs s_much
 check "logs returns promptly" [ $SECONDS -lt 25 ]
 check "n4 is down" within 20 node_is n4 down
 check "a node that is down is reported" says "on node n4, which is down" ctl n2 exec "$(ctl n1 service ps s_all --no-trunc --format '{{.Node}} {{.ID}}' | awk '$1 == "n4" { print $2; exit }')" true
-check "top says so too" says "^node n4 is down" ctl n2 top
-check "logs say which node is missing" says "node n4 is down: lines of 1 task are missing" ctl n1 logs s_much
+check "top also reports that the node is down" says "^node n4 is down" ctl n2 top
+check "logs names the missing node" says "node n4 is down: lines of 1 task are missing" ctl n1 logs s_much
 check "logs -f reports it too" within 10 grep -q "node n4 .*: lines of .* missing" "$work/follow"
 lines=$(wc -l <"$work/follow")
 has_more_lines() { [ "$(wc -l <"$work/follow")" -gt $((lines + 10)) ]; }
@@ -291,6 +292,6 @@ check "its certificate is refused" within 10 says ^refused call_method n4 Peer/I
 "$lab" kill n1 agent
 "$lab" start n1
 check "it is still refused after the agent restarts" within 15 says ^refused call_method n4 Peer/Image none
-check "others are served again" within 15 is 5 call_method n3 Peer/Image none
+check "other nodes are served again" within 15 is 5 call_method n3 Peer/Image none
 check "exec works again" within 15 says . ctl n2 exec s_all.n1 hostname
 finish

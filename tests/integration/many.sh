@@ -25,7 +25,7 @@ check "they run before most others have started" at_most "$(sandboxes)" $((repli
 check "all $replicas run" within 120 is "$replicas" replicas_run
 check "the agent has not restarted" is "$agent" pgrep -F "$run/n1/agent.pid" -f swarm-agentd
 check "the agent uses few descriptors per container" few_descriptors $((before + PER_CONTAINER * replicas + SPARE))
-check "they are removed" ctl n1 service rm many
+check "the service is removed" ctl n1 service rm many
 check "nothing is left of their networks" within 60 is 0 sandboxes
 check "their descriptors are closed" within 20 few_descriptors $((before + SPARE))
 finish

@@ -20,7 +20,7 @@ rejoins() {
 	before=$(count_joins "$1")
 	"${@:2}" && within 60 has_joined_since "$1" "$before"
 }
-demote_and_promote() { ctl "$2" node demote "$1" && within 60 ctl "$2" node promote "$1"; } # NODE ASKED-NODE
+demote_and_promote() { ctl "$2" node demote "$1" && within 60 ctl "$2" node promote "$1"; } # NODE VIA-NODE
 find_leader() { leading=$(leader "$1") && [ -n "$leading" ]; }
 
 start 3 3
@@ -41,7 +41,7 @@ check "it is demoted and promoted" rejoins n3 demote_and_promote n3 n1
 rm -r "$state/n3/manager"
 cp -a "$work/old-state" "$state/n3/manager"
 check "it joins again" rejoins n3 "$lab" start n3
-check "it gives up its old ID" within 60 not is "$(cat "$work/old-state/raft-id")" raft_id n3
+check "it discards its old ID" within 60 not is "$(cat "$work/old-state/raft-id")" raft_id n3
 check "all managers are serving" within 60 all_serve n1 n2 n3
 check "the old log is deleted" within 60 not test -e "$state/n3/manager/raft.removed"
 

@@ -60,7 +60,7 @@ within 5 says '^big$' ctl "$other" stack ls --format '{{.Name}}' >/dev/null
 "$lab" kill "$l" manager
 wait $deploy
 rc=$?
-check "the command does not notice ($(tail -n 1 "$work/deploy"))" test $rc = 0
+check "the deploy command succeeds anyway ($(tail -n 1 "$work/deploy"))" test $rc = 0
 check "the whole stack exists" is 20 sh -c "'$lab' ctl $other stack services big -q | wc -l"
 check "a repeated deploy converges" ctl "$other" stack deploy -c "$work/big.yml" big
 check "no service is duplicated" is 20 sh -c "'$lab' ctl $other stack services big -q | wc -l"
@@ -71,7 +71,7 @@ echo "== a service's only node is cut off"
 check "a service is pinned to one node" ctl n1 service create -q --name only --constraint node.hostname==n3 --replicas 2 busybox sleep 100000
 "$lab" cut n3
 check "the node is down" within 15 node_is n3 down
-check "explain says what it waits for" within 10 says 'node.hostname==n3|not available' ctl n1 explain only
+check "explain shows what the service is waiting for" within 10 says 'node.hostname==n3|not available' ctl n1 explain only
 check "other services still answer" answers n1
 "$lab" heal
 check "the service recovers when its node returns" within 30 runs n1 only 2
@@ -111,19 +111,19 @@ refused() { # WHAT PATTERN: deploys the file on stdin over the running stack
 	check "$1" says "$2" ctl n1 stack deploy -c "$work/bad.yml" "${3:-m}"
 }
 before=$(ctl n1 service ps m_web -q --no-trunc --filter desired-state=running | sort)
-refused "two services on one port" "8080" other <<'YML'
+refused "a second service on the same port is refused" "8080" other <<'YML'
 services: { second: { image: nginx, ports: ["8080:80"] } }
 YML
-refused "a network that is not defined" "bad.yml:[0-9]+:[0-9]+:.*nowhere" <<'YML'
+refused "an undefined network is refused" "bad.yml:[0-9]+:[0-9]+:.*nowhere" <<'YML'
 services: { web: { image: nginx, networks: [nowhere] } }
 YML
-refused "a volume that is not defined" "bad.yml:[0-9]+:[0-9]+:.*nowhere" <<'YML'
+refused "an undefined volume is refused" "bad.yml:[0-9]+:[0-9]+:.*nowhere" <<'YML'
 services: { web: { image: nginx, volumes: ["nowhere:/x"] } }
 YML
-refused "a secret that is not defined" "bad.yml:[0-9]+:[0-9]+:.*nowhere" <<'YML'
+refused "an undefined secret is refused" "bad.yml:[0-9]+:[0-9]+:.*nowhere" <<'YML'
 services: { web: { image: nginx, secrets: [nowhere] } }
 YML
-refused "a config that is not defined" "bad.yml:[0-9]+:[0-9]+:.*nowhere" <<'YML'
+refused "an undefined config is refused" "bad.yml:[0-9]+:[0-9]+:.*nowhere" <<'YML'
 services: { web: { image: nginx, configs: [nowhere] } }
 YML
 check "the other stack was not created" not says other ctl n1 stack ls

@@ -62,14 +62,14 @@ check "there is a leader" within 120 find_leader
 touch "$work/late"
 alive=${alive/$lost/}
 read -r last second <<<"$alive"
-check "its successor posts the loss" within 180 says "node.down $lost" events_at all
+check "the new leader posts the node.down event" within 180 says "node.down $lost" events_at all
 check "the successor posts the pending events" within 120 is "secret.create first" events_at late
-check "the loss is in the metrics" reports 'swarm_raft_members{state="unreachable"} 1'
+check "the metrics show the unreachable manager" reports 'swarm_raft_members{state="unreachable"} 1'
 
 echo "== the majority is lost"
 "$lab" kill "$second" all
 alive=$last
-check "the last manager says so" reports 'swarm_raft_has_leader 0'
+check "the last manager reports that it has no leader" reports 'swarm_raft_has_leader 0'
 check "the last manager is unhealthy" within 120 says "does not know of a leader" get "$last" /healthz
 check "/healthz answers with status 503" is 503 get "$last" /healthz -o /dev/null -w '%{http_code}'
 finish

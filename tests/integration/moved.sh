@@ -50,7 +50,7 @@ on n3 ip route replace default via 192.168.77.254
 "$lab" kill n3 agent
 echo 33 >"$run/n3/at"
 "$lab" start n3
-check "the manager has moved with it" within 20 is_listed_at n3 33
+check "the manager uses the new address too" within 20 is_listed_at n3 33
 check "all managers are reachable" within 15 is 3 members n1
 check "a write succeeds" write_succeeds n3
 check "all nodes are ready" within 15 all_ready

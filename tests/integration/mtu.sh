@@ -79,8 +79,8 @@ check_mtu() { # BYTES
 	local n
 	for n in n1 n2 n3; do
 		check "$n: the overlay uses the smallest MTU" within 5 is $(($1 - 50)) mtu_in $n eth0
-		check "$n: so does the encrypted network" within 5 is $(($1 - 80 - 50)) mtu_in $n eth1
-		check "$n: so does egress" within 5 is $(($1 - 50)) mtu_in $n eth2
+		check "$n: the encrypted network uses the smallest MTU" within 5 is $(($1 - 80 - 50)) mtu_in $n eth1
+		check "$n: egress uses the smallest MTU" within 5 is $(($1 - 50)) mtu_in $n eth2
 	done
 }
 check_mtu $least

@@ -50,10 +50,10 @@ check "three stages are built" build n1 -t atsea:1 "$app"
 [ $failed = 0 ] || exit 1
 check "the build is repeated" build n1 -t atsea:1 "$app"
 cp "$work/out" "$work/output"
-check "all of it is cached" is "" steps_done
+check "all steps are cached" is "" steps_done
 echo 'console.log("more");' >"$app/react-app/src/main.js"
 check "the build succeeds after one line of the front end changed" build n1 -t atsea:2 "$app"
-if grep -A3 'RUN make$' "$work/out" | grep -q CACHED; then bad "make came from the cache, but COPY . . reads the line"; else ok "the steps that read it are rebuilt"; fi
+if grep -A3 'RUN make$' "$work/out" | grep -q CACHED; then bad "make was cached, although COPY . . reads the changed file"; else ok "the steps that read the changed file are rebuilt"; fi
 echo 'console.log("shop");' >"$app/react-app/src/main.js"
 check "the change is reverted" build n1 -t atsea:1 "$app"
 cp "$work/out" "$work/output"

@@ -90,10 +90,10 @@ servers+=($!)
 check "an external name does not resolve yet" not says 192.0.2.77 in_task n3 shop_client nslookup www.example.test 127.0.0.11
 echo "nameserver 192.168.77.3" >"$work/resolv.conf"
 on n3 mount --bind "$work/resolv.conf" /etc/resolv.conf
-check "the new server is asked" within 10 says 192.0.2.77 in_task n3 shop_client nslookup www.example.test 127.0.0.11
+check "the new name server is used" within 10 says 192.0.2.77 in_task n3 shop_client nslookup www.example.test 127.0.0.11
 on n3 umount /etc/resolv.conf
 
-echo "== drift is repaired"
+echo "== the agent restarts"
 ns=$(find "$run"/n3/run/net -name 'n-*' -o -name 'net-*' 2>/dev/null | head -n 1)
 check "the agent is killed and restarted" sh -c "'$lab' kill n3 agent; '$lab' start n3"
 check "names resolve" within 10 in_task n3 shop_client nslookup server 127.0.0.11

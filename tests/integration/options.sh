@@ -84,7 +84,7 @@ check "dns_search is applied" has plain 'cat /etc/resolv.conf' 'search.*example\
 check "hostname is applied" has plain hostname '^box$'
 
 check "tty provides a terminal" has term 'readlink /proc/1/fd/1' '/dev/(pts/0|console)'
-check "what is written to it is logged" within 5 says 'it is a terminal' ctl n1 service logs s_term
+check "the terminal's output is logged" within 5 says 'it is a terminal' ctl n1 service logs s_term
 check "a shell with open stdin waits for input" has open 'tr "\0" " " </proc/1/cmdline; ls -l /proc/1/fd/0' 'pipe:'
 
 echo "== privileges that a node must allow"
@@ -97,7 +97,7 @@ check "pid: host shows the host's processes" has host 'ls -d /proc/[0-9]* | wc -
 check "n1 is drained" ctl n1 node update --availability drain n1
 check "the unprivileged task moves" within 30 is n2 nodes_of s_plain
 check "a task that no other node allows stays until the drain's deadline" is n1 nodes_of s_loud
-check "explain says what is missing" says 'allow = privileged' ctl n1 explain s_loud
+check "explain names the missing permission" says 'allow = privileged' ctl n1 explain s_loud
 check "explain names the missing device permission" says 'allow = devices' ctl n1 explain s_fuse
 ctl n1 stack rm s >/dev/null
 finish

@@ -27,7 +27,7 @@ check "swarmctl runs" says "^swarmctl [0-9]" inside swarmctl version
 for p in agentd managerd dockerd tar shim; do
 	check "swarm-$p finds its libraries" not says "not found" inside ldd "/usr/libexec/swarm-node/swarm-$p"
 done
-check "the agent accepts its configuration" says "advertise-addr" inside /usr/libexec/swarm-node/swarm-agentd --help
+check "the agent runs and lists its options" says "advertise-addr" inside /usr/libexec/swarm-node/swarm-agentd --help
 check "there is a manual page" test -s "$root/usr/share/man/man1/swarmctl.1.gz"
 check "the manager's user account exists" says "^swarm:" inside getent passwd swarm
 

@@ -40,7 +40,7 @@ for round in $(seq "${ROUNDS:-1}"); do
 	check "the tokens are kept" is "$token" ctl n1 join-token -q worker
 	check "the secrets are kept" says key ctl n1 secret ls
 	check "all containers on the other nodes kept running" is "$(cat "$work/before")" surviving_containers
-	check "the port answers there" within 15 answers n1 n4 n5
+	check "the port answers on the surviving nodes" within 15 answers n1 n4 n5
 	check "an event records the recovery" says "recover" ctl n1 events --since 10m --until 0s
 
 	echo "== round $round: the old majority comes back"

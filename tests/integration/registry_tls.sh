@@ -42,7 +42,7 @@ pull() { ctl n1 image pull $reg/team/app:1; }
 check "an unknown CA: the error says where to install it" says "certificate.*certs\.d/$reg/ca\.crt" not push
 mkdir -p "$dir"
 cp "$work/pki/others.crt" "$dir/ca.crt"
-check "another CA is not enough" says "certificate" not push
+check "the push fails with the wrong CA" says "certificate" not push
 cp "$work/pki/servers.crt" "$dir/second.crt"
 check "with its CA, the registry asks for a certificate" says "certificate" not push
 cp "$work/pki/agent.crt" "$dir/client.cert"

@@ -6,7 +6,7 @@ LAB=${LAB:-reset}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 cat >"$work/wait.py" <<'PY'
-"""wait.py HOST PORT: opens a connection, says so, and prints how it ended and after how many seconds."""
+"""wait.py HOST PORT: opens a connection, prints "open", and then prints how it ended and after how many seconds."""
 import socket
 import sys
 import time

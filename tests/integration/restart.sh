@@ -16,7 +16,7 @@ echo "== an agent that is down for longer than the heartbeat timeout"
 "$lab" kill n3 agent
 check "its node is not down" throughout 8 node_is n2 ready
 check "the managers report its state" within 5 says "its agent is not running" ctl n1 node inspect n2
-check "its tasks are where they were" is "$before" tasks
+check "its tasks have not moved" is "$before" tasks
 "$lab" start n2
 "$lab" start n3
 check "they are still there when the agent is back" is "$before" tasks
@@ -49,7 +49,7 @@ printf 'nameserver 127.0.0.11\noptions timeout:%s attempts:5\n' "$(scaled 2)" >"
 "$lab" kill n2 agent
 in_sandbox unshare -m sh -c "mount --bind '$work/resolv.conf' /etc/resolv.conf && getent ahostsv4 asker." >"$work/lookup" 2>&1 &
 lookup=$!
-check "the first query finds no resolver" within 10 query_was_unanswered
+check "the first query goes unanswered" within 10 query_was_unanswered
 "$lab" start n2
 check "the lookup succeeds when the agent is back" wait $lookup
 ctl n1 service rm asker >/dev/null

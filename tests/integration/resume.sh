@@ -34,7 +34,7 @@ cut_off trickle
 check "the partial blob survives the agent" part_is $half
 check "the pull resumes" ctl n1 image pull $reg/trickle:1
 check "no byte was sent twice" is "$(ask size/trickle/x)" ask sent/trickle/x
-check "the content is right" layer_is_intact
+check "the content is correct" layer_is_intact
 check "the partial blob is gone" is "" parts
 remove_image trickle
 
@@ -43,7 +43,7 @@ noise deaf
 cut_off deaf
 check "the pull works" ctl n1 image pull $reg/deaf:1
 check "everything was sent again" is "$((half + $(ask size/deaf/x)))" ask sent/deaf/x
-check "the content is right" layer_is_intact
+check "the content is correct" layer_is_intact
 check "the partial blob is gone" is "" parts
 remove_image deaf
 
@@ -53,7 +53,7 @@ noise trickle
 cut_off trickle
 printf 'xxxx' | dd of="$(ls "$store"/part/*)" conv=notrunc bs=1 seek=2000000 2>/dev/null
 check "the pull works" ctl n1 image pull $reg/trickle:1
-check "the content is right" layer_is_intact
+check "the content is correct" layer_is_intact
 check "the partial blob is gone" is "" parts
 remove_image trickle
 

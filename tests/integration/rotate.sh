@@ -41,7 +41,7 @@ outside python3 "$here/load.py" 100 300 "$(node_ip 1)" 8080 "$work/load" >"$work
 load=$!
 servers+=("$load")
 check "joe rotates the CA from a laptop" says 'rotated the root CA: 3 of 4 nodes' laptop --context joe ca rotate
-check "his context has a new certificate" laptop --context joe node ls
+check "joe's context has a new certificate" laptop --context joe node ls
 check "ann's context is refused with an explanation" within 5 says 'root CA was rotated' laptop --context ann node ls
 check "ann gets a new context" eval "ctl n1 operator issue ann >'$work/ann.ctx' && laptop context import --name ann2 '$work/ann.ctx' && laptop --context ann2 node ls"
 for i in 1 2 3; do
@@ -58,7 +58,7 @@ echo "== the node that was down returns"
 "$lab" start n4
 check "n4 is ready" within 30 node_is n4 ready
 check "n4 has a certificate from the new root" within 10 not is "$old_root" issuer n4
-check "no container was touched" is "$pids" eval 'for i in 1 2 3; do containers "n$i"; done | grep -F "$pids"'
+check "every container kept running" is "$pids" eval 'for i in 1 2 3; do containers "n$i"; done | grep -F "$pids"'
 
 echo "== rotation with all nodes up, followed by a restart"
 old_root=$(issuer n1)

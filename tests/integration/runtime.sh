@@ -17,7 +17,7 @@ cleanup() {
 	rm -rf --one-file-system "$d"
 }
 trap cleanup EXIT
-# crun accepts a hybrid cgroup only when no controller is left to v2.
+# crun rejects hybrid cgroups unless every controller is on v1.
 if [ -d /sys/fs/cgroup/unified ] && ! grep -q ' /sys/fs/cgroup/hugetlb ' /proc/mounts; then
 	mkdir -p /sys/fs/cgroup/hugetlb
 	mount -t cgroup -o hugetlb cgroup /sys/fs/cgroup/hugetlb && hugetlb=1

@@ -52,7 +52,7 @@ check "a service is created with the spread strategy" service spread --replicas 
 check "its tasks run" wait_running spread 3
 check "they run on three nodes" on_nodes spread 3
 check "the strategy is set to binpack" says 'Swarm updated' ctl n1 update --placement-strategy binpack
-check "the cluster says so" is '"binpack"' setting Placement
+check "cluster inspect shows the strategy" is '"binpack"' setting Placement
 check "a service with reservations is created" service packed --replicas 3 --reserve-memory 20M
 check "its tasks run" wait_running packed 3
 check "it runs on one node" on_nodes packed 1
@@ -81,7 +81,7 @@ check "nodes stay ready between heartbeats" throughout 4 all_ready
 check "a fast heartbeat is configured" ctl n1 update --dispatcher-heartbeat 500ms
 check "no node is marked as down while the heartbeat changes" throughout 4 all_ready
 "$lab" cut n3
-check "a dead node is detected within three heartbeats" within 3 node_is n3 down
+check "a dead node is detected within three seconds" within 3 node_is n3 down
 "$lab" heal
 check "it comes back" within 10 node_is n3 ready
 

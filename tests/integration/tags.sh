@@ -1,5 +1,5 @@
 #!/bin/bash
-# A tag that has moved is deployed, with the same image on every node. An unchanged tag changes nothing.
+# After a tag has moved, a deploy rolls out the new image on every node. An unchanged tag changes nothing.
 set -uo pipefail
 LAB=${LAB:-ttags}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -83,7 +83,7 @@ before=$(tasks st_own)
 echo "== a worker's tags apply only on that worker"
 check "a worker tags its own image with the service's image name" sh -c "printf 'FROM busybox\nRUN echo evil >/version\nCMD [\"sleep\",\"1000000\"]\n' >'$work/ctx/Dockerfile'; '$lab' ctl n2 image build -q -t own/app:1 -t '$image' '$work/ctx'"
 check "the stack is deployed" deploy
-check "no task runs it" is "b " versions st_own
+check "no task runs the worker's image" is "b " versions st_own
 check "no task runs it under a registry's name either" is "three " versions st_app
 
 echo "== an imported image, which has no manifest"
@@ -92,7 +92,7 @@ check "it is imported" ctl n1 image import "$work/root.tar" imported:1
 check "it runs on another node" ctl n1 service create --timeout "$(scaled 60)s" --name imported --constraint node.hostname==n3 \
 	imported:1 /busybox sleep 100000
 
-echo "== a registry that is gone"
+echo "== a registry that is down"
 kill -9 "$(cat "$run/registry.pid")"
 within 5 not on n1 curl -s "http://$registry/v2/"
 check "deploy prints a warning" says "warning: image $image.*the service keeps its current version" deploy

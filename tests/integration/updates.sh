@@ -56,7 +56,7 @@ check "a plan changes nothing" is "$web" tasks shop_web
 echo "== updates"
 check "the update converges" ctl n1 stack deploy -c "$work/stack.yml" shop
 check "all tasks are new" not says "$(head -n 1 <<<"$web")" tasks shop_web
-check "db was left alone" is "$db" tasks shop_db
+check "the tasks of db are unchanged" is "$db" tasks shop_db
 check "they print the new greeting" within 10 says goodbye ctl n1 service logs shop_web
 check "service update succeeds" ctl n1 service update --env-add A=1 --label-add team=a --update-order stop-first shop_web
 check "four tasks run" within 10 runs n1 shop_web 4
@@ -83,10 +83,10 @@ ctl n1 service rm "$name" >/dev/null
 echo "== a broken image"
 web=$(tasks shop_web)
 write_stack nosuchimage one hello
-check "deploy rolls back by itself and says so" is 6 status_of ctl n1 stack deploy -c "$work/stack.yml" shop
+check "deploy rolls back automatically and exits with status 6" is 6 status_of ctl n1 stack deploy -c "$work/stack.yml" shop
 check "the output gives the reason" says "nosuchimage" cat "$work/output"
 check "all four run" within 20 runs n1 shop_web 4
-check "no task was stopped for it" is "$web" tasks shop_web
+check "the failed update stopped no task" is "$web" tasks shop_web
 check "a failing command pauses the update" is 5 status_of ctl n1 service update --update-failure-action pause --update-monitor 1m --args "false" shop_web
 check "the reason is kept" says "update paused: . of 4 new tasks failed" ctl n1 explain shop_web
 check "the paused update is rolled back" ctl n1 service rollback shop_web
@@ -96,7 +96,7 @@ echo "== generations and secrets"
 write_stack busybox two goodbye
 check "a secret is deployed with new content" ctl n1 stack deploy -c "$work/stack.yml" shop
 check "the tasks see the new content" within 10 says "goodbye two" ctl n1 service logs shop_web
-check "db was left alone" is "$db" tasks shop_db
+check "the tasks of db are unchanged" is "$db" tasks shop_db
 check "stack rollback succeeds" ctl n1 stack rollback shop
 check "the old content is back" within 10 says "one" sh -c "'$lab' ctl n1 service logs shop_web | tail -n 4"
 check "the history shows the failed generation" says "failed" ctl n1 stack history shop
@@ -104,7 +104,7 @@ check "an unknown generation is refused" says "no generation 99" ctl n1 stack ro
 printf three >"$work/key"
 check "secret update succeeds" ctl n1 secret update shop_key "$work/key"
 check "the services that use it are updated" within 30 says " three" ctl n1 service logs shop_web
-check "db was left alone" is "$db" tasks shop_db
+check "the tasks of db are unchanged" is "$db" tasks shop_db
 check "a secret that is too large is refused" says "has 512000 bytes; fewer than 512000" sh -c "head -c 512000 /dev/zero | '$lab' ctl n1 secret create big -"
 
 echo "== drain"
@@ -144,7 +144,7 @@ check "a dependency cycle is refused" says "circular depends_on" ctl n1 stack de
 
 echo "== jobs"
 check "a job completes" ctl n1 service create --name count --mode replicated-job --replicas 5 --max-concurrent 2 busybox sh -c 'echo did it'
-check "the service list says so" is "0/0 (5/5 completed)" completed count
+check "service ls shows the job as completed" is "0/0 (5/5 completed)" completed count
 check "a failed job gives exit status 1" is 1 status_of ctl n1 service create --name bad --mode replicated-job --restart-condition none busybox false
 check "a global job runs on each node" ctl n1 service create --name each --mode global-job busybox true
 check "it completed on all three nodes" is "0/0 (3/3 completed)" completed each
@@ -162,13 +162,13 @@ other=n1
 [ "$kill_at" = n1 ] && other=n2
 check "it continues under another leader" within 20 has_run "$other" $((ticks + 4))
 check "there are no more runs than ticks" test "$ticks" -le $((EPOCHSECONDS / 2 - (scheduled_at - 1) / 2))
-check "old runs are forgotten" sh -c "[ \$('$lab' ctl $other service ps tick -q | wc -l) -le 6 ]"
+check "the tasks of old runs are deleted" sh -c "[ \$('$lab' ctl $other service ps tick -q | wc -l) -le 6 ]"
 ctl "$other" service rm tick >/dev/null
 
 echo "== one-off tasks"
 check "stack run returns the task's exit status" is 7 status_of ctl n1 stack run shop_web sh -c 'echo from $(cat /run/secrets/key); exit 7'
 check "the output is shown" says "^from three" cat "$work/output"
-check "nothing is left of it" within 10 not says "_run_" ctl n1 service ls
+check "the one-off service is removed" within 10 not says "_run_" ctl n1 service ls
 
 echo "== redeploying during a removal"
 write_stack busybox one hello

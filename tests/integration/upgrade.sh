@@ -41,7 +41,7 @@ now() { date -u +%FT%T.%3NZ; }
 
 start 4 3
 old=$(cat "$run/bin") next=$(cat "$run/bin")/next
-[ -x "$next/swarm-agentd" ] || # the lab builds only what it runs itself
+[ -x "$next/swarm-agentd" ] || # the lab does not build the later release
 	(cd "$top" && cmake --build --preset release --target next-swarm-managerd next-swarm-agentd next-swarmctl) >"$work/build" ||
 	{ tail "$work/build"; exit 1; }
 check "a service runs on each node" ctl n1 stack deploy -c "$work/stack.yml" shop
@@ -63,9 +63,9 @@ for n in n1 n2 n3; do
 	check "manager $n is upgraded" install "$n" "$next"
 	check "it runs the new program when its turn comes" within 60 runs_program "$n" "$next"
 done
-check "the old leader leads the new ones" is "$first" leader "$first"
+check "the leader with the old release stays in charge of the upgraded managers" is "$first" leader "$first"
 check "its writes reach all managers" write_succeeds old-leader
-check "the cluster says which nodes are older" within 10 says "\"$first \(0.1.0\)\"" inspect
+check "cluster inspect lists the nodes with an older release" within 10 says "\"$first \(0.1.0\)\"" inspect
 check "its level can't rise" says "no higher one that all nodes support" not ctl n1 update --level now
 check "the old leader, $first, is upgraded" install "$first" "$next"
 check "it runs the new program, too" within 60 runs_program "$first" "$next"
@@ -112,7 +112,7 @@ began=$(now)
 check "all nodes are upgraded" install_all "$next" n1 n2 n3 n4
 for n in n1 n2 n3; do check "$n runs the new program" within 90 runs_program $n "$next"; done
 check "only one manager was down at a time" is 1 max_managers_down "$began"
-check "the next level waits for a day" within 10 says '"NextLevelAt"' inspect
+check "the next level is scheduled for a day later" within 10 says '"NextLevelAt"' inspect
 check "the cluster stays at the first level" is 0.1 level
 check "automatic raising is turned off" ctl n1 update --level hold
 check "the level does not rise by itself" not says '"NextLevelAt"' inspect
@@ -120,7 +120,7 @@ check "automatic raising is turned on" ctl n1 update --level auto
 check "the level will rise by itself" says '"NextLevelAt"' inspect
 check "the level is raised by hand" ctl n1 update --level now
 check "the cluster is at the next level" is 0.2 level
-check "the events say so" says 'level.*older than 0.2' ctl n1 events --since 10m --until 0s
+check "an event reports the new level" says 'level.*older than 0.2' ctl n1 events --since 10m --until 0s
 check "the new feature can be used" ctl n1 update --placement-strategy binpack
 check "new writes reach all managers" write_succeeds all-new
 
@@ -140,8 +140,8 @@ log_of() { tail -n 30 "$run/$1/agent.log"; }
 follower=n1
 [ "$(leader)" != n1 ] || follower=n2
 check "$follower is downgraded" install $follower "$old"
-check "its manager restarts although no leader answers, and says what it needs" within 90 says 'fatal error.*needs release 0.2: upgrade this manager|can.t start.*needs release 0.2' log_of $follower
-check "its agent says what it needs too" within 20 says 'needs release 0.2 or later on all nodes: upgrade this one' log_of $follower
+check "its manager restarts although no leader answers, and logs the release that it needs" within 90 says 'fatal error.*needs release 0.2: upgrade this manager|can.t start.*needs release 0.2' log_of $follower
+check "its agent logs the required release too" within 20 says 'needs release 0.2 or later on all nodes: upgrade this one' log_of $follower
 check "it is upgraded again" install $follower "$next"
 check "the node is ready" within 60 node_is $follower ready n3
 check "it works as a manager" within 60 write_succeeds after-all

@@ -55,7 +55,7 @@ for cut in ${CUTS:-2 5 20}; do
 	check "n3 is back" within 10 node_is n3 ready
 	echo "   the update took $took s meanwhile"
 	check "cut off for $cut s: n3 has a client task" within 15 client_exists
-	check "cut off for $cut s: names are right within 5 s" within 5 agrees
-	check "cut off for $cut s: so are virtual addresses" within 5 served
+	check "cut off for $cut s: names are correct within 5 s" within 5 agrees
+	check "cut off for $cut s: virtual addresses reach every task" within 5 served
 done
 finish

@@ -88,8 +88,8 @@ check "a task reaches itself through the virtual address" bash -c "[ \"\$(for i 
 # Connections to a virtual address keep the kernel's default timeout of five days.
 idle() { inside n1 v_client sysctl -n net.netfilter.nf_conntrack_tcp_timeout_established; }
 ended() { inside n1 v_client sysctl -n net.netfilter.nf_conntrack_tcp_timeout_time_wait; }
-check "a closed connection is not kept" is 1 ended
-check "an idle connection is kept for days (got $(idle) s)" test "$(idle)" -ge 432000
+check "conntrack forgets a closed connection after a second" is 1 ended
+check "conntrack keeps an idle connection for days (got $(idle) s)" test "$(idle)" -ge 432000
 none=$(resolve none)
 check "without a task TCP is refused at once" bash -c "inside n1 v_client python3 $here/echo.py ask tcp $none 80 | grep -q Refused"
 check "without a task UDP is refused at once" bash -c "inside n1 v_client python3 $here/echo.py ask udp $none 80 | grep -qE 'Refused|Permission'"
@@ -187,7 +187,7 @@ for i in 1 2 3 4 5 6; do
 	servers+=($!)
 	exec 8>"$work/in" 9<"$work/out2"
 done
-check "two senders have a task each (got $a $b)" test "$(printf '%s\n' "$a" "$b" | sort | tr '\n' ' ')" = "n2 n3 "
+check "two senders reach different tasks (got $a $b)" test "$(printf '%s\n' "$a" "$b" | sort | tr '\n' ' ')" = "n2 n3 "
 ctl n1 service scale v_echo=1 >/dev/null
 left=$(ctl n1 service ps v_echo --filter desired-state=running --format '{{.Node}}')
 both_reach_survivor() { [ "$(query_first) $(query_second)" = "$left $left" ]; }

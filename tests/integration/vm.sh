@@ -38,7 +38,7 @@ make_initrd() {
 	(cd "$root" && find . | cpio -o -H newc --quiet) >"$work/initrd.cpio"
 }
 
-# Copies the console without its heartbeats (vm/guest.sh), and stops a machine that has gone silent.
+# Prints the console's output without the heartbeats (vm/guest.sh), and kills the machine if it goes silent.
 watch_console() {
 	local line status
 	while IFS= read -r -t "$(scaled 45)" line; status=$?; [ $status = 0 ]; do
@@ -75,7 +75,7 @@ start 1 1 # fills the registry, which the machine shares
 "$lab" down
 run_machine
 if [ -e "$work/frozen" ] && ! grep -q '^FAIL' "$work/console"; then
-	echo "== the emulator froze before any check failed; booting once more"
+	echo "== the emulator froze before any check failed; booting it again"
 	run_machine
 fi
 check "the checks in the machine passed" grep -qx "exit 0" "$work/console"

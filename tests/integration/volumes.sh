@@ -92,9 +92,9 @@ check "a task writes data" writes_in s_web /etc/mine kept
 check "the agent restarts" "$lab" start n2
 check "a tmpfs is not mounted twice" is 1 sh -c "grep -c ' $(data n2 s_mem) ' /proc/$(cat "$run/n2/agent.pid" 2>/dev/null || echo self)/mountinfo"
 check "volume ls shows nodes and users" within 10 is 's_bound n2 s_web.1' ctl n1 volume ls --filter name=s_bound --format '{{.Name}} {{.Nodes}} {{.UsedBy}}'
-check "volume ls shows a name that only the node knows" is 's_web-1 n2 s_web.1' ctl n1 volume ls --filter name=s_web-1 --format '{{.Name}} {{.Nodes}} {{.UsedBy}}'
+check "volume ls shows a volume that exists only on its node" is 's_web-1 n2 s_web.1' ctl n1 volume ls --filter name=s_web-1 --format '{{.Name}} {{.Nodes}} {{.UsedBy}}'
 check "none of them is listed as unused" is "" ctl n1 volume ls --filter dangling=true -q
-check "rm refuses a volume in use that only the node knows" says 'volume s_web-1 is used by task s_web.1 on node n2' ctl n1 volume rm s_web-1
+check "rm refuses such a volume while it is in use" says 'volume s_web-1 is used by task s_web.1 on node n2' ctl n1 volume rm s_web-1
 check "rm refuses a volume in use" says 'volume s_plain is used by task s_web.1 on node n2' ctl n1 volume rm s_plain
 check "the stack is removed" ctl n1 stack rm s
 check "data is kept" is kept cat "$(data n2 s_plain)/mine"
@@ -145,7 +145,7 @@ check "rm refuses a volume that a service refers to" says 'volume s_plain is in 
 check "its data is kept" is kept cat "$(data n2 s_plain)/mine"
 check "a service starts with an anonymous volume" ctl n1 service create --name nameless --constraint node.hostname==n2 --mount type=volume,target=/x busybox sleep 100000
 anon=$(ctl n1 volume ls --format '{{.Name}}' | grep '^anon-')
-check "prune leaves it while it is used" is "" ctl n1 volume prune
+check "prune keeps it while it is in use" is "" ctl n1 volume prune
 check "its service is removed" ctl n1 service rm nameless
 check "the anonymous volume is removed with its service" within 20 not says "$anon" ctl n1 volume ls
 check "prune removes nothing else" is "" ctl n1 volume prune
@@ -158,6 +158,6 @@ check "its data is gone" not test -e "$(data n2 s_plain)"
 check "the cluster no longer lists it" is "" ctl n1 volume ls --filter name=s_plain -q
 check "an unknown volume is refused" says 's_plain' not ctl n1 volume rm s_plain
 "$lab" kill n2 all
-check "a dead node is named" within 30 says 'node n2 is down' ctl n1 volume ls
-check "the others are listed" says s_mem ctl n1 volume ls
+check "volume ls reports a node that is down" within 30 says 'node n2 is down' ctl n1 volume ls
+check "volume ls still lists the known volumes" says s_mem ctl n1 volume ls
 finish

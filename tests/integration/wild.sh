@@ -5,10 +5,10 @@ set -uo pipefail
 LAB=${LAB:-wild}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 cases=$top/../shared/cases/compose/wild
-[ -d "$cases" ] || { echo "skipped: no cases beside the project"; exit 77; }
+[ -d "$cases" ] || { echo "skipped: ../shared/cases is missing"; exit 77; }
 
-# "up" means that the stack comes up; anything else is the expected error. Stacks that lack files, or bind folders
-# from their author's host, are not listed.
+# "up" means that the stack comes up; anything else is the expected error. Stacks that lack files, or that
+# bind-mount folders from their author's host, are not listed.
 files='dockerswarm.rocks__docs_traefik-host-v1                           up
 dockerswarm.rocks__docs_traefik-v1                                       up
 dockerswarm.rocks__docs_traefik-v3                                       up

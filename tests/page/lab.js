@@ -41,7 +41,7 @@ async function confirmDialog(page, verb) {
 	await page.locator('dialog').waitFor({ state: 'hidden' });
 }
 
-async function changes(page) {
+async function testChanges(page) {
 	await step('a dropped file asks for its variable and its config, and is deployed', async () => {
 		await page.sees('h1', 'Nothing is running.');
 		await dropStack(page, 'http://pay');
@@ -108,7 +108,7 @@ async function changes(page) {
 	});
 }
 
-async function access(page, server) {
+async function testAccess(page, server) {
 	const { origin, port, hash } = new URL(server.line);
 
 	await step('the key is removed from the address bar, and survives a reload but not the closing of the tab', async () => {
@@ -117,7 +117,7 @@ async function access(page, server) {
 		await page.sees('.service');
 		assert.deepEqual(await page.context().storageState(), { cookies: [], origins: [] });
 	});
-	await step('a wrong key gets nothing', async () => {
+	await step('a wrong key is refused', async () => {
 		const stranger = await newPage(`${origin}/#k=${'0'.repeat(32)}`);
 
 		await stranger.sees('#outage', 'This link no longer works.');
@@ -136,13 +136,13 @@ async function access(page, server) {
 			await other.close();
 		}
 	});
-	await step('a site on another port gets nothing, nor does a name that resolves to 127.0.0.1', async () => {
+	await step('a site on another port is refused, as is a name that resolves to 127.0.0.1', async () => {
 		const site = http.createServer((_, response) => response.end('<!doctype html><body>')).listen(8099, '127.0.0.1');
 		const evil = await newPage('http://127.0.0.1:8099/');
 		const outcomes = await evil.evaluate(target => {
-			const outcome = (thing, success) => new Promise(resolve => {
-				thing[success] = () => resolve('got it');
-				thing.onerror = () => resolve('refused');
+			const outcome = (source, successEvent) => new Promise(resolve => {
+				source[successEvent] = () => resolve('got it');
+				source.onerror = () => resolve('refused');
 			});
 			const embed = (tag, src) => outcome(document.body.appendChild(Object.assign(document.createElement(tag), { src })), 'onload');
 
@@ -166,7 +166,7 @@ async function access(page, server) {
 	});
 }
 
-async function hostileText(page) {
+async function testHostileText(page) {
 	const isHarmless = async () => {
 		assert.equal(await page.countOf('img'), 0);
 		assert.doesNotMatch(await page.textContent('body'), /[\u202e\x07\x1b]/);
@@ -216,7 +216,7 @@ async function hostileText(page) {
 	});
 }
 
-async function failures(page, server) {
+async function testFailures(page, server) {
 	const managers = [], sockets = [];
 
 	page.on('websocket', socket => {
@@ -292,6 +292,6 @@ main(async () => {
 	issue('wall', '--look');
 	const server = await dashboard('--write'), page = await newPage(server.line);
 
-	for (const part of [changes, access, hostileText, failures])
+	for (const part of [testChanges, testAccess, testHostileText, testFailures])
 		await part(page, server);
 });

@@ -20,7 +20,7 @@ process.on('exit', () => {
 	fs.rmSync(work, { recursive: true });
 });
 
-/** Resolves to the process when it has printed its first line, which is in `line`. */
+/** Resolves to the child process once it has printed its first line, which is stored in its `line` property. */
 const start = (name, ...args) => new Promise((resolve, reject) => {
 	const child = spawn(program(name), args, { env });
 
@@ -106,10 +106,10 @@ async function inspect(page, name) {
 		}
 }
 
-async function step(what, body) {
+async function step(description, body) {
 	const remark = await body();
 
-	console.log(`${problems.length > 0 ? 'FAIL' : 'ok  '} ${what}${typeof remark === 'string' ? ` (${remark})` : ''}`);
+	console.log(`${problems.length > 0 ? 'FAIL' : 'ok  '} ${description}${typeof remark === 'string' ? ` (${remark})` : ''}`);
 	passed += problems.length === 0;
 	for (const problem of problems.splice(0)) {
 		console.log(`     ${problem}`);

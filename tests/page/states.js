@@ -37,14 +37,14 @@ async function fortyNodes() {
 	const { manager, ctl, deploy, status, dashboard } = await inventedCluster(40, 3), server = await dashboard('--write');
 	const page = await newPage();
 
-	await step('the page says that it is loading', async () => {
+	await step('the page shows that it is loading', async () => {
 		manager.kill('SIGSTOP');
 		await page.goto(server.line);
 		await page.sees('h1', 'Loading…');
 		await inspect(page, 'loading');
 		manager.kill('SIGCONT');
 	});
-	await step('an empty cluster says how to begin', async () => {
+	await step('an empty cluster shows the first steps', async () => {
 		await page.sees('#board', 'Begin with a stack file');
 		await inspect(page, 'empty');
 	});
@@ -90,7 +90,7 @@ async function fortyNodes() {
 		await press(page, 'Enter');
 		await page.sees('#desk h2', 'ops_logs');
 	});
-	await step('find opens a task\'s service; its versions say what changed and who did it', async () => {
+	await step('find opens a task\'s service; its versions show what changed and who changed it', async () => {
 		await press(page, '/');
 		await page.keyboard.type('shop_web.12\n');
 		await page.sees('#desk h2', 'shop_web');

@@ -32,7 +32,7 @@ def msg(data=b"", count=0):
     return out
 
 
-class World:
+class Fixture:
     def __init__(self, program):
         self.folder = tempfile.TemporaryDirectory()
         self.server = subprocess.Popen([program, self.folder.name], stdin=subprocess.PIPE,
@@ -71,76 +71,76 @@ def expect_error(call, code, text=""):
     raise AssertionError("did not fail")
 
 
-def unary(w, ch):
-    call = ch.unary_unary("/wire.Echo/Unary")
+def unary(fixture, channel):
+    call = channel.unary_unary("/wire.Echo/Unary")
     for n in (0, 1, 1000, 3900000):
         assert call(msg(b"x" * n), timeout=10) == msg(b"x" * n)
     for _ in range(500):
         assert call(msg(b"abc")) == msg(b"abc")
 
 
-def server_stream(w, ch):
-    got = list(ch.unary_stream("/wire.Echo/Server")(msg(b"y" * 16384, 500), timeout=20))
+def server_stream(fixture, channel):
+    got = list(channel.unary_stream("/wire.Echo/Server")(msg(b"y" * 16384, 500), timeout=20))
     assert len(got) == 500
     assert got[499] == msg(b"y" * 16384, 500)
 
 
-def client_stream(w, ch):
-    got = ch.stream_unary("/wire.Echo/Client")((msg(b"z" * 10000) for _ in range(300)), timeout=20)
+def client_stream(fixture, channel):
+    got = channel.stream_unary("/wire.Echo/Client")((msg(b"z" * 10000) for _ in range(300)), timeout=20)
     assert got == msg(count=300), got
 
 
-def bidi(w, ch):
+def bidi(fixture, channel):
     want = [msg(b"m%d" % i) for i in range(200)]
-    assert list(ch.stream_stream("/wire.Echo/Bidi")(iter(want), timeout=20)) == want
+    assert list(channel.stream_stream("/wire.Echo/Bidi")(iter(want), timeout=20)) == want
 
 
-def error(w, ch):
-    e = expect_error(lambda: ch.unary_unary("/wire.Echo/Error")(msg()), grpc.StatusCode.NOT_FOUND)
+def error(fixture, channel):
+    e = expect_error(lambda: channel.unary_unary("/wire.Echo/Error")(msg()), grpc.StatusCode.NOT_FOUND)
     assert e.details() == "no 100% m\u00e4tch", e.details()
     assert dict(e.trailing_metadata())["swarm-code"] == "SW_ENOTFOUND"
 
 
-def deadline(w, ch):
+def deadline(fixture, channel):
     t = time.monotonic()
-    expect_error(lambda: ch.unary_unary("/wire.Echo/Slow")(msg(), timeout=0.3),
+    expect_error(lambda: channel.unary_unary("/wire.Echo/Slow")(msg(), timeout=0.3),
           grpc.StatusCode.DEADLINE_EXCEEDED)
     assert 0.25 < time.monotonic() - t < 20
-    assert w.server.stdout.readline() in ("end SW_ECANCELED\n", "end SW_ETIMEOUT\n")
+    assert fixture.server.stdout.readline() in ("end SW_ECANCELED\n", "end SW_ETIMEOUT\n")
 
 
-def cancel(w, ch):
-    f = ch.unary_unary("/wire.Echo/Slow").future(msg(), wait_for_ready=True)
-    ch.unary_unary("/wire.Echo/Unary")(msg())  # follows the slow call on the same connection
+def cancel(fixture, channel):
+    f = channel.unary_unary("/wire.Echo/Slow").future(msg(), wait_for_ready=True)
+    channel.unary_unary("/wire.Echo/Unary")(msg())  # follows the slow call on the same connection
     f.cancel()
-    assert w.server.stdout.readline() == "end SW_ECANCELED\n"
+    assert fixture.server.stdout.readline() == "end SW_ECANCELED\n"
 
 
-def no_certificate(w, ch):
-    with w.channel(None) as c:
+def no_certificate(fixture, channel):
+    with fixture.channel(None) as c:
         expect_error(lambda: c.unary_unary("/wire.Echo/Unary")(msg(), timeout=5),
               grpc.StatusCode.UNAUTHENTICATED, "worker")
 
 
-def wrong_role(w, ch):
-    with w.channel("worker") as c:
+def wrong_role(fixture, channel):
+    with fixture.channel("worker") as c:
         expect_error(lambda: c.unary_unary("/wire.Echo/Manager")(msg(), timeout=5),
               grpc.StatusCode.PERMISSION_DENIED, "requires the role manager")
-    assert ch.unary_unary("/wire.Echo/Manager")(msg(b"a")) == msg(b"a")
+    assert channel.unary_unary("/wire.Echo/Manager")(msg(b"a")) == msg(b"a")
 
 
-def too_large(w, ch):
-    expect_error(lambda: ch.unary_unary("/wire.Echo/Unary")(msg(b"x" * 5000000), timeout=10),
+def too_large(fixture, channel):
+    expect_error(lambda: channel.unary_unary("/wire.Echo/Unary")(msg(b"x" * 5000000), timeout=10),
           grpc.StatusCode.RESOURCE_EXHAUSTED, "at most 4194304")
 
 
-def unknown_method(w, ch):
-    expect_error(lambda: ch.unary_unary("/wire.Echo/Nothing")(msg()), grpc.StatusCode.UNIMPLEMENTED)
-    expect_error(lambda: ch.unary_unary("/no.Such/Thing")(msg()), grpc.StatusCode.UNIMPLEMENTED)
+def unknown_method(fixture, channel):
+    expect_error(lambda: channel.unary_unary("/wire.Echo/Nothing")(msg()), grpc.StatusCode.UNIMPLEMENTED)
+    expect_error(lambda: channel.unary_unary("/no.Such/Thing")(msg()), grpc.StatusCode.UNIMPLEMENTED)
 
 
-def malformed_message(w, ch):
-    expect_error(lambda: ch.unary_unary("/wire.Echo/Unary")(b"\xff\xff"),
+def malformed_message(fixture, channel):
+    expect_error(lambda: channel.unary_unary("/wire.Echo/Unary")(b"\xff\xff"),
           grpc.StatusCode.INVALID_ARGUMENT)
 
 
@@ -148,14 +148,14 @@ class RawClient:
     """A minimal HTTP/2 client, for traffic that a stock client can't be made to send."""
     HEADERS, RST_STREAM, SETTINGS, PING, GOAWAY, WINDOW_UPDATE = 1, 3, 4, 6, 7, 8
 
-    def __init__(self, w, who):
-        ctx = ssl.create_default_context(cafile=w.path("ca.pem"))
+    def __init__(self, fixture, who):
+        ctx = ssl.create_default_context(cafile=fixture.path("ca.pem"))
         ctx.check_hostname = False
-        ctx.load_cert_chain(w.path(who + ".pem"), w.path(who + ".key"))
+        ctx.load_cert_chain(fixture.path(who + ".pem"), fixture.path(who + ".key"))
         ctx.set_alpn_protocols(["h2"])
-        self.socket = ctx.wrap_socket(socket.create_connection(("127.0.0.1", w.port)))
+        self.socket = ctx.wrap_socket(socket.create_connection(("127.0.0.1", fixture.port)))
         self.socket.settimeout(10)
-        self.got = b""
+        self.buffer = b""
         self.socket.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + self.frame(self.SETTINGS) +
                             self.frame(self.WINDOW_UPDATE, body=struct.pack(">I", 1 << 30)))
 
@@ -184,17 +184,17 @@ class RawClient:
     def frames(self):
         """Yields (kind, flags, stream, body) of each frame; ends when the other end closes."""
         while True:
-            while len(self.got) >= 9:
-                n = int.from_bytes(self.got[:3], "big")
-                if len(self.got) < 9 + n:
+            while len(self.buffer) >= 9:
+                n = int.from_bytes(self.buffer[:3], "big")
+                if len(self.buffer) < 9 + n:
                     break
-                yield (self.got[3], self.got[4],
-                       int.from_bytes(self.got[5:9], "big") & 0x7fffffff, self.got[9:9 + n])
-                self.got = self.got[9 + n:]
+                yield (self.buffer[3], self.buffer[4],
+                       int.from_bytes(self.buffer[5:9], "big") & 0x7fffffff, self.buffer[9:9 + n])
+                self.buffer = self.buffer[9 + n:]
             part = self.socket.recv(65536)
             if not part:
                 return
-            self.got += part
+            self.buffer += part
 
     def cancelled_calls(self, n):
         """Makes n calls and cancels each at once. Returns the resulting GOAWAY, or None."""
@@ -217,44 +217,44 @@ class RawClient:
         return None
 
 
-def quick_cancels(w, ch):
+def quick_cancels(fixture, channel):
     """Cancelling is normal. RawClient is needed: a stock client that cancels before its HEADERS are
     sent resets a stream that is still idle, which ends the connection (grpc/grpc#19655)."""
-    with RawClient(w, "manager") as raw:
+    with RawClient(fixture, "manager") as raw:
         assert raw.cancelled_calls(9000) is None
         raw.socket.sendall(raw.call(20001, b"/wire.Echo/Unary", msg(b"ok")))
         assert any(kind == 0 and stream == 20001 and body.endswith(msg(b"ok"))
                    for kind, _, stream, body in raw.frames()), "no answer"
-    slow = ch.unary_stream("/wire.Echo/Server")
+    slow = channel.unary_stream("/wire.Echo/Server")
     for _ in range(300):
         call = slow(msg(b"x", 100000))
         next(call)
         call.cancel()
-    assert ch.unary_unary("/wire.Echo/Unary")(msg(b"ok"), timeout=10) == msg(b"ok")
+    assert channel.unary_unary("/wire.Echo/Unary")(msg(b"ok"), timeout=10) == msg(b"ok")
 
 
-def reset_flood(w, ch):
-    """Cancelling more than any client needs is an attack (CVE-2023-44487), whoever does it."""
-    with RawClient(w, "manager") as raw:
+def reset_flood(fixture, channel):
+    """Cancelling more calls than any client needs is an attack (CVE-2023-44487), even from a manager."""
+    with RawClient(fixture, "manager") as raw:
         try:
             assert raw.cancelled_calls(50000) is not None, "50,000 streams reset without a GOAWAY"
         except OSError:  # the server closed the connection in the middle of a batch
             pass
 
 
-def health(w, ch):
-    check = ch.unary_unary("/grpc.health.v1.Health/Check")
+def health(fixture, channel):
+    check = channel.unary_unary("/grpc.health.v1.Health/Check")
     assert check(b"") == b"\x08\x01"
     assert check(b"\x0a\x09wire.Echo") == b"\x08\x01"
     expect_error(lambda: check(b"\x0a\x04none"), grpc.StatusCode.NOT_FOUND)
-    watch = ch.unary_stream("/grpc.health.v1.Health/Watch")(b"")
+    watch = channel.unary_stream("/grpc.health.v1.Health/Watch")(b"")
     assert next(watch) == b"\x08\x01"
     watch.cancel()
 
 
-def raw_deadline(w, ch):
+def raw_deadline(fixture, channel):
     """The server enforces the deadline if the client does not reset the stream."""
-    with RawClient(w, "worker") as raw:
+    with RawClient(fixture, "worker") as raw:
         raw.socket.sendall(raw.call(1, b"/wire.Echo/Slow", b"", [(b"grpc-timeout", b"300m")]))
         t = time.monotonic()
         for kind, flags, stream, _ in raw.frames():
@@ -265,15 +265,15 @@ def raw_deadline(w, ch):
         took = time.monotonic() - t
         assert flags & 1, "no END_STREAM"
         assert 0.25 < took < 20, took
-        assert w.server.stdout.readline() == "end SW_ETIMEOUT\n"
+        assert fixture.server.stdout.readline() == "end SW_ETIMEOUT\n"
 
 
-def no_alpn(w, ch):
-    ctx = ssl.create_default_context(cafile=w.path("ca.pem"))
+def no_alpn(fixture, channel):
+    ctx = ssl.create_default_context(cafile=fixture.path("ca.pem"))
     ctx.check_hostname = False
     ctx.set_alpn_protocols(["http/1.1"])
     try:
-        with ctx.wrap_socket(socket.create_connection(("127.0.0.1", w.port))) as s:
+        with ctx.wrap_socket(socket.create_connection(("127.0.0.1", fixture.port))) as s:
             s.recv(1)
     except ssl.SSLError:
         return
@@ -286,17 +286,17 @@ TESTS = [unary, server_stream, client_stream, bidi, error, deadline, cancel, no_
 
 
 def main():
-    w = World(sys.argv[1])
+    fixture = Fixture(sys.argv[1])
     failed = 0
-    with w.channel("manager") as ch:
+    with fixture.channel("manager") as channel:
         for t in TESTS:
             try:
-                t(w, ch)
+                t(fixture, channel)
                 print("ok     ", t.__name__, flush=True)
             except Exception as e:
                 failed += 1
                 print("FAILED ", t.__name__, type(e).__name__, e, flush=True)
-    rc = w.close()
+    rc = fixture.close()
     print("%d passed, %d failed; server's exit status %d" % (len(TESTS) - failed, failed, rc))
     return 1 if failed or rc else 0
 

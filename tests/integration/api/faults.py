@@ -14,7 +14,7 @@ def send(text):
     return s
 
 
-def refusal(s):
+def error_status(s):
     """Returns the status of a response, which must be an error in Docker's format."""
     head, body = s.makefile("rb").read().split(b"\r\n\r\n", 1)
     assert b"\r\nContent-Type: application/json\r\n" in head + b"\r\n" and json.loads(body)["message"]
@@ -22,6 +22,7 @@ def refusal(s):
 
 
 def half():
+    """Sends truncated, malformed and oversized requests."""
     create = '{"Name":"half","TaskTemplate":{"ContainerSpec":{"Image":"busybox"}}}'
     for text in ("POST /services/cre", "\x16\x03\x01 nonsense\r\n\r\n",
                  f"POST /services/create HTTP/1.1\r\nHost: d\r\nContent-Length: 999\r\n\r\n{create}",
@@ -29,15 +30,16 @@ def half():
                  "POST /images/load HTTP/1.1\r\nHost: d\r\nContent-Length: 999\r\n\r\nabc"):
         s = send(text)
         s.shutdown(socket.SHUT_WR)
-        assert refusal(s) == 400, text
+        assert error_status(s) == 400, text
         send(text).close()
-    assert refusal(send("POST /services/create HTTP/1.1\r\nHost: d\r\nContent-Length: 9999999\r\n\r\n")) == 413
+    assert error_status(send("POST /services/create HTTP/1.1\r\nHost: d\r\nContent-Length: 9999999\r\n\r\n")) == 413
 
 
 def crowd(limit):
+    """Opens as many connections as the server allows, and expects the next one to be refused."""
     held = [send("GET /events HTTP/1.1\r\nHost: d\r\n\r\n") for _ in range(int(limit))]
     assert all(s.recv(12) == b"HTTP/1.1 200" for s in held)
-    assert refusal(send("GET /_ping HTTP/1.1\r\nHost: d\r\n\r\n")) == 503
+    assert error_status(send("GET /_ping HTTP/1.1\r\nHost: d\r\n\r\n")) == 503
 
 
 def hoard(path):
@@ -49,7 +51,7 @@ def hoard(path):
             break
     else:
         sys.exit("the server keeps every list")
-    assert refusal(held[-1]) == 503
+    assert error_status(held[-1]) == 503
 
 
 def activate(path, *command):

@@ -38,12 +38,13 @@ follows() { # ARG...: prints the first output of a command that keeps running
 
 typed() { (tool=$1 && eval "$2") </dev/null; } # TOOL LINE
 joined() { tr -s ' \t\n' ' ' | sed 's/^ //; s/ $//'; }
-normal() { typed "$@" | tr -s ' \t' ' ' | ageless | sort | joined; }
+normalized_output() { typed "$@" | tr -s ' \t' ' ' | mask_ages | sort | joined; }
 # An age such as "13 seconds ago" may grow between the two commands, so it is checked for its form only.
-ageless() { sed -E 's/([0-9]+ seconds?|About a minute|[0-9]+ minutes|Less than a second) ago/AGE/g'; }
+mask_ages() { sed -E 's/([0-9]+ seconds?|About a minute|[0-9]+ minutes|Less than a second) ago/AGE/g'; }
 prints_the_same() { # LINE
 	local ours theirs
-	ours=$(normal swarmctl "$1") && theirs=$(normal docker "$1") && [ -n "$ours" ] && is "$theirs" echo "$ours"
+	ours=$(normalized_output swarmctl "$1") && theirs=$(normalized_output docker "$1") &&
+		[ -n "$ours" ] && is "$theirs" echo "$ours"
 }
 gives() { # TOOL LINE [!]PATTERN
 	local out mark=

@@ -51,7 +51,7 @@ check "Traefik finds the new task" within 60 is "t_tasks-1 t_tasks-2 t_tasks-3" 
 check "docker run starts a labelled container" d run -d --name single --network t_default -l traefik.enable=true -l traefik.http.services.single.loadbalancer.server.port=80 \
 	busybox sh -c 'echo listening | tee /tmp/index.html; exec httpd -f -h /tmp'
 check "Traefik's Docker provider finds the container" within 60 is listening backends single
-check "it has logged no error" not says ' ERR ' d service logs t_proxy
+check "Traefik has logged no error" not says ' ERR ' d service logs t_proxy
 
 echo "== sen"
 terminal() { tmux -S "$work/tmux" "$@"; }

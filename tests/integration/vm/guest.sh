@@ -1,5 +1,5 @@
 #!/bin/bash
-# Runs in vm.sh's machine: mounts what a distribution would, runs checks.sh, and powers off.
+# Runs in vm.sh's machine: mounts the usual system file systems, runs checks.sh, and powers off.
 export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root TERM=dumb
 export SWARM_SLOWDOWN=10 # the processor is emulated, and the host's load is not visible here
 mount -t sysfs sysfs /sys
@@ -20,7 +20,7 @@ ln -s /proc/self/fd /dev/fd
 for i in 0:stdin 1:stdout 2:stderr; do ln -s "fd/${i%:*}" "/dev/${i#*:}"; done
 ip link set lo up
 hostname machine
-# A lookup of a new name goes to the host, so each heartbeat shows that virtiofsd answers too.
+# Looking up a new file name always involves the host, so each heartbeat shows that virtiofsd answers too.
 while sleep 10; do [ -e "/usr/absent-$SECONDS" ] || echo heartbeat; done &
 "$(dirname "$(readlink -f "$0")")/checks.sh" 2>&1
 echo "exit $?"
