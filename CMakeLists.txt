@@ -13,7 +13,7 @@ option(SW_WERROR "Warnings are errors" ON)
 option(SW_FUZZ "Build the fuzzers (clang only)" OFF)
 option(SW_TESTS "Build the tests" ON)
 option(SW_STATIC_RAFT "Link libraft statically" OFF)
-set(SW_SANITIZE "" CACHE STRING "Sanitizers, as -fsanitize= takes them")
+set(SW_SANITIZE "" CACHE STRING "Sanitizers, in the syntax of -fsanitize=")
 
 include(cmake/flags.cmake)
 include(cmake/library.cmake)
