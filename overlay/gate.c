@@ -36,10 +36,24 @@ void gate_free(struct gate *g)
 		gate_service_free(s);
 	omap_fini(&g->services);
 	omap_fini(&g->down);
+	omap_fini(&g->serving);
+	omap_fini(&g->stopped);
 	free(g->peers);
 	free(g->log);
 	free(g->removals);
 	free(g);
+}
+
+void gate_forget_task(struct gate *g, uint64_t task_id)
+{
+	omap_remove(&g->serving, omap_id(task_id));
+	omap_remove(&g->stopped, omap_id(task_id));
+}
+
+void gate_set_serving(struct gate *g, uint64_t task_id, bool serving)
+{
+	gate_forget_task(g, task_id);
+	omap_set(serving ? &g->serving : &g->stopped, omap_id(task_id), g);
 }
 
 uint32_t gate_number(const struct gate *g)
@@ -270,11 +284,15 @@ static void log_stale_flows(struct gate *g, const struct gate_service *old,
 }
 
 /* The states of a local task, best first. Only tasks in the best available state are used. */
-enum readiness { ACCEPTING, DRAINING, STARTING, NONE };
+enum readiness { ACCEPTING, DRAINING, STARTING, STOPPED, NONE };
 
-static enum readiness readiness_of(const Pb__Endpoint *e)
+static enum readiness readiness_of(const struct gate *g, const Pb__Endpoint *e)
 {
-	return view_accepts_connections(e) ? ACCEPTING : e->draining ? DRAINING : STARTING;
+	if (omap_has(&g->stopped, omap_id(e->task_id)))
+		return STOPPED;
+	if (e->draining)
+		return DRAINING;
+	return e->ready || omap_has(&g->serving, omap_id(e->task_id)) ? ACCEPTING : STARTING;
 }
 
 static enum readiness best_local_readiness(const struct gate *g, const struct view *v,
@@ -284,9 +302,9 @@ static enum readiness best_local_readiness(const struct gate *g, const struct vi
 	enum readiness best = NONE;
 
 	for (const Pb__Endpoint *e; (e = omap_next_in(&it, service)) != NULL;)
-		if (e->node_id == self && readiness_of(e) < best &&
+		if (e->node_id == self && readiness_of(g, e) < best &&
 		    g->local(g->arg, e->task_id) != 0)
-			best = readiness_of(e);
+			best = readiness_of(g, e);
 	return best;
 }
 
@@ -314,7 +332,7 @@ static struct gate_service *build_service(const struct gate *g, const struct vie
 			sw_grow(s->present, cap_present, s->n_present + 1);
 			s->present[s->n_present++] = local;
 		}
-		if (local != 0 && readiness_of(e) == best) {
+		if (local != 0 && readiness_of(g, e) == best) {
 			sw_grow(s->locals, cap_locals, s->n_locals + 1);
 			s->locals[s->n_locals++] = local;
 		}

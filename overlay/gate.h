@@ -26,6 +26,13 @@ struct gate *gate_new(uint32_t (*local)(void *arg, uint64_t task_id), void *arg)
 void gate_free(struct gate *g);
 
 /**
+ * Records whether a local task accepts connections, which this node knows before its view shows it.
+ * This takes effect when the task's service is next refreshed.
+ */
+void gate_set_serving(struct gate *g, uint64_t task_id, bool serving);
+void gate_forget_task(struct gate *g, uint64_t task_id);
+
+/**
  * Applies changes in the view of the ingress network. `self` is this node's ID, and `rotate`
  * selects the first task.
  */

@@ -21,6 +21,7 @@ struct net;
 
 struct net_options {
 	const char *run_dir; /* on tmpfs; holds the namespace mounts and saved state */
+	bool isolate_mounts; /* make the namespaces' folder a mount point: see ns_isolate_folder */
 	/** Distinguishes the interface names of several agents on one host; up to 5 characters from
 	 * [a-z0-9]. */
 	const char *prefix;
@@ -104,6 +105,11 @@ struct net_sandbox {
 void net_sandbox_create(struct net *n, const struct net_sandbox *s,
 			void (*done)(void *arg, const char *netns, const struct sw_error *err),
 			void *arg);
+/**
+ * Call this when a task begins or ceases to accept connections. Other nodes may learn of a new task
+ * and send connections to this node before its own view has changed.
+ */
+void net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving);
 /** Removes the sandbox in the background. Unknown ones are ignored. */
 void net_sandbox_remove(struct net *n, uint64_t task_id);
 

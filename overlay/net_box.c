@@ -174,6 +174,14 @@ static void drop_endpoints(struct net *n, const struct box *b)
 	}
 }
 
+void net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving)
+{
+	if (box_get(n, task_id) == NULL)
+		return;
+	gate_set_serving(n->gate, task_id, serving);
+	gate_task_changed(n, task_id);
+}
+
 void net_sandbox_remove(struct net *n, uint64_t task_id)
 {
 	struct box *b = box_get(n, task_id);
@@ -187,6 +195,7 @@ void net_sandbox_remove(struct net *n, uint64_t task_id)
 	}
 	drop_endpoints(n, b);
 	box_drop(n, b);
+	gate_forget_task(n->gate, task_id);
 	gate_task_changed(n, task_id);
 	net_kick(n);
 }

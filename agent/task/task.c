@@ -56,6 +56,12 @@ void task_free(struct task *t)
 
 /* ---- status ---- */
 
+static void set_serving(struct task *t, bool serving)
+{
+	if (t->sandboxed && *t->env->net != NULL)
+		net_sandbox_set_serving(*t->env->net, t->id, serving);
+}
+
 static void report_state(struct task *t, Pb__TaskState state, const char *message)
 {
 	if (state < t->status.state ||
@@ -66,6 +72,8 @@ static void report_state(struct task *t, Pb__TaskState state, const char *messag
 	msg_set_str(&t->status.message, message);
 	if (t->container != NULL)
 		t->status.pid = (uint32_t)rt_pid(t->container);
+	if (state == PB__TASK_STATE__TASK_RUNNING && !t->stop_requested)
+		set_serving(t, !t->status.down);
 	t->env->status(t->env->arg, &t->status);
 	tasks_task_changed(t->tasks, t);
 }
@@ -708,6 +716,7 @@ void task_stop_when_idle(struct task *t)
 	if (t->sandboxed && pid > 0 && !connections_have_drained(t, pid))
 		return;
 	t->stop_delay.poll_ms = 0;
+	set_serving(t, false);
 	task_emit_event(t, TASK_EVENT_KILL);
 	rt_stop(t->container, 0, -1);
 }

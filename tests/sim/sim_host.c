@@ -154,6 +154,11 @@ static void drop_sandbox(struct host *h, uint64_t task)
 	omap_remove(&h->sandboxes, omap_id(task));
 }
 
+void net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving)
+{
+	(void)n, (void)task_id, (void)serving;
+}
+
 void net_sandbox_remove(struct net *n, uint64_t task_id)
 {
 	drop_sandbox((struct host *)n, task_id);

@@ -191,6 +191,40 @@ static void changed_tasks_do_not_touch_shared_maps(void **state)
 	gate_end(&g, &text);
 }
 
+/* Another node may send connections for a new task before this node's view shows it as ready. */
+static void local_knowledge_of_a_task_precedes_the_view(void **state)
+{
+	Pb__Endpoint starting = PB__ENDPOINT__INIT;
+	struct gate_world g;
+	struct sw_buf text;
+
+	(void)state;
+	gate_begin(&g, &text);
+	put_task(&g.seen, WEB, 1, 0, true);
+	put_task(&g.seen, WEB, 2, 0, true);
+	starting.task_id = 3;
+	starting.service_id = WEB;
+	starting.node_id = SELF;
+	feed_endpoint(&g.seen, &starting);
+	gate_set_serving(g.gate, 1, false);
+	gate_apply_next(&g, &text);
+	assert_true(contains(&text, "dnat ip to 172.18.0.3:80"));
+	assert_false(contains(&text, "172.18.0.2"));
+
+	gate_set_serving(g.gate, 2, false);
+	feed_endpoint(&g.seen, &starting);
+	gate_apply_next(&g, &text);
+	assert_true(contains(&text, "dnat ip to 172.18.0.4:80"));
+
+	starting.task_id = 4;
+	feed_endpoint(&g.seen, &starting);
+	gate_set_serving(g.gate, 4, true);
+	gate_apply_next(&g, &text);
+	assert_true(contains(&text, "dnat ip to 172.18.0.5:80"));
+	assert_false(contains(&text, "172.18.0.4"));
+	gate_end(&g, &text);
+}
+
 static void removing_a_port_removes_its_chains(void **state)
 {
 	struct gate_world g;
@@ -424,6 +458,7 @@ int main(void)
 		cmocka_unit_test(nodes_begin_with_different_tasks),
 		cmocka_unit_test(the_rules_are_as_expected),
 		cmocka_unit_test(changed_tasks_do_not_touch_shared_maps),
+		cmocka_unit_test(local_knowledge_of_a_task_precedes_the_view),
 		cmocka_unit_test(removing_a_port_removes_its_chains),
 		cmocka_unit_test(a_port_that_moves_keeps_its_chains),
 		cmocka_unit_test(nodes_are_added_and_removed_as_elements),

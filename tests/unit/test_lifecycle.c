@@ -32,7 +32,7 @@ enum { MAX_TEXT = 1 << 16, MAX_AGENTS = 256, MAX_TASKS = 36, STEP_MS = 100, OP_M
 
 /* The fake host's state for one task. `host.tasks` is indexed by the task's ID, a single letter. */
 struct rt_container {
-	bool exists, has_health_check, in_network;
+	bool exists, has_health_check, in_network, serving;
 	struct sw_id_text id;
 	enum rt_state state;
 	struct rt_exit exit;
@@ -57,7 +57,7 @@ static struct {
 	struct rt_container tasks[MAX_TASKS];
 	char failing[16], refused[16], held[16]; /* names of operations */
 	struct rt_exec_result probe;
-	bool no_image, verbose;
+	bool no_image, verbose, notes_serving;
 	uint64_t noted_ms;
 } host;
 
@@ -164,6 +164,14 @@ const char *net_keep(struct net *n, const struct net_sandbox *s)
 	begin_note(&host.tasks[s->task_id], "keep");
 	note_sandbox(s);
 	return host.tasks[s->task_id].in_network ? "/ns" : NULL;
+}
+
+void net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving)
+{
+	(void)n;
+	if (host.tasks[task_id].serving != serving && host.notes_serving)
+		begin_note(&host.tasks[task_id], serving ? "serving" : "not-serving");
+	host.tasks[task_id].serving = serving;
 }
 
 void net_sandbox_remove(struct net *n, uint64_t task_id)
@@ -630,7 +638,9 @@ static void do_drain(char *args)
 
 static void do_set(char *args)
 {
-	*(sw_streq(args, "verbose") ? &host.verbose : &host.no_image) = true;
+	host.no_image |= sw_streq(args, "no-image");
+	host.verbose |= sw_streq(args, "verbose");
+	host.notes_serving |= sw_streq(args, "serving");
 }
 
 static void do_hide(char *args)
@@ -641,7 +651,10 @@ static void do_hide(char *args)
 
 static const struct transcript_command commands[] = {
 	{"case", do_case}, /* TITLE: starts over with an empty node */
-	/* no-image|verbose: removes the image, or shows what containers are created with */
+	/*
+\t * no-image|verbose|serving: removes the image, shows what containers are created with, or
+\t * shows when the network is told that a task accepts connections
+\t */
 	{"set", do_set},
 	{"spec", do_spec}, /* FIELDS: edits the TaskSpec of new tasks */
 	{"with", do_with}, /* FIELDS: adds to the next assignment */
