@@ -160,6 +160,7 @@ static int open_net(struct agent *a, struct sw_error *err)
 			 : 0;
 	const struct net_options options = {
 		.run_dir = run,
+		.isolate_mounts = true,
 		.prefix = a->prefix,
 		.node_id = a->id.node_id,
 		.underlay = parse_address(a->id.address),

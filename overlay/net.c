@@ -12,6 +12,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "overlay/net_internal.h"
+#include "overlay/ns.h"
 #include "overlay/rules.h"
 
 #include <stdio.h>
@@ -493,6 +494,7 @@ static int net_setup(struct net *n, const struct net_options *options, struct sw
 		[APPLIER_CREATE] = net_on_order_done,
 		[APPLIER_REMOVE] = net_on_cleanup_done,
 	};
+	sw_autofree char *folder = namespace_folder(n);
 	int rc = parse_egress_subnet(options->egress_subnet != NULL ? options->egress_subnet
 								    : "172.18.0.0/16",
 				     &n->host, err);
@@ -513,6 +515,8 @@ static int net_setup(struct net *n, const struct net_options *options, struct sw
 	n->host.wireguard_port = VXLAN_PORT + 1;
 	if (rc == 0)
 		rc = find_existing_namespaces(n, err);
+	if (rc == 0 && options->isolate_mounts)
+		ns_isolate_folder(folder);
 	if (rc == 0)
 		wireguard_open(n);
 	return rc < 0 ? rc : appliers_start(n->loop, done, n, n->appliers, err);
@@ -564,7 +568,10 @@ static void net_on_closed(struct sw_closer *c)
 	struct net *n = container_of(c, struct net, closer);
 	void (*cb)(void *) = n->closed;
 	void *arg = n->closed_arg;
+	sw_autofree char *folder = namespace_folder(n);
 
+	if (n->destroyed)
+		ns_release_folder(folder);
 	net_free(n);
 	if (cb != NULL)
 		cb(arg);
@@ -602,6 +609,7 @@ static void order_teardown(struct net *n)
 	add_drops(s, take_ptr(&n->drops), n->n_drops);
 	n->n_drops = n->cap_drops = 0;
 	n->destroying = false;
+	n->destroyed = true;
 	n->order_running = true;
 	applier_submit(n->appliers[APPLIER_CREATE], s);
 }

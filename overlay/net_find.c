@@ -123,9 +123,14 @@ static void register_namespace(struct net *n, const char *name)
 		omap_set(&n->offsets, omap_id(offset), n);
 }
 
+char *namespace_folder(const struct net *n)
+{
+	return sw_asprintf("%s/netns", n->run_dir);
+}
+
 int find_existing_namespaces(struct net *n, struct sw_error *err)
 {
-	sw_autofree char *path = sw_asprintf("%s/netns", n->run_dir);
+	sw_autofree char *path = namespace_folder(n);
 	int rc = sw_mkdir_p(path, 0755, err);
 	struct dirent *entry;
 	DIR *dir;

@@ -106,6 +106,7 @@ struct net {
 	uint64_t ordered_ms, next_full_ms;
 	bool verify; /* the next order must check the gate and the host's rules, too */
 	bool order_running, cleanup_running, dirty, closing, destroying, settled;
+	bool destroyed; /* the order that removes everything has been submitted */
 	bool lb_failed; /* a sandbox could not be updated; retry on the next tick */
 	struct applier *appliers[APPLIERS];
 	struct dns_server *dns;
@@ -166,7 +167,9 @@ int find_underlay_mtu(uint32_t address, char name[IF_NAMESIZE], uint32_t *ret,
 /** Whether IPv6 is enabled here, and `mtu` is large enough for it. */
 bool is_ipv6_usable(uint32_t mtu);
 int parse_egress_subnet(const char *text, struct plan_host *h, struct sw_error *err) SW_MUST_CHECK;
-/** Fills networks and boxes from the mounts below run_dir. */
+/** The folder in which namespaces are mounted. The caller frees. */
+char *namespace_folder(const struct net *n);
+/** Fills networks and boxes from the mounts in that folder. */
 int find_existing_namespaces(struct net *n, struct sw_error *err) SW_MUST_CHECK;
 
 /* net.c */

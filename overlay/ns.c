@@ -9,6 +9,7 @@
 #include <sched.h>
 #include <string.h>
 #include <sys/mount.h>
+#include <sys/stat.h>
 #include <sys/vfs.h>
 #include <unistd.h>
 
@@ -139,4 +140,17 @@ int ns_remove(const char *path, struct sw_error *err)
 	if (unlink(path) < 0 && errno != ENOENT)
 		return sw_fail_sys(err, errno, "remove %s", path);
 	return 0;
+}
+
+void ns_isolate_folder(const char *folder)
+{
+	/* rmdir fails if the folder has contents, or is a mount point already. */
+	if (rmdir(folder) == 0 && mkdir(folder, 0755) == 0 &&
+	    mount(folder, folder, NULL, MS_BIND, NULL) == 0)
+		(void)mount(NULL, folder, NULL, MS_PRIVATE, NULL);
+}
+
+void ns_release_folder(const char *folder)
+{
+	(void)umount2(folder, MNT_DETACH);
 }

@@ -33,3 +33,11 @@ void ns_shorten_conntrack_timeouts(void);
  * be worse than crashing.
  */
 void ns_return(int home);
+
+/**
+ * Makes the folder in which namespaces are mounted a private mount point. New namespaces then do
+ * not propagate to every container's shim, and a shim can unmount all of them with one call. This
+ * only saves time, so failures are ignored. A folder that is not empty is left as it is.
+ */
+void ns_isolate_folder(const char *folder);
+void ns_release_folder(const char *folder);

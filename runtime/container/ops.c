@@ -76,6 +76,7 @@ static int spawn_shim(struct rt_op *op, const char *overlay, struct sw_error *er
 		{"root", rt->runtime_root},
 		{"overlay", overlay},
 		{"merged", merged},
+		{"netns", *op->spec.netns == '/' ? op->spec.netns : NULL},
 		{"log", c->record.keep_log ? c->log : NULL},
 	};
 	sw_autofree char *size = sw_asprintf("log_size=%lld", (long long)c->record.log_max_size);

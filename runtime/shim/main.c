@@ -36,7 +36,7 @@
 enum { STATUS_FD = 3, LOCK_FD = 4, DRAIN_MS = 200, LATE_READS = 64, REASON_MAX = 2000 };
 
 struct shim {
-	const char *dir, *bundle, *id, *runtime, *root, *overlay, *merged;
+	const char *dir, *bundle, *id, *runtime, *root, *overlay, *merged, *netns;
 	bool shared, tty, input, attachable;
 	struct attach attach;
 	int console; /* the socket on which the runtime sends the terminal, or -1 */
@@ -113,7 +113,7 @@ static void parse_arguments(struct shim *s, char **argv)
 	} rows[] = {
 		{"dir=", &s->dir},         {"bundle=", &s->bundle}, {"id=", &s->id},
 		{"runtime=", &s->runtime}, {"root=", &s->root},     {"log=", &s->log.path},
-		{"overlay=", &s->overlay}, {"merged=", &s->merged},
+		{"overlay=", &s->overlay}, {"merged=", &s->merged}, {"netns=", &s->netns},
 	};
 
 	for (; *argv != NULL; argv++) {
@@ -135,6 +135,27 @@ static void parse_arguments(struct shim *s, char **argv)
 	}
 }
 
+/*
+ * Unmounts the network namespaces of all other containers. The runtime copies and reads the mount
+ * table several times, so each start would get slower with the number of containers. Nothing is
+ * done unless the namespaces' folder is a mount point (see ns_isolate_folder).
+ */
+static int keep_only_netns(const char *path)
+{
+	char folder[4200], source[32];
+	int fd = open(path, O_RDONLY | O_CLOEXEC), rc = 0;
+
+	if (fd < 0)
+		return 0; /* the runtime will report it */
+	snprintf(folder, sizeof folder, "%s", path);
+	*strrchr(folder, '/') = 0;
+	snprintf(source, sizeof source, "/proc/self/fd/%d", fd);
+	if (umount2(folder, MNT_DETACH) == 0)
+		rc = mount(source, path, NULL, MS_BIND, NULL);
+	close(fd);
+	return rc;
+}
+
 static int mount_root(const struct shim *s)
 {
 	if (s->overlay == NULL)
@@ -143,6 +164,8 @@ static int mount_root(const struct shim *s)
 	 * this process. */
 	if (!s->shared &&
 	    (unshare(CLONE_NEWNS) < 0 || mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) < 0))
+		return -1;
+	if (!s->shared && s->netns != NULL && keep_only_netns(s->netns) < 0)
 		return -1;
 	return mount("overlay", s->merged, "overlay", 0, s->overlay);
 }
