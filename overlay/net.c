@@ -200,6 +200,8 @@ static void maybe_submit_order(struct net *n)
 	}
 	gate_order(n, s);
 	wireguard_order(n, s);
+	n->serving_ordered = n->serving_next;
+	n->serving_next = (struct omap){0};
 	n->order_running = true;
 	applier_submit(n->appliers[APPLIER_CREATE], s);
 }
@@ -300,6 +302,7 @@ static void net_on_order_done(void *arg, struct sync *s)
 		continue_closing(n);
 		return;
 	}
+	boxes_notify_serving(n);
 	start_cleanup(n);
 	maybe_submit_order(n);
 }
@@ -467,6 +470,8 @@ static void net_free(struct net *n)
 {
 	omap_fini(&n->offsets);
 	omap_fini(&n->removals);
+	omap_fini(&n->serving_next);
+	omap_fini(&n->serving_ordered);
 	if (n->cleanup != NULL)
 		sync_free(n->cleanup);
 	for (size_t i = 0; i < n->n_drops; i++)

@@ -107,9 +107,12 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *s,
 			void *arg);
 /**
  * Call this when a task begins or ceases to accept connections. Other nodes may learn of a new task
- * and send connections to this node before its own view has changed.
+ * and send connections to this node before its own view has changed. Returns true if published
+ * ports have yet to follow; `applied`, unless it is NULL, is then called once they have, provided
+ * that the sandbox still exists. A later call replaces the callback.
  */
-void net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving);
+bool net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving,
+			     void (*applied)(void *arg), void *arg);
 /** Removes the sandbox in the background. Unknown ones are ignored. */
 void net_sandbox_remove(struct net *n, uint64_t task_id);
 

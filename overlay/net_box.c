@@ -174,12 +174,34 @@ static void drop_endpoints(struct net *n, const struct box *b)
 	}
 }
 
-void net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving)
+bool net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving,
+			     void (*applied)(void *arg), void *arg)
 {
-	if (box_get(n, task_id) == NULL)
-		return;
+	struct box *b = box_get(n, task_id);
+
+	if (b == NULL)
+		return false;
 	gate_set_serving(n->gate, task_id, serving);
-	gate_task_changed(n, task_id);
+	if (!gate_task_changed(n, task_id) || gate_state(n->gate) == n->gate_applied)
+		return false;
+	b->on_serving = applied;
+	b->serving_arg = arg;
+	omap_set(&n->serving_next, omap_id(task_id), n);
+	return true;
+}
+
+void boxes_notify_serving(struct net *n)
+{
+	sw_auto(omap) struct omap ordered = n->serving_ordered;
+	struct omap_iter it = omap_begin(&ordered);
+
+	n->serving_ordered = (struct omap){0};
+	while (omap_next(&it) != NULL) {
+		const struct box *b = box_get(n, it.key.a);
+
+		if (b != NULL && b->on_serving != NULL && !omap_has(&n->serving_next, it.key))
+			b->on_serving(b->serving_arg);
+	}
 }
 
 void net_sandbox_remove(struct net *n, uint64_t task_id)

@@ -44,16 +44,17 @@ void gate_changed(struct net *n)
 	net_kick(n);
 }
 
-void gate_task_changed(struct net *n, uint64_t task_id)
+bool gate_task_changed(struct net *n, uint64_t task_id)
 {
 	struct network *network = find_ingress(n);
 	const Pb__Endpoint *e =
 		network != NULL ? omap_get(&network->view->endpoints, omap_id(task_id)) : NULL;
 
 	if (e == NULL)
-		return;
+		return false;
 	omap_set(&network->view->touched, omap_id(e->service_id), n);
 	gate_changed(n);
+	return true;
 }
 
 /* ---- state saved for the next run ---- */

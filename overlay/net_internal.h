@@ -43,6 +43,8 @@ struct box {
 	uint64_t deadline_ms; /* deadline for its views to arrive */
 	void (*done)(void *arg, const char *netns, const struct sw_error *err);
 	void *arg;
+	void (*on_serving)(void *arg); /* see net_sandbox_set_serving */
+	void *serving_arg;
 	struct dns_box *resolver;
 };
 
@@ -106,6 +108,8 @@ struct net {
 	uint64_t ordered_ms, next_full_ms;
 	bool verify; /* the next order must check the gate and the host's rules, too */
 	bool order_running, cleanup_running, dirty, closing, destroying, settled;
+	/* (task, 0): sandboxes whose on_serving is due after the next order, or the running one */
+	struct omap serving_next, serving_ordered;
 	bool destroyed; /* the order that removes everything has been submitted */
 	bool lb_failed; /* a sandbox could not be updated; retry on the next tick */
 	struct applier *appliers[APPLIERS];
@@ -126,13 +130,16 @@ size_t box_views(void *arg, uint64_t task_id, const struct view **ret, size_t ma
 char *box_path(const struct net *n, uint64_t task_id, uint32_t offset);
 void box_plan(const struct net *n, const struct box *b, struct sync *s);
 void box_order_ports(const struct net *n, const struct box *b, struct sync *s);
+/** Runs the on_serving callbacks of the order that has just finished. */
+void boxes_notify_serving(struct net *n);
 void box_record_result(struct net *n, struct sync_box *result);
 
 /* net_gate.c: the ingress network */
 uint32_t gate_local_address(void *arg, uint64_t task_id);
 /** Call this when the view of the ingress network, or this node's part in it, has changed. */
 void gate_changed(struct net *n);
-void gate_task_changed(struct net *n, uint64_t task_id);
+/** Returns false if the task has no published port. */
+bool gate_task_changed(struct net *n, uint64_t task_id);
 /**
  * Loads the state of the previous run, so that published ports keep working until a manager is
  * connected.

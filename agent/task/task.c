@@ -56,10 +56,21 @@ void task_free(struct task *t)
 
 /* ---- status ---- */
 
-static void set_serving(struct task *t, bool serving)
+static void send_status(void *arg)
 {
-	if (t->sandboxed && *t->env->net != NULL)
-		net_sandbox_set_serving(*t->env->net, t->id, serving);
+	struct task *t = arg;
+
+	t->env->status(t->env->arg, &t->status);
+}
+
+/* Returns true if the status will be sent later, once this node's published ports reach the task. */
+static bool set_serving(struct task *t, bool serving)
+{
+	if (!t->sandboxed || *t->env->net == NULL)
+		return false;
+	return net_sandbox_set_serving(*t->env->net, t->id, serving, serving ? send_status : NULL,
+				       t) &&
+	       serving;
 }
 
 static void report_state(struct task *t, Pb__TaskState state, const char *message)
@@ -72,9 +83,9 @@ static void report_state(struct task *t, Pb__TaskState state, const char *messag
 	msg_set_str(&t->status.message, message);
 	if (t->container != NULL)
 		t->status.pid = (uint32_t)rt_pid(t->container);
-	if (state == PB__TASK_STATE__TASK_RUNNING && !t->stop_requested)
-		set_serving(t, !t->status.down);
-	t->env->status(t->env->arg, &t->status);
+	if (state != PB__TASK_STATE__TASK_RUNNING || t->stop_requested ||
+	    !set_serving(t, !t->status.down))
+		send_status(t);
 	tasks_task_changed(t->tasks, t);
 }
 

@@ -154,9 +154,11 @@ static void drop_sandbox(struct host *h, uint64_t task)
 	omap_remove(&h->sandboxes, omap_id(task));
 }
 
-void net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving)
+bool net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving,
+			     void (*applied)(void *arg), void *arg)
 {
-	(void)n, (void)task_id, (void)serving;
+	(void)n, (void)task_id, (void)serving, (void)applied, (void)arg;
+	return false;
 }
 
 void net_sandbox_remove(struct net *n, uint64_t task_id)

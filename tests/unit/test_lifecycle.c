@@ -32,7 +32,7 @@ enum { MAX_TEXT = 1 << 16, MAX_AGENTS = 256, MAX_TASKS = 36, STEP_MS = 100, OP_M
 
 /* The fake host's state for one task. `host.tasks` is indexed by the task's ID, a single letter. */
 struct rt_container {
-	bool exists, has_health_check, in_network, serving;
+	bool exists, has_health_check, in_network;
 	struct sw_id_text id;
 	enum rt_state state;
 	struct rt_exit exit;
@@ -41,7 +41,8 @@ struct rt_container {
 	img_pull_done pulled;
 	void (*joined)(void *arg, const char *netns, const struct sw_error *err);
 	rt_exec_done probed;
-	void *ctx, *probe_ctx;
+	void (*on_serving)(void *arg);
+	void *ctx, *probe_ctx, *serving_arg;
 };
 
 /* Agents are killed rather than freed, as on a node. */
@@ -57,7 +58,7 @@ static struct {
 	struct rt_container tasks[MAX_TASKS];
 	char failing[16], refused[16], held[16]; /* names of operations */
 	struct rt_exec_result probe;
-	bool no_image, verbose, notes_serving;
+	bool no_image, verbose, published;
 	uint64_t noted_ms;
 } host;
 
@@ -166,12 +167,17 @@ const char *net_keep(struct net *n, const struct net_sandbox *s)
 	return host.tasks[s->task_id].in_network ? "/ns" : NULL;
 }
 
-void net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving)
+bool net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving,
+			     void (*applied)(void *arg), void *arg)
 {
+	struct rt_container *c = &host.tasks[task_id];
+
 	(void)n;
-	if (host.tasks[task_id].serving != serving && host.notes_serving)
-		begin_note(&host.tasks[task_id], serving ? "serving" : "not-serving");
-	host.tasks[task_id].serving = serving;
+	if (host.published)
+		begin_note(c, serving ? "serving" : "not-serving");
+	c->on_serving = applied;
+	c->serving_arg = arg;
+	return host.published;
 }
 
 void net_sandbox_remove(struct net *n, uint64_t task_id)
@@ -640,7 +646,16 @@ static void do_set(char *args)
 {
 	host.no_image |= sw_streq(args, "no-image");
 	host.verbose |= sw_streq(args, "verbose");
-	host.notes_serving |= sw_streq(args, "serving");
+	host.published |= sw_streq(args, "published");
+}
+
+static void do_route(char *args)
+{
+	const struct rt_container *c = &host.tasks[msg_text_id("a")];
+
+	(void)args;
+	if (c->on_serving != NULL)
+		c->on_serving(c->serving_arg);
 }
 
 static void do_hide(char *args)
@@ -651,10 +666,7 @@ static void do_hide(char *args)
 
 static const struct transcript_command commands[] = {
 	{"case", do_case}, /* TITLE: starts over with an empty node */
-	/*
-\t * no-image|verbose|serving: removes the image, shows what containers are created with, or
-\t * shows when the network is told that a task accepts connections
-\t */
+	/* no-image|verbose|published: removes the image, shows the specs, or publishes a port */
 	{"set", do_set},
 	{"spec", do_spec}, /* FIELDS: edits the TaskSpec of new tasks */
 	{"with", do_with}, /* FIELDS: adds to the next assignment */
@@ -673,6 +685,7 @@ static const struct transcript_command commands[] = {
 	{"list", do_list},     /* describes all containers and networks */
 	{"rename", do_rename}, /* LETTER: renames the record of task "a" */
 	{"drain", do_drain},   /* the node leaves the cluster */
+	{"route", do_route},   /* the published port follows the last change of task "a" */
 	{"wait", do_wait},     /* SECONDS */
 	{"...", do_hide},      /* hides the line's results so far */
 };

@@ -112,9 +112,11 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *s,
 	world->joined_arg = arg;
 }
 
-void net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving)
+bool net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving,
+			     void (*applied)(void *arg), void *arg)
 {
-	(void)n, (void)task_id, (void)serving;
+	(void)n, (void)task_id, (void)serving, (void)applied, (void)arg;
+	return false;
 }
 
 void net_sandbox_remove(struct net *n, uint64_t task_id)
