@@ -74,6 +74,8 @@ static void a_node_is_dead_after_the_grace_period(void **state)
 	advance(&w, 100, NODES - 1);
 	assert_false(alive_is_node_alive(w.alive, NODES));
 	assert_true(alive_is_node_alive(w.alive, 1));
+	advance(&w, 100, NODES - 1);
+	assert_int_equal(alive_due_in(w.alive, w.now), 0);
 	advance(&w, 100, NODES);
 	assert_true(alive_is_node_alive(w.alive, NODES));
 	world_free(&w);
@@ -207,6 +209,32 @@ static void a_new_leader_waits_longer_while_nodes_are_still_reconnecting(void **
 	world_free(&w);
 }
 
+static void arrivals_do_not_extend_the_grace_of_a_node_that_was_heard(void **state)
+{
+	struct world w = world_new();
+
+	(void)state;
+	alive_record_heartbeat(w.alive, 1);
+	advance(&w, GRACE_MS - 100, 0);
+	alive_record_heartbeat(w.alive, 2);
+	assert_int_equal(alive_due_in(w.alive, w.now - 1), 100); /* an earlier time adds nothing */
+	advance(&w, 100, 0);
+	assert_false(alive_is_node_alive(w.alive, 1));
+	world_free(&w);
+}
+
+static void the_time_to_reconnect_does_not_carry_over_to_the_next_term(void **state)
+{
+	struct world w = world_new();
+
+	(void)state;
+	alive_allow_reconnect_time(w.alive);
+	alive_begin(w.alive, w.now);
+	advance(&w, GRACE_MS, 0);
+	assert_false(alive_is_node_alive(w.alive, 1));
+	world_free(&w);
+}
+
 /* Agents must find a manager first, and may try dead ones. */
 static void nodes_have_more_time_after_a_long_election(void **state)
 {
@@ -230,6 +258,12 @@ static void unknown_and_removed_nodes_are_not_alive(void **state)
 
 	(void)state;
 	assert_false(alive_is_node_alive(w.alive, 77));
+	alive_record_refusal(w.alive, 77);
+	assert_false(alive_is_host_refusing(w.alive, 77));
+	alive_record_heartbeat(w.alive, 77);
+	assert_int_equal(alive_due_in(w.alive, w.now), ALIVE_GAP_MS);
+	alive_begin(w.alive, w.now);
+	assert_false(alive_is_node_alive(w.alive, 77));
 	alive_forget_node(w.alive, 1);
 	assert_false(alive_is_node_alive(w.alive, 1));
 	alive_end(w.alive);
@@ -248,6 +282,8 @@ int main(void)
 			a_shorter_heartbeat_interval_applies_once_the_node_has_received_it),
 		cmocka_unit_test(a_leader_that_stalled_marks_no_node_as_down),
 		cmocka_unit_test(a_new_leader_waits_longer_while_nodes_are_still_reconnecting),
+		cmocka_unit_test(arrivals_do_not_extend_the_grace_of_a_node_that_was_heard),
+		cmocka_unit_test(the_time_to_reconnect_does_not_carry_over_to_the_next_term),
 		cmocka_unit_test(nodes_have_more_time_after_a_long_election),
 		cmocka_unit_test(unknown_and_removed_nodes_are_not_alive),
 	};

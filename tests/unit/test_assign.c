@@ -252,6 +252,39 @@ static void an_agent_is_not_sent_its_own_reports(void **state)
 	msg_free(&m->base);
 }
 
+static void count_wake(void *arg, uint64_t node)
+{
+	assert_int_equal(node, PULLER);
+	++*(unsigned *)arg;
+}
+
+static void a_session_wakes_once_until_it_has_nothing_to_send(void **state)
+{
+	struct world *w = *state;
+	unsigned wakes = 0;
+
+	assign_set_wake_callback(w->assign, count_wake, &wakes);
+	assign_attach(w->assign, PULLER, 0);
+	expect_auth_sent(w, PULLER, "");
+	log_in(w, "one");
+	expect_auth_sent(w, PULLER, "one");
+	assert_int_equal(wakes, 1);
+	expect_auth_sent(w, PULLER, "-");
+	log_in(w, "two");
+	assert_int_equal(wakes, 2);
+}
+
+static void a_node_without_a_session_is_ignored(void **state)
+{
+	struct world *w = *state;
+
+	assign_confirm(w->assign, PULLER, w->index);
+	assign_ack(w->assign, PULLER, PB__NETWORK_ID__NETWORK_INGRESS, w->index);
+	assert_false(assign_is_behind(w->assign, PULLER));
+	assert_int_equal(assign_applied_index(w->assign, PULLER), 0);
+	expect_auth_sent(w, PULLER, "-");
+}
+
 static void add_node(struct store_tx *tx, uint64_t id, Pb__NodeState state)
 {
 	Pb__Node *n = sw_new(Pb__Node);
@@ -351,6 +384,57 @@ static void all_nodes_learn_the_new_address_of_a_node(void **state)
 	assert_int_equal(expect_single_peer(w, 0), NEXT);
 }
 
+static void views_are_built_from_existing_and_restored_state(void **state)
+{
+	struct world *w = *state;
+	struct store_snapshot *snapshot;
+	struct store_tx *tx = store_tx_new(w->store, 1);
+	uint8_t data[4096];
+	size_t n;
+
+	add_node(tx, PULLER, PB__NODE_STATE__NODE_READY);
+	publish_port(tx);
+	commit(w, tx);
+	assign_free(w->assign);
+	w->assign = assign_new(w->store);
+	assign_attach(w->assign, OTHER, 0);
+	assert_int_equal(expect_single_peer(w, 0), PULLER);
+
+	snapshot = store_snapshot_begin(w->store);
+	n = store_snapshot_next(snapshot, data, sizeof data);
+	store_snapshot_end(snapshot);
+	assign_free(w->assign);
+	store_free(w->store);
+	w->store = store_new();
+	w->assign = assign_new(w->store);
+	assign_attach(w->assign, OTHER, 0);
+	assert_int_equal(store_restore(w->store, data, n, NULL), 0);
+	assert_int_equal(expect_single_peer(w, 0), PULLER);
+}
+
+static void ended_tasks_are_left_out_of_a_rebuilt_view(void **state)
+{
+	struct world *w = *state;
+	struct store_tx *tx = store_tx_new(w->store, 1);
+	Pb__Task *t = store_tx_edit(tx, PB__KIND__KIND_TASK, TASK);
+	Pb__TaskNetwork *attachment = msg_new(&pb__task_network__descriptor);
+	sw_automsg Pb__Assignments *m = NULL;
+
+	attachment->network_id = 201;
+	msg_add(&t->networks, &t->n_networks, attachment);
+	t = msg_clone_of(Pb__Task, t);
+	t->id = NEXT;
+	t->state = PB__TASK_STATE__TASK_FAILED;
+	store_tx_create(tx, PB__KIND__KIND_TASK, t);
+	commit(w, tx);
+	assign_free(w->assign);
+	w->assign = assign_new(w->store);
+	assign_attach(w->assign, PULLER, 0);
+	m = assign_next(w->assign, PULLER);
+	assert_int_equal(m->networks[0]->n_endpoints, 1);
+	assert_int_equal(m->networks[0]->endpoints[0]->task_id, TASK);
+}
+
 /* The leader compares addresses as text, so it would not notice that the address is taken. */
 static void another_spelling_of_an_address_is_not_announced(void **state)
 {
@@ -446,11 +530,19 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(an_agent_is_not_sent_its_own_reports, setup,
 						teardown),
+		cmocka_unit_test_setup_teardown(a_session_wakes_once_until_it_has_nothing_to_send,
+						setup, teardown),
+		cmocka_unit_test_setup_teardown(a_node_without_a_session_is_ignored, setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(only_one_node_is_announced_for_an_address, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(another_spelling_of_an_address_is_not_announced,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(all_nodes_learn_the_new_address_of_a_node, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(views_are_built_from_existing_and_restored_state,
+						setup, teardown),
+		cmocka_unit_test_setup_teardown(ended_tasks_are_left_out_of_a_rebuilt_view, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(an_unsent_version_does_not_count_as_applied, setup,
 						teardown),

@@ -29,6 +29,7 @@ struct rpc_stream {
 	void *arg;
 	struct sw_buf received;
 	bool full, wants_writable;
+	size_t queued;
 	int status; /* OPEN, or the code that the stream was finished with */
 };
 
@@ -79,8 +80,7 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 
 size_t rpc_stream_queued(const struct rpc_stream *s)
 {
-	(void)s;
-	return 0;
+	return s->queued;
 }
 
 void rpc_stream_notify_empty(struct rpc_stream *s)
@@ -115,7 +115,7 @@ static void run_turn(void)
 {
 	uv_run(&world.loop, UV_RUN_NOWAIT);
 	for (struct rpc_stream *s = agent1; s <= agent3; s++)
-		while (s->wants_writable && !s->full && s->status == OPEN) {
+		while (s->wants_writable && !s->full && s->queued == 0 && s->status == OPEN) {
 			s->wants_writable = false;
 			s->ops->on_writable(s, s->arg);
 		}
@@ -329,6 +329,187 @@ static void the_first_message_has_all_tasks_and_later_changes_are_sent_in_parts(
 	assert_null(strstr(strstr(agent1->received.data, "tasks {"), "assignments {"));
 }
 
+static void changes_are_merged_while_a_message_is_queued(void **state)
+{
+	(void)state;
+	agent1->queued = 1;
+	put_object(PB__KIND__KIND_TASK, 1, "node_id: 1 state: TASK_FAILED message: first");
+	assert_false(has_received(agent1, "tasks"));
+	put_object(PB__KIND__KIND_TASK, 1, "message: second");
+	agent1->queued = 0;
+	assert_true(has_received(agent1, "second"));
+	assert_false(has_received(agent1, "first"));
+}
+
+/* Returns `prefix` followed by a word of `n` letters. The caller frees. */
+static char *with_long_word(const char *prefix, size_t n)
+{
+	char *text = sw_asprintf("%s%*s", prefix, (int)n, "");
+
+	memset(text + strlen(prefix), 'x', n);
+	return text;
+}
+
+static void each_large_message_is_sent_in_parts_from_its_start(void **state)
+{
+	sw_autofree char *task = with_long_word("node_id: 1 state: TASK_FAILED message: ", 600000);
+	sw_autofree char *first = NULL;
+
+	(void)state;
+	for (uint64_t id = 1; id <= 3; id += 2) {
+		put_object(PB__KIND__KIND_TASK, id, task);
+		put_object(PB__KIND__KIND_TASK, id + 1, task);
+		expect_after_refusal("last_part: true");
+		if (first == NULL)
+			first = sw_strdup(sw_buf_str(&agent1->received));
+		assert_string_equal(sw_buf_str(&agent1->received), first);
+		assert_true(has_received(agent1, "1048576"));
+		sw_buf_reset(&agent1->received);
+	}
+}
+
+/* Changes an object. The first agent must then be sent `want`, or nothing if that is NULL. */
+static void expect_sent(Pb__Kind kind, uint64_t id, const char *text, const char *want)
+{
+	run_turn();
+	sw_buf_reset(&agent1->received);
+	put_object(kind, id, text);
+	run_turn();
+	if (want == NULL ? agent1->received.len > 0 : !has_received(agent1, want))
+		fail_msg("expected %s in \"%s\"", want != NULL ? want : "nothing",
+			 sw_buf_str(&agent1->received));
+}
+
+static void the_role_is_sent_only_when_it_or_the_settings_change(void **state)
+{
+	(void)state;
+	expect_sent(PB__KIND__KIND_NODE, 1, "message: busy", NULL);
+	expect_sent(PB__KIND__KIND_EVENT, 1, "", NULL);
+	expect_sent(PB__KIND__KIND_EVENT, 1, NULL, NULL);
+	expect_sent(PB__KIND__KIND_CLUSTER, 1, "webhooks { }", NULL);
+	expect_sent(PB__KIND__KIND_CLUSTER, 1, "heartbeat_ms: 700", "heartbeat_ms: 700");
+}
+
+static void a_revocation_is_not_listed_once_it_has_expired(void **state)
+{
+	sw_autofree char *text =
+		sw_asprintf("subject: a expires_ms: %lld", (long long)sw_wall_ms());
+
+	(void)state;
+	expect_sent(PB__KIND__KIND_REVOCATION, 1, text, "roster");
+	assert_false(has_received(agent1, "revoked"));
+}
+
+static void a_revision_is_sent_again_after_its_last_task_was_removed(void **state)
+{
+	static const char task[] = "node_id: 1 revision_id: 1 state: TASK_ASSIGNED";
+
+	(void)state;
+	put_object(PB__KIND__KIND_REVISION, 1,
+		   "task { container { image: \"reg:1/a\" secrets { object_id: gone } configs { "
+		   "object_id: gone } } }");
+	expect_sent(PB__KIND__KIND_TASK, 1, task, "revisions {");
+	expect_sent(PB__KIND__KIND_TASK, 2, task, "tasks {");
+	assert_false(has_received(agent1, "revisions {"));
+	expect_sent(PB__KIND__KIND_TASK, 1, NULL, "removed_tasks");
+	expect_sent(PB__KIND__KIND_REGISTRY, 1, "spec { name: \"reg:1\" auth: one }", "one");
+	expect_sent(PB__KIND__KIND_TASK, 2, NULL, "removed_tasks");
+	expect_sent(PB__KIND__KIND_REGISTRY, 1, "spec { auth: two }", NULL);
+	expect_sent(PB__KIND__KIND_TASK, 3, task, "revisions {");
+}
+
+static void tasks_with_incomplete_revisions_are_sent_without_credentials(void **state)
+{
+	static const char *const revisions[] = {"", "task { }"};
+
+	(void)state;
+	put_object(PB__KIND__KIND_REGISTRY, 1, "spec { name: reg }");
+	for (size_t i = 0; i < SW_COUNT(revisions); i++) {
+		sw_autofree char *task = sw_asprintf("node_id: 1 revision_id: %zu state: "
+						     "TASK_ASSIGNED networks { network_id: 7 }",
+						     i + 1);
+
+		put_object(PB__KIND__KIND_REVISION, i + 1, revisions[i]);
+		expect_sent(PB__KIND__KIND_TASK, i + 1, task, "endpoints {");
+		assert_false(has_received(agent1, "registries"));
+	}
+	put_object(PB__KIND__KIND_REVISION, 1, NULL);
+	expect_sent(PB__KIND__KIND_REGISTRY, 1, "spec { auth: one }", NULL);
+}
+
+static void a_network_is_sent_while_the_node_has_a_live_task_on_it(void **state)
+{
+	(void)state;
+	expect_sent(PB__KIND__KIND_TASK, 1,
+		    "node_id: 1 revision_id: r state: TASK_PENDING networks { network_id: 7 }",
+		    NULL);
+	expect_sent(PB__KIND__KIND_TASK, 1, "state: TASK_ASSIGNED", "endpoints {");
+	expect_sent(PB__KIND__KIND_TASK, 1, "state: TASK_STARTING", NULL);
+	expect_sent(PB__KIND__KIND_TASK, 1, "state: TASK_RUNNING", "ready: true");
+	assert_false(has_received(agent1, "snapshot"));
+	put_object(PB__KIND__KIND_TASK, 1, "state: TASK_FAILED");
+	agent_sends(agent1, "heartbeat: true");
+	assert_true(has_received(agent1, "removed_networks"));
+	expect_sent(PB__KIND__KIND_TASK, 2,
+		    "node_id: 1 revision_id: r state: TASK_ASSIGNED networks { network_id: 7 }",
+		    "endpoints {");
+	expect_sent(PB__KIND__KIND_TASK, 1, NULL, "removed_tasks");
+	assert_false(has_received(agent1, "removed_networks"));
+
+	/* A network that is needed again before its removal was sent is kept. */
+	put_object(PB__KIND__KIND_TASK, 2, NULL);
+	put_object(PB__KIND__KIND_TASK, 3,
+		   "node_id: 1 revision_id: r state: TASK_ASSIGNED networks { network_id: 7 }");
+	assert_true(has_received(agent1, "snapshot"));
+	assert_false(has_received(agent1, "removed_networks"));
+}
+
+static void a_peer_is_announced_with_its_first_task_and_withdrawn_with_its_last(void **state)
+{
+	static const char task[] =
+		"node_id: 2 revision_id: r state: TASK_RUNNING networks { network_id: 7 }";
+
+	(void)state;
+	put_object(PB__KIND__KIND_NODE, 2, "description { address: 10.0.0.2 }");
+	put_object(PB__KIND__KIND_TASK, 1,
+		   "node_id: 1 revision_id: r state: TASK_RUNNING networks { network_id: 7 }");
+	expect_sent(PB__KIND__KIND_TASK, 2, task, " peers {");
+	expect_sent(PB__KIND__KIND_TASK, 3, task, "endpoints {");
+	assert_false(has_received(agent1, "peers"));
+	expect_sent(PB__KIND__KIND_TASK, 2, "state: TASK_FAILED", "removed: 0000000000002");
+	assert_false(has_received(agent1, "peers"));
+	expect_sent(PB__KIND__KIND_NODE, 2, "description { address: 10.0.0.3 }", "endpoints {");
+	assert_false(has_received(agent1, "removed"));
+	expect_sent(PB__KIND__KIND_TASK, 3, NULL, "removed_peers: 0000000000002");
+}
+
+static void the_ingress_view_changes_only_with_published_ports(void **state)
+{
+	(void)state;
+	expect_sent(PB__KIND__KIND_SERVICE, 1,
+		    "spec { name: web } ports { published: 80 mode: PUBLISH_INGRESS }",
+		    "published: 80");
+	expect_sent(PB__KIND__KIND_SERVICE, 1, "spec { replicas: 2 }", NULL);
+	expect_sent(PB__KIND__KIND_SERVICE, 1, "spec { task { } }", "published: 80");
+	expect_sent(PB__KIND__KIND_SERVICE, 1, "spec { -task }", "published: 80");
+	expect_sent(PB__KIND__KIND_SERVICE, 1, "ports { published: 81 mode: PUBLISH_INGRESS }",
+		    "published: 81");
+	expect_sent(PB__KIND__KIND_SERVICE, 2, "spec { name: db }", NULL);
+	expect_sent(PB__KIND__KIND_SERVICE, 2, NULL, NULL);
+	put_object(PB__KIND__KIND_REVISION, 1,
+		   "ports { published: 81 mode: PUBLISH_INGRESS } task { container { hostname: own "
+		   "} }");
+	expect_sent(PB__KIND__KIND_TASK, 1,
+		    "node_id: 2 service_id: 1 revision_id: 1 state: TASK_RUNNING",
+		    "hostname: \"own\"");
+	assert_false(has_received(agent1, "peers"));
+	expect_sent(PB__KIND__KIND_SERVICE, 1, NULL, "removed_services");
+	expect_sent(PB__KIND__KIND_TASK, 1, "down: true", "endpoints {");
+	assert_false(has_received(agent1, "hostname"));
+	put_object(PB__KIND__KIND_REVISION, 1, NULL);
+	expect_sent(PB__KIND__KIND_TASK, 1, NULL, "removed: 0000000000001");
+}
+
 /* ---- reports ---- */
 
 static void heartbeats_wait_for_the_timer_and_only_changes_are_reported(void **state)
@@ -395,6 +576,92 @@ static void a_flood_of_statuses_is_bounded_and_does_not_hold_up_other_nodes(void
 	assert_int_equal(total, 20000 + 1);
 }
 
+static void a_report_has_at_most_two_thousand_rows(void **state)
+{
+	(void)state;
+	send_statuses(agent1, 2001);
+	agent_sends(agent2, "hello { description { hostname: new } }");
+	assert_int_equal(world.report->nodes[0]->n_statuses, 2000);
+	assert_null(world.report->nodes[1]->description);
+	answer_report(0);
+	assert_string_equal(world.report->nodes[0]->description->hostname, "new");
+	assert_int_equal(world.report->nodes[1]->n_statuses, 1);
+}
+
+static void the_size_of_a_report_is_limited_to_one_mebibyte(void **state)
+{
+	sw_autofree char *message = with_long_word("", 1000);
+	size_t total = 0;
+
+	(void)state;
+	for (unsigned id = 1; id <= 1500; id++) {
+		Pb__TaskStatus status = PB__TASK_STATUS__INIT, *list = &status;
+		Pb__AgentMessage m = PB__AGENT_MESSAGE__INIT;
+
+		status.task_id = id;
+		status.message = message;
+		m.statuses = &list;
+		m.n_statuses = 1;
+		agent1->ops->on_message(agent1, &m.base, agent1->arg);
+	}
+	agent_sends(agent2, "statuses { task_id: a }");
+	assert_in_range(world.report->nodes[0]->n_statuses, 1000, 1048);
+	assert_int_equal(world.report->nodes[1]->n_statuses, 0);
+	for (; world.report != NULL; answer_report(0))
+		for (size_t i = 0; i < world.report->n_nodes; i++)
+			total += world.report->nodes[i]->n_statuses;
+	assert_int_equal(total, 1500 + 1);
+}
+
+static void known_tasks_are_still_updated_at_the_limit_of_statuses(void **state)
+{
+	(void)state;
+	send_statuses(agent1, 20000);
+	run_turn();
+	while (world.report != NULL)
+		answer_report(0);
+	agent_sends(agent1, "statuses { task_id: 1 pid: 7 }");
+	assert_non_null(world.report);
+	assert_int_equal(world.report->nodes[0]->statuses[0]->pid, 7);
+}
+
+static void a_failed_report_is_repeated_without_removed_tasks_or_older_data(void **state)
+{
+	(void)state;
+	put_object(PB__KIND__KIND_TASK, 1, "node_id: 1");
+	put_object(PB__KIND__KIND_TASK, 2, "node_id: 1");
+	put_object(PB__KIND__KIND_TASK, 3, "node_id: 1");
+	agent_sends(agent1, "statuses { task_id: 1 } statuses { task_id: 2 }");
+	put_object(PB__KIND__KIND_TASK, 1, NULL);
+	put_object(PB__KIND__KIND_TASK, 3, NULL);
+	answer_report(SW_EUNAVAIL);
+	fire_timer_after(250);
+	assert_int_equal(world.report->nodes[0]->n_statuses, 1);
+	assert_int_equal(world.report->nodes[0]->statuses[0]->task_id, 2);
+	assert_null(world.report->nodes[0]->description);
+}
+
+static void an_idle_manager_reports_once_a_second(void **state)
+{
+	(void)state;
+	fire_timer_after(999);
+	assert_null(world.report);
+	fire_timer_after(1);
+	answer_report(0);
+	fake_now_ms += 1000;
+	agent_sends(agent1, "heartbeat: true"); /* only the timer sends an empty report */
+	assert_null(world.report);
+}
+
+static void a_node_has_applied_nothing_before_its_snapshot(void **state)
+{
+	(void)state;
+	open_session(agent3);
+	agent_sends(agent3, "acks { network_id: a version: 3 }");
+	agent_sends(agent3, "hello { } acks { network_id: a version: 3 }");
+	assert_int_equal(world.report->nodes[0]->applied, 0);
+}
+
 static void the_applied_version_of_a_node_is_that_of_its_slowest_network(void **state)
 {
 	(void)state;
@@ -431,6 +698,27 @@ static void sessions_end_only_after_ten_seconds_without_a_leader(void **state)
 	assert_int_equal(agent1->status, SW_EUNAVAIL);
 	assert_int_equal(agent2->status, SW_EUNAVAIL);
 	assert_int_equal(agent3->status, OPEN);
+}
+
+static void a_manager_that_is_behind_has_three_seconds_to_catch_up(void **state)
+{
+	(void)state;
+	open_session(agent3);
+	agent_sends(agent3, "hello { seen: 99 }");
+	fire_timer_after(2999);
+	assert_int_equal(agent3->status, OPEN);
+	fire_timer_after(1);
+	assert_int_equal(agent3->status, SW_EUNAVAIL);
+}
+
+static void a_new_session_on_an_isolated_manager_lasts_ten_seconds(void **state)
+{
+	(void)state;
+	open_session(agent3);
+	agent_sends(agent3, "hello { seen: 1 }");
+	answer_report(SW_EUNAVAIL);
+	fire_timer_after(10000);
+	assert_int_equal(agent3->status, SW_EUNAVAIL);
 }
 
 static void an_agent_can_leave_while_its_report_is_in_flight(void **state)
@@ -509,6 +797,26 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			the_first_message_has_all_tasks_and_later_changes_are_sent_in_parts, setup,
 			teardown),
+		cmocka_unit_test_setup_teardown(changes_are_merged_while_a_message_is_queued, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(each_large_message_is_sent_in_parts_from_its_start,
+						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			the_role_is_sent_only_when_it_or_the_settings_change, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_revocation_is_not_listed_once_it_has_expired,
+						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			a_revision_is_sent_again_after_its_last_task_was_removed, setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			tasks_with_incomplete_revisions_are_sent_without_credentials, setup,
+			teardown),
+		cmocka_unit_test_setup_teardown(
+			a_network_is_sent_while_the_node_has_a_live_task_on_it, setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			a_peer_is_announced_with_its_first_task_and_withdrawn_with_its_last, setup,
+			teardown),
+		cmocka_unit_test_setup_teardown(the_ingress_view_changes_only_with_published_ports,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			heartbeats_wait_for_the_timer_and_only_changes_are_reported, setup,
 			teardown),
@@ -518,11 +826,28 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			a_flood_of_statuses_is_bounded_and_does_not_hold_up_other_nodes, setup,
 			teardown),
+		cmocka_unit_test_setup_teardown(a_report_has_at_most_two_thousand_rows, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(the_size_of_a_report_is_limited_to_one_mebibyte,
+						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			known_tasks_are_still_updated_at_the_limit_of_statuses, setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			a_failed_report_is_repeated_without_removed_tasks_or_older_data, setup,
+			teardown),
+		cmocka_unit_test_setup_teardown(an_idle_manager_reports_once_a_second, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(a_node_has_applied_nothing_before_its_snapshot,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			the_applied_version_of_a_node_is_that_of_its_slowest_network, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
 			sessions_end_only_after_ten_seconds_without_a_leader, setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			a_manager_that_is_behind_has_three_seconds_to_catch_up, setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			a_new_session_on_an_isolated_manager_lasts_ten_seconds, setup, teardown),
 		cmocka_unit_test_setup_teardown(an_agent_can_leave_while_its_report_is_in_flight,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(an_agent_below_the_level_of_the_cluster_is_refused,

@@ -159,6 +159,187 @@ static void progress_of_a_large_service_is_batched_but_failures_are_not(void **s
 	world_free(w);
 }
 
+static uint64_t due_in(const struct world *w)
+{
+	return leader_due_in(w->leader, wall_ms(w), w->now);
+}
+
+/* Commits passes until nothing is left to do. The time stands still and the agents are silent. */
+static void settle(struct world *w)
+{
+	do {
+		struct store_tx *tx = leader_step(w->leader, wall_ms(w), w->now);
+
+		if (tx != NULL)
+			leader_finish_pass(w->leader, commit(w, tx));
+	} while (leader_has_work(w->leader));
+}
+
+/* Returns the number of tasks in the refused pass. */
+static size_t refuse_pass(struct world *w, int rc)
+{
+	struct store_tx *tx = leader_step(w->leader, wall_ms(w), w->now);
+	struct store_iter it = {0};
+	const struct store_head *head;
+	size_t n = 0;
+
+	assert_non_null(tx);
+	for (uint64_t id; store_tx_next(tx, PB__KIND__KIND_TASK, &it, &id, &head);)
+		n++;
+	store_tx_free(tx);
+	leader_finish_pass(w->leader, rc);
+	return n;
+}
+
+static void the_batch_time_depends_on_the_number_of_replicas(void **state)
+{
+	static const struct {
+		uint64_t replicas, batch_ms;
+	} rows[] = {{199, 0}, {200, 20}, {2600, 250}};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		struct world *w = world_new();
+		const Pb__Task *t;
+
+		new_service(w, PB__SERVICE_MODE__REPLICATED, rows[i].replicas, 0);
+		settle(w);
+		t = first_task(w);
+		report_state(w, t->node_id, t, PB__TASK_STATE__TASK_PREPARING);
+		assert_int_equal(leader_has_work(w->leader), rows[i].batch_ms == 0);
+		assert_int_equal(leader_is_batching(w->leader), rows[i].batch_ms != 0);
+		if (rows[i].batch_ms != 0) {
+			assert_int_equal(due_in(w), rows[i].batch_ms);
+			w->now += rows[i].batch_ms + 1;
+			assert_int_equal(due_in(w), 0);
+		}
+		settle(w);
+		assert_false(leader_is_batching(w->leader));
+		/* Only a running task's reports wait longer when they repeat its state. */
+		t = first_task(w);
+		report_state(w, t->node_id, t, PB__TASK_STATE__TASK_PREPARING);
+		assert_int_equal(leader_has_work(w->leader), rows[i].batch_ms == 0);
+		world_free(w);
+	}
+}
+
+static void the_pause_after_failed_passes_doubles_up_to_five_seconds(void **state)
+{
+	static const uint64_t pauses_ms[] = {50, 100, 200, 400, 800, 1600, 3200, 5000, 5000, 5000};
+	struct world *w = world_new();
+
+	(void)state;
+	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, 0);
+	for (int round = 0; round < 3; round++) {
+		for (size_t i = 0; i < SW_COUNT(pauses_ms); i++) {
+			w->now += i > 0 ? due_in(w) : 0;
+			agents_tick(w);
+			refuse_pass(w, SW_EIO);
+			assert_in_range(due_in(w), pauses_ms[i] * 3 / 4, pauses_ms[i] * 5 / 4);
+		}
+		/* Both a new term and a mere conflict start the sequence again. */
+		if (round == 0) {
+			leader_end(w->leader);
+			leader_begin(w->leader, w->now);
+		} else {
+			w->now += due_in(w);
+			refuse_pass(w, SW_ECONFLICT);
+		}
+		assert_true(leader_has_work(w->leader));
+	}
+	world_free(w);
+}
+
+static void the_row_limit_doubles_after_each_committed_pass(void **state)
+{
+	struct world *w = world_new();
+	struct store_tx *tx;
+
+	(void)state;
+	settle(w);
+	new_service(w, PB__SERVICE_MODE__REPLICATED, 1000, 0);
+	for (int i = 0; i < 2; i++) {
+		refuse_pass(w, SW_ETOOBIG);
+		w->now += due_in(w);
+	}
+	assert_in_range(refuse_pass(w, SW_ECONFLICT), 120, 125);
+	tx = leader_step(w->leader, wall_ms(w), w->now);
+	leader_finish_pass(w->leader, commit(w, tx));
+	assert_in_range(refuse_pass(w, SW_ECONFLICT), 240, 250);
+	world_free(w);
+}
+
+static void a_former_leader_drops_its_pass_and_its_reports(void **state)
+{
+	struct world *w = world_new();
+	Pb__NodeDescription d = PB__NODE_DESCRIPTION__INIT;
+	const Pb__Task *t;
+
+	(void)state;
+	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, 0);
+	run(w, 200);
+	scale(w, 2);
+	store_tx_free(leader_step(w->leader, wall_ms(w), w->now));
+	t = first_task(w);
+	report_state(w, t->node_id, t, PB__TASK_STATE__TASK_RUNNING);
+	report_state(w, t->node_id, t, PB__TASK_STATE__TASK_FAILED);
+	leader_end(w->leader);
+	leader_record_description(w->leader, 1, &d);
+	assert_false(leader_has_work(w->leader));
+	assert_false(leader_is_batching(w->leader));
+	assert_int_equal(due_in(w), UINT64_MAX);
+	leader_begin(w->leader, w->now);
+	assert_false(leader_is_batching(w->leader));
+	leader_finish_pass(w->leader, SW_EUNKNOWN); /* the outcome of the earlier term's pass */
+	assert_true(leader_has_work(w->leader));
+	settle(w);
+	assert_int_equal(count_running(w, 0), 1);
+	assert_int_equal(count_tasks(w, 0, NULL, PB__TASK_STATE__TASK_ASSIGNED), 1);
+	assert_null(store_node(w->store, 1)->description);
+	world_free(w);
+}
+
+static void removed_tasks_and_nodes_are_forgotten(void **state)
+{
+	struct world *w = world_new();
+	Pb__NodeDescription d = PB__NODE_DESCRIPTION__INIT;
+	struct store_tx *tx;
+
+	(void)state;
+	settle(w);
+	report_state(w, 1, &(Pb__Task){.id = 99}, PB__TASK_STATE__TASK_FAILED);
+	assert_false(leader_has_work(w->leader));
+	leader_record_description(w->leader, 1, &d);
+	tx = store_tx_new(w->store, wall_ms(w));
+	for (uint64_t id = 1; id <= NODES; id++)
+		store_tx_remove(tx, PB__KIND__KIND_NODE, id);
+	assert_int_equal(commit(w, tx), 0);
+	leader_record_refusal(w->leader, 1, w->now);
+	settle(w);
+	assert_int_equal(store_count(w->store, PB__KIND__KIND_NODE), 0);
+	assert_int_equal(due_in(w), UINT64_MAX);
+	world_free(w);
+}
+
+static void the_loss_of_many_nodes_is_spread_over_passes(void **state)
+{
+	enum { MANY = 100 };
+	struct world *w = world_new();
+	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
+
+	(void)state;
+	for (uint64_t id = NODES + 1; id <= MANY; id++)
+		add_node(w, tx, id);
+	assert_int_equal(commit(w, tx), 0);
+	leader_begin(w->leader, w->now);
+	settle(w);
+	w->entry_rows = 80;
+	run(w, 7000);
+	for (uint64_t id = NODES + 1; id <= MANY; id++)
+		assert_int_equal(store_node(w->store, id)->state, PB__NODE_STATE__NODE_DOWN);
+	world_free(w);
+}
+
 /* A pass that can't be committed would be repeated forever, and nothing else would happen. */
 static void a_pass_that_is_too_large_is_repeated_with_fewer_rows(void **state)
 {
@@ -265,6 +446,23 @@ static void a_leader_that_was_paused_declares_no_node_dead(void **state)
 	run(w, 1500);
 	assert_int_equal(store_node(w->store, 2)->state, PB__NODE_STATE__NODE_DOWN);
 	assert_int_equal(count_running(w, 0), 6);
+	world_free(w);
+}
+
+static void the_grace_after_a_refusal_counts_from_the_time_of_the_refusal(void **state)
+{
+	struct world *w = world_new();
+
+	(void)state;
+	run(w, 100);
+	w->dead[2] = true;
+	run(w, 3000);
+	w->now += 400;
+	leader_record_refusal(w->leader, 2, w->now);
+	run(w, 4000);
+	assert_int_equal(store_node(w->store, 2)->state, PB__NODE_STATE__NODE_READY);
+	run(w, 10);
+	assert_int_equal(store_node(w->store, 2)->state, PB__NODE_STATE__NODE_DOWN);
 	world_free(w);
 }
 
@@ -617,6 +815,31 @@ static void a_node_that_confirms_nothing_does_not_block_a_stop(void **state)
 	world_free(w);
 }
 
+static void the_leader_continues_from_a_restored_snapshot(void **state)
+{
+	struct world *w = world_new(), *source = world_new();
+	struct store_snapshot *snapshot;
+	uint8_t data[16384];
+	size_t n;
+
+	(void)state;
+	add_small_network(source);
+	new_service(source, PB__SERVICE_MODE__REPLICATED, 1, 77);
+	run(source, 300);
+	assert_false(first_task(source)->reachable);
+	scale(source, 2);
+	snapshot = store_snapshot_begin(source->store);
+	n = store_snapshot_next(snapshot, data, sizeof data);
+	store_snapshot_end(snapshot);
+	settle(w);
+	assert_int_equal(store_restore(w->store, data, n, NULL), 0);
+	w->index = source->index;
+	assert_true(leader_has_work(w->leader));
+	assert_int_equal(due_in(w), 0); /* the running task's wait must begin */
+	world_free(source);
+	world_free(w);
+}
+
 static void addresses_are_returned_to_the_network(void **state)
 {
 	struct world *w = world_new();
@@ -752,12 +975,19 @@ int main(void)
 		cmocka_unit_test(a_refused_pass_is_repeated),
 		cmocka_unit_test(a_node_can_only_report_on_its_own_tasks),
 		cmocka_unit_test(progress_of_a_large_service_is_batched_but_failures_are_not),
+		cmocka_unit_test(the_batch_time_depends_on_the_number_of_replicas),
+		cmocka_unit_test(the_pause_after_failed_passes_doubles_up_to_five_seconds),
+		cmocka_unit_test(the_row_limit_doubles_after_each_committed_pass),
+		cmocka_unit_test(a_former_leader_drops_its_pass_and_its_reports),
+		cmocka_unit_test(removed_tasks_and_nodes_are_forgotten),
+		cmocka_unit_test(the_loss_of_many_nodes_is_spread_over_passes),
 		cmocka_unit_test(a_pass_that_is_too_large_is_repeated_with_fewer_rows),
 		cmocka_unit_test(an_update_of_all_tasks_at_once_is_spread_over_passes),
 		cmocka_unit_test(updating_the_messages_of_many_pending_tasks_is_spread_over_passes),
 		cmocka_unit_test(the_address_of_a_live_node_cannot_be_claimed),
 		cmocka_unit_test(tasks_of_a_dead_node_are_replaced_and_stopped_when_it_returns),
 		cmocka_unit_test(a_leader_that_was_paused_declares_no_node_dead),
+		cmocka_unit_test(the_grace_after_a_refusal_counts_from_the_time_of_the_refusal),
 		cmocka_unit_test(a_new_leader_waits_while_nodes_are_still_connecting),
 		cmocka_unit_test(the_former_ca_is_trusted_while_a_node_needs_it),
 		cmocka_unit_test(drain_moves_tasks_and_pause_does_not),
@@ -770,6 +1000,7 @@ int main(void)
 		cmocka_unit_test(a_thousand_crash_loops_need_few_log_entries),
 		cmocka_unit_test(rejected_tasks_are_retried_with_a_back_off),
 		cmocka_unit_test(a_node_that_confirms_nothing_does_not_block_a_stop),
+		cmocka_unit_test(the_leader_continues_from_a_restored_snapshot),
 		cmocka_unit_test(addresses_are_returned_to_the_network),
 		cmocka_unit_test(a_removed_service_leaves_nothing_behind),
 		cmocka_unit_test(a_new_leader_examines_everything_in_small_passes),

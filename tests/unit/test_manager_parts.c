@@ -28,7 +28,9 @@
 #include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
 
 #include <cmocka.h>
 
@@ -568,6 +570,24 @@ static void do_start(char *args)
 	store_watch(w.manager->store, &w.watcher);
 }
 
+/* A child process makes the attempt, because a manager that fails to start frees nothing. */
+static void do_fail_start(char *args)
+{
+	const struct manager_options o = {.state_dir = args, .identity_dir = "identity"};
+	struct sw_error *err =
+		mmap(NULL, sizeof *err, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	pid_t child = fork();
+	int status;
+
+	if (child == 0)
+		_exit(manager_new(NULL, &o, &w.manager, err) == 0);
+	assert_true(child > 0);
+	assert_int_equal(waitpid(child, &status, 0), child);
+	assert_int_equal(status, 0);
+	mock_print("%s", err->msg);
+	munmap(err, sizeof *err);
+}
+
 static void manager_on_closed(void *arg)
 {
 	w.manager = NULL;
@@ -596,7 +616,8 @@ static void do_reload(char *args)
 /* ---- transcripts ---- */
 
 static const struct transcript_command commands[] = {
-	{"start", do_start}, /* [ADDRESS…] of managers to join */
+	{"start", do_start},           /* [ADDRESS…] of managers to join */
+	{"fail-start", do_fail_start}, /* STATE_DIR: shows why the manager does not start */
 	{"stop", do_stop},
 	{"reload", do_reload},
 	{"wait", mock_loop_wait},     /* MS */

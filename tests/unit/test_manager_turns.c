@@ -28,6 +28,8 @@ static void managers_restart_one_after_the_other_and_the_leader_last(void **stat
 	assert_null(turns_request(&t, &two, now));
 	assert_null(turns_request(&t, &two, now)); /* the answer was lost */
 	assert_non_null(turns_request(&t, &three, now));
+	turns_started(&t, 3); /* it is not this node's turn */
+	assert_non_null(turns_request(&t, &three, now));
 	turns_started(&t, 2);
 	assert_non_null(turns_request(&t, &one, now));
 	assert_null(turns_request(&t, &three, now));
@@ -47,6 +49,17 @@ static void a_manager_that_fails_to_start_halts_the_upgrade(void **state)
 	assert_non_null(turns_request(&t, &three, 1000 + 10 * TURN_MS));
 	three.caught_up = 2;
 	assert_null(turns_request(&t, &three, 1000 + 10 * TURN_MS));
+}
+
+static void a_leader_that_asks_first_gives_the_others_time_to_ask(void **state)
+{
+	struct turn_request one = request_from(1);
+	struct turns t = {0};
+
+	(void)state;
+	assert_string_equal(turns_request(&t, &one, 50000), "the leader restarts last");
+	assert_non_null(turns_request(&t, &one, 52999));
+	assert_null(turns_request(&t, &one, 53000));
 }
 
 static void a_lost_manager_does_not_delay_the_others_if_they_have_a_quorum(void **state)
@@ -75,6 +88,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(managers_restart_one_after_the_other_and_the_leader_last),
 		cmocka_unit_test(a_manager_that_fails_to_start_halts_the_upgrade),
+		cmocka_unit_test(a_leader_that_asks_first_gives_the_others_time_to_ask),
 		cmocka_unit_test(a_lost_manager_does_not_delay_the_others_if_they_have_a_quorum),
 		cmocka_unit_test(a_single_manager_need_not_wait),
 	};

@@ -120,12 +120,162 @@ static void only_live_nodes_of_the_network_count(void **state)
 	world_free(w);
 }
 
+/* Whether a pass at `mono_ms` would end the task's wait. */
+static bool ends_wait(struct world *w, struct drain *d, uint64_t task, uint64_t mono_ms)
+{
+	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
+	const Pb__Task *t;
+	bool ended;
+
+	drain_run(d, tx, mono_ms, 100);
+	t = store_tx_get(tx, PB__KIND__KIND_TASK, task);
+	ended = t->reachable || t->released;
+	store_tx_free(tx);
+	return ended;
+}
+
+static void a_node_counts_only_while_it_has_a_live_task_on_the_network(void **state)
+{
+	static const struct {
+		Pb__TaskState before, after;
+		bool counts;
+	} rows[] = {
+		{PB__TASK_STATE__TASK_PENDING, PB__TASK_STATE__TASK_PENDING, false},
+		{PB__TASK_STATE__TASK_PENDING, PB__TASK_STATE__TASK_ASSIGNED, true},
+		{PB__TASK_STATE__TASK_ASSIGNED, PB__TASK_STATE__TASK_STARTING, true},
+		{PB__TASK_STATE__TASK_STARTING, PB__TASK_STATE__TASK_FAILED, false},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		struct world *w = world_new();
+		struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
+		struct drain *d = drain_new(w->store);
+		struct store_change change = {.kind = PB__KIND__KIND_TASK, .id = 12};
+		Pb__Task next;
+
+		add_running_task(tx, 11, 1);
+		add_running_task(tx, 12, 2);
+		((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, 12))->state = rows[i].before;
+		assert_int_equal(commit(w, tx), 0);
+		drain_reset(d);
+		next = *store_task(w->store, 12);
+		next.state = rows[i].after;
+		change.old = store_get(w->store, PB__KIND__KIND_TASK, 12);
+		change.new = (const struct store_head *)&next;
+		drain_on_change(d, &change, w->index + 1);
+		drain_record_applied(d, 1, w->index);
+		assert_int_equal(ends_wait(w, d, 11, 1), !rows[i].counts);
+		drain_free(d);
+		world_free(w);
+	}
+}
+
+static void a_wait_lasts_ten_seconds_from_its_first_check(void **state)
+{
+	struct world *w = world_new();
+	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
+	struct drain *d = drain_new(w->store);
+
+	(void)state;
+	add_running_task(tx, 11, 1);
+	add_running_task(tx, 12, 2);
+	assert_int_equal(commit(w, tx), 0);
+	assert_int_equal(drain_due_in(d, 0), UINT64_MAX);
+	drain_reset(d);
+	assert_int_equal(drain_due_in(d, 500), 0);
+	assert_false(ends_wait(w, d, 11, 500));
+	assert_int_equal(drain_due_in(d, 600), 9900);
+	assert_false(ends_wait(w, d, 11, 10499));
+	assert_true(ends_wait(w, d, 11, 10500));
+	assert_int_equal(drain_due_in(d, 10501), 0);
+	tx = store_tx_new(w->store, wall_ms(w));
+	drain_run(d, tx, 10500, 1);
+	assert_int_equal(store_tx_rows(tx), 1);
+	store_tx_free(tx);
+
+	/* A wait that began later does not postpone the earliest deadline. */
+	tx = store_tx_new(w->store, wall_ms(w));
+	add_running_task(tx, 13, 1);
+	assert_int_equal(commit(w, tx), 0);
+	drain_on_change(d,
+			&(struct store_change){.kind = PB__KIND__KIND_TASK,
+					       .id = 13,
+					       .new = store_get(w->store, PB__KIND__KIND_TASK, 13)},
+			w->index);
+	assert_false(ends_wait(w, d, 13, 3000));
+	assert_int_equal(drain_due_in(d, 3000), 7500);
+	drain_free(d);
+	world_free(w);
+}
+
+static void the_progress_of_a_node_is_kept_until_it_is_removed(void **state)
+{
+	struct world *w = world_new();
+	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
+	struct drain *d = drain_new(w->store);
+	struct store_change change = {.kind = PB__KIND__KIND_NODE, .id = 2};
+
+	(void)state;
+	add_running_task(tx, 11, 1);
+	add_running_task(tx, 12, 2);
+	assert_int_equal(commit(w, tx), 0);
+	drain_reset(d);
+	assert_true(drain_record_applied(d, 2, 7));
+	change.old = change.new = store_get(w->store, PB__KIND__KIND_NODE, 2);
+	drain_on_change(d, &change, w->index);
+	drain_on_change(d, &(struct store_change){.kind = PB__KIND__KIND_EVENT, .id = 2}, w->index);
+	assert_false(drain_record_applied(d, 2, 7));
+	change.new = NULL;
+	drain_on_change(d, &change, w->index);
+	assert_true(drain_record_applied(d, 2, 7));
+
+	/* A removed node is not waited for, even if its task is still listed. */
+	drain_begin(d);
+	drain_record_applied(d, 1, w->index);
+	tx = store_tx_new(w->store, wall_ms(w));
+	store_tx_remove(tx, PB__KIND__KIND_NODE, 2);
+	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, 12))->desired =
+		PB__TASK_STATE__TASK_SHUTDOWN;
+	drain_run(d, tx, 1, 100);
+	assert_true(((const Pb__Task *)store_tx_get(tx, PB__KIND__KIND_TASK, 11))->reachable);
+	assert_true(((const Pb__Task *)store_tx_get(tx, PB__KIND__KIND_TASK, 12))->released);
+	store_tx_free(tx);
+	drain_free(d);
+	world_free(w);
+}
+
+static void only_a_stopping_task_skips_the_wait_when_its_node_is_down(void **state)
+{
+	struct world *w = world_new();
+	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
+	struct drain *d = drain_new(w->store);
+
+	(void)state;
+	add_running_task(tx, 11, 1);
+	add_running_task(tx, 12, 2);
+	add_running_task(tx, 13, 2);
+	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, 13))->desired =
+		PB__TASK_STATE__TASK_SHUTDOWN;
+	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, 2))->state = PB__NODE_STATE__NODE_DOWN;
+	assert_int_equal(commit(w, tx), 0);
+	drain_reset(d);
+	assert_false(ends_wait(w, d, 12, 1));
+	assert_true(ends_wait(w, d, 13, 1));
+	drain_free(d);
+	world_free(w);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_task_without_networks_is_reachable_when_it_runs),
 		cmocka_unit_test(a_task_is_reachable_once_each_node_of_its_network_confirms_it),
 		cmocka_unit_test(only_live_nodes_of_the_network_count),
+		cmocka_unit_test(a_node_counts_only_while_it_has_a_live_task_on_the_network),
+		cmocka_unit_test(a_wait_lasts_ten_seconds_from_its_first_check),
+		cmocka_unit_test(the_progress_of_a_node_is_kept_until_it_is_removed),
+		cmocka_unit_test(only_a_stopping_task_skips_the_wait_when_its_node_is_down),
 		cmocka_unit_test(the_wait_for_a_node_that_never_confirms_times_out),
 	};
 

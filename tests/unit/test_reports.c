@@ -101,6 +101,9 @@ static void a_report_from_another_node_is_ignored(void **state)
 	(void)state;
 	report(reports, &(Pb__Task){.id = t->id, .node_id = t->node_id + 1}, "state: TASK_FAILED");
 	expect_pass(w, reports, t, NULL);
+	/* The same goes for a report on a task that no longer exists. */
+	report(reports, &(Pb__Task){.id = t->id + 1, .node_id = t->node_id}, "state: TASK_FAILED");
+	expect_pass(w, reports, t, NULL);
 	reports_free(reports);
 	world_free(w);
 }
@@ -118,7 +121,9 @@ static void the_address_timestamp_changes_only_with_the_address(void **state)
 			msg_text_read(&pb__node_description__descriptor, descriptions[i]);
 		int64_t before = store_node(w->store, 1)->address_ms;
 
-		leader_record_description(w->leader, 1, d);
+		leader_record_description(w->leader, 1,
+					  &(Pb__NodeDescription)PB__NODE_DESCRIPTION__INIT);
+		leader_record_description(w->leader, 1, d); /* the later one wins */
 		run(w, 20);
 		assert_int_equal(store_node(w->store, 1)->address_ms == before, i == 1);
 	}

@@ -47,6 +47,9 @@ static void the_size_of_a_description_is_limited(void **state)
 	memset(text, 'x', sizeof text - 1);
 	d.hostname = text;
 	assert_int_equal(sanitize_description(&d, &err), SW_ETOOBIG);
+	while (protobuf_c_message_get_packed_size(&d.base) > AGENT_DESCRIPTION_MAX)
+		d.hostname++;
+	assert_int_equal(sanitize_description(&d, &err), 0);
 }
 
 /* The scheduler's work for a node grows with the square of the number of its generic resources. */

@@ -50,6 +50,11 @@ static void the_state_of_a_task_only_advances(void **state)
 		else
 			assert_non_null(strstr(rule != NULL ? rule : "", changes[i].rule));
 	}
+	next = old;
+	next.service_id = 9;
+	assert_string_equal(broken_rule(PB__KIND__KIND_TASK, &old, &next),
+			    "a task stays in its slot");
+	assert_null(broken_rule(PB__KIND__KIND_EVENT, &old, &next)); /* this kind has no rules */
 	old.node_id = 0;
 	next = old;
 	next.node_id = 7;
@@ -75,6 +80,9 @@ static void a_virtual_address_never_changes(void **state)
 	assert_null(broken_rule(PB__KIND__KIND_SERVICE, &old, &next));
 	b->address = 101;
 	assert_non_null(broken_rule(PB__KIND__KIND_SERVICE, &old, &next));
+	spec.endpoint_mode = PB__ENDPOINT_MODE__ENDPOINT_DNSRR;
+	assert_null(broken_rule(PB__KIND__KIND_SERVICE, &old, &next));
+	spec.endpoint_mode = PB__ENDPOINT_MODE__ENDPOINT_VIP;
 	b->network_id = 6; /* it moves to another network */
 	assert_null(broken_rule(PB__KIND__KIND_SERVICE, &old, &next));
 }
@@ -94,6 +102,10 @@ static void node_numbers_and_subnets_never_change(void **state)
 	changed.vni = 4097;
 	assert_null(broken_rule(PB__KIND__KIND_NETWORK, &net, &changed));
 	net = changed;
+	assert_null(broken_rule(PB__KIND__KIND_NETWORK, &net, &changed));
+	changed.prefix = 25;
+	assert_non_null(broken_rule(PB__KIND__KIND_NETWORK, &net, &changed));
+	changed = net;
 	changed.subnet = 0x0a000100;
 	assert_non_null(broken_rule(PB__KIND__KIND_NETWORK, &net, &changed));
 	changed = net;

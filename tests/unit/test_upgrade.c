@@ -2,6 +2,7 @@
 /* When the leader raises the cluster's level after its nodes have been upgraded. */
 #include "manager/leader/upgrade.h"
 
+#include "manager/leader/alive.h"
 #include "proto/level.h"
 #include "tests/unit/leader_world.h"
 
@@ -78,6 +79,47 @@ static void a_downgrade_restarts_the_waiting_period(void **state)
 	world_free(w);
 }
 
+static void the_leader_wakes_up_when_the_level_is_due(void **state)
+{
+	struct world *w = make_world();
+	struct store_tx *tx;
+	int64_t due;
+
+	(void)state;
+	for (uint64_t id = 1; id <= NODES; id++)
+		report_level(w, id, NEW);
+	due = upgrade_due(w->store);
+	assert_int_equal(leader_due_in(w->leader, due - 60000, w->now), ALIVE_GAP_MS);
+	assert_int_equal(leader_due_in(w->leader, due - 7, w->now), 7);
+	assert_int_equal(leader_due_in(w->leader, due + 1, w->now), 0);
+	assert_null(leader_step(w->leader, due - 1, w->now));
+	tx = leader_step(w->leader, due, w->now);
+	assert_non_null(tx);
+	leader_finish_pass(w->leader, commit(w, tx));
+	assert_int_equal(cluster_level(w), NEW);
+	assert_int_equal(store_cluster(w->store)->next_level, 0);
+	assert_int_equal(store_cluster(w->store)->next_level_ms, 0);
+	world_free(w);
+}
+
+static void removed_nodes_and_nodes_that_never_reported_do_not_count(void **state)
+{
+	struct world *w = make_world();
+	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
+
+	(void)state;
+	add_node(w, tx, NODES + 1);
+	assert_int_equal(commit(w, tx), 0);
+	report_level(w, 1, NEW);
+	report_level(w, 3, NEW);
+	tx = store_tx_new(w->store, wall_ms(w));
+	store_tx_remove(tx, PB__KIND__KIND_NODE, 2);
+	upgrade_run(tx);
+	assert_int_equal(commit(w, tx), 0);
+	assert_int_equal(store_cluster(w->store)->next_level, NEW);
+	world_free(w);
+}
+
 static void a_node_that_is_down_still_holds_the_level_back(void **state)
 {
 	struct world *w = make_world();
@@ -114,6 +156,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_level_rises_a_day_after_the_last_node_supports_it),
 		cmocka_unit_test(a_downgrade_restarts_the_waiting_period),
+		cmocka_unit_test(the_leader_wakes_up_when_the_level_is_due),
+		cmocka_unit_test(removed_nodes_and_nodes_that_never_reported_do_not_count),
 		cmocka_unit_test(a_node_that_is_down_still_holds_the_level_back),
 		cmocka_unit_test(a_level_that_is_held_does_not_rise),
 	};
