@@ -243,9 +243,9 @@ static void read_value(const ProtobufCFieldDescriptor *f, void *p, const char **
 		break;
 	case PROTOBUF_C_TYPE_ENUM:
 		e = protobuf_c_enum_descriptor_get_value_by_name(f->descriptor, word);
-		if (e == NULL)
+		if (e == NULL && (*word < '0' || *word > '9'))
 			syntax_error("no such value", word);
-		*(int *)p = e->value;
+		*(int *)p = e != NULL ? e->value : atoi(word); /* a number may have no name */
 		break;
 	case PROTOBUF_C_TYPE_BOOL:
 		*(protobuf_c_boolean *)p = sw_streq(word, "true");

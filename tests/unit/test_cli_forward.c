@@ -211,6 +211,12 @@ static bool call_fails(void)
 	return true;
 }
 
+static bool client_sends_after_the_call(void)
+{
+	assert_int_equal(write(world.client, "late", 4), 4);
+	return shutdown(world.client, SHUT_WR) == 0;
+}
+
 static bool client_reads_to_the_end(void)
 {
 	static char data[1 << 16];
@@ -262,6 +268,7 @@ static int run_steps(bool (*const *steps)(void))
 
 	world.step = steps;
 	world.client = -1;
+	world.in_transit = 0;
 	world.output = memfd_create("output", 0);
 	fflush(stdout);
 	dup2(world.output, 1);
@@ -297,6 +304,23 @@ static void queued_data_outlasts_the_call(void **state)
 			 0);
 }
 
+static void input_after_the_end_of_the_call_is_dropped(void **state)
+{
+	assert_int_equal(RUN(connect_first, call_begins, task_sends_until_paused, call_succeeds,
+			     client_sends_after_the_call, client_reads_to_the_end, sigterm_arrives),
+			 0);
+	assert_int_equal(peer.refusals, 0);
+	assert_false(peer.half_closed);
+}
+
+static void a_signal_does_not_wait_for_queued_data(void **state)
+{
+	assert_int_equal(RUN(connect_first, call_begins, task_sends_until_paused, call_succeeds,
+			     sigterm_arrives),
+			 0);
+	assert_false(peer.cancelled);
+}
+
 static void a_failure_on_either_side_ends_only_that_connection(void **state)
 {
 	assert_int_equal(RUN(connect_first, call_begins, client_resets, call_is_cancelled,
@@ -316,6 +340,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(both_directions_wait_for_a_slow_reader),
 		cmocka_unit_test(queued_data_outlasts_the_call),
+		cmocka_unit_test(input_after_the_end_of_the_call_is_dropped),
+		cmocka_unit_test(a_signal_does_not_wait_for_queued_data),
 		cmocka_unit_test(a_failure_on_either_side_ends_only_that_connection),
 		cmocka_unit_test(an_interrupt_cancels_open_calls),
 	};

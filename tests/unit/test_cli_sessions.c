@@ -109,6 +109,19 @@ static void secrets_are_not_echoed(void **state)
 	}
 }
 
+static void login_asks_for_a_missing_user_name(void **state)
+{
+	(void)state;
+	start_command("swarmctl login -p word", "");
+	read_until("username: ");
+	/* Input that arrives before the prompt has set up the terminal is discarded. */
+	do
+		send_text(terminal, "ann\n");
+	while (usleep(1000) == 0 && strstr(fake->canned.requests, "RegistryCheck") == NULL);
+	assert_int_equal(wait_for_exit(), 0);
+	assert_non_null(strstr(fake->canned.requests, "auth: \"YW5uOndvcmQ=\""));
+}
+
 static void exec_forwards_every_key_and_the_size_of_the_terminal(void **state)
 {
 	(void)state;
@@ -187,6 +200,25 @@ static void port_forward_reports_a_refused_connection_and_continues(void **state
 	read_until("port-forward: connection refused");
 	kill(child, SIGTERM);
 	assert_int_equal(wait_for_exit(), 0);
+}
+
+static void port_forward_fails_if_the_local_port_is_taken(void **state)
+{
+	struct sockaddr_in addr = {.sin_family = AF_INET,
+				   .sin_addr.s_addr = inet_addr("127.0.0.1")};
+	sw_autoclose int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	char line[64], message[80];
+
+	(void)state;
+	assert_int_equal(bind(fd, (struct sockaddr *)&addr, sizeof addr), 0);
+	assert_int_equal(listen(fd, 1), 0);
+	assert_int_equal(getsockname(fd, (struct sockaddr *)&addr, &(socklen_t){sizeof addr}), 0);
+	snprintf(line, sizeof line, "swarmctl port-forward 1task1 %u", ntohs(addr.sin_port));
+	snprintf(message, sizeof message, "listen on 127.0.0.1:%u: Address already in use",
+		 ntohs(addr.sin_port));
+	start_command(line, "");
+	assert_non_null(strstr(read_until("\n"), message));
+	assert_int_equal(wait_for_exit(), 1);
 }
 
 static void the_dashboard_is_read_only_by_default(void **state)
@@ -270,10 +302,12 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(secrets_are_not_echoed),
+		cmocka_unit_test(login_asks_for_a_missing_user_name),
 		cmocka_unit_test(exec_forwards_every_key_and_the_size_of_the_terminal),
 		cmocka_unit_test(exec_waits_for_a_slow_terminal),
 		cmocka_unit_test(port_forward_relays_each_port_and_defaults_to_loopback),
 		cmocka_unit_test(port_forward_reports_a_refused_connection_and_continues),
+		cmocka_unit_test(port_forward_fails_if_the_local_port_is_taken),
 		cmocka_unit_test(the_dashboard_is_read_only_by_default),
 		cmocka_unit_test(a_waiting_command_shows_its_table_and_exits_on_sigterm),
 		cmocka_unit_test(a_generated_service_name_is_based_on_the_image),

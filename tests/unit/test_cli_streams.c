@@ -1,4 +1,5 @@
 // links: cli
+// with: lib/msg_text.c
 /* The deadlines, retries and flow control of swarmctl, with a fake clock and a fake proto/rpc. */
 #include "base/fs.h"
 #include "base/listen.h"
@@ -6,9 +7,12 @@
 #include "base/str.h"
 #include "cli/cmd.h"
 #include "cli/passphrase.h"
+#include "proto/msg.h"
+#include "tests/lib/msg_text.h"
 #include "tests/unit/frozen_time.h"
 
 #include <fcntl.h>
+#include <pty.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -26,7 +30,9 @@ static struct rpc_stream {
 	struct sw_error status;
 	uint64_t deadline_ms;
 	bool full, input_ended, paused;
-	unsigned calls;
+	unsigned calls, failing_call;
+	const ProtobufCMessage *const *replies; /* a call gets the one of its reply type */
+	const struct rpc_method *method;
 	int upload, download; /* the files that the other side writes and reads */
 } peer;
 
@@ -66,6 +72,9 @@ static void peer_on_idle(uv_idle_t *h)
 		peer.ops->on_message(&peer, &part.base, peer.arg);
 		return;
 	}
+	for (const ProtobufCMessage *const *r = peer.replies; r != NULL && *r != NULL; r++)
+		if ((*r)->descriptor == peer.method->out)
+			peer.ops->on_message(&peer, *r, peer.arg);
 	uv_close((uv_handle_t *)h, NULL);
 	peer.ops->on_end(&peer, &peer.status, peer.arg);
 }
@@ -73,11 +82,14 @@ static void peer_on_idle(uv_idle_t *h)
 struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, uint64_t ms,
 			    const struct rpc_stream_ops *ops, void *arg)
 {
+	peer.method = m;
 	peer.ops = ops;
 	peer.arg = arg;
 	peer.deadline_ms = ms;
 	peer.input_ended = false;
 	assert_true(++peer.calls < 200);
+	if (peer.calls == peer.failing_call)
+		peer.status.code = SW_EIO;
 	uv_idle_init((uv_loop_t *)c, &peer.idle);
 	uv_idle_start(&peer.idle, peer_on_idle);
 	return &peer;
@@ -174,6 +186,111 @@ static void calls_have_deadlines_and_only_safe_ones_are_retried(void **state)
 	client_free(c);
 }
 
+/* The ranges allow for the jitter of the delays. */
+static void commands_retry_with_growing_delays_and_then_give_up(void **state)
+{
+	static const struct {
+		const char *line;
+		int code, status;
+		unsigned min_ms, max_ms, min_calls, max_calls;
+	} rows[] = {
+		{"swarmctl service update web", SW_ECONFLICT, 1, 10000, 11250, 13, 18},
+		{"swarmctl node promote n1", SW_ECONFLICT, 1, 30000, 31250, 27, 43},
+		{"swarmctl update --task-history-limit 1", SW_ECONFLICT, 1, 1680, 2820, 8, 8},
+		{"swarmctl cluster recover --force", 0, 4, 60000, 60625, 100, 167},
+		{"swarmctl volume rm data", 0, 1, 10000, 11250, 13, 22},
+	};
+	const Pb__RecoverReply recovered = PB__RECOVER_REPLY__INIT;
+	const Pb__ClusterReply leaderless = PB__CLUSTER_REPLY__INIT;
+	sw_automsg Pb__UsageReply *releasing = msg_text_read(
+		&pb__usage_reply__descriptor, "nodes { volumes { name: data releasing: true } }");
+	const ProtobufCMessage *const replies[] = {&recovered.base, &leaderless.base,
+						   &releasing->base, NULL};
+
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		sw_autostrv char **words = sw_strv_split(rows[i].line, ' ');
+		uint64_t start = fake_now_ms;
+
+		peer = (struct rpc_stream){
+			.status.code = rows[i].code, .replies = replies, .download = -1};
+		assert_int_equal(cli_main((int)sw_strv_len(words), words), rows[i].status);
+		assert_in_range(fake_now_ms - start, rows[i].min_ms, rows[i].max_ms);
+		assert_in_range(peer.calls, rows[i].min_calls, rows[i].max_calls);
+	}
+}
+
+static void top_redraws_its_table_on_a_terminal_until_a_reading_fails(void **state)
+{
+	const Pb__UsageReply usage = PB__USAGE_REPLY__INIT;
+	const ProtobufCMessage *const replies[] = {&usage.base, NULL};
+	sw_autoclose int saved_stdout = dup(1), master = -1, slave = -1;
+	uint64_t start = fake_now_ms;
+	char text[8] = "";
+	int status;
+
+	assert_int_equal(openpty(&master, &slave, NULL, NULL, NULL), 0);
+	peer = (struct rpc_stream){.replies = replies, .failing_call = 4, .download = -1};
+	fflush(stdout);
+	dup2(slave, 1);
+	status = cli_main(2, (char *[]){"swarmctl", "top", NULL});
+	dup2(saved_stdout, 1);
+	assert_int_equal(status, 1);
+	assert_int_equal(fake_now_ms - start, 1000 + 2000 + 2000);
+	for (size_t i = 0; i < sizeof text - 1; i++)
+		assert_int_equal(read(master, &text[i], 1), 1);
+	assert_string_equal(text, "\033[H\033[JN");
+}
+
+static void warnings_can_be_redirected(void **state)
+{
+	char text[32] = "";
+	FILE *f = fmemopen(text, sizeof text, "w");
+
+	cli_redirect_warnings(f);
+	cli_warn("%d left", 2);
+	cli_redirect_warnings(NULL);
+	fclose(f);
+	assert_string_equal(text, "warning: 2 left\n");
+}
+
+static void a_command_has_one_client_and_a_default_run_directory(void **state)
+{
+	struct cli cli = {0};
+	struct client *first, *second;
+	struct sw_error err;
+	int rc;
+
+	setenv("SWARM_RUN_DIR", "", 1);
+	rc = cli_client(&cli, &first, &err);
+	assert_string_equal(cli.where.run_dir, "/run/swarm");
+	setenv("SWARM_RUN_DIR", dir, 1);
+	assert_int_equal(rc, 0);
+	assert_int_equal(cli_client(&cli, &second, &err), 0);
+	assert_ptr_equal(first, second);
+	cli_fini(&cli);
+}
+
+static void a_reader_that_has_exited_is_not_an_error(void **state)
+{
+	signal(SIGPIPE, SIG_IGN);
+	for (int is_socket = 0; is_socket <= 1; is_socket++) {
+		sw_autoclose int saved_stdout = dup(1);
+		int ends[2], status;
+
+		assert_int_equal(is_socket ? socketpair(AF_UNIX, SOCK_STREAM, 0, ends) : pipe(ends),
+				 0);
+		fflush(stdout);
+		dup2(ends[1], 1);
+		close(ends[0]);
+		close(ends[1]);
+		status = cli_main(2, (char *[]){"swarmctl", "version", NULL});
+		dup2(saved_stdout, 1);
+		clearerr(stdout);
+		assert_int_equal(status, 0);
+	}
+	signal(SIGPIPE, SIG_DFL);
+}
+
 /*
  * Runs a command with the file "big" as its input. The data it sends is saved in the file "sent".
  */
@@ -260,6 +377,11 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(calls_have_deadlines_and_only_safe_ones_are_retried),
+		cmocka_unit_test(commands_retry_with_growing_delays_and_then_give_up),
+		cmocka_unit_test(top_redraws_its_table_on_a_terminal_until_a_reading_fails),
+		cmocka_unit_test(warnings_can_be_redirected),
+		cmocka_unit_test(a_command_has_one_client_and_a_default_run_directory),
+		cmocka_unit_test(a_reader_that_has_exited_is_not_an_error),
 		cmocka_unit_test(a_full_stream_loses_no_input),
 		cmocka_unit_test(an_upload_follows_a_link_only_on_request),
 		cmocka_unit_test(a_failed_upload_is_cancelled),
