@@ -6,6 +6,7 @@
 #include "cli/cmd.h"
 
 #include <arpa/inet.h>
+#include <netinet/tcp.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -153,6 +154,29 @@ static bool call_begins(void)
 	return peer.port != 0;
 }
 
+static void check_socket_option(uv_handle_t *h, void *arg)
+{
+	int fd, listening, on;
+	socklen_t n = sizeof on;
+
+	if (uv_fileno(h, &fd) != 0 ||
+	    getsockopt(fd, SOL_SOCKET, SO_ACCEPTCONN, &listening, &n) != 0)
+		return;
+	assert_int_equal(listening ? getsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, &n)
+				   : getsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, &n),
+			 0);
+	*(unsigned *)arg += on != 0;
+}
+
+static bool sockets_have_their_options(void)
+{
+	unsigned n = 0;
+
+	uv_walk(&world.loop, check_socket_option, &n);
+	assert_int_equal(n, 3); /* two listeners and a connection */
+	return true;
+}
+
 static bool client_sends(void)
 {
 	assert_int_equal(peer.port, 8080);
@@ -297,6 +321,12 @@ static void both_directions_wait_for_a_slow_reader(void **state)
 			 0);
 }
 
+static void listeners_reuse_their_address_and_connections_have_no_delay(void **state)
+{
+	assert_int_equal(
+		RUN(connect_first, call_begins, sockets_have_their_options, sigterm_arrives), 0);
+}
+
 static void queued_data_outlasts_the_call(void **state)
 {
 	assert_int_equal(RUN(connect_first, call_begins, task_sends_until_paused, call_succeeds,
@@ -339,6 +369,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(both_directions_wait_for_a_slow_reader),
+		cmocka_unit_test(listeners_reuse_their_address_and_connections_have_no_delay),
 		cmocka_unit_test(queued_data_outlasts_the_call),
 		cmocka_unit_test(input_after_the_end_of_the_call_is_dropped),
 		cmocka_unit_test(a_signal_does_not_wait_for_queued_data),

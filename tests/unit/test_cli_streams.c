@@ -313,6 +313,21 @@ static void a_full_stream_loses_no_input(void **state)
 	assert_int_equal(system("cmp big sent"), 0);
 }
 
+static void standard_input_is_left_open_and_blocking(void **state)
+{
+	int ends[2];
+
+	assert_int_equal(pipe(ends), 0);
+	dup2(ends[0], 0);
+	close(ends[0]);
+	close(ends[1]);
+	peer = (struct rpc_stream){.download = -1};
+	cli_main(5, (char *[]){"swarmctl", "exec", "-i", "web", "cat", NULL});
+	assert_int_equal(fcntl(0, F_GETFL), O_RDONLY);
+	assert_int_equal(cli_main(4, (char *[]){"swarmctl", "port-forward", "web", "0", NULL}), 1);
+	assert_int_equal(fcntl(0, F_GETFL), O_RDONLY);
+}
+
 static void an_upload_follows_a_link_only_on_request(void **state)
 {
 	assert_int_equal(run_command("swarmctl cp link web:/", "")
@@ -383,6 +398,7 @@ int main(void)
 		cmocka_unit_test(a_command_has_one_client_and_a_default_run_directory),
 		cmocka_unit_test(a_reader_that_has_exited_is_not_an_error),
 		cmocka_unit_test(a_full_stream_loses_no_input),
+		cmocka_unit_test(standard_input_is_left_open_and_blocking),
 		cmocka_unit_test(an_upload_follows_a_link_only_on_request),
 		cmocka_unit_test(a_failed_upload_is_cancelled),
 		cmocka_unit_test(a_download_is_complete_when_cp_returns),
