@@ -6,6 +6,7 @@
 #include "cli/cmd.h"
 
 #include <arpa/inet.h>
+#include <netinet/tcp.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -153,6 +154,29 @@ static bool call_begins(void)
 	return peer.port != 0;
 }
 
+static void check_socket_option(uv_handle_t *h, void *arg)
+{
+	int fd, listening, on;
+	socklen_t n = sizeof on;
+
+	if (uv_fileno(h, &fd) != 0 ||
+	    getsockopt(fd, SOL_SOCKET, SO_ACCEPTCONN, &listening, &n) != 0)
+		return;
+	assert_int_equal(listening ? getsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, &n)
+				   : getsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, &n),
+			 0);
+	*(unsigned *)arg += on != 0;
+}
+
+static bool sockets_have_their_options(void)
+{
+	unsigned n = 0;
+
+	uv_walk(&world.loop, check_socket_option, &n);
+	assert_int_equal(n, 3); /* two listeners and a connection */
+	return true;
+}
+
 static bool client_sends(void)
 {
 	assert_int_equal(peer.port, 8080);
@@ -211,6 +235,12 @@ static bool call_fails(void)
 	return true;
 }
 
+static bool client_sends_after_the_call(void)
+{
+	assert_int_equal(write(world.client, "late", 4), 4);
+	return shutdown(world.client, SHUT_WR) == 0;
+}
+
 static bool client_reads_to_the_end(void)
 {
 	static char data[1 << 16];
@@ -262,6 +292,7 @@ static int run_steps(bool (*const *steps)(void))
 
 	world.step = steps;
 	world.client = -1;
+	world.in_transit = 0;
 	world.output = memfd_create("output", 0);
 	fflush(stdout);
 	dup2(world.output, 1);
@@ -290,11 +321,34 @@ static void both_directions_wait_for_a_slow_reader(void **state)
 			 0);
 }
 
+static void listeners_reuse_their_address_and_connections_have_no_delay(void **state)
+{
+	assert_int_equal(
+		RUN(connect_first, call_begins, sockets_have_their_options, sigterm_arrives), 0);
+}
+
 static void queued_data_outlasts_the_call(void **state)
 {
 	assert_int_equal(RUN(connect_first, call_begins, task_sends_until_paused, call_succeeds,
 			     client_reads_to_the_end, sigterm_arrives),
 			 0);
+}
+
+static void input_after_the_end_of_the_call_is_dropped(void **state)
+{
+	assert_int_equal(RUN(connect_first, call_begins, task_sends_until_paused, call_succeeds,
+			     client_sends_after_the_call, client_reads_to_the_end, sigterm_arrives),
+			 0);
+	assert_int_equal(peer.refusals, 0);
+	assert_false(peer.half_closed);
+}
+
+static void a_signal_does_not_wait_for_queued_data(void **state)
+{
+	assert_int_equal(RUN(connect_first, call_begins, task_sends_until_paused, call_succeeds,
+			     sigterm_arrives),
+			 0);
+	assert_false(peer.cancelled);
 }
 
 static void a_failure_on_either_side_ends_only_that_connection(void **state)
@@ -315,7 +369,10 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(both_directions_wait_for_a_slow_reader),
+		cmocka_unit_test(listeners_reuse_their_address_and_connections_have_no_delay),
 		cmocka_unit_test(queued_data_outlasts_the_call),
+		cmocka_unit_test(input_after_the_end_of_the_call_is_dropped),
+		cmocka_unit_test(a_signal_does_not_wait_for_queued_data),
 		cmocka_unit_test(a_failure_on_either_side_ends_only_that_connection),
 		cmocka_unit_test(an_interrupt_cancels_open_calls),
 	};
