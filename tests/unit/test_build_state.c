@@ -1,5 +1,6 @@
 // links: build
 /* The configuration of an image while it is being built. */
+#include "base/mem.h"
 #include "base/str.h"
 #include "runtime/builder/state.h"
 
@@ -55,6 +56,51 @@ static void environment_variables_override_build_arguments(void **state)
 	bld_state_fini(&s);
 }
 
+static void a_configuration_must_be_an_object(void **state)
+{
+	struct bld_state s;
+
+	(void)state;
+	assert_int_equal(bld_state_init(&s, "[]", 2, NULL, NULL), SW_ECORRUPT);
+	assert_int_equal(bld_state_init(&s, "{", 1, NULL, NULL), SW_ECORRUPT);
+}
+
+static void entries_that_are_not_strings_are_skipped(void **state)
+{
+	static const char config[] =
+		"{\"config\":{\"Env\":[1,\"PATH=/bin\"],\"Shell\":[1,\"bash\"],"
+		"\"OnBuild\":[1,\"USER u\"]}}";
+	sw_autostrv char **env = NULL, **shell = NULL, **triggers = NULL;
+	struct bld_state s;
+
+	(void)state;
+	assert_int_equal(bld_state_init(&s, config, sizeof config - 1, NULL, NULL), 0);
+	assert_string_equal(bld_state_get(&s, "PATH"), "/bin");
+	assert_string_equal(bld_state_workdir(&s), "/");
+	bld_env_set(&s.args, "PATH", "/argument");
+	env = bld_state_env(&s);
+	assert_int_equal(sw_strv_len(env), 1);
+	assert_string_equal(env[0], "PATH=/bin");
+	shell = bld_state_shell(&s);
+	assert_string_equal(shell[0], "bash");
+	triggers = bld_state_take_triggers(&s);
+	assert_string_equal(triggers[0], "USER u");
+	assert_null(bld_state_take_triggers(&s));
+	bld_state_fini(&s);
+}
+
+static void a_limited_number_of_unset_variables_is_remembered(void **state)
+{
+	struct bld_state s;
+
+	(void)state;
+	assert_int_equal(bld_state_init(&s, NULL, 0, "amd64", NULL), 0);
+	for (int i = 0; i < 101; i++)
+		assert_null(bld_state_get(&s, "UNSET"));
+	assert_int_equal(sw_strv_len(s.unset), 100);
+	bld_state_fini(&s);
+}
+
 static void the_history_keeps_a_step_that_is_not_utf8(void **state)
 {
 	struct bld_state s;
@@ -74,6 +120,9 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_history_marks_steps_without_a_layer),
 		cmocka_unit_test(environment_variables_override_build_arguments),
+		cmocka_unit_test(a_configuration_must_be_an_object),
+		cmocka_unit_test(entries_that_are_not_strings_are_skipped),
+		cmocka_unit_test(a_limited_number_of_unset_variables_is_remembered),
 		cmocka_unit_test(the_history_keeps_a_step_that_is_not_utf8),
 	};
 

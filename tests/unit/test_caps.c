@@ -65,6 +65,20 @@ static void signals_can_be_names_or_numbers(void **state)
 	assert_int_equal(rt_signal_number("9"), SIGKILL);
 	assert_int_equal(rt_signal_number("SIGRTMIN+3"), 37);
 	assert_int_equal(rt_signal_number("RTMAX-1"), 63);
+	assert_int_equal(rt_signal_number("sighup"), SIGHUP);
+	assert_int_equal(rt_signal_number("SYS"), SIGSYS);
+	assert_int_equal(rt_signal_number("64"), 64);
+	assert_int_equal(rt_signal_number("65"), 0);
+	assert_int_equal(rt_signal_number("RTMIN"), 34);
+	assert_int_equal(rt_signal_number("rtmax"), 64);
+	assert_int_equal(rt_signal_number("RTMIN+30"), 64);
+	assert_int_equal(rt_signal_number("RTMAX-30"), 34);
+	assert_int_equal(rt_signal_number("RTMIN+31"), 0);
+	assert_int_equal(rt_signal_number("RTMAX-31"), 0);
+	assert_int_equal(rt_signal_number("RTMIN-1"), 0);
+	assert_int_equal(rt_signal_number("RTMAX+1"), 0);
+	assert_int_equal(rt_signal_number("OTHER+1"), 0);
+	assert_int_equal(rt_signal_number("OTHER-1"), 0);
 	assert_int_equal(rt_signal_number("SIGNONE"), 0);
 }
 

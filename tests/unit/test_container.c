@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "runtime/container/container.h"
+#include "runtime/container/container_internal.h"
 #include "runtime/container/record.h"
 #include "runtime/image/store.h"
 #include "runtime/volume/volume.h"
@@ -165,6 +166,45 @@ static void a_reset_removes_the_exit_status_and_secrets_but_keeps_the_log(void *
 	assert_false(sw_path_exists(secrets));
 }
 
+static void count_operation(struct rt_container *c, const struct sw_error *err, void *ctx)
+{
+	(void)c;
+	(void)err;
+	--*(unsigned *)ctx;
+}
+
+static void operations_wait_for_a_free_slot(void **state)
+{
+	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
+	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
+	struct rt_spec spec = {.id = "first", .image = "missing", .task = &task};
+	struct rt_container *first, *second;
+	unsigned pending = 2;
+
+	(void)state;
+	task.container = &container;
+	assert_int_equal(world.rt->lanes[RT_LANE_FILES].slots, 64);
+	assert_in_range(world.rt->lanes[RT_LANE_RUNTIME].slots, 2, 16);
+	world.rt->lanes[RT_LANE_RUNTIME].slots = 1;
+	/* A container without a network is refused. */
+	assert_int_equal(rt_create(world.rt, &spec, count_operation, &pending, &first, NULL),
+			 SW_EINVAL);
+	spec.netns = "";
+	assert_int_equal(rt_create(world.rt, &spec, count_operation, &pending, &first, NULL), 0);
+	spec.id = "second";
+	assert_int_equal(rt_create(world.rt, &spec, count_operation, &pending, &second, NULL), 0);
+	assert_string_equal(rt_activity(first), "creating container");
+	assert_string_equal(rt_activity(second),
+			    "waiting for other containers to be created or removed");
+	while (pending > 0)
+		uv_run(&world.loop, UV_RUN_ONCE);
+	assert_null(rt_activity(second));
+	assert_null(rt_label(second, "task"));
+	assert_int_equal(rt_exit_of(second)->code, 128);
+	assert_string_equal(rt_exit_of(second)->reason, "no image missing on this node");
+	assert_int_equal(rt_kill(second, 0, NULL), SW_EPRECOND);
+}
+
 static void secrets_are_kept_in_memory(void **state)
 {
 	sw_autofree char *files = path_of("run/files");
@@ -190,6 +230,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(volumes_of_an_exited_container_are_still_in_use),
 		cmocka_unit_test(a_reset_removes_the_exit_status_and_secrets_but_keeps_the_log),
+		cmocka_unit_test(operations_wait_for_a_free_slot),
 		cmocka_unit_test(secrets_are_kept_in_memory),
 		cmocka_unit_test(a_runtime_that_fails_has_no_version),
 	};

@@ -20,7 +20,10 @@
 #include "tests/lib/sandbox.h"
 
 #include <fcntl.h>
+#include <glob.h>
 #include <sys/mount.h>
+#include <sys/socket.h>
+#include <sys/un.h>
 
 /* A struct rt is never freed, so the loops of earlier agents are simply abandoned. */
 static struct agent {
@@ -33,7 +36,7 @@ static struct rt_container *container; /* the container that commands apply to *
 static struct rt_process *process;
 static struct rt_exec *probe;
 static struct sw_error error;
-static bool op_done, process_done;
+static bool op_done, process_done, terminal_received;
 static int clients[4][2], n_clients; /* each attached client's stdout and stderr */
 
 static bool check_result(int rc)
@@ -287,10 +290,48 @@ static void process_on_end(const struct rt_process_end *e, void *ctx)
 	*(bool *)ctx = true;
 }
 
+static void process_on_terminal(int fd, void *ctx)
+{
+	char text[20] = "";
+
+	(void)ctx;
+	SW_ASSERT(fcntl(fd, F_GETFD) == FD_CLOEXEC && read(fd, text, sizeof text - 1) > 0);
+	sandbox_print("terminal with \"%.*s\"", (int)strcspn(text, "\n"), text);
+	close(fd);
+	terminal_received = true;
+}
+
+/* "send-terminal FILE" passes a file to the only console socket, as the runtime would. */
+static void do_send_terminal(char *args)
+{
+	sw_autoclose int file = open(args, O_RDONLY), fd = socket(AF_UNIX, SOCK_STREAM, 0);
+	struct sockaddr_un address = {.sun_family = AF_UNIX};
+	union {
+		struct cmsghdr header;
+		char buffer[CMSG_SPACE(sizeof(int))];
+	} rights = {.header = {.cmsg_len = CMSG_LEN(sizeof(int)),
+			       .cmsg_level = SOL_SOCKET,
+			       .cmsg_type = SCM_RIGHTS}};
+	const struct msghdr message = {.msg_iov = &(struct iovec){args, strlen(args)},
+				       .msg_iovlen = 1,
+				       .msg_control = &rights,
+				       .msg_controllen = sizeof rights};
+	glob_t sockets;
+
+	SW_ASSERT(glob("run/exec/*/console.sock", 0, NULL, &sockets) == 0);
+	snprintf(address.sun_path, sizeof address.sun_path, "%s", sockets.gl_pathv[0]);
+	globfree(&sockets);
+	memcpy(CMSG_DATA(&rights.header), &file, sizeof file);
+	SW_ASSERT(connect(fd, (struct sockaddr *)&address, sizeof address) == 0);
+	SW_ASSERT(sendmsg(fd, &message, 0) > 0);
+	run_until(&terminal_received);
+}
+
 /* "exec plain|tty|detach [USER]" connects a process to the files stdin, stdout and stderr. */
 static void do_exec(char *args)
 {
-	static const struct rt_process_ops ops = {.on_end = process_on_end};
+	static const struct rt_process_ops ops = {.on_terminal = process_on_terminal,
+						  .on_end = process_on_end};
 	const char *mode = transcript_word(&args);
 	sw_autoclose int in = open("stdin", O_RDONLY), out = creat("stdout", 0600),
 			 err = creat("stderr", 0600);
@@ -392,6 +433,7 @@ int main(void)
 		{"resize", do_resize},
 		{"exec", do_exec},
 		{"exec-with", do_exec_with},
+		{"send-terminal", do_send_terminal},
 		{"stop-exec", do_stop_exec},
 		{"kill-execs", do_kill_execs},
 		{"wait-exec", do_wait_exec},

@@ -1,5 +1,6 @@
 // links: container
 /* Running OCI runtimes, and parsing their error messages and /proc/PID/cgroup. */
+#include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "runtime/container/driver.h"
@@ -8,6 +9,9 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <string.h>
+#include <sys/resource.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -33,6 +37,9 @@ static void each_cgroup_controller_has_its_folder(void **state)
 	expect_cgroup_dir(v1, false, "cpuacct", "/sys/fs/cgroup/cpuacct/c");
 	expect_cgroup_dir(v1, false, "pids", NULL);
 	expect_cgroup_dir(v2, true, "memory", "/sys/fs/cgroup/swarm/x");
+	expect_cgroup_dir("none\n1:memory\n2:memory:/b\n", false, "memory",
+			  "/sys/fs/cgroup/memory/b");
+	expect_cgroup_dir(v2, false, "memory", NULL);
 	expect_cgroup_dir(v1, true, "memory", NULL);
 }
 
@@ -45,6 +52,74 @@ static void only_the_message_from_the_runtime_is_reported(void **state)
 	assert_string_equal(rt_clean_message(runc), "no such file");
 	assert_string_equal(rt_clean_message(crun), "no such file");
 	assert_string_equal(rt_clean_message(plain), "no file");
+}
+
+static void only_a_leading_timestamp_is_removed_from_a_message(void **state)
+{
+	static const char *const messages[] = {
+		"2026-01-02T10:11Z: odd",
+		"the volumeTZ: it does not exist",
+		"some-folder in zone Z: not found",
+		"2026-01-02T10:11:12 has no time zone",
+		"2026-01-02T10:11:12 is the time in zone Z: UTC",
+	};
+	char unclosed[] = "msg=\"cut off", blank[] = " \n";
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(messages); i++) {
+		sw_autofree char *copy = sw_strdup(messages[i]);
+
+		assert_string_equal(rt_clean_message(copy), messages[i]);
+	}
+	assert_string_equal(rt_clean_message(unclosed), "cut off");
+	assert_string_equal(rt_clean_message(blank), "");
+}
+
+static void a_shim_must_reply_with_a_pid(void **state)
+{
+	char *silent[] = {"/bin/true", NULL}, *missing[] = {"/no/such/shim", NULL};
+	char *garbled[] = {"/bin/sh", "-c", "echo ok 2147483648 >&3", NULL};
+	struct sw_error err;
+	pid_t pid = 0;
+
+	(void)state;
+	assert_int_equal(rt_spawn_shim(silent, -1, &pid, &err), SW_EIO);
+	assert_string_equal(err.msg, "swarm-shim died before the container was created");
+	assert_int_equal(rt_spawn_shim(garbled, -1, &pid, &err), SW_EIO);
+	assert_true(rt_spawn_shim(missing, -1, &pid, &err) < 0);
+	assert_int_equal(pid, 0);
+}
+
+static void the_file_limit_of_the_host_is_the_hard_limit(void **state)
+{
+	struct rlimit limit;
+
+	(void)state;
+	assert_int_equal(getrlimit(RLIMIT_NOFILE, &limit), 0);
+	assert_int_equal(
+		setrlimit(RLIMIT_NOFILE, &(struct rlimit){limit.rlim_max - 1, limit.rlim_max}), 0);
+	assert_int_equal(rt_host_file_limit(), limit.rlim_max);
+	assert_int_equal(setrlimit(RLIMIT_NOFILE, &limit), 0);
+}
+
+/* The cgroup lists them as 0. The child has its own session, in case it does signal that PID. */
+static void processes_in_other_pid_namespaces_are_not_killed(void **state)
+{
+	char dir[] = "/tmp/test_driver.XXXXXX";
+	sw_autofree char *procs = sw_asprintf("%s/cgroup.procs", mkdtemp(dir));
+	int status;
+	pid_t pid;
+
+	(void)state;
+	assert_int_equal(sw_write_file_fast(procs, "0\n", 2, 0600, NULL), 0);
+	pid = fork();
+	if (pid == 0)
+		_exit(setsid() < 0 || rt_cgroup_kill(dir));
+	assert_int_equal(waitpid(pid, &status, 0), pid);
+	assert_int_equal(sw_remove_tree(dir, NULL), 0);
+	assert_int_equal(status, 0);
+	assert_false(rt_cgroup_kill(dir));
+	assert_null(rt_cgroup(0, "memory"));
 }
 
 static void a_runtime_reports_its_status_or_is_killed_at_the_deadline(void **state)
@@ -81,6 +156,10 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(each_cgroup_controller_has_its_folder),
 		cmocka_unit_test(only_the_message_from_the_runtime_is_reported),
+		cmocka_unit_test(only_a_leading_timestamp_is_removed_from_a_message),
+		cmocka_unit_test(a_shim_must_reply_with_a_pid),
+		cmocka_unit_test(the_file_limit_of_the_host_is_the_hard_limit),
+		cmocka_unit_test(processes_in_other_pid_namespaces_are_not_killed),
 		cmocka_unit_test(a_runtime_reports_its_status_or_is_killed_at_the_deadline),
 		cmocka_unit_test(the_output_of_a_runtime_is_read_to_its_end),
 	};

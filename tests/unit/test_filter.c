@@ -96,6 +96,61 @@ static void a_seccomp_profile_is_enforced(void **state)
 	rt_filters_free(filters);
 }
 
+/* Returns a profile that only refuses getppid, if its arguments meet the conditions. */
+static json_t *profile_with_conditions(json_t *conditions)
+{
+	return json_pack("{s:s, s:[{s:[ss], s:s, s:o}]}", "defaultAction", "SCMP_ACT_ALLOW",
+			 "syscalls", "names", "no_such_call", "getppid", "action", "SCMP_ACT_ERRNO",
+			 "args", conditions);
+}
+
+/* Runs in the child. Returns one bit for each third argument from 4 to 6 that is refused. */
+static int refused_arguments(const char *program)
+{
+	size_t n = 0;
+	struct sock_filter *code = sw_unbase64(program, &n);
+	struct sock_fprog prog = {.len = (unsigned short)(n / sizeof *code), .filter = code};
+	int refused = 0;
+
+	if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0 ||
+	    prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &prog) != 0)
+		return -1;
+	for (long value = 4; value <= 6; value++)
+		refused = refused << 1 |
+			  (syscall(SYS_getppid, 0L, 0L, value) == -1 && errno == EPERM);
+	return refused;
+}
+
+static void a_rule_compares_the_argument_that_it_names(void **state)
+{
+	static const struct {
+		const char *op;
+		int refused;
+	} rows[] = {{"SCMP_CMP_NE", 5},       {"SCMP_CMP_LT", 4}, {"SCMP_CMP_LE", 6},
+		    {"SCMP_CMP_EQ", 2},       {"SCMP_CMP_GE", 3}, {"SCMP_CMP_GT", 1},
+		    {"SCMP_CMP_MASKED_EQ", 5}};
+	struct rt_filters *filters = rt_filters_new();
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		json_t *profile = profile_with_conditions(json_pack("[{s:s, s:i, s:i, s:i}]", "op",
+								    rows[i].op, "index", 2, "value",
+								    5, "valueTwo", 4));
+		sw_autofree char *program = rt_filters_get(filters, profile);
+		int status = -1;
+		pid_t pid;
+
+		json_decref(profile);
+		assert_non_null(program);
+		pid = fork();
+		if (pid == 0)
+			_exit(refused_arguments(program));
+		assert_int_equal(waitpid(pid, &status, 0), pid);
+		assert_int_equal(status, W_EXITCODE(rows[i].refused, 0));
+	}
+	rt_filters_free(filters);
+}
+
 static void unknown_profiles_are_left_to_the_runtime(void **state)
 {
 	struct rt_filters *filters = rt_filters_new();
@@ -105,6 +160,13 @@ static void unknown_profiles_are_left_to_the_runtime(void **state)
 			  "SCMP_ARCH_ABACUS"),
 		json_pack("{s:s, s:[{s:[s], s:s}]}", "defaultAction", "SCMP_ACT_ERRNO", "syscalls",
 			  "names", "mount", "action", "SCMP_ACT_NOTIFY"),
+		json_pack("{s:s, s:[i]}", "defaultAction", "SCMP_ACT_ERRNO", "architectures", 1),
+		json_pack("{s:s, s:[s]}", "defaultAction", "SCMP_ACT_ERRNO", "architectures",
+			  "X86"),
+		profile_with_conditions(json_pack("[{s:s}]", "op", "SCMP_CMP_ODD")),
+		profile_with_conditions(json_pack("[{s:s}, {s:s, s:i}]", "op", "SCMP_CMP_EQ", "op",
+						  "SCMP_CMP_EQ", "index", 1)),
+		profile_with_conditions(json_pack("[{s:s, s:i}]", "op", "SCMP_CMP_EQ", "index", 6)),
 		json_object(),
 	};
 
@@ -161,6 +223,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_seccomp_profile_is_enforced),
+		cmocka_unit_test(a_rule_compares_the_argument_that_it_names),
 		cmocka_unit_test(unknown_profiles_are_left_to_the_runtime),
 		cmocka_unit_test(dangerous_calls_need_their_capability),
 	};

@@ -31,6 +31,15 @@ static void files_on_network_file_systems_are_recognized(void **state)
 			 RT_PATH_REMOTE);
 	assert_int_equal(locate_passwd(ROOT "2 1 0:2 / /etcetera rw - cifs x rw\n"),
 			 RT_PATH_MAYBE_REMOTE);
+	assert_int_equal(locate_passwd("1 0 0:1 / / rw - nfs s:/x rw\n"), RT_PATH_REMOTE);
+	assert_int_equal(locate_passwd(ROOT "2 1 0:2 / /var rw - 9p x rw\n"), RT_PATH_MAYBE_REMOTE);
+	assert_int_equal(locate_passwd(ROOT "2 1 0:2 / /etc rw - smb3 x rw\n"), RT_PATH_REMOTE);
+	assert_int_equal(locate_passwd(ROOT "2 1 0:2 / /etc rw - afs x rw\n"), RT_PATH_REMOTE);
+	assert_int_equal(locate_passwd(ROOT "2 1 0:2 / /etc rw - glusterfs x rw\n"),
+			 RT_PATH_REMOTE);
+	assert_int_equal(locate_passwd("2 1 0:2 / /etc rw - nfs s:/x rw\n" ROOT), RT_PATH_REMOTE);
+	/* Incomplete lines are skipped. */
+	assert_int_equal(locate_passwd(ROOT "2 1 0:2 / /etc rw\n3 - nfs\n"), RT_PATH_LOCAL);
 	/* The nearest mount applies. If two have the same target, the later one wins. */
 	assert_int_equal(locate_passwd(ROOT "2 1 0:2 / /etc rw - nfs s:/x rw\n"
 					    "3 2 8:1 /f /etc/passwd rw - ext4 /dev/sda1 rw\n"),

@@ -296,7 +296,7 @@ static void secrets_are_read_only_and_have_their_owner_and_mode(void **state)
 			 *files = sw_asprintf("%s/secrets", top), *overlay = NULL;
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
-	const struct rt_file secret = {"/run/secrets/key", "hush", 4, 5, 6, 04440};
+	struct rt_file secret = {"/run/secrets/key", "hush", 4, 5, 6, 04440};
 	const struct rt_spec spec = {
 		.id = "task", .task = &task, .netns = "", .files = &secret, .n_files = 1};
 	const struct rt_prepare prepare = {.spec = &spec,
@@ -316,6 +316,40 @@ static void secrets_are_read_only_and_have_their_owner_and_mode(void **state)
 	config = json_load_file(file, 0, NULL);
 	assert_string_equal(mount_mode(config, secret.path), "ro");
 	json_decref(config);
+	secret.path = "relative";
+	assert_int_equal(rt_prepare(&prepare, &overlay, &err), SW_EINVAL);
+	assert_string_equal(err.msg, "file target \"relative\" is not absolute");
+}
+
+static void the_layers_of_an_image_must_fit_in_one_mount(void **state)
+{
+	sw_autofree char *dir = sw_asprintf("%s/layers", top), *overlay = NULL, *expected = NULL;
+	sw_autofree char *long_name = sw_asprintf("/%04000d", 0);
+	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
+	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
+	const struct rt_spec spec = {.id = "task", .task = &task, .netns = ""};
+	struct img_image layered = *image;
+	const struct rt_prepare prepare = {.spec = &spec,
+					   .dir = dir,
+					   .files = dir,
+					   .cgroup_parent = "/swarm",
+					   .image = &layered};
+
+	(void)state;
+	task.container = &container;
+	layered.layers = (char *[]){long_name, NULL};
+	assert_int_equal(rt_prepare(&prepare, &overlay, NULL), SW_ETOOBIG);
+	layered.layers = (char *[]){"/bottom", "/top", NULL};
+	assert_int_equal(rt_prepare(&prepare, &overlay, NULL), 0);
+	assert_non_null(strstr(overlay, "lowerdir=/top:/bottom,"));
+	free(take_ptr(&overlay));
+	/* An overlay needs a lower folder even if the image has no layers. */
+	layered.layers = NULL;
+	assert_int_equal(rt_prepare(&prepare, &overlay, NULL), 0);
+	expected = sw_asprintf(
+		"index=off,metacopy=off,lowerdir=%s/empty,upperdir=%s/upper,workdir=%s/work", dir,
+		dir, dir);
+	assert_string_equal(overlay, expected);
 }
 
 static void filling_a_volume_preserves_owners_modes_and_links(void **state)
@@ -426,6 +460,7 @@ int main(void)
 		cmocka_unit_test(a_new_volume_is_filled_from_the_image_unless_nocopy_is_set),
 		cmocka_unit_test(a_filled_volume_has_the_owner_and_mode_of_the_image_folder),
 		cmocka_unit_test(secrets_are_read_only_and_have_their_owner_and_mode),
+		cmocka_unit_test(the_layers_of_an_image_must_fit_in_one_mount),
 		cmocka_unit_test(filling_a_volume_preserves_owners_modes_and_links),
 		cmocka_unit_test(only_anonymous_volumes_are_removed_with_their_container),
 		cmocka_unit_test(hosts_and_resolver_files_are_mounted_only_if_given),

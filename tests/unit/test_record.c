@@ -12,6 +12,7 @@
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include <cmocka.h>
 
@@ -94,6 +95,98 @@ static void every_setting_of_an_image_health_check_is_stored(void **state)
 	rt_record_fini(&loaded);
 }
 
+static void a_health_check_needs_a_known_kind_and_a_command(void **state)
+{
+	char *bare[] = {"CMD-SHELL", NULL}, *unknown[] = {"OTHER", "check", NULL};
+	const struct img_config image = {.health = (char *[]){"CMD-SHELL", "check", NULL},
+					 .shell = (char *[]){NULL},
+					 .health_interval_ms = UINT64_MAX};
+	struct rt_health health = rt_health_of(NULL, &image);
+
+	(void)state;
+	assert_int_equal(sw_strv_len(health.argv), 3);
+	assert_string_equal(health.argv[0], "/bin/sh");
+	assert_int_equal(health.interval_ms, 365ULL * 24 * 3600 * 1000);
+	rt_health_fini(&health);
+	assert_null(rt_health_save(&health));
+	assert_null(rt_health_of(NULL, &(struct img_config){.health = bare}).argv);
+	assert_null(rt_health_of(NULL, &(struct img_config){.health = unknown}).argv);
+}
+
+static void the_record_lists_only_named_volumes(void **state)
+{
+	Pb__Mount bind = PB__MOUNT__INIT, anonymous = PB__MOUNT__INIT;
+	Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;
+	const Pb__TaskSpec task = {.container = &c};
+	struct rt_record r = {0};
+
+	(void)state;
+	bind.type = PB__MOUNT_TYPE__MOUNT_BIND;
+	bind.source = "/host";
+	bind.propagation = "rshared";
+	anonymous.type = PB__MOUNT_TYPE__MOUNT_VOLUME;
+	c.mounts = (Pb__Mount *[]){&bind, &anonymous};
+	c.n_mounts = 2;
+	assert_int_equal(rt_record_from(&r, &(struct rt_spec){.task = &task}, 50, 2, NULL), 0);
+	assert_null(r.volumes);
+	assert_true(r.shared_mounts);
+	assert_int_equal(r.log_max_size, 50);
+	assert_int_equal(r.log_max_files, 2);
+	rt_record_fini(&r);
+}
+
+static void write_file(const char *name, const char *text)
+{
+	sw_autofree char *path = sw_asprintf("%s/%s", dir, name);
+
+	assert_int_equal(sw_write_file_fast(path, text, strlen(text), 0600, NULL), 0);
+}
+
+static void a_record_from_an_earlier_version_is_loaded(void **state)
+{
+	struct rt_record r = {0};
+
+	(void)state;
+	write_file("container.json", "{\"memory_cgroup\": \"/old\", \"labels\": [1, \"a=1\"], "
+				     "\"health\": {\"argv\": [1, \"check\"]}}");
+	assert_int_equal(rt_record_load(dir, &r, NULL), 0);
+	assert_string_equal(r.memory_cgroup, "/old");
+	assert_string_equal(r.labels[0], "a=1");
+	assert_string_equal(r.health.argv[0], "check");
+	rt_record_fini(&r);
+}
+
+static void an_exit_file_counts_only_if_it_is_complete(void **state)
+{
+	const struct rt_record r = {.memory_cgroup = dir};
+	struct rt_exit failed = {0}, killed = {0}, truncated = {0};
+
+	(void)state;
+	write_file("exit", "3 0 1234\n");
+	write_file("memory.events", "oom 1\n");
+	rt_record_exit(dir, &r, &failed);
+	assert_false(failed.oom || failed.lost);
+	assert_string_equal(failed.reason, "");
+	write_file("memory.oom_control", "oom_kill 1\n");
+	rt_record_exit(dir, &r, &killed);
+	assert_true(killed.oom);
+	write_file("exit", "0 0");
+	rt_record_exit(dir, &r, &truncated);
+	assert_true(truncated.lost);
+	assert_int_equal(truncated.code, 137);
+}
+
+static void hidden_entries_are_not_listed_as_containers(void **state)
+{
+	sw_autostrv char **ids = NULL;
+
+	(void)state;
+	write_file("web", "");
+	assert_int_equal(rt_record_list(dir, &ids, NULL), 0);
+	assert_int_equal(sw_strv_len(ids), 1);
+	assert_true(rt_record_list("/no/such/folder", &ids, NULL) < 0);
+}
+
 static void the_default_grace_period_is_ten_seconds(void **state)
 {
 	Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;
@@ -122,6 +215,16 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(every_setting_of_an_image_health_check_is_stored,
 						setup, teardown),
+		cmocka_unit_test_setup_teardown(a_health_check_needs_a_known_kind_and_a_command,
+						setup, teardown),
+		cmocka_unit_test_setup_teardown(the_record_lists_only_named_volumes, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(a_record_from_an_earlier_version_is_loaded, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(an_exit_file_counts_only_if_it_is_complete, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(hidden_entries_are_not_listed_as_containers, setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(the_default_grace_period_is_ten_seconds, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_health_check_that_is_not_utf8_is_refused, setup,
