@@ -5,6 +5,7 @@
  */
 #include "base/mem.h"
 #include "overlay/firewall.h"
+#include "overlay/firewall_internal.h"
 
 #include "base/str.h"
 
@@ -208,6 +209,89 @@ static void nftables_is_read_and_written(void **state)
 	firewall_free(firewall);
 }
 
+struct expected_rule {
+	const char *text, *in, *out;
+	bool has_other_matches;
+	enum verdict verdict;
+};
+
+static void expect_only_rule(const struct firewall *firewall, const struct expected_rule *want)
+{
+	const struct rule *rule;
+
+	assert_int_equal(firewall->n, 1);
+	assert_int_equal(firewall->chains[0].n, 1);
+	rule = firewall->chains[0].rules;
+	if (!sw_streq(rule->in, want->in) || !sw_streq(rule->out, want->out) ||
+	    rule->has_other_matches != want->has_other_matches || rule->verdict != want->verdict)
+		fail_msg("misread %s", want->text);
+}
+
+#define MATCH(key, op, name)                                                              \
+	"{\"match\": {\"op\": \"" op "\", \"left\": {\"meta\": {\"key\": \"" key "\"}}, " \
+	"\"right\": \"" name "\"}}"
+
+static void nftables_statements_are_parsed(void **state)
+{
+	static const struct expected_rule rows[] = {
+		{MATCH("iifname", "==", "a") "," MATCH("oifname", "==", "b"), "a", "b", false,
+		 CONTINUES},
+		{MATCH("iifname", "==", "a") "," MATCH("iifname", "==", "b"), "a", "", true,
+		 CONTINUES},
+		{MATCH("iifname", "!=", "a"), "", "", true, CONTINUES},
+		{MATCH("l4proto", "==", "tcp"), "", "", true, CONTINUES},
+		{MATCH("iifname", "==", "123456789012345"), "123456789012345", "", false,
+		 CONTINUES},
+		{MATCH("iifname", "==", "1234567890123456"), "", "", true, CONTINUES},
+		{"{\"xt\": {\"type\": \"match\", \"name\": \"conntrack\"}}", "", "", true,
+		 CONTINUES},
+		{"{\"limit\": {}}", "", "", true, CONTINUES},
+		{"{\"vmap\": {}}", "", "", true, ACCEPTS},
+		{"{\"accept\": null}", "", "", false, ACCEPTS},
+		{"{\"reject\": null}", "", "", false, DENIES},
+		{"{\"return\": null}", "", "", false, RETURNS},
+		{"{\"jump\": {\"target\": \"c\"}}", "", "", false, JUMPS},
+		{"{\"goto\": {\"target\": \"c\"}}", "", "", false, GOES_TO},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		sw_autofree char *listing = sw_asprintf(
+			"{\"nftables\": [{\"metainfo\": {}}, {\"rule\": {\"family\": \"ip\", "
+			"\"table\": \"t\", \"chain\": \"c\", \"expr\": [%s]}}]}",
+			rows[i].text);
+		struct firewall *firewall = firewall_new();
+
+		assert_int_equal(firewall_read_nft(firewall, listing, NULL), 0);
+		expect_only_rule(firewall, &rows[i]);
+		firewall_free(firewall);
+	}
+}
+
+static void iptables_options_are_parsed(void **state)
+{
+	static const struct expected_rule rows[] = {
+		{"-i a -o b -j other", "a", "b", false, JUMPS},
+		{"-g other", "", "", false, GOES_TO},
+		{"-m comment --comment \"a \\\" -i b\" -j DROP", "", "", false, DENIES},
+		{"-m comment --comment \"unfinished\\", "", "", false, CONTINUES},
+		{"-m socket -j RETURN", "", "", true, RETURNS},
+		{"-f -j ACCEPT", "", "", true, ACCEPTS},
+		{"-o b", "", "b", false, CONTINUES},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		sw_autofree char *listing =
+			sw_asprintf("# Warning: a note\n-N\n-N c\n-A c %s\n", rows[i].text);
+		struct firewall *firewall = firewall_new();
+
+		firewall_read_iptables(firewall, "ip", listing);
+		expect_only_rule(firewall, &rows[i]);
+		firewall_free(firewall);
+	}
+}
+
 /* All dropping chains of a table jump to the same chain of ours. */
 static void two_chains_of_a_table_share_our_chain(void **state)
 {
@@ -266,6 +350,8 @@ int main(void)
 		cmocka_unit_test(docker_containers_are_reachable_only_at_their_ports),
 		cmocka_unit_test(our_rules_are_removed_completely),
 		cmocka_unit_test(nftables_is_read_and_written),
+		cmocka_unit_test(nftables_statements_are_parsed),
+		cmocka_unit_test(iptables_options_are_parsed),
 		cmocka_unit_test(two_chains_of_a_table_share_our_chain),
 		cmocka_unit_test(a_chain_that_ends_in_an_unconditional_drop_is_reported),
 	};

@@ -2,6 +2,7 @@
 /* Removing conntrack entries, in the test's own network namespace. */
 #include "overlay/addr.h"
 #include "overlay/flows.h"
+#include "overlay/nat_flows.h"
 
 #include <arpa/inet.h>
 #include <libnetfilter_conntrack/libnetfilter_conntrack.h>
@@ -9,6 +10,8 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -53,7 +56,7 @@ static int sum_on_entry(enum nf_conntrack_msg_type type, struct nf_conntrack *ct
 static unsigned sum_of_ports(void)
 {
 	struct nfct_handle *h = nfct_open(CONNTRACK, 0);
-	uint32_t family = AF_INET;
+	uint32_t family = AF_UNSPEC;
 	unsigned sum = 0;
 
 	nfct_callback_register(h, NFCT_T_ALL, sum_on_entry, &sum);
@@ -96,6 +99,51 @@ static bool reconnect(const void *arg, const struct udp_flow *flow)
 	return true;
 }
 
+/* Adds an entry for packets from `from` that `to` answers itself, without translation. */
+static void add_direct_flow(uint8_t protocol, const char *from, const char *to, uint16_t port)
+{
+	struct nfct_handle *h = nfct_open(CONNTRACK, 0);
+	struct nf_conntrack *ct = nfct_new();
+	bool ipv6 = strchr(to, ':') != NULL;
+	uint8_t family = ipv6 ? AF_INET6 : AF_INET;
+	struct in6_addr address;
+
+	nfct_set_attr_u8(ct, ATTR_L3PROTO, family);
+	nfct_set_attr_u8(ct, ATTR_L4PROTO, protocol);
+	assert_int_equal(inet_pton(family, from, &address), 1);
+	nfct_set_attr(ct, ipv6 ? ATTR_IPV6_SRC : ATTR_IPV4_SRC, &address);
+	assert_int_equal(inet_pton(family, to, &address), 1);
+	nfct_set_attr(ct, ipv6 ? ATTR_IPV6_DST : ATTR_IPV4_DST, &address);
+	nfct_set_attr_u16(ct, ATTR_PORT_SRC, htons(40000));
+	nfct_set_attr_u16(ct, ATTR_PORT_DST, htons(port));
+	nfct_setobjopt(ct, NFCT_SOPT_SETUP_REPLY);
+	nfct_set_attr_u32(ct, ATTR_TIMEOUT, 100);
+	assert_int_equal(nfct_query(h, NFCT_Q_CREATE, ct), 0);
+	nfct_destroy(ct);
+	nfct_close(h);
+}
+
+static void publishing_a_port_ends_udp_flows_to_the_host(void **state)
+{
+	const struct plan_host host = {.address = 0xac120001, .prefix = 16};
+	const struct gate_port entries[] = {{.protocol = PB__PROTOCOL__UDP, .published = 1},
+					    {.protocol = PB__PROTOCOL__UDP, .published = 10}};
+	const struct nat_mappings mappings = {.host = &host, .entries = entries, .n_entries = 2};
+	struct sw_error err;
+
+	(void)state;
+	if (geteuid() != 0 || unshare(CLONE_NEWNET) != 0 || add_flow(1000, BACKEND) != 0 ||
+	    system("ip link set lo up && ip address add 10.9.0.7 dev lo && "
+		   "ip address add fd77::7 dev lo nodad") != 0)
+		skip();
+	add_direct_flow(IPPROTO_UDP, "10.9.0.1", "10.9.0.7", 1);
+	add_direct_flow(IPPROTO_UDP, "fd77::1", "fd77::7", 1);
+	add_direct_flow(IPPROTO_UDP, "10.9.0.1", "10.9.0.8", 10);
+	add_direct_flow(IPPROTO_TCP, "10.9.0.1", "10.9.0.7", 10);
+	assert_int_equal(nat_end_flows(&mappings, &err), 0);
+	assert_int_equal(sum_of_ports(), 1020);
+}
+
 static void a_new_connection_from_the_same_port_is_spared(void **state)
 {
 	struct sw_error err;
@@ -111,6 +159,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_matching_connections_are_ended),
+		cmocka_unit_test(publishing_a_port_ends_udp_flows_to_the_host),
 		cmocka_unit_test(a_new_connection_from_the_same_port_is_spared),
 	};
 

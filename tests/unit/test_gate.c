@@ -348,6 +348,252 @@ static void ending_connections_is_retried_until_it_succeeds(void **state)
 	gate_end(&g, &text);
 }
 
+/* Refreshes the gate and checks the connections to end, as "TASK/MARK/PORT/KIND " for each. */
+static void expect_flows(struct gate_world *g, const char *expected)
+{
+	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
+	struct lb_flow *flows = NULL;
+	size_t n = 0, cap = 0;
+
+	gate_refresh(g->gate, g->seen.view, SELF, 0);
+	gate_flows(g->gate, g->shown, &flows, &n, &cap);
+	for (size_t i = 0; i < n; i++) {
+		assert_int_equal(flows[i].mask, flows[i].mark != 0 ? UINT32_MAX : 0);
+		sw_buf_addf(&text, "%u/%x/%u/%s ",
+			    flows[i].backend != 0 ? flows[i].backend - GATEWAY : 0, flows[i].mark,
+			    flows[i].port, flows[i].all ? "all" : "udp");
+	}
+	free(flows);
+	assert_string_equal(sw_buf_str(&text), expected);
+	g->shown = gate_state(g->gate);
+}
+
+static void tcp_connections_last_until_their_task_is_gone(void **state)
+{
+	struct gate_world g;
+	struct sw_buf text;
+
+	(void)state;
+	gate_begin(&g, &text);
+	put_task(&g.seen, WEB, 1, 0, true);
+	put_task(&g.seen, WEB, 2, 0, true);
+	expect_flows(&g, "");
+	feed_task_removal(&g.seen, 2);
+	expect_flows(&g, "2/0/0/all ");
+	put_task(&g.seen, WEB, 2, 0, false);
+	expect_flows(&g, "");
+	feed_service_removal(&g.seen, WEB);
+	expect_flows(&g, "2/0/0/all 1/0/0/all ");
+	gate_end(&g, &text);
+}
+
+static void udp_flows_end_when_their_task_drains(void **state)
+{
+	struct gate_world g;
+	struct sw_buf text;
+
+	(void)state;
+	gate_begin(&g, &text);
+	put_port_owner_for(&g.seen, PB__PROTOCOL__UDP, WEB);
+	expect_flows(&g, "");
+	put_task(&g.seen, WEB, 1, 0, true);
+	expect_flows(&g, "1/0/0/udp ");
+	put_task(&g.seen, WEB, 2, 0, true);
+	expect_flows(&g, "0/40000000/8080/udp ");
+	gate_end(&g, &text);
+}
+
+static void connections_of_a_lost_node_are_ended_once(void **state)
+{
+	Pb__NodePeer peer = PB__NODE_PEER__INIT;
+	struct gate_world g;
+	struct sw_buf text;
+
+	(void)state;
+	gate_begin(&g, &text);
+	peer.node_id = peer.number = SELF + 1;
+	peer.address = UNDERLAY + 1;
+	put_node(&g.seen, SELF + 2, UNDERLAY + 2);
+	for (int round = 0; round < 4; round++) {
+		peer.down = round % 2 == 1;
+		feed_peer(&g.seen, &peer);
+		expect_flows(&g, peer.down ? "0/8/0/all 0/80000008/0/all " : "");
+		expect_flows(&g, "");
+	}
+	feed_node_removal(&g.seen, SELF + 2);
+	expect_flows(&g, "0/9/0/all 0/80000009/0/all ");
+	gate_end(&g, &text);
+}
+
+static void history_is_kept_until_its_state_is_applied(void **state)
+{
+	sw_auto(sw_buf) struct sw_buf takeover = SW_BUF_INIT(TEXT_MAX);
+	struct gate_world g;
+	struct sw_buf text;
+
+	(void)state;
+	gate_begin(&g, &text);
+	feed_service_removal(&g.seen, WEB);
+	gate_refresh(g.gate, g.seen.view, SELF, 0);
+	gate_forget(g.gate, g.shown);
+	expect_flows(&g, "1/0/0/all 2/0/0/all ");
+	gate_text_takeover(g.gate, &takeover);
+	assert_true(contains(&takeover, "delete chain inet gate l_tcp_8080"));
+	gate_forget(g.gate, g.shown);
+	sw_buf_reset(&takeover);
+	gate_text_takeover(g.gate, &takeover);
+	assert_false(contains(&takeover, "8080"));
+	gate_end(&g, &text);
+}
+
+static void each_protocol_of_a_port_is_removed_separately(void **state)
+{
+	struct gate_world g;
+	struct sw_buf text;
+
+	(void)state;
+	gate_begin(&g, &text);
+	put_port_owner_for(&g.seen, PB__PROTOCOL__UDP, WEB);
+	gate_refresh(g.gate, g.seen.view, SELF, 0);
+	put_port_owner_for(&g.seen, PB__PROTOCOL__SCTP, WEB);
+	gate_apply_next(&g, &text);
+	assert_true(contains(&text, "delete chain inet gate l_tcp_8080"));
+	assert_true(contains(&text, "delete chain inet gate l_udp_8080"));
+	assert_false(contains(&text, "delete chain inet gate l_sctp_8080"));
+	gate_end(&g, &text);
+}
+
+static void only_ports_and_nodes_change_the_layout(void **state)
+{
+	struct gate_world g;
+	struct sw_buf text;
+	uint64_t before;
+
+	(void)state;
+	gate_begin(&g, &text);
+	put_node(&g.seen, SELF + 1, UNDERLAY + 1);
+	gate_apply_next(&g, &text);
+	before = gate_state(g.gate);
+	assert_int_equal(gate_layout(g.gate), before);
+	put_task(&g.seen, WEB, 1, 0, false);
+	gate_apply_next(&g, &text);
+	assert_int_equal(gate_state(g.gate), before);
+	put_task(&g.seen, WEB, 3, 0, false);
+	put_service(&g.seen, OTHER, 0, 0); /* unchanged */
+	gate_apply_next(&g, &text);
+	assert_int_equal(gate_state(g.gate), before + 1);
+	assert_int_equal(gate_layout(g.gate), before);
+	assert_false(contains(&text, "nodes"));
+	feed_node_removal(&g.seen, SELF + 1);
+	gate_apply_next(&g, &text);
+	assert_int_equal(gate_layout(g.gate), before + 2);
+	gate_end(&g, &text);
+}
+
+static void tasks_are_chosen_once_their_node_is_known(void **state)
+{
+	struct gate_world g;
+	struct sw_buf text;
+
+	(void)state;
+	gate_begin(&g, &text);
+	put_remote_task(&g.seen, 3);
+	gate_apply_next(&g, &text);
+	assert_string_equal(sw_buf_str(&text), "");
+	put_node(&g.seen, SELF + 1, UNDERLAY + 1);
+	gate_apply_next(&g, &text);
+	assert_true(contains(&text, "mod 3 map { 0 : 0x8, "));
+	assert_false(contains(&text, "172.18.0.4"));
+	/* Draining tasks serve connections that other nodes still send here. */
+	put_task(&g.seen, WEB, 1, 0, true);
+	put_task(&g.seen, WEB, 2, 0, true);
+	gate_apply_next(&g, &text);
+	assert_true(contains(&text, "map { 0 : 172.18.0.2, 1 : 172.18.0.3 }"));
+	put_task(&g.seen, WEB, 1, 0, false);
+	gate_apply_next(&g, &text);
+	assert_true(contains(&text, "dnat ip to 172.18.0.2:80"));
+	assert_false(contains(&text, "172.18.0.3"));
+	gate_end(&g, &text);
+}
+
+static uint32_t descending_address(void *arg, uint64_t task_id)
+{
+	(void)arg;
+	return GATEWAY + 10 - (uint32_t)task_id;
+}
+
+static void addresses_need_not_follow_the_order_of_tasks(void **state)
+{
+	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
+	struct gate_world g;
+
+	(void)state;
+	gate_world_init(&g);
+	gate_free(g.gate);
+	g.gate = gate_new(descending_address, NULL);
+	put_port_owner_for(&g.seen, PB__PROTOCOL__UDP, WEB);
+	for (uint64_t id = 1; id <= 4; id++) {
+		put_task(&g.seen, WEB, id, 0, false);
+		expect_flows(&g, "");
+	}
+	gate_end(&g, &text);
+}
+
+static void a_snapshot_replaces_all_services(void **state)
+{
+	Pb__NetworkView snapshot = PB__NETWORK_VIEW__INIT;
+	struct gate_world g;
+	struct sw_buf text;
+
+	(void)state;
+	gate_begin(&g, &text);
+	snapshot.snapshot = true;
+	feed_view(&g.seen, &snapshot);
+	put_node(&g.seen, SELF, UNDERLAY);
+	gate_apply_next(&g, &text);
+	assert_true(contains(&text, "delete chain inet gate l_tcp_8080"));
+	assert_false(g.seen.view->touched_all);
+	gate_end(&g, &text);
+}
+
+static void a_node_without_a_number_has_no_rules_or_ports(void **state)
+{
+	struct gate_port *ports;
+	struct gate_world g;
+	struct sw_buf text;
+
+	(void)state;
+	gate_begin(&g, &text);
+	put_node(&g.seen, 0, UNDERLAY);
+	gate_apply_next(&g, &text);
+	gate_text_takeover(g.gate, &text);
+	assert_string_equal(sw_buf_str(&text), "");
+	assert_int_equal(gate_ports(g.gate, true, &ports), 0);
+	free(ports);
+	gate_end(&g, &text);
+}
+
+static void ports_are_sorted_by_number_and_protocol(void **state)
+{
+	struct gate_port *ports;
+	struct gate_world g;
+	struct sw_buf text;
+
+	(void)state;
+	gate_begin(&g, &text);
+	put_port_owner_for(&g.seen, PB__PROTOCOL__UDP, WEB);
+	put_service(&g.seen, OTHER, 0, PUBLISHED);
+	put_service(&g.seen, OTHER + 1, 0, PUBLISHED - 1);
+	gate_apply_next(&g, &text);
+	assert_int_equal(gate_ports(g.gate, true, &ports), 3);
+	assert_int_equal(ports[0].published, PUBLISHED - 1);
+	assert_int_equal(ports[1].protocol, PB__PROTOCOL__TCP);
+	assert_int_equal(ports[2].protocol, PB__PROTOCOL__UDP);
+	assert_false(gate_is_open(g.gate, OTHER + 2));
+	free(ports);
+	gate_end(&g, &text);
+}
+
 /** Even if commands fail forever, the gate's list of connections to end does not keep growing. */
 static void stale_connections_are_recorded_once(void **state)
 {
@@ -431,6 +677,17 @@ int main(void)
 		cmocka_unit_test(an_old_node_with_our_address_is_ignored),
 		cmocka_unit_test(rules_of_an_earlier_run_are_recognized),
 		cmocka_unit_test(ending_connections_is_retried_until_it_succeeds),
+		cmocka_unit_test(tcp_connections_last_until_their_task_is_gone),
+		cmocka_unit_test(udp_flows_end_when_their_task_drains),
+		cmocka_unit_test(connections_of_a_lost_node_are_ended_once),
+		cmocka_unit_test(history_is_kept_until_its_state_is_applied),
+		cmocka_unit_test(each_protocol_of_a_port_is_removed_separately),
+		cmocka_unit_test(only_ports_and_nodes_change_the_layout),
+		cmocka_unit_test(tasks_are_chosen_once_their_node_is_known),
+		cmocka_unit_test(addresses_need_not_follow_the_order_of_tasks),
+		cmocka_unit_test(a_snapshot_replaces_all_services),
+		cmocka_unit_test(a_node_without_a_number_has_no_rules_or_ports),
+		cmocka_unit_test(ports_are_sorted_by_number_and_protocol),
 		cmocka_unit_test(stale_connections_are_recorded_once),
 		cmocka_unit_test(a_port_is_held_while_a_task_can_answer),
 	};

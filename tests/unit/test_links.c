@@ -2,16 +2,24 @@
 // with: lib/msg_text.c
 /* The MTU that a network's interfaces get, and how interfaces are read from the kernel. */
 #include "base/mem.h"
+#include "overlay/ns.h"
 #include "overlay/rtnetlink.h"
 #include "overlay/view.h"
 #include "proto/msg.h"
 #include "tests/lib/msg_text.h"
 
+#include <fcntl.h>
+#include <fnmatch.h>
 #include <sched.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/mount.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -45,6 +53,243 @@ static void the_mtu_leaves_room_for_each_tunnel(void **state)
 	}
 }
 
+/* Enters a new namespace that has a bridge br0 with index PLAN_BR_INDEX. */
+static struct rtnetlink *enter_namespace(void)
+{
+	struct rtnetlink *rtnl;
+	struct sw_error err;
+
+	if (unshare(CLONE_NEWNET) != 0)
+		skip();
+	assert_int_equal(system("ip link add br0 index 2 up type bridge"), 0);
+	assert_int_equal(rtnetlink_open(&rtnl, &err), 0);
+	return rtnl;
+}
+
+static int apply(struct rtnetlink *rtnl, const struct plan_step *steps, size_t n,
+		 struct sw_error *err)
+{
+	sw_autoclose int self = ns_self();
+	const struct rtnetlink_namespaces namespaces = {self, self};
+
+	for (size_t i = 0; i < n; i++)
+		assert_int_equal(rtnetlink_add(rtnl, &steps[i], &namespaces, err), 0);
+	return rtnetlink_flush(rtnl, err);
+}
+
+/* Checks that the output of `ip ARGUMENTS` matches a shell pattern. */
+static void expect_ip(const char *arguments, const char *pattern)
+{
+	sw_autofree char *command = sw_asprintf("ip -o %s", arguments);
+	FILE *output = popen(command, "r");
+	char text[4096] = "";
+
+	assert_non_null(output);
+	text[fread(text, 1, sizeof text - 1, output)] = 0;
+	pclose(output);
+	if (fnmatch(pattern, text, 0) != 0)
+		fail_msg("%s: expected %s, got %s", command, pattern, text);
+}
+
+static void devices_are_created_with_their_settings(void **state)
+{
+	static const struct plan_step steps[] = {
+		{.op = PLAN_ADD_BRIDGE,
+		 .name = "br1",
+		 .index = 20,
+		 .mtu = 1410,
+		 .mac = {2, 0, 0, 0, 0, 1}},
+		{.op = PLAN_ADD_VXLAN,
+		 .name = "vx",
+		 .mtu = 1420,
+		 .vni = 5,
+		 .address = 0x0a000001,
+		 .port = 4790},
+		{.op = PLAN_ADD_VETH,
+		 .name = "outer",
+		 .inner = "inner",
+		 .inner_index = 30,
+		 .mtu = 1430,
+		 .mac = {2, 0, 0, 0, 0, 3}},
+		{.op = PLAN_SET_LINK, .name = "outer", .master = PLAN_BR_INDEX},
+		{.op = PLAN_SET_LINK, .name = "outer", .isolated = true},
+	};
+	struct rtnetlink *rtnl = enter_namespace();
+	struct sw_error err;
+
+	(void)state;
+	assert_int_equal(apply(rtnl, steps, SW_COUNT(steps), &err), 0);
+	expect_ip("-d link show br1", "20: *,UP*mtu 1410 *02:00:00:00:00:01 *mcast_snooping 0 *");
+	expect_ip("-d link show vx", "*MULTICAST> mtu 1420 *id 5 local 10.0.0.1 *dstport 4790 *");
+	expect_ip("-d link show vx", "* nolearning *");
+	expect_ip("-d link show vx", "* proxy *");
+	expect_ip("-d link show vx", "* noudpcsum *");
+	expect_ip("link show inner", "30: *MULTICAST> mtu 1430 *02:00:00:00:00:03 *");
+	expect_ip("-d link show outer", "*mtu 1430 *master br0 *isolated on *");
+	rtnetlink_close(rtnl);
+}
+
+static void addresses_routes_and_rules_are_written(void **state)
+{
+	static const struct plan_step steps[] = {
+		{.op = PLAN_PUT_ADDR, .index = 2, .address = 0x0a000001, .prefix = 24},
+		{.op = PLAN_PUT_GATEWAY, .index = 2, .gateway = 0x0a000009},
+		{.op = PLAN_PUT_GATEWAY, .index = 2, .gateway = 0x0a070009},
+		{.op = PLAN_PUT_ROUTE, .address = 0x0a010000, .prefix = 16, .gateway = 0x0a000002},
+		{.op = PLAN_PUT_ROUTE,
+		 .address = 0x0a010000,
+		 .prefix = 16,
+		 .gateway = 0x0a000003,
+		 .keep_existing = true},
+		{.op = PLAN_PUT_ROUTE, .gateway = 0x0a000004, .table = 77},
+		{.op = PLAN_PUT_RULE, .table = 77},
+		{.op = PLAN_PUT_BLOCK_RULE, .name = "br0", .address = 0x0a020000, .prefix = 16},
+	};
+	struct rtnetlink *rtnl = enter_namespace();
+	struct sw_error err;
+
+	(void)state;
+	assert_int_equal(apply(rtnl, steps, SW_COUNT(steps), &err), 0);
+	expect_ip("-4 address show br0", "*inet 10.0.0.1/24 brd 10.0.0.255 *");
+	expect_ip("route show default", "default via 10.7.0.9 dev br0 proto static onlink*");
+	expect_ip("route show 10.1.0.0/16", "10.1.0.0/16 via 10.0.0.2 dev br0 *");
+	expect_ip("route show table 77", "default via 10.0.0.4 *");
+	expect_ip("rule show priority 100", "100:*not from all fwmark 0 lookup 77*");
+	expect_ip("rule show priority 200", "200:*to 10.2.0.0/16 iif br0 prohibit*");
+	rtnetlink_close(rtnl);
+}
+
+static void addresses_of_both_families_are_read(void **state)
+{
+	static const struct plan_step steps[] = {
+		{.op = PLAN_PUT_ADDR,
+		 .family = ADDR_IPV6,
+		 .index = 2,
+		 .address = 0x0a000001,
+		 .prefix = 24},
+		{.op = PLAN_PUT_GATEWAY, .family = ADDR_IPV6, .index = 2, .gateway = 0x0a000009},
+	};
+	struct rtnetlink *rtnl = enter_namespace();
+	struct plan_state have;
+	struct sw_error err;
+
+	(void)state;
+	if (system("ip address add fd77::1/64 dev br0") != 0) {
+		rtnetlink_close(rtnl);
+		skip();
+	}
+	assert_int_equal(system("ip address add 10.5.0.1 peer 10.6.0.0/16 dev br0 valid_lft 900 "
+				"preferred_lft 900"),
+			 0);
+	assert_int_equal(apply(rtnl, steps, SW_COUNT(steps), &err), 0);
+	expect_ip("-6 address show br0", "*::a00:1/120 scope global nodad*");
+	assert_int_equal(rtnetlink_read(rtnl, &have, &err), 0);
+	assert_int_equal(have.n_addrs, 2);
+	for (const struct plan_addr *a = have.addrs; a < have.addrs + have.n_addrs; a++) {
+		assert_int_equal(a->address, a->family == ADDR_IPV6 ? 0x0a000001 : 0x0a050001);
+		assert_int_equal(a->prefix, a->family == ADDR_IPV6 ? 24 : 16);
+		assert_int_equal(a->leased, a->family == ADDR_IPV4);
+	}
+	assert_int_equal(have.gateways[ADDR_IPV4], 0);
+	assert_int_equal(have.gateways[ADDR_IPV6], 0x0a000009);
+	plan_state_fini(&have);
+	/* Where IPv6 is disabled, its steps count as done. */
+	ns_set_sysctl("/proc/sys/net/ipv6/conf/br0/disable_ipv6", "1");
+	assert_int_equal(apply(rtnl, steps, 1, &err), 0);
+	rtnetlink_close(rtnl);
+}
+
+static void only_permanent_neighbours_are_read(void **state)
+{
+	struct rtnetlink *rtnl = enter_namespace();
+	struct plan_state have;
+	struct sw_error err;
+
+	(void)state;
+	assert_int_equal(
+		system("ip link add vxlan0 index 1000001 up type vxlan id 5 dstport 4790 && "
+		       "ip neigh add 10.0.0.2 lladdr 02:00:00:00:00:02 dev vxlan0 nud stale && "
+		       "ip neigh add 10.0.0.3 lladdr 02:00:00:00:00:03 dev vxlan0 nud permanent"),
+		0);
+	assert_int_equal(rtnetlink_read(rtnl, &have, &err), 0);
+	assert_int_equal(have.n_neighs, 1);
+	assert_true(have.neighs[0].address == 0x0a000003 && have.neighs[0].mac[5] == 3);
+	assert_int_equal(plan_find_link(&have, "vxlan0")->local, 0);
+	plan_state_fini(&have);
+	rtnetlink_close(rtnl);
+}
+
+static void the_first_real_error_of_a_batch_is_reported(void **state)
+{
+	static const struct plan_step steps[] = {
+		{.op = PLAN_DEL_LINK, .name = "missing"},
+		{.op = PLAN_ADD_BRIDGE, .name = "br0", .mtu = 1500},
+		{.op = PLAN_SET_LINK, .name = "missing"},
+		{.op = PLAN_PUT_ROUTE, .name = "unreachable", .gateway = 0x0a000009},
+		{.op = PLAN_PUT_ADDR, .family = ADDR_IPV6, .index = 99, .address = 1},
+	};
+	struct rtnetlink *rtnl = enter_namespace();
+	struct sw_error err;
+
+	(void)state;
+	assert_true(apply(rtnl, steps, 3, &err) < 0);
+	assert_non_null(strstr(err.msg, "create bridge br0"));
+	for (size_t i = 0; i < SW_COUNT(steps); i++)
+		assert_int_equal(apply(rtnl, &steps[i], 1, &err) < 0, i > 0);
+	rtnetlink_close(rtnl);
+}
+
+static const char *read_sysctl(const char *name)
+{
+	static char value[8];
+	sw_autofree char *path = sw_asprintf("/proc/sys/net/ipv6/conf/%s", name);
+	sw_autoclose int fd = open(path, O_RDONLY | O_CLOEXEC);
+
+	assert_int_equal(read(fd, value, 1), 1);
+	return value;
+}
+
+static void a_namespace_is_created_with_or_without_ipv6(void **state)
+{
+	struct sw_error err;
+	int fd;
+
+	(void)state;
+	if (unshare(CLONE_NEWNS | CLONE_NEWNET) != 0 || access("/proc/sys/net/ipv6", F_OK) != 0)
+		skip();
+	sw_autoclose int home = ns_self();
+	assert_int_equal(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL), 0);
+	assert_int_equal(mount("tmpfs", "/run", "tmpfs", 0, NULL), 0);
+	ns_set_sysctl("/proc/sys/net/ipv6/conf/default/hop_limit", "7");
+	for (int ipv6 = 0; ipv6 <= 1; ipv6++) {
+		assert_int_equal(ns_create("/run/ns", home, ipv6, &fd, &err), 0);
+		assert_string_equal(read_sysctl("default/hop_limit"), "7"); /* the thread is back */
+		assert_int_equal(ns_enter(fd, &err), 0);
+		assert_string_equal(read_sysctl("all/disable_ipv6"), ipv6 ? "0" : "1");
+		assert_string_equal(read_sysctl("default/disable_ipv6"), ipv6 ? "0" : "1");
+		if (ipv6) {
+			assert_string_equal(read_sysctl("default/accept_ra"), "0");
+			assert_string_equal(read_sysctl("default/accept_dad"), "0");
+			assert_string_equal(read_sysctl("default/addr_gen_mode"), "1");
+		}
+		ns_return(home);
+		close(fd);
+		assert_int_equal(ns_remove("/run/ns", &err), 0);
+	}
+	assert_int_equal(ns_remove("/run/ns", &err), 0);
+	assert_int_equal(ns_open("/run/ns", &fd, &err), SW_ENOTFOUND);
+	assert_non_null(strstr(err.msg, "open namespace /run/ns"));
+	assert_true(ns_enter(-1, &err) < 0);
+	assert_true(ns_create("/run/missing/ns", home, false, &fd, &err) < 0);
+	assert_non_null(strstr(err.msg, "create /run/missing/ns"));
+	assert_int_equal(mkdir("/run/folder", 0700), 0);
+	assert_true(ns_remove("/run/folder", &err) < 0);
+	assert_non_null(strstr(err.msg, "remove /run/folder"));
+	assert_true(ns_remove("/dev/null/ns", &err) < 0);
+	assert_non_null(strstr(err.msg, "unmount /dev/null/ns"));
+	assert_int_equal(umount2("/run", MNT_DETACH), 0);
+}
+
 static void interfaces_created_with_the_ip_command_are_read_correctly(void **state)
 {
 	const struct plan_link *bridge, *veth, *tunnel;
@@ -75,6 +320,7 @@ static void interfaces_created_with_the_ip_command_are_read_correctly(void **sta
 	assert_true(tunnel->kind == PLAN_VXLAN && tunnel->isolated);
 	assert_true(tunnel->vni == 5 && tunnel->local == 0x0a000001 && tunnel->port == 4790);
 	assert_int_equal(links.gateways[0], 0x0a000009);
+	assert_int_equal(veth->kind, PLAN_VETH);
 	plan_state_fini(&links);
 	links = (struct plan_state){0};
 	assert_int_equal(rtnetlink_find(rtnl, "missing", &links, &err), 0);
@@ -88,6 +334,12 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_mtu_leaves_room_for_each_tunnel),
+		cmocka_unit_test(devices_are_created_with_their_settings),
+		cmocka_unit_test(addresses_routes_and_rules_are_written),
+		cmocka_unit_test(addresses_of_both_families_are_read),
+		cmocka_unit_test(only_permanent_neighbours_are_read),
+		cmocka_unit_test(the_first_real_error_of_a_batch_is_reported),
+		cmocka_unit_test(a_namespace_is_created_with_or_without_ipv6),
 		cmocka_unit_test(interfaces_created_with_the_ip_command_are_read_correctly),
 	};
 

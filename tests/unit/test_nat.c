@@ -5,7 +5,11 @@
  */
 #include "overlay/nat_flows.h"
 
+#include "base/mem.h"
+
 #include <arpa/inet.h>
+#include <nftables/libnftables.h>
+#include <sched.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -110,6 +114,72 @@ static void an_interface_and_an_address_must_both_match(void **state)
 	sw_buf_fini(&b);
 }
 
+static void each_kind_of_binding_has_its_own_set_and_rule(void **state)
+{
+	const struct gate_port entries[] = {
+		{PB__PROTOCOL__TCP, 1, make_bind("", "")},
+		{PB__PROTOCOL__UDP, 2, make_bind("192.0.2.7", "")},
+		{PB__PROTOCOL__SCTP, 3, make_bind("", "eth1")},
+		{PB__PROTOCOL__TCP, 4, make_bind("192.0.2.8", "eth2")},
+		{PB__PROTOCOL__SCTP + 1, 5, make_bind("", "")},
+	};
+	const struct nat_port unknown = {.protocol = PB__PROTOCOL__SCTP + 1,
+					 .host = make_bind("", "")};
+	struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
+	struct plan_host unnumbered = host;
+
+	(void)state;
+	nat_ports_text("x", &host, &unknown, 1, entries, SW_COUNT(entries), &b);
+	assert_string_equal(
+		sw_buf_str(&b),
+		"flush set ip x_net ports\nflush set ip x_net bound\n"
+		"flush set ip x_net at\nflush set ip x_net bound_at\n"
+		"flush chain ip x_net published\n"
+		"add element ip x_net ports { tcp . 1 }\n"
+		"add element ip x_net bound { 192.0.2.7 . udp . 2 }\n"
+		"add element ip x_net at { \"eth1\" . sctp . 3 }\n"
+		"add element ip x_net bound_at { \"eth2\" . 192.0.2.8 . tcp . 4 }\n"
+		"add rule ip x_net published meta l4proto . th dport @ports dnat to 198.18.0.3\n"
+		"add rule ip x_net published ip daddr . "
+		"meta l4proto . th dport @bound dnat to 198.18.0.3\n"
+		"add rule ip x_net published iifname . "
+		"meta l4proto . th dport @at dnat to 198.18.0.3\n"
+		"add rule ip x_net published iifname . ip daddr . "
+		"meta l4proto . th dport @bound_at dnat to 198.18.0.3\n");
+	sw_buf_reset(&b);
+	unnumbered.number = 0;
+	nat_ports_text("x", &unnumbered, NULL, 0, NULL, 0, &b);
+	assert_false(contains(&b, "add rule"));
+	sw_buf_fini(&b);
+}
+
+static void containers_cannot_reach_agents_tunnels_or_loopback(void **state)
+{
+	struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
+	struct plan_host h = host;
+
+	(void)state;
+	nat_base_text("x", &h, &b);
+	assert_false(contains(&b, "tcp dport"));
+	sw_buf_reset(&b);
+	h.agent_port = 2378;
+	h.ipv6 = true;
+	nat_base_text("x", &h, &b);
+	assert_true(contains(&b, "table ip x_net\ndelete table ip x_net\ntable ip x_net {\n"));
+	assert_true(contains(&b,
+			     "chain raw { type filter hook prerouting priority raw;\n"
+			     "iifname != { \"lo\", \"xup\", \"xwg\" } ip daddr 198.18.0.0/15 drop\n"
+			     "iifname \"xup\" ip daddr 198.19.0.0/16 drop\n"
+			     "iifname \"xup\" tcp dport 2378 tcp flags & (syn | ack) == syn drop\n"
+			     "iifname \"xup\" ip daddr 127.0.0.0/8 drop\n"
+			     "iifname \"xup\" udp dport { 4789, 4790 } drop\n"
+			     "iifname != \"xwg\" udp dport 4790 drop\n}\n"
+			     "chain guard { type filter hook output priority filter;\n"
+			     "oifname != \"xwg\" udp dport 4790 drop\n}\n"));
+	assert_null(strstr(strstr(b.data, "table ip6"), "others"));
+	sw_buf_fini(&b);
+}
+
 /*
  * dockerd's chains have the usual priorities. If ours had the same priority, whichever chain was
  * created last would run first.
@@ -133,10 +203,12 @@ static void connections_from_docker_containers_use_the_host_address(void **state
 	struct plan_link links[] = {{.name = "docker0", .kind = PLAN_BRIDGE, .index = 3},
 				    {.name = "br-1", .kind = PLAN_BRIDGE, .index = 4},
 				    {.name = "eth0", .kind = PLAN_OTHER, .index = 5}};
-	struct plan_addr addrs[] = {{.index = 3, .address = 0xac110001, .prefix = 16},
-				    {.index = 4, .address = 0xac130001, .prefix = 16},
-				    {.index = 5, .address = 0xc0a84d01, .prefix = 24}};
-	struct plan_state s = {.links = links, .n_links = 3, .addrs = addrs, .n_addrs = 3};
+	struct plan_addr addrs[] = {
+		{.index = 3, .address = 0xac110001, .prefix = 16},
+		{.index = 4, .address = 0xac130001, .prefix = 16},
+		{.index = 5, .address = 0xc0a84d01, .prefix = 24},
+		{.index = 3, .family = ADDR_IPV6, .address = 0xac140001, .prefix = 16}};
+	struct plan_state s = {.links = links, .n_links = 3, .addrs = addrs, .n_addrs = 4};
 	struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
 
 	(void)state;
@@ -174,6 +246,7 @@ static void datagram_flows_to_a_former_task_are_ended(void **state)
 		/* from containers or the host to external addresses */
 		{"9.9.9.9", "9.9.9.9", 53, false},
 		{"2001:db8::9", "2001:db8::9", 53, false},
+		{"2001:db8::7f00:1", "2001:db8::7f00:1", 53, false},
 		/* to a task */
 		{"10.0.0.1", "172.18.0.5", 53, false},
 		{"fd77::1", "fd6e:86b3:4c05::ac12:5", 53, false},
@@ -230,6 +303,68 @@ static int bind_free_port(int type, struct nat_port *ret)
 	return fd;
 }
 
+static void a_port_is_probed_only_where_it_is_published(void **state)
+{
+	static const struct {
+		const char *taken, *address, *interface;
+		bool ipv6;
+		int result;
+	} rows[] = {
+		{"::ffff:127.0.0.1", "127.0.0.2", "", true, 0},
+		{"::ffff:127.0.0.1", "::", "", true, 0},
+		{"::ffff:127.0.0.1", "", "lo", true, SW_EEXIST},
+		{"::1", "", "", true, SW_EEXIST},
+		{"::1", "", "", false, 0},
+		{"::1", "fd77::1", "", true, 0},
+	};
+	struct nat_port port = {.protocol = PB__PROTOCOL__UDP, .published = 53};
+	struct sw_error err;
+
+	(void)state;
+	if (unshare(CLONE_NEWNET) != 0 ||
+	    system("ip link set lo up && ip address add fd77::1 dev lo nodad") != 0)
+		skip();
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		struct sockaddr_in6 taken = {.sin6_family = AF_INET6, .sin6_port = htons(53)};
+		sw_autoclose int fd = socket(AF_INET6, SOCK_DGRAM, 0);
+
+		assert_int_equal(inet_pton(AF_INET6, rows[i].taken, &taken.sin6_addr), 1);
+		assert_int_equal(bind(fd, (struct sockaddr *)&taken, sizeof taken), 0);
+		port.host = make_bind(rows[i].address, rows[i].interface);
+		assert_int_equal(nat_probe(&port, rows[i].ipv6, &err), rows[i].result);
+	}
+	port.host = make_bind("", "missing");
+	assert_true(nat_probe(&port, false, &err) < 0);
+	assert_non_null(strstr(err.msg, "publish port 53 at interface missing of this node"));
+	port.protocol =
+		PB__PROTOCOL__SCTP; /* only a conflict counts, as the kernel may lack SCTP */
+	assert_int_equal(nat_probe(&port, false, &err), 0);
+	port.protocol = PB__PROTOCOL__SCTP + 1;
+	assert_int_equal(nat_probe(&port, false, &err), SW_EINVAL);
+	assert_string_equal(err.msg, "published port 53 of protocol 3 is not valid");
+	assert_int_equal(nat_probe(&(struct nat_port){0}, false, &err), SW_EINVAL);
+}
+
+static void tables_are_listed_for_each_family_in_use(void **state)
+{
+	sw_autofree char *one = NULL, *both = NULL, *missing = NULL;
+	struct sw_error err;
+	struct nft_ctx *nft;
+
+	(void)state;
+	if (unshare(CLONE_NEWNET) != 0 || system("ip link set lo up") != 0)
+		skip();
+	nft = nft_ctx_new(NFT_CTX_DEFAULT);
+	assert_int_equal(nat_run(nft, "table ip x_net\ntable ip6 x_net\n", NULL, &err), 0);
+	assert_int_equal(nat_list(nft, "x", false, &one, &err), 0);
+	assert_string_equal(one, "table ip x_net {\n}\n");
+	assert_int_equal(nat_list(nft, "x", true, &both, &err), 0);
+	assert_string_equal(both, "table ip x_net {\n}\ntable ip6 x_net {\n}\n");
+	assert_int_equal(nat_list(nft, "y", true, &missing, &err), SW_EIO);
+	assert_non_null(strstr(err.msg, "nftables: Error: "));
+	nft_ctx_free(nft);
+}
+
 /* Connections that the server closed first stay in TIME_WAIT for a minute. */
 static void a_port_is_free_once_its_socket_is_closed(void **state)
 {
@@ -265,9 +400,13 @@ int main(void)
 		cmocka_unit_test(ipv4_and_ipv6_have_the_same_rules),
 		cmocka_unit_test(a_port_bound_to_an_address_exists_in_one_family_only),
 		cmocka_unit_test(an_interface_and_an_address_must_both_match),
+		cmocka_unit_test(each_kind_of_binding_has_its_own_set_and_rule),
+		cmocka_unit_test(containers_cannot_reach_agents_tunnels_or_loopback),
 		cmocka_unit_test(our_nat_rules_precede_the_docker_rules),
 		cmocka_unit_test(connections_from_docker_containers_use_the_host_address),
 		cmocka_unit_test(datagram_flows_to_a_former_task_are_ended),
+		cmocka_unit_test(a_port_is_probed_only_where_it_is_published),
+		cmocka_unit_test(tables_are_listed_for_each_family_in_use),
 		cmocka_unit_test(a_port_is_free_once_its_socket_is_closed),
 	};
 

@@ -1,5 +1,6 @@
 // links: overlay
 /* The orders that the agent hands to the applier thread, and how it handles their results. */
+#include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "overlay/net_internal.h"
@@ -10,6 +11,8 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdlib.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -105,6 +108,110 @@ static void a_network_waits_until_its_predecessor_is_removed(void **state)
 	}
 }
 
+static void egress_addresses_are_reused_as_late_as_possible(void **state)
+{
+	static const struct {
+		uint8_t prefix;
+		uint32_t last, used_up_to, expected;
+	} rows[] = {
+		{24, 249, 0, 250},
+		{24, 250, 0, 2},
+		{16, PLAN_BRANCH_SIZE - 2, 0, PLAN_BRANCH_SIZE - 1},
+		{16, PLAN_BRANCH_SIZE - 1, 0, 2},
+		{16, PLAN_BRANCH_SIZE + 5, 3, 4},
+		/* Branches are used only when the main bridge is full. */
+		{16, 7, PLAN_BRANCH_SIZE - 1, PLAN_BRANCH_SIZE},
+		{22, 7, 1017, 1018},
+	};
+	const struct net_sandbox sandbox = {.task_id = 1, .egress = true};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		struct net net = {.run_dir = "/run/x",
+				  .host.prefix = rows[i].prefix,
+				  .last_offset = rows[i].last,
+				  .closing = true};
+
+		for (uint32_t offset = 2; offset <= rows[i].used_up_to; offset++)
+			omap_set(&net.offsets, omap_id(offset), &net);
+		net_sandbox_create(&net, &sandbox, NULL, NULL);
+		assert_int_equal(box_get(&net, 1)->offset, rows[i].expected);
+		net.dirty = false;
+		net_sandbox_remove(&net, 1);
+		assert_true(net.dirty);
+		assert_false(omap_has(&net.offsets, omap_id(rows[i].expected)));
+		omap_fini(&net.boxes);
+		omap_fini(&net.offsets);
+	}
+}
+
+static void a_sandbox_uses_only_networks_whose_views_have_arrived(void **state)
+{
+	Pb__TaskNetwork joined[] = {
+		{.network_id = NET + 1}, {.network_id = NET + 2}, {.network_id = NET}};
+	struct box b = {.task_id = 1, .state = BOX_READY, .networks = joined, .n_networks = 3};
+	struct network found = {.view = view_new(NET + 1), .dirty = true};
+	const struct view *views[3];
+	struct world w;
+
+	(void)state;
+	world_init(&w);
+	omap_set(&w.net.networks, omap_id(NET + 1), &found);
+	omap_set(&w.net.boxes, omap_id(1), &b);
+	assert_int_equal(box_views(&w.net, 1, views, 3), 1);
+	assert_ptr_equal(views[0], w.seen.view);
+	assert_int_equal(box_views(&w.net, 2, views, 3), 0);
+	b.n_networks = 1;
+	assert_false(box_can_be_created(&w.net, &b));
+	assert_false(network_awaits_removal(&w.net, &found));
+	assert_int_equal(gate_local_address(&w.net, 1), 0); /* it has no egress */
+	net_order_networks(&w.net, w.order);
+	assert_int_equal(w.order->n_nets, 1);
+	assert_true(found.dirty);
+	found.dirty = false;
+	w.network.kernel_version = 1;
+	assert_int_equal(net_pending(&w.net), 1); /* its sandboxes are not up to date yet */
+	view_free(found.view);
+	omap_fini(&w.net.boxes);
+	world_fini(&w);
+}
+
+static void an_order_has_the_ports_and_rules_of_existing_sandboxes(void **state)
+{
+	struct net_port port = {.published = 8080, .target = 80};
+	struct box b = {.task_id = 5,
+			.path = "/ns",
+			.egress = true,
+			.offset = 3,
+			.rules = 9,
+			.ports = &port,
+			.n_ports = 1};
+	struct world w;
+
+	(void)state;
+	world_init(&w);
+	w.net.prefix = "x";
+	w.net.next_full_ms = 1;
+	omap_set(&w.net.boxes, omap_id(5), &b);
+	net_order_boxes(&w.net, w.order);
+	assert_true(w.order->full); /* no new sandbox is waiting */
+	assert_int_equal(w.order->n_ports, 0);
+	b.state = BOX_READY;
+	b.dirty = true;
+	net_order_boxes(&w.net, w.order);
+	assert_int_equal(w.order->n_ports, 1);
+	assert_int_equal(w.order->ports[0].task_id, 5);
+	assert_int_equal(w.order->boxes[0].rules, 9);
+	b.state = BOX_WAITING;
+	b.dirty = true;
+	net_order_boxes(&w.net, w.order);
+	assert_false(w.order->full);
+	assert_true(w.net.dirty); /* a full order follows */
+	assert_int_equal(w.order->n_ports, 2);
+	omap_fini(&w.net.boxes);
+	world_fini(&w);
+}
+
 /* The number of sandboxes in one order is limited; the next order contains the rest. */
 static void many_sandboxes_are_created_in_several_batches(void **state)
 {
@@ -167,6 +274,24 @@ static void encrypted_traffic_goes_to_other_hosts_only(void **state)
 	world_fini(&w);
 }
 
+static void encryption_waits_for_node_numbers(void **state)
+{
+	Pb__NetworkSpec *spec;
+	struct world w;
+
+	(void)state;
+	world_init(&w);
+	spec = w.seen.view->network->spec;
+	msg_kv_set(&spec->driver_opts, &spec->n_driver_opts, "encrypted", "");
+	put_task(&w.seen, 2, REMOTE_ADDR);
+	net_order_networks(&w.net, w.order);
+	assert_int_equal(w.order->nets[0].plan.n_peers, 0);
+	wireguard_order(&w.net, w.order);
+	assert_false(w.order->wireguard.want);
+	assert_int_equal(w.order->wireguard.err.code, SW_EUNAVAIL);
+	world_fini(&w);
+}
+
 /* Otherwise managers would believe that the sandbox can reach the network's services. */
 static void a_network_does_not_count_as_applied_if_a_sandbox_failed(void **state)
 {
@@ -222,6 +347,11 @@ static void a_new_underlay_mtu_is_reported(void **state)
 	assert_int_equal(reported, 1);
 	net_follow_underlay(&net, false);
 	assert_int_equal(reported, 1);
+	/* The MTU stays as it is while no interface has the address. */
+	net.underlay = 0xffffffff;
+	net_follow_underlay(&net, true);
+	assert_string_equal(net.underlay_name, "");
+	assert_int_equal(net.mtu, 9000);
 }
 
 static void put_service(struct seen_view *s)
@@ -280,6 +410,7 @@ static void balancing_rules_are_written_again_after_a_failure_or_a_foreign_chang
 	assert_false(balance(&w, &b, 0));
 	balance_reset(&w.net, &b);
 	assert_true(w.net.dirty);
+	assert_int_equal(b.rules, 0);
 	assert_true(balance(&w, &b, 0));
 	omap_fini(&w.net.boxes);
 	lb_free(w.network.lb);
@@ -291,6 +422,187 @@ static void net_on_applied(void *arg, uint64_t network, uint64_t version,
 {
 	(void)network, (void)version;
 	*(int *)arg = err != NULL ? err->code : 1;
+}
+
+static void history_is_kept_for_the_sandbox_that_is_furthest_behind(void **state)
+{
+	Pb__TaskNetwork joined[] = {{.network_id = NET}, {.network_id = NET + 1}};
+	uint64_t behind[] = {2, 0}, current[] = {3, 0};
+	struct box boxes[] = {{.task_id = 1,
+			       .path = "/ns",
+			       .networks = joined,
+			       .n_networks = 2,
+			       .balanced = behind},
+			      {.task_id = 2,
+			       .path = "/ns",
+			       .networks = joined,
+			       .n_networks = 2,
+			       .balanced = current}};
+	struct world w;
+
+	(void)state;
+	world_init(&w);
+	w.network.lb = lb_new(NET);
+	put_service(&w.seen);
+	for (uint64_t i = 0; i < 2; i++) {
+		omap_set(&w.net.boxes, omap_id(i + 1), &boxes[i]);
+		put_task(&w.seen, 2 + i, REMOTE_ADDR);
+		lb_refresh(w.network.lb, w.seen.view, 0);
+	}
+	feed_task_removal(&w.seen, 2);
+	lb_refresh(w.network.lb, w.seen.view, 0);
+	balance_trim_history(&w.net);
+	box_balance(&w.net, &boxes[0], w.order);
+	assert_null(strstr(w.order->lbs[0].text, "delete table"));
+	assert_int_equal(w.order->lbs[0].n_flows, 1);
+	assert_int_equal(w.order->lbs[0].flows[0].backend, 0x0a090002);
+	behind[0] = 1; /* older than the history */
+	box_balance(&w.net, &boxes[0], w.order);
+	assert_non_null(strstr(w.order->lbs[1].text, "delete table"));
+	omap_fini(&w.net.boxes);
+	lb_free(w.network.lb);
+	world_fini(&w);
+}
+
+/* Makes the world's network the ingress network, with one open service on another node. */
+static void open_gate(struct world *w, char *run_dir, int *reported)
+{
+	world_init(w);
+	omap_set(&w->net.networks, omap_id(PB__NETWORK_ID__NETWORK_INGRESS), &w->network);
+	w->net.gate = gate_new(gate_local_address, &w->net);
+	w->net.run_dir = run_dir;
+	w->net.on_applied = net_on_applied;
+	w->net.arg = reported;
+	w->net.host.number = 1;
+	put_peer(&w->seen, 1, LOCAL_ADDR);
+	put_peer(&w->seen, 2, REMOTE_ADDR);
+	put_service(&w->seen);
+	put_task(&w->seen, 2, REMOTE_ADDR);
+	gate_refresh(w->net.gate, w->seen.view, 1, 0);
+}
+
+static void the_gate_is_taken_over_once_and_its_generation_is_tracked(void **state)
+{
+	static const struct {
+		int gate_code, host_code;
+		bool takeover;
+		uint32_t rules;
+		int reported;
+	} rounds[] = {
+		{SW_EIO, 0, true, 0, SW_EIO},
+		{0, SW_EFULL, false, 0, SW_EFULL},
+		{0, 0, false, 7, 1},
+		{0, 0, false, 7, 0},
+	};
+	struct world w;
+	int reported;
+
+	(void)state;
+	open_gate(&w, "/nonexistent", &reported);
+	for (size_t i = 0; i < SW_COUNT(rounds); i++) {
+		struct sync *s = sync_new("/run/x", "x");
+
+		gate_order(&w.net, s);
+		assert_int_equal(s->gate.takeover != NULL, rounds[i].takeover);
+		assert_int_equal(s->gate.rules, rounds[i].rules);
+		s->gate.rules = s->gate.text != NULL ? 7 : 8;
+		s->gate.err.code = rounds[i].gate_code;
+		s->err.code = rounds[i].host_code;
+		reported = 0;
+		gate_record_result(&w.net, s);
+		assert_int_equal(reported, rounds[i].reported);
+		assert_true(w.net.gate_taken_over);
+		sync_free(s);
+	}
+	gate_free(w.net.gate);
+	world_fini(&w);
+}
+
+static void open_ports_are_saved_for_the_next_run(void **state)
+{
+	char folder[] = "/tmp/net-order-XXXXXX";
+	sw_autofree char *path = sw_asprintf("%s/ingress", mkdtemp(folder)), *data = NULL;
+	struct net next = {.run_dir = folder, .closing = true};
+	struct sync *unchanged = sync_new("/run/x", "x");
+	Pb__NetworkView *saved;
+	struct world w;
+	size_t size;
+
+	(void)state;
+	open_gate(&w, folder, NULL);
+	gate_order(&w.net, w.order);
+	assert_int_equal(sw_read_file(path, 4096, &data, &size, NULL), 0);
+	saved = pb__network_view__unpack(NULL, size, (const uint8_t *)data);
+	assert_true(saved->snapshot && saved->network_id == NET);
+	assert_true(saved->n_services == 1 && saved->n_peers == 2);
+	pb__network_view__free_unpacked(saved, NULL);
+	gate_remove_saved(&w.net);
+	gate_order(&w.net, unchanged); /* the same layout is not saved again */
+	assert_int_equal(access(path, F_OK), -1);
+
+	assert_int_equal(sw_write_file_fast(path, "\xff", 1, 0600, NULL), 0);
+	gate_load(&next); /* a damaged file is ignored */
+	assert_false(next.gate_from_saved_state);
+	gate_remove_saved(&next);
+	assert_int_equal(rmdir(folder), 0);
+	sync_free(unchanged);
+	gate_free(w.net.gate);
+	world_fini(&w);
+}
+
+static void the_gate_follows_the_sandboxes_of_local_tasks(void **state)
+{
+	const struct net_sandbox sandbox = {.task_id = 3, .egress = true};
+	struct sync_box result = {.plan.task_id = 3, .udp = -1};
+	struct box *b = sw_new(struct box);
+	struct world w;
+
+	(void)state;
+	open_gate(&w, "/nonexistent", NULL);
+	w.net.closing = true; /* there is no loop to wake */
+	w.net.node_id = 1;
+	w.net.host.address = 0xac120001;
+	feed_task_removal(&w.seen, 2);
+	put_task(&w.seen, 3, LOCAL_ADDR);
+	*b = (struct box){.task_id = 3, .state = BOX_FOUND, .offset = 2, .path = sw_strdup("/ns")};
+	omap_set(&w.net.boxes, omap_id(3), b);
+	w.network.dirty = false;
+	gate_changed(&w.net);
+	assert_true(w.network.dirty && w.net.dirty);
+	assert_false(gate_is_open(w.net.gate, 1));
+	assert_string_equal(net_keep(&w.net, &sandbox), "/ns");
+	assert_true(gate_is_open(w.net.gate, 1));
+
+	b->state = BOX_WAITING;
+	gate_task_changed(&w.net, 3);
+	assert_false(gate_is_open(w.net.gate, 1));
+	b->state = BOX_CREATING;
+	box_record_result(&w.net, &result);
+	assert_true(gate_is_open(w.net.gate, 1));
+
+	b->state = BOX_WAITING; /* leaves no namespace to remove */
+	net_sandbox_remove(&w.net, 3);
+	assert_false(gate_is_open(w.net.gate, 1));
+	box_record_result(&w.net, &result); /* a late result is ignored */
+	omap_fini(&w.net.boxes);
+	gate_free(w.net.gate);
+	world_fini(&w);
+}
+
+static void a_saved_state_holds_ports_but_leaves_the_rules_alone(void **state)
+{
+	struct world w;
+
+	(void)state;
+	open_gate(&w, "/nonexistent", NULL);
+	feed_task_removal(&w.seen, 2);
+	gate_refresh(w.net.gate, w.seen.view, 1, 0);
+	w.net.gate_from_saved_state = true;
+	gate_order(&w.net, w.order);
+	assert_int_equal(w.order->n_entries, 1);
+	assert_null(w.order->gate.text);
+	gate_free(w.net.gate);
+	world_fini(&w);
 }
 
 static void a_failed_gate_update_is_retried_and_acknowledged_once(void **state)
@@ -307,18 +619,7 @@ static void a_failed_gate_update_is_retried_and_acknowledged_once(void **state)
 	int reported;
 
 	(void)state;
-	world_init(&w);
-	omap_set(&w.net.networks, omap_id(PB__NETWORK_ID__NETWORK_INGRESS), &w.network);
-	w.net.gate = gate_new(gate_local_address, &w.net);
-	w.net.run_dir = "/nonexistent";
-	w.net.on_applied = net_on_applied;
-	w.net.arg = &reported;
-	w.net.host.number = 1;
-	put_peer(&w.seen, 1, LOCAL_ADDR);
-	put_peer(&w.seen, 2, REMOTE_ADDR);
-	put_service(&w.seen);
-	put_task(&w.seen, 2, REMOTE_ADDR);
-	gate_refresh(w.net.gate, w.seen.view, 1, 0);
+	open_gate(&w, "/nonexistent", &reported);
 	for (size_t i = 0; i < SW_COUNT(rounds); i++) {
 		struct sync *s = sync_new("/run/x", "x");
 
@@ -367,12 +668,21 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(tasks_of_this_host_are_not_peers),
 		cmocka_unit_test(a_network_waits_until_its_predecessor_is_removed),
+		cmocka_unit_test(egress_addresses_are_reused_as_late_as_possible),
+		cmocka_unit_test(a_sandbox_uses_only_networks_whose_views_have_arrived),
+		cmocka_unit_test(an_order_has_the_ports_and_rules_of_existing_sandboxes),
 		cmocka_unit_test(many_sandboxes_are_created_in_several_batches),
 		cmocka_unit_test(encrypted_traffic_goes_to_other_hosts_only),
+		cmocka_unit_test(encryption_waits_for_node_numbers),
 		cmocka_unit_test(a_network_does_not_count_as_applied_if_a_sandbox_failed),
 		cmocka_unit_test(a_new_underlay_mtu_is_reported),
 		cmocka_unit_test(
 			balancing_rules_are_written_again_after_a_failure_or_a_foreign_change),
+		cmocka_unit_test(history_is_kept_for_the_sandbox_that_is_furthest_behind),
+		cmocka_unit_test(the_gate_is_taken_over_once_and_its_generation_is_tracked),
+		cmocka_unit_test(open_ports_are_saved_for_the_next_run),
+		cmocka_unit_test(the_gate_follows_the_sandboxes_of_local_tasks),
+		cmocka_unit_test(a_saved_state_holds_ports_but_leaves_the_rules_alone),
 		cmocka_unit_test(a_failed_gate_update_is_retried_and_acknowledged_once),
 		cmocka_unit_test(a_service_that_a_snapshot_omits_loses_its_rules),
 	};

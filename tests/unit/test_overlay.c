@@ -361,6 +361,73 @@ static void stale_connections_are_recorded_once(void **state)
 	free(flows);
 }
 
+static void backends_are_listed_by_address(void **state)
+{
+	sw_autofree char *rules = NULL;
+
+	put_task(*state, 4, WEB, "shop_web", 0x0a000009, true);
+	rules = rules_since(*state, 0);
+	assert_non_null(strstr(rules, "{ 0 : 10.0.0.9, 1 : 10.0.0.10, 2 : 10.0.0.11 }"));
+}
+
+static void a_sandbox_behind_the_history_gets_the_whole_table(void **state)
+{
+	struct fixture *f = *state;
+	uint64_t before = lb_state(f->lb);
+	sw_autofree char *rules = NULL, *whole = NULL;
+	struct lb_flow *flows = NULL;
+	size_t n = 0, cap = 0;
+
+	remove_task(f, 1);
+	lb_forget(f->lb, lb_state(f->lb));
+	lb_forget(f->lb, before); /* does not bring the history back */
+	rules = rules_since(f, before);
+	whole = rules_since(f, 0);
+	assert_string_equal(rules, whole);
+	assert_non_null(strstr(rules, "dnat to 10.0.0.11\n"));
+	assert_null(strstr(strstr(rules, "dnat to") + 1, "dnat to")); /* no fallback is needed */
+	lb_flows(f->lb, before, &flows, &n, &cap);
+	assert_int_equal(n, 0);
+}
+
+static void a_service_is_removed_only_once(void **state)
+{
+	struct fixture *f = *state;
+	uint64_t before = lb_state(f->lb);
+	sw_autofree char *removal = NULL, *later = NULL;
+
+	feed_service_removal(&f->seen, WEB);
+	refresh(f);
+	removal = rules_since(f, before);
+	assert_null(strstr(removal, "add rule"));
+	remove_task(f, 1);
+	assert_int_equal(lb_state(f->lb), before + 1);
+	later = rules_since(f, before + 1);
+	assert_string_equal(later, "");
+}
+
+static void a_service_without_tasks_can_return(void **state)
+{
+	struct fixture *f = *state;
+	Pb__ServiceView s = PB__SERVICE_VIEW__INIT, *services = &s;
+
+	s.service_id = DB + 1;
+	s.name = (char *)"idle";
+	s.vip = VIP + 1;
+	for (int round = 0; round < 2; round++) {
+		sw_autofree char *rules = NULL;
+
+		feed_services(&f->seen, &services, 1);
+		f->seen.view->touched_all = round == 0;
+		refresh(f);
+		assert_false(f->seen.view->touched_all);
+		rules = rules_since(f, 0);
+		assert_non_null(strstr(rules, "vips { 10.0.0.6 : jump"));
+		feed_service_removal(&f->seen, DB + 1);
+		refresh(f);
+	}
+}
+
 static void removing_a_service_removes_its_chain(void **state)
 {
 	struct fixture *f = *state;
@@ -462,6 +529,10 @@ int main(void)
 		T(draining_a_backend_ends_udp_flows_and_removing_it_ends_all_flows),
 		T(a_node_that_is_down_loses_all_connections),
 		T(stale_connections_are_recorded_once),
+		T(backends_are_listed_by_address),
+		T(a_sandbox_behind_the_history_gets_the_whole_table),
+		T(a_service_is_removed_only_once),
+		T(a_service_without_tasks_can_return),
 		T(removing_a_service_removes_its_chain),
 		T(a_removed_service_is_kept_for_sandboxes_that_are_behind),
 	};

@@ -80,6 +80,9 @@ static struct plan_addr addrs[] = {
 	{.index = 3, .address = 0xac120001, .prefix = 16}, /* 172.18.0.1 */
 	{.index = 7, .address = 0xc0a80101, .prefix = 24}, /* 192.168.1.1 */
 	{.index = 8, .address = 0xac13fffd, .prefix = 30}, /* 172.19.255.253 */
+	/* IPv6 addresses neither conflict with a subnet nor lead to the IPv4 gateway. */
+	{.index = 2, .family = ADDR_IPV6, .address = 0xac130001, .prefix = 16},
+	{.index = 3, .family = ADDR_IPV6, .address = 0xc0a80101, .prefix = 24},
 };
 static const struct plan_state docker_host = {.links = links,
 					      .n_links = SW_COUNT(links),
@@ -94,6 +97,143 @@ static void a_bridge_with_a_physical_port_is_not_internal(void **state)
 	assert_false(plan_is_foreign_bridge(&docker_host, 2));
 	assert_false(plan_is_foreign_bridge(&docker_host, 5)); /* eth1 is on it */
 	assert_false(plan_is_foreign_bridge(&docker_host, 7)); /* the host's gateway is behind it */
+}
+
+static void entries_are_compared_in_any_order(void **state)
+{
+	struct plan_peer peers[] = {{A, HOST}, {B, HOST}}, reversed[] = {{B, HOST}, {A, HOST}};
+	struct plan_link devices[] = {
+		{.name = "br0", .kind = PLAN_BRIDGE, .index = PLAN_BR_INDEX, .up = true},
+		{.name = "vxlan0",
+		 .kind = PLAN_VXLAN,
+		 .index = PLAN_VX_INDEX,
+		 .master = PLAN_BR_INDEX,
+		 .up = true}};
+	struct plan_neigh neighs[] = {{.address = B}, {.address = A}};
+	const struct plan_net want = {.vxlan = true, .peers = peers, .n_peers = 2};
+	const struct plan_state have = {
+		.links = devices, .n_links = 2, .neighs = neighs, .n_neighs = 2};
+	struct plan p = {0};
+
+	(void)state;
+	expect_steps(peers, 2, reversed, 2, "");
+	plan_mac(B, neighs[0].mac);
+	plan_mac(A, neighs[1].mac);
+	neighs[0].mac[0] = 6;
+	plan_net_diff(&want, &have, &p);
+	assert_int_equal(p.n, 3); /* two forwarding entries, and the wrong neighbour */
+	assert_int_equal(p.steps[2].op, PLAN_PUT_NEIGH);
+	assert_int_equal(p.steps[2].address, B);
+	plan_fini(&p);
+}
+
+static bool has_step(const struct plan *p, enum plan_op op, const char *name)
+{
+	for (size_t i = 0; i < p->n; i++)
+		if (p->steps[i].op == op && strcmp(p->steps[i].name, name) == 0)
+			return true;
+	return false;
+}
+
+static void a_device_that_differs_is_repaired_or_replaced(void **state)
+{
+	static const struct {
+		struct plan_link link;
+		enum plan_op op;
+	} rows[] = {
+		{{.name = "br0", .kind = PLAN_VETH, .index = PLAN_BR_INDEX}, PLAN_DEL_LINK},
+		{{.name = "vxlan0", .kind = PLAN_VETH, .index = PLAN_VX_INDEX}, PLAN_DEL_LINK},
+		{{.name = "vxlan0", .kind = PLAN_VXLAN, .index = 9}, PLAN_DEL_LINK},
+		{{.name = "gw0", .kind = PLAN_VETH, .index = PLAN_BR_INDEX}, PLAN_DEL_LINK},
+		{{.name = "vx",
+		  .kind = PLAN_VETH,
+		  .index = PLAN_MESH_INDEX,
+		  .mac = {2, 0x42, 198, 18, 0, 3}},
+		 PLAN_DEL_LINK},
+		{{.name = "vx", .kind = PLAN_VXLAN, .index = 9, .mac = {2, 0x42, 198, 18, 0, 3}},
+		 PLAN_DEL_LINK},
+		{{.name = "up0", .kind = PLAN_VETH, .index = 9}, PLAN_DEL_LINK},
+		{{.name = "up0", .kind = PLAN_VETH, .index = PLAN_UP_INDEX}, PLAN_SET_LINK},
+		{{.name = "lo", .index = 1}, PLAN_SET_LINK},
+		{{.name = "gw1", .kind = PLAN_BRIDGE, .index = PLAN_BRANCH_INDEX + 1},
+		 PLAN_SET_LINK},
+		{{.name = "gu1", .kind = PLAN_VETH, .up = true}, PLAN_SET_LINK},
+		{{.name = "gu1", .kind = PLAN_VETH, .isolated = true}, PLAN_SET_LINK},
+	};
+	const struct plan_host host = {
+		.address = 0xac130001, .prefix = 16, .up = "xup", .number = 3};
+	const struct plan_net net = {.vxlan = true};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		struct plan_link link = rows[i].link;
+		const struct plan_state have = {.links = &link, .n_links = 1};
+		struct plan p = {0};
+
+		plan_net_diff(&net, &have, &p);
+		plan_gate_diff(&host, &have, &p);
+		plan_branch_diff(&host, "gw1", &have, &p);
+		plan_link_diff(&host, &docker_host, &have, &p);
+		if (!has_step(&p, rows[i].op, link.name))
+			fail_msg("row %zu: no step for %s", i, link.name);
+		plan_fini(&p);
+	}
+}
+
+static void an_address_on_another_interface_does_not_count(void **state)
+{
+	struct plan p = {0};
+
+	(void)state;
+	plan_put_addr(&p, PLAN_AT_BRIDGE, &docker_host, 3, 0xac120001, 16, false);
+	assert_int_equal(p.n, 0);
+	plan_put_addr(&p, PLAN_AT_BRIDGE, &docker_host, 5, 0xac120001, 16, false);
+	assert_int_equal(p.n, 1);
+	plan_fini(&p);
+}
+
+static void the_uplink_is_replaced_if_the_host_lacks_its_end(void **state)
+{
+	const struct plan_host host = {.address = 0xac130001, .prefix = 16, .up = "yup"};
+	struct plan_link uplink = {.name = "up0", .kind = PLAN_VETH, .index = PLAN_UP_INDEX};
+	const struct plan_state gate = {.links = &uplink, .n_links = 1};
+	struct plan p = {0};
+
+	(void)state;
+	plan_link_diff(&host, &docker_host, &gate, &p);
+	assert_true(has_step(&p, PLAN_DEL_LINK, "up0") && has_step(&p, PLAN_ADD_VETH, "yup"));
+	plan_fini(&p);
+}
+
+static void a_broken_veth_pair_is_replaced_with_its_address(void **state)
+{
+	static const struct {
+		int inner_index;
+		bool has_outer;
+	} rows[] = {{PLAN_ETH_INDEX, false}, {9, true}};
+	struct plan_if interface = {.network_id = 77, .address = A, .prefix = 24, .outer = "va"};
+	struct plan_addr address = {.index = PLAN_ETH_INDEX, .address = A, .prefix = 24};
+	const struct plan_box box = {.ifs = &interface, .n_ifs = 1};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		struct plan_link inner = {.name = "eth0", .index = rows[i].inner_index},
+				 outer = {.name = "va"};
+		const struct plan_state inside = {
+			.links = &inner, .n_links = 1, .addrs = &address, .n_addrs = 1};
+		const struct plan_state outside = {.links = &outer, .n_links = rows[i].has_outer};
+		struct plan p = {0};
+
+		plan_mac(A, inner.mac);
+		plan_if_diff(&box, 0, &inside, &outside, &p);
+		assert_true(has_step(&p, PLAN_DEL_LINK, "eth0") &&
+			    has_step(&p, PLAN_ADD_VETH, "va"));
+		assert_true(has_step(&p, PLAN_PUT_ADDR, ""));
+		for (size_t k = 0; k < p.n; k++)
+			if (p.steps[k].where == PLAN_AT_BRIDGE)
+				assert_int_equal(p.steps[k].network_id, 77);
+		plan_fini(&p);
+	}
 }
 
 static void foreign_routes_are_left_alone(void **state)
@@ -123,6 +263,11 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_differences_are_changed),
 		cmocka_unit_test(a_bridge_with_a_physical_port_is_not_internal),
+		cmocka_unit_test(entries_are_compared_in_any_order),
+		cmocka_unit_test(a_device_that_differs_is_repaired_or_replaced),
+		cmocka_unit_test(an_address_on_another_interface_does_not_count),
+		cmocka_unit_test(the_uplink_is_replaced_if_the_host_lacks_its_end),
+		cmocka_unit_test(a_broken_veth_pair_is_replaced_with_its_address),
 		cmocka_unit_test(foreign_routes_are_left_alone),
 	};
 

@@ -1,0 +1,163 @@
+// links: overlay
+/* The errors that the overlay reports when the kernel refuses a request. */
+#include "base/mem.h"
+#include "base/str.h"
+#include "overlay/flows.h"
+#include "overlay/kernel_check.h"
+#include "overlay/nat_flows.h"
+#include "overlay/net_internal.h"
+#include "overlay/ns.h"
+#include "overlay/program.h"
+#include "overlay/rtnetlink.h"
+
+#include <errno.h>
+#include <linux/rtnetlink.h>
+#include <sched.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+enum { NOBODY = 65534 };
+
+static void expect_prefix(const char *text, const char *prefix)
+{
+	if (sw_after(text, prefix) == NULL)
+		fail_msg("expected \"%s\", got \"%s\"", prefix, text);
+}
+
+static void expect_error(int rc, const struct sw_error *err, const char *prefix)
+{
+	assert_true(rc < 0);
+	expect_prefix(err->msg, prefix);
+}
+
+static void a_lack_of_descriptors_is_reported(void **state)
+{
+	char *argv[] = {"true", NULL}, name[IF_NAMESIZE] = "";
+	struct rlimit limit;
+	struct rtnetlink *rtnl;
+	struct nat_port port = {.published = 80};
+	struct sw_error err[6];
+	int rc[6];
+	uint32_t mtu;
+	bool ipv6;
+
+	(void)state;
+	assert_true(addr_bind_parse("", "", &port.host));
+	assert_int_equal(getrlimit(RLIMIT_NOFILE, &limit), 0);
+	assert_int_equal(setrlimit(RLIMIT_NOFILE, &(struct rlimit){0, limit.rlim_max}), 0);
+	rc[0] = rtnetlink_open(&rtnl, &err[0]);
+	rc[1] = program_run(argv, "", NULL, &err[1]);
+	rc[2] = nat_probe(&port, false, &err[2]);
+	rc[3] = nat_end_flows(&(struct nat_mappings){0}, &err[3]);
+	rc[4] = flows_end(&(struct lb_flow){.vip = 1}, 1, &err[4]);
+	rc[5] = find_underlay_mtu(1, name, &mtu, &err[5]);
+	ipv6 = is_ipv6_usable(1500);
+	assert_int_equal(setrlimit(RLIMIT_NOFILE, &limit), 0);
+	expect_error(rc[0], &err[0], "open a route netlink socket");
+	expect_error(rc[1], &err[1], "create an in-memory file");
+	expect_error(rc[2], &err[2], "open a socket to try port 80");
+	expect_error(rc[3], &err[3], "list the host's addresses");
+	expect_error(rc[4], &err[4], "open the connection tracker");
+	expect_error(rc[5], &err[5], "open a socket to read the underlay's MTU");
+	assert_false(ipv6);
+}
+
+static struct {
+	int error;              /* makes recv fail */
+	int refusal;            /* replaces the first reply with this error */
+	unsigned interruptions; /* the number of dumps to mark as interrupted by a change */
+	uint32_t last_seq;      /* the dump that was marked last */
+} faults;
+
+/* Overrides libc's recv to inject `faults` into netlink replies. */
+ssize_t recv(int fd, void *buffer, size_t size, int flags)
+{
+	ssize_t n = recvfrom(fd, buffer, size, flags, NULL, NULL);
+	struct nlmsghdr *reply = buffer;
+
+	if (faults.error != 0) {
+		errno = faults.error;
+		return -1;
+	}
+	if (faults.refusal != 0) {
+		reply->nlmsg_type = NLMSG_ERROR;
+		((struct nlmsgerr *)NLMSG_DATA(reply))->error = -faults.refusal;
+	}
+	if (faults.interruptions > 0 && reply->nlmsg_type == RTM_NEWLINK &&
+	    reply->nlmsg_seq != faults.last_seq) {
+		faults.interruptions--;
+		faults.last_seq = reply->nlmsg_seq;
+		reply->nlmsg_flags |= NLM_F_DUMP_INTR;
+	}
+	return n;
+}
+
+static void netlink_failures_are_retried_or_reported(void **state)
+{
+	const struct plan_step step = {.op = PLAN_SET_LINK, .name = "lo"};
+	struct plan_state have = {0};
+	struct rtnetlink *rtnl;
+	struct sw_error err;
+
+	(void)state;
+	if (unshare(CLONE_NEWNET) != 0)
+		skip();
+	assert_int_equal(rtnetlink_open(&rtnl, &err), 0);
+	faults.last_seq = UINT32_MAX;
+	faults.interruptions = 5;
+	expect_error(rtnetlink_read(rtnl, &have, &err), &err, "interfaces keep changing");
+	faults.interruptions = 4;
+	assert_int_equal(rtnetlink_read(rtnl, &have, &err), 0);
+	assert_int_equal(faults.interruptions, 0);
+	faults.error = ENOBUFS;
+	expect_error(rtnetlink_find(rtnl, "lo", &have, &err), &err, "read from netlink");
+	assert_int_equal(rtnetlink_add(rtnl, &step, NULL, &err), 0);
+	expect_error(rtnetlink_flush(rtnl, &err), &err, "read from netlink");
+	faults.error = 0;
+	faults.refusal = EPERM;
+	expect_error(rtnetlink_find(rtnl, "lo", &have, &err), &err, "find lo");
+	expect_error(rtnetlink_read(rtnl, &have, &err), &err, "dump of netlink type");
+	faults.refusal = 0;
+	plan_state_fini(&have);
+	rtnetlink_close(rtnl);
+}
+
+static void a_lack_of_privileges_is_reported(void **state)
+{
+	sw_autostrv char **dropping = NULL, **missing = NULL;
+	char path[] = "/tmp/net-errors-XXXXXX";
+	struct sw_error err;
+	int rc, fd;
+
+	(void)state;
+	if (unshare(CLONE_NEWNET) != 0 || setresuid(NOBODY, NOBODY, 0) != 0)
+		skip();
+	close(mkstemp(path));
+	rc = ns_create(path, -1, false, &fd, &err);
+	net_check_kernel(&dropping, &missing);
+	assert_int_equal(setresuid(0, 0, 0), 0);
+	assert_int_equal(unlink(path), -1); /* ns_create has removed it */
+	expect_error(rc, &err, "create a network namespace");
+	assert_int_equal(sw_strv_len(missing), 1);
+	expect_prefix(missing[0], "network namespaces: unshare");
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_lack_of_descriptors_is_reported),
+		cmocka_unit_test(netlink_failures_are_retried_or_reported),
+		cmocka_unit_test(a_lack_of_privileges_is_reported),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
