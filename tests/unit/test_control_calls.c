@@ -646,6 +646,99 @@ static void a_snapshot_larger_than_the_queue_arrives_intact(void **state)
 	omap_fini(&mirror.ids);
 }
 
+static void reply_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+{
+	ProtobufCMessage **reply = arg;
+
+	(void)s;
+	assert_null(*reply);
+	*reply = msg_clone(m);
+}
+
+/* Calls the method over TLS. Returns its only reply, which the caller frees, or NULL. */
+static void *fetch_reply(const char *caller, const char *method, const void *request)
+{
+	static const struct rpc_stream_ops ops = {.on_message = reply_on_message,
+						  .on_end = call_on_end};
+	struct rpc_tls *tls = tls_of_caller(caller);
+	struct rpc_channel *channel = rpc_channel_new(
+		&world.loop, &(struct rpc_channel_options){.address = world.address, .tls = tls});
+	ProtobufCMessage *reply = NULL;
+	struct rpc_stream *s = rpc_call(channel, method_of(method), 5 * TIMEOUT_MS, &ops, &reply);
+
+	sw_buf_reset(&world.answers);
+	assert_true(rpc_stream_send(s, request));
+	rpc_stream_half_close(s);
+	for (world.n_ended = 0; world.n_ended == 0;)
+		uv_run(&world.loop, UV_RUN_ONCE);
+	rpc_channel_close(channel, NULL, NULL);
+	rpc_tls_unref(tls);
+	return reply;
+}
+
+static void replies_list_a_limited_number_of_tasks_and_peers(void **state)
+{
+	sw_automsg Pb__Ref *web = msg_text_read(&pb__ref__descriptor, "ref: web");
+	sw_automsg Pb__ImageFind *find = msg_text_read(&pb__image_find__descriptor, "name: app");
+	sw_auto(sw_buf) struct sw_buf image = SW_BUF_INIT(4096);
+	sw_automsg Pb__ExplainReply *explained = NULL;
+	sw_automsg Pb__ImageFindReply *found = NULL;
+
+	(void)state;
+	begin_file("");
+	create_object("SERVICE id: web spec { name: web replicas: 101 task { container { } } }");
+	sw_buf_adds(&image, "IMAGE id: app names: app digest: \"sha256:0a\" local: true");
+	for (int i = 1; i <= 101; i++) {
+		sw_autofree char *node = sw_asprintf(
+			"NODE id: n%d state: NODE_READY spec { } description { hostname: n%d "
+			"address: \"10.0.0.%d\" peer_port: 2378 }",
+			i, i, i);
+		sw_autofree char *task =
+			sw_asprintf("TASK id: t%d service_id: web slot: %d state: TASK_RUNNING "
+				    "desired: TASK_RUNNING",
+				    i, i);
+
+		create_object(node);
+		create_object(task);
+		sw_buf_addf(&image, " nodes: n%d", i);
+	}
+	create_object(sw_buf_str(&image));
+	explained = fetch_reply("ann", "Explain", web);
+	found = fetch_reply("2", "Find", find);
+	end_file();
+	assert_int_equal(explained->n_running, 100);
+	assert_string_equal(explained->lines[0], "service web: 101 of 101 tasks running");
+	assert_int_equal(found->n_peers, 64);
+	assert_string_equal(found->digest, "sha256:0a");
+	assert_true(found->local);
+}
+
+static void requests_out_of_range_are_refused(void **state)
+{
+	sw_automsg Pb__ImageResolveRequest *request =
+		msg_new(&pb__image_resolve_request__descriptor);
+	Pb__ListRequest list = PB__LIST_REQUEST__INIT;
+
+	(void)state;
+	begin_file("");
+	for (size_t n = 1000; n <= 1001; n++) {
+		sw_automsg Pb__ImageResolveReply *reply = NULL;
+
+		while (request->n_images < n)
+			msg_add(&request->images, &request->n_images,
+				msg_text_read(&pb__image_to_resolve__descriptor,
+					      "name: \"app:1@sha256:0a\""));
+		reply = fetch_reply("ann", "ImageResolve", request);
+		assert_int_equal(reply != NULL, n == 1000);
+	}
+	assert_non_null(strstr(sw_buf_str(&world.answers), "SW_ETOOBIG 1001 images to resolve"));
+	list.kind = (Pb__Kind)STORE_KIND_NR;
+	assert_null(fetch_reply("ann", "List", &list));
+	assert_non_null(strstr(sw_buf_str(&world.answers), "SW_EINVAL no such kind of object"));
+	sw_buf_reset(&world.answers);
+	end_file();
+}
+
 static void viewers_are_read_only(void **state)
 {
 	const struct rpc_method *const tables[] = {control_methods, control_task_methods,
@@ -770,6 +863,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(calls_behave_as_in_their_transcripts),
 		cmocka_unit_test(a_snapshot_larger_than_the_queue_arrives_intact),
+		cmocka_unit_test(replies_list_a_limited_number_of_tasks_and_peers),
+		cmocka_unit_test(requests_out_of_range_are_refused),
 		cmocka_unit_test(viewers_are_read_only),
 		cmocka_unit_test(a_list_of_many_pages_has_each_object_once),
 	};

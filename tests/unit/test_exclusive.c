@@ -200,6 +200,80 @@ static void a_host_port_is_free_only_after_its_service_is_removed(void **state)
 	world_free(w);
 }
 
+static void requesting_an_address_or_retiring_a_network_is_exclusive(void **state)
+{
+	struct world *w = world_new();
+	Pb__ServiceCreateRequest request = PB__SERVICE_CREATE_REQUEST__INIT;
+	Pb__NetworkCreateRequest network = PB__NETWORK_CREATE_REQUEST__INIT;
+	Pb__NetworkSpec net = PB__NETWORK_SPEC__INIT;
+	Pb__IpamConfig ipam = PB__IPAM_CONFIG__INIT, *list[] = {&ipam};
+	Pb__IdReply reply = PB__ID_REPLY__INIT;
+	sw_automsg Pb__ServiceSpec *spec = new_service("web", "a:1");
+	struct store_tx *tx;
+
+	(void)state;
+	ipam.subnet = (char *)"10.9.0.0/24";
+	net.name = (char *)"net";
+	net.ipam = list;
+	net.n_ipam = 1;
+	network.spec = &net;
+	assert_int_equal(call(w, ctl_build_network_create, &network, &reply), 0);
+	/* A network claims its subnet only once, and gives up its name only once. */
+	for (int step = 0; step < 3; step++) {
+		Pb__Network *n;
+
+		tx = store_tx_new(w->store, ++w->now);
+		n = store_tx_edit(tx, PB__KIND__KIND_NETWORK, reply.id);
+		n->retired = step > 0;
+		n->spec->attachable = !n->spec->attachable;
+		assert_int_equal(ctl_is_exclusive(tx), step == 1);
+		commit(w, tx);
+		store_tx_free(tx);
+	}
+	tx = store_tx_new(w->store, ++w->now);
+	store_tx_remove(tx, PB__KIND__KIND_NETWORK, reply.id);
+	commit(w, tx);
+	store_tx_free(tx);
+	assert_int_equal(call(w, ctl_build_network_create, &network, &reply), 0);
+	request.spec = spec;
+	join_network(spec, "net", "");
+	assert_false(is_exclusive(w, ctl_build_service_create, &request, &reply));
+	msg_set_str(&spec->task->networks[0]->ipv4_address, "10.9.0.9");
+	assert_true(is_exclusive(w, ctl_build_service_create, &request, &reply));
+	world_free(w);
+}
+
+static void only_a_label_that_creates_a_stack_makes_a_write_exclusive(void **state)
+{
+	struct world *w = world_new();
+	Pb__SecretCreateRequest create = PB__SECRET_CREATE_REQUEST__INIT;
+	Pb__StackApplyRequest apply = PB__STACK_APPLY_REQUEST__INIT;
+	Pb__IdReply reply = PB__ID_REPLY__INIT;
+	sw_automsg Pb__StackApplyReply *applied = new_reply();
+	sw_automsg Pb__StackSpec *stack = new_stack("web:1", "one");
+	sw_automsg Pb__SecretSpec *secret = new_secret("key", "one");
+	struct store_tx *tx;
+	uint64_t id;
+
+	(void)state;
+	apply.spec = stack;
+	assert_false(is_exclusive(w, ctl_build_stack_apply, &apply, applied));
+	create.spec = secret;
+	msg_kv_set(&secret->labels, &secret->n_labels, "com.docker.stack.namespace", "blog");
+	assert_true(is_exclusive(w, ctl_build_secret_create, &create, &reply));
+	assert_int_equal(call(w, ctl_build_secret_create, &create, &reply), 0);
+	id = find_secret(w, "key")->stack_id;
+	deploy_ok(w, new_stack("web:1", "one"));
+	tx = store_tx_new(w->store, ++w->now);
+	assert_non_null(store_tx_edit(tx, PB__KIND__KIND_STACK, id));
+	assert_false(ctl_is_exclusive(tx));
+	store_tx_remove(tx, PB__KIND__KIND_STACK, id);
+	store_tx_remove(tx, PB__KIND__KIND_SERVICE, find_service(w, "shop_db")->id);
+	assert_false(ctl_is_exclusive(tx));
+	store_tx_free(tx);
+	world_free(w);
+}
+
 /* Otherwise two concurrent writes could both see the same port as free. */
 static void a_write_that_claims_a_unique_value_is_exclusive(void **state)
 {
@@ -360,6 +434,8 @@ int main(void)
 		cmocka_unit_test(a_port_can_move_between_services_in_one_deploy),
 		cmocka_unit_test(the_port_of_a_pruned_service_is_free),
 		cmocka_unit_test(a_host_port_is_free_only_after_its_service_is_removed),
+		cmocka_unit_test(requesting_an_address_or_retiring_a_network_is_exclusive),
+		cmocka_unit_test(only_a_label_that_creates_a_stack_makes_a_write_exclusive),
 		cmocka_unit_test(a_write_that_claims_a_unique_value_is_exclusive),
 		cmocka_unit_test(fixed_addresses_of_different_services_must_not_overlap),
 		cmocka_unit_test(a_removed_service_frees_its_port_at_once_and_its_name_later),

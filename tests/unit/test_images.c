@@ -124,6 +124,105 @@ static void an_invented_image_id_creates_no_row(void **state)
 	assert_int_equal(store_image(w->store, 1)->n_nodes, 1);
 }
 
+static void an_image_id_must_be_hexadecimal(void **state)
+{
+	Pb__ImageChange *change = make_change(1ULL << 56, 'a', NULL, "");
+
+	change->image_id[strlen("sha256:") + 15] = 'x';
+	assert_int_equal(report(*state, WORKER, false, change), SW_EINVAL);
+}
+
+static void a_report_that_adds_nothing_is_not_written(void **state)
+{
+	struct world *w = *state;
+	Pb__ImageChange *local = make_change(1, 'a', NULL, ""),
+			*gone = make_change(2, 'a', NULL, "");
+	uint64_t index;
+
+	assert_int_equal(report(w, MANAGER, false, make_change(1, 'a', NULL, "")), 0);
+	assert_int_equal(report(w, WORKER, false, make_change(1, 'a', NULL, "")), 0);
+	index = w->index;
+	local->local = gone->gone = true;
+	local->size = 9;
+	assert_int_equal(report(w, WORKER, false, local), 0);
+	assert_int_equal(report(w, WORKER, false, gone), 0);
+	local = make_change(1, 'a', NULL, "");
+	local->size = 9;
+	assert_int_equal(report(w, MANAGER, false, local), 0);
+	assert_int_equal(w->index, index);
+}
+
+static void names_and_digests_are_limited(void **state)
+{
+	static const struct {
+		int digest_length, name_length, n_names;
+		int report_rc, naming_rc;
+	} rows[] = {
+		{1500, 1500, 1, 0, 0},
+		{1501, 9, 1, SW_ETOOBIG, SW_ETOOBIG},
+		{9, 9, 1000, 0, 0},
+		{9, 9, 1001, SW_ETOOBIG, SW_ETOOBIG},
+	};
+	struct world *w = *state;
+	sw_autofree char *long_name = sw_asprintf("%01501d", 0);
+
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		sw_autofree char *digest = sw_asprintf("%0*d", rows[i].digest_length, 0);
+		Pb__ImageChange *change = make_change(1, 'a', NULL, digest);
+		Pb__ImageNameRequest request = PB__IMAGE_NAME_REQUEST__INIT;
+		Pb__IdReply reply = PB__ID_REPLY__INIT;
+
+		for (int k = 0; k < rows[i].n_names; k++) {
+			sw_autofree char *name = sw_asprintf("%0*d", rows[i].name_length, k);
+
+			msg_add_str(&change->names, &change->n_names, name);
+		}
+		assert_int_equal(report(w, WORKER, false, msg_clone(&change->base)),
+				 rows[i].report_rc);
+		request.image_id = change->image_id;
+		request.digest = digest;
+		request.names = change->names;
+		request.n_names = change->n_names;
+		assert_int_equal(call(w, ctl_build_image_name, &request, &reply),
+				 rows[i].naming_rc);
+		assert_int_equal(reply.id, rows[i].naming_rc == 0 ? 1 : 0);
+		msg_free(&change->base);
+	}
+	assert_int_equal(report(w, WORKER, false, make_change(1, 'a', long_name, "")), SW_EINVAL);
+}
+
+static void each_node_may_report_a_limited_number_of_images(void **state)
+{
+	struct world *w = *state;
+	sw_automsg Pb__ImageReport *r = msg_new(&pb__image_report__descriptor);
+	Pb__ImageReportReply reply = PB__IMAGE_REPORT_REPLY__INIT;
+
+	r->node_id = WORKER;
+	for (uint64_t i = 1; i <= IMAGES; i++)
+		msg_add(&r->images, &r->n_images, make_change(i, 'a', NULL, ""));
+	assert_int_equal(call(w, ctl_build_image_report, r, &reply), 0);
+	assert_int_equal(report(w, WORKER, false, make_change(IMAGES + 1, 'a', NULL, "")), 0);
+	assert_int_equal(report(w, WORKER, false, make_change(IMAGES + 2, 'a', NULL, "")),
+			 SW_EFULL);
+	assert_int_equal(report(w, MANAGER, false, make_change(IMAGES + 2, 'a', NULL, "")), 0);
+	/* The images that a full report omits no longer count. */
+	assert_int_equal(report(w, WORKER, true, make_change(1, 'a', NULL, "")), 0);
+}
+
+static void a_name_can_move_from_an_image_that_the_same_report_removes(void **state)
+{
+	struct world *w = *state;
+	Pb__ImageChange *gone = make_change(2, 'a', "app:1", "");
+
+	assert_int_equal(report(w, MANAGER, false, make_change(1, 'a', "app:1", "")), 0);
+	assert_int_equal(report(w, MANAGER, true, make_change(2, 'a', "app:1", "")), 0);
+	assert_null(store_image(w->store, 1));
+	assert_int_equal(resolve_name(w, "app:1"), 2);
+	gone->gone = true;
+	assert_int_equal(report(w, MANAGER, false, gone), 0);
+	assert_int_equal(resolve_name(w, "app:1"), 0);
+}
+
 static void a_worker_cannot_change_a_digest(void **state)
 {
 	struct world *w = *state;
@@ -132,6 +231,9 @@ static void a_worker_cannot_change_a_digest(void **state)
 	assert_int_equal(report(w, WORKER, false, make_change(1, 'a', NULL, "sha256:bad")), 0);
 	assert_string_equal(store_image(w->store, 1)->digest, "sha256:good");
 	assert_int_equal(store_image(w->store, 1)->n_nodes, 2);
+	/* Only a digest that a worker did report needs to be confirmed. */
+	assert_int_equal(report(w, WORKER, false, make_change(2, 'a', NULL, "")), 0);
+	assert_false(store_image(w->store, 2)->digest_unconfirmed);
 }
 
 /*
@@ -232,6 +334,15 @@ int main(void)
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(an_invented_image_id_creates_no_row, setup,
 						teardown),
+		cmocka_unit_test_setup_teardown(an_image_id_must_be_hexadecimal, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_report_that_adds_nothing_is_not_written, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(names_and_digests_are_limited, setup, teardown),
+		cmocka_unit_test_setup_teardown(each_node_may_report_a_limited_number_of_images,
+						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			a_name_can_move_from_an_image_that_the_same_report_removes, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(a_worker_cannot_change_a_digest, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_worker_cannot_add_a_digest_to_an_imported_image,
 						setup, teardown),

@@ -154,6 +154,38 @@ static void nodes_that_are_down_are_not_probed(void **state)
 	expect_probes(last, "n1>n1 n1>n2 n2>n2 n2>n1");
 }
 
+static void nodes_without_an_address_are_not_probed(void **state)
+{
+	struct world *w = world_with_nodes(4, 0);
+	struct store_tx *tx = store_tx_new(w->store, ++w->now);
+	Pb__Node *second = store_tx_edit(tx, PB__KIND__KIND_NODE, 2),
+		 *third = store_tx_edit(tx, PB__KIND__KIND_NODE, 3);
+
+	(void)state;
+	msg_set_str(&second->description->address, "");
+	msg_free(&third->description->base);
+	third->description = NULL;
+	commit(w, tx);
+	store_tx_free(tx);
+	add_service(w, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 1u << 1, running);
+	expect_probes(w, "n1>n1 n1>n4 n4>n4 n4>n1");
+}
+
+static void tasks_of_removed_nodes_are_not_probed(void **state)
+{
+	struct world *w = world_with_nodes(3, 0);
+	struct store_tx *tx = store_tx_new(w->store, ++w->now);
+
+	(void)state;
+	store_tx_remove(tx, PB__KIND__KIND_NODE, 1);
+	store_tx_remove(tx, PB__KIND__KIND_NODE, 3);
+	commit(w, tx);
+	store_tx_free(tx);
+	add_service(w, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_HOST, ""), 1u << 1 | 1u << 3,
+		    running);
+	expect_probes(w, "");
+}
+
 static void host_ports_are_probed_where_a_task_runs(void **state)
 {
 	struct world *w = world_with_nodes(3, 0);
@@ -261,6 +293,7 @@ static void ports_that_are_not_probed_have_a_reason(void **state)
 		    (r->ports[0]->fault != 0) != rows[i].fault)
 			fail_msg("row %zu: %s", i, r->ports[0]->unprobed);
 		assert_int_equal(r->nodes[0]->n_probes, 0);
+		assert_string_equal(r->ports[0]->address, "");
 		msg_free(&r->base);
 		world_free(w);
 	}
@@ -317,6 +350,43 @@ static void too_many_ports_are_reported(void **state)
 	world_free(w);
 }
 
+static void a_check_covers_a_limited_number_of_services_and_ports(void **state)
+{
+	enum { NAMES = 1000, PORTS = 20000 };
+
+	(void)state;
+	for (unsigned excess = 0; excess <= 2; excess++) {
+		struct world *w = world_with_nodes(1, 0);
+		sw_automsg Pb__NetCheckRequest *request =
+			msg_new(&pb__net_check_request__descriptor);
+		sw_automsg Pb__NetCheckReply *named = msg_new(&pb__net_check_reply__descriptor),
+					     *all = msg_new(&pb__net_check_reply__descriptor);
+		int expected = excess > 0 ? SW_ETOOBIG : 0;
+		struct store_tx *tx;
+		Pb__Service *s;
+
+		add_service(w, 10, make_port(1, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 0, running);
+		while (request->n_services < NAMES + excess)
+			msg_add_str(&request->services, &request->n_services, "s10");
+		assert_int_equal(ctl_plan_net_check(&w->control, request, named, &w->err),
+				 expected);
+		tx = store_tx_new(w->store, ++w->now);
+		s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, 10);
+		for (uint32_t i = 2; i <= PORTS + excess; i++)
+			msg_add(&s->ports, &s->n_ports,
+				make_port(i, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""));
+		commit(w, tx);
+		store_tx_free(tx);
+		assert_int_equal(
+			ctl_plan_net_check(&w->control,
+					   &(Pb__NetCheckRequest)PB__NET_CHECK_REQUEST__INIT, all,
+					   &w->err),
+			expected);
+		assert_in_range(all->n_ports, PORTS, PORTS + 1);
+		world_free(w);
+	}
+}
+
 static void results_of_a_large_cluster_fit_in_a_message(void **state)
 {
 	enum { MANY = 1000 };
@@ -353,6 +423,8 @@ int main(void)
 		cmocka_unit_test(each_node_probes_itself_and_the_next),
 		cmocka_unit_test(a_single_node_probes_only_itself),
 		cmocka_unit_test(nodes_that_are_down_are_not_probed),
+		cmocka_unit_test(nodes_without_an_address_are_not_probed),
+		cmocka_unit_test(tasks_of_removed_nodes_are_not_probed),
 		cmocka_unit_test(host_ports_are_probed_where_a_task_runs),
 		cmocka_unit_test(a_port_bound_to_one_address_is_probed_only_locally),
 		cmocka_unit_test(a_port_bound_to_all_ipv4_addresses_is_probed_from_other_nodes),
@@ -360,6 +432,7 @@ int main(void)
 		cmocka_unit_test(ports_that_are_not_probed_have_a_reason),
 		cmocka_unit_test(the_check_can_be_limited_to_services),
 		cmocka_unit_test(too_many_ports_are_reported),
+		cmocka_unit_test(a_check_covers_a_limited_number_of_services_and_ports),
 		cmocka_unit_test(results_of_a_large_cluster_fit_in_a_message),
 	};
 

@@ -46,6 +46,9 @@ static void a_stack_with_conflicting_or_missing_objects_is_refused(void **state)
 	      {0, "spec { name: a " NETWORK("x", "10.9.0.0/16") "}"},
 	      {SW_EEXIST, "spec { name: b networks { name: x } }"},
 	      {SW_EPRECOND, "spec { name: b " NETWORK("y", "10.9.1.0/24") "}"},
+	      {0, "spec { name: c services { name: web" TASK_ON("x", "") "} }"},
+	      {SW_EEXIST, "spec { name: b services { name: web" TASK_ON("x", "") "} }"},
+	      {SW_EINVAL, "spec { name: b services { name: db" TASK_ON("x", "10.8.0.9") "} }"},
 	      {SW_ENOTFOUND, "spec { name: b external_networks: y }"},
 	      {SW_ENOTFOUND, "spec { name: b external_secrets: host }"},
 	      {SW_ENOTFOUND, "spec { name: b external_configs: x }"},
@@ -110,6 +113,101 @@ static void webhooks_have_distinct_http_urls_and_get_no_past_events(void **state
 	world_free(w);
 }
 
+static void the_url_and_the_filters_of_a_webhook_are_limited(void **state)
+{
+	struct world *w = world_new();
+
+	(void)state;
+	for (int excess = 0; excess <= 1; excess++) {
+		sw_autofree char *url = sw_asprintf("webhooks { url: \"http://%0*d\" }",
+						    2048 - (int)strlen("http://") + excess, 0);
+		sw_auto(sw_buf) struct sw_buf filters = SW_BUF_INIT(4096);
+
+		sw_buf_adds(&filters, "webhooks { url: \"http://a\"");
+		for (int i = 0; i < 64 + excess; i++)
+			sw_buf_adds(&filters, " only: node");
+		sw_buf_adds(&filters, " }");
+		assert_int_equal(update_cluster(w, url), excess ? SW_EINVAL : 0);
+		assert_int_equal(update_cluster(w, sw_buf_str(&filters)), excess ? SW_EINVAL : 0);
+	}
+	world_free(w);
+}
+
+static void a_cluster_has_at_most_64_address_pools(void **state)
+{
+	struct world *w = world_new();
+
+	(void)state;
+	for (size_t n = 64; n <= 65; n++) {
+		sw_automsg Pb__Cluster *next = msg_clone(&store_cluster(w->store)->base);
+		Pb__ClusterUpdateRequest request = PB__CLUSTER_UPDATE_REQUEST__INIT;
+		Pb__IdReply reply = PB__ID_REPLY__INIT;
+
+		while (next->n_address_pools < n) {
+			sw_autofree char *pool =
+				sw_asprintf("100.%zu.0.0/16", next->n_address_pools);
+
+			msg_add_str(&next->address_pools, &next->n_address_pools, pool);
+		}
+		request.cluster = next;
+		assert_int_equal(call(w, ctl_build_cluster_update, &request, &reply),
+				 n == 64 ? 0 : SW_EINVAL);
+	}
+	world_free(w);
+}
+
+static void the_host_and_the_credentials_of_a_registry_are_limited(void **state)
+{
+	static const struct {
+		int host_length, auth_length, code;
+	} rows[] = {{255, 16384, 0}, {256, 8, SW_EINVAL}, {9, 16388, SW_EINVAL}};
+	struct world *w = world_new();
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		/* "YTpi" is "a:b" in base64. */
+		sw_autofree char *text =
+			sw_asprintf("spec { name: \"%0*d\" auth: \"YTpi%0*d\" }",
+				    rows[i].host_length, 0, rows[i].auth_length - 4, 0);
+
+		STEPS(registry_set, id, {rows[i].code, text});
+	}
+	world_free(w);
+}
+
+static void writes_are_refused_until_the_cluster_is_initialized(void **state)
+{
+	static const struct {
+		build_fn build;
+		const ProtobufCMessageDescriptor *request, *reply;
+	} rows[] = {
+		{ctl_build_ca_rotate, &pb__empty__descriptor, &pb__id_reply__descriptor},
+		{ctl_build_cluster_update, &pb__cluster_update_request__descriptor,
+		 &pb__id_reply__descriptor},
+		{ctl_build_unlock_key_get, &pb__unlock_key_request__descriptor,
+		 &pb__unlock_key_reply__descriptor},
+		{ctl_build_backup_done, &pb__empty__descriptor, &pb__id_reply__descriptor},
+	};
+	struct world *w = world_new();
+	struct store_tx *tx = store_tx_new(w->store, w->now);
+
+	(void)state;
+	store_tx_remove(tx, PB__KIND__KIND_CLUSTER, 1);
+	commit(w, tx);
+	store_tx_free(tx);
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		sw_automsg ProtobufCMessage *request = msg_new(rows[i].request),
+					    *reply = msg_new(rows[i].reply);
+
+		assert_int_equal(call(w, rows[i].build, request, reply), SW_EUNAVAIL);
+	}
+	assert_int_equal(call(w, ctl_build_join_token_get,
+			      &(Pb__JoinTokenRequest)PB__JOIN_TOKEN_REQUEST__INIT,
+			      &(Pb__JoinTokenReply)PB__JOIN_TOKEN_REPLY__INIT),
+			 SW_EPRECOND);
+	world_free(w);
+}
+
 static void an_unlock_key_exists_only_with_autolock(void **state)
 {
 	struct world *w = world_new();
@@ -136,6 +234,26 @@ static void an_unlock_key_exists_only_with_autolock(void **state)
 	world_free(w);
 }
 
+static void a_node_is_not_promoted_while_it_is_being_demoted(void **state)
+{
+	struct world *w = world_new();
+	struct store_tx *tx = store_tx_new(w->store, w->now);
+	sw_automsg Pb__NodeUpdateRequest *request = msg_text_read(
+		&pb__node_update_request__descriptor, "ref: n2 spec { role: MANAGER }");
+
+	(void)state;
+	store_tx_create(tx, PB__KIND__KIND_NODE,
+			msg_text_read(&pb__node__descriptor,
+				      "id: n2 raft_id: 2 state: NODE_READY "
+				      "spec { } description { hostname: n2 }"));
+	commit(w, tx);
+	store_tx_free(tx);
+	assert_int_equal(call(w, ctl_build_node_update, request, &(Pb__IdReply)PB__ID_REPLY__INIT),
+			 SW_EUNAVAIL);
+	assert_string_equal(w->err.msg, "node n2 is still being demoted: try again in a moment");
+	world_free(w);
+}
+
 static void only_nodes_that_are_up_delay_the_next_ca_rotation(void **state)
 {
 	(void)state;
@@ -157,6 +275,7 @@ static void only_nodes_that_are_up_delay_the_next_ca_rotation(void **state)
 		commit(w, tx);
 		store_tx_free(tx);
 		assert_int_equal(call(w, ctl_build_ca_rotate, NULL, &reply), 0);
+		assert_int_equal(reply.id, 1);
 		assert_int_equal(call(w, ctl_build_ca_rotate, NULL, &reply), up ? SW_EPRECOND : 0);
 		assert_int_equal(store_cluster(w->store)->ca_number, up ? 1 : 2);
 		world_free(w);
@@ -169,7 +288,12 @@ int main(void)
 		cmocka_unit_test(a_stack_with_conflicting_or_missing_objects_is_refused),
 		cmocka_unit_test(a_fixed_address_needs_a_subnet_a_slot_and_stop_first),
 		cmocka_unit_test(webhooks_have_distinct_http_urls_and_get_no_past_events),
+		cmocka_unit_test(the_url_and_the_filters_of_a_webhook_are_limited),
+		cmocka_unit_test(a_cluster_has_at_most_64_address_pools),
+		cmocka_unit_test(the_host_and_the_credentials_of_a_registry_are_limited),
+		cmocka_unit_test(writes_are_refused_until_the_cluster_is_initialized),
 		cmocka_unit_test(an_unlock_key_exists_only_with_autolock),
+		cmocka_unit_test(a_node_is_not_promoted_while_it_is_being_demoted),
 		cmocka_unit_test(only_nodes_that_are_up_delay_the_next_ca_rotation),
 	};
 
