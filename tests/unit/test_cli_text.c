@@ -1,8 +1,10 @@
 // links: cli
 // with: lib/msg_text.c
-/* How swarmctl shows ages, sizes, sorted names and the live progress of a build. */
+/* How swarmctl shows ages, sizes, sorted names, help and the live progress of a build. */
 #include "base/mem.h"
+#include "base/str.h"
 #include "cli/build_progress.h"
+#include "cli/command.h"
 #include "cli/human.h"
 #include "proto/msg.h"
 #include "tests/lib/msg_text.h"
@@ -46,8 +48,62 @@ static void sizes_are_decimal_and_memory_is_binary(void **state)
 	assert_string_equal(human_size(1000, text), "1kB");
 	assert_string_equal(human_size(999999, text), "1000kB");
 	assert_string_equal(human_size(1234567890, text), "1.23GB");
+	assert_string_equal(human_size(UINT64_MAX, text), "18.4EB");
+	assert_string_equal(human_memory(UINT64_MAX, text), "16EiB");
 	assert_string_equal(human_memory(1023, text), "1023B");
 	assert_string_equal(human_memory(1234567, text), "1.177MiB");
+}
+
+static void times_are_read_with_or_without_their_smaller_units(void **state)
+{
+	static const char *const valid[] = {"1970-01-02Z", "1970-01-02T00:00Z",
+					    "1970-01-02T01:00:00+01:00",
+					    "1970-01-02T00:00:00.000Z"};
+	static const char *const invalid[] = {"1970-01-02T", "1970-01-02T00:00:00x",
+					      "1970-01-02T00:00:00Zx"};
+	struct sw_error err;
+	int64_t ms;
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(valid); i++) {
+		assert_int_equal(human_time(valid[i], 0, &ms, &err), 0);
+		assert_int_equal(ms, 24 * 3600 * 1000);
+	}
+	for (size_t i = 0; i < SW_COUNT(invalid); i++)
+		assert_int_equal(human_time(invalid[i], 0, &ms, &err), SW_EINVAL);
+}
+
+static void help_aligns_the_options_of_a_command_with_the_global_ones(void **state)
+{
+	static const struct cli_option options[] = {
+		{.name = "longer-than-any-global-option", .help = "First"}, {0}};
+	const struct command c = {.words = "x", .usage = "", .summary = "", .options = options};
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(4096);
+
+	(void)state;
+	cli_help(&c, &b);
+	assert_non_null(strstr(b.data, "\n      --longer-than-any-global-option  First\n"));
+	assert_non_null(strstr(b.data, "\n  -h, --help                           Print"));
+}
+
+static void only_a_whole_word_names_a_group_of_commands(void **state)
+{
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(4096);
+
+	(void)state;
+	assert_false(cli_help_group("nod", &b));
+	assert_int_equal(b.len, 0);
+	assert_true(cli_help_group("node", &b));
+}
+
+static void the_manual_ends_with_the_exit_statuses(void **state)
+{
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(1 << 20);
+
+	(void)state;
+	cli_manual(&b);
+	assert_non_null(strstr(b.data, "\n.SH EXIT STATUS\n0 done"));
+	assert_true(sw_ends_with(b.data, "6 rolled back, 130 interrupted.\n"));
 }
 
 static void numbers_in_names_are_sorted_by_value(void **state)
@@ -58,6 +114,8 @@ static void numbers_in_names_are_sorted_by_value(void **state)
 	for (size_t i = 0; i < SW_COUNT(sorted); i++)
 		for (size_t k = 0; k < SW_COUNT(sorted); k++)
 			assert_int_equal(human_compare(sorted[i], sorted[k]) < 0, i < k);
+	assert_int_equal(human_compare("web", "web"), 0);
+	assert_int_equal(human_compare("n01", "n1"), 0);
 }
 
 static void add_step(struct build_progress *p, const char *text)
@@ -129,6 +187,10 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(durations_are_rounded_as_in_docker),
 		cmocka_unit_test(sizes_are_decimal_and_memory_is_binary),
+		cmocka_unit_test(times_are_read_with_or_without_their_smaller_units),
+		cmocka_unit_test(help_aligns_the_options_of_a_command_with_the_global_ones),
+		cmocka_unit_test(only_a_whole_word_names_a_group_of_commands),
+		cmocka_unit_test(the_manual_ends_with_the_exit_statuses),
 		cmocka_unit_test(numbers_in_names_are_sorted_by_value),
 		cmocka_unit_test(live_progress_keeps_the_last_output_of_a_failed_step),
 		cmocka_unit_test(a_quiet_build_draws_nothing_on_a_terminal),

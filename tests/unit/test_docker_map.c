@@ -281,6 +281,51 @@ static void the_read_only_socket_shows_no_secrets(void **state)
 
 /* ---- paths and queries ---- */
 
+static int read_container_status(const char *name, const json_t *j)
+{
+	sw_autojson json_t *warnings = json_array();
+	sw_automsg Pb__ServiceSpec *s = NULL;
+
+	return docker_read_container(j, &(struct docker_run){name, NULL, 1, warnings}, &s, &err);
+}
+
+static void a_container_name_has_at_most_253_characters(void **state)
+{
+	sw_autojson json_t *j = json_object();
+	char name[255] = "";
+
+	(void)state;
+	memset(name, 'a', 253);
+	assert_int_equal(read_container_status(name, j), 0);
+	name[253] = 'a';
+	assert_int_equal(read_container_status(name, j), SW_EINVAL);
+}
+
+static void the_limit_of_a_list_is_exactly_10000_entries(void **state)
+{
+	static const struct {
+		const char *path, *entry;
+	} rows[] = {
+		{"Cmd", "\"a\""},
+		{"HostConfig.Binds", "\"/a:/b\""},
+		{"HostConfig.PortBindings.80", "{}"},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		sw_autojson json_t *j = json_object(),
+				   *entry = json_loads(rows[i].entry, JSON_DECODE_ANY, NULL);
+		json_t *list = json_array();
+
+		while (json_array_size(list) < 10000)
+			json_array_append(list, entry);
+		map_set(j, rows[i].path, list);
+		assert_int_equal(read_container_status("c", j), 0);
+		json_array_append(list, entry);
+		assert_int_equal(read_container_status("c", j), SW_EINVAL);
+	}
+}
+
 static void paths_are_routed_to_their_handlers(void **state)
 {
 	static const struct {
@@ -322,6 +367,28 @@ static void paths_are_routed_to_their_handlers(void **state)
 						 sw_streq(match.name, cases[i].name)));
 		free(match.name);
 	}
+}
+
+static void a_newer_api_version_is_served_as_the_newest(void **state)
+{
+	static const struct {
+		const char *path;
+		unsigned minor;
+	} rows[] = {{"/info", 47},
+		    {"/v1.30/info", 30},
+		    {"/v1.48/info", 47},
+		    {"/v2.0/info", 47},
+		    {"/v2/info", 47}};
+	struct route_match match;
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		assert_int_equal(routes_find("GET", rows[i].path, false, &match, &err), 0);
+		assert_int_equal(match.version, rows[i].minor);
+		free(match.name);
+	}
+	assert_int_equal(routes_find("GET", "/v2x0/info", false, &match, &err), SW_ENOTFOUND);
+	assert_int_equal(routes_find("GET", "/nothing", true, &match, &err), SW_ENOTFOUND);
 }
 
 static void a_filter_matches_any_of_its_values_but_requires_all_labels(void **state)
@@ -519,12 +586,12 @@ static void lists_in_requests_are_bounded(void **state)
 static void single_values_are_read_as_docker_reads_them(void **state)
 {
 	sw_autojson json_t *header = query_header_json("eyJhIjoiPz8_Pj4-In0"),
-			   *text = map_string("a\xff");
+			   *text = map_string("a\x7f\x80\xff");
 	int64_t ms;
 
 	(void)state;
 	assert_json(header, "a", "'?\?\?>>>'");
-	assert_string_equal(json_string_value(text), "a?");
+	assert_string_equal(json_string_value(text), "a\x7f??");
 	assert_false(query_flag("False") || query_flag("no") || query_flag("none") ||
 		     query_flag(NULL));
 	assert_false(query_time("-1", &ms) || query_time("1e10", &ms) || query_time("nan", &ms));
@@ -540,7 +607,10 @@ int main(void)
 		cmocka_unit_test(docker_run_becomes_a_service_on_this_node),
 		cmocka_unit_test(a_container_id_maps_back_to_its_task),
 		cmocka_unit_test(the_read_only_socket_shows_no_secrets),
+		cmocka_unit_test(a_container_name_has_at_most_253_characters),
+		cmocka_unit_test(the_limit_of_a_list_is_exactly_10000_entries),
 		cmocka_unit_test(paths_are_routed_to_their_handlers),
+		cmocka_unit_test(a_newer_api_version_is_served_as_the_newest),
 		cmocka_unit_test(a_filter_matches_any_of_its_values_but_requires_all_labels),
 		cmocka_unit_test(only_cluster_requests_need_a_manager),
 		cmocka_unit_test(a_container_in_the_wrong_state_is_a_conflict),

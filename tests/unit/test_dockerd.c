@@ -344,6 +344,7 @@ static void top_lists_the_processes_of_a_cgroup(void **state)
 	set_answers(answer);
 	assert_response("GET /containers/c/top HTTP/1.0\r\n\r\n", row);
 	assert_response("GET /containers/c/top HTTP/1.0\r\n\r\n", command);
+	assert_response("GET /containers/c/top HTTP/1.0\r\n\r\n", "\"TIME\",\"CMD\"]");
 	assert_response("GET /containers/c/top?ps_args=-ef HTTP/1.0\r\n\r\n", "\"TIME\",\"CMD\"]");
 	assert_response("GET /containers/c/top?ps_args=aux HTTP/1.0\r\n\r\n",
 			"\"TIME\",\"COMMAND\"]");

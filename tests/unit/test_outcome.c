@@ -187,6 +187,11 @@ static void a_service_whose_tasks_keep_exiting_has_failed(void **state)
 	w.tasks[1].restarts = 3;
 	assert_true(outcome_failed(&w.outcome, &w.service));
 	assert_ptr_equal(outcome_crashing_task(&w.outcome, &w.service), &w.tasks[1]);
+	w.outcome.monitor_ms = 0; /* monitoring is turned off */
+	w.tasks[1].down = true;
+	assert_null(outcome_crashing_task(&w.outcome, &w.service));
+	w.outcome.monitor_ms = -1;
+	w.tasks[1].down = false;
 	w.outcome.now_ms += 5000; /* the task finally stays up */
 	assert_false(outcome_failed(&w.outcome, &w.service));
 	assert_true(outcome_converged(&w.outcome, &w.service));
@@ -240,6 +245,7 @@ static void the_outcome_follows_the_service_and_its_tasks(void **state)
 		 JOB("JOB_ACTIVE"),
 		 {"run: 1 state: TASK_COMPLETE", "run: 2 state: TASK_COMPLETE"}},
 		{CONVERGED, 2, JOB("JOB_SUCCEEDED completed: 2"), {"run: 2 state: TASK_COMPLETE"}},
+		{WAITING, 0, JOB("JOB_ACTIVE"), {"run: 2 state: TASK_COMPLETE service_id: other"}},
 		{HAS_FAILED, 0, JOB("JOB_FAILED")},
 		{WAITING, 3, JOB("JOB_ACTIVE trimmed: 3 completed: 9")},
 		{WAITING, 0, JOB("JOB_ACTIVE"), {"run: 2 restarts: 9 down: true"}},

@@ -49,6 +49,27 @@ static void values_match_by_prefix(void **state)
 	assert_false(matches("name=eb") || matches("name=web.12") || matches("node=web"));
 }
 
+static void a_key_without_a_value_matches_any_text(void **state)
+{
+	(void)state;
+	assert_true(matches("name"));
+	assert_false(matches("names"));
+}
+
+static void numbers_never_match(void **state)
+{
+	(void)state;
+	json_object_set_new(row, "Slot", json_integer(1));
+	assert_false(matches("slot=1"));
+}
+
+static void a_key_is_no_alternative_to_its_prefix(void **state)
+{
+	(void)state;
+	json_object_set_new(row, "Names", json_string("db"));
+	assert_false(matches_both("name=db", "names=db"));
+}
+
 static void labels_match_by_key_or_value(void **state)
 {
 	(void)state;
@@ -81,6 +102,9 @@ int main(void)
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 	const struct CMUnitTest tests[] = {
 		TEST(values_match_by_prefix),
+		TEST(a_key_without_a_value_matches_any_text),
+		TEST(numbers_never_match),
+		TEST(a_key_is_no_alternative_to_its_prefix),
 		TEST(labels_match_by_key_or_value),
 		TEST(values_of_one_key_are_alternatives_and_all_keys_must_match),
 		TEST(filter_keys_are_listed_as_users_type_them),
