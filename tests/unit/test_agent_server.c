@@ -71,6 +71,24 @@ static void workers_may_only_fetch_images_and_strangers_cannot_connect(void **st
 			 SW_EUNAVAIL);
 }
 
+static void a_node_outside_a_cluster_saves_no_roster(void **state)
+{
+	static struct server *volatile outside; /* an agent never frees its server */
+	static uv_loop_t loop;
+	char dir[] = "/tmp/test_agent_server.XXXXXX";
+	struct identity id = {0};
+	Pb__Roster roster = PB__ROSTER__INIT;
+
+	(void)state;
+	uv_loop_init(&loop);
+	outside = server_new(
+		&(struct server_env){.loop = &loop, .id = &id, .identity_dir = mkdtemp(dir)});
+	roster.index = 1;
+	assert_true(server_set_roster(outside, &roster));
+	uv_run(&loop, UV_RUN_DEFAULT);
+	assert_int_equal(rmdir(dir), 0); /* it is still empty */
+}
+
 static void revocations_survive_a_restart_and_are_dropped_on_leaving_the_cluster(void **state)
 {
 	/* These are static because an agent never frees its server. */
@@ -98,6 +116,7 @@ static void revocations_survive_a_restart_and_are_dropped_on_leaving_the_cluster
 	assert_false(server_set_roster(first, &roster));
 	assert_true(server_set_roster(second, &roster));
 	uv_run(&loop, UV_RUN_DEFAULT);
+	server_roots_changed(second); /* it has no connections to check */
 	server_forget_cluster(second);
 	assert_int_equal(server_verify_manager(second, &peer, &err), 0);
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
@@ -120,6 +139,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(workers_may_only_fetch_images_and_strangers_cannot_connect),
+		cmocka_unit_test(a_node_outside_a_cluster_saves_no_roster),
 		cmocka_unit_test(a_node_that_has_left_refuses_all_calls),
 		cmocka_unit_test(
 			revocations_survive_a_restart_and_are_dropped_on_leaving_the_cluster),

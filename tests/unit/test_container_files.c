@@ -1,6 +1,7 @@
 // links: agent_task
 /* The files, labels and environment variables that are generated for a container. */
 #include "agent/task/task.h"
+#include "base/fs.h"
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -96,6 +97,44 @@ static void resolv_conf_uses_the_embedded_dns_server_except_in_host_mode(void **
 	}
 }
 
+static void only_host_mode_defaults_to_the_resolv_conf_of_the_host(void **state)
+{
+	sw_autofree char *embedded = task_resolv_conf(&world.task), *text = NULL, *host_file = NULL;
+
+	(void)state;
+	assert_string_equal(embedded, "nameserver 127.0.0.11\noptions ndots:0 attempts:5\n");
+	world.spec.network_mode = (char *)"host";
+	text = task_resolv_conf(&world.task);
+	if (sw_read_file("/etc/resolv.conf", 1 << 16, &host_file, NULL, NULL) == 0)
+		assert_string_equal(text, host_file);
+	else
+		assert_null(text);
+}
+
+static void placeholders_describe_the_task_its_service_and_its_node(void **state)
+{
+	Pb__KeyValue *labels[2] = {0};
+	struct expand_values values;
+
+	(void)state;
+	world.pb_task.service_id = 6;
+	world.pb_task.node_id = 7;
+	world.assignment.node_hostname = (char *)"n1";
+	world.assignment.service_labels = labels;
+	world.assignment.n_service_labels = SW_COUNT(labels);
+	values = task_values(&world.task);
+	assert_int_equal(values.task_id, 5);
+	assert_int_equal(values.service_id, 6);
+	assert_int_equal(values.node_id, 7);
+	assert_int_equal(values.slot, 2);
+	assert_string_equal(values.service_name, "web");
+	assert_string_equal(values.hostname, "n1");
+	assert_string_equal(values.os, "linux");
+	assert_string_equal(values.arch, "x86_64");
+	assert_ptr_equal(values.labels, labels);
+	assert_int_equal(values.n_labels, SW_COUNT(labels));
+}
+
 static void containers_have_the_same_labels_as_in_docker(void **state)
 {
 	sw_autofree char *id = sw_asprintf("com.docker.swarm.task.id=%s", sw_id(5).s);
@@ -140,6 +179,10 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup(hosts_file_has_the_container_and_extra_hosts, setup),
 		cmocka_unit_test_setup(resolv_conf_uses_the_embedded_dns_server_except_in_host_mode,
+				       setup),
+		cmocka_unit_test_setup(only_host_mode_defaults_to_the_resolv_conf_of_the_host,
+				       setup),
+		cmocka_unit_test_setup(placeholders_describe_the_task_its_service_and_its_node,
 				       setup),
 		cmocka_unit_test_setup(containers_have_the_same_labels_as_in_docker, setup),
 		cmocka_unit_test_setup(generic_resources_become_one_variable_per_kind, setup),

@@ -25,7 +25,7 @@
 static struct {
 	uint64_t free, size;
 	unsigned checks, changes;
-	bool full;
+	bool full, unreadable;
 } fake_disk = {.size = 100000 * MB};
 
 int statvfs(const char *path, struct statvfs *s)
@@ -34,14 +34,14 @@ int statvfs(const char *path, struct statvfs *s)
 	fake_disk.checks++;
 	*s = (struct statvfs){
 		.f_frsize = 1, .f_blocks = fake_disk.size, .f_bavail = fake_disk.free};
-	return 0;
+	return fake_disk.unreadable ? -1 : 0;
 }
 
 int uv_timer_start(uv_timer_t *t, uv_timer_cb cb, uint64_t timeout, uint64_t repeat)
 {
 	int (*real_start)(uv_timer_t *, uv_timer_cb, uint64_t, uint64_t);
 
-	(void)timeout;
+	assert_true(timeout == 1 || timeout == 500); /* at once, or at the next check */
 	*(void **)&real_start = dlsym(RTLD_NEXT, "uv_timer_start");
 	return real_start(t, cb, 1, repeat);
 }
@@ -98,14 +98,17 @@ static void a_disk_counts_as_full_until_twice_the_minimum_is_free(void **state)
 	assert_int_equal(vol_open(dir, &env.volumes, &err), 0);
 	fake_disk.free = 40 * MB;
 	disk = disk_new(&env);
-	assert_int_equal(changes_with_free_space(&loop, 40 * MB), 0);
-	fake_disk.free = 20 * MB;
+	assert_int_equal(changes_with_free_space(&loop, 32 * MB), 0);
+	fake_disk.unreadable = true;
+	assert_int_equal(changes_with_free_space(&loop, 0), 0);
+	fake_disk.unreadable = false;
+	fake_disk.free = 32 * MB - 1;
 	while (fake_disk.changes == 0) /* waits for the scan of the disk to end */
 		uv_run(&loop, UV_RUN_ONCE);
 	assert_true(fake_disk.full);
-	assert_non_null(strstr(disk_problem(disk), "the disk of node n1 is full"));
-	assert_int_equal(changes_with_free_space(&loop, 40 * MB), 1);
-	assert_int_equal(changes_with_free_space(&loop, 80 * MB), 2);
+	assert_string_equal(disk_problem(disk), "the disk of node n1 is full");
+	assert_int_equal(changes_with_free_space(&loop, 64 * MB - 1), 1);
+	assert_int_equal(changes_with_free_space(&loop, 64 * MB), 2);
 	assert_false(fake_disk.full);
 	assert_null(disk_problem(disk));
 	vol_close(env.volumes);
@@ -141,7 +144,10 @@ static void the_largest_user_of_a_full_disk_is_named(void **state)
 	assert_int_equal(sw_write_file_fast(sparse_file, "", 0, 0600, NULL), 0);
 	assert_int_equal(truncate(sparse_file, 100 * MB), 0);
 	fake_disk.size = 320 * MB; /* on a disk this small, the limits are 10 and 20 MB */
+	fake_disk.free = 10 * MB;
+	fake_disk.changes = 0;
 	disk = disk_new(&env);
+	assert_int_equal(changes_with_free_space(&loop, 10 * MB), 0);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *folder = sw_asprintf("%s/%s", dir, rows[i][0]),
 				 *file = sw_asprintf("%s/file", folder);

@@ -27,7 +27,7 @@ static struct host_facts good_host(void)
 
 /**
  * Expects the item to have this verdict and a text that contains `message`, and all other items to
- * pass.
+ * pass. An empty message stands for an empty text.
  */
 static void expect_finding(const struct host_facts *f, const char *item, int verdict,
 			   const char *message)
@@ -44,7 +44,8 @@ static void expect_finding(const struct host_facts *f, const char *item, int ver
 			assert_int_equal(finding->verdict, FINE);
 			continue;
 		}
-		if ((int)finding->verdict != verdict || strstr(finding->text, message) == NULL)
+		if ((int)finding->verdict != verdict || strstr(finding->text, message) == NULL ||
+		    (*message == 0 && *finding->text != 0))
 			fail_msg("%s: %d, %s", finding->item, finding->verdict, finding->text);
 		found = true;
 	}
@@ -57,6 +58,7 @@ static void a_good_host_has_no_findings(void **state)
 	struct host_facts f = good_host();
 
 	(void)state;
+	f.listen_given = true;
 	expect_finding(&f, "kernel", FINE, "");
 }
 
@@ -102,8 +104,9 @@ static void chains_that_drop_packets_are_listed(void **state)
 	struct host_facts f = good_host();
 
 	(void)state;
+	expect_finding(&f, "firewall", FINE, "");
 	f.dropping = LIST("ip filter FORWARD", "inet filter forward");
-	expect_finding(&f, "firewall", FINE, "ip filter FORWARD, inet filter forward");
+	expect_finding(&f, "firewall", FINE, "added to ip filter FORWARD, inet filter forward");
 	f.firewall_error = (char *)"table inet firewalld: not permitted";
 	expect_finding(&f, "firewall", WARNING, "not permitted");
 }
@@ -118,10 +121,18 @@ static void a_clock_difference_of_a_few_seconds_is_accepted(void **state)
 	f.managers = &m;
 	f.n_managers = 1;
 	expect_finding(&f, "clock", FINE, "");
+	m.ahead_ms = 5000;
+	expect_finding(&f, "clock", WARNING, "5 s behind");
+	m.ahead_ms = 3600999;
+	expect_finding(&f, "clock", WARNING, "3600 s behind");
+	m.ahead_ms = 3601000;
+	expect_finding(&f, "clock", REFUSED, "3601 s behind");
 	m.ahead_ms = 60000;
 	expect_finding(&f, "clock", WARNING, "60 s behind that of the manager at 10.0.0.1:2377");
 	m.ahead_ms = -7200000;
 	expect_finding(&f, "clock", REFUSED, "7200 s ahead of");
+	m.error = (char *)"does not answer"; /* so its clock is unknown */
+	expect_finding(&f, "managers", REFUSED, "does not answer");
 	f = good_host();
 	f.unsynchronised = true;
 	expect_finding(&f, "clock", WARNING, "chrony");
@@ -169,6 +180,19 @@ static void a_pool_that_contains_a_name_server_is_reported(void **state)
 	f.routes = &route;
 	f.n_routes = 1;
 	expect_finding(&f, "pools", FINE, "");
+	f.resolvers = LIST("10.2.0.2", "fd00::1"); /* outside the route */
+	expect_finding(&f, "pools", WARNING, "--default-addr-pool 172.24.0.0/13");
+	f.pools = LIST("invalid", "10.0.0.0/8", "172.24.0.0/13");
+	f.resolvers = LIST("172.24.0.2");
+	expect_finding(&f, "pools", WARNING,
+		       "172.24.0.0/13, so a network could hide it; choose another pool, such as "
+		       "--default-addr-pool 10.0.0.0/8");
+	f.resolvers = LIST("fd00::1");
+	f.pools = LIST("0.0.0.0/1", "128.0.0.0/1");
+	expect_finding(&f, "pools", FINE, "");
+	f.resolvers = LIST("172.24.0.2");
+	f.pools = NULL;
+	expect_finding(&f, "pools", FINE, "");
 }
 
 static void too_little_disk_space_is_reported(void **state)
@@ -176,6 +200,10 @@ static void too_little_disk_space_is_reported(void **state)
 	struct host_facts f = good_host();
 
 	(void)state;
+	f.free_bytes = 5ULL << 30;
+	expect_finding(&f, "disk", FINE, "");
+	f.free_bytes--;
+	expect_finding(&f, "disk", WARNING, "at least 5 GiB");
 	f.free_bytes = 1 << 30;
 	expect_finding(&f, "disk", WARNING, "1.0 GiB");
 	f = good_host();

@@ -5,6 +5,7 @@
 #include "base/listen.h"
 #include "proto/level.h"
 #include "proto/msg.h"
+#include "tests/unit/loop_time.h"
 #include "tests/unit/rpc_world.h"
 
 #include <sys/stat.h>
@@ -26,7 +27,10 @@ struct node {
 	bool starting;           /* the first manager refuses its next call */
 	struct sw_error refusal; /* the manager's answer, if set */
 	uint64_t node_id;
-	char reply[100]; /* a summary of the reply to init */
+	Pb__NodeRole granted_role, role; /* as issued, and as reported to the caller */
+	bool start_fails;
+	int64_t delay_ms; /* the time that passes before a starting manager refuses */
+	char reply[100];  /* a summary of the reply to init */
 };
 
 /* ---- the manager, and the node's own socket ---- */
@@ -72,7 +76,7 @@ static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 			 0);
 	r.certificate = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
 	r.node_id = NODE;
-	r.role = PB__NODE_ROLE__WORKER;
+	r.role = n->granted_role;
 	r.managers = managers;
 	r.n_managers = 2;
 	rpc_stream_reply(s, &r.base);
@@ -95,6 +99,7 @@ static void control_on_token(struct rpc_stream *s, const ProtobufCMessage *m, vo
 
 	if (n->starting) {
 		n->starting = false;
+		ahead_ms += n->delay_ms;
 		rpc_stream_finish(s, &(struct sw_error){.code = SW_EPRECOND});
 		return;
 	}
@@ -133,6 +138,8 @@ static int start_node(void *arg, struct sw_error *err)
 			 *path = sw_asprintf("%s/manager.sock", dir);
 
 	n->started++;
+	if (n->start_fails)
+		return sw_fail(err, SW_EIO, "no network");
 	if (n->id.role != PB__NODE_ROLE__MANAGER)
 		return 0;
 	assert_int_equal(sw_mkdir_p(dir, 0755, err), 0);
@@ -198,6 +205,8 @@ static void join_on_reply(const ProtobufCMessage *m, const struct sw_error *stat
 	struct node *n = arg;
 
 	n->node_id = m != NULL ? ((const Pb__JoinReply *)m)->node_id : 0;
+	if (m != NULL)
+		n->role = ((const Pb__JoinReply *)m)->role;
 	n->world->end = *status;
 	n->world->ends++;
 }
@@ -243,6 +252,42 @@ static void the_node_reports_its_address_when_it_joins(void **state)
 	assert_int_equal(join(n, NULL, "127.0.0.8:99"), 0);
 	assert_string_equal(n->id.address, "127.0.0.8");
 	assert_string_equal(n->id.listen, "0.0.0.0:99");
+}
+
+static void the_caller_learns_the_role_of_the_node(void **state)
+{
+	struct node *n = *state;
+
+	n->granted_role = PB__NODE_ROLE__MANAGER;
+	assert_int_equal(join(n, NULL, ""), 0);
+	assert_int_equal(n->role, PB__NODE_ROLE__MANAGER);
+}
+
+static void joining_fails_if_the_node_cannot_start(void **state)
+{
+	struct node *n = *state;
+
+	n->start_fails = true;
+	assert_int_equal(join(n, NULL, ""), SW_EIO);
+	assert_string_equal(n->world->end.msg, "no network");
+}
+
+static void joining_needs_a_valid_token_and_a_manager(void **state)
+{
+	Pb__JoinRequest request = PB__JOIN_REQUEST__INIT;
+	struct node *n = *state;
+
+	request.token = n->token;
+	rpc_unary(n->world->channel, &server_methods[JOIN], &request.base, LIMIT_MS, join_on_reply,
+		  n);
+	run_until(n->world, &n->world->ends, 1);
+	assert_int_equal(n->world->end.code, SW_EINVAL);
+	assert_string_equal(n->world->end.msg, "the address of a manager is required: host:port");
+	request.token = (char *)"nonsense";
+	rpc_unary(n->world->channel, &server_methods[JOIN], &request.base, LIMIT_MS, join_on_reply,
+		  n);
+	run_until(n->world, &n->world->ends, 2);
+	assert_non_null(strstr(n->world->end.msg, "token"));
 }
 
 static void a_refusal_is_final(void **state)
@@ -334,7 +379,7 @@ static void a_new_cluster_begins_with_this_node_as_its_manager(void **state)
 {
 	char *pools[] = {(char *)"10.1.0.0/16", (char *)"10.2.0.0/16"};
 	Pb__InitRequest request = PB__INIT_REQUEST__INIT;
-	sw_autofree char *old = NULL;
+	sw_autofree char *old = NULL, *key = NULL;
 	struct node *n = *state;
 	Pb__ManagerBootstrap *bootstrap;
 	struct identity saved = {0};
@@ -362,6 +407,8 @@ static void a_new_cluster_begins_with_this_node_as_its_manager(void **state)
 	assert_int_equal(bootstrap->vxlan_port, 4790);
 	assert_int_equal(bootstrap->availability, PB__AVAILABILITY__DRAIN);
 	assert_int_equal(bootstrap->term, 0);
+	key = sw_strndup((char *)bootstrap->ca_key.data, bootstrap->ca_key.len);
+	assert_int_equal(pki_check(saved.ca, key, saved.ca, &err), 0); /* it is the root's key */
 	msg_free(&bootstrap->base);
 	identity_fini(&saved);
 	assert_int_equal(init(n, &request), SW_EPRECOND); /* the node is in a cluster now */
@@ -400,6 +447,29 @@ static void a_restored_cluster_keeps_its_authority_and_state(void **state)
 	msg_free(&bootstrap->base);
 }
 
+static void an_incomplete_backup_is_not_restored(void **state)
+{
+	Pb__ManagerBootstrap head = PB__MANAGER_BOOTSTRAP__INIT;
+	Pb__InitRequest request = PB__INIT_REQUEST__INIT;
+	sw_autofree uint8_t *without_root = NULL, *without_state = NULL;
+	struct node *n = *state;
+
+	request.restore = (ProtobufCBinaryData){1, (uint8_t *)"\377"};
+	assert_int_equal(init(n, &request), SW_EINVAL);
+	head.term = 7;
+	request.restore.len = msg_pack(&head.base, &without_root);
+	request.restore.data = without_root;
+	assert_int_equal(init(n, &request), SW_EINVAL);
+	assert_string_equal(n->world->end.msg, "the backup's header is invalid");
+	head.ca_cert = (ProtobufCBinaryData){strlen(n->world->ca), (uint8_t *)n->world->ca};
+	head.ca_key = (ProtobufCBinaryData){strlen(n->world->ca_key), (uint8_t *)n->world->ca_key};
+	request.restore.len = msg_pack(&head.base, &without_state);
+	request.restore.data = without_state;
+	assert_int_not_equal(init(n, &request), 0);
+	assert_non_null(strstr(n->world->end.msg, "/run/restore"));
+	assert_int_equal(n->started, 0);
+}
+
 static void a_cluster_without_usable_addresses_is_not_created(void **state)
 {
 	char *pools[] = {(char *)"10.1.0.0/30"};
@@ -423,6 +493,50 @@ static void init_waits_until_its_manager_is_ready(void **state)
 	n->starting = true;
 	assert_int_equal(init(n, &(Pb__InitRequest)PB__INIT_REQUEST__INIT), 0);
 	assert_false(n->starting);
+}
+
+static void init_gives_up_on_a_manager_that_does_not_come_up(void **state)
+{
+	struct node *n = *state;
+
+	n->starting = true;
+	n->delay_ms = 30000;
+	assert_int_equal(init(n, &(Pb__InitRequest)PB__INIT_REQUEST__INIT), SW_ETIMEOUT);
+	assert_non_null(strstr(n->world->end.msg, "the manager did not come up within 30 s: "));
+	assert_string_not_equal(strchr(n->world->end.msg, ':'), ": ");
+}
+
+static void the_files_for_the_first_manager_belong_to_its_user(void **state)
+{
+	struct node *n = *state;
+	sw_autofree char *path = sw_asprintf("%s/bootstrap", n->manager_dir);
+	struct stat st;
+
+	if (geteuid() == 0) {
+		n->env.manager_uid = 60001;
+		n->env.manager_gid = 60002;
+	}
+	assert_int_equal(init(n, &(Pb__InitRequest)PB__INIT_REQUEST__INIT), 0);
+	assert_int_equal(stat(path, &st), 0);
+	assert_int_equal(st.st_uid, n->env.manager_uid);
+	assert_int_equal(st.st_gid, n->env.manager_gid);
+}
+
+static void init_advertises_the_port_that_it_listens_on(void **state)
+{
+	Pb__InitRequest request = PB__INIT_REQUEST__INIT;
+	sw_autofree char *address = NULL, *expected = NULL;
+	struct node *n = *state;
+	int fd;
+
+	assert_int_equal(sw_listen_tcp("0.0.0.0:0", &fd, NULL), 0);
+	address = sw_asprintf("127.0.0.9:%d", sw_listen_port(fd));
+	expected = sw_asprintf("127.0.0.7:%d", sw_listen_port(fd));
+	close(fd);
+	request.listen = address;
+	assert_int_equal(init(n, &request), 0);
+	assert_string_equal(n->id.listen, address);
+	assert_string_equal(n->id.managers[0], expected);
 }
 
 static void joining_saves_the_addresses_and_deletes_old_manager_state(void **state)
@@ -525,6 +639,12 @@ int main(void)
 			fixture_teardown),
 		cmocka_unit_test_setup_teardown(the_node_reports_its_address_when_it_joins,
 						fixture_setup, fixture_teardown),
+		cmocka_unit_test_setup_teardown(the_caller_learns_the_role_of_the_node,
+						fixture_setup, fixture_teardown),
+		cmocka_unit_test_setup_teardown(joining_fails_if_the_node_cannot_start,
+						fixture_setup, fixture_teardown),
+		cmocka_unit_test_setup_teardown(joining_needs_a_valid_token_and_a_manager,
+						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(a_refusal_is_final, fixture_setup,
 						fixture_teardown),
 		cmocka_unit_test_setup_teardown(
@@ -536,9 +656,17 @@ int main(void)
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(a_restored_cluster_keeps_its_authority_and_state,
 						fixture_setup, fixture_teardown),
+		cmocka_unit_test_setup_teardown(an_incomplete_backup_is_not_restored, fixture_setup,
+						fixture_teardown),
 		cmocka_unit_test_setup_teardown(a_cluster_without_usable_addresses_is_not_created,
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(init_waits_until_its_manager_is_ready,
+						fixture_setup, fixture_teardown),
+		cmocka_unit_test_setup_teardown(init_gives_up_on_a_manager_that_does_not_come_up,
+						fixture_setup, fixture_teardown),
+		cmocka_unit_test_setup_teardown(the_files_for_the_first_manager_belong_to_its_user,
+						fixture_setup, fixture_teardown),
+		cmocka_unit_test_setup_teardown(init_advertises_the_port_that_it_listens_on,
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(
 			joining_saves_the_addresses_and_deletes_old_manager_state, fixture_setup,

@@ -32,7 +32,7 @@ enum { MAX_TEXT = 1 << 16, MAX_AGENTS = 256, MAX_TASKS = 36, STEP_MS = 100, OP_M
 
 /* The fake host's state for one task. `host.tasks` is indexed by the task's ID, a single letter. */
 struct rt_container {
-	bool exists, has_health_check, in_network;
+	bool exists, has_health_check, has_start_period, in_network;
 	struct sw_id_text id;
 	enum rt_state state;
 	struct rt_exit exit;
@@ -58,6 +58,7 @@ static struct {
 	char failing[16], refused[16], held[16]; /* names of operations */
 	struct rt_exec_result probe;
 	bool no_image, verbose;
+	unsigned accepted, queued; /* the connections of each container */
 	uint64_t noted_ms;
 } host;
 
@@ -114,7 +115,8 @@ static int begin_op(struct rt_container *c, const char *op, void *ctx, struct sw
 int img_store_get(struct img_store *s, const char *name, struct img_image **ret,
 		  struct sw_error *err)
 {
-	(void)s, (void)name, (void)ret, (void)err;
+	(void)s, (void)ret, (void)err;
+	assert_non_null(name);
 	return host.no_image ? SW_ENOTFOUND : 0;
 }
 
@@ -153,6 +155,7 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *s,
 {
 	(void)n;
 	host.tasks[s->task_id].joined = done;
+	assert_ptr_equal(s->networks, ((struct task *)arg)->assignment->task->networks);
 	host.tasks[s->task_id].in_network = true;
 	begin_op(&host.tasks[s->task_id], "join", arg, NULL);
 	note_sandbox(s);
@@ -208,6 +211,8 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx
 	struct rt_container *c = &host.tasks[msg_text_id(spec->id)];
 
 	(void)rt;
+	assert_string_equal(spec->image, spec->task->container->image);
+	assert_int_not_equal(sw_strv_len(spec->labels), 0);
 	if (begin_op(c, "create", ctx, err) != 0)
 		return err->code;
 	if (host.verbose)
@@ -215,6 +220,8 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx
 	c->exists = true;
 	c->id = sw_id(msg_text_id(spec->id));
 	c->has_health_check = spec->task->container->healthcheck != NULL;
+	c->has_start_period =
+		c->has_health_check && spec->task->container->healthcheck->start_period_ms != 0;
 	c->state = RT_CREATING;
 	c->done = done;
 	*ret = c;
@@ -310,7 +317,14 @@ const struct rt_health *rt_health(const struct rt_container *c)
 {
 	static const struct rt_health check = {
 		.interval_ms = 10000, .timeout_ms = 3000, .start_interval_ms = 10000, .retries = 2};
+	static const struct rt_health patient = {.interval_ms = 10000,
+						 .timeout_ms = 3000,
+						 .start_period_ms = 25000,
+						 .start_interval_ms = 10000,
+						 .retries = 3};
 
+	if (c->has_start_period)
+		return &patient;
 	return c->has_health_check ? &check : NULL;
 }
 
@@ -321,7 +335,7 @@ const char *rt_id(const struct rt_container *c)
 
 const char *rt_image_id(const struct rt_container *c)
 {
-	(void)c;
+	assert_int_not_equal(c->state, RT_CREATING); /* a thread is still writing to it */
 	return "sha256:1";
 }
 
@@ -357,14 +371,15 @@ bool rt_is_mounting(const struct rt_container *c)
 
 uint64_t rt_accepted(pid_t pid)
 {
-	(void)pid;
-	return 0;
+	assert_int_equal(pid, 77);
+	return host.accepted;
 }
 
 unsigned rt_accept_queue_length(pid_t pid)
 {
-	(void)pid;
-	return 0;
+	assert_int_equal(pid, 77);
+	assert_int_not_equal(host.accepted, 0); /* counting is slow, and would be needless */
+	return host.queued;
 }
 
 /* ---- the agent ---- */
@@ -515,6 +530,8 @@ static void do_exit(char *args)
 				   .oom = strstr(args, "oom") != NULL,
 				   .lost = strstr(args, "lost") != NULL,
 				   .incomplete = strstr(args, "incomplete") != NULL};
+	if (strchr(args, ':') != NULL)
+		snprintf(c->exit.reason, sizeof c->exit.reason, "%s", strchr(args, ':') + 2);
 	if (strstr(args, "unseen") == NULL)
 		tasks_on_exit(agent->tasks, c, &c->exit);
 }
@@ -534,6 +551,18 @@ static void do_probe(char *args)
 	host.probe =
 		(struct rt_exec_result){.code = atoi(code), .timed_out = sw_streq(code, "timeout")};
 	snprintf(host.probe.output, sizeof host.probe.output, "%s%s", args, *args != 0 ? "\n" : "");
+}
+
+static void do_connections(char *args)
+{
+	assert_int_equal(sscanf(args, "%u %u", &host.accepted, &host.queued), 2);
+}
+
+static void do_reboot(char *args)
+{
+	for (size_t i = 0; i < MAX_TASKS; i++)
+		host.tasks[i].in_network = false;
+	do_agent(args);
 }
 
 static void do_fail(char *args)
@@ -648,15 +677,18 @@ static const struct transcript_command commands[] = {
 	/* LETTERS FIELDS: one task for each letter; results for tasks other than "a" get @LETTER */
 	{"assign", do_assign},
 	{"send", do_send},   /* FIELDS: any other assignment */
-	{"exit", do_exit},   /* TASK CODE [oom] [lost] [incomplete] [unseen] */
+	{"exit", do_exit},   /* TASK CODE [oom] [lost] [incomplete] [unseen] [: REASON] */
 	{"crash", do_crash}, /* N: task "a" exits N times with status 1 */
 	/* CODE|timeout OUTPUT: the result of health checks (every 10 s, 2 retries) */
 	{"probe", do_probe},
+	/* ACCEPTED QUEUED: the connection counts of every container */
+	{"connections", do_connections},
 	{"fail", do_fail},     /* [OPERATION]: it ends with an error from now on */
 	{"refuse", do_refuse}, /* [OPERATION]: it can't be started */
 	{"hold", do_hold}, /* [OPERATION]: it does not finish until the next "hold" releases it */
 	{"docker", do_docker}, /* start, stop, restart, kill N, exec or ps, applied to task "a" */
 	{"agent", do_agent},   /* the agent is killed and started again */
+	{"reboot", do_reboot}, /* like "agent", but the network namespaces are lost */
 	{"list", do_list},     /* describes all containers and networks */
 	{"rename", do_rename}, /* LETTER: renames the record of task "a" */
 	{"drain", do_drain},   /* the node leaves the cluster */

@@ -332,14 +332,15 @@ int rt_runtime_version(const char *runtime, char *buf, size_t n, struct sw_error
 
 static void note_runtime(void *arg)
 {
-	(void)arg;
+	SW_ASSERT(arg == &oci);
 	script_print("version \"%s\", %s", oci_version(oci), oci_problem(oci) ?: "no problem");
 }
 
 static void do_runtime(char *args)
 {
-	oci = oci_new(&script_loop, "crun", note_runtime, NULL);
-	note_runtime(args);
+	(void)args;
+	oci = oci_new(&script_loop, "crun", note_runtime, &oci);
+	note_runtime(&oci);
 }
 
 static const struct transcript_command commands[] = {

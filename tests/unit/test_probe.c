@@ -6,6 +6,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <stdio.h>
 #include <string.h>
 
 #include <cmocka.h>
@@ -22,9 +23,10 @@ static struct world {
 	struct probes *probes;
 	struct task tasks[TASKS];
 	unsigned started, changes;
+	char text[512];    /* of the last change */
 	rt_exec_done done; /* callback of the last check */
 	void *ctx;
-} worlds[2], *world;
+} worlds[3], *world;
 
 /* ---- containers ---- */
 
@@ -65,7 +67,8 @@ struct probes *tasks_probes(const struct tasks *tasks)
 
 void task_health_changed(struct task *t, const char *text)
 {
-	(void)t, (void)text;
+	(void)t;
+	snprintf(world->text, sizeof world->text, "%s", text);
 	world->changes++;
 }
 
@@ -77,7 +80,7 @@ static int setup(void **state)
 	static Pb__Revision revision = {.task = &spec};
 
 	(void)state;
-	world = world == NULL ? &worlds[0] : &worlds[1];
+	world = world == NULL ? worlds : world + 1;
 	sw_rand_init(&world->rand, 1);
 	uv_loop_init(&world->loop);
 	world->probes = probes_new(&world->loop, &world->rand);
@@ -107,6 +110,32 @@ static void concurrent_probes_are_limited(void **state)
 	assert_int_equal(run_loop(), MAX_CONCURRENT + 1);
 }
 
+static void the_output_of_a_failed_check_becomes_one_short_line(void **state)
+{
+	static const struct {
+		struct rt_exec_result result;
+		const char *text;
+	} rows[] = {
+		{{.code = 1, .output = "a\tb\177c\037d\r\n"}, "a b c d"},
+		{{.code = 1, .output = "caf\303\251"}, "caf\303\251"},
+		{{.code = 7, .output = " \n"}, "exit status 7, without output"},
+		{{.timed_out = true}, "no result within 1.0 s"},
+		{{.timed_out = true, .output = "connecting\n"},
+		 "no result within 1.0 s: connecting"},
+	};
+	struct rt_exec_result verbose = {.code = 1};
+
+	(void)state;
+	run_loop();
+	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+		world->done(&rows[i].result, &world->tasks[i]);
+		assert_string_equal(world->text, rows[i].text);
+	}
+	memset(verbose.output, 'x', 401);
+	world->done(&verbose, world->ctx);
+	assert_int_equal(strlen(world->text), 400);
+}
+
 static void a_task_that_ends_frees_its_probe_slot(void **state)
 {
 	(void)state;
@@ -120,6 +149,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup(concurrent_probes_are_limited, setup),
+		cmocka_unit_test_setup(the_output_of_a_failed_check_becomes_one_short_line, setup),
 		cmocka_unit_test_setup(a_task_that_ends_frees_its_probe_slot, setup),
 	};
 

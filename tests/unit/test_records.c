@@ -1,16 +1,20 @@
 // links: agent_task
+// with: lib/msg_text.c
 /* Saving, loading and removing the task records that a node keeps on disk. */
 #include "agent/task/records.h"
 #include "base/fs.h"
+#include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/msg.h"
+#include "tests/lib/msg_text.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include <cmocka.h>
 
@@ -64,10 +68,67 @@ static void a_record_that_could_not_be_written_is_written_later(void **state)
 	assert_int_equal(sw_remove_tree(top, &err), 0);
 }
 
+static void a_record_is_private_and_written_only_when_it_changes(void **state)
+{
+	char top[] = "/tmp/test_records.XXXXXX";
+	sw_autofree char *dir = sw_asprintf("%s/tasks", mkdtemp(top));
+	sw_autofree char *path = sw_asprintf("%s/%s", dir, sw_id(5).s);
+	sw_automsg Pb__TaskRecord *record =
+		msg_text_read(&pb__task_record__descriptor, "assignment { task { id: 5 } }");
+	uint64_t last = 0;
+	struct stat st;
+
+	(void)state;
+	assert_int_equal(records_open(dir, NULL), 0);
+	assert_true(stat(dir, &st) == 0 && (st.st_mode & 0777) == 0700);
+	assert_int_equal(records_save(dir, record, &last, NULL), 0);
+	records_remove(dir, 5);
+	assert_int_equal(records_save(dir, record, &last, NULL), 0);
+	assert_false(sw_path_exists(path));
+	record->restarts++;
+	assert_int_equal(records_save(dir, record, &last, NULL), 0);
+	assert_true(stat(path, &st) == 0 && (st.st_mode & 0777) == 0600);
+	assert_int_equal(sw_remove_tree(top, NULL), 0);
+}
+
+static void incomplete_records_are_dropped(void **state)
+{
+	static const char *const rows[] = {
+		"revision { task { container { } } }",
+		"assignment { } revision { task { container { } } }",
+		"assignment { task { id: 5 } }",
+		"assignment { task { id: 5 } } revision { }",
+		"assignment { task { id: 5 } } revision { task { } }",
+	};
+	char dir[] = "/tmp/test_records.XXXXXX";
+	sw_autofree char *path = sw_asprintf("%s/%s", mkdtemp(dir), sw_id(5).s);
+	unsigned n_damaged;
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		sw_automsg Pb__TaskRecord *record =
+			msg_text_read(&pb__task_record__descriptor, rows[i]);
+		sw_autofree uint8_t *bytes = NULL;
+		size_t n = msg_pack(&record->base, &bytes);
+
+		/* The record is written whole, and then cut short. */
+		for (size_t cut = 0; cut <= 1; cut++) {
+			assert_int_equal(sw_write_file_fast(path, bytes, n - cut, 0600, NULL), 0);
+			assert_int_equal(records_load(dir, NULL, NULL, &n_damaged, NULL), 0);
+			assert_int_equal(n_damaged, 1);
+			assert_false(sw_path_exists(path));
+		}
+	}
+	assert_int_equal(sw_remove_tree(dir, NULL), 0);
+	assert_int_not_equal(records_load(dir, NULL, NULL, &n_damaged, NULL), 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_record_that_could_not_be_written_is_written_later),
+		cmocka_unit_test(a_record_is_private_and_written_only_when_it_changes),
+		cmocka_unit_test(incomplete_records_are_dropped),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

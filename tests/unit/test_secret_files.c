@@ -1,6 +1,7 @@
 // links: agent_task
 /* Secrets and configs as files in a container: path, owner and mode. */
 #include "agent/task/task.h"
+#include "base/mem.h"
 #include "base/str.h"
 
 #include <setjmp.h>
@@ -80,6 +81,41 @@ static void secrets_have_the_requested_path_and_owner(void **state)
 	task_files_free(files, n);
 }
 
+static void the_error_names_the_kind_of_file_and_its_problem(void **state)
+{
+	static const struct {
+		bool is_secret;
+		uint64_t id;
+		char *uid, *gid;
+		const char *message;
+	} rows[] = {
+		{true, 1, "root", "", "secret: \"root\" is not a numeric id"},
+		{false, 2, "1", "4294967296", "config: \"4294967296\" is not a numeric id"},
+		{true, 2, "", "", "secret key has not arrived from the manager"},
+		{false, 1, "", "", "config key has not arrived from the manager"},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;
+		Pb__FileRef ref = make_ref(rows[i].id, "key"), *refs[] = {&ref};
+		struct task t = {0};
+		struct rt_file *files;
+		struct sw_error err;
+		size_t n;
+
+		ref.uid = rows[i].uid;
+		ref.gid = rows[i].gid;
+		c.secrets = c.configs = refs;
+		c.n_secrets = rows[i].is_secret;
+		c.n_configs = !rows[i].is_secret;
+		assert_int_not_equal(task_files(&t, &c, NULL, &files, &n, &err), 0);
+		assert_string_equal(err.msg, rows[i].message);
+		assert_int_equal(n, 0);
+		task_files_free(files, n);
+	}
+}
+
 static void the_error_names_a_missing_secret(void **state)
 {
 	Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;
@@ -101,6 +137,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(secrets_have_the_requested_path_and_owner),
+		cmocka_unit_test(the_error_names_the_kind_of_file_and_its_problem),
 		cmocka_unit_test(the_error_names_a_missing_secret),
 	};
 

@@ -77,6 +77,8 @@ static void queues_are_counted_only_when_needed(void **state)
 	}
 	assert_true(stop_delay_needs_queue_length(&d, now, 9));
 	assert_false(stop_delay_needs_queue_length(&d, now, 10));
+	d.accepted = 0; /* as if the task had never had a connection */
+	assert_false(stop_delay_needs_queue_length(&d, now, 0));
 }
 
 static void the_wait_is_bounded(void **state)
