@@ -1,6 +1,7 @@
 // links: base
 /* The utilities in base/: maps, IDs, strings, buffers, errors, clocks, metrics and the log. */
 #include "base/backoff.h"
+#include "base/blocks.h"
 #include "base/buf.h"
 #include "base/clock.h"
 #include "base/curl.h"
@@ -13,6 +14,7 @@
 #include "base/str.h"
 #include "base/strmap.h"
 
+#include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <setjmp.h>
@@ -20,6 +22,8 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/mman.h>
+#include <sys/random.h>
+#include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -109,6 +113,7 @@ static void ids_survive_a_round_trip(void **state)
 	assert_false(sw_id_parse("", &id));
 	assert_false(sw_id_parse("zzzzzzzzzzzzz", &id)); /* over 64 bits */
 	assert_false(sw_id_parse("000000000000A", &id));
+	assert_false(sw_id_parse("000000000001/", &id) || sw_id_parse("000000000001`", &id));
 	assert_false(sw_id_parse("00000000000001", &id));
 }
 
@@ -126,6 +131,7 @@ static void strmap_is_sorted(void **state)
 	assert_string_equal(m.entries[2].key, "c");
 	assert_ptr_equal(sw_strmap_remove(&m, "a"), &values[0]);
 	assert_false(sw_strmap_has(&m, "a"));
+	assert_null(sw_strmap_remove(&m, "a"));
 	assert_int_equal(m.n, 2);
 	sw_strmap_fini(&m, NULL);
 }
@@ -147,6 +153,24 @@ static void buf_stops_at_its_limit(void **state)
 	assert_false(b.overflow);
 	assert_string_equal(sw_buf_str(&b), "");
 	sw_buf_fini(&b);
+}
+
+static void buf_can_be_reused_after_it_is_emptied(void **state)
+{
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(8);
+	sw_autofree char *taken = NULL;
+
+	(void)state;
+	sw_buf_drop(&b, 0);
+	sw_buf_adds(&b, "ab");
+	sw_buf_drop(&b, 3);
+	assert_int_equal(b.len, 0);
+	sw_buf_adds(&b, "cd");
+	taken = sw_buf_take(&b);
+	assert_string_equal(taken, "cd");
+	assert_int_equal(b.len, 0);
+	sw_buf_adds(&b, "e");
+	assert_string_equal(sw_buf_str(&b), "e");
 }
 
 static void numbers_with_trailing_text_are_refused(void **state)
@@ -174,6 +198,7 @@ static void base64_survives_a_round_trip(void **state)
 
 		assert_non_null(decoded);
 		assert_int_equal(len, n);
+		assert_int_equal(decoded[n], 0);
 		assert_memory_equal(decoded, "abcdefghijklmnopqrstuvwxyz", n);
 	}
 	size_t n;
@@ -210,6 +235,11 @@ static void error_codes_survive_the_wire_or_map_to_similar_ones(void **state)
 	assert_int_equal(sw_code_from_grpc(14), SW_EUNAVAIL);
 	assert_int_equal(sw_code_from_grpc(99), SW_EUNKNOWN);
 	assert_string_equal(sw_code_text(SW_EREVOKED - 1), "unknown error");
+	assert_string_equal(sw_code_name(SW_OK), "SW_OK");
+	assert_string_equal(sw_code_name(1), "SW_E?");
+	assert_int_equal(sw_code_grpc(SW_OK), 0);
+	assert_int_equal(sw_code_grpc(SW_ENOTFOUND), 5);
+	assert_int_equal(sw_code_grpc(1), 2);
 }
 
 static void system_errors_are_mapped_to_codes(void **state)
@@ -233,6 +263,45 @@ static void system_errors_are_mapped_to_codes(void **state)
 	sw_fail_sys(&err, ENOENT, "open %s", "a");
 	assert_int_equal(sw_wrap(&err, "config %d", 1), SW_ENOTFOUND);
 	assert_string_equal(err.msg, "config 1: open a: No such file or directory");
+	assert_int_equal(err.sys, ENOENT);
+	sw_fail(&err, SW_EINVAL, "not a system error");
+	assert_int_equal(err.sys, 0);
+}
+
+/* Returns what `action` writes to standard error. The result is valid until the next call. */
+static const char *capture_stderr(void (*action)(void))
+{
+	sw_autoclose int fd = memfd_create("log", MFD_CLOEXEC), saved_stderr = dup(STDERR_FILENO);
+	static char text[20000];
+	ssize_t n;
+
+	dup2(fd, STDERR_FILENO);
+	action();
+	dup2(saved_stderr, STDERR_FILENO);
+	n = pread(fd, text, sizeof text - 1, 0);
+	text[n > 0 ? n : 0] = 0;
+	return text;
+}
+
+static void block(void)
+{
+	SW_BLOCKS();
+}
+
+static void block_with_permission(void)
+{
+	SW_MAY_BLOCK();
+	block();
+}
+
+static void blocking_is_reported_only_on_a_loop(void **state)
+{
+	(void)state;
+	assert_string_equal(capture_stderr(block), "");
+	sw_blocks_watch(true);
+	assert_string_equal(capture_stderr(block_with_permission), "");
+	assert_non_null(strstr(capture_stderr(block), "blocking call on the event loop"));
+	assert_true(sw_blocks_watch(false));
 }
 
 /* Logs a sample warning, and expects a single line that contains `want`. */
@@ -253,6 +322,13 @@ static void assert_logged(const char *expected)
 	close(saved_stderr);
 }
 
+static void log_empty_and_long_values(void)
+{
+	sw_autofree char *value = sw_asprintf("%020000d", 0);
+
+	sw_warn("odd", SW_STR("empty", ""), SW_STR("long", value), SW_INT("n", 5));
+}
+
 static void the_log_is_json_unless_it_goes_to_a_terminal(void **state)
 {
 	int saved_stderr = dup(STDERR_FILENO), null = open("/dev/null", O_WRONLY);
@@ -261,6 +337,9 @@ static void the_log_is_json_unless_it_goes_to_a_terminal(void **state)
 	assert_logged(
 		"warn  swarm: a b plain=x text=\"say \\\"a\\\\b\\\"\\n\\u0009\" none=\"\" n=-5 "
 		"id=0000000000001\n");
+	assert_non_null(
+		strstr(capture_stderr(log_empty_and_long_values), "odd empty=\"\" long=\"000"));
+	assert_non_null(strstr(capture_stderr(log_empty_and_long_values), "000...\" n=5\n"));
 	dup2(null, STDERR_FILENO); /* no terminal */
 	sw_log_init("agent", SW_LOG_INFO);
 	dup2(saved_stderr, STDERR_FILENO);
@@ -317,6 +396,27 @@ static void random_values_cover_their_range(void **state)
 	for (int i = 0; i < 100; i++)
 		seen |= 1U << sw_rand_range(&r, 4, 7);
 	assert_int_equal(seen, 0xf0);
+}
+
+static int random_calls_left; /* for this many calls, getrandom is interrupted or gives one byte */
+
+ssize_t getrandom(void *p, size_t n, unsigned flags)
+{
+	if (random_calls_left == 0)
+		return syscall(SYS_getrandom, p, n, flags);
+	*(char *)p = (char)('0' + random_calls_left);
+	errno = EINTR;
+	return random_calls_left-- % 2 == 0 ? -1 : 1;
+}
+
+static void a_secret_is_filled_despite_interruptions(void **state)
+{
+	char secret[4] = "";
+
+	(void)state;
+	random_calls_left = 6;
+	sw_rand_secret(secret, 3);
+	assert_string_equal(secret, "531");
 }
 
 static void metrics_are_escaped_and_histograms_are_cumulative(void **state)
@@ -384,6 +484,30 @@ static void http_requests_are_restricted_bounded_and_cancellable(void **state)
 	assert_false(on_progress(NULL, 0, 0, 0, 0));
 }
 
+static const char *curl_substitute; /* the library that is loaded instead of libcurl */
+
+void *dlopen(const char *name, int flags)
+{
+	return dlmopen(LM_ID_BASE, curl_substitute ?: name, flags);
+}
+
+static void a_missing_or_incomplete_libcurl_is_reported(void **state)
+{
+	static const char *const rows[][2] = {{"libnone.so", "libnone.so"},
+					      {"libc.so.6", "curl_easy_cleanup"}};
+	const struct curl *lib;
+	struct sw_error err;
+	CURL *handle;
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		curl_substitute = rows[i][0];
+		assert_int_equal(sw_curl_open(&lib, &handle, &err), SW_EUNSUPP);
+		assert_non_null(strstr(err.msg, rows[i][1]));
+	}
+	curl_substitute = NULL;
+}
+
 static void a_long_value_is_truncated_without_breaking_its_log_line(void **state)
 {
 	sw_autoclose int fd = memfd_create("log", MFD_CLOEXEC), saved_stderr = dup(STDERR_FILENO);
@@ -397,6 +521,24 @@ static void a_long_value_is_truncated_without_breaking_its_log_line(void **state
 	dup2(saved_stderr, STDERR_FILENO);
 	assert_true(pread(fd, line, sizeof line - 1, 0) > 0);
 	assert_non_null(strstr(line, "xxx...\",\"n\":5}\n"));
+}
+
+static void log_with_only_errors_enabled(void)
+{
+	sw_log_init("agent", SW_LOG_ERROR);
+	sw_warn("hidden");
+	sw_err("shown");
+	sw_log_init("agent", SW_LOG_INFO);
+}
+
+static void the_log_is_dated_and_filtered_by_level(void **state)
+{
+	const char *line = capture_stderr(log_with_only_errors_enabled);
+
+	(void)state;
+	assert_memory_equal(line, "{\"time\":\"2", 10);
+	assert_string_equal(line + strlen("{\"time\":\"2024-02-29T13:04:05.007"),
+			    "Z\",\"level\":\"error\",\"program\":\"agent\",\"event\":\"shown\"}\n");
 }
 
 static int64_t read_clock_us(clockid_t clock)
@@ -427,19 +569,24 @@ int main(void)
 		cmocka_unit_test(ids_survive_a_round_trip),
 		cmocka_unit_test(strmap_is_sorted),
 		cmocka_unit_test(buf_stops_at_its_limit),
+		cmocka_unit_test(buf_can_be_reused_after_it_is_emptied),
 		cmocka_unit_test(numbers_with_trailing_text_are_refused),
 		cmocka_unit_test(base64_survives_a_round_trip),
 		cmocka_unit_test(backoff_doubles_to_its_cap),
 		cmocka_unit_test(error_codes_survive_the_wire_or_map_to_similar_ones),
 		cmocka_unit_test(system_errors_are_mapped_to_codes),
+		cmocka_unit_test(blocking_is_reported_only_on_a_loop),
 		cmocka_unit_test(the_log_is_json_unless_it_goes_to_a_terminal),
 		cmocka_unit_test(a_long_value_is_truncated_without_breaking_its_log_line),
+		cmocka_unit_test(the_log_is_dated_and_filtered_by_level),
 		cmocka_unit_test(incomplete_and_zero_ids_are_refused),
 		cmocka_unit_test(only_transient_errors_are_retryable),
 		cmocka_unit_test(timestamps_are_in_utc),
 		cmocka_unit_test(random_values_cover_their_range),
+		cmocka_unit_test(a_secret_is_filled_despite_interruptions),
 		cmocka_unit_test(metrics_are_escaped_and_histograms_are_cumulative),
 		cmocka_unit_test(http_requests_are_restricted_bounded_and_cancellable),
+		cmocka_unit_test(a_missing_or_incomplete_libcurl_is_reported),
 		cmocka_unit_test(clocks_agree_with_the_kernel_to_their_last_digit),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

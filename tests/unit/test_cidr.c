@@ -48,6 +48,20 @@ static void subnets_are_parsed(void **state)
 	}
 }
 
+static void errors_show_the_expected_form(void **state)
+{
+	static const char *const texts[] = {"10.0.0.0", "10.0.0.0/x", "100.100.100.1000/8"};
+	struct sw_error err;
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(texts); i++) {
+		assert_int_equal(cidr_parse(texts[i], &(uint32_t){0}, &(unsigned){0}, &err),
+				 SW_EINVAL);
+		assert_non_null(
+			strstr(err.msg, "expected ADDRESS/PREFIX with a prefix of 8 to 30"));
+	}
+}
+
 static void overlapping_is_symmetric(void **state)
 {
 	(void)state;
@@ -67,6 +81,8 @@ static void address_pools_may_not_overlap(void **state)
 	} rows[] = {
 		{{"10.0.0.0/8"}, 20, NULL},
 		{{"10.0.0.0/20"}, 20, NULL},
+		{{"10.0.0.0/8"}, 8, NULL},
+		{{"10.0.0.0/8"}, 30, NULL},
 		{{"10.0.0.0/16", "10.1.0.0/16", "172.16.0.0/12"}, 24, NULL},
 		{{"10.0.0.0/24"}, 20, "a network's subnet is a /20"},
 		{{"10.0.0.0/16", "10.0.0.0/16"},
@@ -113,6 +129,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(subnets_are_parsed),
+		cmocka_unit_test(errors_show_the_expected_form),
 		cmocka_unit_test(overlapping_is_symmetric),
 		cmocka_unit_test(address_pools_may_not_overlap),
 		cmocka_unit_test(every_pool_is_checked_against_every_other),

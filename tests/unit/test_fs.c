@@ -154,6 +154,7 @@ static void files_are_durable_bounded_and_exclusively_locked(void **state)
 	assert_int_equal(sw_read_file(b, 4, &text, NULL, NULL), 0);
 	assert_int_equal(sw_lock_file(a, &first, NULL), 0);
 	assert_int_equal(sw_lock_file(a, &second, NULL), SW_EEXIST);
+	assert_int_equal(sw_lock_file("none/lock", &second, NULL), SW_ENOTFOUND);
 }
 
 static void removal_does_not_enter_a_tmpfs(void **state)
@@ -228,6 +229,17 @@ static void a_failed_sync_fails_the_write(void **state)
 	assert_string_equal(synced, "ffdd");
 }
 
+static void a_socket_gets_its_mode_and_needs_its_folder(void **state)
+{
+	sw_autoclose int fd = -1;
+
+	(void)state;
+	assert_int_equal(sw_listen_unix("none/socket", 0600, &fd, NULL), SW_ENOTFOUND);
+	assert_int_equal(sw_listen_unix("socket", 0620, &fd, NULL), 0);
+	assert_int_equal(stat_of("socket").st_mode, S_IFSOCK | 0620);
+	assert_int_equal(sw_listen_port(fd), 0);
+}
+
 static void modes_are_set_and_obstacles_are_reported(void **state)
 {
 	char *text;
@@ -245,6 +257,64 @@ static void modes_are_set_and_obstacles_are_reported(void **state)
 	assert_int_equal(sw_rename("none", "g", NULL), SW_ENOTFOUND);
 }
 
+static void only_regular_files_inside_the_root_are_read(void **state)
+{
+	static const struct {
+		const char *path;
+		enum sw_links links;
+		size_t max;
+		int error;
+	} rows[] = {
+		{"d/f", SW_LINKS_NONE, 4, 0},
+		{"../../d/f", SW_LINKS_NONE, 4, 0},
+		{"d/f", SW_LINKS_ALL, 3, EIO},
+		{"to-file", SW_LINKS_ALL, 4, 0},
+		{"to-file", SW_LINKS_NOT_LAST, 4, ENXIO},
+		{"to-file", SW_LINKS_NONE, 4, ELOOP},
+		{"to-folder/f", SW_LINKS_NOT_LAST, 4, 0},
+		{"to-folder/f", SW_LINKS_NONE, 4, ELOOP},
+		{"d", SW_LINKS_ALL, 4, ENXIO},
+		{"fifo", SW_LINKS_ALL, 4, ENXIO},
+		{"/etc/passwd", SW_LINKS_ALL, 4, ENOENT},
+	};
+	sw_autoclose int root = open(".", O_RDONLY | O_DIRECTORY);
+
+	(void)state;
+	assert_int_equal(mkdir("d", 0700) ?: mkfifo("fifo", 0600), 0);
+	assert_int_equal(sw_write_file_fast("d/f", "text", 4, 0600, NULL), 0);
+	assert_int_equal(symlink("/d/f", "to-file") ?: symlink("d", "to-folder"), 0);
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		sw_autofree char *text = NULL;
+
+		errno = 0;
+		text = sw_read_regular(root, rows[i].path, rows[i].links, rows[i].max);
+		assert_int_equal(text == NULL ? errno : 0, rows[i].error);
+		assert_string_equal(text ?: "", rows[i].error == 0 ? "text" : "");
+	}
+}
+
+static bool fchmod_fails;
+
+int fchmod(int fd, mode_t mode)
+{
+	if (!fchmod_fails)
+		return (int)syscall(SYS_fchmod, fd, mode);
+	errno = EPERM;
+	return -1;
+}
+
+static void a_file_whose_mode_cannot_be_set_is_not_written(void **state)
+{
+	int rc;
+
+	(void)state;
+	fchmod_fails = true;
+	rc = sw_write_file_fast("a", "", 0, 0600, NULL);
+	fchmod_fails = false;
+	assert_int_equal(rc, SW_EDENIED);
+	assert_false(sw_path_exists("a") || sw_path_exists("a.tmp"));
+}
+
 static void removal_does_not_follow_links(void **state)
 {
 	(void)state;
@@ -256,11 +326,23 @@ static void removal_does_not_follow_links(void **state)
 	expect_content("data/f", "kept");
 }
 
+/* One call of unlinkat for "tree/victim" fails. With ENOENT, that folder is really removed. */
+static struct unlink_fault {
+	int call, error; /* calls are counted from 1 */
+} unlink_fault;
+
 /* Mounts "data" on "tree/raced" just after the first attempt to remove that folder. */
 int unlinkat(int dir_fd, const char *name, int flags)
 {
-	int rc = (int)syscall(SYS_unlinkat, dir_fd, name, flags);
+	int rc;
 
+	if (strcmp(name, "victim") == 0 && --unlink_fault.call == 0) {
+		if (unlink_fault.error == ENOENT)
+			assert_int_equal(sw_remove_tree("tree/victim", NULL), 0);
+		errno = unlink_fault.error;
+		return -1;
+	}
+	rc = (int)syscall(SYS_unlinkat, dir_fd, name, flags);
 	if (rc != 0 && errno == ENOTEMPTY && strcmp(name, "raced") == 0)
 		assert_int_equal(mount("data", "tree/raced", NULL, MS_BIND, NULL), 0);
 	return rc;
@@ -268,14 +350,67 @@ int unlinkat(int dir_fd, const char *name, int flags)
 
 static void removal_does_not_enter_a_mount_that_appears_meanwhile(void **state)
 {
+	struct sw_error err;
+
 	(void)state;
 	if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0)
 		skip();
 	assert_int_equal(sw_mkdir_p("tree/raced/d", 0700, NULL) ?: sw_mkdir_p("data/d", 0700, NULL),
 			 0);
-	assert_int_not_equal(sw_remove_tree("tree", NULL), 0);
+	assert_int_not_equal(sw_remove_tree("tree", &err), 0);
 	assert_int_equal(umount("tree/raced") ?: rmdir("tree/raced/d"), 0);
 	assert_true(sw_path_exists("data/d"));
+	assert_int_equal(err.sys, EBUSY);
+}
+
+static void removal_reports_errors_except_for_entries_that_vanish(void **state)
+{
+	struct sw_error err;
+
+	(void)state;
+	/* A folder is unlinked as a file, as a folder, and again once it has been emptied. */
+	for (int call = 1; call <= 3; call++) {
+		assert_int_equal(sw_mkdir_p("tree/victim/d", 0700, NULL), 0);
+		unlink_fault = (struct unlink_fault){call, EPERM};
+		assert_int_equal(sw_remove_tree("tree", NULL), SW_EDENIED);
+		assert_int_equal(sw_mkdir_p("tree/victim/d", 0700, NULL), 0);
+		unlink_fault = (struct unlink_fault){call, ENOENT};
+		assert_int_equal(sw_remove_tree("tree", NULL), 0);
+		assert_false(sw_path_exists("tree"));
+	}
+	assert_int_equal(sw_mkdir_p("tree/victim/d", 0700, NULL), 0);
+	unlink_fault = (struct unlink_fault){3, ENOTEMPTY}; /* someone has added a file */
+	assert_int_equal(sw_remove_tree("tree", &err), SW_EIO);
+	assert_int_equal(err.sys, ENOTEMPTY);
+}
+
+static void removal_reports_a_lack_of_descriptors(void **state)
+{
+	struct rlimit original;
+
+	(void)state;
+	assert_int_equal(sw_mkdir_p("tree/a/b", 0700, NULL), 0);
+	getrlimit(RLIMIT_NOFILE, &original);
+	for (int spare = 0; spare < 3; spare++) {
+		int lowest = open(".", O_PATH), rc;
+
+		close(lowest);
+		setrlimit(RLIMIT_NOFILE,
+			  &(struct rlimit){(rlim_t)(lowest + spare), original.rlim_max});
+		rc = sw_remove_tree("tree", NULL);
+		setrlimit(RLIMIT_NOFILE, &original);
+		assert_int_equal(rc, SW_EFULL);
+	}
+}
+
+/* Deep folders are moved to the top of the tree, under names like the one used here. */
+static void an_interrupted_removal_can_be_repeated(void **state)
+{
+	(void)state;
+	assert_int_equal(sw_mkdir_p("tree/.deep-0", 0700, NULL), 0);
+	make_deep_tree("tree/.deep-0", 40);
+	assert_int_equal(sw_remove_tree("tree", NULL), 0);
+	assert_false(sw_path_exists("tree"));
 }
 
 static void a_socket_does_not_replace_a_file(void **state)
@@ -303,11 +438,23 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			short_writes_continue_and_a_full_disk_keeps_the_old_file, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_failed_sync_fails_the_write, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_socket_gets_its_mode_and_needs_its_folder, setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(modes_are_set_and_obstacles_are_reported, setup,
 						teardown),
+		cmocka_unit_test_setup_teardown(only_regular_files_inside_the_root_are_read, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(a_file_whose_mode_cannot_be_set_is_not_written,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(removal_does_not_follow_links, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			removal_does_not_enter_a_mount_that_appears_meanwhile, setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			removal_reports_errors_except_for_entries_that_vanish, setup, teardown),
+		cmocka_unit_test_setup_teardown(removal_reports_a_lack_of_descriptors, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(an_interrupted_removal_can_be_repeated, setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(a_socket_does_not_replace_a_file, setup, teardown),
 	};
 

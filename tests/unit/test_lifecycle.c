@@ -57,7 +57,7 @@ static struct {
 	struct rt_container tasks[MAX_TASKS];
 	char failing[16], refused[16], held[16]; /* names of operations */
 	struct rt_exec_result probe;
-	bool no_image, verbose;
+	bool no_image, no_network, verbose;
 	uint64_t noted_ms;
 } host;
 
@@ -401,7 +401,7 @@ static void tasks_on_pulled(void *arg)
 
 static void tasks_on_drained(void *arg)
 {
-	(void)arg;
+	assert_ptr_equal(arg, agent);
 	begin_note(NULL, "!drained");
 }
 
@@ -423,10 +423,11 @@ static void pass_time(uint64_t ms)
 static void do_agent(char *args)
 {
 	static char *const allow[] = {"pid-host", NULL}, *const address = "192.0.2.1";
-	static struct net *const net = (struct net *)&host;
+	static struct net *net;
 	struct sw_error err;
 
 	(void)args;
+	net = host.no_network ? NULL : (struct net *)&host;
 	agent++->life.dead = true;
 	assert_true(agent < agents + MAX_AGENTS);
 	for (size_t i = 0; i < MAX_TASKS; i++) {
@@ -573,6 +574,8 @@ static void do_docker(char *args)
 					 &pb__container_state__descriptor, c.state)
 					 ->name);
 		sw_buf_adds(&out, tasks_task_ended(agent->tasks, id) ? "(logs end)" : "");
+	} else {
+		assert_true(tasks_task_ended(agent->tasks, id));
 	}
 	if (err.code != 0)
 		begin_note(NULL, err.msg);
@@ -625,12 +628,16 @@ static void do_wait(char *args)
 
 static void do_drain(char *args)
 {
-	tasks_drain(agent->tasks, tasks_on_drained, args);
+	(void)args;
+	tasks_drain(agent->tasks, tasks_on_drained, agent);
 }
 
 static void do_set(char *args)
 {
-	*(sw_streq(args, "verbose") ? &host.verbose : &host.no_image) = true;
+	if (sw_streq(args, "no-network"))
+		host.no_network = true;
+	else
+		*(sw_streq(args, "verbose") ? &host.verbose : &host.no_image) = true;
 }
 
 static void do_hide(char *args)
@@ -642,6 +649,7 @@ static void do_hide(char *args)
 static const struct transcript_command commands[] = {
 	{"case", do_case}, /* TITLE: starts over with an empty node */
 	/* no-image|verbose: removes the image, or shows what containers are created with */
+	/* no-network: the next agent has no network layer */
 	{"set", do_set},
 	{"spec", do_spec}, /* FIELDS: edits the TaskSpec of new tasks */
 	{"with", do_with}, /* FIELDS: adds to the next assignment */

@@ -10,6 +10,7 @@
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/wait.h>
 
 #include <cmocka.h>
 
@@ -106,11 +107,49 @@ static void a_flag_takes_no_argument_and_the_last_value_wins(void **state)
 	assert_false(w->quiet);
 }
 
+/* Expects the option to print this text and to end the process successfully. */
+static void assert_prints_and_exits(struct world *w, const char *option, const char *expected)
+{
+	const struct sw_option table[] = {
+		{"name", SW_OPTION_STRING, &w->name, NULL, "Name of the node"},
+		{"level", SW_OPTION_STRING, &w->level, "info", "Log level"},
+		{0},
+	};
+	char *argv[] = {(char *)"path", (char *)option}, *text;
+	int status;
+	pid_t pid;
+
+	fflush(NULL);
+	pid = fork();
+	if (pid == 0) {
+		if (freopen(w->path, "w", stdout) != NULL)
+			(void)!sw_options_parse("program", table, 2, argv, NULL);
+		_exit(1);
+	}
+	assert_int_equal(waitpid(pid, &status, 0), pid);
+	assert_int_equal(status, 0);
+	assert_int_equal(sw_read_file(w->path, 1000, &text, NULL, NULL), 0);
+	assert_string_equal(text, expected);
+	free(text);
+}
+
+static void the_help_and_the_version_are_printed(void **state)
+{
+	assert_prints_and_exits(*state, "--version", "program " SW_VERSION "\n");
+	assert_prints_and_exits(*state, "--help",
+				"Usage: program [OPTIONS]\n\nOptions:\n"
+				"  --name                 Name of the node\n"
+				"  --level                Log level (info)\n"
+				"  --config               File of \"name = value\" lines\n");
+}
+
 static void a_missing_configuration_file_is_an_error(void **state)
 {
 	assert_int_equal(parse(*state, "", (const char *[]){"--config=/proc/none", NULL}),
 			 SW_ENOTFOUND);
 	assert_int_equal(parse(*state, "", (const char *[]){"--confog=/dev/null", NULL}),
+			 SW_EINVAL);
+	assert_int_equal(parse(*state, "", (const char *[]){"--configs=/dev/null", NULL}),
 			 SW_EINVAL);
 }
 
@@ -148,6 +187,8 @@ int main(void)
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_flag_takes_no_argument_and_the_last_value_wins,
 						setup, teardown),
+		cmocka_unit_test_setup_teardown(the_help_and_the_version_are_printed, setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(a_missing_configuration_file_is_an_error, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_flag_on_the_command_line_overrides_the_file,

@@ -58,6 +58,29 @@ static void only_the_listed_descriptors_are_inherited(void **state)
 	close(50);
 }
 
+static void streams_that_are_not_given_are_the_null_device(void **state)
+{
+	static const char script[] =
+		"for i in 0 1 2; do [ /proc/$$/fd/$i -ef /dev/null ] || exit 1; done";
+
+	(void)state;
+	assert_int_equal(sw_child_wait(run_script(script, NULL, 0)), 0);
+	assert_int_equal(sw_child_wait(run_script(script, (const int[]){-1}, 1)), 0);
+}
+
+static void a_closed_descriptor_is_an_error(void **state)
+{
+	char *argv[] = {(char *)"true", NULL};
+	int fd = open("/dev/null", O_RDONLY);
+	struct sw_error err;
+	pid_t pid;
+
+	(void)state;
+	close(fd);
+	assert_int_equal(sw_spawn(argv, &fd, 1, &pid, &err), SW_EIO);
+	assert_int_equal(err.sys, EBADF);
+}
+
 /* Opens a pipe with high descriptor numbers. */
 static void open_high_pipe(int ends[2])
 {
@@ -269,6 +292,15 @@ static void a_reaped_process_cannot_be_watched(void **state)
 	world_free(w);
 }
 
+static void a_sibling_is_in_the_folder_of_this_program(void **state)
+{
+	sw_autofree char *self = realpath("/proc/self/exe", NULL);
+	sw_autofree char *sibling = sw_sibling_path(strrchr(self, '/') + 1);
+
+	(void)state;
+	assert_string_equal(sibling, self);
+}
+
 /* The shell's child outlives it, and is then adopted by another process. */
 static void the_status_is_unknown_if_the_process_is_not_our_child(void **state)
 {
@@ -299,6 +331,7 @@ static void a_group_leader_is_watched_without_leaking_descriptors(void **state)
 	assert_true(
 		sw_child_watch(&w->watched[0].child, &w->loop, &w->closer, pid, watched_on_end));
 	pidfd = w->watched[0].child.pidfd;
+	assert_true(pidfd > STDERR_FILENO);
 	assert_int_equal(kill(-pid, SIGKILL), 0);
 	world_free(w);
 	assert_int_equal(fcntl(pidfd, F_GETFD), -1);
@@ -323,6 +356,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_the_listed_descriptors_are_inherited),
+		cmocka_unit_test(streams_that_are_not_given_are_the_null_device),
+		cmocka_unit_test(a_closed_descriptor_is_an_error),
 		cmocka_unit_test(descriptors_can_be_swapped),
 		cmocka_unit_test(ignored_and_blocked_signals_are_reset),
 		cmocka_unit_test(an_attached_program_stays_in_our_session),
@@ -332,6 +367,7 @@ int main(void)
 		cmocka_unit_test(simultaneous_exits_are_each_reported_once),
 		cmocka_unit_test(the_exit_callback_may_watch_another_process),
 		cmocka_unit_test(a_reaped_process_cannot_be_watched),
+		cmocka_unit_test(a_sibling_is_in_the_folder_of_this_program),
 		cmocka_unit_test(the_status_is_unknown_if_the_process_is_not_our_child),
 		cmocka_unit_test(a_group_leader_is_watched_without_leaking_descriptors),
 		cmocka_unit_test(the_first_executable_on_the_path_is_found),

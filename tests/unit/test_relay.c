@@ -150,6 +150,7 @@ static void nothing_is_read_while_data_is_held(void **state)
 	}
 	assert_false(uv_is_active((uv_handle_t *)&w->relay.poll));
 	shutdown(w->peer_fd, SHUT_WR);
+	errno = ENOTSOCK; /* an earlier error must not close the socket */
 	relay_finish(&w->relay);
 	assert_false(relay_is_finished(&w->relay));
 	w->accepts = true;
@@ -193,6 +194,23 @@ static void a_reset_is_reported_and_releases_the_writer(void **state)
 	assert_true(relay_write(&w->relay, "x", 1));
 }
 
+static void nothing_is_read_once_a_callback_has_closed_the_relay(void **state)
+{
+	static const struct relay_ops closing_ops = {relay_on_data, relay_on_eof, relay_close,
+						     relay_on_closed};
+	struct world *w = *state;
+	sw_autofree char *zeros = sw_alloc(LARGE_SIZE);
+
+	signal(SIGPIPE, SIG_IGN);
+	w->relay.ops = &closing_ops;
+	w->accepts = true;
+	assert_false(relay_write(&w->relay, zeros, LARGE_SIZE));
+	assert_int_equal(sw_write_all(w->peer_fd, "late", 4), 0);
+	sw_close_p(&w->peer_fd);
+	run_until(w, &w->closed);
+	assert_int_equal(w->received.len, 0);
+}
+
 static void reopen(struct world *w, int takes_fd, bool reading)
 {
 	relay_close(&w->relay);
@@ -213,6 +231,114 @@ static void finishing_closes_a_pipe(void **state)
 	run_until(w, &w->closed);
 	assert_int_equal(read(ends[0], &(char){0}, 1), 0);
 	close(ends[0]);
+}
+
+static void a_pipe_is_closed_after_its_queue_without_further_callbacks(void **state)
+{
+	struct world *w = *state;
+	sw_autofree char *zeros = sw_alloc(LARGE_SIZE);
+	ssize_t total = 0, n;
+	int ends[2];
+
+	assert_int_equal(pipe2(ends, O_NONBLOCK), 0);
+	reopen(w, ends[1], false);
+	assert_false(relay_write(&w->relay, zeros, LARGE_SIZE));
+	relay_finish(&w->relay);
+	assert_true(relay_write(&w->relay, "late", 4));
+	while ((n = read(ends[0], zeros, LARGE_SIZE)) > 0) {
+		total += n;
+		uv_run(&w->loop, UV_RUN_NOWAIT);
+	}
+	close(ends[0]);
+	assert_int_equal(total, LARGE_SIZE);
+	assert_true(w->closed);
+	assert_false(w->drained || w->eof);
+}
+
+static void a_relay_that_only_writes_ignores_input_and_needs_no_callbacks(void **state)
+{
+	static const struct relay_ops none = {0};
+	struct world *w = *state;
+	sw_autofree char *zeros = sw_alloc(LARGE_SIZE);
+	sw_autofree struct relay *r = sw_new(struct relay);
+	int ends[2];
+
+	signal(SIGPIPE, SIG_IGN);
+	assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends), 0);
+	assert_int_equal(relay_open(r, &w->loop, ends[0], false, &none, NULL), 0);
+	assert_false(uv_is_active((uv_handle_t *)&r->poll));
+	assert_int_equal(sw_write_all(ends[1], "x", 1), 0);
+	assert_false(relay_write(r, zeros, LARGE_SIZE));
+	close(ends[1]);
+	uv_run(&w->loop, UV_RUN_NOWAIT);
+	assert_true(relay_is_drained(r));
+	relay_close(r);
+	uv_run(&w->loop, UV_RUN_NOWAIT);
+	assert_int_equal(r->fd, -1);
+}
+
+static void a_relay_that_failed_to_open_is_inert(void **state)
+{
+	struct world *w = *state;
+	sw_autoclose int fd = open("/dev/null", O_RDWR);
+	sw_autofree struct relay *r = sw_new(struct relay);
+
+	assert_int_equal(relay_open(r, &w->loop, fd, true, &ops, NULL), SW_EUNSUPP);
+	assert_false(relay_is_open(r));
+	assert_true(relay_is_finished(r));
+	assert_true(relay_write(r, "x", 1));
+	relay_close(r);
+}
+
+static void a_closed_relay_neither_offers_nor_writes_data(void **state)
+{
+	struct world *w = *state;
+
+	assert_int_equal(sw_write_all(w->peer_fd, "held", 4), 0);
+	run_until(w, &w->relay.held);
+	w->accepts = true;
+	relay_close(&w->relay);
+	relay_resume(&w->relay);
+	assert_true(relay_write(&w->relay, "x", 1));
+	relay_finish(&w->relay);
+	assert_int_equal(w->received.len, 0);
+	assert_int_equal(read(w->peer_fd, &(char){0}, 1), -1);
+}
+
+static void a_failed_connection_does_not_overwrite_held_data(void **state)
+{
+	struct world *w = *state;
+	sw_autofree char *zeros = sw_alloc(LARGE_SIZE);
+
+	signal(SIGPIPE, SIG_IGN);
+	w->expected_error = ECONNRESET;
+	assert_int_equal(sw_write_all(w->peer_fd, "one", 3), 0);
+	run_until(w, &w->relay.held);
+	assert_int_equal(sw_write_all(w->peer_fd, "two", 3), 0);
+	assert_false(relay_write(&w->relay, zeros, LARGE_SIZE));
+	sw_close_p(&w->peer_fd);
+	run_until(w, &w->drained);
+	w->accepts = true;
+	relay_resume(&w->relay);
+	relay_resume(&w->relay);
+	run_until(w, &w->eof);
+	assert_string_equal(sw_buf_str(&w->received), "onetwo");
+	assert_false(uv_is_active((uv_handle_t *)&w->relay.poll));
+}
+
+static void the_end_of_input_is_reported_once(void **state)
+{
+	struct world *w = *state;
+	sw_autofree char *zeros = sw_alloc(LARGE_SIZE);
+
+	signal(SIGPIPE, SIG_IGN);
+	assert_int_equal(shutdown(w->peer_fd, SHUT_WR), 0);
+	run_until(w, &w->eof);
+	w->eof = false;
+	assert_false(relay_write(&w->relay, zeros, LARGE_SIZE));
+	sw_close_p(&w->peer_fd);
+	run_until(w, &w->drained);
+	assert_false(w->eof);
 }
 
 static void a_closed_terminal_counts_as_end_of_file(void **state)
@@ -238,7 +364,22 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(a_reset_is_reported_and_releases_the_writer, setup,
 						teardown),
+		cmocka_unit_test_setup_teardown(
+			nothing_is_read_once_a_callback_has_closed_the_relay, setup, teardown),
 		cmocka_unit_test_setup_teardown(finishing_closes_a_pipe, setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			a_pipe_is_closed_after_its_queue_without_further_callbacks, setup,
+			teardown),
+		cmocka_unit_test_setup_teardown(
+			a_relay_that_only_writes_ignores_input_and_needs_no_callbacks, setup,
+			teardown),
+		cmocka_unit_test_setup_teardown(a_relay_that_failed_to_open_is_inert, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(a_closed_relay_neither_offers_nor_writes_data,
+						setup, teardown),
+		cmocka_unit_test_setup_teardown(a_failed_connection_does_not_overwrite_held_data,
+						setup, teardown),
+		cmocka_unit_test_setup_teardown(the_end_of_input_is_reported_once, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_closed_terminal_counts_as_end_of_file, setup,
 						teardown),
 	};

@@ -9,6 +9,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 #include <cmocka.h>
 
@@ -41,6 +42,9 @@ static void malformed_hex_and_base64_are_refused(void **state)
 	assert_false(sw_unhex("0", 1, bytes));
 	assert_false(sw_unhex("0g", 1, bytes));
 	assert_false(sw_unhex("G0", 1, bytes));
+	assert_false(sw_unhex("0/", 1, bytes) || sw_unhex("0:", 1, bytes) ||
+		     sw_unhex("0@", 1, bytes));
+	assert_null(sw_unbase64("YWJj\n", &n));
 	assert_null(sw_unbase64("YQ=", &n));
 	assert_null(sw_unbase64("Y!==", &n));
 }
@@ -48,10 +52,12 @@ static void malformed_hex_and_base64_are_refused(void **state)
 static void text_is_truncated_at_a_character_boundary(void **state)
 {
 	sw_autofree char *whole = sw_shorten("aä", 3), *cut = sw_shorten("aä", 2);
+	sw_autofree char *malformed = sw_shorten("\x80\x80\x80", 2);
 
 	(void)state;
 	assert_string_equal(whole, "aä");
 	assert_string_equal(cut, "a…");
+	assert_string_equal(malformed, "…");
 }
 
 static void interface_names_are_safe_in_rules(void **state)
@@ -65,8 +71,8 @@ static void interface_names_are_safe_in_rules(void **state)
 
 static void a_listen_address_is_numeric_and_has_a_port(void **state)
 {
-	static const char *const invalid[] = {"10.0.0.1", "10.0.0.1:65536", ":80", "localhost:80",
-					      "[::11:80"};
+	static const char *const invalid[] = {"10.0.0.1",     "10.0.0.1:65536", ":80",
+					      "localhost:80", "[::11:80",       "x::1]:80"};
 	struct sockaddr_storage a;
 
 	(void)state;
@@ -74,6 +80,17 @@ static void a_listen_address_is_numeric_and_has_a_port(void **state)
 		assert_int_equal(sw_listen_parse(invalid[i], &a, NULL), SW_EINVAL);
 	assert_int_equal(sw_listen_parse("[::1]:65535", &a, NULL), 0);
 	assert_int_equal(a.ss_family, AF_INET6);
+}
+
+static void an_overlong_host_is_refused(void **state)
+{
+	sw_autofree char *address = sw_asprintf("%064d:80", 0);
+	struct sockaddr_storage a;
+	struct sw_error err;
+
+	(void)state;
+	assert_int_equal(sw_listen_parse(address, &a, &err), SW_EINVAL);
+	assert_non_null(strstr(err.msg, "is not address:port"));
 }
 
 static void a_port_is_exclusive_but_reusable_after_a_restart(void **state)
@@ -107,6 +124,7 @@ int main(void)
 		cmocka_unit_test(text_is_truncated_at_a_character_boundary),
 		cmocka_unit_test(interface_names_are_safe_in_rules),
 		cmocka_unit_test(a_listen_address_is_numeric_and_has_a_port),
+		cmocka_unit_test(an_overlong_host_is_refused),
 		cmocka_unit_test(a_port_is_exclusive_but_reusable_after_a_restart),
 		cmocka_unit_test(an_earlier_error_does_not_affect_parsing),
 	};

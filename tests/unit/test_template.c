@@ -90,6 +90,9 @@ static void text_and_fields_are_printed(void **state)
 	assert_renders("a {{- .Name -}} b", "awebb");
 	assert_renders("a{{/* b }} */}}c", "ac");
 	assert_renders("{{.Map}} {{.List}}", "map[k1:v1 k2:v2] [a b]");
+	assert_renders("a {{1 }}", "a 1");
+	assert_renders("{{1 -}} {{- 2}}", "12");
+	assert_renders("a {{- /* b */ -}} c", "ac");
 }
 
 static void pipelines_and_functions_work(void **state)
@@ -109,6 +112,7 @@ static void pipelines_and_functions_work(void **state)
 	assert_renders("{{ne .Name \"web\"}} {{ne .N 4}} {{not .Name}} {{not \"\"}}",
 		       "false true false true");
 	assert_renders("{{env \"A\"}} {{\"B\" | secret}}", "env:A secret:B");
+	assert_renders("{{env \"A\" | secret}}", "secret:env:A");
 }
 
 static void branches_and_loops_work(void **state)
@@ -126,6 +130,8 @@ static void branches_and_loops_work(void **state)
 	assert_renders("{{with \"\"}}a{{else}}b{{end}}", "b");
 	/* Branches that are not taken request no values. */
 	assert_renders("{{if false}}{{secret \"none\"}}{{end}}", "");
+	assert_renders("{{if false}}{{if secret \"none\"}}{{end}}{{end}}", "");
+	assert_renders("{{if false}}{{lt 1 \"a\" | not}}{{end}}", "");
 }
 
 static void errors_name_their_position(void **state)
@@ -165,6 +171,30 @@ static void unreached_branches_are_checked(void **state)
 	assert_refused("{{.Unknown.what}}", "template:1:11: can't evaluate field what");
 }
 
+static void the_check_accepts_what_depends_on_unknown_values(void **state)
+{
+	static const char *const texts[] = {
+		"{{env .Unknown}}",
+		"{{lt .Unknown 1}}",
+		"{{(or (env \"A\") \"b\").Field}}",
+		"{{range .List}}{{.Field}}{{end}}",
+		"{{$a := .Sub}}{{if .Unknown}}{{$a = .Map}}{{end}}{{$a.k1}}",
+		"{{$a := .Sub}}{{if .Unknown}}{{$a = .Map}}{{end}}{{$a.Deep}}",
+	};
+	unsigned calls = 0;
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(texts); i++) {
+		sw_autofree char *result = expand(texts[i], true, &calls);
+
+		if (strstr(result, "template:") != NULL)
+			fail_msg("%s: %s", texts[i], result);
+	}
+	assert_refused("{{env .Unknown}}", "template:1:3: env: expected one string");
+	assert_check_refuses("{{with (.Sub)}}{{.Nope}}{{end}}",
+			     "template:1:18: can't evaluate field Nope");
+}
+
 static void a_failed_lookup_fails_the_template(void **state)
 {
 	(void)state;
@@ -180,6 +210,8 @@ static void work_and_output_are_bounded(void **state)
 	memset(text, 'x', sizeof text);
 	text[sizeof text - 1] = 0;
 	assert_refused(text, "template:1:400: the result is longer than 200 bytes");
+	strcpy(text + 201, "{{1}}{{nope}}"); /* evaluation stops once the output is full */
+	assert_refused(text, "template:1:207: too long");
 	for (int i = 0; i < 100; i++)
 		sw_buf_adds(&deep, "{{if true}}");
 	assert_check_refuses(sw_buf_str(&deep), "template:1:171: nested too deeply, or too long");
@@ -250,11 +282,30 @@ static void malformed_actions_are_refused(void **state)
 	assert_check_refuses("{{1|2}}", "template:1:5: expected a function");
 	assert_check_refuses("{{with 1}}", "template:1:11: {{with}} without {{end}}");
 	assert_check_refuses("{{range .List}}", "template:1:16: {{range}} without {{end}}");
+	assert_check_refuses("{{\"a\\", "template:1:6: unterminated quoted string");
+	assert_check_refuses("{{trueish}}", "template:1:3: function \"trueish\" not defined");
+	assert_check_refuses("{{1 | true}}", "template:1:7: function \"true\" not defined");
+	assert_check_refuses("{{-x}}", "template:1:3: bad number syntax");
+	assert_check_refuses("{{/ a */}}", "template:1:3: expected a value");
+	assert_check_refuses("{{1* a */}}", "template:1:4: expected }}");
+	assert_check_refuses("{{if true}}{{nope}}{{end}}",
+			     "template:1:14: function \"nope\" not defined");
+	assert_check_refuses("{{if true}}{{else range 1}}{{end}}", "template:1:19: expected }}");
+	assert_check_refuses("{{if true}}{{end if true}}{{end}}", "template:1:18: expected }}");
+	assert_check_refuses("{{range nope}}{{end}}",
+			     "template:1:9: function \"nope\" not defined");
+	assert_check_refuses("{{range .List 1}}{{end}}", "template:1:15: expected }}");
+	assert_check_refuses("{{a := 1}}", "template:1:5: expected a value");
+	assert_check_refuses("{{range $a|$b := .List}}{{end}}",
+			     "template:1:9: undefined variable \"$a\"");
+	assert_check_refuses("{{range $a, $b, $c := .List}}{{end}}",
+			     "template:1:9: undefined variable \"$a\"");
 }
 
 static void loops_without_output_are_bounded(void **state)
 {
 	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(10);
+	sw_auto(sw_buf) struct sw_buf comments = SW_BUF_INIT(10000);
 	json_t *list = json_array();
 	struct sw_error err;
 
@@ -263,6 +314,17 @@ static void loops_without_output_are_bounded(void **state)
 		json_array_append_new(list, json_null());
 	assert_int_equal(template_render("{{range $}}{{range $}}{{end}}{{end}}", list, &out, &err),
 			 SW_EINVAL);
+	assert_non_null(strstr(err.msg, "too long"));
+	/* Loops in a branch that is not taken cost nothing. */
+	assert_int_equal(template_render("{{if false}}{{range $}}{{range $}}{{end}}{{end}}{{end}}",
+					 list, &out, &err),
+			 0);
+	/* Actions without an expression count too. */
+	sw_buf_adds(&comments, "{{range $}}");
+	for (int i = 0; i < 1000; i++)
+		sw_buf_adds(&comments, "{{/**/}}");
+	sw_buf_adds(&comments, "{{end}}");
+	assert_int_equal(template_render(sw_buf_str(&comments), list, &out, &err), SW_EINVAL);
 	assert_non_null(strstr(err.msg, "too long"));
 	json_decref(list);
 }
@@ -290,6 +352,10 @@ static void variables_last_until_their_block_ends(void **state)
 	assert_check_refuses("{{$a = 1}}", "template:1:3: undefined variable \"$a\"");
 	assert_check_refuses("{{$a, $b := 1}}",
 			     "template:1:3: only range can declare two variables");
+	assert_renders("{{$a_b := 1}}{{$a_b=23}}{{$a_b}}", "23");
+	assert_renders("{{$v := 0}}{{range $v = .List}}{{end}}{{$v}}", "b");
+	assert_check_refuses("{{if false}}{{$b := 1}}{{else}}{{$b}}{{end}}",
+			     "template:1:34: undefined variable \"$b\"");
 }
 
 static void the_examples_in_dockers_manual_work(void **state)
@@ -334,9 +400,29 @@ static void values_and_variables_are_bounded(void **state)
 		"{{$a := `a`}}{{range split `,,,,,,,,,,,,,,,,,` `,`}}{{$a = print $a "
 		"$a}}{{end}}{{range split `,,,,,,,,,` `,`}}{{if split $a `a`}}{{end}}{{end}}",
 		"template:1:130: too long");
+	assert_refused("{{$a := `a`}}{{range split `,,,,,,,,,,,,,,,,,,,` `,`}}{{$a = print $a "
+		       "$a}}{{end}}{{range split `,,,,,,,,,,,,,,,,,,,` `,`}}{{if eq $a $a $a "
+		       "$a}}{{end}}{{end}}",
+		       "template:1:128: too long");
 	for (int i = 0; i < 33; i++)
 		sw_buf_adds(&many, "{{$a:=1}}");
 	assert_check_refuses(sw_buf_str(&many), "template:1:291: too many variables");
+}
+
+static void the_limits_can_be_used_in_full(void **state)
+{
+	sw_auto(sw_buf) struct sw_buf many = SW_BUF_INIT(1000);
+
+	(void)state;
+	for (int i = 0; i < 32; i++)
+		sw_buf_adds(&many, "{{$a:=1}}");
+	sw_buf_adds(&many, "{{$a = 2}}{{$a}}");
+	assert_renders(sw_buf_str(&many), "2");
+	/* A loop's variables count once, however often it repeats. */
+	assert_renders("{{range $i, $v := split `,,,,,,,,,,,,,,,,,,,,` `,`}}{{$v}}{{end}}", "");
+	assert_renders("{{$a := `a`}}{{range split `,,,,,,,,,,,,,,,,,,,` `,`}}{{$a = print $a "
+		       "$a}}{{end}}{{len $a}}",
+		       "1048576");
 }
 
 int main(void)
@@ -346,10 +432,12 @@ int main(void)
 		cmocka_unit_test(pipelines_and_functions_work),
 		cmocka_unit_test(branches_and_loops_work),
 		cmocka_unit_test(values_and_variables_are_bounded),
+		cmocka_unit_test(the_limits_can_be_used_in_full),
 		cmocka_unit_test(the_examples_in_dockers_manual_work),
 		cmocka_unit_test(variables_last_until_their_block_ends),
 		cmocka_unit_test(errors_name_their_position),
 		cmocka_unit_test(unreached_branches_are_checked),
+		cmocka_unit_test(the_check_accepts_what_depends_on_unknown_values),
 		cmocka_unit_test(a_failed_lookup_fails_the_template),
 		cmocka_unit_test(work_and_output_are_bounded),
 		cmocka_unit_test(fields_and_map_keys_are_distinguished),

@@ -33,6 +33,36 @@ static void turns_are_limited_and_granted_in_order(void **state)
 	assert_null(turns_next(&t));
 }
 
+static void there_are_four_turns_per_processor_and_at_least_eight(void **state)
+{
+	static const unsigned rows[][2] = {{1, 8}, {3, 12}, {16, 64}};
+	struct turns t;
+
+	(void)state;
+	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+		turns_init(&t, rows[i][0]);
+		assert_int_equal(t.limit, rows[i][1]);
+	}
+}
+
+static void a_task_that_asks_again_is_queued_only_once(void **state)
+{
+	struct turn tasks[MAX_CONCURRENT + 2] = {0}, *first = &tasks[MAX_CONCURRENT];
+	struct turns t;
+
+	(void)state;
+	turns_init(&t, PROCESSORS);
+	for (size_t i = 0; i < MAX_CONCURRENT + 2; i++)
+		turns_take(&t, &tasks[i]);
+	assert_false(turns_take(&t, first));
+	assert_true(turns_end(&t, &tasks[0]));
+	assert_true(turns_take(&t, first));
+	assert_false(turn_is_queued(first));
+	assert_true(turns_end(&t, &tasks[1]));
+	assert_ptr_equal(turns_next(&t), first + 1);
+	assert_null(turns_next(&t));
+}
+
 static void a_task_that_no_longer_needs_its_turn_is_skipped(void **state)
 {
 	struct turn tasks[MAX_CONCURRENT + 2] = {0};
@@ -53,6 +83,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(turns_are_limited_and_granted_in_order),
+		cmocka_unit_test(there_are_four_turns_per_processor_and_at_least_eight),
+		cmocka_unit_test(a_task_that_asks_again_is_queued_only_once),
 		cmocka_unit_test(a_task_that_no_longer_needs_its_turn_is_skipped),
 	};
 

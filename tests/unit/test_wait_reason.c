@@ -28,14 +28,17 @@ static void running_and_ended_tasks_wait_for_nothing(void **state)
 	assert_null(wait_reason(STEP_RUNNING, NULL, ""));
 	assert_null(wait_reason(STEP_ENDED, NULL, ""));
 	assert_null(wait_reason(STEP_WAITING, NULL, "restart 3 in 8.0 s"));
+	assert_null(wait_reason(STEP_RUNNING, "starting container", ""));
 }
 
 static void the_most_specific_reason_is_reported(void **state)
 {
 	sw_autofree char *mounts = wait_reason(STEP_CREATING, "mounting its volumes", "");
+	sw_autofree char *same = wait_reason(STEP_CREATING, "creating container", "");
 
 	(void)state;
 	assert_string_equal(mounts, "creating container: mounting its volumes");
+	assert_string_equal(same, "creating container");
 	assert_null(wait_reason(STEP_PULLING, NULL, "pulling image nginx"));
 }
 
