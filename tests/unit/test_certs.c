@@ -6,14 +6,31 @@
 #include "proto/pki/pki.h"
 #include "runtime/image/certs.h"
 
+#include <openssl/err.h>
+#include <openssl/pem.h>
+#include <openssl/ssl.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
 static char certs_dir[] = "/tmp/test_certs.XXXXXX";
+
+static int setup(void **state)
+{
+	(void)state;
+	return mkdtemp(certs_dir) != NULL ? 0 : -1;
+}
+
+static int teardown(void **state)
+{
+	(void)state;
+	return sw_remove_tree(certs_dir, NULL);
+}
 
 static void write_file(const char *host, const char *name, const char *text)
 {
@@ -38,11 +55,11 @@ static void only_complete_pairs_in_the_host_folder_are_loaded(void **state)
 	struct img_certs certs = {0};
 
 	(void)state;
-	assert_non_null(mkdtemp(certs_dir));
 	assert_int_equal(pki_new_root("a", &cert, &key, NULL), 0);
 	assert_int_equal(pki_new_root("b", &other_cert, &other_key, NULL), 0);
 	write_file("host:5000", "a.crt", "first");
 	write_file("host:5000", "b.crt", "second");
+	write_file("host:5000", "README", "ignored");
 	write_file("host:5000", "client.cert", cert);
 	assert_int_equal(load("host:5000", &certs), SW_EPRECOND);
 	write_file("host:5000", "client.key", other_key);
@@ -50,6 +67,8 @@ static void only_complete_pairs_in_the_host_folder_are_loaded(void **state)
 	write_file("host:5000", "client.key", key);
 	assert_int_equal(load("host:5000", &certs), 0);
 	assert_string_equal(certs.ca, "first\nsecond\n");
+	assert_int_equal(certs.ca_n, strlen(certs.ca));
+	assert_int_equal(ERR_peek_error(), 0);
 	assert_int_equal(certs.n_client_certs, 1);
 	write_file("lone", "client.key", key);
 	assert_int_equal(load("lone", &certs), SW_EPRECOND);
@@ -64,15 +83,134 @@ static void only_complete_pairs_in_the_host_folder_are_loaded(void **state)
 	write_file("swapped", "client.key", cert);
 	assert_int_equal(load("swapped", &certs), SW_EPRECOND);
 	assert_true(load("lone/../host:5000", &certs) == 0 && certs.dir == NULL);
+	assert_true(load("", &certs) == 0 && certs.dir == NULL);
 	assert_true(load("..", &certs) == 0 && certs.dir == NULL);
-	assert_int_equal(sw_remove_tree(certs_dir, NULL), 0);
+}
+
+static void write_pair(const char *host, int number, const char *cert, const char *key)
+{
+	char name[32];
+
+	snprintf(name, sizeof name, "%d.cert", number);
+	write_file(host, name, cert);
+	snprintf(name, sizeof name, "%d.key", number);
+	write_file(host, name, key);
+}
+
+static void oversized_and_unreadable_folders_are_refused(void **state)
+{
+	sw_autofree char *cert = NULL, *key = NULL, *ca = sw_asprintf("%*s", (1 << 20) - 1, "");
+	sw_autofree char *loop = sw_asprintf("%s/loop", certs_dir);
+	struct img_certs certs = {0};
+
+	(void)state;
+	for (char name[] = "1.crt"; *name <= '8'; name[0]++)
+		write_file("large", name, ca);
+	write_file("large", "9.crt", "");
+	assert_int_equal(load("large", &certs), 0);
+	write_file("large", "9.crt", "x");
+	assert_int_equal(load("large", &certs), SW_ETOOBIG);
+	assert_int_equal(pki_new_root("a", &cert, &key, NULL), 0);
+	for (int i = 0; i < 64; i++)
+		write_pair("many", i, cert, key);
+	assert_int_equal(load("many", &certs), 0);
+	write_pair("many", 64, cert, key);
+	assert_int_equal(load("many", &certs), SW_ETOOBIG);
+	assert_int_equal(symlink("loop", loop), 0);
+	assert_int_not_equal(load("loop", &certs), 0);
+}
+
+/* Returns a self-signed certificate, as PEM, whose subject is `name`. The caller frees it. */
+static char *new_cert(const char *name, EVP_PKEY *key)
+{
+	X509 *cert = X509_new();
+	X509_NAME *subject = X509_NAME_new();
+	BIO *bio = BIO_new(BIO_s_mem());
+	char *data, *pem;
+	long n;
+
+	X509_NAME_add_entry_by_txt(subject, "CN", MBSTRING_ASC, (const uint8_t *)name, -1, -1, 0);
+	X509_set_subject_name(cert, subject);
+	X509_set_issuer_name(cert, subject);
+	X509_gmtime_adj(X509_getm_notBefore(cert), 0);
+	X509_gmtime_adj(X509_getm_notAfter(cert), 3600);
+	X509_set_pubkey(cert, key);
+	assert_true(X509_sign(cert, key, EVP_sha256()) > 0);
+	PEM_write_bio_X509(bio, cert);
+	n = BIO_get_mem_data(bio, &data);
+	pem = sw_strndup(data, (size_t)n);
+	BIO_free(bio);
+	X509_NAME_free(subject);
+	X509_free(cert);
+	return pem;
+}
+
+/* Returns the certificate that is presented to a server that accepts `ca`, or any if it is NULL. */
+static const X509 *presented(const struct img_certs *certs, X509 *ca)
+{
+	SSL_CTX *server_ctx = SSL_CTX_new(TLS_server_method()),
+		*client_ctx = SSL_CTX_new(TLS_client_method());
+	SSL *server = SSL_new(server_ctx), *client;
+	BIO *server_end, *client_end;
+	const X509 *cert;
+
+	img_certs_offer(certs, client_ctx);
+	client = SSL_new(client_ctx);
+	SSL_use_certificate(server, certs->client_certs[0].leaf);
+	SSL_use_PrivateKey(server, certs->client_certs[0].key);
+	SSL_set_verify(server, SSL_VERIFY_PEER, NULL);
+	if (ca != NULL)
+		SSL_add_client_CA(server, ca);
+	BIO_new_bio_pair(&server_end, 0, &client_end, 0);
+	SSL_set_bio(server, server_end, server_end);
+	SSL_set_bio(client, client_end, client_end);
+	SSL_connect(client);
+	SSL_accept(server);
+	assert_int_equal(SSL_connect(client), 1);
+	cert = SSL_get_certificate(client);
+	SSL_free(client);
+	SSL_free(server);
+	SSL_CTX_free(client_ctx);
+	SSL_CTX_free(server_ctx);
+	return cert;
+}
+
+static void the_first_certificate_from_an_accepted_ca_is_presented(void **state)
+{
+	sw_autofree char *root = NULL, *key_pem = NULL;
+	struct img_certs certs = {0}, other = {0};
+	EVP_PKEY *key;
+
+	(void)state;
+	assert_int_equal(pki_new_root("a", &root, &key_pem, NULL), 0);
+	write_pair("other", 0, root, key_pem);
+	assert_int_equal(load("other", &other), 0);
+	key = other.client_certs[0].key;
+	sw_autofree char *first = new_cert("first", key), *second = new_cert("second", key),
+			 *issuer = new_cert("issuer", key),
+			 *chain = sw_asprintf("%s%s", second, issuer);
+
+	write_pair("tls", 0, first, key_pem);
+	write_pair("tls", 1, chain, key_pem);
+	assert_int_equal(load("tls", &certs), 0);
+	const struct img_cert *loaded = certs.client_certs;
+
+	assert_int_equal(sk_X509_num(loaded[1].chain), 1);
+	assert_ptr_equal(presented(&certs, NULL), loaded[0].leaf);
+	assert_ptr_equal(presented(&certs, loaded[1].leaf), loaded[1].leaf);
+	assert_ptr_equal(presented(&certs, sk_X509_value(loaded[1].chain, 0)), loaded[1].leaf);
+	assert_null(presented(&certs, other.client_certs[0].leaf));
+	img_certs_fini(&certs);
+	img_certs_fini(&other);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_complete_pairs_in_the_host_folder_are_loaded),
+		cmocka_unit_test(oversized_and_unreadable_folders_are_refused),
+		cmocka_unit_test(the_first_certificate_from_an_accepted_ca_is_presented),
 	};
 
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return cmocka_run_group_tests(tests, setup, teardown);
 }

@@ -97,6 +97,19 @@ static void gzip_may_be_padded_but_its_checksum_must_match(void **state)
 	assert_int_equal(decompress(&b, SIZE, 1000), SW_ECORRUPT);
 }
 
+static void input_shorter_than_a_magic_number_is_plain_or_truncated(void **state)
+{
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(SIZE);
+
+	(void)state;
+	sw_buf_add(&b, plain, 3);
+	assert_int_equal(decompress(&b, 1, 3), 0);
+	assert_int_equal(decompress(&b, 1, 2), SW_ETOOBIG);
+	sw_buf_reset(&b);
+	sw_buf_adds(&b, "\x1f\x8b");
+	assert_int_equal(decompress(&b, 1, 2), SW_ECORRUPT);
+}
+
 static void a_stream_may_end_exactly_at_the_end_of_the_buffer(void **state)
 {
 	(void)state;
@@ -113,6 +126,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(concatenated_streams_are_read_and_damage_is_reported),
 		cmocka_unit_test(gzip_may_be_padded_but_its_checksum_must_match),
+		cmocka_unit_test(input_shorter_than_a_magic_number_is_plain_or_truncated),
 		cmocka_unit_test(a_stream_may_end_exactly_at_the_end_of_the_buffer),
 	};
 

@@ -114,6 +114,96 @@ static void identical_files_give_identical_archives(void **state)
 	sw_buf_fini(&b);
 }
 
+static void the_archive_has_links_whiteouts_and_clamped_times(void **state)
+{
+	sw_autofree char *dir = make_folder("listed"), *listing = NULL;
+	sw_autofree char *prepare =
+		sw_asprintf("cd %s && rm n* && ln b sub/more && mknod sub/gone c 0 0 && "
+			    "touch -d @-5 a && touch -d @120 b",
+			    dir);
+	sw_autofree char *list = sw_asprintf("cd %s && tar tvf ../listed.tar --utc | "
+					     "sed -E 's/^(.).* 1970-01-01/\\1/' >../listing && "
+					     "stat -c '%%n %%X %%Y' a b link sub >>../listing",
+					     dir);
+	sw_autofree char *tar = sw_asprintf("%s.tar", dir), *path = sw_asprintf("%s/listing", top);
+	sw_auto(sw_buf) struct sw_buf archive = SW_BUF_INIT(1 << 20);
+	struct img_pack_result packed;
+
+	(void)state;
+	assert_int_equal(system(prepare), 0);
+	assert_int_equal(img_pack(dir, 600, NULL, buf_sink, &archive, &packed, NULL), 0);
+	assert_int_equal(sw_write_file_fast(tar, archive.data, archive.len, 0600, NULL), 0);
+	assert_int_equal(system(list), 0);
+	assert_int_equal(sw_read_file(path, 4096, &listing, NULL, NULL), 0);
+	assert_string_equal(listing, "- 00:00 a\n"
+				     "- 00:02 b\n"
+				     "p 00:10 fifo\n"
+				     "- 00:00 .wh.gone\n"
+				     "l 00:10 link -> ../etc/passwd\n"
+				     "d 00:10 sub/\n"
+				     "- 00:00 sub/.wh..wh..opq\n"
+				     "- 00:00 sub/.wh.gone\n"
+				     "h 00:02 sub/hard link to b\n"
+				     "h 00:02 sub/more link to b\n"
+				     "a 0 0\nb 120 120\nlink 600 600\nsub 600 600\n");
+}
+
+static void only_portable_attributes_are_packed_in_order_and_once(void **state)
+{
+	static const char *const names[] = {"user.second", "user.overlay.origin", "trusted.private",
+					    "user.first"};
+	sw_autofree char *dir = sw_asprintf("%s/attributes", top), *file = sw_asprintf("%s/a", dir),
+			 *hard = sw_asprintf("%s/b", dir), *sub = sw_asprintf("%s/sub", dir);
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(1 << 20);
+	struct img_pack_result packed;
+	const char *first, *second;
+
+	(void)state;
+	assert_int_equal(sw_mkdir_p(sub, 0755, NULL), 0);
+	write_file(dir, "a", "", 0600);
+	assert_int_equal(link(file, hard), 0);
+	for (size_t i = 0; i < SW_COUNT(names); i++)
+		if (setxattr(file, names[i], "v", 1, 0) != 0)
+			skip();
+	assert_int_equal(setxattr(dir, "trusted.overlay.impure", "y", 1, 0), 0);
+	assert_int_equal(setxattr(sub, "trusted.overlay.opaque", "x", 1, 0), 0);
+	assert_int_equal(img_pack(dir, 0, NULL, buf_sink, &b, &packed, NULL), 0);
+	assert_int_equal(packed.entries, 3); /* only "y" makes a folder opaque */
+	assert_int_equal(getxattr(dir, "trusted.overlay.impure", NULL, 0), -1);
+	for (size_t i = 0; i < b.len; i++)
+		b.data[i] = b.data[i] ?: ' ';
+	assert_non_null(first = strstr(b.data, "user.first"));
+	assert_non_null(second = strstr(first, "user.second"));
+	assert_null(strstr(second, "user.first"));
+	assert_null(strstr(b.data, "overlay"));
+	assert_null(strstr(b.data, "trusted"));
+}
+
+static void a_missing_folder_or_an_overlong_path_is_not_packed(void **state)
+{
+	sw_autofree char *dir = sw_asprintf("%s/deep", top), *name = sw_asprintf("%0255d", 0);
+	struct img_pack_result packed;
+	struct sw_error err;
+	int fd;
+
+	(void)state;
+	assert_int_equal(img_pack(dir, 0, NULL, NULL, NULL, &packed, &err), SW_ENOTFOUND);
+	assert_non_null(strstr(err.msg, dir));
+	assert_int_equal(mkdir(dir, 0755), 0);
+	fd = open(dir, O_RDONLY | O_CLOEXEC);
+	for (int depth = 1; depth <= 17; depth++) {
+		sw_autoclose int parent = fd;
+
+		assert_int_equal(mkdirat(parent, name, 0755), 0);
+		fd = openat(parent, name, O_RDONLY | O_CLOEXEC);
+		if (depth >= 16)
+			assert_int_equal(img_pack(dir, 0, NULL, NULL, NULL, &packed, &err),
+					 depth == 16 ? 0 : SW_ETOOBIG);
+	}
+	close(fd);
+	assert_string_equal(err.msg, "a path is longer than 4096 bytes");
+}
+
 /*
  * Packs a folder, unpacks it elsewhere, assembles the archive, and packs it again: the bytes are
  * the same each time.
@@ -498,6 +588,9 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(identical_files_give_identical_archives),
+		cmocka_unit_test(the_archive_has_links_whiteouts_and_clamped_times),
+		cmocka_unit_test(only_portable_attributes_are_packed_in_order_and_once),
+		cmocka_unit_test(a_missing_folder_or_an_overlong_path_is_not_packed),
 		cmocka_unit_test(a_layer_survives_a_round_trip),
 		cmocka_unit_test(archives_from_other_tools_are_read),
 		cmocka_unit_test(a_duplicate_name_in_an_archive_is_reported),

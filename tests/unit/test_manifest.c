@@ -10,6 +10,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/utsname.h>
 
 #include <cmocka.h>
 
@@ -64,6 +65,20 @@ static void malformed_fields_are_refused(void **state)
 		{DESCRIPTOR, "'artifactType':'a/b'", "'artifactType':'a/b/c'"},
 		{DESCRIPTOR, "'digest':'a+b:C='", "'digest':'a+:c'"},
 		{DESCRIPTOR, "'digest':'a:b'", "'digest':'a:../b'"},
+		{DESCRIPTOR, "'digest':'a:azAZ09=_-'", "'digest':'a:~'"},
+		{DESCRIPTOR, "'digest':'a:b'", "'digest':'a:['"},
+		{DESCRIPTOR, "'digest':'a:b'", "'digest':'a:;'"},
+		{DESCRIPTOR, "'digest':'a:b'", "'digest':'a:'"},
+		{DESCRIPTOR, "'digest':'a:b'", "'digest':'a'"},
+		{DESCRIPTOR, "'digest':'a.b:c'", "'digest':'.b:c'"},
+		{DESCRIPTOR, "'digest':'sha384:12'", "'digest':'sha512:12'"},
+		{DESCRIPTOR, "'mediaType':'azAZ09/b!#$&-^_.+'", "'mediaType':'a/b~'"},
+		{DESCRIPTOR, "'mediaType':'a/b'", "'mediaType':'a/b['"},
+		{DESCRIPTOR, "'mediaType':'a/b'", "'mediaType':'a/b;'"},
+		{DESCRIPTOR, "'mediaType':'a/b'", "'mediaType':'/b'"},
+		{DESCRIPTOR, "'artifactType':'a/b'", "'artifactType':1"},
+		{DESCRIPTOR, "'annotations':{}", "'annotations':[]"},
+		{DESCRIPTOR, "'platform':null", "'platform':{'architecture':'arm'}"},
 		{DESCRIPTOR, "'digest':'other:12'", "'digest':'sha256:12'"},
 		{DESCRIPTOR, "'data':'YQ=='", "'data':'a'"},
 		{DESCRIPTOR, "'urls':['a']", "'urls':[1]"},
@@ -81,6 +96,19 @@ static void malformed_fields_are_refused(void **state)
 		{CONFIG, "'config':{'Env':null}", "'config':{'Env':['=a']}"},
 		{CONFIG, "'config':{'Cmd':[]}", "'config':{'Cmd':'a'}"},
 		{CONFIG, "'config':{'User':'0'}", "'config':{'User':0}"},
+		{CONFIG, "'config':{'Env':[]}", "'config':{'Env':1}"},
+		{CONFIG, "'config':{'Entrypoint':[]}", "'config':{'Entrypoint':1}"},
+		{CONFIG, "'config':{'Shell':[]}", "'config':{'Shell':1}"},
+		{CONFIG, "'config':{'ExposedPorts':{}}", "'config':{'ExposedPorts':1}"},
+		{CONFIG, "'config':{'Labels':{}}", "'config':{'Labels':1}"},
+		{CONFIG, "'config':{'WorkingDir':'/'}", "'config':{'WorkingDir':1}"},
+		{CONFIG, "'config':{'StopSignal':'1'}", "'config':{'StopSignal':1}"},
+		{CONFIG, "'config':{'Healthcheck':{}}", "'config':{'Healthcheck':1}"},
+		{CONFIG, "'config':{'Healthcheck':{'Test':[]}}",
+		 "'config':{'Healthcheck':{'Test':1}}"},
+		{CONFIG, "'config':{'Healthcheck':{'Retries':null}}",
+		 "'config':{'Healthcheck':{'Retries':-1}}"},
+		{CONFIG, "'rootfs':{'type':'layers'}", "'rootfs':{}"},
 		{CONFIG, "'config':{'Volumes':{'/a':{}}}", "'config':{'Volumes':['/a']}"},
 		{CONFIG, "'config':{'Healthcheck':null}",
 		 "'config':{'Healthcheck':{'Timeout':-1}}"},
@@ -92,6 +120,87 @@ static void malformed_fields_are_refused(void **state)
 			fail_msg("%s was refused", rows[i][1]);
 		if (is_accepted(rows[i][0], rows[i][2]))
 			fail_msg("%s was accepted", rows[i][2]);
+	}
+}
+
+static void an_error_names_the_field(void **state)
+{
+	static const char *const rows[][2] = {
+		{"'layers':1", "layers: missing or not a list"},
+		{"'layers':[{" DESCRIPTOR "},1]", "layers[1]: missing or not an object"},
+		{"'config':{'mediaType':1}", "config: mediaType: must be a string"},
+		{"'config':{'digest':1}", "config: digest: must be a string"},
+		{"'config':{'size':-1}", "config: size: must be a non-negative integer"},
+		{"'config':{" DESCRIPTOR ",'platform':1}", "config: platform: must be an object"},
+		{"'config':{" DESCRIPTOR ",'platform':{'os':1}}", "config: os: must be a string"},
+		{"'config':{" DESCRIPTOR ",'platform':{'architecture':1}}",
+		 "config: architecture: must be a string"},
+	};
+	struct img_manifest m = {0};
+	struct sw_error err;
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		sw_autofree char *text = make_document(MANIFEST, rows[i][0]);
+
+		assert_int_equal(img_manifest_parse(text, strlen(text), &m, &err), SW_EINVAL);
+		assert_string_equal(err.msg + strlen("image manifest: "), rows[i][1]);
+	}
+	assert_int_equal(img_manifest_parse("[]", 2, &m, &err), SW_EINVAL);
+	assert_string_equal(err.msg, "image manifest: not a JSON object");
+	assert_int_equal(img_manifest_parse("{", 1, &m, &err), SW_EINVAL);
+	assert_non_null(sw_after(err.msg, "image manifest: not JSON: "));
+	assert_int_equal(img_layout_parse("{}", 2, &err), SW_EINVAL);
+	assert_string_equal(err.msg, "oci-layout: imageLayoutVersion: must be \"1.0.0\"");
+}
+
+static void health_durations_become_milliseconds_and_retries_are_capped(void **state)
+{
+	static const uint32_t retries[][2] = {{7, 7}, {1000001, 1000000}};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(retries); i++) {
+		sw_autofree char *health = sw_asprintf(
+			"'config':{'Healthcheck':{'Retries':%u,'Interval':1000000,"
+			"'Timeout':2000000,'StartPeriod':3000000,'StartInterval':4000000}}",
+			retries[i][0]);
+		sw_autofree char *text = make_document(CONFIG, health);
+		struct img_config c = {0};
+
+		assert_int_equal(img_config_parse(text, strlen(text), &c, NULL), 0);
+		assert_int_equal(c.health_retries, retries[i][1]);
+		assert_int_equal(c.health_interval_ms, 1);
+		assert_int_equal(c.health_timeout_ms, 2);
+		assert_int_equal(c.health_start_ms, 3);
+		assert_int_equal(c.health_start_interval_ms, 4);
+		img_config_fini(&c);
+	}
+}
+
+static void the_lists_of_a_configuration_are_limited(void **state)
+{
+	static const struct {
+		const char *start, *item_start, *item_end, *end; /* an item contains its number */
+		int max;
+	} rows[] = {
+		{"'config':{'Cmd':[", "'", "'", "]}", IMG_LIST_MAX},
+		{"'config':{'Labels':{", "'", "':''", "}}", IMG_LIST_MAX},
+		{"'rootfs':{'type':'layers','diff_ids':[", "'sha256:", "'", "]}", IMG_LAYERS_MAX},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		sw_auto(sw_buf) struct sw_buf items = SW_BUF_INIT(1 << 20);
+
+		for (int n = 1; n <= rows[i].max + 1; n++) {
+			sw_buf_addf(&items, ",%s%064d%s", rows[i].item_start, n, rows[i].item_end);
+			if (n >= rows[i].max) {
+				sw_autofree char *list = sw_asprintf("%s%s%s", rows[i].start,
+								     items.data + 1, rows[i].end);
+
+				assert_int_equal(is_accepted(CONFIG, list), n == rows[i].max);
+			}
+		}
 	}
 }
 
@@ -113,6 +222,47 @@ static void the_closest_platform_is_chosen(void **state)
 	assert_ptr_equal(img_index_choose(&bare, &all[4].platform), &all[5]);
 }
 
+static void an_empty_variant_counts_as_none_and_the_first_best_entry_wins(void **state)
+{
+	struct img_desc all[] = {{0},
+				 {.platform = {"linux", "arm64", "v9"}},
+				 {.platform = {"linux", "arm64", "v8"}},
+				 {.platform = {"linux", "arm64", ""}}};
+	const struct img_index index = {all, SW_COUNT(all)};
+
+	(void)state;
+	assert_ptr_equal(img_index_choose(&index, &all[3].platform), &all[2]);
+	assert_ptr_equal(img_index_choose(&index, &all[1].platform), &all[1]);
+	assert_ptr_equal(img_index_choose(&index, &(struct img_platform){"linux", "arm64", "v7"}),
+			 &all[3]);
+	assert_null(img_index_choose(&index, &(struct img_platform){"linux", "amd64"}));
+}
+
+static const char *machine = ""; /* what the fake uname reports */
+
+int uname(struct utsname *ret)
+{
+	strcpy(ret->machine, machine);
+	return 0;
+}
+
+static void each_machine_has_its_oci_platform(void **state)
+{
+	static const char *const rows[][3] = {
+		{"x86_64", "amd64", ""},    {"aarch64", "arm64", "v8"}, {"armv7l", "arm", "v7"},
+		{"ppc64le", "ppc64le", ""}, {"s390x", "s390x", ""},     {"riscv64", "riscv64", ""},
+		{"i686", "386", ""},        {"vax", "unknown", ""},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		machine = rows[i][0];
+		assert_string_equal(img_platform_host().os, "linux");
+		assert_string_equal(img_platform_host().arch, rows[i][1]);
+		assert_string_equal(img_platform_host().variant, rows[i][2]);
+	}
+}
+
 static void an_index_is_recognized_by_its_type_or_else_by_its_content(void **state)
 {
 	static const struct {
@@ -121,6 +271,7 @@ static void an_index_is_recognized_by_its_type_or_else_by_its_content(void **sta
 	} rows[] = {
 		{IMG_MT_OCI_INDEX "; charset=utf-8", "'a':1", true},
 		{IMG_MT_DOCKER_LIST, "'a':1", true},
+		{IMG_MT_OCI_MANIFEST, "'manifests':[]", false},
 		{IMG_MT_DOCKER_V2, "'manifests':[]", false},
 		{"text/plain", "'mediaType':'" IMG_MT_DOCKER_LIST "'", true},
 		{NULL, "'mediaType':'" IMG_MT_OCI_INDEX "'", true},
@@ -189,7 +340,12 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(malformed_fields_are_refused),
+		cmocka_unit_test(an_error_names_the_field),
+		cmocka_unit_test(health_durations_become_milliseconds_and_retries_are_capped),
+		cmocka_unit_test(the_lists_of_a_configuration_are_limited),
 		cmocka_unit_test(the_closest_platform_is_chosen),
+		cmocka_unit_test(an_empty_variant_counts_as_none_and_the_first_best_entry_wins),
+		cmocka_unit_test(each_machine_has_its_oci_platform),
 		cmocka_unit_test(an_index_is_recognized_by_its_type_or_else_by_its_content),
 		cmocka_unit_test(docker_and_oci_layer_types_are_accepted),
 		cmocka_unit_test(the_number_of_layers_is_limited),

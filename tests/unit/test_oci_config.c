@@ -4,9 +4,11 @@
  * The restrictions and process settings in a container's OCI configuration. A missing restriction
  * would go unnoticed until an attacker escaped from a container.
  */
+#include "base/buf.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/msg.h"
+#include "runtime/container/filter.h"
 #include "runtime/container/profile.h"
 #include "runtime/container/spec.h"
 #include "tests/lib/msg_text.h"
@@ -16,6 +18,9 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
+#include <sys/syscall.h>
+#include <sys/utsname.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -217,6 +222,110 @@ static void mounts_are_as_restricted_as_in_docker(void **state)
 	json_decref(config);
 }
 
+static void binds_are_ordered_by_depth_and_checked(void **state)
+{
+	struct rt_mount binds[] = {{.source = "/1", .target = "/a/b"},
+				   {.source = "/2", .target = "//a", .propagation = "slave"}};
+	struct sw_error err;
+	json_t *config, *mounts;
+	struct world w;
+	char *text;
+
+	(void)state;
+	world_init(&w);
+	w.plan.mounts = binds;
+	w.plan.n_mounts = SW_COUNT(binds);
+	config = config_of(&w);
+	mounts = json_at(config, "mounts");
+	expect_json(json_array_get(mounts, json_array_size(mounts) - 1), "source", "\"/1\"");
+	expect_json(config, "linux.rootfsPropagation", "\"rslave\"");
+	json_decref(config);
+	binds[1].target = "/\xe9";
+	assert_int_equal(rt_config_json(&w.plan, &text, &err), SW_EINVAL);
+	assert_string_equal(err.msg, "a mount's target is not valid UTF-8");
+	binds[1].source = "/\xe9";
+	assert_int_equal(rt_config_json(&w.plan, &text, &err), SW_EINVAL);
+	assert_string_equal(err.msg, "a mount's source is not valid UTF-8");
+}
+
+static const char *machine; /* if set, uname reports this instead of the real one */
+
+int uname(struct utsname *ret)
+{
+	int rc = (int)syscall(SYS_uname, ret);
+
+	if (machine != NULL)
+		strcpy(ret->machine, machine);
+	return rc;
+}
+
+static void the_seccomp_profile_covers_every_abi_of_the_machine(void **state)
+{
+	static const char *const rows[][2] = {
+		{"x86_64", "[\"SCMP_ARCH_X86_64\", \"SCMP_ARCH_X86\", \"SCMP_ARCH_X32\"]"},
+		{"aarch64", "[\"SCMP_ARCH_AARCH64\", \"SCMP_ARCH_ARM\"]"},
+		{"riscv64", NULL},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		json_t *profile;
+
+		machine = rows[i][0];
+		profile = rt_seccomp(NULL);
+		machine = NULL;
+		if (rows[i][1] != NULL)
+			expect_json(profile, "architectures", rows[i][1]);
+		else
+			assert_null(json_at(profile, "architectures"));
+		json_decref(profile);
+	}
+}
+
+/* AF_ALG is 38, and AF_VSOCK is 40. */
+static void all_socket_families_but_alg_and_vsock_are_allowed(void **state)
+{
+	sw_auto(sw_buf) struct sw_buf allowed = SW_BUF_INIT(200);
+	json_t *profile = rt_seccomp(NULL), *rules = json_at(profile, "syscalls");
+
+	(void)state;
+	for (size_t i = 0; i < json_array_size(rules); i++) {
+		json_t *rule = json_array_get(rules, i),
+		       *arg = json_array_get(json_at(rule, "args"), 0);
+
+		if (sw_streq(json_string_value(json_array_get(json_at(rule, "names"), 0)),
+			     "socket"))
+			sw_buf_addf(&allowed, "%s %d;", json_string_value(json_at(arg, "op")),
+				    (int)json_integer_value(json_at(arg, "value")));
+	}
+	assert_string_equal(sw_buf_str(&allowed), "SCMP_CMP_LT 38;SCMP_CMP_EQ 39;SCMP_CMP_GT 40;");
+	json_decref(profile);
+}
+
+static void only_a_confined_container_gets_a_compiled_filter(void **state)
+{
+	sw_autofree char *program = NULL;
+	struct rt_filters *filters = rt_filters_new();
+	struct world w;
+	json_t *config;
+
+	(void)state;
+	world_init(&w);
+	w.plan.filters = filters;
+	config = config_of(&w);
+	program = rt_filters_get(filters, json_at(config, "linux.seccomp"));
+	assert_string_equal(json_string_value(json_object_get(json_at(config, "annotations"),
+							      RT_FILTER_ANNOTATION))
+				    ?: "",
+			    program ?: "");
+	json_decref(config);
+	w.container.privileged = true;
+	config = config_of(&w);
+	assert_null(json_at(config, "annotations"));
+	json_decref(config);
+	rt_filters_free(filters);
+}
+
 static void each_option_loosens_only_its_own_restriction(void **state)
 {
 	static const struct {
@@ -227,6 +336,7 @@ static void each_option_loosens_only_its_own_restriction(void **state)
 		{"systempaths=unconfined", false, false, true, true, false},
 		{"seccomp=unconfined", false, true, false, true, false},
 		{"seccomp:unconfined", false, true, false, true, false},
+		{"selinux=unconfined", false, true, true, true, false},
 		{"apparmor=unconfined", false, true, true, false, false},
 		{"no-new-privileges", false, true, true, true, true},
 		{"no-new-privileges:true", false, true, true, true, true},
@@ -331,6 +441,11 @@ static void limits_are_set(void **state)
 	expect_json(config, "linux.resources.cpu", "{\"quota\": 50000, \"period\": 100000}");
 	expect_json(config, "linux.resources.pids", "{\"limit\": 7}");
 	json_decref(config);
+	limits.nano_cpus = 0;
+	config = config_of(&w);
+	assert_null(json_at(config, "linux.resources.cpu"));
+	assert_null(json_at(config, "domainname"));
+	json_decref(config);
 }
 
 /* A container must not inherit the agent's high limit on open files. */
@@ -409,6 +524,12 @@ static void a_device_is_allowed_with_its_permissions_only(void **state)
 	expect_json(json_array_get(rules, json_array_size(rules) - 1), "access", "\"r\"");
 	expect_json(json_array_get(rules, json_array_size(rules) - 1), "minor", "3");
 	json_decref(config);
+	d.target = "";
+	config = config_of(&w);
+	expect_json(json_array_get(json_at(config, "linux.devices"), 0), "path", "\"/dev/null\"");
+	json_decref(config);
+	d.source = "/dev/no-such-device";
+	assert_int_equal(rt_config_json(&w.plan, &text, &err), SW_ENOTFOUND);
 	d.permissions = "x";
 	assert_int_equal(rt_config_json(&w.plan, &text, &err), SW_EINVAL);
 	d.permissions = "";
@@ -521,6 +642,9 @@ static void text_that_is_not_utf8_is_refused(void **state)
 		{"workdir: \"/%\"", "the working folder"},
 		{"domainname: \"%\"", "the domain name"},
 		{"mounts { type: MOUNT_TMPFS target: \"/%\" }", "a mount's target"},
+		{"devices { source: \"/%\" }", "a device's source"},
+		{"devices { source: \"/dev/null\" target: \"/%\" }", "a device's target"},
+		{"sysctls { key: \"%\" value: a }", "a sysctl's name"},
 		{"sysctls { key: a value: \"%\" }", "a sysctl's value"},
 	};
 
@@ -547,6 +671,10 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_container_is_confined_as_in_docker),
 		cmocka_unit_test(mounts_are_as_restricted_as_in_docker),
+		cmocka_unit_test(binds_are_ordered_by_depth_and_checked),
+		cmocka_unit_test(the_seccomp_profile_covers_every_abi_of_the_machine),
+		cmocka_unit_test(all_socket_families_but_alg_and_vsock_are_allowed),
+		cmocka_unit_test(only_a_confined_container_gets_a_compiled_filter),
 		cmocka_unit_test(each_option_loosens_only_its_own_restriction),
 		cmocka_unit_test(a_non_root_user_starts_without_capabilities),
 		cmocka_unit_test(a_custom_entrypoint_clears_the_image_command),

@@ -308,6 +308,50 @@ static void only_pulls_with_the_same_credentials_are_shared(void **state)
 	assert_int_equal(boundaries, 2);
 }
 
+static void pull_on_cancelled(struct img_pull *p, const char *id, const struct sw_error *err,
+			      void *ctx)
+{
+	(void)p;
+	assert_null(id);
+	assert_int_equal(err->code, SW_ECANCELED);
+	++*(unsigned *)ctx;
+}
+
+static int find_until_cancelled(void *ctx, const char *name, const atomic_bool *cancel,
+				struct img_location *ret, struct sw_error *err)
+{
+	(void)name, (void)ret;
+	atomic_fetch_add((atomic_uint *)ctx, 1);
+	while (!atomic_load(cancel))
+		(void)poll(NULL, 0, 1);
+	return sw_fail(err, SW_ECANCELED, "cancelled");
+}
+
+static void four_pulls_run_at_once_and_closing_cancels_the_queue(void **state)
+{
+	atomic_uint started = 0;
+	const struct img_peers peers = {.find = find_until_cancelled, .ctx = &started};
+	struct img_puller *puller;
+	unsigned cancelled = 0;
+	uv_loop_t loop;
+
+	(void)state;
+	assert_int_equal(uv_loop_init(&loop), 0);
+	puller = img_puller_new(&loop, world.store, &(struct img_puller_options){.peers = &peers});
+	for (int i = 0; i < 6; i++) {
+		sw_autofree char *name = sw_asprintf(NAME "%d", i);
+
+		assert_int_equal(
+			img_pull(puller, name, REGISTRY_AUTH, pull_on_cancelled, &cancelled, NULL),
+			0);
+	}
+	img_puller_close(puller, puller_on_closed, NULL);
+	uv_run(&loop, UV_RUN_DEFAULT);
+	assert_int_equal(uv_loop_close(&loop), 0);
+	assert_int_equal(cancelled, 6);
+	assert_int_equal(atomic_load(&started), 4);
+}
+
 static int64_t bytes_sent(void)
 {
 	int64_t total = 0;
@@ -468,6 +512,18 @@ static void a_manifest_must_match_its_configuration(void **state)
 	expect_stored("");
 }
 
+static void an_image_without_a_manifest_is_pinned_by_its_id(void **state)
+{
+	char hex[SW_SHA256_HEX];
+
+	(void)state;
+	world.n_nodes = 1;
+	world.name = sw_asprintf(NAME "@sha256:%s",
+				 sw_sha256_hex(world.config, strlen(world.config), hex));
+	assert_string_equal(pull().msg, "");
+	expect_stored("");
+}
+
 static void a_layer_that_is_corrupt_on_every_node_is_reported(void **state)
 {
 	struct sw_error err;
@@ -497,8 +553,9 @@ static void documents_from_a_node_must_match_their_digests(void **state)
 	pin_manifest(sw_sha256_hex(world.config, strlen(world.config), hex));
 	strstr(world.manifest, ":1}")[1] = '2';
 	assert_int_not_equal(pull().code, 0);
-	free(take_ptr(&world.name));
 	free(take_ptr(&world.manifest));
+	assert_int_not_equal(pull().code, 0); /* the node withholds the pinned manifest */
+	free(take_ptr(&world.name));
 	assert_int_equal(pull().code, 0);
 	assert_int_equal(img_store_get(world.store, NAME, &image, NULL), 0);
 	assert_true(image->local);
@@ -524,6 +581,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 		TEST(only_pulls_with_the_same_credentials_are_shared),
+		TEST(four_pulls_run_at_once_and_closing_cancels_the_queue),
 		TEST(another_node_resumes_an_interrupted_download),
 		TEST(a_node_that_reconnects_resumes_the_download),
 		TEST(a_restarted_agent_resumes_a_download),
@@ -533,6 +591,7 @@ int main(void)
 		TEST(the_sender_of_a_corrupt_part_is_still_blamed_after_a_retry),
 		TEST(a_corrupt_saved_part_is_fetched_again),
 		TEST(a_manifest_must_match_its_configuration),
+		TEST(an_image_without_a_manifest_is_pinned_by_its_id),
 		TEST(a_layer_that_is_corrupt_on_every_node_is_reported),
 		TEST(documents_from_a_node_must_match_their_digests),
 		TEST(a_tag_is_looked_up_in_its_registry_first_unless_built_here),

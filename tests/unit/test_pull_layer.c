@@ -8,6 +8,7 @@
 #include "runtime/image/pull_internal.h"
 #include "runtime/image/store.h"
 
+#include <poll.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -26,7 +27,10 @@ static struct {
 	struct img_pack_result packed;
 	struct img_puller puller;
 	unsigned calls;
-	int64_t from; /* offset of the last call */
+	int64_t from;       /* offset of the last call */
+	const char *script; /* the nodes' answers: see fake_layer */
+	char asked[32];     /* the nodes that were asked, in order; "!" reports corruption */
+	int paused_ms;
 } world;
 
 /* ---- the registry ---- */
@@ -51,6 +55,49 @@ int64_t img_registry_retry_after(const struct img_registry *r)
 void img_location_fini(struct img_location *location)
 {
 	(void)location;
+}
+
+/* ---- the nodes ---- */
+
+/*
+ * Answers as the next letter of the script says: u is unavailable, p makes progress and is then
+ * unavailable, c sends corrupt data, f finds our disk full, and k succeeds.
+ */
+static int fake_layer(void *ctx, const char *peer, const char *diff_id, int64_t from,
+		      const atomic_bool *cancel, img_sink sink, void *sink_ctx,
+		      struct sw_error *err)
+{
+	char answer = *world.script != 0 ? *world.script++ : 'f';
+
+	(void)ctx, (void)diff_id, (void)cancel;
+	strcat(world.asked, peer);
+	if (answer == 'k')
+		return sink(sink_ctx, world.layer.data + from, world.layer.len - (size_t)from, err);
+	if (answer == 'p' && sink(sink_ctx, world.layer.data + from, 1000, err) != 0)
+		return err->code;
+	return sw_fail(err,
+		       answer == 'c'   ? SW_ECORRUPT
+		       : answer == 'f' ? SW_EFULL
+				       : SW_EUNAVAIL,
+		       "failed");
+}
+
+static void peers_on_corrupt(void *ctx, const char *peer, const char *diff_id,
+			     const struct sw_error *err)
+{
+	(void)ctx, (void)peer, (void)diff_id, (void)err;
+	strcat(world.asked, "!");
+}
+
+/* Pauses take no time. */
+int poll(struct pollfd *fds, nfds_t n, int timeout_ms)
+{
+	const struct timespec timeout = {timeout_ms / 1000, timeout_ms % 1000 * 1000000L};
+
+	if (n > 0)
+		return ppoll(fds, n, timeout_ms >= 0 ? &timeout : NULL, NULL);
+	world.paused_ms += timeout_ms;
+	return 0;
 }
 
 /* ---- the tests ---- */
@@ -133,6 +180,49 @@ static void only_the_missing_part_is_requested(void **state)
 	assert_int_equal(world.from, PART_SIZE);
 }
 
+/* Pulls the layer from the nodes a and b, which follow `script`, and then from `registry`. */
+static int pull_from_nodes(const char *script, struct img_registry *registry)
+{
+	static const struct img_peers peers = {.layer = fake_layer, .on_corrupt = peers_on_corrupt};
+	struct img_desc layer = {.digest = world.packed.diff_id, .size = (int64_t)world.layer.len};
+	struct img_pull pull = {.puller = &world.puller,
+				.manifest.layers = &layer,
+				.config.diff_ids = (char *[]){world.packed.diff_id, NULL},
+				.found.peers = (char *[]){"a", "b", NULL},
+				.lock = PTHREAD_MUTEX_INITIALIZER};
+	struct sw_error err;
+
+	world.puller.options.peers = &peers;
+	world.script = script;
+	world.asked[0] = 0;
+	return img_pull_layer(&pull, registry, 0, &err);
+}
+
+static void nodes_are_retried_while_they_are_honest_and_make_progress(void **state)
+{
+	(void)state;
+	assert_int_equal(pull_from_nodes("cuuuuu", NULL), SW_EUNAVAIL);
+	assert_string_equal(world.asked, "a!bbbbb");
+	assert_true(world.paused_ms > 0);
+	assert_int_equal(pull_from_nodes("cuuuupuuuu", NULL), SW_EUNAVAIL);
+	assert_string_equal(world.asked, "a!bbbbbbbbb");
+	/* The kept part is not blamed if the node that resumed it is corrupt from the start, too. */
+	assert_int_equal(pull_from_nodes("cck", NULL), 0);
+	assert_string_equal(world.asked, "aa!b");
+	assert_int_equal(pull_from_nodes("", NULL), 0);
+	assert_string_equal(world.asked, "");
+}
+
+static void no_other_source_is_tried_if_the_disk_is_full(void **state)
+{
+	(void)state;
+	assert_int_equal(pull_from_nodes("f", (struct img_registry *)&world), SW_EFULL);
+	assert_string_equal(world.asked, "a");
+	assert_int_equal(world.calls, 0);
+	assert_int_equal(pull_from_nodes("uf", NULL), SW_EFULL);
+	assert_string_equal(world.asked, "ab");
+}
+
 static void a_damaged_part_is_requested_again(void **state)
 {
 	(void)state;
@@ -145,6 +235,10 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(only_the_missing_part_is_requested, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(
+			nodes_are_retried_while_they_are_honest_and_make_progress, setup, teardown),
+		cmocka_unit_test_setup_teardown(no_other_source_is_tried_if_the_disk_is_full, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_damaged_part_is_requested_again, setup, teardown),
 	};

@@ -164,6 +164,88 @@ static void a_digest_takes_precedence_over_a_tag(void **state)
 	img_ref_fini(&ref);
 }
 
+#define HEX31 "0123456789abcdef0123456789abcde"
+#define HEX32 HEX31 "f"
+
+static void a_digest_has_an_algorithm_and_enough_hexadecimal_digits(void **state)
+{
+	static const char *const rows[][2] = {
+		/* a valid digest, an invalid one */
+		{"a:" HEX32, "a:" HEX31},
+		{"zZ9:" HEX32, ":" HEX32},
+		{"a:" HEX32 "F", "a:" HEX32 "g"},
+		{"a-b_c+d.e:" HEX32, "a~b:" HEX32},
+		{"a-b:" HEX32, "-b:" HEX32},
+		{"a.b:" HEX32, "a.:" HEX32},
+		{"a+b:" HEX32, "a++b:" HEX32},
+		{"sha256:" HEX32 HEX32, "sha256:" HEX32 HEX31 "-"},
+		{"sha512:" HEX32 HEX32 HEX32 HEX32, "sha512:" HEX32 HEX32 HEX32 HEX31 "F"},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		if (!img_digest_valid(rows[i][0]))
+			fail_msg("%s was refused", rows[i][0]);
+		if (img_digest_valid(rows[i][1]))
+			fail_msg("%s was accepted", rows[i][1]);
+	}
+}
+
+static void a_name_is_expanded_or_refused_with_a_reason(void **state)
+{
+	static const struct {
+		bool raw;
+		const char *name, *result;
+	} rows[] = {
+		{false, "index.docker.io/app", "docker.io/library/app"},
+		{false, "A/app", "A/app"},
+		{false, "Z/app", "Z/app"},
+		{false, "a-1/app", "docker.io/a-1/app"},
+		{false, "a_b__c---z", "docker.io/library/a_b__c---z"},
+		{false, HEX32 HEX32 "0", "docker.io/library/" HEX32 HEX32 "0"},
+		{false, HEX32 HEX32, "64 hexadecimal digits are an ID, not a name"},
+		{false, "a___b", "invalid reference format"},
+		{false, "a~b", "invalid reference format"},
+		{false, "a:~", "invalid tag"},
+		{false, "a@b", "expected a digest (sha256:…) after the @"},
+		{false, "[]/a", "invalid reference format"},
+		{false, "[]:1/a", "invalid reference format (the host part)"},
+		{false, "a..b/c", "invalid reference format (the host part)"},
+		{false, "A", "repository name must be lowercase"},
+		{false, "Z", "repository name must be lowercase"},
+		{false, "docker.io/", "repository name must have at least one component"},
+		{true, "", "repository name must have at least one component"},
+		{true, ":tag", "invalid reference format"},
+		{true, "a_b/c", "a_b/c"},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		struct img_ref ref = {0};
+		struct sw_error err;
+		int rc =
+			(rows[i].raw ? img_ref_parse_raw : img_ref_parse)(rows[i].name, &ref, &err);
+		sw_autofree char *full = rc == 0 ? img_ref_full(&ref) : NULL;
+
+		assert_string_equal(full ?: strstr(err.msg, "\": ") + 3, rows[i].result);
+		img_ref_fini(&ref);
+	}
+}
+
+static void a_reference_has_at_most_1024_characters(void **state)
+{
+	sw_autofree char *too_long = sw_asprintf("%01020d.io/a", 0);
+	struct img_ref ref = {0};
+
+	(void)state;
+	assert_int_equal(img_ref_parse(too_long, &ref, NULL), SW_EINVAL);
+	assert_int_equal(img_ref_parse_raw(too_long, &ref, NULL), SW_EINVAL);
+	assert_int_equal(img_ref_parse(too_long + 1, &ref, NULL), 0);
+	img_ref_fini(&ref);
+	assert_int_equal(img_ref_parse_raw(too_long + 1, &ref, NULL), 0);
+	img_ref_fini(&ref);
+}
+
 /* A canonical name is printed unchanged. */
 static void names_are_split(void **state)
 {
@@ -298,6 +380,9 @@ int main(void)
 		cmocka_unit_test(references_follow_the_grammar),
 		cmocka_unit_test(names_are_split),
 		cmocka_unit_test(a_digest_takes_precedence_over_a_tag),
+		cmocka_unit_test(a_digest_has_an_algorithm_and_enough_hexadecimal_digits),
+		cmocka_unit_test(a_name_is_expanded_or_refused_with_a_reason),
+		cmocka_unit_test(a_reference_has_at_most_1024_characters),
 		cmocka_unit_test(image_documents_are_validated),
 		cmocka_unit_test(layer_paths_are_validated),
 		cmocka_unit_test(tags_hosts_and_digests_are_checked_at_their_limits),

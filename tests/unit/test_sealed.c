@@ -104,6 +104,42 @@ static void an_upgraded_program_is_copied_again(void **state)
 	expect_output(w, "/memfd:program (deleted)\n");
 }
 
+/* Runs `change` in the program's folder. Returns whether the program is then copied again. */
+static bool is_renewed_after(const struct world *w, const char *change)
+{
+	sw_autofree char *command = sw_asprintf("cd %s && %s", w->dir, change);
+	sw_autoclose int old = open(rt_sealed_path(w->sealed), O_RDONLY | O_CLOEXEC);
+	struct stat before, after;
+
+	assert_int_equal(system(command), 0);
+	rt_sealed_renew(w->sealed);
+	assert_int_equal(fstat(old, &before), 0);
+	assert_int_equal(stat(rt_sealed_path(w->sealed), &after), 0);
+	assert_int_equal(after.st_mode & 07777, 0755);
+	return before.st_ino != after.st_ino;
+}
+
+static void only_a_changed_and_readable_program_is_copied_again(void **state)
+{
+	struct world *w = *state;
+	sw_autofree char *run_dir = sw_asprintf("%s/run", w->dir),
+			 *stale = sw_asprintf("%s/program", run_dir);
+
+	assert_null(rt_sealed_new(w->program, run_dir));
+	assert_int_equal(mkdir(run_dir, 0700), 0);
+	assert_int_equal(symlink("/left/by/an/earlier/agent", stale), 0);
+	w->sealed = rt_sealed_new(w->program, run_dir);
+	assert_non_null(w->sealed);
+	assert_false(is_renewed_after(w, "true"));
+	assert_true(is_renewed_after(w, "touch -d @1 program"));
+	assert_true(is_renewed_after(w, "touch -d @2 program"));
+	assert_true(is_renewed_after(w, "touch -d @2.5 program"));
+	assert_true(is_renewed_after(w, "echo >>program && touch -d @2.5 program"));
+	assert_true(is_renewed_after(w, "cp -p program new && mv new program"));
+	assert_false(is_renewed_after(w, "rm program"));
+	assert_false(is_renewed_after(w, "mkdir program && : >program/file"));
+}
+
 static void a_missing_program_is_not_copied(void **state)
 {
 	struct world *w = *state;
@@ -118,6 +154,8 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(an_upgraded_program_is_copied_again, setup,
 						teardown),
+		cmocka_unit_test_setup_teardown(only_a_changed_and_readable_program_is_copied_again,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_missing_program_is_not_copied, setup, teardown),
 	};
 

@@ -12,6 +12,7 @@
 #include <sched.h>
 #include <signal.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -31,13 +32,16 @@ static void interfaces_are_summed_without_the_loopback(void **state)
 		"3 "
 		"   0    0    0     0       0          0\n"
 		"  lo1:5 1 0 0 0 0 0 0 7 1 0 0 0 0 0 0\n"
+		"  wg:100 1 0 0 0 0 0 0 200 1 0 0 0 0 0 0\n"
+		"no name\n"
+		"1 1 0 0 0 0 0 0 1\n"
 		"broken: 12 13\n";
 	uint64_t in, out;
 
 	(void)state;
 	rt_usage_net(text, &in, &out);
-	assert_int_equal(in, 2005);
-	assert_int_equal(out, 37);
+	assert_int_equal(in, 2105);
+	assert_int_equal(out, 237);
 	rt_usage_net("", &in, &out);
 	assert_int_equal(in + out, 0);
 }
@@ -51,6 +55,7 @@ static void fields_are_whole_words_at_the_beginning_of_a_line(void **state)
 	assert_int_equal(rt_usage_field(text, "total_inactive_file"), 22);
 	assert_int_equal(rt_usage_field(text, "usage_usec"), 4);
 	assert_int_equal(rt_usage_field(text, "usage"), 0);
+	assert_int_equal(rt_usage_field("file_dirty 1\nfile 2", "file"), 2);
 	assert_int_equal(rt_usage_field("", "cache"), 0);
 }
 
@@ -66,6 +71,7 @@ static void network_counters_are_read_from_the_namespace_of_the_process(void **s
 		skip();
 	rt_usage(getpid(), &u);
 	assert_false(u.own_network);
+	assert_int_equal(u.received + u.sent, 0);
 	assert_int_equal(pipe(ready), 0);
 	pid = fork();
 	if (pid == 0) {
@@ -83,6 +89,8 @@ static void network_counters_are_read_from_the_namespace_of_the_process(void **s
 
 /* ---- cgroups, simulated by one folder for each controller ---- */
 
+enum { NO_PROCESS = INT32_MAX };
+
 static bool cgroup_v2;
 
 bool rt_cgroup_v2(void)
@@ -92,8 +100,19 @@ bool rt_cgroup_v2(void)
 
 char *rt_cgroup(pid_t pid, const char *controller)
 {
-	(void)pid;
-	return sw_strdup(controller);
+	return pid != NO_PROCESS ? sw_strdup(controller) : NULL;
+}
+
+static void a_process_that_has_ended_uses_nothing(void **state)
+{
+	struct rt_usage u;
+
+	(void)state;
+	memset(&u, 1, sizeof u);
+	rt_usage(NO_PROCESS, &u);
+	assert_false(u.own_network);
+	assert_int_equal(u.memory | u.memory_limit | u.cpu_ns | u.processes | u.received | u.sent,
+			 0);
 }
 
 static void both_cgroup_versions_are_read(void **state)
@@ -137,6 +156,7 @@ int main(void)
 		cmocka_unit_test(interfaces_are_summed_without_the_loopback),
 		cmocka_unit_test(network_counters_are_read_from_the_namespace_of_the_process),
 		cmocka_unit_test(fields_are_whole_words_at_the_beginning_of_a_line),
+		cmocka_unit_test(a_process_that_has_ended_uses_nothing),
 		cmocka_unit_test(both_cgroup_versions_are_read),
 	};
 

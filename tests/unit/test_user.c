@@ -1,5 +1,7 @@
 // links: container
 /* Resolving a container's user and groups against the image's passwd and group files. */
+#include "base/buf.h"
+#include "base/mem.h"
 #include "base/str.h"
 #include "runtime/container/user.h"
 
@@ -11,9 +13,15 @@
 
 static const char passwd[] = "root:x:0:0:root:/root:/bin/sh\n"
 			     "# a comment:x:5:5::/:\n"
+			     "app:x:1\n"
+			     "app:x:bad:1::/bad:\n"
+			     "app:x:1:bad::/bad:\n"
+			     "short:x:3:4\n"
 			     "app:x:1000:100:App:/home/app:/bin/sh\n"
 			     "99:x:7:8::/seven:\n",
 		  group[] = "root:x:0:\n"
+			    "video:x\n"
+			    "video:x:bad:app\n"
 			    "staff:x:50:bob,app\n"
 			    "video:x:44:app\n"
 			    "audio:x:45:bob\n";
@@ -50,6 +58,25 @@ static void names_and_numbers_are_looked_up(void **state)
 	expect_user("1234", 1234, 0, 0, "/");
 	expect_user("app:video", 1000, 44, 0, "/home/app");
 	expect_user("app:3", 1000, 3, 0, "/home/app");
+	expect_user("app:", 1000, 100, 2, "/home/app");
+	expect_user(":video", 0, 44, 0, "/root");
+	expect_user("5", 5, 0, 0, "/"); /* only in a comment */
+	expect_user("short", 3, 4, 0, "/");
+}
+
+static void long_lines_and_excess_groups_are_ignored(void **state)
+{
+	sw_autofree char *long_lines = sw_asprintf("a:x:1:1:%04088d\na:x:2:2:%04087d\n", 0, 0);
+	sw_auto(sw_buf) struct sw_buf groups = SW_BUF_INIT(1 << 16);
+	struct rt_user u;
+
+	(void)state;
+	for (int gid = 1; gid <= 1025; gid++)
+		sw_buf_addf(&groups, "g:x:%d:a\n", gid);
+	assert_int_equal(rt_user_resolve("a", NULL, long_lines, groups.data, &u, NULL), 0);
+	assert_int_equal(u.uid, 2);
+	assert_int_equal(u.n, 1024);
+	rt_user_fini(&u);
 }
 
 static void supplementary_groups_are_added_once(void **state)
@@ -73,6 +100,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(names_and_numbers_are_looked_up),
+		cmocka_unit_test(long_lines_and_excess_groups_are_ignored),
 		cmocka_unit_test(supplementary_groups_are_added_once),
 	};
 
