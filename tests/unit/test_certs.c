@@ -19,6 +19,7 @@
 #include <cmocka.h>
 
 static char certs_dir[] = "/tmp/test_certs.XXXXXX";
+static struct sw_error last_error;
 
 static int setup(void **state)
 {
@@ -43,10 +44,9 @@ static void write_file(const char *host, const char *name, const char *text)
 
 static int load(const char *host, struct img_certs *certs)
 {
-	struct sw_error err;
-
 	img_certs_fini(certs);
-	return img_certs_load((char *[]){"/dev/null", certs_dir, "/", NULL}, host, certs, &err);
+	return img_certs_load((char *[]){"/dev/null", certs_dir, "/", NULL}, host, certs,
+			      &last_error);
 }
 
 static void only_complete_pairs_in_the_host_folder_are_loaded(void **state)
@@ -64,6 +64,7 @@ static void only_complete_pairs_in_the_host_folder_are_loaded(void **state)
 	assert_int_equal(load("host:5000", &certs), SW_EPRECOND);
 	write_file("host:5000", "client.key", other_key);
 	assert_int_equal(load("host:5000", &certs), SW_EPRECOND);
+	assert_int_equal(ERR_peek_error(), 0);
 	write_file("host:5000", "client.key", key);
 	assert_int_equal(load("host:5000", &certs), 0);
 	assert_string_equal(certs.ca, "first\nsecond\n");
@@ -79,9 +80,12 @@ static void only_complete_pairs_in_the_host_folder_are_loaded(void **state)
 	write_file("swapped", "client.cert", key);
 	write_file("swapped", "client.key", key);
 	assert_int_equal(load("swapped", &certs), SW_EPRECOND);
+	assert_non_null(strstr(last_error.msg, "client.cert: no certificate found"));
 	write_file("swapped", "client.cert", cert);
 	write_file("swapped", "client.key", cert);
 	assert_int_equal(load("swapped", &certs), SW_EPRECOND);
+	assert_non_null(strstr(last_error.msg, "client.key: no unencrypted private key found"));
+	assert_int_equal(ERR_peek_error(), 0);
 	assert_true(load("lone/../host:5000", &certs) == 0 && certs.dir == NULL);
 	assert_true(load("", &certs) == 0 && certs.dir == NULL);
 	assert_true(load("..", &certs) == 0 && certs.dir == NULL);

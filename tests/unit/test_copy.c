@@ -15,6 +15,7 @@
 
 #include <cmocka.h>
 #include <stdio.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -85,6 +86,7 @@ static void harmful_archives_are_refused(void **state)
 	} cases[] = {
 		{{{"../outside/x", AE_IFREG, NULL, false}}, 1, "would leave"},
 		{{{"top/../../outside/x", AE_IFREG, NULL, false}}, 1, "would leave"},
+		{{{"top/..", AE_IFDIR, NULL, false}}, 1, "would leave"},
 		{{{"/outside/x", AE_IFREG, NULL, false}}, 1, "would leave"},
 		{{{"top", AE_IFDIR, NULL, false},
 		  {"top/l", AE_IFLNK, "../../outside", false},
@@ -150,6 +152,82 @@ static void files_survive_a_round_trip(void **state)
 	assert_true(S_ISLNK(first.st_mode));
 }
 
+static void each_source_and_destination_follows_the_rules_of_cp(void **state)
+{
+	static const struct {
+		const char *source, *dest;
+		const char *error; /* a part of the message, or NULL if the copy must succeed */
+		const char *check; /* a shell command */
+	} rows[] = {
+		{"outside/f", "in/new/", "in/new/: no such folder", "test ! -e in/new"},
+		{"outside/f", "in/new/.", "not a valid file name", "test ! -e in/new"},
+		{"outside/f", "in/new/..", "not a valid file name", "test ! -e in/new"},
+		{"outside/.", "in/new/deep", "No such file", "test ! -e in/new"},
+		{"outside/.", "in/new", NULL, "cmp outside/f in/new/f && test ! -e in/new/socket"},
+		{"outside/f", "in/f", NULL, "test $(stat -c %u in/f) = $(id -u)"},
+		{"outside/l", "in/l", NULL, "test -L in/l"},
+	};
+
+	assert_int_equal(system("seq 9 >outside/f && ln -s nowhere outside/l"), 0);
+	assert_int_equal(mknod("outside/socket", S_IFSOCK | 0600, 0), 0);
+	(void)!chown("outside/f", 5, 6);
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		sw_autoclose int fd = memfd_create("stream", MFD_CLOEXEC);
+		struct sw_error err = {0};
+
+		assert_int_equal(copy_out(rows[i].source, false, fd, &err), 0);
+		assert_int_equal(chdir(*state) ?: lseek(fd, 0, SEEK_SET), 0);
+		assert_int_equal(copy_in(fd, rows[i].source, rows[i].dest, false, &err) != 0,
+				 rows[i].error != NULL);
+		assert_non_null(strstr(err.msg, rows[i].error ?: ""));
+		assert_int_equal(chdir(*state) ?: system(rows[i].check), 0);
+	}
+}
+
+static void the_top_name_is_the_last_component_or_a_dot(void **state)
+{
+	static const char *const rows[][2] = {{"/a/b//", "b"}, {"a.", "a."}, {"a/.", "."},
+					      {"/.", "."},     {"//", "."},  {".", "."},
+					      {"", "."}};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		sw_autofree char *top = copy_top_name(rows[i][0]);
+
+		assert_string_equal(top, rows[i][1]);
+	}
+}
+
+static void a_missing_source_and_a_broken_stream_are_reported(void **state)
+{
+	sw_autoclose int fd = memfd_create("stream", MFD_CLOEXEC),
+			 full = open("/dev/full", O_WRONLY | O_CLOEXEC);
+	struct sw_error err;
+
+	assert_int_equal(system("seq 9 >f && seq 99999 >large && ln -s missing l"), 0);
+	assert_int_equal(copy_out("missing", false, fd, &err), SW_ENOTFOUND);
+	assert_int_equal(copy_out("l", true, fd, &err), SW_ENOTFOUND);
+	assert_int_equal(copy_stat("missing", fd, &err), 0);
+	assert_int_equal(lseek(fd, 0, SEEK_END), 0);
+	assert_int_equal(copy_out("f", false, -1, &err), SW_EIO);
+	assert_non_null(sw_after(err.msg, "open the stream: "));
+	assert_int_equal(copy_out("large", false, full, &err), SW_EIO);
+	assert_string_equal(err.msg, "large: Write error");
+	assert_int_equal(chdir(*state), 0);
+	assert_int_equal(copy_out("f", false, fd, &err), 0);
+	assert_int_equal(lseek(fd, 0, SEEK_END),
+			 4 * 512); /* a header, the data and the end marker */
+	assert_int_equal(pwrite(fd, "not a header", 12, 1024), 12);
+	assert_int_equal(chdir(*state) ?: lseek(fd, 0, SEEK_SET), 0);
+	assert_int_equal(ftruncate(fd, 1024 + 12), 0);
+	assert_int_equal(copy_in(fd, "f", "in", false, &err), SW_EIO);
+	assert_non_null(sw_after(err.msg, "read the stream: "));
+	assert_int_equal(ftruncate(fd, 513), 0);
+	assert_int_equal(chdir(*state) ?: lseek(fd, 0, SEEK_SET), 0);
+	assert_int_equal(copy_in(fd, "f", "in", false, &err), SW_EIO);
+	assert_non_null(sw_after(err.msg, "f: Truncated"));
+}
+
 static void an_empty_stream_is_an_error(void **state)
 {
 	sw_autoclose int fd = make_archive(NULL, 0);
@@ -191,6 +269,12 @@ int main(void)
 		cmocka_unit_test_setup_teardown(harmful_archives_are_refused, setup, teardown),
 		cmocka_unit_test_setup_teardown(existing_links_are_not_followed, setup, teardown),
 		cmocka_unit_test_setup_teardown(files_survive_a_round_trip, setup, teardown),
+		cmocka_unit_test_setup_teardown(each_source_and_destination_follows_the_rules_of_cp,
+						setup, teardown),
+		cmocka_unit_test_setup_teardown(the_top_name_is_the_last_component_or_a_dot, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(a_missing_source_and_a_broken_stream_are_reported,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(an_empty_stream_is_an_error, setup, teardown),
 		cmocka_unit_test_setup_teardown(the_requested_path_determines_the_local_name, setup,
 						teardown),

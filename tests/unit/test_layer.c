@@ -150,6 +150,8 @@ static void the_archive_has_links_whiteouts_and_clamped_times(void **state)
 
 static void only_portable_attributes_are_packed_in_order_and_once(void **state)
 {
+	/* version 2, then entries for the owner, the group and others */
+	static const char acl[] = "\2\0\0\0\1\0\7\0\0\0\0\0\4\0\5\0\0\0\0\0\40\0\5\0\0\0\0\0";
 	static const char *const names[] = {"user.second", "user.overlay.origin", "trusted.private",
 					    "user.first"};
 	sw_autofree char *dir = sw_asprintf("%s/attributes", top), *file = sw_asprintf("%s/a", dir),
@@ -165,6 +167,8 @@ static void only_portable_attributes_are_packed_in_order_and_once(void **state)
 	for (size_t i = 0; i < SW_COUNT(names); i++)
 		if (setxattr(file, names[i], "v", 1, 0) != 0)
 			skip();
+	/* The file system may not support ACLs. */
+	(void)!setxattr(sub, "system.posix_acl_default", acl, sizeof acl - 1, 0);
 	assert_int_equal(setxattr(dir, "trusted.overlay.impure", "y", 1, 0), 0);
 	assert_int_equal(setxattr(sub, "trusted.overlay.opaque", "x", 1, 0), 0);
 	assert_int_equal(img_pack(dir, 0, NULL, buf_sink, &b, &packed, NULL), 0);
@@ -177,6 +181,7 @@ static void only_portable_attributes_are_packed_in_order_and_once(void **state)
 	assert_null(strstr(second, "user.first"));
 	assert_null(strstr(b.data, "overlay"));
 	assert_null(strstr(b.data, "trusted"));
+	assert_null(strstr(b.data, "posix_acl"));
 }
 
 static void a_missing_folder_or_an_overlong_path_is_not_packed(void **state)
@@ -202,6 +207,21 @@ static void a_missing_folder_or_an_overlong_path_is_not_packed(void **state)
 	}
 	close(fd);
 	assert_string_equal(err.msg, "a path is longer than 4096 bytes");
+}
+
+static void the_depth_limit_does_not_count_sibling_folders(void **state)
+{
+	sw_autofree char *dir = sw_asprintf("%s/wide", top);
+	struct img_pack_result packed;
+
+	(void)state;
+	for (int i = 0; i < 1001; i++) {
+		sw_autofree char *sub = sw_asprintf("%s/%d", dir, i);
+
+		assert_int_equal(sw_mkdir_p(sub, 0755, NULL), 0);
+	}
+	assert_int_equal(img_pack(dir, 0, NULL, NULL, NULL, &packed, NULL), 0);
+	assert_int_equal(packed.entries, 1001);
 }
 
 /*
@@ -591,6 +611,7 @@ int main(void)
 		cmocka_unit_test(the_archive_has_links_whiteouts_and_clamped_times),
 		cmocka_unit_test(only_portable_attributes_are_packed_in_order_and_once),
 		cmocka_unit_test(a_missing_folder_or_an_overlong_path_is_not_packed),
+		cmocka_unit_test(the_depth_limit_does_not_count_sibling_folders),
 		cmocka_unit_test(a_layer_survives_a_round_trip),
 		cmocka_unit_test(archives_from_other_tools_are_read),
 		cmocka_unit_test(a_duplicate_name_in_an_archive_is_reported),

@@ -18,7 +18,9 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/sysmacros.h>
 #include <sys/utsname.h>
 #include <unistd.h>
 
@@ -537,6 +539,34 @@ static void a_device_is_allowed_with_its_permissions_only(void **state)
 	assert_int_equal(rt_config_json(&w.plan, &text, &err), SW_ENOTFOUND);
 }
 
+static void a_block_device_keeps_its_type_numbers_and_owner(void **state)
+{
+	char dir[] = "/tmp/test_oci_config.XXXXXX";
+	sw_autofree char *path = sw_asprintf("%s/disk", mkdtemp(dir));
+	bool created = mknod(path, S_IFBLK | 0600, makedev(7, 9)) == 0 && chown(path, 5, 6) == 0;
+	Pb__Device d = PB__DEVICE__INIT;
+	struct world w;
+	json_t *config;
+
+	(void)state;
+	world_init(&w);
+	w.container.devices = (Pb__Device *[]){&d};
+	w.container.n_devices = 1;
+	d.source = path;
+	d.target = "/dev/disk";
+	config = created ? config_of(&w) : NULL;
+	unlink(path);
+	rmdir(dir);
+	if (!created) {
+		free(take_ptr(&path));
+		skip();
+	}
+	expect_json(config, "linux.devices",
+		    "[{\"path\": \"/dev/disk\", \"type\": \"b\", \"major\": 7, \"minor\": 9,"
+		    " \"fileMode\": 384, \"uid\": 5, \"gid\": 6}]");
+	json_decref(config);
+}
+
 static void each_host_mode_shares_only_its_own_namespace(void **state)
 {
 	static const char *const names[] = {"\"pid\"", "\"ipc\"", "\"cgroup\""};
@@ -682,6 +712,7 @@ int main(void)
 		cmocka_unit_test(open_files_are_limited_as_in_docker),
 		cmocka_unit_test(service_variables_override_or_remove_image_variables),
 		cmocka_unit_test(a_device_is_allowed_with_its_permissions_only),
+		cmocka_unit_test(a_block_device_keeps_its_type_numbers_and_owner),
 		cmocka_unit_test(each_host_mode_shares_only_its_own_namespace),
 		cmocka_unit_test(settings_are_applied_on_a_host_with_swap_and_cgroup_v1),
 		cmocka_unit_test(a_privileged_container_has_all_capabilities_and_writable_cgroups),

@@ -33,6 +33,7 @@ static struct {
 	bool from_registry;    /* the image came from a registry, not from a build */
 	bool forged;           /* the nodes send an altered configuration */
 	char *name, *manifest; /* if NULL, NAME is pulled without a digest */
+	const char *forger;    /* if set, only this node sends an altered configuration */
 	struct img_store *store;
 	/* the nodes */
 	struct node {
@@ -131,8 +132,10 @@ static int fake_documents(void *ctx, const char *peer, const char *id, const ato
 			  char **ret_config, size_t *ret_config_n, char **ret_manifest,
 			  size_t *ret_manifest_n, struct sw_error *err)
 {
-	(void)ctx, (void)peer, (void)id, (void)cancel, (void)err;
-	*ret_config = sw_asprintf("%s%s", world.config, world.forged ? " " : "");
+	bool forged = world.forged || (world.forger != NULL && sw_streq(peer, world.forger));
+
+	(void)ctx, (void)id, (void)cancel, (void)err;
+	*ret_config = sw_asprintf("%s%s", world.config, forged ? " " : "");
 	*ret_config_n = strlen(*ret_config);
 	*ret_manifest = sw_strdup(world.manifest);
 	*ret_manifest_n = world.manifest != NULL ? strlen(world.manifest) : 0;
@@ -524,6 +527,26 @@ static void an_image_without_a_manifest_is_pinned_by_its_id(void **state)
 	expect_stored("");
 }
 
+static void the_next_node_supplies_the_documents_after_a_forgery(void **state)
+{
+	char hex[SW_SHA256_HEX];
+	sw_autofree char *pinned = NULL;
+	struct img_image *image;
+
+	(void)state;
+	world.n_nodes = 2;
+	world.forger = "a";
+	world.from_registry = true;
+	pin_manifest(sw_sha256_hex(world.config, strlen(world.config), hex));
+	pinned = take_ptr(&world.name);
+	world.name = sw_asprintf(NAME "%s", strchr(pinned, '@'));
+	assert_string_equal(pull().msg, "");
+	assert_int_equal(img_store_get(world.store, NAME, &image, NULL), 0);
+	assert_string_equal(image->digest, strchr(pinned, '@') + 1);
+	assert_false(image->local);
+	img_image_free(image);
+}
+
 static void a_layer_that_is_corrupt_on_every_node_is_reported(void **state)
 {
 	struct sw_error err;
@@ -592,6 +615,7 @@ int main(void)
 		TEST(a_corrupt_saved_part_is_fetched_again),
 		TEST(a_manifest_must_match_its_configuration),
 		TEST(an_image_without_a_manifest_is_pinned_by_its_id),
+		TEST(the_next_node_supplies_the_documents_after_a_forgery),
 		TEST(a_layer_that_is_corrupt_on_every_node_is_reported),
 		TEST(documents_from_a_node_must_match_their_digests),
 		TEST(a_tag_is_looked_up_in_its_registry_first_unless_built_here),

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "runtime/image/pack.h"
+#include "runtime/image/part.h"
 #include "runtime/image/pull_internal.h"
 #include "runtime/image/store.h"
 
@@ -28,6 +29,7 @@ static struct {
 	struct img_puller puller;
 	unsigned calls;
 	int64_t from;       /* offset of the last call */
+	int registry_rc;    /* if not 0, the registry fails with this code */
 	const char *script; /* the nodes' answers: see fake_layer */
 	char asked[32];     /* the nodes that were asked, in order; "!" reports corruption */
 	int paused_ms;
@@ -43,6 +45,8 @@ int img_registry_blob(struct img_registry *r, const char *digest, int64_t from, 
 	assert_int_equal(size, world.layer.len);
 	world.calls++;
 	world.from = from;
+	if (world.registry_rc != 0)
+		return sw_fail(err, world.registry_rc, "refused");
 	return sink(ctx, world.layer.data + from, world.layer.len - (size_t)from, err);
 }
 
@@ -80,6 +84,16 @@ static int fake_layer(void *ctx, const char *peer, const char *diff_id, int64_t 
 		       : answer == 'f' ? SW_EFULL
 				       : SW_EUNAVAIL,
 		       "failed");
+}
+
+static int fake_find(void *ctx, const char *name, const atomic_bool *cancel,
+		     struct img_location *ret, struct sw_error *err)
+{
+	static char *peers[] = {"c", NULL};
+
+	(void)ctx, (void)name, (void)cancel, (void)err;
+	*ret = (struct img_location){.id = "id", .peers = peers};
+	return 0;
 }
 
 static void peers_on_corrupt(void *ctx, const char *peer, const char *diff_id,
@@ -183,7 +197,8 @@ static void only_the_missing_part_is_requested(void **state)
 /* Pulls the layer from the nodes a and b, which follow `script`, and then from `registry`. */
 static int pull_from_nodes(const char *script, struct img_registry *registry)
 {
-	static const struct img_peers peers = {.layer = fake_layer, .on_corrupt = peers_on_corrupt};
+	static const struct img_peers peers = {
+		.find = fake_find, .layer = fake_layer, .on_corrupt = peers_on_corrupt};
 	struct img_desc layer = {.digest = world.packed.diff_id, .size = (int64_t)world.layer.len};
 	struct img_pull pull = {.puller = &world.puller,
 				.manifest.layers = &layer,
@@ -221,6 +236,39 @@ static void no_other_source_is_tried_if_the_disk_is_full(void **state)
 	assert_int_equal(world.calls, 0);
 	assert_int_equal(pull_from_nodes("uf", NULL), SW_EFULL);
 	assert_string_equal(world.asked, "ab");
+	world.registry_rc = SW_EFULL;
+	assert_int_equal(pull_from_nodes("uu", (struct img_registry *)&world), SW_EFULL);
+	assert_string_equal(world.asked, "ab");
+}
+
+static void nodes_that_failed_before_the_registry_are_not_asked_again(void **state)
+{
+	(void)state;
+	world.registry_rc = SW_ENOTFOUND;
+	assert_int_equal(pull_from_nodes("uuk", (struct img_registry *)&world), SW_ENOTFOUND);
+	assert_string_equal(world.asked, "ab");
+}
+
+static void a_complete_part_is_verified_without_a_request(void **state)
+{
+	struct img_desc layer = {.digest = world.packed.diff_id, .size = (int64_t)world.layer.len};
+	struct img_pull pull = {.puller = &world.puller,
+				.manifest.layers = &layer,
+				.config.diff_ids = (char *[]){world.packed.diff_id, NULL},
+				.lock = PTHREAD_MUTEX_INITIALIZER,
+				.stop = true};
+	struct img_part *part =
+		img_part_open(img_store_dir(world.puller.store), layer.digest, layer.size);
+	struct sw_error err;
+
+	(void)state;
+	img_part_add(part, world.layer.data, world.layer.len);
+	img_part_end(part, true);
+	assert_int_equal(img_pull_layer(&pull, (struct img_registry *)&world, 0, &err),
+			 SW_ECANCELED);
+	atomic_store(&pull.stop, false);
+	assert_int_equal(img_pull_layer(&pull, (struct img_registry *)&world, 0, &err), 0);
+	assert_int_equal(world.calls, 0);
 }
 
 static void a_damaged_part_is_requested_again(void **state)
@@ -240,6 +288,10 @@ int main(void)
 			nodes_are_retried_while_they_are_honest_and_make_progress, setup, teardown),
 		cmocka_unit_test_setup_teardown(no_other_source_is_tried_if_the_disk_is_full, setup,
 						teardown),
+		cmocka_unit_test_setup_teardown(
+			nodes_that_failed_before_the_registry_are_not_asked_again, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_complete_part_is_verified_without_a_request,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_damaged_part_is_requested_again, setup, teardown),
 	};
 
