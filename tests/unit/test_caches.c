@@ -10,10 +10,12 @@
 #include "runtime/builder/caches.h"
 
 #include <dirent.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -126,6 +128,127 @@ static void the_least_recently_used_caches_are_removed_first(void **state)
 	assert_int_equal(count_entries(), 0);
 }
 
+static void set_last_use(const char *dir, time_t seconds)
+{
+	const struct timespec times[2] = {{.tv_sec = seconds}, {.tv_sec = seconds}};
+
+	assert_int_equal(utimensat(AT_FDCWD, dir, times, 0), 0);
+}
+
+static uint64_t bytes_on_disk(const char *path)
+{
+	struct stat st;
+
+	assert_int_equal(stat(path, &st), 0);
+	return (uint64_t)st.st_blocks * 512;
+}
+
+static void a_cache_exactly_at_the_limits_is_kept_and_links_count_once(void **state)
+{
+	sw_autofree char *dir = make_cache("a", 0), *file = sw_asprintf("%s/file", dir),
+			 *second = sw_asprintf("%s/link", dir);
+	uint64_t size, freed = 0;
+
+	(void)state;
+	assert_int_equal(link(file, second), 0);
+	set_last_use(dir, 1000);
+	size = bytes_on_disk(dir) + bytes_on_disk(file);
+	assert_int_equal(prune(1000000, size, NULL), 0);
+	assert_int_equal(prune(1000000, size - 1, &freed), 1);
+	assert_int_equal(freed, size);
+}
+
+static void caches_are_evicted_by_last_use_and_then_by_name(void **state)
+{
+	static const time_t used[] = {20, 40, 30, 30, 10, 50};
+	static const int order[] = {4, 0, 3, 2, 1, 5};
+	char *dirs[SW_COUNT(used)];
+	uint64_t total = 0, sizes[SW_COUNT(used)];
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(used); i++) {
+		sw_autofree char *dir = make_cache("a", 0), *file = sw_asprintf("%s/file", dir);
+
+		total += sizes[i] = bytes_on_disk(dir) + bytes_on_disk(file);
+		dirs[i] = sw_asprintf("%s/%zu", cache_root, i);
+		assert_int_equal(rename(dir, dirs[i]), 0);
+		set_last_use(dirs[i], used[i]);
+	}
+	for (size_t i = 0; i < SW_COUNT(order); i++) {
+		assert_int_equal(prune(0, total - 1, NULL), 1);
+		assert_false(sw_path_exists(dirs[order[i]]));
+		total -= sizes[order[i]];
+		free(dirs[order[i]]);
+	}
+}
+
+static void opening_and_closing_both_count_as_use(void **state)
+{
+	sw_autofree char *old = make_cache("a", 1000), *dir = NULL;
+	int fd;
+
+	(void)state;
+	assert_int_equal(bld_cache_open(cache_root, "a", BLD_SHARED, &dir, &fd, NULL), 0);
+	assert_string_equal(strrchr(dir, '/'), "/ca978112ca1bbdcafac231b39a23dc4d");
+	close(fd); /* The step is killed. */
+	assert_int_equal(prune(sw_wall_ms() - 500000, UINT64_MAX, NULL), 0);
+	fd = open(dir, O_RDONLY | O_CLOEXEC);
+	set_last_use(dir, 1000);
+	bld_cache_close(fd);
+	assert_int_equal(prune(sw_wall_ms() - 500000, UINT64_MAX, NULL), 0);
+}
+
+static void a_link_in_place_of_a_cache_is_neither_followed_nor_pruned(void **state)
+{
+	sw_autofree char *path = make_cache("a", 0);
+	struct sw_error err;
+	char *dir;
+	int fd;
+
+	(void)state;
+	assert_int_equal(prune(INT64_MAX, 0, NULL), 1);
+	assert_int_equal(symlink(".", path), 0);
+	assert_true(bld_cache_open(cache_root, "a", BLD_SHARED, &dir, &fd, &err) < 0);
+	assert_null(strstr(err.msg, "lock"));
+	assert_int_equal(prune(INT64_MAX, 0, NULL), 0);
+	assert_int_equal(count_entries(), 1);
+}
+
+static void a_cache_waits_while_its_predecessor_is_being_removed(void **state)
+{
+	sw_autofree char *a = make_cache("a", 0),
+			 *trash = sw_asprintf("%s/.%s", cache_root, strrchr(a, '/') + 1);
+	sw_autoclose int fd = open(a, O_RDONLY | O_CLOEXEC);
+
+	(void)state;
+	assert_int_equal(rename(a, trash), 0);
+	assert_int_equal(flock(fd, LOCK_SH), 0);
+	free(make_cache("a", 0));
+	assert_int_equal(prune(INT64_MAX, 0, NULL), 0);
+	assert_int_equal(count_entries(), 2);
+}
+
+static void a_prune_reports_its_first_failure_and_continues(void **state)
+{
+	struct sw_error err = {0};
+	uint64_t bytes = 0;
+	size_t n = 0;
+
+	(void)state;
+	free(make_cache("a", 1000));
+	for (int i = 1; i <= 2; i++) {
+		/* The name leaves no room for the prefix that marks a folder as being removed. */
+		sw_autofree char *dir = sw_asprintf("%s/%d%0254d", cache_root, i, 0);
+
+		assert_int_equal(mkdir(dir, 0755), 0);
+		set_last_use(dir, sw_wall_ms() / 1000 - i);
+	}
+	assert_true(bld_caches_prune(cache_root, INT64_MAX, 0, &n, &bytes, &err) < 0);
+	assert_int_equal(err.sys, ENAMETOOLONG);
+	assert_non_null(strstr(err.msg, "/10000"));
+	assert_int_equal(n, 1);
+}
+
 static void a_cache_in_use_is_not_removed(void **state)
 {
 	sw_autofree char *a = make_cache("a", 1000), *first_dir = NULL, *second_dir = NULL;
@@ -232,6 +355,19 @@ int main(void)
 		cmocka_unit_test_setup_teardown(an_id_always_gets_the_same_folder, setup, teardown),
 		cmocka_unit_test_setup_teardown(old_caches_are_removed, setup, teardown),
 		cmocka_unit_test_setup_teardown(the_least_recently_used_caches_are_removed_first,
+						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			a_cache_exactly_at_the_limits_is_kept_and_links_count_once, setup,
+			teardown),
+		cmocka_unit_test_setup_teardown(caches_are_evicted_by_last_use_and_then_by_name,
+						setup, teardown),
+		cmocka_unit_test_setup_teardown(opening_and_closing_both_count_as_use, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(
+			a_link_in_place_of_a_cache_is_neither_followed_nor_pruned, setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			a_cache_waits_while_its_predecessor_is_being_removed, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_prune_reports_its_first_failure_and_continues,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_cache_in_use_is_not_removed, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_locked_cache_is_used_by_one_step_at_a_time, setup,

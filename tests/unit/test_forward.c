@@ -331,10 +331,114 @@ static void the_leader_sees_the_deadline_identity_and_disconnection_of_the_calle
 	assert_int_equal(rpc_stream_deadline(w->held), uv_now(&w->loop) + 7000);
 	assert_int_equal(rpc_stream_peer(w->held)->role, RPC_ROLE_WORKER);
 	assert_string_equal(sw_id(rpc_stream_peer(w->held)->node_id).s, "0000000000abc");
+	assert_string_equal(rpc_stream_peer(w->held)->address, w->held->conn->address);
 	rpc_channel_close(take_ptr(&w->channel), NULL, NULL);
 	UNTIL(w->held == NULL && w->second->n_forwards == 0);
 	assert_int_equal(w->second->forward_bytes, 0);
 	assert_int_equal(w->second->callers.n, 0);
+}
+
+static void a_call_waits_five_seconds_for_a_leader_unless_its_deadline_is_near(void **state)
+{
+	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
+
+	w->no_leader = true;
+	call(w, &methods[LEADER_CALL], "x", 60000);
+	expect_call(w, UNARY, 0, "");
+	advance(w, 4950);
+	assert_int_equal(w->second->n_forwards, 1);
+	advance(w, 50);
+	expect_end(w, 2, SW_EUNAVAIL, "no leader now");
+	call(w, &methods[LEADER_CALL], "x", 90);
+	UNTIL(w->ends == 3 || sw_timer_is_set(&w->second->leader_poll));
+	advance(w, 50);
+	expect_end(w, 3, SW_EUNAVAIL, "no leader now");
+}
+
+static void a_follower_checks_a_waiting_request_once_it_is_elected(void **state)
+{
+	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
+
+	for (unsigned messages = 0; messages < 2; messages++) {
+		struct rpc_stream *s = rpc_call(w->channel, &methods[LEADER_CALL], 0, &cli_ops, w);
+
+		w->no_leader = true;
+		assert_true(messages == 0 || rpc_stream_send_packed(s, "\xff", 1));
+		rpc_stream_half_close(s);
+		expect_call(w, UNARY, 0, "");
+		w->no_leader = false;
+		w->leading = true;
+		advance(w, 50);
+		expect_end(w, 2 * messages + 2, SW_EINVAL,
+			   messages == 0 ? "but got none" : "can't be decoded");
+		UNTIL(w->second->n_forwards == 0);
+	}
+}
+
+static void a_follower_takes_calls_up_to_its_limits(void **state)
+{
+	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
+
+	for (unsigned excess = 0; excess < 2; excess++) {
+		w->second->n_forwards = 19999 + excess;
+		expect_call(w, LEADER_CALL, excess ? SW_EFULL : 0,
+			    excess ? "forwarding 20000 calls" : "");
+		UNTIL(sw_list_empty(&w->second->forwards));
+		w->second->n_forwards = 0;
+		w->second->forward_bytes = (64 << 20) - 7 + excess; /* The request has 7 bytes. */
+		expect_call(w, LEADER_CALL, excess ? SW_EFULL : 0, excess ? "MiB of calls" : "");
+		UNTIL(sw_list_empty(&w->second->forwards));
+		w->second->forward_bytes = 0;
+	}
+}
+
+static void operators_may_have_more_calls_in_progress_than_workers(void **state)
+{
+	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
+
+	w->no_leader = true;
+	for (int i = 0; i < 129; i++)
+		start_call(w, &methods[LEADER_CALL]);
+	expect_call(w, UNARY, 0, "");
+	assert_int_equal((uintptr_t)sw_strmap_get(&w->second->callers, "operator alice"), 129);
+}
+
+static void a_call_forwarded_to_a_given_server_is_never_repeated(void **state)
+{
+	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
+
+	follower_methods[SLOW].handle = forward_call;
+	start_call(w, &methods[SLOW]);
+	UNTIL(w->held != NULL);
+	rpc_stream_finish(w->held, &(struct sw_error){.code = SW_ECANCELED, .msg = "by the owner"});
+	expect_end(w, 1, SW_ECANCELED, "by the owner");
+	start_call(w, &methods[SLOW]);
+	UNTIL(w->calls == 2);
+	rpc_stream_cancel(w->held);
+	expect_end(w, 2, SW_EUNAVAIL, "the connection was closed");
+	rpc_server_close(take_ptr(&w->server), 0, NULL, NULL);
+	UNTIL(!rpc_channel_is_up(w->leader));
+	expect_call(w, SLOW, SW_EUNAVAIL, "no connection to");
+}
+
+static void a_revoked_follower_reports_the_reason_at_once(void **state)
+{
+	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
+
+	w->refuse_all = true;
+	expect_call(w, LEADER_CALL, SW_EREVOKED, "revoked yesterday");
+}
+
+static void a_call_that_the_leader_keeps_refusing_ends_with_its_reason(void **state)
+{
+	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
+
+	start_call(w, &methods[LEADER_SLOW]);
+	UNTIL(w->held != NULL);
+	rpc_stream_finish(w->held, &(struct sw_error){.code = SW_ENOTLEADER, .msg = "deposed"});
+	UNTIL(sw_timer_is_set(&w->second->leader_poll));
+	advance(w, 5000);
+	expect_end(w, 1, SW_ENOTLEADER, "deposed");
 }
 
 static void only_a_known_manager_may_act_for_others(void **state)
@@ -516,6 +620,13 @@ int main(void)
 		T(forwarding_does_not_loop),
 		FROZEN(the_reason_for_waiting_arrives_before_a_short_deadline),
 		FROZEN(the_leader_sees_the_deadline_identity_and_disconnection_of_the_caller),
+		FROZEN(a_call_waits_five_seconds_for_a_leader_unless_its_deadline_is_near),
+		FROZEN(a_follower_checks_a_waiting_request_once_it_is_elected),
+		FROZEN(a_follower_takes_calls_up_to_its_limits),
+		FROZEN(operators_may_have_more_calls_in_progress_than_workers),
+		FROZEN(a_call_forwarded_to_a_given_server_is_never_repeated),
+		FROZEN(a_revoked_follower_reports_the_reason_at_once),
+		FROZEN(a_call_that_the_leader_keeps_refusing_ends_with_its_reason),
 		FROZEN(only_a_known_manager_may_act_for_others),
 		FROZEN(a_forwarded_call_does_not_gain_the_role_of_the_follower),
 		FROZEN(a_write_is_repeated_only_if_the_leader_did_not_begin_it),

@@ -81,6 +81,9 @@ static void a_changed_job_has_no_last_run_unless_it_is_scheduled(void **state)
 	assert_null(service_last_run(s));
 	msg_text_edit(s, "spec { schedule { } }");
 	assert_non_null(service_last_run(s));
+	s->spec->mode = PB__SERVICE_MODE__GLOBAL;
+	assert_false(service_last_run_is(s, PB__JOB_STATE__JOB_FAILED));
+	assert_string_equal(service_state_label(s, &(struct service_progress){0}), "starting");
 }
 
 static void task_states_are_classified_by_their_place_in_the_lifecycle(void **state)

@@ -8,6 +8,7 @@
 #include "proto/pki/ssl.h"
 
 #include <openssl/ec.h>
+#include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
 #include <setjmp.h>
@@ -462,6 +463,110 @@ static void an_ambiguous_role_is_refused(void **state)
 	}
 }
 
+static void subject_fields_must_be_present_and_fit(void **state)
+{
+	static const struct {
+		int index, nid, length, code; /* a length of -1 omits the field */
+	} cases[] = {
+		{0, NID_organizationName, 32, 0},         {0, NID_organizationName, 33, SW_EINVAL},
+		{0, NID_organizationName, -1, SW_EINVAL}, {2, NID_commonName, 64, 0},
+		{2, NID_commonName, 65, SW_EINVAL},       {2, NID_commonName, 0, SW_EINVAL},
+		{2, NID_commonName, -1, SW_EINVAL},
+	};
+	struct ca *ca = *state;
+	struct pki_subject subject;
+	uint8_t text[65];
+
+	memset(text, 'x', sizeof text);
+	for (size_t i = 0; i < SW_COUNT(cases); i++) {
+		X509 *x509 = decode_certificate(ca->cert);
+		X509_NAME *name = X509_get_subject_name(x509);
+
+		X509_NAME_ENTRY_free(X509_NAME_delete_entry(name, cases[i].index));
+		if (cases[i].length >= 0)
+			X509_NAME_add_entry_by_NID(name, cases[i].nid, V_ASN1_UTF8STRING, text,
+						   cases[i].length, -1, 0);
+		assert_int_equal(pki_subject_of_x509(x509, &subject, NULL), cases[i].code);
+		X509_free(x509);
+	}
+	for (int length = 20; length <= 21; length++) {
+		X509 *x509 = decode_certificate(ca->cert);
+
+		ASN1_STRING_set(X509_get_serialNumber(x509), text, length);
+		assert_int_equal(pki_subject_of_x509(x509, &subject, NULL),
+				 length == 20 ? 0 : SW_EINVAL);
+		X509_free(x509);
+	}
+}
+
+static void a_subject_with_an_empty_field_is_not_signed(void **state)
+{
+	static const char *const subjects[][3] = {{"", "u", "c"}, {"n", "", "c"}, {"n", "u", ""}};
+	struct ca *ca = *state;
+	sw_autofree char *csr = NULL;
+	char *cert, *key;
+
+	assert_int_equal(pki_request(ca->other_key, &csr, NULL), 0);
+	for (size_t i = 0; i < SW_COUNT(subjects); i++)
+		assert_int_not_equal(pki_sign(ca->cert, ca->key, csr, subjects[i][0],
+					      subjects[i][1], subjects[i][2], HOUR_MS, &cert, NULL),
+				     0);
+	assert_int_not_equal(pki_new_root("", &cert, &key, NULL), 0);
+}
+
+static void extending_covers_a_clock_that_was_set_back(void **state)
+{
+	struct ca *ca = *state;
+	struct pki_subject before, after;
+
+	assert_int_equal(pki_subject_of(ca->cert, &before, NULL), 0);
+	for (int i = 0; i < 16; i++) {
+		sw_autofree char *extended = NULL;
+		int rc;
+
+		ahead_s = -48 * 3600;
+		rc = pki_extend(ca->cert, ca->key, ca->cert, HOUR_MS, &extended, NULL);
+		ahead_s = 0;
+		assert_int_equal(rc ?: pki_subject_of(extended, &after, NULL), 0);
+		assert_true(after.not_before_ms < before.not_before_ms - 24 * HOUR_MS);
+		assert_in_range(after.serial[0], '4', '7'); /* positive, without a leading zero */
+	}
+}
+
+static void the_first_unreadable_argument_is_explained(void **state)
+{
+	struct ca *ca = *state;
+	sw_autofree char *longest = sw_asprintf("%-65536s", ca->cert);
+	sw_autofree char *too_long = sw_asprintf("%s ", longest);
+	const char *const cases[][4] = {
+		{NULL, "", "", "the certificate is empty"},
+		{too_long, "", "", "the certificate is too long"},
+		{"damaged", "", "", "not a PEM certificate: no start line"},
+		{longest, "", "", "the private key is empty"},
+		{ca->cert, "damaged", "", "not a PEM private key"},
+		{ca->cert, ca->key, "", "the certificate request is empty"},
+	};
+	struct sw_error err;
+	char *out;
+
+	for (size_t i = 0; i < SW_COUNT(cases); i++) {
+		assert_int_equal(pki_sign(cases[i][0], cases[i][1], cases[i][2], "n", "u", "c", 0,
+					  &out, &err),
+				 SW_EINVAL);
+		assert_non_null(sw_after(err.msg, cases[i][3]));
+		assert_int_equal(ERR_peek_error(), 0);
+	}
+	assert_int_equal(pki_extend(ca->cert, "", ca->cert, 0, &out, &err), SW_EINVAL);
+	assert_string_equal(err.msg, "the private key is empty");
+	assert_int_equal(pki_check("", NULL, ca->cert, &err), SW_EINVAL);
+	assert_string_equal(err.msg, "the certificate is empty");
+	assert_int_equal(pki_check("damaged", NULL, ca->cert, &err), SW_EINVAL);
+	assert_non_null(sw_after(err.msg, "not a PEM certificate"));
+	assert_int_equal(pki_check(ca->cert, NULL, ca->cert, &err), 0);
+	assert_int_equal(pki_fail_ssl(&err, SW_EIO, "no %s", "reason"), SW_EIO);
+	assert_string_equal(err.msg, "no reason");
+}
+
 static void a_leaf_has_limited_uses_and_its_own_key_digest(void **state)
 {
 	struct ca *ca = *state;
@@ -513,6 +618,34 @@ static void damaged_pem_never_passes_a_check(void **state)
 		assert_int_equal(pki_check_request(texts[i], ca->cert, &err), SW_EINVAL);
 		assert_int_equal(pki_root_matching_digest(texts[i], digest, &out, &err), SW_EINVAL);
 		assert_false(pki_is_signed_by(texts[i], ca->cert));
+		assert_false(pki_is_signed_by(ca->cert, texts[i]));
+		assert_int_equal(ERR_peek_error(), 0);
+		assert_null(pki_token(texts[i], "secret", &err));
+		/* The code is the same for a caller that does not ask for the message. */
+		for (int quiet = 0; quiet < 2; quiet++) {
+			struct sw_error *e = quiet ? NULL : &err;
+			const char *text = texts[i];
+
+			assert_int_equal(pki_check(text, NULL, ca->cert, e), SW_EINVAL);
+			assert_int_equal(pki_check(ca->cert, text, ca->cert, e), SW_EINVAL);
+			assert_int_equal(pki_check_request(text, text, e), SW_EINVAL);
+			assert_int_equal(pki_subject_of(text, &(struct pki_subject){0}, e),
+					 SW_EINVAL);
+			assert_int_equal(pki_request(text, &out, e), SW_EINVAL);
+			assert_int_equal(pki_root_digest(text, digest, e), SW_EINVAL);
+			assert_int_equal(pki_root_matching_digest(text, digest, &out, e),
+					 SW_EINVAL);
+			assert_int_equal(pki_cross_sign(text, ca->cert, ca->key, &out, e),
+					 SW_EINVAL);
+			assert_int_equal(pki_cross_sign(ca->cert, text, ca->key, &out, e),
+					 SW_EINVAL);
+			assert_int_equal(pki_extend(text, ca->key, ca->cert, 0, &out, e),
+					 SW_EINVAL);
+			assert_int_equal(pki_extend(ca->cert, ca->key, text, 0, &out, e),
+					 SW_EINVAL);
+			assert_int_equal(pki_sign(text, ca->key, text, "n", "u", "c", 0, &out, e),
+					 SW_EINVAL);
+		}
 	}
 }
 
@@ -546,6 +679,10 @@ int main(void)
 		cmocka_unit_test(a_request_must_be_signed_with_its_own_strong_key),
 		cmocka_unit_test(a_node_cannot_sign_and_extending_never_shortens_validity),
 		cmocka_unit_test(an_ambiguous_role_is_refused),
+		cmocka_unit_test(subject_fields_must_be_present_and_fit),
+		cmocka_unit_test(a_subject_with_an_empty_field_is_not_signed),
+		cmocka_unit_test(extending_covers_a_clock_that_was_set_back),
+		cmocka_unit_test(the_first_unreadable_argument_is_explained),
 		cmocka_unit_test(a_leaf_has_limited_uses_and_its_own_key_digest),
 		cmocka_unit_test(a_bridge_lasts_as_long_as_the_former_root),
 		cmocka_unit_test(damaged_pem_never_passes_a_check),

@@ -171,6 +171,76 @@ static void a_deadline_of_days_reaches_the_server(void **state)
 	assert_int_equal(rpc_stream_deadline(w->held), uv_now(&w->loop) + 3 * DAY_MS);
 }
 
+static void a_deadline_is_capped_and_outlasts_finished_calls(void **state)
+{
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct rpc_stream *s = rpc_call(w->channel, &methods[BIDI], UINT64_MAX, &cli_ops, w);
+
+	assert_int_equal(rpc_stream_deadline(s), uv_now(&w->loop) + 100 * DAY_MS);
+	for (unsigned i = 0; i < 2; i++) {
+		call(w, &methods[UNARY], "", 500);
+		expect_end(w, 2 * i + 1, 0, "");
+		advance(w, 0);
+		call(w, &methods[SLOW], "", 1000);
+		UNTIL(w->held != NULL);
+		advance(w, 1000);
+		expect_end(w, 2 * i + 2, SW_ETIMEOUT, "/test.T/Slow");
+		UNTIL(w->held == NULL);
+	}
+}
+
+static void a_server_reports_an_expired_deadline_to_the_caller(void **state)
+{
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+
+	call(w, &methods[UNARY], "", 500);
+	expect_end(w, 1, 0, "");
+	hold_call(w);
+	stream_set_deadline(w->held, uv_now(&w->loop) + 1000);
+	advance(w, 1000);
+	expect_end(w, 2, SW_ETIMEOUT, "/test.T/Slow took longer than its deadline");
+	hold_call(w);
+	stream_set_deadline(w->held, uv_now(&w->loop) - 1);
+	advance(w, 1);
+	expect_end(w, 3, SW_ETIMEOUT, "took longer");
+}
+
+static void the_backoff_grows_from_100_ms_to_5_s(void **state)
+{
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	uint64_t delay = 0;
+
+	REOPEN(.address = "no port");
+	rpc_channel_keep_connected(w->channel, true);
+	advance(w, 0);
+	for (unsigned i = 0; i < 12; i++) {
+		/* A call fails when the next attempt does. */
+		start_call(w, &methods[UNARY]);
+		for (delay = 0; w->ends == i; delay += 25) {
+			assert_true(delay < (i == 0 ? 125 : 6250));
+			advance(w, 25);
+		}
+	}
+	assert_true(delay >= 3750);
+}
+
+static void a_channel_without_calls_does_not_reconnect(void **state)
+{
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+
+	rpc_channel_keep_connected(w->channel, true);
+	UNTIL(w->connects == 1);
+	conn_fail(newest_conn(w->server), &(struct sw_error){.code = SW_EIO});
+	UNTIL(w->disconnects == 1);
+	rpc_channel_keep_connected(w->channel, false);
+	advance(w, 125);
+	assert_int_equal(w->server->n_conns, 0);
+	hold_call(w);
+	conn_fail(newest_conn(w->server), &(struct sw_error){.code = SW_EIO});
+	UNTIL(w->disconnects == 2);
+	expect_call(w, UNARY, 0, ""); /* No back-off delays the next call. */
+}
+
 static void a_successful_connection_resets_the_backoff(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
@@ -219,6 +289,112 @@ static void calls_in_flight_get_the_whole_grace_period(void **state)
 	assert_true(w->server_closed);
 }
 
+static void a_closing_server_takes_no_new_calls_and_closes_after_the_last(void **state)
+{
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct conn *client = hold_call(w)->conn, *server = w->held->conn;
+
+	uv_read_stop(&client->uv.stream);
+	rpc_server_close(take_ptr(&w->server), DAY_MS, server_on_closed, w);
+	advance(w, 0);
+	assert_false(server->goaway); /* Requests may be in flight until the ping is answered. */
+	uv_read_start(&client->uv.stream, server->uv.stream.alloc_cb, server->uv.stream.read_cb);
+	UNTIL(server->goaway);
+	assert_false(nghttp2_session_check_request_allowed(client->h2));
+	assert_false(rpc_channel_is_up(w->channel));
+	assert_string_equal(strchr(channel_error(w->channel), ' '), " is going away");
+	uv_read_stop(&client->uv.stream);
+	rpc_stream_cancel(w->held);
+	UNTIL(w->server_closed);
+}
+
+static void a_closing_server_waits_for_a_handler_that_still_holds_a_call(void **state)
+{
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+
+	start_call(w, &methods[DEAF]);
+	UNTIL(w->held != NULL);
+	rpc_server_close(take_ptr(&w->server), 0, server_on_closed, w);
+	advance(w, 1);
+	expect_end(w, 1, SW_EUNAVAIL, "lost");
+	advance(w, 0);
+	assert_false(w->server_closed);
+	assert_int_equal(rpc_stream_peer(w->held)->role, RPC_ROLE_NONE);
+	rpc_stream_cancel(w->held);
+	UNTIL(w->server_closed);
+}
+
+static void set_flag(void *arg)
+{
+	*(bool *)arg = true;
+}
+
+static void closing_a_channel_calls_back_without_reporting_a_lost_connection(void **state)
+{
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+
+	rpc_channel_keep_connected(w->channel, true);
+	hold_call(w);
+	rpc_channel_close(take_ptr(&w->channel), set_flag, &w->stop);
+	UNTIL(w->stop);
+	assert_int_equal(w->ends, 1);
+	assert_int_equal(w->disconnects, 0);
+}
+
+static void a_lost_connection_is_explained(void **state)
+{
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	sw_autofree char *closed =
+		sw_asprintf("connection to %s lost: closed by the other end", w->address);
+	struct conn *c;
+	int fd;
+
+	hold_call(w);
+	uv_fileno(&w->held->conn->uv.handle, &fd);
+	shutdown(fd, SHUT_WR);
+	expect_end(w, 1, SW_EUNAVAIL, closed);
+	hold_call(w);
+	SSL_shutdown(w->held->conn->ssl);
+	conn_mark_dirty(w->held->conn);
+	expect_end(w, 2, SW_EUNAVAIL, closed);
+	hold_call(w);
+	uv_fileno(&w->held->conn->uv.handle, &fd);
+	setsockopt(fd, SOL_SOCKET, SO_LINGER, &(struct linger){.l_onoff = 1},
+		   sizeof(struct linger));
+	conn_fail(w->held->conn, &(struct sw_error){.code = SW_EIO});
+	expect_end(w, 3, SW_EUNAVAIL, "lost: read");
+	c = hold_call(w)->conn;
+	uv_read_stop(&c->uv.stream);
+	uv_fileno(&c->uv.handle, &fd);
+	shutdown(fd, SHUT_WR);
+	start_call(w, &methods[UNARY]);
+	expect_end(w, 5, SW_EUNAVAIL, "lost: write");
+	SSL_set_shutdown(hold_call(w)->conn->ssl, SSL_SENT_SHUTDOWN);
+	start_call(w, &methods[UNARY]);
+	expect_end(w, 7, SW_EUNAVAIL, "lost: TLS write");
+}
+
+static void a_goaway_with_an_error_ends_calls_with_its_reason(void **state)
+{
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	sw_autofree char *text = sw_asprintf("%0200dcut off", 0);
+	sw_autofree char *shortened = sw_asprintf("refused by the other end: %.200s", text);
+	const char *const cases[][2] = {{"", "refused by the other end: ENHANCE_YOUR_CALM"},
+					{"busy", "refused by the other end: busy"},
+					{text, shortened}};
+
+	for (unsigned i = 0; i < SW_COUNT(cases); i++) {
+		hold_call(w);
+		nghttp2_submit_goaway(w->held->conn->h2, NGHTTP2_FLAG_NONE, w->held->id,
+				      NGHTTP2_ENHANCE_YOUR_CALM, (const uint8_t *)cases[i][0],
+				      strlen(cases[i][0]));
+		conn_mark_dirty(w->held->conn);
+		expect_end(w, i + 1, SW_EUNAVAIL, "lost");
+		assert_string_equal(channel_error(w->channel), cases[i][1]);
+		assert_non_null(strstr(w->end.msg, "lost: refused by the other end"));
+	}
+}
+
 static void closing_a_channel_cancels_open_and_later_calls(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
@@ -242,6 +418,11 @@ static void a_connection_that_runs_out_of_stream_ids_is_replaced(void **state)
 	advance(w, 125);
 	expect_end(w, 2, 0, "");
 	assert_non_null(w->held);
+	reply(w->held, "done");
+	expect_end(w, 3, 0, "");
+	UNTIL(w->server->n_conns == 1);
+	assert_true(rpc_channel_is_up(w->channel));
+	assert_int_equal(w->disconnects, 1);
 }
 
 /* ---- Addresses ---- */
@@ -255,8 +436,7 @@ int getaddrinfo(const char *name, const char *port, const struct addrinfo *hints
 	static struct sockaddr_in addresses[2];
 	static struct addrinfo found[2];
 
-	(void)hints;
-	if (!sw_streq(name, "managers"))
+	if (!sw_streq(name, "managers") || hints->ai_socktype != SOCK_STREAM)
 		return EAI_NONAME;
 	for (int i = 0; i < 2; i++) {
 		uv_ip4_addr(i == 0 ? "127.0.0.99" : "127.0.0.1", atoi(port), &addresses[i]);
@@ -293,6 +473,8 @@ static void unusable_addresses_are_explained(void **state)
 		{"host", "is not host:port"},
 		{":1", "is not host:port"},
 		{"host:65536", "is not host:port"},
+		{"[127.0.0.1x:1", "look up [127.0.0.1x:1"},
+		{"x127.0.0.1]:1", "look up x127.0.0.1]:1"},
 		{"224.0.0.1:1", "connect to 224.0.0.1:1"},
 		{"unix:/proc/none", "No such file"},
 	};
@@ -313,6 +495,45 @@ static void the_address_of_a_node_is_never_a_local_socket(void **state)
 	expect_call(w, UNARY, SW_EUNAVAIL, "is not host:port");
 	REOPEN(.address = "unix:/proc/none", .any_node = true);
 	expect_call(w, UNARY, SW_EUNAVAIL, "is not host:port");
+}
+
+static void an_overlong_host_name_is_refused(void **state)
+{
+	struct world *w = *state;
+
+	for (int length = 255; length <= 256; length++) {
+		sw_autofree char *address = sw_asprintf("%0*d:1", length, 0);
+
+		REOPEN(.address = address);
+		expect_call(w, UNARY, SW_EUNAVAIL, "");
+		assert_int_equal(sw_after(channel_error(w->channel), "look up") != NULL,
+				 length == 255);
+	}
+}
+
+static void both_ends_of_a_unix_socket_are_local_and_have_no_quota(void **state)
+{
+	struct world *w = *state;
+	char dir[] = "/tmp/test_rpc.XXXXXX";
+	struct rpc_channel *channels[130];
+
+	start_server(w);
+	snprintf(w->address, sizeof w->address, "unix:%s/socket", mkdtemp(dir));
+	assert_int_equal(rpc_server_listen_unix(w->server, w->address + 5, 0600, NULL), 0);
+	for (size_t i = 0; i < SW_COUNT(channels); i++) {
+		start_channel(w, NULL);
+		channels[i] = w->channel;
+		expect_call(w, UNARY, 0, "");
+	}
+	rpc_server_recheck_admission(w->server);
+	hold_call(w);
+	assert_int_equal(rpc_channel_peer(w->channel)->role, RPC_ROLE_LOCAL);
+	assert_string_equal(rpc_stream_peer(w->held)->name, "local");
+	assert_string_equal(rpc_stream_peer(w->held)->address, "unix");
+	for (size_t i = 0; i + 1 < SW_COUNT(channels); i++)
+		rpc_channel_close(channels[i], NULL, NULL);
+	rpc_server_close(take_ptr(&w->server), 0, NULL, NULL);
+	assert_int_equal(rmdir(dir), 0);
 }
 
 static void calls_work_over_ipv6(void **state)
@@ -397,6 +618,9 @@ static void the_peer_is_described_by_its_certificate(void **state)
 	assert_int_equal(w->server->n_anonymous, 0);
 	assert_int_equal(SSL_get_min_proto_version(w->held->conn->ssl), TLS1_3_VERSION);
 	assert_int_equal(SSL_get_num_tickets(w->held->conn->ssl), 0);
+	assert_int_equal(SSL_get_verify_depth(w->held->conn->ssl), 3);
+	assert_int_equal(SSL_CTX_get_session_cache_mode(SSL_get_SSL_CTX(w->held->conn->ssl)),
+			 SSL_SESS_CACHE_OFF);
 }
 
 static void a_failed_renewal_keeps_the_working_certificate(void **state)
@@ -414,6 +638,94 @@ static void a_failed_renewal_keeps_the_working_certificate(void **state)
 	REOPEN(.tls = tls);
 	expect_call(w, UNARY, 0, "");
 	assert_int_equal(w->role, RPC_ROLE_WORKER);
+}
+
+static void a_server_needs_a_key_for_its_certificate_and_a_root(void **state)
+{
+	struct world *w = *state;
+	struct rpc_tls *rootless = rpc_tls_new(w->ca, w->ca_key, NULL, NULL);
+	struct sw_error err;
+
+	assert_false(rpc_tls_can_serve(rootless));
+	rpc_tls_unref(rootless);
+	assert_null(rpc_tls_new(NULL, w->ca_key, w->ca, &err));
+	assert_string_equal(err.msg, "a certificate needs its key, and a key its certificate");
+	assert_null(rpc_tls_new(w->ca, "damaged", w->ca, &err));
+	assert_int_equal(err.code, SW_EINVAL);
+}
+
+static void a_client_without_a_certificate_verifies_the_server_if_it_has_a_root(void **state)
+{
+	struct world *w = *state;
+	struct rpc_tls *tls = make_tls(w, PKI_OU_MANAGER, "cluster2", DAY_MS);
+	sw_autofree char *other = NULL, *other_key = NULL;
+
+	start_server(w);
+	REOPEN(.tls = rpc_tls_new(NULL, NULL, NULL, NULL));
+	expect_call(w, OPEN, 0, "");
+	assert_int_equal(rpc_channel_peer(w->channel)->role, RPC_ROLE_NONE);
+	assert_int_equal(pki_new_root("cluster1", &other, &other_key, NULL), 0);
+	REOPEN(.tls = rpc_tls_new(NULL, NULL, other, NULL));
+	expect_call(w, OPEN, SW_EUNAVAIL, "the other end's certificate: ");
+	w->second = rpc_server_new(&w->loop, &(struct rpc_server_options){0});
+	assert_int_equal(rpc_server_listen_tls(w->second, "127.0.0.1:0", tls, NULL), 0);
+	rpc_tls_unref(tls);
+	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->second));
+	REOPEN(.tls = rpc_tls_new(NULL, NULL, w->ca, NULL));
+	expect_call(w, OPEN, SW_EUNAVAIL, "belongs to cluster cluster2; this is cluster cluster1");
+}
+
+static void the_server_picks_h2_among_the_offered_protocols(void **state)
+{
+	static const char *const offers[] = {"\3h2c\2h2", "\2x2\2h2", "\2h3\2h2", "\3h2c"};
+	struct world *w = *state;
+
+	start_server(w);
+	for (size_t i = 0; i < SW_COUNT(offers); i++) {
+		struct rpc_tls *tls = make_tls(w, PKI_OU_WORKER, "cluster1", DAY_MS);
+
+		SSL_CTX_set_alpn_protos(rpc_tls_ctx(tls), (const uint8_t *)offers[i],
+					(unsigned)strlen(offers[i]));
+		REOPEN(.tls = tls);
+		expect_call(w, UNARY, i < 3 ? 0 : SW_EUNAVAIL, i < 3 ? "" : "TLS handshake");
+	}
+}
+
+static void a_node_certificate_must_name_a_node(void **state)
+{
+	struct world *w = *state;
+	sw_autofree char *key = NULL, *csr = NULL, *cert = NULL;
+
+	assert_int_equal(pki_new_request(&key, &csr, NULL), 0);
+	assert_int_equal(pki_sign(w->ca, w->ca_key, csr, "not an id", PKI_OU_WORKER, "cluster1",
+				  DAY_MS, &cert, NULL),
+			 0);
+	start_server(w);
+	REOPEN(.tls = rpc_tls_new(cert, key, w->ca, NULL));
+	expect_call(w, UNARY, SW_EUNAVAIL, "");
+}
+
+static void rechecks_do_not_postpone_the_end_of_a_connection_with_an_old_root(void **state)
+{
+	struct world *w = *state;
+	sw_autofree char *ca = NULL, *ca_key = NULL;
+	sw_autoclose int silent = -1;
+
+	start_server(w);
+	REOPEN(.keepalive_ms = DAY_MS);
+	hold_call(w);
+	assert_int_equal(pki_new_root("cluster1", &ca, &ca_key, NULL), 0);
+	assert_int_equal(rpc_tls_renew(w->held->conn->tls, ca, ca_key, ca, NULL), 0);
+	silent = connect_from(w, 1);
+	UNTIL(w->server->n_conns == 2);
+	for (int i = 0; i < 2; i++) {
+		assert_non_null(w->held);
+		rpc_server_recheck_admission(w->server);
+		advance(w, 0);
+		advance(w, 30000);
+	}
+	assert_null(w->held);
+	assert_non_null(strstr(w->server_end.msg, "from before the root CA was rotated"));
 }
 
 static void each_kind_of_refusal_has_its_own_code(void **state)
@@ -507,6 +819,174 @@ static void anonymous_connections_from_many_addresses_are_limited(void **state)
 	assert_int_equal(w->server->n_anonymous, 1024);
 }
 
+/* Adds a connection that has no socket. */
+static struct conn *add_conn(struct world *w, const char *address)
+{
+	struct conn *c = server_new_conn(w->server);
+
+	c->sink = true;
+	snprintf(c->address, sizeof c->address, "%s", address);
+	admission_begin(c);
+	return c;
+}
+
+static void the_oldest_connection_is_evicted_unless_another_is_silent(void **state)
+{
+	struct world *w = *state;
+	struct conn *conns[1024];
+	char address[32];
+
+	start_server(w);
+	for (int i = 0; i < 1024; i++) {
+		snprintf(address, sizeof address, "10.0.0.%d:1", i % 200);
+		conns[i] = add_conn(w, address);
+		conns[i]->received_data = i != 500;
+	}
+	add_conn(w, "10.0.0.1:2")->received_data = true;
+	assert_true(conns[500]->dead && !conns[0]->dead);
+	add_conn(w, "10.0.0.1:3");
+	assert_true(conns[0]->dead);
+	assert_int_equal(w->server->n_anonymous, 1024);
+	assert_int_equal(host_length("unix"), 4);
+}
+
+static void the_quota_counts_the_live_connections_of_one_name_and_role(void **state)
+{
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct conn *c = NULL;
+
+	for (int i = 0; i < 129; i++) {
+		c = add_conn(w, "10.0.0.1:1");
+		admission_end(c);
+		c->cert_role = i == 0 ? RPC_ROLE_MANAGER : RPC_ROLE_WORKER;
+		strcpy(c->name, i == 1 ? "0000000000xyz" : "0000000000abc");
+	}
+	expect_call(w, UNARY, 0, "");
+	c = add_conn(w, "10.0.0.1:1");
+	admission_end(c);
+	c->peer.role = RPC_ROLE_WORKER;
+	strcpy(c->name, "0000000000abc");
+	admission_authenticated(c);
+	assert_true(c->dead);
+}
+
+static void calls_that_no_longer_wait_do_not_count_against_the_limit(void **state)
+{
+	static const struct rpc_stream_ops ops = {0};
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+
+	for (int i = 0; i < RPC_MAX_WAITING; i++)
+		rpc_stream_cancel(rpc_call(w->channel, &methods[UNARY], 0, &ops, NULL));
+	expect_call(w, UNARY, 0, "");
+	for (int i = 0; i < RPC_MAX_WAITING; i++) {
+		struct rpc_stream *s = rpc_call(w->channel, &methods[UNARY], 0, &ops, NULL);
+
+		assert_non_null(s->conn);
+		rpc_stream_cancel(s);
+		if (i % 100 == 0)
+			advance(w, 0);
+	}
+}
+
+static void a_message_may_be_as_large_as_the_limit_of_its_sender(void **state)
+{
+	struct world *w = *state;
+	sw_autofree char *text = sw_asprintf("%099d", 0);
+	uint8_t packed[101] = {0};
+	Pb__IssueRequest request = PB__ISSUE_REQUEST__INIT;
+
+	start_server(w);
+	w->server->options.max_message = 100;
+	REOPEN(.max_message = 100);
+	for (unsigned excess = 0; excess < 2; excess++) {
+		int code = excess ? SW_ETOOBIG : 0;
+		const char *error = excess ? "exceeds the limit of 100 bytes" : "";
+		size_t n;
+
+		request.token = text + 1 - excess;
+		n = protobuf_c_message_pack(&request.base, packed);
+		assert_int_equal(n, 100 + excess);
+		call(w, &methods[UNARY], request.token, 0);
+		expect_end(w, w->ends + 1, code, error);
+		for (int forced = 0; forced < 2; forced++) {
+			struct rpc_stream *s =
+				rpc_call(w->channel, &methods[UNARY], 0, &cli_ops, w);
+
+			if (forced)
+				stream_force_send(s, packed, n);
+			else
+				assert_true(rpc_stream_send_packed(s, packed, n));
+			rpc_stream_half_close(s);
+			expect_end(w, w->ends + 1, code, error);
+		}
+	}
+}
+
+static void a_full_queue_becomes_writable_when_it_is_half_empty(void **state)
+{
+	static uint8_t bytes[RPC_QUEUE_BYTES];
+	struct world *w = *state;
+	struct rpc_stream *s;
+	uint32_t flags = 0;
+
+	strcpy(w->address, "no port");
+	start_channel(w, NULL);
+	s = rpc_call(w->channel, &methods[BIDI], 0, &cli_ops, w);
+	stream_force_send(s, bytes, RPC_QUEUE_BYTES - RPC_FRAME_HEAD);
+	assert_true(s->full);
+	assert_false(send_request(s, 1));
+	stream_provide_data(s, bytes, RPC_QUEUE_BYTES / 2 - 1, &flags);
+	advance(w, 0);
+	assert_int_equal(w->writable, 0);
+	stream_provide_data(s, bytes, 1, &flags);
+	advance(w, 0);
+	assert_int_equal(w->writable, 1);
+	rpc_stream_notify_empty(s);
+	stream_provide_data(s, bytes, RPC_QUEUE_BYTES / 2 - 1, &flags);
+	advance(w, 0);
+	assert_int_equal(w->writable, 1);
+	assert_int_equal(s->out.len, 1); /* The bytes that were sent have been freed. */
+	stream_provide_data(s, bytes, 1, &flags);
+	advance(w, 0);
+	assert_int_equal(w->writable, 2);
+	assert_int_equal(s->out.len, 0);
+	stream_force_send(s, bytes, 1);
+	assert_false(s->full);
+}
+
+static void a_full_socket_delays_messages_without_losing_them(void **state)
+{
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct rpc_stream *s = hold_call(w);
+	struct conn *c = w->held->conn;
+
+	uv_send_buffer_size(&c->uv.handle, &(int){65536});
+	uv_read_stop(&s->conn->uv.stream);
+	assert_true(send_reply(w->held, 1000000));
+	rpc_stream_finish(w->held, NULL);
+	UNTIL(c->writing > 0);
+	uv_read_start(&s->conn->uv.stream, c->uv.stream.alloc_cb, c->uv.stream.read_cb);
+	expect_end(w, 1, 0, "");
+	assert_int_equal(w->bytes, 1000000);
+	assert_int_equal(c->writing, 0);
+}
+
+static void both_ends_announce_their_limits(void **state)
+{
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	nghttp2_session *client = hold_call(w)->conn->h2, *server = w->held->conn->h2;
+
+	assert_int_equal(nghttp2_session_get_remote_settings(server, NGHTTP2_SETTINGS_ENABLE_PUSH),
+			 0);
+	assert_int_equal(nghttp2_session_get_remote_settings(
+				 client, NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS),
+			 1000);
+	assert_int_equal(
+		nghttp2_session_get_remote_settings(client, NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE),
+		16384);
+	assert_int_equal(nghttp2_session_get_remote_window_size(server), 4 << 20);
+}
+
 static void connections_over_the_limit_are_closed(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
@@ -560,6 +1040,9 @@ static void unprocessed_data_is_counted_and_limited(void **state)
 	rpc_stream_pause(s, true);
 	assert_true(send_reply(w->held, 1000));
 	UNTIL(c->held > 1000);
+	expect_call(w, UNARY, 0, "");
+	assert_int_equal(c->held, s->in.len);
+	w->ends = 0;
 	rpc_stream_cancel(s);
 	expect_end(w, 1, SW_ECANCELED, "");
 	assert_int_equal(c->held, 0);
@@ -635,6 +1118,211 @@ static void plain_http_replies_are_errors(void **state)
 		conn_mark_dirty(w->held->conn);
 		expect_end(w, i + 1, cases[i].code, "the server");
 	}
+}
+
+/* Fills `nv` from names and values that end with NULL. Returns the number of headers. */
+static size_t make_headers(nghttp2_nv *nv, const char *const *words)
+{
+	size_t n = 0;
+
+	for (; *words != NULL; words += 2)
+		nv[n++] = (nghttp2_nv){(uint8_t *)words[0], (uint8_t *)words[1], strlen(words[0]),
+				       strlen(words[1]), 0};
+	return n;
+}
+
+static void the_status_of_another_grpc_server_is_understood(void **state)
+{
+	static const struct {
+		const char *headers[7];
+		int code;
+		const char *text;
+	} cases[] = {
+		{{":status", "200", "grpc-status", "5"}, SW_ENOTFOUND, "the server gave no reason"},
+		{{":status", "503", "grpc-status", "5", "grpc-message", "a%20b"},
+		 SW_ENOTFOUND,
+		 "a b"},
+		{{":status", "200", "grpc-status", "5", "swarm-code", "E"}, SW_ENOTFOUND, ""},
+		{{":status", "200", "grpc-status", "5", "grpc-stat", "0"}, SW_ENOTFOUND, ""},
+		{{":status", "200", "grpc-status", ""}, SW_EINTERNAL, "without a status"},
+		{{":status", "200", "grpc-status", "ok"}, SW_EINTERNAL, "without a status"},
+		{{":status", "200", "grpc-status", "00000000"}, SW_EINTERNAL, "without a status"},
+		{{":status", "502"}, SW_EUNAVAIL, "HTTP 502"},
+		{{":status", "504"}, SW_EUNAVAIL, "HTTP 504"},
+	};
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	nghttp2_nv nv[3];
+
+	for (unsigned i = 0; i < SW_COUNT(cases); i++) {
+		hold_call(w);
+		nghttp2_submit_response(w->held->conn->h2, w->held->id, nv,
+					make_headers(nv, cases[i].headers), NULL);
+		conn_mark_dirty(w->held->conn);
+		expect_end(w, i + 1, cases[i].code, cases[i].text);
+	}
+}
+
+/* Sends a request without a body. `extra` has the names and values of further headers. */
+static void send_headers(struct world *w, struct conn *c, const char *method,
+			 const char *const *extra)
+{
+	struct rpc_stream *s = stream_new(c->hub, RPC_MAX_MESSAGE);
+	nghttp2_nv nv[10];
+	size_t n = make_headers(nv, (const char *[]){":method", method, ":scheme", "https",
+						     ":authority", "swarm", ":path",
+						     methods[BIDI].path, NULL});
+
+	s->method = &methods[BIDI];
+	s->phase = PHASE_OPEN;
+	rpc_stream_set_ops(s, &cli_ops, w);
+	stream_attach(s, c);
+	s->id = nghttp2_submit_request(c->h2, NULL, nv, n + make_headers(nv + n, extra), NULL, s);
+	conn_mark_dirty(c);
+}
+
+#define GRPC "content-type", "application/grpc"
+
+static void only_a_post_of_grpc_is_served(void **state)
+{
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct conn *c = hold_call(w)->conn;
+
+	send_headers(w, c, "GET", (const char *[]){GRPC, NULL});
+	expect_end(w, 1, SW_EINVAL, "not a gRPC request");
+	send_headers(w, c, "POST", (const char *[]){NULL});
+	expect_end(w, 2, SW_EINVAL, "not a gRPC request");
+	send_headers(w, c, "POST", (const char *[]){"content-type", "text/plain", NULL});
+	expect_end(w, 3, SW_EINVAL, "not a gRPC request");
+	send_headers(w, c, "POST",
+		     (const char *[]){"content-type", "application/grpc+proto", NULL});
+	expect_end(w, 4, 0, "");
+}
+
+static void a_manager_acts_for_another_caller_only_with_all_three_headers(void **state)
+{
+	static const struct {
+		const char *headers[9];
+		enum rpc_role role;
+	} cases[] = {
+		{{GRPC, "swarm-forwarded", "1", "swarm-role", "local", "swarm-caller", "x"},
+		 RPC_ROLE_LOCAL},
+		{{GRPC, "swarm-role", "local", "swarm-caller", "x"}, RPC_ROLE_MANAGER},
+		{{GRPC, "swarm-forwarded", "1", "swarm-caller", "x"}, RPC_ROLE_MANAGER},
+		{{GRPC, "swarm-forwarded", "1", "swarm-role", "local"}, RPC_ROLE_MANAGER},
+	};
+	struct world *w = setup_connected(state, PKI_OU_MANAGER);
+	struct conn *c = hold_call(w)->conn;
+
+	for (unsigned i = 0; i < SW_COUNT(cases); i++) {
+		send_headers(w, c, "POST", cases[i].headers);
+		expect_end(w, i + 1, 0, "");
+		assert_int_equal(w->role, cases[i].role);
+	}
+	send_headers(w, c, "POST",
+		     (const char *[]){GRPC, "swarm-forwarded", "1", "swarm-role", "king",
+				      "swarm-caller", "x", NULL});
+	expect_end(w, 5, SW_EAUTH, "the caller has the role none");
+}
+
+static void metadata_excludes_the_headers_of_the_transport(void **state)
+{
+	static const char *const names[] = {
+		"te",     "user-agent", "grpc-encoding", "grpc-accept-encoding", "accept-encoding",
+		":scheme"};
+	static const char filler[RPC_MAX_HEADERS];
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+
+	hold_call(w);
+	for (size_t i = 0; i < SW_COUNT(names); i++) {
+		assert_true(stream_receive_header(w->held, names[i], strlen(names[i]), "x", 1));
+		assert_null(rpc_stream_metadata(w->held, names[i]));
+	}
+	assert_true(stream_receive_header(w->held, "t", 1, filler,
+					  RPC_MAX_HEADERS - w->held->headers_size - 33));
+	assert_non_null(rpc_stream_metadata(w->held, "t"));
+	assert_false(stream_receive_header(w->held, "u", 1, "", 0));
+}
+
+static void header_values_are_converted_at_their_limits(void **state)
+{
+	static const struct {
+		uint64_t ms;
+		const char *text;
+	} timeouts[] = {{99999999, "99999999m"}, {100000000, "100000S"}, {UINT64_MAX, "99999999S"}};
+	sw_autofree char *cut = status_decode("a%41", 3), *zeros = status_decode("a%00\0b", 6);
+	char text[16];
+	uint64_t ms;
+
+	(void)state;
+	assert_string_equal(cut, "a%4");
+	assert_string_equal(zeros, "a%00b");
+	for (size_t i = 0; i < SW_COUNT(timeouts); i++) {
+		timeout_format(timeouts[i].ms, text);
+		assert_string_equal(text, timeouts[i].text);
+	}
+	assert_false(timeout_parse("000000001S", 10, &ms));
+	assert_true(timeout_parse("6000000H", 8, &ms));
+	assert_int_equal(ms, 100 * DAY_MS);
+}
+
+static void nothing_follows_the_end_of_a_reply(void **state)
+{
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct rpc_stream *s = hold_call(w);
+
+	assert_true(send_reply(w->held, 7));
+	rpc_stream_finish(w->held, &(struct sw_error){.msg = "not an error"});
+	assert_true(send_reply(w->held, 1) && rpc_stream_send_packed(w->held, "", 0));
+	stream_force_send(w->held, "", 0);
+	stream_abort(w->held, &(struct sw_error){.code = SW_EIO});
+	reply(w->held, "again");
+	UNTIL(w->ends == 1 && w->server_ends == 1);
+	assert_int_equal(w->end.code, 0);
+	assert_int_equal(w->messages, 1);
+	assert_int_equal(w->bytes, 7);
+	assert_int_equal(w->half_closes, 1);
+
+	/* The first reason for the end of a call is the one that is reported. */
+	s = hold_call(w);
+	rpc_stream_cancel(s);
+	stream_end(s, &(struct sw_error){.code = SW_EIO}, NGHTTP2_CANCEL);
+	expect_end(w, 2, SW_ECANCELED, "cancelled");
+	assert_int_equal(w->half_closes, 1);
+	UNTIL(w->server_ends == 2);
+	assert_string_equal(w->server_end.msg, "the caller has cancelled");
+}
+
+static void a_server_learns_how_its_own_call_ended(void **state)
+{
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+
+	hold_call(w);
+	rpc_stream_pause(w->held, true);
+	reply(w->held, "done");
+	UNTIL(w->server_ends == 1 && w->ends == 1);
+	hold_call(w);
+	assert_true(send_reply(w->held, 1));
+	stream_abort(w->held, &(struct sw_error){.code = SW_EIO});
+	expect_end(w, 2, SW_EIO, "");
+	assert_int_equal(w->messages, 1); /* The queued message was dropped. */
+	hold_call(w);
+	reply(w->held, "done");
+	conn_fail(w->held->conn, &(struct sw_error){.code = SW_EIO});
+	UNTIL(w->server_ends == 3);
+	assert_int_equal(w->server_end.code, 0);
+}
+
+static void an_upload_gets_only_one_reply(void **state)
+{
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct rpc_method upload = methods[SLOW];
+
+	upload.kind = RPC_CLIENT_STREAM;
+	start_call(w, &upload);
+	UNTIL(w->held != NULL);
+	assert_true(send_reply(w->held, 1));
+	reply(w->held, "again");
+	expect_end(w, 1, SW_EINTERNAL, "a second one");
 }
 
 static void every_error_code_arrives_unchanged(void **state)
@@ -717,6 +1405,50 @@ static void a_health_watch_reports_changes_from_either_initial_state(void **stat
 	}
 }
 
+static struct rpc_stream *watch_health(struct world *w, const char *service, int *seen)
+{
+	static const struct rpc_stream_ops ops = {.on_message = health_on_message,
+						  .on_end = health_on_end};
+	Pb__HealthCheckRequest request = PB__HEALTH_CHECK_REQUEST__INIT;
+	struct rpc_stream *s = rpc_call(w->channel, &health_methods[1], 0, &ops, seen);
+
+	*seen = 0;
+	request.service = (char *)service;
+	assert_true(rpc_stream_send(s, &request.base));
+	rpc_stream_half_close(s);
+	UNTIL(*seen != 0);
+	return s;
+}
+
+static void a_health_watch_reports_only_changes_of_a_known_service(void **state)
+{
+	static int known, missing;
+	struct world *w = setup_connected(state, PKI_OU_VIEWER);
+	struct rpc_stream *s = watch_health(w, "test.T", &known);
+
+	watch_health(w, "test.U", &missing);
+	rpc_server_set_serving(w->server, true);
+	rpc_server_set_serving(w->server, false);
+	health_of(w, "");
+	health_of(w, "");
+	assert_int_equal(s->n_in, 2);
+	assert_int_equal(missing, PB__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVICE_UNKNOWN);
+
+	/* A watcher that has fallen too far behind is cancelled. */
+	for (int i = 0; i < RPC_QUEUE_BYTES / RPC_FRAME_HEAD; i++)
+		rpc_server_set_serving(w->server, i % 2);
+	UNTIL(known == SW_ECANCELED);
+	rpc_server_set_serving(w->server, true);
+	s = watch_health(w, "", &known);
+	rpc_server_close(take_ptr(&w->server), DAY_MS, NULL, NULL);
+	rpc_stream_pause(s, true);
+	UNTIL(s->got_trailers);
+	assert_int_equal(s->in.len,
+			 RPC_FRAME_HEAD + 2); /* It is told that the server stops serving. */
+	rpc_stream_cancel(s);
+	advance(w, DAY_MS);
+}
+
 static void a_frame_may_be_as_large_as_the_limit(void **state)
 {
 	static const char message[0x010203];
@@ -759,25 +1491,48 @@ int main(void)
 		TEST(a_refused_peer_that_stays_connected_is_dropped),
 		TEST(each_call_ends_at_its_own_deadline),
 		TEST(a_deadline_of_days_reaches_the_server),
+		TEST(a_deadline_is_capped_and_outlasts_finished_calls),
+		TEST(a_server_reports_an_expired_deadline_to_the_caller),
+		TEST(the_backoff_grows_from_100_ms_to_5_s),
+		TEST(a_channel_without_calls_does_not_reconnect),
 		TEST(a_successful_connection_resets_the_backoff),
 		TEST(idle_clients_and_watchers_do_not_delay_closing),
 		TEST(calls_in_flight_get_the_whole_grace_period),
+		TEST(a_closing_server_takes_no_new_calls_and_closes_after_the_last),
+		TEST(a_closing_server_waits_for_a_handler_that_still_holds_a_call),
+		TEST(closing_a_channel_calls_back_without_reporting_a_lost_connection),
+		TEST(a_lost_connection_is_explained),
+		TEST(a_goaway_with_an_error_ends_calls_with_its_reason),
 		TEST(closing_a_channel_cancels_open_and_later_calls),
 		TEST(a_connection_that_runs_out_of_stream_ids_is_replaced),
 		TEST(every_address_of_a_name_is_tried_eventually),
 		TEST(unusable_addresses_are_explained),
 		TEST(the_address_of_a_node_is_never_a_local_socket),
+		TEST(an_overlong_host_name_is_refused),
+		TEST(both_ends_of_a_unix_socket_are_local_and_have_no_quota),
 		TEST(calls_work_over_ipv6),
 		TEST(listening_needs_a_free_port_and_a_certificate),
 		TEST(a_socket_file_has_the_requested_mode_and_is_removed_on_close),
 		TEST(sockets_use_nodelay_keepalive_and_a_user_timeout),
 		TEST(the_peer_is_described_by_its_certificate),
 		TEST(a_failed_renewal_keeps_the_working_certificate),
+		TEST(a_server_needs_a_key_for_its_certificate_and_a_root),
+		TEST(a_client_without_a_certificate_verifies_the_server_if_it_has_a_root),
+		TEST(the_server_picks_h2_among_the_offered_protocols),
+		TEST(a_node_certificate_must_name_a_node),
+		TEST(rechecks_do_not_postpone_the_end_of_a_connection_with_an_old_root),
 		TEST(each_kind_of_refusal_has_its_own_code),
 		TEST(a_new_root_needs_its_bridge_and_replaces_old_connections),
 		TEST(a_channel_to_any_node_accepts_a_worker),
 		TEST(a_flood_evicts_the_oldest_silent_connection_from_the_same_address),
 		TEST(anonymous_connections_from_many_addresses_are_limited),
+		TEST(the_oldest_connection_is_evicted_unless_another_is_silent),
+		TEST(the_quota_counts_the_live_connections_of_one_name_and_role),
+		TEST(calls_that_no_longer_wait_do_not_count_against_the_limit),
+		TEST(a_message_may_be_as_large_as_the_limit_of_its_sender),
+		TEST(a_full_queue_becomes_writable_when_it_is_half_empty),
+		TEST(a_full_socket_delays_messages_without_losing_them),
+		TEST(both_ends_announce_their_limits),
 		TEST(connections_over_the_limit_are_closed),
 		TEST(anonymous_callers_get_small_messages_and_few_calls),
 		TEST(oversized_headers_and_replies_fail_only_their_call),
@@ -786,9 +1541,18 @@ int main(void)
 		TEST(a_paused_reader_gets_its_messages_before_the_end),
 		TEST(a_unary_call_needs_exactly_one_valid_reply),
 		TEST(plain_http_replies_are_errors),
+		TEST(the_status_of_another_grpc_server_is_understood),
+		TEST(only_a_post_of_grpc_is_served),
+		TEST(a_manager_acts_for_another_caller_only_with_all_three_headers),
+		TEST(metadata_excludes_the_headers_of_the_transport),
+		TEST(header_values_are_converted_at_their_limits),
+		TEST(nothing_follows_the_end_of_a_reply),
+		TEST(a_server_learns_how_its_own_call_ended),
+		TEST(an_upload_gets_only_one_reply),
 		TEST(every_error_code_arrives_unchanged),
 		TEST(a_health_check_reports_the_state_of_a_known_service),
 		TEST(a_health_watch_reports_changes_from_either_initial_state),
+		TEST(a_health_watch_reports_only_changes_of_a_known_service),
 		TEST(a_frame_may_be_as_large_as_the_limit),
 		TEST(a_peer_is_known_as_soon_as_the_state_has_caught_up),
 	};
