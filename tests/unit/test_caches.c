@@ -184,10 +184,11 @@ static void caches_are_evicted_by_last_use_and_then_by_name(void **state)
 
 static void opening_and_closing_both_count_as_use(void **state)
 {
-	sw_autofree char *old = make_cache("a", 1000), *dir = NULL;
+	sw_autofree char *dir = NULL;
 	int fd;
 
 	(void)state;
+	free(make_cache("a", 1000));
 	assert_int_equal(bld_cache_open(cache_root, "a", BLD_SHARED, &dir, &fd, NULL), 0);
 	assert_string_equal(strrchr(dir, '/'), "/ca978112ca1bbdcafac231b39a23dc4d");
 	close(fd); /* The step is killed. */

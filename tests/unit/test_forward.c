@@ -507,6 +507,34 @@ static void an_election_that_keeps_the_leader_does_not_disturb_calls(void **stat
 	expect_end(w, 2, 0, "");
 }
 
+static void a_recheck_that_demotes_nobody_does_not_disturb_forwarded_calls(void **state)
+{
+	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
+
+	start_call(w, &methods[LEADER_SLOW]);
+	UNTIL(w->held != NULL);
+	admission_recheck(w->server);
+	w->held->conn->peer.role = RPC_ROLE_WORKER; /* The recheck restores the manager's role. */
+	admission_recheck(w->server);
+	reply(w->held, "done");
+	expect_end(w, 1, 0, "");
+}
+
+static void the_leader_handles_a_call_that_was_forwarded_to_it(void **state)
+{
+	struct world *w = setup_follower(state, PKI_OU_MANAGER);
+	struct rpc_peer *caller = sw_new(struct rpc_peer);
+	struct rpc_stream *s;
+
+	w->leading = true;
+	*caller = (struct rpc_peer){.role = RPC_ROLE_OPERATOR, .name = "bob"};
+	s = channel_call(w->channel, &methods[LEADER_CALL], 0, caller, &cli_ops, w);
+	assert_true(send_request(s, 1));
+	rpc_stream_half_close(s);
+	expect_end(w, 1, 0, "");
+	assert_string_equal(w->caller, "bob");
+}
+
 static void a_closing_follower_lets_forwarded_calls_finish(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
@@ -631,6 +659,8 @@ int main(void)
 		FROZEN(a_forwarded_call_does_not_gain_the_role_of_the_follower),
 		FROZEN(a_write_is_repeated_only_if_the_leader_did_not_begin_it),
 		FROZEN(an_election_that_keeps_the_leader_does_not_disturb_calls),
+		FROZEN(a_recheck_that_demotes_nobody_does_not_disturb_forwarded_calls),
+		FROZEN(the_leader_handles_a_call_that_was_forwarded_to_it),
 		FROZEN(a_closing_follower_lets_forwarded_calls_finish),
 		FROZEN(a_partly_answered_call_is_not_repeated),
 		FROZEN(a_follower_refuses_oversized_and_excess_requests),

@@ -162,6 +162,28 @@ static void each_call_ends_at_its_own_deadline(void **state)
 	expect_end(w, 4, SW_ETIMEOUT, "timed out waiting for an answer");
 }
 
+static void a_later_deadline_does_not_postpone_an_earlier_one(void **state)
+{
+	struct world *w = *state;
+
+	strcpy(w->address, "no port");
+	start_channel(w, NULL);
+	call(w, &methods[UNARY], "", 1000);
+	call(w, &methods[UNARY], "", 2000);
+	rpc_stream_cancel(rpc_call(w->channel, &methods[UNARY], 1500, &cli_ops, w));
+	expect_end(w, 1, SW_ECANCELED, "");
+	for (unsigned ends = 2; ends <= 4; ends++) {
+		advance(w, 1000);
+		assert_int_equal(w->ends, ends);
+		assert_int_equal(w->end.code, SW_ETIMEOUT);
+		if (ends == 2)
+			call(w, &methods[UNARY], "", 2000);
+	}
+	call(w, &methods[UNARY], "", 1000);
+	advance(w, 1000);
+	assert_int_equal(w->ends, 5);
+}
+
 static void a_deadline_of_days_reaches_the_server(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
@@ -339,6 +361,23 @@ static void closing_a_channel_calls_back_without_reporting_a_lost_connection(voi
 	UNTIL(w->stop);
 	assert_int_equal(w->ends, 1);
 	assert_int_equal(w->disconnects, 0);
+}
+
+static void a_channel_can_be_closed_while_it_connects(void **state)
+{
+	struct world *w = *state;
+
+	start_server(w);
+	const char *const addresses[] = {w->address, "managers:1", "unknown:1"};
+
+	for (unsigned i = 0; i < SW_COUNT(addresses); i++) {
+		w->stop = false;
+		REOPEN(.address = addresses[i]);
+		hub_turn(start_call(w, &methods[UNARY])->hub);
+		rpc_channel_close(take_ptr(&w->channel), set_flag, &w->stop);
+		UNTIL(w->stop);
+		expect_end(w, i + 1, SW_ECANCELED, "was closed");
+	}
 }
 
 static void a_lost_connection_is_explained(void **state)
@@ -987,6 +1026,22 @@ static void both_ends_announce_their_limits(void **state)
 	assert_int_equal(nghttp2_session_get_remote_window_size(server), 4 << 20);
 }
 
+static void a_peer_that_does_not_speak_http2_is_disconnected(void **state)
+{
+	static const char request[] = "GET / HTTP/1.1\r\nHost: swarm\r\n\r\n";
+	struct world *w = *state;
+	struct conn *c;
+
+	w->server = rpc_server_new(
+		&w->loop, &(struct rpc_server_options){.max_message = 1000, .max_connections = 7});
+	assert_int_equal(w->server->options.max_connections, 7);
+	c = add_conn(w, "10.0.0.1:1");
+	conn_start(c, NULL);
+	assert_int_equal(c->max_message, 1000); /* It is below the limit for anonymous peers. */
+	conn_feed(c, request, strlen(request));
+	assert_true(c->dead);
+}
+
 static void connections_over_the_limit_are_closed(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
@@ -1050,6 +1105,9 @@ static void unprocessed_data_is_counted_and_limited(void **state)
 	assert_int_equal(newest_conn(w->server)->held, 0);
 	newest_conn(w->server)->held = RPC_MAX_HELD;
 	expect_call(w, UNARY, SW_ETOOBIG, "too much unprocessed data");
+	newest_conn(w->server)->held = RPC_MAX_HELD - RPC_FRAME_HEAD - 7;
+	expect_call(w, UNARY, 0, "");
+	assert_int_equal(newest_conn(w->server)->held, RPC_MAX_HELD - RPC_FRAME_HEAD - 7);
 }
 
 static void packed_messages_respect_the_queue_limit(void **state)
@@ -1256,6 +1314,7 @@ static void header_values_are_converted_at_their_limits(void **state)
 	(void)state;
 	assert_string_equal(cut, "a%4");
 	assert_string_equal(zeros, "a%00b");
+	assert_int_equal(status_code_by_name(sw_code_name(SW_ENOTFOUND), 3), 0);
 	for (size_t i = 0; i < SW_COUNT(timeouts); i++) {
 		timeout_format(timeouts[i].ms, text);
 		assert_string_equal(text, timeouts[i].text);
@@ -1310,6 +1369,62 @@ static void a_server_learns_how_its_own_call_ended(void **state)
 	conn_fail(w->held->conn, &(struct sw_error){.code = SW_EIO});
 	UNTIL(w->server_ends == 3);
 	assert_int_equal(w->server_end.code, 0);
+}
+
+static void a_reply_to_an_abandoned_call_is_ignored(void **state)
+{
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+
+	stream_end(hold_call(w), &(struct sw_error){.code = SW_EIO}, NGHTTP2_NO_ERROR);
+	expect_end(w, 1, SW_EIO, "");
+	reply(w->held, "late");
+	expect_call(w, UNARY, 0, "");
+	assert_int_equal(w->messages, 0);
+}
+
+static void a_status_without_messages_is_a_complete_grpc_response(void **state)
+{
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct rpc_stream *s = hold_call(w);
+
+	rpc_stream_pause(s, true);
+	rpc_stream_finish(w->held, &(struct sw_error){0});
+	UNTIL(s->got_trailers);
+	assert_non_null(s->content_type);
+	assert_string_equal(s->content_type, "application/grpc");
+	assert_null(s->message);
+	rpc_stream_pause(s, false);
+	expect_end(w, 1, 0, "");
+}
+
+static void callbacks_are_optional_and_a_half_close_is_reported_once(void **state)
+{
+	static const struct rpc_stream_ops ops = {.on_half_close = cli_on_half_close};
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct rpc_stream *s = rpc_call(w->channel, &methods[BIDI], 0, NULL, NULL);
+	Pb__IssueRequest request = PB__ISSUE_REQUEST__INIT;
+
+	rpc_unary(w->channel, &methods[UNARY], &request.base, 0, NULL, NULL);
+	rpc_stream_notify_empty(s);
+	rpc_stream_half_close(s);
+	UNTIL(w->server_ends == 1 && w->calls == 2);
+	s = rpc_call(w->channel, &methods[COUNT], 0, &cli_ops, w);
+	expect_call(w, UNARY, 0, "");
+	w->held = sw_list_entry(newest_conn(w->server)->streams.next, struct rpc_stream, link);
+	rpc_stream_set_ops(w->held, &ops, w);
+	rpc_stream_half_close(s);
+	UNTIL(w->half_closes == 1);
+	rpc_stream_notify_empty(w->held);
+	advance(w, 0);
+	assert_int_equal(w->half_closes, 1);
+
+	/* Without on_end, the stream outlives its call until the handler finishes it. */
+	rpc_stream_cancel(s);
+	UNTIL(newest_conn(w->server)->n_streams == 0);
+	advance(w, 0);
+	assert_int_equal(w->server->hub.n_streams, 1);
+	rpc_stream_finish(w->held, NULL);
+	UNTIL(w->server->hub.n_streams == 0);
 }
 
 static void an_upload_gets_only_one_reply(void **state)
@@ -1490,6 +1605,7 @@ int main(void)
 		TEST(unauthenticated_connections_expire),
 		TEST(a_refused_peer_that_stays_connected_is_dropped),
 		TEST(each_call_ends_at_its_own_deadline),
+		TEST(a_later_deadline_does_not_postpone_an_earlier_one),
 		TEST(a_deadline_of_days_reaches_the_server),
 		TEST(a_deadline_is_capped_and_outlasts_finished_calls),
 		TEST(a_server_reports_an_expired_deadline_to_the_caller),
@@ -1501,6 +1617,7 @@ int main(void)
 		TEST(a_closing_server_takes_no_new_calls_and_closes_after_the_last),
 		TEST(a_closing_server_waits_for_a_handler_that_still_holds_a_call),
 		TEST(closing_a_channel_calls_back_without_reporting_a_lost_connection),
+		TEST(a_channel_can_be_closed_while_it_connects),
 		TEST(a_lost_connection_is_explained),
 		TEST(a_goaway_with_an_error_ends_calls_with_its_reason),
 		TEST(closing_a_channel_cancels_open_and_later_calls),
@@ -1533,6 +1650,7 @@ int main(void)
 		TEST(a_full_queue_becomes_writable_when_it_is_half_empty),
 		TEST(a_full_socket_delays_messages_without_losing_them),
 		TEST(both_ends_announce_their_limits),
+		TEST(a_peer_that_does_not_speak_http2_is_disconnected),
 		TEST(connections_over_the_limit_are_closed),
 		TEST(anonymous_callers_get_small_messages_and_few_calls),
 		TEST(oversized_headers_and_replies_fail_only_their_call),
@@ -1548,6 +1666,9 @@ int main(void)
 		TEST(header_values_are_converted_at_their_limits),
 		TEST(nothing_follows_the_end_of_a_reply),
 		TEST(a_server_learns_how_its_own_call_ended),
+		TEST(a_reply_to_an_abandoned_call_is_ignored),
+		TEST(a_status_without_messages_is_a_complete_grpc_response),
+		TEST(callbacks_are_optional_and_a_half_close_is_reported_once),
 		TEST(an_upload_gets_only_one_reply),
 		TEST(every_error_code_arrives_unchanged),
 		TEST(a_health_check_reports_the_state_of_a_known_service),
