@@ -256,6 +256,29 @@ static void the_overlap_policy_is_respected(void **state)
 	world_free(w);
 }
 
+static void at_most_a_hundred_runs_overlap(void **state)
+{
+	struct world *w = cron_world("* * * * * *", PB__OVERLAP__OVERLAP_ALLOW);
+	struct store_tx *tx;
+
+	(void)state;
+	w->short_image = NULL;
+	for (int second = 0; second <= 101; second++) {
+		run(w, 10);
+		w->now += 990;
+	}
+	assert_int_equal(count_live(w), 100);
+	assert_int_equal(web_service(w)->job->missed, 1);
+	assert_string_equal(web_service(w)->job->message, "100 runs were still in progress");
+	/* A run that replaces the others is not limited. */
+	edit_service(w, &tx)->spec->schedule->overlap = PB__OVERLAP__OVERLAP_REPLACE;
+	assert_int_equal(commit(w, tx), 0);
+	run(w, 10);
+	assert_int_equal(web_service(w)->job->runs, 101);
+	assert_int_equal(count_live(w), 1);
+	world_free(w);
+}
+
 static void a_suspended_schedule_starts_nothing(void **state)
 {
 	struct world *w = cron_world("*/2 * * * * *", PB__OVERLAP__OVERLAP_ALLOW);
@@ -414,6 +437,7 @@ int main(void)
 		cmocka_unit_test(a_schedule_starts_runs_and_old_runs_are_removed),
 		cmocka_unit_test(a_change_of_leader_neither_skips_nor_repeats_a_tick),
 		cmocka_unit_test(the_overlap_policy_is_respected),
+		cmocka_unit_test(at_most_a_hundred_runs_overlap),
 		cmocka_unit_test(a_suspended_schedule_starts_nothing),
 		cmocka_unit_test(an_unknown_time_zone_is_reported),
 		cmocka_unit_test(a_service_waits_for_its_dependency_only_once_and_reports_why),

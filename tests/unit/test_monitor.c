@@ -114,6 +114,38 @@ static void metrics_reflect_the_cluster_state(void **state)
 	assert_null(strstr(text.data, "once"));
 }
 
+static void failure_counts_last_as_long_as_their_service(void **state)
+{
+	static const char counted[] =
+		"swarm_task_failures_total{service=\"web\",reason=\"restarted\"} 3";
+	sw_auto(census) struct census census = {0};
+	Pb__Task before = {.service_id = 1, .restarts = 2},
+		 after = {.service_id = 1, .restarts = 5};
+	const struct store_head *low = (void *)&before, *high = (void *)&after;
+	const struct store_change changes[] = {
+		{.kind = PB__KIND__KIND_TASK, .id = 1, .old = low, .new = high},
+		/* None of the following changes the count. */
+		{.kind = PB__KIND__KIND_TASK, .id = 1, .old = high, .new = low},
+		{.kind = PB__KIND__KIND_TASK, .id = 1, .old = high},
+		{.kind = PB__KIND__KIND_SERVICE, .id = 1, .old = low, .new = high},
+	};
+
+	(void)state;
+	put_object(PB__KIND__KIND_SERVICE, "spec { name: \"web\" }");
+	for (size_t i = 0; i < SW_COUNT(changes); i++) {
+		census_count_change(&census, &changes[i]);
+		sw_buf_reset(&text);
+		census_write(&census, store, &text);
+		expect_line(counted);
+	}
+	census_count_change(&census, &(struct store_change){
+					     .kind = PB__KIND__KIND_SERVICE,
+					     .id = 1,
+					     .old = store_get(store, PB__KIND__KIND_SERVICE, 1)});
+	census_write(&census, store, &text);
+	expect_line("swarm_task_failures_total{service=\"web\",reason=\"restarted\"} 0");
+}
+
 static void add_events(int64_t now_ms, size_t times, struct event e)
 {
 	struct store_tx *tx = store_tx_new(store, now_ms);
@@ -155,6 +187,56 @@ static void selected_events_are_sent_once_even_if_the_clock_goes_back(void **sta
 	assert_int_equal(deliver(hook), 1);
 }
 
+static void a_filter_matches_whole_words_only(void **state)
+{
+	sw_automsg Pb__Webhook *hook =
+		msg_text_read(&pb__webhook__descriptor, "only: \"node_down\" only: \"nodes\"");
+
+	(void)state;
+	add_events(1, 1, (struct event){"node", "down", 1, "n1", ""});
+	assert_int_equal(deliver(hook), 0);
+}
+
+static void every_high_byte_of_invalid_text_is_replaced(void **state)
+{
+	Pb__Webhook hook = PB__WEBHOOK__INIT;
+
+	(void)state;
+	add_events(1, 1, (struct event){"node", "down", 1, "n1", "\x80~\xff"});
+	assert_int_equal(deliver(&hook), 1);
+	assert_string_equal(text.data, "node down n1: ?~?\n");
+}
+
+static void a_post_ends_at_a_hundred_events(void **state)
+{
+	Pb__Webhook hook = PB__WEBHOOK__INIT;
+
+	(void)state;
+	add_events(1, 99, (struct event){"node", "down", 1, "n1", ""});
+	for (int i = 2; i <= 3; i++)
+		add_events(i, 1, (struct event){"node", "down", 1, "n1", ""});
+	assert_int_equal(deliver(&hook), 100);
+	assert_int_equal(deliver(&hook), 1);
+}
+
+static void a_summary_ends_at_the_first_line_that_does_not_fit(void **state)
+{
+	const struct event short_line = {"node", "down", 1, "node1", ""}; /* 16 bytes */
+	const struct event long_line = {"node", "down", 1, "worker-0001",
+					"no heartbeat from its agent"}; /* 51 bytes */
+	Pb__Webhook hook = PB__WEBHOOK__INIT;
+
+	(void)state;
+	/* These lines fill the summary exactly, apart from the room for its last line. */
+	add_events(1, 123, short_line);
+	assert_int_equal(deliver(&hook), 123);
+	assert_int_equal(text.len, 123 * 16);
+	add_events(2, 39, long_line);
+	add_events(3, 1, short_line);
+	assert_int_equal(deliver(&hook), 40);
+	assert_true(sw_ends_with(text.data, "from its agent\nand 2 more\n"));
+}
+
 static void a_backlog_is_split_at_log_entry_boundaries(void **state)
 {
 	Pb__Webhook hook = PB__WEBHOOK__INIT;
@@ -186,7 +268,12 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(labels_are_escaped_and_buckets_are_cumulative),
 		TEST(metrics_reflect_the_cluster_state),
+		TEST(failure_counts_last_as_long_as_their_service),
 		TEST(selected_events_are_sent_once_even_if_the_clock_goes_back),
+		TEST(a_filter_matches_whole_words_only),
+		TEST(every_high_byte_of_invalid_text_is_replaced),
+		TEST(a_post_ends_at_a_hundred_events),
+		TEST(a_summary_ends_at_the_first_line_that_does_not_fit),
 		TEST(a_backlog_is_split_at_log_entry_boundaries),
 		TEST(misspelled_events_are_refused),
 	};

@@ -209,6 +209,66 @@ static void a_paused_update_shows_both_versions(void **state)
 	assert_true(world.reply->needs[0]->can_roll_back);
 }
 
+static void a_row_names_the_state_of_its_service(void **state)
+{
+	static const char *const rows[][3] = {
+		{"task { }", "", "converged"},
+		{"replicas: 1", "", "stopping"},
+		{"replicas: 3", "", "starting"},
+		{"", "update { state: UPDATE_RUNNING }", "updating"},
+		{"mode: REPLICATED_JOB", "job { history { revision_id: 2 } }", "running"},
+		{"mode: REPLICATED_JOB", "job { history { revision_id: 2 state: JOB_SUCCEEDED } }",
+		 "completed"},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		put_web(rows[i][0], rows[i][1]);
+		assert_string_equal(refresh()->rows[0]->state, rows[i][2]);
+	}
+}
+
+static void lost_tasks_are_shown_for_ten_minutes(void **state)
+{
+	const int64_t down_ms = world.now;
+
+	(void)state;
+	put_node(2, "DOWN", "");
+	put_task(2, 2, 2, NEW, "desired: TASK_SHUTDOWN state: TASK_RUNNING");
+	world.now = down_ms + 10 * 60 * 1000 - 1;
+	assert_string_equal(cells_text(), "1:r 2:l");
+	world.now++;
+	assert_string_equal(cells_text(), "1:r");
+}
+
+static void a_job_that_never_missed_a_run_has_no_notice(void **state)
+{
+	(void)state;
+	put_web("mode: REPLICATED_JOB schedule { }", "job { }");
+	assert_string_equal(problems_text(), "");
+}
+
+static void the_headline_counts_tasks_or_problems(void **state)
+{
+	(void)state;
+	put_web("replicas: 1", "");
+	assert_string_equal(refresh()->headline, "1 of 1 task is running.");
+	put_web("replicas: 100", "");
+	assert_string_equal(refresh()->headline, "2 of 100 tasks are running.");
+	for (unsigned n = 1; n <= 25; n++) {
+		put_object(PB__KIND__KIND_SERVICE, WEB + n,
+			   sw_asprintf("spec { name: \"s%u\" } job { missed_ms: 1 }", n));
+		assert_int_equal(refresh()->n_needs, n < 24 ? n : 24);
+		if (n == 9)
+			assert_string_equal(world.reply->headline, "Nine things need you.");
+		if (n == 10)
+			assert_string_equal(world.reply->headline, "10 things need you.");
+	}
+	/* The first problems stay when the list overflows. */
+	put_object(PB__KIND__KIND_SERVICE, 99, sw_strdup("spec { name: z } job { missed_ms: 1 }"));
+	assert_string_equal(refresh()->needs[23]->title, "s24 missed a run");
+}
+
 static void notices_expire_after_an_hour(void **state)
 {
 	static const char *const cases[][3] = {
@@ -275,6 +335,143 @@ static void healthy_parts_are_folded(void **state)
 	assert_int_equal(world.reply->rows[0]->total->running, 400);
 }
 
+static void nodes_are_folded_only_if_they_exceed_the_columns(void **state)
+{
+	(void)state;
+	for (unsigned id = 4; id <= 8; id++)
+		put_node(id, "READY", "availability: PAUSE");
+	assert_string_equal(columns_text(), "n1, n2, n3, n4, n5, n6, n7, n8");
+	assert_int_equal(world.reply->columns[7]->availability, PB__AVAILABILITY__PAUSE);
+	put_node(9, "READY", "availability: PAUSE");
+	assert_string_equal(columns_text(), "n1 to n3, n4 to n6, n7 to n9");
+	assert_int_equal(world.reply->columns[2]->availability, PB__AVAILABILITY__ACTIVE);
+}
+
+static void put_zones(unsigned zones, unsigned nodes_per_zone)
+{
+	for (unsigned i = 0; i < zones * nodes_per_zone; i++) {
+		sw_autofree char *spec =
+			sw_asprintf("labels { key: zone value: %c }", 'a' + i / nodes_per_zone);
+
+		put_node(i + 1, "READY", spec);
+	}
+}
+
+static void groups_are_folded_if_they_fit_in_three_quarters_of_the_columns(void **state)
+{
+	(void)state;
+	put_zones(6, 3);
+	assert_string_equal(columns_text(), "a, b, c, d, e, f");
+	for (unsigned id = 3; id <= 9; id += 3)
+		put_task(id, id, id, NEW, FAILED);
+	assert_string_equal(columns_text(), "a, n3, b, n6, c, d, e, f");
+	for (unsigned id = 3; id <= 9; id += 3)
+		remove_object(PB__KIND__KIND_TASK, id);
+	put_zones(7, 3);
+	assert_string_equal(columns_text(), "n1 to n6, n7 to n12, n13 to n18, g");
+	assert_string_equal(world.reply->columns[0]->heading->group, "");
+	assert_string_equal(world.reply->columns[3]->heading->group, "g");
+}
+
+static void nodes_without_zones_are_grouped_by_their_numbered_names(void **state)
+{
+	static const char *const rows[][2] = {
+		{"fra-b-07.example.org", "fra-b"},
+		{"db_1", "db"},
+		{"gateway", ""},
+		{"10.0.0.1", ""},
+		{"", ""},
+	};
+
+	(void)state;
+	remove_object(PB__KIND__KIND_NODE, 2);
+	remove_object(PB__KIND__KIND_NODE, 3);
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		put_object(PB__KIND__KIND_NODE, 1,
+			   sw_asprintf("spec { } description { hostname: \"%s\" }", rows[i][0]));
+		assert_string_equal(columns_text(), rows[i][0][0] != 0 ? rows[i][0] : sw_id(1).s);
+		assert_string_equal(world.reply->columns[0]->heading->group, rows[i][1]);
+	}
+}
+
+static void a_node_moves_when_its_zone_changes(void **state)
+{
+	struct store_tx *tx;
+
+	(void)state;
+	put_zones(3, 1);
+	assert_string_equal(columns_text(), "n1, n2, n3");
+	tx = store_tx_new(world.store, world.now);
+	msg_text_edit(store_tx_edit(tx, PB__KIND__KIND_NODE, 1),
+		      "spec { labels { key: zone value: z } }");
+	commit(tx);
+	assert_string_equal(columns_text(), "n2, n3, n1");
+}
+
+static void an_opened_range_hides_the_other_nodes_unless_it_is_reversed(void **state)
+{
+	Pb__OverviewRange range = PB__OVERVIEW_RANGE__INIT;
+
+	(void)state;
+	put_task(3, 3, 3, NEW, FAILED);
+	range.first = range.last = 2;
+	set_view(&range, "");
+	assert_string_equal(cells_text(), "2:r");
+	range.last = 1;
+	set_view(&range, "");
+	assert_string_equal(cells_text(), "1:r 2:r 3:f");
+}
+
+static void the_requested_number_of_rows_is_limited(void **state)
+{
+	/* Folds take half of the rows, and 120 services divide evenly among them. */
+	static const struct {
+		uint32_t requested, rows;
+	} rows[] = {{0, 30}, {1, 4}, {20, 10}, {1000, 30}};
+
+	(void)state;
+	for (unsigned id = 2; id <= 120; id++)
+		put_object(PB__KIND__KIND_SERVICE, id, sw_asprintf("spec { name: \"s%u\" }", id));
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		Pb__OverviewRequest request = PB__OVERVIEW_REQUEST__INIT;
+
+		request.max_rows = rows[i].requested;
+		overview_free(world.overview);
+		world.overview = overview_new(world.store, &request);
+		assert_int_equal(refresh()->n_rows, rows[i].rows);
+	}
+}
+
+static void services_outside_the_opened_range_still_reserve_resources(void **state)
+{
+	sw_automsg Pb__OverviewRequest *request =
+		msg_text_read(&pb__overview_request__descriptor, "services { first: 2 last: 2 }");
+
+	(void)state;
+	put_object(PB__KIND__KIND_SERVICE, 2, sw_strdup("spec { name: db }"));
+	overview_free(world.overview);
+	world.overview = overview_new(world.store, request);
+	assert_string_equal(cells_text(), "");
+	assert_int_equal(world.reply->n_rows, 1);
+	assert_int_equal(world.reply->columns[0]->reserved_memory, 5);
+}
+
+static void a_snapshot_replaces_the_counts(void **state)
+{
+	struct store_snapshot *snapshot = store_snapshot_begin(world.store);
+	uint8_t data[4096];
+	size_t n = 0, got;
+
+	(void)state;
+	while ((got = store_snapshot_next(snapshot, data + n, sizeof data - n)) > 0)
+		n += got;
+	store_snapshot_end(snapshot);
+	put_task(3, 3, 3, NEW, RUNNING);
+	assert_string_equal(cells_text(), "1:r 2:r 3:r");
+	assert_int_equal(store_restore(world.store, data, n, NULL), 0);
+	assert_string_equal(cells_text(), "1:r 2:r");
+}
+
 static void the_overview_stays_bounded_in_a_mass_failure(void **state)
 {
 	(void)state;
@@ -290,6 +487,28 @@ static void the_overview_stays_bounded_in_a_mass_failure(void **state)
 	assert_in_range(world.reply->n_rows, 2, 60);
 }
 
+static void many_tasks_are_counted_in_several_steps(void **state)
+{
+	const struct overview_context context = {.now_ms = world.now};
+
+	(void)state;
+	set_view(NULL, "");
+	assert_null(overview_picture(world.overview, &context, 0));
+	assert_string_equal(cells_text(), "1:r 2:r");
+}
+
+static void a_fold_shows_a_generation_only_within_one_stack(void **state)
+{
+	(void)state;
+	for (unsigned id = 1; id <= 61; id++) {
+		put_object(PB__KIND__KIND_STACK, id, sw_asprintf("name: s%u generation: 7", id));
+		put_object(PB__KIND__KIND_SERVICE, id,
+			   sw_asprintf("stack_id: %s spec { name: s%u_web }", sw_id(id).s, id));
+	}
+	assert_int_equal(refresh()->rows[0]->generation, 0);
+	assert_int_equal(world.reply->rows[world.reply->n_rows - 1]->generation, 7);
+}
+
 static void only_changes_are_sent(void **state)
 {
 	sw_automsg Pb__OverviewReply *before = take_ptr(&world.reply);
@@ -301,6 +520,11 @@ static void only_changes_are_sent(void **state)
 	assert_int_equal(world.reply->n_rows, 0);
 	assert_int_equal(world.reply->n_columns, 1);
 	assert_int_equal(world.reply->n_column_keys, 3);
+	/* A new column has no predecessor to be compared with. */
+	put_node(4, "READY", "");
+	refresh();
+	overview_drop_unchanged(world.reply, before);
+	assert_int_equal(world.reply->n_columns, 2);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -327,6 +551,60 @@ static void a_lost_node_counts_only_tasks_that_can_be_replaced(void **state)
 	put_task(6, 4, 3, NEW, RUNNING);
 	put_node(3, "DOWN", "");
 	assert_non_null(strstr(details_text(), ": 1 of 2."));
+}
+
+static void at_most_five_lost_nodes_are_named(void **state)
+{
+	(void)state;
+	for (unsigned id = 2; id <= 6; id++)
+		put_node(id, "DOWN", "");
+	assert_string_equal(details_text(), "n2, n3, n4, n5, n6 swarmctl node ls");
+	put_node(7, "DOWN", "");
+	assert_string_equal(details_text(), "n2, n3, n4, n5, n6 and others swarmctl node ls");
+}
+
+static void a_node_that_cannot_run_tasks_has_not_lost_any(void **state)
+{
+	sw_autofree char *expected = sw_asprintf("Disk full. swarmctl explain %s", sw_id(2).s);
+
+	(void)state;
+	put_object(PB__KIND__KIND_NODE, 2,
+		   sw_strdup("state: NODE_READY spec { } description { trouble: \"disk full\" }"));
+	assert_string_equal(details_text(), expected);
+}
+
+static void a_missing_leader_is_a_problem_even_if_all_managers_answer(void **state)
+{
+	(void)state;
+	world.managers[0].leader = false;
+	assert_string_equal(problems_text(), "No leader: nothing can be changed now");
+	assert_int_equal(world.reply->needs[0]->n_details, 1);
+	world.managers[0].leader = true;
+	world.managers[1].reachable = world.managers[2].reachable = false;
+	assert_string_equal(problems_text(), "2 of 3 managers are unreachable");
+	assert_string_equal(world.reply->needs[0]->details[0], "No answer from n2, n3.");
+}
+
+static void a_single_restart_is_named_in_the_singular(void **state)
+{
+	(void)state;
+	put_task(2, 2, 2, NEW, FAILED "attempt: 1");
+	world.now += 10000;
+	assert_string_equal(
+		details_text(),
+		"1 restart so far. 1 of 2 tasks are running. swarmctl service logs web");
+}
+
+static void without_a_scheduler_waiting_tasks_show_their_own_message(void **state)
+{
+	(void)state;
+	for (unsigned id = 1; id <= 2; id++)
+		put_task(id, id, 0, NEW,
+			 "desired: TASK_RUNNING state: TASK_PENDING message: \"no suitable node\"");
+	world.now += 10000;
+	assert_string_equal(details_text(),
+			    "No suitable node. 0 of 2 tasks are running. swarmctl explain web");
+	assert_string_equal(problems_text(), "web has no suitable node for 2 tasks");
 }
 
 static void a_problem_names_its_cause_and_the_next_command(void **state)
@@ -384,12 +662,31 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(a_failure_is_shown_until_its_slot_recovers),
 		TEST(a_paused_update_shows_both_versions),
+		TEST(a_row_names_the_state_of_its_service),
+		TEST(lost_tasks_are_shown_for_ten_minutes),
+		TEST(a_job_that_never_missed_a_run_has_no_notice),
+		TEST(the_headline_counts_tasks_or_problems),
 		TEST(notices_expire_after_an_hour),
 		TEST(problems_are_sorted_by_urgency),
 		TEST(healthy_parts_are_folded),
+		TEST(nodes_are_folded_only_if_they_exceed_the_columns),
+		TEST(groups_are_folded_if_they_fit_in_three_quarters_of_the_columns),
+		TEST(nodes_without_zones_are_grouped_by_their_numbered_names),
+		TEST(a_node_moves_when_its_zone_changes),
+		TEST(an_opened_range_hides_the_other_nodes_unless_it_is_reversed),
+		TEST(the_requested_number_of_rows_is_limited),
+		TEST(services_outside_the_opened_range_still_reserve_resources),
+		TEST(a_snapshot_replaces_the_counts),
 		TEST(the_overview_stays_bounded_in_a_mass_failure),
+		TEST(many_tasks_are_counted_in_several_steps),
+		TEST(a_fold_shows_a_generation_only_within_one_stack),
 		TEST(only_changes_are_sent),
 		TEST(a_lost_node_counts_only_tasks_that_can_be_replaced),
+		TEST(at_most_five_lost_nodes_are_named),
+		TEST(a_node_that_cannot_run_tasks_has_not_lost_any),
+		TEST(a_missing_leader_is_a_problem_even_if_all_managers_answer),
+		TEST(a_single_restart_is_named_in_the_singular),
+		TEST(without_a_scheduler_waiting_tasks_show_their_own_message),
 		TEST(a_problem_names_its_cause_and_the_next_command),
 		TEST(only_failures_that_leave_a_gap_are_shown),
 	};
