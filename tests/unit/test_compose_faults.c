@@ -273,6 +273,87 @@ static void errors_are_sorted_and_show_the_line_with_a_caret(void **state)
 	assert_non_null(strstr(diagnostics, "    5 |     oops: 1\n      |     ^\n"));
 }
 
+static void the_longest_matching_name_gives_the_position(void **state)
+{
+	struct compose_result r;
+
+	(void)state;
+	assert_int_equal(load("secrets:\n  a: {name: k, external: true}\n"
+			      "  b: {name: k 2, external: true}\n  c: {name: k, external: true}\n",
+			      &r),
+			 0);
+	assert_string_equal(compose_place_of(&r, "secret k 2: not found"),
+			    "stack.yml:3:3: secrets.b");
+	assert_string_equal(compose_place_of(&r, "secret k: not found"),
+			    "stack.yml:2:3: secrets.a");
+	compose_result_fini(&r);
+}
+
+static void expect_report(struct diag *takes_diag, const char *expected)
+{
+	sw_autofree char *report = diag_render(takes_diag);
+
+	diag_free(takes_diag);
+	assert_string_equal(report, expected);
+}
+
+static void messages_are_sorted_by_file_line_column_and_arrival(void **state)
+{
+	struct diag *d = diag_new();
+	uint16_t a = diag_add_source(d, "a", "", 0), b = diag_add_source(d, "b", "", 0);
+
+	(void)state;
+	diag_pos(d, DIAG_ERROR, b, 1, 1, NULL, "fifth");
+	diag_pos(d, DIAG_ERROR, a, 3, 1, NULL, "fourth");
+	diag_pos(d, DIAG_ERROR, a, 2, 5, NULL, "second");
+	diag_pos(d, DIAG_ERROR, a, 2, 5, NULL, "third");
+	diag_pos(d, DIAG_ERROR, a, 2, 4, NULL, "first");
+	diag_note(d, &(struct yaml_node){.file = b, .line = 7, .col = 8}, "see here");
+	expect_report(d, "a:2:4: first\nb:7:8: note: see here\na:2:5: second\na:2:5: third\n"
+			 "a:3:1: fourth\nb:1:1: fifth\n");
+}
+
+static void excerpts_omit_control_characters_and_long_lines(void **state)
+{
+	sw_autofree char *text = sw_asprintf("a\033b\177\n%0200d\n%0201d\n", 0, 0);
+	sw_autofree char *expected = sw_asprintf("a: whole file\n"
+						 "a:1:1: bad\n    1 | a?b?\n      | ^\n"
+						 "a:2:1: bad\n    2 | %0200d\n      | ^\n"
+						 "a:3:1: bad\na:4:1: bad\na:5:1: bad\n",
+						 0);
+	struct diag *d = diag_new();
+	uint16_t file = diag_add_source(d, "a", text, strlen(text));
+
+	(void)state;
+	diag_pos(d, DIAG_ERROR, file, 0, 0, NULL, "whole file");
+	for (uint32_t line = 1; line <= 5; line++)
+		diag_pos(d, DIAG_ERROR, file, line, 1, NULL, "bad");
+	expect_report(d, expected);
+}
+
+/* The note of a message that is only counted is dropped with it. */
+static void a_report_shows_100_errors_and_200_warnings(void **state)
+{
+	(void)state;
+	for (int excess = 0; excess <= 1; excess++) {
+		sw_auto(sw_buf) struct sw_buf expected = SW_BUF_INIT(1 << 16);
+		struct diag *d = diag_new();
+		uint16_t file = diag_add_source(d, "a", "", 0);
+
+		for (int i = 0; i < 100 + excess; i++)
+			diag_pos(d, DIAG_ERROR, file, 0, 0, NULL, "bad");
+		for (int i = 0; i < 200 + 2 * excess; i++)
+			diag_pos(d, DIAG_WARNING, file, 0, 0, NULL, "odd");
+		for (int i = 0; i < 300; i++)
+			sw_buf_adds(&expected, i < 100 ? "a: bad\n" : "a: warning: odd\n");
+		if (excess) {
+			diag_note(d, &(struct yaml_node){.file = file}, "dropped");
+			sw_buf_adds(&expected, "and 1 more errors\nand 2 more warnings\n");
+		}
+		expect_report(d, sw_buf_str(&expected));
+	}
+}
+
 static char *repeat(const char *s, size_t n)
 {
 	struct sw_buf b = SW_BUF_INIT(64 << 20);
@@ -336,6 +417,10 @@ int main(void)
 		cmocka_unit_test(a_platform_restricts_placement),
 		cmocka_unit_test(manager_errors_are_traced_to_a_line_in_the_file),
 		cmocka_unit_test(errors_are_sorted_and_show_the_line_with_a_caret),
+		cmocka_unit_test(the_longest_matching_name_gives_the_position),
+		cmocka_unit_test(messages_are_sorted_by_file_line_column_and_arrival),
+		cmocka_unit_test(excerpts_omit_control_characters_and_long_lines),
+		cmocka_unit_test(a_report_shows_100_errors_and_200_warnings),
 		cmocka_unit_test(oversized_input_is_refused),
 		cmocka_unit_test(excess_errors_are_only_counted),
 	};

@@ -328,6 +328,63 @@ static char *repeat(const char *head, const char *line_fmt, int n)
 	return sw_buf_take(&b);
 }
 
+/* `files` must be refused with a single error, which contains `message`. */
+static void expect_one_error(const char *const *files, const char *message)
+{
+	struct compose_result r;
+
+	assert_int_equal(world_load(&(struct world){.files = files}, "a.yml", NULL, &r), SW_EINVAL);
+	if (r.n_errors != 1 || strstr(r.diagnostics, message) == NULL)
+		fail_msg("expected only %s\ngot %.1000s", message, r.diagnostics);
+	compose_result_fini(&r);
+}
+
+static void aliases_count_towards_the_depth(void **state)
+{
+	(void)state;
+	for (int depth = YAML_DEPTH_MAX; depth <= YAML_DEPTH_MAX + 1; depth++) {
+		sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(4096);
+		struct compose_result r;
+
+		sw_buf_adds(&text, "services: {a: {image: x}}\nx-2: &2 leaf\n");
+		for (int i = 3; i <= depth; i++)
+			sw_buf_addf(&text, "x-%d: &%d [*%d, leaf]\n", i, i, i - 1);
+		if (depth > YAML_DEPTH_MAX) {
+			sw_autofree char *faulty =
+				sw_asprintf("unchecked: 1\n%s", sw_buf_str(&text));
+
+			expect_one_error((const char *[]){"a.yml", faulty, NULL},
+					 "more than 1000000 values or 64 levels");
+		} else {
+			world_load_text(sw_buf_str(&text), &r);
+			compose_result_fini(&r);
+		}
+	}
+}
+
+static void at_most_1000_files_are_read(void **state)
+{
+	sw_autofree char *text = repeat("include:\n", "  - b.yml #%d\n", 1000);
+
+	(void)state;
+	expect_one_error((const char *[]){"a.yml", text, "b.yml", "{}", NULL},
+			 "a.yml:1001:5: more than 1000 files are included and extended");
+}
+
+static void a_base_file_is_read_once(void **state)
+{
+	sw_autofree char *text = repeat("services:\n  a: {extends: {file: b.yml, service: b}}\n"
+					"  c: {extends: {file: c.yml, service: c}}\n",
+					"  s%d: {extends: {file: b.yml, service: b}}\n", 2);
+	const char *const files[] = {"a.yml", text,
+				     "b.yml", "services: {b: {image: [x]}}",
+				     "c.yml", "services: {c: {image: x}}",
+				     NULL};
+
+	(void)state;
+	expect_one_error(files, "b.yml:1:23: services.b.image: must be a single value");
+}
+
 static void includes_are_bounded(void **state)
 {
 	sw_autofree char *long_list = repeat("x: &x [", "%d,", 1000);
@@ -369,6 +426,9 @@ int main(void)
 		cmocka_unit_test(a_service_of_an_included_file_can_be_extended),
 		cmocka_unit_test(services_of_inactive_profiles_are_left_out),
 		cmocka_unit_test(every_refusal_names_the_position_and_the_reason),
+		cmocka_unit_test(aliases_count_towards_the_depth),
+		cmocka_unit_test(at_most_1000_files_are_read),
+		cmocka_unit_test(a_base_file_is_read_once),
 		cmocka_unit_test(includes_are_bounded),
 	};
 

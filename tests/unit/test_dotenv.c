@@ -62,6 +62,41 @@ static void every_form_of_a_line_is_parsed(void **state)
 	sw_strmap_fini(&variables, free);
 }
 
+static void the_last_line_needs_no_newline(void **state)
+{
+	static const char *const rows[][2] = {
+		{"HOST=a", "a"},     {"HOST='a'", "a"},       {"HOST", "h1"},
+		{"HOST=a\n  ", "a"}, {"HOST=5$ ${", "5$ ${"}, {"HOST=\"a\\\tb\"", "a\tb"},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		struct sw_strmap variables = {0};
+		struct dotenv_place place;
+		struct sw_error err;
+
+		assert_int_equal(dotenv_parse(rows[i][0], &env, &variables, &place, &err), 0);
+		assert_int_equal(variables.n, 1);
+		assert_string_equal(sw_strmap_get(&variables, "HOST"), rows[i][1]);
+		sw_strmap_fini(&variables, free);
+	}
+}
+
+static void values_may_add_up_to_one_megabyte(void **state)
+{
+	(void)state;
+	for (int excess = 0; excess <= 1; excess++) {
+		sw_autofree char *text = sw_asprintf("A=%0*d\nB=$A%.*s\n", 1 << 19, 0, excess, "-");
+		struct sw_strmap variables = {0};
+		struct dotenv_place place;
+		struct sw_error err;
+
+		assert_int_equal(dotenv_parse(text, &env, &variables, &place, &err),
+				 excess ? SW_EINVAL : 0);
+		sw_strmap_fini(&variables, free);
+	}
+}
+
 static void errors_name_their_line(void **state)
 {
 	static const struct {
@@ -72,6 +107,7 @@ static void errors_name_their_line(void **state)
 		{"A=1\n  B C=2\n", 2, 3, "expected NAME=VALUE"},
 		{"A=1\nB=\"1\n2\n", 2, 3, "this quote is not closed"},
 		{"A='\n\xc3\xa4' 2\n", 2, 4, "unexpected text after the closing quote"},
+		{"A=\"1\\", 1, 3, "this quote is not closed"},
 		{"\xef\xbb\xbf=x", 1, 1, "expected NAME=VALUE"},
 	};
 
@@ -116,6 +152,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(every_form_of_a_line_is_parsed),
+		cmocka_unit_test(the_last_line_needs_no_newline),
+		cmocka_unit_test(values_may_add_up_to_one_megabyte),
 		cmocka_unit_test(values_that_expand_without_bound_are_refused),
 		cmocka_unit_test(errors_name_their_line),
 	};

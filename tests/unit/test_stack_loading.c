@@ -4,6 +4,7 @@
  * Loading stack files from disk, tested with the transcripts in data/stack_loading (lib/sandbox.h).
  * "config ARGUMENTS" prints the merged file, and "load ARGUMENTS" prints what a deployment needs
  * besides the specs. An argument is a file, an option, or NAME=VALUE for an environment variable.
+ * "--in FOLDER" sets the working folder.
  */
 #include "base/assert.h"
 #include "base/mem.h"
@@ -13,6 +14,7 @@
 
 #include <jansson.h>
 #include <stdio.h>
+#include <unistd.h>
 
 enum { ARGUMENTS_MAX = 8 };
 
@@ -39,6 +41,7 @@ static void load(struct compose_options options, char *args)
 {
 	const char *files[ARGUMENTS_MAX], *env_files[ARGUMENTS_MAX], *profiles[ARGUMENTS_MAX];
 	char *variables[ARGUMENTS_MAX] = {0}, **next = variables, **saved = environ;
+	sw_autofree char *cwd = getcwd(NULL, 0);
 	struct compose_result result;
 	int rc;
 
@@ -50,6 +53,8 @@ static void load(struct compose_options options, char *args)
 			env_files[options.n_env_files++] = transcript_word(&args);
 		else if (sw_streq(word, "--profile"))
 			profiles[options.n_profiles++] = transcript_word(&args);
+		else if (sw_streq(word, "--in"))
+			SW_ASSERT(chdir(transcript_word(&args)) == 0);
 		else if (sw_streq(word, "--yaml"))
 			options.config = COMPOSE_YAML;
 		else if (sw_streq(word, "--build"))
@@ -66,6 +71,7 @@ static void load(struct compose_options options, char *args)
 	environ = variables;
 	rc = compose_load(&options, &result);
 	environ = saved;
+	SW_ASSERT(chdir(cwd) == 0);
 	if (*result.diagnostics != 0)
 		sandbox_print("%s", result.diagnostics);
 	if (rc == 0)

@@ -1,0 +1,137 @@
+// links: compose
+/*
+ * The limits that apply to all files of a stack together. Each case begins with a budget that is
+ * nearly spent, so that small files reach the limit.
+ */
+#include "base/mem.h"
+#include "base/str.h"
+#include "cli/compose/load.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+/* Serves `arg` as the stack file, and two variables as any other file. */
+static int read_text(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
+		     struct sw_error *err)
+{
+	(void)max, (void)err;
+	*ret = sw_strdup(sw_streq(path, "a.yml") ? arg : "A=1\nB=2\n");
+	*ret_n = strlen(*ret);
+	return 0;
+}
+
+/* Loads `text` with the counters of `l`. Expects only the error `message`, or none if NULL. */
+static void expect_load(struct load l, const char *text, const char *message)
+{
+	const struct compose_options options = {.read = read_text, .arg = (void *)text};
+	sw_autofree char *report = NULL;
+	char *paths[] = {"a.yml", NULL};
+	struct yaml_node *root;
+
+	l.options = &options;
+	l.name = "s";
+	l.pool = yaml_pool_new();
+	l.diag = diag_new();
+	root = load_files(&l, scope_new(&l, NULL, "/w"), paths, NULL, NULL);
+	if (root != NULL)
+		env_resolve_all(&l, root);
+	report = diag_render(l.diag);
+	if (diag_errors(l.diag) != (message != NULL) || strstr(report, message ?: "") == NULL)
+		fail_msg("%s\nexpected %s\ngot %s", text, message ?: "no error", report);
+	extends_free_files(&l);
+	diag_free(l.diag);
+	yaml_pool_free(l.pool);
+	scope_free_all(&l);
+}
+
+static struct load with_values_left(size_t n)
+{
+	return (struct load){.values = YAML_VALUES_MAX - n};
+}
+
+static void inherited_values_count_once_for_each_service(void **state)
+{
+	/* The file has 10 values; b copies the 4 of a, and c the 4 of b. */
+	static const char text[] = "services: {a: {dns: [x, y]}, c: {extends: b}, b: {extends: a}}";
+
+	(void)state;
+	expect_load(with_values_left(18), text, NULL);
+	expect_load(with_values_left(17), text, "the stack becomes too large here");
+}
+
+static void variables_from_env_files_count_as_values(void **state)
+{
+	static const char text[] = "services: {a: {env_file: e}}";
+
+	(void)state;
+	expect_load(with_values_left(6), text, NULL);
+	expect_load(with_values_left(5), text, "a.yml:1:26: the stack becomes too large here");
+	expect_load(with_values_left(6), "services: {a: {env_file: e, environment: {}}}",
+		    "a.yml:1:42: the stack becomes too large here");
+}
+
+static void expansion_stops_at_the_first_value_too_many(void **state)
+{
+	(void)state;
+	expect_load(with_values_left(1), "x-a: [a, b, c, d]", "a.yml:1:13: too large after");
+	expect_load(with_values_left(0), "{x-a: a, x-b: b, x-c: c, <<: {}}",
+		    "a.yml:1:15: too large after");
+	expect_load(with_values_left(2), "<<: [{}, {}, {}]", "a.yml:1:10: merges (<<) go too deep");
+}
+
+static void no_file_is_read_beyond_the_total_size(void **state)
+{
+	static const char text[] = "services: {a: {env_file: e}}";
+	const size_t room = LOAD_BYTES_MAX - strlen(text);
+
+	(void)state;
+	expect_load((struct load){.bytes = room}, text, NULL);
+	expect_load((struct load){.bytes = room + 1}, text,
+		    "/w/e is not read: the files before it already exceed 64 MB");
+}
+
+static void the_work_of_merging_is_limited(void **state)
+{
+	/* Each list costs 2 * (1 + 100) comparisons. */
+	static const char text[] = "services: {a: {dns: [x, y], cap_add: [x, y]}, "
+				   "b: {extends: a, dns: [z], cap_add: [z]}}";
+
+	(void)state;
+	expect_load((struct load){.compared = LOAD_COMPARISONS_MAX - 404}, text, NULL);
+	expect_load((struct load){.compared = LOAD_COMPARISONS_MAX - 403}, text,
+		    "too large to be merged: 1 values here with 2 of others");
+	expect_load((struct load){.compared = LOAD_COMPARISONS_MAX}, text,
+		    "too large to be merged");
+}
+
+static void a_chain_has_at_most_100_services(void **state)
+{
+	(void)state;
+	for (int length = 100; length <= 101; length++) {
+		sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(4096);
+
+		sw_buf_adds(&text, "services:\n");
+		for (int i = 1; i < length; i++)
+			sw_buf_addf(&text, "  s%d: {extends: s%d}\n", i, i + 1);
+		sw_buf_addf(&text, "  s%d: {}\n", length);
+		expect_load((struct load){0}, sw_buf_str(&text),
+			    length > 100 ? "extends more than 100 services in a row" : NULL);
+	}
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(inherited_values_count_once_for_each_service),
+		cmocka_unit_test(variables_from_env_files_count_as_values),
+		cmocka_unit_test(expansion_stops_at_the_first_value_too_many),
+		cmocka_unit_test(no_file_is_read_beyond_the_total_size),
+		cmocka_unit_test(the_work_of_merging_is_limited),
+		cmocka_unit_test(a_chain_has_at_most_100_services),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
