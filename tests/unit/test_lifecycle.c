@@ -32,7 +32,7 @@ enum { MAX_TEXT = 1 << 16, MAX_AGENTS = 256, MAX_TASKS = 36, STEP_MS = 100, OP_M
 
 /* The fake host's state for one task. `host.tasks` is indexed by the task's ID, a single letter. */
 struct rt_container {
-	bool exists, has_health_check, in_network;
+	bool exists, has_health_check, has_start_period, in_network;
 	struct sw_id_text id;
 	enum rt_state state;
 	struct rt_exit exit;
@@ -58,7 +58,8 @@ static struct {
 	struct rt_container tasks[MAX_TASKS];
 	char failing[16], refused[16], held[16]; /* names of operations */
 	struct rt_exec_result probe;
-	bool no_image, verbose, published;
+	bool no_image, no_network, verbose, published;
+	unsigned accepted, queued; /* the connections of each container */
 	uint64_t noted_ms;
 } host;
 
@@ -115,7 +116,8 @@ static int begin_op(struct rt_container *c, const char *op, void *ctx, struct sw
 int img_store_get(struct img_store *s, const char *name, struct img_image **ret,
 		  struct sw_error *err)
 {
-	(void)s, (void)name, (void)ret, (void)err;
+	(void)s, (void)ret, (void)err;
+	assert_non_null(name);
 	return host.no_image ? SW_ENOTFOUND : 0;
 }
 
@@ -154,6 +156,7 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *s,
 {
 	(void)n;
 	host.tasks[s->task_id].joined = done;
+	assert_ptr_equal(s->networks, ((struct task *)arg)->assignment->task->networks);
 	host.tasks[s->task_id].in_network = true;
 	begin_op(&host.tasks[s->task_id], "join", arg, NULL);
 	note_sandbox(s);
@@ -222,6 +225,8 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx
 	struct rt_container *c = &host.tasks[msg_text_id(spec->id)];
 
 	(void)rt;
+	assert_string_equal(spec->image, spec->task->container->image);
+	assert_int_not_equal(sw_strv_len(spec->labels), 0);
 	if (begin_op(c, "create", ctx, err) != 0)
 		return err->code;
 	if (host.verbose)
@@ -229,6 +234,8 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx
 	c->exists = true;
 	c->id = sw_id(msg_text_id(spec->id));
 	c->has_health_check = spec->task->container->healthcheck != NULL;
+	c->has_start_period =
+		c->has_health_check && spec->task->container->healthcheck->start_period_ms != 0;
 	c->state = RT_CREATING;
 	c->done = done;
 	*ret = c;
@@ -324,7 +331,14 @@ const struct rt_health *rt_health(const struct rt_container *c)
 {
 	static const struct rt_health check = {
 		.interval_ms = 10000, .timeout_ms = 3000, .start_interval_ms = 10000, .retries = 2};
+	static const struct rt_health patient = {.interval_ms = 10000,
+						 .timeout_ms = 3000,
+						 .start_period_ms = 25000,
+						 .start_interval_ms = 10000,
+						 .retries = 3};
 
+	if (c->has_start_period)
+		return &patient;
 	return c->has_health_check ? &check : NULL;
 }
 
@@ -335,7 +349,7 @@ const char *rt_id(const struct rt_container *c)
 
 const char *rt_image_id(const struct rt_container *c)
 {
-	(void)c;
+	assert_int_not_equal(c->state, RT_CREATING); /* a thread is still writing to it */
 	return "sha256:1";
 }
 
@@ -371,14 +385,15 @@ bool rt_is_mounting(const struct rt_container *c)
 
 uint64_t rt_accepted(pid_t pid)
 {
-	(void)pid;
-	return 0;
+	assert_int_equal(pid, 77);
+	return host.accepted;
 }
 
 unsigned rt_accept_queue_length(pid_t pid)
 {
-	(void)pid;
-	return 0;
+	assert_int_equal(pid, 77);
+	assert_int_not_equal(host.accepted, 0); /* counting is slow, and would be needless */
+	return host.queued;
 }
 
 /* ---- the agent ---- */
@@ -415,7 +430,7 @@ static void tasks_on_pulled(void *arg)
 
 static void tasks_on_drained(void *arg)
 {
-	(void)arg;
+	assert_ptr_equal(arg, agent);
 	begin_note(NULL, "!drained");
 }
 
@@ -437,10 +452,11 @@ static void pass_time(uint64_t ms)
 static void do_agent(char *args)
 {
 	static char *const allow[] = {"pid-host", NULL}, *const address = "192.0.2.1";
-	static struct net *const net = (struct net *)&host;
+	static struct net *net;
 	struct sw_error err;
 
 	(void)args;
+	net = host.no_network ? NULL : (struct net *)&host;
 	agent++->life.dead = true;
 	assert_true(agent < agents + MAX_AGENTS);
 	for (size_t i = 0; i < MAX_TASKS; i++) {
@@ -529,6 +545,8 @@ static void do_exit(char *args)
 				   .oom = strstr(args, "oom") != NULL,
 				   .lost = strstr(args, "lost") != NULL,
 				   .incomplete = strstr(args, "incomplete") != NULL};
+	if (strchr(args, ':') != NULL)
+		snprintf(c->exit.reason, sizeof c->exit.reason, "%s", strchr(args, ':') + 2);
 	if (strstr(args, "unseen") == NULL)
 		tasks_on_exit(agent->tasks, c, &c->exit);
 }
@@ -548,6 +566,18 @@ static void do_probe(char *args)
 	host.probe =
 		(struct rt_exec_result){.code = atoi(code), .timed_out = sw_streq(code, "timeout")};
 	snprintf(host.probe.output, sizeof host.probe.output, "%s%s", args, *args != 0 ? "\n" : "");
+}
+
+static void do_connections(char *args)
+{
+	assert_int_equal(sscanf(args, "%u %u", &host.accepted, &host.queued), 2);
+}
+
+static void do_reboot(char *args)
+{
+	for (size_t i = 0; i < MAX_TASKS; i++)
+		host.tasks[i].in_network = false;
+	do_agent(args);
 }
 
 static void do_fail(char *args)
@@ -587,6 +617,8 @@ static void do_docker(char *args)
 					 &pb__container_state__descriptor, c.state)
 					 ->name);
 		sw_buf_adds(&out, tasks_task_ended(agent->tasks, id) ? "(logs end)" : "");
+	} else {
+		assert_true(tasks_task_ended(agent->tasks, id));
 	}
 	if (err.code != 0)
 		begin_note(NULL, err.msg);
@@ -639,12 +671,14 @@ static void do_wait(char *args)
 
 static void do_drain(char *args)
 {
-	tasks_drain(agent->tasks, tasks_on_drained, args);
+	(void)args;
+	tasks_drain(agent->tasks, tasks_on_drained, agent);
 }
 
 static void do_set(char *args)
 {
 	host.no_image |= sw_streq(args, "no-image");
+	host.no_network |= sw_streq(args, "no-network");
 	host.verbose |= sw_streq(args, "verbose");
 	host.published |= sw_streq(args, "published");
 }
@@ -667,21 +701,25 @@ static void do_hide(char *args)
 static const struct transcript_command commands[] = {
 	{"case", do_case}, /* TITLE: starts over with an empty node */
 	/* no-image|verbose|published: removes the image, shows the specs, or publishes a port */
+	/* no-network: the next agent has no network layer */
 	{"set", do_set},
 	{"spec", do_spec}, /* FIELDS: edits the TaskSpec of new tasks */
 	{"with", do_with}, /* FIELDS: adds to the next assignment */
 	/* LETTERS FIELDS: one task for each letter; results for tasks other than "a" get @LETTER */
 	{"assign", do_assign},
 	{"send", do_send},   /* FIELDS: any other assignment */
-	{"exit", do_exit},   /* TASK CODE [oom] [lost] [incomplete] [unseen] */
+	{"exit", do_exit},   /* TASK CODE [oom] [lost] [incomplete] [unseen] [: REASON] */
 	{"crash", do_crash}, /* N: task "a" exits N times with status 1 */
 	/* CODE|timeout OUTPUT: the result of health checks (every 10 s, 2 retries) */
 	{"probe", do_probe},
+	/* ACCEPTED QUEUED: the connection counts of every container */
+	{"connections", do_connections},
 	{"fail", do_fail},     /* [OPERATION]: it ends with an error from now on */
 	{"refuse", do_refuse}, /* [OPERATION]: it can't be started */
 	{"hold", do_hold}, /* [OPERATION]: it does not finish until the next "hold" releases it */
 	{"docker", do_docker}, /* start, stop, restart, kill N, exec or ps, applied to task "a" */
 	{"agent", do_agent},   /* the agent is killed and started again */
+	{"reboot", do_reboot}, /* like "agent", but the network namespaces are lost */
 	{"list", do_list},     /* describes all containers and networks */
 	{"rename", do_rename}, /* LETTER: renames the record of task "a" */
 	{"drain", do_drain},   /* the node leaves the cluster */
