@@ -235,16 +235,21 @@ static int forward_output(struct run *r, int fd, pid_t pid, struct output *outpu
  */
 static int report_failure(struct run *r, const struct output *output, int code)
 {
-	struct sw_buf command = SW_BUF_INIT(150);
+	enum { SHOWN_MAX = 150 };
+	struct sw_buf command = SW_BUF_INIT(2 * BLD_FILE_MAX);
+	const char *text;
 	bool with_last = r->step->build->options->n_secrets == 0 && *output->last != 0;
-	int rc;
+	int n, rc;
 
 	for (char **a = r->argv; *a != NULL; a++)
-		if (!sw_buf_addf(&command, "%s%s", a != r->argv ? " " : "", *a))
-			break;
+		sw_buf_addf(&command, "%s%s", a != r->argv ? " " : "", *a);
+	text = sw_buf_str(&command);
+	n = (int)strnlen(text, SHOWN_MAX);
+	while (n > 0 && ((unsigned char)text[n] & 0xc0) == 0x80) /* don't split a character */
+		n--;
 	rc = sw_fail(r->step->err, SW_EPRECOND,
-		     "process \"%s%s\" did not complete successfully: exit code: %d%s%s",
-		     sw_buf_str(&command), command.overflow ? "…" : "", code, with_last ? ": " : "",
+		     "process \"%.*s%s\" did not complete successfully: exit code: %d%s%s", n, text,
+		     text[n] != 0 ? "…" : "", code, with_last ? ": " : "",
 		     with_last ? output->last : "");
 	sw_buf_fini(&command);
 	return rc;
