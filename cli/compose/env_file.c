@@ -133,12 +133,13 @@ void env_resolve(struct load *l, struct yaml_node *service, const struct compose
 {
 	struct yaml_node *files = yaml_get(service, "env_file"), *merged;
 	const struct yaml_node *environment = yaml_get(service, "environment");
+	bool reset = environment != NULL && environment->reset;
 	struct reader r = {.load = l, .environment = environment};
 	struct compose_path key_path = {path, "env_file", 0};
 	struct sw_strmap all = {0};
 	size_t size = 0;
 
-	if ((files == NULL || files->reset) && (environment == NULL || environment->reset))
+	if ((files == NULL || files->reset) && (environment == NULL || reset))
 		return;
 	for (size_t i = 0; files && files->kind == YAML_SEQ && i < files->n; i++) {
 		struct compose_path item = {&key_path, NULL, i};
@@ -148,13 +149,14 @@ void env_resolve(struct load *l, struct yaml_node *service, const struct compose
 	for (size_t i = 0; i < r.values.n; i++)
 		sw_strmap_set(&all, r.values.entries[i].key,
 			      yaml_new_text(l->pool, r.values.entries[i].value, files));
-	for (size_t i = 0; environment && environment->kind == YAML_MAP && i < environment->n; i++)
+	for (size_t i = 0;
+	     environment && !reset && environment->kind == YAML_MAP && i < environment->n; i++)
 		sw_strmap_set(&all, environment->pairs[i].key->text,
 			      resolve_value(&r, &environment->pairs[i]));
 	for (size_t i = 0; i < all.n; i++)
 		size += yaml_weight(all.entries[i].value);
 	merged = yaml_new(l->pool, YAML_MAP, environment ? environment : files);
-	merged->override = environment && environment->override;
+	merged->override = reset || (environment && environment->override);
 	for (size_t i = 0; load_count_values(l, size, merged) && i < all.n; i++, size = 0)
 		yaml_put(l->pool, merged,
 			 yaml_new_text(l->pool, all.entries[i].key, all.entries[i].value),

@@ -325,11 +325,6 @@ const char *schema_type_text(enum schema_type t)
 	return texts[t];
 }
 
-const char *schema_class_text(enum schema_class c)
-{
-	return c == SC_HONOURED ? "honoured" : c == SC_WARNED ? "warned" : "refused";
-}
-
 void schema_walk(const struct schema_level *l,
 		 void (*visit)(void *arg, const char *path, const struct schema_key *k), void *arg)
 {

@@ -74,7 +74,6 @@ const struct schema_key *schema_find(const struct schema_level *l, const char *n
  */
 const char *schema_nearest(const struct schema_level *l, const char *name);
 const char *schema_type_text(enum schema_type t);
-const char *schema_class_text(enum schema_class c);
 /** Calls `visit` for every key below `l` with its dotted path ("services.*.deploy.mode"). */
 void schema_walk(const struct schema_level *l,
 		 void (*visit)(void *arg, const char *path, const struct schema_key *k), void *arg);

@@ -357,6 +357,7 @@ static void yaml_on_scalar(struct yaml_reader *r, const yaml_event_t *e)
 {
 	struct yaml_node *n = node_for_event(r, YAML_SCALAR, e);
 	const char *text = (const char *)e->data.scalar.value;
+	const char *tag = (const char *)e->data.scalar.tag;
 
 	if (n == NULL)
 		return;
@@ -366,7 +367,8 @@ static void yaml_on_scalar(struct yaml_reader *r, const yaml_event_t *e)
 	}
 	n->len = e->data.scalar.length;
 	n->text = yaml_pool_str(r->pool, text, n->len);
-	n->quoted = e->data.scalar.style != YAML_PLAIN_SCALAR_STYLE;
+	n->quoted = e->data.scalar.style != YAML_PLAIN_SCALAR_STYLE ||
+		    (tag != NULL && sw_streq(tag, YAML_STR_TAG));
 	read_tag(n, e->data.scalar.tag);
 	add_anchor(r, e->data.scalar.anchor, n);
 	attach_node(r, n, e);
