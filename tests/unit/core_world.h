@@ -22,6 +22,7 @@ struct sent {
 	uint64_t to;
 	uint8_t *p;
 	size_t n;
+	char address[16];
 };
 
 static struct {
@@ -38,9 +39,9 @@ static struct {
 	uint64_t restored;
 	struct sw_error fatal;
 	int changed; /* the status of the last membership change, or -1 */
-	bool term_fails, send_fails, restore_fails;
+	bool term_fails, send_fails, restore_fails, open_fails, read_fails;
 	/* the indexes in the latest snapshot requests */
-	uint64_t taken, discarded, retired, keep_from;
+	uint64_t taken, taken_term, discarded, retired, keep_from;
 	char state[16]; /* the content of the last restored snapshot */
 	unsigned closed, role_calls, member_calls;
 	bool leading;
@@ -50,6 +51,7 @@ static struct {
 /* The initial options and state of the next core. */
 static struct cons_core_options next_options;
 static uint64_t next_vote;
+static uint64_t next_overlap; /* how many of its entries the snapshot covers */
 
 /* ---- the core's callbacks ---- */
 
@@ -95,6 +97,7 @@ static void fake_take(void *arg, const struct cons_meta *m)
 {
 	(void)arg;
 	w.taken = m->index;
+	w.taken_term = m->term;
 }
 
 static void fake_discard(void *arg, uint64_t index)
@@ -115,7 +118,7 @@ static void *fake_open(void *arg, uint64_t index, uint64_t *ret_size)
 	(void)index;
 	w.opened++;
 	*ret_size = 10;
-	return &w;
+	return w.open_fails ? NULL : &w;
 }
 
 static size_t fake_read(void *arg, void *snapshot, uint64_t offset, uint8_t *buf, size_t cap)
@@ -123,7 +126,7 @@ static size_t fake_read(void *arg, void *snapshot, uint64_t offset, uint8_t *buf
 	(void)arg;
 	(void)snapshot;
 	memcpy(buf, &"0123456789"[offset], cap);
-	return cap;
+	return w.read_fails ? 0 : cap;
 }
 
 static void fake_close(void *arg, void *snapshot)
@@ -136,9 +139,9 @@ static void fake_close(void *arg, void *snapshot)
 static bool fake_send(void *arg, uint64_t id, const char *address, const uint8_t *p, size_t n)
 {
 	(void)arg;
-	(void)address;
 	assert_true(w.n_sent < MAX_SENT);
-	w.sent[w.n_sent++] = (struct sent){id, sw_memdup(p, n), n};
+	w.sent[w.n_sent] = (struct sent){id, sw_memdup(p, n), n, ""};
+	snprintf(w.sent[w.n_sent++].address, sizeof w.sent[0].address, "%s", address);
 	return !w.send_fails;
 }
 
@@ -338,13 +341,13 @@ static inline void start_core_from_snapshot(uint64_t id, uint64_t term, uint64_t
 		fake_restore,  fake_role,  fake_members, fake_changed, fake_fatal, NULL};
 	struct cons_core_options options = next_options;
 	struct cons_disk_state disk = {
-		.term = term, .vote = next_vote, .first = snapshot + 1, .n = n};
+		.term = term, .vote = next_vote, .first = snapshot + 1 - next_overlap, .n = n};
 	uint8_t conf[CONF_MAX];
 
 	options.id = options.seed = id;
 	options.address = "me";
 	next_options = (struct cons_core_options){0};
-	next_vote = 0;
+	next_vote = next_overlap = 0;
 	memset(&w, 0, sizeof w);
 	w.now = 1000;
 	w.id = id;

@@ -638,6 +638,23 @@ static void a_replaced_proposal_is_not_reported_as_written(void **state)
 	assert_true(run_until(all_have_state, &members[find_leader()].machine));
 }
 
+/* Repeats the request, because a handover may time out on a busy host. */
+static bool has_handed_over(void *arg)
+{
+	(void)arg;
+	if (find_leader() == 1)
+		cons_transfer(members[1].cons);
+	return find_leader() == 2;
+}
+
+static void a_leader_hands_over_on_request(void **state)
+{
+	(void)state;
+	start_first_member();
+	add_member(1, 2);
+	assert_true(run_until(has_handed_over, NULL));
+}
+
 static void set_member_address(int id, const char *address)
 {
 	struct waiter waiter = {.expected = 1};
@@ -845,6 +862,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(a_stalled_host_keeps_its_leader, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_replaced_proposal_is_not_reported_as_written,
 						setup, teardown),
+		cmocka_unit_test_setup_teardown(a_leader_hands_over_on_request, setup, teardown),
 		cmocka_unit_test_setup_teardown(members_can_change_their_addresses, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(the_members_are_known_before_there_is_a_leader,

@@ -93,6 +93,42 @@ static void an_append_may_begin_before_our_snapshot(void **state)
 	assert_int_equal(cons_core_applied(w.core), 52);
 }
 
+static void the_log_on_disk_may_overlap_the_snapshot(void **state)
+{
+	(void)state;
+	next_overlap = 2;
+	start_core_from_snapshot(1, 5, 50, "VVV", ROWS({1, NULL}, {1, NULL}, {5, NULL}));
+	assert_int_equal(cons_core_last(w.core), 51);
+	assert_int_equal(cons_core_applied(w.core), 50);
+	assert_null(cons_core_entry(w.core, 48));
+	assert_non_null(cons_core_entry(w.core, 49));
+	assert_null(cons_core_entry(w.core, 52));
+}
+
+static void an_append_from_an_older_leader_is_rejected_at_its_own_index(void **state)
+{
+	struct cons_frame f;
+
+	(void)state;
+	start_core(1, 5, ROWS({1, "VVV"}));
+	receive_append(2, 4, 7, 3, 1, NULL, 0);
+	assert_true(sent_to(2, CONS_F_APPEND_RESULT, &f));
+	assert_int_equal(f.append_result.rejected, 7);
+	assert_string_equal(w.sent[0].address, "m2");
+}
+
+static void a_short_log_is_reported_by_its_length(void **state)
+{
+	struct cons_frame f;
+
+	(void)state;
+	start_core(1, 5, ROWS({1, "VVV"}, {4, NULL}, {4, NULL}));
+	receive_append(2, 5, 9, 5, 1, NULL, 0);
+	assert_true(sent_to(2, CONS_F_APPEND_RESULT, &f));
+	assert_int_equal(f.append_result.rejected, 9);
+	assert_int_equal(f.append_result.last, 3);
+}
+
 /* S1: a rejection of index 0 would read as a success. */
 static void an_older_leader_that_starts_at_the_beginning_is_rejected(void **state)
 {
@@ -165,6 +201,51 @@ static void a_refused_pre_vote_carries_our_term(void **state)
 	assert_true(sent_to(2, CONS_F_VOTE_RESULT, &f));
 	assert_false(f.vote_result.granted);
 	assert_int_equal(f.term, 5);
+	assert_string_equal(w.sent[0].address, "m2");
+	/* A pre-vote for a later term is answered in that term. */
+	receive_frame(2, (struct cons_frame){CONS_F_VOTE, 9, .vote.pre = true});
+	assert_true(sent_to(2, CONS_F_VOTE_RESULT, &f));
+	assert_false(f.vote_result.granted);
+	assert_int_equal(f.term, 9);
+}
+
+static void a_log_must_begin_with_a_configuration(void **state)
+{
+	struct cons_disk_state disk = {.term = 1, .first = 1, .n = 1};
+	const struct cons_core_options options = {.id = 1, .address = "me"};
+	struct cons_core *core;
+
+	(void)state;
+	memset(&w, 0, sizeof w);
+	disk.entries = sw_new(struct cons_entry *);
+	disk.entries[0] = cons_entry_new(1, CONS_COMMAND, "c", 1);
+	assert_int_equal(cons_core_new(&options, &(struct cons_io){0}, &disk, 0, &core, NULL),
+			 SW_ECORRUPT);
+	cons_disk_state_fini(&disk);
+}
+
+static void an_undecodable_frame_is_no_sign_of_life(void **state)
+{
+	struct cons_member members[3];
+
+	(void)state;
+	start_core(1, 5, ROWS({1, "VVV"}));
+	cons_core_receive(w.core, w.now, 2, "m2", (const uint8_t *)"junk", 4);
+	assert_int_equal(cons_core_members(w.core, members, 3), 3);
+	assert_false(members[1].reachable);
+}
+
+/* S5: the newest configuration decides, whether it is in the log or in the snapshot. */
+static void a_sole_voter_starts_in_a_new_term(void **state)
+{
+	(void)state;
+	start_core_from_snapshot(1, 5, 10, "V", ROWS({5, NULL}));
+	assert_true(w.leading);
+	assert_int_equal(w.term, 6);
+	assert_int_equal(cons_core_members_index(w.core), 1);
+	teardown(NULL);
+	start_core_from_snapshot(1, 5, 10, "V", ROWS({5, "-V"}));
+	assert_int_equal(w.term, 5);
 }
 
 /* S8: chunks that arrive while a snapshot is being installed are not acknowledged. */
@@ -473,7 +554,9 @@ static void the_last_voter_writes_first(void **state)
 	clear_sent();
 	advance(100);
 	assert_int_equal(cons_core_last(w.core), last + 1);
-	assert_false(was_sent(last + 1));
+	propose();
+	advance(100);
+	assert_false(was_sent(last + 1) || was_sent(last + 2));
 	disk_done();
 	advance(100);
 	assert_true(was_sent(last + 1));
@@ -511,6 +594,15 @@ static void only_the_conflicting_term_is_skipped(void **state)
 	receive_append(2, 6, 5, 5, 1, NULL, 0);
 	assert_true(sent_to(2, CONS_F_APPEND_RESULT, &f));
 	assert_int_equal(f.append_result.last, 3);
+	/* Committed entries are never skipped. */
+	receive_append(2, 6, 2, 2, 2, NULL, 0);
+	receive_append(2, 6, 3, 3, 2, NULL, 0);
+	assert_true(sent_to(2, CONS_F_APPEND_RESULT, &f));
+	assert_int_equal(f.append_result.last, 2);
+	receive_append(2, 6, 4, 4, 4, NULL, 0);
+	receive_append(2, 6, 5, 5, 4, NULL, 0);
+	assert_true(sent_to(2, CONS_F_APPEND_RESULT, &f));
+	assert_int_equal(f.append_result.last, 4);
 }
 
 int main(void)
@@ -520,9 +612,16 @@ int main(void)
 		cmocka_unit_test_teardown(a_removed_member_is_notified, teardown),
 		cmocka_unit_test_teardown(a_snapshot_from_an_older_leader_is_rejected, teardown),
 		cmocka_unit_test_teardown(an_append_may_begin_before_our_snapshot, teardown),
+		cmocka_unit_test_teardown(the_log_on_disk_may_overlap_the_snapshot, teardown),
+		cmocka_unit_test_teardown(
+			an_append_from_an_older_leader_is_rejected_at_its_own_index, teardown),
+		cmocka_unit_test_teardown(a_short_log_is_reported_by_its_length, teardown),
 		cmocka_unit_test_teardown(an_entry_is_acknowledged_after_it_is_on_disk, teardown),
 		cmocka_unit_test_teardown(the_last_voter_begins_a_new_term, teardown),
 		cmocka_unit_test_teardown(a_refused_pre_vote_carries_our_term, teardown),
+		cmocka_unit_test_teardown(a_log_must_begin_with_a_configuration, teardown),
+		cmocka_unit_test_teardown(an_undecodable_frame_is_no_sign_of_life, teardown),
+		cmocka_unit_test_teardown(a_sole_voter_starts_in_a_new_term, teardown),
 		cmocka_unit_test_teardown(one_snapshot_is_installed_at_a_time, teardown),
 		cmocka_unit_test_teardown(a_late_vote_does_not_disturb_a_follower, teardown),
 		cmocka_unit_test_teardown(no_frame_is_sent_to_member_zero, teardown),

@@ -28,6 +28,29 @@ static struct cons_frame last_sent(uint64_t to, enum cons_frame_type type)
 	return f;
 }
 
+static int try_propose(void)
+{
+	struct cons_entry *e = cons_entry_new(0, CONS_COMMAND, "c", 1);
+	uint64_t first, term;
+	int rc = cons_core_propose(w.core, w.now, &e, 1, &first, &term);
+
+	cons_entry_unref(e);
+	return rc;
+}
+
+static void expect_no_leadership(int proposal_status)
+{
+	assert_false(cons_core_is_raft_leader(w.core) || cons_core_is_leader(w.core));
+	assert_int_equal(try_propose(), proposal_status);
+	assert_int_equal(cons_core_transfer(w.core, w.now, 2), SW_ENOTLEADER);
+	assert_int_equal(cons_core_add(w.core, w.now, 4, "m4"), SW_ENOTLEADER);
+}
+
+static uint64_t ms_until_tick(void)
+{
+	return cons_core_next_tick(w.core) - w.now;
+}
+
 /* ---- elections ---- */
 
 static bool grants_vote(uint64_t candidate, uint64_t term, uint64_t last, uint64_t last_term)
@@ -74,6 +97,90 @@ static void nothing_is_sent_until_the_vote_is_on_disk(void **state)
 	assert_int_equal(w.vote, 2);
 }
 
+static void a_leader_that_cannot_write_a_new_term_suspends_all_work(void **state)
+{
+	(void)state;
+	start_as_leader("VVV");
+	w.slow = true;
+	propose();
+	w.term_fails = true;
+	receive_append(2, 7, 3, 6, 3, NULL, 0);
+	clear_sent();
+	expect_no_leadership(SW_EUNAVAIL);
+	assert_int_equal(cons_core_term(w.core), 7);
+	disk_done();
+	cons_core_peer_lost(w.core, w.now, 2);
+	assert_int_equal(ms_until_tick(), 100);
+	advance(1000);
+	assert_int_equal(w.n_sent, 0);
+	assert_int_equal(cons_core_applied(w.core), 2);
+	w.term_fails = false;
+	cons_core_tick(w.core, w.now);
+	assert_int_equal(w.term, 7);
+	assert_int_equal(w.leader, 2);
+	assert_int_equal(last_sent(2, CONS_F_APPEND_RESULT).append_result.last, 3);
+	receive_append(2, 7, 3, 6, 3, NULL, 0);
+	assert_int_equal(cons_core_applied(w.core), 3);
+}
+
+static void entries_wait_for_their_term_to_be_written(void **state)
+{
+	(void)state;
+	start_as_follower();
+	w.term_fails = true;
+	receive_append(3, 6, 1, 1, 1, ROWS({6, NULL}, {6, "VVVs"}));
+	cons_core_tick(w.core, w.now);
+	assert_int_equal(w.n_written, 0);
+	w.term_fails = false;
+	cons_core_tick(w.core, w.now);
+	disk_done();
+	assert_int_equal(last_sent(3, CONS_F_APPEND_RESULT).append_result.last, 2);
+}
+
+static void a_sole_voter_waits_for_its_new_term_to_be_written(void **state)
+{
+	(void)state;
+	start_core(1, 5, ROWS({1, "VV"}));
+	receive_append(2, 5, 1, 1, 1, ROWS({5, "V"}));
+	w.term_fails = true;
+	advance(2000);
+	cons_core_tick(w.core, w.now);
+	expect_no_leadership(SW_ENOTLEADER);
+	assert_int_equal(cons_core_leader(w.core, NULL), 0);
+	assert_int_equal(cons_core_term(w.core), 5);
+	assert_int_equal(ms_until_tick(), 100);
+	assert_false(grants_vote(2, 9, 9, 9));
+	assert_int_equal(w.n_sent, 0);
+	w.term_fails = false;
+	cons_core_tick(w.core, w.now);
+	disk_done();
+	assert_true(w.leading);
+	assert_int_equal(w.term, 6);
+}
+
+static void a_sole_voter_restarts_only_after_its_writes_are_durable(void **state)
+{
+	(void)state;
+	start_core(1, 5, ROWS({1, "VV"}));
+	w.slow = true;
+	receive_append(2, 5, 1, 1, 1, ROWS({5, "V"}));
+	receive_frame(2, (struct cons_frame){CONS_F_TIMEOUT_NOW, 5, .timeout_now = {2, 5}});
+	assert_int_equal(w.leader, 2);
+	advance(2000);
+	clear_sent();
+	receive_append(2, 5, 2, 5, 2, ROWS({5, NULL}));
+	cons_core_tick(w.core, w.now);
+	expect_no_leadership(SW_ENOTLEADER);
+	assert_int_equal(ms_until_tick(), 100);
+	assert_int_equal(w.leader, 0);
+	assert_int_equal(w.term, 5);
+	assert_int_equal(cons_core_last(w.core), 2);
+	disk_done();
+	assert_int_equal(w.n_sent, 0);
+	assert_true(w.leading);
+	assert_int_equal(w.term, 6);
+}
+
 static void a_member_that_is_cut_off_does_not_raise_its_term(void **state)
 {
 	struct cons_frame f;
@@ -85,6 +192,7 @@ static void a_member_that_is_cut_off_does_not_raise_its_term(void **state)
 	advance(3000);
 	f = last_sent(3, CONS_F_VOTE);
 	assert_true(f.vote.pre);
+	assert_int_equal(f.vote.candidate, 1);
 	assert_int_equal(f.vote.last, 2);
 	assert_int_equal(f.vote.last_term, 4);
 	assert_int_equal(w.term, 5);
@@ -107,6 +215,104 @@ static void the_chosen_successor_campaigns_at_once(void **state)
 	assert_true(last_sent(3, CONS_F_VOTE).vote.disrupt);
 }
 
+static void a_handover_goes_to_the_named_voter_and_delays_changes(void **state)
+{
+	struct cons_frame f;
+
+	(void)state;
+	start_as_leader("VVV");
+	assert_int_equal(cons_core_transfer(w.core, w.now, 9), SW_EPRECOND);
+	assert_int_equal(cons_core_transfer(w.core, w.now, 3), 0);
+	f = last_sent(3, CONS_F_TIMEOUT_NOW);
+	assert_int_equal(f.term, 6);
+	assert_int_equal(f.timeout_now.last, 2);
+	assert_int_equal(f.timeout_now.last_term, 6);
+	assert_int_equal(try_propose(), SW_ENOTLEADER);
+	assert_int_equal(cons_core_add(w.core, w.now, 4, "m4"), 0);
+	advance(50);
+	assert_int_equal(cons_core_last(w.core), 2);
+	receive_append(3, 7, 2, 6, 2, NULL, 0);
+	assert_int_equal(w.changed, SW_ENOTLEADER);
+	expect_no_leadership(SW_ENOTLEADER);
+	assert_int_equal(w.fatal.code, 0);
+}
+
+static void the_timers_follow_the_options(void **state)
+{
+	(void)state;
+	next_options = (struct cons_core_options){.heartbeat_ms = 70, .election_ms = 3000};
+	start_as_follower();
+	assert_in_range(ms_until_tick(), 3000, 6000);
+	w.now += ms_until_tick() - 1;
+	cons_core_tick(w.core, w.now);
+	assert_int_equal(w.n_sent, 0);
+	advance(1);
+	assert_int_equal(w.n_sent, 2);
+	become_leader(2);
+	assert_int_equal(ms_until_tick(), 70);
+	clear_sent();
+	cons_core_tick(w.core, w.now += 69);
+	assert_int_equal(w.n_sent, 0);
+	advance(1);
+	assert_true(sent_to(2, CONS_F_APPEND, NULL));
+	assert_int_equal(ms_until_tick(), 70);
+}
+
+static void members_draw_different_election_timeouts(void **state)
+{
+	uint64_t first;
+
+	(void)state;
+	start_core(1, 5, ROWS({1, "VVV"}));
+	first = ms_until_tick();
+	teardown(NULL);
+	start_core(2, 5, ROWS({1, "VVV"}));
+	assert_int_not_equal(ms_until_tick(), first);
+}
+
+static void a_standby_never_campaigns(void **state)
+{
+	const char *address = NULL;
+
+	(void)state;
+	start_core(2, 5, ROWS({1, "Vs"}));
+	receive_append(1, 5, 1, 1, 1, NULL, 0);
+	assert_int_equal(cons_core_leader(w.core, &address), 1);
+	assert_string_equal(address, "m1");
+	clear_sent();
+	cons_core_peer_lost(w.core, w.now, 1);
+	advance(100);
+	cons_core_tick(w.core, w.now += 5000);
+	assert_int_equal(cons_core_next_tick(w.core), UINT64_MAX);
+	assert_int_equal(w.n_sent, 0);
+	assert_int_equal(w.term, 5);
+	assert_int_equal(cons_core_leader(w.core, &address), 0);
+	assert_string_equal(address, "");
+}
+
+static void a_standby_takes_no_turn_in_a_fail_over(void **state)
+{
+	(void)state;
+	start_core(3, 5, ROWS({1, "sVVV"}));
+	receive_append(2, 5, 1, 1, 1, NULL, 0);
+	cons_core_peer_lost(w.core, w.now += 50, 2);
+	assert_int_equal(ms_until_tick(), 5);
+}
+
+static void a_stall_of_twenty_milliseconds_postpones_the_election(void **state)
+{
+	(void)state;
+	for (uint64_t late = 19; late <= 20; late++) {
+		if (late > 19)
+			teardown(NULL);
+		start_as_follower();
+		cons_core_tick(w.core, w.now += ms_until_tick() + late);
+		cons_core_tick(w.core, w.now);
+		assert_int_equal(w.n_sent, late == 20 ? 0 : 2);
+	}
+	assert_int_equal(ms_until_tick(), 100);
+}
+
 static void followers_take_turns_to_replace_a_lost_leader(void **state)
 {
 	(void)state;
@@ -122,6 +328,15 @@ static void followers_take_turns_to_replace_a_lost_leader(void **state)
 	advance(1);
 	assert_int_equal(w.n_sent, 2);
 	advance(350);
+	assert_int_equal(w.n_sent, 4 * 2);
+	/* The next loss gets as many attempts. */
+	receive_append(2, 5, 1, 1, 1, NULL, 0);
+	cons_core_peer_lost(w.core, w.now, 2);
+	clear_sent();
+	advance(34);
+	cons_core_tick(w.core, w.now);
+	assert_int_equal(w.n_sent, 0);
+	advance(351);
 	assert_int_equal(w.n_sent, 4 * 2);
 }
 
@@ -199,8 +414,127 @@ static void large_batches_are_split_into_frames(void **state)
 	assert_int_equal(w.n_sent, 2 * 2);
 	f = last_sent(2, CONS_F_APPEND);
 	assert_int_equal(f.append.prev, 4);
+	assert_int_equal(f.append.prev_term, 6);
 	assert_int_equal(f.append.n, 1);
 	assert_int_equal(f.append.commit, 2);
+}
+
+static void each_frame_of_a_batch_names_the_term_of_the_entry_before_it(void **state)
+{
+	struct cons_frame f;
+
+	(void)state;
+	start_core(1, 5, ROWS({1, "VVV"}));
+	become_leader(2);
+	propose_large_entries();
+	clear_sent();
+	receive_ack(3, 1);
+	f = last_sent(3, CONS_F_APPEND);
+	assert_int_equal(f.append.prev, 4);
+	assert_int_equal(f.append.prev_term, 6);
+}
+
+static void a_leader_that_is_elected_again_writes_a_new_barrier(void **state)
+{
+	(void)state;
+	start_as_leader("VVV");
+	receive_append(2, 7, 2, 6, 2, NULL, 0);
+	become_leader(2);
+	assert_int_equal(cons_core_last(w.core), 3);
+	assert_int_equal(cons_core_last_term(w.core), 8);
+}
+
+static void a_late_rejection_of_matching_entries_changes_nothing(void **state)
+{
+	(void)state;
+	start_as_leader("VVV");
+	propose();
+	receive_rejection(3, 2, 9);
+	receive_rejection(3, 3, 1);
+	receive_rejection(9, 3, 1);
+	assert_int_equal(cons_core_commit(w.core), 2);
+	clear_sent();
+	propose();
+	assert_int_equal(last_sent(3, CONS_F_APPEND).append.prev, 3);
+}
+
+static void the_largest_entry_is_shared_with_the_log_and_sent(void **state)
+{
+	sw_autofree void *data = sw_alloc(CONS_MAX_ENTRY);
+	struct cons_entry *e = cons_entry_new(0, CONS_COMMAND, data, CONS_MAX_ENTRY);
+	uint64_t first, term;
+
+	(void)state;
+	start_as_leader("VVV");
+	assert_int_equal(cons_core_propose(w.core, w.now, &e, 1, &first, &term), 0);
+	assert_ptr_equal(cons_core_entry(w.core, first), e);
+	cons_entry_unref(e);
+	assert_true(was_sent(first));
+}
+
+static void only_durable_entries_are_acknowledged(void **state)
+{
+	(void)state;
+	start_as_follower();
+	w.slow = true;
+	for (uint64_t prev = 1; prev <= 3; prev++)
+		receive_append(2, 5, prev, prev > 1 ? 5 : 1, 1, ROWS({5, NULL}));
+	clear_sent();
+	cons_core_written(w.core, w.now, w.queued - 1);
+	assert_int_equal(w.n_sent, 1);
+	assert_int_equal(last_sent(2, CONS_F_APPEND_RESULT).append_result.last, 3);
+	disk_done();
+	assert_int_equal(last_sent(2, CONS_F_APPEND_RESULT).append_result.last, 4);
+	/* A replacement is acknowledged although its index was written before. */
+	receive_append(3, 6, 3, 5, 1, ROWS({6, NULL}));
+	clear_sent();
+	disk_done();
+	assert_int_equal(last_sent(3, CONS_F_APPEND_RESULT).append_result.last, 4);
+	receive_append(3, 6, 4, 6, 1, ROWS({6, NULL}));
+	receive_append(2, 7, 4, 6, 1, ROWS({7, NULL}));
+	clear_sent();
+	cons_core_written(w.core, w.now, w.queued - 1);
+	assert_int_equal(w.n_sent, 0);
+}
+
+static void committed_entries_that_are_sent_again_are_skipped(void **state)
+{
+	(void)state;
+	start_core(1, 5, ROWS({1, "VVV"}, {2, NULL}, {3, NULL}));
+	receive_append(2, 5, 3, 3, 3, NULL, 0);
+	receive_append(2, 5, 1, 1, 3, ROWS({2, NULL}));
+	assert_int_equal(last_sent(2, CONS_F_APPEND_RESULT).append_result.last, 3);
+	receive_append(2, 5, 1, 1, 3, ROWS({2, NULL}, {3, NULL}, {5, NULL}));
+	assert_int_equal(cons_core_last(w.core), 4);
+	assert_int_equal(cons_core_last_term(w.core), 5);
+	assert_int_equal(w.member_calls, 1);
+}
+
+static void a_log_that_differs_in_a_committed_entry_stops_the_member(void **state)
+{
+	(void)state;
+	start_as_follower();
+	receive_append(2, 5, 1, 2, 1, NULL, 0);
+	assert_int_equal(w.fatal.code, SW_ECORRUPT);
+	assert_non_null(strstr(w.fatal.msg, "differs from the cluster's"));
+}
+
+static void a_member_that_has_stopped_does_nothing(void **state)
+{
+	(void)state;
+	start_as_leader("VVV");
+	w.slow = true;
+	propose();
+	receive_ack(2, 3);
+	cons_core_disowned(w.core, w.now);
+	clear_sent();
+	expect_no_leadership(SW_ENOTLEADER);
+	disk_done();
+	receive_append(2, 7, 3, 6, 3, NULL, 0);
+	cons_core_tick(w.core, w.now += 100);
+	assert_int_equal(cons_core_next_tick(w.core), UINT64_MAX);
+	assert_int_equal(w.n_sent, 0);
+	assert_int_equal(cons_core_commit(w.core), 2);
 }
 
 static void the_rest_of_a_batch_is_not_sent_after_a_frame_was_refused(void **state)
@@ -214,11 +548,17 @@ static void the_rest_of_a_batch_is_not_sent_after_a_frame_was_refused(void **sta
 
 static void frames_from_impossible_senders_are_ignored(void **state)
 {
+	uint8_t conf[CONF_MAX];
+	uint32_t n = (uint32_t)put_conf("VVV", conf);
+
 	(void)state;
 	start_as_leader("VVV");
 	receive_append(0, 9, 2, 6, 2, ROWS({9, NULL}));
 	receive_append(1, 9, 2, 6, 2, ROWS({9, NULL}));
 	receive_append(2, 6, 2, 6, 2, ROWS({6, NULL}));
+	receive_frame(2, (struct cons_frame){CONS_F_SNAPSHOT, 6,
+					     .snapshot = {50, 4, 7, 4, 0, conf, conf, n, 2}});
+	assert_int_equal(w.n_sent, 0);
 	assert_true(w.leading);
 	assert_int_equal(cons_core_last(w.core), 2);
 }
@@ -236,6 +576,7 @@ static void the_log_is_compacted_once_a_snapshot_is_durable(void **state)
 	propose();
 	receive_ack(2, 4);
 	assert_int_equal(w.taken, 4);
+	assert_int_equal(w.taken_term, 6);
 	w.taken = 0;
 	cons_core_snapshot_taken(w.core, w.now, false, 0);
 	assert_int_equal(w.discarded, 4);
@@ -248,6 +589,71 @@ static void the_log_is_compacted_once_a_snapshot_is_durable(void **state)
 	assert_int_equal(w.retired, 4);
 	assert_null(cons_core_entry(w.core, 2));
 	assert_non_null(cons_core_entry(w.core, 3));
+}
+
+/* Commits an entry of one byte on a follower whose leader is member 2. */
+static void commit_entry(void)
+{
+	uint64_t last = cons_core_last(w.core);
+
+	receive_append(2, 5, last, cons_core_last_term(w.core), last, ROWS({5, NULL}));
+	receive_append(2, 5, last + 1, 5, last + 1, NULL, 0);
+}
+
+static void start_with_snapshot(struct cons_core_options options, unsigned entries)
+{
+	next_options = options;
+	start_core_from_snapshot(1, 5, 10, "VVV", NULL, 0);
+	for (unsigned i = 0; i < entries; i++)
+		commit_entry();
+}
+
+static void snapshots_are_due_and_entries_are_kept_by_size(void **state)
+{
+	(void)state;
+	start_with_snapshot(
+		(struct cons_core_options){.snapshot_bytes = 3, .snapshot_keep_bytes = 2}, 4);
+	assert_int_equal(w.taken, 13);
+	cons_core_snapshot_taken(w.core, w.now, true, 1);
+	assert_int_equal(w.keep_from, 12);
+	commit_entry();
+	assert_int_equal(w.taken, 13);
+	commit_entry();
+	assert_int_equal(w.taken, 16);
+}
+
+static void a_snapshot_waits_until_the_log_is_as_large_as_the_last_one(void **state)
+{
+	(void)state;
+	start_with_snapshot((struct cons_core_options){.snapshot_every = 2}, 2);
+	cons_core_snapshot_taken(w.core, w.now, true, 3);
+	assert_int_equal(w.keep_from, 11);
+	commit_entry();
+	commit_entry();
+	assert_int_equal(w.taken, 12);
+	commit_entry();
+	assert_int_equal(w.taken, 15);
+}
+
+static void a_leader_sends_its_newest_snapshot_for_compacted_entries(void **state)
+{
+	struct cons_frame f;
+
+	(void)state;
+	start_with_snapshot((struct cons_core_options){.snapshot_every = 4, .snapshot_keep = 2}, 4);
+	cons_core_snapshot_taken(w.core, w.now, true, 1);
+	disk_done();
+	become_leader(2);
+	receive_rejection(3, 14, 13);
+	advance_with_follower(2, 100);
+	assert_int_equal(w.opened, 0);
+	receive_rejection(3, 13, 10);
+	advance_with_follower(2, 100);
+	f = last_sent(3, CONS_F_SNAPSHOT);
+	assert_int_equal(f.snapshot.index, 14);
+	assert_int_equal(f.snapshot.last_term, 5);
+	assert_int_equal(f.snapshot.conf_index, 1);
+	assert_int_equal(f.snapshot.n, 10);
 }
 
 /*
@@ -279,6 +685,7 @@ static void chunks_are_assembled_in_order_and_only_from_one_snapshot(void **stat
 	assert_int_equal(w.retired, 50);
 	assert_int_equal(w.member_calls, 2);
 	assert_int_equal(cons_core_applied(w.core), 50);
+	assert_int_equal(cons_core_commit(w.core), 50);
 	assert_int_equal(cons_core_last_term(w.core), 4);
 	assert_int_equal(cons_core_members_index(w.core), 7);
 	assert_int_equal(receive_chunk(50, 0, "ab"), 4);
@@ -295,6 +702,108 @@ static void a_superseded_snapshot_is_discarded(void **state)
 	disk_done();
 	assert_int_equal(w.discarded, 1);
 	assert_int_equal(cons_core_snapshot_index(w.core), 50);
+}
+
+static void a_member_can_lead_right_after_an_installation(void **state)
+{
+	struct cons_frame f;
+
+	(void)state;
+	start_as_follower();
+	receive_chunk(50, 0, "ab");
+	receive_chunk(50, 2, "cd");
+	advance(800);
+	f = last_sent(3, CONS_F_VOTE);
+	assert_int_equal(f.vote.last, 50);
+	assert_int_equal(f.vote.last_term, 4);
+	become_leader(2);
+	assert_int_equal(cons_core_applied(w.core), 51);
+}
+
+static void a_snapshot_of_entries_that_we_have_is_not_installed(void **state)
+{
+	(void)state;
+	start_core_from_snapshot(1, 5, 49, "VVV", ROWS({4, NULL}));
+	receive_chunk(50, 0, "ab");
+	receive_chunk(50, 2, "cd");
+	assert_int_equal(w.restored, 0);
+	assert_int_equal(receive_chunk(50, 2, "cd"), 0);
+}
+
+static void nothing_is_applied_or_compacted_during_an_installation(void **state)
+{
+	(void)state;
+	start_with_snapshot((struct cons_core_options){.snapshot_bytes = 2}, 2);
+	w.slow = true;
+	receive_append(2, 5, 12, 5, 12, ROWS({5, NULL}));
+	receive_chunk(50, 0, "ab");
+	receive_chunk(50, 2, "cd");
+	clear_sent();
+	w.taken = 0;
+	cons_core_snapshot_taken(w.core, w.now, true, 1);
+	assert_int_equal(w.discarded, 12);
+	cons_core_written(w.core, w.now, w.queued - 1);
+	assert_int_equal(w.n_sent, 0);
+	disk_done();
+	assert_int_equal(last_sent(2, CONS_F_APPEND_RESULT).append_result.last, 50);
+	commit_entry();
+	disk_done();
+	assert_int_equal(w.taken, 0);
+}
+
+static void chunks_are_dropped_while_our_own_snapshot_is_being_committed(void **state)
+{
+	uint8_t conf[CONF_MAX];
+	struct cons_frame f = {CONS_F_SNAPSHOT, 5, .snapshot = {50, 4, 7, 4, 0, conf, conf, 0, 2}};
+
+	(void)state;
+	f.snapshot.conf_n = (uint32_t)put_conf("VVV", conf);
+	start_with_snapshot((struct cons_core_options){.snapshot_every = 1}, 1);
+	w.slow = true;
+	w.taken = 0;
+	cons_core_snapshot_taken(w.core, w.now, true, 0);
+	assert_int_equal(w.taken, 0);
+	receive_frame(2, f);
+	assert_false(sent_to(2, CONS_F_SNAPSHOT_ACK, NULL));
+}
+
+static void a_snapshot_with_another_sender_term_or_size_starts_afresh(void **state)
+{
+	static const struct {
+		uint64_t from, term, total;
+	} rows[] = {{3, 5, 4}, {2, 6, 4}, {2, 5, 6}};
+	uint8_t conf[CONF_MAX];
+	uint32_t n = (uint32_t)put_conf("VVV", conf);
+
+	(void)state;
+	start_as_follower();
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		struct cons_frame f = {CONS_F_SNAPSHOT, rows[i].term,
+				       .snapshot = {50, 4, 7, rows[i].total, 2, conf, conf, n, 2}};
+
+		assert_int_equal(receive_chunk(50, 0, "ab"), 2);
+		receive_frame(rows[i].from, f);
+		f = last_sent(rows[i].from, CONS_F_SNAPSHOT_ACK);
+		assert_int_equal(f.ack.index, 50);
+		assert_int_equal(f.ack.have, 0);
+	}
+}
+
+static void a_snapshot_waits_for_its_term_to_be_written(void **state)
+{
+	(void)state;
+	start_core(1, 4, ROWS({1, "VVV"}));
+	w.term_fails = true;
+	receive_chunk(50, 0, "ab");
+	receive_chunk(50, 2, "cd");
+	assert_int_equal(w.restored, 0);
+	w.term_fails = false;
+	cons_core_tick(w.core, w.now);
+	disk_done();
+	assert_string_equal(w.state, "abcd");
+	assert_int_equal(w.leader, 2);
+	receive_chunk(40, 0, "ab");
+	assert_int_equal(last_sent(2, CONS_F_SNAPSHOT_ACK).ack.index, 40);
 }
 
 static void a_snapshot_that_cannot_be_restored_stops_the_member(void **state)
@@ -340,15 +849,113 @@ static void each_chunk_is_repeated_until_it_is_acknowledged(void **state)
 	assert_memory_equal(last_sent(3, CONS_F_SNAPSHOT).snapshot.p, "4567", 4);
 	assert_true(ack_triggers_chunk(6, 100, 8));
 	assert_int_equal(last_sent(3, CONS_F_SNAPSHOT).snapshot.n, 2);
+	assert_int_equal(last_sent(3, CONS_F_SNAPSHOT).snapshot.total, 10);
 	assert_false(ack_triggers_chunk(6, 100, 10));
 	assert_int_equal(w.closed, 1);
+}
+
+static void a_chunk_is_repeated_on_time_and_a_restarted_receiver_starts_over(void **state)
+{
+	(void)state;
+	begin_transfer();
+	advance(7);
+	assert_true(ack_triggers_chunk(6, 100, 4));
+	assert_string_equal(w.sent[0].address, "m3");
+	assert_int_equal(last_sent(3, CONS_F_SNAPSHOT).snapshot.offset, 4);
+	assert_int_equal(last_sent(3, CONS_F_SNAPSHOT).snapshot.n, 4);
+	clear_sent();
+	advance_with_follower(2, 380);
+	advance(19);
+	assert_false(sent_to(3, CONS_F_SNAPSHOT, NULL));
+	assert_int_equal(ms_until_tick(), 1);
+	assert_false(ack_triggers_chunk(6, 100, 0));
+	w.now++;
+	assert_true(ack_triggers_chunk(6, 100, 0));
+	w.read_fails = true;
+	assert_false(ack_triggers_chunk(6, 100, 4));
+	assert_false(ack_triggers_chunk(6, 100, 10));
+	assert_false(ack_triggers_chunk(6, 100, 4));
+}
+
+/* Member 3 rejects a heartbeat, as it does while it lacks the snapshot. */
+static void reject_heartbeat(void)
+{
+	receive_rejection(3, cons_core_last(w.core), 0);
+	advance_with_follower(2, 100);
+}
+
+static void a_delivered_snapshot_is_not_repeated_while_its_result_is_awaited(void **state)
+{
+	(void)state;
+	begin_transfer();
+	ack_triggers_chunk(6, 100, 10);
+	for (int i = 0; i < 20; i++)
+		reject_heartbeat();
+	assert_int_equal(w.opened, 1);
+	w.open_fails = true;
+	clear_sent();
+	reject_heartbeat();
+	assert_int_equal(w.opened, 2);
+	assert_false(sent_to(3, CONS_F_SNAPSHOT, NULL));
+	w.open_fails = false;
+	reject_heartbeat();
+	assert_true(sent_to(3, CONS_F_SNAPSHOT, NULL));
+}
+
+static void two_members_receive_a_snapshot_at_the_same_time(void **state)
+{
+	(void)state;
+	next_options.chunk = 4;
+	start_core_from_snapshot(1, 5, 100, "VVVs", ROWS({5, NULL}));
+	become_leader(2);
+	advance_with_follower(2, 40);
+	receive_rejection(3, 101, 0);
+	receive_rejection(4, 101, 0);
+	advance_with_follower(2, 100);
+	assert_int_equal(w.opened, 2);
+	assert_true(sent_to(3, CONS_F_SNAPSHOT, NULL) && sent_to(4, CONS_F_SNAPSHOT, NULL));
+	assert_true(ack_triggers_chunk(6, 100, 4));
+	assert_false(sent_to(4, CONS_F_SNAPSHOT, NULL));
+	advance_with_follower(2, 400);
+	assert_int_equal(last_sent(3, CONS_F_SNAPSHOT).snapshot.offset, 4);
+	assert_int_equal(last_sent(4, CONS_F_SNAPSHOT).snapshot.offset, 0);
+}
+
+static void a_transfer_ends_when_its_receiver_is_removed(void **state)
+{
+	(void)state;
+	begin_transfer();
+	assert_int_equal(cons_core_remove(w.core, w.now, 3), 0);
+	advance_with_follower(2, 1200);
+	assert_int_equal(w.changed, 0);
+	assert_int_equal(w.closed, 1);
+}
+
+static void a_newer_snapshot_ends_the_transfer_of_the_old_one(void **state)
+{
+	(void)state;
+	next_options =
+		(struct cons_core_options){.chunk = 4, .snapshot_every = 2, .snapshot_keep = 1};
+	start_core_from_snapshot(1, 5, 100, "VVV", ROWS({5, NULL}));
+	become_leader(2);
+	receive_rejection(3, 101, 0);
+	advance_with_follower(2, 100);
+	cons_core_snapshot_taken(w.core, w.now, true, 1);
+	disk_done();
+	assert_false(ack_triggers_chunk(6, 100, 4));
+	advance_with_follower(2, 100);
+	assert_int_equal(w.closed, 1);
+	reject_heartbeat();
+	assert_int_equal(last_sent(3, CONS_F_SNAPSHOT).snapshot.index, 102);
 }
 
 static void a_transfer_ends_at_its_deadline(void **state)
 {
 	(void)state;
 	begin_transfer();
-	advance_with_follower(2, 3100);
+	advance_with_follower(2, 2800);
+	assert_int_equal(w.closed, 0);
+	advance_with_follower(2, 300);
 	assert_int_equal(w.closed, 1);
 }
 
@@ -401,6 +1008,7 @@ static void changes_that_need_no_entry_are_answered(void **state)
 	assert_int_equal(cons_core_add(w.core, w.now, 4, ""), SW_EINVAL);
 	assert_int_equal(cons_core_add(w.core, w.now, 4, long_address), SW_EINVAL);
 	assert_int_equal(cons_core_add(w.core, w.now, 2, "m2"), 0);
+	assert_int_equal(cons_core_add(w.core, w.now, 4, long_address + 1), SW_EPRECOND);
 	assert_int_equal(cons_core_remove(w.core, w.now, 3), SW_EPRECOND);
 	advance(1);
 	assert_int_equal(w.changed, 0);
@@ -410,12 +1018,220 @@ static void changes_that_need_no_entry_are_answered(void **state)
 	assert_int_equal(cons_core_last(w.core), 2);
 }
 
+static void reachability_and_progress_have_exact_limits(void **state)
+{
+	(void)state;
+	start_as_leader("VVV");
+	for (int i = 0; i < 64; i++)
+		propose();
+	assert_true(get_member(3).caught_up);
+	advance_with_replies(2, 799);
+	cons_core_tick(w.core, w.now);
+	assert_true(get_member(3).reachable);
+	cons_core_tick(w.core, ++w.now);
+	assert_false(get_member(3).reachable);
+	receive_ack(3, 2);
+	assert_true(get_member(2).reachable && get_member(3).reachable);
+}
+
+static void the_member_list_is_the_applied_one_unless_there_is_no_leader(void **state)
+{
+	struct cons_member members[4];
+
+	(void)state;
+	start_as_follower();
+	receive_append(2, 5, 1, 1, 1, ROWS({5, "VVVs"}));
+	assert_int_equal(cons_core_members(w.core, members, 4), 3);
+	assert_true(members[0].caught_up);
+	assert_false(members[1].caught_up);
+	cons_core_peer_lost(w.core, w.now, 2);
+	assert_string_equal(get_member(4).address, "m4");
+}
+
+static void a_blocked_removal_is_polled_and_times_out_after_ten_seconds(void **state)
+{
+	(void)state;
+	start_core(1, 5, ROWS({1, "VVV"}));
+	become_leader(2);
+	assert_int_equal(cons_core_remove(w.core, ++w.now, 2), 0);
+	assert_int_equal(ms_until_tick(), 0);
+	cons_core_tick(w.core, w.now);
+	assert_int_equal(ms_until_tick(), 20);
+	advance_with_replies(2, 9999);
+	assert_int_equal(w.changed, -1);
+	advance(1);
+	assert_int_equal(w.changed, SW_ETIMEOUT);
+}
+
+static void a_change_that_is_not_durable_by_its_deadline_has_an_unknown_outcome(void **state)
+{
+	(void)state;
+	for (int adding = 0; adding <= 1; adding++) {
+		if (adding)
+			teardown(NULL);
+		start_as_leader("VVs");
+		w.slow = true;
+		assert_int_equal(adding ? cons_core_add(w.core, w.now, 3, "m3")
+					: cons_core_remove(w.core, w.now, 3),
+				 0);
+		for (int i = 0; i < 601 && w.changed == -1; i++) {
+			advance(100);
+			receive_ack(2, 2);
+			clear_sent();
+		}
+		assert_true(w.leading);
+		assert_int_equal(w.changed, SW_EUNKNOWN);
+	}
+}
+
+static void a_promotion_waits_for_the_voters_but_not_for_other_standbys(void **state)
+{
+	(void)state;
+	start_core(1, 5, ROWS({1, "VVVss"}));
+	become_leader(2);
+	receive_ack(4, 2);
+	receive_ack(3, 1);
+	assert_int_equal(cons_core_add(w.core, w.now, 4, "m4"), 0);
+	advance(10);
+	assert_int_equal(cons_core_remove(w.core, w.now, 5), SW_EPRECOND);
+	advance(50);
+	assert_int_equal(cons_core_remove(w.core, w.now, 4), SW_EPRECOND);
+	assert_int_equal(cons_core_last(w.core), 2);
+	receive_ack(3, 2);
+	advance(20);
+	receive_ack(2, 3);
+	receive_ack(3, 3);
+	assert_int_equal(w.changed, 0);
+	assert_true(get_member(4).voter);
+	/* The next change waits until every voter has this one. */
+	assert_int_equal(cons_core_remove(w.core, w.now, 3), 0);
+	advance(40);
+	assert_int_equal(cons_core_last(w.core), 3);
+	receive_ack(4, 3);
+	advance(20);
+	assert_true(was_sent(4));
+	assert_int_equal(w.last_written, 4);
+}
+
+static void a_change_waits_for_the_barrier(void **state)
+{
+	(void)state;
+	start_as_follower();
+	receive_frame(2, (struct cons_frame){CONS_F_TIMEOUT_NOW, 5, .timeout_now = {1, 1}});
+	receive_frame(2, (struct cons_frame){CONS_F_VOTE_RESULT, 6, .vote_result.granted = true});
+	assert_int_equal(cons_core_add(w.core, w.now, 2, "moved"), 0);
+	advance(50);
+	assert_int_equal(cons_core_last(w.core), 2);
+	assert_false(grants_vote(4, 9, 1, 1));
+	assert_false(sent_to(4, CONS_F_GONE, NULL));
+	receive_ack(2, 2);
+	advance(20);
+	assert_int_equal(cons_core_last(w.core), 3);
+	/* An uncommitted configuration proves nothing about a stranger either. */
+	assert_false(grants_vote(4, 9, 1, 1));
+	assert_false(sent_to(4, CONS_F_GONE, NULL));
+}
+
+static void a_change_ends_only_when_its_own_entry_is_applied(void **state)
+{
+	(void)state;
+	start_as_leader("VVV");
+	propose();
+	assert_int_equal(cons_core_remove(w.core, w.now, 3), 0);
+	advance(1);
+	receive_ack(2, 3);
+	assert_int_equal(w.changed, -1);
+	receive_ack(2, 4);
+	assert_int_equal(w.changed, 0);
+}
+
+static void a_live_voter_that_lags_does_not_block_its_own_removal(void **state)
+{
+	(void)state;
+	start_core(1, 5, ROWS({1, "VVV"}));
+	become_leader(2);
+	receive_ack(3, 1);
+	w.slow = true;
+	assert_int_equal(cons_core_remove(w.core, w.now, 3), 0);
+	advance(1);
+	assert_true(was_sent(3));
+}
+
+static void an_added_standby_is_promoted_without_delay(void **state)
+{
+	(void)state;
+	start_as_leader("VV");
+	assert_int_equal(cons_core_add(w.core, w.now, 3, "m3"), 0);
+	advance(1);
+	receive_ack(3, 3);
+	receive_ack(2, 3);
+	advance(1);
+	assert_int_equal(w.last_written, 4);
+}
+
+static void a_new_address_in_a_group_of_two_is_written_at_once(void **state)
+{
+	(void)state;
+	start_as_leader("VV");
+	assert_int_equal(cons_core_add(w.core, w.now, 2, "moved"), 0);
+	advance(1);
+	assert_int_equal(w.last_written, 3);
+	assert_true(was_sent(3));
+}
+
+/* Leaves the sole voter holding back its own write of entry 3, which promotes member 2. */
+static void begin_promotion(void)
+{
+	start_core(1, 5, ROWS({1, "Vs"}));
+	receive_ack(2, 2);
+	assert_int_equal(cons_core_add(w.core, w.now += 7, 2, "m2"), 0);
+	advance(21);
+	assert_int_equal(cons_core_last(w.core), 3);
+	assert_int_equal(w.last_written, 2);
+}
+
+static void a_held_promotion_is_abandoned_after_two_seconds(void **state)
+{
+	(void)state;
+	next_options.election_ms = 5000;
+	begin_promotion();
+	assert_int_equal(cons_core_transfer(w.core, w.now, 2), SW_ENOTLEADER);
+	advance(1999);
+	assert_int_equal(w.changed, -1);
+	advance(1);
+	assert_int_equal(w.changed, SW_EUNKNOWN);
+	assert_int_equal(w.term, 7);
+	assert_true(w.leading);
+}
+
+static void a_held_promotion_is_abandoned_with_the_leadership(void **state)
+{
+	(void)state;
+	begin_promotion();
+	receive_frame(2, (struct cons_frame){CONS_F_APPEND_RESULT, 8, .append_result = {3, 2}});
+	assert_int_equal(w.changed, SW_EUNKNOWN);
+	assert_int_equal(w.term, 9);
+	assert_true(w.leading);
+}
+
+static void a_held_promotion_can_be_replaced_by_the_next_leader(void **state)
+{
+	(void)state;
+	begin_promotion();
+	receive_append(2, 7, 2, 6, 2, ROWS({7, NULL}));
+	assert_int_equal(w.last_written, 3);
+	assert_int_equal(cons_core_last_term(w.core), 7);
+	assert_int_equal(w.leader, 2);
+}
+
 static void a_standby_that_never_catches_up_is_not_promoted_and_can_be_removed(void **state)
 {
 	(void)state;
 	start_as_leader("VV");
 	assert_int_equal(cons_core_add(w.core, w.now, 3, "m3"), 0);
-	advance_with_replies(2, 60100);
+	advance_with_replies(2, 59999);
+	assert_int_equal(w.changed, -1);
+	advance_with_replies(2, 101);
 	assert_int_equal(w.changed, SW_ETIMEOUT);
 	assert_false(get_member(3).voter);
 	assert_int_equal(cons_core_add(w.core, w.now, 3, "m3"), 0);
@@ -434,6 +1250,7 @@ static void a_silent_voter_can_be_removed_and_does_not_block_a_change_of_address
 	assert_int_equal(cons_core_add(w.core, w.now, 2, "m3"), 0);
 	advance_with_replies(2, 200);
 	assert_string_equal(get_member(3).address, "moved-3.invalid:1");
+	assert_string_equal(get_member(1).address, "m1");
 	assert_int_equal(cons_core_remove(w.core, w.now, 3), 0);
 	advance_with_replies(2, 200);
 	assert_int_equal(cons_core_members_index(w.core), 4);
@@ -469,8 +1286,44 @@ static void only_a_non_member_receives_a_removal_notice(void **state)
 	start_as_leader("VVV");
 	assert_false(grants_vote(3, 6, 1, 1));
 	assert_false(sent_to(3, CONS_F_GONE, NULL));
+	receive_ack(4, 1);
+	assert_int_equal(w.n_sent, 1);
+	clear_sent();
 	assert_false(grants_vote(4, 9, 1, 1));
+	assert_int_equal(w.n_sent, 1);
 	assert_int_equal(last_sent(4, CONS_F_GONE).gone.conf_index, 1);
+}
+
+static void an_excluded_member_asks_once_per_election_timeout(void **state)
+{
+	struct cons_frame f;
+
+	(void)state;
+	start_core(1, 5, ROWS({1, "VVV"}, {4, "-VV"}));
+	advance(1);
+	f = last_sent(3, CONS_F_VOTE);
+	assert_true(f.vote.pre);
+	assert_int_equal(f.vote.candidate, 1);
+	assert_int_equal(f.vote.last, 2);
+	assert_int_equal(f.vote.last_term, 4);
+	clear_sent();
+	cons_core_tick(w.core, w.now += 399);
+	assert_int_equal(w.n_sent, 0);
+	advance(1);
+	assert_int_equal(w.n_sent, 2);
+}
+
+static void a_standby_accepts_a_removal_notice_only_if_its_addition_was_committed(void **state)
+{
+	(void)state;
+	start_core(3, 5, NULL, 0);
+	assert_int_equal(cons_core_next_tick(w.core), UINT64_MAX);
+	receive_append(2, 5, 0, 0, 0, ROWS({1, "VV"}, {5, "VVs"}));
+	receive_frame(2, (struct cons_frame){CONS_F_GONE, 5, .gone = {9}});
+	assert_int_equal(w.fatal.code, 0);
+	receive_append(2, 5, 2, 5, 2, NULL, 0);
+	receive_frame(2, (struct cons_frame){CONS_F_GONE, 5, .gone = {9}});
+	assert_int_equal(w.fatal.code, SW_EREVOKED);
 }
 
 static void a_member_stops_on_its_committed_removal_but_not_on_an_outdated_notice(void **state)
@@ -492,10 +1345,25 @@ int main(void)
 		cmocka_unit_test_teardown(a_restarted_member_does_not_vote_twice_in_a_term,
 					  teardown),
 		cmocka_unit_test_teardown(nothing_is_sent_until_the_vote_is_on_disk, teardown),
+		cmocka_unit_test_teardown(a_leader_that_cannot_write_a_new_term_suspends_all_work,
+					  teardown),
+		cmocka_unit_test_teardown(entries_wait_for_their_term_to_be_written, teardown),
+		cmocka_unit_test_teardown(a_sole_voter_waits_for_its_new_term_to_be_written,
+					  teardown),
+		cmocka_unit_test_teardown(a_sole_voter_restarts_only_after_its_writes_are_durable,
+					  teardown),
 		cmocka_unit_test_teardown(a_member_that_is_cut_off_does_not_raise_its_term,
 					  teardown),
 		cmocka_unit_test_teardown(only_a_handover_overrides_a_live_leader, teardown),
 		cmocka_unit_test_teardown(the_chosen_successor_campaigns_at_once, teardown),
+		cmocka_unit_test_teardown(a_handover_goes_to_the_named_voter_and_delays_changes,
+					  teardown),
+		cmocka_unit_test_teardown(the_timers_follow_the_options, teardown),
+		cmocka_unit_test_teardown(members_draw_different_election_timeouts, teardown),
+		cmocka_unit_test_teardown(a_standby_never_campaigns, teardown),
+		cmocka_unit_test_teardown(a_standby_takes_no_turn_in_a_fail_over, teardown),
+		cmocka_unit_test_teardown(a_stall_of_twenty_milliseconds_postpones_the_election,
+					  teardown),
 		cmocka_unit_test_teardown(followers_take_turns_to_replace_a_lost_leader, teardown),
 		cmocka_unit_test_teardown(a_leader_that_reconnects_is_not_replaced, teardown),
 		cmocka_unit_test_teardown(a_stalled_follower_postpones_the_election_once, teardown),
@@ -504,23 +1372,85 @@ int main(void)
 		cmocka_unit_test_teardown(leadership_is_announced_once_and_only_after_the_barrier,
 					  teardown),
 		cmocka_unit_test_teardown(large_batches_are_split_into_frames, teardown),
+		cmocka_unit_test_teardown(
+			each_frame_of_a_batch_names_the_term_of_the_entry_before_it, teardown),
+		cmocka_unit_test_teardown(a_leader_that_is_elected_again_writes_a_new_barrier,
+					  teardown),
+		cmocka_unit_test_teardown(a_late_rejection_of_matching_entries_changes_nothing,
+					  teardown),
+		cmocka_unit_test_teardown(the_largest_entry_is_shared_with_the_log_and_sent,
+					  teardown),
+		cmocka_unit_test_teardown(only_durable_entries_are_acknowledged, teardown),
+		cmocka_unit_test_teardown(committed_entries_that_are_sent_again_are_skipped,
+					  teardown),
+		cmocka_unit_test_teardown(a_log_that_differs_in_a_committed_entry_stops_the_member,
+					  teardown),
+		cmocka_unit_test_teardown(a_member_that_has_stopped_does_nothing, teardown),
 		cmocka_unit_test_teardown(the_rest_of_a_batch_is_not_sent_after_a_frame_was_refused,
 					  teardown),
 		cmocka_unit_test_teardown(frames_from_impossible_senders_are_ignored, teardown),
 		cmocka_unit_test_teardown(the_log_is_compacted_once_a_snapshot_is_durable,
 					  teardown),
+		cmocka_unit_test_teardown(snapshots_are_due_and_entries_are_kept_by_size, teardown),
+		cmocka_unit_test_teardown(
+			a_snapshot_waits_until_the_log_is_as_large_as_the_last_one, teardown),
+		cmocka_unit_test_teardown(a_leader_sends_its_newest_snapshot_for_compacted_entries,
+					  teardown),
 		cmocka_unit_test_teardown(chunks_are_assembled_in_order_and_only_from_one_snapshot,
 					  teardown),
 		cmocka_unit_test_teardown(a_superseded_snapshot_is_discarded, teardown),
+		cmocka_unit_test_teardown(a_member_can_lead_right_after_an_installation, teardown),
+		cmocka_unit_test_teardown(a_snapshot_of_entries_that_we_have_is_not_installed,
+					  teardown),
+		cmocka_unit_test_teardown(nothing_is_applied_or_compacted_during_an_installation,
+					  teardown),
+		cmocka_unit_test_teardown(
+			chunks_are_dropped_while_our_own_snapshot_is_being_committed, teardown),
+		cmocka_unit_test_teardown(a_snapshot_with_another_sender_term_or_size_starts_afresh,
+					  teardown),
+		cmocka_unit_test_teardown(a_snapshot_waits_for_its_term_to_be_written, teardown),
 		cmocka_unit_test_teardown(a_snapshot_that_cannot_be_restored_stops_the_member,
 					  teardown),
 		cmocka_unit_test_teardown(each_chunk_is_repeated_until_it_is_acknowledged,
+					  teardown),
+		cmocka_unit_test_teardown(
+			a_chunk_is_repeated_on_time_and_a_restarted_receiver_starts_over, teardown),
+		cmocka_unit_test_teardown(
+			a_delivered_snapshot_is_not_repeated_while_its_result_is_awaited, teardown),
+		cmocka_unit_test_teardown(two_members_receive_a_snapshot_at_the_same_time,
+					  teardown),
+		cmocka_unit_test_teardown(a_transfer_ends_when_its_receiver_is_removed, teardown),
+		cmocka_unit_test_teardown(a_newer_snapshot_ends_the_transfer_of_the_old_one,
 					  teardown),
 		cmocka_unit_test_teardown(a_transfer_ends_at_its_deadline, teardown),
 		cmocka_unit_test_teardown(a_transfer_ends_when_leadership_is_lost, teardown),
 		cmocka_unit_test_teardown(
 			the_member_list_shows_which_members_are_reachable_and_up_to_date, teardown),
 		cmocka_unit_test_teardown(changes_that_need_no_entry_are_answered, teardown),
+		cmocka_unit_test_teardown(reachability_and_progress_have_exact_limits, teardown),
+		cmocka_unit_test_teardown(
+			the_member_list_is_the_applied_one_unless_there_is_no_leader, teardown),
+		cmocka_unit_test_teardown(
+			a_blocked_removal_is_polled_and_times_out_after_ten_seconds, teardown),
+		cmocka_unit_test_teardown(
+			a_change_that_is_not_durable_by_its_deadline_has_an_unknown_outcome,
+			teardown),
+		cmocka_unit_test_teardown(
+			a_promotion_waits_for_the_voters_but_not_for_other_standbys, teardown),
+		cmocka_unit_test_teardown(a_change_waits_for_the_barrier, teardown),
+		cmocka_unit_test_teardown(a_change_ends_only_when_its_own_entry_is_applied,
+					  teardown),
+		cmocka_unit_test_teardown(a_live_voter_that_lags_does_not_block_its_own_removal,
+					  teardown),
+		cmocka_unit_test_teardown(an_added_standby_is_promoted_without_delay, teardown),
+		cmocka_unit_test_teardown(a_new_address_in_a_group_of_two_is_written_at_once,
+					  teardown),
+		cmocka_unit_test_teardown(a_held_promotion_is_abandoned_after_two_seconds,
+					  teardown),
+		cmocka_unit_test_teardown(a_held_promotion_is_abandoned_with_the_leadership,
+					  teardown),
+		cmocka_unit_test_teardown(a_held_promotion_can_be_replaced_by_the_next_leader,
+					  teardown),
 		cmocka_unit_test_teardown(
 			a_standby_that_never_catches_up_is_not_promoted_and_can_be_removed,
 			teardown),
@@ -534,6 +1464,11 @@ int main(void)
 			a_sole_voter_leads_again_if_the_second_disappears_during_its_promotion,
 			teardown),
 		cmocka_unit_test_teardown(only_a_non_member_receives_a_removal_notice, teardown),
+		cmocka_unit_test_teardown(an_excluded_member_asks_once_per_election_timeout,
+					  teardown),
+		cmocka_unit_test_teardown(
+			a_standby_accepts_a_removal_notice_only_if_its_addition_was_committed,
+			teardown),
 		cmocka_unit_test_teardown(
 			a_member_stops_on_its_committed_removal_but_not_on_an_outdated_notice,
 			teardown),

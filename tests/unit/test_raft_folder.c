@@ -3,20 +3,26 @@
  * A member's data folder: what survives a restart, which damage is detected, and how failures reach
  * callers.
  */
+#include "base/clock.h"
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/consensus/codec.h"
 #include "manager/consensus/disk.h"
 #include "manager/consensus/disk_db.h"
 #include "manager/consensus/snapshot.h"
 
 #include <errno.h>
+#include <fcntl.h>
+#include <glob.h>
+#include <limits.h>
 #include <setjmp.h>
 #include <sqlite3.h>
 #include <stdarg.h>
 #include <stdatomic.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -165,9 +171,12 @@ static void a_received_snapshot_replaces_the_log_and_a_local_one_trims_it(void *
 	assert_false(sw_path_exists("raft/snap-9.tmp"));
 	assert_int_equal(world.loaded.snapshot.term, 3);
 	assert_int_equal(world.loaded.snapshot.conf_index, 2);
+	assert_true(cons_conf_valid(world.loaded.snapshot.conf, world.loaded.snapshot.conf_n));
 	append(7, "abcde");
 	queue_snapshot(false);
 	expect_log(9, "cde");
+	append(10, "d");
+	expect_log(9, "cd");
 	append(9, "c");
 	assert_int_equal(reopen(), SW_ECORRUPT);
 }
@@ -175,12 +184,14 @@ static void a_received_snapshot_replaces_the_log_and_a_local_one_trims_it(void *
 static void the_folder_is_private_and_cannot_be_opened_twice(void **state)
 {
 	struct disk_db *second;
+	int fd;
 
 	(void)state;
 	expect_log(1, "");
 	assert_int_equal(stat_of("raft").st_mode & 0777, 0700);
 	assert_int_equal(stat_of("raft/key").st_mode & 0777, 0600);
 	assert_int_not_equal(disk_db_open("raft", 1, &second, NULL), 0);
+	assert_int_not_equal(sw_lock_file("raft/lock", &fd, NULL), 0);
 }
 
 static void space_is_reserved_for_the_log(void **state)
@@ -189,6 +200,70 @@ static void space_is_reserved_for_the_log(void **state)
 	expect_log(1, "");
 	assert_true(stat_of("raft/raft.db").st_blocks * 512 >= 8 * MIB);
 	assert_true(stat_of("raft/raft.db-wal").st_blocks * 512 >= 8 * MIB);
+}
+
+static void a_large_received_snapshot_is_stored_whole_and_reported(void **state)
+{
+	struct cons_meta meta = {.index = 10, .term = 3, .conf_index = 2};
+	sw_autofree uint8_t *data = sw_alloc(MIB + 1);
+	uint64_t end = sw_mono_ms() + 60000;
+
+	(void)state;
+	expect_log(1, "");
+	data[MIB] = 'z';
+	meta.conf = cons_core_first_conf(1, "m1", &meta.conf_n);
+	cons_disk_install(world.disk, 4, &meta, data, MIB + 1);
+	cons_meta_fini(&meta);
+	while (cons_disk_durable_seq(world.disk) != 4 && sw_mono_ms() < end)
+		usleep(1000);
+	assert_int_equal(cons_disk_durable_seq(world.disk), 4);
+	expect_log(11, "");
+	assert_int_equal(world.snapshot_size, MIB + 1);
+	assert_memory_equal(world.snapshot, data, MIB + 1);
+}
+
+static size_t count_descriptors(void)
+{
+	glob_t files;
+	size_t n;
+
+	assert_int_equal(glob("/proc/self/fd/*", 0, NULL, &files), 0);
+	n = files.gl_pathc;
+	globfree(&files);
+	return n;
+}
+
+static void a_closed_folder_leaves_no_descriptor_open(void **state)
+{
+	size_t before = count_descriptors();
+
+	(void)state;
+	expect_log(1, "");
+	queue_snapshot(true);
+	expect_log(11, "");
+	close_all();
+	assert_int_equal(count_descriptors(), before);
+}
+
+static void missing_and_unusable_paths_are_named(void **state)
+{
+	char long_path[PATH_MAX + 1] = "";
+	struct snapshot_file *f;
+	struct disk_db *db;
+
+	(void)state;
+	memset(long_path, 'a', PATH_MAX);
+	assert_int_equal(disk_db_open(long_path, 1, &db, &world.err), SW_EINVAL);
+	assert_non_null(strstr(world.err.msg, "path is too long"));
+	assert_int_not_equal(snapshot_write("none", NULL, 7, NULL, NULL, &world.err), 0);
+	assert_non_null(strstr(world.err.msg, "creating snapshot none/"));
+	assert_int_not_equal(snapshot_open("none", NULL, 7, &f, &world.err), 0);
+	assert_non_null(strstr(world.err.msg, strerror(ENOENT)));
+	snapshot_remove_below("none", 7);
+	expect_log(1, "");
+	assert_int_equal(unlink("raft/mark"), 0);
+	assert_int_not_equal(reopen(), 0);
+	assert_non_null(strstr(world.err.msg, "opening raft/mark"));
 }
 
 static void a_write_counts_only_once_it_is_synced_and_is_retried_until_then(void **state)
@@ -216,6 +291,7 @@ static void a_failing_disk_refuses_a_vote_and_can_still_be_closed(void **state)
 	sync_fails = true;
 	assert_false(cons_disk_set_term(world.disk, 7, 2));
 	assert_true(cons_disk_error(world.disk, &world.err));
+	assert_non_null(strstr(world.err.msg, "raft.db"));
 	append(1, "a");
 	close_all();
 }
@@ -241,6 +317,15 @@ static void create_folder(void)
 	close_all();
 }
 
+static void edit_database(const char *sql)
+{
+	sqlite3 *db;
+
+	assert_int_equal(sqlite3_open("raft/raft.db", &db), SQLITE_OK);
+	assert_int_equal(sqlite3_exec(db, sql, NULL, NULL, NULL), SQLITE_OK);
+	sqlite3_close(db);
+}
+
 static void an_edited_database_is_refused(void **state)
 {
 	static const char *const edits[] = {
@@ -253,17 +338,72 @@ static void an_edited_database_is_refused(void **state)
 		"DELETE FROM log; UPDATE state SET b = x'01' WHERE k = 4",
 		"UPDATE count SET n = n - 1",
 	};
-	sqlite3 *db;
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(edits); i++) {
 		create_folder();
-		assert_int_equal(sqlite3_open("raft/raft.db", &db), SQLITE_OK);
-		assert_int_equal(sqlite3_exec(db, edits[i], NULL, NULL, NULL), SQLITE_OK);
-		sqlite3_close(db);
+		edit_database(edits[i]);
 		if (reopen() != SW_ECORRUPT)
 			fail_msg("not detected: %s", edits[i]);
 	}
+}
+
+static void a_database_without_one_of_its_tables_is_refused(void **state)
+{
+	static const char *const edits[] = {"DROP TABLE log", "DROP TABLE state",
+					    "DROP TABLE count", "DELETE FROM count"};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(edits); i++) {
+		create_folder();
+		edit_database(edits[i]);
+		assert_int_equal(reopen(), SW_EIO);
+		assert_non_null(strstr(world.err.msg, "raft.db"));
+	}
+}
+
+static void a_failed_statement_rolls_its_transaction_back(void **state)
+{
+	struct cons_entry *entry = cons_entry_new(3, CONS_COMMAND, "x", 1);
+	struct disk_job job = {.kind = DISK_WRITE, .from = 12, .rows = &entry, .n_rows = 1};
+	struct disk_db *db;
+
+	(void)state;
+	create_folder();
+	edit_database("CREATE TRIGGER no_entry BEFORE INSERT ON log BEGIN SELECT RAISE(ABORT, 'no "
+		      "entry'); END");
+	assert_int_equal(disk_db_open("raft", 1, &db, NULL), 0);
+	assert_int_equal(disk_db_batch(db, &job, &world.err), SW_EIO);
+	assert_non_null(strstr(world.err.msg, "no entry"));
+	assert_int_equal(disk_db_set_term(db, 7, 0, NULL), 0);
+	disk_db_close(db);
+	cons_entry_unref(entry);
+	expect_log(11, "abc");
+}
+
+static void a_damaged_snapshot_header_and_a_long_key_are_refused(void **state)
+{
+	FILE *f;
+
+	(void)state;
+	create_folder();
+	f = fopen("raft/snap-00000000000000000010", "r+e");
+	assert_non_null(f);
+	fputc('X', f);
+	fclose(f);
+	assert_int_equal(reopen(), SW_ECORRUPT);
+	create_folder();
+	assert_int_equal(truncate("raft/key", 33), 0);
+	assert_int_equal(reopen(), SW_ECORRUPT);
+}
+
+static void a_bootstrap_begins_in_term_one(void **state)
+{
+	(void)state;
+	assert_int_equal(cons_bootstrap("raft", 1, "m1", NULL), 0);
+	assert_int_equal(reopen(), 0);
+	assert_int_equal(world.loaded.term, 1);
+	assert_int_equal(world.loaded.n, 1);
 }
 
 static void truncated_zeroed_and_missing_files_are_refused(void **state)
@@ -291,7 +431,7 @@ static void truncated_zeroed_and_missing_files_are_refused(void **state)
 static void nonces_and_keys_differ_and_every_byte_is_authenticated(void **state)
 {
 	const struct seal_name name = {1, 2, 3}, others[] = {{9, 2, 3}, {1, 9, 3}, {1, 2, 9}};
-	uint8_t plain[8] = {0}, sealed[3][sizeof plain + SEAL_OVERHEAD];
+	uint8_t plain[8] = {0}, sealed[3][sizeof plain + SEAL_OVERHEAD] = {0};
 	struct seal *first, *restarted, *other_key;
 	const size_t n = sizeof sealed[0];
 
@@ -303,6 +443,10 @@ static void nonces_and_keys_differ_and_every_byte_is_authenticated(void **state)
 		seal_encrypt(i < 2 ? first : restarted, name, plain, sizeof plain, sealed[i]);
 	assert_memory_not_equal(sealed[0], sealed[1], n);
 	assert_memory_not_equal(sealed[0], sealed[2], n);
+	/* A nonce is a random prefix for the process, then a counter. */
+	assert_memory_equal(sealed[0] + 2, sealed[1] + 2, 8);
+	assert_memory_not_equal(sealed[0] + 2, sealed[2] + 2, 8);
+	assert_memory_not_equal(sealed[0] + 10, sealed[1] + 10, 4);
 	assert_true(seal_decrypt(restarted, name, sealed[0], n, plain));
 	assert_false(seal_decrypt(other_key, name, sealed[0], n, plain));
 	for (size_t i = 0; i < SW_COUNT(others); i++)
@@ -342,6 +486,17 @@ static void a_snapshot_is_read_at_any_offset_and_only_under_its_own_index(void *
 	assert_int_equal(snapshot_read(f, 2 * MIB - 1, got, 2, NULL), 1);
 	assert_int_equal(snapshot_read(f, MIB - 1, got, 2, NULL), 2);
 	assert_memory_equal(got, "bc", 2);
+	/* A chunk that fails to load does not spoil the one that was read before. */
+	assert_int_equal(snapshot_read(f, 0, got, 1, NULL), 1);
+	sw_autoclose int fd = open("snap-00000000000000000007", O_RDWR | O_CLOEXEC);
+	uint8_t saved[8];
+
+	assert_int_equal(pread(fd, saved, 8, MIB + 500), 8);
+	assert_int_equal(pwrite(fd, "damaged!", 8, MIB + 500), 8);
+	assert_int_equal(snapshot_read(f, MIB, got, 1, NULL), 0);
+	assert_int_equal(snapshot_read(f, 0, got, 1, NULL), 1);
+	assert_int_equal(got[0], 'a');
+	assert_int_equal(pwrite(fd, saved, 8, MIB + 500), 8);
 	snapshot_close(f);
 	assert_int_equal(rename("snap-00000000000000000007", "snap-00000000000000000008"), 0);
 	assert_int_equal(
@@ -401,11 +556,18 @@ static void recovery_on_new_group(void *arg, uint64_t index)
 
 static void request_on_answer(void *arg, int status, uint64_t index)
 {
-	(void)index;
+	assert_int_equal(index != 0, status == 0);
 	*(int *)arg = status;
 }
 
+static bool drop_frame(void *arg, uint64_t id, const char *address, const uint8_t *p, size_t n)
+{
+	(void)arg, (void)id, (void)address, (void)p, (void)n;
+	return false;
+}
+
 static const struct cons_options options = {
+	.transport.send = drop_frame,
 	.dir = "raft",
 	.raft_id = 1,
 	.address = "m1",
@@ -532,17 +694,150 @@ static void closing_answers_every_request(void **state)
 	assert_int_equal(change, SW_ENOTLEADER);
 }
 
-static void a_member_that_the_leader_has_disowned_stops(void **state)
+static void receive_heartbeat(uint64_t from, uint64_t term)
+{
+	struct sw_buf b = {.max = CONS_FRAME_MAX};
+
+	cons_frame_encode(&(struct cons_frame){.type = CONS_F_APPEND, .term = term}, &b);
+	cons_receive(world.member, from, "peer", (const uint8_t *)b.data, b.len);
+	sw_buf_fini(&b);
+}
+
+/* Lets a follower handle everything that is queued, and returns the leader that it then knows. */
+static uint64_t leader_after_turn(void)
+{
+	int answer = PENDING;
+
+	cons_barrier(world.member, request_on_answer, &answer);
+	expect_answer(&answer, SW_ENOTLEADER);
+	return cons_leader(world.member, NULL);
+}
+
+static void a_follower_limits_queued_frames_and_forgets_a_lost_leader(void **state)
+{
+	sw_autofree uint8_t *junk = sw_alloc(4 * MIB);
+
+	(void)state;
+	assert_int_equal(cons_open(&world.loop, &options, &world.member, NULL), 0);
+	assert_int_equal(leader_after_turn(), 0);
+	for (int i = 0; i < 64; i++)
+		cons_receive(world.member, 2, "peer", junk, MIB);
+	receive_heartbeat(2, 5);
+	assert_int_equal(leader_after_turn(), 0);
+	/* Oversized frames take no room in the queue. */
+	for (int i = 0; i < 16; i++)
+		cons_receive(world.member, 2, "peer", junk, 4 * MIB);
+	receive_heartbeat(2, 5);
+	assert_int_equal(leader_after_turn(), 2);
+	cons_peer_lost(world.member, 2);
+	assert_int_equal(leader_after_turn(), 0);
+}
+
+static void a_deposed_leader_answers_its_proposals_as_unknown(void **state)
 {
 	int answer = PENDING;
 
 	(void)state;
 	start_leader();
+	sync_fails = true;
+	cons_propose(world.member, (const uint8_t *)"a", 1, request_on_answer, &answer);
+	while (!cons_has_disk_error(world.member))
+		uv_run(&world.loop, UV_RUN_ONCE);
+	receive_heartbeat(2, 9);
+	expect_answer(&answer, SW_EUNKNOWN);
+	assert_int_equal(leader_after_turn(), 2);
+}
+
+static void closing_leaves_the_outcome_of_a_running_change_unknown(void **state)
+{
+	int change = PENDING, reader = PENDING;
+
+	(void)state;
+	start_leader();
+	cons_add(world.member, 2, "m2", request_on_answer, &change);
+	cons_barrier(world.member, request_on_answer, &reader);
+	expect_answer(&reader, 0);
+	close_all();
+	assert_int_equal(change, SW_EUNKNOWN);
+}
+
+static void request_on_index(void *arg, int status, uint64_t index)
+{
+	assert_int_equal(status, 0);
+	*(uint64_t *)arg = index;
+}
+
+static void proposals_get_their_own_indexes_and_readers_share_the_next(void **state)
+{
+	uint64_t indexes[4] = {0}, last;
+
+	(void)state;
+	start_leader();
+	last = cons_applied(world.member);
+	cons_barrier(world.member, request_on_index, &indexes[0]);
+	cons_propose(world.member, (const uint8_t *)"a", 1, request_on_index, &indexes[1]);
+	cons_propose(world.member, (const uint8_t *)"b", 1, request_on_index, &indexes[2]);
+	cons_barrier(world.member, request_on_index, &indexes[3]);
+	while (cons_in_flight(world.member) > 0)
+		uv_run(&world.loop, UV_RUN_ONCE);
+	assert_int_equal(indexes[1], last + 1);
+	assert_int_equal(indexes[2], last + 2);
+	assert_int_equal(indexes[0], last + 3);
+	assert_int_equal(indexes[3], last + 3);
+}
+
+static void count_call(void *arg)
+{
+	++*(unsigned *)arg;
+}
+
+static void a_large_log_is_replaced_by_a_snapshot(void **state)
+{
+	struct cons_options counting = options;
+	static unsigned calls;
+	int answer = PENDING;
+
+	(void)state;
+	counting.fsm.arg = &calls;
+	counting.fsm.on_members = counting.fsm.snapshot_end = count_call;
+	assert_int_equal(cons_bootstrap("raft", 1, "m1", NULL), 0);
+	assert_int_equal(cons_open(&world.loop, &counting, &world.member, NULL), 0);
+	while (!cons_is_leader(world.member))
+		uv_run(&world.loop, UV_RUN_ONCE);
+	assert_int_equal(calls, 1);
+	assert_int_equal(link("raft/mark", "raft/snap-00000000000000000001"), 0);
+	cons_propose(world.member, (const uint8_t *)"a", 1, NULL, NULL);
+	for (int i = 0; i < 8189; i++)
+		cons_propose(world.member, (const uint8_t *)"", 0, NULL, NULL);
+	cons_barrier(world.member, request_on_answer, &answer);
+	expect_answer(&answer, 0);
+	for (uint64_t end = sw_mono_ms() + 60000;
+	     sw_path_exists("raft/snap-00000000000000000001");) {
+		assert_true(sw_mono_ms() < end);
+		uv_run(&world.loop, UV_RUN_ONCE);
+	}
+	assert_int_equal(calls, 2);
+	assert_int_equal(reopen(), 0);
+	assert_int_equal(world.loaded.snapshot.index, 8193);
+	assert_int_equal(world.loaded.first, 8193 - 4096 + 1);
+	assert_int_equal(world.snapshot_size, 1);
+}
+
+static void a_member_that_the_leader_has_disowned_stops(void **state)
+{
+	int answer = PENDING, change = PENDING;
+
+	(void)state;
+	start_leader();
+	cons_add(world.member, 2, "m2", request_on_answer, &change);
 	cons_disowned(world.member);
 	cons_barrier(world.member, request_on_answer, &answer);
 	expect_answer(&answer, SW_ENOTLEADER);
 	assert_int_equal(world.err.code, SW_EREVOKED);
+	assert_int_equal(change, SW_EUNKNOWN);
 	assert_false(cons_is_leader(world.member));
+	cons_add(world.member, 2, "m2", request_on_answer, &answer);
+	expect_answer(&answer, SW_ENOTLEADER);
 }
 
 int main(void)
@@ -557,6 +852,12 @@ int main(void)
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(space_is_reserved_for_the_log, setup, teardown),
 		cmocka_unit_test_setup_teardown(
+			a_large_received_snapshot_is_stored_whole_and_reported, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_closed_folder_leaves_no_descriptor_open, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(missing_and_unusable_paths_are_named, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(
 			a_write_counts_only_once_it_is_synced_and_is_retried_until_then, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
@@ -565,6 +866,13 @@ int main(void)
 			a_snapshot_that_cannot_be_written_does_not_replace_the_log, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(an_edited_database_is_refused, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_database_without_one_of_its_tables_is_refused,
+						setup, teardown),
+		cmocka_unit_test_setup_teardown(a_failed_statement_rolls_its_transaction_back,
+						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			a_damaged_snapshot_header_and_a_long_key_are_refused, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_bootstrap_begins_in_term_one, setup, teardown),
 		cmocka_unit_test_setup_teardown(truncated_zeroed_and_missing_files_are_refused,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
@@ -587,6 +895,17 @@ int main(void)
 			a_non_leader_refuses_requests_and_limits_how_many_are_queued, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(closing_answers_every_request, setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			a_follower_limits_queued_frames_and_forgets_a_lost_leader, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_deposed_leader_answers_its_proposals_as_unknown,
+						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			closing_leaves_the_outcome_of_a_running_change_unknown, setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			proposals_get_their_own_indexes_and_readers_share_the_next, setup,
+			teardown),
+		cmocka_unit_test_setup_teardown(a_large_log_is_replaced_by_a_snapshot, setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(a_member_that_the_leader_has_disowned_stops, setup,
 						teardown),
 	};
