@@ -497,6 +497,15 @@ static void only_durable_entries_are_acknowledged(void **state)
 	assert_int_equal(w.n_sent, 0);
 }
 
+static void the_commands_of_a_frame_are_written_together(void **state)
+{
+	(void)state;
+	start_as_follower();
+	receive_append(2, 5, 1, 1, 1, ROWS({5, NULL}, {5, NULL}, {5, NULL}));
+	assert_int_equal(w.n_written, 3);
+	assert_int_equal(w.queued, 1);
+}
+
 static void committed_entries_that_are_sent_again_are_skipped(void **state)
 {
 	(void)state;
@@ -1381,6 +1390,7 @@ int main(void)
 		cmocka_unit_test_teardown(the_largest_entry_is_shared_with_the_log_and_sent,
 					  teardown),
 		cmocka_unit_test_teardown(only_durable_entries_are_acknowledged, teardown),
+		cmocka_unit_test_teardown(the_commands_of_a_frame_are_written_together, teardown),
 		cmocka_unit_test_teardown(committed_entries_that_are_sent_again_are_skipped,
 					  teardown),
 		cmocka_unit_test_teardown(a_log_that_differs_in_a_committed_entry_stops_the_member,

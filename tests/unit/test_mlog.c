@@ -53,6 +53,11 @@ static void entries_keep_their_index_when_the_log_is_trimmed(void **state)
 		mlog_append(&l, cons_entry_new(i + 1, 0, "x", 1));
 	assert_int_equal(mlog_term(&l, 149), 149);
 	assert_int_equal(mlog_term(&l, 300), 301);
+	assert_null(mlog_get(&l, 301));
+	mlog_reset(&l, 400, 7);
+	assert_int_equal(mlog_term(&l, 400), 7);
+	assert_int_equal(mlog_term(&l, 399), 0);
+	assert_int_equal(mlog_term(&l, 401), 0);
 	mlog_fini(&l);
 }
 

@@ -63,6 +63,11 @@ static void do_nothing(void *arg)
 	(void)arg;
 }
 
+static void count_call(void *arg)
+{
+	++*(unsigned *)arg;
+}
+
 static void close_all(void)
 {
 	if (world.disk != NULL)
@@ -626,6 +631,19 @@ static void a_group_is_restored_only_into_a_new_folder(void **state)
 	expect_new_group(50, 7, "!");
 }
 
+static void a_new_group_releases_the_snapshot_that_it_wrote(void **state)
+{
+	struct cons_fsm fsm = options.fsm;
+	unsigned calls = 0;
+
+	(void)state;
+	fsm.arg = &calls;
+	fsm.snapshot_end = count_call;
+	assert_int_equal(
+		cons_create_group("raft", 1, "m1", 50, 7, &fsm, recovery_on_new_group, NULL), 0);
+	assert_int_equal(calls, 1);
+}
+
 static void a_snapshot_that_the_state_machine_refuses_prevents_start_and_recovery(void **state)
 {
 	(void)state;
@@ -786,11 +804,6 @@ static void proposals_get_their_own_indexes_and_readers_share_the_next(void **st
 	assert_int_equal(indexes[3], last + 3);
 }
 
-static void count_call(void *arg)
-{
-	++*(unsigned *)arg;
-}
-
 static void a_large_log_is_replaced_by_a_snapshot(void **state)
 {
 	struct cons_options counting = options;
@@ -885,6 +898,8 @@ int main(void)
 			teardown),
 		cmocka_unit_test_setup_teardown(a_group_is_restored_only_into_a_new_folder, setup,
 						teardown),
+		cmocka_unit_test_setup_teardown(a_new_group_releases_the_snapshot_that_it_wrote,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_snapshot_that_the_state_machine_refuses_prevents_start_and_recovery,
 			setup, teardown),

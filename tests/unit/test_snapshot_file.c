@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "manager/consensus/snapshot.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <glob.h>
 #include <setjmp.h>
@@ -19,15 +20,17 @@
 
 enum { SIZE = 3000000 };
 
+static bool folder_sync_fails;
 static char synced[16]; /* one letter per fsync call: f for a file, d for a folder */
 
 int fsync(int fd)
 {
-	struct stat st;
+	struct stat st = {0};
 
 	if (fstat(fd, &st) == 0 && strlen(synced) < sizeof synced - 1)
 		strcat(synced, S_ISDIR(st.st_mode) ? "d" : "f");
-	return 0;
+	errno = EIO;
+	return folder_sync_fails && S_ISDIR(st.st_mode) ? -1 : 0;
 }
 
 static size_t next_part(void *arg, uint8_t *buf, size_t cap)
@@ -72,6 +75,9 @@ static void a_snapshot_is_synced_and_checked(void **state)
 	globfree(&files);
 	assert_int_equal(pwrite(fd, "damaged!", 8, SIZE / 2), 8);
 	assert_false(can_load(seal, SIZE));
+	folder_sync_fails = true;
+	assert_int_not_equal(snapshot_write("s", seal, 7, next_part, &remaining, &err), 0);
+	folder_sync_fails = false;
 	snapshot_remove_below("s", 8);
 	assert_int_equal(rmdir("s"), 0);
 	seal_close(seal);
