@@ -226,7 +226,7 @@ static inline void advance(uint64_t ms)
 static inline void receive_frame(uint64_t from, struct cons_frame f)
 {
 	struct sw_buf b = {.max = CONS_FRAME_MAX};
-	char address[16];
+	static char address[16]; /* a reply that waits for a term write still points to it */
 
 	snprintf(address, sizeof address, "m%d", (int)from);
 	cons_frame_encode(&f, &b);
