@@ -7,6 +7,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/str.h"
 #include "manager/consensus/core_internal.h"
 
 #include <stdarg.h>
@@ -814,6 +815,7 @@ void cons_core_free(struct cons_core *c)
 	for (size_t i = 0; i < c->n_held_rows; i++)
 		cons_entry_unref(c->held_rows[i]);
 	free(c->held_rows);
+	sw_strv_free(c->held_addresses);
 	incoming_free(c->incoming);
 	cons_meta_fini(&c->snap);
 	cons_meta_fini(&c->conf);

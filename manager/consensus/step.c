@@ -7,6 +7,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/str.h"
 #include "manager/consensus/core_internal.h"
 
 enum { HOLD_MS = 2000 }; /* S12: how long our own write may be held back */
@@ -266,6 +267,20 @@ static bool write_term(struct cons_core *c)
 	return true;
 }
 
+/* A reply points to the address in the received message, which does not outlive the step. */
+static void stall(struct cons_core *c)
+{
+	unsigned n = (c->held.flags & (RAFT_UPDATE_MESSAGES)) != 0 ? c->held.messages.n : 0;
+
+	c->stalled = true;
+	for (unsigned i = 0; i < n; i++) {
+		struct raft_message *m = &c->held.messages.batch[i];
+
+		c->held_addresses = sw_strv_add(c->held_addresses, m->server_address ?: "");
+		m->server_address = c->held_addresses[i];
+	}
+}
+
 int core_step(struct cons_core *c, struct raft_event *ev)
 {
 	struct raft_update u = {0};
@@ -291,7 +306,7 @@ int core_step(struct cons_core *c, struct raft_event *ev)
 	c->held = u;
 	if ((u.flags & ((RAFT_UPDATE_CURRENT_TERM) | (RAFT_UPDATE_VOTED_FOR))) != 0 &&
 	    !write_term(c)) {
-		c->stalled = true;
+		stall(c);
 		return 0;
 	}
 	apply_update(c);
@@ -300,9 +315,12 @@ int core_step(struct cons_core *c, struct raft_event *ev)
 
 bool step_resume(struct cons_core *c)
 {
+	sw_autostrv char **addresses = NULL;
+
 	if (!write_term(c))
 		return false;
 	c->stalled = false;
+	addresses = take_ptr(&c->held_addresses);
 	apply_update(c);
 	return true;
 }

@@ -6,6 +6,7 @@
 
 #include "base/buf.h"
 #include "base/mem.h"
+#include "base/str.h"
 #include "manager/consensus/codec.h"
 #include "manager/consensus/core.h"
 
@@ -226,11 +227,11 @@ static inline void advance(uint64_t ms)
 static inline void receive_frame(uint64_t from, struct cons_frame f)
 {
 	struct sw_buf b = {.max = CONS_FRAME_MAX};
-	static char address[16]; /* a reply that waits for a term write still points to it */
+	char *address = sw_asprintf("m%d", (int)from);
 
-	snprintf(address, sizeof address, "m%d", (int)from);
 	cons_frame_encode(&f, &b);
 	cons_core_receive(w.core, w.now, from, address, (const uint8_t *)b.data, b.len);
+	free(address);
 	sw_buf_fini(&b);
 	settle();
 }
