@@ -55,7 +55,7 @@ static bool is_drive_colon(const char *start, const char *colon)
 
 /*
  * Splits `text` at colons, except for those of Windows drives. Returns the number of parts, or 0 if
- * any part is empty.
+ * any part but the last is empty.
  */
 static size_t split_parts(char *text, char *parts[PARTS_MAX + 1])
 {
