@@ -21,19 +21,22 @@
 #include "proto/pki/pki.h"
 #include "tests/lib/script.h"
 
+#include <ctype.h>
 #include <pwd.h>
 #include <setjmp.h>
 #include <sys/syscall.h>
 
 #pragma GCC diagnostic ignored "-Wunused-parameter" /* most stand-ins ignore their parameters */
 
-static struct agent *agents[16], **agent = agents; /* agents are never freed */
+static struct agent *agents[32], **agent = agents; /* agents are never freed */
 static bool is_locked, is_disk_full;
 static struct net_options net;
 static struct img_puller_options puller;
 static struct rt_options runtime;
 static const struct local_env *local;
 static void (*runtime_changed)(void *arg);
+/* These objects are only compared by address. */
+static max_align_t image_store, volume_store, container_runtime, journal, turn, pulse;
 const struct rpc_method local_methods[1], local_image_methods[1], local_call_methods[1];
 
 static const char *or_none(const char *s)
@@ -108,11 +111,8 @@ RECORDED(session_stop, struct session *s)
 RECORDED(tasks_assign, struct tasks *t, const Pb__Assignments *m)
 RECORDED(tasks_on_exit, struct tasks *t, struct rt_container *c, const struct rt_exit *e)
 RECORDED(tasks_report_all, struct tasks *t)
-RECORDED(turn_check, struct turn *t)
 RETURNS("x86_64", const char *describe_arch(void))
 RETURNS(is_disk_full ? "disk full" : NULL, const char *disk_problem(const struct disk *d))
-RETURNS(0, int img_store_open(const char *dir, struct img_store **ret, struct sw_error *err))
-RETURNS(NULL, struct journal *journal_new(const struct tasks *t))
 RETURNS(sw_strdup("this host"), char *managerd_address(const struct identity *id))
 RETURNS(NULL, char *net_gate_interface(const char *prefix))
 RETURNS("no runtime", const char *oci_problem(const struct oci *options))
@@ -121,8 +121,6 @@ RETURNS((const void *)p, const struct img_peers *peers_source(const struct peers
 RETURNS(m->index > 0, bool server_set_roster(struct server *s, const Pb__Roster *m))
 RETURNS(SW_EDENIED, int server_verify_manager(const struct server *s, const struct rpc_peer *p,
 					      struct sw_error *err))
-RETURNS(NULL, struct turn *turn_new(uv_loop_t *loop, const struct session *s, struct managerd *m))
-RETURNS(0, int vol_open(const char *dir, struct vol_store **ret, struct sw_error *err))
 RETURNS(0, int fsync(int fd))
 
 struct passwd *getpwnam(const char *name)
@@ -157,14 +155,52 @@ int egress_subnet(const char *dir, const char *gate_link, char ret[EGRESS_TEXT_S
 		  struct sw_error *err)
 {
 	strcpy(ret, "chosen");
+	return script_injected_error("egress", err);
+}
+
+int gethostname(char *name, size_t size)
+{
+	snprintf(name, size, "host");
 	return 0;
+}
+
+int img_store_open(const char *dir, struct img_store **ret, struct sw_error *err)
+{
+	SW_ASSERT(sw_streq(dir, "state/images"));
+	*ret = (void *)&image_store;
+	return script_injected_error("images", err);
+}
+
+int vol_open(const char *dir, struct vol_store **ret, struct sw_error *err)
+{
+	SW_ASSERT(sw_streq(dir, "state/volumes"));
+	*ret = (void *)&volume_store;
+	return script_injected_error("volumes", err);
+}
+
+struct journal *journal_new(const struct tasks *t)
+{
+	SW_ASSERT(t == (void *)&tasks);
+	return (void *)&journal;
+}
+
+struct turn *turn_new(uv_loop_t *loop, const struct session *s, struct managerd *m)
+{
+	SW_ASSERT(s == (void *)&session && m == (void *)&managerd);
+	return (void *)&turn;
+}
+
+void turn_check(struct turn *t)
+{
+	SW_ASSERT(t == (void *)&turn);
+	script_print("turn_check");
 }
 
 struct img_puller *img_puller_new(uv_loop_t *loop, struct img_store *store,
 				  const struct img_puller_options *options)
 {
 	puller = *options;
-	return NULL;
+	return (void *)&puller;
 }
 
 void managerd_stop(struct managerd *m, bool wipe, void (*cb)(void *), void *arg)
@@ -180,6 +216,9 @@ int net_open(uv_loop_t *loop, const struct net_options *options, struct net **re
 	script_print("net_open %s node=%d underlay=%x port=%u egress=%s", options->run_dir,
 		     (int)options->node_id, options->underlay, options->agent_port,
 		     options->egress_subnet);
+	/* The prefix must suit nftables, and leave room in an interface's name. */
+	SW_ASSERT(strlen(options->prefix) == 5 && islower((unsigned char)options->prefix[0]));
+	SW_ASSERT(sw_streq(sw_after(runtime.cgroup_parent, "/swarm-"), options->prefix));
 	net = *options;
 	*ret = (struct net *)&net;
 	return script_injected_error("net", err);
@@ -213,20 +252,21 @@ int rpc_server_listen_unix(struct rpc_server *s, const char *path, unsigned mode
 
 struct rpc_tls *rpc_tls_new(const char *cert, const char *key, const char *ca, struct sw_error *err)
 {
-	return (struct rpc_tls *)agents;
+	return script_injected_error("tls", err) == 0 ? (struct rpc_tls *)agents : NULL;
 }
 
 int rpc_tls_renew(struct rpc_tls *t, const char *cert, const char *key, const char *ca,
 		  struct sw_error *err)
 {
 	script_print("rpc_tls_renew");
-	return 0;
+	return script_injected_error("tls", err);
 }
 
 int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store *images,
 	    struct vol_store *volumes, struct rt **ret, struct sw_error *err)
 {
 	runtime = *options;
+	*ret = (void *)&container_runtime;
 	script_print("rt_open %s %s %s %s", options->state_dir, options->run_dir, options->runtime,
 		     options->shim);
 	return script_injected_error("runtime", err);
@@ -294,6 +334,7 @@ static void do_start(char *args)
 					.peer_port = 2378,
 					.reserve_nano_cpus = 5,
 					.reserve_memory = 6,
+					.pulse = (void *)&pulse,
 					.metrics_addr = "eth1"};
 	struct agent *started;
 	struct sw_error err;
@@ -304,6 +345,10 @@ static void do_start(char *args)
 		options.listen = ":2";
 		options.egress_subnet = "given";
 		options.docker_socket = true;
+	}
+	if (sw_streq(args, "bare")) {
+		options.hostname = NULL;
+		options.managers = NULL;
 	}
 	if (agent_new(&script_loop, &options, &started, &err) != 0)
 		script_print("%s", err.msg);
@@ -345,6 +390,37 @@ static void do_settings(char *args)
 	}
 }
 
+static void do_wiring(char *args)
+{
+	const struct images_env *images = server.images;
+	const struct call_env *calls = server.calls;
+	const struct {
+		const void *object, *references[5];
+		size_t n;
+	} rows[] = {
+		{&session,
+		 {renew.session, image_gc.session, peers.session, metrics.session, local->session},
+		 5},
+		{&image_store, {image_gc.store, peers.store, images->store, tasks.images}, 4},
+		{&volume_store, {disk.volumes, calls->volumes, local->volumes}, 3},
+		{&tasks, {disk.tasks, calls->tasks, local->tasks}, 3},
+		{&puller, {images->puller, tasks.puller}, 2},
+		{&peers, {images->peers, server.peers}, 2},
+		{&managerd, {renew.managerd}, 1},
+		{&image_gc, {images->gc}, 1},
+		{&container_runtime, {tasks.rt}, 1},
+		{&journal, {calls->journal}, 1},
+		{&pulse, {metrics.pulse}, 1},
+	};
+
+	for (size_t i = 0; i < SW_COUNT(rows); i++)
+		for (size_t k = 0; k < rows[i].n; k++)
+			if (rows[i].references[k] != rows[i].object)
+				script_print("reference %zu in row %zu is wrong", k, i);
+	script_print("hostname %s, manager user %s, mount_docker=%d", tasks.hostname,
+		     local->join->manager_user, tasks.mount_docker != NULL);
+}
+
 static void do_state(char *args)
 {
 	const struct identity *id = local->id;
@@ -365,6 +441,15 @@ static void agent_on_stopped(void *arg)
 	script_print("done");
 }
 
+static void start_after_join(void)
+{
+	struct sw_error err;
+
+	SW_ASSERT(identity_load("state/identity", session.id, &err) == 0);
+	if (local->join->begin(*agent, &err) != 0)
+		script_print("%s", err.msg);
+}
+
 static void do_operator(char *args)
 {
 	const char *verb = transcript_word(&args);
@@ -376,8 +461,7 @@ static void do_operator(char *args)
 	else if (sw_streq(verb, "rejoin"))
 		SW_ASSERT(local->rejoin(*agent, (char *[]){"new", "old:2", NULL}, &err) == 0);
 	else if (sw_streq(verb, "join"))
-		SW_ASSERT(identity_load("state/identity", session.id, &err) == 0 &&
-			  local->join->begin(*agent, &err) == 0);
+		start_after_join();
 	else
 		(sw_streq(verb, "stop") ? local->stop : local->leave)(*agent, agent_on_stopped,
 								      NULL);
@@ -457,8 +541,9 @@ static const struct transcript_command commands[] = {
 	{"modes", do_modes},         /* PATH...: shows their permissions */
 	{"terminate", do_terminate}, /* ends the agent, as SIGTERM does */
 	{"identity", do_identity},   /* OU: writes an identity to the disk */
-	{"start", do_start},         /* [locked|configured]: starts another agent */
+	{"start", do_start},         /* [locked|configured|bare]: starts another agent */
 	{"settings", do_settings},   /* shows each part's settings */
+	{"wiring", do_wiring},       /* checks that the parts refer to each other */
 	{"state", do_state},         /* shows the identity in memory and on disk */
 	{"operator", do_operator},   /* unlock KEY|rejoin|join|stop|leave */
 	{"removed", do_removed},     /* session|renew: that part reports the node's removal */

@@ -3,6 +3,7 @@
  * What a manager stores on disk when autolock is enabled, and which key unlocks it after a reboot.
  */
 #include "agent/cluster/autolock.h"
+#include "agent/cluster/identity.h"
 #include "base/fs.h"
 #include "base/loop.h"
 #include "base/mem.h"
@@ -95,6 +96,19 @@ static void only_the_latest_key_unlocks(void **state)
 	assert_false(key_is_plaintext());
 }
 
+static void a_renewal_encrypts_the_key_but_not_the_certificate(void **state)
+{
+	sw_autofree char *cert = NULL;
+
+	(void)state;
+	apply_setting(true, "first");
+	assert_int_equal(identity_write("identity", manager_group(), "cert", KEY, "ca", &err), 0);
+	assert_true(key_is_readable());
+	assert_false(key_is_plaintext());
+	assert_int_equal(sw_read_file("identity/cert.pem", 1000, &cert, NULL, &err), 0);
+	assert_string_equal(cert, "cert");
+}
+
 static void autolock_can_be_turned_off_and_on_again(void **state)
 {
 	(void)state;
@@ -104,6 +118,57 @@ static void autolock_can_be_turned_off_and_on_again(void **state)
 	apply_setting(true, "second");
 	assert_false(boots_with(NULL));
 	assert_true(boots_with("second"));
+}
+
+static void turning_autolock_off_keeps_the_disk_key(void **state)
+{
+	(void)state;
+	apply_setting(true, "first");
+	apply_setting(false, "");
+	assert_true(sw_path_exists("identity/disk-key"));
+	assert_false(key_is_plaintext());
+}
+
+static void an_unchanged_setting_is_not_applied_again(void **state)
+{
+	(void)state;
+	apply_setting(true, "first");
+	apply_setting(true, "first");
+	assert_int_equal(protect_calls, 1);
+}
+
+static void a_node_without_a_key_can_be_unlocked(void **state)
+{
+	(void)state;
+	apply_setting(true, "first");
+	assert_int_equal(unlink(KEY_FILE), 0);
+	assert_int_equal(autolock_open(lock, "first", &err), 0);
+}
+
+static void a_change_stops_at_a_key_that_cannot_be_read(void **state)
+{
+	(void)state;
+	apply_setting(true, "first");
+	assert_int_equal(truncate(KEY_FILE, 20), 0);
+	apply_setting(true, "");
+	assert_true(sw_path_exists("identity/disk-key"));
+	assert_int_equal(unlink(KEY_FILE) | mkdir(KEY_FILE, 0700), 0);
+	apply_setting(true, "second");
+	assert_int_equal(rmdir(KEY_FILE), 0);
+	assert_int_equal(protect_calls, 1);
+	assert_true(uv_loop_alive(&loop)); /* the retry is pending */
+	autolock_forget(lock);
+	assert_false(uv_loop_alive(&loop));
+}
+
+static void the_unlock_key_cannot_change_while_the_node_is_locked(void **state)
+{
+	(void)state;
+	apply_setting(true, "first");
+	autolock_forget(lock);
+	apply_setting(true, "second");
+	assert_int_equal(protect_calls, 1);
+	assert_true(boots_with("first"));
 }
 
 static void an_interrupted_change_is_completed(void **state)
@@ -208,6 +273,10 @@ static void only_the_manager_can_read_the_keys(void **state)
 	assert_access(KEY_FILE, 0640, manager_group());
 	assert_access("run/disk-key", 0640, manager_group());
 	assert_access("identity/disk-key", 0600, getegid());
+	/* An agent that was killed after rewriting the key may have left it with the wrong group. */
+	assert_int_equal(chown(KEY_FILE, (uid_t)-1, getegid()), 0);
+	assert_int_equal(autolock_open(lock, NULL, &err), 0);
+	assert_access(KEY_FILE, 0640, manager_group());
 	apply_setting(true, "");
 	assert_access(KEY_FILE, 0640, manager_group());
 }
@@ -225,7 +294,15 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup(only_the_latest_key_unlocks, reset_node),
+		cmocka_unit_test_setup(a_renewal_encrypts_the_key_but_not_the_certificate,
+				       reset_node),
 		cmocka_unit_test_setup(autolock_can_be_turned_off_and_on_again, reset_node),
+		cmocka_unit_test_setup(turning_autolock_off_keeps_the_disk_key, reset_node),
+		cmocka_unit_test_setup(an_unchanged_setting_is_not_applied_again, reset_node),
+		cmocka_unit_test_setup(a_node_without_a_key_can_be_unlocked, reset_node),
+		cmocka_unit_test_setup(a_change_stops_at_a_key_that_cannot_be_read, reset_node),
+		cmocka_unit_test_setup(the_unlock_key_cannot_change_while_the_node_is_locked,
+				       reset_node),
 		cmocka_unit_test_setup(an_interrupted_change_is_completed, reset_node),
 		cmocka_unit_test_setup(a_demoted_manager_stays_locked_until_its_state_is_deleted,
 				       reset_node),

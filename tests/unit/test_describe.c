@@ -5,12 +5,31 @@
 #include "base/str.h"
 #include "proto/msg.h"
 
+#include <linux/magic.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <stdio.h>
+#include <sys/utsname.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include <cmocka.h>
+
+static const char *machine = "x86_64";
+
+int uname(struct utsname *ret)
+{
+	*ret = (struct utsname){.release = "6.1.0"};
+	snprintf(ret->machine, sizeof ret->machine, "%s", machine);
+	return 0;
+}
+
+int statfs(const char *path, struct statfs *ret)
+{
+	*ret = (struct statfs){.f_type = CGROUP2_SUPER_MAGIC};
+	return sw_streq(path, "/sys/fs/cgroup") ? 0 : -1;
+}
 
 static void a_node_describes_its_options_and_its_host(void **state)
 {
@@ -34,9 +53,10 @@ static void a_node_describes_its_options_and_its_host(void **state)
 	assert_string_equal(description->version, SW_VERSION);
 	assert_string_equal(description->trouble, "");
 	assert_string_equal(description->platform->os, "linux");
-#ifdef __x86_64__
 	assert_string_equal(description->platform->arch, "amd64");
-#endif
+	assert_string_equal(describe_arch(), "x86_64");
+	assert_string_equal(description->kernel, "6.1.0");
+	assert_string_equal(description->cgroup, "v2");
 	assert_int_equal(description->resources->nano_cpus, describe_nano_cpus() - 1000);
 	assert_int_equal(description->resources->memory, describe_memory() - (1 << 20));
 	assert_int_equal(description->resources->n_generic, 1);
@@ -53,6 +73,25 @@ static void a_node_describes_its_options_and_its_host(void **state)
 		assert_false(sw_ends_with(description->routes[i], "/0"));
 	}
 	msg_free(&description->base);
+}
+
+static void architectures_have_their_docker_names(void **state)
+{
+	static const char *const rows[][2] = {{"aarch64", "arm64"},
+					      {"armv7l", "arm"},
+					      {"i686", "386"},
+					      {"riscv64", "riscv64"},
+					      {"x86_64", "amd64"}};
+	const struct describe_host host = {.address = "", .runtime = ""};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		sw_automsg Pb__NodeDescription *description = NULL;
+
+		machine = rows[i][0];
+		description = describe_node(&host);
+		assert_string_equal(description->platform->arch, rows[i][1]);
+	}
 }
 
 static void reservations_never_make_host_resources_negative(void **state)
@@ -80,6 +119,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_node_describes_its_options_and_its_host),
+		cmocka_unit_test(architectures_have_their_docker_names),
 		cmocka_unit_test(reservations_never_make_host_resources_negative),
 	};
 

@@ -98,6 +98,18 @@ static void the_sockets_are_taken_over_from_the_old_server(void **state)
 	assert_int_equal(start_attempts, 1);
 }
 
+static void a_socket_that_cannot_be_created_is_an_error(void **state)
+{
+	static const struct agent_options options = {.run_dir = "/run/swarm"};
+	static struct docker_socket *sockets; /* never freed, as in the agent */
+	struct sw_error err;
+
+	(void)state;
+	assert_int_equal(mkdir(paths[0], 0700), 0);
+	assert_int_not_equal(docker_socket_open(&loop, &options, &sockets, &err), 0);
+	assert_non_null(strstr(err.msg, paths[0]));
+}
+
 static void another_program_is_not_killed(void **state)
 {
 	pid_t other = start_listener(1);
@@ -174,6 +186,8 @@ int main(void)
 			no_client_is_left_waiting_if_the_server_cannot_start, setup, NULL),
 		cmocka_unit_test_setup_teardown(the_sockets_are_taken_over_from_the_old_server,
 						setup, NULL),
+		cmocka_unit_test_setup_teardown(a_socket_that_cannot_be_created_is_an_error, setup,
+						NULL),
 		cmocka_unit_test_setup_teardown(another_program_is_not_killed, setup, NULL),
 		cmocka_unit_test_setup_teardown(
 			our_socket_is_used_only_if_the_docker_socket_is_missing, setup, NULL),

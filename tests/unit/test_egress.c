@@ -42,6 +42,8 @@ static void the_previous_subnet_is_kept_if_it_is_still_free(void **state)
 	expect_subnet("172.20.0.0/16", "172.18.0.0/16", "xup", SW_COUNT(routes));
 	/* The route belongs to our own interface, so the subnet is kept. */
 	expect_subnet("172.22.0.0/16", "172.22.0.0/16", "xup", SW_COUNT(routes));
+	/* A subnet that is in use here is kept even if another route overlaps it. */
+	expect_subnet("172.16.0.0/12", "172.16.0.0/12", "xup", SW_COUNT(routes));
 	expect_subnet("172.20.0.0/16", "nonsense", "xup", SW_COUNT(routes));
 }
 

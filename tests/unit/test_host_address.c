@@ -15,9 +15,13 @@
 #include <cmocka.h>
 
 /* This host's interfaces, of which the first `n_up` are up. */
-static const char *const interfaces[][2] = {
-	{"lo", "127.0.0.1"}, {"eth0", "10.0.0.1"}, {"eth1", "10.0.1.1"}};
+static const char *const interfaces[][2] = {{"lo", "127.0.0.1"},
+					    {"eth0", "10.0.0.1"},
+					    {"eth1", "10.0.1.1"},
+					    {"eth1", "10.0.1.2"},
+					    {"tun0", NULL}};
 static size_t n_up = 2;
+static bool unreadable;
 
 int getifaddrs(struct ifaddrs **ret)
 {
@@ -25,14 +29,18 @@ int getifaddrs(struct ifaddrs **ret)
 	static struct ifaddrs all[SW_COUNT(interfaces)];
 
 	*ret = NULL;
+	if (unreadable)
+		return -1;
 	for (size_t i = 0; i < SW_COUNT(interfaces); i++) {
 		addresses[i].sin_family = AF_INET;
-		inet_pton(AF_INET, interfaces[i][1], &addresses[i].sin_addr);
-		all[i] = (struct ifaddrs){.ifa_next = *ret,
-					  .ifa_name = (char *)interfaces[i][0],
-					  .ifa_flags = (i < n_up ? IFF_UP : 0) |
-						       (i == 0 ? IFF_LOOPBACK : 0),
-					  .ifa_addr = (struct sockaddr *)&addresses[i]};
+		if (interfaces[i][1] != NULL)
+			inet_pton(AF_INET, interfaces[i][1], &addresses[i].sin_addr);
+		all[i] = (struct ifaddrs){
+			.ifa_next = *ret,
+			.ifa_name = (char *)interfaces[i][0],
+			.ifa_flags = (i < n_up ? IFF_UP : 0) | (i == 0 ? IFF_LOOPBACK : 0),
+			.ifa_addr =
+				interfaces[i][1] != NULL ? (struct sockaddr *)&addresses[i] : NULL};
 		*ret = &all[i];
 	}
 	return 0;
@@ -49,13 +57,11 @@ static void an_address_may_have_a_port(void **state)
 		const char *given, *host;
 		unsigned port; /* 0 if invalid */
 	} rows[] = {
-		{"10.0.0.1", "10.0.0.1", 2377},
-		{"10.0.0.1:99", "10.0.0.1", 99},
-		{"10.0.0.1:0", NULL, 0},
-		{"10.0.0.1:65536", NULL, 0},
-		{"10.0.0.1:http", NULL, 0},
-		{"no-such-interface", NULL, 0},
-		{"lo", NULL, 0}, /* no other host can reach it */
+		{"10.0.0.1", "10.0.0.1", 2377},    {"10.0.0.1:99", "10.0.0.1", 99},
+		{"eth0:65535", "10.0.0.1", 65535}, {"", "10.0.0.1", 2377},
+		{NULL, "10.0.0.1", 2377},          {"10.0.0.1:0", NULL, 0},
+		{"10.0.0.1:65536", NULL, 0},       {"10.0.0.1:http", NULL, 0},
+		{"no-such-interface", NULL, 0},    {"lo", NULL, 0}, /* no other host can reach it */
 	};
 
 	(void)state;
@@ -95,6 +101,49 @@ static void an_interface_is_resolved_again_at_each_start(void **state)
 	}
 }
 
+static void an_interface_with_several_addresses_stands_for_the_first(void **state)
+{
+	struct sw_error err;
+	char host[64];
+
+	(void)state;
+	n_up = 4;
+	assert_int_equal(host_address_resolve("eth1", NULL, host, &err), 0);
+	assert_string_equal(host, "10.0.1.2"); /* getifaddrs lists the table in reverse */
+	n_up = 2;
+}
+
+static void a_previous_address_that_is_unusable_is_replaced(void **state)
+{
+	static const char *const previous[] = {NULL, "", "127.0.0.1", "10.0.1.1"};
+	struct sw_error err;
+	char host[64];
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(previous); i++) {
+		assert_int_equal(host_address_resolve("", previous[i], host, &err), 0);
+		assert_string_equal(host, "10.0.0.1");
+	}
+}
+
+static void the_error_says_why_there_is_no_address(void **state)
+{
+	struct sw_error err;
+	unsigned port;
+	char host[64];
+
+	(void)state;
+	n_up = 1;
+	assert_int_equal(host_address("tun0", 2377, host, &port, &err), SW_EINVAL);
+	assert_string_equal(err.msg, "tun0 is neither an IPv4 address nor an interface with one");
+	assert_int_equal(host_address("", 2377, host, &port, &err), SW_EINVAL);
+	assert_string_equal(err.msg, "this host has no IPv4 address other than loopback");
+	n_up = 2;
+	unreadable = true;
+	assert_int_equal(host_address("", 2377, host, &port, &err), SW_EIO);
+	unreadable = false;
+}
+
 static void a_port_is_in_use_while_a_socket_listens_on_it(void **state)
 {
 	struct sockaddr_in a = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -104,6 +153,7 @@ static void a_port_is_in_use_while_a_socket_listens_on_it(void **state)
 	(void)state;
 	assert_int_equal(host_port("0.0.0.0:2387", 2377), 2387);
 	assert_int_equal(host_port("0.0.0.0", 2377), 2377);
+	assert_int_equal(host_port("0.0.0.0:0", 2377), 2377);
 	assert_int_equal(host_port("eth0:http", 2377), 2377);
 	assert_int_equal(bind(fd, (struct sockaddr *)&a, sizeof a), 0);
 	assert_int_equal(listen(fd, 1), 0);
@@ -138,6 +188,9 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(an_address_may_have_a_port),
 		cmocka_unit_test(an_interface_is_resolved_again_at_each_start),
+		cmocka_unit_test(an_interface_with_several_addresses_stands_for_the_first),
+		cmocka_unit_test(a_previous_address_that_is_unusable_is_replaced),
+		cmocka_unit_test(the_error_says_why_there_is_no_address),
 		cmocka_unit_test(a_port_is_in_use_while_a_socket_listens_on_it),
 		cmocka_unit_test(an_address_is_guessed_only_if_there_is_just_one),
 	};

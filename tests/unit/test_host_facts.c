@@ -128,6 +128,94 @@ static void ports_in_use_by_other_programs_are_found(void **state)
 	sw_child_wait(other);
 }
 
+/* A tmpfs hides /proc, so that the test can write the kernel's tables itself. */
+static const struct host_facts *read_facts_from_files(const char *script)
+{
+	const struct host_facts *f;
+	int status;
+
+	assert_int_equal(mount("tmpfs", "/proc", "tmpfs", 0, NULL), 0);
+	assert_int_equal(mount("tmpfs", "/sys/fs/cgroup", "tmpfs", 0, NULL), 0);
+	status = system(script);
+	f = read_facts("", false);
+	assert_int_equal(umount2("/sys/fs/cgroup", MNT_DETACH) | umount2("/proc", MNT_DETACH), 0);
+	assert_int_equal(status, 0);
+	return f;
+}
+
+static void ipv6_sockets_and_those_of_the_kernel_are_found(void **state)
+{
+	sw_autofree char *script = sw_asprintf(
+		"cd /proc && mkdir -p net 7/fd 8 other/fd && echo nginx >7/comm && "
+		"echo other >other/comm && ln -s 'socket:[11]' 7/fd/3 && "
+		"ln -s 'socket:[12]' other/fd/3 && "
+		"row() { printf ' 0: 00:%%04X 00:0000 %%s 0:0 0:0 0 0 0 %%s\\n' $@; } && "
+		"{ row 2000 01 10; row 2000 0A 11; row 2001 0A 12; } >net/tcp6 && "
+		"{ row 4789 07 13; row %d 07 14; } >net/udp6",
+		WIREGUARD_PORT);
+	const struct host_facts *f = read_facts_from_files(script);
+
+	(void)state;
+	assert_string_equal(f->ports[HOST_PORT_MANAGER].user, "nginx");
+	assert_string_equal(f->ports[HOST_PORT_NODE].user, "the kernel");
+	assert_null(f->ports[HOST_PORT_VXLAN].user);
+	assert_string_equal(f->ports[HOST_PORT_WIREGUARD].user, "another WireGuard interface");
+	assert_int_equal(f->n_routes, 0);
+	assert_null(f->missing_controllers); /* they are unknown, rather than missing */
+}
+
+static void missing_controllers_are_found_in_both_cgroup_versions(void **state)
+{
+	static const char *const rows[][2] = {
+		{"printf 'cpuset\t1\t1\t1\nmemory\t2\t1\t1\npids\t3\t1\t1\n' >/proc/cgroups",
+		 "cpu"},
+		{"printf 'cpu\t1\t1\t1\nmemory\t2\t1\t0\npids\t3\t1\t1\n' >/proc/cgroups",
+		 "memory"},
+		{"echo cpu io memory >/sys/fs/cgroup/cgroup.controllers", "pids"},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		const struct host_facts *f = read_facts_from_files(rows[i][0]);
+
+		assert_int_equal(sw_strv_len(f->missing_controllers), 1);
+		assert_string_equal(f->missing_controllers[0], rows[i][1]);
+	}
+}
+
+static void a_failed_trial_mount_is_blamed_on_the_kernel_only_if_it_lacks_overlayfs(void **state)
+{
+	static const struct {
+		const char *script;
+		bool missing;
+	} rows[] = {
+		{"touch check && printf 'nodev\ttmpfs\n' >/proc/filesystems", true},
+		{"touch check && printf 'nodev\toverlay\n' >/proc/filesystems", false},
+		{"touch check", false},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		const struct host_facts *f = read_facts_from_files(rows[i].script);
+
+		assert_int_equal(sw_strv_has(f->missing_features, "overlayfs"), rows[i].missing);
+		assert_int_equal(f->overlay_error == NULL, rows[i].missing);
+	}
+}
+
+static void a_host_can_be_checked_without_any_address_options(void **state)
+{
+	Pb__HostCheckRequest request = PB__HOST_CHECK_REQUEST__INIT;
+	struct host_facts facts = {0};
+
+	(void)state;
+	host_facts_read(&(struct host_query){&request, NULL, NULL, dir, 2001}, &facts);
+	assert_false(facts.listen_given);
+	assert_int_equal(facts.ports[HOST_PORT_MANAGER].number, 2377);
+	assert_non_null(strstr(facts.address_error, "several addresses"));
+	host_facts_fini(&facts);
+}
+
 static void a_leased_address_is_noted_unless_its_interface_was_given(void **state)
 {
 	(void)state;
@@ -156,6 +244,8 @@ static void the_kernel_and_the_configuration_are_read(void **state)
 	assert_string_equal(f->dropping[0], "FORWARD");
 	assert_string_equal(f->encryption_error, "no WireGuard");
 	assert_true(f->unsynchronised && f->n_routes > 0);
+	assert_string_equal(f->state_dir, dir);
+	assert_true(f->overlay_error == NULL || strstr(f->overlay_error, "No such file") == NULL);
 	assert_in_range(f->free_bytes, 60 << 20, 64 << 20);
 	assert_false(sw_path_exists("check"));
 	shell("touch check"); /* the trial mount needs a folder of this name */
@@ -184,6 +274,30 @@ static void a_description_lists_each_routed_subnet_once(void **state)
 	assert_string_equal(keyless->wireguard_error, "a reason");
 }
 
+static void a_description_has_at_most_256_routes(void **state)
+{
+	const struct describe_host h = {.address = "", .runtime = ""};
+	sw_automsg Pb__NodeDescription *d = NULL;
+
+	(void)state;
+	shell("seq -f 'route add 10.9.%g.0/24 dev eth0' 0 255 | ip -batch -");
+	d = describe_node(&h);
+	shell("ip route flush root 10.9.0.0/16");
+	assert_int_equal(d->n_routes, 256);
+}
+
+static void a_host_with_a_unified_hierarchy_next_to_v1_is_hybrid(void **state)
+{
+	const struct describe_host h = {.address = "", .runtime = ""};
+	sw_automsg Pb__NodeDescription *d = NULL;
+
+	(void)state;
+	assert_int_equal(mkdir("/sys/fs/cgroup/unified", 0755), 0);
+	d = describe_node(&h);
+	assert_int_equal(rmdir("/sys/fs/cgroup/unified"), 0);
+	assert_string_equal(d->cgroup, "hybrid");
+}
+
 static void the_default_route_is_used_if_the_previous_address_no_longer_exists(void **state)
 {
 	struct sw_error err;
@@ -197,6 +311,9 @@ static void the_default_route_is_used_if_the_previous_address_no_longer_exists(v
 	assert_int_equal(host_address_resolve("eth1", "10.1.0.1", host, &err), 0);
 	assert_string_equal(host, "10.2.0.1");
 	assert_int_equal(host_address_resolve("eth9", "10.1.0.1", host, &err), SW_EINVAL);
+	shell("ip route del default");
+	assert_int_equal(host_address_resolve("", "10.9.9.9", host, &err), SW_EINVAL);
+	shell("ip route add default via 10.2.0.254");
 }
 
 static void the_egress_subnet_is_kept_while_it_is_free(void **state)
@@ -370,9 +487,16 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(ports_in_use_by_other_programs_are_found),
+		cmocka_unit_test(ipv6_sockets_and_those_of_the_kernel_are_found),
+		cmocka_unit_test(missing_controllers_are_found_in_both_cgroup_versions),
+		cmocka_unit_test(
+			a_failed_trial_mount_is_blamed_on_the_kernel_only_if_it_lacks_overlayfs),
+		cmocka_unit_test(a_host_can_be_checked_without_any_address_options),
 		cmocka_unit_test(a_leased_address_is_noted_unless_its_interface_was_given),
 		cmocka_unit_test(the_kernel_and_the_configuration_are_read),
 		cmocka_unit_test(a_description_lists_each_routed_subnet_once),
+		cmocka_unit_test(a_description_has_at_most_256_routes),
+		cmocka_unit_test(a_host_with_a_unified_hierarchy_next_to_v1_is_hybrid),
 		cmocka_unit_test(
 			the_default_route_is_used_if_the_previous_address_no_longer_exists),
 		cmocka_unit_test(the_egress_subnet_is_kept_while_it_is_free),

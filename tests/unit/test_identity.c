@@ -11,6 +11,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -84,12 +85,65 @@ static void an_expired_identity_can_be_loaded(void **state)
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
 
+static void write_identity(const char *dir, const char *node, const char *cluster)
+{
+	sw_autofree char *ca = NULL, *csr = NULL, *cert = NULL;
+	char *ca_key, *key;
+
+	assert_int_equal(pki_new_root(cluster, &ca, &ca_key, NULL), 0);
+	assert_int_equal(pki_new_request(&key, &csr, NULL), 0);
+	assert_int_equal(
+		pki_sign(ca, ca_key, csr, node, PKI_OU_WORKER, cluster, 60000, &cert, NULL), 0);
+	assert_int_equal(identity_write(dir, getgid(), cert, key, ca, NULL), 0);
+	pki_free_key(ca_key);
+	pki_free_key(key);
+}
+
+static void a_certificate_must_name_a_node_and_a_cluster(void **state)
+{
+	char dir[] = "/tmp/test-identity-XXXXXX";
+	struct identity id;
+	struct sw_error err;
+
+	(void)state;
+	write_identity(mkdtemp(dir), "not-a-node", "0000000000001");
+	assert_int_equal(identity_load(dir, &id, &err), SW_ECORRUPT);
+	write_identity(dir, "0000000000abc", "not-a-cluster");
+	assert_int_equal(identity_load(dir, &id, &err), SW_ECORRUPT);
+	assert_int_equal(sw_remove_tree(dir, &err), 0);
+}
+
+static void addresses_are_optional_and_may_end_in_a_newline(void **state)
+{
+	char dir[] = "/tmp/test-identity-XXXXXX";
+	const struct identity edited = {
+		.advertise = "eth0\n", .address = "10.0.0.1\n", .listen = ":99\n"};
+	struct identity id = {0};
+	struct sw_error err;
+
+	(void)state;
+	write_identity(mkdtemp(dir), "0000000000abc", "0000000000001");
+	assert_int_equal(identity_save_addresses(&id, dir, &err), 0);
+	assert_int_equal(identity_load(dir, &id, &err), 0);
+	assert_true(id.advertise == NULL && id.listen == NULL);
+	assert_string_equal(id.address, "");
+	identity_fini(&id);
+	assert_int_equal(identity_save_addresses(&edited, dir, &err), 0);
+	assert_int_equal(identity_load(dir, &id, &err), 0);
+	assert_string_equal(id.advertise, "eth0");
+	assert_string_equal(id.address, "10.0.0.1");
+	assert_string_equal(id.listen, ":99");
+	assert_int_equal(identity_remove(&id, dir, &err), 0);
+}
+
 /* A folder in place of a file makes the renewal stop there, as a crash would. */
 static void an_interrupted_renewal_leaves_a_usable_identity(void **state)
 {
 	static const char *const files[] = {"ca.pem", "key.pem", "cert.pem"};
 	char dir[] = "/tmp/test-identity-XXXXXX";
 	char *ca, *ca_key, *keys[2], *certs[2];
+	const gid_t group = geteuid() == 0 ? 60002 : getgid();
+	struct stat st;
 	struct identity id;
 	struct sw_error err;
 
@@ -114,10 +168,15 @@ static void an_interrupted_renewal_leaves_a_usable_identity(void **state)
 		assert_int_not_equal(identity_write(dir, getgid(), certs[1], keys[1], ca, &err), 0);
 		assert_int_equal(rmdir(path), 0);
 		assert_int_equal(sw_rename(saved, path, &err), 0);
+		assert_int_equal(chown(dir, (uid_t)-1, group), 0);
 		assert_int_equal(identity_load(dir, &id, &err), 0);
 		assert_string_equal(id.cert, certs[sw_streq(files[i], "cert.pem")]);
 		identity_fini(&id);
 	}
+	sw_autofree char *key_path = sw_asprintf("%s/key.pem", dir);
+
+	assert_int_equal(stat(key_path, &st), 0);
+	assert_int_equal(st.st_gid, group); /* the completed renewal gave it the folder's group */
 	for (int i = 0; i < 2; i++) {
 		pki_free_key(keys[i]);
 		free(certs[i]);
@@ -140,6 +199,7 @@ static void an_unreadable_identity_is_not_a_missing_one(void **state)
 
 	(void)state;
 	assert_int_equal(identity_load(dir, &id, &err), SW_ENOTFOUND);
+	assert_string_equal(err.msg, "this node is not in a cluster");
 	assert_int_equal(identity_write(dir, getgid(), "cert", "key", "ca", &err), 0);
 	assert_int_equal(unlink(cert), 0);
 	assert_int_equal(sw_mkdir_p(cert, 0700, &err), 0);
@@ -151,6 +211,8 @@ static void an_unreadable_identity_is_not_a_missing_one(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_certificate_must_name_a_node_and_a_cluster),
+		cmocka_unit_test(addresses_are_optional_and_may_end_in_a_newline),
 		cmocka_unit_test(an_interrupted_renewal_leaves_a_usable_identity),
 		cmocka_unit_test(unchanged_managers_are_not_written_again),
 		cmocka_unit_test(managers_are_written_one_per_line),

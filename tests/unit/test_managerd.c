@@ -9,6 +9,7 @@
 #include "base/loop.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "tests/unit/loop_time.h"
 
 #include <grp.h>
 #include <setjmp.h>
@@ -19,6 +20,7 @@
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -58,7 +60,7 @@ static void increment_counter(const char *state, const char *counter)
 static int fake_manager_main(const char *state)
 {
 	sw_autofree char *broken = sw_asprintf("%s/../broken", state);
-	sigset_t hup;
+	sigset_t hup, blocked;
 	int sig;
 
 	sigemptyset(&hup);
@@ -71,6 +73,8 @@ static int fake_manager_main(const char *state)
 	if (getuid() == USER && getgid() == GROUP && getgroups(0, NULL) == 0 &&
 	    fcntl(STRAY_FD, F_GETFD) < 0)
 		increment_counter(state, "unprivileged");
+	if (sigprocmask(SIG_BLOCK, NULL, &blocked) == 0 && !sigismember(&blocked, SIGUSR1))
+		increment_counter(state, "unblocked");
 	increment_counter(state, "starts");
 	if (access(broken, F_OK) == 0)
 		return 1;
@@ -81,6 +85,16 @@ static int fake_manager_main(const char *state)
 }
 
 /* ---- the agent ---- */
+
+static int last_signal;
+
+/* A pid of 0 or less would signal a whole group of processes. */
+int kill(pid_t pid, int sig)
+{
+	assert_true(pid > 0);
+	last_signal = sig;
+	return (int)syscall(SYS_kill, pid, sig);
+}
 
 static void poll_timer_on_due(struct sw_timer *t)
 {
@@ -106,7 +120,7 @@ static struct managerd *make_managerd(struct world *w, uv_loop_t *loop)
 /* struct managerd is never freed. The worlds are static, so that the leak sanitizer ignores it. */
 static int setup(void **state)
 {
-	static struct world worlds[16], *next = worlds;
+	static struct world worlds[32], *next = worlds;
 	struct world *w = next++;
 	char self[200] = "";
 
@@ -141,6 +155,7 @@ static int teardown(void **state)
 	struct sw_error err;
 	unsigned n = w->stopped;
 
+	loop_time_resume();
 	managerd_stop(w->managerd, false, managerd_on_stopped, w);
 	while (w->stopped == n)
 		uv_run(&w->loop, UV_RUN_ONCE);
@@ -377,6 +392,171 @@ static void a_manager_that_does_not_stop_is_killed(void **state)
 	assert_true(sw_mono_ms() < end); /* otherwise the manager was killed by its own alarm */
 }
 
+static bool has_run_file(const struct world *w, const char *name)
+{
+	sw_autofree char *path = sw_asprintf("%s/%s", w->run, name);
+
+	return sw_path_exists(path);
+}
+
+static void run_until_stopped(struct world *w)
+{
+	while (w->stopped == 0)
+		uv_run(&w->loop, UV_RUN_ONCE);
+}
+
+static void a_wipe_deletes_the_state_and_the_pid_file(void **state)
+{
+	struct world *w = *state;
+
+	if (geteuid() != 0)
+		skip();
+	managerd_start(w->managerd);
+	run_until_started(w, 1);
+	assert_true(has_run_file(w, "manager.pid"));
+	managerd_stop(w->managerd, true, managerd_on_stopped, w);
+	run_until_stopped(w);
+	assert_false(sw_path_exists(w->state));
+	assert_false(has_run_file(w, "manager.pid"));
+}
+
+static void a_stop_or_a_start_during_a_wipe_waits_for_it(void **state)
+{
+	struct world *w = *state;
+
+	if (geteuid() != 0)
+		skip();
+	managerd_stop(w->managerd, true, NULL, NULL);
+	managerd_stop(w->managerd, false, managerd_on_stopped, w);
+	managerd_start(w->managerd);
+	assert_int_equal(w->stopped, 0);
+	assert_false(has_run_file(w, "manager.pid"));
+	run_until_stopped(w);
+	assert_true(has_run_file(w, "manager.pid")); /* it starts without a back-off */
+	run_until_started(w, 1);
+	managerd_restart(w->managerd);
+	run_until_started(w, 2);
+	assert_int_equal(w->stopped, 1);
+}
+
+static void a_manager_can_be_started_after_a_stop(void **state)
+{
+	struct world *w = *state;
+	sigset_t usr1;
+
+	if (geteuid() != 0)
+		skip();
+	managerd_stop(w->managerd, false, managerd_on_stopped, w);
+	run_until_stopped(w);
+	assert_false(has_run_file(w, "manager.pid"));
+	sigemptyset(&usr1);
+	sigaddset(&usr1, SIGUSR1);
+	sigprocmask(SIG_BLOCK, &usr1, NULL);
+	managerd_start(w->managerd);
+	sigprocmask(SIG_UNBLOCK, &usr1, NULL);
+	assert_true(has_run_file(w, "manager.pid"));
+	run_until_started(w, 1);
+	assert_int_equal(read_counter(w, "unblocked"), 1);
+}
+
+static void only_a_running_manager_can_be_outdated(void **state)
+{
+	struct world *w = *state;
+
+	if (geteuid() != 0)
+		skip();
+	managerd_mark_outdated(w->managerd);
+	assert_false(has_run_file(w, "manager.outdated"));
+	managerd_start(w->managerd);
+	run_until_started(w, 1);
+	managerd_mark_outdated(w->managerd);
+	assert_true(managerd_is_outdated(w->managerd));
+	managerd_stop(w->managerd, false, managerd_on_stopped, w);
+	assert_false(managerd_is_outdated(w->managerd));
+	run_until_stopped(w);
+	assert_false(managerd_is_outdated(w->managerd));
+}
+
+static void a_start_is_retried_if_the_socket_link_cannot_be_created(void **state)
+{
+	struct world *w = *state;
+	sw_autofree char *link = sw_asprintf("%s/manager.sock", w->run);
+
+	if (geteuid() != 0)
+		skip();
+	assert_int_equal(mkdir(link, 0700), 0);
+	managerd_start(w->managerd);
+	assert_false(has_run_file(w, "manager.pid"));
+	assert_int_equal(rmdir(link), 0);
+	managerd_start(w->managerd); /* this does not shorten the back-off */
+	assert_false(has_run_file(w, "manager.pid"));
+	uv_walk(&w->loop, expire_timer, NULL);
+	run_until_started(w, 1);
+}
+
+static void without_a_manager_no_signal_is_sent(void **state)
+{
+	struct world *w = *state;
+
+	w->program[0] = '?';
+	managerd_start(w->managerd);
+	assert_false(has_run_file(w, "manager.pid"));
+	managerd_reload(w->managerd);
+	managerd_restart(w->managerd);
+}
+
+/* Kills the manager, and waits until the agent has noticed. */
+static void kill_manager(struct world *w)
+{
+	sw_autofree char *path = sw_asprintf("%s/manager.pid", w->run), *pid = NULL;
+
+	assert_int_equal(sw_read_file(path, 32, &pid, NULL, NULL), 0);
+	kill(atoi(pid), SIGKILL);
+	LOOP_UNTIL(&w->loop, !sw_path_exists(path));
+}
+
+static void the_back_off_starts_over_after_a_second_of_running(void **state)
+{
+	static const struct {
+		int64_t uptime_ms, delay_ms;
+	} rows[] = {{0, 200}, {0, 400}, {1000, 800}, {0, 1000}, {1001, 200}};
+	struct world *w = *state;
+
+	if (geteuid() != 0)
+		skip();
+	loop_time_freeze();
+	managerd_start(w->managerd);
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		LOOP_UNTIL(&w->loop, count_starts(w) == i + 1);
+		loop_time_advance(&w->loop, rows[i].uptime_ms);
+		kill_manager(w);
+		loop_time_advance(&w->loop, rows[i].delay_ms * 3 / 4 - 1);
+		assert_false(has_run_file(w, "manager.pid"));
+		loop_time_advance(&w->loop, rows[i].delay_ms / 2 + 1);
+		assert_true(has_run_file(w, "manager.pid"));
+	}
+}
+
+static void a_manager_gets_five_seconds_to_stop(void **state)
+{
+	struct world *w = *state;
+
+	if (geteuid() != 0)
+		skip();
+	loop_time_freeze();
+	setenv("IGNORE_SIGTERM", "1", 1);
+	managerd_start(w->managerd);
+	unsetenv("IGNORE_SIGTERM");
+	LOOP_UNTIL(&w->loop, count_starts(w) == 1);
+	managerd_restart(w->managerd);
+	loop_time_advance(&w->loop, 4999);
+	managerd_restart(w->managerd); /* this does not extend the time */
+	assert_int_equal(last_signal, SIGTERM);
+	loop_time_advance(&w->loop, 1);
+	assert_int_equal(last_signal, SIGKILL);
+	LOOP_UNTIL(&w->loop, count_starts(w) == 2);
+}
+
 static void a_worker_stops_the_manager_of_an_earlier_agent(void **state)
 {
 	struct world *w = *state;
@@ -427,6 +607,22 @@ int main(int argc, char **argv)
 			a_manager_runs_as_its_user_and_gets_the_addresses_of_all_others, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(a_manager_that_does_not_stop_is_killed, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(a_wipe_deletes_the_state_and_the_pid_file, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(a_stop_or_a_start_during_a_wipe_waits_for_it, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(a_manager_can_be_started_after_a_stop, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(only_a_running_manager_can_be_outdated, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(
+			a_start_is_retried_if_the_socket_link_cannot_be_created, setup, teardown),
+		cmocka_unit_test_setup_teardown(without_a_manager_no_signal_is_sent, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(the_back_off_starts_over_after_a_second_of_running,
+						setup, teardown),
+		cmocka_unit_test_setup_teardown(a_manager_gets_five_seconds_to_stop, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_worker_stops_the_manager_of_an_earlier_agent,
 						setup, teardown),

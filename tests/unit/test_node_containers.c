@@ -45,8 +45,11 @@ const Pb__Network *tasks_network_next(const struct tasks *tasks, uint64_t after)
 struct rt_container *tasks_created_container(const struct tasks *tasks, uint64_t task,
 					     struct sw_error *err)
 {
-	(void)tasks, (void)task, (void)err;
-	return (struct rt_container *)containers;
+	(void)tasks;
+	if (task == PLAIN_TASK)
+		return (struct rt_container *)containers;
+	sw_fail(err, SW_EPRECOND, "the container has not been created");
+	return NULL;
 }
 
 int tasks_start(struct tasks *tasks, uint64_t task, struct sw_error *err)
@@ -74,7 +77,9 @@ int tasks_kill(struct tasks *tasks, uint64_t task, int signal, struct sw_error *
 int rt_attach_resize(const struct rt_container *c, unsigned rows, unsigned columns,
 		     struct sw_error *err)
 {
-	(void)c, (void)err;
+	(void)c;
+	if (rows == 0)
+		return sw_fail(err, SW_EIO, "the terminal refused the size");
 	sw_buf_addf(&trace, "resize %ux%u;", columns, rows);
 	return 0;
 }
@@ -216,6 +221,8 @@ static void an_action_is_answered_when_it_has_taken_effect(void **state)
 		{PLAIN_TASK, "VERB_KILL signal: NONE", "SW_EINVAL"},
 		{PLAIN_TASK, "VERB_RESIZE size { rows: 24 columns: 80 }", "resize 80x24;done 0"},
 		{PLAIN_TASK, "VERB_RESIZE", "SW_EINVAL"},
+		{PLAIN_TASK, "VERB_RESIZE size { columns: 80 }", "SW_EIO"},
+		{SERVICE_TASK, "VERB_RESIZE size { rows: 24 columns: 80 }", "SW_EPRECOND"},
 		{PLAIN_TASK, "VERB_WAIT_NOT_RUNNING", "done 0"},
 		{SERVICE_TASK, "VERB_WAIT_NOT_RUNNING", "done 1"},
 		{PLAIN_TASK, "VERB_WAIT_NEXT_EXIT", "done 1"},
@@ -242,11 +249,14 @@ static void an_action_is_answered_when_it_has_taken_effect(void **state)
 static void a_start_request_fails_if_its_container_fails(void **state)
 {
 	call_method(*state, ACT, "task_id: 0000000000002 verb: VERB_START");
+	msg_set_str(&containers[1]->status->message, "no such image");
 	journal_add(env.journal, PLAIN_TASK, TASK_EVENT_FAIL);
 	assert_string_equal(wait_for_outcome(*state), "SW_EPRECOND");
+	assert_string_equal(((struct world *)*state)->end.msg, "no such image");
 	call_method(*state, ACT, "task_id: 0000000000002 verb: VERB_START");
 	journal_add(env.journal, PLAIN_TASK, TASK_EVENT_DESTROY);
 	assert_string_equal(wait_for_outcome(*state), "SW_EPRECOND");
+	assert_string_equal(((struct world *)*state)->end.msg, "the container was removed");
 }
 
 static void readers_get_new_events_and_can_ask_for_recent_ones(void **state)
@@ -257,6 +267,7 @@ static void readers_get_new_events_and_can_ask_for_recent_ones(void **state)
 		journal_add(env.journal, SERVICE_TASK, TASK_EVENT_START);
 	call_method(w, EVENTS, "");
 	journal_add(env.journal, PLAIN_TASK, TASK_EVENT_STARTING);
+	journal_add(env.journal, TASKS + 1, TASK_EVENT_START); /* an unknown task has no events */
 	journal_add(env.journal, PLAIN_TASK, TASK_EVENT_START);
 	journal_add(env.journal, PLAIN_TASK, TASK_EVENT_DIE);
 	run_until(w, &w->messages, 3);
@@ -266,6 +277,14 @@ static void readers_get_new_events_and_can_ask_for_recent_ones(void **state)
 		uv_run(&w->loop, UV_RUN_ONCE);
 	assert_true(sw_ends_with(sw_buf_str(&trace), "00 die 0;sync;"));
 	assert_in_range(w->messages, 100, 500);
+}
+
+static void finished_requests_do_not_count_towards_the_limit(void **state)
+{
+	for (int i = 0; i <= 1024; i++) {
+		call_method(*state, ACT, "task_id: 0000000000002 verb: VERB_RESIZE");
+		assert_string_equal(wait_for_outcome(*state), "SW_EINVAL");
+	}
 }
 
 static void a_long_list_is_paginated(void **state)
@@ -308,6 +327,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(a_start_request_fails_if_its_container_fails,
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(readers_get_new_events_and_can_ask_for_recent_ones,
+						fixture_setup, fixture_teardown),
+		cmocka_unit_test_setup_teardown(finished_requests_do_not_count_towards_the_limit,
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(a_long_list_is_paginated, fixture_setup,
 						fixture_teardown),

@@ -10,10 +10,13 @@
 #include "runtime/container/usage.h"
 #include "tests/lib/msg_text.h"
 
+#include <dlfcn.h>
+#include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdio.h>
+#include <sys/statvfs.h>
 
 #include <cmocka.h>
 
@@ -25,10 +28,41 @@ struct rt_container {
 	pid_t pid;
 };
 
-static const struct rt_container containers[] = {
-	{"c1", RT_RUNNING, 100}, {"c2", RT_EXITED, 0}, {"c3", RT_RUNNING, 300}};
+static const struct rt_container containers[] = {{"c1", RT_RUNNING, 100},
+						 {"c2", RT_EXITED, 200},
+						 {"c3", RT_RUNNING, 300},
+						 {"c4", RT_RUNNING, 0}};
 
 static struct sw_buf output;
+static Pb__TaskState desired_state;
+static bool caller_disconnects, list_fails;
+static const struct rpc_stream_ops *stream_ops;
+static void *stream_arg;
+
+/* ---- the host ---- */
+
+/* The contents of /proc/stat and /proc/meminfo, or NULL if the file is missing. */
+static const char *proc_stat, *proc_meminfo;
+
+FILE *fopen(const char *path, const char *mode)
+{
+	const char *text = sw_streq(path, "/proc/stat") ? proc_stat : proc_meminfo;
+	FILE *(*real_fopen)(const char *, const char *);
+
+	*(void **)&real_fopen = dlsym(RTLD_NEXT, "fopen");
+	if (!sw_streq(path, "/proc/stat") && !sw_streq(path, "/proc/meminfo"))
+		return real_fopen(path, mode);
+	errno = ENOENT;
+	return text != NULL ? fmemopen((char *)text, strlen(text), "r") : NULL;
+}
+
+/* The call fails if /proc/stat is missing, too. */
+int statvfs(const char *path, struct statvfs *ret)
+{
+	*ret = (struct statvfs){
+		.f_bsize = 7, .f_frsize = 10, .f_blocks = 100, .f_bfree = 30, .f_bavail = 25};
+	return proc_stat != NULL && sw_streq(path, "/tmp") ? 0 : -1;
+}
 
 /* ---- the node ---- */
 
@@ -44,6 +78,7 @@ void tasks_each_container(const struct tasks *tasks,
 
 		t.id = i + 1;
 		t.service_id = 9;
+		t.desired = desired_state;
 		t.slot = (uint32_t)i + 1;
 		a.task = &t;
 		cb(&a, &containers[i], arg);
@@ -89,7 +124,9 @@ void rt_usage(pid_t pid, struct rt_usage *ret)
  */
 int vol_list(struct vol_store *s, char ***ret, struct sw_error *err)
 {
-	(void)s, (void)err;
+	(void)s;
+	if (list_fails)
+		return sw_fail(err, SW_EIO, "the disk has failed");
 	*ret = sw_strv_add(NULL, "data");
 	return 0;
 }
@@ -112,12 +149,15 @@ int vol_remove(struct vol_store *s, const char *name, struct sw_error *err)
 
 void rpc_stream_set_ops(struct rpc_stream *s, const struct rpc_stream_ops *ops, void *arg)
 {
-	(void)s, (void)ops, (void)arg;
+	(void)s;
+	stream_ops = ops;
+	stream_arg = arg;
 }
 
 void rpc_stream_reply(struct rpc_stream *s, const ProtobufCMessage *m)
 {
 	(void)s;
+	assert_null(stream_ops); /* on_end would use the freed call */
 	msg_text_put(m, &output);
 }
 
@@ -136,6 +176,10 @@ static const char *call_handler(void (*handler)(struct rpc_stream *, const Proto
 	sw_buf_reset(&output);
 	uv_loop_init(&loop);
 	handler(dummy_stream, request, (void *)&env);
+	if (caller_disconnects)
+		take_ptr(&stream_ops)
+			->on_end(dummy_stream, &(struct sw_error){.code = SW_ECANCELED},
+				 stream_arg);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
 	return sw_buf_str(&output);
@@ -154,6 +198,8 @@ static void usage_lists_each_running_task(void **state)
 				     "tasks { task_id: 0000000000003"));
 	assert_non_null(strstr(text, "cpu_ns: 301"));
 	assert_null(strstr(text, "web.2"));
+	assert_null(strstr(text, "web.4"));
+	assert_null(strstr(text, "host {"));
 	assert_non_null(strstr(text, "} memory: "));
 }
 
@@ -164,11 +210,73 @@ static void host_only_usage_omits_the_tasks(void **state)
 
 	(void)state;
 	request.host_only = true;
+	proc_stat = "cpu  1 2 4 8 16 32 64 128 256 512\n";
+	proc_meminfo = "MemTotal:  900 kB\nMemFree:  100 kB\nMemAvailable:  600 kB\n";
 	u = msg_text_read(&pb__node_usage__descriptor, call_handler(usage_on_call, &request.base));
 	assert_int_equal(u->n_tasks, 0);
-	assert_in_range(u->host->cpu_busy, 1, u->host->cpu_total);
-	assert_in_range(u->host->memory_used, 1, u->memory);
-	assert_in_range(u->host->disk_used, 1, u->host->disk_total);
+	assert_int_equal(u->host->cpu_total, 255); /* guest time is part of user time */
+	assert_int_equal(u->host->cpu_busy, 255 - 8 - 16);
+	assert_int_equal(u->host->memory_used, 300 << 10);
+	assert_int_equal(u->host->disk_used, 700);
+	assert_int_equal(u->host->disk_total, 950); /* as in df, without the reserved blocks */
+}
+
+static void counters_that_cannot_be_read_are_left_out(void **state)
+{
+	Pb__UsageRequest request = PB__USAGE_REQUEST__INIT;
+
+	(void)state;
+	request.host_only = true;
+	proc_stat = proc_meminfo = NULL;
+	assert_non_null(strstr(call_handler(usage_on_call, &request.base), "host { }"));
+	proc_stat = "cpu  1 2 4 8\nintr 16\n";
+	proc_meminfo = "MemTotal:  900 kB\nMemFree:  100 kB\nBuffers:  600 kB\n";
+	assert_non_null(strstr(call_handler(usage_on_call, &request.base), "cpu_total: 15 "));
+	assert_null(strstr(sw_buf_str(&output), "memory_used"));
+}
+
+static void usage_can_be_limited_to_one_task(void **state)
+{
+	Pb__UsageRequest request = PB__USAGE_REQUEST__INIT;
+
+	(void)state;
+	request.task_id = 3;
+	assert_non_null(strstr(call_handler(usage_on_call, &request.base), "web.3"));
+	assert_null(strstr(sw_buf_str(&output), "web.1"));
+}
+
+static void a_caller_that_has_disconnected_gets_no_reply(void **state)
+{
+	Pb__UsageRequest usage = PB__USAGE_REQUEST__INIT;
+	Pb__VolumesRequest volumes = PB__VOLUMES_REQUEST__INIT;
+
+	(void)state;
+	caller_disconnects = true;
+	assert_string_equal(call_handler(usage_on_call, &usage.base), "");
+	assert_string_equal(call_handler(volumes_on_call, &volumes.base), "");
+	caller_disconnects = false;
+}
+
+static void a_volume_is_being_released_once_its_tasks_are_told_to_stop(void **state)
+{
+	Pb__VolumesRequest request = PB__VOLUMES_REQUEST__INIT;
+
+	(void)state;
+	desired_state = PB__TASK_STATE__TASK_SHUTDOWN;
+	assert_non_null(strstr(call_handler(volumes_on_call, &request.base), "releasing: true"));
+	desired_state = PB__TASK_STATE__TASK_RUNNING;
+	assert_null(strstr(call_handler(volumes_on_call, &request.base), "releasing"));
+}
+
+static void a_failure_to_list_the_volumes_is_reported(void **state)
+{
+	Pb__VolumesRequest request = PB__VOLUMES_REQUEST__INIT;
+
+	(void)state;
+	list_fails = true;
+	assert_non_null(strstr(call_handler(volumes_on_call, &request.base),
+			       "error: \"the disk has failed\""));
+	list_fails = false;
 }
 
 static void volumes_are_listed_with_their_users_after_a_prune(void **state)
@@ -193,6 +301,11 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(usage_lists_each_running_task),
 		cmocka_unit_test(host_only_usage_omits_the_tasks),
+		cmocka_unit_test(counters_that_cannot_be_read_are_left_out),
+		cmocka_unit_test(usage_can_be_limited_to_one_task),
+		cmocka_unit_test(a_caller_that_has_disconnected_gets_no_reply),
+		cmocka_unit_test(a_volume_is_being_released_once_its_tasks_are_told_to_stop),
+		cmocka_unit_test(a_failure_to_list_the_volumes_is_reported),
 		cmocka_unit_test(volumes_are_listed_with_their_users_after_a_prune),
 	};
 

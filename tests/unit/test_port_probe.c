@@ -19,6 +19,7 @@
 #include <stddef.h>
 #include <string.h>
 #include <sys/eventfd.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 
 #include <cmocka.h>
@@ -200,6 +201,58 @@ static void all_probes_run_even_if_they_outnumber_the_slots(void **state)
 	world_free(w);
 }
 
+static void nothing_is_sent_after_the_deadline(void **state)
+{
+	struct world *w = world_new();
+	unsigned port;
+	sw_autoclose int fd = bind_loopback(SOCK_DGRAM, &port);
+
+	(void)state;
+	add_probe(w, "127.0.0.1", port, PB__PROTOCOL__UDP);
+	add_probe(w, "nowhere", port, PB__PROTOCOL__UDP);
+	port_probe(w->target_list, w->results, w->n, sw_mono_ms(), -1);
+	assert_int_equal(recv(fd, &(char){0}, 1, MSG_DONTWAIT), -1);
+	assert_int_equal(w->results[1]->outcome, PB__PROBE_OUTCOME__PROBE_NOT_TRIED);
+	world_free(w);
+}
+
+/* TCP refuses multicast addresses at once, without sending anything. */
+static void a_local_failure_is_reported_with_its_reason(void **state)
+{
+	struct world *w = world_new();
+	struct rlimit files;
+
+	(void)state;
+	add_probe(w, "224.0.0.9", UINT16_MAX, PB__PROTOCOL__TCP);
+	port_probe(w->target_list, w->results, w->n, sw_mono_ms() + 60000, -1);
+	assert_int_equal(w->results[0]->outcome, PB__PROBE_OUTCOME__PROBE_FAILED);
+	assert_string_equal(w->results[0]->error, "Network is unreachable");
+	assert_int_equal(getrlimit(RLIMIT_NOFILE, &files), 0);
+	assert_int_equal(setrlimit(RLIMIT_NOFILE, &(struct rlimit){0, files.rlim_max}), 0);
+	port_probe(w->target_list, w->results, w->n, sw_mono_ms() + 60000, -1);
+	assert_int_equal(setrlimit(RLIMIT_NOFILE, &files), 0);
+	assert_string_equal(w->results[0]->error, "Too many open files");
+	world_free(w);
+}
+
+static void an_ipv6_port_can_be_probed(void **state)
+{
+	struct sockaddr_in6 a = {.sin6_family = AF_INET6, .sin6_addr = IN6ADDR_LOOPBACK_INIT};
+	sw_autoclose int fd = socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	struct world *w;
+
+	(void)state;
+	if (bind(fd, (struct sockaddr *)&a, sizeof a) != 0)
+		skip();
+	assert_int_equal(getsockname(fd, (struct sockaddr *)&a, &(socklen_t){sizeof a}), 0);
+	assert_int_equal(listen(fd, 1), 0);
+	w = world_new();
+	add_probe(w, "::1", ntohs(a.sin6_port), PB__PROTOCOL__TCP);
+	port_probe(w->target_list, w->results, w->n, sw_mono_ms() + 60000, -1);
+	assert_int_equal(w->results[0]->outcome, PB__PROBE_OUTCOME__PROBE_OK);
+	world_free(w);
+}
+
 static void addresses_of_other_hosts_are_not_probed(void **state)
 {
 	static const struct {
@@ -254,8 +307,8 @@ void freeifaddrs(struct ifaddrs *interfaces)
 
 static void the_address_of_every_interface_is_probed(void **state)
 {
-	static const char *const addresses[] = {"224.0.0.1", "ff05::1",   "224.0.0.2",
-						"::1",       "224.0.0.3", "ff05::2"};
+	static const char *const addresses[] = {"224.0.0.1", "ff05::1", "224.0.0.2", "::1",
+						"224.0.0.3", "ff05::2", "0.0.0.0",   "::"};
 	struct world *w = world_new();
 
 	(void)state;
@@ -278,6 +331,9 @@ int main(void)
 		cmocka_unit_test(probes_that_would_miss_the_deadline_are_skipped),
 		cmocka_unit_test(a_cancelled_probe_returns_at_once),
 		cmocka_unit_test(all_probes_run_even_if_they_outnumber_the_slots),
+		cmocka_unit_test(nothing_is_sent_after_the_deadline),
+		cmocka_unit_test(a_local_failure_is_reported_with_its_reason),
+		cmocka_unit_test(an_ipv6_port_can_be_probed),
 		cmocka_unit_test(addresses_of_other_hosts_are_not_probed),
 		cmocka_unit_test(the_address_of_every_interface_is_probed),
 	};

@@ -40,6 +40,7 @@ static struct {
 	void *reply_arg;
 	bool anonymous, outdated, detached;
 	char dialled_address[16];
+	const void *used_session, *restarted;
 	unsigned installed, announced, removed, reloads, restarts;
 } world;
 
@@ -83,7 +84,7 @@ void sw_job_start(struct sw_job *j, uv_loop_t *loop, struct sw_closer *closer,
 
 struct rpc_channel *session_channel(const struct session *s)
 {
-	(void)s;
+	world.used_session = s;
 	return world.detached ? NULL : (struct rpc_channel *)&world;
 }
 
@@ -91,6 +92,9 @@ struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_op
 {
 	(void)loop;
 	assert_non_null(o->admit);
+	assert_non_null(o->tls);
+	assert_true(o->fail_fast);
+	assert_int_equal(o->connect_ms, 2000);
 	snprintf(world.dialled_address, sizeof world.dialled_address, "%s", o->address);
 	return (struct rpc_channel *)&world.id;
 }
@@ -164,7 +168,7 @@ void managerd_reload(struct managerd *m)
 
 void managerd_restart(struct managerd *m)
 {
-	(void)m;
+	world.restarted = m;
 	world.restarts++;
 }
 
@@ -289,7 +293,7 @@ static int setup(void **state)
 
 static int teardown(void **state)
 {
-	static struct renew *volatile kept[16]; /* never freed, as in the agent */
+	static struct renew *volatile kept[32]; /* never freed, as in the agent */
 	static size_t n;
 
 	(void)state;
@@ -380,6 +384,106 @@ static void an_outdated_manager_waits_for_its_turn_unless_there_is_no_leader(voi
 	assert_int_equal(world.restarts, 2);
 }
 
+static void retries_back_off_until_a_renewal_succeeds(void **state)
+{
+	static const uint64_t delays_ms[] = {200, 400, 800, 1600, 3200, 5000, 5000};
+
+	(void)state;
+	for (int round = 0; round < 2; round++) {
+		renew_distrusted(world.renew);
+		for (size_t i = 0; i < SW_COUNT(delays_ms); i++) {
+			answer_call(NULL, SW_EUNAVAIL);
+			assert_in_range(world.timer_ms, delays_ms[i] * 3 / 4, delays_ms[i] * 5 / 4);
+			fire_timer();
+		}
+		grant_request(WITH_OLD_CERTIFICATE);
+		assert_int_equal(world.timer_ms, 60000);
+	}
+}
+
+static void an_overdue_renewal_starts_at_once(void **state)
+{
+	(void)state;
+	fake_now_ms += 81 * DAY_MS;
+	renew_start(world.renew);
+	assert_int_equal(world.timer_ms, 0);
+	fire_timer();
+	grant_request(NEW_KEY);
+}
+
+static void a_distrusted_node_waits_until_it_knows_a_manager(void **state)
+{
+	char **managers = take_ptr(&world.id.managers);
+
+	(void)state;
+	renew_distrusted(world.renew);
+	assert_null(world.request);
+	world.id.managers = managers;
+	fire_timer();
+	grant_request(WITH_OLD_CERTIFICATE);
+}
+
+static void a_damaged_key_sends_no_request(void **state)
+{
+	(void)state;
+	world.id.key[0] = '?';
+	renew_distrusted(world.renew);
+	assert_null(world.request);
+	world.id.key[0] = '-';
+	fire_timer();
+	grant_request(WITH_OLD_CERTIFICATE);
+}
+
+static void roots_that_change_during_a_renewal_are_installed_after_it(void **state)
+{
+	sw_autofree char *roots = sw_asprintf("%s\n", world.ca);
+	struct sw_job *write;
+
+	(void)state;
+	renew_set_roots(world.renew, &(ProtobufCBinaryData){strlen(roots), (uint8_t *)roots});
+	world.timer->cb(world.timer);
+	write = take_ptr(&world.job);
+	renew_set_roots(world.renew, &(ProtobufCBinaryData){strlen(roots), (uint8_t *)roots});
+	fire_timer();
+	assert_int_equal(world.installed, 0); /* only one write runs at a time */
+	renew_set_roots(world.renew, &(ProtobufCBinaryData){strlen(world.ca), (uint8_t *)world.ca});
+	write->done(write);
+	assert_string_equal(world.id.ca, roots);
+	assert_true(world.timer_ms < 1000);
+	fire_timer();
+	assert_string_equal(world.id.ca, world.ca);
+}
+
+static void a_renewal_starts_exactly_when_it_is_due(void **state)
+{
+	struct sw_rand rand = world.rand;
+	const int64_t due_ms = identity_renew_at(&world.id, sw_rand_u64(&rand));
+
+	(void)state;
+	fake_now_ms = (uint64_t)due_ms - 1234;
+	renew_start(world.renew);
+	assert_int_equal(world.timer_ms, 1234);
+	fire_timer();
+	grant_request(NEW_KEY);
+}
+
+static void a_certificate_from_the_old_root_is_renewed_promptly(void **state)
+{
+	sw_autofree char *new_root = NULL, *both = NULL;
+	char *key;
+
+	(void)state;
+	assert_int_equal(pki_new_root(cluster, &new_root, &key, NULL), 0);
+	pki_free_key(key);
+	both = sw_asprintf("%s%s", new_root, world.ca);
+	free(world.id.ca);
+	world.id.ca = sw_strdup(both); /* the roots are current, but the certificate is not */
+	renew_set_roots(world.renew, &(ProtobufCBinaryData){strlen(both), (uint8_t *)both});
+	assert_true(world.timer_ms < 1000);
+	renew_start(world.renew);
+	assert_true(world.timer_ms < 1000);
+}
+
 static void a_renewal_waits_for_a_session(void **state)
 {
 	(void)state;
@@ -400,6 +504,13 @@ static void a_failed_renewal_is_retried_with_another_manager(void **state)
 	answer_call(NULL, SW_EUNAVAIL);
 	fire_timer();
 	assert_string_equal(world.dialled_address, "fallback:1");
+	answer_call(NULL, SW_EUNAVAIL);
+	fire_timer();
+	answer_call(NULL, SW_EUNAVAIL);
+	fire_timer();
+	grant_request(WITH_OLD_CERTIFICATE);
+	renew_distrusted(world.renew); /* a success clears the earlier failures */
+	assert_string_equal(world.dialled_address, "m:1");
 	grant_request(WITH_OLD_CERTIFICATE);
 }
 
@@ -475,7 +586,8 @@ static void nothing_is_renewed_without_a_reason(void **state)
 
 static void an_outdated_manager_restarts_after_a_minute_without_a_session(void **state)
 {
-	sw_autofree struct turn *t = turn_new(NULL, NULL, NULL);
+	static max_align_t session, managerd; /* only their addresses matter */
+	sw_autofree struct turn *t = turn_new(NULL, (void *)&session, (void *)&managerd);
 
 	(void)state;
 	world.outdated = world.detached = true;
@@ -483,6 +595,18 @@ static void an_outdated_manager_restarts_after_a_minute_without_a_session(void *
 	for (int second = 0; second <= 60; second++)
 		fire_timer();
 	assert_int_equal(world.restarts, 1);
+	assert_ptr_equal(world.used_session, &session);
+	assert_ptr_equal(world.restarted, &managerd);
+}
+
+static void a_current_manager_does_not_ask_for_a_turn(void **state)
+{
+	sw_autofree struct turn *t = turn_new(NULL, NULL, NULL);
+
+	(void)state;
+	world.timer = NULL;
+	turn_check(t);
+	assert_null(world.timer);
 }
 
 static void a_manager_that_has_already_restarted_needs_no_turn(void **state)
@@ -519,6 +643,18 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			an_outdated_manager_waits_for_its_turn_unless_there_is_no_leader, setup,
 			teardown),
+		cmocka_unit_test_setup_teardown(retries_back_off_until_a_renewal_succeeds, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(an_overdue_renewal_starts_at_once, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_distrusted_node_waits_until_it_knows_a_manager,
+						setup, teardown),
+		cmocka_unit_test_setup_teardown(a_damaged_key_sends_no_request, setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			roots_that_change_during_a_renewal_are_installed_after_it, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_renewal_starts_exactly_when_it_is_due, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(a_certificate_from_the_old_root_is_renewed_promptly,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_renewal_waits_for_a_session, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_failed_renewal_is_retried_with_another_manager,
 						setup, teardown),
@@ -535,6 +671,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			an_outdated_manager_restarts_after_a_minute_without_a_session, setup,
 			teardown),
+		cmocka_unit_test_setup_teardown(a_current_manager_does_not_ask_for_a_turn, setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(a_manager_that_has_already_restarted_needs_no_turn,
 						setup, teardown),
 	};

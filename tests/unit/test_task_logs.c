@@ -179,6 +179,29 @@ static void a_followed_log_includes_new_tasks_and_last_lines(void **state)
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
 
+static void the_log_of_a_task_stays_open_until_the_task_has_ended(void **state)
+{
+	struct world *w = *state;
+	const struct call_env env = {.loop = &w->loop, .hostname = "n1", .node_id = &node};
+	char dir[] = "/tmp/test_task_logs.XXXXXX";
+	Pb__TaskLogsRequest request = PB__TASK_LOGS_REQUEST__INIT;
+
+	assert_non_null(mkdtemp(dir));
+	add_task(dir, 1);
+	request.tail = -1;
+	request.follow = request.until_end = true;
+	request_logs(w, &env, &request);
+	run_until(w, &received.lines, 1);
+	tasks.n = 0; /* the task has no container for now */
+	write_line(0, "next");
+	run_until(w, &received.lines, 2);
+	write_line(0, "last");
+	tasks.ended = true;
+	run_until(w, &received.ends, 1);
+	assert_string_equal(received.text, "web.1:1-1 web.1:next web.1:last ");
+	assert_int_equal(sw_remove_tree(dir, NULL), 0);
+}
+
 static void a_long_log_arrives_in_full(void **state)
 {
 	struct world *w = *state;
@@ -242,6 +265,9 @@ int main(void)
 		cmocka_unit_test_setup_teardown(tail_applies_to_each_task, fixture_setup, teardown),
 		cmocka_unit_test_setup_teardown(a_followed_log_includes_new_tasks_and_last_lines,
 						fixture_setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			the_log_of_a_task_stays_open_until_the_task_has_ended, fixture_setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(a_long_log_arrives_in_full, fixture_setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(the_log_of_a_removed_task_is_closed, fixture_setup,
