@@ -132,7 +132,9 @@ struct passwd *getpwnam(const char *name)
 
 int autolock_open(struct autolock *a, const char *key, struct sw_error *err)
 {
-	return is_locked && !sw_streq(or_none(key), "right") ? SW_EAUTH : 0;
+	if (is_locked && !sw_streq(or_none(key), "right"))
+		return SW_EAUTH;
+	return script_injected_error("autolock", err);
 }
 
 Pb__NodeDescription *describe_node(const struct describe_host *h)

@@ -232,6 +232,7 @@ static void the_kernel_and_the_configuration_are_read(void **state)
 
 	(void)state;
 	assert_int_equal(mount("tmpfs", "/etc", "tmpfs", 0, NULL), 0);
+	assert_null(read_facts("", true)->resolvers);
 	shell("printf 'nameserver a\n#nameserver b\nnameserver c\n' >/etc/resolv.conf && "
 	      "echo cpuset pids >/sys/fs/cgroup/cgroup.controllers");
 	f = read_facts("address_pools: p address_pools: q", false);

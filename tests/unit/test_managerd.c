@@ -86,6 +86,23 @@ static int fake_manager_main(const char *state)
 
 /* ---- the agent ---- */
 
+static enum { NO_CALL, SETGROUPS, SETRESGID, SETRESUID } failing_call;
+
+int setgroups(size_t n, const gid_t *groups)
+{
+	return failing_call == SETGROUPS ? -1 : (int)syscall(SYS_setgroups, n, groups);
+}
+
+int setresgid(gid_t real, gid_t effective, gid_t saved)
+{
+	return failing_call == SETRESGID ? -1 : (int)syscall(SYS_setresgid, real, effective, saved);
+}
+
+int setresuid(uid_t real, uid_t effective, uid_t saved)
+{
+	return failing_call == SETRESUID ? -1 : (int)syscall(SYS_setresuid, real, effective, saved);
+}
+
 static int last_signal;
 
 /* A pid of 0 or less would signal a whole group of processes. */
@@ -513,6 +530,7 @@ static void kill_manager(struct world *w)
 	assert_int_equal(sw_read_file(path, 32, &pid, NULL, NULL), 0);
 	kill(atoi(pid), SIGKILL);
 	LOOP_UNTIL(&w->loop, !sw_path_exists(path));
+	assert_int_equal(waitpid(atoi(pid), NULL, WNOHANG), -1); /* it has been reaped */
 }
 
 static void the_back_off_starts_over_after_a_second_of_running(void **state)
@@ -534,6 +552,42 @@ static void the_back_off_starts_over_after_a_second_of_running(void **state)
 		assert_false(has_run_file(w, "manager.pid"));
 		loop_time_advance(&w->loop, rows[i].delay_ms / 2 + 1);
 		assert_true(has_run_file(w, "manager.pid"));
+	}
+}
+
+static void a_manager_that_cannot_drop_its_privileges_does_not_run(void **state)
+{
+	struct world *w = *state;
+
+	if (geteuid() != 0)
+		skip();
+	assert_int_equal(chmod(w->top, 0755) | chmod(w->program, 0755), 0);
+	w->uid = USER;
+	w->gid = GROUP;
+	w->managerd = make_managerd(w, &w->loop);
+	loop_time_freeze();
+	for (int call = SETGROUPS; call <= SETRESUID; call++) {
+		failing_call = call;
+		managerd_start(w->managerd);
+		failing_call = NO_CALL;
+		LOOP_UNTIL(&w->loop, !has_run_file(w, "manager.pid") || count_starts(w) > 0);
+		assert_int_equal(count_starts(w), 0);
+		managerd_stop(w->managerd, false, NULL, NULL);
+	}
+}
+
+static void a_pid_file_without_a_process_is_ignored(void **state)
+{
+	static const char *const contents[] = {"", "nonsense\n", "0\n", "2147483647\n"};
+	struct world *w = *state;
+	sw_autofree char *path = sw_asprintf("%s/manager.pid", w->run);
+
+	for (size_t i = 0; i < SW_COUNT(contents); i++) {
+		assert_int_equal(
+			sw_write_file_fast(path, contents[i], strlen(contents[i]), 0644, NULL), 0);
+		managerd_stop(w->managerd, false, managerd_on_stopped, w);
+		LOOP_UNTIL(&w->loop, w->stopped == i + 1);
+		assert_false(sw_path_exists(path));
 	}
 }
 
@@ -622,6 +676,10 @@ int main(int argc, char **argv)
 						teardown),
 		cmocka_unit_test_setup_teardown(the_back_off_starts_over_after_a_second_of_running,
 						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			a_manager_that_cannot_drop_its_privileges_does_not_run, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_pid_file_without_a_process_is_ignored, setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(a_manager_gets_five_seconds_to_stop, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_worker_stops_the_manager_of_an_earlier_agent,

@@ -6,6 +6,7 @@
 #include "agent/call/call.h"
 #include "agent/call/journal.h"
 #include "proto/msg.h"
+#include "proto/probe.h"
 #include "runtime/container/attach.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/rpc_world.h"
@@ -84,7 +85,7 @@ int rt_attach_resize(const struct rt_container *c, unsigned rows, unsigned colum
 	return 0;
 }
 
-enum { LIST, ACT, EVENTS };
+enum { LIST, ACT, EVENTS, PROBE };
 static const struct rpc_method server_methods[] = {
 	{"/test.T/List", &pb__containers_request__descriptor, &pb__containers_reply__descriptor,
 	 RPC_UNARY, MEMBERS, RPC_ANY_MANAGER, containers_on_list},
@@ -93,6 +94,8 @@ static const struct rpc_method server_methods[] = {
 	 containers_on_act},
 	{"/test.T/Events", &pb__container_events_request__descriptor, &pb__watch_event__descriptor,
 	 RPC_SERVER_STREAM, MEMBERS, RPC_ANY_MANAGER, journal_on_events},
+	{"/test.T/Probe", &pb__probe_request__descriptor, &pb__probe_reply__descriptor, RPC_UNARY,
+	 MEMBERS, RPC_ANY_MANAGER, net_check_on_probe},
 	{0},
 };
 
@@ -287,6 +290,23 @@ static void finished_requests_do_not_count_towards_the_limit(void **state)
 	}
 }
 
+/* The targets have no address, so nothing is sent to them. */
+static void the_number_of_ports_in_a_probe_is_limited(void **state)
+{
+	static struct net *const no_network;
+	struct sw_buf request = SW_BUF_INIT(1 << 20);
+
+	env.net = &no_network;
+	for (int i = 0; i < PROBE_TARGETS_MAX; i++)
+		sw_buf_adds(&request, "targets { } ");
+	call_method(*state, PROBE, sw_buf_str(&request));
+	assert_string_equal(wait_for_outcome(*state), "");
+	sw_buf_adds(&request, "targets { }");
+	call_method(*state, PROBE, sw_buf_str(&request));
+	assert_string_equal(wait_for_outcome(*state), "SW_ETOOBIG");
+	sw_buf_fini(&request);
+}
+
 static void a_long_list_is_paginated(void **state)
 {
 	containers[0]->status->message = sw_asprintf("%300000s", "");
@@ -329,6 +349,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(readers_get_new_events_and_can_ask_for_recent_ones,
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(finished_requests_do_not_count_towards_the_limit,
+						fixture_setup, fixture_teardown),
+		cmocka_unit_test_setup_teardown(the_number_of_ports_in_a_probe_is_limited,
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(a_long_list_is_paginated, fixture_setup,
 						fixture_teardown),
