@@ -27,6 +27,10 @@ static void ipv4_and_ipv6_addresses_share_a_number(void **state)
 	assert_int_equal(addr_of_ipv6(&ipv6), TASK);
 	assert_int_equal(inet_pton(AF_INET6, "fd6e:86b3:4c05:1::ac12:5", &other), 1);
 	assert_int_equal(addr_of_ipv6(&other), 0);
+	assert_int_equal(addr_embedded_ipv4(&other), 0);
+	assert_int_equal(addr_embedded_ipv4(&ipv6), TASK);
+	other = addr_mapped(TASK);
+	assert_int_equal(addr_embedded_ipv4(&other), TASK);
 }
 
 static void a_port_is_published_at_its_address(void **state)
@@ -40,6 +44,7 @@ static void a_port_is_published_at_its_address(void **state)
 		{"::", false, true, false},
 		{"192.0.2.7", true, false, true},
 		{"2001:db8::7", false, true, true},
+		{"2001:db8::", false, true, true},
 	};
 	struct addr_bind b;
 
@@ -93,6 +98,7 @@ static void interface_names_are_validated(void **state)
 	assert_false(addr_bind_conflicts(&a, &b));
 	assert_true(addr_bind_parse("192.0.2.7", "", &b));
 	assert_true(addr_bind_conflicts(&a, &b));
+	assert_true(addr_bind_conflicts(&b, &a));
 }
 
 /* ---- plans ---- */

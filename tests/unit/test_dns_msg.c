@@ -8,6 +8,8 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -63,6 +65,44 @@ static void truncated_and_malformed_queries_are_refused(void **state)
 	}
 }
 
+/* Each prefix of the message ends at an inaccessible page, so reading beyond it crashes. */
+static void nothing_is_read_beyond_the_end_of_a_message(void **state)
+{
+	uint8_t packet[] = "\1\2\1\0\0\1\0\0\0\0\0\1" QUESTION "\2ab\300\14\0\20\0\1\0\0\0\0\0\1x";
+	size_t page = (size_t)sysconf(_SC_PAGESIZE);
+	uint8_t *pages =
+		mmap(NULL, 2 * page, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+	struct dns_query q;
+
+	(void)state;
+	assert_true(pages != MAP_FAILED);
+	assert_int_equal(mprotect(pages + page, page, PROT_NONE), 0);
+	for (size_t n = 0; n < sizeof packet; n++)
+		assert_int_equal(dns_read_query(memcpy(pages + page - n, packet, n), n, &q),
+				 n == sizeof packet - 1);
+	packet[2] |= 0x80;
+	for (size_t n = 0; n < sizeof packet; n++)
+		assert_int_equal(dns_is_answer(query, QUERY_SIZE, QUESTION_END,
+					       memcpy(pages + page - n, packet, n), n),
+				 n >= QUESTION_END);
+	assert_false(dns_is_answer(query, QUESTION_END - 1, QUESTION_END, packet, QUESTION_END));
+	munmap(pages, 2 * page);
+}
+
+static void messages_and_the_labels_of_records_have_a_maximum_length(void **state)
+{
+	static uint8_t packet[DNS_MAX + 1];
+	struct dns_query q;
+
+	(void)state;
+	memcpy(packet, query, QUESTION_END);
+	packet[QUESTION_END] = 63;
+	assert_true(dns_read_query(packet, DNS_MAX, &q));
+	assert_false(dns_read_query(packet, DNS_MAX + 1, &q));
+	packet[QUESTION_END] = 64;
+	assert_false(dns_read_query(packet, DNS_MAX, &q));
+}
+
 static void an_answer_repeats_the_question(void **state)
 {
 	static const char expected[] = "\1\2\205\200\0\1\0\2\0\0\0\1" QUESTION
@@ -81,6 +121,57 @@ static void an_answer_repeats_the_question(void **state)
 	assert_memory_equal(out, expected, sizeof expected - 1);
 	assert_int_equal(dns_write_error(query, DNS_FORMERR, out), DNS_HEADER_SIZE);
 	assert_memory_equal(out, "\1\2\201\201\0\0\0\0\0\0\0\0", DNS_HEADER_SIZE);
+}
+
+static void an_answer_has_no_flags_or_records_that_were_not_requested(void **state)
+{
+	static const uint8_t packet[] =
+		"\1\2\0\0\0\1\0\0\0\1\0\1" QUESTION "\0\0\20\0\1\0\0\0\0\0\0"
+		"\0\0\20\0\1\0\0\0\0\0\0";
+	uint8_t out[DNS_UDP_SIZE];
+	struct dns_query q;
+
+	(void)state;
+	assert_true(dns_read_query(packet, sizeof packet - 1, &q));
+	assert_int_equal(dns_write_answer(packet, &q, &(struct dns_answer){.rcode = DNS_NXDOMAIN},
+					  out, sizeof out),
+			 QUESTION_END);
+	assert_memory_equal(out, "\1\2\204\203\0\1\0\0\0\0\0\0" QUESTION, QUESTION_END);
+}
+
+#define LABEL_61 "0123456789012345678901234567890123456789012345678901234567890"
+#define LABEL_63 LABEL_61 "12"
+
+static void a_record_is_written_only_if_it_is_valid_and_fits(void **state)
+{
+	/* The question, 30 addresses and the OPT record take 514 bytes; "x.y" takes 17 more. */
+	static const struct {
+		size_t n_addresses;
+		const char *ptr;
+		size_t max, n_records;
+	} rows[] = {
+		{30, NULL, 513, 29},
+		{30, NULL, 514, 30},
+		{30, "x.y", 530, 30},
+		{30, "x.y", 531, 31},
+		{0, "x..y", 512, 0},
+		{0, LABEL_63 "3", 512, 0},
+		{0, LABEL_63 "." LABEL_63 "." LABEL_63 "." LABEL_61, 512, 1},
+		{0, LABEL_63 "." LABEL_63 "." LABEL_63 "." LABEL_61 "1", 512, 0},
+	};
+	static const uint32_t addresses[30];
+	struct dns_query q = parse_query();
+	uint8_t out[1024];
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		const struct dns_answer a = {.addresses = addresses,
+					     .n_addresses = rows[i].n_addresses,
+					     .ptr = rows[i].ptr};
+
+		assert_true(dns_write_answer(query, &q, &a, out, rows[i].max) <= rows[i].max);
+		assert_int_equal(out[7], rows[i].n_records);
+	}
 }
 
 static void an_answer_that_does_not_fit_is_marked_as_truncated(void **state)
@@ -169,9 +260,13 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_query_is_read_in_lower_case),
 		cmocka_unit_test(truncated_and_malformed_queries_are_refused),
+		cmocka_unit_test(nothing_is_read_beyond_the_end_of_a_message),
+		cmocka_unit_test(messages_and_the_labels_of_records_have_a_maximum_length),
 		cmocka_unit_test(names_and_labels_have_a_maximum_length),
 		cmocka_unit_test(other_records_are_skipped_but_a_second_opt_is_refused),
 		cmocka_unit_test(an_answer_repeats_the_question),
+		cmocka_unit_test(an_answer_has_no_flags_or_records_that_were_not_requested),
+		cmocka_unit_test(a_record_is_written_only_if_it_is_valid_and_fits),
 		cmocka_unit_test(an_answer_that_does_not_fit_is_marked_as_truncated),
 		cmocka_unit_test(an_upstream_answer_must_match_its_query),
 		cmocka_unit_test(service_names_may_contain_underscores_and_hyphens),

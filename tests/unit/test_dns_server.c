@@ -7,6 +7,7 @@
 #include "tests/unit/seen_view.h"
 
 #include <arpa/inet.h>
+#include <poll.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -154,11 +155,42 @@ static void a_query_waits_for_the_rules_but_not_forever(void **state)
 	}
 }
 
+static void a_sandbox_may_have_512_waiting_queries(void **state)
+{
+	const struct sockaddr_in loopback = {.sin_family = AF_INET,
+					     .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+	int server_fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+	struct sw_closer closer = {0};
+	struct dns_server *server;
+	struct dns_box *box;
+	uv_loop_t loop;
+
+	(void)state;
+	feed_web();
+	assert_int_equal(uv_loop_init(&loop), 0);
+	server = dns_server_new(&loop, &closer, (char *[]){"192.0.2.1", NULL}, stub_one_view, NULL);
+	assert_int_equal(bind(server_fd, (const struct sockaddr *)&loopback, sizeof loopback), 0);
+	box = dns_box_open(server, 1, server_fd, NULL, true);
+	for (int i = 0; i <= 512; i++) {
+		sw_autoclose int fd = send_query(server_fd);
+
+		uv_run(&loop, UV_RUN_ONCE);
+		assert_true(poll(&(struct pollfd){fd, POLLIN}, 1, i < 512 ? 0 : 30000) >= 0);
+		assert_int_equal(response_code(fd), i < 512 ? -1 : DNS_SERVFAIL);
+	}
+	dns_box_close(box);
+	dns_server_close(server);
+	uv_run(&loop, UV_RUN_DEFAULT);
+	assert_int_equal(uv_loop_close(&loop), 0);
+	view_free(seen.view);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_server_outlives_its_sandboxes),
 		cmocka_unit_test(a_query_waits_for_the_rules_but_not_forever),
+		cmocka_unit_test(a_sandbox_may_have_512_waiting_queries),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

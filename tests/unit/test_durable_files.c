@@ -99,6 +99,11 @@ static void every_change_of_the_raft_id_is_synced(void **state)
 	raft_id_retire("d");
 	expect_synced(mkdir("d/raft", 0700), "d 755");
 	expect_synced(raft_id_load("d", &id, &err), "d 755, raft-id.tmp 600, d 755");
+	/* A start that finds the log already set aside keeps it. */
+	raft_id_retire("d");
+	expect_synced(raft_id_load("d", &id, &err), "d 755, raft-id.tmp 600, d 755");
+	assert_int_equal(access("d/raft.removed", F_OK), 0);
+	assert_int_equal(access("d/raft-id.removed", F_OK), -1);
 }
 
 static void operator_files_are_private_and_synced(void **state)

@@ -1,4 +1,5 @@
 // links: store
+// with: lib/msg_text.c
 /*
  * The event log. Each event is written in the same transaction as its change, IDs increase over
  * time, and the size of the log is bounded.
@@ -7,6 +8,7 @@
 #include "base/str.h"
 #include "manager/store/events.h"
 #include "proto/msg.h"
+#include "tests/lib/msg_text.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -97,6 +99,27 @@ static void creations_and_removals_produce_events(void **state)
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_EVENT), 2);
 }
 
+static void an_update_event_has_the_state_and_any_message(void **state)
+{
+	struct world *w = *state;
+	struct store_tx *tx = store_tx_new(w->store, w->now);
+	Pb__Service *s =
+		msg_text_read(&pb__service__descriptor, "id: 7 spec { name: web task { } }");
+
+	store_tx_create(tx, PB__KIND__KIND_SERVICE, s);
+	commit(w, tx);
+	tx = store_tx_new(w->store, w->now);
+	msg_text_edit(store_tx_edit(tx, PB__KIND__KIND_SERVICE, 7),
+		      "update { state: UPDATE_RUNNING }");
+	commit(w, tx);
+	assert_string_equal(last_event(w)->message, "UPDATE_RUNNING");
+	tx = store_tx_new(w->store, w->now);
+	msg_text_edit(store_tx_edit(tx, PB__KIND__KIND_SERVICE, 7),
+		      "update { state: UPDATE_PAUSED message: why }");
+	commit(w, tx);
+	assert_string_equal(last_event(w)->message, "UPDATE_PAUSED: why");
+}
+
 static void the_event_for_a_failed_task_gives_the_reason(void **state)
 {
 	struct world *w = *state;
@@ -156,6 +179,21 @@ static void events_beyond_the_limit_are_counted(void **state)
 	assert_true(has_summary);
 }
 
+static void events_are_trimmed_in_batches(void **state)
+{
+	struct world *w = *state;
+
+	for (uint64_t id = 1; id <= EVENTS_KEPT + 201; id++) {
+		struct store_tx *tx = store_tx_new(w->store, w->now);
+
+		add_secret(tx, id);
+		commit(w, tx);
+		assert_int_equal(store_count(w->store, PB__KIND__KIND_EVENT), id);
+	}
+	commit(w, store_tx_new(w->store, w->now));
+	assert_int_equal(store_count(w->store, PB__KIND__KIND_EVENT), EVENTS_KEPT);
+}
+
 static void the_oldest_events_are_removed(void **state)
 {
 	struct world *w = *state;
@@ -179,10 +217,13 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(creations_and_removals_produce_events, setup,
 						teardown),
+		cmocka_unit_test_setup_teardown(an_update_event_has_the_state_and_any_message,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(the_event_for_a_failed_task_gives_the_reason, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(events_beyond_the_limit_are_counted, setup,
 						teardown),
+		cmocka_unit_test_setup_teardown(events_are_trimmed_in_batches, setup, teardown),
 		cmocka_unit_test_setup_teardown(the_oldest_events_are_removed, setup, teardown),
 	};
 

@@ -62,6 +62,12 @@ static void only_chains_that_drop_by_default_get_a_rule(void **state)
 		    "-I FORWARD 1 ");
 	expect_jump("-P FORWARD ACCEPT\n-N deny\n-A FORWARD -j deny\n-A deny -j DROP\n",
 		    "-I FORWARD 1 ");
+	/* Conditional rules, logging and jumps that return do not hide the drop behind them. */
+	expect_jump("-P FORWARD ACCEPT\n-N a\n-N b\n-A FORWARD -j a\n-A a -p tcp -j ACCEPT\n"
+		    "-A a -j LOG\n-A a -j b\n-A a -j DROP\n",
+		    "-I FORWARD 1 ");
+	expect_no_change("-P FORWARD ACCEPT\n-N a\n-A FORWARD -i eth1 -j a\n-A a -j DROP\n");
+	expect_jump("-P FORWARD DROP\n-N a\n-A FORWARD -j a\n-A a -j a\n", "-I FORWARD 2 ");
 	expect_no_change("-P INPUT DROP\n-P FORWARD ACCEPT\n");
 	expect_no_change("-P FORWARD ACCEPT\n-A FORWARD -i eth1 -j DROP\n");
 	expect_no_change(
@@ -154,6 +160,83 @@ static void our_rules_are_removed_completely(void **state)
 			    "*filter\n:swarm-abc - [0:0]\n-D FORWARD 1\n-X swarm-abc\nCOMMIT\n");
 	sw_autofree char *none = changes_for("-P FORWARD DROP\n", &path);
 	assert_true(sw_is_empty(none));
+}
+
+static void only_what_differs_is_changed(void **state)
+{
+	static const char *const rows[][2] = {
+		{"-P FORWARD DROP\n" JUMP, "*filter\n:swarm-abc - [0:0]\n" OWN_RULES "COMMIT\n"},
+		{"-P FORWARD ACCEPT\n-A FORWARD -i eth1 -j DROP\n" JUMP,
+		 "*filter\n-D FORWARD 2\nCOMMIT\n"},
+		{"-P FORWARD ACCEPT\n" OWN_RULES,
+		 "*filter\n:swarm-abc - [0:0]\n-X swarm-abc\nCOMMIT\n"},
+		/* Another program has begun to accept our traffic. */
+		{"-P FORWARD DROP\n-A FORWARD -i abcup -j ACCEPT\n" JUMP OWN_RULES,
+		 "*filter\n:swarm-abc - [0:0]\n-D FORWARD 2\n-X swarm-abc\nCOMMIT\n"},
+		/* A drop in a chain that forwarded packets never reach does not matter. */
+		{"-P FORWARD ACCEPT\n-N a\n-A a -j DROP\n" OWN_RULES,
+		 "*filter\n:swarm-abc - [0:0]\n-X swarm-abc\nCOMMIT\n"},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		sw_autofree char *text = changes_for(rows[i][0], &our_path);
+
+		assert_string_equal(text, rows[i][1]);
+	}
+	/* Our jump comes after the catch-all, where it has no effect. */
+	expect_jump("-P FORWARD ACCEPT\n-A FORWARD -j DROP\n" JUMP OWN_RULES,
+		    "-D FORWARD 2\n-I FORWARD 1 ");
+	/* A drop that was added to our own chain is not the catch-all. */
+	expect_jump("-P FORWARD ACCEPT\n" JUMP "-A swarm-abc -j DROP\n", "-X swarm-abc\n");
+}
+
+static void each_table_with_a_forward_chain_is_listed_once(void **state)
+{
+	static const struct {
+		const char *family, *table, *name;
+		bool forwards;
+	} chains[] = {{"ip", "nat", "a", false}, {"ip", "t", "a", false}, {"ip", "t", "b", true},
+		      {"ip6", "t", "b", true},   {"ip", "u", "b", true},  {"ip", "t", "c", true}};
+	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
+	struct firewall *firewall = firewall_new();
+	struct firewall_table table;
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(chains); i++)
+		firewall_chain(firewall, chains[i].family, chains[i].table, chains[i].name)
+			->on_forward_hook = chains[i].forwards;
+	for (size_t cursor = 0; firewall_next_table(firewall, &cursor, &table);)
+		sw_buf_addf(&text, "%s %s;", table.family, table.name);
+	assert_string_equal(sw_buf_str(&text), "ip t;ip6 t;ip u;");
+	firewall_free(firewall);
+}
+
+static void tables_do_not_affect_each_other(void **state)
+{
+	static const char *const others[][2] = {{"ip6", "t"}, {"ip", "u"}};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(others); i++) {
+		sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
+		struct firewall *firewall = firewall_new();
+		struct chain *other;
+
+		firewall_chain(firewall, "ip", "t", "swarm-abc");
+		firewall_chain(firewall, "ip", "t", "c")->on_forward_hook = true;
+		other = firewall_chain(firewall, others[i][0], others[i][1], "c");
+		other->on_forward_hook = other->drops_by_policy = true;
+		firewall_nft_text(firewall, &our_path, &text);
+		assert_non_null(strstr(sw_buf_str(&text), "delete chain ip t swarm-abc\n"));
+		/* A packet that one table accepts can still be dropped by another. */
+		*firewall_add_rule(other) = (struct rule){.verdict = ACCEPTS, .in = "abcup"};
+		firewall_chain(firewall, "ip", "t", "c")->drops_by_policy = true;
+		sw_buf_reset(&text);
+		firewall_nft_text(firewall, &our_path, &text);
+		assert_non_null(
+			strstr(sw_buf_str(&text), "add rule ip t c counter jump swarm-abc"));
+		firewall_free(firewall);
+	}
 }
 
 /* Printed by `nft -j list table ip filter` on Debian 12, for rules made with iptables-nft. */
@@ -349,6 +432,9 @@ int main(void)
 		cmocka_unit_test(a_rule_is_written_once),
 		cmocka_unit_test(docker_containers_are_reachable_only_at_their_ports),
 		cmocka_unit_test(our_rules_are_removed_completely),
+		cmocka_unit_test(only_what_differs_is_changed),
+		cmocka_unit_test(each_table_with_a_forward_chain_is_listed_once),
+		cmocka_unit_test(tables_do_not_affect_each_other),
 		cmocka_unit_test(nftables_is_read_and_written),
 		cmocka_unit_test(nftables_statements_are_parsed),
 		cmocka_unit_test(iptables_options_are_parsed),

@@ -123,9 +123,12 @@ static void addresses_are_shuffled(void **state)
 {
 	unsigned first = 0;
 
-	for (int i = 0; i < 100; i++)
-		first += lookup(*state, "tasks.shop_web", DNS_A, ZONE_ANSWER).addresses[0] ==
-			 0x0a00000a;
+	for (int i = 0; i < 100; i++) {
+		struct zone_result r = lookup(*state, "tasks.shop_web", DNS_A, ZONE_ANSWER);
+
+		assert_int_not_equal(r.addresses[0], r.addresses[1]);
+		first += r.addresses[0] == 0x0a00000a;
+	}
 	assert_in_range(first, 25, 75);
 }
 
@@ -157,6 +160,16 @@ static void a_name_can_be_qualified_by_its_network(void **state)
 			 0x0a00000c);
 	assert_int_equal(lookup(*state, "tasks.shop_web.NET", DNS_A, ZONE_ANSWER).n, 2);
 	lookup(*state, "shop_db.other", DNS_A, ZONE_FORWARD);
+	lookup(*state, "shop_db.org", DNS_A, ZONE_FORWARD);
+}
+
+static void a_name_of_one_letter_can_be_qualified(void **state)
+{
+	struct fixture *f = *state;
+
+	put_task(f, 4, 99, "a", 0x0a00000d, true);
+	view_applied(f->seen.view, f->seen.version);
+	assert_int_equal(lookup(f, "a.net", DNS_A, ZONE_ANSWER).addresses[0], 0x0a00000d);
 }
 
 static void without_a_virtual_address_a_name_resolves_to_the_tasks(void **state)
@@ -201,6 +214,26 @@ static void addresses_resolve_to_names(void **state)
 	assert_string_equal(lookup(*state, "11.0.0.10.in-addr.arpa", DNS_PTR, ZONE_ANSWER).ptr,
 			    "shop_web.2.0000000000002.net");
 	lookup(*state, "9.9.9.9.in-addr.arpa", DNS_PTR, ZONE_FORWARD);
+}
+
+static void a_reverse_name_consists_of_four_bytes(void **state)
+{
+	/* Each of these would match a task if its numbers were allowed to overflow. */
+	static const char *const invalid[] = {"256.1.1.1.in-addr.arpa",
+					      "0.257.1.1.in-addr.arpa",
+					      "0.1.257.1.in-addr.arpa",
+					      "0.1.1.257.in-addr.arpa",
+					      "0.1.1.1",
+					      "0.1.1.1.in-addr.arpa.org",
+					      "1.1.1.in-addr.arpa",
+					      ""};
+
+	put_task(*state, 4, DB, "shop_db", 0x01010100, true);
+	put_task(*state, 5, DB, "shop_db", 0xffffffff, true);
+	lookup(*state, "0.1.1.1.in-addr.arpa", DNS_PTR, ZONE_ANSWER);
+	lookup(*state, "255.255.255.255.in-addr.arpa", DNS_PTR, ZONE_ANSWER);
+	for (size_t i = 0; i < SW_COUNT(invalid); i++)
+		lookup(*state, invalid[i], DNS_PTR, ZONE_FORWARD);
 }
 
 static void known_names_have_no_ipv6_address(void **state)
@@ -517,10 +550,12 @@ int main(void)
 		T(the_number_of_addresses_is_limited),
 		T(a_container_finds_others_by_their_host_names),
 		T(a_name_can_be_qualified_by_its_network),
+		T(a_name_of_one_letter_can_be_qualified),
 		T(without_a_virtual_address_a_name_resolves_to_the_tasks),
 		T(a_task_that_is_not_ready_has_no_address),
 		T(a_lookup_waits_until_the_address_works),
 		T(addresses_resolve_to_names),
+		T(a_reverse_name_consists_of_four_bytes),
 		T(known_names_have_no_ipv6_address),
 		T(a_fresh_sandbox_gets_the_whole_table),
 		T(a_change_rewrites_only_the_affected_rules),

@@ -209,6 +209,42 @@ static void a_paused_update_shows_both_versions(void **state)
 	assert_true(world.reply->needs[0]->can_roll_back);
 }
 
+static void a_task_waits_only_if_it_is_pending_for_a_reason(void **state)
+{
+	(void)state;
+	put_task(2, 2, 2, NEW, "desired: TASK_RUNNING state: TASK_PENDING");
+	assert_string_equal(cells_text(), "1:r 2:s");
+	put_task(2, 2, 2, NEW, "desired: TASK_RUNNING state: TASK_PREPARING message: pulling");
+	assert_string_equal(cells_text(), "1:r 2:s");
+}
+
+static void a_crash_loop_is_shown_for_old_tasks_but_not_for_starting_ones(void **state)
+{
+	(void)state;
+	put_task(2, 2, 2, NEW, "desired: TASK_RUNNING state: TASK_PREPARING attempt: 3");
+	assert_string_equal(cells_text(), "1:r 2:s");
+	put_task(2, 2, 2, OLD, RUNNING "down: true restarts: 3");
+	assert_string_equal(cells_text(), "1:r 2:f");
+}
+
+static void a_service_wants_its_running_tasks_if_it_is_being_removed(void **state)
+{
+	(void)state;
+	put_task(2, 2, 2, NEW, "desired: TASK_RUNNING state: TASK_PREPARING");
+	put_web("", "removing: true");
+	assert_int_equal(refresh()->rows[0]->wanted, 1);
+}
+
+static void a_global_task_on_a_removed_node_is_no_failure(void **state)
+{
+	(void)state;
+	put_web("mode: GLOBAL", "");
+	put_task(2, 0, 2, NEW, FAILED);
+	assert_string_equal(cells_text(), "1:r 2:f");
+	remove_object(PB__KIND__KIND_NODE, 2);
+	assert_string_equal(cells_text(), "1:r");
+}
+
 static void a_row_names_the_state_of_its_service(void **state)
 {
 	static const char *const rows[][3] = {
@@ -643,6 +679,7 @@ static void only_failures_that_leave_a_gap_are_shown(void **state)
 		 FAILED "run: 2", false},
 		{"mode: GLOBAL", "", "", FAILED "-slot", true},
 		{"mode: GLOBAL", "", "availability: PAUSE", FAILED "-slot", false},
+		{"", "", "availability: PAUSE", FAILED, true},
 		{"", "removing: true", "", FAILED, false},
 		{"", "one_off: true", "", FAILED, false},
 	};
@@ -662,6 +699,10 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(a_failure_is_shown_until_its_slot_recovers),
 		TEST(a_paused_update_shows_both_versions),
+		TEST(a_task_waits_only_if_it_is_pending_for_a_reason),
+		TEST(a_crash_loop_is_shown_for_old_tasks_but_not_for_starting_ones),
+		TEST(a_service_wants_its_running_tasks_if_it_is_being_removed),
+		TEST(a_global_task_on_a_removed_node_is_no_failure),
 		TEST(a_row_names_the_state_of_its_service),
 		TEST(lost_tasks_are_shown_for_ten_minutes),
 		TEST(a_job_that_never_missed_a_run_has_no_notice),

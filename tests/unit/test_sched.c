@@ -174,6 +174,10 @@ static void our_extended_constraint_operators_work(void **state)
 		{"has node.labels.zone", true, true},
 		{"!has node.labels.zone", true, false},
 		{"!has node.labels.other", true, true},
+		{"!has node.ip", true, false},
+		{"_key == a", true, false},
+		{" == a", false, false},
+		{"node.labels.zone ==  ", false, false},
 		{"node.labels.zone in a, b", false, false},
 		{"node.labels.zone in ()", false, false},
 		{"has ", false, false},
@@ -197,6 +201,47 @@ static void our_extended_constraint_operators_work(void **state)
 	assert_int_equal(constraint_check_key(&constraint, &err), SW_EINVAL);
 	assert_non_null(strstr(err.msg, "node.lables.zone"));
 	constraint_fini(&constraint);
+	msg_free(&n->base);
+}
+
+static bool node_matches(const Pb__Node *n, const char *text)
+{
+	struct constraint constraint;
+	bool matches;
+
+	assert_int_equal(constraint_parse(text, &constraint, NULL), 0);
+	matches = constraint_matches_node(&constraint, n);
+	constraint_fini(&constraint);
+	return matches;
+}
+
+static void a_node_that_has_not_described_itself_matches_no_value(void **state)
+{
+	static const char *const constraints[] = {
+		"node.hostname == a",          "node.ip == 10.0.0.1", "node.platform.os == linux",
+		"node.platform.arch == amd64", "node.labels.a == b",  "engine.labels.a == b"};
+	Pb__NodeDescription empty = PB__NODE_DESCRIPTION__INIT;
+	Pb__Node n = PB__NODE__INIT;
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(constraints); i++) {
+		n.description = NULL;
+		assert_false(node_matches(&n, constraints[i]));
+		n.description = &empty;
+		assert_false(node_matches(&n, constraints[i]));
+	}
+}
+
+static void an_invalid_subnet_matches_no_address(void **state)
+{
+	sw_autofree char *overlong = sw_asprintf("node.ip == %0200d/0", 1);
+	Pb__Node *n = new_node();
+
+	(void)state;
+	msg_set_str(&n->description->address, "10.0.0.1");
+	assert_true(node_matches(n, "node.ip == 0.0.0.0/0"));
+	assert_false(node_matches(n, "node.ip == any/0"));
+	assert_false(node_matches(n, overlong));
 	msg_free(&n->base);
 }
 
@@ -730,6 +775,8 @@ int main(void)
 		cmocka_unit_test(constraints_parse_and_match),
 		cmocka_unit_test(constraints_choose_nodes),
 		cmocka_unit_test(our_extended_constraint_operators_work),
+		cmocka_unit_test(a_node_that_has_not_described_itself_matches_no_value),
+		cmocka_unit_test(an_invalid_subnet_matches_no_address),
 		cmocka_unit_test(tasks_are_placed_as_in_swarmkit),
 		cmocka_unit_test(a_named_resource_belongs_to_one_task),
 		cmocka_unit_test(tasks_placed_in_one_pass_get_different_named_resources),

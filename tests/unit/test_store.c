@@ -143,6 +143,42 @@ static void references_resolve_by_id_then_name_then_prefix(void **state)
 	store_free(s);
 }
 
+static void a_prefix_includes_its_last_id_and_a_full_id_precedes_a_name(void **state)
+{
+	enum { LAST = 2 * 36 - 1 }; /* 000000000001z */
+	struct store *s = store_with_service(LAST, "web");
+	struct store_tx *tx = store_tx_new(s, 1);
+	const struct store_head *head;
+
+	(void)state;
+	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, "000000000001", &head, NULL), 0);
+	store_tx_create(tx, PB__KIND__KIND_SERVICE, new_service(LAST - 1, sw_id(LAST).s));
+	store_tx_create(tx, PB__KIND__KIND_TASK, new_task(LAST, LAST, 0));
+	assert_int_equal(commit(s, tx), 0);
+	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, "000000000001", &head, NULL),
+			 SW_EINVAL);
+	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, sw_id(LAST).s, &head, NULL), 0);
+	assert_int_equal(head->id, LAST);
+	/* Tasks have no names. */
+	assert_int_equal(store_find_ref(s, PB__KIND__KIND_TASK, "000000000001", &head, NULL), 0);
+	store_free(s);
+}
+
+static void a_name_is_not_freed_by_removing_another_kind_with_the_same_id(void **state)
+{
+	struct store *s = store_with_service(7, "web");
+	struct store_tx *tx = store_tx_new(s, 1);
+
+	(void)state;
+	store_tx_create(tx, PB__KIND__KIND_TASK, new_task(7, 7, 0));
+	assert_int_equal(commit(s, tx), 0);
+	tx = store_tx_new(s, 1);
+	store_tx_remove(tx, PB__KIND__KIND_TASK, 7);
+	store_tx_create(tx, PB__KIND__KIND_SERVICE, new_service(8, "web"));
+	assert_int_equal(commit(s, tx), SW_EEXIST);
+	store_free(s);
+}
+
 static void tasks_are_found_by_service_and_node(void **state)
 {
 	struct store *s = store_with_service(7, "web");
@@ -264,11 +300,12 @@ static void watchers_see_the_old_and_the_new_object(void **state)
 {
 	struct store *s = store_with_service(7, "web");
 	struct seen seen = {0};
-	struct store_watcher w = {.on_change = watcher_on_change, .arg = &seen};
+	struct store_watcher w = {.on_change = watcher_on_change, .arg = &seen}, silent = {0};
 	struct store_tx *tx = store_tx_new(s, 1);
 
 	(void)state;
 	store_watch(s, &w);
+	store_watch(s, &silent);
 	store_tx_edit(tx, PB__KIND__KIND_SERVICE, 7);
 	store_tx_create(tx, PB__KIND__KIND_SERVICE, new_service(8, "b"));
 	assert_int_equal(commit(s, tx), 0);
@@ -279,6 +316,7 @@ static void watchers_see_the_old_and_the_new_object(void **state)
 	assert_int_equal(seen.updates, 1);
 	assert_int_equal(seen.removes, 1);
 	store_unwatch(s, &w);
+	store_unwatch(s, &silent);
 	store_free(s);
 }
 
@@ -292,16 +330,18 @@ static void watchers_are_notified_of_a_restored_snapshot(void **state)
 {
 	struct store *s = store_with_service(7, "web"), *restored = store_new();
 	int resets = 0;
-	struct store_watcher w = {.on_reset = watcher_on_reset, .arg = &resets};
+	struct store_watcher w = {.on_reset = watcher_on_reset, .arg = &resets}, silent = {0};
 	struct sw_error err = {0};
 	uint8_t buf[4096];
 
 	(void)state;
 	store_watch(restored, &w);
+	store_watch(restored, &silent);
 	assert_int_equal(store_restore(restored, buf, save_snapshot(s, buf, sizeof buf, 512), &err),
 			 0);
 	assert_int_equal(resets, 1);
 	store_unwatch(restored, &w);
+	store_unwatch(restored, &silent);
 	store_free(s);
 	store_free(restored);
 }
@@ -315,6 +355,77 @@ static void invalid_commands_are_refused(void **state)
 	assert_int_equal(store_apply(s, 100, "\xff\xff\xff", 3, &err), SW_ECORRUPT);
 	assert_int_equal(store_index(s), 100);
 	assert_non_null(store_service(s, 7));
+	store_free(s);
+}
+
+static int apply_row(struct store *s, Pb__Kind kind, uint64_t id, const char *object)
+{
+	Pb__Command c = PB__COMMAND__INIT;
+	Pb__Row row = PB__ROW__INIT, *rows[] = {&row};
+	sw_autofree uint8_t *packed = NULL;
+	size_t n;
+
+	row.kind = kind;
+	row.id = id;
+	row.object = (ProtobufCBinaryData){strlen(object), (uint8_t *)object};
+	c.level = LEVEL_FIRST;
+	c.n_rows = 1;
+	c.rows = rows;
+	n = msg_pack(&c.base, &packed);
+	return store_apply(s, ++next_index, packed, n, NULL);
+}
+
+static void a_row_needs_a_kind_an_id_and_a_valid_object(void **state)
+{
+	static const char object[] = "\x10\x05"; /* version 5, and no ID */
+	struct store *s = store_with_service(7, "web");
+
+	(void)state;
+	assert_int_equal(apply_row(s, 0, 9, object), SW_ECORRUPT);
+	assert_int_equal(apply_row(s, PB__KIND__KIND_TASK, 0, object), SW_ECORRUPT);
+	assert_int_equal(apply_row(s, PB__KIND__KIND_TASK, 9, "\xff"), SW_ECORRUPT);
+	assert_int_equal(apply_row(s, PB__KIND__KIND_TASK, 9, object), 0);
+	assert_int_equal(store_task(s, 9)->id, 9);
+	assert_int_equal(store_task(s, 9)->version, next_index);
+	store_free(s);
+}
+
+static void a_restore_of_something_else_leaves_the_state_alone(void **state)
+{
+	static const struct {
+		uint8_t bytes[8];
+		size_t n;
+	} rows[] = {{{0}, 3}, {{0}, 4}, {{1, 0, 0, 0, 0xff}, 5}, {{0xff, 0xff, 0xff, 0x7f}, 8}};
+	struct store *s = store_with_service(7, "web");
+	struct sw_error err;
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		assert_int_equal(store_restore(s, rows[i].bytes, rows[i].n, &err), SW_ECORRUPT);
+		assert_string_equal(err.msg, "this is not a snapshot of a cluster's state");
+		assert_non_null(store_service(s, 7));
+	}
+	store_free(s);
+}
+
+static void a_snapshot_with_an_invalid_row_is_damaged(void **state)
+{
+	static const uint8_t frames[][6] = {
+		{0}, {1, 0, 0, 0, 0xff}, {2, 0, 0, 0, 8, STORE_KIND_NR}};
+	struct store *s = store_with_service(7, "web");
+	uint8_t data[256];
+	size_t n = save_snapshot(s, data, sizeof data, sizeof data);
+	struct sw_error err;
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(frames); i++) {
+		/* The invalid row is followed by a byte that is not a frame. */
+		memset(data + n, 0, sizeof data - n);
+		memcpy(data + n, frames[i], sizeof frames[i]);
+		assert_int_equal(store_restore(s, data, n + 4 + frames[i][0] + 1, &err),
+				 SW_ECORRUPT);
+		assert_string_equal(err.msg, "the snapshot is damaged after row 1 of 1");
+	}
 	store_free(s);
 }
 
@@ -458,6 +569,7 @@ static void stores_are_compared_at_the_same_entry(void **state)
 	assert_true(store_differs(s, 1, old_digest + 1));
 	assert_true(store_differs(s, 2, old_digest));
 	assert_false(store_differs(s, 3, old_digest)); /* not known yet */
+	assert_false(store_differs(s, 0, old_digest));
 	store_free(s);
 }
 
@@ -558,12 +670,17 @@ int main(void)
 		cmocka_unit_test(the_second_of_two_conflicting_edits_fails_completely),
 		cmocka_unit_test(names_are_unique_but_can_move_in_one_command),
 		cmocka_unit_test(references_resolve_by_id_then_name_then_prefix),
+		cmocka_unit_test(a_prefix_includes_its_last_id_and_a_full_id_precedes_a_name),
+		cmocka_unit_test(a_name_is_not_freed_by_removing_another_kind_with_the_same_id),
 		cmocka_unit_test(tasks_are_found_by_service_and_node),
 		cmocka_unit_test(a_snapshot_survives_a_round_trip),
 		cmocka_unit_test(a_snapshot_contains_every_kind_of_object),
 		cmocka_unit_test(watchers_see_the_old_and_the_new_object),
 		cmocka_unit_test(watchers_are_notified_of_a_restored_snapshot),
 		cmocka_unit_test(invalid_commands_are_refused),
+		cmocka_unit_test(a_row_needs_a_kind_an_id_and_a_valid_object),
+		cmocka_unit_test(a_restore_of_something_else_leaves_the_state_alone),
+		cmocka_unit_test(a_snapshot_with_an_invalid_row_is_damaged),
 		cmocka_unit_test(fields_of_a_newer_release_survive_an_edit),
 		cmocka_unit_test(an_object_of_an_unknown_kind_stops_the_manager),
 		cmocka_unit_test(an_entry_of_a_later_release_names_that_release),

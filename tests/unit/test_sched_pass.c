@@ -1,0 +1,567 @@
+// links: sched
+// with: lib/msg_text.c
+/*
+ * Scheduling passes over a state that is written as text: their order, what they see of their own
+ * transaction, and where tasks with local volumes go.
+ */
+#include "base/mem.h"
+#include "base/str.h"
+#include "manager/sched/sched.h"
+#include "proto/msg.h"
+#include "tests/lib/msg_text.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#define PUT(kind, id, ...) put_object(PB__KIND__KIND_##kind, id, sw_asprintf(__VA_ARGS__))
+#define TEST(name)         cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+#define MOUNT(name)   "mounts { type: MOUNT_VOLUME source: \"" name "\" } "
+#define VOLUME        "container { " MOUNT("rows") "} "
+#define ON_N1         "placement { constraints: \"node.hostname == n1\" } "
+#define IN_STACK      "stack_id: 1"
+#define RUNS_ON(node) "state: TASK_RUNNING node_id: " #node " "
+
+static struct {
+	struct store *store;
+	struct sched *sched;
+	struct store_watcher watcher;
+	struct store_tx *tx; /* collects the changes until the next commit or pass */
+	struct sw_buf text;
+	int64_t now;
+} world;
+
+static void commit(void)
+{
+	sw_autofree uint8_t *packed = NULL;
+	size_t n = store_tx_pack(world.tx, &packed);
+
+	store_tx_free(world.tx);
+	assert_int_equal(store_apply(world.store, store_index(world.store) + 1, packed, n, NULL),
+			 0);
+	world.tx = store_tx_new(world.store, ++world.now);
+}
+
+/* Creates the object, or changes the fields that the text names. */
+static void put_object(Pb__Kind kind, uint64_t id, char *takes_text)
+{
+	if (store_tx_get(world.tx, kind, id) != NULL) {
+		msg_text_edit(store_tx_edit(world.tx, kind, id), takes_text);
+	} else {
+		struct store_head *object = msg_text_read(store_kinds[kind].descriptor, takes_text);
+
+		object->id = id;
+		store_tx_create(world.tx, kind, object);
+	}
+	free(takes_text);
+}
+
+/* A service's revision has the same ID as the service. */
+static void put_service(unsigned id, const char *task, const char *rest)
+{
+	PUT(SERVICE, id, "revision_id: %u spec { name: s%u replicas: 2 task { %s } } %s", id, id,
+	    task, rest);
+	PUT(REVISION, id, "service_id: %u task { %s }", id, task);
+}
+
+/* A task's slot is its ID, and it is pending, unless `rest` says otherwise. */
+static void put_task(unsigned id, unsigned service, const char *rest)
+{
+	PUT(TASK, id,
+	    "service_id: %u revision_id: %u slot: %u desired: TASK_RUNNING state: TASK_PENDING",
+	    service, service, id);
+	PUT(TASK, id, "%s", rest);
+}
+
+static void record_start(unsigned task)
+{
+	sched_record_data_location(world.tx, store_tx_get(world.tx, PB__KIND__KIND_TASK, task));
+}
+
+/* Runs a pass, and returns the node of each task as a digit, in the order of the tasks' IDs. */
+static const char *schedule_at_most(uint64_t max_tasks)
+{
+	struct store_iter it = {0};
+
+	sched_run(world.sched, world.tx, max_tasks);
+	commit();
+	sw_buf_reset(&world.text);
+	for (const struct store_head *t;
+	     (t = store_next(world.store, PB__KIND__KIND_TASK, &it)) != NULL;)
+		sw_buf_addf(&world.text, "%u", (unsigned)((const Pb__Task *)t)->node_id);
+	return sw_buf_str(&world.text);
+}
+
+static const char *schedule(void)
+{
+	return schedule_at_most(100);
+}
+
+static void explanation_on_answer(void *arg, const struct sched_answer *a)
+{
+	sw_buf_addf(arg, "%s (%s);", a->reason, a->detail);
+}
+
+static const char *explain(unsigned task)
+{
+	commit();
+	sw_buf_reset(&world.text);
+	sched_explain(world.sched, store_task(world.store, task), explanation_on_answer,
+		      &world.text);
+	return sw_buf_str(&world.text);
+}
+
+static void watcher_on_change(void *arg, const struct store_change *c, uint64_t index)
+{
+	(void)index;
+	sched_on_change(arg, c);
+}
+
+static int setup(void **state)
+{
+	(void)state;
+	memset(&world, 0, sizeof world);
+	world.text.max = 4096;
+	world.store = store_new();
+	world.tx = store_tx_new(world.store, ++world.now);
+	for (unsigned id = 1; id <= 2; id++)
+		PUT(NODE, id,
+		    "state: NODE_READY spec { } description { hostname: n%u resources { memory: "
+		    "2097152 } }",
+		    id);
+	commit();
+	world.sched = sched_new(world.store);
+	world.watcher = (struct store_watcher){.on_change = watcher_on_change, .arg = world.sched};
+	store_watch(world.store, &world.watcher);
+	return 0;
+}
+
+static int teardown(void **state)
+{
+	(void)state;
+	store_tx_free(world.tx);
+	store_unwatch(world.store, &world.watcher);
+	sched_free(world.sched);
+	store_free(world.store);
+	sw_buf_fini(&world.text);
+	return 0;
+}
+
+/* ---- order and ranking ---- */
+
+static void tasks_are_placed_in_the_order_of_service_revision_and_id(void **state)
+{
+	(void)state;
+	put_service(1, ON_N1, "");
+	put_service(2, ON_N1, "");
+	PUT(REVISION, 3, "service_id: 1 task { " ON_N1 "}");
+	put_task(1, 2, "");
+	put_task(2, 1, "revision_id: 3");
+	put_task(3, 1, "");
+	put_task(4, 1, "");
+	put_task(5, 1, "revision_id: 3");
+	assert_string_equal(schedule_at_most(1), "00100");
+	assert_string_equal(schedule_at_most(1), "00110");
+	assert_string_equal(schedule_at_most(2), "01111");
+	assert_string_equal(schedule_at_most(1), "11111");
+}
+
+static void an_edited_task_is_placed_once_and_a_stopped_one_not_at_all(void **state)
+{
+	(void)state;
+	put_service(1, "", "");
+	for (unsigned id = 1; id <= 4; id++)
+		put_task(id, 1, "");
+	commit();
+	PUT(TASK, 2, "message: edited");
+	PUT(TASK, 4, "desired: TASK_SHUTDOWN");
+	assert_string_equal(schedule_at_most(3), "1210");
+	assert_string_equal(schedule(), "1210");
+}
+
+static void a_task_is_placed_once_it_becomes_pending(void **state)
+{
+	(void)state;
+	put_service(1, "", "");
+	put_task(1, 1, "state: TASK_NEW");
+	commit();
+	assert_string_equal(schedule(), "0");
+	PUT(TASK, 1, "state: TASK_PENDING");
+	commit();
+	assert_string_equal(schedule(), "1");
+}
+
+static void a_retry_examines_waiting_tasks_again(void **state)
+{
+	(void)state;
+	put_service(1, "reservations { nano_cpus: 1 }", "");
+	put_task(1, 1, "");
+	commit();
+	assert_string_equal(schedule(), "0");
+	PUT(TASK, 1, "message: stale");
+	commit();
+	schedule();
+	assert_string_equal(store_task(world.store, 1)->message, "stale");
+	sched_retry(world.sched);
+	schedule();
+	assert_string_equal(store_task(world.store, 1)->message,
+			    "no suitable node (insufficient resources on 2 nodes)");
+}
+
+static void a_placed_task_counts_among_the_tasks_of_its_service(void **state)
+{
+	(void)state;
+	put_service(1, "", "");
+	put_service(2, "", "");
+	put_task(1, 1, RUNS_ON(1));
+	put_task(2, 2, RUNS_ON(1));
+	put_task(3, 2, RUNS_ON(1));
+	put_task(4, 1, RUNS_ON(2) "desired: TASK_SHUTDOWN");
+	commit();
+	put_task(5, 1, "");
+	put_task(6, 1, "");
+	assert_string_equal(schedule(), "111221");
+}
+
+static void a_placed_task_counts_among_the_tasks_of_its_node(void **state)
+{
+	(void)state;
+	put_service(1, "", "");
+	put_service(2, "", "");
+	put_task(1, 2, RUNS_ON(1));
+	put_task(2, 1, RUNS_ON(2));
+	commit();
+	put_task(3, 1, "");
+	put_task(4, 1, "");
+	assert_string_equal(schedule(), "1212");
+}
+
+/* ---- filters ---- */
+
+static void the_replica_limit_holds_within_a_pass_and_ignores_stopping_tasks(void **state)
+{
+	(void)state;
+	put_service(1, "placement { max_replicas_per_node: 1 }", "");
+	for (unsigned id = 1; id <= 3; id++)
+		put_task(id, 1, "");
+	assert_string_equal(schedule(), "120");
+	PUT(TASK, 2, "desired: TASK_SHUTDOWN");
+	commit();
+	assert_string_equal(schedule(), "122");
+}
+
+static void usage_follows_a_task_to_another_node(void **state)
+{
+	(void)state;
+	put_service(1, "reservations { memory: 2097152 } placement { max_replicas_per_node: 1 }",
+		    "");
+	put_task(1, 1, RUNS_ON(1));
+	commit();
+	PUT(TASK, 1, "node_id: 2");
+	commit();
+	put_task(2, 1, "");
+	put_task(3, 1, "");
+	assert_string_equal(schedule(), "210");
+	PUT(NODE, 2, "description { resources { memory: 1048576 } }");
+	assert_non_null(strstr(explain(3), "max replicas"));
+	PUT(REVISION, 1, "task { -placement }");
+	assert_non_null(strstr(explain(3), "(memory: 2 MiB requested, 0 of 1 MiB free)"));
+}
+
+static void only_host_ports_conflict(void **state)
+{
+	(void)state;
+	for (unsigned id = 1; id <= 4; id++) {
+		put_service(id, ON_N1, "");
+		PUT(REVISION, id, "ports { published: 80 mode: PUBLISH_%s }",
+		    id == 2 ? "HOST" : "INGRESS");
+		put_task(id, id, "");
+	}
+	PUT(REVISION, 3,
+	    "ports { published: 80 mode: PUBLISH_INGRESS } ports { published: 81 mode: "
+	    "PUBLISH_HOST }");
+	PUT(REVISION, 4,
+	    "ports { published: 80 mode: PUBLISH_INGRESS } ports { published: 81 mode: "
+	    "PUBLISH_HOST }");
+	assert_string_equal(schedule(), "1110");
+	assert_non_null(sw_after(explain(4), "host-mode port already in use (81/tcp);"));
+}
+
+static void an_invalid_stored_constraint_is_ignored(void **state)
+{
+	(void)state;
+	put_service(1, "placement { constraints: invalid constraints: \"node.hostname == n2\" }",
+		    "");
+	put_task(1, 1, "");
+	assert_string_equal(explain(1), "scheduling constraints not satisfied (node.hostname == "
+					"n2, the node has n1);fits ();");
+	assert_string_equal(schedule(), "2");
+}
+
+static void a_node_without_a_description_has_no_resources(void **state)
+{
+	(void)state;
+	PUT(NODE, 1, "-description -spec");
+	PUT(NODE, 2, "-description spec { availability: PAUSE }");
+	put_service(1, "reservations { memory: 1048576 }", "");
+	put_task(1, 1, "");
+	assert_string_equal(explain(1),
+			    "insufficient resources (memory: 1 MiB requested, 0 of 0 MiB free);"
+			    "not available for new tasks (it is paused);");
+	assert_true(
+		sched_may_stay(store_revision(world.store, 1)->task, store_node(world.store, 1)));
+}
+
+static void a_task_without_a_revision_has_no_requirements(void **state)
+{
+	(void)state;
+	put_task(1, 1, "");
+	assert_string_equal(explain(1), "fits ();fits ();");
+	assert_string_equal(schedule(), "1");
+	record_start(1);
+	assert_true(store_tx_is_empty(world.tx));
+}
+
+static void missing_networks_and_capacities_are_tolerated(void **state)
+{
+	(void)state;
+	PUT(NODE, 1, "description { -resources }");
+	PUT(NETWORK, 1, "created_ms: 1");
+	put_service(2, "networks { network_id: 1 } networks { network_id: 9 }", "");
+	put_service(3, "reservations { generic { kind: gpu amount: 1 } }", "");
+	put_task(2, 2, "");
+	put_task(3, 3, "");
+	assert_string_equal(schedule(), "10");
+}
+
+static void a_task_waits_if_its_preassigned_node_does_not_exist(void **state)
+{
+	(void)state;
+	put_service(1, "", "");
+	put_task(1, 1, "node_id: 9");
+	schedule();
+	assert_int_equal(store_task(world.store, 1)->state, PB__TASK_STATE__TASK_PENDING);
+	assert_false(sched_accepts(world.sched, 1, 1, 9, world.now));
+}
+
+static void failures_are_remembered_as_long_as_their_revision(void **state)
+{
+	(void)state;
+	put_service(1, "", "");
+	for (unsigned id = 1; id <= 10; id++)
+		put_task(id, 1,
+			 id <= 5 ? "state: TASK_FAILED node_id: 1"
+				 : "state: TASK_FAILED node_id: 2");
+	commit();
+	PUT(REVISION, 1, "task { placement { } }");
+	commit();
+	assert_false(sched_accepts(world.sched, 1, 1, 1, world.now));
+	store_tx_remove(world.tx, PB__KIND__KIND_REVISION, 1);
+	commit();
+	put_service(1, "", "");
+	commit();
+	assert_true(sched_accepts(world.sched, 1, 1, 1, world.now));
+	assert_true(sched_accepts(world.sched, 1, 1, 2, world.now));
+}
+
+static void the_fit_score_is_that_of_the_scarcest_requested_resource(void **state)
+{
+	(void)state;
+	assert_true(sched_fit_score(&(Pb__Resources){.nano_cpus = 4, .memory = 8}, 1, 4) == 0.25);
+	assert_true(sched_fit_score(&(Pb__Resources){.nano_cpus = 4}, 2, 0) == 0.5);
+	assert_true(sched_fit_score(&(Pb__Resources){.memory = 8}, 0, 2) == 0.25);
+	assert_true(sched_fit_score(&(Pb__Resources){.memory = 8}, 4, 16) == 1);
+}
+
+/* ---- local volumes ---- */
+
+/* Commits, and returns the number of slots that use the volume's copy on the node. */
+static size_t count_users(unsigned node)
+{
+	struct store_iter it = {0};
+
+	commit();
+	for (const Pb__VolumeCopy *c;
+	     (c = store_next_volume_copy(world.store, "rows", &it)) != NULL;)
+		if (c->node_id == node)
+			return c->n_users;
+	return 0;
+}
+
+static void a_slot_uses_only_the_copy_where_it_last_started(void **state)
+{
+	(void)state;
+	put_service(1, VOLUME, "");
+	put_task(1, 1, RUNS_ON(1));
+	put_task(2, 1, RUNS_ON(2));
+	for (unsigned i = 0; i < 4; i++) {
+		record_start(1 + i % 2);
+		assert_int_equal(count_users(1), 1);
+	}
+	assert_int_equal(count_users(2), 1);
+	put_task(3, 1, RUNS_ON(2) "slot: 1");
+	record_start(3);
+	assert_int_equal(count_users(1), 0);
+	/* The newer task has run, even though it has failed since. */
+	PUT(TASK, 3, "state: TASK_REJECTED running_ms: 1");
+	record_start(1);
+	assert_int_equal(count_users(2), 2);
+}
+
+static void a_task_adopts_only_an_unused_copy_on_an_existing_node(void **state)
+{
+	(void)state;
+	put_service(1, VOLUME, "");
+	put_service(2, VOLUME, "");
+	PUT(VOLUME_COPY, 1, "name: rows node_id: 9 used_ms: 30");
+	PUT(VOLUME_COPY, 2, "name: rows node_id: 1 used_ms: 20 users { service_id: 2 slot: 1 }");
+	PUT(VOLUME_COPY, 3, "name: rows node_id: 2 used_ms: 10 users { service_id: 9 slot: 1 }");
+	commit();
+	put_task(1, 1, "");
+	assert_string_equal(schedule(), "2");
+}
+
+static void a_pass_sees_the_copies_that_its_transaction_adds_and_removes(void **state)
+{
+	(void)state;
+	put_service(1, VOLUME, "");
+	PUT(VOLUME_COPY, 1, "name: rows node_id: 1 used_ms: 30");
+	commit();
+	store_tx_remove(world.tx, PB__KIND__KIND_VOLUME_COPY, 1);
+	PUT(VOLUME_COPY, 2, "name: logs node_id: 1 used_ms: 20");
+	PUT(VOLUME_COPY, 3, "name: rows node_id: 2 used_ms: 10");
+	put_task(1, 1, "");
+	assert_string_equal(schedule(), "2");
+}
+
+static void a_task_that_waits_for_its_data_is_written_once(void **state)
+{
+	(void)state;
+	put_service(1, VOLUME, "");
+	PUT(NODE, 2, "state: NODE_DOWN -description");
+	PUT(VOLUME_COPY, 1, "name: rows node_id: 2");
+	put_task(1, 1, "");
+	assert_string_equal(explain(1), "does not have the task's data (volume rows);not available "
+					"for new tasks (it is down);");
+	assert_string_equal(schedule(), "0");
+	assert_int_equal(store_task(world.store, 1)->home_id, 2);
+	assert_non_null(
+		strstr(store_task(world.store, 1)->message, "is on a node, which has been down"));
+	sched_retry(world.sched);
+	sched_run(world.sched, world.tx, 100);
+	assert_true(store_tx_is_empty(world.tx));
+}
+
+static void slots_stay_together_only_if_their_stack_shares_the_volume(void **state)
+{
+	static const struct {
+		const char *task, *other_task, *stack, *nodes;
+	} rows[] = {
+		{VOLUME, VOLUME, IN_STACK, "111"},
+		{VOLUME "placement { }", VOLUME, IN_STACK, "111"},
+		{"container { " MOUNT("rows") MOUNT("logs") "}", VOLUME, IN_STACK, "111"},
+		{VOLUME "placement { max_replicas_per_node: 2 }", VOLUME, IN_STACK, "121"},
+		{VOLUME, "", IN_STACK, "121"},
+		{VOLUME, VOLUME, "", "121"},
+	};
+
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		put_service(1, rows[i].task, rows[i].stack);
+		put_service(2, rows[i].other_task, rows[i].stack);
+		commit();
+		put_task(1, 1, "");
+		put_task(2, 1, "");
+		schedule();
+		put_task(3, 1, "");
+		assert_string_equal(schedule(), rows[i].nodes);
+		teardown(state);
+		setup(state);
+	}
+}
+
+static void services_of_a_new_stack_meet_at_their_volume(void **state)
+{
+	(void)state;
+	for (unsigned id = 1; id <= 2; id++) {
+		put_service(id, VOLUME, IN_STACK);
+		put_task(id, id, "");
+	}
+	assert_string_equal(schedule(), "11");
+	put_task(3, 2, "");
+	assert_string_equal(explain(3), "fits ();does not have the task's data (volume rows);");
+}
+
+static void a_task_whose_service_or_revision_is_removed_holds_no_volume(void **state)
+{
+	(void)state;
+	for (unsigned id = 1; id <= 3; id++)
+		put_service(id, VOLUME, IN_STACK);
+	put_task(1, 1, RUNS_ON(1));
+	put_task(2, 2, RUNS_ON(1) "revision_id: 9");
+	commit();
+	store_tx_remove(world.tx, PB__KIND__KIND_SERVICE, 1);
+	put_task(3, 3, "");
+	assert_string_equal(schedule(), "112");
+}
+
+static void a_nodes_own_problem_is_explained_before_its_lack_of_data(void **state)
+{
+	(void)state;
+	put_service(1, VOLUME, "");
+	PUT(NODE, 1, "state: NODE_DOWN");
+	PUT(VOLUME_COPY, 1, "name: rows node_id: 2");
+	put_task(1, 1, "");
+	assert_string_equal(explain(1), "not available for new tasks (it is down);fits ();");
+}
+
+static void the_first_slot_that_leaves_its_data_behind_is_reported(void **state)
+{
+	sw_autofree char *none = NULL, *warning = NULL;
+
+	(void)state;
+	put_service(1, "container { " MOUNT("rows{{.Task.Slot}}") "} " ON_N1, "");
+	none = sched_data_left_behind(world.sched, world.tx, 1);
+	assert_null(none);
+	PUT(VOLUME_COPY, 1, "name: rows1 node_id: 2");
+	PUT(VOLUME_COPY, 2, "name: rows2 node_id: 2");
+	warning = sched_data_left_behind(world.sched, world.tx, 1);
+	assert_non_null(warning);
+	assert_non_null(strstr(warning, "exclude n2, which has its data (volume rows1)"));
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(tasks_are_placed_in_the_order_of_service_revision_and_id),
+		TEST(an_edited_task_is_placed_once_and_a_stopped_one_not_at_all),
+		TEST(a_task_is_placed_once_it_becomes_pending),
+		TEST(a_retry_examines_waiting_tasks_again),
+		TEST(a_placed_task_counts_among_the_tasks_of_its_service),
+		TEST(a_placed_task_counts_among_the_tasks_of_its_node),
+		TEST(the_replica_limit_holds_within_a_pass_and_ignores_stopping_tasks),
+		TEST(usage_follows_a_task_to_another_node),
+		TEST(only_host_ports_conflict),
+		TEST(an_invalid_stored_constraint_is_ignored),
+		TEST(a_node_without_a_description_has_no_resources),
+		TEST(a_task_without_a_revision_has_no_requirements),
+		TEST(missing_networks_and_capacities_are_tolerated),
+		TEST(a_task_waits_if_its_preassigned_node_does_not_exist),
+		TEST(failures_are_remembered_as_long_as_their_revision),
+		TEST(the_fit_score_is_that_of_the_scarcest_requested_resource),
+		TEST(a_slot_uses_only_the_copy_where_it_last_started),
+		TEST(a_task_adopts_only_an_unused_copy_on_an_existing_node),
+		TEST(a_pass_sees_the_copies_that_its_transaction_adds_and_removes),
+		TEST(a_task_that_waits_for_its_data_is_written_once),
+		TEST(slots_stay_together_only_if_their_stack_shares_the_volume),
+		TEST(services_of_a_new_stack_meet_at_their_volume),
+		TEST(a_task_whose_service_or_revision_is_removed_holds_no_volume),
+		TEST(a_nodes_own_problem_is_explained_before_its_lack_of_data),
+		TEST(the_first_slot_that_leaves_its_data_behind_is_reported),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,36 @@
+// links: manager
+/* The manager's cache of time zones, which it reads from the host's tzdata. */
+#include "base/fs.h"
+#include "manager/internal.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+static void only_valid_zones_are_loaded_and_each_only_once(void **state)
+{
+	static struct manager m;
+	const struct sw_zone *zone;
+
+	(void)state;
+	if (!sw_path_exists("/usr/share/zoneinfo/Etc/UTC"))
+		skip();
+	zone = zones_get(&m, "Etc/UTC");
+	assert_non_null(zone);
+	assert_ptr_equal(zones_get(&m, "Etc/UTC"), zone);
+	assert_null(zones_get(&m, "../zoneinfo/Etc/UTC"));
+	assert_null(zones_get(&m, "Etc/Nowhere"));
+	assert_null(zones_get(&m, "leapseconds")); /* a text file */
+	zones_close(&m);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(only_valid_zones_are_loaded_and_each_only_once),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
