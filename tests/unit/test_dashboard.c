@@ -76,6 +76,42 @@ static void record_bytes(void *log, const void *p, size_t n)
 	sw_buf_adds(log, sw_hex(p, n, hex));
 }
 
+static void only_kinds_that_the_page_shows_have_a_descriptor(void **state)
+{
+	unsigned n = 0;
+
+	(void)state;
+	for (int kind = -1; kind < 100; kind++)
+		n += allow_kind_descriptor((Pb__Kind)kind) != NULL;
+	assert_int_equal(n, 4);
+}
+
+static void record_length(void *log, const char *text, size_t n)
+{
+	sw_buf_addf(log, "<%zu ending in %c>", n, text[n - 1]);
+}
+
+static void long_input_is_read_in_one_call_and_a_close_is_sent_at_once(void **state)
+{
+	static const struct websocket_ops ops = {record_length, record_bytes};
+	enum { HEADER = 8, LENGTH = 0x4000 };
+	uint8_t frame[HEADER + LENGTH] = {0x81, 0xfe, LENGTH >> 8};
+	sw_auto(sw_buf) struct sw_buf log = SW_BUF_INIT(256);
+	struct websocket *w = websocket_new(&ops, &log, LENGTH);
+
+	(void)state;
+	memset(frame + HEADER, 'a', LENGTH);
+	frame[sizeof frame - 1] = 'z';
+	assert_true(websocket_feed(w, frame, sizeof frame));
+	websocket_close(w, 4001);
+	websocket_close(w, 1008);
+	websocket_send(w, "late");
+	assert_string_equal(log.data, "<16384 ending in z>88020fa1");
+	assert_false(websocket_feed(w, frame, sizeof frame));
+	assert_string_equal(log.data, "<16384 ending in z>88020fa1");
+	websocket_free(w);
+}
+
 static void frames_are_read_byte_by_byte(void **state)
 {
 	static const struct websocket_ops ops = {record_text, record_bytes};
@@ -152,6 +188,39 @@ static void a_dropped_file_can_use_only_the_files_and_variables_sent_with_it(voi
 	}
 }
 
+/* Loads `text` as a stack file that is named `times` times. */
+static json_t *load_dropped(const char *text, unsigned times)
+{
+	static const struct dashboard_env env = {.resolve = stub_resolve};
+	sw_autofree char *base64 = sw_base64(text, strlen(text));
+	sw_autojson json_t *request =
+		json_pack("{ss s[] s{ss}}", "name", "s", "stack_files", "files", "s.yml", base64);
+	struct sw_error err;
+
+	while (times-- > 0)
+		json_array_append_new(json_object_get(request, "stack_files"),
+				      json_string("s.yml"));
+	return specs_load(&env, request, &err);
+}
+
+static void dropped_files_are_bounded(void **state)
+{
+	sw_auto(sw_buf) struct sw_buf variables = SW_BUF_INIT(1 << 16);
+	sw_autofree char *too_large = sw_asprintf("%*s", (4 << 20) + 1, "");
+
+	(void)state;
+	sw_buf_adds(&variables, "services: {a: {image: x}}\nx-unused: ");
+	for (int i = 0; i < 201; i++)
+		sw_buf_addf(&variables, "${V%d:-a}", i);
+	sw_autojson json_t *loaded = load_dropped(variables.data, 16),
+			   *refused = load_dropped(too_large, 1);
+
+	assert_non_null(json_object_get(loaded, "spec"));
+	assert_int_equal(json_object_size(json_object_get(loaded, "variables")), 200);
+	assert_string_equal(json_string_value(json_object_get(refused, "diagnostics")),
+			    "s.yml: s.yml is larger than 4194304 bytes\n");
+}
+
 static void the_page_never_parses_text_as_markup(void **state)
 {
 	static const char *const sinks[] = {"innerHTML",      "outerHTML", "insertAdjacentHTML",
@@ -171,8 +240,11 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_our_own_host_and_origin_are_allowed),
 		cmocka_unit_test(only_listed_calls_are_forwarded),
+		cmocka_unit_test(only_kinds_that_the_page_shows_have_a_descriptor),
+		cmocka_unit_test(long_input_is_read_in_one_call_and_a_close_is_sent_at_once),
 		cmocka_unit_test(frames_are_read_byte_by_byte),
 		cmocka_unit_test(a_dropped_file_can_use_only_the_files_and_variables_sent_with_it),
+		cmocka_unit_test(dropped_files_are_bounded),
 		cmocka_unit_test(the_page_never_parses_text_as_markup),
 	};
 

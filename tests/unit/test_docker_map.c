@@ -416,6 +416,8 @@ static void a_filter_matches_any_of_its_values_but_requires_all_labels(void **st
 		{"{'name':['a?a?a?a?a?a?a?a?a?']}", SW_EINVAL},
 		{"{'id':['{']}", false},
 		{"{'size':['1']}", SW_EINVAL},
+		{"{'name':['web\\\\-']}", false},
+		{"{'name':['web\\\\/']}", false},
 		{"{'name':'web'}", SW_EINVAL},
 		{"{'name':['((a{255}){255}){255}']}", SW_EINVAL},
 	};
@@ -594,6 +596,7 @@ static void single_values_are_read_as_docker_reads_them(void **state)
 	assert_string_equal(json_string_value(text), "a\x7f??");
 	assert_false(query_flag("False") || query_flag("no") || query_flag("none") ||
 		     query_flag(NULL));
+	assert_null(query_header_json("not base64!"));
 	assert_false(query_time("-1", &ms) || query_time("1e10", &ms) || query_time("nan", &ms));
 }
 

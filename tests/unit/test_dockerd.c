@@ -300,6 +300,16 @@ static void assert_response(const char *request, const char *part)
 		fail_msg("expected %s in %s", part, response);
 }
 
+static void an_invalid_build_context_is_refused_with_a_reason(void **state)
+{
+	sw_autofree char *response = send_request(
+		false, "POST /build HTTP/1.0\r\nContent-Length: 3\r\n\r\nbad", &(struct sw_buf){0});
+
+	(void)state;
+	assert_non_null(strstr(response, "not a valid tar archive: "));
+	assert_null(strstr(response, "not a valid tar archive: \"}"));
+}
+
 static void builds_leave_no_files_behind(void **state)
 {
 	sw_autofree char *builds = sw_asprintf("%s/docker-builds", dir);
@@ -315,6 +325,36 @@ static void builds_leave_no_files_behind(void **state)
 	assert_int_equal(access(builds, F_OK), -1);
 }
 
+static void the_read_only_socket_takes_half_as_many_connections(void **state)
+{
+	static const char request[] = "GET /plugins HTTP/1.0\r\n\r\n";
+	static const size_t limits[] = {256, 128};
+
+	(void)state;
+	start_dockerd("1h");
+	for (size_t i = 0; i < SW_COUNT(sockets); i++) {
+		char status[sizeof "HTTP/1.1 200"] = "";
+		int fds[256], last = -1;
+
+		for (size_t k = 0; k < limits[i]; k++) {
+			last = fds[k] = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+			assert_int_equal(
+				connect(last, (struct sockaddr *)&sockets[i], sizeof *sockets), 0);
+		}
+		sw_autofree char *surplus = send_request(i > 0, request, &(struct sw_buf){0});
+
+		assert_non_null(sw_after(surplus, "HTTP/1.1 503"));
+		assert_int_equal(sw_write_all(last, request, strlen(request)), 0);
+		assert_true(TEMP_FAILURE_RETRY(recv(last, status, sizeof status - 1, MSG_WAITALL)) >
+			    0);
+		assert_string_equal(status, "HTTP/1.1 200");
+		for (size_t k = 0; k < limits[i]; k++)
+			close(fds[k]);
+	}
+	start_dockerd("1h");
+	assert_response(request, "[]");
+}
+
 static void server_errors_use_the_docker_format(void **state)
 {
 	(void)state;
@@ -328,6 +368,7 @@ static void the_kernel_kills_the_server_before_any_container(void **state)
 	sw_autofree char *path = sw_asprintf("/proc/%d/oom_score_adj", dockerd), *text = NULL;
 
 	(void)state;
+	assert_response("GET /plugins HTTP/1.0\r\n\r\n", "[]"); /* waits for it to start */
 	assert_int_equal(sw_read_file(path, 100, &text, NULL, NULL), 0);
 	assert_true(atoi(text) >= 500);
 }
@@ -391,6 +432,27 @@ static void an_idle_server_checks_all_containers_and_exits(void **state)
 	assert_int_equal(await_exit_or_calls(1), 2);
 }
 
+static void an_idle_server_exits_if_the_agent_fails(void **state)
+{
+	(void)state;
+	set_answers("refuse Containers SW_EIO broken\n");
+	start_dockerd("1ms");
+	assert_int_equal(await_exit_or_calls(2), 0);
+}
+
+static void the_server_needs_its_sockets_and_a_valid_idle_time(void **state)
+{
+	sw_autofree char *program = sw_sibling_path("swarm-dockerd");
+	char *argv[] = {program, "--run-dir", dir, "--state-dir", dir, "--idle", "1ms", NULL};
+	struct sw_error err;
+
+	(void)state;
+	start_dockerd("soon");
+	assert_int_equal(await_exit_or_calls(1), 2);
+	assert_int_equal(sw_spawn(argv, (const int[]){-1, -1, 2, -1, -1}, 5, &dockerd, &err), 0);
+	assert_int_equal(await_exit_or_calls(1), 2);
+}
+
 static void a_mounted_socket_or_a_client_keeps_the_server_running(void **state)
 {
 	(void)state;
@@ -439,12 +501,16 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(requests_are_answered_as_in_their_transcripts),
+		cmocka_unit_test(an_invalid_build_context_is_refused_with_a_reason),
 		cmocka_unit_test(builds_leave_no_files_behind),
+		cmocka_unit_test(the_read_only_socket_takes_half_as_many_connections),
 		cmocka_unit_test(server_errors_use_the_docker_format),
 		cmocka_unit_test(the_kernel_kills_the_server_before_any_container),
 		cmocka_unit_test(top_lists_the_processes_of_a_cgroup),
 		cmocka_unit_test(cpu_times_are_spread_over_all_processors),
 		cmocka_unit_test(an_idle_server_checks_all_containers_and_exits),
+		cmocka_unit_test(an_idle_server_exits_if_the_agent_fails),
+		cmocka_unit_test(the_server_needs_its_sockets_and_a_valid_idle_time),
 		cmocka_unit_test(a_mounted_socket_or_a_client_keeps_the_server_running),
 	};
 

@@ -312,6 +312,63 @@ static void timestamps_are_named_as_in_docker(void **state)
 	}
 }
 
+static void assert_described(const ProtobufCMessage *m, bool all_fields, const char *name,
+			     const char *expected)
+{
+	json_t *json = describe_object(m, all_fields);
+	sw_autofree char *text = json_dumps(json_object_get(json, name), JSON_ENCODE_ANY);
+
+	json_decref(json);
+	assert_string_equal(text ?: "absent", expected);
+}
+
+static void values_are_described_according_to_their_type(void **state)
+{
+	Pb__UpdateConfig update = PB__UPDATE_CONFIG__INIT;
+	Pb__TaskNetwork network = PB__TASK_NETWORK__INIT;
+	Pb__Cluster cluster = PB__CLUSTER__INIT;
+	Pb__ConfigSpec config = PB__CONFIG_SPEC__INIT;
+
+	(void)state;
+	assert_described(&update.base, false, "MaxFailureRatio", "absent");
+	assert_described(&network.base, false, "Address", "absent");
+	assert_described(&cluster.base, false, "Level", "absent");
+	assert_described(&config.base, false, "Data", "absent");
+	assert_described(&config.base, true, "Labels", "{}");
+	update.max_failure_ratio = 0.5;
+	update.order = (Pb__UpdateOrder)99;
+	update._monitor_case = PB__UPDATE_CONFIG___MONITOR_MONITOR_MS;
+	network.address = 0x0a010203;
+	cluster.level = 1 << 16 | 2;
+	config.data = (ProtobufCBinaryData){4, (uint8_t *)"text"};
+	assert_described(&update.base, false, "MaxFailureRatio", "0.5");
+	assert_described(&update.base, false, "Order", "\"unknown\"");
+	assert_described(&update.base, false, "MonitorMs", "0");
+	assert_described(&network.base, false, "Address", "\"10.1.2.3\"");
+	assert_described(&cluster.base, false, "Level", "\"1.2\"");
+	assert_described(&config.base, false, "Data", "\"dGV4dA==\"");
+	update.monitor_ms = 7;
+	assert_described(&update.base, false, "MonitorMs", "7");
+}
+
+static void lists_keep_their_empty_strings(void **state)
+{
+	sw_automsg Pb__ContainerSpec *spec = msg_new(&pb__container_spec__descriptor);
+
+	(void)state;
+	msg_add_str(&spec->command, &spec->n_command, "");
+	msg_add_str(&spec->command, &spec->n_command, "a");
+	assert_described(&spec->base, false, "Command", "[\"\", \"a\"]");
+}
+
+static void id_is_capitalized_only_as_a_whole_word(void **state)
+{
+	Pb__FileRef ref = PB__FILE_REF__INIT;
+
+	(void)state;
+	assert_described(&ref.base, true, "Uid", "\"\"");
+}
+
 static void negative_numbers_keep_their_sign(void **state)
 {
 	Pb__Task task = PB__TASK__INIT;
@@ -331,6 +388,9 @@ int main(void)
 		cmocka_unit_test(invalid_command_lines_fail_before_connecting),
 		cmocka_unit_test(values_are_checked_at_their_limits),
 		cmocka_unit_test(timestamps_are_named_as_in_docker),
+		cmocka_unit_test(values_are_described_according_to_their_type),
+		cmocka_unit_test(lists_keep_their_empty_strings),
+		cmocka_unit_test(id_is_capitalized_only_as_a_whole_word),
 		cmocka_unit_test(negative_numbers_keep_their_sign),
 	};
 

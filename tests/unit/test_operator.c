@@ -1,5 +1,6 @@
 // links: cli
 /* Operator contexts: files with a private key in the user's configuration folder. */
+#include "base/buf.h"
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -69,6 +70,79 @@ static void a_saved_context_is_readable_only_by_its_owner(void **state)
 	context_fini(&c);
 }
 
+static void a_context_needs_an_address_two_certificates_and_a_key(void **state)
+{
+	/*
+	 * Each letter stands for a part: a(ddress), e(mpty address), r(oot), c(ertificate), k(ey),
+	 * o(ther key), and t(runcated certificate).
+	 */
+	static const struct {
+		const char *parts;
+		int rc;
+	} rows[] = {{"kraec", 0},       {"arckc", 0},        {"arcko", 0},
+		    {"arckt", 0},       {"rck", SW_EINVAL},  {"erck", SW_EINVAL},
+		    {"ark", SW_EINVAL}, {"arkt", SW_EINVAL}, {"ak", SW_EINVAL}};
+	sw_autofree char *text = make_context(3600 * 1000), *csr = NULL, *other_key = NULL;
+	struct context whole;
+	struct sw_error err;
+
+	(void)state;
+	assert_int_equal(pki_new_request(&other_key, &csr, &err), 0);
+	text[strlen(text) - 1] = 0; /* the final newline is optional */
+	assert_int_equal(context_parse(text, &whole, &err), 0);
+	sw_autofree char *key = sw_asprintf("%s\n", whole.key);
+	const char *const parts[] = {['a'] = "address n1:2377\n",
+				     ['e'] = "address \n",
+				     ['r'] = whole.ca,
+				     ['c'] = whole.cert,
+				     ['k'] = key,
+				     ['o'] = other_key,
+				     ['t'] = "-----BEGIN CERTIFICATE-----\n"};
+
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(1 << 16);
+		struct context c = {0};
+
+		for (const char *p = rows[i].parts; *p != 0; p++)
+			sw_buf_adds(&b, parts[(int)*p]);
+		assert_int_equal(context_parse(sw_buf_str(&b), &c, &err), rows[i].rc);
+		if (rows[i].rc == 0)
+			assert_int_equal(sw_strv_len(c.addresses), 1);
+		else
+			assert_non_null(sw_after(err.msg, "not a context"));
+		context_fini(&c);
+	}
+	context_fini(&whole);
+}
+
+static void a_name_has_at_most_64_characters(void **state)
+{
+	sw_autofree char *name = sw_asprintf("%065d", 0);
+
+	(void)state;
+	assert_false(context_name_is_valid(name));
+	assert_true(context_name_is_valid(name + 1));
+}
+
+static void the_folder_follows_the_xdg_specification(void **state)
+{
+	static const char *const rows[][2] = {{"/xdg", "/xdg/swarm"},
+					      {"relative", "/home/ann/.config/swarm"},
+					      {"", "/home/ann/.config/swarm"}};
+
+	(void)state;
+	setenv("HOME", "/home/ann", 1);
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		setenv("XDG_CONFIG_HOME", rows[i][0], 1);
+		sw_autofree char *folder = context_dir();
+		assert_string_equal(folder, rows[i][1]);
+	}
+	unsetenv("HOME");
+	sw_autofree char *without_home = context_dir();
+	setenv("XDG_CONFIG_HOME", dir, 1);
+	assert_string_equal(without_home, "/.config/swarm");
+}
+
 static void invalid_contexts_are_refused(void **state)
 {
 	sw_autofree char *expired = make_context(-60 * 1000), *text = make_context(60 * 1000);
@@ -98,6 +172,9 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_saved_context_is_readable_only_by_its_owner),
+		cmocka_unit_test(a_context_needs_an_address_two_certificates_and_a_key),
+		cmocka_unit_test(a_name_has_at_most_64_characters),
+		cmocka_unit_test(the_folder_follows_the_xdg_specification),
 		cmocka_unit_test(invalid_contexts_are_refused),
 		cmocka_unit_test(the_current_context_is_remembered),
 	};

@@ -325,6 +325,19 @@ static bool check_publish(const json_t *test_case)
 	return matches;
 }
 
+static void malformed_ports_are_refused(void **state)
+{
+	static const char *const texts[] = {"target=80,port=81", "[::12:80:80", "x::1]:80:80",
+					    "[]:80:80"};
+	Pb__PortConfig **configs = NULL;
+	struct sw_error err;
+	size_t n = 0;
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(texts); i++)
+		assert_int_equal(spec_publish(texts[i], &configs, &n, &err), SW_EINVAL);
+}
+
 static void ports_are_parsed(void **state)
 {
 	(void)state;
@@ -412,6 +425,53 @@ static bool check_volume(const json_t *test_case)
 	return matches;
 }
 
+static void invalid_mounts_are_refused_with_a_reason(void **state)
+{
+	static const struct {
+		int (*parse)(const char *s, Pb__Mount **ret, struct sw_error *err);
+		const char *text, *reason;
+	} rows[] = {
+		{spec_volume, "", "the volume is empty"},
+		{spec_volume, ":/a", "empty section"},
+		{spec_volume, "/a:/b:ro:/d:/e:/f", "too many colons"},
+		{spec_mount, "dst=/a,consistency", "unknown option 'consistency'"},
+		{spec_mount, "type=tmpfs,dst=/a,tmpfs-mode", "invalid option 'tmpfs-mode='"},
+		{spec_mount, "type=tmpfs,dst=/a,tmpfs-mode=78", "invalid option 'tmpfs-mode=78'"},
+		{spec_mount, "type=tmpfs,dst=/a,tmpfs-mode=10000", "invalid option"},
+		{spec_mount, "type=tmpfs,dst=/a,tmpfs-uid=7", "invalid option 'tmpfs-uid=7'"},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		struct sw_error err;
+		Pb__Mount *m;
+
+		assert_int_equal(rows[i].parse(rows[i].text, &m, &err), SW_EINVAL);
+		assert_non_null(strstr(err.msg, rows[i].reason));
+	}
+}
+
+static void mount_options_must_suit_the_type(void **state)
+{
+	sw_automsg Pb__Mount *tmpfs = NULL, *volume = NULL;
+
+	(void)state;
+	assert_int_equal(spec_mount("type=tmpfs,dst=/a,tmpfs-mode=7777", &tmpfs, NULL), 0);
+	assert_int_equal(tmpfs->tmpfs_mode, 07777);
+	tmpfs->tmpfs_mode++;
+	assert_string_equal(spec_mount_error(tmpfs), "the mode of a tmpfs is 07777 at most");
+	msg_set_str(&tmpfs->driver, "local");
+	assert_non_null(sw_after(spec_mount_error(tmpfs), "volume options are incompatible"));
+	msg_set_str(&tmpfs->driver, "");
+	msg_kv_set(&tmpfs->driver_opts, &tmpfs->n_driver_opts, "type", "nfs");
+	assert_non_null(sw_after(spec_mount_error(tmpfs), "volume options are incompatible"));
+
+	assert_int_equal(spec_volume("ab/c:/a", &volume, NULL), 0);
+	assert_int_equal(volume->type, PB__MOUNT_TYPE__MOUNT_VOLUME);
+	volume->tmpfs_mode = 0700;
+	assert_non_null(sw_after(spec_mount_error(volume), "tmpfs options are incompatible"));
+}
+
 static void mounts_are_parsed(void **state)
 {
 	(void)state;
@@ -464,6 +524,52 @@ static bool check_ulimit(const json_t *test_case)
 	return matches;
 }
 
+static void image_references_follow_the_grammar_of_docker(void **state)
+{
+	/* Each reference consists of a prefix and a number of zeros. */
+	static const struct {
+		const char *prefix;
+		int zeros;
+		bool valid;
+	} rows[] = {
+		{"a_b", 0, true},           {"a__b", 0, true},        {"a___b", 0, false},
+		{"a._b", 0, false},         {"a_.b", 0, false},       {"a---b", 0, true},
+		{"a-", 0, false},           {".a/b", 0, false},       {"some_team/b", 0, true},
+		{"localhost_a/b", 0, true}, {"a:B_.-", 1, true},      {"a:b+", 1, false},
+		{"a:", 128, true},          {"a:", 129, false},       {"r.example/", 245, true},
+		{"r.example/", 256, false}, {"a@sha256:f", 63, true}, {"a@sha256:g", 63, false},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		sw_autofree char *text = sw_asprintf("%s%.*d", rows[i].prefix, rows[i].zeros, 0),
+				 *image = NULL;
+
+		if ((spec_image(text, &image, NULL) == 0) != rows[i].valid)
+			fail_msg("%s should be %s", text, rows[i].valid ? "accepted" : "refused");
+	}
+}
+
+static void a_device_needs_an_absolute_source_and_at_most_three_parts(void **state)
+{
+	Pb__Device *d;
+
+	(void)state;
+	assert_int_equal(spec_device("sda:/dev/sda", &d, NULL), SW_EINVAL);
+	assert_int_equal(spec_device("/dev/a:/dev/b:r:w", &d, NULL), SW_EINVAL);
+}
+
+static void a_file_reference_takes_a_mode_up_to_7777(void **state)
+{
+	sw_automsg Pb__FileRef *r = NULL;
+
+	(void)state;
+	assert_int_equal(spec_file_ref("source=a,mode=10000", &r, NULL), SW_EINVAL);
+	assert_int_equal(spec_file_ref("source=a,umask=7", &r, NULL), SW_EINVAL);
+	assert_int_equal(spec_file_ref("source=a,mode=7777", &r, NULL), 0);
+	assert_int_equal(r->mode, 07777);
+}
+
 static void other_values_are_parsed(void **state)
 {
 	(void)state;
@@ -507,8 +613,14 @@ int main(void)
 		cmocka_unit_test(ages_are_printed),
 		cmocka_unit_test(durations_are_parsed),
 		cmocka_unit_test(words_are_split),
+		cmocka_unit_test(malformed_ports_are_refused),
 		cmocka_unit_test(ports_are_parsed),
+		cmocka_unit_test(invalid_mounts_are_refused_with_a_reason),
+		cmocka_unit_test(mount_options_must_suit_the_type),
 		cmocka_unit_test(mounts_are_parsed),
+		cmocka_unit_test(image_references_follow_the_grammar_of_docker),
+		cmocka_unit_test(a_device_needs_an_absolute_source_and_at_most_three_parts),
+		cmocka_unit_test(a_file_reference_takes_a_mode_up_to_7777),
 		cmocka_unit_test(other_values_are_parsed),
 		cmocka_unit_test(every_ulimit_that_docker_knows_is_accepted),
 		cmocka_unit_test(a_file_reference_refuses_unknown_options),

@@ -1,0 +1,195 @@
+// links: compose
+/* The YAML reader: its tree, its limits and its messages. */
+#include "base/mem.h"
+#include "base/str.h"
+#include "cli/compose/yaml.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+static struct yaml_pool *pool;
+
+/* Returns the last document of the text, or NULL after an error. The caller frees the messages. */
+static struct yaml_node *read_yaml(const char *text, char **ret_messages)
+{
+	struct diag *d = diag_new();
+	struct yaml_reader *r =
+		yaml_open(pool, d, diag_add_source(d, "f", text, strlen(text)), text, strlen(text));
+	struct yaml_node *last = NULL, *document;
+	bool ok;
+
+	while ((ok = yaml_next(r, &document)) && document != NULL)
+		last = document;
+	assert_null(document);
+	if (!ok)
+		yaml_warn_extra_document(r);
+	assert_int_equal(diag_warnings(d), 0);
+	assert_true(ok || diag_errors(d) == 1);
+	*ret_messages = diag_render(d);
+	yaml_close(r);
+	diag_free(d);
+	return ok ? last : NULL;
+}
+
+static struct yaml_node *read_valid(const char *text)
+{
+	sw_autofree char *messages = NULL;
+	struct yaml_node *root = read_yaml(text, &messages);
+
+	assert_string_equal(messages, "");
+	assert_non_null(root);
+	return root;
+}
+
+static void assert_refused(const char *text, const char *first_line)
+{
+	sw_autofree char *messages = NULL;
+
+	assert_null(read_yaml(text, &messages));
+	messages[strcspn(messages, "\n")] = 0;
+	assert_string_equal(messages, first_line);
+}
+
+static char *repeat(const char *line, size_t n, const char *end)
+{
+	struct sw_buf b = SW_BUF_INIT(2 * YAML_BYTES_MAX);
+
+	while (n-- > 0)
+		sw_buf_adds(&b, line);
+	sw_buf_adds(&b, end);
+	return sw_buf_take(&b);
+}
+
+static void the_pool_returns_zeroed_and_aligned_blocks_of_any_size(void **state)
+{
+	static const size_t sizes[] = {1, 17, 3, 65536, 200001, 5};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(sizes); i++) {
+		char *block = yaml_pool_alloc(pool, sizes[i]);
+
+		assert_int_equal((uintptr_t)block % 16, 0);
+		assert_int_equal(block[0] | block[sizes[i] - 1], 0);
+		memset(block, 'x', sizes[i]);
+	}
+}
+
+static void assert_span(const struct yaml_node *n, const char *expected)
+{
+	sw_autofree char *span =
+		sw_asprintf("%u:%u-%u:%u", n->line, n->col, n->end_line, n->end_col);
+
+	assert_string_equal(span, expected);
+}
+
+static void nodes_know_where_they_begin_and_end(void **state)
+{
+	const struct yaml_node *root = read_valid("a: word\nlist: [1,\n  22]\n");
+
+	(void)state;
+	assert_span(yaml_get(root, "a"), "1:4-1:8");
+	assert_span(yaml_get(root, "list"), "2:7-3:6");
+	assert_span(yaml_new(pool, YAML_MAP, yaml_get(root, "list")), "2:7-3:6");
+}
+
+static void only_scalars_that_are_not_null_have_text(void **state)
+{
+	const struct yaml_node *root = read_valid("{word: &w a, alias: *w, list: [], none: ~}");
+
+	(void)state;
+	assert_string_equal(yaml_get_text(root, "word"), "a");
+	assert_string_equal(yaml_get_text(root, "alias"), "a");
+	assert_null(yaml_get_text(root, "list"));
+	assert_null(yaml_get_text(root, "none"));
+}
+
+static void only_the_merge_tags_have_an_effect(void **state)
+{
+	const struct yaml_node *root = read_valid("[!reset a, !override [], !other {}]");
+
+	(void)state;
+	for (size_t i = 0; i < 3; i++) {
+		assert_int_equal(root->items[i]->reset, i == 0);
+		assert_int_equal(root->items[i]->override, i == 1);
+	}
+}
+
+static void errors_name_their_position_and_reason(void **state)
+{
+	static const char *const rows[][2] = {
+		{"a: &x [*x]", "f:1:8: alias *x refers to a value that contains it"},
+		{"a: *x", "f:1:4: no anchor &x above"},
+		{"- *x", "f:1:3: no anchor &x above"},
+		{"&x a\n---\n*x", "f:3:1: no anchor &x above"},
+		{"a: \xff", "f: not UTF-8 text at byte 3: invalid leading UTF-8 octet"},
+		{"a: b: c", "f:1:5: not YAML: mapping values are not allowed in this context"},
+		{"a: 'b", "f:1:6: not YAML: found unexpected end of stream "
+			  "while scanning a quoted scalar"},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++)
+		assert_refused(rows[i][0], rows[i][1]);
+}
+
+static void a_file_has_at_most_100000_values(void **state)
+{
+	sw_autofree char *full = repeat("- a\n", 99999, ""), *over = repeat(full, 1, "- []\n");
+
+	(void)state;
+	assert_int_equal(read_valid(full)->n, 99999);
+	assert_refused(over, "f:100000:3: the file has more than 100000 values; split it");
+}
+
+static void only_the_first_10000_anchors_are_kept(void **state)
+{
+	sw_autofree char *full = repeat("- &a a\n", 9999, "- &b b\n- *b\n"),
+			 *over = repeat("- &a a\n", 10000, "- &b b\n- *b\n");
+
+	(void)state;
+	assert_string_equal(read_valid(full)->items[10000]->text, "b");
+	assert_refused(over, "f:10002:3: no anchor &b above");
+}
+
+static void a_file_has_at_most_4_mb(void **state)
+{
+	sw_autofree char *full = repeat("# sixteen bytes\n", (4 << 16) - 1, "key: last value\n"),
+			 *over = repeat(full, 1, "---\n");
+
+	(void)state;
+	read_valid(full);
+	assert_refused(over, "f: larger than 4 MB");
+}
+
+static int setup(void **state)
+{
+	(void)state;
+	pool = yaml_pool_new();
+	return 0;
+}
+
+static int teardown(void **state)
+{
+	(void)state;
+	yaml_pool_free(take_ptr(&pool));
+	return 0;
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(the_pool_returns_zeroed_and_aligned_blocks_of_any_size),
+		cmocka_unit_test(nodes_know_where_they_begin_and_end),
+		cmocka_unit_test(only_scalars_that_are_not_null_have_text),
+		cmocka_unit_test(only_the_merge_tags_have_an_effect),
+		cmocka_unit_test(errors_name_their_position_and_reason),
+		cmocka_unit_test(a_file_has_at_most_100000_values),
+		cmocka_unit_test(only_the_first_10000_anchors_are_kept),
+		cmocka_unit_test(a_file_has_at_most_4_mb),
+	};
+
+	return cmocka_run_group_tests(tests, setup, teardown);
+}
