@@ -6,10 +6,12 @@
 #include "base/str.h"
 #include "runtime/builder/context.h"
 
+#include <fcntl.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -64,7 +66,9 @@ static void paths_outside_the_context_are_refused(void **state)
 	memset(longest, 'a', sizeof longest);
 	longest[sizeof longest - 1] = 0;
 	assert_int_equal(add_file(c, longest, "x", &err), SW_EINVAL);
+	assert_int_equal(bld_context_add(c, "l", S_IFLNK, 0, 0, "", longest, &err), SW_EINVAL);
 	longest[sizeof longest - 2] = 0;
+	assert_int_equal(bld_context_add(c, "l", S_IFLNK, 0, 0, "", longest, &err), 0);
 	assert_int_equal(add_file(c, longest, "x", &err), 0);
 	assert_int_equal(add_file(c, "a\nb", "x", &err), 0);
 	assert_int_equal(add_file(c, "\xff\xfe", "x", &err), 0);
@@ -126,6 +130,134 @@ static void truncated_content_is_requested_again(void **state)
 	bld_context_free(c);
 }
 
+static char *content_path(const char *dir, const char *text)
+{
+	char hex[SW_SHA256_HEX];
+
+	sw_sha256_hex(text, strlen(text), hex);
+	return sw_asprintf("%s/%.2s/%s-644", dir, hex, hex);
+}
+
+static void set_age(const char *path, time_t seconds)
+{
+	const struct timespec then = {.tv_sec = time(NULL) - seconds};
+
+	assert_int_equal(utimensat(AT_FDCWD, path, (struct timespec[]){then, then}, 0), 0);
+}
+
+static size_t count_missing(struct bld_context *c)
+{
+	sw_autofree uint32_t *missing = NULL;
+	uint64_t bytes;
+
+	return bld_context_missing(c, &missing, &bytes);
+}
+
+static void content_is_identified_by_digest_mode_and_size(void **state)
+{
+	sw_autofree char *dir = sw_asprintf("%s/identity", pool), *path = content_path(dir, "one");
+	struct bld_context *c = bld_context_new(dir);
+	char hex[SW_SHA256_HEX];
+	struct sw_error err;
+
+	(void)state;
+	sw_sha256_hex("one", 3, hex);
+	assert_int_equal(add_file(c, "a", "one", &err), 0);
+	assert_int_equal(add_file(c, "b", "two", &err), 0);
+	assert_int_equal(bld_context_add(c, "c", S_IFREG | 0755, 3, 0, hex, "", &err), 0);
+	assert_int_equal(add_file(c, "d", "one", &err), 0);
+	assert_int_equal(bld_context_seal(c, &err), 0);
+	assert_int_equal(count_missing(c), 3);
+	assert_int_equal(bld_context_put(c, 0, "one", 3, true, &err), 0);
+	assert_int_equal(count_missing(c), 2);
+	assert_int_equal(truncate(path, 2), 0);
+	assert_int_equal(count_missing(c), 3);
+	assert_int_equal(bld_context_put(c, 4, "one", 3, true, &err), SW_EINVAL);
+	assert_int_equal(unlink(path) ?: mkdir(path, 0700), 0);
+	assert_true(bld_context_put(c, 0, "one", 3, true, &err) < 0);
+	assert_non_null(strstr(err.msg, "store a file of the context"));
+	bld_context_free(c);
+}
+
+static void pruning_removes_the_least_recently_used_content(void **state)
+{
+	static const struct {
+		const char *text;
+		time_t age_s;
+	} files[] = {{"a", 2000}, {"b", 4000}, {"c", 700}, {"d", 3000}, {"e", 400}};
+	static const struct {
+		uint64_t keep_bytes;
+		const char *kept;
+	} rows[] = {{5, "abcde"}, {4, "acde"}, {3, "ace"}, {2, "ce"}, {0, "e"}};
+	sw_autofree char *dir = sw_asprintf("%s/pruned", pool), *last = content_path(dir, "e");
+	struct bld_context *c = bld_context_new(dir);
+	struct sw_error err;
+
+	(void)state;
+	assert_int_equal(bld_pool_prune(dir, 0, &err), 0);
+	for (size_t i = 0; i < SW_COUNT(files); i++)
+		assert_int_equal(add_file(c, files[i].text, files[i].text, &err), 0);
+	assert_int_equal(bld_context_seal(c, &err), 0);
+	for (uint32_t i = 0; i < SW_COUNT(files); i++) {
+		sw_autofree char *path = content_path(dir, files[i].text);
+
+		assert_int_equal(bld_context_put(c, i, files[i].text, 1, true, &err), 0);
+		set_age(path, files[i].age_s);
+	}
+	for (size_t k = 0; k < SW_COUNT(rows); k++) {
+		assert_int_equal(bld_pool_prune(dir, rows[k].keep_bytes, &err), 0);
+		for (size_t i = 0; i < SW_COUNT(files); i++) {
+			sw_autofree char *path = content_path(dir, files[i].text);
+
+			assert_int_equal(sw_path_exists(path),
+					 strstr(rows[k].kept, files[i].text) != NULL);
+		}
+	}
+	/* Content that a build finds in the pool counts as used. */
+	set_age(last, 1000);
+	assert_int_equal(count_missing(c), 4);
+	assert_int_equal(bld_pool_prune(dir, 0, &err), 0);
+	assert_true(sw_path_exists(last));
+	bld_context_free(c);
+}
+
+static void the_tree_is_made_once_from_the_pool(void **state)
+{
+	sw_autofree char *dir = sw_asprintf("%s/tree", pool), *content = content_path(dir, "x");
+	sw_autofree char *store_dir = sw_asprintf("%s/tree-store", pool), *folder = NULL;
+	sw_autofree char *text = NULL;
+	struct bld_context *c = bld_context_new(dir);
+	const char *tree, *again;
+	struct img_store *store;
+	struct sw_error err;
+	struct stat st;
+
+	(void)state;
+	assert_int_equal(img_store_open(store_dir, &store, &err), 0);
+	assert_int_equal(add_file(c, "a/b/c/file", "x", &err), 0);
+	assert_int_equal(bld_context_add(c, "a/b", S_IFDIR | 01770, 0, 42, "", "", &err), 0);
+	assert_int_equal(bld_context_seal(c, &err), 0);
+	assert_int_equal(bld_context_time(c, "./a/b/"), 42);
+	assert_int_equal(bld_context_time(c, "a/b/c/file"), -1);
+	assert_int_equal(bld_context_text(c, "a/b", 9, &text, NULL, &err), SW_ENOTFOUND);
+	assert_string_equal(err.msg, "the context has no file a/b");
+	assert_true(bld_context_tree(c, store, &tree, &err) < 0);
+	assert_non_null(strstr(err.msg, "content of a/b/c/file"));
+	assert_int_equal(bld_context_put(c, 0, "x", 1, true, &err), 0);
+	set_age(content, 1000);
+	assert_int_equal(bld_context_tree(c, store, &tree, &err), 0);
+	assert_int_equal(bld_context_tree(c, store, &again, &err), 0);
+	assert_ptr_equal(tree, again);
+	folder = sw_asprintf("%s/a/b", tree);
+	assert_int_equal(stat(folder, &st), 0);
+	assert_int_equal(st.st_mode, S_IFDIR | 01770);
+	assert_int_equal(bld_pool_prune(dir, 0, &err), 0);
+	assert_true(sw_path_exists(content));
+	bld_context_free(c);
+	assert_false(sw_path_exists(folder));
+	img_store_close(store);
+}
+
 static void file_sizes_do_not_overflow(void **state)
 {
 	struct bld_context *c = bld_context_new(pool);
@@ -181,6 +313,13 @@ static void the_total_length_of_paths_is_bounded(void **state)
 		n++;
 	assert_int_equal(n, BLD_CONTEXT_PATHS_MAX / BLD_CONTEXT_PATH_MAX);
 	assert_int_equal(err.code, SW_ETOOBIG);
+	/* A link's target counts too, and the quota can be used to the last byte. */
+	path[BLD_CONTEXT_PATHS_MAX % BLD_CONTEXT_PATH_MAX] = 0;
+	assert_int_equal(bld_context_add(c, "l", S_IFLNK, 0, 0, "", path, &err), SW_ETOOBIG);
+	assert_int_equal(bld_context_add(c, "l", S_IFLNK, 0, 0, "", path + 1, &err), 0);
+	bld_context_free(c);
+	c = bld_context_new(pool);
+	add_folders(c, 0, 1);
 	bld_context_free(c);
 }
 
@@ -264,6 +403,60 @@ static void an_interrupted_upload_leaves_no_file(void **state)
 	assert_int_equal(system(grep_command), 0);
 }
 
+struct digest_input {
+	const char *folder, *name;
+	mode_t mode;
+	const char *text, *target, *excluded_text;
+};
+
+static void digest_of(const struct digest_input *in, const char *pattern, char *hex)
+{
+	sw_autofree char *file = sw_asprintf("%s/%s", in->folder, in->name);
+	sw_autofree char *link = sw_asprintf("%s/link", in->folder);
+	sw_autofree char *log = sw_asprintf("%s/log", in->folder);
+	struct bld_context *c = bld_context_new(pool);
+	struct bld_ignore *exclude;
+	struct sw_error err;
+
+	sw_sha256_hex(in->text, strlen(in->text), hex);
+	assert_int_equal(bld_ignore_new((char *[]){"**/log", NULL}, &exclude, &err), 0);
+	assert_int_equal(bld_context_add(c, in->folder, S_IFDIR | 0755, 0, 0, "", "", &err), 0);
+	assert_int_equal(bld_context_add(c, file, S_IFREG | in->mode, 1, 0, hex, "", &err), 0);
+	assert_int_equal(bld_context_add(c, link, S_IFLNK, 0, 0, "", in->target, &err), 0);
+	assert_int_equal(add_file(c, log, in->excluded_text, &err), 0);
+	assert_int_equal(bld_context_seal(c, &err), 0);
+	assert_int_equal(bld_context_digest(c, pattern, exclude, hex, &err), 0);
+	bld_ignore_free(exclude);
+	bld_context_free(c);
+}
+
+static void a_digest_covers_names_modes_contents_and_targets(void **state)
+{
+	static const struct digest_input original = {"d", "f", 0644, "x", "t", "1"};
+	static const struct {
+		struct digest_input changed;
+		const char *pattern, *changed_pattern;
+		bool same;
+	} rows[] = {{{"d", "g", 0644, "x", "t", "1"}, ".", ".", false},
+		    {{"d", "f", 0755, "x", "t", "1"}, ".", ".", false},
+		    {{"d", "f", 0644, "y", "t", "1"}, ".", ".", false},
+		    {{"d", "f", 0644, "x", "u", "1"}, ".", ".", false},
+		    {{"d", "f", 0644, "x", "t", "2"}, ".", ".", true},
+		    {{"d", "f", 0644, "y", "t", "1"}, "d/f", "d/f", false},
+		    {{"d", "f", 0644, "y", "t", "1"}, "d/f*", "d/f*", false},
+		    {{"d", "g", 0644, "x", "t", "1"}, "d/f", "d/g", false},
+		    {{"e", "f", 0644, "x", "t", "1"}, "d", "e", true}};
+	char before[SW_SHA256_HEX], after[SW_SHA256_HEX];
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		digest_of(&original, rows[i].pattern, before);
+		digest_of(&rows[i].changed, rows[i].changed_pattern, after);
+		if (sw_streq(before, after) != rows[i].same)
+			fail_msg("row %zu", i);
+	}
+}
+
 /* The digest of a link would not change with the file that it points to. */
 static void a_path_through_or_to_a_link_has_no_digest(void **state)
 {
@@ -298,10 +491,14 @@ int main(void)
 		cmocka_unit_test(duplicate_paths_are_refused),
 		cmocka_unit_test(each_file_content_is_requested_once),
 		cmocka_unit_test(truncated_content_is_requested_again),
+		cmocka_unit_test(content_is_identified_by_digest_mode_and_size),
+		cmocka_unit_test(pruning_removes_the_least_recently_used_content),
+		cmocka_unit_test(the_tree_is_made_once_from_the_pool),
 		cmocka_unit_test(file_sizes_do_not_overflow),
 		cmocka_unit_test(the_number_of_files_is_bounded_across_all_contexts),
 		cmocka_unit_test(the_total_length_of_paths_is_bounded),
 		cmocka_unit_test(the_digest_of_a_folder_depends_on_its_own_files_only),
+		cmocka_unit_test(a_digest_covers_names_modes_contents_and_targets),
 		cmocka_unit_test(a_path_through_or_to_a_link_has_no_digest),
 	};
 

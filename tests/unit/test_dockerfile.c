@@ -6,6 +6,7 @@
 #include "base/str.h"
 #include "runtime/builder/front/check.h"
 #include "runtime/builder/front/program.h"
+#include "runtime/builder/front/shellpattern.h"
 #include "runtime/builder/front/shellword.h"
 
 #include <dirent.h>
@@ -109,6 +110,74 @@ static const char *constant_value(void *ctx, const char *name)
 	return ctx;
 }
 
+static void words_are_expanded_according_to_the_options(void **state)
+{
+	static const struct {
+		const char *text, *result; /* the word, or the end of the error message */
+		struct bld_shell shell;
+	} rows[] = {
+		{"$u ${u} ${u/a/b} ${u//a/b}", "$u ${u} ${u/a/b} ${u//a/b}", {.skip_unset = true}},
+		{"$z ${z} ${z/a/b}", "aa aa ba", {.skip_unset = true}},
+		{"\"\\a\\$\\\"\"", "\\a\\$\\\"", {.raw_escapes = true}},
+		{"\"`$z\\$z\"", "$z\\aa", {.escape = '`'}},
+		{"${z#a}\\b", "ab", {0}},
+		{"<${u#a}${u/a/b}$é>", "<>", {0}},
+		{"${star#\\*}", "b*", {0}},
+		{"${wide#?} ${wide%?} ${wide/è/e} ${wide//?/.}", "अ€ éअ éअ€ ...", {0}},
+		{"${z//x*/y} ${z//a/}", "aa ", {0}},
+		{"${u?gone}", "u: gone", {0}},
+		{"${empty:?blank}", "empty: blank", {0}},
+		{"${empty:?}", "empty: is not allowed to be empty", {0}},
+		{"${z", "missing '}'", {0}},
+		{"${z:", "unsupported modifier (:) in substitution", {0}},
+		{"${z:/a/b}", "unsupported modifier (:/) in substitution", {0}},
+		{"'a", "matching single-quote", {0}},
+		{"\"a\\", "matching double-quote", {0}},
+	};
+	json_t *env = json_pack("[ssss]", "z=aa", "empty=", "star=*b*", "wide=éअ€");
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		struct bld_shell shell = rows[i].shell;
+		sw_autofree char *word = NULL;
+		struct sw_error err;
+
+		shell.get = env_get;
+		shell.ctx = env;
+		if (bld_shell_word(&shell, rows[i].text, &word, &err) == 0)
+			assert_string_equal(word, rows[i].result);
+		else if (!sw_ends_with(err.msg, rows[i].result))
+			fail_msg("%s: %s", rows[i].text, err.msg);
+	}
+	json_decref(env);
+}
+
+static void all_white_space_separates_words(void **state)
+{
+	const struct bld_shell shell = {0};
+	char **words;
+
+	(void)state;
+	assert_int_equal(bld_shell_words(&shell, "a\tb\rc\bd $unset ", &words, NULL), 0);
+	assert_int_equal(sw_strv_len(words), 3);
+	assert_string_equal(words[2], "c\bd");
+	sw_strv_free(words);
+}
+
+static void the_cost_of_a_pattern_is_bounded(void **state)
+{
+	sw_autofree char *value = sw_asprintf("%5000s", ""), *result = NULL;
+	sw_autofree char *pattern = sw_asprintf("x%s", value);
+
+	(void)state;
+	assert_int_equal(bld_pattern_trim(value, value, false, true, &result, NULL), SW_ETOOBIG);
+	assert_int_equal(bld_pattern_replace(value, "?", value, true, &result, NULL), SW_ETOOBIG);
+	assert_int_equal(bld_pattern_trim(value, pattern, false, true, &result, NULL), 0);
+	free(result);
+	assert_int_equal(bld_pattern_replace("\xc3z", "?", ".", true, &result, NULL), 0);
+	assert_string_equal(result, "..");
+}
+
 static void word_nesting_and_size_are_bounded(void **state)
 {
 	struct sw_buf b = SW_BUF_INIT(1 << 20);
@@ -120,6 +189,11 @@ static void word_nesting_and_size_are_bounded(void **state)
 	for (int i = 0; i < 1000; i++)
 		sw_buf_adds(&b, "${a:-");
 	assert_int_equal(bld_shell_word(&shell, sw_buf_str(&b), &ret, &err), SW_ETOOBIG);
+	sw_buf_reset(&b);
+	for (int i = 0; i <= BLD_WORD_DEPTH; i++)
+		sw_buf_adds(&b, "${a}");
+	assert_int_equal(bld_shell_word(&shell, sw_buf_str(&b), &ret, &err), 0);
+	free(take_ptr(&ret));
 	sw_buf_reset(&b);
 	sw_autofree char *big = sw_alloc(100001);
 	memset(big, 'x', 100000);
@@ -589,6 +663,97 @@ static void faulty_files_are_refused(void **state)
 	run_instruction_cases("errors.json");
 }
 
+static void unusual_files_are_parsed_or_refused(void **state)
+{
+	static const char *const rows[][2] = {
+		/* the text, and its last instruction or the error */
+		{"FROM a AS Zz09-_.", "(from \"a\" \"AS\" \"Zz09-_.\")"},
+		{"FROM a\rAS\rb", "(from \"a\" \"AS\" \"b\")"},
+		{"FROM a\nCOPY --chown='a b'\\c -x y", "(copy [\"--chown=a bc\"] \"-x\" \"y\")"},
+		{"FROM a\nCOPY --chown=\"a'b\" x y", "(copy [\"--chown=a'b\"] \"x\" \"y\")"},
+		{"FROM a\nCOPY --chown=a\\ b x y", "(copy [\"--chown=a b\"] \"x\" \"y\")"},
+		{"FROM a\nRUN a \\<<E", "(run \"a \\\\<<E\")"},
+		{"FROM a\n\\\nUSER b\n\\\n", "(user \"b\")"},
+		{"FROM a\nRUN [\"a\", \" <<E \"]", "(run \"a\" \" <<E \")"},
+		{"FROM a\nRUN a <<<E << \\<<E 1234567<<E",
+		 "(run \"a <<<E << \\\\<<E 1234567<<E\")"},
+		{"FROM a\nRUN a <<E 'b", "(run \"a <<E 'b\")"},
+		{"FROM a\nADD <<E /\nE2\nE", "(add \"<<E\" \"/\")"},
+		{"#escape:`\nFROM \\\na", "(from \"a\")"},
+		{"#escape=\nFROM a", "(from \"a\")"},
+		{"# ESCAPE=`\n# Escape=`", "only one escape parser directive can be used"},
+		{"xescape=`\nFROM a", "unknown instruction: xescape=`"},
+		{"FROM a\n\xef\xbb\xbfRUN a", "unknown instruction: \xef\xbb\xbfRUN"},
+		{"ARG a", "no build stage: the Dockerfile has no FROM"},
+		{"FROM a\nONBUILD", "ONBUILD requires at least one argument"},
+		{"FROM a AS b:", "invalid name for build stage: \"b:\", name can't start with a "
+				 "number or contain symbols"},
+		{"FROM a AS b~", "invalid name for build stage: \"b~\", name can't start with a "
+				 "number or contain symbols"},
+		{"FROM a AS ~", "invalid name for build stage: \"~\", name can't start with a "
+				"number or contain symbols"},
+		{"ad a", "unknown instruction: ad (did you mean add?)"},
+		{"zun a", "unknown instruction: zun (did you mean run?)"},
+		{"WORKDIRXX a", "unknown instruction: WORKDIRXX (did you mean WORKDIR?)"},
+		{"XXXWORKDIR a", "unknown instruction: XXXWORKDIR"},
+		{"FROM a\nHEALTHCHECK --timeout=1ms --interval=0 CMD a",
+		 "(healthcheck [\"--timeout=1ms\" \"--interval=0\"] \"CMD\" \"a\")"},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		sw_auto(sw_buf) struct sw_buf result = SW_BUF_INIT(1000);
+		struct bld_program p = {0};
+		struct bld_file f = {0};
+		struct sw_error err;
+
+		if (bld_file_parse(rows[i][0], strlen(rows[i][0]), &f, NULL, &err) == 0 &&
+		    bld_program_make(&f, &p, NULL, &err) == 0)
+			dump_node(&result, &f.nodes[f.n - 1]);
+		else
+			sw_buf_adds(&result, err.msg);
+		assert_string_equal(sw_buf_str(&result), rows[i][1]);
+		bld_program_fini(&p);
+		bld_file_fini(&f);
+	}
+}
+
+static void durations_are_parsed_as_in_go(void **state)
+{
+	static const struct {
+		const char *text;
+		uint64_t ns;
+	} rows[] = {{"1h2m3s4ms5us6ns", 3723004005006},
+		    {"0", 0},
+		    {"1.5\xc2\xb5s", 1500},
+		    {"2\xce\xbcs", 2000}};
+	static const char *const invalid[] = {"",  "1",        "1d",
+					      "s", "2600000h", "9999999999999999999ns"};
+	uint64_t ns;
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		assert_int_equal(bld_parse_duration(rows[i].text, &ns, NULL), 0);
+		assert_int_equal(ns, rows[i].ns);
+	}
+	for (size_t i = 0; i < SW_COUNT(invalid); i++)
+		assert_int_equal(bld_parse_duration(invalid[i], &ns, NULL), SW_EINVAL);
+}
+
+static void the_file_size_and_the_number_of_warnings_are_limited(void **state)
+{
+	sw_autofree char *text = sw_asprintf("FROM a\n#%*s", BLD_FILE_MAX, "");
+	struct bld_file f;
+
+	(void)state;
+	assert_int_equal(bld_file_parse(text, BLD_FILE_MAX + 1, &f, NULL, NULL), SW_ETOOBIG);
+	assert_int_equal(bld_file_parse(text, BLD_FILE_MAX, &f, NULL, NULL), 0);
+	for (int i = 0; i < 1001; i++)
+		bld_warn(&f.warnings, f.nodes[0].pos, "Rule", "text");
+	assert_int_equal(f.warnings.n, 1000);
+	bld_file_fini(&f);
+}
+
 /* Only an earlier stage can be used; if two have the same name, the later one wins. */
 static void stages_are_found_by_name_and_number(void **state)
 {
@@ -599,7 +764,8 @@ static void stages_are_found_by_name_and_number(void **state)
 		int found;
 	} rows[] = {{"base", 3, 1},  {"BASE", 2, 1}, {"base", 1, 0}, {"base", 0, -1},
 		    {"last", 3, -1}, {"last", 4, 3}, {"0", 3, 0},    {"2", 3, 2},
-		    {"3", 3, -1},    {"2", 2, -1},   {"4", 4, -1},   {"none", 4, -1}};
+		    {"3", 3, -1},    {"2", 2, -1},   {"4", 4, -1},   {"4", 9, -1},
+		    {"last", 9, 3},  {"none", 4, -1}};
 	struct bld_program p;
 	struct bld_file f;
 	struct sw_error err;
@@ -662,6 +828,36 @@ static void a_message_shows_the_line_and_a_caret(void **state)
 	bld_file_fini(&f);
 }
 
+static void the_caret_marks_the_column_of_an_existing_line(void **state)
+{
+	sw_autofree char *column =
+		bld_format_diagnostic("f", "abcd", 4, (struct bld_pos){1, 1, 3}, "m");
+	sw_autofree char *beyond =
+		bld_format_diagnostic("f", "abcd", 4, (struct bld_pos){2, 2, 0}, "m");
+
+	(void)state;
+	assert_string_equal(column, "f:1: m\n    1 | abcd\n      |   ^\n");
+	assert_string_equal(beyond, "f:2: m\n");
+}
+
+static void a_trigger_owns_its_heredocs(void **state)
+{
+	static const char text[] = "# syntax=b\nFROM a\nONBUILD RUN 3<<$E\n$Ex\n$E\n";
+	const struct bld_node *trigger;
+	struct bld_file f;
+
+	(void)state;
+	assert_int_equal(bld_file_parse(text, strlen(text), &f, NULL, NULL), 0);
+	assert_string_equal(f.syntax, "b");
+	trigger = f.nodes[1].trigger;
+	assert_int_equal(trigger->pos.line, 3);
+	assert_int_equal(trigger->pos.last_line, 5);
+	assert_int_equal(trigger->n_heredocs, 1);
+	assert_int_equal(trigger->heredocs[0].fd, 3);
+	assert_string_equal(trigger->heredocs[0].text, "$Ex\n");
+	bld_file_fini(&f);
+}
+
 static void heredocs_keep_their_text(void **state)
 {
 	static const char text[] =
@@ -714,6 +910,12 @@ static void docker_build_checks_give_warnings(void **state)
 		int line;
 	} cases[] = {
 		{"FROM a AS Base\n", "StageNameCasing", 1},
+		{"FROM a AS A\n", "StageNameCasing", 1},
+		{"FROM a AS Z\n", "StageNameCasing", 1},
+		{"FROM a\nRUN x\naDD y z\n", "ConsistentInstructionCasing", 3},
+		{"FROM $TARGETOX\n", "UndefinedArgInFrom", 1},
+		{"FROM $TARGET\n", "UndefinedArgInFrom", 1},
+		{"FROM a\nARG PUBLICITY_TOKEN\n", "SecretsUsedInArgOrEnv", 2},
 		{"FROM a as b\n", "FromAsCasing", 1},
 		{"FROM a\nRUN x \\\n\n y\n", "NoEmptyContinuation", 2},
 		{"FROM a\nRUN x\nrun y\n", "ConsistentInstructionCasing", 3},
@@ -757,7 +959,17 @@ static void a_clean_file_gives_no_warning(void **state)
 	check_text("ARG V=1\nFROM a:${V} AS b\nENV PUBLIC_KEY=x\nWORKDIR /a\nWORKDIR b\n"
 		   "EXPOSE 80/tcp\nCMD [\"x\"]\n",
 		   &w);
+	check_text("from $TARGETPLATFORM$TARGETOS$TARGETARCH$TARGETVARIANT$TARGETSTAGE\n"
+		   "from $BUILDPLATFORM$BUILDOS$BUILDARCH$BUILDVARIANT$\n",
+		   &w);
+	check_text("# check=skipped=x; skip=StageNameCasing , FromAsCasing;skip=x\nFROM a as B\n",
+		   &w);
 	assert_int_equal(w.n, 0);
+	check_text("from a\nrun b\nRUN c\n", &w);
+	assert_true(sw_ends_with(w.items[0].text, "majority (lowercase)"));
+	bld_warnings_fini(&w);
+	check_text("from a\nRUN c\n", &w);
+	assert_true(sw_ends_with(w.items[0].text, "majority (uppercase)"));
 	bld_warnings_fini(&w);
 }
 
@@ -791,14 +1003,22 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(variables_in_words_are_expanded),
 		cmocka_unit_test(words_are_split),
+		cmocka_unit_test(words_are_expanded_according_to_the_options),
+		cmocka_unit_test(all_white_space_separates_words),
+		cmocka_unit_test(the_cost_of_a_pattern_is_bounded),
 		cmocka_unit_test(word_nesting_and_size_are_bounded),
 		cmocka_unit_test(the_parser_agrees_with_the_reference_dumps),
 		cmocka_unit_test(instruction_cases_pass),
 		cmocka_unit_test(frontend_cases_pass),
 		cmocka_unit_test(faulty_files_are_refused),
+		cmocka_unit_test(unusual_files_are_parsed_or_refused),
+		cmocka_unit_test(durations_are_parsed_as_in_go),
+		cmocka_unit_test(the_file_size_and_the_number_of_warnings_are_limited),
 		cmocka_unit_test(stages_are_found_by_name_and_number),
 		cmocka_unit_test(instructions_have_the_right_line_numbers),
 		cmocka_unit_test(a_message_shows_the_line_and_a_caret),
+		cmocka_unit_test(the_caret_marks_the_column_of_an_existing_line),
+		cmocka_unit_test(a_trigger_owns_its_heredocs),
 		cmocka_unit_test(heredocs_keep_their_text),
 		cmocka_unit_test(docker_build_checks_give_warnings),
 		cmocka_unit_test(a_clean_file_gives_no_warning),

@@ -151,12 +151,111 @@ static void ignored_files_are_left_out_of_the_context(void **state)
 	json_decref(root);
 }
 
+static void globs_match_whole_characters_and_folders(void **state)
+{
+	static const struct {
+		const char *pattern, *path;
+		bool globstar, match;
+	} rows[] = {{"?", "é", false, true},
+		    {"?", "€", false, true},
+		    {"?", "😀", false, true},
+		    {"??", "éa", false, true},
+		    {"?", "\xe0\xa4\x85", false, true},
+		    {"??", "\xc3z", false, true},
+		    {"[à-ü]", "é", false, true},
+		    {"[a-z]", "é", false, false},
+		    {"[^a]", "^", false, true},
+		    {"[^a]", "a", false, false},
+		    {"[\\]]", "]", false, true},
+		    {"a**", "a/b", false, false},
+		    {"a**", "a/b", true, true},
+		    {"?/**", "a/b/c", true, true},
+		    {"a/**/b", "a/xb", true, false},
+		    {"a/**/b", "a/x/y/b", true, true},
+		    {"a/**/b", "a/x", true, false},
+		    {"**b", "ab", true, true},
+		    {"**ab", "b", true, false},
+		    {"**/b", "b", true, true}};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		struct bld_glob *g;
+
+		assert_int_equal(bld_glob_new(rows[i].pattern, rows[i].globstar, &g, NULL), 0);
+		if (bld_glob_match(g, rows[i].path) != rows[i].match)
+			fail_msg("%s against %s", rows[i].pattern, rows[i].path);
+		bld_glob_free(g);
+	}
+	assert_false(bld_glob_has_wildcard("a\\*\\"));
+	assert_true(bld_glob_has_wildcard("a\\\\?"));
+	assert_true(bld_glob_has_wildcard("[a]"));
+}
+
+static void malformed_and_overlong_globs_are_refused(void **state)
+{
+	static const char *const patterns[] = {"[",     "[]",  "[]a]", "[a-]]",
+					       "[A-]]", "[\\", "a\\",  "[b-a]"};
+	sw_autofree char *overlong = sw_asprintf("%4097s", "");
+	struct bld_glob *g;
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(patterns); i++)
+		assert_int_equal(bld_glob_new(patterns[i], true, &g, NULL), SW_EINVAL);
+	assert_int_equal(bld_glob_new(overlong, true, &g, NULL), SW_ETOOBIG);
+	assert_int_equal(bld_glob_new(overlong + 1, true, &g, NULL), 0);
+	bld_glob_free(g);
+}
+
+static void only_folders_on_the_way_to_an_exception_are_entered(void **state)
+{
+	char **lines = bld_ignore_lines("/ \n", 3);
+	char *patterns[] = {"out", " ", "!src/keep", "!doc*/a", NULL};
+	struct bld_ignore *ignore;
+
+	(void)state;
+	assert_string_equal(lines[0], "/");
+	sw_strv_free(lines);
+	assert_null(bld_ignore_lines("\xef\xbb\xbf", 3));
+	assert_int_equal(bld_ignore_new(patterns, &ignore, NULL), 0);
+	assert_true(bld_ignore_may_reinclude(ignore, "src"));
+	assert_true(bld_ignore_may_reinclude(ignore, "doc"));
+	assert_true(bld_ignore_may_reinclude(ignore, "docs"));
+	assert_false(bld_ignore_may_reinclude(ignore, "out"));
+	assert_false(bld_ignore_may_reinclude(ignore, "sr"));
+	assert_false(bld_ignore_match(ignore, "."));
+	bld_ignore_free(ignore);
+	assert_int_equal(bld_ignore_new((char *[]){"*", "!a", "a/*", NULL}, &ignore, NULL), 0);
+	assert_false(bld_ignore_match(ignore, "a/"));
+	assert_false(bld_ignore_match(ignore, ""));
+	bld_ignore_free(ignore);
+}
+
+static void only_relative_paths_are_joined(void **state)
+{
+	sw_autofree char *relative = bld_path_join("/a", "b"),
+			 *absolute = bld_path_join("/a", "/b");
+
+	(void)state;
+	assert_string_equal(relative, "/a/b");
+	assert_string_equal(absolute, "/b");
+}
+
 static void paths_are_cleaned(void **state)
 {
 	static const char *const cases[][2] = {
-		{"", "."},       {"/", "/"},       {"a//b/", "a/b"},        {"a/./b", "a/b"},
-		{"a/../b", "b"}, {"../x", "../x"}, {"/../x", "/x"},         {"a/../../b", "../b"},
-		{"..", ".."},    {"/a/..", "/"},   {"../../x/..", "../.."},
+		{"", "."},
+		{"/", "/"},
+		{"a//b/", "a/b"},
+		{"a/./b", "a/b"},
+		{"a/../b", "b"},
+		{"..a/b", "..a/b"},
+		{"a/bc/..", "a"},
+		{"../x", "../x"},
+		{"/../x", "/x"},
+		{"a/../../b", "../b"},
+		{"..", ".."},
+		{"/a/..", "/"},
+		{"../../x/..", "../.."},
 	};
 
 	(void)state;
@@ -201,6 +300,10 @@ int main(void)
 		cmocka_unit_test(lines_are_parsed_into_patterns),
 		cmocka_unit_test(patterns_match_the_expected_paths),
 		cmocka_unit_test(ignored_files_are_left_out_of_the_context),
+		cmocka_unit_test(globs_match_whole_characters_and_folders),
+		cmocka_unit_test(malformed_and_overlong_globs_are_refused),
+		cmocka_unit_test(only_folders_on_the_way_to_an_exception_are_entered),
+		cmocka_unit_test(only_relative_paths_are_joined),
 		cmocka_unit_test(paths_are_cleaned),
 		cmocka_unit_test(slow_patterns_terminate),
 		cmocka_unit_test(the_number_of_patterns_is_limited),

@@ -21,6 +21,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "runtime/builder/context.h"
+#include "runtime/builder/fetch.h"
 #include "runtime/builder/solve.h"
 #include "runtime/image/archive.h"
 #include "runtime/image/inspect.h"
@@ -158,9 +159,31 @@ static void show_limits(const json_t *config)
 					       : "of its own");
 }
 
+/* Prints the settings that are the same for every command, and the files of the bundle. */
+static void show_details(const json_t *config)
+{
+	json_int_t pids = 0, quota = 0, period = 0;
+	const char *hostname = "";
+	const json_t *m;
+	size_t i;
+
+	json_unpack((json_t *)config, "{s:s, s:{s:{s:{s:I}, s:{s:I, s:I}}}}", "hostname", &hostname,
+		    "linux", "resources", "pids", "limit", &pids, "cpu", "quota", &quota, "period",
+		    &period);
+	printf("host %s, %lld processes, CPU %lld/%lld\n", hostname, pids, quota, period);
+	json_array_foreach(json_object_get(config, "mounts"), i, m)
+	{
+		const char *target = json_string_value(json_object_get(m, "destination"));
+
+		if (sw_after(target, "/etc/host") != NULL || sw_after(target, "/dev/pipes") != NULL)
+			show_bind(target, json_string_value(json_object_get(m, "source")),
+				  has_option(m, "ro") ? "ro" : "rw");
+	}
+}
+
 /*
  * Implements the runtime's `run` by printing the container's configuration. The command "write
- * FILE" creates a file, and "exit N" exits with status N.
+ * FILE" creates a file, and "exit N" exits with status N. A script is shown in more detail.
  */
 static int fake_runtime(int argc, char **argv)
 {
@@ -189,6 +212,8 @@ static int fake_runtime(int argc, char **argv)
 		printf("%s\n", json_string_value(value));
 	show_mounts(config, root);
 	show_limits(config);
+	if (sw_streq(last, "/dev/pipes/script"))
+		show_details(config);
 	if ((rest = sw_after(last, "write ")) != NULL)
 		make_mount_point(root, rest, false);
 	rest = sw_after(last, "exit ");
@@ -313,6 +338,7 @@ static void build(const char *line)
 				      .secrets = &secret,
 				      .n_secrets = 1,
 				      .memory = 64 << 20,
+				      .nano_cpus = 1500000000,
 				      .epoch = 1000000000,
 				      .network = "",
 				      .platform = ""};
@@ -470,6 +496,24 @@ static void instructions_give_the_expected_configuration(void **state)
 	assert_int_equal(transcripts_replay("build", &ops), 0);
 }
 
+static void a_download_is_bounded_and_can_be_cancelled(void **state)
+{
+	sw_autofree char *url = sw_asprintf("http://%s/files/a", w.http);
+	sw_autofree char *refused = sw_asprintf("http://%s/private", w.http), *text = NULL;
+	const atomic_bool cancelled = true;
+	struct sw_error err;
+	size_t n = 0;
+
+	(void)state;
+	assert_int_equal(bld_fetch(url, 4, &w.cancel, &text, &n, &err), SW_ETOOBIG);
+	assert_int_equal(bld_fetch(url, 100, &cancelled, &text, &n, &err), SW_ECANCELED);
+	assert_int_equal(bld_fetch(refused, 100, &w.cancel, &text, &n, &err), SW_EUNAVAIL);
+	assert_non_null(strstr(err.msg, "error: 401"));
+	assert_int_equal(bld_fetch(url, 100, &w.cancel, &text, &n, &err), 0);
+	assert_string_equal(text, "/files/a");
+	assert_int_equal(n, strlen(text));
+}
+
 static void add_file(const char *path, const char *text)
 {
 	char hex[SW_SHA256_HEX];
@@ -537,6 +581,7 @@ static int teardown(void **state)
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_download_is_bounded_and_can_be_cancelled),
 		cmocka_unit_test(instructions_give_the_expected_configuration)};
 
 	if (argc > 1 && sw_streq(argv[1], "--root")) {

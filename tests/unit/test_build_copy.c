@@ -1,0 +1,384 @@
+// links: build
+/* The roots of build steps, and copying between them. Each case runs in a tmpfs of its own. */
+#include "base/digest.h"
+#include "base/fs.h"
+#include "base/mem.h"
+#include "base/str.h"
+#include "runtime/builder/copy.h"
+
+#include <fcntl.h>
+#include <sched.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <sys/mount.h>
+#include <sys/xattr.h>
+
+#include <cmocka.h>
+
+enum { EPOCH = 5000, DEPTH_MAX = 500 };
+
+static char top[64];
+static struct bld_root from, to;
+static struct bld_copy copy;
+static struct sw_error err;
+
+static void set_attributes(const char *path, uid_t uid, gid_t gid, time_t mtime)
+{
+	const struct timespec times[2] = {{.tv_sec = mtime}, {.tv_sec = mtime}};
+
+	assert_int_equal(lchown(path, uid, gid), 0);
+	assert_int_equal(utimensat(AT_FDCWD, path, times, AT_SYMLINK_NOFOLLOW), 0);
+}
+
+static void write_file(const char *path, const char *text)
+{
+	assert_int_equal(sw_write_file_fast(path, text, strlen(text), 0640, NULL), 0);
+}
+
+static void assert_text(const char *path, const char *expected)
+{
+	sw_autofree char *text = bld_root_read_text(&to, path);
+
+	assert_string_equal(text, expected);
+}
+
+/* `expected` is the mode in octal and the owner. A negative `mtime` is not compared. */
+static void assert_attributes(const char *path, const char *expected, time_t mtime)
+{
+	sw_autofree char *actual = NULL;
+	struct stat st;
+
+	assert_int_equal(lstat(path, &st), 0);
+	actual = sw_asprintf("%o %u:%u", st.st_mode, st.st_uid, st.st_gid);
+	assert_string_equal(actual, expected);
+	if (mtime >= 0)
+		assert_int_equal(st.st_mtime, mtime);
+}
+
+static void assert_failed(int rc, const char *message)
+{
+	assert_true(rc < 0);
+	if (strstr(err.msg, message) == NULL)
+		fail_msg("\"%s\" lacks \"%s\"", err.msg, message);
+}
+
+static int setup(void **state)
+{
+	(void)state;
+	if (geteuid() != 0 || unshare(CLONE_NEWNS) < 0) {
+		printf("skipped: mounts need root\n");
+		exit(77);
+	}
+	umask(022);
+	strcpy(top, "/tmp/test_build_copy.XXXXXX");
+	assert_int_equal(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL), 0);
+	assert_non_null(mkdtemp(top));
+	assert_int_equal(mount("tmpfs", top, "tmpfs", 0, NULL) ?: chdir(top), 0);
+	assert_int_equal(mkdir("from", 0755) ?: mkdir("to", 0755) ?: mkdir("from/d", 0750), 0);
+	write_file("from/d/file", "text");
+	assert_int_equal(symlink("file", "from/d/link") ?: mkfifo("from/d/pipe", 0604), 0);
+	set_attributes("from/d/file", 1, 2, 100);
+	set_attributes("from/d/link", 3, 4, 200);
+	set_attributes("from/d/pipe", 5, 6, EPOCH + 1);
+	set_attributes("from/d", 7, 8, 300);
+	assert_int_equal(bld_root_of_dir("from", &from, NULL), 0);
+	assert_int_equal(bld_root_of_dir("to", &to, NULL), 0);
+	copy = (struct bld_copy){.from = &from, .to = &to, .uid = 20, .gid = 30, .epoch = EPOCH};
+	return 0;
+}
+
+static int teardown(void **state)
+{
+	(void)state;
+	bld_root_close(&from, NULL);
+	bld_root_close(&to, NULL);
+	return chdir("/") ?: umount2(top, MNT_DETACH) ?: rmdir(top);
+}
+
+/* Puts the destination on another file system, so that the kernel can't copy for us. */
+static void mount_destination(const char *options)
+{
+	bld_root_close(&to, NULL);
+	assert_int_equal(mount("tmpfs", "to", "tmpfs", 0, options), 0);
+	assert_int_equal(bld_root_of_dir("to", &to, NULL), 0);
+}
+
+static void copies_keep_their_owner_mode_and_time_up_to_the_epoch(void **state)
+{
+	(void)state;
+	assert_int_equal(mknod("from/d/socket", S_IFSOCK | 0600, 0), 0);
+	set_attributes("from/d", 7, 8, 300);
+	assert_int_equal(bld_copy_path(&copy, ".", "/all", &err), 0);
+	assert_attributes("to/all", "40755 0:0", -1);
+	assert_attributes("to/all/d", "40750 7:8", 300);
+	assert_attributes("to/all/d/file", "100640 1:2", 100);
+	assert_attributes("to/all/d/link", "120777 3:4", 200);
+	assert_attributes("to/all/d/pipe", "10604 5:6", EPOCH);
+	assert_false(sw_path_exists("to/all/d/socket"));
+	assert_int_equal(bld_copy_path(&copy, "d/pipe", "/new/.", &err), 0);
+	assert_attributes("to/new", "40755 0:0", -1);
+	assert_attributes("to/new/pipe", "10604 5:6", EPOCH);
+	assert_int_equal(bld_copy_bytes(&copy, "abc", 3, 0604, "/bytes", &err), 0);
+	assert_attributes("to/bytes", "100604 0:0", EPOCH);
+}
+
+static void a_given_owner_applies_to_copies_and_new_folders(void **state)
+{
+	(void)state;
+	copy.set_owner = true;
+	assert_int_equal(bld_copy_path(&copy, ".", "/all", &err), 0);
+	assert_attributes("to/all", "40755 20:30", -1);
+	assert_attributes("to/all/d", "40750 20:30", 300);
+	assert_attributes("to/all/d/file", "100640 20:30", 100);
+	assert_attributes("to/all/d/link", "120777 20:30", 200);
+	assert_int_equal(bld_copy_bytes(&copy, "abc", 3, 0604, "/new/bytes", &err), 0);
+	assert_attributes("to/new", "40755 20:30", -1);
+	assert_attributes("to/new/bytes", "100604 20:30", EPOCH);
+	copy.gid = 0;
+	assert_int_equal(bld_copy_path(&copy, "d/file", "/new/user/", &err), 0);
+	assert_attributes("to/new", "40755 20:30", -1);
+	assert_attributes("to/new/user", "40755 20:0", -1);
+}
+
+static void the_context_supplies_the_times_that_it_knows(void **state)
+{
+	struct bld_context *context = bld_context_new("pool");
+	char hex[SW_SHA256_HEX];
+
+	(void)state;
+	sw_sha256_hex("text", 4, hex);
+	assert_int_equal(bld_context_add(context, "d/file", S_IFREG, 4, 77, hex, "", &err), 0);
+	assert_int_equal(bld_context_add(context, "d/link", S_IFLNK, 0, 0, "", "file", &err), 0);
+	assert_int_equal(bld_context_seal(context, &err), 0);
+	copy.times = context;
+	assert_int_equal(bld_copy_path(&copy, "d", "/", &err), 0);
+	assert_attributes("to/file", "100640 1:2", 77);
+	assert_attributes("to/link", "120777 3:4", 200);
+	assert_int_equal(bld_copy_path(&copy, "d/file", "/single", &err), 0);
+	assert_attributes("to/single", "100640 1:2", 77);
+	bld_context_free(context);
+}
+
+static void only_capabilities_and_user_attributes_are_copied(void **state)
+{
+	static const char capability[20] = {0, 0, 0, 2, 1};
+	char value[32];
+	bool has_user_attribute;
+
+	(void)state;
+	if (setxattr("from/d/file", "security.capability", capability, sizeof capability, 0) < 0)
+		skip();
+	has_user_attribute = setxattr("from/d/file", "user.a", "b", 1, 0) == 0;
+	(void)setxattr("from/d/file", "trusted.overlay.opaque", "y", 1, 0);
+	assert_int_equal(bld_copy_path(&copy, "d", "/", &err), 0);
+	assert_true(getxattr("to/file", "security.capability", value, sizeof value) >= 20);
+	assert_int_equal(getxattr("to/file", "user.a", value, sizeof value) == 1,
+			 has_user_attribute);
+	assert_int_equal(getxattr("to/file", "trusted.overlay.opaque", value, sizeof value), -1);
+}
+
+static void files_replace_files_but_not_folders(void **state)
+{
+	(void)state;
+	assert_int_equal(bld_copy_bytes(&copy, "older", 5, 0644, "/file", &err), 0);
+	assert_int_equal(bld_copy_bytes(&copy, "old", 3, 0644, "/file", &err), 0);
+	assert_text("/file", "old");
+	assert_int_equal(bld_copy_path(&copy, "d/file", "/file", &err), 0);
+	assert_text("/file", "text");
+	assert_int_equal(bld_copy_path(&copy, "d/pipe", "/file", &err), 0);
+	assert_int_equal(bld_copy_path(&copy, "d/file", "/d", &err), 0);
+	assert_failed(bld_copy_path(&copy, ".", "/", &err), "a folder over the file d");
+	assert_failed(bld_copy_path(&copy, "d", "/d/x", &err), "folder /d: Not a directory");
+	assert_failed(bld_copy_bytes(&copy, "", 0, 0644, "/", &err), "a file over the folder .");
+	assert_int_equal(bld_copy_path(&copy, "none", "/", &err), SW_ENOTFOUND);
+}
+
+static void a_full_disk_fails_the_copy(void **state)
+{
+	sw_autofree char *large = sw_asprintf("%*s", 1 << 18, "");
+
+	(void)state;
+	mount_destination("size=64k");
+	assert_int_equal(bld_copy_path(&copy, "d/file", "/small", &err), 0);
+	assert_text("/small", "text");
+	write_file("from/large", large);
+	assert_failed(bld_copy_path(&copy, "large", "/large", &err), "large: No space");
+	assert_failed(bld_copy_bytes(&copy, large, 1 << 18, 0644, "/large", &err),
+		      "write /large: No space");
+}
+
+static void an_entry_that_cannot_be_created_fails_the_copy(void **state)
+{
+	static const char *const rows[][2] = {{".", "create d: No space"},
+					      {"d", "create file: No space"},
+					      {"d/file", "create /: No space"},
+					      {"d/pipe", "create /: No space"}};
+
+	(void)state;
+	mount_destination("nr_inodes=1");
+	for (size_t i = 0; i < SW_COUNT(rows); i++)
+		assert_failed(bld_copy_path(&copy, rows[i][0], "/", &err), rows[i][1]);
+	assert_failed(bld_copy_bytes(&copy, "", 0, 0644, "/a", &err), "create /a: No space");
+	assert_int_equal(unlink("from/d/file"), 0);
+	assert_failed(bld_copy_path(&copy, "d", "/", &err), "link link: No space");
+	assert_int_equal(unlink("from/d/link"), 0);
+	assert_failed(bld_copy_path(&copy, "d", "/", &err), "create pipe: No space");
+}
+
+static void a_copy_can_be_cancelled(void **state)
+{
+	atomic_bool cancel = true;
+
+	(void)state;
+	copy.cancel = &cancel;
+	assert_int_equal(bld_copy_path(&copy, ".", "/", &err), SW_ECANCELED);
+	assert_false(sw_path_exists("to/d"));
+	assert_int_equal(bld_copy_path(&copy, "d/file", "/", &err), SW_ECANCELED);
+}
+
+static void the_depth_of_folders_is_limited(void **state)
+{
+	char path[2 * DEPTH_MAX + 16] = "from/d", hex[SW_SHA256_HEX];
+
+	(void)state;
+	for (int i = 0; i < DEPTH_MAX; i++)
+		assert_int_equal(mkdir(strcat(path, "/d"), 0755), 0);
+	assert_int_equal(bld_copy_digest(&from, "d", NULL, hex, &err), 0);
+	assert_int_equal(bld_copy_path(&copy, "d", "/", &err), 0);
+	assert_int_equal(bld_copy_digest(&from, ".", NULL, hex, &err), SW_ETOOBIG);
+	assert_int_equal(bld_copy_path(&copy, ".", "/", &err), SW_ETOOBIG);
+}
+
+static void matches_are_sorted_and_relative(void **state)
+{
+	static const char *const rows[][2] = {{"/*/*", "d/file d/link d/more d/pipe "},
+					      {"d/*e", "d/file d/more d/pipe "},
+					      {"/d/../d/file", "d/file "},
+					      {"/", ". "},
+					      {"d/[", ""},
+					      {"none", ""}};
+
+	(void)state;
+	write_file("from/d/more", "");
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		char **found = bld_copy_match(&from, rows[i][0]), joined[64] = "";
+
+		for (size_t k = 0; k < sw_strv_len(found); k++)
+			strcat(strcat(joined, found[k]), " ");
+		assert_string_equal(joined, rows[i][1]);
+		sw_strv_free(found);
+	}
+}
+
+static void a_digest_covers_everything_but_times(void **state)
+{
+	static const struct {
+		const char *command;
+		bool changes_file, changes_folder;
+	} rows[] = {{"touch from/d/file", false, false},
+		    {"printf next >from/d/file", true, true},
+		    {"chmod 600 from/d/file", true, true},
+		    {"chown 9 from/d/file", true, true},
+		    {"chgrp 9 from/d/file", true, true},
+		    {"mv from/d/pipe from/d/queue", false, true},
+		    {"ln -sf else from/d/link && chown -h 3:4 from/d/link", false, true}};
+	char before[2][SW_SHA256_HEX] = {"", ""}, after[2][SW_SHA256_HEX] = {"", ""};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		assert_int_equal(bld_copy_digest(&from, "d/file", NULL, before[0], &err), 0);
+		assert_int_equal(bld_copy_digest(&from, ".", NULL, before[1], &err), 0);
+		assert_int_equal(system(rows[i].command), 0);
+		assert_int_equal(bld_copy_digest(&from, "d/file", NULL, after[0], &err), 0);
+		assert_int_equal(bld_copy_digest(&from, ".", NULL, after[1], &err), 0);
+		assert_int_equal(!sw_streq(before[0], after[0]), rows[i].changes_file);
+		assert_int_equal(!sw_streq(before[1], after[1]), rows[i].changes_folder);
+	}
+	assert_int_equal(bld_copy_digest(&from, "none", NULL, after[0], &err), SW_ENOTFOUND);
+}
+
+static void a_root_confines_links_and_closes_its_descriptor(void **state)
+{
+	sw_autoclose int fd = -1;
+	struct bld_root missing;
+	int root_fd = from.fd;
+
+	(void)state;
+	assert_int_equal(symlink("/../d", "from/up"), 0);
+	fd = bld_root_openat(&from, "up/file", O_PATH);
+	assert_int_equal(fcntl(fd, F_GETFD), FD_CLOEXEC);
+	assert_int_equal(bld_root_openat(&from, "up/file", O_PATH | O_DIRECTORY), -1);
+	assert_failed(bld_root_of_dir("none", &missing, &err), "open none");
+	assert_string_equal(from.path, "from");
+	bld_root_close(&from, NULL);
+	assert_int_equal(fcntl(root_fd, F_GETFD), -1);
+	assert_int_equal(from.fd, -1);
+}
+
+static void an_overlay_leaves_nothing_behind(void **state)
+{
+	sw_autofree char *store_dir = sw_asprintf("%s/store", top);
+	sw_autofree char *empty = NULL, *upper = NULL, *work = NULL;
+	struct bld_root first, second;
+	struct img_store *store;
+
+	(void)state;
+	assert_int_equal(img_store_open(store_dir, &store, &err), 0);
+	assert_failed(bld_root_over_dir(store, "mounts", "from", &first, &err), "create mounts/");
+	assert_int_equal(mkdir("mounts", 0700), 0);
+	assert_failed(bld_root_over_dir(store, "mounts", "none", &first, &err), "mount the file");
+	assert_int_equal(bld_root_open(store, "mounts", NULL, false, &first, &err), 0);
+	assert_null(first.upper);
+	assert_null(first.mount);
+	empty = sw_strdup(first.empty);
+	bld_root_close(&first, NULL);
+	assert_false(sw_path_exists(empty));
+	assert_int_equal(bld_root_open(store, "mounts", NULL, true, &first, &err), 0);
+	assert_int_equal(bld_root_over_dir(store, "mounts", "from", &second, &err), 0);
+	bld_root_close(&first, NULL);
+	upper = sw_strdup(second.upper);
+	work = sw_strdup(second.work);
+	bld_root_close(&second, NULL);
+	assert_false(sw_path_exists(upper) || sw_path_exists(work));
+	assert_int_equal(rmdir("mounts"), 0);
+	img_store_close(store);
+}
+
+static void a_sweep_removes_stacked_mounts_but_not_their_folder(void **state)
+{
+	(void)state;
+	mount_destination(NULL);
+	assert_int_equal(mkdir("to/left", 0700), 0);
+	for (int i = 0; i < 2; i++)
+		assert_int_equal(mount("tmpfs", "to/left", "tmpfs", 0, NULL), 0);
+	write_file("to/kept", "");
+	bld_root_sweep("none");
+	bld_root_sweep("to");
+	assert_false(sw_path_exists("to/left"));
+	assert_true(sw_path_exists("to/kept"));
+}
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(copies_keep_their_owner_mode_and_time_up_to_the_epoch),
+		TEST(a_given_owner_applies_to_copies_and_new_folders),
+		TEST(the_context_supplies_the_times_that_it_knows),
+		TEST(only_capabilities_and_user_attributes_are_copied),
+		TEST(files_replace_files_but_not_folders),
+		TEST(a_full_disk_fails_the_copy),
+		TEST(an_entry_that_cannot_be_created_fails_the_copy),
+		TEST(a_copy_can_be_cancelled),
+		TEST(the_depth_of_folders_is_limited),
+		TEST(matches_are_sorted_and_relative),
+		TEST(a_digest_covers_everything_but_times),
+		TEST(a_root_confines_links_and_closes_its_descriptor),
+		TEST(an_overlay_leaves_nothing_behind),
+		TEST(a_sweep_removes_stacked_mounts_but_not_their_folder),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
