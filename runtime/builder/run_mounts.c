@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "base/rand.h"
 #include "base/str.h"
+#include "base/units.h"
 #include "runtime/builder/build.h"
 #include "runtime/builder/caches.h"
 #include "runtime/builder/front/glob.h"
@@ -77,14 +78,11 @@ static int parse_number(struct step *s, const char *key, const char *value, int 
 /* Parses a size such as "64m" or "1g". */
 static int parse_size(struct step *s, const char *value, uint64_t *ret)
 {
-	static const char units[] = "bkmgt";
-	char *end;
-	unsigned long long v = strtoull(value, &end, 10);
-	const char *unit = *end != 0 ? strchr(units, *end | 0x20) : units;
+	int64_t bytes;
 
-	if (end == value || unit == NULL || v > UINT64_MAX >> (10 * (unit - units)))
+	if (!unit_bytes(value, 1024, &bytes) || bytes < 0)
 		return fail_mount(s, "size", "is not a size");
-	*ret = (uint64_t)v << (10 * (unit - units));
+	*ret = (uint64_t)bytes;
 	return 0;
 }
 
