@@ -138,6 +138,7 @@ static void the_description_counts_each_kind(void **state)
 
 	(void)state;
 	backup_put_head(&rows, "header", 6);
+	backup_put_head(&rows, "\xff", 1); /* a row that can't be decoded */
 	/* Each kind gets as many rows as its enum value. */
 	for (int kind = 1; kind <= PB__KIND__KIND_EVENT; kind++) {
 		Pb__Row row = PB__ROW__INIT;

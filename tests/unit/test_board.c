@@ -55,6 +55,13 @@ static void settled_services_are_hidden_first(void **state)
 	expect_board(three_rows, 2, 80, 2,
 		     "SERVICE    TASKS STATE\n"
 		     "… and 2 more, 1 of them settled\n");
+	expect_board(three_rows, 2, 80, 1,
+		     "SERVICE    TASKS STATE\n"
+		     "… and 2 more, 1 of them settled\n");
+	expect_board((struct board_row[]){three_rows[0], three_rows[0], three_rows[0]}, 3, 80, 3,
+		     "SERVICE   TASKS STATE\n"
+		     "shop_db   1/1   converged\n"
+		     "… and 2 more, settled\n");
 	expect_board(three_rows, 1, 80, 1,
 		     "SERVICE   TASKS STATE\n"
 		     "shop_db   1/1   converged\n");
@@ -115,6 +122,46 @@ static void control_characters_do_not_reach_the_terminal(void **state)
 		     "a         0/1   failed: ?[2J?x???\xc3\xa4\n");
 }
 
+static void only_whole_printable_characters_are_kept(void **state)
+{
+	static const char *const cases[][2] = {
+		{"~\x7f", "~?"},
+		{"€😀", "€😀"},
+		{"\xc2\x9f\xc2\xa0", "?\xc2\xa0"},
+		{"\xc3\x84", "\xc3\x84"},
+		{"\xe2\x82\033", "???"},
+		{"\xf8\x80\x80\x80", "????"},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(cases); i++) {
+		sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(100);
+
+		board_add_printable(&b, cases[i][0]);
+		assert_string_equal(sw_buf_str(&b), cases[i][1]);
+	}
+}
+
+static void a_long_name_widens_its_column_to_40_at_most(void **state)
+{
+	char name[51], expected[200];
+
+	(void)state;
+	snprintf(name, sizeof name, "%050d", 0);
+	snprintf(expected, sizeof expected, "%-40s   TASKS STATE\n%s   1/2   new\n", "SERVICE",
+		 name);
+	expect_board(&(struct board_row){name, 1, 2, "new", "", false}, 1, 80, 10, expected);
+}
+
+static void a_line_that_became_shorter_has_changed(void **state)
+{
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(100);
+
+	(void)state;
+	board_changes(&b, "web updating: slow\n", "web updating\n");
+	assert_string_equal(sw_buf_str(&b), "web updating\n");
+}
+
 static void without_a_terminal_only_changes_are_printed(void **state)
 {
 	struct board_row rows[3];
@@ -142,6 +189,7 @@ static void wrapped_lines_are_counted(void **state)
 {
 	(void)state;
 	assert_int_equal(board_lines("", 10), 0);
+	assert_int_equal(board_lines("ab\n", 0), 2);
 	assert_int_equal(board_lines("\n", 10), 1);
 	assert_int_equal(board_lines("0123456789\n", 10), 1);
 	assert_int_equal(board_lines("0123456789a\nb\n", 10), 3);
@@ -156,6 +204,9 @@ int main(void)
 		cmocka_unit_test(long_lines_are_truncated),
 		cmocka_unit_test(no_line_is_wider_than_the_terminal),
 		cmocka_unit_test(control_characters_do_not_reach_the_terminal),
+		cmocka_unit_test(only_whole_printable_characters_are_kept),
+		cmocka_unit_test(a_long_name_widens_its_column_to_40_at_most),
+		cmocka_unit_test(a_line_that_became_shorter_has_changed),
 		cmocka_unit_test(without_a_terminal_only_changes_are_printed),
 		cmocka_unit_test(wrapped_lines_are_counted),
 	};

@@ -230,6 +230,37 @@ static void the_dashboard_is_read_only_by_default(void **state)
 	wait_for_exit();
 }
 
+static void a_build_on_a_terminal_shows_live_progress(void **state)
+{
+	static const char *const lines[] = {
+		"swarmctl build live",
+		"swarmctl build --progress auto live",
+		"swarmctl build --progress tty live",
+		"swarmctl stack deploy -d --build --resolve-image never -c live/s.yml s",
+	};
+
+	(void)state;
+	assert_int_equal(system("mkdir live && echo FROM a >live/Dockerfile && "
+				"echo 'services: {a: {image: a, build: .}}' >live/s.yml"),
+			 0);
+	for (size_t i = 0; i < SW_COUNT(lines); i++) {
+		start_command(lines[i], "answer ImageBuild steps { name: \"FROM\" } image { }\n");
+		read_until("[+] Building");
+		read_until("=> FROM");
+		assert_int_equal(wait_for_exit(), 0);
+	}
+}
+
+static void a_writable_dashboard_prints_its_link_with_a_warning(void **state)
+{
+	(void)state;
+	start_command("swarmctl dashboard --write", "");
+	assert_non_null(sw_after(read_until("\n"), "http://"));
+	assert_non_null(strstr(read_until("Ctrl-C"), "can change the cluster"));
+	kill(child, SIGKILL);
+	wait_for_exit();
+}
+
 static void a_waiting_command_shows_its_table_and_exits_on_sigterm(void **state)
 {
 	(void)state;
@@ -239,6 +270,15 @@ static void a_waiting_command_shows_its_table_and_exits_on_sigterm(void **state)
 	kill(child, SIGTERM);
 	read_until("Interrupted.");
 	assert_int_equal(wait_for_exit(), 130);
+}
+
+static void a_new_context_is_printed_unless_a_file_is_named(void **state)
+{
+	(void)state;
+	start_command("swarmctl operator issue ann", "");
+	read_until("address 127.0.0.1:");
+	read_until("PRIVATE KEY");
+	assert_int_equal(wait_for_exit(), 0);
 }
 
 static void a_generated_service_name_is_based_on_the_image(void **state)
@@ -309,7 +349,10 @@ int main(void)
 		cmocka_unit_test(port_forward_reports_a_refused_connection_and_continues),
 		cmocka_unit_test(port_forward_fails_if_the_local_port_is_taken),
 		cmocka_unit_test(the_dashboard_is_read_only_by_default),
+		cmocka_unit_test(a_build_on_a_terminal_shows_live_progress),
+		cmocka_unit_test(a_writable_dashboard_prints_its_link_with_a_warning),
 		cmocka_unit_test(a_waiting_command_shows_its_table_and_exits_on_sigterm),
+		cmocka_unit_test(a_new_context_is_printed_unless_a_file_is_named),
 		cmocka_unit_test(a_generated_service_name_is_based_on_the_image),
 		cmocka_unit_test(a_large_build_context_is_sent_in_parts),
 	};

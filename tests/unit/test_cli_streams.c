@@ -7,6 +7,7 @@
 #include "base/str.h"
 #include "cli/cmd.h"
 #include "cli/passphrase.h"
+#include "proto/local.pb-c.h"
 #include "proto/msg.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/frozen_time.h"
@@ -29,7 +30,7 @@ static struct rpc_stream {
 	void *arg;
 	struct sw_error status;
 	uint64_t deadline_ms;
-	bool full, input_ended, paused;
+	bool full, input_ended, paused, was_paused;
 	unsigned calls, failing_call;
 	const ProtobufCMessage *const *replies; /* a call gets the one of its reply type */
 	const struct rpc_method *method;
@@ -122,6 +123,7 @@ size_t rpc_stream_queued(const struct rpc_stream *s)
 void rpc_stream_pause(struct rpc_stream *s, bool paused)
 {
 	s->paused = paused;
+	s->was_paused |= paused;
 }
 
 void rpc_stream_half_close(struct rpc_stream *s)
@@ -328,6 +330,63 @@ static void standard_input_is_left_open_and_blocking(void **state)
 	assert_int_equal(fcntl(0, F_GETFL), O_RDONLY);
 }
 
+static void exec_without_input_closes_its_side_of_the_call(void **state)
+{
+	const Pb__ExecReply running = PB__EXEC_REPLY__INIT;
+	const ProtobufCMessage *const replies[] = {&running.base, NULL};
+
+	peer = (struct rpc_stream){.replies = replies, .download = -1};
+	assert_int_equal(cli_main(4, (char *[]){"swarmctl", "exec", "web", "true", NULL}), 1);
+	assert_true(peer.input_ended);
+}
+
+static void a_call_is_cancelled_when_its_output_is_lost(void **state)
+{
+	static const struct {
+		const char *line;
+		const ProtobufCMessageDescriptor *type;
+		const char *reply;
+		int fd;
+	} rows[] = {
+		{"swarmctl exec web ls", &pb__exec_reply__descriptor, "out: a", 1},
+		{"swarmctl exec web ls", &pb__exec_reply__descriptor, "err: a", 2},
+		{"swarmctl cp web:/a -", &pb__copy_reply__descriptor, "data: a", 1},
+		{"swarmctl save a", &pb__image_data__descriptor, "data: a", 1},
+	};
+
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		sw_autostrv char **words = sw_strv_split(rows[i].line, ' ');
+		sw_automsg ProtobufCMessage *reply = msg_text_read(rows[i].type, rows[i].reply);
+		const ProtobufCMessage *const replies[] = {reply, NULL};
+		sw_autoclose int saved = dup(rows[i].fd), full = open("/dev/full", O_WRONLY);
+		int status;
+
+		peer = (struct rpc_stream){.replies = replies, .download = -1};
+		fflush(NULL);
+		dup2(full, rows[i].fd);
+		status = cli_main((int)sw_strv_len(words), words);
+		dup2(saved, rows[i].fd);
+		clearerr(stderr);
+		assert_int_equal(status, 1);
+		assert_int_equal(peer.status.code, SW_ECANCELED);
+	}
+}
+
+static void a_rotation_is_polled_until_the_timeout(void **state)
+{
+	const Pb__IdReply started = PB__ID_REPLY__INIT;
+	sw_automsg Pb__ClusterReply *rotating =
+		msg_text_read(&pb__cluster_reply__descriptor, "cluster { former_ca: old }");
+	const ProtobufCMessage *const replies[] = {&started.base, &rotating->base, NULL};
+	uint64_t start = fake_now_ms;
+
+	peer = (struct rpc_stream){.replies = replies, .download = -1};
+	assert_int_equal(cli_main(4, (char *[]){"swarmctl", "ca", "rotate", "--timeout=30s", NULL}),
+			 EXIT_TIMEOUT);
+	assert_in_range(fake_now_ms - start, 30000, 30625);
+	assert_in_range(peer.calls, 50, 90);
+}
+
 static void an_upload_follows_a_link_only_on_request(void **state)
 {
 	assert_int_equal(run_command("swarmctl cp link web:/", "")
@@ -349,6 +408,7 @@ static void a_download_is_complete_when_cp_returns(void **state)
 	assert_int_equal(system("tar cf big.tar big"), 0);
 	assert_int_equal(
 		run_command("swarmctl cp web:/big copy", "big.tar") ?: system("cmp big copy"), 0);
+	assert_true(peer.was_paused);
 }
 
 static int setup(void **state)
@@ -399,6 +459,9 @@ int main(void)
 		cmocka_unit_test(a_reader_that_has_exited_is_not_an_error),
 		cmocka_unit_test(a_full_stream_loses_no_input),
 		cmocka_unit_test(standard_input_is_left_open_and_blocking),
+		cmocka_unit_test(exec_without_input_closes_its_side_of_the_call),
+		cmocka_unit_test(a_call_is_cancelled_when_its_output_is_lost),
+		cmocka_unit_test(a_rotation_is_polled_until_the_timeout),
 		cmocka_unit_test(an_upload_follows_a_link_only_on_request),
 		cmocka_unit_test(a_failed_upload_is_cancelled),
 		cmocka_unit_test(a_download_is_complete_when_cp_returns),

@@ -1,6 +1,7 @@
 // links: cli
 // with: lib/msg_text.c
 /* How swarmctl shows ages, sizes, sorted names, help and the live progress of a build. */
+#include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/build_progress.h"
@@ -10,6 +11,7 @@
 #include "tests/lib/msg_text.h"
 #include "tests/unit/frozen_time.h"
 
+#include <pty.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -175,6 +177,44 @@ static void live_progress_keeps_the_last_output_of_a_failed_step(void **state)
 			    "\033[2K => => # second \n\033[Jcareful");
 }
 
+static void live_progress_fits_the_terminal(void **state)
+{
+	static const struct {
+		struct winsize size;
+		int columns, first_step;
+	} rows[] = {
+		{{.ws_row = 10, .ws_col = 21}, 21, 10},
+		{{.ws_row = 10, .ws_col = 20}, 80, 3}, /* too narrow: 80x24 is assumed */
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		struct build_progress *p = build_progress_new(true, false);
+		sw_autofree char *expected = sw_asprintf("\n\033[2K => %-*d 0.1s\n",
+							 rows[i].columns - 10, rows[i].first_step);
+		sw_autoclose int saved_stderr = dup(STDERR_FILENO), master = -1, slave = -1;
+		struct termios raw = {0};
+		char text[4096] = "";
+
+		for (int step = 1; step <= 14; step++) {
+			sw_autofree char *line = sw_asprintf("vertex: %d name: \"%d\"", step, step);
+
+			add_step(p, line);
+		}
+		fake_now_ms += 100;
+		cfmakeraw(&raw);
+		assert_int_equal(openpty(&master, &slave, NULL, &raw, &rows[i].size), 0);
+		dup2(slave, STDERR_FILENO);
+		build_progress_end(p);
+		dup2(saved_stderr, STDERR_FILENO);
+		close(take_fd(&slave));
+		for (size_t n = 0; !sw_ends_with(text, "\033[J"); n++)
+			assert_int_equal(read(master, &text[n], 1), 1);
+		assert_non_null(sw_after(strchr(text, '\n'), expected));
+	}
+	build_progress_end(NULL);
+}
+
 static void a_quiet_build_draws_nothing_on_a_terminal(void **state)
 {
 	(void)state;
@@ -193,6 +233,7 @@ int main(void)
 		cmocka_unit_test(the_manual_ends_with_the_exit_statuses),
 		cmocka_unit_test(numbers_in_names_are_sorted_by_value),
 		cmocka_unit_test(live_progress_keeps_the_last_output_of_a_failed_step),
+		cmocka_unit_test(live_progress_fits_the_terminal),
 		cmocka_unit_test(a_quiet_build_draws_nothing_on_a_terminal),
 	};
 

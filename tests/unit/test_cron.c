@@ -1,10 +1,12 @@
 // links: base
 /* Cron expressions and time zones: syntax, calendars, daylight saving time. */
+#include "base/buf.h"
 #include "base/cron.h"
 #include "base/date.h"
 #include "base/fs.h"
 #include "base/mem.h"
 
+#include <endian.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -221,6 +223,157 @@ static void every_date_in_four_centuries_survives_a_round_trip(void **state)
 	assert_int_equal(sw_weekday(sw_days_from_date(1969, 12, 31)), 3);
 }
 
+/* A zone file. Its last type has `offset`, the others are UTC, and all changes lead to `type`. */
+struct zone_file {
+	uint32_t isut, isstd, leap, times, types, chars;
+	int32_t offset;
+	uint8_t type;
+	bool simultaneous; /* all changes are at time 0, instead of one second apart */
+	char version;
+	const char *footer;
+};
+
+static void put_be32(struct sw_buf *b, uint32_t value)
+{
+	value = htobe32(value);
+	sw_buf_add(b, &value, sizeof value);
+}
+
+static void put_bytes(struct sw_buf *b, uint8_t byte, size_t n)
+{
+	while (n-- > 0)
+		sw_buf_addc(b, (char)byte);
+}
+
+/* Returns NULL if the file is refused. */
+static struct sw_zone *make_zone(const struct zone_file *f)
+{
+	const uint32_t counts[] = {f->isut, f->isstd, f->leap, f->times, f->types, f->chars};
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(1 << 20);
+	sw_autofree void *file = NULL;
+	struct sw_zone *zone;
+
+	for (size_t width = 4; width <= 8; width += 4) {
+		sw_buf_addf(&b, "TZif%c", f->version ?: '2');
+		put_bytes(&b, 0, 15);
+		for (size_t i = 0; i < SW_COUNT(counts); i++)
+			put_be32(&b, counts[i]);
+		for (uint32_t i = 0; i < f->times; i++) {
+			put_bytes(&b, 0, width - 4);
+			put_be32(&b, f->simultaneous ? 0 : i);
+		}
+		put_bytes(&b, f->type, f->times);
+		for (uint32_t i = 1; i <= f->types; i++) {
+			put_be32(&b, i == f->types ? (uint32_t)f->offset : 0);
+			put_bytes(&b, 0, 2);
+		}
+		put_bytes(&b, 0, f->chars + f->leap * (width + 4) + f->isstd + f->isut);
+	}
+	sw_buf_adds(&b, f->footer ?: "");
+	file = sw_memdup(b.data, b.len);
+	return sw_zone_parse(file, b.len, &zone, NULL) == 0 ? zone : NULL;
+}
+
+static void zone_files_are_accepted_up_to_their_limits(void **state)
+{
+	enum { FILLING = SW_ZONE_MAX_FILE / 2 - 44 - 6 }; /* less the header and one type */
+	static const struct zone_file valid[] = {
+		{.types = 256, .isut = 256, .isstd = 256},
+		{.types = 1, .times = 4000},
+		{.types = 1, .leap = 3000},
+		{.types = 1, .chars = FILLING},
+		{.types = 1, .offset = 26 * 3600},
+		{.types = 1, .offset = -26 * 3600},
+	};
+	static const struct zone_file invalid[] = {
+		{.types = 0},
+		{.types = 257},
+		{.types = 1, .isut = 257},
+		{.types = 1, .isstd = 257},
+		{.types = 1, .times = 4001},
+		{.types = 1, .chars = FILLING, .footer = "\n"},
+		{.types = 1, .offset = 26 * 3600 + 1},
+		{.types = 1, .offset = -26 * 3600 - 1},
+		{.types = 1, .times = 1, .type = 1, .chars = 6},
+		{.types = 1, .times = 2, .simultaneous = true},
+		{.types = 1, .version = '1'},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(valid); i++) {
+		struct sw_zone *zone = make_zone(&valid[i]);
+
+		assert_non_null(zone);
+		sw_zone_free(zone);
+	}
+	for (size_t i = 0; i < SW_COUNT(invalid); i++)
+		if (make_zone(&invalid[i]) != NULL)
+			fail_msg("file %zu is accepted", i);
+}
+
+/* Asserts the offset at `time`, both in a file whose last change is at 0 and in one without any. */
+static void expect_footer_offset(const char *footer, int64_t time, int32_t expected)
+{
+	for (uint32_t times = 0; times <= 1; times++) {
+		struct sw_zone *zone = make_zone(&(struct zone_file){
+			.types = 1, .times = times, .offset = 77, .footer = footer});
+
+		if (sw_zone_offset(zone, time) != expected)
+			fail_msg("%s: %d", footer, sw_zone_offset(zone, time));
+		sw_zone_free(zone);
+	}
+}
+
+static void a_footer_applies_only_if_it_is_well_formed(void **state)
+{
+	static const char *const malformed[] = {
+		"A1\n",
+		"\n1\n",
+		"\nA\n",
+		"\nA168\n",
+		"\nA1:60\n",
+		"\nA1:0:60\n",
+		"\nA-+1\n",
+		"\nA1",
+		"\nA",
+		"\n<A",
+		"\nA1B",
+		"\nA1,M3.2.0,M11.1.0\n",
+		"\nA1B+,M3.2.0,M11.1.0\n",
+		"\nA1B,M3.2.0M11.1.0\n",
+		"\nA1B,3.2.0,M11.1.0\n",
+		"\nA1B,M13.2.0,M11.1.0\n",
+		"\nA1B,M0.2.0,M11.1.0\n",
+		"\nA1B,M00032.0,M11.1.0\n",
+		"\nA1B,M3.6.0,M11.1.0\n",
+		"\nA1B,M3.0.0,M11.1.0\n",
+		"\nA1B,M3.00020,M11.1.0\n",
+		"\nA1B,M3.2.7,M11.1.0\n",
+		"\nA1B,M3.2.0\n",
+		"\nA1B,M3.2.0,M11.1.0",
+	};
+	int64_t july = parse_utc("2024-07-01 00:00:00");
+
+	(void)state;
+	expect_footer_offset("\nA+1:02:03\n", 0, -3723);
+	expect_footer_offset("\nA-167:59:59\n", july, 168 * 3600 - 1);
+	expect_footer_offset("\nA3B,M1.1.0,M12.5.6\n", july, -2 * 3600);
+	expect_footer_offset("\nA3B1,M3.2.0,M11.1.0\n", july, -3600);
+	/* Summer time that ends as it begins lasts all year. */
+	expect_footer_offset("\nA3B,M3.2.0/2,M3.2.0/3\n", july, -2 * 3600);
+	for (size_t i = 0; i < SW_COUNT(malformed); i++)
+		expect_footer_offset(malformed[i], july, 77);
+}
+
+static void a_zone_name_has_at_most_64_characters(void **state)
+{
+	sw_autofree char *longest = sw_asprintf("A%063d", 0), *too_long = sw_asprintf("A%064d", 0);
+
+	(void)state;
+	assert_true(sw_zone_name_is_valid(longest));
+	assert_false(sw_zone_name_is_valid(too_long));
+}
+
 static void damaged_zones_are_refused(void **state)
 {
 	struct sw_zone *zone;
@@ -339,6 +492,9 @@ int main(void)
 		cmocka_unit_test(times_beyond_the_zone_file_are_computed),
 		cmocka_unit_test(the_last_sunday_of_a_month_is_found),
 		cmocka_unit_test(every_date_in_four_centuries_survives_a_round_trip),
+		cmocka_unit_test(zone_files_are_accepted_up_to_their_limits),
+		cmocka_unit_test(a_footer_applies_only_if_it_is_well_formed),
+		cmocka_unit_test(a_zone_name_has_at_most_64_characters),
 		cmocka_unit_test(damaged_zones_are_refused),
 		cmocka_unit_test(the_next_tick_may_be_in_the_same_minute),
 		cmocka_unit_test(a_later_second_of_the_current_minute_is_due),

@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/template.h"
+#include "base/template_functions.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -109,10 +110,41 @@ static void pipelines_and_functions_work(void **state)
 	assert_renders("{{println .Name 1}}{{truncate .Name 2}}|{{truncate .Name 9}}",
 		       "web 1\nwe|web");
 	assert_renders("{{pad .Name 1 2}}|{{pad \"\" 1 2}}|{{pad .Name}}", " web  ||web");
+	assert_renders("{{pad .Name 1}}|{{pad .Name -2 -2}}|{{pad .Name 200 200}}", " web|web|web");
+	assert_renders("{{len (pad .Name 199 199)}} {{truncate .Name -1}}", "401 web");
+	assert_renders("{{printf \"%s|%q|%d\" 1 2 .Name}}", "1|2|web");
+	assert_renders("{{printf \"%00003d|%000003d\" 1 2}}", "001|%!(BADFORMAT)d");
+	assert_renders("{{slice .Name}} {{slice .Name 1 1}}|{{index .Map 1}}", "web |");
 	assert_renders("{{ne .Name \"web\"}} {{ne .N 4}} {{not .Name}} {{not \"\"}}",
 		       "false true false true");
 	assert_renders("{{env \"A\"}} {{\"B\" | secret}}", "env:A secret:B");
 	assert_renders("{{env \"A\" | secret}}", "secret:env:A");
+}
+
+static void functions_refuse_arguments_that_do_not_fit(void **state)
+{
+	static const char *const texts[] = {"{{slice .List 2 1}}", "{{slice .N}}",
+					    "{{lt \"a\" 1}}"};
+	unsigned calls = 0;
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(texts); i++) {
+		sw_autofree char *result = expand(texts[i], false, &calls);
+
+		assert_non_null(sw_after(result, "template:1:3: "));
+	}
+}
+
+static void values_are_printed_to_a_limited_depth(void **state)
+{
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(200);
+	json_t *value = json_pack("[i[i]]", 1, 2);
+
+	(void)state;
+	template_format(value, &b, TEMPLATE_MAX_DEPTH - 1);
+	template_format(NULL, &b, 0);
+	assert_string_equal(sw_buf_str(&b), "[1 [<no value>]]<no value>");
+	json_decref(value);
 }
 
 static void branches_and_loops_work(void **state)
@@ -430,6 +462,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(text_and_fields_are_printed),
 		cmocka_unit_test(pipelines_and_functions_work),
+		cmocka_unit_test(functions_refuse_arguments_that_do_not_fit),
+		cmocka_unit_test(values_are_printed_to_a_limited_depth),
 		cmocka_unit_test(branches_and_loops_work),
 		cmocka_unit_test(values_and_variables_are_bounded),
 		cmocka_unit_test(the_limits_can_be_used_in_full),

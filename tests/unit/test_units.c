@@ -129,16 +129,20 @@ static void integers_and_booleans_are_parsed_as_in_yaml(void **state)
 		{"08", INVALID},
 		{"0x", INVALID},
 		{"0x+1", INVALID},
+		{"++1", INVALID},
 		{"1.0", INVALID},
 		{"", INVALID},
 		{"9223372036854775807", INT64_MAX},
 		{"9223372036854775808", INVALID},
 	};
 	static const char *const words[] = {"False", "True", "n", "Y", "NO", "yes", "off", "ON"};
+	sw_autofree char *too_long = sw_asprintf("%080d", 1);
+	int64_t number;
 	bool value;
 
 	(void)state;
 	check_rows(unit_int, rows, SW_COUNT(rows));
+	assert_false(unit_int(too_long, &number));
 	for (size_t i = 0; i < SW_COUNT(words); i++)
 		assert_true(unit_bool(words[i], &value) && value == (i % 2 == 1));
 	assert_false(unit_bool("1", &value));
@@ -190,7 +194,8 @@ static void each_typo_adds_one_to_the_edit_distance(void **state)
 {
 	static const struct row rows[] = {
 		{"image", 0},   {"imagge", 1}, {"imge", 1},  {"mage", 1},  {"imoge", 1},
-		{"xximage", 2}, {"", 5},       {"iamge", 1}, {"miaeg", 2},
+		{"xximage", 2}, {"", 5},       {"iamge", 1}, {"miaeg", 2}, {"xiage", 2},
+		{"mxage", 2},   {"imaeg", 1},  {"imgxe", 2}, {"imxae", 2},
 	};
 	sw_autofree char *too_long = sw_asprintf("%041d", 0);
 
@@ -198,6 +203,8 @@ static void each_typo_adds_one_to_the_edit_distance(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++)
 		assert_int_equal(unit_edit_distance(rows[i].text, "image"), rows[i].value);
 	assert_int_equal(unit_edit_distance("a", too_long), 100);
+	assert_int_equal(unit_edit_distance(too_long, "a"), 100);
+	assert_int_equal(unit_edit_distance(too_long + 1, too_long + 1), 0);
 }
 
 int main(void)

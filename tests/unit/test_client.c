@@ -1,0 +1,585 @@
+// links: cli
+// with: lib/msg_text.c
+/*
+ * The client of swarmctl and the commands that depend on its timers. In the fake proto/rpc, each
+ * turn of the loop takes a millisecond.
+ */
+#include "base/fs.h"
+#include "base/listen.h"
+#include "base/mem.h"
+#include "base/str.h"
+#include "cli/build.h"
+#include "cli/context.h"
+#include "cli/dashboard/dashboard.h"
+#include "proto/msg.h"
+#include "proto/pki/pki.h"
+#include "tests/lib/msg_text.h"
+#include "tests/unit/frozen_time.h"
+#include "tests/unit/loop_time.h"
+
+#include <openssl/sha.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#pragma GCC diagnostic ignored "-Wunused-parameter" /* most fakes ignore their parameters */
+
+enum { MESSAGE_SIZE = 64 << 10 };
+
+static char dir[] = "/tmp/test_client.XXXXXX";
+static struct client *client;
+static struct sw_error error;
+static const Pb__Empty empty = PB__EMPTY__INIT;
+
+static struct rpc_stream {
+	/* These are set by the test. */
+	unsigned duration_ms;    /* of each call, unless it is cancelled */
+	const char *reply;       /* sent once in each call */
+	const char *first_reply; /* if set, the first call sends it and then loses its leader */
+	unsigned reply_after_ms;
+	const char *resolved; /* the reply to ImageResolve */
+	const char *quorum;   /* the reply to Quorum, or NULL for a failure */
+	int code;
+	bool refuses_messages;
+	/* These are recorded. */
+	struct rpc_channel_options options;
+	uint64_t deadline_ms;
+	unsigned calls, elapsed_ms, quorum_calls, sent, half_closes, cancels;
+	uv_idle_t idle;
+	const struct rpc_method *method;
+	const struct rpc_stream_ops *ops;
+	void *arg;
+} peer;
+
+int usleep(useconds_t us)
+{
+	fake_now_ms += us / 1000;
+	return 0;
+}
+
+struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_options *o)
+{
+	static char address[200];
+
+	snprintf(address, sizeof address, "%s", o->address);
+	peer.options = *o;
+	peer.options.address = address;
+	return (struct rpc_channel *)loop;
+}
+
+void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
+{
+}
+
+void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const ProtobufCMessage *request,
+	       uint64_t ms, void (*cb)(const ProtobufCMessage *, const struct sw_error *, void *),
+	       void *arg)
+{
+	sw_automsg ProtobufCMessage *reply =
+		peer.quorum ? msg_text_read(m->out, peer.quorum) : NULL;
+
+	assert_ptr_equal(c, peer.idle.loop);
+	assert_int_equal(ms, 1000);
+	peer.quorum_calls++;
+	cb(reply, &(struct sw_error){.code = reply != NULL ? 0 : SW_ETIMEOUT}, arg);
+}
+
+static void peer_on_idle(uv_idle_t *h)
+{
+	bool loses_leader = peer.first_reply != NULL && peer.calls == 1;
+	const char *text = loses_leader ? peer.first_reply : peer.reply;
+	struct sw_error status = {.code = loses_leader ? SW_ENOTLEADER : peer.code};
+
+	if (peer.method == &cli_methods[METHOD_ImageResolve])
+		text = peer.resolved;
+	frozen_at_ms++;
+	fake_now_ms++;
+	if (peer.elapsed_ms++ == peer.reply_after_ms && text != NULL) {
+		sw_automsg ProtobufCMessage *reply = msg_text_read(peer.method->out, text);
+
+		peer.ops->on_message(&peer, reply, peer.arg);
+	}
+	if (peer.cancels == 0 && peer.elapsed_ms < peer.duration_ms)
+		return;
+	uv_close((uv_handle_t *)h, NULL);
+	if (peer.cancels > 0)
+		status.code = SW_ECANCELED;
+	peer.ops->on_end(&peer, &status, peer.arg);
+}
+
+struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, uint64_t ms,
+			    const struct rpc_stream_ops *ops, void *arg)
+{
+	assert_true(++peer.calls < 200);
+	peer.method = m;
+	peer.ops = ops;
+	peer.arg = arg;
+	peer.deadline_ms = ms;
+	peer.elapsed_ms = 0;
+	uv_update_time((uv_loop_t *)c);
+	uv_idle_init((uv_loop_t *)c, &peer.idle);
+	uv_idle_start(&peer.idle, peer_on_idle);
+	return &peer;
+}
+
+bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
+{
+	assert_true(++s->sent < 200);
+	return !s->refuses_messages;
+}
+
+/* The queue never drains. */
+size_t rpc_stream_queued(const struct rpc_stream *s)
+{
+	return (size_t)s->sent * MESSAGE_SIZE;
+}
+
+void rpc_stream_pause(struct rpc_stream *s, bool paused)
+{
+}
+
+void rpc_stream_half_close(struct rpc_stream *s)
+{
+	s->half_closes++;
+}
+
+void rpc_stream_cancel(struct rpc_stream *s)
+{
+	s->cancels++;
+}
+
+int cmd_open_task(struct cli *cli, const char *word, Pb__TaskLocation *ret,
+		  struct rpc_channel **ret_channel, uv_loop_t **ret_loop, struct sw_error *err)
+{
+	return client_open(client, ret_channel, ret_loop, err);
+}
+
+static int run_command(const char *line)
+{
+	sw_autostrv char **words = sw_strv_split(line, ' ');
+
+	return cli_main((int)sw_strv_len(words), words);
+}
+
+static int run_stream(enum cli_method m, struct client_stream_ops ops, void *arg)
+{
+	return client_stream(client, m, ops.next != NULL ? NULL : &empty.base, &ops, arg, &error);
+}
+
+static void reconnect(const char *run_dir, const char *context)
+{
+	client_free(client);
+	assert_int_equal(client_new(&(struct client_options){run_dir, context}, &client, &error),
+			 0);
+}
+
+/* ---- connecting ---- */
+
+static void only_calls_to_the_agent_fail_fast(void **state)
+{
+	assert_int_equal(run_stream(METHOD_Info, (struct client_stream_ops){0}, NULL), 0);
+	assert_true(peer.options.fail_fast);
+	assert_int_equal(run_stream(METHOD_List, (struct client_stream_ops){0}, NULL), 0);
+	assert_false(peer.options.fail_fast);
+}
+
+static void a_starting_manager_is_awaited_for_five_seconds(void **state)
+{
+	uint64_t start = fake_now_ms;
+
+	reconnect("starting", NULL);
+	peer.reply = "in_cluster: true role: MANAGER";
+	assert_int_equal(run_stream(METHOD_List, (struct client_stream_ops){0}, NULL), SW_EUNAVAIL);
+	assert_non_null(strstr(error.msg, "it may be starting"));
+	assert_in_range(fake_now_ms - start, 5000, 5052);
+	peer = (struct rpc_stream){.reply = "role: MANAGER"};
+	assert_int_equal(run_stream(METHOD_List, (struct client_stream_ops){0}, NULL), SW_EPRECOND);
+	assert_int_equal(peer.calls, 1);
+}
+
+static void a_socket_that_is_not_accessible_asks_for_root(void **state)
+{
+	static const enum cli_method methods[] = {METHOD_Info, METHOD_List};
+
+	if (seteuid(65534) != 0)
+		skip();
+	for (size_t i = 0; i < SW_COUNT(methods); i++) {
+		assert_int_equal(run_stream(methods[i], (struct client_stream_ops){0}, NULL),
+				 SW_EDENIED);
+		assert_non_null(strstr(error.msg, "run it as root"));
+	}
+}
+
+static void expect_new_channel(size_t attempt, const char *address, const char *expected_name)
+{
+	sw_autofree char *name = NULL;
+
+	assert_non_null(client_new_channel(client, attempt, &name));
+	assert_string_equal(name, expected_name);
+	assert_string_equal(peer.options.address, address);
+	assert_int_equal(peer.options.tls == NULL, sw_after(address, "unix:") != NULL);
+	assert_int_equal(peer.options.connect_ms, 4000);
+	assert_true(peer.options.fail_fast);
+}
+
+static void a_context_reaches_its_managers_in_turn(void **state)
+{
+	struct context context = {.addresses = (char *[]){"a:1", "b:2", NULL}};
+	sw_autofree char *cert = NULL, *key = NULL, *text = NULL;
+
+	reconnect("run", NULL);
+	expect_new_channel(1, "unix:run/manager.sock", "this host's manager");
+	fake_now_ms = (uint64_t)time(NULL) * 1000; /* OpenSSL checks against the real clock */
+	assert_int_equal(pki_new_root("c", &cert, &key, &error), 0);
+	context.ca = context.cert = cert;
+	context.key = key;
+	text = context_text(&context);
+	assert_int_equal(context_save("ann", text, &error), 0);
+	reconnect(dir, "ann");
+	expect_new_channel(1, "b:2", "b:2");
+	expect_new_channel(2, "a:1", "a:1");
+	/* A retry keeps its channel if no other manager answers. */
+	assert_int_equal(run_stream(METHOD_List, (struct client_stream_ops){0}, NULL), 0);
+	peer = (struct rpc_stream){.code = SW_EUNAVAIL};
+	assert_int_equal(client_get(client, PB__KIND__KIND_NODE, "a", NULL, &error), SW_EUNAVAIL);
+	assert_true(peer.calls > 10);
+	assert_null(strstr(error.msg, "none of"));
+	reconnect(dir, "ann");
+	peer.code = SW_EUNAVAIL;
+	assert_int_equal(run_stream(METHOD_List, (struct client_stream_ops){0}, NULL), SW_EUNAVAIL);
+	assert_int_equal(peer.options.connect_ms, 4000);
+	assert_int_equal(peer.deadline_ms, 6000);
+	free(text);
+	context.key = "-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n";
+	text = context_text(&context);
+	assert_int_equal(context_save("bad", text, &error), 0);
+	assert_int_not_equal(client_new(&(struct client_options){dir, "bad"}, &client, &error), 0);
+}
+
+/* ---- calls ---- */
+
+static void a_slow_call_warns_once_of_a_lost_majority(void **state)
+{
+	static const struct {
+		enum cli_method method;
+		unsigned duration_ms, quorum_calls;
+		const char *quorum, *warning;
+	} rows[] = {
+		{METHOD_List, 1990, 0, "lost: a", NULL},
+		{METHOD_Info, 2010, 0, "lost: a", NULL},
+		{METHOD_List, 2010, 2, NULL, NULL},
+		{METHOD_List, 2010, 2, "", NULL},
+		{METHOD_List, 2010, 1, "lost: a", "a does not answer. To continue without it"},
+		{METHOD_List, 2010, 1, "lost: a lost: b lost: c",
+		 "a, b and c do not answer. To continue without them"},
+	};
+
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		sw_autofree char *expected =
+			sw_asprintf("warning: no majority: %s: swarmctl cluster recover\n",
+				    rows[i].warning ?: "");
+		char text[256] = "";
+		FILE *f = fmemopen(text, sizeof text, "w");
+
+		reconnect(dir, NULL);
+		peer = (struct rpc_stream){.duration_ms = rows[i].duration_ms,
+					   .quorum = rows[i].quorum};
+		cli_redirect_warnings(f);
+		for (int call = 0; call < 2; call++)
+			assert_int_equal(
+				run_stream(rows[i].method, (struct client_stream_ops){0}, NULL), 0);
+		cli_redirect_warnings(NULL);
+		fclose(f);
+		assert_string_equal(text, rows[i].warning != NULL ? expected : "");
+		assert_int_equal(peer.quorum_calls, rows[i].quorum_calls);
+	}
+}
+
+static int next_message(ProtobufCMessage **ret, void *arg, struct sw_error *err)
+{
+	int *remaining = arg;
+
+	*ret = (ProtobufCMessage *)&empty.base;
+	return (*remaining)-- > 0;
+}
+
+static void an_upload_ends_once_and_respects_the_queue(void **state)
+{
+	static const struct {
+		int messages, code;
+		bool refused;
+		unsigned sent, half_closes;
+	} rows[] = {{2, 0, false, 2, 1}, {9, 0, false, 4, 0}, {9, SW_EFULL, true, 1, 0}};
+
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		int remaining = rows[i].messages;
+
+		peer = (struct rpc_stream){.duration_ms = 20, .refuses_messages = rows[i].refused};
+		assert_int_equal(run_stream(METHOD_ImageLoad,
+					    (struct client_stream_ops){.next = next_message},
+					    &remaining),
+				 rows[i].code);
+		assert_in_range(peer.sent, rows[i].sent, rows[i].sent + rows[i].refused);
+		assert_int_equal(peer.half_closes, rows[i].half_closes);
+		assert_int_equal(peer.cancels > 0, rows[i].refused);
+	}
+}
+
+static void stop_on_tick(void *arg)
+{
+	++*(unsigned *)arg;
+	client_stop(client);
+	client_stop(client);
+}
+
+static void count_on_message(const ProtobufCMessage *m, void *arg)
+{
+	++*(unsigned *)arg;
+}
+
+static void a_stopped_call_is_cancelled_once_and_succeeds(void **state)
+{
+	const struct client_stream_ops ops = {
+		.on_message = count_on_message, .on_tick = stop_on_tick, .tick_ms = 1};
+	unsigned callbacks = 0;
+
+	peer.duration_ms = 20;
+	assert_int_equal(run_stream(METHOD_Watch, ops, &callbacks), 0);
+	assert_int_equal(callbacks, 1);
+	assert_int_equal(peer.cancels, 1);
+}
+
+static void a_request_that_is_too_large_fails(void **state)
+{
+	peer = (struct rpc_stream){.refuses_messages = true, .duration_ms = 20};
+	assert_int_equal(run_stream(METHOD_List, (struct client_stream_ops){0}, NULL), SW_ETOOBIG);
+	assert_int_equal(run_command("swarmctl exec web ls"), 1);
+	assert_int_equal(peer.cancels, 1);
+}
+
+static void a_retry_discards_what_the_failed_call_returned(void **state)
+{
+	sw_automsg Pb__ClusterReply *cluster = NULL;
+	sw_automsg Pb__Node *node = NULL;
+
+	peer = (struct rpc_stream){.first_reply = "self_id: a", .reply = "self_id: b"};
+	assert_int_equal(client_call(client, METHOD_ClusterGet, &empty.base, &cluster, &error), 0);
+	assert_int_equal(cluster->self_id, 11);
+	peer = (struct rpc_stream){.first_reply = "objects: \"\" objects: garbage",
+				   .reply = "objects: \"\""};
+	assert_int_equal(client_get(client, PB__KIND__KIND_NODE, "a", &node, &error), 0);
+	assert_ptr_equal(node->base.descriptor, &pb__node__descriptor);
+}
+
+static void missing_and_undecodable_replies_are_errors(void **state)
+{
+	void *reply = NULL;
+
+	assert_int_equal(client_call(client, METHOD_Info, &empty.base, &reply, &error),
+			 SW_EINTERNAL);
+	assert_int_equal(client_get(client, PB__KIND__KIND_NODE, "a", &reply, &error),
+			 SW_ENOTFOUND);
+	peer.reply = "objects: garbage";
+	assert_int_equal(client_get(client, PB__KIND__KIND_NODE, "a", &reply, &error), SW_ECORRUPT);
+	assert_null(client_kind_descriptor((Pb__Kind)1000));
+	assert_false(
+		client_may_retry(METHOD_CONTROL_NR, &(struct sw_error){.code = SW_ENOTLEADER}));
+}
+
+/* ---- commands ---- */
+
+static void events_end_at_the_first_tick_after_their_end_time(void **state)
+{
+	static const struct {
+		const char *line, *reply;
+		unsigned ms;
+	} rows[] = {
+		{"swarmctl events", "action: SYNC", 3000},
+		{"swarmctl events --until 1970-01-02Z", "action: SYNC", 1},
+		{"swarmctl events --until 1970-01-02T00:00:01Z", "action: SYNC", 1500},
+		/* Past events may still arrive until the snapshot is complete. */
+		{"swarmctl events --until 1970-01-02Z",
+		 "action: PUT kind: KIND_EVENT object: garbage", 3000},
+		/* A template that fails ends the command. Only events are rendered. */
+		{"swarmctl events --format {{x}}", "action: PUT kind: KIND_EVENT", 1},
+		{"swarmctl events --format {{x}}", "action: REMOVE kind: KIND_EVENT", 3000},
+		{"swarmctl events --format {{x}}", "action: PUT kind: KIND_NODE", 3000},
+	};
+
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		fake_now_ms = 24 * 3600 * 1000;
+		peer = (struct rpc_stream){.duration_ms = 3000, .reply = rows[i].reply};
+		run_command(rows[i].line);
+		assert_in_range(peer.elapsed_ms, rows[i].ms, rows[i].ms + 2);
+	}
+}
+
+static void exec_with_a_terminal_keeps_its_side_open_for_resizes(void **state)
+{
+	peer.reply = "ended: true";
+	assert_int_equal(run_command("swarmctl exec -t web top"), 0);
+	assert_int_equal(peer.half_closes, 0);
+}
+
+static bool refuse_on_tick(void *arg)
+{
+	struct sigaction action;
+
+	/* This observer is not interruptible, so the client leaves signals alone. */
+	assert_int_equal(sigaction(SIGTERM, NULL, &action), 0);
+	assert_true(action.sa_handler == SIG_DFL || action.sa_handler == SIG_IGN);
+	return false;
+}
+
+static void an_observer_can_cancel_a_build(void **state)
+{
+	struct build_request b = build_request_new();
+
+	build_add_image(&b, "", "a");
+	peer.duration_ms = 1000;
+	assert_int_equal(build_send(client, &b, &(struct build_observer){.on_tick = refuse_on_tick},
+				    NULL, &error),
+			 SW_ECANCELED);
+	assert_int_equal(peer.cancels, 1);
+	build_request_fini(&b);
+}
+
+static bool continue_on_tick(void *arg)
+{
+	return true;
+}
+
+static void a_build_reads_its_files_once_all_are_requested(void **state)
+{
+	static const struct {
+		const char *change, *need;
+		bool fails;
+		unsigned sent, half_closes;
+	} rows[] = {
+		{": >app/a", "need { index: 0 last: true } image { }", false, 3, 1},
+		{"rm app/a && mkdir app/a", "need { index: 0 last: true }", true, 2, 0},
+		{"true", "need { index: 0 } image { }", false, 2, 0}, /* the list is not complete */
+	};
+	uint8_t digest[32];
+
+	SHA256((const uint8_t *)"text", 4, digest);
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		struct build_request b = build_request_new();
+		int rc;
+
+		assert_int_equal(system("rm -rf app && mkdir app && printf text >app/a"), 0);
+		assert_int_equal(build_add_files(&b, "", "app", NULL, &error), 0);
+		assert_memory_equal(b.files[0].items[0].digest, digest, sizeof digest);
+		assert_int_equal(system(rows[i].change), 0);
+		peer = (struct rpc_stream){
+			.duration_ms = 20, .reply = rows[i].need, .reply_after_ms = 5};
+		rc = build_send(client, &b, &(struct build_observer){.on_tick = continue_on_tick},
+				NULL, &error);
+		assert_int_equal(rc != 0, rows[i].fails);
+		assert_int_equal(peer.sent, rows[i].sent);
+		assert_int_equal(peer.half_closes, rows[i].half_closes);
+		build_request_fini(&b);
+	}
+}
+
+/* The warnings of a lookup go to the page, and the lookup uses a connection of its own. */
+static void check_resolver(const struct dashboard_env *env)
+{
+	sw_automsg Pb__StackSpec *spec =
+		msg_text_read(&pb__stack_spec__descriptor,
+			      "name: s services { name: s_a task { container { image: a } } }");
+	sw_auto(sw_buf) struct sw_buf warnings = SW_BUF_INIT(1000);
+
+	peer = (struct rpc_stream){.resolved = "images { pinned: \"a@sha256:1\" error: slow }"};
+	assert_int_equal(
+		env->resolve(env->arg, &(struct compose_result){.spec = spec}, &warnings, &error),
+		0);
+	assert_non_null(peer.options.address);
+	assert_string_equal(spec->services[0]->task->container->image, "a@sha256:1");
+	assert_string_equal(sw_buf_str(&warnings), "warning: image a: slow\n");
+}
+
+struct dashboard *dashboard_start(const struct dashboard_env *env, struct sw_error *err)
+{
+	sw_autofree char *name = NULL;
+
+	assert_true(env->write);
+	assert_int_equal(env->port, 8123);
+	assert_ptr_equal(env->methods, cli_methods);
+	assert_int_equal(env->n_methods, METHOD_CONTROL_NR);
+	check_resolver(env);
+	assert_ptr_equal(env->connect(env->arg, 0, &name), env->loop);
+	sw_fail(err, SW_EIO, "the port is taken");
+	return NULL;
+}
+
+char *dashboard_link(const struct dashboard *d)
+{
+	return sw_strdup("");
+}
+
+static void the_dashboard_gets_its_options_and_the_control_methods(void **state)
+{
+	peer.reply = "";
+	assert_int_equal(run_command("swarmctl dashboard --write --port 8123"), 1);
+	assert_true(peer.options.fail_fast);
+}
+
+static int open_client(void **state)
+{
+	peer = (struct rpc_stream){0};
+	return client_new(&(struct client_options){.run_dir = dir}, &client, &error);
+}
+
+static int close_client(void **state)
+{
+	client_free(client);
+	return seteuid(getuid());
+}
+
+static int setup(void **state)
+{
+	int fd;
+
+	loop_time_freeze();
+	setenv("SWARM_RUN_DIR", mkdtemp(dir), 1);
+	setenv("XDG_CONFIG_HOME", dir, 1);
+	setenv("SWARM_CONTEXT", "default", 1);
+	unsetenv("SOURCE_DATE_EPOCH");
+	return chdir(dir) || sw_listen_unix("agent.sock", 0600, &fd, NULL) ||
+	       sw_listen_unix("manager.sock", 0600, &fd, NULL) ||
+	       system("mkdir starting && ln -s ../agent.sock starting/");
+}
+
+static int teardown(void **state)
+{
+	return sw_remove_tree(dir, NULL);
+}
+
+#define CASE(test) cmocka_unit_test_setup_teardown(test, open_client, close_client)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		CASE(only_calls_to_the_agent_fail_fast),
+		CASE(a_starting_manager_is_awaited_for_five_seconds),
+		CASE(a_socket_that_is_not_accessible_asks_for_root),
+		CASE(a_context_reaches_its_managers_in_turn),
+		CASE(a_slow_call_warns_once_of_a_lost_majority),
+		CASE(an_upload_ends_once_and_respects_the_queue),
+		CASE(a_stopped_call_is_cancelled_once_and_succeeds),
+		CASE(a_request_that_is_too_large_fails),
+		CASE(a_retry_discards_what_the_failed_call_returned),
+		CASE(missing_and_undecodable_replies_are_errors),
+		CASE(events_end_at_the_first_tick_after_their_end_time),
+		CASE(exec_with_a_terminal_keeps_its_side_open_for_resizes),
+		CASE(an_observer_can_cancel_a_build),
+		CASE(a_build_reads_its_files_once_all_are_requested),
+		CASE(the_dashboard_gets_its_options_and_the_control_methods),
+	};
+
+	return cmocka_run_group_tests(tests, setup, teardown);
+}
