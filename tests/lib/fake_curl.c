@@ -20,7 +20,7 @@ struct request {
 	void *ctx;
 	curl_off_t size;
 	long status;
-	bool unverified, custom_ca;
+	bool any_peer, any_host, custom_ca;
 };
 
 static struct {
@@ -73,7 +73,10 @@ static char *choose_reply(const struct request *r)
 
 static void print_request(const struct request *r)
 {
-	sandbox_print("%s %s%s%s -> %ld", r->method, r->url, r->unverified ? " (unverified)" : "",
+	sandbox_print("%s %s%s%s -> %ld", r->method, r->url,
+		      r->any_peer && r->any_host   ? " (unverified)"
+		      : r->any_peer || r->any_host ? " (partly verified)"
+						   : "",
 		      r->custom_ca ? " (custom CA)" : "", r->status);
 	if (r->range != NULL)
 		sandbox_print("  Range: %s", r->range);
@@ -170,8 +173,10 @@ static CURLcode set_option(CURL *handle, CURLoption option, ...)
 		r->method = "HEAD";
 		break;
 	case CURLOPT_SSL_VERIFYPEER:
+		r->any_peer = va_arg(ap, long) == 0;
+		break;
 	case CURLOPT_SSL_VERIFYHOST:
-		r->unverified |= va_arg(ap, long) == 0;
+		r->any_host = va_arg(ap, long) == 0;
 		break;
 	case CURLOPT_CAINFO_BLOB:
 		r->custom_ca = true;
@@ -208,6 +213,13 @@ static void free_headers(struct curl_slist *list)
 	}
 }
 
+/* Every date is 100 seconds after the epoch. */
+static time_t parse_date(const char *date, const time_t *unused)
+{
+	(void)unused;
+	return sw_ends_with(date, "GMT") ? 100 : -1;
+}
+
 static char *escape(CURL *h, const char *text, int n)
 {
 	(void)h, (void)n;
@@ -222,6 +234,7 @@ int sw_curl_open(const struct curl **ret_lib, CURL **ret, struct sw_error *err)
 					.easy_perform = perform,
 					.easy_setopt = set_option,
 					.free = free,
+					.getdate = parse_date,
 					.slist_append = add_header,
 					.slist_free_all = free_headers};
 

@@ -5,6 +5,7 @@
  * transcripts are in data/images (lib/sandbox.h). The network and the clock are simulated.
  */
 #include "base/assert.h"
+#include "base/blocks.h"
 #include "base/digest.h"
 #include "base/fs.h"
 #include "base/str.h"
@@ -35,6 +36,7 @@ static struct img_store *store;
 static struct img_registry *registry;
 static struct sw_error error;
 static atomic_bool cancelled, synced;
+static atomic_uint locks_taken;
 static uint64_t seen_changes;
 
 static bool ok(int rc)
@@ -73,6 +75,25 @@ static void do_synced(char *args)
 {
 	(void)args;
 	sandbox_print(atomic_exchange(&synced, false) ? "synced" : "not synced");
+}
+
+/* These two replace base/blocks.c, to count how often the store takes its lock. */
+void sw_blocks(const char *function)
+{
+	locks_taken += sw_streq(function, "lock_store");
+}
+
+bool sw_blocks_watch(bool enable)
+{
+	return enable;
+}
+
+static void do_locks(char *args)
+{
+	unsigned n = atomic_exchange(&locks_taken, 0);
+
+	if (!sw_streq(args, "reset"))
+		sandbox_print("locks taken: %u", n);
 }
 
 /* A pause only advances the clock. */
@@ -495,6 +516,7 @@ int main(void)
 {
 	static const struct transcript_command commands[] = {
 		{"synced", do_synced},
+		{"locks", do_locks},
 		{"clock", do_clock},
 		{"reopen", do_reopen},
 		{"open-twice", do_open_twice},

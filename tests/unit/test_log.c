@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -157,6 +158,92 @@ static void a_reader_that_does_not_follow_stops_at_the_original_end(void **state
 	log_reader_close(following);
 }
 
+static void a_reader_that_does_not_follow_stops_if_its_last_file_is_gone(void **state)
+{
+	sw_autofree char *newest = sw_asprintf("%s/gone", dir),
+			 *older = sw_asprintf("%s.1", newest),
+			 *removed = sw_asprintf("%s/removed", dir);
+	struct log_reader *r = log_reader_open(newest, &(struct log_options){.tail = -1});
+
+	(void)state;
+	assert_int_equal(next_number(r), -1);
+	write_lines(older, 0, 2);
+	write_lines(newest, 2, 3);
+	assert_int_equal(next_number(r), 0);
+	assert_int_equal(rename(newest, removed), 0); /* keeps its inode from being reused */
+	write_lines(newest, 3, 4);
+	assert_int_equal(next_number(r), 1);
+	assert_int_equal(next_number(r), -1);
+	log_reader_close(r);
+}
+
+/* A crash can leave a block of zeros, or half a line at the end of a file. */
+static void damaged_parts_of_a_log_are_skipped(void **state)
+{
+	sw_autofree char *newest = sw_asprintf("%s/damaged", dir),
+			 *older = sw_asprintf("%s.1", newest);
+	struct log_reader *r = log_reader_open(
+		newest, &(struct log_options){.tail = -1, .since_ns = second_to_ns(1)});
+	FILE *f;
+
+	(void)state;
+	write_lines(older, 999, 1001);
+	assert_int_equal(truncate(older, 300000), 0);
+	f = fopen(older, "a");
+	fputs("\n", f);
+	fclose(f);
+	write_lines(older, 1001, 1002);
+	assert_int_equal(truncate(older, 300100), 0);
+	write_lines(newest, 1002, 1003);
+	for (int n = 1000; n < 1003; n++)
+		assert_int_equal(next_number(r), n);
+	log_reader_close(r);
+}
+
+static void all_lines_at_the_starting_time_are_included(void **state)
+{
+	sw_autofree char *name = sw_asprintf("%s/burst", dir);
+	struct log_reader *r = log_reader_open(
+		name, &(struct log_options){.tail = -1, .since_ns = second_to_ns(1)});
+	FILE *f;
+
+	(void)state;
+	write_lines(name, 0, 1);
+	f = fopen(name, "a");
+	for (int n = 1; n < 5000; n++)
+		fprintf(f, "2026-12-17T10:00:01.000000000Z stdout F line %d\n", n);
+	fclose(f);
+	assert_int_equal(next_number(r), 1);
+	log_reader_close(r);
+}
+
+static void skipping_a_large_damaged_part_takes_several_calls(void **state)
+{
+	sw_autofree char *name = sw_asprintf("%s/zeros", dir);
+	struct log_reader *r = log_reader_open(name, &(struct log_options){.tail = -1});
+	struct log_record line;
+
+	(void)state;
+	write_lines(name, 0, 0);
+	assert_int_equal(truncate(name, 700 << 10), 0);
+	assert_int_equal(log_reader_next(r, &line, NULL), LOG_LATER);
+	assert_int_equal(log_reader_next(r, &line, NULL), LOG_END);
+	log_reader_close(r);
+}
+
+static void a_read_error_is_reported(void **state)
+{
+	struct log_reader *r =
+		log_reader_open(dir, &(struct log_options){.tail = -1, .follow = true});
+	struct log_record line;
+	struct sw_error err;
+
+	(void)state;
+	assert_true(log_reader_next(r, &line, &err) < 0);
+	assert_non_null(strstr(err.msg, "Is a directory"));
+	log_reader_close(r);
+}
+
 /*
  * The file being read was removed by a rotation, so reading continues with the oldest remaining
  * file.
@@ -247,6 +334,11 @@ int main(void)
 		cmocka_unit_test(the_log_is_read_completely_and_in_order),
 		cmocka_unit_test(each_call_reads_a_bounded_amount),
 		cmocka_unit_test(a_reader_that_does_not_follow_stops_at_the_original_end),
+		cmocka_unit_test(a_reader_that_does_not_follow_stops_if_its_last_file_is_gone),
+		cmocka_unit_test(damaged_parts_of_a_log_are_skipped),
+		cmocka_unit_test(all_lines_at_the_starting_time_are_included),
+		cmocka_unit_test(skipping_a_large_damaged_part_takes_several_calls),
+		cmocka_unit_test(a_read_error_is_reported),
 		cmocka_unit_test(a_slow_reader_only_misses_rotated_lines),
 		cmocka_unit_test(old_lines_are_found_in_the_middle_of_a_rotation),
 		cmocka_unit_test(a_line_with_any_damaged_part_is_not_a_record),

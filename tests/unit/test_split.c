@@ -7,12 +7,16 @@
 #include "runtime/image/split.h"
 
 #include <setjmp.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/resource.h>
+#include <sys/stat.h>
 #include <unistd.h>
+#include <zstd.h>
 
 #include <cmocka.h>
 
@@ -35,6 +39,19 @@ static void a_split_archive_is_reassembled_exactly(void **state)
 		/* Only the extended header has the size, as for a file of 8 GiB. */
 		("tar cf tar -C files -H pax --pax-option=size:=4 a && "
 		 "printf 00000000000 | dd of=tar bs=1 seek=1148 conv=notrunc status=none"),
+		/* An extended size applies only to the next entry. */
+		("seq 500 >files/b && tar cf tar -C files -H pax --pax-option=size:=4 a && "
+		 "truncate -s 2048 tar && tar c -C files b >>tar"),
+		/* The size has leading spaces. */
+		("tar cf tar -C files a && "
+		 "printf '   ' | dd of=tar bs=1 seek=124 conv=notrunc status=none"),
+		/* The entry is a contiguous file. */
+		("tar cf tar -C files a && "
+		 "printf 7 | dd of=tar bs=1 seek=156 conv=notrunc status=none"),
+		/* A GNU header has times where ustar has the name's prefix. */
+		"tar cf tar -C files -H gnu --incremental a",
+		/* A long link target is not a name. */
+		("ln -s $(printf %0200d 1) files/link && tar cf tar -C files link a"),
 		/* The size is in base 256. */
 		("tar cf tar -C files a && printf '\\200\\0\\0\\0\\0\\0\\0\\0\\0\\0\\0\\4' | "
 		 "dd of=tar bs=1 seek=124 conv=notrunc status=none"),
@@ -69,9 +86,166 @@ static void a_split_archive_is_reassembled_exactly(void **state)
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
 }
 
+/* Adds a header, followed by `payload` in whole blocks unless that is NULL. */
+static void add_entry(struct img_split *s, char type, const char *name, size_t size,
+		      const char *payload)
+{
+	char header[512] = {[156] = type};
+	size_t padded = (size + 511) / 512 * 512;
+	sw_autofree char *blocks = sw_alloc(padded + 1);
+
+	snprintf(header, 100, "%s", name);
+	snprintf(header + 124, 12, "%011o", (unsigned)size);
+	img_split_add(s, header, sizeof header);
+	if (payload == NULL)
+		return;
+	snprintf(blocks, padded + 1, "%s", payload);
+	img_split_add(s, blocks, padded);
+}
+
+/* Joins the file "split" with the working folder, and removes it. */
+static int join_and_remove(struct sw_error *err)
+{
+	sw_auto(sw_buf) struct sw_buf joined = SW_BUF_INIT(4 << 20);
+	int rc = img_split_join("split", ".", buf_sink, &joined, err);
+
+	assert_int_equal(unlink("split"), 0);
+	return rc;
+}
+
+static void archives_that_cannot_be_reproduced_are_recognized(void **state)
+{
+	static const struct {
+		char type;
+		const char *name;
+		size_t size;
+		const char *payload;
+		int want; /* with the empty file "last" as the next entry */
+	} rows[] = {
+		{'0', "first", 0, NULL, 0},
+		{'0', "./last", 0, NULL, SW_EUNSUPP},
+		{'0', "../first", 0, NULL, SW_EUNSUPP},
+		{'1', "link", 0, NULL, 0},
+		{'1', "link", 1, "x", SW_EUNSUPP},
+		{'2', "link", 1, "x", SW_EUNSUPP},
+		{'S', "sparse", 1, "x", SW_EUNSUPP},
+		{'5', "folder", 4096, NULL, 0},
+		{'x', "pax", 0, NULL, 0},
+		{'x', "pax", 22, "22 GNU.sparse.major=1\n", SW_EUNSUPP},
+		{'x', "pax", 19, "19 SUN.holesdata=1\n", SW_EUNSUPP},
+		{'x', "pax", 11, "11 path=..\n", SW_EUNSUPP},
+		{'x', "pax", 11, "00 path=..\n", 0},
+		{'x', "pax", 11, "12 path=..\n", 0},
+		{'x', "pax", 11, "11_path=..\n", 0},
+		{'g', "pax", 1 << 20, "", 0},
+		{'g', "pax", (1 << 20) + 1, "", SW_EUNSUPP},
+	};
+	char dir[] = "/tmp/test_split.XXXXXX";
+	struct img_split *s;
+
+	(void)state;
+	assert_int_equal(chdir(mkdtemp(dir)), 0);
+	for (size_t i = 0; i < SW_COUNT(rows); i++)
+		for (int repeated = 0; repeated <= 1; repeated++) {
+			assert_int_equal(img_split_new("split", &s, NULL), 0);
+			add_entry(s, rows[i].type, rows[i].name, rows[i].size, rows[i].payload);
+			for (int k = 0; k <= repeated; k++)
+				add_entry(s, '0', "last", 0, NULL);
+			assert_int_equal(img_split_end(s, NULL), 0);
+			assert_int_equal(join_and_remove(NULL),
+					 repeated ? SW_EUNSUPP : rows[i].want);
+		}
+	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
+}
+
+static void a_repeated_name_is_found_among_thousands(void **state)
+{
+	enum { NAMES = 3000 };
+	char dir[] = "/tmp/test_split.XXXXXX";
+	struct img_split *s;
+
+	(void)state;
+	assert_int_equal(chdir(mkdtemp(dir)), 0);
+	assert_int_equal(img_split_new("split", &s, NULL), 0);
+	for (int i = 0; i <= NAMES; i++) {
+		sw_autofree char *name = sw_asprintf("%d", i % NAMES);
+
+		add_entry(s, '0', name, 0, NULL);
+	}
+	assert_int_equal(img_split_end(s, NULL), 0);
+	assert_int_equal(join_and_remove(NULL), SW_EUNSUPP);
+	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
+}
+
+static void an_unfinished_split_file_is_removed(void **state)
+{
+	char dir[] = "/tmp/test_split.XXXXXX";
+	struct img_split *s, *second;
+	struct rlimit limit;
+	struct sw_error err;
+	int rc;
+
+	(void)state;
+	assert_int_equal(chdir(mkdtemp(dir)), 0);
+	assert_int_equal(img_split_new("split", &s, NULL), 0);
+	assert_int_equal(img_split_new("split", &second, NULL), SW_EEXIST);
+	img_split_abort(s);
+	assert_int_equal(img_split_new("split", &s, NULL), 0);
+	signal(SIGXFSZ, SIG_IGN);
+	assert_int_equal(getrlimit(RLIMIT_FSIZE, &limit), 0);
+	assert_int_equal(setrlimit(RLIMIT_FSIZE, &(struct rlimit){0, limit.rlim_max}), 0);
+	rc = img_split_end(s, &err);
+	assert_int_equal(setrlimit(RLIMIT_FSIZE, &limit), 0);
+	assert_int_not_equal(rc, 0);
+	assert_string_equal(err.msg, "write split: File too large");
+	assert_false(sw_path_exists("split"));
+	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
+}
+
+static void damaged_split_files_and_changed_layers_are_reported(void **state)
+{
+	static const struct {
+		const char *records, *message;
+		int code;
+	} rows[] = {
+		{"R", "truncated", SW_ECORRUPT},
+		{"R\3ab", "truncated", SW_ECORRUPT},
+		{"?\1", "truncated", SW_ECORRUPT},
+		{"F\4\2a", "truncated", SW_ECORRUPT},
+		{"F\3\1a", "layer file a was changed", SW_ECORRUPT},
+		{"F\5\1a", "layer file a was changed", SW_ECORRUPT},
+		{"F\4\4fifo", "layer file fifo was changed", SW_ECORRUPT},
+		{"F\4\4gone", "layer file gone: No such file", SW_ENOTFOUND},
+	};
+	char dir[] = "/tmp/test_split.XXXXXX", packed[100];
+	sw_autofree char *long_name = sw_asprintf("F\4\200\40%04096d", 1);
+	struct sw_error err;
+	size_t n;
+
+	(void)state;
+	assert_int_equal(chdir(mkdtemp(dir)), 0);
+	assert_int_equal(sw_write_file_fast("a", "one\n", 4, 0600, NULL) ?: mkfifo("fifo", 0600),
+			 0);
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		n = ZSTD_compress(packed, sizeof packed, rows[i].records, strlen(rows[i].records),
+				  1);
+		assert_int_equal(sw_write_file_fast("split", packed, n, 0600, NULL), 0);
+		assert_int_equal(join_and_remove(&err), rows[i].code);
+		assert_non_null(strstr(err.msg, rows[i].message));
+	}
+	n = ZSTD_compress(packed, sizeof packed, long_name, strlen(long_name), 1);
+	assert_int_equal(sw_write_file_fast("split", packed, n, 0600, NULL), 0);
+	assert_int_equal(join_and_remove(&err), SW_ECORRUPT);
+	assert_int_equal(img_split_join("a", ".", buf_sink, NULL, &err), SW_ECORRUPT);
+	assert_non_null(strstr(err.msg, "split file is damaged"));
+	assert_int_equal(img_split_join("gone", ".", buf_sink, NULL, &err), SW_ENOTFOUND);
+	assert_int_equal(img_split_join("a", "gone", buf_sink, NULL, &err), SW_ENOTFOUND);
+	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
+}
+
 static void incompressible_headers_are_kept_in_full(void **state)
 {
-	enum { NOISE_SIZE = 100000 };
+	enum { NOISE_SIZE = 600000 };
 	sw_auto(sw_buf) struct sw_buf tar = SW_BUF_INIT(1 << 20), joined = SW_BUF_INIT(1 << 20);
 	char dir[] = "/tmp/test_split.XXXXXX", header[512] = {[156] = 'g'};
 	struct img_split *s;
@@ -97,6 +271,10 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_split_archive_is_reassembled_exactly),
+		cmocka_unit_test(archives_that_cannot_be_reproduced_are_recognized),
+		cmocka_unit_test(a_repeated_name_is_found_among_thousands),
+		cmocka_unit_test(an_unfinished_split_file_is_removed),
+		cmocka_unit_test(damaged_split_files_and_changed_layers_are_reported),
 		cmocka_unit_test(incompressible_headers_are_kept_in_full),
 	};
 

@@ -10,6 +10,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 #include <cmocka.h>
 
@@ -38,6 +39,71 @@ static void assert_round_trips(const struct img_tar_entry *e)
 	archive_read_free(reader);
 }
 
+/* The digest of a layer depends on every byte, even those that readers ignore. */
+static void headers_are_written_in_one_canonical_form(void **state)
+{
+	enum { MODE = 100, UID = 108, GID = 116, SIZE = 124, MTIME = 136, SUM_END = 154 };
+	static char name[101];
+	static const struct {
+		struct img_tar_entry entry;
+		const char *pax; /* the extended header, if one is needed */
+		size_t offset;
+		const char *field;
+	} rows[] = {
+		{{.type = '5', .path = "d"}, NULL, 0, "d/"},
+		{{.type = '5', .path = "d", .size = 9}, NULL, SIZE, "00000000000"},
+		{{.type = '0', .path = "a", .mtime = -1}, NULL, MTIME, "00000000000"},
+		{{.type = '0', .path = "a"}, NULL, SUM_END, ""},
+		{{.type = '2', .path = name, .target = name}, NULL, MODE, "0000000"},
+		{{.type = '0', .path = "a", .uid = 07777777}, NULL, UID, "7777777"},
+		{{.type = '0', .path = "a", .gid = 07777777}, NULL, GID, "7777777"},
+		{{.type = '0', .path = "a", .size = 077777777777}, NULL, SIZE, "77777777777"},
+		{{.type = '0', .path = "a", .uid = 3000000}, "15 uid=3000000\n", UID, "0000000"},
+		{{.type = '0', .path = "a", .gid = 3000000}, "15 gid=3000000\n", GID, "0000000"},
+		{{.type = '0', .path = "a", .size = 9000000000},
+		 "19 size=9000000000\n",
+		 SIZE,
+		 "00000000000"},
+		{{.type = '0', .path = "\200"}, "9 path=\200\n", 0, "\200"},
+		{{.type = '2', .path = "a", .target = "\200"}, "14 linkpath=\200\n", 0, "a"},
+	};
+
+	(void)state;
+	memset(name, 'n', sizeof name - 1);
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		sw_auto(sw_buf) struct sw_buf bytes = SW_BUF_INIT(1 << 16);
+		struct img_tar t = {.sink = buf_sink, .ctx = &bytes};
+		const char *out;
+
+		assert_int_equal(img_tar_entry(&t, &rows[i].entry, NULL), 0);
+		assert_int_equal(t.left, rows[i].entry.type == '0' ? rows[i].entry.size : 0);
+		assert_int_equal(bytes.len, rows[i].pax != NULL ? 3 * 512 : 512);
+		out = sw_buf_str(&bytes);
+		assert_string_equal(out + bytes.len - 512 + rows[i].offset, rows[i].field);
+		if (rows[i].pax == NULL)
+			continue;
+		assert_string_equal(out, "PaxHeaders.0");
+		assert_string_equal(out + MODE, "0000644");
+		assert_string_equal(out + 512, rows[i].pax);
+	}
+}
+
+static void excess_data_and_oversized_attributes_are_refused(void **state)
+{
+	sw_auto(sw_buf) struct sw_buf bytes = SW_BUF_INIT(4 << 20);
+	sw_autofree char *value = sw_alloc(2 << 20);
+	struct img_tar t = {.sink = buf_sink, .ctx = &bytes};
+	struct img_tar_entry e = {.type = '0', .path = "a", .size = 2};
+
+	(void)state;
+	assert_int_equal(img_tar_entry(&t, &e, NULL), 0);
+	assert_int_equal(img_tar_data(&t, "abc", 3, NULL), SW_ECORRUPT);
+	e.xattrs = &(struct img_tar_xattr){"user.large", value, 2 << 20};
+	e.n_xattrs = 1;
+	assert_int_equal(img_tar_entry(&t, &e, NULL), SW_ETOOBIG);
+	assert_int_equal(bytes.len, 512);
+}
+
 static void values_at_and_beyond_the_ustar_limits_survive_a_round_trip(void **state)
 {
 	(void)state;
@@ -57,6 +123,8 @@ static void values_at_and_beyond_the_ustar_limits_survive_a_round_trip(void **st
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(headers_are_written_in_one_canonical_form),
+		cmocka_unit_test(excess_data_and_oversized_attributes_are_refused),
 		cmocka_unit_test(values_at_and_beyond_the_ustar_limits_survive_a_round_trip),
 	};
 

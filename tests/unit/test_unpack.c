@@ -11,6 +11,7 @@
 
 #include <archive.h>
 #include <archive_entry.h>
+#include <fcntl.h>
 #include <locale.h>
 #include <pthread.h>
 #include <setjmp.h>
@@ -21,6 +22,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
@@ -168,6 +170,7 @@ static void a_whiteout_needs_a_name(void **state)
 {
 	(void)state;
 	assert_int_not_equal(UNPACK(NULL, {'f', ".wh.", ""}), 0);
+	assert_string_equal(err.msg, "unpack: whiteout without a name: .wh.");
 	assert_int_not_equal(UNPACK(NULL, {'f', ".wh..", ""}), 0);
 	assert_int_not_equal(UNPACK(NULL, {'f', ".wh...", ""}), 0);
 	assert_non_null(strstr(err.msg, "whiteout without a name"));
@@ -180,7 +183,136 @@ static void names_with_dot_dot_are_refused(void **state)
 	assert_non_null(strstr(err.msg, ".."));
 	assert_int_not_equal(UNPACK(NULL, {'f', "a/../../escaped", "x"}), 0);
 	assert_int_not_equal(UNPACK(NULL, {'h', "inside", "../../escaped"}), 0);
+	assert_string_equal(
+		err.msg,
+		"unpack: inside: hard link to ../../escaped, which is outside the archive");
 	assert_false(exists("escaped"));
+}
+
+static void names_are_normalized_within_their_limits(void **state)
+{
+	static const char *const rows[][2] = {
+		{"/", ""}, {"//a/./b//", "a/b"}, {".a/b./...", ".a/b./..."}};
+	char name[4097] = "", out[4096];
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		assert_true(tar_normalize_name(rows[i][0], out));
+		assert_string_equal(out, rows[i][1]);
+	}
+	memset(name, 'n', 255);
+	assert_true(tar_normalize_name(name, out));
+	name[255] = 'n';
+	assert_false(tar_normalize_name(name, out));
+	for (size_t i = 0; i < 4095; i++)
+		name[i] = i % 100 == 99 ? '/' : 'n';
+	assert_true(tar_normalize_name(name, out));
+	name[4095] = 'n';
+	assert_false(tar_normalize_name(name, out));
+}
+
+static void entries_that_cannot_be_created_fail_the_layer(void **state)
+{
+	static const struct {
+		struct item item; /* follows the file "f" */
+		const char *message;
+	} rows[] = {
+		{{'f', ".", "x"}, "an entry for the root is not a directory"},
+		{{'h', "h", "/"}, "h: hard link to /, which is outside the archive"},
+		{{'h', "h", "f/.."}, "h: hard link to f/.., which is outside the archive"},
+		{{'h', "h", "missing"}, "h: Hard-link target"},
+		{{'f', "f/a/b", "x"}, "create f/a: Not a directory"},
+		{{'f', "f/a/.wh.b", ""}, "create f/a: Not a directory"},
+		{{'f', "f/.wh.b", ""}, "whiteout f/b: Not a directory"},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		assert_int_equal(UNPACK(NULL, {'f', "f", "x"}, rows[i].item), SW_ECORRUPT);
+		if (strstr(err.msg, rows[i].message) == NULL)
+			fail_msg("%s: %s", rows[i].item.name, err.msg);
+		assert_false(exists("root.split"));
+	}
+}
+
+static void only_folders_become_opaque(void **state)
+{
+	(void)state;
+	assert_int_equal(UNPACK(NULL, {'f', "a", "x"}, {'f', ".wh.a", ""}, {'f', ".wh.b", ""},
+				{'f', "b", "x"}, {'f', "c", "x"}, {'d', "c/", ""}, {'c', "d", ""},
+				{'d', "d/", ""}),
+			 0);
+	for (char name[] = "a"; *name <= 'd'; ++*name)
+		assert_false(has_attribute(name, "trusted.overlay.opaque"));
+}
+
+/* Each script runs in a new folder, where "in" is the archive and "out" the result. */
+static void each_mode_unpacks_what_it_should(void **state)
+{
+	static const struct {
+		enum tar_mode mode;
+		const char *pack;
+		int want;
+		const char *check;
+	} rows[] = {
+		{TAR_LAYER, "tar cf in --owner=:5 f", 0,
+		 "test $(stat -c %u out/f) = 5 -a -f out.split"},
+		{TAR_FILES, "tar cf in --owner=:5 f", 0,
+		 "test $(stat -c %u out/f) = 0 -a ! -e out.split"},
+		{TAR_ARCHIVE, ": >.wh.a; tar cf in .wh.a", 0, "test -f out/.wh.a"},
+		{TAR_LAYER, "tar cf in f; truncate -s 515 in", 0, "cmp f out/f"},
+		{TAR_LAYER, "tar cf in f; printf 7 | dd of=in conv=notrunc status=none",
+		 SW_ECORRUPT, "rmdir out"},
+		{TAR_LAYER, ": >in", 0, "rmdir out"},
+		{TAR_ARCHIVE, ": >in", SW_ECORRUPT, "rmdir out"},
+		{TAR_LAYER, "ln f h; tar cPf in --transform=s,^,/, f h", 0, "test out/f -ef out/h"},
+		{TAR_LAYER, "tar cf in -H pax --transform=s,f,\303\251, f", 0,
+		 "cmp f out/\303\251"},
+		{TAR_FILES, "ln -s f l; tar cf in l", 0, "test -L out/l"},
+		{TAR_LAYER, "tar cf in --transform=s,f,d/f, f", 0,
+		 "test $(stat -c %a out/d) = 755"},
+		{TAR_FILES, "mkdir d; ln -s d l; tar cf in --transform=s,f,l/f, d l f", 0,
+		 "test ! -e out/d/f"},
+		{TAR_LAYER, "truncate -s 100000 s; tar cSf in s", 0, "cmp s out/s"},
+		{TAR_LAYER, "truncate -s 100001 s; tar cSf in s", SW_ECORRUPT, "rmdir out"},
+	};
+	const struct tar_limits limits = {.bytes = 100000};
+	mode_t old_mask = umask(077);
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		sw_autofree char *dir = sw_asprintf("%s/mode%zu", top, i);
+		sw_autofree char *pack = sw_asprintf("mkdir -p %s/out && cd %s && echo hi >f && %s",
+						     dir, dir, rows[i].pack);
+		sw_autofree char *check = sw_asprintf("cd %s && %s", dir, rows[i].check);
+		sw_autofree char *in = sw_asprintf("%s/in", dir), *out = sw_asprintf("%s/out", dir);
+		sw_autoclose int fd = -1;
+		int rc;
+
+		assert_int_equal(system(pack), 0);
+		fd = open(in, O_RDONLY | O_CLOEXEC);
+		rc = img_unpack_fd(fd, out, rows[i].mode, &limits, &result, &err);
+		if (rc != rows[i].want || system(check) != 0)
+			fail_msg("%s: %s", rows[i].pack, rc == 0 ? "unpacked" : err.msg);
+		if (rc == 0)
+			assert_int_equal(result.packed, lseek(fd, 0, SEEK_END));
+	}
+	umask(old_mask);
+}
+
+static void a_missing_folder_or_unreadable_archive_leaves_nothing_behind(void **state)
+{
+	sw_autofree char *dir = sw_asprintf("%s/unread", top);
+
+	(void)state;
+	assert_int_equal(img_unpack_fd(-1, dir, TAR_LAYER, NULL, &result, &err), SW_ENOTFOUND);
+	assert_false(exists("unread.split"));
+	assert_int_equal(mkdir(dir, 0755), 0);
+	assert_int_not_equal(img_unpack_fd(-1, dir, TAR_LAYER, NULL, &result, &err), 0);
+	assert_string_equal(err.msg, "read the archive: Bad file descriptor");
+	assert_false(exists("unread.split"));
+	assert_int_equal(waitpid(-1, NULL, WNOHANG), -1);
+	img_unpack_abort(NULL);
 }
 
 /* A path that goes through a link must resolve inside the layer, or the layer is refused. */
@@ -375,6 +507,11 @@ int main(void)
 		cmocka_unit_test(a_folder_that_replaces_a_whiteout_is_opaque),
 		cmocka_unit_test(a_whiteout_needs_a_name),
 		cmocka_unit_test(names_with_dot_dot_are_refused),
+		cmocka_unit_test(names_are_normalized_within_their_limits),
+		cmocka_unit_test(entries_that_cannot_be_created_fail_the_layer),
+		cmocka_unit_test(only_folders_become_opaque),
+		cmocka_unit_test(each_mode_unpacks_what_it_should),
+		cmocka_unit_test(a_missing_folder_or_unreadable_archive_leaves_nothing_behind),
 		cmocka_unit_test(links_cannot_lead_outside),
 		cmocka_unit_test(absolute_names_are_unpacked_below_the_root),
 		cmocka_unit_test(size_limits_are_enforced),

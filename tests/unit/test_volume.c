@@ -75,6 +75,7 @@ static void a_volume_in_use_cannot_be_removed_or_reconfigured(void **state)
 	assert_int_equal(vol_remove(s, "data", &err), 0);
 	assert_false(sw_path_exists(path));
 	assert_int_equal(vol_remove(s, "data", &err), SW_ENOTFOUND);
+	assert_string_equal(err.msg, "no volume data on this node");
 	vol_close(s);
 	free(path);
 	free(again);
@@ -187,6 +188,64 @@ static void a_new_volume_has_the_owner_of_the_image_folder(void **state)
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
 
+static void names_are_limited_to_255_characters(void **state)
+{
+	sw_autofree char *name = sw_asprintf("%0256d", 1);
+
+	(void)state;
+	assert_false(vol_name_ok(name));
+	assert_true(vol_name_ok(name + 1));
+	assert_false(vol_name_ok(""));
+	assert_null(vol_anonymous_user("anon-ymous"));
+	assert_null(vol_anonymous_user("data-1"));
+}
+
+static void filling_handles_missing_folders_conflicts_and_deep_trees(void **state)
+{
+	static const struct {
+		const char *script, *message; /* `message` is NULL if filling succeeds */
+	} rows[] = {
+		{"mkdir to", NULL},
+		{"mkdir to; : >from", NULL},
+		{"mkdir to; ln -s from from", "open from: Too many levels"},
+		{"mkdir from", "open to: No such file"},
+		{"mkdir -p from/d to/d", "File exists"},
+		{"mkdir from to; ln -s a from/l; ln -s b to/l", "File exists"},
+		{"mkdir -p to from/$(printf 'd/%.0s' $(seq 256))", NULL},
+		{"mkdir -p to from/$(printf 'd/%.0s' $(seq 257))", "File name too long"},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		char dir[] = "/tmp/test-volume-XXXXXX";
+		struct sw_error err;
+
+		assert_int_equal(chdir(mkdtemp(dir)) ?: system(rows[i].script), 0);
+		assert_int_equal(vol_fill("to", "from", &err) == 0, rows[i].message == NULL);
+		if (rows[i].message != NULL)
+			assert_non_null(strstr(err.msg, rows[i].message));
+		assert_int_equal(system("rm -rf from to") ?: chdir("/") ?: rmdir(dir), 0);
+	}
+}
+
+static void a_folder_with_any_entry_is_not_empty(void **state)
+{
+	char dir[] = "/tmp/test-volume-XXXXXX", *stale[] = {NULL}, **names = stale;
+	struct vol_store *s;
+
+	(void)state;
+	assert_int_equal(vol_open(mkdtemp(dir), &s, NULL) ?: chdir(dir), 0);
+	assert_true(vol_is_empty(dir));
+	assert_int_equal(mkdir(".hidden", 0700), 0);
+	assert_false(vol_is_empty(dir));
+	assert_int_equal(vol_list(s, &names, NULL), 0);
+	assert_null(names);
+	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
+	assert_false(vol_is_empty(dir));
+	assert_int_equal(vol_list(s, &names, NULL), SW_ENOTFOUND);
+	vol_close(s);
+}
+
 static void filling_copies_large_files_and_times_and_reports_failures(void **state)
 {
 	char dir[] = "/tmp/test-volume-XXXXXX";
@@ -268,6 +327,9 @@ int main(void)
 		cmocka_unit_test(a_volume_stays_mounted_while_it_is_used),
 		cmocka_unit_test(a_new_volume_has_the_owner_of_the_image_folder),
 		cmocka_unit_test(a_bind_mounted_folder_can_be_read_only),
+		cmocka_unit_test(names_are_limited_to_255_characters),
+		cmocka_unit_test(filling_handles_missing_folders_conflicts_and_deep_trees),
+		cmocka_unit_test(a_folder_with_any_entry_is_not_empty),
 		cmocka_unit_test(filling_copies_large_files_and_times_and_reports_failures),
 		cmocka_unit_test(filling_does_not_follow_a_link_that_appears_during_the_copy),
 		cmocka_unit_test(users_are_listed_for_the_exact_name),

@@ -6,6 +6,7 @@
 #include "runtime/volume/options.h"
 #include "runtime/volume/volume.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -19,6 +20,8 @@
 
 static char last_mount[200];
 static unsigned long last_flags;
+static unsigned long refused_flags; /* mount() fails if it is given any of these */
+static unsigned unmounts;
 
 /*
  * While this is set, access() and mount() release a container's volumes in that store. This
@@ -44,6 +47,14 @@ int mount(const char *source, const char *target, const char *type, unsigned lon
 	last_flags = flags;
 	if (busy_store != NULL)
 		vol_release(busy_store, "first");
+	errno = EPERM;
+	return (flags & refused_flags) != 0 ? -1 : 0;
+}
+
+int umount2(const char *target, int flags)
+{
+	(void)target, (void)flags;
+	unmounts++;
 	return 0;
 }
 
@@ -62,6 +73,8 @@ static void options_become_flags_and_data(void **state)
 		{"type=smb3 device=//10.1/a o=ip=10.0.0.2", "//10.1/a smb3 ip=10.0.0.2"},
 		{"type=nfs device=:/a o=addr=10.1", ":/a nfs addr=10.0.0.1"},
 		{"type=smb3 device=//server/a o=addr=10.1", "//server/a smb3 addr=10.0.0.1"},
+		{"type=cifs device=share", "share cifs "},
+		{"type=other device=//10.1/a", "//10.1/a other "},
 		{"type=cifs device=//10.1/a", "//10.1/a cifs ip=10.0.0.1"},
 		{"type=tmpfs o=defaults,sync,noatime,nodiratime", "tmpfs tmpfs ",
 		 MS_SYNCHRONOUS | MS_NOATIME | MS_NODIRATIME},
@@ -98,6 +111,37 @@ int fsync(int fd)
 	(void)fd;
 	syncs++;
 	return 0;
+}
+
+static void failed_mounts_are_explained_and_undone(void **state)
+{
+	sw_autofree char *long_option = sw_asprintf("o=%04001d", 1);
+	const struct {
+		char *options[3];
+		unsigned long refused_flags;
+		const char *message;
+		unsigned unmounts;
+	} rows[] = {
+		{{"type=tmpfs", long_option}, 0, "the mount options are over 4000 bytes"},
+		{{"device=/dev/null/a", "o=bind"}, 0, "device /dev/null/a does not exist"},
+		{{"type=tmpfs", "o=ro"}, MS_RDONLY, "mount tmpfs as type tmpfs: "},
+		{{"device=/", "o=bind"}, MS_BIND, "mount / as type bind: "},
+		{{"device=/", "o=bind,ro"}, MS_REMOUNT, "remount the bind mount of /: ", 1},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		struct sw_error err;
+		int rc;
+
+		unmounts = 0;
+		refused_flags = rows[i].refused_flags;
+		rc = vol_options_mount(rows[i].options, "/volume", &err);
+		refused_flags = 0;
+		assert_int_not_equal(rc, 0);
+		assert_non_null(sw_after(err.msg, rows[i].message));
+		assert_int_equal(unmounts, rows[i].unmounts);
+	}
 }
 
 /* Without its options, the volume would be an empty local folder after a power failure. */
@@ -144,6 +188,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(options_become_flags_and_data),
+		cmocka_unit_test(failed_mounts_are_explained_and_undone),
 		cmocka_unit_test(the_options_of_a_new_volume_are_synced),
 		cmocka_unit_test(a_dead_file_server_does_not_block_removals),
 	};
