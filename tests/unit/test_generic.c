@@ -177,6 +177,24 @@ static void tasks_claim_generic_resources(void **state)
 	json_decref(root);
 }
 
+static void amounts_and_the_number_of_resources_are_limited(void **state)
+{
+	sw_automsg Pb__Resources *node = new_resources();
+	struct sw_error err;
+
+	(void)state;
+	assert_int_equal(generic_add(node, "fpga=2x", NULL), SW_EINVAL);
+	assert_int_equal(generic_add(node, "fpga=9223372036854775808", NULL), SW_EINVAL);
+	assert_int_equal(generic_add(node, "fpga=9223372036854775807", NULL), 0);
+	for (int i = 1; i < 1000; i++) {
+		sw_autofree char *text = sw_asprintf("gpu=id%d", i);
+
+		assert_int_equal(generic_add(node, text, NULL), 0);
+	}
+	assert_int_equal(generic_add(node, "gpu=extra", &err), SW_EINVAL);
+	assert_string_equal(err.msg, "more than 1000 generic resources");
+}
+
 static void named_resources_are_reused_when_free(void **state)
 {
 	Pb__Resources *node = new_resources(), *want = new_resources();
@@ -185,6 +203,9 @@ static void named_resources_are_reused_when_free(void **state)
 	(void)state;
 	assert_int_equal(parse_resources("gpu=one,gpu=two,gpu=three", node), 0);
 	assert_int_equal(generic_add(want, "gpu=2", NULL), 0);
+	generic_claim(NULL, want, NULL, 0, &a->generic, &a->n_generic);
+	generic_claim(node, NULL, NULL, 0, &a->generic, &a->n_generic);
+	assert_int_equal(a->n_generic, 0);
 	generic_claim(node, want, NULL, 0, &a->generic, &a->n_generic);
 	assert_string_equal(a->generic[0]->value, "one");
 	assert_string_equal(a->generic[1]->value, "two");
@@ -209,6 +230,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(generic_node_resources_are_parsed),
 		cmocka_unit_test(tasks_claim_generic_resources),
+		cmocka_unit_test(amounts_and_the_number_of_resources_are_limited),
 		cmocka_unit_test(named_resources_are_reused_when_free),
 		cmocka_unit_test(a_named_resource_is_claimed_once),
 	};

@@ -217,9 +217,14 @@ static void valid_requests_are_answered(void **state)
 		{"POST /body?hijack" HTTP11 "\r\nraw", OK "\r\nraw"},
 		{"GET /a" HTTP11 "Connection: close\r\n\r\nGET /b" HTTP11 "\r\n",
 		 OK "Connection: close\r\n" LENGTH(2) "/a"},
+		{"GET /?q=1&q&=%zz" HTTP11 "\r\n", OK LENGTH(0)},
 		{"GET /?Q=1&q=2&%71=3" HTTP11 "\r\n", OK LENGTH(1) "3"},
 		{"GET /" HTTP11 "X: a\t\r\nX: b\r\n\r\n", OK LENGTH(1) "a"},
 		{"POST /body" HTTP11 LENGTH(8) "12345678", OK LENGTH(8) "12345678"},
+		{"POST /body" HTTP11 "Expect: 100-continue\r\n" LENGTH(8) "12345678",
+		 "HTTP/1.1 100 Continue\r\n\r\n" OK LENGTH(8) "12345678"},
+		{"GET /a HTTP/1.0\r\nConnection: keep-alive\r\n\r\n",
+		 OK "Connection: close\r\n" LENGTH(2) "/a"},
 		{"HEAD /stream" HTTP11 LENGTH(2) "ab", OK CHUNKED},
 		{"POST /body HTTP/1.0\r\nExpect: 100-continue\r\n" LENGTH(1) "a",
 		 OK "Connection: close\r\n" LENGTH(1) "a"},
@@ -264,6 +269,32 @@ static void invalid_requests_are_refused(void **state)
 			fail_msg("%s: %s", cases[i].request, w.received.data);
 		RUN_UNTIL(w.connections == 0);
 	}
+	stop_server();
+}
+
+static void a_malformed_chunk_is_refused_at_once(void **state)
+{
+	const char *response;
+
+	(void)state;
+	start_server(AF_UNIX, 10 * TIMEOUT_S * 1000);
+	response = read_response(connect_client("POST /body" HTTP11 CHUNKED "x\r\n"));
+	assert_int_equal(status_of(response), 400);
+	assert_non_null(strstr(response, "Connection: close\r\n"));
+	assert_non_null(strstr(response, "malformed HTTP request: "));
+	stop_server();
+}
+
+static void the_limit_on_a_head_does_not_apply_to_its_body(void **state)
+{
+	sw_autofree char *request =
+		sw_asprintf("POST /stream HTTP/1.0\r\nX: %0205d\r\n" LENGTH(300) "%0300d", 0, 1);
+	sw_autofree char *want = sw_asprintf(OK "Connection: close\r\n\r\n%0300d", 1);
+
+	(void)state;
+	assert_int_equal(strlen(request), 256 + 300);
+	start_server(AF_UNIX, 0);
+	assert_string_equal(exchange(request), want);
 	stop_server();
 }
 
@@ -484,6 +515,163 @@ static void a_client_is_dropped_only_when_it_stops_reading(void **state)
 	loop_time_resume();
 }
 
+static void a_closing_connection_lingers_for_five_seconds(void **state)
+{
+	sw_autoclose int fd = -1;
+
+	(void)state;
+	loop_time_freeze();
+	start_server(AF_UNIX, 0);
+	fd = connect_client("GET / HTTP/1.0\r\n\r\n");
+	RUN_UNTIL(read_reaches_end(fd));
+	loop_time_advance(&w.loop, 4999);
+	send_text(fd, "a");
+	assert_int_equal(w.connections, 1);
+	assert_int_equal(write(fd, "b", 1), 1);
+	loop_time_advance(&w.loop, 1);
+	assert_int_equal(w.connections, 0);
+	stop_server();
+	loop_time_resume();
+}
+
+static void a_slow_handler_does_not_use_up_the_time_of_the_next_request(void **state)
+{
+	int fd;
+
+	(void)state;
+	loop_time_freeze();
+	start_server(AF_UNIX, 1000);
+	fd = hold_request("POST /later" HTTP11 LENGTH(1));
+	w.started++;
+	http_set_ops(w.held, &(struct http_request_ops){.on_end = request_on_end}, NULL);
+	http_read_body(w.held, 1);
+	send_text(fd, "a");
+	loop_time_advance(&w.loop, 999);
+	http_reply(w.held, 200, NULL, "", 0);
+	loop_time_advance(&w.loop, 0);
+	loop_time_advance(&w.loop, 999);
+	send_text(fd, "GET / HTTP/1.0\r\n\r\n");
+	assert_string_equal(read_response(fd),
+			    OK LENGTH(0) OK "Connection: close\r\n" LENGTH(1) "/");
+	stop_server();
+	loop_time_resume();
+}
+
+static void a_pause_restarts_the_deadline_of_an_upload(void **state)
+{
+	int fd;
+
+	(void)state;
+	loop_time_freeze();
+	start_server(AF_UNIX, 1000);
+	fd = hold_request("POST /stream HTTP/1.0\r\n" LENGTH(1));
+	loop_time_advance(&w.loop, 0);
+	http_pause(w.held, true);
+	loop_time_advance(&w.loop, 0);
+	loop_time_advance(&w.loop, 999);
+	http_pause(w.held, false);
+	loop_time_advance(&w.loop, 0);
+	loop_time_advance(&w.loop, 999);
+	assert_int_equal(w.ended, 0);
+	loop_time_advance(&w.loop, 1);
+	assert_int_equal(w.ended, 1);
+	close(fd);
+	stop_server();
+	loop_time_resume();
+}
+
+static void a_full_queue_accepts_writes_again_once_it_has_drained(void **state)
+{
+	enum { QUEUE_SIZE = 256 << 10 };
+	sw_autofree char *bytes = sw_alloc(QUEUE_SIZE);
+	sw_autoclose int fd = -1;
+
+	(void)state;
+	start_server(AF_UNIX, 0);
+	fd = hold_request("GET /later HTTP/1.0\r\n\r\n");
+	http_begin(w.held, 200, NULL);
+	RUN_UNTIL(!read_reaches_end(fd) && w.received.len > 0);
+	sw_buf_reset(&w.received);
+	assert_true(http_write(w.held, bytes, QUEUE_SIZE - 1));
+	assert_false(http_write(w.held, bytes, 1));
+	RUN_UNTIL(!read_reaches_end(fd) && w.received.len == QUEUE_SIZE);
+	assert_true(http_write(w.held, bytes, 1));
+	http_abort(w.held);
+	stop_server();
+}
+
+static void a_client_that_refuses_its_response_is_dropped(void **state)
+{
+	sw_autoclose int fd = -1;
+
+	(void)state;
+	start_server(AF_UNIX, 10 * TIMEOUT_S * 1000);
+	fd = hold_request("GET /later" HTTP11 "\r\n");
+	shutdown(fd, SHUT_RD);
+	http_reply_text(w.held, 200, "unwanted");
+	RUN_UNTIL(w.connections == 0);
+	stop_server();
+}
+
+static void a_request_can_be_hijacked_and_aborted_after_its_client_has_gone(void **state)
+{
+	(void)state;
+	start_server(AF_UNIX, 0);
+	close(hold_request("POST /later" HTTP11 LENGTH(1)));
+	RUN_UNTIL(w.connections == 0);
+	http_hijack(w.held, "tcp", NULL);
+	assert_false(http_write(w.held, "a", 1));
+	http_abort(take_ptr(&w.held));
+	stop_server();
+}
+
+static void only_the_first_response_to_a_request_is_sent(void **state)
+{
+	int fd;
+
+	(void)state;
+	start_server(AF_UNIX, 0);
+	fd = hold_request("GET /later" HTTP11 "\r\n");
+	http_reply(w.held, 200, NULL, "a", 1);
+	http_reply(w.held, 500, NULL, "b", 1);
+	shutdown(fd, SHUT_WR);
+	assert_string_equal(read_response(fd), OK LENGTH(1) "a");
+	stop_server();
+}
+
+static void a_response_that_has_begun_is_not_interrupted_by_100_continue(void **state)
+{
+	int fd;
+
+	(void)state;
+	loop_time_freeze();
+	start_server(AF_UNIX, 0);
+	fd = hold_request("POST /later" HTTP11 "Expect: 100-continue\r\n" LENGTH(1) "a");
+	w.started++;
+	http_set_ops(w.held,
+		     &(struct http_request_ops){.on_data_end = request_on_data_end,
+						.on_end = request_on_end},
+		     NULL);
+	http_begin(w.held, 200, NULL);
+	http_stream_body(w.held);
+	assert_string_equal(read_response(fd), OK "Connection: close\r\n" CHUNKED "0\r\n\r\n");
+	stop_server();
+	loop_time_resume();
+}
+
+static void a_hijacked_connection_ends_with_its_response(void **state)
+{
+	int fd;
+
+	(void)state;
+	start_server(AF_UNIX, 10 * TIMEOUT_S * 1000);
+	fd = hold_request("GET /later" HTTP11 "\r\nGET /" HTTP11 "\r\n");
+	http_hijack(w.held, NULL, NULL);
+	http_finish(w.held);
+	assert_string_equal(read_response(fd), OK "\r\n");
+	stop_server();
+}
+
 static void some_statuses_have_no_body(void **state)
 {
 	(void)state;
@@ -624,6 +812,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(valid_requests_are_answered),
 		cmocka_unit_test(invalid_requests_are_refused),
+		cmocka_unit_test(a_malformed_chunk_is_refused_at_once),
+		cmocka_unit_test(the_limit_on_a_head_does_not_apply_to_its_body),
 		cmocka_unit_test(silent_clients_are_dropped),
 		cmocka_unit_test(connections_are_limited),
 		cmocka_unit_test(a_slow_reader_throttles_the_handler),
@@ -634,6 +824,15 @@ int main(void)
 		cmocka_unit_test(progress_extends_the_deadline_of_a_body_but_not_of_a_head),
 		cmocka_unit_test(paused_uploads_and_hijacked_connections_have_no_deadline),
 		cmocka_unit_test(a_client_is_dropped_only_when_it_stops_reading),
+		cmocka_unit_test(a_closing_connection_lingers_for_five_seconds),
+		cmocka_unit_test(a_slow_handler_does_not_use_up_the_time_of_the_next_request),
+		cmocka_unit_test(a_pause_restarts_the_deadline_of_an_upload),
+		cmocka_unit_test(a_full_queue_accepts_writes_again_once_it_has_drained),
+		cmocka_unit_test(a_client_that_refuses_its_response_is_dropped),
+		cmocka_unit_test(a_request_can_be_hijacked_and_aborted_after_its_client_has_gone),
+		cmocka_unit_test(only_the_first_response_to_a_request_is_sent),
+		cmocka_unit_test(a_response_that_has_begun_is_not_interrupted_by_100_continue),
+		cmocka_unit_test(a_hijacked_connection_ends_with_its_response),
 		cmocka_unit_test(some_statuses_have_no_body),
 		cmocka_unit_test(an_empty_write_does_not_end_a_stream),
 		cmocka_unit_test(the_rest_of_an_abandoned_upload_is_not_a_request),

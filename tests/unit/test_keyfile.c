@@ -54,6 +54,7 @@ static void the_format_of_key_files_is_stable(void **state)
 	(void)state;
 	assert_true(sw_unhex("32a5580b5f2c4c3a343f18ec7b610ae4ee9fd3", 19, file + 24));
 	assert_int_equal(keyfile_decode(SECRET, file, 39, &key, NULL, NULL), SW_ECORRUPT);
+	assert_int_equal(keyfile_decode(SECRET, file, 40, &key, NULL, NULL), SW_EAUTH);
 	assert_int_equal(keyfile_decode(SECRET "2", file, sizeof file, &key, NULL, NULL), SW_EAUTH);
 	assert_int_equal(keyfile_decode(SECRET, file, sizeof file, &key, NULL, NULL), 0);
 	assert_string_equal(key, "key");
@@ -119,6 +120,20 @@ static void protecting_wipes_the_plain_key_and_releasing_restores_it(void **stat
 	}
 }
 
+static void the_error_for_a_truncated_file_names_it(void **state)
+{
+	sw_autofree char *key = NULL;
+	struct sw_error err;
+
+	(void)state;
+	assert_int_equal(sw_write_file_fast("file", "SWLOCK1\n", 8, 0600, NULL), 0);
+	assert_int_equal(keyfile_read_with(SECRET, "file", &key, NULL, &err), SW_ECORRUPT);
+	assert_string_equal(err.msg, "file: the file is truncated");
+	/* A part of the magic number does not mark a file as encrypted. */
+	assert_int_equal(keyfile_decode(SECRET, "SWLOCK1\n", 7, &key, NULL, NULL), 0);
+	assert_string_equal(key, "SWLOCK1");
+}
+
 static void a_file_with_a_second_hard_link_is_not_wiped(void **state)
 {
 	(void)state;
@@ -145,6 +160,8 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(
 			protecting_wipes_the_plain_key_and_releasing_restores_it, setup, teardown),
+		cmocka_unit_test_setup_teardown(the_error_for_a_truncated_file_names_it, setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(a_file_with_a_second_hard_link_is_not_wiped, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(nothing_is_written_if_the_disk_key_is_unreadable,

@@ -115,6 +115,23 @@ static void a_node_supports_the_lower_of_its_agent_and_manager_levels(void **sta
 	n.raft_id = 1;
 	n.manager_level = LEVEL(0, 2);
 	assert_int_equal(level_of_node(&n), LEVEL(0, 2));
+	n.manager_level = LEVEL(0, 4);
+	assert_int_equal(level_of_node(&n), LEVEL(0, 3));
+}
+
+static void the_first_newer_field_is_reported(void **state)
+{
+	static const struct level_change changes[] = {
+		{LEVEL(0, 2), &pb__mount__descriptor, "cache"},
+		{LEVEL(0, 3), &pb__mount__descriptor, "cache"},
+		{0},
+	};
+	Pb__Mount m = PB__MOUNT__INIT;
+
+	(void)state;
+	m.cache = true;
+	assert_ptr_equal(level_find_newer(changes, LEVEL(0, 1), &m.base), &changes[0]);
+	assert_ptr_equal(level_find_newer(changes, LEVEL(0, 2), &m.base), &changes[1]);
 }
 
 static void the_error_for_an_unsupported_level_names_the_required_release(void **state)
@@ -124,6 +141,7 @@ static void the_error_for_an_unsupported_level_names_the_required_release(void *
 
 	(void)state;
 	assert_int_equal(level_check(0, NULL, &err), 0);
+	assert_int_equal(level_check_lowest(level_highest + 1, NULL, &err), 0);
 	assert_int_equal(level_check(0, &c, &err), 0);
 	c.level = LEVEL(1, 2);
 	assert_int_equal(level_check(LEVEL(1, 2), &c, &err), 0);
@@ -158,6 +176,7 @@ int main(void)
 		cmocka_unit_test(agent_reports_are_exempt),
 		cmocka_unit_test(every_new_field_has_a_level),
 		cmocka_unit_test(a_node_supports_the_lower_of_its_agent_and_manager_levels),
+		cmocka_unit_test(the_first_newer_field_is_reported),
 		cmocka_unit_test(the_error_for_an_unsupported_level_names_the_required_release),
 		cmocka_unit_test(only_the_named_field_is_found_and_every_list_item_is_searched),
 	};

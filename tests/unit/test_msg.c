@@ -50,6 +50,33 @@ static void fields_of_a_newer_release_survive_whole_copies_and_merges(void **sta
 	assert_true(msg_equal(NULL, NULL));
 }
 
+static void a_copy_owns_every_string_of_a_list(void **state)
+{
+	char *env[] = {(char *)protobuf_c_empty_string, NULL};
+	Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;
+	sw_automsg Pb__ContainerSpec *copy = NULL;
+
+	(void)state;
+	c.env = env;
+	c.n_env = SW_COUNT(env);
+	copy = msg_clone(&c.base);
+	assert_ptr_equal(copy->image, protobuf_c_empty_string);
+	for (size_t i = 0; i < SW_COUNT(env); i++) {
+		assert_ptr_not_equal(copy->env[i], env[i]);
+		assert_string_equal(copy->env[i], "");
+	}
+}
+
+static void messages_of_different_types_are_not_equal(void **state)
+{
+	Pb__Mount mount = PB__MOUNT__INIT;
+	Pb__Ulimit ulimit = PB__ULIMIT__INIT;
+
+	(void)state;
+	assert_false(msg_equal(&mount.base, &ulimit.base));
+	assert_false(msg_equal(&mount.base, NULL));
+}
+
 static void the_heap_size_includes_lists_strings_and_bytes(void **state)
 {
 	sw_automsg Pb__Cluster *c =
@@ -60,6 +87,24 @@ static void the_heap_size_includes_lists_strings_and_bytes(void **state)
 	c->ca_cert = (ProtobufCBinaryData){1000, sw_alloc(1000)};
 	c->webhooks[1]->url = sw_asprintf("%01000d", 0);
 	assert_in_range(msg_heap_size(&c->base) - before, 2000, 2100);
+}
+
+static void empty_values_take_no_heap_but_list_slots_do(void **state)
+{
+	sw_automsg Pb__Cluster *empty = msg_new(&pb__cluster__descriptor);
+	sw_automsg Pb__Cluster *copy = msg_clone(&empty->base);
+	sw_automsg Pb__ContainerSpec *c = msg_new(&pb__container_spec__descriptor);
+	const size_t overhead = 16;
+
+	(void)state;
+	assert_int_equal(msg_heap_size(&copy->base), sizeof *copy + overhead);
+	assert_null(copy->ca_cert.data);
+	assert_null(copy->webhooks);
+	msg_set_str(&c->image, "");
+	assert_int_equal(msg_heap_size(&c->base), sizeof *c + overhead);
+	msg_add_str(&c->env, &c->n_env, "A=1");
+	assert_int_equal(msg_heap_size(&c->base),
+			 sizeof *c + sizeof(char *) + sizeof "A=1" + 3 * overhead);
 }
 
 static void the_last_of_two_equal_keys_wins(void **state)
@@ -122,7 +167,10 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_small_message_may_not_decode_into_a_huge_one),
 		cmocka_unit_test(fields_of_a_newer_release_survive_whole_copies_and_merges),
+		cmocka_unit_test(a_copy_owns_every_string_of_a_list),
+		cmocka_unit_test(messages_of_different_types_are_not_equal),
 		cmocka_unit_test(the_heap_size_includes_lists_strings_and_bytes),
+		cmocka_unit_test(empty_values_take_no_heap_but_list_slots_do),
 		cmocka_unit_test(the_last_of_two_equal_keys_wins),
 		cmocka_unit_test(a_merge_keeps_fields_that_the_client_cannot_see),
 	};

@@ -80,6 +80,8 @@ static void every_kind_of_field_is_compared(void **state)
 		{"healthcheck { retries: 3 }", "", "healthcheck.retries: 3 -> 0\n"},
 		{"", "ulimits { soft: -4294967296 }", "ulimits: + {soft: -4294967296}\n"},
 		{"", "mounts { type: MOUNT_TMPFS }", "mounts: + {type: mount-tmpfs}\n"},
+		{"", "mounts { }", "mounts: + {}\n"},
+		{"", "mounts { labels { key: \"a\" } target: \"/a\" }", "mounts: + {target: /a}\n"},
 		{"", "labels { key: \"a\" value: \"b\" }", "labels: + a=b\n"},
 		{"dns: \"a\" dns: \"a\" dns: \"b\"", "dns: \"a\" dns: \"b\" dns: \"a\"",
 		 "dns: reordered\n"},
@@ -96,6 +98,21 @@ static void every_kind_of_field_is_compared(void **state)
 
 		expect_diff(a, b, 1, cases[i][2]);
 	}
+}
+
+static void fractions_and_unknown_enum_values_are_shown(void **state)
+{
+	Pb__UpdateConfig a = PB__UPDATE_CONFIG__INIT, b = a;
+	Pb__Mount known = PB__MOUNT__INIT, newer = known;
+	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(4096);
+
+	(void)state;
+	b.max_failure_ratio = 0.25;
+	newer.type = (Pb__MountType)99;
+	msg_diff(a.base.descriptor, &a.base, &b.base, 10, diff_on_line, &out);
+	msg_diff(known.base.descriptor, &known.base, &newer.base, 10, diff_on_line, &out);
+	assert_string_equal(sw_buf_str(&out),
+			    "max_failure_ratio: 0 -> 0.25\ntype: mount-bind -> ?\n");
 }
 
 static void bytes_are_compared_but_not_shown(void **state)
@@ -133,6 +150,7 @@ int main(void)
 		cmocka_unit_test(each_difference_is_reported_once),
 		cmocka_unit_test(differences_within_list_items_are_named),
 		cmocka_unit_test(every_kind_of_field_is_compared),
+		cmocka_unit_test(fractions_and_unknown_enum_values_are_shown),
 		cmocka_unit_test(bytes_are_compared_but_not_shown),
 		cmocka_unit_test(a_change_of_a_long_value_is_reported),
 	};

@@ -88,6 +88,34 @@ static void javascript_can_read_every_value(void **state)
 	assert_string_equal(text, "{\"name\":\"a?\",\"soft\":-1,\"hard\":\"9223372036854775807\"}");
 }
 
+static void signed_numbers_become_strings_beyond_the_exact_range(void **state)
+{
+	static const char *const cases[] = {
+		"{\"name\":\"\",\"soft\":-9007199254740991,\"hard\":9007199254740991}",
+		"{\"name\":\"\",\"soft\":\"-9007199254740992\",\"hard\":\"9007199254740992\"}",
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(cases); i++) {
+		sw_autojson json_t *in = json_loads(cases[i], 0, NULL);
+		sw_automsg ProtobufCMessage *m = msg_from_json(&pb__ulimit__descriptor, in, NULL);
+		sw_autojson json_t *out = msg_to_json(m);
+
+		assert_true(json_equal(in, out));
+	}
+}
+
+static void an_enum_value_of_a_newer_release_is_shown_as_a_number(void **state)
+{
+	Pb__Mount m = PB__MOUNT__INIT;
+	sw_autojson json_t *json = NULL;
+
+	(void)state;
+	m.type = (Pb__MountType)99;
+	json = msg_to_json(&m.base);
+	assert_int_equal(json_integer_value(json_object_get(json, "type")), 99);
+}
+
 static void errors_name_the_field(void **state)
 {
 	static const char *const cases[][2] = {
@@ -117,6 +145,38 @@ static void errors_name_the_field(void **state)
 	}
 }
 
+static void numbers_must_fit_their_fields(void **state)
+{
+	static const struct {
+		const ProtobufCMessageDescriptor *type;
+		const char *json, *error;
+	} cases[] = {
+		{&pb__update_config__descriptor, "{\"max_failure_ratio\":\"1\"}",
+		 "max_failure_ratio: expected a number"},
+		{&pb__resources__descriptor, "{\"memory\":\"1k\"}",
+		 "memory: expected an unsigned integer"},
+		{&pb__resources__descriptor, "{\"memory\":-1}",
+		 "memory: expected an unsigned integer"},
+		{&pb__ulimit__descriptor, "{\"soft\":1.5}", "soft: expected an integer"},
+		{&pb__ulimit__descriptor, "{\"soft\":\"x\"}", "soft: expected an integer"},
+		{&pb__container_spec__descriptor, "{\"oom_score_adj\":2147483648}",
+		 "oom_score_adj: expected a 32-bit integer"},
+		{&pb__container_spec__descriptor, "{\"oom_score_adj\":-2147483649}",
+		 "oom_score_adj: expected a 32-bit integer"},
+		{&pb__container_spec__descriptor, "{\"oom_score_adj\":2147483647}", ""},
+		{&pb__container_spec__descriptor, "{\"oom_score_adj\":-2147483648}", ""},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(cases); i++) {
+		sw_autojson json_t *json = json_loads(cases[i].json, 0, NULL);
+		struct sw_error err = {0};
+		sw_automsg ProtobufCMessage *m = msg_from_json(cases[i].type, json, &err);
+
+		assert_string_equal(m != NULL ? "" : err.msg, cases[i].error);
+	}
+}
+
 static void large_numbers_are_exact_and_unknown_enum_names_are_refused(void **state)
 {
 	sw_autojson json_t *in = json_pack("{sI sI}", "memory", (1LL << 53) - 1, "pids", 1LL << 53);
@@ -134,7 +194,10 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(every_message_of_the_api_survives_a_round_trip),
 		cmocka_unit_test(javascript_can_read_every_value),
+		cmocka_unit_test(signed_numbers_become_strings_beyond_the_exact_range),
+		cmocka_unit_test(an_enum_value_of_a_newer_release_is_shown_as_a_number),
 		cmocka_unit_test(errors_name_the_field),
+		cmocka_unit_test(numbers_must_fit_their_fields),
 		cmocka_unit_test(large_numbers_are_exact_and_unknown_enum_names_are_refused),
 	};
 

@@ -168,6 +168,23 @@ static void a_container_id_begins_with_its_task_id(void **state)
 	assert_false(container_is_short_id("0123456789ab-db"));
 }
 
+static void containers_are_sorted_newest_first_and_then_by_id(void **state)
+{
+	Pb__Container *sorted[] = {
+		READ(container, "assignment { task { id: 2 created_ms: 20 } }"),
+		READ(container, "assignment { task { id: 3 created_ms: 20 } }"),
+		READ(container, "assignment { task { id: 1 created_ms: 10 } }"),
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(sorted); i++)
+		for (size_t k = 0; k < SW_COUNT(sorted); k++)
+			assert_int_equal(container_newest_first(&sorted[i], &sorted[k]),
+					 (i > k) - (i < k));
+	for (size_t i = 0; i < SW_COUNT(sorted); i++)
+		msg_free(&sorted[i]->base);
+}
+
 static void only_the_containers_of_services_get_swarm_labels(void **state)
 {
 	sw_automsg Pb__Container *c = READ(
@@ -198,6 +215,9 @@ static void both_docker_sockets_are_recognised(void **state)
 	assert_true(container_mounts_docker_socket(m));
 	msg_set_str(&m->source, "/run/swarm/docker-ro.sock");
 	assert_true(container_mounts_docker_socket(m));
+	m->type = PB__MOUNT_TYPE__MOUNT_VOLUME;
+	assert_false(container_mounts_docker_socket(m));
+	m->type = PB__MOUNT_TYPE__MOUNT_BIND;
 	msg_set_str(&m->source, "/run/mydocker.sock");
 	assert_false(container_mounts_docker_socket(m));
 }
@@ -233,8 +253,28 @@ static void only_named_local_volumes_tie_a_task_to_its_node(void **state)
 		assert_string_equal(names != NULL ? names[0] : "", cases[i][1]);
 		assert_int_equal(sw_strv_len(names), local_data_is_used(spec));
 		assert_null(local_data_volumes(s, spec, global));
+		assert_null(local_data_volumes(NULL, spec, replica));
 		sw_strv_free(names);
 	}
+}
+
+static void a_volume_name_may_contain_the_service_and_task_ids(void **state)
+{
+	sw_automsg Pb__Service *s = READ(service, "spec { name: \"web\" }");
+	sw_automsg Pb__Task *t = READ(task, "id: 7 service_id: 5 slot: 1");
+	sw_automsg Pb__TaskSpec *spec =
+		READ(task_spec,
+		     "container { mounts { type: MOUNT_VOLUME "
+		     "source: \"{{.Service.ID}}-{{.Task.ID}}\" } mounts { type: MOUNT_VOLUME } }");
+	sw_autostrv char **names = local_data_volumes(s, spec, t);
+
+	(void)state;
+	assert_int_equal(sw_strv_len(names), 1);
+	assert_string_equal(names[0], "0000000000005-0000000000007");
+	msg_set_str(&spec->container->mounts[0]->source, "");
+	assert_false(local_data_is_used(spec));
+	assert_false(local_data_is_used(NULL));
+	assert_null(local_data_volumes(s, NULL, t));
 }
 
 static void other_grants_do_not_replace_a_missing_grant(void **state)
@@ -311,9 +351,11 @@ int main(void)
 		cmocka_unit_test(cluster_settings_have_exact_limits),
 		cmocka_unit_test(a_webhook_change_is_distinguished_from_other_changes),
 		cmocka_unit_test(a_container_id_begins_with_its_task_id),
+		cmocka_unit_test(containers_are_sorted_newest_first_and_then_by_id),
 		cmocka_unit_test(only_the_containers_of_services_get_swarm_labels),
 		cmocka_unit_test(both_docker_sockets_are_recognised),
 		cmocka_unit_test(only_named_local_volumes_tie_a_task_to_its_node),
+		cmocka_unit_test(a_volume_name_may_contain_the_service_and_task_ids),
 		cmocka_unit_test(other_grants_do_not_replace_a_missing_grant),
 		cmocka_unit_test(generic_resources_of_different_kinds_are_independent),
 		cmocka_unit_test(placeholders_are_expanded_in_every_list_item),
