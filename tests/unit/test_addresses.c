@@ -240,6 +240,125 @@ static void a_waiting_task_gets_the_next_free_address(void **state)
 	world_free(w);
 }
 
+/* Creates task `id` of service 100, and returns it as a pass of the allocator leaves it. */
+static const Pb__Task *allocate_new_task(struct world *w, struct alloc *a, struct store_tx *tx,
+					 uint64_t id)
+{
+	Pb__Task *t = msg_new(&pb__task__descriptor);
+
+	t->id = id;
+	t->service_id = 100;
+	t->revision_id = store_service(w->store, 100)->revision_id;
+	t->desired = PB__TASK_STATE__TASK_RUNNING;
+	store_tx_create(tx, PB__KIND__KIND_TASK, t);
+	assert_false(alloc_run(a, tx, 100));
+	return store_tx_get(tx, PB__KIND__KIND_TASK, id);
+}
+
+static void a_task_says_why_it_waits_until_it_has_an_address(void **state)
+{
+	struct world *w = world_new();
+	const Pb__Task *waiting;
+	struct store_tx *tx;
+	struct alloc *a;
+
+	(void)state;
+	add_network(w, 1, "10.9.0.0/30");
+	add_service(w, 100, 0, 1, 0, "", NULL);
+	a = alloc_new(w->store);
+	tx = store_tx_new(w->store, wall_ms(w));
+	assert_int_equal(allocate_new_task(w, a, tx, 1)->n_networks, 1);
+	waiting = allocate_new_task(w, a, tx, 2);
+	assert_string_equal(waiting->message, "network net1 has no free address: all 1 are taken");
+	assert_int_equal(commit(w, tx), 0);
+	tx = store_tx_new(w->store, wall_ms(w));
+	store_tx_remove(tx, PB__KIND__KIND_TASK, 1);
+	assert_int_equal(commit(w, tx), 0);
+	alloc_reset(a);
+	tx = store_tx_new(w->store, wall_ms(w) + 7);
+	assert_false(alloc_run(a, tx, 100));
+	waiting = store_tx_get(tx, PB__KIND__KIND_TASK, 2);
+	assert_int_equal(waiting->state, PB__TASK_STATE__TASK_PENDING);
+	assert_int_equal(waiting->state_ms, wall_ms(w) + 7);
+	assert_string_equal(waiting->message, "");
+	store_tx_free(tx);
+	alloc_free(a);
+	world_free(w);
+}
+
+static void an_address_is_reserved_by_the_write_that_gives_its_network_a_subnet(void **state)
+{
+	struct world *w = world_new();
+	struct store_tx *tx;
+	struct alloc *a;
+	Pb__Service *s;
+
+	(void)state;
+	add_network(w, 1, "10.9.0.0/29");
+	add_service(w, 100, 0, 1, 0, "", NULL);
+	add_service(w, 101, 1, 1, 0, "", NULL);
+	add_service(w, 102, 1, 1, 0, "", NULL);
+	a = alloc_new(w->store);
+	tx = store_tx_new(w->store, wall_ms(w));
+	s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, 101);
+	msg_set_str(&s->spec->task->networks[0]->ipv4_address, "10.9.0.2");
+	store_tx_remove(tx, PB__KIND__KIND_SERVICE, 102);
+	assert_int_equal(allocate_new_task(w, a, tx, 1)->networks[0]->address, 0x0a090003);
+	store_tx_free(tx);
+	alloc_free(a);
+	world_free(w);
+}
+
+static void a_follower_reserves_requested_addresses_when_a_network_gets_its_subnet(void **state)
+{
+	struct store_change change = {.kind = PB__KIND__KIND_NETWORK, .id = 1};
+	struct world *w = world_new();
+	struct alloc *leader, *follower;
+	struct store_tx *tx;
+	Pb__Network *old;
+
+	(void)state;
+	add_network(w, 1, "10.9.0.0/29");
+	add_service(w, 100, 0, 1, 0, "", NULL);
+	add_service(w, 101, 1, 1, 0, "10.9.0.2", NULL);
+	old = msg_clone_of(Pb__Network, store_network(w->store, 1));
+	leader = alloc_new(w->store);
+	follower = alloc_new(w->store);
+	tx = store_tx_new(w->store, wall_ms(w));
+	assert_false(alloc_run(leader, tx, 100));
+	assert_int_equal(commit(w, tx), 0);
+	change.old = (const struct store_head *)old;
+	change.new = (const struct store_head *)store_network(w->store, 1);
+	alloc_on_change(follower, &change);
+	tx = store_tx_new(w->store, wall_ms(w));
+	assert_int_equal(allocate_new_task(w, follower, tx, 1)->networks[0]->address, 0x0a090003);
+	store_tx_free(tx);
+	msg_free(&old->base);
+	alloc_free(leader);
+	alloc_free(follower);
+	world_free(w);
+}
+
+static void a_waiting_task_learns_that_its_network_was_removed(void **state)
+{
+	struct world *w = world_new();
+	struct store_iter it = {0};
+	struct store_tx *tx;
+
+	(void)state;
+	add_network(w, 1, "10.9.0.0/30");
+	add_service(w, 100, 1, 1, 0, "", NULL);
+	run(w, 200);
+	add_service(w, 101, 1, 1, 0, "", NULL);
+	run(w, 200);
+	tx = store_tx_new(w->store, wall_ms(w));
+	store_tx_remove(tx, PB__KIND__KIND_NETWORK, 1);
+	assert_int_equal(commit(w, tx), 0);
+	run(w, 20);
+	assert_non_null(strstr(store_next_of_service(w->store, 101, &it)->message, "was removed"));
+	world_free(w);
+}
+
 /* The address is reserved even while its slot has no task. */
 static void a_requested_address_is_not_assigned_to_another_service(void **state)
 {
@@ -321,6 +440,72 @@ static void request_port(struct world *w, uint64_t service, uint32_t target)
 	msg_add(&s->spec->ports, &s->spec->n_ports, p);
 	assert_int_equal(commit(w, tx), 0);
 	run(w, 20);
+}
+
+static void a_port_is_free_once_its_target_is_no_longer_requested(void **state)
+{
+	struct world *w = world_new();
+	Pb__PortConfig port = PB__PORT_CONFIG__INIT, *ports[] = {&port};
+	struct store_tx *tx;
+	struct alloc *a;
+	Pb__Service *s;
+
+	(void)state;
+	add_network(w, 1, NULL);
+	add_service(w, 100, 0, 1, 0, "", NULL);
+	request_port(w, 100, 80);
+	port.published = store_service(w->store, 100)->ports[0]->published;
+	a = alloc_new(w->store);
+	tx = store_tx_new(w->store, wall_ms(w));
+	assert_int_equal(alloc_check_ports(a, tx, 101, ports, 1, NULL), SW_EPRECOND);
+	s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, 100);
+	s->spec->ports[0]->target = 81;
+	assert_int_equal(alloc_check_ports(a, tx, 101, ports, 1, NULL), 0);
+	/* Services can share a port in host mode, as long as they run on different nodes. */
+	s->spec->ports[0]->published = port.published;
+	s->spec->ports[0]->mode = port.mode = PB__PUBLISH_MODE__PUBLISH_HOST;
+	assert_int_equal(alloc_check_ports(a, tx, 101, ports, 1, NULL), 0);
+	store_tx_remove(tx, PB__KIND__KIND_SERVICE, 100);
+	port.mode = PB__PUBLISH_MODE__PUBLISH_INGRESS;
+	assert_int_equal(alloc_check_ports(a, tx, 101, ports, 1, NULL), 0);
+	store_tx_free(tx);
+	alloc_free(a);
+	world_free(w);
+}
+
+static void a_request_for_addresses_covers_1_to_4096_slots(void **state)
+{
+	static const struct {
+		const char *address;
+		uint64_t replicas;
+		int rc;
+	} rows[] = {
+		{"10.9.0.1", 0, SW_EINVAL}, /* the gateway */
+		{"10.9.0.2", 0, 0},
+		{"10.9.239.255", 5000, 0},
+		{"10.9.240.0", 5000, SW_EINVAL},
+	};
+	struct world *w = world_new();
+	struct store_tx *tx;
+	struct alloc *a;
+	Pb__Service *s;
+
+	(void)state;
+	add_network(w, 1, "10.9.0.0/16");
+	add_service(w, 100, 0, 1, 0, "", NULL);
+	a = alloc_new(w->store);
+	tx = store_tx_new(w->store, wall_ms(w));
+	s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, 100);
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		s->spec->replicas = rows[i].replicas;
+		msg_set_str(&s->spec->task->networks[0]->ipv4_address, rows[i].address);
+		assert_int_equal(alloc_check_claims(a, tx, 100, s->spec, NULL), rows[i].rc);
+	}
+	s->spec->task->networks[0]->network_id = 2; /* does not exist */
+	assert_int_equal(alloc_check_claims(a, tx, 100, s->spec, NULL), SW_EINVAL);
+	store_tx_free(tx);
+	alloc_free(a);
+	world_free(w);
 }
 
 static void a_published_port_is_kept_when_another_is_added(void **state)
@@ -486,9 +671,17 @@ int main(void)
 		cmocka_unit_test(the_number_of_a_removed_node_is_not_reused),
 		cmocka_unit_test(a_task_gets_all_its_addresses_or_none),
 		cmocka_unit_test(a_waiting_task_gets_the_next_free_address),
+		cmocka_unit_test(a_task_says_why_it_waits_until_it_has_an_address),
+		cmocka_unit_test(
+			an_address_is_reserved_by_the_write_that_gives_its_network_a_subnet),
+		cmocka_unit_test(
+			a_follower_reserves_requested_addresses_when_a_network_gets_its_subnet),
+		cmocka_unit_test(a_waiting_task_learns_that_its_network_was_removed),
 		cmocka_unit_test(a_requested_address_is_not_assigned_to_another_service),
 		cmocka_unit_test(the_gateway_is_at_the_configured_address),
 		cmocka_unit_test(an_automatic_subnet_avoids_node_routes),
+		cmocka_unit_test(a_port_is_free_once_its_target_is_no_longer_requested),
+		cmocka_unit_test(a_request_for_addresses_covers_1_to_4096_slots),
 		cmocka_unit_test(a_published_port_is_kept_when_another_is_added),
 		cmocka_unit_test(each_slot_gets_the_address_that_it_asked_for),
 		cmocka_unit_test(a_virtual_address_is_freed_when_the_service_no_longer_needs_it),

@@ -7,6 +7,8 @@
 #include "cli/build_progress.h"
 #include "cli/command.h"
 #include "cli/human.h"
+#include "cli/output.h"
+#include "cli/table.h"
 #include "proto/msg.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/frozen_time.h"
@@ -106,6 +108,73 @@ static void the_manual_ends_with_the_exit_statuses(void **state)
 	cli_manual(&b);
 	assert_non_null(strstr(b.data, "\n.SH EXIT STATUS\n0 done"));
 	assert_true(sw_ends_with(b.data, "6 rolled back, 130 interrupted.\n"));
+}
+
+static void only_a_table_is_aligned_and_its_last_cells_do_not_count(void **state)
+{
+	static const char *const rows[][2] = {
+		{"{{.Name}}\t{{.Name}}", "web\tweb\n"},
+		{"table {{.Name}}\tx\na last cell that is long",
+		 "NAME      x\na last cell that is long\nweb       x\na last cell that is long\n"},
+		{"table {{.Name}}\t{{\"x\"}}", "NAME      x\nweb       x\n"},
+	};
+	json_t *list = json_pack("[{ss}]", "Name", "web");
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(4096);
+
+		assert_int_equal(table_print(list, rows[i][0], "", NULL, &b, NULL), 0);
+		assert_string_equal(sw_buf_str(&b), rows[i][1]);
+	}
+	json_decref(list);
+}
+
+static void a_port_with_an_unknown_protocol_is_still_shown(void **state)
+{
+	Pb__PortConfig port = PB__PORT_CONFIG__INIT, *ports[] = {&port};
+	sw_autofree char *text = NULL;
+
+	(void)state;
+	port.published = 8080;
+	port.target = 80;
+	port.protocol = (Pb__Protocol)3;
+	text = cmd_ports(ports, 1, NULL);
+	assert_string_equal(text, "*:8080->80/?");
+}
+
+static void a_job_counts_only_its_own_completed_tasks(void **state)
+{
+	sw_automsg Pb__Service *job = msg_text_read(
+		&pb__service__descriptor,
+		"spec { mode: REPLICATED_JOB replicas: 3 } job { history { run: 1 } }");
+	Pb__Task own = PB__TASK__INIT, other;
+	ProtobufCMessage *items[] = {&own.base, &other.base};
+	const struct objects tasks = {items, 2};
+	uint64_t completed, total;
+
+	(void)state;
+	own.service_id = job->id = 5;
+	own.run = 1;
+	own.state = PB__TASK_STATE__TASK_COMPLETE;
+	other = own;
+	other.service_id = 6;
+	assert_true(cmd_count_completed(job, &tasks, &completed, &total));
+	assert_int_equal(completed, 1);
+	assert_int_equal(total, 3);
+	job->job->n_history = 0;
+	assert_true(cmd_count_completed(job, &tasks, &completed, &total));
+	job->job->n_history = 1;
+	assert_int_equal(completed, 0);
+}
+
+static void a_generated_name_takes_40_characters_of_the_image_name(void **state)
+{
+	sw_autofree char *image = sw_asprintf("registry/%050d:1", 0),
+			 *name = cmd_generate_name(image);
+
+	(void)state;
+	assert_int_equal(strcspn(name, "_"), 40);
 }
 
 static void numbers_in_names_are_sorted_by_value(void **state)
@@ -231,6 +300,10 @@ int main(void)
 		cmocka_unit_test(help_aligns_the_options_of_a_command_with_the_global_ones),
 		cmocka_unit_test(only_a_whole_word_names_a_group_of_commands),
 		cmocka_unit_test(the_manual_ends_with_the_exit_statuses),
+		cmocka_unit_test(only_a_table_is_aligned_and_its_last_cells_do_not_count),
+		cmocka_unit_test(a_port_with_an_unknown_protocol_is_still_shown),
+		cmocka_unit_test(a_job_counts_only_its_own_completed_tasks),
+		cmocka_unit_test(a_generated_name_takes_40_characters_of_the_image_name),
 		cmocka_unit_test(numbers_in_names_are_sorted_by_value),
 		cmocka_unit_test(live_progress_keeps_the_last_output_of_a_failed_step),
 		cmocka_unit_test(live_progress_fits_the_terminal),

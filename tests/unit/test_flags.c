@@ -93,6 +93,8 @@ static const struct {
 	 NULL},
 	{"--network name=a,alias=x", "--network-add name=a,alias=y",
 	 "[{\"Aliases\":[\"y\"],\"Name\":\"a\"}]", NULL},
+	{"--label a --label b=1", NULL, "\"Labels\":{\"a\":\"\",\"b\":\"1\"}", NULL},
+	{"--network a", "--network-rm 0000000000000", "[{\"Name\":\"a\"}]", NULL},
 	{"--ulimit nproc=1 --ulimit nofile=1", "--ulimit-add nproc=2",
 	 "{\"Hard\":2,\"Name\":\"nproc\",\"Soft\":2},{\"Hard\":1,\"Name\":\"nofile\"", NULL},
 
@@ -105,9 +107,15 @@ static const struct {
 	 "\"ExtraHosts\":[\"ab:1.1.1.1\"]", NULL},
 	{"--host a:[fd00::1] --host b=fd00::2 --host c:host-gateway", NULL,
 	 "\"ExtraHosts\":[\"a:fd00::1\",\"b:fd00::2\",\"c:host-gateway\"]", NULL},
+	{"--host a:fd00::1 --host a:fd00::1:2", "--host-rm a:fd00::1",
+	 "\"ExtraHosts\":[\"a:fd00::1:2\"]", NULL},
+	{"--host a:[fd00::12", NULL, "--host: expected NAME:ADDRESS", NULL},
+	{"--host a:(fd00::1]", NULL, "--host: expected NAME:ADDRESS", NULL},
 	{"--host a", NULL, "--host: expected NAME:ADDRESS, not \"a\"", NULL},
 	{"--host a:b", NULL, "--host: expected NAME:ADDRESS, not \"a:b\"", NULL},
 	{"--dns foo", NULL, "--dns: expected an address, not \"foo\"", NULL},
+	{"--generic-resource gpu", NULL, "expected KIND=N, not \"gpu\"", NULL},
+	{"--limit-memory -1", NULL, "expected a size (50M), not \"-1\"", NULL},
 	{"--sysctl a", NULL, "--sysctl: expected KEY=VALUE, not \"a\"", NULL},
 
 	/* ports */
@@ -161,6 +169,12 @@ static const struct {
 	 "--secret: \"source=b,target=x\" has the same target as another one: x", NULL},
 	{"--mount type=volume,target=/a --mount type=tmpfs,target=/a", NULL,
 	 "has the same target as another one: /a", NULL},
+	{"", "--secret-add source=a,target=x --secret-add source=b,target=x",
+	 "has the same target as another one: x", NULL},
+	{"--secret source=a,target=/x --config source=b,target=/x", NULL, "\"Name\":\"b\"", NULL},
+	{"--label target=/a --label target=/a", NULL, "\"Labels\":{\"target\":\"/a\"}", NULL},
+	{"--config source=a,target=/x", "--config-add source=b,target=/y",
+	 "\"Name\":\"a\",\"Target\":\"/x\"", NULL},
 	{"--config source=a,target=x", "--config-add source=b,target=/x",
 	 "\"Name\":\"b\",\"Target\":\"/x\"", "\"Name\":\"a\""},
 };

@@ -69,6 +69,51 @@ static void options_can_be_mixed_with_arguments(void **state)
 	free_cli(&cli);
 }
 
+static void options_may_follow_an_argument(void **state)
+{
+	struct cli cli;
+	struct sw_error err;
+
+	(void)state;
+	assert_int_equal(parse("service ps web -q", &cli, &err), 0);
+	assert_true(cli_flag(&cli, "quiet"));
+	assert_int_equal(cli.n_args, 1);
+	free_cli(&cli);
+}
+
+static void global_options_are_read_without_a_command(void **state)
+{
+	char *argv[] = {(char *)"word", (char *)"--context", (char *)"prod"};
+	struct cli cli = {0};
+	struct sw_error err;
+
+	(void)state;
+	assert_int_equal(cli_parse(&cli, NULL, 2, argv, &err), SW_EINVAL);
+	assert_string_equal(err.msg, "--context needs a value: NAME");
+	assert_int_equal(cli_parse(&cli, NULL, 3, argv, &err), 0);
+	assert_string_equal(cli_get(&cli, "context"), "prod");
+	cli_fini(&cli);
+}
+
+static void leading_options_are_counted_with_their_values(void **state)
+{
+	static const struct {
+		const char *line;
+		int count;
+	} rows[] = {
+		{"--context prod ps", 2}, {"--context=prod ps", 1}, {"--context", 1},
+		{"--help ps", 1},         {"-xcontext ps", 1},      {"-h -- ps", 1},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		sw_autostrv char **argv = sw_strv_split(rows[i].line, ' ');
+
+		assert_int_equal(cli_count_leading_options((int)sw_strv_len(argv), argv),
+				 rows[i].count);
+	}
+}
+
 static void short_options_have_several_forms(void **state)
 {
 	static const char *const lines[] = {"-q -f name=a", "-qf name=a", "-qfname=a", "-qf=name=a",
@@ -87,6 +132,8 @@ static void short_options_have_several_forms(void **state)
 	}
 	assert_int_equal(parse("service ls -q=false", &cli, &err), 0);
 	assert_false(cli_flag(&cli, "quiet"));
+	free_cli(&cli);
+	assert_int_equal(parse("service ls -qxtrue", &cli, &err), SW_EINVAL);
 	free_cli(&cli);
 	assert_int_equal(parse("service ls -q=maybe", &cli, &err), SW_EINVAL);
 	free_cli(&cli);
@@ -179,6 +226,9 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(options_after_the_container_command_belong_to_that_command),
 		cmocka_unit_test(options_can_be_mixed_with_arguments),
+		cmocka_unit_test(options_may_follow_an_argument),
+		cmocka_unit_test(global_options_are_read_without_a_command),
+		cmocka_unit_test(leading_options_are_counted_with_their_values),
 		cmocka_unit_test(short_options_have_several_forms),
 		cmocka_unit_test(each_command_takes_as_many_arguments_as_its_usage_says),
 		cmocka_unit_test(short_options_use_the_same_letters_as_docker),

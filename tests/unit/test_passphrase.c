@@ -43,6 +43,11 @@ static void a_new_passphrase_must_be_typed_twice(void **state)
 	assert_int_equal(passphrase_read(NULL, true, &passphrase, NULL), SW_EINVAL);
 	assert_int_equal(passphrase_read(NULL, true, &passphrase, NULL), 0);
 	assert_string_equal(passphrase, "three");
+	free(take_ptr(&passphrase));
+	typed_answers = (const char *const[]){"existing", "unread"};
+	assert_int_equal(passphrase_read(NULL, false, &passphrase, NULL), 0);
+	assert_string_equal(passphrase, "existing");
+	assert_string_equal(*typed_answers, "unread");
 }
 
 static void a_chunk_opens_only_at_its_position_and_with_its_salt(void **state)

@@ -54,6 +54,8 @@ static void only_complete_frames_of_our_version_are_accepted(void **state)
 		APPEND(3, 2, 5, zeros, 3, CONS_COMMAND),
 		APPEND(0, 0, 1, one_voter, sizeof one_voter, CONS_CHANGE),
 		SNAPSHOT(9, 5, 9, 6, 4),
+		SNAPSHOT(1ULL << 62, 5, 9, CONS_SNAPSHOT_MAX, 4),
+		{CONS_F_SNAPSHOT, 5, .snapshot = {9, 5, 9, 6, 6, one_voter, zeros, 24, 0}},
 		{CONS_F_APPEND_RESULT, 5, .append_result = {1ULL << 40, 2, 3}},
 		{CONS_F_VOTE, 5, .vote = {UINT64_MAX, 2, 3, .disrupt = true}},
 		{CONS_F_VOTE, 5, .vote = {1, 2, 3, .pre = true}},
@@ -76,6 +78,25 @@ static void only_complete_frames_of_our_version_are_accepted(void **state)
 	}
 }
 
+static void an_entry_of_the_maximum_size_is_accepted(void **state)
+{
+	const struct cons_frame frame = APPEND(3, 2, 5, zeros, CONS_MAX_ENTRY, CONS_COMMAND);
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(CONS_FRAME_MAX);
+
+	(void)state;
+	cons_frame_encode(&frame, &b);
+	assert_int_equal(decode(b.data, b.len), 0);
+}
+
+static void a_bare_or_partial_header_is_malformed(void **state)
+{
+	const uint8_t without_term[10] = {1, CONS_F_GONE}, other_version[9] = {2, CONS_F_GONE, 5};
+
+	(void)state;
+	assert_int_equal(decode(without_term, sizeof without_term), SW_EINVAL);
+	assert_int_equal(decode(other_version, sizeof other_version), SW_EINVAL);
+}
+
 static void impossible_frames_are_refused(void **state)
 {
 	const struct cons_frame frames[] = {
@@ -92,6 +113,7 @@ static void impossible_frames_are_refused(void **state)
 		APPEND(3, 2, 5, zeros, 1, CONS_CHANGE + 1),
 		APPEND(3, 2, 5, zeros, 24, CONS_CHANGE),
 		APPEND(3, 2, 5, zeros, sizeof zeros, CONS_COMMAND),
+		SNAPSHOT((1ULL << 62) + 1, 5, 9, 6, 4),
 		SNAPSHOT(9, 0, 9, 6, 4),
 		SNAPSHOT(9, 6, 9, 6, 4),
 		SNAPSHOT(9, 5, 0, 6, 4),
@@ -142,6 +164,11 @@ static void damaged_configurations_are_refused(void **state)
 		memset(conf + 17, 'a', n);
 		assert_int_equal(cons_conf_valid(conf, 19 + n), n > 0 && n <= CONS_ADDRESS_MAX);
 	}
+	for (size_t n = 0; n <= 20; n++) /* the member ends after 20 bytes */
+		assert_int_equal(cons_conf_valid(one_voter, n), n == 20);
+	memcpy(conf, one_voter, sizeof one_voter);
+	conf[19] = 2; /* the highest role */
+	assert_true(cons_conf_valid(conf, sizeof one_voter));
 	memset(roles, 'V', CONS_MEMBERS_MAX + 1);
 	assert_false(cons_conf_valid(conf, put_conf(roles, conf)));
 }
@@ -150,6 +177,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_complete_frames_of_our_version_are_accepted),
+		cmocka_unit_test(an_entry_of_the_maximum_size_is_accepted),
+		cmocka_unit_test(a_bare_or_partial_header_is_malformed),
 		cmocka_unit_test(impossible_frames_are_refused),
 		cmocka_unit_test(damaged_configurations_are_refused),
 	};

@@ -11,6 +11,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 
 #include <cmocka.h>
 
@@ -20,11 +21,18 @@
 static struct {
 	const char *pinned, *digests[2], *error;
 	unsigned requests;
+	bool unverified;
 } registry;
+
+static char warning[300];
 
 void cli_warn(const char *fmt, ...)
 {
-	(void)fmt;
+	va_list args;
+
+	va_start(args, fmt);
+	vsnprintf(warning, sizeof warning, fmt, args);
+	va_end(args);
 }
 
 int cli_client(struct cli *cli, struct client **ret, struct sw_error *err)
@@ -58,6 +66,7 @@ int client_call(struct client *c, enum cli_method m, const ProtobufCMessage *req
 		Pb__ResolvedImage *resolved = sw_new(Pb__ResolvedImage);
 
 		pb__resolved_image__init(resolved);
+		resolved->unverified = registry.unverified;
 		msg_set_str(&resolved->pinned, registry.pinned);
 		msg_set_str(&resolved->error, registry.error != NULL ? registry.error : "");
 		for (size_t k = 0; k < 2 && registry.digests[k] != NULL; k++)
@@ -111,6 +120,47 @@ static void the_digest_changes_only_if_the_content_has_changed(void **state)
 	expect_resolved("app:1@" DIGEST1, RESOLVE_ALWAYS, "app:1@" DIGEST1);
 }
 
+static void a_failed_lookup_warns_which_version_will_run(void **state)
+{
+	(void)state;
+	registry.error = "down";
+	registry.pinned = "app:1@" DIGEST2;
+	registry.unverified = true;
+	expect_resolved("app:1", RESOLVE_CHANGED, "app:1@" DIGEST2);
+	assert_string_equal(warning, "image app:1: down; using the version already on the nodes");
+	registry.pinned = "";
+	registry.unverified = false;
+	expect_resolved("app:1", RESOLVE_ALWAYS, "app:1");
+	assert_string_equal(warning,
+			    "image app:1 could not be resolved to a digest: down. Each node will "
+			    "pull it by its tag, so nodes may run different versions of it");
+	registry.error = NULL;
+}
+
+static void a_pinned_image_is_kept_without_a_lookup(void **state)
+{
+	Pb__Service *pinned = make_service("app:1@" DIGEST1), *other = make_service("db:1");
+	Pb__ServiceSpec *specs[] = {pinned->spec, other->spec};
+	ProtobufCMessage *list[] = {&pinned->base};
+	struct cli cli = {0};
+
+	(void)state;
+	registry.pinned = "db:1@" DIGEST2;
+	for (size_t n_existing = 0; n_existing <= 1; n_existing++) {
+		const struct objects existing = {list, n_existing};
+
+		registry.requests = 0;
+		msg_set_str(&other->spec->task->container->image, "db:1");
+		assert_int_equal(resolve_images(&cli, specs, 2, &existing, RESOLVE_ALWAYS, NULL),
+				 0);
+		assert_int_equal(registry.requests, 1);
+		assert_string_equal(pinned->spec->task->container->image, "app:1@" DIGEST1);
+		assert_string_equal(other->spec->task->container->image, "db:1@" DIGEST2);
+	}
+	msg_free(&pinned->base);
+	msg_free(&other->base);
+}
+
 static void a_recorded_version_needs_no_registry(void **state)
 {
 	(void)state;
@@ -128,6 +178,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_digest_changes_only_if_the_content_has_changed),
+		cmocka_unit_test(a_failed_lookup_warns_which_version_will_run),
+		cmocka_unit_test(a_pinned_image_is_kept_without_a_lookup),
 		cmocka_unit_test(a_recorded_version_needs_no_registry),
 	};
 

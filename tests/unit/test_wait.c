@@ -13,6 +13,7 @@
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
@@ -20,7 +21,21 @@
 
 enum { MINUTE_MS = 60 * 1000 };
 
+/* One thing that happens on a scripted watch. After END, time passes until the wait stops. */
+struct step {
+	enum { END, PUT, DELETE, SYNC, TICK, BREAK, OUTAGE, INTERRUPT } action;
+	void *object;
+};
+
 static struct {
+	const struct step *script; /* the steps that remain, or NULL for the default stream */
+	Pb__WatchRequest request;
+	int64_t clock_offset_ms; /* how far the managers' clock is ahead */
+	bool is_terminal;
+	struct winsize window;
+	char printed[4000];
+	struct sw_error err;
+	int exit_status;
 	const char *timeout;
 	bool task_runs;
 	bool stopped;
@@ -48,6 +63,23 @@ int cli_client(struct cli *cli, struct client **ret, struct sw_error *err)
 	return 0;
 }
 
+int isatty(int fd)
+{
+	return fd == STDOUT_FILENO && fake.is_terminal;
+}
+
+int ioctl(int fd, unsigned long request, ...)
+{
+	va_list args;
+
+	assert_int_equal(fd, STDOUT_FILENO);
+	assert_int_equal(request, TIOCGWINSZ);
+	va_start(args, request);
+	*va_arg(args, struct winsize *) = fake.window;
+	va_end(args);
+	return 0;
+}
+
 void client_stop(struct client *c)
 {
 	(void)c;
@@ -56,7 +88,8 @@ void client_stop(struct client *c)
 
 void client_backoff_sleep(struct sw_backoff *b)
 {
-	(void)b;
+	assert_int_equal(b->first_ms, 50);
+	assert_int_equal(b->max_ms, 1000);
 	fake_now_ms += 100;
 }
 
@@ -76,6 +109,48 @@ static void send_object(const struct client_stream_ops *ops, void *arg, Pb__Kind
 	free(event.object.data);
 }
 
+static void send_step(const struct client_stream_ops *ops, void *arg, const struct step *step)
+{
+	Pb__WatchEvent event = PB__WATCH_EVENT__INIT;
+	const ProtobufCMessage *object = step->object;
+
+	event.time_ms = sw_wall_ms() + fake.clock_offset_ms;
+	event.action = step->action == PUT    ? PB__WATCH_EVENT__ACTION__PUT
+		       : step->action == SYNC ? PB__WATCH_EVENT__ACTION__SYNC
+					      : PB__WATCH_EVENT__ACTION__REMOVE;
+	if (object != NULL) {
+		bool is_task = object->descriptor == &pb__task__descriptor;
+
+		event.kind = is_task ? PB__KIND__KIND_TASK : PB__KIND__KIND_SERVICE;
+		event.id = is_task ? ((const Pb__Task *)object)->id
+				   : ((const Pb__Service *)object)->id;
+		event.object.len = msg_pack(object, &event.object.data);
+	}
+	ops->on_message(&event.base, arg);
+	free(event.object.data);
+}
+
+static int play_script(const struct client_stream_ops *ops, void *arg, struct sw_error *err)
+{
+	for (fake.stopped = false; !fake.stopped;) {
+		const struct step *step = fake.script;
+
+		if (step->action != END && step->action != OUTAGE)
+			fake.script++;
+		if (step->action == BREAK || step->action == OUTAGE)
+			return sw_fail(err, SW_EUNAVAIL, "the leader has changed");
+		if (step->action == INTERRUPT) {
+			ops->on_interrupt(arg);
+		} else if (step->action == END || step->action == TICK) {
+			fake_now_ms += ops->tick_ms;
+			ops->on_tick(arg);
+		} else {
+			send_step(ops, arg, step);
+		}
+	}
+	return 0;
+}
+
 int client_stream(struct client *c, enum cli_method m, const ProtobufCMessage *request,
 		  const struct client_stream_ops *ops, void *arg, struct sw_error *err)
 {
@@ -84,10 +159,16 @@ int client_stream(struct client *c, enum cli_method m, const ProtobufCMessage *r
 	Pb__Service s = PB__SERVICE__INIT;
 	Pb__Task t = PB__TASK__INIT;
 
-	(void)c, (void)request;
-	if (m != METHOD_Watch)
+	(void)c;
+	if (m != METHOD_Watch) {
+		assert_int_equal(((const Pb__LogsRequest *)request)->tail, 10);
+		assert_int_equal(ops->deadline_ms, 3000);
 		return 0;
+	}
 	fake.streams++;
+	fake.request = *(const Pb__WatchRequest *)request;
+	if (fake.script != NULL)
+		return play_script(ops, arg, err);
 	s.id = t.service_id = 5;
 	s.spec = &service;
 	service.name = (char *)"web";
@@ -154,6 +235,266 @@ static void a_wait_respects_its_timeout(void **state)
 	assert_int_equal(run_wait(&ms), SW_EINVAL);
 }
 
+#define SCRIPT(...) ((const struct step[]){__VA_ARGS__, {END, NULL}})
+
+/* A service with one replica, whose task has just started. */
+struct service {
+	Pb__ServiceSpec spec;
+	Pb__Service service;
+	Pb__Task task;
+};
+
+static void service_init(struct service *s, uint64_t id, const char *name)
+{
+	*s = (struct service){PB__SERVICE_SPEC__INIT, PB__SERVICE__INIT, PB__TASK__INIT};
+	s->spec.name = (char *)name;
+	s->spec.replicas = s->task.slot = 1;
+	s->service.spec = &s->spec;
+	s->service.id = s->task.service_id = s->task.id = id;
+	s->task.desired = s->task.state = PB__TASK_STATE__TASK_RUNNING;
+	s->task.reachable = true;
+	s->task.state_ms = s->task.running_ms = sw_wall_ms() + fake.clock_offset_ms;
+}
+
+static void reset(const char *timeout)
+{
+	memset(&fake, 0, sizeof fake);
+	fake.timeout = timeout;
+}
+
+/* Waits for object 5 to be removed, or with KIND_NONE to converge, and records the output. */
+static int run_script(Pb__Kind removed, const struct step *script)
+{
+	sw_autoclose int saved_out = dup(1), saved_err = dup(2), output = memfd_create("output", 0);
+	struct cli cli = {0};
+	int rc;
+
+	fake.script = script;
+	fflush(stdout);
+	dup2(output, 1);
+	dup2(output, 2);
+	rc = removed != PB__KIND__KIND_NONE ? wait_removed(&cli, removed, 5, "web", &fake.err)
+					    : wait_converged(&cli, 0, 5, false, &fake.err);
+	fflush(stdout);
+	dup2(saved_out, 1);
+	dup2(saved_err, 2);
+	memset(fake.printed, 0, sizeof fake.printed);
+	assert_true(pread(output, fake.printed, sizeof fake.printed - 1, 0) >= 0);
+	fake.exit_status = cli.exit_status;
+	return rc;
+}
+
+static void expect_wait(const struct step *script, int rc, uint64_t ms)
+{
+	uint64_t started = fake_now_ms;
+
+	assert_int_equal(run_script(PB__KIND__KIND_NONE, script), rc);
+	assert_int_equal(fake_now_ms - started, ms);
+}
+
+static void a_wait_times_out_while_no_manager_answers(void **state)
+{
+	(void)state;
+	reset("1s");
+	expect_wait(SCRIPT({OUTAGE, NULL}), SW_ETIMEOUT, 1000);
+	assert_int_equal(fake.streams, 10);
+}
+
+static void the_monitor_time_follows_the_environment_and_the_managers_clock(void **state)
+{
+	struct service web;
+	const struct step *script = SCRIPT({PUT, &web.service}, {PUT, &web.task}, {SYNC, NULL});
+
+	(void)state;
+	reset("10s");
+	fake.clock_offset_ms = MINUTE_MS;
+	service_init(&web, 5, "web");
+	setenv("SWARM_MONITOR", "0s", 1);
+	expect_wait(script, 0, 0);
+	setenv("SWARM_MONITOR", "2s", 1);
+	expect_wait(script, 0, 2000);
+	setenv("SWARM_MONITOR", "-2s", 1);
+	expect_wait(script, SW_EINVAL, 0);
+	unsetenv("SWARM_MONITOR");
+}
+
+static void objects_that_are_gone_no_longer_count(void **state)
+{
+	struct service web, db;
+
+	(void)state;
+	reset("1s");
+	service_init(&web, 5, "web");
+	service_init(&db, 6, "db");
+	web.task.health = PB__TASK_HEALTH__HEALTH_HEALTHY;
+	expect_wait(SCRIPT({PUT, &web.service}, {PUT, &web.task}, {PUT, &db.service}, {SYNC, NULL},
+			   {TICK, NULL}, {DELETE, &db.service}),
+		    0, 100);
+	expect_wait(SCRIPT({PUT, &db.service}, {SYNC, NULL}, {BREAK, NULL}, {PUT, &web.service},
+			   {PUT, &web.task}, {SYNC, NULL}),
+		    0, 100);
+	/* Neither the old snapshot nor a part of the new one decides the outcome. */
+	expect_wait(SCRIPT({PUT, &web.task}, {SYNC, NULL}, {BREAK, NULL}, {PUT, &web.service},
+			   {SYNC, NULL}),
+		    SW_ETIMEOUT, 1000);
+	expect_wait(SCRIPT({SYNC, NULL}, {BREAK, NULL}, {PUT, &web.service}, {PUT, &web.task},
+			   {PUT, &db.service}, {SYNC, NULL}),
+		    SW_ETIMEOUT, 1000);
+}
+
+static void an_update_that_is_resumed_during_the_wait_can_still_succeed(void **state)
+{
+	Pb__UpdateStatus update = PB__UPDATE_STATUS__INIT;
+	struct service paused, web, db;
+
+	(void)state;
+	reset("10s");
+	service_init(&paused, 5, "web");
+	service_init(&web, 5, "web");
+	service_init(&db, 6, "db");
+	update.state = PB__UPDATE_STATE__UPDATE_PAUSED;
+	paused.service.update = &update;
+	expect_wait(SCRIPT({PUT, &paused.service}, {PUT, &web.task}, {PUT, &db.service},
+			   {PUT, &db.task}, {SYNC, NULL}, {PUT, &web.service}),
+		    0, 5000);
+}
+
+static void a_failed_wait_shows_the_output_of_a_program_that_exited(void **state)
+{
+	static const struct {
+		bool started;
+		Pb__TaskHealth health;
+		const char *printed;
+	} rows[] = {
+		{true, PB__TASK_HEALTH__HEALTH_NONE,
+		 "web.1: failed: oops\nLast output of web.1:\n"},
+		{true, PB__TASK_HEALTH__HEALTH_UNHEALTHY, "web.1: failed: oops\n"},
+		{false, PB__TASK_HEALTH__HEALTH_NONE, "web.1: failed: oops\n"},
+	};
+	struct service web, db;
+	Pb__Task replaced;
+
+	(void)state;
+	reset("1s");
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		service_init(&web, 5, "web");
+		web.task.desired = PB__TASK_STATE__TASK_SHUTDOWN;
+		web.task.state = PB__TASK_STATE__TASK_FAILED;
+		web.task.message = (char *)"oops";
+		replaced = web.task;
+		web.task.health = rows[i].health;
+		web.task.running_ms = rows[i].started ? sw_wall_ms() : 0;
+		/* The failure in db is not reported, because that service has recovered. */
+		service_init(&db, 6, "db");
+		db.task.health = PB__TASK_HEALTH__HEALTH_HEALTHY;
+		replaced.id = 7;
+		replaced.service_id = 6;
+		replaced.running_ms = 0;
+		/* A reconnect does not move the start of the wait past the failure. */
+		expect_wait(SCRIPT({SYNC, NULL}, {BREAK, NULL}, {PUT, &web.service},
+				   {PUT, &web.task}, {PUT, &db.service}, {PUT, &db.task},
+				   {PUT, &replaced}, {SYNC, NULL}),
+			    SW_ETIMEOUT, 1000);
+		assert_string_equal(fake.printed, rows[i].printed);
+	}
+}
+
+static size_t count_printed(const char *text)
+{
+	size_t n = 0;
+
+	for (const char *p = fake.printed; (p = strstr(p, text)) != NULL; p++)
+		n++;
+	return n;
+}
+
+static void progress_prints_a_line_only_when_it_changes(void **state)
+{
+	struct service web, db;
+
+	(void)state;
+	reset("10s");
+	fake.shows_progress = true;
+	service_init(&web, 5, "web");
+	service_init(&db, 6, "db");
+	db.spec.replicas = 0;
+	expect_wait(SCRIPT({PUT, &web.service}, {PUT, &db.service}, {SYNC, NULL}, {TICK, NULL},
+			   {PUT, &web.service}, {TICK, NULL}, {PUT, &web.task}),
+		    0, 5000);
+	assert_memory_equal(fake.printed, "db ", 3);
+	assert_int_equal(count_printed("db "), 1);
+	assert_int_equal(count_printed("0/1"), 1);
+	assert_int_equal(count_printed("1/1"), 2); /* before and after the monitor time */
+}
+
+static void a_terminal_shows_one_table_that_fits_its_window(void **state)
+{
+	static const struct {
+		struct winsize window;
+		const char *erase;
+		size_t db_lines;
+	} rows[] = {
+		{{.ws_row = 5, .ws_col = 80}, "\033[4A\033[J", 2},
+		{{.ws_row = 4, .ws_col = 80},
+		 "\033[3A\033[J",
+		 1}, /* settled rows are hidden first */
+		{{.ws_row = 4}, "\033[4A\033[J", 2},
+		{{.ws_col = 10}, "\033[4A\033[J", 2},
+	};
+	struct service web, db, idle;
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		reset("10s");
+		fake.shows_progress = fake.is_terminal = true;
+		fake.window = rows[i].window;
+		service_init(&web, 5, "web");
+		service_init(&db, 6, "db");
+		service_init(&idle, 7, "idle");
+		db.spec.replicas = idle.spec.replicas = 0;
+		expect_wait(SCRIPT({PUT, &web.service}, {PUT, &web.task}, {PUT, &db.service},
+				   {PUT, &idle.service}, {SYNC, NULL}),
+			    0, 5000);
+		assert_int_equal(count_printed("TASKS STATE"), 2);
+		assert_int_equal(count_printed(rows[i].erase), 1);
+		assert_int_equal(count_printed("\ndb "), rows[i].db_lines);
+	}
+}
+
+static void a_removal_ends_when_the_object_is_gone(void **state)
+{
+	const Pb__Kind service = PB__KIND__KIND_SERVICE;
+	struct service web, db;
+	uint64_t started = fake_now_ms;
+
+	(void)state;
+	reset("1s");
+	fake.shows_progress = true;
+	service_init(&web, 5, "web");
+	service_init(&db, 6, "db");
+	assert_int_equal(run_script(PB__KIND__KIND_STACK, SCRIPT({SYNC, NULL})), 0);
+	assert_int_equal(fake.request.stack_id, 5);
+	assert_int_equal(fake.request.service_id, 0);
+	assert_int_equal(run_script(service, SCRIPT({PUT, &web.service}, {SYNC, NULL},
+						    {DELETE, &web.service})),
+			 0);
+	assert_int_equal(fake.script->action, END);
+	assert_int_equal(fake.request.stack_id, 0);
+	assert_int_equal(fake.request.service_id, 5);
+	assert_int_equal(fake_now_ms, started);
+	assert_int_equal(run_script(service, SCRIPT({PUT, &web.service}, {SYNC, NULL},
+						    {BREAK, NULL}, {SYNC, NULL})),
+			 0);
+	assert_int_equal(run_script(service, SCRIPT({PUT, &db.service}, {PUT, &web.service},
+						    {SYNC, NULL}, {TICK, NULL},
+						    {DELETE, &db.service}, {DELETE, &web.task})),
+			 SW_ETIMEOUT);
+	assert_string_equal(fake.err.msg, "web is still being removed");
+	assert_string_equal(fake.printed, "");
+	assert_int_equal(run_script(service, SCRIPT({INTERRUPT, NULL})), 0);
+	assert_int_equal(fake.exit_status, EXIT_INTERRUPTED);
+}
+
 static void a_task_that_runs_for_its_monitor_time_has_converged(void **state)
 {
 	uint64_t ms;
@@ -195,6 +536,14 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_wait_respects_its_timeout),
+		cmocka_unit_test(a_wait_times_out_while_no_manager_answers),
+		cmocka_unit_test(the_monitor_time_follows_the_environment_and_the_managers_clock),
+		cmocka_unit_test(objects_that_are_gone_no_longer_count),
+		cmocka_unit_test(an_update_that_is_resumed_during_the_wait_can_still_succeed),
+		cmocka_unit_test(a_failed_wait_shows_the_output_of_a_program_that_exited),
+		cmocka_unit_test(progress_prints_a_line_only_when_it_changes),
+		cmocka_unit_test(a_terminal_shows_one_table_that_fits_its_window),
+		cmocka_unit_test(a_removal_ends_when_the_object_is_gone),
 		cmocka_unit_test(a_task_that_runs_for_its_monitor_time_has_converged),
 		cmocka_unit_test(
 			progress_ignores_partial_snapshots_and_shows_a_past_failure_only_once),

@@ -11,12 +11,15 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <string.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
 static struct {
 	unsigned streams;
 	bool stopped, task_remains;
+	bool stays_unavailable;
+	unsigned ticks;
 } fake;
 
 const char *cli_get(const struct cli *cli, const char *name)
@@ -49,6 +52,12 @@ void client_backoff_sleep(struct sw_backoff *b)
 	(void)b;
 }
 
+int usleep(useconds_t us)
+{
+	fake_now_ms += us / 1000;
+	return 0;
+}
+
 int client_get(struct client *c, Pb__Kind kind, const char *ref, void *ret, struct sw_error *err)
 {
 	Pb__Node *n = sw_new(Pb__Node);
@@ -75,6 +84,21 @@ static void send_task(const struct client_stream_ops *ops, void *arg, uint64_t t
 	free(event.object.data);
 }
 
+/* Reports that task 1 has stopped or was removed. */
+static void send_ended_task(const struct client_stream_ops *ops, void *arg,
+			    Pb__WatchEvent__Action action, Pb__TaskState state)
+{
+	Pb__WatchEvent event = PB__WATCH_EVENT__INIT;
+	Pb__Task t = PB__TASK__INIT;
+
+	event.action = action;
+	event.id = t.id = 1;
+	t.state = state;
+	event.object.len = msg_pack(&t.base, &event.object.data);
+	ops->on_message(&event.base, arg);
+	free(event.object.data);
+}
+
 /* The first stream shows two tasks and breaks. One or both tasks exit before the second stream. */
 int client_stream(struct client *c, enum cli_method m, const ProtobufCMessage *request,
 		  const struct client_stream_ops *ops, void *arg, struct sw_error *err)
@@ -82,17 +106,20 @@ int client_stream(struct client *c, enum cli_method m, const ProtobufCMessage *r
 	(void)c;
 	assert_int_equal(m, METHOD_Watch);
 	assert_int_equal(((const Pb__WatchRequest *)request)->node_id, 7);
-	if (fake.streams++ == 0) {
+	if (fake.streams++ == 0 || fake.stays_unavailable) {
 		send_task(ops, arg, 1);
 		send_task(ops, arg, 2);
 		send_task(ops, arg, 0);
 		return sw_fail(err, SW_EUNAVAIL, "the leader has changed");
 	}
 	fake.stopped = false;
+	send_ended_task(ops, arg, PB__WATCH_EVENT__ACTION__PUT, PB__TASK_STATE__TASK_SHUTDOWN);
+	assert_false(fake.stopped); /* the snapshot is incomplete */
 	if (fake.task_remains)
 		send_task(ops, arg, 2);
+	send_ended_task(ops, arg, PB__WATCH_EVENT__ACTION__REMOVE, PB__TASK_STATE__TASK_RUNNING);
 	send_task(ops, arg, 0);
-	for (; !fake.stopped; fake_now_ms += ops->tick_ms)
+	for (; !fake.stopped; fake_now_ms += ops->tick_ms, fake.ticks++)
 		ops->on_tick(arg);
 	return 0;
 }
@@ -109,6 +136,20 @@ static void tasks_that_ended_during_a_reconnect_do_not_prolong_the_wait(void **s
 	assert_int_equal(fake.streams, 2);
 }
 
+static void the_wait_times_out_while_the_watch_keeps_breaking(void **state)
+{
+	struct cli cli = {0};
+	struct sw_error err;
+
+	(void)state;
+	fake.streams = 0;
+	fake.stays_unavailable = true;
+	assert_int_equal(wait_drained(&cli, "n1", &err), SW_ETIMEOUT);
+	fake.stays_unavailable = false;
+	assert_non_null(strstr(err.msg, "node n1 is still running 2 tasks: "));
+	assert_int_equal(fake.streams, 50); /* one every 200 ms */
+}
+
 static void the_wait_continues_while_tasks_remain(void **state)
 {
 	struct cli cli = {0};
@@ -117,13 +158,18 @@ static void the_wait_continues_while_tasks_remain(void **state)
 	(void)state;
 	fake.streams = 0;
 	fake.task_remains = true;
+	fake.ticks = 0;
 	assert_int_equal(wait_drained(&cli, "n1", &err), SW_ETIMEOUT);
+	assert_non_null(strstr(err.msg, "node n1 is still running 1 task: "));
+	assert_int_equal(fake.streams, 2);
+	assert_int_equal(fake.ticks, 50); /* 10 seconds */
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(tasks_that_ended_during_a_reconnect_do_not_prolong_the_wait),
+		cmocka_unit_test(the_wait_times_out_while_the_watch_keeps_breaking),
 		cmocka_unit_test(the_wait_continues_while_tasks_remain),
 	};
 

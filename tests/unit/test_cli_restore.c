@@ -1,0 +1,142 @@
+// links: cli
+/* Preparing to restore a cluster from a backup. The backup file is simulated. */
+#include "base/fs.h"
+#include "base/mem.h"
+#include "base/str.h"
+#include "cli/backup_file.h"
+#include "cli/passphrase.h"
+#include "cli/restore.h"
+#include "proto/msg.h"
+
+#include <arpa/inet.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+static Pb__ManagerBootstrap bootstrap = PB__MANAGER_BOOTSTRAP__INIT;
+static bool is_remote, is_forced;
+
+bool cli_is_remote(struct cli *cli)
+{
+	(void)cli;
+	return is_remote;
+}
+
+bool cli_flag(const struct cli *cli, const char *name)
+{
+	(void)cli;
+	return sw_streq(name, "force") && is_forced;
+}
+
+int passphrase_read(struct cli *cli, bool confirm, char **ret, struct sw_error *err)
+{
+	(void)cli, (void)err;
+	assert_false(confirm);
+	*ret = sw_strdup("secret");
+	return 0;
+}
+
+void passphrase_free(char *passphrase)
+{
+	free(passphrase);
+}
+
+int backup_read(const char *path, const char *passphrase, struct backup *ret, struct sw_error *err)
+{
+	(void)err;
+	assert_string_equal(path, "backup");
+	assert_string_equal(passphrase, "secret");
+	*ret = (struct backup){.state = {5, (uint8_t *)"state"}};
+	ret->head.len = msg_pack(&bootstrap.base, &ret->head.data);
+	return 0;
+}
+
+void backup_fini(struct backup *b)
+{
+	free(b->head.data);
+}
+
+char *backup_describe(const struct backup *b)
+{
+	(void)b;
+	return sw_strdup("a backup");
+}
+
+/* Checks that the state is left for the agent, in a private file, only on success. */
+static int prepare(struct sw_error *err)
+{
+	char dir[] = "/tmp/test_cli_restore.XXXXXX";
+	sw_autofree char *file = sw_asprintf("%s/restore", mkdtemp(dir));
+	struct cli cli = {.where.run_dir = dir};
+	ProtobufCBinaryData head = {0};
+	int rc = restore_prepare(&cli, "backup", &head, err);
+	struct stat st = {0};
+
+	assert_int_equal(stat(file, &st) == 0, rc == 0);
+	assert_int_equal(st.st_mode & 0777, rc == 0 ? 0600 : 0);
+	assert_int_equal(st.st_size, rc == 0 ? 5 : 0);
+	restore_clean(&cli);
+	assert_int_equal(rmdir(dir), 0);
+	free(head.data);
+	return rc;
+}
+
+static void a_cluster_is_not_restored_while_one_of_its_first_16_managers_answers(void **state)
+{
+	struct sockaddr_in local = {.sin_family = AF_INET,
+				    .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+	sw_autoclose int listener = socket(AF_INET, SOCK_STREAM, 0);
+	char address[32], *managers[17];
+	struct sw_error err;
+
+	(void)state;
+	assert_int_equal(bind(listener, (struct sockaddr *)&local, sizeof local), 0);
+	assert_int_equal(
+		getsockname(listener, (struct sockaddr *)&local, &(socklen_t){sizeof local}), 0);
+	snprintf(address, sizeof address, "127.0.0.1:%u", ntohs(local.sin_port));
+	for (size_t i = 0; i < SW_COUNT(managers); i++)
+		managers[i] = (char *)(i % 2 == 0 ? "no port" : "127.0.0.1:no-number");
+	managers[15] = address;
+	bootstrap.managers = managers;
+	bootstrap.n_managers = SW_COUNT(managers);
+	assert_int_equal(prepare(&err), 0);
+	assert_int_equal(listen(listener, 8), 0);
+	assert_int_equal(prepare(&err), SW_EPRECOND);
+	assert_non_null(sw_after(err.msg, address));
+	is_forced = true;
+	assert_int_equal(prepare(&err), 0);
+	is_forced = false;
+	managers[15] = managers[0];
+	managers[16] = address;
+	assert_int_equal(prepare(&err), 0);
+	bootstrap.n_managers = 0;
+}
+
+static void a_cluster_is_not_restored_through_a_context(void **state)
+{
+	struct sw_error err;
+
+	(void)state;
+	is_remote = true;
+	assert_int_equal(prepare(&err), SW_EPRECOND);
+	is_remote = false;
+	assert_non_null(strstr(err.msg, "without a context"));
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(
+			a_cluster_is_not_restored_while_one_of_its_first_16_managers_answers),
+		cmocka_unit_test(a_cluster_is_not_restored_through_a_context),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

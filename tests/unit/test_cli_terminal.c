@@ -1,0 +1,95 @@
+// links: cli
+/* Raw mode, and the standard streams of swarmctl. */
+#include "base/fs.h"
+#include "base/mem.h"
+#include "cli/terminal.h"
+
+#include <pty.h>
+#include <setjmp.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+static struct termios settings_of(int fd)
+{
+	struct termios settings;
+
+	assert_int_equal(tcgetattr(fd, &settings), 0);
+	return settings;
+}
+
+static void raw_mode_keeps_the_control_characters_and_is_undone_once(void **state)
+{
+	sw_autoclose int master = -1, slave = -1;
+	struct termios before;
+
+	(void)state;
+	assert_int_equal(openpty(&master, &slave, NULL, NULL, NULL), 0);
+	before = settings_of(slave);
+	assert_int_equal(terminal_raw(slave, NULL), 0);
+	assert_int_equal(settings_of(slave).c_lflag & (ECHO | ICANON), 0);
+	assert_int_equal(settings_of(slave).c_cc[VERASE], before.c_cc[VERASE]);
+	terminal_restore();
+	assert_int_equal(settings_of(slave).c_lflag, before.c_lflag);
+	before.c_lflag &= ~(tcflag_t)ECHO;
+	assert_int_equal(tcsetattr(slave, TCSANOW, &before), 0);
+	terminal_restore();
+	assert_int_equal(settings_of(slave).c_lflag, before.c_lflag);
+}
+
+static void bad_descriptors_are_reported_but_a_closed_pipe_is_not(void **state)
+{
+	sw_autoclose int saved_stderr = dup(STDERR_FILENO);
+	struct sw_error err;
+	int fds[2], input, rc;
+
+	(void)state;
+	signal(SIGPIPE, SIG_IGN);
+	assert_int_not_equal(terminal_raw(-1, &err), 0);
+	assert_non_null(strstr(err.msg, "read the terminal's settings"));
+	assert_int_not_equal(terminal_input(-1, &input, &err), 0);
+	assert_non_null(strstr(err.msg, "standard input"));
+	assert_int_equal(pipe(fds), 0);
+	dup2(fds[0], STDERR_FILENO);
+	rc = terminal_write(STDERR_FILENO, "x", 1, &err);
+	dup2(saved_stderr, STDERR_FILENO);
+	assert_int_not_equal(rc, 0);
+	assert_non_null(strstr(err.msg, "write to standard error"));
+	close(fds[0]);
+	assert_int_equal(terminal_write(fds[1], "x", 1, &err), 0);
+	close(fds[1]);
+}
+
+static void input_from_a_pipe_is_read_without_a_copy(void **state)
+{
+	sw_autoclose int input = -1;
+	struct stat original, returned;
+	int fds[2];
+
+	(void)state;
+	assert_int_equal(pipe(fds), 0);
+	assert_int_equal(terminal_input(fds[0], &input, NULL), 0);
+	assert_int_equal(fstat(fds[0], &original), 0);
+	assert_int_equal(fstat(input, &returned), 0);
+	assert_int_equal(returned.st_ino, original.st_ino);
+	close(fds[0]);
+	close(fds[1]);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(raw_mode_keeps_the_control_characters_and_is_undone_once),
+		cmocka_unit_test(bad_descriptors_are_reported_but_a_closed_pipe_is_not),
+		cmocka_unit_test(input_from_a_pipe_is_read_without_a_copy),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
