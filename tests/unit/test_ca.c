@@ -158,6 +158,22 @@ static void add_operator(struct world *w, uint64_t id, const char *serial)
 	commit(w, tx);
 }
 
+static void a_promoted_worker_is_a_worker_until_it_has_a_new_certificate(void **state)
+{
+	struct world *w = world_new();
+	struct rpc_peer peer = manager_peer(SIGNED_MS);
+
+	(void)state;
+	peer.role = RPC_ROLE_WORKER;
+	assert_int_equal(ca_admit(w->ca, &peer, NULL), 0);
+	assert_false(peer.unknown);
+	add_cluster(w);
+	add_node(w, PB__NODE_ROLE__MANAGER);
+	assert_int_equal(ca_admit(w->ca, &peer, NULL), 0);
+	assert_int_equal(peer.role, RPC_ROLE_WORKER);
+	world_free(w);
+}
+
 static void an_operator_without_a_row_is_refused(void **state)
 {
 	struct world *w = world_new();
@@ -203,6 +219,33 @@ static void a_revoked_certificate_is_refused(void **state)
 	assert_int_equal(ca_admit(w->ca, &peer, &err), SW_EAUTH);
 	peer.role = RPC_ROLE_WORKER;
 	assert_int_equal(ca_admit(w->ca, &peer, &err), SW_EAUTH);
+	/* Revocations do not concern peers without a certificate. */
+	peer.role = RPC_ROLE_LOCAL;
+	assert_int_equal(ca_admit(w->ca, &peer, &err), 0);
+	peer.role = RPC_ROLE_NONE;
+	assert_int_equal(ca_admit(w->ca, &peer, &err), 0);
+	world_free(w);
+}
+
+static void a_new_cluster_keeps_the_chosen_network_settings(void **state)
+{
+	struct world *w = world_new();
+	struct store_tx *tx = store_tx_new(w->store, w->now);
+	const struct ca_bootstrap bootstrap = {.cluster_id = 1,
+					       .node_id = NODE,
+					       .ca_cert = "cert",
+					       .ca_key = "key",
+					       .manager_address = "10.0.0.1:2377",
+					       .subnet_size = 26,
+					       .vxlan_port = 4790};
+	struct sw_rand rand;
+
+	(void)state;
+	sw_rand_init(&rand, 1);
+	ca_fill_bootstrap(tx, &rand, &bootstrap);
+	commit(w, tx);
+	assert_int_equal(store_cluster(w->store)->subnet_size, 26);
+	assert_int_equal(store_cluster(w->store)->vxlan_port, 4790);
 	world_free(w);
 }
 
@@ -216,7 +259,6 @@ static void a_new_cluster_has_the_settings_of_its_first_node(void **state)
 					       .ca_cert = "cert",
 					       .ca_key = "key",
 					       .manager_address = "10.0.0.1:2377",
-					       .subnet_size = 24,
 					       .availability = PB__AVAILABILITY__DRAIN};
 	const Pb__Node *n;
 	struct sw_rand rand;
@@ -231,7 +273,7 @@ static void a_new_cluster_has_the_settings_of_its_first_node(void **state)
 	assert_int_equal(n->spec->availability, PB__AVAILABILITY__DRAIN);
 	assert_string_equal(n->manager_address, "10.0.0.1:2377");
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_JOIN_TOKEN), 2);
-	assert_int_equal(store_cluster(w->store)->subnet_size, 24);
+	assert_int_equal(store_cluster(w->store)->subnet_size, 20);
 	assert_int_equal(store_cluster(w->store)->vxlan_port, 4789);
 	assert_string_equal(store_cluster(w->store)->address_pools[0], "10.0.0.0/8");
 	world_free(w);
@@ -242,8 +284,10 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_demoted_manager_is_a_worker),
 		cmocka_unit_test(a_certificate_newer_than_our_state_decides_the_role),
+		cmocka_unit_test(a_promoted_worker_is_a_worker_until_it_has_a_new_certificate),
 		cmocka_unit_test(an_operator_without_a_row_is_refused),
 		cmocka_unit_test(a_revoked_certificate_is_refused),
+		cmocka_unit_test(a_new_cluster_keeps_the_chosen_network_settings),
 		cmocka_unit_test(a_new_cluster_has_the_settings_of_its_first_node),
 	};
 
