@@ -127,6 +127,10 @@ static void handle_get(const struct request *r, struct sw_buf *out)
 	char hex[SW_SHA256_HEX];
 	size_t from = 0, n;
 
+	if (sw_streq(r->path, "/v2/")) { /* a login */
+		reply(out, "200 OK", "", 0);
+		return;
+	}
 	if (sw_after(r->path, "/v2/busy/") != NULL) {
 		reply(out, "429 Too Many Requests", "Retry-After: 60\r\n", 0);
 		return;

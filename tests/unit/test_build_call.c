@@ -6,9 +6,12 @@
  */
 #include "agent/image/images.h"
 #include "runtime/builder/solve.h"
+#include "runtime/image/archive.h"
 #include "runtime/image/pack.h"
 #include "tests/lib/script.h"
 
+#include <signal.h>
+#include <sys/resource.h>
 #include <sys/statvfs.h>
 
 static struct images_env env;
@@ -16,6 +19,10 @@ static img_pull_done pull_done;
 static void (*sandbox_done)(void *arg, const char *netns, const struct sw_error *err);
 static void *pull_ctx, *sandbox_arg;
 static uint64_t sandbox_id;
+static struct net *net = (struct net *)&env;
+static bool are_reports_held;
+static void (*report_done)(void *arg);
+static void *report_arg;
 
 /* Reports 10 MiB of free space. */
 int statvfs(const char *path, struct statvfs *s)
@@ -40,6 +47,8 @@ static int run_step(const struct bld_host *host, const char *step, struct sw_err
 	if (sw_streq(step, "print"))
 		host->event(host->ctx,
 			    &(struct bld_event){.vertex = 2, .ms = 3, .name = "n", .text = "t"});
+	while (sw_streq(step, "stall") && !*host->cancel)
+		usleep(200);
 	for (unsigned n = 0; sw_streq(step, "flood") && !*host->cancel; n++) {
 		SW_ASSERT(n < 1000); /* the stream is full, so the queue must block */
 		if (n == 512)
@@ -75,6 +84,11 @@ int bld_build(const struct bld_host *host, const struct bld_options *options, ch
 
 	if (sw_streq(options->text, "options"))
 		note_options(host, options);
+	if (sw_streq(options->text, "flags"))
+		script_print("%s: target=%s network=%s platform=%s no_cache=%d pull=%d tag=%s",
+			     options->file_name, options->target, options->network,
+			     options->platform, options->no_cache, options->pull,
+			     options->tags != NULL ? *options->tags : "");
 	for (char **step = steps; *step != NULL; step++)
 		if (run_step(host, *step, err) != 0)
 			return err->code;
@@ -89,11 +103,31 @@ void bld_sweep(const char *run_dir, const char *runtime)
 
 Pb__ImageSummary *images_summary(struct img_store *s, const char *id)
 {
-	Pb__ImageSummary *summary = msg_new(&pb__image_summary__descriptor);
+	Pb__ImageSummary *summary;
 
 	(void)s;
+	if (script_injected_error("summary", &(struct sw_error){0}) != 0)
+		return NULL;
+	summary = msg_new(&pb__image_summary__descriptor);
 	msg_set_str(&summary->id, id);
 	return summary;
+}
+
+int img_load(struct img_store *s, int fd, char ***ret_ids, struct sw_error *err)
+{
+	char text[32] = "";
+
+	(void)s;
+	SW_ASSERT(read(fd, text, sizeof text - 1) >= 0);
+	*ret_ids = sw_strv_split(text, ' '); /* an archive here is a list of IDs */
+	return script_injected_error("load", err);
+}
+
+int img_import(struct img_store *s, int fd, const char *name, char **ret_id, struct sw_error *err)
+{
+	(void)s, (void)fd, (void)err;
+	*ret_id = sw_asprintf("imported as %s", name);
+	return 0;
 }
 
 int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_done done,
@@ -112,7 +146,7 @@ bool img_pull_progress(const struct img_puller *p, const void *ctx, unsigned *re
 	(void)p;
 	*ret_done = 1;
 	*ret_total = 3;
-	return ctx == pull_ctx;
+	return ctx == pull_ctx && script_injected_error("progress", &(struct sw_error){0}) == 0;
 }
 
 void net_sandbox_create(struct net *n, const struct net_sandbox *s,
@@ -142,7 +176,32 @@ void peers_report(struct peers *p, void (*cb)(void *arg), void *arg)
 {
 	(void)p;
 	script_print("report");
-	cb(arg);
+	report_done = cb;
+	report_arg = arg;
+	if (!are_reports_held)
+		cb(take_ptr(&report_arg));
+}
+
+static void do_reports(char *args)
+{
+	are_reports_held = sw_streq(args, "hold");
+	if (!are_reports_held)
+		report_done(take_ptr(&report_arg));
+}
+
+static void do_network(char *args)
+{
+	net = sw_streq(args, "on") ? (struct net *)&env : NULL;
+}
+
+static void do_disk(char *args)
+{
+	struct rlimit limit;
+
+	signal(SIGXFSZ, SIG_IGN);
+	SW_ASSERT(getrlimit(RLIMIT_FSIZE, &limit) == 0);
+	limit.rlim_cur = sw_streq(args, "full") ? 0 : limit.rlim_max;
+	SW_ASSERT(setrlimit(RLIMIT_FSIZE, &limit) == 0);
 }
 
 static void do_finish(char *args)
@@ -167,6 +226,9 @@ static void do_set_state_dir(char *args)
 
 static const struct transcript_command commands[] = {
 	{"finish", do_finish},       /* pull|sandbox */
+	{"reports", do_reports},     /* hold|release: the manager's answer to a report */
+	{"network", do_network},     /* on|off: a node has networks only while it is in a cluster */
+	{"disk", do_disk},           /* full|free: whether files can grow */
 	{"sweep", do_sweep},         /* FOLDER */
 	{"state", do_set_state_dir}, /* missing|present: the state folder */
 	{0},
@@ -181,8 +243,6 @@ static const struct script_method methods[] = {
 
 int main(void)
 {
-	static struct net *const net = (struct net *)&env;
-
 	script_init();
 	env = (struct images_env){.loop = &script_loop,
 				  .state_dir = ".",

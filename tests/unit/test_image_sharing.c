@@ -15,14 +15,15 @@
 
 #include <sys/statvfs.h>
 
-enum { MAX_IMAGES = 16, IMAGE_PERCENT = 3, WATERMARK = 85, HOUR_MS = 3600 * 1000 };
+enum { MAX_IMAGES = 32, IMAGE_PERCENT = 3, WATERMARK = 85, HOUR_MS = 3600 * 1000 };
 
 static Pb__ImageChange *images[MAX_IMAGES]; /* oldest first; removed images leave gaps */
-static size_t n_images;
+static size_t n_images, n_numbered;         /* numbered images have nothing but an ID */
 static uint64_t changes;
 static unsigned used_percent;
 static bool is_attached;
 static struct peers *peers;
+static struct rpc_tls *tls = (struct rpc_tls *)&peers;
 static struct image_gc *gc;
 static struct {
 	struct sw_job job;
@@ -45,7 +46,7 @@ int statvfs(const char *path, struct statvfs *s)
 	(void)path;
 	*s = (struct statvfs){
 		.f_blocks = 120, .f_bfree = 120 - used_percent, .f_bavail = 100 - used_percent};
-	return 0;
+	return script_injected_error("statvfs", &(struct sw_error){0}) != 0 ? -1 : 0;
 }
 
 const char *img_store_dir(const struct img_store *s)
@@ -63,9 +64,18 @@ uint64_t img_store_changes(const struct img_store *s)
 int img_store_list(struct img_store *s, struct img_image ***ret, size_t *ret_n,
 		   struct sw_error *err)
 {
-	(void)s, (void)err;
-	*ret = sw_new_n(struct img_image *, MAX_IMAGES);
-	*ret_n = 0;
+	(void)s;
+	if (script_injected_error("list", err) != 0)
+		return err->code;
+	if (script_injected_error("session", &(struct sw_error){0}) != 0)
+		is_attached = false;
+	*ret = sw_new_n(struct img_image *, MAX_IMAGES + n_numbered);
+	for (*ret_n = 0; *ret_n < n_numbered; ++*ret_n) {
+		struct img_image *image = (*ret)[*ret_n] = sw_new(struct img_image);
+
+		*image = (struct img_image){.id = sw_asprintf("%zu", *ret_n),
+					    .digest = sw_strdup("")};
+	}
 	for (size_t k = n_images; k-- > 0;) {
 		const Pb__ImageChange *c = images[k];
 		struct img_image *image;
@@ -109,38 +119,38 @@ int img_store_remove(struct img_store *s, const char *name, struct sw_error *err
 	return 0;
 }
 
-static int note_pruning(const char *label, int64_t before_ms, uint64_t keep_bytes)
+static int note_pruning(const char *label, int64_t before_ms, uint64_t keep_bytes,
+			struct sw_error *err)
 {
 	script_print("%s: keep %d h, %d GiB", label,
 		     before_ms == INT64_MAX ? 0 : (int)((sw_wall_ms() - before_ms) / HOUR_MS),
 		     (int)(keep_bytes >> 30));
-	return 0;
+	return script_injected_error(label, err);
 }
 
 int img_store_tidy(struct img_store *s, int64_t before_ms, struct sw_error *err)
 {
-	(void)s, (void)err;
-	return note_pruning("leftovers", before_ms, 0);
+	(void)s;
+	return note_pruning("leftovers", before_ms, 0, err);
 }
 
 int img_store_step_prune(struct img_store *s, int64_t before_ms, uint64_t keep_bytes, size_t *ret_n,
 			 struct sw_error *err)
 {
-	(void)s, (void)ret_n, (void)err;
-	return note_pruning("steps", before_ms, keep_bytes);
+	(void)s, (void)ret_n;
+	return note_pruning("steps", before_ms, keep_bytes, err);
 }
 
 int bld_pool_prune(const char *pool, uint64_t keep_bytes, struct sw_error *err)
 {
-	(void)err;
-	return note_pruning(pool, INT64_MAX, keep_bytes);
+	return note_pruning(pool, INT64_MAX, keep_bytes, err);
 }
 
 int bld_caches_prune(const char *caches, int64_t before_ms, uint64_t keep_bytes, size_t *ret_n,
 		     uint64_t *ret_bytes, struct sw_error *err)
 {
-	(void)ret_n, (void)ret_bytes, (void)err;
-	return note_pruning(caches, before_ms, keep_bytes);
+	(void)ret_n, (void)ret_bytes;
+	return note_pruning(caches, before_ms, keep_bytes, err);
 }
 
 int img_store_documents(struct img_store *s, const char *id, char **ret_config,
@@ -204,6 +214,7 @@ static void pull_work(struct sw_job *j)
 
 	(void)j;
 	if (sw_streq(pull.operation, "find")) {
+		location.local = true; /* every field must be overwritten */
 		rc = source->find(source->ctx, "app", &pull.cancel, &location, &err);
 		script_print("id=%s local=%d n2=%d n3=%d", location.id ?: "", location.local,
 			     sw_strv_has(location.peers, "n2"), sw_strv_has(location.peers, "n3"));
@@ -258,6 +269,16 @@ static void do_image(char *args)
 	images[n_images++] = c;
 }
 
+static void do_numbered(char *args)
+{
+	n_numbered = (size_t)atoi(args);
+}
+
+static void do_certificate(char *args)
+{
+	tls = sw_streq(args, "on") ? (struct rpc_tls *)&peers : NULL;
+}
+
 static void do_changed(char *args)
 {
 	(void)args;
@@ -292,6 +313,12 @@ static void do_collect(char *args)
 		image_gc_now(gc);
 }
 
+static void do_watermark(char *args)
+{
+	gc = image_gc_new(&(struct image_gc_env){
+		.loop = &script_loop, .state_dir = "state", .watermark = (unsigned)atoi(args)});
+}
+
 static void slow_work(struct answer *a)
 {
 	sw_fail(&a->err, SW_EIO, "done");
@@ -304,14 +331,17 @@ static void server_on_slow_call(struct rpc_stream *s, const ProtobufCMessage *m,
 }
 
 static const struct transcript_command commands[] = {
-	{"image", do_image},     /* FIELDS: adds or replaces an image */
-	{"remove", do_remove},   /* ID */
-	{"changed", do_changed}, /* increments the store's change counter */
-	{"session", do_session}, /* on|off|new: "new" is a session with another cluster */
-	{"report", do_report},   /* a caller waits until the images have been reported */
-	{"pull", do_pull},       /* find|documents|layer */
-	{"cancel", do_cancel},   /* cancels the pull */
-	{"hold", do_hold},       /* on|off: the pull's disk is stalled */
+	{"image", do_image},             /* FIELDS: adds or replaces an image */
+	{"remove", do_remove},           /* ID */
+	{"numbered", do_numbered},       /* N: the store also has this many numbered images */
+	{"certificate", do_certificate}, /* on|off: whether the node has one */
+	{"watermark", do_watermark},     /* PERCENT: replaces the collector */
+	{"changed", do_changed},         /* increments the store's change counter */
+	{"session", do_session},         /* on|off|new: "new" is a session with another cluster */
+	{"report", do_report},           /* a caller waits until the images have been reported */
+	{"pull", do_pull},               /* find|documents|layer */
+	{"cancel", do_cancel},           /* cancels the pull */
+	{"hold", do_hold},               /* on|off: the pull's disk is stalled */
 	{"collect", do_collect}, /* PERCENT: creates or runs the collector at this disk usage */
 	{0},
 };
@@ -325,8 +355,6 @@ static const struct script_method methods[] = {
 
 int main(void)
 {
-	static struct rpc_tls *const tls = (struct rpc_tls *)&peers;
-
 	script_init();
 	peers = peers_new(&(struct peers_env){.loop = &script_loop, .tls = &tls});
 	return script_replay(&(struct script){"image_sharing", methods, commands, peers});

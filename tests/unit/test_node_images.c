@@ -10,7 +10,7 @@
  * address, AUTH its credentials, and #1 the first digest that appeared. "drop NAME" removes a file
  * from the kept archive, and "be WORKER" or "be MANAGER" puts the node into a cluster. "be" also
  * accepts LOCKED, LEAVING or STOPPED. "cache ID" leaves a small cache folder, as RUN
- * --mount=type=cache does.
+ * --mount=type=cache does. "pin ID" and "unpin ID" mark an image as used by a container, or not.
  */
 #include "agent/local.h"
 #include "base/digest.h"
@@ -405,6 +405,10 @@ static void run_line(struct transcript *t, const char *line)
 	if (words == NULL) {
 		if (sw_after(text, "drop ") != NULL)
 			drop_file(sw_after(text, "drop "));
+		else if (sw_after(text, "pin ") != NULL)
+			img_store_pin(w.env.store, sw_after(text, "pin "));
+		else if (sw_after(text, "unpin ") != NULL)
+			img_store_unpin(w.env.store, sw_after(text, "unpin "));
 		else if (sw_after(text, "cache ") != NULL)
 			add_cache(sw_after(text, "cache "));
 		else

@@ -21,7 +21,7 @@
 #include <sys/un.h>
 
 static struct identity id = {.not_after_ms = 9000000};
-static struct net *const net = (struct net *)&id;
+static struct net *net = (struct net *)&id;
 static struct session *session;
 
 static void do_node(char *args)
@@ -30,6 +30,12 @@ static void do_node(char *args)
 	id.cert = id.locked || sw_streq(args, "none") ? NULL : "a certificate";
 	id.role = sw_streq(args, "manager") ? PB__NODE_ROLE__MANAGER : PB__NODE_ROLE__WORKER;
 	id.not_before_ms = sw_streq(args, "invalid") ? id.not_after_ms : 0;
+}
+
+static void do_leave(char *args)
+{
+	id.leaving = sw_streq(args, "on");
+	net = id.leaving ? NULL : (struct net *)&id;
 }
 
 /* ---- the session ---- */
@@ -100,7 +106,9 @@ static char method[16], path[16];
 int statvfs(const char *folder, struct statvfs *s)
 {
 	*s = (struct statvfs){.f_blocks = 100, .f_bfree = 30, .f_bavail = 25};
-	return strcmp(folder, "state");
+	if (script_injected_error("blocks", &(struct sw_error){0}) != 0)
+		s->f_blocks = 0;
+	return script_injected_error("statvfs", &(struct sw_error){0}) ?: strcmp(folder, "state");
 }
 
 unsigned net_pending(const struct net *n)
@@ -345,6 +353,7 @@ static void do_runtime(char *args)
 
 static const struct transcript_command commands[] = {
 	{"node", do_node},       /* none|locked|worker|manager|invalid: the node's identity */
+	{"leave", do_leave},     /* on|off: the node is leaving, and its networks are gone */
 	{"session", do_session}, /* start|stop|describe */
 	{"status", do_status},   /* FIELDS: a task's status changes */
 	{"ack", do_ack},         /* NETWORK: its first version is in the kernel */

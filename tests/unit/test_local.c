@@ -1,0 +1,170 @@
+// links: agent
+// with: lib/msg_text.c lib/script.c lib/transcript.c
+/*
+ * Calls on the agent's socket whose outcome depends on other parts of the node, which are
+ * simulated. The transcripts are in data/local (lib/script.h).
+ */
+#include "agent/local.h"
+#include "tests/lib/script.h"
+
+#include <setjmp.h>
+#include <sys/syscall.h>
+
+static struct identity id = {.cert = "a certificate", .node_id = 7};
+static const struct host_check_env check;
+static void (*left)(void *arg);
+static void *left_arg;
+static jmp_buf *exit_point;
+
+const char *session_manager(const struct session *s)
+{
+	(void)s;
+	return "m:1";
+}
+
+struct rpc_channel *session_channel(const struct session *s)
+{
+	(void)s;
+	return NULL;
+}
+
+size_t tasks_count(const struct tasks *t)
+{
+	(void)t;
+	return 0;
+}
+
+size_t tasks_count_running(const struct tasks *t)
+{
+	return tasks_count(t);
+}
+
+void join_new_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__InitRequest *r)
+{
+	(void)env, (void)s, (void)r;
+	script_print("create a cluster");
+}
+
+void join_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__JoinRequest *r)
+{
+	(void)env, (void)s, (void)r;
+	script_print("join a cluster");
+}
+
+void host_check(const struct host_check_env *env, struct rpc_stream *s,
+		const Pb__HostCheckRequest *r)
+{
+	SW_ASSERT(env == &check && s != NULL);
+	script_print("check %s", r->advertise);
+}
+
+int vol_list(struct vol_store *s, char ***ret, struct sw_error *err)
+{
+	(void)s;
+	*ret = NULL;
+	return script_injected_error("list", err);
+}
+
+int vol_remove(struct vol_store *s, const char *name, struct sw_error *err)
+{
+	(void)s;
+	return script_injected_error(name, err);
+}
+
+void _exit(int status)
+{
+	while (exit_point == NULL)
+		syscall(SYS_exit_group, status);
+	script_print("exit %d", status);
+	longjmp(*exit_point, 1);
+}
+
+static int unlock(void *arg, const char *key, struct sw_error *err)
+{
+	(void)arg;
+	script_print("unlock with %s", key);
+	return script_injected_error("start", err);
+}
+
+static void leave(void *arg, void (*cb)(void *cb_arg), void *cb_arg)
+{
+	(void)arg;
+	left = cb;
+	left_arg = cb_arg;
+}
+
+static void do_left(char *args)
+{
+	(void)args;
+	script_print("left");
+	left(take_ptr(&left_arg));
+}
+
+static void do_node(char *args)
+{
+	id.locked = strstr(args, "locked") != NULL;
+	id.leaving = strstr(args, "leaving") != NULL;
+}
+
+static void note_methods(const struct rpc_method *m)
+{
+	for (; m->path != NULL; m++) {
+		SW_ASSERT(m->roles == RPC_ROLE_LOCAL);
+		script_print("%s(%s%s) returns %s%s", m->path, m->kind == RPC_BIDI ? "stream " : "",
+			     m->in->short_name, m->kind != RPC_UNARY ? "stream " : "",
+			     m->out->short_name);
+	}
+}
+
+static void do_methods(char *args)
+{
+	(void)args;
+	note_methods(local_methods);
+	note_methods(local_image_methods);
+}
+
+/* Calls the method that takes this type of request. */
+static void dispatch(struct rpc_stream *s, const ProtobufCMessage *request, void *arg)
+{
+	static jmp_buf jump_buffer;
+
+	exit_point = &jump_buffer;
+	if (setjmp(jump_buffer) == 0)
+		for (const struct rpc_method *m = local_methods; m->path != NULL; m++)
+			if (m->in == request->descriptor)
+				m->handle(s, request, arg);
+	exit_point = NULL;
+}
+
+static const struct transcript_command commands[] = {
+	{"node", do_node},       /* [locked] [leaving] */
+	{"left", do_left},       /* the node has finished leaving or stopping */
+	{"methods", do_methods}, /* lists the methods, and checks that they are all local */
+	{0},
+};
+
+static const struct script_method methods[] = {
+	{"ClusterInit", &pb__init_request__descriptor, dispatch},
+	{"ClusterJoin", &pb__join_request__descriptor, dispatch},
+	{"ClusterLeave", &pb__leave_request__descriptor, dispatch},
+	{"ClusterUnlock", &pb__unlock_request__descriptor, dispatch},
+	{"HostCheck", &pb__host_check_request__descriptor, dispatch},
+	{"HostStop", &pb__empty__descriptor, dispatch},
+	{"Info", &pb__info_request__descriptor, dispatch},
+	{"VolumeList", &pb__volume_list_request__descriptor, dispatch},
+	{"VolumeRemove", &pb__volume_ref__descriptor, dispatch},
+	{0},
+};
+
+int main(void)
+{
+	static struct local_env env = {.loop = &script_loop,
+				       .id = &id,
+				       .check = &check,
+				       .unlock = unlock,
+				       .leave = leave,
+				       .stop = leave};
+
+	script_init();
+	return script_replay(&(struct script){"local", methods, commands, &env});
+}
