@@ -63,7 +63,7 @@ static void send_status(void *arg)
 	t->env->status(t->env->arg, &t->status);
 }
 
-/* Returns true if the status will be sent later, once this node's published ports reach the task. */
+/* Returns true if the status is deferred until this node's published ports reach the task. */
 static bool set_serving(struct task *t, bool serving)
 {
 	if (!t->sandboxed || *t->env->net == NULL)
