@@ -26,7 +26,7 @@ struct gate *gate_new(uint32_t (*local)(void *arg, uint64_t task_id), void *arg)
 void gate_free(struct gate *g);
 
 /**
- * Records whether a local task accepts connections, which this node knows before its view shows it.
+ * Records whether a local task accepts connections, ahead of the view that will show it.
  * This takes effect when the task's service is next refreshed.
  */
 void gate_set_serving(struct gate *g, uint64_t task_id, bool serving);

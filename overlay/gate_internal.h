@@ -50,7 +50,7 @@ struct gate {
 	struct omap services; /* (service, 0) -> struct gate_service */
 	struct omap down;     /* (node number, 0): nodes whose connections were ended */
 	struct omap serving;  /* (task, 0): local tasks that are known to accept connections */
-	struct omap stopped;  /* (task, 0): local tasks that no longer do */
+	struct omap stopped;  /* (task, 0): local tasks that no longer accept connections */
 	struct gate_stale_flow *log;
 	struct gate_removal *removals;
 	size_t n_log, cap_log, n_removals, cap_removals;

@@ -106,10 +106,10 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *s,
 			void (*done)(void *arg, const char *netns, const struct sw_error *err),
 			void *arg);
 /**
- * Call this when a task begins or ceases to accept connections. Other nodes may learn of a new task
- * and send connections to this node before its own view has changed. Returns true if published
- * ports have yet to follow; `applied`, unless it is NULL, is then called once they have, provided
- * that the sandbox still exists. A later call replaces the callback.
+ * Call this when a task starts or stops accepting connections, because other nodes may send
+ * connections for a new task before this node's view shows it. Returns true if the rules for
+ * published ports still need updating. In that case `applied` (which may be NULL) is called after
+ * the update, provided that the sandbox still exists. A later call replaces the callback.
  */
 bool net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving,
 			     void (*applied)(void *arg), void *arg);

@@ -108,7 +108,7 @@ struct net {
 	uint64_t ordered_ms, next_full_ms;
 	bool verify; /* the next order must check the gate and the host's rules, too */
 	bool order_running, cleanup_running, dirty, closing, destroying, settled;
-	/* (task, 0): sandboxes whose on_serving is due after the next order, or the running one */
+	/* (task, 0): sandboxes to notify after the next order and after the running order */
 	struct omap serving_next, serving_ordered;
 	bool destroyed; /* the order that removes everything has been submitted */
 	bool lb_failed; /* a sandbox could not be updated; retry on the next tick */

@@ -144,7 +144,7 @@ int ns_remove(const char *path, struct sw_error *err)
 
 void ns_isolate_folder(const char *folder)
 {
-	/* rmdir fails if the folder has contents, or is a mount point already. */
+	/* rmdir fails if the folder is not empty or is already a mount point. */
 	if (rmdir(folder) == 0 && mkdir(folder, 0755) == 0 &&
 	    mount(folder, folder, NULL, MS_BIND, NULL) == 0)
 		(void)mount(NULL, folder, NULL, MS_PRIVATE, NULL);
