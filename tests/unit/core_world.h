@@ -52,7 +52,7 @@ static struct {
 /* The initial options and state of the next core. */
 static struct cons_core_options next_options;
 static uint64_t next_vote;
-static uint64_t next_overlap; /* how many of its entries the snapshot covers */
+static uint64_t next_overlap; /* the number of log entries that the snapshot also covers */
 
 /* ---- the core's callbacks ---- */
 

@@ -209,7 +209,7 @@ static void a_new_leader_waits_longer_while_nodes_are_still_reconnecting(void **
 	world_free(&w);
 }
 
-static void arrivals_do_not_extend_the_grace_of_a_node_that_was_heard(void **state)
+static void new_arrivals_do_not_extend_the_grace_period_of_a_connected_node(void **state)
 {
 	struct world w = world_new();
 
@@ -282,7 +282,7 @@ int main(void)
 			a_shorter_heartbeat_interval_applies_once_the_node_has_received_it),
 		cmocka_unit_test(a_leader_that_stalled_marks_no_node_as_down),
 		cmocka_unit_test(a_new_leader_waits_longer_while_nodes_are_still_reconnecting),
-		cmocka_unit_test(arrivals_do_not_extend_the_grace_of_a_node_that_was_heard),
+		cmocka_unit_test(new_arrivals_do_not_extend_the_grace_period_of_a_connected_node),
 		cmocka_unit_test(the_time_to_reconnect_does_not_carry_over_to_the_next_term),
 		cmocka_unit_test(nodes_have_more_time_after_a_long_election),
 		cmocka_unit_test(unknown_and_removed_nodes_are_not_alive),

@@ -398,7 +398,7 @@ static void random_values_cover_their_range(void **state)
 	assert_int_equal(seen, 0xf0);
 }
 
-static int random_calls_left; /* for this many calls, getrandom is interrupted or gives one byte */
+static int random_calls_left; /* this many getrandom calls are interrupted or return one byte */
 
 ssize_t getrandom(void *p, size_t n, unsigned flags)
 {
@@ -531,7 +531,7 @@ static void log_with_only_errors_enabled(void)
 	sw_log_init("agent", SW_LOG_INFO);
 }
 
-static void the_log_is_dated_and_filtered_by_level(void **state)
+static void the_log_is_timestamped_and_filtered_by_level(void **state)
 {
 	const char *line = capture_stderr(log_with_only_errors_enabled);
 
@@ -578,7 +578,7 @@ int main(void)
 		cmocka_unit_test(blocking_is_reported_only_on_a_loop),
 		cmocka_unit_test(the_log_is_json_unless_it_goes_to_a_terminal),
 		cmocka_unit_test(a_long_value_is_truncated_without_breaking_its_log_line),
-		cmocka_unit_test(the_log_is_dated_and_filtered_by_level),
+		cmocka_unit_test(the_log_is_timestamped_and_filtered_by_level),
 		cmocka_unit_test(incomplete_and_zero_ids_are_refused),
 		cmocka_unit_test(only_transient_errors_are_retryable),
 		cmocka_unit_test(timestamps_are_in_utc),

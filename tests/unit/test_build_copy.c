@@ -1,5 +1,5 @@
 // links: build
-/* The roots of build steps, and copying between them. Each case runs in a tmpfs of its own. */
+/* The roots of build steps, and copying between them. Each test runs in a separate tmpfs. */
 #include "base/digest.h"
 #include "base/fs.h"
 #include "base/mem.h"
@@ -141,7 +141,7 @@ static void a_given_owner_applies_to_copies_and_new_folders(void **state)
 	assert_attributes("to/new/user", "40755 20:0", -1);
 }
 
-static void the_context_supplies_the_times_that_it_knows(void **state)
+static void times_recorded_in_the_context_take_precedence(void **state)
 {
 	struct bld_context *context = bld_context_new("pool");
 	char hex[SW_SHA256_HEX];
@@ -366,7 +366,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(copies_keep_their_owner_mode_and_time_up_to_the_epoch),
 		TEST(a_given_owner_applies_to_copies_and_new_folders),
-		TEST(the_context_supplies_the_times_that_it_knows),
+		TEST(times_recorded_in_the_context_take_precedence),
 		TEST(only_capabilities_and_user_attributes_are_copied),
 		TEST(files_replace_files_but_not_folders),
 		TEST(a_full_disk_fails_the_copy),

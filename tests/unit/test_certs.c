@@ -149,8 +149,8 @@ static char *new_cert(const char *name, EVP_PKEY *key)
 	return pem;
 }
 
-/* Returns the certificate that is presented to a server that accepts `ca`, or any if it is NULL. */
-static const X509 *presented(const struct img_certs *certs, X509 *ca)
+/* Returns the certificate presented to a server that accepts `ca` (or any CA, if it is NULL). */
+static const X509 *presented_cert(const struct img_certs *certs, X509 *ca)
 {
 	SSL_CTX *server_ctx = SSL_CTX_new(TLS_server_method()),
 		*client_ctx = SSL_CTX_new(TLS_client_method());
@@ -200,10 +200,10 @@ static void the_first_certificate_from_an_accepted_ca_is_presented(void **state)
 	const struct img_cert *loaded = certs.client_certs;
 
 	assert_int_equal(sk_X509_num(loaded[1].chain), 1);
-	assert_ptr_equal(presented(&certs, NULL), loaded[0].leaf);
-	assert_ptr_equal(presented(&certs, loaded[1].leaf), loaded[1].leaf);
-	assert_ptr_equal(presented(&certs, sk_X509_value(loaded[1].chain, 0)), loaded[1].leaf);
-	assert_null(presented(&certs, other.client_certs[0].leaf));
+	assert_ptr_equal(presented_cert(&certs, NULL), loaded[0].leaf);
+	assert_ptr_equal(presented_cert(&certs, loaded[1].leaf), loaded[1].leaf);
+	assert_ptr_equal(presented_cert(&certs, sk_X509_value(loaded[1].chain, 0)), loaded[1].leaf);
+	assert_null(presented_cert(&certs, other.client_certs[0].leaf));
 	img_certs_fini(&certs);
 	img_certs_fini(&other);
 }

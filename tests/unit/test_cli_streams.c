@@ -32,7 +32,7 @@ static struct rpc_stream {
 	uint64_t deadline_ms;
 	bool full, input_ended, paused, was_paused;
 	unsigned calls, failing_call;
-	const ProtobufCMessage *const *replies; /* a call gets the one of its reply type */
+	const ProtobufCMessage *const *replies; /* each call gets those of its reply type */
 	const struct rpc_method *method;
 	int upload, download; /* the files that the other side writes and reads */
 } peer;

@@ -200,7 +200,7 @@ static void a_starting_manager_is_awaited_for_five_seconds(void **state)
 	assert_int_equal(peer.calls, 1);
 }
 
-static void a_socket_that_is_not_accessible_asks_for_root(void **state)
+static void the_error_for_an_inaccessible_socket_suggests_root(void **state)
 {
 	static const enum cli_method methods[] = {METHOD_Info, METHOD_List};
 
@@ -360,7 +360,7 @@ static void a_request_that_is_too_large_fails(void **state)
 	assert_int_equal(peer.cancels, 1);
 }
 
-static void a_retry_discards_what_the_failed_call_returned(void **state)
+static void a_retry_discards_the_replies_of_the_failed_call(void **state)
 {
 	sw_automsg Pb__ClusterReply *cluster = NULL;
 	sw_automsg Pb__Node *node = NULL;
@@ -485,7 +485,7 @@ static void a_build_reads_its_files_once_all_are_requested(void **state)
 	}
 }
 
-/* The warnings of a lookup go to the page, and the lookup uses a connection of its own. */
+/* The warnings of a lookup go to the page, and the lookup uses a separate connection. */
 static void check_resolver(const struct dashboard_env *env)
 {
 	sw_automsg Pb__StackSpec *spec =
@@ -566,13 +566,13 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		CASE(only_calls_to_the_agent_fail_fast),
 		CASE(a_starting_manager_is_awaited_for_five_seconds),
-		CASE(a_socket_that_is_not_accessible_asks_for_root),
+		CASE(the_error_for_an_inaccessible_socket_suggests_root),
 		CASE(a_context_reaches_its_managers_in_turn),
 		CASE(a_slow_call_warns_once_of_a_lost_majority),
 		CASE(an_upload_ends_once_and_respects_the_queue),
 		CASE(a_stopped_call_is_cancelled_once_and_succeeds),
 		CASE(a_request_that_is_too_large_fails),
-		CASE(a_retry_discards_what_the_failed_call_returned),
+		CASE(a_retry_discards_the_replies_of_the_failed_call),
 		CASE(missing_and_undecodable_replies_are_errors),
 		CASE(events_end_at_the_first_tick_after_their_end_time),
 		CASE(exec_with_a_terminal_keeps_its_side_open_for_resizes),

@@ -54,7 +54,7 @@ static struct load with_values_left(size_t n)
 
 static void inherited_values_count_once_for_each_service(void **state)
 {
-	/* The file has 10 values; b copies the 4 of a, and c the 4 of b. */
+	/* The file has 10 values; b inherits 4 from a, and c inherits 4 from b. */
 	static const char text[] = "services: {a: {dns: [x, y]}, c: {extends: b}, b: {extends: a}}";
 
 	(void)state;
@@ -73,7 +73,7 @@ static void variables_from_env_files_count_as_values(void **state)
 		    "a.yml:1:42: the stack becomes too large here");
 }
 
-static void expansion_stops_at_the_first_value_too_many(void **state)
+static void expansion_stops_at_the_first_value_over_the_limit(void **state)
 {
 	(void)state;
 	expect_load(with_values_left(1), "x-a: [a, b, c, d]", "a.yml:1:13: too large after");
@@ -127,7 +127,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(inherited_values_count_once_for_each_service),
 		cmocka_unit_test(variables_from_env_files_count_as_values),
-		cmocka_unit_test(expansion_stops_at_the_first_value_too_many),
+		cmocka_unit_test(expansion_stops_at_the_first_value_over_the_limit),
 		cmocka_unit_test(no_file_is_read_beyond_the_total_size),
 		cmocka_unit_test(the_work_of_merging_is_limited),
 		cmocka_unit_test(a_chain_has_at_most_100_services),

@@ -215,8 +215,8 @@ static void a_missing_source_and_a_broken_stream_are_reported(void **state)
 	assert_string_equal(err.msg, "large: Write error");
 	assert_int_equal(chdir(*state), 0);
 	assert_int_equal(copy_out("f", false, fd, &err), 0);
-	assert_int_equal(lseek(fd, 0, SEEK_END),
-			 4 * 512); /* a header, the data and the end marker */
+	/* The stream consists of a header, the data and the end marker. */
+	assert_int_equal(lseek(fd, 0, SEEK_END), 4 * 512);
 	assert_int_equal(pwrite(fd, "not a header", 12, 1024), 12);
 	assert_int_equal(chdir(*state) ?: lseek(fd, 0, SEEK_SET), 0);
 	assert_int_equal(ftruncate(fd, 1024 + 12), 0);

@@ -224,7 +224,7 @@ static void a_log_must_begin_with_a_configuration(void **state)
 	cons_disk_state_fini(&disk);
 }
 
-static void an_undecodable_frame_is_no_sign_of_life(void **state)
+static void an_undecodable_frame_does_not_make_its_sender_reachable(void **state)
 {
 	struct cons_member members[3];
 
@@ -620,7 +620,8 @@ int main(void)
 		cmocka_unit_test_teardown(the_last_voter_begins_a_new_term, teardown),
 		cmocka_unit_test_teardown(a_refused_pre_vote_carries_our_term, teardown),
 		cmocka_unit_test_teardown(a_log_must_begin_with_a_configuration, teardown),
-		cmocka_unit_test_teardown(an_undecodable_frame_is_no_sign_of_life, teardown),
+		cmocka_unit_test_teardown(an_undecodable_frame_does_not_make_its_sender_reachable,
+					  teardown),
 		cmocka_unit_test_teardown(a_sole_voter_starts_in_a_new_term, teardown),
 		cmocka_unit_test_teardown(one_snapshot_is_installed_at_a_time, teardown),
 		cmocka_unit_test_teardown(a_late_vote_does_not_disturb_a_follower, teardown),

@@ -290,7 +290,7 @@ static void a_standby_never_campaigns(void **state)
 	assert_string_equal(address, "");
 }
 
-static void a_standby_takes_no_turn_in_a_fail_over(void **state)
+static void a_standby_is_skipped_in_the_failover_order(void **state)
 {
 	(void)state;
 	start_core(3, 5, ROWS({1, "sVVV"}));
@@ -329,7 +329,7 @@ static void followers_take_turns_to_replace_a_lost_leader(void **state)
 	assert_int_equal(w.n_sent, 2);
 	advance(350);
 	assert_int_equal(w.n_sent, 4 * 2);
-	/* The next loss gets as many attempts. */
+	/* The next loss of the leader gets the same number of attempts. */
 	receive_append(2, 5, 1, 1, 1, NULL, 0);
 	cons_core_peer_lost(w.core, w.now, 2);
 	clear_sent();
@@ -617,7 +617,7 @@ static void start_with_snapshot(struct cons_core_options options, unsigned entri
 		commit_entry();
 }
 
-static void snapshots_are_due_and_entries_are_kept_by_size(void **state)
+static void size_limits_trigger_snapshots_and_bound_the_kept_entries(void **state)
 {
 	(void)state;
 	start_with_snapshot(
@@ -631,7 +631,7 @@ static void snapshots_are_due_and_entries_are_kept_by_size(void **state)
 	assert_int_equal(w.taken, 16);
 }
 
-static void a_snapshot_waits_until_the_log_is_as_large_as_the_last_one(void **state)
+static void a_snapshot_waits_until_the_log_is_as_large_as_the_last_snapshot(void **state)
 {
 	(void)state;
 	start_with_snapshot((struct cons_core_options){.snapshot_every = 2}, 2);
@@ -1136,7 +1136,7 @@ static void a_change_waits_for_the_barrier(void **state)
 	receive_ack(2, 2);
 	advance(20);
 	assert_int_equal(cons_core_last(w.core), 3);
-	/* An uncommitted configuration proves nothing about a stranger either. */
+	/* An uncommitted configuration does not justify a removal notice either. */
 	assert_false(grants_vote(4, 9, 1, 1));
 	assert_false(sent_to(4, CONS_F_GONE, NULL));
 }
@@ -1370,7 +1370,7 @@ int main(void)
 		cmocka_unit_test_teardown(the_timers_follow_the_options, teardown),
 		cmocka_unit_test_teardown(members_draw_different_election_timeouts, teardown),
 		cmocka_unit_test_teardown(a_standby_never_campaigns, teardown),
-		cmocka_unit_test_teardown(a_standby_takes_no_turn_in_a_fail_over, teardown),
+		cmocka_unit_test_teardown(a_standby_is_skipped_in_the_failover_order, teardown),
 		cmocka_unit_test_teardown(a_stall_of_twenty_milliseconds_postpones_the_election,
 					  teardown),
 		cmocka_unit_test_teardown(followers_take_turns_to_replace_a_lost_leader, teardown),
@@ -1401,9 +1401,10 @@ int main(void)
 		cmocka_unit_test_teardown(frames_from_impossible_senders_are_ignored, teardown),
 		cmocka_unit_test_teardown(the_log_is_compacted_once_a_snapshot_is_durable,
 					  teardown),
-		cmocka_unit_test_teardown(snapshots_are_due_and_entries_are_kept_by_size, teardown),
+		cmocka_unit_test_teardown(size_limits_trigger_snapshots_and_bound_the_kept_entries,
+					  teardown),
 		cmocka_unit_test_teardown(
-			a_snapshot_waits_until_the_log_is_as_large_as_the_last_one, teardown),
+			a_snapshot_waits_until_the_log_is_as_large_as_the_last_snapshot, teardown),
 		cmocka_unit_test_teardown(a_leader_sends_its_newest_snapshot_for_compacted_entries,
 					  teardown),
 		cmocka_unit_test_teardown(chunks_are_assembled_in_order_and_only_from_one_snapshot,

@@ -276,12 +276,12 @@ static struct sw_zone *make_zone(const struct zone_file *f)
 
 static void zone_files_are_accepted_up_to_their_limits(void **state)
 {
-	enum { FILLING = SW_ZONE_MAX_FILE / 2 - 44 - 6 }; /* less the header and one type */
+	enum { PADDING = SW_ZONE_MAX_FILE / 2 - 44 - 6 }; /* minus the header and one type */
 	static const struct zone_file valid[] = {
 		{.types = 256, .isut = 256, .isstd = 256},
 		{.types = 1, .times = 4000},
 		{.types = 1, .leap = 3000},
-		{.types = 1, .chars = FILLING},
+		{.types = 1, .chars = PADDING},
 		{.types = 1, .offset = 26 * 3600},
 		{.types = 1, .offset = -26 * 3600},
 	};
@@ -291,7 +291,7 @@ static void zone_files_are_accepted_up_to_their_limits(void **state)
 		{.types = 1, .isut = 257},
 		{.types = 1, .isstd = 257},
 		{.types = 1, .times = 4001},
-		{.types = 1, .chars = FILLING, .footer = "\n"},
+		{.types = 1, .chars = PADDING, .footer = "\n"},
 		{.types = 1, .offset = 26 * 3600 + 1},
 		{.types = 1, .offset = -26 * 3600 - 1},
 		{.types = 1, .times = 1, .type = 1, .chars = 6},

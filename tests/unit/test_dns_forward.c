@@ -176,7 +176,7 @@ static uint16_t await_query(int upstream, int flags)
 	return ntohs(id);
 }
 
-/* Has the upstream server answer a query, and returns the ID that it saw. */
+/* Resolves a query through the upstream server, and returns the forwarded query's ID. */
 static uint16_t resolve_through(int upstream)
 {
 	uint16_t id;
@@ -285,7 +285,7 @@ static void write_resolv_conf(const char *text, struct timespec mtime)
 		utimensat(AT_FDCWD, "/etc/resolv.conf", (struct timespec[]){mtime, mtime}, 0), 0);
 }
 
-static void changes_of_the_hosts_servers_take_effect(void **state)
+static void changes_to_resolv_conf_take_effect(void **state)
 {
 	struct dns_box *box;
 	sw_autoclose int client = open_udp("127.0.1.12", false);
@@ -369,7 +369,7 @@ int main(void)
 		cmocka_unit_test_teardown(fragments_and_responses_get_no_answer, teardown),
 		cmocka_unit_test_teardown(a_sandbox_may_have_eight_open_queries_during_a_flood,
 					  teardown),
-		cmocka_unit_test_teardown(changes_of_the_hosts_servers_take_effect, teardown),
+		cmocka_unit_test_teardown(changes_to_resolv_conf_take_effect, teardown),
 		cmocka_unit_test(a_flood_from_one_container_does_not_starve_another),
 	};
 

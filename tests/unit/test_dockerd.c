@@ -325,7 +325,7 @@ static void builds_leave_no_files_behind(void **state)
 	assert_int_equal(access(builds, F_OK), -1);
 }
 
-static void the_read_only_socket_takes_half_as_many_connections(void **state)
+static void the_read_only_socket_accepts_half_as_many_connections(void **state)
 {
 	static const char request[] = "GET /plugins HTTP/1.0\r\n\r\n";
 	static const size_t limits[] = {256, 128};
@@ -368,7 +368,7 @@ static void the_kernel_kills_the_server_before_any_container(void **state)
 	sw_autofree char *path = sw_asprintf("/proc/%d/oom_score_adj", dockerd), *text = NULL;
 
 	(void)state;
-	assert_response("GET /plugins HTTP/1.0\r\n\r\n", "[]"); /* waits for it to start */
+	assert_response("GET /plugins HTTP/1.0\r\n\r\n", "[]"); /* waits for the server to start */
 	assert_int_equal(sw_read_file(path, 100, &text, NULL, NULL), 0);
 	assert_true(atoi(text) >= 500);
 }
@@ -503,7 +503,7 @@ int main(void)
 		cmocka_unit_test(requests_are_answered_as_in_their_transcripts),
 		cmocka_unit_test(an_invalid_build_context_is_refused_with_a_reason),
 		cmocka_unit_test(builds_leave_no_files_behind),
-		cmocka_unit_test(the_read_only_socket_takes_half_as_many_connections),
+		cmocka_unit_test(the_read_only_socket_accepts_half_as_many_connections),
 		cmocka_unit_test(server_errors_use_the_docker_format),
 		cmocka_unit_test(the_kernel_kills_the_server_before_any_container),
 		cmocka_unit_test(top_lists_the_processes_of_a_cgroup),

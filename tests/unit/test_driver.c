@@ -102,7 +102,7 @@ static void the_file_limit_of_the_host_is_the_hard_limit(void **state)
 	assert_int_equal(setrlimit(RLIMIT_NOFILE, &limit), 0);
 }
 
-/* The cgroup lists them as 0. The child has its own session, in case it does signal that PID. */
+/* A cgroup lists such processes as PID 0. The child calls setsid in case it signals that PID. */
 static void processes_in_other_pid_namespaces_are_not_killed(void **state)
 {
 	char dir[] = "/tmp/test_driver.XXXXXX";

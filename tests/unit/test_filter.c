@@ -96,7 +96,7 @@ static void a_seccomp_profile_is_enforced(void **state)
 	rt_filters_free(filters);
 }
 
-/* Returns a profile that only refuses getppid, if its arguments meet the conditions. */
+/* Returns a profile that allows everything except getppid calls that meet the conditions. */
 static json_t *profile_with_conditions(json_t *conditions)
 {
 	return json_pack("{s:s, s:[{s:[ss], s:s, s:o}]}", "defaultAction", "SCMP_ACT_ALLOW",

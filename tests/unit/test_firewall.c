@@ -162,7 +162,7 @@ static void our_rules_are_removed_completely(void **state)
 	assert_true(sw_is_empty(none));
 }
 
-static void only_what_differs_is_changed(void **state)
+static void only_rules_that_differ_are_changed(void **state)
 {
 	static const char *const rows[][2] = {
 		{"-P FORWARD DROP\n" JUMP, "*filter\n:swarm-abc - [0:0]\n" OWN_RULES "COMMIT\n"},
@@ -432,7 +432,7 @@ int main(void)
 		cmocka_unit_test(a_rule_is_written_once),
 		cmocka_unit_test(docker_containers_are_reachable_only_at_their_ports),
 		cmocka_unit_test(our_rules_are_removed_completely),
-		cmocka_unit_test(only_what_differs_is_changed),
+		cmocka_unit_test(only_rules_that_differ_are_changed),
 		cmocka_unit_test(each_table_with_a_forward_chain_is_listed_once),
 		cmocka_unit_test(tables_do_not_affect_each_other),
 		cmocka_unit_test(nftables_is_read_and_written),

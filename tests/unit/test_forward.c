@@ -375,7 +375,7 @@ static void a_follower_checks_a_waiting_request_once_it_is_elected(void **state)
 	}
 }
 
-static void a_follower_takes_calls_up_to_its_limits(void **state)
+static void a_follower_accepts_calls_up_to_its_limits(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
@@ -650,7 +650,7 @@ int main(void)
 		FROZEN(the_leader_sees_the_deadline_identity_and_disconnection_of_the_caller),
 		FROZEN(a_call_waits_five_seconds_for_a_leader_unless_its_deadline_is_near),
 		FROZEN(a_follower_checks_a_waiting_request_once_it_is_elected),
-		FROZEN(a_follower_takes_calls_up_to_its_limits),
+		FROZEN(a_follower_accepts_calls_up_to_its_limits),
 		FROZEN(operators_may_have_more_calls_in_progress_than_workers),
 		FROZEN(a_call_forwarded_to_a_given_server_is_never_repeated),
 		FROZEN(a_revoked_follower_reports_the_reason_at_once),

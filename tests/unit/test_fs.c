@@ -379,7 +379,7 @@ static void removal_reports_errors_except_for_entries_that_vanish(void **state)
 		assert_false(sw_path_exists("tree"));
 	}
 	assert_int_equal(sw_mkdir_p("tree/victim/d", 0700, NULL), 0);
-	unlink_fault = (struct unlink_fault){3, ENOTEMPTY}; /* someone has added a file */
+	unlink_fault = (struct unlink_fault){3, ENOTEMPTY}; /* a file was added concurrently */
 	assert_int_equal(sw_remove_tree("tree", &err), SW_EIO);
 	assert_int_equal(err.sys, ENOTEMPTY);
 }

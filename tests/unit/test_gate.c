@@ -192,7 +192,7 @@ static void changed_tasks_do_not_touch_shared_maps(void **state)
 }
 
 /* Another node may send connections for a new task before this node's view shows it as ready. */
-static void local_knowledge_of_a_task_precedes_the_view(void **state)
+static void the_local_state_of_a_task_overrides_the_view(void **state)
 {
 	Pb__Endpoint starting = PB__ENDPOINT__INIT;
 	struct gate_world g;
@@ -704,7 +704,7 @@ int main(void)
 		cmocka_unit_test(nodes_begin_with_different_tasks),
 		cmocka_unit_test(the_rules_are_as_expected),
 		cmocka_unit_test(changed_tasks_do_not_touch_shared_maps),
-		cmocka_unit_test(local_knowledge_of_a_task_precedes_the_view),
+		cmocka_unit_test(the_local_state_of_a_task_overrides_the_view),
 		cmocka_unit_test(removing_a_port_removes_its_chains),
 		cmocka_unit_test(a_port_that_moves_keeps_its_chains),
 		cmocka_unit_test(nodes_are_added_and_removed_as_elements),

@@ -101,7 +101,7 @@ static void an_interface_is_resolved_again_at_each_start(void **state)
 	}
 }
 
-static void an_interface_with_several_addresses_stands_for_the_first(void **state)
+static void an_interface_with_several_addresses_resolves_to_the_first(void **state)
 {
 	struct sw_error err;
 	char host[64];
@@ -188,7 +188,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(an_address_may_have_a_port),
 		cmocka_unit_test(an_interface_is_resolved_again_at_each_start),
-		cmocka_unit_test(an_interface_with_several_addresses_stands_for_the_first),
+		cmocka_unit_test(an_interface_with_several_addresses_resolves_to_the_first),
 		cmocka_unit_test(a_previous_address_that_is_unusable_is_replaced),
 		cmocka_unit_test(the_error_says_why_there_is_no_address),
 		cmocka_unit_test(a_port_is_in_use_while_a_socket_listens_on_it),

@@ -143,7 +143,7 @@ static const struct host_facts *read_facts_from_files(const char *script)
 	return f;
 }
 
-static void ipv6_sockets_and_those_of_the_kernel_are_found(void **state)
+static void ipv6_and_kernel_sockets_are_found(void **state)
 {
 	sw_autofree char *script = sw_asprintf(
 		"cd /proc && mkdir -p net 7/fd 8 other/fd && echo nginx >7/comm && "
@@ -488,7 +488,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(ports_in_use_by_other_programs_are_found),
-		cmocka_unit_test(ipv6_sockets_and_those_of_the_kernel_are_found),
+		cmocka_unit_test(ipv6_and_kernel_sockets_are_found),
 		cmocka_unit_test(missing_controllers_are_found_in_both_cgroup_versions),
 		cmocka_unit_test(
 			a_failed_trial_mount_is_blamed_on_the_kernel_only_if_it_lacks_overlayfs),

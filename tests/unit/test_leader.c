@@ -164,7 +164,7 @@ static uint64_t due_in(const struct world *w)
 	return leader_due_in(w->leader, wall_ms(w), w->now);
 }
 
-/* Commits passes until nothing is left to do. The time stands still and the agents are silent. */
+/* Commits passes until nothing is left to do. The clock is frozen and no agent reports. */
 static void settle(struct world *w)
 {
 	do {
@@ -215,7 +215,7 @@ static void the_batch_time_depends_on_the_number_of_replicas(void **state)
 		}
 		settle(w);
 		assert_false(leader_is_batching(w->leader));
-		/* Only a running task's reports wait longer when they repeat its state. */
+		/* A report that repeats a task's state waits longer only if the task is running. */
 		t = first_task(w);
 		report_state(w, t->node_id, t, PB__TASK_STATE__TASK_PREPARING);
 		assert_int_equal(leader_has_work(w->leader), rows[i].batch_ms == 0);
@@ -237,7 +237,7 @@ static void the_pause_after_failed_passes_doubles_up_to_five_seconds(void **stat
 			refuse_pass(w, SW_EIO);
 			assert_in_range(due_in(w), pauses_ms[i] * 3 / 4, pauses_ms[i] * 5 / 4);
 		}
-		/* Both a new term and a mere conflict start the sequence again. */
+		/* A new term resets the backoff, and so does a conflict. */
 		if (round == 0) {
 			leader_end(w->leader);
 			leader_begin(w->leader, w->now);

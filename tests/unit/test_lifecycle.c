@@ -331,14 +331,14 @@ const struct rt_health *rt_health(const struct rt_container *c)
 {
 	static const struct rt_health check = {
 		.interval_ms = 10000, .timeout_ms = 3000, .start_interval_ms = 10000, .retries = 2};
-	static const struct rt_health patient = {.interval_ms = 10000,
-						 .timeout_ms = 3000,
-						 .start_period_ms = 25000,
-						 .start_interval_ms = 10000,
-						 .retries = 3};
+	static const struct rt_health with_start_period = {.interval_ms = 10000,
+							   .timeout_ms = 3000,
+							   .start_period_ms = 25000,
+							   .start_interval_ms = 10000,
+							   .retries = 3};
 
 	if (c->has_start_period)
-		return &patient;
+		return &with_start_period;
 	return c->has_health_check ? &check : NULL;
 }
 
@@ -392,7 +392,7 @@ uint64_t rt_accepted(pid_t pid)
 unsigned rt_accept_queue_length(pid_t pid)
 {
 	assert_int_equal(pid, 77);
-	assert_int_not_equal(host.accepted, 0); /* counting is slow, and would be needless */
+	assert_int_not_equal(host.accepted, 0); /* counting is slow, and pointless if 0 */
 	return host.queued;
 }
 
@@ -723,7 +723,7 @@ static const struct transcript_command commands[] = {
 	{"list", do_list},     /* describes all containers and networks */
 	{"rename", do_rename}, /* LETTER: renames the record of task "a" */
 	{"drain", do_drain},   /* the node leaves the cluster */
-	{"route", do_route},   /* the published port follows the last change of task "a" */
+	{"route", do_route},   /* applies the last change of task "a" to its published port */
 	{"wait", do_wait},     /* SECONDS */
 	{"...", do_hide},      /* hides the line's results so far */
 };

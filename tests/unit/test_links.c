@@ -263,7 +263,7 @@ static void a_namespace_is_created_with_or_without_ipv6(void **state)
 	ns_set_sysctl("/proc/sys/net/ipv6/conf/default/hop_limit", "7");
 	for (int ipv6 = 0; ipv6 <= 1; ipv6++) {
 		assert_int_equal(ns_create("/run/ns", home, ipv6, &fd, &err), 0);
-		assert_string_equal(read_sysctl("default/hop_limit"), "7"); /* the thread is back */
+		assert_string_equal(read_sysctl("default/hop_limit"), "7"); /* back in `home` */
 		assert_int_equal(ns_enter(fd, &err), 0);
 		assert_string_equal(read_sysctl("all/disable_ipv6"), ipv6 ? "0" : "1");
 		assert_string_equal(read_sysctl("default/disable_ipv6"), ipv6 ? "0" : "1");

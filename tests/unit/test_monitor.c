@@ -124,7 +124,7 @@ static void failure_counts_last_as_long_as_their_service(void **state)
 	const struct store_head *low = (void *)&before, *high = (void *)&after;
 	const struct store_change changes[] = {
 		{.kind = PB__KIND__KIND_TASK, .id = 1, .old = low, .new = high},
-		/* None of the following changes the count. */
+		/* The remaining changes do not affect the count. */
 		{.kind = PB__KIND__KIND_TASK, .id = 1, .old = high, .new = low},
 		{.kind = PB__KIND__KIND_TASK, .id = 1, .old = high},
 		{.kind = PB__KIND__KIND_SERVICE, .id = 1, .old = low, .new = high},
@@ -207,7 +207,7 @@ static void every_high_byte_of_invalid_text_is_replaced(void **state)
 	assert_string_equal(text.data, "node down n1: ?~?\n");
 }
 
-static void a_post_ends_at_a_hundred_events(void **state)
+static void a_post_has_at_most_a_hundred_events(void **state)
 {
 	Pb__Webhook hook = PB__WEBHOOK__INIT;
 
@@ -272,7 +272,7 @@ int main(void)
 		TEST(selected_events_are_sent_once_even_if_the_clock_goes_back),
 		TEST(a_filter_matches_whole_words_only),
 		TEST(every_high_byte_of_invalid_text_is_replaced),
-		TEST(a_post_ends_at_a_hundred_events),
+		TEST(a_post_has_at_most_a_hundred_events),
 		TEST(a_summary_ends_at_the_first_line_that_does_not_fit),
 		TEST(a_backlog_is_split_at_log_entry_boundaries),
 		TEST(misspelled_events_are_refused),

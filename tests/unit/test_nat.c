@@ -336,8 +336,8 @@ static void a_port_is_probed_only_where_it_is_published(void **state)
 	port.host = make_bind("", "missing");
 	assert_true(nat_probe(&port, false, &err) < 0);
 	assert_non_null(strstr(err.msg, "publish port 53 at interface missing of this node"));
-	port.protocol =
-		PB__PROTOCOL__SCTP; /* only a conflict counts, as the kernel may lack SCTP */
+	/* For SCTP, only a conflict is an error, because the kernel may lack the protocol. */
+	port.protocol = PB__PROTOCOL__SCTP;
 	assert_int_equal(nat_probe(&port, false, &err), 0);
 	port.protocol = PB__PROTOCOL__SCTP + 1;
 	assert_int_equal(nat_probe(&port, false, &err), SW_EINVAL);

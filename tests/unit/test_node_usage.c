@@ -56,7 +56,7 @@ FILE *fopen(const char *path, const char *mode)
 	return text != NULL ? fmemopen((char *)text, strlen(text), "r") : NULL;
 }
 
-/* The call fails if /proc/stat is missing, too. */
+/* Fails whenever the test simulates a missing /proc/stat. */
 int statvfs(const char *path, struct statvfs *ret)
 {
 	*ret = (struct statvfs){

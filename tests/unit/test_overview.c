@@ -227,7 +227,7 @@ static void a_crash_loop_is_shown_for_old_tasks_but_not_for_starting_ones(void *
 	assert_string_equal(cells_text(), "1:r 2:f");
 }
 
-static void a_service_wants_its_running_tasks_if_it_is_being_removed(void **state)
+static void a_service_being_removed_counts_only_running_tasks_as_wanted(void **state)
 {
 	(void)state;
 	put_task(2, 2, 2, NEW, "desired: TASK_RUNNING state: TASK_PREPARING");
@@ -235,7 +235,7 @@ static void a_service_wants_its_running_tasks_if_it_is_being_removed(void **stat
 	assert_int_equal(refresh()->rows[0]->wanted, 1);
 }
 
-static void a_global_task_on_a_removed_node_is_no_failure(void **state)
+static void a_global_task_on_a_removed_node_is_not_a_failure(void **state)
 {
 	(void)state;
 	put_web("mode: GLOBAL", "");
@@ -701,8 +701,8 @@ int main(void)
 		TEST(a_paused_update_shows_both_versions),
 		TEST(a_task_waits_only_if_it_is_pending_for_a_reason),
 		TEST(a_crash_loop_is_shown_for_old_tasks_but_not_for_starting_ones),
-		TEST(a_service_wants_its_running_tasks_if_it_is_being_removed),
-		TEST(a_global_task_on_a_removed_node_is_no_failure),
+		TEST(a_service_being_removed_counts_only_running_tasks_as_wanted),
+		TEST(a_global_task_on_a_removed_node_is_not_a_failure),
 		TEST(a_row_names_the_state_of_its_service),
 		TEST(lost_tasks_are_shown_for_ten_minutes),
 		TEST(a_job_that_never_missed_a_run_has_no_notice),

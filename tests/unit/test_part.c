@@ -170,7 +170,7 @@ static void small_blobs_are_not_kept(void **state)
 	assert_null(none);
 	assert_null(img_part_open(top, "sha512:00", SIZE));
 	assert_null(img_part_open(top, DIGEST, (1 << 20) - 1));
-	assert_null(img_part_open(top, DIGEST, INT64_MAX)); /* nor those that would fill the disk */
+	assert_null(img_part_open(top, DIGEST, INT64_MAX)); /* this one would fill the disk */
 	img_part_add(none, data, 10);
 	assert_int_equal(img_part_size(none), 0);
 	assert_int_equal(img_part_replay(none, buf_sink, &replayed, &err), 0);

@@ -64,8 +64,8 @@ void img_location_fini(struct img_location *location)
 /* ---- the nodes ---- */
 
 /*
- * Answers as the next letter of the script says: u is unavailable, p makes progress and is then
- * unavailable, c sends corrupt data, f finds our disk full, and k succeeds.
+ * The next letter of the script selects the outcome: u (unavailable), p (some progress, then
+ * unavailable), c (corrupt data), f (our disk is full) or k (success).
  */
 static int fake_layer(void *ctx, const char *peer, const char *diff_id, int64_t from,
 		      const atomic_bool *cancel, img_sink sink, void *sink_ctx,
@@ -221,7 +221,7 @@ static void nodes_are_retried_while_they_are_honest_and_make_progress(void **sta
 	assert_true(world.paused_ms > 0);
 	assert_int_equal(pull_from_nodes("cuuuupuuuu", NULL), SW_EUNAVAIL);
 	assert_string_equal(world.asked, "a!bbbbbbbbb");
-	/* The kept part is not blamed if the node that resumed it is corrupt from the start, too. */
+	/* A node is reported as corrupt only if a download from offset 0 fails as well. */
 	assert_int_equal(pull_from_nodes("cck", NULL), 0);
 	assert_string_equal(world.asked, "aa!b");
 	assert_int_equal(pull_from_nodes("", NULL), 0);

@@ -448,7 +448,7 @@ static void nonces_and_keys_differ_and_every_byte_is_authenticated(void **state)
 		seal_encrypt(i < 2 ? first : restarted, name, plain, sizeof plain, sealed[i]);
 	assert_memory_not_equal(sealed[0], sealed[1], n);
 	assert_memory_not_equal(sealed[0], sealed[2], n);
-	/* A nonce is a random prefix for the process, then a counter. */
+	/* A nonce consists of a random per-process prefix and a counter. */
 	assert_memory_equal(sealed[0] + 2, sealed[1] + 2, 8);
 	assert_memory_not_equal(sealed[0] + 2, sealed[2] + 2, 8);
 	assert_memory_not_equal(sealed[0] + 10, sealed[1] + 10, 4);
@@ -721,7 +721,7 @@ static void receive_heartbeat(uint64_t from, uint64_t term)
 	sw_buf_fini(&b);
 }
 
-/* Lets a follower handle everything that is queued, and returns the leader that it then knows. */
+/* Lets a follower process its queue, and returns the ID of its leader afterwards. */
 static uint64_t leader_after_turn(void)
 {
 	int answer = PENDING;

@@ -130,7 +130,7 @@ static void send_file(struct world *w, uint32_t i)
 	assert_int_equal(receive_file(w->receive, &f, &w->err), 0);
 }
 
-/* Lists a file whose content has the digest of `data`, and returns the result. */
+/* Sends the entry for a file with the digest of `data`, and returns the receiver's status. */
 static int send_entry(struct world *w, uint32_t context, ProtobufCBinaryData data, uint64_t size,
 		      bool last)
 {

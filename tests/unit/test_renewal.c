@@ -423,7 +423,7 @@ static void a_distrusted_node_waits_until_it_knows_a_manager(void **state)
 	grant_request(WITH_OLD_CERTIFICATE);
 }
 
-static void a_damaged_key_sends_no_request(void **state)
+static void no_request_is_sent_with_a_damaged_key(void **state)
 {
 	(void)state;
 	world.id.key[0] = '?';
@@ -648,7 +648,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(an_overdue_renewal_starts_at_once, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_distrusted_node_waits_until_it_knows_a_manager,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(a_damaged_key_sends_no_request, setup, teardown),
+		cmocka_unit_test_setup_teardown(no_request_is_sent_with_a_damaged_key, setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(
 			roots_that_change_during_a_renewal_are_installed_after_it, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_renewal_starts_exactly_when_it_is_due, setup,

@@ -311,7 +311,7 @@ static void calls_in_flight_get_the_whole_grace_period(void **state)
 	assert_true(w->server_closed);
 }
 
-static void a_closing_server_takes_no_new_calls_and_closes_after_the_last(void **state)
+static void a_closing_server_refuses_new_calls_and_closes_after_the_last(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 	struct conn *client = hold_call(w)->conn, *server = w->held->conn;
@@ -1178,7 +1178,7 @@ static void plain_http_replies_are_errors(void **state)
 	}
 }
 
-/* Fills `nv` from names and values that end with NULL. Returns the number of headers. */
+/* Fills `nv` from a NULL-terminated list of names and values. Returns the number of headers. */
 static size_t make_headers(nghttp2_nv *nv, const char *const *words)
 {
 	size_t n = 0;
@@ -1240,7 +1240,7 @@ static void send_headers(struct world *w, struct conn *c, const char *method,
 
 #define GRPC "content-type", "application/grpc"
 
-static void only_a_post_of_grpc_is_served(void **state)
+static void only_grpc_post_requests_are_served(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 	struct conn *c = hold_call(w)->conn;
@@ -1558,8 +1558,8 @@ static void a_health_watch_reports_only_changes_of_a_known_service(void **state)
 	rpc_server_close(take_ptr(&w->server), DAY_MS, NULL, NULL);
 	rpc_stream_pause(s, true);
 	UNTIL(s->got_trailers);
-	assert_int_equal(s->in.len,
-			 RPC_FRAME_HEAD + 2); /* It is told that the server stops serving. */
+	/* The watcher receives a final message when the server stops serving. */
+	assert_int_equal(s->in.len, RPC_FRAME_HEAD + 2);
 	rpc_stream_cancel(s);
 	advance(w, DAY_MS);
 }
@@ -1614,7 +1614,7 @@ int main(void)
 		TEST(a_successful_connection_resets_the_backoff),
 		TEST(idle_clients_and_watchers_do_not_delay_closing),
 		TEST(calls_in_flight_get_the_whole_grace_period),
-		TEST(a_closing_server_takes_no_new_calls_and_closes_after_the_last),
+		TEST(a_closing_server_refuses_new_calls_and_closes_after_the_last),
 		TEST(a_closing_server_waits_for_a_handler_that_still_holds_a_call),
 		TEST(closing_a_channel_calls_back_without_reporting_a_lost_connection),
 		TEST(a_channel_can_be_closed_while_it_connects),
@@ -1660,7 +1660,7 @@ int main(void)
 		TEST(a_unary_call_needs_exactly_one_valid_reply),
 		TEST(plain_http_replies_are_errors),
 		TEST(the_status_of_another_grpc_server_is_understood),
-		TEST(only_a_post_of_grpc_is_served),
+		TEST(only_grpc_post_requests_are_served),
 		TEST(a_manager_acts_for_another_caller_only_with_all_three_headers),
 		TEST(metadata_excludes_the_headers_of_the_transport),
 		TEST(header_values_are_converted_at_their_limits),

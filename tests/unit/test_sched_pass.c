@@ -483,7 +483,7 @@ static void slots_stay_together_only_if_their_stack_shares_the_volume(void **sta
 	}
 }
 
-static void services_of_a_new_stack_meet_at_their_volume(void **state)
+static void services_of_a_new_stack_that_share_a_volume_share_a_node(void **state)
 {
 	(void)state;
 	for (unsigned id = 1; id <= 2; id++) {
@@ -508,7 +508,7 @@ static void a_task_whose_service_or_revision_is_removed_holds_no_volume(void **s
 	assert_string_equal(schedule(), "112");
 }
 
-static void a_nodes_own_problem_is_explained_before_its_lack_of_data(void **state)
+static void a_problem_with_a_node_is_explained_before_its_lack_of_data(void **state)
 {
 	(void)state;
 	put_service(1, VOLUME, "");
@@ -557,9 +557,9 @@ int main(void)
 		TEST(a_pass_sees_the_copies_that_its_transaction_adds_and_removes),
 		TEST(a_task_that_waits_for_its_data_is_written_once),
 		TEST(slots_stay_together_only_if_their_stack_shares_the_volume),
-		TEST(services_of_a_new_stack_meet_at_their_volume),
+		TEST(services_of_a_new_stack_that_share_a_volume_share_a_node),
 		TEST(a_task_whose_service_or_revision_is_removed_holds_no_volume),
-		TEST(a_nodes_own_problem_is_explained_before_its_lack_of_data),
+		TEST(a_problem_with_a_node_is_explained_before_its_lack_of_data),
 		TEST(the_first_slot_that_leaves_its_data_behind_is_reported),
 	};
 

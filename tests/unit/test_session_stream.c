@@ -1,5 +1,5 @@
 // links: agent_cluster
-/* The timers of a node's session, and a stream that is full. The test controls time and calls. */
+/* The timers and flow control of a node's session, with a frozen clock and fake calls. */
 #include "agent/cluster/session.h"
 #include "base/loop.h"
 #include "base/mem.h"

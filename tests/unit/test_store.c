@@ -143,7 +143,7 @@ static void references_resolve_by_id_then_name_then_prefix(void **state)
 	store_free(s);
 }
 
-static void a_prefix_includes_its_last_id_and_a_full_id_precedes_a_name(void **state)
+static void a_prefix_matches_its_highest_id_and_a_full_id_wins_over_a_name(void **state)
 {
 	enum { LAST = 2 * 36 - 1 }; /* 000000000001z */
 	struct store *s = store_with_service(LAST, "web");
@@ -390,7 +390,7 @@ static void a_row_needs_a_kind_an_id_and_a_valid_object(void **state)
 	store_free(s);
 }
 
-static void a_restore_of_something_else_leaves_the_state_alone(void **state)
+static void restoring_data_that_is_not_a_snapshot_leaves_the_state_alone(void **state)
 {
 	static const struct {
 		uint8_t bytes[8];
@@ -670,7 +670,7 @@ int main(void)
 		cmocka_unit_test(the_second_of_two_conflicting_edits_fails_completely),
 		cmocka_unit_test(names_are_unique_but_can_move_in_one_command),
 		cmocka_unit_test(references_resolve_by_id_then_name_then_prefix),
-		cmocka_unit_test(a_prefix_includes_its_last_id_and_a_full_id_precedes_a_name),
+		cmocka_unit_test(a_prefix_matches_its_highest_id_and_a_full_id_wins_over_a_name),
 		cmocka_unit_test(a_name_is_not_freed_by_removing_another_kind_with_the_same_id),
 		cmocka_unit_test(tasks_are_found_by_service_and_node),
 		cmocka_unit_test(a_snapshot_survives_a_round_trip),
@@ -679,7 +679,7 @@ int main(void)
 		cmocka_unit_test(watchers_are_notified_of_a_restored_snapshot),
 		cmocka_unit_test(invalid_commands_are_refused),
 		cmocka_unit_test(a_row_needs_a_kind_an_id_and_a_valid_object),
-		cmocka_unit_test(a_restore_of_something_else_leaves_the_state_alone),
+		cmocka_unit_test(restoring_data_that_is_not_a_snapshot_leaves_the_state_alone),
 		cmocka_unit_test(a_snapshot_with_an_invalid_row_is_damaged),
 		cmocka_unit_test(fields_of_a_newer_release_survive_an_edit),
 		cmocka_unit_test(an_object_of_an_unknown_kind_stops_the_manager),

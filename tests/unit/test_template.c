@@ -203,7 +203,7 @@ static void unreached_branches_are_checked(void **state)
 	assert_refused("{{.Unknown.what}}", "template:1:11: can't evaluate field what");
 }
 
-static void the_check_accepts_what_depends_on_unknown_values(void **state)
+static void the_check_accepts_expressions_that_depend_on_unknown_values(void **state)
 {
 	static const char *const texts[] = {
 		"{{env .Unknown}}",
@@ -471,7 +471,7 @@ int main(void)
 		cmocka_unit_test(variables_last_until_their_block_ends),
 		cmocka_unit_test(errors_name_their_position),
 		cmocka_unit_test(unreached_branches_are_checked),
-		cmocka_unit_test(the_check_accepts_what_depends_on_unknown_values),
+		cmocka_unit_test(the_check_accepts_expressions_that_depend_on_unknown_values),
 		cmocka_unit_test(a_failed_lookup_fails_the_template),
 		cmocka_unit_test(work_and_output_are_bounded),
 		cmocka_unit_test(fields_and_map_keys_are_distinguished),

@@ -247,7 +247,7 @@ static void only_folders_become_opaque(void **state)
 }
 
 /* Each script runs in a new folder, where "in" is the archive and "out" the result. */
-static void each_mode_unpacks_what_it_should(void **state)
+static void each_mode_unpacks_the_expected_files(void **state)
 {
 	static const struct {
 		enum tar_mode mode;
@@ -510,7 +510,7 @@ int main(void)
 		cmocka_unit_test(names_are_normalized_within_their_limits),
 		cmocka_unit_test(entries_that_cannot_be_created_fail_the_layer),
 		cmocka_unit_test(only_folders_become_opaque),
-		cmocka_unit_test(each_mode_unpacks_what_it_should),
+		cmocka_unit_test(each_mode_unpacks_the_expected_files),
 		cmocka_unit_test(a_missing_folder_or_unreadable_archive_leaves_nothing_behind),
 		cmocka_unit_test(links_cannot_lead_outside),
 		cmocka_unit_test(absolute_names_are_unpacked_below_the_root),

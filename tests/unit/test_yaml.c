@@ -85,7 +85,7 @@ static void assert_span(const struct yaml_node *n, const char *expected)
 	assert_string_equal(span, expected);
 }
 
-static void nodes_know_where_they_begin_and_end(void **state)
+static void nodes_record_their_start_and_end_positions(void **state)
 {
 	const struct yaml_node *root = read_valid("a: word\nlist: [1,\n  22]\n");
 
@@ -182,7 +182,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_pool_returns_zeroed_and_aligned_blocks_of_any_size),
-		cmocka_unit_test(nodes_know_where_they_begin_and_end),
+		cmocka_unit_test(nodes_record_their_start_and_end_positions),
 		cmocka_unit_test(only_scalars_that_are_not_null_have_text),
 		cmocka_unit_test(only_the_merge_tags_have_an_effect),
 		cmocka_unit_test(errors_name_their_position_and_reason),
