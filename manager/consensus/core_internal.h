@@ -84,7 +84,7 @@ struct cons_core {
 	struct raft_update held;
 	struct cons_entry **held_rows;
 	size_t n_held_rows;
-char **held_addresses; /* the recipients of the messages in `held` */
+	char **held_addresses; /* the recipients of the messages in `held` */
 
 	bool failed, restarting;
 	bool installing;
