@@ -266,8 +266,10 @@ char *diag_render(struct diag *d)
 	for (size_t i = 0; i < d->n; i++)
 		render_message(&b, d, &d->messages[i]);
 	if (d->n_errors > DIAG_ERRORS_MAX)
-		sw_buf_addf(&b, "and %zu more errors\n", d->n_errors - DIAG_ERRORS_MAX);
+		sw_buf_addf(&b, "and %zu more error%s\n", d->n_errors - DIAG_ERRORS_MAX,
+			    d->n_errors > DIAG_ERRORS_MAX + 1 ? "s" : "");
 	if (d->n_warnings > DIAG_WARNINGS_MAX)
-		sw_buf_addf(&b, "and %zu more warnings\n", d->n_warnings - DIAG_WARNINGS_MAX);
+		sw_buf_addf(&b, "and %zu more warning%s\n", d->n_warnings - DIAG_WARNINGS_MAX,
+			    d->n_warnings > DIAG_WARNINGS_MAX + 1 ? "s" : "");
 	return sw_buf_take(&b);
 }

@@ -348,7 +348,7 @@ static void a_report_shows_100_errors_and_200_warnings(void **state)
 			sw_buf_adds(&expected, i < 100 ? "a: bad\n" : "a: warning: odd\n");
 		if (excess) {
 			diag_note(d, &(struct yaml_node){.file = file}, "dropped");
-			sw_buf_adds(&expected, "and 1 more errors\nand 2 more warnings\n");
+			sw_buf_adds(&expected, "and 1 more error\nand 2 more warnings\n");
 		}
 		expect_report(d, sw_buf_str(&expected));
 	}

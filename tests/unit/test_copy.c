@@ -198,6 +198,13 @@ static void the_top_name_is_the_last_component_or_a_dot(void **state)
 	}
 }
 
+/* libarchive does not free its output buffer after archive_write_fail. */
+const char *__lsan_default_suppressions(void);
+const char *__lsan_default_suppressions(void)
+{
+	return "leak:libarchive.so";
+}
+
 static void a_missing_source_and_a_broken_stream_are_reported(void **state)
 {
 	sw_autoclose int fd = memfd_create("stream", MFD_CLOEXEC),

@@ -130,6 +130,7 @@ static void egress_addresses_are_reused_as_late_as_possible(void **state)
 		struct net net = {.run_dir = "/run/x",
 				  .host.prefix = rows[i].prefix,
 				  .last_offset = rows[i].last,
+				  .gate = gate_new(gate_local_address, NULL),
 				  .closing = true};
 
 		for (uint32_t offset = 2; offset <= rows[i].used_up_to; offset++)
@@ -140,6 +141,7 @@ static void egress_addresses_are_reused_as_late_as_possible(void **state)
 		net_sandbox_remove(&net, 1);
 		assert_true(net.dirty);
 		assert_false(omap_has(&net.offsets, omap_id(rows[i].expected)));
+		gate_free(net.gate);
 		omap_fini(&net.boxes);
 		omap_fini(&net.offsets);
 	}

@@ -74,12 +74,12 @@ void rpc_stream_cancel(struct rpc_stream *s)
 }
 
 /* Jobs only write the managers' addresses, so they are counted instead of run. */
-void sw_job_start(struct sw_job *j, uv_loop_t *loop, struct sw_closer *closer,
-		  void (*work)(struct sw_job *), void (*done)(struct sw_job *))
+int uv_queue_work(uv_loop_t *loop, uv_work_t *request, uv_work_cb work, uv_after_work_cb done)
 {
-	(void)loop, (void)closer, (void)work;
+	(void)loop, (void)work;
 	assert_in_range(++w->saves, 1, 10);
-	done(j);
+	done(request, 0);
+	return 0;
 }
 
 static Pb__NodeDescription *describe(void *arg)
