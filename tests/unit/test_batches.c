@@ -110,10 +110,36 @@ static void a_report_is_abandoned_when_the_leader_changes(void **state)
 	store_free(m.store);
 }
 
+static void a_late_reply_does_not_affect_the_next_report(void **state)
+{
+	struct manager m = {.store = store_new()};
+	Pb__StatusBatch b = PB__STATUS_BATCH__INIT;
+	struct sw_error timeout = {.code = SW_ETIMEOUT};
+	struct outcome first = {0}, second = {0};
+	void *first_call;
+
+	(void)state;
+	batches_send(&m, &b, batch_on_reported, &first);
+	first_call = fake.reply_arg;
+	batches_leader_changed(&m);
+	fake.deferred(fake.deferred_arg, fake.deferred_rc);
+	batches_send(&m, &b, batch_on_reported, &second);
+	fake.reply_cb(NULL, &timeout, first_call);
+	fake.deferred = NULL;
+	batches_leader_changed(&m);
+	assert_non_null(fake.deferred);
+	fake.deferred(fake.deferred_arg, fake.deferred_rc);
+	fake.reply_cb(NULL, &timeout, fake.reply_arg);
+	assert_int_equal(second.calls, 1);
+	assert_int_equal(second.last_rc, SW_EUNAVAIL);
+	store_free(m.store);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_report_is_abandoned_when_the_leader_changes),
+		cmocka_unit_test(a_late_reply_does_not_affect_the_next_report),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

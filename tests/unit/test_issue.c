@@ -5,6 +5,7 @@
  */
 #include "base/clock.h"
 #include "manager/ca/ca.h"
+#include "proto/level.h"
 #include "tests/unit/rpc_world.h"
 #include "tests/unit/shifted_time.h"
 
@@ -207,6 +208,22 @@ static void other_tokens_are_refused(void **state)
 	assert_int_equal(store_count(authority.store, PB__KIND__KIND_NODE), 1);
 }
 
+static void a_node_below_the_level_of_the_cluster_cannot_join(void **state)
+{
+	struct world *w = *state;
+	sw_autofree char *token = pki_token(w->ca, token_row(PB__NODE_ROLE__WORKER)->secret, NULL);
+	struct store_tx *tx = store_tx_new(authority.store, 1);
+	Pb__Cluster *c =
+		store_tx_edit(tx, PB__KIND__KIND_CLUSTER, store_cluster(authority.store)->id);
+
+	c->level = LEVEL(9, 0);
+	store_set_supported_level(authority.store, c->level);
+	apply(tx);
+	store_tx_free(tx);
+	assert_int_equal(request_with_token(w, NULL, token), SW_EPRECOND);
+	assert_int_equal(store_count(authority.store, PB__KIND__KIND_NODE), 1);
+}
+
 /* The node's current role counts, not the role in its certificate. */
 static void a_renewed_certificate_has_the_stored_role_of_the_node(void **state)
 {
@@ -261,6 +278,36 @@ static void an_expired_certificate_is_renewed(void **state)
 	assert_int_equal(authority.node, NODE);
 	assert_int_equal(authority.role, PB__NODE_ROLE__MANAGER); /* the role comes from its row */
 	assert_true(store_node(authority.store, NODE)->cert_expires_ms > 0);
+	ident_free(&old);
+}
+
+static void a_certificate_as_recent_as_the_recorded_one_is_renewed(void **state)
+{
+	struct world *w = *state;
+	struct ident old = make_ident(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
+	struct store_tx *tx = store_tx_new(authority.store, 1);
+	struct pki_subject s;
+
+	assert_int_equal(pki_subject_of(old.cert, &s, NULL), 0);
+	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, NODE))->cert_ms = s.issued_ms;
+	apply(tx);
+	store_tx_free(tx);
+	assert_int_equal(request_with_expired(w, old.cert, old.key), 0);
+	ident_free(&old);
+}
+
+static void an_expired_certificate_that_names_no_node_is_refused(void **state)
+{
+	struct world *w = *state;
+	sw_autofree char *csr = NULL;
+	struct ident old;
+
+	assert_int_equal(pki_new_request(&old.key, &csr, NULL), 0);
+	assert_int_equal(pki_sign(w->ca, w->ca_key, csr, "ann", PKI_OU_WORKER, "cluster1",
+				  -DAY_MS / 2, &old.cert, NULL),
+			 0);
+	assert_int_equal(request_with_expired(w, old.cert, old.key), SW_EAUTH);
+	assert_string_equal(authority.status.msg, "the expired certificate of ann is not a node's");
 	ident_free(&old);
 }
 
@@ -401,6 +448,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(the_token_decides_the_role, fixture_setup,
 						fixture_teardown),
+		cmocka_unit_test_setup_teardown(a_node_below_the_level_of_the_cluster_cannot_join,
+						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(other_tokens_are_refused, fixture_setup,
 						fixture_teardown),
 		cmocka_unit_test_setup_teardown(
@@ -408,6 +457,12 @@ int main(void)
 			fixture_teardown),
 		cmocka_unit_test_setup_teardown(an_expired_certificate_is_renewed, fixture_setup,
 						fixture_teardown),
+		cmocka_unit_test_setup_teardown(
+			a_certificate_as_recent_as_the_recorded_one_is_renewed, fixture_setup,
+			fixture_teardown),
+		cmocka_unit_test_setup_teardown(
+			an_expired_certificate_that_names_no_node_is_refused, fixture_setup,
+			fixture_teardown),
 		cmocka_unit_test_setup_teardown(other_expired_certificates_are_refused,
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(a_node_that_was_offline_is_recognized_by_its_key,

@@ -180,6 +180,10 @@ static void managers_with_different_states_raise_an_alarm(void **state)
 	assert_int_equal(omap_count(&m->diverged), 0);
 	batch.digest++;
 	compare_digest(m, FIRST, &batch);
+	batch.digest--;
+	batch.index++; /* an entry that the leader has not applied proves no agreement */
+	compare_digest(m, FIRST, &batch);
+	assert_int_equal(omap_count(&m->diverged), 1);
 	while (!has_event(m->store, "diverged"))
 		uv_run(&g->world->loop, UV_RUN_ONCE);
 }

@@ -1,0 +1,144 @@
+// links: manager
+/* How a manager loads its certificate, and extends it if it has expired. Raft is simulated. */
+#include "base/clock.h"
+#include "tests/unit/manager_world.h"
+
+static struct {
+	struct manager manager;
+	struct member member;
+	Pb__Command entry; /* the log's only readable entry, which is not applied yet */
+} fixture;
+
+void cons_for_each_unapplied(const struct cons *c,
+			     void (*cb)(void *arg, uint64_t index, const uint8_t *data, size_t n),
+			     void *arg)
+{
+	sw_autofree uint8_t *data = NULL;
+	size_t n = msg_pack(&fixture.entry.base, &data);
+
+	(void)c;
+	cb(arg, 1, (const uint8_t *)"\xff", 1);
+	cb(arg, 2, data, n);
+}
+
+int cons_protect_key(struct cons *c, struct sw_error *err)
+{
+	(void)c, (void)err;
+	return 0;
+}
+
+static int fixture_setup(void **state)
+{
+	memset(&fixture, 0, sizeof fixture);
+	pb__command__init(&fixture.entry);
+	strcpy(fixture.member.identity, "/tmp/test_certificate.XXXXXX");
+	assert_non_null(mkdtemp(fixture.member.identity));
+	fixture.manager.options.identity_dir = fixture.member.identity;
+	fixture.manager.store = store_new();
+	fixture.manager.cons = (struct cons *)&fixture;
+	return setup(state);
+}
+
+static int fixture_teardown(void **state)
+{
+	for (size_t i = 0; i < fixture.entry.n_rows; i++)
+		msg_free(&fixture.entry.rows[i]->base);
+	free(fixture.entry.rows);
+	if (fixture.manager.tls != NULL)
+		rpc_tls_unref(fixture.manager.tls);
+	store_free(fixture.manager.store);
+	assert_int_equal(sw_remove_tree(fixture.member.identity, NULL), 0);
+	return teardown(state);
+}
+
+/* Appends a row of the given kind whose content is a cluster with this root. */
+static void add_row(Pb__Kind kind, const char *cert, const char *key, int64_t life_ms)
+{
+	Pb__Cluster cluster = PB__CLUSTER__INIT;
+	Pb__Row *row = sw_new(Pb__Row);
+
+	cluster.ca_cert = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
+	cluster.ca_key = (ProtobufCBinaryData){strlen(key), (uint8_t *)key};
+	cluster.node_cert_ms = life_ms;
+	pb__row__init(row);
+	row->kind = kind;
+	row->object.len = msg_pack(&cluster.base, &row->object.data);
+	msg_add(&fixture.entry.rows, &fixture.entry.n_rows, row);
+}
+
+static void an_expired_certificate_is_extended_with_an_unapplied_root(void **state)
+{
+	struct world *w = *state;
+	struct manager *m = &fixture.manager;
+	struct sw_error err;
+
+	write_identity(w, &fixture.member, FIRST, -DAY_MS / 2);
+	add_row(PB__KIND__KIND_NODE, w->ca, w->ca_key, 9 * DAY_MS);
+	add_row(PB__KIND__KIND_CLUSTER, "", "no root", DAY_MS);
+	add_row(PB__KIND__KIND_CLUSTER, "another root", "another key", DAY_MS);
+	assert_int_equal(certificate_load(m, &err), 0);
+	assert_false(pki_is_valid_at(&m->cert, sw_wall_ms()));
+
+	add_row(PB__KIND__KIND_CLUSTER, w->ca, w->ca_key, 3 * DAY_MS);
+	assert_int_equal(certificate_load(m, &err), 0);
+	assert_int_equal(m->node_id, FIRST);
+	assert_true(pki_is_valid_at(&m->cert, sw_wall_ms() + 2 * DAY_MS));
+	assert_false(pki_is_valid_at(&m->cert, sw_wall_ms() + 4 * DAY_MS));
+}
+
+static void a_certificate_is_not_extended_before_the_log_is_open(void **state)
+{
+	struct world *w = *state;
+	struct sw_error err;
+
+	write_identity(w, &fixture.member, FIRST, -DAY_MS / 2);
+	add_row(PB__KIND__KIND_CLUSTER, w->ca, w->ca_key, DAY_MS);
+	fixture.manager.cons = NULL;
+	assert_int_equal(certificate_load(&fixture.manager, &err), 0);
+	assert_false(pki_is_valid_at(&fixture.manager.cert, sw_wall_ms()));
+}
+
+static void a_missing_or_damaged_identity_is_refused(void **state)
+{
+	static const char *const files[] = {"cert.pem", "key.pem"};
+	struct sw_error err;
+
+	assert_int_equal(certificate_load(&fixture.manager, &err), SW_ENOTFOUND);
+	for (size_t i = 0; i < SW_COUNT(files); i++) {
+		write_identity(*state, &fixture.member, FIRST, DAY_MS);
+		write_file(fixture.member.identity, files[i], "junk", 4);
+		assert_int_not_equal(certificate_load(&fixture.manager, &err), 0);
+		assert_null(fixture.manager.tls);
+	}
+}
+
+static void a_certificate_that_names_no_node_is_refused(void **state)
+{
+	struct world *w = *state;
+	sw_autofree char *csr = NULL, *cert = NULL;
+	struct sw_error err;
+	char *key;
+
+	write_identity(w, &fixture.member, FIRST, DAY_MS);
+	assert_int_equal(pki_new_request(&key, &csr, &err), 0);
+	pki_free_key(key);
+	assert_int_equal(
+		pki_sign(w->ca, w->ca_key, csr, "ann", PKI_OU_MANAGER, "c", DAY_MS, &cert, &err),
+		0);
+	write_file(fixture.member.identity, "cert.pem", cert, strlen(cert));
+	assert_int_equal(certificate_load(&fixture.manager, &err), SW_EPRECOND);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(an_expired_certificate_is_extended_with_an_unapplied_root),
+		TEST(a_certificate_is_not_extended_before_the_log_is_open),
+		TEST(a_missing_or_damaged_identity_is_refused),
+		TEST(a_certificate_that_names_no_node_is_refused),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
