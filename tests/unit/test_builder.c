@@ -9,6 +9,7 @@
  *     build TEXT          builds "FROM scratch" followed by TEXT, in which "\n" is a newline
  *     refuse TEXT         does the same, for a build that should fail
  *     file [TEXT]         builds TEXT alone, or the file named Dockerfile if TEXT is omitted
+ *     stack N             mounts N copies of the last image's first layer
  *     show KEY…           prints a part of the last image's configuration
  *
  * The context is the folder ctx. After a build, the link named top points to its topmost layer.
@@ -19,6 +20,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "runtime/builder/caches.h"
+#include "runtime/builder/root.h"
 #include "runtime/builder/solve.h"
 #include "runtime/builder/state.h"
 #include "runtime/image/pack.h"
@@ -385,6 +387,20 @@ static void add_image(char *args)
 		&err);
 }
 
+static void stack_layers(char *count)
+{
+	const json_t *ids = json_object_get(json_object_get(world.config, "rootfs"), "diff_ids");
+	sw_autostrv char **layers = NULL;
+	struct bld_root root;
+	struct sw_error err;
+
+	for (int i = atoi(count); i > 0; i--)
+		layers = sw_strv_add(layers, json_string_value(json_array_get(ids, 0)));
+	if (sandbox_check(bld_root_open(world.store, world.run_dir, layers, false, &root, &err),
+			  &err))
+		bld_root_close(&root, NULL);
+}
+
 static void use_cache(char *id)
 {
 	sw_autofree char *dir = NULL;
@@ -428,10 +444,10 @@ static void end_transcript(void)
 int main(int argc, char **argv)
 {
 	static const struct transcript_command commands[] = {
-		{"with", add_options},    {"build", build_stage}, {"refuse", build_faulty_stage},
-		{"file", build_file},     {"show", show_config},  {"image", add_image},
-		{"use-cache", use_cache}, {"prune", prune_store}, {"prune-pool", prune_pool},
-		{"sweep", sweep},
+		{"with", add_options},    {"build", build_stage},  {"refuse", build_faulty_stage},
+		{"file", build_file},     {"show", show_config},   {"image", add_image},
+		{"use-cache", use_cache}, {"prune", prune_store},  {"prune-pool", prune_pool},
+		{"sweep", sweep},         {"stack", stack_layers},
 	};
 
 	if (argc > 5)

@@ -25,12 +25,14 @@
 #include "tests/lib/fake_manager.h"
 #include "tests/lib/transcript.h"
 
+#include <sched.h>
 #include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <sys/mount.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/uio.h>
@@ -391,6 +393,33 @@ static void top_lists_the_processes_of_a_cgroup(void **state)
 			"\"TIME\",\"COMMAND\"]");
 }
 
+static void top_omits_the_processes_of_other_cgroups(void **state)
+{
+	static const char request[] = "GET /containers/c/top HTTP/1.0\r\n\r\n";
+	sw_autofree char *other = sw_asprintf("%s/cgroup", dir);
+	sw_autofree char *own = sw_asprintf("/proc/%d/cgroup", getpid());
+	sw_autofree char *row = sw_asprintf("[\"%u\",\"%d\",", geteuid(), getpid());
+	sw_autofree char *answer = NULL, *response = NULL;
+
+	(void)state;
+	if (unshare(CLONE_NEWNS) != 0)
+		skip();
+	assert_int_equal(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL), 0);
+	start_dockerd("1h");
+	answer = sw_asprintf("answer Containers containers { pid: %d assignment { task { } } }\n",
+			     dockerd);
+	set_answers(answer);
+	assert_response(request, row);
+
+	/* This process now appears to be in another cgroup. */
+	assert_int_equal(sw_write_file_fast(other, "0::/other\n", 10, 0644, NULL), 0);
+	assert_int_equal(mount(other, own, NULL, MS_BIND, NULL), 0);
+	response = send_request(false, request, &(struct sw_buf){0});
+	assert_int_equal(umount(own), 0);
+	assert_non_null(strstr(response, "swarm-dockerd --run-dir"));
+	assert_null(strstr(response, row));
+}
+
 static void cpu_times_are_spread_over_all_processors(void **state)
 {
 	long cpus = sysconf(_SC_NPROCESSORS_ONLN);
@@ -507,6 +536,7 @@ int main(void)
 		cmocka_unit_test(server_errors_use_the_docker_format),
 		cmocka_unit_test(the_kernel_kills_the_server_before_any_container),
 		cmocka_unit_test(top_lists_the_processes_of_a_cgroup),
+		cmocka_unit_test(top_omits_the_processes_of_other_cgroups),
 		cmocka_unit_test(cpu_times_are_spread_over_all_processors),
 		cmocka_unit_test(an_idle_server_checks_all_containers_and_exits),
 		cmocka_unit_test(an_idle_server_exits_if_the_agent_fails),

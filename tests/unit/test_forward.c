@@ -152,6 +152,7 @@ static void a_call_waits_for_a_leader(void **state)
 	w->second = NULL;
 	run_until(w, &w->ends, 4);
 	assert_int_equal(w->end.code, SW_EUNAVAIL);
+	assert_string_equal(w->end.msg, "this manager is stopping: ask another");
 	assert_int_equal(w->calls, 2);
 }
 

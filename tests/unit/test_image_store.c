@@ -218,6 +218,12 @@ static void do_prune(char *args)
 	sandbox_print("pruned %zu image%s, %ju bytes", n, n == 1 ? "" : "s", (uintmax_t)bytes);
 }
 
+static void do_tidy(char *args)
+{
+	(void)args;
+	ok(img_store_tidy(store, INT64_MAX, &error));
+}
+
 static void do_changed(char *args)
 {
 	(void)args;
@@ -528,6 +534,7 @@ int main(void)
 		{"mark-local", do_mark_local},
 		{"remove", do_remove},
 		{"prune", do_prune},
+		{"tidy", do_tidy},
 		{"changed", do_changed},
 		{"pin", do_pin},
 		{"unpin", do_unpin},

@@ -513,6 +513,24 @@ static void every_key_of_a_task_reaches_the_runtime(void **state)
 	assert_int_equal(walk.lost, 0);
 }
 
+static void every_type_has_a_description_for_errors(void **state)
+{
+	(void)state;
+	assert_string_equal(schema_type_text(ST_ANY), "anything");
+	assert_string_equal(schema_type_text(ST_TEXT), "a single value");
+	assert_string_equal(schema_type_text(ST_INT), "a whole number");
+	assert_string_equal(schema_type_text(ST_NUMBER), "a number");
+	assert_string_equal(schema_type_text(ST_BOOL), "true or false");
+	assert_string_equal(schema_type_text(ST_DURATION), "a duration such as 1m30s");
+	assert_string_equal(schema_type_text(ST_BYTES), "a size such as 50M");
+	assert_string_equal(schema_type_text(ST_TEXTS), "a list of single values");
+	assert_string_equal(schema_type_text(ST_COMMAND), "a command line or a list of words");
+	assert_string_equal(schema_type_text(ST_PAIRS), "a mapping or a list of KEY=VALUE");
+	assert_string_equal(schema_type_text(ST_OBJECT), "a mapping");
+	assert_string_equal(schema_type_text(ST_NAMED), "a mapping of names");
+	assert_string_equal(schema_type_text(ST_LIST), "a list");
+}
+
 static void clear_if_refused(void *arg, const char *path, const struct schema_key *k)
 {
 	const char **name = arg;
@@ -546,6 +564,7 @@ int main(void)
 		cmocka_unit_test(every_key_is_stored),
 		cmocka_unit_test_setup_teardown(every_key_of_a_task_reaches_the_runtime,
 						bundle_setup, bundle_teardown),
+		cmocka_unit_test(every_type_has_a_description_for_errors),
 		cmocka_unit_test(keys_that_cannot_be_ignored_safely_are_refused),
 	};
 

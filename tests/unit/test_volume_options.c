@@ -87,6 +87,7 @@ static void options_become_flags_and_data(void **state)
 		{"device=/dev/null/missing o=bind"},
 		{"device=/dev/x"},
 		{"type=nfs"},
+		{"type=tmpfs o"}, /* a key without a value */
 		{"type=tmpfs size=1m"},
 		{"type=tmpfs o=a\nb"},
 	};

@@ -1,0 +1,64 @@
+// links: overlay
+/* The check for WireGuard on a host that has just booted. The kernel is simulated. */
+#include "base/str.h"
+#include "overlay/wireguard.h"
+
+#include <linux/genetlink.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+static bool module_exists, module_loaded;
+
+/* The host has the program wg, but not wireguard-go. */
+int access(const char *path, int mode)
+{
+	(void)mode;
+	if (sw_streq(path, "/sys/module/wireguard"))
+		return module_loaded ? 0 : -1;
+	return sw_ends_with(path, "/wg") ? 0 : -1;
+}
+
+/* A lookup of the netlink family loads the module. */
+ssize_t send(int fd, const void *data, size_t n, int flags)
+{
+	const struct nlmsghdr *head = data;
+	const struct genlmsghdr *generic = (const void *)(head + 1);
+	const struct nlattr *name = (const void *)(generic + 1);
+
+	(void)fd, (void)flags;
+	assert_int_equal(head->nlmsg_len, n);
+	assert_int_equal(head->nlmsg_type, GENL_ID_CTRL);
+	assert_int_equal(head->nlmsg_flags, NLM_F_REQUEST);
+	assert_int_equal(generic->cmd, CTRL_CMD_GETFAMILY);
+	assert_int_equal(name->nla_type, CTRL_ATTR_FAMILY_NAME);
+	assert_int_equal(name->nla_len, sizeof *name + sizeof "wireguard");
+	assert_string_equal((const char *)(name + 1), "wireguard");
+	module_loaded = module_exists;
+	return (ssize_t)n;
+}
+
+static void the_check_loads_the_module_if_there_is_one(void **state)
+{
+	struct sw_error err;
+
+	(void)state;
+	assert_int_equal(wireguard_check(&err), SW_EUNSUPP);
+	assert_non_null(strstr(err.msg, "the kernel has no WireGuard"));
+	module_exists = true;
+	assert_int_equal(wireguard_check(&err), 0);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(the_check_loads_the_module_if_there_is_one),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
