@@ -140,7 +140,7 @@ static void a_call_waits_for_a_leader(void **state)
 	 * Waiting callers receive an error when the server closes, unless they have cancelled
 	 * first.
 	 */
-	w->second->leader_wait_ms = 60000;
+	w->second->leader_wait_ms = LIMIT_MS / 2;
 	w->no_leader = true;
 	w->leader_lookups = 0;
 	s = rpc_call(w->channel, &methods[LEADER_CALL], 60000, &cli_ops, w);
