@@ -627,9 +627,9 @@ static void agent_on_pulled(void *arg)
 	image_gc_now(((struct agent *)arg)->image_gc);
 }
 
-static void agent_on_task_event(void *arg, uint64_t task, enum task_event event)
+static void agent_on_task_event(void *arg, uint64_t task_id, enum task_event event)
 {
-	journal_add(((struct agent *)arg)->journal, task, event);
+	journal_add(((struct agent *)arg)->journal, task_id, event);
 }
 
 static void mount_docker_socket(void *arg, Pb__Mount *m)

@@ -167,8 +167,9 @@ static bool has_fields(const json_t *v)
 
 	if (!json_is_object(v) || json_object_size(v) == 0)
 		return false;
-	json_object_foreach((json_t *)v, key,
-			    element) if (!isupper((unsigned char)key[0])) return false;
+	json_object_foreach ((json_t *)v, key, element)
+		if (!isupper((unsigned char)key[0]))
+			return false;
 	return true;
 }
 
@@ -543,7 +544,8 @@ static char **sorted_keys(json_t *v)
 	if (!json_is_object(v))
 		return NULL;
 	keys = sw_new_n(char *, json_object_size(v) + 1);
-	json_object_foreach(v, key, element) keys[n++] = (char *)key;
+	json_object_foreach (v, key, element)
+		keys[n++] = (char *)key;
 	qsort(keys, n, sizeof *keys, compare_keys);
 	return keys;
 }

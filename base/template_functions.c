@@ -41,8 +41,7 @@ void template_format(const json_t *v, struct sw_buf *b, unsigned depth)
 		sw_buf_add(b, json_string_value(v), json_string_length(v));
 	} else if (json_is_array(v)) {
 		sw_buf_addc(b, '[');
-		json_array_foreach(v, i, element)
-		{
+		json_array_foreach (v, i, element) {
 			sw_buf_adds(b, i > 0 ? " " : "");
 			template_format(element, b, depth + 1);
 		}
@@ -51,8 +50,7 @@ void template_format(const json_t *v, struct sw_buf *b, unsigned depth)
 		bool first = true;
 
 		sw_buf_adds(b, "map[");
-		json_object_foreach((json_t *)v, key, element)
-		{
+		json_object_foreach ((json_t *)v, key, element) {
 			sw_buf_addf(b, "%s%s:", first ? "" : " ", key);
 			template_format(element, b, depth + 1);
 			first = false;
@@ -204,8 +202,7 @@ static json_t *fn_join(json_t *const *args, size_t n)
 	size_t i;
 
 	(void)n;
-	json_array_foreach(args[0], i, element)
-	{
+	json_array_foreach (args[0], i, element) {
 		if (i > 0)
 			template_format(args[1], &b, 0);
 		template_format(element, &b, 0);

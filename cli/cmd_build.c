@@ -418,8 +418,7 @@ int cmd_image_history(struct cli *cli, struct sw_error *err)
 		rc = client_call(c, METHOD_ImageHistory, &request.base, &r, err);
 	if (rc == 0)
 		rows = json_loads(r->json, 0, NULL);
-	json_array_foreach(rows, i, row)
-	{
+	json_array_foreach (rows, i, row) {
 		const char *id = json_string_value(json_object_get(row, "ID"));
 		char size[32];
 

@@ -112,16 +112,16 @@ int cmd_stack_plan(struct cli *cli, struct sw_error *err)
 {
 	struct compose_options options = {.name = cli->args[0]};
 	sw_auto(compose_result) struct compose_result loaded = {0};
-	enum resolve_when when;
+	enum resolve_policy policy;
 	Pb__StackApplyRequest request = PB__STACK_APPLY_REQUEST__INIT;
 	Pb__StackApplyReply *r = NULL;
 	struct client *c;
 	int rc = load_stack(cli, &options, &loaded, err);
 
 	if (rc == 0)
-		rc = resolve_when(cli_get(cli, "resolve-image"), &when, err);
+		rc = resolve_parse_policy(cli_get(cli, "resolve-image"), &policy, err);
 	if (rc == 0)
-		rc = resolve_stack(cli, &loaded, when, err);
+		rc = resolve_stack(cli, &loaded, policy, err);
 	if (rc == 0)
 		rc = cli_client(cli, &c, err);
 	if (rc == 0) {
@@ -181,7 +181,7 @@ int cmd_stack_deploy(struct cli *cli, struct sw_error *err)
 	struct compose_result loaded = {0};
 	Pb__StackApplyRequest request = PB__STACK_APPLY_REQUEST__INIT;
 	Pb__StackApplyReply *r = NULL;
-	enum resolve_when when;
+	enum resolve_policy policy;
 	struct rpc_channel *manager;
 	uv_loop_t *loop;
 	struct client *c;
@@ -189,7 +189,7 @@ int cmd_stack_deploy(struct cli *cli, struct sw_error *err)
 	int rc = load_stack(cli, &options, &loaded, err);
 
 	if (rc == 0)
-		rc = resolve_when(cli_get(cli, "resolve-image"), &when, err);
+		rc = resolve_parse_policy(cli_get(cli, "resolve-image"), &policy, err);
 	if (rc == 0)
 		rc = cli_client(cli, &c, err);
 	if (rc == 0)
@@ -197,7 +197,7 @@ int cmd_stack_deploy(struct cli *cli, struct sw_error *err)
 	if (rc == 0 && options.builds)
 		rc = build_stack(cli, &loaded, err);
 	if (rc == 0)
-		rc = resolve_stack(cli, &loaded, when, err);
+		rc = resolve_stack(cli, &loaded, policy, err);
 	if (rc == 0 && cli_flag(cli, "with-registry-auth"))
 		rc = share_credentials(cli, loaded.spec, err);
 	if (rc == 0) {

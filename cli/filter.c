@@ -52,8 +52,7 @@ static bool match_filter(const json_t *row, const char *filter)
 
 	if (value != NULL && match_filter(value, filter))
 		return true;
-	json_object_foreach((json_t *)row, field, value)
-	{
+	json_object_foreach ((json_t *)row, field, value) {
 		if (!key_selects_field(field, filter, n))
 			continue;
 		if (json_is_object(value))
@@ -95,8 +94,7 @@ bool filter_known(const json_t *row, const char *filter)
 	const char *field;
 	json_t *value;
 
-	json_object_foreach((json_t *)row, field, value)
-	{
+	json_object_foreach ((json_t *)row, field, value) {
 		if (sw_streq(field, "FilterOnly") ? filter_known(value, filter)
 						  : key_selects_field(field, filter, n))
 			return true;
@@ -120,8 +118,7 @@ char *filter_keys(const json_t *row)
 	const char *field;
 	json_t *value;
 
-	json_object_foreach((json_t *)row, field, value)
-	{
+	json_object_foreach ((json_t *)row, field, value) {
 		if (sw_streq(field, "Labels") || sw_streq(field, "FilterOnly"))
 			continue;
 		if (b.len > 0)

@@ -70,8 +70,7 @@ int cmd_print_rows(struct cli *cli, json_t *rows, const char *columns, const cha
 	size_t i;
 	int rc = filter_rows(cli, rows, err);
 
-	json_array_foreach(rows, i, row)
-	{
+	json_array_foreach (rows, i, row) {
 		json_object_del(row, "LabelMap");
 		json_object_del(row, "FilterOnly");
 	}

@@ -136,8 +136,7 @@ static void print_words(const char *name, const json_t *value, struct sw_buf *ou
 
 	for (size_t i = 0; i < json_array_size(value); i++)
 		print_words(name, json_array_get(value, i), out);
-	json_object_foreach((json_t *)value, key, member)
-	{
+	json_object_foreach ((json_t *)value, key, member) {
 		print_words(key, member, out);
 	}
 	if (json_is_array(value) || json_is_object(value))
@@ -160,8 +159,7 @@ static void print_entries(const json_t *value, struct sw_buf *out)
 		sw_buf_adds(out, "\n -");
 		print_words("", json_array_get(value, i), out);
 	}
-	json_object_foreach((json_t *)value, key, member)
-	{
+	json_object_foreach ((json_t *)value, key, member) {
 		sw_buf_adds(out, "\n -");
 		print_words(key, member, out);
 	}

@@ -9,14 +9,14 @@
 
 #include <string.h>
 
-int resolve_when(const char *word, enum resolve_when *ret, struct sw_error *err)
+int resolve_parse_policy(const char *word, enum resolve_policy *ret, struct sw_error *err)
 {
 	static const char *const words[] = {"always", "changed", "never"};
 
 	*ret = RESOLVE_ALWAYS;
 	for (size_t i = 0; word != NULL && i < SW_COUNT(words); i++)
 		if (sw_streq(word, words[i])) {
-			*ret = (enum resolve_when)i;
+			*ret = (enum resolve_policy)i;
 			return 0;
 		}
 	return word == NULL
@@ -110,15 +110,15 @@ static void pin_image(char **image, const Pb__ResolvedImage *resolved, const cha
  * Whether the image must be looked up. A pinned image, such as one just built, is looked up only to
  * compare it with `recorded`.
  */
-static bool needs_lookup(const char *image, const char *recorded, enum resolve_when when)
+static bool needs_lookup(const char *image, const char *recorded, enum resolve_policy policy)
 {
 	if (image_is_pinned(image))
 		return recorded != NULL && !sw_streq(recorded, image);
-	return when == RESOLVE_ALWAYS || (when == RESOLVE_CHANGED && recorded == NULL);
+	return policy == RESOLVE_ALWAYS || (policy == RESOLVE_CHANGED && recorded == NULL);
 }
 
 int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
-		   const struct objects *old, enum resolve_when when, struct sw_error *err)
+		   const struct objects *old, enum resolve_policy policy, struct sw_error *err)
 {
 	struct sw_strmap names = {0};
 	Pb__ImageResolveReply *reply = NULL;
@@ -128,7 +128,7 @@ int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
 		char **image = &specs[i]->task->container->image;
 		const char *recorded = recorded_image(old, specs[i]);
 
-		if (needs_lookup(*image, recorded, when))
+		if (needs_lookup(*image, recorded, policy))
 			sw_strmap_set(&names, *image, cli);
 		else if (recorded != NULL)
 			msg_set_str(image, recorded);

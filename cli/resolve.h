@@ -8,14 +8,15 @@
 #include "cli/compose/compose.h"
 #include "proto/store.pb-c.h"
 
-enum resolve_when {
+enum resolve_policy {
 	RESOLVE_ALWAYS,
 	RESOLVE_CHANGED, /* only names that the service did not have before */
 	RESOLVE_NEVER,
 };
 
 /** Parses "always", "changed" or "never"; NULL means always. */
-int resolve_when(const char *word, enum resolve_when *ret, struct sw_error *err) SW_MUST_CHECK;
+int resolve_parse_policy(const char *word, enum resolve_policy *ret,
+			 struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Pins each image that has no digest. If `old` has a service with the same name and tag, that
@@ -23,7 +24,7 @@ int resolve_when(const char *word, enum resolve_when *ret, struct sw_error *err)
  * causes a warning and is pulled by its tag.
  */
 int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
-		   const struct objects *old, enum resolve_when when,
+		   const struct objects *old, enum resolve_policy policy,
 		   struct sw_error *err) SW_MUST_CHECK;
 /** Like resolve_images, for a new service or a changed image; respects `--no-resolve-image`. */
 int resolve_image(struct cli *cli, Pb__ServiceSpec *spec, struct sw_error *err) SW_MUST_CHECK;
@@ -31,5 +32,5 @@ int resolve_image(struct cli *cli, Pb__ServiceSpec *spec, struct sw_error *err) 
  * Resolves images that the file does not pin, taking into account the digests that the stack's
  * services already use.
  */
-int resolve_stack(struct cli *cli, const struct compose_result *loaded, enum resolve_when when,
+int resolve_stack(struct cli *cli, const struct compose_result *loaded, enum resolve_policy policy,
 		  struct sw_error *err) SW_MUST_CHECK;

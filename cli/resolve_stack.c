@@ -26,7 +26,7 @@ static int warn_about_local_folders(struct cli *cli, const struct compose_result
 	return rc;
 }
 
-int resolve_stack(struct cli *cli, const struct compose_result *loaded, enum resolve_when when,
+int resolve_stack(struct cli *cli, const struct compose_result *loaded, enum resolve_policy policy,
 		  struct sw_error *err)
 {
 	sw_auto(objects) struct objects old = {0};
@@ -44,7 +44,7 @@ int resolve_stack(struct cli *cli, const struct compose_result *loaded, enum res
 		rc = warn_about_local_folders(cli, loaded, err);
 	if (rc == 0)
 		rc = resolve_images(cli, loaded->spec->services, loaded->spec->n_services, &old,
-				    when, err);
+				    policy, err);
 	if (rc == 0)
 		build_stack_warn(loaded);
 	return rc;

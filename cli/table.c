@@ -150,8 +150,7 @@ int table_print(const json_t *rows, const char *format, const char *columns,
 		rc = render_line(table, header, &text, err);
 		json_decref(header);
 	}
-	json_array_foreach(rows, i, row)
-	{
+	json_array_foreach (rows, i, row) {
 		if (rc == 0)
 			rc = render_line(table != NULL ? table : unescaped, row, &text, err);
 	}

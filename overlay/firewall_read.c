@@ -89,7 +89,8 @@ static void read_rule(struct firewall *f, const json_t *object)
 		json_t *statement = json_array_get(expr, i), *value;
 		const char *key;
 
-		json_object_foreach(statement, key, value) read_statement(r, key, value);
+		json_object_foreach (statement, key, value)
+			read_statement(r, key, value);
 	}
 }
 

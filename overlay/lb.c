@@ -13,7 +13,7 @@ struct member { /* an endpoint of a service */
 };
 
 struct service {
-	uint64_t id, state; /* `state` is the lb_state of its last change */
+	uint64_t id, state; /* `state` is the lb_generation of its last change */
 	uint32_t vip;
 	struct member *members; /* sorted by address */
 	size_t n;
@@ -61,7 +61,7 @@ void lb_free(struct lb *lb)
 	free(lb);
 }
 
-uint64_t lb_state(const struct lb *lb)
+uint64_t lb_generation(const struct lb *lb)
 {
 	return lb->state;
 }
@@ -195,21 +195,21 @@ void lb_refresh(struct lb *lb, struct view *v, uint64_t rotate)
 		lb->state++;
 }
 
-void lb_forget(struct lb *lb, uint64_t state)
+void lb_forget_before(struct lb *lb, uint64_t generation)
 {
 	struct omap_iter it = omap_begin(&lb->services);
 	struct omap removed = {0};
 	size_t kept = 0;
 
-	if (state <= lb->forgotten)
+	if (generation <= lb->forgotten)
 		return;
-	lb->forgotten = state;
+	lb->forgotten = generation;
 	for (size_t i = 0; i < lb->n_log; i++)
-		if (lb->log[i].state > state)
+		if (lb->log[i].state > generation)
 			lb->log[kept++] = lb->log[i];
 	lb->n_log = kept;
 	for (struct service *s; (s = omap_next(&it)) != NULL;)
-		if (s->removed && s->state <= state)
+		if (s->removed && s->state <= generation)
 			omap_set(&removed, it.key, s);
 	it = omap_begin(&removed);
 	for (struct service *s; (s = omap_next(&it)) != NULL;) {
@@ -292,7 +292,7 @@ static void add_service(const struct lb *lb, const struct service *s, struct sw_
 			    net.s, ip_text(s->vip).s, net.s, id.s);
 }
 
-void lb_text(const struct lb *lb, uint64_t since, struct sw_buf *out)
+void lb_append_commands(const struct lb *lb, uint64_t since, struct sw_buf *out)
 {
 	struct omap_iter it = omap_begin(&lb->services);
 	struct sw_id_text net = sw_id(lb->network_id);

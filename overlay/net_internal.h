@@ -34,7 +34,7 @@ struct box {
 	char *path;
 	bool dirty, egress;
 	Pb__TaskNetwork *networks; /* shallow copies */
-	uint64_t *balanced; /* for each network: the lb_state that the namespace has applied */
+	uint64_t *balanced; /* for each network: the lb_generation that the namespace has applied */
 	uint32_t rules;     /* generation of the namespace's rules, or 0 if none were loaded */
 	size_t n_networks;
 	struct net_port *ports;

@@ -23,10 +23,10 @@ void box_balance(const struct net *n, const struct box *b, struct sync *s)
 		if (network == NULL || network->view->network == NULL ||
 		    !view_has_devices(network->view))
 			continue;
-		states[i] = lb_state(network->lb);
+		states[i] = lb_generation(network->lb);
 		if (states[i] == b->balanced[i])
 			continue;
-		lb_text(network->lb, b->balanced[i], &text);
+		lb_append_commands(network->lb, b->balanced[i], &text);
 		lb_flows(network->lb, b->balanced[i], &flows, &n_flows, &cap_flows);
 	}
 	if (text.len == 0 && n_flows == 0) {
@@ -96,7 +96,7 @@ void balance_trim_history(struct net *n)
 	struct box *b;
 
 	while ((network = omap_next(&it)) != NULL) {
-		uint64_t lowest = lb_state(network->lb);
+		uint64_t lowest = lb_generation(network->lb);
 
 		boxes = omap_begin(&n->boxes);
 		while ((b = omap_next(&boxes)) != NULL)
@@ -104,6 +104,6 @@ void balance_trim_history(struct net *n)
 				if (b->networks[i].network_id == network->view->network_id &&
 				    b->balanced[i] < lowest)
 					lowest = b->balanced[i];
-		lb_forget(network->lb, lowest);
+		lb_forget_before(network->lb, lowest);
 	}
 }

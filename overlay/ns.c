@@ -29,9 +29,9 @@ int ns_enter(int fd, struct sw_error *err)
 	return 0;
 }
 
-void ns_return(int home)
+void ns_return(int home_fd)
 {
-	SW_ASSERT(setns(home, CLONE_NEWNET) == 0);
+	SW_ASSERT(setns(home_fd, CLONE_NEWNET) == 0);
 }
 
 int ns_open(const char *path, int *ret_fd, struct sw_error *err)
@@ -109,7 +109,7 @@ void ns_shorten_conntrack_timeouts(void)
 	set_sysctls_in("/proc/sys/net/netfilter", settings, SW_COUNT(settings));
 }
 
-int ns_create(const char *path, int home, bool ipv6, int *ret_fd, struct sw_error *err)
+int ns_create(const char *path, int home_fd, bool ipv6, int *ret_fd, struct sw_error *err)
 {
 	sw_autoclose int file = open(path, O_RDONLY | O_CREAT | O_CLOEXEC, 0444);
 	int rc = 0;
@@ -122,7 +122,7 @@ int ns_create(const char *path, int home, bool ipv6, int *ret_fd, struct sw_erro
 		set_ipv6(ipv6);
 		if (mount(OWN_NAMESPACE_PATH, path, NULL, MS_BIND, NULL) < 0)
 			rc = sw_fail_sys(err, errno, "mount a network namespace at %s", path);
-		ns_return(home);
+		ns_return(home_fd);
 	}
 	if (rc < 0) {
 		unlink(path);

@@ -1,6 +1,9 @@
 /**
- * Network namespaces that are kept alive by a mount. For helper threads only: they enter other
- * namespaces temporarily, and must return.
+ * Network namespaces that are bind-mounted on a file, so that they exist even without a process.
+ *
+ * Entering a namespace affects the whole calling thread, so do it only on helper threads, never on
+ * the event loop. The thread first opens its own namespace with ns_self, and afterwards passes that
+ * descriptor, `home_fd`, to ns_return.
  */
 #pragma once
 
@@ -8,10 +11,13 @@
 
 /** Opens the thread's own namespace. Returns -1 if that fails. */
 int ns_self(void);
-/** Returns SW_ENOTFOUND if nothing is mounted there. */
+/** Opens the namespace that is mounted at `path`. Returns SW_ENOTFOUND if there is none. */
 int ns_open(const char *path, int *ret_fd, struct sw_error *err) SW_MUST_CHECK;
-/** Creates a namespace, with or without IPv6, and mounts it at path. */
-int ns_create(const char *path, int home, bool ipv6, int *ret_fd,
+/**
+ * Creates a namespace, with or without IPv6, mounts it at `path`, and opens it. This moves the
+ * thread into the new namespace for a moment; it ends up in `home_fd`.
+ */
+int ns_create(const char *path, int home_fd, bool ipv6, int *ret_fd,
 	      struct sw_error *err) SW_MUST_CHECK;
 /** Unmounts and unlinks the namespace. A missing one is not an error. */
 int ns_remove(const char *path, struct sw_error *err) SW_MUST_CHECK;
@@ -29,15 +35,16 @@ void ns_set_sysctl(const char *path, const char *value);
  */
 void ns_shorten_conntrack_timeouts(void);
 /**
- * Returns to the namespace `home`. Aborts on failure, because working in the wrong namespace would
- * be worse than crashing.
+ * Returns to the namespace `home_fd`. Aborts on failure, because working in the wrong namespace
+ * would be worse than crashing.
  */
-void ns_return(int home);
+void ns_return(int home_fd);
 
 /**
  * Makes the folder in which namespaces are mounted a private mount point. New namespaces then do
  * not propagate to every container's shim, and a shim can unmount all of them with one call. This
- * only saves time, so failures are ignored. A folder that is not empty is left as it is.
+ * is only an optimization, so failures are ignored. A folder that is not empty is left as it is.
  */
 void ns_isolate_folder(const char *folder);
+/** Undoes ns_isolate_folder: unmounts the folder and all mounts in it. Ignores failures. */
 void ns_release_folder(const char *folder);

@@ -49,7 +49,7 @@ static int connect_to_container(struct attach *a, const Pb__Container *c, struct
 {
 	static const bool wanted[STDIO_FILES] = {[STDIO_OUT] = true, [STDIO_ERR] = true};
 	const struct rt_container *container =
-		tasks_created_container(a->call.env->tasks, a->watch.task, err);
+		tasks_inspectable_container(a->call.env->tasks, a->watch.task, err);
 	const Pb__TaskSpec *spec = c->revision->task;
 	bool stdin_once = a->input && spec->plain->stdin_once && !spec->container->tty;
 	struct stdio_pipes pipes;

@@ -113,17 +113,17 @@ static void retain_entry(struct journal *j, struct entry *takes_entry)
 	}
 }
 
-void journal_add(struct journal *j, uint64_t task, enum task_event event)
+void journal_add(struct journal *j, uint64_t task_id, enum task_event event)
 {
 	struct entry *e;
 	Pb__Container c;
 
-	if (tasks_describe(j->tasks, task, &c, NULL) != 0)
+	if (tasks_describe(j->tasks, task_id, &c, NULL) != 0)
 		return;
 	sw_list_each_safe (l, &j->watches) {
 		struct journal_watch *w = sw_list_entry(l, struct journal_watch, link);
 
-		if (w->task == task)
+		if (w->task == task_id)
 			w->on_event(w, &c, event);
 	}
 	if (actions[event] == NULL)

@@ -10,7 +10,7 @@
 /** The journal lasts for the life of the program. */
 struct journal *journal_new(const struct tasks *tasks);
 /** Implements tasks_env.event. */
-void journal_add(struct journal *j, uint64_t task, enum task_event event);
+void journal_add(struct journal *j, uint64_t task_id, enum task_event event);
 
 /**
  * A watch is embedded in its owner. The owner ends it with sw_list_remove(&link), which is safe

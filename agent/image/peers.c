@@ -5,8 +5,8 @@ struct peers *peers_new(const struct peers_env *env)
 	struct peers *p = sw_new(struct peers);
 
 	p->env = *env;
-	peers_fetch_open(p);
-	peers_report_open(p);
+	peers_fetch_init(p);
+	peers_report_init(p);
 	return p;
 }
 

@@ -335,8 +335,8 @@ static void begin_request(struct peers *p, struct peer_request *req)
 		Pb__PeerImageRequest message = PB__PEER_IMAGE_REQUEST__INIT;
 
 		message.image_id = (char *)req->name;
-		rpc_unary(channel_to(p, req->peer), &image_method, &message.base, PEERS_CALL_MS,
-			  peers_fetch_on_reply, req);
+		rpc_unary(channel_to(p, req->peer), &image_method, &message.base,
+			  PEERS_CALL_TIMEOUT_MS, peers_fetch_on_reply, req);
 	} else {
 		Pb__PeerLayerRequest message = PB__PEER_LAYER_REQUEST__INIT;
 
@@ -387,7 +387,7 @@ static void peers_fetch_on_wake(uv_async_t *h)
 	resume_or_cancel_layers(p);
 }
 
-void peers_fetch_open(struct peers *p)
+void peers_fetch_init(struct peers *p)
 {
 	p->source = (struct img_peers){peers_fetch_on_find, peers_fetch_on_documents,
 				       peers_fetch_on_layer, peers_fetch_on_corrupt, p};

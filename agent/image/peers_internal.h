@@ -10,32 +10,33 @@
 
 #include <pthread.h>
 
-enum { PEERS_CALL_MS = 20000 };
+enum { PEERS_CALL_TIMEOUT_MS = 20000 };
 
 struct peers {
 	struct peers_env env;
-	struct img_peers source;
+	struct img_peers source;   /* the callbacks with which a pull fetches from other nodes */
 	struct sw_strmap channels; /* address -> struct rpc_channel */
 	/* fetching: peers_fetch.c */
 	uv_async_t wake;
 	pthread_mutex_t lock;
 	pthread_cond_t changed;
-	struct sw_list requests; /* not handled by the loop yet */
+	struct sw_list requests; /* queued by pull threads, until the loop takes them */
 	struct sw_list layer_requests;
 	/* reporting: peers_report.c */
 	struct sw_timer report_timer;
-	struct sw_job job;
+	struct sw_job list_job; /* fills `images` or `list_error` on a worker thread */
 	struct img_image **images;
 	size_t n_images;
 	struct sw_error list_error;
-	/* The store's change counter at the last report, and when `images` was listed. */
-	uint64_t reported_changes, listed_changes;
+	uint64_t listed_changes;   /* img_store_changes() when `images` was listed */
+	uint64_t reported_changes; /* listed_changes of the last successful report */
 	struct sw_strmap reported; /* image ID -> fingerprint of what was last reported */
-	bool busy, reported_once;
-	struct sw_list waiters; /* struct waiter */
+	bool reporting;            /* images are being listed, or a report awaits its reply */
+	bool reported_once;
+	struct sw_list waiters; /* struct waiter: callers of peers_report, not yet called back */
 	unsigned uploads;       /* number of layers being sent: peers_serve.c */
 };
 
-void peers_fetch_open(struct peers *p);
+void peers_fetch_init(struct peers *p);
 
-void peers_report_open(struct peers *p);
+void peers_report_init(struct peers *p);

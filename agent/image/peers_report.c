@@ -130,7 +130,7 @@ static void peers_report_on_reply(const ProtobufCMessage *reply, const struct sw
 	struct peers *p = arg;
 
 	(void)reply;
-	p->busy = false;
+	p->reporting = false;
 	if (status->code == 0) {
 		sw_strmap_fini(&p->reported, NULL);
 		p->reported = (struct sw_strmap){0};
@@ -149,7 +149,7 @@ static void peers_report_on_reply(const ProtobufCMessage *reply, const struct sw
 
 static void list_work(struct sw_job *j)
 {
-	struct peers *p = container_of(j, struct peers, job);
+	struct peers *p = container_of(j, struct peers, list_job);
 
 	p->listed_changes = img_store_changes(p->env.store);
 	p->list_error.code = 0;
@@ -159,7 +159,7 @@ static void list_work(struct sw_job *j)
 
 static void peers_report_on_listed(struct sw_job *j)
 {
-	struct peers *p = container_of(j, struct peers, job);
+	struct peers *p = container_of(j, struct peers, list_job);
 	struct rpc_channel *manager = session_channel(p->env.session);
 	Pb__ImageReport *r = sw_new(Pb__ImageReport);
 	struct sw_error status = {0};
@@ -182,8 +182,8 @@ static void peers_report_on_listed(struct sw_job *j)
 	} else if (r->n_images == 0 && !r->full) {
 		peers_report_on_reply(NULL, &status, p);
 	} else {
-		rpc_unary(manager, &report_method, &r->base, PEERS_CALL_MS, peers_report_on_reply,
-			  p);
+		rpc_unary(manager, &report_method, &r->base, PEERS_CALL_TIMEOUT_MS,
+			  peers_report_on_reply, p);
 	}
 	msg_free(&r->base);
 }
@@ -192,7 +192,7 @@ static void peers_report_on_timer(struct sw_timer *t)
 {
 	struct peers *p = container_of(t, struct peers, report_timer);
 
-	if (p->busy)
+	if (p->reporting)
 		return;
 	if (session_channel(p->env.session) == NULL ||
 	    (p->reported_once && img_store_changes(p->env.store) == p->reported_changes)) {
@@ -200,11 +200,11 @@ static void peers_report_on_timer(struct sw_timer *t)
 		call_waiters(p, true);
 		return;
 	}
-	p->busy = true;
-	sw_job_start(&p->job, p->env.loop, NULL, list_work, peers_report_on_listed);
+	p->reporting = true;
+	sw_job_start(&p->list_job, p->env.loop, NULL, list_work, peers_report_on_listed);
 }
 
-void peers_report_open(struct peers *p)
+void peers_report_init(struct peers *p)
 {
 	sw_list_init(&p->waiters);
 	sw_timer_init(&p->report_timer, p->env.loop, NULL, peers_report_on_timer);

@@ -1,4 +1,8 @@
-/* Describes, starts and stops single containers for callers on this host. */
+/*
+ * Describes, starts and stops single containers for callers on this host. A "plain container" is
+ * one made with `docker run` or `docker create`: it is a task too, but its user starts and stops
+ * it, whereas a service's tasks are started by the service.
+ */
 #include "agent/task/task.h"
 
 #include "base/clock.h"
@@ -25,8 +29,8 @@ static Pb__ContainerState state_of(const struct task *t)
 				  : PB__CONTAINER_STATE__CONTAINER_EXITED;
 	if (t->started_wall_ms == 0 && t->status.restarts == 0)
 		return PB__CONTAINER_STATE__CONTAINER_CREATED;
-	return task_is_held(t) ? PB__CONTAINER_STATE__CONTAINER_EXITED
-			       : PB__CONTAINER_STATE__CONTAINER_RESTARTING;
+	return task_is_kept_stopped(t) ? PB__CONTAINER_STATE__CONTAINER_EXITED
+				       : PB__CONTAINER_STATE__CONTAINER_RESTARTING;
 }
 
 static void describe_container(struct task *t, Pb__Container *c)
@@ -39,7 +43,7 @@ static void describe_container(struct task *t, Pb__Container *c)
 	c->started_ms =
 		t->started_wall_ms != 0 ? t->started_wall_ms : t->assignment->task->running_ms;
 	c->failing_streak = t->health.streak;
-	/* A container that is being created is in use by a thread. */
+	/* During RT_CREATING, a worker thread writes to the container: reading it would race. */
 	if (t->container == NULL || rt_state_of(t->container) == RT_CREATING)
 		return;
 	if (rt_image_id(t->container) != NULL)
@@ -59,10 +63,10 @@ bool tasks_describe_next(const struct tasks *tasks, uint64_t after, Pb__Containe
 	return t != NULL;
 }
 
-int tasks_describe(const struct tasks *tasks, uint64_t task, Pb__Container *ret,
+int tasks_describe(const struct tasks *tasks, uint64_t task_id, Pb__Container *ret,
 		   struct sw_error *err)
 {
-	struct task *t = lookup_task(tasks, task, err);
+	struct task *t = lookup_task(tasks, task_id, err);
 
 	if (t == NULL)
 		return SW_ENOTFOUND;
@@ -70,40 +74,40 @@ int tasks_describe(const struct tasks *tasks, uint64_t task, Pb__Container *ret,
 	return 0;
 }
 
-struct rt_container *tasks_created_container(const struct tasks *tasks, uint64_t task,
-					     struct sw_error *err)
+struct rt_container *tasks_inspectable_container(const struct tasks *tasks, uint64_t task_id,
+						 struct sw_error *err)
 {
-	const struct task *t = lookup_task(tasks, task, NULL);
+	const struct task *t = lookup_task(tasks, task_id, NULL);
 
 	if (t != NULL && (t->step == STEP_CREATED || t->step == STEP_STARTING))
 		return t->container;
-	if (t != NULL && task_is_held(t) && t->step == STEP_WAITING) {
+	if (t != NULL && task_is_kept_stopped(t) && t->step == STEP_WAITING) {
 		sw_fail(err, SW_EPRECOND, "container %s is not running: start it first",
 			t->revision->task->plain->name);
 		return NULL;
 	}
-	return tasks_container(tasks, task, err);
+	return tasks_container(tasks, task_id, err);
 }
 
 /*
- * The desired state is recorded first, so that the next agent can finish the operation if this one
- * is killed.
+ * Saves the desired state to disk before the caller acts on it. If the agent is killed in between,
+ * it finds the record when it restarts, and can finish the start or stop.
  */
 static void set_desired_running(struct task *t, bool running)
 {
 	if (!task_is_plain(t))
 		return;
-	t->wanted = running;
+	t->desired_running = running;
 	tasks_save(t->tasks, t);
 	if (t->step != STEP_WAITING)
 		return;
-	t->restart_ms = running ? sw_mono_ms() : UINT64_MAX;
+	t->restart_at_ms = running ? sw_mono_ms() : UINT64_MAX;
 	tasks_timer_changed(t->tasks);
 }
 
-int tasks_start(struct tasks *tasks, uint64_t task, struct sw_error *err)
+int tasks_start(struct tasks *tasks, uint64_t task_id, struct sw_error *err)
 {
-	struct task *t = lookup_task(tasks, task, err);
+	struct task *t = lookup_task(tasks, task_id, err);
 
 	if (t == NULL)
 		return SW_ENOTFOUND;
@@ -125,17 +129,17 @@ int tasks_start(struct tasks *tasks, uint64_t task, struct sw_error *err)
 	return 0;
 }
 
-int tasks_stop(struct tasks *tasks, uint64_t task, int signal, int64_t grace_ms, bool restart,
+int tasks_stop(struct tasks *tasks, uint64_t task_id, int signal, int64_t grace_ms, bool restart,
 	       struct sw_error *err)
 {
-	struct task *t = lookup_task(tasks, task, err);
+	struct task *t = lookup_task(tasks, task_id, err);
 
 	if (t == NULL)
 		return SW_ENOTFOUND;
 	bool running = state_of(t) == PB__CONTAINER_STATE__CONTAINER_RUNNING;
 
 	if (restart && !running)
-		return tasks_start(tasks, task, err);
+		return tasks_start(tasks, task_id, err);
 	set_desired_running(t, restart);
 	if (!running)
 		return sw_fail(err, SW_EEXIST, "the container is not running");
@@ -145,9 +149,9 @@ int tasks_stop(struct tasks *tasks, uint64_t task, int signal, int64_t grace_ms,
 	return 0;
 }
 
-int tasks_kill(struct tasks *tasks, uint64_t task, int signal, struct sw_error *err)
+int tasks_kill(struct tasks *tasks, uint64_t task_id, int signal, struct sw_error *err)
 {
-	struct task *t = lookup_task(tasks, task, err);
+	struct task *t = lookup_task(tasks, task_id, err);
 
 	if (t == NULL)
 		return SW_ENOTFOUND;

@@ -38,9 +38,9 @@ int records_save(const char *dir, const Pb__TaskRecord *r, uint64_t *last_digest
 	return rc;
 }
 
-void records_remove(const char *dir, uint64_t task)
+void records_remove(const char *dir, uint64_t task_id)
 {
-	sw_autofree char *path = sw_asprintf("%s/%s", dir, sw_id(task).s);
+	sw_autofree char *path = sw_asprintf("%s/%s", dir, sw_id(task_id).s);
 
 	unlink(path);
 }

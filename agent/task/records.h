@@ -15,7 +15,7 @@ int records_open(const char *dir, struct sw_error *err) SW_MUST_CHECK;
  */
 int records_save(const char *dir, const Pb__TaskRecord *r, uint64_t *last_digest,
 		 struct sw_error *err) SW_MUST_CHECK;
-void records_remove(const char *dir, uint64_t task);
+void records_remove(const char *dir, uint64_t task_id);
 /** Calls back for each valid record. Removes damaged ones, and counts them in *ret_n_damaged. */
 int records_load(const char *dir, void (*cb)(void *arg, Pb__TaskRecord *takes_record), void *arg,
 		 unsigned *ret_n_damaged, struct sw_error *err) SW_MUST_CHECK;

@@ -62,11 +62,11 @@ bool restart_begin(struct task *t, const struct rt_exit *e, uint64_t *ret_delay_
 	const Pb__RestartPolicy *p = policy_of(t);
 	uint64_t now = sw_mono_ms();
 
-	if (task_is_held(t))
+	if (task_is_kept_stopped(t))
 		return false;
 	if (task_is_plain(t) && t->stopped_manually) { /* docker restart */
 		*ret_delay_ms = 0;
-		t->restart_ms = now;
+		t->restart_at_ms = now;
 		return true;
 	}
 	if (t->assignment->task->run != 0 || (e->lost && !task_is_plain(t)) ||
@@ -81,11 +81,11 @@ bool restart_begin(struct task *t, const struct rt_exit *e, uint64_t *ret_delay_
 	t->consecutive_restarts++;
 	t->status.restarts++;
 	*ret_delay_ms = delay_of(t, p);
-	t->restart_ms = now + *ret_delay_ms;
+	t->restart_at_ms = now + *ret_delay_ms;
 	return true;
 }
 
 uint64_t restart_next(const struct task *t)
 {
-	return t->step == STEP_WAITING ? t->restart_ms : UINT64_MAX;
+	return t->step == STEP_WAITING ? t->restart_at_ms : UINT64_MAX;
 }

@@ -577,8 +577,8 @@ static bool hold_exited(struct task *t)
 	if (!task_is_plain(t) || task_wants_stop(t) || t->revision->task->plain->auto_remove)
 		return false;
 	t->step = STEP_WAITING;
-	t->restart_ms = UINT64_MAX;
-	t->wanted = false;
+	t->restart_at_ms = UINT64_MAX;
+	t->desired_running = false;
 	t->status.down = true;
 	tasks_save(t->tasks, t);
 	report_state(t, PB__TASK_STATE__TASK_RUNNING, "exited");
@@ -619,7 +619,7 @@ void task_restart(struct task *t)
 	struct sw_error err;
 
 	t->busy = true;
-	t->restart_ms = UINT64_MAX; /* the restart is now in progress */
+	t->restart_at_ms = UINT64_MAX; /* the restart is now in progress */
 	if (rt_reset(t->container, task_on_reset, t, &err) == 0)
 		return;
 	t->busy = false;
@@ -796,7 +796,7 @@ static void advance_startup(struct task *t)
 				     ? "the previous task of its slot is being stopped"
 				     : "");
 		if (t->assignment->task->desired >= PB__TASK_STATE__TASK_RUNNING &&
-		    !t->awaits_slot && !task_is_held(t))
+		    !t->awaits_slot && !task_is_kept_stopped(t))
 			begin_start(t);
 		else
 			tasks_end_turn(t->tasks, t);

@@ -47,11 +47,11 @@ struct task {
 	bool removed; /* no longer assigned: remove everything */
 	bool stop_requested;
 	bool stopped_manually; /* tasks_stop was called for this run */
-	bool wanted;           /* it is a plain container that was started, and not stopped since */
+	bool desired_running;  /* a plain container: started, and not stopped since */
 	bool busy;             /* an operation is in progress */
 	bool awaits_slot;      /* see tasks_slot_is_taken */
 	/* The monotonic times of the last start and of the next restart in place. */
-	uint64_t started_ms, restart_ms;
+	uint64_t started_ms, restart_at_ms;
 	struct stop_delay stop_delay;
 	struct turn turn;
 	uint32_t cleanup_attempts;     /* failed attempts to remove its container */
@@ -109,9 +109,9 @@ static inline bool task_is_plain(const struct task *t)
 }
 
 /** Whether the task is a plain container that waits for tasks_start. */
-static inline bool task_is_held(const struct task *t)
+static inline bool task_is_kept_stopped(const struct task *t)
 {
-	return task_is_plain(t) && !t->wanted;
+	return task_is_plain(t) && !t->desired_running;
 }
 
 static inline void task_emit_event(const struct task *t, enum task_event event)

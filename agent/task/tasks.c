@@ -169,7 +169,7 @@ void tasks_save(struct tasks *tasks, struct task *t)
 	record.assignment = t->assignment;
 	record.revision = t->revision;
 	record.egress = t->egress;
-	record.wanted = t->wanted;
+	record.wanted = t->desired_running;
 	record.restarts = t->status.restarts;
 	record.healthy = t->status.health == PB__TASK_HEALTH__HEALTH_HEALTHY;
 	record.started_ms = t->started_wall_ms;
@@ -221,7 +221,7 @@ static void adopt_record(void *arg, Pb__TaskRecord *takes_record)
 	t->assignment = takes_record->assignment;
 	t->revision = takes_record->revision;
 	t->egress = takes_record->egress;
-	t->wanted = takes_record->wanted;
+	t->desired_running = takes_record->wanted;
 	t->started_wall_ms = takes_record->started_ms;
 	takes_record->assignment = NULL;
 	takes_record->revision = NULL;
@@ -588,11 +588,12 @@ size_t tasks_count_running(const struct tasks *tasks)
 	return n;
 }
 
-bool tasks_task_ended(const struct tasks *tasks, uint64_t task)
+bool tasks_task_ended(const struct tasks *tasks, uint64_t task_id)
 {
-	const struct task *t = omap_get(&tasks->tasks, omap_id(task));
+	const struct task *t = omap_get(&tasks->tasks, omap_id(task_id));
 
-	return t == NULL || t->step >= STEP_ENDED || (task_is_held(t) && t->step != STEP_RUNNING);
+	return t == NULL || t->step >= STEP_ENDED ||
+	       (task_is_kept_stopped(t) && t->step != STEP_RUNNING);
 }
 
 char *tasks_name(const Pb__TaskAssignment *a)
@@ -613,19 +614,21 @@ void tasks_each_container(const struct tasks *tasks,
 			cb(t->assignment, t->container, arg);
 }
 
-struct rt_container *tasks_container(const struct tasks *tasks, uint64_t task, struct sw_error *err)
+struct rt_container *tasks_container(const struct tasks *tasks, uint64_t task_id,
+				     struct sw_error *err)
 {
-	const struct task *t = omap_get(&tasks->tasks, omap_id(task));
+	const struct task *t = omap_get(&tasks->tasks, omap_id(task_id));
 
 	if (t == NULL)
-		sw_fail(err, SW_ENOTFOUND, "task %s is not on node %s", sw_id(task).s,
+		sw_fail(err, SW_ENOTFOUND, "task %s is not on node %s", sw_id(task_id).s,
 			tasks->env.hostname);
 	else if (t->step == STEP_WAITING)
-		sw_fail(err, SW_EPRECOND, "task %s is waiting to be restarted", sw_id(task).s);
+		sw_fail(err, SW_EPRECOND, "task %s is waiting to be restarted", sw_id(task_id).s);
 	else if (t->step > STEP_RUNNING)
-		sw_fail(err, SW_EPRECOND, "task %s has ended, or is being stopped", sw_id(task).s);
+		sw_fail(err, SW_EPRECOND, "task %s has ended, or is being stopped",
+			sw_id(task_id).s);
 	else if (t->step < STEP_RUNNING || rt_state_of(t->container) != RT_RUNNING)
-		sw_fail(err, SW_EPRECOND, "task %s is not running yet", sw_id(task).s);
+		sw_fail(err, SW_EPRECOND, "task %s is not running yet", sw_id(task_id).s);
 	else
 		return t->container;
 	return NULL;

@@ -53,7 +53,7 @@ struct tasks_env {
 	/** Called after each pull, which may have filled the disk. */
 	void (*pulled)(void *arg);
 	/** Reports a container event. The callback must not change the task. May be NULL. */
-	void (*event)(void *arg, uint64_t task, enum task_event event);
+	void (*event)(void *arg, uint64_t task_id, enum task_event event);
 	/** Called before a container mounts a socket of the Docker API. The callback may replace
 	 * the mount's source. May be NULL. */
 	void (*mount_docker)(void *arg, Pb__Mount *m);
@@ -77,9 +77,9 @@ void tasks_drain(struct tasks *tasks, void (*cb)(void *), void *arg);
 size_t tasks_count(const struct tasks *tasks);
 size_t tasks_count_running(const struct tasks *tasks);
 /** Whether the task's container has ended, or there is no such task. */
-bool tasks_task_ended(const struct tasks *tasks, uint64_t task);
+bool tasks_task_ended(const struct tasks *tasks, uint64_t task_id);
 /** Returns the container of a running task. If there is none, returns NULL and sets `err`. */
-struct rt_container *tasks_container(const struct tasks *tasks, uint64_t task,
+struct rt_container *tasks_container(const struct tasks *tasks, uint64_t task_id,
 				     struct sw_error *err);
 /** The task's display name: "web.1". The caller frees the result. */
 char *tasks_name(const Pb__TaskAssignment *a);
@@ -96,7 +96,7 @@ void tasks_each_container(const struct tasks *tasks,
  * into the task.
  */
 bool tasks_describe_next(const struct tasks *tasks, uint64_t after, Pb__Container *ret);
-int tasks_describe(const struct tasks *tasks, uint64_t task, Pb__Container *ret,
+int tasks_describe(const struct tasks *tasks, uint64_t task_id, Pb__Container *ret,
 		   struct sw_error *err) SW_MUST_CHECK;
 /** The first network of this node with an ID above `after`, or NULL. */
 const Pb__Network *tasks_network_next(const struct tasks *tasks, uint64_t after);
@@ -104,8 +104,8 @@ const Pb__Network *tasks_network_next(const struct tasks *tasks, uint64_t after)
  * Returns the task's container if it is running or waiting to be started. Otherwise returns NULL
  * and sets `err`.
  */
-struct rt_container *tasks_created_container(const struct tasks *tasks, uint64_t task,
-					     struct sw_error *err);
+struct rt_container *tasks_inspectable_container(const struct tasks *tasks, uint64_t task_id,
+						 struct sw_error *err);
 
 /*
  * These start an operation, and env->event reports the result. They return SW_EEXIST if the
@@ -113,11 +113,12 @@ struct rt_container *tasks_created_container(const struct tasks *tasks, uint64_t
  */
 
 /** Only plain containers can be started. */
-int tasks_start(struct tasks *tasks, uint64_t task, struct sw_error *err) SW_MUST_CHECK;
+int tasks_start(struct tasks *tasks, uint64_t task_id, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Stops the container as rt_stop does. A plain container stays stopped unless `restart` is set;
  * other containers follow their restart policy.
  */
-int tasks_stop(struct tasks *tasks, uint64_t task, int signal, int64_t grace_ms, bool restart,
+int tasks_stop(struct tasks *tasks, uint64_t task_id, int signal, int64_t grace_ms, bool restart,
 	       struct sw_error *err) SW_MUST_CHECK;
-int tasks_kill(struct tasks *tasks, uint64_t task, int signal, struct sw_error *err) SW_MUST_CHECK;
+int tasks_kill(struct tasks *tasks, uint64_t task_id, int signal,
+	       struct sw_error *err) SW_MUST_CHECK;

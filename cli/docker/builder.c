@@ -233,8 +233,7 @@ static void read_pairs(struct request *r, const char *parameter, char ***list, s
 	if (!json_is_object(pairs) && !json_is_null(pairs))
 		sw_fail(&r->err, SW_EINVAL, "invalid value for \"%s\": expected a JSON object",
 			parameter);
-	json_object_foreach(pairs, key, value)
-	{
+	json_object_foreach (pairs, key, value) {
 		if (json_is_string(value))
 			msg_add(list, n, sw_asprintf("%s=%s", key, json_string_value(value)));
 	}
@@ -247,8 +246,7 @@ static void read_logins(const struct request *r, Pb__BuildStart *s)
 	const char *address;
 	json_t *config;
 
-	json_object_foreach(all, address, config)
-	{
+	json_object_foreach (all, address, config) {
 		sw_autofree char *auth = NULL;
 		Pb__RegistrySpec *login;
 

@@ -65,4 +65,4 @@ void logs_send(struct request *r, const struct container *c, bool follow);
 /* ---- system.c ---- */
 
 /** The time in a prune request's `until` filter; INT64_MAX if there is no such filter. */
-int64_t prune_until(struct request *r);
+int64_t prune_cutoff_ms(struct request *r);

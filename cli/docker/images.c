@@ -160,7 +160,7 @@ static bool is_used(const Pb__ImageSummary *image, const Pb__Container *const *c
 void images_prune(struct request *r)
 {
 	bool include_tagged = !filters_allow_flag(r->filters, "dangling", true);
-	int64_t until = prune_until(r);
+	int64_t until = prune_cutoff_ms(r);
 	const Pb__ImageListReply *all = find_images(r);
 	sw_autofree const Pb__Container **containers = find_containers(r);
 	json_t *report = json_array();
@@ -185,7 +185,7 @@ void images_prune(struct request *r)
 void images_prune_cache(struct request *r)
 {
 	Pb__ImagePruneRequest req = PB__IMAGE_PRUNE_REQUEST__INIT;
-	int64_t until = prune_until(r);
+	int64_t until = prune_cutoff_ms(r);
 	const Pb__ImagePruneReply *reply;
 
 	req.build = true;

@@ -48,8 +48,7 @@ static json_t *find_network(struct request *r)
 		return NULL;
 	if (found != NULL)
 		return json_incref(found);
-	json_object_foreach(all, name, j)
-	{
+	json_object_foreach (all, name, j) {
 		if (!is_predefined(j) && sw_after(map_text(j, "Id"), r->name) != NULL && n++ == 0)
 			found = j;
 	}
@@ -68,8 +67,7 @@ void networks_list(struct request *r)
 	json_t *list = json_array(), *j;
 	const char *name;
 
-	json_object_foreach(all, name, j)
-	{
+	json_object_foreach (all, name, j) {
 		if (request_filters_match(r, j) &&
 		    filters_allow(r->filters, "type", FILTER_EQUAL,
 				  is_predefined(j) ? "builtin" : "custom"))
@@ -120,7 +118,7 @@ void networks_remove(struct request *r)
 /* The managers refuse to remove networks that are in use. */
 void networks_prune(struct request *r)
 {
-	int64_t until = prune_until(r);
+	int64_t until = prune_cutoff_ms(r);
 	struct objects all =
 		ask_is_manager(r) ? ask_list(r, PB__KIND__KIND_NETWORK, 0) : (struct objects){0};
 	json_t *deleted = json_array();

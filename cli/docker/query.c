@@ -54,8 +54,7 @@ static int add_values(json_t *list, const struct filter *f, json_t *given, struc
 	for (size_t i = 0; i < json_array_size(given); i++)
 		if (add_value(list, f, json_string_value(json_array_get(given, i)), err) != 0)
 			return err->code;
-	json_object_foreach(given, value, ignored)
-	{
+	json_object_foreach (given, value, ignored) {
 		if (add_value(list, f, value, err) != 0)
 			return err->code;
 	}
@@ -73,8 +72,7 @@ int filters_parse(const char *text, const struct filter *known, json_t **ret, st
 		return sw_fail(
 			err, SW_EINVAL,
 			"invalid filter: expected a JSON object, such as {\"name\":[\"web\"]}");
-	json_object_foreach(given, key, values)
-	{
+	json_object_foreach (given, key, values) {
 		const struct filter *f = known;
 
 		while (f->key != NULL && !sw_streq(f->key, key))

@@ -241,7 +241,7 @@ void run_remove(struct request *r)
  */
 void run_prune(struct request *r)
 {
-	int64_t until = prune_until(r);
+	int64_t until = prune_cutoff_ms(r);
 	sw_autofree const Pb__Container **all = find_containers(r);
 	json_t *deleted = json_array();
 

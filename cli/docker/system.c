@@ -81,8 +81,7 @@ void system_df(struct request *r)
 		json_array_append_new(
 			map_get(j, "Containers"),
 			docker_container_summary(containers[i], NULL, sw_wall_ms(), &r->view));
-	json_object_foreach(volumes, name, volume)
-	{
+	json_object_foreach (volumes, name, volume) {
 		json_array_append(map_get(j, "Volumes"), volume);
 	}
 	map_set(j, "LayersSize", json_integer(size));
@@ -100,7 +99,7 @@ void system_plugin(struct request *r)
 	sw_fail(&r->err, SW_ENOTFOUND, "plugin \"%s\" not found", r->name);
 }
 
-int64_t prune_until(struct request *r)
+int64_t prune_cutoff_ms(struct request *r)
 {
 	const char *text = filters_value(r->filters, "until", 0);
 	int64_t ms = INT64_MAX;

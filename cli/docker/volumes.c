@@ -71,8 +71,7 @@ void volumes_list(struct request *r)
 	json_t *list = json_array(), *j;
 	const char *name;
 
-	json_object_foreach(all, name, j)
-	{
+	json_object_foreach (all, name, j) {
 		if (request_filters_match(r, j) &&
 		    filters_allow_flag(r->filters, "dangling", !is_used(j)))
 			json_array_append(list, j);
@@ -159,8 +158,7 @@ void volumes_prune(struct request *r)
 	json_t *deleted = json_array(), *j;
 	const char *name;
 
-	json_object_foreach(all, name, j)
-	{
+	json_object_foreach (all, name, j) {
 		if (is_used(j) || !request_filters_match(r, j) ||
 		    (!include_named && sw_after(name, "anon-") == NULL))
 			continue;

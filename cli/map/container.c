@@ -144,8 +144,7 @@ static void write_ports(json_t *j, const Pb__Container *c)
 	       *bound = json_object(), *ignored;
 	const char *name;
 
-	json_object_foreach(exposed, name, ignored)
-	{
+	json_object_foreach (exposed, name, ignored) {
 		json_object_set_new(bound, name, json_null());
 	}
 	for (size_t i = 0; i < c->revision->n_ports; i++) {
@@ -305,8 +304,7 @@ static json_t *port_list(json_t *ports)
 	json_t *list = json_array(), *bindings;
 	const char *key;
 
-	json_object_foreach(ports, key, bindings)
-	{
+	json_object_foreach (ports, key, bindings) {
 		const char *type = (strchr(key, '/') ?: "/tcp") + 1;
 
 		if (json_is_null(bindings))

@@ -27,8 +27,7 @@ static json_t *get_member(const json_t *j, const char *name, size_t n)
 
 	if (value != NULL)
 		return value;
-	json_object_foreach((json_t *)j, key, value)
-	{
+	json_object_foreach ((json_t *)j, key, value) {
 		if (strncasecmp(key, name, n) == 0 && key[n] == 0)
 			return value;
 	}
@@ -394,8 +393,7 @@ static int read_pairs(const json_t *j, Pb__KeyValue ***list, size_t *n, struct s
 
 	if (!json_is_object(j))
 		return wrong_type(j, JSON_OBJECT, err);
-	json_object_foreach((json_t *)j, key, value)
-	{
+	json_object_foreach ((json_t *)j, key, value) {
 		if (!json_is_string(value) && !json_is_null(value))
 			return wrong_type(value, JSON_STRING, err);
 		msg_kv_set(list, n, key, json_string_value(value));

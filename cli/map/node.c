@@ -41,8 +41,7 @@ static void description_write(json_t *j, const void *message, const struct docke
 	const char *type;
 
 	(void)view;
-	json_object_foreach(by_type, type, names)
-	{
+	json_object_foreach (by_type, type, names) {
 		for (size_t i = 0; i < json_array_size(names); i++)
 			json_array_append_new(list, json_pack("{sssO}", "Type", type, "Name",
 							      json_array_get(names, i)));

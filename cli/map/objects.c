@@ -299,8 +299,7 @@ void docker_redact(json_t *j)
 
 	for (size_t i = 0; i < json_array_size(j); i++)
 		docker_redact(json_array_get(j, i));
-	json_object_foreach(j, key, value)
-	{
+	json_object_foreach (j, key, value) {
 		if (strcasecmp(key, "Env") == 0) /* images may spell the key in any case */
 			redact_environment(value);
 		else if (sw_streq(key, "Options") && json_object_get(j, "IPAM") == NULL)

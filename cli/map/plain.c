@@ -299,15 +299,13 @@ static int read_mounts(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err
 		m->create_host_path = m->type == PB__MOUNT_TYPE__MOUNT_BIND;
 		msg_add(&c->mounts, &c->n_mounts, m);
 	}
-	json_object_foreach(tmpfs, target, value)
-	{
+	json_object_foreach (tmpfs, target, value) {
 		if ((m = add_mount(c, PB__MOUNT_TYPE__MOUNT_TMPFS, target)) == NULL)
 			return sw_fail(err, SW_EINVAL, "Duplicate mount point: %s", target);
 		if (read_tmpfs(m, json_string_value(value) ?: "", err) != 0)
 			return err->code;
 	}
-	json_object_foreach(anonymous, target, value)
-	{
+	json_object_foreach (anonymous, target, value) {
 		add_mount(c, PB__MOUNT_TYPE__MOUNT_VOLUME, target);
 	}
 	return 0;
@@ -339,8 +337,7 @@ static int read_networks(const json_t *j, Pb__ServiceSpec *s, struct sw_error *e
 
 	if (map_is_set(j, "NetworkDisabled"))
 		return add_network(s, "none", NULL, err);
-	json_object_foreach(endpoints, name, settings)
-	{
+	json_object_foreach (endpoints, name, settings) {
 		if (add_network(s, name, settings, err) != 0)
 			return sw_wrap(err, "network %s", name);
 	}
@@ -387,8 +384,7 @@ static int read_ports(const json_t *j, const json_t *image, Pb__ServiceSpec *s,
 		json_object_update(ports, map_get(j, "ExposedPorts"));
 	}
 	json_object_update(ports, map_get(j, "HostConfig.PortBindings"));
-	json_object_foreach(ports, key, bindings)
-	{
+	json_object_foreach (ports, key, bindings) {
 		for (size_t i = 0; i == 0 || i < json_array_size(bindings); i++)
 			if (add_port(s, key, json_array_get(bindings, i), err) != 0)
 				return err->code;

@@ -1,9 +1,13 @@
 /*
+ * A step is a RUN instruction that is being executed. A folder holds the files of one of its
+ * --mount=type=cache mounts; it lies in `caches_dir`, and is named after a hash of the cache's ID.
+ *
  * A step locks the folder that it uses with flock, shared or exclusive as requested; removing a
  * folder requires an exclusive lock. The kernel releases the lock when a process is killed. Since a
  * folder may be removed before it is locked, the path is checked again afterwards. A folder is
  * renamed before it is emptied, so that a new step gets either the whole folder or a new one, never
- * a partly deleted one. If a process is killed meanwhile, the next prune finishes the removal.
+ * a partly deleted one. If a process is killed while it empties a renamed folder, the next
+ * bld_caches_prune deletes the rest.
  */
 #include "runtime/builder/caches.h"
 
@@ -23,17 +27,17 @@
 
 #define TRASH_PREFIX '.' /* folders with this prefix are being removed */
 
-static int lock_folder(int fd, int operation)
+static int lock_folder(int fd, int lock_mode)
 {
 	int rc;
 
 	do
-		rc = flock(fd, operation);
+		rc = flock(fd, lock_mode);
 	while (rc < 0 && errno == EINTR);
 	return rc;
 }
 
-static bool still_exists(int fd, const char *dir)
+static bool is_still_at_path(int fd, const char *dir)
 {
 	struct stat opened, named;
 
@@ -42,8 +46,8 @@ static bool still_exists(int fd, const char *dir)
 }
 
 /* Returns 1 if another step holds a conflicting lock. */
-static int open_folder(const char *dir, const char *id, int operation, int *ret_fd,
-		       struct sw_error *err)
+static int open_and_lock_folder(const char *dir, const char *id, int lock_mode, int *ret_fd,
+				struct sw_error *err)
 {
 	for (;;) {
 		int rc = sw_mkdir_p(dir, 0755, err), fd;
@@ -55,13 +59,13 @@ static int open_folder(const char *dir, const char *id, int operation, int *ret_
 			continue;
 		if (fd < 0)
 			return sw_fail_sys(err, errno, "cache %s", id);
-		if (lock_folder(fd, operation | LOCK_NB) < 0) {
+		if (lock_folder(fd, lock_mode | LOCK_NB) < 0) {
 			rc = errno == EWOULDBLOCK ? 1
 						  : sw_fail_sys(err, errno, "lock cache %s", id);
 			close(fd);
 			return rc;
 		}
-		if (still_exists(fd, dir)) {
+		if (is_still_at_path(fd, dir)) {
 			(void)!futimens(fd, NULL);
 			*ret_fd = fd;
 			return 0;
@@ -70,19 +74,20 @@ static int open_folder(const char *dir, const char *id, int operation, int *ret_
 	}
 }
 
-int bld_cache_open(const char *caches, const char *id, enum bld_sharing sharing, char **ret_dir,
+int bld_cache_open(const char *caches_dir, const char *id, enum bld_sharing sharing, char **ret_dir,
 		   int *ret_fd, struct sw_error *err)
 {
-	unsigned n_folders = sharing == BLD_PRIVATE ? BLD_PRIVATE_MAX : 1;
+	unsigned n_folders = sharing == BLD_PRIVATE ? BLD_MAX_PRIVATE_COPIES : 1;
 	char hex[SW_SHA256_HEX];
 	int rc = 1;
 
 	sw_sha256_hex(id, strlen(id), hex);
 	for (unsigned k = 0; rc == 1 && k < n_folders; k++) {
-		sw_autofree char *dir = k == 0 ? sw_asprintf("%s/%.32s", caches, hex)
-					       : sw_asprintf("%s/%.32s-%u", caches, hex, k);
+		sw_autofree char *dir = k == 0 ? sw_asprintf("%s/%.32s", caches_dir, hex)
+					       : sw_asprintf("%s/%.32s-%u", caches_dir, hex, k);
 
-		rc = open_folder(dir, id, sharing == BLD_SHARED ? LOCK_SH : LOCK_EX, ret_fd, err);
+		rc = open_and_lock_folder(dir, id, sharing == BLD_SHARED ? LOCK_SH : LOCK_EX,
+					  ret_fd, err);
 		if (rc == 0)
 			*ret_dir = take_ptr(&dir);
 	}
@@ -127,9 +132,9 @@ static uint64_t disk_usage(char *dir)
 	return bytes;
 }
 
-static size_t list_folders(const char *caches, struct folder **ret)
+static size_t list_folders(const char *caches_dir, struct folder **ret)
 {
-	DIR *d = opendir(caches);
+	DIR *d = opendir(caches_dir);
 	struct folder *folders = NULL;
 	size_t n = 0, cap = 0;
 
@@ -154,17 +159,17 @@ static size_t list_folders(const char *caches, struct folder **ret)
 }
 
 /* Returns 1 if the folder was removed, 0 if it is in use or no longer exists. */
-static int remove_folder(const char *caches, const char *name, struct sw_error *err)
+static int remove_folder(const char *caches_dir, const char *name, struct sw_error *err)
 {
-	sw_autofree char *dir = sw_asprintf("%s/%s", caches, name);
+	sw_autofree char *dir = sw_asprintf("%s/%s", caches_dir, name);
 	sw_autofree char *trash = *name == TRASH_PREFIX
 					  ? sw_strdup(dir)
-					  : sw_asprintf("%s/%c%s", caches, TRASH_PREFIX, name);
+					  : sw_asprintf("%s/%c%s", caches_dir, TRASH_PREFIX, name);
 	int fd = open(dir, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC), rc = 0;
 
 	if (fd < 0)
 		return errno == ENOENT ? 0 : sw_fail_sys(err, errno, "open %s", dir);
-	if (lock_folder(fd, LOCK_EX | LOCK_NB) < 0 || !still_exists(fd, dir)) {
+	if (lock_folder(fd, LOCK_EX | LOCK_NB) < 0 || !is_still_at_path(fd, dir)) {
 		close(fd);
 		return 0;
 	}
@@ -175,8 +180,11 @@ static int remove_folder(const char *caches, const char *name, struct sw_error *
 		close(fd);
 		return rc;
 	}
-	/* A step that waits for the lock need not wait until everything is deleted. The shared lock
-	 * keeps other prunes out. */
+	/*
+	 * Downgrade the lock for the slow deletion. A step that opened the folder just before the
+	 * rename can then get a shared lock, see that the folder has moved, and create a new one.
+	 * Other prunes still stay out, because they need an exclusive lock.
+	 */
 	if (lock_folder(fd, LOCK_SH | LOCK_NB) == 0) {
 		rc = sw_remove_tree(trash, err);
 		rc = rc == 0 ? 1 : rc;
@@ -185,28 +193,31 @@ static int remove_folder(const char *caches, const char *name, struct sw_error *
 	return rc;
 }
 
-int bld_caches_prune(const char *caches, int64_t before_ms, uint64_t keep_bytes, size_t *ret_n,
+int bld_caches_prune(const char *caches_dir, int64_t before_ms, uint64_t keep_bytes, size_t *ret_n,
 		     uint64_t *ret_bytes, struct sw_error *err)
 {
 	struct folder *folders;
-	size_t n = list_folders(caches, &folders);
-	uint64_t total = 0;
+	size_t n = list_folders(caches_dir, &folders);
+	uint64_t kept_bytes = 0;
 	int rc = 0;
 
 	for (size_t i = 0; i < n; i++) {
-		sw_autofree char *dir = sw_asprintf("%s/%s", caches, folders[i].name);
-		bool evict = *folders[i].name == TRASH_PREFIX || folders[i].used_ms < before_ms;
-		uint64_t bytes = evict || keep_bytes != UINT64_MAX ? disk_usage(dir) : 0;
+		sw_autofree char *dir = sw_asprintf("%s/%s", caches_dir, folders[i].name);
+		bool is_trash_or_stale =
+			*folders[i].name == TRASH_PREFIX || folders[i].used_ms < before_ms;
+		uint64_t bytes =
+			is_trash_or_stale || keep_bytes != UINT64_MAX ? disk_usage(dir) : 0;
 		struct sw_error folder_err = {0};
 		int removed = 0;
 
-		if (evict || (keep_bytes != UINT64_MAX && total + bytes > keep_bytes))
-			removed = remove_folder(caches, folders[i].name, &folder_err);
+		if (is_trash_or_stale ||
+		    (keep_bytes != UINT64_MAX && kept_bytes + bytes > keep_bytes))
+			removed = remove_folder(caches_dir, folders[i].name, &folder_err);
 		if (removed == 1) {
 			*ret_n += *folders[i].name != TRASH_PREFIX;
 			*ret_bytes += bytes;
 		} else {
-			total += bytes;
+			kept_bytes += bytes;
 		}
 		if (removed < 0 && rc == 0) {
 			*err = folder_err;

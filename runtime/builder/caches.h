@@ -16,14 +16,14 @@ enum bld_sharing {
 	BLD_LOCKED,  /* exclusive: other steps wait */
 };
 
-enum { BLD_PRIVATE_MAX = 64 }; /* the maximum number of private folders per ID */
+enum { BLD_MAX_PRIVATE_COPIES = 64 }; /* the maximum number of private folders per ID */
 
 /**
  * Opens the cache folder for an ID, creating it if necessary. It can't be removed before
  * bld_cache_close(*ret_fd). The caller frees *ret_dir. Returns 1 if another step holds a
  * conflicting lock: try again later.
  */
-int bld_cache_open(const char *caches, const char *id, enum bld_sharing sharing, char **ret_dir,
+int bld_cache_open(const char *caches_dir, const char *id, enum bld_sharing sharing, char **ret_dir,
 		   int *ret_fd, struct sw_error *err) SW_MUST_CHECK;
 /** Releases the folder. */
 void bld_cache_close(int fd);
@@ -34,5 +34,5 @@ void bld_cache_close(int fd);
  * Continues after a failure, and reports the first. Adds the number and size of the removed folders
  * to *ret_n and *ret_bytes.
  */
-int bld_caches_prune(const char *caches, int64_t before_ms, uint64_t keep_bytes, size_t *ret_n,
+int bld_caches_prune(const char *caches_dir, int64_t before_ms, uint64_t keep_bytes, size_t *ret_n,
 		     uint64_t *ret_bytes, struct sw_error *err) SW_MUST_CHECK;

@@ -42,7 +42,8 @@ int bld_state_init(struct bld_state *s, const char *config, size_t n, const char
 	json_object_del(doc, "container_config");
 	s->doc = doc;
 	ids = json_object_get(json_object_get(doc, "rootfs"), "diff_ids");
-	json_array_foreach(ids, k, id) s->layers = sw_strv_add(s->layers, json_string_value(id));
+	json_array_foreach (ids, k, id)
+		s->layers = sw_strv_add(s->layers, json_string_value(id));
 	return 0;
 }
 
@@ -122,8 +123,7 @@ static const char *config_env(const struct bld_state *s, const char *name)
 	json_t *e;
 	size_t k, n = strlen(name);
 
-	json_array_foreach(json_object_get(bld_state_config(s), "Env"), k, e)
-	{
+	json_array_foreach (json_object_get(bld_state_config(s), "Env"), k, e) {
 		const char *v = json_string_value(e);
 
 		if (v != NULL && strncmp(v, name, n) == 0 && v[n] == '=')
@@ -150,8 +150,9 @@ char **bld_state_env(const struct bld_state *s)
 	json_t *e;
 	size_t k;
 
-	json_array_foreach(json_object_get(bld_state_config(s), "Env"), k, e) if (json_is_string(e))
-		env = sw_strv_add(env, json_string_value(e));
+	json_array_foreach (json_object_get(bld_state_config(s), "Env"), k, e)
+		if (json_is_string(e))
+			env = sw_strv_add(env, json_string_value(e));
 	for (char **a = s->args; a != NULL && *a != NULL; a++) {
 		sw_autofree char *name = sw_strndup(*a, strcspn(*a, "="));
 
@@ -169,8 +170,9 @@ char **bld_state_shell(const struct bld_state *s)
 	char **shell = NULL;
 	size_t k;
 
-	json_array_foreach(array, k, e) if (json_is_string(e)) shell =
-		sw_strv_add(shell, json_string_value(e));
+	json_array_foreach (array, k, e)
+		if (json_is_string(e))
+			shell = sw_strv_add(shell, json_string_value(e));
 	return shell != NULL ? shell : sw_strv_add(sw_strv_add(NULL, "/bin/sh"), "-c");
 }
 
@@ -244,8 +246,7 @@ static int set_env(struct apply *a, const char *name, const char *value)
 		env = json_array();
 		json_object_set_new(config, "Env", env);
 	}
-	json_array_foreach(env, k, e)
-	{
+	json_array_foreach (env, k, e) {
 		const char *v = json_string_value(e);
 
 		if (v != NULL && strncmp(v, name, n) == 0 && v[n] == '=') {
@@ -499,8 +500,9 @@ char **bld_state_take_triggers(struct bld_state *s)
 	char **triggers = NULL;
 	size_t k;
 
-	json_array_foreach(json_object_get(config, "OnBuild"), k, e) if (json_is_string(e))
-		triggers = sw_strv_add(triggers, json_string_value(e));
+	json_array_foreach (json_object_get(config, "OnBuild"), k, e)
+		if (json_is_string(e))
+			triggers = sw_strv_add(triggers, json_string_value(e));
 	json_object_del(config, "OnBuild");
 	json_object_del(s->doc, "swarm.cmd");
 	return triggers;

@@ -109,8 +109,7 @@ static int get_map(const struct ctx *c, const json_t *object, const char *key, b
 		return fail_field(c, key, "must be an object");
 	if (json_object_size(value) > IMG_LIST_MAX)
 		return fail_field(c, key, "has too many entries");
-	json_object_foreach(value, k, item)
-	{
+	json_object_foreach (value, k, item) {
 		sw_autofree char *kv = NULL;
 
 		if (values && !json_is_string(item))

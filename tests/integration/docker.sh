@@ -4,6 +4,7 @@
 set -uo pipefail
 LAB=${LAB:-docker}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
+# The arguments are sections of packages.list; "peer" has Docker. Exit status 77 marks the test as skipped.
 "$top/deploy/install-deps" build run lab peer || { echo "skipped: its packages can't be installed"; exit 77; }
 registry=192.168.77.250:5000
 me=192.168.77.254
@@ -36,8 +37,9 @@ stop_docker() {
 }
 trap 'stop_docker; clean_up' EXIT
 
-# These print the network namespace of Docker's task on a node, and the task's overlay address.
+# docker_net prints the path of the network namespace of a Docker service's task on a node.
 docker_net() { echo "/proc/$(run_docker "$1" inspect -f '{{.State.Pid}}' "$(run_docker "$1" ps -q --filter name="$2".)")/ns/net"; } # NODE SERVICE
+# docker_address NODE SERVICE NETWORK: prints that task's address on an overlay network.
 docker_address() { run_docker "$1" inspect -f "{{.NetworkSettings.Networks.$3.IPAddress}}" "$(run_docker "$1" ps -q --filter name="$2".)"; }
 docker_runs() { # SERVICE N
 	[ "$(run_docker n1 service ps "$1" --filter desired-state=running --format '{{.CurrentState}}' | grep -c ^Running)" = "$2" ]
@@ -67,8 +69,10 @@ our_stack_works() {
 		says '^there ' on n1 nsenter --net="$(netns n1 t_here)" python3 "$here/echo.py" ask tcp "$address" 9000
 }
 
-start 2 2 --empty
-nsenter --net="/run/netns/swl-$LAB" python3 "$here/echo.py" serve outside 7000 >/dev/null 2>&1 & # not a function, so that $! is its pid
+start 2 2 --empty # two nodes that have not formed a cluster yet
+# A server outside both clusters, for the egress checks. It is started without outside(), because $! would then be the
+# pid of a subshell instead of the server's.
+nsenter --net="/run/netns/swl-$LAB" python3 "$here/echo.py" serve outside 7000 >/dev/null 2>&1 &
 servers+=($!)
 
 echo "== Docker starts first"
@@ -79,7 +83,7 @@ check "Docker starts a service" docker_service first one 8000
 check "Docker's service works" within 20 docker_works first one 8000
 
 echo "== our cluster starts second"
-check "a manager beside Docker's uses a different port" says 'join --token [^ ]+ 192.168.77.1:2387' ctl n1 init --advertise-addr 192.168.77.1
+check "our manager listens on port 2387, because Docker's has 2377" says 'join --token [^ ]+ 192.168.77.1:2387' ctl n1 init --advertise-addr 192.168.77.1
 check "a second node joins our cluster" ctl n2 join --advertise-addr 192.168.77.2 --token "$(ctl n1 join-token -q manager)" 192.168.77.1:2387
 cat >"$work/stack.yml" <<'YML'
 services:
@@ -93,7 +97,7 @@ check "Docker's service still works" within 10 docker_works first one 8000
 check "Docker creates a second network and service" docker_service second two 8001
 check "the new network works" within 20 docker_works second two 8001
 check "a Docker task reaches our port on its own host" says '^there 192.168.77.1 ' on n1 nsenter --net="$(docker_net n1 first)" python3 "$here/echo.py" ask tcp 192.168.77.1 9000
-check "no Docker interface has an address in our subnet" not grep -h 'egress-subnet' "$run/n1/agent.log" "$run/n2/agent.log"
+check "our agents report no conflict between an interface and their egress subnet" not grep -h 'egress-subnet' "$run/n1/agent.log" "$run/n2/agent.log"
 
 echo "== a service moves from Docker to our cluster"
 cat >"$work/move.yml" <<'YML'
@@ -121,7 +125,7 @@ while not os.path.exists(sys.argv[1]) and time.monotonic() < end:
     time.sleep(0.005)
 print(asked, "asked,", failed, "failed")
 PY
-check "our service has the same port, and no task yet" ctl n1 stack deploy -c "$work/move.yml" m
+check "our service is deployed with 0 replicas on the port that Docker publishes" ctl n1 stack deploy -c "$work/move.yml" m
 check "Docker still answers" within 5 docker_works first one 8000
 outside python3 "$work/clients.py" "$work/moved" >"$work/clients" 2>&1 &
 clients=$!

@@ -4,7 +4,7 @@ set -uo pipefail
 LAB=${LAB:-ifault}
 export SWARM_AGENT_OPTIONS="--insecure-registry 192.168.77.250:5001"
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-start 2 1
+start 2 1 # two nodes, of which one (n1) is a manager
 reg=192.168.77.250:5001
 
 nsenter --net="/run/netns/swl-$LAB-reg" python3 "$top/tests/integration/bad_registry.py" 192.168.77.250 5001 &
@@ -26,6 +26,20 @@ refused() {
 	ctl n1 service rm "$1" >/dev/null
 }
 
+# The name of an image selects how bad_registry.py misbehaves:
+#   nothere, denied, locked, broken  answers 404, 403, 401, 500
+#   tokens                           its token server answers 500
+#   limited, later                   always answers 429, with a Retry-After of 1 s, 300 s
+#   hurried, pause                   answers 429 at first: for the manifest, for the layer
+#   busy, rush                       serves the layer once, and answers the second request with 429
+#   silent, noanswer, slow           never answers, hangs up, delays each blob by 2 s
+#   garbage, deep, empty, nolayers   the manifest is HTML, nested too deeply, {}, without a list of layers
+#   huge                             the manifest has 20 MiB
+#   lying, badconfig, wrongdiff      a digest does not match: the layer's, the config's, the unpacked layer's
+#   wrongsize, toolong               the manifest gives the layer too small a size, too large a size
+#   short, flaky, stall              the layer's download is always cut off, is cut off until resumed, stalls halfway
+#   climb, link, hard                the layer tries to escape with "..", a symlink, a hard link
+#   good                             nothing is wrong
 ctl n1 image pull -q $reg/stall:1 >/dev/null 2>"$work/stall" & # checked at the end
 stall=$!
 ctl n1 service create -d --name silent $reg/silent:1 >/dev/null # checked at the end
@@ -62,14 +76,14 @@ check "a pull waits out a temporary rate limit" ctl n1 image pull $reg/hurried:1
 check "a pull says when to retry" says "again in 300 s, at 20[0-9-]+T[0-9:]+Z.*rate limit" not ctl n1 image pull $reg/later:1
 check "a rate-limited layer is retried" ctl n1 image pull $reg/pause:1
 check "one node pulls an image" ctl n1 image pull $reg/busy:1
-check "a second node that the registry rate-limits fetches the layer from the first" timeout "$(scaled 20)" "$lab" ctl n2 image pull $reg/busy:1
+check "when rate-limited, a second node gets the layer from the first node" timeout "$(scaled 20)" "$lab" ctl n2 image pull $reg/busy:1
 ctl n2 image pull $reg/rush:1 >"$work/rush" 2>&1 &
 rush=$!
-check "two nodes pull at once although the registry serves only one" timeout "$(scaled 30)" "$lab" ctl n1 image pull $reg/rush:1
-check "the other pull finishes without waiting for the registry" timeout "$(scaled 30)" tail --pid=$rush -f /dev/null
-check "the other pull succeeds" wait $rush
+check "n1's pull succeeds while n2 pulls too and one of them is rate-limited" timeout "$(scaled 30)" "$lab" ctl n1 image pull $reg/rush:1
+check "n2's pull finishes without waiting for the registry" timeout "$(scaled 30)" tail --pid=$rush -f /dev/null
+check "n2's pull succeeds" wait $rush
 check "an interrupted download resumes" ctl n1 image pull $reg/flaky:1
-check "a registry that hangs up causes an error" says "no node has it" ctl n2 image pull $reg/noanswer:1
+check "a pull fails if the registry hangs up and no node has the image" says "no node has it" ctl n2 image pull $reg/noanswer:1
 check "the request is not retried endlessly" is 1 at_registry seen/noanswer/x
 ctl n1 image tag busybox $reg/denied/mine:1
 check "a rejected push is reported" says "403 DENIED.*your plan ended" not ctl n1 image push $reg/denied/mine:1

@@ -55,15 +55,13 @@ static void put_json(const char *path, json_t *j, struct sw_buf *out)
 		sw_buf_addf(out, "%s\n", path);
 	} else if (json_is_object(j)) {
 		json_object_del(j, "swap"); /* it depends on the host */
-		json_object_foreach(j, key, value)
-		{
+		json_object_foreach (j, key, value) {
 			sw_autofree char *child_path = sw_asprintf("%s.%s", path, key);
 
 			put_json(child_path, value, out);
 		}
 	} else if (json_is_object(json_array_get(j, 0))) {
-		json_array_foreach(j, i, value)
-		{
+		json_array_foreach (j, i, value) {
 			sw_autofree char *text = json_dumps(value, JSON_COMPACT);
 
 			sw_buf_addf(out, "%s %s\n", path, text);

@@ -36,8 +36,7 @@ static json_t *sorted(json_t *list, const char *key)
 	json_t *out = json_array(), *item;
 	size_t i;
 
-	json_array_foreach(list, i, item)
-	{
+	json_array_foreach (list, i, item) {
 		size_t position = json_array_size(out);
 
 		while (position > 0 &&
@@ -112,7 +111,7 @@ static json_t *mount_json(const Pb__Mount *m)
 	return object;
 }
 
-static json_t *file_ref_json(const Pb__FileRef *r, const char *name)
+static json_t *file_ref_json(const Pb__FileRef *r, const char *name_key)
 {
 	json_t *object = json_object(), *f = json_object();
 
@@ -121,7 +120,7 @@ static json_t *file_ref_json(const Pb__FileRef *r, const char *name)
 	put_text(f, "GID", r->gid);
 	put_uint(f, "Mode", r->mode);
 	put_json(object, "File", f);
-	put_text(object, name, r->name);
+	put_text(object, name_key, r->name);
 	return object;
 }
 
@@ -140,7 +139,7 @@ static json_t *healthcheck_json(const Pb__Healthcheck *h)
 	return object;
 }
 
-/* Converts "name:address" to the order of /etc/hosts. */
+/* Converts each "name:address" to "address name", as in a line of /etc/hosts. */
 static json_t *hosts_json(char *const *hosts, size_t n)
 {
 	json_t *list = json_array();
@@ -195,6 +194,7 @@ static json_t *container_json(const Pb__ContainerSpec *c)
 	put_json(object, "TTY", json_boolean(c->tty));
 	put_json(object, "OpenStdin", json_boolean(c->stdin_open));
 	put_json(object, "ReadOnly", json_boolean(c->read_only));
+	/* Written as text, because docker_api_trim would drop an explicit false. */
 	if (c->_init_case == PB__CONTAINER_SPEC___INIT_INIT)
 		put_text(object, "Init", c->init ? "true" : "false");
 	if (c->_stop_grace_case == PB__CONTAINER_SPEC___STOP_GRACE_STOP_GRACE_MS)
@@ -294,7 +294,7 @@ static json_t *task_json(const Pb__TaskSpec *t)
 
 /* ---- the service ---- */
 
-static json_t *update_json(const Pb__UpdateConfig *u)
+static json_t *update_config_json(const Pb__UpdateConfig *u)
 {
 	static const char *const actions[] = {"", "continue", "rollback"};
 	static const char *const orders[] = {"", "start-first"};
@@ -312,6 +312,11 @@ static json_t *update_json(const Pb__UpdateConfig *u)
 	return object;
 }
 
+/*
+ * Docker writes a global mode as an empty object, which docker_api_trim would drop. The dummy
+ * member "is": "wanted" keeps it. test_compose.c adds the same member to Docker's output, and turns
+ * its Init and Replicas into text as well.
+ */
 static json_t *mode_json(const Pb__ServiceSpec *s)
 {
 	switch (s->mode) {
@@ -324,7 +329,7 @@ static json_t *mode_json(const Pb__ServiceSpec *s)
 				 (json_int_t)s->max_concurrent, "TotalCompletions",
 				 (json_int_t)s->replicas);
 	default:
-		/* The count is written as text so that 0 is not trimmed as an empty value. */
+		/* Written as text, because docker_api_trim would drop the number 0. */
 		return json_pack("{s{so}}", "Replicated", "Replicas",
 				 json_sprintf("%llu", (unsigned long long)s->replicas));
 	}
@@ -354,8 +359,8 @@ static json_t *service_json(const Pb__ServiceSpec *s)
 	put_json(object, "Labels", pairs_json(s->labels, s->n_labels));
 	put_json(object, "TaskTemplate", task_json(s->task));
 	put_json(object, "Mode", mode_json(s));
-	put_json(object, "UpdateConfig", update_json(s->update));
-	put_json(object, "RollbackConfig", update_json(s->rollback));
+	put_json(object, "UpdateConfig", update_config_json(s->update));
+	put_json(object, "RollbackConfig", update_config_json(s->rollback));
 	put_json(object, "EndpointSpec",
 		 json_pack("{ssso}", "Mode",
 			   s->endpoint_mode == PB__ENDPOINT_MODE__ENDPOINT_DNSRR ? "dnsrr" : "",
@@ -381,8 +386,8 @@ static json_t *network_json(const Pb__NetworkSpec *n)
 	return object;
 }
 
-static json_t *file_object_json(const char *name, json_t *labels, const ProtobufCBinaryData *data,
-				const char *template_driver)
+static json_t *secret_or_config_json(const char *name, json_t *labels,
+				     const ProtobufCBinaryData *data, const char *template_driver)
 {
 	return json_pack("{sssososo}", "Name", name, "Labels", labels, "Data", base64_json(data),
 			 "Templating", json_pack("{ss}", "Name", template_driver));
@@ -397,14 +402,14 @@ json_t *docker_api_stack(const Pb__StackSpec *s)
 		json_array_append_new(networks, network_json(s->networks[i]));
 	for (size_t i = 0; i < s->n_secrets; i++)
 		json_array_append_new(
-			secrets,
-			file_object_json(s->secrets[i]->name,
+			secrets, secret_or_config_json(
+					 s->secrets[i]->name,
 					 pairs_json(s->secrets[i]->labels, s->secrets[i]->n_labels),
 					 &s->secrets[i]->data, s->secrets[i]->template_driver));
 	for (size_t i = 0; i < s->n_configs; i++)
 		json_array_append_new(
-			configs,
-			file_object_json(s->configs[i]->name,
+			configs, secret_or_config_json(
+					 s->configs[i]->name,
 					 pairs_json(s->configs[i]->labels, s->configs[i]->n_labels),
 					 &s->configs[i]->data, s->configs[i]->template_driver));
 	for (size_t i = 0; i < s->n_services; i++)
@@ -435,10 +440,9 @@ json_t *docker_api_trim(json_t *j)
 		json_decref(out);
 		return j;
 	}
-	json_array_foreach(j, i, value)
+	json_array_foreach (j, i, value)
 		json_array_append_new(out, docker_api_trim(json_incref(value)));
-	json_object_foreach(j, key, value)
-	{
+	json_object_foreach (j, key, value) {
 		json_t *trimmed = docker_api_trim(json_incref(value));
 
 		if (is_zero_value(trimmed))

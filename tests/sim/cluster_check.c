@@ -190,7 +190,7 @@ void check_change(void *arg, const struct store_change *c, uint64_t index)
 		agent_of(m->world, c->id)->not_ready_ms = m->world->sim.now;
 	if (c->kind == PB__KIND__KIND_SERVICE) {
 		const char *violation =
-			work_check((const Pb__Service *)c->old, (const Pb__Service *)c->new);
+			sim_job_check((const Pb__Service *)c->old, (const Pb__Service *)c->new);
 
 		if (violation != NULL)
 			world_fail(m->world, violation, c->id, index);
@@ -256,7 +256,7 @@ void check_store(struct manager *m)
 	for (const struct store_head *head;
 	     (head = store_next(m->store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
 		const Pb__Service *s = (const Pb__Service *)head;
-		const char *violation = s->job != NULL ? work_check_tasks(m->store, s) : NULL;
+		const char *violation = s->job != NULL ? sim_job_check_tasks(m->store, s) : NULL;
 
 		if (violation != NULL)
 			world_fail(m->world, violation, s->id, 0);
@@ -404,7 +404,7 @@ void check_end(struct world *w)
 	for (size_t i = 0; i < SW_COUNT(w->jobs); i++) {
 		const Pb__Service *svc = store_service(leader->store, w->jobs[i]);
 		const char *violation =
-			svc != NULL ? work_check_end(leader->store, svc, sw_wall_ms()) : NULL;
+			svc != NULL ? sim_job_check_end(leader->store, svc, sw_wall_ms()) : NULL;
 
 		if (violation != NULL)
 			world_fail(w, violation, w->jobs[i], i);

@@ -137,8 +137,8 @@ static void bootstrap_cluster(struct world *w)
 			nodes_add(tx, id);
 		w->last_node = AGENTS;
 		files_create(leader, tx);
-		w->jobs[0] = work_create(tx, &w->sim.rand, "job", false);
-		w->jobs[1] = work_create(tx, &w->sim.rand, "cron", true);
+		w->jobs[0] = sim_job_create(tx, &w->sim.rand, "job", false);
+		w->jobs[1] = sim_job_create(tx, &w->sim.rand, "cron", true);
 		control = control_of(leader);
 		w->data = data_create(tx, &control);
 		kinds_create(w, tx, &control);

@@ -558,9 +558,9 @@ int records_save(const char *dir, const Pb__TaskRecord *r, uint64_t *last, struc
 	return 0;
 }
 
-void records_remove(const char *dir, uint64_t task)
+void records_remove(const char *dir, uint64_t task_id)
 {
-	msg_free(omap_remove(&host_from_dir(dir)->records, omap_id(task)));
+	msg_free(omap_remove(&host_from_dir(dir)->records, omap_id(task_id)));
 }
 
 int records_load(const char *dir, void (*cb)(void *arg, Pb__TaskRecord *takes), void *arg,

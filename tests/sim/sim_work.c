@@ -6,7 +6,7 @@
 #include "proto/task_state.h"
 #include "tests/sim/sim_host.h"
 
-uint64_t work_create(struct store_tx *tx, struct sw_rand *rand, const char *name, bool cron)
+uint64_t sim_job_create(struct store_tx *tx, struct sw_rand *rand, const char *name, bool cron)
 {
 	Pb__Service *s = sw_new(Pb__Service);
 	Pb__Revision *r = sw_new(Pb__Revision);
@@ -18,8 +18,8 @@ uint64_t work_create(struct store_tx *tx, struct sw_rand *rand, const char *name
 	pb__service_spec__init(s->spec);
 	msg_set_str(&s->spec->name, name);
 	s->spec->mode = PB__SERVICE_MODE__REPLICATED_JOB;
-	s->spec->replicas = cron ? 1 : WORK_TOTAL;
-	s->spec->max_concurrent = cron ? 1 : WORK_CONCURRENT;
+	s->spec->replicas = cron ? 1 : SIM_JOB_TOTAL;
+	s->spec->max_concurrent = cron ? 1 : SIM_JOB_CONCURRENT;
 	if (cron) {
 		s->spec->schedule = sw_new(Pb__Schedule);
 		pb__schedule__init(s->spec->schedule);
@@ -58,7 +58,7 @@ static const char *check_ticks(const Pb__JobStatus *before, const Pb__JobStatus 
 	if (after->next_ms < before->next_ms || after->runs < before->runs ||
 	    after->missed < before->missed)
 		return "a schedule moved backwards";
-	if ((uint64_t)(after->next_ms - before->next_ms) != ticks * WORK_EVERY_MS)
+	if ((uint64_t)(after->next_ms - before->next_ms) != ticks * SIM_JOB_EVERY_MS)
 		return "a tick was lost or repeated";
 	return NULL;
 }
@@ -99,7 +99,7 @@ static const char *check_history(const Pb__JobStatus *j)
 	return j->n_history > 110 ? "old runs are not removed" : NULL;
 }
 
-const char *work_check(const Pb__Service *old, const Pb__Service *new)
+const char *sim_job_check(const Pb__Service *old, const Pb__Service *new)
 {
 	const char *violation = NULL;
 
@@ -113,7 +113,7 @@ const char *work_check(const Pb__Service *old, const Pb__Service *new)
 	return violation != NULL ? violation : check_history(new->job);
 }
 
-const char *work_check_tasks(const struct store *s, const Pb__Service *svc)
+const char *sim_job_check_tasks(const struct store *s, const Pb__Service *svc)
 {
 	struct omap live = {0};
 	struct store_iter it = {0};
@@ -132,12 +132,12 @@ const char *work_check_tasks(const struct store *s, const Pb__Service *svc)
 	return violation;
 }
 
-const char *work_check_end(const struct store *s, const Pb__Service *svc, int64_t now)
+const char *sim_job_check_end(const struct store *s, const Pb__Service *svc, int64_t now)
 {
 	const Pb__JobRun *last = svc->job != NULL && svc->job->n_history > 0
 					 ? svc->job->history[svc->job->n_history - 1]
 					 : NULL;
-	const char *violation = work_check_tasks(s, svc);
+	const char *violation = sim_job_check_tasks(s, svc);
 	struct store_iter it = {0};
 	size_t n = 0;
 
@@ -146,9 +146,9 @@ const char *work_check_end(const struct store *s, const Pb__Service *svc, int64_
 	if (last == NULL)
 		return "a job never ran";
 	if (svc->spec->schedule == NULL && (last->state != PB__JOB_STATE__JOB_SUCCEEDED ||
-					    last->completed != WORK_TOTAL || last->run != 1))
+					    last->completed != SIM_JOB_TOTAL || last->run != 1))
 		return "a job did not complete";
-	if (svc->spec->schedule != NULL && svc->job->next_ms + WORK_LATE_MS < now)
+	if (svc->spec->schedule != NULL && svc->job->next_ms + SIM_JOB_LATE_MS < now)
 		return "a tick is late";
 	while (store_next_of_service(s, svc->id, &it) != NULL)
 		n++;

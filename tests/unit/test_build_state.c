@@ -26,8 +26,8 @@ static void the_history_marks_steps_without_a_layer(void **state)
 	bld_state_add_step(&s, "COPY a /", "2026-01-02T00:00:00Z", "sha256:1");
 	bld_state_add_step(&s, "ENV A=1", "2026-01-02T00:00:00Z", NULL);
 	bld_state_add_step(&s, "COPY b /", "2026-01-02T00:00:00Z", "sha256:2");
-	json_array_foreach(json_object_get(s.doc, "history"), i, step) layers +=
-		!json_is_true(json_object_get(step, "empty_layer"));
+	json_array_foreach (json_object_get(s.doc, "history"), i, step)
+		layers += !json_is_true(json_object_get(step, "empty_layer"));
 	assert_int_equal(i, 3);
 	assert_int_equal(layers, 2);
 	assert_int_equal(sw_strv_len(s.layers), 2);

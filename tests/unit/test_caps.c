@@ -24,7 +24,8 @@ static bool has_cap(const char *add, const char *drop, uint64_t host_caps, const
 	if (rt_caps(add_list, add != NULL, drop_list, drop != NULL, false, host_caps, &list,
 		    &err) != 0)
 		fail_msg("%s", err.msg);
-	json_array_foreach(list, i, name) found |= strcmp(json_string_value(name), cap) == 0;
+	json_array_foreach (list, i, name)
+		found |= strcmp(json_string_value(name), cap) == 0;
 	json_decref(list);
 	return found;
 }

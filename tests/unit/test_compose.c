@@ -200,18 +200,16 @@ static char *describe_difference(const json_t *expected, const json_t *actual, c
 	if (json_equal(expected, actual))
 		return NULL;
 	if (json_is_object(expected) && json_is_object(actual)) {
-		json_object_foreach((json_t *)expected, key, value)
-		{
+		json_object_foreach ((json_t *)expected, key, value) {
 			sw_autofree char *item_path = sw_asprintf("%s.%s", path, key);
 
 			text = describe_difference(value, json_object_get(actual, key), item_path);
 			if (text)
 				return text;
 		}
-		json_object_foreach((json_t *)actual, key,
-				    value) if (json_object_get(expected, key) ==
-					       NULL) return sw_asprintf("%s.%s: not wanted", path,
-									key);
+		json_object_foreach ((json_t *)actual, key, value)
+			if (json_object_get(expected, key) == NULL)
+				return sw_asprintf("%s.%s: not wanted", path, key);
 	}
 	if (json_is_array(expected) && json_array_size(expected) == json_array_size(actual))
 		for (size_t i = 0; i < json_array_size(expected); i++) {
@@ -346,8 +344,7 @@ static void normalize_deploy(json_t *deploy)
 	json_t *service, *item;
 	size_t i, k;
 
-	json_array_foreach(json_object_get(deploy, "services"), i, service)
-	{
+	json_array_foreach (json_object_get(deploy, "services"), i, service) {
 		json_t *task = json_object_get(service, "TaskTemplate");
 		json_t *container = json_object_get(task, "ContainerSpec");
 		json_t *mode = json_object_get(service, "Mode"),
@@ -358,7 +355,7 @@ static void normalize_deploy(json_t *deploy)
 		json_t *endpoint = json_object_get(service, "EndpointSpec");
 
 		json_object_del(container, "Privileges");
-		json_array_foreach(json_object_get(container, "CapabilityAdd"), k, item)
+		json_array_foreach (json_object_get(container, "CapabilityAdd"), k, item)
 			json_string_set(item, sw_after(json_string_value(item), "CAP_"));
 		if (json_is_boolean(init))
 			json_object_set_new(container, "Init",
@@ -384,9 +381,9 @@ static void normalize_deploy(json_t *deploy)
 			     "vip"))
 			json_object_del(endpoint, "Mode");
 		for (size_t n = 0; n < SW_COUNT(file_kinds); n++)
-			json_array_foreach(json_object_get(container, file_kinds[n]), k, item)
+			json_array_foreach (json_object_get(container, file_kinds[n]), k, item)
 				normalize_file(item);
-		json_array_foreach(json_object_get(endpoint, "Ports"), k, item)
+		json_array_foreach (json_object_get(endpoint, "Ports"), k, item)
 			normalize_port(item);
 		for (size_t n = 0; n < 2; n++) {
 			json_t *update =
@@ -401,8 +398,7 @@ static void normalize_deploy(json_t *deploy)
 				json_object_del(update, "FailureAction");
 		}
 	}
-	json_array_foreach(json_object_get(deploy, "networks"), i, item)
-	{
+	json_array_foreach (json_object_get(deploy, "networks"), i, item) {
 		json_object_del(item, "ConfigFrom");
 		if (json_is_object(json_object_get(item, "IPAM")))
 			json_object_del(json_object_get(item, "IPAM"), "Driver");
@@ -498,8 +494,7 @@ static void run_set(const char *set, unsigned min_cases)
 	struct tally t = {0};
 	size_t i;
 
-	json_array_foreach(cases, i, test_case)
-	{
+	json_array_foreach (cases, i, test_case) {
 		const json_t *input = json_object_get(test_case, "input"),
 			     *files = json_object_get(test_case, "files");
 		json_t *texts = json_is_object(files) ? json_deep_copy(files) : json_object();
@@ -605,13 +600,11 @@ static void normalize_service(json_t *s)
 	drop_extensions(s);
 	for (i = 0; i < SW_COUNT(ignored_keys); i++)
 		json_object_del(s, ignored_keys[i]);
-	json_array_foreach(json_object_get(s, "ports"), i, item)
-	{
+	json_array_foreach (json_object_get(s, "ports"), i, item) {
 		drop_default(item, "mode", "ingress");
 		drop_default(item, "protocol", "tcp");
 	}
-	json_array_foreach(json_object_get(s, "volumes"), i, item)
-	{
+	json_array_foreach (json_object_get(s, "volumes"), i, item) {
 		json_t *bind = json_object_get(item, "bind");
 
 		if (json_is_true(json_object_get(bind, "create_host_path")))
@@ -624,7 +617,7 @@ static void normalize_service(json_t *s)
 	if (!json_is_array(depends))
 		return;
 	map = json_object();
-	json_array_foreach(depends, i, item)
+	json_array_foreach (depends, i, item)
 		json_object_set_new(map, json_string_value(item), started_condition());
 	json_object_set_new(s, "depends_on", map);
 }
@@ -650,7 +643,7 @@ static void normalize_compose(json_t *config)
 	json_object_del(config, "name");
 	drop_extensions(config);
 	drop_default_network(config);
-	json_object_foreach(json_object_get(config, "services"), key, service)
+	json_object_foreach (json_object_get(config, "services"), key, service)
 		normalize_service(service);
 }
 
@@ -662,10 +655,10 @@ static char *check_words(const json_t *test_case, const char *output)
 
 	if (position && sw_after(output, position) == NULL)
 		return sw_asprintf("wanted a message at %s, got %.300s", position, output);
-	json_array_foreach(json_object_get(test_case, "words"), i,
-			   word) if (strstr(output, json_string_value(word)) ==
-				     NULL) return sw_asprintf("wanted \"%s\" in %.300s",
-							      json_string_value(word), output);
+	json_array_foreach (json_object_get(test_case, "words"), i, word)
+		if (strstr(output, json_string_value(word)) == NULL)
+			return sw_asprintf("wanted \"%s\" in %.300s", json_string_value(word),
+					   output);
 	return NULL;
 }
 
@@ -751,8 +744,9 @@ static bool has_name(const json_t *files)
 	const char *key;
 	json_t *text;
 
-	json_object_foreach((json_t *)files, key, text) if (sw_after(json_string_value(text),
-								     "name:") != NULL) return true;
+	json_object_foreach ((json_t *)files, key, text)
+		if (sw_after(json_string_value(text), "name:") != NULL)
+			return true;
 	return false;
 }
 
@@ -763,8 +757,7 @@ static void compose_cases_pass(void **state)
 	size_t i;
 
 	(void)state;
-	json_array_foreach(cases, i, test_case)
-	{
+	json_array_foreach (cases, i, test_case) {
 		struct files f = {json_object_get(test_case, "files"), NULL,
 				  json_object_get(test_case, "env")};
 		const char *order[8], *env_files[8], *profiles[8];

@@ -98,8 +98,7 @@ static void print_value(const char *path, json_t *json)
 		transcript_put(output, label, text ?: "absent");
 		return;
 	}
-	json_object_foreach(json, key, value)
-	{
+	json_object_foreach (json, key, value) {
 		sw_autofree char *member_path =
 			sw_asprintf("%s%s%s", path, *path != 0 ? "." : "", key);
 

@@ -42,8 +42,7 @@ static const char *env_get(void *ctx, const char *name)
 	json_t *entry;
 	const char *found = NULL;
 
-	json_array_foreach((json_t *)ctx, i, entry)
-	{
+	json_array_foreach ((json_t *)ctx, i, entry) {
 		const char *s = json_string_value(entry);
 		size_t n = strlen(name);
 
@@ -58,8 +57,7 @@ static void run_word_cases(const char *file, bool split)
 	json_t *json = load_cases(file), *test_case;
 	size_t i, k;
 
-	json_array_foreach(json_object_get(json, "cases"), i, test_case)
-	{
+	json_array_foreach (json_object_get(json, "cases"), i, test_case) {
 		json_t *env = json_object_get(test_case, "env"),
 		       *expected = json_object_get(test_case, "words"), *item;
 		struct bld_shell shell = {.get = env_get, .ctx = env};
@@ -83,7 +81,7 @@ static void run_word_cases(const char *file, bool split)
 				 string_field(test_case, "value"));
 		if (ok && split) {
 			assert_int_equal(sw_strv_len(words), json_array_size(expected));
-			json_array_foreach(expected, k, item)
+			json_array_foreach (expected, k, item)
 				assert_string_equal(words[k], json_string_value(item));
 		}
 		sw_strv_free(words);
@@ -517,8 +515,7 @@ static void strip_heredoc_tabs(const struct bld_instr *instr, json_t *command)
 	json_t *files = json_object_get(command, "files"), *f;
 	size_t k;
 
-	json_array_foreach(files, k, f)
-	{
+	json_array_foreach (files, k, f) {
 		struct sw_buf b = SW_BUF_INIT(1 << 20);
 		const char *data = json_string_value(json_object_get(f, "data"));
 
@@ -629,7 +626,7 @@ static void run_case(const json_t *test_case)
 		compare_stages(string_field(test_case, "name"), &p,
 			       json_object_get(test_case, "stages"));
 		assert_int_equal(f.warnings.n, json_array_size(warnings));
-		json_array_foreach(warnings, k, warning)
+		json_array_foreach (warnings, k, warning)
 			assert_string_equal(f.warnings.items[k].text, json_string_value(warning));
 	}
 	bld_program_fini(&p);
@@ -641,7 +638,8 @@ static void run_instruction_cases(const char *file)
 	json_t *json = load_cases(file), *test_case;
 	size_t i;
 
-	json_array_foreach(json_object_get(json, "cases"), i, test_case) run_case(test_case);
+	json_array_foreach (json_object_get(json, "cases"), i, test_case)
+		run_case(test_case);
 	json_decref(json);
 }
 
@@ -786,8 +784,7 @@ static void instructions_have_the_right_line_numbers(void **state)
 	size_t i;
 
 	(void)state;
-	json_array_foreach(json_object_get(json, "cases"), i, test_case)
-	{
+	json_array_foreach (json_object_get(json, "cases"), i, test_case) {
 		json_t *lines = json_object_get(test_case, "child_lines");
 		const char *text = string_field(test_case, "dockerfile");
 		struct bld_file f;

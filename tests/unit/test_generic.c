@@ -67,21 +67,20 @@ static void generic_node_resources_are_parsed(void **state)
 	if (root == NULL)
 		skip();
 	assert_true(json_array_size(json_object_get(root, "cases")) > 0);
-	json_array_foreach(json_object_get(root, "cases"), i, c)
-	{
+	json_array_foreach (json_object_get(root, "cases"), i, c) {
 		Pb__Resources *r = new_resources();
 		bool ok = sw_streq(json_string_value(json_object_get(c, "expect")), "ok");
 
 		assert_int_equal(
 			parse_resources(json_string_value(json_object_get(c, "input")), r) == 0,
 			ok);
-		json_object_foreach(json_object_get(c, "discrete"), kind, value) assert_int_equal(
-			generic_count(r->generic, r->n_generic, kind), json_integer_value(value));
-		json_object_foreach(json_object_get(c, "named"), kind, value)
-		{
+		json_object_foreach (json_object_get(c, "discrete"), kind, value)
+			assert_int_equal(generic_count(r->generic, r->n_generic, kind),
+					 json_integer_value(value));
+		json_object_foreach (json_object_get(c, "named"), kind, value) {
 			assert_int_equal(generic_count(r->generic, r->n_generic, kind),
 					 json_array_size(value));
-			json_array_foreach(value, k, name)
+			json_array_foreach (value, k, name)
 				assert_true(has_resource(r, kind, json_string_value(name)));
 		}
 		msg_free(&r->base);
@@ -97,10 +96,8 @@ static Pb__Resources *resources_from_json(const json_t *object)
 	json_t *value, *name;
 	size_t i;
 
-	json_object_foreach((json_t *)object, kind, value)
-	{
-		json_array_foreach(value, i, name)
-		{
+	json_object_foreach ((json_t *)object, kind, value) {
+		json_array_foreach (value, i, name) {
 			sw_autofree char *text =
 				sw_asprintf("%s=%s", kind, json_string_value(name));
 
@@ -173,7 +170,8 @@ static void tasks_claim_generic_resources(void **state)
 	(void)state;
 	if (root == NULL)
 		skip();
-	json_array_foreach(json_object_get(root, "cases"), i, c) run_claim_case(c);
+	json_array_foreach (json_object_get(root, "cases"), i, c)
+		run_claim_case(c);
 	json_decref(root);
 }
 

@@ -46,8 +46,7 @@ static void lines_are_parsed_into_patterns(void **state)
 	size_t i;
 
 	(void)state;
-	json_array_foreach(json_object_get(root, "cases"), i, c)
-	{
+	json_array_foreach (json_object_get(root, "cases"), i, c) {
 		const char *text = json_string_value(json_object_get(c, "text"));
 		char **got = bld_ignore_lines(text, strlen(text));
 		char **want = strv_from_json(json_object_get(c, "patterns"));
@@ -67,8 +66,7 @@ static void patterns_match_the_expected_paths(void **state)
 	size_t i;
 
 	(void)state;
-	json_array_foreach(json_object_get(root, "cases"), i, c)
-	{
+	json_array_foreach (json_object_get(root, "cases"), i, c) {
 		char **patterns = strv_from_json(json_object_get(c, "patterns"));
 		const char *text = json_string_value(json_object_get(c, "text"));
 		struct bld_ignore *ignore = NULL;
@@ -123,8 +121,7 @@ static void ignored_files_are_left_out_of_the_context(void **state)
 	size_t i, k;
 
 	(void)state;
-	json_array_foreach(json_object_get(root, "cases"), i, c)
-	{
+	json_array_foreach (json_object_get(root, "cases"), i, c) {
 		const char *text = json_string_value(json_object_get(c, "dockerignore"));
 		char **lines = bld_ignore_lines(text, strlen(text));
 		struct bld_ignore *ignore = NULL;
@@ -134,8 +131,7 @@ static void ignored_files_are_left_out_of_the_context(void **state)
 		if ((rc < 0) != expects_error(c))
 			fail_msg("%s: gave %d", json_string_value(json_object_get(c, "name")), rc);
 		if (rc == 0 && !json_is_true(json_object_get(c, "legacy_walker"))) {
-			json_array_foreach(tree, k, entry)
-			{
+			json_array_foreach (tree, k, entry) {
 				const char *path = json_string_value(entry);
 
 				if (is_sent(ignore, path) !=

@@ -112,8 +112,9 @@ static bool has_option(const json_t *mount, const char *word)
 	const json_t *option;
 	size_t i;
 
-	json_array_foreach(json_object_get(mount, "options"), i,
-			   option) if (sw_streq(json_string_value(option), word)) return true;
+	json_array_foreach (json_object_get(mount, "options"), i, option)
+		if (sw_streq(json_string_value(option), word))
+			return true;
 	return false;
 }
 
@@ -122,8 +123,7 @@ static void show_mounts(const json_t *config, const char *root)
 	const json_t *m;
 	size_t i;
 
-	json_array_foreach(json_object_get(config, "mounts"), i, m)
-	{
+	json_array_foreach (json_object_get(config, "mounts"), i, m) {
 		const char *target = json_string_value(json_object_get(m, "destination"));
 		const char *type = json_string_value(json_object_get(m, "type"));
 		const char *source = json_string_value(json_object_get(m, "source"));
@@ -151,12 +151,12 @@ static void show_limits(const json_t *config)
 
 	if (memory > 0)
 		printf("memory %lld\n", memory);
-	json_array_foreach(
-		json_object_get(linux_, "namespaces"), i,
-		ns) if (sw_streq(json_string_value(json_object_get(ns, "type")), "network"))
-		printf("network %s\n", json_object_get(ns, "path") != NULL
-					       ? json_string_value(json_object_get(ns, "path"))
-					       : "of its own");
+	json_array_foreach (json_object_get(linux_, "namespaces"), i, ns)
+		if (sw_streq(json_string_value(json_object_get(ns, "type")), "network"))
+			printf("network %s\n",
+			       json_object_get(ns, "path") != NULL
+				       ? json_string_value(json_object_get(ns, "path"))
+				       : "of its own");
 }
 
 /* Prints the settings that are the same for every command, and the files of the bundle. */
@@ -171,8 +171,7 @@ static void show_details(const json_t *config)
 		    "linux", "resources", "pids", "limit", &pids, "cpu", "quota", &quota, "period",
 		    &period);
 	printf("host %s, %lld processes, CPU %lld/%lld\n", hostname, pids, quota, period);
-	json_array_foreach(json_object_get(config, "mounts"), i, m)
-	{
+	json_array_foreach (json_object_get(config, "mounts"), i, m) {
 		const char *target = json_string_value(json_object_get(m, "destination"));
 
 		if (sw_after(target, "/etc/host") != NULL || sw_after(target, "/dev/pipes") != NULL)
@@ -198,18 +197,17 @@ static int fake_runtime(int argc, char **argv)
 
 	if (argc < 6 || !sw_streq(argv[3], "run") || config == NULL)
 		return 0; /* for example, `delete` */
-	json_array_foreach(json_object_get(process, "args"), i, value)
-	{
+	json_array_foreach (json_object_get(process, "args"), i, value) {
 		last = json_string_value(value);
 		printf("%s%s", i > 0 ? " " : "", last);
 	}
 	printf("\nin %s as %lld:%lld\n", json_string_value(json_object_get(process, "cwd")),
 	       json_integer_value(json_object_get(user, "uid")),
 	       json_integer_value(json_object_get(user, "gid")));
-	json_array_foreach(json_object_get(process, "env"), i,
-			   value) if (sw_after(json_string_value(value), "PATH=") == NULL &&
-				      sw_after(json_string_value(value), "HOSTNAME=") == NULL)
-		printf("%s\n", json_string_value(value));
+	json_array_foreach (json_object_get(process, "env"), i, value)
+		if (sw_after(json_string_value(value), "PATH=") == NULL &&
+		    sw_after(json_string_value(value), "HOSTNAME=") == NULL)
+			printf("%s\n", json_string_value(value));
 	show_mounts(config, root);
 	show_limits(config);
 	if (sw_streq(last, "/dev/pipes/script"))

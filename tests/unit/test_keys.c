@@ -252,8 +252,7 @@ static char *file_with(const char *path, json_t *value)
 		if (strncmp(companion_keys[i].path, path, strlen(companion_keys[i].path)) == 0)
 			companions_text = companion_keys[i].service;
 	companions = parse_json(companions_text);
-	json_object_foreach(companions, key, companion)
-	{
+	json_object_foreach (companions, key, companion) {
 		if (json_is_null(companion))
 			json_object_del(service, key);
 		else

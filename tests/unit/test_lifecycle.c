@@ -412,14 +412,14 @@ static void tasks_on_status(void *arg, const Pb__TaskStatus *s)
 		sw_buf_addf(&out, "(%s)", b.data);
 }
 
-static void tasks_on_event(void *arg, uint64_t task, enum task_event event)
+static void tasks_on_event(void *arg, uint64_t task_id, enum task_event event)
 {
 	static const char *const words[] = {"!create",  "!starting",  "!start",  "!fail",
 					    "!healthy", "!unhealthy", "!kill",   "!stop",
 					    "!oom",     "!die",       "!destroy"};
 
 	(void)arg;
-	begin_note(&host.tasks[task], words[event]);
+	begin_note(&host.tasks[task_id], words[event]);
 }
 
 static void tasks_on_pulled(void *arg)
@@ -643,7 +643,7 @@ static void do_list(char *args)
 		struct sw_error err = {.msg = "accessible"};
 
 		id = c.assignment->task->id;
-		tasks_created_container(agent->tasks, id, &err);
+		tasks_inspectable_container(agent->tasks, id, &err);
 		sw_buf_addf(
 			&out,
 			"\n%s (%s) pid=%u/%u dated=%d started=%d finished=%d oom=%d streak=%u: %s",

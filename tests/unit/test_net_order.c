@@ -656,11 +656,11 @@ static void a_service_that_a_snapshot_omits_loses_its_rules(void **state)
 	put_service(&w.seen);
 	put_task(&w.seen, 2, REMOTE_ADDR);
 	lb_refresh(lb, w.seen.view, 0);
-	before = lb_state(lb);
+	before = lb_generation(lb);
 	empty.snapshot = true;
 	feed_view(&w.seen, &empty);
 	lb_refresh(lb, w.seen.view, 0);
-	assert_true(lb_state(lb) > before);
+	assert_true(lb_generation(lb) > before);
 	lb_free(lb);
 	world_fini(&w);
 }

@@ -26,10 +26,10 @@ bool tasks_describe_next(const struct tasks *tasks, uint64_t after, Pb__Containe
 	return after < TASKS;
 }
 
-int tasks_describe(const struct tasks *tasks, uint64_t task, Pb__Container *ret,
+int tasks_describe(const struct tasks *tasks, uint64_t task_id, Pb__Container *ret,
 		   struct sw_error *err)
 {
-	return tasks_describe_next(tasks, task - 1, ret)
+	return tasks_describe_next(tasks, task_id - 1, ret)
 		       ? 0
 		       : sw_fail(err, SW_ENOTFOUND, "no such task");
 }
@@ -43,34 +43,34 @@ const Pb__Network *tasks_network_next(const struct tasks *tasks, uint64_t after)
 	return after < PB__NETWORK_ID__NETWORK_INGRESS + 2 ? &network : NULL;
 }
 
-struct rt_container *tasks_created_container(const struct tasks *tasks, uint64_t task,
-					     struct sw_error *err)
+struct rt_container *tasks_inspectable_container(const struct tasks *tasks, uint64_t task_id,
+						 struct sw_error *err)
 {
 	(void)tasks;
-	if (task == PLAIN_TASK)
+	if (task_id == PLAIN_TASK)
 		return (struct rt_container *)containers;
 	sw_fail(err, SW_EPRECOND, "the container has not been created");
 	return NULL;
 }
 
-int tasks_start(struct tasks *tasks, uint64_t task, struct sw_error *err)
+int tasks_start(struct tasks *tasks, uint64_t task_id, struct sw_error *err)
 {
-	(void)tasks, (void)task, (void)err;
+	(void)tasks, (void)task_id, (void)err;
 	sw_buf_adds(&trace, "start;");
 	return 0;
 }
 
-int tasks_stop(struct tasks *tasks, uint64_t task, int signal, int64_t grace_ms, bool restart,
+int tasks_stop(struct tasks *tasks, uint64_t task_id, int signal, int64_t grace_ms, bool restart,
 	       struct sw_error *err)
 {
-	(void)tasks, (void)task, (void)err;
+	(void)tasks, (void)task_id, (void)err;
 	sw_buf_addf(&trace, "%s %d %d;", restart ? "restart" : "stop", signal, (int)grace_ms);
 	return 0;
 }
 
-int tasks_kill(struct tasks *tasks, uint64_t task, int signal, struct sw_error *err)
+int tasks_kill(struct tasks *tasks, uint64_t task_id, int signal, struct sw_error *err)
 {
-	(void)tasks, (void)task, (void)err;
+	(void)tasks, (void)task_id, (void)err;
 	sw_buf_addf(&trace, "kill %d;", signal);
 	return 0;
 }

@@ -170,12 +170,10 @@ static const char *options_of(json_t *config, const char *target, char text[200]
 	json_t *mount, *option;
 
 	text[0] = 0;
-	json_array_foreach(json_object_get(config, "mounts"), i, mount)
-	{
+	json_array_foreach (json_object_get(config, "mounts"), i, mount) {
 		if (!sw_streq(json_string_value(json_object_get(mount, "destination")), target))
 			continue;
-		json_array_foreach(json_object_get(mount, "options"), k, option)
-		{
+		json_array_foreach (json_object_get(mount, "options"), k, option) {
 			strcat(text, k > 0 ? "," : "");
 			strcat(text, json_string_value(option));
 		}

@@ -188,8 +188,7 @@ static void run_action(struct run *r)
 
 	r->n = running_ids(r->world, r->ids, SW_COUNT(r->ids));
 	r->records = count_records(r->world);
-	json_object_foreach((json_t *)action, key, value)
-	{
+	json_object_foreach ((json_t *)action, key, value) {
 		const char *name;
 		json_t *word;
 
@@ -206,10 +205,10 @@ static void run_action(struct run *r)
 		else if (sw_streq(key, "undrain_node"))
 			set_node(r, node_of(json_string_value(value)), "active", NULL);
 		else if (sw_streq(key, "availability"))
-			json_object_foreach((json_t *)value, name, word)
+			json_object_foreach ((json_t *)value, name, word)
 				set_node(r, node_of(name), json_string_value(word), NULL);
 		else if (sw_streq(key, "state"))
-			json_object_foreach((json_t *)value, name, word)
+			json_object_foreach ((json_t *)value, name, word)
 				set_node(r, node_of(name), NULL, json_string_value(word));
 		else /* registry_auth: credentials are separate objects, not part of any spec */
 			assert_true(sw_streq(key, "registry_auth") || sw_streq(key, "update") ||
@@ -325,15 +324,13 @@ static void swarmkit_scenarios_have_the_same_outcome(void **state)
 	if (root == NULL)
 		skip_for_missing_path(path);
 	assert_true(json_array_size(json_object_get(root, "cases")) > 0);
-	json_array_foreach(json_object_get(root, "cases"), i, c)
-	{
+	json_array_foreach (json_object_get(root, "cases"), i, c) {
 		struct run r = {.world = world_new()};
 		const char *name = json_string_value(json_object_get(c, "name"));
 
 		print_message("%s%s\n", name, is_deviation(name) ? " (differs on purpose)" : "");
 		create_service(&r, json_object_get(c, "service"));
-		json_array_foreach(json_object_get(c, "steps"), k, step)
-		{
+		json_array_foreach (json_object_get(c, "steps"), k, step) {
 			r.step = step;
 			run_action(&r);
 			check_step(&r);

@@ -248,7 +248,7 @@ static char *rules_since(struct fixture *f, uint64_t since)
 {
 	struct sw_buf b = SW_BUF_INIT(1 << 20);
 
-	lb_text(f->lb, since, &b);
+	lb_append_commands(f->lb, since, &b);
 	return sw_buf_take(&b);
 }
 
@@ -266,12 +266,12 @@ static void a_fresh_sandbox_gets_the_whole_table(void **state)
 static void a_change_rewrites_only_the_affected_rules(void **state)
 {
 	struct fixture *f = *state;
-	uint64_t before = lb_state(f->lb);
+	uint64_t before = lb_generation(f->lb);
 	sw_autofree char *rules = NULL, *none = rules_since(f, before);
 
 	assert_string_equal(none, "");
 	put_task(f, 3, DB, "shop_db", 0x0a00000c, false);
-	assert_int_equal(lb_state(f->lb), before);
+	assert_int_equal(lb_generation(f->lb), before);
 	put_task(f, 2, WEB, "shop_web", 0x0a00000b, false);
 	rules = rules_since(f, before);
 	assert_null(strstr(rules, "delete table"));
@@ -281,7 +281,7 @@ static void a_change_rewrites_only_the_affected_rules(void **state)
 static void a_service_without_backends_refuses_connections(void **state)
 {
 	struct fixture *f = *state;
-	uint64_t before = lb_state(f->lb);
+	uint64_t before = lb_generation(f->lb);
 	sw_autofree char *rules = NULL;
 
 	remove_task(f, 1);
@@ -297,7 +297,7 @@ static void a_service_that_returns_is_added_again(void **state)
 {
 	struct fixture *f = *state;
 	Pb__ServiceView s = PB__SERVICE_VIEW__INIT, *services = &s;
-	uint64_t before = lb_state(f->lb);
+	uint64_t before = lb_generation(f->lb);
 	sw_autofree char *rules = NULL;
 
 	feed_service_removal(&f->seen, WEB);
@@ -316,12 +316,12 @@ static void a_service_that_returns_is_added_again(void **state)
 static void draining_a_backend_ends_udp_flows_and_removing_it_ends_all_flows(void **state)
 {
 	struct fixture *f = *state;
-	uint64_t before = lb_state(f->lb), between;
+	uint64_t before = lb_generation(f->lb), between;
 	struct lb_flow *flows = NULL;
 	size_t n = 0, cap = 0;
 
 	put_task(f, 1, WEB, "shop_web", 0x0a00000a, false);
-	between = lb_state(f->lb);
+	between = lb_generation(f->lb);
 	lb_flows(f->lb, before, &flows, &n, &cap);
 	assert_int_equal(n, 1);
 	assert_false(flows[0].all);
@@ -353,7 +353,7 @@ static void a_node_that_is_down_loses_all_connections(void **state)
 	e.ready = true;
 	feed_endpoint(&f->seen, &e);
 	refresh(f);
-	before = lb_state(f->lb);
+	before = lb_generation(f->lb);
 	node.down = true;
 	feed_peer(&f->seen, &node);
 	refresh(f);
@@ -361,11 +361,11 @@ static void a_node_that_is_down_loses_all_connections(void **state)
 	assert_int_equal(n, 1);
 	assert_true(flows[0].all);
 	assert_int_equal(flows[0].backend, 0x0a00000d);
-	before = lb_state(f->lb);
+	before = lb_generation(f->lb);
 	node.down = false;
 	feed_peer(&f->seen, &node);
 	refresh(f);
-	assert_true(lb_state(f->lb) > before); /* the node gets connections again */
+	assert_true(lb_generation(f->lb) > before); /* the node gets connections again */
 	free(flows);
 }
 
@@ -376,7 +376,7 @@ static void a_node_that_is_down_loses_all_connections(void **state)
 static void stale_connections_are_recorded_once(void **state)
 {
 	struct fixture *f = *state;
-	uint64_t before = lb_state(f->lb);
+	uint64_t before = lb_generation(f->lb);
 	struct lb_flow *flows = NULL;
 	size_t n = 0, cap = 0;
 
@@ -389,7 +389,7 @@ static void stale_connections_are_recorded_once(void **state)
 	assert_int_equal(n, 2);
 	assert_true(flows[0].all != flows[1].all);
 	n = 0;
-	lb_flows(f->lb, lb_state(f->lb), &flows, &n, &cap);
+	lb_flows(f->lb, lb_generation(f->lb), &flows, &n, &cap);
 	assert_int_equal(n, 0);
 	free(flows);
 }
@@ -406,14 +406,14 @@ static void backends_are_listed_by_address(void **state)
 static void a_sandbox_behind_the_history_gets_the_whole_table(void **state)
 {
 	struct fixture *f = *state;
-	uint64_t before = lb_state(f->lb);
+	uint64_t before = lb_generation(f->lb);
 	sw_autofree char *rules = NULL, *whole = NULL;
 	struct lb_flow *flows = NULL;
 	size_t n = 0, cap = 0;
 
 	remove_task(f, 1);
-	lb_forget(f->lb, lb_state(f->lb));
-	lb_forget(f->lb, before); /* does not bring the history back */
+	lb_forget_before(f->lb, lb_generation(f->lb));
+	lb_forget_before(f->lb, before); /* does not bring the history back */
 	rules = rules_since(f, before);
 	whole = rules_since(f, 0);
 	assert_string_equal(rules, whole);
@@ -426,7 +426,7 @@ static void a_sandbox_behind_the_history_gets_the_whole_table(void **state)
 static void a_service_is_removed_only_once(void **state)
 {
 	struct fixture *f = *state;
-	uint64_t before = lb_state(f->lb);
+	uint64_t before = lb_generation(f->lb);
 	sw_autofree char *removal = NULL, *later = NULL;
 
 	feed_service_removal(&f->seen, WEB);
@@ -434,7 +434,7 @@ static void a_service_is_removed_only_once(void **state)
 	removal = rules_since(f, before);
 	assert_null(strstr(removal, "add rule"));
 	remove_task(f, 1);
-	assert_int_equal(lb_state(f->lb), before + 1);
+	assert_int_equal(lb_generation(f->lb), before + 1);
 	later = rules_since(f, before + 1);
 	assert_string_equal(later, "");
 }
@@ -464,7 +464,7 @@ static void a_service_without_tasks_can_return(void **state)
 static void removing_a_service_removes_its_chain(void **state)
 {
 	struct fixture *f = *state;
-	uint64_t before = lb_state(f->lb);
+	uint64_t before = lb_generation(f->lb);
 	sw_autofree char *rules = NULL, *all = NULL;
 
 	feed_service_removal(&f->seen, WEB);
@@ -473,7 +473,7 @@ static void removing_a_service_removes_its_chain(void **state)
 	assert_non_null(strstr(rules, "delete chain"));
 	all = rules_since(f, 0);
 	assert_null(strstr(all, "10.0.0.5"));
-	lb_forget(f->lb, lb_state(f->lb));
+	lb_forget_before(f->lb, lb_generation(f->lb));
 	free(take_ptr(&all));
 	all = rules_since(f, 0);
 	assert_null(strstr(all, "s_"));
@@ -529,12 +529,12 @@ static void nodes_that_are_down_do_not_limit_the_mtu(void **state)
 static void a_removed_service_is_kept_for_sandboxes_that_are_behind(void **state)
 {
 	struct fixture *f = *state;
-	uint64_t before = lb_state(f->lb);
+	uint64_t before = lb_generation(f->lb);
 	sw_autofree char *rules = NULL;
 
 	feed_service_removal(&f->seen, WEB);
 	refresh(f);
-	lb_forget(f->lb, before);
+	lb_forget_before(f->lb, before);
 	rules = rules_since(f, before);
 	assert_non_null(strstr(rules, "delete chain"));
 }

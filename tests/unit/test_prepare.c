@@ -87,8 +87,7 @@ static const char *mount_mode(const json_t *config, const char *target)
 	size_t i;
 	json_t *m;
 
-	json_array_foreach(json_object_get(config, "mounts"), i, m)
-	{
+	json_array_foreach (json_object_get(config, "mounts"), i, m) {
 		if (sw_streq(json_string_value(json_object_get(m, "destination")), target))
 			return json_string_value(json_array_get(json_object_get(m, "options"), 2));
 	}

@@ -120,8 +120,7 @@ static void references_follow_the_grammar(void **state)
 
 	(void)state;
 	assert_true(json_array_size(json_object_get(json, "cases")) > 0);
-	json_array_foreach(json_object_get(json, "cases"), i, test_case)
-	{
+	json_array_foreach (json_object_get(json, "cases"), i, test_case) {
 		const char *test = field(test_case, "test");
 		struct img_ref ref = {0};
 
@@ -254,8 +253,7 @@ static void names_are_split(void **state)
 
 	(void)state;
 	assert_true(json_array_size(json_object_get(json, "cases")) > 0);
-	json_array_foreach(json_object_get(json, "cases"), i, test_case)
-	{
+	json_array_foreach (json_object_get(json, "cases"), i, test_case) {
 		bool named = sw_streq(field(test_case, "test"), "TestParseNamed");
 		struct img_ref ref = {0};
 		struct sw_error err;
@@ -301,8 +299,7 @@ static void run_docs(const char *file, const char *type)
 	size_t i;
 
 	assert_true(json_array_size(json_object_get(json, "cases")) > 0);
-	json_array_foreach(json_object_get(json, "cases"), i, test_case)
-	{
+	json_array_foreach (json_object_get(json, "cases"), i, test_case) {
 		const char *doc = field(test_case, "doc"), *reason = field(test_case, "why");
 		struct sw_error err = {0};
 		int rc = parse_doc(type != NULL ? type : field(test_case, "type"), doc, strlen(doc),

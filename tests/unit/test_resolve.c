@@ -95,7 +95,7 @@ static Pb__Service *make_service(const char *image)
 }
 
 /* Checks what "app:1" in the file resolves to when the service's image is `recorded`. */
-static void expect_resolved(const char *recorded, enum resolve_when when, const char *want)
+static void expect_resolved(const char *recorded, enum resolve_policy policy, const char *want)
 {
 	Pb__Service *old = make_service(recorded), *next = make_service("app:1");
 	ProtobufCMessage *list[] = {&old->base};
@@ -103,7 +103,7 @@ static void expect_resolved(const char *recorded, enum resolve_when when, const 
 	struct cli cli = {0};
 	struct sw_error err;
 
-	assert_int_equal(resolve_images(&cli, &next->spec, 1, &existing, when, &err), 0);
+	assert_int_equal(resolve_images(&cli, &next->spec, 1, &existing, policy, &err), 0);
 	assert_string_equal(next->spec->task->container->image, want);
 	msg_free(&old->base);
 	msg_free(&next->base);

@@ -51,8 +51,7 @@ static void constraints_parse_and_match(void **state)
 	size_t i;
 
 	(void)state;
-	json_array_foreach(json_object_get(root, "cases"), i, c)
-	{
+	json_array_foreach (json_object_get(root, "cases"), i, c) {
 		struct constraint constraint = {0};
 		int rc = constraint_parse(string_field(c, "input"), &constraint, NULL);
 
@@ -71,8 +70,7 @@ static void set_labels(const json_t *object, Pb__KeyValue ***kv, size_t *n)
 	const char *key;
 	json_t *v;
 
-	json_object_foreach((json_t *)object, key, v)
-	{
+	json_object_foreach ((json_t *)object, key, v) {
 		msg_kv_set(kv, n, key, json_string_value(v));
 	}
 }
@@ -125,8 +123,7 @@ static bool satisfies_constraints(const json_t *constraints, const Pb__Node *n, 
 	json_t *item;
 
 	*ret_valid = true;
-	json_array_foreach(constraints, i, item)
-	{
+	json_array_foreach (constraints, i, item) {
 		sw_autofree char *expr = with_our_id(json_string_value(item));
 		struct constraint constraint = {0};
 
@@ -145,8 +142,7 @@ static void constraints_choose_nodes(void **state)
 	size_t i;
 
 	(void)state;
-	json_array_foreach(json_object_get(root, "cases"), i, c)
-	{
+	json_array_foreach (json_object_get(root, "cases"), i, c) {
 		const json_t *list = json_object_get(c, "constraints");
 		Pb__Node *n = node_of_case(json_object_get(c, "node"));
 		bool valid, ok = satisfies_constraints(list, n, &valid);
@@ -306,8 +302,7 @@ static Pb__Resources *resources_of(const json_t *r)
 	pb__resources__init(out);
 	out->nano_cpus = (uint64_t)json_integer_value(json_object_get(r, "nano_cpus"));
 	out->memory = (uint64_t)json_integer_value(json_object_get(r, "memory_bytes"));
-	json_object_foreach(json_object_get(r, "generic"), kind, value)
-	{
+	json_object_foreach (json_object_get(r, "generic"), kind, value) {
 		size_t n = json_is_array(value) ? json_array_size(value) : 1;
 
 		for (i = 0; i < n; i++) {
@@ -349,8 +344,7 @@ static void add_ports(Pb__Revision *r, const json_t *ports)
 	size_t i;
 	json_t *p;
 
-	json_array_foreach(ports, i, p)
-	{
+	json_array_foreach (ports, i, p) {
 		Pb__PortConfig *port = sw_new(Pb__PortConfig);
 		const char *s = json_string_value(p);
 
@@ -378,9 +372,9 @@ static void add_service(struct world *w, const char *name, const json_t *j)
 	pb__task_spec__init(r->task);
 	pb__placement__init(p);
 	r->task->placement = p;
-	json_array_foreach(json_object_get(j, "constraints"), i, item)
+	json_array_foreach (json_object_get(j, "constraints"), i, item)
 		msg_add_str(&p->constraints, &p->n_constraints, json_string_value(item));
-	json_array_foreach(json_object_get(j, "preferences"), i, item)
+	json_array_foreach (json_object_get(j, "preferences"), i, item)
 		msg_add_str(&p->spread, &p->n_spread, json_string_value(item));
 	p->max_replicas_per_node = (uint64_t)json_integer_value(json_object_get(j, "max_replicas"));
 	if (json_object_get(j, "reservations") != NULL)
@@ -418,10 +412,8 @@ static void add_given_tasks(struct world *w, const json_t *given)
 	const char *svc, *node;
 	json_t *per_node, *n;
 
-	json_object_foreach(json_object_get(given, "running"), svc, per_node)
-	{
-		json_object_foreach(per_node, node, n)
-		{
+	json_object_foreach (json_object_get(given, "running"), svc, per_node) {
+		json_object_foreach (per_node, node, n) {
 			for (json_int_t i = 0; i < json_integer_value(n); i++)
 				add_task(w, tx, service_id(w, svc), node_id(w, node));
 		}
@@ -436,8 +428,7 @@ static void run_actions(struct world *w, const json_t *actions, const json_t *ex
 	json_t *n;
 
 	w->first_new_task = w->next_task + 1;
-	json_object_foreach(json_object_get(actions, "create"), svc, n)
-	{
+	json_object_foreach (json_object_get(actions, "create"), svc, n) {
 		for (json_int_t i = 0; i < json_integer_value(n); i++)
 			add_task(w, tx, service_id(w, svc), 0);
 	}
@@ -445,8 +436,7 @@ static void run_actions(struct world *w, const json_t *actions, const json_t *ex
 	if (json_object_get(actions, "add_node") != NULL)
 		add_node(w, json_object_get(actions, "add_node"));
 	run_scheduler(w);
-	json_object_foreach(json_object_get(actions, "create_and_fail"), svc, n)
-	{
+	json_object_foreach (json_object_get(actions, "create_and_fail"), svc, n) {
 		for (json_int_t i = 0; i < json_integer_value(n); i++) {
 			json_t *want =
 				json_array_get(json_object_get(expect, "sequence"), (size_t)i);
@@ -493,13 +483,11 @@ static void check_counts(const struct world *w, const char *key, const json_t *e
 	int actual[16];
 	size_t k = 0, i;
 
-	json_object_foreach(counts, node_name, n)
-	{
+	json_object_foreach (counts, node_name, n) {
 		assert_int_equal(count_tasks(w, svc, node_id(w, node_name), new_only),
 				 json_integer_value(n));
 	}
-	json_object_foreach(json_object_get(expected, "sum"), node_name, n)
-	{
+	json_object_foreach (json_object_get(expected, "sum"), node_name, n) {
 		char **parts = sw_strv_split(node_name, '+');
 		json_int_t sum = 0;
 
@@ -513,7 +501,8 @@ static void check_counts(const struct world *w, const char *key, const json_t *e
 		k += actual[k] > 0;
 	}
 	qsort(actual, k, sizeof *actual, cmp_int);
-	json_array_foreach(sorted, i, n) assert_int_equal(actual[i], json_integer_value(n));
+	json_array_foreach (sorted, i, n)
+		assert_int_equal(actual[i], json_integer_value(n));
 }
 
 static void check_pending(const struct world *w, const json_t *expect)
@@ -531,7 +520,7 @@ static void check_pending(const struct world *w, const json_t *expect)
 			assert_string_equal(t->message, string_field(expect, "error"));
 		if (json_object_get(expect, "error_starts") != NULL)
 			assert_non_null(sw_after(t->message, string_field(expect, "error_starts")));
-		json_array_foreach(json_object_get(expect, "error_has"), i, part)
+		json_array_foreach (json_object_get(expect, "error_has"), i, part)
 			assert_non_null(strstr(t->message, json_string_value(part)));
 	}
 	assert_int_equal(pending, json_integer_value(json_object_get(expect, "pending")));
@@ -544,8 +533,7 @@ static void run_step(struct world *w, const json_t *step)
 
 	add_given_tasks(w, json_object_get(step, "given"));
 	run_actions(w, json_object_get(step, "do"), expect);
-	json_object_foreach(expect, key, expected)
-	{
+	json_object_foreach (expect, key, expected) {
 		if (json_is_object(expected))
 			check_counts(w, key, expected);
 		if (sw_streq(key, "different_nodes")) {
@@ -570,8 +558,10 @@ static void world_init(struct world *w, const json_t *c)
 	w->sched = sched_new(w->store);
 	w->watcher = (struct store_watcher){.on_change = world_on_change, .arg = w};
 	store_watch(w->store, &w->watcher);
-	json_array_foreach(json_object_get(c, "nodes"), i, j) add_node(w, j);
-	json_object_foreach(json_object_get(c, "services"), name, j) add_service(w, name, j);
+	json_array_foreach (json_object_get(c, "nodes"), i, j)
+		add_node(w, j);
+	json_object_foreach (json_object_get(c, "services"), name, j)
+		add_service(w, name, j);
 }
 
 static void world_fini(struct world *w)
@@ -587,7 +577,8 @@ static void run_case(const json_t *c)
 	size_t i;
 
 	world_init(&w, c);
-	json_array_foreach(json_object_get(c, "steps"), i, j) run_step(&w, j);
+	json_array_foreach (json_object_get(c, "steps"), i, j)
+		run_step(&w, j);
 	world_fini(&w);
 }
 
@@ -597,8 +588,7 @@ static void tasks_are_placed_as_in_swarmkit(void **state)
 	size_t i;
 
 	(void)state;
-	json_array_foreach(json_object_get(root, "cases"), i, c)
-	{
+	json_array_foreach (json_object_get(root, "cases"), i, c) {
 		print_message("%s\n", string_field(c, "name"));
 		run_case(c);
 	}

@@ -70,8 +70,7 @@ static void run_cases(const char *file, const char *fn, unsigned min_cases,
 
 	if (j == NULL)
 		skip_for_missing_path(path);
-	json_array_foreach(json_object_get(j, "cases"), i, test_case)
-	{
+	json_array_foreach (json_object_get(j, "cases"), i, test_case) {
 		const char *input = string_field(test_case, "input") ?: "";
 		bool intentional = deviation_reason(input) != NULL, matches;
 
@@ -356,8 +355,7 @@ static bool same_pairs(Pb__KeyValue *const *kv, size_t n, const json_t *want)
 
 	if (n != json_object_size(want))
 		return false;
-	json_object_foreach((json_t *)want, key, value)
-	{
+	json_object_foreach ((json_t *)want, key, value) {
 		if (!sw_streq(msg_kv_get(kv, n, key) ?: "?", json_string_value(value)))
 			return false;
 	}

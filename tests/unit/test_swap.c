@@ -231,10 +231,10 @@ static void apply_backends(struct world *w, struct lb_world *lb_world, unsigned 
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 
 	lb_refresh(lb_world->lb, lb_world->seen.view, round);
-	lb_text(lb_world->lb, lb_world->shown, &text);
+	lb_append_commands(lb_world->lb, lb_world->shown, &text);
 	rules_load(&w->rules, &text);
-	lb_world->shown = lb_state(lb_world->lb);
-	lb_forget(lb_world->lb, lb_world->shown);
+	lb_world->shown = lb_generation(lb_world->lb);
+	lb_forget_before(lb_world->lb, lb_world->shown);
 	sw_buf_fini(&text);
 }
 

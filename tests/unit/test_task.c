@@ -829,12 +829,12 @@ static void a_plain_container_runs_only_on_request(void **state)
 	complete_op(c, NULL);
 	assert_int_equal(tasks_start(world->tasks, 5, &err), SW_EEXIST);
 	assert_int_equal(tasks_kill(world->tasks, 5, SIGHUP, &err), 0);
-	assert_true(c->task->wanted);
+	assert_true(c->task->desired_running);
 	assert_int_equal(tasks_stop(world->tasks, 5, 0, -1, false, &err), 0);
 	expect_calls("kill stop");
 	exit_container(c, 0);
-	assert_null(tasks_created_container(world->tasks, 5, &err));
-	assert_false(c->task->wanted);
+	assert_null(tasks_inspectable_container(world->tasks, 5, &err));
+	assert_false(c->task->desired_running);
 	assert_int_equal(tasks_stop(world->tasks, 5, 0, -1, true, &err), 0);
 	expect_calls("reset");
 }

@@ -51,26 +51,28 @@ static void set_files(int in, int out, int error)
 
 /* ---- the tasks ---- */
 
-int tasks_describe(const struct tasks *t, uint64_t task, Pb__Container *ret, struct sw_error *err)
+int tasks_describe(const struct tasks *t, uint64_t task_id, Pb__Container *ret,
+		   struct sw_error *err)
 {
 	(void)t;
 	*ret = *container;
-	return task == ret->assignment->task->id ? 0 : sw_fail(err, SW_ENOTFOUND, "no such task");
+	return task_id == ret->assignment->task->id ? 0
+						    : sw_fail(err, SW_ENOTFOUND, "no such task");
 }
 
-struct rt_container *tasks_container(const struct tasks *t, uint64_t task, struct sw_error *err)
+struct rt_container *tasks_container(const struct tasks *t, uint64_t task_id, struct sw_error *err)
 {
 	Pb__Container c;
 
-	if (tasks_describe(t, task, &c, err) != 0 || script_injected_error("lookup", err) != 0)
+	if (tasks_describe(t, task_id, &c, err) != 0 || script_injected_error("lookup", err) != 0)
 		return NULL;
 	return (struct rt_container *)container;
 }
 
-struct rt_container *tasks_created_container(const struct tasks *t, uint64_t task,
-					     struct sw_error *err)
+struct rt_container *tasks_inspectable_container(const struct tasks *t, uint64_t task_id,
+						 struct sw_error *err)
 {
-	return tasks_container(t, task, err);
+	return tasks_container(t, task_id, err);
 }
 
 void tasks_each_container(const struct tasks *t,
@@ -87,9 +89,9 @@ char *tasks_name(const Pb__TaskAssignment *a)
 	return sw_strdup(a->service_name);
 }
 
-bool tasks_task_ended(const struct tasks *t, uint64_t task)
+bool tasks_task_ended(const struct tasks *t, uint64_t task_id)
 {
-	(void)t, (void)task;
+	(void)t, (void)task_id;
 	return container->state == PB__CONTAINER_STATE__CONTAINER_EXITED;
 }
 

@@ -18,10 +18,10 @@ static const char *error_text; /* message on standard error; the program fails i
 static int fatal_signal;
 static size_t size; /* size of the stream */
 
-struct rt_container *tasks_created_container(const struct tasks *tasks, uint64_t task,
-					     struct sw_error *err)
+struct rt_container *tasks_inspectable_container(const struct tasks *tasks, uint64_t task_id,
+						 struct sw_error *err)
 {
-	(void)tasks, (void)task, (void)err;
+	(void)tasks, (void)task_id, (void)err;
 	return (struct rt_container *)&error_text;
 }
 

@@ -20,9 +20,10 @@ static struct {
 static int *output; /* if set, receives duplicates of the next process's stdout and stderr */
 static size_t received[2];
 
-struct rt_container *tasks_container(const struct tasks *tasks, uint64_t task, struct sw_error *err)
+struct rt_container *tasks_container(const struct tasks *tasks, uint64_t task_id,
+				     struct sw_error *err)
 {
-	(void)tasks, (void)task, (void)err;
+	(void)tasks, (void)task_id, (void)err;
 	return (struct rt_container *)&process;
 }
 

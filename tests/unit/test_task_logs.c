@@ -47,9 +47,9 @@ char *tasks_name(const Pb__TaskAssignment *a)
 	return sw_asprintf("%s.%u", a->service_name, a->task->slot);
 }
 
-bool tasks_task_ended(const struct tasks *all, uint64_t task)
+bool tasks_task_ended(const struct tasks *all, uint64_t task_id)
 {
-	(void)all, (void)task;
+	(void)all, (void)task_id;
 	return tasks.ended;
 }
 
