@@ -36,8 +36,9 @@ bool unit_float(const char *s, double *ret);
 bool unit_number_text(const char *s, char out[64]);
 /**
  * Splits `s` into a NULL-terminated vector of shell words, without expansion. Returns NULL if a
- * quote is left open. Follows Docker: a backslash quotes any character except inside '…', and a '#'
- * at the start of a word begins a comment that runs to the end of the line.
+ * quote is left open. The caller frees the vector with sw_strv_free. Quoting follows Docker: a
+ * backslash quotes any character except inside '…', and a '#' at the start of a word begins a
+ * comment that runs to the end of the line.
  */
 char **unit_words(const char *s);
 /** Returns the edit distance between two words, for "did you mean" suggestions. */

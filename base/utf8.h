@@ -10,9 +10,12 @@
 
 #include <stddef.h>
 
-/** The message is "WHAT is not valid UTF-8". */
+/** Checks one string. The error message is `what` followed by "is not valid UTF-8". */
 int sw_utf8_check(const char *text, const char *what, struct sw_error *err) SW_MUST_CHECK;
-/** The message gives the argument's position in `what`, such as "the command", counting from 1. */
+/**
+ * Checks `n` arguments. The error message gives the position of the invalid one, counting from 1,
+ * and `what` they belong to, such as "the command".
+ */
 int sw_utf8_check_args(char *const *args, size_t n, const char *what,
 		       struct sw_error *err) SW_MUST_CHECK;
 /** Checks "NAME=VALUE". The message includes the name, provided that the name itself is valid. */

@@ -9,13 +9,13 @@
 enum { HEADER_SIZE = 44, MAX_TIMES = 4000, MAX_TYPES = 256, DAY = 86400 };
 
 struct change {
-	int64_t time;
-	int32_t offset; /* the UTC offset after the change */
+	int64_t time;   /* seconds since 1970 */
+	int32_t offset; /* seconds east of UTC after the change */
 };
 
 /*
  * A yearly clock change, such as "the second Sunday of March at 02:00". Week 5 means the last week,
- * and `second` counts from midnight.
+ * day 0 is Sunday, and `second` counts from midnight.
  */
 struct rule {
 	int month, week, day;
@@ -26,8 +26,9 @@ struct sw_zone {
 	int32_t initial_offset; /* applies until the first change */
 	struct change *changes;
 	size_t n;
+	/* The file's footer gives the rule for all times after the last change. */
 	bool has_footer, has_dst;
-	int32_t standard, daylight;
+	int32_t standard, daylight; /* seconds east of UTC */
 	/* when summer time begins and ends, in the local time before each change */
 	struct rule begins, ends;
 };
@@ -59,6 +60,7 @@ static bool read_counts(const uint8_t *p, size_t n, struct counts *c)
 	       c->chars <= SW_ZONE_MAX_FILE;
 }
 
+/* `width` is the size of one timestamp: 4 or 8 bytes. */
 static size_t body_size(const struct counts *c, size_t width)
 {
 	return c->times * (width + 1) + c->types * 6 + c->chars + c->leap * (width + 4) + c->isstd +
@@ -153,8 +155,8 @@ static bool parse_rule(struct cursor *c, struct rule *r)
 }
 
 /*
- * POSIX counts offsets westward. If the footer can't be parsed, the last change in the file stays
- * in force.
+ * Parses the footer, a POSIX rule such as EST5EDT,M3.2.0,M11.1.0. Its offsets count westward, so
+ * they are negated. If the footer can't be parsed, the last change in the file stays in force.
  */
 static void read_footer(struct sw_zone *z, const char *p, size_t n)
 {

@@ -10,15 +10,21 @@
 
 struct backup {
 	Pb__BackupLabel *label;    /* not encrypted, but authenticated */
-	ProtobufCBinaryData head;  /* a packed ManagerBootstrap */
+	ProtobufCBinaryData head;  /* a packed ManagerBootstrap message */
 	ProtobufCBinaryData state; /* a snapshot of the store */
 	char *content;             /* the buffer that head and state point into */
-	size_t n;
+	size_t n;                  /* the size of `content` */
 };
 
-/** `content` is the length-prefixed head, followed by the state. The file is written atomically. */
+/**
+ * Encrypts `content` and writes the file atomically. `content` is the head, added with
+ * backup_put_head, followed by the state.
+ */
 int backup_write(const char *path, const char *passphrase, const Pb__BackupLabel *label,
 		 const struct sw_buf *content, struct sw_error *err) SW_MUST_CHECK;
+/**
+ * Reads and decrypts a backup. Returns SW_EAUTH for a wrong passphrase. Free *ret with backup_fini.
+ */
 int backup_read(const char *path, const char *passphrase, struct backup *ret,
 		struct sw_error *err) SW_MUST_CHECK;
 void backup_fini(struct backup *b);

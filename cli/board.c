@@ -11,7 +11,7 @@ enum { NAME_MAX_COLUMNS = 40, PLAIN_NAME_COLUMNS = 24, MIN_WIDTH = 10, MIN_HEIGH
 
 /*
  * The length in bytes of the character at `p`, or 1 for an invalid one. Each character counts as
- * one column: names and reasons are nearly all ASCII, and it does no harm if a line is cut early.
+ * one column: names and reasons are nearly all ASCII, and an inexact width only affects the layout.
  */
 static size_t char_length(const char *p)
 {
@@ -127,7 +127,10 @@ static unsigned name_columns(const struct board_row *rows, size_t n)
 	return widest < NAME_MAX_COLUMNS ? widest : NAME_MAX_COLUMNS;
 }
 
-/* Hides settled rows first, and then other rows from the bottom up. */
+/*
+ * Marks up to `max_rows` rows in `shown`. If the rows don't all fit, settled ones are hidden first,
+ * and then the others from the bottom up.
+ */
 static size_t choose_visible(const struct board_row *rows, size_t n, size_t max_rows, bool *shown)
 {
 	size_t count = 0;

@@ -1,11 +1,11 @@
 /**
- * The progress table shown during a wait: one line per service, cut to the width of
- * the terminal. This module only formats the table; wait.c draws it.
+ * The progress table that swarmctl shows while it waits for services to converge: one line per
+ * service, cut to the width of the terminal. This module only formats the table; wait.c draws it.
  *
- *	SERVICE    TASKS STATE
- *	shop_db    1/1   converged
- *	shop_web   2/6   updating: health check failed: exit status 1
- *	… and 12 more, 10 of them settled
+ * 	SERVICE    TASKS STATE
+ * 	shop_db    1/1   converged
+ * 	shop_web   2/6   updating: health check failed: exit status 1
+ * 	… and 12 more, 10 of them settled
  */
 #pragma once
 
@@ -16,10 +16,10 @@
 
 struct board_row { /* The strings are borrowed. Unprintable characters in them are shown as "?". */
 	const char *name;
-	uint64_t running, wanted;
+	uint64_t running, wanted; /* numbers of tasks */
 	const char *state;
 	const char *reason; /* may be empty */
-	bool settled;       /* hidden first when the rows don't all fit */
+	bool settled;       /* has converged; hidden first if not all rows fit */
 };
 
 /** Appends the text, with "?" for characters that could control a terminal. */

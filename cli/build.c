@@ -16,7 +16,7 @@
 enum { ENTRIES_BATCH = 1000, CHUNK_SIZE = 256 << 10, TICK_MS = 100 };
 
 struct missing_file {
-	uint32_t context, index;
+	uint32_t context, index; /* a build context, and an entry in its file list */
 };
 
 /*
@@ -32,8 +32,8 @@ struct exchange {
 	struct missing_file *missing;
 	size_t n_missing, cap_missing;
 	size_t next_missing; /* index of the next file to send */
-	int fd;
-	uint64_t sent; /* offset in the file */
+	int fd;              /* the file being sent, or -1 */
+	uint64_t sent;       /* bytes of that file sent so far */
 	Pb__BuildRequest request;
 	Pb__BuildEntries entries;
 	Pb__BuildEntry batch[ENTRIES_BATCH], *list[ENTRIES_BATCH];
@@ -152,7 +152,7 @@ static int wrap_part(struct exchange *ex, Pb__BuildRequest__PartCase kind, Proto
 	return 1;
 }
 
-/* Returns the next batch of the file list. The final batch has `last` set. */
+/* Sets *ret to the next batch of the file list. The final batch has `last` set. */
 static int next_entries(struct exchange *ex, ProtobufCMessage **ret)
 {
 	Pb__BuildEntries *e = &ex->entries;
@@ -220,6 +220,7 @@ static int next_file(struct exchange *ex, ProtobufCMessage **ret, struct sw_erro
 	return wrap_part(ex, PB__BUILD_REQUEST__PART_FILE, ret);
 }
 
+/* Implements client_stream_ops.next: returns 1 with a message, 2 to wait, and 0 at the end. */
 static int next_message(ProtobufCMessage **ret, void *arg, struct sw_error *err)
 {
 	struct exchange *ex = arg;
@@ -312,8 +313,8 @@ static bool is_requested_tag(const Pb__BuildStart *s, const char *name)
 }
 
 /*
- * Drops tags that were not requested. The builder may be a worker, which must not hijack other
- * images' names.
+ * Drops tags that were not requested. The build may have run on a worker node, which is not trusted
+ * to choose names: it could take over those of other images.
  */
 static void keep_requested_tags(const Pb__BuildStart *s, Pb__ImageSummary *image)
 {

@@ -9,6 +9,7 @@ struct build_request {
 	Pb__BuildStart *start; /* owned; contexts[0] is the main one */
 	/* One file list for each of start->contexts. It is empty if the context is an image. */
 	struct build_files *files;
+	/* `live` redraws the progress in place, for a terminal; `quiet` shows only warnings. */
 	bool live, quiet;
 	bool via_manager; /* builds through a manager, on start->node or else on any node */
 	int output;       /* file descriptor for --output, or -1 */
@@ -20,6 +21,7 @@ void build_request_fini(struct build_request *b);
 /** Adds the files of a context. An empty `name` means the main context. */
 int build_add_files(struct build_request *b, const char *name, const char *root,
 		    const struct bld_ignore *ignore, struct sw_error *err) SW_MUST_CHECK;
+/** Adds a named context whose files come from an image. */
 void build_add_image(struct build_request *b, const char *name, const char *image);
 /** Appends to one of the string lists in the BuildStart message. */
 void build_add_string(char ***list, size_t *n, const char *text);
@@ -30,8 +32,8 @@ void build_add_string(char ***list, size_t *n, const char *text);
 int build_read(struct build_request *b, const char *context, const char *file,
 	       struct sw_error *err) SW_MUST_CHECK;
 /**
- * Sends everything and follows the build. Unless `ret` is NULL, it receives the image; free it with
- * msg_free.
+ * Sends the request and its files, and shows the progress until the build ends. Unless `ret` is
+ * NULL, sets *ret to a summary of the image; free it with msg_free.
  */
 int build_run(struct cli *cli, struct build_request *b, Pb__ImageSummary **ret,
 	      struct sw_error *err) SW_MUST_CHECK;

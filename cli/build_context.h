@@ -13,17 +13,17 @@ struct build_file {
 	char *target; /* NULL unless this is a symbolic link */
 	mode_t mode;
 	uint64_t size;
-	int64_t mtime;
-	uint8_t digest[32]; /* set only for regular files */
+	int64_t mtime;      /* seconds since 1970 */
+	uint8_t digest[32]; /* SHA-256; set only for regular files */
 };
 
 struct build_files {
 	int root; /* file descriptor of the folder, or 0 until it is opened */
 	struct build_file *items;
 	size_t n, cap;
-	uint64_t bytes;
-	size_t skipped; /* sockets, pipes and devices, which can't be sent */
-	char *first_skipped;
+	uint64_t bytes;      /* total size of the regular files */
+	size_t skipped;      /* sockets, pipes and devices, which can't be sent */
+	char *first_skipped; /* the path of the first of them, or NULL */
 };
 
 /**

@@ -13,6 +13,7 @@ enum { TAIL_LINES = 4, DRAW_MS = 100, WIDTH_MIN = 20 };
 
 enum state { RUNNING, CACHED, DONE, FAILED };
 
+/* One step of the build, such as a RUN instruction. */
 struct vertex {
 	unsigned number;
 	enum state state;
@@ -25,9 +26,9 @@ struct build_progress {
 	bool live, quiet;
 	struct vertex *vertices;
 	size_t n, cap;
-	int drawn_lines; /* number of lines on the terminal */
-	uint64_t started_ms, drawn_ms;
-	struct sw_buf warnings; /* shown at the end if the display is live */
+	int drawn_lines;               /* lines drawn last time, which the next redraw overwrites */
+	uint64_t started_ms, drawn_ms; /* monotonic times of the start and the last redraw */
+	struct sw_buf warnings;        /* shown at the end if the display is live */
 };
 
 struct build_progress *build_progress_new(bool live, bool quiet)

@@ -13,7 +13,7 @@ struct build_progress;
  */
 struct build_progress *build_progress_new(bool live, bool quiet);
 void build_progress_step(struct build_progress *p, const Pb__BuildStep *s);
-/** Redraws the display to update the elapsed times. */
+/** Redraws a live display, at most every 100 ms. Call it regularly: new steps appear only then. */
 void build_progress_tick(struct build_progress *p);
 /** Draws the final state and frees p (may be NULL). */
 void build_progress_end(struct build_progress *p);

@@ -28,9 +28,9 @@ struct client {
 	uv_loop_t loop;
 	char *run_dir;
 	struct context context;
-	bool remote;
+	bool remote; /* a context is in use, so managers are reached over TLS */
 	struct rpc_tls *tls;
-	struct rpc_channel *control, *local;
+	struct rpc_channel *control, *local; /* to a manager, and to this host's agent */
 	/* The call in progress. */
 	struct rpc_channel *call_channel;
 	struct rpc_stream *stream;
@@ -85,7 +85,10 @@ void client_free(struct client *c)
 
 /* ---- connecting ---- */
 
-/* Returns an errno value at once if nothing is listening, whereas a channel would retry forever. */
+/*
+ * Tests whether a server listens at `path`, and returns 0 or an errno value. A channel can't be
+ * used for this, because it would retry forever.
+ */
 static int try_socket(const char *path)
 {
 	struct sockaddr_un a = {.sun_family = AF_UNIX};
@@ -107,7 +110,10 @@ static struct rpc_channel *open_channel(struct client *c, const char *address)
 	return rpc_channel_new(&c->loop, &o);
 }
 
-/* `fail_fast` is for a server that is not expected to restart. */
+/*
+ * With `fail_fast`, calls fail at once while the server is down, instead of waiting for it to
+ * restart.
+ */
 static int open_unix(struct client *c, const char *path, bool fail_fast, struct rpc_channel **ret,
 		     struct sw_error *err)
 {
@@ -140,7 +146,10 @@ static int open_local(struct client *c, struct sw_error *err)
 		       "no agent answers at %s: is swarm-agentd running on this host?", path);
 }
 
-/* Explains why this host has no manager, and where to find one. */
+/*
+ * Sets `err` to explain why no manager answers on this host, and where to find one. Sets
+ * *ret_starting if this node is a manager, whose process may still be starting.
+ */
 static int explain_no_manager(struct client *c, const char *path, bool *ret_starting,
 			      struct sw_error *err)
 {
@@ -174,7 +183,10 @@ static int explain_no_manager(struct client *c, const char *path, bool *ret_star
 	return err->code;
 }
 
-/* If the manager has exited, the agent restarts it, which takes a moment. */
+/*
+ * Connects to this host's manager. Retries for up to START_MS, because the agent may be restarting
+ * the manager.
+ */
 static int open_manager(struct client *c, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/manager.sock", c->run_dir);
@@ -312,8 +324,8 @@ static void client_on_quorum(const ProtobufCMessage *reply, const struct sw_erro
 }
 
 /*
- * Managers delay a call while there is no leader. When a call is slow, this asks the same manager
- * whether quorum is lost.
+ * Asks the manager whether quorum is lost, so that the user can be warned. A slow call suggests
+ * this, because managers delay calls while there is no leader.
  */
 static void client_on_slow(uv_timer_t *t)
 {
@@ -460,6 +472,10 @@ struct retry {
 	struct sw_backoff backoff;
 };
 
+/*
+ * Returns whether to repeat the failed call. If so, it first sleeps and, with a context,
+ * reconnects.
+ */
 static bool prepare_retry(struct client *c, enum cli_method m, struct retry *retry,
 			  struct sw_error *err)
 {

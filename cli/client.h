@@ -1,6 +1,7 @@
 /**
  * A blocking RPC client with its own event loop. Calls go over the sockets of this host or, with a
- * context, over TLS to the managers that it lists. If one manager is down, the next is tried.
+ * context (an operator's file of addresses and credentials; see context.h), over TLS to the
+ * managers that it lists. If one manager is down, the next is tried.
  */
 #pragma once
 
@@ -20,7 +21,10 @@ int client_new(const struct client_options *o, struct client **ret,
 	       struct sw_error *err) SW_MUST_CHECK;
 void client_free(struct client *c);
 
-/** Sends one request and returns the reply, which the caller frees with msg_free. */
+/**
+ * Sends one request and waits for the reply. `ret` is the address of a pointer to the reply's type;
+ * the caller frees the reply with msg_free.
+ */
 int client_call(struct client *c, enum cli_method m, const ProtobufCMessage *request, void *ret,
 		struct sw_error *err) SW_MUST_CHECK;
 
@@ -32,16 +36,17 @@ struct client_stream_ops {
 	/** Called for Ctrl-C and SIGTERM. If this is NULL, the signal terminates the program. */
 	void (*on_interrupt)(void *arg);
 	/**
-	 * For bidirectional calls: fills in the next message to send (its content must be valid
-	 * until the next call) and returns 1. Returns 0 if there are no more messages, 2 to be
-	 * called again shortly, or a negative code to give up with *err.
+	 * For bidirectional calls: sets *ret to the next message to send and returns 1. The message
+	 * must stay valid until this callback is called again. Returns 0 if there are no more
+	 * messages, 2 to be called again shortly, or a negative code to give up with *err.
 	 */
 	int (*next)(ProtobufCMessage **ret, void *arg, struct sw_error *err);
 	uint64_t deadline_ms; /* relative to the start of the call; 0 means no deadline */
 };
 /**
- * Receives a stream from the server. Any callback may end the call with client_stop. Returns the
- * status of the call, or 0 after client_stop.
+ * Makes a streaming call, and blocks until it ends. `request` is NULL if ops->next supplies the
+ * messages. Any callback may end the call with client_stop. Returns the status of the call, or 0
+ * after client_stop.
  */
 int client_stream(struct client *c, enum cli_method m, const ProtobufCMessage *request,
 		  const struct client_stream_ops *ops, void *arg,
@@ -60,9 +65,9 @@ int client_open(struct client *c, struct rpc_channel **ret, uv_loop_t **ret_loop
 		struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Opens another channel on that loop. Its calls fail at once while its manager is down. It connects
- * to this host's manager or, with a context, to the manager selected round-robin by `attempt`. The
- * caller closes the channel and frees the name.
+ * Opens another channel on the client's loop. Its calls fail at once while its manager is down. It
+ * connects to this host's manager or, with a context, to the manager selected round-robin by
+ * `attempt`. The caller closes the channel and frees the name.
  */
 struct rpc_channel *client_new_channel(struct client *c, size_t attempt, char **ret_name);
 
@@ -78,7 +83,8 @@ int client_get(struct client *c, Pb__Kind kind, const char *ref, void *ret,
 	       struct sw_error *err) SW_MUST_CHECK;
 void objects_fini(struct objects *o);
 /**
- * Appends the objects of one reply. Returns false if one can't be decoded, or there are too many.
+ * Appends the objects of one reply to `o`, whose allocated capacity is *cap. Returns false if one
+ * can't be decoded, or there are too many.
  */
 bool objects_add_page(struct objects *o, size_t *cap, const ProtobufCMessageDescriptor *kind,
 		      const Pb__ListReply *page);

@@ -57,7 +57,7 @@ static int save_backup(struct cli *cli, const char *path, const char *passphrase
 	return rc;
 }
 
-/* The managers report the time of the last backup as a metric. */
+/* Tells the managers that a backup was made, because they report its time as a metric. */
 static void record_backup_time(struct cli *cli)
 {
 	Pb__Empty request = PB__EMPTY__INIT;

@@ -176,7 +176,7 @@ static int unpack_to(struct output *o, int *ret_fd, struct sw_error *err)
 	return 0;
 }
 
-/* Accepts "type=local,dest=DIR", "DIR" or "-". */
+/* Parses --output ("type=TYPE,dest=PATH", "DIR" or "-"), and opens the destination, if any. */
 static int open_output(const char *text, struct output *o, int *ret_fd, struct sw_error *err)
 {
 	char **fields = sw_strv_split(text, ',');
@@ -216,6 +216,9 @@ static int open_output(const char *text, struct output *o, int *ret_fd, struct s
 	return rc;
 }
 
+/*
+ * Undoes open_output. Returns `rc`, the build's result, or an error if only the unpacking failed.
+ */
 static int close_output(struct output *o, struct build_request *b, int rc, struct sw_error *err)
 {
 	if (b->output >= 0)

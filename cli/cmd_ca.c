@@ -27,7 +27,7 @@ static int read_cluster(struct client *c, Pb__ClusterReply **ret, struct sw_erro
 
 struct rotation_progress {
 	size_t n_rotated, n_nodes;
-	struct sw_buf down;      /* names of nodes that get their certificates later */
+	struct sw_buf down;      /* names of nodes that are down and have old certificates */
 	struct sw_buf operators; /* names of operators whose contexts no longer work */
 };
 
@@ -113,8 +113,9 @@ static int wait_rotated(struct cli *cli, struct client *c, uint64_t timeout_ms,
 }
 
 /*
- * Renews the current context, which the rotation invalidates like any other. This is possible
- * because its open connection keeps working for a short time.
+ * Issues a new certificate for the context in use, because the rotation invalidates all operators'
+ * certificates. This works because the connection that is already open stays usable for a short
+ * time.
  */
 static int renew_context(struct cli *cli, struct client *c, struct sw_error *err)
 {

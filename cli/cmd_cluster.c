@@ -199,8 +199,8 @@ int cmd_join_token(struct cli *cli, struct sw_error *err)
 }
 
 /*
- * If the only manager leaves, the cluster is lost. The error uses Docker's wording, and lists the
- * state that would be erased.
+ * Fails if this node is the only manager, because the cluster would be lost if it left. The error
+ * uses Docker's wording, and lists the state that would be erased.
  */
 static int refuse_last_manager(struct cli *cli, struct client *c, struct sw_error *err)
 {

@@ -2,8 +2,8 @@
  * cp: copies files between a task and this host, as a tar stream. One side is TASK:PATH, the other
  * a local path; "-" is a tar stream on standard input or output.
  *
- * A thread creates or reads the tar stream at the other end of a pipe, so that the loop never
- * blocks.
+ * A helper thread packs or unpacks the local files, so that the event loop doesn't block on them. A
+ * pipe carries the tar stream between the thread and the loop.
  */
 #include "cli/cmd.h"
 
@@ -24,8 +24,8 @@ struct cp {
 	uv_loop_t *loop;
 	struct rpc_stream *stream;
 	struct sw_error status;
-	struct relay pipe; /* our end of the thread's pipe, or standard input */
-	bool pipe_open, upload;
+	struct relay pipe;      /* our end of the thread's pipe, or standard input */
+	bool pipe_open, upload; /* an upload goes from this host to the task */
 	/* The state of the archive thread. */
 	pthread_t thread;
 	bool has_thread;
@@ -58,7 +58,7 @@ static bool pipe_on_data(struct relay *r, const void *p, size_t n)
 	return c->stream == NULL || rpc_stream_send(c->stream, &m.base);
 }
 
-/* The input has ended. The call is cancelled unless the whole archive was read. */
+/* Ends an upload. If the archive is incomplete because of an error, the call is cancelled. */
 static void pipe_on_eof(struct relay *r, int sys)
 {
 	struct cp *c = container_of(r, struct cp, pipe);
@@ -174,7 +174,10 @@ static int run_transfer(struct cp *c, struct sw_error *err)
 		uv_run(c->loop, UV_RUN_ONCE);
 	if (c->has_thread)
 		pthread_join(c->thread, NULL);
-	/* An error on the node ends our stream as well; an error here cancels the call. */
+	/*
+	 * A failure on either side also makes the other side fail, so report the one that came
+	 * first.
+	 */
 	if (c->rc != 0 && (c->status.code == 0 || c->status.code == SW_ECANCELED))
 		*err = c->err;
 	else

@@ -1,6 +1,6 @@
 /*
- * dashboard: connects cli/dashboard/ to the operator's context, and runs until a signal terminates
- * the process.
+ * dashboard: starts the web server in cli/dashboard/ and gives it access to the managers. Runs
+ * until a signal terminates the process.
  */
 #include "base/str.h"
 #include "cli/cmd.h"
@@ -15,7 +15,10 @@ static struct rpc_channel *connect_manager(void *arg, size_t attempt, char **ret
 	return client_new_channel(((struct cli *)arg)->client, attempt, ret_name);
 }
 
-/* A client blocks on its own loop, so this thread needs a separate client. */
+/*
+ * Pins the stack's images to their digests. This runs on a helper thread, so it creates its own
+ * client: the main thread is running the existing client's loop.
+ */
 static int resolve_on_thread(void *arg, const struct compose_result *loaded,
 			     struct sw_buf *warnings, struct sw_error *err)
 {
@@ -38,7 +41,9 @@ static int resolve_on_thread(void *arg, const struct compose_result *loaded,
 	return rc;
 }
 
-/* Problems with the context are reported in the terminal, before the link is printed. */
+/*
+ * Makes a test call, so that connection problems appear in the terminal before the link is printed.
+ */
 static int check_access(struct cli *cli, uv_loop_t **ret_loop, struct sw_error *err)
 {
 	sw_automsg Pb__QuorumReply *reply = NULL;

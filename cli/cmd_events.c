@@ -21,7 +21,7 @@ enum { LINE_MAX_BYTES = 1 << 16, FILTERS_MAX = 32 };
 struct event_watcher {
 	struct cli *cli;
 	struct client *client;
-	int64_t since_ms, until_ms; /* until_ms is INT64_MAX if there is no end time */
+	int64_t since_ms, until_ms; /* Unix times; until_ms is INT64_MAX if there is no end */
 	const char *filters[FILTERS_MAX];
 	size_t n_filters;
 	bool synced; /* all past events have arrived */
@@ -43,7 +43,10 @@ static json_t *event_row(const struct event_watcher *watcher, const Pb__Event *e
 			 (json_int_t)e->created_ms);
 }
 
-/* Docker's filters: event=ACTION, and TYPE=NAME or TYPE=ID for the events of one object. */
+/*
+ * Applies --filter. Docker also accepts event=ACTION, TYPE=NAME and TYPE=ID, so these keys are
+ * added temporarily under FilterOnly, the member of a row that is matched but never printed.
+ */
 static bool matches_filters(const struct event_watcher *watcher, json_t *row, const Pb__Event *e)
 {
 	bool matches;

@@ -21,7 +21,7 @@ struct exec {
 	uv_loop_t *loop;
 	struct rpc_stream *stream; /* NULL when the call has ended */
 	struct relay input;
-	bool input_open, tty, ended;
+	bool input_open, tty, ended; /* once `ended`, `exit_code` and `reason` are set */
 	uv_signal_t resize_signal;
 	struct sw_error status;
 	int exit_code;

@@ -39,7 +39,7 @@ struct forwarder {
 	struct rpc_channel *channel;
 	Pb__TaskLocation location;
 	struct listener *listeners;
-	size_t n_listeners, n_polling;
+	size_t n_listeners, n_polling; /* n_polling counts the listeners' open poll handles */
 	struct sw_list conns;
 	uv_signal_t interrupt, term;
 	bool finished;

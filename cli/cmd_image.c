@@ -55,8 +55,9 @@ static bool matches_argument(const struct cli *cli, const char *full_name)
 }
 
 /*
- * Returns the pattern of the `reference` filter that matches the image, or "". The generic row
- * filter only matches prefixes, so the pattern itself is stored in the row to make it pass.
+ * Returns the pattern of the first `reference` filter that matches the image, or "". The generic
+ * row filter compares prefixes and knows no wildcards. The caller therefore stores this pattern in
+ * the row, where it matches itself.
  */
 static const char *matching_reference(const struct cli *cli, const char *full_name)
 {
@@ -153,7 +154,7 @@ static void load_on_progress(const ProtobufCMessage *m, void *arg)
 	if (p->line[0] != 0)
 		printf("%s\n", p->line);
 	if (p->image != NULL && !sw_is_empty(l->chunk.import_as)) {
-		/* The same content may already have other names. */
+		/* Print only the requested name: the same image may already have others. */
 		printf("Loaded image: %s\n", l->chunk.import_as);
 		return;
 	}

@@ -14,7 +14,10 @@
 
 enum { OUTPUT_MAX = 256 << 20 };
 
-/* Two JSON forms of an object: the printed one omits unset fields, and the other includes them. */
+/*
+ * Two JSON forms of an object: `printed` omits unset fields, and `all_fields` includes them, so
+ * that templates can refer to them.
+ */
 struct forms {
 	json_t *printed, *all_fields;
 };
@@ -31,8 +34,8 @@ struct inspection {
 	struct docker_view view;
 	Pb__ClusterReply *cluster;
 	bool has_networks, has_revisions;
-	json_t *all;
-	struct sw_buf text;
+	json_t *all;        /* the objects to print as a JSON array */
+	struct sw_buf text; /* the output of a template or --pretty */
 };
 
 static struct docker_view view_with_all_fields(const struct inspection *inspection)
@@ -65,7 +68,8 @@ static int load_related(struct inspection *inspection, Pb__Kind kind, struct sw_
 }
 
 /*
- * As in Docker, a network lists its containers on this host. Does nothing if the host has no agent.
+ * Adds this host's containers on the network to its JSON, as Docker does. Does nothing if the host
+ * has no agent.
  */
 static void add_members(struct cli *cli, ProtobufCMessage *network, struct forms *f)
 {
@@ -290,6 +294,7 @@ int cmd_version_formatted(struct cli *cli, struct sw_error *err)
 		return rc;
 	version = json_pack("{s{ss}so}", "Client", "Version", SW_VERSION, "Server",
 			    docker_version(host));
-	map_set_text(version, "Server.APIVersion", DOCKER_API_VERSION); /* as templates spell it */
+	map_set_text(version, "Server.APIVersion",
+		     DOCKER_API_VERSION); /* the spelling used in templates */
 	return print_formatted(cli, version, err);
 }

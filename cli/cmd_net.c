@@ -30,6 +30,11 @@ struct probe {
 
 /* Results of the probes of one port, or of all ports. */
 struct tally {
+	/*
+	 * `elsewhere` counts probes of an address that the node lacks, and `inconclusive` those
+	 * that passed only because they were not refused. `nodes` counts the target nodes with a
+	 * probe that passed.
+	 */
 	size_t passed, failed, elsewhere, inconclusive, nodes;
 	uint32_t slowest_us;
 };

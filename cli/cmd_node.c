@@ -68,7 +68,10 @@ static json_t *node_row(const struct cli *cli, const Pb__ClusterReply *r, uint64
 	bool self = n->id == local_id;
 	bool as_table = cli_get(cli, "format") == NULL && !cli_flag(cli, "quiet");
 
-	/* Scripts compare the ID with the one from `info`, so they get the full ID. */
+	/*
+	 * --format and --quiet show the full ID, because scripts compare it with the one from
+	 * `info`.
+	 */
 	shown_id = sw_asprintf("%s%s", as_table ? cmd_id(cli, n->id, id) : sw_id(n->id).s,
 			       self && as_table ? " *" : "");
 	return json_pack("{sssssbssssssssssssso}", "ID", shown_id, "Hostname",

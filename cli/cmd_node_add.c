@@ -30,8 +30,9 @@ static void add_quoted(struct sw_buf *script, const char *word)
 }
 
 /*
- * Copies this machine's apt source, including its signing key, to the host. If this machine has
- * none, the host's existing sources are used.
+ * Appends the commands that install the package on the remote host. They first copy this machine's
+ * apt source, including its signing key. If this machine has none, the remote host's existing
+ * sources are used.
  */
 static int add_install_commands(const struct cli *cli, struct sw_buf *script, struct sw_error *err)
 {
@@ -127,7 +128,10 @@ int cmd_node_add(struct cli *cli, struct sw_error *err)
 	sw_auto(sw_buf) struct sw_buf script = SW_BUF_INIT(MAX_SCRIPT);
 	int rc;
 
-	/* The shell reads the whole group before it runs any of it. */
+	/*
+	 * The braces make the shell read the whole script first, so that no command consumes part
+	 * of it as input.
+	 */
 	sw_buf_adds(&script, "{\nset -e\n");
 	if ((rc = add_install_commands(cli, &script, err)) != 0 ||
 	    (rc = add_join_command(cli, &script, err)) != 0)

@@ -1,6 +1,7 @@
 /*
- * create, ls and rm for networks, secrets, configs and volumes, and rm for services. The
- * command's first word selects a row of the table of kinds.
+ * create, ls and rm for networks, secrets, configs and volumes, and rm for services. Also ls and rm
+ * for registries and operators, and update for secrets and configs. The command's first word
+ * selects a row of `kinds`.
  */
 #include "cli/cmd.h"
 
@@ -281,11 +282,12 @@ static int create_volume(struct cli *cli, const struct kind *k, struct sw_error 
 	return rc;
 }
 
-/* Secrets and configs have the same fields. */
+/* Secrets and configs have the same fields, so the code below uses Pb__SecretSpec for both. */
 _Static_assert(sizeof(Pb__SecretSpec) == sizeof(Pb__ConfigSpec) &&
 		       offsetof(Pb__SecretSpec, data) == offsetof(Pb__ConfigSpec, data),
 	       "secrets and configs must have the same layout");
 
+/* Creates a secret or a config. "File" means either of them here. */
 static int create_file(struct cli *cli, const struct kind *k, struct sw_error *err)
 {
 	Pb__SecretCreateRequest secret = PB__SECRET_CREATE_REQUEST__INIT;

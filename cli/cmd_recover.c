@@ -39,7 +39,7 @@ static bool ask_for_confirmation(const char *lost)
 	return fgets(line, sizeof line, stdin) != NULL && (line[0] == 'y' || line[0] == 'Y');
 }
 
-/* The manager restarts, and then elects itself. */
+/* Waits for the manager to restart and elect itself, as it does after a recovery. */
 static int wait_until_leading(struct client *c, struct sw_error *err)
 {
 	struct sw_backoff backoff = {.first_ms = 50, .max_ms = 500};
@@ -69,7 +69,7 @@ int cmd_cluster_recover(struct cli *cli, struct sw_error *err)
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
-	request.look = true;
+	request.look = true; /* only report; change nothing */
 	if (rc == 0)
 		rc = client_call(c, METHOD_Recover, &request.base, &r, err);
 	if (rc != 0)

@@ -24,6 +24,10 @@ struct run {
 	Pb__Task *task;      /* the most recently received version */
 	uint64_t task_index; /* the store index of that version */
 	bool until_end;      /* wait until the task ends, not just until it runs */
+	/*
+	 * The target is reached once the task has ended or, without `until_end`, is running.
+	 * `removed` means that the job was removed while this command was following it.
+	 */
 	bool target_reached, removed, interrupted;
 };
 
@@ -182,7 +186,7 @@ static int begin_from_image(struct run *r, struct sw_error *err)
 	rc = service_flags_image(request.spec, r->cli->args[0], err);
 	if (rc == 0)
 		rc = service_flags_apply(r->cli, request.spec, err);
-	/* For a one-off task, "" removes the image's entrypoint. */
+	/* For a one-off task, --entrypoint "" removes the image's entrypoint. */
 	request.spec->task->container->entrypoint_set = cli_get(r->cli, "entrypoint") != NULL;
 	if (rc == 0 && cli_flag(r->cli, "with-registry-auth"))
 		rc = registry_share(r->cli, &request.spec->task->container->image, 1, err);

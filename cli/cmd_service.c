@@ -358,8 +358,8 @@ struct logs {
 	bool is_container; /* a container's lines are printed without a prefix */
 	bool interrupted;
 	/*
-	 * Long lines arrive in pieces. These are the stream and the task of a line that has not
-	 * ended yet.
+	 * Long lines arrive in pieces. While a line is only partly printed, these hold its output
+	 * stream and the ID of its task. Otherwise `open_line` is NULL.
 	 */
 	FILE *open_line;
 	uint64_t open_task;

@@ -93,6 +93,7 @@ static int remove_pool(Pb__Cluster *c, const char *value, struct sw_error *err)
 	return 0;
 }
 
+/* Handles --level. The cluster's level is the release whose storage format its managers may use. */
 static int change_level(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
 	if (sw_streq(value, "now") && c->next_level == 0)
@@ -141,7 +142,7 @@ static int add_webhook(Pb__Cluster *c, const char *url, struct sw_error *err)
 	return c->webhooks[i] != w ? remove_webhook(c, url, err) : 0;
 }
 
-/* Applies to the webhook that was just added. */
+/* Handles --webhook-only, which limits the events of the webhook that --webhook-add just added. */
 static int filter_webhook(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
 	Pb__Webhook *w = c->webhooks[c->n_webhooks - 1];
@@ -258,7 +259,7 @@ int cmd_update(struct cli *cli, struct sw_error *err)
 	return cli_flag(cli, "autolock") ? cmd_unlock_key(cli, err) : 0;
 }
 
-/* Describes the cluster, including the nodes that prevent its level from being raised. */
+/* Describes the cluster, including the nodes whose older release delays a newer storage format. */
 static json_t *describe_cluster(const Pb__ClusterReply *r, bool all_fields)
 {
 	json_t *object = describe_object(&r->cluster->base, all_fields), *older = json_array();

@@ -48,7 +48,10 @@ static int load_stack(struct cli *cli, struct compose_options *options, struct c
 		       ret->n_errors, ret->n_errors == 1 ? "" : "s");
 }
 
-/* Adds the position in the stack file to the manager's error, which only names the object. */
+/*
+ * Sends the stack to a manager. If the manager's error names an object, this adds the object's
+ * position in the stack file.
+ */
 static int send_apply(struct client *c, const Pb__StackApplyRequest *request,
 		      const struct compose_result *loaded, Pb__StackApplyReply **ret,
 		      struct sw_error *err)

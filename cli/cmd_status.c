@@ -10,7 +10,10 @@
 
 enum { LINE_BYTES = 1024, LOGS_TIMEOUT_MS = 2000 };
 
-/* Sanitizes the text, because parts of it come from nodes and containers. */
+/*
+ * Prints a line with its control characters replaced, because parts of the text come from nodes and
+ * containers.
+ */
 static void print_line(const char *prefix, const char *text)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(LINE_BYTES);

@@ -1,4 +1,4 @@
-/* `service ps`, `stack ps`, `node ps`: tasks with their history, newest first in each slot. */
+/* `service ps`, `stack ps`, `node ps`: tasks with their history, newest first for each replica. */
 #include "cli/cmd.h"
 
 #include "base/clock.h"
@@ -91,6 +91,7 @@ static char *state_text(const Pb__Task *t)
 			   health[0] != 0 ? " (" : "", health, health[0] != 0 ? ")" : "");
 }
 
+/* `is_older` indents the row, to show that it is an earlier task of the replica above. */
 static json_t *task_row(const struct cli *cli, const struct line *l, bool is_older,
 			const Pb__Revision *r, const Pb__Node *n)
 {

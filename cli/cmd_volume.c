@@ -14,7 +14,7 @@
 #include <stdio.h>
 
 struct volume {
-	char **nodes, **users;
+	char **nodes, **users;      /* the nodes that have the volume, and the tasks that use it */
 	const Pb__VolumeSpec *spec; /* NULL unless the volume was created with `volume create` */
 };
 
@@ -38,6 +38,7 @@ static struct volume *find_or_add_volume(struct sw_strmap *all, const char *name
 	return v;
 }
 
+/* Asks all nodes for their volumes, and to delete those named in `remove` (which may be NULL). */
 static int query_volumes(struct cli *cli, char **remove, Pb__UsageReply **ret, struct sw_error *err)
 {
 	Pb__VolumesRequest request = PB__VOLUMES_REQUEST__INIT;

@@ -100,8 +100,8 @@ static int check_output(struct sw_error *err)
 }
 
 /*
- * Restores the flags of standard input: polling makes it non-blocking, which would affect later
- * readers.
+ * Runs the command, and then restores the flags of standard input. Polling makes it non-blocking,
+ * which would affect the programs that read it next.
  */
 static int run_command(const struct command *c, struct cli *cli, struct sw_error *err)
 {

@@ -47,14 +47,14 @@ struct cli_value {
 /** One invocation. */
 struct cli {
 	const struct command *command;
-	struct cli_value *values; /* in the order given */
+	struct cli_value *values; /* the options, in the order given */
 	size_t n_values, cap_values;
-	char **args;
+	char **args; /* the arguments that are not options */
 	size_t n_args;
-	struct client_options where;
-	struct client *client; /* created by cli_client */
-	char *default_context; /* used if no context was named */
-	int exit_status;       /* if not 0, replaces the exit status of the command's error */
+	struct client_options where; /* how to reach the cluster; set by cli_client */
+	struct client *client;       /* created by cli_client */
+	char *default_context;       /* used if no context was named */
+	int exit_status;             /* if not 0, replaces the exit status of the command's error */
 };
 
 extern const struct command cli_commands[]; /* terminated by an empty entry */
@@ -80,7 +80,7 @@ void cli_redirect_warnings(FILE *to);
  * Returns the context selected by --context, SWARM_CONTEXT or `context use`. "" means this host.
  */
 const char *cli_context(struct cli *cli);
-/** Creates the client, without connecting. */
+/** Returns the client, which `cli` owns. The first call creates it, without connecting. */
 int cli_client(struct cli *cli, struct client **ret, struct sw_error *err) SW_MUST_CHECK;
 
 /** Whether a context is in use, in which case this host's agent is not used. */
@@ -91,12 +91,17 @@ bool cli_is_remote(struct cli *cli);
 int cli_count_leading_options(int argc, char **argv);
 /** If the arguments begin with `words`, returns the number of words; otherwise 0. */
 int cli_match_words(const char *words, int argc, char **argv);
+/**
+ * Returns the command that matches the most leading arguments, or NULL. *ret_words is their number.
+ */
 const struct command *cli_find_command(int argc, char **argv, int *ret_words);
+/** Adds the options and arguments to `cli`. `c` is NULL for the options before the command. */
 int cli_parse(struct cli *cli, const struct command *c, int argc, char **argv,
 	      struct sw_error *err) SW_MUST_CHECK;
 void cli_fini(struct cli *cli);
 
 /* ---- help.c ---- */
+/** Appends the help for a command, or the general help if `c` is NULL. */
 void cli_help(const struct command *c, struct sw_buf *out);
 /**
  * Lists the commands that begin with this word, as for "swarmctl node". Returns false if there are

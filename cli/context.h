@@ -26,9 +26,11 @@ char *context_text(const struct context *c);
 bool context_name_is_valid(const char *name);
 /** Returns $XDG_CONFIG_HOME/swarm or ~/.config/swarm; the caller frees. */
 char *context_dir(void);
+/** Returns the path of the context's file; the caller frees. */
 char *context_path(const char *name);
 int context_load(const char *name, struct context *ret, struct sw_error *err) SW_MUST_CHECK;
 int context_save(const char *name, const char *text, struct sw_error *err) SW_MUST_CHECK;
 /** The name of the context in use, or "" if there is none. The caller frees it. */
 char *context_current(void);
+/** Makes `name` the context that later commands use by default. "" selects this host. */
 int context_use(const char *name, struct sw_error *err) SW_MUST_CHECK;

@@ -19,6 +19,7 @@
 
 enum { MAX_OUTPUT = 64 * 1024 };
 
+/* On success, fds[0] reads the helper's output, and fds[1] writes to its input. */
 static int spawn_helper(const char *program, int fds[2], pid_t *ret, struct sw_error *err)
 {
 	char *argv[] = {(char *)program, (char *)"get", NULL};

@@ -22,7 +22,10 @@ static bool is_known(const char *key)
 	return sw_after(key, "x-") != NULL;
 }
 
-/* A name without a value takes its value from the environment. */
+/*
+ * Returns the mapping under `key` as NAME=value strings. A name without a value takes its value
+ * from the environment.
+ */
 static char **read_pairs(struct load *l, const struct yaml_node *build, const char *key)
 {
 	const struct yaml_node *map = yaml_get(build, key);

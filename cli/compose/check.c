@@ -134,8 +134,8 @@ static bool check_pair_value(struct check *c, struct yaml_node *n, const struct 
 }
 
 /*
- * Whether, under this key, a name without a value is looked up in the environment instead of being
- * empty.
+ * Whether a name without a value stays null under this key, so that it is later looked up in the
+ * environment. Under other keys it becomes "".
  */
 static bool bare_name_is_null(const struct schema_key *k)
 {
@@ -309,6 +309,10 @@ static struct yaml_node *check_value(struct check *c, const struct schema_key *k
 	}
 }
 
+/*
+ * Reports a key that is unknown, refused or too new. `synthetic` means that it was generated from a
+ * short form, so its version is not checked.
+ */
 static bool check_key(struct check *c, const struct schema_level *level, const struct schema_key *k,
 		      const struct yaml_pair *pair, bool synthetic, const struct compose_path *path)
 {

@@ -1,6 +1,7 @@
 /**
- * Checks an expanded tree for wrong types and unknown keys, and replaces short forms with long
- * ones.
+ * Checks the YAML tree of a stack file for wrong types and unknown keys, once its aliases and
+ * variables have been expanded. Also replaces short forms, such as the port "80:80", with the
+ * equivalent long forms.
  */
 #pragma once
 
@@ -11,7 +12,7 @@ struct check {
 	struct yaml_pool *pool;
 	struct diag *diag;
 	unsigned minor;   /* the x of the file's version 3.x */
-	bool stack_rules; /* see load.stack_rules */
+	bool stack_rules; /* the rules of `docker stack deploy` apply, not Compose's */
 };
 
 /** Normalises `root` (a mapping) in place. Reports errors, and drops the invalid values. */

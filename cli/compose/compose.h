@@ -58,7 +58,7 @@ struct compose_options {
 };
 
 struct compose_build { /* a service's `build:` */
-	char *service; /* full name */
+	char *service; /* full name: STACK_SERVICE */
 	char *image;   /* name for the image: the service's `image`, or STACK-SERVICE */
 	char *context; /* an absolute path */
 	char *dockerfile, *inline_text, *target, *network; /* empty if not specified */
@@ -83,7 +83,11 @@ struct compose_result {
 	size_t n_builds;
 	struct compose_place *places; /* one for each object in the spec */
 	size_t n_places;
-	char **local_folders; /* positions of bind mounts that would create a local folder on every node */
+	/*
+	 * Positions of bind mounts with a relative source, which each node would create if it is
+	 * missing.
+	 */
+	char **local_folders;
 };
 
 /**

@@ -11,7 +11,11 @@
 
 #include <stdio.h>
 
-/* `paths` lists the local paths, which are made absolute. */
+/*
+ * Each table lists keys, together with the schema level (the kind of mapping) that contains them.
+ * The values of `paths` are made absolute, and those of `sizes_as_strings` are printed as quoted
+ * numbers of bytes.
+ */
 static const struct {
 	const char *level, *key;
 } paths[] = {{"secrets", "file"}, {"configs", "file"}},
@@ -27,7 +31,7 @@ static const struct {
 			     {"update_config", "monitor"},
 			     {"update_config", "max_failure_ratio"},
 			     {"tmpfs", "size"}},
-  /* Keys that are omitted once resolved, because the output may be read in another folder, without profiles. */
+  /* Keys already applied, which would break a deploy from another folder or without --profile. */
 	omitted_once_resolved[] = {{"services", "env_file"}, {"services", "profiles"}};
 
 #define IS_IN(table, l, k) is_key_listed((const char *const *)(table), SW_COUNT(table), l, k)
@@ -113,7 +117,8 @@ static struct yaml_node *render_unknown(struct load *l, const struct yaml_node *
 }
 
 /*
- * Returns the short form of a mapping that was generated from one, or NULL to print the long form.
+ * If the user wrote this mapping in a short form, returns that form. Returns NULL if the long form
+ * should be printed.
  */
 static struct yaml_node *short_form(struct load *l, const struct schema_level *level,
 				    const struct yaml_node *map)
@@ -284,8 +289,8 @@ struct yaml_node *config_tree(struct load *l, const struct yaml_node *root)
 	if (version == NULL || *version == 0 || sw_streq(version, "3"))
 		version = newest;
 	/*
-	 * A version makes the stack file rules apply to the output, so it is kept only if they
-	 * applied to the input.
+	 * A file with version 3.x is read by the rules of `docker stack deploy` instead of
+	 * Compose's. The output therefore has a version only if those rules applied to the input.
 	 */
 	if (l->stack_rules)
 		yaml_set(l->pool, out, "version", yaml_new_text(l->pool, version, root));

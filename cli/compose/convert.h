@@ -11,11 +11,13 @@ struct convert {
 	const char *stack;
 	const struct yaml_node *root;
 	Pb__StackSpec *spec;
-	struct sw_strmap used_networks; /* keys of the file's networks that a service uses */
+	/* These maps are sets of keys from the file; their values mean nothing. */
+	struct sw_strmap used_networks; /* the networks that some service uses */
 	struct sw_strmap used_volumes, used_secrets, used_configs;
 	struct sw_strmap awaited; /* keys of the services that must complete before others start */
 };
 
+/** Allocates a protobuf message with the initial value `init`. */
 #define CONVERT_NEW(type, init)                 \
 	({                                      \
 		const type _initial = init;     \
@@ -41,16 +43,23 @@ uint64_t convert_count(struct convert *c, const struct yaml_node *map, const cha
  */
 int convert_choice(struct convert *c, const struct yaml_node *map, const char *key,
 		   const char *const *names, const struct compose_path *path);
+/** Reports an error at `node`. The message names `path`, followed by `key` unless that is NULL. */
 void convert_error(struct convert *c, const struct yaml_node *node, const struct compose_path *path,
 		   const char *key, const char *fmt, ...) __attribute__((format(printf, 5, 6)));
 
 void convert_sort_pairs(Pb__KeyValue **kv, size_t n);
-/** The full name of an object in the file: its `name`, or STACK_KEY. The caller frees. */
+/**
+ * The full name of an object in the file: its `name`, or else `key`, which is prefixed with the
+ * stack's name and "_" unless the object is external. The caller frees.
+ */
 char *convert_name(struct convert *c, const struct yaml_node *object, const char *key);
 bool convert_is_external(const struct yaml_node *object);
 
 void convert_service(struct convert *c, const char *key, const struct yaml_node *service);
-/** Adds the services' alternative names, once all services have been converted. */
+/**
+ * Adds the aliases from `container_name` and `links`. Call it once all services have been
+ * converted.
+ */
 void convert_names(struct convert *c);
 void convert_container(struct convert *c, Pb__ContainerSpec *out, const struct yaml_node *service,
 		       const struct compose_path *path);
@@ -58,6 +67,7 @@ void convert_mounts(struct convert *c, Pb__ContainerSpec *out, const struct yaml
 		    const struct compose_path *path);
 void convert_deploy(struct convert *c, Pb__ServiceSpec *out, const struct yaml_node *service,
 		    const struct compose_path *path);
+/** Converts the top-level networks, volumes, secrets and configs. Call it after the services. */
 void convert_objects(struct convert *c);
 /** These warn about values that have no effect, and report unsupported ones as errors. */
 void convert_service_effects(struct convert *c, const struct yaml_node *service,

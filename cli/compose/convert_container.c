@@ -122,6 +122,10 @@ static void convert_health(struct convert *c, Pb__ContainerSpec *out,
 	health->retries = (uint32_t)convert_count(c, node, "retries", 0, 1000000, &key_path);
 }
 
+/*
+ * Converts a service's "secrets" or "configs" (`kind`). The default target is `prefix` plus the
+ * source.
+ */
 static void convert_refs(struct convert *c, const struct yaml_node *service, const char *kind,
 			 const char *prefix, Pb__FileRef ***out, size_t *n,
 			 const struct compose_path *path)

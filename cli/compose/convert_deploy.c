@@ -13,8 +13,8 @@ static const char *const conditions[] = {"any", "on-failure", "none", "always", 
 static const char *const endpoints[] = {"vip", "dnsrr", NULL};
 
 /*
- * As in `docker compose up`, a service whose completion others await runs once, unless configured
- * otherwise.
+ * Whether the service should run only once. As in `docker compose up`, this is the default if
+ * another service waits for it to complete.
  */
 static bool runs_once(const struct convert *c, const struct yaml_node *service, const char *key)
 {
@@ -204,8 +204,8 @@ static Pb__Resources *ensure_resources(Pb__Resources **slot)
 }
 
 /*
- * Applies a limit that is set at the service level. If `deploy` sets it too, the two values must
- * agree.
+ * Stores in *ret a limit that is set directly on the service, such as `cpus`. If deploy.resources
+ * sets it too, `deploy_value` is not NULL, and `value` must equal what *ret already holds.
  */
 static void merge_shorthand(struct convert *c, const struct yaml_node *service, const char *key,
 			    uint64_t value, const char *deploy_value, const char *deploy_key,
@@ -275,7 +275,7 @@ static Pb__RestartPolicy *convert_restart_policy(struct convert *c, const struct
 	return out;
 }
 
-/* Converts `restart:` as for a plain container: no, always, unless-stopped, on-failure[:n]. */
+/* Converts `restart:` as in `docker run --restart`: no, always, unless-stopped, on-failure[:n]. */
 static Pb__RestartPolicy *convert_restart(struct convert *c, const struct yaml_node *service,
 					  const struct compose_path *path)
 {

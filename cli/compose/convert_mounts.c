@@ -55,8 +55,8 @@ static void convert_options(struct convert *c, Pb__Mount *m, const struct yaml_n
 
 	msg_set_str(&m->propagation, propagation ? propagation : "");
 	/*
-	 * By default, a missing host folder is created under Compose's rules, but not under stack
-	 * rules.
+	 * By default, a missing host folder is created under Compose's rules, but not under those
+	 * of `docker stack deploy`.
 	 */
 	m->create_host_path =
 		yaml_get(bind, "create_host_path")
@@ -70,7 +70,8 @@ static void convert_options(struct convert *c, Pb__Mount *m, const struct yaml_n
 }
 
 /*
- * The caller of compose_load decides whether to warn, because that depends on the number of nodes.
+ * Records a bind mount with a relative source, which each node would create for itself. The caller
+ * of compose_load decides whether to warn, because that depends on the number of nodes.
  */
 static void record_local_folder(struct load *l, const struct yaml_node *source,
 				const struct compose_path *path)

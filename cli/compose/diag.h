@@ -34,7 +34,10 @@ struct diag;
 struct diag *diag_new(void);
 void diag_free(struct diag *d);
 
-/** Stores a copy of the text. Returns the number that identifies the file in nodes. */
+/**
+ * Stores a copy of a file's text, to quote in messages. Returns the file's number, for
+ * yaml_node.file.
+ */
 uint16_t diag_add_source(struct diag *d, const char *name, const char *text, size_t n);
 const char *diag_source_name(const struct diag *d, uint16_t file);
 
@@ -46,7 +49,7 @@ void diag_at(struct diag *d, enum diag_severity severity, const struct yaml_node
 void diag_pos(struct diag *d, enum diag_severity severity, uint16_t file, uint32_t line,
 	      uint32_t col, const struct compose_path *path, const char *fmt, ...)
 	__attribute__((format(printf, 7, 8)));
-/** Adds a second position to the last message. */
+/** Adds a note at another node to the latest message, such as "first defined here". */
 void diag_note(struct diag *d, const struct yaml_node *n, const char *text);
 
 size_t diag_errors(const struct diag *d);

@@ -29,8 +29,8 @@ static bool is_version_3(const struct yaml_node *root)
 }
 
 /*
- * Reads the version, which determines the valid keys. Under Compose's rules, every key is
- * valid regardless of the version.
+ * Sets *ret to the minor version, which determines the valid keys. Under Compose's rules, which
+ * apply unless the first file has version 3.x, it is always the newest.
  */
 static bool read_version(struct load *l, const struct yaml_node *root, unsigned *ret)
 {
@@ -55,6 +55,10 @@ static bool read_version(struct load *l, const struct yaml_node *root, unsigned 
 	return true;
 }
 
+/*
+ * Turns the old form `external: {name: x}` into `name: x`. normalize_external has already replaced
+ * the mapping with a scalar "true", but left the mapping's pairs attached to it.
+ */
 static void move_external_name(struct load *l, struct yaml_node *object, const char *kind,
 			       const char *key)
 {
@@ -128,7 +132,10 @@ bool document_check(struct load *l, struct yaml_node *root)
 		return false;
 	check_file(&check, root);
 	normalize_objects(l, root);
-	/* In stack files, a later env_file takes precedence over an earlier `environment`. */
+	/*
+	 * Under the rules of `docker stack deploy`, a later file's env_file overrides an earlier
+	 * file's `environment`, so it is read before the files are merged.
+	 */
 	if (l->stack_rules)
 		env_resolve_all(l, root);
 	return true;

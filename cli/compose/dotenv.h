@@ -1,6 +1,6 @@
 /**
- * Parses Compose's env file format, which is used for `.env` and, under Compose's rules, for
- * env_file.
+ * Parses Compose's env file format, which is used for `.env` and, unless the stack file has version
+ * 3.x, for env_file.
  *
  * 	PLAIN=the rest of the line   # a comment begins after a space
  * 	DOUBLE="two\nlines, $VARIABLES"
@@ -21,8 +21,9 @@ struct dotenv_place { /* 1-based */
 };
 
 /**
- * Adds the entries to `variables` (name -> char *, which the caller frees). Omits bare names
- * without a value. On failure, `error_place` receives the position of the error.
+ * Adds the entries to `variables` (name -> char *, which the caller frees). A name without "="
+ * takes its value from `env`, and is omitted if it is not set there. On failure, `error_place`
+ * receives the position of the error.
  */
 int dotenv_parse(const char *text, const struct interpolate_env *env, struct sw_strmap *variables,
 		 struct dotenv_place *error_place, struct sw_error *err) SW_MUST_CHECK;

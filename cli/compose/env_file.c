@@ -19,8 +19,8 @@ struct reader {
 };
 
 /*
- * Looks up a variable that an env file uses, first in the project and then in the service's
- * `environment`.
+ * Looks up a variable that an env file uses, first among the stack file's variables (the shell's
+ * and those in .env), and then in the service's `environment`.
  */
 static const char *env_lookup(void *arg, const char *name)
 {
@@ -116,8 +116,8 @@ static void read_env_file(struct reader *r, const struct yaml_node *item,
 }
 
 /*
- * A bare name gets the project's value; in stack files, as in Docker, so does a name with an empty
- * value.
+ * Returns the value of an `environment` entry. A name without a value takes it from the shell or
+ * .env. Under the rules of `docker stack deploy`, so does a name with an empty value.
  */
 static struct yaml_node *resolve_value(const struct reader *r, const struct yaml_pair *pair)
 {

@@ -12,7 +12,7 @@
 struct base_file {
 	struct base_file *next;
 	const struct scope *outer; /* the scope that it was read in, which provides its variables */
-	const char *path;
+	const char *path;          /* NULL for the current document */
 	struct yaml_node *docs;    /* expanded; a service is checked when it is extended */
 	struct sw_strmap resolved; /* name -> service without `extends` */
 };
@@ -122,7 +122,7 @@ static bool is_circular_or_too_long(struct load *l, const struct chain *chain,
 
 /*
  * Returns the service merged with its base. If the base is missing, reports that and marks the
- * service damaged.
+ * service `damaged`, which suppresses follow-up errors.
  */
 static struct yaml_node *extend_service(struct load *l, struct base_file *f,
 					struct yaml_node *service, const struct chain *current)

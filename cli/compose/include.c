@@ -7,8 +7,9 @@
 #include "cli/compose/load.h"
 
 /*
- * The project's folder is `project_directory`, or else that of its first file. Outer variables take
- * precedence.
+ * Creates the scope (folder and variables) of an included project. The folder is
+ * `project_directory`, or else that of the project's first file. The including file's variables
+ * take precedence over the project's own.
  */
 static struct scope *scope_of_project(struct load *l, const struct yaml_node *item,
 				      const char *first_path)

@@ -163,9 +163,9 @@ static char *project_folder(char *const *paths)
 }
 
 /*
- * Reads .env, unlike Docker's `stack deploy`, where "app:${TAG}" ends up as "app:"
- * (moby/moby#29133). If no file is named, the .env of the current folder is read as well, because
- * it may contain COMPOSE_FILE.
+ * Finds, reads and merges the stack files. Also reads .env, unlike Docker's `stack deploy`, where
+ * "app:${TAG}" ends up as "app:" (moby/moby#29133). If no file is named, the .env of the current
+ * folder is read as well, because it may contain COMPOSE_FILE.
  */
 static struct yaml_node *load_project(struct load *l)
 {

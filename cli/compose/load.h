@@ -1,4 +1,8 @@
-/** Shared by the steps of compose_load. Internal to this folder. */
+/**
+ * The state and the functions shared by the steps of compose_load, which compose.h describes.
+ * Internal to this folder. A tree is "normalised" once it has been checked and its short forms have
+ * been replaced with long ones.
+ */
 #pragma once
 
 #include "cli/compose/compose.h"
@@ -16,7 +20,7 @@ enum { /* limits, because a stack file may be untrusted */
        LOAD_COMPARISONS_MAX = 500000000, /* comparisons while merging (a few seconds' work) */
 };
 
-struct origin { /* folder and variables of a source file */
+struct origin { /* where a source file was read from */
 	const struct scope *scope;
 	const char *path; /* absolute */
 };
@@ -44,11 +48,15 @@ struct load {
 	bool rules_chosen; /* the first file has set stack_rules */
 };
 
+/**
+ * Reads a file through options->read, or else from disk ("-" is standard input). The caller frees
+ * *ret.
+ */
 int load_read(struct load *l, const char *path, size_t max, char **ret, size_t *ret_n,
 	      struct sw_error *err) SW_MUST_CHECK;
 /**
- * Adds `values` to the total. Returns false if that exceeds the limit, which is reported once, at
- * `origin`.
+ * Adds `values` to l->values. Returns false if the total exceeds YAML_VALUES_MAX; the first time,
+ * it also reports an error at `origin`.
  */
 bool load_count_values(struct load *l, size_t values, const struct yaml_node *origin);
 /** Like diag_add_source, for a file whose relative paths and variables refer to `s`. */
@@ -68,8 +76,8 @@ char *load_local_path(struct load *l, const struct yaml_node *file);
 char **files_find(const struct scope *current);
 
 /**
- * Adds the documents in a file to the list `docs`; for stack files, only the first. Returns false
- * if any could not be read. `from` is the node that names the file, or NULL.
+ * Adds the documents in a file to the list `docs`. If l->stack_rules is set, only the first is
+ * added. Returns false if any could not be read. `from` is the node that names the file, or NULL.
  */
 bool document_read(struct load *l, const struct scope *s, const char *path,
 		   const struct yaml_node *from, struct yaml_node *docs);

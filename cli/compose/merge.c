@@ -17,10 +17,12 @@ enum rule {
 };
 
 struct merge_row {
-	enum { BOTH, STACKS, COMPOSE } rules; /* the kind of file that the row applies to */
-	const char *path;                     /* from the root; * matches any name */
+	/* Whether the row applies under the rules of `docker stack deploy`, of Compose, or both. */
+	enum { BOTH, STACKS, COMPOSE } rules;
+	const char *path; /* from the root; * matches any name */
 	enum rule rule;
-	char *(*identity)(const struct yaml_node *item); /* the caller frees the result */
+	/* Returns a string that is equal for items that count as the same. The caller frees it. */
+	char *(*identity)(const struct yaml_node *item);
 	int (*order)(const void *a, const void *b); /* order of the merged items, as in Docker */
 };
 

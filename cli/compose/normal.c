@@ -1,6 +1,6 @@
 /*
- * Replaces short forms with long ones: lists of strings become lists of mappings, and keep their
- * source positions.
+ * Replaces the short forms in a stack file with long ones. For example, the port "8080:80" becomes
+ * a mapping with `published` and `target`. The new nodes keep the source positions of the old ones.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -444,7 +444,10 @@ struct yaml_node *normalize_external(struct check *c, struct yaml_node *n,
 		return n;
 	boolean = yaml_new_text(c->pool, "true", n);
 	boolean->number = true;
-	/* The mapping is attached to the boolean until the whole object is checked. */
+	/*
+	 * The mapping's pairs stay attached to the scalar, where move_external_name finds them
+	 * later.
+	 */
 	boolean->pairs = n->pairs;
 	boolean->n = n->n;
 	return boolean;

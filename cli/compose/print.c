@@ -105,7 +105,7 @@ static void put_pairs(struct sw_buf *b, const struct yaml_node *n, int indent, b
 	}
 }
 
-/* Prints a value after "key:" or "-", and ends the line. */
+/* Prints a value after "key:" or, if `in_item` is set, after "-". Ends the line. */
 static void put_node(struct sw_buf *b, const struct yaml_node *n, int indent, bool in_item)
 {
 	if (n->kind == YAML_SCALAR) {

@@ -9,8 +9,9 @@
 #include <stdio.h>
 
 /*
- * Each row gives the key, its type and the minor version that introduced it, followed by any
- * options. By default a key is honoured, is optional and has no short form.
+ * A level is the table of the keys that one kind of mapping may have. Each row gives the key, its
+ * type and the minor version that introduced it, followed by any options. By default a key is
+ * honoured, is optional and has no short form.
  */
 #define LEVEL_OF(others, var, title, ...)                            \
 	static const struct schema_key var##_keys[] = {__VA_ARGS__}; \

@@ -1,6 +1,7 @@
 /**
- * Describes every key of a stack file, in one table per level: the version that introduced the key,
- * the type of its value, and its effect. The checker and the error messages use these tables.
+ * Describes every key of a stack file, in one table per level (a kind of mapping, such as a service
+ * or its `deploy`). A table gives the version that introduced the key, the type of its value, and
+ * its effect. The checker and the error messages use these tables.
  */
 #pragma once
 
@@ -33,6 +34,7 @@ enum schema_class {
 	SC_REFUSED, /* an error that suggests an alternative */
 };
 
+/* Values for schema_key.since. SCHEMA_LATEST is the newest minor version of 3.x. */
 enum { SCHEMA_SPEC = 255, SCHEMA_LATEST = 13 };
 
 struct schema_key {
@@ -51,7 +53,10 @@ struct schema_key {
 	const char *note; /* explains a warning or an error, or gives a hint */
 	bool required;
 	bool nullable;
-	/* warn only for Docker's stack files; under Compose's rules the key has an effect */
+	/*
+	 * Warn only under the rules of `docker stack deploy`; under Compose's rules the key has an
+	 * effect
+	 */
 	bool stack_rules_only;
 };
 

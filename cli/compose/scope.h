@@ -1,5 +1,5 @@
 /**
- * A scope provides a file's variables and the folder for its relative paths. In an included
+ * A scope provides a stack file's variables and the folder for its relative paths. In an included
  * file, the outer project's variables take precedence over those of the included project.
  */
 #pragma once
@@ -16,9 +16,9 @@ struct scope {
 	 * The enclosing scope, or NULL. Its variables and the shell's take precedence over `vars`.
 	 */
 	const struct scope *outer;
-	char *dir;             /* absolute */
-	struct sw_strmap vars; /* variables from env files: name -> value */
-	struct interpolate_env env;
+	char *dir;                  /* absolute */
+	struct sw_strmap vars;      /* variables from env files: name -> value */
+	struct interpolate_env env; /* looks variables up in this scope */
 };
 
 /**

@@ -1,5 +1,6 @@
 /**
- * One-line notations for objects, shared by stack files (short forms) and by swarmctl's options.
+ * Parsers for the one-line notations of ports, mounts, networks and the like, shared by stack files
+ * (short forms) and by swarmctl's options.
  */
 #pragma once
 
@@ -7,8 +8,8 @@
 #include "proto/types.pb-c.h"
 
 /**
- * Parses "[[ip:]published:]target[/protocol]", where ports may be ranges, and appends the result to
- * a repeated field.
+ * Parses "[[ip:]published:]target[/protocol]", where ports may be ranges, and appends one entry per
+ * port to the array *ports of length *n.
  */
 int spec_ports(const char *s, Pb__PortConfig ***ports, size_t *n,
 	       struct sw_error *err) SW_MUST_CHECK;

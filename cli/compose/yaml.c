@@ -187,7 +187,7 @@ size_t yaml_weight(const struct yaml_node *n)
 	return 1 + n->len / 64;
 }
 
-/* ---- composing ---- */
+/* ---- building the tree from libyaml's events ---- */
 
 struct anchor {
 	char *name;

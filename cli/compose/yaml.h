@@ -34,12 +34,12 @@ struct yaml_pair {
 
 struct yaml_node {
 	enum yaml_kind kind;
-	uint16_t file;
-	bool quoted;  /* a quoted or block scalar, or one with replaced variables */
-	bool open;    /* still being parsed, so an alias to it would be a cycle */
-	bool damaged; /* map: a pair with an error was dropped, so a missing key is not reported */
-	bool number;  /* scalar: a number or boolean, printed without quotes */
-	bool synthetic;     /* map: made from a short form, so its keys need no minimum version */
+	uint16_t file; /* the number that diag_add_source returned */
+	bool quoted;   /* a quoted or block scalar, or one with replaced variables */
+	bool open;     /* still being parsed, so an alias to it would be a cycle */
+	bool damaged;  /* map: a pair with an error was dropped, so a missing key is not reported */
+	bool number;   /* scalar: a number or boolean, printed without quotes */
+	bool synthetic;     /* map: generated from a short form; valid in any file version */
 	bool reset;         /* !reset: removes the value set by earlier files */
 	bool override;      /* !override: replaces the value instead of merging */
 	uint32_t line, col; /* 1-based */
@@ -78,10 +78,11 @@ void yaml_remove(struct yaml_node *map, const char *key);
 /** Returns NULL if the key is absent, or if `map` is NULL or not a mapping. */
 struct yaml_node *yaml_get(const struct yaml_node *map, const char *key);
 struct yaml_pair *yaml_get_pair(const struct yaml_node *map, const char *key);
-/** The text of the scalar under `key`, or NULL if it is absent. */
+/** The text of the scalar under `key`, or NULL if it is absent, null or not a scalar. */
 const char *yaml_get_text(const struct yaml_node *map, const char *key);
 /** Whether the value is an unquoted "", "~" or "null". */
 bool yaml_is_null(const struct yaml_node *n);
+/** Returns a phrase for error messages, such as "a mapping" or "a list". */
 const char *yaml_kind_name(const struct yaml_node *n);
 /**
  * Returns how much the node counts towards YAML_VALUES_MAX, excluding its children. A long string

@@ -58,6 +58,9 @@ static bool is_dry_run_rollback(const void *request)
 static const struct {
 	const char *method;
 	enum allow allow;
+	/*
+	 * If this returns true, the request is always allowed, whatever `allow` says. May be NULL.
+	 */
 	bool (*is_read_only)(const void *request);
 } calls[] = {
 	{"Overview", ALLOW_ALWAYS},

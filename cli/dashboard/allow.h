@@ -16,9 +16,10 @@ bool allow_host(const char *host, unsigned port);
 /** Whether the Origin header is that of the page at `host`. */
 bool allow_origin(const char *origin, const char *host);
 
+/** ALLOW_WITH_WRITE means only if the dashboard was started with --write. */
 enum allow { ALLOW_NEVER, ALLOW_WITH_WRITE, ALLOW_ALWAYS };
 
-/** `request` must have the method's request type. */
+/** Decides whether the page may make this call. `request` must have the method's request type. */
 enum allow allow_call(const char *method, const ProtobufCMessage *request);
 /**
  * Returns the message descriptor for `kind`, or NULL if the page may not list or watch that kind.

@@ -24,15 +24,15 @@ struct dashboard_env {
 	 */
 	struct rpc_channel *(*connect)(void *arg, size_t attempt, char **ret_name);
 	/**
-	 * Pins the images of a loaded stack, and adds lines to `warnings`. Runs on a dedicated
-	 * thread.
+	 * Pins the images of a loaded stack to their digests, and adds lines to `warnings`. Runs on
+	 * a dedicated thread.
 	 */
 	int (*resolve)(void *arg, const struct compose_result *loaded, struct sw_buf *warnings,
 		       struct sw_error *err);
 	void *arg;
 };
 
-/** Copies `env`. Returns NULL if the port is unavailable. */
+/** Starts the server, with a copy of `env`. Returns NULL if the port is unavailable. */
 struct dashboard *dashboard_start(const struct dashboard_env *env, struct sw_error *err);
 /** The URL of the page, including the access key. The caller frees. */
 char *dashboard_link(const struct dashboard *d);

@@ -1,6 +1,7 @@
 /*
- * Serves the WebSocket of one page: checks the page's key, and then relays its calls. The calls'
- * streams are paused whenever the page can't keep up.
+ * Serves the WebSocket of one page: checks the access key in the page's first message (the
+ * "hello"), and then relays its calls to a manager. The calls' streams are paused whenever the page
+ * can't keep up.
  */
 #include "base/list.h"
 #include "base/loop.h"
@@ -35,7 +36,7 @@ struct session {
 	struct sw_timer hello_timer;
 	struct sw_list calls;
 	size_t n_calls;
-	struct sw_closer closer;
+	struct sw_closer closer; /* keeps the session alive until its calls and jobs end */
 	bool paused;
 };
 

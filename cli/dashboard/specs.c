@@ -18,7 +18,7 @@ enum { STACK_FILES_MAX = 16, LOOKUPS_MAX = 200, CHANGES_MAX = 100, TEXT_MAX = 1 
 
 struct upload {
 	const json_t *files, *variables;
-	json_t *missing; /* set of requested paths that were not among the dropped files */
+	json_t *missing; /* set of paths that the loader asked for, but were not uploaded */
 	json_t *used;    /* set of variables that were looked up */
 };
 

@@ -32,5 +32,5 @@ void websocket_set_max_message(struct websocket *w, size_t max);
  */
 bool websocket_feed(struct websocket *w, const void *p, size_t n);
 void websocket_send(struct websocket *w, const char *text);
-/** No message is delivered or sent after this. */
+/** Sends a close frame with the status `code`. No message is delivered or sent after this. */
 void websocket_close(struct websocket *w, uint16_t code);

@@ -1,6 +1,8 @@
 /*
- * Makes RPCs on behalf of a handler, and caches the answers. The handler runs again when each
- * answer arrives.
+ * Makes RPCs on behalf of the handler of a Docker API request, without blocking. The first time the
+ * handler asks for something, the RPC is started and the handler gets no result. When the answer
+ * arrives, it is cached and the handler runs again from the beginning. Answers are matched by
+ * position, so a handler must ask for the same things in the same order on every run.
  */
 #include "base/assert.h"
 #include "cli/docker/request.h"
@@ -25,7 +27,7 @@ struct answer {
 	struct rpc_stream *stream; /* NULL once it has ended */
 	struct sw_error status;
 	ProtobufCMessage *reply;
-	size_t bytes; /* its share of read_only_bytes */
+	size_t bytes; /* how much this answer added to dockerd.read_only_bytes */
 	/* For METHOD_List. */
 	const ProtobufCMessageDescriptor *kind;
 	struct objects objects;

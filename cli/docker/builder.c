@@ -25,10 +25,13 @@ struct builder {
 	struct request *request; /* NULL once the client has disconnected */
 	struct sw_closer closer;
 	struct relay relay;
-	struct sw_buf line; /* the last, incomplete line */
+	struct sw_buf line; /* progress text that has no newline yet */
 	struct sw_job job;
 	bool quiet;
-	/* The thread owns these until it is done. */
+	/*
+	 * The build thread owns the members below, so the loop must not use them until `job` is
+	 * done.
+	 */
 	int fd;
 	char *dockerfile;
 	struct build_request build;
@@ -68,6 +71,10 @@ static void builder_on_step(const Pb__BuildStep *step, void *arg)
 		(void)sw_write_all(b->fd, text, strlen(text));
 }
 
+/*
+ * Whether the client is still connected. With no events requested, poll reports only a hangup or an
+ * error.
+ */
 static bool builder_has_client(void *arg)
 {
 	return poll(&(struct pollfd){.fd = ((const struct builder *)arg)->fd}, 1, 0) <= 0;
@@ -240,7 +247,10 @@ static void read_pairs(struct request *r, const char *parameter, char ***list, s
 	}
 }
 
-/* Clients send all their logins. Unusable ones are skipped, because the build may not need them. */
+/*
+ * Docker clients send the credentials of all their registries. Unusable ones are skipped, because
+ * the build may not need them.
+ */
 static void read_logins(const struct request *r, Pb__BuildStart *s)
 {
 	sw_autojson json_t *all = query_header_json(http_header(r->http, "X-Registry-Config"));

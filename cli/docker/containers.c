@@ -1,4 +1,7 @@
-/* Finding, listing and inspecting containers. */
+/*
+ * Finds, lists and inspects containers for the Docker API. The ask functions return no result while
+ * their RPC is pending; the handler then runs again when the answer arrives (see ask.c).
+ */
 #include "base/clock.h"
 #include "base/id.h"
 #include "cli/docker/find.h"
@@ -67,6 +70,7 @@ static Pb__ContainerState state_from_task(const Pb__Task *t)
 							 : PB__CONTAINER_STATE__CONTAINER_CREATED;
 }
 
+/* Describes a container on another node, using what the managers know about its task. */
 static void find_remote(struct request *r, struct container *ret)
 {
 	const Pb__Task *t = find_task(r, r->name);

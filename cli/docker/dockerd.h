@@ -9,19 +9,22 @@
 #include "proto/http/server.h"
 #include "proto/rpc/rpc.h"
 
-/** The state of the program. Only the exec IDs are lost in a restart. */
+/**
+ * The state of the program. A restart loses nothing lasting except the exec instances that clients
+ * have created.
+ */
 struct dockerd {
 	uv_loop_t *loop;
 	const char *run_dir;
 	char *builds_dir; /* build contexts are unpacked here */
 	struct rpc_channel *agent, *manager;
 	struct sw_list execs; /* oldest first */
-	size_t exec_bytes;
+	size_t exec_bytes;    /* memory used by `execs` */
 	size_t read_only_bytes; /* memory used by the cached answers of requests on the read-only socket */
-	unsigned builds;
+	unsigned builds;        /* number of builds in progress */
 };
 
-/** Answers a request, now or later. */
+/** Answers a request, now or later. `read_only` is set if it arrived on the read-only socket. */
 void dockerd_serve(struct dockerd *d, struct http_request *http, bool read_only);
 /** Answers with {"message": …}. */
 void dockerd_refuse(struct http_request *http, int status, const char *message);

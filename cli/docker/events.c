@@ -8,19 +8,22 @@
 #include "proto/image_name.h"
 
 enum { TICK_MS = 250 };
-/* The response starts without waiting for the managers once either limit is exceeded. */
+/*
+ * The response normally starts once all past events have arrived, so that they can be sorted. It
+ * starts earlier if either of these limits is exceeded.
+ */
 enum { SYNC_TIMEOUT_MS = 10000, BUFFERED_MAX = 10000 };
 enum { AGENT_STREAM, MANAGER_STREAM }; /* indexes in r->streams */
 
 struct events {
-	int64_t since_ms, until_ms; /* until_ms is 0 if there is no end time */
-	bool with_cluster;
+	int64_t since_ms, until_ms; /* Unix times; until_ms is 0 if there is no end time */
+	bool with_cluster;          /* also follow the cluster's events, from the manager */
 	/* bit mask of the streams that have not sent all their past events yet */
 	unsigned unsynced;
 	/* (time, number) -> JSON: events held until all sources are in sync */
 	struct omap buffered;
-	/* The position in the cluster's events. */
-	bool replaying;
+	bool replaying; /* the manager is sending past events, which may be duplicates */
+	/* The ID and time of the latest cluster event. A new stream resumes from there. */
 	uint64_t last_id;
 	int64_t last_ms;
 };
@@ -71,8 +74,8 @@ static void events_on_close(struct request *r)
 }
 
 /*
- * Sends the headers and the buffered events. Clients assume that they miss no event after the
- * headers.
+ * Sends the headers and the buffered events. The headers are held back until now because clients
+ * assume that they miss no event once they have them.
  */
 static void begin_events(struct request *r)
 {
