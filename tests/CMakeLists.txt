@@ -1,6 +1,7 @@
 # Unit tests: unit/test_NAME.c is one program. Its first line that reads "// links: a b" names the
 # libraries it needs; nothing else is linked, so a forbidden dependency fails here.
 # "// with: lib/x.c" adds sources from tests/, and "// runs: x" names a program that the test starts.
+# "// wraps: f" sends calls of f to the test's __wrap_f, for a function whose file must be linked too.
 file(GLOB unit_tests CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/unit/test_*.c)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${unit_tests})
 foreach(source ${unit_tests})
@@ -14,7 +15,13 @@ foreach(source ${unit_tests})
 	file(STRINGS ${source} runs REGEX "^// runs: " LIMIT_COUNT 1)
 	string(REPLACE "// runs: " "" runs "${runs}")
 	string(REPLACE " " ";" runs "${runs}")
+	file(STRINGS ${source} wraps REGEX "^// wraps: " LIMIT_COUNT 1)
+	string(REPLACE "// wraps: " "" wraps "${wraps}")
+	string(REPLACE " " ";" wraps "${wraps}")
 	add_executable(${name} ${source} ${with})
+	foreach(function ${wraps})
+		target_link_options(${name} PRIVATE -Wl,--wrap=${function})
+	endforeach()
 	if(runs)
 		add_dependencies(${name} ${runs})
 	endif()

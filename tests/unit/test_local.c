@@ -1,5 +1,6 @@
 // links: agent
 // with: lib/msg_text.c lib/script.c lib/transcript.c
+// wraps: vol_list vol_remove
 /*
  * Calls on the agent's socket whose outcome depends on other parts of the node, which are
  * simulated. The transcripts are in data/local (lib/script.h).
@@ -58,14 +59,17 @@ void host_check(const struct host_check_env *env, struct rpc_stream *s,
 	script_print("check %s", r->advertise);
 }
 
-int vol_list(struct vol_store *s, char ***ret, struct sw_error *err)
+__typeof__(vol_list) __wrap_vol_list;
+__typeof__(vol_remove) __wrap_vol_remove;
+
+int __wrap_vol_list(struct vol_store *s, char ***ret, struct sw_error *err)
 {
 	(void)s;
 	*ret = NULL;
 	return script_injected_error("list", err);
 }
 
-int vol_remove(struct vol_store *s, const char *name, struct sw_error *err)
+int __wrap_vol_remove(struct vol_store *s, const char *name, struct sw_error *err)
 {
 	(void)s;
 	return script_injected_error(name, err);
