@@ -39,7 +39,7 @@ struct link {
 	unsigned closing;          /* channels that are still closing */
 };
 
-/** A callback to be called at the end of this turn. */
+/** A callback to be called at the end of this turn of the event loop. */
 struct deferred {
 	struct sw_list link;
 	void (*cb)(void *arg, int rc);
@@ -69,7 +69,7 @@ struct manager {
 	struct sw_histogram latency; /* latency of our own proposals */
 
 	struct store_watcher watcher;
-	struct sw_later pass; /* runs the leader's next pass */
+	struct sw_later pass; /* runs the leader's next pass (round of decisions) */
 	struct sw_later members_changed;
 	struct sw_timer due; /* fires when the leader's next pass is due */
 	struct sw_later defer;
@@ -100,6 +100,7 @@ struct manager {
 };
 
 /* manager.c */
+/** Calls cb(arg, rc) at the end of this turn of the event loop. */
 void manager_defer(struct manager *m, void (*cb)(void *arg, int rc), void *arg, int rc);
 void manager_propose(void *arg, const struct store_tx *tx,
 		     void (*cb)(void *cb_arg, int rc, const struct sw_error *err), void *cb_arg);
@@ -110,7 +111,9 @@ void manager_fatal(struct manager *m, const struct sw_error *reason);
 
 /* certificate.c */
 void certificate_init(struct manager *m);
-/** Reads the identity from its folder, and uses it from then on. */
+/**
+ * Reads the node's certificate, key and CA from the identity folder, and uses them from then on.
+ */
 int certificate_load(struct manager *m, struct sw_error *err) SW_MUST_CHECK;
 /** Encrypts the key of the Raft log once the agent has turned autolock on. */
 void certificate_protect_log(struct manager *m);
@@ -163,10 +166,11 @@ size_t membership_status(void *arg, Pb__ManagerStatus *out, size_t cap);
  * Makes the next start create a new group with only this manager. Shuts the program down cleanly.
  */
 int recovery_schedule(void *arg, struct sw_error *err);
+/** Carries out the recovery at startup, if recovery_schedule has requested one. */
 int recovery_run_if_marked(struct manager *m, const char *raft_dir, struct sw_error *err);
 /**
- * Creates the group in `raft_dir` from the backup's state, which `init` has put into the state
- * folder.
+ * Creates the group in `raft_dir` from the backup's state, which `swarmctl init` has put into the
+ * state folder.
  */
 int recovery_restore_backup(struct manager *m, const char *raft_dir, struct sw_error *err);
 void recovery_drop_backup(const struct manager *m);
@@ -190,7 +194,9 @@ void batches_send(void *arg, const Pb__StatusBatch *b,
 		  void (*cb)(void *cb_arg, int rc, uint64_t index), void *cb_arg);
 
 /* compare.c */
-/** Compares a manager's reported digest with our own. Only the leader does this. */
+/**
+ * Compares the digest of another manager's state with that of our own. Only the leader does this.
+ */
 void compare_digest(struct manager *m, uint64_t node, const Pb__StatusBatch *b);
 /** Forgets which differences were reported, so that a new leader reports them again. */
 void compare_reset(struct manager *m);

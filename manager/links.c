@@ -1,10 +1,10 @@
 /*
- * The connections to the other managers: two channels to each member, one for Raft frames and
- * heartbeat reports, and one for calls that are forwarded to the leader.
+ * Maintains the connections to the other managers: two channels to each member of the Raft group,
+ * one for Raft frames and heartbeat reports, and one for calls that are forwarded to the leader.
  *
- * A member's address is the one that it last announced, unless a later configuration has another
- * one. When all addresses have changed, members must find each other before they can agree on a
- * configuration.
+ * A member's address is the one that it last announced, unless a later Raft configuration has
+ * another one. Announcements are needed when all addresses have changed, because members must find
+ * each other before they can agree on a new configuration.
  */
 #include "manager/internal.h"
 
@@ -77,8 +77,8 @@ static void link_on_state(struct rpc_channel *c, bool up, const struct sw_error 
 }
 
 /*
- * Without this check, a removed manager that has taken over a member's address would receive the
- * log.
+ * Checks the peer of an outgoing connection. Otherwise a removed manager that has taken over a
+ * member's address would receive the log.
  */
 static int admit_link(void *arg, struct rpc_peer *peer, struct sw_error *err)
 {

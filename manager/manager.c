@@ -414,7 +414,7 @@ static void manager_on_change(void *arg, const struct store_change *c, uint64_t 
 		recheck_admission(m);
 }
 
-/* A snapshot may change any role. */
+/* Loading a Raft snapshot may have changed any caller's role. */
 static void manager_on_reset(void *arg)
 {
 	recheck_admission(arg);
@@ -467,7 +467,10 @@ static int load_bootstrap(struct manager *m, struct sw_error *err)
 	if (!sw_path_exists(raft_dir))
 		rc = create_group(m, raft_dir, err);
 	if (rc == 0 && m->bootstrap->term != 0) { /* the cluster was restored from a backup */
-		/* The backup is deleted first, or a crash could leave it behind. */
+		/*
+		 * The backup is deleted before the bootstrap file, or a crash could leave it
+		 * behind.
+		 */
 		recovery_drop_backup(m);
 		drop_bootstrap(m);
 	}

@@ -24,7 +24,7 @@ struct manager_options {
 
 int manager_new(uv_loop_t *loop, const struct manager_options *options, struct manager **ret,
 		struct sw_error *err) SW_MUST_CHECK;
-/** Reads the identity again from its folder. */
+/** Reads the certificate, key and CA again from `identity_dir`. */
 int manager_reload(struct manager *m, struct sw_error *err) SW_MUST_CHECK;
 /** Transfers leadership, ends open calls and closes everything; cb is called last. */
 void manager_close(struct manager *m, void (*cb)(void *), void *arg);

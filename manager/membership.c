@@ -4,9 +4,9 @@
  * release. It may ask any manager, which records its address and forwards the call to the leader,
  * if there is one. A node that should no longer be a manager leaves the group.
  *
- * The nodes' rows are the desired state: a member whose Raft ID is in no row is removed. A manager
- * that has lost its state therefore joins with a new Raft ID, and the member with its old ID is
- * removed.
+ * The nodes' rows in the store are the desired state: a member whose Raft ID is in no row is
+ * removed. A manager that has lost its state therefore joins with a new Raft ID, and the member
+ * with its old ID is removed.
  */
 #include "manager/internal.h"
 
@@ -37,7 +37,7 @@ struct join {
 	struct rpc_stream *stream;
 	uint64_t node_id, raft_id;
 	bool has_moved; /* it is already a member, but has a new address */
-	uint32_t level;
+	uint32_t level; /* the highest cluster level that it supports */
 	char address[MAX_ADDRESS];
 };
 
@@ -188,7 +188,8 @@ void membership_on_join(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 	j->level = r->level;
 	snprintf(j->address, sizeof j->address, "%s", r->address);
 	turns_started(&m->turns, node);
-	member.voter &= n->raft_id == r->raft_id; /* otherwise it is about to be removed */
+	member.voter &=
+		n->raft_id == r->raft_id; /* a member whose ID is not in the row is an orphan */
 	if (member.voter && sw_streq(member.address, r->address) &&
 	    sw_streq(n->manager_address, r->address) && n->manager_level == r->level) {
 		join_finish(j, NULL);

@@ -101,7 +101,8 @@ static void recovery_on_new_group(void *arg, uint64_t index)
 		edited->raft_id = 0;
 		msg_set_str(&edited->manager_address, "");
 		/*
-		 * This also invalidates any certificate that the other managers have issued since.
+		 * This also invalidates any certificate that the other managers have issued since
+		 * this state was recorded.
 		 */
 		edited->manager_cert_ms = store_tx_now(tx);
 		if (r->lost != NULL && strstr(r->lost, sw_id(head->id).s) == NULL)
@@ -190,7 +191,9 @@ int recovery_run_if_marked(struct manager *m, const char *raft_dir, struct sw_er
 		rc = remove_marker(path, err);
 	if (rc == 0)
 		sw_info("cluster recovered with this manager as its only one");
-	/* Agents have lost their managers, and are slow to reconnect. */
+	/*
+	 * Pretends that the leader was lost long ago, so that agents get extra time to reconnect.
+	 */
 	m->leaderless_since_ms = 1;
 	return rc;
 }
@@ -221,7 +224,7 @@ int recovery_restore_backup(struct manager *m, const char *raft_dir, struct sw_e
 		explicit_bzero(state, n);
 	free(state);
 	store_free(r.store);
-	m->leaderless_since_ms = 1; /* agents will be slow to reconnect */
+	m->leaderless_since_ms = 1; /* long ago, so agents get extra time to reconnect */
 	return rc;
 }
 

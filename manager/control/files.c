@@ -1,6 +1,7 @@
 /*
- * Secrets and configs, which are alike except for their type and their size limit. The content of
- * an object never changes. Storing new content under an existing name creates a new object; the old
+ * Creates, updates and removes secrets and configs, together called files. They are alike except
+ * for their type and their size limit, so the code casts both to Pb__Secret. The content of an
+ * object never changes. Storing new content under an existing name creates a new object; the old
  * one is renamed to NAME~ID, which running tasks still refer to, and is removed when nothing uses
  * it (manager/orch/stacks.c).
  */

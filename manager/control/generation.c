@@ -1,7 +1,7 @@
 /*
- * Keeps the most recent generations of each stack. The contents of secrets and configs stay in
- * their objects, which are kept as long as one of these generations refers to them
- * (manager/orch/stacks.c).
+ * Keeps the most recent generations (deployed versions) of each stack, for rollbacks. The contents
+ * of secrets and configs stay in their objects, which are kept as long as one of these generations
+ * refers to them (manager/orch/stacks.c).
  */
 #include "manager/control/internal.h"
 

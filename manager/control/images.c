@@ -83,8 +83,9 @@ static bool has_name(char *const *names, size_t n, const char *name)
 }
 
 /*
- * An image can have several manifests. Services are pinned to the recorded digest, so a worker must
- * not change it, even if it is empty.
+ * Whether `digest` should replace the recorded one; an image can have several manifests. `trusted`
+ * means that an operator or a manager supplied it. Services are pinned to the recorded digest, so a
+ * worker must not change it, even if it is empty.
  */
 static bool is_new_digest(const Pb__Image *old, const char *digest, bool trusted)
 {
@@ -146,7 +147,8 @@ static void put_image(struct store_tx *tx, const Pb__ImageChange *change, uint64
 		set_digest(image, change->digest, trusted);
 	image->size = change->size;
 	/*
-	 * Every node may fetch a local image, so a worker can't declare another node's image local.
+	 * Every node may fetch a local image (one built or loaded in the cluster), so a worker
+	 * can't declare another node's image local.
 	 */
 	image->local = image->local || (change->local && (trusted || old == NULL));
 	add_node(image, node);
@@ -427,7 +429,10 @@ static bool is_kept_elsewhere(const struct store *s, const Pb__Image *image, uin
 	return false;
 }
 
-/* Every existing revision counts: current ones, and those that a rollback could return to. */
+/*
+ * Tells a node which images services need, and which ones another node keeps (`spare`). Every
+ * existing revision counts: current ones, and those that a rollback could return to.
+ */
 static void images_on_keep(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct control *c = arg;

@@ -20,8 +20,8 @@ struct control {
 	struct sw_list overviews;
 	struct sw_list logs; /* list of struct log_reader */
 	struct sw_later logs_later;
-	struct sw_timer logs_retry;
-	struct sw_strmap agents; /* address and node -> struct rpc_channel */
+	struct sw_timer logs_retry; /* reopens broken log streams */
+	struct sw_strmap agents;    /* address and node -> struct rpc_channel */
 	void (*closed)(void *);
 	void *closed_arg;
 };
@@ -38,6 +38,7 @@ struct ctl_write {
 		     ProtobufCMessage *reply, struct sw_error *err);
 };
 
+/** Executes a write and replies on `s`. Copies the request. */
 void ctl_write_start(struct control *c, struct rpc_stream *s, const ProtobufCMessage *request,
 		     const struct ctl_write *w);
 void ctl_writes_init(struct control *c);
@@ -68,6 +69,7 @@ int ctl_check_disk_space(const struct store *s, const struct rpc_method *m,
 /* images.c */
 /** The channel to the node's agent. The node must have an address and a port. */
 struct rpc_channel *ctl_agent_channel(struct control *c, const Pb__Node *n);
+/** Closes all channels that ctl_agent_channel has opened. */
 void ctl_close_agents(struct control *c);
 /** Finds an image by full name, "repository@digest" or ID; returns NULL if no node has it. */
 const Pb__Image *ctl_find_image(const struct store *s, const char *name);
@@ -79,11 +81,12 @@ bool ctl_may_have_image(const struct store *s, uint64_t node, const char *image_
 struct image_names;
 struct image_names *image_names_new(void);
 void image_names_free(struct image_names *n);
-/** The text must outlive `n`. */
+/** Notes that the name `text` should refer to `image`. `text` must outlive `n`. */
 void image_names_add(struct image_names *n, const char *text, uint64_t image);
 /**
- * Moves the names to their images. If `keep` is set, names that belong to another image are left
- * alone. Makes a single pass over the images, regardless of the number of names.
+ * Assigns the collected names to their images in `tx`, taking them from any other image. If `keep`
+ * is set, a name that another image already has stays there. Makes a single pass over the images,
+ * regardless of the number of names.
  */
 void image_names_put(struct image_names *n, struct store_tx *tx, bool keep);
 
@@ -92,9 +95,9 @@ void ctl_on_image_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void 
 
 /* ask_nodes.c */
 /**
- * A request that is sent to all nodes' agents in parallel. The answers that arrive within wait_ms
- * make up the result. Once `reply` has been sent, both it and this struct are freed, so an
- * enclosing struct must have this one as its first member.
+ * A request that is sent to all nodes' agents in parallel. The answers that arrive within `wait_ms`
+ * milliseconds make up the result. Once `reply` has been sent, both it and this struct are freed,
+ * so an enclosing struct must have this one as its first member.
  */
 struct ctl_ask {
 	const struct rpc_method *method; /* the method to call on the agents */
@@ -174,7 +177,9 @@ void ctl_on_overview(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 
 /* watch.c */
 void ctl_on_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+/** Sends a committed change to the streams that watch it. */
 void ctl_watch_change(struct control *c, const struct store_change *ch, uint64_t index);
+/** Ends all watches, because the store's state has been replaced. */
 void ctl_watch_reset(struct control *c);
 
 /* validate.c */
@@ -191,6 +196,7 @@ int ctl_check_name(const char *kind_name, const char *name, struct sw_error *err
 /* objects.c */
 int ctl_check_name_available(const struct store_tx *tx, Pb__Kind kind, const char *name,
 			     struct sw_error *err) SW_MUST_CHECK;
+/** Removes a network, secret or config. Returns SW_EPRECOND if a service uses it. */
 int ctl_remove_unused(struct control *c, struct store_tx *tx, Pb__Kind kind, const char *ref,
 		      ProtobufCMessage *reply, struct sw_error *err) SW_MUST_CHECK;
 
@@ -202,6 +208,10 @@ enum ctl_file_change {
 	CTL_FILE_REPLACED, /* a new object under the old name */
 };
 int ctl_check_file(Pb__Kind kind, const ProtobufCMessage *spec, struct sw_error *err) SW_MUST_CHECK;
+/**
+ * Creates, updates or replaces the object with the spec's name. Sets *ret_id to its new or
+ * unchanged ID.
+ */
 enum ctl_file_change ctl_put_file(struct control *c, struct store_tx *tx, Pb__Kind kind,
 				  const ProtobufCMessage *spec, uint64_t stack_id,
 				  uint64_t *ret_id);
@@ -229,8 +239,9 @@ void ctl_leave_stack(struct store_tx *tx, uint64_t stack);
 void ctl_keep_spelling(const Pb__ServiceSpec *old, Pb__ServiceSpec *next);
 
 /**
- * Whether a caller who read `read_version` has seen the object's current spec. Version 0 skips the
- * check.
+ * Whether a caller who read the object at `read_version` has seen its current spec. `version` is
+ * the object's version now; `spec_version` marks the last change of its spec. A `read_version` of 0
+ * skips the check.
  */
 static inline bool ctl_has_seen_spec(uint64_t read_version, uint64_t spec_version, uint64_t version)
 {
@@ -273,11 +284,15 @@ int ctl_check_same_mode(const Pb__Service *old, const Pb__ServiceSpec *next,
 /** Creates a revision with this version of the secret or config for every service that uses it. */
 void ctl_update_dependent_services(struct control *c, struct store_tx *tx, Pb__Kind kind,
 				   uint64_t id);
+/** Finds an object by its exact name, as of `tx`. Returns 0 or SW_ENOTFOUND. */
 int ctl_find_named(const struct store_tx *tx, Pb__Kind kind, const char *name, uint64_t *ret_id);
 /** Finds a service by name or ID. Ignores those that are being removed. */
 int ctl_find_service(struct control *c, const char *ref, const Pb__Service **ret,
 		     struct sw_error *err) SW_MUST_CHECK;
-/** A checked and resolved copy of the spec, which the caller frees. A NULL spec is refused. */
+/**
+ * Sets *ret to a checked and resolved copy of the spec, which the caller frees. `self` is the
+ * service's ID, or 0 for a new service. A NULL spec is refused.
+ */
 int ctl_copy_checked_spec(struct control *c, struct store_tx *tx, uint64_t self,
 			  const Pb__ServiceSpec *spec, Pb__ServiceSpec **ret,
 			  struct sw_error *err) SW_MUST_CHECK;

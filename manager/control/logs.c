@@ -3,9 +3,8 @@
  * has any of its tasks (Peer.Logs). If a node can't be reached, the reader gets a notice with the
  * node's name, and the other logs continue. A slow reader pauses all streams: nothing is dropped.
  *
- * With --follow, the streams are kept up to date: when tasks or nodes change, or some time after a
- * stream broke, every node that lacks a stream gets one, which continues after the last line
- * received.
+ * With --follow, missing streams are opened whenever tasks or nodes change, and some time after a
+ * stream broke. A reopened stream continues after the last line received.
  */
 #include "manager/control/internal.h"
 
@@ -36,12 +35,13 @@ struct log_reader {
 	struct rpc_stream *stream;
 	Pb__LogsRequest *request;
 	uint64_t task, service, stack; /* exactly one of these is set */
-	int64_t started_ms;
-	bool scanned;        /* the initial set of nodes is known */
-	struct omap sources; /* (node, 0) -> struct source */
+	int64_t started_ms;            /* wall-clock time of the request */
+	bool scanned;                  /* the initial set of nodes is known */
+	struct omap sources;           /* (node, 0) -> struct source */
 	struct sw_list held; /* list of struct held_line: lines that the reader can't accept yet */
 };
 
+/* One node's stream of lines for a reader. */
 struct source {
 	struct log_reader *log_reader;
 	uint64_t node;

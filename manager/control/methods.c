@@ -10,7 +10,7 @@
 CONTROL_WRITES(X)
 #undef X
 
-/* Writes come first, so that both tables have the same indexes. */
+/* Writes come first in control_methods, so these values are indexes into it. */
 enum {
 #define X(name, lower, in_, out_, kind_, lead_) WRITE_##lower,
 	CONTROL_WRITES(X)

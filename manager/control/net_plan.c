@@ -129,7 +129,7 @@ static bool is_over_limit(const struct candidate *c)
 static const struct reason {
 	bool (*applies)(const struct candidate *c);
 	const char *text;
-	bool fault;
+	bool fault; /* the reason is a problem, not just a note */
 } reasons[] = {
 	{lacks_task, "no running task", true},
 	{wants_no_tasks, "no running task, and none is desired", false},

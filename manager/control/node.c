@@ -1,4 +1,4 @@
-/* Nodes, join tokens and operators. */
+/* Builds the transactions that update and remove nodes, and manage join tokens and operators. */
 #include "manager/control/internal.h"
 
 #include "base/buf.h"

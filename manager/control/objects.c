@@ -194,7 +194,7 @@ static bool match_all(const struct control *c, const Pb__VolumeCopy *copy)
 	return true;
 }
 
-/* Only data on unavailable nodes keeps tasks waiting. */
+/* Selects the copies to forget: tasks wait for their data only if its node is unavailable. */
 static bool is_on_unavailable_node(const struct control *c, const Pb__VolumeCopy *copy)
 {
 	const Pb__Node *n = store_node(c->env.store, copy->node_id);

@@ -1,8 +1,8 @@
 /*
- * One-off tasks, which are either derived from a service (`stack run`) or have their own spec
- * (`run`). Each is a job with one task that is not retried. orch/jobs.c removes it an hour after it
- * ends (Service.one_off). A plain container is created here too, but is never removed
- * automatically.
+ * Creates one-off tasks, which are either derived from a service (`stack run`) or have their own
+ * spec (`run`). Each is a job with one task that is not retried. orch/jobs.c removes it an hour
+ * after it ends (Service.one_off). A plain container (one from `docker run`) is created here too,
+ * but is never removed automatically.
  */
 #include "manager/control/internal.h"
 
@@ -28,8 +28,8 @@ static void make_one_off(Pb__ServiceSpec *s)
 }
 
 /*
- * The task runs alongside the service, with the service's files and networks, but without its name
- * and ports.
+ * The task runs alongside the service, with the service's secrets, configs and networks, but
+ * without its name and ports.
  */
 static Pb__ServiceSpec *derive_spec(const Pb__ServiceSpec *source, const Pb__ServiceRunRequest *r,
 				    uint64_t id)

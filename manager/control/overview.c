@@ -1,7 +1,7 @@
 /*
- * Control.Overview: sends each reader a picture of the cluster every second
- * (manager/overview/overview.h). Any manager can serve it, and it uses no memory while there are no
- * readers. A slow reader misses pictures, so its queue does not grow.
+ * Control.Overview: sends each reader (a dashboard) a summary of the cluster's state, called a
+ * picture, every second (manager/overview/overview.h). Any manager can serve it, and it uses no
+ * memory while there are no readers. A slow reader misses pictures, so its queue does not grow.
  */
 #include "manager/overview/overview.h"
 #include "manager/control/internal.h"
@@ -27,10 +27,10 @@ struct reader {
 	 * Followers don't talk to each other, so only the leader knows which of them are reachable.
 	 */
 	Pb__QuorumReply *leader_reply;
-	uint64_t next_query_ms;
+	uint64_t next_query_ms; /* loop time from which the leader may be asked again */
 	struct sw_timer timer;
 	struct sw_closer closer;
-	bool once;
+	bool once; /* the stream ends after the first picture */
 };
 
 static void reader_on_closed(struct sw_closer *closer)

@@ -30,6 +30,7 @@ static void add_change(void *arg, const char *line)
 	msg_add_str(&item->changes, &item->n_changes, line);
 }
 
+/* Revisions that differ only in placement or pull policy form a family. */
 static uint64_t family_of(const struct store_tx *tx, uint64_t revision)
 {
 	const Pb__Revision *r = store_tx_get(tx, PB__KIND__KIND_REVISION, revision);

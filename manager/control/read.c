@@ -1,4 +1,4 @@
-/* Reads for operators: the cluster, and lists of objects. */
+/* Serves Control.ClusterGet and Control.List, and removes secrets from the objects in replies. */
 #include "manager/control/internal.h"
 
 #include "base/id.h"

@@ -1,4 +1,4 @@
-/* Registry credentials: one set for each host, replaced at each login. */
+/* Stores and removes registry credentials. Each host has one set, which a login replaces. */
 #include "manager/control/internal.h"
 
 #include "base/mem.h"

@@ -32,7 +32,7 @@ struct resolve {
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	Pb__ImageResolveRequest *request;
 	Pb__ImageResolveReply *reply;
-	size_t next, pending;
+	size_t next, pending;          /* index of the next image to look up; lookups in flight */
 	struct sw_strmap unresponsive; /* the set of registries that did not answer */
 };
 
@@ -42,9 +42,9 @@ struct lookup {
 };
 
 /*
- * The digest that identifies an image's content to every node: the manifest's digest, or the
- * configuration's digest if the image was loaded without a manifest. The same applies if only a
- * worker has reported the manifest's digest, since that could be the digest of an image of its own.
+ * Returns the digest that identifies an image's content to every node, normally the manifest's. The
+ * image ID is used instead if the image was loaded without a manifest. It is also used if only a
+ * worker has reported the digest, since a hostile worker could name a different image.
  */
 static const char *digest_of(const Pb__Image *image)
 {

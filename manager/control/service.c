@@ -1,4 +1,8 @@
-/* Services and their revisions. */
+/*
+ * Creates, updates, scales and removes services. A revision is an immutable copy of a service's
+ * task spec and ports, from which tasks are created. Revisions that differ only in placement or
+ * pull policy form a family.
+ */
 #include "manager/control/internal.h"
 
 #include "base/id.h"
@@ -20,7 +24,8 @@ int ctl_find_named(const struct store_tx *tx, Pb__Kind kind, const char *name, u
 	}
 	committed = store_find_name(store_tx_store(tx), kind, name);
 	/*
-	 * If the transaction has changed the committed object, it must have removed or renamed it.
+	 * If the transaction has changed the committed object, it has removed or renamed it:
+	 * otherwise the loop above would have found it.
 	 */
 	if (committed == NULL || store_tx_get(tx, kind, committed->id) != committed)
 		return SW_ENOTFOUND;
@@ -399,7 +404,7 @@ int ctl_find_service(struct control *c, const char *ref, const Pb__Service **ret
 	return 0;
 }
 
-/* A retired network is only available to its existing users. */
+/* A retired network (one awaiting removal) is only available to its existing users. */
 static int refuse_retired_networks(const struct store_tx *tx, const Pb__ServiceSpec *spec,
 				   struct sw_error *err)
 {

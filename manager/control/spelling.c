@@ -1,7 +1,7 @@
 /*
- * Docker's CLI sorts ports, secrets and configs, and writes CAP_NET_ADMIN for net_admin; swarmctl
- * keeps the file's order and spelling. Deploying the same file with both tools must not look like a
- * change.
+ * Keeps a service's old order and spelling where a new spec means the same. Docker's CLI sorts
+ * ports, secrets and configs, and writes CAP_NET_ADMIN for net_admin; swarmctl keeps the file's
+ * order and spelling. Deploying the same file with both tools must not look like a change.
  */
 #include "manager/control/internal.h"
 

@@ -1,7 +1,7 @@
 /*
- * Stacks: one call creates and updates everything in a stack file as a single transaction. Existing
- * networks stay as they are (Docker's rule). Secrets and configs with new content become new
- * objects, so that only the services that use them get a new revision.
+ * Deploys, rolls back and removes stacks. One call creates and updates everything in a stack file
+ * as a single transaction. Existing networks stay as they are (Docker's rule). Secrets and configs
+ * with new content become new objects, so that only the services that use them get a new revision.
  */
 #include "manager/control/internal.h"
 
@@ -16,7 +16,7 @@ struct apply {
 	const Pb__StackSpec *spec;
 	Pb__StackApplyReply *reply;
 	uint64_t stack_id;
-	bool prune;
+	bool prune;          /* remove what the file no longer declares */
 	struct replacement { /* secrets and configs with new content */
 		Pb__Kind kind;
 		uint64_t id; /* the new version */
@@ -429,7 +429,10 @@ static uint64_t plan_basis(const struct store *st, const char *name)
 	return basis ?: 1;
 }
 
-/* A dry run does all of the work in a transaction that is then discarded. */
+/*
+ * A dry run does all of the work in a transaction that is then discarded. `basis` is the plan_basis
+ * of a plan that the caller has reviewed, or 0.
+ */
 static int apply_or_plan(struct control *c, struct store_tx *tx, const Pb__StackSpec *spec,
 			 bool with_prune, bool dry_run, uint64_t basis, Pb__StackApplyReply *reply,
 			 struct sw_error *err)

@@ -5,7 +5,7 @@
  *
  * A snapshot is sent in pages, as fast as the reader consumes them. Meanwhile, changes are sent
  * only for the objects that the snapshot has already covered, so the reader has a consistent state
- * when SYNC arrives.
+ * when the SYNC event marks the end of the snapshot.
  */
 #include "manager/control/internal.h"
 
@@ -26,7 +26,7 @@ struct watch {
 	 */
 	Pb__Kind cursor_kind;
 	uint64_t cursor_id;
-	bool synced;
+	bool synced; /* SYNC has been sent */
 };
 
 static void watch_free(struct watch *w)

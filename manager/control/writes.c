@@ -1,8 +1,9 @@
 /*
  * Executes writes: builds a transaction from the current state, proposes it and replies. After a
- * conflict, the transaction is built again. If `build` returns SW_EUNAVAIL, the write waits for the
- * next change. A write that must not overlap with others (exclusive.c) waits until those in flight
- * have ended, and delays later ones. A waiting write is dropped when its stream ends.
+ * conflict, the transaction is built again. If the method's `build` function returns SW_EUNAVAIL,
+ * the write waits for the next change. A write that must not overlap with others (exclusive.c)
+ * waits until those in flight have ended, and delays later ones. A waiting write is dropped when
+ * its stream ends.
  */
 #include "manager/control/internal.h"
 
@@ -24,9 +25,9 @@ struct op {
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	const struct ctl_write *write;
 	ProtobufCMessage *request, *reply;
-	char *actor;
+	char *actor; /* the caller's name, recorded in events */
 	unsigned tries;
-	bool proposed;
+	bool proposed;          /* its transaction is in flight */
 	struct sw_error reason; /* why it is waiting */
 };
 

@@ -341,8 +341,8 @@ static void flush_logins(struct session *s, Pb__Assignments *m)
 }
 
 /*
- * The agent keeps a revision and its files while one of its tasks uses them. The session mirrors
- * that count.
+ * The agent keeps a revision, with its secrets and configs, while one of its tasks uses it. The
+ * session counts those tasks too, and sends the revision only with the first.
  */
 static void revision_ref(struct session *s, Pb__Assignments *m, uint64_t id)
 {
@@ -369,8 +369,8 @@ static void revision_unref(struct session *s, uint64_t id)
 
 /*
  * A task that ended before the agent learned of it is still listed, so that the agent does not
- * delete its leftovers. It holds no reference to its revision, because an agent keeps nothing for a
- * task that it does not know.
+ * delete what the task left on the node. The task holds no reference to its revision, because an
+ * agent keeps nothing for a task that it does not know.
  */
 static void add_task(struct session *s, Pb__Assignments *m, const Pb__Task *t)
 {

@@ -4,8 +4,8 @@
 #include "base/omap.h"
 #include "manager/dispatch/assign.h"
 
-struct net_use {              /* a session's use of a network */
-	uint64_t tasks;       /* number of tasks on this node that use it */
+struct net_use {        /* a session's use of a network; a view is what the node knows of it */
+	uint64_t tasks; /* number of tasks on this node that use it */
 	uint64_t sent, acked; /* versions: the last view sent, and the one the kernel has applied */
 	bool full;            /* the whole view is to be sent */
 	struct omap dirty;    /* (task, 0): endpoints to be sent or removed */
@@ -18,7 +18,7 @@ struct session {
 	uint64_t node;
 	uint64_t seen;         /* no snapshot is sent until the store reaches this index */
 	bool snapshot;         /* the initial snapshot is still to be sent */
-	bool awake;            /* the owner has been notified */
+	bool awake;            /* on_wake was called; assign_next has not returned NULL since */
 	struct omap dirty;     /* (task, 0): tasks to be sent or removed */
 	struct omap sent;      /* (task, 0) -> revision ID, for the tasks that the agent knows */
 	struct omap revisions; /* (revision, 0) -> how many sent tasks use it */
@@ -42,6 +42,7 @@ struct assign {
 };
 
 /* assign.c */
+/** Calls `on_wake`, unless the session is already awake. */
 void session_wake(struct session *s);
 void session_ref_network(struct session *s, uint64_t network);
 void session_unref_network(struct session *s, uint64_t network);
@@ -50,6 +51,7 @@ bool task_uses_networks(const Pb__Task *t);
 void add_id(uint64_t **ids, size_t *n, uint64_t id);
 
 /* views.c */
+/** Rebuilds `members`, `services` and `member_counts` from the store. */
 void views_index(struct assign *a);
 void views_fini(struct assign *a);
 void views_task_changed(struct assign *a, const Pb__Task *old, const Pb__Task *next);
@@ -58,4 +60,5 @@ void views_node_changed(struct assign *a, const Pb__Node *old, const Pb__Node *n
 void views_network_changed(struct assign *a, uint64_t id);
 bool net_use_is_dirty(const struct net_use *use);
 void net_use_free(struct net_use *use);
+/** Builds the update that network `id` needs on the session's node, and marks `use` as clean. */
 Pb__NetworkView *build_network_view(struct session *s, uint64_t id, struct net_use *use);

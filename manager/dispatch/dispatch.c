@@ -61,10 +61,10 @@ struct dispatch {
 	struct omap sessions; /* (node, 0) */
 	struct store_watcher watcher;
 	struct sw_closer closer;
-	struct sw_later flush;           /* sends the statuses and assignments of this turn */
+	struct sw_later flush;           /* sends the statuses and assignments of this loop turn */
 	struct sw_timer heartbeat_timer; /* forwards heartbeats to the leader */
-	bool reporting;
-	uint64_t reported_ms;      /* when the last report was sent */
+	bool reporting;                  /* a report to the leader is in flight */
+	uint64_t reported_ms;            /* when the last report was sent */
 	uint64_t failing_since_ms; /* when reports began to fail, or 0 if the last one arrived */
 	uint64_t first_node;       /* the node that the next report begins with */
 	Pb__StatusBatch *in_flight;
@@ -168,7 +168,7 @@ static void send_part(struct session *s)
 /*
  * Sends one message at a time: changes that happen while a message is queued are merged into the
  * next one. assign_next must be called after each message, because `on_wake` is not called again
- * until then.
+ * until assign_next has returned NULL.
  */
 static void send_assignments(struct session *s)
 {
@@ -373,7 +373,8 @@ static void dispatch_on_flush(struct sw_later *l)
 static void end_session(struct session *s, int code, const char *reason);
 
 /*
- * A manager that restarted, or is cut off from the others, may have an older state than the node.
+ * A manager that restarted, or is cut off from the others, may have an older state than a node.
+ * Ends that node's session if the manager has not caught up within BEHIND_MS.
  */
 static void check_lagging_sessions(struct dispatch *d)
 {
@@ -642,7 +643,7 @@ static void dispatch_on_change(void *arg, const struct store_change *c, uint64_t
 		task_report_free(report);
 }
 
-/* A snapshot may have changed roles, keys and revocations. */
+/* Loading a Raft snapshot may have changed roles, keys and revocations. */
 static void dispatch_on_reset(void *arg)
 {
 	broadcast_role(arg);

@@ -332,7 +332,8 @@ void views_index(struct assign *a)
 /* ---- messages ---- */
 
 /*
- * Accepts only one spelling of each address, because the leader finds conflicts by comparing text.
+ * Returns 0 for anything but the canonical spelling of an address. The leader finds nodes with the
+ * same address by comparing text, so another spelling would evade that check.
  */
 static uint32_t parse_ipv4(const char *s)
 {

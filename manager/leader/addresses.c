@@ -5,7 +5,7 @@
 
 struct addresses {
 	const struct store *store;
-	bool changed;
+	bool changed;          /* `conflicts` must be recomputed */
 	struct omap conflicts; /* (node, 0) -> the node that owns its address; usually empty */
 };
 

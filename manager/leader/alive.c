@@ -162,7 +162,10 @@ static uint64_t refusal_deadline(const struct alive *a, const struct contact *c)
 	return c->refused_ms == 0 ? 0 : next < limit ? next : limit;
 }
 
-/* The deadline of the node's next heartbeat, in listening time. */
+/*
+ * The deadline of the node's next heartbeat, in listening time. A node that this leader has not
+ * heard from yet gets up to ALIVE_GATHER_MS while other nodes keep arriving.
+ */
 static uint64_t heartbeat_deadline(const struct alive *a, const struct contact *c)
 {
 	uint64_t grace = grace_ms(a), deadline = c->last_heard_ms + grace;

@@ -1,9 +1,9 @@
 /**
  * Tracks which nodes are alive, meaning those heard from within the grace period.
  *
- * Only listening time counts: a leader that was paused (its process, its host, its virtual machine)
- * could not receive heartbeats. Nodes reach a new leader only as fast as the managers can accept
- * them, so as long as nodes keep arriving, the missing ones get more time.
+ * Only listening time counts, which excludes the time during which the leader's process or host was
+ * paused and could not receive heartbeats. Nodes reach a new leader only as fast as the managers
+ * can accept them, so as long as nodes keep arriving, the missing ones get more time.
  *
  * A host that refuses connections to its agent's port is up, and its containers keep running: the
  * agent is being upgraded, or was killed. The agent gets ALIVE_RESTART_MS to restart, as long as
@@ -17,7 +17,7 @@ struct alive;
 
 enum {
 	ALIVE_GRACE = 4,    /* heartbeats that a node may miss */
-	ALIVE_GAP_MS = 500, /* a longer gap between two calls does not count as listening */
+	ALIVE_GAP_MS = 500, /* a gap between alive_set_time calls counts as at most this long */
 	/* how long a new leader waits for nodes while others are still arriving */
 	ALIVE_GATHER_MS = 60000,
 	ALIVE_RESTART_MS = 60000, /* enough for a package upgrade or a slow start */
@@ -58,7 +58,7 @@ void alive_forget_node(struct alive *a, uint64_t node);
 /** Whether the node was alive at the last alive_set_time. */
 bool alive_is_node_alive(const struct alive *a, uint64_t node);
 /**
- * The time in milliseconds from `mono_ms` until the next call is due or a ready node
- * becomes late; UINT64_MAX if there are no nodes.
+ * The time in milliseconds from `mono_ms` until alive_set_time is due or a ready node's grace
+ * period ends; UINT64_MAX if there are no nodes.
  */
 uint64_t alive_due_in(const struct alive *a, uint64_t mono_ms);

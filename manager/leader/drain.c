@@ -238,7 +238,7 @@ static void end_wait(struct store_tx *tx, const Pb__Task *t)
 		edited->released = true;
 }
 
-/* Includes changes made by `tx` itself, so that a single entry suffices. */
+/* Ends the needless waits of tasks that `tx` itself changes, which saves a second log entry. */
 static void end_waits_in_tx(struct store_tx *tx)
 {
 	struct store_iter it = {0};

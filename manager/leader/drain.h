@@ -1,6 +1,6 @@
 /**
- * Waits for the nodes to apply their network views before a task counts as reachable, and before it
- * may be stopped.
+ * Waits for the nodes to apply their network views (the endpoints that they were sent) before a
+ * task counts as reachable, and before it may be stopped.
  *
  * Views show a task's endpoint as ready from the log entry that marks the task as running, and as
  * draining from the entry that marks it to be stopped. Each node reports the index up to which its
@@ -26,8 +26,8 @@ void drain_free(struct drain *d);
 void drain_on_change(struct drain *d, const struct store_change *c, uint64_t index);
 void drain_reset(struct drain *d);
 /**
- * Call this when this manager becomes the leader, because it does not know yet what the nodes have
- * applied.
+ * Forgets what the nodes have applied, and restarts all timeouts. Call this when this manager
+ * becomes the leader.
  */
 void drain_begin(struct drain *d);
 

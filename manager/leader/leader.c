@@ -52,7 +52,8 @@ struct leader {
 	size_t max_rows; /* limit for the next pass; lowered after a pass that was too large */
 	struct sw_backoff backoff;
 	uint64_t retry_at_ms; /* no pass starts before this time */
-	bool leading, in_flight, changed;
+	bool leading, in_flight,
+		changed;       /* in_flight: a pass is proposed; changed: one is needed */
 	bool urgent;           /* a task's state has changed, so a pass is needed at once */
 	uint64_t mono_ms;      /* as of the last set_clock */
 	uint64_t batch_due_ms; /* when the batched reports are due, or UINT64_MAX */

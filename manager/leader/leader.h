@@ -1,5 +1,6 @@
 /**
- * The leader's decisions. Each pass over the recent changes produces one transaction.
+ * Makes the leader's decisions in passes. A pass looks at the recent changes and produces one
+ * transaction.
  *
  * A pass applies the agents' reports, marks unresponsive nodes as down, and then calls the
  * orchestrators, the allocator and the scheduler, in this order, on one transaction: the tasks of a
@@ -37,6 +38,7 @@ void leader_begin(struct leader *l, uint64_t mono_ms);
  * (alive_allow_reconnect_time).
  */
 void leader_allow_reconnect_time(struct leader *l);
+/** Call this when this manager stops being the leader. */
 void leader_end(struct leader *l);
 bool leader_is_leading(const struct leader *l);
 

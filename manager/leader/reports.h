@@ -1,6 +1,7 @@
 /**
- * Agents' reports that are not part of the state yet: the latest for each task and node. A report
- * is kept until the pass that includes it is committed, because it is not sent again.
+ * Holds the agents' reports that are not in the store yet: the latest for each task and node. The
+ * leader writes them in its next pass (one transaction of decisions). A report is kept until that
+ * pass is committed, because nobody would send it again.
  */
 #pragma once
 
@@ -17,8 +18,8 @@ void reports_clear(struct reports *r);
 void reports_add_status(struct reports *r, uint64_t node, const Pb__TaskStatus *s);
 void reports_add_description(struct reports *r, uint64_t node, const Pb__NodeDescription *d);
 /**
- * Adds the changes to a pass, up to max_rows. Returns false if some reports are left for the next
- * one.
+ * Writes the waiting reports to `tx` until it has `max_rows` rows. Returns false if some are left
+ * for the next pass.
  */
 bool reports_fold(struct reports *r, struct store_tx *tx, size_t max_rows);
 /**

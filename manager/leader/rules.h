@@ -2,9 +2,10 @@
  * Rules that every change of the cluster's state follows. For example, a task's state only
  * advances, and an address never changes.
  *
- * The leader checks each pass before it proposes it, and the simulator checks every change that is
- * applied. Managers do not check the rules when they apply entries, because an entry that broke a
- * rule would halt all managers at once. This module does no I/O.
+ * The leader checks the transaction of each pass (leader.h) before it proposes it, and the
+ * simulator checks every change that is applied. Managers do not check the rules when they apply
+ * entries, because an entry that broke a rule would halt all managers at once. This module does no
+ * I/O.
  */
 #pragma once
 

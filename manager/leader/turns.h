@@ -18,7 +18,7 @@ enum {
 	TURN_LEADER_WAIT_MS = 3000,
 };
 
-/** Times are monotonic. */
+/** The leader's record of whose turn it is to restart. Times are monotonic. */
 struct turns {
 	uint64_t node;     /* the node whose turn it is, or 0 */
 	uint64_t until_ms; /* no other node gets a turn before this time */

@@ -1,5 +1,6 @@
 /**
- * Raises the cluster's level (proto/level.h) after an upgrade.
+ * Raises the cluster's level after an upgrade. The level names a release, and determines what the
+ * managers may store (proto/level.h).
  *
  * Once all nodes support a higher level, the leader waits for a day: until then, every node can be
  * downgraded to its previous release. An operator can shorten or extend the wait (`swarmctl update

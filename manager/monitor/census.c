@@ -84,7 +84,10 @@ static void write_tasks(const struct store *s, struct sw_buf *out)
 		sw_metric_add(m, blocked[i], "reason", sched_reason_name(i), NULL);
 }
 
-/* One-off services have random names, and each would leave a time series behind. */
+/*
+ * Skips services that are being removed, and one-off services, whose random names would each leave
+ * a time series behind.
+ */
 static const Pb__Service *next_service(const struct store *s, struct store_iter *it)
 {
 	const Pb__Service *svc;

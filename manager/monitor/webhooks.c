@@ -18,10 +18,10 @@ struct sender {
 	struct sw_backoff backoff;
 	bool busy; /* a post is being sent or recorded */
 	bool failing;
-	/* The last post. The job owns these while it runs. */
+	/* The last post. `job` sends it on a thread, which owns the members below while it runs. */
 	struct sw_job job;
 	char *url, *body;
-	uint64_t index;
+	uint64_t index; /* Raft index of the newest event in the post */
 	struct sw_error err;
 };
 
@@ -70,7 +70,10 @@ static void sender_on_recorded(void *arg, int rc, const struct sw_error *err)
 		sender_sleep(arg, BATCH_DELAY_MS);
 }
 
-/* The webhook may have been removed or moved during the post. */
+/*
+ * Stores the webhook's progress. Looks it up by URL, because it may have been removed or moved in
+ * the list during the post.
+ */
 static void record_delivery(struct sender *s)
 {
 	const struct webhooks *w = s->owner;

@@ -19,5 +19,7 @@ void webhooks_set_leading(struct webhooks *w, bool leading);
 unsigned webhooks_failing(const struct webhooks *w);
 /** Cancels the posts in flight. Nothing is proposed from now on. */
 void webhooks_close(struct webhooks *w);
-/** Call this when the closer has fired and all proposals have ended. */
+/**
+ * Call this after webhooks_close, once `closer` has finished closing and all proposals have ended.
+ */
 void webhooks_free(struct webhooks *w);

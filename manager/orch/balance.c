@@ -1,8 +1,8 @@
 /*
  * Rebalancing: moves tasks from the fullest nodes to the emptiest ones, as long as their loads
- * differ by at least two tasks. A marked task moves as if its node were drained, except that its
- * successor starts first. A service rebalances automatically only if its spec enables that, one
- * task at a time.
+ * differ by at least two tasks. A task that is marked as `moving` is replaced as if its node were
+ * drained, except that its successor starts first. A service rebalances automatically only if its
+ * spec enables that, and then moves one task at a time.
  */
 #include "manager/orch/internal.h"
 

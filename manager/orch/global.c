@@ -1,4 +1,7 @@
-/* A global service has a slot on each node that it may run on. */
+/*
+ * Reconciles a global service, which has a slot (a task and its predecessors) on each node that it
+ * may run on.
+ */
 #include "manager/orch/internal.h"
 
 #include "base/mem.h"

@@ -1,4 +1,7 @@
-/* Shared by the files of orch/. */
+/*
+ * Shared by the files of orch/. A pass is one round of the leader's decisions, which produces one
+ * transaction. A slot is one replica of a service, filled by successive tasks.
+ */
 #pragma once
 
 #include "base/omap.h"
@@ -29,7 +32,7 @@ struct slot {
 	size_t n;
 };
 
-/** The view of one service during a pass. */
+/** One service and its tasks during a pass, including the transaction's edits. */
 struct view {
 	struct orch *orch;
 	struct store_tx *tx;
@@ -38,9 +41,9 @@ struct view {
 	const Pb__Revision *revision; /* the service's current revision */
 	uint64_t family;              /* the current revision's family */
 	uint64_t run;                 /* for a job, the run that new tasks belong to */
-	int64_t now;
-	int64_t due;            /* when to check again; INT64_MAX if no check is scheduled */
-	const Pb__Task **tasks; /* all its tasks, sorted by slot, age and ID */
+	int64_t now;                  /* the transaction's wall-clock time, in ms */
+	int64_t due;                  /* when to check again; INT64_MAX if no check is scheduled */
+	const Pb__Task **tasks;       /* all its tasks, sorted by slot, age and ID */
 	size_t n_tasks;
 	struct slot *slots;
 	size_t n_slots;
@@ -89,7 +92,10 @@ bool view_is_live(const struct view *v, const Pb__Task *t);
 bool view_has_revision(const struct view *v, const Pb__Task *t);
 /** Like view_has_revision, but the task must also be allowed to stay on its node. */
 bool view_is_current(const struct view *v, const Pb__Task *t);
-/** Creates a task in the slot. If `not_before` is 0, the task starts as soon as it can. */
+/**
+ * Creates a task in the slot `key`. It does not start before the wall-clock time `not_before`,
+ * which may be 0. With `wait_for_old`, it is only prepared, and starts when slot_promote is called.
+ */
 Pb__Task *view_create_task(struct view *v, uint64_t key, int64_t not_before, uint32_t attempt,
 			   bool wait_for_old);
 /** The first of the revisions that differ from this one in placement only. */
@@ -99,6 +105,7 @@ uint64_t revision_family(const Pb__Revision *r);
  * drained.
  */
 int64_t node_drain_deadline(const Pb__Node *n);
+/** Raises the task's desired state to `desired`; never lowers it. */
 void view_stop_task(struct view *v, const Pb__Task *t, Pb__TaskState desired);
 
 /* stacks.c. Uses only the view's `orch` and `tx` members. */
@@ -108,10 +115,10 @@ void stack_reconcile(struct view *v, uint64_t id);
 void replicated_reconcile(struct view *v);
 void global_reconcile(struct view *v);
 
-/* order.c */
+/* order.c: the start order of services (depends_on) */
 /**
- * Whether the service may have tasks: true once its dependencies have been met. Otherwise the
- * reason is recorded in its row.
+ * Whether the service may have tasks: true once its dependencies have been met. Until then, the
+ * reason is recorded in the service's `blocked` field.
  */
 bool order_is_satisfied(struct view *v);
 /** Calls `mark` for each service that is waiting for this one. */
@@ -142,8 +149,8 @@ void slot_reconcile(struct view *v, const struct slot *s);
 /** Whether the slot has no live task and, under its restart policy, will get no new one. */
 bool slot_is_done(const struct view *v, const struct slot *s);
 /**
- * Whether restart.c is handling the death of the slot's current task, so that no other task should
- * be created.
+ * Whether the slot's task of the current revision has died. The restart policy then decides on its
+ * successor, so an update must not create one.
  */
 bool slot_is_restarting(const struct view *v, const struct slot *s);
 /**

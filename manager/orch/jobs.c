@@ -1,9 +1,9 @@
 /*
  * Starts the runs of a job and keeps their history. Without a schedule, each revision of the
- * service has one run, which begins at once. With a schedule, each tick has a run: the next tick is
- * in the service's row, and the transaction that begins its run also advances it, so that a change
- * of leader can't lose or repeat a run. Ticks without a run are counted, and the reason is recorded
- * in the row.
+ * service has one run, which begins at once. With a schedule, each tick (a time that matches the
+ * schedule) has a run. The next tick is stored in the service's row. The transaction that begins a
+ * run also advances that tick, so a change of leader can't lose or repeat a run. Ticks without a
+ * run are counted, and the reason is recorded in the row.
  */
 #include "manager/orch/internal.h"
 

@@ -1,4 +1,4 @@
-/* Chooses the services to reconcile, and the order of the steps. */
+/* Tracks which services and stacks need reconciling, and calls the orchestrators for each. */
 #include "manager/orch/internal.h"
 
 #include "base/mem.h"
@@ -6,8 +6,8 @@
 #include "proto/task_state.h"
 
 /*
- * The maximum number of services that one run checks. A new leader has to check all services, and
- * this limit lets it accept writes in between.
+ * The maximum number of services that one call of orch_run checks. A new leader has to check all
+ * services, and this limit lets it accept writes in between.
  */
 enum { MAX_VISITS = 128 };
 
@@ -160,7 +160,7 @@ static void remove_service(struct view *v)
 	struct store_iter it = {0};
 
 	/*
-	 * As in the reaper, revisions outlive the last task by one pass. A single change may both
+	 * As in reaper.c, revisions outlive the last task by one pass. A single change may both
 	 * end and remove a task, and the revision is needed to look up the resources that the task
 	 * held.
 	 */
@@ -173,8 +173,9 @@ static void remove_service(struct view *v)
 }
 
 /*
- * A plain container keeps its one task whatever happens to its node, since its files are there. If
- * the task was rejected, its creator reads the reason and removes it.
+ * A plain container (one from `docker run`) keeps its one task even if its node is down or drained,
+ * since its files are there. If the task was rejected, the client that created the container reads
+ * the reason and removes it.
  */
 static void plain_reconcile(struct view *v)
 {

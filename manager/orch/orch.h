@@ -3,10 +3,10 @@
  *
  * They do no I/O and are level-triggered: their actions depend only on the service, its tasks and
  * their nodes. Events merely select the services to check. replicated.c and global.c decide which
- * slots a service has, and slot.c reconciles each slot. restart.c decides whether and when a dead
- * task is replaced. update.c rolls out new revisions and moves tasks off nodes. order.c makes a
- * service wait for its dependencies. jobs.c starts the runs of a job, and run.c creates their
- * tasks. reaper.c removes old tasks and revisions.
+ * slots (replicas) a service has, and slot.c reconciles each slot. restart.c decides whether and
+ * when a dead task is replaced. update.c rolls out new revisions and moves tasks off nodes. order.c
+ * makes a service wait for its dependencies. jobs.c starts the runs of a job, and run.c creates
+ * their tasks. reaper.c removes old tasks and revisions.
  */
 #pragma once
 
@@ -48,7 +48,9 @@ void orch_free(struct orch *o);
 typedef const struct sw_zone *(*orch_zone_fn)(void *arg, const char *name);
 void orch_set_zones(struct orch *o, orch_zone_fn zone, void *arg);
 
+/** Marks the services and stacks that a committed change affects, for the next orch_run. */
 void orch_on_change(struct orch *o, const struct store_change *c);
+/** Forgets all marks and timers, and schedules a check of every service and stack. */
 void orch_reset(struct orch *o);
 
 /**

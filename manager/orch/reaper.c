@@ -19,8 +19,8 @@ static int64_t history_limit(const struct view *v)
 	if (keep >= 0 && p != NULL && p->max_attempts > 0 && keep < (int64_t)p->max_attempts + 1)
 		keep = (int64_t)p->max_attempts + 1;
 	/*
-	 * As in Docker, the limit includes the live task. Tasks that failed in an update are needed
-	 * by later passes.
+	 * As in Docker, the limit includes the live task. During an update, at least one dead task
+	 * is kept, because update.c counts the failures.
 	 */
 	keep = keep > 0 ? keep - 1 : keep;
 	return keep == 0 && service_is_rolling(v->service) ? 1 : keep;

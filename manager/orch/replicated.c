@@ -77,9 +77,9 @@ static void remove_slots(struct view *v, size_t excess)
 }
 
 /*
- * New slots get the lowest numbers without a task that should run. If a task is still being stopped
- * there, it ends first (the agent ensures that), and the new one gets its volumes and its name.
- * Slots are sorted.
+ * New slots get the lowest numbers without a task that should run. If an old task is still stopping
+ * in such a slot, the agent lets it end first, and the new task takes over its volumes and its
+ * name. Relies on v->slots being sorted by number.
  */
 static void add_slots(struct view *v, uint64_t missing)
 {

@@ -71,7 +71,10 @@ static uint32_t failure_streak(const struct slot *s, const Pb__Task *dead)
 			break;
 		n++;
 	}
-	/* History is trimmed, so the attempts are counted separately. */
+	/*
+	 * Older tasks may have been removed from the history, so `attempt` may know of more
+	 * failures.
+	 */
 	if ((n > 1 || (n == 1 && is_only_dead_task)) && dead->attempt > n)
 		n = dead->attempt + 1;
 	return n > 0 ? n - 1 : 0;

@@ -1,8 +1,8 @@
 /*
- * Creates and stops the tasks of one run of a job. A slot is done when one of its tasks has
- * completed. A failed task is replaced as long as the restart policy allows; then the slot is
- * abandoned. At most max_concurrent slots are active at a time. Only the newest few completed tasks
- * are kept; the run keeps a count of the rest.
+ * Creates and stops the tasks of one run of a job. A run has a slot for each completion that it
+ * needs. A slot is done when one of its tasks has completed. A failed task is replaced as long as
+ * the restart policy allows; then the slot is abandoned. At most max_concurrent slots are active at
+ * a time. Only the newest few completed tasks are kept; the run keeps a count of the rest.
  */
 #include "manager/orch/internal.h"
 
@@ -120,7 +120,10 @@ static void end_run(struct view *v, uint64_t run, const struct tally *tally, Pb_
 	r->ended_ms = v->now;
 }
 
-/* A run without live tasks counts as finished, so one task is created even in a full pass. */
+/*
+ * A run without live tasks counts as finished, so one task is created even if the transaction is
+ * full.
+ */
 static bool may_create_task(struct view *v, const struct tally *tally)
 {
 	return tally->live == 0 || !view_is_full(v);

@@ -1,5 +1,5 @@
 /*
- * Reconciles one slot. Its tasks, oldest first, are at most:
+ * Reconciles one slot, which is one replica of a service. Its tasks, oldest first, are at most:
  *
  *	dead …  [stopping]  [old revision]  [current revision]
  *

@@ -329,7 +329,10 @@ static void fail_update(struct view *v, const struct tally *tally)
 	msg_set_str(&edit_status(v)->message, text);
 }
 
-/* Slots that were abandoned keep their old task until a new one is running. */
+/*
+ * Marks the old tasks that remain when an update ends as moving, so that they are still replaced
+ * once a new task runs.
+ */
 static void mark_abandoned(struct view *v)
 {
 	for (size_t i = 0; i < v->n_slots && !view_is_full(v); i++) {

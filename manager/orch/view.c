@@ -1,4 +1,7 @@
-/* The view of one service, with its tasks in slots, and the few functions that change them. */
+/*
+ * Builds a struct view: one service with its tasks, grouped by slot (replica). Also classifies,
+ * creates and stops those tasks.
+ */
 #include "manager/orch/internal.h"
 
 #include "base/id.h"

@@ -65,7 +65,7 @@ static void add_single(struct axis *a, size_t i)
 		(struct axis_line){.key = a->items[i].id, .first = i, .last = i, .count = 1};
 }
 
-/* Adds a line for the fold, followed by those of its items that get lines of their own. */
+/* Adds a line for the fold, followed by a line for each of its items that is marked in `single`. */
 static void add_fold(struct axis *a, struct span span, size_t number, const bool *single)
 {
 	struct axis_line fold = {.key = UINT64_MAX - 1 - number,

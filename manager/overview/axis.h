@@ -1,7 +1,7 @@
 /**
- * One axis of the dashboard's grid: the nodes or the services, in order, and how they fold into a
- * bounded number of lines (columns or rows). Healthy items are folded, and the others get their own
- * lines. Does no I/O.
+ * Arranges the items of one axis of the dashboard's grid (the nodes or the services) in a bounded
+ * number of lines (columns or rows). If there are too many items, healthy ones share a line, called
+ * a fold, and the others get their own lines as far as there is room. Does no I/O.
  */
 #pragma once
 
@@ -45,5 +45,5 @@ void axis_sort(struct axis *a);
  * NULL, or if its first or last item no longer exists.
  */
 void axis_fold(struct axis *a, const Pb__OverviewRange *opened, size_t max);
-/** The caller frees the result. */
+/** Builds the heading of a line. The caller frees the result. */
 Pb__OverviewHeading *axis_heading(const struct axis *a, size_t line);

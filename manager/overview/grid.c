@@ -1,4 +1,7 @@
-/* The columns, rows and cells of a picture. */
+/*
+ * Builds the dashboard's grid for a picture (one OverviewReply): nodes are columns, services are
+ * rows, and cells count tasks.
+ */
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/overview/internal.h"

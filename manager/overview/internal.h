@@ -13,7 +13,7 @@ enum { TEXT_BYTES = 400 }; /* maximum length of a message or an image's name */
 /** The node that comes closest to having room for a task. */
 struct near_miss {
 	uint64_t task;
-	int64_t until_ms;
+	int64_t until_ms; /* wall-clock time at which this cache entry expires */
 	double fit_score;
 	char text[TEXT_BYTES]; /* empty unless the task is waiting for resources */
 };

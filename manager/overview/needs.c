@@ -48,7 +48,7 @@ static const char *tasks_are(uint64_t n)
 
 /*
  * Inserts a new need after all needs that are at least as urgent. The list holds one more entry
- * than is sent, so there is always room.
+ * than is sent, so the new need can be returned even if it is dropped later.
  */
 static Pb__Need *need_new(struct picture *p, Pb__NeedKind kind, int64_t since_ms, char *takes_title)
 {

@@ -1,4 +1,7 @@
-/* Keeps the tally and the two axes up to date, and decides which items get their own lines. */
+/*
+ * Keeps the dashboard's task counts (tally.h) and its two axes (axis.h) up to date, and decides
+ * which nodes and services get their own columns and rows.
+ */
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"

@@ -1,5 +1,6 @@
 /**
- * One reader's view of the cluster (proto/overview.proto). Does no I/O.
+ * Builds pictures of the cluster for one dashboard. A picture is one OverviewReply
+ * (proto/overview.proto): a grid of services and nodes, and a list of problems. Does no I/O.
  *
  * Tasks are counted once, in several steps, and the counts are then updated incrementally. Building
  * a picture takes time in proportion to the nodes, the services and the tasks that have failed, but
@@ -19,8 +20,10 @@ struct overview_context {
 	const struct sched *sched; /* provides the nodes' free resources; may be NULL */
 };
 
-/** Copies the request, and watches the store until it is freed. A watcher of the store must not
- *  call this or overview_free. */
+/**
+ * Copies the request, and watches the store until it is freed. Neither this nor overview_free may
+ * be called from a store watcher's callback.
+ */
 struct overview *overview_new(struct store *s, const Pb__OverviewRequest *request);
 void overview_free(struct overview *o);
 

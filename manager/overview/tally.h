@@ -1,9 +1,9 @@
 /**
- * Task counts by revision and column, updated incrementally. Does no I/O.
+ * Counts tasks by revision and by column of the dashboard's grid, incrementally. Does no I/O.
  *
  * A task is classified by its own row alone, so a change of a service or a node never causes a
- * recount. The owner assigns each node to a column. Tasks of a node without one are not counted
- * yet, which lets the first count proceed in several steps.
+ * recount. The caller assigns each node to a column. Tasks of a node without a column are not
+ * counted yet, which lets the first count proceed in several steps.
  */
 #pragma once
 

@@ -1,4 +1,4 @@
-/* Assigns a node's generic resources to a task when it is placed. */
+/* Assigns a node's generic resources (such as GPUs) to a task when it is placed. */
 #include "manager/sched/internal.h"
 
 #include "base/mem.h"

@@ -121,6 +121,7 @@ void sched_record_data_location(struct store_tx *tx, const Pb__Task *t)
 
 /* ---- finding a task's home node ---- */
 
+/* How strongly a task is tied to a node: rules 4, 3, 2 and 1 above, weakest first. */
 enum claim { CLAIM_NONE, CLAIM_UNUSED, CLAIM_SHARED, CLAIM_OWN };
 
 struct search {
@@ -166,7 +167,10 @@ static void consider_copy(struct search *search, const Pb__VolumeCopy *c, const 
 		offer_candidate(search, CLAIM_UNUSED, c->node_id, c->used_ms, name);
 }
 
-/* This pass may include both the volume's first use and the end of the task that used it. */
+/*
+ * Also considers copies that the transaction creates, because one transaction may record both the
+ * volume's first use and the end of the task that used it.
+ */
 static void consider_copies(struct search *search, const char *name)
 {
 	struct store_iter it = {0}, added = {0};
@@ -198,8 +202,9 @@ static const Pb__Revision *revision_of(const struct search *search, uint64_t id)
 }
 
 /*
- * A volume of a single service exists on each node with one of its slots. A shared volume exists
- * only once, unless the slots must be on different nodes.
+ * Whether another service of the stack uses the volume too, so that it should exist on only one
+ * node. An unshared volume exists on each node with one of the service's slots. Always false if the
+ * service limits its replicas per node.
  */
 static bool is_shared(const struct search *search, const char *name)
 {

@@ -1,4 +1,7 @@
-/* The scheduler's view of nodes and of the tasks to place. For sched/ only. */
+/*
+ * The scheduler's view of nodes and of the tasks to place. For sched/ only. A pass is one call of
+ * sched_run. A family is a set of revisions that differ only in placement.
+ */
 #pragma once
 
 #include "base/buf.h"
@@ -40,7 +43,7 @@ struct group {
 	const Pb__Revision *revision;
 	struct constraint *constraints;
 	size_t n_constraints;
-	bool packs;
+	bool packs; /* the tasks are bin-packed rather than spread */
 };
 
 void group_init(struct group *g, const struct sched *s, const struct store_tx *tx,
@@ -89,10 +92,11 @@ uint64_t sched_service_count(const struct sched *s, uint64_t service, uint64_t n
  * Counts the tasks on the node that should keep running, excluding those that an update will stop.
  */
 uint64_t sched_family_count(const struct sched *s, const Pb__Revision *r, uint64_t node);
+/** Whether the revision's tasks have failed FAULTY_COUNT times on the node within FAULTY_MS. */
 bool sched_is_faulty(const struct sched *s, uint64_t revision, uint64_t node, int64_t now_ms);
 /** The share of the node in use, out of SHARE_WHOLE (share.c). */
 uint64_t sched_dominant_share(const struct node_info *n);
-/** Reserves a task's resources on its node, or releases them. */
+/** Reserves a task's resources on its node (`sign` is 1), or releases them (-1). */
 void sched_account_task(struct sched *s, struct node_info *n, const Pb__Task *t,
 			const Pb__Revision *r, int sign);
 /** The node that has a task's data (data.c). */
@@ -100,7 +104,10 @@ struct home {
 	uint64_t node;
 	char *volume; /* the volume's name, which the caller frees */
 };
-/** Returns false if the task can be placed on any node. */
+/**
+ * Finds the node with the task's data; returns false if any node will do. `placed` lists the tasks
+ * placed so far in this pass. `tx` may be NULL.
+ */
 bool sched_find_home(const struct sched *s, const struct store_tx *tx, const struct group *g,
 		     const Pb__Task *t, Pb__Task *const *placed, size_t n_placed, struct home *ret);
 /** Whether the service's other slots must be placed on the same node as the first. */
@@ -120,7 +127,7 @@ void sched_claim_generic(const struct sched *s, struct node_info *n, const Pb__R
  */
 void sched_choose_ports(struct node_info *n, const Pb__Revision *r, Pb__Task *t);
 /**
- * Like sched_account_task, for a task placed in this pass. Its family is counted here until the
- * commit.
+ * Like sched_account_task, for a task placed in this pass. Also counts the task in `family_tasks`.
+ * The pass undoes both at its end, because the commit counts the task again.
  */
 void sched_account_placed(struct sched *s, const Pb__Task *t, const Pb__Revision *r, int sign);

@@ -2,7 +2,8 @@
  * A scheduling pass places waiting tasks in groups, each with the same service and revision. The
  * nodes that pass all filters form a tree of spread preferences, whose leaves are heaps ordered by
  * rank. Each task gets the best node of the emptiest branch. Resources are reserved as tasks are
- * placed, and released at the end of the pass, because the commit then reserves them permanently.
+ * placed. They are released at the end of the pass, because applying the committed transaction
+ * reserves them again.
  */
 #include "manager/sched/internal.h"
 
@@ -18,7 +19,7 @@
 /* ---- the tree ---- */
 
 struct rank {
-	uint64_t faulty;
+	uint64_t faulty;     /* 1 if the revision keeps failing on the node */
 	uint64_t free_share; /* free share of the node, or 0 unless tasks are bin-packed */
 	uint64_t kept;       /* tasks of the service, without those to be stopped */
 	uint64_t service_tasks, tasks;
@@ -252,7 +253,7 @@ static void place_on_node(struct pass *p, const struct group *g, uint64_t task_i
 	assign_task(p, g, t);
 }
 
-/* `home` is the node that the task waits for, if that node accepts no tasks at all. */
+/* `home` is the node with the task's data if that node accepts no tasks at all, and 0 otherwise. */
 static void wait_for_home(struct pass *p, const Pb__Task *t, uint64_t home, const char *reason)
 {
 	if (t->home_id != home)
@@ -277,7 +278,8 @@ static void place_preassigned(struct pass *p, const struct group *g, const Pb__T
 }
 
 /*
- * Returns false if the task may be placed anywhere. A constraint that excludes the home node takes
+ * Places the task on its home node (the one with its data), or makes it wait for that node. Returns
+ * false if the task may be placed anywhere. A constraint that excludes the home node takes
  * precedence, because an operator set it deliberately.
  */
 static bool place_at_home(struct pass *p, const struct group *g, const Pb__Task *t)
@@ -303,7 +305,8 @@ static bool place_at_home(struct pass *p, const struct group *g, const Pb__Task 
 
 /*
  * Places tasks that are tied to one node first, so that the others are placed according to the
- * remaining resources. Returns how many IDs are left.
+ * remaining resources. Moves the IDs of those others to the front of `ids`, and returns their
+ * number.
  */
 static size_t place_pinned_tasks(struct pass *p, const struct group *g, uint64_t *ids, size_t n)
 {

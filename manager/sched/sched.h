@@ -2,12 +2,12 @@
  * The scheduler: places pending tasks on nodes, or records why it can't.
  *
  * It does no I/O. It tracks each node's usage (resources, ports, tasks by service) from store
- * events, so that the cost of a pass depends on what changed. The ranking is Docker's: nodes where
- * this revision failed five times in five minutes come last; then it prefers the fewest tasks of
- * the service, the fewest tasks, and the smallest reserved share of the node. Spread preferences
- * come first. If the cluster uses bin packing (Cluster.placement), a task that reserves resources
- * is placed on the fullest node that has room for it, so that whole nodes remain for large tasks;
- * tasks that reserve nothing are spread.
+ * events, so that the cost of a pass (a call of sched_run) depends on what changed. The ranking is
+ * Docker's: nodes where this revision failed five times in five minutes come last; then it prefers
+ * the fewest tasks of the service, the fewest tasks, and the smallest reserved share of the node. A
+ * service's spread preferences take precedence over this ranking. If the cluster uses bin packing
+ * (Cluster.placement), a task that reserves resources is placed on the fullest node that has room
+ * for it, so that whole nodes remain for large tasks; tasks that reserve nothing are spread.
  */
 #pragma once
 

@@ -125,8 +125,8 @@ static const struct {
 /* ---- rows ---- */
 
 /*
- * Returns the operator who removed a service or stack, or NULL for any other object. Services and
- * stacks disappear only some time after their removal.
+ * Returns the operator who removed a service or stack, or NULL for any other object. Their rows are
+ * deleted, and the event is written, only some time after the operator's request.
  */
 static const char *remover_of(const struct store_tx *tx, uint64_t id)
 {

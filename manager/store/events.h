@@ -26,12 +26,12 @@ void events_add(struct store_tx *tx, struct sw_rand *rand, const struct event *f
  */
 void events_record_changes(struct store_tx *tx, struct sw_rand *rand);
 /**
- * Records the actor in the events and the stack generations that the transaction creates, and in
- * the objects that it removes.
+ * Records the actor (the operator who made the request) in the events and the stack generations
+ * that the transaction creates, and in the objects that it removes.
  */
 void events_set_actor(struct store_tx *tx, const char *actor);
 /**
- * Removes the oldest events beyond EVENTS_KEPT, in batches. Only the leader's pass does this,
+ * Removes the oldest events beyond EVENTS_KEPT, in batches. Only leader_step calls this,
  * because two writers that removed the same row would conflict.
  */
 void events_trim(struct store_tx *tx);

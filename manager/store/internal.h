@@ -19,12 +19,14 @@ struct store {
 	struct {
 		uint64_t index, digest;
 	} recent[RECENT_DIGESTS];
-	uint32_t supported_level; /* the highest level that this manager supports */
+	uint32_t supported_level; /* the highest cluster level (proto/level.h) it can apply */
 };
 
 struct store_obj *store_obj_new(Pb__Kind kind, struct store_head *takes_head);
 void store_obj_unref(struct store_obj *o);
+/** Inserts or replaces an object, without notifying the watchers. */
 void store_put(struct store *s, struct store_obj *takes_obj);
+/** Empties the store and sets its index, without notifying the watchers. */
 void store_reset(struct store *s, uint64_t index);
 void store_notify_reset(struct store *s);
 /** Remembers the digest at the current index. */

@@ -10,8 +10,9 @@
 struct proposer {
 	/**
 	 * Proposes the changes in `tx`, which the caller still owns. cb is called exactly once, on
-	 * a later turn: with 0 after they were applied here, SW_ECONFLICT or SW_EEXIST from
-	 * store_apply, SW_ENOTLEADER, SW_EUNKNOWN, or SW_ETOOBIG if they don't fit into an entry.
+	 * a later turn of the event loop: with 0 after they were applied here, SW_ECONFLICT or
+	 * SW_EEXIST from store_apply, SW_ENOTLEADER, SW_EUNKNOWN, or SW_ETOOBIG if they don't fit
+	 * into an entry.
 	 */
 	void (*propose)(void *arg, const struct store_tx *tx,
 			void (*cb)(void *cb_arg, int rc, const struct sw_error *err), void *cb_arg);

@@ -41,7 +41,10 @@
 
 #define STORE_KIND_NR (PB__KIND__KIND_VOLUME_COPY + 1)
 
-/** The first fields of every object (checked against each type at compile time). */
+/**
+ * The first fields of every object (checked against each type at compile time). `version` is the
+ * index of the Raft entry that last wrote the object.
+ */
 struct store_head {
 	ProtobufCMessage base;
 	uint64_t id, version;
@@ -87,8 +90,8 @@ void store_set_supported_level(struct store *s, uint32_t level);
 
 /* ---- changes and snapshots ---- */
 /**
- * The caller owns the watcher, which must exist until it is removed. Not to be called from a
- * callback.
+ * The caller owns the watcher, which must exist until it is removed. Neither function may be called
+ * from a watcher's callback.
  */
 void store_watch(struct store *s, struct store_watcher *w);
 void store_unwatch(struct store *s, struct store_watcher *w);
@@ -170,7 +173,7 @@ const Pb__Service *store_next_in_stack(const struct store *s, uint64_t stack,
 const Pb__StackGeneration *store_next_generation(const struct store *s, uint64_t stack,
 						 struct store_iter *it);
 
-/** The one Cluster object, or NULL before `init`. */
+/** The one Cluster object, or NULL until the cluster has been created. */
 const Pb__Cluster *store_cluster(const struct store *s);
 
 #define X(KIND, name, type)                                                        \

@@ -8,7 +8,7 @@
 #include <string.h>
 
 struct edit {
-	uint64_t expect;
+	uint64_t expect;         /* the version that was read, or 0 for a new object */
 	struct store_head *head; /* NULL if the object is removed */
 };
 
