@@ -1,10 +1,11 @@
 /**
  * Derives IPv6 addresses from IPv4 addresses, and formats both as text. Does no I/O.
  *
- * Every IPv4 address used between sandboxes, gates and the host has an IPv6 counterpart, which
- * consists of a unique local prefix (RFC 4193) and the IPv4 address in the last 32 bits. All
- * clusters can share the prefix, because it only leaves a host inside VXLAN. The IPv4 address thus
- * determines both, and only one allocation is needed. Prefix lengths grow by 96.
+ * Every IPv4 address used between containers, gates (each node's routing namespace) and the host
+ * has an IPv6 counterpart, which consists of a unique local prefix (RFC 4193) and the IPv4 address
+ * in the last 32 bits. All clusters can share the prefix, because it only leaves a host inside
+ * VXLAN. The IPv4 address thus determines both, and only one allocation is needed. An IPv6 prefix
+ * is 96 bits longer than its IPv4 counterpart.
  */
 #pragma once
 
@@ -20,7 +21,7 @@ struct addr_text {
 	char s[INET6_ADDRSTRLEN];
 };
 
-/** `address` is in host byte order. */
+/** Formats the IPv4 address, which is in host byte order, or its IPv6 counterpart. */
 struct addr_text addr_text(enum addr_family f, uint32_t address);
 struct in6_addr addr_ipv6(uint32_t address);
 /** Returns the IPv4 counterpart of an address with our prefix, or 0 for any other. */

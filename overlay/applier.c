@@ -1,5 +1,6 @@
 /*
- * The applier threads, which have a private file descriptor table.
+ * Appliers are the threads that change the kernel's network state. The event loop sends them
+ * orders, which are batches of work (struct sync). They have a private file descriptor table.
  *
  * libnftables waits with select, which aborts the process for a descriptor over 1,023. An agent has
  * thousands of descriptors, whereas the private table holds only a few dozen. So these threads and
@@ -154,7 +155,9 @@ static int unshare_fd_table(const struct startup *s)
 	return 0;
 }
 
-/** The first thread, which starts the others so that they share its descriptor table. */
+/**
+ * Runs on a temporary thread, and starts the appliers so that they share its new descriptor table.
+ */
 static void start_threads(void *arg)
 {
 	struct startup *s = arg;

@@ -7,11 +7,15 @@
 
 #include <netinet/in.h>
 
-struct challenge { /* endpoints of the client's connection, in network byte order */
+struct challenge { /* `from` is the server, `to` the client; network byte order */
 	in_addr_t from, to;
 	in_port_t from_port, to_port;
 };
 
-/** If *fd is -1, a socket is first opened in the thread's namespace. Failures are ignored. */
+/**
+ * Sends the packet on the raw socket *fd. If *fd is -1, a socket is first opened in the thread's
+ * namespace. Failures are ignored.
+ */
 void challenge_send(int *fd, const struct challenge *c);
+/** Closes the socket that challenge_send opened. `fd` may be -1. */
 void challenge_close(int fd);

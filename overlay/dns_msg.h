@@ -36,8 +36,8 @@ struct dns_query {
  */
 bool dns_read_query(const uint8_t *p, size_t n, struct dns_query *ret);
 /**
- * Checks that this is an upstream server's answer to the query: the same ID, and the same question
- * except for case.
+ * Checks that `answer` is an upstream server's answer to the query: the same ID, and the same
+ * question except for case.
  */
 bool dns_is_answer(const uint8_t *query, size_t query_len, size_t question_end,
 		   const uint8_t *answer, size_t n);

@@ -34,7 +34,8 @@ struct dns_server {
 	unsigned n_boxes;                /* the number of sandboxes with open handles */
 	struct sw_list deferred_queries; /* queries for names that can't be reached yet */
 	char recv_buffer[DNS_MAX + 1];
-	bool from_host; /* upstreams come from /etc/resolv.conf, in the version identified below */
+	bool from_host; /* `upstreams` was read from /etc/resolv.conf */
+	/* These two identify the version of that file, so that changes are noticed. */
 	struct timespec resolv_mtime;
 	ino_t resolv_ino;
 };
@@ -328,7 +329,7 @@ static void deferred_query_free(struct deferred_query *deferred)
 	free(deferred);
 }
 
-/** The query may wait for its answer until `deadline_ms`. */
+/** Answers, forwards or defers the query. It may be deferred until the time `deadline_ms`. */
 static void answer_query(struct dns_box *b, const uint8_t *p, size_t n, const struct sockaddr *from,
 			 uint64_t deadline_ms)
 {

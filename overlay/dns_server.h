@@ -1,7 +1,7 @@
 /**
- * The resolver at 127.0.0.11:53 in every sandbox. It answers from the views of the sandbox's
- * networks, and forwards all other queries to upstream servers from the host's namespace. It runs
- * on a single loop thread.
+ * The resolver at 127.0.0.11:53 in every sandbox (a container's network namespace). It answers from
+ * this node's views of the sandbox's networks, and forwards all other queries to upstream servers
+ * from the host's namespace. It runs on a single loop thread.
  *
  * A query for a name inside the cluster is answered once its address is reachable. Until then, the
  * query is deferred, for a few seconds at most.
@@ -18,7 +18,8 @@ struct dns_box;
 typedef size_t dns_views_fn(void *arg, uint64_t task_id, const struct view **ret, size_t max);
 
 /**
- * `upstreams` is NULL-terminated, or NULL to use the servers in /etc/resolv.conf. Holds the closer.
+ * `upstreams` is NULL-terminated, or NULL to use the servers in /etc/resolv.conf. The server holds
+ * `closer` until it has been freed.
  */
 struct dns_server *dns_server_new(uv_loop_t *loop, struct sw_closer *closer, char *const *upstreams,
 				  dns_views_fn *views, void *arg);
@@ -28,8 +29,9 @@ void dns_server_retry_deferred(struct dns_server *d);
 void dns_server_close(struct dns_server *d);
 
 /**
- * Takes ownership of the UDP socket. `forward` is false for sandboxes without egress. `upstreams`
- * is copied and may be NULL.
+ * Starts answering one sandbox's queries on the socket `udp`, and takes ownership of it. `forward`
+ * allows queries to go upstream; it is false for sandboxes without egress. `upstreams` is copied;
+ * if it is NULL, the server's list is used.
  */
 struct dns_box *dns_box_open(struct dns_server *d, uint64_t task_id, int udp,
 			     char *const *upstreams, bool forward);

@@ -19,5 +19,6 @@ struct zone_result {
 	char ptr[DNS_NAME_SIZE]; /* the name for a PTR record, or empty */
 };
 
+/** Looks up the query in the `n` views of the sandbox's networks. `r` shuffles the addresses. */
 enum zone_verdict zone_answer(const struct view *const *views, size_t n, const struct dns_query *q,
 			      struct sw_rand *r, struct zone_result *ret);

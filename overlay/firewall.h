@@ -1,7 +1,7 @@
 /**
  * Lets forwarded traffic through the firewalls of other programs. ufw, dockerd and many
  * administrators drop whatever is not permitted, and a packet must be accepted by every chain, so
- * we add a rule to their chains. Pure.
+ * we add a rule to their chains. This module only computes the commands: it does no I/O.
  *
  * Each chain that drops by policy, or by a rule without conditions, gets one rule: a jump to a
  * chain of ours, after all specific rules. So traffic that the administrator explicitly forbids
@@ -34,7 +34,7 @@ struct firewall_table {
 bool firewall_next_table(const struct firewall *f, size_t *position, struct firewall_table *ret);
 
 struct firewall_path {
-	const char *up;    /* the interface to the gate */
+	const char *up;    /* the host's interface to the gate, our routing namespace */
 	const char *chain; /* name of our chain */
 	/* Bridges that lead to other programs' containers, which our containers may only reach
 	 * through published ports. */
@@ -42,7 +42,7 @@ struct firewall_path {
 	bool remove_all;              /* remove our chain and all jumps to it */
 };
 
-/** The name of an agent's chain. */
+/** Returns the name of our chain, given the agent's interface prefix. The caller frees. */
 char *firewall_chain_name(const char *prefix);
 /** Returns the bridge names for firewall_path's `foreign_bridges`. The caller frees. */
 char **firewall_foreign_bridges(const struct plan_state *host);

@@ -93,7 +93,7 @@ static int flows_on_entry(enum nf_conntrack_msg_type type, struct nf_conntrack *
 
 /*
  * A dump walks the entries of all namespaces, which takes tens of milliseconds. This namespace's
- * entry count is available without one.
+ * entry count can be read without a dump, so it is checked first.
  */
 static bool has_entries(void)
 {

@@ -13,9 +13,11 @@
  */
 int flows_end(const struct lb_flow *flows, size_t n, struct sw_error *err) SW_MUST_CHECK;
 
-/** A client's UDP flow. IPv4 addresses are mapped. */
+/** A client's UDP flow. IPv4 addresses are stored as ::ffff:a.b.c.d. */
 struct udp_flow {
-	/* the address that the client sends to, and the one that receives its datagrams */
+	/*
+	 * the address that the client sends to, and the one that receives its datagrams after NAT
+	 */
 	struct in6_addr destination, receiver;
 	uint16_t port; /* the port that the client sends to */
 };

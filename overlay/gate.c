@@ -84,8 +84,8 @@ static bool is_same_flow(const struct lb_flow *a, const struct lb_flow *b)
 }
 
 /*
- * Entries are unique, so that even repeated failures can't make the list longer than the number of
- * addresses and ports.
+ * Records connections that must be ended in the next state. Entries are unique, so that even
+ * repeated failures can't make the list longer than the number of addresses and ports.
  */
 static void gate_log_flow(struct gate *g, struct lb_flow flow)
 {
@@ -141,8 +141,9 @@ static void end_node_flows(struct gate *g, uint32_t number)
 }
 
 /**
- * Returns true if a gate was added, removed or moved. A reinstalled host still has its old row,
- * with the same address but without a gate.
+ * Updates the list of other nodes' gates. Returns true if a gate was added, removed or moved. Nodes
+ * with our own address are skipped: after this host is reinstalled, its old node is still listed,
+ * but has no gate.
  */
 static bool refresh_peers(struct gate *g, const struct view *v, uint64_t self)
 {
@@ -309,8 +310,9 @@ static enum readiness best_local_readiness(const struct gate *g, const struct vi
 }
 
 /*
- * Other nodes may learn of a task earlier or later than this one. Their connections therefore go to
- * a task that is accepting connections or, if there is none, to one that is draining or starting.
+ * Other nodes may learn of a task earlier or later than this one. Connections that they send here
+ * therefore go to a local task that is accepting connections or, if there is none, to one that is
+ * draining or starting.
  */
 static struct gate_service *build_service(const struct gate *g, const struct view *v,
 					  const Pb__ServiceView *service_view, uint64_t self)

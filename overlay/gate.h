@@ -1,6 +1,8 @@
 /**
- * Routes published ports in the gate: chooses a node, then a task, for each new connection. The
- * result is nftables commands that take the gate from one state to the next. Pure.
+ * Routes published ports in the gate, the network namespace that connects this node's containers to
+ * the host and to other nodes. It chooses a node, then a task, for each new connection. The result
+ * is nftables commands that take the gate from one state to the next; states are numbered. This
+ * module does no I/O.
  *
  * The node that accepted the connection chooses a node, weighted by its number of tasks, and marks
  * the connection; the gate of that node chooses one of its own tasks and translates the address.
@@ -21,7 +23,7 @@
 
 struct gate;
 
-/** `local` returns the gw0 address of a task on this node, or 0 if it has none (yet). */
+/** `local` returns a local task's address on the gate's bridge (gw0), or 0 if it has none (yet). */
 struct gate *gate_new(uint32_t (*local)(void *arg, uint64_t task_id), void *arg);
 void gate_free(struct gate *g);
 
@@ -30,11 +32,13 @@ void gate_free(struct gate *g);
  * This takes effect when the task's service is next refreshed.
  */
 void gate_set_serving(struct gate *g, uint64_t task_id, bool serving);
+/** Undoes gate_set_serving, so that only the view counts. */
 void gate_forget_task(struct gate *g, uint64_t task_id);
 
 /**
- * Applies changes in the view of the ingress network. `self` is this node's ID, and `rotate`
- * selects the first task.
+ * Updates `g` with what has changed in `v`, the view of the ingress network, and clears the view's
+ * record of changes. `self` is this node's ID. `rotate` is a random offset at which round robin
+ * starts.
  */
 void gate_refresh(struct gate *g, struct view *v, uint64_t self, uint64_t rotate);
 /**
@@ -43,6 +47,7 @@ void gate_refresh(struct gate *g, struct view *v, uint64_t self, uint64_t rotate
  */
 uint32_t gate_number(const struct gate *g);
 const struct plan_peer *gate_peers(const struct gate *g, size_t *ret_n);
+/** Returns the number of the current state. It starts at 0 and increases with each change. */
 uint64_t gate_state(const struct gate *g);
 /** The last state that changed ports or nodes. */
 uint64_t gate_layout(const struct gate *g);
@@ -60,7 +65,10 @@ void gate_text(const struct gate *g, uint64_t since, struct sw_buf *out);
  * are unreachable.
  */
 void gate_text_takeover(const struct gate *g, struct sw_buf *out);
-/** Appends the connections that must be ended after the commands have been applied. */
+/**
+ * Appends filters for the connections that became stale after state `since`. The caller must end
+ * them after applying the commands.
+ */
 void gate_flows(const struct gate *g, uint64_t since, struct lb_flow **flows, size_t *n,
 		size_t *cap);
 /**

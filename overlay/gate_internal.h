@@ -15,13 +15,14 @@ struct gate_service {
 		ports_state; /* the gate states in which it and its ports last changed */
 	struct gate_mapping *ports;
 	size_t n_ports;
-	uint32_t *slots;   /* marks, one per task that accepts connections; sorted */
+	uint32_t *slots;   /* a connection mark (gate.h) for each accepting task; sorted */
 	uint32_t *locals;  /* addresses of the eligible local tasks; sorted */
 	uint32_t *present; /* addresses of all local tasks, in any state; sorted */
 	size_t n_slots, n_locals, n_present;
 	size_t rotate; /* the offset into `slots` at which the round-robin begins */
 };
 
+/* Connections that must be ended once the rules of `state` have been applied. */
 struct gate_stale_flow {
 	uint64_t state;
 	struct lb_flow flow;
@@ -44,7 +45,7 @@ struct gate {
 	 * that can't be updated in place (rebuilt).
 	 */
 	uint64_t layout, nodes_changed, rebuilt;
-	uint32_t number;
+	uint32_t number; /* this node's number; 0 = none yet */
 	struct plan_peer *peers;
 	size_t n_peers, cap_peers;
 	struct omap services; /* (service, 0) -> struct gate_service */

@@ -1,11 +1,12 @@
 /*
- * Generates the nftables commands that take the gate's rules from one state to the next.
+ * Generates the nftables commands that take the gate's rules from one state to the next. The gate
+ * is the network namespace that routes connections to published ports.
  *
  * Clients keep connecting during a change. A packet that is traversing the old rules may look up an
  * element after the new rules have taken effect. If the map was created or deleted along with the
  * rules, the lookup fails, even though both versions contain the element. Shared maps are therefore
  * kept and changed one element at a time, and a choice that uses its own map (round-robin) is
- * followed by a rule without one. See tests/unit/test_swap.c.
+ * followed by a fallback rule that needs no map. See tests/unit/test_swap.c.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -226,7 +227,10 @@ static uint64_t add_tables(const struct gate *g, struct sw_buf *out)
 	return sw_hash_str(sw_buf_str(out) + start);
 }
 
-/* An empty chain whose name records the hash of the tables. */
+/*
+ * An empty chain whose name records the hash of the tables. A takeover begins by flushing this
+ * chain, so it fails if the existing tables differ from ours.
+ */
 static const char hash_chain_format[] = "%s chain inet gate as_%016" PRIx64 "\n";
 
 /** Appends the changes to maps and chains since state `since`. */

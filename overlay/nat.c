@@ -159,11 +159,13 @@ static void add_inbound_chains(enum addr_family f, struct sw_buf *out)
 		    families[f].forwardable, families[f].forwardable);
 }
 
-/* Node identities are only valid for connections that were translated here; a client that addressed
- * one directly would bypass host_ip. Containers must not send VXLAN packets to a node, because they
- * could impersonate other containers. Nor may they connect to agents, whose only clients are
- * managers and other agents. Containers may call managers, because an operator's program may run in
- * a container. */
+/*
+ * A node's identity address (plan_identity) is only valid for connections that were translated
+ * here; a client that addressed it directly would bypass the port's host_ip restriction. Containers
+ * must not send VXLAN packets to a node, because they could impersonate other containers. Nor may
+ * they connect to agents, whose only clients are managers and other agents. Containers may call
+ * managers, because an operator's program may run in a container.
+ */
 static void add_guards(const struct plan_host *host, enum addr_family f, struct sw_buf *out)
 {
 	unsigned extra_bits = f == ADDR_IPV6 ? ADDR_IPV6_PREFIX : 0;

@@ -1,6 +1,8 @@
 /**
  * An agent's nftables tables on the host, one per address family. They masquerade egress traffic,
- * forward published ports and drop forbidden traffic.
+ * forward published ports and drop forbidden traffic. The *_text functions only append nftables
+ * commands to `out`; nat_run executes them. `prefix` is the agent's interface prefix, which is part
+ * of the tables' names.
  */
 #pragma once
 
@@ -9,6 +11,7 @@
 #include "overlay/plan.h"
 #include "proto/types.pb-c.h"
 
+/** A port that one task publishes on this host only. */
 struct nat_port {
 	uint64_t task_id;
 	Pb__Protocol protocol;
@@ -20,13 +23,13 @@ struct nat_port {
 /**
  * nat_base_text replaces the tables with ones that have no ports. nat_ports_text replaces their
  * ports; `entries` are the ingress ports. Apply both in one transaction, or the second alone: a
- * client that connects meanwhile gets either the old ports or the new ones. Pure.
+ * client that connects meanwhile gets either the old ports or the new ones.
  */
 void nat_base_text(const char *prefix, const struct plan_host *host, struct sw_buf *out);
 void nat_ports_text(const char *prefix, const struct plan_host *host, const struct nat_port *ports,
 		    size_t n, const struct gate_port *entries, size_t n_entries,
 		    struct sw_buf *out);
-/** Replaces the set of subnets that other programs' containers use on this host. Pure. */
+/** Replaces the set of subnets that other programs' containers use on this host. */
 void nat_foreign_subnets_text(const char *prefix, const struct plan_state *host,
 			      struct sw_buf *out);
 /** Removes one of the tables if it exists. */

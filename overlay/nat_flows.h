@@ -11,14 +11,14 @@
 
 struct nat_mappings { /* the contents of the host's rules; borrowed */
 	const struct plan_host *host;
-	const struct nat_port *ports;
-	const struct gate_port *entries;
+	const struct nat_port *ports;    /* `n` ports of local tasks */
+	const struct gate_port *entries; /* ingress ports */
 	size_t n, n_entries;
 	const struct in6_addr *local; /* the host's own addresses, with IPv4 addresses mapped */
 	size_t n_local;
 };
 
-/** Whether the current rules would send the flow elsewhere. Pure. */
+/** Whether the current rules would send the flow elsewhere. Does no I/O. */
 bool nat_is_stale(const struct nat_mappings *m, const struct udp_flow *f);
 /** Ends the stale flows in the thread's namespace. Looks up the local addresses itself. */
 int nat_end_flows(const struct nat_mappings *m, struct sw_error *err) SW_MUST_CHECK;

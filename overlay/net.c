@@ -1,8 +1,8 @@
 /*
- * The event loop's side of networking: stores the desired state, sends orders to the applier one at
- * a time, and reports the results. Every change sets a dirty flag and schedules a deferred
- * callback; an order includes everything that is dirty at that point. Every 30 s, everything is
- * marked dirty, so that drift is repaired.
+ * The event loop's side of networking: stores the desired state, sends orders (batches of work) one
+ * at a time to the applier thread, which changes the kernel, and reports the results. Every change
+ * sets a dirty flag and schedules a deferred callback; an order includes everything that is dirty
+ * at that point. Every 30 s, everything is marked dirty, so that drift is repaired.
  */
 #include "overlay/net.h"
 
@@ -179,8 +179,8 @@ static void maybe_submit_order(struct net *n)
 	if (n->order_running || n->closing || !n->dirty)
 		return;
 	/*
-	 * Until the caller has declared what it wants to keep, an order would drop the earlier
-	 * run's ports.
+	 * Until the caller has declared what to keep (net_keep, net_settle), an order would remove
+	 * the ports that the agent published before it restarted.
 	 */
 	if (!n->settled && n->n_drops == 0 && omap_count(&n->networks) == 0 &&
 	    omap_count(&n->boxes) == 0)
@@ -219,8 +219,10 @@ static void notify_applied(const struct net *n, struct network *network, uint64_
 {
 	network->kernel_version = 0;
 	network->failed = err != NULL;
-	/* This is done even after an error, so that an unrelated failure does not break name
-	 * resolution. */
+	/*
+	 * The addresses are marked reachable even after an error, so that an unrelated failure does
+	 * not break name resolution.
+	 */
 	view_applied(network->view, version);
 	if (!n->closing)
 		n->on_applied(n->arg, network->view->network_id, version, err);

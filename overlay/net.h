@@ -1,8 +1,9 @@
 /**
  * The networks of this host: a namespace with a bridge and VXLAN for each cluster network, a
- * namespace for each container, a DNS resolver at 127.0.0.11, egress, and published ports.
+ * namespace (sandbox) for each container, a DNS resolver at 127.0.0.11, egress, and published
+ * ports.
  *
- * Level-triggered: the caller declares the desired state (views of networks, sandboxes of
+ * The caller declares the desired state (views of networks, sandboxes of
  * containers), and one reconciler applies it to the kernel at the start, after each change and
  * periodically. After a kill -9, everything can be found again from names in the kernel and mounts
  * below run_dir. Call all functions from the same libuv thread. Helper threads do the work in other
@@ -53,7 +54,10 @@ void net_close(struct net *n, void (*cb)(void *), void *arg);
  * leaves the cluster. */
 void net_destroy(struct net *n, void (*cb)(void *), void *arg);
 
-/** The name of the interface between host and gate. The caller frees. */
+/**
+ * The name of the interface between the host and the gate, the namespace that routes egress and
+ * published ports. The caller frees.
+ */
 char *net_gate_interface(const char *prefix);
 
 /* ---- networks ---- */

@@ -1,3 +1,8 @@
+/*
+ * Tracks sandboxes (struct box), the network namespaces of containers, on the event loop: handles
+ * requests to create and remove them, adds them to orders for the applier thread, and records the
+ * results.
+ */
 #include "base/clock.h"
 #include "base/id.h"
 #include "base/log.h"
@@ -70,8 +75,9 @@ static void box_copy_spec(struct box *b, const struct net_sandbox *s)
 }
 
 /**
- * Allocates offsets on the gate's main bridge round-robin, to delay the reuse of addresses. The
- * branch bridges add a hop, so they are used only when the main bridge is full.
+ * Allocates an offset, the position of a sandbox's address in the egress subnet. Offsets on the
+ * gate's main bridge are used round-robin, to delay the reuse of addresses. The branch bridges add
+ * a hop, so they are used only when the main bridge is full.
  */
 static int allocate_offset(struct net *n, uint32_t *ret, struct sw_error *err)
 {
@@ -332,8 +338,10 @@ void box_record_result(struct net *n, struct sync_box *result)
 	void (*done)(void *, const char *, const struct sw_error *);
 	void *arg;
 
-	/* A waiting sandbox has not been part of any order, so the result belongs to a removed
-	 * predecessor. */
+	/*
+	 * A waiting sandbox has not been part of any order, so the result belongs to an earlier
+	 * sandbox of the same task, which was removed.
+	 */
 	if (b == NULL || b->state == BOX_WAITING) {
 		sw_close_p(&result->udp);
 		return;

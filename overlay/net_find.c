@@ -1,3 +1,7 @@
+/*
+ * Inspects the host: the interface that carries VXLAN (the underlay) and its MTU, IPv6 support, and
+ * the namespaces that an earlier run of the agent left behind. Also parses the egress subnet.
+ */
 #include "base/fs.h"
 #include "base/id.h"
 #include "base/mem.h"

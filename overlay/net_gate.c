@@ -1,6 +1,7 @@
 /*
- * Turns the view of the ingress network into orders for the gate. Ports and nodes are stored on
- * tmpfs, so that an agent that starts while no manager is reachable does not remove them.
+ * Turns the view of the ingress network into orders (work for the applier thread) for the gate, the
+ * namespace that routes published ports. Ports and nodes are stored on tmpfs, so that an agent that
+ * starts while no manager is reachable does not remove them from the kernel.
  */
 #include "base/fs.h"
 #include "base/log.h"
@@ -65,7 +66,8 @@ static char *saved_state_path(const struct net *n)
 }
 
 /**
- * Stores the nodes and the ports of open services. Tasks are not stored; they arrive with the view.
+ * Stores the nodes and the ports of services that have a task accepting connections. Tasks are not
+ * stored; they arrive with the view.
  */
 static void gate_save(struct net *n)
 {

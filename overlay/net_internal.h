@@ -1,4 +1,7 @@
-/** The definition of struct net, private to net*.c. */
+/**
+ * The definition of struct net, private to net*.c. An order (struct sync) is a batch of work for an
+ * applier thread. The gate is the namespace that routes egress and published ports.
+ */
 #pragma once
 
 #include "base/list.h"
@@ -25,8 +28,14 @@ struct network {
 	bool update_failed; /* a sandbox could not be updated */
 };
 
-enum box_state { BOX_FOUND, BOX_WAITING, BOX_CREATING, BOX_READY };
+enum box_state {
+	BOX_FOUND,    /* left by an earlier run, and not passed to net_keep yet */
+	BOX_WAITING,  /* requested, but not part of an order yet */
+	BOX_CREATING, /* part of the order in progress */
+	BOX_READY
+};
 
+/** A sandbox: the network namespace of one container. */
 struct box {
 	uint64_t task_id;
 	enum box_state state;
@@ -40,7 +49,7 @@ struct box {
 	struct net_port *ports;
 	size_t n_ports;
 	char **dns;
-	uint64_t deadline_ms; /* deadline for its views to arrive */
+	uint64_t deadline_ms; /* monotonic time by which its networks' views must arrive */
 	void (*done)(void *arg, const char *netns, const struct sw_error *err);
 	void *arg;
 	void (*on_serving)(void *arg); /* see net_sandbox_set_serving */
@@ -85,7 +94,7 @@ struct net {
 	bool iptables;              /* the host also has iptables-legacy rules */
 	uint32_t legacy_rules;      /* last result of rules_iptables_fingerprint */
 	char *firewall_error;       /* why the host's firewall may block our traffic, or empty */
-	uint32_t last_offset;
+	uint32_t last_offset;       /* the box offset that was allocated last */
 	void (*on_applied)(void *arg, uint64_t network_id, uint64_t version,
 			   const struct sw_error *err);
 	void (*on_underlay)(void *arg);
@@ -104,7 +113,10 @@ struct net {
 	struct sw_timer tick;
 	unsigned ticks;
 	struct sw_rand rand;
-	/* when the last order began; when the next full order is due */
+	/*
+	 * monotonic times: when the last order began; when the next order that updates all
+	 * sandboxes is due
+	 */
 	uint64_t ordered_ms, next_full_ms;
 	bool verify; /* the next order must check the gate and the host's rules, too */
 	bool order_running, cleanup_running, dirty, closing, destroying, settled;
@@ -128,6 +140,7 @@ bool box_can_be_created(const struct net *n, const struct box *b);
 /** Gives the resolver the views of a task's networks (dns_views_fn). */
 size_t box_views(void *arg, uint64_t task_id, const struct view **ret, size_t max);
 char *box_path(const struct net *n, uint64_t task_id, uint32_t offset);
+/** Adds the sandbox's desired state to the order. */
 void box_plan(const struct net *n, const struct box *b, struct sync *s);
 void box_order_ports(const struct net *n, const struct box *b, struct sync *s);
 /** Runs the on_serving callbacks of the order that has just finished. */
@@ -138,7 +151,7 @@ void box_record_result(struct net *n, struct sync_box *result);
 uint32_t gate_local_address(void *arg, uint64_t task_id);
 /** Call this when the view of the ingress network, or this node's part in it, has changed. */
 void gate_changed(struct net *n);
-/** Returns false if the task has no published port. */
+/** Refreshes the task's service in the gate. Returns false if the task has no published port. */
 bool gate_task_changed(struct net *n, uint64_t task_id);
 /**
  * Loads the state of the previous run, so that published ports keep working until a manager is
@@ -182,7 +195,7 @@ int find_existing_namespaces(struct net *n, struct sw_error *err) SW_MUST_CHECK;
 /* net.c */
 struct network *network_get(const struct net *n, uint64_t id);
 struct network *network_add(struct net *n, uint64_t id);
-/** `number` has the same meaning as in struct sync_drop. */
+/** Schedules the removal of a namespace. The parameters are the members of struct sync_drop. */
 void net_drop_path(struct net *n, char *takes_path, uint64_t id, uint32_t number, bool box);
 bool net_is_removing(const struct net *n, uint64_t id, enum removal_kind kind);
 /**
@@ -190,6 +203,7 @@ bool net_is_removing(const struct net *n, uint64_t id, enum removal_kind kind);
  * same VNI.
  */
 bool network_awaits_removal(const struct net *n, const struct network *network);
+/** Schedules a new order. */
 void net_kick(struct net *n);
 /** Marks everything dirty, so that it is compared with the kernel again. */
 void net_mark_all_dirty(struct net *n);

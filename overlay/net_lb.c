@@ -1,7 +1,8 @@
 /*
- * Virtual addresses in the sandboxes: each sandbox is brought up to date with the load-balancing
- * state of its networks. After a failure, the next attempt starts from scratch. A network counts as
- * applied only when all sandboxes on this host have applied it.
+ * Maintains the rules for services' virtual addresses. Each sandbox (a container's network
+ * namespace) is brought up to date with the load-balancing state of its networks. After a failure,
+ * the next attempt starts from scratch. A network counts as applied only when all sandboxes on this
+ * host have applied it.
  */
 #include "base/log.h"
 #include "base/mem.h"

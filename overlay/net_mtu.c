@@ -1,4 +1,7 @@
-/* The MTU of overlay networks is derived from the smallest underlay MTU in the cluster. */
+/*
+ * The MTU of overlay networks is derived from the smallest underlay MTU in the cluster. A node's
+ * underlay is the host interface that carries its VXLAN packets.
+ */
 #include "base/log.h"
 #include "base/str.h"
 #include "overlay/net_internal.h"

@@ -1,4 +1,7 @@
-/* Builds orders for networks and sandboxes. */
+/*
+ * Adds networks and sandboxes (containers' network namespaces) to an order, which is a batch of
+ * work for the applier thread.
+ */
 #include "base/clock.h"
 #include "base/mem.h"
 #include "overlay/net_internal.h"

@@ -1,13 +1,13 @@
 /**
- * The desired state of the kernel, its current state, and the steps from one to the other. Pure: it
- * never calls the kernel.
+ * The desired state of the kernel, its current state, and the steps from one to the other. This
+ * module never calls the kernel.
  *
  * There are four kinds of namespace:
  * - the host's;
  * - the gate, for egress and ingress: bridge "gw0" is the sandboxes' gateway, VXLAN device "vx"
  *   leads to the gates of other nodes, and "up0" leads to the host;
  * - one per network, with bridge "br0", VXLAN device "vxlan0" and one veth end per container;
- * - one per sandbox, with eth0, eth1, ….
+ * - one per container (its sandbox, or box), with eth0, eth1, ….
  */
 #pragma once
 
@@ -69,6 +69,7 @@ struct plan_neigh {
 	uint8_t mac[6];
 };
 
+/** A forwarding entry: frames for `mac` go to the host whose IPv4 address is `node`. */
 struct plan_fdb {
 	uint8_t mac[6];
 	uint32_t node;
@@ -95,8 +96,8 @@ bool plan_is_foreign_bridge(const struct plan_state *host, int index);
 
 /* ---- desired state ---- */
 
-struct plan_peer { /* an endpoint on another node */
-	uint32_t address, node;
+struct plan_peer {              /* an endpoint on another node */
+	uint32_t address, node; /* IPv4 addresses of the endpoint and of its host */
 };
 
 struct plan_net {
@@ -109,7 +110,7 @@ struct plan_net {
 };
 
 struct plan_if {
-	uint64_t network_id; /* 0 = the host's egress bridge */
+	uint64_t network_id; /* 0 = the egress bridge in the gate */
 	uint32_t address, mtu;
 	uint8_t prefix;
 	char outer[PLAN_NAME_SIZE]; /* the veth end that is attached to the bridge */
@@ -159,7 +160,10 @@ uint32_t plan_identity(uint32_t number);
  * originate in the gate.
  */
 uint32_t plan_mesh_address(uint32_t number);
-/** The ends of the link between host and gate: the last four addresses of the sandboxes' subnet. */
+/**
+ * The addresses of the two ends of the link between host and gate. They lie in the last /30 of the
+ * sandboxes' subnet.
+ */
 uint32_t plan_link_host(const struct plan_host *h);
 uint32_t plan_link_gate(const struct plan_host *h);
 
@@ -188,6 +192,7 @@ enum plan_op {
 	PLAN_OP_COUNT,
 };
 
+/** Where a step runs: in the namespace that has the bridge, or in the sandbox. */
 enum plan_side { PLAN_AT_BRIDGE, PLAN_IN_BOX };
 
 struct plan_step {
@@ -238,7 +243,9 @@ void plan_fdb_diff(const struct plan_peer *peers, size_t n, const char *device,
  * does not count as a change.
  */
 void plan_gate_diff(const struct plan_host *want, const struct plan_state *gate, struct plan *p);
-/** Plans the named branch of the gate's bridge. */
+/**
+ * Plans the named branch: an extra bridge, linked to gw0, for sandboxes that gw0 has no room for.
+ */
 void plan_branch_diff(const struct plan_host *want, const char *name, const struct plan_state *gate,
 		      struct plan *p);
 /**

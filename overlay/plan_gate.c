@@ -1,5 +1,6 @@
 /*
- * The gate is a namespace that connects sandboxes, the host and the gates of other nodes.
+ * The gate is a namespace that connects sandboxes (containers' namespaces), the host and the gates
+ * of other nodes.
  *
  *	sandboxes -- gw0 [gate] up0 -- <prefix>up [host]
  *	                   vx -- VXLAN, no bridge -- other gates
@@ -104,7 +105,10 @@ static bool gate_vxlan_diff(const struct plan_host *h, const struct plan_state *
 	return false;
 }
 
-/** The route between gates. It fails closed: no gate has the MAC address of the next hop. */
+/**
+ * The route between gates. No gate has the MAC address of its next hop, so a packet whose MAC
+ * address is not rewritten reaches nobody.
+ */
 static void add_mesh_route(enum addr_family f, struct plan *p)
 {
 	struct plan_step *s = plan_add_step(p, PLAN_PUT_NEIGH, PLAN_AT_BRIDGE, "vx");

@@ -21,7 +21,10 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-/* libnftables needs a socket with a number below 1,024 (applier.c). */
+/*
+ * Limits the sockets that wait to be closed, because libnftables needs a free descriptor below
+ * 1,024 (applier.c).
+ */
 enum { DEFERRED_FD_MAX = 511 };
 /* Removals are split into batches, because no interface can be created while one is running. */
 enum { DROP_BATCH = 100 };
@@ -445,8 +448,8 @@ static int drop_namespace(struct worker *w, const struct sync_drop *d, struct sw
 }
 
 /**
- * Removes the sandboxes' egress interfaces, all at once. Their other interfaces are removed with
- * them or with their network.
+ * Removes the sandboxes' egress interfaces, all at once. A sandbox's other interfaces are removed
+ * with its namespace or with their network.
  */
 static void drop_egress_links(struct worker *w, const struct sync *s)
 {

@@ -1,8 +1,8 @@
 /**
  * An applier is a thread that changes the kernel's state, one order at a time.
  *
- * An order is plain data, owned by the applier while it runs, and handed back with its results
- * filled in. Only appliers ever leave the host's namespace.
+ * An order (struct sync) is a batch of work. It is plain data, owned by the applier while it runs,
+ * and handed back with its results filled in. Only appliers ever leave the host's namespace.
  *
  * There are two appliers: one creates things and the other removes them. The kernel needs tens of
  * milliseconds to remove an interface, which must not delay the creation of new ones.
@@ -24,6 +24,7 @@ struct sync_net {
 	struct sw_error err; /* the result; its code is 0 on success */
 };
 
+/** A sandbox (a container's network namespace) to create or repair. */
 struct sync_box {
 	struct plan_box plan;
 	char *path;         /* path of its mount; owned */
@@ -40,7 +41,9 @@ struct sync_lb { /* an update of a sandbox's load-balancing rules */
 	char *path, *text;     /* owned */
 	struct lb_flow *flows; /* owned: connections to end after the update */
 	size_t n_flows, cap_flows;
-	/* owned; for each of the sandbox's networks, the state that is reached if this succeeds */
+	/*
+	 * owned; for each of the sandbox's networks, the lb_generation that is reached on success
+	 */
 	uint64_t *states;
 	uint32_t rules; /* result, as in sync_box */
 	struct sw_error err;
@@ -58,17 +61,19 @@ struct sync_gate {      /* an update of the gate's rules for published ports */
 	char *takeover; /* commands to try first on a gate from an earlier run, or NULL; owned */
 	struct lb_flow *flows;
 	size_t n_flows, cap_flows;
-	uint64_t state, version; /* the state that is reached if this succeeds */
-	uint32_t rules;          /* as in sync_box; updated once `text` has been loaded */
-	bool rules_changed;      /* result, as in sync_box */
+	/* the gate_state and the version of the ingress view that are reached if this succeeds */
+	uint64_t state, version;
+	uint32_t rules;     /* as in sync_box; updated once `text` has been loaded */
+	bool rules_changed; /* result, as in sync_box */
 	struct sw_error err;
 };
 
+/** A namespace to remove. */
 struct sync_drop {
 	char *path;      /* owned */
 	uint64_t id;     /* ID of the task or the network */
 	uint32_t number; /* the sandbox's offset, or the network's VNI; 0 = none, or not known */
-	bool box;
+	bool box;        /* true for a sandbox, false for a network */
 };
 
 /**
@@ -117,7 +122,10 @@ char *sync_gate_path(const char *run_dir);
 struct applier;
 enum { APPLIER_CREATE, APPLIER_REMOVE, APPLIERS };
 
-/** Both `done` callbacks run on the loop. */
+/**
+ * Starts both appliers. `done[i]` is called on the loop with each order that applier i has
+ * finished.
+ */
 int appliers_start(uv_loop_t *loop, void (*const done[APPLIERS])(void *arg, struct sync *s),
 		   void *arg, struct applier *ret[APPLIERS], struct sw_error *err) SW_MUST_CHECK;
 /** Takes ownership of the order. Call this only after the previous order's `done`. */

@@ -1,5 +1,5 @@
 /*
- * The firewall's part of an order: lets our traffic pass the chains of other programs. nftables and
+ * Runs on the applier thread, and lets our traffic pass the chains of other programs. nftables and
  * the kernel's older iptables (iptables-legacy) are separate, and a host may use both.
  */
 #include "base/fs.h"

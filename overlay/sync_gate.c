@@ -1,4 +1,7 @@
-/* The gate's part of an order: its namespace, devices, settings and rules. */
+/*
+ * Runs on the applier thread, and sets up the gate, the namespace that routes containers' egress
+ * and published ports: its devices, settings and rules.
+ */
 #include "base/cidr.h"
 #include "base/fs.h"
 #include "base/mem.h"

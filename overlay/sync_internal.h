@@ -1,4 +1,7 @@
-/** The applier's state; for sync*.c and applier.c only. */
+/**
+ * The state of an applier, a thread that executes orders (struct sync) to change the kernel's
+ * network state. Private to sync*.c and applier.c.
+ */
 #pragma once
 
 #include "overlay/rtnetlink.h"
@@ -63,8 +66,9 @@ int execute_plan(struct worker *w, struct netns *bridge, struct netns *box, cons
 bool has_generation(struct worker *w, struct sync_close_list *to_close, int ns,
 		    uint32_t generation);
 /**
- * The kernel's count of rule changes in the thread's namespace. Pass NULL for `to_close` if nothing
- * was deleted there recently.
+ * The kernel's count of rule changes in the thread's namespace. The socket that this opens is added
+ * to `to_close`. With NULL it is closed at once, which is slow if rules were deleted there
+ * recently.
  */
 uint32_t current_generation(struct sync_close_list *to_close);
 /** Runs the commands on a socket of the thread's current namespace. */
@@ -90,4 +94,5 @@ struct worker {
 
 int worker_init(struct worker *w, struct sw_error *err) SW_MUST_CHECK;
 void worker_fini(struct worker *w);
+/** Executes the order, and stores the results in it. */
 void sync_run(struct worker *w, struct sync *s);

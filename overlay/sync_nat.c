@@ -1,5 +1,7 @@
-/* The host's part of an order: loads its rules, and ends the UDP flows that they would send
- * elsewhere. */
+/*
+ * Runs on the applier thread: loads the host's NAT rules, and ends the UDP flows that they would
+ * send elsewhere.
+ */
 #include "base/mem.h"
 #include "base/str.h"
 #include "overlay/nat_flows.h"

@@ -1,4 +1,4 @@
-/* The WireGuard part of an order: the interface, its key and its peers. */
+/* Runs on the applier thread, and sets up the WireGuard interface, its key and its peers. */
 #include "base/mem.h"
 #include "base/str.h"
 #include "overlay/sync_internal.h"

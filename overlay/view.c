@@ -151,7 +151,9 @@ static bool is_known(const struct view *v, uint32_t address)
 	return view_endpoint_at(v, address) != NULL || view_service_at(v, address) != NULL;
 }
 
-/** Call this before the endpoint is added. */
+/**
+ * Marks a new address as unreachable until `version` is applied. Call it before adding the address.
+ */
 static void mark_pending(struct view *v, uint32_t address, uint64_t version)
 {
 	if (address != 0 && !is_known(v, address))

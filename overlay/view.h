@@ -1,6 +1,7 @@
 /**
  * This node's view of one network: its settings and all endpoints, merged from snapshots and
- * deltas, with an index of names. Pure.
+ * deltas, with an index of names. An endpoint is a task's address in the network. This module does
+ * no I/O.
  */
 #pragma once
 
@@ -27,7 +28,7 @@ struct view {
 	/* (service ID, 0): services that changed, or whose endpoints did; cleared by lb_refresh or
 	 * gate_refresh */
 	struct omap touched;
-	bool touched_all;
+	bool touched_all; /* a snapshot arrived, so every service counts as changed */
 };
 
 struct view *view_new(uint64_t network_id);
@@ -38,7 +39,7 @@ bool view_drop_endpoint(struct view *v, uint64_t task_id);
 bool view_merge(struct view *v, const Pb__NetworkView *update);
 /** Records that the kernel has applied this version. */
 void view_applied(struct view *v, uint64_t version);
-/** Whether connections to the address work. */
+/** Returns false while the version that added the address has not been applied to the kernel. */
 bool view_can_reach(const struct view *v, uint32_t address);
 
 /** Returns true for networks with sandboxes: overlay and bridge, but not host and none. */

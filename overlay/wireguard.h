@@ -18,7 +18,7 @@ struct wireguard_key {
 
 struct wireguard_peer {
 	char key[WIREGUARD_KEY_LEN + 1];
-	uint32_t number, underlay;
+	uint32_t number, underlay; /* the node's number, and its host's IPv4 address */
 	uint16_t port;
 };
 
@@ -30,6 +30,7 @@ bool wireguard_is_key(const char *s);
 /** Reads the key that an earlier run stored under run_dir, or creates one. */
 int wireguard_load_key(const char *run_dir, struct wireguard_key *ret,
 		       struct sw_error *err) SW_MUST_CHECK;
+/** Deletes the stored key. */
 void wireguard_forget_key(const char *run_dir);
 
 /**
@@ -38,7 +39,7 @@ void wireguard_forget_key(const char *run_dir);
  */
 int wireguard_check(struct sw_error *err) SW_MUST_CHECK;
 
-/** Writes the input for `wg syncconf`: key, port and peers. Pure. */
+/** Writes the input for `wg syncconf`: key, port and peers. Does no I/O. */
 void wireguard_text(const struct wireguard_key *key, const struct wireguard_peer *peers, size_t n,
 		    struct sw_buf *out);
 

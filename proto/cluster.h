@@ -20,7 +20,7 @@ enum {
 
 /** Sets the defaults, except for address pools. */
 void cluster_set_defaults(Pb__Cluster *c);
-/** `c` may be NULL if the cluster does not exist yet. */
+/** Returns the heartbeat period. `c` may be NULL if the cluster does not exist yet. */
 uint64_t cluster_heartbeat_ms(const Pb__Cluster *c);
 /** Validates all settings except the address pools (base/cidr.h). */
 int cluster_check(const Pb__Cluster *c, struct sw_error *err) SW_MUST_CHECK;

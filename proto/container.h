@@ -1,4 +1,4 @@
-/** The ID, name and labels under which Docker's clients see a task's container. Pure. */
+/** The ID, name and labels under which Docker's clients see a task's container. Does no I/O. */
 #pragma once
 
 #include "proto/local.pb-c.h"
@@ -33,8 +33,10 @@ static inline bool container_is_up(const Pb__Container *c)
 /** A qsort comparator for pointers to containers. */
 int container_newest_first(const void *a, const void *b);
 
-/** Returns a name such as "web.1.TASK", or the name of a plain container. The caller frees the
- * result. */
+/**
+ * Returns a name such as "web.1.TASK", or the name of a plain container (one that belongs to no
+ * service). The caller frees the result.
+ */
 char *container_name(const Pb__Container *c);
 /** The container's image as the user named it. */
 const char *container_image(const Pb__Container *c);

@@ -176,7 +176,10 @@ static int fail_not_found(const char *kind, const char *key, struct sw_error *er
 	return sw_fail(err, SW_ENOTFOUND, "the service has no %s \"%.60s\"", kind, key);
 }
 
-/* Docker looks files up by target. Names are accepted too, as they are just as unambiguous. */
+/*
+ * Docker identifies a secret or config by its target path. We also accept its name, but a matching
+ * target wins.
+ */
 static int lookup_file(const struct expand_files *files, bool secret, const char *key, json_t **ret,
 		       struct sw_error *err)
 {

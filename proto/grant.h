@@ -1,6 +1,6 @@
 /**
- * Privileges that a container gets only if the node's administrator allows them: `allow = WORD` in
- * agent.conf.
+ * Grants are privileges that a container gets only if the node's administrator allows them with
+ * `allow = WORD` in agent.conf.
  *
  *	privileged        all capabilities and devices
  *	devices[=GLOB]    the host's devices, or only those whose path matches GLOB

@@ -1,4 +1,4 @@
-/** Image names as text, for code that only names images and does not pull them. Pure. */
+/** Image names as text, for code that only names images and does not pull them. Does no I/O. */
 #pragma once
 
 #include <stdbool.h>

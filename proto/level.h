@@ -1,10 +1,12 @@
 /**
- * The cluster's level determines what its managers may store.
+ * A cluster's level is a release number, such as 0.2, that all of its nodes support. It determines
+ * what the managers may store.
  *
  * Nodes of different releases work together while a cluster is upgraded. Nothing that an older
  * manager would not understand is stored until all nodes support it. Each incompatible change is
  * therefore a row in level.c, together with its level, which is the release that introduced it. The
- * cluster's level never decreases, and only the leader raises it (manager/leader/upgrade.h). Pure.
+ * cluster's level never decreases, and only the leader raises it (manager/leader/upgrade.h). This
+ * module does no I/O.
  */
 #pragma once
 

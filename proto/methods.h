@@ -1,7 +1,7 @@
 /**
  * The methods of the Control service, for servers and clients. Each row gives the name, the name in
- * lower case, the request and reply types, the kind of call, and whether a call goes to the leader
- * and is idempotent (rpc.h).
+ * lower case, the request and reply types, an enum rpc_kind, and an enum rpc_routing, which says
+ * whether the call goes to the leader and may be retried (rpc.h).
  */
 #pragma once
 

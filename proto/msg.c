@@ -22,8 +22,10 @@ size_t msg_pack(const ProtobufCMessage *m, uint8_t **ret)
 	return protobuf_c_message_pack(m, *ret);
 }
 
-/* An empty submessage takes two bytes packed and a hundred in memory. The messages that our
- * programs send stay far below this ratio. */
+/*
+ * An empty submessage takes two bytes packed and a hundred in memory. So unpacking may allocate
+ * only MAX_GROWTH times the packed size, plus BASE_BUDGET. Our own messages stay far below that.
+ */
 enum { MAX_GROWTH = 32, BASE_BUDGET = 64 * 1024 };
 enum { MALLOC_OVERHEAD = 16 }; /* estimated bytes per allocation */
 

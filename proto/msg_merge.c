@@ -8,7 +8,10 @@
 
 #define FIELD_AT(type, m, offset) (*(type *)((char *)(m) + (offset)))
 
-/* Equal messages have equal keys. This keeps comparisons of long lists from being quadratic. */
+/*
+ * Hashes a message into a key. Sorting or looking up such keys keeps comparisons of long lists from
+ * being quadratic.
+ */
 static struct omap_key message_key(const ProtobufCMessage *m)
 {
 	sw_autofree uint8_t *packed = NULL;

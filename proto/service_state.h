@@ -1,5 +1,6 @@
 /**
- * Derives a service's state, for both swarmctl's progress lines and the managers' overview. Pure.
+ * Derives a service's state, for both swarmctl's progress lines and the managers' overview. Does no
+ * I/O.
  */
 #pragma once
 

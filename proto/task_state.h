@@ -31,8 +31,8 @@ static inline bool task_is_dead(const Pb__Task *t)
 }
 
 /**
- * When a running task last started. An in-place restart updates the task, so after one, updated_ms
- * is the start time.
+ * Returns the time at which a running task last started. Restarting its container updates the task,
+ * so after a restart that time is updated_ms.
  */
 static inline int64_t task_up_since(const Pb__Task *t)
 {
@@ -58,8 +58,9 @@ static inline bool task_holds_resources(const Pb__Task *t)
 }
 
 /**
- * Returns the node's port for the revision's host-mode port `i`: the one in the spec, or else the
- * one chosen when the task was placed. Returns 0 if none has been chosen yet.
+ * Returns the node's port for `p`, which is port number `i` of the task's revision and is published
+ * in host mode: the one in the spec, or else the one chosen when the task was placed. Returns 0 if
+ * none has been chosen yet.
  */
 static inline uint32_t task_host_port(const Pb__Task *t, const Pb__PortConfig *p, size_t i)
 {

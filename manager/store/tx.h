@@ -10,13 +10,16 @@
 
 struct store_tx;
 
-/** The wall-clock time `now_ms` becomes the created_ms and updated_ms of objects. */
+/**
+ * Begins a transaction. The wall-clock time `now_ms` becomes the created_ms and updated_ms of
+ * objects.
+ */
 struct store_tx *store_tx_new(const struct store *s, int64_t now_ms);
 void store_tx_free(struct store_tx *tx);
 
 /**
- * Takes ownership of `head`, whose ID must be set, and returns it. It may be edited until the
- * transaction is packed.
+ * Adds a new object. Takes ownership of the object, `head`, whose ID must be set, and returns it.
+ * It may be edited until the transaction is packed.
  */
 void *store_tx_create(struct store_tx *tx, Pb__Kind kind, void *head);
 /** Returns an editable copy of the object, the same one on each call. The object must exist. */
@@ -31,8 +34,8 @@ int64_t store_tx_now(const struct store_tx *tx);
 const struct store *store_tx_store(const struct store_tx *tx);
 
 /**
- * Iterates over the edits of one kind in ID order. A NULL head means that the object was removed.
- * Zero `it` before the first call.
+ * Iterates over the edits of one kind in ID order. A NULL in *ret means that the object was
+ * removed. Zero `it` before the first call.
  */
 bool store_tx_next(const struct store_tx *tx, Pb__Kind kind, struct store_iter *it,
 		   uint64_t *ret_id, const struct store_head **ret);

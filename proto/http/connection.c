@@ -1,6 +1,7 @@
 /*
  * An HTTP connection. Socket events, timeouts and calls from the handler only update its state and
- * schedule a step. The step parses, calls the handler, writes, and decides what to wait for next.
+ * schedule a step (connection_on_step), which runs later on the loop. The step parses, calls the
+ * handler, writes, and decides what to wait for next.
  */
 #include "base/assert.h"
 #include "proto/http/internal.h"
@@ -15,7 +16,7 @@ enum {
 	OUT_MAX = 256 << 20,
 	/*
 	 * Closing a socket with unread input resets it, and the client may lose the response. So we
-	 * keep reading.
+	 * keep reading for this long after the last response.
 	 */
 	LINGER_MS = 5000,
 };
@@ -192,7 +193,7 @@ static void connection_on_deadline(struct sw_timer *t)
 	struct http_connection *c = container_of(t, struct http_connection, deadline);
 	bool waits_for_bytes = c->request != NULL || (queued_bytes(c) == 0 && !c->last_request);
 
-	/* The delay may have been ours, in which case the client's bytes are waiting in the
+	/* Our own loop may have been stalled, in which case the client's bytes are waiting in the
 	 * socket. */
 	if (waits_for_bytes && c->in.len == 0)
 		connection_read(c);

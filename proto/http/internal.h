@@ -45,9 +45,9 @@ struct http_connection {
 enum http_input {
 	HTTP_INPUT_HEAD,
 	HTTP_INPUT_PENDING, /* the handler has not asked for the body */
-	HTTP_INPUT_COLLECT,
-	HTTP_INPUT_STREAM,
-	HTTP_INPUT_RAW,
+	HTTP_INPUT_COLLECT, /* after http_read_body */
+	HTTP_INPUT_STREAM,  /* after http_stream_body */
+	HTTP_INPUT_RAW,     /* after http_hijack */
 	HTTP_INPUT_DONE,
 };
 

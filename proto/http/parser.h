@@ -33,5 +33,6 @@ enum http_parsed http_parser_feed(struct http_parser *p, struct sw_buf *in, stru
 /** The head is empty before HTTP_PARSED_HEAD. */
 const struct http_head *http_parser_head(const struct http_parser *p);
 
+/** These return the `nth` value (from 0) with that name, or NULL. Header names ignore case. */
 const char *http_head_header(const struct http_head *h, const char *name, size_t nth);
 const char *http_head_query(const struct http_head *h, const char *name, size_t nth);

@@ -1,9 +1,9 @@
 /**
  * Files that hold private keys, encrypted or not (docs/formats/key-file.md).
  *
- * A node that uses autolock has a *disk key* in its run folder, which is in memory. While that file
- * exists, these functions encrypt the files that they write. All of them block, and any thread may
- * call them.
+ * A node that uses autolock keeps a secret, the *disk key*, in a file in its run folder, which is
+ * in memory. While that file exists, these functions encrypt the files that they write with the
+ * disk key. All of them block, and any thread may call them.
  */
 #pragma once
 
@@ -15,7 +15,10 @@
 /** Sets the path of the disk key. Call it before the first thread starts. */
 void keyfile_init(const char *disk_key_path);
 
-/** Returns the key, NUL-terminated; the caller wipes and frees it. `ret_n` may be NULL. */
+/**
+ * Returns the file's decrypted contents, NUL-terminated; the caller wipes and frees them. `ret_n`
+ * may be NULL.
+ */
 int keyfile_read(const char *path, char **ret, size_t *ret_n, struct sw_error *err) SW_MUST_CHECK;
 /** Replaces the file atomically. */
 int keyfile_write(const char *path, const void *p, size_t n, mode_t mode,
@@ -24,7 +27,9 @@ int keyfile_write(const char *path, const void *p, size_t n, mode_t mode,
  * Encrypts a file that was written before there was a disk key. Does nothing while there is none.
  */
 int keyfile_protect(const char *path, mode_t mode, struct sw_error *err) SW_MUST_CHECK;
-/** Decrypts the last file that needs the disk key, and removes the disk key. */
+/**
+ * Rewrites the file unencrypted, and removes the disk key. No other file may still need that key.
+ */
 int keyfile_release(const char *path, mode_t mode, struct sw_error *err) SW_MUST_CHECK;
 
 /* ---- with an explicit secret, or NULL for no encryption ---- */
@@ -40,6 +45,6 @@ int keyfile_read_with(const char *secret, const char *path, char **ret, size_t *
 /** With a secret, this also overwrites the blocks of the old file. */
 int keyfile_write_with(const char *secret, const char *path, const void *p, size_t n, mode_t mode,
 		       struct sw_error *err) SW_MUST_CHECK;
-/** Like keyfile_read_with, for file contents that are already in memory. Pure. */
+/** Like keyfile_read_with, for file contents that are already in memory. Does no I/O. */
 int keyfile_decode(const char *secret, const void *p, size_t n, char **ret, size_t *ret_n,
 		   struct sw_error *err) SW_MUST_CHECK;

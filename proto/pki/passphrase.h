@@ -23,7 +23,7 @@ int pass_key_new(const char *passphrase, const void *salt, size_t salt_size, str
 /** Like pass_key_new, for a random secret that nobody can guess: skips the slow key derivation. */
 struct pass_key *pass_key_of_secret(const char *secret, const void *salt, size_t salt_size);
 void pass_key_free(struct pass_key *k);
-/** Seals chunk number `index` into n + PASS_TAG_SIZE bytes. */
+/** Encrypts chunk number `index` into n + PASS_TAG_SIZE bytes. `last` marks the final chunk. */
 void pass_seal(struct pass_key *k, uint64_t index, bool last, const uint8_t *p, size_t n,
 	       uint8_t *out);
 /**

@@ -24,7 +24,7 @@
 struct pki_subject {
 	char cn[65], ou[33], o[33];
 	char serial[41];   /* hex */
-	int64_t issued_ms; /* not_before is an hour earlier */
+	int64_t issued_ms; /* Unix time, like the next two; not_before_ms is an hour earlier */
 	int64_t not_before_ms, not_after_ms;
 	uint8_t key[SW_SHA256_SIZE]; /* digest of the public key */
 };
@@ -50,8 +50,9 @@ int pki_sign(const char *ca_cert, const char *ca_key, const char *csr, const cha
 int pki_extend(const char *ca_cert, const char *ca_key, const char *cert, int64_t lifetime_ms,
 	       char **ret_cert, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Cross-signs a new root's key with the previous root. When sent along with a certificate, the
- * result lets peers that trust only the previous root verify it.
+ * Cross-signs a new root's key with the previous root. A node sends the result along with its
+ * certificate from the new root, so that peers that trust only the previous root can verify that
+ * certificate.
  */
 int pki_cross_sign(const char *next_ca, const char *ca_cert, const char *ca_key, char **ret_cert,
 		   struct sw_error *err) SW_MUST_CHECK;

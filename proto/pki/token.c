@@ -1,7 +1,7 @@
 /*
- * Join tokens. The digest is 256 bits in 50 digits of base 36 (36^50 > 2^256 > 36^49), and the
- * secret is 25 digits (129 bits). People type and paste tokens, so each kind of mistake gets a
- * specific error message.
+ * Formats and parses join tokens, which hold the root certificate's digest and a secret. The digest
+ * is 256 bits in 50 digits of base 36 (36^50 > 2^256 > 36^49), and the secret is 25 digits (129
+ * bits). People type and paste tokens, so each kind of mistake gets a specific error message.
  */
 #include "base/digest.h"
 #include "base/mem.h"

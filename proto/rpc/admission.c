@@ -1,13 +1,13 @@
 /*
  * Decides which peers may be connected to a server, and in which role.
  *
- * A connection is anonymous until it has presented a certificate. Anybody can open one, so their
- * number is limited. At the limit, a connection that has sent nothing is evicted or, failing that,
- * the oldest one, since a legitimate handshake takes only milliseconds.
+ * A connection is anonymous until it has presented a certificate. Anybody can open such
+ * connections, so their number is limited. At the limit, a connection that has sent nothing is
+ * evicted or, failing that, the oldest one, since a legitimate handshake takes only milliseconds.
  *
- * A certificate records the role that its owner had when it was signed. `admit` determines the
- * current role. It is called when a connection begins, and again for all connections when roles or
- * roots may have changed.
+ * A certificate records the role that its owner had when it was signed. The server's `admit`
+ * callback determines the current role. It is called when a connection begins, and again for all
+ * connections when roles or root certificates may have changed.
  */
 #include "base/str.h"
 #include "proto/rpc/internal.h"

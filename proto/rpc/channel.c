@@ -1,5 +1,6 @@
 /*
- * The client side: one connection for new calls, and older connections that end after a GOAWAY.
+ * A channel is the client side of gRPC. It has one connection for new calls, and may have older
+ * ones that are finishing their calls after a GOAWAY.
  *
  *	idle -> resolving/connecting -> up -> (broken) -> back-off -> connecting …
  *
@@ -273,7 +274,7 @@ static void channel_on_retry(struct sw_timer *t)
 		connect_now(c);
 }
 
-/* ---- At the end of a turn ---- */
+/* ---- At the end of a loop iteration ---- */
 
 static void start_waiting_calls(struct rpc_channel *c)
 {

@@ -2,8 +2,8 @@
  * One connection: libuv stream <-> TLS over memory BIOs <-> nghttp2.
  *
  * In:  uv read -> conn_feed -> SSL_read -> nghttp2_session_mem_recv.
- * Out: conn_flush, once per turn. Frames are gathered into records of 16 KB, and all records of the
- *      turn are sent in one write. Output pauses while RPC_QUEUE_BYTES bytes are unsent. Meanwhile
+ * Out: conn_flush, once per loop iteration. Frames are gathered into TLS records of 16 KB, which
+ *      are all sent in one write. Output pauses while RPC_QUEUE_BYTES bytes are unsent. Meanwhile
  *      the streams' own queues fill up, and their owners are notified.
  */
 #include "base/assert.h"

@@ -63,8 +63,8 @@ struct rpc_peer *forward_caller(const struct rpc_stream *s)
 }
 
 /*
- * A leader is elected within a second. A call can wait for several elections, and retries at this
- * interval.
+ * A leader is elected within a second. A call can wait for several elections, and retries every
+ * POLL_MS. It gives up FINAL_STATUS_MS before its caller's deadline.
  */
 enum { POLL_MS = 50, FINAL_STATUS_MS = 100 };
 /* Limits the memory for requests that may be retried, since anybody may ask for a certificate. */
@@ -88,7 +88,7 @@ struct forward {
 	struct rpc_channel *upstream;
 	uint8_t *request; /* the single message of such a call; NULL until it has arrived */
 	size_t request_size;
-	uint64_t wait_until;    /* deadline for finding a leader */
+	uint64_t wait_until;    /* deadline for finding a leader, on uv_now's clock */
 	struct sw_error reason; /* why it is waiting */
 };
 

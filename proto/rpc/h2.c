@@ -130,7 +130,10 @@ static int h2_on_stream_close(nghttp2_session *h2, int32_t id, uint32_t error, v
 	return 0;
 }
 
-/* After answering early, a server lets the client stop sending (RFC 9113, 8.1). */
+/*
+ * If a server answers before the request is complete, it resets the stream so that the client stops
+ * sending (RFC 9113, 8.1).
+ */
 static int h2_on_frame_send(nghttp2_session *h2, const nghttp2_frame *f, void *arg)
 {
 	struct conn *c = arg;

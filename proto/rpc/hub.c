@@ -1,5 +1,7 @@
-/* At the end of each loop iteration (a turn), the hub runs the streams' callbacks and then flushes
- * each connection's output. */
+/*
+ * A hub schedules the work of one server or channel. At the end of each loop iteration (a turn), it
+ * runs the streams' callbacks and then flushes each connection's output.
+ */
 #include "base/assert.h"
 #include "proto/rpc/internal.h"
 

@@ -35,7 +35,7 @@ enum {
 	RPC_MAX_WAITING = 10000, /* calls that wait for a channel to connect */
 	RPC_FRAME_HEAD = 5,
 	RPC_HANDSHAKE_MS = 10000,
-	/* a connection without a certificate is for bootstrap only */
+	/* a connection without a certificate is only for joining the cluster */
 	RPC_ANONYMOUS_LIFETIME_MS = 120000,
 	RPC_PING_ANSWER_MS = 10000,
 	RPC_LINGER_MS = 1000,
@@ -53,7 +53,7 @@ struct hub {
 	struct sw_closer *closer;
 	struct sw_later later;
 	struct sw_timer timer;    /* for the earliest of `deadlines` */
-	uint64_t timer_due_ms;    /* 0 = not set */
+	uint64_t timer_due_ms;    /* when `timer` fires, on uv_now's clock; 0 = not set */
 	struct omap deadlines;    /* (time, serial) -> stream */
 	uint64_t deadline_serial; /* makes the keys of `deadlines` unique */
 	struct sw_list ready;     /* streams with events to deliver */
@@ -65,6 +65,7 @@ struct hub {
 
 void hub_init(struct hub *h, uv_loop_t *loop, struct sw_closer *closer,
 	      void (*after_turn)(struct hub *));
+/** Schedules a turn. */
 void hub_wake(struct hub *h);
 /** Runs a turn at once instead of scheduling it. For tests. */
 void hub_turn(struct hub *h);
@@ -116,16 +117,16 @@ struct conn {
 	bool handshaken, ready, dead;
 	bool goaway; /* no new streams */
 	bool draining, drain_acked, ping_pending;
-	bool refused;       /* reading has stopped */
+	bool refused;       /* conn_refuse was called, so reading has stopped */
 	bool received_data; /* the peer has sent something */
 	bool distrusted;    /* client: the server does not trust the root of our certificate */
 	/* server: the root that signed the peer's certificate was dropped, and `timer` is
 	 * running */
 	bool has_old_root;
 	nghttp2_session *h2;
-	size_t writing; /* bytes given to uv_write and not yet written */
-	size_t held;    /* bytes received but not yet handled */
-	uint64_t last_received_ms, keepalive_ms;
+	size_t writing;                          /* bytes given to uv_write and not yet written */
+	size_t held;                             /* bytes received but not yet handled */
+	uint64_t last_received_ms, keepalive_ms; /* a time on uv_now's clock; an interval */
 	size_t max_message;
 	struct sw_list streams;
 	size_t n_streams;
@@ -146,6 +147,7 @@ void conn_start(struct conn *c, SSL_CTX *ctx);
 void conn_handshake(struct conn *c);
 /** Processes bytes received from the socket. */
 void conn_feed(struct conn *c, const void *p, size_t n);
+/** Schedules conn_flush for the end of the turn. */
 void conn_mark_dirty(struct conn *c);
 void conn_flush(struct conn *c);
 /** Ends the connection: its streams end with SW_EUNAVAIL. Does nothing if it has already ended. */
@@ -162,6 +164,7 @@ void conn_maybe_drained(struct conn *c);
 void admission_begin(struct conn *c);
 /** After the handshake: admits the peer in its current role, or refuses it. */
 void admission_authenticated(struct conn *c);
+/** Undoes admission_begin, once the connection has presented a certificate or has ended. */
 void admission_end(struct conn *c);
 /** The length of the host in "host:port". */
 size_t host_length(const char *address);
@@ -258,6 +261,7 @@ struct rpc_stream {
 };
 
 struct rpc_stream *stream_new(struct hub *h, size_t max_message);
+/** Schedules stream_step, which delivers the stream's pending events to its owner. */
 void stream_ready(struct rpc_stream *s);
 /** Whether the call is still open on both sides and our last message has not been queued. */
 bool stream_can_send(const struct rpc_stream *s);
@@ -274,6 +278,7 @@ void stream_on_deadline(struct rpc_stream *s);
 /** Server: ends the call because of a local error. Reports it to the caller and, through on_end, to
  * the owner. */
 void stream_abort(struct rpc_stream *s, const struct sw_error *e);
+/** `deadline` is a time on uv_now's clock; 0 cancels the deadline. */
 void stream_set_deadline(struct rpc_stream *s, uint64_t deadline);
 void stream_attach(struct rpc_stream *s, struct conn *c);
 void stream_detach(struct rpc_stream *s);
@@ -364,7 +369,7 @@ const char *role_name(enum rpc_role r);
 
 /**
  * Takes ownership of `on_behalf_of`, which is the original caller of a forwarded call, or NULL for
- * our own calls.
+ * our own calls. `deadline_ms` is relative to now; 0 means none.
  */
 struct rpc_stream *channel_call(struct rpc_channel *c, const struct rpc_method *m,
 				uint64_t deadline_ms, struct rpc_peer *on_behalf_of,

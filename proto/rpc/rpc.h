@@ -93,9 +93,9 @@ enum rpc_routing {
  * A method. Its server handler is called when the request headers have been accepted. For UNARY and
  * SERVER_STREAM it receives the single request message. For the other kinds it receives NULL, and
  * should call rpc_stream_set_ops. The handler answers, now or later, with rpc_stream_send and
- * rpc_stream_finish. A handler that answers later sets ops with on_end, after which the stream is
- * freed. Without on_end, a stream whose call has ended stays allocated (and discards messages sent
- * on it) until rpc_stream_finish, _reply or _cancel.
+ * rpc_stream_finish. A handler that answers later should set an on_end callback; the stream is
+ * freed when that callback returns. Without on_end, a stream whose call has ended stays allocated
+ * (and discards messages sent on it) until rpc_stream_finish, _reply or _cancel.
  */
 struct rpc_method {
 	const char *path; /* "/swarm.v1.Control/List" */
@@ -121,7 +121,7 @@ bool rpc_stream_send_packed(struct rpc_stream *s, const void *p, size_t n) SW_MU
 size_t rpc_stream_queued(const struct rpc_stream *s);
 /**
  * Requests a single on_writable call for when the queue is empty. If it already is, the call is
- * made on a later turn.
+ * made on a later loop iteration.
  */
 void rpc_stream_notify_empty(struct rpc_stream *s);
 /** Client: ends the sending side. */
@@ -131,8 +131,8 @@ void rpc_stream_cancel(struct rpc_stream *s);
 /** Pauses and resumes incoming messages; flow control then holds the sender back. */
 void rpc_stream_pause(struct rpc_stream *s, bool paused);
 /**
- * The peer. Copy anything that on_end needs, because by then the connection may be closed and the
- * peer has no role.
+ * The peer. Copy anything that on_end needs, because by then the connection may be closed, in which
+ * case this returns an anonymous peer.
  */
 const struct rpc_peer *rpc_stream_peer(const struct rpc_stream *s);
 /** Returns the absolute deadline on uv_now's clock, or 0 if there is none. */
@@ -144,8 +144,8 @@ const char *rpc_stream_metadata(const struct rpc_stream *s, const char *name);
 
 /**
  * Forwards a call of any kind to another server that has the same method; this takes ownership of
- * the stream. The identity of the original caller is passed on too, and trusted if we are a
- * manager. `first` (may be NULL) is a message that was already read from the stream.
+ * the stream. The identity of the original caller is passed on too; the other server trusts it only
+ * if we are a manager. `first` (may be NULL) is a message that was already read from the stream.
  */
 void rpc_forward(struct rpc_stream *s, struct rpc_channel *to, const ProtobufCMessage *first);
 

@@ -10,15 +10,15 @@
  * ABORTED: cancelled, past its deadline, or disconnected. Pending messages are dropped.
  * NOTIFIED: on_end was called. The stream is freed then, or once its owner finishes it.
  *
- * A server's stream that is refused before its first turn goes from WAITING to CLOSED.
+ * A server's stream that is refused before its first stream_step goes from WAITING to CLOSED.
  *
  * Each direction of an open stream, with the events that advance it:
  *
  *	local:  SENDING -- half_close, finish --> ENDING -- the queue is empty ------> ENDED
  *	remote: SENDING -- END_STREAM ----------> ENDING -- all messages handled ----> ENDED
  *
- * nghttp2's callbacks and the owner's calls only record events; stream_step calls the owner at the
- * end of the turn.
+ * nghttp2's callbacks and the owner's calls only record events; stream_step calls the owner (the
+ * code that set the stream's callbacks) at the end of the loop iteration.
  */
 #include "base/assert.h"
 #include "base/mem.h"
@@ -436,7 +436,10 @@ void stream_receive_data(struct rpc_stream *s, const uint8_t *p, size_t n)
 	stream_ready(s);
 }
 
-/* Releases flow-control window for handled messages, but not for messages held back by a pause. */
+/*
+ * Releases flow-control window for handled messages, but not for messages held back by a pause.
+ * `all` also releases it for the bytes that are still in s->in.
+ */
 static void consume_window(struct rpc_stream *s, bool all)
 {
 	size_t keep = all ? 0 : s->in.len, n;

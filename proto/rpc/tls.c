@@ -296,8 +296,8 @@ int rpc_tls_peer(struct conn *c, struct sw_error *err)
 		return sw_fail(err, SW_EUNSUPP, "the other end does not speak HTTP/2");
 	x509 = SSL_get0_peer_certificate(c->ssl);
 	/*
-	 * During bootstrap nothing is verified, so the peer is anonymous regardless of its
-	 * certificate.
+	 * A joining node has no CA yet and verifies nothing, so the peer is anonymous regardless of
+	 * its certificate.
 	 */
 	if (x509 == NULL || SSL_get_verify_mode(c->ssl) == SSL_VERIFY_NONE)
 		return 0;

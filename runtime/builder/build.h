@@ -1,6 +1,7 @@
 /**
  * The state of one build, shared by the threads that run its stages. `lock` guards the fields below
- * it; those above don't change while stages run.
+ * it; those above don't change while stages run. A step is the execution of one Dockerfile
+ * instruction.
  */
 #pragma once
 
@@ -23,9 +24,9 @@ struct build {
 	pthread_mutex_t lock;
 	pthread_cond_t changed; /* a slot has become free, or a stage has ended */
 	unsigned slots;         /* how many more steps may start */
-	unsigned vertex;        /* number of the last step */
-	char **held;            /* layers held until the end */
-	char **pinned;          /* images pinned until the end */
+	unsigned vertex; /* the last number given to a step; it identifies the step in events */
+	char **held;     /* layers held until the end */
+	char **pinned;   /* images pinned until the end */
 	struct bld_warnings warnings;
 	/* The first failure. Steps read `failed` without the lock. */
 	atomic_bool failed;

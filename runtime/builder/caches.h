@@ -1,6 +1,7 @@
 /**
- * The folders of RUN --mount=type=cache, which are kept between builds. A step holds a lock on each
- * folder that it uses, so that only unused ones are removed. Safe across threads and processes.
+ * The folders of RUN --mount=type=cache, which are kept between builds. A step (a running RUN
+ * instruction) holds a lock on each folder that it uses, so that only unused ones are removed. Safe
+ * across threads and processes.
  */
 #pragma once
 
@@ -29,10 +30,10 @@ int bld_cache_open(const char *caches_dir, const char *id, enum bld_sharing shar
 void bld_cache_close(int fd);
 
 /**
- * Removes folders that have not been used since `before_ms`, then the least recently used ones
- * until the rest take at most `keep_bytes`. A folder that a step is using is never removed.
- * Continues after a failure, and reports the first. Adds the number and size of the removed folders
- * to *ret_n and *ret_bytes.
+ * Removes folders that have not been used since the Unix time `before_ms`, then the least recently
+ * used ones until the rest take at most `keep_bytes`. A folder that a step is using is never
+ * removed. Continues after a failure, and reports the first. Adds the number and size of the
+ * removed folders to *ret_n and *ret_bytes.
  */
 int bld_caches_prune(const char *caches_dir, int64_t before_ms, uint64_t keep_bytes, size_t *ret_n,
 		     uint64_t *ret_bytes, struct sw_error *err) SW_MUST_CHECK;

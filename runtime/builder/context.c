@@ -1,3 +1,8 @@
+/*
+ * A build context is the list of files that a client sends for a build. Their contents are stored
+ * in the pool, a folder that builds share, in which files are named by digest. The tree is the
+ * context as a real folder, made on demand from hard links into the pool.
+ */
 #include "runtime/builder/context.h"
 
 #include "base/buf.h"
@@ -491,7 +496,7 @@ static int make_entry(const struct bld_context *c, int root, const struct entry 
 	return 0;
 }
 
-/* Links are created after all folders and files, so that no path leads through one. */
+/* Symbolic links are created after all folders and files, so that no path leads through one. */
 static int make_tree(const struct bld_context *c, const char *dir, struct sw_error *err)
 {
 	sw_autoclose int root = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
