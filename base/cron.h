@@ -1,8 +1,8 @@
 /**
  * Parses cron expressions and computes when they are next due. Does no I/O.
  *
- * 	[second] minute hour day-of-month month day-of-week
- * 	@yearly @monthly @weekly @daily @hourly
+ *	[second] minute hour day-of-month month day-of-week
+ *	@yearly @monthly @weekly @daily @hourly
  *
  * A field is a comma-separated list of *, N or A-B, each with an optional /STEP. Months and
  * weekdays may be given by name (jan, mon), and both 0 and 7 mean Sunday. If both day fields are

@@ -1,7 +1,7 @@
 /**
  * Structured log lines on standard error: an event name that never changes, and key=value pairs.
  *
- * 	sw_info("task started", SW_ID("task", t->id), SW_INT("pid", pid));
+ *	sw_info("task started", SW_ID("task", t->id), SW_INT("pid", pid));
  *
  * The output is plain text on a terminal and JSON lines otherwise. Either log an error or return
  * it, but never do both. The pure core (see docs/style.md) does not log. Secrets must never be

@@ -2,10 +2,10 @@
  * The progress table that swarmctl shows while it waits for services to converge: one line per
  * service, cut to the width of the terminal. This module only formats the table; wait.c draws it.
  *
- * 	SERVICE    TASKS STATE
- * 	shop_db    1/1   converged
- * 	shop_web   2/6   updating: health check failed: exit status 1
- * 	… and 12 more, 10 of them settled
+ *	SERVICE    TASKS STATE
+ *	shop_db    1/1   converged
+ *	shop_web   2/6   updating: health check failed: exit status 1
+ *	… and 12 more, 10 of them settled
  */
 #pragma once
 

@@ -1,7 +1,7 @@
 /*
  * Control.Exec: connects a command in a task's container to the operator's stream.
  *
- * 	WAITING (for the start) → RUNNING → ENDED (its output is still being sent) → reported
+ *	WAITING (for the start) → RUNNING → ENDED (its output is still being sent) → reported
  *
  * Only one read is buffered: if the stream is full, the command's output is not read, and if the
  * command does not read, the stream is paused. When the caller disconnects, the command gets SIGHUP

@@ -2,7 +2,7 @@
  * ImageBuild: receives a context (receive.c), builds on threads of runtime/builder, and reports the
  * progress.
  *
- * 	RECEIVING → BUILDING → DONE
+ *	RECEIVING → BUILDING → DONE
  *
  * The build's threads never touch the loop: their messages and requests (for an image or a network)
  * go through a bounded queue with a lock and an async handle. A thread with a request waits on a

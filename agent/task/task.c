@@ -1,8 +1,8 @@
 /*
  * The life cycle of a task on this node.
  *
- * 	IDLE → PULLING → JOINING → CREATING → CREATED → STARTING → RUNNING → (STOPPING) → ENDED
- * 	                                      (waits while the desired state is READY)
+ *	IDLE → PULLING → JOINING → CREATING → CREATED → STARTING → RUNNING → (STOPPING) → ENDED
+ *	                                      (waits while the desired state is READY)
  *
  * With a health check, the task's state is STARTING until the first success, although the container
  * runs. An unhealthy container is stopped, which counts as a failure whatever its exit status.

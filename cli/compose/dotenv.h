@@ -2,11 +2,11 @@
  * Parses Compose's env file format, which is used for `.env` and, unless the stack file has version
  * 3.x, for env_file.
  *
- * 	PLAIN=the rest of the line   # a comment begins after a space
- * 	DOUBLE="two\nlines, $VARIABLES"
- * 	SINGLE='as it is'
- * 	export ALSO=this
- * 	FROM_THE_SHELL
+ *	PLAIN=the rest of the line   # a comment begins after a space
+ *	DOUBLE="two\nlines, $VARIABLES"
+ *	SINGLE='as it is'
+ *	export ALSO=this
+ *	FROM_THE_SHELL
  *
  * Quoted values may span several lines. $X is looked up in the environment first, and then in
  * earlier lines.

@@ -7,10 +7,10 @@
  * runs again from the top, and every `ask` that it made before returns its stored answer, so no
  * call is made twice.
  *
- * 	const Pb__Node *n = ask_object(r, PB__KIND__KIND_NODE, r->name);
+ *	const Pb__Node *n = ask_object(r, PB__KIND__KIND_NODE, r->name);
  *
- * 	if (n != NULL)
- * 		reply_json(r, 200, docker_node(n, &r->view));
+ *	if (n != NULL)
+ *		reply_json(r, 200, docker_node(n, &r->view));
  *
  * So a handler must make the same calls in the same order when it gets the same answers, and must
  * do nothing else before its last `ask`. While a request waits or after it has failed, every `ask`

@@ -3,10 +3,10 @@
  * tasks are replaced with current ones, as many at a time as the update settings allow. Progress is
  * derived from the tasks alone. A slot is one of:
  *
- * 	old     a live task of another revision, or one that must move; none that is current
- * 	busy    a current task exists but does not run yet, or has run for less than the delay
- * 	new     a current task runs
- * 	failed  its current task failed within the monitor time, or did not start in time
+ *	old     a live task of another revision, or one that must move; none that is current
+ *	busy    a current task exists but does not run yet, or has run for less than the delay
+ *	new     a current task runs
+ *	failed  its current task failed within the monitor time, or did not start in time
  *
  * As many old slots are updated at once as parallelism allows. Start-first stops the old task when
  * the new one runs. Stop-first stops it when the new one is prepared, so that the service stays up

@@ -5,7 +5,7 @@
  * Everything that is needed to find a container again is in its folder and in the kernel: when an
  * agent is killed, its containers keep running and logging, and the next rt_open takes them over.
  *
- * 	CREATING --> CREATED --start--> RUNNING --(on_exit)--> EXITED --remove--> freed
+ *	CREATING --> CREATED --start--> RUNNING --(on_exit)--> EXITED --remove--> freed
  */
 #pragma once
 

@@ -4,9 +4,9 @@
  * stored only once, yet can still be sent as an archive.
  *
  * The file is one zstd stream of records, each consisting of a type letter, a varint size, and:
- * 	R  that many bytes of the archive
- * 	F  the path (a varint length and bytes) of a file of that size, whose content belongs here
- * 	X  nothing (size 0): the archive can't be rebuilt (it has duplicate names or sparse files)
+ *	R  that many bytes of the archive
+ *	F  the path (a varint length and bytes) of a file of that size, whose content belongs here
+ *	X  nothing (size 0): the archive can't be rebuilt (it has duplicate names or sparse files)
  */
 #pragma once
 

@@ -6,9 +6,9 @@
  * the OCI runtime create the container. It then copies the container's output to the log and
  * finally writes the exit file.
  *
- * 	swarm-shim run KEY=VALUE…    fd 3: one line back to the agent, "ok PID" or "err REASON"
- * 	                             fd 4: a lock that is held until the shim exits
- * 	swarm-shim init -- COMMAND…  process 1 of a container with init
+ *	swarm-shim run KEY=VALUE…    fd 3: one line back to the agent, "ok PID" or "err REASON"
+ *	                             fd 4: a lock that is held until the shim exits
+ *	swarm-shim init -- COMMAND…  process 1 of a container with init
  *
  * Keys: dir bundle id runtime root log log_size log_files overlay merged shared tty stdin attach.
  * With tty=1 the container has a terminal, whose output is logged as stdout; with stdin=1 its input

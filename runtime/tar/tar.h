@@ -2,9 +2,9 @@
  * swarm-tar reads and writes untrusted archives. It is confined to one folder, passed as descriptor
  * 3, and to a few capabilities and system calls.
  *
- * 	swarm-tar unpack MODE BYTES ENTRIES   fd 0: a socket for the stream and the answer
- * 	swarm-tar out|follow|stat PATH        fd 1: the stream; fd 2: errors
- * 	swarm-tar in|extract PATH             fd 0: the stream; fd 2: errors
+ *	swarm-tar unpack MODE BYTES ENTRIES   fd 0: a socket for the stream and the answer
+ *	swarm-tar out|follow|stat PATH        fd 1: the stream; fd 2: errors
+ *	swarm-tar in|extract PATH             fd 0: the stream; fd 2: errors
  *
  * It is a separate program and not a fork: in a multi-threaded process the forked child can
  * deadlock on a lock of the C library that another thread held.

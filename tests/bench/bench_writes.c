@@ -3,7 +3,7 @@
  * creates a service with 0 replicas. Prints how many were accepted, and the longest gap between two
  * of them.
  *
- * 	bench_writes IN-FLIGHT SECONDS SOCKET...
+ *	bench_writes IN-FLIGHT SECONDS SOCKET...
  *
  * With several sockets, each gets its share of the writes. A failed write is followed by a new one.
  */

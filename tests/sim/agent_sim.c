@@ -3,7 +3,7 @@
  * on a host where everything fails now and then. Managers replace tasks, the session breaks, and
  * the agent is killed at random moments.
  *
- * 	agent_sim [--seeds N --from S]
+ *	agent_sim [--seeds N --from S]
  *
  * Invariants: a task's state never moves backwards, a task that has ended does not run again, one
  * that must stop is not started, and a task does not start while another in its slot is being

@@ -1,10 +1,10 @@
 /*
  * One service of each special kind:
  *
- * 	everywhere  global, on the second network
- * 	device      each task needs a device, and each node has one; its image is in a registry that
- * 	            requires credentials
- * 	last        waits for `device`, spreads over zones, and is on both networks
+ *	everywhere  global, on the second network
+ *	device      each task needs a device, and each node has one; its image is in a registry that
+ *	            requires credentials
+ *	last        waits for `device`, spreads over zones, and is on both networks
  *
  * Checked: no device is assigned twice; no task of `last` exists before all tasks of `device` have
  * been started; at the end each service runs wherever it can, and every node that pulls from the
