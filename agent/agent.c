@@ -77,8 +77,8 @@ struct agent {
 /* ---- names and users ---- */
 
 /*
- * Interface names have at most 15 characters, and several agents may share a host, so the prefix is
- * five characters derived from the state folder.
+ * Interface names have at most 15 characters, and several agents may share a host, so our
+ * interfaces get a prefix of five characters, derived from the state folder.
  */
 static void derive_names(struct agent *a)
 {
@@ -274,7 +274,10 @@ static int resume_node(void *arg, const char *unlock_key, struct sw_error *err)
 	return rc == SW_ENOTFOUND ? 0 : rc;
 }
 
-/* The session tries the new addresses by itself. This node's manager gets them when it starts. */
+/*
+ * Puts `managers` at the front of the list of known managers. The session picks them up by itself;
+ * this node's manager is restarted, because it gets the list only at startup.
+ */
 static int rejoin(void *arg, char *const *managers, struct sw_error *err)
 {
 	SW_MAY_BLOCK(); /* this is rare, and the file is small */
@@ -293,7 +296,7 @@ static int rejoin(void *arg, char *const *managers, struct sw_error *err)
 
 struct leave_request {
 	struct agent *agent;
-	bool permanent;
+	bool permanent; /* also delete the identity and the manager's state */
 	void (*cb)(void *);
 	void *arg;
 };
@@ -514,8 +517,10 @@ static void create_cluster_parts(struct agent *a)
 
 /* ---- image/ ---- */
 
-/* Converts "docker.io=http://10.0.0.1:5000" and "10.0.0.1:5000" for the puller. The result lives as
- * long as the process. */
+/*
+ * Converts the configured mirrors ("docker.io=http://10.0.0.1:5000") and insecure registries
+ * ("10.0.0.1:5000") to options for the puller. The result lives as long as the process.
+ */
 static void read_registries(struct agent *a)
 {
 	size_t n = sw_strv_len(a->options.mirrors) + sw_strv_len(a->options.insecure), n_hosts = 0;
@@ -812,8 +817,9 @@ int agent_new(uv_loop_t *loop, const struct agent_options *o, struct agent **ret
 }
 
 /*
- * Nothing is closed: the next agent recovers its state from the disk and the kernel, as it would
- * after a crash. Only exec commands are killed, because their callers could not reconnect to them.
+ * Nothing is closed: when the agent starts again, it recovers its state from the disk and the
+ * kernel, as it would after a crash. Only exec commands are killed, because their callers could not
+ * reconnect to them.
  */
 void agent_exit(struct agent *a)
 {

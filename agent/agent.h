@@ -35,7 +35,7 @@ struct agent_options {
 	char *const *generic;         /* generic resources, "kind=number" or "kind=name" */
 	uint64_t reserve_nano_cpus;   /* reserved for the host: tasks can't use them */
 	uint64_t reserve_memory;      /* bytes */
-	const char *metrics_addr;     /* see metrics_env.address */
+	const char *metrics_addr;     /* where /metrics is served, or "off" */
 	const struct sw_pulse *pulse; /* detects stalls of the event loop */
 };
 

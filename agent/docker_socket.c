@@ -113,8 +113,8 @@ static bool is_bound_to(int fd, const char *path)
 }
 
 /*
- * Takes the sockets from the swarm-dockerd of an earlier agent, and stops that process, which may
- * be from an earlier release.
+ * Takes the sockets from a swarm-dockerd that was started before the agent restarted, and stops
+ * that process, which may be from an earlier release.
  */
 static bool take_over_sockets(struct docker_socket *d)
 {

@@ -2,9 +2,9 @@
  * The sockets of the Docker API, docker.sock and docker-ro.sock. The agent only holds them: at the
  * first connection it starts swarm-dockerd, which serves them and exits when it is idle.
  *
- * A container that mounts a socket is bound to its inode, and would be cut off if the next agent
+ * A container that mounts a socket is bound to its inode, and would be cut off if a restarted agent
  * recreated the socket. Therefore swarm-dockerd keeps running as long as there is such a container,
- * and the next agent takes the sockets over from swarm-dockerd.
+ * and a restarted agent takes the sockets back from swarm-dockerd.
  */
 #pragma once
 

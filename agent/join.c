@@ -310,7 +310,8 @@ static int create_cluster(struct enrollment *enrollment, const Pb__InitRequest *
 }
 
 /*
- * The cluster keeps its certificate authority, so certificates, tokens and contexts remain valid.
+ * The cluster keeps its certificate authority, so certificates, join tokens and clients' saved
+ * credentials remain valid.
  */
 static int restore_cluster(struct enrollment *enrollment, const Pb__InitRequest *r,
 			   struct sw_error *err)
@@ -519,7 +520,7 @@ static void try_next_manager(struct enrollment *enrollment)
 	const struct rpc_channel_options o = {
 		.address = enrollment->managers[enrollment->current_manager],
 		.tls = enrollment->tls,
-		/* The last manager may still be starting. */
+		/* Keep trying the last manager in the list, which may still be starting. */
 		.fail_fast = enrollment->managers[enrollment->current_manager + 1] != NULL};
 	enrollment->channel = rpc_channel_new(enrollment->env->loop, &o);
 	rpc_unary(enrollment->channel, &join_root_method, &request.base, CALL_MS, join_on_root,

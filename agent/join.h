@@ -29,6 +29,6 @@ struct join_env {
 /** Asks a manager for the cluster's root certificate. The call needs no authentication. */
 extern const struct rpc_method join_root_method;
 
-/** Both functions always end the stream, now or later. */
+/** These handle `init` and `join`, respectively. Both always end the stream, now or later. */
 void join_new_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__InitRequest *r);
 void join_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__JoinRequest *r);

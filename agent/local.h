@@ -27,7 +27,8 @@ struct local_env {
 	 */
 	void (*leave)(void *arg, void (*cb)(void *cb_arg), void *cb_arg);
 	/**
-	 * Like `leave`, but the identity and the manager's state stay on disk for the next agent.
+	 * Like `leave`, but the identity and the manager's state stay on disk, so the node resumes
+	 * when the agent restarts.
 	 */
 	void (*stop)(void *arg, void (*cb)(void *cb_arg), void *cb_arg);
 	void *arg;

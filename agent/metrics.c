@@ -105,7 +105,7 @@ static void reply_to_scrape(const struct metrics_env *env, struct http_request *
 	write_node(env, &text);
 	if (manager != NULL)
 		sw_buf_adds(&text, manager->text);
-	else if (is_manager(env)) /* the alert must also fire if no manager runs */
+	else if (is_manager(env)) /* a "no leader" alert must also fire if the manager is down */
 		sw_metric_gauge(&text, "swarm_raft_has_leader",
 				"Whether this manager knows of a leader.", 0);
 	http_reply(r, 200, "text/plain; version=0.0.4; charset=utf-8", text.data, text.len);

@@ -65,7 +65,8 @@ struct server {
 	struct trust *trust;
 	bool has_left;
 	struct sw_job save_job; /* writes the roster */
-	uint8_t *to_save, *saving;
+	uint8_t *to_save,
+		*saving; /* packed rosters: the next to write, and the one being written */
 	size_t to_save_size, saving_size;
 };
 

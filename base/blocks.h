@@ -10,6 +10,7 @@
 
 #define SW_BLOCKS() sw_blocks(__func__)
 
+/** Logs a warning if this thread runs an event loop. */
 void sw_blocks(const char *function);
 
 /** Records whether this thread runs an event loop. Returns the previous value. */

@@ -1,4 +1,4 @@
-/** Clocks. Pure code never calls these: it gets `now_ms` as an argument. */
+/** Clocks. Code that must be deterministic never calls these: it gets `now_ms` as an argument. */
 #pragma once
 
 #include <stdint.h>

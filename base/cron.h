@@ -23,6 +23,7 @@
 struct sw_cron {
 	uint64_t second, minute; /* bit n is set if the value n matches */
 	uint32_t hour, day, month, weekday;
+	/* any_day, any_weekday: the field begins with * or ?. any_hour: all 24 hours match. */
 	bool any_day, any_weekday, any_hour;
 };
 

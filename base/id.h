@@ -1,9 +1,10 @@
 /**
  * Object IDs are 64 random bits, written as 13 base-36 digits (zero-padded, lower case).
  *
- * The ID 0 means "no object". IDs are generated when a change is proposed, never when it is
- * applied. Among a million live objects of one kind, the chance of a collision is 3 in 10^8.
- * Creating an object with an existing ID fails.
+ * The ID 0 means "no object". IDs are generated when a change is proposed to the managers'
+ * replicated log, never when it is applied, so that all managers get the same ID. Among a million
+ * live objects of one kind, the chance of a collision is 3 in 10^8. Creating an object with an
+ * existing ID fails.
  */
 #pragma once
 

@@ -4,8 +4,8 @@
  * 	sw_info("task started", SW_ID("task", t->id), SW_INT("pid", pid));
  *
  * The output is plain text on a terminal and JSON lines otherwise. Either log an error or return
- * it, but never do both. The pure core (see docs/style.md) does not log. Secrets must never be
- * logged.
+ * it, but never do both. The deterministic code that does no I/O (see docs/style.md) does not log.
+ * Secrets must never be logged.
  */
 #pragma once
 

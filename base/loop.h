@@ -1,6 +1,6 @@
 /**
  * The parts of libuv's loop that we use besides streams: one-shot timers, callbacks deferred to the
- * end of the current turn, and jobs that run on another thread.
+ * end of the loop's current turn (iteration), and jobs that run on another thread.
  *
  * Each is embedded in its owner. A timer's or job's callback never runs inside the call that
  * started it. After *_close, the memory must stay valid until the next turn of the loop; a closer
@@ -22,9 +22,10 @@ struct sw_closer {
 	void (*cb)(struct sw_closer *);
 };
 
+/** Hold adds one to the count, and drop subtracts one. Both do nothing if `c` is NULL. */
 void sw_closer_hold(struct sw_closer *c);
 void sw_closer_drop(struct sw_closer *c);
-/** The callback may fire inside this call when nothing is pending. */
+/** Requests closing. If the count is already zero, the callback fires inside this call. */
 void sw_closer_close(struct sw_closer *c, void (*cb)(struct sw_closer *));
 
 /** One-shot timer. Setting it again replaces the earlier deadline. */

@@ -60,6 +60,7 @@ static inline void sw_close_p(int *fd)
  */
 #define sw_auto(type) __attribute__((cleanup(type##_fini)))
 
+/** Returns *pp, and sets it to NULL. */
 #define take_ptr(pp)                          \
 	({                                    \
 		__typeof__(*(pp)) _p = *(pp); \

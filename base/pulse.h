@@ -8,7 +8,7 @@
 
 struct sw_pulse {
 	struct sw_timer timer;
-	uint64_t due_ms;
+	uint64_t due_ms;     /* monotonic time at which the timer should fire */
 	uint64_t stalled_ms; /* the sum of all delays that were logged */
 };
 

@@ -35,6 +35,7 @@ struct relay {
 	uv_poll_t poll;
 	int fd; /* owned by the relay; -1 unless the relay is open */
 	const struct relay_ops *ops;
+	/* `held`: on_data has refused `chunk`. `half_close`: relay_finish was called. */
 	bool reading, eof, held, closing, half_close;
 	size_t n; /* bytes of `chunk` that on_data has not accepted yet */
 	struct sw_buf out;
@@ -43,8 +44,9 @@ struct relay {
 };
 
 /**
- * Takes ownership of the fd, which must be pollable; writing to it must not block. Returns
- * SW_EUNSUPP if the fd can't be polled (a plain file), in which case the caller still owns it.
+ * Takes ownership of the fd, which must be pollable; writing to it must not block. If `read` is
+ * false, the relay only writes. Returns SW_EUNSUPP if the fd can't be polled (a plain file), in
+ * which case the caller still owns it.
  */
 int relay_open(struct relay *r, uv_loop_t *loop, int fd, bool read, const struct relay_ops *ops,
 	       struct sw_error *err) SW_MUST_CHECK;

@@ -11,7 +11,10 @@
 #include <stdio.h>
 #include <string.h>
 
-/* A step is an action, an element of a list, or STEP_BYTES of text. */
+/*
+ * Work is counted in steps. A step is an action ({{...}}), an element of a list, or STEP_BYTES of
+ * text.
+ */
 enum { MAX_STEPS = 1 << 20, STEP_BYTES = 64, MAX_VARIABLES = 32 };
 
 struct variable {
@@ -23,7 +26,7 @@ struct variable {
 struct targets {
 	const char *names[2];
 	size_t n;
-	bool declares;
+	bool declares; /* := rather than = */
 };
 
 struct eval {
@@ -145,7 +148,10 @@ static int set_variable(struct eval *e, const char *name, bool declares, json_t 
 		return SW_EINVAL;
 	if (e->skip && !is_check_only(e))
 		return 0;
-	/* A check can't tell which branches will be taken, so the value is unknown from here on. */
+	/*
+	 * When the template is only being checked, we can't tell which branches will be taken, so
+	 * the value is unknown from here on.
+	 */
 	value = is_check_only(e) ? json_null() : json_incref(value);
 	json_decref(v->value);
 	v->value = value;
@@ -157,8 +163,8 @@ static int set_variable(struct eval *e, const char *name, bool declares, json_t 
 static int eval_pipeline(struct eval *e, const json_t *dot, json_t **ret);
 
 /*
- * As in Go, fields begin with a capital letter. Labels and the like are maps, in which a missing
- * key is not an error.
+ * Whether the object stands for a Go struct, which is assumed if all its keys begin with a capital
+ * letter. Other objects, such as labels, are maps, in which a missing key is not an error.
  */
 static bool has_fields(const json_t *v)
 {

@@ -28,7 +28,9 @@ struct template_rules {
 	bool check;
 	const char *const
 		*lookups; /* names of additional string-to-string functions; NULL-terminated */
-	/** Sets *ret to a new reference to a string. */
+	/**
+	 * Runs the `function` from `lookups` on `key`. Sets *ret to a new reference to a string.
+	 */
 	int (*lookup)(void *arg, const char *function, const char *key, json_t **ret,
 		      struct sw_error *err);
 	void *arg;

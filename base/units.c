@@ -133,8 +133,8 @@ uint64_t unit_ms(int64_t ns)
 }
 
 /*
- * Parses the suffix of a size: nothing, "b", or a prefix letter with "", "b" or "ib";
- * case-insensitive.
+ * Parses the suffix of a size: nothing, "b", or a prefix letter with "", "b" or "ib", in any case.
+ * Sets *ret to the exponent: 0 for bytes, 1 for k, and so on.
  */
 static bool parse_size_suffix(const char *s, unsigned *ret)
 {

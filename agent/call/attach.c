@@ -1,7 +1,7 @@
 /*
- * Local.ContainerAttach: connects the caller to the first process of a plain container, until that
- * process exits. If the container is not running, the call waits for its next start, and misses
- * none of its output.
+ * Local.ContainerAttach: connects the caller to the first process of a plain container (one that
+ * belongs to no service), until that process exits. If the container is not running, the call waits
+ * for its next start, and misses none of its output.
  */
 #include "runtime/container/attach.h"
 #include "agent/call/call.h"
@@ -13,7 +13,7 @@ struct attach {
 	struct call call;
 	struct journal_watch watch;
 	struct stdio io;
-	bool input, connected, input_ended;
+	bool input, connected, input_ended; /* `input`: the caller sends standard input */
 };
 
 static void attach_close(struct attach *a)

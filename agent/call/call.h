@@ -43,12 +43,13 @@ void journal_on_events(struct rpc_stream *s, const ProtobufCMessage *m, void *ar
 /* ---- for the files of this folder: how a long-running call begins and ends ---- */
 
 struct call_kind {
-	const char *plural; /* the name in error messages, such as "copies" */
-	unsigned max_open, open;
+	const char *plural;      /* the name in error messages, such as "copies" */
+	unsigned max_open, open; /* how many such calls may be open, and how many are */
 };
 
 /**
- * A call is freed once its stream has ended and its owner has closed all of its handles.
+ * The common part of a long-running call. Its owner is the handler's own struct for that call. Both
+ * are freed once the stream has ended and the owner has closed all of its handles.
  */
 struct call { /* must be the first member of its owner */
 	const struct call_env *env;
@@ -68,7 +69,7 @@ void *call_new(const struct call_env *env, struct rpc_stream *s, const struct rp
 void call_answer(struct call *c, const struct sw_error *err);
 /** Ends the stream with a single message as the whole answer. */
 void call_reply(struct call *c, const ProtobufCMessage *m);
-/** Ends a stream that was closed without a request. */
+/** Ends the stream with an error, because the caller closed its side without sending a request. */
 void call_ended_early(struct call *c);
 /**
  * Frees the owner once its handles have closed and its jobs have finished. No new ones may be

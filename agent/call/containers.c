@@ -19,8 +19,9 @@ enum { PAGE_BYTES = 256 * 1024, HOSTNAME_DIGITS = 12 };
 /* ---- list ---- */
 
 /*
- * A name takes precedence over an ID prefix. Programs look up their own container by hostname,
- * which is a prefix of the task's ID.
+ * Adds the container that `ref` names to the reply. A name takes precedence over an ID prefix. A
+ * default hostname (a prefix of the task's ID) matches too, because programs use it to look up
+ * their own container.
  */
 static int add_matching_container(const struct tasks *tasks, const char *ref,
 				  Pb__ContainersReply *reply, struct sw_error *err)
@@ -90,7 +91,7 @@ enum { ACTION_COMPLETE = 1 }; /* a result of `action_begin`: there is nothing to
 struct action {
 	struct call call;
 	struct journal_watch watch;
-	enum task_event awaited;
+	enum task_event awaited; /* the event that completes the action */
 };
 
 static void action_close(struct action *a)

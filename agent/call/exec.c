@@ -23,7 +23,11 @@
 
 enum {
 	GRACE_MS = 3000, /* between SIGHUP and SIGKILL */
-	DRAIN_MS = 200,  /* a background process may hold the output open forever */
+	/*
+	 * How long to wait for more output after the command has ended. The wait is limited because
+	 * a background process may hold the output open forever.
+	 */
+	DRAIN_MS = 200,
 };
 
 struct exec {
@@ -82,7 +86,10 @@ static bool io_on_data(struct stdio *io, enum stdio_channel channel, const void 
 	return rpc_stream_send(e->call.stream, &m.base);
 }
 
-/* On a busy host, the timer may fire before the loop has read the pending output. */
+/*
+ * Also checks the kernel's buffer, because on a busy host the drain timer may fire before the loop
+ * has read the pending output.
+ */
 static bool has_unsent_output(const struct relay *r)
 {
 	int unread = 0;
@@ -133,7 +140,7 @@ static void process_on_terminal(int fd, void *ctx)
 
 	stdio_open(&e->io, STDIO_OUT, fd);
 	set_terminal_size(e);
-	if (e->call.stream != NULL) /* input that arrived meanwhile can be read now */
+	if (e->call.stream != NULL) /* the stream was paused until the terminal existed */
 		rpc_stream_pause(e->call.stream, false);
 }
 

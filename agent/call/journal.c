@@ -60,8 +60,8 @@ static void reader_close(struct reader *r)
 }
 
 /*
- * A NULL `e` marks the end of past events. Returns false if the reader was too slow and was
- * dropped.
+ * Sends an event to the reader or, if `e` is NULL, the marker for the end of past events. Returns
+ * false if the reader was too slow and was dropped.
  */
 static bool reader_send(struct reader *r, const struct entry *e)
 {

@@ -139,7 +139,8 @@ static bool send_held_line(struct subscription *sub)
 static int read_next_line(struct subscription *sub, struct source *src)
 {
 	/*
-	 * Check this before reading: if the container has ended, the read then sees all its output.
+	 * `finished` is computed before the read. Otherwise the container could write more and exit
+	 * between the two, and those lines would be lost.
 	 */
 	bool finished = !sub->request->follow ||
 			(sub->request->until_end && tasks_task_ended(sub->env->tasks, src->task));
@@ -179,7 +180,7 @@ static bool is_finished(const struct subscription *sub)
 static void send_lines(struct subscription *sub)
 {
 	unsigned lines = 0;
-	size_t idle = 0;
+	size_t idle = 0; /* consecutive sources that had no line */
 
 	if (sub->scans == 0 || sub->request->follow) {
 		sub->scans++;

@@ -21,8 +21,8 @@ struct net_check {
 	struct sw_job job;
 	Pb__ProbeRequest *request;
 	Pb__ProbeReply *reply;
-	uint64_t until_ms;
-	int cancel_fd; /* becomes readable when the caller disconnects */
+	uint64_t until_ms; /* monotonic time at which probing ends */
+	int cancel_fd;     /* becomes readable when the caller disconnects */
 };
 
 static void probe_work(struct sw_job *job)

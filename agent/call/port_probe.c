@@ -89,7 +89,10 @@ static bool is_same_address(const struct sockaddr *interface, const union addres
 	return memcmp(&b.ipv6.sin6_addr, &a->ipv6.sin6_addr, sizeof b.ipv6.sin6_addr) == 0;
 }
 
-/* A trial bind would not work: it succeeds for any address if net.ipv4.ip_nonlocal_bind is set. */
+/*
+ * Whether this host has the address. Trying to bind to it would not tell us, because bind succeeds
+ * for any address if net.ipv4.ip_nonlocal_bind is set.
+ */
 static bool is_host_address(const union address *a)
 {
 	struct ifaddrs *interfaces = NULL;

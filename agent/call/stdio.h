@@ -1,9 +1,9 @@
 /**
  * Relays a program's standard input, output and error between its pipes and the caller's stream.
  *
- * A struct stdio is embedded in the owner of a call. Only one read is buffered: if the stream is
- * full, the program's output is not read, and if the program does not read, the stream is paused.
- * The call's closer is held until every file has been closed.
+ * A struct stdio is embedded in the struct that holds a call's state. Only one read is buffered: if
+ * the stream is full, the program's output is not read, and if the program does not read, the
+ * stream is paused. The call is not freed until every file has been closed.
  */
 #pragma once
 
@@ -52,6 +52,7 @@ int stdio_make_pipes(struct stdio_pipes *p, const bool wanted[STDIO_FILES],
 void stdio_adopt_pipes(struct stdio *io, struct stdio_pipes *p, bool started);
 /** Starts relaying a descriptor. A terminal uses STDIO_OUT for both input and output. */
 void stdio_open(struct stdio *io, enum stdio_channel channel, int takes_fd);
+/** Writes to the program. Pauses the caller's stream if the program can't take it all now. */
 void stdio_write(struct stdio *io, enum stdio_channel channel, const void *p, size_t n);
 /** Closes the program's input once the pending data has been written. */
 void stdio_end_input(struct stdio *io);

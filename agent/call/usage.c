@@ -42,7 +42,8 @@ static void usage_on_container(const Pb__TaskAssignment *a, const struct rt_cont
 
 static void host_read_cpu(Pb__HostUsage *h)
 {
-	enum { IDLE = 3, IOWAIT, FIELDS = 8 }; /* later fields are included in earlier ones */
+	/* Only the first FIELDS columns are summed, because they already include the rest. */
+	enum { IDLE = 3, IOWAIT, FIELDS = 8 };
 	FILE *f = fopen("/proc/stat", "re");
 	uint64_t ticks;
 

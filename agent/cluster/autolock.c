@@ -54,7 +54,7 @@ int autolock_open(struct autolock *a, const char *unlock_key, struct sw_error *e
 	int rc = 0;
 
 	if (!sw_path_exists(a->stored_path)) {
-		/* an earlier agent may have been killed while the node was leaving */
+		/* the agent's last run may have been killed while the node was leaving */
 		autolock_forget(a);
 		return 0;
 	}
@@ -63,7 +63,10 @@ int autolock_open(struct autolock *a, const char *unlock_key, struct sw_error *e
 	if (disk_key != NULL)
 		rc = publish_disk_key(a, disk_key, err);
 	pki_free_key(disk_key);
-	/* An earlier agent may have been killed right after it rewrote the node's key. */
+	/*
+	 * The agent may have been killed after it rewrote the node's key, but before it set the
+	 * file's group.
+	 */
 	if (rc == 0 && sw_path_exists(a->node_key_path))
 		rc = share_with_manager(a, a->node_key_path, err);
 	return rc;
@@ -79,8 +82,9 @@ static bool is_unlock_key(const struct autolock *a, const char *unlock_key)
 }
 
 /*
- * The disk key is durable before anything is encrypted with it. If `unlock_key` is NULL, the disk
- * key is stored unencrypted.
+ * Stores the disk key, encrypted with `unlock_key`, and creates it if there is none. This must
+ * happen before anything is encrypted with the disk key. If `unlock_key` is NULL, the disk key is
+ * stored unencrypted.
  */
 static int store_disk_key(const struct autolock *a, const char *unlock_key, struct sw_error *err)
 {
@@ -102,7 +106,7 @@ static int store_disk_key(const struct autolock *a, const char *unlock_key, stru
 	return rc;
 }
 
-/* Every step can be repeated, so if the agent is killed midway, the next agent finishes the job. */
+/* Every step can be repeated, so if the agent is killed midway, it finishes after its restart. */
 static int enable_lock(struct autolock *a, const char *unlock_key, struct sw_error *err)
 {
 	int rc;

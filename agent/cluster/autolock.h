@@ -3,8 +3,8 @@
  *
  * The keys are encrypted with this node's disk key (proto/pki/keyfile.h), and the disk key with the
  * unlock key. Changing the unlock key therefore takes only one atomic write. The decrypted disk key
- * is in the run folder: a restart of the programs keeps the node unlocked, and a restart of the
- * host locks it.
+ * is kept in `run_dir`, a tmpfs. The node therefore stays unlocked when the agent or the manager
+ * restarts, but a restart of the host locks it.
  */
 #pragma once
 

@@ -61,7 +61,10 @@ static void add_routes(Pb__NodeDescription *d)
 		char text[EGRESS_TEXT_SIZE], address[INET_ADDRSTRLEN];
 		bool known = false;
 
-		/* Skips host routes, and our own routes between gates (198.18.0.0/15). */
+		/*
+		 * Skips host routes, and our own routes (198.18.0.0/15) between gates, the
+		 * namespaces through which each host's published ports and egress pass.
+		 */
 		if ((routes[i].address & 0xfffe0000) == 0xc6120000 || routes[i].prefix == 32)
 			continue;
 		inet_ntop(AF_INET, &in, address, sizeof address);

@@ -25,7 +25,7 @@ struct describe_host {
 
 /** The caller frees the result. */
 Pb__NodeDescription *describe_node(const struct describe_host *h);
-/** The host's resources, whether in use or not. */
+/** The host's total CPUs (in billionths) and memory (in bytes), whether in use or not. */
 uint64_t describe_nano_cpus(void);
 uint64_t describe_memory(void);
 /** The kernel's name for this host's architecture (x86_64), as in Docker's placeholders. */

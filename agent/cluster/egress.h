@@ -1,6 +1,6 @@
 /**
- * The subnet from which this host's containers get their egress addresses. It must be free on this
- * host: other programs, such as Docker, use such ranges as well.
+ * The subnet from which this host's containers get their addresses for outbound (egress) traffic.
+ * It must be free on this host: other programs, such as Docker, use such ranges as well.
  */
 #pragma once
 
@@ -23,8 +23,9 @@ struct egress_route *egress_routes(size_t *ret_n);
 
 /**
  * Chooses the first free subnet, unless the previous choice, `last` (may be NULL), can be kept.
- * `last` is kept if it is free, or if `gate_link`, the interface to the gate, already uses it,
- * because containers then have addresses in it. This function does no I/O.
+ * `last` is kept if it is free, or if `gate_link` already uses it, because containers then have
+ * addresses in it. `gate_link` is the host's interface to the gate, the network namespace through
+ * which egress passes. This function does no I/O.
  */
 void egress_choose(const char *last, const char *gate_link, const struct egress_route *routes,
 		   size_t n, char ret[EGRESS_TEXT_SIZE]);

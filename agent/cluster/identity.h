@@ -16,9 +16,9 @@
 struct identity {
 	char *cert, *key, *ca; /* in PEM format; NULL while the node is in no cluster */
 	uint64_t node_id, cluster_id;
-	Pb__NodeRole role; /* the role stated in the certificate */
-	int64_t not_before_ms, not_after_ms;
-	char **managers; /* host:port, NULL-terminated */
+	Pb__NodeRole role;                   /* the role stated in the certificate */
+	int64_t not_before_ms, not_after_ms; /* the certificate's validity, in wall-clock time */
+	char **managers;                     /* host:port, NULL-terminated */
 	/* Fallback addresses (host:port), tried when none of `managers` answers. They are not saved
 	 * to disk. */
 	char **fallbacks;
@@ -61,6 +61,10 @@ int identity_save_addresses(const struct identity *id, const char *dir,
 char **identity_add_manager(char **managers, const char *address);
 /** Changes the addresses in memory only. Returns false if nothing changed. */
 bool identity_set_managers(struct identity *id, char *const *managers, size_t n);
+/** Clears `id`, and deletes `dir` with everything in it. */
 int identity_remove(struct identity *id, const char *dir, struct sw_error *err) SW_MUST_CHECK;
-/** When to renew the certificate: after 50% to 80% of its lifetime, chosen with `rand`. */
+/**
+ * The wall-clock time at which to renew the certificate: after 50% to 80% of its lifetime, chosen
+ * with `rand`.
+ */
 int64_t identity_renew_at(const struct identity *id, uint64_t rand);

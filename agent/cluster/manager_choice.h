@@ -1,8 +1,8 @@
 /**
  * Chooses the manager that a node attaches to: a random pick from those that have not failed since
- * the last success. A manager that hangs still accepts connections, so it is not tried twice while
- * there are others. Names from agent.conf are tried when all known addresses have failed, for
- * example after a network was renumbered. This module does no I/O.
+ * the last success. Failures are remembered because a manager that hangs still accepts connections,
+ * and each attempt on it wastes time. The fallbacks (names from agent.conf) are tried when all
+ * known addresses have failed, for example after a network was renumbered. This module does no I/O.
  */
 #pragma once
 

@@ -1,7 +1,7 @@
 /*
  * Runs swarm-managerd as an unprivileged child in its own session while this node is a manager. The
- * manager outlives the agent, and the next agent finds it by a pid file and the program's name. If
- * the manager exits unexpectedly, it is restarted after a back-off.
+ * manager outlives the agent, and a restarted agent finds it by a pid file and the program's name.
+ * If the manager exits unexpectedly, it is restarted after a back-off.
  */
 #include "agent/cluster/managerd.h"
 
@@ -41,7 +41,7 @@ struct managerd {
 	int pidfd;
 	int status; /* exit status of the last process, as a shell reports it, or -1 if unknown */
 	uv_poll_t poll;
-	bool wanted;
+	bool wanted;   /* the manager should be running */
 	bool stopping; /* the process was told to stop; no new one starts until it has exited */
 	bool wipe;     /* delete the manager's state once it exits, even if it is to be restarted */
 	bool wiping;   /* the manager's state is being deleted */
@@ -103,7 +103,7 @@ static void handle_exit(struct managerd *m)
 	unlink(path);
 	m->pid = 0;
 	sw_timer_stop(&m->timer);
-	if (m->wipe) { /* `stopping` delays the next start */
+	if (m->wipe) { /* `stopping` stays set, so no manager starts during the wipe */
 		m->wipe = false;
 		m->wiping = true;
 		sw_job_start_dedicated(&m->wipe_job, m->env.loop, NULL, wipe_work,
@@ -208,8 +208,10 @@ static char **add_join_options(char **argv, char *const *managers)
 
 /* ---- taking over ---- */
 
-/* Checks the executable rather than the process name, which is only a descriptor number right after
- * fexecve. */
+/*
+ * Checks the executable rather than the process name, because right after fexecve the name is just
+ * the number of the descriptor that was executed.
+ */
 static bool is_managerd(pid_t pid)
 {
 	sw_autofree char *path = sw_asprintf("/proc/%d/exe", (int)pid);

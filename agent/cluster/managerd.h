@@ -1,7 +1,7 @@
 /**
  * Runs swarm-managerd while the node's role is manager, and restarts it when it exits.
  *
- * The manager outlives the agent, and the next agent takes it over. If the agent was stopped
+ * The manager outlives the agent, and a restarted agent takes it over. If the agent was stopped
  * gracefully, as in an upgrade, the manager still runs the previous release and must restart, too
  * (turn.h). A single instance lasts for the life of the program.
  */
@@ -46,6 +46,7 @@ void managerd_restart(struct managerd *m);
 void managerd_stop(struct managerd *m, bool wipe, void (*cb)(void *), void *arg);
 /** Makes the manager reload its identity. */
 void managerd_reload(struct managerd *m);
+/** Whether the manager should be running: it was started, and has not been stopped since. */
 bool managerd_is_wanted(const struct managerd *m);
 /** Returns the host:port at which other nodes reach this node's manager. */
 char *managerd_address(const struct identity *id);

@@ -36,9 +36,9 @@ struct renew {
 	/* picks the manager to ask when the certificate is unusable */
 	struct manager_choice choice;
 	int64_t renew_at_ms;
-	char *roots; /* the roots that the managers trust, or NULL if not known yet */
-	bool distrusted;
-	bool wants_manager;      /* the role that the managers have assigned to this node */
+	char *roots;             /* the roots that the managers trust, or NULL if not known yet */
+	bool distrusted;         /* a manager does not trust the root that signed our certificate */
+	bool wants_manager;      /* the managers have assigned this node the manager role */
 	struct renewal *renewal; /* the request in flight, or NULL */
 };
 
@@ -264,7 +264,7 @@ static void request_renewal(struct renew *r)
 	}
 }
 
-/* The certificate and its key stay as they are. */
+/* Stores the managers' current roots. This node's certificate and key stay as they are. */
 static void install_roots(struct renew *r)
 {
 	struct renewal *renewal;
@@ -299,7 +299,10 @@ static bool has_old_roots(const struct renew *r)
 	return r->roots != NULL && !sw_streq(r->roots, r->env.id->ca);
 }
 
-/* The role or the roots may have changed again during the renewal that has just ended. */
+/*
+ * Schedules the next renewal. It is due soon if the role or the roots changed again during the last
+ * one.
+ */
 static void schedule_renewal(struct renew *r)
 {
 	r->renew_at_ms = identity_renew_at(r->env.id, sw_rand_u64(r->env.rand));

@@ -50,8 +50,8 @@ struct session {
 	uint64_t heartbeat_ms;
 	/*
 	 * The version of the newest cluster state that managers have sent to this node. It is 0
-	 * while unknown, because an earlier agent may have seen a newer state than its records
-	 * show; the manager then asks the leader.
+	 * while unknown, because before its restart the agent may have seen a newer state than its
+	 * records show. A manager that receives 0 asks the leader for the current version.
 	 */
 	uint64_t seen_version;
 	struct sw_buf parts;  /* parts of assignments, until the last has arrived */
@@ -274,7 +274,7 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 		sw_backoff_reset(&s->backoff);
 		sw_info("attached", SW_STR("manager", s->manager));
 		s->env.attached(s->env.arg);
-		sw_later_call(&s->flush); /* send what has changed since the hello */
+		sw_later_call(&s->flush); /* send what has changed since send_hello */
 	}
 	if (m->removed) {
 		s->env.removed(s->env.arg);
@@ -411,7 +411,7 @@ void session_start(struct session *s)
 void session_stop(struct session *s)
 {
 	s->running = false;
-	s->seen_version = 0; /* the next cluster is a different one */
+	s->seen_version = 0; /* the node may join a different cluster next */
 	sw_timer_stop(&s->retry);
 	if (s->stream != NULL)
 		rpc_stream_cancel(s->stream);

@@ -30,7 +30,10 @@ struct session_env {
 	/** Called when a manager has answered. That manager needs every task's status. */
 	void (*attached)(void *arg);
 	void (*assign)(void *arg, const Pb__Assignments *m);
-	/** Delivers the roster. `autolock` reflects the same cluster state, and may be NULL. */
+	/**
+	 * Delivers the roster, which lists the managers and the revoked certificates. `autolock`
+	 * reflects the same cluster state, and may be NULL.
+	 */
 	void (*roster)(void *arg, const Pb__Roster *m, const Pb__Autolock *autolock);
 	/** Called with the role that the managers have assigned to this node. */
 	void (*role)(void *arg, Pb__NodeRole role);

@@ -7,7 +7,7 @@
 #include "base/strmap.h"
 
 struct trust {
-	uint64_t index;
+	uint64_t index;           /* version of the last roster */
 	int64_t time_ms;          /* 0 until the first roster arrives */
 	struct omap managers;     /* (node, 0) */
 	struct sw_strmap revoked; /* the common names of revoked certificates */

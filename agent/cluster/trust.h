@@ -12,13 +12,14 @@ struct trust;
 struct trust *trust_new(void);
 void trust_free(struct trust *t);
 /**
- * Replaces the whole table with the roster `m`. Returns false and ignores `m` if it is older than
- * our table. The connections of `server` (may be NULL) are checked again.
+ * Replaces the stored roster (the list of managers and revoked certificates) with `m`. Returns
+ * false and ignores `m` if it is older than the stored one. The connections of `server` (may be
+ * NULL) are checked again.
  */
 bool trust_set_roster(struct trust *t, const Pb__Roster *m, struct rpc_server *server);
 /**
- * Checks whether assignments may be accepted from this manager. A node that is missing from our
- * table is accepted if its certificate is newer than the table, because it may have been promoted
+ * Checks whether assignments may be accepted from this manager. A node that is missing from the
+ * roster is accepted if its certificate is newer than the roster, because it may have been promoted
  * since.
  */
 int trust_manager(const struct trust *t, const struct rpc_peer *manager,

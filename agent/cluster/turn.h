@@ -1,7 +1,7 @@
 /**
- * Restarts this node's manager after an upgrade, when the leader gives it a turn
- * (manager/leader/turns.h). If there is no leader for a minute, the manager restarts without
- * permission, because the new release may fix whatever is preventing an election.
+ * Restarts this node's manager after an upgrade, when the leader gives it a turn, that is,
+ * permission to restart (manager/leader/turns.h). If there is no leader for a minute, the manager
+ * restarts without permission, because the new release may fix whatever is preventing an election.
  *
  * A single instance lasts for the life of the program.
  */

@@ -68,7 +68,10 @@ static bool process_has_open_file(const char *pid, const char *wanted)
 	return found;
 }
 
-/** An agent that has left a cluster still holds its port. */
+/**
+ * Whether this process owns the socket. An agent that has left a cluster still holds its port,
+ * which is not a conflict.
+ */
 static bool is_own_socket(uint64_t inode)
 {
 	sw_autofree char *wanted = sw_asprintf("socket:[%" PRIu64 "]", inode);
@@ -244,7 +247,10 @@ static int mount_overlay(const char *dir, struct sw_error *err)
 	return 0;
 }
 
-/* Uses a private mount namespace, so that nobody else sees the mount. */
+/*
+ * Reads the free space, and tries an overlay mount. Uses a private mount namespace, so that nobody
+ * else sees the mount.
+ */
 static void read_disk(const char *state_dir, struct host_facts *facts)
 {
 	sw_autofree char *dir = sw_asprintf("%s/check", state_dir), *filesystems = NULL;
@@ -282,6 +288,7 @@ static void read_all_facts(void *arg)
 
 	/*
 	 * libnftables can't wait on a descriptor above 1023, and an agent may have thousands open.
+	 * This thread therefore gets its own descriptor table, and empties it.
 	 */
 	if (unshare(CLONE_FILES) == 0)
 		close_range(STDERR_FILENO + 1, ~0U, 0);

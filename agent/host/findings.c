@@ -167,7 +167,9 @@ static void check_address(const struct host_facts *facts, const struct item *ite
 		     facts->leased_interface);
 }
 
-/** One manager is enough to join. */
+/**
+ * An unreachable manager is only a warning while another answers, because one is enough to join.
+ */
 static void check_manager_access(const struct host_facts *facts, const struct item *item,
 				 Pb__HostCheckReply *reply)
 {

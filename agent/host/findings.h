@@ -27,13 +27,13 @@ struct host_manager {             /* a manager of the cluster to join */
 
 /** The struct owns its strings and lists. A NULL member means that there is nothing to report. */
 struct host_facts {
-	bool is_member;             /* if so, this node holds the ports and has an address */
+	bool is_member;             /* already in a cluster: ports and address are not checked */
 	char **missing_features;    /* networking features that the kernel lacks */
 	char **missing_controllers; /* cgroup controllers that are missing */
 	char *encryption_error;     /* why this host can't encrypt networks */
 	struct host_port ports[HOST_PORTS];
 	bool listen_given;      /* the manager's port was chosen by the user */
-	char **dropping;        /* chains that drop forwarded packets */
+	char **dropping;        /* firewall chains that drop forwarded packets */
 	char *firewall_error;   /* why those chains may drop our packets */
 	bool unsynchronised;    /* the clock is not synchronised */
 	char *address_error;    /* why this host has no address to advertise */
@@ -51,5 +51,8 @@ struct host_facts {
 
 void host_facts_fini(struct host_facts *f);
 
-/** Adds at least one finding for each item. This function does no I/O. */
+/**
+ * Adds at least one finding for each item checked (kernel, ports, clock and so on). This function
+ * does no I/O.
+ */
 void host_findings(const struct host_facts *f, Pb__HostCheckReply *ret);

@@ -8,13 +8,13 @@
 #include "base/loop.h"
 
 struct answer {
-	void *owner;               /* the argument that was passed in */
+	void *owner;               /* as given to answer_in_pool or answer_in_thread */
 	ProtobufCMessage *request; /* a copy */
-	ProtobufCMessage *reply;   /* set on success; freed with msg_free */
-	struct sw_error err;       /* set on failure */
+	ProtobufCMessage *reply;   /* `work` sets it on success; freed with msg_free */
+	struct sw_error err;       /* `work` sets it on failure */
 	/**
 	 * Optional. If set, this node's images are reported to the managers before the reply is
-	 * sent, because the caller's next step depends on that.
+	 * sent, because the caller's next step may need the managers to know them.
 	 */
 	struct peers *report_to;
 	/* for answer.c only */

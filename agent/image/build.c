@@ -1,6 +1,6 @@
 /*
- * ImageBuild: receives a context (receive.c), builds on threads of runtime/builder, and reports the
- * progress.
+ * ImageBuild: receives the build's files (its contexts, see receive.c), runs runtime/builder on
+ * threads, and reports the progress.
  *
  * 	RECEIVING → BUILDING → DONE
  *
@@ -82,8 +82,8 @@ struct build_call {
 	Pb__ImageSummary *image;
 	struct sw_error err;
 
-	uint64_t sandbox;                     /* 0 until a step needs the network */
-	char *netns;                          /* NULL until the sandbox exists */
+	uint64_t sandbox; /* ID of the network namespace; 0 until a step needs it */
+	char *netns;      /* NULL until the sandbox exists */
 	struct loop_request *sandbox_waiters; /* steps that wait for the sandbox */
 };
 
@@ -386,7 +386,7 @@ static void build_on_sandbox(void *arg, const char *netns, const struct sw_error
 	}
 }
 
-/* All steps of a build share one namespace. */
+/* All steps of a build share one network namespace. */
 static void make_network(struct build_call *call, struct loop_request *r)
 {
 	struct net_sandbox sandbox = {.egress = true};

@@ -21,8 +21,8 @@ struct fetch { /* a pull or a load */
 	struct sw_job job;
 	struct sw_timer progress; /* reports the progress of a pull */
 	struct sw_closer closer;
-	char *import_as;
-	int fd; /* the unnamed temporary file that holds a load's archive */
+	char *import_as; /* if set, the archive is a root file system to import under this name */
+	int fd;          /* the unnamed temporary file that holds a load's archive */
 	bool receiving;
 	char **ids;                /* IDs of the new images */
 	Pb__ImageSummary **images; /* for the reply */

@@ -1,5 +1,6 @@
 /*
- * The collector runs after each pull and build, and every few minutes.
+ * Removes unused images and build caches. The collector runs after each pull and build, and every
+ * few minutes.
  *
  * Leftovers of interrupted pulls and builds are removed after a day.
  *
@@ -38,8 +39,8 @@ enum {
 
 /* Limits on the build cache: a maximum age, and a size in bytes for each kind of entry. */
 struct cache_limits {
-	int64_t age_ms; /* how long unused caches are kept */
-	uint64_t steps, pool, caches;
+	int64_t age_ms;               /* how long unused caches are kept */
+	uint64_t steps, pool, caches; /* cached steps, files of build contexts, cache folders */
 };
 
 static const struct cache_limits normal_limits = {BUILD_KEEP_MS, 10ull << 30, 4ull << 30,
@@ -50,7 +51,7 @@ struct image_gc {
 	struct image_gc_env env;
 	struct sw_timer timer;
 	struct sw_job job;
-	bool busy;
+	bool busy;                    /* a collection is in progress */
 	bool full;                    /* the disk is fuller than the watermark */
 	bool cache_check_due;         /* the limits of the build cache must be checked */
 	uint64_t next_cache_check_ms; /* when the next check is due, in loop time */

@@ -300,7 +300,10 @@ static void push_send_final(struct rpc_stream *s, void *arg)
 	(void)!rpc_stream_send(s, &m.base);
 }
 
-/* Reports first, so that a deploy right after the push resolves to the pushed image. */
+/*
+ * Reports this node's images to the managers before the reply, so that a deploy right after the
+ * push resolves to the pushed image.
+ */
 static void push_before_reply(void *arg, void (*cb)(void *cb_arg), void *cb_arg)
 {
 	peers_report(((struct push_job *)arg)->env->peers, cb, cb_arg);

@@ -48,7 +48,7 @@ void resolve_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 /* build.c */
 void build_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 /**
- * Removes the leftovers of a killed agent's builds. Call this before anything else uses the image
- * store's folder.
+ * Removes the leftovers of builds that were running when the agent was killed. Call this before
+ * anything else uses the image store's folder.
  */
 void build_sweep(const char *run_dir, const char *runtime);

@@ -66,6 +66,7 @@ static const struct rpc_method layer_method = {"/swarm.v1.Peer/Layer",
 
 /* ---- the threads' side ---- */
 
+/* Hands the request to the loop. The caller must hold the lock. */
 static void submit_request(struct peer_request *req)
 {
 	struct peers *p = req->peers;

@@ -20,8 +20,8 @@ struct peers {
 	uv_async_t wake;
 	pthread_mutex_t lock;
 	pthread_cond_t changed;
-	struct sw_list requests; /* queued by pull threads, until the loop takes them */
-	struct sw_list layer_requests;
+	struct sw_list requests;       /* queued by pull threads, until the loop takes them */
+	struct sw_list layer_requests; /* layer transfers in progress */
 	/* reporting: peers_report.c */
 	struct sw_timer report_timer;
 	struct sw_job list_job; /* fills `images` or `list_error` on a worker thread */
@@ -32,9 +32,9 @@ struct peers {
 	uint64_t reported_changes; /* listed_changes of the last successful report */
 	struct sw_strmap reported; /* image ID -> fingerprint of what was last reported */
 	bool reporting;            /* images are being listed, or a report awaits its reply */
-	bool reported_once;
-	struct sw_list waiters; /* struct waiter: callers of peers_report, not yet called back */
-	unsigned uploads;       /* number of layers being sent: peers_serve.c */
+	bool reported_once;        /* if false, the next report lists all images */
+	struct sw_list waiters;    /* struct waiter: callers of peers_report, not yet called back */
+	unsigned uploads;          /* number of layers being sent: peers_serve.c */
 };
 
 void peers_fetch_init(struct peers *p);

@@ -11,7 +11,7 @@ enum { REPORT_MS = 200, REPORT_RETRY_MS = 3000, CHANGES_MAX = 5000 };
 
 struct waiter { /* a caller that is waiting for the next report */
 	struct sw_list link;
-	uint64_t changes;
+	uint64_t changes; /* the value of img_store_changes() that the report must cover */
 	void (*cb)(void *arg);
 	void *arg;
 };
@@ -34,7 +34,7 @@ static uint64_t fingerprint_of(const struct img_image *image)
 		sw_buf_addf(&b, " %s", *name);
 	h = sw_hash(sw_buf_str(&b), b.len);
 	sw_buf_fini(&b);
-	return h | 1;
+	return h | 1; /* never 0, because it is stored as a map's pointer value */
 }
 
 static void free_images(struct peers *p)
@@ -94,6 +94,7 @@ static void fill_report(struct peers *p, Pb__ImageReport *r)
 	}
 }
 
+/* Calls back the waiters whose changes have been reported, or every waiter if `all` is set. */
 static void call_waiters(struct peers *p, bool all)
 {
 	sw_list_each_safe (l, &p->waiters) {

@@ -60,7 +60,7 @@ static void peers_serve_on_authorized(const ProtobufCMessage *reply, const struc
 
 /*
  * Asks a manager whether the caller may have the image. Layers need no such check, because a node
- * can learn a layer's digest only from the image's documents.
+ * can learn a layer's digest only from the image's config or manifest.
  */
 void peers_on_image(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {

@@ -145,7 +145,7 @@ static void pump_on_end(struct rpc_stream *s, const struct sw_error *status, voi
 	(void)status;
 	pump->stream = NULL;
 	atomic_store(&pump->cancel, true);
-	uv_async_send(&pump->wake); /* drops the pieces, so that the thread continues */
+	uv_async_send(&pump->wake); /* pump_on_wake drops the pieces, unblocking the thread */
 }
 
 void pump_start(uv_loop_t *loop, struct rpc_stream *s, const struct pump_ops *ops, void *arg)

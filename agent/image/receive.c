@@ -38,12 +38,12 @@ struct receive {
 	struct missing_files *needs;
 	size_t n_contexts, n_missing;
 	enum { ENTRIES, LISTING, REQUESTING, FILES } phase;
-	bool freed, finished;
+	bool freed, finished; /* receive_free, and receive_finish, have been called */
 	struct piece *waiting, **waiting_end;
 	size_t waiting_bytes;
 	/* in use by the job while it runs */
 	struct sw_job job;
-	bool busy;
+	bool busy; /* the job is running */
 	atomic_bool stop;
 	struct piece *writing;
 	size_t files_written;
@@ -110,7 +110,7 @@ void receive_take_contexts(struct receive *r, struct bld_context **ret)
 		ret[i] = take_ptr(&r->contexts[i]);
 }
 
-/* Returns true if the job's result is still wanted. */
+/* Returns false if the job failed or `r` was freed while it ran; `r` must not be used then. */
 static bool end_job(struct receive *r)
 {
 	r->busy = false;

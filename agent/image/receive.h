@@ -1,9 +1,10 @@
 /**
- * Receives the contexts of a build: lists of entries, then the contents that are missing from the
- * pool. Jobs do everything that blocks (looking up a million entries, writing files). The stream is
- * paused when the jobs fall behind.
+ * Receives the contexts (source folders) of a build. The client first lists their entries, and then
+ * sends the files that are missing from the pool, this node's store of files from earlier builds.
+ * Jobs on worker threads do everything that blocks (looking up a million entries, writing files).
+ * The stream is paused when the jobs fall behind.
  *
- *	ENTRIES → (job: finds missing files) → reports them → FILES (jobs: write them) → ready
+ * 	ENTRIES → (job: finds missing files) → reports them → FILES (jobs: write them) → ready
  */
 #pragma once
 

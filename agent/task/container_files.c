@@ -63,8 +63,8 @@ char *task_resolv_conf(const struct task *t)
 		sw_buf_addf(&b, " %s", c->dns_search[i]);
 	sw_buf_adds(&b, c->n_dns_search > 0 ? "\noptions ndots:0" : "options ndots:0");
 	/*
-	 * The name server does not answer while the agent restarts. glibc's default timeout covers
-	 * only five seconds of that.
+	 * The name server does not answer while the agent restarts. By default glibc gives up
+	 * within seconds, so more attempts are allowed.
 	 */
 	if (task_has_sandbox(t))
 		sw_buf_adds(&b, " attempts:5");

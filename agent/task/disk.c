@@ -33,13 +33,13 @@ enum { FULL_DIVISOR = 32 };
 struct disk {
 	struct disk_env env;
 	struct sw_timer timer;
-	bool full, busy;
+	bool full, busy; /* `busy`: the search is running */
 	char *problem;
 	/* state of the search */
 	struct sw_job job;
-	struct sw_strmap names; /* container -> its task's name */
-	uint64_t until_ms, largest;
-	char *culprit;
+	struct sw_strmap names;     /* container -> its task's name */
+	uint64_t until_ms, largest; /* the search's deadline, and the size of `culprit` in bytes */
+	char *culprit;              /* describes the largest task or volume so far */
 };
 
 static bool is_full(const struct disk *d)

@@ -4,8 +4,10 @@
  *	STARTING --success--> HEALTHY --retries failures in a row--> UNHEALTHY (final)
  *	    '---------------- retries failures that count ---------------^
  *
- * Until the first success, probes run at the start interval. Failures in that time count as if the probes had run at the check's normal interval, beginning one interval after the start period: early probes detect a
- * healthy container sooner, but never fail it sooner.
+ * `retries`, the start period and the intervals are settings of the health check. Until the first
+ * success, probes run at the start interval, if that is shorter than the normal one. In that phase,
+ * at most one failure counts per normal interval, beginning one interval after the start period.
+ * The extra probes can therefore find a container healthy sooner, but never unhealthy sooner.
  */
 #pragma once
 
@@ -25,8 +27,8 @@ struct health {
 /** The initial health of a container that started at `started_ms`. */
 struct health health_begin(const struct rt_health *check, uint64_t started_ms, uint64_t now_ms);
 /**
- * The initial health of a container that was healthy when an earlier agent last checked; the next
- * probe runs after first_ms.
+ * The initial health of a container that was healthy before the agent restarted. `first_ms` is the
+ * delay until the next probe.
  */
 struct health health_resume(uint64_t now_ms, uint64_t first_ms);
 /**

@@ -1,5 +1,6 @@
 /**
- * Stores this node's tasks on disk, one file each, for use while no manager is reachable.
+ * Stores this node's tasks on disk, one file each, so that a restarted agent can take them over
+ * without a manager.
  *
  * The calls block, but the files are small and not synced.
  */

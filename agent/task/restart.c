@@ -7,8 +7,8 @@
  * elsewhere.
  *
  * Jobs are not restarted in place (each attempt is a task), nor are tasks whose policy limits the
- * attempts within a window (the managers count those). A plain container is never replaced, so its
- * node never gives up.
+ * attempts within a window (the managers count those). A plain container (one that belongs to no
+ * service) is never replaced, so its node never gives up.
  */
 #include "agent/task/task.h"
 

@@ -1,6 +1,9 @@
 #include "agent/task/stop_delay.h"
 
-/* A late check adds no more idle time than one that ran on schedule. */
+/*
+ * Returns the time without a new connection. A late check adds at most two poll intervals, because
+ * connections are late too on a busy host.
+ */
 static uint64_t idle_ms(const struct stop_delay *d, uint64_t now_ms, uint64_t accepted)
 {
 	uint64_t gap = now_ms - d->polled_ms;

@@ -5,8 +5,9 @@
  * transit on busy hosts, or in the accept queues of its sockets, and the kernel would reset them
  * when the program stops listening. So the signal is sent when these queues are empty and no
  * connection has arrived for a moment, or after a maximum time. A task that has never had a
- * connection is stopped at once. The idle period is counted in checks, not in time: on a host that
- * is too busy to run this agent, connections are late as well. This module does no I/O.
+ * connection is stopped at once. A check that runs late adds only a little to the idle time,
+ * because on a host that is too busy to run this agent, connections are late as well. This module
+ * does no I/O.
  */
 #pragma once
 
@@ -29,12 +30,12 @@ struct stop_delay {
 };
 
 /**
- * Whether the number of waiting connections matters now. Counting them takes milliseconds, because
- * the kernel scans all connections on the host.
+ * Whether stop_delay_poll needs `waiting` now; if not, pass 0. Counting the waiting connections
+ * takes milliseconds, because the kernel scans all connections on the host.
  */
 bool stop_delay_needs_queue_length(const struct stop_delay *d, uint64_t now_ms, uint64_t accepted);
 /**
- * Returns true if the signal should be sent now. `accepted` and `waiting` are the task's connection
- * counts (runtime/container/accept.h).
+ * Returns true if the signal should be sent now. `accepted` and `waiting` count the task's
+ * connections so far, and those in its accept queues (runtime/container/accept.h).
  */
 bool stop_delay_poll(struct stop_delay *d, uint64_t now_ms, uint64_t accepted, unsigned waiting);

@@ -27,8 +27,10 @@
 
 #include <stdio.h>
 
-/* The maximum number of attempts, a second apart, to remove a container. After that, the next agent
- * tries again. */
+/*
+ * The maximum number of attempts, a second apart, to remove a container. After that, it is left
+ * until the agent restarts.
+ */
 enum { CLEANUP_ATTEMPTS_MAX = 300 };
 
 struct task *task_new(struct tasks *tasks, const struct tasks_env *env, uint64_t id)
@@ -100,7 +102,10 @@ bool task_check_stall(struct task *t)
 	t->polled_step = t->step;
 	if (t->polls >= STALL_POLLS && task_state_of(t->status.state)->live)
 		reason = wait_reason(t->step, activity, t->status.message);
-	/* The task is waiting for a file server, and must not delay others. */
+	/*
+	 * A mount may wait for a file server, so the task gives up its turn (turns.h) to let others
+	 * be created.
+	 */
 	if (t->step == STEP_CREATING && t->container != NULL && rt_is_mounting(t->container))
 		tasks_end_turn(t->tasks, t);
 	if (reason != NULL)
@@ -211,7 +216,10 @@ static void task_on_image_lookup(struct sw_job *j)
 	task_advance(t);
 }
 
-/* The managers would place a forbidden task elsewhere, but this host enforces its own rules too. */
+/*
+ * Fails the task if it needs a privilege that agent.conf does not allow. The managers should not
+ * place such a task here, but this host enforces its own rules too.
+ */
 static bool is_allowed(struct task *t)
 {
 	char *const *allow = t->env->allow;
@@ -415,7 +423,8 @@ static void begin_create(struct task *t)
 static const char health_wait_message[] = "waiting for its health check";
 
 /*
- * The state does not change: it is STARTING, or RUNNING with `down` set during a restart in place.
+ * A service's task keeps its state until a probe succeeds: STARTING, or RUNNING with `down` set
+ * during a restart in place.
  */
 static void begin_health_checks(struct task *t)
 {
@@ -424,8 +433,10 @@ static void begin_health_checks(struct task *t)
 	t->status.health = PB__TASK_HEALTH__HEALTH_STARTING;
 	probes_begin(tasks_probes(t->tasks), t, false);
 	tasks_save(t->tasks, t);
-	/* As in Docker, the health of a plain container is only informational: healthy or not, the
-	 * container counts as running and its name resolves. */
+	/*
+	 * As in Docker, the health of a plain container (one without a service) is only
+	 * informational: healthy or not, the container counts as running and its name resolves.
+	 */
 	t->status.down &= !task_is_plain(t);
 	report_state(t, task_is_plain(t) ? PB__TASK_STATE__TASK_RUNNING : t->status.state,
 		     health_wait_message);
@@ -544,7 +555,10 @@ static void begin_start(struct task *t)
 
 /* ---- termination ---- */
 
-/* The task keeps its files, log and addresses. Meanwhile, it is reported as down. */
+/*
+ * Schedules a restart in place, or returns false if the task is not to be restarted. The task keeps
+ * its files, log and addresses, and is reported as down until it runs again.
+ */
 static bool wait_for_restart(struct task *t, const struct rt_exit *e, const char *reason)
 {
 	uint64_t delay;
@@ -856,8 +870,8 @@ static void task_on_incomplete_removed(struct rt_container *c, const struct sw_e
 }
 
 /*
- * The previous agent exited while creating the container. That is not the task's fault, so the task
- * starts again.
+ * Handles a container that was left half-created when the agent exited: removes it and starts the
+ * task again, because the task is not at fault. Returns false for any other container.
  */
 static bool recreate_container(struct task *t, struct rt_container *c)
 {

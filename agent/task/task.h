@@ -42,19 +42,19 @@ struct task {
 	unsigned polls;             /* how many times it was checked in that step */
 	struct rt_container *container;
 	char *netns;
-	bool sandboxed; /* it has a sandbox in the network layer */
-	bool egress;
-	bool removed; /* no longer assigned: remove everything */
-	bool stop_requested;
+	bool sandboxed; /* its network namespace was requested or taken over, and must be removed */
+	bool egress;    /* it may reach addresses outside its networks */
+	bool removed;   /* no longer assigned: remove everything */
+	bool stop_requested;   /* it is being stopped because task_wants_stop is true */
 	bool stopped_manually; /* tasks_stop was called for this run */
 	bool desired_running;  /* a plain container: started, and not stopped since */
-	bool busy;             /* an operation is in progress */
+	bool busy;             /* an operation is in progress, so task_advance does nothing */
 	bool awaits_slot;      /* see tasks_slot_is_taken */
 	/* The monotonic times of the last start and of the next restart in place. */
 	uint64_t started_ms, restart_at_ms;
 	struct stop_delay stop_delay;
-	struct turn turn;
-	uint32_t cleanup_attempts;     /* failed attempts to remove its container */
+	struct turn turn;          /* its permission to be created now, or its place in the queue */
+	uint32_t cleanup_attempts; /* failed attempts to remove its container */
 	uint32_t consecutive_restarts; /* restarts in place without a stable run in between */
 	struct health health;
 	const struct rt_health *check; /* the container's health check, while it is probed */
@@ -68,12 +68,13 @@ struct task {
 
 struct task *task_new(struct tasks *tasks, const struct tasks_env *env, uint64_t id);
 void task_free(struct task *t);
+/** Whether the task was removed from this node, or the managers want it shut down. */
 bool task_wants_stop(const struct task *t);
 /** Begins the next step, unless one is in progress. Level-triggered: may be called at any time. */
 void task_advance(struct task *t);
 /** Handles the exit of the task's container. */
 void task_exited(struct task *t, const struct rt_exit *e);
-/** Restores the task from an earlier agent's record and its container, which may be NULL. */
+/** Restores the task from its record and its container (may be NULL) after the agent restarts. */
 void task_adopt(struct task *t, struct rt_container *c, const Pb__TaskRecord *r);
 /**
  * Called every STALL_POLL_MS. If a task stays in one step, reports what it is waiting for. Returns
@@ -103,6 +104,10 @@ static inline bool task_has_sandbox(const struct task *t)
 	return t->revision->task->network_mode[0] == 0;
 }
 
+/**
+ * Whether the task is a plain container: one made with `docker run` or `docker create`, not by a
+ * service.
+ */
 static inline bool task_is_plain(const struct task *t)
 {
 	return t->revision->task->plain != NULL;
@@ -123,8 +128,7 @@ static inline void task_emit_event(const struct task *t, enum task_event event)
 /* probe.c: health checks. */
 struct probes *probes_new(uv_loop_t *loop, struct sw_rand *rand);
 /**
- * Starts probing a running container. Set `resume` if it was healthy when an earlier agent last
- * checked.
+ * Starts probing a running container. Set `resume` if it was healthy before the agent restarted.
  */
 void probes_begin(struct probes *p, struct task *t, bool resume);
 /** Stops probing, and cancels a running probe. */
@@ -166,7 +170,10 @@ const Pb__Config *tasks_config(const struct tasks *tasks, uint64_t id);
  * known.
  */
 bool tasks_network_is_internal(const struct tasks *tasks, uint64_t id);
-/** Handles a change of the task's status, and stores the status if the next agent will need it. */
+/**
+ * Handles a change of the task's status, and stores the status if the agent will need it after a
+ * restart.
+ */
 void tasks_task_changed(struct tasks *tasks, struct task *t);
 /** Frees the task. */
 void tasks_delete_task(struct tasks *tasks, struct task *t);
@@ -191,6 +198,7 @@ void tasks_release_slot(struct tasks *tasks, const struct task *t);
  * called when its turn comes.
  */
 bool tasks_take_turn(struct tasks *tasks, struct task *t);
+/** Undoes tasks_take_turn, so that another task can proceed. Harmless if the task has no turn. */
 void tasks_end_turn(struct tasks *tasks, struct task *t);
 
 /* container_files.c: generated files, labels and variables. The caller frees the results. */

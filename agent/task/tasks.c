@@ -95,7 +95,7 @@ static void tasks_on_stall_check(struct sw_timer *timer)
 	sw_timer_set(timer, STALL_POLL_MS);
 }
 
-/* ---- turns ---- */
+/* ---- turns: only a few containers are created at a time (turns.h) ---- */
 
 static void tasks_on_turn(struct sw_later *later)
 {
@@ -184,14 +184,14 @@ void tasks_save(struct tasks *tasks, struct task *t)
 void tasks_task_changed(struct tasks *tasks, struct task *t)
 {
 	/*
-	 * A queued task leaves nothing for the next agent to take over, and writing a thousand
+	 * A queued task leaves nothing for a restarted agent to take over, and writing a thousand
 	 * records would delay the first container.
 	 */
 	bool queued = t->step == STEP_IDLE || turn_is_queued(&t->turn);
 
 	/*
-	 * The next agent needs the record to recognize the container, and to know its spec and how
-	 * it ended.
+	 * A restarted agent needs the record to recognize the container, and to know its spec and
+	 * how it ended.
 	 */
 	if ((t->status.state <= PB__TASK_STATE__TASK_PREPARING && !queued) ||
 	    !task_state_of(t->status.state)->live)
@@ -322,8 +322,8 @@ static void apply_networks(struct tasks *tasks, const Pb__Assignments *m)
 }
 
 /*
- * Networks may have been removed while this node had no session, so after a snapshot, those that no
- * task uses are dropped.
+ * Networks may have been removed while this node had no session, so after a snapshot (the complete
+ * list of assignments), those that no task uses are dropped.
  */
 static void drop_unused_networks(struct tasks *tasks)
 {

@@ -5,7 +5,7 @@
  * task.c advances each task one step at a time; images, networks and containers call back on the
  * loop. Records on disk let a restarted agent continue without a manager. Secrets and configs stay
  * in memory and arrive with each session. There is one set for the life of the program: it is never
- * freed, and the next agent takes over its containers.
+ * freed, and its containers keep running until a restarted agent takes them over.
  */
 #pragma once
 
@@ -112,7 +112,7 @@ struct rt_container *tasks_inspectable_container(const struct tasks *tasks, uint
  * container is already in the requested state.
  */
 
-/** Only plain containers can be started. */
+/** Only plain containers, those that belong to no service, can be started. */
 int tasks_start(struct tasks *tasks, uint64_t task_id, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Stops the container as rt_stop does. A plain container stays stopped unless `restart` is set;

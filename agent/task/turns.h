@@ -4,7 +4,7 @@
  * A node may be assigned a thousand tasks at once. If all of them were joined to their networks
  * before the first container was created, nothing would run for a long time, and all would need
  * files and memory at the same time. So only a few tasks per processor proceed at a time, and the
- * others wait in order.
+ * others wait in order. A task's permission to proceed is called a turn.
  */
 #pragma once
 
