@@ -20,7 +20,7 @@ int env_flag(const char *text, char **ret, struct sw_error *err)
 	return 0;
 }
 
-/* A bare name is skipped unless it is set in our environment. */
+/* A line with a name but no value is skipped unless that variable is set in our environment. */
 static int parse_line(const char *line, env_flag_fn on_variable, void *arg, struct sw_error *err)
 {
 	size_t n = strcspn(line, "=");

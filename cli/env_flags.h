@@ -4,8 +4,8 @@
 #include "base/error.h"
 
 /**
- * Converts an --env argument for a spec: a bare name takes its value from the environment. The
- * caller frees.
+ * Converts an --env argument to a spec's NAME=VALUE form. A name without a value takes its value
+ * from our environment, and stays as it is if it is not set there. The caller frees *ret.
  */
 int env_flag(const char *text, char **ret, struct sw_error *err) SW_MUST_CHECK;
 

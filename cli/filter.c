@@ -1,7 +1,7 @@
 /*
  * Filters are matched against the rows that are about to be printed. A row's FilterOnly member
- * holds extra values that can be matched but are not printed. A string matches by prefix, or by
- * substring if it is wrapped in a list.
+ * holds extra values that can be matched but are not printed. A row's string matches if it starts
+ * with the filter's value. If the row wraps the string in a list, it only has to contain the value.
  */
 #include "cli/filter.h"
 

@@ -1,5 +1,7 @@
 /**
- * --filter key=value: different values of one key are alternatives; all keys and labels must match.
+ * Applies `--filter key=value` to the rows of a list, which are JSON objects. A row must match
+ * every key. If a key is given several times, one matching value is enough, except for labels,
+ * which must all match.
  */
 #pragma once
 
@@ -8,8 +10,8 @@
 
 /**
  * Whether a row passes. A key is a field of the row, compared without regard to case or dashes
- * ("desired-state"); "label" and "node.label" search LabelMap for KEY or KEY=VALUE. Text matches by
- * prefix.
+ * ("desired-state"); "label" and "node.label" search the row's LabelMap member for KEY or
+ * KEY=VALUE. Text matches by prefix.
  */
 bool filter_match(const json_t *row, const char *const *filters, size_t n);
 /** Whether rows like this one have the filter's key. */

@@ -1,4 +1,4 @@
-/** Queries to this host's agent. The caller frees each *ret with msg_free. */
+/** Queries to this host's agent. The caller frees each returned message with msg_free. */
 #pragma once
 
 #include "cli/command.h"
@@ -6,7 +6,7 @@
 
 #include <jansson.h>
 
-/** The container that `ref` names, or all containers, newest first, if `ref` is "". */
+/** Returns the container that `ref` names. If `ref` is "", returns all containers, newest first. */
 int host_containers(struct cli *cli, const char *ref, Pb__ContainersReply **ret,
 		    struct sw_error *err) SW_MUST_CHECK;
 /** Returns the image as Docker's JSON, which the caller releases with json_decref. */

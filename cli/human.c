@@ -149,7 +149,10 @@ static bool parse_date(const char *text, int64_t *ret_seconds)
 	return rest != NULL && *rest == 0;
 }
 
-/* A small number, such as "10", is not accepted as a timestamp. */
+/*
+ * A small number, such as "10", is not accepted as a timestamp, because it is probably a duration
+ * that lacks its unit.
+ */
 int human_time(const char *text, int64_t now_ms, int64_t *ret_ms, struct sw_error *err)
 {
 	int64_t n = 0;

@@ -1,4 +1,7 @@
-/** The methods of the Control and Local services that swarmctl calls. */
+/**
+ * The RPC methods that swarmctl calls: those of the managers' Control service, and those of the
+ * agent's Local service.
+ */
 #pragma once
 
 #include "proto/methods.h"

@@ -1,12 +1,13 @@
-/** Issues operator certificates. */
+/** Issues operator certificates, which let a person manage the cluster remotely. */
 #pragma once
 
 #include "cli/client.h"
 #include "cli/context.h"
 
 /**
- * Generates a key locally, and gets a certificate for it from the managers. The caller names the
- * context and frees it.
+ * Generates a key locally, and gets a certificate for it from the managers. *ret is a context (the
+ * credentials and the managers' addresses) that has no name yet. The caller frees it with
+ * context_fini.
  */
 int operator_issue(struct client *c, const char *name, bool read_only, struct context *ret,
 		   struct sw_error *err) SW_MUST_CHECK;

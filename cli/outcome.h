@@ -1,7 +1,7 @@
 /**
  * Decides whether services that were created or changed have converged, have failed, or are still
- * in progress. A new task counts once it has stayed up for the monitor time of its service. This
- * module does no I/O; wait.c supplies the data.
+ * in progress. A new task counts once it has stayed up for the monitor time of its service
+ * (--update-monitor). This module does no I/O; wait.c supplies the data.
  */
 #pragma once
 

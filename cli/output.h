@@ -8,6 +8,7 @@
 
 #include <jansson.h>
 
+/** Handles the command's argument number `i`. */
 typedef int cmd_step(struct cli *cli, size_t i, void *ctx, struct sw_error *err);
 /**
  * Calls `step` for each argument. A failure is reported and does not stop the remaining arguments.
@@ -31,7 +32,10 @@ char *cmd_quiet_id(const struct cli *cli, uint64_t id, char out[16]);
 /** Like client_call, using the command's client. */
 int cmd_call(struct cli *cli, enum cli_method m, const ProtobufCMessage *req, void *ret,
 	     struct sw_error *err) SW_MUST_CHECK;
-/** Prints rows according to --format and -q, after --filter (cli/filter.h). */
+/**
+ * Applies --filter (cli/filter.h), and prints the remaining rows according to --format and -q.
+ * `columns` and `headers` are as for table_print.
+ */
 int cmd_print_rows(struct cli *cli, json_t *rows, const char *columns, const char *const *headers,
 		   struct sw_error *err) SW_MUST_CHECK;
 /** Whether --format is a template, not "json" or absent. */

@@ -137,7 +137,7 @@ static int parse_short_options(struct cli *cli, const struct command *c, int arg
 	return 0;
 }
 
-/* These messages are Docker's. */
+/* The wording of these messages matches Docker's. */
 static int wrong_argument_count(const struct command *c, struct sw_error *err)
 {
 	const char *limit = c->min_args == c->max_args ? "exactly" : "at least";

@@ -7,4 +7,5 @@
  * Reads the first line of --passphrase-file, or prompts for the passphrase (twice with `confirm`).
  */
 int passphrase_read(struct cli *cli, bool confirm, char **ret, struct sw_error *err) SW_MUST_CHECK;
+/** Wipes the passphrase from memory, and frees it. */
 void passphrase_free(char *passphrase);

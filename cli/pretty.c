@@ -21,7 +21,10 @@ enum form {
 	BASE64,
 };
 
-/* The labels match Docker's. A line without a value is omitted. */
+/*
+ * A line of output: its label, which matches Docker's, and the path of its value in the object. A
+ * line without a value is omitted.
+ */
 struct line {
 	const char *label, *json;
 	enum form form;

@@ -95,7 +95,10 @@ static bool has_digest(const Pb__ResolvedImage *resolved, const char *image)
 	return false;
 }
 
-/* `recorded` is the service's current reference, or NULL. It is kept if the content is the same. */
+/*
+ * Replaces *image with the resolved reference. `recorded` is the service's current reference, or
+ * NULL. It is used instead if the content is the same, or if the lookup failed.
+ */
 static void pin_image(char **image, const Pb__ResolvedImage *resolved, const char *recorded)
 {
 	warn_unresolved(*image, recorded, resolved);

@@ -19,9 +19,9 @@ int resolve_parse_policy(const char *word, enum resolve_policy *ret,
 			 struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Pins each image that has no digest. If `old` has a service with the same name and tag, that
- * service's digest is kept unless a lookup finds different content. An image that can't be resolved
- * causes a warning and is pulled by its tag.
+ * Adds a digest to each image that has none. `old` lists the existing services. If one of them has
+ * the same name and image tag as a spec, that service's digest is kept unless a lookup finds
+ * different content. An image that can't be resolved causes a warning and is pulled by its tag.
  */
 int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
 		   const struct objects *old, enum resolve_policy policy,
@@ -29,8 +29,8 @@ int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
 /** Like resolve_images, for a new service or a changed image; respects `--no-resolve-image`. */
 int resolve_image(struct cli *cli, Pb__ServiceSpec *spec, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Resolves images that the file does not pin, taking into account the digests that the stack's
- * services already use.
+ * Resolves the images that have no digest in the stack file, taking into account the digests that
+ * the stack's services already use.
  */
 int resolve_stack(struct cli *cli, const struct compose_result *loaded, enum resolve_policy policy,
 		  struct sw_error *err) SW_MUST_CHECK;

@@ -16,5 +16,8 @@
 int restore_prepare(struct cli *cli, const char *path, ProtobufCBinaryData *ret_head,
 		    struct sw_error *err) SW_MUST_CHECK;
 
-/** Removes the decrypted state if the agent refused it or never answered. */
+/**
+ * Removes the file that restore_prepare wrote, which is left behind if the agent refused it or
+ * never answered.
+ */
 void restore_clean(const struct cli *cli);

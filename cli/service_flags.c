@@ -108,7 +108,10 @@ static int apply_option(Pb__ServiceSpec *spec, const struct flag *f, const struc
 	return rc != 0 ? sw_wrap(err, "--%s", option->name) : 0;
 }
 
-/* Removals come first: `--env-rm A --env-add A=1` sets A, whichever option is given first. */
+/*
+ * Applies the -rm options or, with `adding`, all the others. The caller applies removals first, so
+ * `--env-rm A --env-add A=1` sets A in either order.
+ */
 static int apply_options(const struct cli *cli, Pb__ServiceSpec *spec, bool adding,
 			 struct sw_error *err)
 {

@@ -84,11 +84,12 @@
 
 #define SERVICE_VALUES(X) SERVICE_TASK_VALUES(X) SERVICE_ONLY_VALUES(X)
 
-/* Options with a short form. */
+/* Options with a short form, whose letter is the second column. */
 #define SERVICE_SHORT_OPTIONS(X)                                                         \
 	X("user", 'u', "USER[:GROUP]", user, "Username or UID, optionally with a group") \
 	X("workdir", 'w', "PATH", workdir, "Working directory inside the container")
 
+/* Options without a value. Columns: name, letter (or 0), function, help. */
 #define SERVICE_SWITCHES(X)                                                                   \
 	X("init", 0, init,                                                                    \
 	  "Use an init inside each container to forward signals and reap processes")          \
@@ -103,8 +104,8 @@
 	X("log-opt", "KEY=VALUE", log_opt, "Logging driver option (can be repeated)")
 
 /*
- * Columns: name for create, letter, name for update (without -add or -rm), value, value for -rm,
- * function, help.
+ * Options that add to or remove from a list. Columns: name for create, letter, name for update
+ * (without -add or -rm), value, value for -rm, function, help.
  */
 #define SERVICE_LISTS(X)                                                                        \
 	X("config", 0, "config", "CONFIG", "CONFIG", config, "a config")                        \

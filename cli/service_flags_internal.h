@@ -4,7 +4,10 @@
 #include "base/mem.h"
 #include "cli/service_flags.h"
 
-/** Creates a part of a spec if it does not exist yet. */
+/**
+ * Creates the submessage `field` if it is NULL. `lower` is the type's name in lower case, as in
+ * pb__log_driver__init.
+ */
 #define ENSURE(field, Type, lower)                  \
 	do {                                        \
 		if ((field) == NULL) {              \

@@ -140,8 +140,9 @@ ADD(host)
 }
 
 /*
- * If the capability is in the opposite list, it is only removed from there, which restores the
- * node's default. The special name RESET is the only way to clear a list.
+ * Adds a capability to `list`, which is cap_add or cap_drop. If it is in `other`, the opposite
+ * list, it is only removed from there, which restores the node's default. The special name RESET is
+ * the only way to clear a list.
  */
 static int add_cap(char ***list, size_t *n, char **other, size_t *n_other, const char *value)
 {
@@ -325,7 +326,10 @@ ADD(log_opt)
 
 /* ---- lists of objects ---- */
 
-/* A reference replaces the one with the same target. */
+/*
+ * Adds a secret or config, replacing any with the same target. With `absolute`, a relative target
+ * gets a leading slash.
+ */
 static int add_ref(Pb__FileRef ***refs, size_t *n, const char *value, bool absolute,
 		   struct sw_error *err)
 {
@@ -492,6 +496,7 @@ static bool port_matches(const ProtobufCMessage *m, const char *value)
 
 RM(port)
 {
+	/* Adding the port to a scratch spec checks its syntax. */
 	Pb__ServiceSpec *scratch = service_flags_spec();
 	int rc = flag_add_port(scratch, value, err);
 

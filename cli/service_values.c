@@ -202,6 +202,10 @@ static Pb__UpdateConfig *ensure_config(Pb__UpdateConfig **c)
 	return *c;
 }
 
+/*
+ * Defines the setters of the --update-X or --rollback-X options. `last_action` is an additional
+ * failure action, or NULL.
+ */
 #define CONFIG_FLAGS(which, last_action)                                                          \
 	SET(which##_parallelism)                                                                  \
 	{                                                                                         \

@@ -22,12 +22,13 @@ enum { TIMEOUT_MS = 10 * 60 * 1000, TICK_MS = 100, OUTPUT_LINES = 10, OUTPUT_TIM
 struct wait {
 	struct cli *cli;
 	struct client *client;
-	Pb__Kind gone_kind; /* the kind of object that wait_removed waits for */
-	uint64_t gone_id, deadline_ms;
+	Pb__Kind gone_kind;            /* the kind of object that wait_removed waits for */
+	uint64_t gone_id, deadline_ms; /* that object's ID, or 0; a time on the monotonic clock */
 	struct outcome outcome;
 	int64_t clock_offset_ms; /* difference between the managers' clock and ours */
-	bool seen;               /* gone_id was in the snapshot */
+	bool seen;               /* the watch has shown that gone_id exists */
 	bool paused, rolled_back;
+	/* `synced`: the watch's snapshot is complete. `dirty`: the display needs an update. */
 	bool synced, done, failed, timed_out, interrupted, dirty;
 	bool terminal, quiet;
 	char *drawn; /* the lines that were printed last */

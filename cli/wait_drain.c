@@ -1,6 +1,6 @@
 /*
- * Waits until a node is empty: shows how many tasks it still runs, and what the last ones are
- * waiting for.
+ * Waits until a node is empty: shows how many tasks it still runs, and lists them if the wait times
+ * out.
  */
 #include "cli/wait.h"
 

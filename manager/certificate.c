@@ -91,8 +91,9 @@ static void search_entry(void *arg, uint64_t index, const uint8_t *data, size_t 
 }
 
 /*
- * After a restart, no entries are applied until there is a leader, so the row may be in an
- * unapplied entry. The entry need not be committed, because this node already trusts that root.
+ * After a restart, no entries are applied until there is a leader, so the cluster's row may only
+ * exist in an unapplied entry of the Raft log. The entry need not be committed, because this node
+ * already trusts that root.
  */
 static Pb__Cluster *find_root(const struct manager *m, const char *trusted)
 {

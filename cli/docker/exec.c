@@ -1,4 +1,7 @@
-/* Hijacked connections: commands in containers, and attaching to a container's first process. */
+/*
+ * Handles `docker exec` and `docker attach`. Both hijack the HTTP connection: after the headers, it
+ * carries the process's input and output.
+ */
 #include "base/rand.h"
 #include "cli/docker/find.h"
 #include "proto/container.h"
@@ -6,12 +9,15 @@
 enum { EXEC_BYTES_MAX = 1 << 20 }; /* enough for a few thousand exec instances */
 enum { EXIT_CANNOT_RUN = 126 };
 
-/* Docker creates, starts and inspects a command in separate requests. */
+/*
+ * An exec instance: one command. It is kept in memory because clients create, start and inspect it
+ * in separate requests.
+ */
 struct exec {
 	struct sw_list link;
 	char id[65];
 	Pb__ExecStart *start;
-	size_t bytes;
+	size_t bytes; /* its memory, which counts towards EXEC_BYTES_MAX */
 	bool local, attach_stdout, attach_stderr, started;
 	struct request *running; /* NULL unless the command is running */
 	int exit_code;
@@ -205,8 +211,8 @@ static void exec_on_data(struct request *r, const void *p, size_t n)
 }
 
 /*
- * Clients that have no input close their side at once. The call must stay open for terminal
- * resizes.
+ * Passes on the end of input only if the command reads input. Clients without input close their
+ * side at once, but our RPC stream must stay open to carry terminal resizes.
  */
 static void exec_on_data_end(struct request *r)
 {
@@ -249,7 +255,7 @@ void exec_start(struct request *r)
 
 /*
  * The client starts the container as soon as it gets our headers, so we delay them until the
- * agent's first message.
+ * agent's first message. Otherwise the container's first output could be missed.
  */
 static void attach_on_message(struct request *r, const ProtobufCMessage *m)
 {

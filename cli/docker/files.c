@@ -1,6 +1,6 @@
 /*
- * The /secrets and /configs endpoints, whose messages have the same layout
- * (manager/control/files.c).
+ * The /secrets and /configs endpoints. The messages for secrets and configs have the same layout
+ * (see manager/control/files.c), so the handlers use the secret types for both.
  */
 #include "base/id.h"
 #include "cli/docker/request.h"
@@ -23,7 +23,10 @@ static const struct file_kind *kind_of(const struct request *r)
 	return sw_after(r->route->path, "/secrets") != NULL ? &secret : &config;
 }
 
-/* Old versions, which are named NAME~ID, are hidden. The managers remove them. */
+/*
+ * Hides the old versions that updates leave behind, which are named NAME~ID. The managers remove
+ * those automatically.
+ */
 static json_t *file_item(struct request *r, size_t i, const void *arg)
 {
 	const Pb__Secret *s = (const Pb__Secret *)((const struct objects *)arg)->items[i];

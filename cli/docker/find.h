@@ -6,18 +6,22 @@
 /* ---- services.c ---- */
 
 /**
- * Services that are being removed, and those of plain containers, are hidden from Docker's clients.
+ * Whether Docker's clients see the service. It is hidden if it is being removed, or if it only
+ * exists to hold a plain container (one created by `docker run`).
  */
 bool service_is_shown(const Pb__Service *s);
 const Pb__Service *find_service(struct request *r, const char *ref);
 
 /* ---- containers.c ---- */
 
-/** This struct points into itself: don't copy it. */
+/**
+ * A container that find_container has found. `info` may point to `remote`, so don't copy this
+ * struct.
+ */
 struct container {
 	const Pb__Container *info;
 	Pb__TaskLocation at;
-	bool local;
+	bool local; /* it is on this node */
 	/* Filled in from the managers' data if the task is on another node. */
 	Pb__Container remote;
 	Pb__TaskAssignment assignment;

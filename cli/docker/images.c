@@ -13,8 +13,8 @@ static const void *ask_image(struct request *r, enum cli_method m, const char *n
 	req.ref = (char *)name;
 	reply = m == METHOD_ImageRemove ? ask_within(r, m, &req, 0) : ask(r, m, &req);
 	/*
-	 * Clients match on this message. `docker inspect` also tries names that are not valid image
-	 * names.
+	 * Clients recognize a missing image by this exact message. An invalid name counts as
+	 * missing too, because `docker inspect` tries any name as an image.
 	 */
 	if (r->err.code == SW_ENOTFOUND || (r->err.code == SW_EINVAL && m == METHOD_ImageInspect))
 		sw_fail(&r->err, SW_ENOTFOUND, "No such image: %s", name);
@@ -226,7 +226,7 @@ static void load_on_message(struct request *r, const ProtobufCMessage *m)
 						json_string_value(json_array_get(tags, i)), "\n"));
 }
 
-/* With `fromSrc`, this is `docker import`. */
+/* Handles `docker load` or, if the parameter `fromSrc` is given, `docker import`. */
 void images_load(struct request *r)
 {
 	static const struct flow flow = {.on_message = load_on_message, .on_data = load_on_data};

@@ -9,7 +9,7 @@ enum { LINE_BYTES_MAX = 1 << 20 };
 
 struct logs {
 	uint64_t service; /* the service ID for each line's details, or 0 to omit the details */
-	int64_t since_ms, until_ms, tail;
+	int64_t since_ms, until_ms, tail; /* wall-clock times (0 = unset); lines (-1 = all) */
 	bool with_stdout, with_stderr, timestamps;
 };
 
@@ -20,7 +20,10 @@ static void logs_on_line(struct request *r, const ProtobufCMessage *m)
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(LINE_BYTES_MAX);
 	char time[32];
 
-	/* Notices can't be forwarded, because Docker's CLI exits on a line that has no details. */
+	/*
+	 * A notice says that some lines are missing. It can't be forwarded, because Docker's CLI
+	 * exits on a line without details (the node, service and task IDs).
+	 */
 	if (*line->notice != 0) {
 		sw_info("logs are incomplete", SW_STR("object", r->name),
 			SW_STR("reason", line->notice));
@@ -75,7 +78,8 @@ static struct logs *begin_logs(struct request *r, const Pb__TaskSpec *spec, bool
 }
 
 /*
- * `seen_version` is the version of the service or task. The local manager may still be behind it.
+ * Streams the log of the service or task `id`. `seen_version` is the version of that object that we
+ * have read, which the local manager may not have applied yet.
  */
 static void stream_from_manager(struct request *r, uint64_t id, uint64_t seen_version, bool follow,
 				bool until_end)

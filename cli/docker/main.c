@@ -1,6 +1,7 @@
 /*
- * swarm-dockerd: gets its two listening sockets from the agent (agent/docker_socket.h), and exits
- * when it is idle.
+ * swarm-dockerd serves the Docker Engine API. It inherits two listening sockets from the agent
+ * (agent/docker_socket.h), the second of which is read-only. It exits when it is idle, unless a
+ * container mounts one of the sockets.
  */
 #include "base/fs.h"
 #include "base/log.h"
@@ -31,7 +32,7 @@ struct program {
 	struct dockerd dockerd;
 	struct listener listeners[SOCKETS];
 	struct sw_timer idle, trim;
-	uint64_t idle_ms;
+	uint64_t idle_ms; /* how long to wait without a client before exiting */
 };
 
 /* ---- exiting when idle ---- */
@@ -128,8 +129,8 @@ static int listener_open(struct program *p, int i, struct sw_error *err)
 	};
 
 	/*
-	 * Calling listen() records us in the socket's peer credentials, where a restarted agent
-	 * finds us.
+	 * Calling listen() again puts our PID in the socket's peer credentials. That is how the
+	 * agent finds this process after the agent has restarted.
 	 */
 	if (listen(FIRST_FD + i, SOMAXCONN) < 0)
 		return sw_fail_sys(err, errno,
@@ -183,8 +184,8 @@ static int program_start(struct program *p, int argc, char **argv, struct sw_err
 }
 
 /*
- * The agent is protected from the OOM killer, and we inherit that. We should be killed before any
- * container.
+ * Drops the protection from the OOM killer that we inherit from the agent. When memory runs out,
+ * this process should be killed before any container.
  */
 static void drop_oom_protection(void)
 {

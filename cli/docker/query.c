@@ -13,7 +13,10 @@ enum { VALUES_MAX = 2000, PATTERNS_MAX = 32 };
 
 /* ---- filters ---- */
 
-/* The C library needs exponential time or memory for back references and for nested repetitions. */
+/*
+ * Rejects back references and nested repetitions, for which the C library's regular expressions
+ * need exponential time or memory.
+ */
 static bool is_safe_pattern(const char *pattern)
 {
 	unsigned operators = 0;

@@ -19,7 +19,8 @@ enum filter_match {
 struct filter {
 	const char *key;
 	/*
-	 * the path of its value in a listed object; NULL if the handler applies the filter itself
+	 * The path of the value to compare in each listed object, such as "Spec.Name". NULL if the
+	 * handler applies the filter itself.
 	 */
 	const char *json;
 	enum filter_match match;
@@ -33,12 +34,12 @@ int filters_parse(const char *text, const struct filter *known, json_t **ret,
 		  struct sw_error *err) SW_MUST_CHECK;
 /** The i-th value for a key, or NULL. */
 const char *filters_value(const json_t *filters, const char *key, size_t i);
-/** Whether the key is absent or one of its values matches. */
+/** Whether `filters` lacks the key, or one of the key's values matches `text`. */
 bool filters_allow(const json_t *filters, const char *key, enum filter_match match,
 		   const char *text);
 bool filters_allow_flag(const json_t *filters, const char *key, bool value);
 bool filters_allow_labels(const json_t *filters, const char *key, const json_t *labels);
-/** Applies the rows of `known` that have a path. */
+/** Whether the object passes all the filters in `known` that have a `json` path. */
 bool filters_allow_object(const json_t *filters, const struct filter *known, const json_t *object);
 
 /** Parses a boolean as Docker does; NULL is false. */

@@ -44,8 +44,8 @@ void registry_share_auth(struct request *r, const char *image)
 }
 
 /*
- * The CLI pins a service's image to this digest. An image that was built in the cluster resolves to
- * its digest in the cluster.
+ * Resolves a tag to a digest, to which Docker's CLI then pins a service's image. An image that was
+ * built in the cluster resolves to its digest in the cluster.
  */
 void registry_resolve(struct request *r)
 {

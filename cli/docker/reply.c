@@ -12,7 +12,9 @@
 enum { FRAME_STDOUT = 1, FRAME_STDERR, FRAME_ERROR };
 enum { MULTIPLEXED_TYPE_SINCE = 42 }; /* API 1.42 */
 enum { ITEMS_PER_BATCH = 1000 };      /* items to write before yielding to other clients */
-/* A client that stops reading a list is disconnected, so that the list can be freed. */
+/*
+ * A client that stops reading a list for this long is disconnected, so that the list can be freed.
+ */
 enum { STALL_MS = 60000 };
 
 /* ---- whole responses ---- */
@@ -104,7 +106,7 @@ void reply_bytes(struct request *r, const void *p, size_t n)
 		r->full = !http_write(r->http, p, n);
 }
 
-/* Each line is one chunk, because docker-py parses chunks separately. */
+/* Each line is sent as one HTTP chunk, because docker-py parses chunks separately. */
 void reply_line(struct request *r, json_t *takes_json)
 {
 	sw_autofree char *text =

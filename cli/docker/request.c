@@ -1,6 +1,6 @@
 /*
- * The lifecycle of a request: its route, its body, the runs of its handler, and the streams that it
- * opens.
+ * The lifecycle of a request: its route, its body, the repeated runs of its handler (see
+ * request.h), and the streams that it opens.
  */
 #include "cli/docker/request.h"
 
@@ -8,8 +8,8 @@
 
 enum { BODY_MAX = 4 << 20 }; /* large enough for the largest config in base64 */
 /*
- * The client is paused once this many bytes are queued on a stream. That is far below the stream's
- * limit, so the next message always fits.
+ * We stop reading from the HTTP client once this many bytes are queued on an RPC stream. That is
+ * far below the stream's limit, so the next message always fits.
  */
 enum { SEND_AHEAD = 128 * 1024 };
 
@@ -147,7 +147,10 @@ void stream_send(struct request *r, const void *message)
 
 /* ---- lifecycle ---- */
 
-/* These are Docker's messages, because people and programs search for them. */
+/*
+ * Fails unless this node is a manager. The messages match Docker's, because people and programs
+ * search for them.
+ */
 static void require_manager(struct request *r)
 {
 	const Pb__InfoReply *host = ask_host(r, false);

@@ -2,10 +2,10 @@
  * A request from a Docker client, and the functions available to its handler.
  *
  * Most handlers need several answers from the agent or the manager, each depending on the last.
- * They are written as sequential code anyway. If the answer to an `ask` has not arrived, the call
- * is started, the result is NULL, and the handler returns. When the answer arrives, the handler
- * runs again from the top, and every `ask` that it made before returns its stored answer, so no
- * call is made twice.
+ * They are written as sequential code anyway. A handler makes each RPC with one of the `ask`
+ * functions. The first time, `ask` starts the call and returns NULL, and the handler returns. When
+ * the answer arrives, the handler runs again from the top, and every `ask` that it made before
+ * returns its stored answer, so no call is made twice.
  *
  *	const Pb__Node *n = ask_object(r, PB__KIND__KIND_NODE, r->name);
  *
@@ -13,9 +13,9 @@
  *		reply_json(r, 200, docker_node(n, &r->view));
  *
  * So a handler must make the same calls in the same order when it gets the same answers, and must
- * do nothing else before its last `ask`. While a request waits or after it has failed, every `ask`
- * returns NULL and every `reply` does nothing: one check is enough after several calls. To fail, a
- * handler fills r->err.
+ * have no other side effects before its last `ask`. While a request waits or after it has failed,
+ * every `ask` returns NULL and every `reply` does nothing: one check is enough after several calls.
+ * To fail, a handler fills r->err.
  */
 #pragma once
 
@@ -37,7 +37,7 @@ enum body {
 	BODY_JSON,
 	BODY_PROGRESS, /* lines of JSON; an error is the last line */
 	BODY_FRAMES,   /* standard output and error, with a header for each frame */
-	BODY_TERMINAL,
+	BODY_TERMINAL, /* a terminal's raw output */
 	BODY_TAR,
 };
 
@@ -46,6 +46,7 @@ enum body {
  * called after the response has ended.
  */
 struct flow {
+	/** Called with each message from a call that stream_open has started. */
 	void (*on_message)(struct request *r, const ProtobufCMessage *m);
 	/** Called when one of the request's streams has ended. If this is NULL, the response
 	 * ends with that status. */
@@ -56,6 +57,7 @@ struct flow {
 	void (*on_data_end)(struct request *r);
 	/** Called when the client has read everything that was written. */
 	void (*on_writable)(struct request *r);
+	/** Called when r->timer fires. If this is NULL, the handler runs again. */
 	void (*on_timer)(struct request *r);
 	/** Always called last. r->state is freed afterwards, unless the callback takes ownership
 	 * of it. */
@@ -69,15 +71,15 @@ struct request {
 	char *name;   /* the part of the path that matched the route's * */
 	json_t *json; /* the body; an empty object if there is none */
 	json_t *filters;
-	unsigned version; /* 47 for API 1.47 */
-	bool read_only;
+	unsigned version;  /* 47 for API 1.47 */
+	bool read_only;    /* it arrived on the read-only socket */
 	uint64_t began_ms; /* on the loop's clock */
 	int64_t began_wall_ms;
 	struct docker_view view;
 	struct sw_error err;
 
 	const struct flow *flow;
-	void *state;
+	void *state; /* the handler's own data; freed with the request */
 	struct rpc_stream *streams[REQUEST_STREAMS];
 	struct sw_timer timer;
 	enum body body;
@@ -105,7 +107,10 @@ bool request_flag(const struct request *r, const char *name);
 /* These fail the request if the value is invalid. */
 int64_t request_number(struct request *r, const char *name, int64_t fallback);
 int64_t request_time(struct request *r, const char *name);
-/** The version of the object that the client has read. */
+/**
+ * Returns the required parameter `version`: the version of the object that the client has read and
+ * wants to update.
+ */
 uint64_t request_version(struct request *r);
 /** Returns the credentials in X-Registry-Auth, or "". The caller frees. */
 char *request_auth(struct request *r);
@@ -127,8 +132,8 @@ void stream_send(struct request *r, const void *message);
 /** Returns the reply, or the last message of a stream. */
 const void *ask(struct request *r, enum cli_method m, const void *question);
 /**
- * Like ask, with a different deadline. A deadline of 0 lets the call run until the client
- * disconnects.
+ * Like ask, but the call times out after `deadline_ms`. A value of 0 lets the call run until the
+ * client disconnects.
  */
 const void *ask_within(struct request *r, enum cli_method m, const void *question,
 		       uint64_t deadline_ms);
@@ -145,12 +150,13 @@ void ask_retry_in(struct request *r, uint64_t in_ms);
 void ask_until(struct request *r, const char *what);
 
 /**
- * Returns all objects of a kind, or those of one service. The list is empty where ask would return
- * NULL.
+ * Returns all objects of a kind or, if `service` is not 0, those of that service. The list is empty
+ * where ask would return NULL.
  */
 struct objects ask_list(struct request *r, Pb__Kind kind, uint64_t service);
 const void *ask_object(struct request *r, Pb__Kind kind, const char *ref);
 const Pb__ClusterReply *ask_cluster(struct request *r);
+/** Asks the agent about this node. With `describe`, the reply includes the node's description. */
 const Pb__InfoReply *ask_host(struct request *r, bool describe);
 bool ask_is_manager(struct request *r);
 /** Cancels the call in progress, and frees the answers. */
@@ -160,8 +166,10 @@ void ask_close(struct request *r);
 
 void reply_json(struct request *r, int status, json_t *takes_json);
 void reply_empty(struct request *r, int status);
-/** Streams a filtered list at the pace of the client. `item` returns NULL to skip an element.
- *  `arg` is copied. */
+/**
+ * Streams a JSON list at the pace of the client, applying the route's filters. `item` builds each
+ * of the `n` elements, or returns NULL to skip one. It receives a copy of `arg`.
+ */
 void reply_list(struct request *r, size_t n,
 		json_t *(*item)(struct request *r, size_t i, const void *arg), const void *arg,
 		size_t arg_size);

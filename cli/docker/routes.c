@@ -206,7 +206,10 @@ static const struct route routes[] = {
 	 .refusal = "use the built-in drivers; local volumes can mount NFS and CIFS"},
 };
 
-/* A newer client is served with our newest version. Docker would refuse it. */
+/*
+ * Strips a prefix such as /v1.47 from *path, and sets *ret to the minor version. A client that asks
+ * for a newer version gets our newest, whereas Docker would refuse it.
+ */
 static int parse_version_prefix(const char **path, unsigned *ret, struct sw_error *err)
 {
 	const char *text = sw_after(*path, "/v");
@@ -231,7 +234,10 @@ static int parse_version_prefix(const char **path, unsigned *ret, struct sw_erro
 	return 0;
 }
 
-/* Returns the name in the path, "" if the pattern has none, or NULL if the path does not match. */
+/*
+ * Returns the part of the path that matches the pattern's star, "" if the pattern has no star, or
+ * NULL if the path does not match.
+ */
 static char *match_path(const char *pattern, const char *path)
 {
 	size_t prefix_len = strcspn(pattern, "*");

@@ -24,10 +24,11 @@ struct route {
 
 struct route_match {
 	const struct route *route;
-	char *name; /* the caller frees */
-	unsigned version;
+	char *name;       /* the part of the path that matched the star; the caller frees */
+	unsigned version; /* 47 for API 1.47 */
 };
 
+/** Finds the route for a request. `read_only` means that it arrived on the read-only socket. */
 int routes_find(const char *method, const char *path, bool read_only, struct route_match *ret,
 		struct sw_error *err) SW_MUST_CHECK;
 

@@ -1,7 +1,7 @@
 /*
- * The lifecycle of containers. A plain container is a service with one task on this node
- * (PlainContainer in proto/types.proto): the managers create and remove it, and the agent starts
- * and stops it.
+ * The lifecycle of containers. A plain container, which is what `docker run` creates, is stored as
+ * a service with one task on this node (PlainContainer in proto/types.proto). The managers create
+ * and remove it, and the agent starts and stops it.
  */
 #include "base/id.h"
 #include "cli/docker/find.h"
@@ -11,7 +11,10 @@
 
 /* ---- create ---- */
 
-/* The CLI derives its exit status, 126 or 127, from the error messages of Docker's runtime. */
+/*
+ * Prefixes the reason with the phrase that Docker's runtime would use, because Docker's CLI derives
+ * its exit status, 126 or 127, from that phrase.
+ */
 static void report_create_error(struct request *r, const char *reason)
 {
 	bool missing =
@@ -180,7 +183,10 @@ void run_wait(struct request *r)
 
 /* ---- remove ---- */
 
-/* The container may already have been removed. */
+/*
+ * Performs the action, ignoring the errors that occur if the container has already stopped or been
+ * removed.
+ */
 static void act_if_exists(struct request *r, const Pb__Container *c, Pb__ContainerVerb verb)
 {
 	Pb__ContainerActRequest req = action_request(c, verb);

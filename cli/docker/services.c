@@ -55,7 +55,7 @@ static int compare_by_service(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-/* `tasks` is sorted by service. */
+/* Counts the service's tasks. `tasks` must be sorted by service ID. */
 static json_t *service_status_json(const Pb__Service *s, const struct objects *tasks)
 {
 	uint64_t running, wanted, completed = 0, total;
@@ -201,7 +201,8 @@ static json_t *task_item(struct request *r, size_t i, const void *arg)
 	sw_autofree char *name = NULL;
 
 	/*
-	 * `docker stack rm --detach=false` hangs if it sees a finished task that later disappears.
+	 * The finished tasks of a service that is being removed are hidden, because `docker stack
+	 * rm --detach=false` hangs if it sees one that later disappears.
 	 */
 	if (s == NULL || s->spec->task->plain != NULL || (s->removing && task_is_dead(t)) ||
 	    cmd_find(&r->view.revisions, t->revision_id) == NULL)

@@ -60,6 +60,7 @@ static json_t *stats_json(const Pb__Container *c, const Pb__NodeUsage *node, str
 	return j;
 }
 
+/* Runs once per sample, through ask_retry_in. r->state holds the previous sample. */
 void stats_usage(struct request *r)
 {
 	const Pb__Container *c = find_local_container(r);

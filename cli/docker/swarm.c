@@ -60,8 +60,9 @@ void swarm_unlock(struct request *r)
 }
 
 /*
- * `stored` comes from the latest answer. The managers' own writes can make it stale at any time, in
- * which case it is read again.
+ * Applies Docker's `spec` to the settings in `stored`, which must come from the handler's most
+ * recent `ask`. The managers' own writes can make `stored` stale at any time. In that case its
+ * answer is freed, and the handler runs again to read the settings anew.
  */
 static void change_settings(struct request *r, const json_t *spec, const Pb__Cluster *stored)
 {
@@ -110,8 +111,8 @@ void swarm_update(struct request *r)
 }
 
 /*
- * Clients always send Docker's default port. Drop it, so that our default applies, which avoids
- * that port if Docker is using it.
+ * Clients always send Docker's default listen address. Dropping it selects our own default, which
+ * uses another port if Docker occupies that one.
  */
 static void drop_default_listen(char **listen)
 {
@@ -152,7 +153,10 @@ static const struct map_row init_request_rows[] = {
 };
 static const struct map init_request = {init_request_rows};
 
-/* The settings are applied only after the cluster is created, so they are validated first. */
+/*
+ * Validates the settings in advance. They can only be applied once the cluster exists, when it is
+ * too late to refuse.
+ */
 static int check_settings(const json_t *spec, struct sw_error *err)
 {
 	sw_automsg Pb__Cluster *c = msg_new(&pb__cluster__descriptor);
@@ -186,7 +190,7 @@ void swarm_init(struct request *r)
 	if ((current = ask_cluster(r)) == NULL)
 		return;
 	change_settings(r, spec, current->cluster);
-	/* The CLI goes on to print this node's manager address. */
+	/* Wait until this node has a manager address, because Docker's CLI prints it next. */
 	const Pb__Node *n = ask_object(r, PB__KIND__KIND_NODE, sw_id(reply->node_id).s);
 
 	if (n != NULL && *n->manager_address == 0)

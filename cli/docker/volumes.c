@@ -91,7 +91,8 @@ void volumes_create(struct request *r)
 
 	if (map_get(r->json, "Name") == NULL ||
 	    (json_is_string(map_get(r->json, "Name")) && !map_is_set(r->json, "Name")))
-		map_set_text(r->json, "Name", sw_id(sw_rand_seed()).s); /* reruns reuse this name */
+		map_set_text(r->json, "Name",
+			     sw_id(sw_rand_seed()).s); /* kept for the handler's next run */
 	req->spec = msg_new(&pb__volume_spec__descriptor);
 	if (docker_read_spec(r->json, &req->spec->base, &r->err) == 0)
 		ask(r, METHOD_VolumeCreate, req);

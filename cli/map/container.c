@@ -137,7 +137,10 @@ static void add_binding(json_t *ports, const char *key, const char *address, uin
 		json_pack("{ssso}", "HostIp", address, "HostPort", json_sprintf("%.0u", port)));
 }
 
-/* Lists only host-mode ports. Those published on every node belong to the service. */
+/*
+ * Lists only host-mode ports. Ports that are published on every node belong to the service, not to
+ * the container.
+ */
 static void write_ports(json_t *j, const Pb__Container *c)
 {
 	json_t *exposed = map_get(j, "Config.ExposedPorts"), *requested = json_object(),

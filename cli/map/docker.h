@@ -1,7 +1,7 @@
 /**
  * Converts our objects to the Docker Engine API's JSON, and its requests to our specs, for
- * swarm-dockerd and for swarmctl's `inspect`. It does no I/O. The caller owns every result; *ret is
- * set even after an error.
+ * swarm-dockerd and for swarmctl's `inspect`. It does no I/O. The caller owns every result, and
+ * must free *ret even after an error.
  *
  * https://docs.docker.com/reference/api/engine/version/v1.47/
  */
@@ -28,7 +28,10 @@ struct docker_view {
 	struct objects networks, revisions; /* borrowed, in the order of their IDs */
 	const Pb__ClusterReply *cluster;
 	bool with_extensions; /* adds the fields that Docker lacks, under our names */
-	bool all_fields; /* omits nothing, so that a template can tell a field that is not set from a misspelled one */
+	/*
+	 * Writes even unset fields, so that a --format template can tell them from misspelled ones.
+	 */
+	bool all_fields;
 };
 
 /* ---- objects of the cluster ---- */
@@ -51,7 +54,8 @@ json_t *docker_volume(const Pb__Volume *row, const Pb__VolumeUsage *local);
 json_t *docker_event(const Pb__Event *e);
 
 /**
- * `stored` is the spec being updated, or NULL. Fields that Docker lacks keep their stored values.
+ * Converts Docker's ServiceSpec to ours. `stored` is the spec being updated, or NULL for a new
+ * service. Fields that Docker lacks keep their stored values.
  */
 int docker_read_service(const json_t *j, const Pb__ServiceSpec *stored,
 			const struct docker_view *view, Pb__ServiceSpec **ret,
@@ -67,9 +71,14 @@ int docker_read_cluster(const json_t *j, Pb__Cluster *cluster, struct sw_error *
 
 /** Docker's LocalNodeState. */
 const char *docker_node_state(const Pb__InfoReply *host);
-/** `host` must have been requested with `describe`. */
+/**
+ * Builds the response to GET /version. `host` must come from an InfoRequest with `describe` set.
+ */
 json_t *docker_version(const Pb__InfoReply *host);
-/** `nodes` is the number of nodes, or 0 if the view has no cluster. */
+/**
+ * Builds the response to GET /info. `images` and `nodes` are counts; `nodes` is 0 if the view has
+ * no cluster.
+ */
 json_t *docker_info(const Pb__InfoReply *host, size_t images, size_t nodes,
 		    const struct docker_view *view);
 
@@ -93,7 +102,10 @@ struct docker_run {
 	uint64_t node;
 	json_t *warnings; /* an array that receives a message for each setting that has no effect */
 };
-/** Converts the body of POST /containers/create to the service of a plain container. */
+/**
+ * Converts the body of POST /containers/create to the spec of a service whose single task is that
+ * container, on node `run->node`.
+ */
 int docker_read_container(const json_t *j, const struct docker_run *run, Pb__ServiceSpec **ret,
 			  struct sw_error *err) SW_MUST_CHECK;
 

@@ -3,8 +3,8 @@
  * directions. There is no I/O.
  *
  * The field's type decides how its value is written: an ID as text, a time as RFC 3339, a duration
- * in nanoseconds, bytes in base64, and a list of KeyValue as an object. Like Go, the reader matches
- * names case-insensitively, and ignores nulls and unknown names.
+ * in nanoseconds, bytes in base64, and a list of KeyValue as an object. Like Go's JSON decoder,
+ * map_read matches names case-insensitively, and ignores nulls and unknown names.
  */
 #pragma once
 
@@ -20,8 +20,8 @@ enum map_flag {
 };
 
 struct map_row {
-	const char *json;  /* a path such as "File.Name"; if NULL, the hooks handle the field */
-	const char *field; /* NULL if `refusal` is set */
+	const char *json;  /* a path such as "File.Name"; if NULL, left to the map's hooks */
+	const char *field; /* its name in our message; NULL if `refusal` is set */
 	unsigned flags;
 	const struct map *map;    /* for a message field */
 	const char *const *words; /* names of an enum's values; NULL-terminated */
@@ -36,6 +36,7 @@ struct map {
 };
 
 #define MAP_WORDS(...) .words = ((const char *const[]){__VA_ARGS__, NULL})
+/* The rows for the fields that every stored object begins with. */
 /* clang-format off */
 #define MAP_HEAD {"ID", "id"}, {"Version.Index", "version", MAP_ALWAYS}, \
 	{"CreatedAt", "created_ms", MAP_ALWAYS}, {"UpdatedAt", "updated_ms", MAP_ALWAYS}
@@ -52,8 +53,8 @@ json_t *map_write_list(const struct map *map, const void *messages, size_t n,
 int map_read(const struct map *map, const json_t *j, void *message,
 	     struct sw_error *err) SW_MUST_CHECK;
 /**
- * Builds an update: a copy of `stored` with the changes that the client made to its JSON
- * (proto/msg_merge.h).
+ * Sets *ret to a copy of `stored` with the client's changes, which are the differences between `j`
+ * and the JSON form of `stored`. Fields that the JSON lacks keep their values (proto/msg_merge.h).
  */
 int map_update(const struct map *map, const json_t *j, const void *stored, void *ret,
 	       struct sw_error *err) SW_MUST_CHECK;

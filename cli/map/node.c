@@ -113,7 +113,7 @@ int docker_read_node(const json_t *j, const Pb__NodeSpec *stored, Pb__NodeSpec *
 		     struct sw_error *err)
 {
 	*ret = NULL;
-	/* The defaults would demote a manager. */
+	/* A missing field would get its default, which for Role would demote a manager. */
 	if (!map_is_set(j, "Role") || !map_is_set(j, "Availability"))
 		return sw_fail(err, SW_EINVAL,
 			       "expected the node's whole spec, with Role and Availability");
@@ -253,7 +253,7 @@ static json_t *swarm_info(const Pb__InfoReply *host, size_t nodes, const struct 
 	return j;
 }
 
-/* The CLI warns about each of these that is not true. */
+/* Flags in /info that we report as true. Docker's CLI warns about missing support otherwise. */
 static const char *const features[] = {"MemoryLimit",       "SwapLimit", "CpuCfsPeriod",
 				       "CpuCfsQuota",       "PidsLimit", "IPv4Forwarding",
 				       "LiveRestoreEnabled"};

@@ -30,7 +30,7 @@ static int network_spec_read(const json_t *j, void *message, struct sw_error *er
 	if (s->ingress)
 		return sw_fail(err, SW_EUNSUPP,
 			       "the ingress network is built in: just publish ports");
-	if (*s->driver == 0) /* our own default is overlay */
+	if (*s->driver == 0) /* Docker's default; ours would be overlay */
 		msg_set_str(&s->driver, "bridge");
 	return 0;
 }
@@ -219,8 +219,8 @@ json_t *docker_image(const char *inspected)
 /* ---- events ---- */
 
 /*
- * The first matching row wins. A NULL `action` matches any action; a NULL `docker_name` leaves the
- * action's name unchanged.
+ * The events that Docker's clients see. The first matching row wins. A NULL `action` matches any
+ * action; a NULL `docker_name` leaves the action's name unchanged.
  */
 static const struct {
 	const char *kind, *action, *docker_name;
@@ -234,7 +234,7 @@ static const struct {
 
 static const char *docker_action(const Pb__Event *e)
 {
-	/* The service of a plain container is not shown. */
+	/* A container from `docker run` is stored as a service, whose events are hidden. */
 	if (sw_streq(e->kind, "service") &&
 	    msg_kv_get(e->attributes, e->n_attributes, "container") != NULL)
 		return NULL;

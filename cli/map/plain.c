@@ -247,7 +247,7 @@ static int read_restart(const json_t *j, Pb__ServiceSpec *s, struct sw_error *er
 
 /* ---- mounts ---- */
 
-/* Returns NULL if something is already mounted there. */
+/* Returns NULL if the spec already has a mount at `target`. */
 static Pb__Mount *add_mount(Pb__ContainerSpec *c, Pb__MountType type, const char *target)
 {
 	Pb__Mount *m;
@@ -346,7 +346,7 @@ static int read_networks(const json_t *j, Pb__ServiceSpec *s, struct sw_error *e
 
 /*
  * `key` has the form "80/tcp". If the binding is missing or has no host port, the managers choose
- * one.
+ * the host port.
  */
 static int add_port(Pb__ServiceSpec *s, const char *key, const json_t *binding,
 		    struct sw_error *err)

@@ -174,8 +174,8 @@ int docker_read_service(const json_t *given, const Pb__ServiceSpec *stored,
 /* ---- the service ---- */
 
 /*
- * Returns NULL if there is no address yet, because clients reject the whole response if they can't
- * parse one of its addresses.
+ * Returns the network of `use`, or NULL if `use` has no address yet. Such entries must be omitted,
+ * because clients reject the whole response if they can't parse one of its addresses.
  */
 static const Pb__Network *network_if_assigned(const Pb__TaskNetwork *use,
 					      const struct docker_view *view)
@@ -192,7 +192,7 @@ static void write_job(json_t *j, const Pb__Service *s)
 					 : NULL;
 	/*
 	 * A client that waits for a job reads the iteration number once, perhaps before the run has
-	 * begun.
+	 * begun. So a run that is about to begin is already counted.
 	 */
 	bool run_pending =
 		s->spec->schedule == NULL && (last == NULL || last->revision_id != s->revision_id);
@@ -255,8 +255,8 @@ json_t *docker_service(const Pb__Service *s, const struct docker_view *view)
 static void write_status(json_t *j, const Pb__Task *t, const struct docker_view *view)
 {
 	/*
-	 * Proxies send requests to any task that is "running", so a task that is down shows as
-	 * "starting".
+	 * Proxies send requests to any task that is "running", so a task whose container is down
+	 * and awaiting a restart shows as "starting".
 	 */
 	const char *state = t->down ? "starting" : task_state_of(t->state)->name;
 	/* If Err is set, the CLI shows it instead of the progress bar. */

@@ -82,6 +82,7 @@ static const struct map_row config_ref_rows[] = {
 };
 static const struct map config_ref = {config_ref_rows, .read = config_ref_read};
 
+/* Relates our security options to the members of Docker's Privileges. */
 static const struct {
 	const char *option, *json, *mode; /* if `mode` is NULL, the JSON value is a boolean */
 } privileges[] = {

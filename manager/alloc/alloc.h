@@ -1,5 +1,6 @@
 /**
- * The allocator: subnets and VNIs for networks, addresses for tasks, published ports for services.
+ * The allocator assigns subnets and VXLAN IDs (VNIs) to networks, addresses to tasks, and published
+ * ports to services.
  *
  * It does no I/O. The set of resources in use is derived from the stored objects (alloc_reset), so
  * nothing can leak: an address is free when no live task has it, and a subnet is free when no
@@ -15,14 +16,14 @@ struct alloc *alloc_new(struct store *s);
 void alloc_free(struct alloc *a);
 
 /**
- * Call this for every committed change, on every manager. alloc_reset rebuilds from the store; call
- * it after a failed commit.
+ * Updates the set of resources in use. Call this for every committed change, on every manager.
  */
 void alloc_on_change(struct alloc *a, const struct store_change *c);
+/** Rebuilds the set of resources in use from the store. Call this after a failed commit. */
 void alloc_reset(struct alloc *a);
 /**
- * Makes the next pass retry every pending allocation, because a new leader does not know what its
- * predecessor tried.
+ * Makes the next alloc_run retry every pending allocation. A new leader needs this, because it does
+ * not know what its predecessor tried.
  */
 void alloc_retry(struct alloc *a);
 

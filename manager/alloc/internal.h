@@ -33,14 +33,15 @@ struct alloc {
 	struct omap numbers;  /* (node number, 0): the numbers in use */
 	struct omap nodes;    /* (node, 0): nodes without a number */
 	struct omap routes;   /* (address << 8 | prefix, node): routes of the hosts */
-	bool freed; /* something was freed since the last pass, so waiting tasks are retried */
+	bool freed; /* something was freed since the last alloc_run, so waiting tasks are retried */
 	uint32_t next_vni, next_number;
 };
 
 struct pool *pool_get(const struct alloc *a, uint64_t network_id);
 /**
  * Like pool_get, but creates a missing pool if the network has a subnet. One change can give a
- * network its subnet and assign addresses in it to tasks, and the tasks may be reported first.
+ * network its subnet and assign addresses in it to tasks, and alloc_on_change may see the tasks
+ * first.
  */
 struct pool *pool_ensure(struct alloc *a, uint64_t network_id);
 struct pool *pool_add(struct alloc *a, uint64_t network_id, uint32_t subnet, unsigned prefix,
@@ -62,7 +63,10 @@ struct alloc_ip alloc_ip(uint32_t address);
 /* service.c */
 void alloc_service_changed(struct alloc *a, const Pb__Service *old, const Pb__Service *new);
 void allocate_service(struct alloc *a, struct store_tx *tx, uint64_t id);
-/** Reserves the addresses that services request, in the network's new pool. `tx` may be NULL. */
+/**
+ * Reserves the addresses that services request in network `id`, whose pool has just been created.
+ * Includes the services in `tx`, which may be NULL.
+ */
 void alloc_reserve_claims(struct alloc *a, const struct store_tx *tx, uint64_t id);
 /** Whether the service should have a virtual address in the network. */
 bool alloc_wants_vip(const Pb__Service *s, uint64_t network);
@@ -79,8 +83,10 @@ int subnet_choose(const struct alloc *a, const struct store_tx *tx, uint32_t *re
 const Pb__Node *subnet_find_overlapping_route(const struct alloc *a, uint32_t subnet,
 					      unsigned prefix, uint32_t *ret_route,
 					      unsigned *ret_prefix);
+/** Adds the node's routes to a->routes or, if `present` is false, removes them. `n` may be NULL. */
 void subnet_track_routes(struct alloc *a, const Pb__Node *n, bool present);
 /** Returns a network that overlaps the subnet, or NULL. */
 const Pb__Network *subnet_find_overlapping_network(const struct alloc *a, uint32_t subnet,
 						   unsigned prefix);
+/** Whether networks with this driver get a subnet, regardless of whether this one has it yet. */
 bool network_has_subnet(const Pb__NetworkSpec *spec);

@@ -11,6 +11,7 @@
 
 #include <arpa/inet.h>
 
+/* A claim is a fixed address that a service requests (ipv4_address) for one of its slots. */
 enum { MAX_CLAIMS = 4096 };
 
 static bool is_ingress(const Pb__PortConfig *p)
@@ -187,7 +188,7 @@ static void mark_service(struct alloc *a, const Pb__Service *s, bool in_use)
 	if (s == NULL)
 		return;
 	/*
-	 * Marks the service's assigned ports, and the requested ones that the next pass will
+	 * Marks the service's assigned ports, and the requested ones that the next alloc_run will
 	 * assign. A port that it no longer requests may already belong to another service as a
 	 * result of the same write.
 	 */
@@ -234,8 +235,9 @@ static bool has_port(Pb__PortConfig *const *ports, size_t n, const Pb__PortConfi
 }
 
 /*
- * The port that this service already has for the same target, so that updates don't change it.
- * Ports that the spec names, or that are `taken` by its earlier entries, don't count.
+ * Returns the published port that this service already has for the same target, or 0. Reusing it
+ * keeps the port stable across updates. Ports that the spec names explicitly, or that are `taken`
+ * by its earlier entries, are skipped.
  */
 static uint32_t previous_port(const Pb__Service *s, const Pb__PortConfig *want,
 			      Pb__PortConfig *const *taken, size_t n_taken)
@@ -315,8 +317,8 @@ static void allocate_vips(struct alloc *a, Pb__Service *s)
 }
 
 /*
- * Whether a pass can assign a virtual address. If it can't, the service must not be edited, or else
- * every pass would repeat the same write.
+ * Whether a virtual address can be assigned or released now. If not, the service must not be
+ * edited, or else every alloc_run would repeat the same write.
  */
 static bool can_allocate_vip(struct alloc *a, const Pb__Service *s)
 {

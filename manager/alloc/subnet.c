@@ -15,7 +15,10 @@ bool network_has_subnet(const Pb__NetworkSpec *spec)
 	       sw_streq(spec->driver, "bridge");
 }
 
-/* The subnet that the network has, or will get in the next pass. */
+/*
+ * Gets the subnet that the network has, or that its spec requests. Returns false if there is
+ * neither.
+ */
 static bool subnet_of(const Pb__Network *n, uint32_t *ret_subnet, unsigned *ret_prefix)
 {
 	if (n->prefix == 0)
@@ -100,8 +103,10 @@ const Pb__Node *subnet_find_overlapping_route(const struct alloc *a, uint32_t su
 	return NULL;
 }
 
-/* Walks the pool and skips subnets that are in use. This is fast enough for a few thousand
- * networks. */
+/*
+ * Walks the cluster's address pools and skips subnets that are in use. This is fast enough for a
+ * few thousand networks.
+ */
 int subnet_choose(const struct alloc *a, const struct store_tx *tx, uint32_t *ret_subnet,
 		  unsigned *ret_prefix, struct sw_error *err)
 {

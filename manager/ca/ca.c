@@ -18,7 +18,7 @@ enum { MAX_CSR = 8192, PADDING_MAX = 4096, WARN_EVERY_MS = 1000 };
 
 struct ca {
 	struct ca_env env;
-	int64_t warned_ms;
+	int64_t warned_ms; /* wall-clock time of the last warning about a refused request */
 };
 
 struct ca *ca_new(const struct ca_env *env)
@@ -53,9 +53,10 @@ static int admit_operator(const struct store *store, const struct rpc_peer *peer
 }
 
 /*
- * If this manager was offline for a while, or has only just joined, its state may be older than the
- * certificate. It must still accept Raft messages from such a peer, or there may be no majority to
- * elect a leader.
+ * Checks a peer that presents a manager's certificate. A demoted peer is treated as a worker.
+ * However, our state may be older than the certificate, if this manager was offline or has only
+ * just joined. The peer is then marked as unknown, and its Raft messages are still accepted;
+ * otherwise there might be no majority to elect a leader.
  */
 static void admit_manager(const struct store *store, struct rpc_peer *peer)
 {
@@ -295,7 +296,8 @@ static void issue_on_end(struct rpc_stream *s, const struct sw_error *status, vo
 static const struct rpc_stream_ops issue_ops = {.on_end = issue_on_end};
 
 /*
- * A member with stale state uses manager_cert_ms to distinguish a new manager from a demoted one.
+ * manager_cert_ms lets admit_manager tell a newly promoted manager from a demoted one, even when
+ * its own state is stale.
  */
 void ca_record_cert(Pb__Node *n, const struct pki_subject *cert, uint32_t ca_number)
 {

@@ -2,11 +2,11 @@
  * The cluster's certificate authority. It runs on the leader and decides which nodes may join, and
  * in which role.
  *
- * A joining node presents a token, and gets a node row and a certificate for the token's role. A
- * node that renews its certificate presents the old one and gets one for the role in its row: this
- * is how promotions and demotions take effect. Its latest certificate is accepted for this even if
- * it has expired (for example, because all hosts were off for months) or the CA was rotated while
- * the node was offline.
+ * A joining node presents a token, and gets a row (a node object in the store) and a certificate
+ * for the token's role. A node that renews its certificate presents the old one and gets one for
+ * the role in its row: this is how promotions and demotions take effect. Its latest certificate is
+ * accepted for this even if it has expired (for example, because all hosts were off for months) or
+ * the CA was rotated while the node was offline.
  */
 #pragma once
 
@@ -50,6 +50,7 @@ struct ca_bootstrap {
 };
 /** Records the node's latest certificate in its row. */
 void ca_record_cert(Pb__Node *n, const struct pki_subject *cert, uint32_t ca_number);
+/** Adds a new cluster's initial objects to `tx`. */
 void ca_fill_bootstrap(struct store_tx *tx, struct sw_rand *rng,
 		       const struct ca_bootstrap *bootstrap);
 /** Adds just the manager's node to an existing cluster. The CA, pools and port in `bootstrap` are

@@ -1,8 +1,8 @@
 /**
- * Encodes and decodes the frames that members exchange (docs/protocols/raft.md). Decoding trusts
- * nothing: every length is checked before memory is allocated. The conditions that libraft asserts
- * (entry types, order of terms, well-formed configurations) are checked here, because Debian builds
- * it without assertions.
+ * Encodes and decodes the frames that Raft members exchange (docs/protocols/raft.md). Decoding
+ * trusts nothing: every length is checked before memory is allocated. The conditions that libraft
+ * asserts (entry types, order of terms, well-formed configurations) are checked here, because
+ * Debian builds it without assertions.
  */
 #pragma once
 
@@ -10,7 +10,7 @@
 #include "manager/consensus/core.h"
 
 enum {
-	CONS_FRAME_SOFT_MAX = 1024 * 1024, /* frames are filled with rows up to this size */
+	CONS_FRAME_SOFT_MAX = 1024 * 1024, /* frames are filled with entries up to this size */
 	CONS_FRAME_MAX = 2 * CONS_FRAME_SOFT_MAX,
 	CONS_CONF_MAX = 64 * 1024,
 	CONS_MEMBERS_MAX = 64,
@@ -47,12 +47,13 @@ struct cons_frame {
 			uint32_t n;
 		} append;
 		struct {
+			/* the rejected index, or 0 on success; the follower's last index */
 			uint64_t rejected, last;
 			uint16_t features;
 		} append_result;
 		struct {
 			uint64_t candidate, last, last_term;
-			bool disrupt, pre;
+			bool disrupt, pre; /* vote even if there is a leader; a pre-vote */
 		} vote;
 		struct {
 			bool granted, pre;

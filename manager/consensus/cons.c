@@ -1,8 +1,8 @@
 /*
- * Runs a Raft member on an event loop. The public functions only queue work. Everything
- * happens in `run_turn`, once per turn of the loop: it handles completed disk writes, frames from
- * peers, proposals (as one SUBMIT) and timeouts, and then calls the callbacks that are due. So no
- * callback ever fires inside a cons_ call.
+ * Runs a Raft member on an event loop. The public functions only queue work. Everything happens in
+ * `run_turn`, once per turn (iteration) of the loop. It passes completed disk writes, frames from
+ * peers, proposals (in one batch) and timeouts to the Raft logic in core.c, and then calls the
+ * callbacks that are due. So no callback ever fires inside a cons_ call.
  */
 #include "manager/consensus/cons.h"
 
@@ -25,7 +25,9 @@ enum { MAX_IN_FLIGHT = 8192, MAX_INBOUND = 64 * 1024 * 1024 };
 
 typedef void (*done_cb)(void *arg, int status, uint64_t index);
 
-/* A proposal or a waiting reader that has not been answered yet. */
+/*
+ * A call to cons_propose, or to cons_barrier (a "reader"), whose callback has not been called yet.
+ */
 struct proposal {
 	struct sw_list link;
 	struct cons_entry *entry; /* NULL for a reader; the readers of one turn share a barrier */
@@ -59,8 +61,9 @@ struct cons {
 	struct sw_timer timer;
 	struct sw_later later;
 	uv_async_t async;
+	/* Proposals move from `pending` (not yet submitted) to `in_flight` to `answered`. */
 	struct sw_list events, pending, in_flight, answered;
-	size_t n_in_flight, n_inbound;
+	size_t n_in_flight, n_inbound; /* unanswered proposals; bytes of frames in `events` */
 	bool in_turn, closing, torn_down, fatal, disk_failing;
 	done_cb changed_cb; /* callback of the running membership change */
 	void *changed_arg;
@@ -73,7 +76,7 @@ struct cons {
 		uint64_t index;
 		size_t size;
 		struct sw_error err;
-	} snap;
+	} snap; /* the snapshot that a worker thread is writing */
 };
 
 /* ---- I/O callbacks for the core ---- */
@@ -343,7 +346,10 @@ static void handle_events(struct cons *c)
 	}
 }
 
-/* Moves the turn's proposals (or readers) to `in_flight`, which stays in order of index. */
+/*
+ * Moves the pending proposals or, if `proposals` is false, the pending readers to `in_flight`,
+ * which stays in order of index. If `rc` is an error, they fail with it.
+ */
 static void move_pending(struct cons *c, bool proposals, uint64_t index, uint64_t term, int rc)
 {
 	sw_list_each_safe (l, &c->pending) {

@@ -1,6 +1,7 @@
 /**
- * A member of the cluster's Raft group. It wraps libraft's step API in guards, keeps the log in
- * SQLite, and sends messages over our own channels. No other folder includes raft.h.
+ * A member of the cluster's Raft group. It wraps libraft's step API in guards (workarounds for its
+ * flaws), keeps the log in SQLite, and sends messages over our own channels. No other folder
+ * includes raft.h.
  *
  * `cons` does not interpret proposals: they are opaque bytes, and the state machine gets them back
  * in the same order on every member. One thread (the loop's) owns it; the disk has its own worker.
@@ -79,12 +80,12 @@ struct cons_options {
 	uint64_t seed;
 };
 
-/** Creates the first member of a new group. Refuses a folder that is not pristine. */
+/** Creates the first member of a new group. Refuses a folder that is already in use. */
 int cons_bootstrap(const char *dir, uint64_t raft_id, const char *address,
 		   struct sw_error *err) SW_MUST_CHECK;
 /**
  * Creates the first member of a new group from the state as of entry
- * `index` in `term` of another group. Refuses a folder that is not pristine. `on_new_group` works
+ * `index` in `term` of another group. Refuses a folder that already exists. `on_new_group` works
  * as in cons_recover.
  */
 int cons_create_group(const char *dir, uint64_t raft_id, const char *address, uint64_t index,
@@ -100,12 +101,15 @@ int cons_recover(const char *dir, uint64_t raft_id, const char *address, const s
 		 void (*on_new_group)(void *arg, uint64_t index),
 		 struct sw_error *err) SW_MUST_CHECK;
 /**
- * Loads the state from disk, restores the snapshot and starts. With a pristine folder, this member
+ * Loads the state from disk, restores the snapshot and starts. With an empty folder, this member
  * waits to be added to a group.
  */
 int cons_open(uv_loop_t *loop, const struct cons_options *o, struct cons **ret,
 	      struct sw_error *err) SW_MUST_CHECK;
-/** Writes what is queued, then stops. cb is called on a later turn, after which `c` is freed. */
+/**
+ * Writes what is queued, then stops. cb is called on a later turn of the event loop, after which
+ * `c` is freed.
+ */
 void cons_close(struct cons *c, void (*cb)(void *), void *arg);
 
 /** Encrypts the log's key if this node now has a disk key (proto/pki/keyfile.h). Blocks. */
@@ -122,16 +126,17 @@ void cons_peer_lost(struct cons *c, uint64_t raft_id);
 void cons_disowned(struct cons *c);
 
 /**
- * Proposes a copy of this entry. All proposals of one turn are sent as one batch. cb is called
- * exactly once, on a later turn: with 0 and the entry's index once it has been applied here,
- * SW_ENOTLEADER if it was certainly not accepted, or SW_EUNKNOWN if leadership was lost and the
- * entry may or may not be committed.
+ * Proposes a copy of this entry. All proposals made in one turn of the event loop are sent as one
+ * batch. cb is called exactly once, on a later turn: with 0 and the entry's index once it has been
+ * applied here, SW_ENOTLEADER if it was certainly not accepted, or SW_EUNKNOWN if leadership was
+ * lost and the entry may or may not be committed.
  */
 void cons_propose(struct cons *c, const uint8_t *p, size_t n,
 		  void (*cb)(void *arg, int status, uint64_t index), void *arg);
 /**
  * Provides linearizable reads on the leader: cb is called when everything acknowledged before this
- * call has been applied here. Readers that wait share one barrier.
+ * call has been applied here. This takes an empty log entry (a barrier), which concurrent callers
+ * share.
  */
 void cons_barrier(struct cons *c, void (*cb)(void *arg, int status, uint64_t index), void *arg);
 

@@ -1,7 +1,9 @@
 /*
- * The core's events: frames from peers, completed disk writes, proposals, and startup. Each becomes
- * one or more steps of raft (step.c). After that, the core applies any committed entries, and
- * begins a snapshot if one is due.
+ * Handles the events of the core, which is the I/O-free half of a Raft member (core.h): frames from
+ * peers, completed disk writes, proposals, and startup. Each becomes one or more steps of libraft,
+ * called "raft" below (step.c). After that, the core applies any committed entries, and begins a
+ * snapshot if one is due. Labels such as S5 refer to the guards (workarounds for libraft's flaws)
+ * in docs/protocols/raft.md.
  */
 #include "manager/consensus/core.h"
 
@@ -198,6 +200,7 @@ static void restart_if_drained(struct cons_core *c)
 
 /* ---- after each event ---- */
 
+/* Tells raft about the configuration changes that have been committed and applied. */
 static void feed_changes(struct cons_core *c)
 {
 	uint64_t commit = raft_commit_index(&c->raft);
@@ -314,7 +317,9 @@ void core_settle(struct cons_core *c)
 {
 	if (c->failed || c->stalled)
 		return;
-	/* S12: leadership was lost while our own write of the change was being held back. */
+	/*
+	 * S12: leadership was lost while our own write of a membership change was being held back.
+	 */
 	if (c->hold_from != 0 && !c->restarting && raft_state(&c->raft) != RAFT_LEADER)
 		core_restart(c);
 	if (c->hold_from != 0 && !c->restarting) {

@@ -1,8 +1,8 @@
 /**
- * The pure half of a Raft member: libraft's raft_step behind guards (guards.c), with no clock, no
- * loop, no disk and no network of its own. The time is passed in as `now` (monotonic milliseconds),
- * and all I/O goes through `struct cons_io`. cons.c runs one core, and tests/sim runs many at once
- * on virtual time.
+ * The core is the half of a Raft member that does no I/O. It wraps libraft's raft_step in guards,
+ * which work around its flaws (guards.c), and has no clock, loop, disk or network of its own. The
+ * time is passed in as `now` (monotonic milliseconds), and all I/O goes through `struct cons_io`.
+ * cons.c runs one core, and tests/sim runs many at once on virtual time.
  *
  * No function of struct cons_io may call back into the core; the core's owner passes results in
  * later. After each call, cons_core_next_tick returns the time at which to call cons_core_tick.
@@ -69,7 +69,8 @@ struct cons_io {
 	bool (*set_term)(void *arg, uint64_t term, uint64_t vote);
 
 	/*
-	 * The disk queue: a single FIFO. cons_core_written reports the highest seq that is durable.
+	 * The next three functions add an operation to the disk queue, a single FIFO. `seq` numbers
+	 * the operations. The owner passes the highest durable one to cons_core_written.
 	 */
 	/**
 	 * Deletes every entry from index `from` on, then appends. The array belongs to the caller,
@@ -155,7 +156,9 @@ void cons_core_receive(struct cons_core *c, uint64_t now, uint64_t from, const c
 		       const uint8_t *p, size_t n);
 /** Reports that everything in the disk queue up to seq is durable. */
 void cons_core_written(struct cons_core *c, uint64_t now, uint64_t seq);
-/** `size` is the size of the snapshot's state in bytes. */
+/**
+ * Reports the result of cons_io.snapshot_take. `size` is the size of the snapshot's state in bytes.
+ */
 void cons_core_snapshot_taken(struct cons_core *c, uint64_t now, bool ok, size_t size);
 void cons_core_tick(struct cons_core *c, uint64_t now);
 uint64_t cons_core_next_tick(const struct cons_core *c);
@@ -173,15 +176,15 @@ int cons_core_propose(struct cons_core *c, uint64_t now, struct cons_entry **e, 
 		      uint64_t *ret_first, uint64_t *ret_term);
 
 /**
- * Returns 0 if the change has started; on_changed then reports its result. Returns SW_EPRECOND
- * while another change is in progress.
+ * These two add and remove a member. They return 0 if the change has started; on_changed then
+ * reports its result. They return SW_EPRECOND while another change is in progress.
  */
 int cons_core_add(struct cons_core *c, uint64_t now, uint64_t id, const char *address);
 int cons_core_remove(struct cons_core *c, uint64_t now, uint64_t id);
 /** Transfers leadership to this voter, or to the most suitable one if the ID is 0. */
 int cons_core_transfer(struct cons_core *c, uint64_t now, uint64_t to);
 
-bool cons_core_is_leader(const struct cons_core *c);      /* elected, and its barrier is applied */
+bool cons_core_is_leader(const struct cons_core *c); /* elected, and its first entry is applied */
 bool cons_core_is_raft_leader(const struct cons_core *c); /* elected */
 uint64_t cons_core_leader(const struct cons_core *c, const char **ret_address);
 uint64_t cons_core_term(const struct cons_core *c);

@@ -1,4 +1,8 @@
-/** The core's state, for the files of consensus/ that implement it. */
+/**
+ * The state of the core (core.h), for the files of consensus/ that implement it. "raft" means
+ * libraft. Labels such as S4 refer to the guards (workarounds for libraft's flaws) in
+ * docs/protocols/raft.md. All times are in monotonic milliseconds.
+ */
 #pragma once
 
 #include "base/buf.h"
@@ -67,14 +71,14 @@ struct cons_core {
 	uint64_t term, vote; /* as on disk */
 	uint64_t commit;     /* the highest commit index so far; libraft's may decrease */
 	uint64_t applied;
-	uint64_t fed;          /* changes up to here were passed to this instance of raft */
+	uint64_t fed;          /* raft was told of applied configurations up to this index */
 	uint64_t stored;       /* the last index reported to raft as durable */
 	struct cons_meta snap; /* the current snapshot; index 0 = none */
 	struct cons_meta conf; /* configuration as of `applied` (index, term unused) */
 
 	struct disk_op *ops; /* in order of seq */
 	size_t n_ops, cap_ops;
-	uint64_t seq, done_seq;
+	uint64_t seq, done_seq; /* the last operation queued, and the last that is durable */
 
 	/*
 	 * The term or vote could not be written: the update in `held` and all other work are
@@ -97,9 +101,10 @@ struct cons_core {
 	struct cons_meta new_snapshot;
 
 	uint64_t hold_from; /* S12: the first entry whose local write is held back, or 0 */
+	/* The write waits until this new voter has the entry. At the deadline, raft restarts. */
 	uint64_t hold_voter, hold_deadline;
-	uint64_t
-		unsent_from; /* S12: entries from here on are not sent until they are durable here */
+	/* S12: entries from this index on are not sent until they are on our own disk. */
+	uint64_t unsent_from;
 
 	bool was_leader; /* according to raft, at the end of the last event */
 	bool notified_leading;
@@ -111,7 +116,7 @@ struct cons_core {
 
 	uint64_t next_heartbeat;
 	uint64_t next_election;       /* no election before this time */
-	uint64_t stalled_timer_start; /* election timer period in which we last stalled */
+	uint64_t stalled_timer_start; /* start of the election timer when last starved of CPU */
 	uint64_t next_removal_check;  /* when to check again whether we were removed */
 	uint64_t failover_due;        /* time of the next quick fail-over attempt, or 0 */
 	unsigned failover_tries;
@@ -188,18 +193,19 @@ bool guard_change_allowed(struct cons_core *c, uint64_t member_id, bool same_rol
 void members_tick(struct cons_core *c);
 void members_applied(struct cons_core *c, uint64_t index);
 void members_abort_change(struct cons_core *c);
+/** The time at which members_tick is next due, or UINT64_MAX. */
 uint64_t members_next(const struct cons_core *c);
 
 /* transfer.c */
 void transfer_begin(struct cons_core *c, uint64_t peer, const char *address, uint64_t index);
 void transfer_ack(struct cons_core *c, uint64_t from, const struct cons_frame *f);
 void transfer_tick(struct cons_core *c);
+/** The time at which transfer_tick is next due, or UINT64_MAX. */
 uint64_t transfer_next(const struct cons_core *c);
 void transfer_stop_all(struct cons_core *c);
 /**
  * Returns the index of a snapshot that raft believes it is sending to this member but that will
- * never arrive, or
- * 0. Each loss is reported once.
+ * never arrive. Returns 0 if there is none. Each loss is reported once.
  */
 uint64_t transfer_lost(struct cons_core *c, uint64_t peer);
 /** Records that the member has all entries up to `index`. */

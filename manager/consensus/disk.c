@@ -1,5 +1,6 @@
 /*
- * The disk queue and its worker thread. disk_db.c carries out the batches.
+ * Queues writes to the Raft log. A worker thread takes them from the queue in batches, and passes
+ * each batch to disk_db.c.
  */
 #include "manager/consensus/disk.h"
 

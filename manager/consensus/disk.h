@@ -1,11 +1,12 @@
 /**
- * A member's data folder. The log, term and vote are kept in SQLite (WAL, synchronous=FULL,
+ * A Raft member's data folder. The log, term and vote are kept in SQLite (WAL, synchronous=FULL,
  * exclusive locking), and snapshots in separate files. Everything is encrypted. See
  * docs/formats/raft-log.md.
  *
- * One worker thread processes the queue in order, batching the waiting operations into one
- * transaction. A failed transaction is repeated until it succeeds, and is not reported until then;
- * `cons_disk_error` gives the reason.
+ * Writes are queued, each with a sequence number, `seq`. One worker thread processes the queue in
+ * order, batching the waiting operations into one transaction. A failed transaction is repeated
+ * until it succeeds, and its operations don't count as durable until then. `cons_disk_error` gives
+ * the reason for the failure.
  */
 #pragma once
 
@@ -27,6 +28,7 @@ int cons_disk_open(const char *dir, uint64_t raft_id, void (*notify)(void *), vo
 /** Writes what is queued (with one retry), then stops. */
 void cons_disk_close(struct cons_disk *d);
 
+/** Bypasses the queue, and blocks until the term and vote are durable. Returns false on failure. */
 bool cons_disk_set_term(struct cons_disk *d, uint64_t term, uint64_t vote);
 void cons_disk_write(struct cons_disk *d, uint64_t seq, uint64_t from,
 		     struct cons_entry *const *entries, size_t n);

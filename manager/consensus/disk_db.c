@@ -20,7 +20,7 @@
 
 #define REJOIN_ADVICE "remove this manager's data folder and join it again as a new manager"
 
-/* Kinds of sealed rows; snapshot.c uses kind 3. */
+/* Kinds of encrypted records, for struct seal_name; snapshot.c uses kind 3. */
 enum { SEAL_ROW = 1, SEAL_TERM = 2, SEAL_META = 4 };
 
 enum { Q_INSERT_ROW, Q_DELETE_FROM, Q_DELETE_BELOW, Q_SET_STATE, Q_SET_COUNT, N_QUERIES };

@@ -1,8 +1,11 @@
-/** Opens, checks and loads the database in a member's folder, and writes batches of jobs to it. */
+/**
+ * Opens, checks and loads the database in a Raft member's folder, and writes batches of jobs to it.
+ */
 #pragma once
 
 #include "manager/consensus/core.h"
 
+/** A job writes log entries, makes our own snapshot current, or installs a received snapshot. */
 enum disk_job_kind { DISK_WRITE, DISK_SNAPSHOT, DISK_INSTALL };
 
 struct disk_job {

@@ -1,7 +1,7 @@
 /*
- * Guards that make libraft's core safe to use, one function each, numbered as in
- * docs/protocols/raft.md. Guards that depend on the order of steps (S5, S7, S8, S11, S12) are in
- * core.c, members.c and transfer.c.
+ * Guards are workarounds that make libraft safe to use. Each is one function, and is numbered (S1,
+ * S2, ...) as in docs/protocols/raft.md. Guards that depend on the order of steps (S5, S7, S8, S11,
+ * S12) are in core.c, members.c and transfer.c.
  */
 #include "manager/consensus/core_internal.h"
 
@@ -106,7 +106,10 @@ void guard_lost_snapshot(struct cons_core *c, uint64_t from, struct cons_frame *
 		f->append_result.rejected = lost;
 }
 
-/* S13: a rejection of entries that are known to match is late or a duplicate. */
+/*
+ * S13: a rejection of entries that are known to match is late or a duplicate, so it is rewritten as
+ * a success.
+ */
 void guard_stale_rejection(struct cons_core *c, uint64_t from, struct cons_frame *f)
 {
 	raft_index match = 0;
@@ -183,11 +186,12 @@ static unsigned count_current_voters(struct cons_core *c, uint64_t member_id, un
 }
 
 /*
- * S7: the membership may change only when the barrier of our term is applied, and all other voters
- * are current. There are two exceptions. An address change does not affect the majority, and other
- * members may be waiting for their own address changes. The removal of an unreachable member needs
- * only a majority of the remaining voters, which can then elect a leader by themselves; otherwise
- * two dead members would block each other's removal.
+ * S7: the membership may change only when the barrier (the first entry of our term) is applied, and
+ * all other voters have it and the last configuration. There are two exceptions to the latter rule.
+ * An address change (`same_roles`) does not affect the majority, and other members may be waiting
+ * for their own address changes. The removal of an unreachable member needs only a majority of the
+ * remaining voters, which can then elect a leader by themselves; otherwise two dead members would
+ * block each other's removal.
  */
 bool guard_change_allowed(struct cons_core *c, uint64_t member_id, bool same_roles)
 {

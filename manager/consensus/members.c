@@ -1,6 +1,7 @@
 /*
- * Changes the membership, one member at a time. Adding a member makes it a standby, lets it catch
- * up, and then makes it a voter. Each step waits until guard_change_allowed (guard S7) permits it.
+ * Changes the membership of the Raft group, one member at a time. Adding a member makes it a
+ * standby (which gets the log but has no vote), lets it catch up, and then makes it a voter. Each
+ * step waits until guard_change_allowed (S7 in guards.c) permits it.
  */
 #include "base/mem.h"
 #include "manager/consensus/core_internal.h"
@@ -124,7 +125,7 @@ static void change_begin(struct cons_core *c)
 	else if (s->role == RAFT_VOTER)
 		change_try(c, RAFT_VOTER, STEP_PROMOTING); /* its address has changed */
 	else
-		c->change.step = STEP_CATCH_UP; /* an earlier leader completed this step */
+		c->change.step = STEP_CATCH_UP; /* an earlier attempt made it a standby */
 }
 
 void members_tick(struct cons_core *c)

@@ -51,8 +51,8 @@ static int serialize_snapshot(const struct cons_fsm *fsm, struct sw_buf *out, st
 }
 
 /*
- * If the process dies between the two writes, the old group has a member with a high term, which
- * does no harm.
+ * Writes the new term, and then the snapshot. If the process dies between the two writes, the old
+ * group has a member with a high term, which does no harm.
  */
 static int write_group(struct disk_db *db, uint64_t term, const struct cons_meta *meta,
 		       const struct sw_buf *state, struct sw_error *err)

@@ -1,7 +1,8 @@
 /*
- * Passes one event to raft, and carries out the resulting update in the order that libraft
- * requires. The term and vote are made durable first. Entries, snapshot, messages, state and commit
- * follow.
+ * Passes one event to libraft ("raft" below), and carries out the resulting update in the order
+ * that libraft requires. The term and vote are made durable first. Entries, snapshot, messages,
+ * state and commit follow. Labels such as S12 refer to the guards (workarounds for libraft's flaws)
+ * in docs/protocols/raft.md.
  */
 #include "manager/consensus/core.h"
 
@@ -10,7 +11,7 @@
 #include "base/str.h"
 #include "manager/consensus/core_internal.h"
 
-enum { HOLD_MS = 2000 }; /* S12: how long our own write may be held back */
+enum { HOLD_MS = 2000 }; /* S12: how long our write may wait for a new voter */
 
 /* Sends the message's entries in one or more frames, each of up to about CONS_FRAME_SOFT_MAX
  * bytes. */
@@ -121,11 +122,13 @@ static void collect_rows(struct cons_core *c, struct raft_update *u)
 				cons_entry_new(e->term, (uint8_t)e->type, e->buf.base, e->buf.len);
 	}
 	if (c->submitting == 0)
-		raft_free(u->entries.batch[0].batch); /* the token, or raft's own barrier */
+		raft_free(u->entries.batch[0].batch); /* from receive_append, or raft's barrier */
 }
 
 /*
  * S12: detects when this leader changes the number of voters from one to two, or from two to one.
+ * In the first case our own write of the change waits until the new voter has it. In the second,
+ * the change is not sent until we have written it.
  */
 static void check_voter_count_change(struct cons_core *c, uint64_t index,
 				     const struct cons_entry *e)
@@ -267,7 +270,10 @@ static bool write_term(struct cons_core *c)
 	return true;
 }
 
-/* A reply points to the address in the received message, which does not outlive the step. */
+/*
+ * Suspends the update until the term and vote can be written. The recipients' addresses are copied,
+ * because a reply points into the received message, which does not outlive the step.
+ */
 static void stall(struct cons_core *c)
 {
 	unsigned n = (c->held.flags & (RAFT_UPDATE_MESSAGES)) != 0 ? c->held.messages.n : 0;

@@ -1,7 +1,7 @@
 /*
- * The core's timers: heartbeats, elections, quick fail-over after the connection to the leader
- * breaks, and checks for whether this member was removed. Also computes when the core must be
- * called next.
+ * The timers of a Raft member's core (core.h): heartbeats, elections, quick fail-over after the
+ * connection to the leader breaks, and checks for whether this member was removed. Also computes
+ * when the core must be called next.
  */
 #include "manager/consensus/core.h"
 
@@ -47,7 +47,10 @@ static void tick_election(struct cons_core *c)
 	    raft_role(&c->raft) != RAFT_VOTER || was_starved(c))
 		return;
 	c->next_election = c->now + ELECTION_PAUSE_MS;
-	/* S5: a sole voter would lead again in its old term. */
+	/*
+	 * Guard S5 (docs/protocols/raft.md): a sole voter would lead again in its old term, so
+	 * restart raft, which begins a new one.
+	 */
 	if (core_is_sole_voter(c) && guard_enabled(c, CONS_S5))
 		core_restart(c);
 	else
@@ -106,6 +109,7 @@ static void tick_failover(struct cons_core *c)
 		return;
 	if (++c->failover_tries < FAILOVER_TRIES)
 		c->failover_due = c->now + FAILOVER_RETRY_MS;
+	/* Backdate the election timer, so that raft sees it as expired. */
 	c->raft.election_timer_start =
 		c->now > 2 * c->options.election_ms ? c->now - 2 * c->options.election_ms : 0;
 	step_timeout(c);
@@ -195,6 +199,7 @@ void cons_core_peer_lost(struct cons_core *c, uint64_t now, uint64_t id)
 	c->raft.follower_state.current_leader.id = 0;
 	for (unsigned i = 0; i < conf->n && conf->servers[i].id != c->options.id; i++)
 		rank += conf->servers[i].role == RAFT_VOTER && conf->servers[i].id != id;
+	/* The voters campaign one after another, in order of rank, to avoid a split vote. */
 	c->failover_due = now + FAILOVER_BASE_MS + FAILOVER_RANK_MS * rank;
 	c->failover_tries = 0;
 	core_settle(c);

@@ -1,7 +1,8 @@
 /*
- * Transfers snapshots between members. When raft asks for a snapshot, its file is sent in chunks,
- * one at a time, and each chunk is resent until it is acknowledged. The receiver assembles the
- * chunks in memory, and raft gets a single InstallSnapshot at the end.
+ * Transfers snapshots between Raft members. When libraft ("raft" below) asks for a snapshot, its
+ * file is sent in chunks, one at a time, and each chunk is resent until it is acknowledged. The
+ * receiver assembles the chunks in memory, and raft gets a single InstallSnapshot at the end. S8
+ * and S9 refer to the guards in docs/protocols/raft.md.
  */
 #include "base/mem.h"
 #include "manager/consensus/core_internal.h"
@@ -45,6 +46,7 @@ static struct transfer **transfer_find(struct cons_core *c, uint64_t peer)
 	return t;
 }
 
+/* Ends a transfer. Unless the peer confirms the snapshot within `timeout_ms`, it counts as lost. */
 static void transfer_stop(struct cons_core *c, struct transfer **link, uint64_t timeout_ms)
 {
 	struct transfer *t = *link;

@@ -1,4 +1,4 @@
-/* Streams the whole state to an operator who is making a backup. */
+/* Streams the cluster's whole state to an operator who is making a backup. */
 #include "manager/control/internal.h"
 
 #include "base/clock.h"
@@ -13,7 +13,7 @@ enum { PART_BYTES = 256 * 1024 };
 struct backup {
 	struct control *control;
 	struct rpc_stream *stream;       /* NULL once the caller has disconnected */
-	struct store_snapshot *snapshot; /* NULL until the barrier has been applied */
+	struct store_snapshot *snapshot; /* NULL until backup_on_barrier has run */
 	Pb__BackupPart part;             /* the next part to send */
 	uint8_t data[PART_BYTES];
 };

@@ -8,7 +8,11 @@
 
 #include <string.h>
 
-/* A node that was offline for more rotations than this has to join again. */
+/*
+ * A bridge is a new root certificate signed by the previous root, so that nodes that only trust the
+ * old root accept the new one. A node that was offline for more rotations than this has to join
+ * again.
+ */
 enum { MAX_BRIDGES = 3 };
 
 static char *text_of(const ProtobufCBinaryData *b)

@@ -86,7 +86,10 @@ uint64_t ctl_longest_cert_ms(const Pb__Cluster *c)
 	return c->longest_cert_ms > c->node_cert_ms ? c->longest_cert_ms : c->node_cert_ms;
 }
 
-/* Checks that the request leaves the read-only fields unchanged. */
+/*
+ * Checks that the request leaves the read-only fields unchanged. *ret_same is set if it changes
+ * nothing at all.
+ */
 static int check_read_only_fields(const Pb__Cluster *old, const Pb__Cluster *next, bool *ret_same,
 				  struct sw_error *err)
 {

@@ -2,9 +2,9 @@
  * The operator's API (proto/control.proto). It validates requests, turns them into transactions,
  * and sends the replies.
  *
- * Each kind of object has one file of pure functions that turn a request and the state into a
- * transaction or an error. writes.c proposes the transactions. After a conflict, the transaction is
- * built again on the new state.
+ * Each kind of object has one file of functions that do no I/O, and turn a request and the state
+ * into a transaction or an error. writes.c proposes the transactions. After a conflict, the
+ * transaction is built again on the new state.
  */
 #pragma once
 

@@ -15,7 +15,10 @@ static const char *const state_growing_methods[] = {
 	CONTROL_PATH "ConfigUpdate",
 };
 
-/* Returns NULL while a majority of the managers can write. */
+/*
+ * Returns the problem that a manager with a full disk reports, or NULL while a majority of the
+ * managers have space.
+ */
 static const char *disk_full_reason(const struct store *s)
 {
 	struct store_iter it = {0};

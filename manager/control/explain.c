@@ -225,9 +225,9 @@ static struct omap_key slot_key(const Pb__Task *t)
 }
 
 /*
- * `up` is the running task of the same slot, or NULL. A failure is skipped if its slot is running
- * again (`service ps` still shows it), unless `up` is the old task that the failed one was meant to
- * replace.
+ * Whether to list task `t`. `up` is the running task of the same slot, or NULL. A failure is
+ * skipped if its slot is running again (`service ps` still shows it), unless `up` is the old task
+ * that the failed one was meant to replace.
  */
 static bool needs_explaining(const Pb__Service *s, const Pb__Task *t, const Pb__Task *up)
 {
