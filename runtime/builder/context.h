@@ -1,8 +1,9 @@
 /**
- * A build's context on the builder's side: a list of paths with digests, and a pool of contents
- * that is kept between builds, so that the client only sends contents that are missing. A tree of
- * files is assembled from the two only when a step needs it, so a fully cached build never creates
- * one.
+ * Holds a build's context (the files that the client sends) on the node that builds. A context is a
+ * list of paths with digests. The files' contents are in a pool, a folder that is kept between
+ * builds, so the client sends only those that are missing. A tree of files is assembled from the
+ * list and the pool only when a Dockerfile instruction needs it, so a fully cached build never
+ * creates one.
  *
  * Paths come from another machine, so they are checked: they must be clean, relative and free of
  * "..". All contexts of this process together hold at most BLD_CONTEXT_ENTRIES_MAX entries and
@@ -19,6 +20,7 @@ enum { BLD_CONTEXT_PATHS_MAX = 256 << 20 };
 
 struct bld_context;
 
+/** Creates an empty context. `pool` is the path of the pool's folder. */
 struct bld_context *bld_context_new(const char *pool);
 void bld_context_free(struct bld_context *c);
 
@@ -36,7 +38,10 @@ int bld_context_seal(struct bld_context *c, struct sw_error *err) SW_MUST_CHECK;
  * it on an event loop.
  */
 size_t bld_context_missing(struct bld_context *c, uint32_t **ret, uint64_t *ret_bytes);
-/** Stores the next part of a missing file. If `end` is set, checks the file against its digest. */
+/**
+ * Stores the next part of a missing file. `end` marks the last part, and makes this check the file
+ * against its digest.
+ */
 int bld_context_put(struct bld_context *c, uint32_t index, const void *p, size_t n, bool end,
 		    struct sw_error *err) SW_MUST_CHECK;
 

@@ -119,7 +119,10 @@ static void copy_xattrs(int in, int out)
 	}
 }
 
-/* `rel` is relative to the source. */
+/*
+ * Returns the modification time from c->times, or else from `st`. `rel` is the file's path relative
+ * to c->source.
+ */
 static int64_t source_mtime(const struct bld_copy *c, const char *rel, const struct stat *st)
 {
 	sw_autofree char *path = c->times != NULL ? join_path(c->source, rel) : NULL;
@@ -147,8 +150,8 @@ static int set_metadata(const struct bld_copy *c, int dir_fd, const char *name,
 }
 
 /*
- * A regular file gets its owner here, before its extended attributes, because chown clears file
- * capabilities.
+ * Copies a regular file's content, owner and extended attributes. The owner is set before the
+ * attributes, because chown clears file capabilities.
  */
 static int fill_file(const struct bld_copy *c, int in, int out, const char *name,
 		     struct sw_error *err)
@@ -199,7 +202,10 @@ static int copy_special_file(int from, const char *name, int to, const char *to_
 	return 0;
 }
 
-/* Removes a file that is in the way. A file can't replace a folder, or vice versa. */
+/*
+ * Removes a file that is in the way. `folder` is true if the source is a folder. A file can't
+ * replace a folder, or vice versa.
+ */
 static int clear_target(int to, const char *to_name, bool folder, struct sw_error *err)
 {
 	struct stat st;

@@ -1,4 +1,7 @@
-/** Copies files between roots, as COPY and ADD do. These functions block. */
+/**
+ * Copies files from one directory tree (struct bld_root) to another, as COPY and ADD do. These
+ * functions block.
+ */
 #pragma once
 
 #include "runtime/builder/context.h"
@@ -13,10 +16,10 @@ struct bld_copy {
 	bool set_owner;
 	uid_t uid, gid; /* used if set_owner is true */
 	struct bld_mode mode;
-	int64_t epoch; /* later modification times are clamped to this */
+	int64_t epoch; /* in seconds since 1970; later modification times are clamped to it */
 	/* supplies the files' times; if NULL, those in `from` are used */
 	const struct bld_context *times;
-	const char *source;               /* for bld_copy_path only */
+	const char *source;               /* set internally by bld_copy_path */
 	const struct bld_ignore *exclude; /* paths relative to the source; may be NULL */
 	const atomic_bool *cancel;
 };

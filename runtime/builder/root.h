@@ -1,6 +1,7 @@
 /**
- * The file system that a step sees: layers under an overlay. Every access is confined to it: no
- * link in an image or a context can escape from it, whatever its target.
+ * A root is the file system that a build step (a Dockerfile instruction) sees, usually an overlay
+ * mount of image layers. Every access is confined to it: no link in an image or a context can
+ * escape from it, whatever its target.
  */
 #pragma once
 
@@ -14,6 +15,7 @@ struct bld_root {
 	char *mount; /* the mount point, or NULL if nothing is mounted */
 	/* folder for written files, from img_store_tmp; NULL if the root is read-only */
 	char *upper;
+	/* overlayfs's work folder, and an empty lower folder if there are no layers; may be NULL */
 	char *work, *empty;
 };
 
@@ -23,7 +25,7 @@ struct bld_root {
  */
 int bld_root_open(struct img_store *store, const char *mounts, char *const *layers, bool writable,
 		  struct bld_root *ret, struct sw_error *err) SW_MUST_CHECK;
-/** Opens an existing folder, which must not be written to. */
+/** Uses an existing folder as a root, without a mount. The caller must not write to it. */
 int bld_root_of_dir(const char *dir, struct bld_root *ret, struct sw_error *err) SW_MUST_CHECK;
 /** Mounts a writable overlay on an existing folder, which stays unchanged. */
 int bld_root_over_dir(struct img_store *store, const char *mounts, const char *dir,
@@ -38,7 +40,7 @@ void bld_root_sweep(const char *mounts);
 
 /**
  * Calls openat2 inside the root. On failure, returns -1 and sets errno. The path may lead to a
- * device, so use O_PATH; sw_open_regular opens a file for reading.
+ * device, so pass O_PATH. To read a file, use sw_open_regular instead.
  */
 int bld_root_openat(const struct bld_root *r, const char *path, int flags);
 bool bld_root_stat(const struct bld_root *r, const char *path, struct stat *ret);

@@ -1,6 +1,6 @@
 /**
- * The state of one RUN: step_run.c fills it in; run_mounts.c and run_bundle.c prepare what the OCI
- * runtime needs.
+ * The state of one RUN instruction of a Dockerfile. step_run.c fills it in; run_mounts.c and
+ * run_bundle.c prepare what the OCI runtime needs.
  */
 #pragma once
 
@@ -22,16 +22,16 @@ struct run {
 	struct step *step;
 	char **argv, **env;
 	const char *network; /* "default", "none" or "host" */
-	char *script;        /* a heredoc that starts with #!, or NULL */
+	char *script;        /* the text of a heredoc that starts with #!, or NULL */
 	char *id, *bundle;   /* the container's ID, and its folder */
 	struct run_mount *mounts;
 	size_t n_mounts;
 	/* for run_mounts.c, while the command runs */
 	struct rt_mount *binds;
 	size_t n_binds, cap_binds;
-	struct bld_root *sources;
+	struct bld_root *sources; /* the open trees that bind mounts come from */
 	size_t n_sources;
-	struct run_stub *stubs;
+	struct run_stub *stubs; /* mount points that the image lacks */
 	size_t n_stubs, cap_stubs;
 	struct run_cache *caches;
 	size_t n_caches;
@@ -39,7 +39,10 @@ struct run {
 
 /** Reads the --mount flags. */
 int run_mounts_read(struct run *r) SW_MUST_CHECK;
-/** Adds the mounts to the step's key: binds with their content, caches and secrets only by name. */
+/**
+ * Adds the mounts to the step's cache key: bind mounts with a digest of their content, caches and
+ * secrets only by name.
+ */
 int run_mounts_key(struct run *r) SW_MUST_CHECK;
 /**
  * Prepares r->binds. Waits for a cache that another step has locked. `resolv` is true if
@@ -49,7 +52,10 @@ int run_mounts_make(struct run *r, const struct bld_root *root, bool resolv) SW_
 /** Adds a bind mount. Takes ownership of `takes_source`. */
 void run_bind_add(struct run *r, const struct bld_root *root, char *takes_source,
 		  const char *target, bool read_only);
-/** Removes mount points that the image lacked, and releases caches and sources. */
+/**
+ * Undoes run_mounts_make: removes mount points that the image lacked, and releases caches and
+ * sources.
+ */
 void run_mounts_undo(struct run *r, const struct bld_root *root);
 void run_mounts_fini(struct run *r);
 

@@ -1,4 +1,7 @@
-/* The OCI bundle of a RUN: its config.json, and the files that are mounted over those in /etc. */
+/*
+ * Writes the OCI bundle for a Dockerfile's RUN instruction: its config.json, and the files that are
+ * mounted over those in /etc.
+ */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"

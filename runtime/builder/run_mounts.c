@@ -1,7 +1,7 @@
 /*
- * RUN --mount. The OCI runtime creates the mount points that the image lacks, as empty files and
- * folders ("stubs"). They are removed after the command, so that they don't become part of the
- * layer.
+ * Implements a Dockerfile's RUN --mount. The OCI runtime creates the mount points that the image
+ * lacks, as empty files and folders ("stubs"). They are removed after the command, so that they
+ * don't become part of the layer.
  */
 #include "runtime/builder/run.h"
 
@@ -398,8 +398,8 @@ static int bind_source(struct run *r, const struct bld_root *root, const struct 
 }
 
 /*
- * Sorts by ID, so that two steps with the same two caches never deadlock. The strictest sharing
- * mode of an ID comes first.
+ * Sorts by ID, so that all steps lock caches in the same order and can't deadlock. For equal IDs,
+ * the strictest sharing mode comes first, because only the first mount opens the cache.
  */
 static int compare_caches(const void *a, const void *b)
 {

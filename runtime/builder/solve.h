@@ -1,6 +1,6 @@
 /**
  * Builds an image from a Dockerfile. Each stage that the target needs has its own thread. A step
- * takes its layer from the cache, or runs in its own root.
+ * (one instruction) takes its layer from the cache, or else runs in its own overlay mount.
  *
  * The cache key is a digest of the layers below the step, of the instruction with its variables
  * expanded, and of the content of the files that it reads.
@@ -29,7 +29,7 @@ enum bld_event_kind {
 
 struct bld_event {
 	enum bld_event_kind kind;
-	unsigned vertex;  /* the step's number, starting at 1 */
+	unsigned vertex;  /* the step's number in the whole build, starting at 1 */
 	const char *name; /* such as "[build 2/5] RUN make"; set for START and CACHED */
 	const char *text; /* a line of output, or the reason for a failure */
 	uint64_t ms;      /* the step's duration; set for DONE and FAILED */
@@ -40,6 +40,7 @@ struct bld_host {
 	struct img_store *store;
 	const char *run_dir;   /* below /run: mount points, secrets, the OCI runtime's state */
 	const char *cache_dir; /* for RUN --mount=type=cache */
+	/* `runtime` and `shim` are programs: the OCI runtime and swarm-shim */
 	const char *runtime, *shim, *cgroup_parent;
 	unsigned slots; /* how many steps may run at once; 0 selects the default of 2 */
 	/** Finds the image in the store. Pulls it if it is missing, or if `pull` is set. */
@@ -68,8 +69,8 @@ struct bld_options {
 	const char *target; /* the stage to build, or "" for the last one */
 	char *const *args;  /* NAME=value */
 	char *const *labels;
-	char *const *tags; /* NULL-terminated, or NULL */
-	bool no_cache, pull;
+	char *const *tags;   /* NULL-terminated, or NULL */
+	bool no_cache, pull; /* ignore cached steps; pull base images even if they are stored */
 	struct bld_context *context;
 	const struct bld_named_context *named;
 	size_t n_named;

@@ -87,7 +87,10 @@ static int digest_in_root(struct step *s, const struct bld_root *root, const cha
 	return rc;
 }
 
-/* Uses a context's stored digests, unless the path contains a link. Layers are hashed each time. */
+/*
+ * For a build context, uses the digests stored with it, unless the path passes through a link. In
+ * all other cases, reads and hashes the files.
+ */
 int source_digest(struct step *s, const struct source *src, const char *pattern,
 		  const struct bld_ignore *exclude, char hex[65])
 {

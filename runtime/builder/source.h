@@ -1,5 +1,6 @@
 /**
- * A tree that COPY, ADD or RUN --mount reads from: a context, or the layers of a stage or an image.
+ * A source is a tree of files that COPY, ADD or RUN --mount reads from: a build context, or the
+ * layers of a stage or an image.
  */
 #pragma once
 
@@ -10,7 +11,7 @@ struct step;
 
 struct source {
 	struct bld_context *context; /* NULL if the source consists of layers */
-	char **layers;               /* owned */
+	char **layers;               /* diff IDs, lowest first; source_fini frees them */
 };
 
 /**

@@ -1,5 +1,7 @@
-/* Runs each stage on its own thread: resolves its arguments, loads its base image and executes its
- * steps. */
+/*
+ * Runs each stage of a Dockerfile (a FROM and the instructions after it) on its own thread:
+ * resolves its arguments, loads its base image and executes its steps.
+ */
 #include "runtime/builder/stage.h"
 
 #include "base/clock.h"

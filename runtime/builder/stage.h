@@ -1,6 +1,6 @@
 /**
- * The stages of a build. Each runs on its own thread, and waits for the stages it builds on or
- * copies from.
+ * A stage of a build is a FROM and the instructions that follow it. Each stage runs on its own
+ * thread, and waits for the stages it builds on or copies from.
  */
 #pragma once
 
@@ -37,5 +37,8 @@ void stage_start(struct build *b, size_t index);
  * stage failed.
  */
 int stage_wait(struct build *b, size_t index, struct sw_error *err) SW_MUST_CHECK;
-/** Loads an image as a step with its own events, and pins it until the build ends. */
+/**
+ * Finds or pulls an image and initializes *ret from it. The build's progress shows this as a step
+ * "FROM name". The image is pinned until the build ends.
+ */
 int stage_load_image(struct step *s, const char *name, struct bld_state *ret) SW_MUST_CHECK;

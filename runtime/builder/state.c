@@ -311,7 +311,10 @@ static json_t *command_json(const struct apply *a, size_t from)
 	return command;
 }
 
-/* ENTRYPOINT clears a CMD inherited from the base image, but not one set in this stage. */
+/*
+ * ENTRYPOINT clears a CMD inherited from the base image, but not one set in this stage. The
+ * temporary key "swarm.cmd" marks the latter.
+ */
 static int apply_command(struct apply *a)
 {
 	json_t *config = bld_state_config(a->state);

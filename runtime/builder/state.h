@@ -1,5 +1,7 @@
-/** The state of a stage's image: its configuration and layers, and the variables in scope. Does no
- * I/O. */
+/**
+ * The image that a Dockerfile stage has built so far: its configuration and layers, and the
+ * variables in scope. Does no I/O.
+ */
 #pragma once
 
 #include "runtime/builder/front/program.h"
@@ -7,7 +9,7 @@
 #include <jansson.h>
 
 struct bld_state {
-	json_t *doc;   /* the image's configuration, in its final form */
+	json_t *doc;   /* the image's configuration, in the OCI format */
 	char **layers; /* diff IDs, lowest first; NULL-terminated, or NULL if empty */
 	char **args;   /* NAME=value of ARGs in scope */
 	char **unset;  /* names of variables that are used but not set */
@@ -43,8 +45,9 @@ const char *bld_state_workdir(const struct bld_state *s);
 void bld_state_add_step(struct bld_state *s, const char *created_by, const char *created,
 			const char *diff_id);
 /**
- * Executes an instruction that changes only the configuration. Returns false for any other
- * instruction.
+ * Executes an instruction that changes only the configuration. Stores its result in *ret_rc and
+ * returns true. Returns false for any other instruction. `created` is the time for the history
+ * entry.
  */
 bool bld_state_apply(struct bld_state *s, const struct bld_instr *instr, char escape,
 		     const char *created, int *ret_rc, struct sw_error *err);

@@ -1,4 +1,7 @@
-/* Builds a step's cache key and layer, and emits its output. step_layer is the main function. */
+/*
+ * Builds the cache key and layer of a step (one Dockerfile instruction), and emits its output.
+ * step_layer is the main function.
+ */
 #include "runtime/builder/step.h"
 
 #include "base/clock.h"

@@ -1,7 +1,7 @@
 /**
- * One instruction of a stage. An instruction that may change files first adds everything that its
- * result depends on to the key, then calls step_layer, which takes the layer from the cache or
- * builds it.
+ * A step executes one instruction of a Dockerfile. An instruction that may change files first adds
+ * everything that its result depends on to its cache key, then calls step_layer, which takes the
+ * layer from the cache or builds it.
  */
 #pragma once
 
@@ -18,9 +18,9 @@ enum { STEP_KEY_MAX = 64 << 20 };
 struct step {
 	struct build *build;
 	struct stage *stage;
-	struct bld_state *image;
+	struct bld_state *image; /* the stage's image so far, which the step updates */
 	const struct bld_instr *instr;
-	char escape;
+	char escape;     /* the Dockerfile's escape character */
 	unsigned vertex; /* the step's number in events */
 	char *name;
 	struct sw_buf key; /* its digest is the cache key */
@@ -47,7 +47,7 @@ const char *step_created_at(const struct step *s);
 /**
  * Looks the key up in the cache. On a miss, runs `work` in a writable root over the stage's layers
  * (or an empty root, with `from_scratch`), packs what it wrote as a layer, and adds that to the
- * cache. Then adds the layer to the image.
+ * cache. Then adds the layer to the image, with `created_by` as the text of its history entry.
  */
 int step_layer(struct step *s, bool from_scratch, const char *created_by,
 	       int (*work)(struct step *s, struct bld_root *root, void *arg),

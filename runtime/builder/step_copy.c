@@ -1,4 +1,4 @@
-/* ADD, COPY and WORKDIR. */
+/* Executes the Dockerfile instructions ADD, COPY and WORKDIR. */
 #include "base/digest.h"
 #include "base/fs.h"
 #include "base/mem.h"
@@ -221,7 +221,10 @@ static int verify_checksum(struct step *s, const struct download *download, cons
 	return 0;
 }
 
-/* The content is part of the key, so it is downloaded first. */
+/*
+ * Downloads ADD's URLs. Their content is part of the cache key, so this happens even if the step
+ * turns out to be cached.
+ */
 static int fetch_urls(struct step *s, struct copy *c)
 {
 	int rc = 0;

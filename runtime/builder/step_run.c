@@ -1,6 +1,6 @@
 /*
- * RUN starts the OCI runtime on the stage's root, with the limits, capabilities and system call
- * filter of containers.
+ * Executes a Dockerfile's RUN instruction. The OCI runtime runs the command on the layers built so
+ * far, with the same capabilities and system call filter as an ordinary container.
  */
 #include "base/fs.h"
 #include "base/mem.h"

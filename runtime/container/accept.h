@@ -13,8 +13,8 @@
 unsigned rt_accept_queue_length(pid_t pid);
 
 /**
- * The number of connections that those sockets have ever received. Returns 0 if the number can't be
- * read.
+ * The total number of incoming TCP connections so far in the network namespace of process `pid`,
+ * including any that are still queued. Returns 0 if the number can't be read.
  */
 uint64_t rt_accepted(pid_t pid);
 

@@ -1,3 +1,4 @@
+/* Computes a container's capabilities, and converts signal names to numbers. */
 #include "runtime/container/profile.h"
 
 #include "base/mem.h"

@@ -1,7 +1,7 @@
 /*
- * The part of a container that runs on the event loop. Create, start, reset and remove are blocking
- * operations (ops.c). A container has exited once its shim exits; the exit file contains its
- * status.
+ * Implements the part of container management that runs on the event loop. Create, start, reset and
+ * remove are blocking operations (ops.c). A container has exited once its shim (its parent process)
+ * exits. The shim leaves the status in the file "exit" in the container's folder.
  */
 #include "runtime/container/container_internal.h"
 
@@ -35,8 +35,8 @@ const char *rt_state_name(enum rt_state s)
 /* ---- container exit ---- */
 
 /*
- * A container outlives its shim if the shim is killed. Processes in the host's PID namespace can
- * outlive the container's first process.
+ * Processes can remain for two reasons. A container outlives its shim if the shim is killed. And
+ * processes in the host's PID namespace can outlive the container's first process.
  */
 bool rt_kill_remaining(const struct rt_container *c, int pid_fd)
 {
@@ -59,7 +59,10 @@ static void read_exit(struct rt_container *c)
 	sw_timer_stop(&c->grace);
 }
 
-/* Reports the exit only when no process is left, because a successor may use the same volumes. */
+/*
+ * Reports the exit only when no process is left, because the container that replaces this one may
+ * use the same volumes.
+ */
 static void finish_exit(struct rt_container *c)
 {
 	c->ending = rt_kill_remaining(c, c->pid_fd);

@@ -1,6 +1,6 @@
 /**
- * Containers, as the agent sees them. All calls are made on the loop's thread; blocking work runs
- * as jobs.
+ * Manages this node's containers for the agent. All calls are made on the event loop's thread;
+ * blocking work runs on other threads.
  *
  * Everything that is needed to find a container again is in its folder and in the kernel: when an
  * agent is killed, its containers keep running and logging, and the next rt_open takes them over.
@@ -86,6 +86,7 @@ void rt_processes_kill(struct rt *rt);
 int rt_runtime_version(const char *runtime, char *buf, size_t n,
 		       struct sw_error *err) SW_MUST_CHECK;
 
+/** Reports the end of an operation. `err` is NULL on success. */
 typedef void (*rt_done)(struct rt_container *c, const struct sw_error *err, void *ctx);
 
 /**
@@ -97,9 +98,9 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx
 	      struct rt_container **ret, struct sw_error *err) SW_MUST_CHECK;
 int rt_start(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Sends the stop signal now and SIGKILL after the grace period. Pass signal 0 or grace -1 to use
- * the value from the spec or the image. on_exit reports the exit. Another call restarts the timer
- * with its own grace period.
+ * Sends the stop signal now and SIGKILL after the grace period. Pass 0 as `signal` or -1 as
+ * `grace_ms` to use the value from the spec or the image. on_exit reports the exit. Another call
+ * restarts the timer with its own grace period.
  */
 void rt_stop(struct rt_container *c, int signal, int64_t grace_ms);
 int rt_kill(struct rt_container *c, int signal, struct sw_error *err) SW_MUST_CHECK;
@@ -123,8 +124,8 @@ struct rt_exec;
 typedef void (*rt_exec_done)(const struct rt_exec_result *r, void *ctx);
 
 /**
- * Runs a command in the container, with its user and environment. *ret can cancel it until the
- * callback runs. The command is killed if the container exits.
+ * Runs a command in the container, with its user and environment. *ret may be passed to
+ * rt_exec_cancel until the callback runs. The command is killed if the container exits.
  */
 int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_exec_done done,
 	    void *ctx, struct rt_exec **ret, struct sw_error *err) SW_MUST_CHECK;
@@ -149,7 +150,7 @@ const char *rt_activity(const struct rt_container *c);
  * down.
  */
 bool rt_is_mounting(const struct rt_container *c);
-pid_t rt_pid(const struct rt_container *c); /* 0 when not running */
+pid_t rt_pid(const struct rt_container *c); /* 0 before creation and after the exit */
 const char *rt_log_path(const struct rt_container *c);
 const char *rt_image_id(const struct rt_container *c);
 /**

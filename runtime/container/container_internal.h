@@ -10,9 +10,10 @@
 
 enum rt_lane_kind { RT_LANE_RUNTIME, RT_LANE_FILES, RT_LANES };
 
+/** A queue of blocking operations, of which a limited number run at once, each on a thread. */
 struct rt_lane {
 	struct sw_list queue; /* list of struct rt_op */
-	unsigned busy, slots;
+	unsigned busy, slots; /* how many operations are running, and how many may */
 };
 
 struct rt {
@@ -34,25 +35,25 @@ struct rt {
 	struct rt_lane lanes[RT_LANES];
 	struct sw_list processes; /* list of struct rt_process */
 	unsigned n_processes;
-	struct sw_later ended_later;
+	struct sw_later ended_later; /* reports the exits that rt_open has found */
 };
 
 struct rt_container {
 	struct rt *rt;
 	struct rt_record record; /* the part that is also on disk */
-	char *dir, *files, *log;
+	char *dir, *files, *log; /* paths: its folder, its secrets and configs, its log */
 	enum rt_state state;
 	struct rt_exit exit;
 	bool exit_unreported; /* on_exit has yet to be called */
 	pid_t pid;
 	int pid_fd, lock_fd;
 	struct sw_child shim;
-	struct sw_timer grace;
+	struct sw_timer grace;   /* ends the stop grace period; while `ending`, polls instead */
 	struct sw_closer closer; /* counts the handles above */
 	bool ending;             /* the shim has exited, but processes are still alive */
 	uint64_t poll_ms;        /* delay until the next check for those processes */
 	const char *activity;    /* see rt_activity */
-	bool mounting;
+	bool mounting;           /* see rt_is_mounting */
 	void *ctx;
 };
 
@@ -62,9 +63,9 @@ char *rt_container_path(const struct rt_container *c, const char *name);
 /* How long killed processes may take to exit, and how often this is checked. */
 enum { RT_END_MS = 10000, RT_POLL_MS = 20, RT_POLL_MAX_MS = 1000 };
 /**
- * Kills all remaining processes. Returns false if there are none. Threads must pass a duplicate of
- * pid_fd, because the loop may close the original at any time, and its number may then be reused
- * for another container.
+ * Kills the container's remaining processes. Returns false if there are none. A helper thread must
+ * pass a duplicate of c->pid_fd, because the loop may close the original at any time, and its
+ * number may then be reused for another container.
  */
 bool rt_kill_remaining(const struct rt_container *c, int pid_fd);
 
@@ -72,6 +73,7 @@ bool rt_kill_remaining(const struct rt_container *c, int pid_fd);
 
 enum rt_op_kind { RT_OP_CREATE, RT_OP_START, RT_OP_RESET, RT_OP_REMOVE };
 
+/** A blocking operation on a container. */
 struct rt_op {
 	enum rt_op_kind kind;
 	struct rt_container *container;
@@ -90,10 +92,11 @@ struct rt_op {
 	int pid_fd, shim_fd;
 	struct sw_list link;
 	struct sw_job job;
-	unsigned stage;
+	unsigned stage; /* index of the operation's current stage */
 };
 
 void rt_lanes_open(struct rt *rt);
+/** Queues a copy of `op`. */
 void rt_op_begin(struct rt_op op);
 void rt_op_free(struct rt_op *op);
 

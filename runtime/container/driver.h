@@ -1,5 +1,6 @@
 /**
- * Runs other programs: the OCI runtime, and the shim that runs it. Blocks, so call it from a job.
+ * Runs other programs: the OCI runtime, and the shim that runs it. Running them blocks, so do it on
+ * a worker thread. Also reads the host's settings and cgroups.
  */
 #pragma once
 

@@ -6,7 +6,7 @@
 
 #include <jansson.h>
 
-/** The defaults have already been applied. */
+/** A health check with all defaults filled in. The `_ms` members are durations. */
 struct rt_health {
 	char **argv; /* NULL if there is no health check */
 	uint64_t interval_ms, timeout_ms, start_period_ms, start_interval_ms;
@@ -17,6 +17,9 @@ struct rt_health {
 struct rt_health rt_health_of(const Pb__Healthcheck *spec, const struct img_config *image);
 void rt_health_fini(struct rt_health *h);
 
-/** The health check, as stored with a container; NULL if there is none. */
+/**
+ * Converts the health check to the JSON stored with a container; returns NULL if there is no check.
+ */
 json_t *rt_health_save(const struct rt_health *h);
+/** Reverses rt_health_save. `object` may be NULL. */
 struct rt_health rt_health_load(const json_t *object);

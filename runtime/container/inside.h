@@ -14,9 +14,9 @@ int rt_inside_root(const struct rt_container *c, int *ret_fd, struct sw_error *e
 /** Opens the container's network namespace, which may be the host's. */
 int rt_inside_netns(const struct rt_container *c, int *ret_fd, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Reads a small regular file. Returns "" if that fails. The caller frees the result. Files on a
- * network file system are not read, because the event loop would wait for as long as the server is
- * down.
+ * Reads a small regular file below `root`, a descriptor from rt_inside_root. Returns "" if that
+ * fails. The caller frees the result. Files on a network file system are not read, because the
+ * event loop would wait for as long as the server is down.
  */
 char *rt_inside_text(const struct rt_container *c, int root, const char *path);
 

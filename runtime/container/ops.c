@@ -1,10 +1,11 @@
 /*
- * Blocking operations on containers: they run on threads, in two lanes.
+ * Runs the blocking operations on containers on threads. Operations wait in two queues ("lanes"),
+ * each with its own limit on how many run at once.
  *
- * The runtime lane is limited to the number of processors, because the OCI runtime is CPU-bound and
- * more parallelism only adds latency. Mounting volumes and deleting files may wait for a server or
- * a disk for minutes. That happens in a lane of its own, so that one dead file server does not keep
- * other containers from starting.
+ * The limit of the runtime lane is proportional to the number of processors, because the OCI
+ * runtime is CPU-bound and more parallelism only adds latency. Mounting volumes and deleting files
+ * may wait for a server or a disk for minutes. That happens in a lane of its own, so that one dead
+ * file server does not keep other containers from starting.
  */
 #include "runtime/container/container_internal.h"
 
@@ -346,7 +347,7 @@ static void copy_spec(struct rt_spec *to, const struct rt_spec *s)
 		to->env = sw_strv_add((char **)to->env, *e);
 }
 
-/* Volumes and binds may be on a file server. */
+/* Whether the container has named volumes or bind mounts, which may be on a file server. */
 static bool has_mount_sources(const Pb__ContainerSpec *c)
 {
 	for (size_t i = 0; i < c->n_mounts; i++)

@@ -1,11 +1,11 @@
 /*
- * Each process has a folder for the runtime's input and output (process.json, pid, log,
- * console.sock), and runs under the runtime's exec command, which is our child. If the process has
- * a terminal, the runtime passes it to us through the socket.
+ * Runs additional processes in a running container. Each runs under the OCI runtime's exec command,
+ * which is our child, and has a folder for that command's files (process.json, pid, log,
+ * console.sock). If the process has a terminal, the runtime passes it to us through console.sock.
  *
  *	STARTING --pid file--> RUNNING --exec exits--> on_end
  *
- * A stop that is requested too early is retried until the pid file exists.
+ * A stop that is requested before the pid file exists is retried until it does.
  */
 #include "runtime/container/process.h"
 
@@ -45,7 +45,7 @@ struct rt_process {
 	bool listening, receiving; /* `listen` and `console` are open */
 	struct sw_timer stop;
 	struct sw_closer closer;
-	bool signaled;
+	bool signaled; /* the first stop signal has been sent */
 	uint64_t grace_ms;
 };
 
@@ -199,7 +199,7 @@ static void remove_dir(const struct rt_process *p)
 	(void)!sw_remove_tree(p->dir, &ignored);
 }
 
-/* Detaches the process; it is freed when its handles are closed. */
+/* Removes the process's folder and list entry; `p` is freed when its handles are closed. */
 static void process_close(struct rt_process *p)
 {
 	remove_dir(p);

@@ -19,8 +19,10 @@ struct rt_process_spec {
 	 * `user`. */
 	const char *user, *cwd;
 	bool tty; /* use a terminal instead of `in`, `out` and `err` */
-	/* on_end is called as soon as the process runs, and the process continues on its own;
-	 * not allowed with `tty` */
+	/*
+	 * If set, on_end is called as soon as the process runs, and the process continues on its
+	 * own. It can't be combined with `tty`.
+	 */
 	bool detach;
 	unsigned rows, columns; /* size of the terminal, or 0 if unknown */
 	int in, out, err;       /* still owned by the caller; -1 means /dev/null */
@@ -41,8 +43,8 @@ struct rt_process_ops {
 };
 
 /**
- * Returns SW_EPRECOND if the container is not running, or SW_EFULL if this node already runs too
- * many such processes.
+ * Starts a process in the container. Returns SW_EPRECOND if the container is not running, or
+ * SW_EFULL if this node already runs too many such processes.
  */
 int rt_process_start(struct rt_container *c, const struct rt_process_spec *spec,
 		     const struct rt_process_ops *ops, void *ctx, struct rt_process **ret,

@@ -138,8 +138,8 @@ int rt_record_save(const char *dir, const struct rt_record *r, struct sw_error *
 }
 
 /*
- * Uses a separate file, because replacing the record just after writing it would make the kernel
- * flush it to disk.
+ * The cgroup's path has its own file, because replacing container.json just after writing it would
+ * make the kernel flush it to disk.
  */
 int rt_record_save_memory(const char *dir, const char *cgroup, struct sw_error *err)
 {

@@ -1,6 +1,6 @@
 /**
- * The small files of a container's folder: container.json, memory, pid, shim.pid, exit. All calls
- * block.
+ * Reads and writes the small files in a container's folder, from which a restarted agent takes the
+ * container over: container.json, memory, pid, shim.pid, exit. All calls block.
  */
 #pragma once
 
@@ -12,9 +12,10 @@ struct rt_record {
 	char **labels;       /* "key=value" */
 	char **volumes;      /* the names of its volumes */
 	char *memory_cgroup; /* the cgroup's folder; NULL until the container is created */
-	char *boot_id;
-	int stop_signal; /* 0 means SIGTERM */
-	int64_t grace_ms;
+	char *boot_id;       /* the kernel's boot ID at creation, to detect a reboot */
+	int stop_signal;     /* 0 means SIGTERM */
+	int64_t grace_ms;    /* delay between the stop signal and SIGKILL */
+	/* whether its output is logged, and whether a mount has shared propagation */
 	bool keep_log, shared_mounts;
 	int64_t log_max_size;
 	int log_max_files;
@@ -22,7 +23,10 @@ struct rt_record {
 };
 
 void rt_record_fini(struct rt_record *r);
-/** Fills in every field except `id` and `image`. */
+/**
+ * Fills in the fields that come from the spec. `log_size` and `log_files` are defaults, which its
+ * log options override.
+ */
 int rt_record_from(struct rt_record *r, const struct rt_spec *s, int64_t log_size, int log_files,
 		   struct sw_error *err) SW_MUST_CHECK;
 /** Fills in settings that the spec leaves to the image. */

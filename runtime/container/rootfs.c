@@ -249,7 +249,8 @@ int rt_mount_volumes(struct vol_store *volumes, const struct rt_spec *s, struct 
 }
 
 /*
- * A container that uses the volume can replace the folder with a symbolic link at any time. The
+ * Mounts a subfolder of the volume at *path, and replaces *path with the mount point. Another
+ * container that uses the volume can replace the subfolder with a symbolic link at any time. The
  * path is therefore resolved with the volume as its root, and the result is mounted where no
  * container can change it; the OCI runtime uses that mount.
  */

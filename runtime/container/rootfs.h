@@ -1,10 +1,12 @@
-/** Prepares everything that a container needs on disk before the OCI runtime runs. Blocks, so call
- * it from a job. */
+/**
+ * Prepares everything that a container needs on disk before the OCI runtime runs. These functions
+ * block, so call them on a worker thread.
+ */
 #pragma once
 
 #include "runtime/container/container.h"
 
-struct rt_prepare { /* the job's inputs, which must stay valid until it finishes */
+struct rt_prepare { /* the inputs of rt_prepare */
 	const struct rt_spec *spec;
 	const char *dir;   /* STATE/containers/ID, created here */
 	const char *files; /* RUN/files/ID, on tmpfs, created here if there are files */
@@ -16,12 +18,13 @@ struct rt_prepare { /* the job's inputs, which must stay valid until it finishes
 };
 
 /**
- * Prepares folders, /etc files, secrets, volumes and config.json. *ret_overlay receives the mount
- * options, which the caller frees.
+ * Prepares folders, /etc files, secrets, volumes and config.json. *ret_overlay receives the options
+ * for mounting the root as an overlay, which the caller frees.
  */
 int rt_prepare(const struct rt_prepare *p, char **ret_overlay, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Removes the mounts that rt_prepare made for the OCI runtime. Call it after the runtime has run.
+ * Removes the temporary mounts that rt_prepare made for subfolders of volumes. Call it once the OCI
+ * runtime has created the container. `container` is the container's folder.
  */
 void rt_unmount_subpaths(const char *container);
 

@@ -20,7 +20,7 @@
 enum { SEALS = F_SEAL_SEAL | F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_WRITE };
 
 struct rt_sealed {
-	char *file, *path;
+	char *file, *path;    /* the installed program, and the link to its copy */
 	pthread_mutex_t lock; /* guards the fields below */
 	struct stat copied;   /* the file's status when it was copied */
 	int fd;               /* its number does not change, because the link refers to it */

@@ -1,5 +1,5 @@
 /**
- * Starts the OCI runtime from a sealed copy in memory.
+ * Starts the OCI runtime from a sealed (unmodifiable) copy in memory, made only once.
  *
  * crun and runc run only from a file that no container can write to. Whenever they are started from
  * their installed file, they make such a copy and re-execute themselves from it. That doubles the

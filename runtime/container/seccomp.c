@@ -1,6 +1,7 @@
 /*
- * Docker's default seccomp profile as tables: unlisted calls fail with EPERM, clone3 with ENOSYS
- * (so that libc falls back to clone, whose flags can be checked). The runtime compiles it.
+ * Builds Docker's default seccomp profile as JSON for the OCI config. Unlisted system calls fail
+ * with EPERM. clone3 fails with ENOSYS, so that libc falls back to clone, whose flags can be
+ * checked.
  */
 #include "runtime/container/profile.h"
 
@@ -440,8 +441,8 @@ static void add_filtered_calls(const json_t *caps, json_t *rules)
 				      new_rule(single_name("personality"), "SCMP_ACT_ALLOW",
 					       arg_condition(personalities[i], 0, "SCMP_CMP_EQ")));
 	/*
-	 * All address families are allowed except those that reach the host's or the hypervisor's
-	 * kernel.
+	 * All address families are allowed except AF_ALG (the kernel's crypto API) and AF_VSOCK
+	 * (which reaches the hypervisor).
 	 */
 	json_array_append_new(rules, new_rule(single_name("socket"), "SCMP_ACT_ALLOW",
 					      arg_condition(FAMILY_ALG, 0, "SCMP_CMP_LT")));

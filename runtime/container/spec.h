@@ -14,6 +14,7 @@ struct rt_mount { /* a bind mount of an existing path */
 	const char *propagation; /* NULL means rprivate */
 };
 
+/** Everything that config.json is generated from. */
 struct rt_plan {
 	const char *id, *hostname;
 	const struct Pb__TaskSpec *task;
@@ -25,10 +26,10 @@ struct rt_plan {
 	const char *etc;
 	bool own_hosts, own_resolv;
 	const char *shim; /* path of swarm-shim, which also serves as the init process */
-	char *const *env;
+	char *const *env; /* extra NAME=value pairs, which override all others; may be NULL */
 	const struct rt_mount *mounts; /* binds, volumes, files; tmpfs comes from the spec */
 	size_t n_mounts;
-	bool cgroup_v2, swap;
+	bool cgroup_v2, swap;       /* whether the host uses cgroup v2, and whether it has swap */
 	const char *apparmor;       /* AppArmor profile, or NULL */
 	uint64_t host_caps;         /* from rt_host_caps */
 	uint64_t host_file_limit;   /* from rt_host_file_limit */

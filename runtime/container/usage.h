@@ -6,17 +6,17 @@
 #include <sys/types.h>
 
 struct rt_usage {
-	uint64_t cpu_ns;
-	uint64_t memory;       /* excludes inactive page cache */
-	uint64_t memory_limit; /* 0 if there is no limit */
-	uint64_t received, sent;
+	uint64_t cpu_ns;         /* total CPU time so far */
+	uint64_t memory;         /* in bytes, without the inactive page cache */
+	uint64_t memory_limit;   /* 0 if there is no limit */
+	uint64_t received, sent; /* network bytes; 0 unless `own_network` is set */
 	uint32_t processes;
 	bool own_network; /* false if it uses the host's network namespace */
 };
 
 /**
- * Reads the usage of the container whose first process is `pid`. Blocks briefly, so call it from a
- * job. Counters that can't be read are 0.
+ * Reads the usage of the container whose first process is `pid`. Blocks briefly, so call it on a
+ * worker thread. Counters that can't be read are 0.
  */
 void rt_usage(pid_t pid, struct rt_usage *ret);
 

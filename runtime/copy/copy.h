@@ -2,9 +2,10 @@
  * Turns a file or folder into a tar stream, and a tar stream into files, for `cp` between a
  * container and another host.
  *
- * These functions block and use the process's working folder, so the caller must not depend on it.
- * On a node, swarm-tar runs them after changing its root to the container's, so that no path or
- * link can escape from it. On the operator's side, no link below the target is followed.
+ * These functions block and may change the process's working folder, so the caller must not depend
+ * on it. On a node, swarm-tar runs them after changing its root to the container's, so that no path
+ * or link can escape from it. When they run in the command-line client, no link below the target is
+ * followed.
  */
 #pragma once
 

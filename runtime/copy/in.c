@@ -1,3 +1,4 @@
+/* Unpacks a tar stream into files: the receiving side of `cp`. */
 #include "runtime/copy/copy.h"
 
 #include "base/mem.h"
@@ -14,7 +15,7 @@ enum { BLOCK_BYTES = 64 * 1024 };
 struct copy_in {
 	struct archive *tar, *disk;
 	const char *source; /* the requested path, or NULL */
-	char *prefix;       /* the prefix of local names, or "." for none */
+	char *prefix;       /* replaces the first component of each name in the stream */
 	bool dest_chosen;
 	bool keep_names; /* copy_extract: names stay as they are */
 };

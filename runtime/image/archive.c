@@ -1,7 +1,7 @@
 /*
- * First unpacks the outer archive into a folder of the store, using the confined unpacker, because
- * its parts may appear in any order. Its files are then opened in a way that keeps links from
- * escaping the folder.
+ * Loads images from archives. An archive's members may appear in any order, so it is first unpacked
+ * into a temporary folder of the image store. The members are then opened in a way that keeps links
+ * from escaping the folder.
  */
 #include "runtime/image/archive.h"
 
@@ -103,7 +103,10 @@ static int load_layer(const struct load *l, const char *path, const char *digest
 	return img_store_add_layer(l->store, diff_id, tmp, unpacked.size, err);
 }
 
-/* Takes a hold on every layer, even on failure. The caller must call release_layers. */
+/*
+ * Loads the layers. Holds every layer against removal, even on failure. The caller must call
+ * release_layers.
+ */
 static int load_layers(const struct load *l, const struct img_config *c, char *const *paths,
 		       char *const *digests, struct sw_error *err)
 {

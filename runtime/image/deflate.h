@@ -5,6 +5,7 @@
 
 struct img_deflate;
 
+/** Creates a compressor, which passes its output to `sink`. */
 struct img_deflate *img_deflate_new(img_sink sink, void *ctx);
 void img_deflate_free(struct img_deflate *z);
 int img_deflate_add(struct img_deflate *z, const void *p, size_t n,

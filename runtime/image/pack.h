@@ -1,6 +1,6 @@
 /**
- * Turns the upper folder of an overlay into a layer: clamps timestamps, removes overlayfs's own
- * attributes, and writes the layer's archive, which is reproducible.
+ * Turns the upper folder of an overlay mount into an image layer. It clamps timestamps, removes
+ * overlayfs's own attributes, and writes the layer's archive, which is reproducible.
  */
 #pragma once
 

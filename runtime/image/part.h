@@ -1,8 +1,9 @@
 /**
- * Incomplete downloads: the first part of a blob from a registry, or of a layer from a node, is
- * kept until the layer is in the store. A pull that was interrupted, even by a crash of the agent,
- * resumes from there. Failing to keep a part is not an error, and a kept part is not trusted until
- * the digest of the whole blob has been verified.
+ * Keeps incomplete downloads on disk. A "part" is the bytes received so far of a blob from a
+ * registry, or of a layer from another node. It is kept until the layer is in the image store. A
+ * pull that was interrupted, even by a crash of the agent, resumes from there. Failing to keep a
+ * part is not an error, and a kept part is not trusted until the digest of the whole blob has been
+ * verified.
  */
 #pragma once
 
@@ -27,10 +28,13 @@ void img_part_end(struct img_part *p, bool keep);
 /** Passes the kept bytes to the sink. */
 int img_part_replay(struct img_part *p, img_sink sink, void *ctx,
 		    struct sw_error *err) SW_MUST_CHECK;
+/** Appends bytes. If they can't be written, the whole part is discarded. */
 void img_part_add(struct img_part *p, const void *data, size_t n);
 
 /** The number of kept bytes. */
 int64_t img_part_size(const struct img_part *p);
 
-/** Removes parts that no pull uses and that have not grown since `before_ms`. */
+/**
+ * Removes parts that no pull uses and that have not grown since the wall-clock time `before_ms`.
+ */
 void img_parts_drop(const char *store, int64_t before_ms);

@@ -219,7 +219,7 @@ static int check_documents(struct img_pull *pull, const struct sw_buf *config, c
 		      pull->found.id + strlen("sha256:")))
 		return sw_fail(err, SW_ECORRUPT, "image %.19s has the actual digest sha256:%.12s",
 			       pull->found.id, hex);
-	/* An image that has no manifest is pinned by the digest of its configuration. */
+	/* An image that has no manifest is referred to by the digest of its configuration. */
 	if (pull->ref.digest != NULL && !sw_streq(pull->ref.digest, pull->found.id) &&
 	    (manifest == NULL ||
 	     !sw_streq(sw_sha256_hex(manifest, n, hex), pull->ref.digest + strlen("sha256:"))))
@@ -468,8 +468,8 @@ static struct img_pull *find_pull(struct img_puller *p, const char *full, const 
 }
 
 /*
- * Returns the tagged name, because users look for an image by its tag even if a service named it by
- * digest.
+ * Returns "repository:tag" for a name with both a tag and a digest, otherwise NULL. The image gets
+ * this name too, because users look for it by its tag.
  */
 static char *name_without_digest(const char *name)
 {

@@ -10,7 +10,7 @@ struct img_pull;
 
 struct img_location { /* an image that other nodes have */
 	char *id;     /* NULL if no node has it */
-	bool local;   /* no registry has it */
+	bool local;   /* it was built or loaded on a node, not pulled from a registry */
 	char **peers; /* NULL-terminated addresses, in order of preference */
 };
 
@@ -25,20 +25,25 @@ struct img_peers {
 	 * full reference. */
 	int (*find)(void *ctx, const char *name, const atomic_bool *cancel,
 		    struct img_location *ret, struct sw_error *err);
-	/** Gets the image's documents, which the caller frees. *ret_manifest may be NULL. */
+	/**
+	 * Gets the image's configuration and manifest, which the caller frees. *ret_manifest may be
+	 * NULL.
+	 */
 	int (*documents)(void *ctx, const char *peer, const char *id, const atomic_bool *cancel,
 			 char **ret_config, size_t *ret_config_n, char **ret_manifest,
 			 size_t *ret_manifest_n, struct sw_error *err);
 	/**
 	 * Gets a layer as an uncompressed archive, starting at offset `from`. Returns SW_EUNAVAIL
-	 * if the node is unreachable or busy; the bytes received so far are presumed correct.
+	 * if the node is unreachable or busy; the puller then keeps the bytes received so far, and
+	 * resumes after them.
 	 */
 	int (*layer)(void *ctx, const char *peer, const char *diff_id, int64_t from,
 		     const atomic_bool *cancel, img_sink sink, void *sink_ctx,
 		     struct sw_error *err);
 	/**
 	 * Reports that `peer` sent a corrupt layer, so that its copy can be repaired. `peer` is
-	 * NULL if the bytes were kept by an earlier pull. The layer is requested from other nodes.
+	 * NULL if the bad bytes were left on disk by an earlier pull. The puller itself fetches the
+	 * layer again.
 	 */
 	void (*on_corrupt)(void *ctx, const char *peer, const char *diff_id,
 			   const struct sw_error *err);

@@ -11,8 +11,8 @@ struct img_puller {
 	struct img_store *store;
 	struct img_puller_options options;
 	struct sw_list pulls; /* all requests, in the order of arrival */
-	unsigned running;
-	uv_async_t wake;
+	unsigned running;     /* number of pulls that have a thread */
+	uv_async_t wake;      /* signaled when a pull finishes, or the puller closes */
 	atomic_bool cancel;
 	bool closing;
 	void (*closed)(void *);
@@ -33,13 +33,13 @@ struct img_pull {
 	/* owned by the thread until `finished` */
 	struct img_manifest manifest;
 	struct img_config config;
-	struct img_location found;
+	struct img_location found; /* the nodes that have the image */
 	bool peers_only; /* the documents came from a node, so no registry was contacted */
 	atomic_size_t next_layer;
-	pthread_mutex_t lock;
+	pthread_mutex_t lock; /* guards `found`, `err` and `rc` among the layer threads */
 	struct sw_error err;
 	int rc;
-	char *id;
+	char *id; /* the result: the ID of the stored image */
 };
 
 /**

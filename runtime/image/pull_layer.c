@@ -1,7 +1,7 @@
 /*
  * Fetches one layer from other nodes or the registry, falling back from one to the other. It is
- * hashed, decompressed and unpacked as it arrives. The received bytes are also kept (part.h), so
- * that the next attempt can resume from any source.
+ * hashed, decompressed and unpacked as it arrives. The received bytes are also kept on disk as a
+ * "part" (part.h), so that the next attempt can resume from any source.
  */
 #include "base/clock.h"
 #include "base/mem.h"
@@ -170,10 +170,11 @@ struct sources { /* the nodes that one layer can be fetched from */
 	const char *
 		last_peer; /* the node that last added to the part, or NULL if an earlier pull did */
 	int64_t high_water; /* the largest size that the part has reached */
-	bool progressed;    /* whether it grew beyond that */
+	bool progressed;    /* `high_water` rose in this round of attempts */
 	/*
-	 * Set when a resumed download was corrupt, in either the kept part or the new bytes. The
-	 * node that supplied the kept part is reported once a download from the start succeeds.
+	 * These are set when a resumed download was corrupt; either the kept part or the new bytes
+	 * may be at fault. `suspect`, the node that supplied the kept part, is reported if a
+	 * download from the start succeeds.
 	 */
 	struct sw_error suspect_error;
 	const char *suspect;
@@ -214,8 +215,10 @@ static int get_from_peer(struct sources *src, size_t k, struct sw_error *err)
 	}
 }
 
-/* Tries each node once, starting with a different one for each layer. Sets *ret_retry if a node was
- * only unavailable. */
+/*
+ * Tries each node once, starting with a different one for each layer. Sets *ret_retry if a node was
+ * temporarily unavailable.
+ */
 static int try_peers(struct sources *src, size_t start, bool *ret_retry, struct sw_error *err)
 {
 	int rc = sw_fail(err, SW_ENOTFOUND, "no node has layer %.19s", src->diff_id);
@@ -288,8 +291,8 @@ static int get_from_registry(struct img_pull *pull, struct img_registry *registr
 }
 
 /*
- * Waits for `ms`, polling for nodes that have pulled the image meanwhile. Returns true if one of
- * them supplied the layer.
+ * Waits for `ms`, polling for nodes that have pulled the image during the wait. Returns true if one
+ * of them supplied the layer.
  */
 static bool wait_polling_peers(struct img_pull *pull, size_t i, int64_t ms,
 			       struct sw_error *peer_err)

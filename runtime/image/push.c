@@ -72,7 +72,10 @@ static int deflate_sink(void *ctx, const void *p, size_t n, struct sw_error *err
 	return img_deflate_add(ctx, p, n, err);
 }
 
-/* Writes to an unnamed temporary file, because the digest is needed before the upload. */
+/*
+ * Compresses the layer into an unnamed temporary file, because the digest is needed before the
+ * upload.
+ */
 static int pack_layer(struct push *p, const char *diff_id, int *ret_fd, struct layer *ret)
 {
 	sw_autofree char *dir = sw_asprintf("%s/tmp", img_store_dir(p->store));

@@ -14,8 +14,9 @@ struct img_push_options {
 
 /**
  * Pushes the local image `name` to the registry that its name refers to. Layers that the repository
- * already has are skipped, and those in another repository of the same registry are mounted.
- * *ret_digest is the pushed manifest's digest; the caller frees the result.
+ * already has are skipped, and those in another repository of the same registry are linked from
+ * there ("mounted") instead of uploaded. *ret_digest is the pushed manifest's digest; the caller
+ * frees the result.
  */
 int img_push(struct img_store *s, const char *name, const struct img_push_options *options,
 	     char **ret_digest, struct sw_error *err) SW_MUST_CHECK;

@@ -559,8 +559,8 @@ int img_registry_manifest(struct img_registry *r, const char *reference, char **
 }
 
 /*
- * Uses HEAD, which Docker Hub does not count as a pull. If the registry omits the header, the
- * document is downloaded.
+ * Uses HEAD, which Docker Hub does not count as a pull. If the registry omits the
+ * Docker-Content-Digest header, the manifest is downloaded and hashed.
  */
 int img_registry_resolve(struct img_registry *r, const char *tag, char **ret, struct sw_error *err)
 {

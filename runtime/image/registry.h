@@ -27,16 +27,16 @@ struct img_registries { /* all configured registries */
 struct img_registry;
 
 /**
- * `known` and `cancel` (may be NULL) must outlive the object. `auth` overrides the credentials in
- * `known`.
+ * Creates a client for the repository in `ref`. `known` and `cancel` (may be NULL) must outlive the
+ * object. `auth` overrides the credentials in `known`.
  */
 struct img_registry *img_registry_new(const struct img_ref *ref, const struct img_registries *known,
 				      const char *auth, const atomic_bool *cancel);
 void img_registry_free(struct img_registry *r);
 
 /**
- * Checks the credentials, and returns SW_EAUTH if the registry rejects them. The reference must
- * have an empty path.
+ * Checks the credentials, and returns SW_EAUTH if the registry rejects them. `r` must have been
+ * created from a reference with an empty path.
  */
 int img_registry_login(struct img_registry *r, struct sw_error *err) SW_MUST_CHECK;
 
@@ -69,7 +69,10 @@ int64_t img_registry_retry_after(const struct img_registry *r);
 void img_registry_for_push(struct img_registry *r, const char *mount_from);
 /** Whether the registry has the blob; also false if the registry can't be reached. */
 bool img_registry_has_blob(struct img_registry *r, const char *digest);
-/** Mounts a blob of another repository in this one. Returns false if it must be uploaded. */
+/**
+ * Asks the registry to link ("mount") a blob from the repository `mount_from` into this one.
+ * Returns false if it must be uploaded.
+ */
 bool img_registry_mount(struct img_registry *r, const char *digest);
 /**
  * Sends the file from its beginning, in chunks. After an interruption, it resumes at the offset

@@ -29,6 +29,7 @@ struct img_registry {
 	char *mount_from;      /* repository to mount blobs from, or NULL if there is none */
 };
 
+/** An HTTP request and its response. */
 struct call {
 	struct img_registry *registry;
 	const char *url;
@@ -39,7 +40,7 @@ struct call {
 	const char *range;        /* Content-Range of the body, or NULL if there is none */
 	char *location;           /* Location header of the response */
 	char *accepted_range;     /* Range header of the response to an upload */
-	img_sink sink;
+	img_sink sink; /* receives a blob's bytes; if NULL, the response goes to `body` */
 	void *ctx;
 	struct sw_buf body;              /* bodies of error responses and of documents */
 	char *type, *challenge, *digest; /* headers of the response */
@@ -55,7 +56,8 @@ struct call {
 
 /**
  * Requests one URL, with the authentication that the server demands; `i` is the index of its base
- * URL. Returns 0 for a 2xx status.
+ * URL in `urls`. `accept` is a whole Accept header, or NULL. `from` is the offset to download from.
+ * Returns 0 for a 2xx status.
  */
 int img_registry_request(struct call *c, size_t i, const char *accept, int64_t from,
 			 struct sw_error *err) SW_MUST_CHECK;

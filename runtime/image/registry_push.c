@@ -1,6 +1,6 @@
 /*
- * Uploads blobs and manifests to a registry. A blob is sent in chunks, or mounted if another
- * repository there already has it. Only the registry itself is contacted, never a mirror.
+ * Uploads blobs and manifests to a registry. A blob is sent in chunks, unless the registry can link
+ * ("mount") it from another repository. Only the registry itself is contacted, never a mirror.
  * Rate-limited requests are retried according to retry.h, separately for each call and for each
  * chunk of a blob.
  */

@@ -15,12 +15,15 @@ enum { IMG_RETRY_MS = 120000, IMG_RETRY_TRIES = 5 };
 
 struct img_retry { /* initialized by img_retry_begin */
 	struct sw_backoff backoff;
-	unsigned tries; /* failed attempts without a Retry-After */
-	uint64_t until_ms;
+	unsigned tries;      /* failed attempts without a Retry-After */
+	uint64_t until_ms;   /* the deadline, on the same clock as `now_ms` */
 	bool delay_too_long; /* img_retry_wait gave up because of the registry's Retry-After */
 };
 
-/** Call this at the start, and whenever there is progress. */
+/**
+ * Resets the attempts, and sets the deadline to IMG_RETRY_MS from now. Call this at the start, and
+ * whenever there is progress.
+ */
 void img_retry_begin(struct img_retry *r, uint64_t now_ms);
 /**
  * Returns the milliseconds to wait after a temporary failure, or -1 to give up. `retry_after_s` is
@@ -28,7 +31,10 @@ void img_retry_begin(struct img_retry *r, uint64_t now_ms);
  */
 int64_t img_retry_wait(struct img_retry *r, uint64_t now_ms, int64_t retry_after_s,
 		       struct sw_rand *rand);
-/** Whether another attempt can help. `status` is the HTTP status, or 0 if there was no response. */
+/**
+ * Whether another attempt can help. `status` is the HTTP status, or 0 if there was no response, in
+ * which case the error `code` decides.
+ */
 bool img_retry_is_retryable(long status, int code);
 /** Sleeps for `ms`, or until *cancel (may be NULL) is set. */
 void img_pause(uint64_t ms, const atomic_bool *cancel);

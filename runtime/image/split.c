@@ -74,20 +74,20 @@ struct img_split {
 	char *path;
 	FILE *out;
 	ZSTD_CStream *zstd;
-	struct sw_buf raw; /* the R record that is being collected */
+	struct sw_buf raw; /* archive bytes collected for the next 'R' record (split.h) */
 	enum state state;
 	unsigned char block[BLOCK_BYTES];
 	size_t len;         /* bytes in the block */
 	uint64_t remaining; /* bytes left in the current payload or padding */
 	uint64_t padding;
-	char meta_kind;     /* the tar type of the META payload, such as 'x' or 'L' */
-	struct sw_buf meta; /* the bytes collected from it */
-	char *next_path;    /* from a pax or long name header */
-	int64_t next_size;  /* from a pax header, or -1 */
-	bool sparse;        /* the next entry is sparse, and can't be split */
-	bool broken;        /* the archive can't be rebuilt */
-	int write_errno;    /* errno of a failed write */
-	struct hash_set seen;
+	char meta_kind;       /* the tar type of the META payload, such as 'x' or 'L' */
+	struct sw_buf meta;   /* the bytes collected from it */
+	char *next_path;      /* from a pax or long name header */
+	int64_t next_size;    /* from a pax header, or -1 */
+	bool sparse;          /* the next entry is sparse, and can't be split */
+	bool broken;          /* the archive can't be rebuilt */
+	int write_errno;      /* errno of a failed write */
+	struct hash_set seen; /* the files' names, to detect duplicates */
 };
 
 static void write_compressed(struct img_split *s, const void *p, size_t n, ZSTD_EndDirective mode)

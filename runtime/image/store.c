@@ -74,7 +74,7 @@ const char *img_store_dir(const struct img_store *s)
 	return s->dir;
 }
 
-/* Removes split files whose layer no longer exists. */
+/* Removes split files (split.h) whose layer no longer exists. */
 static int sweep_splits(const char *dir, struct sw_error *err)
 {
 	sw_autofree char *splits = sw_asprintf("%s/s", dir);
@@ -316,7 +316,10 @@ static bool is_older(const char *path, int64_t before_ms)
 	return stat(path, &st) != 0 || (int64_t)st.st_ctim.tv_sec * 1000 < before_ms;
 }
 
-/* Diff IDs of layers without an image, from interrupted pulls and builds. */
+/*
+ * Collects the diff IDs of layers that nothing uses. Interrupted pulls and builds left them, and
+ * may still resume with them.
+ */
 static int collect_unused(struct img_store *s, struct sw_strmap *ret, struct sw_error *err)
 {
 	char **layers = NULL, **diff_ids = NULL;
@@ -330,9 +333,9 @@ static int collect_unused(struct img_store *s, struct sw_strmap *ret, struct sw_
 }
 
 /*
- * Removes layers that no image or build step uses, except those in `keep`. Rows are deleted first,
- * so a crash leaves only folders, which the sweep removes. The folders are just renamed and added
- * to *trash; empty_trash deletes them.
+ * Removes layers that no image or build step uses, except those that are held, in `keep`, or added
+ * after `before_ms`. Rows are deleted first, so a crash leaves only folders, which img_db_sweep
+ * removes. The folders are just renamed and added to *trash; empty_trash deletes them.
  */
 static int drop_unused(struct img_store *s, int64_t before_ms, const struct sw_strmap *keep,
 		       char ***trash, struct sw_error *err)
@@ -638,7 +641,7 @@ int img_store_export_layer(struct img_store *s, const char *diff_id, img_sink si
 		rc = sw_fail(err, SW_ECORRUPT,
 			     "layer %.19s on this node is damaged: its content is sha256:%.12s",
 			     diff_id, hex);
-	if (rc == SW_ECORRUPT) { /* the next pull with this layer repairs it */
+	if (rc == SW_ECORRUPT) { /* mark it, so that the next pull replaces it */
 		lock_store(s);
 		sw_strmap_set(&s->damaged, diff_id, s);
 		unlock_store(s);

@@ -1,6 +1,7 @@
 /**
- * Stores this node's images. Layers are unpacked into folders with short names; documents and image
- * names are kept in SQLite.
+ * Stores this node's images. Layers are unpacked into folders with short names; image names and
+ * documents (configurations and manifests) are kept in SQLite. A pin protects an image from
+ * removal, and a hold protects a single layer.
  *
  * Every function may be called from any thread. All of them block on the disk, except those for
  * pins and holds, and img_store_changes. After a crash, an image is either complete or absent,
@@ -20,13 +21,13 @@
 struct img_store;
 
 struct img_image {
-	char *id;      /* digest of the configuration */
-	char *digest;  /* digest of the manifest, or "" if the image was loaded without one */
-	char **names;  /* full references, with a tag or a digest; NULL if there are none */
-	char **layers; /* folders, lowest first; NULL if there are none */
-	uint64_t size; /* bytes in the layers, uncompressed */
-	bool local;    /* built or loaded on a node, rather than pulled from a registry */
-	int64_t added_ms;
+	char *id;         /* digest of the configuration */
+	char *digest;     /* digest of the manifest, or "" if the image was loaded without one */
+	char **names;     /* full references, with a tag or a digest; NULL if there are none */
+	char **layers;    /* folders, lowest first; NULL if there are none */
+	uint64_t size;    /* bytes in the layers, uncompressed */
+	bool local;       /* built or loaded on a node, rather than pulled from a registry */
+	int64_t added_ms; /* wall-clock time when it entered the store */
 	struct img_config config;
 };
 
@@ -57,20 +58,25 @@ int img_store_tag(struct img_store *s, const char *id, const char *name,
  */
 int img_store_remove(struct img_store *s, const char *name, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Removes unused images without a name; with `all`, also those with one. Returns their number. With
- * `all`, also removes what interrupted pulls and builds left behind, which is otherwise removed
- * only when it is old (img_store_tidy).
+ * Removes unused images without a name; with `all`, also those with one. Returns their number in
+ * *ret_n, and the size of the removed layers in *ret_bytes. With `all`, also removes what
+ * interrupted pulls and builds left behind, which is otherwise removed only when it is old
+ * (img_store_tidy).
  */
 int img_store_prune(struct img_store *s, bool all, size_t *ret_n, uint64_t *ret_bytes,
 		    struct sw_error *err) SW_MUST_CHECK;
 
 enum { IMG_UNFINISHED_KEEP_MS = 24 * 3600 * 1000 };
 
-/** Removes leftovers of interrupted pulls and builds that are older than `before_ms`. */
+/**
+ * Removes leftovers of interrupted pulls and builds that date from before the wall-clock time
+ * `before_ms`.
+ */
 int img_store_tidy(struct img_store *s, int64_t before_ms, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Pins are only in memory, and must be set again after a restart. These two functions never block.
+ * A pinned image can't be removed. Pins are counted, and kept only in memory, so they must be set
+ * again after a restart. These two functions never block.
  */
 void img_store_pin(struct img_store *s, const char *id);
 void img_store_unpin(struct img_store *s, const char *id);
@@ -87,16 +93,19 @@ uint64_t img_store_changes(const struct img_store *s);
  * img_store_drop_tmp.
  */
 int img_store_tmp(struct img_store *s, char **ret_dir, struct sw_error *err) SW_MUST_CHECK;
-/** Removes the folder, and the split file beside it. */
+/** Removes the folder, and the split file (split.h) beside it. */
 void img_store_drop_tmp(const char *dir);
 
-/** Prevents a layer, even one that does not exist yet, from being removed with its image. */
+/**
+ * Prevents a layer, even one that does not exist yet, from being removed, until
+ * img_store_release_layer is called.
+ */
 void img_store_hold_layer(struct img_store *s, const char *diff_id);
 void img_store_release_layer(struct img_store *s, const char *diff_id);
 bool img_store_has_layer(struct img_store *s, const char *diff_id);
 /**
- * Takes ownership of the folder and its split file (DIR.split), even if the call fails or the layer
- * exists already.
+ * Adds the unpacked layer in `tmp`. Takes ownership of that folder and its split file (DIR.split),
+ * even if the call fails or the layer exists already.
  */
 int img_store_add_layer(struct img_store *s, const char *diff_id, const char *tmp, uint64_t size,
 			struct sw_error *err) SW_MUST_CHECK;
@@ -128,7 +137,7 @@ int img_store_documents(struct img_store *s, const char *id, char **ret_config,
 			size_t *ret_config_n, char **ret_manifest, size_t *ret_manifest_n,
 			struct sw_error *err) SW_MUST_CHECK;
 
-/* ---- the build cache: maps step keys to layers, and keeps those layers ---- */
+/* ---- the build cache: maps the cache key of a Dockerfile step to its layer ---- */
 
 /**
  * Returns SW_ENOTFOUND if the step is not known. The caller frees *ret_diff_id, which is NULL if

@@ -223,7 +223,10 @@ static int64_t query_number(sqlite3_stmt *st)
 	return n;
 }
 
-/* After a reboot, drops unused layers and unsynced build steps, whose files may be incomplete. */
+/*
+ * After a reboot, drops unused layers and unsynced build steps, whose files may be incomplete. The
+ * table `life` holds the last boot ID, and the number of the last layer that was synced.
+ */
 static int drop_unsynced(struct img_db *db, const char *boot, struct sw_error *err)
 {
 	int rc;

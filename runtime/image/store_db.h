@@ -11,9 +11,9 @@ struct img_db;
 int img_db_open(const char *path, struct img_db **ret, struct sw_error *err) SW_MUST_CHECK;
 void img_db_close(struct img_db *db);
 /**
- * Removes folders in `layers` that have no row. If the host has rebooted (`boot` differs from the
- * stored value), first removes the layers added since the last image, and their build steps,
- * because their files may not have reached the disk.
+ * Removes folders in `layers` that have no row. If the host has rebooted (the boot ID `boot`
+ * differs from the stored value), first removes the layers added since the last image, and their
+ * build steps, because their files may not have reached the disk.
  */
 int img_db_sweep(struct img_db *db, const char *layers, const char *boot,
 		 struct sw_error *err) SW_MUST_CHECK;
@@ -33,14 +33,18 @@ int img_db_image(struct img_db *db, const char *dir, const char *id, struct img_
 		 struct sw_error *err);
 int img_db_set_name(struct img_db *db, const char *full, const char *id, struct sw_error *err);
 int img_db_drop_name(struct img_db *db, const char *full, struct sw_error *err);
+/** Counts the image's tags other than the reference `full`. Names with a digest don't count. */
 int img_db_count_other_names(struct img_db *db, const char *id, const char *full, size_t *ret,
 			     struct sw_error *err);
 int img_db_drop_image(struct img_db *db, const char *id, struct sw_error *err);
-/** Returns the short names and diff IDs of the layers that no image or build step uses. */
+/** Returns the folder names and diff IDs of the layers that no image or build step uses. */
 int img_db_unused_layers(struct img_db *db, char ***ret_layers, char ***ret_diff_ids,
 			 struct sw_error *err);
 bool img_db_has_layer(struct img_db *db, const char *diff_id);
-/** Renames `tmp` to dir/l/SHORT and its split file to dir/s/SHORT, and commits the row. */
+/**
+ * Renames `tmp` to dir/l/NAME and its split file (split.h) to dir/s/NAME, and commits the row. NAME
+ * is the layer's number in base 36.
+ */
 int img_db_add_layer(struct img_db *db, const char *dir, const char *diff_id, const char *tmp,
 		     uint64_t size, struct sw_error *err);
 int img_db_layer(struct img_db *db, const char *diff_id, char **ret_name, uint64_t *ret_size,

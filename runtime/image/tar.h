@@ -25,14 +25,15 @@ struct img_tar_entry {
 	mode_t mode;
 	uid_t uid;
 	gid_t gid;
-	int64_t mtime; /* seconds */
-	uint64_t size; /* of a regular file; pass its content to img_tar_data */
-	const char *target;
+	int64_t mtime;      /* seconds */
+	uint64_t size;      /* of a regular file; pass its content to img_tar_data */
+	const char *target; /* of a link, otherwise NULL */
 	unsigned major, minor;
 	const struct img_tar_xattr *xattrs; /* sorted by name */
 	size_t n_xattrs;
 };
 
+/** The writer. Set `sink` and `ctx`, and zero the rest. */
 struct img_tar {
 	img_sink sink;
 	void *ctx;
@@ -40,6 +41,7 @@ struct img_tar {
 	unsigned padding;
 };
 
+/** Writes an entry's header. */
 int img_tar_entry(struct img_tar *t, const struct img_tar_entry *e,
 		  struct sw_error *err) SW_MUST_CHECK;
 int img_tar_data(struct img_tar *t, const void *p, size_t n, struct sw_error *err) SW_MUST_CHECK;

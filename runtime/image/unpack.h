@@ -3,7 +3,8 @@
  * folder: whatever names the archive contains, it can reach nothing else.
  *
  * The caller passes compressed bytes as they arrive. Hashing and decompression happen in the
- * caller's thread, and the child writes the files. Only a socket buffer lies between them.
+ * caller's thread, and swarm-tar, a child process, writes the files. Only a socket buffer lies
+ * between them.
  */
 #pragma once
 
@@ -23,8 +24,8 @@ struct img_unpack_result {
 struct img_unpack;
 
 /**
- * `dir` must exist and be empty. A layer's split file (runtime/image/split.h) is written to
- * DIR.split. Blocks, so call it on a worker thread.
+ * Starts unpacking into `dir`, which must exist and be empty. `limits` may be NULL. A layer's split
+ * file (runtime/image/split.h) is written to DIR.split. Blocks, so call it on a worker thread.
  */
 int img_unpack_start(const char *dir, enum tar_mode mode, const struct tar_limits *limits,
 		     struct img_unpack **ret, struct sw_error *err) SW_MUST_CHECK;

@@ -32,7 +32,7 @@ struct log_reader {
 	/* searching for the start */
 	bool seeking;
 	bool start_in_file; /* no older file needs to be searched */
-	off_t from;         /* start of the relevant part of this file */
+	off_t from;         /* offset in this file before which all records are too old */
 	int64_t lines;      /* lines counted so far, for `tail` */
 	/* where reading ends, unless `follow` is set */
 	ino_t end_inode;
@@ -127,7 +127,7 @@ static ssize_t read_at(struct log_reader *r, char *buf, size_t n, off_t offset)
 	return got;
 }
 
-/* Whether the first record after `offset` is older than `since`. *ret_line is its offset. */
+/* Whether the first record after `offset` is older than `since_ns`. *ret_line is its offset. */
 static bool is_before_since(struct log_reader *r, char *chunk, off_t offset, off_t *ret_line)
 {
 	ssize_t n = read_at(r, chunk, 2 * LINE_MAX_LEN, offset);
@@ -225,7 +225,7 @@ static int seek_start(struct log_reader *r)
 		begin_file(r, chunk, fstat(r->fd, &st) == 0 ? st.st_size : 0);
 	}
 	r->seeking = false;
-	/* There is no older file. */
+	/* If the search ran out of older files, start at the beginning of the oldest. */
 	if (r->fd < 0 && !open_file(r, file_index(r->path, 0)))
 		return LOG_END;
 	return LOG_RECORD;

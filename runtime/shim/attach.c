@@ -1,3 +1,4 @@
+/* Copies a container's output to attached clients. attach.h describes the protocol. */
 #include "runtime/shim/attach.h"
 
 #include "runtime/shim/shim.h"

@@ -1,10 +1,10 @@
 /**
- * The protocol by which the agent attaches a client to a container's first process. Neither side
- * waits for the other.
+ * The protocol between the agent and a container's shim (its parent process) for attaching a client
+ * to the container's input and output. Neither side waits for the other.
  *
  * For the input, the agent takes a copy of the shim's descriptor ATTACH_INPUT_FD (pidfd_getfd): a
- * pipe, or the terminal. For the output, it sends a one-byte datagram, with two non-blocking pipes,
- * to the socket in the container's folder.
+ * pipe, or the terminal. For the output, it sends a one-byte datagram, with non-blocking pipes for
+ * stdout and stderr, to the socket in the container's folder.
  */
 #pragma once
 

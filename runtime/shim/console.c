@@ -1,3 +1,4 @@
+/* Receives a container's terminal from the OCI runtime, over a socket in the container's folder. */
 #include "runtime/shim/shim.h"
 
 #include <stdio.h>

@@ -1,3 +1,4 @@
+/* Implements process 1 for containers that ask for an init: forwards signals and reaps orphans. */
 #include "runtime/shim/shim.h"
 
 #include <errno.h>

@@ -1,3 +1,4 @@
+/* Writes and rotates a container's log. Format: docs/formats/container-log.md. */
 #include "runtime/shim/shim.h"
 
 #include <fcntl.h>
@@ -38,7 +39,10 @@ static void rotate(struct logfile *l)
 	log_open(l);
 }
 
-/* If the disk is full, lines are lost, but the container is never stopped. */
+/*
+ * Writes the buffered line. `tag` is 'F' if it is complete, or 'P' if it is partial. If the disk is
+ * full, lines are lost, but the container is never stopped.
+ */
 static void put_line(struct logfile *l, struct stream *s, char tag)
 {
 	char buf[LINE_MAX_BYTES + 64];

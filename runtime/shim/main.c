@@ -4,15 +4,16 @@
  * It runs in a separate session, so it outlives the agent that started it. It mounts the
  * container's root in a private mount namespace (so nothing needs unmounting afterwards) and has
  * the OCI runtime create the container. It then copies the container's output to the log and
- * finally writes the exit file.
+ * finally writes its exit status to the file "exit".
  *
  *	swarm-shim run KEY=VALUE…    fd 3: one line back to the agent, "ok PID" or "err REASON"
  *	                             fd 4: a lock that is held until the shim exits
  *	swarm-shim init -- COMMAND…  process 1 of a container with init
  *
- * Keys: dir bundle id runtime root log log_size log_files overlay merged shared tty stdin attach.
- * With tty=1 the container has a terminal, whose output is logged as stdout; with stdin=1 its input
- * stays open, and with attach=1 clients can write to it and get the output (runtime/shim/attach.h).
+ * Keys: dir bundle id runtime root log log_size log_files overlay merged netns shared tty stdin
+ * attach. With tty=1 the container has a terminal, whose output is logged as stdout; with stdin=1
+ * its input stays open, and with attach=1 clients can write to it and get the output
+ * (runtime/shim/attach.h).
  */
 #include "runtime/shim/attach.h"
 #include "runtime/shim/shim.h"
@@ -37,6 +38,7 @@ enum { STATUS_FD = 3, LOCK_FD = 4, DRAIN_MS = 200, LATE_READS = 64, REASON_MAX =
 
 struct shim {
 	const char *dir, *bundle, *id, *runtime, *root, *overlay, *merged, *netns;
+	/* With `shared`, the shim stays in the host's mount namespace, so mounts can propagate. */
 	bool shared, tty, input, attachable;
 	struct attach attach;
 	int console; /* the socket on which the runtime sends the terminal, or -1 */
@@ -46,8 +48,8 @@ struct shim {
 	pid_t creator;   /* the runtime's "create" process, or 0 once it has exited */
 	pid_t container; /* 0 until created */
 	bool exited;
-	int status; /* exit status of the container, as returned by waitpid */
-	long long deadline_ms;
+	int status;              /* exit status of the container, as returned by waitpid */
+	long long deadline_ms;   /* after the exit: monotonic time to stop waiting for output */
 	char reason[REASON_MAX]; /* the runtime's output while it created the container */
 	size_t reason_n;
 };

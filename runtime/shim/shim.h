@@ -1,4 +1,7 @@
-/** The parts of swarm-shim. It links only musl: nothing from base/ is used here. */
+/**
+ * Declares the parts of swarm-shim, the parent process of a container. It links only musl: nothing
+ * from base/ is used here.
+ */
 #pragma once
 
 #include <stdbool.h>
@@ -50,7 +53,7 @@ struct attach {
 
 /** Opens the socket in `dir`. Returns -1 and sets errno on failure. */
 int attach_listen(struct attach *a, const char *dir);
-/** Handles a message on the socket. */
+/** Receives a new client's pipes from the socket. */
 void attach_accept(struct attach *a);
 /** Returns a pipe that has no room for PIPE_BUF bytes, or -1. */
 int attach_find_full_pipe(const struct attach *a);

@@ -1,11 +1,11 @@
 /*
- * An attacker who takes over this process through a malicious archive can only read and write
- * files below one folder.
+ * Confines swarm-tar with chroot, reduced capabilities and a seccomp filter. An attacker who takes
+ * over this process through a malicious archive can only read and write files below one folder.
  *
- * Two of the capabilities would allow more. Marking a folder as opaque for overlayfs needs
- * CAP_SYS_ADMIN, and CAP_MKNOD can create a node for the host's disk. Therefore the filter allows
- * no system call that mounts, enters a namespace or traces, and devices below the folder of a layer
- * can't be opened.
+ * Two capabilities that it keeps would otherwise allow an escape. Marking a folder as opaque for
+ * overlayfs needs CAP_SYS_ADMIN, and CAP_MKNOD can create a node for the host's disk. Therefore the
+ * filter allows no system call that mounts, enters a namespace or traces, and devices below the
+ * folder of a layer can't be opened.
  */
 #include "runtime/tar/tar.h"
 

@@ -1,3 +1,4 @@
+/* Implements the swarm-tar commands that copy files into and out of a container. */
 #include "runtime/tar/tar.h"
 
 #include "base/str.h"

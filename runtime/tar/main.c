@@ -1,4 +1,4 @@
-/* swarm-tar: see tar.h. */
+/* The entry point of swarm-tar, which reads and writes untrusted archives (see tar.h). */
 #include "runtime/tar/tar.h"
 
 #include "base/str.h"

@@ -1,3 +1,4 @@
+/* Normalizes the names of archive entries. */
 #include "runtime/tar/tar.h"
 
 #include <string.h>

@@ -45,6 +45,7 @@ bool tar_normalize_name(const char *name, char *out);
 
 /* ---- the program's parts ---- */
 
+/** The process's work: unpacking an archive, or copying into or out of a container. */
 enum tar_job { TAR_JOB_UNPACK, TAR_JOB_IN, TAR_JOB_OUT };
 
 /** Makes TAR_ROOT_FD the root, then permanently drops every privilege that the job does not need.

@@ -1,6 +1,7 @@
 /*
- * The root of this process is the target folder, so no symbolic link and no name can lead out of
- * it. This file decides what an archive may create at all. Any refusal fails the whole layer.
+ * Implements `swarm-tar unpack`. The root of this process is the target folder, so no symbolic link
+ * and no name can lead out of it. This file decides what an archive may create at all. Any refusal
+ * fails the whole layer.
  *
  * Whiteouts (OCI image-spec, layer.md): ".wh.NAME" hides NAME in the layers below and becomes
  * overlayfs's 0:0 character device; ".wh..wh..opq" hides the folder's contents in those layers and
@@ -82,7 +83,8 @@ static bool is_whiteout(const struct stat *st)
 }
 
 /*
- * The last component of u->path is ".wh.…". It hides only lower layers: this layer's file is kept.
+ * Applies a whiteout. `base` is the last component of u->path, and begins with ".wh.". A whiteout
+ * hides only lower layers, so a file of that name in this layer is kept.
  */
 static int apply_whiteout(struct unpacker *u, char *base)
 {
@@ -253,7 +255,7 @@ static int unpack_entries(struct unpacker *u)
 	/* Modes and times of folders are set here. */
 	if (archive_write_close(u->out) != ARCHIVE_OK)
 		return fail_write(u, "finish");
-	/* The sender's digest covers the padding too. */
+	/* Read the trailing padding, which the parent must be able to send because it hashes it. */
 	while (read(u->sock, rest, sizeof rest) > 0)
 		;
 	return 0;

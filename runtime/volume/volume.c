@@ -21,7 +21,7 @@ struct vol_store {
 	char *dir;
 	pthread_mutex_t lock;  /* never held during I/O */
 	struct sw_strmap uses; /* a set of "USER\tNAME" strings */
-	/* The volumes that a thread is creating, mounting, unmounting or removing. */
+	/* The volumes that a thread has claimed, to create, mount, unmount or remove them. */
 	struct sw_strmap claims;
 	pthread_cond_t released;
 };
@@ -116,8 +116,8 @@ static int ensure_options(const char *dir, const char *name, char *const *option
 	sw_autofree char *path = sw_asprintf("%s/options", dir), *wanted = join_options(options);
 	sw_autofree char *data = sw_asprintf("%s/_data", dir);
 	/*
-	 * With options, _data may be mounted from a dead server: access(2) would hang, unlike
-	 * mkdir.
+	 * The options file is checked first: if it exists, _data may be mounted from a dead server.
+	 * access(2) on _data would then hang, although mkdir does not.
 	 */
 	bool is_new = !sw_path_exists(path) && !sw_path_exists(data);
 	int rc = vol_options_check(options, err);

@@ -1,4 +1,7 @@
-/** Named local volumes: folders DIR/NAME/_data. The functions block and are thread-safe. */
+/**
+ * Manages this node's volumes, each a folder DIR/NAME/_data. A volume's "user" is the ID of a
+ * container that uses it. The functions block and are thread-safe.
+ */
 #pragma once
 
 #include "base/error.h"
@@ -22,8 +25,8 @@ bool vol_name_ok(const char *name);
 int vol_use(struct vol_store *s, const char *name, char *const *options, const char *user,
 	    char **ret_path, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Like vol_use, for a container that an earlier agent created; creates and mounts nothing. Never
- * blocks.
+ * Marks the volume as used by `user`, but creates and mounts nothing. The agent calls it after a
+ * restart, for existing containers. Never blocks.
  */
 void vol_hold(struct vol_store *s, const char *name, const char *user);
 /** Ends all uses by `user`, and unmounts volumes that nobody uses any more. May wait for a server.

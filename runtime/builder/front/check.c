@@ -1,5 +1,7 @@
-/* Each function checks one rule, or several rules about the same instruction. The rule names and
- * messages are Docker's. */
+/*
+ * Implements Docker's build checks, which warn about questionable Dockerfiles. Each function checks
+ * one rule, or several rules about the same instruction. The rule names and messages are Docker's.
+ */
 #include "runtime/builder/front/check.h"
 
 #include "base/mem.h"
@@ -211,7 +213,7 @@ static void check_expose(const struct check *c, const struct bld_instr *instr)
 	}
 }
 
-/* Checks that need only one instruction. */
+/* Runs the checks that look at a single instruction. */
 static void check_instr(const struct check *c, const struct bld_instr *instr)
 {
 	const struct bld_node *n = instr->node;

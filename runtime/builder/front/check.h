@@ -3,7 +3,9 @@
 
 #include "runtime/builder/front/program.h"
 
-/** Appends the warnings, except for the rules listed in `# check=skip=…`. */
+/**
+ * Runs the checks and appends their warnings to `w`. Omits the rules listed in `# check=skip=…`.
+ */
 void bld_check(const struct bld_file *f, const struct bld_program *p, struct bld_warnings *w);
 /** Whether `# check=error=true` makes warnings fail the build. */
 bool bld_check_is_strict(const struct bld_file *f);

@@ -1,6 +1,6 @@
 /*
- * Reads the file line by line: parser directives (only at the top), comments, instructions with
- * their continuation lines, and the heredocs that follow an ADD, COPY or RUN.
+ * Parses a Dockerfile line by line: parser directives (only at the top), comments, instructions
+ * with their continuation lines, and the heredocs that follow an ADD, COPY or RUN.
  */
 #include "runtime/builder/front/dockerfile.h"
 
@@ -308,7 +308,7 @@ int bld_node_parse(const char *line, char escape, struct bld_node *ret, struct s
 	return bld_split(line, escape, ret, err);
 }
 
-/* Appends the lines that follow a continuation to `b`. */
+/* Appends an instruction's continuation lines to `b`. Sets *ret_empty_line if one is blank. */
 static int join_lines(struct parse *p, struct sw_buf *b, bool *ret_empty_line)
 {
 	bool more = true;

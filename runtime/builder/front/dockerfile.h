@@ -28,7 +28,7 @@ struct bld_heredoc {
 	char *text;  /* as in the file, except that `chomp` removes leading tabs */
 	bool expand; /* variables in it are expanded, because the terminator was not quoted */
 	bool chomp;  /* written as <<- */
-	int fd;
+	int fd;      /* the 3 in 3<<EOF, or 0 if no number was given */
 };
 
 enum bld_pair_form {
@@ -36,6 +36,7 @@ enum bld_pair_form {
 	BLD_PAIR_SPACE,  /* NAME value */
 };
 
+/** One instruction, as it was written. */
 struct bld_node {
 	struct bld_pos pos;
 	char *name;     /* as written */
@@ -65,9 +66,9 @@ void bld_warn(struct bld_warnings *w, struct bld_pos pos, const char *rule, cons
 	__attribute__((format(printf, 4, 5)));
 
 struct bld_file {
-	char escape;
-	char *syntax; /* the values of the directives, or NULL if not given */
-	char *check;
+	char escape;  /* the escape character: a backslash or a backtick */
+	char *syntax; /* the value of "# syntax=", or NULL */
+	char *check;  /* the value of "# check=", or NULL */
 	struct bld_node *nodes;
 	size_t n, cap;
 	struct bld_warnings warnings;

@@ -30,8 +30,10 @@ struct token {
 struct bld_glob {
 	struct token *tokens;
 	size_t n, cap;
-	/* Docker's shortcuts, whose results sometimes differ from those of the general
-	 * algorithm. */
+	/*
+	 * Like Docker, we match simple patterns by comparing strings (EXACT, PREFIX, SUFFIX). The
+	 * results sometimes differ from those of the GENERAL algorithm.
+	 */
 	enum { GENERAL, EXACT, PREFIX, SUFFIX } form;
 	char *text;
 };
@@ -188,8 +190,8 @@ static bool in_class(const struct token *t, uint32_t c)
 }
 
 /*
- * Adds a position to the set, along with any that can be reached by skipping tokens that match the
- * empty string.
+ * Adds a token index to `set`, the pattern positions that the match has reached, along with any
+ * that can be reached by skipping tokens that match the empty string.
  */
 static void add_state(const struct bld_glob *g, bool *set, size_t position)
 {

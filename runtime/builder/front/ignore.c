@@ -114,9 +114,10 @@ void bld_ignore_free(struct bld_ignore *ignore)
 }
 
 /*
- * Matches one level of a path. `hit` holds the patterns that matched the parent folder, and is
- * updated. A pattern that could not change the result is skipped, and then counts as not matching
- * at deeper levels: Docker does the same, and some results depend on it.
+ * Returns whether `path` is excluded. It is called for each parent folder in turn, and then for the
+ * whole path. `hit` marks the patterns that matched the parent folder, and is updated. A pattern
+ * that could not change the result is skipped, and then counts as not matching at deeper levels:
+ * Docker does the same, and some results depend on it.
  */
 static bool match_level(const struct bld_ignore *ignore, const char *path, bool *hit)
 {

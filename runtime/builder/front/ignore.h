@@ -30,5 +30,5 @@ void bld_ignore_free(struct bld_ignore *ignore);
  * decides. The cost is the depth of the path times the number of patterns.
  */
 bool bld_ignore_match(const struct bld_ignore *ignore, const char *path);
-/** Whether an excluded folder may contain paths that are included again. */
+/** Whether an excluded folder may contain paths that a "!" pattern includes again. */
 bool bld_ignore_may_reinclude(const struct bld_ignore *ignore, const char *dir);

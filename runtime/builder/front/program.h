@@ -78,6 +78,7 @@ struct bld_stage {
 	size_t n, cap;
 };
 
+/** A Dockerfile's instructions, grouped into stages. Each FROM begins a stage. */
 struct bld_program {
 	struct bld_instr *meta; /* the ARGs before the first FROM */
 	size_t n_meta, cap_meta;
@@ -100,7 +101,10 @@ bool bld_instr_has_flag(const struct bld_instr *instr, enum bld_flag flag);
 /** The text of ONBUILD's trigger, with its heredocs. The caller frees the result. */
 char *bld_instr_trigger(const struct bld_instr *instr);
 const char *bld_kind_name(enum bld_kind k);
-/** The index of the heredoc that a source of ADD or COPY refers to, or -1. */
+/**
+ * The index of the heredoc that a source of ADD or COPY refers to, or -1. `arg` is the source's
+ * index in n->args.
+ */
 int bld_heredoc_index(const struct bld_node *n, size_t arg);
 
 /**

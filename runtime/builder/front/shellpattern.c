@@ -1,6 +1,7 @@
 /*
- * Matches without backtracking, by tracking the set of pattern positions that are reachable at each
- * character. The cost is at most the product of the two lengths, and is capped at STEPS_MAX.
+ * Matches the patterns in variable substitutions such as ${x#p}. It avoids backtracking by tracking
+ * the set of pattern positions that are reachable at each character. The cost is at most the
+ * product of the two lengths, and is capped at STEPS_MAX.
  */
 #include "runtime/builder/front/shellpattern.h"
 
@@ -80,7 +81,8 @@ static void add_position(const struct match *m, bool *set, size_t position)
 }
 
 /*
- * Returns the end of a match that starts at `from`, NO_MATCH or TOO_MANY_STEPS.
+ * Returns the end of the shortest (or `longest`) match that starts at `from`. Otherwise returns
+ * NO_MATCH or TOO_MANY_STEPS.
  */
 static ssize_t match_at(struct match *m, size_t from, bool longest)
 {

@@ -5,8 +5,10 @@
 
 #include "base/error.h"
 
-/** Removes the shortest (or longest) match from the front, or from the end. The caller frees the
- * result. */
+/**
+ * Removes the shortest (or `longest`) match from the start of `value` or, with `suffix`, from its
+ * end. The caller frees the result.
+ */
 int bld_pattern_trim(const char *value, const char *pattern, bool suffix, bool longest, char **ret,
 		     struct sw_error *err) SW_MUST_CHECK;
 /** Replaces the first match, or all of them. The caller frees the result. */

@@ -1,6 +1,7 @@
 /*
- * Expansion takes one pass over the text. The word is written to `out`, and its split points are
- * recorded separately, because blanks from an expanded variable split words and quoted ones do not.
+ * Expands quotes, escapes and variables in one pass. struct out collects the result both as one
+ * string and as a list of words. The string can't be split afterwards, because blanks from an
+ * expanded variable split words and quoted ones do not.
  */
 #include "runtime/builder/front/shellword.h"
 

@@ -18,7 +18,7 @@ struct bld_shell {
 	bool raw_quotes;  /* quotes stay in the result */
 	bool raw_escapes; /* escape characters stay in the result */
 	bool skip_unset;  /* leaves $x as it is if x is unset */
-	bool no_quotes;   /* ignores quotes, for the text of a heredoc */
+	bool no_quotes;   /* quotes are ordinary characters, as in a heredoc */
 	/** Returns a variable's value, or NULL if it is unset. If `get` itself is NULL, all
 	 * variables are unset. */
 	const char *(*get)(void *ctx, const char *name);
@@ -29,8 +29,8 @@ struct bld_shell {
 int bld_shell_word(const struct bld_shell *s, const char *text, char **ret,
 		   struct sw_error *err) SW_MUST_CHECK;
 /**
- * Splits at blanks outside quotes, including blanks from expanded values. The result is
- * NULL-terminated, or NULL if there are no words.
+ * Expands the text and splits it at blanks outside quotes, including blanks from expanded values.
+ * The result is NULL-terminated, or NULL if there are no words.
  */
 int bld_shell_words(const struct bld_shell *s, const char *text, char ***ret,
 		    struct sw_error *err) SW_MUST_CHECK;
