@@ -77,7 +77,7 @@ static int check_managers(const ProtobufCBinaryData *head, struct sw_error *err)
 							  : MANAGERS_MAX;
 	int alive = bootstrap == NULL ? -1 : first_reachable(bootstrap->managers, n);
 
-	if (bootstrap != NULL)
+	if (bootstrap != NULL && bootstrap->ca_key.len > 0)
 		explicit_bzero(bootstrap->ca_key.data, bootstrap->ca_key.len);
 	if (alive < 0)
 		return 0;
