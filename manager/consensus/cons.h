@@ -25,7 +25,7 @@ struct cons_member {
 	bool voter;
 	bool self;
 	bool leader;
-	bool reachable; /* it has answered the leader within the election timeout */
+	bool reachable; /* it has answered the leader within two election timeouts */
 	bool caught_up; /* the leader knows that it has all but the newest entries */
 };
 
