@@ -198,11 +198,21 @@ static void the_top_name_is_the_last_component_or_a_dot(void **state)
 	}
 }
 
+/* These exist only under the leak sanitizer. */
+__attribute__((weak)) void __lsan_disable(void);
+__attribute__((weak)) void __lsan_enable(void);
+
 /* libarchive does not free its output buffer after archive_write_fail. */
-const char *__lsan_default_suppressions(void);
-const char *__lsan_default_suppressions(void)
+static int copy_out_to_full_device(const char *path, int fd, struct sw_error *err)
 {
-	return "leak:libarchive.so";
+	int rc;
+
+	if (__lsan_disable != NULL)
+		__lsan_disable();
+	rc = copy_out(path, false, fd, err);
+	if (__lsan_enable != NULL)
+		__lsan_enable();
+	return rc;
 }
 
 static void a_missing_source_and_a_broken_stream_are_reported(void **state)
@@ -218,7 +228,7 @@ static void a_missing_source_and_a_broken_stream_are_reported(void **state)
 	assert_int_equal(lseek(fd, 0, SEEK_END), 0);
 	assert_int_equal(copy_out("f", false, -1, &err), SW_EIO);
 	assert_non_null(sw_after(err.msg, "open the stream: "));
-	assert_int_equal(copy_out("large", false, full, &err), SW_EIO);
+	assert_int_equal(copy_out_to_full_device("large", full, &err), SW_EIO);
 	assert_string_equal(err.msg, "large: Write error");
 	assert_int_equal(chdir(*state), 0);
 	assert_int_equal(copy_out("f", false, fd, &err), 0);

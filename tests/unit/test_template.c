@@ -457,13 +457,6 @@ static void the_limits_can_be_used_in_full(void **state)
 		       "1048576");
 }
 
-/* AddressSanitizer's strstr measures the whole string, so splitting a long one would take minutes. */
-const char *__asan_default_options(void);
-const char *__asan_default_options(void)
-{
-	return "intercept_strstr=0";
-}
-
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
