@@ -200,8 +200,7 @@ static void maybe_submit_order(struct net *n)
 	}
 	gate_order(n, s);
 	wireguard_order(n, s);
-	n->serving_ordered = n->serving_next;
-	n->serving_next = (struct omap){0};
+	boxes_order_serving(n);
 	n->order_running = true;
 	applier_submit(n->appliers[APPLIER_CREATE], s);
 }

@@ -196,6 +196,12 @@ bool net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving,
 	return true;
 }
 
+void boxes_order_serving(struct net *n)
+{
+	n->serving_ordered = n->serving_next;
+	n->serving_next = (struct omap){0};
+}
+
 void boxes_notify_serving(struct net *n)
 {
 	sw_auto(omap) struct omap ordered = n->serving_ordered;

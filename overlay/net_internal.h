@@ -143,6 +143,8 @@ char *box_path(const struct net *n, uint64_t task_id, uint32_t offset);
 /** Adds the sandbox's desired state to the order. */
 void box_plan(const struct net *n, const struct box *b, struct sync *s);
 void box_order_ports(const struct net *n, const struct box *b, struct sync *s);
+/** Assigns the waiting on_serving callbacks to the order that is being submitted. */
+void boxes_order_serving(struct net *n);
 /** Runs the on_serving callbacks of the order that has just finished. */
 void boxes_notify_serving(struct net *n);
 void box_record_result(struct net *n, struct sync_box *result);

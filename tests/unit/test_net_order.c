@@ -591,6 +591,49 @@ static void the_gate_follows_the_sandboxes_of_local_tasks(void **state)
 	world_fini(&w);
 }
 
+static void count_call(void *arg)
+{
+	++*(int *)arg;
+}
+
+static void a_serving_task_waits_for_an_order_that_began_after_its_change(void **state)
+{
+	struct box b = {.task_id = 3, .state = BOX_READY, .offset = 2};
+	int reported = 0, calls = 0;
+	struct world w;
+
+	(void)state;
+	open_gate(&w, NULL, &reported);
+	w.net.closing = true; /* there is no loop to wake */
+	put_task(&w.seen, 3, LOCAL_ADDR);
+	assert_false(net_sandbox_set_serving(&w.net, 3, true, count_call, &calls)); /* no sandbox */
+	omap_set(&w.net.boxes, omap_id(3), &b);
+	assert_true(net_sandbox_set_serving(&w.net, 3, true, count_call, &calls));
+	boxes_notify_serving(&w.net); /* an order that was already running */
+	assert_int_equal(calls, 0);
+
+	boxes_order_serving(&w.net);
+	assert_true(net_sandbox_set_serving(&w.net, 3, true, count_call, &calls));
+	boxes_notify_serving(&w.net); /* the second change is not part of this order */
+	assert_int_equal(calls, 0);
+	boxes_order_serving(&w.net);
+	boxes_notify_serving(&w.net);
+	assert_int_equal(calls, 1);
+
+	assert_true(net_sandbox_set_serving(&w.net, 3, true, count_call, &calls));
+	boxes_order_serving(&w.net);
+	omap_remove(&w.net.boxes, omap_id(3));
+	boxes_notify_serving(&w.net); /* the task may have been freed with its sandbox */
+	assert_int_equal(calls, 1);
+
+	omap_set(&w.net.boxes, omap_id(3), &b);
+	w.net.gate_applied = gate_state(w.net.gate);
+	assert_false(net_sandbox_set_serving(&w.net, 3, true, count_call, &calls));
+	omap_fini(&w.net.boxes);
+	gate_free(w.net.gate);
+	world_fini(&w);
+}
+
 static void a_saved_state_holds_ports_but_leaves_the_rules_alone(void **state)
 {
 	struct world w;
@@ -684,6 +727,7 @@ int main(void)
 		cmocka_unit_test(the_gate_is_taken_over_once_and_its_generation_is_tracked),
 		cmocka_unit_test(open_ports_are_saved_for_the_next_run),
 		cmocka_unit_test(the_gate_follows_the_sandboxes_of_local_tasks),
+		cmocka_unit_test(a_serving_task_waits_for_an_order_that_began_after_its_change),
 		cmocka_unit_test(a_saved_state_holds_ports_but_leaves_the_rules_alone),
 		cmocka_unit_test(a_failed_gate_update_is_retried_and_acknowledged_once),
 		cmocka_unit_test(a_service_that_a_snapshot_omits_loses_its_rules),
