@@ -10,6 +10,11 @@ SPARE=60        # descriptors for images, databases and connections
 
 descriptors() { find "/proc/$agent/fd" -type l 2>/dev/null | wc -l; }
 sandboxes() { ls -d "$run"/n1/run/net/netns/s-* 2>/dev/null | wc -l; }
+# The largest number of network namespaces in the mount table of any shim.
+namespaces_per_shim() {
+	local pid
+	for pid in $(pgrep -P "$agent" -x swarm-shim); do grep -c '/net/netns/' "/proc/$pid/mountinfo"; done | sort -n | tail -n 1
+}
 at_most() { [ "$1" -le "$2" ] || { echo "expected at most $2, found $1"; return 1; }; }
 few_descriptors() { at_most "$(descriptors)" "$1"; }
 replicas_run() { ctl n1 service ls --format '{{.Replicas}}' | cut -d/ -f1; }
@@ -25,6 +30,7 @@ check "they run before most others have started" at_most "$(sandboxes)" $((repli
 check "all $replicas run" within 120 is "$replicas" replicas_run
 check "the agent has not restarted" is "$agent" pgrep -F "$run/n1/agent.pid" -f swarm-agentd
 check "the agent uses few descriptors per container" few_descriptors $((before + PER_CONTAINER * replicas + SPARE))
+check "a shim mounts only its own network namespace" is 1 namespaces_per_shim
 check "the service is removed" ctl n1 service rm many
 check "nothing is left of their networks" within 60 is 0 sandboxes
 check "their descriptors are closed" within 20 few_descriptors $((before + SPARE))
