@@ -5,7 +5,7 @@
 
 /**
  * Converts an --env argument to a spec's NAME=VALUE form. A name without a value takes its value
- * from our environment, and stays as it is if it is not set there. The caller frees *ret.
+ * from our environment; if it is unset there, the bare name is kept. The caller frees *ret.
  */
 int env_flag(const char *text, char **ret, struct sw_error *err) SW_MUST_CHECK;
 

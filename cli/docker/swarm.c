@@ -62,7 +62,7 @@ void swarm_unlock(struct request *r)
 /*
  * Applies Docker's `spec` to the settings in `stored`, which must come from the handler's most
  * recent `ask`. The managers' own writes can make `stored` stale at any time. In that case its
- * answer is freed, and the handler runs again to read the settings anew.
+ * answer is freed, and the handler runs again to reread the settings.
  */
 static void change_settings(struct request *r, const json_t *spec, const Pb__Cluster *stored)
 {
