@@ -35,7 +35,7 @@ struct applier {
 /** A message from the thread: a socket for a sandbox's resolver, or the finished order. */
 struct answer {
 	struct sync *order;
-	struct sync_box *box; /* NULL if the order is complete */
+	struct sync_sandbox *sandbox; /* NULL if the order is complete */
 };
 
 union rights {
@@ -90,12 +90,12 @@ static void send_answer(const struct applier *applier, struct answer a, int fd)
 
 static void send_results(const struct applier *a, struct sync *s)
 {
-	for (size_t i = 0; i < s->n_boxes; i++) {
-		sw_autoclose int fd = s->boxes[i].udp;
+	for (size_t i = 0; i < s->n_sandboxes; i++) {
+		sw_autoclose int fd = s->sandboxes[i].udp;
 
-		s->boxes[i].udp = -1;
+		s->sandboxes[i].udp = -1;
 		if (fd >= 0)
-			send_answer(a, (struct answer){s, &s->boxes[i]}, fd);
+			send_answer(a, (struct answer){s, &s->sandboxes[i]}, fd);
 	}
 	send_answer(a, (struct answer){s, NULL}, -1);
 }
@@ -203,8 +203,8 @@ static void applier_on_answer(uv_poll_t *poll, int status, int events)
 	SW_ASSERT(status == 0);
 	fd = receive_answer(applier, &a);
 	acquire_order(a.order);
-	if (a.box != NULL)
-		a.box->udp = fd;
+	if (a.sandbox != NULL)
+		a.sandbox->udp = fd;
 	else
 		applier->done(applier->arg, a.order);
 }

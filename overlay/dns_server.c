@@ -31,7 +31,7 @@ struct dns_server {
 	void *arg;
 	struct sw_rand rand;
 	unsigned in_flight;
-	unsigned n_boxes;                /* the number of sandboxes with open handles */
+	unsigned n_sandboxes;            /* the number of sandboxes with open handles */
 	struct sw_list deferred_queries; /* queries for names that can't be reached yet */
 	char recv_buffer[DNS_MAX + 1];
 	bool from_host; /* `upstreams` was read from /etc/resolv.conf */
@@ -40,7 +40,7 @@ struct dns_server {
 	ino_t resolv_ino;
 };
 
-struct dns_box {
+struct dns_sandbox {
 	struct dns_server *server;
 	uint64_t task_id;
 	uv_udp_t udp;
@@ -52,9 +52,9 @@ struct dns_box {
 
 /** A query forwarded to the upstream servers. It has its own socket, so that its port is random. */
 struct forward {
-	struct sw_list link; /* in dns_box.forwards */
+	struct sw_list link; /* in dns_sandbox.forwards */
 	struct dns_server *server;
-	struct dns_box *box;
+	struct dns_sandbox *sandbox;
 	uv_udp_t udp;
 	struct sw_timer timer;
 	struct sockaddr_storage from;
@@ -67,7 +67,7 @@ struct forward {
 
 struct deferred_query {
 	struct sw_list link;
-	struct dns_box *box;
+	struct dns_sandbox *sandbox;
 	uint64_t deadline_ms;
 	struct sockaddr_in from;
 	size_t n;
@@ -133,7 +133,7 @@ static void server_maybe_free(struct dns_server *server)
 {
 	struct sw_closer *c = server->closer;
 
-	if (server->views != NULL || server->in_flight > 0 || server->n_boxes > 0)
+	if (server->views != NULL || server->in_flight > 0 || server->n_sandboxes > 0)
 		return;
 	sw_strv_free(server->upstreams);
 	free(server);
@@ -150,7 +150,7 @@ void dns_server_close(struct dns_server *server)
  * Half of the node's limit is reserved for sandboxes with few queries, so that a flood can't starve
  * them.
  */
-static bool is_below_query_limit(const struct dns_box *b)
+static bool is_below_query_limit(const struct dns_sandbox *b)
 {
 	return b->server->in_flight <
 	       (b->in_flight < IN_FLIGHT_RESERVED ? IN_FLIGHT_MAX : IN_FLIGHT_MAX / 2);
@@ -185,13 +185,13 @@ static void forward_end(struct forward *f)
 	if (f->closing)
 		return;
 	f->closing = true;
-	f->box->in_flight--;
+	f->sandbox->in_flight--;
 	sw_list_remove(&f->link);
 	uv_close((uv_handle_t *)&f->udp, forward_on_udp_close);
 	uv_close((uv_handle_t *)&f->timer.uv, forward_on_timer_close);
 }
 
-static void send_datagram(struct dns_box *b, const struct sockaddr *to, uint8_t *p, size_t n)
+static void send_datagram(struct dns_sandbox *b, const struct sockaddr *to, uint8_t *p, size_t n)
 {
 	uv_buf_t buf = uv_buf_init((char *)p, (unsigned)n);
 
@@ -199,7 +199,7 @@ static void send_datagram(struct dns_box *b, const struct sockaddr *to, uint8_t 
 	uv_udp_try_send(&b->udp, &buf, 1, to);
 }
 
-static void send_rcode(struct dns_box *b, const struct sockaddr *to, const uint8_t *query,
+static void send_rcode(struct dns_sandbox *b, const struct sockaddr *to, const uint8_t *query,
 		       const struct dns_query *q, uint8_t rcode)
 {
 	struct dns_answer a = {.rcode = rcode};
@@ -216,7 +216,8 @@ static uint8_t unanswered_rcode(const struct dns_query *q)
 
 static void forward_send(struct forward *f)
 {
-	char **servers = f->box->upstreams != NULL ? f->box->upstreams : f->server->upstreams;
+	char **servers =
+		f->sandbox->upstreams != NULL ? f->sandbox->upstreams : f->server->upstreams;
 	unsigned n = (unsigned)sw_strv_len(servers);
 	uv_buf_t buf = uv_buf_init((char *)f->query, (unsigned)f->n);
 	struct sockaddr_in to;
@@ -232,7 +233,7 @@ static void forward_send(struct forward *f)
 	}
 	f->query[0] = (uint8_t)(f->parsed.id >> 8); /* restore the original query ID */
 	f->query[1] = (uint8_t)f->parsed.id;
-	send_rcode(f->box, (struct sockaddr *)&f->from, f->query, &f->parsed,
+	send_rcode(f->sandbox, (struct sockaddr *)&f->from, f->query, &f->parsed,
 		   unanswered_rcode(&f->parsed));
 	forward_end(f);
 }
@@ -264,12 +265,12 @@ static void forward_on_recv(uv_udp_t *udp, ssize_t n, const uv_buf_t *buf,
 		return;
 	buf->base[0] = (char)(f->parsed.id >> 8);
 	buf->base[1] = (char)f->parsed.id;
-	send_datagram(f->box, (struct sockaddr *)&f->from, (uint8_t *)buf->base, (size_t)n);
+	send_datagram(f->sandbox, (struct sockaddr *)&f->from, (uint8_t *)buf->base, (size_t)n);
 	forward_end(f);
 }
 
-static void forward_query(struct dns_box *b, const uint8_t *p, size_t n, const struct dns_query *q,
-			  const struct sockaddr *from)
+static void forward_query(struct dns_sandbox *b, const uint8_t *p, size_t n,
+			  const struct dns_query *q, const struct sockaddr *from)
 {
 	struct dns_server *server = b->server;
 	struct forward *f;
@@ -284,7 +285,7 @@ static void forward_query(struct dns_box *b, const uint8_t *p, size_t n, const s
 	}
 	f = sw_new(struct forward);
 	f->server = server;
-	f->box = b;
+	f->sandbox = b;
 	f->parsed = *q;
 	f->query = sw_memdup(p, n);
 	f->n = n;
@@ -308,12 +309,12 @@ static void forward_query(struct dns_box *b, const uint8_t *p, size_t n, const s
 /* ---- a sandbox ---- */
 
 /** Queues a query to be retried. Retries do not extend the deadline. */
-static void defer_query(struct dns_box *b, const uint8_t *p, size_t n, const struct sockaddr *from,
-			uint64_t deadline_ms)
+static void defer_query(struct dns_sandbox *b, const uint8_t *p, size_t n,
+			const struct sockaddr *from, uint64_t deadline_ms)
 {
 	struct deferred_query *deferred = sw_alloc(sizeof *deferred + n);
 
-	*deferred = (struct deferred_query){.box = b, .deadline_ms = deadline_ms, .n = n};
+	*deferred = (struct deferred_query){.sandbox = b, .deadline_ms = deadline_ms, .n = n};
 	memcpy(&deferred->from, from, sizeof deferred->from);
 	memcpy(deferred->query, p, n);
 	b->server->in_flight++;
@@ -324,14 +325,14 @@ static void defer_query(struct dns_box *b, const uint8_t *p, size_t n, const str
 static void deferred_query_free(struct deferred_query *deferred)
 {
 	sw_list_remove(&deferred->link);
-	deferred->box->server->in_flight--;
-	deferred->box->in_flight--;
+	deferred->sandbox->server->in_flight--;
+	deferred->sandbox->in_flight--;
 	free(deferred);
 }
 
 /** Answers, forwards or defers the query. It may be deferred until the time `deadline_ms`. */
-static void answer_query(struct dns_box *b, const uint8_t *p, size_t n, const struct sockaddr *from,
-			 uint64_t deadline_ms)
+static void answer_query(struct dns_sandbox *b, const uint8_t *p, size_t n,
+			 const struct sockaddr *from, uint64_t deadline_ms)
 {
 	const struct view *views[NETWORKS_MAX];
 	struct zone_result result;
@@ -380,28 +381,28 @@ void dns_server_retry_deferred(struct dns_server *server)
 	sw_list_each_safe (l, &pending) {
 		struct deferred_query *deferred = sw_list_entry(l, struct deferred_query, link);
 
-		answer_query(deferred->box, deferred->query, deferred->n,
+		answer_query(deferred->sandbox, deferred->query, deferred->n,
 			     (struct sockaddr *)&deferred->from, deferred->deadline_ms);
 		deferred_query_free(deferred);
 	}
 }
 
-static void box_on_recv(uv_udp_t *udp, ssize_t n, const uv_buf_t *buf, const struct sockaddr *from,
-			unsigned flags)
+static void sandbox_on_recv(uv_udp_t *udp, ssize_t n, const uv_buf_t *buf,
+			    const struct sockaddr *from, unsigned flags)
 {
 	const uint8_t *p = (const uint8_t *)buf->base;
 
 	if (n < DNS_HEADER_SIZE || from == NULL || (flags & UV_UDP_PARTIAL) != 0 ||
 	    (p[2] & 0x80) != 0)
 		return;
-	answer_query(container_of(udp, struct dns_box, udp), p, (size_t)n, from,
+	answer_query(container_of(udp, struct dns_sandbox, udp), p, (size_t)n, from,
 		     sw_mono_ms() + DEFER_MAX_MS);
 }
 
-struct dns_box *dns_box_open(struct dns_server *server, uint64_t task_id, int udp,
-			     char *const *upstreams, bool forward)
+struct dns_sandbox *dns_sandbox_open(struct dns_server *server, uint64_t task_id, int udp,
+				     char *const *upstreams, bool forward)
 {
-	struct dns_box *b = sw_new(struct dns_box);
+	struct dns_sandbox *b = sw_new(struct dns_sandbox);
 
 	b->server = server;
 	b->task_id = task_id;
@@ -412,31 +413,31 @@ struct dns_box *dns_box_open(struct dns_server *server, uint64_t task_id, int ud
 	uv_udp_init(server->loop, &b->udp);
 	b->udp.data = server;
 	uv_udp_open(&b->udp, udp);
-	uv_udp_recv_start(&b->udp, server_on_alloc, box_on_recv);
-	server->n_boxes++;
+	uv_udp_recv_start(&b->udp, server_on_alloc, sandbox_on_recv);
+	server->n_sandboxes++;
 	return b;
 }
 
-static void box_on_close(uv_handle_t *h)
+static void sandbox_on_close(uv_handle_t *h)
 {
-	struct dns_box *b = container_of((uv_udp_t *)h, struct dns_box, udp);
+	struct dns_sandbox *b = container_of((uv_udp_t *)h, struct dns_sandbox, udp);
 	struct dns_server *server = h->data;
 
 	sw_strv_free(b->upstreams);
 	free(b);
-	server->n_boxes--;
+	server->n_sandboxes--;
 	server_maybe_free(server);
 }
 
-void dns_box_close(struct dns_box *b)
+void dns_sandbox_close(struct dns_sandbox *b)
 {
 	sw_list_each_safe (l, &b->forwards)
 		forward_end(sw_list_entry(l, struct forward, link));
 	sw_list_each_safe (l, &b->server->deferred_queries) {
 		struct deferred_query *deferred = sw_list_entry(l, struct deferred_query, link);
 
-		if (deferred->box == b)
+		if (deferred->sandbox == b)
 			deferred_query_free(deferred);
 	}
-	uv_close((uv_handle_t *)&b->udp, box_on_close);
+	uv_close((uv_handle_t *)&b->udp, sandbox_on_close);
 }

@@ -12,7 +12,7 @@
 #include "overlay/view.h"
 
 struct dns_server;
-struct dns_box;
+struct dns_sandbox;
 
 /** Stores the views of the task's networks in `ret` and returns how many there are. */
 typedef size_t dns_views_fn(void *arg, uint64_t task_id, const struct view **ret, size_t max);
@@ -25,7 +25,7 @@ struct dns_server *dns_server_new(uv_loop_t *loop, struct sw_closer *closer, cha
 				  dns_views_fn *views, void *arg);
 /** Retries the deferred queries. Call it when addresses become reachable, and once a second. */
 void dns_server_retry_deferred(struct dns_server *d);
-/** Call this after every dns_box of the server has been closed. */
+/** Call this after every dns_sandbox of the server has been closed. */
 void dns_server_close(struct dns_server *d);
 
 /**
@@ -33,6 +33,6 @@ void dns_server_close(struct dns_server *d);
  * allows queries to go upstream; it is false for sandboxes without egress. `upstreams` is copied;
  * if it is NULL, the server's list is used.
  */
-struct dns_box *dns_box_open(struct dns_server *d, uint64_t task_id, int udp,
-			     char *const *upstreams, bool forward);
-void dns_box_close(struct dns_box *b);
+struct dns_sandbox *dns_sandbox_open(struct dns_server *d, uint64_t task_id, int udp,
+				     char *const *upstreams, bool forward);
+void dns_sandbox_close(struct dns_sandbox *b);

@@ -51,9 +51,9 @@ void net_kick(struct net *n)
 
 void net_mark_all_dirty(struct net *n)
 {
-	struct omap_iter it = omap_begin(&n->boxes);
+	struct omap_iter it = omap_begin(&n->sandboxes);
 	struct network *network;
-	struct box *b;
+	struct sandbox *b;
 
 	n->verify = true;
 	while ((b = omap_next(&it)) != NULL)
@@ -79,8 +79,8 @@ static void count_removal(struct net *n, uint64_t id, enum removal_kind kind, in
 
 static void track_drop(struct net *n, const struct sync_drop *d, intptr_t delta)
 {
-	count_removal(n, d->id, d->box ? REMOVAL_BOX : REMOVAL_NETWORK, delta);
-	if (!d->box)
+	count_removal(n, d->id, d->sandbox ? REMOVAL_SANDBOX : REMOVAL_NETWORK, delta);
+	if (!d->sandbox)
 		count_removal(n, d->number, REMOVAL_VNI, delta);
 }
 
@@ -100,11 +100,11 @@ bool network_awaits_removal(const struct net *n, const struct network *network)
 		 net_is_removing(n, 0, REMOVAL_VNI)));
 }
 
-void net_drop_path(struct net *n, char *takes_path, uint64_t id, uint32_t number, bool box)
+void net_drop_path(struct net *n, char *takes_path, uint64_t id, uint32_t number, bool sandbox)
 {
 	sw_grow(n->drops, n->cap_drops, n->n_drops + 1);
-	n->drops[n->n_drops] =
-		(struct sync_drop){.path = takes_path, .id = id, .number = number, .box = box};
+	n->drops[n->n_drops] = (struct sync_drop){
+		.path = takes_path, .id = id, .number = number, .sandbox = sandbox};
 	track_drop(n, &n->drops[n->n_drops++], 1);
 	net_kick(n);
 }
@@ -183,7 +183,7 @@ static void maybe_submit_order(struct net *n)
 	 * the ports that the agent published before it restarted.
 	 */
 	if (!n->settled && n->n_drops == 0 && omap_count(&n->networks) == 0 &&
-	    omap_count(&n->boxes) == 0)
+	    omap_count(&n->sandboxes) == 0)
 		return;
 	n->dirty = false;
 	s = sync_new(n->run_dir, n->prefix);
@@ -192,7 +192,7 @@ static void maybe_submit_order(struct net *n)
 	n->verify = false;
 	n->ordered_ms = sw_mono_ms();
 	net_order_networks(n, s);
-	net_order_boxes(n, s);
+	net_order_sandboxes(n, s);
 	if (s->full) { /* this order disconnects everything in `drops` */
 		n->leaving = take_ptr(&n->drops);
 		n->n_leaving = n->n_drops;
@@ -200,7 +200,7 @@ static void maybe_submit_order(struct net *n)
 	}
 	gate_order(n, s);
 	wireguard_order(n, s);
-	boxes_order_serving(n);
+	sandboxes_order_serving(n);
 	n->order_running = true;
 	applier_submit(n->appliers[APPLIER_CREATE], s);
 }
@@ -296,14 +296,14 @@ static void net_on_order_done(void *arg, struct sync *s)
 	record_network_results(n, s);
 	gate_record_result(n, s);
 	record_firewall_result(n, s);
-	for (size_t i = 0; i < s->n_boxes; i++)
-		box_record_result(n, &s->boxes[i]);
+	for (size_t i = 0; i < s->n_sandboxes; i++)
+		sandbox_record_result(n, &s->sandboxes[i]);
 	sync_free(s);
 	if (n->closing) {
 		continue_closing(n);
 		return;
 	}
-	boxes_notify_serving(n);
+	sandboxes_notify_serving(n);
 	start_cleanup(n);
 	maybe_submit_order(n);
 }
@@ -320,7 +320,7 @@ static void net_on_cleanup_done(void *arg, struct sync *s)
 	for (size_t i = 0; i < s->n_drops; i++) {
 		const struct sync_drop *d = &s->drops[i];
 
-		if (d->box && d->number != 0)
+		if (d->sandbox && d->number != 0)
 			omap_remove(&n->offsets, omap_id(d->number));
 		track_drop(n, d, -1);
 	}
@@ -335,7 +335,7 @@ static void net_on_cleanup_done(void *arg, struct sync *s)
 		net_kick(n);
 }
 
-static void fail_box(struct net *n, struct box *b)
+static void fail_sandbox(struct net *n, struct sandbox *b)
 {
 	struct completion *c = sw_new(struct completion);
 
@@ -344,22 +344,22 @@ static void fail_box(struct net *n, struct box *b)
 	(void)sw_fail(&c->err, SW_ETIMEOUT,
 		      "the managers did not send the task's networks within 30 s");
 	sw_list_append(&n->completions, &c->link);
-	box_drop(n, b);
+	sandbox_drop(n, b);
 	net_kick(n);
 }
 
-static void fail_overdue_boxes(struct net *n)
+static void fail_overdue_sandboxes(struct net *n)
 {
-	struct omap_iter it = omap_begin(&n->boxes);
+	struct omap_iter it = omap_begin(&n->sandboxes);
 	uint64_t now = sw_mono_ms();
 
-	for (struct box *b; (b = omap_next(&it)) != NULL;) {
+	for (struct sandbox *b; (b = omap_next(&it)) != NULL;) {
 		uint64_t id = b->task_id;
 
-		if (b->state != BOX_WAITING || now <= b->deadline_ms)
+		if (b->state != SANDBOX_WAITING || now <= b->deadline_ms)
 			continue;
-		fail_box(n, b);
-		it = omap_seek(&n->boxes, omap_id(id + 1));
+		fail_sandbox(n, b);
+		it = omap_seek(&n->sandboxes, omap_id(id + 1));
 	}
 }
 
@@ -371,7 +371,7 @@ static void net_on_tick(struct sw_timer *t)
 		 legacy = n->iptables ? rules_iptables_fingerprint() : 0;
 	bool changed = rules != n->rules || legacy != n->legacy_rules;
 
-	fail_overdue_boxes(n);
+	fail_overdue_sandboxes(n);
 	net_follow_underlay(n, full);
 	dns_server_retry_deferred(n->dns);
 	if (full)
@@ -427,16 +427,16 @@ void net_forget(struct net *n, uint64_t network_id)
 
 void net_settle(struct net *n)
 {
-	struct omap_iter it = omap_begin(&n->boxes);
-	struct box *b;
+	struct omap_iter it = omap_begin(&n->sandboxes);
+	struct sandbox *b;
 	struct network *network;
 
 	while ((b = omap_next(&it)) != NULL) {
-		if (b->state != BOX_FOUND)
+		if (b->state != SANDBOX_FOUND)
 			continue;
-		it = omap_seek(&n->boxes, omap_id(b->task_id));
-		box_drop(n, b);
-		it = omap_begin(&n->boxes);
+		it = omap_seek(&n->sandboxes, omap_id(b->task_id));
+		sandbox_drop(n, b);
+		it = omap_begin(&n->sandboxes);
 	}
 	it = omap_begin(&n->networks);
 	while ((network = omap_next(&it)) != NULL) {
@@ -451,20 +451,20 @@ void net_settle(struct net *n)
 
 /* ---- lifecycle ---- */
 
-static void free_boxes_and_networks(struct net *n)
+static void free_sandboxes_and_networks(struct net *n)
 {
-	struct omap_iter it = omap_begin(&n->boxes);
+	struct omap_iter it = omap_begin(&n->sandboxes);
 	struct network *network;
-	struct box *b;
+	struct sandbox *b;
 
 	while ((b = omap_next(&it)) != NULL)
-		box_free(n, b);
+		sandbox_free(n, b);
 	it = omap_begin(&n->networks);
 	while ((network = omap_next(&it)) != NULL)
 		network_free(network);
-	omap_fini(&n->boxes);
+	omap_fini(&n->sandboxes);
 	omap_fini(&n->networks);
-	n->boxes = n->networks = (struct omap){0};
+	n->sandboxes = n->networks = (struct omap){0};
 }
 
 static void net_free(struct net *n)
@@ -555,7 +555,7 @@ int net_open(uv_loop_t *loop, const struct net_options *options, struct net **re
 	n->verify = true;
 	rc = net_setup(n, options, err);
 	if (rc < 0) {
-		free_boxes_and_networks(n);
+		free_sandboxes_and_networks(n);
 		net_free(n);
 		return rc;
 	}
@@ -563,7 +563,7 @@ int net_open(uv_loop_t *loop, const struct net_options *options, struct net **re
 	sw_later_init(&n->later, loop, &n->closer, net_on_later);
 	sw_timer_init(&n->tick, loop, &n->closer, net_on_tick);
 	sw_timer_set(&n->tick, TICK_MS);
-	n->dns = dns_server_new(loop, &n->closer, options->upstream_dns, box_views, n);
+	n->dns = dns_server_new(loop, &n->closer, options->upstream_dns, sandbox_views, n);
 	gate_load(n);
 	*ret = n;
 	return 0;
@@ -597,9 +597,9 @@ static void net_on_applier_stopped(void *arg)
 static void order_teardown(struct net *n)
 {
 	struct sync *s = take_ptr(&n->cleanup);
-	struct omap_iter it = omap_begin(&n->boxes);
+	struct omap_iter it = omap_begin(&n->sandboxes);
 	struct network *network;
-	struct box *b;
+	struct sandbox *b;
 
 	s = s != NULL ? s : sync_new(n->run_dir, n->prefix);
 	while ((b = omap_next(&it)) != NULL)
@@ -622,8 +622,8 @@ static void order_teardown(struct net *n)
 
 static void continue_closing(struct net *n)
 {
-	struct omap_iter it = omap_begin(&n->boxes);
-	struct box *b;
+	struct omap_iter it = omap_begin(&n->sandboxes);
+	struct sandbox *b;
 
 	if (n->order_running || n->cleanup_running)
 		return;
@@ -641,7 +641,7 @@ static void continue_closing(struct net *n)
 			sw_list_append(&n->completions, &c->link);
 		}
 	run_completions(&n->completions);
-	free_boxes_and_networks(n);
+	free_sandboxes_and_networks(n);
 	dns_server_close(n->dns);
 	sw_later_close(&n->later);
 	sw_timer_close(&n->tick);

@@ -103,7 +103,7 @@ static void register_namespace(struct net *n, const char *name)
 	const char *rest = sw_after(name, "n-");
 	char id_text[SW_ID_SIZE] = "";
 	uint64_t id, offset;
-	struct box *b;
+	struct sandbox *b;
 
 	if (rest != NULL && sw_id_parse(rest, &id)) {
 		network_add(n, id)->found = true;
@@ -115,14 +115,14 @@ static void register_namespace(struct net *n, const char *name)
 	memcpy(id_text, rest, SW_ID_LEN);
 	id_text[SW_ID_LEN] = 0;
 	if (!sw_id_parse(id_text, &id) || !sw_parse_u64(rest + SW_ID_SIZE, UINT16_MAX, &offset) ||
-	    box_get(n, id) != NULL)
+	    sandbox_get(n, id) != NULL)
 		return;
-	b = sw_new(struct box);
+	b = sw_new(struct sandbox);
 	b->task_id = id;
-	b->state = BOX_FOUND;
+	b->state = SANDBOX_FOUND;
 	b->offset = (uint32_t)offset;
-	b->path = box_path(n, id, b->offset);
-	omap_set(&n->boxes, omap_id(id), b);
+	b->path = sandbox_path(n, id, b->offset);
+	omap_set(&n->sandboxes, omap_id(id), b);
 	if (offset != 0)
 		omap_set(&n->offsets, omap_id(offset), n);
 }

@@ -21,9 +21,10 @@ static struct network *find_ingress(const struct net *n)
 uint32_t gate_local_address(void *arg, uint64_t task_id)
 {
 	const struct net *n = arg;
-	const struct box *b = box_get(n, task_id);
+	const struct sandbox *b = sandbox_get(n, task_id);
 
-	return b != NULL && b->offset != 0 && (b->state == BOX_READY || b->state == BOX_CREATING)
+	return b != NULL && b->offset != 0 &&
+			       (b->state == SANDBOX_READY || b->state == SANDBOX_CREATING)
 		       ? n->host.address - 1 + b->offset
 		       : 0;
 }

@@ -28,17 +28,17 @@ struct network {
 	bool update_failed; /* a sandbox could not be updated */
 };
 
-enum box_state {
-	BOX_FOUND,    /* left by an earlier run, and not passed to net_keep yet */
-	BOX_WAITING,  /* requested, but not part of an order yet */
-	BOX_CREATING, /* part of the order in progress */
-	BOX_READY
+enum sandbox_state {
+	SANDBOX_FOUND,    /* left by an earlier run, and not passed to net_keep yet */
+	SANDBOX_WAITING,  /* requested, but not part of an order yet */
+	SANDBOX_CREATING, /* part of the order in progress */
+	SANDBOX_READY
 };
 
 /** A sandbox: the network namespace of one container. */
-struct box {
+struct sandbox {
 	uint64_t task_id;
-	enum box_state state;
+	enum sandbox_state state;
 	uint32_t offset; /* position of its address in the egress subnet, 0 = none */
 	char *path;
 	bool dirty, egress;
@@ -54,11 +54,11 @@ struct box {
 	void *arg;
 	void (*on_serving)(void *arg); /* see net_sandbox_set_serving */
 	void *serving_arg;
-	struct dns_box *resolver;
+	struct dns_sandbox *resolver;
 };
 
 /** Kinds of removal. A name or number remains in use until its removal is complete. */
-enum removal_kind { REMOVAL_BOX, REMOVAL_NETWORK, REMOVAL_VNI };
+enum removal_kind { REMOVAL_SANDBOX, REMOVAL_NETWORK, REMOVAL_VNI };
 
 /** A callback that is due on a later turn of the loop. */
 struct completion {
@@ -94,14 +94,14 @@ struct net {
 	bool iptables;              /* the host also has iptables-legacy rules */
 	uint32_t legacy_rules;      /* last result of rules_iptables_fingerprint */
 	char *firewall_error;       /* why the host's firewall may block our traffic, or empty */
-	uint32_t last_offset;       /* the box offset that was allocated last */
+	uint32_t last_offset;       /* the sandbox offset that was allocated last */
 	void (*on_applied)(void *arg, uint64_t network_id, uint64_t version,
 			   const struct sw_error *err);
 	void (*on_underlay)(void *arg);
 	void *arg;
-	struct omap networks, boxes; /* (id, 0) → network, box */
-	struct omap offsets;         /* (offset, 0) → non-NULL while the offset is in use */
-	struct sync_drop *drops;     /* no longer wanted; the next order disconnects them */
+	struct omap networks, sandboxes; /* (id, 0) → network, sandbox */
+	struct omap offsets;             /* (offset, 0) → non-NULL while the offset is in use */
+	struct sync_drop *drops;         /* no longer wanted; the next order disconnects them */
 	size_t n_drops, cap_drops;
 	struct sync_drop *leaving; /* being disconnected by the order in progress */
 	size_t n_leaving;
@@ -130,24 +130,24 @@ struct net {
 	void *closed_arg;
 };
 
-/* net_box.c */
-struct box *box_get(const struct net *n, uint64_t task_id);
-void box_free(struct net *n, struct box *b);
-/** Removes the box from the map and, if it may have a namespace, schedules its removal. */
-void box_drop(struct net *n, struct box *b);
+/* net_sandbox.c */
+struct sandbox *sandbox_get(const struct net *n, uint64_t task_id);
+void sandbox_free(struct net *n, struct sandbox *b);
+/** Removes the sandbox from the map and, if it may have a namespace, schedules its removal. */
+void sandbox_drop(struct net *n, struct sandbox *b);
 /** Whether the views of its networks have arrived, and no conflicting removal is pending. */
-bool box_can_be_created(const struct net *n, const struct box *b);
+bool sandbox_can_be_created(const struct net *n, const struct sandbox *b);
 /** Gives the resolver the views of a task's networks (dns_views_fn). */
-size_t box_views(void *arg, uint64_t task_id, const struct view **ret, size_t max);
-char *box_path(const struct net *n, uint64_t task_id, uint32_t offset);
+size_t sandbox_views(void *arg, uint64_t task_id, const struct view **ret, size_t max);
+char *sandbox_path(const struct net *n, uint64_t task_id, uint32_t offset);
 /** Adds the sandbox's desired state to the order. */
-void box_plan(const struct net *n, const struct box *b, struct sync *s);
-void box_order_ports(const struct net *n, const struct box *b, struct sync *s);
+void sandbox_plan(const struct net *n, const struct sandbox *b, struct sync *s);
+void sandbox_order_ports(const struct net *n, const struct sandbox *b, struct sync *s);
 /** Assigns the waiting on_serving callbacks to the order that is being submitted. */
-void boxes_order_serving(struct net *n);
+void sandboxes_order_serving(struct net *n);
 /** Runs the on_serving callbacks of the order that has just finished. */
-void boxes_notify_serving(struct net *n);
-void box_record_result(struct net *n, struct sync_box *result);
+void sandboxes_notify_serving(struct net *n);
+void sandbox_record_result(struct net *n, struct sync_sandbox *result);
 
 /* net_gate.c: the ingress network */
 uint32_t gate_local_address(void *arg, uint64_t task_id);
@@ -171,13 +171,13 @@ void wireguard_order(const struct net *n, struct sync *s);
 uint32_t wireguard_own_number(const struct net *n, const struct view *v);
 
 /* net_lb.c: virtual addresses in the sandboxes */
-/** Adds the sandbox's missing rules to the order. Call it after box_plan. */
-void box_balance(const struct net *n, const struct box *b, struct sync *s);
+/** Adds the sandbox's missing rules to the order. Call it after sandbox_plan. */
+void sandbox_balance(const struct net *n, const struct sandbox *b, struct sync *s);
 void balance_record_results(struct net *n, struct sync *s);
 /** For each network, drops the load-balancing history that all of its sandboxes have applied. */
 void balance_trim_history(struct net *n);
 /** Marks the sandbox's rules as unknown, so that the next order rewrites them all. */
-void balance_reset(struct net *n, struct box *b);
+void balance_reset(struct net *n, struct sandbox *b);
 
 /* net_find.c: inspecting the host at startup */
 /**
@@ -191,14 +191,14 @@ bool is_ipv6_usable(uint32_t mtu);
 int parse_egress_subnet(const char *text, struct plan_host *h, struct sw_error *err) SW_MUST_CHECK;
 /** The folder in which namespaces are mounted. The caller frees. */
 char *namespace_folder(const struct net *n);
-/** Fills networks and boxes from the mounts in that folder. */
+/** Fills networks and sandboxes from the mounts in that folder. */
 int find_existing_namespaces(struct net *n, struct sw_error *err) SW_MUST_CHECK;
 
 /* net.c */
 struct network *network_get(const struct net *n, uint64_t id);
 struct network *network_add(struct net *n, uint64_t id);
 /** Schedules the removal of a namespace. The parameters are the members of struct sync_drop. */
-void net_drop_path(struct net *n, char *takes_path, uint64_t id, uint32_t number, bool box);
+void net_drop_path(struct net *n, char *takes_path, uint64_t id, uint32_t number, bool sandbox);
 bool net_is_removing(const struct net *n, uint64_t id, enum removal_kind kind);
 /**
  * Whether the network must wait for a pending removal: its own, or that of another network with the
@@ -222,4 +222,4 @@ uint32_t net_mtu_of(const struct net *n, const struct view *v);
 /* net_order.c */
 void net_order_networks(struct net *n, struct sync *s);
 /** Adds the sandboxes to the order and sets s->full. Call it after net_order_networks. */
-void net_order_boxes(struct net *n, struct sync *s);
+void net_order_sandboxes(struct net *n, struct sync *s);

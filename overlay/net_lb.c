@@ -11,7 +11,7 @@
 
 enum { TEXT_MAX = 16 << 20 };
 
-void box_balance(const struct net *n, const struct box *b, struct sync *s)
+void sandbox_balance(const struct net *n, const struct sandbox *b, struct sync *s)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 	uint64_t *states = sw_new_n(uint64_t, b->n_networks + 1);
@@ -63,10 +63,10 @@ void balance_record_results(struct net *n, struct sync *s)
 	n->lb_failed = false;
 	for (size_t i = 0; i < s->n_lbs; i++) {
 		const struct sync_lb *result = &s->lbs[i];
-		struct box *b = box_get(n, result->task_id);
+		struct sandbox *b = sandbox_get(n, result->task_id);
 
 		/* The sandbox was removed meanwhile, so its result no longer matters. */
-		if (b == NULL || b->state == BOX_WAITING)
+		if (b == NULL || b->state == SANDBOX_WAITING)
 			continue;
 		b->rules = result->err.code == 0 ? result->rules : 0;
 		for (size_t k = 0; k < b->n_networks; k++) {
@@ -81,7 +81,7 @@ void balance_record_results(struct net *n, struct sync *s)
 	}
 }
 
-void balance_reset(struct net *n, struct box *b)
+void balance_reset(struct net *n, struct sandbox *b)
 {
 	sw_info("rules in a sandbox were changed by another program", SW_ID("task", b->task_id));
 	for (size_t i = 0; i < b->n_networks; i++)
@@ -92,15 +92,15 @@ void balance_reset(struct net *n, struct box *b)
 
 void balance_trim_history(struct net *n)
 {
-	struct omap_iter it = omap_begin(&n->networks), boxes;
+	struct omap_iter it = omap_begin(&n->networks), sandboxes;
 	struct network *network;
-	struct box *b;
+	struct sandbox *b;
 
 	while ((network = omap_next(&it)) != NULL) {
 		uint64_t lowest = lb_generation(network->lb);
 
-		boxes = omap_begin(&n->boxes);
-		while ((b = omap_next(&boxes)) != NULL)
+		sandboxes = omap_begin(&n->sandboxes);
+		while ((b = omap_next(&sandboxes)) != NULL)
 			for (size_t i = 0; i < b->n_networks; i++)
 				if (b->networks[i].network_id == network->view->network_id &&
 				    b->balanced[i] < lowest)

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 
 /* Limits the size of one order, so that the first containers can start while others wait. */
-enum { BOXES_PER_ORDER = 16 };
+enum { SANDBOXES_PER_ORDER = 16 };
 
 static int by_peer(const void *a, const void *b)
 {
@@ -88,21 +88,21 @@ void net_order_networks(struct net *n, struct sync *s)
 	}
 }
 
-static void plan_boxes(struct net *n, enum box_state state, struct sync *s)
+static void plan_sandboxes(struct net *n, enum sandbox_state state, struct sync *s)
 {
-	struct omap_iter it = omap_begin(&n->boxes);
+	struct omap_iter it = omap_begin(&n->sandboxes);
 
-	for (struct box *b; (b = omap_next(&it)) != NULL;) {
-		if (!b->dirty || b->state != state || !box_can_be_created(n, b))
+	for (struct sandbox *b; (b = omap_next(&it)) != NULL;) {
+		if (!b->dirty || b->state != state || !sandbox_can_be_created(n, b))
 			continue;
-		if (s->n_boxes == BOXES_PER_ORDER) {
+		if (s->n_sandboxes == SANDBOXES_PER_ORDER) {
 			n->dirty = true; /* the others follow in the next order */
 			return;
 		}
-		if (state == BOX_WAITING)
-			b->state = BOX_CREATING;
+		if (state == SANDBOX_WAITING)
+			b->state = SANDBOX_CREATING;
 		b->dirty = false;
-		box_plan(n, b, s);
+		sandbox_plan(n, b, s);
 	}
 }
 
@@ -111,19 +111,19 @@ static void plan_boxes(struct net *n, enum box_state state, struct sync *s)
  * takes longer than creating one more. So while new sandboxes are waiting, these updates are
  * limited to a third of the applier's time.
  */
-void net_order_boxes(struct net *n, struct sync *s)
+void net_order_sandboxes(struct net *n, struct sync *s)
 {
-	struct omap_iter it = omap_begin(&n->boxes);
+	struct omap_iter it = omap_begin(&n->sandboxes);
 
-	plan_boxes(n, BOX_WAITING, s); /* callers wait for these */
-	s->full = s->n_boxes == 0 || n->ordered_ms >= n->next_full_ms;
-	plan_boxes(n, BOX_READY, s);
+	plan_sandboxes(n, SANDBOX_WAITING, s); /* callers wait for these */
+	s->full = s->n_sandboxes == 0 || n->ordered_ms >= n->next_full_ms;
+	plan_sandboxes(n, SANDBOX_READY, s);
 	n->dirty = n->dirty || !s->full;
-	for (struct box *b; (b = omap_next(&it)) != NULL;) {
-		if (b->state != BOX_CREATING && b->state != BOX_READY)
+	for (struct sandbox *b; (b = omap_next(&it)) != NULL;) {
+		if (b->state != SANDBOX_CREATING && b->state != SANDBOX_READY)
 			continue;
-		box_order_ports(n, b, s);
-		if (s->full || b->state == BOX_CREATING)
-			box_balance(n, b, s);
+		sandbox_order_ports(n, b, s);
+		if (s->full || b->state == SANDBOX_CREATING)
+			sandbox_balance(n, b, s);
 	}
 }

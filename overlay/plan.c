@@ -320,10 +320,10 @@ void plan_net_diff(const struct plan_net *want, const struct plan_state *have, s
 	free(neighs);
 }
 
-void plan_if_diff(const struct plan_box *box, size_t i, const struct plan_state *have,
+void plan_if_diff(const struct plan_sandbox *sandbox, size_t i, const struct plan_state *have,
 		  const struct plan_state *outer, struct plan *p)
 {
-	const struct plan_if *want = &box->ifs[i];
+	const struct plan_if *want = &sandbox->ifs[i];
 	const struct plan_link *br = plan_find_link(outer, want->bridge);
 	const struct plan_link *outer_link = plan_find_link(outer, want->outer), *inner_link;
 	int index = PLAN_ETH_INDEX + (int)i, master = br != NULL ? br->index : 0;
@@ -339,7 +339,7 @@ void plan_if_diff(const struct plan_box *box, size_t i, const struct plan_state 
 	if (inner_link == NULL || outer_link == NULL || inner_link->index != index ||
 	    memcmp(inner_link->mac, mac, 6) != 0) {
 		if (inner_link != NULL)
-			plan_add_step(p, PLAN_DEL_LINK, PLAN_IN_BOX, name);
+			plan_add_step(p, PLAN_DEL_LINK, PLAN_IN_SANDBOX, name);
 		else if (outer_link != NULL)
 			plan_add_step(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, want->outer)->network_id =
 				want->network_id;
@@ -366,21 +366,22 @@ void plan_if_diff(const struct plan_box *box, size_t i, const struct plan_state 
 		s->isolated = isolated;
 	}
 	if (inner_link == NULL || inner_link->mtu != want->mtu || !inner_link->up)
-		plan_add_step(p, PLAN_SET_LINK, PLAN_IN_BOX, name)->mtu = want->mtu;
+		plan_add_step(p, PLAN_SET_LINK, PLAN_IN_SANDBOX, name)->mtu = want->mtu;
 	/* Only egress uses IPv6. */
-	plan_put_addr(p, PLAN_IN_BOX, inner_link != NULL ? have : &empty_state, index,
-		      want->address, want->prefix, box->ipv6 && want->network_id == 0);
+	plan_put_addr(p, PLAN_IN_SANDBOX, inner_link != NULL ? have : &empty_state, index,
+		      want->address, want->prefix, sandbox->ipv6 && want->network_id == 0);
 }
 
-static int egress_ifindex(const struct plan_box *box)
+static int egress_ifindex(const struct plan_sandbox *sandbox)
 {
-	for (size_t i = 0; i < box->n_ifs; i++)
-		if (box->ifs[i].network_id == 0)
+	for (size_t i = 0; i < sandbox->n_ifs; i++)
+		if (sandbox->ifs[i].network_id == 0)
 			return PLAN_ETH_INDEX + (int)i;
 	return 0;
 }
 
-void plan_box_diff(const struct plan_box *box, const struct plan_state *have, struct plan *p)
+void plan_sandbox_diff(const struct plan_sandbox *sandbox, const struct plan_state *have,
+		       struct plan *p)
 {
 	const struct plan_link *lo = plan_find_link(have, "lo");
 	bool links_changed = false;
@@ -389,16 +390,16 @@ void plan_box_diff(const struct plan_box *box, const struct plan_state *have, st
 	for (size_t i = 0; i < p->n; i++)
 		links_changed =
 			links_changed || p->steps[i].op == PLAN_ADD_VETH ||
-			(p->steps[i].op == PLAN_SET_LINK && p->steps[i].where == PLAN_IN_BOX);
+			(p->steps[i].op == PLAN_SET_LINK && p->steps[i].where == PLAN_IN_SANDBOX);
 	if (lo == NULL || !lo->up)
-		plan_add_step(p, PLAN_SET_LINK, PLAN_IN_BOX, "lo");
+		plan_add_step(p, PLAN_SET_LINK, PLAN_IN_SANDBOX, "lo");
 	for (enum addr_family f = ADDR_IPV4;
-	     box->gateway != 0 && f <= (box->ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
-		if (have->gateways[f] == box->gateway && !links_changed)
+	     sandbox->gateway != 0 && f <= (sandbox->ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
+		if (have->gateways[f] == sandbox->gateway && !links_changed)
 			continue;
-		s = plan_add_step(p, PLAN_PUT_GATEWAY, PLAN_IN_BOX, NULL);
+		s = plan_add_step(p, PLAN_PUT_GATEWAY, PLAN_IN_SANDBOX, NULL);
 		s->family = f;
-		s->gateway = box->gateway;
-		s->index = egress_ifindex(box);
+		s->gateway = sandbox->gateway;
+		s->index = egress_ifindex(sandbox);
 	}
 }

@@ -7,7 +7,7 @@
  * - the gate, for egress and ingress: bridge "gw0" is the sandboxes' gateway, VXLAN device "vx"
  *   leads to the gates of other nodes, and "up0" leads to the host;
  * - one per network, with bridge "br0", VXLAN device "vxlan0" and one veth end per container;
- * - one per container (its sandbox, or box), with eth0, eth1, ….
+ * - one per container (its sandbox), with eth0, eth1, ….
  */
 #pragma once
 
@@ -117,7 +117,7 @@ struct plan_if {
 	char bridge[PLAN_NAME_SIZE];
 };
 
-struct plan_box {
+struct plan_sandbox {
 	uint64_t task_id;
 	struct plan_if *ifs; /* eth0, eth1, … */
 	size_t n_ifs;
@@ -193,7 +193,7 @@ enum plan_op {
 };
 
 /** Where a step runs: in the namespace that has the bridge, or in the sandbox. */
-enum plan_side { PLAN_AT_BRIDGE, PLAN_IN_BOX };
+enum plan_side { PLAN_AT_BRIDGE, PLAN_IN_SANDBOX };
 
 struct plan_step {
 	enum plan_op op;
@@ -253,13 +253,14 @@ void plan_branch_diff(const struct plan_host *want, const char *name, const stru
  * receive replies meant for them. Returns NULL if there is none.
  */
 const char *plan_conflicting_interface(const struct plan_host *want, const struct plan_state *host);
-/** Plans the link between the host (PLAN_AT_BRIDGE) and the gate (PLAN_IN_BOX). */
+/** Plans the link between the host (PLAN_AT_BRIDGE) and the gate (PLAN_IN_SANDBOX). */
 void plan_link_diff(const struct plan_host *want, const struct plan_state *host,
 		    const struct plan_state *gate, struct plan *p);
 void plan_net_diff(const struct plan_net *want, const struct plan_state *have, struct plan *p);
 /** Plans one interface of the sandbox: `have` is the state inside it, `outer` that of the bridge's
  * namespace. */
-void plan_if_diff(const struct plan_box *box, size_t i, const struct plan_state *have,
+void plan_if_diff(const struct plan_sandbox *sandbox, size_t i, const struct plan_state *have,
 		  const struct plan_state *outer, struct plan *p);
 /** Plans the loopback and the default route, once the interfaces exist. */
-void plan_box_diff(const struct plan_box *box, const struct plan_state *have, struct plan *p);
+void plan_sandbox_diff(const struct plan_sandbox *sandbox, const struct plan_state *have,
+		       struct plan *p);

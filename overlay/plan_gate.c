@@ -271,7 +271,7 @@ void plan_link_diff(const struct plan_host *h, const struct plan_state *host,
 
 	if (host_end == NULL || gate_end == NULL || gate_end->index != PLAN_UP_INDEX) {
 		if (gate_end != NULL)
-			plan_add_step(p, PLAN_DEL_LINK, PLAN_IN_BOX, "up0");
+			plan_add_step(p, PLAN_DEL_LINK, PLAN_IN_SANDBOX, "up0");
 		else if (host_end != NULL)
 			plan_add_step(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, h->up);
 		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_AT_BRIDGE, h->up);
@@ -279,16 +279,16 @@ void plan_link_diff(const struct plan_host *h, const struct plan_state *host,
 		s->inner_index = PLAN_UP_INDEX;
 		s->mtu = h->underlay_mtu;
 		plan_mac(plan_link_gate(h), s->mac);
-		plan_add_step(p, PLAN_SET_LINK, PLAN_IN_BOX, "up0")->mtu = h->underlay_mtu;
+		plan_add_step(p, PLAN_SET_LINK, PLAN_IN_SANDBOX, "up0")->mtu = h->underlay_mtu;
 		return;
 	}
 	if (!host_end->up || host_end->mtu != h->underlay_mtu)
 		plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, h->up)->mtu = h->underlay_mtu;
 	if (!gate_end->up || gate_end->mtu != h->underlay_mtu)
-		plan_add_step(p, PLAN_SET_LINK, PLAN_IN_BOX, "up0")->mtu = h->underlay_mtu;
+		plan_add_step(p, PLAN_SET_LINK, PLAN_IN_SANDBOX, "up0")->mtu = h->underlay_mtu;
 	plan_put_addr(p, PLAN_AT_BRIDGE, host, host_end->index, plan_link_host(h), 30, h->ipv6);
-	plan_put_addr(p, PLAN_IN_BOX, gate, PLAN_UP_INDEX, plan_link_gate(h), 30, h->ipv6);
-	add_route(h, p, PLAN_IN_BOX, 0, 0, plan_link_host(h));
+	plan_put_addr(p, PLAN_IN_SANDBOX, gate, PLAN_UP_INDEX, plan_link_gate(h), 30, h->ipv6);
+	add_route(h, p, PLAN_IN_SANDBOX, 0, 0, plan_link_host(h));
 	add_route(h, p, PLAN_AT_BRIDGE, subnet, h->prefix, plan_link_gate(h));
 	if (h->number != 0)
 		add_route(h, p, PLAN_AT_BRIDGE, plan_identity(h->number), 32, plan_link_gate(h));

@@ -33,7 +33,7 @@ int rtnetlink_find(struct rtnetlink *rtnl, const char *name, struct plan_state *
 
 /** File descriptors of the namespaces that a step may need. */
 struct rtnetlink_namespaces {
-	int bridge, box; /* the one that has the bridge; the container's */
+	int bridge, sandbox; /* the one that has the bridge; the container's */
 };
 
 /**

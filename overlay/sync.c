@@ -42,9 +42,9 @@ void sync_free(struct sync *s)
 {
 	for (size_t i = 0; i < s->n_nets; i++)
 		free(s->nets[i].plan.peers);
-	for (size_t i = 0; i < s->n_boxes; i++) {
-		free(s->boxes[i].plan.ifs);
-		free(s->boxes[i].path);
+	for (size_t i = 0; i < s->n_sandboxes; i++) {
+		free(s->sandboxes[i].plan.ifs);
+		free(s->sandboxes[i].path);
 	}
 	for (size_t i = 0; i < s->n_drops; i++)
 		free(s->drops[i].path);
@@ -67,7 +67,7 @@ void sync_free(struct sync *s)
 	free(s->gate.flows);
 	free(s->entries);
 	free(s->nets);
-	free(s->boxes);
+	free(s->sandboxes);
 	free(s->drops);
 	free(s->ports);
 	free(s);
@@ -118,19 +118,19 @@ int netns_open(struct worker *w, struct netns *netns, const char *path, enum net
 	return rc;
 }
 
-int execute_plan(struct worker *w, struct netns *bridge, struct netns *box, const struct plan *p,
-		 struct sw_error *err)
+int execute_plan(struct worker *w, struct netns *bridge, struct netns *sandbox,
+		 const struct plan *p, struct sw_error *err)
 {
 	struct rtnetlink_namespaces namespaces = {bridge != NULL ? bridge->fd : -1,
-						  box != NULL ? box->fd : -1};
+						  sandbox != NULL ? sandbox->fd : -1};
 	struct rtnetlink *last = NULL;
 	int rc = 0;
 
 	for (size_t i = 0; i < p->n && rc == 0; i++) {
 		const struct plan_step *s = &p->steps[i];
-		bool in_box = s->where == PLAN_IN_BOX || s->op == PLAN_ADD_VETH;
+		bool in_sandbox = s->where == PLAN_IN_SANDBOX || s->op == PLAN_ADD_VETH;
 		struct rtnetlink *rtnl = s->op == PLAN_ADD_VXLAN ? w->host.rtnl
-					 : in_box                ? box->rtnl
+					 : in_sandbox            ? sandbox->rtnl
 								 : bridge->rtnl;
 
 		if (last != NULL && rtnl != last)
@@ -147,11 +147,11 @@ int execute_plan(struct worker *w, struct netns *bridge, struct netns *box, cons
 	return rc;
 }
 
-bool box_creation_failed(const struct sync *s, uint64_t task_id)
+bool sandbox_creation_failed(const struct sync *s, uint64_t task_id)
 {
-	for (size_t i = 0; i < s->n_boxes; i++)
-		if (s->boxes[i].plan.task_id == task_id)
-			return s->boxes[i].probe && s->boxes[i].err.code != 0;
+	for (size_t i = 0; i < s->n_sandboxes; i++)
+		if (s->sandboxes[i].plan.task_id == task_id)
+			return s->sandboxes[i].probe && s->sandboxes[i].err.code != 0;
 	return false;
 }
 
@@ -261,10 +261,10 @@ static int create_branch(struct worker *w, const struct plan_host *h, const char
 	return rc;
 }
 
-static int apply_interfaces(struct worker *w, const struct sync *s, const struct plan_box *want,
-			    struct netns *box, struct sw_error *err)
+static int apply_interfaces(struct worker *w, const struct sync *s, const struct plan_sandbox *want,
+			    struct netns *sandbox, struct sw_error *err)
 {
-	struct plan box_steps = {0};
+	struct plan sandbox_steps = {0};
 	bool changed = false;
 	int rc = 0;
 
@@ -283,20 +283,20 @@ static int apply_interfaces(struct worker *w, const struct sync *s, const struct
 				rc = find_outer(bridge_ns, &want->ifs[i], &outer, err);
 		}
 		if (rc == 0) {
-			plan_if_diff(want, i, &box->state, &outer, &p);
-			rc = execute_plan(w, bridge_ns, box, &p, err);
+			plan_if_diff(want, i, &sandbox->state, &outer, &p);
+			rc = execute_plan(w, bridge_ns, sandbox, &p, err);
 		}
 		changed = changed || p.n > 0;
 		plan_fini(&p);
 		plan_state_fini(&outer);
 	}
-	if (rc == 0 && changed && !box->created)
-		rc = netns_load(box, err);
+	if (rc == 0 && changed && !sandbox->created)
+		rc = netns_load(sandbox, err);
 	if (rc == 0)
-		plan_box_diff(want, &box->state, &box_steps);
+		plan_sandbox_diff(want, &sandbox->state, &sandbox_steps);
 	if (rc == 0)
-		rc = execute_plan(w, NULL, box, &box_steps, err);
-	plan_fini(&box_steps);
+		rc = execute_plan(w, NULL, sandbox, &sandbox_steps, err);
+	plan_fini(&sandbox_steps);
 	return rc;
 }
 
@@ -337,27 +337,27 @@ bool has_generation(struct worker *w, struct sync_close_list *to_close, int ns, 
 	return current == 0 || current == generation;
 }
 
-static int apply_box(struct worker *w, const struct sync *s, struct sync_box *b,
-		     struct sw_error *err)
+static int apply_sandbox(struct worker *w, const struct sync *s, struct sync_sandbox *b,
+			 struct sw_error *err)
 {
-	struct netns box = {.fd = -1};
+	struct netns sandbox = {.fd = -1};
 	int rc = 0;
 
 	for (size_t i = 0; b->probe && i < s->n_ports && rc == 0; i++)
 		if (s->ports[i].task_id == b->plan.task_id)
 			rc = nat_probe(&s->ports[i], s->host.ipv6, err);
 	if (rc == 0)
-		rc = netns_open(w, &box, b->path, b->plan.ipv6 ? NETNS_CREATE_IPV6 : NETNS_CREATE,
-				err);
-	if (rc == 0 && !box.created)
-		rc = netns_load(&box, err);
+		rc = netns_open(w, &sandbox, b->path,
+				b->plan.ipv6 ? NETNS_CREATE_IPV6 : NETNS_CREATE, err);
+	if (rc == 0 && !sandbox.created)
+		rc = netns_load(&sandbox, err);
 	if (rc == 0)
-		rc = apply_interfaces(w, s, &b->plan, &box, err);
+		rc = apply_interfaces(w, s, &b->plan, &sandbox, err);
 	if (rc == 0)
-		b->rules_changed = !has_generation(w, NULL, box.fd, b->rules);
+		b->rules_changed = !has_generation(w, NULL, sandbox.fd, b->rules);
 	if (rc == 0 && b->want_dns)
-		rc = open_resolver_socket(w, box.fd, &b->udp, err);
-	netns_fini(&box);
+		rc = open_resolver_socket(w, sandbox.fd, &b->udp, err);
+	netns_fini(&sandbox);
 	return rc;
 }
 
@@ -459,7 +459,7 @@ static void drop_egress_links(struct worker *w, const struct sync *s)
 	struct sw_error err;
 
 	for (size_t i = 0; i < s->n_drops; i++) {
-		if (!s->drops[i].box || s->drops[i].number == 0)
+		if (!s->drops[i].sandbox || s->drops[i].number == 0)
 			continue;
 		plan_outer_name(plan_add_step(&plan, PLAN_MARK_LINK, PLAN_AT_BRIDGE, NULL)->name,
 				s->prefix, s->drops[i].number);
@@ -484,10 +484,11 @@ static void tear_down(struct worker *w, struct sync *s, struct sw_error *err)
 		err->code = 0;
 }
 
-static void drop_namespaces(struct worker *w, struct sync *s, bool boxes)
+static void drop_namespaces(struct worker *w, struct sync *s, bool sandboxes)
 {
 	for (size_t i = 0; i < s->n_drops; i++)
-		if (s->drops[i].box == boxes && drop_namespace(w, &s->drops[i], &s->err) < 0)
+		if (s->drops[i].sandbox == sandboxes &&
+		    drop_namespace(w, &s->drops[i], &s->err) < 0)
 			continue; /* s->err has the error; removal is retried after a restart */
 }
 
@@ -504,8 +505,8 @@ static void clean_up(struct worker *w, struct sync *s)
 
 void sync_run(struct worker *w, struct sync *s)
 {
-	for (size_t i = 0; i < s->n_boxes; i++)
-		s->boxes[i].udp = -1;
+	for (size_t i = 0; i < s->n_sandboxes; i++)
+		s->sandboxes[i].udp = -1;
 	if (s->cleanup || s->teardown) {
 		clean_up(w, s);
 		if (s->teardown)
@@ -522,16 +523,18 @@ void sync_run(struct worker *w, struct sync *s)
 			s->nets[i].err = s->wireguard.err;
 		else if (apply_network(w, s, &s->nets[i].plan, &s->nets[i].err) < 0)
 			sw_wrap(&s->nets[i].err, "network %s", sw_id(s->nets[i].plan.id).s);
-	for (size_t i = 0; i < s->n_boxes; i++) {
-		struct sync_box *box = &s->boxes[i];
+	for (size_t i = 0; i < s->n_sandboxes; i++) {
+		struct sync_sandbox *sandbox = &s->sandboxes[i];
 
-		if (apply_box(w, s, box, &box->err) < 0)
-			sw_wrap(&box->err, "sandbox of task %s", sw_id(box->plan.task_id).s);
+		if (apply_sandbox(w, s, sandbox, &sandbox->err) < 0)
+			sw_wrap(&sandbox->err, "sandbox of task %s",
+				sw_id(sandbox->plan.task_id).s);
 	}
 	for (size_t i = 0; i < s->n_lbs; i++) {
 		struct sync_lb *lb = &s->lbs[i];
 
-		if (!box_creation_failed(s, lb->task_id) && apply_balancer(w, s, lb, &lb->err) < 0)
+		if (!sandbox_creation_failed(s, lb->task_id) &&
+		    apply_balancer(w, s, lb, &lb->err) < 0)
 			sw_wrap(&lb->err, "virtual addresses of task %s", sw_id(lb->task_id).s);
 	}
 	if (s->gate.text != NULL && apply_gate_ports(w, s, &s->gate.err) < 0)

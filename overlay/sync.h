@@ -25,8 +25,8 @@ struct sync_net {
 };
 
 /** A sandbox (a container's network namespace) to create or repair. */
-struct sync_box {
-	struct plan_box plan;
+struct sync_sandbox {
+	struct plan_sandbox plan;
 	char *path;         /* path of its mount; owned */
 	bool probe;         /* the sandbox is new, so its ports must be free */
 	bool want_dns;      /* open the socket of its resolver */
@@ -45,7 +45,7 @@ struct sync_lb { /* an update of a sandbox's load-balancing rules */
 	 * owned; for each of the sandbox's networks, the lb_generation that is reached on success
 	 */
 	uint64_t *states;
-	uint32_t rules; /* result, as in sync_box */
+	uint32_t rules; /* result, as in sync_sandbox */
 	struct sw_error err;
 };
 
@@ -63,8 +63,8 @@ struct sync_gate {      /* an update of the gate's rules for published ports */
 	size_t n_flows, cap_flows;
 	/* the gate_state and the version of the ingress view that are reached if this succeeds */
 	uint64_t state, version;
-	uint32_t rules;     /* as in sync_box; updated once `text` has been loaded */
-	bool rules_changed; /* result, as in sync_box */
+	uint32_t rules;     /* as in sync_sandbox; updated once `text` has been loaded */
+	bool rules_changed; /* result, as in sync_sandbox */
 	struct sw_error err;
 };
 
@@ -73,7 +73,7 @@ struct sync_drop {
 	char *path;      /* owned */
 	uint64_t id;     /* ID of the task or the network */
 	uint32_t number; /* the sandbox's offset, or the network's VNI; 0 = none, or not known */
-	bool box;        /* true for a sandbox, false for a network */
+	bool sandbox;    /* true for a sandbox, false for a network */
 };
 
 /**
@@ -93,13 +93,13 @@ struct sync {
 	size_t n_entries;
 	const char *run_dir, *prefix; /* these outlive the order */
 	struct sync_net *nets;
-	struct sync_box *boxes;
+	struct sync_sandbox *sandboxes;
 	struct sync_drop *drops;         /* what a cleanup or teardown order removes */
 	struct sync_close_list to_close; /* cleanup orders close these; other orders add to them */
 	struct sync_lb *lbs;
 	struct nat_port *ports; /* ports of all sandboxes, even those not in this order */
-	size_t n_nets, cap_nets, n_boxes, cap_boxes, n_lbs, cap_lbs, n_drops, cap_drops, n_ports,
-		cap_ports;
+	size_t n_nets, cap_nets, n_sandboxes, cap_sandboxes, n_lbs, cap_lbs, n_drops, cap_drops,
+		n_ports, cap_ports;
 	bool full;           /* updates every sandbox, not only the new ones */
 	bool verify;         /* checks the gate and the host's rules */
 	bool cleanup;        /* includes only removals and sockets to close */

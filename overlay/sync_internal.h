@@ -47,7 +47,7 @@ int tear_down_gate(struct worker *w, const struct sync *s, struct sw_error *err)
  * Whether the order failed to create the sandbox. A failed repair does not count, because that
  * sandbox is still in use.
  */
-bool box_creation_failed(const struct sync *s, uint64_t task_id);
+bool sandbox_creation_failed(const struct sync *s, uint64_t task_id);
 void netns_fini(struct netns *netns);
 /** Reads the current state. The cost grows with the number of interfaces. */
 int netns_load(struct netns *netns, struct sw_error *err) SW_MUST_CHECK;
@@ -56,11 +56,11 @@ enum netns_mode { NETNS_FIND, NETNS_CREATE, NETNS_CREATE_IPV6 };
 int netns_open(struct worker *w, struct netns *netns, const char *path, enum netns_mode mode,
 	       struct sw_error *err) SW_MUST_CHECK;
 /**
- * Executes each step on the socket of `bridge` or `box`, depending on its side. VXLAN devices are
+ * Executes each step on the socket of `bridge` or `sandbox`, depending on its side. VXLAN devices are
  * created on the host's socket.
  */
-int execute_plan(struct worker *w, struct netns *bridge, struct netns *box, const struct plan *p,
-		 struct sw_error *err) SW_MUST_CHECK;
+int execute_plan(struct worker *w, struct netns *bridge, struct netns *sandbox,
+		 const struct plan *p, struct sw_error *err) SW_MUST_CHECK;
 
 /** Whether the namespace has the rules of that generation. Generation 0 matches any rules. */
 bool has_generation(struct worker *w, struct sync_close_list *to_close, int ns,

@@ -107,7 +107,7 @@ int apply_nat(struct worker *w, struct sync *s, struct sw_error *err)
 	size_t n = 0;
 
 	for (size_t i = 0; i < s->n_ports; i++)
-		if (!box_creation_failed(s, s->ports[i].task_id))
+		if (!sandbox_creation_failed(s, s->ports[i].task_id))
 			s->ports[n++] = s->ports[i];
 	s->n_ports = n;
 	nat_base_text(s->prefix, &s->host, &base);

@@ -65,16 +65,16 @@ static char *task_name(const Pb__TaskAssignment *a)
 
 char *container_name(const Pb__Container *c)
 {
-	const Pb__PlainContainer *plain = c->revision->task->plain;
+	const Pb__StandaloneContainer *standalone = c->revision->task->standalone;
 
-	return plain != NULL ? sw_strdup(plain->name) : task_name(c->assignment);
+	return standalone != NULL ? sw_strdup(standalone->name) : task_name(c->assignment);
 }
 
 const char *container_image(const Pb__Container *c)
 {
 	const Pb__TaskSpec *spec = c->revision->task;
 
-	return spec->plain != NULL ? spec->plain->image : spec->container->image;
+	return spec->standalone != NULL ? spec->standalone->image : spec->container->image;
 }
 
 void container_task_labels(const Pb__TaskAssignment *a, Pb__KeyValue ***list, size_t *n)
@@ -95,7 +95,7 @@ void container_labels(const Pb__Container *c, Pb__KeyValue ***list, size_t *n)
 
 	for (size_t i = 0; i < spec->n_labels; i++)
 		msg_add(list, n, msg_clone(&spec->labels[i]->base));
-	if (c->revision->task->plain == NULL)
+	if (c->revision->task->standalone == NULL)
 		container_task_labels(c->assignment, list, n);
 }
 

@@ -1,5 +1,5 @@
 /*
- * Local.ContainerAttach: connects the caller to the first process of a plain container (one that
+ * Local.ContainerAttach: connects the caller to the first process of a standalone container (one that
  * belongs to no service), until that process exits. If the container is not running, the call waits
  * for its next start, and misses none of its output.
  */
@@ -51,7 +51,7 @@ static int connect_to_container(struct attach *a, const Pb__Container *c, struct
 	const struct rt_container *container =
 		tasks_inspectable_container(a->call.env->tasks, a->watch.task, err);
 	const Pb__TaskSpec *spec = c->revision->task;
-	bool stdin_once = a->input && spec->plain->stdin_once && !spec->container->tty;
+	bool stdin_once = a->input && spec->standalone->stdin_once && !spec->container->tty;
 	struct stdio_pipes pipes;
 	int rc;
 
@@ -92,7 +92,7 @@ static int attach_start(struct attach *a, const Pb__ExecStart *start, struct sw_
 		return sw_fail(err, SW_EINVAL, "the first message, and no other, must name a task");
 	if (tasks_describe(a->call.env->tasks, start->at->task_id, &c, err) != 0)
 		return err->code;
-	if (c.revision->task->plain == NULL)
+	if (c.revision->task->standalone == NULL)
 		return sw_fail(err, SW_EUNSUPP,
 			       "attaching to a task of a service is not supported: use docker logs "
 			       "--follow or docker exec");

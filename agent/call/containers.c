@@ -162,7 +162,8 @@ static int action_begin(struct action *a, const Pb__ContainerActRequest *request
 	case PB__CONTAINER_VERB__VERB_STOP:
 		return tasks_stop(tasks, request->task_id, signal, request->grace_ms, false, err);
 	case PB__CONTAINER_VERB__VERB_RESTART:
-		if (c->revision->task->plain != NULL) /* a service's task may be replaced instead */
+		if (c->revision->task->standalone !=
+		    NULL) /* a service's task may be replaced instead */
 			a->awaited = TASK_EVENT_START;
 		return tasks_stop(tasks, request->task_id, signal, request->grace_ms, true, err);
 	case PB__CONTAINER_VERB__VERB_KILL:

@@ -1,5 +1,5 @@
 /*
- * Describes, starts and stops single containers for callers on this host. A "plain container" is
+ * Describes, starts and stops single containers for callers on this host. A "standalone container" is
  * one made with `docker run` or `docker create`: it is a task too, but its user starts and stops
  * it, whereas a service's tasks are started by the service.
  */
@@ -83,7 +83,7 @@ struct rt_container *tasks_inspectable_container(const struct tasks *tasks, uint
 		return t->container;
 	if (t != NULL && task_is_kept_stopped(t) && t->step == STEP_WAITING) {
 		sw_fail(err, SW_EPRECOND, "container %s is not running: start it first",
-			t->revision->task->plain->name);
+			t->revision->task->standalone->name);
 		return NULL;
 	}
 	return tasks_container(tasks, task_id, err);
@@ -95,7 +95,7 @@ struct rt_container *tasks_inspectable_container(const struct tasks *tasks, uint
  */
 static void set_desired_running(struct task *t, bool running)
 {
-	if (!task_is_plain(t))
+	if (!task_is_standalone(t))
 		return;
 	t->desired_running = running;
 	tasks_save(t->tasks, t);
@@ -113,7 +113,7 @@ int tasks_start(struct tasks *tasks, uint64_t task_id, struct sw_error *err)
 		return SW_ENOTFOUND;
 	if (state_of(t) == PB__CONTAINER_STATE__CONTAINER_RUNNING)
 		return sw_fail(err, SW_EEXIST, "the container is already running");
-	if (!task_is_plain(t))
+	if (!task_is_standalone(t))
 		return sw_fail(err, SW_EPRECOND,
 			       "the container belongs to a service, which starts it: use docker "
 			       "service update --force %s",

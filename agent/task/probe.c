@@ -66,7 +66,7 @@ static void apply_result(struct task *t, const struct rt_exec_result *r)
 	sw_autofree char *text = success ? sw_strdup("") : format_output(t, r);
 
 	/* An unhealthy container that belongs to no service is not stopped, and may recover. */
-	if (task_is_plain(t) && t->health.state == HEALTH_UNHEALTHY)
+	if (task_is_standalone(t) && t->health.state == HEALTH_UNHEALTHY)
 		t->health.next_ms = sw_mono_ms() + t->check->interval_ms;
 	/*
 	 * Only state changes, recoveries, the first failure and the first counted failure are

@@ -7,7 +7,7 @@
  * elsewhere.
  *
  * Jobs are not restarted in place (each attempt is a task), nor are tasks whose policy limits the
- * attempts within a window (the managers count those). A plain container (one that belongs to no
+ * attempts within a window (the managers count those). A standalone container (one that belongs to no
  * service) is never replaced, so its node never gives up.
  */
 #include "agent/task/task.h"
@@ -64,19 +64,19 @@ bool restart_begin(struct task *t, const struct rt_exit *e, uint64_t *ret_delay_
 
 	if (task_is_kept_stopped(t))
 		return false;
-	if (task_is_plain(t) && t->stopped_manually) { /* docker restart */
+	if (task_is_standalone(t) && t->stopped_manually) { /* docker restart */
 		*ret_delay_ms = 0;
 		t->restart_at_ms = now;
 		return true;
 	}
-	if (t->assignment->task->run != 0 || (e->lost && !task_is_plain(t)) ||
+	if (t->assignment->task->run != 0 || (e->lost && !task_is_standalone(t)) ||
 	    !condition_allows(p, e) || (p->max_attempts > 0 && p->window_ms > 0) ||
 	    (p->max_attempts > 0 &&
 	     t->assignment->task->attempt + t->status.restarts >= p->max_attempts))
 		return false;
 	if (t->started_ms != 0 && now - t->started_ms >= STABLE_MS)
 		t->consecutive_restarts = 0;
-	if (t->consecutive_restarts >= CONSECUTIVE_MAX && !task_is_plain(t))
+	if (t->consecutive_restarts >= CONSECUTIVE_MAX && !task_is_standalone(t))
 		return false;
 	t->consecutive_restarts++;
 	t->status.restarts++;

@@ -434,11 +434,11 @@ static void begin_health_checks(struct task *t)
 	probes_begin(tasks_probes(t->tasks), t, false);
 	tasks_save(t->tasks, t);
 	/*
-	 * As in Docker, the health of a plain container (one without a service) is only
+	 * As in Docker, the health of a standalone container (one without a service) is only
 	 * informational: healthy or not, the container counts as running and its name resolves.
 	 */
-	t->status.down &= !task_is_plain(t);
-	report_state(t, task_is_plain(t) ? PB__TASK_STATE__TASK_RUNNING : t->status.state,
+	t->status.down &= !task_is_standalone(t);
+	report_state(t, task_is_standalone(t) ? PB__TASK_STATE__TASK_RUNNING : t->status.state,
 		     health_wait_message);
 }
 
@@ -477,7 +477,7 @@ void task_health_changed(struct task *t, const char *text)
 	case HEALTH_UNHEALTHY:
 		if (t->status.health != PB__TASK_HEALTH__HEALTH_UNHEALTHY)
 			task_emit_event(t, TASK_EVENT_UNHEALTHY);
-		if (!task_is_plain(t)) {
+		if (!task_is_standalone(t)) {
 			handle_unhealthy(t, text);
 			return;
 		}
@@ -502,7 +502,7 @@ void task_health_changed(struct task *t, const char *text)
 static void record_start(struct task *t)
 {
 	t->started_wall_ms = sw_wall_ms();
-	if (task_is_plain(t))
+	if (task_is_standalone(t))
 		tasks_save(t->tasks, t);
 	task_emit_event(t, TASK_EVENT_START);
 }
@@ -585,10 +585,11 @@ static bool wait_for_restart(struct task *t, const struct rt_exit *e, const char
 	return true;
 }
 
-/* A plain container keeps its task when it exits, so that it can be started again. */
+/* A standalone container keeps its task when it exits, so that it can be started again. */
 static bool hold_exited(struct task *t)
 {
-	if (!task_is_plain(t) || task_wants_stop(t) || t->revision->task->plain->auto_remove)
+	if (!task_is_standalone(t) || task_wants_stop(t) ||
+	    t->revision->task->standalone->auto_remove)
 		return false;
 	t->step = STEP_WAITING;
 	t->restart_at_ms = UINT64_MAX;

@@ -47,7 +47,7 @@ struct task {
 	bool removed;   /* no longer assigned: remove everything */
 	bool stop_requested;   /* it is being stopped because task_wants_stop is true */
 	bool stopped_manually; /* tasks_stop was called for this run */
-	bool desired_running;  /* a plain container: started, and not stopped since */
+	bool desired_running;  /* a standalone container: started, and not stopped since */
 	bool busy;             /* an operation is in progress, so task_advance does nothing */
 	bool awaits_slot;      /* see tasks_slot_is_taken */
 	/* The monotonic times of the last start and of the next restart in place. */
@@ -105,18 +105,18 @@ static inline bool task_has_sandbox(const struct task *t)
 }
 
 /**
- * Whether the task is a plain container: one made with `docker run` or `docker create`, not by a
+ * Whether the task is a standalone container: one made with `docker run` or `docker create`, not by a
  * service.
  */
-static inline bool task_is_plain(const struct task *t)
+static inline bool task_is_standalone(const struct task *t)
 {
-	return t->revision->task->plain != NULL;
+	return t->revision->task->standalone != NULL;
 }
 
-/** Whether the task is a plain container that waits for tasks_start. */
+/** Whether the task is a standalone container that waits for tasks_start. */
 static inline bool task_is_kept_stopped(const struct task *t)
 {
-	return task_is_plain(t) && !t->desired_running;
+	return task_is_standalone(t) && !t->desired_running;
 }
 
 static inline void task_emit_event(const struct task *t, enum task_event event)

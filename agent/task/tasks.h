@@ -112,10 +112,10 @@ struct rt_container *tasks_inspectable_container(const struct tasks *tasks, uint
  * container is already in the requested state.
  */
 
-/** Only plain containers, those that belong to no service, can be started. */
+/** Only standalone containers, those that belong to no service, can be started. */
 int tasks_start(struct tasks *tasks, uint64_t task_id, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Stops the container as rt_stop does. A plain container stays stopped unless `restart` is set;
+ * Stops the container as rt_stop does. A standalone container stays stopped unless `restart` is set;
  * other containers follow their restart policy.
  */
 int tasks_stop(struct tasks *tasks, uint64_t task_id, int signal, int64_t grace_ms, bool restart,

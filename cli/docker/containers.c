@@ -190,7 +190,7 @@ static bool passes_filters(const struct request *r, const Pb__Container *c, cons
 	for (size_t i = 0; (wanted = filters_value(r->filters, "ancestor", i)) != NULL; i++)
 		image_ok |= image_same_tag(wanted, container_image(c));
 	return network_ok && volume_ok && image_ok && request_filters_match(r, summary) &&
-	       filters_allow_flag(r->filters, "is-task", spec->plain == NULL) &&
+	       filters_allow_flag(r->filters, "is-task", spec->standalone == NULL) &&
 	       filters_allow(r->filters, "exited", FILTER_EQUAL,
 			     c->state == PB__CONTAINER_STATE__CONTAINER_EXITED ? code : "") &&
 	       (filters_allow(r->filters, "name", FILTER_PATTERN, name) ||

@@ -7,7 +7,7 @@
 
 /**
  * Whether Docker's clients see the service. It is hidden if it is being removed, or if it only
- * exists to hold a plain container (one created by `docker run`).
+ * exists to hold a standalone container (one created by `docker run`).
  */
 bool service_is_shown(const Pb__Service *s);
 const Pb__Service *find_service(struct request *r, const char *ref);

@@ -1,6 +1,6 @@
 /*
- * The lifecycle of containers. A plain container, which is what `docker run` creates, is stored as
- * a service with one task on this node (PlainContainer in proto/types.proto). The managers create
+ * The lifecycle of containers. A standalone container, which is what `docker run` creates, is stored as
+ * a service with one task on this node (StandaloneContainer in proto/types.proto). The managers create
  * and remove it, and the agent starts and stops it.
  */
 #include "base/id.h"
@@ -202,7 +202,7 @@ static void act_if_exists(struct request *r, const Pb__Container *c, Pb__Contain
  * The service is removed first, so that the removal completes even if we crash. We respond once the
  * name, ports and volumes are free.
  */
-static void remove_plain(struct request *r, const Pb__Container *c)
+static void remove_standalone(struct request *r, const Pb__Container *c)
 {
 	struct sw_id_text service = sw_id(c->assignment->task->service_id);
 
@@ -226,7 +226,7 @@ void run_remove(struct request *r)
 
 	if (c == NULL)
 		return;
-	if (c->revision->task->plain == NULL)
+	if (c->revision->task->standalone == NULL)
 		sw_fail(&r->err, SW_EPRECOND,
 			"cannot remove container \"%s\": it belongs to service %s. Use docker "
 			"service update --force to replace it; old tasks are removed automatically",
@@ -237,12 +237,12 @@ void run_remove(struct request *r)
 			"stop the container before removing or force remove",
 			r->name);
 	else
-		remove_plain(r, c);
+		remove_standalone(r, c);
 	reply_empty(r, 204);
 }
 
 /*
- * Prunes only plain containers. The containers of old tasks belong to their service's history,
+ * Prunes only standalone containers. The containers of old tasks belong to their service's history,
  * which the managers trim.
  */
 void run_prune(struct request *r)
@@ -256,11 +256,11 @@ void run_prune(struct request *r)
 		sw_autojson json_t *labels =
 			cmd_labels(t->container->labels, t->container->n_labels);
 
-		if (t->plain == NULL || container_is_up(all[i]) ||
+		if (t->standalone == NULL || container_is_up(all[i]) ||
 		    all[i]->assignment->task->created_ms >= until ||
 		    !filters_allow_labels(r->filters, "label", labels))
 			continue;
-		remove_plain(r, all[i]);
+		remove_standalone(r, all[i]);
 		json_array_append_new(deleted,
 				      json_string(container_id(all[i]->assignment->task->id).s));
 	}

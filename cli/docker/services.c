@@ -10,7 +10,7 @@
 
 bool service_is_shown(const Pb__Service *s)
 {
-	return !s->removing && s->spec->task->plain == NULL;
+	return !s->removing && s->spec->task->standalone == NULL;
 }
 
 const Pb__Service *find_service(struct request *r, const char *ref)
@@ -204,7 +204,7 @@ static json_t *task_item(struct request *r, size_t i, const void *arg)
 	 * The finished tasks of a service that is being removed are hidden, because `docker stack
 	 * rm --detach=false` hangs if it sees one that later disappears.
 	 */
-	if (s == NULL || s->spec->task->plain != NULL || (s->removing && task_is_dead(t)) ||
+	if (s == NULL || s->spec->task->standalone != NULL || (s->removing && task_is_dead(t)) ||
 	    cmd_find(&r->view.revisions, t->revision_id) == NULL)
 		return NULL;
 	name = t->slot != 0 ? sw_asprintf("%s.%u.%s", s->spec->name, t->slot, sw_id(t->id).s)

@@ -65,7 +65,8 @@ static void write_config(json_t *j, const Pb__Container *c, const json_t *image)
 	map_set(config, "AttachStdin", json_boolean(spec->container->stdin_open));
 	map_set(config, "AttachStdout", json_true());
 	map_set(config, "AttachStderr", json_true());
-	map_set(config, "StdinOnce", json_boolean(spec->plain != NULL && spec->plain->stdin_once));
+	map_set(config, "StdinOnce",
+		json_boolean(spec->standalone != NULL && spec->standalone->stdin_once));
 	map_set(config, "ExposedPorts", json_object());
 	map_set(config, "Volumes", json_null());
 	inherit_image_config(config, spec->container, map_get(image, "Config"));
@@ -87,7 +88,7 @@ static void write_host_config(json_t *host, const Pb__TaskSpec *spec)
 {
 	static const char *const policies[] = {"always", "on-failure", "no", NULL};
 	static const Pb__Resources unlimited = PB__RESOURCES__INIT;
-	const Pb__RestartPolicy *restart = spec->plain != NULL ? spec->restart : NULL;
+	const Pb__RestartPolicy *restart = spec->standalone != NULL ? spec->restart : NULL;
 
 	json_object_update_new(host, map_write(&map_container_limits, spec->limits ?: &unlimited,
 					       &(struct docker_view){0}));
@@ -99,7 +100,8 @@ static void write_host_config(json_t *host, const Pb__TaskSpec *spec)
 		     restart != NULL ? word_of(policies, restart->condition) : "no");
 	map_set(host, "RestartPolicy.MaximumRetryCount",
 		json_integer(restart != NULL ? (json_int_t)restart->max_attempts : 0));
-	map_set(host, "AutoRemove", json_boolean(spec->plain != NULL && spec->plain->auto_remove));
+	map_set(host, "AutoRemove",
+		json_boolean(spec->standalone != NULL && spec->standalone->auto_remove));
 	map_set_text(host, "LogConfig.Type",
 		     spec->log != NULL && sw_streq(spec->log->name, "none") ? "none" : "json-file");
 	map_set(host, "LogConfig.Config",

@@ -1,7 +1,7 @@
 /*
  * Creates one-off tasks, which are either derived from a service (`stack run`) or have their own
  * spec (`run`). Each is a job with one task that is not retried. orch/jobs.c removes it an hour
- * after it ends (Service.one_off). A plain container (one from `docker run`) is created here too,
+ * after it ends (Service.one_off). A standalone container (one from `docker run`) is created here too,
  * but is never removed automatically.
  */
 #include "manager/control/internal.h"
@@ -110,7 +110,7 @@ static int one_off_from_spec(struct control *c, struct store_tx *tx,
 	if (requested->task == NULL || requested->task->container == NULL)
 		return sw_fail(err, SW_EINVAL, "the task has no container");
 	s = copy_with_default_name(requested, ctl_new_id(c));
-	if (s->task->plain == NULL)
+	if (s->task->standalone == NULL)
 		make_one_off(s);
 	rc = ctl_copy_checked_spec(c, tx, 0, s, ret, err);
 	msg_free(&s->base);

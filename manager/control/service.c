@@ -419,7 +419,7 @@ static int refuse_retired_networks(const struct store_tx *tx, const Pb__ServiceS
 	return 0;
 }
 
-static int refuse_plain_container(const Pb__Service *s, struct sw_error *err)
+static int refuse_standalone_container(const Pb__Service *s, struct sw_error *err)
 {
 	return sw_fail(err, SW_EPRECOND,
 		       "%s was created by docker run and can't be changed: remove it and run "
@@ -528,8 +528,8 @@ int ctl_build_service_update(struct control *c, struct store_tx *tx, const Proto
 		return sw_fail(err, SW_ECONFLICT,
 			       "service %s has changed since it was read: read it again",
 			       old->spec->name);
-	if (old->spec->task->plain != NULL)
-		return refuse_plain_container(old, err);
+	if (old->spec->task->standalone != NULL)
+		return refuse_standalone_container(old, err);
 	id_reply->id = old->id;
 	if (r->rollback)
 		return roll_back(c, tx, old, err);
@@ -563,8 +563,8 @@ int ctl_build_service_scale(struct control *c, struct store_tx *tx, const Protob
 	if (rc != 0)
 		return rc;
 	((Pb__IdReply *)reply)->id = old->id;
-	if (old->spec->task->plain != NULL)
-		return refuse_plain_container(old, err);
+	if (old->spec->task->standalone != NULL)
+		return refuse_standalone_container(old, err);
 	if (old->spec->mode != PB__SERVICE_MODE__REPLICATED)
 		return sw_fail(err, SW_EPRECOND,
 			       "service %s can't be scaled: only replicated services have replicas",

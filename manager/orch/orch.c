@@ -173,11 +173,11 @@ static void remove_service(struct view *v)
 }
 
 /*
- * A plain container (one from `docker run`) keeps its one task even if its node is down or drained,
+ * A standalone container (one from `docker run`) keeps its one task even if its node is down or drained,
  * since its files are there. If the task was rejected, the client that created the container reads
  * the reason and removes it.
  */
-static void plain_reconcile(struct view *v)
+static void standalone_reconcile(struct view *v)
 {
 	const Pb__Task *t = v->n_tasks > 0 ? v->tasks[0] : NULL;
 
@@ -189,7 +189,7 @@ static void plain_reconcile(struct view *v)
 	bool orphaned =
 		t->node_id != 0 && store_tx_get(v->tx, PB__KIND__KIND_NODE, t->node_id) == NULL;
 
-	if (orphaned || (exited && v->service->spec->task->plain->auto_remove))
+	if (orphaned || (exited && v->service->spec->task->standalone->auto_remove))
 		view_edit_service(v)->removing = true;
 }
 
@@ -203,8 +203,8 @@ static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_ran
 	view_init(&v, o, tx, r, s);
 	if (s->removing) {
 		remove_service(&v);
-	} else if (s->spec->task != NULL && s->spec->task->plain != NULL) {
-		plain_reconcile(&v);
+	} else if (s->spec->task != NULL && s->spec->task->standalone != NULL) {
+		standalone_reconcile(&v);
 	} else if (order_is_satisfied(&v) && service_is_job(s)) {
 		job_reconcile(&v);
 		reaper_reconcile(&v);

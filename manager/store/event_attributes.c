@@ -52,9 +52,9 @@ static void service_attributes(Pb__Event *e, const Pb__Service *before, const Pb
 	add_words(e, "updatestate", words_update_state,
 		  before->update != NULL ? before->update->state : 0,
 		  after->update != NULL ? after->update->state : 0);
-	if (after->spec->task != NULL && after->spec->task->plain != NULL)
+	if (after->spec->task != NULL && after->spec->task->standalone != NULL)
 		msg_kv_set(&e->attributes, &e->n_attributes, "container",
-			   after->spec->task->plain->name);
+			   after->spec->task->standalone->name);
 }
 
 void event_attributes(Pb__Event *e, const struct store_head *old, const struct store_head *new)

@@ -1,6 +1,6 @@
 /**
  * Gives access to the input, output and terminal of a container's first process, through its shim
- * (the parent process). It works only for plain containers, those that belong to no service.
+ * (the parent process). It works only for standalone containers, those that belong to no service.
  * Nothing here blocks.
  */
 #pragma once

@@ -99,7 +99,7 @@ static int spawn_shim(struct rt_op *op, const char *overlay, struct sw_error *er
 		argv = sw_strv_add(argv, "tty=1");
 	if (op->spec.task->container->stdin_open)
 		argv = sw_strv_add(argv, "stdin=1");
-	if (op->spec.task->plain != NULL)
+	if (op->spec.task->standalone != NULL)
 		argv = sw_strv_add(argv, "attach=1");
 	rc = rt_spawn_shim(argv, c->lock_fd, &op->pid, err);
 	sw_strv_free(argv);

@@ -112,12 +112,12 @@ static size_t count_steps(const struct plan *plan, enum plan_op op, enum addr_fa
 	return n;
 }
 
-static struct plan_box make_sandbox(struct plan_if ifs[2], bool ipv6)
+static struct plan_sandbox make_sandbox(struct plan_if ifs[2], bool ipv6)
 {
 	ifs[0] =
 		(struct plan_if){.network_id = 9, .address = 0x0a000003, .mtu = 1450, .prefix = 20};
 	ifs[1] = (struct plan_if){.address = TASK, .mtu = 1450, .prefix = 16};
-	return (struct plan_box){
+	return (struct plan_sandbox){
 		.task_id = 1, .ifs = ifs, .n_ifs = 2, .gateway = 0xac120001, .ipv6 = ipv6};
 }
 
@@ -125,15 +125,15 @@ static void a_sandbox_has_ipv6_only_for_egress(void **state)
 {
 	static const struct plan_state empty;
 	struct plan_if ifs[2];
-	struct plan_box box = make_sandbox(ifs, true);
+	struct plan_sandbox sandbox = make_sandbox(ifs, true);
 	struct plan plan = {0};
 
 	(void)state;
-	plan_if_diff(&box, 0, &empty, &empty, &plan);
+	plan_if_diff(&sandbox, 0, &empty, &empty, &plan);
 	assert_int_equal(count_steps(&plan, PLAN_PUT_ADDR, ADDR_IPV4), 1);
 	assert_int_equal(count_steps(&plan, PLAN_PUT_ADDR, ADDR_IPV6), 0);
-	plan_if_diff(&box, 1, &empty, &empty, &plan);
-	plan_box_diff(&box, &empty, &plan);
+	plan_if_diff(&sandbox, 1, &empty, &empty, &plan);
+	plan_sandbox_diff(&sandbox, &empty, &plan);
 	assert_int_equal(count_steps(&plan, PLAN_PUT_ADDR, ADDR_IPV4), 2);
 	assert_int_equal(count_steps(&plan, PLAN_PUT_ADDR, ADDR_IPV6), 1);
 	assert_int_equal(count_steps(&plan, PLAN_PUT_GATEWAY, ADDR_IPV4), 1);
@@ -153,16 +153,16 @@ static void existing_addresses_are_not_added_again(void **state)
 				    .n_addrs = 2,
 				    .gateways = {0xac120001, 0xac120001}};
 	struct plan_if ifs[2];
-	struct plan_box box = make_sandbox(ifs, true);
+	struct plan_sandbox sandbox = make_sandbox(ifs, true);
 	struct plan plan = {0};
 
 	(void)state;
-	plan_box_diff(&box, &actual, &plan);
+	plan_sandbox_diff(&sandbox, &actual, &plan);
 	plan_put_addr(&plan, PLAN_IN_BOX, &actual, PLAN_ETH_INDEX + 1, TASK, 16, true);
 	assert_int_equal(plan.n, 0);
 	actual.gateways[ADDR_IPV6] = 0;
 	actual.n_addrs = 1;
-	plan_box_diff(&box, &actual, &plan);
+	plan_sandbox_diff(&sandbox, &actual, &plan);
 	plan_put_addr(&plan, PLAN_IN_BOX, &actual, PLAN_ETH_INDEX + 1, TASK, 16, true);
 	assert_int_equal(plan.n, 2);
 	assert_int_equal(plan.steps[0].family, ADDR_IPV6);

@@ -89,8 +89,8 @@ static void queries_are_forwarded_unless_the_container_is_internal(void **state)
 		struct sw_closer closer = {0};
 		struct dns_server *server =
 			dns_server_new(&loop, &closer, host_servers, stub_no_views, NULL);
-		struct dns_box *box = dns_box_open(server, 1, open_udp("127.0.0.11", true),
-						   rows[i].servers, rows[i].egress);
+		struct dns_sandbox *sandbox = dns_sandbox_open(
+			server, 1, open_udp("127.0.0.11", true), rows[i].servers, rows[i].egress);
 		sw_autoclose int client = open_udp("127.0.0.11", false),
 				 host_upstream = open_udp(host_servers[0], true),
 				 own_upstream = open_udp(own_servers[2], true),
@@ -107,7 +107,7 @@ static void queries_are_forwarded_unless_the_container_is_internal(void **state)
 		}
 		assert_memory_equal(answer, query, 2);
 		assert_int_equal(answer[3] & 15, rows[i].code);
-		dns_box_close(box);
+		dns_sandbox_close(sandbox);
 		dns_server_close(server);
 		sw_closer_close(&closer, closer_on_closed);
 		uv_run(&loop, UV_RUN_DEFAULT);
@@ -123,7 +123,7 @@ static const uint8_t dotless_query[] = {0, 9, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, 1, '
 static struct {
 	struct sw_closer closer;
 	struct dns_server *server;
-	struct dns_box *box;
+	struct dns_sandbox *sandbox;
 	int client, upstreams[4];
 } world;
 
@@ -133,7 +133,8 @@ static void start(char *const *host_servers, char *const *own_servers)
 	uv_loop_init(&loop);
 	world.closer = (struct sw_closer){0};
 	world.server = dns_server_new(&loop, &world.closer, host_servers, stub_no_views, NULL);
-	world.box = dns_box_open(world.server, 1, open_udp("127.0.1.11", true), own_servers, true);
+	world.sandbox =
+		dns_sandbox_open(world.server, 1, open_udp("127.0.1.11", true), own_servers, true);
 	world.client = open_udp("127.0.1.11", false);
 	for (size_t i = 0; i < SW_COUNT(world.upstreams); i++)
 		world.upstreams[i] = open_udp(addresses[i], true);
@@ -142,7 +143,7 @@ static void start(char *const *host_servers, char *const *own_servers)
 static int teardown(void **state)
 {
 	(void)state;
-	dns_box_close(world.box);
+	dns_sandbox_close(world.sandbox);
 	dns_server_close(world.server);
 	sw_closer_close(&world.closer, closer_on_closed);
 	uv_run(&loop, UV_RUN_DEFAULT);
@@ -263,15 +264,15 @@ static void expect_query_limit(int client, int n)
 static void a_sandbox_may_have_eight_open_queries_during_a_flood(void **state)
 {
 	sw_autoclose int flooder = open_udp("127.0.1.12", false);
-	struct dns_box *box;
+	struct dns_sandbox *sandbox;
 
 	(void)state;
 	start(addresses, NULL);
 	resolve_through(world.upstreams[0]); /* an answered query no longer counts */
-	box = dns_box_open(world.server, 2, open_udp("127.0.1.12", true), NULL, true);
+	sandbox = dns_sandbox_open(world.server, 2, open_udp("127.0.1.12", true), NULL, true);
 	expect_query_limit(flooder, 512);
 	expect_query_limit(world.client, 8);
-	dns_box_close(box);
+	dns_sandbox_close(sandbox);
 }
 
 static void write_resolv_conf(const char *text, struct timespec mtime)
@@ -287,7 +288,7 @@ static void write_resolv_conf(const char *text, struct timespec mtime)
 
 static void changes_to_resolv_conf_take_effect(void **state)
 {
-	struct dns_box *box;
+	struct dns_sandbox *sandbox;
 	sw_autoclose int client = open_udp("127.0.1.12", false);
 
 	(void)state;
@@ -312,10 +313,10 @@ static void changes_to_resolv_conf_take_effect(void **state)
 	write_resolv_conf("", (struct timespec){3, 0});
 	send(world.client, query, sizeof query, 0);
 	expect_answer(world.client, DNS_SERVFAIL);
-	box = dns_box_open(world.server, 2, open_udp("127.0.1.12", true), addresses, true);
+	sandbox = dns_sandbox_open(world.server, 2, open_udp("127.0.1.12", true), addresses, true);
 	send(client, query, sizeof query, 0);
 	await_query(world.upstreams[0], 0);
-	dns_box_close(box);
+	dns_sandbox_close(sandbox);
 	assert_int_equal(umount("/etc"), 0);
 }
 
@@ -326,7 +327,7 @@ static void a_flood_from_one_container_does_not_starve_another(void **state)
 	char *silent[] = {"127.0.5.1", NULL}, *working[] = {"127.0.5.2", NULL};
 	sw_autoclose int sink = -1, upstream = -1, flooder = -1, client = -1;
 	struct sw_closer closer = {0};
-	struct dns_box *boxes[2];
+	struct dns_sandbox *sandboxes[2];
 	struct dns_server *server;
 	uint8_t answer[512];
 
@@ -335,8 +336,8 @@ static void a_flood_from_one_container_does_not_starve_another(void **state)
 	upstream = open_udp(working[0], true);
 	uv_loop_init(&loop);
 	server = dns_server_new(&loop, &closer, working, stub_no_views, NULL);
-	boxes[0] = dns_box_open(server, 1, open_udp("127.0.5.3", true), silent, true);
-	boxes[1] = dns_box_open(server, 2, open_udp("127.0.5.4", true), NULL, true);
+	sandboxes[0] = dns_sandbox_open(server, 1, open_udp("127.0.5.3", true), silent, true);
+	sandboxes[1] = dns_sandbox_open(server, 2, open_udp("127.0.5.4", true), NULL, true);
 	flooder = open_udp("127.0.5.3", false);
 	client = open_udp("127.0.5.4", false);
 	for (int i = 0; i < 1100; i++) {
@@ -349,8 +350,8 @@ static void a_flood_from_one_container_does_not_starve_another(void **state)
 		answer_query(upstream, 0);
 	}
 	assert_int_equal(answer[3] & 15, 0);
-	dns_box_close(boxes[0]);
-	dns_box_close(boxes[1]);
+	dns_sandbox_close(sandboxes[0]);
+	dns_sandbox_close(sandboxes[1]);
 	dns_server_close(server);
 	sw_closer_close(&closer, closer_on_closed);
 	uv_run(&loop, UV_RUN_DEFAULT);

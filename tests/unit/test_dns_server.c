@@ -42,21 +42,21 @@ static void the_server_outlives_its_sandboxes(void **state)
 {
 	char *upstreams[] = {(char *)"192.0.2.1", NULL};
 	struct sw_closer closer = {0};
-	struct dns_box *boxes[3];
+	struct dns_sandbox *sandboxes[3];
 	struct dns_server *server;
 	uv_loop_t loop;
 
 	(void)state;
 	assert_int_equal(uv_loop_init(&loop), 0);
 	server = dns_server_new(&loop, &closer, upstreams, stub_no_views, NULL);
-	for (size_t i = 0; i < SW_COUNT(boxes); i++) {
+	for (size_t i = 0; i < SW_COUNT(sandboxes); i++) {
 		int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 
 		assert_true(fd >= 0);
-		boxes[i] = dns_box_open(server, i + 1, fd, NULL, true);
+		sandboxes[i] = dns_sandbox_open(server, i + 1, fd, NULL, true);
 	}
-	for (size_t i = 0; i < SW_COUNT(boxes); i++)
-		dns_box_close(boxes[i]);
+	for (size_t i = 0; i < SW_COUNT(sandboxes); i++)
+		dns_sandbox_close(sandboxes[i]);
 	dns_server_close(server);
 	sw_closer_close(&closer, closer_on_closed);
 	assert_false(closed);
@@ -124,7 +124,7 @@ static void a_query_waits_for_the_rules_but_not_forever(void **state)
 		struct sw_closer closer = {0};
 		uint64_t started = fake_now_ms;
 		struct dns_server *server;
-		struct dns_box *box;
+		struct dns_sandbox *sandbox;
 		int server_fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0), fd, code = -1;
 		uv_loop_t loop;
 
@@ -133,7 +133,7 @@ static void a_query_waits_for_the_rules_but_not_forever(void **state)
 		server = dns_server_new(&loop, &closer, upstreams, stub_one_view, NULL);
 		assert_int_equal(
 			bind(server_fd, (const struct sockaddr *)&loopback, sizeof loopback), 0);
-		box = dns_box_open(server, 1, server_fd, NULL, true);
+		sandbox = dns_sandbox_open(server, 1, server_fd, NULL, true);
 		fd = send_query(server_fd);
 		uv_run(&loop, UV_RUN_ONCE);
 		assert_int_equal(response_code(fd), -1);
@@ -146,7 +146,7 @@ static void a_query_waits_for_the_rules_but_not_forever(void **state)
 		}
 		assert_int_equal(code, rules_arrive ? 0 : DNS_SERVFAIL);
 		assert_int_equal(fake_now_ms - started, rules_arrive ? 1000 : 3000);
-		dns_box_close(box);
+		dns_sandbox_close(sandbox);
 		dns_server_close(server);
 		uv_run(&loop, UV_RUN_DEFAULT);
 		assert_int_equal(uv_loop_close(&loop), 0);
@@ -162,7 +162,7 @@ static void a_sandbox_may_have_512_waiting_queries(void **state)
 	int server_fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 	struct sw_closer closer = {0};
 	struct dns_server *server;
-	struct dns_box *box;
+	struct dns_sandbox *sandbox;
 	uv_loop_t loop;
 
 	(void)state;
@@ -170,7 +170,7 @@ static void a_sandbox_may_have_512_waiting_queries(void **state)
 	assert_int_equal(uv_loop_init(&loop), 0);
 	server = dns_server_new(&loop, &closer, (char *[]){"192.0.2.1", NULL}, stub_one_view, NULL);
 	assert_int_equal(bind(server_fd, (const struct sockaddr *)&loopback, sizeof loopback), 0);
-	box = dns_box_open(server, 1, server_fd, NULL, true);
+	sandbox = dns_sandbox_open(server, 1, server_fd, NULL, true);
 	for (int i = 0; i <= 512; i++) {
 		sw_autoclose int fd = send_query(server_fd);
 
@@ -178,7 +178,7 @@ static void a_sandbox_may_have_512_waiting_queries(void **state)
 		assert_true(poll(&(struct pollfd){fd, POLLIN}, 1, i < 512 ? 0 : 30000) >= 0);
 		assert_int_equal(response_code(fd), i < 512 ? -1 : DNS_SERVFAIL);
 	}
-	dns_box_close(box);
+	dns_sandbox_close(sandbox);
 	dns_server_close(server);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);

@@ -239,7 +239,7 @@ static void docker_run_becomes_a_service_on_this_node(void **state)
 		       "name: 'w' replicas: 1 endpoint_mode: ENDPOINT_DNSRR ports { "
 		       "protocol: UDP target: 53 mode: PUBLISH_HOST } "
 		       "ports { target: 80 published: 8 mode: PUBLISH_HOST host_ip: '::1' } "
-		       "task { plain { name: 'w' image: 'web' } restart { } "
+		       "task { standalone { name: 'w' image: 'web' } restart { } "
 		       "limits { nano_cpus: 500000000 } placement { constraints: "
 		       "'node.id==0000000000001' } networks { name: 'net' } "
 		       "container { image: 'sha256:0f' pull_policy: 'never' command: 'go' "

@@ -89,7 +89,7 @@ static void put_network(const struct sync_net *n)
 	put_peers(p->peers, p->n_peers);
 }
 
-static void put_box(const struct sync_box *b)
+static void put_sandbox(const struct sync_sandbox *b)
 {
 	PUT("%s %s", b->probe ? "create" : "check", sw_id(b->plan.task_id).s);
 	for (const struct plan_if *interface = b->plan.ifs; interface < b->plan.ifs + b->plan.n_ifs;
@@ -156,8 +156,8 @@ static void put_order(const struct sync *s)
 		    s->wireguard.text);
 	for (size_t i = 0; i < s->n_nets && is_shown("networks"); i++)
 		put_network(&s->nets[i]);
-	for (size_t i = 0; i < s->n_boxes && is_shown("boxes"); i++)
-		put_box(&s->boxes[i]);
+	for (size_t i = 0; i < s->n_sandboxes && is_shown("sandboxes"); i++)
+		put_sandbox(&s->sandboxes[i]);
 	for (size_t i = 0; i < s->n_lbs; i++)
 		put_update(sw_id(s->lbs[i].task_id).s, s->lbs[i].text, s->lbs[i].flows,
 			   s->lbs[i].n_flows);
@@ -168,7 +168,7 @@ static void put_order(const struct sync *s)
 	if (is_shown("ports"))
 		put_ports(s);
 	for (size_t i = 0; i < s->n_drops && is_shown("removals"); i++)
-		PUT("remove %s, %s %u\n", s->drops[i].path, s->drops[i].box ? "offset" : "vni",
+		PUT("remove %s, %s %u\n", s->drops[i].path, s->drops[i].sandbox ? "offset" : "vni",
 		    s->drops[i].number);
 }
 
@@ -231,9 +231,9 @@ static void simulate(struct sync *s)
 		maybe_fail("network", &s->nets[i].err);
 	for (size_t i = 0; i < s->n_lbs; i++)
 		maybe_fail("rules", &s->lbs[i].err);
-	for (size_t i = 0; i < s->n_boxes; i++) {
-		maybe_fail("box", &s->boxes[i].err);
-		s->boxes[i].udp = -1;
+	for (size_t i = 0; i < s->n_sandboxes; i++) {
+		maybe_fail("sandbox", &s->sandboxes[i].err);
+		s->sandboxes[i].udp = -1;
 	}
 }
 

@@ -136,13 +136,13 @@ static void egress_addresses_are_reused_as_late_as_possible(void **state)
 		for (uint32_t offset = 2; offset <= rows[i].used_up_to; offset++)
 			omap_set(&net.offsets, omap_id(offset), &net);
 		net_sandbox_create(&net, &sandbox, NULL, NULL);
-		assert_int_equal(box_get(&net, 1)->offset, rows[i].expected);
+		assert_int_equal(sandbox_get(&net, 1)->offset, rows[i].expected);
 		net.dirty = false;
 		net_sandbox_remove(&net, 1);
 		assert_true(net.dirty);
 		assert_false(omap_has(&net.offsets, omap_id(rows[i].expected)));
 		gate_free(net.gate);
-		omap_fini(&net.boxes);
+		omap_fini(&net.sandboxes);
 		omap_fini(&net.offsets);
 	}
 }
@@ -151,7 +151,8 @@ static void a_sandbox_uses_only_networks_whose_views_have_arrived(void **state)
 {
 	Pb__TaskNetwork joined[] = {
 		{.network_id = NET + 1}, {.network_id = NET + 2}, {.network_id = NET}};
-	struct box b = {.task_id = 1, .state = BOX_READY, .networks = joined, .n_networks = 3};
+	struct sandbox b = {
+		.task_id = 1, .state = SANDBOX_READY, .networks = joined, .n_networks = 3};
 	struct network found = {.view = view_new(NET + 1), .dirty = true};
 	const struct view *views[3];
 	struct world w;
@@ -159,12 +160,12 @@ static void a_sandbox_uses_only_networks_whose_views_have_arrived(void **state)
 	(void)state;
 	world_init(&w);
 	omap_set(&w.net.networks, omap_id(NET + 1), &found);
-	omap_set(&w.net.boxes, omap_id(1), &b);
-	assert_int_equal(box_views(&w.net, 1, views, 3), 1);
+	omap_set(&w.net.sandboxes, omap_id(1), &b);
+	assert_int_equal(sandbox_views(&w.net, 1, views, 3), 1);
 	assert_ptr_equal(views[0], w.seen.view);
-	assert_int_equal(box_views(&w.net, 2, views, 3), 0);
+	assert_int_equal(sandbox_views(&w.net, 2, views, 3), 0);
 	b.n_networks = 1;
-	assert_false(box_can_be_created(&w.net, &b));
+	assert_false(sandbox_can_be_created(&w.net, &b));
 	assert_false(network_awaits_removal(&w.net, &found));
 	assert_int_equal(gate_local_address(&w.net, 1), 0); /* it has no egress */
 	net_order_networks(&w.net, w.order);
@@ -174,43 +175,43 @@ static void a_sandbox_uses_only_networks_whose_views_have_arrived(void **state)
 	w.network.kernel_version = 1;
 	assert_int_equal(net_pending(&w.net), 1); /* its sandboxes are not up to date yet */
 	view_free(found.view);
-	omap_fini(&w.net.boxes);
+	omap_fini(&w.net.sandboxes);
 	world_fini(&w);
 }
 
 static void an_order_has_the_ports_and_rules_of_existing_sandboxes(void **state)
 {
 	struct net_port port = {.published = 8080, .target = 80};
-	struct box b = {.task_id = 5,
-			.path = "/ns",
-			.egress = true,
-			.offset = 3,
-			.rules = 9,
-			.ports = &port,
-			.n_ports = 1};
+	struct sandbox b = {.task_id = 5,
+			    .path = "/ns",
+			    .egress = true,
+			    .offset = 3,
+			    .rules = 9,
+			    .ports = &port,
+			    .n_ports = 1};
 	struct world w;
 
 	(void)state;
 	world_init(&w);
 	w.net.prefix = "x";
 	w.net.next_full_ms = 1;
-	omap_set(&w.net.boxes, omap_id(5), &b);
-	net_order_boxes(&w.net, w.order);
+	omap_set(&w.net.sandboxes, omap_id(5), &b);
+	net_order_sandboxes(&w.net, w.order);
 	assert_true(w.order->full); /* no new sandbox is waiting */
 	assert_int_equal(w.order->n_ports, 0);
-	b.state = BOX_READY;
+	b.state = SANDBOX_READY;
 	b.dirty = true;
-	net_order_boxes(&w.net, w.order);
+	net_order_sandboxes(&w.net, w.order);
 	assert_int_equal(w.order->n_ports, 1);
 	assert_int_equal(w.order->ports[0].task_id, 5);
-	assert_int_equal(w.order->boxes[0].rules, 9);
-	b.state = BOX_WAITING;
+	assert_int_equal(w.order->sandboxes[0].rules, 9);
+	b.state = SANDBOX_WAITING;
 	b.dirty = true;
-	net_order_boxes(&w.net, w.order);
+	net_order_sandboxes(&w.net, w.order);
 	assert_false(w.order->full);
 	assert_true(w.net.dirty); /* a full order follows */
 	assert_int_equal(w.order->n_ports, 2);
-	omap_fini(&w.net.boxes);
+	omap_fini(&w.net.sandboxes);
 	world_fini(&w);
 }
 
@@ -219,25 +220,27 @@ static void many_sandboxes_are_created_in_several_batches(void **state)
 {
 	enum { SANDBOXES = 20, BATCH_SIZE = 16 };
 	struct net net = {0};
-	struct box boxes[SANDBOXES];
+	struct sandbox sandboxes[SANDBOXES];
 	struct sync *first = sync_new("/run/x", "x"), *second = sync_new("/run/x", "x");
 
 	(void)state;
 	for (uint64_t i = 0; i < SANDBOXES; i++) {
-		boxes[i] = (struct box){
-			.task_id = i + 1, .state = BOX_WAITING, .dirty = true, .path = (char *)"x"};
-		omap_set(&net.boxes, omap_id(i + 1), &boxes[i]);
+		sandboxes[i] = (struct sandbox){.task_id = i + 1,
+						.state = SANDBOX_WAITING,
+						.dirty = true,
+						.path = (char *)"x"};
+		omap_set(&net.sandboxes, omap_id(i + 1), &sandboxes[i]);
 	}
-	net_order_boxes(&net, first);
-	assert_int_equal(first->n_boxes, BATCH_SIZE);
+	net_order_sandboxes(&net, first);
+	assert_int_equal(first->n_sandboxes, BATCH_SIZE);
 	assert_true(net.dirty);
 	net.dirty = false;
-	net_order_boxes(&net, second);
-	assert_int_equal(second->n_boxes, SANDBOXES - BATCH_SIZE);
+	net_order_sandboxes(&net, second);
+	assert_int_equal(second->n_sandboxes, SANDBOXES - BATCH_SIZE);
 	assert_false(net.dirty);
 	sync_free(first);
 	sync_free(second);
-	omap_fini(&net.boxes);
+	omap_fini(&net.sandboxes);
 }
 
 static void put_peer(struct seen_view *s, uint64_t id, uint32_t address)
@@ -299,19 +302,19 @@ static void a_network_does_not_count_as_applied_if_a_sandbox_failed(void **state
 {
 	Pb__TaskNetwork joined = PB__TASK_NETWORK__INIT;
 	uint64_t balanced = 7;
-	struct box b = {.task_id = 1,
-			.state = BOX_READY,
-			.path = (char *)"x",
-			.networks = &joined,
-			.balanced = &balanced,
-			.n_networks = 1};
+	struct sandbox b = {.task_id = 1,
+			    .state = SANDBOX_READY,
+			    .path = (char *)"x",
+			    .networks = &joined,
+			    .balanced = &balanced,
+			    .n_networks = 1};
 	struct sync_lb *lb = sw_new(struct sync_lb);
 	struct world w;
 
 	(void)state;
 	world_init(&w);
 	joined.network_id = NET;
-	omap_set(&w.net.boxes, omap_id(1), &b);
+	omap_set(&w.net.sandboxes, omap_id(1), &b);
 	net_order_networks(&w.net, w.order);
 	lb->task_id = 1;
 	lb->path = sw_strdup("x");
@@ -323,7 +326,7 @@ static void a_network_does_not_count_as_applied_if_a_sandbox_failed(void **state
 	assert_int_equal(w.order->nets[0].err.code, SW_EIO);
 	assert_true(w.network.update_failed && w.net.lb_failed);
 	assert_int_equal(balanced, 0); /* all rules are loaded again */
-	omap_fini(&w.net.boxes);
+	omap_fini(&w.net.sandboxes);
 	world_fini(&w);
 }
 
@@ -370,12 +373,12 @@ static void put_service(struct seen_view *s)
 }
 
 /* Returns whether the sandbox's rules had to be written. The write ends with `code`. */
-static bool balance(struct world *w, struct box *b, int code)
+static bool balance(struct world *w, struct sandbox *b, int code)
 {
 	struct sync *s = sync_new("/run/x", "x");
 	bool written;
 
-	box_balance(&w->net, b, s);
+	sandbox_balance(&w->net, b, s);
 	written = s->n_lbs > 0;
 	if (written) {
 		s->lbs[0].err.code = code;
@@ -391,18 +394,18 @@ static bool balance(struct world *w, struct box *b, int code)
 
 static void balancing_rules_are_written_again_after_a_failure_or_a_foreign_change(void **state)
 {
-	struct box b = {.task_id = 1,
-			.path = "/ns",
-			.networks = &(Pb__TaskNetwork){.network_id = NET},
-			.n_networks = 1,
-			.balanced = &(uint64_t){0}};
+	struct sandbox b = {.task_id = 1,
+			    .path = "/ns",
+			    .networks = &(Pb__TaskNetwork){.network_id = NET},
+			    .n_networks = 1,
+			    .balanced = &(uint64_t){0}};
 	struct world w;
 
 	(void)state;
 	world_init(&w);
 	w.net.closing = true; /* there is no loop to wake */
 	w.network.lb = lb_new(NET);
-	omap_set(&w.net.boxes, omap_id(1), &b);
+	omap_set(&w.net.sandboxes, omap_id(1), &b);
 	put_service(&w.seen);
 	put_task(&w.seen, 2, REMOTE_ADDR);
 	lb_refresh(w.network.lb, w.seen.view, 0);
@@ -414,7 +417,7 @@ static void balancing_rules_are_written_again_after_a_failure_or_a_foreign_chang
 	assert_true(w.net.dirty);
 	assert_int_equal(b.rules, 0);
 	assert_true(balance(&w, &b, 0));
-	omap_fini(&w.net.boxes);
+	omap_fini(&w.net.sandboxes);
 	lb_free(w.network.lb);
 	world_fini(&w);
 }
@@ -430,16 +433,16 @@ static void history_is_kept_for_the_sandbox_that_is_furthest_behind(void **state
 {
 	Pb__TaskNetwork joined[] = {{.network_id = NET}, {.network_id = NET + 1}};
 	uint64_t behind[] = {2, 0}, current[] = {3, 0};
-	struct box boxes[] = {{.task_id = 1,
-			       .path = "/ns",
-			       .networks = joined,
-			       .n_networks = 2,
-			       .balanced = behind},
-			      {.task_id = 2,
-			       .path = "/ns",
-			       .networks = joined,
-			       .n_networks = 2,
-			       .balanced = current}};
+	struct sandbox sandboxes[] = {{.task_id = 1,
+				       .path = "/ns",
+				       .networks = joined,
+				       .n_networks = 2,
+				       .balanced = behind},
+				      {.task_id = 2,
+				       .path = "/ns",
+				       .networks = joined,
+				       .n_networks = 2,
+				       .balanced = current}};
 	struct world w;
 
 	(void)state;
@@ -447,21 +450,21 @@ static void history_is_kept_for_the_sandbox_that_is_furthest_behind(void **state
 	w.network.lb = lb_new(NET);
 	put_service(&w.seen);
 	for (uint64_t i = 0; i < 2; i++) {
-		omap_set(&w.net.boxes, omap_id(i + 1), &boxes[i]);
+		omap_set(&w.net.sandboxes, omap_id(i + 1), &sandboxes[i]);
 		put_task(&w.seen, 2 + i, REMOTE_ADDR);
 		lb_refresh(w.network.lb, w.seen.view, 0);
 	}
 	feed_task_removal(&w.seen, 2);
 	lb_refresh(w.network.lb, w.seen.view, 0);
 	balance_trim_history(&w.net);
-	box_balance(&w.net, &boxes[0], w.order);
+	sandbox_balance(&w.net, &sandboxes[0], w.order);
 	assert_null(strstr(w.order->lbs[0].text, "delete table"));
 	assert_int_equal(w.order->lbs[0].n_flows, 1);
 	assert_int_equal(w.order->lbs[0].flows[0].backend, 0x0a090002);
 	behind[0] = 1; /* older than the history */
-	box_balance(&w.net, &boxes[0], w.order);
+	sandbox_balance(&w.net, &sandboxes[0], w.order);
 	assert_non_null(strstr(w.order->lbs[1].text, "delete table"));
-	omap_fini(&w.net.boxes);
+	omap_fini(&w.net.sandboxes);
 	lb_free(w.network.lb);
 	world_fini(&w);
 }
@@ -555,8 +558,8 @@ static void open_ports_are_saved_for_the_next_run(void **state)
 static void the_gate_follows_the_sandboxes_of_local_tasks(void **state)
 {
 	const struct net_sandbox sandbox = {.task_id = 3, .egress = true};
-	struct sync_box result = {.plan.task_id = 3, .udp = -1};
-	struct box *b = sw_new(struct box);
+	struct sync_sandbox result = {.plan.task_id = 3, .udp = -1};
+	struct sandbox *b = sw_new(struct sandbox);
 	struct world w;
 
 	(void)state;
@@ -566,8 +569,9 @@ static void the_gate_follows_the_sandboxes_of_local_tasks(void **state)
 	w.net.host.address = 0xac120001;
 	feed_task_removal(&w.seen, 2);
 	put_task(&w.seen, 3, LOCAL_ADDR);
-	*b = (struct box){.task_id = 3, .state = BOX_FOUND, .offset = 2, .path = sw_strdup("/ns")};
-	omap_set(&w.net.boxes, omap_id(3), b);
+	*b = (struct sandbox){
+		.task_id = 3, .state = SANDBOX_FOUND, .offset = 2, .path = sw_strdup("/ns")};
+	omap_set(&w.net.sandboxes, omap_id(3), b);
 	w.network.dirty = false;
 	gate_changed(&w.net);
 	assert_true(w.network.dirty && w.net.dirty);
@@ -575,18 +579,18 @@ static void the_gate_follows_the_sandboxes_of_local_tasks(void **state)
 	assert_string_equal(net_keep(&w.net, &sandbox), "/ns");
 	assert_true(gate_is_open(w.net.gate, 1));
 
-	b->state = BOX_WAITING;
+	b->state = SANDBOX_WAITING;
 	gate_task_changed(&w.net, 3);
 	assert_false(gate_is_open(w.net.gate, 1));
-	b->state = BOX_CREATING;
-	box_record_result(&w.net, &result);
+	b->state = SANDBOX_CREATING;
+	sandbox_record_result(&w.net, &result);
 	assert_true(gate_is_open(w.net.gate, 1));
 
-	b->state = BOX_WAITING; /* leaves no namespace to remove */
+	b->state = SANDBOX_WAITING; /* leaves no namespace to remove */
 	net_sandbox_remove(&w.net, 3);
 	assert_false(gate_is_open(w.net.gate, 1));
-	box_record_result(&w.net, &result); /* a late result is ignored */
-	omap_fini(&w.net.boxes);
+	sandbox_record_result(&w.net, &result); /* a late result is ignored */
+	omap_fini(&w.net.sandboxes);
 	gate_free(w.net.gate);
 	world_fini(&w);
 }
@@ -598,7 +602,7 @@ static void count_call(void *arg)
 
 static void a_serving_task_waits_for_an_order_that_began_after_its_change(void **state)
 {
-	struct box b = {.task_id = 3, .state = BOX_READY, .offset = 2};
+	struct sandbox b = {.task_id = 3, .state = SANDBOX_READY, .offset = 2};
 	int reported = 0, calls = 0;
 	struct world w;
 
@@ -607,29 +611,29 @@ static void a_serving_task_waits_for_an_order_that_began_after_its_change(void *
 	w.net.closing = true; /* there is no loop to wake */
 	put_task(&w.seen, 3, LOCAL_ADDR);
 	assert_false(net_sandbox_set_serving(&w.net, 3, true, count_call, &calls)); /* no sandbox */
-	omap_set(&w.net.boxes, omap_id(3), &b);
+	omap_set(&w.net.sandboxes, omap_id(3), &b);
 	assert_true(net_sandbox_set_serving(&w.net, 3, true, count_call, &calls));
-	boxes_notify_serving(&w.net); /* an order that was already running */
+	sandboxes_notify_serving(&w.net); /* an order that was already running */
 	assert_int_equal(calls, 0);
 
-	boxes_order_serving(&w.net);
+	sandboxes_order_serving(&w.net);
 	assert_true(net_sandbox_set_serving(&w.net, 3, true, count_call, &calls));
-	boxes_notify_serving(&w.net); /* the second change is not part of this order */
+	sandboxes_notify_serving(&w.net); /* the second change is not part of this order */
 	assert_int_equal(calls, 0);
-	boxes_order_serving(&w.net);
-	boxes_notify_serving(&w.net);
+	sandboxes_order_serving(&w.net);
+	sandboxes_notify_serving(&w.net);
 	assert_int_equal(calls, 1);
 
 	assert_true(net_sandbox_set_serving(&w.net, 3, true, count_call, &calls));
-	boxes_order_serving(&w.net);
-	omap_remove(&w.net.boxes, omap_id(3));
-	boxes_notify_serving(&w.net); /* the task may have been freed with its sandbox */
+	sandboxes_order_serving(&w.net);
+	omap_remove(&w.net.sandboxes, omap_id(3));
+	sandboxes_notify_serving(&w.net); /* the task may have been freed with its sandbox */
 	assert_int_equal(calls, 1);
 
-	omap_set(&w.net.boxes, omap_id(3), &b);
+	omap_set(&w.net.sandboxes, omap_id(3), &b);
 	w.net.gate_applied = gate_state(w.net.gate);
 	assert_false(net_sandbox_set_serving(&w.net, 3, true, count_call, &calls));
-	omap_fini(&w.net.boxes);
+	omap_fini(&w.net.sandboxes);
 	gate_free(w.net.gate);
 	world_fini(&w);
 }

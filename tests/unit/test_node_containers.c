@@ -11,7 +11,7 @@
 #include "tests/lib/msg_text.h"
 #include "tests/unit/rpc_world.h"
 
-enum { SERVICE_TASK = 1, PLAIN_TASK, TASKS = PLAIN_TASK };
+enum { SERVICE_TASK = 1, STANDALONE_TASK, TASKS = STANDALONE_TASK };
 
 static Pb__Container *containers[TASKS];
 static struct call_env env;
@@ -47,7 +47,7 @@ struct rt_container *tasks_inspectable_container(const struct tasks *tasks, uint
 						 struct sw_error *err)
 {
 	(void)tasks;
-	if (task_id == PLAIN_TASK)
+	if (task_id == STANDALONE_TASK)
 		return (struct rt_container *)containers;
 	sw_fail(err, SW_EPRECOND, "the container has not been created");
 	return NULL;
@@ -106,7 +106,7 @@ static void note_event(const Pb__WatchEvent *m)
 	assert_int_equal(m->kind, PB__KIND__KIND_EVENT);
 	if (m->object.len > 0) {
 		assert_string_equal(e->kind, "container");
-		assert_in_range(e->object_id, SERVICE_TASK, PLAIN_TASK);
+		assert_in_range(e->object_id, SERVICE_TASK, STANDALONE_TASK);
 		assert_true(e->created_ms > 0);
 		assert_non_null(msg_kv_get(e->attributes, e->n_attributes, "image"));
 	}
@@ -171,7 +171,7 @@ static int fixture_setup(void **state)
 	containers[1] = msg_text_read(
 		&pb__container__descriptor,
 		"state: CONTAINER_EXITED status { } assignment { task { id: 0000000000002 } } "
-		"revision { task { plain { name: 00 } container { } } }");
+		"revision { task { standalone { name: 00 } container { } } }");
 	env.loop = &w->loop;
 	env.journal = env.journal ?: journal_new(NULL); /* it lives as long as the program */
 	w->server = rpc_server_new(&w->loop, &(struct rpc_server_options){.tables = tables});
@@ -215,21 +215,22 @@ static void an_action_is_answered_when_it_has_taken_effect(void **state)
 		uint64_t task;
 		const char *request, *want;
 	} rows[] = {
-		{PLAIN_TASK, "VERB_START", "start;done 2"},
-		{PLAIN_TASK, "VERB_STOP signal: INT grace_ms: 5", "stop 2 5;done 1"},
-		{PLAIN_TASK, "VERB_RESTART", "restart 0 0;done 2"},
+		{STANDALONE_TASK, "VERB_START", "start;done 2"},
+		{STANDALONE_TASK, "VERB_STOP signal: INT grace_ms: 5", "stop 2 5;done 1"},
+		{STANDALONE_TASK, "VERB_RESTART", "restart 0 0;done 2"},
 		{SERVICE_TASK, "VERB_RESTART", "restart 0 0;done 1"},
-		{PLAIN_TASK, "VERB_KILL", "kill 9;done 1"},
-		{PLAIN_TASK, "VERB_KILL signal: HUP", "kill 1;done 0"},
-		{PLAIN_TASK, "VERB_KILL signal: NONE", "SW_EINVAL"},
-		{PLAIN_TASK, "VERB_RESIZE size { rows: 24 columns: 80 }", "resize 80x24;done 0"},
-		{PLAIN_TASK, "VERB_RESIZE", "SW_EINVAL"},
-		{PLAIN_TASK, "VERB_RESIZE size { columns: 80 }", "SW_EIO"},
+		{STANDALONE_TASK, "VERB_KILL", "kill 9;done 1"},
+		{STANDALONE_TASK, "VERB_KILL signal: HUP", "kill 1;done 0"},
+		{STANDALONE_TASK, "VERB_KILL signal: NONE", "SW_EINVAL"},
+		{STANDALONE_TASK, "VERB_RESIZE size { rows: 24 columns: 80 }",
+		 "resize 80x24;done 0"},
+		{STANDALONE_TASK, "VERB_RESIZE", "SW_EINVAL"},
+		{STANDALONE_TASK, "VERB_RESIZE size { columns: 80 }", "SW_EIO"},
 		{SERVICE_TASK, "VERB_RESIZE size { rows: 24 columns: 80 }", "SW_EPRECOND"},
-		{PLAIN_TASK, "VERB_WAIT_NOT_RUNNING", "done 0"},
+		{STANDALONE_TASK, "VERB_WAIT_NOT_RUNNING", "done 0"},
 		{SERVICE_TASK, "VERB_WAIT_NOT_RUNNING", "done 1"},
-		{PLAIN_TASK, "VERB_WAIT_NEXT_EXIT", "done 1"},
-		{PLAIN_TASK, "VERB_WAIT_REMOVED", "done 4"},
+		{STANDALONE_TASK, "VERB_WAIT_NEXT_EXIT", "done 1"},
+		{STANDALONE_TASK, "VERB_WAIT_REMOVED", "done 4"},
 	};
 
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
@@ -239,7 +240,8 @@ static void an_action_is_answered_when_it_has_taken_effect(void **state)
 
 		status->exit_code = 0;
 		call_method(*state, ACT, request);
-		journal_add(env.journal, rows[i].task == PLAIN_TASK ? SERVICE_TASK : PLAIN_TASK,
+		journal_add(env.journal,
+			    rows[i].task == STANDALONE_TASK ? SERVICE_TASK : STANDALONE_TASK,
 			    TASK_EVENT_DESTROY);
 		for (size_t k = 0; k < SW_COUNT(events); k++) {
 			status->exit_code++;
@@ -253,11 +255,11 @@ static void a_start_request_fails_if_its_container_fails(void **state)
 {
 	call_method(*state, ACT, "task_id: 0000000000002 verb: VERB_START");
 	msg_set_str(&containers[1]->status->message, "no such image");
-	journal_add(env.journal, PLAIN_TASK, TASK_EVENT_FAIL);
+	journal_add(env.journal, STANDALONE_TASK, TASK_EVENT_FAIL);
 	assert_string_equal(wait_for_outcome(*state), "SW_EPRECOND");
 	assert_string_equal(((struct world *)*state)->end.msg, "no such image");
 	call_method(*state, ACT, "task_id: 0000000000002 verb: VERB_START");
-	journal_add(env.journal, PLAIN_TASK, TASK_EVENT_DESTROY);
+	journal_add(env.journal, STANDALONE_TASK, TASK_EVENT_DESTROY);
 	assert_string_equal(wait_for_outcome(*state), "SW_EPRECOND");
 	assert_string_equal(((struct world *)*state)->end.msg, "the container was removed");
 }
@@ -269,10 +271,10 @@ static void readers_get_new_events_and_can_ask_for_recent_ones(void **state)
 	for (int i = 0; i < 1000; i++)
 		journal_add(env.journal, SERVICE_TASK, TASK_EVENT_START);
 	call_method(w, EVENTS, "");
-	journal_add(env.journal, PLAIN_TASK, TASK_EVENT_STARTING);
+	journal_add(env.journal, STANDALONE_TASK, TASK_EVENT_STARTING);
 	journal_add(env.journal, TASKS + 1, TASK_EVENT_START); /* an unknown task has no events */
-	journal_add(env.journal, PLAIN_TASK, TASK_EVENT_START);
-	journal_add(env.journal, PLAIN_TASK, TASK_EVENT_DIE);
+	journal_add(env.journal, STANDALONE_TASK, TASK_EVENT_START);
+	journal_add(env.journal, STANDALONE_TASK, TASK_EVENT_DIE);
 	run_until(w, &w->messages, 3);
 	assert_string_equal(sw_buf_str(&trace), "sync;00 start -;00 die 0;");
 	call_method(w, EVENTS, "past: true");
@@ -329,7 +331,7 @@ static void events_have_the_same_names_as_in_docker(void **state)
 
 	call_method(w, EVENTS, "");
 	for (enum task_event e = TASK_EVENT_CREATE; e <= TASK_EVENT_DESTROY; e++)
-		journal_add(env.journal, PLAIN_TASK, e);
+		journal_add(env.journal, STANDALONE_TASK, e);
 	run_until(w, &w->messages, 10);
 	assert_string_equal(sw_buf_str(&trace),
 			    "sync;00 create -;00 start -;00 health_status: healthy -;"

@@ -202,7 +202,7 @@ static void only_the_containers_of_services_get_swarm_labels(void **state)
 	assert_string_equal(b.data,
 			    "task= task.id=0000000000001 task.name=web.0000000000002.0000000000001 "
 			    "node.id=0000000000002 service.id=0000000000003 service.name=web ");
-	msg_text_edit(c, "revision { task { plain { } } }");
+	msg_text_edit(c, "revision { task { standalone { } } }");
 	container_labels(c, &plain->labels, &plain->n_labels);
 	expect_message(plain, "labels { key: \"a\" } labels { key: \"b\" }");
 }

@@ -213,7 +213,7 @@ static void a_broken_veth_pair_is_replaced_with_its_address(void **state)
 	} rows[] = {{PLAN_ETH_INDEX, false}, {9, true}};
 	struct plan_if interface = {.network_id = 77, .address = A, .prefix = 24, .outer = "va"};
 	struct plan_addr address = {.index = PLAN_ETH_INDEX, .address = A, .prefix = 24};
-	const struct plan_box box = {.ifs = &interface, .n_ifs = 1};
+	const struct plan_sandbox sandbox = {.ifs = &interface, .n_ifs = 1};
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
@@ -225,7 +225,7 @@ static void a_broken_veth_pair_is_replaced_with_its_address(void **state)
 		struct plan p = {0};
 
 		plan_mac(A, inner.mac);
-		plan_if_diff(&box, 0, &inside, &outside, &p);
+		plan_if_diff(&sandbox, 0, &inside, &outside, &p);
 		assert_true(has_step(&p, PLAN_DEL_LINK, "eth0") &&
 			    has_step(&p, PLAN_ADD_VETH, "va"));
 		assert_true(has_step(&p, PLAN_PUT_ADDR, ""));

@@ -6,7 +6,7 @@
  *
  *     set mtu 1400       changes the desired state (`fields` below)
  *     peers 2 5          sets the other nodes, by number
- *     gate, link, branch gw1, net, box    compares that object, then lists and applies the steps
+ *     gate, link, branch gw1, net, sandbox    compares that object, then lists and applies the steps
  *     lose vx, down vx   removes an interface or shuts it down, as another program might
  *     detach swe7        takes an interface out of its bridge
  *
@@ -29,10 +29,10 @@
 enum { PEERS = 8, NET = 0x4e, MAX_TEXT = 1 << 16 };
 
 static struct {
-	struct plan_state host, gate, net, box;
+	struct plan_state host, gate, net, sandbox;
 	struct plan_host want;
 	struct plan_net want_net;
-	struct plan_box want_box;
+	struct plan_sandbox want_sandbox;
 	struct plan_if ifs[2];
 	struct plan_peer gates[PEERS], tasks[PEERS];
 	int next_index;
@@ -151,11 +151,11 @@ static void remove_pair(struct plan_state *outside, struct plan_state *inside, c
 	}
 }
 
-/* `outside` corresponds to PLAN_AT_BRIDGE, and `inside` to PLAN_IN_BOX. */
+/* `outside` corresponds to PLAN_AT_BRIDGE, and `inside` to PLAN_IN_SANDBOX. */
 static void apply_step(const struct plan_step *step, struct plan_state *outside,
 		       struct plan_state *inside)
 {
-	struct plan_state *s = step->where == PLAN_IN_BOX ? inside : outside;
+	struct plan_state *s = step->where == PLAN_IN_SANDBOX ? inside : outside;
 	struct plan_link *l;
 
 	switch (step->op) {
@@ -223,7 +223,7 @@ static void put_step(struct sw_buf *b, const struct plan_step *step)
 {
 	static const uint8_t none[6];
 
-	sw_buf_addf(b, "%s%s", step->where == PLAN_IN_BOX ? "inside: " : "",
+	sw_buf_addf(b, "%s%s", step->where == PLAN_IN_SANDBOX ? "inside: " : "",
 		    plan_op_name(step->op));
 	if (*step->name != 0)
 		sw_buf_addf(b, " %s", step->name);
@@ -263,15 +263,15 @@ static void plan_object(const char *object, struct plan *p, struct plan_state **
 	} else if (sw_streq(object, "net")) {
 		*ret_outside = &world.net;
 		plan_net_diff(&world.want_net, &world.net, p);
-	} else if (sw_streq(object, "box")) {
+	} else if (sw_streq(object, "sandbox")) {
 		/*
 		 * The sandbox's first interface connects to the gate; a second would connect to a
 		 * network.
 		 */
-		*ret_inside = &world.box;
-		for (size_t i = 0; i < world.want_box.n_ifs; i++)
-			plan_if_diff(&world.want_box, i, &world.box, &world.gate, p);
-		plan_box_diff(&world.want_box, &world.box, p);
+		*ret_inside = &world.sandbox;
+		for (size_t i = 0; i < world.want_sandbox.n_ifs; i++)
+			plan_if_diff(&world.want_sandbox, i, &world.sandbox, &world.gate, p);
+		plan_sandbox_diff(&world.want_sandbox, &world.sandbox, p);
 	} else {
 		fail_msg("unrecognized line: %s", object);
 	}
@@ -329,10 +329,10 @@ static void set_field(const char *text)
 		{"net.vni", &world.want_net.vni, NULL, NULL},
 		{"net.vxlan", NULL, &world.want_net.vxlan, NULL},
 		{"net.local", &world.want_net.local, NULL, NULL},
-		{"box.six", NULL, &world.want_box.ipv6, NULL},
-		{"box.mtu", &world.ifs[0].mtu, NULL, NULL},
-		{"box.gateway", &world.want_box.gateway, NULL, NULL},
-		{"box.address", &world.ifs[0].address, NULL, NULL},
+		{"sandbox.six", NULL, &world.want_sandbox.ipv6, NULL},
+		{"sandbox.mtu", &world.ifs[0].mtu, NULL, NULL},
+		{"sandbox.gateway", &world.want_sandbox.gateway, NULL, NULL},
+		{"sandbox.address", &world.ifs[0].address, NULL, NULL},
 	};
 	sw_autofree char *name = sw_strndup(text, strcspn(text, " "));
 	uint32_t value = (uint32_t)strtoul(text + strlen(name), NULL, 0);
@@ -367,7 +367,8 @@ static void set_peers(const char *text)
 
 static void run_line(struct transcript *t, const char *line)
 {
-	struct plan_state *const namespaces[] = {&world.host, &world.gate, &world.net, &world.box};
+	struct plan_state *const namespaces[] = {&world.host, &world.gate, &world.net,
+						 &world.sandbox};
 	const char *rest;
 
 	if ((rest = sw_after(line, "set ")) != NULL) {
@@ -410,7 +411,7 @@ static void begin_file(const char *file)
 					   .peers = world.tasks};
 	world.ifs[0] = (struct plan_if){
 		.address = 0xac120007, .mtu = 1450, .prefix = 16, .outer = "swe7", .bridge = "gw0"};
-	world.want_box = (struct plan_box){
+	world.want_sandbox = (struct plan_sandbox){
 		.task_id = 7, .ifs = world.ifs, .n_ifs = 1, .gateway = 0xac120001};
 }
 
@@ -419,7 +420,7 @@ static void end_file(void)
 	plan_state_fini(&world.host);
 	plan_state_fini(&world.gate);
 	plan_state_fini(&world.net);
-	plan_state_fini(&world.box);
+	plan_state_fini(&world.sandbox);
 }
 
 static void changes_take_the_expected_steps(void **state)

@@ -151,7 +151,7 @@ static void attempts_are_counted_even_without_task_history(void **state)
 	world_free(w);
 }
 
-static void a_plain_container_has_one_task_and_may_remove_itself(void **state)
+static void a_standalone_container_has_one_task_and_may_remove_itself(void **state)
 {
 	(void)state;
 	for (int auto_remove = 0; auto_remove <= 1; auto_remove++) {
@@ -161,8 +161,8 @@ static void a_plain_container_has_one_task_and_may_remove_itself(void **state)
 		Pb__ServiceSpec *s = edit_service(w, &tx)->spec;
 
 		s->task = msg_clone(&reserve(w, tx, 0, 0)->base);
-		s->task->plain = msg_new(&pb__plain_container__descriptor);
-		s->task->plain->auto_remove = auto_remove;
+		s->task->standalone = msg_new(&pb__standalone_container__descriptor);
+		s->task->standalone->auto_remove = auto_remove;
 		assert_int_equal(commit(w, tx), 0);
 		run(w, 500);
 		assert_int_equal(count_running(w, 0), 1);
@@ -216,7 +216,7 @@ int main(void)
 		cmocka_unit_test(scaling_down_removes_pending_tasks_first),
 		cmocka_unit_test(scaling_down_balances_the_nodes),
 		cmocka_unit_test(attempts_are_counted_even_without_task_history),
-		cmocka_unit_test(a_plain_container_has_one_task_and_may_remove_itself),
+		cmocka_unit_test(a_standalone_container_has_one_task_and_may_remove_itself),
 		cmocka_unit_test(a_new_leader_acts_on_changes_from_before_its_term),
 		cmocka_unit_test(a_dependency_delays_only_the_first_start),
 	};

@@ -58,7 +58,7 @@ static struct world {
 	uint64_t accepted; /* the total number of connections that the task has accepted */
 	unsigned waiting;  /* connections still in its accept queue */
 	const char *policy;
-	bool plain; /* tasks are plain containers (`docker run`) */
+	bool standalone; /* tasks are standalone containers (`docker run`) */
 	const Pb__RestartPolicy *restart;
 	bool secret; /* tasks use a secret */
 } * world;
@@ -325,7 +325,7 @@ static void assign_all(const struct desired_task *desired, size_t n)
 	Pb__Secret secret = PB__SECRET__INIT, *secrets[] = {&secret};
 	Pb__FileRef ref = PB__FILE_REF__INIT, *refs[] = {&ref};
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
-	Pb__PlainContainer plain = PB__PLAIN_CONTAINER__INIT;
+	Pb__StandaloneContainer standalone = PB__STANDALONE_CONTAINER__INIT;
 	Pb__TaskSpec spec = PB__TASK_SPEC__INIT;
 	Pb__Revision revision = PB__REVISION__INIT, *revisions[] = {&revision};
 	Pb__Task stored[2];
@@ -343,7 +343,7 @@ static void assign_all(const struct desired_task *desired, size_t n)
 	message.n_secrets = world->secret;
 	message.snapshot = world->secret;
 	spec.container = &container;
-	spec.plain = world->plain ? &plain : NULL;
+	spec.standalone = world->standalone ? &standalone : NULL;
 	spec.restart = (Pb__RestartPolicy *)world->restart;
 	revision.id = 9;
 	revision.task = &spec;
@@ -811,13 +811,13 @@ static void a_container_that_could_not_be_restarted_is_removed(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
-static void a_plain_container_runs_only_on_request(void **state)
+static void a_standalone_container_runs_only_on_request(void **state)
 {
 	struct rt_container *c;
 	struct sw_error err;
 
 	(void)state;
-	world->plain = true;
+	world->standalone = true;
 	c = make_container(5, 1);
 	complete_op(c, NULL);
 	assert_string_equal(world->calls, "");
@@ -865,7 +865,7 @@ int main(void)
 		cmocka_unit_test(a_task_waits_for_its_predecessor_in_the_slot),
 		cmocka_unit_test(a_task_waits_for_a_predecessor_stopped_by_the_same_message),
 		TEST(a_container_that_could_not_be_restarted_is_removed),
-		TEST(a_plain_container_runs_only_on_request),
+		TEST(a_standalone_container_runs_only_on_request),
 		TEST(a_task_of_a_service_cannot_be_started_manually),
 	};
 

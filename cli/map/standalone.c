@@ -85,13 +85,13 @@ static const struct map_row task_rows[] = {
 };
 static const struct map task = {task_rows};
 
-static const struct map_row plain_rows[] = {
+static const struct map_row standalone_rows[] = {
 	{"Image", "image"},
 	{"StdinOnce", "stdin_once"},
 	{"HostConfig.AutoRemove", "auto_remove"},
 	{0},
 };
-static const struct map plain = {plain_rows};
+static const struct map standalone = {standalone_rows};
 
 static const struct map_row restart_rows[] = {
 	{"HostConfig.RestartPolicy.MaximumRetryCount", "max_attempts"},
@@ -184,7 +184,7 @@ static int read_name(const char *name, Pb__ServiceSpec *s, struct sw_error *err)
 			       "Invalid container name (%.80s), "
 			       "only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed",
 			       name);
-	msg_set_str(&s->task->plain->name, name);
+	msg_set_str(&s->task->standalone->name, name);
 	if (n <= SERVICE_NAME_MAX && strchr(name, '.') == NULL &&
 	    isalnum((unsigned char)name[n - 1]))
 		msg_set_str(&s->name, name);
@@ -324,8 +324,8 @@ static int add_network(Pb__ServiceSpec *s, const char *name, const json_t *setti
 	use = msg_new(&pb__network_use__descriptor);
 	msg_set_str(&use->name, name);
 	msg_add(&s->task->networks, &s->task->n_networks, use);
-	if (!sw_streq(s->name, s->task->plain->name))
-		msg_add_str(&use->aliases, &use->n_aliases, s->task->plain->name);
+	if (!sw_streq(s->name, s->task->standalone->name))
+		msg_add_str(&use->aliases, &use->n_aliases, s->task->standalone->name);
 	return settings != NULL && !json_is_null(settings) ? map_read(&endpoint, settings, use, err)
 							   : 0;
 }
@@ -400,7 +400,7 @@ int docker_read_container(const json_t *j, const struct docker_run *run, Pb__Ser
 
 	s->replicas = 1;
 	s->endpoint_mode = PB__ENDPOINT_MODE__ENDPOINT_DNSRR;
-	t->plain = msg_new(&pb__plain_container__descriptor);
+	t->standalone = msg_new(&pb__standalone_container__descriptor);
 	t->placement = msg_new(&pb__placement__descriptor);
 	msg_add(&t->placement->constraints, &t->placement->n_constraints,
 		sw_asprintf("node.id==%s", sw_id(run->node).s));
@@ -411,7 +411,7 @@ int docker_read_container(const json_t *j, const struct docker_run *run, Pb__Ser
 	 */
 	msg_set_str(&t->container->image, map_text(run->image, "Id"));
 	msg_set_str(&t->container->pull_policy, "never");
-	if (map_read(&plain, j, t->plain, err) != 0 ||
+	if (map_read(&standalone, j, t->standalone, err) != 0 ||
 	    check_supported(j, run->warnings, err) != 0 || read_name(run->name, s, err) != 0 ||
 	    read_process(j, s, err) != 0 || read_limits(j, s, err) != 0 ||
 	    read_restart(j, s, err) != 0 || read_mounts(j, s, err) != 0 ||

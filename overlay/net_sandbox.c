@@ -1,5 +1,5 @@
 /*
- * Tracks sandboxes (struct box), the network namespaces of containers, on the event loop: handles
+ * Tracks sandboxes, the network namespaces of containers, on the event loop: handles
  * requests to create and remove them, adds them to orders for the applier thread, and records the
  * results.
  */
@@ -14,21 +14,21 @@
 
 enum { VIEW_WAIT_MS = 30000, OFFSET_FIRST = 2, OFFSET_LAST = 60000 };
 
-struct box *box_get(const struct net *n, uint64_t task_id)
+struct sandbox *sandbox_get(const struct net *n, uint64_t task_id)
 {
-	return omap_get(&n->boxes, omap_id(task_id));
+	return omap_get(&n->sandboxes, omap_id(task_id));
 }
 
-char *box_path(const struct net *n, uint64_t task_id, uint32_t offset)
+char *sandbox_path(const struct net *n, uint64_t task_id, uint32_t offset)
 {
 	return sw_asprintf("%s/netns/s-%s-%u", n->run_dir, sw_id(task_id).s, offset);
 }
 
-void box_free(struct net *n, struct box *b)
+void sandbox_free(struct net *n, struct sandbox *b)
 {
 	(void)n;
 	if (b->resolver != NULL)
-		dns_box_close(b->resolver);
+		dns_sandbox_close(b->resolver);
 	free(b->path);
 	free(b->networks);
 	free(b->balanced);
@@ -37,17 +37,17 @@ void box_free(struct net *n, struct box *b)
 	free(b);
 }
 
-void box_drop(struct net *n, struct box *b)
+void sandbox_drop(struct net *n, struct sandbox *b)
 {
-	omap_remove(&n->boxes, omap_id(b->task_id));
-	if (b->state == BOX_WAITING && b->offset != 0)
+	omap_remove(&n->sandboxes, omap_id(b->task_id));
+	if (b->state == SANDBOX_WAITING && b->offset != 0)
 		omap_remove(&n->offsets, omap_id(b->offset));
-	if (b->state != BOX_WAITING)
+	if (b->state != SANDBOX_WAITING)
 		net_drop_path(n, take_ptr(&b->path), b->task_id, b->offset, true);
-	box_free(n, b);
+	sandbox_free(n, b);
 }
 
-static void fail_create(struct net *n, struct box *b, const struct sw_error *err)
+static void fail_create(struct net *n, struct sandbox *b, const struct sw_error *err)
 {
 	struct completion *c = sw_new(struct completion);
 
@@ -59,7 +59,7 @@ static void fail_create(struct net *n, struct box *b, const struct sw_error *err
 	sw_later_call(&n->later);
 }
 
-static void box_copy_spec(struct box *b, const struct net_sandbox *s)
+static void sandbox_copy_spec(struct sandbox *b, const struct net_sandbox *s)
 {
 	b->task_id = s->task_id;
 	b->egress = s->egress;
@@ -111,8 +111,8 @@ static bool ports_conflict(const struct net_port *a, const struct net_port *b)
  * of them. */
 static int check_ports(struct net *n, const struct net_sandbox *s, struct sw_error *err)
 {
-	struct omap_iter it = omap_begin(&n->boxes);
-	struct box *b;
+	struct omap_iter it = omap_begin(&n->sandboxes);
+	struct sandbox *b;
 
 	if (s->n_ports > 0 && !s->egress)
 		return sw_fail(
@@ -133,34 +133,34 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *s,
 			void (*done)(void *arg, const char *netns, const struct sw_error *err),
 			void *arg)
 {
-	struct box *b = box_get(n, s->task_id);
+	struct sandbox *b = sandbox_get(n, s->task_id);
 	struct sw_error err = {0};
 	int rc = 0;
 
-	if (b != NULL && b->state == BOX_FOUND) {
-		box_drop(n, b);
+	if (b != NULL && b->state == SANDBOX_FOUND) {
+		sandbox_drop(n, b);
 		b = NULL;
 	}
 	if (b != NULL)
 		rc = sw_fail(&err, SW_EEXIST, "task %s already has a sandbox", sw_id(s->task_id).s);
-	b = sw_new(struct box);
+	b = sw_new(struct sandbox);
 	b->done = done;
 	b->arg = arg;
-	box_copy_spec(b, s);
+	sandbox_copy_spec(b, s);
 	if (rc == 0)
 		rc = check_ports(n, s, &err);
 	if (rc == 0 && s->egress)
 		rc = allocate_offset(n, &b->offset, &err);
 	if (rc < 0) {
 		fail_create(n, b, &err);
-		box_free(n, b);
+		sandbox_free(n, b);
 		return;
 	}
-	b->path = box_path(n, b->task_id, b->offset);
-	b->state = BOX_WAITING;
+	b->path = sandbox_path(n, b->task_id, b->offset);
+	b->state = SANDBOX_WAITING;
 	b->dirty = true;
 	b->deadline_ms = sw_mono_ms() + VIEW_WAIT_MS;
-	omap_set(&n->boxes, omap_id(b->task_id), b);
+	omap_set(&n->sandboxes, omap_id(b->task_id), b);
 	net_kick(n);
 }
 
@@ -168,7 +168,7 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *s,
  * Stops sending connections to the sandbox's endpoints, without waiting for the managers to remove
  * them.
  */
-static void drop_endpoints(struct net *n, const struct box *b)
+static void drop_endpoints(struct net *n, const struct sandbox *b)
 {
 	for (size_t i = 0; i < b->n_networks; i++) {
 		struct network *network = network_get(n, b->networks[i].network_id);
@@ -183,7 +183,7 @@ static void drop_endpoints(struct net *n, const struct box *b)
 bool net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving,
 			     void (*applied)(void *arg), void *arg)
 {
-	struct box *b = box_get(n, task_id);
+	struct sandbox *b = sandbox_get(n, task_id);
 
 	if (b == NULL)
 		return false;
@@ -196,20 +196,20 @@ bool net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving,
 	return true;
 }
 
-void boxes_order_serving(struct net *n)
+void sandboxes_order_serving(struct net *n)
 {
 	n->serving_ordered = n->serving_next;
 	n->serving_next = (struct omap){0};
 }
 
-void boxes_notify_serving(struct net *n)
+void sandboxes_notify_serving(struct net *n)
 {
 	sw_auto(omap) struct omap ordered = n->serving_ordered;
 	struct omap_iter it = omap_begin(&ordered);
 
 	n->serving_ordered = (struct omap){0};
 	while (omap_next(&it) != NULL) {
-		const struct box *b = box_get(n, it.key.a);
+		const struct sandbox *b = sandbox_get(n, it.key.a);
 
 		if (b != NULL && b->on_serving != NULL && !omap_has(&n->serving_next, it.key))
 			b->on_serving(b->serving_arg);
@@ -218,7 +218,7 @@ void boxes_notify_serving(struct net *n)
 
 void net_sandbox_remove(struct net *n, uint64_t task_id)
 {
-	struct box *b = box_get(n, task_id);
+	struct sandbox *b = sandbox_get(n, task_id);
 	struct sw_error err = {0};
 
 	if (b == NULL)
@@ -228,7 +228,7 @@ void net_sandbox_remove(struct net *n, uint64_t task_id)
 		fail_create(n, b, &err);
 	}
 	drop_endpoints(n, b);
-	box_drop(n, b);
+	sandbox_drop(n, b);
 	gate_forget_task(n->gate, task_id);
 	gate_task_changed(n, task_id);
 	net_kick(n);
@@ -236,11 +236,11 @@ void net_sandbox_remove(struct net *n, uint64_t task_id)
 
 const char *net_keep(struct net *n, const struct net_sandbox *s)
 {
-	struct box *b = box_get(n, s->task_id);
+	struct sandbox *b = sandbox_get(n, s->task_id);
 
-	if (b == NULL || b->state != BOX_FOUND || s->egress != (b->offset != 0))
+	if (b == NULL || b->state != SANDBOX_FOUND || s->egress != (b->offset != 0))
 		return NULL;
-	box_copy_spec(b, s);
+	sandbox_copy_spec(b, s);
 	/* The sandbox's networks stay as they are until their views arrive. */
 	for (size_t i = 0; i < b->n_networks; i++) {
 		struct network *network = network_get(n, b->networks[i].network_id);
@@ -248,16 +248,16 @@ const char *net_keep(struct net *n, const struct net_sandbox *s)
 		if (network != NULL)
 			network->found = false;
 	}
-	b->state = BOX_READY;
+	b->state = SANDBOX_READY;
 	b->dirty = true;
 	gate_task_changed(n, b->task_id);
 	net_kick(n);
 	return b->path;
 }
 
-bool box_can_be_created(const struct net *n, const struct box *b)
+bool sandbox_can_be_created(const struct net *n, const struct sandbox *b)
 {
-	if (net_is_removing(n, b->task_id, REMOVAL_BOX))
+	if (net_is_removing(n, b->task_id, REMOVAL_SANDBOX))
 		return false;
 	for (size_t i = 0; i < b->n_networks; i++) {
 		const struct network *network = network_get(n, b->networks[i].network_id);
@@ -269,10 +269,10 @@ bool box_can_be_created(const struct net *n, const struct box *b)
 	return true;
 }
 
-size_t box_views(void *arg, uint64_t task_id, const struct view **ret, size_t max)
+size_t sandbox_views(void *arg, uint64_t task_id, const struct view **ret, size_t max)
 {
 	const struct net *n = arg;
-	const struct box *b = box_get(n, task_id);
+	const struct sandbox *b = sandbox_get(n, task_id);
 	size_t count = 0;
 
 	for (size_t i = 0; b != NULL && i < b->n_networks && count < max; i++) {
@@ -284,18 +284,18 @@ size_t box_views(void *arg, uint64_t task_id, const struct view **ret, size_t ma
 	return count;
 }
 
-void box_plan(const struct net *n, const struct box *b, struct sync *s)
+void sandbox_plan(const struct net *n, const struct sandbox *b, struct sync *s)
 {
-	struct sync_box *item;
+	struct sync_sandbox *item;
 	struct plan_if *interface;
 
-	sw_grow(s->boxes, s->cap_boxes, s->n_boxes + 1);
-	item = &s->boxes[s->n_boxes++];
-	*item = (struct sync_box){.plan.task_id = b->task_id,
-				  .path = sw_strdup(b->path),
-				  .probe = b->state == BOX_CREATING,
-				  .rules = b->rules,
-				  .want_dns = b->resolver == NULL};
+	sw_grow(s->sandboxes, s->cap_sandboxes, s->n_sandboxes + 1);
+	item = &s->sandboxes[s->n_sandboxes++];
+	*item = (struct sync_sandbox){.plan.task_id = b->task_id,
+				      .path = sw_strdup(b->path),
+				      .probe = b->state == SANDBOX_CREATING,
+				      .rules = b->rules,
+				      .want_dns = b->resolver == NULL};
 	item->plan.ifs = sw_new_n(struct plan_if, b->n_networks + 1);
 	for (size_t i = 0; i < b->n_networks; i++) {
 		const struct view *v = network_get(n, b->networks[i].network_id)->view;
@@ -322,7 +322,7 @@ void box_plan(const struct net *n, const struct box *b, struct sync *s)
 	item->plan.ipv6 = n->host.ipv6;
 }
 
-void box_order_ports(const struct net *n, const struct box *b, struct sync *s)
+void sandbox_order_ports(const struct net *n, const struct sandbox *b, struct sync *s)
 {
 	for (size_t i = 0; b->egress && i < b->n_ports; i++) {
 		const struct net_port *p = &b->ports[i];
@@ -338,9 +338,9 @@ void box_order_ports(const struct net *n, const struct box *b, struct sync *s)
 	}
 }
 
-void box_record_result(struct net *n, struct sync_box *result)
+void sandbox_record_result(struct net *n, struct sync_sandbox *result)
 {
-	struct box *b = box_get(n, result->plan.task_id);
+	struct sandbox *b = sandbox_get(n, result->plan.task_id);
 	void (*done)(void *, const char *, const struct sw_error *);
 	void *arg;
 
@@ -348,17 +348,17 @@ void box_record_result(struct net *n, struct sync_box *result)
 	 * A waiting sandbox has not been part of any order, so the result belongs to an earlier
 	 * sandbox of the same task, which was removed.
 	 */
-	if (b == NULL || b->state == BOX_WAITING) {
+	if (b == NULL || b->state == SANDBOX_WAITING) {
 		sw_close_p(&result->udp);
 		return;
 	}
 	if (result->udp >= 0)
-		b->resolver = dns_box_open(n->dns, b->task_id, result->udp, b->dns, b->egress);
+		b->resolver = dns_sandbox_open(n->dns, b->task_id, result->udp, b->dns, b->egress);
 	done = b->done;
 	arg = b->arg;
 	b->done = NULL;
-	if (b->state == BOX_CREATING && result->err.code != 0) {
-		box_drop(n, b);
+	if (b->state == SANDBOX_CREATING && result->err.code != 0) {
+		sandbox_drop(n, b);
 		net_kick(n);
 		if (done != NULL)
 			done(arg, NULL, &result->err);
@@ -366,9 +366,9 @@ void box_record_result(struct net *n, struct sync_box *result)
 	}
 	if (result->rules_changed)
 		balance_reset(n, b);
-	if (b->state != BOX_READY)
+	if (b->state != SANDBOX_READY)
 		gate_task_changed(n, b->task_id);
-	b->state = BOX_READY;
+	b->state = SANDBOX_READY;
 	if (result->err.code != 0)
 		sw_warn("failed to repair a sandbox", SW_ID("task", b->task_id),
 			SW_ERR(&result->err));
