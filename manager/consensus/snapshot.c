@@ -142,7 +142,7 @@ int snapshot_open(const char *dir, struct seal *seal, uint64_t index, struct sna
 		  (body % SEALED_CHUNK_BYTES - SEAL_OVERHEAD);
 	f->seal = seal;
 	f->cached = UINT64_MAX;
-	fplain = sw_alloc(CHUNK_BYTES);
+	f->plain = sw_alloc(CHUNK_BYTES);
 	f->sealed = sw_alloc(SEALED_CHUNK_BYTES);
 	*ret = f;
 	return 0;
@@ -161,7 +161,7 @@ static int fetch_chunk(struct snapshot_file *f, uint64_t number, struct sw_error
 
 	f->cached = UINT64_MAX;
 	if (pread(f->fd, f->sealed, len, offset) != (ssize_t)len ||
-	    !seal_decrypt(f->seal, chunk_name(f->index, number, last), f->sealed, len, fplain))
+	    !seal_decrypt(f->seal, chunk_name(f->index, number, last), f->sealed, len, f->plain))
 		return sw_fail(err, SW_ECORRUPT,
 			       "chunk %llu of snapshot %llu is damaged: remove this manager's data "
 			       "folder and join it again as a new manager",
@@ -195,7 +195,7 @@ void snapshot_close(struct snapshot_file *f)
 	if (f == NULL)
 		return;
 	close(f->fd);
-	free(fplain);
+	free(f->plain);
 	free(f->sealed);
 	free(f);
 }

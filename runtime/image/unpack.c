@@ -205,7 +205,7 @@ static void finish_unpack(struct img_unpack *u, bool abort, struct img_unpack_re
 		snprintf(result->diff_id, sizeof result->diff_id, "sha256:%s",
 			 sw_hex(plain, SW_SHA256_SIZE, hex));
 		result->packed = u->packed;
-		result->size = uplain;
+		result->size = u->plain;
 	}
 	img_inflate_free(u->inflate);
 	img_split_abort(u->split);
