@@ -1,3 +1,4 @@
+/* Creates the parts of the agent, and connects them to each other through their callbacks. */
 #include "agent/agent.h"
 
 #include "agent/call/journal.h"
@@ -34,8 +35,9 @@ struct agent {
 	uv_loop_t *loop;
 	struct agent_options options;
 	struct sw_rand rand;
-	char *identity_dir, *records_dir, *manager_dir, *prefix, *cgroup_parent;
-	char hostname[256]; /* this node's name in logs and messages */
+	char *identity_dir, *records_dir, *manager_dir, *cgroup_parent;
+	char *interface_prefix; /* begins the names of this agent's network interfaces */
+	char hostname[256];     /* this node's name in logs and messages */
 	uid_t manager_uid;
 	gid_t manager_gid;
 
@@ -62,7 +64,7 @@ struct agent {
 	struct peers *peers;
 	struct image_gc *image_gc;
 
-	/* passed to the handlers of the local server and the peer server */
+	/* the servers, and the arguments of their handlers */
 	struct images_env images_env;
 	struct call_env call_env;
 	struct join_env join_env;
@@ -71,7 +73,7 @@ struct agent {
 	struct server *server;
 	struct metrics *metrics;
 	struct journal *journal;
-	struct docker_socket *docker; /* NULL if it is switched off */
+	struct docker_socket *docker; /* NULL if the Docker API is disabled */
 };
 
 /* ---- names and users ---- */
@@ -82,12 +84,13 @@ struct agent {
  */
 static void derive_names(struct agent *a)
 {
-	uint64_t h = sw_hash_str(a->options.state_dir);
+	uint64_t hash = sw_hash_str(a->options.state_dir);
 	const char *configured = a->options.hostname;
 
 	/* The prefix begins with a letter, as nftables requires. */
-	a->prefix = sw_asprintf("%c%s", (char)('a' + h % 26), sw_id(h / 26).s + SW_ID_LEN - 4);
-	a->cgroup_parent = sw_asprintf("/swarm-%s", a->prefix);
+	a->interface_prefix =
+		sw_asprintf("%c%s", (char)('a' + hash % 26), sw_id(hash / 26).s + SW_ID_LEN - 4);
+	a->cgroup_parent = sw_asprintf("/swarm-%s", a->interface_prefix);
 	a->identity_dir = sw_asprintf("%s/identity", a->options.state_dir);
 	a->records_dir = sw_asprintf("%s/tasks", a->options.state_dir);
 	a->manager_dir = sw_asprintf("%s/manager", a->options.state_dir);
@@ -104,7 +107,7 @@ static void derive_names(struct agent *a)
 static int record_cgroup(const struct agent *a, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/cgroup", a->options.run_dir);
-	const char *name = a->cgroup_parent + 1;
+	const char *name = a->cgroup_parent + 1; /* without the leading slash */
 
 	return sw_write_file_fast(path, name, strlen(name), 0644, err);
 }
@@ -127,7 +130,7 @@ static int find_manager_user(struct agent *a, struct sw_error *err)
 
 /* ---- joining and leaving ---- */
 
-static void refresh_description(void *arg)
+static void send_description(void *arg)
 {
 	session_send_description(((struct agent *)arg)->session);
 }
@@ -143,7 +146,7 @@ static void agent_on_network_applied(void *arg, uint64_t network_id, uint64_t ve
 	session_ack(a->session, network_id, version, err);
 }
 
-static uint32_t parse_address(const char *s)
+static uint32_t parse_ipv4(const char *s)
 {
 	struct in_addr in;
 
@@ -152,23 +155,23 @@ static uint32_t parse_address(const char *s)
 
 static int open_net(struct agent *a, struct sw_error *err)
 {
-	sw_autofree char *run = sw_asprintf("%s/net", a->options.run_dir);
-	sw_autofree char *gate_link = net_gate_interface(a->prefix);
+	sw_autofree char *run_dir = sw_asprintf("%s/net", a->options.run_dir);
+	sw_autofree char *gate_link = net_gate_interface(a->interface_prefix);
 	char egress[EGRESS_TEXT_SIZE] = "";
 	int rc = a->options.egress_subnet == NULL
 			 ? egress_subnet(a->identity_dir, gate_link, egress, err)
 			 : 0;
 	const struct net_options options = {
-		.run_dir = run,
+		.run_dir = run_dir,
 		.isolate_mounts = true,
-		.prefix = a->prefix,
+		.prefix = a->interface_prefix,
 		.node_id = a->id.node_id,
-		.underlay = parse_address(a->id.address),
+		.underlay = parse_ipv4(a->id.address),
 		.agent_port = (uint16_t)a->options.peer_port,
 		.egress_subnet =
 			a->options.egress_subnet != NULL ? a->options.egress_subnet : egress,
 		.on_applied = agent_on_network_applied,
-		.on_underlay = refresh_description,
+		.on_underlay = send_description,
 		.arg = a,
 	};
 
@@ -176,14 +179,15 @@ static int open_net(struct agent *a, struct sw_error *err)
 }
 
 /*
- * Resolves this host's address again. The agent's own option takes precedence over what was given
- * to init or join.
+ * Resolves this host's address again, and saves it if it has changed. The agent's advertise-addr
+ * option takes precedence over the one given to init or join.
  */
-static int find_address(struct agent *a, struct sw_error *err)
+static int refresh_address(struct agent *a, struct sw_error *err)
 {
-	const char *given = a->options.advertise != NULL ? a->options.advertise : a->id.advertise;
+	const char *advertise =
+		a->options.advertise != NULL ? a->options.advertise : a->id.advertise;
 	char host[64];
-	int rc = host_address_resolve(given, a->id.address, host, err);
+	int rc = host_address_resolve(advertise, a->id.address, host, err);
 
 	if (rc != 0)
 		return rc;
@@ -200,8 +204,8 @@ static int find_address(struct agent *a, struct sw_error *err)
 }
 
 /*
- * Sets the addresses to try when no known manager answers: those in agent.conf and the one on this
- * host.
+ * Sets the addresses to try when no known manager answers: the managers in agent.conf and, if this
+ * node is a manager, its own.
  */
 static void set_fallback_managers(struct agent *a)
 {
@@ -239,7 +243,7 @@ static int start_cluster_parts(void *arg, struct sw_error *err)
 	net_settle(a->net);
 	if (is_manager)
 		managerd_start(a->managerd);
-	else /* an earlier run may have ended before its manager's state was deleted */
+	else /* wipe any manager state that an earlier run left behind */
 		managerd_stop(a->managerd, true, NULL, NULL);
 	session_start(a->session);
 	turn_check(a->turn);
@@ -268,7 +272,7 @@ static int resume_node(void *arg, const char *unlock_key, struct sw_error *err)
 	if (rc == 0)
 		rc = identity_load(a->identity_dir, &a->id, err);
 	if (rc == 0)
-		rc = find_address(a, err);
+		rc = refresh_address(a, err);
 	if (rc == 0)
 		return start_cluster_parts(a, err);
 	return rc == SW_ENOTFOUND ? 0 : rc;
@@ -282,18 +286,19 @@ static int rejoin(void *arg, char *const *managers, struct sw_error *err)
 {
 	SW_MAY_BLOCK(); /* this is rare, and the file is small */
 	struct agent *a = arg;
-	char **all = NULL;
+	char **merged = NULL;
 
 	for (; managers != NULL && *managers != NULL; managers++)
-		all = identity_add_manager(all, *managers);
+		merged = identity_add_manager(merged, *managers);
 	for (char *const *m = a->id.managers; m != NULL && *m != NULL; m++)
-		all = identity_add_manager(all, *m);
-	(void)identity_set_managers(&a->id, all, sw_strv_len(all));
-	sw_strv_free(all);
+		merged = identity_add_manager(merged, *m);
+	(void)identity_set_managers(&a->id, merged, sw_strv_len(merged));
+	sw_strv_free(merged);
 	managerd_restart(a->managerd);
 	return identity_write_managers(a->identity_dir, a->id.managers, err);
 }
 
+/* The state of stop_cluster_parts, which drains tasks, stops the manager and removes networks. */
 struct leave_request {
 	struct agent *agent;
 	bool permanent; /* also delete the identity and the manager's state */
@@ -331,10 +336,10 @@ static void agent_on_net_destroyed(void *arg)
 static void agent_on_manager_stopped(void *arg)
 {
 	struct leave_request *request = arg;
-	struct net *n = take_ptr(&request->agent->net);
+	struct net *net = take_ptr(&request->agent->net);
 
-	if (n != NULL)
-		net_destroy(n, agent_on_net_destroyed, request);
+	if (net != NULL)
+		net_destroy(net, agent_on_net_destroyed, request);
 	else
 		agent_on_net_destroyed(request);
 }
@@ -382,13 +387,13 @@ static int verify_manager(void *arg, struct rpc_peer *manager, struct sw_error *
 static Pb__NodeDescription *build_description(void *arg)
 {
 	const struct agent *a = arg;
-	const char *disk_trouble = disk_problem(a->disk);
-	const struct describe_host h = {
+	const char *disk_error = disk_problem(a->disk);
+	const struct describe_host host = {
 		.hostname = a->options.hostname,
 		.address = a->id.address,
 		.runtime = oci_version(a->oci),
-		.trouble = disk_trouble != NULL ? disk_trouble : oci_problem(a->oci),
-		.disk_full = disk_trouble != NULL,
+		.trouble = disk_error != NULL ? disk_error : oci_problem(a->oci),
+		.disk_full = disk_error != NULL,
 		.labels = a->options.labels,
 		.allow = a->options.allow,
 		.generic = a->options.generic,
@@ -398,7 +403,7 @@ static Pb__NodeDescription *build_description(void *arg)
 		.net = a->net,
 	};
 
-	return describe_node(&h);
+	return describe_node(&host);
 }
 
 static void agent_on_attached(void *arg)
@@ -406,18 +411,18 @@ static void agent_on_attached(void *arg)
 	tasks_report_all(((struct agent *)arg)->tasks);
 }
 
-static void agent_on_assign(void *arg, const Pb__Assignments *m)
+static void agent_on_assign(void *arg, const Pb__Assignments *assignments)
 {
-	tasks_assign(((struct agent *)arg)->tasks, m);
+	tasks_assign(((struct agent *)arg)->tasks, assignments);
 }
 
-static void agent_on_roster(void *arg, const Pb__Roster *m, const Pb__Autolock *autolock)
+static void agent_on_roster(void *arg, const Pb__Roster *roster, const Pb__Autolock *autolock)
 {
 	struct agent *a = arg;
 
-	if (!server_set_roster(a->server, m))
+	if (!server_set_roster(a->server, roster))
 		return;
-	renew_set_roots(a->renew, &m->roots);
+	renew_set_roots(a->renew, &roster->roots);
 	if (autolock != NULL)
 		autolock_apply_setting(a->autolock, autolock);
 }
@@ -521,7 +526,7 @@ static void create_cluster_parts(struct agent *a)
  * Converts the configured mirrors ("docker.io=http://10.0.0.1:5000") and insecure registries
  * ("10.0.0.1:5000") to options for the puller. The result lives as long as the process.
  */
-static void read_registries(struct agent *a)
+static void configure_registries(struct agent *a)
 {
 	size_t n = sw_strv_len(a->options.mirrors) + sw_strv_len(a->options.insecure), n_hosts = 0;
 	struct img_registry_host *hosts = sw_new_n(struct img_registry_host, n);
@@ -591,13 +596,13 @@ static void agent_on_container_exit(struct rt_container *c, const struct rt_exit
 
 static int open_runtime(struct agent *a, struct sw_error *err)
 {
-	sw_autofree char *images = sw_asprintf("%s/images", a->options.state_dir);
-	sw_autofree char *volumes = sw_asprintf("%s/volumes", a->options.state_dir);
-	sw_autofree char *containers = sw_asprintf("%s/containers", a->options.state_dir);
-	sw_autofree char *run = sw_asprintf("%s/containers", a->options.run_dir);
+	sw_autofree char *images_dir = sw_asprintf("%s/images", a->options.state_dir);
+	sw_autofree char *volumes_dir = sw_asprintf("%s/volumes", a->options.state_dir);
+	sw_autofree char *containers_dir = sw_asprintf("%s/containers", a->options.state_dir);
+	sw_autofree char *run_dir = sw_asprintf("%s/containers", a->options.run_dir);
 	struct rt_options options = {
-		.state_dir = containers,
-		.run_dir = run,
+		.state_dir = containers_dir,
+		.run_dir = run_dir,
 		.runtime = a->options.runtime,
 		.shim = a->options.shim,
 		.cgroup_parent = a->cgroup_parent,
@@ -606,18 +611,18 @@ static int open_runtime(struct agent *a, struct sw_error *err)
 	};
 	int rc;
 
-	a->oci = oci_new(a->loop, a->options.runtime, refresh_description, a);
+	a->oci = oci_new(a->loop, a->options.runtime, send_description, a);
 	/*
-	 * This is not fatal: the managers place no tasks here, and the runtime may be installed
-	 * later.
+	 * A missing OCI runtime is not fatal, because it may be installed later. Until then, the
+	 * managers place no tasks here.
 	 */
 	if (oci_problem(a->oci) != NULL)
 		sw_err("no OCI runtime", SW_STR("error", oci_problem(a->oci)));
 	build_sweep(a->options.run_dir, a->options.runtime);
-	if ((rc = img_store_open(images, &a->images, err)) != 0 ||
-	    (rc = vol_open(volumes, &a->volumes, err)) != 0)
+	if ((rc = img_store_open(images_dir, &a->images, err)) != 0 ||
+	    (rc = vol_open(volumes_dir, &a->volumes, err)) != 0)
 		return rc;
-	read_registries(a);
+	configure_registries(a);
 	create_image_parts(a);
 	return rt_open(a->loop, &options, a->images, a->volumes, &a->rt, err);
 }
@@ -730,7 +735,7 @@ static void create_metrics(struct agent *a)
 	a->metrics = metrics_new(&env);
 }
 
-static int open_socket(struct agent *a, struct sw_error *err)
+static int open_local_socket(struct agent *a, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/agent.sock", a->options.run_dir);
 	const struct rpc_table tables[] = {{local_methods, &a->local_env},
@@ -809,7 +814,7 @@ int agent_new(uv_loop_t *loop, const struct agent_options *o, struct agent **ret
 	create_metrics(a);
 	rc = resume_node(a, NULL, err);
 	if (rc == 0)
-		rc = open_socket(a, err);
+		rc = open_local_socket(a, err);
 	if (rc != 0)
 		return rc;
 	*ret = a;

@@ -14,11 +14,9 @@
 #include <sys/syscall.h>
 #include <sys/un.h>
 
-enum {
-	N_SOCKETS = 2,
-	FIRST_FD = 3
-};                         /* swarm-dockerd inherits the sockets as descriptors FIRST_FD and up */
-enum { RESTART_MS = 500 }; /* the delay before a restart after a failure */
+/* swarm-dockerd inherits the sockets as descriptors FIRST_FD and up. */
+enum { N_SOCKETS = 2, FIRST_FD = 3 };
+enum { RESTART_DELAY_MS = 500 }; /* the delay before a restart after a failure */
 
 static const char *const socket_names[N_SOCKETS] = {"docker.sock", "docker-ro.sock"};
 
@@ -30,7 +28,7 @@ struct docker_socket {
 	uv_poll_t polls[N_SOCKETS];
 	struct sw_child child;
 	struct sw_timer restart_delay;
-	bool running;
+	bool running; /* whether swarm-dockerd is running */
 };
 
 static void start_dockerd(struct docker_socket *d);
@@ -60,7 +58,7 @@ static void dockerd_on_exit(struct sw_child *c, int status)
 	d->running = false;
 	if (status != 0)
 		sw_warn("swarm-dockerd exited", SW_INT("status", status));
-	sw_timer_set(&d->restart_delay, status != 0 ? RESTART_MS : 0);
+	sw_timer_set(&d->restart_delay, status != 0 ? RESTART_DELAY_MS : 0);
 }
 
 static void start_dockerd(struct docker_socket *d)
@@ -85,13 +83,14 @@ static void start_dockerd(struct docker_socket *d)
 	if (d->running)
 		return;
 	sw_warn("swarm-dockerd not started", SW_ERR(&err));
-	for (int i = 0; i < N_SOCKETS; i++) /* otherwise a client would wait forever */
+	/* Drop the pending connection, or its client would wait forever. */
+	for (int i = 0; i < N_SOCKETS; i++)
 		close(accept4(d->fds[i], NULL, NULL, SOCK_CLOEXEC));
-	sw_timer_set(&d->restart_delay, RESTART_MS);
+	sw_timer_set(&d->restart_delay, RESTART_DELAY_MS);
 }
 
-/* A pidfd of the process that last called listen on the socket, or -1. */
-static int find_listener(const char *path)
+/* Returns a pidfd of the process that last called listen on the socket, or -1. */
+static int open_listener_pidfd(const char *path)
 {
 	sw_autoclose int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	struct sockaddr_un name = {.sun_family = AF_UNIX};
@@ -114,22 +113,22 @@ static bool is_bound_to(int fd, const char *path)
 
 /*
  * Takes the sockets from a swarm-dockerd that was started before the agent restarted, and stops
- * that process, which may be from an earlier release.
+ * that process, which may be from an earlier release. Returns false if there is no such process.
  */
 static bool take_over_sockets(struct docker_socket *d)
 {
-	sw_autoclose int old_pidfd = find_listener(d->paths[0]);
-	bool matches = true;
+	sw_autoclose int old_pidfd = open_listener_pidfd(d->paths[0]);
+	bool all_match = true;
 
 	for (int i = 0; i < N_SOCKETS; i++) {
 		d->fds[i] = (int)syscall(SYS_pidfd_getfd, old_pidfd, FIRST_FD + i, 0);
-		matches &= is_bound_to(d->fds[i], d->paths[i]);
+		all_match &= is_bound_to(d->fds[i], d->paths[i]);
 	}
-	if (matches)
+	if (all_match)
 		(void)syscall(SYS_pidfd_send_signal, old_pidfd, SIGKILL, NULL, 0);
-	for (int i = 0; !matches && i < N_SOCKETS; i++)
+	for (int i = 0; !all_match && i < N_SOCKETS; i++)
 		sw_close_p(&d->fds[i]);
-	return matches;
+	return all_match;
 }
 
 int docker_socket_open(uv_loop_t *loop, const struct agent_options *o, struct docker_socket **ret,

@@ -9,7 +9,7 @@
 #include "proto/ca.pb-c.h"
 #include "proto/msg.h"
 
-enum { CALL_MS = 3000, PADDING = 4096 };
+enum { CALL_TIMEOUT_MS = 3000, PADDING_BYTES = 4096 };
 
 struct host_check {
 	const struct host_check_env *env;
@@ -17,8 +17,8 @@ struct host_check {
 	Pb__HostCheckRequest *request;
 	struct host_facts facts;
 	struct sw_job job;
-	char **managers;
-	size_t current; /* index of the manager being contacted */
+	char **managers;        /* addresses of the managers to contact */
+	size_t current_manager; /* index of the manager being contacted */
 	struct rpc_tls *tls;
 	struct rpc_channel *channel;
 };
@@ -50,7 +50,10 @@ static void host_check_finish(struct host_check *check)
 
 static void contact_next_manager(struct host_check *check);
 
-/* Handles the result of the padded call, which tests full-size packets in both directions. */
+/*
+ * Each manager that answers is called a second time with a padded request, to test whether
+ * full-size packets get through in both directions. This handles the result.
+ */
 static void host_check_on_padded_reply(const ProtobufCMessage *reply, const struct sw_error *status,
 				       void *arg)
 {
@@ -62,15 +65,15 @@ static void host_check_on_padded_reply(const ProtobufCMessage *reply, const stru
 	contact_next_manager(check);
 }
 
-static void host_check_on_root(const ProtobufCMessage *reply, const struct sw_error *status,
-			       void *arg)
+static void host_check_on_root_reply(const ProtobufCMessage *reply, const struct sw_error *status,
+				     void *arg)
 {
 	struct host_check *check = arg;
 	struct host_manager *m = &check->facts.managers[check->facts.n_managers++];
-	static uint8_t padding[PADDING];
+	static uint8_t padding[PADDING_BYTES];
 	Pb__RootRequest request = PB__ROOT_REQUEST__INIT;
 
-	m->address = sw_strdup(check->managers[check->current++]);
+	m->address = sw_strdup(check->managers[check->current_manager++]);
 	if (reply == NULL)
 		m->error = sw_strdup(strstr(status->msg, "Connection refused") != NULL
 					     ? "refuses connections"
@@ -79,7 +82,7 @@ static void host_check_on_root(const ProtobufCMessage *reply, const struct sw_er
 		m->ahead_ms = ((const Pb__RootReply *)reply)->now_ms - sw_wall_ms();
 	if (reply != NULL) {
 		request.padding = (ProtobufCBinaryData){sizeof padding, padding};
-		rpc_unary(check->channel, &join_root_method, &request.base, CALL_MS,
+		rpc_unary(check->channel, &join_root_method, &request.base, CALL_TIMEOUT_MS,
 			  host_check_on_padded_reply, check);
 		return;
 	}
@@ -92,17 +95,17 @@ static void contact_next_manager(struct host_check *check)
 	Pb__RootRequest request = PB__ROOT_REQUEST__INIT;
 	struct rpc_channel_options o = {.tls = check->tls};
 
-	if (check->managers == NULL || check->managers[check->current] == NULL) {
+	if (check->managers == NULL || check->managers[check->current_manager] == NULL) {
 		host_check_finish(check);
 		return;
 	}
-	o.address = check->managers[check->current];
+	o.address = check->managers[check->current_manager];
 	check->channel = rpc_channel_new(check->env->loop, &o);
-	rpc_unary(check->channel, &join_root_method, &request.base, CALL_MS, host_check_on_root,
-		  check);
+	rpc_unary(check->channel, &join_root_method, &request.base, CALL_TIMEOUT_MS,
+		  host_check_on_root_reply, check);
 }
 
-static void host_check_on_work(struct sw_job *job)
+static void read_facts_work(struct sw_job *job)
 {
 	struct host_check *check = container_of(job, struct host_check, job);
 	const struct host_query query = {
@@ -116,14 +119,15 @@ static void host_check_on_work(struct sw_job *job)
 	host_facts_read(&query, &check->facts);
 }
 
-static void host_check_on_done(struct sw_job *job)
+static void host_check_on_facts(struct sw_job *job)
 {
 	struct host_check *check = container_of(job, struct host_check, job);
-	const char *firewall = *check->env->net != NULL ? net_firewall_error(*check->env->net) : "";
+	const char *firewall_error =
+		*check->env->net != NULL ? net_firewall_error(*check->env->net) : "";
 	struct sw_error err;
 
-	if (*firewall != 0)
-		check->facts.firewall_error = sw_strdup(firewall);
+	if (*firewall_error != 0)
+		check->facts.firewall_error = sw_strdup(firewall_error);
 	for (size_t i = 0; i < check->request->n_managers; i++)
 		check->managers =
 			identity_add_manager(check->managers, check->request->managers[i]);
@@ -143,6 +147,5 @@ void host_check(const struct host_check_env *env, struct rpc_stream *s,
 	check->request = msg_clone_of(Pb__HostCheckRequest, r);
 	check->facts.is_member = identity_in_cluster(env->id);
 	rpc_stream_set_ops(s, &ops, check);
-	sw_job_start_dedicated(&check->job, env->loop, NULL, host_check_on_work,
-			       host_check_on_done);
+	sw_job_start_dedicated(&check->job, env->loop, NULL, read_facts_work, host_check_on_facts);
 }

@@ -1,6 +1,6 @@
 /**
- * Local.HostCheck: whether this host can be a node. Collects facts, contacts the given managers,
- * and evaluates the results.
+ * Local.HostCheck: checks whether this host can be a node. Collects facts, contacts the given
+ * managers, and evaluates the results.
  */
 #pragma once
 
@@ -21,5 +21,6 @@ struct host_check_env {
 	unsigned peer_port;
 };
 
+/** Handles the call, and replies on the stream when all checks have finished. */
 void host_check(const struct host_check_env *env, struct rpc_stream *s,
 		const Pb__HostCheckRequest *r);

@@ -1,7 +1,6 @@
 /*
- * How a host becomes a node: `init` creates a cluster with this host as its first manager, and
- * `join` requests a certificate from a manager of an existing one. Both end with an identity on
- * disk and a call to join_env.begin.
+ * Both `init` and `join` end by writing an identity to disk and calling the callback in struct
+ * join_env, which starts the node.
  */
 #include "agent/join.h"
 
@@ -25,48 +24,49 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { PORT = 2377, ALTERNATE_PORT = 2387, CALL_MS = 10000, WAIT_MS = 30000, POLL_MS = 20 };
-static const int64_t FIRST_CERT_MS = 90LL * 24 * 3600 * 1000;
+enum {
+	MANAGER_PORT = 2377,
+	ALTERNATE_PORT = 2387,
+	CALL_TIMEOUT_MS = 10000,
+	TOKEN_TIMEOUT_MS = 2000,
+	STARTUP_TIMEOUT_MS = 30000, /* how long `init` waits for the new manager */
+	POLL_MS = 20,
+};
+static const int64_t FIRST_CERT_LIFETIME_MS = 90LL * 24 * 3600 * 1000;
 
-const struct rpc_method join_root_method = {"/swarm.v1.Ca/Root",
-					    &pb__root_request__descriptor,
-					    &pb__root_reply__descriptor,
-					    RPC_UNARY,
-					    0,
-					    false,
-					    NULL};
-static const struct rpc_method issue_method = {"/swarm.v1.Ca/Issue",
-					       &pb__issue_request__descriptor,
-					       &pb__issue_reply__descriptor,
-					       RPC_UNARY,
-					       0,
-					       false,
-					       NULL};
-static const struct rpc_method token_method = {"/swarm.v1.Control/JoinTokenGet",
-					       &pb__join_token_request__descriptor,
-					       &pb__join_token_reply__descriptor,
-					       RPC_UNARY,
-					       0,
-					       false,
-					       NULL};
+const struct rpc_method join_root_method = {.path = "/swarm.v1.Ca/Root",
+					    .in = &pb__root_request__descriptor,
+					    .out = &pb__root_reply__descriptor,
+					    .kind = RPC_UNARY};
+static const struct rpc_method issue_method = {.path = "/swarm.v1.Ca/Issue",
+					       .in = &pb__issue_request__descriptor,
+					       .out = &pb__issue_reply__descriptor,
+					       .kind = RPC_UNARY};
+static const struct rpc_method token_method = {.path = "/swarm.v1.Control/JoinTokenGet",
+					       .in = &pb__join_token_request__descriptor,
+					       .out = &pb__join_token_reply__descriptor,
+					       .kind = RPC_UNARY};
 
 /* ---- shared by init and join ---- */
 
+/* An `init` or `join` in progress. */
 struct enrollment {
 	const struct join_env *env;
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	struct rpc_channel *channel;
 	struct rpc_tls *tls;
-	char host[64];
-	unsigned port;
+	char host[64];   /* this host's advertised address */
+	unsigned port;   /* the advertised port of its manager */
 	char *advertise; /* what `host` was resolved from, or "" if nothing was given */
-	char *listen, *token, *key, *ca;
+	char *listen;    /* listen address of this node's manager */
+	char *token;     /* the join token */
+	char *key, *ca;  /* this node's private key and the cluster's root certificate */
 	char **managers; /* addresses of the managers to try */
 	size_t current_manager;
-	struct sw_timer poll;
-	uint64_t deadline_ms;
+	struct sw_timer poll; /* `init` polls the new manager until it answers */
+	uint64_t deadline_ms; /* when that polling ends */
 	uint64_t node_id;
-	struct sw_error reason; /* error of the last attempt */
+	struct sw_error last_error; /* of the last call to a manager */
 };
 
 static void enrollment_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
@@ -144,11 +144,14 @@ static int check_not_in_cluster(const struct join_env *env, struct sw_error *err
 	return env->id->cert == NULL ? 0 : sw_fail(err, SW_EPRECOND, "%s", reason);
 }
 
-/* Docker's managers use the same default port, and may be on this host. */
+/*
+ * The default port may be taken by Docker's own manager; if so, the alternate port is used.
+ */
 static unsigned choose_port(void)
 {
-	return host_port_is_free(PORT) || !host_port_is_free(ALTERNATE_PORT) ? PORT
-									     : ALTERNATE_PORT;
+	return host_port_is_free(MANAGER_PORT) || !host_port_is_free(ALTERNATE_PORT)
+		       ? MANAGER_PORT
+		       : ALTERNATE_PORT;
 }
 
 static int resolve_addresses(struct enrollment *enrollment, const char *advertise,
@@ -162,7 +165,7 @@ static int resolve_addresses(struct enrollment *enrollment, const char *advertis
 	enrollment->advertise = sw_strdup(requested != NULL ? requested : "");
 	listen = !sw_is_empty(listen) ? listen : enrollment->env->listen;
 	if (enrollment->port == 0)
-		enrollment->port = listen != NULL ? host_port(listen, PORT) : choose_port();
+		enrollment->port = listen != NULL ? host_port(listen, MANAGER_PORT) : choose_port();
 	enrollment->listen =
 		listen != NULL ? sw_strdup(listen) : sw_asprintf("0.0.0.0:%u", enrollment->port);
 	return 0;
@@ -172,9 +175,9 @@ static int resolve_addresses(struct enrollment *enrollment, const char *advertis
  * The port is checked before the cluster is created, because the only manager can't start if its
  * port is taken.
  */
-static int check_port(const struct enrollment *enrollment, struct sw_error *err)
+static int check_port_free(const struct enrollment *enrollment, struct sw_error *err)
 {
-	unsigned port = host_port(enrollment->listen, PORT);
+	unsigned port = host_port(enrollment->listen, MANAGER_PORT);
 
 	return host_port_is_free(port)
 		       ? 0
@@ -184,9 +187,9 @@ static int check_port(const struct enrollment *enrollment, struct sw_error *err)
 				 port, ALTERNATE_PORT + 10);
 }
 
-/* Writes the identity to disk, with the managers known so far. */
-static int save_identity(struct enrollment *enrollment, char *takes_cert, char *const *managers,
-			 size_t n, struct sw_error *err)
+/* Writes the identity and the managers known so far to disk, then starts the node. */
+static int install_identity(struct enrollment *enrollment, char *takes_cert, char *const *managers,
+			    size_t n_managers, struct sw_error *err)
 {
 	const struct join_env *env = enrollment->env;
 	int rc = identity_write(env->identity_dir, env->manager_gid, takes_cert, enrollment->key,
@@ -207,14 +210,14 @@ static int save_identity(struct enrollment *enrollment, char *takes_cert, char *
 	env->id->advertise = sw_strdup(enrollment->advertise);
 	env->id->address = sw_strdup(enrollment->host);
 	env->id->listen = sw_strdup(enrollment->listen);
-	(void)identity_set_managers(env->id, managers, n);
+	(void)identity_set_managers(env->id, managers, n_managers);
 	rc = identity_save_addresses(env->id, env->identity_dir, err);
 	return rc != 0 ? rc : env->begin(env->arg, err);
 }
 
 /* ---- init ---- */
 
-/* Writes a file to the manager's state folder that only the manager may read. */
+/* Writes a file that only the manager may read into the manager's state folder. */
 static int write_for_manager(const struct join_env *env, const char *name, const void *p, size_t n,
 			     struct sw_error *err)
 {
@@ -227,7 +230,7 @@ static int write_for_manager(const struct join_env *env, const char *name, const
 	return rc;
 }
 
-/* Passes the backup's state, which swarmctl has decrypted, to the manager. */
+/* Moves the backup's state, which swarmctl has decrypted, to the manager's state folder. */
 static int hand_over_backup(const struct join_env *env, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/restore", env->run_dir);
@@ -244,6 +247,10 @@ static int hand_over_backup(const struct join_env *env, struct sw_error *err)
 	return rc;
 }
 
+/*
+ * Prepares the state folder of the first manager. A nonzero `bootstrap->term` means that a backup
+ * is being restored.
+ */
 static int write_bootstrap(const struct enrollment *enrollment,
 			   const Pb__ManagerBootstrap *bootstrap, struct sw_error *err)
 {
@@ -274,8 +281,8 @@ static int bootstrap_cluster(struct enrollment *enrollment, const Pb__ManagerBoo
 	enrollment->node_id = sw_id_new(enrollment->env->rand);
 	if (rc == 0)
 		rc = pki_sign(enrollment->ca, ca_key, csr, sw_id(enrollment->node_id).s,
-			      PKI_OU_MANAGER, sw_id(bootstrap->cluster_id).s, FIRST_CERT_MS, &cert,
-			      err);
+			      PKI_OU_MANAGER, sw_id(bootstrap->cluster_id).s,
+			      FIRST_CERT_LIFETIME_MS, &cert, err);
 	if (rc == 0)
 		rc = write_bootstrap(enrollment, bootstrap, err);
 	if (rc != 0) {
@@ -284,7 +291,7 @@ static int bootstrap_cluster(struct enrollment *enrollment, const Pb__ManagerBoo
 	}
 	sw_autofree char *own_address = sw_asprintf("%s:%u", enrollment->host, enrollment->port);
 	char *managers[] = {own_address};
-	return save_identity(enrollment, cert, managers, 1, err);
+	return install_identity(enrollment, cert, managers, 1, err);
 }
 
 static int create_cluster(struct enrollment *enrollment, const Pb__InitRequest *r,
@@ -310,8 +317,8 @@ static int create_cluster(struct enrollment *enrollment, const Pb__InitRequest *
 }
 
 /*
- * The cluster keeps its certificate authority, so certificates, join tokens and clients' saved
- * credentials remain valid.
+ * Recreates a cluster from a backup. The cluster keeps its certificate authority, so certificates,
+ * join tokens and clients' saved credentials remain valid.
  */
 static int restore_cluster(struct enrollment *enrollment, const Pb__InitRequest *r,
 			   struct sw_error *err)
@@ -336,7 +343,7 @@ static int restore_cluster(struct enrollment *enrollment, const Pb__InitRequest 
 
 static void request_token(struct enrollment *enrollment);
 
-static void join_on_token(const ProtobufCMessage *reply, const struct sw_error *status, void *arg)
+static void init_on_token(const ProtobufCMessage *reply, const struct sw_error *status, void *arg)
 {
 	struct enrollment *enrollment = arg;
 	Pb__InitReply r = PB__INIT_REPLY__INIT;
@@ -344,14 +351,14 @@ static void join_on_token(const ProtobufCMessage *reply, const struct sw_error *
 
 	drop_channel(enrollment);
 	if (reply == NULL) {
-		enrollment->reason = *status;
+		enrollment->last_error = *status;
 		if (uv_now(enrollment->env->loop) < enrollment->deadline_ms &&
 		    enrollment->stream != NULL) {
 			sw_timer_set(&enrollment->poll, POLL_MS);
 			return;
 		}
 		sw_fail(&err, SW_ETIMEOUT, "the manager did not come up within %d s: %s",
-			WAIT_MS / 1000, enrollment->reason.msg);
+			STARTUP_TIMEOUT_MS / 1000, enrollment->last_error.msg);
 		enrollment_finish(enrollment, NULL, &err);
 		return;
 	}
@@ -362,6 +369,7 @@ static void join_on_token(const ProtobufCMessage *reply, const struct sw_error *
 	enrollment_finish(enrollment, &r.base, NULL);
 }
 
+/* Asks the new manager for the workers' join token. An answer also shows that the manager is up. */
 static void request_token(struct enrollment *enrollment)
 {
 	sw_autofree char *address =
@@ -370,8 +378,8 @@ static void request_token(struct enrollment *enrollment)
 	Pb__JoinTokenRequest request = PB__JOIN_TOKEN_REQUEST__INIT;
 
 	enrollment->channel = rpc_channel_new(enrollment->env->loop, &o);
-	rpc_unary(enrollment->channel, &token_method, &request.base, 2000, join_on_token,
-		  enrollment);
+	rpc_unary(enrollment->channel, &token_method, &request.base, TOKEN_TIMEOUT_MS,
+		  init_on_token, enrollment);
 }
 
 static void init_on_poll(struct sw_timer *t)
@@ -390,12 +398,12 @@ void join_new_cluster(const struct join_env *env, struct rpc_stream *s, const Pb
 			     r->subnet_size != 0 ? r->subnet_size : CLUSTER_SUBNET_SIZE,
 			     &err) != 0 ||
 	    resolve_addresses(enrollment, r->advertise, r->listen, &err) != 0 ||
-	    check_port(enrollment, &err) != 0 ||
+	    check_port_free(enrollment, &err) != 0 ||
 	    (r->restore.len > 0 ? restore_cluster : create_cluster)(enrollment, r, &err) != 0) {
 		enrollment_finish(enrollment, NULL, &err);
 		return;
 	}
-	enrollment->deadline_ms = uv_now(env->loop) + WAIT_MS;
+	enrollment->deadline_ms = uv_now(env->loop) + STARTUP_TIMEOUT_MS;
 	sw_timer_set(&enrollment->poll, POLL_MS);
 }
 
@@ -408,7 +416,7 @@ static void handle_failed_attempt(struct enrollment *enrollment, const struct sw
 	struct sw_error err;
 
 	drop_channel(enrollment);
-	enrollment->reason = *reason;
+	enrollment->last_error = *reason;
 	/* Another manager may succeed, unless the error is on our side. */
 	if (sw_code_is_retryable(reason->code) &&
 	    enrollment->managers[++enrollment->current_manager] != NULL &&
@@ -445,7 +453,7 @@ static void join_on_issued(const ProtobufCMessage *reply, const struct sw_error 
 		enrollment_finish(enrollment, NULL, &err);
 		return;
 	}
-	if (save_identity(enrollment, cert, r->managers, r->n_managers, &err) != 0)
+	if (install_identity(enrollment, cert, r->managers, r->n_managers, &err) != 0)
 		enrollment_finish(enrollment, NULL, &err);
 	else
 		enrollment_finish(enrollment, &join_reply.base, NULL);
@@ -472,12 +480,14 @@ static void request_certificate(struct enrollment *enrollment)
 	request.token = enrollment->token;
 	request.level = level_highest;
 	request.csr = (ProtobufCBinaryData){strlen(csr), (uint8_t *)csr};
-	rpc_unary(enrollment->channel, &issue_method, &request.base, CALL_MS, join_on_issued,
-		  enrollment);
+	rpc_unary(enrollment->channel, &issue_method, &request.base, CALL_TIMEOUT_MS,
+		  join_on_issued, enrollment);
 }
 
-/* The sender need not be trusted, because the root certificate is checked against the digest in the
- * token. */
+/*
+ * Handles the root certificates that a manager has sent. That manager is not authenticated yet, so
+ * only a certificate that matches the digest in the join token is accepted.
+ */
 static void join_on_root(const ProtobufCMessage *reply, const struct sw_error *status, void *arg)
 {
 	struct enrollment *enrollment = arg;
@@ -523,11 +533,11 @@ static void try_next_manager(struct enrollment *enrollment)
 		/* Keep trying the last manager in the list, which may still be starting. */
 		.fail_fast = enrollment->managers[enrollment->current_manager + 1] != NULL};
 	enrollment->channel = rpc_channel_new(enrollment->env->loop, &o);
-	rpc_unary(enrollment->channel, &join_root_method, &request.base, CALL_MS, join_on_root,
-		  enrollment);
+	rpc_unary(enrollment->channel, &join_root_method, &request.base, CALL_TIMEOUT_MS,
+		  join_on_root, enrollment);
 }
 
-/* Only init polls; a join never arms the timer. */
+/* Only `init` polls; `join` never arms the timer. */
 static void join_on_poll(struct sw_timer *t)
 {
 	(void)t;

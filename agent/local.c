@@ -77,8 +77,10 @@ static void local_on_unlock(struct rpc_stream *s, const ProtobufCMessage *m, voi
 		fail_call(s, SW_EPRECOND, "swarm is not locked");
 		return;
 	}
-	/* If the start fails, exit so that the service manager restarts the agent. The node stays
-	 * unlocked. */
+	/*
+	 * If the node fails to start, exit so that systemd restarts the agent. The node stays
+	 * unlocked across that restart.
+	 */
 	if (env->unlock(env->arg, ((const Pb__UnlockRequest *)m)->key, &err) != 0) {
 		sw_err("agent can't start", SW_ERR(&err));
 		_exit(1);
@@ -91,22 +93,23 @@ static void local_on_unlock(struct rpc_stream *s, const ProtobufCMessage *m, voi
 		rpc_stream_reply(s, &reply.base);
 }
 
-struct leave {
-	struct rpc_stream *stream;
+/* A ClusterLeave or HostStop call that is waiting for the node to stop. */
+struct leave_call {
+	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 };
 
 static void leave_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	(void)s;
 	(void)status;
-	((struct leave *)arg)->stream = NULL;
+	((struct leave_call *)arg)->stream = NULL;
 }
 
 static const struct rpc_stream_ops leave_ops = {.on_end = leave_on_end};
 
 static void local_on_left(void *arg)
 {
-	struct leave *leave = arg;
+	struct leave_call *leave = arg;
 	Pb__LeaveReply r = PB__LEAVE_REPLY__INIT;
 
 	if (leave->stream != NULL) {
@@ -119,7 +122,7 @@ static void local_on_left(void *arg)
 static void local_on_leave(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const struct local_env *env = arg;
-	struct leave *leave;
+	struct leave_call *leave;
 
 	if (env->id->locked && !((const Pb__LeaveRequest *)m)->force) {
 		fail_call(s, SW_EPRECOND,
@@ -143,7 +146,7 @@ static void local_on_leave(struct rpc_stream *s, const ProtobufCMessage *m, void
 			  sw_id(env->id->node_id).s);
 		return;
 	}
-	leave = sw_new(struct leave);
+	leave = sw_new(struct leave_call);
 	leave->stream = s;
 	rpc_stream_set_ops(s, &leave_ops, leave);
 	env->leave(env->arg, local_on_left, leave);
@@ -152,7 +155,7 @@ static void local_on_leave(struct rpc_stream *s, const ProtobufCMessage *m, void
 static void local_on_host_stop(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const struct local_env *env = arg;
-	struct leave *leave;
+	struct leave_call *leave;
 
 	(void)m;
 	if (env->id->locked) {
@@ -165,7 +168,7 @@ static void local_on_host_stop(struct rpc_stream *s, const ProtobufCMessage *m, 
 					   : "this node is not in a cluster");
 		return;
 	}
-	leave = sw_new(struct leave);
+	leave = sw_new(struct leave_call);
 	leave->stream = s;
 	rpc_stream_set_ops(s, &leave_ops, leave);
 	if (env->id->stopped)

@@ -19,11 +19,14 @@ struct local_env {
 	Pb__NodeDescription *(*describe)(void *arg);
 	/** Adds these addresses to the list of managers to try. */
 	int (*rejoin)(void *arg, char *const *managers, struct sw_error *err);
-	/** Unlocks and starts the node. A wrong key is not an error, but leaves the node locked.
-	 * After an error, the program must exit. */
+	/**
+	 * Unlocks and starts the node. A wrong key is not an error, but leaves the node locked.
+	 * After an error, the program must exit.
+	 */
 	int (*unlock)(void *arg, const char *key, struct sw_error *err);
 	/**
-	 * Leaves the cluster; cb is called when all cluster state has been removed from this host.
+	 * Leaves the cluster; `cb` is called when all cluster state has been removed from this
+	 * host.
 	 */
 	void (*leave)(void *arg, void (*cb)(void *cb_arg), void *cb_arg);
 	/**

@@ -1,4 +1,4 @@
-/* The methods of the agent's socket that access this node's tasks. */
+/* The table of those methods on the agent's socket that access this node's tasks. */
 #include "agent/call/call.h"
 #include "agent/local.h"
 

@@ -42,7 +42,7 @@ static void watch_term_signal(struct program *program, uv_signal_t *s, int signu
 	uv_signal_start(s, main_on_term, signum);
 }
 
-static int check_generic(char *const *list, struct sw_error *err)
+static int check_generic_resources(char *const *list, struct sw_error *err)
 {
 	Pb__Resources r = PB__RESOURCES__INIT;
 	int rc = 0;
@@ -69,7 +69,7 @@ static int check_mirrors(char *const *list, struct sw_error *err)
 	return 0;
 }
 
-static int check_allow(char *const *list, struct sw_error *err)
+static int check_grants(char *const *list, struct sw_error *err)
 {
 	int rc = 0;
 
@@ -78,7 +78,7 @@ static int check_allow(char *const *list, struct sw_error *err)
 	return rc;
 }
 
-/* Parses the host resources that tasks can't use. */
+/* Parses the CPUs and memory that are reserved for the host, and so unavailable to tasks. */
 static int parse_reservations(const char *cpus, const char *memory, struct agent_options *options,
 			      struct sw_error *err)
 {
@@ -100,7 +100,7 @@ static int parse_reservations(const char *cpus, const char *memory, struct agent
 	return 0;
 }
 
-/* An agent has three descriptors for each container. */
+/* The default limit is too low, because the agent keeps three descriptors open per container. */
 static void raise_file_limit(void)
 {
 	struct rlimit files;
@@ -111,40 +111,43 @@ static void raise_file_limit(void)
 	}
 }
 
-/* Connects to the socket on which systemd waits for the readiness notification (sd_notify(3)).
- * Returns -1 if there is none. */
-static int open_notify(void)
+/*
+ * Connects to the socket on which systemd waits for the readiness notification (sd_notify(3)).
+ * Returns -1 if there is none.
+ */
+static int open_notify_socket(void)
 {
 	const char *path = getenv("NOTIFY_SOCKET");
-	struct sockaddr_un to = {.sun_family = AF_UNIX};
+	struct sockaddr_un addr = {.sun_family = AF_UNIX};
 	size_t n = path != NULL ? strlen(path) : 0;
 	sw_autoclose int fd = -1;
 
-	if (n == 0 || n >= sizeof to.sun_path)
+	if (n == 0 || n >= sizeof addr.sun_path)
 		return -1;
-	memcpy(to.sun_path, path, n);
-	if (path[0] == '@')
-		to.sun_path[0] = 0;
+	memcpy(addr.sun_path, path, n);
+	if (path[0] == '@') /* an abstract socket */
+		addr.sun_path[0] = 0;
 	unsetenv("NOTIFY_SOCKET"); /* OCI runtimes would pass it on to containers */
 	fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 	n += offsetof(struct sockaddr_un, sun_path);
-	return connect(fd, (struct sockaddr *)&to, (socklen_t)n) == 0 ? take_fd(&fd) : -1;
+	return connect(fd, (struct sockaddr *)&addr, (socklen_t)n) == 0 ? take_fd(&fd) : -1;
 }
 
 int main(int argc, char **argv)
 {
 	static struct program program;
-	char *state = NULL, *run = NULL, *advertise = NULL, *listen = NULL, *runtime = NULL;
-	char *shim = NULL, *managerd = NULL, *user = NULL, *hostname = NULL, *egress = NULL;
-	char *peer_port = NULL, *watermark = NULL, *cpus = NULL, *memory = NULL;
+	char *state_dir = NULL, *run_dir = NULL, *advertise = NULL, *listen = NULL, *runtime = NULL;
+	char *shim = NULL, *managerd = NULL, *manager_user = NULL, *hostname = NULL,
+	     *egress_subnet = NULL;
+	char *peer_port = NULL, *watermark = NULL, *reserve_cpus = NULL, *reserve_memory = NULL;
 	char **mirrors = NULL, **insecure = NULL, **labels = NULL, **generic = NULL, **allow = NULL;
 	char **certs = NULL, **managers = NULL;
-	char *metrics = NULL, *docker = NULL, *docker_group = NULL;
-	bool debug = false, check = false;
+	char *metrics_addr = NULL, *docker_socket = NULL, *docker_group = NULL;
+	bool debug = false, check_only = false;
 	const struct sw_option options[] = {
-		{"state-dir", SW_OPTION_STRING, &state, "/var/lib/swarm",
+		{"state-dir", SW_OPTION_STRING, &state_dir, "/var/lib/swarm",
 		 "Folder for persistent state"},
-		{"run-dir", SW_OPTION_STRING, &run, "/run/swarm",
+		{"run-dir", SW_OPTION_STRING, &run_dir, "/run/swarm",
 		 "Folder for sockets and namespaces"},
 		{"advertise-addr", SW_OPTION_STRING, &advertise, NULL,
 		 "Address or interface of this host"},
@@ -155,15 +158,16 @@ int main(int argc, char **argv)
 		{"runtime", SW_OPTION_STRING, &runtime, "crun", "OCI runtime"},
 		{"shim", SW_OPTION_STRING, &shim, NULL, "Path of swarm-shim"},
 		{"managerd", SW_OPTION_STRING, &managerd, NULL, "Path of swarm-managerd"},
-		{"manager-user", SW_OPTION_STRING, &user, "swarm", "User that managers run as"},
+		{"manager-user", SW_OPTION_STRING, &manager_user, "swarm",
+		 "User that managers run as"},
 		{"hostname", SW_OPTION_STRING, &hostname, NULL, "Name of this node"},
-		{"egress-subnet", SW_OPTION_STRING, &egress, NULL,
+		{"egress-subnet", SW_OPTION_STRING, &egress_subnet, NULL,
 		 "Subnet for the containers' outbound traffic"},
 		{"disk-watermark", SW_OPTION_STRING, &watermark, "85",
 		 "Disk usage, in percent, above which unused images are removed (0 for never)"},
 		{"peer-port", SW_OPTION_STRING, &peer_port, "2378",
 		 "Port for calls from other nodes, such as for image layers (0 to disable)"},
-		{"metrics-addr", SW_OPTION_STRING, &metrics, "127.0.0.1:9323",
+		{"metrics-addr", SW_OPTION_STRING, &metrics_addr, "127.0.0.1:9323",
 		 "Address or interface that serves /metrics and /healthz, or off"},
 		{"registry-mirror", SW_OPTION_LIST, &mirrors, NULL,
 		 "Mirror to try first, as REGISTRY=URL (can be repeated)"},
@@ -176,15 +180,15 @@ int main(int argc, char **argv)
 		 "Engine label KEY=VALUE (can be repeated)"},
 		{"node-generic-resource", SW_OPTION_LIST, &generic, NULL,
 		 "KIND=NUMBER or KIND=NAME that tasks can reserve (can be repeated)"},
-		{"reserve-cpus", SW_OPTION_STRING, &cpus, NULL,
+		{"reserve-cpus", SW_OPTION_STRING, &reserve_cpus, NULL,
 		 "CPUs kept for the host, such as 0.5"},
-		{"reserve-memory", SW_OPTION_STRING, &memory, NULL,
+		{"reserve-memory", SW_OPTION_STRING, &reserve_memory, NULL,
 		 "Memory kept for the host, such as 512M"},
 		{"allow", SW_OPTION_LIST, &allow, NULL,
 		 "What containers may do here: privileged, devices[=GLOB], pid-host, ipc-host, "
 		 "cgroupns-host, userns-host, unconfined (can be repeated)"},
-		{"check", SW_OPTION_FLAG, &check, NULL, "Only check the options, and exit"},
-		{"docker-socket", SW_OPTION_STRING, &docker, "on",
+		{"check", SW_OPTION_FLAG, &check_only, NULL, "Only check the options, and exit"},
+		{"docker-socket", SW_OPTION_STRING, &docker_socket, "on",
 		 "Offer the Docker API at docker.sock and docker-ro.sock: on or off"},
 		{"docker-group", SW_OPTION_STRING, &docker_group, NULL,
 		 "Group that may use these sockets, and so become root"},
@@ -192,7 +196,7 @@ int main(int argc, char **argv)
 		{0},
 	};
 	struct agent_options config = {0};
-	uint64_t port = 0, percent = 0;
+	uint64_t peer_port_number = 0, watermark_percent = 0;
 	struct sw_error err = {0};
 	int notify_fd;
 
@@ -207,56 +211,56 @@ int main(int argc, char **argv)
 		certs = sw_strv_add(NULL, "/etc/swarm/certs.d");
 		certs = sw_strv_add(certs, "/etc/docker/certs.d");
 	}
-	if (check_mirrors(mirrors, &err) != 0 || check_generic(generic, &err) != 0 ||
-	    check_allow(allow, &err) != 0) {
+	if (check_mirrors(mirrors, &err) != 0 || check_generic_resources(generic, &err) != 0 ||
+	    check_grants(allow, &err) != 0) {
 		sw_err("bad options", SW_ERR(&err));
 		return 2;
 	}
 	sw_log_init("agent", debug ? SW_LOG_DEBUG : SW_LOG_INFO);
 	signal(SIGPIPE, SIG_IGN);
-	if (!sw_parse_u64(watermark, 100, &percent)) {
+	if (!sw_parse_u64(watermark, 100, &watermark_percent)) {
 		sw_err("bad options", SW_STR("disk-watermark", watermark));
 		return 2;
 	}
-	if (!sw_parse_u64(peer_port, 65535, &port)) {
+	if (!sw_parse_u64(peer_port, 65535, &peer_port_number)) {
 		sw_err("bad options", SW_STR("peer-port", peer_port));
 		return 2;
 	}
 	config = (struct agent_options){
-		.disk_watermark = (unsigned)percent,
-		.peer_port = (unsigned)port,
-		.state_dir = state,
-		.run_dir = run,
+		.disk_watermark = (unsigned)watermark_percent,
+		.peer_port = (unsigned)peer_port_number,
+		.state_dir = state_dir,
+		.run_dir = run_dir,
 		.advertise = advertise,
 		.managers = managers,
 		.listen = listen,
 		.runtime = runtime,
 		.shim = shim != NULL ? shim : sw_sibling_path("swarm-shim"),
 		.managerd = managerd != NULL ? managerd : sw_sibling_path("swarm-managerd"),
-		.manager_user = user,
+		.manager_user = manager_user,
 		.hostname = hostname,
-		.egress_subnet = egress,
+		.egress_subnet = egress_subnet,
 		.mirrors = mirrors,
 		.insecure = insecure,
 		.registry_certs = certs,
 		.labels = labels,
 		.allow = allow,
 		.generic = generic,
-		.metrics_addr = metrics,
+		.metrics_addr = metrics_addr,
 		.pulse = &program.pulse,
 		.docker_group = docker_group,
 	};
-	if (!unit_bool(docker, &config.docker_socket)) {
-		sw_err("bad options", SW_STR("docker-socket", docker));
+	if (!unit_bool(docker_socket, &config.docker_socket)) {
+		sw_err("bad options", SW_STR("docker-socket", docker_socket));
 		return 2;
 	}
-	if (parse_reservations(cpus, memory, &config, &err) != 0) {
+	if (parse_reservations(reserve_cpus, reserve_memory, &config, &err) != 0) {
 		sw_err("bad options", SW_ERR(&err));
 		return 2;
 	}
-	if (check)
+	if (check_only)
 		_exit(0);
-	notify_fd = open_notify();
+	notify_fd = open_notify_socket();
 	uv_loop_init(&program.loop);
 	if (agent_new(&program.loop, &config, &program.agent, &err) != 0) {
 		sw_err("agent can't start", SW_ERR(&err));
@@ -269,6 +273,6 @@ int main(int argc, char **argv)
 		(void)send(notify_fd, "READY=1", strlen("READY=1"), 0);
 	sw_close_p(&notify_fd);
 	sw_pulse_start(&program.pulse, &program.loop);
-	(void)sw_blocks_watch(true);
+	(void)sw_blocks_watch(true); /* from here on, this thread must not block */
 	return uv_run(&program.loop, UV_RUN_DEFAULT);
 }

@@ -10,8 +10,14 @@
 
 #include <sys/statvfs.h>
 
-enum { PORT = 9323, MAX_CONNECTIONS = 32, MAX_HEAD = 8192, MAX_TEXT = 16 << 20 };
-enum { CALL_MS = 5000, DETACHED_MS = 30000, LISTEN_RETRY_MS = 10000 };
+enum {
+	DEFAULT_PORT = 9323,
+	MAX_CONNECTIONS = 32,
+	MAX_HEADER_BYTES = 8192,
+	MAX_REPLY_BYTES = 16 << 20
+};
+enum { CALL_TIMEOUT_MS = 5000, LISTEN_RETRY_MS = 10000 };
+enum { DETACHED_GRACE_MS = 30000 }; /* /healthz fails after this long without a session */
 
 static const struct rpc_method metrics_method = {.path = "/swarm.v1.Dispatch/Metrics",
 						 .in = &pb__metrics_request__descriptor,
@@ -21,11 +27,11 @@ struct metrics {
 	struct metrics_env env;
 	struct http_server *server;
 	struct sw_timer listen_retry;
-	bool warned;
-	unsigned n_calls; /* calls to the manager; they outlive clients that hang up */
+	bool warned;      /* a failure to listen has been logged */
+	unsigned n_calls; /* pending calls to the manager, which continue if the client hangs up */
 };
 
-/* A request that waits for the manager. */
+/* An HTTP request that is waiting for the manager's metrics. */
 struct scrape {
 	struct metrics *owner;
 	struct http_request *request;
@@ -37,7 +43,7 @@ static bool is_manager(const struct metrics_env *env)
 	return identity_in_cluster(env->id) && env->id->role == PB__NODE_ROLE__MANAGER;
 }
 
-static void write_node(const struct metrics_env *env, struct sw_buf *out)
+static void write_node_metrics(const struct metrics_env *env, struct sw_buf *out)
 {
 	struct sw_metric m;
 	struct statvfs fs;
@@ -68,19 +74,19 @@ static void write_node(const struct metrics_env *env, struct sw_buf *out)
 	sw_metric_add(m, (double)env->pulse->stalled_ms / 1000, NULL);
 }
 
-static void write_problems(const struct metrics_env *env, const Pb__MetricsReply *manager,
-			   struct sw_buf *out)
+static void write_health_problems(const struct metrics_env *env,
+				  const Pb__MetricsReply *manager_reply, struct sw_buf *out)
 {
 	if (env->id->locked)
 		sw_buf_adds(out, "this node is locked\n");
 	else if (!identity_in_cluster(env->id))
 		sw_buf_adds(out, "this node is not in a cluster\n");
-	else if (!session_was_attached(env->session, DETACHED_MS))
+	else if (!session_was_attached(env->session, DETACHED_GRACE_MS))
 		sw_buf_adds(out, "this node can't reach a manager\n");
-	if (manager == NULL && is_manager(env))
+	if (manager_reply == NULL && is_manager(env))
 		sw_buf_adds(out, "the manager on this node does not answer\n");
-	if (manager != NULL && !sw_is_empty(manager->trouble))
-		sw_buf_addf(out, "%s\n", manager->trouble);
+	if (manager_reply != NULL && !sw_is_empty(manager_reply->trouble))
+		sw_buf_addf(out, "%s\n", manager_reply->trouble);
 }
 
 static bool is_health_request(const struct http_request *r)
@@ -88,23 +94,23 @@ static bool is_health_request(const struct http_request *r)
 	return sw_streq(http_path(r), "/healthz");
 }
 
-/* `manager` is NULL on a worker, or if the manager did not answer. */
+/* `manager_reply` is NULL on a worker, or if the manager did not answer. */
 static void reply_to_scrape(const struct metrics_env *env, struct http_request *r,
-			    const Pb__MetricsReply *manager)
+			    const Pb__MetricsReply *manager_reply)
 {
-	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(MAX_TEXT);
+	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(MAX_REPLY_BYTES);
 
 	if (is_health_request(r)) {
-		write_problems(env, manager, &text);
+		write_health_problems(env, manager_reply, &text);
 		if (text.len == 0)
 			http_reply_text(r, 200, "ok");
 		else
 			http_reply(r, 503, "text/plain", text.data, text.len);
 		return;
 	}
-	write_node(env, &text);
-	if (manager != NULL)
-		sw_buf_adds(&text, manager->text);
+	write_node_metrics(env, &text);
+	if (manager_reply != NULL)
+		sw_buf_adds(&text, manager_reply->text);
 	else if (is_manager(env)) /* a "no leader" alert must also fire if the manager is down */
 		sw_metric_gauge(&text, "swarm_raft_has_leader",
 				"Whether this manager knows of a leader.", 0);
@@ -126,14 +132,14 @@ static void request_manager_metrics(struct metrics *m, struct http_request *r)
 {
 	sw_autofree char *address = sw_asprintf("unix:%s/manager.sock", m->env.run_dir);
 	const struct rpc_channel_options o = {
-		.address = address, .max_message = MAX_TEXT, .fail_fast = true};
+		.address = address, .max_message = MAX_REPLY_BYTES, .fail_fast = true};
 	Pb__MetricsRequest query = PB__METRICS_REQUEST__INIT;
 	struct scrape *s = sw_new(struct scrape);
 
 	*s = (struct scrape){m, r, rpc_channel_new(m->env.loop, &o)};
 	query.health_only = is_health_request(r);
 	m->n_calls++;
-	rpc_unary(s->channel, &metrics_method, &query.base, CALL_MS, scrape_on_reply, s);
+	rpc_unary(s->channel, &metrics_method, &query.base, CALL_TIMEOUT_MS, scrape_on_reply, s);
 }
 
 static void metrics_on_request(struct http_request *r, void *arg)
@@ -159,7 +165,7 @@ static int open_port(const char *configured, int *ret_fd, struct sw_error *err)
 	sw_autofree char *address = NULL;
 	unsigned port;
 	char host[64];
-	int rc = host_address(configured, PORT, host, &port, err);
+	int rc = host_address(configured, DEFAULT_PORT, host, &port, err);
 
 	if (rc != 0)
 		return rc;
@@ -167,13 +173,13 @@ static int open_port(const char *configured, int *ret_fd, struct sw_error *err)
 	return sw_listen_tcp(address, ret_fd, err);
 }
 
-static void metrics_on_listen(struct sw_timer *t)
+static void metrics_try_listen(struct sw_timer *t)
 {
 	struct metrics *m = container_of(t, struct metrics, listen_retry);
 	const struct http_server_options o = {.on_request = metrics_on_request,
 					      .arg = m,
 					      .max_connections = MAX_CONNECTIONS,
-					      .max_head = MAX_HEAD};
+					      .max_head = MAX_HEADER_BYTES};
 	struct sw_error err;
 	int fd;
 
@@ -193,9 +199,9 @@ struct metrics *metrics_new(const struct metrics_env *env)
 	struct metrics *m = sw_new(struct metrics);
 
 	m->env = *env;
-	sw_timer_init(&m->listen_retry, env->loop, NULL, metrics_on_listen);
+	sw_timer_init(&m->listen_retry, env->loop, NULL, metrics_try_listen);
 	/* The port is opened before the agent tells systemd that it is ready. */
 	if (!sw_is_empty(env->address) && !sw_streq(env->address, "off"))
-		metrics_on_listen(&m->listen_retry);
+		metrics_try_listen(&m->listen_retry);
 	return m;
 }

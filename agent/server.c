@@ -12,12 +12,14 @@
 #include "proto/peer.pb-c.h"
 #include "proto/probe.pb-c.h"
 
-/* Limits the connections from managers and from nodes that fetch layers, so that enough file
- * descriptors are left for containers. */
+/*
+ * Limits the connections from managers and from nodes that fetch layers, so that enough file
+ * descriptors are left for containers.
+ */
 enum { MAX_CONNECTIONS = 512 };
-enum { MAX_ROSTER = 4 << 20 };
+enum { MAX_ROSTER_BYTES = 4 << 20 };
 
-/* The argument is the struct peers. */
+/* The handlers' argument is the struct peers. */
 static const struct rpc_method peer_methods[] = {
 	{"/swarm.v1.Peer/Image", &pb__peer_image_request__descriptor, &pb__peer_image__descriptor,
 	 RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_ANY_MANAGER, peers_on_image},
@@ -26,7 +28,7 @@ static const struct rpc_method peer_methods[] = {
 	{0},
 };
 
-/* The argument is the struct call_env. */
+/* The handlers' argument is the struct call_env. */
 static const struct rpc_method call_methods[] = {
 	/* Managers make these calls on their own behalf. */
 	{"/swarm.v1.Peer/Logs", &pb__task_logs_request__descriptor, &pb__log_line__descriptor,
@@ -48,7 +50,7 @@ static const struct rpc_method call_methods[] = {
 	{0},
 };
 
-/* The argument is the struct images_env. */
+/* The handlers' argument is the struct images_env. */
 static const struct rpc_method image_methods[] = {
 	{"/swarm.v1.Peer/Resolve", &pb__resolve_request__descriptor, &pb__resolve_reply__descriptor,
 	 RPC_UNARY, RPC_ROLE_MANAGER, RPC_ANY_MANAGER, resolve_on_call},
@@ -63,10 +65,10 @@ struct server {
 	struct rpc_server *rpc; /* NULL until the node first joins */
 	char **addresses;       /* listen addresses */
 	struct trust *trust;
-	bool has_left;
+	bool has_left;          /* the node has left its cluster */
 	struct sw_job save_job; /* writes the roster */
-	uint8_t *to_save,
-		*saving; /* packed rosters: the next to write, and the one being written */
+	uint8_t *to_save;       /* the packed roster to write next, or NULL */
+	uint8_t *saving;        /* the packed roster being written, or NULL */
 	size_t to_save_size, saving_size;
 };
 
@@ -74,7 +76,10 @@ static int admit_peer(void *arg, struct rpc_peer *peer, struct sw_error *err)
 {
 	const struct server *s = arg;
 
-	/* The former cluster's root is still trusted, but its revocations are no longer known. */
+	/*
+	 * After the node has left, peers get no role: TLS still trusts the former cluster's root,
+	 * but we no longer know which certificates were revoked.
+	 */
 	if (s->has_left) {
 		peer->role = RPC_ROLE_NONE;
 		return 0;
@@ -101,7 +106,7 @@ static void load_roster(struct server *s)
 	Pb__Roster *roster = NULL;
 	size_t n;
 
-	if (sw_read_file(path, MAX_ROSTER, &data, &n, NULL) == 0)
+	if (sw_read_file(path, MAX_ROSTER_BYTES, &data, &n, NULL) == 0)
 		roster = msg_unpack(&pb__roster__descriptor, data, n);
 	if (roster == NULL)
 		return;

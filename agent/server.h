@@ -1,5 +1,6 @@
 /**
- * The server for other nodes, managers and operators: its methods, and who may call them.
+ * The agent's TLS server, which other nodes and managers call. Defines its methods and who may call
+ * them.
  *
  * Managers send the roster of the cluster's members, which is stored so that it survives a restart.
  * A single instance lasts for the life of the program.
@@ -34,8 +35,8 @@ void server_forget_cluster(struct server *s);
  * Replaces the roster, which determines who may call. Returns false if the current roster is newer.
  */
 bool server_set_roster(struct server *s, const Pb__Roster *roster);
-/** Call this when the roots in `tls` have changed. */
+/** Checks the open connections again. Call this when the root certificates have changed. */
 void server_roots_changed(struct server *s);
-/** Whether to accept assignments from this manager (trust_manager). */
+/** Returns 0 if assignments may be accepted from this manager (see trust_manager). */
 int server_verify_manager(const struct server *s, const struct rpc_peer *manager,
 			  struct sw_error *err) SW_MUST_CHECK;

@@ -1,7 +1,7 @@
 /*
- * Local.ContainerAttach: connects the caller to the first process of a standalone container (one that
- * belongs to no service), until that process exits. If the container is not running, the call waits
- * for its next start, and misses none of its output.
+ * Local.ContainerAttach: connects the caller to the main process of a standalone container (one
+ * created by `docker run`) until that process exits. If the container is not running, the call
+ * waits for its next start, and misses none of its output.
  */
 #include "runtime/container/attach.h"
 #include "agent/call/call.h"
@@ -13,7 +13,9 @@ struct attach {
 	struct call call;
 	struct journal_watch watch;
 	struct stdio io;
-	bool input, connected, input_ended; /* `input`: the caller sends standard input */
+	bool has_input; /* the caller sends standard input */
+	bool input_ended;
+	bool connected; /* `io` is connected to the container */
 };
 
 static void attach_close(struct attach *a)
@@ -51,14 +53,14 @@ static int connect_to_container(struct attach *a, const Pb__Container *c, struct
 	const struct rt_container *container =
 		tasks_inspectable_container(a->call.env->tasks, a->watch.task, err);
 	const Pb__TaskSpec *spec = c->revision->task;
-	bool stdin_once = a->input && spec->standalone->stdin_once && !spec->container->tty;
+	bool stdin_once = a->has_input && spec->standalone->stdin_once && !spec->container->tty;
 	struct stdio_pipes pipes;
 	int rc;
 
 	if (container == NULL)
 		return err->code;
 	rc = stdio_make_pipes(&pipes, wanted, err);
-	if (a->input && spec->container->stdin_open)
+	if (a->has_input && spec->container->stdin_open)
 		pipes.ours[STDIO_IN] = rt_attach_input(container);
 	if (rc == 0)
 		rc = rt_attach_output(container, pipes.child[STDIO_OUT], pipes.child[STDIO_ERR],
@@ -86,21 +88,21 @@ static void attach_on_event(struct journal_watch *w, const Pb__Container *c, enu
 static int attach_start(struct attach *a, const Pb__ExecStart *start, struct sw_error *err)
 {
 	Pb__ExecReply ready = PB__EXEC_REPLY__INIT;
-	Pb__Container c;
+	Pb__Container container;
 
 	if (a->watch.task != 0 || start->at == NULL)
 		return sw_fail(err, SW_EINVAL, "the first message, and no other, must name a task");
-	if (tasks_describe(a->call.env->tasks, start->at->task_id, &c, err) != 0)
+	if (tasks_describe(a->call.env->tasks, start->at->task_id, &container, err) != 0)
 		return err->code;
-	if (c.revision->task->standalone == NULL)
+	if (container.revision->task->standalone == NULL)
 		return sw_fail(err, SW_EUNSUPP,
 			       "attaching to a task of a service is not supported: use docker logs "
 			       "--follow or docker exec");
-	a->input = start->input;
+	a->has_input = start->input;
 	a->watch = (struct journal_watch){.task = start->at->task_id, .on_event = attach_on_event};
 	(void)!rpc_stream_send(a->call.stream, &ready.base);
-	if (c.state == PB__CONTAINER_STATE__CONTAINER_RUNNING)
-		return connect_to_container(a, &c, err);
+	if (container.state == PB__CONTAINER_STATE__CONTAINER_RUNNING)
+		return connect_to_container(a, &container, err);
 	rpc_stream_pause(a->call.stream, true);
 	journal_watch(a->call.env->journal, &a->watch);
 	return 0;

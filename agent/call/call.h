@@ -40,8 +40,9 @@ void containers_on_act(struct rpc_stream *s, const ProtobufCMessage *m, void *ar
 void attach_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void journal_on_events(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
-/* ---- for the files of this folder: how a long-running call begins and ends ---- */
+/* ---- the lifecycle of a long-running call (internal to this folder) ---- */
 
+/** Limits the number of concurrent calls of one kind. */
 struct call_kind {
 	const char *plural;      /* the name in error messages, such as "copies" */
 	unsigned max_open, open; /* how many such calls may be open, and how many are */
@@ -72,7 +73,7 @@ void call_reply(struct call *c, const ProtobufCMessage *m);
 /** Ends the stream with an error, because the caller closed its side without sending a request. */
 void call_ended_early(struct call *c);
 /**
- * Frees the owner once its handles have closed and its jobs have finished. No new ones may be
- * started.
+ * Frees the owner once its handles have closed and its jobs have finished. After this call, the
+ * owner must not open handles or start jobs.
  */
 void call_close(struct call *c);

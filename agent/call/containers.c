@@ -19,48 +19,49 @@ enum { PAGE_BYTES = 256 * 1024, HOSTNAME_DIGITS = 12 };
 /* ---- list ---- */
 
 /*
- * Adds the container that `ref` names to the reply. A name takes precedence over an ID prefix. A
- * default hostname (a prefix of the task's ID) matches too, because programs use it to look up
- * their own container.
+ * Finds the container that `ref` refers to, and adds it to the reply. A name takes precedence over
+ * an ID prefix. A default hostname (a prefix of the task's ID) matches too, because programs use it
+ * to look up their own container.
  */
 static int add_matching_container(const struct tasks *tasks, const char *ref,
 				  Pb__ContainersReply *reply, struct sw_error *err)
 {
 	Pb__Container c, found;
-	size_t n = 0;
+	size_t n_matches = 0;
 
-	for (uint64_t id = 0; tasks_describe_next(tasks, id, &c);) {
+	for (uint64_t task_id = 0; tasks_describe_next(tasks, task_id, &c);) {
 		sw_autofree char *name = container_name(&c);
 
-		id = c.assignment->task->id;
+		task_id = c.assignment->task->id;
 		if (sw_streq(name, ref + (*ref == '/'))) {
 			found = c;
-			n = 1;
+			n_matches = 1;
 			break;
 		}
-		if (container_id_has_prefix(id, ref) ||
-		    (strlen(ref) == HOSTNAME_DIGITS && sw_after(sw_id(id).s, ref) != NULL)) {
+		if (container_id_has_prefix(task_id, ref) ||
+		    (strlen(ref) == HOSTNAME_DIGITS && sw_after(sw_id(task_id).s, ref) != NULL)) {
 			found = c;
-			n++;
+			n_matches++;
 		}
 	}
-	if (n == 0)
+	if (n_matches == 0)
 		return sw_fail(err, SW_ENOTFOUND, "No such container: %s", ref);
-	if (n > 1)
+	if (n_matches > 1)
 		return sw_fail(err, SW_EINVAL, "multiple IDs found with provided prefix: %s", ref);
 	msg_add(&reply->containers, &reply->n_containers, msg_clone(&found.base));
 	return 0;
 }
 
-static void add_page(const struct tasks *tasks, uint64_t after, Pb__ContainersReply *reply)
+/* Adds about PAGE_BYTES of containers to the reply, starting after the task `after_id`. */
+static void add_page(const struct tasks *tasks, uint64_t after_id, Pb__ContainersReply *reply)
 {
 	Pb__Container c;
 
 	for (size_t bytes = 0;
-	     (reply->more = tasks_describe_next(tasks, after, &c)) && bytes < PAGE_BYTES;) {
+	     (reply->more = tasks_describe_next(tasks, after_id, &c)) && bytes < PAGE_BYTES;) {
 		msg_add(&reply->containers, &reply->n_containers, msg_clone(&c.base));
 		bytes += protobuf_c_message_get_packed_size(&c.base);
-		after = c.assignment->task->id;
+		after_id = c.assignment->task->id;
 	}
 }
 
@@ -69,7 +70,8 @@ void containers_on_list(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	const Pb__ContainersRequest *request = (const Pb__ContainersRequest *)m;
 	const struct tasks *tasks = ((const struct call_env *)arg)->tasks;
 	sw_automsg Pb__ContainersReply *reply = msg_new(&pb__containers_reply__descriptor);
-	uint64_t id = PB__NETWORK_ID__NETWORK_INGRESS;
+	/* The list of networks starts after the ingress network. */
+	uint64_t network_id = PB__NETWORK_ID__NETWORK_INGRESS;
 	struct sw_error err;
 
 	if (*request->ref == 0) {
@@ -78,9 +80,10 @@ void containers_on_list(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 		rpc_stream_finish(s, &err);
 		return;
 	}
-	for (const Pb__Network *n; (n = tasks_network_next(tasks, id)) != NULL && n->id > id;
-	     id = n->id)
-		msg_add(&reply->networks, &reply->n_networks, msg_clone(&n->base));
+	for (const Pb__Network *network;
+	     (network = tasks_network_next(tasks, network_id)) != NULL && network->id > network_id;
+	     network_id = network->id)
+		msg_add(&reply->networks, &reply->n_networks, msg_clone(&network->base));
 	rpc_stream_reply(s, &reply->base);
 }
 
@@ -146,6 +149,7 @@ static int resize_terminal(struct tasks *tasks, const Pb__ContainerActRequest *r
 		       : ACTION_COMPLETE;
 }
 
+/* Returns an error, ACTION_COMPLETE, or 0 if the action must wait for the event `a->awaited`. */
 static int action_begin(struct action *a, const Pb__ContainerActRequest *request,
 			const Pb__Container *c, struct sw_error *err)
 {
@@ -162,8 +166,10 @@ static int action_begin(struct action *a, const Pb__ContainerActRequest *request
 	case PB__CONTAINER_VERB__VERB_STOP:
 		return tasks_stop(tasks, request->task_id, signal, request->grace_ms, false, err);
 	case PB__CONTAINER_VERB__VERB_RESTART:
-		if (c->revision->task->standalone !=
-		    NULL) /* a service's task may be replaced instead */
+		/*
+		 * A service's task may be replaced instead, so wait only for its exit.
+		 */
+		if (c->revision->task->standalone != NULL)
 			a->awaited = TASK_EVENT_START;
 		return tasks_stop(tasks, request->task_id, signal, request->grace_ms, true, err);
 	case PB__CONTAINER_VERB__VERB_KILL:

@@ -24,14 +24,17 @@
 struct copy {
 	struct call call;
 	pid_t pid; /* 0 until the child has started */
-	int pidfd, status;
+	int pidfd;
+	int wait_status; /* from waitpid */
 	uv_poll_t exit_poll;
-	bool started, running;
+	bool started; /* the caller's first message has been handled */
+	bool running; /* the child has not been reaped yet */
 	struct stdio io;
 	size_t stderr_len;
-	char stderr_text[400];
+	char stderr_text[400]; /* the child's error message */
 };
 
+/* Closes the call once both the caller and the child are gone. */
 static void copy_maybe_close(struct copy *c)
 {
 	if (c->call.stream != NULL || c->running || c->call.closer.closing)
@@ -50,7 +53,7 @@ static void copy_finish(struct copy *c, const struct sw_error *err)
 static void copy_maybe_finish(struct copy *c)
 {
 	struct sw_error err;
-	bool failed = !WIFEXITED(c->status) || WEXITSTATUS(c->status) != 0;
+	bool failed = !WIFEXITED(c->wait_status) || WEXITSTATUS(c->wait_status) != 0;
 
 	if (c->call.stream == NULL || !c->started || c->running || !stdio_is_finished(&c->io))
 		return;
@@ -99,7 +102,7 @@ static void copy_on_child_exit(uv_poll_t *h, int status, int events)
 
 	(void)status;
 	(void)events;
-	while (waitpid(c->pid, &c->status, 0) < 0 && errno == EINTR)
+	while (waitpid(c->pid, &c->wait_status, 0) < 0 && errno == EINTR)
 		;
 	c->running = false;
 	uv_close((uv_handle_t *)h, exit_poll_on_close);
@@ -116,7 +119,8 @@ static void watch_child(struct copy *c)
 	uv_poll_start(&c->exit_poll, UV_READABLE, copy_on_child_exit);
 }
 
-static const char *verb_of(const Pb__CopyStart *start)
+/* Returns the swarm-tar subcommand for the request. */
+static const char *tar_verb(const Pb__CopyStart *start)
 {
 	if (start->put)
 		return start->extract ? "extract" : "in";
@@ -125,7 +129,7 @@ static const char *verb_of(const Pb__CopyStart *start)
 
 static int copy_start(struct copy *c, const Pb__CopyStart *start, struct sw_error *err)
 {
-	const char *verb = verb_of(start);
+	const char *verb = tar_verb(start);
 	sw_autofree char *program = sw_sibling_path(TAR_PROGRAM);
 	char *argv[] = {program, (char *)verb, start->path, NULL};
 	struct rt_container *container =
@@ -134,16 +138,16 @@ static int copy_start(struct copy *c, const Pb__CopyStart *start, struct sw_erro
 		[STDIO_IN] = start->put, [STDIO_OUT] = !start->put, [STDIO_ERR] = true};
 	struct stdio_pipes pipes;
 	int rc;
-	sw_autoclose int root = -1;
+	sw_autoclose int root_fd = -1;
 
 	if (container == NULL)
 		return err->code;
-	rc = rt_inside_root(container, &root, err);
+	rc = rt_inside_root(container, &root_fd, err);
 	if (rc != 0)
 		return rc;
 	rc = stdio_make_pipes(&pipes, wanted, err);
 	const int fds[] = {pipes.child[STDIO_IN], pipes.child[STDIO_OUT], pipes.child[STDIO_ERR],
-			   root};
+			   root_fd};
 
 	if (rc == 0)
 		rc = sw_spawn(argv, fds, SW_COUNT(fds), &c->pid, err);

@@ -1,7 +1,7 @@
 /*
  * Control.Exec: connects a command in a task's container to the operator's stream.
  *
- *	WAITING (for the start) → RUNNING → ENDED (its output is still being sent) → reported
+ *	awaiting the start message → running → ended (sending the last output) → exit reported
  *
  * Only one read is buffered: if the stream is full, the command's output is not read, and if the
  * command does not read, the stream is paused. When the caller disconnects, the command gets SIGHUP
@@ -22,7 +22,7 @@
 #include <termios.h>
 
 enum {
-	GRACE_MS = 3000, /* between SIGHUP and SIGKILL */
+	KILL_GRACE_MS = 3000, /* between SIGHUP and SIGKILL */
 	/*
 	 * How long to wait for more output after the command has ended. The wait is limited because
 	 * a background process may hold the output open forever.
@@ -33,13 +33,14 @@ enum {
 struct exec {
 	struct call call;
 	struct rt_process *process; /* NULL unless it is running */
-	uint64_t task;
-	bool tty, detach, ended;
+	uint64_t task_id;           /* 0 until the start message has arrived */
+	bool tty, detach;
+	bool ended; /* the command has exited, or failed to start */
 	struct stdio io;
-	struct sw_timer drain;
-	Pb__TerminalSize size;
-	Pb__ExecReply end;
-	char reason[400];
+	struct sw_timer drain_timer;
+	Pb__TerminalSize terminal_size;
+	Pb__ExecReply exit_reply; /* the last message to the caller */
+	char reason[400];         /* storage for exit_reply.reason */
 };
 
 /* Closes the call once both the caller and the process are gone. */
@@ -48,7 +49,7 @@ static void exec_maybe_close(struct exec *e)
 	if (e->call.stream != NULL || e->process != NULL || e->call.closer.closing)
 		return;
 	stdio_close(&e->io);
-	sw_timer_close(&e->drain);
+	sw_timer_close(&e->drain_timer);
 	call_close(&e->call);
 }
 
@@ -64,8 +65,8 @@ static void maybe_send_exit(struct exec *e)
 {
 	if (e->call.stream == NULL || !e->ended || !stdio_is_finished(&e->io))
 		return;
-	e->end.ended = true;
-	if (rpc_stream_send(e->call.stream, &e->end.base))
+	e->exit_reply.ended = true;
+	if (rpc_stream_send(e->call.stream, &e->exit_reply.base))
 		exec_finish(e, NULL);
 }
 
@@ -82,7 +83,7 @@ static bool io_on_data(struct stdio *io, enum stdio_channel channel, const void 
 	else
 		m.out = data;
 	if (e->ended)
-		sw_timer_set(&e->drain, DRAIN_MS);
+		sw_timer_set(&e->drain_timer, DRAIN_MS);
 	return rpc_stream_send(e->call.stream, &m.base);
 }
 
@@ -99,19 +100,19 @@ static bool has_unsent_output(const struct relay *r)
 
 static void exec_on_drain_timeout(struct sw_timer *t)
 {
-	struct exec *e = container_of(t, struct exec, drain);
+	struct exec *e = container_of(t, struct exec, drain_timer);
 
 	for (int i = STDIO_OUT; i < STDIO_FILES; i++) {
-		struct stdio_file *f = &e->io.files[i];
+		struct stdio_file *file = &e->io.files[i];
 
-		if (!f->open)
+		if (!file->open)
 			continue;
 		/* A slow caller must still get the remaining output. */
-		if (has_unsent_output(&f->relay)) {
+		if (has_unsent_output(&file->relay)) {
 			sw_timer_set(t, DRAIN_MS);
 			return;
 		}
-		relay_close(&f->relay);
+		relay_close(&file->relay);
 	}
 	maybe_send_exit(e);
 }
@@ -125,13 +126,14 @@ static void io_on_eof(struct stdio *io)
 
 static void set_terminal_size(const struct exec *e)
 {
-	const struct winsize w = {.ws_row = (unsigned short)e->size.rows,
-				  .ws_col = (unsigned short)e->size.columns};
+	const struct winsize size = {.ws_row = (unsigned short)e->terminal_size.rows,
+				     .ws_col = (unsigned short)e->terminal_size.columns};
 
 	const struct stdio_file *terminal = &e->io.files[STDIO_OUT];
 
-	if (e->tty && terminal->open && relay_is_open(&terminal->relay) && e->size.rows != 0)
-		(void)ioctl(terminal->relay.fd, TIOCSWINSZ, &w);
+	if (e->tty && terminal->open && relay_is_open(&terminal->relay) &&
+	    e->terminal_size.rows != 0)
+		(void)ioctl(terminal->relay.fd, TIOCSWINSZ, &size);
 }
 
 static void process_on_terminal(int fd, void *ctx)
@@ -148,10 +150,10 @@ static void process_on_terminal(int fd, void *ctx)
 static bool task_is_gone(const struct exec *e)
 {
 	struct sw_error ignored;
-	struct rt_container *c = tasks_container(e->call.env->tasks, e->task, &ignored);
-	sw_autoclose int root = -1;
+	struct rt_container *c = tasks_container(e->call.env->tasks, e->task_id, &ignored);
+	sw_autoclose int root_fd = -1;
 
-	return c == NULL || rt_inside_root(c, &root, &ignored) != 0;
+	return c == NULL || rt_inside_root(c, &root_fd, &ignored) != 0;
 }
 
 static void process_on_end(const struct rt_process_end *end, void *ctx)
@@ -160,15 +162,15 @@ static void process_on_end(const struct rt_process_end *end, void *ctx)
 
 	e->process = NULL;
 	e->ended = true;
-	e->end.code = end->code;
+	e->exit_reply.code = end->code;
 	/* Without a terminal, the reason is already on the command's standard error. */
 	if (!end->started && (e->tty || e->detach))
 		snprintf(e->reason, sizeof e->reason, "%s", end->reason);
 	else if (end->started && task_is_gone(e))
-		snprintf(e->reason, sizeof e->reason, "task %s ended on node %s", sw_id(e->task).s,
-			 e->call.env->hostname);
-	e->end.reason = e->reason;
-	sw_timer_set(&e->drain, DRAIN_MS);
+		snprintf(e->reason, sizeof e->reason, "task %s ended on node %s",
+			 sw_id(e->task_id).s, e->call.env->hostname);
+	e->exit_reply.reason = e->reason;
+	sw_timer_set(&e->drain_timer, DRAIN_MS);
 	maybe_send_exit(e);
 	exec_maybe_close(e);
 }
@@ -176,7 +178,7 @@ static void process_on_end(const struct rt_process_end *end, void *ctx)
 static int start_process(struct exec *e, const Pb__ExecStart *start, struct sw_error *err)
 {
 	static const struct rt_process_ops ops = {process_on_terminal, process_on_end};
-	struct rt_container *c = tasks_container(e->call.env->tasks, e->task, err);
+	struct rt_container *c = tasks_container(e->call.env->tasks, e->task_id, err);
 	sw_autofree char **argv = sw_new_n(char *, start->n_command + 1);
 	sw_autofree char **env = sw_new_n(char *, start->n_env + 1);
 	bool piped = !start->tty && !start->detach;
@@ -189,8 +191,8 @@ static int start_process(struct exec *e, const Pb__ExecStart *start, struct sw_e
 				       .cwd = start->workdir,
 				       .tty = start->tty,
 				       .detach = start->detach,
-				       .rows = e->size.rows,
-				       .columns = e->size.columns};
+				       .rows = e->terminal_size.rows,
+				       .columns = e->terminal_size.columns};
 
 	if (c == NULL)
 		return err->code;
@@ -212,7 +214,7 @@ static int start_process(struct exec *e, const Pb__ExecStart *start, struct sw_e
 
 static int check_exec_start(const struct exec *e, const Pb__ExecStart *start, struct sw_error *err)
 {
-	if (e->task != 0)
+	if (e->task_id != 0)
 		return sw_fail(err, SW_EINVAL, "the command was already started");
 	if (start->at == NULL || start->at->task_id == 0 || start->n_command == 0 ||
 	    *start->command[0] == 0)
@@ -233,11 +235,11 @@ static void handle_start(struct exec *e, const Pb__ExecStart *start)
 	int rc = check_exec_start(e, start, &err);
 
 	if (rc == 0) {
-		e->task = start->at->task_id;
+		e->task_id = start->at->task_id;
 		e->tty = start->tty;
 		e->detach = start->detach;
 		if (start->size != NULL)
-			e->size = *start->size;
+			e->terminal_size = *start->size;
 		rc = start_process(e, start, &err);
 	}
 	if (rc == 0 && e->tty)
@@ -265,7 +267,7 @@ static void exec_on_message(struct rpc_stream *s, const ProtobufCMessage *msg, v
 		write_input(e, m->data.data, m->data.len);
 		break;
 	case PB__EXEC_REQUEST__PART_SIZE:
-		e->size = *m->size;
+		e->terminal_size = *m->size;
 		set_terminal_size(e);
 		break;
 	default:
@@ -280,7 +282,7 @@ static void exec_on_half_close(struct rpc_stream *s, void *arg)
 	struct exec *e = arg;
 
 	(void)s;
-	if (e->task == 0) {
+	if (e->task_id == 0) {
 		call_ended_early(&e->call);
 		exec_maybe_close(e);
 	} else if (e->tty) {
@@ -307,7 +309,7 @@ static void exec_on_end(struct rpc_stream *s, const struct sw_error *status, voi
 	(void)status;
 	e->call.stream = NULL;
 	if (e->process != NULL && !e->detach)
-		rt_process_stop(e->process, GRACE_MS);
+		rt_process_stop(e->process, KILL_GRACE_MS);
 	stdio_close(&e->io);
 	exec_maybe_close(e);
 }
@@ -326,7 +328,7 @@ void exec_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	if (e == NULL)
 		return;
 	e->io = (struct stdio){.call = &e->call, .ops = &io_ops};
-	pb__exec_reply__init(&e->end);
-	pb__terminal_size__init(&e->size);
-	sw_timer_init(&e->drain, e->call.env->loop, &e->call.closer, exec_on_drain_timeout);
+	pb__exec_reply__init(&e->exit_reply);
+	pb__terminal_size__init(&e->terminal_size);
+	sw_timer_init(&e->drain_timer, e->call.env->loop, &e->call.closer, exec_on_drain_timeout);
 }

@@ -1,7 +1,7 @@
 /*
  * Control.Forward: relays one TCP connection to 127.0.0.1 in a task's network namespace.
  *
- *	WAITING (for the start) → CONNECTING (a job enters the namespace) → OPEN → closed
+ *	awaiting the start message → connecting (on a thread) → connected → closed
  *
  * Each direction is closed separately. The stream ends once both directions have ended.
  */
@@ -20,17 +20,20 @@
 #include <netinet/tcp.h>
 #include <sys/socket.h>
 
-/* If the task's listen queue is full, TCP retries after 1, 3 and 7 seconds. */
-enum { CONNECT_MS = 10000 };
+/* Allows for TCP's retries after 1, 3 and 7 seconds, in case the task's listen queue is full. */
+enum { CONNECT_TIMEOUT_MS = 10000 };
 
 struct forward {
 	struct call call;
-	uint64_t task;
+	uint64_t task_id; /* 0 until the start message has arrived */
 	unsigned port;
 	struct sw_job job;
-	bool connecting, open, input_ended, eof_sent;
-	int netns, fd;
-	struct sw_error err;
+	bool connecting, connected;
+	bool input_ended;    /* the caller has closed its side */
+	bool eof_sent;       /* the caller has been notified that the task closed its side */
+	int netns_fd;        /* the task's network namespace */
+	int fd;              /* the socket, until the relay takes it over */
+	struct sw_error err; /* why connecting failed */
 	struct relay relay;
 };
 
@@ -38,7 +41,7 @@ static void forward_maybe_close(struct forward *f)
 {
 	if (f->call.stream != NULL || f->connecting || f->call.closer.closing)
 		return;
-	if (f->open)
+	if (f->connected)
 		relay_close(&f->relay);
 	call_close(&f->call);
 }
@@ -57,10 +60,10 @@ static void forward_finish(struct forward *f, const struct sw_error *err)
 static void connect_work(struct sw_job *job)
 {
 	struct forward *f = container_of(job, struct forward, job);
-	const struct timeval timeout = {.tv_sec = CONNECT_MS / 1000};
-	const struct sockaddr_in to = {.sin_family = AF_INET,
-				       .sin_port = htons((uint16_t)f->port),
-				       .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+	const struct timeval timeout = {.tv_sec = CONNECT_TIMEOUT_MS / 1000};
+	const struct sockaddr_in addr = {.sin_family = AF_INET,
+					 .sin_port = htons((uint16_t)f->port),
+					 .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
 	sw_autoclose int host_netns = ns_self();
 	int on = 1;
 
@@ -68,20 +71,20 @@ static void connect_work(struct sw_job *job)
 		sw_fail_sys(&f->err, errno, "open this host's network namespace");
 		return;
 	}
-	if (ns_enter(f->netns, &f->err) != 0)
+	if (ns_enter(f->netns_fd, &f->err) != 0)
 		return;
 	f->fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	ns_return(host_netns);
 	if (f->fd >= 0) {
 		(void)setsockopt(f->fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
 		(void)setsockopt(f->fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
-		if (connect(f->fd, (const struct sockaddr *)&to, sizeof to) == 0 &&
+		if (connect(f->fd, (const struct sockaddr *)&addr, sizeof addr) == 0 &&
 		    fcntl(f->fd, F_SETFL, O_NONBLOCK) == 0)
 			return;
 	}
 	sw_fail_sys(&f->err, errno == EINPROGRESS ? ETIMEDOUT : errno,
 		    "nothing answers on port %u of task %s (127.0.0.1 inside it)", f->port,
-		    sw_id(f->task).s);
+		    sw_id(f->task_id).s);
 	f->err.code = SW_EPRECOND; /* the error is the task's, not the node's */
 	sw_close_p(&f->fd);
 }
@@ -113,17 +116,17 @@ static void send_eof(struct forward *f)
 	forward_maybe_finish(f);
 }
 
-static void relay_on_eof(struct relay *r, int sys)
+static void relay_on_eof(struct relay *r, int errnum)
 {
 	struct forward *f = container_of(r, struct forward, relay);
 	struct sw_error err;
 
-	if (sys == 0 || f->call.stream == NULL) {
+	if (errnum == 0 || f->call.stream == NULL) {
 		send_eof(f);
 		return;
 	}
-	sw_fail_sys(&err, sys, "the connection to port %u of task %s was lost", f->port,
-		    sw_id(f->task).s);
+	sw_fail_sys(&err, errnum, "the connection to port %u of task %s was lost", f->port,
+		    sw_id(f->task_id).s);
 	forward_finish(f, &err);
 }
 
@@ -147,10 +150,10 @@ static void forward_on_connect_done(struct sw_job *job)
 	struct forward *f = container_of(job, struct forward, job);
 
 	f->connecting = false;
-	sw_close_p(&f->netns);
+	sw_close_p(&f->netns_fd);
 	if (f->fd >= 0 && f->call.stream != NULL &&
 	    relay_open(&f->relay, f->call.env->loop, f->fd, true, &ops, &f->err) == 0) {
-		f->open = true;
+		f->connected = true;
 		f->fd = -1;
 		sw_closer_hold(&f->call.closer);
 		rpc_stream_pause(f->call.stream, false);
@@ -170,17 +173,17 @@ static int forward_start(struct forward *f, const Pb__ForwardStart *start, struc
 	struct rt_container *c;
 	int rc;
 
-	if (f->task != 0 || start->at == NULL || start->at->task_id == 0 || start->port == 0 ||
+	if (f->task_id != 0 || start->at == NULL || start->at->task_id == 0 || start->port == 0 ||
 	    start->port > 65535)
 		return sw_fail(err, SW_EINVAL,
 			       "the first message, and no other, must name a task and a port from "
 			       "1 to 65535");
-	f->task = start->at->task_id;
+	f->task_id = start->at->task_id;
 	f->port = start->port;
-	c = tasks_container(f->call.env->tasks, f->task, err);
+	c = tasks_container(f->call.env->tasks, f->task_id, err);
 	if (c == NULL)
 		return err->code;
-	rc = rt_inside_netns(c, &f->netns, err);
+	rc = rt_inside_netns(c, &f->netns_fd, err);
 	if (rc != 0)
 		return rc;
 	f->connecting = true;
@@ -199,7 +202,7 @@ static void forward_on_message(struct rpc_stream *s, const ProtobufCMessage *msg
 	if (m->part_case == PB__FORWARD_REQUEST__PART_START) {
 		if (forward_start(f, m->start, &err) != 0)
 			forward_finish(f, &err);
-	} else if (m->part_case == PB__FORWARD_REQUEST__PART_DATA && f->open) {
+	} else if (m->part_case == PB__FORWARD_REQUEST__PART_DATA && f->connected) {
 		if (!relay_write(&f->relay, m->data.data, m->data.len))
 			rpc_stream_pause(s, true);
 	}
@@ -211,12 +214,12 @@ static void forward_on_half_close(struct rpc_stream *s, void *arg)
 
 	(void)s;
 	f->input_ended = true;
-	if (f->task == 0) {
+	if (f->task_id == 0) {
 		call_ended_early(&f->call);
 		forward_maybe_close(f);
 		return;
 	}
-	if (f->open)
+	if (f->connected)
 		relay_finish(&f->relay);
 	forward_maybe_finish(f);
 }
@@ -226,7 +229,7 @@ static void forward_on_writable(struct rpc_stream *s, void *arg)
 	struct forward *f = arg;
 
 	(void)s;
-	if (!f->open)
+	if (!f->connected)
 		return;
 	relay_resume(&f->relay);
 	if (relay_is_finished(&f->relay))
@@ -254,5 +257,5 @@ void forward_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 
 	(void)m;
 	if (f != NULL)
-		f->netns = f->fd = -1;
+		f->netns_fd = f->fd = -1;
 }

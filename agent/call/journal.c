@@ -10,22 +10,24 @@ enum { HISTORY_MAX_BYTES = 64 * 1024 }; /* about 150 events */
 
 struct journal {
 	const struct tasks *tasks;
-	struct sw_list history, watches, readers;
-	size_t bytes; /* size of `history` */
+	struct sw_list history; /* struct entry, oldest first */
+	struct sw_list watches, readers;
+	size_t history_bytes;
 };
 
 struct entry {
 	struct sw_list link;
-	ProtobufCBinaryData packed; /* an Event */
+	ProtobufCBinaryData packed; /* a packed Pb__Event */
 };
 
+/* A Local.ContainerEvents call, which receives the events of all containers. */
 struct reader {
 	struct call call;
 	struct sw_list link;
 };
 
 /* Docker's action names. Events without a name are delivered only to watches. */
-static const char *const actions[] = {
+static const char *const action_names[] = {
 	[TASK_EVENT_CREATE] = "create",
 	[TASK_EVENT_START] = "start",
 	[TASK_EVENT_HEALTHY] = "health_status: healthy",
@@ -84,30 +86,30 @@ static bool reader_send(struct reader *r, const struct entry *e)
 static struct entry *entry_new(const Pb__Container *c, enum task_event event)
 {
 	sw_automsg Pb__Event *e = msg_new(&pb__event__descriptor);
-	sw_autofree char *code = sw_asprintf("%d", c->status->exit_code);
+	sw_autofree char *exit_code = sw_asprintf("%d", c->status->exit_code);
 	struct entry *entry = sw_new(struct entry);
 
 	e->created_ms = sw_wall_ms();
 	e->object_id = c->assignment->task->id;
 	e->name = container_name(c);
 	msg_set_str(&e->kind, "container");
-	msg_set_str(&e->action, actions[event]);
+	msg_set_str(&e->action, action_names[event]);
 	container_labels(c, &e->attributes, &e->n_attributes);
 	msg_kv_set(&e->attributes, &e->n_attributes, "image", container_image(c));
 	if (event == TASK_EVENT_DIE)
-		msg_kv_set(&e->attributes, &e->n_attributes, "exitCode", code);
+		msg_kv_set(&e->attributes, &e->n_attributes, "exitCode", exit_code);
 	entry->packed.len = msg_pack(&e->base, &entry->packed.data);
 	return entry;
 }
 
-static void retain_entry(struct journal *j, struct entry *takes_entry)
+static void add_to_history(struct journal *j, struct entry *takes_entry)
 {
 	sw_list_append(&j->history, &takes_entry->link);
-	j->bytes += takes_entry->packed.len;
-	while (j->bytes > HISTORY_MAX_BYTES) {
+	j->history_bytes += takes_entry->packed.len;
+	while (j->history_bytes > HISTORY_MAX_BYTES) {
 		struct entry *oldest = sw_list_entry(sw_list_pop(&j->history), struct entry, link);
 
-		j->bytes -= oldest->packed.len;
+		j->history_bytes -= oldest->packed.len;
 		free(oldest->packed.data);
 		free(oldest);
 	}
@@ -126,12 +128,12 @@ void journal_add(struct journal *j, uint64_t task_id, enum task_event event)
 		if (w->task == task_id)
 			w->on_event(w, &c, event);
 	}
-	if (actions[event] == NULL)
+	if (action_names[event] == NULL)
 		return;
 	e = entry_new(&c, event);
 	sw_list_each_safe (l, &j->readers)
 		reader_send(sw_list_entry(l, struct reader, link), e);
-	retain_entry(j, e);
+	add_to_history(j, e);
 }
 
 static void reader_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)

@@ -14,13 +14,15 @@
 
 enum { POLL_MS = 250, LINES_PER_TURN = 1000, SUBSCRIPTIONS_MAX = 256 };
 
+/* The log of one task. */
 struct source {
-	uint64_t task;
-	char *name;
+	uint64_t task_id;
+	char *task_name;
 	struct log_reader *reader; /* NULL if the log has ended or does not exist */
 	uint64_t last_scan;        /* the last scan that found its container */
 };
 
+/* The state of one call. */
 struct subscription {
 	const struct call_env *env;
 	struct sw_closer closer;
@@ -28,9 +30,9 @@ struct subscription {
 	Pb__TaskLogsRequest *request;
 	struct omap sources; /* struct source, by task ID */
 	struct sw_timer poll;
-	uint64_t scans;        /* how many times the node's tasks have been listed */
-	uint64_t current_task; /* the task that is being read */
-	Pb__LogLine *held;     /* a line that did not fit into the stream */
+	uint64_t n_scans;         /* how many times the node's tasks have been listed */
+	uint64_t current_task_id; /* the task that is being read */
+	Pb__LogLine *held_line;   /* a line that did not fit into the stream */
 };
 
 static unsigned n_subscriptions;
@@ -46,7 +48,7 @@ static void logs_on_closed(struct sw_closer *closer)
 static void source_free(struct source *src)
 {
 	log_reader_close(src->reader);
-	free(src->name);
+	free(src->task_name);
 	free(src);
 }
 
@@ -57,7 +59,7 @@ static void subscription_close(struct subscription *sub)
 	for (struct source *src; (src = omap_next(&it)) != NULL;)
 		source_free(src);
 	omap_fini(&sub->sources);
-	msg_free(sub->held != NULL ? &sub->held->base : NULL);
+	msg_free(sub->held_line != NULL ? &sub->held_line->base : NULL);
 	msg_free(&sub->request->base);
 	sw_timer_close(&sub->poll);
 	sw_closer_close(&sub->closer, logs_on_closed);
@@ -82,43 +84,45 @@ static bool contains_id(uint64_t id, const uint64_t *ids, size_t n)
 
 static void logs_on_container(const Pb__TaskAssignment *a, const struct rt_container *c, void *arg)
 {
-	uint64_t task = a->task->id, service = a->task->service_id;
+	uint64_t task_id = a->task->id, service_id = a->task->service_id;
 	struct subscription *sub = arg;
-	/* Tasks that started later are shown from their first line. */
+	/*
+	 * `tail` applies only to the first scan; tasks found later are shown from their first line.
+	 */
 	const struct log_options options = {.since_ns = sub->request->since_ms * 1000000,
-					    .tail = sub->scans > 1 ? -1 : sub->request->tail,
+					    .tail = sub->n_scans > 1 ? -1 : sub->request->tail,
 					    .follow = sub->request->follow};
-	struct source *src = omap_get(&sub->sources, omap_id(task));
+	struct source *src = omap_get(&sub->sources, omap_id(task_id));
 
 	if (src != NULL)
-		src->last_scan = sub->scans;
+		src->last_scan = sub->n_scans;
 	if (src != NULL ||
-	    (!contains_id(task, sub->request->task_ids, sub->request->n_task_ids) &&
-	     !contains_id(service, sub->request->service_ids, sub->request->n_service_ids)))
+	    (!contains_id(task_id, sub->request->task_ids, sub->request->n_task_ids) &&
+	     !contains_id(service_id, sub->request->service_ids, sub->request->n_service_ids)))
 		return;
 	src = sw_new(struct source);
-	src->task = task;
-	src->last_scan = sub->scans;
-	src->name = tasks_name(a);
+	src->task_id = task_id;
+	src->last_scan = sub->n_scans;
+	src->task_name = tasks_name(a);
 	src->reader = log_reader_open(rt_log_path(c), &options);
-	omap_set(&sub->sources, omap_id(task), src);
+	omap_set(&sub->sources, omap_id(task_id), src);
 }
 
 /* ---- lines ---- */
 
-static Pb__LogLine *line_of(const struct subscription *sub, const struct source *src,
-			    const struct log_record *record)
+static Pb__LogLine *new_log_line(const struct subscription *sub, const struct source *src,
+				 const struct log_record *record)
 {
 	Pb__LogLine *line = sw_new(Pb__LogLine);
 
 	pb__log_line__init(line);
-	line->task_id = src->task;
+	line->task_id = src->task_id;
 	line->partial = record->partial;
 	line->node_id = *sub->env->node_id;
 	line->is_stderr = record->stream == LOG_STDERR;
 	line->time_ms = record->time_ns / 1000000;
 	line->line = (ProtobufCBinaryData){record->n, sw_memdup(record->text, record->n)};
-	line->task = sw_strdup(src->name);
+	line->task = sw_strdup(src->task_name);
 	line->node = sw_strdup(sub->env->hostname);
 	return line;
 }
@@ -126,34 +130,34 @@ static Pb__LogLine *line_of(const struct subscription *sub, const struct source 
 /* Returns false if the stream is full. */
 static bool send_held_line(struct subscription *sub)
 {
-	if (sub->held == NULL)
+	if (sub->held_line == NULL)
 		return true;
-	if (!rpc_stream_send(sub->stream, &sub->held->base))
+	if (!rpc_stream_send(sub->stream, &sub->held_line->base))
 		return false;
-	msg_free(&sub->held->base);
-	sub->held = NULL;
+	msg_free(&sub->held_line->base);
+	sub->held_line = NULL;
 	return true;
 }
 
-/* If this returns LOG_RECORD, the line is in sub->held, ready to be sent. */
+/* If this returns LOG_RECORD, the line is in sub->held_line, ready to be sent. */
 static int read_next_line(struct subscription *sub, struct source *src)
 {
 	/*
 	 * `finished` is computed before the read. Otherwise the container could write more and exit
 	 * between the two, and those lines would be lost.
 	 */
-	bool finished = !sub->request->follow ||
-			(sub->request->until_end && tasks_task_ended(sub->env->tasks, src->task));
+	bool finished = !sub->request->follow || (sub->request->until_end &&
+						  tasks_task_ended(sub->env->tasks, src->task_id));
 	struct log_record record;
 	struct sw_error err;
 	int result = src->reader != NULL ? log_reader_next(src->reader, &record, &err) : LOG_END;
 
 	if (result == LOG_RECORD) {
-		sub->held = line_of(sub, src, &record);
-	} else if (result == LOG_END && src->last_scan != sub->scans &&
-		   tasks_task_ended(sub->env->tasks, src->task)) {
-		/* The container was removed. An open file would keep its log on the disk. */
-		source_free(omap_remove(&sub->sources, omap_id(src->task)));
+		sub->held_line = new_log_line(sub, src, &record);
+	} else if (result == LOG_END && src->last_scan != sub->n_scans &&
+		   tasks_task_ended(sub->env->tasks, src->task_id)) {
+		/* The container was removed. Close its log, so that the disk space is freed. */
+		source_free(omap_remove(&sub->sources, omap_id(src->task_id)));
 	} else if (result < 0 || (result == LOG_END && finished)) {
 		log_reader_close(src->reader);
 		src->reader = NULL;
@@ -174,47 +178,48 @@ static bool is_finished(const struct subscription *sub)
 }
 
 /*
- * Sends lines task by task until there are no more. logs_on_writable or the timer resumes the
- * sending.
+ * Sends lines, task by task, until there are no more or the stream is full. The timer or
+ * logs_on_writable calls this again later.
  */
 static void send_lines(struct subscription *sub)
 {
-	unsigned lines = 0;
-	size_t idle = 0; /* consecutive sources that had no line */
+	unsigned n_lines = 0;
+	size_t n_idle = 0; /* consecutive sources that had no line */
 
-	if (sub->scans == 0 || sub->request->follow) {
-		sub->scans++;
+	if (sub->n_scans == 0 || sub->request->follow) {
+		sub->n_scans++;
 		tasks_each_container(sub->env->tasks, logs_on_container, sub);
 	}
 	while (send_held_line(sub)) {
-		struct omap_iter it = omap_seek(&sub->sources, omap_id(sub->current_task));
+		struct omap_iter it = omap_seek(&sub->sources, omap_id(sub->current_task_id));
 		struct source *src = omap_next(&it);
 
-		if (src == NULL && sub->current_task != 0) {
-			sub->current_task = 0;
+		if (src == NULL && sub->current_task_id != 0) {
+			sub->current_task_id = 0;
 			continue;
 		}
-		if (src == NULL || idle > omap_count(&sub->sources))
+		if (src == NULL || n_idle > omap_count(&sub->sources))
 			break;
-		if (lines++ > LINES_PER_TURN) { /* yield to the event loop */
+		if (n_lines++ > LINES_PER_TURN) { /* yield to the event loop */
 			sw_timer_set(&sub->poll, 0);
 			return;
 		}
-		sub->current_task = src->task;
+		sub->current_task_id = src->task_id;
 		switch (read_next_line(sub, src)) {
 		case LOG_RECORD:
-			idle = 0;
+			n_idle = 0;
 			break;
 		case LOG_LATER:
-			idle = 0;
-			lines = LINES_PER_TURN; /* the reader has used up its budget for this turn */
+			n_idle = 0;
+			/* The reader has reached its limit for one call, so yield soon. */
+			n_lines = LINES_PER_TURN;
 			break;
 		default:
-			sub->current_task++;
-			idle++;
+			sub->current_task_id++; /* omap_seek then finds the next source */
+			n_idle++;
 		}
 	}
-	if (sub->held != NULL)
+	if (sub->held_line != NULL)
 		return; /* logs_on_writable will resume sending */
 	if (is_finished(sub))
 		subscription_finish(sub);

@@ -1,6 +1,6 @@
 /*
- * Peer.Probe: checks whether published ports answer from here. A thread waits for the sockets. When
- * the caller disconnects or the agent stops, `cancel_fd` ends the wait.
+ * Peer.Probe: checks whether published ports can be reached from this host. A thread waits for the
+ * sockets. When the caller disconnects or the agent stops, `cancel_fd` ends the wait.
  */
 #include "agent/call/call.h"
 #include "agent/call/port_probe.h"
@@ -12,17 +12,19 @@
 
 #include <sys/eventfd.h>
 
-/* WORK_MS is long enough for all targets to time out, PROBE_CONCURRENT_MAX at a time. Partial
- * results are sent MARGIN_MS before the call's deadline. */
-enum { WORK_MS = 18000, MARGIN_MS = 1000 };
+/*
+ * PROBE_BUDGET_MS is long enough for all targets to time out, PROBE_CONCURRENT_MAX at a time.
+ * Partial results are sent MARGIN_MS before the call's deadline.
+ */
+enum { PROBE_BUDGET_MS = 18000, MARGIN_MS = 1000 };
 
 struct net_check {
 	struct call call;
 	struct sw_job job;
 	Pb__ProbeRequest *request;
 	Pb__ProbeReply *reply;
-	uint64_t until_ms; /* monotonic time at which probing ends */
-	int cancel_fd;     /* becomes readable when the caller disconnects */
+	uint64_t deadline_ms; /* monotonic time at which probing ends */
+	int cancel_fd;        /* becomes readable when the caller disconnects */
 };
 
 static void probe_work(struct sw_job *job)
@@ -30,7 +32,7 @@ static void probe_work(struct sw_job *job)
 	struct net_check *check = container_of(job, struct net_check, job);
 
 	port_probe(check->request->targets, check->reply->results, check->reply->n_results,
-		   check->until_ms, check->cancel_fd);
+		   check->deadline_ms, check->cancel_fd);
 }
 
 static void net_check_on_probed(struct sw_job *job)
@@ -69,13 +71,14 @@ static Pb__ProbeReply *new_reply(size_t n)
 	return r;
 }
 
-static uint64_t probe_time_ms(const struct rpc_stream *s, uint64_t now_ms)
+/* Returns how long probing may take, so that the reply still meets the call's deadline. */
+static uint64_t probe_duration_ms(const struct rpc_stream *s, uint64_t now_ms)
 {
-	uint64_t deadline = rpc_stream_deadline(s), until = now_ms + MARGIN_MS;
+	uint64_t call_deadline_ms = rpc_stream_deadline(s), earliest_reply_ms = now_ms + MARGIN_MS;
 
-	if (deadline == 0 || deadline > until + WORK_MS)
-		return WORK_MS;
-	return deadline > until ? deadline - until : 0;
+	if (call_deadline_ms == 0 || call_deadline_ms > earliest_reply_ms + PROBE_BUDGET_MS)
+		return PROBE_BUDGET_MS;
+	return call_deadline_ms > earliest_reply_ms ? call_deadline_ms - earliest_reply_ms : 0;
 }
 
 void net_check_on_probe(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -96,7 +99,7 @@ void net_check_on_probe(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	check = call_new(env, s, &ops, &kind, sizeof *check);
 	if (check == NULL)
 		return;
-	check->until_ms = sw_mono_ms() + probe_time_ms(s, uv_now(env->loop));
+	check->deadline_ms = sw_mono_ms() + probe_duration_ms(s, uv_now(env->loop));
 	check->cancel_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	check->request = msg_clone_of(Pb__ProbeRequest, request);
 	check->reply = new_reply(request->n_targets);

@@ -20,7 +20,7 @@
 
 static const struct transport {
 	int type;
-	uint64_t wait_ms;
+	uint64_t timeout_ms;
 	Pb__ProbeOutcome timeout_outcome; /* the outcome if there is no answer */
 } transports[] = {
 	[PB__PROTOCOL__TCP] = {SOCK_STREAM, PROBE_TCP_MS, PB__PROBE_OUTCOME__PROBE_SILENT},
@@ -30,16 +30,17 @@ static const struct transport {
 struct attempt {
 	int fd;
 	size_t target_index;
-	uint64_t started_us, until_us;
+	uint64_t started_us, deadline_us;
 };
 
 struct port_probe {
 	Pb__ProbeTarget *const *targets;
 	Pb__ProbeResult *const *results;
-	size_t n, next; /* the number of targets, and the index of the next one to try */
-	struct attempt open[PROBE_CONCURRENT_MAX];
-	size_t n_open;
-	uint64_t until_us;
+	size_t n_targets;
+	size_t next_target;                            /* index of the next one to try */
+	struct attempt attempts[PROBE_CONCURRENT_MAX]; /* those in progress */
+	size_t n_attempts;
+	uint64_t deadline_us;
 };
 
 /* ---- addresses ---- */
@@ -77,16 +78,16 @@ static bool is_loopback(const union address *a)
 
 static bool is_same_address(const struct sockaddr *interface, const union address *a)
 {
-	union address b = {0};
+	union address other = {0};
 
 	if (interface == NULL || interface->sa_family != a->any.sa_family)
 		return false;
 	if (interface->sa_family == AF_INET) {
-		memcpy(&b.ipv4, interface, sizeof b.ipv4);
-		return b.ipv4.sin_addr.s_addr == a->ipv4.sin_addr.s_addr;
+		memcpy(&other.ipv4, interface, sizeof other.ipv4);
+		return other.ipv4.sin_addr.s_addr == a->ipv4.sin_addr.s_addr;
 	}
-	memcpy(&b.ipv6, interface, sizeof b.ipv6);
-	return memcmp(&b.ipv6.sin6_addr, &a->ipv6.sin6_addr, sizeof b.ipv6.sin6_addr) == 0;
+	memcpy(&other.ipv6, interface, sizeof other.ipv6);
+	return memcmp(&other.ipv6.sin6_addr, &a->ipv6.sin6_addr, sizeof other.ipv6.sin6_addr) == 0;
 }
 
 /*
@@ -100,8 +101,8 @@ static bool is_host_address(const union address *a)
 
 	if (found || getifaddrs(&interfaces) != 0)
 		return found;
-	for (const struct ifaddrs *i = interfaces; i != NULL && !found; i = i->ifa_next)
-		found = is_same_address(i->ifa_addr, a);
+	for (const struct ifaddrs *ifa = interfaces; ifa != NULL && !found; ifa = ifa->ifa_next)
+		found = is_same_address(ifa->ifa_addr, a);
 	freeifaddrs(interfaces);
 	return found;
 }
@@ -114,13 +115,13 @@ static void set_failure(Pb__ProbeResult *r, const char *reason)
 	msg_set_str(&r->error, reason);
 }
 
-static void set_errno_result(Pb__ProbeResult *r, int sys)
+static void set_errno_result(Pb__ProbeResult *r, int errnum)
 {
-	const char *text = strerrordesc_np(sys); /* strerror is not thread-safe */
+	const char *text = strerrordesc_np(errnum); /* strerror is not thread-safe */
 
-	if (sys == ECONNREFUSED)
+	if (errnum == ECONNREFUSED)
 		r->outcome = PB__PROBE_OUTCOME__PROBE_REFUSED;
-	else if (sys == ETIMEDOUT)
+	else if (errnum == ETIMEDOUT)
 		r->outcome = PB__PROBE_OUTCOME__PROBE_SILENT;
 	else
 		set_failure(r, text != NULL ? text : "unknown error");
@@ -130,13 +131,13 @@ static void record_result(struct port_probe *probe, struct attempt *a, uint64_t 
 {
 	Pb__ProbeResult *result = probe->results[a->target_index];
 	socklen_t size = sizeof(int);
-	int sys = 0;
+	int errnum = 0;
 
 	result->us = (uint32_t)(now_us - a->started_us);
-	if (getsockopt(a->fd, SOL_SOCKET, SO_ERROR, &sys, &size) != 0)
-		sys = errno;
-	if (sys != 0)
-		set_errno_result(result, sys);
+	if (getsockopt(a->fd, SOL_SOCKET, SO_ERROR, &errnum, &size) != 0)
+		errnum = errno;
+	if (errnum != 0)
+		set_errno_result(result, errnum);
 	else
 		result->outcome = PB__PROBE_OUTCOME__PROBE_OK;
 }
@@ -157,63 +158,65 @@ static void begin_attempt(struct port_probe *probe, size_t target_index)
 {
 	const Pb__ProbeTarget *t = probe->targets[target_index];
 	Pb__ProbeResult *result = probe->results[target_index];
-	union address a;
-	socklen_t size = parse_target(t, &a);
+	union address addr;
+	socklen_t size = parse_target(t, &addr);
 	uint64_t now_us = sw_mono_us();
 	sw_autoclose int fd = -1;
-	int sys;
+	int errnum;
 
 	if (size == 0 || (size_t)t->protocol >= SW_COUNT(transports)) {
 		set_failure(result, size == 0 ? "invalid address or port" : "neither TCP nor UDP");
 		return;
 	}
-	if (t->own && !is_host_address(&a)) {
+	if (t->own && !is_host_address(&addr)) {
 		result->outcome = PB__PROBE_OUTCOME__PROBE_ELSEWHERE;
 		return;
 	}
-	fd = socket(a.any.sa_family, transports[t->protocol].type | SOCK_CLOEXEC | SOCK_NONBLOCK,
+	fd = socket(addr.any.sa_family, transports[t->protocol].type | SOCK_CLOEXEC | SOCK_NONBLOCK,
 		    0);
-	sys = fd < 0 ? errno : send_probe(fd, t, &a, size);
-	if (sys != 0) {
-		set_errno_result(result, sys);
+	errnum = fd < 0 ? errno : send_probe(fd, t, &addr, size);
+	if (errnum != 0) {
+		set_errno_result(result, errnum);
 		return;
 	}
-	probe->open[probe->n_open++] =
+	probe->attempts[probe->n_attempts++] =
 		(struct attempt){take_fd(&fd), target_index, now_us,
-				 now_us + transports[t->protocol].wait_ms * 1000};
+				 now_us + transports[t->protocol].timeout_ms * 1000};
 }
 
 /*
- * Handles sockets with events and those that timed out. The last attempt moves into the slot of a
- * closed one.
+ * Ends the attempts that have a result or have timed out. Iterates backwards, because an ended
+ * attempt is replaced by the last one in the array.
  */
 static void finish_attempts(struct port_probe *probe, const struct pollfd *fds)
 {
 	uint64_t now_us = sw_mono_us();
 
-	for (size_t i = probe->n_open; i-- > 0;) {
-		struct attempt *a = &probe->open[i];
+	for (size_t i = probe->n_attempts; i-- > 0;) {
+		struct attempt *a = &probe->attempts[i];
 
 		if (fds[i].revents != 0)
 			record_result(probe, a, now_us);
-		else if (now_us >= a->until_us)
+		else if (now_us >= a->deadline_us)
 			probe->results[a->target_index]->outcome =
 				transports[probe->targets[a->target_index]->protocol]
 					.timeout_outcome;
 		else
 			continue;
 		close(a->fd);
-		*a = probe->open[--probe->n_open];
+		*a = probe->attempts[--probe->n_attempts];
 	}
 }
 
-static int wait_ms(const struct port_probe *probe)
+static int poll_timeout_ms(const struct port_probe *probe)
 {
-	uint64_t now_us = sw_mono_us(), earliest = probe->until_us;
+	uint64_t now_us = sw_mono_us(), earliest_us = probe->deadline_us;
 
-	for (size_t i = 0; i < probe->n_open; i++)
-		earliest = probe->open[i].until_us < earliest ? probe->open[i].until_us : earliest;
-	return earliest > now_us ? (int)((earliest - now_us + 999) / 1000) : 0;
+	for (size_t i = 0; i < probe->n_attempts; i++)
+		earliest_us = probe->attempts[i].deadline_us < earliest_us
+				      ? probe->attempts[i].deadline_us
+				      : earliest_us;
+	return earliest_us > now_us ? (int)((earliest_us - now_us + 999) / 1000) : 0;
 }
 
 /* Returns false if the caller has cancelled. */
@@ -221,34 +224,35 @@ static bool poll_attempts(struct port_probe *probe, int cancel_fd)
 {
 	struct pollfd fds[PROBE_CONCURRENT_MAX + 1];
 
-	for (size_t i = 0; i < probe->n_open; i++)
-		fds[i] = (struct pollfd){probe->open[i].fd,
-					 probe->targets[probe->open[i].target_index]->protocol ==
-							 PB__PROTOCOL__TCP
-						 ? POLLOUT
-						 : POLLIN,
-					 0};
-	fds[probe->n_open] = (struct pollfd){cancel_fd, POLLIN, 0};
-	if (poll(fds, probe->n_open + 1, wait_ms(probe)) < 0)
+	for (size_t i = 0; i < probe->n_attempts; i++)
+		fds[i] =
+			(struct pollfd){probe->attempts[i].fd,
+					probe->targets[probe->attempts[i].target_index]->protocol ==
+							PB__PROTOCOL__TCP
+						? POLLOUT
+						: POLLIN,
+					0};
+	fds[probe->n_attempts] = (struct pollfd){cancel_fd, POLLIN, 0};
+	if (poll(fds, probe->n_attempts + 1, poll_timeout_ms(probe)) < 0)
 		return errno == EINTR;
-	if (fds[probe->n_open].revents != 0)
+	if (fds[probe->n_attempts].revents != 0)
 		return false;
 	finish_attempts(probe, fds);
 	return true;
 }
 
 void port_probe(Pb__ProbeTarget *const *targets, Pb__ProbeResult *const *results, size_t n,
-		uint64_t until_ms, int cancel_fd)
+		uint64_t deadline_ms, int cancel_fd)
 {
-	struct port_probe probe = {.targets = targets, .results = results, .n = n};
+	struct port_probe probe = {.targets = targets, .results = results, .n_targets = n};
 
-	probe.until_us = until_ms * 1000;
+	probe.deadline_us = deadline_ms * 1000;
 	do
-		while (probe.next < n && probe.n_open < PROBE_CONCURRENT_MAX &&
-		       sw_mono_us() < probe.until_us)
-			begin_attempt(&probe, probe.next++);
-	while (probe.n_open > 0 && sw_mono_us() < probe.until_us &&
+		while (probe.next_target < n && probe.n_attempts < PROBE_CONCURRENT_MAX &&
+		       sw_mono_us() < probe.deadline_us)
+			begin_attempt(&probe, probe.next_target++);
+	while (probe.n_attempts > 0 && sw_mono_us() < probe.deadline_us &&
 	       poll_attempts(&probe, cancel_fd));
-	while (probe.n_open > 0)
-		close(probe.open[--probe.n_open].fd);
+	while (probe.n_attempts > 0)
+		close(probe.attempts[--probe.n_attempts].fd);
 }

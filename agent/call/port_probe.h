@@ -9,8 +9,8 @@
 
 /**
  * Fills the `n` results, which the caller has initialised. Targets that are not tried before
- * `until_ms` (on the clock of sw_mono_ms) or before `cancel_fd` becomes readable are left as
+ * `deadline_ms` (on the clock of sw_mono_ms) or before `cancel_fd` becomes readable are left as
  * PROBE_NOT_TRIED. A negative `cancel_fd` is ignored.
  */
 void port_probe(Pb__ProbeTarget *const *targets, Pb__ProbeResult *const *results, size_t n,
-		uint64_t until_ms, int cancel_fd);
+		uint64_t deadline_ms, int cancel_fd);

@@ -13,11 +13,11 @@ static bool file_on_data(struct relay *r, const void *p, size_t n)
 	return f->owner->ops->on_data(f->owner, (enum stdio_channel)(f - f->owner->files), p, n);
 }
 
-static void file_on_eof(struct relay *r, int sys)
+static void file_on_eof(struct relay *r, int errnum)
 {
 	struct stdio *io = container_of(r, struct stdio_file, relay)->owner;
 
-	(void)sys;
+	(void)errnum;
 	io->ops->on_eof(io);
 }
 

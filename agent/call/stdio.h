@@ -37,12 +37,15 @@ struct stdio {
 	struct stdio_file files[STDIO_FILES];
 };
 
-/** A descriptor is -1 if its pipe does not exist. */
+/** The two ends of each channel's pipe. A descriptor is -1 if its pipe does not exist. */
 struct stdio_pipes {
 	int child[STDIO_FILES], ours[STDIO_FILES];
 };
 
-/** Creates the wanted pipes. Always call stdio_adopt_pipes afterwards, even if this fails. */
+/**
+ * Creates a pipe for each channel set in `wanted`. Always call stdio_adopt_pipes afterwards, even
+ * if this fails.
+ */
 int stdio_make_pipes(struct stdio_pipes *p, const bool wanted[STDIO_FILES],
 		     struct sw_error *err) SW_MUST_CHECK;
 /**
@@ -52,7 +55,9 @@ int stdio_make_pipes(struct stdio_pipes *p, const bool wanted[STDIO_FILES],
 void stdio_adopt_pipes(struct stdio *io, struct stdio_pipes *p, bool started);
 /** Starts relaying a descriptor. A terminal uses STDIO_OUT for both input and output. */
 void stdio_open(struct stdio *io, enum stdio_channel channel, int takes_fd);
-/** Writes to the program. Pauses the caller's stream if the program can't take it all now. */
+/**
+ * Writes to the program. Pauses the caller's stream if the program can't accept all the data now.
+ */
 void stdio_write(struct stdio *io, enum stdio_channel channel, const void *p, size_t n);
 /** Closes the program's input once the pending data has been written. */
 void stdio_end_input(struct stdio *io);
@@ -60,6 +65,7 @@ void stdio_end_input(struct stdio *io);
 void stdio_resume(struct stdio *io);
 /** Whether all of the program's output has been sent, and no more will come. */
 bool stdio_is_finished(const struct stdio *io);
-/** Closes every file. Further output of the program is lost. It is safe to call this more than
- * once. */
+/**
+ * Closes every file. Further output of the program is lost. It is safe to call this more than once.
+ */
 void stdio_close(struct stdio *io);

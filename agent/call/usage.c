@@ -1,4 +1,6 @@
-/* Peer.Usage: the resources that this host and its tasks use. A thread reads the counters. */
+/*
+ * Peer.Usage: reports the resources that this host and its tasks use. A thread reads the counters.
+ */
 #include "agent/call/call.h"
 
 #include "base/clock.h"
@@ -15,10 +17,10 @@
 struct usage {
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	struct sw_job job;
-	const char *state_dir; /* set if the request is about the host */
+	const char *state_dir; /* NULL unless the request is for the host's usage */
 	Pb__NodeUsage *reply;
 	pid_t *pids; /* processes of reply->tasks, in the same order */
-	size_t cap;
+	size_t pids_cap;
 	uint64_t task_filter; /* the task to measure, or 0 for all tasks */
 };
 
@@ -35,29 +37,29 @@ static void usage_on_container(const Pb__TaskAssignment *a, const struct rt_cont
 	t->task_id = a->task->id;
 	t->service_id = a->task->service_id;
 	t->name = tasks_name(a);
-	sw_grow(u->pids, u->cap, u->reply->n_tasks + 1);
+	sw_grow(u->pids, u->pids_cap, u->reply->n_tasks + 1);
 	u->pids[u->reply->n_tasks] = rt_pid(c);
 	msg_add(&u->reply->tasks, &u->reply->n_tasks, t);
 }
 
-static void host_read_cpu(Pb__HostUsage *h)
+static void read_host_cpu(Pb__HostUsage *h)
 {
-	/* Only the first FIELDS columns are summed, because they already include the rest. */
-	enum { IDLE = 3, IOWAIT, FIELDS = 8 };
+	/* Columns of /proc/stat. The later ones (guest time) are already included in these. */
+	enum { IDLE = 3, IOWAIT, N_COLUMNS = 8 };
 	FILE *f = fopen("/proc/stat", "re");
 	uint64_t ticks;
 
 	if (f == NULL)
 		return;
-	for (int i = 0; i < FIELDS && fscanf(f, i == 0 ? "cpu %" SCNu64 : "%" SCNu64, &ticks) == 1;
-	     i++) {
+	for (int i = 0;
+	     i < N_COLUMNS && fscanf(f, i == 0 ? "cpu %" SCNu64 : "%" SCNu64, &ticks) == 1; i++) {
 		h->cpu_total += ticks;
 		h->cpu_busy += i == IDLE || i == IOWAIT ? 0 : ticks;
 	}
 	fclose(f);
 }
 
-static void host_read_memory(Pb__HostUsage *h)
+static void read_host_memory(Pb__HostUsage *h)
 {
 	FILE *f = fopen("/proc/meminfo", "re");
 	uint64_t total, available;
@@ -70,13 +72,13 @@ static void host_read_memory(Pb__HostUsage *h)
 	fclose(f);
 }
 
-static Pb__HostUsage *host_read(const char *state_dir)
+static Pb__HostUsage *read_host_usage(const char *state_dir)
 {
 	Pb__HostUsage *h = msg_new(&pb__host_usage__descriptor);
 	struct statvfs fs;
 
-	host_read_cpu(h);
-	host_read_memory(h);
+	read_host_cpu(h);
+	read_host_memory(h);
 	if (statvfs(state_dir, &fs) == 0) {
 		h->disk_used = (uint64_t)(fs.f_blocks - fs.f_bfree) * fs.f_frsize;
 		h->disk_total = h->disk_used + (uint64_t)fs.f_bavail * fs.f_frsize;
@@ -92,7 +94,7 @@ static void usage_work(struct sw_job *job)
 	if (sysinfo(&si) == 0)
 		u->reply->memory = (uint64_t)si.totalram * si.mem_unit;
 	if (u->state_dir != NULL)
-		u->reply->host = host_read(u->state_dir);
+		u->reply->host = read_host_usage(u->state_dir);
 	u->reply->time_ns = sw_mono_ms() * 1000000;
 	for (size_t i = 0; i < u->reply->n_tasks; i++) {
 		Pb__TaskUsage *t = u->reply->tasks[i];

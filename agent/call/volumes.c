@@ -18,8 +18,8 @@ struct scan {
 	struct sw_job job;
 	Pb__VolumesRequest *request;
 	Pb__NodeUsage *reply;
-	struct sw_strmap names; /* container ID -> task name */
-	struct sw_strmap live;  /* the containers that should keep running */
+	struct sw_strmap task_names;      /* container ID -> task name */
+	struct sw_strmap live_containers; /* IDs of containers that should keep running */
 };
 
 static void volumes_on_container(const Pb__TaskAssignment *a, const struct rt_container *c,
@@ -27,9 +27,9 @@ static void volumes_on_container(const Pb__TaskAssignment *a, const struct rt_co
 {
 	struct scan *scan = arg;
 
-	free(sw_strmap_set(&scan->names, rt_id(c), tasks_name(a)));
+	free(sw_strmap_set(&scan->task_names, rt_id(c), tasks_name(a)));
 	if (a->task->desired <= PB__TASK_STATE__TASK_RUNNING)
-		sw_strmap_set(&scan->live, rt_id(c), scan);
+		sw_strmap_set(&scan->live_containers, rt_id(c), scan);
 }
 
 static void add_volume_usage(struct scan *scan, const char *name, const char *error, bool removed)
@@ -38,19 +38,20 @@ static void add_volume_usage(struct scan *scan, const char *name, const char *er
 	char **users = vol_users(scan->env->volumes, name);
 
 	pb__volume_usage__init(v);
-	sw_autofree char *folder = sw_asprintf("%s/volumes/%s/_data", scan->env->state_dir, name);
+	sw_autofree char *mountpoint =
+		sw_asprintf("%s/volumes/%s/_data", scan->env->state_dir, name);
 
 	msg_set_str(&v->name, name);
-	msg_set_str(&v->mountpoint, folder);
+	msg_set_str(&v->mountpoint, mountpoint);
 	msg_set_str(&v->error, error);
 	v->removed = removed;
 	v->releasing = sw_strv_len(users) > 0;
 	v->users = sw_new_n(char *, sw_strv_len(users));
 	for (size_t i = 0; users != NULL && users[i] != NULL; i++) {
-		const char *task = sw_strmap_get(&scan->names, users[i]);
+		const char *task_name = sw_strmap_get(&scan->task_names, users[i]);
 
-		v->users[v->n_users++] = sw_strdup(task != NULL ? task : users[i]);
-		v->releasing &= sw_strmap_get(&scan->live, users[i]) == NULL;
+		v->users[v->n_users++] = sw_strdup(task_name != NULL ? task_name : users[i]);
+		v->releasing &= sw_strmap_get(&scan->live_containers, users[i]) == NULL;
 	}
 	msg_add(&scan->reply->volumes, &scan->reply->n_volumes, v);
 	sw_strv_free(users);
@@ -93,8 +94,8 @@ static void volumes_on_scanned(struct sw_job *job)
 	}
 	msg_free(&scan->reply->base);
 	msg_free(&scan->request->base);
-	sw_strmap_fini(&scan->names, free);
-	sw_strmap_fini(&scan->live, NULL);
+	sw_strmap_fini(&scan->task_names, free);
+	sw_strmap_fini(&scan->live_containers, NULL);
 	free(scan);
 }
 

@@ -9,10 +9,10 @@
 #include <stdio.h>
 #include <string.h>
 
-static bool is_usable(const struct ifaddrs *i)
+static bool is_usable(const struct ifaddrs *ifa)
 {
-	return i->ifa_addr != NULL && i->ifa_addr->sa_family == AF_INET &&
-	       (i->ifa_flags & IFF_UP) != 0 && (i->ifa_flags & IFF_LOOPBACK) == 0;
+	return ifa->ifa_addr != NULL && ifa->ifa_addr->sa_family == AF_INET &&
+	       (ifa->ifa_flags & IFF_UP) != 0 && (ifa->ifa_flags & IFF_LOOPBACK) == 0;
 }
 
 /* Finds the address of the named interface or, if `name` is NULL, the host's only address. */
@@ -23,10 +23,10 @@ static int interface_address(const char *name, char ret[64], struct sw_error *er
 
 	if (getifaddrs(&interfaces) < 0)
 		return sw_fail(err, SW_EIO, "this host's addresses can't be read");
-	for (struct ifaddrs *i = interfaces; i != NULL; i = i->ifa_next) {
-		const struct sockaddr_in *in = (const struct sockaddr_in *)i->ifa_addr;
+	for (struct ifaddrs *ifa = interfaces; ifa != NULL; ifa = ifa->ifa_next) {
+		const struct sockaddr_in *in = (const struct sockaddr_in *)ifa->ifa_addr;
 
-		if (!is_usable(i) || (name != NULL && !sw_streq(i->ifa_name, name)))
+		if (!is_usable(ifa) || (name != NULL && !sw_streq(ifa->ifa_name, name)))
 			continue;
 		if (n_found++ == 0)
 			inet_ntop(AF_INET, &in->sin_addr, ret, 64);
@@ -45,21 +45,21 @@ static int interface_address(const char *name, char ret[64], struct sw_error *er
 	return 0;
 }
 
-int host_address(const char *given, unsigned default_port, char ret_host[64], unsigned *ret_port,
+int host_address(const char *text, unsigned default_port, char ret_host[64], unsigned *ret_port,
 		 struct sw_error *err)
 {
-	const char *colon = given != NULL ? strrchr(given, ':') : NULL;
+	const char *colon = text != NULL ? strrchr(text, ':') : NULL;
 	sw_autofree char *host = NULL;
 	struct in_addr in;
 	uint64_t port = default_port;
 
-	if (sw_is_empty(given)) {
+	if (sw_is_empty(text)) {
 		*ret_port = default_port;
 		return interface_address(NULL, ret_host, err);
 	}
-	host = colon != NULL ? sw_strndup(given, (size_t)(colon - given)) : sw_strdup(given);
+	host = colon != NULL ? sw_strndup(text, (size_t)(colon - text)) : sw_strdup(text);
 	if (colon != NULL && (!sw_parse_u64(colon + 1, 65535, &port) || port == 0))
-		return sw_fail(err, SW_EINVAL, "%s: \"%s\" is not a port", given, colon + 1);
+		return sw_fail(err, SW_EINVAL, "%s: \"%s\" is not a port", text, colon + 1);
 	*ret_port = (unsigned)port;
 	if (inet_pton(AF_INET, host, &in) != 1)
 		return interface_address(host, ret_host, err);
@@ -68,7 +68,8 @@ int host_address(const char *given, unsigned default_port, char ret_host[64], un
 }
 
 /*
- * The source address of packets that take the default route. Connecting a UDP socket sends nothing.
+ * Finds the source address of the default route by connecting a UDP socket to an arbitrary remote
+ * address. No packet is sent.
  */
 static bool default_route_address(char ret[64])
 {
@@ -82,7 +83,7 @@ static bool default_route_address(char ret[64])
 	       inet_ntop(AF_INET, &from.sin_addr, ret, 64) != NULL;
 }
 
-static bool has_address(const char *address)
+static bool host_has_address(const char *address)
 {
 	struct ifaddrs *interfaces = NULL;
 	struct in_addr in;
@@ -90,24 +91,24 @@ static bool has_address(const char *address)
 
 	if (inet_pton(AF_INET, address, &in) != 1 || getifaddrs(&interfaces) < 0)
 		return false;
-	for (struct ifaddrs *i = interfaces; i != NULL; i = i->ifa_next)
-		found |= is_usable(i) &&
-			 ((const struct sockaddr_in *)i->ifa_addr)->sin_addr.s_addr == in.s_addr;
+	for (struct ifaddrs *ifa = interfaces; ifa != NULL; ifa = ifa->ifa_next)
+		found |= is_usable(ifa) &&
+			 ((const struct sockaddr_in *)ifa->ifa_addr)->sin_addr.s_addr == in.s_addr;
 	freeifaddrs(interfaces);
 	return found;
 }
 
-int host_address_resolve(const char *given, const char *last, char ret_host[64],
+int host_address_resolve(const char *advertise, const char *previous, char ret_host[64],
 			 struct sw_error *err)
 {
-	unsigned port;
+	unsigned unused_port;
 
-	if (sw_is_empty(given) && last != NULL && has_address(last)) {
-		snprintf(ret_host, 64, "%s", last);
+	if (sw_is_empty(advertise) && previous != NULL && host_has_address(previous)) {
+		snprintf(ret_host, 64, "%s", previous);
 		return 0;
 	}
-	if (host_address(given, 1, ret_host, &port, err) == 0 ||
-	    (sw_is_empty(given) && default_route_address(ret_host)))
+	if (host_address(advertise, 1, ret_host, &unused_port, err) == 0 ||
+	    (sw_is_empty(advertise) && default_route_address(ret_host)))
 		return 0;
 	return err->code;
 }

@@ -9,17 +9,17 @@
  * Converts "10.0.0.1", "10.0.0.1:2377" or an interface name to an address and a port. NULL selects
  * the only address that this host has besides loopback.
  */
-int host_address(const char *given, unsigned default_port, char ret_host[64], unsigned *ret_port,
+int host_address(const char *text, unsigned default_port, char ret_host[64], unsigned *ret_port,
 		 struct sw_error *err) SW_MUST_CHECK;
 /**
- * Resolves the address or interface that was given to init or join. The agent does this at each
- * start, because an interface's address may change. If nothing was given, the result is `last` (may
- * be NULL) if this host still has that address, or else the host's only address. If the host has
- * several, the source address of the default route is used.
+ * Resolves `advertise`, the address or interface that was given to init or join. The agent does
+ * this at each start, because an interface's address may change. If nothing was given, the result
+ * is `previous` (may be NULL) if this host still has that address, or else the host's only address.
+ * If the host has several, the source address of the default route is used.
  */
-int host_address_resolve(const char *given, const char *last, char ret_host[64],
+int host_address_resolve(const char *advertise, const char *previous, char ret_host[64],
 			 struct sw_error *err) SW_MUST_CHECK;
-/** The port in "0.0.0.0:2377", or the default. */
+/** Returns the port of an address such as "0.0.0.0:2377", or `default_port` if it has none. */
 unsigned host_port(const char *address, unsigned default_port);
 /** Whether a program can listen on the TCP port. */
 bool host_port_is_free(unsigned port);

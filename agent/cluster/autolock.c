@@ -33,7 +33,7 @@ static int share_with_manager(const struct autolock *a, const char *path, struct
 	return 0;
 }
 
-/* The file appears atomically, with its group already set. */
+/* Writes the decrypted disk key to `run_dir`. The file appears atomically, with its group set. */
 static int publish_disk_key(const struct autolock *a, const char *disk_key, struct sw_error *err)
 {
 	sw_autofree char *temporary = sw_asprintf("%s.new", a->unlocked_path);
@@ -54,7 +54,9 @@ int autolock_open(struct autolock *a, const char *unlock_key, struct sw_error *e
 	int rc = 0;
 
 	if (!sw_path_exists(a->stored_path)) {
-		/* the agent's last run may have been killed while the node was leaving */
+		/*
+		 * An agent killed while the node was leaving may have left a decrypted key behind.
+		 */
 		autolock_forget(a);
 		return 0;
 	}
@@ -72,7 +74,11 @@ int autolock_open(struct autolock *a, const char *unlock_key, struct sw_error *e
 	return rc;
 }
 
-static bool is_unlock_key(const struct autolock *a, const char *unlock_key)
+/*
+ * Whether the stored disk key can be read with `unlock_key`. If it is stored unencrypted, any key
+ * works, and so does NULL.
+ */
+static bool can_unlock_with(const struct autolock *a, const char *unlock_key)
 {
 	char *disk_key = NULL;
 	int rc = keyfile_read_with(unlock_key, a->stored_path, &disk_key, NULL, NULL);
@@ -82,16 +88,17 @@ static bool is_unlock_key(const struct autolock *a, const char *unlock_key)
 }
 
 /*
- * Stores the disk key, encrypted with `unlock_key`, and creates it if there is none. This must
- * happen before anything is encrypted with the disk key. If `unlock_key` is NULL, the disk key is
- * stored unencrypted.
+ * Stores the disk key encrypted with `unlock_key`, first creating the disk key if there is none.
+ * This must happen before anything is encrypted with the disk key. If `unlock_key` is NULL, the
+ * disk key is stored unencrypted.
  */
 static int store_disk_key(const struct autolock *a, const char *unlock_key, struct sw_error *err)
 {
 	char *disk_key = NULL;
 	int rc = 0;
 
-	if (is_unlock_key(a, unlock_key) && (unlock_key == NULL || !is_unlock_key(a, NULL)))
+	/* Nothing to do if the file is already stored that way. */
+	if (can_unlock_with(a, unlock_key) && (unlock_key == NULL || !can_unlock_with(a, NULL)))
 		return 0;
 	if (sw_path_exists(a->stored_path))
 		rc = keyfile_read_with(NULL, a->unlocked_path, &disk_key, NULL, err);
@@ -106,7 +113,7 @@ static int store_disk_key(const struct autolock *a, const char *unlock_key, stru
 	return rc;
 }
 
-/* Every step can be repeated, so if the agent is killed midway, it finishes after its restart. */
+/* Every step is idempotent, so an agent that is killed midway finishes after its restart. */
 static int enable_lock(struct autolock *a, const char *unlock_key, struct sw_error *err)
 {
 	int rc;
@@ -122,7 +129,7 @@ static int enable_lock(struct autolock *a, const char *unlock_key, struct sw_err
 
 /*
  * A demoted manager discards its disk key, so that nobody can decrypt what is left of its deleted
- * log.
+ * Raft log. This is postponed until the manager's state has been deleted.
  */
 static int discard_disk_key(struct autolock *a, struct sw_error *err)
 {
@@ -144,6 +151,7 @@ static void apply_setting(struct autolock *a)
 	struct sw_error err;
 	int rc = 0;
 
+	/* Only managers receive the unlock key; on a worker, `enabled` comes without one. */
 	if (!sw_is_empty(a->setting->key))
 		rc = enable_lock(a, a->setting->key, &err);
 	else if (sw_path_exists(a->stored_path))

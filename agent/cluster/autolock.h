@@ -3,7 +3,7 @@
  *
  * The keys are encrypted with this node's disk key (proto/pki/keyfile.h), and the disk key with the
  * unlock key. Changing the unlock key therefore takes only one atomic write. The decrypted disk key
- * is kept in `run_dir`, a tmpfs. The node therefore stays unlocked when the agent or the manager
+ * is kept in `run_dir`, a tmpfs. As a result, the node stays unlocked when the agent or the manager
  * restarts, but a restart of the host locks it.
  */
 #pragma once
@@ -34,6 +34,7 @@ struct autolock *autolock_new(const struct autolock_env *env);
 int autolock_open(struct autolock *a, const char *unlock_key, struct sw_error *err) SW_MUST_CHECK;
 /** Changes the files to match the cluster's setting, now or as soon as that is possible. */
 void autolock_apply_setting(struct autolock *a, const Pb__Autolock *setting);
-/** Discards the setting and the decrypted disk key. Call this after the node has left its
- * cluster. */
+/**
+ * Discards the setting and the decrypted disk key. Call this after the node has left its cluster.
+ */
 void autolock_forget(struct autolock *a);

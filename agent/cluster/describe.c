@@ -20,14 +20,14 @@ enum { CGROUP2_MAGIC = 0x63677270, MAX_ROUTES = 256 };
 
 static const char *cgroup_kind(void)
 {
-	struct statfs s;
+	struct statfs fs;
 
-	if (statfs("/sys/fs/cgroup", &s) == 0 && s.f_type == CGROUP2_MAGIC)
+	if (statfs("/sys/fs/cgroup", &fs) == 0 && fs.f_type == CGROUP2_MAGIC)
 		return "v2";
 	return sw_path_exists("/sys/fs/cgroup/unified") ? "hybrid" : "v1";
 }
 
-/* Docker's names for architectures. */
+/* Translates the kernel's name for an architecture to Docker's. */
 static const char *arch_name(const char *machine)
 {
 	static const char *const names[][2] = {
@@ -59,19 +59,19 @@ static void add_routes(Pb__NodeDescription *d)
 	for (size_t i = 0; i < n && d->n_routes < MAX_ROUTES; i++) {
 		struct in_addr in = {htonl(routes[i].address)};
 		char text[EGRESS_TEXT_SIZE], address[INET_ADDRSTRLEN];
-		bool known = false;
+		bool is_duplicate = false;
 
 		/*
-		 * Skips host routes, and our own routes (198.18.0.0/15) between gates, the
-		 * namespaces through which each host's published ports and egress pass.
+		 * Skip host routes, and the routes in 198.18.0.0/15, which we use internally
+		 * (overlay/plan_gate.c).
 		 */
 		if ((routes[i].address & 0xfffe0000) == 0xc6120000 || routes[i].prefix == 32)
 			continue;
 		inet_ntop(AF_INET, &in, address, sizeof address);
 		snprintf(text, sizeof text, "%s/%u", address, routes[i].prefix);
-		for (size_t k = 0; k < d->n_routes && !known; k++)
-			known = sw_streq(d->routes[k], text);
-		if (!known)
+		for (size_t k = 0; k < d->n_routes && !is_duplicate; k++)
+			is_duplicate = sw_streq(d->routes[k], text);
+		if (!is_duplicate)
 			msg_add_str(&d->routes, &d->n_routes, text);
 	}
 }
@@ -116,13 +116,14 @@ Pb__NodeDescription *describe_node(const struct describe_host *info)
 {
 	Pb__NodeDescription *description = sw_new(Pb__NodeDescription);
 	char *const *labels = info->labels, *const *generic = info->generic;
-	char host[256] = "";
+	char kernel_hostname[256] = "";
 	struct utsname u;
 
 	pb__node_description__init(description);
 	uname(&u);
-	gethostname(host, sizeof host - 1);
-	msg_set_str(&description->hostname, info->hostname != NULL ? info->hostname : host);
+	gethostname(kernel_hostname, sizeof kernel_hostname - 1);
+	msg_set_str(&description->hostname,
+		    info->hostname != NULL ? info->hostname : kernel_hostname);
 	description->platform = sw_new(Pb__Platform);
 	pb__platform__init(description->platform);
 	msg_set_str(&description->platform->os, "linux");

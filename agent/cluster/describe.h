@@ -1,6 +1,6 @@
 /**
- * Describes this host for the scheduler and for `node inspect`. Reads everything from the kernel
- * each time.
+ * Describes this host for the scheduler and for `node inspect`. Nothing is cached: each call
+ * queries the kernel again.
  */
 #pragma once
 
@@ -15,7 +15,7 @@ struct describe_host {
 	const char *trouble;  /* why no container can run here, or NULL */
 	bool disk_full;       /* `trouble` is about a full disk */
 	char *const *labels;  /* engine labels, "key=value" */
-	char *const *allow;   /* what containers may do here (proto/grant.h) */
+	char *const *allow;   /* privileges allowed to containers (proto/grant.h) */
 	char *const *generic; /* generic resources, already validated */
 	uint64_t reserve_nano_cpus; /* reserved for the host */
 	uint64_t reserve_memory;
@@ -24,9 +24,9 @@ struct describe_host {
 };
 
 /** The caller frees the result. */
-Pb__NodeDescription *describe_node(const struct describe_host *h);
+Pb__NodeDescription *describe_node(const struct describe_host *info);
 /** The host's total CPUs (in billionths) and memory (in bytes), whether in use or not. */
 uint64_t describe_nano_cpus(void);
 uint64_t describe_memory(void);
-/** The kernel's name for this host's architecture (x86_64), as in Docker's placeholders. */
+/** The kernel's name for this host's architecture (x86_64), as used in Docker's templates. */
 const char *describe_arch(void);

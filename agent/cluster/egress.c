@@ -10,17 +10,21 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { ROUTE_FILE_MAX_BYTES = 16 << 20, PREFIX = 16 };
+enum { ROUTE_FILE_MAX_BYTES = 16 << 20, PREFIX_LEN = 16 };
 
-/* The private ranges are tried first, then the carrier-grade NAT range (RFC 6598). 10.0.0.0/8 is
- * left out because clusters allocate their networks from it. */
+/*
+ * The private ranges are tried first, then the carrier-grade NAT range (RFC 6598). 10.0.0.0/8 is
+ * left out because clusters allocate their networks from it.
+ */
 static const struct {
-	uint8_t first_octet, second_min, second_max;
+	uint8_t first_octet, second_octet_min, second_octet_max;
 } ranges[] = {{172, 18, 31}, {192, 168, 168}, {100, 64, 127}};
 
-/* Parses a line of /proc/net/route, such as "eth0\t0000000A\t00000000\t0001\t…\t00FFFFFF". The
- * destination and mask are hexadecimal, in network byte order. */
-static bool read_route(const char *line, struct egress_route *ret)
+/*
+ * Parses a line of /proc/net/route, such as "eth0\t0000000A\t00000000\t0001\t…\t00FFFFFF". The
+ * destination and mask are hexadecimal, in network byte order.
+ */
+static bool parse_route(const char *line, struct egress_route *ret)
 {
 	uint32_t destination, gateway, mask;
 	unsigned flags;
@@ -45,8 +49,8 @@ struct egress_route *egress_routes(size_t *ret_n)
 	if (sw_read_file("/proc/net/route", ROUTE_FILE_MAX_BYTES, &text, NULL, NULL) < 0)
 		return NULL;
 	lines = sw_strv_split(text, '\n');
-	for (char **l = lines; *l != NULL; l++)
-		if (read_route(*l, &route)) {
+	for (char **line = lines; *line != NULL; line++)
+		if (parse_route(*line, &route)) {
 			sw_grow(routes, cap, *ret_n + 1);
 			routes[(*ret_n)++] = route;
 		}
@@ -68,45 +72,47 @@ static const struct egress_route *find_route(const struct egress_route *routes, 
 	return NULL;
 }
 
-void egress_choose(const char *last, const char *gate_link, const struct egress_route *routes,
+void egress_choose(const char *previous, const char *gate_link, const struct egress_route *routes,
 		   size_t n, char ret[EGRESS_TEXT_SIZE])
 {
 	uint32_t address;
 	unsigned prefix;
 
-	if (last != NULL && cidr_parse(last, &address, &prefix, NULL) == 0 &&
+	if (previous != NULL && cidr_parse(previous, &address, &prefix, NULL) == 0 &&
 	    (find_route(routes, n, address, prefix, gate_link, true) != NULL ||
 	     find_route(routes, n, address, prefix, gate_link, false) == NULL)) {
-		snprintf(ret, EGRESS_TEXT_SIZE, "%s", last);
+		snprintf(ret, EGRESS_TEXT_SIZE, "%s", previous);
 		return;
 	}
 	for (size_t i = 0; i < SW_COUNT(ranges); i++)
-		for (unsigned k = ranges[i].second_min; k <= ranges[i].second_max; k++) {
-			snprintf(ret, EGRESS_TEXT_SIZE, "%u.%u.0.0/%d", ranges[i].first_octet, k,
-				 PREFIX);
-			address = (uint32_t)ranges[i].first_octet << 24 | k << 16;
-			if (find_route(routes, n, address, PREFIX, gate_link, false) == NULL)
+		for (unsigned second_octet = ranges[i].second_octet_min;
+		     second_octet <= ranges[i].second_octet_max; second_octet++) {
+			snprintf(ret, EGRESS_TEXT_SIZE, "%u.%u.0.0/%d", ranges[i].first_octet,
+				 second_octet, PREFIX_LEN);
+			address = (uint32_t)ranges[i].first_octet << 24 | second_octet << 16;
+			if (find_route(routes, n, address, PREFIX_LEN, gate_link, false) == NULL)
 				return;
 		}
 	/* No subnet is free, so use the first. The operator can configure a smaller one. */
-	snprintf(ret, EGRESS_TEXT_SIZE, "%u.%u.0.0/%d", ranges[0].first_octet, ranges[0].second_min,
-		 PREFIX);
+	snprintf(ret, EGRESS_TEXT_SIZE, "%u.%u.0.0/%d", ranges[0].first_octet,
+		 ranges[0].second_octet_min, PREFIX_LEN);
 }
 
 int egress_subnet(const char *dir, const char *gate_link, char ret[EGRESS_TEXT_SIZE],
 		  struct sw_error *err)
 {
-	sw_autofree char *path = sw_asprintf("%s/egress", dir), *last = NULL;
+	sw_autofree char *path = sw_asprintf("%s/egress", dir), *previous = NULL;
 	sw_autofree struct egress_route *routes = NULL;
 	size_t n = 0;
 
 	/* the file is missing on the first run */
-	(void)!sw_read_file(path, EGRESS_TEXT_SIZE - 1, &last, NULL, NULL);
+	(void)!sw_read_file(path, EGRESS_TEXT_SIZE - 1, &previous, NULL, NULL);
 	routes = egress_routes(&n);
-	egress_choose(last, gate_link, routes, n, ret);
-	if (last != NULL && sw_streq(ret, last))
+	egress_choose(previous, gate_link, routes, n, ret);
+	if (previous != NULL && sw_streq(ret, previous))
 		return 0;
-	if (last != NULL)
-		sw_info("egress subnet changed", SW_STR("subnet", ret), SW_STR("previous", last));
+	if (previous != NULL)
+		sw_info("egress subnet changed", SW_STR("subnet", ret),
+			SW_STR("previous", previous));
 	return sw_write_file(path, ret, strlen(ret), 0644, err);
 }

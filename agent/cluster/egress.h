@@ -22,14 +22,16 @@ struct egress_route {
 struct egress_route *egress_routes(size_t *ret_n);
 
 /**
- * Chooses the first free subnet, unless the previous choice, `last` (may be NULL), can be kept.
- * `last` is kept if it is free, or if `gate_link` already uses it, because containers then have
- * addresses in it. `gate_link` is the host's interface to the gate, the network namespace through
- * which egress passes. This function does no I/O.
+ * Chooses the first free subnet, unless the `previous` choice (may be NULL) can be kept. It is kept
+ * if it is free, or if `gate_link` already uses it, because containers then have addresses in it.
+ * `gate_link` is the host's interface to the gate, the network namespace through which egress
+ * passes. This function does no I/O.
  */
-void egress_choose(const char *last, const char *gate_link, const struct egress_route *routes,
+void egress_choose(const char *previous, const char *gate_link, const struct egress_route *routes,
 		   size_t n, char ret[EGRESS_TEXT_SIZE]);
 
-/** Chooses the subnet, and saves the choice in `dir`. */
+/**
+ * Calls egress_choose with this host's routes and the choice saved in `dir`, and saves the result.
+ */
 int egress_subnet(const char *dir, const char *gate_link, char ret[EGRESS_TEXT_SIZE],
 		  struct sw_error *err) SW_MUST_CHECK;

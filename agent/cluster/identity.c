@@ -11,7 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { MAX_PEM = 64 * 1024, MANAGER_PORT = 2377 };
+enum { MAX_FILE_BYTES = 64 * 1024, MANAGER_PORT = 2377 };
 
 void identity_fini(struct identity *id)
 {
@@ -27,6 +27,7 @@ void identity_fini(struct identity *id)
 	*id = (struct identity){0};
 }
 
+/* Sets the IDs, the role and the validity period from the certificate. */
 static int read_subject(struct identity *id, struct sw_error *err)
 {
 	struct pki_subject s = {0};
@@ -48,7 +49,7 @@ static char *read_text_file(const char *dir, const char *name)
 	sw_autofree char *path = sw_asprintf("%s/%s", dir, name);
 	char *text = NULL;
 
-	return sw_read_file(path, MAX_PEM, &text, NULL, NULL) == 0 ? text : NULL;
+	return sw_read_file(path, MAX_FILE_BYTES, &text, NULL, NULL) == 0 ? text : NULL;
 }
 
 static char *read_first_line(const char *dir, const char *name)
@@ -69,28 +70,29 @@ static int set_group(const char *path, gid_t group, struct sw_error *err)
 
 static int activate_next_cert(const char *dir, struct sw_error *err)
 {
-	sw_autofree char *next = sw_asprintf("%s/cert.next", dir);
+	sw_autofree char *next_path = sw_asprintf("%s/cert.next", dir);
 	sw_autofree char *path = sw_asprintf("%s/cert.pem", dir);
 
-	return sw_rename(next, path, err);
+	return sw_rename(next_path, path, err);
 }
 
 /* Completes an identity_write that was interrupted after it had replaced the key. */
 static int finish_renewal(const char *dir, const char *key_path, struct identity *id,
 			  struct sw_error *err)
 {
-	sw_autofree char *next = read_text_file(dir, "cert.next");
+	sw_autofree char *next_cert = read_text_file(dir, "cert.next");
 	struct sw_error mismatch;
-	struct stat folder;
+	struct stat dir_stat;
 	int rc;
 
-	if (next == NULL || pki_check_ignoring_time(next, id->key, id->ca, &mismatch) != 0)
+	if (next_cert == NULL ||
+	    pki_check_ignoring_time(next_cert, id->key, id->ca, &mismatch) != 0)
 		return 0;
-	if (stat(dir, &folder) < 0)
+	if (stat(dir, &dir_stat) < 0)
 		return sw_fail_sys(err, errno, "stat %s", dir);
 	free(id->cert);
-	id->cert = take_ptr(&next);
-	rc = set_group(key_path, folder.st_gid, err);
+	id->cert = take_ptr(&next_cert);
+	rc = set_group(key_path, dir_stat.st_gid, err);
 	return rc == 0 ? activate_next_cert(dir, err) : rc;
 }
 
@@ -101,10 +103,10 @@ int identity_load(const char *dir, struct identity *ret, struct sw_error *err)
 	sw_autofree char *managers = read_text_file(dir, "managers");
 	sw_autofree char *key_path = sw_asprintf("%s/key.pem", dir);
 	struct identity id = {0};
-	int rc = sw_read_file(cert_path, MAX_PEM, &id.cert, NULL, err);
+	int rc = sw_read_file(cert_path, MAX_FILE_BYTES, &id.cert, NULL, err);
 
 	if (rc == 0)
-		rc = sw_read_file(ca_path, MAX_PEM, &id.ca, NULL, err);
+		rc = sw_read_file(ca_path, MAX_FILE_BYTES, &id.ca, NULL, err);
 	if (rc == SW_ENOTFOUND || (rc == 0 && !sw_path_exists(key_path))) {
 		identity_fini(&id);
 		return sw_fail(err, SW_ENOTFOUND, "this node is not in a cluster");
@@ -150,8 +152,9 @@ static int write_text_file(const char *dir, const char *name, const char *text, 
 }
 
 /*
- * The new certificate is on disk before the key is replaced, so that after a crash one of the two
- * certificates matches the key. Without cert.pem, the node is not in a cluster.
+ * The new certificate is written to cert.next before the key is replaced, so that after a crash
+ * either cert.next or cert.pem matches the key. On a first join, the node counts as a member only
+ * once cert.pem exists.
  */
 int identity_write(const char *dir, gid_t group, const char *cert, const char *key, const char *ca,
 		   struct sw_error *err)
@@ -210,11 +213,11 @@ int identity_save_addresses(const struct identity *id, const char *dir, struct s
 
 char **identity_add_manager(char **managers, const char *address)
 {
-	sw_autofree char *full = strchr(address, ':') != NULL
-					 ? sw_strdup(address)
-					 : sw_asprintf("%s:%d", address, MANAGER_PORT);
+	sw_autofree char *with_port = strchr(address, ':') != NULL
+					      ? sw_strdup(address)
+					      : sw_asprintf("%s:%d", address, MANAGER_PORT);
 
-	return sw_strv_has(managers, full) ? managers : sw_strv_add(managers, full);
+	return sw_strv_has(managers, with_port) ? managers : sw_strv_add(managers, with_port);
 }
 
 bool identity_set_managers(struct identity *id, char *const *managers, size_t n)
@@ -241,8 +244,8 @@ int identity_remove(struct identity *id, const char *dir, struct sw_error *err)
 
 int64_t identity_renew_at(const struct identity *id, uint64_t rand)
 {
-	int64_t lifetime = id->not_after_ms - id->not_before_ms;
+	int64_t lifetime_ms = id->not_after_ms - id->not_before_ms;
 
-	return id->not_before_ms + lifetime / 2 +
-	       (int64_t)(rand % (uint64_t)(lifetime * 3 / 10 + 1));
+	return id->not_before_ms + lifetime_ms / 2 +
+	       (int64_t)(rand % (uint64_t)(lifetime_ms * 3 / 10 + 1));
 }

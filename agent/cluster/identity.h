@@ -19,15 +19,17 @@ struct identity {
 	Pb__NodeRole role;                   /* the role stated in the certificate */
 	int64_t not_before_ms, not_after_ms; /* the certificate's validity, in wall-clock time */
 	char **managers;                     /* host:port, NULL-terminated */
-	/* Fallback addresses (host:port), tried when none of `managers` answers. They are not saved
-	 * to disk. */
+	/*
+	 * Fallback addresses (host:port), tried when none of `managers` answers. They are not saved
+	 * to disk.
+	 */
 	char **fallbacks;
 	char *advertise; /* as given to init or join: an address, an interface or "" */
 	char *address;   /* the address of this host that `advertise` resolves to */
 	char *listen;    /* address:port that this node's manager listens on, if there is one */
 	bool locked;     /* the node is waiting for its unlock key; no other member is set */
 	bool leaving;    /* the node is leaving: nothing may be written or renewed any more */
-	bool stopped; /* `host stop` has finished; `leaving` stays set until the agent restarts */
+	bool stopped;    /* `swarmctl host stop` has finished; `leaving` also stays set */
 };
 
 void identity_fini(struct identity *id);
@@ -48,23 +50,24 @@ int identity_load(const char *dir, struct identity *ret, struct sw_error *err) S
  */
 int identity_write(const char *dir, gid_t group, const char *cert, const char *key, const char *ca,
 		   struct sw_error *err) SW_MUST_CHECK;
-/** Changes the identity in memory only. */
+/** Replaces the certificate, key and roots, in memory only. */
 int identity_set_credentials(struct identity *id, char *takes_cert, char *takes_key, char *takes_ca,
 			     struct sw_error *err) SW_MUST_CHECK;
 int identity_write_managers(const char *dir, char *const *managers,
 			    struct sw_error *err) SW_MUST_CHECK;
+/** Writes `managers`, `advertise`, `address` and `listen` to disk. */
 int identity_save_addresses(const struct identity *id, const char *dir,
 			    struct sw_error *err) SW_MUST_CHECK;
 /**
  * Adds "host[:port]" to a list of managers, with the default port if it has none. Returns the list.
  */
 char **identity_add_manager(char **managers, const char *address);
-/** Changes the addresses in memory only. Returns false if nothing changed. */
+/** Replaces the list of managers, in memory only. Returns false if nothing changed. */
 bool identity_set_managers(struct identity *id, char *const *managers, size_t n);
 /** Clears `id`, and deletes `dir` with everything in it. */
 int identity_remove(struct identity *id, const char *dir, struct sw_error *err) SW_MUST_CHECK;
 /**
- * The wall-clock time at which to renew the certificate: after 50% to 80% of its lifetime, chosen
- * with `rand`.
+ * The wall-clock time at which to renew the certificate: after 50% to 80% of its lifetime,
+ * depending on the random number `rand`.
  */
 int64_t identity_renew_at(const struct identity *id, uint64_t rand);

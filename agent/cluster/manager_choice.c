@@ -4,6 +4,7 @@
 
 #include <stddef.h>
 
+/* Picks a random candidate that has not failed (by reservoir sampling), or returns NULL. */
 static const char *choose_manager(const struct manager_choice *c, char *const *candidates,
 				  struct sw_rand *r)
 {
@@ -19,6 +20,7 @@ static const char *choose_manager(const struct manager_choice *c, char *const *c
 const char *manager_choice_next(struct manager_choice *c, char *const *managers,
 				char *const *fallbacks, struct sw_rand *r)
 {
+	/* If every manager has failed, forget the failures and choose again. */
 	for (int round = 0; round < 2; round++) {
 		const char *chosen = choose_manager(c, managers, r);
 

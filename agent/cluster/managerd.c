@@ -28,31 +28,31 @@
 #include <unistd.h>
 
 enum {
-	PORT = 2377,
+	MANAGER_PORT = 2377,
 	BACKOFF_FIRST_MS = 200,
 	BACKOFF_MAX_MS = 1000,
-	STABLE_MS = 1000,
-	STOP_MS = 5000
+	STABLE_MS = 1000, /* a run longer than this resets the back-off */
+	STOP_TIMEOUT_MS = 5000
 };
 
 struct managerd {
 	struct managerd_env env;
 	pid_t pid; /* 0 if the manager is not running */
 	int pidfd;
-	int status; /* exit status of the last process, as a shell reports it, or -1 if unknown */
+	int exit_status; /* of the last process, as a shell reports it, or -1 if unknown */
 	uv_poll_t poll;
-	bool wanted;   /* the manager should be running */
+	bool should_run;
 	bool stopping; /* the process was told to stop; no new one starts until it has exited */
 	bool wipe;     /* delete the manager's state once it exits, even if it is to be restarted */
 	bool wiping;   /* the manager's state is being deleted */
 	struct sw_job wipe_job;
 	struct sw_error wipe_err;
-	uint64_t started_ms;
+	uint64_t started_at_ms;
 	/* Restarts the manager after a back-off, or kills it if it takes too long to stop. */
 	struct sw_timer timer;
 	struct sw_backoff backoff;
-	void (*stopped)(void *);
-	void *stopped_arg;
+	void (*on_stopped)(void *); /* the callback of managerd_stop */
+	void *on_stopped_arg;
 };
 
 static void ensure_running(struct managerd *m);
@@ -62,7 +62,7 @@ static char *pid_path(const struct managerd *m)
 	return sw_asprintf("%s/manager.pid", m->env.run_dir);
 }
 
-static char *marker_path(const struct managerd *m)
+static char *outdated_marker_path(const struct managerd *m)
 {
 	return sw_asprintf("%s/manager.outdated", m->env.run_dir);
 }
@@ -73,7 +73,7 @@ static char *marker_path(const struct managerd *m)
  */
 void managerd_mark_outdated(const struct managerd *m)
 {
-	sw_autofree char *path = marker_path(m);
+	sw_autofree char *path = outdated_marker_path(m);
 
 	if (m->pid != 0)
 		(void)!sw_write_file_fast(path, "", 0, 0644, NULL);
@@ -81,7 +81,7 @@ void managerd_mark_outdated(const struct managerd *m)
 
 bool managerd_is_outdated(const struct managerd *m)
 {
-	sw_autofree char *path = marker_path(m);
+	sw_autofree char *path = outdated_marker_path(m);
 
 	return m->pid != 0 && !m->stopping && sw_path_exists(path);
 }
@@ -95,10 +95,14 @@ static void wipe_work(struct sw_job *j)
 
 static void managerd_on_wiped(struct sw_job *j);
 
+/*
+ * Runs once the process is gone: wipes its state if requested, calls `on_stopped`, and restarts the
+ * manager if it should run.
+ */
 static void handle_exit(struct managerd *m)
 {
 	sw_autofree char *path = pid_path(m);
-	void (*cb)(void *) = m->stopped;
+	void (*cb)(void *) = m->on_stopped;
 
 	unlink(path);
 	m->pid = 0;
@@ -110,20 +114,20 @@ static void handle_exit(struct managerd *m)
 				       managerd_on_wiped);
 		return;
 	}
-	m->stopped = NULL;
+	m->on_stopped = NULL;
 	if (cb != NULL)
-		cb(m->stopped_arg);
-	if (m->wanted && m->stopping) {
+		cb(m->on_stopped_arg);
+	if (m->should_run && m->stopping) {
 		m->stopping = false;
 		ensure_running(m);
-	} else if (m->wanted) {
-		if (sw_mono_ms() - m->started_ms > STABLE_MS)
+	} else if (m->should_run) {
+		if (sw_mono_ms() - m->started_at_ms > STABLE_MS)
 			sw_backoff_reset(&m->backoff);
 		/*
 		 * Status 126 means that switching to the manager's user failed, and 127 that exec
 		 * failed.
 		 */
-		sw_warn("manager exited, restarting it", SW_INT("status", m->status));
+		sw_warn("manager exited, restarting it", SW_INT("status", m->exit_status));
 		sw_timer_set(&m->timer, sw_backoff_next(&m->backoff, m->env.rand));
 	}
 	m->stopping = false;
@@ -156,10 +160,10 @@ static void managerd_on_pidfd(uv_poll_t *p, int status, int events)
 
 	(void)status;
 	(void)events;
-	/* A manager that we took over is not our child, and init reaps it. */
-	m->status = waitpid(m->pid, &wait_status, WNOHANG) != m->pid ? -1
-		    : WIFEXITED(wait_status)                         ? WEXITSTATUS(wait_status)
-								     : 128 + WTERMSIG(wait_status);
+	/* waitpid fails for a manager that we took over, because it is not our child. */
+	m->exit_status = waitpid(m->pid, &wait_status, WNOHANG) != m->pid ? -1
+			 : WIFEXITED(wait_status)                         ? WEXITSTATUS(wait_status)
+						  : 128 + WTERMSIG(wait_status);
 	uv_close((uv_handle_t *)p, managerd_on_poll_closed);
 }
 
@@ -179,23 +183,23 @@ static bool watch_process(struct managerd *m, pid_t pid)
 
 char *managerd_address(const struct identity *id)
 {
-	return sw_asprintf("%s:%u", id->address, host_port(id->listen, PORT));
+	return sw_asprintf("%s:%u", id->address, host_port(id->listen, MANAGER_PORT));
 }
 
 /* Builds the manager's options. A running manager is restarted if they change. */
 static char **build_arguments(const struct managerd *m)
 {
-	const struct managerd_env *e = &m->env;
-	sw_autofree char *sock = sw_asprintf("%s/manager/manager.sock", e->run_dir);
-	sw_autofree char *advertise = managerd_address(e->id);
-	const char *const fixed[] = {
-		e->program,      "--state-dir", e->manager_dir, "--identity-dir",
-		e->identity_dir, "--socket",    sock,           "--listen",
-		e->id->listen,   "--advertise", advertise};
+	const struct managerd_env *env = &m->env;
+	sw_autofree char *socket_path = sw_asprintf("%s/manager/manager.sock", env->run_dir);
+	sw_autofree char *advertise = managerd_address(env->id);
+	const char *const arguments[] = {env->program,     "--state-dir",     env->manager_dir,
+					 "--identity-dir", env->identity_dir, "--socket",
+					 socket_path,      "--listen",        env->id->listen,
+					 "--advertise",    advertise};
 	char **argv = NULL;
 
-	for (size_t i = 0; i < SW_COUNT(fixed); i++)
-		argv = sw_strv_add(argv, fixed[i]);
+	for (size_t i = 0; i < SW_COUNT(arguments); i++)
+		argv = sw_strv_add(argv, arguments[i]);
 	return argv;
 }
 
@@ -252,6 +256,7 @@ static bool has_current_arguments(const struct managerd *m, pid_t pid)
 	return same;
 }
 
+/* Takes over the manager named by the pid file. Returns false if no such manager is running. */
 static bool adopt_managerd(struct managerd *m)
 {
 	sw_autofree char *path = pid_path(m);
@@ -273,50 +278,52 @@ static bool adopt_managerd(struct managerd *m)
 
 static int make_dirs(struct managerd *m, struct sw_error *err)
 {
-	const struct managerd_env *e = &m->env;
-	sw_autofree char *sock_dir = sw_asprintf("%s/manager", e->run_dir);
-	sw_autofree char *link = sw_asprintf("%s/manager.sock", e->run_dir);
-	int rc = sw_mkdir_p(e->manager_dir, 0700, err);
+	const struct managerd_env *env = &m->env;
+	sw_autofree char *sock_dir = sw_asprintf("%s/manager", env->run_dir);
+	sw_autofree char *link_path = sw_asprintf("%s/manager.sock", env->run_dir);
+	int rc = sw_mkdir_p(env->manager_dir, 0700, err);
 
 	if (rc == 0)
 		rc = sw_mkdir_p(sock_dir, 0750, err);
 	if (rc != 0)
 		return rc;
-	if (chown(e->manager_dir, e->uid, e->gid) < 0 || chown(sock_dir, e->uid, e->gid) < 0)
-		return sw_fail_sys(err, errno, "change the owner of %s to %s", e->manager_dir,
-				   e->user);
-	unlink(link);
-	if (symlink("manager/manager.sock", link) < 0)
-		return sw_fail_sys(err, errno, "create %s", link);
+	if (chown(env->manager_dir, env->uid, env->gid) < 0 ||
+	    chown(sock_dir, env->uid, env->gid) < 0)
+		return sw_fail_sys(err, errno, "change the owner of %s to %s", env->manager_dir,
+				   env->user);
+	unlink(link_path);
+	if (symlink("manager/manager.sock", link_path) < 0)
+		return sw_fail_sys(err, errno, "create %s", link_path);
 	return 0;
 }
 
 static pid_t spawn_managerd(struct managerd *m, char **argv)
 {
-	const struct managerd_env *e = &m->env;
+	const struct managerd_env *env = &m->env;
 	/*
-	 * Root opens the program, because the manager's user may have no access to the folder that
-	 * holds it (a home directory, for example).
+	 * The program is opened while we are still root, because the manager's user may have no
+	 * access to the folder that holds it (a home directory, for example).
 	 */
-	sw_autoclose int program = open(argv[0], O_PATH | O_CLOEXEC);
-	sigset_t none;
+	sw_autoclose int program_fd = open(argv[0], O_PATH | O_CLOEXEC);
+	sigset_t no_signals;
 	pid_t pid;
 
-	if (program < 0)
+	if (program_fd < 0)
 		return -1;
-	sigemptyset(&none);
+	sigemptyset(&no_signals);
 	pid = fork();
 	if (pid != 0)
 		return pid;
 	setsid();
-	sigprocmask(SIG_SETMASK, &none, NULL);
-	if (e->uid != 0 && (setgroups(0, NULL) < 0 || setresgid(e->gid, e->gid, e->gid) < 0 ||
-			    setresuid(e->uid, e->uid, e->uid) < 0))
+	sigprocmask(SIG_SETMASK, &no_signals, NULL);
+	if (env->uid != 0 &&
+	    (setgroups(0, NULL) < 0 || setresgid(env->gid, env->gid, env->gid) < 0 ||
+	     setresuid(env->uid, env->uid, env->uid) < 0))
 		_exit(126);
 	prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
 	/* Some libraries open sockets without CLOEXEC. */
 	(void)close_range(3, ~0u, CLOSE_RANGE_CLOEXEC);
-	fexecve(program, argv, environ);
+	fexecve(program_fd, argv, environ);
 	_exit(127);
 }
 
@@ -326,17 +333,17 @@ static void managerd_on_timer(struct sw_timer *t)
 
 	if (m->stopping && m->pid != 0)
 		kill(m->pid, SIGKILL);
-	else if (m->wanted)
+	else if (m->should_run)
 		ensure_running(m);
 }
 
 static void ensure_running(struct managerd *m)
 {
-	sw_autofree char *path = pid_path(m);
-	sw_autofree char *marker = marker_path(m);
-	sw_autofree char *disk_key = sw_asprintf("%s/disk-key", m->env.run_dir);
+	sw_autofree char *pid_file = pid_path(m);
+	sw_autofree char *marker = outdated_marker_path(m);
+	sw_autofree char *disk_key_path = sw_asprintf("%s/disk-key", m->env.run_dir);
 	struct sw_error err;
-	char text[16];
+	char pid_text[16];
 	char **argv;
 	pid_t pid;
 
@@ -354,10 +361,10 @@ static void ensure_running(struct managerd *m)
 	}
 	argv = add_join_options(add_join_options(build_arguments(m), m->env.id->managers),
 				m->env.id->fallbacks);
-	argv = sw_strv_add(sw_strv_add(argv, "--disk-key"), disk_key);
+	argv = sw_strv_add(sw_strv_add(argv, "--disk-key"), disk_key_path);
 	pid = spawn_managerd(m, argv);
 	sw_strv_free(argv);
-	m->started_ms = sw_mono_ms();
+	m->started_at_ms = sw_mono_ms();
 	if (pid < 0 || !watch_process(m, pid)) {
 		sw_err("manager can't be started", SW_STR("program", m->env.program),
 		       SW_STR("error", strerror(errno)));
@@ -365,8 +372,8 @@ static void ensure_running(struct managerd *m)
 		return;
 	}
 	unlink(marker);
-	snprintf(text, sizeof text, "%d\n", (int)pid);
-	if (sw_write_file_fast(path, text, strlen(text), 0644, &err) != 0)
+	snprintf(pid_text, sizeof pid_text, "%d\n", (int)pid);
+	if (sw_write_file_fast(pid_file, pid_text, strlen(pid_text), 0644, &err) != 0)
 		sw_warn("failed to record the manager's pid", SW_ERR(&err));
 	sw_info("manager started", SW_INT("pid", pid));
 }
@@ -386,29 +393,29 @@ struct managerd *managerd_new(const struct managerd_env *env)
 
 void managerd_start(struct managerd *m)
 {
-	if (m->wanted)
+	if (m->should_run)
 		return;
-	m->wanted = true;
+	m->should_run = true;
 	if (!m->stopping)
 		ensure_running(m);
 }
 
 void managerd_restart(struct managerd *m)
 {
-	if (!m->wanted || m->stopping || m->pid == 0)
+	if (!m->should_run || m->stopping || m->pid == 0)
 		return; /* it will be started anyway */
 	sw_info("restarting the manager", SW_INT("pid", m->pid));
 	m->stopping = true;
 	kill(m->pid, SIGTERM);
-	sw_timer_set(&m->timer, STOP_MS);
+	sw_timer_set(&m->timer, STOP_TIMEOUT_MS);
 }
 
 void managerd_stop(struct managerd *m, bool wipe, void (*cb)(void *), void *arg)
 {
-	m->wanted = false;
+	m->should_run = false;
 	m->wipe = wipe;
-	m->stopped = cb;
-	m->stopped_arg = arg;
+	m->on_stopped = cb;
+	m->on_stopped_arg = arg;
 	m->stopping = true;
 	if (m->wiping)
 		return; /* managerd_on_wiped calls handle_exit */
@@ -417,7 +424,7 @@ void managerd_stop(struct managerd *m, bool wipe, void (*cb)(void *), void *arg)
 		return;
 	}
 	kill(m->pid, SIGTERM);
-	sw_timer_set(&m->timer, STOP_MS);
+	sw_timer_set(&m->timer, STOP_TIMEOUT_MS);
 }
 
 void managerd_reload(struct managerd *m)
@@ -428,5 +435,5 @@ void managerd_reload(struct managerd *m)
 
 bool managerd_is_wanted(const struct managerd *m)
 {
-	return m->wanted;
+	return m->should_run;
 }

@@ -36,12 +36,14 @@ void managerd_start(struct managerd *m);
 void managerd_mark_outdated(const struct managerd *m);
 /** Whether the running manager is from the previous release. */
 bool managerd_is_outdated(const struct managerd *m);
-/** Stops the manager gracefully and starts it again with its current options, provided that it is
- * meant to be running. */
+/**
+ * Stops the manager gracefully and starts it again with its current options, provided that it is
+ * meant to be running.
+ */
 void managerd_restart(struct managerd *m);
 /**
- * Stops the manager, and deletes its state if `wipe` is set. cb (may be NULL) is called when the
- * manager has exited, or within this call if it was not running.
+ * Stops the manager, and deletes its state if `wipe` is set. `cb` (may be NULL) is called when that
+ * is done, which may be within this call if the manager was not running.
  */
 void managerd_stop(struct managerd *m, bool wipe, void (*cb)(void *), void *arg);
 /** Makes the manager reload its identity. */

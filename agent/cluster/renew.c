@@ -13,21 +13,18 @@
 #include "proto/pki/pki.h"
 
 enum {
-	CALL_MS = 10000,
-	CONNECT_MS = 2000,
+	CALL_TIMEOUT_MS = 10000,
+	CONNECT_TIMEOUT_MS = 2000,
 	BACKOFF_FIRST_MS = 200,
 	BACKOFF_MAX_MS = 5000,
 	POLL_MS = 60000,
-	SPREAD_MS = 500
+	JITTER_MS = 500
 };
 
-static const struct rpc_method issue_method = {"/swarm.v1.Ca/Issue",
-					       &pb__issue_request__descriptor,
-					       &pb__issue_reply__descriptor,
-					       RPC_UNARY,
-					       0,
-					       false,
-					       NULL};
+static const struct rpc_method issue_method = {.path = "/swarm.v1.Ca/Issue",
+					       .in = &pb__issue_request__descriptor,
+					       .out = &pb__issue_reply__descriptor,
+					       .kind = RPC_UNARY};
 
 struct renew {
 	struct renew_env env;
@@ -36,12 +33,13 @@ struct renew {
 	/* picks the manager to ask when the certificate is unusable */
 	struct manager_choice choice;
 	int64_t renew_at_ms;
-	char *roots;             /* the roots that the managers trust, or NULL if not known yet */
+	char *roots;             /* root certificates that the managers trust; NULL if unknown */
 	bool distrusted;         /* a manager does not trust the root that signed our certificate */
-	bool wants_manager;      /* the managers have assigned this node the manager role */
+	bool should_be_manager;  /* this node has been assigned the manager role */
 	struct renewal *renewal; /* the request in flight, or NULL */
 };
 
+/* One attempt to obtain and install a certificate, or to install new root certificates. */
 struct renewal {
 	struct renew *owner;
 	struct sw_job job; /* writes the files */
@@ -62,7 +60,7 @@ static void renew_on_manager_stopped(void *arg)
  * The role in the certificate decides whether the manager runs. On a worker, the manager is stopped
  * and its state is deleted, so that it joins as a new member after a later promotion.
  */
-static void follow_role(const struct renew_env *env)
+static void apply_role(const struct renew_env *env)
 {
 	if (env->id->role == PB__NODE_ROLE__MANAGER) {
 		if (managerd_is_wanted(env->managerd))
@@ -74,17 +72,17 @@ static void follow_role(const struct renew_env *env)
 	}
 }
 
-static void renewal_free(struct renewal *r)
+static void renewal_free(struct renewal *renewal)
 {
-	if (r->key != NULL)
-		pki_free_key(r->key);
-	free(r->cert);
-	free(r->ca);
-	free(r->manager);
-	if (r->channel != NULL)
-		rpc_channel_close(r->channel, NULL, NULL);
-	r->owner->renewal = NULL;
-	free(r);
+	if (renewal->key != NULL)
+		pki_free_key(renewal->key);
+	free(renewal->cert);
+	free(renewal->ca);
+	free(renewal->manager);
+	if (renewal->channel != NULL)
+		rpc_channel_close(renewal->channel, NULL, NULL);
+	renewal->owner->renewal = NULL;
+	free(renewal);
 }
 
 static void retry_later(struct renew *r)
@@ -92,64 +90,67 @@ static void retry_later(struct renew *r)
 	sw_timer_set(&r->timer, sw_backoff_next(&r->backoff, r->env.rand));
 }
 
-static void renewal_fail(struct renewal *r, const char *message, const struct sw_error *err)
+static void renewal_fail(struct renewal *renewal, const char *message, const struct sw_error *err)
 {
 	sw_warn(message, SW_ERR(err));
-	if (r->manager != NULL)
-		manager_choice_failed(&r->owner->choice, r->manager);
-	retry_later(r->owner);
-	renewal_free(r);
+	if (renewal->manager != NULL)
+		manager_choice_failed(&renewal->owner->choice, renewal->manager);
+	retry_later(renewal->owner);
+	renewal_free(renewal);
 }
 
 static void write_work(struct sw_job *j)
 {
-	struct renewal *r = container_of(j, struct renewal, job);
+	struct renewal *renewal = container_of(j, struct renewal, job);
 
-	if (pki_check(r->cert, r->key, r->ca, &r->err) == 0)
-		(void)!identity_write(r->owner->env.identity_dir, r->owner->env.manager_gid,
-				      r->cert, r->key, r->ca, &r->err);
+	if (pki_check(renewal->cert, renewal->key, renewal->ca, &renewal->err) == 0)
+		(void)!identity_write(renewal->owner->env.identity_dir,
+				      renewal->owner->env.manager_gid, renewal->cert, renewal->key,
+				      renewal->ca, &renewal->err);
 }
 
 static void schedule_renewal(struct renew *r);
 
 static void renewal_on_written(struct sw_job *j)
 {
-	struct renewal *r = container_of(j, struct renewal, job);
-	struct renew *owner = r->owner;
+	struct renewal *renewal = container_of(j, struct renewal, job);
+	struct renew *owner = renewal->owner;
 	const struct renew_env *env = &owner->env;
-	bool roots_only = r->roots_only;
+	bool roots_only = renewal->roots_only;
 
 	if (!identity_in_cluster(env->id)) { /* the node left meanwhile: remove the new files */
 		SW_MAY_BLOCK();
 		if (env->id->cert == NULL)
-			(void)!identity_remove(env->id, env->identity_dir, &r->err);
-		renewal_free(r);
+			(void)!identity_remove(env->id, env->identity_dir, &renewal->err);
+		renewal_free(renewal);
 		return;
 	}
-	if (r->err.code == 0)
-		(void)!identity_set_credentials(env->id, take_ptr(&r->cert), take_ptr(&r->key),
-						take_ptr(&r->ca), &r->err);
-	if (r->err.code == 0)
-		(void)!rpc_tls_renew(*env->tls, env->id->cert, env->id->key, env->id->ca, &r->err);
-	if (r->err.code != 0) {
-		renewal_fail(r, "certificate not installed", &r->err);
+	if (renewal->err.code == 0)
+		(void)!identity_set_credentials(env->id, take_ptr(&renewal->cert),
+						take_ptr(&renewal->key), take_ptr(&renewal->ca),
+						&renewal->err);
+	if (renewal->err.code == 0)
+		(void)!rpc_tls_renew(*env->tls, env->id->cert, env->id->key, env->id->ca,
+				     &renewal->err);
+	if (renewal->err.code != 0) {
+		renewal_fail(renewal, "certificate not installed", &renewal->err);
 		return;
 	}
-	renewal_free(r);
+	renewal_free(renewal);
 	owner->distrusted = false;
 	manager_choice_reset(&owner->choice);
 	if (roots_only)
 		sw_info("root certificates changed");
 	else
 		sw_info("certificate renewed", SW_INT("not_after_ms", env->id->not_after_ms));
-	follow_role(env);
+	apply_role(env);
 	env->roots_changed(env->arg);
 	schedule_renewal(owner);
 }
 
-static void install_certificate(struct renewal *r)
+static void install_certificate(struct renewal *renewal)
 {
-	sw_job_start(&r->job, r->owner->env.loop, NULL, write_work, renewal_on_written);
+	sw_job_start(&renewal->job, renewal->owner->env.loop, NULL, write_work, renewal_on_written);
 }
 
 /* Returns a copy of the roots that the managers last sent, or else of this node's stored roots. */
@@ -160,21 +161,22 @@ static char *current_roots(const struct renew *r)
 
 static void renew_on_issued(const ProtobufCMessage *reply, const struct sw_error *status, void *arg)
 {
-	const Pb__IssueReply *m = (const Pb__IssueReply *)reply;
-	struct renewal *r = arg;
-	const struct renew_env *env = &r->owner->env;
+	const Pb__IssueReply *issued = (const Pb__IssueReply *)reply;
+	struct renewal *renewal = arg;
+	const struct renew_env *env = &renewal->owner->env;
 
 	if (!identity_in_cluster(env->id)) {
-		renewal_free(r);
+		renewal_free(renewal);
 	} else if (status->code == SW_EREVOKED) {
-		renewal_free(r);
+		renewal_free(renewal);
 		env->removed(env->arg);
-	} else if (m == NULL) {
-		renewal_fail(r, "certificate not renewed", status);
+	} else if (issued == NULL) {
+		renewal_fail(renewal, "certificate not renewed", status);
 	} else {
-		r->cert = sw_strndup((char *)m->certificate.data, m->certificate.len);
-		r->ca = current_roots(r->owner);
-		install_certificate(r);
+		renewal->cert =
+			sw_strndup((char *)issued->certificate.data, issued->certificate.len);
+		renewal->ca = current_roots(renewal->owner);
+		install_certificate(renewal);
 	}
 }
 
@@ -182,7 +184,7 @@ static void renew_on_issued(const ProtobufCMessage *reply, const struct sw_error
  * Opens a channel without a certificate, because an expired one would be refused. Returns NULL if
  * no manager is known.
  */
-static struct rpc_channel *open_channel(struct renewal *renewal)
+static struct rpc_channel *open_anonymous_channel(struct renewal *renewal)
 {
 	const struct renew_env *env = &renewal->owner->env;
 	const char *manager = manager_choice_next(&renewal->owner->choice, env->id->managers,
@@ -195,7 +197,7 @@ static struct rpc_channel *open_channel(struct renewal *renewal)
 	const struct rpc_channel_options o = {
 		.address = renewal->manager,
 		.tls = tls,
-		.connect_ms = CONNECT_MS,
+		.connect_ms = CONNECT_TIMEOUT_MS,
 		.fail_fast = true,
 		.admit = env->trust,
 		.arg = env->arg,
@@ -214,23 +216,26 @@ static bool is_signed_by_old_root(const struct renew *r)
  * Whether the certificate is expired or untrusted. If so, it is sent inside the renewal request,
  * which is signed with the certificate's key.
  */
-static bool is_unusable(const struct renew *r)
+static bool cert_is_unusable(const struct renew *r)
 {
 	return r->distrusted || !identity_is_valid(r->env.id, sw_wall_ms());
 }
 
-/* Creates the key and the signing request. During a root rotation the existing key is reused. If
- * the agent is killed before it writes the new certificate, the old one may no longer be trusted
- * when it restarts, and the managers can then recognize the node only by its key. */
-static int make_request(struct renewal *renewal, Pb__IssueRequest *request, char **ret_csr,
-			struct sw_error *err)
+/*
+ * Creates the signing request, normally with a new key. The existing key is reused if the
+ * certificate is unusable, or during a root rotation: if the agent is killed before it writes the
+ * new certificate, the old one may no longer be trusted after the restart, and the managers can
+ * then recognize the node only by its key.
+ */
+static int build_request(struct renewal *renewal, Pb__IssueRequest *request, char **ret_csr,
+			 struct sw_error *err)
 {
 	const struct identity *id = renewal->owner->env.id;
 	int rc;
 
-	if (is_unusable(renewal->owner))
+	if (cert_is_unusable(renewal->owner))
 		request->expired = (ProtobufCBinaryData){strlen(id->cert), (uint8_t *)id->cert};
-	if (is_unusable(renewal->owner) || is_signed_by_old_root(renewal->owner)) {
+	if (cert_is_unusable(renewal->owner) || is_signed_by_old_root(renewal->owner)) {
 		renewal->key = sw_strdup(id->key);
 		rc = pki_request(renewal->key, ret_csr, err);
 	} else {
@@ -253,14 +258,16 @@ static void request_renewal(struct renew *r)
 		return;
 	r->renewal = renewal = sw_new(struct renewal);
 	renewal->owner = r;
-	channel = is_unusable(r) ? open_channel(renewal) : session_channel(r->env.session);
+	channel = cert_is_unusable(r) ? open_anonymous_channel(renewal)
+				      : session_channel(r->env.session);
 	if (channel == NULL) {
 		retry_later(r);
 		renewal_free(renewal);
-	} else if (make_request(renewal, &request, &csr, &err) != 0) {
+	} else if (build_request(renewal, &request, &csr, &err) != 0) {
 		renewal_fail(renewal, "no signing request", &err);
 	} else {
-		rpc_unary(channel, &issue_method, &request.base, CALL_MS, renew_on_issued, renewal);
+		rpc_unary(channel, &issue_method, &request.base, CALL_TIMEOUT_MS, renew_on_issued,
+			  renewal);
 	}
 }
 
@@ -291,7 +298,7 @@ static void arm_renewal_timer(struct renew *r)
 
 static bool has_wrong_role(const struct renew *r)
 {
-	return (r->env.id->role == PB__NODE_ROLE__MANAGER) != r->wants_manager;
+	return (r->env.id->role == PB__NODE_ROLE__MANAGER) != r->should_be_manager;
 }
 
 static bool has_old_roots(const struct renew *r)
@@ -301,7 +308,7 @@ static bool has_old_roots(const struct renew *r)
 
 /*
  * Schedules the next renewal. It is due soon if the role or the roots changed again during the last
- * one.
+ * renewal.
  */
 static void schedule_renewal(struct renew *r)
 {
@@ -324,7 +331,7 @@ static void renew_on_timer(struct sw_timer *t)
 
 	if (!identity_in_cluster(r->env.id))
 		return;
-	if (sw_wall_ms() >= r->renew_at_ms || has_wrong_role(r) || is_unusable(r) ||
+	if (sw_wall_ms() >= r->renew_at_ms || has_wrong_role(r) || cert_is_unusable(r) ||
 	    is_signed_by_old_root(r))
 		request_renewal(r);
 	else if (has_old_roots(r))
@@ -333,8 +340,10 @@ static void renew_on_timer(struct sw_timer *t)
 		arm_renewal_timer(r);
 }
 
-/* The random delay spreads the load: all nodes learn of a rotation at once, and each new
- * certificate adds an entry to the managers' log. */
+/*
+ * The random delay spreads the load: all nodes learn of a rotation at once, and each new
+ * certificate adds an entry to the managers' Raft log.
+ */
 void renew_set_roots(struct renew *r, const ProtobufCBinaryData *roots)
 {
 	if (roots->len == 0)
@@ -342,7 +351,7 @@ void renew_set_roots(struct renew *r, const ProtobufCBinaryData *roots)
 	free(r->roots);
 	r->roots = sw_strndup((const char *)roots->data, roots->len);
 	if (has_old_roots(r) || is_signed_by_old_root(r))
-		sw_timer_set(&r->timer, sw_rand_below(r->env.rand, SPREAD_MS));
+		sw_timer_set(&r->timer, sw_rand_below(r->env.rand, JITTER_MS));
 }
 
 void renew_distrusted(struct renew *r)
@@ -363,16 +372,16 @@ struct renew *renew_new(const struct renew_env *env)
 
 void renew_start(struct renew *r)
 {
-	r->wants_manager = r->env.id->role == PB__NODE_ROLE__MANAGER;
+	r->should_be_manager = r->env.id->role == PB__NODE_ROLE__MANAGER;
 	schedule_renewal(r);
 }
 
 void renew_set_role(struct renew *r, Pb__NodeRole role)
 {
-	r->wants_manager = role == PB__NODE_ROLE__MANAGER;
+	r->should_be_manager = role == PB__NODE_ROLE__MANAGER;
 	if (role == r->env.id->role)
 		return;
-	sw_info("role changed", SW_STR("role", r->wants_manager ? "manager" : "worker"));
+	sw_info("role changed", SW_STR("role", r->should_be_manager ? "manager" : "worker"));
 	request_renewal(r);
 }
 

@@ -24,12 +24,13 @@ struct renew_env {
 	struct rpc_tls *const *tls; /* switched to the new certificate after each renewal */
 	const struct session *session;
 	struct managerd *managerd;
-	/** Same as session_env.trust. */
+	/** Checks a manager before a request is sent to it (rpc_channel_options.admit). */
 	int (*trust)(void *arg, struct rpc_peer *manager, struct sw_error *err);
 	/** Called when the managers have removed this node. */
 	void (*removed)(void *arg);
 	/**
-	 * Called when the roots in `tls` have changed, so that connections can be checked again.
+	 * Called when the root certificates in `tls` have changed, so that connections can be
+	 * checked again.
 	 */
 	void (*roots_changed)(void *arg);
 	void *arg;
@@ -45,7 +46,10 @@ void renew_set_role(struct renew *r, Pb__NodeRole role);
  * certificates.
  */
 void renew_set_roots(struct renew *r, const ProtobufCBinaryData *roots);
-/** Requests a new certificate. Call this when a manager does not trust the root that signed our
- * certificate. */
+/**
+ * Requests a new certificate. Call this when a manager does not trust the root that signed our
+ * certificate.
+ */
 void renew_distrusted(struct renew *r);
+/** Stops renewing. Call this when the node leaves its cluster or is stopped. */
 void renew_stop(struct renew *r);

@@ -1,7 +1,6 @@
 /*
- * The stream to a manager, chosen with manager_choice.h. If it breaks, another manager is tried
- * after a back-off. Without a stream, or while it is full, the latest status of each task is queued
- * here.
+ * manager_choice.h picks the manager to connect to. While there is no stream, or while it is full,
+ * the latest status of each task is queued here.
  */
 #include "agent/cluster/session.h"
 
@@ -17,23 +16,24 @@
 #include "proto/cluster.h"
 #include "proto/msg.h"
 
-/* The size limit for assignments that arrive in parts: they include all secrets and configs of the
- * node's tasks. */
+/*
+ * The size limit for assignments that arrive in parts. It is high because they include all secrets
+ * and configs of the node's tasks.
+ */
 #define ASSIGNMENTS_MAX_BYTES ((size_t)1 << 30)
 
-/* BACKOFF_MAX_MS is short because, when the managers return, this node must reach them before a new
+/*
+ * BACKOFF_MAX_MS is short because, when the managers return, this node must reach them before a new
  * leader marks it as down.
  */
 enum { BACKOFF_FIRST_MS = 100, BACKOFF_MAX_MS = 2000, STATUS_BATCH_MAX = 1000 };
 
-static const struct rpc_method session_method = {"/swarm.v1.Dispatch/Session",
-						 &pb__agent_message__descriptor,
-						 &pb__manager_message__descriptor,
-						 RPC_BIDI,
-						 0,
-						 false,
-						 NULL};
+static const struct rpc_method session_method = {.path = "/swarm.v1.Dispatch/Session",
+						 .in = &pb__agent_message__descriptor,
+						 .out = &pb__manager_message__descriptor,
+						 .kind = RPC_BIDI};
 
+/* The result of applying a network's configuration, waiting to be sent. */
 struct ack {
 	uint64_t version;
 	char *error; /* NULL if the version was applied */
@@ -45,9 +45,10 @@ struct session {
 	struct rpc_stream *stream;
 	char *manager; /* the address that `channel` connects to */
 	struct manager_choice choice;
-	bool running, attached; /* `attached` is set once the manager has answered */
-	uint64_t detached_ms;   /* when the last session ended, or 0 if there has been none */
-	uint64_t heartbeat_ms;
+	bool running;            /* between session_start and session_stop */
+	bool attached;           /* the manager has answered */
+	uint64_t detached_at_ms; /* when the last session ended, or 0 if there has been none */
+	uint64_t heartbeat_ms;   /* the heartbeat period, which the managers set */
 	/*
 	 * The version of the newest cluster state that managers have sent to this node. It is 0
 	 * while unknown, because before its restart the agent may have seen a newer state than its
@@ -55,15 +56,15 @@ struct session {
 	 */
 	uint64_t seen_version;
 	struct sw_buf parts;  /* parts of assignments, until the last has arrived */
-	struct omap statuses; /* (task, 0) -> Pb__TaskStatus to be sent */
-	struct omap acks;     /* (network, 0) -> struct ack */
-	struct sw_timer retry, heartbeat;
+	struct omap statuses; /* unsent Pb__TaskStatus, by task ID */
+	struct omap acks;     /* unsent struct ack, by network ID */
+	struct sw_timer retry_timer, heartbeat_timer;
 	struct sw_later flush;
 	struct sw_backoff backoff;
-	bool description_changed; /* the managers need a new hello */
+	bool description_changed; /* the hello message must be sent again */
 	struct sw_job save_job;   /* writes the managers' addresses */
-	bool needs_save;
-	char **saving; /* the list that is being written */
+	bool needs_save;          /* the addresses have changed since the last write began */
+	char **saving;            /* the list that is being written */
 	struct sw_error save_err;
 };
 
@@ -100,7 +101,7 @@ static void fill_acks(struct session *s, Pb__AgentMessage *m)
 	}
 }
 
-static void mark_sent(struct session *s, Pb__AgentMessage *m)
+static void dequeue_sent(struct session *s, Pb__AgentMessage *m)
 {
 	for (size_t i = 0; i < m->n_statuses; i++) {
 		omap_remove(&s->statuses, omap_id(m->statuses[i]->task_id));
@@ -120,7 +121,7 @@ static bool send_updates(struct session *s, bool heartbeat)
 	m.heartbeat = heartbeat;
 	ok = rpc_stream_send(s->stream, &m.base);
 	if (ok)
-		mark_sent(s, &m);
+		dequeue_sent(s, &m);
 	free(m.statuses);
 	for (size_t i = 0; i < m.n_acks; i++)
 		msg_free(&m.acks[i]->base);
@@ -149,7 +150,7 @@ void session_send_description(struct session *s)
 
 static void session_on_heartbeat(struct sw_timer *t)
 {
-	struct session *s = container_of(t, struct session, heartbeat);
+	struct session *s = container_of(t, struct session, heartbeat_timer);
 
 	if (s->stream == NULL)
 		return;
@@ -172,13 +173,14 @@ void session_send_status(struct session *s, const Pb__TaskStatus *status)
 	sw_later_call(&s->flush);
 }
 
-void session_ack(struct session *s, uint64_t network, uint64_t version, const struct sw_error *err)
+void session_ack(struct session *s, uint64_t network_id, uint64_t version,
+		 const struct sw_error *err)
 {
 	struct ack *ack = sw_new(struct ack), *old;
 
 	ack->version = err == NULL ? version : 0;
 	ack->error = err != NULL ? sw_strdup(err->msg) : NULL;
-	old = omap_set(&s->acks, omap_id(network), ack);
+	old = omap_set(&s->acks, omap_id(network_id), ack);
 	if (old != NULL)
 		ack_free(old);
 	sw_later_call(&s->flush);
@@ -240,7 +242,7 @@ static void drop_parts(struct session *s)
 	s->parts = (struct sw_buf)SW_BUF_INIT(ASSIGNMENTS_MAX_BYTES);
 }
 
-static void receive_part(struct session *s, const Pb__ManagerMessage *m)
+static void receive_assignments_part(struct session *s, const Pb__ManagerMessage *m)
 {
 	Pb__Assignments *assignments;
 
@@ -282,7 +284,7 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 	}
 	if (m->heartbeat_ms != 0 && m->heartbeat_ms != s->heartbeat_ms) {
 		s->heartbeat_ms = m->heartbeat_ms;
-		sw_timer_set(&s->heartbeat, 0);
+		sw_timer_set(&s->heartbeat_timer, 0);
 	}
 	update_managers(s, m);
 	if (m->roster != NULL)
@@ -290,7 +292,7 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 	if (m->assignments != NULL)
 		apply_assignments(s, m->assignments);
 	if (m->assignments_part.len > 0)
-		receive_part(s, m);
+		receive_assignments_part(s, m);
 	if (m->role_set)
 		s->env.role(s->env.arg, m->role);
 }
@@ -300,7 +302,7 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 static void retry_later(struct session *s)
 {
 	if (s->running)
-		sw_timer_set(&s->retry, sw_backoff_next(&s->backoff, s->env.rand));
+		sw_timer_set(&s->retry_timer, sw_backoff_next(&s->backoff, s->env.rand));
 }
 
 static void drop_channel(struct session *s)
@@ -308,11 +310,11 @@ static void drop_channel(struct session *s)
 	struct rpc_channel *c = s->channel;
 
 	if (s->attached)
-		s->detached_ms = sw_mono_ms();
+		s->detached_at_ms = sw_mono_ms();
 	s->channel = NULL;
 	s->attached = false;
 	drop_parts(s);
-	sw_timer_stop(&s->heartbeat);
+	sw_timer_stop(&s->heartbeat_timer);
 	if (c == NULL)
 		return;
 	rpc_channel_close(c, NULL, NULL);
@@ -346,16 +348,16 @@ static const struct rpc_stream_ops session_ops = {
 static bool send_hello(struct session *s)
 {
 	Pb__AgentMessage m = PB__AGENT_MESSAGE__INIT;
-	Pb__AgentHello h = PB__AGENT_HELLO__INIT;
+	Pb__AgentHello hello = PB__AGENT_HELLO__INIT;
 	bool ok;
 
-	h.description = s->env.describe(s->env.arg);
-	h.seen = s->seen_version;
-	m.hello = &h;
+	hello.description = s->env.describe(s->env.arg);
+	hello.seen = s->seen_version;
+	m.hello = &hello;
 	m.heartbeat = true;
 	ok = rpc_stream_send(s->stream, &m.base);
 	s->description_changed = s->description_changed && !ok;
-	msg_free(&h.description->base);
+	msg_free(&hello.description->base);
 	return ok;
 }
 
@@ -383,7 +385,7 @@ static void dial(struct session *s)
 		 * marked as down.
 		 */
 		.keepalive_ms = 1000,
-		.fail_fast = true, /* the next attempt uses another manager */
+		.fail_fast = true, /* rather than retry this manager, try another */
 		.admit = s->env.trust,
 		.arg = s->env.arg,
 	};
@@ -392,12 +394,12 @@ static void dial(struct session *s)
 	/* The queue is empty, so the first message fits. */
 	if (!send_hello(s))
 		rpc_stream_cancel(s->stream);
-	sw_timer_set(&s->heartbeat, s->heartbeat_ms / 2);
+	sw_timer_set(&s->heartbeat_timer, s->heartbeat_ms / 2);
 }
 
 static void session_on_retry(struct sw_timer *t)
 {
-	dial(container_of(t, struct session, retry));
+	dial(container_of(t, struct session, retry_timer));
 }
 
 void session_start(struct session *s)
@@ -412,7 +414,7 @@ void session_stop(struct session *s)
 {
 	s->running = false;
 	s->seen_version = 0; /* the node may join a different cluster next */
-	sw_timer_stop(&s->retry);
+	sw_timer_stop(&s->retry_timer);
 	if (s->stream != NULL)
 		rpc_stream_cancel(s->stream);
 }
@@ -435,13 +437,14 @@ struct session *session_new(const struct session_env *env)
 	s->heartbeat_ms = CLUSTER_HEARTBEAT_MS;
 	drop_parts(s);
 	s->backoff = (struct sw_backoff){.first_ms = BACKOFF_FIRST_MS, .max_ms = BACKOFF_MAX_MS};
-	sw_timer_init(&s->retry, env->loop, NULL, session_on_retry);
-	sw_timer_init(&s->heartbeat, env->loop, NULL, session_on_heartbeat);
+	sw_timer_init(&s->retry_timer, env->loop, NULL, session_on_retry);
+	sw_timer_init(&s->heartbeat_timer, env->loop, NULL, session_on_heartbeat);
 	sw_later_init(&s->flush, env->loop, NULL, session_on_flush);
 	return s;
 }
 
 bool session_was_attached(const struct session *s, uint64_t within_ms)
 {
-	return s->attached || (s->detached_ms != 0 && sw_mono_ms() - s->detached_ms < within_ms);
+	return s->attached ||
+	       (s->detached_at_ms != 0 && sw_mono_ms() - s->detached_at_ms < within_ms);
 }

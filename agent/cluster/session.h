@@ -29,6 +29,7 @@ struct session_env {
 	Pb__NodeDescription *(*describe)(void *arg);
 	/** Called when a manager has answered. That manager needs every task's status. */
 	void (*attached)(void *arg);
+	/** Delivers the assignments that a manager has sent. */
 	void (*assign)(void *arg, const Pb__Assignments *m);
 	/**
 	 * Delivers the roster, which lists the managers and the revoked certificates. `autolock`
@@ -37,8 +38,10 @@ struct session_env {
 	void (*roster)(void *arg, const Pb__Roster *m, const Pb__Autolock *autolock);
 	/** Called with the role that the managers have assigned to this node. */
 	void (*role)(void *arg, Pb__NodeRole role);
-	/** Called when the managers have removed this node. It may be called repeatedly until
-	 * session_stop. */
+	/**
+	 * Called when the managers have removed this node. It may be called repeatedly until
+	 * session_stop.
+	 */
 	void (*removed)(void *arg);
 	/** Called when a manager does not trust the root that signed this node's certificate. */
 	void (*distrusted)(void *arg);
@@ -49,13 +52,14 @@ struct session *session_new(const struct session_env *env);
 void session_start(struct session *s);
 /** Ends the stream and does not reconnect until started again. */
 void session_stop(struct session *s);
-/** Sends a status; only the latest status of each task matters. */
-void session_send_status(struct session *s, const Pb__TaskStatus *st);
+/** Queues a task's status for sending. It replaces any unsent status of the same task. */
+void session_send_status(struct session *s, const Pb__TaskStatus *status);
 /**
  * Reports that the kernel has applied this version of the network or, if `err` is set, why it has
  * not.
  */
-void session_ack(struct session *s, uint64_t network, uint64_t version, const struct sw_error *err);
+void session_ack(struct session *s, uint64_t network_id, uint64_t version,
+		 const struct sw_error *err);
 /** Sends this host's changed description to the managers, if there is a session. */
 void session_send_description(struct session *s);
 const char *session_manager(const struct session *s); /* NULL while detached */

@@ -7,9 +7,9 @@
 #include "base/strmap.h"
 
 struct trust {
-	uint64_t index;           /* version of the last roster */
-	int64_t time_ms;          /* 0 until the first roster arrives */
-	struct omap managers;     /* (node, 0) */
+	uint64_t roster_index;    /* version of the last roster */
+	int64_t roster_time_ms;   /* when it was made, or 0 until the first roster arrives */
+	struct omap managers;     /* the set of the managers' node IDs */
 	struct sw_strmap revoked; /* the common names of revoked certificates */
 };
 
@@ -25,20 +25,20 @@ void trust_free(struct trust *t)
 	free(t);
 }
 
-bool trust_set_roster(struct trust *t, const Pb__Roster *m, struct rpc_server *server)
+bool trust_set_roster(struct trust *t, const Pb__Roster *roster, struct rpc_server *server)
 {
-	if (m->index < t->index)
+	if (roster->index < t->roster_index)
 		return false;
-	t->index = m->index;
-	t->time_ms = m->time_ms;
+	t->roster_index = roster->index;
+	t->roster_time_ms = roster->time_ms;
 	omap_fini(&t->managers);
 	t->managers = (struct omap){0};
 	sw_strmap_fini(&t->revoked, NULL);
 	t->revoked = (struct sw_strmap){0};
-	for (size_t i = 0; i < m->n_managers; i++)
-		omap_set(&t->managers, omap_id(m->managers[i]), t);
-	for (size_t i = 0; i < m->n_revoked; i++)
-		sw_strmap_set(&t->revoked, m->revoked[i], t);
+	for (size_t i = 0; i < roster->n_managers; i++)
+		omap_set(&t->managers, omap_id(roster->managers[i]), t);
+	for (size_t i = 0; i < roster->n_revoked; i++)
+		sw_strmap_set(&t->revoked, roster->revoked[i], t);
 	if (server != NULL)
 		rpc_server_recheck_admission(server);
 	return true;
@@ -57,8 +57,8 @@ int trust_manager(const struct trust *t, const struct rpc_peer *manager, struct 
 {
 	if (check_revoked(t, manager, err) != 0)
 		return err->code;
-	if (t->time_ms == 0 || omap_has(&t->managers, omap_id(manager->node_id)) ||
-	    manager->issued_ms > t->time_ms)
+	if (t->roster_time_ms == 0 || omap_has(&t->managers, omap_id(manager->node_id)) ||
+	    manager->issued_ms > t->roster_time_ms)
 		return 0;
 	return sw_fail(err, SW_EDENIED, "node %s is no longer a manager", manager->name);
 }

@@ -12,11 +12,11 @@ struct trust;
 struct trust *trust_new(void);
 void trust_free(struct trust *t);
 /**
- * Replaces the stored roster (the list of managers and revoked certificates) with `m`. Returns
- * false and ignores `m` if it is older than the stored one. The connections of `server` (may be
- * NULL) are checked again.
+ * Replaces the stored roster (the list of managers and revoked certificates) with `roster`. Returns
+ * false and ignores `roster` if it is older than the stored one. The connections of `server` (may
+ * be NULL) are checked again.
  */
-bool trust_set_roster(struct trust *t, const Pb__Roster *m, struct rpc_server *server);
+bool trust_set_roster(struct trust *t, const Pb__Roster *roster, struct rpc_server *server);
 /**
  * Checks whether assignments may be accepted from this manager. A node that is missing from the
  * roster is accepted if its certificate is newer than the roster, because it may have been promoted

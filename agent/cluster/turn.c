@@ -8,25 +8,22 @@
 
 #include <stdio.h>
 
-enum { POLL_MS = 1000, CALL_MS = 10000, LEADERLESS_MS = 60000 };
+enum { POLL_MS = 1000, CALL_TIMEOUT_MS = 10000, LEADERLESS_MAX_MS = 60000 };
 
-static const struct rpc_method turn_method = {"/swarm.v1.Dispatch/Turn",
-					      &pb__turn_request__descriptor,
-					      &pb__turn_reply__descriptor,
-					      RPC_UNARY,
-					      0,
-					      false,
-					      NULL};
+static const struct rpc_method turn_method = {.path = "/swarm.v1.Dispatch/Turn",
+					      .in = &pb__turn_request__descriptor,
+					      .out = &pb__turn_reply__descriptor,
+					      .kind = RPC_UNARY};
 
 struct turn {
 	const struct session *session;
 	struct managerd *managerd;
 	struct sw_timer timer;
-	uint64_t answered_ms; /* time of the leader's last answer, or of the first request */
-	char reason[80];      /* why the restart was last postponed */
+	uint64_t answered_at_ms; /* time of the leader's last answer, or of the first request */
+	char reason[80];         /* why the restart was last postponed */
 };
 
-static void keep_waiting(struct turn *t, const char *reason)
+static void postpone_restart(struct turn *t, const char *reason)
 {
 	if (!sw_streq(t->reason, reason))
 		sw_info("manager restart postponed", SW_STR("reason", reason));
@@ -34,10 +31,10 @@ static void keep_waiting(struct turn *t, const char *reason)
 	sw_timer_set(&t->timer, POLL_MS);
 }
 
-static void wait_for_leader(struct turn *t, const char *reason)
+static void handle_no_leader(struct turn *t, const char *reason)
 {
-	if (sw_mono_ms() < t->answered_ms + LEADERLESS_MS)
-		keep_waiting(t, reason);
+	if (sw_mono_ms() < t->answered_at_ms + LEADERLESS_MAX_MS)
+		postpone_restart(t, reason);
 	else
 		managerd_restart(t->managerd);
 }
@@ -50,14 +47,14 @@ static void turn_on_reply(const ProtobufCMessage *reply, const struct sw_error *
 	if (!managerd_is_outdated(t->managerd))
 		return;
 	if (r == NULL) {
-		wait_for_leader(t, status->msg);
+		handle_no_leader(t, status->msg);
 		return;
 	}
-	t->answered_ms = sw_mono_ms();
+	t->answered_at_ms = sw_mono_ms();
 	if (r->granted)
 		managerd_restart(t->managerd);
 	else
-		keep_waiting(t, r->why);
+		postpone_restart(t, r->why);
 }
 
 static void turn_on_timer(struct sw_timer *timer)
@@ -69,14 +66,14 @@ static void turn_on_timer(struct sw_timer *timer)
 	if (!managerd_is_outdated(t->managerd))
 		return;
 	if (c == NULL)
-		wait_for_leader(t, "no manager answers");
+		handle_no_leader(t, "no manager answers");
 	else
-		rpc_unary(c, &turn_method, &request.base, CALL_MS, turn_on_reply, t);
+		rpc_unary(c, &turn_method, &request.base, CALL_TIMEOUT_MS, turn_on_reply, t);
 }
 
 void turn_check(struct turn *t)
 {
-	t->answered_ms = sw_mono_ms();
+	t->answered_at_ms = sw_mono_ms();
 	if (managerd_is_outdated(t->managerd))
 		sw_timer_set(&t->timer, 0);
 }

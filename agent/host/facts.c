@@ -24,7 +24,7 @@
 #include <unistd.h>
 #include <uv.h>
 
-enum { FILE_MAX = 4 << 20, MANAGER_PORT = 2377, VXLAN_PORT = 4789, STATE_LISTEN = 10 };
+enum { MAX_FILE_BYTES = 4 << 20, MANAGER_PORT = 2377, VXLAN_PORT = 4789, TCP_STATE_LISTEN = 10 };
 
 /* ---- ports ---- */
 
@@ -34,34 +34,35 @@ static uint64_t find_socket(const char *path, unsigned port, bool listening_only
 	sw_autofree char *text = NULL;
 	sw_autostrv char **lines = NULL;
 
-	if (sw_read_file(path, FILE_MAX, &text, NULL, NULL) < 0)
+	if (sw_read_file(path, MAX_FILE_BYTES, &text, NULL, NULL) < 0)
 		return 0;
 	lines = sw_strv_split(text, '\n');
-	for (char **l = lines; *l != NULL; l++) {
+	for (char **line = lines; *line != NULL; line++) {
 		unsigned local_port, state;
 		uint64_t inode;
 
-		if (sscanf(*l, " %*d: %*[0-9A-F]:%x %*[0-9A-F]:%*x %x %*s %*s %*s %*u %*u %" SCNu64,
+		if (sscanf(*line,
+			   " %*d: %*[0-9A-F]:%x %*[0-9A-F]:%*x %x %*s %*s %*s %*u %*u %" SCNu64,
 			   &local_port, &state, &inode) == 3 &&
-		    local_port == port && (!listening_only || state == STATE_LISTEN))
+		    local_port == port && (!listening_only || state == TCP_STATE_LISTEN))
 			return inode;
 	}
 	return 0;
 }
 
-static bool process_has_open_file(const char *pid, const char *wanted)
+static bool process_has_open_file(const char *pid, const char *link_target)
 {
 	sw_autofree char *path = sw_asprintf("/proc/%s/fd", pid);
 	DIR *dir = opendir(path);
 	bool found = false;
-	struct dirent *e;
+	struct dirent *entry;
 
-	while (dir != NULL && !found && (e = readdir(dir)) != NULL) {
+	while (dir != NULL && !found && (entry = readdir(dir)) != NULL) {
 		char target[64];
-		ssize_t n = readlinkat(dirfd(dir), e->d_name, target, sizeof target - 1);
+		ssize_t n = readlinkat(dirfd(dir), entry->d_name, target, sizeof target - 1);
 
 		target[n > 0 ? n : 0] = 0;
-		found = sw_streq(target, wanted);
+		found = sw_streq(target, link_target);
 	}
 	if (dir != NULL)
 		closedir(dir);
@@ -74,24 +75,24 @@ static bool process_has_open_file(const char *pid, const char *wanted)
  */
 static bool is_own_socket(uint64_t inode)
 {
-	sw_autofree char *wanted = sw_asprintf("socket:[%" PRIu64 "]", inode);
+	sw_autofree char *link_target = sw_asprintf("socket:[%" PRIu64 "]", inode);
 
-	return process_has_open_file("self", wanted);
+	return process_has_open_file("self", link_target);
 }
 
 /** Returns the name of the program that owns the socket, or NULL if the kernel owns it. */
 static char *socket_owner(uint64_t inode)
 {
-	sw_autofree char *wanted = sw_asprintf("socket:[%" PRIu64 "]", inode);
+	sw_autofree char *link_target = sw_asprintf("socket:[%" PRIu64 "]", inode);
 	char *name = NULL;
 	DIR *dir = opendir("/proc");
-	struct dirent *e;
+	struct dirent *entry;
 
-	while (dir != NULL && name == NULL && (e = readdir(dir)) != NULL) {
-		sw_autofree char *path = sw_asprintf("/proc/%s/comm", e->d_name);
+	while (dir != NULL && name == NULL && (entry = readdir(dir)) != NULL) {
+		sw_autofree char *path = sw_asprintf("/proc/%s/comm", entry->d_name);
 
-		if (isdigit((unsigned char)e->d_name[0]) &&
-		    process_has_open_file(e->d_name, wanted) &&
+		if (isdigit((unsigned char)entry->d_name[0]) &&
+		    process_has_open_file(entry->d_name, link_target) &&
 		    sw_read_file(path, 64, &name, NULL, NULL) == 0)
 			name[strcspn(name, "\n")] = 0;
 	}
@@ -101,10 +102,10 @@ static char *socket_owner(uint64_t inode)
 }
 
 /**
- * `kernel_name` is the owner to report for a socket of the kernel itself; NULL ignores such
- * sockets.
+ * Records which program, if any, uses the port. `kernel_owner` is the name to report if the socket
+ * belongs to the kernel itself; NULL ignores such sockets.
  */
-static void read_port(struct host_port *p, unsigned number, bool udp, const char *kernel_name)
+static void read_port(struct host_port *p, unsigned number, bool udp, const char *kernel_owner)
 {
 	uint64_t inode = find_socket(udp ? "/proc/net/udp" : "/proc/net/tcp", number, !udp);
 
@@ -114,22 +115,23 @@ static void read_port(struct host_port *p, unsigned number, bool udp, const char
 	if (inode == 0 || is_own_socket(inode))
 		return;
 	p->user = socket_owner(inode);
-	if (p->user == NULL && kernel_name != NULL)
-		p->user = sw_strdup(kernel_name);
+	if (p->user == NULL && kernel_owner != NULL)
+		p->user = sw_strdup(kernel_owner);
 }
 
 static void read_ports(const struct host_query *query, struct host_facts *facts)
 {
 	const char *listen =
 		!sw_is_empty(query->request->listen) ? query->request->listen : query->listen;
-	unsigned vxlan = query->request->vxlan_port != 0 ? query->request->vxlan_port : VXLAN_PORT;
+	unsigned vxlan_port =
+		query->request->vxlan_port != 0 ? query->request->vxlan_port : VXLAN_PORT;
 
 	facts->listen_given = listen != NULL;
 	read_port(&facts->ports[HOST_PORT_MANAGER],
 		  host_port(listen != NULL ? listen : "", MANAGER_PORT), false, "the kernel");
 	read_port(&facts->ports[HOST_PORT_NODE], query->peer_port, false, "the kernel");
 	/* The kernel shares this port between VXLAN devices, such as Docker's and ours. */
-	read_port(&facts->ports[HOST_PORT_VXLAN], vxlan, true, NULL);
+	read_port(&facts->ports[HOST_PORT_VXLAN], vxlan_port, true, NULL);
 	read_port(&facts->ports[HOST_PORT_WIREGUARD], WIREGUARD_PORT, true,
 		  "another WireGuard interface");
 }
@@ -142,35 +144,36 @@ static void read_ports(const struct host_query *query, struct host_facts *facts)
  */
 static char *find_leased_interface(uint32_t address)
 {
-	struct plan_state s = {0};
+	struct plan_state state = {0};
 	struct rtnetlink *rtnl;
 	char *name = NULL;
 
 	if (rtnetlink_open(&rtnl, NULL) < 0)
 		return NULL;
-	if (rtnetlink_read(rtnl, &s, NULL) == 0)
-		for (size_t i = 0; i < s.n_addrs; i++)
-			for (size_t k = 0; k < s.n_links && name == NULL; k++)
-				if (s.addrs[i].address == address && s.addrs[i].leased &&
-				    s.links[k].index == s.addrs[i].index)
-					name = sw_strdup(s.links[k].name);
-	plan_state_fini(&s);
+	if (rtnetlink_read(rtnl, &state, NULL) == 0)
+		for (size_t i = 0; i < state.n_addrs; i++)
+			for (size_t k = 0; k < state.n_links && name == NULL; k++)
+				if (state.addrs[i].address == address && state.addrs[i].leased &&
+				    state.links[k].index == state.addrs[i].index)
+					name = sw_strdup(state.links[k].name);
+	plan_state_fini(&state);
 	rtnetlink_close(rtnl);
 	return name;
 }
 
 static void read_address(const struct host_query *query, struct host_facts *facts)
 {
-	const char *given = !sw_is_empty(query->request->advertise) ? query->request->advertise
-								    : query->advertise;
+	const char *advertise = !sw_is_empty(query->request->advertise) ? query->request->advertise
+									: query->advertise;
 	struct sw_error err;
 	struct in_addr in;
 	char host[64];
 	unsigned port;
 
-	if (host_address(given, MANAGER_PORT, host, &port, &err) != 0)
+	/* A DHCP lease matters only if the address was given literally, not as an interface. */
+	if (host_address(advertise, MANAGER_PORT, host, &port, &err) != 0)
 		facts->address_error = sw_strdup(err.msg);
-	else if (given != NULL && strncmp(given, host, strlen(host)) == 0 &&
+	else if (advertise != NULL && strncmp(advertise, host, strlen(host)) == 0 &&
 		 inet_pton(AF_INET, host, &in) == 1)
 		facts->leased_interface = find_leased_interface(ntohl(in.s_addr));
 }
@@ -180,13 +183,13 @@ static void read_resolvers(struct host_facts *facts)
 	sw_autofree char *text = NULL;
 	sw_autostrv char **lines = NULL;
 
-	if (sw_read_file("/etc/resolv.conf", FILE_MAX, &text, NULL, NULL) < 0)
+	if (sw_read_file("/etc/resolv.conf", MAX_FILE_BYTES, &text, NULL, NULL) < 0)
 		return;
 	lines = sw_strv_split(text, '\n');
-	for (char **l = lines; *l != NULL; l++) {
+	for (char **line = lines; *line != NULL; line++) {
 		char address[64];
 
-		if (sscanf(*l, "nameserver %63s", address) == 1)
+		if (sscanf(*line, "nameserver %63s", address) == 1)
 			facts->resolvers = sw_strv_add(facts->resolvers, address);
 	}
 }
@@ -215,10 +218,10 @@ static void read_controllers(struct host_facts *facts)
 {
 	static const char *const names[] = {"memory", "cpu", "pids"};
 	sw_autofree char *text = NULL;
-	bool is_v1 =
-		sw_read_file("/sys/fs/cgroup/cgroup.controllers", FILE_MAX, &text, NULL, NULL) < 0;
+	bool is_v1 = sw_read_file("/sys/fs/cgroup/cgroup.controllers", MAX_FILE_BYTES, &text, NULL,
+				  NULL) < 0;
 
-	if (is_v1 && sw_read_file("/proc/cgroups", FILE_MAX, &text, NULL, NULL) < 0)
+	if (is_v1 && sw_read_file("/proc/cgroups", MAX_FILE_BYTES, &text, NULL, NULL) < 0)
 		return;
 	for (size_t i = 0; i < SW_COUNT(names); i++)
 		if (!has_controller(text, names[i], is_v1))
@@ -255,14 +258,15 @@ static void read_disk(const char *state_dir, struct host_facts *facts)
 {
 	sw_autofree char *dir = sw_asprintf("%s/check", state_dir), *filesystems = NULL;
 	struct sw_error err;
-	struct statvfs s;
+	struct statvfs fs;
 
 	facts->state_dir = state_dir;
-	facts->free_bytes = statvfs(state_dir, &s) == 0 ? (uint64_t)s.f_bavail * s.f_frsize : 0;
+	facts->free_bytes = statvfs(state_dir, &fs) == 0 ? (uint64_t)fs.f_bavail * fs.f_frsize : 0;
 	if (unshare(CLONE_NEWNS) < 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) < 0)
 		return;
 	if (mount_overlay(dir, &err) < 0) {
-		if (sw_read_file("/proc/filesystems", FILE_MAX, &filesystems, NULL, NULL) == 0 &&
+		if (sw_read_file("/proc/filesystems", MAX_FILE_BYTES, &filesystems, NULL, NULL) ==
+			    0 &&
 		    strstr(filesystems, "\toverlay\n") == NULL)
 			facts->missing_features = sw_strv_add(facts->missing_features, "overlayfs");
 		else
@@ -309,6 +313,7 @@ static void read_all_facts(void *arg)
 	sw_strv_free(missing_features);
 }
 
+/* Uses a throwaway thread, because read_all_facts unshares its descriptors and its mounts. */
 void host_facts_read(const struct host_query *query, struct host_facts *ret)
 {
 	SW_BLOCKS();

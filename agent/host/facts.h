@@ -12,7 +12,7 @@ struct host_query {
 
 /**
  * Collects all facts except those about managers and the firewall; the caller sets `ret->is_member`
- * first. Kernel features are probed in throwaway namespaces. Takes a tenth of a second, so call it
+ * first. Kernel features are probed in throwaway namespaces. This takes about 100 ms, so call it
  * on a worker thread.
  */
 void host_facts_read(const struct host_query *query, struct host_facts *ret);
