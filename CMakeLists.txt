@@ -9,7 +9,7 @@ if(NOT CMAKE_BUILD_TYPE)
 	set(CMAKE_BUILD_TYPE Release)
 endif()
 
-option(SW_WERROR "Warnings are errors" ON)
+option(SW_WERROR "Treat warnings as errors" ON)
 option(SW_FUZZ "Build the fuzzers (clang only)" OFF)
 option(SW_TESTS "Build the tests" ON)
 option(SW_STATIC_RAFT "Link libraft statically" OFF)
@@ -20,8 +20,8 @@ include(cmake/library.cmake)
 include(cmake/embed.cmake)
 include(cmake/packages.cmake)
 
-# The folder for helper programs that users never run. Containers' configurations refer to the shim by this path, so it
-# can't change.
+# The folder for helper programs that users never run. The path can't change, because the configurations of
+# existing containers refer to the shim by it.
 set(SW_PROGRAMS libexec/swarm-node)
 
 add_subdirectory(base)
