@@ -11,7 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { SKEW_WARNING_S = 5, SKEW_MAX_S = 3600, GIB = 1 << 30, FREE_GIB = 5, TEXT_MAX = 600 };
+enum { SKEW_WARNING_S = 5, SKEW_MAX_S = 3600, GIB = 1 << 30, FREE_MIN_GIB = 5, TEXT_MAX = 600 };
 
 void host_facts_fini(struct host_facts *facts)
 {
@@ -37,7 +37,7 @@ void host_facts_fini(struct host_facts *facts)
 
 /* ---- results ---- */
 
-struct item {
+struct item { /* one aspect of the host that is checked */
 	const char *name;
 	void (*evaluate)(const struct host_facts *facts, const struct item *item,
 			 Pb__HostCheckReply *reply);
@@ -94,25 +94,25 @@ static void check_listen_ports(const struct host_facts *facts, const struct item
 			       Pb__HostCheckReply *reply)
 {
 	const struct host_port *ports = facts->ports;
-	const char *user;
+	const char *program;
 
-	if ((user = ports[HOST_PORT_MANAGER].user) != NULL && facts->listen_given)
+	if ((program = ports[HOST_PORT_MANAGER].user) != NULL && facts->listen_given)
 		REFUSE("%u/tcp is in use by %s; choose another port with --listen-addr "
 		       "0.0.0.0:PORT",
-		       ports[HOST_PORT_MANAGER].number, user);
-	else if (user != NULL)
+		       ports[HOST_PORT_MANAGER].number, program);
+	else if (program != NULL)
 		WARN("%u/tcp is in use by %s; this host's manager listens on 2387 instead",
-		     ports[HOST_PORT_MANAGER].number, user);
-	if ((user = ports[HOST_PORT_NODE].user) != NULL)
+		     ports[HOST_PORT_MANAGER].number, program);
+	if ((program = ports[HOST_PORT_NODE].user) != NULL)
 		REFUSE("%u/tcp is in use by %s; choose another port with peer-port in agent.conf",
-		       ports[HOST_PORT_NODE].number, user);
-	if ((user = ports[HOST_PORT_VXLAN].user) != NULL)
+		       ports[HOST_PORT_NODE].number, program);
+	if ((program = ports[HOST_PORT_VXLAN].user) != NULL)
 		REFUSE("%u/udp is in use by %s; choose another port for the whole cluster with "
 		       "init --data-path-port",
-		       ports[HOST_PORT_VXLAN].number, user);
-	if ((user = ports[HOST_PORT_WIREGUARD].user) != NULL)
+		       ports[HOST_PORT_VXLAN].number, program);
+	if ((program = ports[HOST_PORT_WIREGUARD].user) != NULL)
 		WARN("%u/udp is in use by %s; tasks in encrypted networks can't run here",
-		     ports[HOST_PORT_WIREGUARD].number, user);
+		     ports[HOST_PORT_WIREGUARD].number, program);
 }
 
 static void check_firewall(const struct host_facts *facts, const struct item *item,
@@ -138,10 +138,10 @@ static void check_clock(const struct host_facts *facts, const struct item *item,
 			Pb__HostCheckReply *reply)
 {
 	for (size_t i = 0; i < facts->n_managers; i++) {
-		const struct host_manager *m = &facts->managers[i];
-		int64_t skew_s = llabs(m->ahead_ms) / 1000;
+		const struct host_manager *manager = &facts->managers[i];
+		int64_t skew_s = llabs(manager->ahead_ms) / 1000;
 
-		if (m->error != NULL || skew_s < SKEW_WARNING_S)
+		if (manager->error != NULL || skew_s < SKEW_WARNING_S)
 			continue;
 		add_finding(reply, item,
 			    skew_s > SKEW_MAX_S ? PB__HOST_VERDICT__HOST_REFUSED
@@ -149,7 +149,8 @@ static void check_clock(const struct host_facts *facts, const struct item *item,
 			    "this host's clock is %" PRId64
 			    " s %s that of the manager at %s; synchronise "
 			    "both, for example with chrony",
-			    skew_s, m->ahead_ms > 0 ? "behind" : "ahead of", m->address);
+			    skew_s, manager->ahead_ms > 0 ? "behind" : "ahead of",
+			    manager->address);
 	}
 	if (facts->unsynchronised)
 		WARN("this host's clock is not synchronised; install chrony or "
@@ -168,7 +169,8 @@ static void check_address(const struct host_facts *facts, const struct item *ite
 }
 
 /**
- * An unreachable manager is only a warning while another answers, because one is enough to join.
+ * An unreachable manager causes only a warning if another one answers, because one manager is
+ * enough to join.
  */
 static void check_manager_access(const struct host_facts *facts, const struct item *item,
 				 Pb__HostCheckReply *reply)
@@ -195,8 +197,8 @@ static void check_manager_access(const struct host_facts *facts, const struct it
 }
 
 /**
- * The pool that contains the address. Returns NULL if this host has a route to it, because networks
- * avoid routed subnets.
+ * Returns the pool that contains the address, or NULL. Also returns NULL if this host has a route
+ * to the address, because networks are never given a routed subnet.
  */
 static const char *overlapping_pool(const struct host_facts *facts, uint32_t address)
 {
@@ -237,9 +239,9 @@ static void check_disk_space(const struct host_facts *facts, const struct item *
 		REFUSE("%s is on a file system that overlayfs does not accept (%s); mount ext4 or "
 		       "xfs there",
 		       facts->state_dir, facts->overlay_error);
-	if (facts->free_bytes < (uint64_t)FREE_GIB * GIB)
+	if (facts->free_bytes < (uint64_t)FREE_MIN_GIB * GIB)
 		WARN("%s has %.1f GiB of free space; images and volumes need at least %d GiB",
-		     facts->state_dir, (double)facts->free_bytes / GIB, FREE_GIB);
+		     facts->state_dir, (double)facts->free_bytes / GIB, FREE_MIN_GIB);
 }
 
 static const struct item items[] = {
@@ -257,10 +259,10 @@ static const struct item items[] = {
 void host_findings(const struct host_facts *facts, Pb__HostCheckReply *ret)
 {
 	for (const struct item *item = items; item < items + SW_COUNT(items); item++) {
-		size_t before = ret->n_findings;
+		size_t n_before = ret->n_findings;
 
 		item->evaluate(facts, item, ret);
-		if (ret->n_findings == before)
+		if (ret->n_findings == n_before)
 			add_finding(ret, item, PB__HOST_VERDICT__HOST_FINE, "%s", "");
 	}
 }

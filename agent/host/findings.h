@@ -8,14 +8,14 @@
 
 enum host_port_use {
 	HOST_PORT_MANAGER,
-	HOST_PORT_NODE,
+	HOST_PORT_NODE, /* the agent's port for calls from other nodes */
 	HOST_PORT_VXLAN,
 	HOST_PORT_WIREGUARD,
 	HOST_PORTS
 };
 
 struct host_port {
-	unsigned number; /* 0 if the port is not used */
+	unsigned number; /* 0 if this node does not need the port */
 	char *user;      /* the other program that is using the port, or NULL */
 };
 
@@ -34,25 +34,25 @@ struct host_facts {
 	struct host_port ports[HOST_PORTS];
 	bool listen_given;      /* the manager's port was chosen by the user */
 	char **dropping;        /* firewall chains that drop forwarded packets */
-	char *firewall_error;   /* why those chains may drop our packets */
+	char *firewall_error;   /* why the firewall may block container traffic */
 	bool unsynchronised;    /* the clock is not synchronised */
 	char *address_error;    /* why this host has no address to advertise */
-	char *leased_interface; /* set if DHCP assigned the advertised address to it */
+	char *leased_interface; /* the advertised address's interface, if it uses DHCP */
 	char *overlay_error;    /* why overlayfs does not work on the state folder */
 	const char *state_dir;
-	uint64_t free_bytes; /* free space in the state folder */
-	char **pools;        /* address pools of the new cluster */
-	char **resolvers;    /* addresses of name servers */
-	struct egress_route *routes;
+	uint64_t free_bytes;         /* free space in the state folder */
+	char **pools;                /* address pools of the new cluster */
+	char **resolvers;            /* addresses of name servers */
+	struct egress_route *routes; /* this host's routes */
 	size_t n_routes;
 	struct host_manager *managers;
 	size_t n_managers;
 };
 
-void host_facts_fini(struct host_facts *f);
+void host_facts_fini(struct host_facts *facts);
 
 /**
  * Adds at least one finding for each item checked (kernel, ports, clock and so on). This function
  * does no I/O.
  */
-void host_findings(const struct host_facts *f, Pb__HostCheckReply *ret);
+void host_findings(const struct host_facts *facts, Pb__HostCheckReply *ret);

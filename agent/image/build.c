@@ -1,6 +1,6 @@
 /*
- * ImageBuild: receives the build's files (its contexts, see receive.c), runs runtime/builder on
- * threads, and reports the progress.
+ * Handles the ImageBuild call: receives the build's files (its contexts, see receive.c), runs
+ * runtime/builder on threads, and reports the progress.
  *
  *	RECEIVING → BUILDING → DONE
  *
@@ -37,7 +37,7 @@ enum {
 	BUILDS_MAX = 16,
 };
 
-struct queued_event {
+struct queued_event { /* a copy of a struct bld_event, or a piece of the exported archive */
 	struct sw_list link;
 	enum bld_event_kind kind;
 	unsigned vertex;
@@ -47,10 +47,10 @@ struct queued_event {
 	size_t output_size;
 };
 
-/* Requests from the build's threads to the loop. */
+/* A request from one of the build's threads to the loop. */
 struct loop_request {
 	enum { REQUEST_IMAGE, REQUEST_NETWORK } kind;
-	const char *name;
+	const char *name; /* the image to pull */
 	bool done;
 	struct sw_error err;
 	struct loop_request *next;
@@ -65,25 +65,25 @@ struct build_call {
 	struct bld_context *contexts[CONTEXTS_MAX];
 	size_t n_contexts;
 	bool building;
-	char *file_name, *text;
-	size_t text_size;
+	char *dockerfile_name, *dockerfile;
+	size_t dockerfile_size;
 	uint64_t started_ms;
 
 	uv_async_t wake;
 	pthread_t thread;
 	atomic_bool cancel;
 	pthread_mutex_t lock;
-	pthread_cond_t changed;
+	pthread_cond_t changed; /* `events` has room, a request is done, or `cancel` is set */
 	struct sw_list events;
 	size_t n_events;
 	struct loop_request *requests;
-	bool finished, joined;
+	bool thread_finished, thread_joined;
 	char *image_id;
 	Pb__ImageSummary *image;
 	struct sw_error err;
 
-	uint64_t sandbox; /* ID of the network namespace; 0 until a step needs it */
-	char *netns;      /* NULL until the sandbox exists */
+	uint64_t sandbox_id;                  /* 0 until a step needs a network namespace */
+	char *netns;                          /* NULL until the sandbox exists */
 	struct loop_request *sandbox_waiters; /* steps that wait for the sandbox */
 };
 
@@ -135,6 +135,7 @@ static int write_output(void *ctx, const void *p, size_t n, struct sw_error *err
 	return 0;
 }
 
+/* Hands the request to the loop, and waits until it is done. */
 static int call_on_loop(struct build_call *call, struct loop_request *r, struct sw_error *err)
 {
 	r->call = call;
@@ -192,9 +193,9 @@ static int expand_tags(const Pb__BuildStart *start, char ***ret, struct sw_error
 				     "refusing to create a tag with a digest reference: %.200s",
 				     start->tags[i]);
 		if (rc == 0) {
-			sw_autofree char *full = img_ref_full(&ref);
+			sw_autofree char *full_name = img_ref_full(&ref);
 
-			tags = sw_strv_add(tags, full);
+			tags = sw_strv_add(tags, full_name);
 		}
 		img_ref_fini(&ref);
 	}
@@ -214,7 +215,8 @@ static char **copy_to_strv(char *const *strings, size_t n)
 	return out;
 }
 
-static int send_output(struct build_call *call, struct sw_error *err)
+/* Sends the image to the caller as an archive, if the request asks for one. */
+static int export_image(struct build_call *call, struct sw_error *err)
 {
 	char *ids[] = {call->image_id, NULL};
 
@@ -234,9 +236,9 @@ static int run_build(struct build_call *call, const struct bld_host *host, char 
 	sw_autofree struct bld_secret *secrets = sw_new_n(struct bld_secret, start->n_secrets + 1);
 	char **args = copy_to_strv(start->args, start->n_args),
 	     **labels = copy_to_strv(start->labels, start->n_labels);
-	struct bld_options options = {.file_name = call->file_name,
-				      .text = call->text,
-				      .n = call->text_size,
+	struct bld_options options = {.file_name = call->dockerfile_name,
+				      .text = call->dockerfile,
+				      .n = call->dockerfile_size,
 				      .target = start->target,
 				      .args = args,
 				      .labels = labels,
@@ -272,11 +274,11 @@ static int run_build(struct build_call *call, const struct bld_host *host, char 
 static void *build_thread(void *ctx)
 {
 	struct build_call *call = ctx;
-	sw_autofree char *run = sw_asprintf("%s/build", call->env->run_dir);
-	sw_autofree char *cache = sw_asprintf("%s/images/cache", call->env->state_dir);
+	sw_autofree char *run_dir = sw_asprintf("%s/build", call->env->run_dir);
+	sw_autofree char *cache_dir = sw_asprintf("%s/images/cache", call->env->state_dir);
 	const struct bld_host host = {.store = call->env->store,
-				      .run_dir = run,
-				      .cache_dir = cache,
+				      .run_dir = run_dir,
+				      .cache_dir = cache_dir,
 				      .runtime = call->env->runtime,
 				      .shim = call->env->shim,
 				      .cgroup_parent = call->env->cgroup_parent,
@@ -293,7 +295,7 @@ static void *build_thread(void *ctx)
 	if (rc == 0)
 		rc = run_build(call, &host, tags, &err);
 	if (rc == 0)
-		rc = send_output(call, &err);
+		rc = export_image(call, &err);
 	if (rc == 0)
 		call->image = images_summary(call->env->store, call->image_id);
 	/* The contexts are freed here, because removing whole trees would block the loop. */
@@ -304,7 +306,7 @@ static void *build_thread(void *ctx)
 	sw_strv_free(tags);
 	pthread_mutex_lock(&call->lock);
 	call->err = err;
-	call->finished = true;
+	call->thread_finished = true;
 	pthread_mutex_unlock(&call->lock);
 	uv_async_send(&call->wake);
 	return NULL;
@@ -323,8 +325,8 @@ static void free_call(struct build_call *call)
 	receive_free(call->receive);
 	pthread_mutex_destroy(&call->lock);
 	pthread_cond_destroy(&call->changed);
-	free(call->file_name);
-	free(call->text);
+	free(call->dockerfile_name);
+	free(call->dockerfile);
 	free(call->image_id);
 	msg_free(call->image != NULL ? &call->image->base : NULL);
 	free(call->netns);
@@ -375,7 +377,7 @@ static void build_on_sandbox(void *arg, const char *netns, const struct sw_error
 	struct build_call *call = arg;
 
 	call->netns = err == NULL ? sw_strdup(netns) : NULL;
-	call->sandbox = err == NULL ? call->sandbox : 0;
+	call->sandbox_id = err == NULL ? call->sandbox_id : 0;
 	while (call->sandbox_waiters != NULL) {
 		struct loop_request *r = call->sandbox_waiters;
 
@@ -387,7 +389,7 @@ static void build_on_sandbox(void *arg, const char *netns, const struct sw_error
 }
 
 /* All steps of a build share one network namespace. */
-static void make_network(struct build_call *call, struct loop_request *r)
+static void ensure_sandbox(struct build_call *call, struct loop_request *r)
 {
 	struct net_sandbox sandbox = {.egress = true};
 
@@ -404,15 +406,15 @@ static void make_network(struct build_call *call, struct loop_request *r)
 	}
 	r->next = call->sandbox_waiters;
 	call->sandbox_waiters = r;
-	if (call->sandbox != 0)
+	if (call->sandbox_id != 0)
 		return;
-	sw_rand_secret(&call->sandbox, sizeof call->sandbox);
-	sandbox.task_id = call->sandbox;
+	sw_rand_secret(&call->sandbox_id, sizeof call->sandbox_id);
+	sandbox.task_id = call->sandbox_id;
 	net_sandbox_create(*call->env->net, &sandbox, build_on_sandbox, call);
 }
 
 /* Returns the caller's credentials for the image's registry, or NULL. */
-static const char *login_for(const Pb__BuildStart *start, const char *image)
+static const char *registry_auth(const Pb__BuildStart *start, const char *image)
 {
 	sw_autofree char *host = image_host(image);
 
@@ -424,27 +426,28 @@ static const char *login_for(const Pb__BuildStart *start, const char *image)
 
 static void handle_loop_requests(struct build_call *call)
 {
-	struct loop_request *list;
+	struct loop_request *requests;
 
 	pthread_mutex_lock(&call->lock);
-	list = take_ptr(&call->requests);
+	requests = take_ptr(&call->requests);
 	pthread_mutex_unlock(&call->lock);
-	while (list != NULL) {
-		struct loop_request *r = list;
+	while (requests != NULL) {
+		struct loop_request *r = requests;
 
-		list = r->next;
+		requests = r->next;
 		if (r->kind == REQUEST_NETWORK)
-			make_network(call, r);
-		else if (img_pull(call->env->puller, r->name, login_for(call->start, r->name),
+			ensure_sandbox(call, r);
+		else if (img_pull(call->env->puller, r->name, registry_auth(call->start, r->name),
 				  build_on_pulled, r, &r->err) != 0)
 			complete_request(r);
 	}
 }
 
+/* Returns false if the stream is full. */
 static bool send_event(struct build_call *call, const struct queued_event *event)
 {
 	Pb__BuildEvent m = PB__BUILD_EVENT__INIT;
-	Pb__BuildStep step = PB__BUILD_STEP__INIT, *list[] = {&step};
+	Pb__BuildStep step = PB__BUILD_STEP__INIT, *steps[] = {&step};
 
 	if (call->stream == NULL)
 		return true;
@@ -458,13 +461,13 @@ static bool send_event(struct build_call *call, const struct queued_event *event
 			step.name = event->name;
 		if (event->text != NULL)
 			step.text = event->text;
-		m.steps = list;
+		m.steps = steps;
 		m.n_steps = 1;
 	}
 	return rpc_stream_send(call->stream, &m.base);
 }
 
-/* Returns true if no messages are left in the queue. */
+/* Returns true if no events are left in the queue. */
 static bool send_events(struct build_call *call)
 {
 	for (;;) {
@@ -522,17 +525,17 @@ static void build_on_wake(uv_async_t *h)
 
 	handle_loop_requests(call);
 	pthread_mutex_lock(&call->lock);
-	finished = call->finished;
+	finished = call->thread_finished;
 	pthread_mutex_unlock(&call->lock);
 	if (!send_events(call) || !finished || uv_is_closing((uv_handle_t *)h))
 		return;
-	if (call->joined)
+	if (call->thread_joined)
 		return;
 	pthread_join(call->thread, NULL);
 	/* A node that has left its cluster has no networks any more. */
-	if (call->sandbox != 0 && *call->env->net != NULL)
-		net_sandbox_remove(*call->env->net, call->sandbox);
-	call->joined = true;
+	if (call->sandbox_id != 0 && *call->env->net != NULL)
+		net_sandbox_remove(*call->env->net, call->sandbox_id);
+	call->thread_joined = true;
 	image_gc_now(call->env->gc);
 	sw_info("image built", SW_STR("image", call->image_id != NULL ? call->image_id : "none"),
 		SW_INT("ms", sw_mono_ms() - call->started_ms), SW_STR("error", call->err.msg));
@@ -545,15 +548,15 @@ static int load_dockerfile(struct build_call *call, struct sw_error *err)
 	const Pb__BuildStart *start = call->start;
 	int rc;
 
-	call->file_name = sw_strdup(*start->file != 0 ? start->file : "Dockerfile");
+	call->dockerfile_name = sw_strdup(*start->file != 0 ? start->file : "Dockerfile");
 	if (start->text.len > 0) {
-		call->text = sw_alloc(start->text.len + 1);
-		memcpy(call->text, start->text.data, start->text.len);
-		call->text_size = start->text.len;
+		call->dockerfile = sw_alloc(start->text.len + 1);
+		memcpy(call->dockerfile, start->text.data, start->text.len);
+		call->dockerfile_size = start->text.len;
 		return 0;
 	}
-	rc = bld_context_text(call->contexts[0], call->file_name, DOCKERFILE_MAX, &call->text,
-			      &call->text_size, err);
+	rc = bld_context_text(call->contexts[0], call->dockerfile_name, DOCKERFILE_MAX,
+			      &call->dockerfile, &call->dockerfile_size, err);
 	return rc < 0 ? sw_wrap(err, "Dockerfile") : 0;
 }
 
@@ -609,7 +612,7 @@ static int handle_start(struct build_call *call, const Pb__BuildStart *start, st
 
 static void build_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	const Pb__BuildRequest *r = (const Pb__BuildRequest *)m;
+	const Pb__BuildRequest *request = (const Pb__BuildRequest *)m;
 	struct build_call *call = arg;
 	struct sw_error err;
 	int rc;
@@ -617,20 +620,20 @@ static void build_on_message(struct rpc_stream *s, const ProtobufCMessage *m, vo
 	(void)s;
 	if (call->building)
 		return;
-	if (call->receive == NULL && r->part_case != PB__BUILD_REQUEST__PART_START) {
+	if (call->receive == NULL && request->part_case != PB__BUILD_REQUEST__PART_START) {
 		sw_fail(&err, SW_EINVAL, "the build was not started");
 		abort_build(call, &err);
 		return;
 	}
-	switch (r->part_case) {
+	switch (request->part_case) {
 	case PB__BUILD_REQUEST__PART_START:
-		rc = handle_start(call, r->start, &err);
+		rc = handle_start(call, request->start, &err);
 		break;
 	case PB__BUILD_REQUEST__PART_ENTRIES:
-		rc = receive_entries(call->receive, r->entries, &err);
+		rc = receive_entries(call->receive, request->entries, &err);
 		break;
 	case PB__BUILD_REQUEST__PART_FILE:
-		rc = receive_file(call->receive, r->file, &err);
+		rc = receive_file(call->receive, request->file, &err);
 		break;
 	default:
 		rc = sw_fail(&err, SW_EINVAL, "received an empty build message");
@@ -717,7 +720,7 @@ void build_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 
 void build_sweep(const char *run_dir, const char *runtime)
 {
-	sw_autofree char *run = sw_asprintf("%s/build", run_dir);
+	sw_autofree char *build_dir = sw_asprintf("%s/build", run_dir);
 
-	bld_sweep(run, runtime);
+	bld_sweep(build_dir, runtime);
 }

@@ -1,4 +1,4 @@
-/* Calls on the agent's socket that pull images and load archives. */
+/* Handles the calls on the agent's socket that pull images and load archives. */
 #include "agent/image/images.h"
 
 #include "base/fs.h"
@@ -13,18 +13,18 @@
 
 enum { LOADS_MAX = 4 }; /* each load stores a copy of its archive and keeps the disk busy */
 
-enum { PROGRESS_MS = 500 };
+enum { PROGRESS_INTERVAL_MS = 500 };
 
 struct fetch { /* a pull or a load */
 	const struct images_env *env;
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	struct sw_job job;
-	struct sw_timer progress; /* reports the progress of a pull */
+	struct sw_timer progress_timer; /* reports the progress of a pull */
 	struct sw_closer closer;
-	char *import_as; /* if set, the archive is a root file system to import under this name */
-	int fd;          /* the unnamed temporary file that holds a load's archive */
-	bool receiving;
-	char **ids;                /* IDs of the new images */
+	char *import_as;  /* if set, the archive is a root file system to import under this name */
+	int fd;           /* the unnamed temporary file that holds a load's archive */
+	bool receiving;   /* the archive is still arriving */
+	char **image_ids; /* IDs of the new images */
 	Pb__ImageSummary **images; /* for the reply */
 	size_t n_images;
 	struct sw_error err;
@@ -47,17 +47,17 @@ static void fetch_free(struct fetch *f)
 		msg_free(&f->images[--f->n_images]->base);
 	free(f->images);
 	free(f->import_as);
-	sw_strv_free(f->ids);
+	sw_strv_free(f->image_ids);
 	sw_closer_close(&f->closer, fetch_on_closed);
 }
 
 static void fetch_finish(struct fetch *f)
 {
-	Pb__ImageProgress p = PB__IMAGE_PROGRESS__INIT;
+	Pb__ImageProgress progress = PB__IMAGE_PROGRESS__INIT;
 
 	for (size_t i = 0; f->stream != NULL && i < f->n_images; i++) {
-		p.image = f->images[i];
-		(void)!rpc_stream_send(f->stream, &p.base);
+		progress.image = f->images[i];
+		(void)!rpc_stream_send(f->stream, &progress.base);
 	}
 	if (f->stream != NULL) {
 		rpc_stream_set_ops(f->stream, NULL, NULL);
@@ -80,7 +80,7 @@ static void fetch_on_end(struct rpc_stream *s, const struct sw_error *status, vo
 /* Runs on a thread. */
 static void describe_images(struct fetch *f)
 {
-	for (char **id = f->ids; f->err.code == 0 && id != NULL && *id != NULL; id++) {
+	for (char **id = f->image_ids; f->err.code == 0 && id != NULL && *id != NULL; id++) {
 		Pb__ImageSummary *summary = images_summary(f->env->store, *id);
 
 		if (summary != NULL)
@@ -106,29 +106,30 @@ static void fetch_on_pulled(struct img_pull *p, const char *image_id, const stru
 	struct fetch *f = ctx;
 
 	(void)p;
-	sw_timer_close(&f->progress);
+	sw_timer_close(&f->progress_timer);
 	image_gc_now(f->env->gc);
 	if (err != NULL)
 		f->err = *err;
 	else
-		f->ids = sw_strv_add(NULL, image_id);
+		f->image_ids = sw_strv_add(NULL, image_id);
 	sw_job_start(&f->job, f->env->loop, NULL, describe_work, fetch_on_described);
 }
 
 static void fetch_on_progress(struct sw_timer *t)
 {
-	struct fetch *f = container_of(t, struct fetch, progress);
-	Pb__ImageProgress p = PB__IMAGE_PROGRESS__INIT;
+	struct fetch *f = container_of(t, struct fetch, progress_timer);
+	Pb__ImageProgress progress = PB__IMAGE_PROGRESS__INIT;
 
-	if (f->stream != NULL && img_pull_progress(f->env->puller, f, &p.layers_done, &p.layers))
-		(void)!rpc_stream_send(f->stream, &p.base);
-	sw_timer_set(t, PROGRESS_MS);
+	if (f->stream != NULL &&
+	    img_pull_progress(f->env->puller, f, &progress.layers_done, &progress.layers))
+		(void)!rpc_stream_send(f->stream, &progress.base);
+	sw_timer_set(t, PROGRESS_INTERVAL_MS);
 }
 
 void fetch_on_pull(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct rpc_stream_ops ops = {.on_end = fetch_on_end};
-	const Pb__ImagePullRequest *r = (const Pb__ImagePullRequest *)m;
+	const Pb__ImagePullRequest *request = (const Pb__ImagePullRequest *)m;
 	const struct images_env *env = arg;
 	struct fetch *f = sw_new(struct fetch);
 
@@ -136,14 +137,14 @@ void fetch_on_pull(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	f->stream = s;
 	f->fd = -1;
 	rpc_stream_set_ops(s, &ops, f);
-	if (img_pull(env->puller, r->reference, *r->auth != 0 ? r->auth : NULL, fetch_on_pulled, f,
-		     &f->err) != 0) {
+	if (img_pull(env->puller, request->reference, *request->auth != 0 ? request->auth : NULL,
+		     fetch_on_pulled, f, &f->err) != 0) {
 		fetch_finish(f);
 		return;
 	}
-	sw_timer_init(&f->progress, env->loop, &f->closer, fetch_on_progress);
-	if (r->progress)
-		sw_timer_set(&f->progress, 0);
+	sw_timer_init(&f->progress_timer, env->loop, &f->closer, fetch_on_progress);
+	if (request->progress)
+		sw_timer_set(&f->progress_timer, 0);
 }
 
 /* ---- load ---- */
@@ -155,9 +156,9 @@ static void load_work(struct sw_job *j)
 
 	lseek(f->fd, 0, SEEK_SET);
 	if (f->import_as == NULL) {
-		(void)!img_load(f->env->store, f->fd, &f->ids, &f->err);
+		(void)!img_load(f->env->store, f->fd, &f->image_ids, &f->err);
 	} else if (img_import(f->env->store, f->fd, f->import_as, &id, &f->err) == 0) {
-		f->ids = sw_strv_add(NULL, id);
+		f->image_ids = sw_strv_add(NULL, id);
 		free(id);
 	}
 	describe_images(f);
@@ -178,13 +179,13 @@ static void fetch_on_loaded(struct sw_job *j)
 static void load_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct fetch *f = arg;
-	const Pb__ImageLoadRequest *r = (const Pb__ImageLoadRequest *)m;
+	const Pb__ImageLoadRequest *request = (const Pb__ImageLoadRequest *)m;
 	int rc;
 
 	(void)s;
-	if (r->import_as[0] != 0 && f->import_as == NULL)
-		f->import_as = sw_strdup(r->import_as);
-	rc = sw_write_all(f->fd, r->data.data, r->data.len);
+	if (request->import_as[0] != 0 && f->import_as == NULL)
+		f->import_as = sw_strdup(request->import_as);
+	rc = sw_write_all(f->fd, request->data.data, request->data.len);
 	if (rc == 0)
 		return;
 	sw_fail_sys(&f->err, -rc, "store the archive");

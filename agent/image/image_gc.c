@@ -4,16 +4,17 @@
  *
  * Leftovers of interrupted pulls and builds are removed after a day.
  *
- * The periodic run also trims the build cache, the cache folders and the stored build contexts.
- * (Other runs skip this, because every file must be checked.) It removes entries that no build has
- * used for BUILD_KEEP_MS, and then the least recently used ones until the rest fit the limit.
+ * A run also trims the build cache, the cache folders (RUN --mount=type=cache) and the stored build
+ * contexts, but at most once per INTERVAL_MS, because it must check every file. It removes entries
+ * that no build has used for BUILD_KEEP_MS, and then the least recently used ones until the rest
+ * fit the limit.
  *
  * If the images' file system is fuller than the watermark, the collector frees space until usage is
  * SLACK_PERCENT below it. It first removes the whole build cache and all unused cache folders, and
  * then images, oldest first. It keeps images that a container uses, or that a current or previous
- * revision of a service refers to. An image that is not in any registry is only removed if another
- * node keeps it. Only the managers have this information, so no image is removed while they are
- * unreachable.
+ * revision of a service refers to. A named image that was built or loaded in the cluster is only
+ * removed if another node keeps it. Only the managers have this information, so no image is removed
+ * while they are unreachable.
  */
 #include "agent/image/image_gc.h"
 
@@ -33,14 +34,14 @@
 enum {
 	FIRST_RUN_MS = 30000,
 	INTERVAL_MS = 300000,
-	QUERY_MS = 10000,
+	QUERY_TIMEOUT_MS = 10000,
 	SLACK_PERCENT = 5,
 };
 
 /* Limits on the build cache: a maximum age, and a size in bytes for each kind of entry. */
 struct cache_limits {
-	int64_t age_ms;               /* how long unused caches are kept */
-	uint64_t steps, pool, caches; /* cached steps, files of build contexts, cache folders */
+	int64_t age_ms; /* how long unused caches are kept */
+	uint64_t step_bytes, context_bytes, folder_bytes;
 };
 
 static const struct cache_limits normal_limits = {BUILD_KEEP_MS, 10ull << 30, 4ull << 30,
@@ -52,14 +53,14 @@ struct image_gc {
 	struct sw_timer timer;
 	struct sw_job job;
 	bool busy;                    /* a collection is in progress */
-	bool full;                    /* the disk is fuller than the watermark */
+	bool over_watermark;          /* as measured when the collection began */
 	bool cache_check_due;         /* the limits of the build cache must be checked */
 	uint64_t next_cache_check_ms; /* when the next check is due, in loop time */
 	struct sw_strmap keep;        /* the full names of the images that are needed */
 	struct sw_strmap spare; /* IDs of images built in the cluster that another node keeps */
-	bool has_keep_list;
+	bool has_keep_list;     /* a manager has answered, so `keep` and `spare` are valid */
 	/* for the job only */
-	size_t images, steps, caches;           /* how many were removed */
+	size_t images_removed, steps_removed, folders_removed;
 	unsigned percent_before, percent_after; /* disk usage */
 	struct sw_error err;
 };
@@ -73,41 +74,41 @@ static const struct rpc_method keep_method = {"/swarm.v1.Images/Keep",
 					      NULL};
 
 /* Calculates the percentage as df does. */
-static unsigned disk_used_percent(const struct image_gc_env *e)
+static unsigned disk_used_percent(const struct image_gc_env *env)
 {
-	struct statvfs s;
+	struct statvfs fs;
 	uint64_t used, total;
 
-	if (statvfs(img_store_dir(e->store), &s) != 0 || s.f_blocks == 0)
+	if (statvfs(img_store_dir(env->store), &fs) != 0 || fs.f_blocks == 0)
 		return 0;
-	used = s.f_blocks - s.f_bfree;
-	total = used + s.f_bavail;
+	used = fs.f_blocks - fs.f_bfree;
+	total = used + fs.f_bavail;
 	return total > 0 ? (unsigned)(used * 100 / total) : 0;
 }
 
-static unsigned low_watermark(const struct image_gc_env *e)
+static unsigned low_watermark(const struct image_gc_env *env)
 {
-	return e->watermark > SLACK_PERCENT ? e->watermark - SLACK_PERCENT : 0;
+	return env->watermark > SLACK_PERCENT ? env->watermark - SLACK_PERCENT : 0;
 }
 
 /* ---- the job ---- */
 
-static bool is_kept(const struct image_gc *gc, const struct img_image *image)
+static bool must_keep(const struct image_gc *gc, const struct img_image *image)
 {
 	for (char **name = image->names; name != NULL && *name != NULL; name++)
 		if (sw_strmap_has(&gc->keep, *name))
 			return true;
 	for (size_t i = 0; i < gc->keep.n; i++) {
-		const char *at = strchr(gc->keep.entries[i].key, '@');
+		const char *at_sign = strchr(gc->keep.entries[i].key, '@');
 
-		if (at != NULL && sw_streq(at + 1, image->digest))
+		if (at_sign != NULL && sw_streq(at_sign + 1, image->digest))
 			return true;
 	}
 	return sw_strmap_has(&gc->keep, image->id) ||
 	       (image->local && image->names != NULL && !sw_strmap_has(&gc->spare, image->id));
 }
 
-static void drop_images(struct image_gc *gc)
+static void remove_unused_images(struct image_gc *gc)
 {
 	struct img_image **images = NULL;
 	size_t n = 0;
@@ -117,26 +118,27 @@ static void drop_images(struct image_gc *gc)
 	for (size_t i = n; i-- > 0;) {   /* oldest first: the list begins with the newest */
 		struct sw_error ignored; /* the image may be in use */
 
-		if (!is_kept(gc, images[i]) &&
+		if (!must_keep(gc, images[i]) &&
 		    disk_used_percent(&gc->env) > low_watermark(&gc->env) &&
 		    img_store_remove(gc->env.store, images[i]->id, &ignored) == 0)
-			gc->images++;
+			gc->images_removed++;
 		img_image_free(images[i]);
 	}
 	free(images);
 }
 
-static void prune_build_cache(struct image_gc *gc, const struct cache_limits *max)
+static void prune_build_cache(struct image_gc *gc, const struct cache_limits *limits)
 {
-	sw_autofree char *pool = sw_asprintf("%s/images/pool", gc->env.state_dir);
-	sw_autofree char *caches = sw_asprintf("%s/images/cache", gc->env.state_dir);
-	int64_t before_ms = max->age_ms != 0 ? sw_wall_ms() - max->age_ms : INT64_MAX;
-	uint64_t bytes = 0;
+	sw_autofree char *contexts_dir = sw_asprintf("%s/images/pool", gc->env.state_dir);
+	sw_autofree char *caches_dir = sw_asprintf("%s/images/cache", gc->env.state_dir);
+	int64_t before_ms = limits->age_ms != 0 ? sw_wall_ms() - limits->age_ms : INT64_MAX;
+	uint64_t freed_bytes = 0;
 
-	if (img_store_step_prune(gc->env.store, before_ms, max->steps, &gc->steps, &gc->err) == 0 &&
-	    bld_pool_prune(pool, max->pool, &gc->err) == 0)
-		(void)!bld_caches_prune(caches, before_ms, max->caches, &gc->caches, &bytes,
-					&gc->err);
+	if (img_store_step_prune(gc->env.store, before_ms, limits->step_bytes, &gc->steps_removed,
+				 &gc->err) == 0 &&
+	    bld_pool_prune(contexts_dir, limits->context_bytes, &gc->err) == 0)
+		(void)!bld_caches_prune(caches_dir, before_ms, limits->folder_bytes,
+					&gc->folders_removed, &freed_bytes, &gc->err);
 }
 
 static void gc_work(struct sw_job *j)
@@ -144,17 +146,17 @@ static void gc_work(struct sw_job *j)
 	struct image_gc *gc = container_of(j, struct image_gc, job);
 
 	gc->err = (struct sw_error){0};
-	gc->images = gc->steps = gc->caches = 0;
+	gc->images_removed = gc->steps_removed = gc->folders_removed = 0;
 	if (img_store_tidy(gc->env.store,
-			   gc->full ? INT64_MAX : sw_wall_ms() - IMG_UNFINISHED_KEEP_MS,
+			   gc->over_watermark ? INT64_MAX : sw_wall_ms() - IMG_UNFINISHED_KEEP_MS,
 			   &gc->err) != 0)
 		return;
-	if (gc->full || gc->cache_check_due)
-		prune_build_cache(gc, gc->full ? &zero_limits : &normal_limits);
-	if (!gc->full)
+	if (gc->over_watermark || gc->cache_check_due)
+		prune_build_cache(gc, gc->over_watermark ? &zero_limits : &normal_limits);
+	if (!gc->over_watermark)
 		return;
 	if (gc->has_keep_list && disk_used_percent(&gc->env) > low_watermark(&gc->env))
-		drop_images(gc);
+		remove_unused_images(gc);
 	gc->percent_after = disk_used_percent(&gc->env);
 }
 
@@ -163,22 +165,22 @@ static void image_gc_on_collected(struct sw_job *j)
 	struct image_gc *gc = container_of(j, struct image_gc, job);
 
 	gc->busy = false;
-	if (gc->full)
+	if (gc->over_watermark)
 		sw_warn("disk usage was above the watermark", SW_INT("percent", gc->percent_before),
 			SW_INT("watermark", gc->env.watermark),
-			SW_INT("images removed", gc->images),
-			SW_INT("build steps removed", gc->steps),
-			SW_INT("cache folders removed", gc->caches),
+			SW_INT("images removed", gc->images_removed),
+			SW_INT("build steps removed", gc->steps_removed),
+			SW_INT("cache folders removed", gc->folders_removed),
 			SW_INT("percent now", gc->percent_after), SW_STR("error", gc->err.msg));
 	else if (gc->err.code != 0)
 		sw_warn("unused images could not be removed", SW_ERR(&gc->err));
 	sw_timer_set(&gc->timer, INTERVAL_MS);
 }
 
-/* ---- deciding ---- */
+/* ---- starting a collection ---- */
 
-static void image_gc_on_keep(const ProtobufCMessage *reply, const struct sw_error *status,
-			     void *arg)
+static void image_gc_on_keep_list(const ProtobufCMessage *reply, const struct sw_error *status,
+				  void *arg)
 {
 	struct image_gc *gc = arg;
 	const Pb__ImageKeepReply *r = (const Pb__ImageKeepReply *)reply;
@@ -196,9 +198,9 @@ static void image_gc_on_keep(const ProtobufCMessage *reply, const struct sw_erro
 
 		sw_strmap_set(&gc->keep, r->images[i], gc);
 		if (img_ref_parse_pull(r->images[i], &ref, &ignored) == 0) {
-			sw_autofree char *full = img_ref_full(&ref);
+			sw_autofree char *full_name = img_ref_full(&ref);
 
-			sw_strmap_set(&gc->keep, full, gc);
+			sw_strmap_set(&gc->keep, full_name, gc);
 		}
 		img_ref_fini(&ref);
 	}
@@ -214,21 +216,22 @@ void image_gc_now(struct image_gc *gc)
 	if (gc->busy)
 		return;
 	gc->percent_before = disk_used_percent(&gc->env);
-	gc->full = gc->env.watermark != 0 && gc->percent_before > gc->env.watermark;
+	gc->over_watermark = gc->env.watermark != 0 && gc->percent_before > gc->env.watermark;
 	gc->busy = true;
 	gc->cache_check_due = uv_now(gc->env.loop) >= gc->next_cache_check_ms;
 	if (gc->cache_check_due)
 		gc->next_cache_check_ms = uv_now(gc->env.loop) + INTERVAL_MS;
-	if (!gc->full) {
+	if (!gc->over_watermark) {
 		sw_job_start_dedicated(&gc->job, gc->env.loop, NULL, gc_work,
 				       image_gc_on_collected);
 		return;
 	}
 	if (manager != NULL) {
-		rpc_unary(manager, &keep_method, &request.base, QUERY_MS, image_gc_on_keep, gc);
+		rpc_unary(manager, &keep_method, &request.base, QUERY_TIMEOUT_MS,
+			  image_gc_on_keep_list, gc);
 	} else {
 		sw_fail(&err, SW_EUNAVAIL, "detached");
-		image_gc_on_keep(NULL, &err, gc);
+		image_gc_on_keep_list(NULL, &err, gc);
 	}
 }
 

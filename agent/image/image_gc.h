@@ -18,9 +18,9 @@ struct image_gc_env {
 	struct img_store *store;
 	const char *state_dir;
 	unsigned watermark; /* disk usage limit in percent; if 0, images are never removed */
-	const struct session *session; /* for asking the managers which images are needed */
+	const struct session *session; /* used to ask the managers which images are needed */
 };
 
 struct image_gc *image_gc_new(const struct image_gc_env *env);
-/** Checks the disk now, for example after a build. */
+/** Starts a collection unless one is running. Call this after a pull or a build. */
 void image_gc_now(struct image_gc *gc);

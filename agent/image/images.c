@@ -1,4 +1,4 @@
-/* Calls on the agent's socket that use existing images. */
+/* Handles the calls on the agent's socket that operate on images that are already stored. */
 #include "agent/image/images.h"
 
 #include "agent/image/answer.h"
@@ -26,11 +26,11 @@ static Pb__ImageSummary *summary_of(const struct img_image *image)
 	return msg_clone_of(Pb__ImageSummary, out);
 }
 
-Pb__ImageSummary *images_summary(struct img_store *s, const char *id)
+Pb__ImageSummary *images_summary(struct img_store *store, const char *id)
 {
 	struct img_image *image = NULL;
 	Pb__ImageSummary *summary =
-		img_store_get(s, id, &image, NULL) == 0 ? summary_of(image) : NULL;
+		img_store_get(store, id, &image, NULL) == 0 ? summary_of(image) : NULL;
 
 	img_image_free(image);
 	return summary;
@@ -168,8 +168,8 @@ void images_on_remove(struct rpc_stream *s, const ProtobufCMessage *m, void *arg
 static void prune_images(struct answer *a)
 {
 	const Pb__ImagePruneRequest *request = (const Pb__ImagePruneRequest *)a->request;
-	sw_autofree char *caches = sw_asprintf("%s/images/cache", env_of(a)->state_dir);
-	size_t images = 0, steps = 0, folders = 0;
+	sw_autofree char *caches_dir = sw_asprintf("%s/images/cache", env_of(a)->state_dir);
+	size_t n_images = 0, n_steps = 0, n_folders = 0;
 	uint64_t image_bytes = 0, folder_bytes = 0;
 	Pb__ImagePruneReply *r = sw_new(Pb__ImagePruneReply);
 	int rc = 0;
@@ -178,16 +178,16 @@ static void prune_images(struct answer *a)
 	a->reply = &r->base;
 	if (request->build)
 		rc = img_store_step_prune(env_of(a)->store, request->before_ms, request->keep_bytes,
-					  &steps, &a->err);
+					  &n_steps, &a->err);
 	if (request->build && rc == 0)
-		rc = bld_caches_prune(caches, request->before_ms, request->keep_bytes, &folders,
-				      &folder_bytes, &a->err);
+		rc = bld_caches_prune(caches_dir, request->before_ms, request->keep_bytes,
+				      &n_folders, &folder_bytes, &a->err);
 	if (rc == 0)
-		(void)!img_store_prune(env_of(a)->store, request->all, &images, &image_bytes,
+		(void)!img_store_prune(env_of(a)->store, request->all, &n_images, &image_bytes,
 				       &a->err);
-	r->images = (uint32_t)images;
-	r->steps = (uint32_t)steps;
-	r->caches = (uint32_t)folders;
+	r->images = (uint32_t)n_images;
+	r->steps = (uint32_t)n_steps;
+	r->caches = (uint32_t)n_folders;
 	r->bytes = image_bytes + folder_bytes;
 }
 
@@ -201,7 +201,7 @@ void images_on_prune(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 struct save_job {
 	const struct images_env *env;
 	char **refs;
-	bool oci;
+	bool oci; /* use the OCI archive format instead of Docker's */
 };
 
 static int save_work(void *arg, img_sink sink, void *ctx, const atomic_bool *cancel,
@@ -233,13 +233,13 @@ void images_on_save(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct pump_ops ops = {
 		.work = save_work, .send = save_send, .free = save_free};
-	const Pb__ImageSaveRequest *r = (const Pb__ImageSaveRequest *)m;
+	const Pb__ImageSaveRequest *request = (const Pb__ImageSaveRequest *)m;
 	struct save_job *job = sw_new(struct save_job);
 
 	job->env = arg;
-	job->oci = sw_streq(r->format, "oci");
-	for (size_t i = 0; i < r->n_refs; i++)
-		job->refs = sw_strv_add(job->refs, r->refs[i]);
+	job->oci = sw_streq(request->format, "oci");
+	for (size_t i = 0; i < request->n_refs; i++)
+		job->refs = sw_strv_add(job->refs, request->refs[i]);
 	pump_start(job->env->loop, s, &ops, job);
 }
 
@@ -257,10 +257,10 @@ struct line_sink { /* passes the push's progress lines to the pump */
 
 static void push_on_line(void *ctx, const char *line)
 {
-	struct line_sink *l = ctx;
+	struct line_sink *line_sink = ctx;
 	struct sw_error ignored;
 
-	(void)!l->sink(l->ctx, line, strlen(line), &ignored);
+	(void)!line_sink->sink(line_sink->ctx, line, strlen(line), &ignored);
 }
 
 static int push_work(void *arg, img_sink sink, void *ctx, const atomic_bool *cancel,
@@ -268,13 +268,13 @@ static int push_work(void *arg, img_sink sink, void *ctx, const atomic_bool *can
 {
 	struct push_job *job = arg;
 	struct line_sink line_sink = {sink, ctx};
-	struct img_push_options o = {.registries = job->env->registries,
-				     .auth = job->auth,
-				     .line = push_on_line,
-				     .ctx = &line_sink,
-				     .cancel = cancel};
+	struct img_push_options options = {.registries = job->env->registries,
+					   .auth = job->auth,
+					   .line = push_on_line,
+					   .ctx = &line_sink,
+					   .cancel = cancel};
 
-	return img_push(job->env->store, job->ref, &o, &job->digest, err);
+	return img_push(job->env->store, job->ref, &options, &job->digest, err);
 }
 
 static bool push_send(struct rpc_stream *s, const void *p, size_t n)
@@ -328,11 +328,11 @@ void images_on_push(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 					    .send_final = push_send_final,
 					    .before_reply = push_before_reply,
 					    .free = push_free};
-	const Pb__ImagePushRequest *r = (const Pb__ImagePushRequest *)m;
+	const Pb__ImagePushRequest *request = (const Pb__ImagePushRequest *)m;
 	struct push_job *job = sw_new(struct push_job);
 
 	job->env = arg;
-	job->ref = sw_strdup(r->reference);
-	job->auth = *r->auth != 0 ? sw_strdup(r->auth) : NULL;
+	job->ref = sw_strdup(request->reference);
+	job->auth = *request->auth != 0 ? sw_strdup(request->auth) : NULL;
 	pump_start(job->env->loop, s, &ops, job);
 }

@@ -1,5 +1,5 @@
 /**
- * Handlers for calls about this node's images, from local clients and from managers.
+ * Handles calls about this node's images, from local clients and from managers.
  *
  * The argument of each handler is the struct images_env. Handlers run on the loop; disk I/O and
  * builds run on threads.
@@ -20,9 +20,10 @@ struct images_env {
 	struct peers *peers;
 	struct image_gc *gc;
 	const char *state_dir, *run_dir;
-	/* for builds */
-	struct net *const *net; /* *net is NULL while this node is in no cluster */
-	const char *runtime, *shim, *cgroup_parent;
+	/* only used by builds */
+	struct net *const *net;     /* *net is NULL while this node is in no cluster */
+	const char *runtime, *shim; /* the OCI runtime's program, and swarm-shim */
+	const char *cgroup_parent;
 };
 
 void images_on_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
@@ -32,10 +33,9 @@ void images_on_tag(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void images_on_save(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void images_on_push(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void images_on_history(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
-void resolve_on_registry_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void images_on_prune(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 /** Describes an image; returns NULL if it no longer exists. The caller frees the result. Blocks. */
-Pb__ImageSummary *images_summary(struct img_store *s, const char *id);
+Pb__ImageSummary *images_summary(struct img_store *store, const char *id);
 
 /* fetch.c */
 void fetch_on_pull(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
@@ -44,6 +44,8 @@ void fetch_on_load(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 /* resolve.c */
 /** Looks up the current digest of an image's tag in its registry. */
 void resolve_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+/** Tests whether a registry accepts a login. */
+void resolve_on_registry_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 /* build.c */
 void build_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);

@@ -31,6 +31,6 @@ void peers_start(struct peers *p);
  */
 void peers_report(struct peers *p, void (*cb)(void *arg), void *arg);
 
-/** The methods of the Peer service. Their argument is the struct peers. */
+/** Handlers for the Peer service. `arg` is the struct peers. */
 void peers_on_image(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void peers_on_layer(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);

@@ -11,24 +11,26 @@
 #include "proto/msg.h"
 
 enum {
-	FIND_MS = 3000,
-	QUEUE_MAX = 1 << 20, /* bytes of a layer that are buffered for the thread */
-	STALL_MS = 120000,   /* a layer transfer fails after this long without data */
+	FIND_TIMEOUT_MS = 3000,
+	QUEUE_MAX = 1 << 20,       /* bytes of a layer that are buffered for the thread */
+	STALL_TIMEOUT_MS = 120000, /* a layer transfer fails after this long without data */
 };
 
 struct piece {
 	struct sw_list link;
-	size_t n;
+	size_t len;
 	char data[];
 };
 
 /* A request from a pull thread. It lives on that thread's stack while the thread waits. */
 struct peer_request {
 	struct sw_list link;
+	/* An image's documents are its config and its manifest. */
 	enum { FETCH_LOCATION, FETCH_DOCUMENTS, FETCH_LAYER } kind;
 	struct peers *peers;
-	const char *peer, *name;
-	const atomic_bool *cancel;
+	const char *peer; /* the other node's address */
+	const char *name; /* image reference, image ID or layer digest, depending on `kind` */
+	const atomic_bool *cancel; /* reset to NULL when the thread abandons a layer */
 	/* the answer */
 	bool done;
 	struct sw_error err;
@@ -38,7 +40,7 @@ struct peer_request {
 	struct rpc_stream *stream; /* owned by the loop; NULL once it has ended */
 	struct rpc_channel *channel;
 	struct sw_list pieces;
-	size_t queued;
+	size_t queued_bytes;
 	bool paused;
 };
 
@@ -76,7 +78,7 @@ static void submit_request(struct peer_request *req)
 	uv_async_send(&p->wake);
 }
 
-/* Waits only briefly, because a cancelled pull should end soon. */
+/* Waits for p->changed for at most 200 ms, so that the caller notices a cancellation soon. */
 static void wait_briefly(struct peers *p)
 {
 	struct timespec t;
@@ -126,29 +128,33 @@ static int peers_fetch_on_find(void *ctx, const char *name, const atomic_bool *c
 	return rc;
 }
 
-static char *text_of(const ProtobufCBinaryData *d, size_t *ret_n)
+static char *copy_as_string(const ProtobufCBinaryData *data, size_t *ret_len)
 {
-	char *s = sw_alloc(d->len + 1);
+	char *s = sw_alloc(data->len + 1);
 
-	if (d->len > 0)
-		memcpy(s, d->data, d->len);
-	*ret_n = d->len;
+	if (data->len > 0)
+		memcpy(s, data->data, data->len);
+	*ret_len = data->len;
 	return s;
 }
 
-static int peers_fetch_on_documents(void *ctx, const char *peer, const char *id,
+static int peers_fetch_on_documents(void *ctx, const char *peer, const char *image_id,
 				    const atomic_bool *cancel, char **ret_config,
-				    size_t *ret_config_n, char **ret_manifest,
-				    size_t *ret_manifest_n, struct sw_error *err)
+				    size_t *ret_config_len, char **ret_manifest,
+				    size_t *ret_manifest_len, struct sw_error *err)
 {
-	struct peer_request req = {
-		.kind = FETCH_DOCUMENTS, .peers = ctx, .peer = peer, .name = id, .cancel = cancel};
+	struct peer_request req = {.kind = FETCH_DOCUMENTS,
+				   .peers = ctx,
+				   .peer = peer,
+				   .name = image_id,
+				   .cancel = cancel};
 	int rc = submit_and_wait(&req, err);
 	const Pb__PeerImage *r = (const Pb__PeerImage *)req.reply;
 
 	if (rc == 0) {
-		*ret_config = text_of(&r->config, ret_config_n);
-		*ret_manifest = r->manifest.len > 0 ? text_of(&r->manifest, ret_manifest_n) : NULL;
+		*ret_config = copy_as_string(&r->config, ret_config_len);
+		*ret_manifest =
+			r->manifest.len > 0 ? copy_as_string(&r->manifest, ret_manifest_len) : NULL;
 	}
 	msg_free(req.reply);
 	return rc;
@@ -163,8 +169,8 @@ static void drop_pieces(struct peer_request *req)
 }
 
 /*
- * Returns the next piece, or NULL at the end or after a failure (see req->err). The caller must
- * hold the lock.
+ * Dequeues the next piece. Returns NULL if none is queued or the transfer was cancelled. The caller
+ * must hold the lock.
  */
 static struct piece *next_piece(struct peer_request *req, bool cancelled)
 {
@@ -177,8 +183,8 @@ static struct piece *next_piece(struct peer_request *req, bool cancelled)
 	if (l == NULL)
 		return NULL;
 	piece = sw_list_entry(l, struct piece, link);
-	req->queued -= piece->n;
-	if (req->paused && req->queued < QUEUE_MAX / 2)
+	req->queued_bytes -= piece->len;
+	if (req->paused && req->queued_bytes < QUEUE_MAX / 2)
 		uv_async_send(&req->peers->wake);
 	return piece;
 }
@@ -207,11 +213,11 @@ static int peers_fetch_on_layer(void *ctx, const char *peer, const char *diff_id
 		if (piece == NULL) {
 			if (rc == 0 && atomic_load(cancel))
 				rc = sw_fail(err, SW_ECANCELED, "cancelled");
-			else if (rc == 0 && sw_mono_ms() - last_data_ms > STALL_MS)
+			else if (rc == 0 && sw_mono_ms() - last_data_ms > STALL_TIMEOUT_MS)
 				rc = sw_fail(err, SW_EUNAVAIL, "the node sent nothing for %d s",
-					     STALL_MS / 1000);
+					     STALL_TIMEOUT_MS / 1000);
 			if (rc < 0) {
-				req.cancel = NULL;       /* the layer is not wanted any more */
+				req.cancel = NULL;       /* abandons the layer */
 				uv_async_send(&p->wake); /* the loop then ends the call */
 			}
 			wait_briefly(p);
@@ -219,7 +225,7 @@ static int peers_fetch_on_layer(void *ctx, const char *peer, const char *diff_id
 		}
 		pthread_mutex_unlock(&p->lock);
 		if (rc == 0)
-			rc = sink(sink_ctx, piece->data, piece->n, err);
+			rc = sink(sink_ctx, piece->data, piece->len, err);
 		free(piece);
 		last_data_ms = sw_mono_ms();
 		pthread_mutex_lock(&p->lock);
@@ -272,15 +278,15 @@ static void peers_fetch_on_reply(const ProtobufCMessage *reply, const struct sw_
 static struct rpc_channel *channel_to(struct peers *p, const char *address)
 {
 	struct rpc_channel *c = sw_strmap_get(&p->channels, address);
-	const struct rpc_channel_options o = {.address = address,
-					      .tls = *p->env.tls,
-					      .connect_ms = 3000,
-					      .keepalive_ms = 5000,
-					      .fail_fast = true,
-					      .any_node = true};
+	const struct rpc_channel_options options = {.address = address,
+						    .tls = *p->env.tls,
+						    .connect_ms = 3000,
+						    .keepalive_ms = 5000,
+						    .fail_fast = true,
+						    .any_node = true};
 
 	if (c == NULL) {
-		c = rpc_channel_new(p->env.loop, &o);
+		c = rpc_channel_new(p->env.loop, &options);
 		sw_strmap_set(&p->channels, address, c);
 	}
 	return c;
@@ -292,13 +298,13 @@ static void layer_on_message(struct rpc_stream *s, const ProtobufCMessage *m, vo
 	struct peer_request *req = arg;
 	struct piece *piece = sw_alloc(sizeof *piece + d->data.len);
 
-	piece->n = d->data.len;
-	if (piece->n > 0)
-		memcpy(piece->data, d->data.data, piece->n);
+	piece->len = d->data.len;
+	if (piece->len > 0)
+		memcpy(piece->data, d->data.data, piece->len);
 	pthread_mutex_lock(&req->peers->lock);
 	sw_list_append(&req->pieces, &piece->link);
-	req->queued += piece->n;
-	if (req->queued > QUEUE_MAX && !req->paused) {
+	req->queued_bytes += piece->len;
+	if (req->queued_bytes > QUEUE_MAX && !req->paused) {
 		req->paused = true;
 		rpc_stream_pause(s, true);
 	}
@@ -331,7 +337,8 @@ static void begin_request(struct peers *p, struct peer_request *req)
 		Pb__ImageFind message = PB__IMAGE_FIND__INIT;
 
 		message.name = (char *)req->name;
-		rpc_unary(manager, &find_method, &message.base, FIND_MS, peers_fetch_on_reply, req);
+		rpc_unary(manager, &find_method, &message.base, FIND_TIMEOUT_MS,
+			  peers_fetch_on_reply, req);
 	} else if (req->kind == FETCH_DOCUMENTS) {
 		Pb__PeerImageRequest message = PB__PEER_IMAGE_REQUEST__INIT;
 
@@ -363,7 +370,7 @@ static void resume_or_cancel_layers(struct peers *p)
 			continue;
 		if (req->cancel == NULL || atomic_load(req->cancel)) {
 			rpc_stream_cancel(req->stream);
-		} else if (req->paused && req->queued < QUEUE_MAX / 2) {
+		} else if (req->paused && req->queued_bytes < QUEUE_MAX / 2) {
 			req->paused = false;
 			rpc_stream_pause(req->stream, false);
 		}

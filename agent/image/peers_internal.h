@@ -19,7 +19,7 @@ struct peers {
 	/* fetching: peers_fetch.c */
 	uv_async_t wake;
 	pthread_mutex_t lock;
-	pthread_cond_t changed;
+	pthread_cond_t changed;        /* a request is done, or has received data */
 	struct sw_list requests;       /* queued by pull threads, until the loop takes them */
 	struct sw_list layer_requests; /* layer transfers in progress */
 	/* reporting: peers_report.c */
@@ -34,7 +34,7 @@ struct peers {
 	bool reporting;            /* images are being listed, or a report awaits its reply */
 	bool reported_once;        /* if false, the next report lists all images */
 	struct sw_list waiters;    /* struct waiter: callers of peers_report, not yet called back */
-	unsigned uploads;          /* number of layers being sent: peers_serve.c */
+	unsigned uploads;          /* layers that peers_serve.c is sending */
 };
 
 void peers_fetch_init(struct peers *p);

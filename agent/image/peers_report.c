@@ -7,7 +7,7 @@
 #include "base/str.h"
 #include "proto/msg.h"
 
-enum { REPORT_MS = 200, REPORT_RETRY_MS = 3000, CHANGES_MAX = 5000 };
+enum { POLL_MS = 200, REPORT_RETRY_MS = 3000, CHANGES_MAX = 5000 };
 
 struct waiter { /* a caller that is waiting for the next report */
 	struct sw_list link;
@@ -27,14 +27,14 @@ static const struct rpc_method report_method = {"/swarm.v1.Images/Report",
 static uint64_t fingerprint_of(const struct img_image *image)
 {
 	struct sw_buf b = SW_BUF_INIT(1 << 20);
-	uint64_t h;
+	uint64_t hash;
 
 	sw_buf_addf(&b, "%s %d", image->digest, image->local);
 	for (char **name = image->names; name != NULL && *name != NULL; name++)
 		sw_buf_addf(&b, " %s", *name);
-	h = sw_hash(sw_buf_str(&b), b.len);
+	hash = sw_hash(sw_buf_str(&b), b.len);
 	sw_buf_fini(&b);
-	return h | 1; /* never 0, because it is stored as a map's pointer value */
+	return hash | 1; /* never 0, because it is stored as a map's pointer value */
 }
 
 static void free_images(struct peers *p)
@@ -71,6 +71,7 @@ static bool is_listed(const struct peers *p, const char *id)
 	return false;
 }
 
+/* Adds the images that have changed or gone since the last report, or all if r->full is set. */
 static void fill_report(struct peers *p, Pb__ImageReport *r)
 {
 	for (size_t i = 0; i < p->n_images && r->n_images < CHANGES_MAX; i++) {
@@ -95,7 +96,7 @@ static void fill_report(struct peers *p, Pb__ImageReport *r)
 }
 
 /* Calls back the waiters whose changes have been reported, or every waiter if `all` is set. */
-static void call_waiters(struct peers *p, bool all)
+static void notify_waiters(struct peers *p, bool all)
 {
 	sw_list_each_safe (l, &p->waiters) {
 		struct waiter *w = sw_list_entry(l, struct waiter, link);
@@ -142,9 +143,9 @@ static void peers_report_on_reply(const ProtobufCMessage *reply, const struct sw
 		p->reported_changes = p->listed_changes;
 	}
 	free_images(p);
-	call_waiters(p, status->code != 0);
+	notify_waiters(p, status->code != 0);
 	sw_timer_set(&p->report_timer, !sw_list_empty(&p->waiters) ? 1
-				       : status->code == 0         ? REPORT_MS
+				       : status->code == 0         ? POLL_MS
 								   : REPORT_RETRY_MS);
 }
 
@@ -168,7 +169,8 @@ static void peers_report_on_listed(struct sw_job *j)
 	pb__image_report__init(r);
 	r->full = !p->reported_once;
 	fill_report(p, r);
-	if (!r->full && r->n_images == CHANGES_MAX) { /* some changes may not have fitted */
+	/* If some changes may have been left out, start over with a full report. */
+	if (!r->full && r->n_images == CHANGES_MAX) {
 		p->reported_once = false;
 		msg_free(&r->base);
 		peers_report_on_listed(j);
@@ -197,8 +199,8 @@ static void peers_report_on_timer(struct sw_timer *t)
 		return;
 	if (session_channel(p->env.session) == NULL ||
 	    (p->reported_once && img_store_changes(p->env.store) == p->reported_changes)) {
-		sw_timer_set(t, REPORT_MS);
-		call_waiters(p, true);
+		sw_timer_set(t, POLL_MS);
+		notify_waiters(p, true);
 		return;
 	}
 	p->reporting = true;
@@ -209,5 +211,5 @@ void peers_report_init(struct peers *p)
 {
 	sw_list_init(&p->waiters);
 	sw_timer_init(&p->report_timer, p->env.loop, NULL, peers_report_on_timer);
-	sw_timer_set(&p->report_timer, REPORT_MS);
+	sw_timer_set(&p->report_timer, POLL_MS);
 }

@@ -5,23 +5,23 @@
 #include "base/str.h"
 #include "proto/msg.h"
 
-enum { UPLOADS_MAX = 16 /* layers that are sent in parallel */, AUTHORIZE_MS = 5000 };
+enum { UPLOADS_MAX = 16 /* layers that are sent in parallel */, AUTHORIZE_TIMEOUT_MS = 5000 };
 
 static void read_image_documents(struct answer *a)
 {
 	const Pb__PeerImageRequest *request = (const Pb__PeerImageRequest *)a->request;
 	char *config = NULL, *manifest = NULL;
-	size_t config_n, manifest_n;
+	size_t config_len, manifest_len;
 	Pb__PeerImage *r;
 
 	if (img_store_documents(((struct peers *)a->owner)->env.store, request->image_id, &config,
-				&config_n, &manifest, &manifest_n, &a->err) != 0)
+				&config_len, &manifest, &manifest_len, &a->err) != 0)
 		return;
 	r = sw_new(Pb__PeerImage);
 	pb__peer_image__init(r);
-	r->config = (ProtobufCBinaryData){config_n, (uint8_t *)config};
+	r->config = (ProtobufCBinaryData){config_len, (uint8_t *)config};
 	if (manifest != NULL)
-		r->manifest = (ProtobufCBinaryData){manifest_n, (uint8_t *)manifest};
+		r->manifest = (ProtobufCBinaryData){manifest_len, (uint8_t *)manifest};
 	a->reply = &r->base;
 }
 
@@ -59,7 +59,7 @@ static void peers_serve_on_authorized(const ProtobufCMessage *reply, const struc
 }
 
 /*
- * Asks a manager whether the caller may have the image. Layers need no such check, because a node
+ * Asks a manager whether the caller may fetch the image. Layers need no such check, because a node
  * can learn a layer's digest only from the image's config or manifest.
  */
 void peers_on_image(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -80,27 +80,28 @@ void peers_on_image(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	*pending = (struct pending_request){p, s, msg_clone(m)};
 	query.node_id = rpc_stream_peer(s)->node_id;
 	query.image_id = ((Pb__PeerImageRequest *)pending->request)->image_id;
-	rpc_unary(manager, &authorize_method, &query.base, AUTHORIZE_MS, peers_serve_on_authorized,
-		  pending);
+	rpc_unary(manager, &authorize_method, &query.base, AUTHORIZE_TIMEOUT_MS,
+		  peers_serve_on_authorized, pending);
 }
 
-struct upload {
+struct upload { /* a layer that is being sent to another node */
 	struct peers *peers;
 	char *diff_id;
-	uint64_t skip; /* bytes that the receiver already has */
+	uint64_t bytes_to_skip; /* the receiver already has these */
 	img_sink sink;
 	void *ctx;
 	const atomic_bool *cancel;
 };
 
+/* Discards the bytes that the receiver already has, and passes the rest to the pump. */
 static int upload_remainder(void *arg, const void *p, size_t n, struct sw_error *err)
 {
 	struct upload *u = arg;
-	size_t skipped = n < u->skip ? n : (size_t)u->skip;
+	size_t skipped = n < u->bytes_to_skip ? n : (size_t)u->bytes_to_skip;
 
 	if (atomic_load(u->cancel))
 		return sw_fail(err, SW_ECANCELED, "cancelled");
-	u->skip -= skipped;
+	u->bytes_to_skip -= skipped;
 	return skipped == n ? 0 : u->sink(u->ctx, (const char *)p + skipped, n - skipped, err);
 }
 
@@ -156,6 +157,6 @@ void peers_on_layer(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	u = sw_new(struct upload);
 	u->peers = p;
 	u->diff_id = sw_strdup(request->diff_id);
-	u->skip = request->offset;
+	u->bytes_to_skip = request->offset;
 	pump_start(p->env.loop, s, &ops, u);
 }

@@ -9,7 +9,7 @@ enum { PIECES_MAX = 8, PIECE_BYTES = 256 << 10 };
 
 struct piece {
 	struct sw_list link;
-	size_t n;
+	size_t len;
 	char data[];
 };
 
@@ -23,7 +23,7 @@ struct pump {
 	pthread_cond_t not_full;
 	struct sw_list pieces;
 	size_t n_pieces;
-	bool finished, joined;
+	bool thread_finished, thread_joined;
 	atomic_bool cancel;
 	struct sw_error err;
 };
@@ -36,7 +36,7 @@ static int enqueue_pieces(void *ctx, const void *p, size_t n, struct sw_error *e
 		size_t length = n < PIECE_BYTES ? n : PIECE_BYTES;
 		struct piece *piece = sw_alloc(sizeof *piece + length);
 
-		piece->n = length;
+		piece->len = length;
 		memcpy(piece->data, p, length);
 		pthread_mutex_lock(&pump->lock);
 		while (pump->n_pieces >= PIECES_MAX && !atomic_load(&pump->cancel))
@@ -59,24 +59,24 @@ static void *pump_thread(void *ctx)
 	struct sw_error err = {0};
 
 	if (pump->ops->work(pump->arg, enqueue_pieces, pump, &pump->cancel, &err) == 0)
-		err = (struct sw_error){0}; /* clear the error of an earlier attempt */
+		err = (struct sw_error){0}; /* `work` may have recovered from an error */
 	pthread_mutex_lock(&pump->lock);
 	pump->err = err;
-	pump->finished = true;
+	pump->thread_finished = true;
 	pthread_mutex_unlock(&pump->lock);
 	uv_async_send(&pump->wake);
 	return NULL;
 }
 
 /* Returns the next piece without removing it from the list, or NULL if there is none. */
-static struct piece *peek_piece(struct pump *pump, bool *finished)
+static struct piece *peek_piece(struct pump *pump, bool *ret_finished)
 {
 	struct piece *piece = NULL;
 
 	pthread_mutex_lock(&pump->lock);
 	if (!sw_list_empty(&pump->pieces))
 		piece = sw_list_entry(pump->pieces.next, struct piece, link);
-	*finished = pump->finished;
+	*ret_finished = pump->thread_finished;
 	pthread_mutex_unlock(&pump->lock);
 	return piece;
 }
@@ -112,7 +112,7 @@ static void pump_on_wake(uv_async_t *h)
 	bool finished;
 
 	while ((piece = peek_piece(pump, &finished)) != NULL) {
-		if (pump->stream != NULL && !pump->ops->send(pump->stream, piece->data, piece->n))
+		if (pump->stream != NULL && !pump->ops->send(pump->stream, piece->data, piece->len))
 			return; /* pump_on_writable will resume sending */
 		pthread_mutex_lock(&pump->lock);
 		sw_list_remove(&piece->link);
@@ -121,9 +121,9 @@ static void pump_on_wake(uv_async_t *h)
 		pthread_mutex_unlock(&pump->lock);
 		free(piece);
 	}
-	if (!finished || pump->joined)
+	if (!finished || pump->thread_joined)
 		return;
-	pump->joined = true;
+	pump->thread_joined = true;
 	pthread_join(pump->thread, NULL);
 	if (pump->err.code == 0 && pump->ops->before_reply != NULL)
 		pump->ops->before_reply(pump->arg, pump_finish, pump);

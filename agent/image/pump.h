@@ -17,11 +17,14 @@ struct pump_ops {
 		    struct sw_error *err);
 	/** Runs on the loop: sends one piece as a message. Returns false if the stream is full. */
 	bool (*send)(struct rpc_stream *s, const void *p, size_t n);
-	/** Runs on the loop after a success, before the stream is finished; may be NULL. */
+	/**
+	 * Runs on the loop after `work` has succeeded, just before the stream is finished. May be
+	 * NULL.
+	 */
 	void (*send_final)(struct rpc_stream *s, void *arg);
 	/**
-	 * Runs on the loop after a success, before `send_final`: calls cb when the caller may be
-	 * answered. May be NULL.
+	 * Runs on the loop after `work` has succeeded, before `send_final`. The reply is held back
+	 * until it calls `cb`. May be NULL.
 	 */
 	void (*before_reply)(void *arg, void (*cb)(void *cb_arg), void *cb_arg);
 	void (*free)(void *arg);

@@ -9,22 +9,22 @@
 #include <sys/statvfs.h>
 
 enum {
-	NEED_BATCH = 4096,
+	NEED_BATCH = 4096, /* files requested per message */
 	/* the stream is paused while more bytes than this wait to be written */
-	WAITING_MAX = 4 << 20,
+	QUEUED_BYTES_MAX = 4 << 20,
 };
 
-/* The indexes of the files that the client must send. */
+/* The files of one context that the client must send. */
 struct missing_files {
-	uint32_t *index;
+	uint32_t *index; /* their positions among the context's entries */
 	size_t n, n_requested;
 };
 
 struct piece { /* a part of a file */
 	struct piece *next;
 	uint32_t context, index;
-	bool end;
-	size_t n;
+	bool end; /* this is the file's last piece */
+	size_t len;
 	uint8_t data[];
 };
 
@@ -35,12 +35,13 @@ struct receive {
 	void (*ready)(void *arg, const struct sw_error *err);
 	void *arg;
 	struct bld_context **contexts;
-	struct missing_files *needs;
+	struct missing_files *missing; /* one for each context */
 	size_t n_contexts, n_missing;
 	enum { ENTRIES, LISTING, REQUESTING, FILES } phase;
-	bool freed, finished; /* receive_free, and receive_finish, have been called */
-	struct piece *waiting, **waiting_end;
-	size_t waiting_bytes;
+	bool free_requested;                /* receive_free has been called */
+	bool client_finished;               /* receive_finish has been called */
+	struct piece *queued, **queue_tail; /* pieces for the next write job */
+	size_t queued_bytes;
 	/* in use by the job while it runs */
 	struct sw_job job;
 	bool busy; /* the job is running */
@@ -54,7 +55,7 @@ struct receive *receive_new(uv_loop_t *loop, struct img_store *store, struct rpc
 			    size_t n_contexts, void (*ready)(void *arg, const struct sw_error *err),
 			    void *arg)
 {
-	sw_autofree char *pool = sw_asprintf("%s/pool", img_store_dir(store));
+	sw_autofree char *pool_dir = sw_asprintf("%s/pool", img_store_dir(store));
 	struct receive *r = sw_new(struct receive);
 
 	r->loop = loop;
@@ -64,10 +65,10 @@ struct receive *receive_new(uv_loop_t *loop, struct img_store *store, struct rpc
 	r->arg = arg;
 	r->n_contexts = n_contexts;
 	r->contexts = sw_new_n(struct bld_context *, n_contexts);
-	r->needs = sw_new_n(struct missing_files, n_contexts);
+	r->missing = sw_new_n(struct missing_files, n_contexts);
 	for (size_t i = 0; i < n_contexts; i++)
-		r->contexts[i] = bld_context_new(pool);
-	r->waiting_end = &r->waiting;
+		r->contexts[i] = bld_context_new(pool_dir);
+	r->queue_tail = &r->queued;
 	return r;
 }
 
@@ -85,12 +86,12 @@ static void receive_destroy(struct receive *r)
 {
 	for (size_t i = 0; i < r->n_contexts; i++) {
 		bld_context_free(r->contexts[i]);
-		free(r->needs[i].index);
+		free(r->missing[i].index);
 	}
-	free_pieces(r->waiting);
+	free_pieces(r->queued);
 	free_pieces(r->writing);
 	free(r->contexts);
-	free(r->needs);
+	free(r->missing);
 	free(r);
 }
 
@@ -98,7 +99,7 @@ void receive_free(struct receive *r)
 {
 	if (r == NULL)
 		return;
-	r->freed = true;
+	r->free_requested = true;
 	atomic_store(&r->stop, true);
 	if (!r->busy)
 		receive_destroy(r);
@@ -114,7 +115,7 @@ void receive_take_contexts(struct receive *r, struct bld_context **ret)
 static bool end_job(struct receive *r)
 {
 	r->busy = false;
-	if (r->freed)
+	if (r->free_requested)
 		receive_destroy(r);
 	else if (r->err.code != 0)
 		r->ready(r->arg, &r->err);
@@ -134,16 +135,17 @@ void receive_finish(struct receive *r)
 {
 	struct sw_error err;
 
-	r->finished = true;
+	r->client_finished = true;
 	if (r->busy || r->phase == REQUESTING)
-		return; /* called again when that work ends */
+		return; /* this function is called again when the job or the phase ends */
 	sw_fail(&err, SW_EINVAL, "the build context is incomplete");
 	r->ready(r->arg, &err);
 }
 
 /* ---- finding missing files ---- */
 
-static bool send_need(struct receive *r, uint32_t context, uint32_t *index, size_t n, bool last)
+static bool request_batch(struct receive *r, uint32_t context, uint32_t *index, size_t n,
+			  bool is_last)
 {
 	Pb__BuildEvent m = PB__BUILD_EVENT__INIT;
 	Pb__BuildNeed need = PB__BUILD_NEED__INIT;
@@ -151,53 +153,53 @@ static bool send_need(struct receive *r, uint32_t context, uint32_t *index, size
 	need.context = context;
 	need.index = index;
 	need.n_index = n;
-	need.last = last;
+	need.last = is_last;
 	m.need = &need;
 	return rpc_stream_send(r->stream, &m.base);
 }
 
 /* Sends as much as the stream accepts; receive_writable sends the rest. */
-static void send_needs(struct receive *r)
+static void request_missing_files(struct receive *r)
 {
 	for (size_t i = 0; i < r->n_contexts; i++) {
-		struct missing_files *missing = &r->needs[i];
+		struct missing_files *missing = &r->missing[i];
 
 		while (missing->n_requested < missing->n) {
 			size_t n = missing->n - missing->n_requested < NEED_BATCH
 					   ? missing->n - missing->n_requested
 					   : NEED_BATCH;
 
-			if (!send_need(r, (uint32_t)i, missing->index + missing->n_requested, n,
-				       false))
+			if (!request_batch(r, (uint32_t)i, missing->index + missing->n_requested, n,
+					   false))
 				return;
 			missing->n_requested += n;
 		}
 		free(take_ptr(&missing->index));
 	}
-	if (!send_need(r, 0, NULL, 0, true))
+	if (!request_batch(r, 0, NULL, 0, true)) /* an empty batch ends the list */
 		return;
 	r->phase = FILES;
 	if (r->n_missing == 0)
 		r->ready(r->arg, NULL);
-	else if (r->finished)
+	else if (r->client_finished)
 		receive_finish(r);
 }
 
 void receive_writable(struct receive *r)
 {
 	if (r->phase == REQUESTING)
-		send_needs(r);
+		request_missing_files(r);
 }
 
 /* Refuses content that would fill the disk, before receiving it. */
-static int check_disk(const struct receive *r, uint64_t bytes, struct sw_error *err)
+static int check_disk_space(const struct receive *r, uint64_t bytes, struct sw_error *err)
 {
-	struct statvfs s;
+	struct statvfs fs;
 	uint64_t free_bytes;
 
-	if (statvfs(img_store_dir(r->store), &s) != 0)
+	if (statvfs(img_store_dir(r->store), &fs) != 0)
 		return sw_fail_sys(err, errno, "read the free space for images");
-	free_bytes = (uint64_t)s.f_bavail * s.f_frsize;
+	free_bytes = (uint64_t)fs.f_bavail * fs.f_frsize;
 	if (bytes <= free_bytes)
 		return 0;
 	return sw_fail(err, SW_EFULL,
@@ -212,7 +214,7 @@ static void list_work(struct sw_job *j)
 	uint64_t total_bytes = 0;
 
 	for (size_t i = 0; i < r->n_contexts && !atomic_load(&r->stop); i++) {
-		struct missing_files *missing = &r->needs[i];
+		struct missing_files *missing = &r->missing[i];
 		uint64_t bytes;
 
 		if (bld_context_seal(r->contexts[i], &r->err) < 0)
@@ -221,7 +223,7 @@ static void list_work(struct sw_job *j)
 		r->n_missing += missing->n;
 		total_bytes = bytes <= UINT64_MAX - total_bytes ? total_bytes + bytes : UINT64_MAX;
 	}
-	(void)!check_disk(r, total_bytes, &r->err);
+	(void)!check_disk_space(r, total_bytes, &r->err);
 }
 
 static void receive_on_listed(struct sw_job *j)
@@ -231,7 +233,7 @@ static void receive_on_listed(struct sw_job *j)
 	if (!end_job(r))
 		return;
 	r->phase = REQUESTING;
-	send_needs(r);
+	request_missing_files(r);
 }
 
 int receive_entries(struct receive *r, const Pb__BuildEntries *batch, struct sw_error *err)
@@ -256,7 +258,7 @@ int receive_entries(struct receive *r, const Pb__BuildEntries *batch, struct sw_
 	return rc;
 }
 
-/* ---- contents ---- */
+/* ---- writing files ---- */
 
 static void write_work(struct sw_job *j)
 {
@@ -265,7 +267,7 @@ static void write_work(struct sw_job *j)
 	while (r->writing != NULL && !atomic_load(&r->stop)) {
 		struct piece *p = r->writing;
 
-		if (bld_context_put(r->contexts[p->context], p->index, p->data, p->n, p->end,
+		if (bld_context_put(r->contexts[p->context], p->index, p->data, p->len, p->end,
 				    &r->err) < 0)
 			return;
 		r->files_written += p->end;
@@ -276,11 +278,11 @@ static void write_work(struct sw_job *j)
 
 static void receive_on_written(struct sw_job *j);
 
-static void write_waiting(struct receive *r)
+static void write_queued(struct receive *r)
 {
-	r->writing = take_ptr(&r->waiting);
-	r->waiting_end = &r->waiting;
-	r->waiting_bytes = 0;
+	r->writing = take_ptr(&r->queued);
+	r->queue_tail = &r->queued;
+	r->queued_bytes = 0;
 	r->files_written = 0;
 	start_job(r, write_work, receive_on_written);
 }
@@ -295,9 +297,9 @@ static void receive_on_written(struct sw_job *j)
 	rpc_stream_pause(r->stream, false);
 	if (r->n_missing == 0)
 		r->ready(r->arg, NULL);
-	else if (r->waiting != NULL)
-		write_waiting(r);
-	else if (r->finished)
+	else if (r->queued != NULL)
+		write_queued(r);
+	else if (r->client_finished)
 		receive_finish(r);
 }
 
@@ -309,15 +311,15 @@ int receive_file(struct receive *r, const Pb__BuildFile *f, struct sw_error *err
 		return sw_fail(err, SW_EINVAL, "received a file that was not requested");
 	p = sw_alloc(sizeof *p + f->data.len);
 	*p = (struct piece){
-		.context = f->context, .index = f->index, .end = f->end, .n = f->data.len};
-	if (p->n > 0)
-		memcpy(p->data, f->data.data, p->n);
-	*r->waiting_end = p;
-	r->waiting_end = &p->next;
-	r->waiting_bytes += sizeof *p + p->n;
+		.context = f->context, .index = f->index, .end = f->end, .len = f->data.len};
+	if (p->len > 0)
+		memcpy(p->data, f->data.data, p->len);
+	*r->queue_tail = p;
+	r->queue_tail = &p->next;
+	r->queued_bytes += sizeof *p + p->len;
 	if (!r->busy)
-		write_waiting(r);
-	else if (r->waiting_bytes >= WAITING_MAX)
+		write_queued(r);
+	else if (r->queued_bytes >= QUEUED_BYTES_MAX)
 		rpc_stream_pause(r->stream, true);
 	return 0;
 }

@@ -4,7 +4,7 @@
  * Jobs on worker threads do everything that blocks (looking up a million entries, writing files).
  * The stream is paused when the jobs fall behind.
  *
- * 	ENTRIES → (job: finds missing files) → reports them → FILES (jobs: write them) → ready
+ * 	ENTRIES → LISTING (finds the missing files) → REQUESTING (asks for them) → FILES → ready
  */
 #pragma once
 

@@ -1,6 +1,6 @@
 /*
- * Peer.Resolve asks the registry for a tag's current digest. Local.RegistryCheck tests whether the
- * registry accepts a login.
+ * Handles two calls that query a registry. Peer.Resolve asks for a tag's current digest, and
+ * Local.RegistryCheck tests whether the registry accepts a login.
  */
 #include "agent/image/images.h"
 #include "agent/image/pump.h"
@@ -11,11 +11,12 @@
 
 struct resolve_job {
 	const struct img_registries *registries;
-	char *name, *auth;
+	char *name; /* an image, or the registry's host for a login */
+	char *auth;
 };
 
-static int ask_registry(void *arg, img_sink sink, void *ctx, const atomic_bool *cancel,
-			struct sw_error *err)
+static int resolve_digest(void *arg, img_sink sink, void *ctx, const atomic_bool *cancel,
+			  struct sw_error *err)
 {
 	const struct resolve_job *job = arg;
 	sw_autofree char *digest = NULL;
@@ -31,7 +32,7 @@ static int ask_registry(void *arg, img_sink sink, void *ctx, const atomic_bool *
 		return rc;
 	}
 	registry = img_registry_new(&ref, job->registries, job->auth, cancel);
-	img_registry_set_other_source(registry);
+	img_registry_set_other_source(registry); /* fail rather than wait out a rate limit */
 	rc = img_registry_resolve(registry, ref.tag, &digest, err);
 	if (rc == 0)
 		rc = sink(ctx, digest, strlen(digest), err);
@@ -63,7 +64,7 @@ static void resolve_job_free(void *arg)
 void resolve_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct pump_ops ops = {
-		.work = ask_registry, .send = send_digest, .free = resolve_job_free};
+		.work = resolve_digest, .send = send_digest, .free = resolve_job_free};
 	const Pb__ResolveRequest *request = (const Pb__ResolveRequest *)m;
 	const struct images_env *env = arg;
 	struct resolve_job *job = sw_new(struct resolve_job);

@@ -10,85 +10,88 @@
 
 #include <ctype.h>
 
-enum { MAX_TEXT = 64 * 1024 };
+enum { TEXT_MAX = 64 * 1024 };
 
-/* Resolves "host-gateway", Docker's name for the node itself, to an address that containers can
- * reach. */
-static const char *address_of(const struct task *t, const char *address)
+/*
+ * Resolves "host-gateway", Docker's name for the node itself, to an address that containers can
+ * reach.
+ */
+static const char *resolve_host_gateway(const struct task *t, const char *address)
 {
 	return sw_streq(address, "host-gateway") ? *t->env->address : address;
 }
 
 char *task_hosts(const struct task *t, const char *hostname)
 {
-	const Pb__Task *pb = t->assignment->task;
-	const Pb__ContainerSpec *c = t->revision->task->container;
-	struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
-	uint32_t ip = pb->n_networks > 0 ? pb->networks[0]->address : 0x7f000101; /* 127.0.1.1 */
+	const Pb__Task *assigned = t->assignment->task;
+	const Pb__ContainerSpec *spec = t->revision->task->container;
+	struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
+	uint32_t ip = assigned->n_networks > 0 ? assigned->networks[0]->address
+					       : 0x7f000101; /* 127.0.1.1 */
 
 	sw_buf_adds(&b, "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n"
 			"fe00::0\tip6-localnet\nff00::0\tip6-mcastprefix\nff02::1\tip6-allnodes\n"
 			"ff02::2\tip6-allrouters\n");
 	sw_buf_addf(&b, "%u.%u.%u.%u\t", ip >> 24, ip >> 16 & 255, ip >> 8 & 255, ip & 255);
-	if (c->domainname[0] != 0)
-		sw_buf_addf(&b, "%s.%s ", hostname, c->domainname);
+	if (spec->domainname[0] != 0)
+		sw_buf_addf(&b, "%s.%s ", hostname, spec->domainname);
 	sw_buf_addf(&b, "%s\n", hostname);
-	for (size_t i = 0; i < c->n_extra_hosts; i++) {
-		const char *colon = strchr(c->extra_hosts[i], ':');
+	for (size_t i = 0; i < spec->n_extra_hosts; i++) {
+		const char *colon = strchr(spec->extra_hosts[i], ':');
 
 		if (colon != NULL)
-			sw_buf_addf(&b, "%s\t%.*s\n", address_of(t, colon + 1),
-				    (int)(colon - c->extra_hosts[i]), c->extra_hosts[i]);
+			sw_buf_addf(&b, "%s\t%.*s\n", resolve_host_gateway(t, colon + 1),
+				    (int)(colon - spec->extra_hosts[i]), spec->extra_hosts[i]);
 	}
 	return sw_buf_take(&b);
 }
 
 char *task_resolv_conf(const struct task *t)
 {
-	const Pb__ContainerSpec *c = t->revision->task->container;
-	struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
+	const Pb__ContainerSpec *spec = t->revision->task->container;
+	struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
 	char *host_file = NULL;
 
-	if (!task_has_sandbox(t) && c->n_dns == 0) {
-		(void)!sw_read_file("/etc/resolv.conf", MAX_TEXT, &host_file, NULL, NULL);
+	if (!task_has_sandbox(t) && spec->n_dns == 0) {
+		(void)!sw_read_file("/etc/resolv.conf", TEXT_MAX, &host_file, NULL, NULL);
 		return host_file;
 	}
 	if (task_has_sandbox(t))
 		sw_buf_adds(&b, "nameserver 127.0.0.11\n");
-	for (size_t i = 0; !task_has_sandbox(t) && i < c->n_dns; i++)
-		sw_buf_addf(&b, "nameserver %s\n", c->dns[i]);
-	if (c->n_dns_search > 0)
+	for (size_t i = 0; !task_has_sandbox(t) && i < spec->n_dns; i++)
+		sw_buf_addf(&b, "nameserver %s\n", spec->dns[i]);
+	if (spec->n_dns_search > 0)
 		sw_buf_adds(&b, "search");
-	for (size_t i = 0; i < c->n_dns_search; i++)
-		sw_buf_addf(&b, " %s", c->dns_search[i]);
-	sw_buf_adds(&b, c->n_dns_search > 0 ? "\noptions ndots:0" : "options ndots:0");
+	for (size_t i = 0; i < spec->n_dns_search; i++)
+		sw_buf_addf(&b, " %s", spec->dns_search[i]);
+	sw_buf_adds(&b, spec->n_dns_search > 0 ? "\noptions ndots:0" : "options ndots:0");
 	/*
-	 * The name server does not answer while the agent restarts. By default glibc gives up
-	 * within seconds, so more attempts are allowed.
+	 * The name server at 127.0.0.11 does not answer while the agent restarts. By default glibc
+	 * gives up within seconds, so let it make more attempts.
 	 */
 	if (task_has_sandbox(t))
 		sw_buf_adds(&b, " attempts:5");
-	for (size_t i = 0; i < c->n_dns_options; i++)
-		sw_buf_addf(&b, " %s", c->dns_options[i]);
+	for (size_t i = 0; i < spec->n_dns_options; i++)
+		sw_buf_addf(&b, " %s", spec->dns_options[i]);
 	sw_buf_addc(&b, '\n');
 	return sw_buf_take(&b);
 }
 
 struct expand_values task_values(const struct task *t)
 {
-	const Pb__Task *pb = t->assignment->task;
+	const Pb__Task *assigned = t->assignment->task;
 
 	return (struct expand_values){
-		.service_id = pb->service_id,
-		.task_id = pb->id,
-		.node_id = pb->node_id,
+		.service_id = assigned->service_id,
+		.task_id = assigned->id,
+		.node_id = assigned->node_id,
 		.service_name = t->assignment->service_name,
 		.hostname = t->assignment->node_hostname,
 		.os = "linux",
 		.arch = t->env->arch,
 		.labels = t->assignment->service_labels,
 		.n_labels = t->assignment->n_service_labels,
-		.slot = pb->slot,
+		.slot = assigned->slot,
 	};
 }
 
@@ -107,33 +110,34 @@ char **task_labels(const struct task *t)
 	return labels;
 }
 
-static bool is_first_of_kind(const Pb__Task *t, size_t i)
+/* Whether claim `i`, a share of a generic resource, is the task's first claim of its kind. */
+static bool is_first_of_kind(const Pb__Task *assigned, size_t i)
 {
 	for (size_t k = 0; k < i; k++)
-		if (sw_streq(t->claims[k]->kind, t->claims[i]->kind))
+		if (sw_streq(assigned->claims[k]->kind, assigned->claims[i]->kind))
 			return false;
 	return true;
 }
 
-char **task_resource_env(const struct task *task)
+char **task_resource_env(const struct task *t)
 {
-	const Pb__Task *t = task->assignment->task;
+	const Pb__Task *assigned = t->assignment->task;
 	char **variables = NULL;
 
-	for (size_t i = 0; i < t->n_claims; i++) {
-		struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
+	for (size_t i = 0; i < assigned->n_claims; i++) {
+		struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
 		const char *sep = "";
 
-		if (!is_first_of_kind(t, i))
+		if (!is_first_of_kind(assigned, i))
 			continue;
 		sw_buf_adds(&b, "DOCKER_RESOURCE_");
-		for (const char *p = t->claims[i]->kind; *p != 0; p++)
+		for (const char *p = assigned->claims[i]->kind; *p != 0; p++)
 			sw_buf_addc(&b, *p == '-' ? '_' : (char)toupper((unsigned char)*p));
 		sw_buf_addc(&b, '=');
-		for (size_t k = i; k < t->n_claims; k++) {
-			const Pb__GenericResource *claim = t->claims[k];
+		for (size_t k = i; k < assigned->n_claims; k++) {
+			const Pb__GenericResource *claim = assigned->claims[k];
 
-			if (!sw_streq(claim->kind, t->claims[i]->kind))
+			if (!sw_streq(claim->kind, assigned->claims[i]->kind))
 				continue;
 			if (claim->value[0] != 0)
 				sw_buf_addf(&b, "%s%s", sep, claim->value);

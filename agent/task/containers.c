@@ -1,7 +1,7 @@
 /*
- * Describes, starts and stops single containers for callers on this host. A "standalone container" is
- * one made with `docker run` or `docker create`: it is a task too, but its user starts and stops
- * it, whereas a service's tasks are started by the service.
+ * Describes, starts and stops individual containers for callers on this host. A "standalone
+ * container" is one made with `docker run` or `docker create`: it is a task too, but it is started
+ * and stopped by the user instead of by a service.
  */
 #include "agent/task/task.h"
 
@@ -10,13 +10,13 @@
 
 #include <signal.h>
 
-static struct task *lookup_task(const struct tasks *tasks, uint64_t id, struct sw_error *err)
+static struct task *lookup_task(const struct tasks *tasks, uint64_t task_id, struct sw_error *err)
 {
-	struct task *t = tasks_first_after(tasks, id - 1);
+	struct task *t = tasks_first_after(tasks, task_id - 1);
 
-	if (t != NULL && t->id == id)
+	if (t != NULL && t->id == task_id)
 		return t;
-	sw_fail(err, SW_ENOTFOUND, "No such container: %s", sw_id(id).s);
+	sw_fail(err, SW_ENOTFOUND, "No such container: %s", sw_id(task_id).s);
 	return NULL;
 }
 

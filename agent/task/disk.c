@@ -1,7 +1,7 @@
 /*
- * Watches the free space of the node's state folder. When it runs out, a thread sums the file sizes
- * of each container and volume to find the largest. The search is limited to a second, which is
- * enough in practice, because a disk that fills quickly is filled by only a few files.
+ * Watches the free space of the node's state folder. When space runs out, a thread sums the file
+ * sizes of each container and volume to find the largest. The search is limited to a second, which
+ * is enough in practice, because a disk that fills quickly is filled by only a few files.
  */
 #include "agent/task/disk.h"
 
@@ -18,13 +18,14 @@
 
 enum {
 	POLL_MS = 500,
-	SEARCH_MS = 1000, /* time limit for the whole search */
-	DEPTH_MAX = 32,   /* deeper folders are not searched */
+	SEARCH_TIMEOUT_MS = 1000, /* time limit for the whole search */
+	DEPTH_MAX = 32,           /* deeper folders are not searched */
 };
 
 /*
- * The disk counts as full when its free space drops below FULL_BYTES, until it exceeds
- * RECOVERED_BYTES. On small disks, the thresholds are a fraction of the disk's size.
+ * The disk counts as full from when its free space drops below FULL_BYTES until it reaches
+ * RECOVERED_BYTES. On small disks, the thresholds are 1/FULL_DIVISOR of the disk's size, and twice
+ * that.
  */
 #define FULL_BYTES      ((uint64_t)32 << 20)
 #define RECOVERED_BYTES ((uint64_t)64 << 20)
@@ -33,25 +34,28 @@ enum { FULL_DIVISOR = 32 };
 struct disk {
 	struct disk_env env;
 	struct sw_timer timer;
-	bool full, busy; /* `busy`: the search is running */
-	char *problem;
+	bool full, searching;
+	char *problem; /* see disk_problem */
 	/* state of the search */
 	struct sw_job job;
-	struct sw_strmap names;     /* container -> its task's name */
-	uint64_t until_ms, largest; /* the search's deadline, and the size of `culprit` in bytes */
-	char *culprit;              /* describes the largest task or volume so far */
+	struct sw_strmap task_names; /* container ID -> its task's name */
+	uint64_t deadline_ms;
+	char *culprit; /* describes the largest task or volume so far */
+	uint64_t culprit_bytes;
 };
 
 static bool is_full(const struct disk *d)
 {
-	struct statvfs s;
-	uint64_t free_bytes, fraction, bound = d->full ? RECOVERED_BYTES : FULL_BYTES;
+	struct statvfs fs;
+	uint64_t free_bytes, relative_limit,
+		absolute_limit = d->full ? RECOVERED_BYTES : FULL_BYTES;
 
-	if (statvfs(d->env.state_dir, &s) != 0 || s.f_blocks == 0)
+	if (statvfs(d->env.state_dir, &fs) != 0 || fs.f_blocks == 0)
 		return false;
-	free_bytes = (uint64_t)s.f_bavail * s.f_frsize;
-	fraction = (uint64_t)s.f_blocks * s.f_frsize / (d->full ? FULL_DIVISOR / 2 : FULL_DIVISOR);
-	return free_bytes < (fraction < bound ? fraction : bound);
+	free_bytes = (uint64_t)fs.f_bavail * fs.f_frsize;
+	relative_limit =
+		(uint64_t)fs.f_blocks * fs.f_frsize / (d->full ? FULL_DIVISOR / 2 : FULL_DIVISOR);
+	return free_bytes < (relative_limit < absolute_limit ? relative_limit : absolute_limit);
 }
 
 /* ---- the search ---- */
@@ -65,7 +69,7 @@ static uint64_t tree_size(const struct disk *d, int fd, int depth)
 	uint64_t sum = 0;
 
 	for (struct dirent *e;
-	     dir != NULL && sw_mono_ms() < d->until_ms && (e = readdir(dir)) != NULL;) {
+	     dir != NULL && sw_mono_ms() < d->deadline_ms && (e = readdir(dir)) != NULL;) {
 		struct stat st;
 
 		if (sw_streq(e->d_name, ".") || sw_streq(e->d_name, "..") ||
@@ -87,8 +91,8 @@ static void measure_candidate(struct disk *d, const char *path, char *takes_desc
 {
 	uint64_t bytes = tree_size(d, open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC), 0);
 
-	if (bytes > d->largest) {
-		d->largest = bytes;
+	if (bytes > d->culprit_bytes) {
+		d->culprit_bytes = bytes;
 		free(d->culprit);
 		d->culprit = take_ptr(&takes_description);
 	}
@@ -101,17 +105,19 @@ static void search_work(struct sw_job *j)
 	char **volumes = NULL;
 	struct sw_error ignored;
 
-	d->until_ms = sw_mono_ms() + SEARCH_MS;
-	for (size_t i = 0; i < d->names.n; i++) {
-		static const char *const parts[] = {"upper", "log"};
+	d->deadline_ms = sw_mono_ms() + SEARCH_TIMEOUT_MS;
+	for (size_t i = 0; i < d->task_names.n; i++) {
+		/* the container's writable layer and its log */
+		static const char *const subfolders[] = {"upper", "log"};
 
-		for (size_t k = 0; k < SW_COUNT(parts); k++) {
+		for (size_t k = 0; k < SW_COUNT(subfolders); k++) {
 			sw_autofree char *path =
 				sw_asprintf("%s/containers/containers/%s/%s", d->env.state_dir,
-					    d->names.entries[i].key, parts[k]);
+					    d->task_names.entries[i].key, subfolders[k]);
 
 			measure_candidate(
-				d, path, sw_asprintf("task %s", (char *)d->names.entries[i].value));
+				d, path,
+				sw_asprintf("task %s", (char *)d->task_names.entries[i].value));
 		}
 	}
 	if (vol_list(d->env.volumes, &volumes, &ignored) != 0)
@@ -120,12 +126,14 @@ static void search_work(struct sw_job *j)
 		sw_autofree char *path =
 			sw_asprintf("%s/volumes/%s/_data", d->env.state_dir, *volume);
 		char **users = vol_users(d->env.volumes, *volume);
-		const char *task = users != NULL ? sw_strmap_get(&d->names, users[0]) : NULL;
+		const char *task_name =
+			users != NULL ? sw_strmap_get(&d->task_names, users[0]) : NULL;
 
 		measure_candidate(
 			d, path,
-			task != NULL ? sw_asprintf("task %s, through volume %s,", task, *volume)
-				     : sw_asprintf("volume %s, which no task uses,", *volume));
+			task_name != NULL
+				? sw_asprintf("task %s, through volume %s,", task_name, *volume)
+				: sw_asprintf("volume %s, which no task uses,", *volume));
 		sw_strv_free(users);
 	}
 	sw_strv_free(volumes);
@@ -135,16 +143,17 @@ static void disk_on_searched(struct sw_job *j)
 {
 	struct disk *d = container_of(j, struct disk, job);
 
-	d->busy = false;
-	sw_strmap_fini(&d->names, free);
-	d->names = (struct sw_strmap){0};
+	d->searching = false;
+	sw_strmap_fini(&d->task_names, free);
+	d->task_names = (struct sw_strmap){0};
 	if (!d->full)
 		return;
 	free(d->problem);
-	d->problem = d->culprit != NULL
-			     ? sw_asprintf("the disk of node %s is full: %s holds %.1f GB of it",
-					   d->env.hostname, d->culprit, (double)d->largest / 1e9)
-			     : sw_asprintf("the disk of node %s is full", d->env.hostname);
+	d->problem =
+		d->culprit != NULL
+			? sw_asprintf("the disk of node %s is full: %s holds %.1f GB of it",
+				      d->env.hostname, d->culprit, (double)d->culprit_bytes / 1e9)
+			: sw_asprintf("the disk of node %s is full", d->env.hostname);
 	sw_err("disk full", SW_STR("reason", d->problem));
 	d->env.changed(d->env.arg, true);
 }
@@ -153,13 +162,13 @@ static void disk_on_container(const Pb__TaskAssignment *a, const struct rt_conta
 {
 	struct disk *d = arg;
 
-	free(sw_strmap_set(&d->names, rt_id(c), tasks_name(a)));
+	free(sw_strmap_set(&d->task_names, rt_id(c), tasks_name(a)));
 }
 
 static void start_search(struct disk *d)
 {
-	d->busy = true;
-	d->largest = 0;
+	d->searching = true;
+	d->culprit_bytes = 0;
 	free(take_ptr(&d->culprit));
 	tasks_each_container(d->env.tasks, disk_on_container, d);
 	sw_job_start_dedicated(&d->job, d->env.loop, NULL, search_work, disk_on_searched);
@@ -173,7 +182,7 @@ static void disk_on_poll(struct sw_timer *t)
 	bool full = is_full(d);
 
 	sw_timer_set(t, POLL_MS);
-	if (full == d->full || d->busy)
+	if (full == d->full || d->searching)
 		return;
 	d->full = full;
 	if (full) {

@@ -18,9 +18,9 @@ struct health health_begin(const struct rt_health *check, uint64_t started_ms, u
 	return h;
 }
 
-struct health health_resume(uint64_t now_ms, uint64_t first_ms)
+struct health health_resume(uint64_t now_ms, uint64_t delay_ms)
 {
-	return (struct health){.state = HEALTH_HEALTHY, .next_ms = now_ms + first_ms};
+	return (struct health){.state = HEALTH_HEALTHY, .next_ms = now_ms + delay_ms};
 }
 
 bool health_record_probe(struct health *h, const struct rt_health *check, bool success,

@@ -1,8 +1,8 @@
 /**
  * Derives a container's health from the results of its probes and the time. It does no I/O.
  *
- *	STARTING --success--> HEALTHY --retries failures in a row--> UNHEALTHY (final)
- *	    '---------------- retries failures that count ---------------^
+ *	STARTING --success--> HEALTHY --`retries` failures in a row--> UNHEALTHY (final)
+ *	    '---------------- `retries` failures that count ---------------^
  *
  * `retries`, the start period and the intervals are settings of the health check. Until the first
  * success, probes run at the start interval, if that is shorter than the normal one. In that phase,
@@ -27,10 +27,10 @@ struct health {
 /** The initial health of a container that started at `started_ms`. */
 struct health health_begin(const struct rt_health *check, uint64_t started_ms, uint64_t now_ms);
 /**
- * The initial health of a container that was healthy before the agent restarted. `first_ms` is the
- * delay until the next probe.
+ * The initial health of a container that was healthy before the agent restarted. The next probe is
+ * due after `delay_ms`.
  */
-struct health health_resume(uint64_t now_ms, uint64_t first_ms);
+struct health health_resume(uint64_t now_ms, uint64_t delay_ms);
 /**
  * Records the result of a probe that began at `began_ms`. Returns true if the probe succeeded or
  * its failure counted.

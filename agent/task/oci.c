@@ -15,7 +15,7 @@ struct oci {
 	void *arg;
 	struct sw_timer timer;
 	struct sw_job version_job;
-	char found[64]; /* the version that the job found */
+	char found_version[64]; /* written by the job, then copied to `version` on the loop */
 	char version[64];
 	struct sw_error problem; /* its code is 0 if there is no problem */
 };
@@ -25,19 +25,20 @@ static void version_work(struct sw_job *j)
 	struct oci *oci = container_of(j, struct oci, version_job);
 	struct sw_error ignored;
 
-	if (rt_runtime_version(oci->program, oci->found, sizeof oci->found, &ignored) != 0)
-		oci->found[0] = 0;
+	if (rt_runtime_version(oci->program, oci->found_version, sizeof oci->found_version,
+			       &ignored) != 0)
+		oci->found_version[0] = 0;
 }
 
 static void oci_on_version(struct sw_job *j)
 {
 	struct oci *oci = container_of(j, struct oci, version_job);
 
-	if (oci->found[0] == 0) {
+	if (oci->found_version[0] == 0) {
 		sw_timer_set(&oci->timer, POLL_MS);
 		return;
 	}
-	snprintf(oci->version, sizeof oci->version, "%s", oci->found);
+	snprintf(oci->version, sizeof oci->version, "%s", oci->found_version);
 	oci->problem = (struct sw_error){0};
 	oci->changed(oci->arg);
 }

@@ -18,6 +18,6 @@ struct oci *oci_new(uv_loop_t *loop, const char *program, void (*changed)(void *
 /**
  * Returns the runtime's name and version, such as "crun 1.8.1", or "" while there is no runtime.
  */
-const char *oci_version(const struct oci *o);
+const char *oci_version(const struct oci *oci);
 /** Why no container can run here, or NULL. */
-const char *oci_problem(const struct oci *o);
+const char *oci_problem(const struct oci *oci);

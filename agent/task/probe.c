@@ -1,6 +1,6 @@
 /*
  * Runs health checks when they are due (as computed by health.c). Between two probes, a container
- * costs only an entry in `due`. At most CONCURRENT_MAX run in parallel, so that hanging checks
+ * costs only an entry in `schedule`. At most CONCURRENT_MAX run in parallel, so that hanging checks
  * don't fill the host with processes; the others are delayed, but never skipped.
  */
 #include "agent/task/task.h"
@@ -12,37 +12,37 @@
 
 #include <stdio.h>
 
-enum { CONCURRENT_MAX = 32, MAX_TEXT = 400 };
+enum { CONCURRENT_MAX = 32, OUTPUT_MAX = 400 };
 
 struct probes {
 	struct sw_rand *rand;
-	struct omap due; /* (due time, task) -> struct task */
+	struct omap schedule; /* (due time, task ID) -> struct task */
 	struct sw_timer timer;
-	unsigned running;
+	unsigned n_running;
 };
 
 static void arm_probe_timer(struct probes *p)
 {
-	struct omap_iter it = omap_begin(&p->due);
-	uint64_t now = sw_mono_ms();
+	struct omap_iter it = omap_begin(&p->schedule);
+	uint64_t now_ms = sw_mono_ms();
 
-	if (p->running >= CONCURRENT_MAX || omap_next(&it) == NULL)
+	if (p->n_running >= CONCURRENT_MAX || omap_next(&it) == NULL)
 		sw_timer_stop(&p->timer);
 	else
-		sw_timer_set(&p->timer, it.key.a > now ? it.key.a - now : 0);
+		sw_timer_set(&p->timer, it.key.a > now_ms ? it.key.a - now_ms : 0);
 }
 
 static void schedule_probe(struct probes *p, struct task *t)
 {
 	t->probe_ms = t->health.next_ms;
 	if (t->probe_ms != UINT64_MAX)
-		omap_set(&p->due, omap_pair(t->probe_ms, t->id), t);
+		omap_set(&p->schedule, omap_pair(t->probe_ms, t->id), t);
 }
 
-/* Turns the output into one line for display. */
+/* Turns a failed probe's output into one line for display. */
 static char *format_output(const struct task *t, const struct rt_exec_result *r)
 {
-	sw_autofree char *output = sw_strndup(r->output, MAX_TEXT);
+	sw_autofree char *output = sw_strndup(r->output, OUTPUT_MAX);
 	const char *sep = output[0] != 0 ? ": " : "";
 
 	for (char *c = output; *c != 0; c++)
@@ -60,12 +60,13 @@ static char *format_output(const struct task *t, const struct rt_exec_result *r)
 
 static void apply_result(struct task *t, const struct rt_exec_result *r)
 {
-	enum health_state previous = t->health.state;
+	enum health_state previous_state = t->health.state;
 	bool success = r->code == 0 && !r->timed_out, was_failing = t->failing;
-	bool counts = health_record_probe(&t->health, t->check, success, t->probe_ms, sw_mono_ms());
+	bool counted =
+		health_record_probe(&t->health, t->check, success, t->probe_ms, sw_mono_ms());
 	sw_autofree char *text = success ? sw_strdup("") : format_output(t, r);
 
-	/* An unhealthy container that belongs to no service is not stopped, and may recover. */
+	/* An unhealthy standalone container is not stopped and may recover, so keep probing. */
 	if (task_is_standalone(t) && t->health.state == HEALTH_UNHEALTHY)
 		t->health.next_ms = sw_mono_ms() + t->check->interval_ms;
 	/*
@@ -73,8 +74,8 @@ static void apply_result(struct task *t, const struct rt_exec_result *r)
 	 * reported to the managers.
 	 */
 	t->failing = !success;
-	if (t->health.state != previous || (success && was_failing) ||
-	    (!success && (!was_failing || (counts && t->health.streak == 1))))
+	if (t->health.state != previous_state || (success && was_failing) ||
+	    (!success && (!was_failing || (counted && t->health.streak == 1))))
 		task_health_changed(t, text);
 }
 
@@ -83,7 +84,7 @@ static void probe_on_result(const struct rt_exec_result *r, void *ctx)
 	struct task *t = ctx;
 	struct probes *p = tasks_probes(t->tasks);
 
-	p->running--;
+	p->n_running--;
 	t->probe = NULL;
 	apply_result(t, r);
 	if (t->check != NULL)
@@ -99,7 +100,7 @@ static void run_probe(struct probes *p, struct task *t)
 	t->probe_ms = sw_mono_ms();
 	if (rt_exec(t->container, t->check->argv, t->check->timeout_ms, probe_on_result, t,
 		    &t->probe, &err) == 0) {
-		p->running++;
+		p->n_running++;
 		return;
 	}
 	snprintf(r.output, sizeof r.output, "%s", err.msg);
@@ -111,15 +112,15 @@ static void run_probe(struct probes *p, struct task *t)
 static void probe_on_due(struct sw_timer *timer)
 {
 	struct probes *p = container_of(timer, struct probes, timer);
-	uint64_t now = sw_mono_ms();
+	uint64_t now_ms = sw_mono_ms();
 
-	while (p->running < CONCURRENT_MAX) {
-		struct omap_iter it = omap_begin(&p->due);
+	while (p->n_running < CONCURRENT_MAX) {
+		struct omap_iter it = omap_begin(&p->schedule);
 		struct task *t = omap_next(&it);
 
-		if (t == NULL || it.key.a > now)
+		if (t == NULL || it.key.a > now_ms)
 			break;
-		omap_remove(&p->due, it.key);
+		omap_remove(&p->schedule, it.key);
 		run_probe(p, t);
 	}
 	arm_probe_timer(p);
@@ -136,16 +137,17 @@ struct probes *probes_new(uv_loop_t *loop, struct sw_rand *rand)
 
 void probes_begin(struct probes *p, struct task *t, bool resume)
 {
-	uint64_t now = sw_mono_ms(), age;
+	uint64_t now_ms = sw_mono_ms(), age_ms;
 	int64_t running_for_ms = sw_wall_ms() - t->started_wall_ms;
 
 	t->check = rt_health(t->container);
 	if (t->check == NULL)
 		return;
-	/* Spread the probes out, so that they don't all run at once after the agent restarts. */
-	age = running_for_ms > 0 ? (uint64_t)running_for_ms : 0;
-	t->health = resume ? health_resume(now, sw_rand_below(p->rand, t->check->interval_ms + 1))
-			   : health_begin(t->check, age < now ? now - age : 0, now);
+	age_ms = running_for_ms > 0 ? (uint64_t)running_for_ms : 0;
+	/* A random delay keeps the probes from all running at once after the agent restarts. */
+	t->health =
+		resume ? health_resume(now_ms, sw_rand_below(p->rand, t->check->interval_ms + 1))
+		       : health_begin(t->check, age_ms < now_ms ? now_ms - age_ms : 0, now_ms);
 	t->failing = false;
 	schedule_probe(p, t);
 	arm_probe_timer(p);
@@ -158,9 +160,9 @@ void probes_end(struct probes *p, struct task *t)
 	if (t->probe != NULL) {
 		rt_exec_cancel(t->probe);
 		t->probe = NULL;
-		p->running--;
+		p->n_running--;
 	} else {
-		omap_remove(&p->due, omap_pair(t->probe_ms, t->id));
+		omap_remove(&p->schedule, omap_pair(t->probe_ms, t->id));
 	}
 	t->check = NULL;
 	arm_probe_timer(p);

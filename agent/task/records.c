@@ -11,7 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { MAX_RECORD = 4 << 20 };
+enum { RECORD_MAX = 4 << 20 };
 
 int records_open(const char *dir, struct sw_error *err)
 {
@@ -26,15 +26,15 @@ int records_save(const char *dir, const Pb__TaskRecord *r, uint64_t *last_digest
 	sw_autofree uint8_t *packed = NULL;
 	size_t n = msg_pack(&r->base, &packed);
 	uint8_t digest[SW_SHA256_SIZE];
-	uint64_t current;
+	uint64_t short_digest;
 	int rc;
 
 	sw_sha256_of(packed, n, digest);
-	memcpy(&current, digest, sizeof current);
-	if (current == *last_digest)
+	memcpy(&short_digest, digest, sizeof short_digest);
+	if (short_digest == *last_digest)
 		return 0;
 	rc = sw_write_file_fast(path, packed, n, 0600, err);
-	*last_digest = rc == 0 ? current : 0;
+	*last_digest = rc == 0 ? short_digest : 0;
 	return rc;
 }
 
@@ -45,18 +45,18 @@ void records_remove(const char *dir, uint64_t task_id)
 	unlink(path);
 }
 
-static Pb__TaskRecord *load_record(const char *path, uint64_t id)
+static Pb__TaskRecord *load_record(const char *path, uint64_t task_id)
 {
 	sw_autofree char *data = NULL;
 	Pb__TaskRecord *r;
 	size_t n;
 
-	if (sw_read_file(path, MAX_RECORD, &data, &n, NULL) != 0)
+	if (sw_read_file(path, RECORD_MAX, &data, &n, NULL) != 0)
 		return NULL;
 	r = msg_unpack(&pb__task_record__descriptor, data, n);
 	if (r != NULL && r->assignment != NULL && r->assignment->task != NULL &&
-	    r->assignment->task->id == id && r->revision != NULL && r->revision->task != NULL &&
-	    r->revision->task->container != NULL)
+	    r->assignment->task->id == task_id && r->revision != NULL &&
+	    r->revision->task != NULL && r->revision->task->container != NULL)
 		return r;
 	msg_free(r != NULL ? &r->base : NULL);
 	return NULL;
@@ -73,11 +73,11 @@ int records_load(const char *dir, void (*cb)(void *arg, Pb__TaskRecord *takes_re
 	for (struct dirent *e; (e = readdir(d)) != NULL;) {
 		sw_autofree char *path = sw_asprintf("%s/%s", dir, e->d_name);
 		Pb__TaskRecord *r;
-		uint64_t id;
+		uint64_t task_id;
 
 		if (e->d_name[0] == '.')
 			continue;
-		r = sw_id_parse(e->d_name, &id) ? load_record(path, id) : NULL;
+		r = sw_id_parse(e->d_name, &task_id) ? load_record(path, task_id) : NULL;
 		if (r != NULL) {
 			cb(arg, r);
 		} else {

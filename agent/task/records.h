@@ -9,6 +9,7 @@
 #include "base/error.h"
 #include "proto/local.pb-c.h"
 
+/** Creates the folder if it is missing. */
 int records_open(const char *dir, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Writes nothing if the record is the one that was saved last. *last_digest holds that record's

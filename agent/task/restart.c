@@ -1,14 +1,14 @@
 /*
  * Restarts in place: the agent restarts a container that has exited, as long as its restart policy
  * allows. The container keeps its files, log, addresses and task. The managers see no new task,
- * only `restarts` and `down` in its status. The policy sets the delay. If it sets none, the delay
- * doubles from a second to five minutes, with jitter, and is reset when a run has lasted a minute.
- * If a task is restarted too many times in a row, this node gives up, and the task is replaced
- * elsewhere.
+ * only changes to `restarts` and `down` in the task's status. The policy sets the delay. If it sets
+ * none, the delay doubles from a second to five minutes, with jitter, and is reset when a run has
+ * lasted a minute. If a task is restarted too many times in a row, this node gives up, and the task
+ * is replaced elsewhere.
  *
  * Jobs are not restarted in place (each attempt is a task), nor are tasks whose policy limits the
- * attempts within a window (the managers count those). A standalone container (one that belongs to no
- * service) is never replaced, so its node never gives up.
+ * attempts within a window (the managers count those). A standalone container is never replaced, so
+ * its node never gives up.
  */
 #include "agent/task/task.h"
 
@@ -44,44 +44,45 @@ static bool condition_allows(const Pb__RestartPolicy *p, const struct rt_exit *e
 	}
 }
 
-static uint64_t delay_of(struct task *t, const Pb__RestartPolicy *p)
+static uint64_t restart_delay_ms(struct task *t, const Pb__RestartPolicy *p)
 {
-	uint64_t ms = BACKOFF_FIRST_MS;
+	uint64_t delay_ms = BACKOFF_FIRST_MS;
 
 	if (p->_delay_case == PB__RESTART_POLICY___DELAY_DELAY_MS)
 		return p->delay_ms;
-	for (uint32_t i = 1; i < t->consecutive_restarts && ms < BACKOFF_MAX_MS; i++)
-		ms *= 2;
-	ms = ms < BACKOFF_MAX_MS ? ms : BACKOFF_MAX_MS;
+	for (uint32_t i = 1; i < t->consecutive_restarts && delay_ms < BACKOFF_MAX_MS; i++)
+		delay_ms *= 2;
+	delay_ms = delay_ms < BACKOFF_MAX_MS ? delay_ms : BACKOFF_MAX_MS;
 	/* Adds up to a tenth, so that containers that crashed together don't restart together. */
-	return ms + sw_rand_below(t->env->rand, ms / 10 + 1);
+	return delay_ms + sw_rand_below(t->env->rand, delay_ms / 10 + 1);
 }
 
 bool restart_begin(struct task *t, const struct rt_exit *e, uint64_t *ret_delay_ms)
 {
 	const Pb__RestartPolicy *p = policy_of(t);
-	uint64_t now = sw_mono_ms();
+	uint64_t now_ms = sw_mono_ms();
 
 	if (task_is_kept_stopped(t))
 		return false;
 	if (task_is_standalone(t) && t->stopped_manually) { /* docker restart */
 		*ret_delay_ms = 0;
-		t->restart_at_ms = now;
+		t->restart_at_ms = now_ms;
 		return true;
 	}
+	/* Only the tasks of a job have a run number. */
 	if (t->assignment->task->run != 0 || (e->lost && !task_is_standalone(t)) ||
 	    !condition_allows(p, e) || (p->max_attempts > 0 && p->window_ms > 0) ||
 	    (p->max_attempts > 0 &&
 	     t->assignment->task->attempt + t->status.restarts >= p->max_attempts))
 		return false;
-	if (t->started_ms != 0 && now - t->started_ms >= STABLE_MS)
+	if (t->started_ms != 0 && now_ms - t->started_ms >= STABLE_MS)
 		t->consecutive_restarts = 0;
 	if (t->consecutive_restarts >= CONSECUTIVE_MAX && !task_is_standalone(t))
 		return false;
 	t->consecutive_restarts++;
 	t->status.restarts++;
-	*ret_delay_ms = delay_of(t, p);
-	t->restart_at_ms = now + *ret_delay_ms;
+	*ret_delay_ms = restart_delay_ms(t, p);
+	t->restart_at_ms = now_ms + *ret_delay_ms;
 	return true;
 }
 

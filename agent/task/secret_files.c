@@ -7,7 +7,10 @@
 
 #include <string.h>
 
-/* Accepts only a numeric ID or the default, because names can't be resolved without the image. */
+/*
+ * Parses a user or group ID; "" means 0. Names are refused, because they can't be resolved without
+ * the image.
+ */
 static int parse_owner(const char *kind, const char *s, uint32_t *ret, struct sw_error *err)
 {
 	uint64_t id = 0;
@@ -18,7 +21,7 @@ static int parse_owner(const char *kind, const char *s, uint32_t *ret, struct sw
 	return 0;
 }
 
-static char *target_of(const Pb__FileRef *ref, bool is_secret)
+static char *target_path(const Pb__FileRef *ref, bool is_secret)
 {
 	const char *target = ref->target[0] != 0 ? ref->target : ref->name;
 
@@ -47,63 +50,63 @@ static bool is_template(const struct tasks *tasks, const Pb__FileRef *ref, bool 
 
 struct file_context {
 	const struct tasks *tasks;
-	struct expand_files sources;
-	const json_t *values;
+	struct expand_files sources; /* the secrets and configs that a template may include */
+	const json_t *values;        /* for the placeholders in templates */
 };
 
-static int load_content(const struct file_context *c, struct rt_file *out, const Pb__FileRef *ref,
-			bool is_secret, struct sw_error *err)
+static int load_content(const struct file_context *ctx, struct rt_file *file,
+			const Pb__FileRef *ref, bool is_secret, struct sw_error *err)
 {
 	const char *kind = is_secret ? "secret" : "config";
-	const ProtobufCBinaryData *data = data_of(c->sources.arg, ref, is_secret);
+	const ProtobufCBinaryData *data = data_of(ctx->sources.arg, ref, is_secret);
 	char *expanded;
 	int rc;
 
 	if (data == NULL)
 		return sw_fail(err, SW_ENOTFOUND, "%s %s has not arrived from the manager", kind,
 			       ref->name);
-	if (!is_template(c->tasks, ref, is_secret)) {
-		out->data = sw_memdup(data->data, data->len);
-		out->n = data->len;
+	if (!is_template(ctx->tasks, ref, is_secret)) {
+		file->data = sw_memdup(data->data, data->len);
+		file->n = data->len;
 		return 0;
 	}
-	rc = expand_content(data, &c->sources, c->values, &expanded, &out->n, err);
+	rc = expand_content(data, &ctx->sources, ctx->values, &expanded, &file->n, err);
 	if (rc != 0)
 		return sw_wrap(err, "%s %s", kind, ref->name);
-	out->data = expanded;
+	file->data = expanded;
 	return 0;
 }
 
-static int add_task_file(const struct file_context *c, struct rt_file *out, const Pb__FileRef *ref,
-			 bool is_secret, struct sw_error *err)
+static int fill_file(const struct file_context *ctx, struct rt_file *file, const Pb__FileRef *ref,
+		     bool is_secret, struct sw_error *err)
 {
 	const char *kind = is_secret ? "secret" : "config";
-	int rc = parse_owner(kind, ref->uid, &out->uid, err);
+	int rc = parse_owner(kind, ref->uid, &file->uid, err);
 
 	if (rc == 0)
-		rc = parse_owner(kind, ref->gid, &out->gid, err);
+		rc = parse_owner(kind, ref->gid, &file->gid, err);
 	if (rc == 0)
-		rc = load_content(c, out, ref, is_secret, err);
+		rc = load_content(ctx, file, ref, is_secret, err);
 	if (rc != 0)
 		return rc;
-	out->mode = ref->mode != 0 ? ref->mode : 0444;
-	out->path = target_of(ref, is_secret);
+	file->mode = ref->mode != 0 ? ref->mode : 0444;
+	file->path = target_path(ref, is_secret);
 	return 0;
 }
 
-int task_files(const struct task *t, const Pb__ContainerSpec *c, const json_t *values,
+int task_files(const struct task *t, const Pb__ContainerSpec *spec, const json_t *values,
 	       struct rt_file **ret, size_t *ret_n, struct sw_error *err)
 {
-	const struct file_context ctx = {t->tasks, {c, data_of, t->tasks}, values};
-	struct rt_file *files = sw_new_n(struct rt_file, c->n_secrets + c->n_configs);
+	const struct file_context ctx = {t->tasks, {spec, data_of, t->tasks}, values};
+	struct rt_file *files = sw_new_n(struct rt_file, spec->n_secrets + spec->n_configs);
 	size_t n = 0;
 	int rc = 0;
 
-	for (size_t i = 0; rc == 0 && i < c->n_secrets; i++)
-		if ((rc = add_task_file(&ctx, &files[n], c->secrets[i], true, err)) == 0)
+	for (size_t i = 0; rc == 0 && i < spec->n_secrets; i++)
+		if ((rc = fill_file(&ctx, &files[n], spec->secrets[i], true, err)) == 0)
 			n++;
-	for (size_t i = 0; rc == 0 && i < c->n_configs; i++)
-		if ((rc = add_task_file(&ctx, &files[n], c->configs[i], false, err)) == 0)
+	for (size_t i = 0; rc == 0 && i < spec->n_configs; i++)
+		if ((rc = fill_file(&ctx, &files[n], spec->configs[i], false, err)) == 0)
 			n++;
 	*ret = files;
 	*ret_n = n;

@@ -1,16 +1,16 @@
 #include "agent/task/stop_delay.h"
 
 /*
- * Returns the time without a new connection. A late check adds at most two poll intervals, because
- * connections are late too on a busy host.
+ * Returns the time since the last new connection. A late check adds at most two poll intervals,
+ * because a host that is busy enough to delay the check delays connections too.
  */
 static uint64_t idle_ms(const struct stop_delay *d, uint64_t now_ms, uint64_t accepted)
 {
-	uint64_t gap = now_ms - d->polled_ms;
+	uint64_t gap_ms = now_ms - d->polled_ms;
 
 	if (accepted != d->accepted)
 		return 0;
-	return d->idle_ms + (gap < 2 * STOP_DELAY_POLL_MS ? gap : 2 * STOP_DELAY_POLL_MS);
+	return d->idle_ms + (gap_ms < 2 * STOP_DELAY_POLL_MS ? gap_ms : 2 * STOP_DELAY_POLL_MS);
 }
 
 bool stop_delay_needs_queue_length(const struct stop_delay *d, uint64_t now_ms, uint64_t accepted)
@@ -18,7 +18,8 @@ bool stop_delay_needs_queue_length(const struct stop_delay *d, uint64_t now_ms, 
 	return accepted != 0 && idle_ms(d, now_ms, accepted) >= STOP_DELAY_IDLE_MS;
 }
 
-bool stop_delay_poll(struct stop_delay *d, uint64_t now_ms, uint64_t accepted, unsigned waiting)
+bool stop_delay_poll(struct stop_delay *d, uint64_t now_ms, uint64_t accepted,
+		     unsigned queue_length)
 {
 	if (d->deadline_ms == 0)
 		d->deadline_ms = now_ms + STOP_DELAY_MAX_MS;
@@ -26,7 +27,7 @@ bool stop_delay_poll(struct stop_delay *d, uint64_t now_ms, uint64_t accepted, u
 	d->accepted = accepted;
 	d->polled_ms = now_ms;
 	if (accepted == 0 || now_ms >= d->deadline_ms ||
-	    (waiting == 0 && d->idle_ms >= STOP_DELAY_IDLE_MS))
+	    (queue_length == 0 && d->idle_ms >= STOP_DELAY_IDLE_MS))
 		d->poll_ms = 0;
 	else
 		d->poll_ms = now_ms + STOP_DELAY_POLL_MS;

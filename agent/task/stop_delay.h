@@ -2,12 +2,11 @@
  * Decides when to send the stop signal to a task.
  *
  * The task gets no new connections (the managers ensure that), but the last ones may still be in
- * transit on busy hosts, or in the accept queues of its sockets, and the kernel would reset them
- * when the program stops listening. So the signal is sent when these queues are empty and no
- * connection has arrived for a moment, or after a maximum time. A task that has never had a
- * connection is stopped at once. A check that runs late adds only a little to the idle time,
- * because on a host that is too busy to run this agent, connections are late as well. This module
- * does no I/O.
+ * transit on busy hosts, or in the accept queues of its sockets. The kernel would reset them when
+ * the program stops listening. So the signal is sent when these queues are empty and no connection
+ * has arrived for a moment, or after a maximum time. A task that has never had a connection is
+ * stopped at once. A check that runs late adds only a little to the idle time, because on a host
+ * that is too busy to run this agent, connections are late as well. This module does no I/O.
  */
 #pragma once
 
@@ -30,12 +29,14 @@ struct stop_delay {
 };
 
 /**
- * Whether stop_delay_poll needs `waiting` now; if not, pass 0. Counting the waiting connections
+ * Whether stop_delay_poll needs `queue_length` now; if not, pass 0. Counting the queued connections
  * takes milliseconds, because the kernel scans all connections on the host.
  */
 bool stop_delay_needs_queue_length(const struct stop_delay *d, uint64_t now_ms, uint64_t accepted);
 /**
- * Returns true if the signal should be sent now. `accepted` and `waiting` count the task's
- * connections so far, and those in its accept queues (runtime/container/accept.h).
+ * Returns true if the signal should be sent now. `accepted` is the number of connections that the
+ * task has had so far, and `queue_length` is the number in its accept queues
+ * (runtime/container/accept.h).
  */
-bool stop_delay_poll(struct stop_delay *d, uint64_t now_ms, uint64_t accepted, unsigned waiting);
+bool stop_delay_poll(struct stop_delay *d, uint64_t now_ms, uint64_t accepted,
+		     unsigned queue_length);

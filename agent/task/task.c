@@ -4,13 +4,14 @@
  *	IDLE → PULLING → JOINING → CREATING → CREATED → STARTING → RUNNING → (STOPPING) → ENDED
  *	                                      (waits while the desired state is READY)
  *
- * With a health check, the task's state is STARTING until the first success, although the container
- * runs. An unhealthy container is stopped, which counts as a failure whatever its exit status.
+ * With a health check, the state reported to the managers is STARTING until a probe succeeds,
+ * although the container is running. An unhealthy container is stopped, which counts as a failure
+ * whatever its exit status.
  *
- * task_advance compares the desired state (desired, removed) with the task's step, and begins the
- * next one. Each callback records its result and calls task_advance again. A failure ends the task:
- * it is REJECTED if it had no process yet, and FAILED otherwise. ENDED keeps the container for its
- * log until the task is removed; it then moves to CLEANING and REMOVED.
+ * task_advance compares the task's desired state with its current step, and begins the next step.
+ * Each callback records its result and calls task_advance again. A failure ends the task: it is
+ * REJECTED if it had no process yet, and FAILED otherwise. ENDED keeps the container for its log
+ * until the task is removed; it then moves to CLEANING and REMOVED.
  */
 #include "agent/task/task.h"
 
@@ -65,7 +66,10 @@ static void send_status(void *arg)
 	t->env->status(t->env->arg, &t->status);
 }
 
-/* Returns true if the status is deferred until this node's published ports reach the task. */
+/*
+ * Tells the network layer whether the task accepts connections. Returns true if send_status will be
+ * called later, once this node's published ports forward to the task.
+ */
 static bool set_serving(struct task *t, bool serving)
 {
 	if (!t->sandboxed || *t->env->net == NULL)
@@ -75,6 +79,7 @@ static bool set_serving(struct task *t, bool serving)
 	       serving;
 }
 
+/* Updates the status and sends it to the managers. The state never moves backwards. */
 static void report_state(struct task *t, Pb__TaskState state, const char *message)
 {
 	if (state < t->status.state ||
@@ -143,7 +148,7 @@ static void fail_task(struct task *t, const struct sw_error *err)
 
 /* ---- image ---- */
 
-struct image_job {
+struct image_lookup {
 	struct sw_job job;
 	struct task *task;
 	char *name;
@@ -174,7 +179,7 @@ static void task_on_pulled(struct img_pull *p, const char *image_id, const struc
 
 static void image_lookup_work(struct sw_job *j)
 {
-	struct image_job *lookup = container_of(j, struct image_job, job);
+	struct image_lookup *lookup = container_of(j, struct image_lookup, job);
 	struct img_image *image = NULL;
 
 	lookup->found = img_store_get(lookup->task->env->images, lookup->name, &image, NULL) == 0;
@@ -183,7 +188,7 @@ static void image_lookup_work(struct sw_job *j)
 
 static void task_on_image_lookup(struct sw_job *j)
 {
-	struct image_job *lookup = container_of(j, struct image_job, job);
+	struct image_lookup *lookup = container_of(j, struct image_lookup, job);
 	struct task *t = lookup->task;
 	bool found = lookup->found;
 	const char *policy = t->revision->task->container->pull_policy;
@@ -217,31 +222,32 @@ static void task_on_image_lookup(struct sw_job *j)
 }
 
 /*
- * Fails the task if it needs a privilege that agent.conf does not allow. The managers should not
- * place such a task here, but this host enforces its own rules too.
+ * Fails the task and returns false if it needs a privilege that agent.conf does not allow. The
+ * managers should not place such a task here, but this host enforces its own rules too.
  */
-static bool is_allowed(struct task *t)
+static bool check_grants(struct task *t)
 {
 	char *const *allow = t->env->allow;
-	const char *grant = grant_missing(t->revision->task->container, allow, sw_strv_len(allow));
+	const char *missing_grant =
+		grant_missing(t->revision->task->container, allow, sw_strv_len(allow));
 	struct sw_error err;
 
-	if (grant == NULL)
+	if (missing_grant == NULL)
 		return true;
-	sw_fail(&err, SW_EDENIED, "this node's agent.conf has no \"allow = %s\"", grant);
+	sw_fail(&err, SW_EDENIED, "this node's agent.conf has no \"allow = %s\"", missing_grant);
 	fail_task(t, &err);
 	return false;
 }
 
 static void begin_pull(struct task *t)
 {
-	struct image_job *lookup;
+	struct image_lookup *lookup;
 
-	if (!is_allowed(t)) {
+	if (!check_grants(t)) {
 		task_advance(t);
 		return;
 	}
-	lookup = sw_new(struct image_job);
+	lookup = sw_new(struct image_lookup);
 	t->busy = true;
 	lookup->task = t;
 	lookup->name = sw_strdup(image_of(t));
@@ -257,12 +263,12 @@ static const char *network_mode(const struct task *t)
 
 static bool has_egress(const struct task *t)
 {
-	const Pb__Task *pb = t->assignment->task;
+	const Pb__Task *assigned = t->assignment->task;
 
-	for (size_t i = 0; i < pb->n_networks; i++)
-		if (!tasks_network_is_internal(t->tasks, pb->networks[i]->network_id))
+	for (size_t i = 0; i < assigned->n_networks; i++)
+		if (!tasks_network_is_internal(t->tasks, assigned->networks[i]->network_id))
 			return true;
-	return pb->n_networks == 0;
+	return assigned->n_networks == 0;
 }
 
 static void task_on_joined(void *arg, const char *netns, const struct sw_error *err)
@@ -279,7 +285,7 @@ static void task_on_joined(void *arg, const char *netns, const struct sw_error *
 	task_advance(t);
 }
 
-bool task_fill_sandbox(struct task *t, struct net_sandbox *sandbox)
+bool task_fill_sandbox(struct task *t, struct net_sandbox *ret)
 {
 	const Pb__Revision *revision = t->revision;
 	struct net_port *ports = sw_new_n(struct net_port, revision->n_ports);
@@ -288,7 +294,7 @@ bool task_fill_sandbox(struct task *t, struct net_sandbox *sandbox)
 		free(ports);
 		return false;
 	}
-	*sandbox = (struct net_sandbox){
+	*ret = (struct net_sandbox){
 		.task_id = t->id,
 		.networks = (const Pb__TaskNetwork *const *)t->assignment->task->networks,
 		.n_networks = t->assignment->task->n_networks,
@@ -304,7 +310,7 @@ bool task_fill_sandbox(struct task *t, struct net_sandbox *sandbox)
 		if (revision->ports[i]->mode == PB__PUBLISH_MODE__PUBLISH_HOST &&
 		    addr_bind_parse(revision->ports[i]->host_ip, revision->ports[i]->interface,
 				    &host))
-			ports[sandbox->n_ports++] = (struct net_port){
+			ports[ret->n_ports++] = (struct net_port){
 				.protocol = revision->ports[i]->protocol,
 				.target = (uint16_t)revision->ports[i]->target,
 				.published = (uint16_t)task_host_port(t->assignment->task,
@@ -320,8 +326,8 @@ static void begin_join(struct task *t)
 	struct net_sandbox sandbox;
 
 	/*
-	 * After a restart, keep the recorded egress setting: the networks may not have been
-	 * described again yet.
+	 * A task that has run before keeps its recorded egress setting, because after a reboot the
+	 * managers may not have sent the networks' specs yet.
 	 */
 	if (t->status.restarts == 0 && t->started_wall_ms == 0)
 		t->egress = has_egress(t);
@@ -355,36 +361,37 @@ static void task_on_created(struct rt_container *c, const struct sw_error *err, 
 	task_advance(t);
 }
 
-/* `task` is a copy whose placeholders are filled in. */
-static int create_container(struct task *t, Pb__TaskSpec *task, struct sw_error *err)
+/* `task_spec` is a copy of the task's spec; this function fills in its placeholders. */
+static int create_container(struct task *t, Pb__TaskSpec *task_spec, struct sw_error *err)
 {
-	const struct expand_values placeholders = task_values(t);
-	Pb__ContainerSpec *c = task->container;
+	const struct expand_values template_values = task_values(t);
+	Pb__ContainerSpec *container_spec = task_spec->container;
 	struct sw_id_text id = sw_id(t->id);
-	json_t *values = expand_data(&placeholders);
+	json_t *values = expand_data(&template_values);
 	struct rt_file *files = NULL;
 	size_t n_files = 0;
 	char short_id[13];
-	int rc = expand_container(c, values, err);
+	int rc = expand_container(container_spec, values, err);
 
 	if (rc == 0)
-		rc = task_files(t, c, values, &files, &n_files, err);
-	for (size_t i = 0; t->env->mount_docker != NULL && i < c->n_mounts; i++)
-		if (container_mounts_docker_socket(c->mounts[i]))
-			t->env->mount_docker(t->env->arg, c->mounts[i]);
+		rc = task_files(t, container_spec, values, &files, &n_files, err);
+	for (size_t i = 0; t->env->mount_docker != NULL && i < container_spec->n_mounts; i++)
+		if (container_mounts_docker_socket(container_spec->mounts[i]))
+			t->env->mount_docker(t->env->arg, container_spec->mounts[i]);
 	snprintf(short_id, sizeof short_id, "%.12s", id.s);
-	const char *hostname = c->hostname[0] != 0 ? c->hostname : short_id;
+	const char *hostname =
+		container_spec->hostname[0] != 0 ? container_spec->hostname : short_id;
 	sw_autofree char *hosts = task_hosts(t, hostname);
-	sw_autofree char *resolv = task_resolv_conf(t);
+	sw_autofree char *resolv_conf = task_resolv_conf(t);
 	char **labels = task_labels(t), **env = task_resource_env(t);
 	const struct rt_spec spec = {
 		.id = id.s,
 		.image = image_of(t),
-		.task = task,
+		.task = task_spec,
 		.hostname = hostname,
 		.netns = t->netns,
 		.hosts = hosts,
-		.resolv_conf = resolv,
+		.resolv_conf = resolv_conf,
 		.labels = labels,
 		.env = env,
 		.files = files,
@@ -402,13 +409,13 @@ static int create_container(struct task *t, Pb__TaskSpec *task, struct sw_error 
 
 static void begin_create(struct task *t)
 {
-	Pb__TaskSpec *task = msg_clone_of(Pb__TaskSpec, t->revision->task);
+	Pb__TaskSpec *task_spec = msg_clone_of(Pb__TaskSpec, t->revision->task);
 	struct sw_error err = {0};
 	int rc;
 
 	t->busy = true;
-	rc = create_container(t, task, &err);
-	msg_free(&task->base);
+	rc = create_container(t, task_spec, &err);
+	msg_free(&task_spec->base);
 	if (rc == 0) {
 		rt_set_ctx(t->container, t);
 		return;
@@ -423,8 +430,8 @@ static void begin_create(struct task *t)
 static const char health_wait_message[] = "waiting for its health check";
 
 /*
- * A service's task keeps its state until a probe succeeds: STARTING, or RUNNING with `down` set
- * during a restart in place.
+ * Until a probe succeeds, a service's task keeps its reported state: STARTING on the first start,
+ * or RUNNING with `down` set after a restart in place.
  */
 static void begin_health_checks(struct task *t)
 {
@@ -434,21 +441,21 @@ static void begin_health_checks(struct task *t)
 	probes_begin(tasks_probes(t->tasks), t, false);
 	tasks_save(t->tasks, t);
 	/*
-	 * As in Docker, the health of a standalone container (one without a service) is only
-	 * informational: healthy or not, the container counts as running and its name resolves.
+	 * As in Docker, the health of a standalone container is only informational: healthy or
+	 * not, the container counts as running and its name resolves.
 	 */
 	t->status.down &= !task_is_standalone(t);
 	report_state(t, task_is_standalone(t) ? PB__TASK_STATE__TASK_RUNNING : t->status.state,
 		     health_wait_message);
 }
 
-static void handle_healthy(struct task *t)
+static void mark_healthy(struct task *t)
 {
-	bool first = t->status.health != PB__TASK_HEALTH__HEALTH_HEALTHY;
+	bool became_healthy = t->status.health != PB__TASK_HEALTH__HEALTH_HEALTHY;
 
 	t->status.health = PB__TASK_HEALTH__HEALTH_HEALTHY;
 	t->status.down = false;
-	if (first) {
+	if (became_healthy) {
 		task_emit_event(t, TASK_EVENT_HEALTHY);
 		t->started_ms = sw_mono_ms();
 		tasks_save(t->tasks, t);
@@ -457,28 +464,28 @@ static void handle_healthy(struct task *t)
 }
 
 /* Takes the task out of service at once. task_exited is called once its container has stopped. */
-static void handle_unhealthy(struct task *t, const char *text)
+static void stop_unhealthy(struct task *t, const char *probe_output)
 {
 	probes_end(tasks_probes(t->tasks), t);
-	t->health_error = sw_asprintf("unhealthy: %s", text);
+	t->health_error = sw_asprintf("unhealthy: %s", probe_output);
 	t->status.health = PB__TASK_HEALTH__HEALTH_UNHEALTHY;
 	t->status.down = true;
-	sw_warn("task unhealthy", SW_ID("task", t->id), SW_STR("text", text));
+	sw_warn("task unhealthy", SW_ID("task", t->id), SW_STR("text", probe_output));
 	tasks_save(t->tasks, t);
 	report_state(t, t->status.state, t->health_error);
-	rt_stop(t->container, 0, -1);
+	rt_stop(t->container, 0, -1); /* default signal and grace period */
 }
 
-void task_health_changed(struct task *t, const char *text)
+void task_health_changed(struct task *t, const char *probe_output)
 {
-	sw_autofree char *failing = NULL;
+	sw_autofree char *message = NULL;
 
 	switch (t->health.state) {
 	case HEALTH_UNHEALTHY:
 		if (t->status.health != PB__TASK_HEALTH__HEALTH_UNHEALTHY)
 			task_emit_event(t, TASK_EVENT_UNHEALTHY);
 		if (!task_is_standalone(t)) {
-			handle_unhealthy(t, text);
+			stop_unhealthy(t, probe_output);
 			return;
 		}
 		t->status.health = PB__TASK_HEALTH__HEALTH_UNHEALTHY;
@@ -486,17 +493,18 @@ void task_health_changed(struct task *t, const char *text)
 		return;
 	case HEALTH_HEALTHY:
 		if (t->health.streak == 0) {
-			handle_healthy(t);
+			mark_healthy(t);
 			return;
 		}
 		break;
 	case HEALTH_STARTING:
 		break;
 	}
-	failing = t->health.streak == 0 ? sw_asprintf("health check failed: %s", text)
-					: sw_asprintf("health check failed (%u of %u): %s",
-						      t->health.streak, t->check->retries, text);
-	report_state(t, t->status.state, failing);
+	message = t->health.streak == 0
+			  ? sw_asprintf("health check failed: %s", probe_output)
+			  : sw_asprintf("health check failed (%u of %u): %s", t->health.streak,
+					t->check->retries, probe_output);
+	report_state(t, t->status.state, message);
 }
 
 static void record_start(struct task *t)
@@ -515,7 +523,7 @@ static void task_on_started(struct rt_container *c, const struct sw_error *err, 
 	t->busy = false;
 	tasks_end_turn(t->tasks, t);
 	if (t->step != STEP_STARTING) {
-		task_advance(t); /* it has already exited, and on_exit was called first */
+		task_advance(t); /* task_exited has already been called */
 		return;
 	}
 	if (err == NULL)
@@ -559,20 +567,21 @@ static void begin_start(struct task *t)
  * Schedules a restart in place, or returns false if the task is not to be restarted. The task keeps
  * its files, log and addresses, and is reported as down until it runs again.
  */
-static bool wait_for_restart(struct task *t, const struct rt_exit *e, const char *reason)
+static bool schedule_restart(struct task *t, const struct rt_exit *e, const char *reason)
 {
-	uint64_t delay;
+	uint64_t delay_ms;
 
-	if (task_wants_stop(t) || !restart_begin(t, e, &delay))
+	if (task_wants_stop(t) || !restart_begin(t, e, &delay_ms))
 		return false;
-	sw_autofree char *text =
-		sw_asprintf("restart %u in %.1f s%s%s", t->status.restarts, (double)delay / 1000,
+	sw_autofree char *message =
+		sw_asprintf("restart %u in %.1f s%s%s", t->status.restarts, (double)delay_ms / 1000,
 			    reason[0] != 0 ? ": " : "", reason);
 	t->step = STEP_WAITING;
 	t->status.down = true;
 	/*
-	 * A task that was never healthy does not count as having run. An unhealthy task stays
-	 * unhealthy until it starts again.
+	 * A healthy task must pass its check again, and an unhealthy one stays unhealthy until it
+	 * restarts. A task with a health check keeps its state, so that one that was never healthy
+	 * is not reported as RUNNING.
 	 */
 	if (t->status.health == PB__TASK_HEALTH__HEALTH_HEALTHY)
 		t->status.health = PB__TASK_HEALTH__HEALTH_STARTING;
@@ -580,13 +589,16 @@ static bool wait_for_restart(struct task *t, const struct rt_exit *e, const char
 	report_state(t,
 		     t->status.health == PB__TASK_HEALTH__HEALTH_NONE ? PB__TASK_STATE__TASK_RUNNING
 								      : t->status.state,
-		     text);
+		     message);
 	tasks_timer_changed(t->tasks);
 	return true;
 }
 
-/* A standalone container keeps its task when it exits, so that it can be started again. */
-static bool hold_exited(struct task *t)
+/*
+ * Keeps the task of an exited standalone container, so that it can be started again. Returns false
+ * if the task must end instead.
+ */
+static bool keep_exited_standalone(struct task *t)
 {
 	if (!task_is_standalone(t) || task_wants_stop(t) ||
 	    t->revision->task->standalone->auto_remove)
@@ -600,7 +612,7 @@ static bool hold_exited(struct task *t)
 	return true;
 }
 
-static void announce_exit(struct task *t, const struct rt_exit *e)
+static void emit_exit_events(struct task *t, const struct rt_exit *e)
 {
 	if (t->step == STEP_STARTING) /* the exit arrived before task_on_started */
 		record_start(t);
@@ -645,13 +657,13 @@ void task_restart(struct task *t)
 void task_exited(struct task *t, const struct rt_exit *e)
 {
 	char reason[600] = "";
-	bool requested = t->stop_requested, unhealthy = t->health_error != NULL;
-	struct rt_exit effective = *e;
+	bool stop_requested = t->stop_requested, unhealthy = t->health_error != NULL;
+	struct rt_exit effective_exit = *e;
 
 	probes_end(tasks_probes(t->tasks), t);
 	t->status.exit_code = e->code;
-	announce_exit(t, e);
-	effective.code = unhealthy && e->code == 0 ? 1 : e->code;
+	emit_exit_events(t, e);
+	effective_exit.code = unhealthy && e->code == 0 ? 1 : e->code;
 	if (unhealthy)
 		snprintf(reason, sizeof reason, "%s", t->health_error);
 	else if (e->lost)
@@ -665,15 +677,16 @@ void task_exited(struct task *t, const struct rt_exit *e)
 		snprintf(reason, sizeof reason, "task: non-zero exit (%d)%s%s", e->code,
 			 e->reason[0] != 0 ? ": " : "", e->reason);
 	free(take_ptr(&t->health_error));
-	if (!requested && (wait_for_restart(t, &effective, reason) || hold_exited(t)))
+	if (!stop_requested &&
+	    (schedule_restart(t, &effective_exit, reason) || keep_exited_standalone(t)))
 		return;
 	t->step = STEP_ENDED;
 	t->status.down = false;
 	tasks_release_slot(t->tasks, t);
 	leave_networks(t);
-	if (requested)
+	if (stop_requested)
 		report_state(t, PB__TASK_STATE__TASK_SHUTDOWN, "");
-	else if (effective.lost || effective.code != 0)
+	else if (effective_exit.lost || effective_exit.code != 0)
 		report_state(t, PB__TASK_STATE__TASK_FAILED, reason);
 	else
 		report_state(t, PB__TASK_STATE__TASK_COMPLETE, "");
@@ -687,8 +700,8 @@ static void end_cleanup(struct task *t, const struct sw_error *err)
 	if (err != NULL)
 		sw_warn("container not removed", SW_ID("task", t->id), SW_ERR(err));
 	/*
-	 * The container's processes may be waiting for a file server that will come back, so
-	 * task_check_stall retries.
+	 * The container's processes may be blocked on a file server that is down for now. Return to
+	 * STEP_ENDED, so that task_check_stall triggers another attempt.
 	 */
 	if (err != NULL && !tasks_is_draining(t->tasks) &&
 	    ++t->cleanup_attempts < CLEANUP_ATTEMPTS_MAX) {
@@ -724,15 +737,15 @@ static void begin_cleanup(struct task *t)
 	t->step = STEP_REMOVED;
 }
 
-/** Whether the task's connections have drained, so that the stop signal can be sent. */
+/* Whether the task's connections have drained, so that the stop signal can be sent. */
 static bool connections_have_drained(struct task *t, pid_t pid)
 {
-	uint64_t now = sw_mono_ms(), accepted = rt_accepted(pid);
-	unsigned waiting = stop_delay_needs_queue_length(&t->stop_delay, now, accepted)
-				   ? rt_accept_queue_length(pid)
-				   : 0;
+	uint64_t now_ms = sw_mono_ms(), accepted = rt_accepted(pid);
+	unsigned queue_length = stop_delay_needs_queue_length(&t->stop_delay, now_ms, accepted)
+					? rt_accept_queue_length(pid)
+					: 0;
 
-	return stop_delay_poll(&t->stop_delay, now, accepted, waiting);
+	return stop_delay_poll(&t->stop_delay, now_ms, accepted, queue_length);
 }
 
 void task_stop_when_idle(struct task *t)
@@ -744,7 +757,7 @@ void task_stop_when_idle(struct task *t)
 	t->stop_delay.poll_ms = 0;
 	set_serving(t, false);
 	task_emit_event(t, TASK_EVENT_KILL);
-	rt_stop(t->container, 0, -1);
+	rt_stop(t->container, 0, -1); /* default signal and grace period */
 }
 
 /* Stops a task that should no longer run, and reports SHUTDOWN. */
@@ -831,7 +844,7 @@ void task_advance(struct task *t)
 		advance_startup(t);
 }
 
-/* Takes over a container recorded as running; if it has exited, on_exit follows. */
+/* Takes over a container recorded as running; if it has exited, task_exited follows. */
 static void adopt_running(struct task *t, struct rt_container *c, const Pb__TaskRecord *record)
 {
 	t->step = STEP_RUNNING;
@@ -851,7 +864,7 @@ static void adopt_running(struct task *t, struct rt_container *c, const Pb__Task
 		t->status.health = PB__TASK_HEALTH__HEALTH_UNHEALTHY;
 		t->status.down = true;
 		msg_set_str(&t->status.message, t->health_error);
-		rt_stop(c, 0, -1);
+		rt_stop(c, 0, -1); /* default signal and grace period */
 	} else if (rt_state_of(c) == RT_RUNNING) {
 		probes_begin(tasks_probes(t->tasks), t, record->healthy);
 	}
@@ -874,7 +887,7 @@ static void task_on_incomplete_removed(struct rt_container *c, const struct sw_e
  * Handles a container that was left half-created when the agent exited: removes it and starts the
  * task again, because the task is not at fault. Returns false for any other container.
  */
-static bool recreate_container(struct task *t, struct rt_container *c)
+static bool recreate_if_incomplete(struct task *t, struct rt_container *c)
 {
 	struct sw_error err;
 
@@ -888,20 +901,20 @@ static bool recreate_container(struct task *t, struct rt_container *c)
 
 void task_adopt(struct task *t, struct rt_container *c, const Pb__TaskRecord *record)
 {
-	const Pb__TaskStatus *ended = record->status;
+	const Pb__TaskStatus *final_status = record->status;
 
 	t->status.restarts = record->restarts;
-	if (c != NULL && ended == NULL && recreate_container(t, c))
+	if (c != NULL && final_status == NULL && recreate_if_incomplete(t, c))
 		return;
 	t->container = c;
 	if (c != NULL)
 		rt_set_ctx(c, t);
-	if (ended != NULL) {
+	if (final_status != NULL) {
 		t->step = c != NULL ? STEP_ENDED : STEP_REMOVED;
-		t->status.state = ended->state;
-		t->status.exit_code = ended->exit_code;
-		t->status.time_ms = ended->time_ms;
-		msg_set_str(&t->status.message, ended->message);
+		t->status.state = final_status->state;
+		t->status.exit_code = final_status->exit_code;
+		t->status.time_ms = final_status->time_ms;
+		msg_set_str(&t->status.message, final_status->message);
 		return;
 	}
 	if (c == NULL)
@@ -909,7 +922,7 @@ void task_adopt(struct task *t, struct rt_container *c, const Pb__TaskRecord *re
 	switch (rt_state_of(c)) {
 	case RT_RUNNING:
 	case RT_STARTING:
-	case RT_EXITED: /* on_exit follows, even if it ended while no agent was running */
+	case RT_EXITED: /* task_exited follows, even if it exited while no agent was running */
 		adopt_running(t, c, record);
 		return;
 	case RT_CREATED:

@@ -18,13 +18,13 @@
 enum task_step {
 	STEP_IDLE, /* nothing has been created yet */
 	STEP_PULLING,
-	STEP_JOINING, /* its namespace is being created */
+	STEP_JOINING, /* its network namespace is being created */
 	STEP_CREATING,
 	STEP_CREATED,
 	STEP_STARTING,
 	STEP_RUNNING,
-	STEP_STOPPING, /* a stop was sent; on_exit follows */
-	STEP_WAITING,  /* it has ended, and will be restarted in place after a delay */
+	STEP_STOPPING, /* it is being stopped; task_exited follows */
+	STEP_WAITING,  /* it has exited, and awaits a restart in place (restart.c) */
 	STEP_ENDED,    /* its container is kept for its log */
 	STEP_CLEANING, /* its container is being removed */
 	STEP_REMOVED,
@@ -38,19 +38,22 @@ struct task {
 	Pb__Revision *revision;
 	Pb__TaskStatus status; /* owns its message */
 	enum task_step step;
-	enum task_step polled_step; /* its step at the last check (wait_reason.c) */
+	enum task_step polled_step; /* its step at the last task_check_stall */
 	unsigned polls;             /* how many times it was checked in that step */
 	struct rt_container *container;
-	char *netns;
+	char *netns;    /* path of its network namespace; "" for the host's, or "none" */
 	bool sandboxed; /* its network namespace was requested or taken over, and must be removed */
 	bool egress;    /* it may reach addresses outside its networks */
 	bool removed;   /* no longer assigned: remove everything */
 	bool stop_requested;   /* it is being stopped because task_wants_stop is true */
 	bool stopped_manually; /* tasks_stop was called for this run */
-	bool desired_running;  /* a standalone container: started, and not stopped since */
+	bool desired_running;  /* standalone only: it was started, and not stopped since */
 	bool busy;             /* an operation is in progress, so task_advance does nothing */
 	bool awaits_slot;      /* see tasks_slot_is_taken */
-	/* The monotonic times of the last start and of the next restart in place. */
+	/*
+	 * Monotonic times: when it last started (or, with a health check, became healthy), and when
+	 * the next restart in place is due.
+	 */
 	uint64_t started_ms, restart_at_ms;
 	struct stop_delay stop_delay;
 	struct turn turn;          /* its permission to be created now, or its place in the queue */
@@ -60,7 +63,7 @@ struct task {
 	const struct rt_health *check; /* the container's health check, while it is probed */
 	struct rt_exec *probe;         /* the running probe, or NULL */
 	uint64_t probe_ms;             /* when the probe began, or when the next is due */
-	bool failing;                  /* a failed probe was reported to the managers */
+	bool failing;                  /* the last probe failed */
 	int64_t started_wall_ms;       /* wall clock: when the container was last started */
 	uint64_t recorded;             /* digest of the last saved record, or 0 if none was saved */
 	char *health_error;            /* why it is being stopped as unhealthy, or NULL */
@@ -74,7 +77,9 @@ bool task_wants_stop(const struct task *t);
 void task_advance(struct task *t);
 /** Handles the exit of the task's container. */
 void task_exited(struct task *t, const struct rt_exit *e);
-/** Restores the task from its record and its container (may be NULL) after the agent restarts. */
+/**
+ * After the agent restarts, restores the task from its record and its container, which may be NULL.
+ */
 void task_adopt(struct task *t, struct rt_container *c, const Pb__TaskRecord *r);
 /**
  * Called every STALL_POLL_MS. If a task stays in one step, reports what it is waiting for. Returns
@@ -94,8 +99,8 @@ void task_stop_when_idle(struct task *t);
  */
 void task_health_changed(struct task *t, const char *text);
 /**
- * Describes the task's network namespace. Returns false if the task uses the host's network or has
- * no network. The caller frees ret->ports.
+ * Fills in the description of the task's network namespace. Returns false if the task uses the
+ * host's network or has no network. The caller frees ret->ports.
  */
 bool task_fill_sandbox(struct task *t, struct net_sandbox *ret);
 /** Whether the task has its own network namespace, on the cluster's networks. */
@@ -105,8 +110,8 @@ static inline bool task_has_sandbox(const struct task *t)
 }
 
 /**
- * Whether the task is a standalone container: one made with `docker run` or `docker create`, not by a
- * service.
+ * Whether the task is a standalone container: one made with `docker run` or `docker create`, not by
+ * a service.
  */
 static inline bool task_is_standalone(const struct task *t)
 {
@@ -135,23 +140,30 @@ void probes_begin(struct probes *p, struct task *t, bool resume);
 void probes_end(struct probes *p, struct task *t);
 
 /* wait_reason.c */
-/* How often tasks are checked, and after how many checks in one step they report a reason. */
+/*
+ * How often tasks are checked, and after how many checks in the same step a task reports what it is
+ * waiting for.
+ */
 enum { STALL_POLL_MS = 1000, STALL_POLLS = 4 };
 /**
- * What a task that stays in this step is waiting for, or NULL. `activity` is the current operation
- * on its container, or NULL; `status_message` is its status message. The caller frees the result.
+ * Describes what a task that is stuck in this step is waiting for, or returns NULL. `activity` is
+ * the current operation on its container, or NULL; `status_message` is its status message. The
+ * caller frees the result.
  */
 char *wait_reason(enum task_step step, const char *activity, const char *status_message);
 
 /* restart.c */
-/** Whether the ended task is restarted in place, and after what delay. Counts the restart. */
+/**
+ * Decides whether a task whose container has exited is restarted in place. If so, counts the
+ * restart, sets its time and returns true.
+ */
 bool restart_begin(struct task *t, const struct rt_exit *e, uint64_t *ret_delay_ms);
 /**
  * Returns the monotonic time at which the restart is due, or UINT64_MAX if no restart is pending.
  */
 uint64_t restart_next(const struct task *t);
 
-/* tasks.c, for the other files. */
+/* tasks.c: functions for the other files in this folder. */
 /** Whether tasks_drain has been called and some tasks remain. */
 bool tasks_is_draining(const struct tasks *tasks);
 /** The first task with an ID above `after`, or NULL. */
@@ -159,8 +171,8 @@ struct task *tasks_first_after(const struct tasks *tasks, uint64_t after);
 /** The credentials from the managers for the image's registry, as needed by img_pull, or NULL. */
 const char *tasks_registry_auth(const struct tasks *tasks, const char *image);
 /**
- * Whether the container needs secrets or configs, and this agent has none yet, because no manager
- * has sent it any tasks. task_advance is called when they arrive.
+ * Whether the container needs secrets or configs, but no manager has sent them since this agent
+ * started. task_advance is called when they arrive.
  */
 bool tasks_files_pending(const struct tasks *tasks, const Pb__ContainerSpec *c);
 const Pb__Secret *tasks_secret(const struct tasks *tasks, uint64_t id);
@@ -171,27 +183,29 @@ const Pb__Config *tasks_config(const struct tasks *tasks, uint64_t id);
  */
 bool tasks_network_is_internal(const struct tasks *tasks, uint64_t id);
 /**
- * Handles a change of the task's status, and stores the status if the agent will need it after a
- * restart.
+ * Saves the task's record if the agent will need it after a restart. Call this when the task's
+ * status has changed.
  */
 void tasks_task_changed(struct tasks *tasks, struct task *t);
-/** Frees the task. */
+/** Removes the task and its record, and frees it. */
 void tasks_delete_task(struct tasks *tasks, struct task *t);
 struct probes *tasks_probes(const struct tasks *tasks);
 /** Writes the task's record to disk, if it has changed. */
 void tasks_save(struct tasks *tasks, struct task *t);
 /**
- * Resets the timer. Call this when a task starts to wait for its restart or for its connections to
- * drain.
+ * Sets the timer for the task that is due first. Call this when a task starts to wait for its
+ * restart or for its connections to drain.
  */
 void tasks_timer_changed(struct tasks *tasks);
 /**
  * Whether another task of the same slot is still being stopped here. The two must not run together,
- * because they share the slot's volumes. task_advance is called when the other task has ended.
+ * because they share the slot's volumes. The result is also stored in t->awaits_slot, so that
+ * task_advance is called when the other task has ended.
  */
 bool tasks_slot_is_taken(struct tasks *tasks, struct task *t);
-/** Wakes the tasks that are waiting for this task's slot. Call this when its container has
- * ended. */
+/**
+ * Wakes the tasks that are waiting for this task's slot. Call this when its container has ended.
+ */
 void tasks_release_slot(struct tasks *tasks, const struct task *t);
 /**
  * Whether the task's container may be created now (agent/task/turns.h). If not, task_advance is
@@ -204,18 +218,25 @@ void tasks_end_turn(struct tasks *tasks, struct task *t);
 /* container_files.c: generated files, labels and variables. The caller frees the results. */
 /** Returns the contents of /etc/hosts. */
 char *task_hosts(const struct task *t, const char *hostname);
-/** Returns the contents of /etc/resolv.conf, or NULL if the host's file is used and can't be
- * read. */
+/**
+ * Returns the contents of /etc/resolv.conf, or NULL if the host's file is used and can't be read.
+ */
 char *task_resolv_conf(const struct task *t);
 /** Returns Docker's labels, such as com.docker.swarm.task.id=… */
 char **task_labels(const struct task *t);
-/** Returns environment variables for the assigned generic resources, such as
- * DOCKER_RESOURCE_GPU=UUID1,UUID2. */
+/**
+ * Returns environment variables for the assigned generic resources, such as
+ * DOCKER_RESOURCE_GPU=UUID1,UUID2.
+ */
 char **task_resource_env(const struct task *t);
 /** Returns the values for template placeholders. The result points into the task. */
 struct expand_values task_values(const struct task *t);
 
-/* secret_files.c: secrets and configs of a task, with placeholders filled in from `values`. */
-int task_files(const struct task *t, const Pb__ContainerSpec *c, const json_t *values,
+/* secret_files.c */
+/**
+ * Returns the task's secrets and configs as files, with placeholders filled in from `values`. The
+ * caller frees them with task_files_free, even after a failure.
+ */
+int task_files(const struct task *t, const Pb__ContainerSpec *spec, const json_t *values,
 	       struct rt_file **ret, size_t *ret_n, struct sw_error *err);
 void task_files_free(struct rt_file *files, size_t n);

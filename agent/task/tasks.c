@@ -14,30 +14,33 @@
 #include "proto/msg.h"
 #include "proto/task_state.h"
 
-/* Tasks are handled in batches of this size, because each check may take milliseconds. */
+/* At most this many due tasks are handled per timer callback, as each may take milliseconds. */
 enum { DUE_BATCH = 16 };
 
 struct tasks {
 	struct tasks_env env;
 	struct turns turns;
-	bool slot_free;         /* a task has ended, and another may be waiting for its slot */
-	bool synced;            /* a manager has sent all tasks and their secrets */
-	struct sw_later turn;   /* resumes the tasks that wait for a turn or a slot */
-	struct omap tasks;      /* (task, 0) -> struct task */
-	struct omap revisions;  /* (revision, 0) -> Pb__Revision */
-	struct omap registries; /* (registry, 0) -> Pb__Registry: credentials */
-	struct omap secrets;    /* (secret, 0) -> Pb__Secret */
-	struct omap configs;
-	struct omap networks;        /* (network, 0): networks whose view has arrived */
-	struct omap network_specs;   /* (network, 0) -> Pb__Network */
-	struct sw_timer due;         /* for the earliest restart or connection check of all tasks */
-	struct sw_timer stall_check; /* for tasks that stay in one step */
+	bool slot_released;          /* a task has ended, and another may be waiting for its slot */
+	bool has_snapshot;           /* a manager has sent all tasks and their secrets */
+	struct sw_later resume;      /* resumes the tasks that wait for a turn or a slot */
+	struct omap tasks;           /* task ID -> struct task */
+	struct omap revisions;       /* revision ID -> Pb__Revision */
+	struct omap registries;      /* registry ID -> Pb__Registry, with its credentials */
+	struct omap secrets;         /* secret ID -> Pb__Secret */
+	struct omap configs;         /* config ID -> Pb__Config */
+	struct omap networks;        /* set of IDs: networks whose view has arrived */
+	struct omap network_specs;   /* network ID -> Pb__Network */
+	struct sw_timer due_timer;   /* fires at the earliest next_due_ms of any task */
+	struct sw_timer stall_timer; /* checks for tasks that are stuck in a step */
 	struct probes *probes;
-	void (*drained)(void *);
+	void (*on_drained)(void *);
 	void *drained_arg;
 };
 
-/* When the task is next due for a restart in place, or for a check for remaining connections. */
+/*
+ * When the task is next due for a restart in place, or for a check of whether its connections have
+ * drained.
+ */
 static uint64_t next_due_ms(const struct task *t)
 {
 	if (t->step == STEP_STOPPING && t->stop_delay.poll_ms != 0)
@@ -48,40 +51,40 @@ static uint64_t next_due_ms(const struct task *t)
 void tasks_timer_changed(struct tasks *tasks)
 {
 	struct omap_iter it = omap_begin(&tasks->tasks);
-	uint64_t next = UINT64_MAX, now = sw_mono_ms();
+	uint64_t earliest_ms = UINT64_MAX, now_ms = sw_mono_ms();
 
 	for (const struct task *t; (t = omap_next(&it)) != NULL;)
-		next = next_due_ms(t) < next ? next_due_ms(t) : next;
-	if (next != UINT64_MAX)
-		sw_timer_set(&tasks->due, next > now ? next - now : 0);
+		earliest_ms = next_due_ms(t) < earliest_ms ? next_due_ms(t) : earliest_ms;
+	if (earliest_ms != UINT64_MAX)
+		sw_timer_set(&tasks->due_timer, earliest_ms > now_ms ? earliest_ms - now_ms : 0);
 }
 
 /* Restarts or stops the tasks that are due. A busy task is already being restarted. */
 static void tasks_on_due(struct sw_timer *timer)
 {
-	struct tasks *tasks = container_of(timer, struct tasks, due);
-	struct omap due = {0};
+	struct tasks *tasks = container_of(timer, struct tasks, due_timer);
+	struct omap due_tasks = {0};
 	struct omap_iter it = omap_begin(&tasks->tasks);
-	uint64_t now = sw_mono_ms();
+	uint64_t now_ms = sw_mono_ms();
 	unsigned budget = DUE_BATCH;
 
 	for (struct task *t; (t = omap_next(&it)) != NULL;)
-		if (next_due_ms(t) <= now && !t->busy)
-			omap_set(&due, omap_pair(next_due_ms(t), t->id), t);
-	it = omap_begin(&due);
+		if (next_due_ms(t) <= now_ms && !t->busy)
+			omap_set(&due_tasks, omap_pair(next_due_ms(t), t->id), t);
+	it = omap_begin(&due_tasks);
 	for (struct task *t; budget-- > 0 && (t = omap_next(&it)) != NULL;) {
 		if (t->step == STEP_STOPPING)
 			task_stop_when_idle(t);
 		else
 			task_restart(t);
 	}
-	omap_fini(&due);
+	omap_fini(&due_tasks);
 	tasks_timer_changed(tasks);
 }
 
 static void tasks_on_stall_check(struct sw_timer *timer)
 {
-	struct tasks *tasks = container_of(timer, struct tasks, stall_check);
+	struct tasks *tasks = container_of(timer, struct tasks, stall_timer);
 	struct omap retry = {0};
 	struct omap_iter it = omap_begin(&tasks->tasks);
 
@@ -97,15 +100,15 @@ static void tasks_on_stall_check(struct sw_timer *timer)
 
 /* ---- turns: only a few containers are created at a time (turns.h) ---- */
 
-static void tasks_on_turn(struct sw_later *later)
+static void tasks_on_resume(struct sw_later *later)
 {
-	struct tasks *tasks = container_of(later, struct tasks, turn);
+	struct tasks *tasks = container_of(later, struct tasks, resume);
 	struct omap_iter it = omap_begin(&tasks->tasks);
 
-	for (struct task *t; tasks->slot_free && (t = omap_next(&it)) != NULL;)
+	for (struct task *t; tasks->slot_released && (t = omap_next(&it)) != NULL;)
 		if (t->awaits_slot && !tasks_slot_is_taken(tasks, t))
 			task_advance(t);
-	tasks->slot_free = false;
+	tasks->slot_released = false;
 	for (struct turn *next; (next = turns_next(&tasks->turns)) != NULL;)
 		task_advance(container_of(next, struct task, turn));
 }
@@ -118,7 +121,7 @@ bool tasks_take_turn(struct tasks *tasks, struct task *t)
 void tasks_end_turn(struct tasks *tasks, struct task *t)
 {
 	if (turns_end(&tasks->turns, &t->turn))
-		sw_later_call(&tasks->turn);
+		sw_later_call(&tasks->resume);
 }
 
 bool tasks_slot_is_taken(struct tasks *tasks, struct task *t)
@@ -141,8 +144,8 @@ void tasks_release_slot(struct tasks *tasks, const struct task *t)
 {
 	if (t->assignment->task->slot == 0)
 		return;
-	tasks->slot_free = true;
-	sw_later_call(&tasks->turn);
+	tasks->slot_released = true;
+	sw_later_call(&tasks->resume);
 }
 
 struct tasks *tasks_new(const struct tasks_env *env)
@@ -152,10 +155,10 @@ struct tasks *tasks_new(const struct tasks_env *env)
 	tasks->env = *env;
 	tasks->probes = probes_new(env->loop, env->rand);
 	turns_init(&tasks->turns, uv_available_parallelism());
-	sw_later_init(&tasks->turn, env->loop, NULL, tasks_on_turn);
-	sw_timer_init(&tasks->due, env->loop, NULL, tasks_on_due);
-	sw_timer_init(&tasks->stall_check, env->loop, NULL, tasks_on_stall_check);
-	sw_timer_set(&tasks->stall_check, STALL_POLL_MS);
+	sw_later_init(&tasks->resume, env->loop, NULL, tasks_on_resume);
+	sw_timer_init(&tasks->due_timer, env->loop, NULL, tasks_on_due);
+	sw_timer_init(&tasks->stall_timer, env->loop, NULL, tasks_on_stall_check);
+	sw_timer_set(&tasks->stall_timer, STALL_POLL_MS);
 	return tasks;
 }
 
@@ -204,10 +207,10 @@ void tasks_delete_task(struct tasks *tasks, struct task *t)
 	records_remove(tasks->env.records_dir, t->id);
 	omap_remove(&tasks->tasks, omap_id(t->id));
 	task_free(t);
-	if (tasks->drained != NULL && omap_count(&tasks->tasks) == 0) {
-		void (*cb)(void *) = tasks->drained;
+	if (tasks->on_drained != NULL && omap_count(&tasks->tasks) == 0) {
+		void (*cb)(void *) = tasks->on_drained;
 
-		tasks->drained = NULL;
+		tasks->on_drained = NULL;
 		cb(tasks->drained_arg);
 	}
 }
@@ -259,6 +262,7 @@ int tasks_load(struct tasks *tasks, struct sw_error *err)
 		return rc;
 	if (n_damaged > 0)
 		sw_warn("damaged task records dropped", SW_INT("count", n_damaged));
+	/* Removes stray containers, which belong to no task. */
 	for (struct rt_container *c = rt_next(tasks->env.rt, NULL); c != NULL; c = next) {
 		struct sw_error remove_err;
 		uint64_t id;
@@ -275,9 +279,9 @@ int tasks_load(struct tasks *tasks, struct sw_error *err)
 
 /* ---- assignments ---- */
 
-static void store_copy(struct omap *m, uint64_t id, const ProtobufCMessage *object)
+static void store_copy(struct omap *map, uint64_t id, const ProtobufCMessage *object)
 {
-	msg_free(omap_set(m, omap_id(id), msg_clone(object)));
+	msg_free(omap_set(map, omap_id(id), msg_clone(object)));
 }
 
 static void store_objects(struct tasks *tasks, const Pb__Assignments *m)
@@ -298,12 +302,12 @@ static void store_objects(struct tasks *tasks, const Pb__Assignments *m)
 	}
 }
 
-static void forget_network(struct tasks *tasks, uint64_t id)
+static void forget_network(struct tasks *tasks, uint64_t network_id)
 {
-	omap_remove(&tasks->networks, omap_id(id));
-	msg_free(omap_remove(&tasks->network_specs, omap_id(id)));
+	omap_remove(&tasks->networks, omap_id(network_id));
+	msg_free(omap_remove(&tasks->network_specs, omap_id(network_id)));
 	if (*tasks->env.net != NULL)
-		net_forget(*tasks->env.net, id);
+		net_forget(*tasks->env.net, network_id);
 }
 
 static void apply_networks(struct tasks *tasks, const Pb__Assignments *m)
@@ -349,43 +353,45 @@ static void drop_unused_networks(struct tasks *tasks)
 static void apply_task(struct tasks *tasks, const Pb__TaskAssignment *assignment,
 		       struct omap *changed)
 {
-	const Pb__Task *pb = assignment->task;
-	struct task *t = omap_get(&tasks->tasks, omap_id(pb->id));
-	const Pb__Revision *r = omap_get(&tasks->revisions, omap_id(pb->revision_id));
+	const Pb__Task *assigned = assignment->task;
+	struct task *t = omap_get(&tasks->tasks, omap_id(assigned->id));
+	const Pb__Revision *revision = omap_get(&tasks->revisions, omap_id(assigned->revision_id));
 
 	if (t == NULL) {
 		/* A task needs no action if it had already ended when it arrived. */
-		if (task_is_dead(pb))
+		if (task_is_dead(assigned))
 			return;
-		if (r == NULL || r->task == NULL || r->task->container == NULL) {
-			sw_warn("assignment without its revision", SW_ID("task", pb->id));
+		if (revision == NULL || revision->task == NULL ||
+		    revision->task->container == NULL) {
+			sw_warn("assignment without its revision", SW_ID("task", assigned->id));
 			return;
 		}
-		t = task_new(tasks, &tasks->env, pb->id);
-		omap_set(&tasks->tasks, omap_id(pb->id), t);
+		t = task_new(tasks, &tasks->env, assigned->id);
+		omap_set(&tasks->tasks, omap_id(assigned->id), t);
 	}
 	msg_free(t->assignment != NULL ? &t->assignment->base : NULL);
 	t->assignment = msg_clone_of(Pb__TaskAssignment, assignment);
 	if (t->revision == NULL)
-		t->revision = msg_clone_of(Pb__Revision, r);
+		t->revision = msg_clone_of(Pb__Revision, revision);
 	/*
-	 * Record the stop, so that after a crash the task is not started again and its successor
-	 * waits for it.
+	 * Save the request to stop, so that after the agent crashes, the task is not started again
+	 * and its successor waits for it.
 	 */
 	if (t->step > STEP_IDLE && t->step < STEP_ENDED &&
-	    pb->desired > PB__TASK_STATE__TASK_RUNNING)
+	    assigned->desired > PB__TASK_STATE__TASK_RUNNING)
 		tasks_save(tasks, t);
 	omap_set(changed, omap_id(t->id), t);
 }
 
-static void remove_task(struct task *t, struct omap *changed)
+static void mark_removed(struct task *t, struct omap *changed)
 {
 	t->removed = true;
 	omap_set(changed, omap_id(t->id), t);
 }
 
 /* Tasks that are missing from a snapshot are no longer ours. */
-static void drop_unlisted(struct tasks *tasks, const Pb__Assignments *m, struct omap *changed)
+static void remove_unlisted_tasks(struct tasks *tasks, const Pb__Assignments *m,
+				  struct omap *changed)
 {
 	struct omap listed = {0};
 	struct omap_iter it = omap_begin(&tasks->tasks);
@@ -395,7 +401,7 @@ static void drop_unlisted(struct tasks *tasks, const Pb__Assignments *m, struct 
 			omap_set(&listed, omap_id(m->tasks[i]->task->id), tasks);
 	for (struct task *t; (t = omap_next(&it)) != NULL;)
 		if (!omap_has(&listed, omap_id(t->id)))
-			remove_task(t, changed);
+			mark_removed(t, changed);
 	omap_fini(&listed);
 }
 
@@ -412,7 +418,7 @@ static void advance_changed(struct omap *changed)
 	omap_fini(changed);
 }
 
-static const Pb__Registry *login_of(const struct tasks *tasks, const char *image)
+static const Pb__Registry *registry_of(const struct tasks *tasks, const char *image)
 {
 	sw_autofree char *host = image_host(image);
 	struct omap_iter it = omap_begin(&tasks->registries);
@@ -423,36 +429,36 @@ static const Pb__Registry *login_of(const struct tasks *tasks, const char *image
 	return NULL;
 }
 
-/* Secrets and credentials are dropped when no task can need them any more. */
+/* Drops the revisions, secrets, configs and credentials that no task refers to. */
 static void drop_unused_objects(struct tasks *tasks)
 {
 	struct omap used = {0};
-	struct omap *const sets[] = {&tasks->revisions, &tasks->secrets, &tasks->configs,
+	struct omap *const maps[] = {&tasks->revisions, &tasks->secrets, &tasks->configs,
 				     &tasks->registries};
 	struct omap_iter it = omap_begin(&tasks->tasks);
 
 	for (struct task *t; (t = omap_next(&it)) != NULL;) {
-		const Pb__ContainerSpec *c = t->revision->task->container;
-		const Pb__Registry *login = login_of(tasks, c->image);
+		const Pb__ContainerSpec *spec = t->revision->task->container;
+		const Pb__Registry *registry = registry_of(tasks, spec->image);
 
 		omap_set(&used, omap_id(t->revision->id), tasks);
-		if (login != NULL)
-			omap_set(&used, omap_id(login->id), tasks);
-		for (size_t i = 0; i < c->n_secrets; i++)
-			omap_set(&used, omap_id(c->secrets[i]->object_id), tasks);
-		for (size_t i = 0; i < c->n_configs; i++)
-			omap_set(&used, omap_id(c->configs[i]->object_id), tasks);
+		if (registry != NULL)
+			omap_set(&used, omap_id(registry->id), tasks);
+		for (size_t i = 0; i < spec->n_secrets; i++)
+			omap_set(&used, omap_id(spec->secrets[i]->object_id), tasks);
+		for (size_t i = 0; i < spec->n_configs; i++)
+			omap_set(&used, omap_id(spec->configs[i]->object_id), tasks);
 	}
-	for (size_t k = 0; k < SW_COUNT(sets); k++) {
+	for (size_t k = 0; k < SW_COUNT(maps); k++) {
 		struct omap unused = {0};
 
-		it = omap_begin(sets[k]);
+		it = omap_begin(maps[k]);
 		while (omap_next(&it) != NULL)
 			if (!omap_has(&used, it.key))
 				omap_set(&unused, it.key, tasks);
 		it = omap_begin(&unused);
 		while (omap_next(&it) != NULL)
-			msg_free(omap_remove(sets[k], it.key));
+			msg_free(omap_remove(maps[k], it.key));
 		omap_fini(&unused);
 	}
 	omap_fini(&used);
@@ -462,19 +468,19 @@ void tasks_assign(struct tasks *tasks, const Pb__Assignments *m)
 {
 	struct omap changed = {0};
 
-	tasks->synced |= m->snapshot;
+	tasks->has_snapshot |= m->snapshot;
 	store_objects(tasks, m);
 	apply_networks(tasks, m);
 	for (size_t i = 0; i < m->n_tasks; i++)
 		if (m->tasks[i]->task != NULL)
 			apply_task(tasks, m->tasks[i], &changed);
 	if (m->snapshot)
-		drop_unlisted(tasks, m, &changed);
+		remove_unlisted_tasks(tasks, m, &changed);
 	for (size_t i = 0; i < m->n_removed_tasks; i++) {
 		struct task *t = omap_get(&tasks->tasks, omap_id(m->removed_tasks[i]));
 
 		if (t != NULL)
-			remove_task(t, &changed);
+			mark_removed(t, &changed);
 	}
 	advance_changed(&changed);
 	if (m->snapshot)
@@ -505,12 +511,12 @@ void tasks_drain(struct tasks *tasks, void (*cb)(void *), void *arg)
 	struct omap_iter it = omap_begin(&tasks->tasks);
 
 	for (struct task *t; (t = omap_next(&it)) != NULL;)
-		remove_task(t, &all);
+		mark_removed(t, &all);
 	if (omap_count(&all) == 0) {
 		cb(arg);
 		return;
 	}
-	tasks->drained = cb;
+	tasks->on_drained = cb;
 	tasks->drained_arg = arg;
 	advance_changed(&all);
 }
@@ -524,19 +530,19 @@ struct probes *tasks_probes(const struct tasks *tasks)
 
 bool tasks_is_draining(const struct tasks *tasks)
 {
-	return tasks->drained != NULL;
+	return tasks->on_drained != NULL;
 }
 
 const char *tasks_registry_auth(const struct tasks *tasks, const char *image)
 {
-	const Pb__Registry *r = login_of(tasks, image);
+	const Pb__Registry *r = registry_of(tasks, image);
 
 	return r != NULL ? r->spec->auth : NULL;
 }
 
 bool tasks_files_pending(const struct tasks *tasks, const Pb__ContainerSpec *c)
 {
-	return !tasks->synced && c->n_secrets + c->n_configs > 0;
+	return !tasks->has_snapshot && c->n_secrets + c->n_configs > 0;
 }
 
 const Pb__Secret *tasks_secret(const struct tasks *tasks, uint64_t id)
@@ -556,9 +562,9 @@ bool tasks_network_is_internal(const struct tasks *tasks, uint64_t id)
 	return n != NULL && n->spec->internal;
 }
 
-static void *first_after(const struct omap *m, uint64_t id)
+static void *first_after(const struct omap *map, uint64_t id)
 {
-	struct omap_iter it = omap_seek(m, omap_pair(id, 1));
+	struct omap_iter it = omap_seek(map, omap_pair(id, 1));
 
 	return omap_next(&it);
 }

@@ -2,10 +2,11 @@
  * The tasks of this node: compares those that the managers assign with those that exist, and acts
  * on the difference.
  *
- * task.c advances each task one step at a time; images, networks and containers call back on the
- * loop. Records on disk let a restarted agent continue without a manager. Secrets and configs stay
- * in memory and arrive with each session. There is one set for the life of the program: it is never
- * freed, and its containers keep running until a restarted agent takes them over.
+ * task.c advances each task one step at a time; operations on images, networks and containers call
+ * back on the loop. Records on disk let a restarted agent continue without a manager. Secrets and
+ * configs stay in memory and arrive with each session. A single instance lasts for the life of the
+ * program. When the agent exits, the containers keep running until a restarted agent takes them
+ * over.
  */
 #pragma once
 
@@ -42,7 +43,7 @@ struct tasks_env {
 	struct img_puller *puller;
 	const char *records_dir, *hostname;
 	const char *arch;       /* the kernel's name for the architecture */
-	char *const *allow;     /* what containers may do here (proto/grant.h) */
+	char *const *allow;     /* privileges that agent.conf allows (proto/grant.h) */
 	struct net *const *net; /* *net is NULL while this node is in no cluster */
 	char *const *address;   /* this host's address in the cluster */
 	/**
@@ -54,8 +55,10 @@ struct tasks_env {
 	void (*pulled)(void *arg);
 	/** Reports a container event. The callback must not change the task. May be NULL. */
 	void (*event)(void *arg, uint64_t task_id, enum task_event event);
-	/** Called before a container mounts a socket of the Docker API. The callback may replace
-	 * the mount's source. May be NULL. */
+	/**
+	 * Called before a container mounts a socket of the Docker API. The callback may replace the
+	 * mount's source. May be NULL.
+	 */
 	void (*mount_docker)(void *arg, Pb__Mount *m);
 	void *arg;
 };
@@ -63,8 +66,9 @@ struct tasks_env {
 struct tasks *tasks_new(const struct tasks_env *env);
 /** Takes over the tasks of earlier runs of the agent. Call this once *env->net exists. */
 int tasks_load(struct tasks *tasks, struct sw_error *err) SW_MUST_CHECK;
+/** Applies a message from the managers: either a snapshot of all assignments, or changes. */
 void tasks_assign(struct tasks *tasks, const Pb__Assignments *m);
-/** Calls env->status for every task. */
+/** Sends the status of every task to the managers again. */
 void tasks_report_all(struct tasks *tasks);
 /** Implements rt_options.on_exit. */
 void tasks_on_exit(struct tasks *tasks, struct rt_container *c, const struct rt_exit *e);
@@ -89,7 +93,7 @@ void tasks_each_container(const struct tasks *tasks,
 				     void *arg),
 			  void *arg);
 
-/* ---- containers.c: single containers, for Docker's clients ---- */
+/* ---- containers.c: individual containers, for Docker's clients ---- */
 
 /**
  * Describes the first task with an ID above `after`; returns false if there is none. *ret points
@@ -108,15 +112,15 @@ struct rt_container *tasks_inspectable_container(const struct tasks *tasks, uint
 						 struct sw_error *err);
 
 /*
- * These start an operation, and env->event reports the result. They return SW_EEXIST if the
- * container is already in the requested state.
+ * These start an operation, whose result is reported as a task_event. tasks_start and tasks_stop
+ * return SW_EEXIST if the container is already in the requested state.
  */
 
-/** Only standalone containers, those that belong to no service, can be started. */
+/** Only standalone containers can be started. */
 int tasks_start(struct tasks *tasks, uint64_t task_id, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Stops the container as rt_stop does. A standalone container stays stopped unless `restart` is set;
- * other containers follow their restart policy.
+ * Stops the container as rt_stop does. A standalone container stays stopped unless `restart` is
+ * set; other containers follow their restart policy.
  */
 int tasks_stop(struct tasks *tasks, uint64_t task_id, int signal, int64_t grace_ms, bool restart,
 	       struct sw_error *err) SW_MUST_CHECK;

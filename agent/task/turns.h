@@ -14,10 +14,10 @@
 
 struct turns {
 	struct sw_list waiting;
-	unsigned active, limit;
+	unsigned active, limit; /* turns that are granted now, and their maximum */
 };
 
-/** Embedded in the object that takes a turn. */
+/** Embedded in the task that takes a turn. */
 struct turn {
 	struct sw_list link; /* in turns.waiting while the turn is queued */
 	bool granted;

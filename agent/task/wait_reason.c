@@ -20,6 +20,7 @@ char *wait_reason(enum task_step step, const char *activity, const char *status_
 {
 	const char *reason = reasons[step];
 
+	/* During a pull, the status message already names the image. */
 	if (reason == NULL || (step == STEP_PULLING && *status_message != 0))
 		return NULL;
 	return activity != NULL && !sw_streq(activity, reason)
