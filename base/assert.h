@@ -1,6 +1,6 @@
 /**
- * Assertions catch bugs; failures that the environment can cause are errors. Assertions stay on in
- * release builds.
+ * Assertions catch bugs; a failure that the environment can cause is returned as an error instead.
+ * Assertions stay on in release builds, so their expressions may have side effects.
  */
 #pragma once
 

@@ -6,11 +6,11 @@
 
 static _Thread_local bool runs_event_loop;
 
-bool sw_blocks_watch(bool enable)
+bool sw_blocks_watch(bool is_loop_thread)
 {
 	bool previous = runs_event_loop;
 
-	runs_event_loop = enable;
+	runs_event_loop = is_loop_thread;
 	return previous;
 }
 

@@ -14,14 +14,14 @@
 void sw_blocks(const char *function);
 
 /** Records whether this thread runs an event loop. Returns the previous value. */
-bool sw_blocks_watch(bool enable);
+bool sw_blocks_watch(bool is_loop_thread);
 
 static inline void sw_blocks_restore(const bool *previous)
 {
 	(void)sw_blocks_watch(*previous);
 }
 
-/** Allows blocking calls until the end of the scope. Say why in a comment. */
+/** Allows blocking calls until the end of the scope. Explain each use in a comment. */
 #define SW_MAY_BLOCK()                                                         \
 	__attribute__((cleanup(sw_blocks_restore), unused)) bool sw_watched_ = \
 		sw_blocks_watch(false)

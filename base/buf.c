@@ -55,20 +55,20 @@ bool sw_buf_addc(struct sw_buf *b, char c)
 
 bool sw_buf_addf(struct sw_buf *b, const char *fmt, ...)
 {
-	va_list ap, aq;
+	va_list ap, ap_copy;
 	char *space;
 	int n;
 
 	va_start(ap, fmt);
-	va_copy(aq, ap);
+	va_copy(ap_copy, ap);
 	n = vsnprintf(NULL, 0, fmt, ap);
 	va_end(ap);
 	space = n < 0 ? NULL : sw_buf_reserve(b, (size_t)n);
 	if (space != NULL) {
-		vsnprintf(space, (size_t)n + 1, fmt, aq);
+		vsnprintf(space, (size_t)n + 1, fmt, ap_copy);
 		b->len += (size_t)n;
 	}
-	va_end(aq);
+	va_end(ap_copy);
 	return space != NULL;
 }
 

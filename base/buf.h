@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 struct sw_buf {
-	char *data; /* NULL while empty; data[len] is 0 otherwise */
+	char *data; /* NULL until the first append; then data[len] is 0 */
 	size_t len, cap;
 	size_t max;    /* maximum length of the content */
 	bool overflow; /* an append was refused; content is truncated but valid */
@@ -23,6 +23,7 @@ void sw_buf_fini(struct sw_buf *b);
 void sw_buf_reset(struct sw_buf *b);
 /** Returns false and appends nothing if the limit would be exceeded. */
 bool sw_buf_add(struct sw_buf *b, const void *p, size_t n);
+/** Like sw_buf_add, for a string, a character and formatted text. */
 bool sw_buf_adds(struct sw_buf *b, const char *s);
 bool sw_buf_addc(struct sw_buf *b, char c);
 bool sw_buf_addf(struct sw_buf *b, const char *fmt, ...) __attribute__((format(printf, 2, 3)));

@@ -12,20 +12,20 @@ int cidr_parse(const char *s, uint32_t *ret_addr, unsigned *ret_prefix, struct s
 	const char *slash = strchr(s, '/');
 	uint64_t prefix = 0;
 	struct in_addr in;
-	char net[INET_ADDRSTRLEN];
+	char address_text[INET_ADDRSTRLEN];
 	uint32_t address;
 
-	if (slash == NULL || (size_t)(slash - s) >= sizeof net ||
+	if (slash == NULL || (size_t)(slash - s) >= sizeof address_text ||
 	    !sw_parse_u64(slash + 1, PREFIX_MAX, &prefix) || prefix < PREFIX_MIN)
 		return sw_fail(
 			err, SW_EINVAL,
 			"subnet \"%.80s\": expected ADDRESS/PREFIX with a prefix of %d to %d", s,
 			PREFIX_MIN, PREFIX_MAX);
-	memcpy(net, s, (size_t)(slash - s));
-	net[slash - s] = 0;
-	if (inet_pton(AF_INET, net, &in) != 1)
+	memcpy(address_text, s, (size_t)(slash - s));
+	address_text[slash - s] = 0;
+	if (inet_pton(AF_INET, address_text, &in) != 1)
 		return sw_fail(err, SW_EINVAL, "subnet \"%s\": \"%s\" is not an IPv4 address", s,
-			       net);
+			       address_text);
 	address = ntohl(in.s_addr);
 	if ((address & ~cidr_mask((unsigned)prefix)) != 0)
 		return sw_fail(err, SW_EINVAL, "subnet \"%s\" has host bits set", s);
@@ -36,9 +36,9 @@ int cidr_parse(const char *s, uint32_t *ret_addr, unsigned *ret_prefix, struct s
 
 bool cidr_overlaps(uint32_t a, unsigned a_prefix, uint32_t b, unsigned b_prefix)
 {
-	uint32_t m = cidr_mask(a_prefix < b_prefix ? a_prefix : b_prefix);
+	uint32_t mask = cidr_mask(a_prefix < b_prefix ? a_prefix : b_prefix);
 
-	return (a & m) == (b & m);
+	return (a & mask) == (b & mask);
 }
 
 int cidr_check_pools(char *const *pools, size_t n, unsigned subnet_size, struct sw_error *err)
@@ -48,21 +48,21 @@ int cidr_check_pools(char *const *pools, size_t n, unsigned subnet_size, struct 
 			       "subnet size %u: expected a prefix length of %d to %d", subnet_size,
 			       PREFIX_MIN, PREFIX_MAX);
 	for (size_t i = 0; i < n; i++) {
-		uint32_t a, b;
-		unsigned a_prefix, b_prefix;
-		int rc = cidr_parse(pools[i], &a, &a_prefix, err);
+		uint32_t pool, other;
+		unsigned pool_prefix, other_prefix;
+		int rc = cidr_parse(pools[i], &pool, &pool_prefix, err);
 
 		if (rc != 0)
 			return sw_wrap(err, "address pool");
-		if (a_prefix > subnet_size)
+		if (pool_prefix > subnet_size)
 			return sw_fail(err, SW_EINVAL,
 				       "address pool %s: a network's subnet is a /%u, which is "
 				       "larger; make the pool larger or the subnets smaller "
 				       "(swarmctl init --subnet-size)",
 				       pools[i], subnet_size);
 		for (size_t k = 0; k < i; k++)
-			if (cidr_parse(pools[k], &b, &b_prefix, NULL) == 0 &&
-			    cidr_overlaps(a, a_prefix, b, b_prefix))
+			if (cidr_parse(pools[k], &other, &other_prefix, NULL) == 0 &&
+			    cidr_overlaps(pool, pool_prefix, other, other_prefix))
 				return sw_fail(err, SW_EINVAL,
 					       "address pool %s overlaps address pool %s", pools[i],
 					       pools[k]);

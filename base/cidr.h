@@ -22,7 +22,8 @@ static inline uint32_t cidr_mask(unsigned prefix)
 bool cidr_overlaps(uint32_t a, unsigned a_prefix, uint32_t b, unsigned b_prefix);
 
 /**
- * Checks that each pool has room for subnets of this prefix length, and that no two pools overlap.
+ * Checks that each pool has room for subnets whose prefix length is `subnet_size`, and that no two
+ * pools overlap.
  */
 int cidr_check_pools(char *const *pools, size_t n, unsigned subnet_size,
 		     struct sw_error *err) SW_MUST_CHECK;

@@ -27,11 +27,11 @@ int64_t sw_wall_ms(void)
 
 char *sw_time_rfc3339(int64_t wall_ms, char buf[32])
 {
-	time_t s = (time_t)(wall_ms / 1000);
+	time_t seconds = (time_t)(wall_ms / 1000);
 	struct tm tm;
 	char date[24];
 
-	gmtime_r(&s, &tm);
+	gmtime_r(&seconds, &tm);
 	strftime(date, sizeof date, "%Y-%m-%dT%H:%M:%S", &tm);
 	snprintf(buf, 32, "%s.%03dZ", date, (int)(wall_ms % 1000));
 	return buf;

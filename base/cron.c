@@ -17,8 +17,8 @@ static const char *const weekdays[] = {"sun", "mon", "tue", "wed", "thu", "fri",
 
 static const struct field {
 	const char *name;
-	unsigned lo, hi;
-	const char *const *names; /* names of the values, starting with `lo` */
+	unsigned min, max;
+	const char *const *names; /* names of the values, starting with `min` */
 	unsigned n_names;
 } fields[] = {
 	{"second", 0, 59, NULL, 0},   {"minute", 0, 59, NULL, 0},
@@ -34,26 +34,26 @@ static bool parse_value(const struct field *f, const char *s, unsigned *ret)
 
 	for (unsigned i = 0; i < f->n_names; i++) {
 		if (strcasecmp(f->names[i], s) == 0) {
-			*ret = f->lo + i;
+			*ret = f->min + i;
 			return true;
 		}
 	}
-	if (!sw_parse_u64(s, f->hi, &n) || n < f->lo)
+	if (!sw_parse_u64(s, f->max, &n) || n < f->min)
 		return false;
 	*ret = (unsigned)n;
 	return true;
 }
 
 /* Parses one element of a list: *, N or A-B, optionally followed by /STEP. Modifies `s`. */
-static bool parse_part(const struct field *f, char *s, uint64_t *bits)
+static bool parse_element(const struct field *f, char *s, uint64_t *bits)
 {
 	char *slash = strchr(s, '/'), *dash;
-	unsigned from = f->lo, to = f->hi;
+	unsigned from = f->min, to = f->max;
 	uint64_t step = 1;
 
 	if (slash != NULL) {
 		*slash = 0;
-		if (!sw_parse_u64(slash + 1, f->hi + 1, &step) || step == 0)
+		if (!sw_parse_u64(slash + 1, f->max + 1, &step) || step == 0)
 			return false;
 	}
 	dash = strchr(s, '-');
@@ -64,7 +64,7 @@ static bool parse_part(const struct field *f, char *s, uint64_t *bits)
 	} else if (!sw_streq(s, "*") && !sw_streq(s, "?")) {
 		if (!parse_value(f, s, &from))
 			return false;
-		to = slash != NULL ? f->hi : from;
+		to = slash != NULL ? f->max : from;
 	}
 	for (uint64_t i = from; i <= to; i += step)
 		*bits |= (uint64_t)1 << i;
@@ -73,19 +73,19 @@ static bool parse_part(const struct field *f, char *s, uint64_t *bits)
 
 static int parse_field(const struct field *f, const char *text, uint64_t *ret, struct sw_error *err)
 {
-	char **parts = sw_strv_split(text, ',');
+	char **elements = sw_strv_split(text, ',');
 	uint64_t bits = 0;
 	bool valid = true;
 
-	for (size_t i = 0; valid && i < sw_strv_len(parts); i++)
-		valid = parse_part(f, parts[i], &bits);
-	sw_strv_free(parts);
+	for (size_t i = 0; valid && i < sw_strv_len(elements); i++)
+		valid = parse_element(f, elements[i], &bits);
+	sw_strv_free(elements);
 	if (!valid)
 		return sw_fail(
 			err, SW_EINVAL,
 			"the %s is \"%.40s\": expected *, numbers from %u to %u%s, ranges (A-B), "
 			"steps (/N) or a list of them",
-			f->name, text, f->lo, f->hi, f->names != NULL ? " or names" : "");
+			f->name, text, f->min, f->max, f->names != NULL ? " or names" : "");
 	*ret = bits;
 	return 0;
 }
@@ -122,7 +122,7 @@ static size_t split_fields(char *s, char *words[], size_t max)
 	}
 }
 
-static bool is_star(const char *s)
+static bool starts_with_wildcard(const char *s)
 {
 	return s[0] == '*' || s[0] == '?';
 }
@@ -130,8 +130,8 @@ static bool is_star(const char *s)
 int sw_cron_parse(const char *s, struct sw_cron *ret, struct sw_error *err)
 {
 	char text[SW_CRON_MAX_TEXT], *words[N_FIELDS];
-	uint64_t bits[N_FIELDS] = {1};
-	size_t n = strlen(s), first;
+	uint64_t bits[N_FIELDS] = {1}; /* without a seconds field, only second 0 matches */
+	size_t n = strlen(s), first_field;
 
 	if (n >= sizeof text)
 		return sw_fail(err, SW_EINVAL,
@@ -145,9 +145,9 @@ int sw_cron_parse(const char *s, struct sw_cron *ret, struct sw_error *err)
 			"cron expression \"%.80s\" has %zu field%s: expected [second] minute hour "
 			"day month weekday, or a macro such as @daily",
 			s, n, n == 1 ? "" : "s");
-	first = N_FIELDS - n;
-	for (size_t i = first; i < N_FIELDS; i++) {
-		int rc = parse_field(&fields[i], words[i - first], &bits[i], err);
+	first_field = N_FIELDS - n;
+	for (size_t i = first_field; i < N_FIELDS; i++) {
+		int rc = parse_field(&fields[i], words[i - first_field], &bits[i], err);
 
 		if (rc != 0) {
 			sw_wrap(err, "cron expression \"%.80s\"", s);
@@ -160,10 +160,10 @@ int sw_cron_parse(const char *s, struct sw_cron *ret, struct sw_error *err)
 		.hour = (uint32_t)bits[2],
 		.day = (uint32_t)bits[3],
 		.month = (uint32_t)bits[4],
-		.weekday = (uint32_t)(bits[5] | (bits[5] >> 7 & 1)) & 0x7f,
-		.any_hour = bits[2] == 0xffffff,
-		.any_day = is_star(words[3 - first]),
-		.any_weekday = is_star(words[5 - first]),
+		.weekday = (uint32_t)(bits[5] | (bits[5] >> 7 & 1)) & 0x7f, /* 7 is Sunday too */
+		.any_hour = bits[2] == 0xffffff,                            /* all 24 bits */
+		.any_day = starts_with_wildcard(words[3 - first_field]),
+		.any_weekday = starts_with_wildcard(words[5 - first_field]),
 	};
 	return 0;
 }
@@ -193,21 +193,23 @@ static int next_bit(uint64_t bits, int from)
 	return -1;
 }
 
-/* The first time of this day that matches and is later than `after`, or INT64_MAX. */
-static int64_t next_in_day(const struct sw_cron *c, const struct sw_zone *z, int64_t midnight,
-			   int64_t after)
+/* The first time of this day that matches and is later than `after_s`, or INT64_MAX. */
+static int64_t next_in_day(const struct sw_cron *c, const struct sw_zone *z, int64_t midnight_s,
+			   int64_t after_s)
 {
-	for (int h = -1; (h = next_bit(c->hour, h + 1)) >= 0;) {
+	for (int hour = -1; (hour = next_bit(c->hour, hour + 1)) >= 0;) {
 		/* Skips whole hours and minutes that have already passed. */
-		if (sw_zone_to_utc(z, midnight + h * 3600 + 3599) <= after)
+		if (sw_zone_to_utc(z, midnight_s + hour * 3600 + 3599) <= after_s)
 			continue;
-		for (int m = -1; (m = next_bit(c->minute, m + 1)) >= 0;) {
-			if (sw_zone_to_utc(z, midnight + h * 3600 + m * 60 + 59) <= after)
+		for (int minute = -1; (minute = next_bit(c->minute, minute + 1)) >= 0;) {
+			if (sw_zone_to_utc(z, midnight_s + hour * 3600 + minute * 60 + 59) <=
+			    after_s)
 				continue;
-			for (int s = -1; (s = next_bit(c->second, s + 1)) >= 0;) {
-				int64_t due = sw_zone_to_utc(z, midnight + h * 3600 + m * 60 + s);
+			for (int second = -1; (second = next_bit(c->second, second + 1)) >= 0;) {
+				int64_t due = sw_zone_to_utc(z, midnight_s + hour * 3600 +
+									minute * 60 + second);
 
-				if (due > after)
+				if (due > after_s)
 					return due;
 			}
 		}
@@ -215,11 +217,11 @@ static int64_t next_in_day(const struct sw_cron *c, const struct sw_zone *z, int
 	return INT64_MAX;
 }
 
-static int64_t next_by_clock(const struct sw_cron *c, const struct sw_zone *z, int64_t after)
+static int64_t next_by_local_time(const struct sw_cron *c, const struct sw_zone *z, int64_t after_s)
 {
-	int64_t local = after + sw_zone_offset(z, after);
+	int64_t local_s = after_s + sw_zone_offset(z, after_s);
 	/* Starts a day early: a time that a clock change skips can be due after midnight. */
-	int64_t day = local / DAY_S - (local % DAY_S < 0) - 1;
+	int64_t day = local_s / DAY_S - (local_s % DAY_S < 0) - 1;
 
 	for (int64_t end = day + SEARCH_YEARS * 366; day < end; day++) {
 		struct sw_date d = sw_date_of(day * DAY_S);
@@ -227,7 +229,7 @@ static int64_t next_by_clock(const struct sw_cron *c, const struct sw_zone *z, i
 
 		if (!day_matches(c, &d))
 			continue;
-		due = next_in_day(c, z, day * DAY_S, after);
+		due = next_in_day(c, z, day * DAY_S, after_s);
 		if (due != INT64_MAX)
 			return due;
 	}
@@ -238,11 +240,12 @@ static int64_t next_by_clock(const struct sw_cron *c, const struct sw_zone *z, i
  * Handles expressions that match every hour. They follow elapsed time instead of the local clock,
  * so that clock changes neither repeat nor skip a run.
  */
-static int64_t next_by_elapsed_time(const struct sw_cron *c, const struct sw_zone *z, int64_t after)
+static int64_t next_by_elapsed_time(const struct sw_cron *c, const struct sw_zone *z,
+				    int64_t after_s)
 {
-	int64_t candidate = after + 1;
+	int64_t candidate = after_s + 1;
 
-	for (int64_t end = after + (int64_t)SEARCH_YEARS * 366 * DAY_S; candidate < end;) {
+	for (int64_t end = after_s + (int64_t)SEARCH_YEARS * 366 * DAY_S; candidate < end;) {
 		struct sw_date d = sw_date_of(candidate + sw_zone_offset(z, candidate));
 		int minute, second;
 
@@ -259,7 +262,8 @@ static int64_t next_by_elapsed_time(const struct sw_cron *c, const struct sw_zon
 	return INT64_MAX;
 }
 
-int64_t sw_cron_next(const struct sw_cron *c, const struct sw_zone *z, int64_t after)
+int64_t sw_cron_next(const struct sw_cron *c, const struct sw_zone *z, int64_t after_s)
 {
-	return c->any_hour ? next_by_elapsed_time(c, z, after) : next_by_clock(c, z, after);
+	return c->any_hour ? next_by_elapsed_time(c, z, after_s)
+			   : next_by_local_time(c, z, after_s);
 }

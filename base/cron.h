@@ -1,5 +1,5 @@
 /**
- * Parses cron expressions and computes when they are next due. Does no I/O.
+ * Parses cron expressions and computes when they are next due. It does no I/O.
  *
  *	[second] minute hour day-of-month month day-of-week
  *	@yearly @monthly @weekly @daily @hourly
@@ -21,10 +21,11 @@
 #include <stdint.h>
 
 struct sw_cron {
-	uint64_t second, minute; /* bit n is set if the value n matches */
+	/* One bit mask per field: bit n is set if the value n matches. */
+	uint64_t second, minute;
 	uint32_t hour, day, month, weekday;
-	/* any_day, any_weekday: the field begins with * or ?. any_hour: all 24 hours match. */
-	bool any_day, any_weekday, any_hour;
+	bool any_day, any_weekday; /* the field begins with '*' or '?' */
+	bool any_hour;             /* all 24 hours match */
 };
 
 enum { SW_CRON_MAX_TEXT = 256 };
@@ -32,7 +33,8 @@ enum { SW_CRON_MAX_TEXT = 256 };
 /** Parses an expression. On failure, the message names the field and what it accepts. */
 int sw_cron_parse(const char *s, struct sw_cron *ret, struct sw_error *err) SW_MUST_CHECK;
 /**
- * The first time after `after` (seconds since 1970) at which the expression is due in the zone (UTC
- * if `z` is NULL). Returns INT64_MAX if there is none within ten years, as for 30 February.
+ * Returns the first time later than `after_s` (seconds since 1970) at which the expression is due
+ * in the zone (UTC if `z` is NULL). Returns INT64_MAX if there is none within ten years, as for 30
+ * February.
  */
-int64_t sw_cron_next(const struct sw_cron *c, const struct sw_zone *z, int64_t after);
+int64_t sw_cron_next(const struct sw_cron *c, const struct sw_zone *z, int64_t after_s);

@@ -12,7 +12,7 @@
 
 #define LIBRARY "libcurl.so.4"
 
-enum { CONNECT_S = 10, STALL_S = 30, REDIRECTS_MAX = 5 };
+enum { CONNECT_TIMEOUT_S = 10, STALL_TIMEOUT_S = 30, REDIRECTS_MAX = 5 };
 
 static struct curl curl;
 static bool loaded;
@@ -30,16 +30,16 @@ static int load_library(struct sw_error *err)
 #undef X
 	};
 	void *library = dlopen(LIBRARY, RTLD_NOW | RTLD_LOCAL);
-	bool complete = library != NULL;
+	bool all_found = library != NULL;
 
-	for (size_t i = 0; complete && i < SW_COUNT(symbols); i++) {
+	for (size_t i = 0; all_found && i < SW_COUNT(symbols); i++) {
 		void *p = dlsym(library, symbols[i].name);
 
-		complete = p != NULL;
+		all_found = p != NULL;
 		/* ISO C can't convert an object pointer to a function pointer. */
 		memcpy(symbols[i].pointer, &p, sizeof p);
 	}
-	if (!complete) {
+	if (!all_found) {
 		const char *reason = dlerror();
 
 		return sw_fail(err, SW_EUNSUPP,
@@ -78,22 +78,22 @@ static int curl_on_progress(void *ctx, curl_off_t dl_total, curl_off_t dl_now, c
 	return cancel != NULL && atomic_load(cancel);
 }
 
-void sw_curl_prepare(const struct curl *lib, CURL *h, const char *url,
+void sw_curl_prepare(const struct curl *lib, CURL *handle, const char *url,
 		     char message[CURL_ERROR_SIZE], const atomic_bool *cancel)
 {
-	lib->easy_reset(h);
-	lib->easy_setopt(h, CURLOPT_URL, url);
-	lib->easy_setopt(h, CURLOPT_PROTOCOLS_STR, "http,https");
-	lib->easy_setopt(h, CURLOPT_REDIR_PROTOCOLS_STR, "http,https");
-	lib->easy_setopt(h, CURLOPT_FOLLOWLOCATION, 1L);
-	lib->easy_setopt(h, CURLOPT_MAXREDIRS, (long)REDIRECTS_MAX);
-	lib->easy_setopt(h, CURLOPT_NOSIGNAL, 1L);
-	lib->easy_setopt(h, CURLOPT_USERAGENT, "swarm/" SW_VERSION);
-	lib->easy_setopt(h, CURLOPT_CONNECTTIMEOUT, (long)CONNECT_S);
-	lib->easy_setopt(h, CURLOPT_LOW_SPEED_LIMIT, 1L);
-	lib->easy_setopt(h, CURLOPT_LOW_SPEED_TIME, (long)STALL_S);
-	lib->easy_setopt(h, CURLOPT_ERRORBUFFER, message);
-	lib->easy_setopt(h, CURLOPT_NOPROGRESS, 0L);
-	lib->easy_setopt(h, CURLOPT_XFERINFOFUNCTION, curl_on_progress);
-	lib->easy_setopt(h, CURLOPT_XFERINFODATA, cancel);
+	lib->easy_reset(handle);
+	lib->easy_setopt(handle, CURLOPT_URL, url);
+	lib->easy_setopt(handle, CURLOPT_PROTOCOLS_STR, "http,https");
+	lib->easy_setopt(handle, CURLOPT_REDIR_PROTOCOLS_STR, "http,https");
+	lib->easy_setopt(handle, CURLOPT_FOLLOWLOCATION, 1L);
+	lib->easy_setopt(handle, CURLOPT_MAXREDIRS, (long)REDIRECTS_MAX);
+	lib->easy_setopt(handle, CURLOPT_NOSIGNAL, 1L);
+	lib->easy_setopt(handle, CURLOPT_USERAGENT, "swarm/" SW_VERSION);
+	lib->easy_setopt(handle, CURLOPT_CONNECTTIMEOUT, (long)CONNECT_TIMEOUT_S);
+	lib->easy_setopt(handle, CURLOPT_LOW_SPEED_LIMIT, 1L);
+	lib->easy_setopt(handle, CURLOPT_LOW_SPEED_TIME, (long)STALL_TIMEOUT_S);
+	lib->easy_setopt(handle, CURLOPT_ERRORBUFFER, message);
+	lib->easy_setopt(handle, CURLOPT_NOPROGRESS, 0L);
+	lib->easy_setopt(handle, CURLOPT_XFERINFOFUNCTION, curl_on_progress);
+	lib->easy_setopt(handle, CURLOPT_XFERINFODATA, cancel);
 }

@@ -38,9 +38,9 @@ struct curl {
 int sw_curl_open(const struct curl **ret_lib, CURL **ret, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Resets the handle and sets the options that all requests share: HTTP and HTTPS only, a limit on
- * redirects, and an abort when no data arrives for a long time or *cancel (may be NULL) is set.
- * libcurl writes the reason for a failure to `message`. Both pointers are used until the request
- * has ended.
+ * redirects, and timeouts. The request is also aborted when *cancel is set; `cancel` may be NULL.
+ * libcurl writes the reason for a failure to `message`. Both pointers must stay valid until the
+ * request has ended.
  */
-void sw_curl_prepare(const struct curl *lib, CURL *h, const char *url,
+void sw_curl_prepare(const struct curl *lib, CURL *handle, const char *url,
 		     char message[CURL_ERROR_SIZE], const atomic_bool *cancel);

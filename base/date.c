@@ -8,16 +8,18 @@ static int64_t floor_div(int64_t a, int64_t b)
 }
 
 /*
- * Years begin in March here, so that the leap day is the last day of the year, and 400 years always
- * have the same number of days (146097). 719468 is the number of days from 1 March of year 0 to 1
- * January 1970.
+ * This is Howard Hinnant's days_from_civil algorithm. Years begin in March here, so that the leap
+ * day is the last day of the year. An era is 400 years, which always have 146097 days. 719468 is
+ * the number of days from 1 March of year 0 to 1 January 1970.
  */
 int64_t sw_days_from_date(int64_t year, int month, int day)
 {
-	int64_t y = month <= 2 ? year - 1 : year, era = floor_div(y, 400), in_era = y - era * 400;
+	int64_t march_year = month <= 2 ? year - 1 : year, era = floor_div(march_year, 400),
+		year_of_era = march_year - era * 400;
 	int64_t day_of_year = (153 * (month > 2 ? month - 3 : month + 9) + 2) / 5 + day - 1;
 
-	return era * 146097 + in_era * 365 + in_era / 4 - in_era / 100 + day_of_year - 719468;
+	return era * 146097 + year_of_era * 365 + year_of_era / 4 - year_of_era / 100 +
+	       day_of_year - 719468;
 }
 
 int sw_weekday(int64_t days)
@@ -37,21 +39,24 @@ int sw_days_in_month(int64_t year, int month)
 	return days[month - 1] + (month == 2 && is_leap(year));
 }
 
+/* The inverse of sw_days_from_date, whose comment explains the constants. */
 struct sw_date sw_date_of(int64_t seconds)
 {
-	int64_t days = floor_div(seconds, DAY_S), rest = seconds - days * DAY_S;
+	int64_t days = floor_div(seconds, DAY_S), second_of_day = seconds - days * DAY_S;
 	int64_t shifted_days = days + 719468, era = floor_div(shifted_days, 146097),
-		in_era = shifted_days - era * 146097;
-	int64_t year = (in_era - in_era / 1460 + in_era / 36524 - in_era / 146096) / 365;
-	int64_t day_of_year = in_era - (365 * year + year / 4 - year / 100);
-	int64_t m = (5 * day_of_year + 2) / 153;
+		day_of_era = shifted_days - era * 146097;
+	int64_t year_of_era =
+		(day_of_era - day_of_era / 1460 + day_of_era / 36524 - day_of_era / 146096) / 365;
+	int64_t day_of_year =
+		day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
+	int64_t march_month = (5 * day_of_year + 2) / 153;
 	struct sw_date d = {
-		.year = year + era * 400 + (m >= 10),
-		.month = (int)(m < 10 ? m + 3 : m - 9),
-		.day = (int)(day_of_year - (153 * m + 2) / 5 + 1),
-		.hour = (int)(rest / 3600),
-		.minute = (int)(rest / 60 % 60),
-		.second = (int)(rest % 60),
+		.year = year_of_era + era * 400 + (march_month >= 10),
+		.month = (int)(march_month < 10 ? march_month + 3 : march_month - 9),
+		.day = (int)(day_of_year - (153 * march_month + 2) / 5 + 1),
+		.hour = (int)(second_of_day / 3600),
+		.minute = (int)(second_of_day / 60 % 60),
+		.second = (int)(second_of_day % 60),
 		.weekday = sw_weekday(days),
 	};
 

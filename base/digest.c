@@ -41,8 +41,8 @@ void sw_sha256_of(const void *p, size_t n, uint8_t out[SW_SHA256_SIZE])
 
 char *sw_sha256_hex(const void *p, size_t n, char out[SW_SHA256_HEX])
 {
-	uint8_t d[SW_SHA256_SIZE];
+	uint8_t digest[SW_SHA256_SIZE];
 
-	sw_sha256_of(p, n, d);
-	return sw_hex(d, sizeof d, out);
+	sw_sha256_of(p, n, digest);
+	return sw_hex(digest, sizeof digest, out);
 }

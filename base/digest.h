@@ -4,7 +4,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { SW_SHA256_SIZE = 32, SW_SHA256_HEX = 65 };
+enum { SW_SHA256_SIZE = 32, SW_SHA256_HEX = 65 /* includes the NUL */ };
 
 struct sw_sha256;
 

@@ -5,32 +5,32 @@
 #include <stdio.h>
 #include <string.h>
 
-struct row {
+struct code_info {
 	int code;
 	const char *name;
 	const char *text;
-	int grpc;
-	bool retry;
+	int grpc_status;
+	bool retryable;
 };
 
-static const struct row rows[] = {
+static const struct code_info code_table[] = {
 #define X(name, num, text, grpc, retry) {num, #name, text, grpc, retry},
 	SW_ERR_MAP(X)
 #undef X
 };
 
-static const struct row *find_row(int code)
+static const struct code_info *find_code(int code)
 {
 	size_t i = (size_t)-code - 1;
 
-	if (code >= 0 || i >= sizeof rows / sizeof *rows)
+	if (code >= 0 || i >= sizeof code_table / sizeof *code_table)
 		return NULL;
-	return &rows[i];
+	return &code_table[i];
 }
 
-static int code_of_errno(int sys)
+static int code_of_errno(int errnum)
 {
-	switch (sys) {
+	switch (errnum) {
 	case ENOENT:
 	case ESRCH:
 		return SW_ENOTFOUND;
@@ -75,21 +75,21 @@ int sw_fail(struct sw_error *err, int code, const char *fmt, ...)
 	return code;
 }
 
-int sw_fail_sys(struct sw_error *err, int sys, const char *fmt, ...)
+int sw_fail_sys(struct sw_error *err, int errnum, const char *fmt, ...)
 {
-	int code = code_of_errno(sys);
+	int code = code_of_errno(errnum);
 	va_list ap;
 	size_t n;
 
 	if (err == NULL)
 		return code;
 	err->code = code;
-	err->sys = sys;
+	err->sys = errnum;
 	va_start(ap, fmt);
 	vsnprintf(err->msg, sizeof err->msg, fmt, ap);
 	va_end(ap);
 	n = strlen(err->msg);
-	snprintf(err->msg + n, sizeof err->msg - n, ": %s", strerror(sys));
+	snprintf(err->msg + n, sizeof err->msg - n, ": %s", strerror(errnum));
 	return code;
 }
 
@@ -112,28 +112,31 @@ int sw_wrap(struct sw_error *err, const char *fmt, ...)
 
 const char *sw_code_text(int code)
 {
-	const struct row *r = find_row(code);
+	const struct code_info *info = find_code(code);
 
-	return r != NULL ? r->text : code == 0 ? "ok" : "unknown error";
+	return info != NULL ? info->text : code == 0 ? "ok" : "unknown error";
 }
 
 const char *sw_code_name(int code)
 {
-	const struct row *r = find_row(code);
+	const struct code_info *info = find_code(code);
 
-	return r != NULL ? r->name : code == 0 ? "SW_OK" : "SW_E?";
+	return info != NULL ? info->name : code == 0 ? "SW_OK" : "SW_E?";
 }
 
 int sw_code_grpc(int code)
 {
-	const struct row *r = find_row(code);
+	const struct code_info *info = find_code(code);
 
-	return r != NULL ? r->grpc : code == 0 ? 0 : 2; /* 2 is UNKNOWN */
+	return info != NULL ? info->grpc_status : code == 0 ? 0 : 2; /* 2 is UNKNOWN */
 }
 
 int sw_code_from_grpc(int status)
 {
-	/* Several codes share these statuses; for the others, the first matching row is used. */
+	/*
+	 * Several codes share statuses 8 and 14, so the choice is explicit. Other statuses map to
+	 * the first matching row.
+	 */
 	switch (status) {
 	case 0:
 		return SW_OK;
@@ -142,15 +145,15 @@ int sw_code_from_grpc(int status)
 	case 14: /* UNAVAILABLE */
 		return SW_EUNAVAIL;
 	}
-	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
-		if (rows[i].grpc == status)
-			return rows[i].code;
+	for (size_t i = 0; i < sizeof code_table / sizeof *code_table; i++)
+		if (code_table[i].grpc_status == status)
+			return code_table[i].code;
 	return SW_EUNKNOWN;
 }
 
 bool sw_code_is_retryable(int code)
 {
-	const struct row *r = find_row(code);
+	const struct code_info *info = find_code(code);
 
-	return r != NULL && r->retry;
+	return info != NULL && info->retryable;
 }

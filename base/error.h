@@ -1,4 +1,7 @@
-/** Errors: one row per code, with its text, its gRPC status and whether a retry can help. */
+/**
+ * Error codes and messages. Each code has a row in SW_ERR_MAP, with its text, its gRPC status and
+ * whether a retry can help.
+ */
 #pragma once
 
 #include <stdbool.h>
@@ -48,15 +51,17 @@ struct sw_error {
 int sw_fail(struct sw_error *err, int code, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
 
-/** Like sw_fail, but derives the code from the errno `sys` and appends its description. */
-int sw_fail_sys(struct sw_error *err, int sys, const char *fmt, ...)
+/**
+ * Like sw_fail, but derives the code from `errnum` (an errno value) and appends its description.
+ */
+int sw_fail_sys(struct sw_error *err, int errnum, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
 
 /** Prefixes the message with the formatted text and a colon, and returns the error's code. */
 int sw_wrap(struct sw_error *err, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 
-const char *sw_code_text(int code);
-const char *sw_code_name(int code);
+const char *sw_code_text(int code); /* such as "not found" */
+const char *sw_code_name(int code); /* such as "SW_ENOTFOUND" */
 int sw_code_grpc(int code);
 int sw_code_from_grpc(int status);
 bool sw_code_is_retryable(int code);

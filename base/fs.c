@@ -13,7 +13,7 @@
 #include <sys/stat.h>
 #include <sys/syscall.h>
 
-enum { LOOKUP_TRIES = 100 };
+enum { LOOKUP_TRIES_MAX = 100 };
 
 int sw_openat2(int dir_fd, const char *path, const struct open_how *how)
 {
@@ -21,7 +21,7 @@ int sw_openat2(int dir_fd, const char *path, const struct open_how *how)
 
 	do
 		fd = (int)syscall(SYS_openat2, dir_fd, path, how, sizeof *how);
-	while (fd < 0 && errno == EAGAIN && ++tries < LOOKUP_TRIES);
+	while (fd < 0 && errno == EAGAIN && ++tries < LOOKUP_TRIES_MAX);
 	return fd;
 }
 
@@ -62,13 +62,13 @@ int sw_read_file(const char *path, size_t max, char **ret, size_t *ret_n, struct
 	return read_to_end(fd, path, max, ret, ret_n, err);
 }
 
-int sw_open_regular(int root, const char *path, enum sw_links links)
+int sw_open_regular(int root_fd, const char *path, enum sw_links links)
 {
 	const struct open_how how = {.flags = O_PATH | O_CLOEXEC |
 					      (links == SW_LINKS_NOT_LAST ? O_NOFOLLOW : 0),
 				     .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS |
 						(links == SW_LINKS_NONE ? RESOLVE_NO_SYMLINKS : 0)};
-	sw_autoclose int path_fd = sw_openat2(root, path, &how);
+	sw_autoclose int path_fd = sw_openat2(root_fd, path, &how);
 	char fd_path[48];
 	struct stat st;
 
@@ -83,9 +83,9 @@ int sw_open_regular(int root, const char *path, enum sw_links links)
 	return open(fd_path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
 }
 
-char *sw_read_regular(int root, const char *path, enum sw_links links, size_t max)
+char *sw_read_regular(int root_fd, const char *path, enum sw_links links, size_t max)
 {
-	sw_autoclose int fd = sw_open_regular(root, path, links);
+	sw_autoclose int fd = sw_open_regular(root_fd, path, links);
 	char *text = NULL;
 
 	if (fd >= 0 && read_to_end(fd, path, max, &text, NULL, NULL) < 0)
@@ -95,16 +95,16 @@ char *sw_read_regular(int root, const char *path, enum sw_links links, size_t ma
 
 int sw_write_all(int fd, const void *p, size_t n)
 {
-	const char *c = p;
+	const char *next = p;
 
 	while (n > 0) {
-		ssize_t written = write(fd, c, n);
+		ssize_t written = write(fd, next, n);
 
 		if (written < 0 && errno == EINTR)
 			continue;
 		if (written < 0)
 			return -errno;
-		c += written;
+		next += written;
 		n -= (size_t)written;
 	}
 	return 0;
@@ -117,7 +117,7 @@ static int sync_parent(const char *path)
 	sw_autoclose int fd = -1;
 
 	if (slash != NULL)
-		slash[slash == dir] = 0;
+		slash[slash == dir] = 0; /* keeps the slash if the parent is "/" */
 	fd = open(slash != NULL ? dir : ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	return fd >= 0 && fsync(fd) == 0 ? 0 : -errno;
 }
@@ -171,41 +171,41 @@ int sw_rename(const char *from, const char *to, struct sw_error *err)
 
 int sw_mkdir_p(const char *path, mode_t mode, struct sw_error *err)
 {
-	sw_autofree char *p = sw_strdup(path);
+	sw_autofree char *copy = sw_strdup(path);
 
-	for (char *s = p + 1;; s++) {
+	for (char *s = copy + 1;; s++) {
 		if (*s != '/' && *s != 0)
 			continue;
-		char c = *s;
+		char saved = *s;
 
 		*s = 0;
-		if (mkdir(p, c == 0 ? mode : 0755) < 0 && errno != EEXIST)
-			return sw_fail_sys(err, errno, "create folder %s", p);
-		*s = c;
-		if (c == 0)
+		if (mkdir(copy, saved == 0 ? mode : 0755) < 0 && errno != EEXIST)
+			return sw_fail_sys(err, errno, "create folder %s", copy);
+		*s = saved;
+		if (saved == 0)
 			return 0;
 	}
 }
 
 /*
  * A container can nest tens of thousands of folders. Folders deeper than this are moved to the top
- * and removed from there, so that neither the number of open descriptors nor the stack grows with
- * the depth.
+ * of the tree and removed from there, so that neither the number of open descriptors nor the stack
+ * grows with the depth.
  */
-enum { REMOVE_DEPTH = 32 };
+enum { REMOVE_DEPTH_MAX = 32 };
 
 struct removal {
-	int top;        /* the folder being removed */
-	unsigned moved; /* how many folders have been moved to the top */
+	int top_fd;       /* the folder being removed */
+	unsigned n_moved; /* how many folders have been moved to the top */
 };
 
-static int move_up(struct removal *r, int dir_fd, const char *name)
+static int move_to_top(struct removal *r, int dir_fd, const char *name)
 {
 	char new_name[32];
 
 	for (;;) {
-		snprintf(new_name, sizeof new_name, ".deep-%u", r->moved++);
-		if (renameat2(dir_fd, name, r->top, new_name, RENAME_NOREPLACE) == 0)
+		snprintf(new_name, sizeof new_name, ".deep-%u", r->n_moved++);
+		if (renameat2(dir_fd, name, r->top_fd, new_name, RENAME_NOREPLACE) == 0)
 			return 0;
 		if (errno != EEXIST)
 			return -errno;
@@ -222,7 +222,7 @@ static int open_folder(int dir_fd, const char *name)
 	return fd >= 0 ? fd : errno == EXDEV ? -EBUSY : -errno;
 }
 
-static int empty_folder(struct removal *r, int fd, int depth);
+static int remove_contents(struct removal *r, int fd, int depth);
 
 static int remove_at(struct removal *r, int dir_fd, const char *name, int depth)
 {
@@ -236,17 +236,17 @@ static int remove_at(struct removal *r, int dir_fd, const char *name, int depth)
 		return 0;
 	if (errno != ENOTEMPTY)
 		return -errno;
-	if (depth == REMOVE_DEPTH)
-		return move_up(r, dir_fd, name);
+	if (depth == REMOVE_DEPTH_MAX)
+		return move_to_top(r, dir_fd, name);
 	fd = open_folder(dir_fd, name);
-	rc = fd < 0 ? fd : empty_folder(r, fd, depth + 1);
+	rc = fd < 0 ? fd : remove_contents(r, fd, depth + 1);
 	if (rc == 0 && unlinkat(dir_fd, name, AT_REMOVEDIR) < 0 && errno != ENOENT)
 		rc = -errno;
 	return rc;
 }
 
 /* Takes ownership of `fd`. */
-static int empty_folder(struct removal *r, int fd, int depth)
+static int remove_contents(struct removal *r, int fd, int depth)
 {
 	DIR *d = fdopendir(fd);
 	int rc = 0;
@@ -265,27 +265,27 @@ static int empty_folder(struct removal *r, int fd, int depth)
 
 static int remove_tree(const char *path)
 {
-	sw_autoclose int top = -1;
+	sw_autoclose int top_fd = -1;
 	struct removal r;
-	unsigned moved;
+	unsigned n_moved_before;
 	int rc;
 
 	if (unlink(path) == 0 || errno == ENOENT)
 		return 0;
 	if (errno != EISDIR)
 		return -errno;
-	top = open_folder(AT_FDCWD, path);
-	if (top < 0)
-		return top;
-	r = (struct removal){.top = top};
+	top_fd = open_folder(AT_FDCWD, path);
+	if (top_fd < 0)
+		return top_fd;
+	r = (struct removal){.top_fd = top_fd};
 	do { /* repeats as long as folders were moved to the top */
-		int fd = openat(top, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+		int fd = openat(top_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
-		moved = r.moved;
-		rc = fd < 0 ? -errno : empty_folder(&r, fd, 0);
+		n_moved_before = r.n_moved;
+		rc = fd < 0 ? -errno : remove_contents(&r, fd, 0);
 		if (rc == 0 && rmdir(path) < 0 && errno != ENOENT)
 			rc = -errno;
-	} while (rc == -ENOTEMPTY && r.moved != moved);
+	} while (rc == -ENOTEMPTY && r.n_moved != n_moved_before);
 	return rc;
 }
 

@@ -54,17 +54,17 @@ struct open_how;
  */
 int sw_openat2(int dir_fd, const char *path, const struct open_how *how);
 
-/** Which symbolic links a lookup follows. */
+/** Which symbolic links a lookup follows: all, all but the path's last component, or none. */
 enum sw_links { SW_LINKS_ALL, SW_LINKS_NOT_LAST, SW_LINKS_NONE };
 
 /**
  * Opens a regular file in an untrusted tree for reading, with O_NONBLOCK. No link can escape from
- * the folder `root`. Other kinds of file are never opened, because merely opening a device can
+ * the folder `root_fd`. Other kinds of file are never opened, because merely opening a device can
  * affect the host. Returns a descriptor, or -1 with errno set: ENXIO if the file is not regular.
  */
-int sw_open_regular(int root, const char *path, enum sw_links links);
+int sw_open_regular(int root_fd, const char *path, enum sw_links links);
 /**
  * Reads a file that sw_open_regular accepts; the caller frees the result. Returns NULL with errno
  * set on failure: EIO if the file was opened but can't be read, or is larger than `max`.
  */
-char *sw_read_regular(int root, const char *path, enum sw_links links, size_t max);
+char *sw_read_regular(int root_fd, const char *path, enum sw_links links, size_t max);

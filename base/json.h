@@ -1,4 +1,4 @@
-/** Jansson, with references that are released at the end of their scope. */
+/** Helpers for Jansson. A variable marked sw_autojson drops its reference when its scope ends. */
 #pragma once
 
 #include <jansson.h>
@@ -10,8 +10,8 @@ static inline void sw_json_drop_p(json_t **j)
 #define sw_autojson __attribute__((cleanup(sw_json_drop_p)))
 
 /**
- * Returns an array of strings. A string that is not valid UTF-8 is kept, so that json_dumps fails
- * instead of omitting it.
+ * Returns an array of strings. A string that is not valid UTF-8 is added too, so that json_dumps
+ * fails later; otherwise it would be dropped silently.
  */
 static inline json_t *sw_json_strings(const char *const *strings, size_t n)
 {

@@ -1,4 +1,5 @@
-/** Intrusive doubly linked list. A zeroed link is not in a list; a list head must be initialised.
+/**
+ * An intrusive doubly linked list. A zeroed link is not in a list; a list head must be initialised.
  */
 #pragma once
 
@@ -38,6 +39,7 @@ static inline void sw_list_append(struct sw_list *head, struct sw_list *l)
 	sw_list_insert(head->prev, l);
 }
 
+/** Does nothing if `l` is not in a list. */
 static inline void sw_list_remove(struct sw_list *l)
 {
 	if (l->next == NULL)
@@ -47,6 +49,7 @@ static inline void sw_list_remove(struct sw_list *l)
 	l->next = l->prev = NULL;
 }
 
+/** Removes and returns the first link, or returns NULL if the list is empty. */
 static inline struct sw_list *sw_list_pop(struct sw_list *head)
 {
 	struct sw_list *l = head->next;

@@ -5,7 +5,7 @@
 
 #include <sys/socket.h>
 
-/** `address` is "127.0.0.1:80" or "[::1]:80". */
+/** Parses an address such as "127.0.0.1:80" or "[::1]:80". */
 int sw_listen_parse(const char *address, struct sockaddr_storage *ret,
 		    struct sw_error *err) SW_MUST_CHECK;
 /** If the port is 0, the kernel chooses a free port. */

@@ -10,35 +10,35 @@
 #include <unistd.h>
 
 /*
- * Values are cut short once a line has VALUES_END bytes, which leaves room for the remaining keys
+ * Values are cut short once a line has TRUNCATE_AT bytes, which leaves room for the remaining keys
  * and the end of the line.
  */
-enum { LINE_BYTES = 16384, VALUES_END = LINE_BYTES - 1024 };
+enum { LINE_BYTES = 16384, TRUNCATE_AT = LINE_BYTES - 1024 };
 
 static struct {
 	const char *name;
 	enum sw_log_level min_level;
 	bool is_text; /* plain text instead of JSON */
-} sink = {"swarm", SW_LOG_INFO, true};
+} config = {"swarm", SW_LOG_INFO, true};
 
 static const char *const level_names[] = {"debug", "info", "warn", "error"};
 
 void sw_log_init(const char *name, enum sw_log_level min_level)
 {
-	sink.name = name;
-	sink.min_level = min_level;
-	sink.is_text = isatty(STDERR_FILENO) == 1;
+	config.name = name;
+	config.min_level = min_level;
+	config.is_text = isatty(STDERR_FILENO) == 1;
 }
 
 enum sw_log_level sw_log_min_level(void)
 {
-	return sink.min_level;
+	return config.min_level;
 }
 
 static void add_quoted(struct sw_buf *b, const char *s)
 {
 	sw_buf_addc(b, '"');
-	for (; *s != 0 && b->len < VALUES_END; s++) {
+	for (; *s != 0 && b->len < TRUNCATE_AT; s++) {
 		unsigned char c = (unsigned char)*s;
 
 		if (c == '"' || c == '\\')
@@ -64,7 +64,7 @@ static void add_value(struct sw_buf *b, const struct sw_kv *kv, bool json)
 		return;
 	default:
 		if (json || kv->s == NULL || strpbrk(kv->s, " \"\n=") != NULL || *kv->s == 0 ||
-		    b->len + strlen(kv->s) > VALUES_END)
+		    b->len + strlen(kv->s) > TRUNCATE_AT)
 			add_quoted(b, kv->s != NULL ? kv->s : "");
 		else
 			sw_buf_adds(b, kv->s);
@@ -77,19 +77,19 @@ void sw_log_write(enum sw_log_level level, const char *event, const struct sw_kv
 	char time[32];
 
 	sw_time_rfc3339(sw_wall_ms(), time);
-	if (sink.is_text) {
-		sw_buf_addf(&b, "%s %-5s %s: %s", time, level_names[level], sink.name, event);
+	if (config.is_text) {
+		sw_buf_addf(&b, "%s %-5s %s: %s", time, level_names[level], config.name, event);
 	} else {
 		sw_buf_addf(&b,
 			    "{\"time\":\"%s\",\"level\":\"%s\",\"program\":\"%s\",\"event\":", time,
-			    level_names[level], sink.name);
+			    level_names[level], config.name);
 		add_quoted(&b, event);
 	}
 	for (; kv->kind != SW_KV_END; kv++) {
-		sw_buf_addf(&b, sink.is_text ? " %s=" : ",\"%s\":", kv->key);
-		add_value(&b, kv, !sink.is_text);
+		sw_buf_addf(&b, config.is_text ? " %s=" : ",\"%s\":", kv->key);
+		add_value(&b, kv, !config.is_text);
 	}
-	sw_buf_adds(&b, sink.is_text ? "\n" : "}\n");
+	sw_buf_adds(&b, config.is_text ? "\n" : "}\n");
 	if (write(STDERR_FILENO, b.data, b.len) < 0) {
 		/* There is nowhere to report a failure. */
 	}

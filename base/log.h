@@ -1,5 +1,6 @@
 /**
- * Structured log lines on standard error: an event name that never changes, and key=value pairs.
+ * Writes structured log lines to standard error. Each has a constant event name and key=value
+ * pairs.
  *
  *	sw_info("task started", SW_ID("task", t->id), SW_INT("pid", pid));
  *
@@ -13,17 +14,17 @@
 
 enum sw_log_level { SW_LOG_DEBUG, SW_LOG_INFO, SW_LOG_WARN, SW_LOG_ERROR };
 
-struct sw_kv {
+struct sw_kv { /* a key=value pair */
 	const char *key;
 	enum { SW_KV_END, SW_KV_STR, SW_KV_INT, SW_KV_ID } kind;
-	const char *s;
-	int64_t i;
+	const char *s; /* the value of SW_KV_STR */
+	int64_t i;     /* the value of SW_KV_INT or SW_KV_ID */
 };
 
 #define SW_STR(k, v) ((struct sw_kv){.key = (k), .kind = SW_KV_STR, .s = (v)})
 #define SW_INT(k, v) ((struct sw_kv){.key = (k), .kind = SW_KV_INT, .i = (int64_t)(v)})
 #define SW_ID(k, v)  ((struct sw_kv){.key = (k), .kind = SW_KV_ID, .i = (int64_t)(v)})
-/** The message of a struct sw_error pointer. */
+/** Logs the message of `e`, a struct sw_error pointer, under the key "error". */
 #define SW_ERR(e) SW_STR("error", (e)->msg)
 
 /** `name` identifies the program on each line, for example "agent" or "manager". */

@@ -117,7 +117,7 @@ void sw_later_init(struct sw_later *l, uv_loop_t *loop, struct sw_closer *closer
 	l->cb = cb;
 	l->closer = closer;
 	l->due = false;
-	sw_closer_hold(closer);
+	sw_closer_hold(closer); /* once for each handle */
 	sw_closer_hold(closer);
 }
 
@@ -207,7 +207,10 @@ int sw_fail_uv(struct sw_error *err, int status, const char *fmt, ...)
 	va_start(ap, fmt);
 	vsnprintf(context, sizeof context, fmt, ap);
 	va_end(ap);
-	/* On Linux libuv's codes are negative errno values, except for name resolution (-3000…). */
+	/*
+	 * On Linux libuv's codes are negative errno values, except for name resolution (-3000 and
+	 * below).
+	 */
 	if (status > -3000)
 		return sw_fail_sys(err, -status, "%s", context);
 	return sw_fail(err, SW_EUNAVAIL, "%s: %s", context, uv_strerror(status));

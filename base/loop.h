@@ -22,7 +22,7 @@ struct sw_closer {
 	void (*cb)(struct sw_closer *);
 };
 
-/** Hold adds one to the count, and drop subtracts one. Both do nothing if `c` is NULL. */
+/** These increment and decrement the count. Both do nothing if `c` is NULL. */
 void sw_closer_hold(struct sw_closer *c);
 void sw_closer_drop(struct sw_closer *c);
 /** Requests closing. If the count is already zero, the callback fires inside this call. */
@@ -58,13 +58,13 @@ void sw_later_call(struct sw_later *l);
 void sw_later_close(struct sw_later *l);
 
 /**
- * Blocking work that runs in libuv's thread pool. `work` touches only what it was given; `done`
- * runs on the loop.
+ * Blocking work. `work` runs in libuv's thread pool, and must touch only data that the loop leaves
+ * alone meanwhile; `done` then runs on the loop.
  */
 struct sw_job {
 	union {
-		uv_work_t uv;
-		struct {
+		uv_work_t uv; /* in the thread pool */
+		struct {      /* on a dedicated thread */
 			uv_async_t ended;
 			uv_thread_t thread;
 		};
