@@ -2,8 +2,9 @@
  * Memory allocation, and automatic cleanup at the end of a scope.
  *
  * sw_alloc and related functions are for small, bounded sizes and abort when out of memory: a
- * manager that handled an allocation error while applying a log entry would diverge from the
- * others. sw_try_alloc takes a limit, and is for sizes that come from untrusted input.
+ * manager that carried on after a failed allocation while applying a Raft log entry would diverge
+ * from the other managers. sw_try_alloc takes a limit, and is for sizes that come from untrusted
+ * input.
  */
 #pragma once
 
@@ -26,7 +27,7 @@ void *sw_try_alloc(size_t max, size_t n);
 #define sw_new_n(type, n) ((type *)sw_alloc(sizeof(type) * (size_t)(n)))
 
 /**
- * Grows `vec` (capacity `cap`) so that it holds at least `need` elements, by doubling its capacity.
+ * Grows the array `vec`, doubling its capacity `cap` until at least `need` elements fit.
  */
 #define sw_grow(vec, cap, need)                                          \
 	do {                                                             \
@@ -40,6 +41,7 @@ void *sw_try_alloc(size_t max, size_t n);
 		}                                                        \
 	} while (0)
 
+/** The _p functions take the address of a variable, as the cleanup attribute requires. */
 static inline void sw_free_p(void *pp)
 {
 	free(*(void **)pp);
@@ -68,11 +70,12 @@ static inline void sw_close_p(int *fd)
 		_p;                           \
 	})
 
+/** Returns *fd, and sets it to -1. */
 static inline int take_fd(int *fd)
 {
-	int f = *fd;
+	int taken = *fd;
 	*fd = -1;
-	return f;
+	return taken;
 }
 
 #define container_of(ptr, type, member) ((type *)((char *)(ptr)-offsetof(type, member)))

@@ -3,9 +3,12 @@
 #include <inttypes.h>
 #include <stdarg.h>
 
-/* Prometheus's default buckets, which Docker uses, too. The last one has no upper bound. */
-static const double bounds[SW_HISTOGRAM_BUCKETS - 1] = {0.005, 0.01, 0.025, 0.05, 0.1, 0.25,
-							0.5,   1,    2.5,   5,    10};
+/*
+ * In seconds. These are Prometheus's default buckets, which Docker also uses. A final bucket has no
+ * upper bound.
+ */
+static const double upper_bounds[SW_HISTOGRAM_BUCKETS - 1] = {0.005, 0.01, 0.025, 0.05, 0.1, 0.25,
+							      0.5,   1,    2.5,   5,    10};
 
 struct sw_metric sw_metric_begin(struct sw_buf *out, const char *name, const char *type,
 				 const char *help)
@@ -27,17 +30,17 @@ static void add_quoted(struct sw_buf *out, const char *s)
 
 void sw_metric_add(struct sw_metric m, double value, ...)
 {
-	size_t n = 0;
+	size_t n_labels = 0;
 	va_list ap;
 
 	sw_buf_adds(m.out, m.name);
 	va_start(ap, value);
-	for (const char *label; (label = va_arg(ap, const char *)) != NULL; n++) {
-		sw_buf_addf(m.out, "%c%s=", n == 0 ? '{' : ',', label);
+	for (const char *label; (label = va_arg(ap, const char *)) != NULL; n_labels++) {
+		sw_buf_addf(m.out, "%c%s=", n_labels == 0 ? '{' : ',', label);
 		add_quoted(m.out, va_arg(ap, const char *));
 	}
 	va_end(ap);
-	sw_buf_addf(m.out, "%s %.15g\n", n > 0 ? "}" : "", value);
+	sw_buf_addf(m.out, "%s %.15g\n", n_labels > 0 ? "}" : "", value);
 }
 
 void sw_metric_gauge(struct sw_buf *out, const char *name, const char *help, double value)
@@ -49,7 +52,7 @@ void sw_histogram_observe(struct sw_histogram *h, double seconds)
 {
 	size_t i = 0;
 
-	while (i < SW_COUNT(bounds) && seconds > bounds[i])
+	while (i < SW_COUNT(upper_bounds) && seconds > upper_bounds[i])
 		i++;
 	h->counts[i]++;
 	h->sum += seconds;
@@ -61,11 +64,12 @@ void sw_histogram_write(const struct sw_histogram *h, struct sw_buf *out, const 
 	uint64_t count = 0;
 
 	sw_metric_begin(out, name, "histogram", help);
-	for (size_t i = 0; i < SW_COUNT(bounds); i++) {
+	for (size_t i = 0; i < SW_COUNT(upper_bounds); i++) {
 		count += h->counts[i];
-		sw_buf_addf(out, "%s_bucket{le=\"%g\"} %" PRIu64 "\n", name, bounds[i], count);
+		sw_buf_addf(out, "%s_bucket{le=\"%g\"} %" PRIu64 "\n", name, upper_bounds[i],
+			    count);
 	}
-	count += h->counts[SW_COUNT(bounds)];
+	count += h->counts[SW_COUNT(upper_bounds)];
 	sw_buf_addf(out, "%s_bucket{le=\"+Inf\"} %" PRIu64 "\n", name, count);
 	sw_buf_addf(out, "%s_sum %.15g\n%s_count %" PRIu64 "\n", name, h->sum, name, count);
 }

@@ -22,7 +22,7 @@ enum { SW_HISTOGRAM_BUCKETS = 12 };
 /** Durations, in buckets from 5 ms to 10 s. A zeroed struct is empty. */
 struct sw_histogram {
 	uint64_t counts[SW_HISTOGRAM_BUCKETS];
-	double sum;
+	double sum; /* of all durations, in seconds */
 };
 
 void sw_histogram_observe(struct sw_histogram *h, double seconds);

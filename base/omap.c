@@ -31,7 +31,9 @@ void omap_fini(struct omap *m)
 	*m = (struct omap){0};
 }
 
-/* The chunk that holds k or would hold it: the last one whose first key is <= k, else the first. */
+/*
+ * Returns the index of the chunk where k belongs: the last one whose first key is <= k, or else 0.
+ */
 static size_t find_chunk(const struct omap *m, struct omap_key k)
 {
 	size_t lo = 0, hi = m->n_chunks;
@@ -47,7 +49,7 @@ static size_t find_chunk(const struct omap *m, struct omap_key k)
 	return lo > 0 ? lo - 1 : 0;
 }
 
-/* Returns the first slot whose key is >= k. */
+/* Returns the position in the chunk of the first entry whose key is >= k. */
 static uint32_t find_slot(const struct omap_chunk *chunk, struct omap_key k)
 {
 	uint32_t lo = 0, hi = chunk->n;
@@ -74,17 +76,17 @@ static void insert_chunk(struct omap *m, size_t index, struct omap_chunk *chunk)
 
 /*
  * Splits a full chunk. When appending to the map, the old chunk is left almost full, so that keys
- * inserted in ascending order (as from a snapshot) waste no space.
+ * inserted in ascending order (as when a snapshot is loaded) waste no space.
  */
-static void split_chunk(struct omap *m, size_t index, bool at_end)
+static void split_chunk(struct omap *m, size_t index, bool appending)
 {
 	struct omap_chunk *chunk = m->chunks[index];
 	struct omap_chunk *upper = sw_alloc(sizeof *upper);
-	uint32_t keep = at_end ? CHUNK_ENTRIES - 1 : CHUNK_ENTRIES / 2;
+	uint32_t n_kept = appending ? CHUNK_ENTRIES - 1 : CHUNK_ENTRIES / 2;
 
-	upper->n = chunk->n - keep;
-	memcpy(upper->entries, chunk->entries + keep, upper->n * sizeof *upper->entries);
-	chunk->n = keep;
+	upper->n = chunk->n - n_kept;
+	memcpy(upper->entries, chunk->entries + n_kept, upper->n * sizeof *upper->entries);
+	chunk->n = n_kept;
 	insert_chunk(m, index + 1, upper);
 }
 

@@ -1,10 +1,10 @@
 /**
- * Ordered map from a pair of 64-bit keys to a pointer: the basis of every table and index.
+ * An ordered map from a pair of 64-bit integers to a pointer: the basis of every table and index.
  *
- * Entries are stored in sorted chunks under a sorted directory. With a million entries this takes
- * about 26 bytes each, and iteration reads memory sequentially. Iteration is in key order, the same
- * on every machine. Values are not owned. Changing the map invalidates every iterator: use
- * omap_seek to continue.
+ * Entries are stored in fixed-size sorted chunks, which a sorted array points to. A map with a
+ * million entries takes about 26 bytes per entry, and iteration reads memory sequentially.
+ * Iteration is in key order, the same on every machine. Values are not owned. Changing the map
+ * invalidates every iterator: use omap_seek to continue.
  */
 #pragma once
 
@@ -33,7 +33,7 @@ struct omap_chunk;
 struct omap {
 	struct omap_chunk **chunks;
 	size_t n_chunks, cap_chunks;
-	size_t count;
+	size_t count; /* of entries */
 };
 
 void omap_fini(struct omap *m);
@@ -55,7 +55,7 @@ static inline size_t omap_count(const struct omap *m)
 
 struct omap_iter {
 	const struct omap *map;
-	size_t chunk, slot;
+	size_t chunk, slot;  /* the next entry: its chunk, and its position in that chunk */
 	struct omap_key key; /* key of the entry that omap_next returned last */
 };
 

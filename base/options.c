@@ -10,10 +10,10 @@
 #include <stdio.h>
 
 static const struct sw_option *lookup_option(const struct sw_option *table, const char *name,
-					     size_t n)
+					     size_t name_len)
 {
 	for (const struct sw_option *option = table; option->name != NULL; option++)
-		if (strlen(option->name) == n && strncmp(option->name, name, n) == 0)
+		if (strlen(option->name) == name_len && strncmp(option->name, name, name_len) == 0)
 			return option;
 	return NULL;
 }
@@ -62,9 +62,12 @@ static char *trim_spaces(char *s)
 	return s;
 }
 
-/* `given` holds the options that were set on the command line, by row number. */
-static int read_config(const struct sw_option *table, const char *path, const struct omap *given,
-		       struct sw_error *err)
+/*
+ * Reads the --config file. `set_by_args` holds the options that were set on the command line, keyed
+ * by their index in `table`.
+ */
+static int read_config(const struct sw_option *table, const char *path,
+		       const struct omap *set_by_args, struct sw_error *err)
 {
 	sw_autofree char *text = NULL;
 	char *rest, *line;
@@ -73,25 +76,25 @@ static int read_config(const struct sw_option *table, const char *path, const st
 	if (rc != 0)
 		return rc;
 	for (rest = text; (line = strsep(&rest, "\n")) != NULL;) {
-		char *eq, *name = trim_spaces(line);
+		char *equals, *name = trim_spaces(line);
 		const struct sw_option *option;
 		const char *value;
 
 		line_number++;
 		if (*name == 0 || *name == '#')
 			continue;
-		eq = strchr(name, '=');
-		if (eq != NULL)
-			*eq = 0;
+		equals = strchr(name, '=');
+		if (equals != NULL)
+			*equals = 0;
 		name = trim_spaces(name);
 		option = lookup_option(table, name, strlen(name));
 		if (option == NULL)
 			return sw_fail(err, SW_EINVAL, "%s: line %d: unknown option %s", path,
 				       line_number, name);
 		if (option->kind == SW_OPTION_FLAG &&
-		    omap_has(given, omap_id((uint64_t)(option - table))))
+		    omap_has(set_by_args, omap_id((uint64_t)(option - table))))
 			continue;
-		value = eq != NULL ? trim_spaces(eq + 1) : "true";
+		value = equals != NULL ? trim_spaces(equals + 1) : "true";
 		if (!set_option(option, value, true))
 			return sw_fail(err, SW_EINVAL,
 				       "%s: line %d: %s = %s: expected true or false", path,
@@ -103,13 +106,13 @@ static int read_config(const struct sw_option *table, const char *path, const st
 int sw_options_parse(const char *program, const struct sw_option *table, int argc, char **argv,
 		     struct sw_error *err)
 {
-	sw_auto(omap) struct omap given = {0};
-	const char *config = NULL;
+	sw_auto(omap) struct omap set_by_args = {0};
+	const char *config_path = NULL;
 
 	for (int i = 1; i < argc; i++) {
 		const char *name = sw_after(argv[i], "--"), *value;
 		const struct sw_option *option;
-		size_t n;
+		size_t name_len;
 
 		if (name == NULL)
 			return sw_fail(err, SW_EINVAL, "unexpected argument \"%s\": see --help",
@@ -122,26 +125,26 @@ int sw_options_parse(const char *program, const struct sw_option *table, int arg
 			printf("%s %s\n", program, SW_VERSION);
 			exit(0);
 		}
-		n = strcspn(name, "=");
-		value = name[n] == '=' ? name + n + 1 : NULL;
-		option = lookup_option(table, name, n);
-		if (option == NULL && !(n == 6 && strncmp(name, "config", 6) == 0))
-			return sw_fail(err, SW_EINVAL, "unknown option --%.*s: see --help", (int)n,
-				       name);
+		name_len = strcspn(name, "=");
+		value = name[name_len] == '=' ? name + name_len + 1 : NULL;
+		option = lookup_option(table, name, name_len);
+		if (option == NULL && !(name_len == 6 && strncmp(name, "config", 6) == 0))
+			return sw_fail(err, SW_EINVAL, "unknown option --%.*s: see --help",
+				       (int)name_len, name);
 		if (value == NULL && (option == NULL || option->kind != SW_OPTION_FLAG)) {
 			if (++i == argc)
 				return sw_fail(err, SW_EINVAL, "option --%s needs a value", name);
 			value = argv[i];
 		}
-		if (option == NULL)
-			config = value;
+		if (option == NULL) /* --config, which is not in the table */
+			config_path = value;
 		else if (set_option(option, value != NULL ? value : "true", false))
-			omap_set(&given, omap_id((uint64_t)(option - table)), option->value);
+			omap_set(&set_by_args, omap_id((uint64_t)(option - table)), option->value);
 		else
 			return sw_fail(err, SW_EINVAL, "%s: expected true or false", argv[i]);
 	}
-	if (config != NULL) {
-		int rc = read_config(table, config, &given, err);
+	if (config_path != NULL) {
+		int rc = read_config(table, config_path, &set_by_args, err);
 
 		if (rc != 0)
 			return rc;

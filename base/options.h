@@ -1,7 +1,8 @@
 /**
- * Command-line options of a daemon, from a table: --name VALUE, --name=VALUE, or a flag. Every
- * option can also be given in a file of `name = value` lines (--config FILE); the command line
- * takes precedence.
+ * Parses a daemon's command-line options, which are declared in a table. An option is written
+ * --name VALUE or --name=VALUE, and a flag just --name. Every option can also be given in a file of
+ * `name = value` lines (--config FILE); the command line takes precedence, except that a list gets
+ * the values from both.
  */
 #pragma once
 
@@ -14,7 +15,11 @@ enum sw_option_kind { SW_OPTION_STRING, SW_OPTION_FLAG, SW_OPTION_LIST };
 struct sw_option {
 	const char *name;
 	enum sw_option_kind kind;
-	void *value;              /* char ** (owned), bool *, char *** (NULL-terminated, owned) */
+	/*
+	 * Points to the variable that receives the value: a char * for a string, a bool for a flag,
+	 * and a NULL-terminated char ** for a list. The caller frees strings and lists.
+	 */
+	void *value;
 	const char *default_text; /* the default value of a string option; may be NULL */
 	const char *help;
 };

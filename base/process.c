@@ -15,11 +15,12 @@
 
 extern char **environ;
 
+enum { N_STDIO = 3 };         /* standard input, output and error */
 enum { FIRST_SPARE_FD = 10 }; /* higher than any descriptor that a child gets */
 
 /* ---- starting ---- */
 
-static int call_posix_spawn(char *const *argv, const int *sources, int n, short flags, pid_t *ret)
+static int call_posix_spawn(char *const *argv, const int *fds, int n, short flags, pid_t *ret)
 {
 	posix_spawn_file_actions_t actions;
 	posix_spawnattr_t attr;
@@ -34,10 +35,10 @@ static int call_posix_spawn(char *const *argv, const int *sources, int n, short 
 	posix_spawnattr_setsigdefault(&attr, &all);
 	posix_spawnattr_setflags(&attr, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF | flags);
 	for (int i = 0; i < n; i++)
-		if (sources[i] < 0)
+		if (fds[i] < 0)
 			posix_spawn_file_actions_addopen(&actions, i, "/dev/null", O_RDWR, 0);
 		else
-			posix_spawn_file_actions_adddup2(&actions, sources[i], i);
+			posix_spawn_file_actions_adddup2(&actions, fds[i], i);
 	posix_spawn_file_actions_addclosefrom_np(&actions, n);
 	rc = posix_spawnp(ret, argv[0], &actions, &attr, argv, environ);
 	posix_spawnattr_destroy(&attr);
@@ -52,15 +53,15 @@ static int spawn_with_fds(char *const *argv, const int *fds, size_t n, short fla
 
 	SW_ASSERT(n <= SW_SPAWN_FILES);
 	/*
-	 * The descriptors are moved out of the way first, so that no dup2 overwrites the source of
-	 * another.
+	 * The descriptors are first duplicated to high numbers, so that no dup2 in the child
+	 * overwrites the source of a later one.
 	 */
 	for (size_t i = 0; i < n && rc == 0; i++)
 		if (fds[i] >= 0 &&
 		    (sources[i] = fcntl(fds[i], F_DUPFD_CLOEXEC, FIRST_SPARE_FD)) < 0)
 			rc = errno;
 	if (rc == 0)
-		rc = call_posix_spawn(argv, sources, n > 3 ? (int)n : 3, flags, ret);
+		rc = call_posix_spawn(argv, sources, n > N_STDIO ? (int)n : N_STDIO, flags, ret);
 	for (size_t i = 0; i < n; i++)
 		sw_close_p(&sources[i]);
 	return rc != 0 ? sw_fail_sys(err, rc, "run %s", argv[0]) : 0;
@@ -83,7 +84,7 @@ int sw_spawn_attached(char *const *argv, const int *fds, size_t n, pid_t *ret, s
 
 /* ---- termination ---- */
 
-/* Returns false while the process runs, which is only possible with WNOHANG. */
+/* Returns false if the process is still running, which can happen only with WNOHANG. */
 static bool reap_child(pid_t pid, int options, int *ret_status)
 {
 	int wait_status;
@@ -166,8 +167,8 @@ char *sw_program(const char *name)
 	if (strchr(name, '/') != NULL)
 		return access(name, X_OK) == 0 ? sw_strdup(name) : NULL;
 	dirs = sw_strv_split(path != NULL ? path : "/usr/sbin:/usr/bin:/sbin:/bin", ':');
-	for (char **d = dirs; *d != NULL && found == NULL; d++) {
-		sw_autofree char *file = sw_asprintf("%s/%s", *d, name);
+	for (char **dir = dirs; *dir != NULL && found == NULL; dir++) {
+		sw_autofree char *file = sw_asprintf("%s/%s", *dir, name);
 
 		if (access(file, X_OK) == 0)
 			found = take_ptr(&file);

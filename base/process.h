@@ -1,6 +1,6 @@
 /**
- * Starts programs, waits for them, and reports their exit on a loop. Safe in a process with
- * threads: no code of ours runs between fork and exec.
+ * Starts programs, and either waits for them or reports their exit on an event loop. This is safe
+ * in a multithreaded process: no code of ours runs between fork and exec.
  */
 #pragma once
 
@@ -22,9 +22,9 @@ int sw_spawn(char *const *argv, const int *fds, size_t n, pid_t *ret,
 	     struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Like sw_spawn, but creates only a new process group. Use it for short commands. The kernel may
- * give each session its own share of the processors (autogroup), and many such commands would then
- * starve their parent.
+ * Like sw_spawn, but creates only a new process group. Use it for short commands: the kernel may
+ * give each session its own share of CPU time (autogroup), so many commands in separate sessions
+ * would starve their parent.
  */
 int sw_spawn_group(char *const *argv, const int *fds, size_t n, pid_t *ret,
 		   struct sw_error *err) SW_MUST_CHECK;
@@ -41,7 +41,7 @@ int sw_child_wait(pid_t pid);
 /** Like sw_child_wait, but does not wait. Returns false while the child is running. */
 bool sw_child_ended(pid_t pid, int *ret_status);
 
-/** A process whose exit is reported on a loop. Embedded in its owner. */
+/** A process whose exit is reported on an event loop. Embedded in its owner. */
 struct sw_child {
 	pid_t pid;
 	int pidfd; /* -1 once the process has exited */
@@ -51,20 +51,20 @@ struct sw_child {
 };
 
 /**
- * Calls on_end once, with the status as sw_child_wait returns it, or with -1 for a process that is
- * not our child, such as one that an earlier run of this program started. From then on `c` may be
- * freed, or reused for another process. Returns false if there is no such process. `closer` (may be
- * NULL) is held until on_end has returned.
+ * Calls on_end once when the process exits, with the status as sw_child_wait returns it, or with -1
+ * for a process that is not our child, such as one that an earlier run of this program started.
+ * From then on `c` may be freed, or reused for another process. Returns false if there is no such
+ * process. `closer` (may be NULL) is held until on_end has returned.
  */
 bool sw_child_watch(struct sw_child *c, uv_loop_t *loop, struct sw_closer *closer, pid_t pid,
 		    void (*on_end)(struct sw_child *c, int status)) SW_MUST_CHECK;
 bool sw_child_is_watched(const struct sw_child *c);
 
 /**
- * Returns the executable that `name` refers to, either as a path or through PATH, or NULL if there
- * is none. The caller frees the result.
+ * Returns the path of the executable that `name` refers to, either as a path or through PATH, or
+ * NULL if there is none. The caller frees the result.
  */
 char *sw_program(const char *name);
 
-/** The path of a program in the same folder as this one. The caller frees the result. */
+/** Returns the path of `name` in the folder of the running executable. The caller frees it. */
 char *sw_sibling_path(const char *name);

@@ -4,7 +4,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 
-enum { INTERVAL_MS = 1000, LATE_MS = 1000 };
+enum { INTERVAL_MS = 1000, STALL_THRESHOLD_MS = 1000 };
 
 static void schedule_beat(struct sw_pulse *p)
 {
@@ -17,7 +17,7 @@ static void pulse_on_beat(struct sw_timer *t)
 	struct sw_pulse *p = container_of(t, struct sw_pulse, timer);
 	uint64_t now = sw_mono_ms();
 
-	if (now >= p->due_ms + LATE_MS) {
+	if (now >= p->due_ms + STALL_THRESHOLD_MS) {
 		p->stalled_ms += now - p->due_ms;
 		sw_warn("event loop stalled", SW_INT("ms", now - p->due_ms));
 	}

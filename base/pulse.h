@@ -1,6 +1,7 @@
 /**
- * Logs a warning when a loop stalls for a second or more, because a callback blocked or the host
- * was overloaded or paused. The warning explains delays and timeouts around that time.
+ * A heartbeat timer that logs a warning when an event loop stalls for a second or more, because a
+ * callback blocked or the host was overloaded or paused. The warning helps to explain other delays
+ * and timeouts in the log.
  */
 #pragma once
 

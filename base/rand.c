@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <sys/random.h>
 
+/* SplitMix64, which expands a seed into the generator's state. */
 static uint64_t splitmix(uint64_t *x)
 {
 	uint64_t z = *x += 0x9e3779b97f4a7c15ULL;
@@ -14,7 +15,7 @@ static uint64_t splitmix(uint64_t *x)
 	return z ^ (z >> 31);
 }
 
-static uint64_t rotl(uint64_t x, int k)
+static uint64_t rotate_left(uint64_t x, int k)
 {
 	return (x << k) | (x >> (64 - k));
 }
@@ -28,7 +29,7 @@ void sw_rand_init(struct sw_rand *r, uint64_t seed)
 uint64_t sw_rand_u64(struct sw_rand *r)
 {
 	uint64_t *s = r->s;
-	uint64_t out = rotl(s[1] * 5, 7) * 9;
+	uint64_t out = rotate_left(s[1] * 5, 7) * 9;
 	uint64_t t = s[1] << 17;
 
 	s[2] ^= s[0];
@@ -36,13 +37,13 @@ uint64_t sw_rand_u64(struct sw_rand *r)
 	s[1] ^= s[2];
 	s[0] ^= s[3];
 	s[2] ^= t;
-	s[3] = rotl(s[3], 45);
+	s[3] = rotate_left(s[3], 45);
 	return out;
 }
 
 uint64_t sw_rand_below(struct sw_rand *r, uint64_t n)
 {
-	uint64_t limit = UINT64_MAX - UINT64_MAX % n;
+	uint64_t limit = UINT64_MAX - UINT64_MAX % n; /* larger values would bias x % n */
 	uint64_t x;
 
 	do
@@ -58,15 +59,15 @@ uint64_t sw_rand_range(struct sw_rand *r, uint64_t lo, uint64_t hi)
 
 void sw_rand_secret(void *p, size_t n)
 {
-	char *c = p;
+	char *out = p;
 
 	while (n > 0) {
-		ssize_t n_read = getrandom(c, n, 0);
+		ssize_t n_read = getrandom(out, n, 0);
 
 		if (n_read < 0 && errno == EINTR)
 			continue;
 		SW_ASSERT(n_read > 0);
-		c += n_read;
+		out += n_read;
 		n -= (size_t)n_read;
 	}
 }

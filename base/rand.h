@@ -1,4 +1,7 @@
-/** Random numbers: a seeded generator for decisions, and the kernel's generator for secrets. */
+/**
+ * Random numbers: a seeded generator for reproducible choices, and the kernel's generator for
+ * secrets.
+ */
 #pragma once
 
 #include <stddef.h>
@@ -17,7 +20,9 @@ uint64_t sw_rand_below(struct sw_rand *r, uint64_t n);
 uint64_t sw_rand_range(struct sw_rand *r, uint64_t lo, uint64_t hi);
 
 /**
- * Random bytes from the kernel, for keys, tokens and seeds. Aborts if the kernel can't supply them.
+ * Fills `p` with random bytes from the kernel, for keys, tokens and seeds. Aborts if the kernel
+ * can't supply them.
  */
 void sw_rand_secret(void *p, size_t n);
+/** Returns a seed for sw_rand_init from the kernel. */
 uint64_t sw_rand_seed(void);

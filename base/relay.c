@@ -8,9 +8,10 @@
 #include <unistd.h>
 
 /*
- * The queue grows beyond this only if the owner keeps writing after relay_write has returned false.
+ * The limit of the write queue. It can be reached only if the owner keeps writing after relay_write
+ * has returned false.
  */
-enum { OUT_MAX = 64 << 20 };
+enum { WRITE_QUEUE_MAX = 64 << 20 };
 
 static void update_poll(struct relay *r);
 
@@ -58,6 +59,7 @@ static void write_output(struct relay *r)
 			continue;
 		if (n < 0 && errno == EAGAIN)
 			return;
+		/* After a write error, the rest of the queue is dropped. */
 		r->out_offset = n < 0 ? r->out.len : r->out_offset + (size_t)n;
 	}
 	sw_buf_reset(&r->out);
@@ -72,7 +74,7 @@ static void relay_on_poll(uv_poll_t *h, int status, int events)
 {
 	struct relay *r = container_of(h, struct relay, poll);
 
-	if (status < 0)
+	if (status < 0) /* let read and write discover the error */
 		events = UV_READABLE | UV_WRITABLE;
 	if ((events & UV_WRITABLE) != 0 && pending_bytes(r) > 0)
 		write_output(r);
@@ -101,7 +103,8 @@ int relay_open(struct relay *r, uv_loop_t *loop, int fd, bool read, const struct
 {
 	int rc;
 
-	*r = (struct relay){.fd = -1, .ops = ops, .reading = read, .out = SW_BUF_INIT(OUT_MAX)};
+	*r = (struct relay){
+		.fd = -1, .ops = ops, .reading = read, .out = SW_BUF_INIT(WRITE_QUEUE_MAX)};
 	rc = uv_poll_init(loop, &r->poll, fd);
 	if (rc != 0)
 		return sw_fail(err, SW_EUNSUPP, "file descriptor %d can't be polled: %s", fd,
@@ -136,12 +139,12 @@ void relay_resume(struct relay *r)
 
 bool relay_write(struct relay *r, const void *p, size_t n)
 {
-	size_t done = 0;
+	size_t offset = 0;
 
 	if (!relay_is_open(r) || r->half_close)
 		return true;
-	while (pending_bytes(r) == 0 && done < n) {
-		ssize_t written = write(r->fd, (const char *)p + done, n - done);
+	while (pending_bytes(r) == 0 && offset < n) {
+		ssize_t written = write(r->fd, (const char *)p + offset, n - offset);
 
 		if (written < 0 && errno == EINTR)
 			continue;
@@ -149,9 +152,9 @@ bool relay_write(struct relay *r, const void *p, size_t n)
 			return true;
 		if (written < 0)
 			break;
-		done += (size_t)written;
+		offset += (size_t)written;
 	}
-	if (done == n || !sw_buf_add(&r->out, (const char *)p + done, n - done))
+	if (offset == n || !sw_buf_add(&r->out, (const char *)p + offset, n - offset))
 		return true;
 	update_poll(r);
 	return false;

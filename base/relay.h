@@ -1,8 +1,8 @@
 /**
- * Reads and writes a pipe, terminal or socket on the loop, with bounded buffers and flow control in
- * both directions.
+ * Reads and writes a pipe, terminal or socket on an event loop, with bounded buffers and flow
+ * control in both directions.
  *
- * Embedded in its owner, whose memory must last until on_closed.
+ * A relay is embedded in its owner, which must not be freed before on_closed is called.
  */
 #pragma once
 
@@ -21,10 +21,10 @@ struct relay_ops {
 	 */
 	bool (*on_data)(struct relay *r, const void *p, size_t n);
 	/**
-	 * There is nothing more to read. Called once. `sys` is an errno, or 0 at the end of the
-	 * file.
+	 * There is nothing more to read. Called once. `sys_errno` is the read error, or 0 at the
+	 * end of the file.
 	 */
-	void (*on_eof)(struct relay *r, int sys);
+	void (*on_eof)(struct relay *r, int sys_errno);
 	/** Everything that was queued has been written. */
 	void (*on_drained)(struct relay *r);
 	/** Called last, when the file is closed. */
@@ -35,12 +35,15 @@ struct relay {
 	uv_poll_t poll;
 	int fd; /* owned by the relay; -1 unless the relay is open */
 	const struct relay_ops *ops;
-	/* `held`: on_data has refused `chunk`. `half_close`: relay_finish was called. */
-	bool reading, eof, held, closing, half_close;
-	size_t n; /* bytes of `chunk` that on_data has not accepted yet */
-	struct sw_buf out;
-	size_t out_offset; /* bytes of `out` that have been written */
-	char chunk[RELAY_CHUNK];
+	bool reading; /* opened for reading as well as writing */
+	bool eof;
+	bool held; /* on_data has refused `chunk`, so reading waits for relay_resume */
+	bool closing;
+	bool half_close;         /* relay_finish was called */
+	size_t n;                /* bytes of `chunk` that on_data has not accepted yet */
+	struct sw_buf out;       /* the write queue */
+	size_t out_offset;       /* bytes of `out` that have been written */
+	char chunk[RELAY_CHUNK]; /* the read buffer */
 };
 
 /**
@@ -51,7 +54,7 @@ struct relay {
 int relay_open(struct relay *r, uv_loop_t *loop, int fd, bool read, const struct relay_ops *ops,
 	       struct sw_error *err) SW_MUST_CHECK;
 bool relay_is_open(const struct relay *r);
-/** Whether the end of the file has been reached, or the file was not opened for reading. */
+/** Whether nothing more will be read: the file has ended, is closed, or is only for writing. */
 bool relay_is_finished(const struct relay *r);
 /** Whether the write queue is empty. */
 bool relay_is_drained(const struct relay *r);
@@ -62,7 +65,10 @@ void relay_resume(struct relay *r);
  * dropped if the other end is closed.
  */
 bool relay_write(struct relay *r, const void *p, size_t n);
-/** Closes the writing side when everything queued has been written. */
+/**
+ * Shuts down the writing side once everything queued has been written. A file that is not a socket
+ * is closed entirely.
+ */
 void relay_finish(struct relay *r);
 /**
  * Closes the file and later calls on_closed. Queued data is lost. Does nothing if the file is

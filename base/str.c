@@ -11,7 +11,7 @@ char *sw_shorten(const char *s, size_t max)
 {
 	if (strnlen(s, max + 1) <= max)
 		return sw_strdup(s);
-	while (max > 0 && (s[max] & 0xc0) == 0x80)
+	while (max > 0 && (s[max] & 0xc0) == 0x80) /* a UTF-8 continuation byte */
 		max--;
 	return sw_asprintf("%.*s…", (int)max, s);
 }
@@ -49,11 +49,11 @@ bool sw_parse_u64(const char *s, uint64_t hi, uint64_t *ret)
 char *sw_hex(const void *p, size_t n, char *out)
 {
 	static const char digits[] = "0123456789abcdef";
-	const uint8_t *b = p;
+	const uint8_t *bytes = p;
 
 	for (size_t i = 0; i < n; i++) {
-		out[2 * i] = digits[b[i] >> 4];
-		out[2 * i + 1] = digits[b[i] & 15];
+		out[2 * i] = digits[bytes[i] >> 4];
+		out[2 * i + 1] = digits[bytes[i] & 15];
 	}
 	out[2 * n] = 0;
 	return out;
@@ -72,7 +72,7 @@ static int hex_digit(char c)
 
 bool sw_unhex(const char *s, size_t n, void *out)
 {
-	uint8_t *b = out;
+	uint8_t *bytes = out;
 
 	if (strnlen(s, 2 * n + 1) < 2 * n)
 		return false;
@@ -81,7 +81,7 @@ bool sw_unhex(const char *s, size_t n, void *out)
 
 		if (hi < 0 || lo < 0)
 			return false;
-		b[i] = (uint8_t)(hi << 4 | lo);
+		bytes[i] = (uint8_t)(hi << 4 | lo);
 	}
 	return true;
 }
@@ -118,11 +118,11 @@ void *sw_unbase64(const char *s, size_t *ret_n)
 
 uint64_t sw_hash(const void *p, size_t n)
 {
-	const uint8_t *b = p;
+	const uint8_t *bytes = p;
 	uint64_t h = 0xcbf29ce484222325ULL;
 
 	for (size_t i = 0; i < n; i++)
-		h = (h ^ b[i]) * 0x100000001b3ULL;
+		h = (h ^ bytes[i]) * 0x100000001b3ULL;
 	h = (h ^ (h >> 32)) * 0xd6e8feb86659fd93ULL;
 	return h ^ (h >> 32);
 }

@@ -13,7 +13,7 @@ static inline bool sw_is_empty(const char *s)
 	return s == NULL || *s == 0;
 }
 
-/** The text after the prefix, or NULL if `s` does not begin with it. */
+/** Returns the text after the prefix, or NULL if `s` does not begin with it. */
 static inline const char *sw_after(const char *s, const char *prefix)
 {
 	size_t n = strlen(prefix);
@@ -40,12 +40,12 @@ bool sw_parse_u64(const char *s, uint64_t hi, uint64_t *ret);
 
 /** Writes n bytes as lower-case hex into out[2n + 1], and returns `out`. */
 char *sw_hex(const void *p, size_t n, char *out);
-/** Decodes 2n digits into n bytes. */
+/** Decodes 2n hex digits into n bytes. Returns false if `s` does not begin with that many. */
 bool sw_unhex(const char *s, size_t n, void *out);
 
 /** Encodes the bytes as standard, padded base64. The caller frees the result. */
 char *sw_base64(const void *p, size_t n);
-/** Returns NULL if `s` is not base64. */
+/** Decodes base64, or returns NULL if `s` is invalid. The caller frees the result. */
 void *sw_unbase64(const char *s, size_t *ret_n);
 
 /**
@@ -61,8 +61,8 @@ uint64_t sw_hash_str(const char *s);
  */
 bool sw_is_interface_name(const char *s);
 
-/** A NULL-terminated vector of owned strings. */
-char **sw_strv_add(char **v, const char *s); /* v may be NULL; returns the grown vector */
+/** A strv is a NULL-terminated vector of strings that it owns. NULL is an empty strv. */
+char **sw_strv_add(char **v, const char *s); /* copies `s`; returns the grown vector */
 size_t sw_strv_len(char *const *v);
 bool sw_strv_has(char *const *v, const char *s);
 void sw_strv_free(char **v);

@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+/* Returns the index of `key`, or the index at which it would be inserted. */
 static size_t find_index(const struct sw_strmap *m, const char *key, bool *ret_found)
 {
 	size_t lo = 0, hi = m->n;
@@ -11,13 +12,13 @@ static size_t find_index(const struct sw_strmap *m, const char *key, bool *ret_f
 	*ret_found = false;
 	while (lo < hi) {
 		size_t mid = (lo + hi) / 2;
-		int c = strcmp(m->entries[mid].key, key);
+		int order = strcmp(m->entries[mid].key, key);
 
-		if (c == 0) {
+		if (order == 0) {
 			*ret_found = true;
 			return mid;
 		}
-		if (c < 0)
+		if (order < 0)
 			lo = mid + 1;
 		else
 			hi = mid;

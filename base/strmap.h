@@ -1,4 +1,4 @@
-/** Small map from string to pointer, in key order. Keys are copied, values are not owned. */
+/** A small map from strings to pointers, in key order. Keys are copied; values are not owned. */
 #pragma once
 
 #include <stdbool.h>
@@ -23,4 +23,5 @@ void sw_strmap_fini(struct sw_strmap *m, void (*free_value)(void *));
 void *sw_strmap_set(struct sw_strmap *m, const char *key, void *value);
 void *sw_strmap_get(const struct sw_strmap *m, const char *key);
 bool sw_strmap_has(const struct sw_strmap *m, const char *key);
+/** Returns the removed value, or NULL. */
 void *sw_strmap_remove(struct sw_strmap *m, const char *key);

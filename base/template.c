@@ -1,4 +1,7 @@
-/* Templates are parsed and evaluated in a single pass, with limits on depth and work. */
+/*
+ * Templates are parsed and evaluated in a single pass, with limits on depth and work. As in Go,
+ * `dot` is the current value, which a template refers to as ".".
+ */
 #include "base/template.h"
 
 #include "base/json.h"
@@ -29,15 +32,16 @@ struct targets {
 	bool declares; /* := rather than = */
 };
 
+/* The state of one evaluation. */
 struct eval {
-	const char *begin, *p;
+	const char *begin, *p; /* the template's text, and the current position in it */
 	const struct template_rules *rules; /* NULL when rendering for display */
 	struct sw_buf *out;
 	struct sw_error *err;
 	unsigned depth;
 	size_t steps;
-	bool skip; /* inside a branch that is not taken */
-	const json_t *root;
+	bool skipping;                            /* inside a branch that is not taken */
+	const json_t *root;                       /* the template's data */
 	struct variable variables[MAX_VARIABLES]; /* those in scope, the innermost last */
 	size_t n_variables;
 };
@@ -101,6 +105,7 @@ static struct variable *find_variable(struct eval *e, const char *name)
 	return NULL;
 }
 
+/* Drops all variables except the first `n_outer`, which belong to enclosing scopes. */
 static void end_scope(struct eval *e, size_t n_outer)
 {
 	while (e->n_variables > n_outer)
@@ -131,7 +136,7 @@ static struct targets read_targets(struct eval *e)
 	return (struct targets){0};
 }
 
-/* Borrows the value. */
+/* Declares or assigns a variable. The caller keeps its reference to `value`. */
 static int set_variable(struct eval *e, const char *name, bool declares, json_t *value)
 {
 	struct variable *v;
@@ -146,7 +151,7 @@ static int set_variable(struct eval *e, const char *name, bool declares, json_t 
 	}
 	if ((v = find_variable(e, name)) == NULL)
 		return SW_EINVAL;
-	if (e->skip && !is_check_only(e))
+	if (e->skipping && !is_check_only(e))
 		return 0;
 	/*
 	 * When the template is only being checked, we can't tell which branches will be taken, so
@@ -166,7 +171,7 @@ static int eval_pipeline(struct eval *e, const json_t *dot, json_t **ret);
  * Whether the object stands for a Go struct, which is assumed if all its keys begin with a capital
  * letter. Other objects, such as labels, are maps, in which a missing key is not an error.
  */
-static bool has_fields(const json_t *v)
+static bool is_go_struct(const json_t *v)
 {
 	const char *key;
 	json_t *element;
@@ -179,17 +184,19 @@ static bool has_fields(const json_t *v)
 	return true;
 }
 
+/* Called when `v` has no field `name`. Returns 0 if that is not an error. */
 static int check_missing_field(struct eval *e, const json_t *v, const char *name)
 {
-	if (e->rules == NULL && !e->skip && has_fields(v))
+	if (e->rules == NULL && !e->skipping && is_go_struct(v))
 		return fail_at(e, "can't evaluate field %.64s", name);
 	if (json_is_null(v) && is_check_only(e))
 		return 0; /* the value is not known yet */
-	if (e->rules == NULL || (e->skip && !is_check_only(e)))
+	if (e->rules == NULL || (e->skipping && !is_check_only(e)))
 		return 0;
 	return fail_at(e, "can't evaluate field %.64s", name);
 }
 
+/* Follows a path such as .Spec.Name, which may be empty, starting at the value `from`. */
 static int eval_field_path(struct eval *e, const json_t *from, json_t **ret)
 {
 	const json_t *v = from;
@@ -308,7 +315,7 @@ static int eval_operand(struct eval *e, const json_t *dot, json_t **ret)
 	return fail_at(e, "expected a value");
 }
 
-static bool is_lookup(const struct eval *e, const char *name)
+static bool is_lookup_function(const struct eval *e, const char *name)
 {
 	const char *const *lookup = e->rules != NULL ? e->rules->lookups : NULL;
 
@@ -324,7 +331,7 @@ static int call_lookup(struct eval *e, const char *name, json_t *const *args, si
 
 	if (n != 1 || !(json_is_string(args[0]) || (json_is_null(args[0]) && is_check_only(e))))
 		return fail_at(e, "%s: expected one string", name);
-	if (e->skip || is_check_only(e)) {
+	if (e->skipping || is_check_only(e)) {
 		*ret = json_string("");
 		return 0;
 	}
@@ -343,7 +350,7 @@ static int apply_function(struct eval *e, const char *name, json_t *const *args,
 {
 	const struct template_function *f = template_function(name);
 
-	if (is_lookup(e, name))
+	if (is_lookup_function(e, name))
 		return call_lookup(e, name, args, n, ret);
 	if (f == NULL)
 		return fail_at(e, "function \"%s\" not defined", name);
@@ -360,7 +367,7 @@ static int apply_function(struct eval *e, const char *name, json_t *const *args,
 		e->steps += count_steps(*ret);
 		return 0;
 	}
-	if (!e->skip && !is_check_only(e))
+	if (!e->skipping && !is_check_only(e))
 		return fail_at(e, "invalid arguments for %s", name);
 	*ret = json_null(); /* the arguments may be placeholders */
 	return 0;
@@ -371,32 +378,33 @@ static bool ends_arguments(const char *p)
 	return *p == 0 || strchr("|)}", *p) != NULL || sw_after(p, "-}}") != NULL;
 }
 
+/* `piped` is the value from the left of a |, or NULL. It becomes the last argument. */
 static int eval_call(struct eval *e, const json_t *dot, json_t *piped, json_t **ret)
 {
 	const char *begin = e->p, *end;
 	json_t *args[TEMPLATE_MAX_ARGS + 1];
 	char name[32];
-	size_t n = 0, len = 0;
+	size_t n_args = 0, name_len = 0;
 	int rc = 0;
 
-	while (len < sizeof name - 1 && isalpha((unsigned char)e->p[len]))
-		len++;
-	memcpy(name, e->p, len);
-	name[len] = 0;
-	e->p += len;
-	for (skip_spaces(e); rc == 0 && n < TEMPLATE_MAX_ARGS && !ends_arguments(e->p);
+	while (name_len < sizeof name - 1 && isalpha((unsigned char)e->p[name_len]))
+		name_len++;
+	memcpy(name, e->p, name_len);
+	name[name_len] = 0;
+	e->p += name_len;
+	for (skip_spaces(e); rc == 0 && n_args < TEMPLATE_MAX_ARGS && !ends_arguments(e->p);
 	     skip_spaces(e))
-		if ((rc = eval_operand(e, dot, &args[n])) == 0)
-			n++;
+		if ((rc = eval_operand(e, dot, &args[n_args])) == 0)
+			n_args++;
 	if (rc == 0 && piped != NULL)
-		args[n++] = json_incref(piped);
+		args[n_args++] = json_incref(piped);
 	end = e->p;
 	if (rc == 0) {
 		e->p = begin; /* the position for error messages */
-		rc = apply_function(e, name, args, n, ret);
+		rc = apply_function(e, name, args, n_args, ret);
 		e->p = end;
 	}
-	for (size_t i = 0; i < n; i++)
+	for (size_t i = 0; i < n_args; i++)
 		json_decref(args[i]);
 	return rc;
 }
@@ -454,7 +462,7 @@ static int eval_assignment(struct eval *e, const json_t *dot, const struct targe
 	return 0;
 }
 
-static int close_action(struct eval *e)
+static int read_action_end(struct eval *e)
 {
 	skip_spaces(e);
 	if (strncmp(e->p, "-}}", 3) == 0) {
@@ -468,49 +476,50 @@ static int close_action(struct eval *e)
 	return 0;
 }
 
+/* Evaluates a block if it is `taken`, and otherwise only parses it. */
 static int eval_branch(struct eval *e, const json_t *dot, bool taken, const char **ret_keyword)
 {
-	bool was_skipping = e->skip;
+	bool was_skipping = e->skipping;
 	int rc;
 
-	e->skip = was_skipping || !taken;
+	e->skipping = was_skipping || !taken;
 	rc = eval_block(e, dot, ret_keyword);
-	e->skip = was_skipping;
+	e->skipping = was_skipping;
 	return rc;
 }
 
 /* The condition of an `else if` is not evaluated if an earlier branch was taken. */
-static int eval_condition(struct eval *e, const json_t *dot, bool taken, bool *ret)
+static int eval_condition(struct eval *e, const json_t *dot, bool earlier_taken, bool *ret)
 {
 	const struct targets targets = read_targets(e);
-	bool was_skipping = e->skip;
+	bool was_skipping = e->skipping;
 	json_t *v;
 	int rc;
 
-	e->skip = was_skipping || taken;
+	e->skipping = was_skipping || earlier_taken;
 	rc = eval_assignment(e, dot, &targets, &v);
-	e->skip = was_skipping;
+	e->skipping = was_skipping;
 	if (rc != 0)
 		return rc;
 	*ret = template_is_true(v);
 	json_decref(v);
-	return close_action(e);
+	return read_action_end(e);
 }
 
 static int eval_if(struct eval *e, const json_t *dot)
 {
 	const char *keyword = "";
-	bool taken = false, is_true;
+	bool any_taken = false, is_true;
 	int rc;
 
 	do {
-		if ((rc = eval_condition(e, dot, taken, &is_true)) != 0 ||
-		    (rc = eval_branch(e, dot, is_true && !taken, &keyword)) != 0)
+		if ((rc = eval_condition(e, dot, any_taken, &is_true)) != 0 ||
+		    (rc = eval_branch(e, dot, is_true && !any_taken, &keyword)) != 0)
 			return rc;
-		taken |= is_true;
+		any_taken |= is_true;
 	} while (sw_streq(keyword, "else if"));
 	if (sw_streq(keyword, "else"))
-		rc = eval_branch(e, dot, !taken, &keyword);
+		rc = eval_branch(e, dot, !any_taken, &keyword);
 	return rc == 0 && !sw_streq(keyword, "end") ? fail_at(e, "{{if}} without {{end}}") : rc;
 }
 
@@ -525,7 +534,7 @@ static int eval_with(struct eval *e, const json_t *dot)
 	if (rc != 0)
 		return rc;
 	is_true = template_is_true(v);
-	rc = close_action(e);
+	rc = read_action_end(e);
 	if (rc == 0)
 		rc = eval_branch(e, v, is_true, &keyword);
 	if (rc == 0 && sw_streq(keyword, "else"))
@@ -557,8 +566,8 @@ static char **sorted_keys(json_t *v)
 }
 
 /*
- * Evaluates the body of a loop once. The last variable gets the element, and the one before it the
- * key.
+ * Evaluates the body of a loop once. A single loop variable gets the element; with two, the first
+ * gets the key or index.
  */
 static int eval_iteration(struct eval *e, const struct targets *targets, json_t *key,
 			  json_t *element, bool taken, const char **ret_keyword)
@@ -584,10 +593,10 @@ static int eval_range(struct eval *e, const json_t *dot)
 	size_t n = 0;
 	int rc;
 
-	if ((rc = eval_pipeline(e, dot, &v)) != 0 || (rc = close_action(e)) != 0)
+	if ((rc = eval_pipeline(e, dot, &v)) != 0 || (rc = read_action_end(e)) != 0)
 		return rc;
 	body = e->p;
-	if (!e->skip && !is_check_only(e)) {
+	if (!e->skipping && !is_check_only(e)) {
 		keys = sorted_keys(v);
 		n = keys != NULL ? json_object_size(v) : json_array_size(v);
 	}
@@ -617,9 +626,9 @@ static int eval_output(struct eval *e, const json_t *dot)
 
 	if (rc != 0)
 		return rc;
-	if (!e->skip && targets.n == 0)
+	if (!e->skipping && targets.n == 0)
 		template_format(v, e->out, 0);
-	return close_action(e);
+	return read_action_end(e);
 }
 
 static const char *read_keyword(struct eval *e)
@@ -637,11 +646,11 @@ static const char *read_keyword(struct eval *e)
 	return NULL;
 }
 
-static bool accept_keyword(struct eval *e, const char *wanted)
+static bool accept_keyword(struct eval *e, const char *expected)
 {
 	const char *start = e->p, *keyword = read_keyword(e);
 
-	if (keyword != NULL && sw_streq(keyword, wanted))
+	if (keyword != NULL && sw_streq(keyword, expected))
 		return true;
 	e->p = start;
 	return false;
@@ -654,7 +663,7 @@ static int skip_comment(struct eval *e)
 	if (end == NULL)
 		return fail_at(e, "unclosed comment");
 	e->p = end + 2;
-	return close_action(e);
+	return read_action_end(e);
 }
 
 static int eval_action(struct eval *e, const json_t *dot, const char **ret_keyword)
@@ -688,12 +697,12 @@ static int eval_action(struct eval *e, const json_t *dot, const char **ret_keywo
 		*ret_keyword = "else if";
 		return 0;
 	}
-	return close_action(e);
+	return read_action_end(e);
 }
 
 /*
  * Evaluates up to the end of the text or the next {{else}} or {{end}}. Sets *ret_keyword to the
- * keyword that ended the block.
+ * keyword that ended the block: "else", "else if", "end", or "" at the end of the text.
  */
 static int eval_block(struct eval *e, const json_t *dot, const char **ret_keyword)
 {
@@ -704,22 +713,24 @@ static int eval_block(struct eval *e, const json_t *dot, const char **ret_keywor
 	if (++e->depth > TEMPLATE_MAX_DEPTH)
 		return fail_at(e, "nested too deeply");
 	while (rc == 0 && *e->p != 0 && **ret_keyword == 0) {
-		const char *open = strstr(e->p, "{{");
-		size_t n = open != NULL ? (size_t)(open - e->p) : strlen(e->p);
+		const char *action = strstr(e->p, "{{");
+		size_t text_len = action != NULL ? (size_t)(action - e->p) : strlen(e->p);
 
-		e->steps += 1 + n / STEP_BYTES;
+		e->steps += 1 + text_len / STEP_BYTES;
 		if (e->steps > MAX_STEPS || e->out->overflow)
 			return fail_at(e, "too long");
-		if (!e->skip) {
-			size_t keep = n;
+		if (!e->skipping) {
+			size_t trimmed_len = text_len;
 
-			if (open != NULL && open[2] == '-' && isspace((unsigned char)open[3]))
-				while (keep > 0 && isspace((unsigned char)e->p[keep - 1]))
-					keep--;
-			sw_buf_add(e->out, e->p, keep);
+			/* "{{- " trims the whitespace before it. */
+			if (action != NULL && action[2] == '-' && isspace((unsigned char)action[3]))
+				while (trimmed_len > 0 &&
+				       isspace((unsigned char)e->p[trimmed_len - 1]))
+					trimmed_len--;
+			sw_buf_add(e->out, e->p, trimmed_len);
 		}
-		e->p += n;
-		if (open == NULL)
+		e->p += text_len;
+		if (action == NULL)
 			break;
 		e->p += 2;
 		rc = eval_action(e, dot, ret_keyword);

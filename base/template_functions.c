@@ -75,19 +75,19 @@ static char *value_text(const json_t *v)
 
 json_t *template_string(const char *s, size_t n)
 {
-	/* File contents need not be valid UTF-8. */
+	/* Secrets and configs, which templates can include, need not be valid UTF-8. */
 	json_t *v = json_stringn_nocheck(s, n);
 
 	return v != NULL ? v : json_string("");
 }
 
-static json_t *change_case(const json_t *v, int (*fn)(int), bool initials_only)
+static json_t *change_case(const json_t *v, int (*convert)(int), bool initials_only)
 {
 	sw_autofree char *s = value_text(v);
 
 	for (size_t i = 0; s[i] != 0; i++)
 		if (!initials_only || i == 0 || s[i - 1] == ' ')
-			s[i] = (char)fn((unsigned char)s[i]);
+			s[i] = (char)convert((unsigned char)s[i]);
 	return template_string(s, strlen(s));
 }
 
@@ -144,42 +144,43 @@ static json_t *fn_print(json_t *const *args, size_t n)
 }
 
 /*
- * Formats one conversion, such as "%-5s". Its flags and width are kept, and the value's type
- * decides the conversion.
+ * Appends `v` as the conversion at `p` specifies, such as "%-5s", and returns the text after the
+ * conversion. Every verb other than %d and %q is treated as %s. `v` is NULL if the argument is
+ * missing.
  */
 static const char *format_conversion(const char *p, const json_t *v, struct sw_buf *b)
 {
 	char spec[16] = "%";
-	size_t n = 1 + strspn(p + 1, "-+ 0"), width = strspn(p + n, "0123456789");
+	size_t len = 1 + strspn(p + 1, "-+ 0"), width_digits = strspn(p + len, "0123456789");
 	sw_autofree char *text = NULL, *out = NULL;
 
-	if (n + width > 6 || p[n + width] == 0) {
+	if (len + width_digits > 6 || p[len + width_digits] == 0) {
 		sw_buf_adds(b, "%!(BADFORMAT)");
-		return p + n + width;
+		return p + len + width_digits;
 	}
-	memcpy(spec, p, n + width);
-	n += width;
+	memcpy(spec, p, len + width_digits);
+	len += width_digits;
 	if (v == NULL) {
-		sw_buf_addf(b, "%%!%c(MISSING)", p[n]);
-	} else if (p[n] == 'd' && json_is_integer(v)) {
-		snprintf(spec + n, sizeof spec - n, "lld");
+		sw_buf_addf(b, "%%!%c(MISSING)", p[len]);
+	} else if (p[len] == 'd' && json_is_integer(v)) {
+		snprintf(spec + len, sizeof spec - len, "lld");
 		out = sw_asprintf(spec, (long long)json_integer_value(v));
-	} else if (p[n] == 'q') {
+	} else if (p[len] == 'q') {
 		out = dump_json(v);
 	} else {
-		snprintf(spec + n, sizeof spec - n, "s");
+		snprintf(spec + len, sizeof spec - len, "s");
 		text = value_text(v);
 		out = sw_asprintf(spec, text);
 	}
 	sw_buf_adds(b, out != NULL ? out : "");
-	return p + n + 1;
+	return p + len + 1;
 }
 
 static json_t *fn_printf(json_t *const *args, size_t n)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEMPLATE_MAX_VALUE);
 	sw_autofree char *format = value_text(args[0]);
-	size_t next = 1;
+	size_t next_arg = 1;
 
 	for (const char *p = format; *p != 0;) {
 		if (*p != '%') {
@@ -188,8 +189,8 @@ static json_t *fn_printf(json_t *const *args, size_t n)
 			sw_buf_addc(&b, '%');
 			p += 2;
 		} else {
-			p = format_conversion(p, next < n ? args[next] : NULL, &b);
-			next++;
+			p = format_conversion(p, next_arg < n ? args[next_arg] : NULL, &b);
+			next_arg++;
 		}
 	}
 	return template_string(sw_buf_str(&b), b.len);
@@ -218,8 +219,9 @@ static json_t *fn_split(json_t *const *args, size_t n)
 	const char *p = s;
 
 	(void)n;
-	for (const char *hit; sep[0] != 0 && (hit = strstr(p, sep)) != NULL; p = hit + strlen(sep))
-		json_array_append_new(list, template_string(p, (size_t)(hit - p)));
+	for (const char *match; sep[0] != 0 && (match = strstr(p, sep)) != NULL;
+	     p = match + strlen(sep))
+		json_array_append_new(list, template_string(p, (size_t)(match - p)));
 	json_array_append_new(list, template_string(p, strlen(p)));
 	return list;
 }

@@ -1,11 +1,12 @@
-/** Template values and built-in functions. This header is private to template.c. */
+/** Template values and built-in functions. Only the template module includes this header. */
 #pragma once
 
 #include "base/buf.h"
 
 #include <jansson.h>
 
-enum { TEMPLATE_MAX_DEPTH = 16, TEMPLATE_MAX_ARGS = 8, TEMPLATE_MAX_VALUE = 1 << 20 };
+enum { TEMPLATE_MAX_DEPTH = 16, TEMPLATE_MAX_ARGS = 8 };
+enum { TEMPLATE_MAX_VALUE = 1 << 20 }; /* the length of a string value, in bytes */
 
 struct template_function {
 	const char *name;
@@ -20,8 +21,9 @@ const struct template_function *template_function(const char *name);
 /** As in Go, everything is true except false, zero, null and empty values. */
 bool template_is_true(const json_t *v);
 /**
- * Prints like Go's %v: plain strings, maps as map[k:v], lists as [a b]. Callers pass a depth of 0.
+ * Appends `v` as Go's %v prints it: strings without quotes, maps as map[k:v], lists as [a b].
+ * Callers pass a depth of 0.
  */
 void template_format(const json_t *v, struct sw_buf *b, unsigned depth);
-/** Returns a new reference. */
+/** Returns a new JSON string, which may contain any bytes. */
 json_t *template_string(const char *s, size_t n);

@@ -10,10 +10,13 @@
 #include <stdio.h>
 #include <strings.h>
 
+#define NEAR_INT64_MAX 9.2e18 /* a double up to this value fits in an int64_t */
+
 static const struct {
 	const char *name;
 	double ns;
 } duration_units[] = {
+	/* Like Go, this accepts both the micro sign and the Greek letter mu. */
 	{"ns", 1},   {"us", 1e3}, {"µs", 1e3}, {"μs", 1e3},
 	{"ms", 1e6}, {"s", 1e9},  {"m", 6e10}, {"h", 3.6e12},
 };
@@ -53,7 +56,7 @@ static const char *parse_duration_unit(const char *p, double *ret_ns)
 bool unit_duration(const char *s, int64_t *ret_ns)
 {
 	bool negative = *s == '-';
-	double total = 0, value, unit;
+	double total_ns = 0, value, unit_ns;
 
 	if (*s == '-' || *s == '+')
 		s++;
@@ -66,19 +69,19 @@ bool unit_duration(const char *s, int64_t *ret_ns)
 	while (*s) {
 		s = parse_decimal(s, &value);
 		if (s)
-			s = parse_duration_unit(s, &unit);
+			s = parse_duration_unit(s, &unit_ns);
 		if (s == NULL)
 			return false;
-		total += value * unit;
-		if (total > 9.2e18)
+		total_ns += value * unit_ns;
+		if (total_ns > NEAR_INT64_MAX)
 			return false;
 	}
-	*ret_ns = (int64_t)llround(negative ? -total : total);
+	*ret_ns = (int64_t)llround(negative ? -total_ns : total_ns);
 	return true;
 }
 
-/* Formats a value in units of 10^-decimals without trailing zeros: "1.5". */
-static size_t fraction_text(uint64_t v, int decimals, char *out, size_t n)
+/* Formats v / 10^decimals without trailing zeros, such as "1.5". Returns the length. */
+static size_t format_fraction(uint64_t v, int decimals, char *out, size_t n)
 {
 	uint64_t scale = 1;
 	size_t len;
@@ -88,7 +91,7 @@ static size_t fraction_text(uint64_t v, int decimals, char *out, size_t n)
 	len = (size_t)snprintf(out, n, "%llu.%0*llu", (unsigned long long)(v / scale), decimals,
 			       (unsigned long long)(v % scale));
 	if (decimals == 0)
-		len -= 2;
+		len -= 2; /* drops ".0" */
 	while (decimals > 0 && out[len - 1] == '0')
 		len--;
 	if (out[len - 1] == '.')
@@ -120,8 +123,8 @@ void unit_duration_text(int64_t ns, char out[40])
 	if (seconds >= 60)
 		len += (size_t)snprintf(out + len, 40 - len, "%llum",
 					(unsigned long long)(seconds / 60 % 60));
-	len += fraction_text(seconds >= 60 ? abs_ns % 60000000000 : abs_ns, decimals, out + len,
-			     40 - len);
+	len += format_fraction(seconds >= 60 ? abs_ns % 60000000000 : abs_ns, decimals, out + len,
+			       40 - len);
 	snprintf(out + len, 40 - len, "%s", unit);
 }
 
@@ -166,7 +169,7 @@ bool unit_bytes(const char *s, unsigned base, int64_t *ret)
 		return false;
 	for (unsigned i = 0; i < exponent; i++)
 		value *= base;
-	if (value > 9.2e18 || (negative && value > 0))
+	if (value > NEAR_INT64_MAX || (negative && value > 0))
 		return false;
 	*ret = (int64_t)value;
 	return true;
@@ -176,7 +179,7 @@ bool unit_bytes(const char *s, unsigned base, int64_t *ret)
 bool unit_nano_cpus(const char *s, int64_t *ret)
 {
 	int64_t v = 0;
-	int decimals = -1;
+	int decimals = -1; /* digits read after the point; -1 before the point */
 	bool negative = *s == '-', has_digit = false;
 
 	if (*s == '-' || *s == '+')
@@ -217,6 +220,7 @@ bool unit_bool(const char *s, bool *ret)
 	return false;
 }
 
+/* Skips a prefix such as 0x, and returns the base that it stands for. */
 static unsigned parse_base_prefix(const char **s)
 {
 	const char *p = *s;
@@ -299,10 +303,10 @@ bool unit_float(const char *s, double *ret)
 }
 
 /*
- * The shortest text that reads back as v, in Go's %v form: with an exponent only for very large or
- * very small values.
+ * Writes the shortest text that parses back to `v`. Like Go's %v, it uses an exponent only for very
+ * large or very small values.
  */
-static void float_text(double v, char out[64])
+static void format_float(double v, char out[64])
 {
 	char digits[40];
 	int precision = 1;
@@ -333,7 +337,7 @@ bool unit_number_text(const char *s, char out[64])
 	}
 	if (!is_float_text(s) || !unit_float(s, &v))
 		return false;
-	float_text(v, out);
+	format_float(v, out);
 	return true;
 }
 
@@ -367,7 +371,7 @@ char **unit_words(const char *s)
 
 	for (;;) {
 		struct sw_buf b = SW_BUF_INIT(4 << 20);
-		bool closed;
+		bool quotes_closed;
 
 		s += strspn(s, word_separators);
 		if (*s == '#') {
@@ -376,11 +380,11 @@ char **unit_words(const char *s)
 		}
 		if (*s == 0)
 			return words;
-		closed = parse_word(&s, &b);
-		if (closed)
+		quotes_closed = parse_word(&s, &b);
+		if (quotes_closed)
 			words = sw_strv_add(words, sw_buf_str(&b));
 		sw_buf_fini(&b);
-		if (!closed) {
+		if (!quotes_closed) {
 			sw_strv_free(words);
 			return NULL;
 		}
@@ -389,12 +393,12 @@ char **unit_words(const char *s)
 
 unsigned unit_edit_distance(const char *a, const char *b)
 {
-	enum { LENGTH_MAX = 40 };
+	enum { LENGTH_MAX = 40, NOT_SIMILAR = 100 };
 	size_t n = strlen(a), m = strlen(b);
 	unsigned d[LENGTH_MAX + 1][LENGTH_MAX + 1]; /* the distances between all prefixes */
 
 	if (n > LENGTH_MAX || m > LENGTH_MAX)
-		return 100;
+		return NOT_SIMILAR;
 	for (size_t j = 0; j <= m; j++)
 		d[0][j] = (unsigned)j;
 	for (size_t i = 1; i <= n; i++) {

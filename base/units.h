@@ -1,6 +1,6 @@
 /**
- * Parsers for the value formats of stack files and options: durations, sizes, numbers, booleans,
- * words.
+ * Parsers for the values in stack files and options: durations, sizes, numbers, booleans and shell
+ * words. The parsers return false if the text is invalid.
  */
 #pragma once
 

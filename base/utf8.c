@@ -10,29 +10,30 @@ static bool is_utf8(const char *text, size_t n)
 	return j != NULL;
 }
 
-int sw_utf8_check(const char *text, const char *what, struct sw_error *err)
+int sw_utf8_check(const char *text, const char *description, struct sw_error *err)
 {
-	return is_utf8(text, strlen(text)) ? 0
-					   : sw_fail(err, SW_EINVAL, "%s is not valid UTF-8", what);
+	return is_utf8(text, strlen(text))
+		       ? 0
+		       : sw_fail(err, SW_EINVAL, "%s is not valid UTF-8", description);
 }
 
-int sw_utf8_check_args(char *const *args, size_t n, const char *what, struct sw_error *err)
+int sw_utf8_check_args(char *const *args, size_t n, const char *description, struct sw_error *err)
 {
 	for (size_t i = 0; i < n; i++)
 		if (!is_utf8(args[i], strlen(args[i])))
 			return sw_fail(err, SW_EINVAL, "argument %zu of %s is not valid UTF-8",
-				       i + 1, what);
+				       i + 1, description);
 	return 0;
 }
 
 int sw_utf8_check_variable(const char *variable, struct sw_error *err)
 {
-	size_t n = strcspn(variable, "=");
+	size_t name_len = strcspn(variable, "=");
 
-	if (!is_utf8(variable, n))
+	if (!is_utf8(variable, name_len))
 		return sw_fail(err, SW_EINVAL, "a variable's name is not valid UTF-8");
-	if (!is_utf8(variable + n, strlen(variable + n)))
-		return sw_fail(err, SW_EINVAL, "variable %.*s is not valid UTF-8", (int)n,
+	if (!is_utf8(variable + name_len, strlen(variable + name_len)))
+		return sw_fail(err, SW_EINVAL, "variable %.*s is not valid UTF-8", (int)name_len,
 			       variable);
 	return 0;
 }

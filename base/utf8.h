@@ -10,13 +10,16 @@
 
 #include <stddef.h>
 
-/** Checks one string. The error message is `what` followed by "is not valid UTF-8". */
-int sw_utf8_check(const char *text, const char *what, struct sw_error *err) SW_MUST_CHECK;
+/** Checks one string. The error message is `description` followed by "is not valid UTF-8". */
+int sw_utf8_check(const char *text, const char *description, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Checks `n` arguments. The error message gives the position of the invalid one, counting from 1,
- * and `what` they belong to, such as "the command".
+ * and the `description` of the whole list, such as "the command".
  */
-int sw_utf8_check_args(char *const *args, size_t n, const char *what,
+int sw_utf8_check_args(char *const *args, size_t n, const char *description,
 		       struct sw_error *err) SW_MUST_CHECK;
-/** Checks "NAME=VALUE". The message includes the name, provided that the name itself is valid. */
+/**
+ * Checks an environment variable, "NAME=VALUE". The message includes the name, provided that the
+ * name itself is valid.
+ */
 int sw_utf8_check_variable(const char *variable, struct sw_error *err) SW_MUST_CHECK;

@@ -6,8 +6,9 @@
 
 #include <ctype.h>
 
-enum { HEADER_SIZE = 44, MAX_TIMES = 4000, MAX_TYPES = 256, DAY = 86400 };
+enum { HEADER_SIZE = 44, TYPE_SIZE = 6, MAX_TIMES = 4000, MAX_TYPES = 256, DAY_SECONDS = 86400 };
 
+/* A change of the zone's offset, which RFC 8536 calls a transition. */
 struct change {
 	int64_t time;   /* seconds since 1970 */
 	int32_t offset; /* seconds east of UTC after the change */
@@ -15,36 +16,37 @@ struct change {
 
 /*
  * A yearly clock change, such as "the second Sunday of March at 02:00". Week 5 means the last week,
- * day 0 is Sunday, and `second` counts from midnight.
+ * and weekday 0 is Sunday.
  */
 struct rule {
-	int month, week, day;
-	int32_t second;
+	int month, week, weekday;
+	int32_t time_of_day; /* seconds since midnight */
 };
 
 struct sw_zone {
 	int32_t initial_offset; /* applies until the first change */
 	struct change *changes;
-	size_t n;
+	size_t n_changes;
 	/* The file's footer gives the rule for all times after the last change. */
 	bool has_footer, has_dst;
-	int32_t standard, daylight; /* seconds east of UTC */
-	/* when summer time begins and ends, in the local time before each change */
-	struct rule begins, ends;
+	int32_t standard_offset, dst_offset; /* seconds east of UTC; DST is daylight saving time */
+	/* Each is given in the local time that is in force before the change. */
+	struct rule dst_start, dst_end;
 };
 
 /* ---- the file ---- */
 
-static uint32_t be32(const uint8_t *p)
+static uint32_t read_be32(const uint8_t *p)
 {
 	return (uint32_t)p[0] << 24 | (uint32_t)p[1] << 16 | (uint32_t)p[2] << 8 | p[3];
 }
 
-static int64_t be64(const uint8_t *p)
+static int64_t read_be64(const uint8_t *p)
 {
-	return (int64_t)((uint64_t)be32(p) << 32 | be32(p + 4));
+	return (int64_t)((uint64_t)read_be32(p) << 32 | read_be32(p + 4));
 }
 
+/* How many records of each kind follow a header: isutcnt, isstdcnt and so on in RFC 8536. */
 struct counts {
 	size_t isut, isstd, leap, times, types, chars;
 };
@@ -53,41 +55,42 @@ static bool read_counts(const uint8_t *p, size_t n, struct counts *c)
 {
 	if (n < HEADER_SIZE || memcmp(p, "TZif", 4) != 0)
 		return false;
-	*c = (struct counts){be32(p + 20), be32(p + 24), be32(p + 28),
-			     be32(p + 32), be32(p + 36), be32(p + 40)};
+	*c = (struct counts){read_be32(p + 20), read_be32(p + 24), read_be32(p + 28),
+			     read_be32(p + 32), read_be32(p + 36), read_be32(p + 40)};
 	return c->isut <= MAX_TYPES && c->isstd <= MAX_TYPES && c->leap <= MAX_TIMES &&
 	       c->times <= MAX_TIMES && c->types > 0 && c->types <= MAX_TYPES &&
 	       c->chars <= SW_ZONE_MAX_FILE;
 }
 
-/* `width` is the size of one timestamp: 4 or 8 bytes. */
-static size_t body_size(const struct counts *c, size_t width)
+/* `time_size` is the size of one timestamp: 4 or 8 bytes. */
+static size_t body_size(const struct counts *c, size_t time_size)
 {
-	return c->times * (width + 1) + c->types * 6 + c->chars + c->leap * (width + 4) + c->isstd +
-	       c->isut;
+	return c->times * (time_size + 1) + c->types * TYPE_SIZE + c->chars +
+	       c->leap * (time_size + 4) + c->isstd + c->isut;
 }
 
 static bool read_body(struct sw_zone *z, const uint8_t *p, const struct counts *c)
 {
 	const uint8_t *type_index = p + c->times * 8, *types = type_index + c->times;
 
-	z->initial_offset = (int32_t)be32(types);
+	z->initial_offset = (int32_t)read_be32(types);
 	z->changes = sw_new_n(struct change, c->times + 1);
 	for (size_t i = 0; i < c->times; i++) {
 		if (type_index[i] >= c->types)
 			return false;
-		z->changes[i] = (struct change){be64(p + i * 8),
-						(int32_t)be32(types + (size_t)type_index[i] * 6)};
+		z->changes[i] = (struct change){
+			read_be64(p + i * 8),
+			(int32_t)read_be32(types + (size_t)type_index[i] * TYPE_SIZE)};
 		if (i > 0 && z->changes[i].time <= z->changes[i - 1].time)
 			return false;
 	}
 	for (size_t i = 0; i < c->types; i++) {
-		int32_t offset = (int32_t)be32(types + i * 6);
+		int32_t offset = (int32_t)read_be32(types + i * TYPE_SIZE);
 
 		if (offset < -26 * 3600 || offset > 26 * 3600)
 			return false;
 	}
-	z->n = c->times;
+	z->n_changes = c->times;
 	return true;
 }
 
@@ -116,7 +119,7 @@ static bool parse_number(struct cursor *c, int max, int *ret)
 }
 
 /* Skips a zone abbreviation, such as EST or <+0330>. */
-static bool skip_name(struct cursor *c)
+static bool skip_abbreviation(struct cursor *c)
 {
 	const char *from = c->p;
 
@@ -130,7 +133,7 @@ static bool skip_name(struct cursor *c)
 	return c->p > from;
 }
 
-/* Parses [+-]hh[:mm[:ss]]. */
+/* Parses [+-]hh[:mm[:ss]] into seconds. RFC 8536 allows up to 167 hours. */
 static bool parse_time(struct cursor *c, int32_t *ret)
 {
 	int h, m = 0, s = 0;
@@ -145,13 +148,14 @@ static bool parse_time(struct cursor *c, int32_t *ret)
 	return true;
 }
 
+/* Parses ",Mmonth.week.weekday[/time]". */
 static bool parse_rule(struct cursor *c, struct rule *r)
 {
-	r->second = 2 * 3600;
+	r->time_of_day = 2 * 3600; /* POSIX's default */
 	return accept_char(c, ',') && accept_char(c, 'M') && parse_number(c, 12, &r->month) &&
 	       r->month > 0 && accept_char(c, '.') && parse_number(c, 5, &r->week) && r->week > 0 &&
-	       accept_char(c, '.') && parse_number(c, 6, &r->day) &&
-	       (!accept_char(c, '/') || parse_time(c, &r->second));
+	       accept_char(c, '.') && parse_number(c, 6, &r->weekday) &&
+	       (!accept_char(c, '/') || parse_time(c, &r->time_of_day));
 }
 
 /*
@@ -161,25 +165,25 @@ static bool parse_rule(struct cursor *c, struct rule *r)
 static void read_footer(struct sw_zone *z, const char *p, size_t n)
 {
 	struct cursor c = {p, p + n};
-	int32_t west;
+	int32_t seconds_west;
 
-	if (!accept_char(&c, '\n') || !skip_name(&c) || !parse_time(&c, &west))
+	if (!accept_char(&c, '\n') || !skip_abbreviation(&c) || !parse_time(&c, &seconds_west))
 		return;
-	z->standard = -west;
-	z->daylight = z->standard + 3600;
+	z->standard_offset = -seconds_west;
+	z->dst_offset = z->standard_offset + 3600;
 	if (accept_char(&c, '\n')) {
 		z->has_footer = true;
 		return;
 	}
-	if (!skip_name(&c))
+	if (!skip_abbreviation(&c))
 		return;
 	if (c.p < c.end && *c.p != ',') {
-		if (!parse_time(&c, &west))
+		if (!parse_time(&c, &seconds_west))
 			return;
-		z->daylight = -west;
+		z->dst_offset = -seconds_west;
 	}
-	z->has_footer = z->has_dst =
-		parse_rule(&c, &z->begins) && parse_rule(&c, &z->ends) && accept_char(&c, '\n');
+	z->has_footer = z->has_dst = parse_rule(&c, &z->dst_start) && parse_rule(&c, &z->dst_end) &&
+				     accept_char(&c, '\n');
 }
 
 int sw_zone_parse(const void *p, size_t n, struct sw_zone **ret, struct sw_error *err)
@@ -228,27 +232,28 @@ void sw_zone_free(struct sw_zone *z)
 /* Returns the local time at which the rule takes effect in `year`, expressed as if it were UTC. */
 static int64_t rule_local_time(const struct rule *r, int64_t year)
 {
-	int64_t first = sw_days_from_date(year, r->month, 1);
-	int64_t ahead = (r->day - sw_weekday(first) + 7) % 7;
-	int64_t day = first + ahead + 7 * (r->week - 1);
+	int64_t month_start = sw_days_from_date(year, r->month, 1);
+	int64_t days_to_weekday = (r->weekday - sw_weekday(month_start) + 7) % 7;
+	int64_t day = month_start + days_to_weekday + 7 * (r->week - 1);
 
-	if (day >= first + sw_days_in_month(year, r->month))
+	if (day >= month_start + sw_days_in_month(year, r->month))
 		day -= 7;
-	return day * DAY + r->second;
+	return day * DAY_SECONDS + r->time_of_day;
 }
 
 static int32_t footer_offset(const struct sw_zone *z, int64_t utc)
 {
-	int64_t begins, ends, year;
-	bool daylight;
+	int64_t dst_start, dst_end, year;
+	bool is_dst;
 
 	if (!z->has_dst)
-		return z->standard;
-	year = sw_date_of(utc + z->standard).year;
-	begins = rule_local_time(&z->begins, year) - z->standard;
-	ends = rule_local_time(&z->ends, year) - z->daylight;
-	daylight = begins < ends ? utc >= begins && utc < ends : utc >= begins || utc < ends;
-	return daylight ? z->daylight : z->standard;
+		return z->standard_offset;
+	year = sw_date_of(utc + z->standard_offset).year;
+	dst_start = rule_local_time(&z->dst_start, year) - z->standard_offset;
+	dst_end = rule_local_time(&z->dst_end, year) - z->dst_offset;
+	is_dst = dst_start < dst_end ? utc >= dst_start && utc < dst_end
+				     : utc >= dst_start || utc < dst_end;
+	return is_dst ? z->dst_offset : z->standard_offset;
 }
 
 int32_t sw_zone_offset(const struct sw_zone *z, int64_t utc)
@@ -257,8 +262,8 @@ int32_t sw_zone_offset(const struct sw_zone *z, int64_t utc)
 
 	if (z == NULL)
 		return 0;
-	hi = z->n;
-	if (z->has_footer && (z->n == 0 || utc >= z->changes[z->n - 1].time))
+	hi = z->n_changes;
+	if (z->has_footer && (z->n_changes == 0 || utc >= z->changes[z->n_changes - 1].time))
 		return footer_offset(z, utc);
 	while (lo < hi) {
 		size_t mid = (lo + hi) / 2;
@@ -272,24 +277,25 @@ int32_t sw_zone_offset(const struct sw_zone *z, int64_t utc)
 }
 
 /*
- * Tries the offsets of the day before and the day after, which bracket any nearby clock change. One
- * of them gives the right time, unless the change skips that time.
+ * Tries the offsets that apply a day earlier and a day later, which bracket any nearby clock
+ * change. One of them gives the right time, unless the change skips that time.
  */
 int64_t sw_zone_to_utc(const struct sw_zone *z, int64_t local)
 {
-	int32_t before = sw_zone_offset(z, local - DAY), after = sw_zone_offset(z, local + DAY);
-	int64_t a = local - before, b = local - after;
+	int32_t old_offset = sw_zone_offset(z, local - DAY_SECONDS),
+		new_offset = sw_zone_offset(z, local + DAY_SECONDS);
+	int64_t utc_if_old = local - old_offset, utc_if_new = local - new_offset;
 	int64_t lo, hi;
 
-	if (sw_zone_offset(z, a) == before)
-		return a;
-	if (sw_zone_offset(z, b) == after)
-		return b;
-	/* The time was skipped. Search for the moment of the change, which is in (b, a]. */
-	for (lo = b, hi = a; lo + 1 < hi;) {
+	if (sw_zone_offset(z, utc_if_old) == old_offset)
+		return utc_if_old;
+	if (sw_zone_offset(z, utc_if_new) == new_offset)
+		return utc_if_new;
+	/* The time was skipped. Search between the two candidates for the moment of the change. */
+	for (lo = utc_if_new, hi = utc_if_old; lo + 1 < hi;) {
 		int64_t mid = lo + (hi - lo) / 2;
 
-		if (sw_zone_offset(z, mid) == before)
+		if (sw_zone_offset(z, mid) == old_offset)
 			lo = mid;
 		else
 			hi = mid;
