@@ -14,8 +14,8 @@
 #include <endian.h>
 #include <string.h>
 
-enum { FORMAT = 1, CHUNK_SIZE = 1 << 20, MAX_LABEL = 4096, SALT_SIZE = 32 };
-#define MAX_FILE ((size_t)1 << 30)
+enum { FORMAT_VERSION = 1, CHUNK_SIZE = 1 << 20, MAX_LABEL_SIZE = 4096, SALT_SIZE = 32 };
+#define MAX_FILE_SIZE ((size_t)1 << 30)
 
 static const char magic[8] = "swarmbak";
 
@@ -52,7 +52,7 @@ void backup_put_head(struct sw_buf *content, const void *p, size_t n)
 static void encrypt_chunks(struct sw_buf *file, struct pass_key *key, const struct sw_buf *content)
 {
 	size_t offset = 0;
-	uint64_t i = 0;
+	uint64_t chunk_number = 0;
 
 	do {
 		size_t n = content->len - offset < CHUNK_SIZE ? content->len - offset : CHUNK_SIZE;
@@ -61,7 +61,7 @@ static void encrypt_chunks(struct sw_buf *file, struct pass_key *key, const stru
 		put_length(file, n + PASS_TAG_SIZE);
 		sealed = sw_buf_reserve(file, n + PASS_TAG_SIZE);
 		SW_ASSERT(sealed != NULL);
-		pass_seal(key, i++, offset + n == content->len,
+		pass_seal(key, chunk_number++, offset + n == content->len,
 			  (const uint8_t *)content->data + offset, n, sealed);
 		file->len += n + PASS_TAG_SIZE;
 		offset += n;
@@ -71,24 +71,26 @@ static void encrypt_chunks(struct sw_buf *file, struct pass_key *key, const stru
 int backup_write(const char *path, const char *passphrase, const Pb__BackupLabel *label,
 		 const struct sw_buf *content, struct sw_error *err)
 {
-	struct sw_buf file = SW_BUF_INIT(content->len + content->len / 1000 + 2 * MAX_LABEL);
+	/* The limit leaves room for the label, and for each chunk's length and tag. */
+	struct sw_buf file = SW_BUF_INIT(content->len + content->len / 1000 + 2 * MAX_LABEL_SIZE);
 	uint8_t salt[SALT_SIZE];
 	Pb__BackupLabel stored_label = *label;
-	sw_autofree uint8_t *packed = NULL;
+	sw_autofree uint8_t *packed_label = NULL;
 	struct pass_key *key = NULL;
-	size_t n;
+	size_t label_size;
 	int rc;
 
 	sw_rand_secret(salt, sizeof salt);
-	stored_label.format = FORMAT;
+	stored_label.format = FORMAT_VERSION;
 	stored_label.salt = (ProtobufCBinaryData){sizeof salt, salt};
-	n = msg_pack(&stored_label.base, &packed);
-	rc = pass_key_new(passphrase, packed, n, &key, err);
+	label_size = msg_pack(&stored_label.base, &packed_label);
+	/* The whole label serves as the salt, so decryption fails if it is changed. */
+	rc = pass_key_new(passphrase, packed_label, label_size, &key, err);
 	if (rc != 0)
 		return rc;
 	sw_buf_add(&file, magic, sizeof magic);
-	put_length(&file, n);
-	sw_buf_add(&file, packed, n);
+	put_length(&file, label_size);
+	sw_buf_add(&file, packed_label, label_size);
 	encrypt_chunks(&file, key, content);
 	rc = sw_write_file(path, file.data, file.len, 0600, err);
 	pass_key_free(key);
@@ -138,24 +140,24 @@ int backup_read(const char *path, const char *passphrase, struct backup *ret, st
 	struct pass_key *key = NULL;
 	const uint8_t *p, *end, *label;
 	struct backup b = {0};
-	size_t n = 0, label_size;
-	int rc = sw_read_file(path, MAX_FILE, &file, &n, err);
+	size_t file_size = 0, label_size;
+	int rc = sw_read_file(path, MAX_FILE_SIZE, &file, &file_size, err);
 
 	if (rc != 0)
 		return rc;
-	if (n < sizeof magic || memcmp(file, magic, sizeof magic) != 0)
+	if (file_size < sizeof magic || memcmp(file, magic, sizeof magic) != 0)
 		return sw_fail(err, SW_EINVAL, "%s is not a backup of a cluster", path);
 	p = (const uint8_t *)file + sizeof magic;
-	end = (const uint8_t *)file + n;
+	end = (const uint8_t *)file + file_size;
 	label = read_block(&p, end, &label_size);
-	if (label == NULL || label_size > MAX_LABEL ||
+	if (label == NULL || label_size > MAX_LABEL_SIZE ||
 	    (b.label = msg_unpack(&pb__backup_label__descriptor, label, label_size)) == NULL)
 		return sw_fail(err, SW_ECORRUPT, "%s has a damaged header", path);
-	b.content = sw_alloc(n);
-	if (b.label->format != FORMAT)
+	b.content = sw_alloc(file_size);
+	if (b.label->format != FORMAT_VERSION)
 		rc = sw_fail(err, SW_EUNSUPP,
 			     "%s has format %u, but this program supports %d: use release %s", path,
-			     b.label->format, FORMAT, b.label->version);
+			     b.label->format, FORMAT_VERSION, b.label->version);
 	if (rc == 0)
 		rc = pass_key_new(passphrase, label, label_size, &key, err);
 	if (rc == 0)
@@ -189,18 +191,18 @@ char *backup_describe(const struct backup *b)
 		{PB__KIND__KIND_SERVICE, "services"}, {PB__KIND__KIND_SECRET, "secrets"},
 		{PB__KIND__KIND_CONFIG, "configs"},   {PB__KIND__KIND_VOLUME, "volumes"},
 	};
-	const uint8_t *p = b->state.data, *end = p + b->state.len, *row;
+	const uint8_t *p = b->state.data, *end = p + b->state.len, *packed_row;
 	size_t counts[SW_COUNT(counted_kinds)] = {0}, n;
 	struct sw_buf text = SW_BUF_INIT(1000);
 	char ago[48];
 
-	(void)read_block(&p, end, &n); /* the snapshot's header */
-	while ((row = read_block(&p, end, &n)) != NULL) {
-		Pb__Row *r = msg_unpack(&pb__row__descriptor, row, n);
+	(void)read_block(&p, end, &n); /* skips the snapshot's header */
+	while ((packed_row = read_block(&p, end, &n)) != NULL) {
+		Pb__Row *row = msg_unpack(&pb__row__descriptor, packed_row, n);
 
 		for (size_t i = 0; i < SW_COUNT(counted_kinds); i++)
-			counts[i] += r != NULL && r->kind == counted_kinds[i].kind;
-		msg_free(r != NULL ? &r->base : NULL);
+			counts[i] += row != NULL && row->kind == counted_kinds[i].kind;
+		msg_free(row != NULL ? &row->base : NULL);
 	}
 	sw_buf_addf(&text, "Cluster %s, saved %s by release %s:", sw_id(b->label->cluster_id).s,
 		    human_ago(b->label->saved_ms, sw_wall_ms(), ago), b->label->version);

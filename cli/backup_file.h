@@ -1,5 +1,5 @@
 /**
- * The file that `cluster backup` writes: the cluster's state, sealed with a passphrase. See
+ * The file that `cluster backup` writes: the cluster's state, encrypted with a passphrase. See
  * docs/formats/backup.md.
  */
 #pragma once
@@ -28,7 +28,7 @@ int backup_write(const char *path, const char *passphrase, const Pb__BackupLabel
 int backup_read(const char *path, const char *passphrase, struct backup *ret,
 		struct sw_error *err) SW_MUST_CHECK;
 void backup_fini(struct backup *b);
-/** Adds the head to an empty `content`. */
+/** Adds the head, a packed ManagerBootstrap message, to an empty `content`. */
 void backup_put_head(struct sw_buf *content, const void *p, size_t n);
 /** Returns a readable summary of the cluster, the date and the contents. The caller frees. */
 char *backup_describe(const struct backup *b);

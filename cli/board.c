@@ -5,15 +5,16 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { NAME_MAX_COLUMNS = 40, PLAIN_NAME_COLUMNS = 24, MIN_WIDTH = 10, MIN_HEIGHT = 2 };
+enum { MAX_NAME_WIDTH = 40, PLAIN_NAME_WIDTH = 24, MIN_WIDTH = 10, MIN_HEIGHT = 2 };
 
 /* ---- characters ---- */
 
 /*
- * The length in bytes of the character at `p`, or 1 for an invalid one. Each character counts as
- * one column: names and reasons are nearly all ASCII, and an inexact width only affects the layout.
+ * Returns the length in bytes of the character at `p`, or 1 for an invalid one. This file counts
+ * each character as one column: the table is nearly all ASCII, and an inexact width only affects
+ * the layout.
  */
-static size_t char_length(const char *p)
+static size_t utf8_length(const char *p)
 {
 	unsigned char c = (unsigned char)*p;
 	size_t n = c < 0x80 ? 1 : c >> 5 == 6 ? 2 : c >> 4 == 14 ? 3 : c >> 3 == 30 ? 4 : 1;
@@ -43,7 +44,7 @@ struct line {
 static void line_put(struct line *l, const char *s)
 {
 	for (size_t n; *s != 0 && (l->width == 0 || l->column < l->width); s += n, l->column++) {
-		n = char_length(s);
+		n = utf8_length(s);
 		if (is_printable(s, n))
 			sw_buf_add(l->out, s, n);
 		else
@@ -56,9 +57,9 @@ void board_add_printable(struct sw_buf *b, const char *text)
 	line_put(&(struct line){.out = b}, text);
 }
 
-static void line_pad(struct line *l, unsigned target)
+static void line_pad(struct line *l, unsigned column)
 {
-	while (l->column < target && (l->width == 0 || l->column < l->width)) {
+	while (l->column < column && (l->width == 0 || l->column < l->width)) {
 		sw_buf_add(l->out, " ", 1);
 		l->column++;
 	}
@@ -68,14 +69,14 @@ static unsigned text_width(const char *s)
 {
 	unsigned n = 0;
 
-	for (; *s != 0; s += char_length(s))
+	for (; *s != 0; s += utf8_length(s))
 		n++;
 	return n;
 }
 
 /* ---- rows ---- */
 
-static void format_row(struct sw_buf *b, const struct board_row *r, unsigned name_columns,
+static void format_row(struct sw_buf *b, const struct board_row *r, unsigned name_width,
 		       unsigned width)
 {
 	struct line l = {.out = b, .width = width};
@@ -84,7 +85,7 @@ static void format_row(struct sw_buf *b, const struct board_row *r, unsigned nam
 	snprintf(tasks, sizeof tasks, " %3llu/%-3llu ", (unsigned long long)r->running,
 		 (unsigned long long)r->wanted);
 	line_put(&l, r->name);
-	line_pad(&l, name_columns);
+	line_pad(&l, name_width);
 	line_put(&l, tasks);
 	line_put(&l, r->state);
 	if (r->reason[0] != 0) {
@@ -97,7 +98,7 @@ static void format_row(struct sw_buf *b, const struct board_row *r, unsigned nam
 void board_plain(struct sw_buf *b, const struct board_row *rows, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
-		format_row(b, &rows[i], PLAIN_NAME_COLUMNS, 0);
+		format_row(b, &rows[i], PLAIN_NAME_WIDTH, 0 /* no width limit */);
 }
 
 static bool has_line(const char *text, const char *line, size_t n)
@@ -115,7 +116,7 @@ void board_changes(struct sw_buf *b, const char *before, const char *after)
 			sw_buf_add(b, after, (size_t)(end + 1 - after));
 }
 
-static unsigned name_columns(const struct board_row *rows, size_t n)
+static unsigned name_column_width(const struct board_row *rows, size_t n)
 {
 	unsigned widest = (unsigned)strlen("SERVICE");
 
@@ -124,12 +125,12 @@ static unsigned name_columns(const struct board_row *rows, size_t n)
 
 		widest = width > widest ? width : widest;
 	}
-	return widest < NAME_MAX_COLUMNS ? widest : NAME_MAX_COLUMNS;
+	return widest < MAX_NAME_WIDTH ? widest : MAX_NAME_WIDTH;
 }
 
 /*
  * Marks up to `max_rows` rows in `shown`. If the rows don't all fit, settled ones are hidden first,
- * and then the others from the bottom up.
+ * and then the others from the bottom up. Returns the number of marked rows.
  */
 static size_t choose_visible(const struct board_row *rows, size_t n, size_t max_rows, bool *shown)
 {
@@ -148,17 +149,18 @@ static void summarize_hidden(struct sw_buf *b, const struct board_row *rows, siz
 			     const bool *shown, unsigned width)
 {
 	struct line l = {.out = b, .width = width};
-	size_t hidden = 0, settled = 0;
+	size_t n_hidden = 0, n_settled = 0;
 	char text[96];
 
 	for (size_t i = 0; i < n; i++) {
-		hidden += !shown[i];
-		settled += !shown[i] && rows[i].settled;
+		n_hidden += !shown[i];
+		n_settled += !shown[i] && rows[i].settled;
 	}
-	if (settled == hidden)
-		snprintf(text, sizeof text, "… and %zu more, settled", hidden);
+	if (n_settled == n_hidden)
+		snprintf(text, sizeof text, "… and %zu more, settled", n_hidden);
 	else
-		snprintf(text, sizeof text, "… and %zu more, %zu of them settled", hidden, settled);
+		snprintf(text, sizeof text, "… and %zu more, %zu of them settled", n_hidden,
+			 n_settled);
 	line_put(&l, text);
 	sw_buf_add(b, "\n", 1);
 }
@@ -166,17 +168,17 @@ static void summarize_hidden(struct sw_buf *b, const struct board_row *rows, siz
 void board_table(struct sw_buf *b, const struct board_row *rows, size_t n, unsigned width,
 		 unsigned height)
 {
-	unsigned name_width = name_columns(rows, n);
+	unsigned name_width = name_column_width(rows, n);
 	sw_autofree bool *shown = sw_new_n(bool, n + 1);
-	struct line head = {.out = b};
+	struct line header = {.out = b};
 	size_t max_rows;
 
 	width = width < MIN_WIDTH ? MIN_WIDTH : width;
 	height = height < MIN_HEIGHT ? MIN_HEIGHT : height;
-	head.width = width;
-	line_put(&head, "SERVICE");
-	line_pad(&head, name_width);
-	line_put(&head, "   TASKS STATE");
+	header.width = width;
+	line_put(&header, "SERVICE");
+	line_pad(&header, name_width);
+	line_put(&header, "   TASKS STATE");
 	sw_buf_add(b, "\n", 1);
 	max_rows = height - 1;
 	if (n > max_rows)
@@ -194,7 +196,7 @@ unsigned board_lines(const char *text, unsigned width)
 	unsigned lines = 0, column = 0;
 
 	width = width < 1 ? 1 : width;
-	for (; *text != 0; text += char_length(text)) {
+	for (; *text != 0; text += utf8_length(text)) {
 		if (*text != '\n') {
 			column++;
 			continue;

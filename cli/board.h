@@ -14,12 +14,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-struct board_row { /* The strings are borrowed. Unprintable characters in them are shown as "?". */
+/** The strings are borrowed. Unprintable characters in them are shown as "?". */
+struct board_row {
 	const char *name;
 	uint64_t running, wanted; /* numbers of tasks */
 	const char *state;
 	const char *reason; /* may be empty */
-	bool settled;       /* has converged; hidden first if not all rows fit */
+	bool settled;       /* the service has converged; such rows are hidden first */
 };
 
 /** Appends the text, with "?" for characters that could control a terminal. */

@@ -13,7 +13,7 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-enum { ENTRIES_BATCH = 1000, CHUNK_SIZE = 256 << 10, TICK_MS = 100 };
+enum { BATCH_ENTRIES = 1000, CHUNK_SIZE = 256 << 10, TICK_MS = 100 };
 
 struct missing_file {
 	uint32_t context, index; /* a build context, and an entry in its file list */
@@ -27,18 +27,20 @@ struct exchange {
 	struct client *client;
 	struct build_request *build;
 	const struct build_observer *observer;
-	enum { START, ENTRIES, WAITING, FILES, DONE } phase;
-	size_t context, entry; /* the next entry to send */
+	enum { SEND_START, SEND_ENTRIES, AWAIT_MISSING, SEND_FILES, DONE } phase;
+	size_t context, entry; /* the next entry of the file lists to send */
 	struct missing_file *missing;
 	size_t n_missing, cap_missing;
 	size_t next_missing; /* index of the next file to send */
 	int fd;              /* the file being sent, or -1 */
-	uint64_t sent;       /* bytes of that file sent so far */
+	uint64_t bytes_sent; /* bytes of that file sent so far */
+	/* Storage for the outgoing message. */
 	Pb__BuildRequest request;
 	Pb__BuildEntries entries;
-	Pb__BuildEntry batch[ENTRIES_BATCH], *list[ENTRIES_BATCH];
+	Pb__BuildEntry batch[BATCH_ENTRIES], *batch_ptrs[BATCH_ENTRIES];
 	Pb__BuildFile file;
 	uint8_t data[CHUNK_SIZE];
+	/* The outcome. */
 	Pb__ImageSummary *image;
 	struct sw_error err;
 };
@@ -145,24 +147,26 @@ int build_read(struct build_request *b, const char *context, const char *file, s
 
 /* ---- sending ---- */
 
-static int wrap_part(struct exchange *ex, Pb__BuildRequest__PartCase kind, ProtobufCMessage **ret)
+/* Sets *ret to ex->request, whose part of the given kind the caller has filled in. */
+static int emit_request(struct exchange *ex, Pb__BuildRequest__PartCase kind,
+			ProtobufCMessage **ret)
 {
 	ex->request.part_case = kind;
 	*ret = &ex->request.base;
-	return 1;
+	return CLIENT_NEXT_MESSAGE;
 }
 
 /* Sets *ret to the next batch of the file list. The final batch has `last` set. */
 static int next_entries(struct exchange *ex, ProtobufCMessage **ret)
 {
-	Pb__BuildEntries *e = &ex->entries;
+	Pb__BuildEntries *message = &ex->entries;
 	const struct build_files *files = &ex->build->files[ex->context];
 
-	e->context = (uint32_t)ex->context;
-	e->n_entries = 0;
-	for (; ex->entry < files->n && e->n_entries < ENTRIES_BATCH; ex->entry++) {
+	message->context = (uint32_t)ex->context;
+	message->n_entries = 0;
+	for (; ex->entry < files->n && message->n_entries < BATCH_ENTRIES; ex->entry++) {
 		const struct build_file *file = &files->items[ex->entry];
-		Pb__BuildEntry *entry = &ex->batch[e->n_entries];
+		Pb__BuildEntry *entry = &ex->batch[message->n_entries];
 
 		pb__build_entry__init(entry);
 		entry->path = file->path;
@@ -174,21 +178,21 @@ static int next_entries(struct exchange *ex, ProtobufCMessage **ret)
 		if (S_ISREG(file->mode))
 			entry->digest =
 				(ProtobufCBinaryData){sizeof file->digest, (uint8_t *)file->digest};
-		ex->list[e->n_entries++] = entry;
+		ex->batch_ptrs[message->n_entries++] = entry;
 	}
-	e->entries = ex->list;
+	message->entries = ex->batch_ptrs;
 	if (ex->entry == files->n) {
 		ex->entry = 0;
 		ex->context++;
 	}
-	e->last = ex->context == ex->build->start->n_contexts;
-	if (e->last)
-		ex->phase = WAITING;
-	ex->request.entries = e;
-	return wrap_part(ex, PB__BUILD_REQUEST__PART_ENTRIES, ret);
+	message->last = ex->context == ex->build->start->n_contexts;
+	if (message->last)
+		ex->phase = AWAIT_MISSING;
+	ex->request.entries = message;
+	return emit_request(ex, PB__BUILD_REQUEST__PART_ENTRIES, ret);
 }
 
-static int next_file(struct exchange *ex, ProtobufCMessage **ret, struct sw_error *err)
+static int next_file_chunk(struct exchange *ex, ProtobufCMessage **ret, struct sw_error *err)
 {
 	const struct missing_file *missing = &ex->missing[ex->next_missing];
 	const struct build_files *files = &ex->build->files[missing->context];
@@ -200,7 +204,7 @@ static int next_file(struct exchange *ex, ProtobufCMessage **ret, struct sw_erro
 		if (ex->fd < 0)
 			return sw_fail_sys(err, errno, "open %s",
 					   files->items[missing->index].path);
-		ex->sent = 0;
+		ex->bytes_sent = 0;
 	}
 	do
 		n = read(ex->fd, ex->data, sizeof ex->data);
@@ -210,37 +214,37 @@ static int next_file(struct exchange *ex, ProtobufCMessage **ret, struct sw_erro
 	ex->file.context = missing->context;
 	ex->file.index = missing->index;
 	ex->file.data = (ProtobufCBinaryData){(size_t)n, ex->data};
-	ex->sent += (uint64_t)n;
-	ex->file.end = n == 0 || ex->sent == files->items[missing->index].size;
+	ex->bytes_sent += (uint64_t)n;
+	ex->file.end = n == 0 || ex->bytes_sent == files->items[missing->index].size;
 	if (ex->file.end) {
 		close(take_fd(&ex->fd));
 		ex->next_missing++;
 	}
 	ex->request.file = &ex->file;
-	return wrap_part(ex, PB__BUILD_REQUEST__PART_FILE, ret);
+	return emit_request(ex, PB__BUILD_REQUEST__PART_FILE, ret);
 }
 
-/* Implements client_stream_ops.next: returns 1 with a message, 2 to wait, and 0 at the end. */
+/* Implements client_stream_ops.next. */
 static int next_message(ProtobufCMessage **ret, void *arg, struct sw_error *err)
 {
 	struct exchange *ex = arg;
 
 	switch (ex->phase) {
-	case START:
-		ex->phase = ENTRIES;
+	case SEND_START:
+		ex->phase = SEND_ENTRIES;
 		ex->request.start = ex->build->start;
-		return wrap_part(ex, PB__BUILD_REQUEST__PART_START, ret);
-	case ENTRIES:
+		return emit_request(ex, PB__BUILD_REQUEST__PART_START, ret);
+	case SEND_ENTRIES:
 		return next_entries(ex, ret);
-	case WAITING:
-		return 2; /* nothing to send yet */
-	case FILES:
+	case AWAIT_MISSING:
+		return CLIENT_NEXT_LATER;
+	case SEND_FILES:
 		if (ex->next_missing < ex->n_missing)
-			return next_file(ex, ret, err);
+			return next_file_chunk(ex, ret, err);
 		ex->phase = DONE;
-		return 0;
+		return CLIENT_NEXT_END;
 	default:
-		return 0;
+		return CLIENT_NEXT_END;
 	}
 }
 
@@ -256,7 +260,7 @@ static void queue_missing_files(struct exchange *ex, const Pb__BuildNeed *need)
 		ex->missing[ex->n_missing++] = (struct missing_file){need->context, need->index[k]};
 	}
 	if (need->last)
-		ex->phase = FILES;
+		ex->phase = SEND_FILES;
 }
 
 static void build_on_event(const ProtobufCMessage *m, void *arg)
@@ -314,7 +318,7 @@ static bool is_requested_tag(const Pb__BuildStart *s, const char *name)
 
 /*
  * Drops tags that were not requested. The build may have run on a worker node, which is not trusted
- * to choose names: it could take over those of other images.
+ * to choose names: it could hijack the names of other images.
  */
 static void keep_requested_tags(const Pb__BuildStart *s, Pb__ImageSummary *image)
 {
@@ -333,7 +337,7 @@ static void keep_requested_tags(const Pb__BuildStart *s, Pb__ImageSummary *image
  * The client registers the tags, because the builder may be a worker, which can't tag images for
  * the cluster.
  */
-static int name_image(struct client *c, const Pb__ImageSummary *image, struct sw_error *err)
+static int register_tags(struct client *c, const Pb__ImageSummary *image, struct sw_error *err)
 {
 	Pb__ImageNameRequest request = PB__IMAGE_NAME_REQUEST__INIT;
 	sw_automsg Pb__IdReply *reply = NULL;
@@ -347,15 +351,18 @@ static int name_image(struct client *c, const Pb__ImageSummary *image, struct sw
 	return rc;
 }
 
-/* Files keep their timestamps unless SOURCE_DATE_EPOCH is set. */
+/*
+ * Reads SOURCE_DATE_EPOCH from the build arguments or else the environment. If it is not set, files
+ * keep their timestamps.
+ */
 static int read_source_date_epoch(Pb__BuildStart *s, struct sw_error *err)
 {
 	const char *value = getenv("SOURCE_DATE_EPOCH");
 
 	for (size_t k = 0; k < s->n_args; k++) {
-		const char *given = sw_after(s->args[k], "SOURCE_DATE_EPOCH=");
+		const char *from_arg = sw_after(s->args[k], "SOURCE_DATE_EPOCH=");
 
-		value = given != NULL ? given : value;
+		value = from_arg != NULL ? from_arg : value;
 	}
 	s->keep_times = sw_is_empty(value);
 	if (!s->keep_times && !sw_parse_i64(value, 0, INT64_MAX / 1000, &s->epoch))
@@ -396,7 +403,7 @@ int build_send(struct client *client, struct build_request *b,
 	if (rc == 0 && b->via_manager)
 		keep_requested_tags(b->start, ex->image);
 	if (rc == 0 && b->via_manager && ex->image->n_names > 0)
-		rc = name_image(ex->client, ex->image, err);
+		rc = register_tags(ex->client, ex->image, err);
 	if (rc == 0 && ret != NULL)
 		*ret = take_ptr(&ex->image);
 	msg_free(ex->image != NULL ? &ex->image->base : NULL);

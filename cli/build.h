@@ -1,4 +1,6 @@
-/** The client side of a build: the request, the files, and the exchange with the builder. */
+/**
+ * The client side of a build: reads the Dockerfile and the contexts, and sends them to the builder.
+ */
 #pragma once
 
 #include "cli/build_context.h"
@@ -9,9 +11,9 @@ struct build_request {
 	Pb__BuildStart *start; /* owned; contexts[0] is the main one */
 	/* One file list for each of start->contexts. It is empty if the context is an image. */
 	struct build_files *files;
-	/* `live` redraws the progress in place, for a terminal; `quiet` shows only warnings. */
-	bool live, quiet;
-	bool via_manager; /* builds through a manager, on start->node or else on any node */
+	bool live;        /* redraw the progress in place, for a terminal */
+	bool quiet;       /* show only warnings */
+	bool via_manager; /* a manager forwards the build to start->node, or else to any node */
 	int output;       /* file descriptor for --output, or -1 */
 };
 
@@ -26,8 +28,8 @@ void build_add_image(struct build_request *b, const char *name, const char *imag
 /** Appends to one of the string lists in the BuildStart message. */
 void build_add_string(char ***list, size_t *n, const char *text);
 /**
- * Reads the Dockerfile, its ignore file and the context's files. If `file` is NULL, reads
- * CONTEXT/Dockerfile.
+ * Reads the Dockerfile, its ignore file and the context's files. `file` is the Dockerfile's path;
+ * NULL means CONTEXT/Dockerfile.
  */
 int build_read(struct build_request *b, const char *context, const char *file,
 	       struct sw_error *err) SW_MUST_CHECK;
@@ -47,5 +49,6 @@ struct build_observer {
 };
 
 /** Like build_run, but reports progress to an observer instead of the terminal. */
-int build_send(struct client *client, struct build_request *b, const struct build_observer *o,
-	       Pb__ImageSummary **ret, struct sw_error *err) SW_MUST_CHECK;
+int build_send(struct client *client, struct build_request *b,
+	       const struct build_observer *observer, Pb__ImageSummary **ret,
+	       struct sw_error *err) SW_MUST_CHECK;

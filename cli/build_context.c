@@ -11,51 +11,52 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-enum { DEPTH_MAX = 500, TARGET_MAX = 4096, READ_SIZE = 256 << 10 };
+enum { DEPTH_MAX = 500, LINK_TARGET_MAX = 4096, READ_SIZE = 256 << 10 };
 
+/* The state of a walk through the context's folders. */
 struct walk {
 	struct build_files *files;
 	const struct bld_ignore *ignore;
-	char *block;
+	char *read_buffer;
 	struct sw_error *err;
 };
 
 static int digest_file(struct walk *w, int fd, struct build_file *file)
 {
-	struct sw_sha256 *h = sw_sha256_new();
+	struct sw_sha256 *hash = sw_sha256_new();
 	uint64_t size = 0;
 
 	for (;;) {
-		ssize_t n = read(fd, w->block, READ_SIZE);
+		ssize_t n = read(fd, w->read_buffer, READ_SIZE);
 
 		if (n < 0 && errno == EINTR)
 			continue;
 		if (n < 0) {
-			int sys = errno;
+			int sys_errno = errno;
 
-			sw_sha256_end(h, NULL);
-			return sw_fail_sys(w->err, sys, "read %s", file->path);
+			sw_sha256_end(hash, NULL);
+			return sw_fail_sys(w->err, sys_errno, "read %s", file->path);
 		}
 		if (n == 0)
 			break;
-		sw_sha256_add(h, w->block, (size_t)n);
+		sw_sha256_add(hash, w->read_buffer, (size_t)n);
 		size += (uint64_t)n;
 	}
-	sw_sha256_end(h, file->digest);
+	sw_sha256_end(hash, file->digest);
 	file->size = size;
 	return 0;
 }
 
 /* Checks the builder's limits before the file is read. */
-static int check_limits(struct walk *w, const char *rel, const struct stat *st)
+static int check_limits(struct walk *w, const char *rel_path, const struct stat *st)
 {
 	uint64_t size = S_ISREG(st->st_mode) ? (uint64_t)st->st_size : 0;
 
-	if (strlen(rel) > BLD_CONTEXT_PATH_MAX)
+	if (strlen(rel_path) > BLD_CONTEXT_PATH_MAX)
 		return sw_fail(w->err, SW_ETOOBIG,
 			       "%.100s…: a path of %zu bytes; at most %d are allowed: "
 			       "exclude the folder in .dockerignore",
-			       rel, strlen(rel), BLD_CONTEXT_PATH_MAX);
+			       rel_path, strlen(rel_path), BLD_CONTEXT_PATH_MAX);
 	if (w->files->n == BLD_CONTEXT_ENTRIES_MAX)
 		return sw_fail(w->err, SW_ETOOBIG,
 			       "more than %d files in the context: "
@@ -66,36 +67,36 @@ static int check_limits(struct walk *w, const char *rel, const struct stat *st)
 		return sw_fail(w->err, SW_ETOOBIG,
 			       "more than %d GiB of files in the context, with %s of %llu MiB: "
 			       "exclude what the build does not need in .dockerignore",
-			       BLD_CONTEXT_GIB_MAX, rel, (unsigned long long)(size >> 20));
+			       BLD_CONTEXT_GIB_MAX, rel_path, (unsigned long long)(size >> 20));
 	return 0;
 }
 
 /* Takes ownership of fd. */
-static int walk_folder(struct walk *w, int fd, const char *rel, unsigned depth);
+static int walk_folder(struct walk *w, int fd, const char *rel_path, unsigned depth);
 
-static int visit_entry(struct walk *w, int dir_fd, const char *name, const char *rel,
+static int visit_entry(struct walk *w, int dir_fd, const char *name, const char *rel_path,
 		       unsigned depth)
 {
 	struct build_file file = {0};
-	char target[TARGET_MAX];
+	char target[LINK_TARGET_MAX];
 	struct stat st;
 	bool excluded;
 	int rc = 0;
 
 	if (fstatat(dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
-		return errno == ENOENT ? 0 : sw_fail_sys(w->err, errno, "stat %s", rel);
-	excluded = w->ignore != NULL && bld_ignore_match(w->ignore, rel);
-	if (excluded && (!S_ISDIR(st.st_mode) || !bld_ignore_may_reinclude(w->ignore, rel)))
+		return errno == ENOENT ? 0 : sw_fail_sys(w->err, errno, "stat %s", rel_path);
+	excluded = w->ignore != NULL && bld_ignore_match(w->ignore, rel_path);
+	if (excluded && (!S_ISDIR(st.st_mode) || !bld_ignore_may_reinclude(w->ignore, rel_path)))
 		return 0;
 	if (!S_ISDIR(st.st_mode) && !S_ISREG(st.st_mode) && !S_ISLNK(st.st_mode)) {
 		if (w->files->skipped++ == 0)
-			w->files->first_skipped = sw_strdup(rel);
+			w->files->first_skipped = sw_strdup(rel_path);
 		return 0;
 	}
-	rc = check_limits(w, rel, &st);
+	rc = check_limits(w, rel_path, &st);
 	if (rc < 0)
 		return rc;
-	file.path = sw_strdup(rel);
+	file.path = sw_strdup(rel_path);
 	file.mode = st.st_mode;
 	file.mtime = st.st_mtime;
 	if (S_ISLNK(st.st_mode)) {
@@ -108,13 +109,14 @@ static int visit_entry(struct walk *w, int dir_fd, const char *name, const char 
 			openat(dir_fd, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
 
 		if (fd < 0)
-			rc = sw_fail_sys(w->err, errno, "open %s", rel);
+			rc = sw_fail_sys(w->err, errno, "open %s", rel_path);
 		else if (S_ISREG(st.st_mode))
 			rc = digest_file(w, fd, &file);
 		else
-			rc = walk_folder(w, take_fd(&fd), rel, depth + 1);
+			rc = walk_folder(w, take_fd(&fd), rel_path, depth + 1);
 	}
-	if (rc < 0 || excluded) { /* an excluded folder is searched but not listed */
+	/* An excluded folder is not listed. It was searched only for files that "!" re-includes. */
+	if (rc < 0 || excluded) {
 		free(file.path);
 		free(file.target);
 		return rc;
@@ -124,32 +126,33 @@ static int visit_entry(struct walk *w, int dir_fd, const char *name, const char 
 	return 0;
 }
 
-static int walk_folder(struct walk *w, int fd, const char *rel, unsigned depth)
+static int walk_folder(struct walk *w, int fd, const char *rel_path, unsigned depth)
 {
 	DIR *d = fdopendir(fd);
 	int rc = 0;
 
 	if (d == NULL) {
-		rc = sw_fail_sys(w->err, errno, "read %s", rel);
+		rc = sw_fail_sys(w->err, errno, "read %s", rel_path);
 		close(fd);
 		return rc;
 	}
 	if (depth > DEPTH_MAX)
-		rc = sw_fail(w->err, SW_ETOOBIG, "%.100s…: folders are nested too deeply", rel);
+		rc = sw_fail(w->err, SW_ETOOBIG, "%.100s…: folders are nested too deeply",
+			     rel_path);
 	for (struct dirent *e; rc == 0 && (e = readdir(d)) != NULL;) {
 		sw_autofree char *child_path = NULL;
 
 		if (sw_streq(e->d_name, ".") || sw_streq(e->d_name, ".."))
 			continue;
-		child_path =
-			*rel != 0 ? sw_asprintf("%s/%s", rel, e->d_name) : sw_strdup(e->d_name);
+		child_path = *rel_path != 0 ? sw_asprintf("%s/%s", rel_path, e->d_name)
+					    : sw_strdup(e->d_name);
 		rc = visit_entry(w, dirfd(d), e->d_name, child_path, depth);
 	}
 	closedir(d);
 	return rc;
 }
 
-static int by_path(const void *a, const void *b)
+static int compare_paths(const void *a, const void *b)
 {
 	return strcmp(((const struct build_file *)a)->path, ((const struct build_file *)b)->path);
 }
@@ -157,9 +160,9 @@ static int by_path(const void *a, const void *b)
 int build_files_read(const char *root, const struct bld_ignore *ignore, struct build_files *ret,
 		     struct sw_error *err)
 {
-	sw_autofree char *block = sw_alloc(READ_SIZE);
+	sw_autofree char *read_buffer = sw_alloc(READ_SIZE);
 	struct build_files f = {.root = open(root, O_RDONLY | O_DIRECTORY | O_CLOEXEC)};
-	struct walk w = {&f, ignore, block, err};
+	struct walk w = {&f, ignore, read_buffer, err};
 	int rc = f.root < 0 ? sw_fail_sys(err, errno, "context %s", root) : 0;
 
 	if (rc == 0)
@@ -169,7 +172,7 @@ int build_files_read(const char *root, const struct bld_ignore *ignore, struct b
 		return rc;
 	}
 	if (f.n > 1)
-		qsort(f.items, f.n, sizeof *f.items, by_path);
+		qsort(f.items, f.n, sizeof *f.items, compare_paths);
 	*ret = f;
 	return 0;
 }
@@ -190,9 +193,9 @@ void build_files_fini(struct build_files *f)
 int build_ignore_read(const char *root, const char *dockerfile, struct bld_ignore **ret,
 		      struct sw_error *err)
 {
-	sw_autofree char *specific_file = sw_asprintf("%s.dockerignore", dockerfile);
-	sw_autofree char *context_file = sw_asprintf("%s/.dockerignore", root), *text = NULL;
-	const char *path = sw_path_exists(specific_file) ? specific_file : context_file;
+	sw_autofree char *dockerfile_ignore = sw_asprintf("%s.dockerignore", dockerfile);
+	sw_autofree char *context_ignore = sw_asprintf("%s/.dockerignore", root), *text = NULL;
+	const char *path = sw_path_exists(dockerfile_ignore) ? dockerfile_ignore : context_ignore;
 	char **lines;
 	size_t n;
 	int rc;

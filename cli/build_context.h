@@ -22,17 +22,20 @@ struct build_files {
 	struct build_file *items;
 	size_t n, cap;
 	uint64_t bytes;      /* total size of the regular files */
-	size_t skipped;      /* sockets, pipes and devices, which can't be sent */
+	size_t skipped;      /* number of sockets, pipes and devices, which can't be sent */
 	char *first_skipped; /* the path of the first of them, or NULL */
 };
 
 /**
  * Lists the folder, without the files that `ignore` (may be NULL) excludes, and hashes every file.
- * Fails as soon as a limit in front/ignore.h would be exceeded.
+ * Fails as soon as one of the BLD_CONTEXT_ limits would be exceeded.
  */
 int build_files_read(const char *root, const struct bld_ignore *ignore, struct build_files *ret,
 		     struct sw_error *err) SW_MUST_CHECK;
 void build_files_fini(struct build_files *f);
-/** Reads the ignore file that applies to a Dockerfile. Sets *ret to NULL if there is none. */
+/**
+ * Reads DOCKERFILE.dockerignore or, if that does not exist, ROOT/.dockerignore. Sets *ret to NULL
+ * if neither exists.
+ */
 int build_ignore_read(const char *root, const char *dockerfile, struct bld_ignore **ret,
 		      struct sw_error *err) SW_MUST_CHECK;

@@ -9,11 +9,11 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-enum { TAIL_LINES = 4, DRAW_MS = 100, WIDTH_MIN = 20 };
+enum { TAIL_LINES = 4, REDRAW_INTERVAL_MS = 100, WIDTH_MIN = 20 };
 
 enum state { RUNNING, CACHED, DONE, FAILED };
 
-/* One step of the build, such as a RUN instruction. */
+/* One step of the build, such as a RUN instruction. "Vertex" is BuildKit's term. */
 struct vertex {
 	unsigned number;
 	enum state state;
@@ -25,7 +25,7 @@ struct vertex {
 struct build_progress {
 	bool live, quiet;
 	struct vertex *vertices;
-	size_t n, cap;
+	size_t n, cap;                 /* of `vertices` */
 	int drawn_lines;               /* lines drawn last time, which the next redraw overwrites */
 	uint64_t started_ms, drawn_ms; /* monotonic times of the start and the last redraw */
 	struct sw_buf warnings;        /* shown at the end if the display is live */
@@ -53,7 +53,7 @@ static struct vertex *find_or_add_vertex(struct build_progress *p, const Pb__Bui
 	return &p->vertices[p->n++];
 }
 
-/* ---- lines ---- */
+/* ---- plain lines ---- */
 
 char *build_progress_text(const Pb__BuildStep *s)
 {
@@ -81,7 +81,7 @@ static void print_plain(const struct build_progress *p, const Pb__BuildStep *s)
 		fputs(text, stderr);
 }
 
-/* ---- the tree ---- */
+/* ---- the live display ---- */
 
 static void get_terminal_size(int *rows, int *columns)
 {
@@ -95,56 +95,59 @@ static void get_terminal_size(int *rows, int *columns)
 	}
 }
 
-static void add_line(struct sw_buf *b, int *lines, int columns, const char *left, const char *right)
+/* Appends a line that overwrites the old one, with `right` at the right margin, and counts it. */
+static void add_line(struct sw_buf *b, int *n_lines, int columns, const char *left,
+		     const char *right)
 {
 	int width = columns - (int)strlen(right) - 2;
 
 	sw_buf_addf(b, "\x1b[2K%-*.*s %s\n", width, width, left, right);
-	(*lines)++;
+	(*n_lines)++;
 }
 
-static void draw_vertex(struct sw_buf *b, int *lines, int columns, const struct vertex *v)
+static void draw_vertex(struct sw_buf *b, int *n_lines, int columns, const struct vertex *v)
 {
-	static const char *const marks[] = {"=>", "=> CACHED", "=>", "=> ERROR"};
+	static const char *const marks[] = {
+		[RUNNING] = "=>", [CACHED] = "=> CACHED", [DONE] = "=>", [FAILED] = "=> ERROR"};
 	uint64_t ms = v->state == RUNNING ? sw_mono_ms() - v->started_ms : v->duration_ms;
 	sw_autofree char *left = sw_asprintf(" %s %s", marks[v->state], v->name);
 	char right[32];
 
 	snprintf(right, sizeof right, "%.1fs", (double)ms / 1000);
-	add_line(b, lines, columns, left, right);
+	add_line(b, n_lines, columns, left, right);
 	for (int k = 0; k < TAIL_LINES && (v->state == RUNNING || v->state == FAILED); k++) {
 		sw_autofree char *text =
 			v->tail[k] != NULL ? sw_asprintf(" => => # %s", v->tail[k]) : NULL;
 
 		if (text != NULL)
-			add_line(b, lines, columns, text, "");
+			add_line(b, n_lines, columns, text, "");
 	}
 }
 
 static void draw_progress(struct build_progress *p)
 {
 	struct sw_buf b = SW_BUF_INIT(1 << 20);
-	int rows, columns, lines = 0;
-	size_t finished = 0, first = 0;
-	sw_autofree char *head = NULL;
+	int rows, columns, n_lines = 0;
+	size_t n_finished = 0, first_shown = 0;
+	sw_autofree char *header = NULL;
 
 	get_terminal_size(&rows, &columns);
 	for (size_t k = 0; k < p->n; k++)
-		finished += p->vertices[k].state != RUNNING;
-	head = sw_asprintf("[+] Building %.1fs (%zu/%zu)",
-			   (double)(sw_mono_ms() - p->started_ms) / 1000, finished, p->n);
+		n_finished += p->vertices[k].state != RUNNING;
+	header = sw_asprintf("[+] Building %.1fs (%zu/%zu)",
+			     (double)(sw_mono_ms() - p->started_ms) / 1000, n_finished, p->n);
 	if (p->drawn_lines > 0)
-		sw_buf_addf(&b, "\x1b[%dA", p->drawn_lines);
-	add_line(&b, &lines, columns, head, "");
+		sw_buf_addf(&b, "\x1b[%dA", p->drawn_lines); /* moves the cursor up */
+	add_line(&b, &n_lines, columns, header, "");
 	/* If the steps don't all fit, the oldest are omitted. */
 	if (p->n > (size_t)rows / 2)
-		first = p->n - (size_t)rows / 2;
-	for (size_t k = first; k < p->n && lines < rows - 2; k++)
-		draw_vertex(&b, &lines, columns, &p->vertices[k]);
-	sw_buf_adds(&b, "\x1b[J");
+		first_shown = p->n - (size_t)rows / 2;
+	for (size_t k = first_shown; k < p->n && n_lines < rows - 2; k++)
+		draw_vertex(&b, &n_lines, columns, &p->vertices[k]);
+	sw_buf_adds(&b, "\x1b[J"); /* erases the rest of the screen */
 	fputs(sw_buf_str(&b), stderr);
 	sw_buf_fini(&b);
-	p->drawn_lines = lines;
+	p->drawn_lines = n_lines;
 	p->drawn_ms = sw_mono_ms();
 }
 
@@ -190,7 +193,7 @@ void build_progress_step(struct build_progress *p, const Pb__BuildStep *s)
 
 void build_progress_tick(struct build_progress *p)
 {
-	if (p->live && sw_mono_ms() - p->drawn_ms >= DRAW_MS)
+	if (p->live && sw_mono_ms() - p->drawn_ms >= REDRAW_INTERVAL_MS)
 		draw_progress(p);
 }
 

@@ -1,4 +1,4 @@
-/** Progress of a build: a live tree on a terminal, plain lines elsewhere. */
+/** Shows the progress of a build: a live list of steps on a terminal, and plain lines elsewhere. */
 #pragma once
 
 #include "proto/local.pb-c.h"
@@ -13,7 +13,10 @@ struct build_progress;
  */
 struct build_progress *build_progress_new(bool live, bool quiet);
 void build_progress_step(struct build_progress *p, const Pb__BuildStep *s);
-/** Redraws a live display, at most every 100 ms. Call it regularly: new steps appear only then. */
+/**
+ * Redraws a live display, at most every 100 ms. Call it regularly: build_progress_step does not
+ * redraw.
+ */
 void build_progress_tick(struct build_progress *p);
 /** Draws the final state and frees p (may be NULL). */
 void build_progress_end(struct build_progress *p);

@@ -13,13 +13,13 @@ static void fill_request(struct build_request *b, const struct compose_build *bu
 {
 	Pb__BuildStart *s = b->start;
 
-	for (char **a = build->args; a != NULL && *a != NULL; a++)
-		build_add_string(&s->args, &s->n_args, *a);
-	for (char **l = build->labels; l != NULL && *l != NULL; l++)
-		build_add_string(&s->labels, &s->n_labels, *l);
+	for (char **arg = build->args; arg != NULL && *arg != NULL; arg++)
+		build_add_string(&s->args, &s->n_args, *arg);
+	for (char **label = build->labels; label != NULL && *label != NULL; label++)
+		build_add_string(&s->labels, &s->n_labels, *label);
 	build_add_string(&s->tags, &s->n_tags, build->image);
-	for (char **t = build->tags; t != NULL && *t != NULL; t++)
-		build_add_string(&s->tags, &s->n_tags, *t);
+	for (char **tag = build->tags; tag != NULL && *tag != NULL; tag++)
+		build_add_string(&s->tags, &s->n_tags, *tag);
 	msg_set_str(&s->target, build->target);
 	msg_set_str(&s->network, build->network);
 	s->no_cache = build->no_cache;

@@ -8,10 +8,13 @@
 #include "cli/compose/compose.h"
 
 /**
- * Builds each image once. Services in the spec then name the exact image that was built, so that
- * a service whose image is unchanged isn't updated.
+ * Builds the image of each service that has a build section. The spec then names the exact image
+ * that was built, so a service is not updated if its image is unchanged.
  */
 int build_stack(struct cli *cli, struct compose_result *r, struct sw_error *err) SW_MUST_CHECK;
 
-/** Suggests --build for each service with a build section whose image was not found. */
+/**
+ * Suggests --build for each service with a build section whose image could not be resolved to a
+ * digest.
+ */
 void build_stack_warn(const struct compose_result *r);

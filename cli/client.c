@@ -1,4 +1,4 @@
-/* Channels to the managers and the agent, and the loop that waits for their answers. */
+/* Channels to the managers and the agent, and the loop that waits for their replies. */
 #include "cli/client.h"
 
 #include "base/backoff.h"
@@ -18,11 +18,13 @@
 #include <sys/stat.h>
 #include <sys/un.h>
 
-enum { RETRY_MS = 10000, START_MS = 5000, START_POLL_MS = 50 };
-enum { LONG_CALL_MS = 30 * 60 * 1000 }; /* for calls that delete many files or stop containers */
-enum { SLOW_MS = 2000, QUORUM_MS = 1000 };
+enum { RETRY_WINDOW_MS = 10000, MANAGER_START_MS = 5000, MANAGER_POLL_MS = 50 };
+/* For calls that delete many files or stop containers. */
+enum { LONG_CALL_TIMEOUT_MS = 30 * 60 * 1000 };
+enum { SLOW_CALL_MS = 2000, QUORUM_TIMEOUT_MS = 1000 };
 enum { SEND_HIGH_WATER = 256 * 1024 }; /* half of the send queue's limit */
-enum { CALL_MS = 30000, CONNECT_MS = 4000, PROBE_MS = 6000, MAX_OBJECTS = 4 << 20 };
+enum { CALL_TIMEOUT_MS = 30000, CONNECT_TIMEOUT_MS = 4000, PROBE_TIMEOUT_MS = 6000 };
+enum { MAX_OBJECTS = 4 << 20 };
 
 struct client {
 	uv_loop_t loop;
@@ -30,16 +32,18 @@ struct client {
 	struct context context;
 	bool remote; /* a context is in use, so managers are reached over TLS */
 	struct rpc_tls *tls;
-	struct rpc_channel *control, *local; /* to a manager, and to this host's agent */
+	struct rpc_channel *control, *agent; /* to a manager, and to this host's agent */
 	/* The call in progress. */
 	struct rpc_channel *call_channel;
 	struct rpc_stream *stream;
 	const struct client_stream_ops *ops;
 	void *arg;
-	bool finished, stopped, interrupted, half_closed;
+	bool finished; /* the call has ended */
+	bool stopped;  /* client_stop was called */
+	bool interrupted, half_closed;
 	struct sw_error status;
-	uv_timer_t tick, slow_timer;
-	bool warned; /* the user was warned that quorum is lost */
+	uv_timer_t tick_timer, slow_timer;
+	bool quorum_warned; /* the user was warned that quorum is lost */
 	uv_signal_t sigint, sigterm;
 };
 
@@ -72,8 +76,8 @@ void client_free(struct client *c)
 		return;
 	if (c->control != NULL)
 		rpc_channel_close(c->control, NULL, NULL);
-	if (c->local != NULL)
-		rpc_channel_close(c->local, NULL, NULL);
+	if (c->agent != NULL)
+		rpc_channel_close(c->agent, NULL, NULL);
 	uv_run(&c->loop, UV_RUN_DEFAULT);
 	uv_loop_close(&c->loop);
 	if (c->tls != NULL)
@@ -89,23 +93,23 @@ void client_free(struct client *c)
  * Tests whether a server listens at `path`, and returns 0 or an errno value. A channel can't be
  * used for this, because it would retry forever.
  */
-static int try_socket(const char *path)
+static int probe_socket(const char *path)
 {
-	struct sockaddr_un a = {.sun_family = AF_UNIX};
+	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	sw_autoclose int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
 	if (fd < 0)
 		return errno;
-	if (strlen(path) >= sizeof a.sun_path)
+	if (strlen(path) >= sizeof address.sun_path)
 		return ENAMETOOLONG;
-	memcpy(a.sun_path, path, strlen(path) + 1);
-	return connect(fd, (struct sockaddr *)&a, sizeof a) == 0 ? 0 : errno;
+	memcpy(address.sun_path, path, strlen(path) + 1);
+	return connect(fd, (struct sockaddr *)&address, sizeof address) == 0 ? 0 : errno;
 }
 
 static struct rpc_channel *open_channel(struct client *c, const char *address)
 {
 	const struct rpc_channel_options o = {
-		.address = address, .tls = c->tls, .connect_ms = CONNECT_MS};
+		.address = address, .tls = c->tls, .connect_ms = CONNECT_TIMEOUT_MS};
 
 	return rpc_channel_new(&c->loop, &o);
 }
@@ -119,25 +123,25 @@ static int open_unix(struct client *c, const char *path, bool fail_fast, struct 
 {
 	sw_autofree char *address = sw_asprintf("unix:%s", path);
 	const struct rpc_channel_options o = {.address = address, .fail_fast = fail_fast};
-	int sys = try_socket(path);
+	int sys_errno = probe_socket(path);
 
-	if (sys != 0)
-		return sw_fail_sys(err, sys, "%s", path);
+	if (sys_errno != 0)
+		return sw_fail_sys(err, sys_errno, "%s", path);
 	*ret = rpc_channel_new(&c->loop, &o);
 	return 0;
 }
 
-static int open_local(struct client *c, struct sw_error *err)
+static int connect_agent(struct client *c, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/agent.sock", c->run_dir);
 	int rc;
 
-	if (c->local != NULL)
+	if (c->agent != NULL)
 		return 0;
 	if (c->remote)
 		return sw_fail(err, SW_EPRECOND,
 			       "this command applies to one host: run it there, without a context");
-	rc = open_unix(c, path, true, &c->local, err);
+	rc = open_unix(c, path, true /* fail_fast */, &c->agent, err);
 	if (rc == 0)
 		return 0;
 	if (err->sys == EACCES)
@@ -155,7 +159,7 @@ static int explain_no_manager(struct client *c, const char *path, bool *ret_star
 {
 	Pb__InfoRequest request = PB__INFO_REQUEST__INIT;
 	Pb__InfoReply *r = NULL;
-	int rc = open_local(c, err);
+	int rc = connect_agent(c, err);
 
 	*ret_starting = false;
 	if (rc == 0)
@@ -184,23 +188,23 @@ static int explain_no_manager(struct client *c, const char *path, bool *ret_star
 }
 
 /*
- * Connects to this host's manager. Retries for up to START_MS, because the agent may be restarting
- * the manager.
+ * Connects to this host's manager. Retries for up to MANAGER_START_MS, because the agent may be
+ * restarting the manager.
  */
-static int open_manager(struct client *c, struct sw_error *err)
+static int connect_local_manager(struct client *c, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/manager.sock", c->run_dir);
-	uint64_t deadline = sw_mono_ms() + START_MS;
+	uint64_t deadline_ms = sw_mono_ms() + MANAGER_START_MS;
 	bool starting;
 
-	while (open_unix(c, path, false, &c->control, err) != 0) {
+	while (open_unix(c, path, false /* no fail_fast */, &c->control, err) != 0) {
 		if (err->sys == EACCES)
 			return sw_fail(err, SW_EDENIED, "%s: permission denied: run it as root",
 				       path);
 		explain_no_manager(c, path, &starting, err);
-		if (!starting || sw_mono_ms() >= deadline)
+		if (!starting || sw_mono_ms() >= deadline_ms)
 			return err->code;
-		usleep(START_POLL_MS * 1000);
+		usleep(MANAGER_POLL_MS * 1000);
 	}
 	return 0;
 }
@@ -246,9 +250,9 @@ static void send_more(struct client *c)
 			rpc_stream_cancel(c->stream);
 			return;
 		}
-		if (rc == 2) /* nothing to send yet */
+		if (rc == CLIENT_NEXT_LATER)
 			return;
-		if (rc == 0) {
+		if (rc == CLIENT_NEXT_END) {
 			c->half_closed = true;
 			rpc_stream_half_close(c->stream);
 			return;
@@ -309,9 +313,9 @@ static void client_on_quorum(const ProtobufCMessage *reply, const struct sw_erro
 	struct sw_buf names = {.max = 4096};
 
 	(void)status;
-	if (r == NULL || r->n_lost == 0 || c->finished || c->warned)
+	if (r == NULL || r->n_lost == 0 || c->finished || c->quorum_warned)
 		return;
-	c->warned = true;
+	c->quorum_warned = true;
 	for (size_t i = 0; i < r->n_lost; i++) {
 		if (i > 0)
 			sw_buf_adds(&names, i + 1 < r->n_lost ? ", " : " and ");
@@ -324,15 +328,15 @@ static void client_on_quorum(const ProtobufCMessage *reply, const struct sw_erro
 }
 
 /*
- * Asks the manager whether quorum is lost, so that the user can be warned. A slow call suggests
- * this, because managers delay calls while there is no leader.
+ * Managers delay calls while there is no leader, so a slow call may mean that quorum is lost. This
+ * asks the manager whether it is, so that the user can be warned.
  */
 static void client_on_slow(uv_timer_t *t)
 {
 	struct client *c = t->data;
 	Pb__Empty request = PB__EMPTY__INIT;
 
-	rpc_unary(c->call_channel, &cli_methods[METHOD_Quorum], &request.base, QUORUM_MS,
+	rpc_unary(c->call_channel, &cli_methods[METHOD_Quorum], &request.base, QUORUM_TIMEOUT_MS,
 		  client_on_quorum, c);
 }
 
@@ -343,22 +347,23 @@ static int run_call(struct client *c, struct rpc_channel *ch, enum cli_method m,
 {
 	static const struct rpc_stream_ops stream_ops = {.on_message = client_on_message,
 							 .on_end = client_on_end};
-	uint64_t tick = ops->next != NULL ? 1 : ops->tick_ms;
+	/* The tick also polls ops->next for messages, so it must then be fast. */
+	uint64_t tick_ms = ops->next != NULL ? 1 : ops->tick_ms;
 
 	c->ops = ops;
 	c->arg = arg;
 	c->finished = c->stopped = c->interrupted = c->half_closed = false;
 	c->status = (struct sw_error){0};
 	c->stream = rpc_call(ch, &cli_methods[m], ops->deadline_ms, &stream_ops, c);
-	uv_timer_init(&c->loop, &c->tick);
-	c->tick.data = c;
-	if (tick != 0)
-		uv_timer_start(&c->tick, client_on_tick, tick, tick);
+	uv_timer_init(&c->loop, &c->tick_timer);
+	c->tick_timer.data = c;
+	if (tick_ms != 0)
+		uv_timer_start(&c->tick_timer, client_on_tick, tick_ms, tick_ms);
 	uv_timer_init(&c->loop, &c->slow_timer);
 	c->slow_timer.data = c;
 	c->call_channel = ch;
-	if (m < METHOD_CONTROL_NR && !c->warned)
-		uv_timer_start(&c->slow_timer, client_on_slow, SLOW_MS, 0);
+	if (m < METHOD_CONTROL_NR && !c->quorum_warned)
+		uv_timer_start(&c->slow_timer, client_on_slow, SLOW_CALL_MS, 0);
 	watch_signal(c, &c->sigint, SIGINT);
 	watch_signal(c, &c->sigterm, SIGTERM);
 	if (request != NULL) {
@@ -368,7 +373,7 @@ static int run_call(struct client *c, struct rpc_channel *ch, enum cli_method m,
 	}
 	while (!c->finished)
 		uv_run(&c->loop, UV_RUN_ONCE);
-	close_handle(&c->tick);
+	close_handle(&c->tick_timer);
 	close_handle(&c->slow_timer);
 	close_handle(&c->sigint);
 	close_handle(&c->sigterm);
@@ -380,21 +385,21 @@ static int run_call(struct client *c, struct rpc_channel *ch, enum cli_method m,
 
 static void keep_reply(const ProtobufCMessage *m, void *arg)
 {
-	ProtobufCMessage **slot = arg;
+	ProtobufCMessage **reply = arg;
 
-	if (*slot == NULL)
-		*slot = msg_clone(m);
+	if (*reply == NULL)
+		*reply = msg_clone(m);
 }
 
 /* Connects to the first manager of the context that answers. */
-static int open_remote(struct client *c, struct sw_error *err)
+static int connect_remote_manager(struct client *c, struct sw_error *err)
 {
-	struct sw_error first = {0};
+	struct sw_error first_err = {0};
 
-	for (char **a = c->context.addresses; *a != NULL; a++) {
+	for (char **address = c->context.addresses; *address != NULL; address++) {
 		Pb__Empty request = PB__EMPTY__INIT;
-		const struct client_stream_ops ops = {.deadline_ms = PROBE_MS};
-		struct rpc_channel *ch = open_channel(c, *a);
+		const struct client_stream_ops ops = {.deadline_ms = PROBE_TIMEOUT_MS};
+		struct rpc_channel *ch = open_channel(c, *address);
 		int rc = run_call(c, ch, METHOD_ClusterGet, &request.base, &ops, NULL, err);
 
 		/* Even an error reply shows that the manager is up. */
@@ -402,27 +407,27 @@ static int open_remote(struct client *c, struct sw_error *err)
 			c->control = ch;
 			return 0;
 		}
-		if (first.code == 0)
-			first = *err;
+		if (first_err.code == 0)
+			first_err = *err;
 		rpc_channel_close(ch, NULL, NULL);
 	}
-	*err = first;
+	*err = first_err;
 	sw_wrap(err, "none of the %zu managers of this context answers",
 		sw_strv_len(c->context.addresses));
 	return err->code;
 }
 
-static int open_control(struct client *c, struct sw_error *err)
+static int connect_manager(struct client *c, struct sw_error *err)
 {
 	if (c->control != NULL)
 		return 0;
-	return c->remote ? open_remote(c, err) : open_manager(c, err);
+	return c->remote ? connect_remote_manager(c, err) : connect_local_manager(c, err);
 }
 
 int client_open(struct client *c, struct rpc_channel **ret, uv_loop_t **ret_loop,
 		struct sw_error *err)
 {
-	int rc = open_control(c, err);
+	int rc = connect_manager(c, err);
 
 	*ret = c->control;
 	*ret_loop = &c->loop;
@@ -431,12 +436,12 @@ int client_open(struct client *c, struct rpc_channel **ret, uv_loop_t **ret_loop
 
 struct rpc_channel *client_new_channel(struct client *c, size_t attempt, char **ret_name)
 {
-	sw_autofree char *local = sw_asprintf("unix:%s/manager.sock", c->run_dir);
-	char **remote = c->context.addresses;
+	sw_autofree char *local_address = sw_asprintf("unix:%s/manager.sock", c->run_dir);
+	char **addresses = c->context.addresses;
 	const struct rpc_channel_options o = {
-		.address = c->remote ? remote[attempt % sw_strv_len(remote)] : local,
+		.address = c->remote ? addresses[attempt % sw_strv_len(addresses)] : local_address,
 		.tls = c->tls,
-		.connect_ms = CONNECT_MS,
+		.connect_ms = CONNECT_TIMEOUT_MS,
 		.fail_fast = true,
 	};
 
@@ -467,13 +472,14 @@ bool client_may_retry(enum cli_method m, const struct sw_error *err)
 	return err->code == SW_ENOTLEADER;
 }
 
+/* A zeroed struct means that the call has not been retried yet. */
 struct retry {
-	uint64_t deadline;
+	uint64_t until_ms; /* the monotonic time after which there are no more retries */
 	struct sw_backoff backoff;
 };
 
 /*
- * Returns whether to repeat the failed call. If so, it first sleeps and, with a context,
+ * Returns whether to repeat the failed call. Before returning true, it sleeps and, with a context,
  * reconnects.
  */
 static bool prepare_retry(struct client *c, enum cli_method m, struct retry *retry,
@@ -483,17 +489,17 @@ static bool prepare_retry(struct client *c, enum cli_method m, struct retry *ret
 
 	if (!client_may_retry(m, err) || c->control == NULL || c->interrupted)
 		return false;
-	if (retry->deadline == 0)
-		*retry = (struct retry){.deadline = sw_mono_ms() + RETRY_MS,
+	if (retry->until_ms == 0)
+		*retry = (struct retry){.until_ms = sw_mono_ms() + RETRY_WINDOW_MS,
 					.backoff = {.first_ms = 50, .max_ms = 1000}};
-	if (sw_mono_ms() >= retry->deadline)
+	if (sw_mono_ms() >= retry->until_ms)
 		return false;
 	client_backoff_sleep(&retry->backoff);
 	if (c->remote) {
 		struct rpc_channel *old = c->control;
 
 		c->control = NULL;
-		if (open_remote(c, &ignored) == 0)
+		if (connect_remote_manager(c, &ignored) == 0)
 			rpc_channel_close(old, NULL, NULL);
 		else
 			c->control = old;
@@ -504,11 +510,11 @@ static bool prepare_retry(struct client *c, enum cli_method m, struct retry *ret
 int client_stream(struct client *c, enum cli_method m, const ProtobufCMessage *request,
 		  const struct client_stream_ops *ops, void *arg, struct sw_error *err)
 {
-	bool control = m < METHOD_CONTROL_NR;
-	int rc = control ? open_control(c, err) : open_local(c, err);
+	bool to_manager = m < METHOD_CONTROL_NR;
+	int rc = to_manager ? connect_manager(c, err) : connect_agent(c, err);
 
 	return rc != 0 ? rc
-		       : run_call(c, control ? c->control : c->local, m, request, ops, arg, err);
+		       : run_call(c, to_manager ? c->control : c->agent, m, request, ops, arg, err);
 }
 
 int client_call(struct client *c, enum cli_method m, const ProtobufCMessage *request, void *ret,
@@ -517,7 +523,8 @@ int client_call(struct client *c, enum cli_method m, const ProtobufCMessage *req
 	bool is_long = m == METHOD_ImagePrune || m == METHOD_ImageRemove || m == METHOD_HostStop ||
 		       m == METHOD_ClusterLeave;
 	const struct client_stream_ops ops = {.on_message = keep_reply,
-					      .deadline_ms = is_long ? LONG_CALL_MS : CALL_MS};
+					      .deadline_ms = is_long ? LONG_CALL_TIMEOUT_MS
+								     : CALL_TIMEOUT_MS};
 	ProtobufCMessage *reply = NULL;
 	struct retry retry = {0};
 	int rc;
@@ -569,12 +576,12 @@ struct collector {
 	bool decode_failed;
 };
 
-bool objects_add_page(struct objects *o, size_t *cap, const ProtobufCMessageDescriptor *kind,
+bool objects_add_page(struct objects *o, size_t *cap, const ProtobufCMessageDescriptor *descriptor,
 		      const Pb__ListReply *page)
 {
 	for (size_t i = 0; i < page->n_objects; i++) {
 		ProtobufCMessage *object =
-			msg_unpack(kind, page->objects[i].data, page->objects[i].len);
+			msg_unpack(descriptor, page->objects[i].data, page->objects[i].len);
 
 		if (object == NULL || o->n >= MAX_OBJECTS) {
 			msg_free(object);
@@ -588,10 +595,11 @@ bool objects_add_page(struct objects *o, size_t *cap, const ProtobufCMessageDesc
 
 static void collect_page(const ProtobufCMessage *m, void *arg)
 {
-	struct collector *col = arg;
+	struct collector *collector = arg;
 
-	col->decode_failed |= !objects_add_page(&col->objects, &col->cap, col->descriptor,
-						(const Pb__ListReply *)m);
+	collector->decode_failed |=
+		!objects_add_page(&collector->objects, &collector->cap, collector->descriptor,
+				  (const Pb__ListReply *)m);
 }
 
 void objects_fini(struct objects *o)
@@ -606,25 +614,25 @@ int client_list(struct client *c, const Pb__ListRequest *request, struct objects
 		struct sw_error *err)
 {
 	static const struct client_stream_ops ops = {.on_message = collect_page,
-						     .deadline_ms = CALL_MS};
-	struct collector col = {.descriptor = client_kind_descriptor(request->kind)};
+						     .deadline_ms = CALL_TIMEOUT_MS};
+	struct collector collector = {.descriptor = client_kind_descriptor(request->kind)};
 	struct retry retry = {0};
 	int rc;
 
 	do {
-		objects_fini(&col.objects);
-		col.cap = 0;
-		col.decode_failed = false;
-		rc = client_stream(c, METHOD_List, &request->base, &ops, &col, err);
+		objects_fini(&collector.objects);
+		collector.cap = 0;
+		collector.decode_failed = false;
+		rc = client_stream(c, METHOD_List, &request->base, &ops, &collector, err);
 	} while (rc != 0 && prepare_retry(c, METHOD_List, &retry, err));
-	if (rc == 0 && col.decode_failed)
+	if (rc == 0 && collector.decode_failed)
 		rc = sw_fail(
 			err, SW_ECORRUPT,
 			"the manager's list can't be decoded: is it running a different release?");
 	if (rc == 0)
-		*ret = col.objects;
+		*ret = collector.objects;
 	else
-		objects_fini(&col.objects);
+		objects_fini(&collector.objects);
 	return rc;
 }
 

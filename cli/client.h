@@ -1,7 +1,7 @@
 /**
- * A blocking RPC client with its own event loop. Calls go over the sockets of this host or, with a
- * context (an operator's file of addresses and credentials; see context.h), over TLS to the
- * managers that it lists. If one manager is down, the next is tried.
+ * A blocking RPC client with its own event loop. By default, calls go over this host's Unix
+ * sockets. With a context (an operator's file of addresses and credentials; see context.h), they go
+ * over TLS to the managers that it lists. If one manager is down, the next is tried.
  */
 #pragma once
 
@@ -28,17 +28,26 @@ void client_free(struct client *c);
 int client_call(struct client *c, enum cli_method m, const ProtobufCMessage *request, void *ret,
 		struct sw_error *err) SW_MUST_CHECK;
 
+/** The results of client_stream_ops.next. */
+enum {
+	CLIENT_NEXT_END = 0,     /* there are no more messages */
+	CLIENT_NEXT_MESSAGE = 1, /* *ret is the next message */
+	CLIENT_NEXT_LATER = 2,   /* there is nothing to send yet; ask again shortly */
+};
+
 struct client_stream_ops {
 	void (*on_message)(const ProtobufCMessage *m, void *arg);
-	/** Called every tick_ms while the call is open; may be NULL. */
+	/**
+	 * Called every tick_ms (every millisecond if `next` is set) during the call; may be NULL.
+	 */
 	void (*on_tick)(void *arg);
 	uint64_t tick_ms;
 	/** Called for Ctrl-C and SIGTERM. If this is NULL, the signal terminates the program. */
 	void (*on_interrupt)(void *arg);
 	/**
-	 * For bidirectional calls: sets *ret to the next message to send and returns 1. The message
-	 * must stay valid until this callback is called again. Returns 0 if there are no more
-	 * messages, 2 to be called again shortly, or a negative code to give up with *err.
+	 * For bidirectional calls: supplies the next message to send, which must stay valid until
+	 * this callback is called again. Returns a CLIENT_NEXT_ value, or a negative code to fail
+	 * the call with *err.
 	 */
 	int (*next)(ProtobufCMessage **ret, void *arg, struct sw_error *err);
 	uint64_t deadline_ms; /* relative to the start of the call; 0 means no deadline */
@@ -52,14 +61,14 @@ int client_stream(struct client *c, enum cli_method m, const ProtobufCMessage *r
 		  const struct client_stream_ops *ops, void *arg,
 		  struct sw_error *err) SW_MUST_CHECK;
 void client_stop(struct client *c);
-/** Whether a call that failed this way can safely be repeated, and may then succeed. */
+/** Whether a call that failed with `err` can safely be repeated, and may then succeed. */
 bool client_may_retry(enum cli_method m, const struct sw_error *err);
 /** Sleeps for the next back-off delay. */
 void client_backoff_sleep(struct sw_backoff *b);
 
 /**
- * Returns the channel to the Control service and its loop, for callers that run the loop themselves
- * alongside files and sockets. The client owns both.
+ * Connects to a manager, and returns the channel and the client's loop. This is for callers that
+ * run the loop themselves, to handle files and sockets at the same time. The client owns both.
  */
 int client_open(struct client *c, struct rpc_channel **ret, uv_loop_t **ret_loop,
 		struct sw_error *err) SW_MUST_CHECK;
@@ -78,7 +87,10 @@ struct objects {
 };
 int client_list(struct client *c, const Pb__ListRequest *request, struct objects *ret,
 		struct sw_error *err) SW_MUST_CHECK;
-/** Fetches the object identified by `ref`. The caller frees it with msg_free. */
+/**
+ * Fetches the object whose name or ID is `ref`. `ret` is the address of a pointer to the object's
+ * type; the caller frees the object with msg_free.
+ */
 int client_get(struct client *c, Pb__Kind kind, const char *ref, void *ret,
 	       struct sw_error *err) SW_MUST_CHECK;
 void objects_fini(struct objects *o);
@@ -86,7 +98,7 @@ void objects_fini(struct objects *o);
  * Appends the objects of one reply to `o`, whose allocated capacity is *cap. Returns false if one
  * can't be decoded, or there are too many.
  */
-bool objects_add_page(struct objects *o, size_t *cap, const ProtobufCMessageDescriptor *kind,
+bool objects_add_page(struct objects *o, size_t *cap, const ProtobufCMessageDescriptor *descriptor,
 		      const Pb__ListReply *page);
 /** Returns the message descriptor for `kind`, or NULL if that kind is never listed. */
 const ProtobufCMessageDescriptor *client_kind_descriptor(Pb__Kind kind);

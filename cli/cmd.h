@@ -24,7 +24,8 @@ cmd_handler cmd_version;
 cmd_handler cmd_completion;
 cmd_handler cmd_manual;
 cmd_handler cmd_explain;
-cmd_handler cmd_host_check, cmd_host_stop;
+cmd_handler cmd_host_check;
+cmd_handler cmd_host_stop;
 cmd_handler cmd_node_add;
 cmd_handler cmd_node_ls;
 cmd_handler cmd_node_ps;
@@ -50,7 +51,7 @@ cmd_handler cmd_stack_rollback;
 cmd_handler cmd_stack_history;
 cmd_handler cmd_run;
 cmd_handler cmd_stack_run;
-cmd_handler cmd_file_update;
+cmd_handler cmd_file_update; /* secret update, config update */
 cmd_handler cmd_rebalance;
 cmd_handler cmd_object_ls;
 cmd_handler cmd_object_rm;

@@ -57,7 +57,10 @@ static int save_backup(struct cli *cli, const char *path, const char *passphrase
 	return rc;
 }
 
-/* Tells the managers that a backup was made, because they report its time as a metric. */
+/*
+ * Tells the managers that a backup was made, because they export the time of the last backup as a
+ * metric.
+ */
 static void record_backup_time(struct cli *cli)
 {
 	Pb__Empty request = PB__EMPTY__INIT;
@@ -71,14 +74,14 @@ static void record_backup_time(struct cli *cli)
 
 int cmd_cluster_backup(struct cli *cli, struct sw_error *err)
 {
-	bool check = cli_flag(cli, "check");
+	bool check_only = cli_flag(cli, "check");
 	sw_autofree char *summary = NULL;
 	char *passphrase = NULL;
 	const char *path = cli->args[0];
 	struct backup b;
-	int rc = passphrase_read(cli, !check, &passphrase, err);
+	int rc = passphrase_read(cli, !check_only /* confirm */, &passphrase, err);
 
-	if (rc == 0 && !check)
+	if (rc == 0 && !check_only)
 		rc = save_backup(cli, path, passphrase, err);
 	/* A new backup is read back, to verify that it can be restored. */
 	if (rc == 0)
@@ -88,7 +91,7 @@ int cmd_cluster_backup(struct cli *cli, struct sw_error *err)
 		return rc;
 	summary = backup_describe(&b);
 	printf("%s\n", summary);
-	if (!check) {
+	if (!check_only) {
 		record_backup_time(cli);
 		printf("You need the passphrase to restore it. Keep both outside this cluster.\n");
 	}

@@ -1,4 +1,4 @@
-/* image build, save, push, tag, history, prune. */
+/* The commands image build, save, push, tag, history and prune. */
 #include "base/clock.h"
 #include "base/fs.h"
 #include "base/mem.h"
@@ -25,7 +25,7 @@ enum { SECRET_MAX = 500 << 10 };
  * Reads --build-arg, --tag and --label. A build argument without "=" takes its value from the
  * environment.
  */
-static void read_args(struct cli *cli, Pb__BuildStart *s)
+static void read_list_options(struct cli *cli, Pb__BuildStart *s)
 {
 	const char *option;
 
@@ -42,6 +42,7 @@ static void read_args(struct cli *cli, Pb__BuildStart *s)
 		build_add_string(&s->labels, &s->n_labels, option);
 }
 
+/* Returns the value of `key` in a list of "KEY=VALUE" fields, or NULL. */
 static char *field_value(char *const *fields, const char *key)
 {
 	for (; *fields != NULL; fields++) {
@@ -99,7 +100,7 @@ static int read_secrets(struct cli *cli, Pb__BuildStart *s, struct sw_error *err
 	return rc;
 }
 
-static int read_contexts(struct cli *cli, struct build_request *b, struct sw_error *err)
+static int read_named_contexts(struct cli *cli, struct build_request *b, struct sw_error *err)
 {
 	const char *option;
 	int rc = 0;
@@ -126,7 +127,7 @@ static int read_limits(struct cli *cli, Pb__BuildStart *s, struct sw_error *err)
 {
 	const char *memory = cli_get(cli, "memory"), *cpus = cli_get(cli, "cpus");
 	char *end;
-	double n;
+	double n_cpus;
 
 	if (memory != NULL) {
 		int64_t bytes;
@@ -137,11 +138,11 @@ static int read_limits(struct cli *cli, Pb__BuildStart *s, struct sw_error *err)
 		s->memory = (uint64_t)bytes;
 	}
 	if (cpus != NULL) {
-		n = strtod(cpus, &end);
-		if (end == cpus || *end != 0 || !(n > 0 && n < 1e6))
+		n_cpus = strtod(cpus, &end);
+		if (end == cpus || *end != 0 || !(n_cpus > 0 && n_cpus < 1e6))
 			return sw_fail(err, SW_EINVAL, "--cpus %s: expected a number, such as 1.5",
 				       cpus);
-		s->nano_cpus = (uint64_t)(n * 1e9);
+		s->nano_cpus = (uint64_t)(n_cpus * 1e9);
 	}
 	return 0;
 }
@@ -151,10 +152,11 @@ static int read_limits(struct cli *cli, Pb__BuildStart *s, struct sw_error *err)
 struct output {
 	const char *type; /* the value of BuildStart.output */
 	char *dest;
-	pid_t tar; /* the process that unpacks into a local folder, or 0 */
+	pid_t tar_pid; /* the process that unpacks into a local folder, or 0 */
 };
 
-static int unpack_to(struct output *o, int *ret_fd, struct sw_error *err)
+/* Starts tar, which unpacks whatever is written to *ret_fd into o->dest. */
+static int start_unpacker(struct output *o, int *ret_fd, struct sw_error *err)
 {
 	char *argv[] = {(char *)"tar", (char *)"-xpf", (char *)"-", (char *)"-C", o->dest, NULL};
 	int fds[2], rc = sw_mkdir_p(o->dest, 0755, err);
@@ -171,7 +173,7 @@ static int unpack_to(struct output *o, int *ret_fd, struct sw_error *err)
 		close(fds[1]);
 		return rc;
 	}
-	o->tar = pid;
+	o->tar_pid = pid;
 	*ret_fd = fds[1];
 	return 0;
 }
@@ -181,26 +183,26 @@ static int open_output(const char *text, struct output *o, int *ret_fd, struct s
 {
 	char **fields = sw_strv_split(text, ',');
 	const char *type = field_value(fields, "type"), *dest = field_value(fields, "dest");
-	bool local;
+	bool to_folder;
 	int rc = 0;
 
 	if (type == NULL && strchr(text, '=') == NULL) {
 		type = sw_streq(text, "-") ? "tar" : "local";
 		dest = text;
 	}
-	local = type != NULL && sw_streq(type, "local");
-	o->dest = sw_strdup(dest != NULL ? dest : local ? "." : "-");
+	to_folder = type != NULL && sw_streq(type, "local");
+	o->dest = sw_strdup(dest != NULL ? dest : to_folder ? "." : "-");
 	if (type == NULL || sw_streq(type, "image"))
 		o->type = "";
-	else if (local || sw_streq(type, "tar"))
+	else if (to_folder || sw_streq(type, "tar"))
 		o->type = "tar";
 	else if (sw_streq(type, "oci") || sw_streq(type, "docker"))
 		o->type = sw_streq(type, "oci") ? "oci" : "docker";
 	else
 		rc = sw_fail(err, SW_EINVAL,
 			     "--output type=%s: expected image, local, tar, oci or docker", type);
-	if (rc == 0 && local) {
-		rc = unpack_to(o, ret_fd, err);
+	if (rc == 0 && to_folder) {
+		rc = start_unpacker(o, ret_fd, err);
 	} else if (rc == 0 && *o->type != 0) {
 		bool is_stdout = sw_streq(o->dest, "-");
 
@@ -223,7 +225,7 @@ static int close_output(struct output *o, struct build_request *b, int rc, struc
 {
 	if (b->output >= 0)
 		close(take_fd(&b->output));
-	if (o->tar != 0 && sw_child_wait(o->tar) != 0 && rc == 0)
+	if (o->tar_pid != 0 && sw_child_wait(o->tar_pid) != 0 && rc == 0)
 		rc = sw_fail(err, SW_EIO, "tar could not unpack into %s", o->dest);
 	free(o->dest);
 	return rc;
@@ -231,7 +233,7 @@ static int close_output(struct output *o, struct build_request *b, int rc, struc
 
 /* ---- build ---- */
 
-static bool wants_live_progress(const struct cli *cli)
+static bool uses_live_progress(const struct cli *cli)
 {
 	const char *progress = cli_get(cli, "progress");
 
@@ -239,7 +241,7 @@ static bool wants_live_progress(const struct cli *cli)
 							      : sw_streq(progress, "tty");
 }
 
-static int fill_start(struct cli *cli, struct build_request *b, struct sw_error *err)
+static int read_build_options(struct cli *cli, struct build_request *b, struct sw_error *err)
 {
 	Pb__BuildStart *s = b->start;
 	const char *progress = cli_get(cli, "progress");
@@ -251,14 +253,14 @@ static int fill_start(struct cli *cli, struct build_request *b, struct sw_error 
 			       progress);
 	if (cli_flag(cli, "push") && cli_nth(cli, "tag", 0) == NULL)
 		return sw_fail(err, SW_EINVAL, "--push needs a --tag to push to");
-	read_args(cli, s);
+	read_list_options(cli, s);
 	msg_set_str(&s->target, cli_get(cli, "target") != NULL ? cli_get(cli, "target") : "");
 	msg_set_str(&s->network, cli_get(cli, "network") != NULL ? cli_get(cli, "network") : "");
 	msg_set_str(&s->platform, cli_get(cli, "platform") != NULL ? cli_get(cli, "platform") : "");
 	s->no_cache = cli_flag(cli, "no-cache");
 	s->pull = cli_flag(cli, "pull");
 	b->quiet = cli_flag(cli, "quiet") || (progress != NULL && sw_streq(progress, "quiet"));
-	b->live = wants_live_progress(cli);
+	b->live = uses_live_progress(cli);
 	rc = read_limits(cli, s, err);
 	return rc == 0 ? read_secrets(cli, s, err) : rc;
 }
@@ -266,8 +268,9 @@ static int fill_start(struct cli *cli, struct build_request *b, struct sw_error 
 static void push_on_progress(const ProtobufCMessage *m, void *arg)
 {
 	const Pb__ImageProgress *p = (const Pb__ImageProgress *)m;
+	const bool *quiet = arg;
 
-	if (p->line[0] != 0 && !*(const bool *)arg)
+	if (p->line[0] != 0 && !*quiet)
 		printf("%s\n", p->line);
 }
 
@@ -285,8 +288,9 @@ static int push_image(struct cli *cli, const char *name, bool quiet, struct sw_e
 	return rc != 0 ? rc : client_stream(c, METHOD_ImagePush, &request.base, &ops, &quiet, err);
 }
 
-static int publish_build(struct cli *cli, const struct build_request *b,
-			 const Pb__ImageSummary *image, struct sw_error *err)
+/* Handles --iidfile and --push, and prints the new image's ID and names. */
+static int publish_and_report(struct cli *cli, const struct build_request *b,
+			      const Pb__ImageSummary *image, struct sw_error *err)
 {
 	const char *iidfile = cli_get(cli, "iidfile"), *tag;
 	int rc = 0;
@@ -315,19 +319,19 @@ int cmd_image_build(struct cli *cli, struct sw_error *err)
 
 	b.via_manager = cli_get(cli, "on") != NULL || cli_is_remote(cli);
 	msg_set_str(&b.start->node, cli_get(cli, "on") != NULL ? cli_get(cli, "on") : "");
-	rc = fill_start(cli, &b, err);
+	rc = read_build_options(cli, &b, err);
 	if (rc == 0 && output != NULL)
 		rc = open_output(output, &out, &b.output, err);
 	if (rc == 0)
 		rc = build_read(&b, cli->args[0], cli_get(cli, "file"), err);
 	if (rc == 0)
-		rc = read_contexts(cli, &b, err);
+		rc = read_named_contexts(cli, &b, err);
 	msg_set_str(&b.start->output, out.type);
 	if (rc == 0)
 		rc = build_run(cli, &b, &image, err);
 	rc = close_output(&out, &b, rc, err);
 	if (rc == 0)
-		rc = publish_build(cli, &b, image, err);
+		rc = publish_and_report(cli, &b, image, err);
 	msg_free(image != NULL ? &image->base : NULL);
 	build_request_fini(&b);
 	return rc;

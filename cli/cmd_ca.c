@@ -11,7 +11,7 @@
 
 #include <stdio.h>
 
-enum { TIMEOUT_MS = 10 * 60 * 1000 };
+enum { DEFAULT_TIMEOUT_MS = 10 * 60 * 1000 };
 
 static int read_cluster(struct client *c, Pb__ClusterReply **ret, struct sw_error *err)
 {
@@ -27,8 +27,8 @@ static int read_cluster(struct client *c, Pb__ClusterReply **ret, struct sw_erro
 
 struct rotation_progress {
 	size_t n_rotated, n_nodes;
-	struct sw_buf down;      /* names of nodes that are down and have old certificates */
-	struct sw_buf operators; /* names of operators whose contexts no longer work */
+	struct sw_buf down_nodes; /* names of nodes that are down and have old certificates */
+	struct sw_buf operators;  /* names of operators whose contexts no longer work */
 };
 
 static void append_name(struct sw_buf *list, const char *s)
@@ -36,8 +36,8 @@ static void append_name(struct sw_buf *list, const char *s)
 	sw_buf_addf(list, "%s%s", list->len > 0 ? ", " : "", s);
 }
 
-static int count_rotated(struct cli *cli, const Pb__Cluster *c, struct rotation_progress *ret,
-			 struct sw_error *err)
+static int read_rotation_progress(struct cli *cli, const Pb__Cluster *cluster,
+				  struct rotation_progress *ret, struct sw_error *err)
 {
 	sw_auto(objects) struct objects nodes = {0}, operators = {0};
 	int rc = cmd_list(cli, PB__KIND__KIND_NODE, &nodes, err);
@@ -45,54 +45,55 @@ static int count_rotated(struct cli *cli, const Pb__Cluster *c, struct rotation_
 	if (rc == 0)
 		rc = cmd_list(cli, PB__KIND__KIND_OPERATOR, &operators, err);
 	for (size_t i = 0; rc == 0 && i < nodes.n; i++) {
-		const Pb__Node *n = (const Pb__Node *)nodes.items[i];
+		const Pb__Node *node = (const Pb__Node *)nodes.items[i];
 
 		ret->n_nodes++;
-		if (n->ca_number == c->ca_number)
+		if (node->ca_number == cluster->ca_number)
 			ret->n_rotated++;
-		else if (n->state != PB__NODE_STATE__NODE_READY)
-			append_name(&ret->down, n->description != NULL ? n->description->hostname
-								       : sw_id(n->id).s);
+		else if (node->state != PB__NODE_STATE__NODE_READY)
+			append_name(&ret->down_nodes, node->description != NULL
+							      ? node->description->hostname
+							      : sw_id(node->id).s);
 	}
 	for (size_t i = 0; rc == 0 && i < operators.n; i++)
-		if (((const Pb__Operator *)operators.items[i])->ca_number != c->ca_number)
+		if (((const Pb__Operator *)operators.items[i])->ca_number != cluster->ca_number)
 			append_name(&ret->operators,
 				    ((const Pb__Operator *)operators.items[i])->name);
 	return rc;
 }
 
-static int print_outcome(struct cli *cli, const Pb__Cluster *c, struct sw_error *err)
+static int print_outcome(struct cli *cli, const Pb__Cluster *cluster, struct sw_error *err)
 {
-	struct rotation_progress r = {.down = SW_BUF_INIT(1 << 20),
-				      .operators = SW_BUF_INIT(1 << 20)};
-	int rc = count_rotated(cli, c, &r, err);
+	struct rotation_progress progress = {.down_nodes = SW_BUF_INIT(1 << 20),
+					     .operators = SW_BUF_INIT(1 << 20)};
+	int rc = read_rotation_progress(cli, cluster, &progress, err);
 
 	if (rc == 0) {
 		printf("Successfully rotated the root CA: "
 		       "%zu of %zu nodes have new certificates.\n",
-		       r.n_rotated, r.n_nodes);
-		if (r.down.len > 0)
+		       progress.n_rotated, progress.n_nodes);
+		if (progress.down_nodes.len > 0)
 			printf("These nodes are down, and will get theirs when they return: %s\n",
-			       sw_buf_str(&r.down));
-		if (r.operators.len > 0)
+			       sw_buf_str(&progress.down_nodes));
+		if (progress.operators.len > 0)
 			printf("The contexts of these operators no longer work: %s\n"
 			       "Issue new ones with: swarmctl operator issue NAME\n",
-			       sw_buf_str(&r.operators));
+			       sw_buf_str(&progress.operators));
 		printf("Join tokens have changed (swarmctl join-token worker). Make a new backup: "
 		       "nodes do not accept a cluster that is restored from an older one.\n");
 	}
-	sw_buf_fini(&r.down);
-	sw_buf_fini(&r.operators);
+	sw_buf_fini(&progress.down_nodes);
+	sw_buf_fini(&progress.operators);
 	return rc;
 }
 
 /* ---- waiting ---- */
 
-static int wait_rotated(struct cli *cli, struct client *c, uint64_t timeout_ms,
-			struct sw_error *err)
+static int wait_for_rotation(struct cli *cli, struct client *c, uint64_t timeout_ms,
+			     struct sw_error *err)
 {
 	struct sw_backoff backoff = {.first_ms = 50, .max_ms = 500};
-	uint64_t deadline = sw_mono_ms() + timeout_ms;
+	uint64_t deadline_ms = sw_mono_ms() + timeout_ms;
 	int rc = 0;
 
 	while (rc == 0) {
@@ -101,7 +102,7 @@ static int wait_rotated(struct cli *cli, struct client *c, uint64_t timeout_ms,
 		rc = read_cluster(c, &r, err);
 		if (rc == 0 && r->cluster->former_ca.len == 0)
 			return cli_flag(cli, "quiet") ? 0 : print_outcome(cli, r->cluster, err);
-		if (rc == 0 && sw_mono_ms() >= deadline) {
+		if (rc == 0 && sw_mono_ms() >= deadline_ms) {
 			cli->exit_status = EXIT_TIMEOUT;
 			return sw_fail(err, SW_ETIMEOUT,
 				       "some nodes do not have new certificates yet: the rotation "
@@ -114,27 +115,27 @@ static int wait_rotated(struct cli *cli, struct client *c, uint64_t timeout_ms,
 
 /*
  * Issues a new certificate for the context in use, because the rotation invalidates all operators'
- * certificates. This works because the connection that is already open stays usable for a short
- * time.
+ * certificates. The request still gets through, because a connection that is already open stays
+ * usable for a short time after the rotation.
  */
 static int renew_context(struct cli *cli, struct client *c, struct sw_error *err)
 {
-	struct context old = {0}, next = {0};
+	struct context old = {0}, renewed = {0};
 	struct pki_subject subject = {0};
 	int rc = context_load(cli->where.context, &old, err);
 
 	if (rc == 0)
 		rc = pki_subject_of(old.cert, &subject, err);
 	if (rc == 0)
-		rc = operator_issue(c, subject.cn, false, &next, err);
+		rc = operator_issue(c, subject.cn, false /* not read-only */, &renewed, err);
 	if (rc == 0) {
-		char *text = context_text(&next);
+		char *text = context_text(&renewed);
 
 		rc = context_save(cli->where.context, text, err);
 		pki_free_key(text);
 	}
 	context_fini(&old);
-	context_fini(&next);
+	context_fini(&renewed);
 	return rc == 0 ? 0
 		       : sw_wrap(err,
 				 "the root CA is being rotated, but the context %s has no new "
@@ -146,7 +147,7 @@ int cmd_ca_rotate(struct cli *cli, struct sw_error *err)
 {
 	Pb__Empty request = PB__EMPTY__INIT;
 	sw_automsg Pb__IdReply *r = NULL;
-	uint64_t timeout_ms = TIMEOUT_MS;
+	uint64_t timeout_ms = DEFAULT_TIMEOUT_MS;
 	struct client *c;
 	int rc = wait_timeout(cli, &timeout_ms, err);
 
@@ -155,7 +156,7 @@ int cmd_ca_rotate(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = client_call(c, METHOD_CaRotate, &request.base, &r, err);
 	if (rc == 0 && !cli_flag(cli, "detach"))
-		rc = wait_rotated(cli, c, timeout_ms, err);
+		rc = wait_for_rotation(cli, c, timeout_ms, err);
 	if (rc == 0 && cli_is_remote(cli))
 		rc = renew_context(cli, c, err);
 	return rc;

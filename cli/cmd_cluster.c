@@ -1,4 +1,7 @@
-/* init, join, rejoin, join-token, leave, info, version, manual, completion, explain. */
+/*
+ * The commands init, join, rejoin, join-token, leave, info, version, manual, completion and
+ * explain.
+ */
 #include "cli/cmd.h"
 
 #include "base/id.h"
@@ -27,41 +30,43 @@ static int parse_availability(const char *s, Pb__Availability *ret, struct sw_er
 	return sw_fail(err, SW_EINVAL, "availability \"%s\": expected active, pause or drain", s);
 }
 
-static int number_option(struct cli *cli, const char *name, uint64_t max, uint32_t *ret,
-			 struct sw_error *err)
+static int read_number_option(struct cli *cli, const char *name, uint64_t max, uint32_t *ret,
+			      struct sw_error *err)
 {
-	const char *s = cli_get(cli, name);
-	uint64_t v = 0;
+	const char *text = cli_get(cli, name);
+	uint64_t value = 0;
 
-	if (s != NULL && !sw_parse_u64(s, max, &v))
+	if (text != NULL && !sw_parse_u64(text, max, &value))
 		return sw_fail(err, SW_EINVAL, "--%s: expected a number up to %llu, not \"%s\"",
-			       name, (unsigned long long)max, s);
-	*ret = (uint32_t)v;
+			       name, (unsigned long long)max, text);
+	*ret = (uint32_t)value;
 	return 0;
 }
 
-static char *text_option(struct cli *cli, const char *name)
+static char *option_or_empty(struct cli *cli, const char *name)
 {
 	const char *s = cli_get(cli, name);
 
 	return (char *)(s != NULL ? s : "");
 }
 
-static int read_networks(struct cli *cli, Pb__InitRequest *request, struct sw_error *err)
+static int read_network_options(struct cli *cli, Pb__InitRequest *request, struct sw_error *err)
 {
+	/* These are two names for the same option: ours and Docker's. */
 	const char *size_option = cli_get(cli, "subnet-size") != NULL
 					  ? "subnet-size"
 					  : "default-addr-pool-mask-length";
 	const char *pool;
-	int rc = number_option(cli, size_option, 30, &request->subnet_size, err);
+	int rc = read_number_option(cli, size_option, 30, &request->subnet_size, err);
 
 	for (size_t i = 0; (pool = cli_nth(cli, "default-addr-pool", i)) != NULL; i++)
 		msg_add_str(&request->address_pools, &request->n_address_pools, pool);
 	return rc != 0 ? rc
-		       : number_option(cli, "data-path-port", 65535, &request->vxlan_port, err);
+		       : read_number_option(cli, "data-path-port", 65535, &request->vxlan_port,
+					    err);
 }
 
-static int read_backup(struct cli *cli, Pb__InitRequest *request, struct sw_error *err)
+static int prepare_restore(struct cli *cli, Pb__InitRequest *request, struct sw_error *err)
 {
 	static const char *const options_in_backup[] = {"default-addr-pool", "subnet-size",
 							"default-addr-pool-mask-length",
@@ -104,15 +109,15 @@ int cmd_init(struct cli *cli, struct sw_error *err)
 	int rc = availability != NULL ? parse_availability(availability, &request.availability, err)
 				      : 0;
 
-	request.advertise = text_option(cli, "advertise-addr");
-	request.listen = text_option(cli, "listen-addr");
+	request.advertise = option_or_empty(cli, "advertise-addr");
+	request.listen = option_or_empty(cli, "listen-addr");
 	if (rc == 0)
 		rc = settings_check(cli, err);
 	if (rc == 0)
 		rc = host_preflight(cli, NULL, 0, err);
 	if (rc == 0)
-		rc = cli_get(cli, "from-backup") != NULL ? read_backup(cli, &request, err)
-							 : read_networks(cli, &request, err);
+		rc = cli_get(cli, "from-backup") != NULL ? prepare_restore(cli, &request, err)
+							 : read_network_options(cli, &request, err);
 	if (rc == 0)
 		rc = cmd_call(cli, METHOD_ClusterInit, &request.base, &r, err);
 	if (request.restore.data != NULL)
@@ -139,9 +144,9 @@ int cmd_join(struct cli *cli, struct sw_error *err)
 		return sw_fail(err, SW_EINVAL,
 			       "--token is required. Get it on a manager with: "
 			       "swarmctl join-token worker");
-	request.token = text_option(cli, "token");
-	request.advertise = text_option(cli, "advertise-addr");
-	request.listen = text_option(cli, "listen-addr");
+	request.token = option_or_empty(cli, "token");
+	request.advertise = option_or_empty(cli, "advertise-addr");
+	request.listen = option_or_empty(cli, "listen-addr");
 	request.managers = cli->args;
 	request.n_managers = cli->n_args;
 	rc = host_preflight(cli, cli->args, cli->n_args, err);
@@ -166,7 +171,8 @@ int cmd_rejoin(struct cli *cli, struct sw_error *err)
 	rc = cmd_call(cli, METHOD_ClusterRejoin, &request.base, &r, err);
 	if (rc != 0)
 		return rc;
-	printf("This node will look for its managers there. Do the same on the other nodes.\n");
+	printf("This node will look for its managers at the given addresses. "
+	       "Do the same on the other nodes.\n");
 	msg_free(&r->base);
 	return 0;
 }
@@ -202,19 +208,20 @@ int cmd_join_token(struct cli *cli, struct sw_error *err)
  * Fails if this node is the only manager, because the cluster would be lost if it left. The error
  * uses Docker's wording, and lists the state that would be erased.
  */
-static int refuse_last_manager(struct cli *cli, struct client *c, struct sw_error *err)
+static int fail_if_last_manager(struct cli *cli, struct client *c, struct sw_error *err)
 {
-	Pb__InfoRequest info = PB__INFO_REQUEST__INIT;
+	Pb__InfoRequest info_request = PB__INFO_REQUEST__INIT;
 	sw_automsg Pb__InfoReply *self = NULL;
 	Pb__Empty request = PB__EMPTY__INIT;
-	sw_automsg Pb__ClusterReply *r = NULL;
+	sw_automsg Pb__ClusterReply *cluster = NULL;
 	sw_auto(objects) struct objects services = {0};
 	struct sw_error ignored;
-	int rc = client_call(c, METHOD_Info, &info.base, &self, err);
+	int rc = client_call(c, METHOD_Info, &info_request.base, &self, err);
 
 	if (rc == 0 && self->role == PB__NODE_ROLE__MANAGER &&
-	    client_call(c, METHOD_ClusterGet, &request.base, &r, &ignored) == 0 &&
-	    r->n_managers == 1 && cmd_list(cli, PB__KIND__KIND_SERVICE, &services, &ignored) == 0)
+	    client_call(c, METHOD_ClusterGet, &request.base, &cluster, &ignored) == 0 &&
+	    cluster->n_managers == 1 &&
+	    cmd_list(cli, PB__KIND__KIND_SERVICE, &services, &ignored) == 0)
 		rc = sw_fail(
 			err, SW_EPRECOND,
 			"this is the last manager. Removing it erases all current state of the "
@@ -232,7 +239,7 @@ int cmd_leave(struct cli *cli, struct sw_error *err)
 
 	request.force = cli_flag(cli, "force");
 	if (rc == 0 && !request.force)
-		rc = refuse_last_manager(cli, c, err);
+		rc = fail_if_last_manager(cli, c, err);
 	if (rc == 0)
 		rc = client_call(c, METHOD_ClusterLeave, &request.base, &r, err);
 	if (rc != 0)

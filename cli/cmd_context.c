@@ -17,7 +17,7 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { MAX_CONTEXT = 256 * 1024 };
+enum { MAX_CONTEXT_SIZE = 256 * 1024 };
 
 static int write_context(struct cli *cli, const char *text, struct sw_error *err)
 {
@@ -37,7 +37,8 @@ int cmd_operator_issue(struct cli *cli, struct sw_error *err)
 	int rc = cli_client(cli, &c, err);
 
 	if (rc == 0)
-		rc = operator_issue(c, cli->args[0], cli_flag(cli, "look"), &ctx, err);
+		rc = operator_issue(c, cli->args[0], cli_flag(cli, "look") /* read-only */, &ctx,
+				    err);
 	if (rc == 0) {
 		char *text = context_text(&ctx);
 
@@ -48,16 +49,17 @@ int cmd_operator_issue(struct cli *cli, struct sw_error *err)
 	return rc;
 }
 
-/* The default name comes from the file: "ann.ctx" is imported as "ann". */
+/* Returns --name or else a name derived from the file's: "ann.ctx" is imported as "ann". */
 static char *imported_name(const struct cli *cli)
 {
-	const char *given = cli_get(cli, "name"), *path = cli->args[0];
+	const char *name_option = cli_get(cli, "name"), *path = cli->args[0];
 	const char *slash = strrchr(path, '/');
 	const char *base = slash != NULL ? slash + 1 : path;
 
-	if (given != NULL)
-		return sw_strdup(given);
-	return sw_strndup(base, sw_ends_with(base, ".ctx") ? strlen(base) - 4 : strlen(base));
+	if (name_option != NULL)
+		return sw_strdup(name_option);
+	return sw_strndup(base, sw_ends_with(base, ".ctx") ? strlen(base) - strlen(".ctx")
+							   : strlen(base));
 }
 
 int cmd_context_import(struct cli *cli, struct sw_error *err)
@@ -67,8 +69,8 @@ int cmd_context_import(struct cli *cli, struct sw_error *err)
 	struct context parsed = {0};
 	char *text = NULL;
 	size_t n;
-	int rc = sw_read_file(sw_streq(path, "-") ? "/dev/stdin" : path, MAX_CONTEXT, &text, &n,
-			      err);
+	int rc = sw_read_file(sw_streq(path, "-") ? "/dev/stdin" : path, MAX_CONTEXT_SIZE, &text,
+			      &n, err);
 
 	if (rc == 0 && sw_streq(name, "-"))
 		rc = sw_fail(err, SW_EINVAL,
@@ -105,7 +107,7 @@ static char **context_names(void)
 	for (struct dirent *e; d != NULL && (e = readdir(d)) != NULL;) {
 		if (!sw_ends_with(e->d_name, ".ctx"))
 			continue;
-		sw_autofree char *name = sw_strndup(e->d_name, strlen(e->d_name) - 4);
+		sw_autofree char *name = sw_strndup(e->d_name, strlen(e->d_name) - strlen(".ctx"));
 		names = sw_strv_add(names, name);
 	}
 	if (d != NULL)

@@ -23,26 +23,28 @@ struct cp {
 	struct cli *cli;
 	uv_loop_t *loop;
 	struct rpc_stream *stream;
-	struct sw_error status;
+	struct sw_error status; /* how the call ended */
 	struct relay pipe;      /* our end of the thread's pipe, or standard input */
-	bool pipe_open, upload; /* an upload goes from this host to the task */
+	bool pipe_open;
+	bool upload; /* from this host to the task */
 	/* The state of the archive thread. */
 	pthread_t thread;
 	bool has_thread;
-	int fd;
-	const char *local, *remote;
-	int rc;
-	struct sw_error err;
+	int thread_fd; /* the thread's end of the pipe */
+	const char *local_path, *remote_path;
+	int local_rc; /* the result of reading or writing the local files */
+	struct sw_error local_err;
 };
 
 static void *archive_thread(void *arg)
 {
 	struct cp *c = arg;
 
-	c->rc = c->upload
-			? copy_out(c->local, cli_flag(c->cli, "follow-link"), c->fd, &c->err)
-			: copy_in(c->fd, c->remote, c->local, cli_flag(c->cli, "archive"), &c->err);
-	close(c->fd);
+	c->local_rc = c->upload ? copy_out(c->local_path, cli_flag(c->cli, "follow-link"),
+					   c->thread_fd, &c->local_err)
+				: copy_in(c->thread_fd, c->remote_path, c->local_path,
+					  cli_flag(c->cli, "archive"), &c->local_err);
+	close(c->thread_fd);
 	return NULL;
 }
 
@@ -59,7 +61,7 @@ static bool pipe_on_data(struct relay *r, const void *p, size_t n)
 }
 
 /* Ends an upload. If the archive is incomplete because of an error, the call is cancelled. */
-static void pipe_on_eof(struct relay *r, int sys)
+static void pipe_on_eof(struct relay *r, int sys_errno)
 {
 	struct cp *c = container_of(r, struct cp, pipe);
 
@@ -68,7 +70,7 @@ static void pipe_on_eof(struct relay *r, int sys)
 	c->has_thread = false;
 	if (c->stream == NULL)
 		return;
-	if (c->rc == 0 && sys == 0)
+	if (c->local_rc == 0 && sys_errno == 0)
 		rpc_stream_half_close(c->stream);
 	else
 		rpc_stream_cancel(c->stream);
@@ -95,9 +97,10 @@ static void cp_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void 
 	if (c->pipe_open) {
 		if (!relay_write(&c->pipe, r->data.data, r->data.len))
 			rpc_stream_pause(s, true);
-	} else if (c->rc == 0) {
-		c->rc = terminal_write(STDOUT_FILENO, r->data.data, r->data.len, &c->err);
-		if (c->rc != 0)
+	} else if (c->local_rc == 0) {
+		c->local_rc =
+			terminal_write(STDOUT_FILENO, r->data.data, r->data.len, &c->local_err);
+		if (c->local_rc != 0)
 			rpc_stream_cancel(s);
 	}
 }
@@ -136,23 +139,23 @@ static int open_relay(struct cp *c, int fd, struct sw_error *err)
 	return rc;
 }
 
-static int open_local(struct cp *c, struct sw_error *err)
+static int open_local_side(struct cp *c, struct sw_error *err)
 {
 	int fds[2], rc;
 
-	if (sw_streq(c->local, "-") && !c->upload)
+	if (sw_streq(c->local_path, "-") && !c->upload)
 		return 0; /* the data is written as it arrives */
-	if (sw_streq(c->local, "-")) {
+	if (sw_streq(c->local_path, "-")) {
 		rc = terminal_input(STDIN_FILENO, &fds[0], err);
 		return rc != 0 ? rc : open_relay(c, fds[0], err);
 	}
 	if (pipe2(fds, O_CLOEXEC) != 0)
 		return sw_fail_sys(err, errno, "pipe");
-	c->fd = fds[c->upload ? 1 : 0];
+	c->thread_fd = fds[c->upload ? 1 : 0];
 	(void)fcntl(fds[c->upload ? 0 : 1], F_SETFL, O_NONBLOCK);
 	rc = open_relay(c, fds[c->upload ? 0 : 1], err);
 	if (rc != 0) {
-		close(c->fd);
+		close(c->thread_fd);
 		return rc;
 	}
 	if (pthread_create(&c->thread, NULL, archive_thread, c) != 0)
@@ -175,17 +178,17 @@ static int run_transfer(struct cp *c, struct sw_error *err)
 	if (c->has_thread)
 		pthread_join(c->thread, NULL);
 	/*
-	 * A failure on either side also makes the other side fail, so report the one that came
-	 * first.
+	 * A failure on either side also makes the other side fail. The local error came first if
+	 * the call succeeded or if we cancelled it.
 	 */
-	if (c->rc != 0 && (c->status.code == 0 || c->status.code == SW_ECANCELED))
-		*err = c->err;
+	if (c->local_rc != 0 && (c->status.code == 0 || c->status.code == SW_ECANCELED))
+		*err = c->local_err;
 	else
 		*err = c->status;
 	return err->code;
 }
 
-static int copy_files(struct cp *c, const char *task, char *path, struct sw_error *err)
+static int copy_files(struct cp *c, const char *task_ref, char *path, struct sw_error *err)
 {
 	static const struct rpc_stream_ops ops = {
 		.on_message = cp_on_message, .on_writable = cp_on_writable, .on_end = cp_on_end};
@@ -194,11 +197,11 @@ static int copy_files(struct cp *c, const char *task, char *path, struct sw_erro
 	Pb__TaskLocation location = PB__TASK_LOCATION__INIT;
 	struct sw_error ignored;
 	struct rpc_channel *channel;
-	int rc = cmd_open_task(c->cli, task, &location, &channel, &c->loop, err);
+	int rc = cmd_open_task(c->cli, task_ref, &location, &channel, &c->loop, err);
 
 	if (rc != 0)
 		return rc;
-	c->remote = path;
+	c->remote_path = path;
 	start.at = &location;
 	start.path = path;
 	start.put = c->upload;
@@ -207,7 +210,7 @@ static int copy_files(struct cp *c, const char *task, char *path, struct sw_erro
 	request.start = &start;
 	c->stream = rpc_call(channel, &cli_methods[METHOD_Copy], 0, &ops, c);
 	(void)!rpc_stream_send(c->stream, &request.base); /* the first message always fits */
-	rc = open_local(c, err);
+	rc = open_local_side(c, err);
 	if (rc != 0) {
 		rpc_stream_cancel(c->stream);
 		(void)run_transfer(c, &ignored);
@@ -218,7 +221,10 @@ static int copy_files(struct cp *c, const char *task, char *path, struct sw_erro
 	return run_transfer(c, err);
 }
 
-/* Returns the colon of TASK:PATH, or NULL. A local path begins with "/" or "." or has no colon. */
+/*
+ * Returns the colon in TASK:PATH, or NULL for a local path, which begins with "/" or "." or has no
+ * colon.
+ */
 static const char *find_task_separator(const char *arg)
 {
 	return *arg == '/' || *arg == '.' ? NULL : strchr(arg, ':');
@@ -229,18 +235,18 @@ int cmd_cp(struct cli *cli, struct sw_error *err)
 	char *from = cli->args[0], *to = cli->args[1];
 	const char *from_colon = find_task_separator(from), *to_colon = find_task_separator(to);
 	struct cp c = {
-		.cli = cli, .upload = to_colon != NULL, .local = to_colon != NULL ? from : to};
+		.cli = cli, .upload = to_colon != NULL, .local_path = to_colon != NULL ? from : to};
 	const char *colon = to_colon != NULL ? to_colon : from_colon;
-	sw_autofree char *task = NULL, *path = NULL;
+	sw_autofree char *task_ref = NULL, *path = NULL;
 
 	if ((from_colon == NULL) == (to_colon == NULL))
 		return sw_fail(err, SW_EINVAL,
 			       "expected TASK:PATH on one side, a local path on the other");
-	task = sw_strndup(c.upload ? to : from, (size_t)(colon - (c.upload ? to : from)));
+	task_ref = sw_strndup(c.upload ? to : from, (size_t)(colon - (c.upload ? to : from)));
 	path = sw_strdup(colon + 1);
-	if (*task == 0 || *path == 0)
+	if (*task_ref == 0 || *path == 0)
 		return sw_fail(err, SW_EINVAL, "expected TASK:PATH, not \"%s\"",
 			       c.upload ? to : from);
-	(void)setlocale(LC_CTYPE, "C.UTF-8"); /* the node uses the same locale */
-	return copy_files(&c, task, path, err);
+	(void)setlocale(LC_CTYPE, "C.UTF-8"); /* for file names in the archive, as on the node */
+	return copy_files(&c, task_ref, path, err);
 }

@@ -25,17 +25,18 @@ static int resolve_on_thread(void *arg, const struct compose_result *loaded,
 	struct cli cli = *(const struct cli *)arg;
 	sw_autofree char *text = NULL;
 	size_t n = 0;
-	FILE *f = open_memstream(&text, &n);
+	FILE *warning_stream = open_memstream(&text, &n);
 	int rc;
 
-	if (f == NULL)
+	if (warning_stream == NULL)
 		return sw_fail(err, SW_EFULL, "out of memory");
 	cli.client = NULL;
-	cli.default_context = (char *)(cli.where.context ?: ""); /* ignore later `context use` */
-	cli_redirect_warnings(f);
+	/* Keep the context that the dashboard started with, even after a later `context use`. */
+	cli.default_context = (char *)(cli.where.context ?: "");
+	cli_redirect_warnings(warning_stream);
 	rc = resolve_stack(&cli, loaded, RESOLVE_ALWAYS, err);
 	cli_redirect_warnings(NULL);
-	fclose(f);
+	fclose(warning_stream);
 	sw_buf_add(warnings, text, n);
 	client_free(cli.client);
 	return rc;

@@ -28,9 +28,9 @@ struct event_watcher {
 	struct sw_error err;
 };
 
-static int parse_time(const char *option, const char *s, int64_t *ret, struct sw_error *err)
+static int parse_time(const char *option, const char *text, int64_t *ret_ms, struct sw_error *err)
 {
-	return human_time(s, sw_wall_ms(), ret, err) != 0 ? sw_wrap(err, "%s", option) : 0;
+	return human_time(text, sw_wall_ms(), ret_ms, err) != 0 ? sw_wrap(err, "%s", option) : 0;
 }
 
 static json_t *event_row(const struct event_watcher *watcher, const Pb__Event *e)
@@ -44,8 +44,10 @@ static json_t *event_row(const struct event_watcher *watcher, const Pb__Event *e
 }
 
 /*
- * Applies --filter. Docker also accepts event=ACTION, TYPE=NAME and TYPE=ID, so these keys are
- * added temporarily under FilterOnly, the member of a row that is matched but never printed.
+ * Applies --filter. Docker also accepts event=ACTION, and filters such as service=NAME or
+ * service=ID. These keys are added temporarily under FilterOnly, the member of a row that is
+ * matched but never printed. The ID has the same key as the name, so it goes in a nested
+ * FilterOnly.
  */
 static bool matches_filters(const struct event_watcher *watcher, json_t *row, const Pb__Event *e)
 {
@@ -63,20 +65,21 @@ static int read_filters(struct event_watcher *watcher, struct sw_error *err)
 {
 	static const char keys[] = "type, event, action, id, name, message, by, service, task, "
 				   "node, network, secret, config, volume, stack";
-	sw_autojson json_t *known = json_object();
+	sw_autojson json_t *known_keys = json_object();
 	sw_autostrv char **names = sw_strv_split(keys, ',');
 
 	for (char **name = names; *name != NULL; name++)
-		json_object_set_new(known, *name + strspn(*name, " "), json_true());
-	for (const char *f; (f = cli_nth(watcher->cli, "filter", watcher->n_filters)) != NULL;) {
+		json_object_set_new(known_keys, *name + strspn(*name, " "), json_true());
+	for (const char *filter;
+	     (filter = cli_nth(watcher->cli, "filter", watcher->n_filters)) != NULL;) {
 		if (watcher->n_filters == FILTERS_MAX)
 			return sw_fail(err, SW_EINVAL, "more than %d filters", FILTERS_MAX);
-		if (strchr(f, '=') == NULL || !filter_known(known, f))
+		if (strchr(filter, '=') == NULL || !filter_known(known_keys, filter))
 			return sw_fail(err, SW_EINVAL,
 				       "invalid filter \"%s\": expected KEY=VALUE, with one of the "
 				       "keys %s",
-				       f, keys);
-		watcher->filters[watcher->n_filters++] = f;
+				       filter, keys);
+		watcher->filters[watcher->n_filters++] = filter;
 	}
 	return 0;
 }

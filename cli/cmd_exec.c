@@ -21,11 +21,12 @@ struct exec {
 	uv_loop_t *loop;
 	struct rpc_stream *stream; /* NULL when the call has ended */
 	struct relay input;
-	bool input_open, tty, ended; /* once `ended`, `exit_code` and `reason` are set */
+	bool input_open, tty;
 	uv_signal_t resize_signal;
-	struct sw_error status;
+	struct sw_error status; /* how the call ended */
+	bool exited;            /* the command has ended, and the next two members are set */
 	int exit_code;
-	char reason[400];
+	char reason[400]; /* an error message from the node, or "" */
 };
 
 /* ---- to the command ---- */
@@ -42,11 +43,11 @@ static bool stdin_on_data(struct relay *r, const void *p, size_t n)
 	return rpc_stream_send(e->stream, &m.base);
 }
 
-static void stdin_on_eof(struct relay *r, int sys)
+static void stdin_on_eof(struct relay *r, int sys_errno)
 {
 	struct exec *e = container_of(r, struct exec, input);
 
-	(void)sys;
+	(void)sys_errno;
 	if (e->stream != NULL)
 		rpc_stream_half_close(e->stream);
 }
@@ -56,7 +57,7 @@ static void stdin_on_closed(struct relay *r)
 	container_of(r, struct exec, input)->input_open = false;
 }
 
-static void send_size(struct exec *e)
+static void send_terminal_size(struct exec *e)
 {
 	Pb__TerminalSize size = PB__TERMINAL_SIZE__INIT;
 	Pb__ExecRequest m = PB__EXEC_REQUEST__INIT;
@@ -71,7 +72,7 @@ static void send_size(struct exec *e)
 static void exec_on_resize(uv_signal_t *h, int signum)
 {
 	(void)signum;
-	send_size(container_of(h, struct exec, resize_signal));
+	send_terminal_size(container_of(h, struct exec, resize_signal));
 }
 
 /* ---- from the command ---- */
@@ -87,7 +88,7 @@ static void exec_on_message(struct rpc_stream *s, const ProtobufCMessage *msg, v
 		rpc_stream_cancel(s);
 	if (!m->ended)
 		return;
-	e->ended = true;
+	e->exited = true;
 	e->exit_code = m->code;
 	snprintf(e->reason, sizeof e->reason, "%s", m->reason);
 }
@@ -126,8 +127,8 @@ static bool send_start(struct exec *e, Pb__TaskLocation *location)
 	start.at = location;
 	start.command = cli->args + 1;
 	start.n_command = cli->n_args - 1;
-	for (const char *v; (v = cli_nth(cli, "env", start.n_env)) != NULL;)
-		msg_add_str(&start.env, &start.n_env, v);
+	for (const char *variable; (variable = cli_nth(cli, "env", start.n_env)) != NULL;)
+		msg_add_str(&start.env, &start.n_env, variable);
 	start.user = (char *)(cli_get(cli, "user") != NULL ? cli_get(cli, "user") : "");
 	start.workdir = (char *)(cli_get(cli, "workdir") != NULL ? cli_get(cli, "workdir") : "");
 	start.tty = e->tty;
@@ -149,7 +150,7 @@ static int open_input(struct exec *e, struct sw_error *err)
 	int fd, rc;
 
 	if (!cli_flag(e->cli, "interactive")) {
-		if (!e->tty)
+		if (!e->tty) /* with a terminal, resizes must still be sent */
 			rpc_stream_half_close(e->stream);
 		return 0;
 	}
@@ -206,7 +207,7 @@ static int exec_result(struct exec *e, struct sw_error *err)
 		*err = e->status;
 		return err->code;
 	}
-	if (!e->ended)
+	if (!e->exited)
 		return sw_fail(err, SW_EIO, "the call ended before the command did");
 	e->cli->exit_status = e->exit_code & 255;
 	return *e->reason != 0 ? sw_fail(err, SW_EPRECOND, "%s", e->reason) : 0;

@@ -1,6 +1,6 @@
 /*
- * port-forward: listens locally, and relays each connection to the task's port over a separate
- * stream.
+ * port-forward: listens on local ports, and relays each connection to a port of a task, over an RPC
+ * stream of its own.
  */
 #include "cli/cmd.h"
 
@@ -21,7 +21,7 @@ struct forwarder;
 struct listener {
 	struct forwarder *forwarder;
 	struct sockaddr_in address;
-	unsigned port; /* the destination port in the task */
+	unsigned task_port; /* where connections are forwarded to */
 	uv_poll_t poll;
 	int fd;
 };
@@ -41,8 +41,8 @@ struct forwarder {
 	struct listener *listeners;
 	size_t n_listeners, n_polling; /* n_polling counts the listeners' open poll handles */
 	struct sw_list conns;
-	uv_signal_t interrupt, term;
-	bool finished;
+	uv_signal_t sigint, sigterm;
+	bool stopping;
 };
 
 /* ---- one connection ---- */
@@ -57,11 +57,11 @@ static bool conn_on_data(struct relay *r, const void *p, size_t n)
 	return c->stream == NULL || rpc_stream_send(c->stream, &m.base);
 }
 
-static void conn_on_eof(struct relay *r, int sys)
+static void conn_on_eof(struct relay *r, int sys_errno)
 {
 	struct conn *c = container_of(r, struct conn, relay);
 
-	if (c->stream != NULL && sys == 0)
+	if (c->stream != NULL && sys_errno == 0)
 		rpc_stream_half_close(c->stream);
 	else if (c->stream != NULL)
 		rpc_stream_cancel(c->stream);
@@ -114,7 +114,7 @@ static void forward_on_end(struct rpc_stream *s, const struct sw_error *status, 
 		relay_close(&c->relay);
 }
 
-static void open_conn(struct forwarder *f, unsigned port, int fd)
+static void open_conn(struct forwarder *f, unsigned task_port, int fd)
 {
 	static const struct relay_ops relay_ops = {conn_on_data, conn_on_eof, conn_on_drained,
 						   conn_on_closed};
@@ -134,7 +134,7 @@ static void open_conn(struct forwarder *f, unsigned port, int fd)
 	}
 	sw_list_append(&f->conns, &c->link);
 	start.at = &f->location;
-	start.port = port;
+	start.port = task_port;
 	request.part_case = PB__FORWARD_REQUEST__PART_START;
 	request.start = &start;
 	c->stream = rpc_call(f->channel, &cli_methods[METHOD_Forward], 0, &ops, c);
@@ -153,7 +153,7 @@ static void forward_on_connection(uv_poll_t *h, int status, int events)
 	if (fd < 0)
 		return;
 	(void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
-	open_conn(l->forwarder, l->port, fd);
+	open_conn(l->forwarder, l->task_port, fd);
 }
 
 /* Parses "[ADDRESS:]LOCAL:PORT", or "PORT" to use the same port on both sides. */
@@ -162,9 +162,10 @@ static int parse_mapping(const char *text, struct listener *l, struct sw_error *
 	char **parts = sw_strv_split(text, ':');
 	size_t n = sw_strv_len(parts);
 	const char *address = n == 3 ? parts[0] : "127.0.0.1";
-	uint64_t local = 0, port = 0;
-	bool ok = n >= 1 && n <= 3 && sw_parse_u64(parts[n - 1], 65535, &port) && port > 0 &&
-		  sw_parse_u64(n == 1 ? parts[0] : parts[n - 2], 65535, &local) &&
+	uint64_t local_port = 0, task_port = 0;
+	bool ok = n >= 1 && n <= 3 && sw_parse_u64(parts[n - 1], 65535, &task_port) &&
+		  task_port > 0 &&
+		  sw_parse_u64(n == 1 ? parts[0] : parts[n - 2], 65535, &local_port) &&
 		  inet_pton(AF_INET, address, &l->address.sin_addr) == 1;
 
 	sw_strv_free(parts);
@@ -172,14 +173,14 @@ static int parse_mapping(const char *text, struct listener *l, struct sw_error *
 		return sw_fail(err, SW_EINVAL, "expected [[ADDRESS:]LOCAL:]PORT, not \"%.60s\"",
 			       text);
 	l->address.sin_family = AF_INET;
-	l->address.sin_port = htons((uint16_t)local);
-	l->port = (unsigned)port;
+	l->address.sin_port = htons((uint16_t)local_port);
+	l->task_port = (unsigned)task_port;
 	return 0;
 }
 
 static int open_listener(struct listener *l, struct sw_error *err)
 {
-	socklen_t n = sizeof l->address;
+	socklen_t address_len = sizeof l->address;
 	char address[INET_ADDRSTRLEN];
 	int on = 1;
 
@@ -190,11 +191,11 @@ static int open_listener(struct listener *l, struct sw_error *err)
 	    listen(l->fd, 128) != 0)
 		return sw_fail_sys(err, errno, "listen on %s:%u", address,
 				   ntohs(l->address.sin_port));
-	(void)getsockname(l->fd, (struct sockaddr *)&l->address, &n);
+	(void)getsockname(l->fd, (struct sockaddr *)&l->address, &address_len);
 	uv_poll_init(l->forwarder->loop, &l->poll, l->fd);
 	uv_poll_start(&l->poll, UV_READABLE, forward_on_connection);
 	l->forwarder->n_polling++;
-	printf("%s:%u -> port %u of task %s\n", address, ntohs(l->address.sin_port), l->port,
+	printf("%s:%u -> port %u of task %s\n", address, ntohs(l->address.sin_port), l->task_port,
 	       l->forwarder->cli->args[0]);
 	fflush(stdout);
 	return 0;
@@ -206,7 +207,7 @@ static void forward_on_signal(uv_signal_t *h, int signum)
 {
 	struct forwarder *f = h->data;
 
-	f->finished = true;
+	f->stopping = true;
 	f->cli->exit_status = signum == SIGINT ? EXIT_INTERRUPTED : 0;
 }
 
@@ -226,24 +227,24 @@ static int run_forwarder(struct forwarder *f, struct sw_error *err)
 {
 	int rc = 0;
 
-	watch_signal(f, &f->interrupt, SIGINT);
-	watch_signal(f, &f->term, SIGTERM);
+	watch_signal(f, &f->sigint, SIGINT);
+	watch_signal(f, &f->sigterm, SIGTERM);
 	for (size_t i = 0; rc == 0 && i < f->n_listeners; i++)
 		rc = open_listener(&f->listeners[i], err);
-	while (rc == 0 && !f->finished)
+	while (rc == 0 && !f->stopping)
 		uv_run(f->loop, UV_RUN_ONCE);
 	for (size_t i = 0, n_open = f->n_polling; i < n_open; i++)
 		uv_close((uv_handle_t *)&f->listeners[i].poll, listener_on_closed);
-	sw_list_each_safe (l, &f->conns) {
-		struct conn *c = sw_list_entry(l, struct conn, link);
+	sw_list_each_safe (item, &f->conns) {
+		struct conn *c = sw_list_entry(item, struct conn, link);
 
 		if (c->stream != NULL)
 			rpc_stream_cancel(c->stream);
 		else
 			relay_close(&c->relay);
 	}
-	uv_close((uv_handle_t *)&f->interrupt, NULL);
-	uv_close((uv_handle_t *)&f->term, NULL);
+	uv_close((uv_handle_t *)&f->sigint, NULL);
+	uv_close((uv_handle_t *)&f->sigterm, NULL);
 	while (f->n_polling > 0 || !sw_list_empty(&f->conns))
 		uv_run(f->loop, UV_RUN_ONCE);
 	uv_run(f->loop, UV_RUN_NOWAIT);

@@ -11,15 +11,15 @@
 
 static const char default_pool[] = "10.0.0.0/8";
 
-static char *text_option(struct cli *cli, const char *name)
+static char *option_or_empty(struct cli *cli, const char *name)
 {
 	const char *s = cli_get(cli, name);
 
 	return (char *)(s != NULL ? s : "");
 }
 
-static int run_host_check(struct cli *cli, char **managers, size_t n, Pb__HostCheckReply **ret,
-			  struct sw_error *err)
+static int run_host_check(struct cli *cli, char **managers, size_t n_managers,
+			  Pb__HostCheckReply **ret, struct sw_error *err)
 {
 	Pb__HostCheckRequest request = PB__HOST_CHECK_REQUEST__INIT;
 	uint64_t port = 0;
@@ -27,15 +27,16 @@ static int run_host_check(struct cli *cli, char **managers, size_t n, Pb__HostCh
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
-	request.advertise = text_option(cli, "advertise-addr");
-	request.listen = text_option(cli, "listen-addr");
+	request.advertise = option_or_empty(cli, "advertise-addr");
+	request.listen = option_or_empty(cli, "listen-addr");
 	request.managers = managers;
-	request.n_managers = n;
-	if (sw_parse_u64(text_option(cli, "data-path-port"), UINT16_MAX, &port))
+	request.n_managers = n_managers;
+	if (sw_parse_u64(option_or_empty(cli, "data-path-port"), UINT16_MAX, &port))
 		request.vxlan_port = (uint32_t)port; /* `init` itself rejects an invalid port */
 	for (size_t i = 0; (pool = cli_nth(cli, "default-addr-pool", i)) != NULL; i++)
 		msg_add_str(&request.address_pools, &request.n_address_pools, pool);
-	if (request.n_address_pools == 0 && n == 0)
+	/* Without managers to join, the host would create a cluster, which has a default pool. */
+	if (request.n_address_pools == 0 && n_managers == 0)
 		msg_add_str(&request.address_pools, &request.n_address_pools, default_pool);
 	if (rc == 0)
 		rc = client_call(c, METHOD_HostCheck, &request.base, ret, err);
@@ -47,18 +48,19 @@ static int run_host_check(struct cli *cli, char **managers, size_t n, Pb__HostCh
 
 static int fail_if_refused(const Pb__HostCheckReply *r, struct sw_error *err)
 {
-	unsigned n = 0;
+	unsigned n_refused = 0;
 
 	for (size_t i = 0; i < r->n_findings; i++)
-		n += r->findings[i]->verdict == PB__HOST_VERDICT__HOST_REFUSED;
-	return n == 0 ? 0
-		      : sw_fail(err, SW_EPRECOND, "this host can't be a node: %u %s to be fixed", n,
-				n == 1 ? "problem has" : "problems have");
+		n_refused += r->findings[i]->verdict == PB__HOST_VERDICT__HOST_REFUSED;
+	return n_refused == 0
+		       ? 0
+		       : sw_fail(err, SW_EPRECOND, "this host can't be a node: %u %s to be fixed",
+				 n_refused, n_refused == 1 ? "problem has" : "problems have");
 }
 
 int cmd_host_check(struct cli *cli, struct sw_error *err)
 {
-	static const char *const words[] = {
+	static const char *const verdict_names[] = {
 		[PB__HOST_VERDICT__HOST_FINE] = "ok",
 		[PB__HOST_VERDICT__HOST_WARNING] = "warning",
 		[PB__HOST_VERDICT__HOST_REFUSED] = "error",
@@ -69,9 +71,11 @@ int cmd_host_check(struct cli *cli, struct sw_error *err)
 
 	for (size_t i = 0; rc == 0 && i < r->n_findings; i++) {
 		const Pb__HostFinding *f = r->findings[i];
-		const char *word = (size_t)f->verdict < SW_COUNT(words) ? words[f->verdict] : "?";
+		const char *result = (size_t)f->verdict < SW_COUNT(verdict_names)
+					     ? verdict_names[f->verdict]
+					     : "?";
 
-		json_array_append_new(rows, json_pack("{ssssss}", "Item", f->item, "Result", word,
+		json_array_append_new(rows, json_pack("{ssssss}", "Item", f->item, "Result", result,
 						      "Details", f->text));
 	}
 	if (rc == 0)
@@ -85,41 +89,42 @@ int cmd_host_check(struct cli *cli, struct sw_error *err)
 
 static bool is_skipped(const struct cli *cli, const char *item)
 {
-	const char *s;
+	const char *skipped;
 
-	for (size_t i = 0; (s = cli_nth(cli, "skip-check", i)) != NULL; i++)
-		if (sw_streq(s, item))
+	for (size_t i = 0; (skipped = cli_nth(cli, "skip-check", i)) != NULL; i++)
+		if (sw_streq(skipped, item))
 			return true;
 	return false;
 }
 
 /* Rejects unknown names in --skip-check, which would otherwise be silently ignored. */
-static int check_skipped(const struct cli *cli, const Pb__HostCheckReply *r, struct sw_error *err)
+static int validate_skip_options(const struct cli *cli, const Pb__HostCheckReply *r,
+				 struct sw_error *err)
 {
-	const char *s;
+	const char *skipped;
 
-	for (size_t i = 0; (s = cli_nth(cli, "skip-check", i)) != NULL; i++) {
+	for (size_t i = 0; (skipped = cli_nth(cli, "skip-check", i)) != NULL; i++) {
 		bool known = false;
 
 		for (size_t k = 0; k < r->n_findings && !known; k++)
-			known = sw_streq(r->findings[k]->item, s);
+			known = sw_streq(r->findings[k]->item, skipped);
 		if (!known)
 			return sw_fail(err, SW_EINVAL,
 				       "--skip-check %s: "
 				       "expected an item that swarmctl host check lists",
-				       s);
+				       skipped);
 	}
 	return 0;
 }
 
-int host_preflight(struct cli *cli, char **managers, size_t n, struct sw_error *err)
+int host_preflight(struct cli *cli, char **managers, size_t n_managers, struct sw_error *err)
 {
 	sw_automsg Pb__HostCheckReply *r = NULL;
-	const char *refused = NULL;
-	int rc = run_host_check(cli, managers, n, &r, err);
+	const char *refused_item = NULL;
+	int rc = run_host_check(cli, managers, n_managers, &r, err);
 
 	if (rc == 0)
-		rc = check_skipped(cli, r, err);
+		rc = validate_skip_options(cli, r, err);
 	for (size_t i = 0; rc == 0 && i < r->n_findings; i++) {
 		const Pb__HostFinding *f = r->findings[i];
 
@@ -129,12 +134,12 @@ int host_preflight(struct cli *cli, char **managers, size_t n, struct sw_error *
 			f->verdict == PB__HOST_VERDICT__HOST_REFUSED ? "ERROR" : "WARNING", f->item,
 			f->text);
 		if (f->verdict == PB__HOST_VERDICT__HOST_REFUSED)
-			refused = f->item;
+			refused_item = f->item;
 	}
-	if (refused != NULL)
+	if (refused_item != NULL)
 		rc = sw_fail(err, SW_EPRECOND,
 			     "this host can't be a node yet. To try anyway, add --skip-check %s",
-			     refused);
+			     refused_item);
 	return rc;
 }
 

@@ -16,7 +16,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 
-enum { CHUNK_SIZE = 128 * 1024, SHORT_DIGEST = 12, FULL_ID = sizeof "sha256:" - 1 + 64 };
+enum { CHUNK_SIZE = 128 * 1024, SHORT_ID_LEN = 12, FULL_ID_LEN = sizeof "sha256:" - 1 + 64 };
 
 static const char *bare_digest(const char *id)
 {
@@ -29,25 +29,26 @@ static const char *bare_digest(const char *id)
 static size_t repository_len(const char *name)
 {
 	const char *slash = strrchr(name, '/');
-	const char *from = slash != NULL ? slash : name;
+	const char *last_component = slash != NULL ? slash : name;
 
-	return (size_t)(from - name) + strcspn(from, "@:");
+	return (size_t)(last_component - name) + strcspn(last_component, "@:");
 }
 
 /* As in Docker, a digest is listed only if the repository has no tag for the image. */
 static bool is_listed(const Pb__ImageSummary *image, const char *name)
 {
-	size_t n = repository_len(name);
+	size_t repo_len = repository_len(name);
 
-	if (name[n] != '@')
+	if (name[repo_len] != '@')
 		return true;
 	for (size_t k = 0; k < image->n_names; k++)
-		if (strncmp(image->names[k], name, n) == 0 && image->names[k][n] == ':')
+		if (strncmp(image->names[k], name, repo_len) == 0 &&
+		    image->names[k][repo_len] == ':')
 			return false;
 	return true;
 }
 
-static bool matches_argument(const struct cli *cli, const char *full_name)
+static bool matches_name_argument(const struct cli *cli, const char *full_name)
 {
 	sw_autofree char *name = image_familiar_name(full_name);
 
@@ -56,8 +57,8 @@ static bool matches_argument(const struct cli *cli, const char *full_name)
 
 /*
  * Returns the pattern of the first `reference` filter that matches the image, or "". The generic
- * row filter compares prefixes and knows no wildcards. The caller therefore stores this pattern in
- * the row, where it matches itself.
+ * row filter (filter.c) compares prefixes and does not support wildcards. The caller therefore
+ * stores this pattern in the row, so that the generic filter finds an exact match.
  */
 static const char *matching_reference(const struct cli *cli, const char *full_name)
 {
@@ -75,18 +76,20 @@ static json_t *image_row(const struct cli *cli, const Pb__ImageSummary *image, c
 {
 	char size[32], ago[48];
 	bool no_trunc = cli_flag(cli, "no-trunc");
-	size_t n = repository_len(name);
-	sw_autofree char *id = sw_asprintf("%.*s", no_trunc ? FULL_ID : SHORT_DIGEST,
+	size_t repo_len = repository_len(name);
+	sw_autofree char *id = sw_asprintf("%.*s", no_trunc ? FULL_ID_LEN : SHORT_ID_LEN,
 					   no_trunc ? image->id : bare_digest(image->id));
-	sw_autofree char *full_name = sw_strndup(name, n), *repo = image_familiar_name(full_name);
+	sw_autofree char *full_repo = sw_strndup(name, repo_len),
+			 *repo = image_familiar_name(full_repo);
 
-	return json_pack(
-		"{sssssssssssss{ssss}}", "Repository", n > 0 ? repo : "<none>", "Tag",
-		name[n] == ':' ? name + n + 1 : "<none>", "ID", id, "Digest", image->digest,
-		"CreatedSince",
-		image->created_ms > 0 ? human_ago(image->created_ms, sw_wall_ms(), ago) : "N/A",
-		"Size", human_size(image->size, size), "FilterOnly", "Reference",
-		matching_reference(cli, name), "Dangling", name[n] == ':' ? "false" : "true");
+	return json_pack("{sssssssssssss{ssss}}", "Repository", repo_len > 0 ? repo : "<none>",
+			 "Tag", name[repo_len] == ':' ? name + repo_len + 1 : "<none>", "ID", id,
+			 "Digest", image->digest, "CreatedSince",
+			 image->created_ms > 0 ? human_ago(image->created_ms, sw_wall_ms(), ago)
+					       : "N/A",
+			 "Size", human_size(image->size, size), "FilterOnly", "Reference",
+			 matching_reference(cli, name), "Dangling",
+			 name[repo_len] == ':' ? "false" : "true");
 }
 
 int cmd_image_ls(struct cli *cli, struct sw_error *err)
@@ -103,11 +106,11 @@ int cmd_image_ls(struct cli *cli, struct sw_error *err)
 	for (size_t i = 0; rc == 0 && i < r->n_images; i++) {
 		const Pb__ImageSummary *image = r->images[i];
 
-		if (image->n_names == 0 && matches_argument(cli, ""))
+		if (image->n_names == 0 && matches_name_argument(cli, ""))
 			json_array_append_new(rows, image_row(cli, image, ""));
 		for (size_t k = 0; k < image->n_names; k++)
 			if (is_listed(image, image->names[k]) &&
-			    matches_argument(cli, image->names[k]))
+			    matches_name_argument(cli, image->names[k]))
 				json_array_append_new(rows, image_row(cli, image, image->names[k]));
 	}
 	if (rc == 0)
@@ -138,10 +141,10 @@ static int next_chunk(ProtobufCMessage **ret, void *arg, struct sw_error *err)
 	if (n < 0)
 		return sw_fail_sys(err, errno, "reading the archive");
 	if (n == 0)
-		return 0;
+		return CLIENT_NEXT_END;
 	l->chunk.data = (ProtobufCBinaryData){(size_t)n, l->data};
 	*ret = &l->chunk.base;
-	return 1;
+	return CLIENT_NEXT_MESSAGE;
 }
 
 static void load_on_progress(const ProtobufCMessage *m, void *arg)

@@ -1,6 +1,6 @@
 /*
- * inspect, `info --format` and `version --format`. They print Docker's JSON (see cli/map), extended
- * with our own fields.
+ * The commands inspect, `info --format` and `version --format`. They print Docker's JSON (see
+ * cli/map), extended with our own fields.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -18,11 +18,11 @@ enum { OUTPUT_MAX = 256 << 20 };
  * Two JSON forms of an object: `printed` omits unset fields, and `all_fields` includes them, so
  * that templates can refer to them.
  */
-struct forms {
+struct json_forms {
 	json_t *printed, *all_fields;
 };
 
-static void forms_fini(struct forms *f)
+static void json_forms_fini(struct json_forms *f)
 {
 	json_decref(f->printed);
 	json_decref(f->all_fields);
@@ -34,7 +34,7 @@ struct inspection {
 	struct docker_view view;
 	Pb__ClusterReply *cluster;
 	bool has_networks, has_revisions;
-	json_t *all;        /* the objects to print as a JSON array */
+	json_t *results;    /* the objects to print as a JSON array */
 	struct sw_buf text; /* the output of a template or --pretty */
 };
 
@@ -71,7 +71,7 @@ static int load_related(struct inspection *inspection, Pb__Kind kind, struct sw_
  * Adds this host's containers on the network to its JSON, as Docker does. Does nothing if the host
  * has no agent.
  */
-static void add_members(struct cli *cli, ProtobufCMessage *network, struct forms *f)
+static void add_network_containers(struct cli *cli, ProtobufCMessage *network, struct json_forms *f)
 {
 	const struct docker_view v = {.networks = {&network, 1}};
 	sw_automsg Pb__ContainersReply *local = NULL;
@@ -86,7 +86,7 @@ static void add_members(struct cli *cli, ProtobufCMessage *network, struct forms
 }
 
 static int find_object(struct inspection *inspection, Pb__Kind kind, const char *ref,
-		       struct forms *ret, struct sw_error *err)
+		       struct json_forms *ret, struct sw_error *err)
 {
 	sw_automsg ProtobufCMessage *object = NULL;
 	struct client *c;
@@ -100,14 +100,15 @@ static int find_object(struct inspection *inspection, Pb__Kind kind, const char 
 		return rc;
 	const struct docker_view all_fields = view_with_all_fields(inspection);
 
-	*ret = (struct forms){docker_object(object, &inspection->view),
-			      docker_object(object, &all_fields)};
+	*ret = (struct json_forms){docker_object(object, &inspection->view),
+				   docker_object(object, &all_fields)};
 	if (kind == PB__KIND__KIND_NETWORK)
-		add_members(inspection->cli, object, ret);
+		add_network_containers(inspection->cli, object, ret);
 	return 0;
 }
 
-static int find_container(struct cli *cli, const char *ref, struct forms *ret, struct sw_error *err)
+static int find_container(struct cli *cli, const char *ref, struct json_forms *ret,
+			  struct sw_error *err)
 {
 	sw_automsg Pb__ContainersReply *found = NULL;
 	sw_autojson json_t *image = NULL;
@@ -128,7 +129,8 @@ static int find_container(struct cli *cli, const char *ref, struct forms *ret, s
 	return 0;
 }
 
-static int find_image(struct cli *cli, const char *ref, struct forms *ret, struct sw_error *err)
+static int find_image(struct cli *cli, const char *ref, struct json_forms *ret,
+		      struct sw_error *err)
 {
 	int rc = host_image(cli, ref, &ret->printed, err);
 
@@ -136,13 +138,16 @@ static int find_image(struct cli *cli, const char *ref, struct forms *ret, struc
 	return rc;
 }
 
-/* The object types, in the order in which Docker tries them. */
+/*
+ * The object types, in the order in which Docker tries them. Those with `find_local` are looked up
+ * on this host, and the others in the cluster by `kind`.
+ */
 static const struct {
-	const char *word;
+	const char *name;
 	Pb__Kind kind;
-	int (*find_local)(struct cli *cli, const char *ref, struct forms *ret,
+	int (*find_local)(struct cli *cli, const char *ref, struct json_forms *ret,
 			  struct sw_error *err);
-} types[] = {
+} object_types[] = {
 	{"container", .find_local = find_container},
 	{"image", .find_local = find_image},
 	{"network", PB__KIND__KIND_NETWORK},
@@ -153,19 +158,20 @@ static const struct {
 	{"config", PB__KIND__KIND_CONFIG},
 };
 
-/* Tries every type if `type` is NULL. */
+/* If `type` is NULL, tries every type, but skips this host's objects when a context is in use. */
 static int find_by_type(struct inspection *inspection, const char *type, const char *ref,
-			struct forms *ret, struct sw_error *err)
+			struct json_forms *ret, struct sw_error *err)
 {
-	for (size_t i = 0; i < SW_COUNT(types); i++) {
+	for (size_t i = 0; i < SW_COUNT(object_types); i++) {
 		int rc;
 
-		if (type != NULL ? !sw_streq(type, types[i].word)
-				 : types[i].find_local != NULL && cli_is_remote(inspection->cli))
+		if (type != NULL
+			    ? !sw_streq(type, object_types[i].name)
+			    : object_types[i].find_local != NULL && cli_is_remote(inspection->cli))
 			continue;
-		rc = types[i].find_local != NULL
-			     ? types[i].find_local(inspection->cli, ref, ret, err)
-			     : find_object(inspection, types[i].kind, ref, ret, err);
+		rc = object_types[i].find_local != NULL
+			     ? object_types[i].find_local(inspection->cli, ref, ret, err)
+			     : find_object(inspection, object_types[i].kind, ref, ret, err);
 		if (rc != SW_ENOTFOUND || type != NULL)
 			return rc;
 	}
@@ -187,8 +193,11 @@ static int render_object(const char *format, json_t *object, struct sw_buf *out,
 	return table_print(rows, format, "", NULL, out, err);
 }
 
-/* As in Docker, {{json .Spec}} omits unset fields, unless the template names such a field. */
-static int render_forms(const char *format, const struct forms *f, struct sw_buf *out,
+/*
+ * As in Docker, {{json .Spec}} omits unset fields, so a template that uses json is first tried on
+ * the `printed` form. That fails if the template names an unset field.
+ */
+static int render_forms(const char *format, const struct json_forms *f, struct sw_buf *out,
 			struct sw_error *err)
 {
 	if (strstr(format, "json") != NULL && render_object(format, f->printed, out, err) == 0)
@@ -198,10 +207,12 @@ static int render_forms(const char *format, const struct forms *f, struct sw_buf
 
 static int inspect_argument(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
 {
-	sw_autofree char *word = sw_strndup(cli->command->words, strcspn(cli->command->words, " "));
-	sw_auto(forms) struct forms f = {0};
+	sw_autofree char *first_word =
+		sw_strndup(cli->command->words, strcspn(cli->command->words, " "));
+	sw_auto(json_forms) struct json_forms f = {0};
 	struct inspection *inspection = ctx;
-	int rc = find_by_type(inspection, sw_streq(word, "inspect") ? cli_get(cli, "type") : word,
+	int rc = find_by_type(inspection,
+			      sw_streq(first_word, "inspect") ? cli_get(cli, "type") : first_word,
 			      cli->args[i], &f, err);
 
 	if (rc != 0)
@@ -210,19 +221,19 @@ static int inspect_argument(struct cli *cli, size_t i, void *ctx, struct sw_erro
 		return render_forms(cli_get(cli, "format"), &f, &inspection->text, err);
 	if (cli_flag(cli, "pretty")) {
 		sw_buf_adds(&inspection->text, inspection->text.len > 0 ? "\n" : "");
-		pretty_print(word, f.printed, &inspection->text);
+		pretty_print(first_word, f.printed, &inspection->text);
 	} else {
-		json_array_append(inspection->all, f.printed);
+		json_array_append(inspection->results, f.printed);
 	}
 	return 0;
 }
 
 int cmd_inspect(struct cli *cli, struct sw_error *err)
 {
-	sw_autojson json_t *all = json_array();
+	sw_autojson json_t *results = json_array();
 	struct inspection inspection = {.cli = cli,
 					.view = {.with_extensions = true},
-					.all = all,
+					.results = results,
 					.text = SW_BUF_INIT(OUTPUT_MAX)};
 	int rc;
 
@@ -231,8 +242,8 @@ int cmd_inspect(struct cli *cli, struct sw_error *err)
 			       "--format is incompatible with human friendly format");
 	rc = cmd_for_each_arg(cli, inspect_argument, &inspection, err);
 	fwrite(sw_buf_str(&inspection.text), 1, inspection.text.len, stdout);
-	if (json_array_size(all) > 0)
-		(void)!cmd_print_inspected(cli, all, err);
+	if (json_array_size(results) > 0)
+		(void)!cmd_print_inspected(cli, results, err);
 	sw_buf_fini(&inspection.text);
 	objects_fini(&inspection.view.networks);
 	objects_fini(&inspection.view.revisions);
@@ -294,7 +305,7 @@ int cmd_version_formatted(struct cli *cli, struct sw_error *err)
 		return rc;
 	version = json_pack("{s{ss}so}", "Client", "Version", SW_VERSION, "Server",
 			    docker_version(host));
-	map_set_text(version, "Server.APIVersion",
-		     DOCKER_API_VERSION); /* the spelling used in templates */
+	/* Docker's JSON says ApiVersion, but its templates say APIVersion. */
+	map_set_text(version, "Server.APIVersion", DOCKER_API_VERSION);
 	return print_formatted(cli, version, err);
 }
