@@ -1,4 +1,7 @@
-/* net check: all nodes probe the published ports concurrently. Successful probes are summarized. */
+/*
+ * `net check`: has all nodes probe the published ports concurrently, and prints a row for each
+ * failed probe. A port without failures gets a single summary row.
+ */
 #include "cli/cmd.h"
 
 #include "base/mem.h"
@@ -8,7 +11,8 @@
 
 #include <stdio.h>
 
-static const struct outcome {
+/* How each outcome of a probe is shown and counted. */
+static const struct outcome_info {
 	const char *text;    /* if NULL, the text is derived from the result */
 	bool passed, failed; /* both are false if the probe does not apply */
 } outcomes[] = {
@@ -25,26 +29,25 @@ struct probe {
 	const Pb__NetCheckPort *port;
 	const Pb__NetCheckNode *from, *to;
 	const Pb__ProbeResult *result;
-	const struct outcome *outcome;
+	const struct outcome_info *outcome;
 };
 
-/* Results of the probes of one port, or of all ports. */
+/* Counts the outcomes of one port's probes. */
 struct tally {
-	/*
-	 * `elsewhere` counts probes of an address that the node lacks, and `inconclusive` those
-	 * that passed only because they were not refused. `nodes` counts the target nodes with a
-	 * probe that passed.
-	 */
-	size_t passed, failed, elsewhere, inconclusive, nodes;
+	size_t passed, failed;
+	size_t inapplicable; /* probes of an address that the node does not have */
+	size_t inconclusive; /* probes that passed only because they were not refused */
+	size_t passed_nodes; /* target nodes with at least one probe that passed */
 	uint32_t slowest_us;
 };
 
+/* The table to print, and the totals that decide the exit status. */
 struct report {
 	struct cli *cli;
 	json_t *rows;
 	struct probe *probes; /* results of nodes that answered, in display order */
 	size_t n_probes;
-	size_t tried, failed_probes, unprobed_ports, unresponsive_nodes;
+	size_t tried_probes, failed_probes, unprobed_ports, unresponsive_nodes;
 };
 
 /* ---- sorting ---- */
@@ -77,17 +80,17 @@ static int by_port_and_node(const void *a, const void *b)
 	return c != 0 ? c : human_compare(x->from->name, y->from->name);
 }
 
-static const struct outcome *outcome_of(const Pb__ProbeResult *r)
+static const struct outcome_info *outcome_of(const Pb__ProbeResult *r)
 {
-	static const struct outcome unknown = {"a result that this swarmctl does not recognize",
-					       false, true};
+	static const struct outcome_info unknown = {
+		"a result that this swarmctl does not recognize", false, true};
 
 	return (size_t)r->outcome < SW_COUNT(outcomes) ? &outcomes[r->outcome] : &unknown;
 }
 
 static void collect_probes(struct report *r, const Pb__NetCheckReply *reply)
 {
-	static const Pb__ProbeResult none = PB__PROBE_RESULT__INIT;
+	static const Pb__ProbeResult not_tried = PB__PROBE_RESULT__INIT;
 	size_t cap = 0;
 
 	for (size_t i = 0; i < reply->n_nodes; i++) {
@@ -95,10 +98,10 @@ static void collect_probes(struct report *r, const Pb__NetCheckReply *reply)
 
 		for (size_t k = 0; *from->error == 0 && k < from->n_probes; k++) {
 			const Pb__NetCheckProbe *p = from->probes[k];
-			const Pb__ProbeResult *result = p->result != NULL ? p->result : &none;
+			const Pb__ProbeResult *result = p->result != NULL ? p->result : &not_tried;
 
 			if (p->port >= reply->n_ports || p->to >= reply->n_nodes)
-				continue; /* an invalid result */
+				continue; /* an index is out of range */
 			sw_grow(r->probes, cap, r->n_probes + 1);
 			r->probes[r->n_probes++] =
 				(struct probe){reply->ports[p->port], from, reply->nodes[p->to],
@@ -131,44 +134,46 @@ static void add_row(struct report *r, const Pb__NetCheckPort *p, const char *fro
 					"Port", port, "From", from, "To", to, "Result", result));
 }
 
-static void add_probe(struct report *r, const struct probe *p)
+static void add_probe_row(struct report *r, const struct probe *p)
 {
-	sw_autofree char *ok = sw_asprintf("ok %.2f ms", (double)p->result->us / 1000);
+	sw_autofree char *ok_text = sw_asprintf("ok %.2f ms", (double)p->result->us / 1000);
 	const char *text = p->outcome->text != NULL ? p->outcome->text
-			   : p->outcome->passed     ? ok
+			   : p->outcome->passed     ? ok_text
 						    : p->result->error;
 
 	add_row(r, p->port, p->from->name, p->to->name, text);
 }
 
 /* Adds a row such as "ok on 3 nodes, slowest 0.62 ms". */
-static void add_summary(struct report *r, const Pb__NetCheckPort *port, const struct tally *t)
+static void add_summary_row(struct report *r, const Pb__NetCheckPort *port, const struct tally *t)
 {
-	const char *plural = t->nodes == 1 ? "" : "s";
+	const char *plural = t->passed_nodes == 1 ? "" : "s";
 	sw_autofree char *text =
-		t->inconclusive > 0 ? sw_asprintf("no refusal on %zu node%s", t->nodes, plural)
-				    : sw_asprintf("ok on %zu node%s, slowest %.2f ms", t->nodes,
-						  plural, (double)t->slowest_us / 1000);
+		t->inconclusive > 0
+			? sw_asprintf("no refusal on %zu node%s", t->passed_nodes, plural)
+			: sw_asprintf("ok on %zu node%s, slowest %.2f ms", t->passed_nodes, plural,
+				      (double)t->slowest_us / 1000);
 
 	add_row(r, port, "*", "*", text);
 }
 
+/* `probes` must be sorted by target node. */
 static struct tally count_outcomes(const struct probe *probes, size_t n)
 {
 	struct tally t = {0};
-	const Pb__NetCheckNode *last = NULL;
+	const Pb__NetCheckNode *previous_target = NULL;
 
 	for (size_t i = 0; i < n; i++) {
 		t.failed += probes[i].outcome->failed;
 		t.passed += probes[i].outcome->passed;
-		t.elsewhere += !probes[i].outcome->passed && !probes[i].outcome->failed;
+		t.inapplicable += !probes[i].outcome->passed && !probes[i].outcome->failed;
 		if (!probes[i].outcome->passed)
 			continue;
 		t.inconclusive += probes[i].result->outcome == PB__PROBE_OUTCOME__PROBE_NO_REFUSAL;
-		t.nodes += probes[i].to != last;
+		t.passed_nodes += probes[i].to != previous_target;
 		t.slowest_us =
 			probes[i].result->us > t.slowest_us ? probes[i].result->us : t.slowest_us;
-		last = probes[i].to;
+		previous_target = probes[i].to;
 	}
 	return t;
 }
@@ -177,10 +182,10 @@ static struct tally count_outcomes(const struct probe *probes, size_t n)
 static void add_port_rows(struct report *r, const Pb__NetCheckPort *port,
 			  const struct probe *probes, size_t n)
 {
-	bool all = cli_flag(r->cli, "all");
+	bool show_all = cli_flag(r->cli, "all");
 	struct tally t = count_outcomes(probes, n);
 
-	r->tried += t.passed + t.failed;
+	r->tried_probes += t.passed + t.failed;
 	r->failed_probes += t.failed;
 	if (*port->unprobed != 0) {
 		r->unprobed_ports += port->fault;
@@ -188,15 +193,15 @@ static void add_port_rows(struct report *r, const Pb__NetCheckPort *port,
 		return;
 	}
 	for (size_t i = 0; i < n; i++)
-		if (all || probes[i].outcome->failed)
-			add_probe(r, &probes[i]);
+		if (show_all || probes[i].outcome->failed)
+			add_probe_row(r, &probes[i]);
 	if (t.passed == 0 && t.failed == 0) {
 		r->unprobed_ports++;
 		add_row(r, port, "-", "-",
-			t.elsewhere > 0 ? "no node that answered has this address"
-					: "no node that could probe it answered");
-	} else if (t.failed == 0 && !all) {
-		add_summary(r, port, &t);
+			t.inapplicable > 0 ? "no node that answered has this address"
+					   : "no node that could probe it answered");
+	} else if (t.failed == 0 && !show_all) {
+		add_summary_row(r, port, &t);
 	}
 }
 
@@ -239,7 +244,7 @@ static void add_count(struct sw_buf *b, size_t n, const char *singular, const ch
 static int overall_result(const struct report *r, struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(400);
-	sw_autofree char *failed_text = sw_asprintf("of %zu probes failed", r->tried);
+	sw_autofree char *failed_text = sw_asprintf("of %zu probes failed", r->tried_probes);
 	int rc = 0;
 
 	add_count(&b, r->failed_probes, failed_text, failed_text);

@@ -17,8 +17,9 @@
 
 enum { ROLE_CHANGE_TIMEOUT_MS = 30000, DAY_MS = 24 * 3600 * 1000 };
 
-static const char *const states[] = {"Unknown", "Ready", "Down", "Disconnected"};
-static const char *const availabilities[] = {"Active", "Pause", "Drain"};
+static const char *const state_names[] = {"Unknown", "Ready", "Down", "Disconnected"};
+static const char *const availability_names[] = {"Active", "Pause", "Drain"};
+/* The values of --availability. */
 static const char *const availability_words[] = {"active", "pause", "drain"};
 
 static const char *enum_name(const char *const *names, size_t n, unsigned i)
@@ -54,9 +55,9 @@ static uint64_t local_node_id(struct cli *cli)
 
 static json_t *days_until_cert_expiry(const Pb__Node *n)
 {
-	int64_t left = n->cert_expires_ms - sw_wall_ms();
+	int64_t remaining_ms = n->cert_expires_ms - sw_wall_ms();
 
-	return n->cert_expires_ms != 0 ? json_integer(left / DAY_MS) : json_string("");
+	return n->cert_expires_ms != 0 ? json_integer(remaining_ms / DAY_MS) : json_string("");
 }
 
 static json_t *node_row(const struct cli *cli, const Pb__ClusterReply *r, uint64_t local_id,
@@ -65,7 +66,7 @@ static json_t *node_row(const struct cli *cli, const Pb__ClusterReply *r, uint64
 	char id[16];
 	sw_autofree char *shown_id = NULL;
 	const Pb__NodeDescription *d = n->description;
-	bool self = n->id == local_id;
+	bool is_self = n->id == local_id;
 	bool as_table = cli_get(cli, "format") == NULL && !cli_flag(cli, "quiet");
 
 	/*
@@ -73,15 +74,16 @@ static json_t *node_row(const struct cli *cli, const Pb__ClusterReply *r, uint64
 	 * `info`.
 	 */
 	shown_id = sw_asprintf("%s%s", as_table ? cmd_id(cli, n->id, id) : sw_id(n->id).s,
-			       self && as_table ? " *" : "");
-	return json_pack("{sssssbssssssssssssso}", "ID", shown_id, "Hostname",
-			 d != NULL ? d->hostname : "", "Self", self, "Status",
-			 enum_name(states, SW_COUNT(states), n->state), "Availability",
-			 enum_name(availabilities, SW_COUNT(availabilities), n->spec->availability),
-			 "ManagerStatus", manager_status(r, n), "EngineVersion",
-			 d != NULL ? d->version : "", "Name", d != NULL ? d->hostname : "", "Role",
-			 n->role == PB__NODE_ROLE__MANAGER ? "manager" : "worker", "CertDays",
-			 days_until_cert_expiry(n));
+			       is_self && as_table ? " *" : "");
+	return json_pack(
+		"{sssssbssssssssssssso}", "ID", shown_id, "Hostname", d != NULL ? d->hostname : "",
+		"Self", is_self, "Status", enum_name(state_names, SW_COUNT(state_names), n->state),
+		"Availability",
+		enum_name(availability_names, SW_COUNT(availability_names), n->spec->availability),
+		"ManagerStatus", manager_status(r, n), "EngineVersion", d != NULL ? d->version : "",
+		"Name", d != NULL ? d->hostname : "", "Role",
+		n->role == PB__NODE_ROLE__MANAGER ? "manager" : "worker", "CertDays",
+		days_until_cert_expiry(n));
 }
 
 static int by_hostname(const void *a, const void *b)
@@ -109,10 +111,10 @@ int cmd_node_ls(struct cli *cli, struct sw_error *err)
 	for (size_t i = 0; rc == 0 && i < nodes.n; i++) {
 		const Pb__Node *n = (const Pb__Node *)nodes.items[i];
 		json_t *row = node_row(cli, r, local_id, n);
-		bool renewed = r->cluster == NULL || n->ca_number == r->cluster->ca_number;
+		bool has_current_ca = r->cluster == NULL || n->ca_number == r->cluster->ca_number;
 
 		json_object_set_new(row, "TLSStatus",
-				    json_string(renewed ? "Ready" : "Needs Rotation"));
+				    json_string(has_current_ca ? "Ready" : "Needs Rotation"));
 		json_object_set_new(row, "LabelMap",
 				    cmd_labels(n->spec->labels, n->spec->n_labels));
 		json_object_set_new(
@@ -132,31 +134,32 @@ int cmd_node_ps(struct cli *cli, struct sw_error *err)
 {
 	sw_auto(objects) struct objects tasks = {0};
 
+	/* Without arguments, the loop runs once, for this host's node. */
 	for (size_t i = 0; i == 0 || i < cli->n_args; i++) {
-		sw_auto(objects) struct objects matches = {0};
+		sw_auto(objects) struct objects node_tasks = {0};
 		sw_automsg Pb__Node *n = NULL;
 
 		if (host_node(cli, cli->n_args > 0 ? cli->args[i] : "self", &n, err) != 0 ||
-		    cmd_list_of(cli, PB__KIND__KIND_TASK, 0, 0, n->id, &matches, err) != 0)
+		    cmd_list_of(cli, PB__KIND__KIND_TASK, 0, 0, n->id, &node_tasks, err) != 0)
 			return err->code;
-		for (size_t k = 0; k < matches.n; k++)
-			msg_add(&tasks.items, &tasks.n, take_ptr(&matches.items[k]));
+		for (size_t k = 0; k < node_tasks.n; k++)
+			msg_add(&tasks.items, &tasks.n, take_ptr(&node_tasks.items[k]));
 	}
 	return cmd_print_tasks(cli, &tasks, err);
 }
 
-static int set_labels(struct cli *cli, Pb__NodeSpec *spec, struct sw_error *err)
+static int apply_label_options(struct cli *cli, Pb__NodeSpec *spec, struct sw_error *err)
 {
 	const char *label;
 
 	for (size_t i = 0; (label = cli_nth(cli, "label-add", i)) != NULL; i++) {
-		size_t n = strcspn(label, "=");
-		sw_autofree char *key = sw_strndup(label, n);
+		size_t key_len = strcspn(label, "=");
+		sw_autofree char *key = sw_strndup(label, key_len);
 
-		if (n == 0)
+		if (key_len == 0)
 			return sw_fail(err, SW_EINVAL, "--label-add %s: expected KEY=VALUE", label);
 		msg_kv_set(&spec->labels, &spec->n_labels, key,
-			   label[n] == '=' ? label + n + 1 : "");
+			   label[key_len] == '=' ? label + key_len + 1 : "");
 	}
 	for (size_t i = 0; (label = cli_nth(cli, "label-rm", i)) != NULL; i++) {
 		for (size_t k = 0; k < spec->n_labels; k++) {
@@ -171,12 +174,13 @@ static int set_labels(struct cli *cli, Pb__NodeSpec *spec, struct sw_error *err)
 	return 0;
 }
 
-static int set_spec(struct cli *cli, Pb__NodeSpec *spec, const char *role, struct sw_error *err)
+static int apply_spec_options(struct cli *cli, Pb__NodeSpec *spec, const char *role,
+			      struct sw_error *err)
 {
 	const char *availability = cli_get(cli, "availability"),
 		   *deadline = cli_get(cli, "drain-deadline");
 	size_t i = 0;
-	int64_t ns;
+	int64_t deadline_ns;
 
 	if (role != NULL && !sw_streq(role, "worker") && !sw_streq(role, "manager"))
 		return sw_fail(err, SW_EINVAL, "role \"%s\": expected worker or manager", role);
@@ -196,12 +200,12 @@ static int set_spec(struct cli *cli, Pb__NodeSpec *spec, const char *role, struc
 	}
 	if (cli_flag(cli, "force"))
 		spec->drain_ms = 1; /* the shortest deadline; 0 selects the default */
-	else if (deadline != NULL && (!unit_duration(deadline, &ns) || ns <= 0))
+	else if (deadline != NULL && (!unit_duration(deadline, &deadline_ns) || deadline_ns <= 0))
 		return sw_fail(err, SW_EINVAL,
 			       "--drain-deadline: expected a duration (5m), not \"%s\"", deadline);
 	else if (deadline != NULL)
-		spec->drain_ms = unit_ms(ns);
-	return set_labels(cli, spec, err);
+		spec->drain_ms = unit_ms(deadline_ns);
+	return apply_label_options(cli, spec, err);
 }
 
 static int update_node(struct cli *cli, const char *ref, const char *role, struct sw_error *err)
@@ -214,7 +218,7 @@ static int update_node(struct cli *cli, const char *ref, const char *role, struc
 
 	if (rc == 0)
 		rc = client_get(c, PB__KIND__KIND_NODE, ref, &n, err);
-	if (rc == 0 && (rc = set_spec(cli, n->spec, role, err)) == 0) {
+	if (rc == 0 && (rc = apply_spec_options(cli, n->spec, role, err)) == 0) {
 		request.ref = (char *)ref;
 		request.spec = n->spec;
 		request.version = n->version;
@@ -224,13 +228,13 @@ static int update_node(struct cli *cli, const char *ref, const char *role, struc
 }
 
 /*
- * Retries on two transient errors: a node can't be promoted until its demotion has finished, and
- * the node's record may have changed since it was read.
+ * Retries on two transient errors: a node can't be promoted until an earlier demotion has finished
+ * (SW_EUNAVAIL), and its record may have changed since it was read (SW_ECONFLICT).
  */
 static int update_node_with_retry(struct cli *cli, const char *ref, const char *role,
 				  struct sw_error *err)
 {
-	uint64_t deadline = sw_mono_ms() + ROLE_CHANGE_TIMEOUT_MS;
+	uint64_t deadline_ms = sw_mono_ms() + ROLE_CHANGE_TIMEOUT_MS;
 	struct sw_backoff backoff = {.first_ms = 100, .max_ms = 1000};
 	int rc;
 
@@ -239,14 +243,17 @@ static int update_node_with_retry(struct cli *cli, const char *ref, const char *
 		if (rc != SW_EUNAVAIL && rc != SW_ECONFLICT)
 			break;
 		client_backoff_sleep(&backoff);
-	} while (sw_mono_ms() < deadline);
+	} while (sw_mono_ms() < deadline_ms);
 	return rc;
 }
 
-/* Before a drain, warns about tasks that can't run until the node is active again. */
+/*
+ * Before a drain, warns about tasks whose volumes are on the node: they can't run until it is
+ * active again.
+ */
 static int warn_about_local_data(struct cli *cli, const char *ref, struct sw_error *err)
 {
-	sw_auto(objects) struct objects copies = {0}, services = {0};
+	sw_auto(objects) struct objects volume_copies = {0}, services = {0};
 	struct client *c;
 	sw_automsg Pb__Node *n = NULL;
 	int rc = cli_client(cli, &c, err);
@@ -254,16 +261,16 @@ static int warn_about_local_data(struct cli *cli, const char *ref, struct sw_err
 	if (rc == 0)
 		rc = client_get(c, PB__KIND__KIND_NODE, ref, &n, err);
 	if (rc == 0)
-		rc = cmd_list(cli, PB__KIND__KIND_VOLUME_COPY, &copies, err);
+		rc = cmd_list(cli, PB__KIND__KIND_VOLUME_COPY, &volume_copies, err);
 	if (rc == 0)
 		rc = cmd_list(cli, PB__KIND__KIND_SERVICE, &services, err);
-	for (size_t i = 0; rc == 0 && i < copies.n; i++) {
-		const Pb__VolumeCopy *copy = (const Pb__VolumeCopy *)copies.items[i];
-		bool used = false;
+	for (size_t i = 0; rc == 0 && i < volume_copies.n; i++) {
+		const Pb__VolumeCopy *copy = (const Pb__VolumeCopy *)volume_copies.items[i];
+		bool is_used = false;
 
 		for (size_t k = 0; k < copy->n_users; k++)
-			used |= cmd_find(&services, copy->users[k]->service_id) != NULL;
-		if (used && copy->node_id == n->id)
+			is_used |= cmd_find(&services, copy->users[k]->service_id) != NULL;
+		if (is_used && copy->node_id == n->id)
 			cli_warn("%s has its data (volume %s) on this node, "
 				 "and will wait until the node is active again",
 				 copy->last_user, copy->name);

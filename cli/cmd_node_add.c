@@ -1,4 +1,7 @@
-/* node add: installs the package on other hosts over ssh, and joins them to the cluster. */
+/*
+ * `node add`: installs the swarm-node package on other hosts over ssh, and joins them to the
+ * cluster.
+ */
 #include "cli/cmd.h"
 
 #include "base/fs.h"
@@ -15,7 +18,12 @@
 #define APT_SOURCE "/etc/apt/sources.list.d/swarm.sources" /* as deploy/install.sh writes it */
 #define ROOT_SHELL "sh -c '[ $(id -u) = 0 ] && exec sh; exec sudo -n sh'"
 
-enum { MAX_SOURCE = 64 * 1024, MAX_SCRIPT = 1 << 20, MAX_MANAGERS = 16, SSH_FAILED = 255 };
+enum {
+	MAX_SOURCE_BYTES = 64 * 1024,
+	MAX_SCRIPT_BYTES = 1 << 20,
+	MAX_MANAGERS = 16,
+	SSH_ERROR_STATUS = 255
+};
 
 /* Appends a space and `word`, quoted for the shell. */
 static void add_quoted(struct sw_buf *script, const char *word)
@@ -41,7 +49,7 @@ static int add_install_commands(const struct cli *cli, struct sw_buf *script, st
 
 	if (path == NULL && sw_path_exists(APT_SOURCE))
 		path = APT_SOURCE;
-	if (path != NULL && sw_read_file(path, MAX_SOURCE, &source, NULL, err) != 0)
+	if (path != NULL && sw_read_file(path, MAX_SOURCE_BYTES, &source, NULL, err) != 0)
 		return err->code;
 	sw_buf_adds(script,
 		    "if ! dpkg-query -s swarm-node 2>/dev/null | grep -q 'ok installed$'; then\n");
@@ -59,7 +67,7 @@ static int add_install_commands(const struct cli *cli, struct sw_buf *script, st
 
 static int add_join_command(struct cli *cli, struct sw_buf *script, struct sw_error *err)
 {
-	static const char *const forwarded[] = {"advertise-addr", "skip-check"};
+	static const char *const forwarded_options[] = {"advertise-addr", "skip-check"};
 	Pb__JoinTokenRequest request = PB__JOIN_TOKEN_REQUEST__INIT;
 	sw_automsg Pb__JoinTokenReply *r = NULL;
 	const char *role = cli_get(cli, "role"), *value;
@@ -76,9 +84,9 @@ static int add_join_command(struct cli *cli, struct sw_buf *script, struct sw_er
 		return rc;
 	sw_buf_adds(script, "swarmctl join --token");
 	add_quoted(script, r->token);
-	for (size_t i = 0; i < SW_COUNT(forwarded); i++) {
-		for (size_t k = 0; (value = cli_nth(cli, forwarded[i], k)) != NULL; k++) {
-			sw_buf_addf(script, " --%s", forwarded[i]);
+	for (size_t i = 0; i < SW_COUNT(forwarded_options); i++) {
+		for (size_t k = 0; (value = cli_nth(cli, forwarded_options[i], k)) != NULL; k++) {
+			sw_buf_addf(script, " --%s", forwarded_options[i]);
 			add_quoted(script, value);
 		}
 	}
@@ -88,7 +96,7 @@ static int add_join_command(struct cli *cli, struct sw_buf *script, struct sw_er
 }
 
 /*
- * The script is passed on standard input, which keeps the token out of ssh's command line and
+ * The script is passed on standard input, which keeps the join token out of ssh's command line and
  * sudo's log.
  */
 static int run_over_ssh(const struct cli *cli, const char *host, const struct sw_buf *script,
@@ -97,24 +105,24 @@ static int run_over_ssh(const struct cli *cli, const char *host, const struct sw
 	const char *ssh = cli_get(cli, "ssh");
 	sw_autostrv char **argv = unit_words(
 		ssh != NULL ? ssh : "ssh -o ConnectTimeout=30 -o ServerAliveInterval=30");
-	sw_autoclose int input = memfd_create("script", MFD_CLOEXEC);
-	const int files[] = {input, STDOUT_FILENO, STDERR_FILENO};
+	sw_autoclose int script_fd = memfd_create("script", MFD_CLOEXEC);
+	const int stdio_fds[] = {script_fd, STDOUT_FILENO, STDERR_FILENO};
 	pid_t pid;
 	int status;
 
 	if (sw_strv_len(argv) == 0)
 		return sw_fail(err, SW_EINVAL,
 			       "--ssh: expected a command, such as \"ssh -p 2222\"");
-	if (input < 0 || sw_write_all(input, script->data, script->len) != 0 ||
-	    lseek(input, 0, SEEK_SET) != 0)
+	if (script_fd < 0 || sw_write_all(script_fd, script->data, script->len) != 0 ||
+	    lseek(script_fd, 0, SEEK_SET) != 0)
 		return sw_fail_sys(err, errno, "prepare the script for %s", host);
 	argv = sw_strv_add(sw_strv_add(sw_strv_add(argv, "--"), host), ROOT_SHELL);
 	printf("Adding %s\n", host);
 	fflush(stdout);
-	if (sw_spawn_attached(argv, files, SW_COUNT(files), &pid, err) != 0)
+	if (sw_spawn_attached(argv, stdio_fds, SW_COUNT(stdio_fds), &pid, err) != 0)
 		return err->code;
 	status = sw_child_wait(pid);
-	if (status == SSH_FAILED)
+	if (status == SSH_ERROR_STATUS)
 		return sw_fail(err, SW_EPRECOND, "%s was not added: check that \"ssh %s\" works",
 			       host, host);
 	if (status != 0)
@@ -125,7 +133,7 @@ static int run_over_ssh(const struct cli *cli, const char *host, const struct sw
 
 int cmd_node_add(struct cli *cli, struct sw_error *err)
 {
-	sw_auto(sw_buf) struct sw_buf script = SW_BUF_INIT(MAX_SCRIPT);
+	sw_auto(sw_buf) struct sw_buf script = SW_BUF_INIT(MAX_SCRIPT_BYTES);
 	int rc;
 
 	/*

@@ -1,7 +1,7 @@
 /*
- * create, ls and rm for networks, secrets, configs and volumes, and rm for services. Also ls and rm
- * for registries and operators, and update for secrets and configs. The command's first word
- * selects a row of `kinds`.
+ * The `create`, `ls`, `rm` and `update` commands that several kinds of objects share: networks,
+ * secrets, configs, volumes, registries, operators and services. The command's first word selects a
+ * row of `kinds`. In this file, a "file" object is a secret or a config.
  */
 #include "cli/cmd.h"
 
@@ -20,39 +20,41 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { MAX_DATA = 2 << 20 };
+enum { MAX_DATA_BYTES = 2 << 20 };
 
-struct kind {
-	const char *word;
+struct object_kind {
+	const char *word; /* the first word of this kind's commands */
 	Pb__Kind kind;
 	enum cli_method create, remove; /* METHOD_NR if there is no such method */
-	const char *columns;
-	const char *const *headers;
+	const char *columns;            /* the default format of `ls` */
+	const char *const *headers;     /* as for table_print */
 };
 
 static const char *const network_headers[] = {"ID", "NETWORK ID", NULL};
-static const char *const created_headers[] = {"CreatedAt", "CREATED", "UpdatedAt", "UPDATED", NULL};
+static const char *const timestamp_headers[] = {"CreatedAt", "CREATED", "UpdatedAt", "UPDATED",
+						NULL};
 
 static const char *const registry_headers[] = {"Name",      "REGISTRY", "CreatedAt", "CREATED",
 					       "UpdatedAt", "UPDATED",  NULL};
 
-static const struct kind kinds[] = {
+static const struct object_kind kinds[] = {
 	{"network", PB__KIND__KIND_NETWORK, METHOD_NetworkCreate, METHOD_NetworkRemove,
 	 "table {{.ID}}\t{{.Name}}\t{{.Driver}}\t{{.Scope}}", network_headers},
 	{"secret", PB__KIND__KIND_SECRET, METHOD_SecretCreate, METHOD_SecretRemove,
-	 "table {{.ID}}\t{{.Name}}\t{{.Driver}}\t{{.CreatedAt}}\t{{.UpdatedAt}}", created_headers},
+	 "table {{.ID}}\t{{.Name}}\t{{.Driver}}\t{{.CreatedAt}}\t{{.UpdatedAt}}",
+	 timestamp_headers},
 	{"config", PB__KIND__KIND_CONFIG, METHOD_ConfigCreate, METHOD_ConfigRemove,
-	 "table {{.ID}}\t{{.Name}}\t{{.CreatedAt}}\t{{.UpdatedAt}}", created_headers},
-	{"volume", PB__KIND__KIND_VOLUME, METHOD_VolumeCreate, METHOD_NR, NULL,
-	 NULL}, /* ls and rm are in cmd_volume.c */
+	 "table {{.ID}}\t{{.Name}}\t{{.CreatedAt}}\t{{.UpdatedAt}}", timestamp_headers},
+	/* `volume ls` and `volume rm` are in cmd_volume.c. */
+	{"volume", PB__KIND__KIND_VOLUME, METHOD_VolumeCreate, METHOD_NR, NULL, NULL},
 	{"registry", PB__KIND__KIND_REGISTRY, METHOD_NR, METHOD_RegistryRemove,
 	 "table {{.Name}}\t{{.CreatedAt}}\t{{.UpdatedAt}}", registry_headers},
 	{"operator", PB__KIND__KIND_OPERATOR, METHOD_NR, METHOD_OperatorRemove,
-	 "table {{.Name}}\t{{.CreatedAt}}\t{{.Access}}", created_headers},
+	 "table {{.Name}}\t{{.CreatedAt}}\t{{.Access}}", timestamp_headers},
 	{"service", PB__KIND__KIND_SERVICE, METHOD_NR, METHOD_ServiceRemove, NULL, NULL},
 };
 
-static const struct kind *command_kind(const struct cli *cli)
+static const struct object_kind *command_kind(const struct cli *cli)
 {
 	const char *words = cli->command->words;
 	size_t n = strcspn(words, " ");
@@ -67,8 +69,8 @@ static const struct kind *command_kind(const struct cli *cli)
 
 static json_t *object_row(const struct cli *cli, Pb__Kind kind, const ProtobufCMessage *object)
 {
-	const Pb__Network *network =
-		(const Pb__Network *)object; /* every kind starts with the ID and timestamps */
+	/* Every kind begins with an ID and timestamps, so these can be read through `network`. */
+	const Pb__Network *network = (const Pb__Network *)object;
 	char id[16], created[48], updated[48];
 	const char *name = "", *driver = "";
 	json_t *row, *labels = NULL;
@@ -128,7 +130,7 @@ static json_t *to_json_array(json_t *const *items, size_t n)
 
 int cmd_object_ls(struct cli *cli, struct sw_error *err)
 {
-	const struct kind *k = command_kind(cli);
+	const struct object_kind *k = command_kind(cli);
 	sw_auto(objects) struct objects objects = {0};
 	int rc = cmd_list(cli, k->kind, &objects, err);
 	json_t **sorted = sw_new_n(json_t *, objects.n);
@@ -149,7 +151,7 @@ int cmd_object_ls(struct cli *cli, struct sw_error *err)
 /* ---- rm ---- */
 
 struct removal {
-	const struct kind *kind;
+	const struct object_kind *kind;
 	uint64_t *ids; /* one per argument; 0 if the object could not be removed */
 };
 
@@ -173,6 +175,7 @@ static int remove_object(struct cli *cli, size_t i, void *ctx, struct sw_error *
 	return 0;
 }
 
+/* Only services are awaited, because their tasks take time to stop. */
 static int await_object_removal(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
 {
 	const struct removal *r = ctx;
@@ -198,7 +201,7 @@ int cmd_object_rm(struct cli *cli, struct sw_error *err)
 
 /* ---- create ---- */
 
-static void read_pairs(struct cli *cli, const char *option, Pb__KeyValue ***kv, size_t *n)
+static void parse_key_values(struct cli *cli, const char *option, Pb__KeyValue ***kv, size_t *n)
 {
 	const char *pair;
 
@@ -211,13 +214,14 @@ static void read_pairs(struct cli *cli, const char *option, Pb__KeyValue ***kv, 
 }
 
 /* Reads a file, or standard input for "-". */
-static int read_data(const char *path, char **ret, size_t *ret_n, struct sw_error *err)
+static int read_data(const char *path, char **ret, size_t *ret_len, struct sw_error *err)
 {
-	return sw_read_file(sw_streq(path, "-") ? "/dev/stdin" : path, MAX_DATA, ret, ret_n, err);
+	return sw_read_file(sw_streq(path, "-") ? "/dev/stdin" : path, MAX_DATA_BYTES, ret, ret_len,
+			    err);
 }
 
-static int create_object(struct cli *cli, const struct kind *k, const ProtobufCMessage *request,
-			 struct sw_error *err)
+static int create_object(struct cli *cli, const struct object_kind *k,
+			 const ProtobufCMessage *request, struct sw_error *err)
 {
 	Pb__IdReply *r = NULL;
 	struct client *c;
@@ -232,7 +236,7 @@ static int create_object(struct cli *cli, const struct kind *k, const ProtobufCM
 	return 0;
 }
 
-static int create_network(struct cli *cli, const struct kind *k, struct sw_error *err)
+static int create_network(struct cli *cli, const struct object_kind *k, struct sw_error *err)
 {
 	Pb__NetworkCreateRequest request = PB__NETWORK_CREATE_REQUEST__INIT;
 	Pb__NetworkSpec *s;
@@ -249,8 +253,8 @@ static int create_network(struct cli *cli, const struct kind *k, struct sw_error
 	msg_set_str(&s->driver, cli_get(cli, "driver"));
 	s->internal = cli_flag(cli, "internal");
 	s->attachable = cli_flag(cli, "attachable");
-	read_pairs(cli, "opt", &s->driver_opts, &s->n_driver_opts);
-	read_pairs(cli, "label", &s->labels, &s->n_labels);
+	parse_key_values(cli, "opt", &s->driver_opts, &s->n_driver_opts);
+	parse_key_values(cli, "label", &s->labels, &s->n_labels);
 	if (cli_get(cli, "subnet") != NULL) {
 		Pb__IpamConfig *ipam = sw_new(Pb__IpamConfig);
 
@@ -265,7 +269,7 @@ static int create_network(struct cli *cli, const struct kind *k, struct sw_error
 	return rc;
 }
 
-static int create_volume(struct cli *cli, const struct kind *k, struct sw_error *err)
+static int create_volume(struct cli *cli, const struct object_kind *k, struct sw_error *err)
 {
 	Pb__VolumeCreateRequest request = PB__VOLUME_CREATE_REQUEST__INIT;
 	Pb__VolumeSpec *s = sw_new(Pb__VolumeSpec);
@@ -274,8 +278,8 @@ static int create_volume(struct cli *cli, const struct kind *k, struct sw_error 
 	pb__volume_spec__init(s);
 	msg_set_str(&s->name, cli->args[0]);
 	msg_set_str(&s->driver, cli_get(cli, "driver"));
-	read_pairs(cli, "opt", &s->driver_opts, &s->n_driver_opts);
-	read_pairs(cli, "label", &s->labels, &s->n_labels);
+	parse_key_values(cli, "opt", &s->driver_opts, &s->n_driver_opts);
+	parse_key_values(cli, "label", &s->labels, &s->n_labels);
 	request.spec = s;
 	rc = create_object(cli, k, &request.base, err);
 	msg_free(&s->base);
@@ -287,16 +291,16 @@ _Static_assert(sizeof(Pb__SecretSpec) == sizeof(Pb__ConfigSpec) &&
 		       offsetof(Pb__SecretSpec, data) == offsetof(Pb__ConfigSpec, data),
 	       "secrets and configs must have the same layout");
 
-/* Creates a secret or a config. "File" means either of them here. */
-static int create_file(struct cli *cli, const struct kind *k, struct sw_error *err)
+/* Creates a secret or a config. */
+static int create_file(struct cli *cli, const struct object_kind *k, struct sw_error *err)
 {
-	Pb__SecretCreateRequest secret = PB__SECRET_CREATE_REQUEST__INIT;
-	Pb__ConfigCreateRequest config = PB__CONFIG_CREATE_REQUEST__INIT;
+	Pb__SecretCreateRequest secret_request = PB__SECRET_CREATE_REQUEST__INIT;
+	Pb__ConfigCreateRequest config_request = PB__CONFIG_CREATE_REQUEST__INIT;
 	bool is_secret = k->kind == PB__KIND__KIND_SECRET;
 	Pb__SecretSpec *s = sw_new(Pb__SecretSpec);
 	char *data = NULL;
-	size_t n = 0;
-	int rc = read_data(cli->args[1], &data, &n, err);
+	size_t len = 0;
+	int rc = read_data(cli->args[1], &data, &len, err);
 
 	if (is_secret)
 		pb__secret_spec__init(s);
@@ -304,35 +308,36 @@ static int create_file(struct cli *cli, const struct kind *k, struct sw_error *e
 		pb__config_spec__init((Pb__ConfigSpec *)s);
 	if (rc == 0) {
 		msg_set_str(&s->name, cli->args[0]);
-		read_pairs(cli, "label", &s->labels, &s->n_labels);
+		parse_key_values(cli, "label", &s->labels, &s->n_labels);
 		msg_set_str(&s->template_driver, cli_get(cli, "template-driver"));
-		s->data = (ProtobufCBinaryData){n, (uint8_t *)data};
-		secret.spec = s;
-		config.spec = (Pb__ConfigSpec *)s;
-		rc = create_object(cli, k, is_secret ? &secret.base : &config.base, err);
-		explicit_bzero(data, n);
+		s->data = (ProtobufCBinaryData){len, (uint8_t *)data};
+		secret_request.spec = s;
+		config_request.spec = (Pb__ConfigSpec *)s;
+		rc = create_object(cli, k, is_secret ? &secret_request.base : &config_request.base,
+				   err);
+		explicit_bzero(data, len);
 	}
 	msg_free(&s->base);
 	return rc;
 }
 
 /* If the spec has no data, only the labels change. */
-static int update_file(struct cli *cli, const struct kind *k, Pb__SecretSpec *s,
+static int update_file(struct cli *cli, const struct object_kind *k, Pb__SecretSpec *s,
 		       struct sw_error *err)
 {
-	Pb__SecretUpdateRequest secret = PB__SECRET_UPDATE_REQUEST__INIT;
-	Pb__ConfigUpdateRequest config = PB__CONFIG_UPDATE_REQUEST__INIT;
+	Pb__SecretUpdateRequest secret_request = PB__SECRET_UPDATE_REQUEST__INIT;
+	Pb__ConfigUpdateRequest config_request = PB__CONFIG_UPDATE_REQUEST__INIT;
 	bool is_secret = k->kind == PB__KIND__KIND_SECRET;
 	sw_automsg Pb__IdReply *r = NULL;
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
-	secret.ref = config.ref = cli->args[0];
-	secret.spec = s;
-	config.spec = (Pb__ConfigSpec *)s;
+	secret_request.ref = config_request.ref = cli->args[0];
+	secret_request.spec = s;
+	config_request.spec = (Pb__ConfigSpec *)s;
 	if (rc == 0)
 		rc = client_call(c, is_secret ? METHOD_SecretUpdate : METHOD_ConfigUpdate,
-				 is_secret ? &secret.base : &config.base, &r, err);
+				 is_secret ? &secret_request.base : &config_request.base, &r, err);
 	if (rc == 0)
 		printf("%s\n", sw_id(r->id).s);
 	return rc;
@@ -355,42 +360,42 @@ static void remove_labels(struct cli *cli, Pb__SecretSpec *s)
 
 int cmd_file_update(struct cli *cli, struct sw_error *err)
 {
-	const struct kind *k = command_kind(cli);
-	Pb__Secret *old = NULL;
+	const struct object_kind *k = command_kind(cli);
+	Pb__Secret *object = NULL;
 	struct client *c;
 	char *data = NULL;
-	size_t n = 0;
+	size_t len = 0;
 	int rc = cli_client(cli, &c, err);
 
 	if (rc == 0)
-		rc = client_get(c, k->kind, cli->args[0], &old, err);
+		rc = client_get(c, k->kind, cli->args[0], &object, err);
 	if (rc == 0 && cli->n_args == 2)
-		rc = read_data(cli->args[1], &data, &n, err);
+		rc = read_data(cli->args[1], &data, &len, err);
 	/* The managers would interpret empty data as "unchanged". */
-	if (rc == 0 && cli->n_args == 2 && n == 0) {
+	if (rc == 0 && cli->n_args == 2 && len == 0) {
 		rc = sw_fail(err, SW_EINVAL, "%s is empty: expected the new content of %s",
 			     sw_streq(cli->args[1], "-") ? "standard input" : cli->args[1],
 			     cli->args[0]);
 		free(data);
 	}
 	if (rc == 0) {
-		remove_labels(cli, old->spec);
-		read_pairs(cli, "label-add", &old->spec->labels, &old->spec->n_labels);
+		remove_labels(cli, object->spec);
+		parse_key_values(cli, "label-add", &object->spec->labels, &object->spec->n_labels);
 		if (data != NULL) {
-			free(old->spec->data.data);
-			old->spec->data = (ProtobufCBinaryData){n, (uint8_t *)data};
+			free(object->spec->data.data);
+			object->spec->data = (ProtobufCBinaryData){len, (uint8_t *)data};
 		}
-		rc = update_file(cli, k, old->spec, err);
+		rc = update_file(cli, k, object->spec, err);
 		if (data != NULL)
-			explicit_bzero(data, n);
+			explicit_bzero(data, len);
 	}
-	msg_free(old != NULL ? &old->base : NULL);
+	msg_free(object != NULL ? &object->base : NULL);
 	return rc;
 }
 
 int cmd_object_create(struct cli *cli, struct sw_error *err)
 {
-	const struct kind *k = command_kind(cli);
+	const struct object_kind *k = command_kind(cli);
 
 	switch (k->kind) {
 	case PB__KIND__KIND_NETWORK:

@@ -1,4 +1,4 @@
-/* ps: lists the containers on this host. It works without a manager. */
+/* `ps`: lists the containers on this host. It works without a manager. */
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -11,9 +11,12 @@
 #include "proto/image_name.h"
 #include "proto/msg.h"
 
-enum { SHORT_ID = 12, SHORT_COMMAND = 20 };
+enum { SHORT_ID_LEN = 12, SHORT_COMMAND_LEN = 20 };
 
-/* `cache` maps image IDs to images. A container is listed even if its image can't be read. */
+/*
+ * Returns the container's image, or NULL if it can't be read. `cache` maps image IDs to the images
+ * fetched so far.
+ */
 static const json_t *cached_image(struct cli *cli, const Pb__Container *c, json_t *cache)
 {
 	struct sw_error ignored;
@@ -25,26 +28,29 @@ static const json_t *cached_image(struct cli *cli, const Pb__Container *c, json_
 	return json_object_get(cache, c->image_id);
 }
 
-/* Quoting escapes newlines, which would disrupt the table. */
+/*
+ * Shortens the command and quotes it as a JSON string. That also escapes newlines, which would
+ * disrupt the table.
+ */
 static char *quote_command(const char *command, bool no_trunc)
 {
 	sw_autojson json_t *text = NULL;
-	int n = SHORT_COMMAND - 1;
+	int len = SHORT_COMMAND_LEN - 1;
 
-	if (no_trunc || strlen(command) <= SHORT_COMMAND) {
+	if (no_trunc || strlen(command) <= SHORT_COMMAND_LEN) {
 		text = json_string(command);
 	} else {
-		while ((command[n] & 0xc0) == 0x80) /* inside a UTF-8 character */
-			n--;
-		text = json_sprintf("%.*s…", n, command);
+		while ((command[len] & 0xc0) == 0x80) /* inside a UTF-8 character */
+			len--;
+		text = json_sprintf("%.*s…", len, command);
 	}
 	return json_dumps(text, JSON_ENCODE_ANY);
 }
 
-static json_t *container_row(struct cli *cli, const Pb__Container *c, json_t *images)
+static json_t *container_row(struct cli *cli, const Pb__Container *c, json_t *image_cache)
 {
 	sw_autojson json_t *summary = docker_container_summary(
-		c, cached_image(cli, c, images), sw_wall_ms(), &(struct docker_view){0});
+		c, cached_image(cli, c, image_cache), sw_wall_ms(), &(struct docker_view){0});
 	sw_autofree char *name = container_name(c),
 			 *image = image_without_digest(container_image(c));
 	sw_autofree char *ports =
@@ -55,7 +61,8 @@ static json_t *container_row(struct cli *cli, const Pb__Container *c, json_t *im
 	json_t *row = json_object();
 	char ago[48];
 
-	map_set(row, "ID", json_sprintf("%.*s", no_trunc ? -1 : SHORT_ID, map_text(summary, "Id")));
+	map_set(row, "ID",
+		json_sprintf("%.*s", no_trunc ? -1 : SHORT_ID_LEN, map_text(summary, "Id")));
 	map_set_text(row, "Image", no_trunc ? container_image(c) : image);
 	map_set_text(row, "Command", command);
 	map_set_text(row, "RunningFor",
@@ -75,19 +82,20 @@ static json_t *container_row(struct cli *cli, const Pb__Container *c, json_t *im
 int cmd_ps(struct cli *cli, struct sw_error *err)
 {
 	static const char *const headers[] = {"ID", "CONTAINER ID", "RunningFor", "CREATED", NULL};
-	sw_automsg Pb__ContainersReply *all = NULL;
-	sw_autojson json_t *rows = json_array(), *images = json_object();
+	sw_automsg Pb__ContainersReply *reply = NULL;
+	sw_autojson json_t *rows = json_array(), *image_cache = json_object();
 	bool include_stopped = cli_flag(cli, "all");
 	const char *filter;
-	int rc = host_containers(cli, "", &all, err);
+	int rc = host_containers(cli, "", &reply, err);
 
 	if (rc != 0)
 		return rc;
 	for (size_t i = 0; (filter = cli_nth(cli, "filter", i)) != NULL; i++)
 		include_stopped |= sw_after(filter, "status=") != NULL;
-	for (size_t i = 0; i < all->n_containers; i++)
-		if (include_stopped || container_is_up(all->containers[i]))
-			json_array_append_new(rows, container_row(cli, all->containers[i], images));
+	for (size_t i = 0; i < reply->n_containers; i++)
+		if (include_stopped || container_is_up(reply->containers[i]))
+			json_array_append_new(
+				rows, container_row(cli, reply->containers[i], image_cache));
 	return cmd_print_rows(cli, rows,
 			      "table {{.ID}}\t{{.Image}}\t{{.Command}}\t{{.RunningFor}}\t"
 			      "{{.Status}}\t{{.Ports}}\t{{.Names}}",

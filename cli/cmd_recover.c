@@ -1,4 +1,4 @@
-/* cluster recover: lets one manager continue alone after the majority has been lost. */
+/* `cluster recover`: lets one manager continue alone after the quorum has been lost. */
 #include "cli/cmd.h"
 
 #include "base/backoff.h"
@@ -9,9 +9,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-enum { RECOVER_MS = 60000 };
+enum { RECOVER_TIMEOUT_MS = 60000 };
 
-static char *join_lost_names(const Pb__RecoverReply *r)
+static char *format_lost_managers(const Pb__RecoverReply *r)
 {
 	char *names = sw_strdup("");
 
@@ -24,7 +24,7 @@ static char *join_lost_names(const Pb__RecoverReply *r)
 	return names;
 }
 
-static bool ask_for_confirmation(const char *lost)
+static bool ask_for_confirmation(const char *lost_managers)
 {
 	char line[16];
 
@@ -34,16 +34,16 @@ static bool ask_for_confirmation(const char *lost)
 	       "  - Changes that only they know about are lost\n"
 	       "If one of them can be started again, do that instead.\n"
 	       "Are you sure you want to continue? [y/N] ",
-	       lost);
+	       lost_managers);
 	fflush(stdout);
 	return fgets(line, sizeof line, stdin) != NULL && (line[0] == 'y' || line[0] == 'Y');
 }
 
 /* Waits for the manager to restart and elect itself, as it does after a recovery. */
-static int wait_until_leading(struct client *c, struct sw_error *err)
+static int wait_until_leader(struct client *c, struct sw_error *err)
 {
 	struct sw_backoff backoff = {.first_ms = 50, .max_ms = 500};
-	uint64_t deadline = sw_mono_ms() + RECOVER_MS;
+	uint64_t deadline_ms = sw_mono_ms() + RECOVER_TIMEOUT_MS;
 
 	for (;;) {
 		Pb__Empty request = PB__EMPTY__INIT;
@@ -52,11 +52,11 @@ static int wait_until_leading(struct client *c, struct sw_error *err)
 
 		if (rc == 0 && r->leader_id == r->self_id && r->n_managers == 1)
 			return 0;
-		if (sw_mono_ms() > deadline)
+		if (sw_mono_ms() > deadline_ms)
 			return sw_fail(err, SW_EUNAVAIL,
 				       "the manager has not become the leader after %d s: "
 				       "its log says why (journalctl -u swarm-agentd)",
-				       RECOVER_MS / 1000);
+				       RECOVER_TIMEOUT_MS / 1000);
 		client_backoff_sleep(&backoff);
 	}
 }
@@ -64,30 +64,30 @@ static int wait_until_leading(struct client *c, struct sw_error *err)
 int cmd_cluster_recover(struct cli *cli, struct sw_error *err)
 {
 	Pb__RecoverRequest request = PB__RECOVER_REQUEST__INIT;
-	sw_automsg Pb__RecoverReply *r = NULL, *final_reply = NULL;
-	sw_autofree char *lost = NULL;
+	sw_automsg Pb__RecoverReply *preview = NULL, *final_reply = NULL;
+	sw_autofree char *lost_managers = NULL;
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
-	request.look = true; /* only report; change nothing */
+	request.look = true; /* a dry run */
 	if (rc == 0)
-		rc = client_call(c, METHOD_Recover, &request.base, &r, err);
+		rc = client_call(c, METHOD_Recover, &request.base, &preview, err);
 	if (rc != 0)
 		return rc;
-	lost = join_lost_names(r);
+	lost_managers = format_lost_managers(preview);
 	if (cli_flag(cli, "look")) {
 		printf("Newest entry: %" PRIu64 " of term %" PRIu64 "\nNot answering: %s\n\n"
 		       "Recover on the manager with the highest term and, of those, the highest "
 		       "entry.\n",
-		       r->entry, r->term, lost);
+		       preview->entry, preview->term, lost_managers);
 		return 0;
 	}
-	if (!cli_flag(cli, "force") && !ask_for_confirmation(lost))
+	if (!cli_flag(cli, "force") && !ask_for_confirmation(lost_managers))
 		return sw_fail(err, SW_ECANCELED, "nothing was changed");
 	request.look = false;
 	rc = client_call(c, METHOD_Recover, &request.base, &final_reply, err);
 	if (rc == 0)
-		rc = wait_until_leading(c, err);
+		rc = wait_until_leader(c, err);
 	if (rc == 0)
 		printf("The cluster was recovered, and this is its only manager. "
 		       "To add two more:\n\n"

@@ -1,7 +1,7 @@
 /*
  * `run` starts a one-off task from an image, and `stack run` starts one from a service. The manager
- * turns the spec into a job. This command shows the job's output, exits with its status, and
- * removes the job.
+ * creates a job service for the task. Both commands show the task's output, remove the job, and
+ * exit with the task's status.
  */
 #include "cli/cmd.h"
 
@@ -22,13 +22,11 @@ struct run {
 	struct client *client;
 	uint64_t service_id;
 	Pb__Task *task;      /* the most recently received version */
-	uint64_t task_index; /* the store index of that version */
+	uint64_t task_index; /* the Raft index of that version */
 	bool until_end;      /* wait until the task ends, not just until it runs */
-	/*
-	 * The target is reached once the task has ended or, without `until_end`, is running.
-	 * `removed` means that the job was removed while this command was following it.
-	 */
-	bool target_reached, removed, interrupted;
+	bool target_reached; /* the task has ended or, without `until_end`, is running */
+	bool job_removed;    /* the job was removed while this command was watching it */
+	bool interrupted;
 };
 
 /* ---- the task ---- */
@@ -52,10 +50,10 @@ static void run_on_event(const ProtobufCMessage *m, void *arg)
 		r->task_index = e->index;
 	} else if (e->kind == PB__KIND__KIND_SERVICE &&
 		   e->action == PB__WATCH_EVENT__ACTION__REMOVE) {
-		r->removed = true;
+		r->job_removed = true;
 	}
 	r->target_reached = has_reached_target(r);
-	if (r->target_reached || r->removed)
+	if (r->target_reached || r->job_removed)
 		client_stop(r->client);
 }
 
@@ -67,7 +65,7 @@ static void run_on_interrupt(void *arg)
 	client_stop(r->client);
 }
 
-static int follow_task(struct run *r, bool until_end, struct sw_error *err)
+static int wait_for_task(struct run *r, bool until_end, struct sw_error *err)
 {
 	const struct client_stream_ops ops = {.on_message = run_on_event,
 					      .on_interrupt = run_on_interrupt};
@@ -81,7 +79,7 @@ static int follow_task(struct run *r, bool until_end, struct sw_error *err)
 	request.n_kinds = SW_COUNT(kinds);
 	request.service_id = r->service_id;
 	request.snapshot = true;
-	while (!r->target_reached && !r->removed && !r->interrupted) {
+	while (!r->target_reached && !r->job_removed && !r->interrupted) {
 		rc = client_stream(r->client, METHOD_Watch, &request.base, &ops, r, err);
 		if (rc != 0 && !sw_code_is_retryable(rc) && rc != SW_ECANCELED)
 			return rc;
@@ -119,7 +117,7 @@ static int follow_output(struct run *r, struct sw_error *err)
 	request.ref = id.s;
 	request.follow = true;
 	request.until_end = true;
-	request.tail = -1;
+	request.tail = -1; /* all lines */
 	request.seen = r->task_index;
 	return client_stream(r->client, METHOD_ServiceLogs, &request.base, &ops, r, err);
 }
@@ -139,24 +137,24 @@ static int send_run_request(struct run *r, const Pb__ServiceRunRequest *request,
 	return 0;
 }
 
-static int read_env_options(const struct cli *cli, Pb__ServiceRunRequest *request,
-			    struct sw_error *err)
+static int parse_env_options(const struct cli *cli, Pb__ServiceRunRequest *request,
+			     struct sw_error *err)
 {
 	const char *value;
-	char *line;
+	char *variable;
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && (value = cli_nth(cli, "env", i)) != NULL; i++) {
-		rc = env_flag(value, &line, err);
+		rc = env_flag(value, &variable, err);
 		if (rc == 0)
-			msg_add_str(&request->env, &request->n_env, line);
+			msg_add_str(&request->env, &request->n_env, variable);
 		if (rc == 0)
-			free(line);
+			free(variable);
 	}
 	return rc != 0 ? sw_wrap(err, "--env") : 0;
 }
 
-static int begin_from_service(struct run *r, struct sw_error *err)
+static int start_from_service(struct run *r, struct sw_error *err)
 {
 	Pb__ServiceRunRequest request = PB__SERVICE_RUN_REQUEST__INIT;
 	struct cli *cli = r->cli;
@@ -165,7 +163,7 @@ static int begin_from_service(struct run *r, struct sw_error *err)
 	request.ref = cli->args[0];
 	request.command = cli->args + 1;
 	request.n_command = cli->n_args - 1;
-	rc = read_env_options(cli, &request, err);
+	rc = parse_env_options(cli, &request, err);
 	if (rc == 0)
 		rc = send_run_request(r, &request, err);
 	for (size_t i = 0; i < request.n_env; i++)
@@ -174,7 +172,7 @@ static int begin_from_service(struct run *r, struct sw_error *err)
 	return rc;
 }
 
-static int begin_from_image(struct run *r, struct sw_error *err)
+static int start_from_image(struct run *r, struct sw_error *err)
 {
 	Pb__ServiceRunRequest request = PB__SERVICE_RUN_REQUEST__INIT;
 	const char *name = cli_get(r->cli, "name");
@@ -196,7 +194,7 @@ static int begin_from_image(struct run *r, struct sw_error *err)
 	return rc;
 }
 
-static int remove_one_off(struct run *r, struct sw_error *err)
+static int remove_job(struct run *r, struct sw_error *err)
 {
 	Pb__Ref request = PB__REF__INIT;
 	sw_automsg Pb__IdReply *reply = NULL;
@@ -208,8 +206,10 @@ static int remove_one_off(struct run *r, struct sw_error *err)
 	return rc == SW_ENOTFOUND ? 0 : rc;
 }
 
-/* Sets the command's exit status to that of the task, or to 1 if the task has none. */
-static int task_result(struct run *r, struct sw_error *err)
+/*
+ * Sets the command's exit status to the task's exit code, or to 1 if the task failed without one.
+ */
+static int set_exit_status(struct run *r, struct sw_error *err)
 {
 	const Pb__Task *t = r->task;
 
@@ -217,7 +217,7 @@ static int task_result(struct run *r, struct sw_error *err)
 		r->cli->exit_status = EXIT_INTERRUPTED;
 		return 0;
 	}
-	if (t == NULL || r->removed)
+	if (t == NULL || r->job_removed)
 		return sw_fail(err, SW_EPRECOND, "the task was removed before it ended");
 	if (t->state == PB__TASK_STATE__TASK_COMPLETE)
 		return 0;
@@ -227,7 +227,7 @@ static int task_result(struct run *r, struct sw_error *err)
 					   task_state_of(t->state)->name, t->message);
 }
 
-static int run_one_off(struct cli *cli, int (*begin)(struct run *r, struct sw_error *err),
+static int run_one_off(struct cli *cli, int (*start)(struct run *r, struct sw_error *err),
 		       struct sw_error *err)
 {
 	struct run r = {.cli = cli};
@@ -235,21 +235,21 @@ static int run_one_off(struct cli *cli, int (*begin)(struct run *r, struct sw_er
 	int rc = cli_client(cli, &r.client, err);
 
 	if (rc == 0)
-		rc = begin(&r, err);
+		rc = start(&r, err);
 	if (rc != 0)
 		return rc;
 	if (cli_flag(cli, "detach")) {
 		printf("%s\n", sw_id(r.service_id).s);
 		return 0;
 	}
-	rc = follow_task(&r, false, err);
+	rc = wait_for_task(&r, false, err); /* until it runs */
 	if (rc == 0 && r.target_reached && !r.interrupted)
 		rc = follow_output(&r, err);
 	if (rc == 0 && !r.interrupted)
-		rc = follow_task(&r, true, err);
+		rc = wait_for_task(&r, true, err); /* until it ends */
 	if (rc == 0)
-		rc = task_result(&r, err);
-	if (!cli_flag(cli, "keep") && remove_one_off(&r, &remove_err) != 0)
+		rc = set_exit_status(&r, err);
+	if (!cli_flag(cli, "keep") && remove_job(&r, &remove_err) != 0)
 		fprintf(stderr, "swarmctl: the one-off service %s will be kept for an hour: %s\n",
 			sw_id(r.service_id).s, remove_err.msg);
 	msg_free(r.task != NULL ? &r.task->base : NULL);
@@ -258,10 +258,10 @@ static int run_one_off(struct cli *cli, int (*begin)(struct run *r, struct sw_er
 
 int cmd_run(struct cli *cli, struct sw_error *err)
 {
-	return run_one_off(cli, begin_from_image, err);
+	return run_one_off(cli, start_from_image, err);
 }
 
 int cmd_stack_run(struct cli *cli, struct sw_error *err)
 {
-	return run_one_off(cli, begin_from_service, err);
+	return run_one_off(cli, start_from_service, err);
 }

@@ -1,4 +1,4 @@
-/* service create, ls, ps, logs, scale, update, rollback. */
+/* The commands `service create`, `ls`, `ps`, `logs`, `scale`, `update` and `rollback`. */
 #include "cli/cmd.h"
 
 #include "base/clock.h"
@@ -20,7 +20,10 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { CONFLICT_RETRY_MS = 10000 }; /* how long an update is retried */
+enum {
+	CONFLICT_RETRY_MS = 10000, /* how long an update is retried after a conflict */
+	MAX_SCALE = 1000000,
+};
 
 /* ---- ls ---- */
 
@@ -41,18 +44,18 @@ static int by_name(const void *a, const void *b)
 static char *format_replicas(const Pb__Service *s, const struct objects *tasks)
 {
 	const Pb__Placement *p = s->spec->task->placement;
-	uint64_t running, wanted, completed, total;
+	uint64_t running, desired, completed, total;
 
-	cmd_count_tasks(s, tasks, &running, &wanted);
+	cmd_count_tasks(s, tasks, &running, &desired);
 	if (cmd_count_completed(s, tasks, &completed, &total))
 		return sw_asprintf("%llu/%llu (%llu/%llu completed)", (unsigned long long)running,
-				   (unsigned long long)wanted, (unsigned long long)completed,
+				   (unsigned long long)desired, (unsigned long long)completed,
 				   (unsigned long long)total);
 	if (p != NULL && p->max_replicas_per_node > 0)
 		return sw_asprintf("%llu/%llu (max %llu per node)", (unsigned long long)running,
-				   (unsigned long long)wanted,
+				   (unsigned long long)desired,
 				   (unsigned long long)p->max_replicas_per_node);
-	return sw_asprintf("%llu/%llu", (unsigned long long)running, (unsigned long long)wanted);
+	return sw_asprintf("%llu/%llu", (unsigned long long)running, (unsigned long long)desired);
 }
 
 static json_t *service_row(const struct cli *cli, const Pb__Service *s, const struct objects *tasks)
@@ -112,30 +115,32 @@ static int get_service(struct cli *cli, const char *ref, Pb__Service **ret, stru
 
 int cmd_service_ps(struct cli *cli, struct sw_error *err)
 {
-	sw_auto(objects) struct objects all = {0};
+	sw_auto(objects) struct objects tasks = {0};
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < cli->n_args; i++) {
-		struct objects matches = {0};
+		struct objects service_tasks = {0};
 		Pb__Service *s = NULL;
 
 		rc = get_service(cli, cli->args[i], &s, err);
 		if (rc == 0)
-			rc = cmd_list_of(cli, PB__KIND__KIND_TASK, 0, s->id, 0, &matches, err);
-		all.items = sw_realloc(all.items, (all.n + matches.n) * sizeof *all.items);
-		for (size_t k = 0; k < matches.n; k++)
-			all.items[all.n++] = matches.items[k];
-		free(matches.items);
+			rc = cmd_list_of(cli, PB__KIND__KIND_TASK, 0, s->id, 0, &service_tasks,
+					 err);
+		tasks.items =
+			sw_realloc(tasks.items, (tasks.n + service_tasks.n) * sizeof *tasks.items);
+		for (size_t k = 0; k < service_tasks.n; k++)
+			tasks.items[tasks.n++] = service_tasks.items[k];
+		free(service_tasks.items);
 		msg_free(s != NULL ? &s->base : NULL);
 	}
 	if (rc == 0)
-		rc = cmd_print_tasks(cli, &all, err);
+		rc = cmd_print_tasks(cli, &tasks, err);
 	return rc;
 }
 
 /* ---- create ---- */
 
-static int read_mode(struct cli *cli, Pb__ServiceSpec *s, struct sw_error *err)
+static int apply_mode_option(struct cli *cli, Pb__ServiceSpec *s, struct sw_error *err)
 {
 	static const char *const names[] = {"replicated", "global", "replicated-job", "global-job"};
 	const char *mode = cli_get(cli, "mode");
@@ -155,13 +160,13 @@ static int read_mode(struct cli *cli, Pb__ServiceSpec *s, struct sw_error *err)
 	return 0;
 }
 
-static int fill_spec(struct cli *cli, Pb__ServiceSpec *s, struct sw_error *err)
+static int fill_new_spec(struct cli *cli, Pb__ServiceSpec *s, struct sw_error *err)
 {
-	const char *given = cli_get(cli, "name");
-	sw_autofree char *generated = given == NULL ? cmd_generate_name(cli->args[0]) : NULL;
-	int rc = read_mode(cli, s, err);
+	const char *name = cli_get(cli, "name");
+	sw_autofree char *generated_name = name == NULL ? cmd_generate_name(cli->args[0]) : NULL;
+	int rc = apply_mode_option(cli, s, err);
 
-	msg_set_str(&s->name, given != NULL ? given : generated);
+	msg_set_str(&s->name, name != NULL ? name : generated_name);
 	service_flags_command(s, cli->args + 1, cli->n_args - 1);
 	if (rc == 0)
 		rc = service_flags_image(s, cli->args[0], err);
@@ -181,7 +186,7 @@ int cmd_service_create(struct cli *cli, struct sw_error *err)
 	Pb__IdReply *r = NULL;
 	struct client *c;
 	uint64_t id = 0;
-	int rc = fill_spec(cli, spec, err);
+	int rc = fill_new_spec(cli, spec, err);
 
 	if (rc == 0)
 		rc = cli_client(cli, &c, err);
@@ -215,7 +220,7 @@ static int scale_service(struct cli *cli, size_t i, void *ids, struct sw_error *
 	struct client *c;
 	int rc;
 
-	if (eq == NULL || !sw_parse_u64(eq + 1, 1000000, &request.replicas))
+	if (eq == NULL || !sw_parse_u64(eq + 1, MAX_SCALE, &request.replicas))
 		return sw_fail(err, SW_EINVAL, "\"%s\": expected SERVICE=REPLICAS", arg);
 	request.ref = ref;
 	rc = cli_client(cli, &c, err);
@@ -241,7 +246,7 @@ int cmd_service_scale(struct cli *cli, struct sw_error *err)
 	return rc;
 }
 
-static int read_args(struct cli *cli, Pb__ServiceSpec *s, struct sw_error *err)
+static int apply_args_option(struct cli *cli, Pb__ServiceSpec *s, struct sw_error *err)
 {
 	const char *text = cli_get(cli, "args");
 	char **words = text != NULL ? unit_words(text) : NULL;
@@ -254,10 +259,10 @@ static int read_args(struct cli *cli, Pb__ServiceSpec *s, struct sw_error *err)
 	return 0;
 }
 
-static int change_spec(struct cli *cli, Pb__ServiceSpec *s, struct sw_error *err)
+static int apply_update_options(struct cli *cli, Pb__ServiceSpec *s, struct sw_error *err)
 {
 	const char *image = cli_get(cli, "image");
-	int rc = read_args(cli, s, err);
+	int rc = apply_args_option(cli, s, err);
 
 	if (rc == 0 && image != NULL)
 		rc = service_flags_image(s, image, err);
@@ -267,7 +272,7 @@ static int change_spec(struct cli *cli, Pb__ServiceSpec *s, struct sw_error *err
 }
 
 /* Refuses options that a rollback would ignore. */
-static int check_rollback(const struct cli *cli, struct sw_error *err)
+static int check_rollback_options(const struct cli *cli, struct sw_error *err)
 {
 	static const char *const allowed[] = {"rollback", "detach",  "quiet",
 					      "timeout",  "run-dir", "context"};
@@ -297,7 +302,7 @@ static int try_update(struct cli *cli, bool rollback, uint64_t *ret_id, struct s
 	if (rc == 0)
 		rc = cli_client(cli, &c, err);
 	if (rc == 0 && !rollback)
-		rc = change_spec(cli, s->spec, err);
+		rc = apply_update_options(cli, s->spec, err);
 	if (rc == 0 && !rollback && cli_get(cli, "image") != NULL)
 		rc = resolve_image(cli, s->spec, err);
 	if (rc == 0 && !rollback && cli_flag(cli, "with-registry-auth"))
@@ -324,11 +329,11 @@ static int try_update(struct cli *cli, bool rollback, uint64_t *ret_id, struct s
 static int update_with_retry(struct cli *cli, bool rollback, struct sw_error *err)
 {
 	struct sw_backoff backoff = {.first_ms = 50, .max_ms = 1000};
-	uint64_t id = 0, deadline = sw_mono_ms() + CONFLICT_RETRY_MS;
+	uint64_t id = 0, deadline_ms = sw_mono_ms() + CONFLICT_RETRY_MS;
 	int rc;
 
 	while ((rc = try_update(cli, rollback, &id, err)) == SW_ECONFLICT &&
-	       sw_mono_ms() < deadline)
+	       sw_mono_ms() < deadline_ms)
 		client_backoff_sleep(&backoff);
 	if (rc != 0)
 		return rc;
@@ -340,7 +345,7 @@ static int update_with_retry(struct cli *cli, bool rollback, struct sw_error *er
 int cmd_service_update(struct cli *cli, struct sw_error *err)
 {
 	bool rollback = cli_flag(cli, "rollback");
-	int rc = rollback ? check_rollback(cli, err) : 0;
+	int rc = rollback ? check_rollback_options(cli, err) : 0;
 
 	return rc != 0 ? rc : update_with_retry(cli, rollback, err);
 }
@@ -352,6 +357,7 @@ int cmd_service_rollback(struct cli *cli, struct sw_error *err)
 
 /* ---- logs ---- */
 
+/* The state of a `service logs` or `stack logs` command. */
 struct logs {
 	struct cli *cli;
 	struct client *client;
@@ -359,17 +365,17 @@ struct logs {
 	bool interrupted;
 	/*
 	 * Long lines arrive in pieces. While a line is only partly printed, these hold its output
-	 * stream and the ID of its task. Otherwise `open_line` is NULL.
+	 * stream and the ID of its task. Otherwise `open_line_stream` is NULL.
 	 */
-	FILE *open_line;
-	uint64_t open_task;
+	FILE *open_line_stream;
+	uint64_t open_line_task_id;
 };
 
 static void end_open_line(struct logs *l)
 {
-	if (l->open_line != NULL)
-		fputc('\n', l->open_line);
-	l->open_line = NULL;
+	if (l->open_line_stream != NULL)
+		fputc('\n', l->open_line_stream);
+	l->open_line_stream = NULL;
 }
 
 /* Prints a prefix such as "web.1.k3j2@n1    | ". */
@@ -390,23 +396,23 @@ static void logs_on_line(const ProtobufCMessage *m, void *arg)
 	struct logs *l = arg;
 	const Pb__LogLine *line = (const Pb__LogLine *)m;
 	FILE *out = line->is_stderr ? stderr : stdout;
-	bool continues = l->open_line == out && l->open_task == line->task_id;
-	char time[32];
+	bool is_continuation = l->open_line_stream == out && l->open_line_task_id == line->task_id;
+	char timestamp[32];
 
-	if (!continues)
+	if (!is_continuation)
 		end_open_line(l);
 	fflush(stdout);
 	if (line->notice[0] != 0) {
 		fprintf(stderr, "%s\n", line->notice);
 		return;
 	}
-	if (!continues && cli_flag(l->cli, "timestamps"))
-		fprintf(out, "%s ", sw_time_rfc3339(line->time_ms, time));
-	if (!continues && !cli_flag(l->cli, "raw") && !l->is_container)
+	if (!is_continuation && cli_flag(l->cli, "timestamps"))
+		fprintf(out, "%s ", sw_time_rfc3339(line->time_ms, timestamp));
+	if (!is_continuation && !cli_flag(l->cli, "raw") && !l->is_container)
 		print_prefix(l, line, out);
 	fwrite(line->line.data, 1, line->line.len, out);
-	l->open_line = out;
-	l->open_task = line->task_id;
+	l->open_line_stream = out;
+	l->open_line_task_id = line->task_id;
 	if (!line->partial)
 		end_open_line(l);
 	fflush(out);
@@ -429,7 +435,7 @@ static int fill_logs_request(struct cli *cli, Pb__LogsRequest *request, struct s
 	request->ref = cli->args[0];
 	request->is_stack = sw_after(cli->command->words, "stack") != NULL;
 	request->follow = cli_flag(cli, "follow");
-	request->tail = -1;
+	request->tail = -1; /* all lines */
 	if (tail != NULL && !sw_streq(tail, "all") &&
 	    !sw_parse_i64(tail, 0, 1 << 30, &request->tail))
 		return sw_fail(err, SW_EINVAL, "--tail: expected a number or all, not \"%s\"",
@@ -445,13 +451,13 @@ int cmd_service_logs(struct cli *cli, struct sw_error *err)
 					      .on_interrupt = logs_on_interrupt};
 	Pb__LogsRequest request = PB__LOGS_REQUEST__INIT;
 	struct logs l = {.cli = cli};
-	struct sw_id_text task;
-	uint64_t id;
+	struct sw_id_text task_id_text;
+	uint64_t task_id;
 	int rc = fill_logs_request(cli, &request, err);
 
-	if (!request.is_stack && host_task_of(cli, request.ref, &id)) {
-		task = sw_id(id);
-		request.ref = task.s;
+	if (!request.is_stack && host_task_of(cli, request.ref, &task_id)) {
+		task_id_text = sw_id(task_id);
+		request.ref = task_id_text.s;
 		l.is_container = true;
 	}
 

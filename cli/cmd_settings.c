@@ -16,7 +16,7 @@
 
 enum { MAX_ATTEMPTS = 8 };
 
-static int change_history(Pb__Cluster *c, const char *value, struct sw_error *err)
+static int set_history_limit(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
 	int64_t n;
 
@@ -27,7 +27,7 @@ static int change_history(Pb__Cluster *c, const char *value, struct sw_error *er
 	return 0;
 }
 
-static int read_ms(const char *value, uint64_t *ret, struct sw_error *err)
+static int parse_duration_ms(const char *value, uint64_t *ret, struct sw_error *err)
 {
 	int64_t ns;
 
@@ -38,17 +38,17 @@ static int read_ms(const char *value, uint64_t *ret, struct sw_error *err)
 	return 0;
 }
 
-static int change_heartbeat(Pb__Cluster *c, const char *value, struct sw_error *err)
+static int set_heartbeat(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
-	return read_ms(value, &c->heartbeat_ms, err);
+	return parse_duration_ms(value, &c->heartbeat_ms, err);
 }
 
-static int change_expiry(Pb__Cluster *c, const char *value, struct sw_error *err)
+static int set_cert_expiry(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
-	return read_ms(value, &c->node_cert_ms, err);
+	return parse_duration_ms(value, &c->node_cert_ms, err);
 }
 
-static int change_placement(Pb__Cluster *c, const char *value, struct sw_error *err)
+static int set_placement(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
 	static const char *const words[] = {
 		[PB__PLACEMENT_STRATEGY__PLACEMENT_SPREAD] = "spread",
@@ -64,6 +64,7 @@ static int change_placement(Pb__Cluster *c, const char *value, struct sw_error *
 	return sw_fail(err, SW_EINVAL, "expected spread or binpack, not \"%s\"", value);
 }
 
+/* Returns the index of the address pool, or c->n_address_pools if there is none. */
 static size_t find_pool(const Pb__Cluster *c, const char *value)
 {
 	size_t i = 0;
@@ -94,7 +95,7 @@ static int remove_pool(Pb__Cluster *c, const char *value, struct sw_error *err)
 }
 
 /* Handles --level. The cluster's level is the release whose storage format its managers may use. */
-static int change_level(Pb__Cluster *c, const char *value, struct sw_error *err)
+static int set_level(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
 	if (sw_streq(value, "now") && c->next_level == 0)
 		return sw_fail(
@@ -111,7 +112,7 @@ static int change_level(Pb__Cluster *c, const char *value, struct sw_error *err)
 	return 0;
 }
 
-static int change_autolock(Pb__Cluster *c, const char *value, struct sw_error *err)
+static int set_autolock(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
 	(void)err;
 	c->autolock = !sw_streq(value, "false");
@@ -129,7 +130,10 @@ static int remove_webhook(Pb__Cluster *c, const char *url, struct sw_error *err)
 	return 0;
 }
 
-/* Re-adding a webhook replaces its filter but keeps its queued events. */
+/*
+ * If the URL already has a webhook, the new one replaces it. This resets the filter, but delivery
+ * continues where it left off.
+ */
 static int add_webhook(Pb__Cluster *c, const char *url, struct sw_error *err)
 {
 	size_t i = cluster_find_webhook(c, url);
@@ -143,7 +147,7 @@ static int add_webhook(Pb__Cluster *c, const char *url, struct sw_error *err)
 }
 
 /* Handles --webhook-only, which limits the events of the webhook that --webhook-add just added. */
-static int filter_webhook(Pb__Cluster *c, const char *value, struct sw_error *err)
+static int set_webhook_filter(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
 	Pb__Webhook *w = c->webhooks[c->n_webhooks - 1];
 	sw_autostrv char **events = sw_strv_split(value, ',');
@@ -154,27 +158,28 @@ static int filter_webhook(Pb__Cluster *c, const char *value, struct sw_error *er
 	return 0;
 }
 
+/* The options that change settings, in the order in which they are applied. */
 static const struct {
 	const char *option;
-	int (*change)(Pb__Cluster *c, const char *value, struct sw_error *err);
-} changes[] = {
-	{"task-history-limit", change_history},
-	{"dispatcher-heartbeat", change_heartbeat},
-	{"cert-expiry", change_expiry},
-	{"placement-strategy", change_placement},
+	int (*apply)(Pb__Cluster *c, const char *value, struct sw_error *err);
+} setting_options[] = {
+	{"task-history-limit", set_history_limit},
+	{"dispatcher-heartbeat", set_heartbeat},
+	{"cert-expiry", set_cert_expiry},
+	{"placement-strategy", set_placement},
 	{"addr-pool-rm", remove_pool},
 	{"addr-pool-add", add_pool},
-	{"level", change_level},
-	{"autolock", change_autolock},
+	{"level", set_level},
+	{"autolock", set_autolock},
 	{"webhook-rm", remove_webhook},
 	{"webhook-add", add_webhook},
-	{"webhook-only", filter_webhook},
+	{"webhook-only", set_webhook_filter},
 };
 
 bool settings_are_given(const struct cli *cli)
 {
-	for (size_t i = 0; i < SW_COUNT(changes); i++)
-		if (cli_get(cli, changes[i].option) != NULL)
+	for (size_t i = 0; i < SW_COUNT(setting_options); i++)
+		if (cli_get(cli, setting_options[i].option) != NULL)
 			return true;
 	return false;
 }
@@ -183,15 +188,16 @@ static int apply_options(const struct cli *cli, Pb__Cluster *c, struct sw_error 
 {
 	const char *value;
 
-	for (size_t i = 0; i < SW_COUNT(changes); i++)
-		for (size_t k = 0; (value = cli_nth(cli, changes[i].option, k)) != NULL; k++)
-			if (changes[i].change(c, value, err) != 0)
-				return sw_wrap(err, "--%s", changes[i].option);
+	for (size_t i = 0; i < SW_COUNT(setting_options); i++)
+		for (size_t k = 0; (value = cli_nth(cli, setting_options[i].option, k)) != NULL;
+		     k++)
+			if (setting_options[i].apply(c, value, err) != 0)
+				return sw_wrap(err, "--%s", setting_options[i].option);
 	return 0;
 }
 
-static int read_cluster(struct cli *cli, struct client **ret_client, Pb__ClusterReply **ret,
-			struct sw_error *err)
+static int get_cluster(struct cli *cli, struct client **ret_client, Pb__ClusterReply **ret,
+		       struct sw_error *err)
 {
 	Pb__Empty request = PB__EMPTY__INIT;
 	int rc = cli_client(cli, ret_client, err);
@@ -209,7 +215,7 @@ static int try_update(struct cli *cli, struct sw_error *err)
 	sw_automsg Pb__ClusterReply *current = NULL;
 	sw_automsg Pb__IdReply *r = NULL;
 	struct client *c;
-	int rc = read_cluster(cli, &c, &current, err);
+	int rc = get_cluster(cli, &c, &current, err);
 
 	if (rc == 0)
 		rc = apply_options(cli, current->cluster, err);
@@ -259,29 +265,33 @@ int cmd_update(struct cli *cli, struct sw_error *err)
 	return cli_flag(cli, "autolock") ? cmd_unlock_key(cli, err) : 0;
 }
 
-/* Describes the cluster, including the nodes whose older release delays a newer storage format. */
+/*
+ * Describes the cluster, including the nodes that run an older release and so keep its level from
+ * rising.
+ */
 static json_t *describe_cluster(const Pb__ClusterReply *r, bool all_fields)
 {
-	json_t *object = describe_object(&r->cluster->base, all_fields), *older = json_array();
+	json_t *object = describe_object(&r->cluster->base, all_fields),
+	       *older_nodes = json_array();
 
 	for (size_t i = 0; i < r->n_older; i++)
-		json_array_append_new(older, json_string(r->older[i]));
-	json_object_set_new(object, "OlderNodes", older);
+		json_array_append_new(older_nodes, json_string(r->older[i]));
+	json_object_set_new(object, "OlderNodes", older_nodes);
 	return object;
 }
 
 int cmd_cluster_inspect(struct cli *cli, struct sw_error *err)
 {
 	sw_automsg Pb__ClusterReply *r = NULL;
-	sw_autojson json_t *all = json_array();
+	sw_autojson json_t *inspected = json_array();
 	struct client *c;
-	int rc = read_cluster(cli, &c, &r, err);
+	int rc = get_cluster(cli, &c, &r, err);
 
 	if (rc == 0) {
 		if (r->cluster->level_held)
 			r->cluster->next_level_ms = 0; /* no upgrade is scheduled */
-		json_array_append_new(all, describe_cluster(r, cmd_has_template(cli)));
-		rc = cmd_print_inspected(cli, all, err);
+		json_array_append_new(inspected, describe_cluster(r, cmd_has_template(cli)));
+		rc = cmd_print_inspected(cli, inspected, err);
 	}
 	return rc;
 }

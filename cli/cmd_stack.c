@@ -1,4 +1,7 @@
-/* stack deploy, plan, rollback, history, ls, ps, services, rm, config. */
+/*
+ * The commands `stack deploy`, `plan`, `rollback`, `history`, `ls`, `ps`, `services`, `rm` and
+ * `config`.
+ */
 #include "cli/cmd.h"
 
 #include "base/clock.h"
@@ -52,14 +55,14 @@ static int load_stack(struct cli *cli, struct compose_options *options, struct c
  * Sends the stack to a manager. If the manager's error names an object, this adds the object's
  * position in the stack file.
  */
-static int send_apply(struct client *c, const Pb__StackApplyRequest *request,
-		      const struct compose_result *loaded, Pb__StackApplyReply **ret,
-		      struct sw_error *err)
+static int apply_stack(struct client *c, const Pb__StackApplyRequest *request,
+		       const struct compose_result *loaded, Pb__StackApplyReply **ret,
+		       struct sw_error *err)
 {
 	int rc = client_call(c, METHOD_StackApply, &request->base, ret, err);
-	const char *place = rc != 0 ? compose_place_of(loaded, err->msg) : NULL;
+	const char *position = rc != 0 ? compose_place_of(loaded, err->msg) : NULL;
 
-	return place != NULL ? sw_wrap(err, "%s", place) : rc;
+	return position != NULL ? sw_wrap(err, "%s", position) : rc;
 }
 
 static void print_names(const char *verb, char *const *list, size_t n)
@@ -68,7 +71,7 @@ static void print_names(const char *verb, char *const *list, size_t n)
 		printf("%s %s\n", verb, list[i]);
 }
 
-static void print_reply(const struct cli *cli, const Pb__StackApplyReply *r)
+static void print_changes(const struct cli *cli, const Pb__StackApplyReply *r)
 {
 	for (size_t i = 0; i < r->n_warnings; i++)
 		cli_warn("%s", r->warnings[i]);
@@ -85,7 +88,7 @@ static void print_reply(const struct cli *cli, const Pb__StackApplyReply *r)
 
 static void print_plan(const Pb__StackApplyReply *r)
 {
-	uint64_t restarts = 0;
+	uint64_t affected_tasks = 0;
 
 	for (size_t i = 0; i < r->n_warnings; i++)
 		cli_warn("%s", r->warnings[i]);
@@ -100,15 +103,15 @@ static void print_plan(const Pb__StackApplyReply *r)
 		putchar('\n');
 		for (size_t k = 0; k < p->n_changes; k++)
 			printf("    %s\n", p->changes[k]);
-		restarts += p->restarts;
+		affected_tasks += p->restarts;
 	}
 	if (r->n_plan == 0)
 		printf("No changes: the stack matches the file (generation %llu)\n",
 		       (unsigned long long)r->generation);
 	else
 		printf("%zu change%s, %llu running task%s replaced or stopped\n", r->n_plan,
-		       r->n_plan == 1 ? "" : "s", (unsigned long long)restarts,
-		       restarts == 1 ? "" : "s");
+		       r->n_plan == 1 ? "" : "s", (unsigned long long)affected_tasks,
+		       affected_tasks == 1 ? "" : "s");
 }
 
 int cmd_stack_plan(struct cli *cli, struct sw_error *err)
@@ -131,7 +134,7 @@ int cmd_stack_plan(struct cli *cli, struct sw_error *err)
 		request.spec = loaded.spec;
 		request.prune = cli_flag(cli, "prune");
 		request.dry_run = true;
-		rc = send_apply(c, &request, &loaded, &r, err);
+		rc = apply_stack(c, &request, &loaded, &r, err);
 	}
 	if (rc == 0) {
 		print_plan(r);
@@ -144,13 +147,13 @@ int cmd_stack_rollback(struct cli *cli, struct sw_error *err)
 {
 	Pb__StackRollbackRequest request = PB__STACK_ROLLBACK_REQUEST__INIT;
 	Pb__StackApplyReply *r = NULL;
-	bool plan = cli_flag(cli, "plan");
+	bool plan_only = cli_flag(cli, "plan");
 	struct client *c;
 	uint64_t stack_id;
 	int rc = cli_client(cli, &c, err);
 
 	request.ref = cli->args[0];
-	request.dry_run = plan;
+	request.dry_run = plan_only;
 	if (rc == 0 && cli->n_args == 2 &&
 	    (!sw_parse_u64(cli->args[1], INT64_MAX, &request.generation) ||
 	     request.generation == 0))
@@ -160,13 +163,14 @@ int cmd_stack_rollback(struct cli *cli, struct sw_error *err)
 		rc = client_call(c, METHOD_StackRollback, &request.base, &r, err);
 	if (rc != 0)
 		return rc;
-	if (plan)
+	if (plan_only)
 		print_plan(r);
 	else
-		print_reply(cli, r);
+		print_changes(cli, r);
 	stack_id = r->stack_id;
 	msg_free(&r->base);
-	return plan || cli_flag(cli, "detach") ? 0 : wait_converged(cli, stack_id, 0, false, err);
+	return plan_only || cli_flag(cli, "detach") ? 0
+						    : wait_converged(cli, stack_id, 0, false, err);
 }
 
 static int share_credentials(struct cli *cli, const Pb__StackSpec *s, struct sw_error *err)
@@ -206,10 +210,10 @@ int cmd_stack_deploy(struct cli *cli, struct sw_error *err)
 	if (rc == 0) {
 		request.spec = loaded.spec;
 		request.prune = cli_flag(cli, "prune");
-		rc = send_apply(c, &request, &loaded, &r, err);
+		rc = apply_stack(c, &request, &loaded, &r, err);
 	}
 	if (rc == 0) {
-		print_reply(cli, r);
+		print_changes(cli, r);
 		stack_id = r->stack_id;
 		msg_free(&r->base);
 	}
@@ -257,11 +261,11 @@ int cmd_stack_ls(struct cli *cli, struct sw_error *err)
 	for (size_t i = 0; rc == 0 && i < stacks.n; i++) {
 		const Pb__Stack *s = (const Pb__Stack *)stacks.items[i];
 		char count[24], id[16];
-		size_t n = 0;
+		size_t n_services = 0;
 
 		for (size_t k = 0; k < services.n; k++)
-			n += ((const Pb__Service *)services.items[k])->stack_id == s->id;
-		snprintf(count, sizeof count, "%zu", n);
+			n_services += ((const Pb__Service *)services.items[k])->stack_id == s->id;
+		snprintf(count, sizeof count, "%zu", n_services);
 		json_array_append_new(rows, json_pack("{ssssss}", "ID", cmd_id(cli, s->id, id),
 						      "Name", s->name, "Services", count));
 	}
@@ -270,7 +274,7 @@ int cmd_stack_ls(struct cli *cli, struct sw_error *err)
 	return rc;
 }
 
-static int find_stack(struct cli *cli, const char *ref, Pb__Stack **ret, struct sw_error *err)
+static int get_stack(struct cli *cli, const char *ref, Pb__Stack **ret, struct sw_error *err)
 {
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
@@ -278,7 +282,7 @@ static int find_stack(struct cli *cli, const char *ref, Pb__Stack **ret, struct 
 	return rc != 0 ? rc : client_get(c, PB__KIND__KIND_STACK, ref, ret, err);
 }
 
-static int newest_first(const void *a, const void *b)
+static int by_generation_descending(const void *a, const void *b)
 {
 	const Pb__StackGeneration *x = *(Pb__StackGeneration *const *)a;
 	const Pb__StackGeneration *y = *(Pb__StackGeneration *const *)b;
@@ -289,11 +293,11 @@ static int newest_first(const void *a, const void *b)
 static json_t *generation_row(const Pb__StackGeneration *g, const Pb__Stack *s)
 {
 	const char *note = g->generation == s->generation ? "current" : g->failed ? "failed" : "";
-	char number[24], services[24], ago[48];
+	char number[24], service_count[24], ago[48];
 
 	snprintf(number, sizeof number, "%llu", (unsigned long long)g->generation);
-	snprintf(services, sizeof services, "%zu", g->spec->n_services);
-	return json_pack("{ssssssss}", "ID", number, "Services", services, "Created",
+	snprintf(service_count, sizeof service_count, "%zu", g->spec->n_services);
+	return json_pack("{ssssssss}", "ID", number, "Services", service_count, "Created",
 			 human_ago(g->created_ms, sw_wall_ms(), ago), "Note", note);
 }
 
@@ -303,13 +307,14 @@ int cmd_stack_history(struct cli *cli, struct sw_error *err)
 	sw_auto(objects) struct objects generations = {0};
 	sw_autojson json_t *rows = json_array();
 	sw_automsg Pb__Stack *s = NULL;
-	int rc = find_stack(cli, cli->args[0], &s, err);
+	int rc = get_stack(cli, cli->args[0], &s, err);
 
 	if (rc == 0)
 		rc = cmd_list_of(cli, PB__KIND__KIND_STACK_GENERATION, s->id, 0, 0, &generations,
 				 err);
 	if (generations.n > 0)
-		qsort(generations.items, generations.n, sizeof *generations.items, newest_first);
+		qsort(generations.items, generations.n, sizeof *generations.items,
+		      by_generation_descending);
 	for (size_t i = 0; rc == 0 && i < generations.n; i++)
 		json_array_append_new(
 			rows, generation_row((const Pb__StackGeneration *)generations.items[i], s));
@@ -324,7 +329,7 @@ int cmd_stack_ps(struct cli *cli, struct sw_error *err)
 {
 	sw_auto(objects) struct objects tasks = {0};
 	sw_automsg Pb__Stack *s = NULL;
-	int rc = find_stack(cli, cli->args[0], &s, err);
+	int rc = get_stack(cli, cli->args[0], &s, err);
 
 	if (rc == 0)
 		rc = cmd_list_of(cli, PB__KIND__KIND_TASK, s->id, 0, 0, &tasks, err);
@@ -337,7 +342,7 @@ int cmd_stack_services(struct cli *cli, struct sw_error *err)
 {
 	sw_auto(objects) struct objects services = {0};
 	sw_automsg Pb__Stack *s = NULL;
-	int rc = find_stack(cli, cli->args[0], &s, err);
+	int rc = get_stack(cli, cli->args[0], &s, err);
 
 	if (rc == SW_ENOTFOUND) { /* as in Docker */
 		fprintf(stderr, "Nothing found in stack: %s\n", cli->args[0]);
@@ -358,7 +363,7 @@ static int remove_stack(struct cli *cli, size_t i, void *ctx, struct sw_error *e
 	Pb__StackRemoveReply *r = NULL;
 	Pb__Stack *s = NULL;
 	struct client *c;
-	int rc = find_stack(cli, ref, &s, err);
+	int rc = get_stack(cli, ref, &s, err);
 
 	if (rc == SW_ENOTFOUND) { /* as in Docker: a missing stack counts as removed */
 		fprintf(stderr, "Nothing found in stack: %s\n", ref);

@@ -1,4 +1,4 @@
-/* status: the dashboard's summary and alerts, as text. */
+/* `status`: prints the dashboard's summary and alerts, as text. */
 #include "base/id.h"
 #include "base/mem.h"
 #include "cli/board.h"
@@ -38,18 +38,19 @@ static void print_alert(struct client *c, const Pb__Need *alert, int64_t now_ms)
 {
 	static const struct client_stream_ops ops = {.on_message = status_on_log_line,
 						     .deadline_ms = LOGS_TIMEOUT_MS};
-	Pb__LogsRequest logs = PB__LOGS_REQUEST__INIT;
-	struct sw_id_text task = sw_id(alert->task_id);
+	Pb__LogsRequest logs_request = PB__LOGS_REQUEST__INIT;
+	struct sw_id_text task_id = sw_id(alert->task_id);
 	struct sw_error ignored;
 	char ago[48];
 
 	print_line("\n", alert->title);
 	for (size_t i = 0; i < alert->n_details; i++)
 		print_line("  ", alert->details[i]);
-	logs.ref = task.s;
-	logs.tail = 1;
+	logs_request.ref = task_id.s;
+	logs_request.tail = 1;
 	if (alert->task_id != 0)
-		(void)!client_stream(c, METHOD_ServiceLogs, &logs.base, &ops, NULL, &ignored);
+		(void)!client_stream(c, METHOD_ServiceLogs, &logs_request.base, &ops, NULL,
+				     &ignored);
 	if (alert->since_ms != 0)
 		print_line("  Since: ", human_ago(alert->since_ms, now_ms, ago));
 	if (alert->command[0] != 0)

@@ -1,4 +1,7 @@
-/* `service ps`, `stack ps`, `node ps`: tasks with their history, newest first for each replica. */
+/*
+ * Prints the task table of `service ps`, `stack ps` and `node ps`. Each replica's tasks are listed
+ * newest first.
+ */
 #include "cli/cmd.h"
 
 #include "base/clock.h"
@@ -12,7 +15,10 @@
 
 #include <ctype.h>
 
-enum { SHORT_ERROR = 30, MAX_ERROR = 480 }; /* in bytes, without and with --no-trunc */
+enum {
+	SHORT_ERROR_BYTES = 30,
+	MAX_ERROR_BYTES = 480, /* the limit with --no-trunc */
+};
 
 static char *task_name(const Pb__Task *t, const Pb__Service *s)
 {
@@ -22,14 +28,14 @@ static char *task_name(const Pb__Task *t, const Pb__Service *s)
 			    : sw_asprintf("%s.%s", name, sw_id(t->node_id).s);
 }
 
-struct line {
+struct named_task {
 	const Pb__Task *task;
 	char *name;
 };
 
 static int by_name_then_age(const void *a, const void *b)
 {
-	const struct line *x = a, *y = b;
+	const struct named_task *x = a, *y = b;
 	int order = human_compare(x->name, y->name);
 
 	if (order != 0)
@@ -55,20 +61,24 @@ static char *image_text(const struct cli *cli, const Pb__Revision *r)
 	return cli_flag(cli, "no-trunc") ? sw_strdup(c->image) : image_without_digest(c->image);
 }
 
+/*
+ * Returns the task's message, quoted, for the ERROR column. Without a health status or a pending
+ * restart, the message is hidden if the task is running as desired or has shut down.
+ */
 static char *error_text(const struct cli *cli, const Pb__Task *t)
 {
 	bool show = t->message[0] != 0 && (t->down || t->health != PB__TASK_HEALTH__HEALTH_NONE ||
 					   ((t->state != PB__TASK_STATE__TASK_RUNNING ||
 					     t->desired > PB__TASK_STATE__TASK_RUNNING) &&
 					    t->state != PB__TASK_STATE__TASK_SHUTDOWN));
-	bool truncated = strlen(t->message) > SHORT_ERROR && !cli_flag(cli, "no-trunc");
-	int n = (int)strnlen(t->message, truncated ? SHORT_ERROR - 1 : MAX_ERROR);
+	bool truncated = strlen(t->message) > SHORT_ERROR_BYTES && !cli_flag(cli, "no-trunc");
+	int len = (int)strnlen(t->message, truncated ? SHORT_ERROR_BYTES - 1 : MAX_ERROR_BYTES);
 
 	if (!show)
 		return sw_strdup("");
-	while (n > 0 && (t->message[n] & 0xc0) == 0x80) /* inside a UTF-8 character */
-		n--;
-	return sw_asprintf("\"%.*s%s\"", n, t->message, truncated ? "…" : "");
+	while (len > 0 && (t->message[len] & 0xc0) == 0x80) /* inside a UTF-8 character */
+		len--;
+	return sw_asprintf("\"%.*s%s\"", len, t->message, truncated ? "…" : "");
 }
 
 static const char *health_text(const Pb__Task *t)
@@ -84,44 +94,44 @@ static char *state_text(const Pb__Task *t)
 	sw_autofree char *state =
 		capitalize(t->down ? "restarting" : task_state_of(t->state)->name);
 	const char *health = health_text(t);
-	int64_t since = t->state_ms != 0 ? t->state_ms : t->created_ms;
+	int64_t since_ms = t->state_ms != 0 ? t->state_ms : t->created_ms;
 	char ago[48];
 
-	return sw_asprintf("%s %s%s%s%s", state, human_ago(since, sw_wall_ms(), ago),
+	return sw_asprintf("%s %s%s%s%s", state, human_ago(since_ms, sw_wall_ms(), ago),
 			   health[0] != 0 ? " (" : "", health, health[0] != 0 ? ")" : "");
 }
 
 /* `is_older` indents the row, to show that it is an earlier task of the replica above. */
-static json_t *task_row(const struct cli *cli, const struct line *l, bool is_older,
+static json_t *task_row(const struct cli *cli, const struct named_task *named, bool is_older,
 			const Pb__Revision *r, const Pb__Node *n)
 {
 	char id[16];
-	sw_autofree char *name = sw_asprintf("%s%s", is_older ? " \\_ " : "", l->name);
-	sw_autofree char *desired = capitalize(task_state_of(l->task->desired)->name);
-	sw_autofree char *current = state_text(l->task);
-	sw_autofree char *error = error_text(cli, l->task);
-	struct sw_id_text node_id = sw_id(l->task->node_id);
+	sw_autofree char *name = sw_asprintf("%s%s", is_older ? " \\_ " : "", named->name);
+	sw_autofree char *desired = capitalize(task_state_of(named->task->desired)->name);
+	sw_autofree char *current = state_text(named->task);
+	sw_autofree char *error = error_text(cli, named->task);
+	struct sw_id_text node_id = sw_id(named->task->node_id);
 	const char *node = n != NULL && n->description != NULL && !cli_flag(cli, "no-resolve")
 				   ? n->description->hostname
-			   : l->task->node_id != 0 ? node_id.s
-						   : "";
+			   : named->task->node_id != 0 ? node_id.s
+						       : "";
 
 	sw_autofree char *image = image_text(cli, r);
-	sw_autofree char *ports = r != NULL && l->task->state == PB__TASK_STATE__TASK_RUNNING
-					  ? cmd_ports(r->ports, r->n_ports, l->task)
+	sw_autofree char *ports = r != NULL && named->task->state == PB__TASK_STATE__TASK_RUNNING
+					  ? cmd_ports(r->ports, r->n_ports, named->task)
 					  : sw_strdup("");
 
-	return json_pack("{sssssssssssssssssss{ssssss}}", "ID", cmd_quiet_id(cli, l->task->id, id),
-			 "Name", name, "Image", image, "Node", node, "DesiredState", desired,
-			 "CurrentState", current, "Error", error, "Ports", ports, "Health",
-			 health_text(l->task), "FilterOnly", "ID", sw_id(l->task->id).s, "Name",
-			 l->name, "Node", node_id.s);
+	return json_pack("{sssssssssssssssssss{ssssss}}", "ID",
+			 cmd_quiet_id(cli, named->task->id, id), "Name", name, "Image", image,
+			 "Node", node, "DesiredState", desired, "CurrentState", current, "Error",
+			 error, "Ports", ports, "Health", health_text(named->task), "FilterOnly",
+			 "ID", sw_id(named->task->id).s, "Name", named->name, "Node", node_id.s);
 }
 
 int cmd_print_tasks(struct cli *cli, const struct objects *tasks, struct sw_error *err)
 {
 	sw_auto(objects) struct objects services = {0}, revisions = {0}, nodes = {0};
-	struct line *lines = sw_new_n(struct line, tasks->n + 1);
+	struct named_task *sorted = sw_new_n(struct named_task, tasks->n + 1);
 	sw_autojson json_t *rows = json_array();
 	bool is_table = sw_after(cli_get(cli, "format") ?: "table", "table") != NULL;
 	size_t n = 0;
@@ -133,14 +143,15 @@ int cmd_print_tasks(struct cli *cli, const struct objects *tasks, struct sw_erro
 	for (size_t i = 0; rc == 0 && i < tasks->n; i++) {
 		const Pb__Task *t = (const Pb__Task *)tasks->items[i];
 
-		lines[n++] = (struct line){t, task_name(t, cmd_find(&services, t->service_id))};
+		sorted[n++] =
+			(struct named_task){t, task_name(t, cmd_find(&services, t->service_id))};
 	}
-	qsort(lines, n, sizeof *lines, by_name_then_age);
+	qsort(sorted, n, sizeof *sorted, by_name_then_age);
 	for (size_t i = 0; i < n; i++) {
-		const Pb__Task *t = lines[i].task;
-		bool is_older = is_table && i > 0 && sw_streq(lines[i].name, lines[i - 1].name);
+		const Pb__Task *t = sorted[i].task;
+		bool is_older = is_table && i > 0 && sw_streq(sorted[i].name, sorted[i - 1].name);
 
-		json_array_append_new(rows, task_row(cli, &lines[i], is_older,
+		json_array_append_new(rows, task_row(cli, &sorted[i], is_older,
 						     cmd_find(&revisions, t->revision_id),
 						     cmd_find(&nodes, t->node_id)));
 	}
@@ -150,7 +161,7 @@ int cmd_print_tasks(struct cli *cli, const struct objects *tasks, struct sw_erro
 				    "{{.DesiredState}}\t{{.CurrentState}}\t{{.Error}}\t{{.Ports}}",
 				    NULL, err);
 	for (size_t i = 0; i < n; i++)
-		free(lines[i].name);
-	free(lines);
+		free(sorted[i].name);
+	free(sorted);
 	return rc;
 }

@@ -1,4 +1,7 @@
-/* top: CPU, memory and network usage of tasks, from two readings of every node's counters. */
+/*
+ * `top`: shows the CPU, memory and network usage of tasks, from two readings of every node's
+ * counters.
+ */
 #include "cli/cmd.h"
 
 #include "base/id.h"
@@ -17,16 +20,16 @@ enum { FIRST_INTERVAL_MS = 1000 };
 struct row {
 	const Pb__NodeUsage *node;
 	const Pb__TaskUsage *task;
-	double cpu; /* percent of one processor; negative if not known yet */
+	double cpu_percent; /* of one processor; negative if not known yet */
 };
 
-static const Pb__TaskUsage *find_task_usage(const Pb__UsageReply *r, uint64_t task, uint64_t node,
-					    uint64_t *ret_time)
+static const Pb__TaskUsage *find_task_usage(const Pb__UsageReply *r, uint64_t task_id,
+					    uint64_t node_id, uint64_t *ret_time_ns)
 {
 	for (size_t i = 0; i < r->n_nodes; i++) {
-		*ret_time = r->nodes[i]->time_ns;
-		for (size_t k = 0; r->nodes[i]->node_id == node && k < r->nodes[i]->n_tasks; k++)
-			if (r->nodes[i]->tasks[k]->task_id == task)
+		*ret_time_ns = r->nodes[i]->time_ns;
+		for (size_t k = 0; r->nodes[i]->node_id == node_id && k < r->nodes[i]->n_tasks; k++)
+			if (r->nodes[i]->tasks[k]->task_id == task_id)
 				return r->nodes[i]->tasks[k];
 	}
 	return NULL;
@@ -35,21 +38,21 @@ static const Pb__TaskUsage *find_task_usage(const Pb__UsageReply *r, uint64_t ta
 static double cpu_percent(const Pb__UsageReply *before, const Pb__NodeUsage *n,
 			  const Pb__TaskUsage *t)
 {
-	uint64_t time = 0;
-	const Pb__TaskUsage *old = find_task_usage(before, t->task_id, n->node_id, &time);
+	uint64_t old_time_ns = 0;
+	const Pb__TaskUsage *old = find_task_usage(before, t->task_id, n->node_id, &old_time_ns);
 
-	if (old == NULL || n->time_ns <= time || t->cpu_ns < old->cpu_ns)
+	if (old == NULL || n->time_ns <= old_time_ns || t->cpu_ns < old->cpu_ns)
 		return -1;
-	return 100.0 * (double)(t->cpu_ns - old->cpu_ns) / (double)(n->time_ns - time);
+	return 100.0 * (double)(t->cpu_ns - old->cpu_ns) / (double)(n->time_ns - old_time_ns);
 }
 
-/* `word` may be a service, a stack, a node, or a prefix of a task's ID. */
-static bool matches_task(const char *word, const Pb__NodeUsage *n, const Pb__TaskUsage *t)
+/* `ref` may be a service, a stack, a node, or a prefix of a task's ID. */
+static bool matches_task(const char *ref, const Pb__NodeUsage *n, const Pb__TaskUsage *t)
 {
-	const char *rest = sw_after(t->name, word);
+	const char *rest = sw_after(t->name, ref);
 
-	return sw_streq(n->node, word) || sw_streq(t->name, word) ||
-	       sw_after(sw_id(t->task_id).s, word) != NULL ||
+	return sw_streq(n->node, ref) || sw_streq(t->name, ref) ||
+	       sw_after(sw_id(t->task_id).s, ref) != NULL ||
 	       (rest != NULL && (*rest == '_' || rest == strchr(t->name, '.')));
 }
 
@@ -61,22 +64,22 @@ static bool is_selected(const struct cli *cli, const Pb__NodeUsage *n, const Pb_
 	return cli->n_args == 0;
 }
 
-static int check_name(const char *word, const Pb__UsageReply *r, struct sw_error *err)
+static int check_ref_exists(const char *ref, const Pb__UsageReply *r, struct sw_error *err)
 {
 	for (size_t i = 0; i < r->n_nodes; i++) {
 		const Pb__NodeUsage *n = r->nodes[i];
 
 		/* The task may be on a node that did not answer. */
-		if (sw_streq(n->node, word) || *n->error != 0)
+		if (sw_streq(n->node, ref) || *n->error != 0)
 			return 0;
 		for (size_t k = 0; k < n->n_tasks; k++)
-			if (matches_task(word, n, n->tasks[k]))
+			if (matches_task(ref, n, n->tasks[k]))
 				return 0;
 	}
 	return sw_fail(err, SW_ENOTFOUND,
 		       "no running task matches \"%s\": expected a service, stack, node or task. "
 		       "To list a container's processes, use swarmctl exec CONTAINER ps",
-		       word);
+		       ref);
 }
 
 /* ---- sorting ---- */
@@ -87,7 +90,7 @@ static double sort_key(const struct row *r, const char *order)
 		return (double)r->task->memory;
 	if (sw_streq(order, "net"))
 		return (double)(r->task->received + r->task->sent);
-	return r->cpu;
+	return r->cpu_percent;
 }
 
 static int compare_rows(const void *a, const void *b, void *arg)
@@ -106,36 +109,38 @@ static int compare_rows(const void *a, const void *b, void *arg)
 static json_t *row_to_json(const struct cli *cli, const struct row *r)
 {
 	uint64_t limit = r->task->memory_limit != 0 ? r->task->memory_limit : r->node->memory;
-	char id[16], used[32], limit_text[32], in[32], out[32];
-	sw_autofree char *cpu = r->cpu < 0 ? sw_strdup("--") : sw_asprintf("%.2f%%", r->cpu);
+	char id[16], used[32], limit_text[32], received[32], sent[32];
+	sw_autofree char *cpu =
+		r->cpu_percent < 0 ? sw_strdup("--") : sw_asprintf("%.2f%%", r->cpu_percent);
 	sw_autofree char *memory = sw_asprintf("%s / %s", human_memory(r->task->memory, used),
 					       human_memory(limit, limit_text));
-	sw_autofree char *percent = sw_asprintf(
+	sw_autofree char *memory_percent = sw_asprintf(
 		"%.2f%%", limit != 0 ? 100.0 * (double)r->task->memory / (double)limit : 0.0);
-	sw_autofree char *net = r->task->own_network
-					? sw_asprintf("%s / %s", human_size(r->task->received, in),
-						      human_size(r->task->sent, out))
-					: sw_strdup("host's");
+	sw_autofree char *net =
+		r->task->own_network
+			? sw_asprintf("%s / %s", human_size(r->task->received, received),
+				      human_size(r->task->sent, sent))
+			: sw_strdup("host's");
 
 	return json_pack("{sssssssssssssssi}", "ID", cmd_id(cli, r->task->task_id, id), "Name",
 			 r->task->name, "Node", r->node->node, "CPUPerc", cpu, "MemUsage", memory,
-			 "MemPerc", percent, "NetIO", net, "PIDs", (int)r->task->processes);
+			 "MemPerc", memory_percent, "NetIO", net, "PIDs", (int)r->task->processes);
 }
 
 static int print_usage_table(struct cli *cli, const Pb__UsageReply *before,
-			     const Pb__UsageReply *now, struct sw_error *err)
+			     const Pb__UsageReply *after, struct sw_error *err)
 {
 	static const char *const headers[] = {"CPUPerc",     "CPU %",        "MemUsage",
 					      "MEM / LIMIT", "MemPerc",      "MEM %",
 					      "NetIO",       "NET IN / OUT", NULL};
 	const char *order = cli_get(cli, "sort") != NULL ? cli_get(cli, "sort") : "cpu";
 	sw_autofree struct row *rows = NULL;
-	sw_autojson json_t *list = json_array();
+	sw_autojson json_t *json_rows = json_array();
 	size_t n = 0, cap = 0;
 	int rc;
 
-	for (size_t i = 0; i < now->n_nodes; i++) {
-		const Pb__NodeUsage *node = now->nodes[i];
+	for (size_t i = 0; i < after->n_nodes; i++) {
+		const Pb__NodeUsage *node = after->nodes[i];
 
 		if (*node->error != 0)
 			fprintf(stderr, "node %s %s\n", node->node, node->error);
@@ -150,8 +155,8 @@ static int print_usage_table(struct cli *cli, const Pb__UsageReply *before,
 	if (n > 0)
 		qsort_r(rows, n, sizeof *rows, compare_rows, (void *)order);
 	for (size_t i = 0; i < n; i++)
-		json_array_append_new(list, row_to_json(cli, &rows[i]));
-	rc = cmd_print_rows(cli, list,
+		json_array_append_new(json_rows, row_to_json(cli, &rows[i]));
+	rc = cmd_print_rows(cli, json_rows,
 			    "table {{.Name}}\t{{.Node}}\t{{.CPUPerc}}\t{{.MemUsage}}\t{{.MemPerc}}"
 			    "\t{{.NetIO}}\t{{.PIDs}}",
 			    headers, err);
@@ -161,52 +166,52 @@ static int print_usage_table(struct cli *cli, const Pb__UsageReply *before,
 
 /* ---- the command line ---- */
 
-static int check_top_options(const struct cli *cli, int64_t *ret_interval_ms, struct sw_error *err)
+static int parse_top_options(const struct cli *cli, int64_t *ret_interval_ms, struct sw_error *err)
 {
 	static const char *const orders[] = {"cpu", "memory", "net", "name"};
 	const char *order = cli_get(cli, "sort"), *interval = cli_get(cli, "interval");
-	int64_t ns = 2000000000;
-	bool known = order == NULL;
+	int64_t interval_ns = 2000000000; /* the default: 2 s */
+	bool is_valid_order = order == NULL;
 
 	for (size_t i = 0; order != NULL && i < SW_COUNT(orders); i++)
-		known |= sw_streq(order, orders[i]);
-	if (!known)
+		is_valid_order |= sw_streq(order, orders[i]);
+	if (!is_valid_order)
 		return sw_fail(err, SW_EINVAL,
 			       "--sort: expected cpu, memory, net or name, not \"%s\"", order);
-	if (interval != NULL &&
-	    (!unit_duration(interval, &ns) || ns < 100000000 || ns > 3600 * 1000000000LL))
+	if (interval != NULL && (!unit_duration(interval, &interval_ns) ||
+				 interval_ns < 100000000 || interval_ns > 3600 * 1000000000LL))
 		return sw_fail(err, SW_EINVAL,
 			       "--interval: expected a duration between 100ms and 1h, not \"%s\"",
 			       interval);
-	*ret_interval_ms = ns / 1000000;
+	*ret_interval_ms = interval_ns / 1000000;
 	return 0;
 }
 
 int cmd_top(struct cli *cli, struct sw_error *err)
 {
 	Pb__UsageRequest request = PB__USAGE_REQUEST__INIT;
-	Pb__UsageReply *before = NULL, *now = NULL;
+	Pb__UsageReply *before = NULL, *after = NULL;
 	struct client *c;
 	int64_t interval_ms = 0;
 	bool live = !cli_flag(cli, "no-stream") && isatty(STDOUT_FILENO);
-	int rc = check_top_options(cli, &interval_ms, err);
+	int rc = parse_top_options(cli, &interval_ms, err);
 
 	if (rc == 0)
 		rc = cli_client(cli, &c, err);
 	if (rc == 0)
 		rc = client_call(c, METHOD_Usage, &request.base, &before, err);
 	for (size_t i = 0; rc == 0 && i < cli->n_args; i++)
-		rc = check_name(cli->args[i], before, err);
+		rc = check_ref_exists(cli->args[i], before, err);
 	for (useconds_t ms = FIRST_INTERVAL_MS; rc == 0; ms = (useconds_t)interval_ms) {
 		usleep(ms * 1000); /* usage is measured over this interval */
-		rc = client_call(c, METHOD_Usage, &request.base, &now, err);
+		rc = client_call(c, METHOD_Usage, &request.base, &after, err);
 		if (rc != 0)
 			break;
 		if (live)
-			printf("\033[H\033[J");
-		rc = print_usage_table(cli, before, now, err);
+			printf("\033[H\033[J"); /* clears the screen */
+		rc = print_usage_table(cli, before, after, err);
 		msg_free(&before->base);
-		before = take_ptr(&now);
+		before = take_ptr(&after);
 		if (!live)
 			break;
 	}

@@ -1,6 +1,6 @@
 /*
- * unlock and unlock-key: commands for managers whose keys are encrypted on disk. The messages are
- * Docker's.
+ * `unlock` and `unlock-key`: commands for managers whose keys are encrypted on disk. The messages
+ * are Docker's.
  */
 #include "cli/cmd.h"
 

@@ -1,6 +1,7 @@
 /*
- * Volume commands. The cluster stores the volumes that were created with `volume create`, and each
- * node tracks its local ones. ls, rm and prune cover both kinds.
+ * The commands `volume ls`, `inspect`, `forget`, `rm` and `prune`. The cluster stores the volumes
+ * that were declared with `volume create`, and each node tracks the volumes on its own disk. These
+ * commands combine the two.
  */
 #include "cli/cmd.h"
 
@@ -27,26 +28,30 @@ static void volume_free(void *p)
 	free(v);
 }
 
-static struct volume *find_or_add_volume(struct sw_strmap *all, const char *name)
+static struct volume *find_or_add_volume(struct sw_strmap *volumes, const char *name)
 {
-	struct volume *v = sw_strmap_get(all, name);
+	struct volume *v = sw_strmap_get(volumes, name);
 
 	if (v == NULL) {
 		v = sw_new(struct volume);
-		sw_strmap_set(all, name, v);
+		sw_strmap_set(volumes, name, v);
 	}
 	return v;
 }
 
-/* Asks all nodes for their volumes, and to delete those named in `remove` (which may be NULL). */
-static int query_volumes(struct cli *cli, char **remove, Pb__UsageReply **ret, struct sw_error *err)
+/*
+ * Lists the volumes on all nodes. The nodes also delete those named in `to_remove`, which may be
+ * NULL.
+ */
+static int query_volumes(struct cli *cli, char **to_remove, Pb__UsageReply **ret,
+			 struct sw_error *err)
 {
 	Pb__VolumesRequest request = PB__VOLUMES_REQUEST__INIT;
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
-	request.remove = remove;
-	request.n_remove = sw_strv_len(remove);
+	request.remove = to_remove;
+	request.n_remove = sw_strv_len(to_remove);
 	if (rc == 0)
 		rc = client_call(c, METHOD_Volumes, &request.base, ret, err);
 	for (size_t i = 0; rc == 0 && i < (*ret)->n_nodes; i++)
@@ -56,20 +61,20 @@ static int query_volumes(struct cli *cli, char **remove, Pb__UsageReply **ret, s
 	return rc;
 }
 
-static void collect_volumes(struct sw_strmap *all, const Pb__UsageReply *r)
+static void collect_volumes(struct sw_strmap *volumes, const Pb__UsageReply *r)
 {
 	for (size_t i = 0; i < r->n_nodes; i++)
 		for (size_t k = 0; k < r->nodes[i]->n_volumes; k++) {
 			const Pb__VolumeUsage *u = r->nodes[i]->volumes[k];
-			struct volume *v = find_or_add_volume(all, u->name);
+			struct volume *v = find_or_add_volume(volumes, u->name);
 
 			v->nodes = sw_strv_add(v->nodes, r->nodes[i]->node);
-			for (size_t n = 0; n < u->n_users; n++)
-				v->users = sw_strv_add(v->users, u->users[n]);
+			for (size_t j = 0; j < u->n_users; j++)
+				v->users = sw_strv_add(v->users, u->users[j]);
 		}
 }
 
-static json_t *join_words(char *const *words)
+static json_t *join_with_commas(char *const *words)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(1 << 20);
 
@@ -81,9 +86,10 @@ static json_t *join_words(char *const *words)
 static json_t *volume_row(const char *name, const struct volume *v)
 {
 	const char *driver = v->spec != NULL && *v->spec->driver != 0 ? v->spec->driver : "local";
-	json_t *row = json_pack("{sssssssssoso}", "ID", name, "Driver", driver, "Name", name,
-				"Dangling", v->nodes != NULL && v->users == NULL ? "true" : "false",
-				"Nodes", join_words(v->nodes), "UsedBy", join_words(v->users));
+	json_t *row =
+		json_pack("{sssssssssoso}", "ID", name, "Driver", driver, "Name", name, "Dangling",
+			  v->nodes != NULL && v->users == NULL ? "true" : "false", "Nodes",
+			  join_with_commas(v->nodes), "UsedBy", join_with_commas(v->users));
 
 	json_object_set_new(row, "LabelMap",
 			    v->spec != NULL ? cmd_labels(v->spec->labels, v->spec->n_labels)
@@ -94,39 +100,40 @@ static json_t *volume_row(const char *name, const struct volume *v)
 int cmd_volume_ls(struct cli *cli, struct sw_error *err)
 {
 	static const char *const headers[] = {"Name", "VOLUME NAME", NULL};
-	sw_auto(objects) struct objects objects = {0};
-	struct sw_strmap all = {0};
+	sw_auto(objects) struct objects declared = {0};
+	struct sw_strmap volumes = {0};
 	sw_automsg Pb__UsageReply *r = NULL;
 	json_t *rows = json_array();
-	int rc = cmd_list(cli, PB__KIND__KIND_VOLUME, &objects, err);
+	int rc = cmd_list(cli, PB__KIND__KIND_VOLUME, &declared, err);
 
-	for (size_t i = 0; rc == 0 && i < objects.n; i++) {
-		const Pb__Volume *o = (const Pb__Volume *)objects.items[i];
+	for (size_t i = 0; rc == 0 && i < declared.n; i++) {
+		const Pb__Volume *v = (const Pb__Volume *)declared.items[i];
 
-		find_or_add_volume(&all, o->spec->name)->spec = o->spec;
+		find_or_add_volume(&volumes, v->spec->name)->spec = v->spec;
 	}
 	if (rc == 0)
 		rc = query_volumes(cli, NULL, &r, err);
 	if (rc == 0)
-		collect_volumes(&all, r);
-	for (size_t i = 0; i < all.n; i++)
-		json_array_append_new(rows, volume_row(all.entries[i].key, all.entries[i].value));
+		collect_volumes(&volumes, r);
+	for (size_t i = 0; i < volumes.n; i++)
+		json_array_append_new(rows,
+				      volume_row(volumes.entries[i].key, volumes.entries[i].value));
 	if (rc == 0)
 		rc = cmd_print_rows(cli, rows,
 				    "table {{.Driver}}\t{{.Name}}\t{{.Nodes}}\t{{.UsedBy}}",
 				    headers, err);
 	json_decref(rows);
-	sw_strmap_fini(&all, volume_free);
+	sw_strmap_fini(&volumes, volume_free);
 	return rc;
 }
 
 /* ---- inspect ---- */
 
-static json_t *inspect_node(const Pb__NodeUsage *n, const Pb__VolumeUsage *u,
-			    const struct objects *copies)
+static json_t *describe_on_node(const Pb__NodeUsage *n, const Pb__VolumeUsage *u,
+				const struct objects *copies)
 {
 	json_t *users = json_array(), *object;
-	char time[32];
+	char timestamp[32];
 
 	for (size_t i = 0; i < u->n_users; i++)
 		json_array_append_new(users, json_string(u->users[i]));
@@ -139,17 +146,17 @@ static json_t *inspect_node(const Pb__NodeUsage *n, const Pb__VolumeUsage *u,
 			continue;
 		json_object_set_new(object, "LastUsedBy", json_string(c->last_user));
 		json_object_set_new(object, "LastStartedAt",
-				    json_string(sw_time_rfc3339(c->used_ms, time)));
+				    json_string(sw_time_rfc3339(c->used_ms, timestamp)));
 	}
 	return object;
 }
 
 /*
- * Returns Docker's fields plus the nodes that have the volume. Mountpoint is that of the first
- * node.
+ * Returns Docker's fields plus the nodes that have the volume, or NULL if there is no such volume.
+ * "Mountpoint" is taken from the first node.
  */
-static json_t *inspect_volume(const char *name, const struct objects *declared,
-			      const Pb__UsageReply *r, const struct objects *copies)
+static json_t *describe_volume(const char *name, const struct objects *declared,
+			       const Pb__UsageReply *r, const struct objects *copies)
 {
 	const Pb__VolumeSpec *spec = NULL;
 	json_t *nodes = json_array(), *object;
@@ -161,8 +168,8 @@ static json_t *inspect_volume(const char *name, const struct objects *declared,
 		for (size_t k = 0; k < r->nodes[i]->n_volumes; k++)
 			if (sw_streq(r->nodes[i]->volumes[k]->name, name))
 				json_array_append_new(
-					nodes,
-					inspect_node(r->nodes[i], r->nodes[i]->volumes[k], copies));
+					nodes, describe_on_node(r->nodes[i],
+								r->nodes[i]->volumes[k], copies));
 	if (spec == NULL && json_array_size(nodes) == 0) {
 		json_decref(nodes);
 		return NULL;
@@ -181,7 +188,7 @@ int cmd_volume_inspect(struct cli *cli, struct sw_error *err)
 {
 	sw_auto(objects) struct objects declared = {0}, copies = {0};
 	sw_automsg Pb__UsageReply *r = NULL;
-	sw_autojson json_t *all = json_array();
+	sw_autojson json_t *inspected = json_array();
 	int rc = cmd_list(cli, PB__KIND__KIND_VOLUME, &declared, err);
 
 	if (rc == 0)
@@ -189,17 +196,19 @@ int cmd_volume_inspect(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = query_volumes(cli, NULL, &r, err);
 	for (size_t i = 0; rc == 0 && i < cli->n_args; i++) {
-		json_t *object = inspect_volume(cli->args[i], &declared, r, &copies);
+		json_t *object = describe_volume(cli->args[i], &declared, r, &copies);
 
 		if (object == NULL)
 			rc = sw_fail(err, SW_ENOTFOUND, "no such volume: %s", cli->args[i]);
 		else
-			json_array_append_new(all, object);
+			json_array_append_new(inspected, object);
 	}
 	if (rc == 0)
-		rc = cmd_print_inspected(cli, all, err);
+		rc = cmd_print_inspected(cli, inspected, err);
 	return rc;
 }
+
+/* ---- forget ---- */
 
 static int forget_volume(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
 {
@@ -226,6 +235,7 @@ int cmd_volume_forget(struct cli *cli, struct sw_error *err)
 
 enum { RELEASE_TIMEOUT_MS = 10000 };
 
+/* Fails if a task uses the volume. Sets *ret_found to true if any node has the volume. */
 static int check_unused(const Pb__UsageReply *r, const char *name, bool *ret_found,
 			struct sw_error *err)
 {
@@ -245,7 +255,7 @@ static int check_unused(const Pb__UsageReply *r, const char *name, bool *ret_fou
 }
 
 /* Returns the error for the first volume that a node could not remove. */
-static int first_error(const Pb__UsageReply *r, struct sw_error *err)
+static int first_removal_error(const Pb__UsageReply *r, struct sw_error *err)
 {
 	for (size_t i = 0; i < r->n_nodes; i++)
 		for (size_t k = 0; k < r->nodes[i]->n_volumes; k++)
@@ -255,42 +265,43 @@ static int first_error(const Pb__UsageReply *r, struct sw_error *err)
 	return 0;
 }
 
-static int remove_volume(struct cli *cli, size_t i, void *before, struct sw_error *err)
+static int remove_volume(struct cli *cli, size_t i, void *usage, struct sw_error *err)
 {
 	char *name = cli->args[i], *names[] = {name, NULL};
-	sw_automsg Pb__UsageReply *after = NULL;
+	sw_automsg Pb__UsageReply *removal = NULL;
 	Pb__Ref request = PB__REF__INIT;
-	sw_automsg Pb__IdReply *id = NULL;
+	sw_automsg Pb__IdReply *reply = NULL;
 	struct client *c;
-	bool found = false;
-	int rc = check_unused(before, name, &found, err);
+	bool found_on_node = false;
+	int rc = check_unused(usage, name, &found_on_node, err);
 
 	request.ref = name;
 	if (rc == 0)
 		rc = cli_client(cli, &c, err);
 	if (rc == 0)
-		rc = client_call(c, METHOD_VolumeRemove, &request.base, &id, err);
-	if (rc == SW_ENOTFOUND && found)
+		rc = client_call(c, METHOD_VolumeRemove, &request.base, &reply, err);
+	if (rc == SW_ENOTFOUND && found_on_node)
 		rc = 0; /* the volume exists only on nodes */
 	if (rc == SW_ENOTFOUND && cli_flag(cli, "force"))
 		return 0;
 	if (rc == 0)
-		rc = query_volumes(cli, names, &after, err);
+		rc = query_volumes(cli, names, &removal, err);
 	if (rc == 0)
-		rc = first_error(after, err);
+		rc = first_removal_error(removal, err);
 	if (rc == 0)
 		printf("%s\n", name);
 	return rc;
 }
 
-static bool is_any_releasing(const struct cli *cli, const Pb__UsageReply *r)
+/* Whether a volume named on the command line is in use only by tasks that are stopping. */
+static bool is_any_being_released(const struct cli *cli, const Pb__UsageReply *r)
 {
 	for (size_t i = 0; i < r->n_nodes; i++)
 		for (size_t k = 0; k < r->nodes[i]->n_volumes; k++) {
 			const Pb__VolumeUsage *u = r->nodes[i]->volumes[k];
 
-			for (size_t a = 0; u->releasing && a < cli->n_args; a++)
-				if (sw_streq(u->name, cli->args[a]))
+			for (size_t j = 0; u->releasing && j < cli->n_args; j++)
+				if (sw_streq(u->name, cli->args[j]))
 					return true;
 		}
 	return false;
@@ -302,18 +313,18 @@ static bool is_any_releasing(const struct cli *cli, const Pb__UsageReply *r)
  */
 int cmd_volume_rm(struct cli *cli, struct sw_error *err)
 {
-	uint64_t deadline = sw_mono_ms() + RELEASE_TIMEOUT_MS;
+	uint64_t deadline_ms = sw_mono_ms() + RELEASE_TIMEOUT_MS;
 	struct sw_backoff backoff = {.first_ms = 20, .max_ms = 1000};
-	sw_automsg Pb__UsageReply *before = NULL;
+	sw_automsg Pb__UsageReply *usage = NULL;
 	int rc;
 
-	while ((rc = query_volumes(cli, NULL, &before, err)) == 0 &&
-	       is_any_releasing(cli, before) && sw_mono_ms() < deadline) {
-		msg_free(&take_ptr(&before)->base);
+	while ((rc = query_volumes(cli, NULL, &usage, err)) == 0 &&
+	       is_any_being_released(cli, usage) && sw_mono_ms() < deadline_ms) {
+		msg_free(&take_ptr(&usage)->base);
 		client_backoff_sleep(&backoff);
 	}
 	if (rc == 0)
-		rc = cmd_for_each_arg(cli, remove_volume, before, err);
+		rc = cmd_for_each_arg(cli, remove_volume, usage, err);
 	return rc;
 }
 
@@ -322,26 +333,26 @@ int cmd_volume_rm(struct cli *cli, struct sw_error *err)
 /* Removes only anonymous volumes, because a service may need a named volume again later. */
 int cmd_volume_prune(struct cli *cli, struct sw_error *err)
 {
-	sw_automsg Pb__UsageReply *r = NULL, *after = NULL;
-	struct sw_strmap all = {0};
-	char **names = NULL;
-	int rc = query_volumes(cli, NULL, &r, err);
+	sw_automsg Pb__UsageReply *usage = NULL, *removal = NULL;
+	struct sw_strmap volumes = {0};
+	char **unused = NULL;
+	int rc = query_volumes(cli, NULL, &usage, err);
 
 	if (rc == 0)
-		collect_volumes(&all, r);
-	for (size_t i = 0; i < all.n; i++)
-		if (sw_after(all.entries[i].key, "anon-") != NULL &&
-		    ((struct volume *)all.entries[i].value)->users == NULL)
-			names = sw_strv_add(names, all.entries[i].key);
-	if (rc == 0 && names != NULL)
-		rc = query_volumes(cli, names, &after, err);
-	for (size_t i = 0; after != NULL && i < after->n_nodes; i++)
-		for (size_t k = 0; k < after->nodes[i]->n_volumes; k++)
-			if (after->nodes[i]->volumes[k]->removed)
-				printf("%s\n", after->nodes[i]->volumes[k]->name);
-	if (rc == 0 && after != NULL)
-		rc = first_error(after, err);
-	sw_strv_free(names);
-	sw_strmap_fini(&all, volume_free);
+		collect_volumes(&volumes, usage);
+	for (size_t i = 0; i < volumes.n; i++)
+		if (sw_after(volumes.entries[i].key, "anon-") != NULL &&
+		    ((struct volume *)volumes.entries[i].value)->users == NULL)
+			unused = sw_strv_add(unused, volumes.entries[i].key);
+	if (rc == 0 && unused != NULL)
+		rc = query_volumes(cli, unused, &removal, err);
+	for (size_t i = 0; removal != NULL && i < removal->n_nodes; i++)
+		for (size_t k = 0; k < removal->nodes[i]->n_volumes; k++)
+			if (removal->nodes[i]->volumes[k]->removed)
+				printf("%s\n", removal->nodes[i]->volumes[k]->name);
+	if (rc == 0 && removal != NULL)
+		rc = first_removal_error(removal, err);
+	sw_strv_free(unused);
+	sw_strmap_fini(&volumes, volume_free);
 	return rc;
 }

@@ -1,4 +1,4 @@
-/* Runs swarmctl: executes a command, and reports its errors and exit status. */
+/* The core of swarmctl: runs a command, and reports its errors and exit status. */
 #include "cli/command.h"
 
 #include "base/mem.h"
@@ -13,7 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { MAX_HELP = 1 << 20 };
+enum { MAX_HELP_BYTES = 1 << 20 };
 
 const char *cli_context(struct cli *cli)
 {
@@ -63,33 +63,33 @@ void cli_fini(struct cli *cli)
 	*cli = (struct cli){0};
 }
 
-static _Thread_local FILE *warnings;
+static _Thread_local FILE *warning_stream;
 
-void cli_redirect_warnings(FILE *to)
+void cli_redirect_warnings(FILE *stream)
 {
-	warnings = to;
+	warning_stream = stream;
 }
 
 void cli_warn(const char *fmt, ...)
 {
-	FILE *to = warnings ?: stderr;
+	FILE *stream = warning_stream ?: stderr;
 	va_list ap;
 
-	fputs("warning: ", to);
+	fputs("warning: ", stream);
 	va_start(ap, fmt);
-	vfprintf(to, fmt, ap);
+	vfprintf(stream, fmt, ap);
 	va_end(ap);
-	fputc('\n', to);
+	fputc('\n', stream);
 }
 
-static void flush_buffer(struct sw_buf *b, FILE *f)
+static void write_and_free(struct sw_buf *b, FILE *f)
 {
 	fwrite(sw_buf_str(b), 1, b->len, f);
 	sw_buf_fini(b);
 }
 
 /* A pipe whose reader has exited, as with `swarmctl node ls | head -1`, is not an error. */
-static int check_output(struct sw_error *err)
+static int check_stdout(struct sw_error *err)
 {
 	struct stat st;
 
@@ -100,8 +100,8 @@ static int check_output(struct sw_error *err)
 }
 
 /*
- * Runs the command, and then restores the flags of standard input. Polling makes it non-blocking,
- * which would affect the programs that read it next.
+ * Runs the command, and then restores the flags of standard input. A command that polls standard
+ * input makes it non-blocking, which would affect the programs that read it next.
  */
 static int run_command(const struct command *c, struct cli *cli, struct sw_error *err)
 {
@@ -137,7 +137,7 @@ static int usage_error(const struct sw_error *err, const struct command *c)
 
 static int handle_unknown_command(int argc, char **argv)
 {
-	struct sw_buf out = SW_BUF_INIT(MAX_HELP);
+	struct sw_buf out = SW_BUF_INIT(MAX_HELP_BYTES);
 	const char *advice = synonyms_advise_command(argc, argv);
 	struct sw_error err;
 	int n_words;
@@ -148,7 +148,7 @@ static int handle_unknown_command(int argc, char **argv)
 
 		if (c != NULL || argc < 2 || !cli_help_group(argv[1], &out))
 			cli_help(c, &out);
-		flush_buffer(&out, stdout);
+		write_and_free(&out, stdout);
 		return 0;
 	}
 	if (advice != NULL) {
@@ -159,7 +159,7 @@ static int handle_unknown_command(int argc, char **argv)
 		bool wants_help =
 			argc > 1 && (sw_streq(argv[1], "--help") || sw_streq(argv[1], "-h"));
 
-		flush_buffer(&out, argc == 1 || wants_help ? stdout : stderr);
+		write_and_free(&out, argc == 1 || wants_help ? stdout : stderr);
 		if (argc == 1 || wants_help)
 			return 0;
 		sw_fail(&err, SW_EINVAL, "no such command: %s %s", argv[0], argv[1]);
@@ -171,10 +171,10 @@ static int handle_unknown_command(int argc, char **argv)
 
 int cli_main(int argc, char **argv)
 {
-	struct sw_buf out = SW_BUF_INIT(MAX_HELP);
+	struct sw_buf out = SW_BUF_INIT(MAX_HELP_BYTES);
 	struct sw_error err = {0};
 	struct cli cli = {0};
-	sw_autostrv char **line = NULL;
+	sw_autostrv char **args = NULL;
 	int n_leading, n_words, rc;
 	const struct command *command;
 
@@ -182,9 +182,10 @@ int cli_main(int argc, char **argv)
 	argv++;
 	if (argc > 0 && sw_streq(argv[0], "__complete")) {
 		cli_complete(argc - 1, argv + 1, &out);
-		flush_buffer(&out, stdout);
+		write_and_free(&out, stdout);
 		return 0;
 	}
+	/* A final --version stands for the `version` command, so it is not a leading option. */
 	n_leading = argc > 0 && sw_streq(argv[argc - 1], "--version")
 			    ? cli_count_leading_options(argc - 1, argv)
 			    : cli_count_leading_options(argc, argv);
@@ -192,20 +193,20 @@ int cli_main(int argc, char **argv)
 		cli_fini(&cli);
 		return usage_error(&err, NULL);
 	}
-	line = synonyms_apply(argc - n_leading, argv + n_leading);
-	argc = (int)sw_strv_len(line);
-	command = cli_find_command(argc, line, &n_words);
+	args = synonyms_apply(argc - n_leading, argv + n_leading);
+	argc = (int)sw_strv_len(args);
+	command = cli_find_command(argc, args, &n_words);
 	if (command == NULL) {
 		cli_fini(&cli);
-		return handle_unknown_command(argc, line);
+		return handle_unknown_command(argc, args);
 	}
-	if (cli_parse(&cli, command, argc - n_words, line + n_words, &err) != 0) {
+	if (cli_parse(&cli, command, argc - n_words, args + n_words, &err) != 0) {
 		cli_fini(&cli);
 		return usage_error(&err, command);
 	}
 	if (cli_flag(&cli, "help")) {
 		cli_help(command, &out);
-		flush_buffer(&out, stdout);
+		write_and_free(&out, stdout);
 		cli_fini(&cli);
 		return 0;
 	}
@@ -215,7 +216,7 @@ int cli_main(int argc, char **argv)
 		rc = run_command(command, &cli, &err);
 	fflush(stdout);
 	if (rc == 0)
-		rc = check_output(&err);
+		rc = check_stdout(&err);
 	if (rc != 0)
 		cli_print_error(&cli, &err);
 	rc = cli.exit_status != 0 ? cli.exit_status : exit_status_of(rc);

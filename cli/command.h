@@ -18,7 +18,7 @@ enum {
 };
 
 struct cli_option {
-	const char *name; /* long form */
+	const char *name; /* long form, without the dashes */
 	char letter;      /* short form, or 0 */
 	/*
 	 * The name of the value in the help text. NULL for a flag, which also accepts =true and
@@ -36,25 +36,26 @@ struct command {
 	const char *summary;
 	const struct cli_option *options; /* terminated by an empty entry; may be NULL */
 	int (*run)(struct cli *cli, struct sw_error *err);
-	size_t min_args, max_args; /* minimum and maximum number of arguments */
-	bool stop_at_arg;          /* stop parsing options after the first argument */
+	size_t min_args, max_args; /* limits on the number of positional arguments */
+	bool stop_at_arg;          /* options end at the first positional argument */
 };
 
+/** An option as given on the command line, by its long name. A bare flag has the value "true". */
 struct cli_value {
 	const char *name, *value;
 };
 
-/** One invocation. */
+/** One invocation of swarmctl: its parsed command line, and its client. */
 struct cli {
 	const struct command *command;
 	struct cli_value *values; /* the options, in the order given */
 	size_t n_values, cap_values;
-	char **args; /* the arguments that are not options */
+	char **args; /* the positional arguments */
 	size_t n_args;
 	struct client_options where; /* how to reach the cluster; set by cli_client */
 	struct client *client;       /* created by cli_client */
 	char *default_context;       /* used if no context was named */
-	int exit_status;             /* if not 0, replaces the exit status of the command's error */
+	int exit_status;             /* if not 0, overrides the default exit status */
 };
 
 extern const struct command cli_commands[]; /* terminated by an empty entry */
@@ -67,6 +68,7 @@ int cli_main(int argc, char **argv);
 
 /** The last value of an option, or NULL. */
 const char *cli_get(const struct cli *cli, const char *name);
+/** Whether a flag is on: it was given, and its last value is not "false". */
 bool cli_flag(const struct cli *cli, const char *name);
 /** The i-th value of an option that may be repeated, or NULL after the last. */
 const char *cli_nth(const struct cli *cli, const char *name, size_t i);
@@ -74,8 +76,8 @@ const char *cli_nth(const struct cli *cli, const char *name, size_t i);
 void cli_print_error(const struct cli *cli, const struct sw_error *err);
 /** Prints a warning to standard error. */
 void cli_warn(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
-/** Redirects this thread's warnings to the file, or back to standard error if `to` is NULL. */
-void cli_redirect_warnings(FILE *to);
+/** Redirects this thread's warnings to `stream`, or back to standard error if it is NULL. */
+void cli_redirect_warnings(FILE *stream);
 /**
  * Returns the context selected by --context, SWARM_CONTEXT or `context use`. "" means this host.
  */
@@ -83,7 +85,7 @@ const char *cli_context(struct cli *cli);
 /** Returns the client, which `cli` owns. The first call creates it, without connecting. */
 int cli_client(struct cli *cli, struct client **ret, struct sw_error *err) SW_MUST_CHECK;
 
-/** Whether a context is in use, in which case this host's agent is not used. */
+/** Whether calls go to the managers of a context, instead of to this host's daemons. */
 bool cli_is_remote(struct cli *cli);
 
 /* ---- parse.c ---- */
@@ -92,9 +94,10 @@ int cli_count_leading_options(int argc, char **argv);
 /** If the arguments begin with `words`, returns the number of words; otherwise 0. */
 int cli_match_words(const char *words, int argc, char **argv);
 /**
- * Returns the command that matches the most leading arguments, or NULL. *ret_words is their number.
+ * Returns the command that matches the most leading arguments, or NULL. *ret_n_words is the number
+ * of arguments that it matches.
  */
-const struct command *cli_find_command(int argc, char **argv, int *ret_words);
+const struct command *cli_find_command(int argc, char **argv, int *ret_n_words);
 /** Adds the options and arguments to `cli`. `c` is NULL for the options before the command. */
 int cli_parse(struct cli *cli, const struct command *c, int argc, char **argv,
 	      struct sw_error *err) SW_MUST_CHECK;

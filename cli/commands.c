@@ -13,7 +13,7 @@
 		"format", 0, "FORMAT", "Format output as table, json or with a Go template" \
 	}
 /* In commands without --filter, -f is short for --format. */
-#define TEMPLATE                                                                       \
+#define INSPECT_FORMAT                                                                 \
 	{                                                                              \
 		"format", 'f', "FORMAT", "Format output as json or with a Go template" \
 	}
@@ -56,16 +56,17 @@
 
 #define OPTIONS(...) ((const struct cli_option[]){__VA_ARGS__, {0}})
 
+/* Options of `update` and `create` for secrets and configs. */
 #define FILE_UPDATE_OPTIONS                                                               \
 	OPTIONS({"label-add", 0, "KEY=VALUE", "Add or update a label (can be repeated)"}, \
 		{"label-rm", 0, "KEY", "Remove a label (can be repeated)"})
 #define FILE_CREATE_OPTIONS \
 	OPTIONS(LABEL, {"template-driver", 0, "NAME", "Template driver: golang"})
 
-#define LIST OPTIONS(FILTER, FORMAT, QUIET, NO_TRUNC)
-/* The list options of objects that have no ID to shorten. */
-#define LIST_BY_NAME OPTIONS(FILTER, FORMAT, QUIET)
-#define PS           OPTIONS(FILTER, FORMAT, QUIET, NO_TRUNC, NO_RESOLVE)
+#define LS_OPTIONS OPTIONS(FILTER, FORMAT, QUIET, NO_TRUNC)
+/* For objects that have no ID to shorten. */
+#define LS_OPTIONS_NO_ID OPTIONS(FILTER, FORMAT, QUIET)
+#define PS_OPTIONS       OPTIONS(FILTER, FORMAT, QUIET, NO_TRUNC, NO_RESOLVE)
 
 #define SKIP_CHECK                                              \
 	{                                                       \
@@ -83,7 +84,7 @@ static const struct cli_option join_options[] = {
 	{0},
 };
 
-#define SETTINGS                                                                                  \
+#define CLUSTER_SETTINGS                                                                          \
 	{"task-history-limit", 0, "N", "Old tasks kept per slot (default 5, -1 for all)"},        \
 		{"dispatcher-heartbeat", 0, "DURATION",                                           \
 		 "Interval between node heartbeats (default 1s)"},                                \
@@ -113,7 +114,7 @@ static const struct cli_option init_options[] = {
 	PASSPHRASE,
 	{"force", 'f', NULL, "Restore even if an old manager's address responds"},
 	SKIP_CHECK,
-	SETTINGS,
+	CLUSTER_SETTINGS,
 	{0},
 };
 
@@ -128,8 +129,8 @@ static const struct cli_option host_check_options[] = {
 	{0},
 };
 
-static const struct cli_option update_options[] = {
-	SETTINGS,
+static const struct cli_option cluster_update_options[] = {
+	CLUSTER_SETTINGS,
 	{"addr-pool-add", 0, "SUBNET", "Add an address pool for new networks (can be repeated)"},
 	{"addr-pool-rm", 0, "SUBNET",
 	 "Remove an address pool; existing networks keep their subnets (can be repeated)"},
@@ -167,12 +168,13 @@ static const struct cli_option node_update_options[] = {
 	{0},
 };
 
+/* These turn the rows of the lists in cli/service_flags.h into options. */
 #define VALUE_OPTION(name, arg, fn, help)          {name, 0, arg, help},
 #define LETTER_OPTION(name, letter, arg, fn, help) {name, letter, arg, help},
 #define SWITCH_OPTION(name, letter, fn, help)      {name, letter, NULL, help},
 #define LIST_OPTION(name, letter, update, arg, rm, fn, help) \
 	{name, letter, arg, "Add " help " (can be repeated)"},
-#define UPDATE_OPTIONS(name, letter, update, arg, rm, fn, help)              \
+#define ADD_RM_OPTIONS(name, letter, update, arg, rm, fn, help)              \
 	{update "-add", 0, arg, "Add or update " help " (can be repeated)"}, \
 		{update "-rm", 0, rm, "Remove " help " (can be repeated)"},
 
@@ -194,7 +196,7 @@ static const struct cli_option run_options[] = {
 };
 
 static const struct cli_option service_create_options[] = {
-	{"name", 0, "NAME", "Service name (default: the image's name)"},
+	{"name", 0, "NAME", "Service name (default: generated)"},
 	{"mode", 0, "MODE",
 	 "Service mode: replicated (default), global, replicated-job or global-job"},
 	// clang-format off
@@ -223,7 +225,7 @@ static const struct cli_option service_update_options[] = {
 	SERVICE_SHORT_OPTIONS(LETTER_OPTION)
 	SERVICE_SWITCHES(SWITCH_OPTION)
 	SERVICE_ADDITIONS(VALUE_OPTION)
-	SERVICE_LISTS(UPDATE_OPTIONS)
+	SERVICE_LISTS(ADD_RM_OPTIONS)
 	// clang-format on
 	{"with-registry-auth", 0, NULL, "Send your registry credentials to the nodes"},
 	{"no-resolve-image", 0, NULL, "Do not query the registry to resolve the image digest"},
@@ -260,13 +262,13 @@ static const struct cli_option build_options[] = {
 	{0},
 };
 
-static const struct cli_option save_options[] = {
+static const struct cli_option image_save_options[] = {
 	{"output", 'o', "FILE", "Write to a file instead of standard output"},
 	{"format", 0, "FORM", "Archive format: docker (default; also a valid OCI layout) or oci"},
 	{0},
 };
 
-static const struct cli_option prune_options[] = {
+static const struct cli_option image_prune_options[] = {
 	{"all", 'a', NULL,
 	 "Also remove tagged images that no container uses, and incomplete pulls"},
 	{"build-cache", 0, NULL, "Also remove the whole build cache"},
@@ -328,10 +330,10 @@ static const struct cli_option plan_options[] = {
 	{0},
 };
 
-static const struct cli_option config_options[] = {
+static const struct cli_option stack_config_options[] = {
 	STACK_FILE,
 	{"skip-interpolation", 0, NULL, "Do not interpolate variables"},
-	FORMAT,
+	{"format", 0, "FORMAT", "Format output as yaml (default) or json"},
 	{0},
 };
 
@@ -359,18 +361,18 @@ static const struct cli_option dashboard_options[] = {
 	{0},
 };
 
-static const struct cli_option issue_options[] = {
+static const struct cli_option operator_issue_options[] = {
 	{"look", 0, NULL, "Create a read-only context"},
 	{"output", 'o', "FILE", "Write to a file instead of standard output"},
 	{0},
 };
 
-static const struct cli_option import_options[] = {
+static const struct cli_option context_import_options[] = {
 	{"name", 0, "NAME", "Context name (default: the file's name)"},
 	{0},
 };
 
-static const struct cli_option load_options[] = {
+static const struct cli_option image_load_options[] = {
 	{"input", 'i', "FILE", "Read from an archive file instead of standard input"},
 	NO_PROGRESS,
 	{0},
@@ -402,8 +404,8 @@ const struct command cli_commands[] = {
 	{"leave", "[OPTIONS]", "Leave the cluster",
 	 OPTIONS({"force", 'f', NULL, "Leave even if this node is a manager"}), cmd_leave, 0, 0,
 	 false},
-	{"update", "[OPTIONS]", "Update the cluster's settings", update_options, cmd_update, 0, 0,
-	 false},
+	{"update", "[OPTIONS]", "Update the cluster's settings", cluster_update_options, cmd_update,
+	 0, 0, false},
 	{"unlock", "", "Unlock this manager after a reboot", NULL, cmd_unlock, 0, 0, false},
 	{"unlock-key", "[OPTIONS]", "Manage the unlock key",
 	 OPTIONS({"rotate", 0, NULL, "Rotate the unlock key"},
@@ -416,8 +418,8 @@ const struct command cli_commands[] = {
 	{"ca rotate", "[OPTIONS]",
 	 "Replace the root CA and every node's certificate without downtime",
 	 OPTIONS(DETACH, TIMEOUT, NO_PROGRESS), cmd_ca_rotate, 0, 0, false},
-	{"cluster inspect", "[OPTIONS]", "Show the cluster's settings as JSON", OPTIONS(TEMPLATE),
-	 cmd_cluster_inspect, 0, 0, false},
+	{"cluster inspect", "[OPTIONS]", "Show the cluster's settings as JSON",
+	 OPTIONS(INSPECT_FORMAT), cmd_cluster_inspect, 0, 0, false},
 	{"cluster backup", "[OPTIONS] FILE",
 	 "Save the cluster's state, encrypted with a passphrase",
 	 OPTIONS(PASSPHRASE, {"check", 0, NULL, "Only show what is in an existing backup"}),
@@ -438,11 +440,11 @@ const struct command cli_commands[] = {
 	{"node add", "[OPTIONS] [USER@]HOST...",
 	 "Install swarm on hosts over ssh and join them to the cluster", node_add_options,
 	 cmd_node_add, 1, NO_LIMIT, false},
-	{"node ls", "[OPTIONS]", "List nodes", LIST, cmd_node_ls, 0, 0, false},
+	{"node ls", "[OPTIONS]", "List nodes", LS_OPTIONS, cmd_node_ls, 0, 0, false},
 	{"node inspect", "[OPTIONS] NODE...", "Display detailed information on one or more nodes",
-	 OPTIONS(TEMPLATE, PRETTY), cmd_inspect, 1, NO_LIMIT, false},
-	{"node ps", "[OPTIONS] [NODE...]", "List the tasks of nodes (default: this one)", PS,
-	 cmd_node_ps, 0, NO_LIMIT, false},
+	 OPTIONS(INSPECT_FORMAT, PRETTY), cmd_inspect, 1, NO_LIMIT, false},
+	{"node ps", "[OPTIONS] [NODE...]", "List the tasks of nodes (default: this one)",
+	 PS_OPTIONS, cmd_node_ps, 0, NO_LIMIT, false},
 	{"node update", "[OPTIONS] NODE", "Update a node", node_update_options, cmd_node_update, 1,
 	 1, false},
 	{"node promote", "NODE...", "Promote workers to managers", NULL, cmd_node_promote, 1,
@@ -463,34 +465,35 @@ const struct command cli_commands[] = {
 	 "Roll a stack back to an earlier generation",
 	 OPTIONS({"plan", 0, NULL, "Only show what would change"}, DETACH, TIMEOUT, NO_PROGRESS),
 	 cmd_stack_rollback, 1, 2, false},
-	{"stack history", "[OPTIONS] STACK", "List the generations of a stack", LIST_BY_NAME,
+	{"stack history", "[OPTIONS] STACK", "List the generations of a stack", LS_OPTIONS_NO_ID,
 	 cmd_stack_history, 1, 1, false},
 	{"stack run", "[OPTIONS] SERVICE [COMMAND] [ARG...]",
 	 "Run a one-off command with a service's image and settings",
 	 OPTIONS({"env", 'e', "NAME=VALUE", "Set an environment variable (can be repeated)"},
 		 {"keep", 0, NULL, "Keep the task for an hour after it has ended"}, DETACH),
 	 cmd_stack_run, 1, NO_LIMIT, true},
-	{"stack ls", "[OPTIONS]", "List stacks", LIST, cmd_stack_ls, 0, 0, false},
-	{"stack ps", "[OPTIONS] STACK", "List the tasks of a stack", PS, cmd_stack_ps, 1, 1, false},
+	{"stack ls", "[OPTIONS]", "List stacks", LS_OPTIONS, cmd_stack_ls, 0, 0, false},
+	{"stack ps", "[OPTIONS] STACK", "List the tasks of a stack", PS_OPTIONS, cmd_stack_ps, 1, 1,
+	 false},
 	{"stack logs", "[OPTIONS] STACK", "Fetch the logs of a stack", logs_options,
 	 cmd_service_logs, 1, 1, false},
-	{"stack services", "[OPTIONS] STACK", "List the services of a stack", LIST,
+	{"stack services", "[OPTIONS] STACK", "List the services of a stack", LS_OPTIONS,
 	 cmd_stack_services, 1, 1, false},
 	{"stack rm", "[OPTIONS] STACK...", "Remove stacks", OPTIONS(DETACH, TIMEOUT), cmd_stack_rm,
 	 1, NO_LIMIT, false},
 	{"stack config", "[OPTIONS]", "Print the final stack file, after merging and interpolation",
-	 config_options, cmd_stack_config, 0, 0, false},
+	 stack_config_options, cmd_stack_config, 0, 0, false},
 
 	{"run", "[OPTIONS] IMAGE [COMMAND] [ARG...]",
 	 "Run a one-off container in the cluster and exit with its status", run_options, cmd_run, 1,
 	 NO_LIMIT, true},
 	{"service create", "[OPTIONS] IMAGE [COMMAND] [ARG...]", "Create a new service",
 	 service_create_options, cmd_service_create, 1, NO_LIMIT, true},
-	{"service ls", "[OPTIONS]", "List services", LIST, cmd_service_ls, 0, 0, false},
-	{"service ps", "[OPTIONS] SERVICE...", "List the tasks of one or more services", PS,
+	{"service ls", "[OPTIONS]", "List services", LS_OPTIONS, cmd_service_ls, 0, 0, false},
+	{"service ps", "[OPTIONS] SERVICE...", "List the tasks of one or more services", PS_OPTIONS,
 	 cmd_service_ps, 1, NO_LIMIT, false},
 	{"service inspect", "[OPTIONS] SERVICE...",
-	 "Display detailed information on one or more services", OPTIONS(TEMPLATE, PRETTY),
+	 "Display detailed information on one or more services", OPTIONS(INSPECT_FORMAT, PRETTY),
 	 cmd_inspect, 1, NO_LIMIT, false},
 	{"service logs", "[OPTIONS] SERVICE|TASK", "Fetch the logs of a service or task",
 	 logs_options, cmd_service_logs, 1, 1, false},
@@ -506,10 +509,10 @@ const struct command cli_commands[] = {
 
 	{"network create", "[OPTIONS] NETWORK", "Create a network", network_create_options,
 	 cmd_object_create, 1, 1, false},
-	{"network ls", "[OPTIONS]", "List networks", LIST, cmd_object_ls, 0, 0, false},
+	{"network ls", "[OPTIONS]", "List networks", LS_OPTIONS, cmd_object_ls, 0, 0, false},
 	{"network inspect", "[OPTIONS] NETWORK...",
-	 "Display detailed information on one or more networks", OPTIONS(TEMPLATE), cmd_inspect, 1,
-	 NO_LIMIT, false},
+	 "Display detailed information on one or more networks", OPTIONS(INSPECT_FORMAT),
+	 cmd_inspect, 1, NO_LIMIT, false},
 	{"network rm", "NETWORK...", "Remove networks", NULL, cmd_object_rm, 1, NO_LIMIT, false},
 	{"secret create", "[OPTIONS] SECRET FILE|-", "Create a secret", FILE_CREATE_OPTIONS,
 	 cmd_object_create, 2, 2, false},
@@ -525,13 +528,13 @@ const struct command cli_commands[] = {
 	{"logout", "[OPTIONS] [REGISTRY]", "Log out from a registry",
 	 OPTIONS({"cluster", 0, NULL, "Also remove the credentials from the nodes"}), cmd_logout, 0,
 	 1, false},
-	{"registry ls", "[OPTIONS]", "List the registries that nodes have credentials for", LIST,
-	 cmd_object_ls, 0, 0, false},
+	{"registry ls", "[OPTIONS]", "List the registries that nodes have credentials for",
+	 LS_OPTIONS, cmd_object_ls, 0, 0, false},
 	{"registry rm", "REGISTRY...", "Remove registry credentials from the nodes", NULL,
 	 cmd_object_rm, 1, NO_LIMIT, false},
-	{"secret ls", "[OPTIONS]", "List secrets", LIST, cmd_object_ls, 0, 0, false},
+	{"secret ls", "[OPTIONS]", "List secrets", LS_OPTIONS, cmd_object_ls, 0, 0, false},
 	{"secret inspect", "[OPTIONS] SECRET...",
-	 "Display detailed information on one or more secrets", OPTIONS(TEMPLATE, PRETTY),
+	 "Display detailed information on one or more secrets", OPTIONS(INSPECT_FORMAT, PRETTY),
 	 cmd_inspect, 1, NO_LIMIT, false},
 	{"secret rm", "SECRET...", "Remove secrets", NULL, cmd_object_rm, 1, NO_LIMIT, false},
 	{"config create", "[OPTIONS] CONFIG FILE|-", "Create a config", FILE_CREATE_OPTIONS,
@@ -539,17 +542,17 @@ const struct command cli_commands[] = {
 	{"config update", "[OPTIONS] CONFIG [FILE|-]",
 	 "Change a config and restart the services that use it", FILE_UPDATE_OPTIONS,
 	 cmd_file_update, 1, 2, false},
-	{"config ls", "[OPTIONS]", "List configs", LIST, cmd_object_ls, 0, 0, false},
+	{"config ls", "[OPTIONS]", "List configs", LS_OPTIONS, cmd_object_ls, 0, 0, false},
 	{"config inspect", "[OPTIONS] CONFIG...",
-	 "Display detailed information on one or more configs", OPTIONS(TEMPLATE, PRETTY),
+	 "Display detailed information on one or more configs", OPTIONS(INSPECT_FORMAT, PRETTY),
 	 cmd_inspect, 1, NO_LIMIT, false},
 	{"config rm", "CONFIG...", "Remove configs", NULL, cmd_object_rm, 1, NO_LIMIT, false},
 	{"volume create", "[OPTIONS] VOLUME", "Create a volume", volume_create_options,
 	 cmd_object_create, 1, 1, false},
-	{"volume ls", "[OPTIONS]", "List volumes and the nodes that have them", LIST_BY_NAME,
+	{"volume ls", "[OPTIONS]", "List volumes and the nodes that have them", LS_OPTIONS_NO_ID,
 	 cmd_volume_ls, 0, 0, false},
 	{"volume inspect", "[OPTIONS] VOLUME...",
-	 "Display detailed information on one or more volumes", OPTIONS(TEMPLATE),
+	 "Display detailed information on one or more volumes", OPTIONS(INSPECT_FORMAT),
 	 cmd_volume_inspect, 1, NO_LIMIT, false},
 	{"volume forget", "VOLUME...",
 	 "Let services start with empty volumes when the nodes with their data are unreachable",
@@ -560,30 +563,30 @@ const struct command cli_commands[] = {
 	{"volume prune", "[OPTIONS]", "Remove unused anonymous volumes", OPTIONS(NO_PROMPT),
 	 cmd_volume_prune, 0, 0, false},
 	{"task inspect", "[OPTIONS] TASK...", "Display detailed information on one or more tasks",
-	 OPTIONS(TEMPLATE), cmd_inspect, 1, NO_LIMIT, false},
+	 OPTIONS(INSPECT_FORMAT), cmd_inspect, 1, NO_LIMIT, false},
 
-	{"image ls", "[OPTIONS] [REPOSITORY[:TAG]]", "List the images on this host", LIST,
+	{"image ls", "[OPTIONS] [REPOSITORY[:TAG]]", "List the images on this host", LS_OPTIONS,
 	 cmd_image_ls, 0, 1, false},
 	{"image build", "[OPTIONS] CONTEXT|-", "Build an image from a Dockerfile", build_options,
 	 cmd_image_build, 1, 1, false},
 	{"image push", "[OPTIONS] IMAGE", "Upload an image to a registry", OPTIONS(NO_PROGRESS),
 	 cmd_image_push, 1, 1, false},
 	{"image save", "[OPTIONS] IMAGE...", "Save one or more images to a tar archive",
-	 save_options, cmd_image_save, 1, NO_LIMIT, false},
+	 image_save_options, cmd_image_save, 1, NO_LIMIT, false},
 	{"image tag", "IMAGE NAME", "Create a tag for an image", NULL, cmd_image_tag, 2, 2, false},
 	{"image history", "[OPTIONS] IMAGE", "Show the history of an image",
 	 OPTIONS(FORMAT, QUIET, NO_TRUNC), cmd_image_history, 1, 1, false},
-	{"image prune", "[OPTIONS]", "Remove unused images", prune_options, cmd_image_prune, 0, 0,
-	 false},
+	{"image prune", "[OPTIONS]", "Remove unused images", image_prune_options, cmd_image_prune,
+	 0, 0, false},
 	{"image pull", "[OPTIONS] IMAGE", "Download an image from a registry", OPTIONS(NO_PROGRESS),
 	 cmd_image_pull, 1, 1, false},
-	{"image load", "[OPTIONS]", "Load images from a tar archive", load_options, cmd_image_load,
-	 0, 0, false},
+	{"image load", "[OPTIONS]", "Load images from a tar archive", image_load_options,
+	 cmd_image_load, 0, 0, false},
 	{"image import", "FILE|- NAME", "Create an image from a tarball of a filesystem", NULL,
 	 cmd_image_import, 2, 2, false},
 	{"image inspect", "[OPTIONS] IMAGE...",
-	 "Display detailed information on one or more images", OPTIONS(TEMPLATE), cmd_inspect, 1,
-	 NO_LIMIT, false},
+	 "Display detailed information on one or more images", OPTIONS(INSPECT_FORMAT), cmd_inspect,
+	 1, NO_LIMIT, false},
 	{"image rm", "[OPTIONS] IMAGE...", "Remove images from this host",
 	 OPTIONS({"force", 'f', NULL,
 		  "Accepted for compatibility; images in use are never removed"}),
@@ -594,7 +597,7 @@ const struct command cli_commands[] = {
 		 FORMAT, QUIET, NO_TRUNC),
 	 cmd_ps, 0, 0, false},
 	{"inspect", "[OPTIONS] NAME|ID...", "Display detailed information on objects of any type",
-	 OPTIONS(TEMPLATE,
+	 OPTIONS(INSPECT_FORMAT,
 		 {"type", 0, "TYPE", "Only look for this type, such as task or container"}),
 	 cmd_inspect, 1, NO_LIMIT, false},
 	{"exec", "[OPTIONS] TASK COMMAND [ARG...]",
@@ -629,16 +632,16 @@ const struct command cli_commands[] = {
 	{"explain", "TASK|SERVICE|NODE", "Explain the state of a task, service or node", NULL,
 	 cmd_explain, 1, 1, false},
 	{"events", "[OPTIONS]", "Stream cluster events", events_options, cmd_events, 0, 0, false},
-	{"info", "[OPTIONS]", "Show information about this node and its cluster", OPTIONS(TEMPLATE),
-	 cmd_info, 0, 0, false},
+	{"info", "[OPTIONS]", "Show information about this node and its cluster",
+	 OPTIONS(INSPECT_FORMAT), cmd_info, 0, 0, false},
 
 	{"operator issue", "[OPTIONS] NAME", "Create a context file for remote access",
-	 issue_options, cmd_operator_issue, 1, 1, false},
-	{"operator ls", "[OPTIONS]", "List operators whose contexts are valid", LIST, cmd_object_ls,
-	 0, 0, false},
+	 operator_issue_options, cmd_operator_issue, 1, 1, false},
+	{"operator ls", "[OPTIONS]", "List operators whose contexts are valid", LS_OPTIONS,
+	 cmd_object_ls, 0, 0, false},
 	{"operator rm", "OPERATOR...", "Revoke an operator's context", NULL, cmd_object_rm, 1,
 	 NO_LIMIT, false},
-	{"context import", "[OPTIONS] FILE|-", "Import a context file", import_options,
+	{"context import", "[OPTIONS] FILE|-", "Import a context file", context_import_options,
 	 cmd_context_import, 1, 1, false},
 	{"context ls", "", "List contexts", NULL, cmd_context_ls, 0, 0, false},
 	{"context use", "NAME", "Set the current context (\"default\" is this host)", NULL,
@@ -650,6 +653,7 @@ const struct command cli_commands[] = {
 	{"manual", "", "Print the manual page", NULL, cmd_manual, 0, 0, false},
 	{"completion", "bash|zsh|fish", "Print a completion script", NULL, cmd_completion, 1, 1,
 	 false},
-	{"version", "[OPTIONS]", "Print the version", OPTIONS(TEMPLATE), cmd_version, 0, 0, false},
+	{"version", "[OPTIONS]", "Print the version", OPTIONS(INSPECT_FORMAT), cmd_version, 0, 0,
+	 false},
 	{0},
 };

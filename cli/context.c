@@ -9,7 +9,7 @@
 
 #include <ctype.h>
 
-enum { MAX_CONTEXT = 256 * 1024, MAX_NAME = 64 };
+enum { MAX_CONTEXT_BYTES = 256 * 1024, MAX_NAME_LEN = 64 };
 
 void context_fini(struct context *c)
 {
@@ -24,14 +24,14 @@ void context_fini(struct context *c)
 static char *read_pem_block(const char **p)
 {
 	const char *end = strstr(*p, "-----END ");
-	const char *nl = end != NULL ? strchr(end, '\n') : NULL;
+	const char *block_end = end != NULL ? strchr(end, '\n') : NULL;
 	char *block;
 
 	if (end == NULL)
 		return NULL;
-	nl = nl != NULL ? nl + 1 : end + strlen(end);
-	block = sw_strndup(*p, (size_t)(nl - *p));
-	*p = nl;
+	block_end = block_end != NULL ? block_end + 1 : end + strlen(end);
+	block = sw_strndup(*p, (size_t)(block_end - *p));
+	*p = block_end;
 	return block;
 }
 
@@ -55,14 +55,14 @@ int context_parse(const char *text, struct context *ret, struct sw_error *err)
 		size_t line_len = strcspn(p, "\n");
 
 		if (sw_after(p, "-----BEGIN CERTIFICATE") != NULL) {
-			char **slot = c.ca == NULL ? &c.ca : c.cert == NULL ? &c.cert : NULL;
+			char **field = c.ca == NULL ? &c.ca : c.cert == NULL ? &c.cert : NULL;
 			char *pem = read_pem_block(&p);
 
-			if (pem == NULL || slot == NULL) {
+			if (pem == NULL || field == NULL) {
 				free(pem);
 				break;
 			}
-			*slot = pem;
+			*field = pem;
 			continue;
 		}
 		if (sw_after(p, "-----BEGIN ") != NULL) {
@@ -90,7 +90,7 @@ int context_parse(const char *text, struct context *ret, struct sw_error *err)
 
 char *context_text(const struct context *c)
 {
-	struct sw_buf b = SW_BUF_INIT(MAX_CONTEXT);
+	struct sw_buf b = SW_BUF_INIT(MAX_CONTEXT_BYTES);
 
 	for (char **a = c->addresses; a != NULL && *a != NULL; a++)
 		sw_buf_addf(&b, "address %s\n", *a);
@@ -102,7 +102,7 @@ bool context_name_is_valid(const char *name)
 {
 	size_t n = strlen(name);
 
-	if (n == 0 || n > MAX_NAME || name[0] == '.')
+	if (n == 0 || n > MAX_NAME_LEN || name[0] == '.')
 		return false;
 	for (size_t i = 0; i < n; i++)
 		if (!isalnum((unsigned char)name[i]) && strchr("-_.", name[i]) == NULL)
@@ -133,19 +133,19 @@ static int check_name(const char *name, struct sw_error *err)
 		       : sw_fail(err, SW_EINVAL,
 				 "context name \"%s\": expected 1 to %d letters, digits, "
 				 "-, _ and ., not beginning with a dot",
-				 name, MAX_NAME);
+				 name, MAX_NAME_LEN);
 }
 
 int context_load(const char *name, struct context *ret, struct sw_error *err)
 {
 	sw_autofree char *path = context_path(name);
 	char *text = NULL;
-	size_t n = 0;
+	size_t len = 0;
 	int rc = check_name(name, err);
 
 	if (rc != 0)
 		return rc;
-	rc = sw_read_file(path, MAX_CONTEXT, &text, &n, err);
+	rc = sw_read_file(path, MAX_CONTEXT_BYTES, &text, &len, err);
 	if (rc != 0) {
 		sw_wrap(err, "context %s", name);
 		return rc;
@@ -153,7 +153,7 @@ int context_load(const char *name, struct context *ret, struct sw_error *err)
 	rc = context_parse(text, ret, err);
 	if (rc != 0)
 		sw_wrap(err, "context %s", name);
-	explicit_bzero(text, n);
+	explicit_bzero(text, len);
 	free(text);
 	return rc;
 }
@@ -176,7 +176,7 @@ char *context_current(void)
 	sw_autofree char *path = sw_asprintf("%s/current", dir);
 	char *name = NULL;
 
-	if (sw_read_file(path, MAX_NAME + 2, &name, NULL, NULL) != 0)
+	if (sw_read_file(path, MAX_NAME_LEN + 2, &name, NULL, NULL) != 0)
 		return sw_strdup("");
 	name[strcspn(name, "\n")] = 0;
 	return name;

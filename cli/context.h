@@ -1,7 +1,7 @@
 /**
  * Operator contexts: the managers of a remote cluster, and the operator's identity. A context is a
- * file of `address` lines and PEM blocks (the cluster's certificate, the operator's certificate and
- * key), with mode 0600, in the user's configuration folder.
+ * file of `address` lines and PEM blocks (the cluster's CA certificate, the operator's certificate
+ * and key), with mode 0600, in the user's configuration folder.
  */
 #pragma once
 
@@ -10,8 +10,8 @@
 #include <stdbool.h>
 
 struct context {
-	char **addresses; /* host:port of managers */
-	char *ca, *cert, *key;
+	char **addresses;      /* host:port of managers */
+	char *ca, *cert, *key; /* in PEM format */
 };
 
 /** Frees the members and wipes the key. Safe to call on a zero-initialized context. */

@@ -17,10 +17,10 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { MAX_OUTPUT = 64 * 1024 };
+enum { MAX_OUTPUT_BYTES = 64 * 1024 };
 
 /* On success, fds[0] reads the helper's output, and fds[1] writes to its input. */
-static int spawn_helper(const char *program, int fds[2], pid_t *ret, struct sw_error *err)
+static int spawn_helper(const char *program, int fds[2], pid_t *ret_pid, struct sw_error *err)
 {
 	char *argv[] = {(char *)program, (char *)"get", NULL};
 	int in[2], out[2], rc;
@@ -33,7 +33,7 @@ static int spawn_helper(const char *program, int fds[2], pid_t *ret, struct sw_e
 		close(in[1]);
 		return rc;
 	}
-	rc = sw_spawn_attached(argv, (const int[]){in[0], out[1], STDERR_FILENO}, 3, ret, err);
+	rc = sw_spawn_attached(argv, (const int[]){in[0], out[1], STDERR_FILENO}, 3, ret_pid, err);
 	close(in[0]);
 	close(out[1]);
 	fds[0] = out[0];
@@ -49,9 +49,9 @@ static size_t read_all(int fd, char *buf, size_t cap)
 {
 	size_t n = 0;
 
-	for (ssize_t got;
-	     n < cap && ((got = read(fd, buf + n, cap - n)) > 0 || (got < 0 && errno == EINTR));)
-		n += got > 0 ? (size_t)got : 0;
+	for (ssize_t n_read; n < cap && ((n_read = read(fd, buf + n, cap - n)) > 0 ||
+					 (n_read < 0 && errno == EINTR));)
+		n += n_read > 0 ? (size_t)n_read : 0;
 	return n;
 }
 
@@ -67,12 +67,12 @@ static char *encode_auth(const char *user, const char *secret)
 char *credential_helper_get(const char *name, const char *server)
 {
 	sw_autofree char *program = sw_asprintf("docker-credential-%s", name);
-	sw_autofree char *output = sw_alloc(MAX_OUTPUT + 1);
+	sw_autofree char *output = sw_alloc(MAX_OUTPUT_BYTES + 1);
 	struct sw_error err;
 	int fds[2] = {-1, -1}, status;
 	const char *user, *secret;
 	char *auth = NULL;
-	size_t n;
+	size_t output_len;
 	pid_t pid;
 	json_t *reply;
 
@@ -83,8 +83,8 @@ char *credential_helper_get(const char *name, const char *server)
 	signal(SIGPIPE, SIG_IGN);
 	(void)sw_write_all(fds[1], server, strlen(server));
 	close(fds[1]);
-	n = read_all(fds[0], output, MAX_OUTPUT);
-	output[n] = 0;
+	output_len = read_all(fds[0], output, MAX_OUTPUT_BYTES);
+	output[output_len] = 0;
 	close(fds[0]);
 	status = sw_child_wait(pid);
 	reply = json_loads(output, 0, NULL);
@@ -94,8 +94,8 @@ char *credential_helper_get(const char *name, const char *server)
 		auth = encode_auth(user, secret);
 	else
 		cli_warn("%s has no credentials for %s%s%.200s", program, server,
-			 status != 0 && n > 0 ? ": " : "", status != 0 ? output : "");
+			 status != 0 && output_len > 0 ? ": " : "", status != 0 ? output : "");
 	json_decref(reply);
-	explicit_bzero(output, n);
+	explicit_bzero(output, output_len);
 	return auth;
 }

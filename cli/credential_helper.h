@@ -5,7 +5,8 @@
 #pragma once
 
 /**
- * Returns the base64-encoded "user:password" from the helper for this server, or NULL; the caller
- * frees. If the helper fails, its message is shown as a warning.
+ * Asks the helper called `name` for the server's credentials. Returns the base64-encoded
+ * "user:password", or NULL; the caller frees. If the helper fails, its message is shown as a
+ * warning.
  */
 char *credential_helper_get(const char *name, const char *server);

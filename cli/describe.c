@@ -15,8 +15,7 @@
 enum { MAX_DEPTH = 12 };
 
 /*
- * Converts a field name to Docker's style: service_id → ServiceID, created_ms → CreatedAt, n_cpus →
- * NCpus
+ * Converts a field name to Docker's style: service_id → ServiceID, created_ms → CreatedAt.
  */
 static char *json_field_name(const char *field)
 {
@@ -78,7 +77,10 @@ static json_t *time_value(int64_t ms)
 	return json_string(sw_time_rfc3339(ms, text));
 }
 
-/* Converts one value; returns NULL if it should be omitted. */
+/*
+ * Converts the value at `p`, or returns NULL if it is unset. By convention in our .proto files, a
+ * fixed64 is an ID, a fixed32 is an IPv4 address, and an int64 named *_ms is a point in time.
+ */
 static json_t *describe_value(const ProtobufCFieldDescriptor *f, const void *p, int depth,
 			      bool all_fields)
 {
@@ -186,9 +188,11 @@ static void add_field(json_t *object, const ProtobufCMessage *m, const ProtobufC
 	} else if ((f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) == 0) {
 		value = describe_value(f, p, depth, all_fields);
 	} else if (*(const uint32_t *)((const char *)m + f->quantifier_offset) == f->id) {
+		/* The selected member of a oneof is shown even if it is zero. */
 		value = describe_value(f, p, depth, all_fields);
 		value = value != NULL ? value : zero_value(f);
 	}
+	/* Docker writes an object's version as {"Index": N}. */
 	if (sw_streq(f->name, "version") && depth == 0 && value != NULL)
 		value = json_pack("{so}", "Index", value);
 	if (value == NULL && all_fields)
@@ -214,11 +218,11 @@ json_t *describe_object(const ProtobufCMessage *m, bool all_fields)
 	return describe_message(m, 0, all_fields);
 }
 
-void describe_field(json_t *to, const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f,
+void describe_field(json_t *object, const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f,
 		    bool all_fields)
 {
 	json_t *added = json_object();
 
-	add_field(added, m, f, 1, all_fields);
-	json_object_update_missing_new(to, added);
+	add_field(added, m, f, 1, all_fields); /* depth 1: not a top-level field */
+	json_object_update_missing_new(object, added);
 }

@@ -1,4 +1,4 @@
-/** Turns objects into JSON according to their descriptors, for `inspect`. */
+/** Converts protobuf messages to JSON for `inspect`, guided by their descriptors. */
 #pragma once
 
 #include <jansson.h>
@@ -11,6 +11,6 @@
  * don't exist.
  */
 json_t *describe_object(const ProtobufCMessage *m, bool all_fields);
-/** Adds one field to `to` in the same way, unless `to` already has a key of that name. */
-void describe_field(json_t *to, const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f,
+/** Converts one field in the same way, and adds it to `object` unless that key already exists. */
+void describe_field(json_t *object, const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f,
 		    bool all_fields);

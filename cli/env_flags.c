@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { ENV_FILE_MAX = 1 << 20 };
+enum { ENV_FILE_MAX_BYTES = 1 << 20 };
 
 int env_flag(const char *text, char **ret, struct sw_error *err)
 {
@@ -23,26 +23,27 @@ int env_flag(const char *text, char **ret, struct sw_error *err)
 /* A line with a name but no value is skipped unless that variable is set in our environment. */
 static int parse_line(const char *line, env_flag_fn on_variable, void *arg, struct sw_error *err)
 {
-	size_t n = strcspn(line, "=");
+	size_t name_len = strcspn(line, "=");
 
-	for (size_t i = 0; i < n; i++)
+	for (size_t i = 0; i < name_len; i++)
 		if (isspace((unsigned char)line[i]))
-			n = 0;
-	if (n == 0)
+			name_len = 0;
+	if (name_len == 0)
 		return sw_fail(err, SW_EINVAL, "\"%.60s\" is not of the form NAME=VALUE", line);
-	return line[n] == 0 && getenv(line) == NULL ? 0 : on_variable(arg, line, err);
+	return line[name_len] == 0 && getenv(line) == NULL ? 0 : on_variable(arg, line, err);
 }
 
 int env_flag_file(const char *path, env_flag_fn on_variable, void *arg, struct sw_error *err)
 {
 	sw_autofree char *text = NULL;
 	char *line, *next;
-	int rc = sw_read_file(path, ENV_FILE_MAX, &text, NULL, err);
+	int rc = sw_read_file(path, ENV_FILE_MAX_BYTES, &text, NULL, err);
 
 	if (rc != 0)
 		return rc;
+	/* Skip a UTF-8 byte order mark. */
 	line = strncmp(text, "\xef\xbb\xbf", 3) == 0 ? text + 3 : text;
-	for (size_t number = 1; rc == 0 && line != NULL; line = next, number++) {
+	for (size_t line_number = 1; rc == 0 && line != NULL; line = next, line_number++) {
 		next = strchr(line, '\n');
 		if (next != NULL)
 			*next++ = 0;
@@ -52,7 +53,7 @@ int env_flag_file(const char *path, env_flag_fn on_variable, void *arg, struct s
 		if (*line != 0 && *line != '#')
 			rc = parse_line(line, on_variable, arg, err);
 		if (rc != 0)
-			sw_wrap(err, "%s, line %zu", path, number);
+			sw_wrap(err, "%s, line %zu", path, line_number);
 	}
 	return rc;
 }

@@ -1,4 +1,4 @@
-/** Variables on the command line: --env and --env-file. */
+/** Environment variables given on the command line: --env and --env-file. */
 #pragma once
 
 #include "base/error.h"

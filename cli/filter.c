@@ -14,11 +14,12 @@
 
 enum { KEY_LIST_BYTES_MAX = 4096 };
 
-static bool key_equals(const char *field, const char *key, size_t n)
+/* Compares a field's name with a key, ignoring case and the key's dashes and dots. */
+static bool key_equals(const char *field, const char *key, size_t key_len)
 {
 	size_t k = 0;
 
-	for (size_t i = 0; i < n; i++) {
+	for (size_t i = 0; i < key_len; i++) {
 		if (key[i] == '-' || key[i] == '.')
 			continue;
 		if (field[k] == 0 || strncasecmp(&field[k++], &key[i], 1) != 0)
@@ -28,49 +29,50 @@ static bool key_equals(const char *field, const char *key, size_t n)
 }
 
 /* The keys "label" and "node.label" both refer to the row's LabelMap. */
-static bool key_selects_field(const char *field, const char *key, size_t n)
+static bool key_selects_field(const char *field, const char *key, size_t key_len)
 {
 	if (sw_streq(field, "LabelMap"))
-		return key_equals("label", key, n) || key_equals("nodelabel", key, n);
-	return key_equals(field, key, n);
+		return key_equals("label", key, key_len) || key_equals("nodelabel", key, key_len);
+	return key_equals(field, key, key_len);
 }
 
-static bool match_label(const json_t *labels, const char *want)
+static bool match_label(const json_t *labels, const char *pattern)
 {
-	size_t n = strcspn(want, "=");
-	sw_autofree char *key = sw_strndup(want, n);
+	size_t key_len = strcspn(pattern, "=");
+	sw_autofree char *key = sw_strndup(pattern, key_len);
 	const json_t *value = json_object_get(labels, key);
 
-	return value != NULL && (want[n] == 0 || sw_streq(json_string_value(value), want + n + 1));
+	return value != NULL &&
+	       (pattern[key_len] == 0 || sw_streq(json_string_value(value), pattern + key_len + 1));
 }
 
 static bool match_filter(const json_t *row, const char *filter)
 {
-	size_t n = strcspn(filter, "=");
-	const char *want = filter[n] == '=' ? filter + n + 1 : "", *field;
+	size_t key_len = strcspn(filter, "=");
+	const char *pattern = filter[key_len] == '=' ? filter + key_len + 1 : "", *field;
 	json_t *value = json_object_get(row, "FilterOnly");
 
 	if (value != NULL && match_filter(value, filter))
 		return true;
 	json_object_foreach ((json_t *)row, field, value) {
-		if (!key_selects_field(field, filter, n))
+		if (!key_selects_field(field, filter, key_len))
 			continue;
 		if (json_is_object(value))
-			return match_label(value, want);
+			return match_label(value, pattern);
 		if (json_is_array(value))
-			return strstr(json_string_value(json_array_get(value, 0)) ?: "", want) !=
+			return strstr(json_string_value(json_array_get(value, 0)) ?: "", pattern) !=
 			       NULL;
 		if (json_is_string(value))
-			return strncasecmp(json_string_value(value), want, strlen(want)) == 0;
+			return strncasecmp(json_string_value(value), pattern, strlen(pattern)) == 0;
 	}
 	return false;
 }
 
 static bool have_same_key(const char *a, const char *b)
 {
-	size_t n = strcspn(a, "=");
+	size_t key_len = strcspn(a, "=");
 
-	return n == strcspn(b, "=") && strncmp(a, b, n) == 0;
+	return key_len == strcspn(b, "=") && strncmp(a, b, key_len) == 0;
 }
 
 bool filter_match(const json_t *row, const char *const *filters, size_t n)
@@ -90,13 +92,13 @@ bool filter_match(const json_t *row, const char *const *filters, size_t n)
 
 bool filter_known(const json_t *row, const char *filter)
 {
-	size_t n = strcspn(filter, "=");
+	size_t key_len = strcspn(filter, "=");
 	const char *field;
 	json_t *value;
 
 	json_object_foreach ((json_t *)row, field, value) {
 		if (sw_streq(field, "FilterOnly") ? filter_known(value, filter)
-						  : key_selects_field(field, filter, n))
+						  : key_selects_field(field, filter, key_len))
 			return true;
 	}
 	return false;

@@ -9,8 +9,8 @@
 #include <stdbool.h>
 
 /**
- * Whether a row passes. A key is a field of the row, compared without regard to case or dashes
- * ("desired-state"); "label" and "node.label" search the row's LabelMap member for KEY or
+ * Whether a row matches the filters. A key is a field of the row, compared without regard to case
+ * or dashes ("desired-state"); "label" and "node.label" search the row's LabelMap member for KEY or
  * KEY=VALUE. Text matches by prefix.
  */
 bool filter_match(const json_t *row, const char *const *filters, size_t n);

@@ -28,22 +28,22 @@ static const struct {
 };
 
 /* Formats an option as "--name VALUE"; the caller frees. */
-static char *option_form(const struct cli_option *o)
+static char *format_option(const struct cli_option *o)
 {
 	return sw_asprintf("--%s%s%s", o->name, o->arg != NULL ? " " : "",
 			   o->arg != NULL ? o->arg : "");
 }
 
-/* The width of the widest option, or `width` if that is greater. */
-static size_t widest_option(const struct cli_option *o, size_t width)
+/* The width of the widest option, or `min_width` if that is greater. */
+static size_t max_option_width(const struct cli_option *o, size_t min_width)
 {
 	for (; o != NULL && o->name != NULL; o++) {
-		sw_autofree char *form = option_form(o);
+		sw_autofree char *text = format_option(o);
 
-		if (strlen(form) > width)
-			width = strlen(form);
+		if (strlen(text) > min_width)
+			min_width = strlen(text);
 	}
-	return width;
+	return min_width;
 }
 
 /* The option that follows `name` in alphabetical order, or NULL. */
@@ -57,15 +57,15 @@ static const struct cli_option *option_after(const struct cli_option *o, const c
 	return next;
 }
 
-static void help_options(const struct cli_option *all, size_t width, struct sw_buf *out)
+static void add_options_help(const struct cli_option *options, size_t width, struct sw_buf *out)
 {
-	for (const struct cli_option *o = option_after(all, ""); o != NULL;
-	     o = option_after(all, o->name)) {
-		sw_autofree char *form = option_form(o);
+	for (const struct cli_option *o = option_after(options, ""); o != NULL;
+	     o = option_after(options, o->name)) {
+		sw_autofree char *text = format_option(o);
 
 		sw_buf_addf(out, "  %c%c%s %-*s  %s\n", o->letter != 0 ? '-' : ' ',
 			    o->letter != 0 ? o->letter : ' ', o->letter != 0 ? "," : " ",
-			    (int)width, form, o->help);
+			    (int)width, text, o->help);
 	}
 }
 
@@ -82,14 +82,14 @@ static bool is_in_group(const struct command *c)
 
 void cli_help(const struct command *c, struct sw_buf *out)
 {
-	size_t width =
-		widest_option(cli_global_options, widest_option(c != NULL ? c->options : NULL, 0));
+	size_t width = max_option_width(cli_global_options,
+					max_option_width(c != NULL ? c->options : NULL, 0));
 
 	if (c != NULL) {
 		sw_buf_addf(out, "Usage: swarmctl %s %s\n\n%s\n\nOptions:\n", c->words, c->usage,
 			    c->summary);
-		help_options(c->options, width, out);
-		help_options(cli_global_options, width, out);
+		add_options_help(c->options, width, out);
+		add_options_help(cli_global_options, width, out);
 		return;
 	}
 	sw_buf_adds(out, "Usage: swarmctl [OPTIONS] COMMAND\n\nManagement Commands:\n");
@@ -100,7 +100,7 @@ void cli_help(const struct command *c, struct sw_buf *out)
 		if (!is_in_group(c))
 			sw_buf_addf(out, "  %-20s %s\n", c->words, c->summary);
 	sw_buf_adds(out, "\nOptions:\n");
-	help_options(cli_global_options, width, out);
+	add_options_help(cli_global_options, width, out);
 	sw_buf_adds(out, "\nExit status: 0 done (stack deploy: converged), 1 failed, "
 			 "2 bad command line,\n"
 			 "3 timed out, 4 no manager or agent answers, 5 update paused, 6 rolled "
@@ -159,16 +159,16 @@ static void complete_options(const struct cli_option *o, const char *prefix, str
 /*
  * Finds the word of `c` that completes the last argument. The earlier arguments must match exactly.
  */
-static bool next_word(const struct command *c, int argc, char **argv, char word[64])
+static bool complete_word(const struct command *c, int argc, char **argv, char word[64])
 {
 	const char *w = c->words;
 
 	for (int i = 0; i < argc; i++) {
 		size_t len = strcspn(w, " ");
-		bool last = i == argc - 1;
+		bool is_last = i == argc - 1;
 
 		if (len == 0 || len >= 64 || strncmp(w, argv[i], strlen(argv[i])) != 0 ||
-		    (!last && strlen(argv[i]) != len))
+		    (!is_last && strlen(argv[i]) != len))
 			return false;
 		memcpy(word, w, len);
 		word[len] = 0;
@@ -180,22 +180,22 @@ static bool next_word(const struct command *c, int argc, char **argv, char word[
 void cli_complete(int argc, char **argv, struct sw_buf *out)
 {
 	char word[64], previous[64] = "";
-	const char *last = argc > 0 ? argv[argc - 1] : "";
+	const char *last_arg = argc > 0 ? argv[argc - 1] : "";
 	const struct command *c;
-	int words;
+	int n_words;
 
 	if (argc == 0)
 		return;
-	c = cli_find_command(argc, argv, &words);
-	if (last[0] == '-' && c != NULL) {
-		const char *prefix = last + strspn(last, "-");
+	c = cli_find_command(argc, argv, &n_words);
+	if (last_arg[0] == '-' && c != NULL) {
+		const char *prefix = last_arg + strspn(last_arg, "-");
 
 		complete_options(c->options, prefix, out);
 		complete_options(cli_global_options, prefix, out);
 		return;
 	}
 	for (c = cli_commands; c->words != NULL; c++) {
-		if (!next_word(c, argc, argv, word) || sw_streq(word, previous))
+		if (!complete_word(c, argc, argv, word) || sw_streq(word, previous))
 			continue;
 		sw_buf_addf(out, "%s\n", word);
 		strcpy(previous, word);

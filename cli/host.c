@@ -28,7 +28,7 @@ int host_containers(struct cli *cli, const char *ref, Pb__ContainersReply **ret,
 			return rc;
 		for (size_t i = 0; i < page->n_containers; i++)
 			msg_add(&all->containers, &all->n_containers, page->containers[i]);
-		page->n_containers = 0;
+		page->n_containers = 0; /* `all` now owns them */
 		all->more = page->more;
 	}
 	if (all->n_containers > 1)
@@ -53,31 +53,32 @@ int host_image(struct cli *cli, const char *ref, json_t **ret, struct sw_error *
 int host_node(struct cli *cli, const char *ref, Pb__Node **ret, struct sw_error *err)
 {
 	Pb__InfoRequest req = PB__INFO_REQUEST__INIT;
-	sw_automsg Pb__InfoReply *self = NULL;
+	sw_automsg Pb__InfoReply *info = NULL;
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
 	if (rc == 0 && sw_streq(ref, "self"))
-		rc = client_call(c, METHOD_Info, &req.base, &self, err);
+		rc = client_call(c, METHOD_Info, &req.base, &info, err);
 	return rc != 0 ? rc
 		       : client_get(c, PB__KIND__KIND_NODE,
-				    self != NULL ? sw_id(self->node_id).s : ref, ret, err);
+				    info != NULL ? sw_id(info->node_id).s : ref, ret, err);
 }
 
-bool host_task_of(struct cli *cli, const char *word, uint64_t *ret)
+bool host_task_of(struct cli *cli, const char *ref, uint64_t *ret_task_id)
 {
 	sw_automsg Pb__ContainersReply *found = NULL;
-	const char *dot = strrchr(word, '.');
+	const char *dot = strrchr(ref, '.');
 	struct sw_error ignored;
 
 	/*
-	 * A container's name has two dots, and ends with the task's ID. SERVICE.NODE has only one.
+	 * A container's name has two dots and ends with the task's ID. Requiring two dots tells it
+	 * apart from SERVICE.NODE, which has only one.
 	 */
-	if (container_id_parse(word, ret) ||
-	    (dot != strchr(word, '.') && sw_id_parse(dot + 1, ret)))
+	if (container_id_parse(ref, ret_task_id) ||
+	    (dot != strchr(ref, '.') && sw_id_parse(dot + 1, ret_task_id)))
 		return true;
-	if (!container_is_short_id(word) || host_containers(cli, word, &found, &ignored) != 0)
+	if (!container_is_short_id(ref) || host_containers(cli, ref, &found, &ignored) != 0)
 		return false;
-	*ret = found->containers[0]->assignment->task->id;
+	*ret_task_id = found->containers[0]->assignment->task->id;
 	return true;
 }

@@ -14,7 +14,7 @@ int host_image(struct cli *cli, const char *ref, json_t **ret, struct sw_error *
 /** Like client_get for a node, but "self" refers to the local node. */
 int host_node(struct cli *cli, const char *ref, Pb__Node **ret, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Finds the task for a container ID or name. Returns false if the word is neither. A short ID must
- * belong to this host.
+ * Finds the task for a container ID or name. Returns false if `ref` is neither. A short ID is only
+ * recognized if its container is on this host.
  */
-bool host_task_of(struct cli *cli, const char *word, uint64_t *ret);
+bool host_task_of(struct cli *cli, const char *ref, uint64_t *ret_task_id);

@@ -1,4 +1,4 @@
-/** The host check that init and join run first. */
+/** The host check that `init` and `join` run first. */
 #pragma once
 
 #include "cli/command.h"

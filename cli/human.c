@@ -16,7 +16,7 @@ char *human_duration(int64_t seconds, char out[32])
 	enum { MINUTE = 60, HOUR = 3600, DAY = 24 * HOUR, WEEK = 7 * DAY, MONTH = 30 * DAY };
 	/* The first row whose limit exceeds the value gives the unit. */
 	static const struct {
-		int64_t below, unit;
+		int64_t limit, unit; /* in seconds */
 		const char *name;
 	} steps[] = {
 		{MINUTE, 1, "seconds"},
@@ -47,7 +47,7 @@ char *human_duration(int64_t seconds, char out[32])
 		}
 		seconds = 2 * DAY;
 	}
-	while (seconds >= steps[i].below)
+	while (seconds >= steps[i].limit)
 		i++;
 	snprintf(out, 32, "%" PRId64 " %s", seconds / steps[i].unit, steps[i].name);
 	return out;
@@ -61,16 +61,16 @@ char *human_ago(int64_t then_ms, int64_t now_ms, char out[48])
 	return out;
 }
 
-static char *format_scaled(uint64_t bytes, double step, const char *const *units, size_t n_units,
+static char *format_scaled(uint64_t bytes, double base, const char *const *units, size_t n_units,
 			   int precision, char out[32])
 {
 	double value = (double)bytes;
 	size_t i = 0;
 
-	for (; value >= step && i + 1 < n_units; i++)
-		value /= step;
+	for (; value >= base && i + 1 < n_units; i++)
+		value /= base;
 	snprintf(out, 32, "%.*g%s", precision, value, units[i]);
-	if (strchr(out, 'e') != NULL)
+	if (strchr(out, 'e') != NULL) /* avoid scientific notation */
 		snprintf(out, 32, "%.0f%s", value, units[i]);
 	return out;
 }
@@ -144,7 +144,7 @@ static bool parse_date(const char *text, int64_t *ret_seconds)
 		return true;
 	}
 	rest = strptime(rest, "%z", &t);
-	*ret_seconds = -t.tm_gmtoff; /* timegm resets it */
+	*ret_seconds = -t.tm_gmtoff; /* read first, because timegm resets tm_gmtoff */
 	*ret_seconds += timegm(&t);
 	return rest != NULL && *rest == 0;
 }

@@ -1,4 +1,4 @@
-/** Ages, sizes and names in Docker's format. */
+/** Human-readable times and sizes in Docker's format, and the natural ordering of names. */
 #pragma once
 
 #include <stddef.h>
@@ -23,8 +23,8 @@ char *human_memory(uint64_t bytes, char out[32]);
 /** Compares in natural order, so that service-2 comes before service-10. */
 int human_compare(const char *a, const char *b);
 /**
- * Reads "now", a duration before now (10m), seconds since 1970, or a date with an optional time and
- * zone. Without a zone, local time is assumed.
+ * Parses "now", a duration before now (10m), seconds since 1970, or a date with an optional time
+ * and zone. Without a zone, local time is assumed.
  */
 int human_time(const char *text, int64_t now_ms, int64_t *ret_ms,
 	       struct sw_error *err) SW_MUST_CHECK;

@@ -3,8 +3,11 @@
 
 #include "base/str.h"
 
-/* troff interprets backslashes, and a dot or quote at the beginning of a line. */
-static void add_text(struct sw_buf *out, const char *s)
+/*
+ * Escapes what troff would interpret: backslashes, hyphens, and a dot or quote at the beginning of
+ * a line.
+ */
+static void add_escaped(struct sw_buf *out, const char *s)
 {
 	if (*s == '.' || *s == '\'')
 		sw_buf_adds(out, "\\&");
@@ -25,12 +28,12 @@ static void add_options(struct sw_buf *out, const struct cli_option *o)
 		if (o->letter != 0)
 			sw_buf_addf(out, "\\fB\\-%c\\fR, ", o->letter);
 		sw_buf_adds(out, "\\fB\\-\\-");
-		add_text(out, o->name);
+		add_escaped(out, o->name);
 		sw_buf_adds(out, "\\fR");
 		if (o->arg != NULL)
 			sw_buf_addf(out, " \\fI%s\\fR", o->arg);
 		sw_buf_addc(out, '\n');
-		add_text(out, o->help);
+		add_escaped(out, o->help);
 		sw_buf_addc(out, '\n');
 	}
 }
@@ -47,11 +50,11 @@ void cli_manual(struct sw_buf *out)
 	sw_buf_adds(out, ".SH COMMANDS\n");
 	for (const struct command *c = cli_commands; c->words != NULL; c++) {
 		sw_buf_adds(out, ".SS swarmctl ");
-		add_text(out, c->words);
+		add_escaped(out, c->words);
 		sw_buf_addc(out, ' ');
-		add_text(out, c->usage);
+		add_escaped(out, c->usage);
 		sw_buf_addc(out, '\n');
-		add_text(out, c->summary);
+		add_escaped(out, c->summary);
 		sw_buf_adds(out, ".\n");
 		add_options(out, c->options);
 	}

@@ -1,4 +1,6 @@
-/* Finds the task that a word refers to: its ID, SERVICE.SLOT, or just SERVICE. */
+/*
+ * Finds the task that an argument refers to: a task ID, SERVICE.SLOT, SERVICE.NODE or just SERVICE.
+ */
 #include "cli/cmd.h"
 
 #include "base/id.h"
@@ -8,19 +10,20 @@
 #include "proto/msg.h"
 #include "proto/task_state.h"
 
-static bool has_service_prefix(const Pb__Service *s, const char *word, const char **ret_rest)
+/* Whether `ref` is SERVICE or SERVICE.SUFFIX for this service. */
+static bool has_service_prefix(const Pb__Service *s, const char *ref, const char **ret_suffix)
 {
-	const char *rest = sw_after(word, s->spec->name);
+	const char *rest = sw_after(ref, s->spec->name);
 
 	if (rest == NULL || (*rest != 0 && (*rest != '.' || rest[1] == 0)))
 		return false;
-	*ret_rest = *rest == '.' ? rest + 1 : rest;
+	*ret_suffix = *rest == '.' ? rest + 1 : rest;
 	return true;
 }
 
-/* The longest name is preferred: "shop.web" may be a service, and "shop" another. */
-static const Pb__Service *find_named_service(const struct objects *services, const char *word,
-					     const char **ret_rest)
+/* The longest matching name wins, because both "shop" and "shop.web" may be services. */
+static const Pb__Service *find_named_service(const struct objects *services, const char *ref,
+					     const char **ret_suffix)
 {
 	const Pb__Service *best = NULL;
 	const char *rest;
@@ -28,10 +31,10 @@ static const Pb__Service *find_named_service(const struct objects *services, con
 	for (size_t i = 0; i < services->n; i++) {
 		const Pb__Service *s = (const Pb__Service *)services->items[i];
 
-		if (has_service_prefix(s, word, &rest) &&
+		if (has_service_prefix(s, ref, &rest) &&
 		    (best == NULL || strlen(s->spec->name) > strlen(best->spec->name))) {
 			best = s;
-			*ret_rest = rest;
+			*ret_suffix = rest;
 		}
 	}
 	return best;
@@ -54,7 +57,7 @@ static bool matches_slot_or_node(const Pb__Task *t, const char *suffix, const st
  * Prefers a task whose actual and desired states are both running, then the lowest slot, then the
  * newest task.
  */
-static bool is_better(const Pb__Task *a, const Pb__Task *b)
+static bool is_preferred(const Pb__Task *a, const Pb__Task *b)
 {
 	bool a_running = a->state == PB__TASK_STATE__TASK_RUNNING && a->desired == a->state;
 	bool b_running = b->state == PB__TASK_STATE__TASK_RUNNING && b->desired == b->state;
@@ -79,7 +82,7 @@ static int find_in_service(struct cli *cli, const Pb__Service *s, const char *su
 		const Pb__Task *t = (const Pb__Task *)tasks.items[i];
 
 		if (t->node_id != 0 && matches_slot_or_node(t, suffix, &nodes) &&
-		    (best == NULL || is_better(t, best)))
+		    (best == NULL || is_preferred(t, best)))
 			best = t;
 	}
 	if (rc == 0 && best == NULL)
@@ -92,46 +95,46 @@ static int find_in_service(struct cli *cli, const Pb__Service *s, const char *su
 	return rc;
 }
 
-static int find_by_id(struct client *c, const char *word, Pb__TaskLocation *ret,
+static int find_by_id(struct client *c, const char *ref, Pb__TaskLocation *ret,
 		      struct sw_error *err)
 {
 	Pb__Task *t = NULL;
-	int rc = client_get(c, PB__KIND__KIND_TASK, word, &t, err);
+	int rc = client_get(c, PB__KIND__KIND_TASK, ref, &t, err);
 
 	if (rc == SW_ENOTFOUND)
 		return sw_fail(err, rc,
-			       "no such task: %s (expected an id, SERVICE.SLOT or SERVICE)", word);
+			       "no such task: %s (expected an id, SERVICE.SLOT or SERVICE)", ref);
 	if (rc != 0)
 		return rc;
 	ret->task_id = t->id;
 	ret->node_id = t->node_id;
 	if (t->node_id == 0)
-		rc = sw_fail(err, SW_EPRECOND, "task %s has no node yet: it is %s", word,
+		rc = sw_fail(err, SW_EPRECOND, "task %s has no node yet: it is %s", ref,
 			     task_state_of(t->state)->name);
 	msg_free(&t->base);
 	return rc;
 }
 
-int cmd_open_task(struct cli *cli, const char *word, Pb__TaskLocation *ret,
+int cmd_open_task(struct cli *cli, const char *ref, Pb__TaskLocation *ret,
 		  struct rpc_channel **ret_channel, uv_loop_t **ret_loop, struct sw_error *err)
 {
 	struct objects services = {0};
 	const Pb__Service *s;
 	struct client *c;
-	const char *rest = "";
-	uint64_t id;
+	const char *suffix = "";
+	uint64_t task_id;
 	int rc = cli_client(cli, &c, err);
 
 	if (rc == 0)
 		rc = cmd_list(cli, PB__KIND__KIND_SERVICE, &services, err);
 	if (rc != 0)
 		return rc;
-	s = find_named_service(&services, word, &rest);
-	if (host_task_of(cli, word, &id))
-		rc = find_by_id(c, sw_id(id).s, ret, err);
+	s = find_named_service(&services, ref, &suffix);
+	if (host_task_of(cli, ref, &task_id))
+		rc = find_by_id(c, sw_id(task_id).s, ret, err);
 	else
-		rc = s != NULL ? find_in_service(cli, s, rest, ret, err)
-			       : find_by_id(c, word, ret, err);
+		rc = s != NULL ? find_in_service(cli, s, suffix, ret, err)
+			       : find_by_id(c, ref, ret, err);
 	objects_fini(&services);
 	return rc != 0 ? rc : client_open(c, ret_channel, ret_loop, err);
 }

@@ -13,8 +13,8 @@ int operator_issue(struct client *c, const char *name, bool read_only, struct co
 	Pb__OperatorIssueRequest req = PB__OPERATOR_ISSUE_REQUEST__INIT;
 	sw_automsg Pb__OperatorIssueReply *reply = NULL;
 	sw_autofree char *csr = NULL;
-	struct context ctx = {0};
-	int rc = pki_new_request(&ctx.key, &csr, err);
+	struct context context = {0};
+	int rc = pki_new_request(&context.key, &csr, err);
 
 	if (rc != 0)
 		return rc;
@@ -28,13 +28,13 @@ int operator_issue(struct client *c, const char *name, bool read_only, struct co
 			     "upgrade them, run swarmctl operator rm %s, and try again",
 			     name);
 	if (rc != 0) {
-		context_fini(&ctx);
+		context_fini(&context);
 		return rc;
 	}
-	ctx.cert = sw_strndup((char *)reply->certificate.data, reply->certificate.len);
-	ctx.ca = sw_strndup((char *)reply->ca_cert.data, reply->ca_cert.len);
+	context.cert = sw_strndup((char *)reply->certificate.data, reply->certificate.len);
+	context.ca = sw_strndup((char *)reply->ca_cert.data, reply->ca_cert.len);
 	for (size_t i = 0; i < reply->n_addresses; i++)
-		ctx.addresses = sw_strv_add(ctx.addresses, reply->addresses[i]);
-	*ret = ctx;
+		context.addresses = sw_strv_add(context.addresses, reply->addresses[i]);
+	*ret = context;
 	return 0;
 }

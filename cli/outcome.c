@@ -10,7 +10,7 @@ enum {
 /*
  * Counts the completed tasks of the job's last run, including those that have since been deleted.
  */
-static struct outcome_tally count_job(const struct outcome *o, const Pb__Service *s)
+static struct outcome_tally count_job_tasks(const struct outcome *o, const Pb__Service *s)
 {
 	const Pb__JobRun *run = service_last_run(s);
 	struct outcome_tally tally = {.wanted = s->spec->replicas};
@@ -32,7 +32,7 @@ static struct outcome_tally count_job(const struct outcome *o, const Pb__Service
 	return tally;
 }
 
-static int64_t monitor_period(const struct outcome *o, const Pb__Service *s)
+static int64_t monitor_period_ms(const struct outcome *o, const Pb__Service *s)
 {
 	const Pb__UpdateConfig *c = s->spec->update;
 
@@ -58,7 +58,7 @@ static bool has_proved_stable(const struct outcome *o, const Pb__Service *s)
 
 	for (const Pb__Task *t; (t = omap_next(&it)) != NULL;)
 		if (t->service_id == s->id && t->revision_id == s->revision_id && is_up(t) &&
-		    o->began_ms - task_up_since(t) >= monitor_period(o, s))
+		    o->began_ms - task_up_since(t) >= monitor_period_ms(o, s))
 			return true;
 	return false;
 }
@@ -76,9 +76,9 @@ struct outcome_tally outcome_count(const struct outcome *o, const Pb__Service *s
 	bool rolling = service_is_rolling(s);
 
 	if (service_is_job(s))
-		return count_job(o, s);
+		return count_job_tasks(o, s);
 	tally.wanted = s->spec->replicas;
-	monitor_ms = has_proved_stable(o, s) ? 0 : monitor_period(o, s);
+	monitor_ms = has_proved_stable(o, s) ? 0 : monitor_period_ms(o, s);
 	for (const Pb__Task *t; (t = omap_next(&it)) != NULL;) {
 		if (t->service_id != s->id)
 			continue;
@@ -145,7 +145,7 @@ static bool has_given_up(const struct outcome *o, const Pb__Service *s)
 const Pb__Task *outcome_crashing_task(const struct outcome *o, const Pb__Service *s)
 {
 	struct omap_iter it = omap_begin(&o->tasks);
-	int64_t monitor_ms = monitor_period(o, s);
+	int64_t monitor_ms = monitor_period_ms(o, s);
 
 	if (service_is_job(s) || monitor_ms == 0)
 		return NULL;

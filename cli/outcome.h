@@ -9,24 +9,28 @@
 #include "proto/service_state.h"
 #include "proto/types.pb-c.h"
 
+/** The latest known state of the services that are being watched. */
 struct outcome {
 	struct omap services, tasks; /* (id, 0) -> message */
 	/* The current time and the time when the watch began, both on the managers' clock. */
 	int64_t now_ms, began_ms;
 	int64_t monitor_ms; /* overrides the services' monitor time; ignored if negative */
-	/* the user requested a rollback, so a completed one counts as success */
+	/* The user requested a rollback, so a completed one counts as success. */
 	bool rollback;
 };
 
+/** Task counts of one service. */
 struct outcome_tally {
-	uint64_t running, wanted;
-	uint64_t ready; /* number of tasks that are reachable and have been up for long enough */
+	uint64_t running; /* for a job, the number of completed tasks */
+	uint64_t wanted;
+	uint64_t ready;          /* reachable, and either healthy or up for the monitor time */
 	const Pb__Task *failing; /* the newest task that failed, or is waiting for a known reason */
 };
 
 struct outcome_tally outcome_count(const struct outcome *o, const Pb__Service *s);
 bool outcome_converged(const struct outcome *o, const Pb__Service *s);
 bool outcome_failed(const struct outcome *o, const Pb__Service *s);
+/** Whether the update was rolled back, although the user did not request that. */
 bool outcome_rolled_back(const struct outcome *o, const Pb__Service *s);
 /** Returns a task that is in a crash loop, or NULL. */
 const Pb__Task *outcome_crashing_task(const struct outcome *o, const Pb__Service *s);

@@ -10,7 +10,7 @@
 
 #include <stdio.h>
 
-enum { MAX_OUTPUT = 256 << 20, SHORT_ID_LEN = 12, MAX_FILTERS = 64 };
+enum { MAX_OUTPUT_BYTES = 256 << 20, SHORT_ID_LEN = 12, MAX_FILTERS = 64 };
 
 char *cmd_id(const struct cli *cli, uint64_t id, char out[16])
 {
@@ -33,7 +33,7 @@ int cmd_call(struct cli *cli, enum cli_method m, const ProtobufCMessage *req, vo
 	return rc != 0 ? rc : client_call(c, m, req, ret, err);
 }
 
-static int unknown_filter(const json_t *row, const char *filter, struct sw_error *err)
+static int fail_unknown_filter(const json_t *row, const char *filter, struct sw_error *err)
 {
 	sw_autofree char *keys = filter_keys(row);
 
@@ -52,7 +52,7 @@ static int filter_rows(struct cli *cli, json_t *rows, struct sw_error *err)
 		if (strchr(f, '=') == NULL)
 			return sw_fail(err, SW_EINVAL, "filter \"%s\": expected KEY=VALUE", f);
 		if (json_array_size(rows) > 0 && !filter_known(json_array_get(rows, 0), f))
-			return unknown_filter(json_array_get(rows, 0), f, err);
+			return fail_unknown_filter(json_array_get(rows, 0), f, err);
 		filters[n++] = f;
 	}
 	for (size_t i = json_array_size(rows); i-- > 0;)
@@ -64,12 +64,13 @@ static int filter_rows(struct cli *cli, json_t *rows, struct sw_error *err)
 int cmd_print_rows(struct cli *cli, json_t *rows, const char *columns, const char *const *headers,
 		   struct sw_error *err)
 {
-	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(MAX_OUTPUT);
+	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(MAX_OUTPUT_BYTES);
 	const char *format = cli_get(cli, "format");
 	json_t *row;
 	size_t i;
 	int rc = filter_rows(cli, rows, err);
 
+	/* These members exist only for filtering. */
 	json_array_foreach (rows, i, row) {
 		json_object_del(row, "LabelMap");
 		json_object_del(row, "FilterOnly");
@@ -91,6 +92,7 @@ int cmd_for_each_arg(struct cli *cli, cmd_step *step, void *ctx, struct sw_error
 		struct sw_error step_err;
 		int step_rc = step(cli, i, ctx, &step_err);
 
+		/* Print the previous error before replacing it. The caller prints the last one. */
 		if (step_rc != 0 && rc != 0)
 			cli_print_error(cli, err);
 		if (step_rc != 0) {
@@ -123,31 +125,31 @@ bool cmd_has_template(const struct cli *cli)
 	return format != NULL && !sw_streq(format, "json");
 }
 
-int cmd_print_inspected(struct cli *cli, const json_t *all, struct sw_error *err)
+int cmd_print_inspected(struct cli *cli, const json_t *objects, struct sw_error *err)
 {
-	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(MAX_OUTPUT);
+	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(MAX_OUTPUT_BYTES);
 	int rc = 0;
 
 	if (!cmd_has_template(cli)) {
-		json_dumpf(all, stdout, JSON_INDENT(4) | JSON_REAL_PRECISION(15));
+		json_dumpf(objects, stdout, JSON_INDENT(4) | JSON_REAL_PRECISION(15));
 		putchar('\n');
-	} else if ((rc = table_print(all, cli_get(cli, "format"), "", NULL, &out, err)) == 0) {
+	} else if ((rc = table_print(objects, cli_get(cli, "format"), "", NULL, &out, err)) == 0) {
 		fputs(sw_buf_str(&out), stdout);
 	}
 	return rc;
 }
 
-int cmd_list_of(struct cli *cli, Pb__Kind kind, uint64_t stack, uint64_t service, uint64_t node,
-		struct objects *ret, struct sw_error *err)
+int cmd_list_of(struct cli *cli, Pb__Kind kind, uint64_t stack_id, uint64_t service_id,
+		uint64_t node_id, struct objects *ret, struct sw_error *err)
 {
 	Pb__ListRequest req = PB__LIST_REQUEST__INIT;
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
 	req.kind = kind;
-	req.stack_id = stack;
-	req.service_id = service;
-	req.node_id = node;
+	req.stack_id = stack_id;
+	req.service_id = service_id;
+	req.node_id = node_id;
 	return rc != 0 ? rc : client_list(c, &req, ret, err);
 }
 
@@ -156,7 +158,7 @@ int cmd_list(struct cli *cli, Pb__Kind kind, struct objects *ret, struct sw_erro
 	return cmd_list_of(cli, kind, 0, 0, 0, ret, err);
 }
 
-/* Every object begins with its id (proto/types.proto). */
+/* Every kind of object begins with its ID (proto/types.proto), so one cast serves for all. */
 static uint64_t id_of(const ProtobufCMessage *m)
 {
 	return ((const Pb__Node *)m)->id;
@@ -192,25 +194,25 @@ char *cmd_ports(Pb__PortConfig *const *ports, size_t n, const Pb__Task *t)
 	struct sw_buf b = SW_BUF_INIT(1 << 16);
 
 	for (size_t i = 0; i < n; i++) {
-		bool host = ports[i]->mode == PB__PUBLISH_MODE__PUBLISH_HOST;
+		bool is_host_mode = ports[i]->mode == PB__PUBLISH_MODE__PUBLISH_HOST;
 		const char *proto = (unsigned)ports[i]->protocol < SW_COUNT(protocols)
 					    ? protocols[ports[i]->protocol]
 					    : "?";
 
-		if (host != (t != NULL))
+		if (is_host_mode != (t != NULL))
 			continue;
 		sw_buf_addf(&b, "%s%s:%u->%u/%s", b.len > 0 ? ", " : "",
 			    !sw_is_empty(ports[i]->host_ip)     ? ports[i]->host_ip
 			    : !sw_is_empty(ports[i]->interface) ? ports[i]->interface
 							    : "*",
-			    host ? task_host_port(t, ports[i], i) : ports[i]->published, ports[i]->target,
-			    proto);
+			    is_host_mode ? task_host_port(t, ports[i], i) : ports[i]->published,
+			    ports[i]->target, proto);
 	}
 	return sw_buf_take(&b);
 }
 
 /* Counts a job's tasks that are in progress. */
-static uint64_t count_live(const Pb__Service *s, const struct objects *tasks)
+static uint64_t count_live_tasks(const Pb__Service *s, const struct objects *tasks)
 {
 	uint64_t n = 0;
 
@@ -223,28 +225,28 @@ static uint64_t count_live(const Pb__Service *s, const struct objects *tasks)
 }
 
 void cmd_count_tasks(const Pb__Service *s, const struct objects *tasks, uint64_t *ret_running,
-		     uint64_t *ret_wanted)
+		     uint64_t *ret_desired)
 {
-	uint64_t running = 0, live = 0;
+	uint64_t running = 0, desired = 0;
 
 	for (size_t i = 0; i < tasks->n; i++) {
 		const Pb__Task *t = (const Pb__Task *)tasks->items[i];
 
 		if (t->service_id != s->id || t->desired > PB__TASK_STATE__TASK_RUNNING)
 			continue;
-		live++;
+		desired++;
 		running += t->state == PB__TASK_STATE__TASK_RUNNING && !t->down;
 	}
 	*ret_running = running;
 	switch (s->spec->mode) {
 	case PB__SERVICE_MODE__REPLICATED:
-		*ret_wanted = s->spec->replicas;
+		*ret_desired = s->spec->replicas;
 		return;
 	case PB__SERVICE_MODE__GLOBAL:
-		*ret_wanted = live;
+		*ret_desired = desired;
 		return;
 	default:
-		*ret_wanted = count_live(s, tasks);
+		*ret_desired = count_live_tasks(s, tasks);
 	}
 }
 
@@ -254,7 +256,7 @@ bool cmd_count_completed(const Pb__Service *s, const struct objects *tasks, uint
 	const Pb__JobRun *run = s->job != NULL && s->job->n_history > 0
 					? s->job->history[s->job->n_history - 1]
 					: NULL;
-	uint64_t done = run != NULL ? run->trimmed : 0, run_tasks = 0;
+	uint64_t completed = run != NULL ? run->trimmed : 0, run_tasks = 0;
 
 	if (s->spec->mode != PB__SERVICE_MODE__REPLICATED_JOB &&
 	    s->spec->mode != PB__SERVICE_MODE__GLOBAL_JOB)
@@ -264,20 +266,20 @@ bool cmd_count_completed(const Pb__Service *s, const struct objects *tasks, uint
 
 		if (run == NULL || t->service_id != s->id || t->run != run->run)
 			continue;
-		done += t->state == PB__TASK_STATE__TASK_COMPLETE;
+		completed += t->state == PB__TASK_STATE__TASK_COMPLETE;
 		run_tasks += t->state == PB__TASK_STATE__TASK_COMPLETE || task_is_live(t);
 	}
-	*ret_completed = done;
+	*ret_completed = completed;
 	*ret_total = s->spec->mode == PB__SERVICE_MODE__GLOBAL_JOB ? run_tasks : s->spec->replicas;
 	return true;
 }
 
 char *cmd_generate_name(const char *image)
 {
-	const char *slash = strrchr(image, '/'), *last = slash != NULL ? slash + 1 : image;
-	size_t n = strcspn(last, ":@");
-	char *name =
-		sw_asprintf("%.*s_%.6s", n < 40 ? (int)n : 40, last, sw_id(sw_rand_seed()).s + 7);
+	const char *slash = strrchr(image, '/'), *base = slash != NULL ? slash + 1 : image;
+	size_t len = strcspn(base, ":@");
+	char *name = sw_asprintf("%.*s_%.6s", len < 40 ? (int)len : 40, base,
+				 sw_id(sw_rand_seed()).s + 7);
 
 	for (char *c = name; *c != 0; c++)
 		if (*c == '.')

@@ -17,12 +17,12 @@ typedef int cmd_step(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
 int cmd_for_each_arg(struct cli *cli, cmd_step *step, void *ctx,
 		     struct sw_error *err) SW_MUST_CHECK;
 /**
- * Like cmd_for_each_arg, in two rounds: `begin` for all arguments, then `await`, so that the
+ * Like cmd_for_each_arg, but in two rounds: `begin` for all arguments, then `await`, so that the
  * changes proceed in parallel.
  */
 int cmd_begin_and_await_each(struct cli *cli, cmd_step *begin, cmd_step *await, void *ctx,
 			     struct sw_error *err) SW_MUST_CHECK;
-/** The ID as printed: 12 digits unless --no-trunc is given. */
+/** Formats an ID for display: its first 12 characters, unless --no-trunc is given. */
 char *cmd_id(const struct cli *cli, uint64_t id, char out[16]);
 /**
  * Like cmd_id, but --quiet also disables truncation. This is how Docker prints the IDs of nodes,
@@ -38,16 +38,16 @@ int cmd_call(struct cli *cli, enum cli_method m, const ProtobufCMessage *req, vo
  */
 int cmd_print_rows(struct cli *cli, json_t *rows, const char *columns, const char *const *headers,
 		   struct sw_error *err) SW_MUST_CHECK;
-/** Whether --format is a template, not "json" or absent. */
+/** Whether --format is given and is a template rather than "json". */
 bool cmd_has_template(const struct cli *cli);
 /** Prints objects for `inspect`: as JSON, or according to --format. */
-int cmd_print_inspected(struct cli *cli, const json_t *all, struct sw_error *err) SW_MUST_CHECK;
-/** All objects of a kind. */
+int cmd_print_inspected(struct cli *cli, const json_t *objects, struct sw_error *err) SW_MUST_CHECK;
+/** Fetches all objects of a kind. */
 int cmd_list(struct cli *cli, Pb__Kind kind, struct objects *ret,
 	     struct sw_error *err) SW_MUST_CHECK;
 /** Like cmd_list, but limited to a stack, service or node (0 = any). */
-int cmd_list_of(struct cli *cli, Pb__Kind kind, uint64_t stack, uint64_t service, uint64_t node,
-		struct objects *ret, struct sw_error *err) SW_MUST_CHECK;
+int cmd_list_of(struct cli *cli, Pb__Kind kind, uint64_t stack_id, uint64_t service_id,
+		uint64_t node_id, struct objects *ret, struct sw_error *err) SW_MUST_CHECK;
 /** The object with this ID in a list sorted by ID, or NULL. */
 void *cmd_find(const struct objects *list, uint64_t id);
 /** Converts labels to a JSON object. */
@@ -59,7 +59,7 @@ json_t *cmd_labels(Pb__KeyValue *const *kv, size_t n);
 char *cmd_ports(Pb__PortConfig *const *ports, size_t n, const Pb__Task *t);
 /** Counts a service's running and desired tasks. */
 void cmd_count_tasks(const Pb__Service *s, const struct objects *tasks, uint64_t *ret_running,
-		     uint64_t *ret_wanted);
+		     uint64_t *ret_desired);
 /**
  * Counts the completed and desired tasks of a job's last run. Returns false if the service is not a
  * job.
@@ -67,19 +67,19 @@ void cmd_count_tasks(const Pb__Service *s, const struct objects *tasks, uint64_t
 bool cmd_count_completed(const Pb__Service *s, const struct objects *tasks, uint64_t *ret_completed,
 			 uint64_t *ret_total);
 /**
- * Finds the task that a word refers to: an ID or ID prefix, SERVICE.SLOT, SERVICE.NODE for a global
+ * Finds the task that `ref` refers to: an ID or ID prefix, SERVICE.SLOT, SERVICE.NODE for a global
  * service, or just SERVICE (its first running task). If a slot has several tasks, the one that
  * should be running is preferred. Also returns a channel for calls to the task, and the channel's
  * loop (see client_open).
  */
-int cmd_open_task(struct cli *cli, const char *word, struct Pb__TaskLocation *ret,
+int cmd_open_task(struct cli *cli, const char *ref, struct Pb__TaskLocation *ret,
 		  struct rpc_channel **ret_channel, uv_loop_t **ret_loop,
 		  struct sw_error *err) SW_MUST_CHECK;
-/** Prints tasks for `ps`. */
+/** Prints tasks for `service ps`, `stack ps` and `node ps`. */
 int cmd_print_tasks(struct cli *cli, const struct objects *tasks,
 		    struct sw_error *err) SW_MUST_CHECK;
 /** Sorts the services by name, and prints them as `service ls` does. */
 int cmd_print_services(struct cli *cli, const struct objects *services,
 		       struct sw_error *err) SW_MUST_CHECK;
-/** A name made from the image's name and random characters. The caller frees. */
+/** Generates a name from the image's name and a random suffix. The caller frees it. */
 char *cmd_generate_name(const char *image);

@@ -1,4 +1,4 @@
-/* Finds the command in a command line and reads its options. */
+/* Finds the command in a command line and parses its options. */
 #include "cli/command.h"
 
 #include "base/mem.h"
@@ -29,38 +29,41 @@ int cli_match_words(const char *words, int argc, char **argv)
 	return n;
 }
 
-const struct command *cli_find_command(int argc, char **argv, int *ret_words)
+const struct command *cli_find_command(int argc, char **argv, int *ret_n_words)
 {
 	const struct command *best = NULL;
 
-	*ret_words = 0;
+	*ret_n_words = 0;
 	for (const struct command *c = cli_commands; c->words != NULL; c++) {
 		int n = cli_match_words(c->words, argc, argv);
 
-		if (n > *ret_words) {
+		if (n > *ret_n_words) {
 			best = c;
-			*ret_words = n;
+			*ret_n_words = n;
 		}
 	}
 	return best;
 }
 
+/* Finds an option by its letter or, if `letter` is 0, by its name. */
 static const struct cli_option *find_option_in(const struct cli_option *o, const char *name,
-					       size_t n, char letter)
+					       size_t name_len, char letter)
 {
 	for (; o != NULL && o->name != NULL; o++)
-		if (letter != 0 ? o->letter == letter
-				: strlen(o->name) == n && strncmp(o->name, name, n) == 0)
+		if (letter != 0
+			    ? o->letter == letter
+			    : strlen(o->name) == name_len && strncmp(o->name, name, name_len) == 0)
 			return o;
 	return NULL;
 }
 
-static const struct cli_option *find_option(const struct command *c, const char *name, size_t n,
-					    char letter)
+static const struct cli_option *find_option(const struct command *c, const char *name,
+					    size_t name_len, char letter)
 {
-	const struct cli_option *o = c != NULL ? find_option_in(c->options, name, n, letter) : NULL;
+	const struct cli_option *o =
+		c != NULL ? find_option_in(c->options, name, name_len, letter) : NULL;
 
-	return o != NULL ? o : find_option_in(cli_global_options, name, n, letter);
+	return o != NULL ? o : find_option_in(cli_global_options, name, name_len, letter);
 }
 
 static void add_value(struct cli *cli, const char *name, const char *value)
@@ -74,7 +77,7 @@ static bool is_bool(const char *s)
 	return sw_streq(s, "true") || sw_streq(s, "false");
 }
 
-static int unknown_option(const struct command *c, char *takes_option, struct sw_error *err)
+static int fail_unknown_option(const struct command *c, char *takes_option, struct sw_error *err)
 {
 	sw_autofree char *option = takes_option;
 	const char *advice = synonyms_advise_option(c != NULL ? c->words : "", option);
@@ -83,17 +86,17 @@ static int unknown_option(const struct command *c, char *takes_option, struct sw
 			      : sw_fail(err, SW_EINVAL, "unknown option: %s", option);
 }
 
-/* Accepts --name, --name=value and --name value. */
+/* Parses argv[*i] as --name, --name=value or --name value. In the last form, advances *i. */
 static int parse_long_option(struct cli *cli, const struct command *c, int argc, char **argv,
 			     int *i, struct sw_error *err)
 {
 	const char *name = argv[*i] + 2;
-	size_t n = strcspn(name, "=");
-	const struct cli_option *o = find_option(c, name, n, 0);
-	const char *value = name[n] == '=' ? name + n + 1 : NULL;
+	size_t name_len = strcspn(name, "=");
+	const struct cli_option *o = find_option(c, name, name_len, 0);
+	const char *value = name[name_len] == '=' ? name + name_len + 1 : NULL;
 
 	if (o == NULL)
-		return unknown_option(c, sw_asprintf("--%.*s", (int)n, name), err);
+		return fail_unknown_option(c, sw_asprintf("--%.*s", (int)name_len, name), err);
 	if (o->arg == NULL) {
 		if (value != NULL && !is_bool(value))
 			return sw_fail(err, SW_EINVAL, "--%s takes true or false, not \"%s\"",
@@ -117,7 +120,7 @@ static int parse_short_options(struct cli *cli, const struct command *c, int arg
 		const struct cli_option *o = find_option(c, NULL, 0, *p);
 
 		if (o == NULL)
-			return unknown_option(c, sw_asprintf("-%c", *p), err);
+			return fail_unknown_option(c, sw_asprintf("-%c", *p), err);
 		if (o->arg == NULL && p[1] == '=' && is_bool(p + 2)) {
 			add_value(cli, o->name, p + 2);
 			return 0;
@@ -138,9 +141,9 @@ static int parse_short_options(struct cli *cli, const struct command *c, int arg
 }
 
 /* The wording of these messages matches Docker's. */
-static int wrong_argument_count(const struct command *c, struct sw_error *err)
+static int fail_argument_count(const struct command *c, struct sw_error *err)
 {
-	const char *limit = c->min_args == c->max_args ? "exactly" : "at least";
+	const char *qualifier = c->min_args == c->max_args ? "exactly" : "at least";
 
 	if (c->max_args == 0)
 		return sw_fail(err, SW_EINVAL, "\"swarmctl %s\" accepts no arguments", c->words);
@@ -148,7 +151,7 @@ static int wrong_argument_count(const struct command *c, struct sw_error *err)
 		return sw_fail(err, SW_EINVAL, "\"swarmctl %s\" requires %zu to %zu arguments",
 			       c->words, c->min_args, c->max_args);
 	return sw_fail(err, SW_EINVAL, "\"swarmctl %s\" requires %s %zu argument%s", c->words,
-		       limit, c->min_args, c->min_args == 1 ? "" : "s");
+		       qualifier, c->min_args, c->min_args == 1 ? "" : "s");
 }
 
 int cli_parse(struct cli *cli, const struct command *c, int argc, char **argv, struct sw_error *err)
@@ -177,7 +180,7 @@ int cli_parse(struct cli *cli, const struct command *c, int argc, char **argv, s
 	if (c == NULL || cli_flag(cli, "help"))
 		return 0;
 	if (cli->n_args < c->min_args || cli->n_args > c->max_args)
-		return wrong_argument_count(c, err);
+		return fail_argument_count(c, err);
 	return 0;
 }
 

@@ -8,7 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { MAX_PASSPHRASE = 4096 };
+enum { MAX_PASSPHRASE_BYTES = 4096 };
 
 void passphrase_free(char *passphrase)
 {
@@ -32,8 +32,8 @@ static int prompt_passphrase(bool confirm, char **ret, struct sw_error *err)
 
 static int read_first_line(const char *path, char **ret, struct sw_error *err)
 {
-	int rc = sw_read_file(sw_streq(path, "-") ? "/dev/stdin" : path, MAX_PASSPHRASE, ret, NULL,
-			      err);
+	int rc = sw_read_file(sw_streq(path, "-") ? "/dev/stdin" : path, MAX_PASSPHRASE_BYTES, ret,
+			      NULL, err);
 
 	if (rc != 0)
 		return rc;
@@ -47,9 +47,8 @@ int passphrase_read(struct cli *cli, bool confirm, char **ret, struct sw_error *
 	char *passphrase = NULL;
 	int rc;
 
-	if (path == NULL && !isatty(0))
-		return sw_fail(err, SW_EINVAL,
-			       "no terminal to ask for the passphrase on: use --passphrase-file");
+	if (path == NULL && !isatty(STDIN_FILENO))
+		return sw_fail(err, SW_EINVAL, "no terminal to prompt on: use --passphrase-file");
 	rc = path != NULL ? read_first_line(path, &passphrase, err)
 			  : prompt_passphrase(confirm, &passphrase, err);
 	if (rc != 0)

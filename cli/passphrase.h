@@ -1,4 +1,4 @@
-/** The passphrase of a backup. */
+/** Obtains the passphrase of a backup from the user. */
 #pragma once
 
 #include "cli/command.h"

@@ -10,7 +10,8 @@
 
 enum { VALUE_COLUMN = 22 };
 
-enum form {
+/* How a line's value is printed. */
+enum format {
 	PLAIN,
 	HEADING, /* the title of the indented lines that follow */
 	CAPITALIZED,
@@ -26,14 +27,14 @@ enum form {
  * line without a value is omitted.
  */
 struct line {
-	const char *label, *json;
-	enum form form;
+	const char *label, *path;
+	enum format format;
 };
 
 #define TASK      "Spec.TaskTemplate."
 #define CONTAINER TASK "ContainerSpec."
 
-static const struct line service[] = {
+static const struct line service_lines[] = {
 	{"ID", "ID"},
 	{"Name", "Spec.Name"},
 	{"Labels", "Spec.Labels"},
@@ -95,7 +96,7 @@ static const struct line service[] = {
 	{0},
 };
 
-static const struct line node[] = {
+static const struct line node_lines[] = {
 	{"ID", "ID"},
 	{"Labels", "Spec.Labels"},
 	{"Hostname", "Description.Hostname"},
@@ -121,7 +122,7 @@ static const struct line node[] = {
 	{0},
 };
 
-static const struct line secret_or_config[] = {
+static const struct line secret_or_config_lines[] = {
 	{"ID", "ID"},
 	{"Name", "Spec.Name"},
 	{"Labels", "Spec.Labels"},
@@ -131,16 +132,19 @@ static const struct line secret_or_config[] = {
 	{0},
 };
 
-/* Appends to the current line, with a space before each word. */
-static void print_words(const char *name, const json_t *value, struct sw_buf *out)
+/*
+ * Appends each scalar in `value` to the current line, as " VALUE" or " NAME=VALUE". File modes are
+ * printed in octal.
+ */
+static void print_inline(const char *name, const json_t *value, struct sw_buf *out)
 {
 	const char *key;
 	json_t *member;
 
 	for (size_t i = 0; i < json_array_size(value); i++)
-		print_words(name, json_array_get(value, i), out);
+		print_inline(name, json_array_get(value, i), out);
 	json_object_foreach ((json_t *)value, key, member) {
-		print_words(key, member, out);
+		print_inline(key, member, out);
 	}
 	if (json_is_array(value) || json_is_object(value))
 		return;
@@ -152,7 +156,7 @@ static void print_words(const char *name, const json_t *value, struct sw_buf *ou
 		sw_buf_adds(out, json_string_value(value) ?: json_is_true(value) ? "Yes" : "No");
 }
 
-/* Prints each label, or each object of a list, on its own line. */
+/* Prints each element of an array, or each member of an object, on its own line. */
 static void print_entries(const json_t *value, struct sw_buf *out)
 {
 	const char *key;
@@ -160,67 +164,67 @@ static void print_entries(const json_t *value, struct sw_buf *out)
 
 	for (size_t i = 0; i < json_array_size(value); i++) {
 		sw_buf_adds(out, "\n -");
-		print_words("", json_array_get(value, i), out);
+		print_inline("", json_array_get(value, i), out);
 	}
 	json_object_foreach ((json_t *)value, key, member) {
 		sw_buf_adds(out, "\n -");
-		print_words(key, member, out);
+		print_inline(key, member, out);
 	}
 }
 
-static void print_value(enum form form, const json_t *value, struct sw_buf *out)
+static void print_value(enum format format, const json_t *value, struct sw_buf *out)
 {
 	char text[40];
 
-	if (form == DURATION) {
+	if (format == DURATION) {
 		unit_duration_text(json_integer_value(value), text);
 		sw_buf_addf(out, " %s", text);
-	} else if (form == BYTES) {
+	} else if (format == BYTES) {
 		sw_buf_addf(out, " %s", human_memory((uint64_t)json_integer_value(value), text));
-	} else if (form == CPUS || json_is_real(value)) {
-		sw_buf_addf(out, " %g", json_number_value(value) / (form == CPUS ? 1e9 : 1));
-	} else if (form == CAPITALIZED && json_string_length(value) > 0) {
+	} else if (format == CPUS || json_is_real(value)) {
+		sw_buf_addf(out, " %g", json_number_value(value) / (format == CPUS ? 1e9 : 1));
+	} else if (format == CAPITALIZED && json_string_length(value) > 0) {
 		sw_buf_addf(out, " %c%s", toupper(*json_string_value(value)),
 			    json_string_value(value) + 1);
-	} else if (form == CHOICE) {
+	} else if (format == CHOICE) {
 		sw_buf_addf(out, " %s", json_object_iter_key(json_object_iter((json_t *)value)));
 	} else {
-		print_words("", value, out);
+		print_inline("", value, out);
 	}
 }
 
 static void print_line(const struct line *line, const json_t *value, struct sw_buf *out)
 {
 	sw_autofree char *label = sw_asprintf("%s:", line->label), *data = NULL;
-	size_t n = 0;
+	size_t data_len = 0;
 
-	if (line->form == HEADING) {
+	if (line->format == HEADING) {
 		sw_buf_adds(out, label);
-	} else if (line->form == BASE64) {
-		data = sw_unbase64(json_string_value(value), &n);
+	} else if (line->format == BASE64) {
+		data = sw_unbase64(json_string_value(value), &data_len);
 		sw_buf_addf(out, "%s\n", label);
-		sw_buf_add(out, data, n);
-	} else if (line->form == PLAIN &&
+		sw_buf_add(out, data, data_len);
+	} else if (line->format == PLAIN &&
 		   (json_is_object(value) || json_is_object(json_array_get(value, 0)))) {
 		sw_buf_adds(out, label);
 		print_entries(value, out);
 	} else {
 		sw_buf_addf(out, "%-*s", VALUE_COLUMN, label);
-		print_value(line->form, value, out);
+		print_value(line->format, value, out);
 	}
 	sw_buf_addc(out, '\n');
 }
 
 void pretty_print(const char *type, const json_t *object, struct sw_buf *out)
 {
-	for (const struct line *line = sw_streq(type, "service") ? service
-				       : sw_streq(type, "node")  ? node
-								 : secret_or_config;
+	for (const struct line *line = sw_streq(type, "service") ? service_lines
+				       : sw_streq(type, "node")  ? node_lines
+								 : secret_or_config_lines;
 	     line->label != NULL; line++) {
-		const json_t *value = map_get(object, line->json);
+		const json_t *value = map_get(object, line->path);
 
 		if (json_is_number(value) || json_is_boolean(value) ||
-		    map_is_set(object, line->json))
+		    map_is_set(object, line->path))
 			print_line(line, value, out);
 	}
 }

@@ -1,4 +1,6 @@
-/** `inspect --pretty`: formats an object in Docker's JSON as human-readable, indented lines. */
+/**
+ * `inspect --pretty`: formats an object, given as Docker's JSON, as human-readable, indented lines.
+ */
 #pragma once
 
 #include "base/buf.h"

@@ -11,11 +11,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { HUB_KEYS = 3 };
+enum { N_HUB_KEYS = 3 };
 
-/* Docker Hub has several names; docker login uses the first. */
-static const char *const docker_hub_keys[HUB_KEYS] = {"https://index.docker.io/v1/", "docker.io",
-						      "index.docker.io"};
+/* The keys under which config.json may list Docker Hub. `docker login` uses the first. */
+static const char *const docker_hub_keys[N_HUB_KEYS] = {"https://index.docker.io/v1/", "docker.io",
+							"index.docker.io"};
 
 static char *config_path(void)
 {
@@ -36,7 +36,9 @@ static const char *find_helper(const json_t *config, const char *host, const cha
 	const char *helper =
 		json_string_value(json_object_get(json_object_get(config, "credHelpers"), host));
 
-	/* With a credential store, the file has an empty entry for each registry. */
+	/*
+	 * With a credential store, config.json has an empty entry for each registry in the store.
+	 */
 	if (helper == NULL && sw_is_empty(stored_auth) &&
 	    json_object_get(json_object_get(config, "auths"), config_key(host)) != NULL)
 		helper = json_string_value(json_object_get(config, "credsStore"));
@@ -49,7 +51,7 @@ static const char *find_stored_auth(const json_t *config, const char *host)
 	sw_autofree char *url = sw_asprintf("https://%s", host);
 	const char *auth = NULL;
 
-	for (int k = 0; k < HUB_KEYS && auth == NULL && sw_streq(host, "docker.io"); k++)
+	for (int k = 0; k < N_HUB_KEYS && auth == NULL && sw_streq(host, "docker.io"); k++)
 		auth = json_string_value(
 			json_object_get(json_object_get(auths, docker_hub_keys[k]), "auth"));
 	if (auth == NULL)
@@ -65,14 +67,14 @@ char *registry_auth_of(const char *host)
 	json_t *config = json_load_file(path, 0, NULL);
 	const char *auth = find_stored_auth(config, host),
 		   *helper = find_helper(config, host, auth);
-	char *found = NULL;
+	char *result = NULL;
 
 	if (helper != NULL)
-		found = credential_helper_get(helper, config_key(host));
+		result = credential_helper_get(helper, config_key(host));
 	else if (!sw_is_empty(auth))
-		found = sw_strdup(auth);
+		result = sw_strdup(auth);
 	json_decref(config);
-	return found;
+	return result;
 }
 
 char *registry_auth(const char *image)

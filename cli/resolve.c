@@ -25,11 +25,14 @@ int resolve_parse_policy(const char *word, enum resolve_policy *ret, struct sw_e
 				 "--resolve-image %s: expected always, changed or never", word);
 }
 
-/* Returns the pinned reference that the service already has for the same tag, or NULL. */
-static const char *recorded_image(const struct objects *old, const Pb__ServiceSpec *spec)
+/*
+ * Returns the image reference of the existing service with the spec's name, if it has the same tag
+ * and is pinned to a digest. Otherwise returns NULL.
+ */
+static const char *deployed_image(const struct objects *existing, const Pb__ServiceSpec *spec)
 {
-	for (size_t i = 0; i < old->n; i++) {
-		const Pb__ServiceSpec *s = ((const Pb__Service *)old->items[i])->spec;
+	for (size_t i = 0; i < existing->n; i++) {
+		const Pb__ServiceSpec *s = ((const Pb__Service *)existing->items[i])->spec;
 		const char *image = s->task->container->image;
 
 		if (sw_streq(s->name, spec->name))
@@ -41,14 +44,14 @@ static const char *recorded_image(const struct objects *old, const Pb__ServiceSp
 	return NULL;
 }
 
-static void warn_unresolved(const char *image, const char *recorded,
+static void warn_unresolved(const char *image, const char *deployed,
 			    const Pb__ResolvedImage *resolved)
 {
 	if (*resolved->error == 0)
 		return;
 	if (!resolved->unverified && *resolved->pinned != 0)
 		cli_warn("image %s: %s", image, resolved->error);
-	else if (recorded != NULL)
+	else if (deployed != NULL)
 		cli_warn("image %s: %s; the service keeps its current version", image,
 			 resolved->error);
 	else if (resolved->unverified)
@@ -96,32 +99,32 @@ static bool has_digest(const Pb__ResolvedImage *resolved, const char *image)
 }
 
 /*
- * Replaces *image with the resolved reference. `recorded` is the service's current reference, or
- * NULL. It is used instead if the content is the same, or if the lookup failed.
+ * Replaces *image with the resolved reference. `deployed` is the service's current reference, or
+ * NULL; that is kept if the content is the same, or if the lookup failed.
  */
-static void pin_image(char **image, const Pb__ResolvedImage *resolved, const char *recorded)
+static void pin_image(char **image, const Pb__ResolvedImage *resolved, const char *deployed)
 {
-	warn_unresolved(*image, recorded, resolved);
-	if (recorded != NULL &&
-	    (*resolved->pinned == 0 || resolved->unverified || has_digest(resolved, recorded)))
-		msg_set_str(image, recorded);
+	warn_unresolved(*image, deployed, resolved);
+	if (deployed != NULL &&
+	    (*resolved->pinned == 0 || resolved->unverified || has_digest(resolved, deployed)))
+		msg_set_str(image, deployed);
 	else if (*resolved->pinned != 0)
 		msg_set_str(image, resolved->pinned);
 }
 
 /*
  * Whether the image must be looked up. A pinned image, such as one just built, is looked up only to
- * compare it with `recorded`.
+ * compare it with `deployed`.
  */
-static bool needs_lookup(const char *image, const char *recorded, enum resolve_policy policy)
+static bool needs_lookup(const char *image, const char *deployed, enum resolve_policy policy)
 {
 	if (image_is_pinned(image))
-		return recorded != NULL && !sw_streq(recorded, image);
-	return policy == RESOLVE_ALWAYS || (policy == RESOLVE_CHANGED && recorded == NULL);
+		return deployed != NULL && !sw_streq(deployed, image);
+	return policy == RESOLVE_ALWAYS || (policy == RESOLVE_CHANGED && deployed == NULL);
 }
 
 int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
-		   const struct objects *old, enum resolve_policy policy, struct sw_error *err)
+		   const struct objects *existing, enum resolve_policy policy, struct sw_error *err)
 {
 	struct sw_strmap names = {0};
 	Pb__ImageResolveReply *reply = NULL;
@@ -129,12 +132,12 @@ int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
 
 	for (size_t i = 0; i < n; i++) {
 		char **image = &specs[i]->task->container->image;
-		const char *recorded = recorded_image(old, specs[i]);
+		const char *deployed = deployed_image(existing, specs[i]);
 
-		if (needs_lookup(*image, recorded, policy))
-			sw_strmap_set(&names, *image, cli);
-		else if (recorded != NULL)
-			msg_set_str(image, recorded);
+		if (needs_lookup(*image, deployed, policy))
+			sw_strmap_set(&names, *image, cli); /* a set: the value is unused */
+		else if (deployed != NULL)
+			msg_set_str(image, deployed);
 	}
 	if (names.n > 0)
 		rc = request_digests(cli, &names, &reply, err);
@@ -143,7 +146,8 @@ int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
 			char **image = &specs[i]->task->container->image;
 
 			if (sw_streq(*image, names.entries[k].key))
-				pin_image(image, reply->images[k], recorded_image(old, specs[i]));
+				pin_image(image, reply->images[k],
+					  deployed_image(existing, specs[i]));
 		}
 	if (reply != NULL)
 		msg_free(&reply->base);
@@ -153,9 +157,9 @@ int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
 
 int resolve_image(struct cli *cli, Pb__ServiceSpec *spec, struct sw_error *err)
 {
-	static const struct objects none;
+	static const struct objects no_services;
 
-	return resolve_images(cli, &spec, 1, &none,
+	return resolve_images(cli, &spec, 1, &no_services,
 			      cli_flag(cli, "no-resolve-image") ? RESOLVE_NEVER : RESOLVE_ALWAYS,
 			      err);
 }

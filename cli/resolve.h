@@ -10,7 +10,7 @@
 
 enum resolve_policy {
 	RESOLVE_ALWAYS,
-	RESOLVE_CHANGED, /* only names that the service did not have before */
+	RESOLVE_CHANGED, /* only images whose name or tag has changed */
 	RESOLVE_NEVER,
 };
 
@@ -19,12 +19,12 @@ int resolve_parse_policy(const char *word, enum resolve_policy *ret,
 			 struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Adds a digest to each image that has none. `old` lists the existing services. If one of them has
- * the same name and image tag as a spec, that service's digest is kept unless a lookup finds
- * different content. An image that can't be resolved causes a warning and is pulled by its tag.
+ * Adds a digest to each image that has none. If one of the `existing` services has the same name
+ * and image tag as a spec, that service's digest is kept unless a lookup finds different content.
+ * An image that can't be resolved causes a warning and is pulled by its tag.
  */
 int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
-		   const struct objects *old, enum resolve_policy policy,
+		   const struct objects *existing, enum resolve_policy policy,
 		   struct sw_error *err) SW_MUST_CHECK;
 /** Like resolve_images, for a new service or a changed image; respects `--no-resolve-image`. */
 int resolve_image(struct cli *cli, Pb__ServiceSpec *spec, struct sw_error *err) SW_MUST_CHECK;

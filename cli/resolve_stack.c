@@ -29,7 +29,7 @@ static int warn_about_local_folders(struct cli *cli, const struct compose_result
 int resolve_stack(struct cli *cli, const struct compose_result *loaded, enum resolve_policy policy,
 		  struct sw_error *err)
 {
-	sw_auto(objects) struct objects old = {0};
+	sw_auto(objects) struct objects existing = {0};
 	sw_automsg Pb__Stack *stack = NULL;
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
@@ -37,14 +37,14 @@ int resolve_stack(struct cli *cli, const struct compose_result *loaded, enum res
 	if (rc == 0)
 		rc = client_get(c, PB__KIND__KIND_STACK, loaded->spec->name, &stack, err);
 	if (rc == 0)
-		rc = cmd_list_of(cli, PB__KIND__KIND_SERVICE, stack->id, 0, 0, &old, err);
+		rc = cmd_list_of(cli, PB__KIND__KIND_SERVICE, stack->id, 0, 0, &existing, err);
 	else if (rc == SW_ENOTFOUND)
 		rc = 0;
 	if (rc == 0)
 		rc = warn_about_local_folders(cli, loaded, err);
 	if (rc == 0)
-		rc = resolve_images(cli, loaded->spec->services, loaded->spec->n_services, &old,
-				    policy, err);
+		rc = resolve_images(cli, loaded->spec->services, loaded->spec->n_services,
+				    &existing, policy, err);
 	if (rc == 0)
 		build_stack_warn(loaded);
 	return rc;

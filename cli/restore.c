@@ -17,7 +17,7 @@
 
 enum { MANAGERS_MAX = 16, CONNECT_TIMEOUT_MS = 2000 };
 
-/* Returns a socket that is connecting, or -1. */
+/* Starts a non-blocking connect, whose result poll will report. Returns the socket, or -1. */
 static int start_connect(const char *address)
 {
 	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV};
@@ -33,8 +33,7 @@ static int start_connect(const char *address)
 		return -1;
 	fd = socket(target->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	if (fd >= 0)
-		(void)connect(fd, target->ai_addr,
-			      target->ai_addrlen); /* poll reports the result */
+		(void)connect(fd, target->ai_addr, target->ai_addrlen);
 	freeaddrinfo(target);
 	return fd;
 }
@@ -68,39 +67,40 @@ static int first_reachable(char *const *managers, size_t n)
  * Fails if the original cluster is still running, because the two clusters would compete for the
  * same nodes.
  */
-static int check_managers(const ProtobufCBinaryData *head, struct sw_error *err)
+static int check_old_cluster_down(const ProtobufCBinaryData *head, struct sw_error *err)
 {
 	sw_automsg Pb__ManagerBootstrap *bootstrap =
 		msg_unpack(&pb__manager_bootstrap__descriptor, head->data, head->len);
 	size_t n = bootstrap == NULL                      ? 0
 		   : bootstrap->n_managers < MANAGERS_MAX ? bootstrap->n_managers
 							  : MANAGERS_MAX;
-	int alive = bootstrap == NULL ? -1 : first_reachable(bootstrap->managers, n);
+	int reachable_index = bootstrap == NULL ? -1 : first_reachable(bootstrap->managers, n);
 
 	if (bootstrap != NULL && bootstrap->ca_key.len > 0)
 		explicit_bzero(bootstrap->ca_key.data, bootstrap->ca_key.len);
-	if (alive < 0)
+	if (reachable_index < 0)
 		return 0;
 	return sw_fail(err, SW_EPRECOND,
-		       "%s, a manager of this cluster, answers: join that cluster, or run swarmctl "
-		       "cluster recover there. Use --force if another program answers",
-		       bootstrap->managers[alive]);
+		       "%s, a manager of the original cluster, still answers: join that cluster, "
+		       "or run swarmctl cluster recover there. "
+		       "Use --force if another program now has that address",
+		       bootstrap->managers[reachable_index]);
 }
 
 /* The path from which the agent reads the restored state. */
-static char *state_file(const struct cli *cli)
+static char *state_path(const struct cli *cli)
 {
 	return sw_asprintf("%s/restore", cli->where.run_dir);
 }
 
 void restore_clean(const struct cli *cli)
 {
-	sw_autofree char *file = state_file(cli);
+	sw_autofree char *file = state_path(cli);
 
 	unlink(file);
 }
 
-int restore_prepare(struct cli *cli, const char *path, ProtobufCBinaryData *ret_head,
+int restore_prepare(struct cli *cli, const char *backup_path, ProtobufCBinaryData *ret_head,
 		    struct sw_error *err)
 {
 	sw_autofree char *summary = NULL;
@@ -111,16 +111,16 @@ int restore_prepare(struct cli *cli, const char *path, ProtobufCBinaryData *ret_
 
 	if (cli_is_remote(cli))
 		return sw_fail(err, SW_EPRECOND,
-			       "a cluster is restored on its new manager's own host, "
+			       "a cluster must be restored on the new manager's host, "
 			       "without a context");
-	file = state_file(cli);
+	file = state_path(cli);
 	rc = passphrase_read(cli, false, &passphrase, err);
 	if (rc == 0)
-		rc = backup_read(path, passphrase, &backup, err);
+		rc = backup_read(backup_path, passphrase, &backup, err);
 	passphrase_free(passphrase);
 	if (rc != 0)
 		return rc;
-	rc = cli_flag(cli, "force") ? 0 : check_managers(&backup.head, err);
+	rc = cli_flag(cli, "force") ? 0 : check_old_cluster_down(&backup.head, err);
 	if (rc == 0)
 		rc = sw_write_file_fast(file, backup.state.data, backup.state.len, 0600, err);
 	if (rc == 0) {

@@ -13,11 +13,11 @@
  * InitRequest.restore. The caller frees the header. Fails if a manager of that cluster is still
  * reachable, unless --force is given.
  */
-int restore_prepare(struct cli *cli, const char *path, ProtobufCBinaryData *ret_head,
+int restore_prepare(struct cli *cli, const char *backup_path, ProtobufCBinaryData *ret_head,
 		    struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Removes the file that restore_prepare wrote, which is left behind if the agent refused it or
- * never answered.
+ * Removes the file that restore_prepare wrote. It is left behind if the agent refused the restore
+ * or never answered.
  */
 void restore_clean(const struct cli *cli);

@@ -14,20 +14,24 @@ static int check_health_flags(const struct cli *cli, struct sw_error *err)
 	return 0;
 }
 
-/* The path of a secret, config or mount, or NULL. The caller frees. */
-static char *target_path(const char *flag, const char *value)
+/*
+ * Returns the target path of a secret, config or mount option, or NULL for any other option. The
+ * caller frees it.
+ */
+static char *target_path(const char *option, const char *value)
 {
-	bool config = sw_streq(flag, "config") || sw_streq(flag, "config-add");
-	bool secret = sw_streq(flag, "secret") || sw_streq(flag, "secret-add");
-	bool mount = sw_streq(flag, "mount") || sw_streq(flag, "mount-add");
+	bool is_config = sw_streq(option, "config") || sw_streq(option, "config-add");
+	bool is_secret = sw_streq(option, "secret") || sw_streq(option, "secret-add");
+	bool is_mount = sw_streq(option, "mount") || sw_streq(option, "mount-add");
 	char *target = NULL;
 	Pb__FileRef *ref;
 	Pb__Mount *m;
 
-	if ((config || secret) && spec_file_ref(value, &ref, NULL) == 0) {
-		target = sw_asprintf("%s%s", config && *ref->target != '/' ? "/" : "", ref->target);
+	if ((is_config || is_secret) && spec_file_ref(value, &ref, NULL) == 0) {
+		target = sw_asprintf("%s%s", is_config && *ref->target != '/' ? "/" : "",
+				     ref->target);
 		msg_free(&ref->base);
-	} else if (mount && spec_mount(value, &m, NULL) == 0) {
+	} else if (is_mount && spec_mount(value, &m, NULL) == 0) {
 		target = sw_strdup(m->target);
 		msg_free(&m->base);
 	}
@@ -38,7 +42,7 @@ static char *target_path(const char *flag, const char *value)
  * An option may replace one of the service's existing mounts or files, but giving the same target
  * twice on one command line is a mistake.
  */
-static int check_targets(const struct cli *cli, struct sw_error *err)
+static int check_duplicate_targets(const struct cli *cli, struct sw_error *err)
 {
 	for (size_t i = 0; i < cli->n_values; i++) {
 		const struct cli_value *option = &cli->values[i];
@@ -63,13 +67,13 @@ static int check_targets(const struct cli *cli, struct sw_error *err)
 #define MODE(name) (1u << PB__SERVICE_MODE__##name)
 
 /*
- * Flags that have no effect in some modes. Each row has a flag prefix, those modes, and the reason.
+ * Options that have no effect in some service modes.
  */
 static const struct {
-	const char *prefix;
-	unsigned modes;
+	const char *prefix; /* of the option's name */
+	unsigned modes;     /* a bit set of MODE() values */
 	const char *reason;
-} conflicts[] = {
+} mode_conflicts[] = {
 	{"replicas-max-per-node", MODE(GLOBAL) | MODE(GLOBAL_JOB),
 	 "a global service has one task on each node"},
 	{"update-", MODE(REPLICATED_JOB) | MODE(GLOBAL_JOB),
@@ -78,14 +82,15 @@ static const struct {
 	 "jobs have no rolling updates; the next run uses the new version"},
 };
 
-static int check_mode(const struct cli *cli, const Pb__ServiceSpec *s, struct sw_error *err)
+static int check_mode_conflicts(const struct cli *cli, const Pb__ServiceSpec *s,
+				struct sw_error *err)
 {
 	for (size_t i = 0; i < cli->n_values; i++)
-		for (size_t k = 0; k < SW_COUNT(conflicts); k++)
-			if (sw_after(cli->values[i].name, conflicts[k].prefix) != NULL &&
-			    (conflicts[k].modes >> s->mode & 1) != 0)
+		for (size_t k = 0; k < SW_COUNT(mode_conflicts); k++)
+			if (sw_after(cli->values[i].name, mode_conflicts[k].prefix) != NULL &&
+			    (mode_conflicts[k].modes >> s->mode & 1) != 0)
 				return sw_fail(err, SW_EINVAL, "--%s would have no effect: %s",
-					       cli->values[i].name, conflicts[k].reason);
+					       cli->values[i].name, mode_conflicts[k].reason);
 	return 0;
 }
 
@@ -94,6 +99,6 @@ int service_flags_check(const struct cli *cli, const Pb__ServiceSpec *spec, stru
 	int rc = check_health_flags(cli, err);
 
 	if (rc == 0)
-		rc = check_targets(cli, err);
-	return rc != 0 ? rc : check_mode(cli, spec, err);
+		rc = check_duplicate_targets(cli, err);
+	return rc != 0 ? rc : check_mode_conflicts(cli, spec, err);
 }
