@@ -18,15 +18,15 @@ Pb__ServiceSpec *service_flags_spec(void)
 	return s;
 }
 
-int flag_expected(const char *what, const char *value, struct sw_error *err)
+int flag_expected(const char *expected, const char *value, struct sw_error *err)
 {
-	return sw_fail(err, SW_EINVAL, "expected %s, not \"%s\"", what, value);
+	return sw_fail(err, SW_EINVAL, "expected %s, not \"%s\"", expected, value);
 }
 
-void flag_clear_texts(char **texts, size_t *n)
+void flag_clear_texts(char **strings, size_t *n)
 {
 	while (*n > 0)
-		free(texts[--*n]);
+		free(strings[--*n]);
 }
 
 struct flag {
@@ -48,7 +48,7 @@ static const struct flag flags[] = {
 #define X(name, arg, fn, help) {name, flag_add_##fn, NULL},
 				SERVICE_ADDITIONS(X)
 #undef X
-#define X(name, letter, update, arg, rm, fn, help)                         \
+#define X(name, letter, update, arg, rm_arg, fn, help)                     \
 	{name, flag_add_##fn, NULL}, {update "-add", flag_add_##fn, NULL}, \
 		{update "-rm", flag_rm_##fn, NULL},
 					SERVICE_LISTS(X)
@@ -63,7 +63,7 @@ static const struct flag *find_flag(const char *name)
 	return NULL;
 }
 
-static int add_variable(void *spec, const char *line, struct sw_error *err)
+static int add_env_line(void *spec, const char *line, struct sw_error *err)
 {
 	return flag_add_env(spec, line, err);
 }
@@ -74,12 +74,12 @@ static int read_env_files(const struct cli *cli, Pb__ServiceSpec *spec, struct s
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && (path = cli_nth(cli, "env-file", i)) != NULL; i++)
-		rc = env_flag_file(path, add_variable, spec, err);
+		rc = env_flag_file(path, add_env_line, spec, err);
 	return rc != 0 ? sw_wrap(err, "--env-file") : 0;
 }
 
 /* If a capability is both added and dropped, --cap-add wins. */
-static bool is_overridden(const struct cli *cli, const struct cli_value *option)
+static bool is_overridden_cap_drop(const struct cli *cli, const struct cli_value *option)
 {
 	const char *added;
 
@@ -91,16 +91,16 @@ static bool is_overridden(const struct cli *cli, const struct cli_value *option)
 	return false;
 }
 
-static int apply_option(Pb__ServiceSpec *spec, const struct flag *f, const struct cli_value *option,
-			struct sw_error *err)
+static int apply_option(Pb__ServiceSpec *spec, const struct flag *flag,
+			const struct cli_value *option, struct sw_error *err)
 {
 	int rc;
 
-	if (f->set_switch != NULL) {
-		f->set_switch(spec, option->value == NULL || !sw_streq(option->value, "false"));
+	if (flag->set_switch != NULL) {
+		flag->set_switch(spec, option->value == NULL || !sw_streq(option->value, "false"));
 		return 0;
 	}
-	rc = f->set_value(spec, option->value, err);
+	rc = flag->set_value(spec, option->value, err);
 	if (rc == SW_ENOTFOUND && sw_ends_with(option->name, "-rm")) {
 		cli_warn("--%s: %s", option->name, err->msg);
 		return 0;
@@ -109,8 +109,8 @@ static int apply_option(Pb__ServiceSpec *spec, const struct flag *f, const struc
 }
 
 /*
- * Applies the -rm options or, with `adding`, all the others. The caller applies removals first, so
- * `--env-rm A --env-add A=1` sets A in either order.
+ * Applies the -rm options if `adding` is false, and all the others if it is true. The caller
+ * applies removals first, so `--env-rm A --env-add A=1` sets A regardless of the options' order.
  */
 static int apply_options(const struct cli *cli, Pb__ServiceSpec *spec, bool adding,
 			 struct sw_error *err)
@@ -122,7 +122,7 @@ static int apply_options(const struct cli *cli, Pb__ServiceSpec *spec, bool addi
 		const struct flag *f = find_flag(option->name);
 
 		if (f != NULL && sw_ends_with(option->name, "-rm") != adding &&
-		    !is_overridden(cli, option))
+		    !is_overridden_cap_drop(cli, option))
 			rc = apply_option(spec, f, option, err);
 	}
 	return rc;
@@ -146,19 +146,19 @@ static bool is_empty(const ProtobufCMessage *m)
  * Removes empty submessages, which would count as a change to the spec and cause all tasks to be
  * replaced.
  */
-static void drop_empty_parts(Pb__ServiceSpec *spec)
+static void drop_empty_submessages(Pb__ServiceSpec *spec)
 {
 	Pb__TaskSpec *t = spec->task;
-	void *parts[] = {&t->placement, &t->limits, &t->reservations, &t->log,
-			 &t->container->healthcheck};
+	void *fields[] = {&t->placement, &t->limits, &t->reservations, &t->log,
+			  &t->container->healthcheck};
 
-	for (size_t i = 0; i < SW_COUNT(parts); i++) {
-		ProtobufCMessage **part = parts[i];
+	for (size_t i = 0; i < SW_COUNT(fields); i++) {
+		ProtobufCMessage **field = fields[i];
 
-		if (!is_empty(*part))
+		if (!is_empty(*field))
 			continue;
-		msg_free(*part);
-		*part = NULL;
+		msg_free(*field);
+		*field = NULL;
 	}
 }
 
@@ -167,15 +167,15 @@ int service_flags_apply(const struct cli *cli, Pb__ServiceSpec *spec, struct sw_
 	int rc = service_flags_check(cli, spec, err);
 
 	if (rc == 0)
-		rc = apply_options(cli, spec, false, err);
+		rc = apply_options(cli, spec, false /* adding */, err);
 	if (rc == 0)
 		rc = read_env_files(cli, spec, err);
 	if (rc != 0)
 		return rc;
 	reset_log_options(cli, spec);
-	rc = apply_options(cli, spec, true, err);
+	rc = apply_options(cli, spec, true /* adding */, err);
 	if (rc == 0)
-		drop_empty_parts(spec);
+		drop_empty_submessages(spec);
 	return rc;
 }
 
@@ -190,12 +190,12 @@ int service_flags_image(Pb__ServiceSpec *spec, const char *image, struct sw_erro
 	return 0;
 }
 
-void service_flags_command(Pb__ServiceSpec *spec, char *const *words, size_t n)
+void service_flags_command(Pb__ServiceSpec *spec, char *const *words, size_t n_words)
 {
 	Pb__ContainerSpec *c = spec->task->container;
 
 	flag_clear_texts(c->command, &c->n_command);
-	for (size_t i = 0; i < n; i++)
+	for (size_t i = 0; i < n_words; i++)
 		msg_add_str(&c->command, &c->n_command, words[i]);
-	c->command_set = n > 0;
+	c->command_set = n_words > 0;
 }

@@ -1,8 +1,10 @@
 /**
  * The options of `service create` and `service update` that change a service's spec, one row each.
- * Lists have three names: for example, --env for `create`, and --env-add and --env-rm for `update`.
+ * An option that changes a list has three names: for example, --env for `create`, and --env-add and
+ * --env-rm for `update`.
  *
- * Columns: name, name of the value, the function that applies it (service_values.c), help.
+ * Columns, unless stated otherwise: name, placeholder for the value, function, help. The function
+ * column is a suffix: `hostname` stands for flag_set_hostname (see service_flags_internal.h).
  */
 #pragma once
 
@@ -105,7 +107,7 @@
 
 /*
  * Options that add to or remove from a list. Columns: name for create, letter, name for update
- * (without -add or -rm), value, value for -rm, function, help.
+ * (without -add or -rm), placeholder for the value, placeholder for -rm, function, help.
  */
 #define SERVICE_LISTS(X)                                                                        \
 	X("config", 0, "config", "CONFIG", "CONFIG", config, "a config")                        \
@@ -136,8 +138,8 @@ Pb__ServiceSpec *service_flags_spec(void);
 /** Sets the image. Returns SW_EINVAL for an invalid reference. */
 int service_flags_image(Pb__ServiceSpec *spec, const char *image,
 			struct sw_error *err) SW_MUST_CHECK;
-/** Sets the command. If there are no words, the image's command is used. */
-void service_flags_command(Pb__ServiceSpec *spec, char *const *words, size_t n);
+/** Sets the container's command. If `n_words` is 0, the image's command is used. */
+void service_flags_command(Pb__ServiceSpec *spec, char *const *words, size_t n_words);
 /**
  * Applies the options to the spec: removals first, then the others in the order of the command
  * line.

@@ -5,20 +5,21 @@
 #include "cli/service_flags.h"
 
 /**
- * Creates the submessage `field` if it is NULL. `lower` is the type's name in lower case, as in
- * pb__log_driver__init.
+ * Creates the submessage `field` if it is NULL. `snake_name` is the type's name as it appears in
+ * its init function, such as log_driver in pb__log_driver__init.
  */
-#define ENSURE(field, Type, lower)                  \
-	do {                                        \
-		if ((field) == NULL) {              \
-			(field) = sw_new(Type);     \
-			pb__##lower##__init(field); \
-		}                                   \
+#define ENSURE(field, Type, snake_name)                  \
+	do {                                             \
+		if ((field) == NULL) {                   \
+			(field) = sw_new(Type);          \
+			pb__##snake_name##__init(field); \
+		}                                        \
 	} while (0)
 
-/** Reports an invalid value: "expected WHAT, not VALUE". */
-int flag_expected(const char *what, const char *value, struct sw_error *err);
-void flag_clear_texts(char **texts, size_t *n);
+/** Returns SW_EINVAL with a message such as: expected a number, not "abc". */
+int flag_expected(const char *expected, const char *value, struct sw_error *err);
+/** Frees the strings of a repeated field and sets *n to 0. */
+void flag_clear_texts(char **strings, size_t *n);
 
 /* service_values.c: single values and switches. */
 #define X(name, arg, fn, help) \
@@ -33,15 +34,17 @@ SERVICE_SHORT_OPTIONS(X)
 SERVICE_SWITCHES(X)
 #undef X
 
-/* service_lists.c */
-bool flag_same_cap(const char *existing, const char *given);
+/* service_lists.c: lists. */
+
+/** Compares capability names, ignoring case and the prefix CAP_. */
+bool flag_same_cap(const char *existing, const char *value);
 
 /* These add to and remove from lists. They return SW_ENOTFOUND if there is nothing to remove. */
 #define X(name, arg, fn, help) \
 	int flag_add_##fn(Pb__ServiceSpec *s, const char *value, struct sw_error *err);
 SERVICE_ADDITIONS(X)
 #undef X
-#define X(name, letter, update, arg, rm, fn, help)                                      \
+#define X(name, letter, update, arg, rm_arg, fn, help)                                  \
 	int flag_add_##fn(Pb__ServiceSpec *s, const char *value, struct sw_error *err); \
 	int flag_rm_##fn(Pb__ServiceSpec *s, const char *value, struct sw_error *err);
 SERVICE_LISTS(X)

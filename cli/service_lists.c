@@ -12,100 +12,102 @@
 
 /* ---- lists of strings ---- */
 
-typedef bool (*same_fn)(const char *existing, const char *given);
+/* Whether an existing item of a list matches an option's value. */
+typedef bool (*same_fn)(const char *existing, const char *value);
 
-static bool same_text(const char *existing, const char *given)
+static bool same_string(const char *existing, const char *value)
 {
-	return sw_streq(existing, given);
+	return sw_streq(existing, value);
 }
 
-/* "A" and "A=x" both match "A=1". */
-static bool same_name(const char *existing, const char *given)
+/* Compares only the variables' names, so "A" and "A=x" both match "A=1". */
+static bool same_env_name(const char *existing, const char *value)
 {
-	size_t n = strcspn(given, "=");
+	size_t n = strcspn(value, "=");
 
-	return strncmp(existing, given, n) == 0 && (existing[n] == '=' || existing[n] == 0);
+	return strncmp(existing, value, n) == 0 && (existing[n] == '=' || existing[n] == 0);
 }
 
 /* A host name may have several addresses. The name alone matches all of them. */
-static bool same_host(const char *existing, const char *given)
+static bool same_host(const char *existing, const char *value)
 {
-	size_t n = strlen(given);
+	size_t n = strlen(value);
 
-	return sw_streq(existing, given) || (strncmp(existing, given, n) == 0 &&
-					     existing[n] == ':' && strchr(given, ':') == NULL);
+	return sw_streq(existing, value) || (strncmp(existing, value, n) == 0 &&
+					     existing[n] == ':' && strchr(value, ':') == NULL);
 }
 
-/* NET_ADMIN and cap_net_admin are the same. */
-bool flag_same_cap(const char *existing, const char *given)
+bool flag_same_cap(const char *existing, const char *value)
 {
 	existing += strncasecmp(existing, "CAP_", 4) == 0 ? 4 : 0;
-	given += strncasecmp(given, "CAP_", 4) == 0 ? 4 : 0;
-	return strcasecmp(existing, given) == 0;
+	value += strncasecmp(value, "CAP_", 4) == 0 ? 4 : 0;
+	return strcasecmp(existing, value) == 0;
 }
 
-static int remove_text(char **list, size_t *n, const char *given, same_fn same,
-		       struct sw_error *err)
+static int remove_string(char **list, size_t *n, const char *value, same_fn same,
+			 struct sw_error *err)
 {
 	size_t kept = 0, n_before = *n;
 
 	for (size_t i = 0; i < n_before; i++) {
-		if (same(list[i], given))
+		if (same(list[i], value))
 			free(list[i]);
 		else
 			list[kept++] = list[i];
 	}
 	*n = kept;
-	return kept < n_before ? 0 : sw_fail(err, SW_ENOTFOUND, "the service has no \"%s\"", given);
+	return kept < n_before ? 0 : sw_fail(err, SW_ENOTFOUND, "the service has no \"%s\"", value);
 }
 
-static void add_text(char ***list, size_t *n, const char *given, same_fn same)
+static void upsert_string(char ***list, size_t *n, const char *value, same_fn same)
 {
 	for (size_t i = 0; i < *n; i++) {
-		if (same((*list)[i], given)) {
-			msg_set_str(&(*list)[i], given);
+		if (same((*list)[i], value)) {
+			msg_set_str(&(*list)[i], value);
 			return;
 		}
 	}
-	msg_add_str(list, n, given);
+	msg_add_str(list, n, value);
 }
 
+/* The signatures of the functions that add a value to a list and remove one from it. */
 #define ADD(name) int flag_add_##name(Pb__ServiceSpec *s, const char *value, struct sw_error *err)
 #define RM(name)  int flag_rm_##name(Pb__ServiceSpec *s, const char *value, struct sw_error *err)
 
-#define REMOVE_TEXT(name, part, field, same)                                               \
-	RM(name)                                                                           \
-	{                                                                                  \
-		return remove_text(s->part->field, &s->part->n_##field, value, same, err); \
+/* RM_STRING defines the removal function for a list of strings; STRING_LIST defines both. */
+#define RM_STRING(name, parent, field, same)                                                     \
+	RM(name)                                                                                 \
+	{                                                                                        \
+		return remove_string(s->parent->field, &s->parent->n_##field, value, same, err); \
 	}
-#define TEXTS(name, part, field, same)                                       \
-	ADD(name)                                                            \
-	{                                                                    \
-		(void)err;                                                   \
-		add_text(&s->part->field, &s->part->n_##field, value, same); \
-		return 0;                                                    \
-	}                                                                    \
-	REMOVE_TEXT(name, part, field, same)
+#define STRING_LIST(name, parent, field, same)                                        \
+	ADD(name)                                                                     \
+	{                                                                             \
+		(void)err;                                                            \
+		upsert_string(&s->parent->field, &s->parent->n_##field, value, same); \
+		return 0;                                                             \
+	}                                                                             \
+	RM_STRING(name, parent, field, same)
 
-REMOVE_TEXT(dns, task->container, dns, same_text)
-TEXTS(dns_option, task->container, dns_options, same_text)
-TEXTS(dns_search, task->container, dns_search, same_text)
-REMOVE_TEXT(env, task->container, env, same_name)
-TEXTS(group, task->container, group_add, same_text)
-REMOVE_TEXT(host, task->container, extra_hosts, same_host)
+RM_STRING(dns, task->container, dns, same_string)
+STRING_LIST(dns_option, task->container, dns_options, same_string)
+STRING_LIST(dns_search, task->container, dns_search, same_string)
+RM_STRING(env, task->container, env, same_env_name)
+STRING_LIST(group, task->container, group_add, same_string)
+RM_STRING(host, task->container, extra_hosts, same_host)
 
-static bool is_address(const char *s)
+static bool is_ip_address(const char *s)
 {
-	unsigned char out[16];
+	unsigned char parsed[16];
 
-	return inet_pton(AF_INET, s, out) == 1 || inet_pton(AF_INET6, s, out) == 1;
+	return inet_pton(AF_INET, s, parsed) == 1 || inet_pton(AF_INET6, s, parsed) == 1;
 }
 
 ADD(dns)
 {
-	if (!is_address(value))
+	if (!is_ip_address(value))
 		return flag_expected("an address", value, err);
-	add_text(&s->task->container->dns, &s->task->container->n_dns, value, same_text);
+	upsert_string(&s->task->container->dns, &s->task->container->n_dns, value, same_string);
 	return 0;
 }
 
@@ -115,15 +117,16 @@ ADD(env)
 	int rc = env_flag(value, &line, err);
 
 	if (rc == 0)
-		add_text(&s->task->container->env, &s->task->container->n_env, line, same_name);
+		upsert_string(&s->task->container->env, &s->task->container->n_env, line,
+			      same_env_name);
 	return rc;
 }
 
 /* Accepts NAME:ADDRESS or NAME=ADDRESS. An IPv6 address may be in brackets. */
 ADD(host)
 {
-	size_t n = strcspn(value, ":="), len;
-	sw_autofree char *address = sw_strdup(value[n] != 0 ? value + n + 1 : "");
+	size_t name_len = strcspn(value, ":="), len;
+	sw_autofree char *address = sw_strdup(value[name_len] != 0 ? value + name_len + 1 : "");
 	sw_autofree char *line = NULL;
 
 	len = strlen(address);
@@ -131,20 +134,20 @@ ADD(host)
 		memmove(address, address + 1, len - 2);
 		address[len - 2] = 0;
 	}
-	if (n == 0 || (!is_address(address) && !sw_streq(address, "host-gateway")))
+	if (name_len == 0 || (!is_ip_address(address) && !sw_streq(address, "host-gateway")))
 		return flag_expected("NAME:ADDRESS", value, err);
-	line = sw_asprintf("%.*s:%s", (int)n, value, address);
-	add_text(&s->task->container->extra_hosts, &s->task->container->n_extra_hosts, line,
-		 same_text);
+	line = sw_asprintf("%.*s:%s", (int)name_len, value, address);
+	upsert_string(&s->task->container->extra_hosts, &s->task->container->n_extra_hosts, line,
+		      same_string);
 	return 0;
 }
 
 /*
- * Adds a capability to `list`, which is cap_add or cap_drop. If it is in `other`, the opposite
- * list, it is only removed from there, which restores the node's default. The special name RESET is
- * the only way to clear a list.
+ * Adds a capability to `list`, which is cap_add or cap_drop. If it is in the `opposite` list, it is
+ * only removed from there, which restores the node's default. The special name RESET is the only
+ * way to clear a list.
  */
-static int add_cap(char ***list, size_t *n, char **other, size_t *n_other, const char *value)
+static int add_cap(char ***list, size_t *n, char **opposite, size_t *n_opposite, const char *value)
 {
 	struct sw_error ignored;
 
@@ -153,8 +156,8 @@ static int add_cap(char ***list, size_t *n, char **other, size_t *n_other, const
 			return 0;
 	if (flag_same_cap(value, "RESET"))
 		flag_clear_texts(*list, n);
-	else if (remove_text(other, n_other, value, flag_same_cap, &ignored) != 0)
-		add_text(list, n, value, flag_same_cap);
+	else if (remove_string(opposite, n_opposite, value, flag_same_cap, &ignored) != 0)
+		upsert_string(list, n, value, flag_same_cap);
 	return 0;
 }
 
@@ -175,14 +178,14 @@ ADD(cap_drop)
 }
 
 /* Spaces in constraints are ignored. */
-static bool same_constraint(const char *existing, const char *given)
+static bool same_constraint(const char *existing, const char *value)
 {
-	for (;; existing++, given++) {
+	for (;; existing++, value++) {
 		while (*existing == ' ')
 			existing++;
-		while (*given == ' ')
-			given++;
-		if (*existing != *given)
+		while (*value == ' ')
+			value++;
+		if (*existing != *value)
 			return false;
 		if (*existing == 0)
 			return true;
@@ -193,22 +196,22 @@ ADD(constraint)
 {
 	(void)err;
 	ENSURE(s->task->placement, Pb__Placement, placement);
-	add_text(&s->task->placement->constraints, &s->task->placement->n_constraints, value,
-		 same_constraint);
+	upsert_string(&s->task->placement->constraints, &s->task->placement->n_constraints, value,
+		      same_constraint);
 	return 0;
 }
 
 RM(constraint)
 {
 	ENSURE(s->task->placement, Pb__Placement, placement);
-	return remove_text(s->task->placement->constraints, &s->task->placement->n_constraints,
-			   value, same_constraint, err);
+	return remove_string(s->task->placement->constraints, &s->task->placement->n_constraints,
+			     value, same_constraint, err);
 }
 
-static int parse_preference(const char *value, const char **ret, struct sw_error *err)
+static int parse_preference(const char *value, const char **ret_key, struct sw_error *err)
 {
-	*ret = sw_after(value, "spread=");
-	return *ret != NULL && **ret != 0 ? 0 : flag_expected("spread=KEY", value, err);
+	*ret_key = sw_after(value, "spread=");
+	return *ret_key != NULL && **ret_key != 0 ? 0 : flag_expected("spread=KEY", value, err);
 }
 
 ADD(preference)
@@ -229,29 +232,29 @@ RM(preference)
 
 	ENSURE(s->task->placement, Pb__Placement, placement);
 	return rc != 0 ? rc
-		       : remove_text(s->task->placement->spread, &s->task->placement->n_spread, key,
-				     same_text, err);
+		       : remove_string(s->task->placement->spread, &s->task->placement->n_spread,
+				       key, same_string, err);
 }
 
 /* ---- lists of pairs ---- */
 
-static int add_pair(Pb__KeyValue ***kv, size_t *n, const char *value, struct sw_error *err)
+static int add_pair(Pb__KeyValue ***pairs, size_t *n, const char *value, struct sw_error *err)
 {
 	size_t key_len = strcspn(value, "=");
 	sw_autofree char *key = sw_strndup(value, key_len);
 
 	if (key_len == 0)
 		return flag_expected("KEY=VALUE", value, err);
-	msg_kv_set(kv, n, key, value[key_len] == '=' ? value + key_len + 1 : "");
+	msg_kv_set(pairs, n, key, value[key_len] == '=' ? value + key_len + 1 : "");
 	return 0;
 }
 
 /* Removes the elements that `matches` selects from a repeated field. */
-static int remove_if(void *vec, size_t *n,
+static int remove_if(void *array, size_t *n,
 		     bool (*matches)(const ProtobufCMessage *m, const char *value),
 		     const char *value, struct sw_error *err)
 {
-	ProtobufCMessage **items = vec;
+	ProtobufCMessage **items = array;
 	size_t kept = 0, n_before = *n;
 
 	for (size_t i = 0; i < n_before; i++) {
@@ -264,40 +267,43 @@ static int remove_if(void *vec, size_t *n,
 	return kept < n_before ? 0 : sw_fail(err, SW_ENOTFOUND, "the service has no \"%s\"", value);
 }
 
-/* Replaces the item that `matches` selects, or appends one. Repeating an item changes nothing. */
-static void upsert_item(void *vec, size_t *n,
+/*
+ * Replaces the element that `matches` selects with `item`, or else appends `item`. Takes ownership
+ * of `item`. `array_ptr` is the address of the repeated field.
+ */
+static void upsert_item(void *array_ptr, size_t *n,
 			bool (*matches)(const ProtobufCMessage *m, const char *value),
-			const char *value, void *given)
+			const char *value, void *item)
 {
-	ProtobufCMessage **items = *(ProtobufCMessage ***)vec;
+	ProtobufCMessage **items = *(ProtobufCMessage ***)array_ptr;
 
 	for (size_t i = 0; i < *n; i++) {
 		if (!matches(items[i], value))
 			continue;
 		msg_free(items[i]);
-		items[i] = given;
+		items[i] = item;
 		return;
 	}
-	msg_add(vec, n, given);
+	msg_add(array_ptr, n, item);
 }
 
-static bool pair_matches(const ProtobufCMessage *m, const char *value)
+static bool key_matches(const ProtobufCMessage *m, const char *value)
 {
 	return sw_streq(((const Pb__KeyValue *)m)->key, value);
 }
 
-#define PAIRS(name, field, n_field)                                                \
-	ADD(name)                                                                  \
-	{                                                                          \
-		return add_pair(&s->field, &s->n_field, value, err);               \
-	}                                                                          \
-	RM(name)                                                                   \
-	{                                                                          \
-		return remove_if(s->field, &s->n_field, pair_matches, value, err); \
+#define PAIR_LIST(name, field, n_field)                                           \
+	ADD(name)                                                                 \
+	{                                                                         \
+		return add_pair(&s->field, &s->n_field, value, err);              \
+	}                                                                         \
+	RM(name)                                                                  \
+	{                                                                         \
+		return remove_if(s->field, &s->n_field, key_matches, value, err); \
 	}
 
-PAIRS(label, labels, n_labels)
-PAIRS(container_label, task->container->labels, task->container->n_labels)
+PAIR_LIST(label, labels, n_labels)
+PAIR_LIST(container_label, task->container->labels, task->container->n_labels)
 
 ADD(sysctl)
 {
@@ -309,7 +315,7 @@ ADD(sysctl)
 
 RM(sysctl)
 {
-	return remove_if(s->task->container->sysctls, &s->task->container->n_sysctls, pair_matches,
+	return remove_if(s->task->container->sysctls, &s->task->container->n_sysctls, key_matches,
 			 value, err);
 }
 
@@ -327,18 +333,18 @@ ADD(log_opt)
 /* ---- lists of objects ---- */
 
 /*
- * Adds a secret or config, replacing any with the same target. With `absolute`, a relative target
- * gets a leading slash.
+ * Adds a secret or config, replacing any with the same target. With `make_absolute`, a relative
+ * target gets a leading slash.
  */
-static int add_ref(Pb__FileRef ***refs, size_t *n, const char *value, bool absolute,
-		   struct sw_error *err)
+static int add_file_ref(Pb__FileRef ***refs, size_t *n, const char *value, bool make_absolute,
+			struct sw_error *err)
 {
 	Pb__FileRef *ref;
 	int rc = spec_file_ref(value, &ref, err);
 
 	if (rc != 0)
 		return rc;
-	if (absolute && ref->target[0] != '/') {
+	if (make_absolute && ref->target[0] != '/') {
 		sw_autofree char *target = sw_asprintf("/%s", ref->target);
 
 		msg_set_str(&ref->target, target);
@@ -354,33 +360,33 @@ static int add_ref(Pb__FileRef ***refs, size_t *n, const char *value, bool absol
 	return 0;
 }
 
-static bool ref_matches(const ProtobufCMessage *m, const char *value)
+static bool file_ref_matches(const ProtobufCMessage *m, const char *value)
 {
 	return sw_streq(((const Pb__FileRef *)m)->name, value);
 }
 
 ADD(secret)
 {
-	return add_ref(&s->task->container->secrets, &s->task->container->n_secrets, value, false,
-		       err);
+	return add_file_ref(&s->task->container->secrets, &s->task->container->n_secrets, value,
+			    false /* make_absolute */, err);
 }
 
 RM(secret)
 {
-	return remove_if(s->task->container->secrets, &s->task->container->n_secrets, ref_matches,
-			 value, err);
+	return remove_if(s->task->container->secrets, &s->task->container->n_secrets,
+			 file_ref_matches, value, err);
 }
 
 ADD(config)
 {
-	return add_ref(&s->task->container->configs, &s->task->container->n_configs, value, true,
-		       err);
+	return add_file_ref(&s->task->container->configs, &s->task->container->n_configs, value,
+			    true /* make_absolute */, err);
 }
 
 RM(config)
 {
-	return remove_if(s->task->container->configs, &s->task->container->n_configs, ref_matches,
-			 value, err);
+	return remove_if(s->task->container->configs, &s->task->container->n_configs,
+			 file_ref_matches, value, err);
 }
 
 static bool mount_matches(const ProtobufCMessage *m, const char *value)
@@ -407,10 +413,10 @@ RM(mount)
 
 static bool network_matches(const ProtobufCMessage *m, const char *value)
 {
-	const Pb__NetworkUse *u = (const Pb__NetworkUse *)m;
+	const Pb__NetworkUse *network = (const Pb__NetworkUse *)m;
 
-	return sw_streq(u->name, value) ||
-	       (u->network_id != 0 && sw_streq(sw_id(u->network_id).s, value));
+	return sw_streq(network->name, value) ||
+	       (network->network_id != 0 && sw_streq(sw_id(network->network_id).s, value));
 }
 
 static Pb__NetworkUse *find_network(const Pb__TaskSpec *t, const char *value)
@@ -423,20 +429,21 @@ static Pb__NetworkUse *find_network(const Pb__TaskSpec *t, const char *value)
 
 ADD(network)
 {
-	Pb__NetworkUse *u;
-	int rc = spec_network(value, &u, err);
+	Pb__NetworkUse *network;
+	int rc = spec_network(value, &network, err);
 
-	if (rc == 0 && u->n_driver_opts > 0)
+	if (rc == 0 && network->n_driver_opts > 0)
 		cli_warn("--network: driver-opt has no effect: interfaces have no options");
-	if (rc == 0 && *u->ipv6_address != 0)
+	if (rc == 0 && *network->ipv6_address != 0)
 		cli_warn("--network: ip6 has no effect: networks have IPv4 addresses only");
 	if (rc != 0)
 		return rc;
 	/* A bare name keeps the aliases and the address that the service has on that network. */
 	if (strchr(value, '=') == NULL && find_network(s->task, value) != NULL)
-		msg_free(&u->base);
+		msg_free(&network->base);
 	else
-		upsert_item(&s->task->networks, &s->task->n_networks, network_matches, u->name, u);
+		upsert_item(&s->task->networks, &s->task->n_networks, network_matches,
+			    network->name, network);
 	return rc;
 }
 
@@ -484,10 +491,11 @@ static bool port_matches(const ProtobufCMessage *m, const char *value)
 	if (spec_publish(value, &ports, &n, NULL) != 0)
 		n = 0;
 	for (size_t i = 0; i < n; i++) {
-		const Pb__PortConfig *wanted = ports[i];
+		const Pb__PortConfig *pattern = ports[i];
 
-		found = found || (p->target == wanted->target && p->protocol == wanted->protocol &&
-				  (strstr(value, "mode=") == NULL || p->mode == wanted->mode));
+		found = found ||
+			(p->target == pattern->target && p->protocol == pattern->protocol &&
+			 (strstr(value, "mode=") == NULL || p->mode == pattern->mode));
 		msg_free(&ports[i]->base);
 	}
 	free(ports);
@@ -533,17 +541,17 @@ static bool generic_matches(const ProtobufCMessage *m, const char *value)
 
 ADD(generic)
 {
-	size_t k = strcspn(value, "=");
+	size_t kind_len = strcspn(value, "=");
 	Pb__GenericResource *g;
 	uint64_t amount;
 
-	if (k == 0 || value[k] == 0 || !sw_parse_u64(value + k + 1, INT64_MAX, &amount) ||
-	    amount == 0)
+	if (kind_len == 0 || value[kind_len] == 0 ||
+	    !sw_parse_u64(value + kind_len + 1, INT64_MAX, &amount) || amount == 0)
 		return flag_expected("KIND=N", value, err);
 	ENSURE(s->task->reservations, Pb__Resources, resources);
 	g = sw_new(Pb__GenericResource);
 	pb__generic_resource__init(g);
-	g->kind = sw_strndup(value, k);
+	g->kind = sw_strndup(value, kind_len);
 	g->amount = amount;
 	upsert_item(&s->task->reservations->generic, &s->task->reservations->n_generic,
 		    generic_matches, g->kind, g);

@@ -1,4 +1,4 @@
-/* Single values and switches of `service create` and `service update`. */
+/* Applies the single-valued options and the switches of `service create` and `service update`. */
 #include "cli/service_flags_internal.h"
 
 #include "base/str.h"
@@ -11,7 +11,7 @@ static int parse_u64(const char *value, uint64_t *ret, struct sw_error *err)
 	return sw_parse_u64(value, INT64_MAX, ret) ? 0 : flag_expected("a number", value, err);
 }
 
-static int parse_ms(const char *value, uint64_t *ret, struct sw_error *err)
+static int parse_duration_ms(const char *value, uint64_t *ret, struct sw_error *err)
 {
 	int64_t ns;
 
@@ -23,11 +23,11 @@ static int parse_ms(const char *value, uint64_t *ret, struct sw_error *err)
 
 static int parse_cpus(const char *value, uint64_t *ret, struct sw_error *err)
 {
-	int64_t nano;
+	int64_t nano_cpus;
 
-	if (!unit_nano_cpus(value, &nano) || nano < 0)
+	if (!unit_nano_cpus(value, &nano_cpus) || nano_cpus < 0)
 		return flag_expected("a number of CPUs (0.5)", value, err);
-	*ret = (uint64_t)nano;
+	*ret = (uint64_t)nano_cpus;
 	return 0;
 }
 
@@ -51,43 +51,44 @@ static int parse_ratio(const char *value, double *ret, struct sw_error *err)
 	return 0;
 }
 
-/* Parses one of `words`, a NULL-terminated list in the order of the enum. */
-static int parse_word(const char *const *words, const char *value, int *ret, struct sw_error *err)
+/* Sets *ret to the index of `value` in `words`, a NULL-terminated list in the enum's order. */
+static int parse_enum(const char *const *words, const char *value, int *ret, struct sw_error *err)
 {
-	struct sw_buf b = SW_BUF_INIT(256);
+	struct sw_buf choices = SW_BUF_INIT(256);
 	int rc;
 
 	for (int i = 0; words[i] != NULL; i++) {
 		if (sw_streq(words[i], value)) {
 			*ret = i;
-			sw_buf_fini(&b);
+			sw_buf_fini(&choices);
 			return 0;
 		}
-		sw_buf_addf(&b, "%s%s",
+		sw_buf_addf(&choices, "%s%s",
 			    i == 0                 ? ""
 			    : words[i + 1] != NULL ? ", "
 						   : " or ",
 			    words[i]);
 	}
-	rc = flag_expected(sw_buf_str(&b), value, err);
-	sw_buf_fini(&b);
+	rc = flag_expected(sw_buf_str(&choices), value, err);
+	sw_buf_fini(&choices);
 	return rc;
 }
 
+/* The signature of an option's setter. The SET_ macros below define whole setters. */
 #define SET(name) int flag_set_##name(Pb__ServiceSpec *s, const char *value, struct sw_error *err)
 
-#define SET_WORD(name, field, Enum, ...)                                \
+#define SET_ENUM(name, field, Enum, ...)                                \
 	SET(name)                                                       \
 	{                                                               \
 		static const char *const words[] = {__VA_ARGS__, NULL}; \
-		int i, rc = parse_word(words, value, &i, err);          \
+		int i, rc = parse_enum(words, value, &i, err);          \
                                                                         \
 		if (rc == 0)                                            \
 			s->field = (Enum)i;                             \
 		return rc;                                              \
 	}
 
-#define SET_TEXT(name, field)                                   \
+#define SET_STRING(name, field)                                 \
 	SET(name)                                               \
 	{                                                       \
 		(void)err;                                      \
@@ -102,30 +103,32 @@ static int parse_word(const char *const *words, const char *value, int *ret, str
 	}
 
 /* Defines a setter for a field of a submessage, which is created when first needed. */
-#define SET_PART(name, part, Type, lower, field, parse)    \
-	SET(name)                                          \
-	{                                                  \
-		ENSURE(s->part, Type, lower);              \
-		return parse(value, &s->part->field, err); \
+#define SET_NESTED(name, parent, Type, snake_name, field, parse) \
+	SET(name)                                                \
+	{                                                        \
+		ENSURE(s->parent, Type, snake_name);             \
+		return parse(value, &s->parent->field, err);     \
 	}
 
-SET_WORD(endpoint_mode, endpoint_mode, Pb__EndpointMode, "vip", "dnsrr")
-SET_WORD(rebalance, rebalance, Pb__Rebalance, "never", "on-join")
-SET_TEXT(hostname, hostname)
-SET_TEXT(stop_signal, stop_signal)
-SET_TEXT(user, user)
-SET_TEXT(workdir, workdir)
+SET_ENUM(endpoint_mode, endpoint_mode, Pb__EndpointMode, "vip", "dnsrr")
+SET_ENUM(rebalance, rebalance, Pb__Rebalance, "never", "on-join")
+SET_STRING(hostname, hostname)
+SET_STRING(stop_signal, stop_signal)
+SET_STRING(user, user)
+SET_STRING(workdir, workdir)
 SET_NUMBER(replicas, replicas, parse_u64)
 SET_NUMBER(max_concurrent, max_concurrent, parse_u64)
-SET_PART(limit_cpu, task->limits, Pb__Resources, resources, nano_cpus, parse_cpus)
-SET_PART(limit_memory, task->limits, Pb__Resources, resources, memory, parse_bytes)
-SET_PART(limit_pids, task->limits, Pb__Resources, resources, pids, parse_u64)
-SET_PART(reserve_cpu, task->reservations, Pb__Resources, resources, nano_cpus, parse_cpus)
-SET_PART(reserve_memory, task->reservations, Pb__Resources, resources, memory, parse_bytes)
-SET_PART(max_per_node, task->placement, Pb__Placement, placement, max_replicas_per_node, parse_u64)
-SET_PART(restart_max_attempts, task->restart, Pb__RestartPolicy, restart_policy, max_attempts,
-	 parse_u64)
-SET_PART(restart_window, task->restart, Pb__RestartPolicy, restart_policy, window_ms, parse_ms)
+SET_NESTED(limit_cpu, task->limits, Pb__Resources, resources, nano_cpus, parse_cpus)
+SET_NESTED(limit_memory, task->limits, Pb__Resources, resources, memory, parse_bytes)
+SET_NESTED(limit_pids, task->limits, Pb__Resources, resources, pids, parse_u64)
+SET_NESTED(reserve_cpu, task->reservations, Pb__Resources, resources, nano_cpus, parse_cpus)
+SET_NESTED(reserve_memory, task->reservations, Pb__Resources, resources, memory, parse_bytes)
+SET_NESTED(max_per_node, task->placement, Pb__Placement, placement, max_replicas_per_node,
+	   parse_u64)
+SET_NESTED(restart_max_attempts, task->restart, Pb__RestartPolicy, restart_policy, max_attempts,
+	   parse_u64)
+SET_NESTED(restart_window, task->restart, Pb__RestartPolicy, restart_policy, window_ms,
+	   parse_duration_ms)
 
 /* An empty value restores the image's default. */
 SET(entrypoint)
@@ -158,7 +161,7 @@ SET(stop_grace)
 	Pb__ContainerSpec *c = s->task->container;
 
 	c->_stop_grace_case = PB__CONTAINER_SPEC___STOP_GRACE_STOP_GRACE_MS;
-	return parse_ms(value, &c->stop_grace_ms, err);
+	return parse_duration_ms(value, &c->stop_grace_ms, err);
 }
 
 SET(log_driver)
@@ -166,7 +169,7 @@ SET(log_driver)
 	(void)err;
 	if (!spec_supports_log_driver(value))
 		cli_warn("--log-driver: \"%s\" has no effect: "
-			 "lines are kept on the node, for \"swarmctl service logs\"",
+			 "logs are kept on the node, for \"swarmctl service logs\"",
 			 value);
 	ENSURE(s->task->log, Pb__LogDriver, log_driver);
 	msg_set_str(&s->task->log->name, value);
@@ -176,7 +179,7 @@ SET(log_driver)
 SET(restart_condition)
 {
 	static const char *const words[] = {"any", "on-failure", "none", NULL};
-	int i, rc = parse_word(words, value, &i, err);
+	int i, rc = parse_enum(words, value, &i, err);
 
 	ENSURE(s->task->restart, Pb__RestartPolicy, restart_policy);
 	if (rc == 0)
@@ -188,12 +191,12 @@ SET(restart_delay)
 {
 	ENSURE(s->task->restart, Pb__RestartPolicy, restart_policy);
 	s->task->restart->_delay_case = PB__RESTART_POLICY___DELAY_DELAY_MS;
-	return parse_ms(value, &s->task->restart->delay_ms, err);
+	return parse_duration_ms(value, &s->task->restart->delay_ms, err);
 }
 
 /* ---- updates and rollbacks ---- */
 
-static Pb__UpdateConfig *ensure_config(Pb__UpdateConfig **c)
+static Pb__UpdateConfig *ensure_update_config(Pb__UpdateConfig **c)
 {
 	if (*c == NULL) {
 		ENSURE(*c, Pb__UpdateConfig, update_config);
@@ -203,59 +206,61 @@ static Pb__UpdateConfig *ensure_config(Pb__UpdateConfig **c)
 }
 
 /*
- * Defines the setters of the --update-X or --rollback-X options. `last_action` is an additional
- * failure action, or NULL.
+ * Defines the setters of the --update-X or --rollback-X options. `config` is the spec's field,
+ * `update` or `rollback`. `extra_action` is a failure action besides pause and continue, or NULL.
  */
-#define CONFIG_FLAGS(which, last_action)                                                          \
-	SET(which##_parallelism)                                                                  \
-	{                                                                                         \
-		return parse_u64(value, &ensure_config(&s->which)->parallelism, err);             \
-	}                                                                                         \
-	SET(which##_delay)                                                                        \
-	{                                                                                         \
-		return parse_ms(value, &ensure_config(&s->which)->delay_ms, err);                 \
-	}                                                                                         \
-	SET(which##_monitor)                                                                      \
-	{                                                                                         \
-		ensure_config(&s->which)->_monitor_case = PB__UPDATE_CONFIG___MONITOR_MONITOR_MS; \
-		return parse_ms(value, &s->which->monitor_ms, err);                               \
-	}                                                                                         \
-	SET(which##_progress)                                                                     \
-	{                                                                                         \
-		ensure_config(&s->which)->_progress_case =                                        \
-			PB__UPDATE_CONFIG___PROGRESS_PROGRESS_MS;                                 \
-		return parse_ms(value, &s->which->progress_ms, err);                              \
-	}                                                                                         \
-	SET(which##_max_failure_ratio)                                                            \
-	{                                                                                         \
-		return parse_ratio(value, &ensure_config(&s->which)->max_failure_ratio, err);     \
-	}                                                                                         \
-	SET(which##_order)                                                                        \
-	{                                                                                         \
-		static const char *const words[] = {"stop-first", "start-first", NULL};           \
-		int i, rc = parse_word(words, value, &i, err);                                    \
-                                                                                                  \
-		if (rc == 0)                                                                      \
-			ensure_config(&s->which)->order = (Pb__UpdateOrder)i;                     \
-		return rc;                                                                        \
-	}                                                                                         \
-	SET(which##_failure_action)                                                               \
-	{                                                                                         \
-		static const char *const words[] = {"pause", "continue", last_action, NULL};      \
-		int i, rc = parse_word(words, value, &i, err);                                    \
-                                                                                                  \
-		if (rc == 0)                                                                      \
-			ensure_config(&s->which)->failure_action = (Pb__FailureAction)i;          \
-		return rc;                                                                        \
+#define UPDATE_SETTERS(config, extra_action)                                                       \
+	SET(config##_parallelism)                                                                  \
+	{                                                                                          \
+		return parse_u64(value, &ensure_update_config(&s->config)->parallelism, err);      \
+	}                                                                                          \
+	SET(config##_delay)                                                                        \
+	{                                                                                          \
+		return parse_duration_ms(value, &ensure_update_config(&s->config)->delay_ms, err); \
+	}                                                                                          \
+	SET(config##_monitor)                                                                      \
+	{                                                                                          \
+		ensure_update_config(&s->config)->_monitor_case =                                  \
+			PB__UPDATE_CONFIG___MONITOR_MONITOR_MS;                                    \
+		return parse_duration_ms(value, &s->config->monitor_ms, err);                      \
+	}                                                                                          \
+	SET(config##_progress)                                                                     \
+	{                                                                                          \
+		ensure_update_config(&s->config)->_progress_case =                                 \
+			PB__UPDATE_CONFIG___PROGRESS_PROGRESS_MS;                                  \
+		return parse_duration_ms(value, &s->config->progress_ms, err);                     \
+	}                                                                                          \
+	SET(config##_max_failure_ratio)                                                            \
+	{                                                                                          \
+		return parse_ratio(value, &ensure_update_config(&s->config)->max_failure_ratio,    \
+				   err);                                                           \
+	}                                                                                          \
+	SET(config##_order)                                                                        \
+	{                                                                                          \
+		static const char *const words[] = {"stop-first", "start-first", NULL};            \
+		int i, rc = parse_enum(words, value, &i, err);                                     \
+                                                                                                   \
+		if (rc == 0)                                                                       \
+			ensure_update_config(&s->config)->order = (Pb__UpdateOrder)i;              \
+		return rc;                                                                         \
+	}                                                                                          \
+	SET(config##_failure_action)                                                               \
+	{                                                                                          \
+		static const char *const words[] = {"pause", "continue", extra_action, NULL};      \
+		int i, rc = parse_enum(words, value, &i, err);                                     \
+                                                                                                   \
+		if (rc == 0)                                                                       \
+			ensure_update_config(&s->config)->failure_action = (Pb__FailureAction)i;   \
+		return rc;                                                                         \
 	}
 
-CONFIG_FLAGS(update, "rollback")
-CONFIG_FLAGS(rollback, NULL)
+UPDATE_SETTERS(update, "rollback")
+UPDATE_SETTERS(rollback, NULL)
 
 /* ---- health ---- */
 
 /* Setting any health option re-enables a disabled health check. */
-static Pb__Healthcheck *ensure_health(Pb__ServiceSpec *s)
+static Pb__Healthcheck *ensure_healthcheck(Pb__ServiceSpec *s)
 {
 	Pb__Healthcheck *h;
 
@@ -269,7 +274,7 @@ static Pb__Healthcheck *ensure_health(Pb__ServiceSpec *s)
 /* An empty value restores the image's default. */
 SET(health_cmd)
 {
-	Pb__Healthcheck *h = ensure_health(s);
+	Pb__Healthcheck *h = ensure_healthcheck(s);
 
 	(void)err;
 	flag_clear_texts(h->test, &h->n_test);
@@ -286,28 +291,28 @@ SET(health_retries)
 
 	if (!sw_parse_u64(value, 10000, &n))
 		return flag_expected("a number", value, err);
-	ensure_health(s)->retries = (uint32_t)n;
+	ensure_healthcheck(s)->retries = (uint32_t)n;
 	return 0;
 }
 
 SET(health_interval)
 {
-	return parse_ms(value, &ensure_health(s)->interval_ms, err);
+	return parse_duration_ms(value, &ensure_healthcheck(s)->interval_ms, err);
 }
 
 SET(health_timeout)
 {
-	return parse_ms(value, &ensure_health(s)->timeout_ms, err);
+	return parse_duration_ms(value, &ensure_healthcheck(s)->timeout_ms, err);
 }
 
 SET(health_start_period)
 {
-	return parse_ms(value, &ensure_health(s)->start_period_ms, err);
+	return parse_duration_ms(value, &ensure_healthcheck(s)->start_period_ms, err);
 }
 
 SET(health_start_interval)
 {
-	return parse_ms(value, &ensure_health(s)->start_interval_ms, err);
+	return parse_duration_ms(value, &ensure_healthcheck(s)->start_interval_ms, err);
 }
 
 /* ---- schedules ---- */
@@ -318,7 +323,7 @@ static Pb__Schedule *ensure_schedule(Pb__ServiceSpec *s)
 	return s->schedule;
 }
 
-/* "" removes the schedule. */
+/* An empty value removes the schedule. */
 SET(schedule)
 {
 	(void)err;
@@ -341,7 +346,7 @@ SET(schedule_timezone)
 SET(schedule_overlap)
 {
 	static const char *const words[] = {"allow", "forbid", "replace", NULL};
-	int i, rc = parse_word(words, value, &i, err);
+	int i, rc = parse_enum(words, value, &i, err);
 
 	if (rc == 0)
 		ensure_schedule(s)->overlap = (Pb__Overlap)i;

@@ -4,9 +4,13 @@
 #include "base/str.h"
 #include "cli/command.h"
 
-#define DOCKER "docker -H unix:///run/swarm/docker.sock"
+/* How to run Docker's own client against the cluster. */
+#define DOCKER_CLI "docker -H unix:///run/swarm/docker.sock"
 
-/* The first matching row applies. */
+/*
+ * The first matching row applies. An empty `our_name` drops the matched words. A row that maps a
+ * name to itself keeps a later row from matching.
+ */
 static const struct {
 	const char *docker_name, *our_name;
 } synonyms[] = {
@@ -37,44 +41,44 @@ static const struct {
 };
 
 /* Synonyms for the second word of a command. */
-static const char *const verbs[][2] = {{"list", "ls"}, {"remove", "rm"}};
+static const char *const verb_synonyms[][2] = {{"list", "ls"}, {"remove", "rm"}};
 
 static const struct {
 	const char *command, *advice;
 } missing_commands[] = {
 	{"attach", "use swarmctl logs --follow, or swarmctl exec"},
 	{"compose", "use swarmctl stack deploy -c compose.yml NAME, which reads Compose files"},
-	{"container prune",
-	 "old tasks are removed automatically; for containers created by docker run, use " DOCKER
-	 " container prune"},
+	{"container prune", "old tasks are removed automatically; for containers created by docker "
+			    "run, use " DOCKER_CLI " container prune"},
 	{"container update", "use swarmctl service update"},
 	{"context create",
 	 "use swarmctl operator issue on a manager, then swarmctl context import here"},
-	{"create", "use swarmctl service create, or " DOCKER " create"},
-	{"kill", "use " DOCKER " kill"},
+	{"create", "use swarmctl service create, or " DOCKER_CLI " create"},
+	{"kill", "use " DOCKER_CLI " kill"},
 	{"network connect", "use swarmctl service update --network-add"},
 	{"network disconnect", "use swarmctl service update --network-rm"},
-	{"network prune", "use swarmctl network rm, or " DOCKER " network prune"},
-	{"restart", "use swarmctl service update --force, or " DOCKER " restart"},
-	{"rm", "use swarmctl service rm, or " DOCKER " rm"},
-	{"start", "use swarmctl service scale SERVICE=1, or " DOCKER " start"},
-	{"stop", "use swarmctl service scale SERVICE=0, or " DOCKER " stop"},
-	{"system df", "use swarmctl image ls and swarmctl volume ls, or " DOCKER " system df"},
+	{"network prune", "use swarmctl network rm, or " DOCKER_CLI " network prune"},
+	{"restart", "use swarmctl service update --force, or " DOCKER_CLI " restart"},
+	{"rm", "use swarmctl service rm, or " DOCKER_CLI " rm"},
+	{"start", "use swarmctl service scale SERVICE=1, or " DOCKER_CLI " start"},
+	{"stop", "use swarmctl service scale SERVICE=0, or " DOCKER_CLI " stop"},
+	{"system df", "use swarmctl image ls and swarmctl volume ls, or " DOCKER_CLI " system df"},
 	{"system prune", "nodes remove unused images when their disk fills up; "
 			 "to do it now, use swarmctl image prune --all and swarmctl volume prune"},
 };
 
 static const struct {
-	const char *command, *option, *letter, *advice;
+	const char *command, *option, *short_option, *advice;
 } missing_options[] = {
 	{"", "--host", "-H",
 	 "for a remote cluster, use swarmctl operator issue on a manager, "
 	 "then swarmctl context import here"},
 	{"init", "--force-new-cluster", "", "use swarmctl cluster recover"},
-	{"run", "--interactive", "-i", "use swarmctl exec -it in a task, or " DOCKER " run -it"},
+	{"run", "--interactive", "-i",
+	 "use swarmctl exec -it in a task, or " DOCKER_CLI " run -it"},
 	{"run", "--restart", "", "use swarmctl service create, whose tasks are restarted"},
 	{"run", "--volume", "-v", "use --mount type=bind,source=PATH,target=PATH, or type=volume"},
-	{"image prune", "--filter", "", "use " DOCKER " image prune --filter"},
+	{"image prune", "--filter", "", "use " DOCKER_CLI " image prune --filter"},
 	{"network create", "--ingress", "", "the ingress network is built in: just publish ports"},
 	{"network create", "--ip-range", "",
 	 "addresses come from the whole --subnet: choose a smaller one"},
@@ -85,23 +89,23 @@ static const struct {
 char **synonyms_apply(int argc, char **argv)
 {
 	char **words = NULL;
-	int consumed = 0;
+	int n_consumed = 0;
 
-	for (size_t i = 0; consumed == 0 && i < SW_COUNT(synonyms); i++)
-		if ((consumed = cli_match_words(synonyms[i].docker_name, argc, argv)) > 0 &&
+	for (size_t i = 0; n_consumed == 0 && i < SW_COUNT(synonyms); i++)
+		if ((n_consumed = cli_match_words(synonyms[i].docker_name, argc, argv)) > 0 &&
 		    *synonyms[i].our_name != 0)
 			words = sw_strv_split(synonyms[i].our_name, ' ');
-	for (size_t i = 0; consumed == 0 && argc > 1 && i < SW_COUNT(verbs); i++) {
-		char *candidate[] = {argv[0], (char *)verbs[i][1]};
-		int n;
+	for (size_t i = 0; n_consumed == 0 && argc > 1 && i < SW_COUNT(verb_synonyms); i++) {
+		char *candidate[] = {argv[0], (char *)verb_synonyms[i][1]};
+		int n_matched;
 
-		if (sw_streq(argv[1], verbs[i][0]) && cli_find_command(2, candidate, &n) != NULL &&
-		    n == 2) {
+		if (sw_streq(argv[1], verb_synonyms[i][0]) &&
+		    cli_find_command(2, candidate, &n_matched) != NULL && n_matched == 2) {
 			words = sw_strv_add(sw_strv_add(NULL, candidate[0]), candidate[1]);
-			consumed = n;
+			n_consumed = n_matched;
 		}
 	}
-	for (int i = consumed; i < argc; i++)
+	for (int i = n_consumed; i < argc; i++)
 		words = sw_strv_add(words, argv[i]);
 	return words;
 }
@@ -119,7 +123,7 @@ const char *synonyms_advise_option(const char *command, const char *option)
 	for (size_t i = 0; i < SW_COUNT(missing_options); i++)
 		if (sw_streq(missing_options[i].command, command) &&
 		    (sw_streq(missing_options[i].option, option) ||
-		     sw_streq(missing_options[i].letter, option)))
+		     sw_streq(missing_options[i].short_option, option)))
 			return missing_options[i].advice;
 	return NULL;
 }

@@ -9,7 +9,7 @@
  * caller frees it with sw_strv_free.
  */
 char **synonyms_apply(int argc, char **argv);
-/** The alternative to a Docker command, or NULL. */
+/** Returns advice on what to use instead of a Docker command that swarmctl lacks, or NULL. */
 const char *synonyms_advise_command(int argc, char **argv);
 /**
  * Like synonyms_advise_command, for an option such as "-v" or "--volume". `command` is "" for a

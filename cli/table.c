@@ -10,52 +10,55 @@
 
 #include <ctype.h>
 
-enum { MAX_TEXT = 64 << 20, MAX_COLUMNS = 32, MIN_WIDTH = 10, PADDING = 3 };
+enum { MAX_OUTPUT_BYTES = 64 << 20, MAX_COLUMNS = 32, MIN_WIDTH = 10, PADDING = 3 };
 
 /* Counts UTF-8 code points, which approximates the display width well enough for this output. */
 static size_t text_width(const char *s, size_t n)
 {
-	size_t w = 0;
+	size_t width = 0;
 
 	for (size_t i = 0; i < n; i++)
-		w += ((unsigned char)s[i] & 0xc0) != 0x80;
-	return w;
+		width += ((unsigned char)s[i] & 0xc0) != 0x80;
+	return width;
 }
 
 /*
- * Unlike Go's tabwriter, this does not restart the alignment after a line without tabs, because
- * lists have no such lines.
+ * Unlike Go's tabwriter, this does not restart the alignment after a line without tabs, because our
+ * tables have no such lines.
  */
 static void align_columns(const char *text, struct sw_buf *out)
 {
 	size_t widths[MAX_COLUMNS] = {0};
 
+	/* Measure the columns. */
 	for (const char *p = text; *p != 0;) {
 		size_t line_len = strcspn(p, "\n"), column = 0;
 		const char *end = p + line_len;
 
 		for (; p < end; column++) {
-			size_t n = strcspn(p, "\t\n");
+			size_t cell_len = strcspn(p, "\t\n");
 
-			if (p[n] == '\t' && column < MAX_COLUMNS) {
-				size_t w = text_width(p, n) + PADDING;
+			if (p[cell_len] == '\t' && column < MAX_COLUMNS) {
+				size_t width = text_width(p, cell_len) + PADDING;
 
-				w = w < MIN_WIDTH ? MIN_WIDTH : w;
-				widths[column] = w > widths[column] ? w : widths[column];
+				width = width < MIN_WIDTH ? MIN_WIDTH : width;
+				widths[column] = width > widths[column] ? width : widths[column];
 			}
-			p += n + (p[n] == '\t');
+			p += cell_len + (p[cell_len] == '\t');
 		}
 		p = end + (*end == '\n');
 	}
+	/* Copy the cells, and pad each to the width of its column. */
 	for (const char *p = text; *p != 0; p++) {
 		for (size_t column = 0;; column++) {
-			size_t n = strcspn(p, "\t\n");
+			size_t cell_len = strcspn(p, "\t\n");
 
-			sw_buf_add(out, p, n);
-			if (p[n] == '\t' && column < MAX_COLUMNS)
-				for (size_t w = text_width(p, n); w < widths[column]; w++)
+			sw_buf_add(out, p, cell_len);
+			if (p[cell_len] == '\t' && column < MAX_COLUMNS)
+				for (size_t width = text_width(p, cell_len); width < widths[column];
+				     width++)
 					sw_buf_addc(out, ' ');
-			p += n;
+			p += cell_len;
 			if (*p != '\t')
 				break;
 			p++;
@@ -66,14 +69,14 @@ static void align_columns(const char *text, struct sw_buf *out)
 	}
 }
 
-static char *column_header(const char *field, size_t n, const char *const *headers)
+static char *column_header(const char *field, size_t field_len, const char *const *headers)
 {
 	struct sw_buf b = SW_BUF_INIT(256);
 
 	for (const char *const *h = headers; h != NULL && *h != NULL; h += 2)
-		if (strlen(*h) == n && strncmp(*h, field, n) == 0)
+		if (strlen(*h) == field_len && strncmp(*h, field, field_len) == 0)
 			return sw_strdup(h[1]);
-	for (size_t i = 0; i < n; i++) {
+	for (size_t i = 0; i < field_len; i++) {
 		if (i > 0 && isupper((unsigned char)field[i]) &&
 		    islower((unsigned char)field[i - 1]))
 			sw_buf_addc(&b, ' ');
@@ -82,7 +85,7 @@ static char *column_header(const char *field, size_t n, const char *const *heade
 	return sw_buf_take(&b);
 }
 
-/* The header row: an object with a header for every field that the format names. */
+/* Returns a row that maps every field in `format` to its header. */
 static json_t *header_row(const char *format, const char *const *headers)
 {
 	json_t *row = json_object();
@@ -90,14 +93,14 @@ static json_t *header_row(const char *format, const char *const *headers)
 	for (const char *p = strstr(format, "{{"); p != NULL; p = strstr(p + 1, "{{")) {
 		const char *end = strstr(p, "}}");
 		const char *dot = strchr(p, '.');
-		size_t n = 0;
+		size_t name_len = 0;
 
 		if (dot == NULL || end == NULL || dot > end)
 			continue;
-		while (isalnum((unsigned char)dot[1 + n]))
-			n++;
-		sw_autofree char *name = sw_strndup(dot + 1, n);
-		sw_autofree char *header = column_header(name, n, headers);
+		while (isalnum((unsigned char)dot[1 + name_len]))
+			name_len++;
+		sw_autofree char *name = sw_strndup(dot + 1, name_len);
+		sw_autofree char *header = column_header(name, name_len, headers);
 		json_object_set_new(row, name, json_string(header));
 	}
 	return row;
@@ -128,33 +131,34 @@ static char *unescape(const char *s)
 	return result;
 }
 
-int table_print(const json_t *rows, const char *format, const char *columns,
+int table_print(const json_t *rows, const char *format, const char *default_format,
 		const char *const *headers, struct sw_buf *out, struct sw_error *err)
 {
-	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(MAX_TEXT);
+	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(MAX_OUTPUT_BYTES);
 	sw_autofree char *unescaped = NULL;
-	const char *table;
+	const char *table_format;
 	json_t *row;
 	size_t i;
 	int rc = 0;
 
 	if (sw_is_empty(format) || sw_streq(format, "table"))
-		format = columns;
+		format = default_format;
 	if (sw_streq(format, "json"))
 		format = "{{json .}}";
 	unescaped = unescape(format);
-	table = sw_after(unescaped, "table ");
-	if (table != NULL) {
-		json_t *header = header_row(table, headers);
+	table_format = sw_after(unescaped, "table ");
+	if (table_format != NULL) {
+		json_t *header = header_row(table_format, headers);
 
-		rc = render_line(table, header, &text, err);
+		rc = render_line(table_format, header, &text, err);
 		json_decref(header);
 	}
 	json_array_foreach (rows, i, row) {
 		if (rc == 0)
-			rc = render_line(table != NULL ? table : unescaped, row, &text, err);
+			rc = render_line(table_format != NULL ? table_format : unescaped, row,
+					 &text, err);
 	}
-	if (rc == 0 && table != NULL)
+	if (rc == 0 && table_format != NULL)
 		align_columns(sw_buf_str(&text), out);
 	else if (rc == 0)
 		sw_buf_add(out, sw_buf_str(&text), text.len);

@@ -9,10 +9,10 @@
 #include <jansson.h>
 
 /**
- * Appends the rows to `out`. `columns` is the default format, such as "table {{.ID}}\t{{.Name}}".
- * It is used if `format` is NULL, "" or "table". Headers are derived from the names of fields
- * ("DesiredState" → "DESIRED STATE") or taken from `headers`, an optional NULL-terminated list of
- * alternating field names and headers.
+ * Appends the rows to `out`. `default_format`, such as "table {{.ID}}\t{{.Name}}", is used if
+ * `format` is NULL, "" or "table". Headers are derived from the names of fields ("DesiredState" →
+ * "DESIRED STATE") or taken from `headers`, an optional NULL-terminated list of alternating field
+ * names and headers.
  */
-int table_print(const json_t *rows, const char *format, const char *columns,
+int table_print(const json_t *rows, const char *format, const char *default_format,
 		const char *const *headers, struct sw_buf *out, struct sw_error *err) SW_MUST_CHECK;

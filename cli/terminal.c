@@ -19,7 +19,7 @@
 enum { MAX_LINE = 12 * 1024 }; /* a password may be a long token */
 
 static struct termios saved_settings;
-static int raw_fd = -1;
+static int raw_fd = -1; /* the terminal that is in raw mode, or -1 */
 
 void terminal_restore(void)
 {
@@ -45,11 +45,11 @@ int terminal_raw(int fd, struct sw_error *err)
 
 int terminal_write(int fd, const void *p, size_t n, struct sw_error *err)
 {
-	for (size_t done = 0; done < n;) {
-		ssize_t written = write(fd, (const char *)p + done, n - done);
+	for (size_t offset = 0; offset < n;) {
+		ssize_t written = write(fd, (const char *)p + offset, n - offset);
 
 		if (written >= 0)
-			done += (size_t)written;
+			offset += (size_t)written;
 		else if (errno == EAGAIN)
 			(void)poll(&(struct pollfd){.fd = fd, .events = POLLOUT}, 1, -1);
 		else if (errno == EPIPE)
@@ -72,13 +72,13 @@ bool terminal_size(int fd, unsigned *ret_rows, unsigned *ret_columns)
 	return true;
 }
 
-struct copy {
+struct copy_fds {
 	int from, to;
 };
 
 static void *copy_thread_main(void *arg)
 {
-	struct copy *c = arg;
+	struct copy_fds *c = arg;
 	char buf[32768];
 	ssize_t n;
 
@@ -101,9 +101,9 @@ static bool is_pollable(int fd)
 
 int terminal_input(int fd, int *ret_fd, struct sw_error *err)
 {
-	sw_autoclose int duplicate = fcntl(fd, F_DUPFD_CLOEXEC, 3);
+	sw_autoclose int duplicate = fcntl(fd, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
 	int fds[2];
-	struct copy *c;
+	struct copy_fds *c;
 	pthread_t thread;
 
 	if (duplicate < 0)
@@ -114,8 +114,8 @@ int terminal_input(int fd, int *ret_fd, struct sw_error *err)
 	}
 	if (pipe2(fds, O_CLOEXEC) != 0)
 		return sw_fail_sys(err, errno, "pipe");
-	c = sw_new(struct copy);
-	*c = (struct copy){take_fd(&duplicate), fds[1]};
+	c = sw_new(struct copy_fds);
+	*c = (struct copy_fds){take_fd(&duplicate), fds[1]};
 	if (pthread_create(&thread, NULL, copy_thread_main, c) != 0)
 		abort(); /* treated like running out of memory */
 	pthread_detach(thread);
@@ -123,28 +123,29 @@ int terminal_input(int fd, int *ret_fd, struct sw_error *err)
 	return 0;
 }
 
-int terminal_ask(const char *what, bool secret, char **ret, struct sw_error *err)
+int terminal_ask(const char *prompt, bool secret, char **ret, struct sw_error *err)
 {
-	struct termios old, prompting;
-	bool tty = isatty(0) && tcgetattr(0, &old) == 0;
+	struct termios saved, modified;
+	bool is_tty = isatty(STDIN_FILENO) && tcgetattr(STDIN_FILENO, &saved) == 0;
 	char buf[MAX_LINE];
 
-	if (tty) {
-		fprintf(stderr, "%s: ", what);
-		prompting = old;
-		prompting.c_lflag &= ~(tcflag_t)(secret ? ECHO : 0);
-		(void)tcsetattr(0, TCSAFLUSH, &prompting);
+	if (is_tty) {
+		fprintf(stderr, "%s: ", prompt);
+		modified = saved;
+		modified.c_lflag &= ~(tcflag_t)(secret ? ECHO : 0);
+		(void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &modified);
 	}
 	*ret = fgets(buf, sizeof buf, stdin) != NULL ? sw_strndup(buf, strcspn(buf, "\r\n")) : NULL;
-	if (tty) {
-		(void)tcsetattr(0, TCSAFLUSH, &old);
+	if (is_tty) {
+		(void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &saved);
 		if (secret)
 			fputc('\n', stderr);
 	}
 	explicit_bzero(buf, sizeof buf);
 	if (sw_is_empty(*ret)) {
 		free(take_ptr(ret));
-		return sw_fail(err, SW_EINVAL, "no %s was given", sw_after(what, "Enter ") ?: what);
+		return sw_fail(err, SW_EINVAL, "no %s was given",
+			       sw_after(prompt, "Enter ") ?: prompt);
 	}
 	return 0;
 }

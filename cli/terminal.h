@@ -10,8 +10,9 @@
 int terminal_raw(int fd, struct sw_error *err) SW_MUST_CHECK;
 void terminal_restore(void);
 /**
- * Writes to standard output or error without buffering. Blocks even if `fd` is non-blocking, which
- * a terminal becomes once its input is polled. A broken pipe is not an error.
+ * Writes to standard output or error without buffering. Blocks even if `fd` is non-blocking, as it
+ * may be on a terminal: the standard streams share their flags there, and the event loop makes
+ * standard input non-blocking. A broken pipe is not an error.
  */
 int terminal_write(int fd, const void *p, size_t n, struct sw_error *err) SW_MUST_CHECK;
 /** Returns false if `fd` is not a terminal. */
@@ -20,9 +21,9 @@ bool terminal_size(int fd, unsigned *ret_rows, unsigned *ret_columns);
  * Reads a line from standard input, and prompts first if the input is a terminal. With `secret`,
  * the input is not echoed.
  */
-int terminal_ask(const char *what, bool secret, char **ret, struct sw_error *err) SW_MUST_CHECK;
+int terminal_ask(const char *prompt, bool secret, char **ret, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Returns a pollable descriptor with the same content: a duplicate of fd or, for a regular file, a
- * pipe that a thread fills.
+ * Opens a pollable descriptor that delivers the input of `fd`. This is a duplicate of `fd` or, if
+ * `fd` can't be polled (a regular file), a pipe that a thread fills.
  */
 int terminal_input(int fd, int *ret_fd, struct sw_error *err) SW_MUST_CHECK;

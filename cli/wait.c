@@ -17,24 +17,35 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-enum { TIMEOUT_MS = 10 * 60 * 1000, TICK_MS = 100, OUTPUT_LINES = 10, OUTPUT_TIMEOUT_MS = 3000 };
+enum {
+	DEFAULT_TIMEOUT_MS = 10 * 60 * 1000,
+	TICK_MS = 100,
+	LOG_TAIL_LINES = 10,
+	LOG_TIMEOUT_MS = 3000,
+};
 
 struct wait {
 	struct cli *cli;
 	struct client *client;
-	Pb__Kind gone_kind;            /* the kind of object that wait_removed waits for */
-	uint64_t gone_id, deadline_ms; /* that object's ID, or 0; a time on the monotonic clock */
+	/* The object that wait_removed waits for. The ID is 0 in wait_converged. */
+	Pb__Kind removed_kind;
+	uint64_t removed_id;
+	uint64_t deadline_ms; /* on the monotonic clock */
 	struct outcome outcome;
-	int64_t clock_offset_ms; /* difference between the managers' clock and ours */
-	bool seen;               /* the watch has shown that gone_id exists */
-	bool paused, rolled_back;
-	/* `synced`: the watch's snapshot is complete. `dirty`: the display needs an update. */
-	bool synced, done, failed, timed_out, interrupted, dirty;
-	bool terminal, quiet;
-	char *drawn; /* the lines that were printed last */
+	int64_t clock_offset_ms;          /* the managers' clock minus ours */
+	bool still_exists;                /* the watch shows that removed_id still exists */
+	bool paused, rolled_back, failed; /* each is set if it holds for any service */
+	bool synced;                      /* the watch's snapshot is complete */
+	bool needs_redraw;
+	bool done, timed_out, interrupted;
+	bool is_terminal, quiet;
+	char *last_printed; /* the progress table as it was last printed */
 };
 
-/* SWARM_MONITOR overrides the services' monitor time, for scripts and tests that deploy often. */
+/*
+ * SWARM_MONITOR overrides the services' --update-monitor time, for scripts and tests that deploy
+ * often. Sets *ret_ms to -1 if it is unset.
+ */
 static int read_monitor_override(int64_t *ret_ms, struct sw_error *err)
 {
 	const char *text = getenv("SWARM_MONITOR");
@@ -69,7 +80,7 @@ static void evaluate_services(struct wait *w)
 	struct omap_iter it = omap_begin(&w->outcome.services);
 	bool all_settled = omap_count(&w->outcome.services) > 0;
 
-	if (!w->synced || w->gone_id != 0)
+	if (!w->synced || w->removed_id != 0)
 		return;
 	w->outcome.now_ms = sw_wall_ms() + w->clock_offset_ms;
 	w->failed = w->paused = w->rolled_back = false;
@@ -116,13 +127,13 @@ static void redraw(struct wait *w, const struct board_row *rows, size_t n)
 
 	if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) != 0 || size.ws_col == 0 || size.ws_row == 0)
 		size = (struct winsize){.ws_col = 80, .ws_row = 24};
-	/* The last line is for the cursor. */
+	/* Leave the terminal's last line free for the cursor. */
 	board_table(&b, rows, n, size.ws_col, size.ws_row - 1u);
-	if (w->drawn != NULL)
-		printf("\033[%uA\033[J", board_lines(w->drawn, size.ws_col));
+	if (w->last_printed != NULL) /* move the cursor up, and erase everything below it */
+		printf("\033[%uA\033[J", board_lines(w->last_printed, size.ws_col));
 	fputs(sw_buf_str(&b), stdout);
-	free(w->drawn);
-	w->drawn = sw_strdup(sw_buf_str(&b));
+	free(w->last_printed);
+	w->last_printed = sw_strdup(sw_buf_str(&b));
 }
 
 static void print_changes(struct wait *w, const struct board_row *rows, size_t n)
@@ -131,10 +142,11 @@ static void print_changes(struct wait *w, const struct board_row *rows, size_t n
 				      changes = SW_BUF_INIT(1 << 20);
 
 	board_plain(&current, rows, n);
-	board_changes(&changes, w->drawn != NULL ? w->drawn : "", sw_buf_str(&current));
+	board_changes(&changes, w->last_printed != NULL ? w->last_printed : "",
+		      sw_buf_str(&current));
 	fputs(sw_buf_str(&changes), stdout);
-	free(w->drawn);
-	w->drawn = sw_strdup(sw_buf_str(&current));
+	free(w->last_printed);
+	w->last_printed = sw_strdup(sw_buf_str(&current));
 }
 
 static void draw_board(struct wait *w)
@@ -143,15 +155,15 @@ static void draw_board(struct wait *w)
 	sw_autofree struct board_row *rows = NULL;
 	size_t n = 0;
 
-	if (w->quiet || !w->synced || !w->dirty || w->gone_id != 0)
+	if (w->quiet || !w->synced || !w->needs_redraw || w->removed_id != 0)
 		return;
-	w->dirty = false;
+	w->needs_redraw = false;
 	rows = sw_new_n(struct board_row, omap_count(&w->outcome.services) + 1);
 	for (const Pb__Service *s; (s = omap_next(&it)) != NULL;)
 		rows[n++] = progress_row(w, s);
 	if (n > 1)
 		qsort(rows, n, sizeof *rows, compare_by_name);
-	if (w->terminal)
+	if (w->is_terminal)
 		redraw(w, rows, n);
 	else
 		print_changes(w, rows, n);
@@ -196,27 +208,28 @@ static void wait_on_log_line(const ProtobufCMessage *m, void *arg)
 }
 
 /* A program's last output usually explains why it exited. */
-static void print_last_output(struct wait *w)
+static void print_log_tails(struct wait *w)
 {
 	const struct client_stream_ops ops = {.on_message = wait_on_log_line,
-					      .deadline_ms = OUTPUT_TIMEOUT_MS};
+					      .deadline_ms = LOG_TIMEOUT_MS};
 	struct omap_iter it = omap_begin(&w->outcome.services);
 
 	for (const Pb__Service *s; (s = omap_next(&it)) != NULL;) {
 		const Pb__Task *t = outcome_crashing_task(&w->outcome, s),
-			       *ended = outcome_count(&w->outcome, s).failing;
+			       *failing = outcome_count(&w->outcome, s).failing;
 		Pb__LogsRequest req = PB__LOGS_REQUEST__INIT;
 		struct sw_id_text id;
 		struct sw_error ignored;
 
-		if (ended != NULL && ended->running_ms != 0 &&
-		    ended->health == PB__TASK_HEALTH__HEALTH_NONE)
-			t = ended;
+		/* Prefer the newest failing task, if it ever ran and has no health check. */
+		if (failing != NULL && failing->running_ms != 0 &&
+		    failing->health == PB__TASK_HEALTH__HEALTH_NONE)
+			t = failing;
 		if (t == NULL || t->running_ms == 0)
 			continue;
 		id = sw_id(t->id);
 		req.ref = id.s;
-		req.tail = OUTPUT_LINES;
+		req.tail = LOG_TAIL_LINES;
 		fprintf(stderr, "Last output of %s.%u:\n", s->spec->name, t->slot);
 		(void)!client_stream(w->client, METHOD_ServiceLogs, &req.base, &ops, w, &ignored);
 	}
@@ -224,42 +237,42 @@ static void print_last_output(struct wait *w)
 
 /* ---- the watch ---- */
 
-static void apply_event(struct omap *objects, const ProtobufCMessageDescriptor *d,
-			const Pb__WatchEvent *e)
+static void apply_event(struct omap *objects, const ProtobufCMessageDescriptor *descriptor,
+			const Pb__WatchEvent *event)
 {
 	ProtobufCMessage *object = NULL;
 
-	if (e->action == PB__WATCH_EVENT__ACTION__PUT)
-		object = msg_unpack(d, e->object.data, e->object.len);
-	msg_free(object != NULL ? omap_set(objects, omap_id(e->id), object)
-				: omap_remove(objects, omap_id(e->id)));
+	if (event->action == PB__WATCH_EVENT__ACTION__PUT)
+		object = msg_unpack(descriptor, event->object.data, event->object.len);
+	msg_free(object != NULL ? omap_set(objects, omap_id(event->id), object)
+				: omap_remove(objects, omap_id(event->id)));
 }
 
-static void begin_evaluating(struct wait *w, int64_t time_ms)
+static void begin_evaluating(struct wait *w, int64_t manager_now_ms)
 {
 	w->synced = true;
-	w->clock_offset_ms = time_ms - sw_wall_ms();
+	w->clock_offset_ms = manager_now_ms - sw_wall_ms();
 	if (w->outcome.began_ms == 0)
-		w->outcome.began_ms = time_ms;
+		w->outcome.began_ms = manager_now_ms;
 }
 
 static void wait_on_message(const ProtobufCMessage *m, void *arg)
 {
 	struct wait *w = arg;
-	const Pb__WatchEvent *e = (const Pb__WatchEvent *)m;
+	const Pb__WatchEvent *event = (const Pb__WatchEvent *)m;
 
-	w->dirty = true;
-	if (e->action == PB__WATCH_EVENT__ACTION__SYNC)
-		begin_evaluating(w, e->time_ms);
-	else if (e->kind == PB__KIND__KIND_SERVICE)
-		apply_event(&w->outcome.services, &pb__service__descriptor, e);
-	else if (e->kind == PB__KIND__KIND_TASK)
-		apply_event(&w->outcome.tasks, &pb__task__descriptor, e);
-	if (w->gone_id != 0 && e->id == w->gone_id && e->kind == w->gone_kind) {
-		w->seen = e->action == PB__WATCH_EVENT__ACTION__PUT;
-		w->done = !w->seen;
+	w->needs_redraw = true;
+	if (event->action == PB__WATCH_EVENT__ACTION__SYNC)
+		begin_evaluating(w, event->time_ms);
+	else if (event->kind == PB__KIND__KIND_SERVICE)
+		apply_event(&w->outcome.services, &pb__service__descriptor, event);
+	else if (event->kind == PB__KIND__KIND_TASK)
+		apply_event(&w->outcome.tasks, &pb__task__descriptor, event);
+	if (w->removed_id != 0 && event->id == w->removed_id && event->kind == w->removed_kind) {
+		w->still_exists = event->action == PB__WATCH_EVENT__ACTION__PUT;
+		w->done = !w->still_exists;
 	}
-	if (w->gone_id != 0 && w->synced && !w->seen)
+	if (w->removed_id != 0 && w->synced && !w->still_exists)
 		w->done = true;
 	evaluate_services(w);
 	if (w->done) {
@@ -272,8 +285,8 @@ static void wait_on_tick(void *arg)
 {
 	struct wait *w = arg;
 
-	evaluate_services(w); /* new tasks may have been up for long enough */
-	w->dirty |= w->done;
+	evaluate_services(w); /* new tasks may have outlasted the monitor time by now */
+	w->needs_redraw |= w->done;
 	draw_board(w);
 	if (w->done) {
 		client_stop(w->client);
@@ -301,10 +314,10 @@ static void clear_objects(struct omap *objects)
 }
 
 /*
- * A watch may end early, because the leader changed or we were too slow. It is then restarted with
- * a fresh snapshot.
+ * A watch may end early, because the leader changed or we read its events too slowly. It is then
+ * restarted with a fresh snapshot.
  */
-static int follow_services(struct wait *w, const Pb__WatchRequest *req, struct sw_error *err)
+static int run_watch(struct wait *w, const Pb__WatchRequest *req, struct sw_error *err)
 {
 	const struct client_stream_ops ops = {.on_message = wait_on_message,
 					      .on_tick = wait_on_tick,
@@ -313,13 +326,13 @@ static int follow_services(struct wait *w, const Pb__WatchRequest *req, struct s
 	struct sw_backoff backoff = {.first_ms = 50, .max_ms = 1000};
 	int rc;
 
-	/* Ctrl-C also ends the waits for the command's remaining arguments. */
+	/* A command may wait for several objects in turn. One Ctrl-C ends all of those waits. */
 	if (w->cli->exit_status == EXIT_INTERRUPTED)
 		return 0;
 	do {
 		clear_objects(&w->outcome.services);
 		clear_objects(&w->outcome.tasks);
-		w->synced = w->seen = false;
+		w->synced = w->still_exists = false;
 		rc = client_stream(w->client, METHOD_Watch, &req->base, &ops, w, err);
 		if (rc != 0 && rc != SW_EUNAVAIL && rc != SW_EFULL && rc != SW_ENOTLEADER &&
 		    rc != SW_ETIMEOUT && rc != SW_EUNKNOWN && rc != SW_ECANCELED)
@@ -332,16 +345,16 @@ static int follow_services(struct wait *w, const Pb__WatchRequest *req, struct s
 	return 0;
 }
 
-static int wait_begin(struct wait *w, struct cli *cli, struct sw_error *err)
+static int wait_init(struct wait *w, struct cli *cli, struct sw_error *err)
 {
-	uint64_t timeout_ms = TIMEOUT_MS;
+	uint64_t timeout_ms = DEFAULT_TIMEOUT_MS;
 	int rc = wait_timeout(cli, &timeout_ms, err);
 
 	if (rc == 0)
 		rc = read_monitor_override(&w->outcome.monitor_ms, err);
 	w->cli = cli;
 	w->deadline_ms = sw_mono_ms() + timeout_ms;
-	w->terminal = isatty(STDOUT_FILENO) == 1;
+	w->is_terminal = isatty(STDOUT_FILENO) == 1;
 	w->quiet = cli_flag(cli, "quiet");
 	return rc != 0 ? rc : cli_client(cli, &w->client, err);
 }
@@ -364,33 +377,33 @@ static int wait_fail(struct wait *w, struct sw_error *err)
 		       "timed out waiting for the service to converge; the change continues");
 }
 
-int wait_converged(struct cli *cli, uint64_t stack, uint64_t service, bool rollback,
+int wait_converged(struct cli *cli, uint64_t stack_id, uint64_t service_id, bool rollback,
 		   struct sw_error *err)
 {
 	Pb__Kind kinds[] = {PB__KIND__KIND_SERVICE, PB__KIND__KIND_TASK};
 	Pb__WatchRequest req = PB__WATCH_REQUEST__INIT;
 	struct wait w = {.outcome.rollback = rollback};
-	int rc = wait_begin(&w, cli, err);
+	int rc = wait_init(&w, cli, err);
 
 	req.kinds = kinds;
 	req.n_kinds = SW_COUNT(kinds);
-	req.stack_id = stack;
-	req.service_id = service;
+	req.stack_id = stack_id;
+	req.service_id = service_id;
 	req.snapshot = true;
 	if (rc == 0)
-		rc = follow_services(&w, &req, err);
+		rc = run_watch(&w, &req, err);
 	if (rc == 0 && w.interrupted) {
 		fprintf(stderr, "Interrupted. The change continues in the background; "
 				"check it with: swarmctl service ls\n");
 		cli->exit_status = EXIT_INTERRUPTED;
 	} else if (rc == 0 && (w.timed_out || w.failed)) {
 		print_reasons(&w);
-		print_last_output(&w);
+		print_log_tails(&w);
 		rc = wait_fail(&w, err);
 	}
 	clear_objects(&w.outcome.services);
 	clear_objects(&w.outcome.tasks);
-	free(w.drawn);
+	free(w.last_printed);
 	return rc;
 }
 
@@ -398,8 +411,8 @@ int wait_removed(struct cli *cli, Pb__Kind kind, uint64_t id, const char *name,
 		 struct sw_error *err)
 {
 	Pb__WatchRequest req = PB__WATCH_REQUEST__INIT;
-	struct wait w = {.gone_kind = kind, .gone_id = id};
-	int rc = wait_begin(&w, cli, err);
+	struct wait w = {.removed_kind = kind, .removed_id = id};
+	int rc = wait_init(&w, cli, err);
 
 	req.kinds = &kind;
 	req.n_kinds = 1;
@@ -409,13 +422,13 @@ int wait_removed(struct cli *cli, Pb__Kind kind, uint64_t id, const char *name,
 	else
 		req.service_id = id;
 	if (rc == 0)
-		rc = follow_services(&w, &req, err);
+		rc = run_watch(&w, &req, err);
 	if (rc == 0 && w.interrupted)
 		cli->exit_status = EXIT_INTERRUPTED;
 	if (rc == 0 && w.timed_out)
 		rc = sw_fail(err, SW_ETIMEOUT, "%s is still being removed", name);
 	clear_objects(&w.outcome.services);
 	clear_objects(&w.outcome.tasks);
-	free(w.drawn);
+	free(w.last_printed);
 	return rc;
 }

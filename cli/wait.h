@@ -7,17 +7,17 @@
 int wait_timeout(const struct cli *cli, uint64_t *ret_ms, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Follows the services of a stack (or a single service) until each runs according to its spec and
- * jobs have completed. Returns 0 when they have converged; SW_EPRECOND if an update or a job
- * failed, with the exit status set to match; or SW_ETIMEOUT. With `rollback`, the user asked for a
- * rollback, so a completed one is not a failure. Progress is redrawn in place on a terminal,
- * printed line by line elsewhere, and suppressed by --quiet. After a failure, prints why tasks are
- * not running.
+ * Watches the services of a stack, or a single service (the other ID is 0), until each runs
+ * according to its spec or, if it is a job, has completed. Returns 0 when they have converged;
+ * SW_EPRECOND if an update or a job failed, with the exit status set to match; or SW_ETIMEOUT. With
+ * `rollback`, the user asked for a rollback, so a completed one is not a failure. Progress is
+ * redrawn in place on a terminal, printed line by line elsewhere, and suppressed by --quiet. After
+ * a failure, prints why tasks are not running.
  */
-int wait_converged(struct cli *cli, uint64_t stack, uint64_t service, bool rollback,
+int wait_converged(struct cli *cli, uint64_t stack_id, uint64_t service_id, bool rollback,
 		   struct sw_error *err) SW_MUST_CHECK;
 /** Waits until the node has no running tasks, for `node update --availability drain --wait`. */
-int wait_drained(struct cli *cli, const char *node, struct sw_error *err) SW_MUST_CHECK;
-/** Waits until the stack or service has been deleted from the store. */
+int wait_drained(struct cli *cli, const char *node_ref, struct sw_error *err) SW_MUST_CHECK;
+/** Waits until the stack or service has been deleted from the store. `name` is for messages. */
 int wait_removed(struct cli *cli, Pb__Kind kind, uint64_t id, const char *name,
 		 struct sw_error *err) SW_MUST_CHECK;

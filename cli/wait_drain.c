@@ -16,15 +16,16 @@
 #include <stdio.h>
 #include <unistd.h>
 
-enum { TIMEOUT_MS = 15 * 60 * 1000, TICK_MS = 200 };
+enum { DEFAULT_TIMEOUT_MS = 15 * 60 * 1000, TICK_MS = 200 };
 
 struct drain {
 	struct cli *cli;
 	struct client *client;
 	struct omap tasks; /* (id, 0) -> Pb__Task */
 	uint64_t deadline_ms;
-	size_t last_count; /* the count that was printed last */
-	bool synced, done, timed_out, interrupted;
+	size_t printed_count; /* the number of remaining tasks that was last printed */
+	bool synced;          /* the watch's snapshot is complete */
+	bool done, timed_out, interrupted;
 };
 
 static size_t count_remaining_tasks(const struct drain *d)
@@ -40,23 +41,23 @@ static size_t count_remaining_tasks(const struct drain *d)
 static void drain_on_message(const ProtobufCMessage *m, void *arg)
 {
 	struct drain *d = arg;
-	const Pb__WatchEvent *e = (const Pb__WatchEvent *)m;
-	const struct omap_key key = {e->id, 0};
+	const Pb__WatchEvent *event = (const Pb__WatchEvent *)m;
+	const struct omap_key key = {event->id, 0};
 	ProtobufCMessage *task = NULL;
 	size_t remaining;
 
-	if (e->action == PB__WATCH_EVENT__ACTION__SYNC)
+	if (event->action == PB__WATCH_EVENT__ACTION__SYNC)
 		d->synced = true;
-	else if (e->action == PB__WATCH_EVENT__ACTION__PUT)
-		task = msg_unpack(&pb__task__descriptor, e->object.data, e->object.len);
-	if (e->action != PB__WATCH_EVENT__ACTION__SYNC)
+	else if (event->action == PB__WATCH_EVENT__ACTION__PUT)
+		task = msg_unpack(&pb__task__descriptor, event->object.data, event->object.len);
+	if (event->action != PB__WATCH_EVENT__ACTION__SYNC)
 		msg_free(task != NULL ? omap_set(&d->tasks, key, task)
 				      : omap_remove(&d->tasks, key));
 	remaining = count_remaining_tasks(d);
-	if (d->synced && remaining != d->last_count && !cli_flag(d->cli, "quiet")) {
+	if (d->synced && remaining != d->printed_count && !cli_flag(d->cli, "quiet")) {
 		printf("%zu task%s left\n", remaining, remaining == 1 ? "" : "s");
 		fflush(stdout);
-		d->last_count = remaining;
+		d->printed_count = remaining;
 	}
 	if (d->synced && remaining == 0) {
 		d->done = true;
@@ -82,7 +83,7 @@ static void drain_on_interrupt(void *arg)
 	client_stop(d->client);
 }
 
-static void drain_clear(struct drain *d)
+static void drain_clear_tasks(struct drain *d)
 {
 	struct omap_iter it = omap_begin(&d->tasks);
 
@@ -92,7 +93,7 @@ static void drain_clear(struct drain *d)
 }
 
 /* A watch may end early, because the leader changed. It is then restarted with a fresh snapshot. */
-static int follow_drain(struct drain *d, const Pb__WatchRequest *req, struct sw_error *err)
+static int watch_tasks(struct drain *d, const Pb__WatchRequest *req, struct sw_error *err)
 {
 	const struct client_stream_ops ops = {.on_message = drain_on_message,
 					      .on_tick = drain_on_tick,
@@ -101,7 +102,7 @@ static int follow_drain(struct drain *d, const Pb__WatchRequest *req, struct sw_
 	int rc;
 
 	do {
-		drain_clear(d);
+		drain_clear_tasks(d);
 		d->synced = false;
 		rc = client_stream(d->client, METHOD_Watch, &req->base, &ops, d, err);
 		if (rc != 0 && !sw_code_is_retryable(rc) && rc != SW_ECANCELED)
@@ -113,7 +114,7 @@ static int follow_drain(struct drain *d, const Pb__WatchRequest *req, struct sw_
 	return 0;
 }
 
-static void print_reasons(const struct drain *d)
+static void print_remaining_tasks(const struct drain *d)
 {
 	struct omap_iter it = omap_begin(&d->tasks);
 
@@ -123,39 +124,39 @@ static void print_reasons(const struct drain *d)
 				task_state_of(t->state)->name, task_state_of(t->desired)->name);
 }
 
-int wait_drained(struct cli *cli, const char *node, struct sw_error *err)
+int wait_drained(struct cli *cli, const char *node_ref, struct sw_error *err)
 {
 	Pb__Kind kind = PB__KIND__KIND_TASK;
 	Pb__WatchRequest req = PB__WATCH_REQUEST__INIT;
-	struct drain d = {.cli = cli, .last_count = SIZE_MAX};
-	Pb__Node *n = NULL;
-	uint64_t timeout_ms = TIMEOUT_MS;
+	struct drain d = {.cli = cli, .printed_count = SIZE_MAX};
+	Pb__Node *node = NULL;
+	uint64_t timeout_ms = DEFAULT_TIMEOUT_MS;
 	int rc = wait_timeout(cli, &timeout_ms, err);
 
 	if (rc == 0)
 		rc = cli_client(cli, &d.client, err);
 	if (rc == 0)
-		rc = client_get(d.client, PB__KIND__KIND_NODE, node, &n, err);
+		rc = client_get(d.client, PB__KIND__KIND_NODE, node_ref, &node, err);
 	if (rc != 0)
 		return rc;
 	d.deadline_ms = sw_mono_ms() + timeout_ms;
 	req.kinds = &kind;
 	req.n_kinds = 1;
-	req.node_id = n->id;
+	req.node_id = node->id;
 	req.snapshot = true;
-	msg_free(&n->base);
-	rc = follow_drain(&d, &req, err);
+	msg_free(&node->base);
+	rc = watch_tasks(&d, &req, err);
 	if (rc == 0 && d.interrupted)
 		cli->exit_status = EXIT_INTERRUPTED;
 	if (rc == 0 && d.timed_out) {
 		size_t remaining = count_remaining_tasks(&d);
 
-		print_reasons(&d);
+		print_remaining_tasks(&d);
 		rc = sw_fail(err, SW_ETIMEOUT,
 			     "node %s is still running %zu task%s: the drain continues; "
 			     "\"swarmctl explain TASK\" shows what a task is waiting for",
-			     node, remaining, remaining == 1 ? "" : "s");
+			     node_ref, remaining, remaining == 1 ? "" : "s");
 	}
-	drain_clear(&d);
+	drain_clear_tasks(&d);
 	return rc;
 }

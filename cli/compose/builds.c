@@ -14,7 +14,7 @@ static const char *const known_keys[] = {
 	"platforms", "cache_from", "cache_to",
 };
 
-static bool is_known(const char *key)
+static bool is_known_key(const char *key)
 {
 	for (size_t i = 0; i < SW_COUNT(known_keys); i++)
 		if (sw_streq(known_keys[i], key))
@@ -29,7 +29,7 @@ static bool is_known(const char *key)
 static char **read_pairs(struct load *l, const struct yaml_node *build, const char *key)
 {
 	const struct yaml_node *map = yaml_get(build, key);
-	char **out = NULL;
+	char **pairs = NULL;
 
 	for (size_t i = 0; map != NULL && i < map->n; i++) {
 		const struct yaml_node *node = map->pairs[i].value;
@@ -39,9 +39,9 @@ static char **read_pairs(struct load *l, const struct yaml_node *build, const ch
 		sw_autofree char *pair = value != NULL ? sw_asprintf("%s=%s", name, value) : NULL;
 
 		if (pair != NULL)
-			out = sw_strv_add(out, pair);
+			pairs = sw_strv_add(pairs, pair);
 	}
-	return out;
+	return pairs;
 }
 
 static char **read_tags(struct load *l, const struct yaml_node *build,
@@ -49,19 +49,19 @@ static char **read_tags(struct load *l, const struct yaml_node *build,
 {
 	const struct yaml_node *list = yaml_get(build, "tags");
 	struct compose_path key_path = {path, "tags", 0};
-	char **out = NULL;
+	char **tags = NULL;
 
 	for (size_t i = 0; list != NULL && i < list->n; i++) {
-		struct compose_path item = {&key_path, NULL, i};
-		sw_autofree char *full = NULL;
+		struct compose_path item_path = {&key_path, NULL, i};
+		sw_autofree char *normalized = NULL;
 		struct sw_error err = {0};
 
-		if (spec_image(list->items[i]->text, &full, &err) != 0)
-			diag_at(l->diag, DIAG_ERROR, list->items[i], &item, "%s", err.msg);
+		if (spec_image(list->items[i]->text, &normalized, &err) != 0)
+			diag_at(l->diag, DIAG_ERROR, list->items[i], &item_path, "%s", err.msg);
 		else
-			out = sw_strv_add(out, list->items[i]->text);
+			tags = sw_strv_add(tags, list->items[i]->text);
 	}
-	return out;
+	return tags;
 }
 
 char *load_build_context(const struct load *l, const struct yaml_node *context)
@@ -78,14 +78,14 @@ static char *copy_text(const struct yaml_node *map, const char *key)
 	return sw_strdup(text != NULL ? text : "");
 }
 
-static void check_keys(struct load *l, const struct yaml_node *build,
-		       const struct compose_path *path)
+static void warn_ignored_keys(struct load *l, const struct yaml_node *build,
+			      const struct compose_path *path)
 {
 	for (size_t i = 0; i < build->n; i++) {
 		const struct yaml_node *key = build->pairs[i].key;
 		struct compose_path key_path = {path, key->text, 0};
 
-		if (!is_known(key->text))
+		if (!is_known_key(key->text))
 			diag_at(l->diag, DIAG_WARNING, key, &key_path,
 				"has no effect on a build here");
 		else if (sw_streq(key->text, "cache_from") || sw_streq(key->text, "cache_to") ||
@@ -118,7 +118,8 @@ static void add_build(struct load *l, const char *stack, const char *service,
 		      const struct yaml_node *definition, struct compose_result *ret)
 {
 	const struct yaml_node *build = yaml_get(definition, "build");
-	struct compose_path top = {NULL, "services", 0}, service_path = {&top, service, 0},
+	struct compose_path services_path = {NULL, "services", 0},
+			    service_path = {&services_path, service, 0},
 			    path = {&service_path, "build", 0};
 	const char *image = yaml_get_text(definition, "image");
 	struct compose_build b = {0};
@@ -127,7 +128,7 @@ static void add_build(struct load *l, const char *stack, const char *service,
 	b.image = image != NULL && *image != 0 ? sw_strdup(image)
 					       : sw_asprintf("%s-%s", stack, service);
 	if (l->options->builds) {
-		check_keys(l, build, &path);
+		warn_ignored_keys(l, build, &path);
 		fill_build(l, build, &path, &b);
 	}
 	ret->builds = sw_realloc(ret->builds, sizeof b * (ret->n_builds + 1));

@@ -13,12 +13,13 @@ static void check_level(struct check *c, const struct schema_level *level, struc
 			const struct compose_path *path);
 
 static struct yaml_node *report_wrong_type(struct check *c, const struct yaml_node *n,
-					   const struct compose_path *path, const char *wanted)
+					   const struct compose_path *path, const char *expected)
 {
 	if (n->kind == YAML_SCALAR && !yaml_is_null(n))
-		diag_at(c->diag, DIAG_ERROR, n, path, "must be %s, not \"%.60s\"", wanted, n->text);
+		diag_at(c->diag, DIAG_ERROR, n, path, "must be %s, not \"%.60s\"", expected,
+			n->text);
 	else
-		diag_at(c->diag, DIAG_ERROR, n, path, "must be %s, not %s", wanted,
+		diag_at(c->diag, DIAG_ERROR, n, path, "must be %s, not %s", expected,
 			yaml_kind_name(n));
 	return NULL;
 }
@@ -30,8 +31,11 @@ static void set_text(struct check *c, struct yaml_node *n, const char *text)
 	n->quoted = true;
 }
 
-/* A fraction of a byte, such as "0.5", is refused: rounded to 0, it would mean "no limit". */
-static bool is_fractional_byte(const char *s)
+/*
+ * A size with a decimal point but no unit is refused: "0.5" would be rounded to 0, which means "no
+ * limit".
+ */
+static bool is_fractional_bytes(const char *s)
 {
 	return strchr(s, '.') && s[strspn(s, "0123456789.")] == 0;
 }
@@ -60,7 +64,7 @@ static struct yaml_node *check_scalar(struct check *c, enum schema_type type, st
 	} else if (type == ST_DURATION) {
 		valid = unit_duration(n->text, &integer) && integer >= 0;
 	} else if (type == ST_BYTES) {
-		valid = unit_bytes(n->text, 1024, &integer) && !is_fractional_byte(n->text);
+		valid = unit_bytes(n->text, 1024, &integer) && !is_fractional_bytes(n->text);
 	}
 	if (!valid)
 		return report_wrong_type(c, n, path, schema_type_text(type));
@@ -72,8 +76,8 @@ static struct yaml_node *check_scalar(struct check *c, enum schema_type type, st
 	return n;
 }
 
-static struct yaml_node *check_texts(struct check *c, struct yaml_node *n,
-				     const struct compose_path *path)
+static struct yaml_node *check_text_list(struct check *c, struct yaml_node *n,
+					 const struct compose_path *path)
 {
 	struct yaml_node *list = n;
 	size_t kept = 0;
@@ -103,7 +107,7 @@ static struct yaml_node *check_command(struct check *c, struct yaml_node *n,
 	char **words;
 
 	if (n->kind == YAML_SEQ)
-		return check_texts(c, n, path);
+		return check_text_list(c, n, path);
 	if (n->kind != YAML_SCALAR || yaml_is_null(n))
 		return report_wrong_type(c, n, path, schema_type_text(ST_COMMAND));
 	words = unit_words(n->text);
@@ -134,26 +138,27 @@ static bool check_pair_value(struct check *c, struct yaml_node *n, const struct 
 }
 
 /*
- * Whether a name without a value stays null under this key, so that it is later looked up in the
- * environment. Under other keys it becomes "".
+ * Whether a name without a value stays null under the key `k`, so that its value can later be taken
+ * from the environment. Under other keys it becomes "".
  */
 static bool bare_name_is_null(const struct schema_key *k)
 {
 	return sw_streq(k->name, "environment") || sw_streq(k->name, "args");
 }
 
-static void add_list_item(struct check *c, const struct schema_key *k, struct yaml_node *map,
-			  struct yaml_node *item)
+/* Adds a list item of the form KEY=VALUE or KEY to `map`. */
+static void add_pair_from_item(struct check *c, const struct schema_key *k, struct yaml_node *map,
+			       struct yaml_node *item)
 {
 	const char *eq = strchr(item->text, '=');
-	size_t n = eq ? (size_t)(eq - item->text) : item->len;
+	size_t key_len = eq ? (size_t)(eq - item->text) : item->len;
 	struct yaml_node *value = yaml_new_text(c->pool, eq ? eq + 1 : "", item);
-	sw_autofree char *key = sw_strndup(item->text, n);
-	struct yaml_pair *old = yaml_get_pair(map, key);
+	sw_autofree char *key = sw_strndup(item->text, key_len);
+	struct yaml_pair *existing = yaml_get_pair(map, key);
 
 	value->quoted = eq != NULL || !bare_name_is_null(k);
-	if (old) {
-		old->value = value;
+	if (existing) {
+		existing->value = value;
 		return;
 	}
 	yaml_put(c->pool, map, yaml_new_text(c->pool, key, item), value);
@@ -182,7 +187,7 @@ static struct yaml_node *check_pairs(struct check *c, const struct schema_key *k
 			struct compose_path child_path = {path, NULL, i};
 
 			if (check_scalar(c, ST_TEXT, n->items[i], &child_path))
-				add_list_item(c, k, map, n->items[i]);
+				add_pair_from_item(c, k, map, n->items[i]);
 		}
 		return map;
 	}
@@ -201,7 +206,7 @@ static struct yaml_node *check_pairs(struct check *c, const struct schema_key *k
 	return map;
 }
 
-static bool is_name(const char *s)
+static bool is_valid_name(const char *s)
 {
 	if (*s == 0)
 		return false;
@@ -211,8 +216,8 @@ static bool is_name(const char *s)
 	return true;
 }
 
-static struct yaml_node *check_named(struct check *c, const struct schema_key *k,
-				     struct yaml_node *n, const struct compose_path *path)
+static struct yaml_node *check_named_objects(struct check *c, const struct schema_key *k,
+					     struct yaml_node *n, const struct compose_path *path)
 {
 	bool needs_body = sw_streq(k->name, "services");
 	size_t kept = 0;
@@ -223,7 +228,7 @@ static struct yaml_node *check_named(struct check *c, const struct schema_key *k
 		struct yaml_pair *pair = &n->pairs[i];
 		struct compose_path child_path = {path, pair->key->text, 0};
 
-		if (!is_name(pair->key->text)) {
+		if (!is_valid_name(pair->key->text)) {
 			diag_at(c->diag, DIAG_ERROR, pair->key, &child_path,
 				"a name may only contain letters, digits, '.', '_' and '-'");
 			continue;
@@ -253,8 +258,8 @@ static struct yaml_node *check_named(struct check *c, const struct schema_key *k
 	return n;
 }
 
-static struct yaml_node *check_list(struct check *c, const struct schema_key *k,
-				    struct yaml_node *n, const struct compose_path *path)
+static struct yaml_node *check_object_list(struct check *c, const struct schema_key *k,
+					   struct yaml_node *n, const struct compose_path *path)
 {
 	size_t kept = 0;
 
@@ -290,15 +295,15 @@ static struct yaml_node *check_value(struct check *c, const struct schema_key *k
 	case ST_ANY:
 		return n;
 	case ST_TEXTS:
-		return check_texts(c, n, path);
+		return check_text_list(c, n, path);
 	case ST_COMMAND:
 		return check_command(c, n, path);
 	case ST_PAIRS:
 		return check_pairs(c, k, n, path);
 	case ST_NAMED:
-		return check_named(c, k, n, path);
+		return check_named_objects(c, k, n, path);
 	case ST_LIST:
-		return check_list(c, k, n, path);
+		return check_object_list(c, k, n, path);
 	case ST_OBJECT:
 		if (n->kind != YAML_MAP)
 			return report_wrong_type(c, n, path, schema_type_text(k->type));
@@ -310,8 +315,9 @@ static struct yaml_node *check_value(struct check *c, const struct schema_key *k
 }
 
 /*
- * Reports a key that is unknown, refused or too new. `synthetic` means that it was generated from a
- * short form, so its version is not checked.
+ * Reports an error and returns false if the key is unknown (`k` is NULL), unsupported, or too new
+ * for the file's version. A `synthetic` key was generated from a short form, so it is valid in any
+ * version.
  */
 static bool check_key(struct check *c, const struct schema_level *level, const struct schema_key *k,
 		      const struct yaml_pair *pair, bool synthetic, const struct compose_path *path)

@@ -8,10 +8,11 @@
 #include "cli/compose/schema.h"
 #include "cli/compose/yaml.h"
 
+/** The context for checking one file. */
 struct check {
 	struct yaml_pool *pool;
 	struct diag *diag;
-	unsigned minor;   /* the x of the file's version 3.x */
+	unsigned minor;   /* the x in the file's version, 3.x */
 	bool stack_rules; /* the rules of `docker stack deploy` apply, not Compose's */
 };
 

@@ -22,11 +22,11 @@
 
 struct sw_error;
 
-/** Like getenv. */
+/** Like getenv. `arg` is compose_options.arg. */
 typedef const char *(*compose_getenv_fn)(void *arg, const char *name);
 /** Like sw_read_file: the caller frees *ret, which is NUL-terminated. */
-typedef int (*compose_read_fn)(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
-			       struct sw_error *err);
+typedef int (*compose_read_fn)(void *arg, const char *path, size_t max_bytes, char **ret,
+			       size_t *ret_len, struct sw_error *err);
 
 struct compose_options {
 	/*
@@ -48,7 +48,7 @@ struct compose_options {
 	const char *working_dir;
 	compose_getenv_fn getenv; /* if NULL, the process's environment is used */
 	compose_read_fn read;     /* if NULL, files are read from disk or stdin */
-	void *arg;                /* passed to both functions */
+	void *arg;                /* passed to `getenv` and `read` */
 	bool no_interpolation;    /* leave variables unexpanded */
 	bool builds;              /* fill in all fields of compose_result.builds */
 	/* Do not create a StackSpec or read the files of configs and secrets. */
@@ -84,8 +84,8 @@ struct compose_result {
 	struct compose_place *places; /* one for each object in the spec */
 	size_t n_places;
 	/*
-	 * Positions of bind mounts with a relative source, which each node would create if it is
-	 * missing.
+	 * The positions in the file of bind mounts whose source is a relative path. A node that
+	 * lacks such a folder would create it.
 	 */
 	char **local_folders;
 };
@@ -94,10 +94,10 @@ struct compose_result {
  * Returns 0, or SW_EINVAL if there are errors. `ret` is filled in either way; free it with
  * compose_result_fini.
  */
-int compose_load(const struct compose_options *o, struct compose_result *ret);
+int compose_load(const struct compose_options *options, struct compose_result *ret);
 void compose_result_fini(struct compose_result *r);
 /**
- * Returns the position at which the object named at the start of a manager's message is defined, or
- * NULL if there is no such object.
+ * Finds the object that is named at the start of `message`, which comes from a manager. Returns the
+ * position of its definition, or NULL if there is no such object.
  */
 const char *compose_place_of(const struct compose_result *r, const char *message);

@@ -13,12 +13,12 @@
 
 /*
  * Each table lists keys, together with the schema level (the kind of mapping) that contains them.
- * The values of `paths` are made absolute, and those of `sizes_as_strings` are printed as quoted
- * numbers of bytes.
+ * The values in `absolute_paths` are made absolute, and those in `sizes_as_strings` are printed as
+ * quoted numbers of bytes.
  */
 static const struct {
 	const char *level, *key;
-} paths[] = {{"secrets", "file"}, {"configs", "file"}},
+} absolute_paths[] = {{"secrets", "file"}, {"configs", "file"}},
   sizes_as_strings[] = {{"limits", "memory"},
 			{"reservations", "memory"},
 			{"services", "mem_reservation"}},
@@ -31,11 +31,16 @@ static const struct {
 			     {"update_config", "monitor"},
 			     {"update_config", "max_failure_ratio"},
 			     {"tmpfs", "size"}},
-  /* Keys already applied, which would break a deploy from another folder or without --profile. */
+  /*
+   * Keys that have already taken effect. Printing them would make the output fail to deploy from
+   * another folder or without --profile.
+   */
 	omitted_once_resolved[] = {{"services", "env_file"}, {"services", "profiles"}};
 
-#define IS_IN(table, l, k) is_key_listed((const char *const *)(table), SW_COUNT(table), l, k)
+#define IS_LISTED(table, level, key) \
+	is_key_listed((const char *const *)(table), SW_COUNT(table), level, key)
 
+/* `table` holds `n` pairs of strings: a level and a key. */
 static bool is_key_listed(const char *const *table, size_t n, const char *level, const char *key)
 {
 	for (size_t i = 0; i < n; i++)
@@ -47,8 +52,9 @@ static bool is_key_listed(const char *const *table, size_t n, const char *level,
 static struct yaml_node *render_level(struct load *l, const struct schema_level *level,
 				      const struct yaml_node *map);
 
-static struct yaml_node *number_node(struct load *l, const char *text,
-				     const struct yaml_node *origin)
+/* Creates a scalar that is printed without quotes: a number or a boolean. */
+static struct yaml_node *unquoted_node(struct load *l, const char *text,
+				       const struct yaml_node *origin)
 {
 	struct yaml_node *n = yaml_new_text(l->pool, text, origin);
 
@@ -74,45 +80,45 @@ static struct yaml_node *render_bytes(struct load *l, const char *level, const c
 
 	(void)unit_bytes(n->text, 1024, &bytes);
 	snprintf(text, sizeof text, "%lld", (long long)bytes);
-	if (IS_IN(sizes_as_strings, level, key))
+	if (IS_LISTED(sizes_as_strings, level, key))
 		return yaml_new_text(l->pool, text, n);
-	return sw_streq(level, "tmpfs") ? number_node(l, text, n) : n;
+	return sw_streq(level, "tmpfs") ? unquoted_node(l, text, n) : n;
 }
 
 /* Compose prints a build context as an absolute path; `docker stack config` leaves it as it is. */
-static struct yaml_node *render_context(struct load *l, struct yaml_node *n)
+static struct yaml_node *render_build_context(struct load *l, struct yaml_node *n)
 {
-	sw_autofree char *full = l->stack_rules ? NULL : load_build_context(l, n);
+	sw_autofree char *absolute = l->stack_rules ? NULL : load_build_context(l, n);
 
-	return full ? yaml_new_text(l->pool, full, n) : n;
+	return absolute ? yaml_new_text(l->pool, absolute, n) : n;
 }
 
 static struct yaml_node *render_path(struct load *l, const struct yaml_node *n)
 {
-	sw_autofree char *full = scope_path(scope_of(l, n), n->text);
+	sw_autofree char *absolute = scope_path(scope_of(l, n), n->text);
 
-	return yaml_new_text(l->pool, full, n);
+	return yaml_new_text(l->pool, absolute, n);
 }
 
-/* x- keys have no schema: the type of their scalars is the one YAML gives them. */
-static struct yaml_node *render_unknown(struct load *l, const struct yaml_node *n)
+/* Keys that begin with x- have no schema, so the types of their scalars follow YAML's rules. */
+static struct yaml_node *render_untyped(struct load *l, const struct yaml_node *n)
 {
 	struct yaml_node *out = yaml_new(l->pool, n->kind, n);
 	char text[64];
-	bool flag;
+	bool boolean;
 
 	if (n->kind == YAML_SCALAR && !n->quoted && unit_number_text(n->text, text))
-		return number_node(l, text, n);
-	if (n->kind == YAML_SCALAR && !n->quoted && unit_bool(n->text, &flag))
-		return number_node(l, flag ? "true" : "false", n);
+		return unquoted_node(l, text, n);
+	if (n->kind == YAML_SCALAR && !n->quoted && unit_bool(n->text, &boolean))
+		return unquoted_node(l, boolean ? "true" : "false", n);
 	if (n->kind == YAML_SCALAR)
 		*out = *n;
 	for (size_t i = 0; n->kind != YAML_SCALAR && i < n->n; i++)
 		if (n->kind == YAML_SEQ)
-			yaml_push(l->pool, out, render_unknown(l, n->items[i]));
+			yaml_push(l->pool, out, render_untyped(l, n->items[i]));
 		else
 			yaml_put(l->pool, out, n->pairs[i].key,
-				 render_unknown(l, n->pairs[i].value));
+				 render_untyped(l, n->pairs[i].value));
 	return out;
 }
 
@@ -128,7 +134,7 @@ static struct yaml_node *short_form(struct load *l, const struct schema_level *l
 	if (!map->synthetic)
 		return NULL;
 	if (sw_streq(level->name, "ulimits.*"))
-		return number_node(l, soft, map);
+		return unquoted_node(l, soft, map);
 	if (sw_streq(level->name, "env_file[]"))
 		return yaml_get(map, "path");
 	if (sw_streq(level->name, "networks of a service") && map->n == 0) {
@@ -140,19 +146,19 @@ static struct yaml_node *short_form(struct load *l, const struct schema_level *l
 	return NULL;
 }
 
-static bool is_plain_list(const struct yaml_node *depends_on)
+static bool was_written_as_list(const struct yaml_node *depends_on)
 {
-	bool plain = depends_on->kind == YAML_MAP;
+	bool all_synthetic = depends_on->kind == YAML_MAP;
 
-	for (size_t i = 0; plain && i < depends_on->n; i++)
-		plain = depends_on->pairs[i].value->synthetic;
-	return plain;
+	for (size_t i = 0; all_synthetic && i < depends_on->n; i++)
+		all_synthetic = depends_on->pairs[i].value->synthetic;
+	return all_synthetic;
 }
 
-static struct yaml_node *render_named(struct load *l, const struct schema_key *k,
-				      const struct yaml_node *map)
+static struct yaml_node *render_named_objects(struct load *l, const struct schema_key *k,
+					      const struct yaml_node *map)
 {
-	bool as_list = sw_streq(k->name, "depends_on") && is_plain_list(map);
+	bool as_list = sw_streq(k->name, "depends_on") && was_written_as_list(map);
 	struct yaml_node *out = yaml_new(l->pool, as_list ? YAML_SEQ : YAML_MAP, map);
 
 	for (size_t i = 0; map->kind == YAML_MAP && i < map->n; i++) {
@@ -200,29 +206,30 @@ static bool may_default_to_true(const char *key)
 /* Returns NULL if the key has no effect and should be omitted. */
 static struct yaml_node *render_value(struct load *l, const struct schema_level *level,
 				      const struct schema_key *k, struct yaml_node *n,
-				      const struct yaml_node *map)
+				      const struct yaml_node *parent)
 {
-	bool zero = n->kind == YAML_SCALAR && (sw_streq(n->text, "0") || sw_streq(n->text, "0s"));
+	bool is_zero =
+		n->kind == YAML_SCALAR && (sw_streq(n->text, "0") || sw_streq(n->text, "0s"));
 
-	if (IS_IN(omitted_once_resolved, level->name, k->name) && !l->stack_rules)
+	if (IS_LISTED(omitted_once_resolved, level->name, k->name) && !l->stack_rules)
 		return NULL;
 	if (k->type == ST_NAMED)
-		return n->n == 0 ? NULL : render_named(l, k, n);
+		return n->n == 0 ? NULL : render_named_objects(l, k, n);
 	if (k->type == ST_LIST && n->kind == YAML_SEQ)
 		return render_list(l, k, n);
 	if (k->type == ST_OBJECT)
 		return n->kind == YAML_MAP ? render_level(l, k->sub, n) : NULL;
 	if (k->type == ST_BOOL && sw_streq(n->text, "false") && !may_default_to_true(k->name))
 		return NULL;
-	if (zero && IS_IN(omitted_if_zero, level->name, k->name))
+	if (is_zero && IS_LISTED(omitted_if_zero, level->name, k->name))
 		return NULL;
 	if (k->type == ST_DURATION)
 		return render_duration(l, n);
 	if (k->type == ST_BYTES)
 		return render_bytes(l, level->name, k->name, n);
 	if (sw_streq(level->name, "build") && sw_streq(k->name, "context"))
-		return render_context(l, n);
-	if (IS_IN(paths, level->name, k->name) && yaml_get(map, "external") == NULL)
+		return render_build_context(l, n);
+	if (IS_LISTED(absolute_paths, level->name, k->name) && yaml_get(parent, "external") == NULL)
 		return render_path(l, n);
 	return n;
 }
@@ -236,7 +243,7 @@ static struct yaml_node *render_level(struct load *l, const struct schema_level 
 		const struct yaml_pair *pair = &map->pairs[i];
 		const struct schema_key *k = schema_find(level, pair->key->text);
 		struct yaml_node *value = k ? render_value(l, level, k, pair->value, map)
-					    : render_unknown(l, pair->value);
+					    : render_untyped(l, pair->value);
 
 		if (value)
 			yaml_put(l->pool, out, pair->key, value);
@@ -264,7 +271,7 @@ static struct yaml_node *escape_text(struct load *l, struct yaml_node *n)
 	return out;
 }
 
-/* Escapes the tree so that deploying the output yields the same values. */
+/* Escapes the dollar signs in the tree, so that deploying the output yields the same values. */
 static struct yaml_node *escape_tree(struct load *l, struct yaml_node *n)
 {
 	struct yaml_node *out;
@@ -283,11 +290,11 @@ struct yaml_node *config_tree(struct load *l, const struct yaml_node *root)
 {
 	struct yaml_node *out = render_level(l, &schema_top, root);
 	const char *version = yaml_get_text(root, "version");
-	char newest[16];
+	char latest_version[16];
 
-	snprintf(newest, sizeof newest, "3.%d", SCHEMA_LATEST);
+	snprintf(latest_version, sizeof latest_version, "3.%d", SCHEMA_LATEST);
 	if (version == NULL || *version == 0 || sw_streq(version, "3"))
-		version = newest;
+		version = latest_version;
 	/*
 	 * A file with version 3.x is read by the rules of `docker stack deploy` instead of
 	 * Compose's. The output therefore has a version only if those rules applied to the input.

@@ -44,38 +44,38 @@ uint64_t convert_bytes(const struct yaml_node *map, const char *key)
 	return s && unit_bytes(s, 1024, &bytes) ? (uint64_t)bytes : 0;
 }
 
-static int by_pair_key(const void *pa, const void *pb)
+static int compare_by_key(const void *pa, const void *pb)
 {
 	Pb__KeyValue *const *a = pa, *const *b = pb;
 
 	return strcmp((*a)->key, (*b)->key);
 }
 
-void convert_sort_pairs(Pb__KeyValue **kv, size_t n)
+void convert_sort_pairs(Pb__KeyValue **pairs, size_t n)
 {
 	if (n > 1)
-		qsort(kv, n, sizeof *kv, by_pair_key);
+		qsort(pairs, n, sizeof *pairs, compare_by_key);
 }
 
-void convert_pairs(const struct yaml_node *map, const char *key, Pb__KeyValue ***kv, size_t *n)
+void convert_pairs(const struct yaml_node *map, const char *key, Pb__KeyValue ***pairs, size_t *n)
 {
-	const struct yaml_node *pairs = yaml_get(map, key);
+	const struct yaml_node *node = yaml_get(map, key);
 
-	for (size_t i = 0; pairs && pairs->kind == YAML_MAP && i < pairs->n; i++) {
-		const struct yaml_node *value = pairs->pairs[i].value;
+	for (size_t i = 0; node && node->kind == YAML_MAP && i < node->n; i++) {
+		const struct yaml_node *value = node->pairs[i].value;
 
-		msg_kv_set(kv, n, pairs->pairs[i].key->text,
+		msg_kv_set(pairs, n, node->pairs[i].key->text,
 			   yaml_is_null(value) ? "" : value->text);
 	}
-	convert_sort_pairs(*kv, *n);
+	convert_sort_pairs(*pairs, *n);
 }
 
-void convert_texts(const struct yaml_node *map, const char *key, char ***texts, size_t *n)
+void convert_texts(const struct yaml_node *map, const char *key, char ***strings, size_t *n)
 {
 	const struct yaml_node *list = yaml_get(map, key);
 
 	for (size_t i = 0; list && list->kind == YAML_SEQ && i < list->n; i++)
-		msg_add_str(texts, n, list->items[i]->text);
+		msg_add_str(strings, n, list->items[i]->text);
 }
 
 void convert_error(struct convert *c, const struct yaml_node *node, const struct compose_path *path,
@@ -141,23 +141,27 @@ char *convert_name(struct convert *c, const struct yaml_node *object, const char
 	return convert_is_external(object) ? sw_strdup(key) : sw_asprintf("%s_%s", c->stack, key);
 }
 
-static int by_service_name(const void *pa, const void *pb)
+static int compare_by_name(const void *pa, const void *pb)
 {
 	Pb__ServiceSpec *const *a = pa, *const *b = pb;
 
 	return strcmp((*a)->name, (*b)->name);
 }
 
+/* Records the services that others depend on with service_completed_successfully. */
 static void find_awaited_services(struct convert *c, const struct yaml_node *services)
 {
 	for (size_t i = 0; services && i < services->n; i++) {
-		const struct yaml_node *map = yaml_get(services->pairs[i].value, "depends_on");
+		const struct yaml_node *depends_on =
+			yaml_get(services->pairs[i].value, "depends_on");
 
-		for (size_t k = 0; map && k < map->n; k++) {
-			const char *condition = yaml_get_text(map->pairs[k].value, "condition");
+		for (size_t k = 0; depends_on && k < depends_on->n; k++) {
+			const char *condition =
+				yaml_get_text(depends_on->pairs[k].value, "condition");
 
 			if (condition && sw_streq(condition, "service_completed_successfully"))
-				sw_strmap_set(&c->awaited, map->pairs[k].key->text, c);
+				sw_strmap_set(&c->awaited, depends_on->pairs[k].key->text,
+					      c /* dummy */);
 		}
 	}
 }
@@ -177,7 +181,7 @@ Pb__StackSpec *convert_stack(struct load *l, const char *name, const struct yaml
 	/* Sorted by name, so that reordering the file does not change the stack. */
 	if (c.spec->n_services > 1)
 		qsort(c.spec->services, c.spec->n_services, sizeof *c.spec->services,
-		      by_service_name);
+		      compare_by_name);
 	convert_objects(&c);
 	sw_strmap_fini(&c.used_networks, NULL);
 	sw_strmap_fini(&c.used_volumes, NULL);

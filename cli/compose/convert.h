@@ -6,12 +6,13 @@
 #include "base/strmap.h"
 #include "cli/compose/load.h"
 
+/** The state of one conversion. */
 struct convert {
 	struct load *load;
 	const char *stack;
 	const struct yaml_node *root;
 	Pb__StackSpec *spec;
-	/* These maps are sets of keys from the file; their values mean nothing. */
+	/* These maps serve as sets of the file's keys; their values are dummies. */
 	struct sw_strmap used_networks; /* the networks that some service uses */
 	struct sw_strmap used_volumes, used_secrets, used_configs;
 	struct sw_strmap awaited; /* keys of the services that must complete before others start */
@@ -23,23 +24,27 @@ struct convert {
 		const type _initial = init;     \
 		(type *)convert_new(&_initial); \
 	})
+/** Returns a copy of the message `initial`. Use it through CONVERT_NEW. */
 void *convert_new(const void *initial);
 
-/* These read values that have already been checked. A missing value yields 0 or the fallback. */
+/*
+ * These read the value under `key` in `map`, whose type has already been checked. A missing value
+ * yields `fallback`, or else 0, false or no items.
+ */
 int64_t convert_int(const struct yaml_node *map, const char *key, int64_t fallback);
 bool convert_bool(const struct yaml_node *map, const char *key);
 uint64_t convert_ms(const struct yaml_node *map, const char *key);
 uint64_t convert_bytes(const struct yaml_node *map, const char *key);
-void convert_pairs(const struct yaml_node *map, const char *key, Pb__KeyValue ***kv, size_t *n);
-void convert_texts(const struct yaml_node *map, const char *key, char ***texts, size_t *n);
+void convert_pairs(const struct yaml_node *map, const char *key, Pb__KeyValue ***pairs, size_t *n);
+void convert_texts(const struct yaml_node *map, const char *key, char ***strings, size_t *n);
 /**
  * Like convert_int, but reports an error and returns 0 if the number is negative or above `max`.
  */
 uint64_t convert_count(struct convert *c, const struct yaml_node *map, const char *key,
 		       uint64_t fallback, uint64_t max, const struct compose_path *path);
 /**
- * Returns the index of the text in `names` (NULL-terminated). Reports an error and returns 0 if the
- * text is not listed.
+ * Returns the index in `names` (NULL-terminated) of the text under `key`. Returns 0 if the key is
+ * missing, and also, after reporting an error, if the text is not listed.
  */
 int convert_choice(struct convert *c, const struct yaml_node *map, const char *key,
 		   const char *const *names, const struct compose_path *path);
@@ -47,20 +52,23 @@ int convert_choice(struct convert *c, const struct yaml_node *map, const char *k
 void convert_error(struct convert *c, const struct yaml_node *node, const struct compose_path *path,
 		   const char *key, const char *fmt, ...) __attribute__((format(printf, 5, 6)));
 
-void convert_sort_pairs(Pb__KeyValue **kv, size_t n);
+void convert_sort_pairs(Pb__KeyValue **pairs, size_t n);
 /**
- * The full name of an object in the file: its `name`, or else `key`, which is prefixed with the
- * stack's name and "_" unless the object is external. The caller frees.
+ * Returns the full name of the network, volume, secret or config that is defined under `key`. This
+ * is its `name` if it has one. Otherwise it is `key`, prefixed with the stack's name and "_" unless
+ * the object is external. The caller frees.
  */
 char *convert_name(struct convert *c, const struct yaml_node *object, const char *key);
 bool convert_is_external(const struct yaml_node *object);
 
+/** Converts the service that is defined under `key`, and appends it to c->spec. */
 void convert_service(struct convert *c, const char *key, const struct yaml_node *service);
 /**
  * Adds the aliases from `container_name` and `links`. Call it once all services have been
  * converted.
  */
 void convert_names(struct convert *c);
+/** These convert one part of `service` into `out`. `path` is the service's path. */
 void convert_container(struct convert *c, Pb__ContainerSpec *out, const struct yaml_node *service,
 		       const struct compose_path *path);
 void convert_mounts(struct convert *c, Pb__ContainerSpec *out, const struct yaml_node *service,

@@ -9,11 +9,11 @@
 
 #define FIELD(name) offsetof(Pb__ContainerSpec, name)
 
-/* Keys that are copied unchanged. */
+/* Keys whose values are copied unchanged, with the offsets of their fields in the spec. */
 static const struct {
 	const char *key;
-	size_t field;
-} text_rows[] =
+	size_t offset;
+} text_keys[] =
 	{
 		{"working_dir", FIELD(workdir)},
 		{"user", FIELD(user)},
@@ -27,7 +27,7 @@ static const struct {
 		{"cgroupns_mode", FIELD(cgroupns_mode)},
 		{"isolation", FIELD(isolation)},
 },
-  bool_rows[] = {
+  bool_keys[] = {
 	  {"tty", FIELD(tty)},
 	  {"stdin_open", FIELD(stdin_open)},
 	  {"read_only", FIELD(read_only)},
@@ -36,8 +36,8 @@ static const struct {
 
 static const struct {
 	const char *key;
-	size_t field, count;
-} list_rows[] = {
+	size_t offset, count_offset;
+} list_keys[] = {
 	{"group_add", FIELD(group_add), FIELD(n_group_add)},
 	{"extra_hosts", FIELD(extra_hosts), FIELD(n_extra_hosts)},
 	{"dns", FIELD(dns), FIELD(n_dns)},
@@ -54,22 +54,22 @@ static void copy_plain_keys(Pb__ContainerSpec *out, const struct yaml_node *serv
 {
 	char *base = (char *)out;
 
-	for (size_t i = 0; i < SW_COUNT(text_rows); i++) {
-		const char *text = yaml_get_text(service, text_rows[i].key);
+	for (size_t i = 0; i < SW_COUNT(text_keys); i++) {
+		const char *text = yaml_get_text(service, text_keys[i].key);
 
 		if (text)
-			msg_set_str((char **)(void *)(base + text_rows[i].field), text);
+			msg_set_str((char **)(void *)(base + text_keys[i].offset), text);
 	}
-	for (size_t i = 0; i < SW_COUNT(bool_rows); i++)
-		*(protobuf_c_boolean *)(void *)(base + bool_rows[i].field) =
-			convert_bool(service, bool_rows[i].key);
-	for (size_t i = 0; i < SW_COUNT(list_rows); i++)
-		convert_texts(service, list_rows[i].key,
-			      (char ***)(void *)(base + list_rows[i].field),
-			      (size_t *)(void *)(base + list_rows[i].count));
+	for (size_t i = 0; i < SW_COUNT(bool_keys); i++)
+		*(protobuf_c_boolean *)(void *)(base + bool_keys[i].offset) =
+			convert_bool(service, bool_keys[i].key);
+	for (size_t i = 0; i < SW_COUNT(list_keys); i++)
+		convert_texts(service, list_keys[i].key,
+			      (char ***)(void *)(base + list_keys[i].offset),
+			      (size_t *)(void *)(base + list_keys[i].count_offset));
 }
 
-static int by_text(const void *a, const void *b)
+static int compare_strings(const void *a, const void *b)
 {
 	return strcmp(*(char *const *)a, *(char *const *)b);
 }
@@ -80,18 +80,19 @@ static void convert_environment(Pb__ContainerSpec *out, const struct yaml_node *
 
 	for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n; i++) {
 		const struct yaml_node *value = map->pairs[i].value;
-		bool bare = yaml_is_null(value);
-		sw_autofree char *line = sw_asprintf("%s%s%s", map->pairs[i].key->text,
-						     bare ? "" : "=", bare ? "" : value->text);
+		bool name_only = yaml_is_null(value);
+		sw_autofree char *line =
+			sw_asprintf("%s%s%s", map->pairs[i].key->text, name_only ? "" : "=",
+				    name_only ? "" : value->text);
 
 		msg_add_str(&out->env, &out->n_env, line);
 	}
 	if (out->n_env > 1)
-		qsort(out->env, out->n_env, sizeof *out->env, by_text);
+		qsort(out->env, out->n_env, sizeof *out->env, compare_strings);
 }
 
-static void convert_health(struct convert *c, Pb__ContainerSpec *out,
-			   const struct yaml_node *service, const struct compose_path *path)
+static void convert_healthcheck(struct convert *c, Pb__ContainerSpec *out,
+				const struct yaml_node *service, const struct compose_path *path)
 {
 	const struct yaml_node *node = yaml_get(service, "healthcheck"),
 			       *test = yaml_get(node, "test");
@@ -123,50 +124,52 @@ static void convert_health(struct convert *c, Pb__ContainerSpec *out,
 }
 
 /*
- * Converts a service's "secrets" or "configs" (`kind`). The default target is `prefix` plus the
- * source.
+ * Converts a service's "secrets" or "configs" (`kind`). The default target is `target_prefix`
+ * followed by the source's name.
  */
-static void convert_refs(struct convert *c, const struct yaml_node *service, const char *kind,
-			 const char *prefix, Pb__FileRef ***out, size_t *n,
-			 const struct compose_path *path)
+static void convert_file_refs(struct convert *c, const struct yaml_node *service, const char *kind,
+			      const char *target_prefix, Pb__FileRef ***out, size_t *n,
+			      const struct compose_path *path)
 {
-	const struct yaml_node *list = yaml_get(service, kind), *objects = yaml_get(c->root, kind);
+	const struct yaml_node *list = yaml_get(service, kind),
+			       *definitions = yaml_get(c->root, kind);
 	struct sw_strmap *used = sw_streq(kind, "secrets") ? &c->used_secrets : &c->used_configs;
 	struct compose_path key_path = {path, kind, 0};
 
 	for (size_t i = 0; list && i < list->n; i++) {
-		const struct yaml_node *ref = list->items[i], *object;
+		const struct yaml_node *ref = list->items[i], *definition;
 		const char *source = yaml_get_text(ref, "source"),
 			   *target = yaml_get_text(ref, "target");
 		const char *uid = yaml_get_text(ref, "uid"), *gid = yaml_get_text(ref, "gid");
 		sw_autofree char *name = NULL, *default_target = NULL;
-		struct compose_path item = {&key_path, NULL, i};
+		struct compose_path item_path = {&key_path, NULL, i};
 		Pb__FileRef *file;
 
-		object = source ? yaml_get(objects, source) : NULL;
-		if (object == NULL) {
-			if (!ref->damaged && (objects == NULL || !objects->damaged))
-				convert_error(c, ref, &item, NULL,
+		definition = source ? yaml_get(definitions, source) : NULL;
+		if (definition == NULL) {
+			if (!ref->damaged && (definitions == NULL || !definitions->damaged))
+				convert_error(c, ref, &item_path, NULL,
 					      "undefined %.*s \"%.60s\": "
 					      "it is not in the top-level %s",
 					      (int)strlen(kind) - 1, kind, source ? source : "",
 					      kind);
 			continue;
 		}
-		sw_strmap_set(used, source, (void *)c);
-		name = convert_name(c, object, source);
-		default_target = sw_asprintf("%s%s", prefix, source);
+		sw_strmap_set(used, source, (void *)c /* dummy */);
+		name = convert_name(c, definition, source);
+		default_target = sw_asprintf("%s%s", target_prefix, source);
 		file = CONVERT_NEW(Pb__FileRef, PB__FILE_REF__INIT);
 		msg_set_str(&file->name, name);
 		msg_set_str(&file->target, target && *target ? target : default_target);
 		msg_set_str(&file->uid, uid && *uid ? uid : "0");
 		msg_set_str(&file->gid, gid && *gid ? gid : "0");
-		file->mode = (uint32_t)convert_count(c, ref, "mode", 0444, 07777, &item);
+		file->mode = (uint32_t)convert_count(c, ref, "mode", 0444 /* default */, 07777,
+						     &item_path);
 		msg_add(out, n, file);
 	}
 }
 
-static int by_ulimit_name(const void *pa, const void *pb)
+static int compare_by_name(const void *pa, const void *pb)
 {
 	Pb__Ulimit *const *a = pa, *const *b = pb;
 
@@ -181,19 +184,20 @@ static void convert_ulimits(struct convert *c, Pb__ContainerSpec *out,
 
 	for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n; i++) {
 		const struct yaml_node *limits = map->pairs[i].value;
-		struct compose_path item = {&key_path, map->pairs[i].key->text, 0};
+		struct compose_path item_path = {&key_path, map->pairs[i].key->text, 0};
 		Pb__Ulimit *u = CONVERT_NEW(Pb__Ulimit, PB__ULIMIT__INIT);
 
 		msg_set_str(&u->name, map->pairs[i].key->text);
 		u->soft = convert_int(limits, "soft", 0);
 		u->hard = convert_int(limits, "hard", 0);
+		/* -1 means unlimited. */
 		if (!limits->damaged && u->hard != -1 && (u->soft == -1 || u->soft > u->hard))
-			convert_error(c, limits, &item, NULL,
+			convert_error(c, limits, &item_path, NULL,
 				      "the soft limit is above the hard one");
 		msg_add(&out->ulimits, &out->n_ulimits, u);
 	}
 	if (out->n_ulimits > 1)
-		qsort(out->ulimits, out->n_ulimits, sizeof *out->ulimits, by_ulimit_name);
+		qsort(out->ulimits, out->n_ulimits, sizeof *out->ulimits, compare_by_name);
 }
 
 static void convert_devices(struct convert *c, Pb__ContainerSpec *out,
@@ -203,12 +207,12 @@ static void convert_devices(struct convert *c, Pb__ContainerSpec *out,
 	struct compose_path key_path = {path, "devices", 0};
 
 	for (size_t i = 0; list && i < list->n; i++) {
-		struct compose_path item = {&key_path, NULL, i};
+		struct compose_path item_path = {&key_path, NULL, i};
 		struct sw_error err = {0};
 		Pb__Device *d;
 
 		if (spec_device(list->items[i]->text, &d, &err))
-			convert_error(c, list->items[i], &item, NULL, "%s", err.msg);
+			convert_error(c, list->items[i], &item_path, NULL, "%s", err.msg);
 		else
 			msg_add(&out->devices, &out->n_devices, d);
 	}
@@ -221,7 +225,7 @@ static void convert_pull_policy(struct convert *c, Pb__ContainerSpec *out,
 					       NULL};
 	int i = convert_choice(c, service, "pull_policy", policies, path);
 
-	/* "if_not_present" is an alias of "missing". */
+	/* "if_not_present" (index 3) is an alias of "missing". */
 	if (yaml_get_text(service, "pull_policy"))
 		msg_set_str(&out->pull_policy, policies[i == 3 ? 0 : i]);
 }
@@ -231,7 +235,7 @@ void convert_container(struct convert *c, Pb__ContainerSpec *out, const struct y
 {
 	const struct yaml_node *command = yaml_get(service, "command"),
 			       *entrypoint = yaml_get(service, "entrypoint");
-	int64_t score = convert_int(service, "oom_score_adj", 0);
+	int64_t oom_score_adj = convert_int(service, "oom_score_adj", 0);
 
 	copy_plain_keys(out, service);
 	out->command_set = command && command->kind == YAML_SEQ;
@@ -250,15 +254,15 @@ void convert_container(struct convert *c, Pb__ContainerSpec *out, const struct y
 		out->init = convert_bool(service, "init");
 	}
 	out->shm_size = convert_bytes(service, "shm_size");
-	if (score < -1000 || score > 1000)
+	if (oom_score_adj < -1000 || oom_score_adj > 1000)
 		convert_error(c, yaml_get(service, "oom_score_adj"), path, "oom_score_adj",
-			      "must be from -1000 to 1000, not %lld", (long long)score);
+			      "must be from -1000 to 1000, not %lld", (long long)oom_score_adj);
 	else
-		out->oom_score_adj = (int32_t)score;
-	convert_health(c, out, service, path);
+		out->oom_score_adj = (int32_t)oom_score_adj;
+	convert_healthcheck(c, out, service, path);
 	convert_mounts(c, out, service, path);
-	convert_refs(c, service, "secrets", "", &out->secrets, &out->n_secrets, path);
-	convert_refs(c, service, "configs", "/", &out->configs, &out->n_configs, path);
+	convert_file_refs(c, service, "secrets", "", &out->secrets, &out->n_secrets, path);
+	convert_file_refs(c, service, "configs", "/", &out->configs, &out->n_configs, path);
 	convert_ulimits(c, out, service, path);
 	convert_devices(c, out, service, path);
 	convert_pull_policy(c, out, service, path);

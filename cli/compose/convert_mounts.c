@@ -6,14 +6,15 @@
 #include "cli/compose/spec.h"
 #include "proto/msg.h"
 
-static const char *const types[] = {"bind", "volume", "tmpfs", NULL};
+/* In the order of Pb__MountType. */
+static const char *const mount_types[] = {"bind", "volume", "tmpfs", NULL};
 
 /*
  * Resolves a reference to a top-level volume. As in Docker, its full name, driver and labels are
  * part of the mount.
  */
-static void use_volume(struct convert *c, Pb__Mount *m, const struct yaml_node *entry,
-		       const struct compose_path *path)
+static void resolve_volume(struct convert *c, Pb__Mount *m, const struct yaml_node *entry,
+			   const struct compose_path *path)
 {
 	const struct yaml_node *volumes = yaml_get(c->root, "volumes");
 	struct yaml_pair *pair = yaml_get_pair(volumes, m->source);
@@ -34,7 +35,7 @@ static void use_volume(struct convert *c, Pb__Mount *m, const struct yaml_node *
 	key = sw_strdup(m->source);
 	name = convert_name(c, volume, key);
 	msg_set_str(&m->source, name);
-	sw_strmap_set(&c->used_volumes, key, (void *)c);
+	sw_strmap_set(&c->used_volumes, key, (void *)c /* dummy */);
 	if (convert_is_external(volume))
 		return;
 	msg_set_str(&m->driver, driver ? driver : "");
@@ -45,8 +46,8 @@ static void use_volume(struct convert *c, Pb__Mount *m, const struct yaml_node *
 	convert_sort_pairs(m->labels, m->n_labels);
 }
 
-static void convert_options(struct convert *c, Pb__Mount *m, const struct yaml_node *entry,
-			    const struct compose_path *path)
+static void convert_mount_options(struct convert *c, Pb__Mount *m, const struct yaml_node *entry,
+				  const struct compose_path *path)
 {
 	const struct yaml_node *bind = yaml_get(entry, "bind"), *volume = yaml_get(entry, "volume");
 	const struct yaml_node *tmpfs = yaml_get(entry, "tmpfs");
@@ -70,8 +71,9 @@ static void convert_options(struct convert *c, Pb__Mount *m, const struct yaml_n
 }
 
 /*
- * Records a bind mount with a relative source, which each node would create for itself. The caller
- * of compose_load decides whether to warn, because that depends on the number of nodes.
+ * Records a bind mount with a relative source. Each node that lacks the folder would create it
+ * empty. The caller of compose_load decides whether to warn, because that depends on the number of
+ * nodes.
  */
 static void record_local_folder(struct load *l, const struct yaml_node *source,
 				const struct compose_path *path)
@@ -90,25 +92,25 @@ static void convert_mount(struct convert *c, Pb__ContainerSpec *out, const struc
 	const char *problem;
 
 	msg_add(&out->mounts, &out->n_mounts, m);
-	m->type = (Pb__MountType)convert_choice(c, entry, "type", types, path);
+	m->type = (Pb__MountType)convert_choice(c, entry, "type", mount_types, path);
 	msg_set_str(&m->source, source ? source : "");
 	msg_set_str(&m->target, target ? target : "");
 	m->read_only = convert_bool(entry, "read_only");
-	convert_options(c, m, entry, path);
+	convert_mount_options(c, m, entry, path);
 	problem = entry->damaged ? NULL : spec_mount_error(m);
 	if (problem) {
 		convert_error(c, entry, path, NULL, "%s", problem);
 		return;
 	}
 	if (m->type == PB__MOUNT_TYPE__MOUNT_VOLUME) {
-		use_volume(c, m, entry, path);
+		resolve_volume(c, m, entry, path);
 	} else if (m->type == PB__MOUNT_TYPE__MOUNT_BIND && source) {
 		if (m->create_host_path && *source != '/' && *source != '~')
 			record_local_folder(c->load, yaml_get(entry, "source"), path);
-		sw_autofree char *full =
+		sw_autofree char *absolute =
 			scope_path(scope_of(c->load, yaml_get(entry, "source")), source);
 
-		msg_set_str(&m->source, full);
+		msg_set_str(&m->source, absolute);
 	}
 }
 
@@ -120,17 +122,18 @@ static void convert_tmpfs(struct convert *c, Pb__ContainerSpec *out, const struc
 			  const struct compose_path *path)
 {
 	sw_autofree char *text = sw_strdup(item->text);
-	char *options = strchr(text, ':'), **list;
+	char *option_text = strchr(text, ':'), **options;
 	Pb__Mount *m = CONVERT_NEW(Pb__Mount, PB__MOUNT__INIT);
 
-	if (options)
-		*options++ = 0;
+	if (option_text)
+		*option_text++ = 0;
 	m->type = PB__MOUNT_TYPE__MOUNT_TMPFS;
 	msg_set_str(&m->target, text);
 	msg_add(&out->mounts, &out->n_mounts, m);
-	list = options && *options ? sw_strv_split(options, ',') : NULL;
-	for (size_t i = 0; list && list[i]; i++) {
-		const char *size = sw_after(list[i], "size="), *mode = sw_after(list[i], "mode=");
+	options = option_text && *option_text ? sw_strv_split(option_text, ',') : NULL;
+	for (size_t i = 0; options && options[i]; i++) {
+		const char *size = sw_after(options[i], "size="),
+			   *mode = sw_after(options[i], "mode=");
 		int64_t bytes = 0;
 		char *end = NULL;
 		bool valid = size && unit_bytes(size, 1024, &bytes);
@@ -141,30 +144,30 @@ static void convert_tmpfs(struct convert *c, Pb__ContainerSpec *out, const struc
 			m->tmpfs_mode = (uint32_t)strtoul(mode, &end, 8);
 			valid = *mode && *end == 0 && m->tmpfs_mode <= 07777;
 		}
-		m->read_only |= sw_streq(list[i], "ro");
-		if (!valid && !sw_streq(list[i], "ro") && !sw_streq(list[i], "rw"))
+		m->read_only |= sw_streq(options[i], "ro");
+		if (!valid && !sw_streq(options[i], "ro") && !sw_streq(options[i], "rw"))
 			convert_error(c, item, path, NULL,
 				      "\"%.60s\" is not one of size=64m, mode=1777, ro, rw",
-				      list[i]);
+				      options[i]);
 	}
-	sw_strv_free(list);
+	sw_strv_free(options);
 }
 
 void convert_mounts(struct convert *c, Pb__ContainerSpec *out, const struct yaml_node *service,
 		    const struct compose_path *path)
 {
-	const struct yaml_node *list = yaml_get(service, "volumes"),
+	const struct yaml_node *volumes = yaml_get(service, "volumes"),
 			       *tmpfs = yaml_get(service, "tmpfs");
 	struct compose_path volumes_path = {path, "volumes", 0}, tmpfs_path = {path, "tmpfs", 0};
 
-	for (size_t i = 0; list && i < list->n; i++) {
-		struct compose_path item = {&volumes_path, NULL, i};
+	for (size_t i = 0; volumes && i < volumes->n; i++) {
+		struct compose_path item_path = {&volumes_path, NULL, i};
 
-		convert_mount(c, out, list->items[i], &item);
+		convert_mount(c, out, volumes->items[i], &item_path);
 	}
 	for (size_t i = 0; tmpfs && i < tmpfs->n; i++) {
-		struct compose_path item = {&tmpfs_path, NULL, i};
+		struct compose_path item_path = {&tmpfs_path, NULL, i};
 
-		convert_tmpfs(c, out, tmpfs->items[i], &item);
+		convert_tmpfs(c, out, tmpfs->items[i], &item_path);
 	}
 }

@@ -8,17 +8,18 @@
 #include "cli/compose/convert.h"
 #include "proto/msg.h"
 
-struct names {
+struct name_table {
 	struct convert *convert;
 	const struct yaml_node *services; /* in the same order as the spec's services */
 	struct sw_strmap owners; /* maps "NETWORK NAME" to the service that owns the name */
 };
 
-static void claim_name(struct names *names, const struct yaml_pair *service, Pb__NetworkUse *use,
-		       const char *name, const struct yaml_node *origin,
+/* Gives `service` the name on one network, or reports that another service already has it there. */
+static void claim_name(struct name_table *names, const struct yaml_pair *service,
+		       Pb__NetworkUse *attachment, const char *name, const struct yaml_node *origin,
 		       const struct compose_path *path)
 {
-	sw_autofree char *key = sw_asprintf("%s %s", use->name, name);
+	sw_autofree char *key = sw_asprintf("%s %s", attachment->name, name);
 	const struct yaml_pair *owner = sw_strmap_get(&names->owners, key);
 
 	if (owner == service)
@@ -31,34 +32,36 @@ static void claim_name(struct names *names, const struct yaml_pair *service, Pb_
 	}
 	sw_strmap_set(&names->owners, key, (void *)service);
 	if (!sw_streq(name, service->key->text))
-		msg_add_str(&use->aliases, &use->n_aliases, name);
+		msg_add_str(&attachment->aliases, &attachment->n_aliases, name);
 }
 
-static Pb__NetworkUse *find_network_use(const Pb__ServiceSpec *s, const char *network)
+static Pb__NetworkUse *find_attachment(const Pb__ServiceSpec *s, const char *network_name)
 {
 	for (size_t i = 0; i < s->task->n_networks; i++)
-		if (sw_streq(s->task->networks[i]->name, network))
+		if (sw_streq(s->task->networks[i]->name, network_name))
 			return s->task->networks[i];
 	return NULL;
 }
 
-static void add_container_name(struct names *names, size_t i, const struct compose_path *path)
+static void add_container_name(struct name_table *names, size_t service_index,
+			       const struct compose_path *path)
 {
-	const struct yaml_pair *service = &names->services->pairs[i];
+	const struct yaml_pair *service = &names->services->pairs[service_index];
 	const struct yaml_node *name = yaml_get(service->value, "container_name");
-	const Pb__ServiceSpec *s = names->convert->spec->services[i];
+	const Pb__ServiceSpec *s = names->convert->spec->services[service_index];
 	struct compose_path key_path = {path, "container_name", 0};
 
 	for (size_t k = 0; name && *name->text && k < s->task->n_networks; k++)
 		claim_name(names, service, s->task->networks[k], name->text, name, &key_path);
 }
 
-static void add_link(struct names *names, size_t i, const struct yaml_node *link,
+/* Handles one item of `links`, which has the form SERVICE or SERVICE:ALIAS. */
+static void add_link(struct name_table *names, size_t service_index, const struct yaml_node *link,
 		     const struct compose_path *path)
 {
-	const Pb__ServiceSpec *from = names->convert->spec->services[i], *to;
-	size_t len = strcspn(link->text, ":");
-	sw_autofree char *target = sw_strndup(link->text, len);
+	const Pb__ServiceSpec *from = names->convert->spec->services[service_index], *to;
+	size_t target_len = strcspn(link->text, ":");
+	sw_autofree char *target = sw_strndup(link->text, target_len);
 	const struct yaml_pair *service = yaml_get_pair(names->services, target);
 
 	if (service == NULL) {
@@ -67,20 +70,21 @@ static void add_link(struct names *names, size_t i, const struct yaml_node *link
 				      "undefined service \"%.60s\"", target);
 		return;
 	}
-	if (link->text[len] == 0 || link->text[len + 1] == 0)
+	if (link->text[target_len] == 0 || link->text[target_len + 1] == 0)
 		return;
 	to = names->convert->spec->services[service - names->services->pairs];
 	for (size_t k = 0; k < to->task->n_networks; k++)
-		if (find_network_use(from, to->task->networks[k]->name))
-			claim_name(names, service, to->task->networks[k], link->text + len + 1,
-				   link, path);
+		if (find_attachment(from, to->task->networks[k]->name))
+			claim_name(names, service, to->task->networks[k],
+				   link->text + target_len + 1, link, path);
 }
 
 void convert_names(struct convert *c)
 {
-	struct names names = {.convert = c, .services = yaml_get(c->root, "services")};
-	struct compose_path top = {NULL, "services", 0};
+	struct name_table names = {.convert = c, .services = yaml_get(c->root, "services")};
+	struct compose_path services_path = {NULL, "services", 0};
 
+	/* Claim each service's own name first, so that no alias can take it. */
 	for (size_t i = 0; i < c->spec->n_services; i++) {
 		const struct yaml_pair *service = &names.services->pairs[i];
 		const Pb__ServiceSpec *s = c->spec->services[i];
@@ -92,14 +96,14 @@ void convert_names(struct convert *c)
 	for (size_t i = 0; i < c->spec->n_services; i++) {
 		const struct yaml_pair *service = &names.services->pairs[i];
 		const struct yaml_node *links = yaml_get(service->value, "links");
-		struct compose_path path = {&top, service->key->text, 0},
-				    key_path = {&path, "links", 0};
+		struct compose_path path = {&services_path, service->key->text, 0},
+				    links_path = {&path, "links", 0};
 
 		add_container_name(&names, i, &path);
 		for (size_t k = 0; links && k < links->n; k++) {
-			struct compose_path item = {&key_path, NULL, k};
+			struct compose_path item_path = {&links_path, NULL, k};
 
-			add_link(&names, i, links->items[k], &item);
+			add_link(&names, i, links->items[k], &item_path);
 		}
 	}
 	sw_strmap_fini(&names.owners, NULL);

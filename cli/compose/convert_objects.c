@@ -5,38 +5,40 @@
 #include "proto/container.h"
 #include "proto/msg.h"
 
+/* Docker's size limits. The data must be smaller than these. */
 enum {
-	SECRET_MAX = 512000, /* Docker's size limits, in bytes */
-	CONFIG_MAX = 1024000,
+	SECRET_BYTES_MAX = 512000,
+	CONFIG_BYTES_MAX = 1024000,
 };
 
-static void convert_labels(struct convert *c, const struct yaml_node *object, Pb__KeyValue ***kv,
-			   size_t *n)
+static void convert_labels(struct convert *c, const struct yaml_node *object,
+			   Pb__KeyValue ***labels, size_t *n)
 {
-	convert_pairs(object, "labels", kv, n);
-	msg_kv_set(kv, n, STACK_LABEL, c->stack);
-	convert_sort_pairs(*kv, *n);
+	convert_pairs(object, "labels", labels, n);
+	msg_kv_set(labels, n, STACK_LABEL, c->stack);
+	convert_sort_pairs(*labels, *n);
 }
 
 static void convert_ipam(struct convert *c, Pb__NetworkSpec *out, const struct yaml_node *object,
 			 const struct compose_path *path)
 {
 	const struct yaml_node *ipam = yaml_get(object, "ipam"), *list = yaml_get(ipam, "config");
-	struct compose_path key_path = {path, "ipam", 0};
+	struct compose_path ipam_path = {path, "ipam", 0};
 	const char *driver = yaml_get_text(ipam, "driver");
 
 	if (driver && !sw_streq(driver, "default") && !sw_streq(driver, "overlay"))
-		diag_at(c->load->diag, DIAG_WARNING, yaml_get(ipam, "driver"), &key_path,
+		diag_at(c->load->diag, DIAG_WARNING, yaml_get(ipam, "driver"), &ipam_path,
 			"\"%.60s\" has no effect: only the default IPAM driver is supported",
 			driver);
 	for (size_t i = 0; list && i < list->n; i++) {
 		const char *subnet = yaml_get_text(list->items[i], "subnet");
 		const char *gateway = yaml_get_text(list->items[i], "gateway");
-		struct compose_path config = {&key_path, "config", 0}, item = {&config, NULL, i};
+		struct compose_path config_path = {&ipam_path, "config", 0},
+				    item_path = {&config_path, NULL, i};
 		Pb__IpamConfig *pool;
 
 		if ((subnet && strchr(subnet, ':')) || out->n_ipam > 0) {
-			diag_at(c->load->diag, DIAG_WARNING, list->items[i], &item,
+			diag_at(c->load->diag, DIAG_WARNING, list->items[i], &item_path,
 				"has no effect: a network has a single IPv4 subnet");
 			continue;
 		}
@@ -90,15 +92,15 @@ static void convert_volume(struct convert *c, const char *key, const struct yaml
 
 /* Reads the data of a secret or config from its `file`, `content` or `environment`. */
 static bool read_data(struct convert *c, const struct yaml_node *object,
-		      const struct compose_path *path, size_t max, ProtobufCBinaryData *ret)
+		      const struct compose_path *path, size_t max_bytes, ProtobufCBinaryData *ret)
 {
 	const char *file = yaml_get_text(object, "file"),
 		   *content = yaml_get_text(object, "content");
 	const char *variable = yaml_get_text(object, "environment");
 	struct sw_error err = {0};
-	sw_autofree char *full = NULL;
+	sw_autofree char *absolute = NULL;
 	char *data = NULL;
-	size_t n = 0;
+	size_t len = 0;
 
 	if (!!file + !!content + !!variable != 1) {
 		if (!object->damaged)
@@ -115,22 +117,22 @@ static bool read_data(struct convert *c, const struct yaml_node *object,
 		}
 	}
 	if (file) {
-		full = scope_path(scope_of(c->load, yaml_get(object, "file")), file);
-		if (load_read(c->load, full, max, &data, &n, &err)) {
+		absolute = scope_path(scope_of(c->load, yaml_get(object, "file")), file);
+		if (load_read(c->load, absolute, max_bytes, &data, &len, &err)) {
 			convert_error(c, yaml_get(object, "file"), path, "file", "%s", err.msg);
 			return false;
 		}
 	} else {
 		data = sw_strdup(content);
-		n = strlen(data);
+		len = strlen(data);
 	}
-	if (n == 0 || n >= max) {
-		convert_error(c, object, path, NULL, "contains %zu bytes; 1 to %zu are allowed", n,
-			      max - 1);
+	if (len == 0 || len >= max_bytes) {
+		convert_error(c, object, path, NULL, "contains %zu bytes; 1 to %zu are allowed",
+			      len, max_bytes - 1);
 		free(data);
 		return false;
 	}
-	*ret = (ProtobufCBinaryData){n, (uint8_t *)data};
+	*ret = (ProtobufCBinaryData){len, (uint8_t *)data};
 	return true;
 }
 
@@ -155,7 +157,7 @@ static void convert_secret(struct convert *c, const char *key, const struct yaml
 	msg_set_str(&out->name, name);
 	msg_set_str(&out->template_driver, template_driver ? template_driver : "");
 	convert_labels(c, object, &out->labels, &out->n_labels);
-	read_data(c, object, path, SECRET_MAX, &out->data);
+	read_data(c, object, path, SECRET_BYTES_MAX, &out->data);
 	msg_add(&c->spec->secrets, &c->spec->n_secrets, out);
 }
 
@@ -175,24 +177,24 @@ static void convert_config(struct convert *c, const char *key, const struct yaml
 	msg_set_str(&out->name, name);
 	msg_set_str(&out->template_driver, template_driver ? template_driver : "");
 	convert_labels(c, object, &out->labels, &out->n_labels);
-	read_data(c, object, path, CONFIG_MAX, &out->data);
+	read_data(c, object, path, CONFIG_BYTES_MAX, &out->data);
 	msg_add(&c->spec->configs, &c->spec->n_configs, out);
 }
 
-/* Converts every object of one kind, in the order of the keys. */
+/* Converts every object of one kind, sorted by key. */
 static void convert_all(struct convert *c, const char *kind,
 			void (*convert_object)(struct convert *c, const char *key,
 					       const struct yaml_node *object,
 					       const struct compose_path *path))
 {
 	const struct yaml_node *map = yaml_get(c->root, kind);
-	struct compose_path top = {NULL, kind, 0};
+	struct compose_path kind_path = {NULL, kind, 0};
 	struct sw_strmap sorted = {0};
 
 	for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n; i++)
 		sw_strmap_set(&sorted, map->pairs[i].key->text, map->pairs[i].value);
 	for (size_t i = 0; i < sorted.n; i++) {
-		struct compose_path key_path = {&top, sorted.entries[i].key, 0};
+		struct compose_path key_path = {&kind_path, sorted.entries[i].key, 0};
 
 		convert_object(c, sorted.entries[i].key, sorted.entries[i].value, &key_path);
 	}
@@ -203,7 +205,7 @@ void convert_objects(struct convert *c)
 {
 	const struct yaml_node *networks = yaml_get(c->root, "networks");
 	const struct yaml_node *volumes = yaml_get(c->root, "volumes");
-	struct compose_path top = {NULL, "networks", 0};
+	struct compose_path networks_path = {NULL, "networks", 0};
 
 	/*
 	 * Networks and volumes are created only if a service uses them; secrets and configs always
@@ -211,7 +213,7 @@ void convert_objects(struct convert *c)
 	 */
 	for (size_t i = 0; i < c->used_networks.n; i++) {
 		const char *key = c->used_networks.entries[i].key;
-		struct compose_path key_path = {&top, key, 0};
+		struct compose_path key_path = {&networks_path, key, 0};
 
 		convert_network(c, key, yaml_get(networks, key), &key_path);
 	}

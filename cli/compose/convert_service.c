@@ -13,7 +13,7 @@ static void convert_image(struct convert *c, Pb__ServiceSpec *out, const char *k
 {
 	sw_autofree char *default_image = sw_asprintf("%s-%s", c->stack, key);
 	const char *image = yaml_get_text(service, "image");
-	sw_autofree char *full = NULL;
+	sw_autofree char *normalized = NULL;
 	struct sw_error err = {0};
 
 	if ((image == NULL || *image == 0) && c->load->options->builds &&
@@ -27,11 +27,11 @@ static void convert_image(struct convert *c, Pb__ServiceSpec *out, const char *k
 					      : "");
 		return;
 	}
-	if (spec_image(image, &full, &err)) {
+	if (spec_image(image, &normalized, &err)) {
 		convert_error(c, yaml_get(service, "image"), path, "image", "%s", err.msg);
 		return;
 	}
-	msg_set_str(&out->task->container->image, full);
+	msg_set_str(&out->task->container->image, normalized);
 	msg_kv_set(&out->labels, &out->n_labels, IMAGE_LABEL, image);
 }
 
@@ -48,71 +48,73 @@ static void convert_ports(struct convert *c, Pb__ServiceSpec *out, const struct 
 		const char *name = yaml_get_text(entry, "name"),
 			   *ip = yaml_get_text(entry, "host_ip"),
 			   *interface = yaml_get_text(entry, "x-interface");
-		struct compose_path item = {&key_path, NULL, i};
+		struct compose_path item_path = {&key_path, NULL, i};
 		Pb__PortConfig *port = CONVERT_NEW(Pb__PortConfig, PB__PORT_CONFIG__INIT);
 
-		port->target = (uint32_t)convert_count(c, entry, "target", 0, 65535, &item);
-		port->published = (uint32_t)convert_count(c, entry, "published", 0, 65535, &item);
+		port->target = (uint32_t)convert_count(c, entry, "target", 0, 65535, &item_path);
+		port->published =
+			(uint32_t)convert_count(c, entry, "published", 0, 65535, &item_path);
 		msg_set_str(&port->name, name ? name : "");
 		msg_set_str(&port->host_ip, ip ? ip : "");
 		msg_set_str(&port->interface, interface ? interface : "");
 		if (port->target == 0 && !entry->damaged)
-			convert_error(c, entry, &item, NULL, "target is required");
+			convert_error(c, entry, &item_path, NULL, "target is required");
 		if (protocol && !spec_protocol(protocol, &port->protocol))
-			convert_error(c, yaml_get(entry, "protocol"), &item, "protocol",
+			convert_error(c, yaml_get(entry, "protocol"), &item_path, "protocol",
 				      "\"%.60s\" is not one of tcp, udp, sctp", protocol);
 		if (mode && !spec_publish_mode(mode, &port->mode))
-			convert_error(c, yaml_get(entry, "mode"), &item, "mode",
+			convert_error(c, yaml_get(entry, "mode"), &item_path, "mode",
 				      "\"%.60s\" is not one of ingress, host", mode);
 		if (out->endpoint_mode == PB__ENDPOINT_MODE__ENDPOINT_DNSRR &&
 		    port->mode == PB__PUBLISH_MODE__PUBLISH_INGRESS)
-			convert_error(c, entry, &item, NULL,
+			convert_error(c, entry, &item_path, NULL,
 				      "endpoint_mode dnsrr allows only ports of mode host");
 		msg_add(&out->ports, &out->n_ports, port);
 	}
 }
 
-/* Whether this is a network of the host rather than of the cluster. */
-static bool is_host_network(const char *name)
+/* Whether the name stands for a network mode rather than for a network of the cluster. */
+static bool is_network_mode(const char *name)
 {
 	return sw_streq(name, "host") || sw_streq(name, "none");
 }
 
-static void use_network(struct convert *c, Pb__ServiceSpec *out, const char *service_key,
-			const char *key, const struct yaml_node *settings,
-			const struct yaml_node *origin, const struct compose_path *path)
+static void attach_network(struct convert *c, Pb__ServiceSpec *out, const char *service_key,
+			   const char *network_key, const struct yaml_node *settings,
+			   const struct yaml_node *origin, const struct compose_path *path)
 {
 	const struct yaml_node *networks = yaml_get(c->root, "networks");
-	const struct yaml_node *network = yaml_get(networks, key);
-	const char *v4 = yaml_get_text(settings, "ipv4_address"),
-		   *v6 = yaml_get_text(settings, "ipv6_address");
-	sw_autofree char *name = convert_name(c, network, key);
-	Pb__NetworkUse *use;
+	const struct yaml_node *network = yaml_get(networks, network_key);
+	const char *ipv4 = yaml_get_text(settings, "ipv4_address"),
+		   *ipv6 = yaml_get_text(settings, "ipv6_address");
+	sw_autofree char *name = convert_name(c, network, network_key);
+	Pb__NetworkUse *attachment;
 
-	if (network == NULL && !sw_streq(key, "default")) {
+	if (network == NULL && !sw_streq(network_key, "default")) {
 		if (networks == NULL || !networks->damaged)
 			convert_error(c, origin, path, NULL,
 				      "undefined network \"%.60s\": "
 				      "it is not in the top-level networks",
-				      key);
+				      network_key);
 		return;
 	}
-	if (convert_is_external(network) && is_host_network(name)) {
+	if (convert_is_external(network) && is_network_mode(name)) {
 		msg_set_str(&out->task->network_mode, name);
 		return;
 	}
-	sw_strmap_set(&c->used_networks, key, (void *)c);
-	use = CONVERT_NEW(Pb__NetworkUse, PB__NETWORK_USE__INIT);
-	msg_set_str(&use->name, name);
-	convert_texts(settings, "aliases", &use->aliases, &use->n_aliases);
-	msg_add_str(&use->aliases, &use->n_aliases, service_key);
-	msg_set_str(&use->ipv4_address, v4 ? v4 : "");
-	msg_set_str(&use->ipv6_address, v6 ? v6 : "");
-	convert_pairs(settings, "driver_opts", &use->driver_opts, &use->n_driver_opts);
-	msg_add(&out->task->networks, &out->task->n_networks, use);
+	sw_strmap_set(&c->used_networks, network_key, (void *)c /* dummy */);
+	attachment = CONVERT_NEW(Pb__NetworkUse, PB__NETWORK_USE__INIT);
+	msg_set_str(&attachment->name, name);
+	convert_texts(settings, "aliases", &attachment->aliases, &attachment->n_aliases);
+	msg_add_str(&attachment->aliases, &attachment->n_aliases, service_key);
+	msg_set_str(&attachment->ipv4_address, ipv4 ? ipv4 : "");
+	msg_set_str(&attachment->ipv6_address, ipv6 ? ipv6 : "");
+	convert_pairs(settings, "driver_opts", &attachment->driver_opts,
+		      &attachment->n_driver_opts);
+	msg_add(&out->task->networks, &out->task->n_networks, attachment);
 }
 
-static int by_use_name(const void *pa, const void *pb)
+static int compare_by_name(const void *pa, const void *pb)
 {
 	Pb__NetworkUse *const *a = pa, *const *b = pb;
 
@@ -126,9 +128,9 @@ static void convert_networks(struct convert *c, Pb__ServiceSpec *out, const char
 			       *mode = yaml_get(service, "network_mode");
 	struct compose_path key_path = {path, "networks", 0}, mode_path = {path, "network_mode", 0};
 
-	if (mode && map && map->n > 0 && (is_host_network(mode->text) || !c->load->stack_rules))
+	if (mode && map && map->n > 0 && (is_network_mode(mode->text) || !c->load->stack_rules))
 		convert_error(c, mode, &mode_path, NULL, "can't be combined with networks");
-	if (mode && is_host_network(mode->text)) {
+	if (mode && is_network_mode(mode->text)) {
 		msg_set_str(&out->task->network_mode, mode->text);
 		return;
 	}
@@ -139,22 +141,22 @@ static void convert_networks(struct convert *c, Pb__ServiceSpec *out, const char
 	if (mode && (sw_after(mode->text, "service:") || sw_after(mode->text, "container:")))
 		convert_error(c, mode, &mode_path, NULL,
 			      "services do not share a network namespace: "
-			      "give both a common network, and reach the other one by its name");
+			      "attach both to the same network, and reach the other by its name");
 	else if (mode && !sw_streq(mode->text, "bridge") && !sw_streq(mode->text, "default"))
 		convert_error(c, mode, &mode_path, NULL,
 			      "expected host, none, bridge or default, found \"%.60s\"",
 			      mode->text);
 	for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n; i++) {
-		struct compose_path item = {&key_path, map->pairs[i].key->text, 0};
+		struct compose_path item_path = {&key_path, map->pairs[i].key->text, 0};
 
-		use_network(c, out, service_key, map->pairs[i].key->text, map->pairs[i].value,
-			    map->pairs[i].key, &item);
+		attach_network(c, out, service_key, map->pairs[i].key->text, map->pairs[i].value,
+			       map->pairs[i].key, &item_path);
 	}
 	if (map == NULL || map->n == 0)
-		use_network(c, out, service_key, "default", NULL, service, &key_path);
+		attach_network(c, out, service_key, "default", NULL, service, &key_path);
 	if (out->task->n_networks > 1)
 		qsort(out->task->networks, out->task->n_networks, sizeof *out->task->networks,
-		      by_use_name);
+		      compare_by_name);
 }
 
 static void convert_depends_on(struct convert *c, Pb__ServiceSpec *out, const char *service_key,
@@ -168,7 +170,7 @@ static void convert_depends_on(struct convert *c, Pb__ServiceSpec *out, const ch
 
 	for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n; i++) {
 		const char *key = map->pairs[i].key->text;
-		struct compose_path item = {&key_path, key, 0};
+		struct compose_path item_path = {&key_path, key, 0};
 		sw_autofree char *name = sw_asprintf("%s_%s", c->stack, key);
 
 		if (yaml_get(services, key) == NULL) {
@@ -177,16 +179,16 @@ static void convert_depends_on(struct convert *c, Pb__ServiceSpec *out, const ch
 			if (required == NULL || !sw_streq(required, "false"))
 				diag_at(c->load->diag,
 					c->load->stack_rules ? DIAG_WARNING : DIAG_ERROR,
-					map->pairs[i].key, &item,
+					map->pairs[i].key, &item_path,
 					"depends on undefined service \"%.60s\"", key);
 			continue;
 		}
 		if (sw_streq(key, service_key))
-			convert_error(c, map->pairs[i].key, &item, NULL,
+			convert_error(c, map->pairs[i].key, &item_path, NULL,
 				      "a service can't depend on itself");
 		Pb__Dependency *dep = CONVERT_NEW(Pb__Dependency, PB__DEPENDENCY__INIT);
 		dep->condition = (Pb__Condition)convert_choice(c, map->pairs[i].value, "condition",
-							       conditions, &item);
+							       conditions, &item_path);
 		msg_set_str(&dep->service, name);
 		msg_add(&out->depends_on, &out->n_depends_on, dep);
 	}
@@ -210,14 +212,14 @@ static void convert_platform(struct convert *c, Pb__TaskSpec *out, const struct 
 {
 	const char *text = yaml_get_text(service, "platform"),
 		   *slash = text ? strchr(text, '/') : NULL;
-	size_t n = slash ? strcspn(slash + 1, "/") : 0;
+	size_t arch_len = slash ? strcspn(slash + 1, "/") : 0;
 	sw_autofree char *os = slash ? sw_strndup(text, (size_t)(slash - text)) : NULL;
-	sw_autofree char *arch = slash ? sw_strndup(slash + 1, n) : NULL;
+	sw_autofree char *arch = slash ? sw_strndup(slash + 1, arch_len) : NULL;
 	Pb__Platform *p;
 
 	if (sw_is_empty(text))
 		return;
-	if (sw_is_empty(os) || n == 0) {
+	if (sw_is_empty(os) || arch_len == 0) {
 		convert_error(c, yaml_get(service, "platform"), path, "platform",
 			      "\"%.60s\" is not a platform: expected OS/ARCHITECTURE, such as "
 			      "linux/amd64",
@@ -234,7 +236,7 @@ static void convert_platform(struct convert *c, Pb__TaskSpec *out, const struct 
 
 void convert_service(struct convert *c, const char *key, const struct yaml_node *service)
 {
-	struct compose_path top = {NULL, "services", 0}, path = {&top, key, 0};
+	struct compose_path services_path = {NULL, "services", 0}, path = {&services_path, key, 0};
 	Pb__ServiceSpec *out = CONVERT_NEW(Pb__ServiceSpec, PB__SERVICE_SPEC__INIT);
 	sw_autofree char *name = sw_asprintf("%s_%s", c->stack, key);
 

@@ -31,9 +31,9 @@ struct diag {
 	struct source *sources;
 	size_t n_sources, cap_sources;
 	struct message *messages;
-	size_t n, cap;
+	size_t n_messages, cap_messages;
 	size_t n_errors, n_warnings;
-	bool last_kept; /* the latest message was stored, not just counted */
+	bool last_was_stored; /* the latest message was stored, not just counted */
 };
 
 struct diag *diag_new(void)
@@ -49,7 +49,7 @@ void diag_free(struct diag *d)
 		free(d->sources[i].name);
 		free(d->sources[i].text);
 	}
-	for (size_t i = 0; i < d->n; i++) {
+	for (size_t i = 0; i < d->n_messages; i++) {
 		free(d->messages[i].path);
 		free(d->messages[i].text);
 		free(d->messages[i].note);
@@ -59,16 +59,16 @@ void diag_free(struct diag *d)
 	free(d);
 }
 
-uint16_t diag_add_source(struct diag *d, const char *name, const char *text, size_t n)
+uint16_t diag_add_source(struct diag *d, const char *name, const char *text, size_t len)
 {
 	struct source *s;
 
 	sw_grow(d->sources, d->cap_sources, d->n_sources + 1);
 	s = &d->sources[d->n_sources];
 	s->name = sw_strdup(name);
-	s->text = sw_alloc(n + 1);
-	memcpy(s->text, text, n);
-	s->len = n;
+	s->text = sw_alloc(len + 1);
+	memcpy(s->text, text, len);
+	s->len = len;
 	return (uint16_t)d->n_sources++;
 }
 
@@ -77,11 +77,11 @@ const char *diag_source_name(const struct diag *d, uint16_t file)
 	return file < d->n_sources ? d->sources[file].name : "";
 }
 
-static void path_add(struct sw_buf *b, const struct compose_path *p)
+static void append_path(struct sw_buf *b, const struct compose_path *p)
 {
 	if (p == NULL)
 		return;
-	path_add(b, p->up);
+	append_path(b, p->up);
 	if (p->key == NULL)
 		sw_buf_addf(b, "[%zu]", p->index);
 	else
@@ -92,7 +92,7 @@ char *compose_path_text(const struct compose_path *p)
 {
 	struct sw_buf b = SW_BUF_INIT(4096);
 
-	path_add(&b, p);
+	append_path(&b, p);
 	return sw_buf_take(&b);
 }
 
@@ -106,23 +106,24 @@ static void add_diagnostic(struct diag *d, enum diag_severity severity, uint16_t
 	struct message *m;
 
 	++*count;
-	d->last_kept = *count <= (severity == DIAG_ERROR ? DIAG_ERRORS_MAX : DIAG_WARNINGS_MAX);
-	if (!d->last_kept)
+	d->last_was_stored =
+		*count <= (severity == DIAG_ERROR ? DIAG_ERRORS_MAX : DIAG_WARNINGS_MAX);
+	if (!d->last_was_stored)
 		return;
 	vsnprintf(text, sizeof text, fmt, ap);
 	sw_buf_adds(&b, text);
-	sw_grow(d->messages, d->cap, d->n + 1);
-	m = &d->messages[d->n];
+	sw_grow(d->messages, d->cap_messages, d->n_messages + 1);
+	m = &d->messages[d->n_messages];
 	*m = (struct message){
 		.severity = severity,
 		.file = file,
 		.line = line,
 		.col = col,
-		.order = d->n,
+		.order = d->n_messages,
 		.path = compose_path_text(path),
 		.text = sw_buf_take(&b),
 	};
-	d->n++;
+	d->n_messages++;
 }
 
 void diag_at(struct diag *d, enum diag_severity severity, const struct yaml_node *n,
@@ -149,9 +150,9 @@ void diag_note(struct diag *d, const struct yaml_node *n, const char *text)
 {
 	struct message *m;
 
-	if (d->n == 0 || !d->last_kept)
+	if (d->n_messages == 0 || !d->last_was_stored)
 		return;
-	m = &d->messages[d->n - 1];
+	m = &d->messages[d->n_messages - 1];
 	free(m->note);
 	m->note = sw_strdup(text);
 	m->note_file = n->file;
@@ -169,7 +170,7 @@ size_t diag_warnings(const struct diag *d)
 	return d->n_warnings;
 }
 
-static int by_place(const void *pa, const void *pb)
+static int compare_by_position(const void *pa, const void *pb)
 {
 	const struct message *a = pa, *b = pb;
 
@@ -183,49 +184,50 @@ static int by_place(const void *pa, const void *pb)
 }
 
 /* Returns the line with the given 1-based number, without its line ending, or NULL. */
-static const char *find_line(const struct source *s, uint32_t line, size_t *ret_n)
+static const char *find_line(const struct source *s, uint32_t line, size_t *ret_len)
 {
-	const char *p = s->text, *end = s->text + s->len, *nl;
+	const char *p = s->text, *end = s->text + s->len, *newline;
 
 	for (uint32_t i = 1; i < line; i++) {
-		nl = memchr(p, '\n', (size_t)(end - p));
-		if (nl == NULL)
+		newline = memchr(p, '\n', (size_t)(end - p));
+		if (newline == NULL)
 			return NULL;
-		p = nl + 1;
+		p = newline + 1;
 	}
-	nl = memchr(p, '\n', (size_t)(end - p));
-	*ret_n = (size_t)((nl ? nl : end) - p);
-	while (*ret_n > 0 && p[*ret_n - 1] == '\r')
-		--*ret_n;
+	newline = memchr(p, '\n', (size_t)(end - p));
+	*ret_len = (size_t)((newline ? newline : end) - p);
+	while (*ret_len > 0 && p[*ret_len - 1] == '\r')
+		--*ret_len;
 	return p;
 }
 
 /* Shows the source line, with '?' for unprintable characters, and a caret below column `col`. */
-static void add_excerpt(struct sw_buf *b, const struct source *s, uint32_t line, uint32_t col)
+static void append_excerpt(struct sw_buf *b, const struct source *s, uint32_t line, uint32_t col)
 {
 	struct sw_buf caret = SW_BUF_INIT(1024);
-	const char *p;
-	size_t n = 0;
+	const char *text;
+	size_t len = 0;
 	uint32_t column = 1;
 
-	p = find_line(s, line, &n);
-	if (p == NULL || n == 0 || n > EXCERPT_MAX)
+	text = find_line(s, line, &len);
+	if (text == NULL || len == 0 || len > EXCERPT_MAX)
 		return;
 	sw_buf_addf(b, "%5u | ", line);
-	for (size_t i = 0; i < n; i++) {
-		bool continuation = ((unsigned char)p[i] & 0xc0) == 0x80;
-		bool control = ((unsigned char)p[i] < 32 && p[i] != '\t') || p[i] == 127;
+	for (size_t i = 0; i < len; i++) {
+		bool is_continuation = ((unsigned char)text[i] & 0xc0) == 0x80;
+		bool is_control =
+			((unsigned char)text[i] < 32 && text[i] != '\t') || text[i] == 127;
 
-		sw_buf_addc(b, control ? '?' : p[i]);
-		if (!continuation && column++ < col)
-			sw_buf_addc(&caret, p[i] == '\t' ? '\t' : ' ');
+		sw_buf_addc(b, is_control ? '?' : text[i]);
+		if (!is_continuation && column++ < col)
+			sw_buf_addc(&caret, text[i] == '\t' ? '\t' : ' ');
 	}
 	sw_buf_addf(b, "\n      | %s^\n", sw_buf_str(&caret));
 	sw_buf_fini(&caret);
 }
 
-static void add_location(struct sw_buf *b, const struct diag *d, uint16_t file, uint32_t line,
-			 uint32_t col)
+static void append_location(struct sw_buf *b, const struct diag *d, uint16_t file, uint32_t line,
+			    uint32_t col)
 {
 	if (line == 0)
 		sw_buf_addf(b, "%s: ", diag_source_name(d, file));
@@ -242,18 +244,18 @@ char *diag_place(const struct diag *d, const struct yaml_node *n, const struct c
 
 static void render_message(struct sw_buf *b, const struct diag *d, const struct message *m)
 {
-	add_location(b, d, m->file, m->line, m->col);
+	append_location(b, d, m->file, m->line, m->col);
 	if (m->severity == DIAG_WARNING)
 		sw_buf_adds(b, "warning: ");
 	if (*m->path)
 		sw_buf_addf(b, "%s: ", m->path);
 	sw_buf_addf(b, "%s\n", m->text);
 	if (m->line > 0 && m->file < d->n_sources)
-		add_excerpt(b, &d->sources[m->file], m->line, m->col);
+		append_excerpt(b, &d->sources[m->file], m->line, m->col);
 	if (m->note) {
-		add_location(b, d, m->note_file, m->note_line, m->note_col);
+		append_location(b, d, m->note_file, m->note_line, m->note_col);
 		sw_buf_addf(b, "note: %s\n", m->note);
-		add_excerpt(b, &d->sources[m->note_file], m->note_line, m->note_col);
+		append_excerpt(b, &d->sources[m->note_file], m->note_line, m->note_col);
 	}
 }
 
@@ -261,9 +263,9 @@ char *diag_render(struct diag *d)
 {
 	struct sw_buf b = SW_BUF_INIT(4 << 20);
 
-	if (d->n > 1)
-		qsort(d->messages, d->n, sizeof *d->messages, by_place);
-	for (size_t i = 0; i < d->n; i++)
+	if (d->n_messages > 1)
+		qsort(d->messages, d->n_messages, sizeof *d->messages, compare_by_position);
+	for (size_t i = 0; i < d->n_messages; i++)
 		render_message(&b, d, &d->messages[i]);
 	if (d->n_errors > DIAG_ERRORS_MAX)
 		sw_buf_addf(&b, "and %zu more error%s\n", d->n_errors - DIAG_ERRORS_MAX,

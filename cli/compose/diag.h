@@ -20,7 +20,7 @@ enum {
 };
 
 /**
- * One step on the path from the root to a value. It lives on the stack of the function that walks
+ * One step on the path from the root to a value. It is a local variable of the function that walks
  * the tree.
  */
 struct compose_path {
@@ -38,7 +38,7 @@ void diag_free(struct diag *d);
  * Stores a copy of a file's text, to quote in messages. Returns the file's number, for
  * yaml_node.file.
  */
-uint16_t diag_add_source(struct diag *d, const char *name, const char *text, size_t n);
+uint16_t diag_add_source(struct diag *d, const char *name, const char *text, size_t len);
 const char *diag_source_name(const struct diag *d, uint16_t file);
 
 /** Adds a message at a node; `path` may be NULL. */
@@ -49,7 +49,7 @@ void diag_at(struct diag *d, enum diag_severity severity, const struct yaml_node
 void diag_pos(struct diag *d, enum diag_severity severity, uint16_t file, uint32_t line,
 	      uint32_t col, const struct compose_path *path, const char *fmt, ...)
 	__attribute__((format(printf, 7, 8)));
-/** Adds a note at another node to the latest message, such as "first defined here". */
+/** Attaches a note, such as "first defined here", to the latest message. The note points at `n`. */
 void diag_note(struct diag *d, const struct yaml_node *n, const char *text);
 
 size_t diag_errors(const struct diag *d);

@@ -29,20 +29,20 @@ static bool is_version_3(const struct yaml_node *root)
 }
 
 /*
- * Sets *ret to the minor version, which determines the valid keys. Under Compose's rules, which
- * apply unless the first file has version 3.x, it is always the newest.
+ * Sets *ret_minor to the file's minor version, which determines which keys are valid. Under
+ * Compose's rules, which apply unless the first file has version 3.x, it is always the newest.
  */
-static bool read_version(struct load *l, const struct yaml_node *root, unsigned *ret)
+static bool read_version(struct load *l, const struct yaml_node *root, unsigned *ret_minor)
 {
 	const struct yaml_node *version = yaml_get(root, "version");
 	struct compose_path path = {NULL, "version", 0};
 	char major = 0;
 
-	*ret = SCHEMA_LATEST;
+	*ret_minor = SCHEMA_LATEST;
 	if (version == NULL ||
 	    (version->kind == YAML_SCALAR && version->quoted && *version->text == 0))
 		return true;
-	if (version->kind != YAML_SCALAR || !parse_version(version->text, &major, ret)) {
+	if (version->kind != YAML_SCALAR || !parse_version(version->text, &major, ret_minor)) {
 		diag_at(l->diag, DIAG_ERROR, version, &path,
 			"unsupported Compose file version: %.40s; "
 			"expected \"2\" to \"3.%d\", or no version",
@@ -51,7 +51,7 @@ static bool read_version(struct load *l, const struct yaml_node *root, unsigned 
 		return false;
 	}
 	if (!l->stack_rules || major == '2')
-		*ret = SCHEMA_LATEST;
+		*ret_minor = SCHEMA_LATEST;
 	return true;
 }
 
@@ -62,8 +62,8 @@ static bool read_version(struct load *l, const struct yaml_node *root, unsigned 
 static void move_external_name(struct load *l, struct yaml_node *object, const char *kind,
 			       const char *key)
 {
-	static const char *const conflicts[] = {"driver", "driver_opts", "labels"};
-	struct compose_path top = {NULL, kind, 0}, path = {&top, key, 0};
+	static const char *const conflicting_keys[] = {"driver", "driver_opts", "labels"};
+	struct compose_path kind_path = {NULL, kind, 0}, path = {&kind_path, key, 0};
 	struct yaml_node *external = yaml_get(object, "external"), *name = NULL;
 
 	if (external == NULL || external->kind != YAML_SCALAR)
@@ -84,14 +84,14 @@ static void move_external_name(struct load *l, struct yaml_node *object, const c
 		name->quoted = true;
 		yaml_set(l->pool, object, "name", name);
 	}
-	for (size_t i = 0; i < SW_COUNT(conflicts); i++)
+	for (size_t i = 0; i < SW_COUNT(conflicting_keys); i++)
 		if (sw_streq(kind, "volumes") && sw_streq(external->text, "true") &&
-		    yaml_get(object, conflicts[i]))
-			diag_at(l->diag, DIAG_ERROR, yaml_get(object, conflicts[i]), &path,
-				"external and %s conflict", conflicts[i]);
+		    yaml_get(object, conflicting_keys[i]))
+			diag_at(l->diag, DIAG_ERROR, yaml_get(object, conflicting_keys[i]), &path,
+				"external and %s conflict", conflicting_keys[i]);
 }
 
-static void normalize_objects(struct load *l, struct yaml_node *root)
+static void move_external_names(struct load *l, struct yaml_node *root)
 {
 	static const char *const kinds[] = {"networks", "volumes", "secrets", "configs"};
 
@@ -107,10 +107,10 @@ static void normalize_objects(struct load *l, struct yaml_node *root)
 void env_resolve_all(struct load *l, struct yaml_node *root)
 {
 	struct yaml_node *services = yaml_get(root, "services");
-	struct compose_path top = {NULL, "services", 0};
+	struct compose_path services_path = {NULL, "services", 0};
 
 	for (size_t i = 0; services && services->kind == YAML_MAP && i < services->n; i++) {
-		struct compose_path path = {&top, services->pairs[i].key->text, 0};
+		struct compose_path path = {&services_path, services->pairs[i].key->text, 0};
 
 		env_resolve(l, services->pairs[i].value, &path);
 	}
@@ -131,7 +131,7 @@ bool document_check(struct load *l, struct yaml_node *root)
 	if (!read_version(l, root, &check.minor))
 		return false;
 	check_file(&check, root);
-	normalize_objects(l, root);
+	move_external_names(l, root);
 	/*
 	 * Under the rules of `docker stack deploy`, a later file's env_file overrides an earlier
 	 * file's `environment`, so it is read before the files are merged.
@@ -162,7 +162,7 @@ bool document_read(struct load *l, const struct scope *scope, const char *path,
 	struct sw_error err = {0};
 	struct yaml_reader *reader;
 	struct yaml_node *root = NULL;
-	size_t n = 0, before = docs->n;
+	size_t len = 0, n_docs_before = docs->n;
 	uint16_t file;
 	bool valid;
 
@@ -171,12 +171,12 @@ bool document_read(struct load *l, const struct scope *scope, const char *path,
 			"more than %d files are included and extended", LOAD_FILES_MAX);
 		return false;
 	}
-	if (load_read(l, path, YAML_BYTES_MAX, &text, &n, &err)) {
+	if (load_read(l, path, YAML_BYTES_MAX, &text, &len, &err)) {
 		report_unreadable(l, scope, path, from, err.msg);
 		return false;
 	}
-	file = load_source(l, scope, path, text, n);
-	reader = yaml_open(l->pool, l->diag, file, text, n);
+	file = load_source(l, scope, path, text, len);
+	reader = yaml_open(l->pool, l->diag, file, text, len);
 	while ((valid = yaml_next(reader, &root)) && root != NULL) {
 		if (root->kind != YAML_MAP) {
 			diag_at(l->diag, DIAG_ERROR, root, NULL,
@@ -194,7 +194,7 @@ bool document_read(struct load *l, const struct scope *scope, const char *path,
 		}
 	}
 	yaml_close(reader);
-	if (valid && docs->n == before)
+	if (valid && docs->n == n_docs_before)
 		diag_pos(l->diag, DIAG_ERROR, file, 0, 0, NULL, "the file is empty");
-	return valid && docs->n > before;
+	return valid && docs->n > n_docs_before;
 }

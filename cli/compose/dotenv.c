@@ -8,13 +8,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { VALUES_MAX = 1 << 20, NAMES_MAX = 10000 };
+enum { VALUE_BYTES_MAX = 1 << 20, VARIABLES_MAX = 10000 };
 
 struct parser {
 	const char *text, *pos;
 	const struct interpolate_env *env;
 	struct sw_strmap *variables;
-	size_t size; /* total size of the values */
+	size_t value_bytes; /* total size of the values */
 	struct dotenv_place *error_place;
 	struct sw_error *err;
 };
@@ -22,9 +22,9 @@ struct parser {
 static const char *dotenv_lookup(void *arg, const char *name)
 {
 	const struct parser *parser = arg;
-	const char *shell = parser->env->getenv(parser->env->arg, name);
+	const char *from_env = parser->env->getenv(parser->env->arg, name);
 
-	return shell != NULL ? shell : sw_strmap_get(parser->variables, name);
+	return from_env != NULL ? from_env : sw_strmap_get(parser->variables, name);
 }
 
 static int syntax_error(struct parser *parser, const char *pos, const char *message)
@@ -66,21 +66,21 @@ static char *expand_variables(struct parser *parser, const char *text)
 
 static int parse_quoted(struct parser *parser, char quote, char **ret)
 {
-	static const char escapes[] = "n\nr\rt\t";
-	struct sw_buf b = SW_BUF_INIT(VALUES_MAX);
-	const char *from = parser->pos;
+	static const char escapes[] = "n\nr\rt\t"; /* pairs: a letter, and what it stands for */
+	struct sw_buf b = SW_BUF_INIT(VALUE_BYTES_MAX);
+	const char *start = parser->pos;
 	const char *escape;
 
 	for (parser->pos++; *parser->pos != quote; parser->pos++) {
 		if (*parser->pos == 0) {
 			sw_buf_fini(&b);
-			return syntax_error(parser, from, "this quote is not closed");
+			return syntax_error(parser, start, "this quote is not closed");
 		}
 		if (quote == '"' && *parser->pos == '\\' && parser->pos[1] != 0) {
 			parser->pos++;
 			escape = strchr(escapes, *parser->pos);
 			if (*parser->pos == '$')
-				sw_buf_adds(&b, "$$");
+				sw_buf_adds(&b, "$$"); /* expanded to a literal $ below */
 			else
 				sw_buf_addc(&b, escape != NULL && (escape - escapes) % 2 == 0
 							? escape[1]
@@ -102,13 +102,13 @@ static int parse_quoted(struct parser *parser, char quote, char **ret)
 
 static char *parse_unquoted(struct parser *parser)
 {
-	const char *from = parser->pos, *end = from;
+	const char *start = parser->pos, *end = start;
 
 	while (*end != 0 && *end != '\n' && !(*end == '#' && isspace((unsigned char)end[-1])))
 		end++;
-	while (end > from && isspace((unsigned char)end[-1]))
+	while (end > start && isspace((unsigned char)end[-1]))
 		end--;
-	sw_autofree char *text = sw_strndup(from, (size_t)(end - from));
+	sw_autofree char *text = sw_strndup(start, (size_t)(end - start));
 
 	return expand_variables(parser, text);
 }
@@ -124,21 +124,21 @@ static size_t name_length(const char *p)
 
 static int parse_line(struct parser *parser)
 {
-	const char *from = parser->pos, *after = sw_after(from, "export ");
+	const char *start = parser->pos, *after_export = sw_after(start, "export ");
 	sw_autofree char *name = NULL;
 	char *value = NULL;
 	int rc = 0;
 
-	parser->pos = after != NULL ? after : parser->pos;
+	parser->pos = after_export != NULL ? after_export : parser->pos;
 	skip_blanks(parser);
 	name = sw_strndup(parser->pos, name_length(parser->pos));
 	parser->pos += strlen(name);
 	skip_blanks(parser);
 	if (*name == 0 || (*parser->pos != '=' && *parser->pos != 0 && *parser->pos != '\n' &&
 			   *parser->pos != '#'))
-		return syntax_error(parser, from, "expected NAME=VALUE");
-	if (parser->variables->n >= NAMES_MAX)
-		return syntax_error(parser, from, "more than 10000 variables");
+		return syntax_error(parser, start, "expected NAME=VALUE");
+	if (parser->variables->n >= VARIABLES_MAX)
+		return syntax_error(parser, start, "more than 10000 variables");
 	if (*parser->pos != '=') {
 		value = sw_strdup(parser->env->getenv(parser->env->arg, name));
 	} else {
@@ -151,11 +151,11 @@ static int parse_line(struct parser *parser)
 	}
 	if (rc != 0 || value == NULL)
 		return rc;
-	parser->size += strlen(value);
+	parser->value_bytes += strlen(value);
 	free(sw_strmap_set(parser->variables, name, value));
-	return parser->size <= VALUES_MAX
+	return parser->value_bytes <= VALUE_BYTES_MAX
 		       ? 0
-		       : syntax_error(parser, from, "the values are larger than 1 MB in total");
+		       : syntax_error(parser, start, "the values are larger than 1 MB in total");
 }
 
 int dotenv_parse(const char *text, const struct interpolate_env *env, struct sw_strmap *variables,

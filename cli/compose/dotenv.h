@@ -4,7 +4,7 @@
  *
  *	PLAIN=the rest of the line   # a comment begins after a space
  *	DOUBLE="two\nlines, $VARIABLES"
- *	SINGLE='as it is'
+ *	SINGLE='taken literally'
  *	export ALSO=this
  *	FROM_THE_SHELL
  *
@@ -16,8 +16,8 @@
 #include "base/strmap.h"
 #include "cli/compose/interpolate.h"
 
-struct dotenv_place { /* 1-based */
-	unsigned line, col;
+struct dotenv_place {
+	unsigned line, col; /* 1-based */
 };
 
 /**

@@ -10,7 +10,7 @@
 
 #include <stdio.h>
 
-enum { WORDS_MAX = 5, MTU_MIN = 576, MTU_MAX = 65535 };
+enum { SUPPORTED_MAX = 5, MTU_MIN = 576, MTU_MAX = 65535 };
 
 /*
  * For each key, the supported values, and the severity and message with which other values are
@@ -18,7 +18,7 @@ enum { WORDS_MAX = 5, MTU_MIN = 576, MTU_MAX = 65535 };
  */
 static const struct {
 	const char *key;
-	const char *words[WORDS_MAX]; /* NULL-terminated */
+	const char *supported[SUPPORTED_MAX]; /* NULL-terminated */
 	enum diag_severity severity;
 	const char *note;
 } value_rules[] = {
@@ -30,7 +30,10 @@ static const struct {
 	 "expected host or an empty value: containers can't share this namespace with each other"},
 	{"cgroup", {"host", "private", ""}, DIAG_ERROR, "expected host or private"},
 	{"cgroupns_mode", {"host", "private", ""}, DIAG_ERROR, "expected host or private"},
-	/* Other runtimes are sandboxes (gVisor, Kata), which must not be ignored silently. */
+	/*
+	 * Other runtimes (gVisor, Kata) are chosen for stronger isolation, so ignoring them is
+	 * unsafe.
+	 */
 	{"runtime",
 	 {"runc", "crun", "io.containerd.runc.v2", ""},
 	 DIAG_ERROR,
@@ -39,9 +42,12 @@ static const struct {
 	{"userns_mode", {"host", ""}, DIAG_ERROR, "expected host or an empty value"},
 };
 
+#define MTU_OPTION "com.docker.network.driver.mtu"
+
+/* The supported values. */
 static const char *const log_drivers[] = {"", "json-file", "local", "none"};
 static const char *const log_options[] = {"max-size", "max-file"};
-static const char *const network_options[] = {"com.docker.network.driver.mtu", "encrypted"};
+static const char *const network_options[] = {MTU_OPTION, "encrypted"};
 static const char *const network_drivers[] = {"", "overlay", "bridge"};
 static const char *const security_options[] = {
 	"no-new-privileges",       "no-new-privileges:true",  "no-new-privileges=true",
@@ -61,31 +67,31 @@ static bool is_one_of(const char *const *words, size_t n, const char *text)
 
 #define IS_ONE_OF(words, text) is_one_of(words, SW_COUNT(words), text)
 
-static void check_texts(struct convert *c, const struct yaml_node *service,
-			const struct compose_path *path)
+static void check_value_rules(struct convert *c, const struct yaml_node *service,
+			      const struct compose_path *path)
 {
 	for (size_t i = 0; i < SW_COUNT(value_rules); i++) {
 		const char *value = yaml_get_text(service, value_rules[i].key);
 		struct compose_path key_path = {path, value_rules[i].key, 0};
 
-		if (value && !IS_ONE_OF(value_rules[i].words, value))
+		if (value && !IS_ONE_OF(value_rules[i].supported, value))
 			diag_at(c->load->diag, value_rules[i].severity,
 				yaml_get(service, value_rules[i].key), &key_path, "\"%.60s\": %s",
 				value, value_rules[i].note);
 	}
 }
 
-static void check_security(struct convert *c, const struct yaml_node *service,
-			   const struct compose_path *path)
+static void check_security_options(struct convert *c, const struct yaml_node *service,
+				   const struct compose_path *path)
 {
 	const struct yaml_node *list = yaml_get(service, "security_opt");
 	struct compose_path key_path = {path, "security_opt", 0};
 
 	for (size_t i = 0; list && i < list->n; i++) {
-		struct compose_path item = {&key_path, NULL, i};
+		struct compose_path item_path = {&key_path, NULL, i};
 
 		if (!IS_ONE_OF(security_options, list->items[i]->text))
-			diag_at(c->load->diag, DIAG_ERROR, list->items[i], &item,
+			diag_at(c->load->diag, DIAG_ERROR, list->items[i], &item_path,
 				"expected no-new-privileges, or seccomp, apparmor, "
 				"label or systempaths =unconfined. Containers run under Docker's "
 				"seccomp profile, and its AppArmor profile where the node has one; "
@@ -93,20 +99,20 @@ static void check_security(struct convert *c, const struct yaml_node *service,
 	}
 }
 
-/* Reports options that are not in `known`. */
-static void check_options(struct convert *c, const struct yaml_node *map, const char *key,
-			  const char *const *known, size_t n, const char *note,
-			  const struct compose_path *path)
+/* Warns about each option in the mapping under `key` that is not in `known`. */
+static void warn_unknown_options(struct convert *c, const struct yaml_node *map, const char *key,
+				 const char *const *known, size_t n_known, const char *note,
+				 const struct compose_path *path)
 {
 	const struct yaml_node *options = yaml_get(map, key);
 	struct compose_path key_path = {path, key, 0};
 
 	for (size_t i = 0; options && options->kind == YAML_MAP && i < options->n; i++) {
 		const struct yaml_node *name = options->pairs[i].key;
-		struct compose_path item = {&key_path, name->text, 0};
+		struct compose_path item_path = {&key_path, name->text, 0};
 
-		if (!is_one_of(known, n, name->text))
-			diag_at(c->load->diag, DIAG_WARNING, name, &item, "has no effect: %s",
+		if (!is_one_of(known, n_known, name->text))
+			diag_at(c->load->diag, DIAG_WARNING, name, &item_path, "has no effect: %s",
 				note);
 	}
 }
@@ -131,18 +137,18 @@ static void check_logging(struct convert *c, const struct yaml_node *service,
 	if (driver && !spec_supports_log_driver(driver))
 		diag_at(c->load->diag, DIAG_WARNING, yaml_get(log, "driver"), &driver_path,
 			"\"%.60s\" has no effect: "
-			"lines are kept on the node, for \"swarmctl service logs\"",
+			"logs are kept on the node, for \"swarmctl service logs\"",
 			driver);
 	else
-		check_options(c, log, "options", log_options, SW_COUNT(log_options),
-			      "supported options are max-size and max-file", &key_path);
+		warn_unknown_options(c, log, "options", log_options, SW_COUNT(log_options),
+				     "supported options are max-size and max-file", &key_path);
 }
 
 void convert_service_effects(struct convert *c, const struct yaml_node *service,
 			     const struct compose_path *path)
 {
-	check_texts(c, service, path);
-	check_security(c, service, path);
+	check_value_rules(c, service, path);
+	check_security_options(c, service, path);
 	check_logging(c, service, path);
 }
 
@@ -150,14 +156,13 @@ static void check_mtu(struct convert *c, const struct yaml_node *network,
 		      const struct compose_path *path)
 {
 	const struct yaml_node *options = yaml_get(network, "driver_opts");
-	const char *mtu = yaml_get_text(options, network_options[0]);
+	const char *mtu = yaml_get_text(options, MTU_OPTION);
 	struct compose_path key_path = {path, "driver_opts", 0};
 	int64_t value;
 
 	if (mtu && !sw_parse_i64(mtu, MTU_MIN, MTU_MAX, &value))
-		convert_error(c, yaml_get(options, network_options[0]), &key_path,
-			      network_options[0], "must be from %d to %d, not \"%.60s\"", MTU_MIN,
-			      MTU_MAX, mtu);
+		convert_error(c, yaml_get(options, MTU_OPTION), &key_path, MTU_OPTION,
+			      "must be from %d to %d, not \"%.60s\"", MTU_MIN, MTU_MAX, mtu);
 }
 
 void convert_network_effects(struct convert *c, const struct yaml_node *network,
@@ -171,7 +176,8 @@ void convert_network_effects(struct convert *c, const struct yaml_node *network,
 			      "expected overlay, or bridge for a node-local network "
 			      "(a service on the host's own network has network_mode: host)",
 			      driver);
-	check_options(c, network, "driver_opts", network_options, SW_COUNT(network_options),
-		      "supported options are com.docker.network.driver.mtu and encrypted", path);
+	warn_unknown_options(c, network, "driver_opts", network_options, SW_COUNT(network_options),
+			     "supported options are com.docker.network.driver.mtu and encrypted",
+			     path);
 	check_mtu(c, network, path);
 }

@@ -8,9 +8,9 @@
 
 #include <ctype.h>
 
-enum { ENV_FILE_MAX = 1 << 20, ENV_LINES_MAX = 10000 };
+enum { ENV_FILE_BYTES_MAX = 1 << 20, ENV_LINES_MAX = 10000 };
 
-struct reader {
+struct env_reader {
 	struct load *load;
 	/* the scope of the stack file that names this env file */
 	const struct scope *scope;
@@ -24,13 +24,13 @@ struct reader {
  */
 static const char *env_lookup(void *arg, const char *name)
 {
-	const struct reader *r = arg;
+	const struct env_reader *r = arg;
 	const char *value = scope_get(r->scope, name);
 
 	return value ? value : yaml_get_text(r->environment, name);
 }
 
-/* ---- verbatim values, as in Docker's stacks and with `format: raw` ---- */
+/* ---- verbatim values, as in `docker stack deploy` and with `format: raw` ---- */
 
 static bool has_space(const char *s)
 {
@@ -40,7 +40,7 @@ static bool has_space(const char *s)
 	return false;
 }
 
-static int add_line(struct reader *r, char *line, struct sw_error *err)
+static int parse_raw_line(struct env_reader *r, char *line, struct sw_error *err)
 {
 	char *eq;
 	const char *value;
@@ -60,66 +60,67 @@ static int add_line(struct reader *r, char *line, struct sw_error *err)
 	return 0;
 }
 
-static int parse_raw(struct reader *r, char *text, struct dotenv_place *place, struct sw_error *err)
+static int parse_raw(struct env_reader *r, char *text, struct dotenv_place *error_place,
+		     struct sw_error *err)
 {
 	char *line = text, *next;
 	int rc = 0;
 
 	if (strncmp(line, "\xef\xbb\xbf", 3) == 0) /* UTF-8 byte order mark */
 		line += 3;
-	for (*place = (struct dotenv_place){0, 1}; line && rc == 0; line = next) {
-		size_t n;
+	for (*error_place = (struct dotenv_place){0, 1}; line && rc == 0; line = next) {
+		size_t len;
 
 		next = strchr(line, '\n');
 		if (next)
 			*next++ = 0;
-		n = strlen(line);
-		if (n > 0 && line[n - 1] == '\r')
-			line[n - 1] = 0;
-		if (++place->line > ENV_LINES_MAX)
+		len = strlen(line);
+		if (len > 0 && line[len - 1] == '\r')
+			line[len - 1] = 0;
+		if (++error_place->line > ENV_LINES_MAX)
 			return sw_fail(err, SW_ETOOBIG, "more than %d lines", ENV_LINES_MAX);
-		rc = add_line(r, line, err);
+		rc = parse_raw_line(r, line, err);
 	}
 	return rc;
 }
 
 /* ---- the service's environment ---- */
 
-static void read_env_file(struct reader *r, const struct yaml_node *item,
+static void read_env_file(struct env_reader *r, const struct yaml_node *item,
 			  const struct compose_path *path)
 {
-	const char *name = yaml_get_text(item, "path"), *required = yaml_get_text(item, "required");
+	const char *file = yaml_get_text(item, "path"), *required = yaml_get_text(item, "required");
 	const char *format = yaml_get_text(item, "format");
 	const struct interpolate_env env = {.getenv = env_lookup, .arg = r};
-	sw_autofree char *full = NULL, *text = NULL;
-	struct dotenv_place place = {0};
+	sw_autofree char *absolute = NULL, *text = NULL;
+	struct dotenv_place error_place = {0};
 	struct sw_error err = {0};
-	size_t n = 0;
+	size_t len = 0;
 	int rc;
 
-	if (name == NULL)
+	if (file == NULL)
 		return;
 	r->scope = scope_of(r->load, item);
-	full = scope_path(r->scope, name);
-	rc = load_read(r->load, full, ENV_FILE_MAX, &text, &n, &err);
+	absolute = scope_path(r->scope, file);
+	rc = load_read(r->load, absolute, ENV_FILE_BYTES_MAX, &text, &len, &err);
 	if (rc == SW_ENOTFOUND && required && sw_streq(required, "false"))
 		return;
 	if (rc == 0)
 		rc = r->load->stack_rules || (format && sw_streq(format, "raw"))
-			     ? parse_raw(r, text, &place, &err)
-			     : dotenv_parse(text, &env, &r->values, &place, &err);
-	if (rc && place.line)
-		diag_at(r->load->diag, DIAG_ERROR, item, path, "%s:%u:%u: %s", name, place.line,
-			place.col, err.msg);
+			     ? parse_raw(r, text, &error_place, &err)
+			     : dotenv_parse(text, &env, &r->values, &error_place, &err);
+	if (rc && error_place.line)
+		diag_at(r->load->diag, DIAG_ERROR, item, path, "%s:%u:%u: %s", file,
+			error_place.line, error_place.col, err.msg);
 	else if (rc)
 		diag_at(r->load->diag, DIAG_ERROR, item, path, "%s", err.msg);
 }
 
 /*
- * Returns the value of an `environment` entry. A name without a value takes it from the shell or
+ * Returns the value of an `environment` entry. A name without a value gets one from the shell or
  * .env. Under the rules of `docker stack deploy`, so does a name with an empty value.
  */
-static struct yaml_node *resolve_value(const struct reader *r, const struct yaml_pair *pair)
+static struct yaml_node *resolve_value(const struct env_reader *r, const struct yaml_pair *pair)
 {
 	bool inherits =
 		yaml_is_null(pair->value) || (r->load->stack_rules && *pair->value->text == 0);
@@ -134,34 +135,36 @@ void env_resolve(struct load *l, struct yaml_node *service, const struct compose
 	struct yaml_node *files = yaml_get(service, "env_file"), *merged;
 	const struct yaml_node *environment = yaml_get(service, "environment");
 	bool reset = environment != NULL && environment->reset;
-	struct reader r = {.load = l, .environment = environment};
+	struct env_reader r = {.load = l, .environment = environment};
 	struct compose_path key_path = {path, "env_file", 0};
-	struct sw_strmap all = {0};
-	size_t size = 0;
+	struct sw_strmap variables = {0};
+	size_t weight = 0;
 
 	if ((files == NULL || files->reset) && (environment == NULL || reset))
 		return;
 	for (size_t i = 0; files && files->kind == YAML_SEQ && i < files->n; i++) {
-		struct compose_path item = {&key_path, NULL, i};
+		struct compose_path item_path = {&key_path, NULL, i};
 
-		read_env_file(&r, files->items[i], &item);
+		read_env_file(&r, files->items[i], &item_path);
 	}
 	for (size_t i = 0; i < r.values.n; i++)
-		sw_strmap_set(&all, r.values.entries[i].key,
+		sw_strmap_set(&variables, r.values.entries[i].key,
 			      yaml_new_text(l->pool, r.values.entries[i].value, files));
 	for (size_t i = 0;
 	     environment && !reset && environment->kind == YAML_MAP && i < environment->n; i++)
-		sw_strmap_set(&all, environment->pairs[i].key->text,
+		sw_strmap_set(&variables, environment->pairs[i].key->text,
 			      resolve_value(&r, &environment->pairs[i]));
-	for (size_t i = 0; i < all.n; i++)
-		size += yaml_weight(all.entries[i].value);
+	for (size_t i = 0; i < variables.n; i++)
+		weight += yaml_weight(variables.entries[i].value);
 	merged = yaml_new(l->pool, YAML_MAP, environment ? environment : files);
 	merged->override = reset || (environment && environment->override);
-	for (size_t i = 0; load_count_values(l, size, merged) && i < all.n; i++, size = 0)
+	/* The weight is counted only once, before the first iteration. */
+	for (size_t i = 0; load_count_values(l, weight, merged) && i < variables.n; i++, weight = 0)
 		yaml_put(l->pool, merged,
-			 yaml_new_text(l->pool, all.entries[i].key, all.entries[i].value),
-			 all.entries[i].value);
+			 yaml_new_text(l->pool, variables.entries[i].key,
+				       variables.entries[i].value),
+			 variables.entries[i].value);
 	yaml_set(l->pool, service, "environment", merged);
 	sw_strmap_fini(&r.values, free);
-	sw_strmap_fini(&all, NULL);
+	sw_strmap_fini(&variables, NULL);
 }

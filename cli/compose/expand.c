@@ -10,15 +10,16 @@ struct expand {
 	struct yaml_pool *pool;
 	struct diag *diag;
 	const struct interpolate_env *env;
-	size_t *values; /* number of values in all files */
-	int depth;      /* nesting depth, counted through aliases */
+	size_t *n_values; /* number of values in all files */
+	int depth;        /* nesting depth, counted through aliases */
 	bool too_large;
 };
 
 static struct yaml_node *copy_node(struct expand *e, const struct yaml_node *n,
 				   const struct compose_path *path);
 
-static bool is_interpolated(const struct compose_path *path)
+/* Variables are expanded everywhere but under the top-level key `version`. */
+static bool should_interpolate(const struct compose_path *path)
 {
 	if (path == NULL)
 		return true;
@@ -36,8 +37,9 @@ static struct yaml_node *copy_scalar(struct expand *e, const struct yaml_node *n
 	size_t n_warned;
 
 	*copy = *n;
-	if (e->env == NULL || memchr(n->text, '$', n->len) == NULL || !is_interpolated(path))
+	if (e->env == NULL || memchr(n->text, '$', n->len) == NULL || !should_interpolate(path))
 		return copy;
+	/* interpolate appends to env->unset; the names already there have been warned about. */
 	n_warned = e->env->unset ? sw_strv_len(*e->env->unset) : 0;
 	if (interpolate(n->text, e->env, &text, &err)) {
 		diag_at(e->diag, DIAG_ERROR, n, path, "%s", err.msg);
@@ -69,13 +71,14 @@ static struct yaml_node *copy_seq(struct expand *e, const struct yaml_node *n,
 	return copy;
 }
 
+/* A mapping that is being built from its own pairs and those merged with `<<`. */
 struct merge_state {
-	struct yaml_node *into;
-	struct sw_strmap seen;
+	struct yaml_node *map;
+	struct sw_strmap seen_keys;
 	const struct compose_path *path;
 };
 
-static void merge_value(struct expand *e, struct merge_state *m, const struct yaml_node *from);
+static void apply_merge_key(struct expand *e, struct merge_state *m, const struct yaml_node *from);
 
 /*
  * Adds the pairs whose keys are not yet present, so that explicit keys override those merged with
@@ -89,26 +92,27 @@ static void add_pairs(struct expand *e, struct merge_state *m, const struct yaml
 
 		if (!pair->key->quoted && sw_streq(pair->key->text, "<<"))
 			continue;
-		if (sw_strmap_has(&m->seen, pair->key->text))
+		if (sw_strmap_has(&m->seen_keys, pair->key->text))
 			continue;
-		sw_strmap_set(&m->seen, pair->key->text, m);
-		yaml_put(e->pool, m->into, pair->key, copy_node(e, pair->value, &child_path));
+		sw_strmap_set(&m->seen_keys, pair->key->text, m /* dummy */);
+		yaml_put(e->pool, m->map, pair->key, copy_node(e, pair->value, &child_path));
 	}
 	for (size_t i = 0; i < from->n && !e->too_large; i++)
 		if (!from->pairs[i].key->quoted && sw_streq(from->pairs[i].key->text, "<<"))
-			merge_value(e, m, from->pairs[i].value);
+			apply_merge_key(e, m, from->pairs[i].value);
 }
 
-static void merge_value(struct expand *e, struct merge_state *m, const struct yaml_node *from)
+/* `from` is the value of a `<<` key. */
+static void apply_merge_key(struct expand *e, struct merge_state *m, const struct yaml_node *from)
 {
-	if (++e->depth > YAML_DEPTH_MAX || ++*e->values > YAML_VALUES_MAX) {
+	if (++e->depth > YAML_DEPTH_MAX || ++*e->n_values > YAML_VALUES_MAX) {
 		diag_at(e->diag, DIAG_ERROR, from, m->path, "merges (<<) go too deep");
 		e->too_large = true;
 	} else if (from->kind == YAML_MAP) {
 		add_pairs(e, m, from);
 	} else if (from->kind == YAML_SEQ) {
 		for (size_t i = 0; i < from->n && !e->too_large; i++)
-			merge_value(e, m, from->items[i]);
+			apply_merge_key(e, m, from->items[i]);
 	} else {
 		diag_at(e->diag, DIAG_ERROR, from, m->path,
 			"<< takes a mapping or a list of mappings, not %s", yaml_kind_name(from));
@@ -119,13 +123,13 @@ static void merge_value(struct expand *e, struct merge_state *m, const struct ya
 static struct yaml_node *copy_map(struct expand *e, const struct yaml_node *n,
 				  const struct compose_path *path)
 {
-	struct merge_state m = {.into = yaml_new(e->pool, YAML_MAP, n), .path = path};
+	struct merge_state m = {.map = yaml_new(e->pool, YAML_MAP, n), .path = path};
 
-	m.into->reset = n->reset;
-	m.into->override = n->override;
+	m.map->reset = n->reset;
+	m.map->override = n->override;
 	add_pairs(e, &m, n);
-	sw_strmap_fini(&m.seen, NULL);
-	return m.into;
+	sw_strmap_fini(&m.seen_keys, NULL);
+	return m.map;
 }
 
 static struct yaml_node *copy_node(struct expand *e, const struct yaml_node *n,
@@ -133,7 +137,7 @@ static struct yaml_node *copy_node(struct expand *e, const struct yaml_node *n,
 {
 	struct yaml_node *copy;
 
-	if (e->depth >= YAML_DEPTH_MAX || *e->values > YAML_VALUES_MAX) {
+	if (e->depth >= YAML_DEPTH_MAX || *e->n_values > YAML_VALUES_MAX) {
 		if (!e->too_large)
 			diag_at(e->diag, DIAG_ERROR, n, NULL,
 				"too large after resolving aliases, include and extends: "
@@ -149,16 +153,16 @@ static struct yaml_node *copy_node(struct expand *e, const struct yaml_node *n,
 		copy = copy_seq(e, n, path);
 	else
 		copy = copy_map(e, n, path);
-	*e->values += yaml_weight(copy);
+	*e->n_values += yaml_weight(copy);
 	e->depth--;
 	return copy;
 }
 
 struct yaml_node *expand_tree(struct yaml_pool *p, struct diag *d,
 			      const struct interpolate_env *env, const struct yaml_node *raw,
-			      size_t *values)
+			      size_t *n_values)
 {
-	struct expand e = {.pool = p, .diag = d, .env = env, .values = values};
+	struct expand e = {.pool = p, .diag = d, .env = env, .n_values = n_values};
 	struct yaml_node *copy = copy_node(&e, raw, NULL);
 
 	return e.too_large ? NULL : copy;

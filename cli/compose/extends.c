@@ -1,6 +1,6 @@
 /*
- * extends: merges a service with its base service, which may be in the same file or a different
- * one.
+ * Implements `extends`, which merges a service with a base service from the same file or a
+ * different one.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -13,80 +13,88 @@ struct base_file {
 	struct base_file *next;
 	const struct scope *outer; /* the scope that it was read in, which provides its variables */
 	const char *path;          /* NULL for the current document */
-	struct yaml_node *docs;    /* expanded; a service is checked when it is extended */
+
+	/*
+	 * A list of the file's expanded documents, whose services are checked only when they are
+	 * extended. For the current document, the only item is its `services` mapping.
+	 */
+	struct yaml_node *docs;
 	struct sw_strmap resolved; /* name -> service without `extends` */
 };
 
 /* The chain of services being extended, used to detect cycles. */
-struct chain {
-	const struct chain *parent;
+struct extends_chain {
+	const struct extends_chain *parent;
 	const struct base_file *file;
 	const char *name;
 	size_t length;
 };
 
-static struct yaml_node *resolve_extends(struct load *l, struct base_file *f, const char *name,
-					 const struct yaml_node *from, const struct chain *parent);
+static struct yaml_node *resolve_extends(struct load *l, struct base_file *base_file,
+					 const char *name, const struct yaml_node *from,
+					 const struct extends_chain *parent);
 
 /* ---- services in other files ---- */
 
-static struct base_file *open_file(struct load *l, const struct base_file *referrer,
-				   const struct yaml_node *file)
+/* Returns the file that the node `file` names. It is read only once per scope. */
+static struct base_file *load_base_file(struct load *l, const struct base_file *referrer,
+					const struct yaml_node *file)
 {
 	const struct scope *outer = referrer->path ? referrer->outer : scope_of(l, file);
 	sw_autofree char *path = load_local_path(l, file), *dir = NULL;
-	struct yaml_node *raw = yaml_new(l->pool, YAML_SEQ, file);
-	struct base_file *f;
+	struct yaml_node *raw_docs = yaml_new(l->pool, YAML_SEQ, file);
+	struct base_file *base_file;
 
 	if (path == NULL)
 		return NULL;
 	dir = scope_folder(path);
-	for (f = l->base_files; f; f = f->next)
-		if (f->outer == outer && sw_streq(f->path, path))
-			return f;
-	f = yaml_pool_alloc(l->pool, sizeof *f);
-	f->next = l->base_files;
-	f->outer = outer;
-	f->path = yaml_pool_str(l->pool, path, strlen(path));
-	f->docs = yaml_new(l->pool, YAML_SEQ, file);
-	l->base_files = f;
-	document_read(l, scope_new(l, outer, dir), path, file, raw);
-	for (size_t i = 0; i < raw->n; i++) {
-		struct yaml_node *root = document_expand(l, raw->items[i]);
+	for (base_file = l->base_files; base_file; base_file = base_file->next)
+		if (base_file->outer == outer && sw_streq(base_file->path, path))
+			return base_file;
+	base_file = yaml_pool_alloc(l->pool, sizeof *base_file);
+	base_file->next = l->base_files;
+	base_file->outer = outer;
+	base_file->path = yaml_pool_str(l->pool, path, strlen(path));
+	base_file->docs = yaml_new(l->pool, YAML_SEQ, file);
+	l->base_files = base_file;
+	document_read(l, scope_new(l, outer, dir), path, file, raw_docs);
+	for (size_t i = 0; i < raw_docs->n; i++) {
+		struct yaml_node *root = document_expand(l, raw_docs->items[i]);
 
 		if (root)
-			yaml_push(l->pool, f->docs, root);
+			yaml_push(l->pool, base_file->docs, root);
 	}
-	f->docs->damaged = f->docs->n == 0;
-	return f;
+	base_file->docs->damaged = base_file->docs->n == 0;
+	return base_file;
 }
 
 /* Checks only this service, so that errors in the file's other services are ignored. */
-static struct yaml_node *checked_service(struct load *l, const struct yaml_node *root,
-					 const char *name)
+static struct yaml_node *check_and_get_service(struct load *l, const struct yaml_node *root,
+					       const char *name)
 {
 	const struct yaml_pair *services = yaml_get_pair(root, "services");
 	const struct yaml_pair *service = services ? yaml_get_pair(services->value, name) : NULL;
-	struct yaml_node *standalone, *map;
+	struct yaml_node *trimmed_root, *trimmed_services;
 
 	if (service == NULL)
 		return NULL;
-	standalone = yaml_new(l->pool, YAML_MAP, root);
-	map = yaml_new(l->pool, YAML_MAP, services->value);
-	yaml_put(l->pool, map, service->key, service->value);
-	yaml_put(l->pool, standalone, services->key, map);
-	document_check(l, standalone);
-	return yaml_get(yaml_get(standalone, "services"), name);
+	trimmed_root = yaml_new(l->pool, YAML_MAP, root);
+	trimmed_services = yaml_new(l->pool, YAML_MAP, services->value);
+	yaml_put(l->pool, trimmed_services, service->key, service->value);
+	yaml_put(l->pool, trimmed_root, services->key, trimmed_services);
+	document_check(l, trimmed_root);
+	return yaml_get(yaml_get(trimmed_root, "services"), name);
 }
 
-static struct yaml_node *find_definition(struct load *l, const struct base_file *f,
+static struct yaml_node *find_definition(struct load *l, const struct base_file *base_file,
 					 const char *name)
 {
 	struct yaml_node *found = NULL;
 
-	for (size_t i = 0; i < f->docs->n; i++) {
-		struct yaml_node *service = f->path ? checked_service(l, f->docs->items[i], name)
-						    : yaml_get(f->docs->items[i], name);
+	for (size_t i = 0; i < base_file->docs->n; i++) {
+		struct yaml_node *service =
+			base_file->path ? check_and_get_service(l, base_file->docs->items[i], name)
+					: yaml_get(base_file->docs->items[i], name);
 
 		if (service && service->kind == YAML_MAP)
 			found = found ? merge_services(l, found, service) : service;
@@ -105,10 +113,11 @@ static size_t tree_weight(const struct yaml_node *n)
 	return sum;
 }
 
-static bool is_circular_or_too_long(struct load *l, const struct chain *chain,
-				    const struct yaml_node *origin)
+/* Reports an error and returns true if the chain is circular or too long. */
+static bool report_bad_chain(struct load *l, const struct extends_chain *chain,
+			     const struct yaml_node *origin)
 {
-	for (const struct chain *parent = chain->parent; parent; parent = parent->parent)
+	for (const struct extends_chain *parent = chain->parent; parent; parent = parent->parent)
 		if (parent->file == chain->file && sw_streq(parent->name, chain->name)) {
 			diag_at(l->diag, DIAG_ERROR, origin, NULL,
 				"circular extends: service %.60s extends itself", chain->name);
@@ -124,8 +133,9 @@ static bool is_circular_or_too_long(struct load *l, const struct chain *chain,
  * Returns the service merged with its base. If the base is missing, reports that and marks the
  * service `damaged`, which suppresses follow-up errors.
  */
-static struct yaml_node *extend_service(struct load *l, struct base_file *f,
-					struct yaml_node *service, const struct chain *current)
+static struct yaml_node *extend_service(struct load *l, struct base_file *base_file,
+					struct yaml_node *service,
+					const struct extends_chain *current)
 {
 	const struct yaml_node *extends = yaml_get(service, "extends");
 	const struct yaml_node *file = yaml_get(extends, "file"),
@@ -137,9 +147,10 @@ static struct yaml_node *extend_service(struct load *l, struct base_file *f,
 		return service;
 	}
 	if (file)
-		f = open_file(l, f, file);
-	if (name && f)
-		base = resolve_extends(l, f, name->text, name, current);
+		base_file = load_base_file(l, base_file, file);
+	if (name && base_file)
+		base = resolve_extends(l, base_file, name->text, name, current);
+	/* The first call avoids walking the base if the limit has already been exceeded. */
 	if (base && load_count_values(l, 0, extends) &&
 	    load_count_values(l, tree_weight(base), extends))
 		service = merge_services(l, base, service);
@@ -148,27 +159,30 @@ static struct yaml_node *extend_service(struct load *l, struct base_file *f,
 	return service;
 }
 
-static struct yaml_node *resolve_extends(struct load *l, struct base_file *f, const char *name,
-					 const struct yaml_node *from, const struct chain *parent)
+static struct yaml_node *resolve_extends(struct load *l, struct base_file *base_file,
+					 const char *name, const struct yaml_node *from,
+					 const struct extends_chain *parent)
 {
-	const struct chain current = {parent, f, name, parent ? parent->length + 1 : 1};
-	struct yaml_node *service = sw_strmap_get(&f->resolved, name);
+	const struct extends_chain current = {parent, base_file, name,
+					      parent ? parent->length + 1 : 1};
+	struct yaml_node *service = sw_strmap_get(&base_file->resolved, name);
 
 	if (service)
 		return service;
-	service = find_definition(l, f, name);
+	service = find_definition(l, base_file, name);
 	if (service == NULL) {
-		if (!f->docs->damaged)
+		if (!base_file->docs->damaged)
 			diag_at(l->diag, DIAG_ERROR, from, NULL,
 				"extends service \"%.60s\", which is not in %s", name,
-				f->path ? diag_source_name(l->diag, f->docs->items[0]->file)
+				base_file->path
+					? diag_source_name(l->diag, base_file->docs->items[0]->file)
 					: "this file");
 		return NULL;
 	}
-	if (is_circular_or_too_long(l, &current, from))
+	if (report_bad_chain(l, &current, from))
 		return NULL;
-	service = extend_service(l, f, service, &current);
-	sw_strmap_set(&f->resolved, name, service);
+	service = extend_service(l, base_file, service, &current);
+	sw_strmap_set(&base_file->resolved, name, service);
 	return service;
 }
 
@@ -196,6 +210,6 @@ void extends_apply(struct load *l, struct yaml_node *root)
 
 void extends_free_files(struct load *l)
 {
-	for (struct base_file *f = l->base_files; f; f = f->next)
-		sw_strmap_fini(&f->resolved, NULL);
+	for (struct base_file *base_file = l->base_files; base_file; base_file = base_file->next)
+		sw_strmap_fini(&base_file->resolved, NULL);
 }

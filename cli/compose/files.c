@@ -3,21 +3,21 @@
 #include "base/str.h"
 #include "cli/compose/load.h"
 
-enum { FOLDERS_MAX = 64 };
+enum { SEARCH_DEPTH_MAX = 64 }; /* how many folders are searched, going upwards */
 
-static const char *const names[] = {"compose.yaml", "compose.yml", "docker-compose.yml",
-				    "docker-compose.yaml", NULL};
-static const char *const overrides[] = {"compose.override.yml", "compose.override.yaml",
-					"docker-compose.override.yml",
-					"docker-compose.override.yaml", NULL};
+static const char *const default_names[] = {"compose.yaml", "compose.yml", "docker-compose.yml",
+					    "docker-compose.yaml", NULL};
+static const char *const override_names[] = {"compose.override.yml", "compose.override.yaml",
+					     "docker-compose.override.yml",
+					     "docker-compose.override.yaml", NULL};
 
 static bool file_exists(struct load *l, const char *path)
 {
 	sw_autofree char *text = NULL;
 	struct sw_error ignored;
-	size_t n;
+	size_t len;
 
-	return load_read(l, path, YAML_BYTES_MAX, &text, &n, &ignored) != SW_ENOTFOUND;
+	return load_read(l, path, YAML_BYTES_MAX, &text, &len, &ignored) != SW_ENOTFOUND;
 }
 
 /* Returns the first candidate that exists in the folder ("", "../", …), or NULL. */
@@ -32,21 +32,21 @@ static char *first_existing(struct load *l, const char *folder, const char *cons
 	return NULL;
 }
 
-char **files_find(const struct scope *current)
+char **files_find(const struct scope *cwd_scope)
 {
-	const char *list = scope_get(current, "COMPOSE_FILE");
-	const char *separator = scope_get(current, "COMPOSE_PATH_SEPARATOR");
+	const char *compose_file = scope_get(cwd_scope, "COMPOSE_FILE");
+	const char *separator = scope_get(cwd_scope, "COMPOSE_PATH_SEPARATOR");
 	sw_autofree char *folder = sw_strdup("");
 
-	if (!sw_is_empty(list))
-		return sw_strv_split(list, sw_is_empty(separator) ? ':' : *separator);
-	for (int i = 0; i < FOLDERS_MAX; i++) {
-		sw_autofree char *file = first_existing(current->load, folder, names),
+	if (!sw_is_empty(compose_file))
+		return sw_strv_split(compose_file, sw_is_empty(separator) ? ':' : *separator);
+	for (int i = 0; i < SEARCH_DEPTH_MAX; i++) {
+		sw_autofree char *file = first_existing(cwd_scope->load, folder, default_names),
 				 *parent = NULL;
 
 		if (file != NULL) {
 			sw_autofree char *override =
-				first_existing(current->load, folder, overrides);
+				first_existing(cwd_scope->load, folder, override_names);
 			char **files = sw_strv_add(NULL, file);
 
 			return override != NULL ? sw_strv_add(files, override) : files;

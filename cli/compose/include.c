@@ -1,6 +1,6 @@
 /*
- * include: adds other projects, each with its own paths and variables. If names conflict, the
- * including file takes precedence.
+ * Implements `include`, which adds other projects, each with its own paths and variables. If names
+ * conflict, the including file takes precedence.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -11,22 +11,23 @@
  * `project_directory`, or else that of the project's first file. The including file's variables
  * take precedence over the project's own.
  */
-static struct scope *scope_of_project(struct load *l, const struct yaml_node *item,
-				      const char *first_path)
+static struct scope *create_project_scope(struct load *l, const struct yaml_node *item,
+					  const char *first_path)
 {
 	const struct scope *outer = scope_of(l, item);
-	const struct yaml_node *files = yaml_get(item, "env_file");
-	const char *specified = yaml_get_text(item, "project_directory");
-	sw_autofree char *dir = specified ? sw_strdup(specified) : scope_folder(first_path);
+	const struct yaml_node *env_files = yaml_get(item, "env_file");
+	const char *project_directory = yaml_get_text(item, "project_directory");
+	sw_autofree char *dir =
+		project_directory ? sw_strdup(project_directory) : scope_folder(first_path);
 	struct scope *s = scope_new(l, outer, dir);
 
-	if (files == NULL)
+	if (env_files == NULL)
 		scope_read_dotenv(s, item);
-	for (size_t i = 0; files && i < files->n; i++) {
-		sw_autofree char *path = scope_path(outer, files->items[i]->text);
+	for (size_t i = 0; env_files && i < env_files->n; i++) {
+		sw_autofree char *path = scope_path(outer, env_files->items[i]->text);
 
 		if (!sw_streq(path, "/dev/null")) /* /dev/null means no variables */
-			scope_read(s, path, files->items[i], true);
+			scope_read(s, path, env_files->items[i], true /* required */);
 	}
 	return s;
 }
@@ -49,8 +50,8 @@ static bool may_include(struct load *l, const struct yaml_node *origin, const ch
 	return depth <= LOAD_INCLUDE_MAX;
 }
 
-static struct yaml_node *load_project(struct load *l, const struct yaml_node *item,
-				      const struct include_chain *include_chain)
+static struct yaml_node *load_included_project(struct load *l, const struct yaml_node *item,
+					       const struct include_chain *include_chain)
 {
 	const struct yaml_node *list = yaml_get(item, "path");
 	struct yaml_node *root = NULL;
@@ -66,26 +67,26 @@ static struct yaml_node *load_project(struct load *l, const struct yaml_node *it
 	if (paths == NULL && !item->damaged)
 		diag_at(l->diag, DIAG_ERROR, item, NULL, "include needs a path");
 	if (valid && paths)
-		root = load_files(l, scope_of_project(l, item, paths[0]), paths, list,
+		root = load_files(l, create_project_scope(l, item, paths[0]), paths, list,
 				  include_chain);
 	return root;
 }
 
-static bool is_equal(const struct yaml_node *a, const struct yaml_node *b)
+static bool nodes_equal(const struct yaml_node *a, const struct yaml_node *b)
 {
 	bool equal = a->kind == b->kind && a->n == b->n && sw_streq(a->text, b->text);
 
 	for (size_t i = 0; equal && a->kind == YAML_SEQ && i < a->n; i++)
-		equal = is_equal(a->items[i], b->items[i]);
+		equal = nodes_equal(a->items[i], b->items[i]);
 	for (size_t i = 0; equal && a->kind == YAML_MAP && i < a->n; i++)
 		equal = sw_streq(a->pairs[i].key->text, b->pairs[i].key->text) &&
-			is_equal(a->pairs[i].value, b->pairs[i].value);
+			nodes_equal(a->pairs[i].value, b->pairs[i].value);
 	return equal;
 }
 
 /*
- * Drops objects that are already present and identical, because merging would duplicate the items
- * of their lists.
+ * Returns a copy of `map` without the objects that `existing` has in identical form, because
+ * merging the two would duplicate the items of their lists.
  */
 static struct yaml_node *without_duplicates(struct load *l, const struct yaml_node *map,
 					    const struct yaml_node *existing)
@@ -95,7 +96,7 @@ static struct yaml_node *without_duplicates(struct load *l, const struct yaml_no
 	for (size_t i = 0; map->kind == YAML_MAP && i < map->n; i++) {
 		const struct yaml_node *old = yaml_get(existing, map->pairs[i].key->text);
 
-		if (old == NULL || !is_equal(old, map->pairs[i].value))
+		if (old == NULL || !nodes_equal(old, map->pairs[i].value))
 			yaml_put(l->pool, out, map->pairs[i].key, map->pairs[i].value);
 	}
 	out->damaged = map->damaged;
@@ -128,7 +129,7 @@ struct yaml_node *include_apply(struct load *l, struct yaml_node *root,
 
 	yaml_remove(root, "include");
 	for (size_t i = 0; list && i < list->n; i++) {
-		struct yaml_node *project = load_project(l, list->items[i], &current);
+		struct yaml_node *project = load_included_project(l, list->items[i], &current);
 
 		if (project)
 			root = merge_files(l, included_objects(l, project, root), root);

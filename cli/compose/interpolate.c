@@ -6,16 +6,16 @@
 
 #include <ctype.h>
 
-enum { NESTING_MAX = 16, RESULT_MAX = 1 << 20 };
+enum { NESTING_MAX = 16, RESULT_BYTES_MAX = 1 << 20 };
 
-struct walk {
+struct interpolation {
 	const struct interpolate_env *env;
 	int depth;
-	bool skip; /* inside an unused branch, where missing variables are not errors */
+	bool in_unused_branch; /* if set, missing variables are not reported */
 };
 
-static int expand_string(struct walk *w, const char **s, bool braced, struct sw_buf *out,
-			 struct sw_error *err);
+static int expand_string(struct interpolation *state, const char **cursor, bool braced,
+			 struct sw_buf *out, struct sw_error *err);
 
 static int invalid_syntax(const char *start, struct sw_error *err)
 {
@@ -35,88 +35,89 @@ static size_t name_length(const char *s)
 	return n;
 }
 
-static const char *lookup_variable(struct walk *w, const char *name, size_t n)
+static const char *lookup_variable(struct interpolation *state, const char *name, size_t name_len)
 {
-	sw_autofree char *copy = sw_strndup(name, n);
+	sw_autofree char *copy = sw_strndup(name, name_len);
 
-	return w->env->getenv(w->env->arg, copy);
+	return state->env->getenv(state->env->arg, copy);
 }
 
-static void record_unset(struct walk *w, const char *name, size_t n)
+static void record_unset(struct interpolation *state, const char *name, size_t name_len)
 {
-	sw_autofree char *copy = sw_strndup(name, n);
+	sw_autofree char *copy = sw_strndup(name, name_len);
 
-	if (w->env->unset && !sw_strv_has(*w->env->unset, copy))
-		*w->env->unset = sw_strv_add(*w->env->unset, copy);
+	if (state->env->unset && !sw_strv_has(*state->env->unset, copy))
+		*state->env->unset = sw_strv_add(*state->env->unset, copy);
 }
 
 /*
  * Parses the operator and the word that follow "${NAME", and appends either the variable's value or
  * the word.
  */
-static int expand_operator(struct walk *w, const char *start, const char **cursor, const char *name,
-			   size_t name_len, struct sw_buf *out, struct sw_error *err)
+static int expand_operator(struct interpolation *state, const char *start, const char **cursor,
+			   const char *name, size_t name_len, struct sw_buf *out,
+			   struct sw_error *err)
 {
-	const char *value = lookup_variable(w, name, name_len);
-	bool colon = **cursor == ':';
-	char op = (*cursor)[colon];
-	bool present = value && (!colon || *value);
-	struct sw_buf word = SW_BUF_INIT(RESULT_MAX);
-	bool was_skipping = w->skip;
+	const char *value = lookup_variable(state, name, name_len);
+	bool has_colon = **cursor == ':';
+	char op = (*cursor)[has_colon];
+	bool is_set = value && (!has_colon || *value);
+	struct sw_buf word = SW_BUF_INIT(RESULT_BYTES_MAX);
+	bool was_unused = state->in_unused_branch;
 	int rc;
 
 	if (op == 0 || strchr("-?+", op) == NULL)
 		return invalid_syntax(start, err);
-	*cursor += colon + 1;
-	w->skip = was_skipping || (op == '-' && present) || (op == '+' && !present);
-	rc = expand_string(w, cursor, true, &word, err);
-	w->skip = was_skipping;
+	*cursor += has_colon + 1;
+	state->in_unused_branch = was_unused || (op == '-' && is_set) || (op == '+' && !is_set);
+	rc = expand_string(state, cursor, true, &word, err);
+	state->in_unused_branch = was_unused;
 	if (rc == 0 && **cursor != '}')
 		rc = invalid_syntax(start, err);
-	if (rc == 0 && op == '?' && !present && !w->skip)
+	if (rc == 0 && op == '?' && !is_set && !state->in_unused_branch)
 		rc = sw_fail(err, SW_EINVAL, "required variable %.*s is missing a value%s%s",
 			     (int)name_len, name, word.len ? ": " : "", sw_buf_str(&word));
 	if (rc == 0 && op == '+')
-		sw_buf_adds(out, present ? sw_buf_str(&word) : "");
+		sw_buf_adds(out, is_set ? sw_buf_str(&word) : "");
 	else if (rc == 0)
-		sw_buf_adds(out, present ? value : sw_buf_str(&word));
+		sw_buf_adds(out, is_set ? value : sw_buf_str(&word));
 	sw_buf_fini(&word);
 	return rc;
 }
 
-static int expand_variable(struct walk *w, const char **cursor, struct sw_buf *out,
+static int expand_variable(struct interpolation *state, const char **cursor, struct sw_buf *out,
 			   struct sw_error *err)
 {
 	const char *start = *cursor, *name, *value;
-	bool brace = (*cursor)[1] == '{';
-	size_t n;
+	bool has_brace = (*cursor)[1] == '{';
+	size_t name_len;
 
-	name = *cursor + 1 + brace;
-	n = name_length(name);
-	if (n == 0)
+	name = *cursor + 1 + has_brace;
+	name_len = name_length(name);
+	if (name_len == 0)
 		return invalid_syntax(start, err);
-	*cursor = name + n;
-	if (!brace || **cursor == '}') {
-		value = lookup_variable(w, name, n);
-		if (value == NULL && !w->skip)
-			record_unset(w, name, n);
+	*cursor = name + name_len;
+	if (!has_brace || **cursor == '}') {
+		value = lookup_variable(state, name, name_len);
+		if (value == NULL && !state->in_unused_branch)
+			record_unset(state, name, name_len);
 		sw_buf_adds(out, value ? value : "");
-		*cursor += brace;
+		*cursor += has_brace;
 		return 0;
 	}
-	if (++w->depth > NESTING_MAX)
+	if (++state->depth > NESTING_MAX)
 		return sw_fail(err, SW_EINVAL, "variables nested more than %d deep", NESTING_MAX);
-	int rc = expand_operator(w, start, cursor, name, n, out, err);
+	int rc = expand_operator(state, start, cursor, name, name_len, out, err);
 
-	w->depth--;
+	state->depth--;
 	if (rc == 0)
 		++*cursor;
 	return rc;
 }
 
 /* Reads to the end of the string or, if `braced`, up to the closing brace. */
-static int expand_string(struct walk *w, const char **cursor, bool braced, struct sw_buf *out,
-			 struct sw_error *err)
+static int expand_string(struct interpolation *state, const char **cursor, bool braced,
+			 struct sw_buf *out, struct sw_error *err)
 {
 	while (**cursor && !(braced && **cursor == '}')) {
 		int rc = 0;
@@ -127,7 +128,7 @@ static int expand_string(struct walk *w, const char **cursor, bool braced, struc
 			sw_buf_addc(out, '$');
 			*cursor += 2;
 		} else {
-			rc = expand_variable(w, cursor, out, err);
+			rc = expand_variable(state, cursor, out, err);
 		}
 		if (rc)
 			return rc;
@@ -137,11 +138,12 @@ static int expand_string(struct walk *w, const char **cursor, bool braced, struc
 	return 0;
 }
 
-int interpolate(const char *s, const struct interpolate_env *env, char **ret, struct sw_error *err)
+int interpolate(const char *text, const struct interpolate_env *env, char **ret,
+		struct sw_error *err)
 {
-	struct walk w = {.env = env};
-	struct sw_buf out = SW_BUF_INIT(RESULT_MAX);
-	int rc = expand_string(&w, &s, false, &out, err);
+	struct interpolation state = {.env = env};
+	struct sw_buf out = SW_BUF_INIT(RESULT_BYTES_MAX);
+	int rc = expand_string(&state, &text, false /* braced */, &out, err);
 
 	if (rc) {
 		sw_buf_fini(&out);

@@ -1,7 +1,8 @@
 /**
  * Expands variables in values: $V ${V} ${V:-d} ${V-d} ${V:?e} ${V?e} ${V:+a} ${V+a}; $$ is a
- * literal dollar sign. In the word after an operator, ${…} can be nested, as in Compose. A bare $
- * is an ordinary character there, as in Docker, so that ${PASSWORD:-$2y$05$…} keeps the hash.
+ * literal dollar sign. In the word after an operator, ${…} can be nested, as in Compose. A $
+ * without braces is an ordinary character there, as in Docker, so that ${PASSWORD:-$2y$05$…} leaves
+ * the password hash intact.
  */
 #pragma once
 
@@ -19,5 +20,5 @@ struct interpolate_env {
  * The caller frees *ret. Returns SW_EINVAL for invalid syntax or a required variable without a
  * value.
  */
-int interpolate(const char *s, const struct interpolate_env *env, char **ret,
+int interpolate(const char *text, const struct interpolate_env *env, char **ret,
 		struct sw_error *err) SW_MUST_CHECK;

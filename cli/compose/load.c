@@ -7,9 +7,9 @@
 
 #include <errno.h>
 
-static int read_stdin(size_t max, char **ret, size_t *ret_n, struct sw_error *err)
+static int read_stdin(size_t max_bytes, char **ret, size_t *ret_len, struct sw_error *err)
 {
-	struct sw_buf b = SW_BUF_INIT(max);
+	struct sw_buf b = SW_BUF_INIT(max_bytes);
 	char chunk[4096];
 	ssize_t n;
 
@@ -20,15 +20,15 @@ static int read_stdin(size_t max, char **ret, size_t *ret_n, struct sw_error *er
 			sw_buf_fini(&b);
 			return n < 0 ? sw_fail_sys(err, errno, "read standard input")
 				     : sw_fail(err, SW_ETOOBIG,
-					       "standard input has more than %zu bytes", max);
+					       "standard input has more than %zu bytes", max_bytes);
 		}
 	}
-	*ret_n = b.len;
+	*ret_len = b.len;
 	*ret = sw_buf_take(&b);
 	return 0;
 }
 
-int load_read(struct load *l, const char *path, size_t max, char **ret, size_t *ret_n,
+int load_read(struct load *l, const char *path, size_t max_bytes, char **ret, size_t *ret_len,
 	      struct sw_error *err)
 {
 	int rc;
@@ -38,20 +38,20 @@ int load_read(struct load *l, const char *path, size_t max, char **ret, size_t *
 			       "%s is not read: the files before it already exceed %d MB", path,
 			       LOAD_BYTES_MAX >> 20);
 	if (l->options->read)
-		rc = l->options->read(l->options->arg, path, max, ret, ret_n, err);
+		rc = l->options->read(l->options->arg, path, max_bytes, ret, ret_len, err);
 	else if (sw_streq(path, "-"))
-		rc = read_stdin(max, ret, ret_n, err);
+		rc = read_stdin(max_bytes, ret, ret_len, err);
 	else
-		rc = sw_read_file(path, max, ret, ret_n, err);
-	l->bytes += rc == 0 ? *ret_n : 0;
+		rc = sw_read_file(path, max_bytes, ret, ret_len, err);
+	l->bytes += rc == 0 ? *ret_len : 0;
 	return rc;
 }
 
-bool load_count_values(struct load *l, size_t values, const struct yaml_node *origin)
+bool load_count_values(struct load *l, size_t n_values, const struct yaml_node *origin)
 {
 	bool was_within_limit = l->values <= YAML_VALUES_MAX;
 
-	l->values += values;
+	l->values += n_values;
 	if (was_within_limit && l->values > YAML_VALUES_MAX)
 		diag_at(l->diag, DIAG_ERROR, origin, NULL,
 			"the stack becomes too large here: "
@@ -70,18 +70,19 @@ char *load_local_path(struct load *l, const struct yaml_node *file)
 }
 
 uint16_t load_source(struct load *l, const struct scope *scope, const char *path, const char *text,
-		     size_t n)
+		     size_t len)
 {
-	sw_autofree char *full = scope_path(l->scopes[0], path);
+	sw_autofree char *absolute = scope_path(l->scopes[0], path);
 	const char *relative = sw_after(path, l->scopes[0]->dir);
 	uint16_t file = diag_add_source(l->diag,
 					sw_streq(path, "-")            ? "stdin"
 					: relative && *relative == '/' ? relative + 1
 								       : path,
-					text, n);
+					text, len);
 
 	sw_grow(l->origins, l->cap_files, (size_t)file + 1);
-	l->origins[file] = (struct origin){scope, yaml_pool_str(l->pool, full, strlen(full))};
+	l->origins[file] =
+		(struct origin){scope, yaml_pool_str(l->pool, absolute, strlen(absolute))};
 	l->n_files = (size_t)file + 1;
 	return file;
 }
@@ -103,17 +104,19 @@ static void check_same_version(struct load *l, const struct yaml_node *a, const 
  * Chooses the stack's name as Compose does, if the user gave none: COMPOSE_PROJECT_NAME, or else
  * the name in the last file that has one.
  */
-static void find_name(struct load *l, const struct scope *scope, const struct yaml_node *docs)
+static void choose_stack_name(struct load *l, const struct scope *scope,
+			      const struct yaml_node *docs)
 {
-	const char *chosen = scope_get(scope, "COMPOSE_PROJECT_NAME"), *text = NULL;
-	sw_autofree char *name = NULL;
+	const char *chosen = scope_get(scope, "COMPOSE_PROJECT_NAME"), *raw_name = NULL;
+	sw_autofree char *expanded_name = NULL;
 	struct sw_error ignored; /* reported again when the file is checked */
 
 	for (size_t i = 0; i < docs->n; i++)
 		if (yaml_get_text(docs->items[i], "name"))
-			text = yaml_get_text(docs->items[i], "name");
-	if (sw_is_empty(chosen) && text && interpolate(text, &scope->env, &name, &ignored) == 0)
-		chosen = name;
+			raw_name = yaml_get_text(docs->items[i], "name");
+	if (sw_is_empty(chosen) && raw_name &&
+	    interpolate(raw_name, &scope->env, &expanded_name, &ignored) == 0)
+		chosen = expanded_name;
 	/*
 	 * `stack config` has no stack name, so the variable is left to be expanded at deploy time.
 	 */
@@ -128,17 +131,17 @@ struct yaml_node *load_files(struct load *l, const struct scope *scope, char *co
 			     const struct include_chain *include_chain)
 {
 	struct yaml_node *docs = yaml_new(l->pool, YAML_SEQ, NULL), *merged = NULL;
-	bool broken = false;
+	bool failed = false;
 
 	for (size_t i = 0; paths[i]; i++)
-		broken |= !document_read(l, scope, paths[i], from ? from->items[i] : NULL, docs);
+		failed |= !document_read(l, scope, paths[i], from ? from->items[i] : NULL, docs);
 	if (l->name == NULL)
-		find_name(l, scope, docs);
+		choose_stack_name(l, scope, docs);
 	for (size_t i = 0; i < docs->n; i++) {
 		struct yaml_node *root = document_expand(l, docs->items[i]);
 
 		if (root == NULL || !document_check(l, root)) {
-			broken = true;
+			failed = true;
 			continue;
 		}
 		root = include_apply(l, root, include_chain);
@@ -149,7 +152,7 @@ struct yaml_node *load_files(struct load *l, const struct scope *scope, char *co
 	}
 	if (merged)
 		merge_finalize(l, merged);
-	return broken ? NULL : merged;
+	return failed ? NULL : merged;
 }
 
 /* ---- the project ---- */
@@ -163,41 +166,41 @@ static char *project_folder(char *const *paths)
 }
 
 /*
- * Finds, reads and merges the stack files. Also reads .env, unlike Docker's `stack deploy`, where
- * "app:${TAG}" ends up as "app:" (moby/moby#29133). If no file is named, the .env of the current
- * folder is read as well, because it may contain COMPOSE_FILE.
+ * Finds, reads and merges the stack files. Also reads the project's .env. Docker's `stack deploy`
+ * does not, so there "app:${TAG}" ends up as "app:" (moby/moby#29133). If no file is named, the
+ * .env of the current folder is read as well, because it may contain COMPOSE_FILE.
  */
 static struct yaml_node *load_project(struct load *l)
 {
 	const struct compose_options *options = l->options;
 	sw_autofree char *cwd = getcwd(NULL, 0), *dir = NULL;
-	struct scope *current = scope_new(l, NULL,
-					  options->working_dir ? options->working_dir
-					  : cwd                ? cwd
-							       : "/");
+	struct scope *cwd_scope = scope_new(l, NULL,
+					    options->working_dir ? options->working_dir
+					    : cwd                ? cwd
+								 : "/");
 	struct scope *project;
 	char **paths = NULL;
 	struct yaml_node *root;
 
 	for (size_t i = 0; i < options->n_env_files; i++)
-		scope_read(current, options->env_files[i], NULL, true);
+		scope_read(cwd_scope, options->env_files[i], NULL, true /* required */);
 	if (options->n_files == 0 && options->n_env_files == 0)
-		scope_read_dotenv(current, NULL);
+		scope_read_dotenv(cwd_scope, NULL);
 	for (size_t i = 0; i < options->n_files; i++)
 		paths = sw_strv_add(paths, options->files[i]);
 	if (paths == NULL)
-		paths = files_find(current);
+		paths = files_find(cwd_scope);
 	if (paths == NULL) {
-		diag_pos(l->diag, DIAG_ERROR, load_source(l, current, "compose.yaml", "", 0), 0, 0,
-			 NULL,
+		diag_pos(l->diag, DIAG_ERROR, load_source(l, cwd_scope, "compose.yaml", "", 0), 0,
+			 0, NULL,
 			 "is neither in this folder nor in one above it: "
 			 "name a stack file with -c");
 		return NULL;
 	}
 	dir = options->working_dir ? sw_strdup(".") : project_folder(paths);
-	project = scope_new(l, current, dir);
+	project = scope_new(l, cwd_scope, dir);
 	if (options->n_env_files == 0 &&
-	    (options->n_files || !sw_streq(project->dir, current->dir)))
+	    (options->n_files || !sw_streq(project->dir, cwd_scope->dir)))
 		scope_read_dotenv(project, NULL);
 	root = load_files(l, project, paths, NULL, NULL);
 	sw_strv_free(paths);

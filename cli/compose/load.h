@@ -9,15 +9,16 @@
 #include "cli/compose/scope.h"
 #include "cli/compose/yaml.h"
 
-/* Replaces the stack's name in `stack config`, where the name is not known. */
+/* Stands in for the stack's name in `stack config`, where the name is not known. */
 #define LOAD_NAME_PLACEHOLDER "${COMPOSE_PROJECT_NAME}"
 
-enum { /* limits, because a stack file may be untrusted */
-       LOAD_FILES_MAX = 1000,
-       LOAD_INCLUDE_MAX = 32,            /* depth of nested files */
-       LOAD_EXTENDS_MAX = 100,           /* length of a chain of extended services */
-       LOAD_BYTES_MAX = 64 << 20,        /* total size of all files */
-       LOAD_COMPARISONS_MAX = 500000000, /* comparisons while merging (a few seconds' work) */
+/* Limits, because a stack file may be untrusted. */
+enum {
+	LOAD_FILES_MAX = 1000,
+	LOAD_INCLUDE_MAX = 32,            /* depth of nested includes */
+	LOAD_EXTENDS_MAX = 100,           /* length of a chain of extended services */
+	LOAD_BYTES_MAX = 64 << 20,        /* total size of all files */
+	LOAD_COMPARISONS_MAX = 500000000, /* comparisons while merging (a few seconds' work) */
 };
 
 struct origin { /* where a source file was read from */
@@ -45,27 +46,30 @@ struct load {
 	 * instead of Compose's.
 	 */
 	bool stack_rules;
-	bool rules_chosen; /* the first file has set stack_rules */
+	bool rules_chosen; /* stack_rules has been decided, from the first file */
 };
 
 /**
  * Reads a file through options->read, or else from disk ("-" is standard input). The caller frees
  * *ret.
  */
-int load_read(struct load *l, const char *path, size_t max, char **ret, size_t *ret_n,
+int load_read(struct load *l, const char *path, size_t max_bytes, char **ret, size_t *ret_len,
 	      struct sw_error *err) SW_MUST_CHECK;
 /**
- * Adds `values` to l->values. Returns false if the total exceeds YAML_VALUES_MAX; the first time,
- * it also reports an error at `origin`.
+ * Adds `n_values` to the total for all files. Returns false if the total exceeds YAML_VALUES_MAX;
+ * the first time, it also reports an error at `origin`.
  */
-bool load_count_values(struct load *l, size_t values, const struct yaml_node *origin);
-/** Like diag_add_source, for a file whose relative paths and variables refer to `s`. */
-uint16_t load_source(struct load *l, const struct scope *s, const char *path, const char *text,
-		     size_t n);
+bool load_count_values(struct load *l, size_t n_values, const struct yaml_node *origin);
+/**
+ * Like diag_add_source, but also records that the file's relative paths and variables are resolved
+ * in `scope`.
+ */
+uint16_t load_source(struct load *l, const struct scope *scope, const char *path, const char *text,
+		     size_t len);
 
 /**
- * Returns the absolute path of another stack file; the caller frees. Reports an error and returns
- * NULL if the path can't be used.
+ * Returns the absolute path of the stack file that the node `file` names; the caller frees. Reports
+ * an error and returns NULL if it is a URL or a Git address.
  */
 char *load_local_path(struct load *l, const struct yaml_node *file);
 
@@ -73,13 +77,13 @@ char *load_local_path(struct load *l, const struct yaml_node *file);
  * Finds the default stack files. Returns a NULL-terminated list, or NULL if there are none. Free it
  * with sw_strv_free.
  */
-char **files_find(const struct scope *current);
+char **files_find(const struct scope *cwd_scope);
 
 /**
  * Adds the documents in a file to the list `docs`. If l->stack_rules is set, only the first is
  * added. Returns false if any could not be read. `from` is the node that names the file, or NULL.
  */
-bool document_read(struct load *l, const struct scope *s, const char *path,
+bool document_read(struct load *l, const struct scope *scope, const char *path,
 		   const struct yaml_node *from, struct yaml_node *docs);
 /** Returns a new tree without aliases, `<<` and variables; NULL after an error. */
 struct yaml_node *document_expand(struct load *l, const struct yaml_node *raw);
@@ -95,7 +99,7 @@ struct include_chain {
  * Merges the files into one tree, with include and extends resolved. Returns NULL after an error.
  * `paths` is NULL-terminated; `from` is the list that names them, or NULL.
  */
-struct yaml_node *load_files(struct load *l, const struct scope *s, char *const *paths,
+struct yaml_node *load_files(struct load *l, const struct scope *scope, char *const *paths,
 			     const struct yaml_node *from,
 			     const struct include_chain *include_chain);
 /** Merges a normalised document with the files that it includes. */
@@ -110,7 +114,7 @@ void profiles_apply(struct load *l, struct yaml_node *root, const struct scope *
 
 /**
  * These complete the `environment` of one service or of every service by reading env_file and
- * resolving bare names.
+ * looking up the names that have no value.
  */
 void env_resolve(struct load *l, struct yaml_node *service, const struct compose_path *path);
 void env_resolve_all(struct load *l, struct yaml_node *root);
@@ -125,7 +129,7 @@ void load_builds(struct load *l, const char *stack, const struct yaml_node *root
 		 struct compose_result *ret);
 /** Resolves a build context to an absolute path or a URL; the caller frees. */
 char *load_build_context(const struct load *l, const struct yaml_node *context);
-/** Adds the positions of all objects to ret->places. */
+/** Adds the position of every service, network, volume, secret and config to ret->places. */
 void load_places(struct load *l, const char *stack, const struct yaml_node *root,
 		 struct compose_result *ret);
 /** Converts a merged tree to a StackSpec. The result is incomplete if errors were reported. */

@@ -1,6 +1,6 @@
 /*
- * Merges several files, with later ones taking precedence. A table defines the merge rule for each
- * path.
+ * Merges several files, with later ones taking precedence. A table defines the merge strategy for
+ * each path.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -8,22 +8,22 @@
 #include "cli/compose/spec.h"
 #include "proto/msg.h"
 
-enum rule {
-	RULE_REPLACE, /* replaced as a whole */
-	RULE_BY_KEY,  /* list of objects: an item replaces another with the same identity */
-	RULE_UNIQUE,  /* lists are appended, and then only the last item of each identity is kept */
-	RULE_MERGED,  /* likewise, but items with the same identity are merged */
-	RULE_LOGGING, /* merged deeply if the driver is the same, replaced otherwise */
+enum merge_strategy {
+	MERGE_REPLACE,     /* replaced as a whole */
+	MERGE_BY_IDENTITY, /* an item replaces one with the same identity; the result is sorted */
+	MERGE_KEEP_LAST,   /* lists are appended; the last item of each identity is kept */
+	MERGE_COMBINE,     /* lists are appended; items with the same identity are merged */
+	MERGE_LOGGING,     /* merged deeply if the driver is the same, replaced otherwise */
 };
 
 struct merge_row {
 	/* Whether the row applies under the rules of `docker stack deploy`, of Compose, or both. */
-	enum { BOTH, STACKS, COMPOSE } rules;
+	enum { BOTH, STACKS, COMPOSE } applies_to;
 	const char *path; /* from the root; * matches any name */
-	enum rule rule;
+	enum merge_strategy strategy;
 	/* Returns a string that is equal for items that count as the same. The caller frees it. */
 	char *(*identity)(const struct yaml_node *item);
-	int (*order)(const void *a, const void *b); /* order of the merged items, as in Docker */
+	int (*compare)(const void *a, const void *b); /* sorts the merged items as Docker does */
 };
 
 static const char *text_or_default(const struct yaml_node *item, const char *key,
@@ -74,10 +74,10 @@ static char *path_identity(const struct yaml_node *item)
 }
 
 /* A secret or config is identified by its target, relative to the default folder. */
-static char *file_identity(const struct yaml_node *item, const char *folder)
+static char *file_identity(const struct yaml_node *item, const char *default_folder)
 {
 	const char *target = text_or_default(item, "target", text_or_default(item, "source", ""));
-	const char *name = sw_after(target, folder);
+	const char *name = sw_after(target, default_folder);
 
 	return sw_strdup(name ? name : target);
 }
@@ -111,51 +111,51 @@ static int compare_text(const void *a, const void *b, const char *key)
 		      text_or_default(*(struct yaml_node *const *)b, key, ""));
 }
 
-static int by_source(const void *a, const void *b)
+static int compare_by_source(const void *a, const void *b)
 {
 	return compare_text(a, b, "source");
 }
 
-static int by_target(const void *a, const void *b)
+static int compare_by_target(const void *a, const void *b)
 {
 	return compare_text(a, b, "target");
 }
 
-static int by_published(const void *pa, const void *pb)
+static int compare_by_published(const void *pa, const void *pb)
 {
 	const char *a = text_or_default(*(struct yaml_node *const *)pa, "published", "0");
 	const char *b = text_or_default(*(struct yaml_node *const *)pb, "published", "0");
-	long x = strtol(a, NULL, 10), y = strtol(b, NULL, 10);
+	long port_a = strtol(a, NULL, 10), port_b = strtol(b, NULL, 10);
 
-	return x < y ? -1 : x > y ? 1 : by_target(pa, pb);
+	return port_a < port_b ? -1 : port_a > port_b ? 1 : compare_by_target(pa, pb);
 }
 
 /* By default mappings are merged by key, lists are appended, and single values replaced. */
 static const struct merge_row rows[] = {
-	{BOTH, "services.*.command", RULE_REPLACE},
-	{BOTH, "services.*.entrypoint", RULE_REPLACE},
-	{BOTH, "services.*.healthcheck.test",
-	 RULE_REPLACE}, /* a mix of two commands would be meaningless */
-	{BOTH, "services.*.ulimits.*", RULE_REPLACE},
-	{BOTH, "services.*.logging", RULE_LOGGING},
+	{BOTH, "services.*.command", MERGE_REPLACE},
+	{BOTH, "services.*.entrypoint", MERGE_REPLACE},
+	/* A mix of two commands would be meaningless. */
+	{BOTH, "services.*.healthcheck.test", MERGE_REPLACE},
+	{BOTH, "services.*.ulimits.*", MERGE_REPLACE},
+	{BOTH, "services.*.logging", MERGE_LOGGING},
 
-	{STACKS, "networks.*", RULE_REPLACE},
-	{STACKS, "volumes.*", RULE_REPLACE},
-	{STACKS, "secrets.*", RULE_REPLACE},
-	{STACKS, "configs.*", RULE_REPLACE},
-	{STACKS, "services.*.networks.*.aliases", RULE_REPLACE},
-	{STACKS, "services.*.ports", RULE_BY_KEY, published_identity, by_published},
-	{STACKS, "services.*.volumes", RULE_BY_KEY, target_identity, by_target},
-	{STACKS, "services.*.secrets", RULE_BY_KEY, source_identity, by_source},
-	{STACKS, "services.*.configs", RULE_BY_KEY, source_identity, by_source},
+	{STACKS, "networks.*", MERGE_REPLACE},
+	{STACKS, "volumes.*", MERGE_REPLACE},
+	{STACKS, "secrets.*", MERGE_REPLACE},
+	{STACKS, "configs.*", MERGE_REPLACE},
+	{STACKS, "services.*.networks.*.aliases", MERGE_REPLACE},
+	{STACKS, "services.*.ports", MERGE_BY_IDENTITY, published_identity, compare_by_published},
+	{STACKS, "services.*.volumes", MERGE_BY_IDENTITY, target_identity, compare_by_target},
+	{STACKS, "services.*.secrets", MERGE_BY_IDENTITY, source_identity, compare_by_source},
+	{STACKS, "services.*.configs", MERGE_BY_IDENTITY, source_identity, compare_by_source},
 
-	{COMPOSE, "networks.*.ipam.config", RULE_MERGED, subnet_identity},
-	{COMPOSE, "services.*.ports", RULE_UNIQUE, port_identity},
-	{COMPOSE, "services.*.volumes", RULE_UNIQUE, target_identity},
-	{COMPOSE, "services.*.devices", RULE_UNIQUE, device_identity},
-	{COMPOSE, "services.*.secrets", RULE_UNIQUE, secret_identity},
-	{COMPOSE, "services.*.configs", RULE_UNIQUE, config_identity},
-	{COMPOSE, "services.*.env_file", RULE_UNIQUE, path_identity},
+	{COMPOSE, "networks.*.ipam.config", MERGE_COMBINE, subnet_identity},
+	{COMPOSE, "services.*.ports", MERGE_KEEP_LAST, port_identity},
+	{COMPOSE, "services.*.volumes", MERGE_KEEP_LAST, target_identity},
+	{COMPOSE, "services.*.devices", MERGE_KEEP_LAST, device_identity},
+	{COMPOSE, "services.*.secrets", MERGE_KEEP_LAST, secret_identity},
+	{COMPOSE, "services.*.configs", MERGE_KEEP_LAST, config_identity},
+	{COMPOSE, "services.*.env_file", MERGE_KEEP_LAST, path_identity},
 };
 
 /* Compares the path with the pattern key by key, beginning with the innermost. */
@@ -180,7 +180,7 @@ static bool path_matches(const struct compose_path *path, const char *pattern)
 static const struct merge_row *find_row(const struct load *l, const struct compose_path *path)
 {
 	for (size_t i = 0; i < SW_COUNT(rows); i++)
-		if (rows[i].rules != (l->stack_rules ? COMPOSE : STACKS) &&
+		if (rows[i].applies_to != (l->stack_rules ? COMPOSE : STACKS) &&
 		    path_matches(path, rows[i].path))
 			return &rows[i];
 	return NULL;
@@ -200,20 +200,21 @@ static struct yaml_node *shallow_copy(struct yaml_pool *pool, const struct yaml_
 	return result;
 }
 
-static struct yaml_node *merge_by_key(struct yaml_pool *pool, const struct yaml_node *base,
-				      const struct yaml_node *override, const struct merge_row *row)
+static struct yaml_node *merge_by_identity(struct yaml_pool *pool, const struct yaml_node *base,
+					   const struct yaml_node *override,
+					   const struct merge_row *row)
 {
 	struct yaml_node *result = shallow_copy(pool, base);
 	struct sw_strmap slots = {0}; /* identity -> address of the item in base->items */
 
 	for (size_t i = base->n; i-- > 0;) {
-		sw_autofree char *id = row->identity(result->items[i]);
+		sw_autofree char *identity = row->identity(result->items[i]);
 
-		sw_strmap_set(&slots, id, &base->items[i]);
+		sw_strmap_set(&slots, identity, &base->items[i]);
 	}
 	for (size_t i = 0; i < override->n; i++) {
-		sw_autofree char *id = row->identity(override->items[i]);
-		struct yaml_node **slot = sw_strmap_get(&slots, id);
+		sw_autofree char *identity = row->identity(override->items[i]);
+		struct yaml_node **slot = sw_strmap_get(&slots, identity);
 
 		if (slot)
 			result->items[slot - base->items] = override->items[i];
@@ -221,12 +222,12 @@ static struct yaml_node *merge_by_key(struct yaml_pool *pool, const struct yaml_
 			yaml_push(pool, result, override->items[i]);
 	}
 	if (result->n > 1)
-		qsort(result->items, result->n, sizeof *result->items, row->order);
+		qsort(result->items, result->n, sizeof *result->items, row->compare);
 	sw_strmap_fini(&slots, NULL);
 	return result;
 }
 
-static bool has_text(const struct yaml_node *list, size_t n, const struct yaml_node *item)
+static bool has_scalar(const struct yaml_node *list, size_t n, const struct yaml_node *item)
 {
 	for (size_t i = 0; item->kind == YAML_SCALAR && i < n; i++)
 		if (list->items[i]->kind == YAML_SCALAR &&
@@ -242,7 +243,7 @@ static struct yaml_node *merge_lists(struct yaml_pool *pool, const struct yaml_n
 	struct yaml_node *result = shallow_copy(pool, base);
 
 	for (size_t i = 0; i < override->n; i++)
-		if (!has_text(base, base->n, override->items[i]))
+		if (!has_scalar(base, base->n, override->items[i]))
 			yaml_push(pool, result, override->items[i]);
 	return result;
 }
@@ -261,8 +262,9 @@ static struct yaml_node *merge_maps(struct load *l, const struct compose_path *p
 		struct compose_path child_path = {path, pair->key->text, 0};
 
 		old = yaml_get_pair(result, pair->key->text);
+		/* A !reset stays until merge_finalize, so that it applies to earlier files too. */
 		if (old && (pair->value->reset || old->value->reset))
-			old->value = pair->value; /* !reset also applies to earlier files */
+			old->value = pair->value;
 		else if (old)
 			old->value = merge_value(l, &child_path, old->value, pair->value);
 		else
@@ -283,18 +285,22 @@ static struct yaml_node *merge_deep(struct load *l, const struct compose_path *p
 static struct yaml_node *merge_logging(struct load *l, const struct compose_path *path,
 				       struct yaml_node *base, struct yaml_node *override)
 {
-	const char *a = yaml_get_text(base, "driver"), *b = yaml_get_text(override, "driver");
+	const char *base_driver = yaml_get_text(base, "driver"),
+		   *override_driver = yaml_get_text(override, "driver");
 
-	return a && b && !sw_streq(a, b) ? override : merge_deep(l, path, base, override);
+	return base_driver && override_driver && !sw_streq(base_driver, override_driver)
+		       ? override
+		       : merge_deep(l, path, base, override);
 }
 
 /* Limits the total work, because malicious files could otherwise take hours to merge. */
-static bool exceeds_limit(struct load *l, const struct yaml_node *base,
-			  const struct yaml_node *override)
+static bool exceeds_work_limit(struct load *l, const struct yaml_node *base,
+			       const struct yaml_node *override)
 {
 	bool already_exceeded = l->compared > LOAD_COMPARISONS_MAX;
 
-	l->compared += base->n * (override->n + 100); /* the base is also copied */
+	/* Copying an item of the base is counted as 100 comparisons. */
+	l->compared += base->n * (override->n + 100);
 	if (!already_exceeded && l->compared > LOAD_COMPARISONS_MAX)
 		diag_at(l->diag, DIAG_ERROR, override, NULL,
 			"the files are too large to be merged: %zu values here with %zu of others",
@@ -318,25 +324,25 @@ static struct yaml_node *merge_value(struct load *l, const struct compose_path *
 {
 	const struct merge_row *row = find_row(l, path);
 
-	if (override->override)
+	if (override->override) /* tagged !override */
 		return override;
 	if (is_noop_override(base, override))
 		return base;
-	if (exceeds_limit(l, base, override))
+	if (exceeds_work_limit(l, base, override))
 		return override;
 	if (row == NULL)
 		return merge_deep(l, path, base, override);
-	switch (row->rule) {
-	case RULE_BY_KEY:
+	switch (row->strategy) {
+	case MERGE_BY_IDENTITY:
 		return base->kind == YAML_SEQ && override->kind == YAML_SEQ
-			       ? merge_by_key(l->pool, base, override, row)
+			       ? merge_by_identity(l->pool, base, override, row)
 			       : override;
-	case RULE_UNIQUE:
-	case RULE_MERGED:
+	case MERGE_KEEP_LAST:
+	case MERGE_COMBINE:
 		return merge_deep(l, path, base, override);
-	case RULE_LOGGING:
+	case MERGE_LOGGING:
 		return merge_logging(l, path, base, override);
-	case RULE_REPLACE:
+	case MERGE_REPLACE:
 		break;
 	}
 	return override;
@@ -349,7 +355,9 @@ struct yaml_node *merge_files(struct load *l, struct yaml_node *base, struct yam
 
 struct yaml_node *merge_services(struct load *l, struct yaml_node *base, struct yaml_node *override)
 {
-	const struct compose_path top = {NULL, "services", 0}, path = {&top, "", 0};
+	/* The service's name is left empty, because the table's patterns match any name. */
+	const struct compose_path services_path = {NULL, "services", 0},
+				  path = {&services_path, "", 0};
 
 	return merge_maps(l, &path, base, override);
 }
@@ -363,14 +371,15 @@ static void deduplicate(struct load *l, const struct compose_path *path, struct 
 
 	for (size_t i = 0; i < list->n; i++) {
 		struct yaml_node *item = list->items[i], **slot;
-		sw_autofree char *id = row->identity(item);
+		sw_autofree char *identity = row->identity(item);
 
-		slot = sw_strmap_get(&slots, id);
+		slot = sw_strmap_get(&slots, identity);
 		if (slot == NULL) {
-			sw_strmap_set(&slots, id, &list->items[kept]);
+			sw_strmap_set(&slots, identity, &list->items[kept]);
 			list->items[kept++] = item;
 		} else {
-			*slot = row->rule == RULE_MERGED ? merge_maps(l, path, *slot, item) : item;
+			*slot = row->strategy == MERGE_COMBINE ? merge_maps(l, path, *slot, item)
+							       : item;
 		}
 	}
 	list->n = kept;
@@ -388,7 +397,7 @@ static void finalize_value(struct load *l, const struct compose_path *path, stru
 
 		finalize_value(l, &child_path, n->items[i]);
 	}
-	if (row && (row->rule == RULE_UNIQUE || row->rule == RULE_MERGED))
+	if (row && (row->strategy == MERGE_KEEP_LAST || row->strategy == MERGE_COMBINE))
 		deduplicate(l, path, n, row);
 	if (n->kind != YAML_MAP)
 		return;

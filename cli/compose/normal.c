@@ -36,6 +36,7 @@ static void put_true(struct check *c, struct yaml_node *map, const char *key)
 	yaml_set(c->pool, map, key, n);
 }
 
+/* Every short form is a scalar other than null. */
 static bool is_short_form(const struct yaml_node *n)
 {
 	return n->kind == YAML_SCALAR && !yaml_is_null(n);
@@ -60,6 +61,7 @@ static bool expect_list(struct check *c, const struct yaml_node *n, const struct
 
 /* ---- ports ---- */
 
+/* Indexed by Pb__PortConfig.protocol. */
 static const char *const protocols[] = {"tcp", "udp", "sctp"};
 
 static struct yaml_node *port_node(struct check *c, const Pb__PortConfig *p,
@@ -76,6 +78,7 @@ static struct yaml_node *port_node(struct check *c, const Pb__PortConfig *p,
 	return map;
 }
 
+/* Parses `text`, which may be a range of ports, and appends one mapping per port to `list`. */
 static void push_ports(struct check *c, struct yaml_node *list, const char *text,
 		       const struct yaml_node *item, const struct compose_path *path)
 {
@@ -97,8 +100,8 @@ static void push_ports(struct check *c, struct yaml_node *list, const char *text
 		} else {
 			port = port_node(c, ports[i], item);
 		}
-		if (list->n <=
-		    YAML_MAP_MAX) /* one more than allowed, for check_list_length to report */
+		/* Stop one item past the limit, so that check_list_length reports it. */
+		if (list->n <= YAML_MAP_MAX)
 			yaml_push(c->pool, list, port);
 		msg_free(&ports[i]->base);
 	}
@@ -164,7 +167,8 @@ static struct yaml_node *mount_node(struct check *c, const Pb__Mount *m,
 	return map;
 }
 
-static void check_bind(struct check *c, struct yaml_node *map, const struct compose_path *path)
+static void check_bind_source(struct check *c, struct yaml_node *map,
+			      const struct compose_path *path)
 {
 	const char *type = yaml_get_text(map, "type"), *source = yaml_get_text(map, "source");
 
@@ -188,7 +192,7 @@ struct yaml_node *normalize_volumes(struct check *c, struct yaml_node *n,
 		Pb__Mount *m = NULL;
 
 		if (!is_short_form(n->items[i])) {
-			check_bind(c, n->items[i], &item_path);
+			check_bind_source(c, n->items[i], &item_path);
 			yaml_push(c->pool, list, n->items[i]);
 		} else if (spec_volume(n->items[i]->text, &m, &err)) {
 			diag_at(c->diag, DIAG_ERROR, n->items[i], &item_path, "%s", err.msg);
@@ -202,6 +206,7 @@ struct yaml_node *normalize_volumes(struct check *c, struct yaml_node *n,
 
 /* ---- lists of one-key objects ---- */
 
+/* Replaces each scalar in the list `n` with a mapping that holds it under `key`. */
 static struct yaml_node *wrap_items(struct check *c, struct yaml_node *n,
 				    const struct compose_path *path, const char *key)
 {
@@ -282,9 +287,9 @@ struct yaml_node *normalize_depends_on(struct check *c, struct yaml_node *n,
 	return map;
 }
 
-/* ---- others ---- */
+/* ---- other keys ---- */
 
-/* `nproc: 65535` sets both soft and hard. */
+/* `nproc: 65535` sets both the soft and the hard limit. */
 struct yaml_node *normalize_ulimits(struct check *c, struct yaml_node *n,
 				    const struct compose_path *path)
 {
@@ -331,23 +336,23 @@ struct yaml_node *normalize_health_test(struct check *c, struct yaml_node *n,
 
 static char *without_brackets(const char *address)
 {
-	size_t n = strlen(address);
+	size_t len = strlen(address);
 
-	if (n > 2 && address[0] == '[' && address[n - 1] == ']')
-		return sw_strndup(address + 1, n - 2);
+	if (len > 2 && address[0] == '[' && address[len - 1] == ']')
+		return sw_strndup(address + 1, len - 2);
 	return sw_strdup(address);
 }
 
-static void push_host(struct check *c, struct yaml_node *list, const char *name, size_t n,
+static void push_host(struct check *c, struct yaml_node *list, const char *name, size_t name_len,
 		      const char *address, const struct yaml_node *origin)
 {
-	sw_autofree char *plain = without_brackets(address);
-	sw_autofree char *line = sw_asprintf("%.*s:%s", (int)n, name, plain);
+	sw_autofree char *bare_address = without_brackets(address);
+	sw_autofree char *line = sw_asprintf("%.*s:%s", (int)name_len, name, bare_address);
 
 	yaml_push(c->pool, list, yaml_new_text(c->pool, line, origin));
 }
 
-static int by_text(const void *pa, const void *pb)
+static int compare_by_text(const void *pa, const void *pb)
 {
 	struct yaml_node *const *a = pa, *const *b = pb;
 
@@ -372,7 +377,7 @@ static struct yaml_node *hosts_from_map(struct check *c, const struct yaml_node 
 				"must be an address, not %s", yaml_kind_name(pair->value));
 	}
 	if (list->n > 1)
-		qsort(list->items, list->n, sizeof *list->items, by_text);
+		qsort(list->items, list->n, sizeof *list->items, compare_by_text);
 	return list;
 }
 
