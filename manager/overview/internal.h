@@ -1,6 +1,6 @@
 /*
- * Shared by overview.c (the layout), grid.c (rows, columns and cells) and needs.c (the problems and
- * the summary).
+ * The overview's internals, shared by overview.c (the layout), grid.c (rows, columns and cells),
+ * verdict.c (the state of each service) and needs.c (the problems and the summary).
  */
 #pragma once
 
@@ -13,8 +13,8 @@ enum { TEXT_BYTES = 400 }; /* maximum length of a message or an image's name */
 /** The node that comes closest to having room for a task. */
 struct near_miss {
 	uint64_t task;
-	int64_t until_ms; /* wall-clock time at which this cache entry expires */
-	double fit_score;
+	int64_t until_ms;      /* wall-clock time at which this cache entry expires */
+	double fit_score;      /* see sched_fit_score; -1 if no node lacks only resources */
 	char text[TEXT_BYTES]; /* empty unless the task is waiting for resources */
 };
 
@@ -32,7 +32,7 @@ struct overview {
 	struct near_miss near_misses[3];
 };
 
-/** The totals of a service's tasks. */
+/** A service's state: its task counts, and the tasks that show what is wrong with it. */
 struct verdict {
 	const Pb__Service *service;
 	Pb__OverviewCell total;
@@ -58,6 +58,7 @@ static inline bool node_is_down(const Pb__Node *n)
 	       n->state == PB__NODE_STATE__NODE_DISCONNECTED;
 }
 
+/** Whether the node is up, but reports that it cannot run containers. */
 static inline bool node_has_problem(const Pb__Node *n)
 {
 	return !node_is_down(n) && n->description != NULL && n->description->trouble[0] != 0;
@@ -68,8 +69,9 @@ void verdict_init(struct verdict *v, const struct tally *t, const Pb__Service *s
 void verdict_fini(struct verdict *v);
 bool verdict_is_problem(const struct verdict *v);
 /** Adds the running, starting and waiting tasks of one revision to a cell. */
-void verdict_add_cell(const struct verdict *v, uint64_t revision, const struct tally_cell *from,
+void verdict_add_cell(const struct verdict *v, uint64_t revision_id, const struct tally_cell *from,
 		      Pb__OverviewCell *to);
 
+/* grid.c and needs.c */
 void picture_add_grid(struct picture *p);
 void picture_add_needs(struct picture *p);

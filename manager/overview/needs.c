@@ -16,10 +16,10 @@
 
 enum {
 	NEEDS_MAX = 24,
-	NAMES_MAX = 5,
-	PLACEMENT_MS = 10000,
-	NEAR_MISS_MS = 10000,
-	NOTICE_MS = 60 * 60 * 1000
+	NAMES_MAX = 5,              /* node names listed in one need */
+	PLACEMENT_GRACE_MS = 10000, /* how long a task may wait for a node before it is reported */
+	NEAR_MISS_TTL_MS = 10000,
+	NOTICE_TTL_MS = 60 * 60 * 1000,
 };
 
 struct number_text {
@@ -47,8 +47,8 @@ static const char *tasks_are(uint64_t n)
 }
 
 /*
- * Inserts a new need after all needs that are at least as urgent. The list holds one more entry
- * than is sent, so the new need can be returned even if it is dropped later.
+ * Inserts a new need after all needs that are at least as urgent. The list has room for one more
+ * than NEEDS_MAX, so that the caller can always fill in the new need, even if it is dropped later.
  */
 static Pb__Need *need_new(struct picture *p, Pb__NeedKind kind, int64_t since_ms, char *takes_title)
 {
@@ -69,8 +69,8 @@ static Pb__Need *need_new(struct picture *p, Pb__NeedKind kind, int64_t since_ms
 	return need;
 }
 
-__attribute__((format(printf, 2, 3))) static void need_append(Pb__Need *need, const char *format,
-							      ...)
+__attribute__((format(printf, 2, 3))) static void need_add_detail(Pb__Need *need,
+								  const char *format, ...)
 {
 	char text[2 * TEXT_BYTES];
 	va_list ap;
@@ -82,40 +82,39 @@ __attribute__((format(printf, 2, 3))) static void need_append(Pb__Need *need, co
 		msg_add(&need->details, &need->n_details, sw_shorten(text, TEXT_BYTES));
 }
 
-/* Turns an object's message into a sentence. */
-static void need_append_message(Pb__Need *need, const char *message)
+/* Adds a status message as a detail, with a capital letter and a full stop. */
+static void need_add_sentence(Pb__Need *need, const char *message)
 {
 	if (message[0] != 0)
-		need_append(need, "%c%s%s", toupper((unsigned char)message[0]), message + 1,
-			    sw_ends_with(message, ".") ? "" : ".");
+		need_add_detail(need, "%c%s%s", toupper((unsigned char)message[0]), message + 1,
+				sw_ends_with(message, ".") ? "" : ".");
 }
 
 /* ---- services ---- */
 
 /*
- * Adds a need with the title "NAME PREDICATE" and the command "swarmctl VERB NAME", where NAME is
- * the service's name.
+ * Adds a need with the title "NAME PROBLEM" and the command "swarmctl SUBCOMMAND NAME", where NAME
+ * is the service's name.
  */
-static Pb__Need *service_need(struct picture *p, const Pb__Service *s, Pb__NeedKind kind,
-			      int64_t since_ms, const char *predicate, const char *verb)
+static Pb__Need *service_need_new(struct picture *p, const Pb__Service *s, Pb__NeedKind kind,
+				  int64_t since_ms, const char *problem, const char *subcommand)
 {
-	Pb__Need *need =
-		need_new(p, kind, since_ms, sw_asprintf("%s %s", s->spec->name, predicate));
+	Pb__Need *need = need_new(p, kind, since_ms, sw_asprintf("%s %s", s->spec->name, problem));
 
 	need->service_id = s->id;
 	need->name = sw_strdup(s->spec->name);
-	need->command = sw_asprintf("swarmctl %s %s", verb, s->spec->name);
+	need->command = sw_asprintf("swarmctl %s %s", subcommand, s->spec->name);
 	return need;
 }
 
-static void need_append_running(Pb__Need *need, const struct verdict *v)
+static void need_add_running_count(Pb__Need *need, const struct verdict *v)
 {
-	need_append(need, "%s of %s %s running.", format_number(v->running).s,
-		    format_number(v->wanted).s, tasks_are(v->wanted));
+	need_add_detail(need, "%s of %s %s running.", format_number(v->running).s,
+			format_number(v->wanted).s, tasks_are(v->wanted));
 }
 
-/* A task that was rejected has no output. */
-static uint64_t task_with_output(const Pb__Task *t)
+/* Returns the task's ID, or 0 if `t` is NULL or was rejected and therefore has no logs. */
+static uint64_t task_id_for_logs(const Pb__Task *t)
 {
 	return t != NULL && t->state != PB__TASK_STATE__TASK_REJECTED ? t->id : 0;
 }
@@ -123,37 +122,37 @@ static uint64_t task_with_output(const Pb__Task *t)
 static void add_paused_need(struct picture *p, const struct verdict *v)
 {
 	const Pb__Service *s = v->service;
-	bool forward = s->update->state == PB__UPDATE_STATE__UPDATE_PAUSED,
-	     can_roll_back = forward && s->prev_spec != NULL;
-	Pb__Need *need = service_need(
+	bool is_update = s->update->state == PB__UPDATE_STATE__UPDATE_PAUSED,
+	     can_roll_back = is_update && s->prev_spec != NULL;
+	Pb__Need *need = service_need_new(
 		p, s, v->running == 0 ? PB__NEED_KIND__NEED_OUTAGE : PB__NEED_KIND__NEED_UPDATE,
-		s->updated_ms, forward ? "cannot update" : "cannot roll back",
+		s->updated_ms, is_update ? "cannot update" : "cannot roll back",
 		can_roll_back ? "service rollback" : "explain");
 
 	need->can_roll_back = can_roll_back;
-	need->task_id = task_with_output(v->n_failing > 0 ? v->failing[0] : v->persistent);
-	need_append_message(need,
-			    sw_after(s->update->message, "update paused: ") ?: s->update->message);
-	need_append_running(need, v);
+	need->task_id = task_id_for_logs(v->n_failing > 0 ? v->failing[0] : v->persistent);
+	need_add_sentence(need,
+			  sw_after(s->update->message, "update paused: ") ?: s->update->message);
+	need_add_running_count(need, v);
 }
 
 static void add_failing_need(struct picture *p, const struct verdict *v)
 {
 	const Pb__Task *t = v->persistent;
 	uint32_t restarts = t->restarts + t->attempt;
-	Pb__Need *need = service_need(
+	Pb__Need *need = service_need_new(
 		p, v->service,
 		v->running == 0 ? PB__NEED_KIND__NEED_OUTAGE : PB__NEED_KIND__NEED_FAILING,
 		restarts > 0 ? 0 : t->updated_ms, restarts > 0 ? "keeps failing" : "has failed",
-		task_with_output(t) != 0 ? "service logs" : "explain");
+		task_id_for_logs(t) != 0 ? "service logs" : "explain");
 
-	need->task_id = task_with_output(t);
+	need->task_id = task_id_for_logs(t);
 	if (restarts > 0)
-		need_append(need, "%u restart%s so far%s%s", restarts, restarts == 1 ? "" : "s",
-			    t->message[0] != 0 ? ": " : ".", t->message);
+		need_add_detail(need, "%u restart%s so far%s%s", restarts, restarts == 1 ? "" : "s",
+				t->message[0] != 0 ? ": " : ".", t->message);
 	else
-		need_append_message(need, t->message);
-	need_append_running(need, v);
+		need_add_sentence(need, t->message);
+	need_add_running_count(need, v);
 }
 
 static void near_miss_on_answer(void *arg, const struct sched_answer *a)
@@ -170,53 +169,54 @@ static void near_miss_on_answer(void *arg, const struct sched_answer *a)
 		 store_name_of(PB__KIND__KIND_NODE, (const struct store_head *)a->node), a->detail);
 }
 
-static const char *near_miss_of(struct picture *p, const Pb__Task *t)
+/* Returns a sentence about the node that comes closest to fitting the task, or "". */
+static const char *describe_near_miss(struct picture *p, const Pb__Task *t)
 {
-	struct near_miss *cache = p->overview->near_misses, *spare = NULL;
+	struct near_miss *cache = p->overview->near_misses, *free_entry = NULL;
 
 	for (size_t i = 0; i < SW_COUNT(p->overview->near_misses); i++)
 		if (cache[i].until_ms <= p->context->now_ms)
-			spare = &cache[i];
+			free_entry = &cache[i];
 		else if (cache[i].task == t->id)
 			return cache[i].text;
 	/*
 	 * A task that waits for addresses, or for the node with its data, already has a more
 	 * specific message.
 	 */
-	if (spare == NULL || p->context->sched == NULL || t->node_id != 0 ||
+	if (free_entry == NULL || p->context->sched == NULL || t->node_id != 0 ||
 	    sw_after(t->message, "no suitable node") == NULL)
 		return "";
-	*spare = (struct near_miss){
-		.task = t->id, .until_ms = p->context->now_ms + NEAR_MISS_MS, .fit_score = -1};
-	sched_explain(p->context->sched, t, near_miss_on_answer, spare);
-	return spare->text;
+	*free_entry = (struct near_miss){
+		.task = t->id, .until_ms = p->context->now_ms + NEAR_MISS_TTL_MS, .fit_score = -1};
+	sched_explain(p->context->sched, t, near_miss_on_answer, free_entry);
+	return free_entry->text;
 }
 
 static void add_waiting_need(struct picture *p, const struct verdict *v)
 {
-	const char *miss = near_miss_of(p, v->waiting);
-	sw_autofree char *predicate =
+	const char *near_miss = describe_near_miss(p, v->waiting);
+	sw_autofree char *problem =
 		sw_asprintf("has no suitable node for %s task%s", format_number(v->total.waiting).s,
 			    v->total.waiting == 1 ? "" : "s");
-	Pb__Need *need = service_need(p, v->service,
-				      v->running == 0 ? PB__NEED_KIND__NEED_OUTAGE
-						      : PB__NEED_KIND__NEED_PLACEMENT,
-				      v->waiting->created_ms, predicate, "explain");
+	Pb__Need *need = service_need_new(p, v->service,
+					  v->running == 0 ? PB__NEED_KIND__NEED_OUTAGE
+							  : PB__NEED_KIND__NEED_PLACEMENT,
+					  v->waiting->created_ms, problem, "explain");
 
-	if (miss[0] != 0)
-		need_append(need, "%s", miss);
+	if (near_miss[0] != 0)
+		need_add_detail(need, "%s", near_miss);
 	else
-		need_append_message(need, v->waiting->message);
-	need_append_running(need, v);
+		need_add_sentence(need, v->waiting->message);
+	need_add_running_count(need, v);
 }
 
-static void add_notice(struct picture *p, const Pb__Service *s, int64_t at_ms,
-		       const char *predicate, const char *detail)
+static void add_notice(struct picture *p, const Pb__Service *s, int64_t occurred_ms,
+		       const char *problem, const char *detail)
 {
-	if (at_ms != 0 && p->context->now_ms - at_ms < NOTICE_MS)
-		need_append_message(service_need(p, s, PB__NEED_KIND__NEED_NOTICE, at_ms, predicate,
-						 "service ps"),
-				    detail);
+	if (occurred_ms != 0 && p->context->now_ms - occurred_ms < NOTICE_TTL_MS)
+		need_add_sentence(service_need_new(p, s, PB__NEED_KIND__NEED_NOTICE, occurred_ms,
+						   problem, "service ps"),
+				  detail);
 }
 
 static void add_service_needs(struct picture *p, const struct verdict *v)
@@ -229,7 +229,8 @@ static void add_service_needs(struct picture *p, const struct verdict *v)
 		add_paused_need(p, v);
 	else if (v->persistent != NULL)
 		add_failing_need(p, v);
-	else if (v->waiting != NULL && p->context->now_ms - v->waiting->created_ms >= PLACEMENT_MS)
+	else if (v->waiting != NULL &&
+		 p->context->now_ms - v->waiting->created_ms >= PLACEMENT_GRACE_MS)
 		add_waiting_need(p, v);
 	else if (s->update != NULL && s->update->state == PB__UPDATE_STATE__ROLLBACK_COMPLETED &&
 		 s->update->automatic)
@@ -249,24 +250,24 @@ static bool node_is_unexpectedly_down(const Pb__Node *n)
 }
 
 /* Tasks of global services are not counted, because they are never replaced. */
-static void need_append_lost_tasks(Pb__Need *need, const struct tally *tally, uint64_t node)
+static void need_add_lost_tasks(Pb__Need *need, const struct tally *tally, uint64_t node_id)
 {
 	struct store_iter it = {0};
 	uint64_t lost = 0, replaced = 0;
 
-	for (const Pb__Task *t; (t = store_next_of_node(tally->store, node, &it)) != NULL;)
+	for (const Pb__Task *t; (t = store_next_of_node(tally->store, node_id, &it)) != NULL;)
 		if (t->slot != 0 && tally_class_of(t) != TALLY_ENDED &&
 		    t->desired != PB__TASK_STATE__TASK_REMOVE) {
 			lost++;
 			replaced += tally_is_superseded(tally, t);
 		}
 	if (lost > 0)
-		need_append(need, "Tasks replaced on other nodes: %s of %s.",
-			    format_number(replaced).s, format_number(lost).s);
+		need_add_detail(need, "Tasks replaced on other nodes: %s of %s.",
+				format_number(replaced).s, format_number(lost).s);
 }
 
-/* All nodes that are `affected` share one need. */
-static void add_node_need(struct picture *p, bool (*affected)(const Pb__Node *),
+/* Adds a single need for all nodes that satisfy `is_affected`, if there are any. */
+static void add_node_need(struct picture *p, bool (*is_affected)(const Pb__Node *),
 			  const char *singular, const char *plural)
 {
 	const struct overview *o = p->overview;
@@ -277,7 +278,7 @@ static void add_node_need(struct picture *p, bool (*affected)(const Pb__Node *),
 	for (size_t i = 0; i < o->nodes.n_items; i++) {
 		const struct axis_item *item = &o->nodes.items[i];
 
-		if (item->priority < AXIS_PROBLEM || !affected(store_node(o->store, item->id)))
+		if (item->priority < AXIS_PROBLEM || !is_affected(store_node(o->store, item->id)))
 			continue;
 		first = first ?: item;
 		if (count++ < NAMES_MAX)
@@ -297,11 +298,11 @@ static void add_node_need(struct picture *p, bool (*affected)(const Pb__Node *),
 	need->command = count == 1 ? sw_asprintf("swarmctl explain %s", sw_id(n->id).s)
 				   : sw_strdup("swarmctl node ls");
 	if (count > 1)
-		need_append(need, "%s%s", sw_buf_str(&names),
-			    count > NAMES_MAX ? " and others" : "");
-	need_append_message(need, node_is_down(n) ? n->message : n->description->trouble);
+		need_add_detail(need, "%s%s", sw_buf_str(&names),
+				count > NAMES_MAX ? " and others" : "");
+	need_add_sentence(need, node_is_down(n) ? n->message : n->description->trouble);
 	if (count == 1 && node_is_down(n))
-		need_append_lost_tasks(need, &o->tally, n->id);
+		need_add_lost_tasks(need, &o->tally, n->id);
 }
 
 /* ---- managers ---- */
@@ -338,13 +339,13 @@ static void add_quorum_need(struct picture *p)
 				: sw_asprintf("%zu of %zu managers %s unreachable", unreachable,
 					      total, unreachable == 1 ? "is" : "are"));
 	if (unreachable > 0)
-		need_append(need, "No answer from %s.", sw_buf_str(&names));
+		need_add_detail(need, "No answer from %s.", sw_buf_str(&names));
 	if (leader == NULL)
-		need_append(need,
-			    "Tasks keep running. Start the missing managers; if they are lost "
-			    "for good, see swarmctl cluster recover --help.");
-	else if (2 * (total - unreachable - 1) <= total)
-		need_append(need, "If one more fails, nothing can be changed.");
+		need_add_detail(need,
+				"Tasks keep running. Start the missing managers; if they are lost "
+				"for good, see swarmctl cluster recover --help.");
+	else if (2 * (total - unreachable - 1) <= total) /* no majority after another failure */
+		need_add_detail(need, "If one more fails, nothing can be changed.");
 	if (leader != NULL)
 		need->command = sw_strdup("swarmctl node ls");
 }
@@ -363,21 +364,21 @@ static char *needs_headline(uint32_t n)
 
 static char *tasks_sentence(const struct picture *p)
 {
-	uint64_t running = 0, wanted = 0;
+	uint64_t running = 0, desired = 0;
 
 	for (size_t i = 0; i < p->overview->services.n_items; i++) {
 		const struct verdict *v = &p->verdicts[i];
 
 		/* Surplus tasks in one service do not make up for missing tasks in another. */
 		running += v->running < v->wanted ? v->running : v->wanted;
-		wanted += v->wanted;
+		desired += v->wanted;
 	}
-	if (wanted == 0)
+	if (desired == 0)
 		return sw_strdup("Nothing is running.");
-	if (running == wanted && wanted > 1)
-		return sw_asprintf("All %s tasks are running.", format_number(wanted).s);
+	if (running == desired && desired > 1)
+		return sw_asprintf("All %s tasks are running.", format_number(desired).s);
 	return sw_asprintf("%s of %s %s running.", format_number(running).s,
-			   format_number(wanted).s, tasks_are(wanted));
+			   format_number(desired).s, tasks_are(desired));
 }
 
 static char *nodes_sentence(const struct store *s)

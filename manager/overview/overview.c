@@ -12,6 +12,7 @@
 enum { ROWS_MAX = 60 };
 #define HIDDEN_COLUMN UINT64_MAX
 
+/* Returns the value of the label by which nodes are grouped ("zone" by default), or NULL. */
 static const char *zone_of(const struct overview *o, const Pb__Node *n)
 {
 	return msg_kv_get(n->spec->labels, n->spec->n_labels,
@@ -19,7 +20,7 @@ static const char *zone_of(const struct overview *o, const Pb__Node *n)
 }
 
 /* Whether the change can move a node or a service on its axis. */
-static bool changes_order(const struct overview *o, const struct store_change *c)
+static bool affects_axis_order(const struct overview *o, const struct store_change *c)
 {
 	if (c->old == NULL || c->new == NULL ||
 	    !sw_streq(store_name_of(c->kind, c->old), store_name_of(c->kind, c->new)))
@@ -37,9 +38,9 @@ static void overview_on_change(void *arg, const struct store_change *c, uint64_t
 
 	(void)index;
 	tally_on_change(&o->tally, c);
-	if (c->kind == PB__KIND__KIND_NODE && changes_order(o, c))
+	if (c->kind == PB__KIND__KIND_NODE && affects_axis_order(o, c))
 		o->nodes_sorted = false;
-	if (c->kind == PB__KIND__KIND_SERVICE && changes_order(o, c))
+	if (c->kind == PB__KIND__KIND_SERVICE && affects_axis_order(o, c))
 		o->services_sorted = false;
 }
 
@@ -51,7 +52,8 @@ static void overview_on_reset(void *arg)
 	o->nodes_sorted = o->services_sorted = false;
 }
 
-static uint32_t clamp_lines(uint32_t requested, uint32_t max)
+/* Limits a requested number of rows or columns. 0 selects the maximum. */
+static uint32_t clamp_line_count(uint32_t requested, uint32_t max)
 {
 	return requested == 0 || requested > max ? max
 	       : requested < AXIS_LINES_MIN      ? AXIS_LINES_MIN
@@ -64,8 +66,8 @@ struct overview *overview_new(struct store *s, const Pb__OverviewRequest *reques
 
 	o->tally.store = o->store = s;
 	o->request = msg_clone(&request->base);
-	o->request->max_columns = clamp_lines(request->max_columns, AXIS_LINES_MAX);
-	o->request->max_rows = clamp_lines(request->max_rows, ROWS_MAX);
+	o->request->max_columns = clamp_line_count(request->max_columns, AXIS_LINES_MAX);
+	o->request->max_rows = clamp_line_count(request->max_rows, ROWS_MAX);
 	o->watcher = (struct store_watcher){overview_on_change, overview_on_reset, o};
 	store_watch(s, &o->watcher);
 	return o;
@@ -93,16 +95,17 @@ static char *hostname_stem(const char *name)
 	return sw_strndup(name, n < host_length ? n : 0);
 }
 
+/* Groups the nodes by zone if most of them have one, and by hostname stem otherwise. */
 static void sort_nodes(struct overview *o)
 {
 	const struct store_head *head;
-	size_t zoned = 0;
+	size_t n_with_zone = 0;
 	bool by_zone;
 
 	for (struct store_iter it = {0};
 	     (head = store_next(o->store, PB__KIND__KIND_NODE, &it)) != NULL;)
-		zoned += !sw_is_empty(zone_of(o, (const Pb__Node *)head));
-	by_zone = 2 * zoned > store_count(o->store, PB__KIND__KIND_NODE);
+		n_with_zone += !sw_is_empty(zone_of(o, (const Pb__Node *)head));
+	by_zone = 2 * n_with_zone > store_count(o->store, PB__KIND__KIND_NODE);
 	axis_clear(&o->nodes);
 	for (struct store_iter it = {0};
 	     (head = store_next(o->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
@@ -136,18 +139,18 @@ static void sort_services(struct overview *o)
 }
 
 static enum axis_priority priority_of(const struct overview *o, const struct axis_item *item,
-				      bool trouble, bool busy)
+				      bool has_problem, bool busy)
 {
 	if (o->request->find[0] != 0 && strcasestr(item->name, o->request->find) != NULL)
 		return AXIS_SEARCHED;
-	return trouble ? AXIS_PROBLEM : busy ? AXIS_BUSY : AXIS_HEALTHY;
+	return has_problem ? AXIS_PROBLEM : busy ? AXIS_BUSY : AXIS_HEALTHY;
 }
 
 /*
- * Computes each service's verdict and folds the service axis. Also adds the nodes with failing
- * tasks to the set `failing`.
+ * Computes each service's verdict and folds the service axis into the allowed number of rows
+ * (axis_fold). Also adds the nodes with failing tasks to the set `failing_nodes`.
  */
-static void fold_services(struct picture *p, struct omap *failing)
+static void fold_services(struct picture *p, struct omap *failing_nodes)
 {
 	struct overview *o = p->overview;
 
@@ -160,12 +163,12 @@ static void fold_services(struct picture *p, struct omap *failing)
 		item->priority =
 			priority_of(o, item, verdict_is_problem(v), service_is_rolling(v->service));
 		for (size_t k = 0; k < v->n_failing; k++)
-			omap_set(failing, omap_id(v->failing[k]->node_id), failing);
+			omap_set(failing_nodes, omap_id(v->failing[k]->node_id), failing_nodes);
 	}
 	axis_fold(&o->services, o->request->services, o->request->max_rows);
 }
 
-static void fold_nodes(struct overview *o, const struct omap *failing)
+static void fold_nodes(struct overview *o, const struct omap *failing_nodes)
 {
 	for (size_t i = 0; i < o->nodes.n_items; i++) {
 		struct axis_item *item = &o->nodes.items[i];
@@ -173,7 +176,7 @@ static void fold_nodes(struct overview *o, const struct omap *failing)
 
 		item->priority =
 			priority_of(o, item, node_is_down(n) || node_has_problem(n),
-				    omap_has(failing, omap_id(n->id)) ||
+				    omap_has(failing_nodes, omap_id(n->id)) ||
 					    n->spec->availability == PB__AVAILABILITY__DRAIN);
 	}
 	axis_fold(&o->nodes, o->request->nodes, o->request->max_columns);
@@ -182,12 +185,13 @@ static void fold_nodes(struct overview *o, const struct omap *failing)
 /* Returns false if it stopped early, after recounting more than `max_tasks` tasks. */
 static bool assign_columns(struct overview *o, size_t max_tasks)
 {
-	size_t moved = tally_assign_column(&o->tally, 0, 0), i = 0;
+	/* The unplaced tasks (node 0) are counted in column 0. */
+	size_t recounted = tally_assign_column(&o->tally, 0, 0), i = 0;
 
-	for (; i < o->nodes.n_items && moved <= max_tasks; i++) {
+	for (; i < o->nodes.n_items && recounted <= max_tasks; i++) {
 		const struct axis_item *item = &o->nodes.items[i];
 
-		moved += tally_assign_column(
+		recounted += tally_assign_column(
 			&o->tally, item->id,
 			item->line == AXIS_HIDDEN ? HIDDEN_COLUMN : o->nodes.lines[item->line].key);
 	}
@@ -198,11 +202,11 @@ Pb__OverviewReply *overview_picture(struct overview *o, const struct overview_co
 				    size_t max_tasks)
 {
 	struct picture p = {.overview = o, .context = context};
-	sw_auto(omap) struct omap failing = {0};
+	sw_auto(omap) struct omap failing_nodes = {0};
 
 	if (!o->nodes_sorted) {
 		sort_nodes(o);
-		fold_nodes(o, &failing);
+		fold_nodes(o, &failing_nodes);
 	}
 	if (!o->services_sorted)
 		sort_services(o);
@@ -212,8 +216,8 @@ Pb__OverviewReply *overview_picture(struct overview *o, const struct overview_co
 	 */
 	if (!assign_columns(o, max_tasks))
 		return NULL;
-	fold_services(&p, &failing);
-	fold_nodes(o, &failing);
+	fold_services(&p, &failing_nodes);
+	fold_nodes(o, &failing_nodes);
 	if (assign_columns(o, max_tasks)) {
 		p.reply = msg_new(&pb__overview_reply__descriptor);
 		p.reply->time_ms = context->now_ms;
@@ -228,7 +232,10 @@ Pb__OverviewReply *overview_picture(struct overview *o, const struct overview_co
 	return p.reply;
 }
 
-/* Lines rarely move, so each is compared only with the previous line at the same position. */
+/*
+ * Frees the unchanged rows or columns in `current`, and returns how many remain. They rarely move,
+ * so each is compared only with the one at the same position in `previous`.
+ */
 static size_t keep_changed(ProtobufCMessage **current, size_t n, ProtobufCMessage *const *previous,
 			   size_t n_previous)
 {

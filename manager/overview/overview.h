@@ -2,9 +2,9 @@
  * Builds pictures of the cluster for one dashboard. A picture is one OverviewReply
  * (proto/overview.proto): a grid of services and nodes, and a list of problems. Does no I/O.
  *
- * Tasks are counted once, in several steps, and the counts are then updated incrementally. Building
- * a picture takes time in proportion to the nodes, the services and the tasks that have failed, but
- * not to the healthy tasks.
+ * Tasks are counted once, in several steps, and the counts are then updated incrementally. The time
+ * to build a picture depends on the number of nodes, services and failed tasks, but not on the
+ * number of healthy tasks.
  */
 #pragma once
 
@@ -21,15 +21,15 @@ struct overview_context {
 };
 
 /**
- * Copies the request, and watches the store until it is freed. Neither this nor overview_free may
- * be called from a store watcher's callback.
+ * Copies the request. The overview watches the store until overview_free. Neither this function nor
+ * overview_free may be called from a store watcher's callback.
  */
 struct overview *overview_new(struct store *s, const Pb__OverviewRequest *request);
 void overview_free(struct overview *o);
 
 /**
- * The whole picture, which the caller frees. Returns NULL if more than `max_tasks` tasks had to be
- * counted; call this again to continue.
+ * Builds a complete picture, which the caller frees. Returns NULL if it stopped early, after
+ * counting more than `max_tasks` tasks; call it again to continue.
  */
 Pb__OverviewReply *overview_picture(struct overview *o, const struct overview_context *context,
 				    size_t max_tasks);

@@ -20,6 +20,7 @@ enum tally_class tally_class_of(const Pb__Task *task)
 	return task->desired < PB__TASK_STATE__TASK_RUNNING ? TALLY_STANDBY : TALLY_STARTING;
 }
 
+/* Tasks of global services have slot 0, so their node identifies the slot. */
 static uint64_t slot_hash(const Pb__Task *task)
 {
 	const uint64_t slot[] = {task->service_id, task->slot, task->slot == 0 ? task->node_id : 0};
@@ -27,14 +28,15 @@ static uint64_t slot_hash(const Pb__Task *task)
 	return sw_hash(slot, sizeof slot);
 }
 
-static void update_set(struct omap *set, uint64_t a, uint64_t b, int sign)
+static void update_set(struct omap *set, uint64_t key, uint64_t task_id, int sign)
 {
 	if (sign > 0)
-		omap_set(set, omap_pair(a, b), set);
+		omap_set(set, omap_pair(key, task_id), set);
 	else
-		omap_remove(set, omap_pair(a, b));
+		omap_remove(set, omap_pair(key, task_id));
 }
 
+/* Adds the task to the counts (`sign` is 1) or subtracts it (-1). `task` may be NULL. */
 static void tally_count(struct tally *t, const Pb__Task *task, int sign)
 {
 	static const struct tally_cell empty;
@@ -69,32 +71,33 @@ void tally_on_change(struct tally *t, const struct store_change *c)
 	tally_count(t, (const Pb__Task *)c->new, 1);
 }
 
-static size_t tally_count_node(struct tally *t, uint64_t node, int sign)
+static size_t tally_count_node(struct tally *t, uint64_t node_id, int sign)
 {
 	struct store_iter it = {0};
 	size_t n = 0;
 
-	for (const Pb__Task *task; (task = store_next_of_node(t->store, node, &it)) != NULL; n++)
+	for (const Pb__Task *task; (task = store_next_of_node(t->store, node_id, &it)) != NULL; n++)
 		tally_count(t, task, sign);
 	return n;
 }
 
-size_t tally_assign_column(struct tally *t, uint64_t node, uint64_t column)
+size_t tally_assign_column(struct tally *t, uint64_t node_id, uint64_t column)
 {
-	uint64_t *assigned = omap_get(&t->columns, omap_id(node));
+	uint64_t *assigned = omap_get(&t->columns, omap_id(node_id));
 
 	if (assigned != NULL && *assigned == column)
 		return 0;
 	if (assigned != NULL)
-		tally_count_node(t, node, -1);
+		tally_count_node(t, node_id, -1);
 	else
-		omap_set(&t->columns, omap_id(node), assigned = sw_new(uint64_t));
+		omap_set(&t->columns, omap_id(node_id), assigned = sw_new(uint64_t));
 	*assigned = column;
-	return tally_count_node(t, node, 1);
+	return tally_count_node(t, node_id, 1);
 }
 
 void tally_drop_removed_nodes(struct tally *t)
 {
+	/* Start at 1 to skip node 0, which stands for the unplaced tasks. */
 	for (struct omap_iter it = omap_seek(&t->columns, omap_id(1)); omap_next(&it) != NULL;) {
 		if (store_node(t->store, it.key.a) != NULL)
 			continue;
@@ -104,9 +107,9 @@ void tally_drop_removed_nodes(struct tally *t)
 	}
 }
 
-uint64_t tally_column_of(const struct tally *t, uint64_t node)
+uint64_t tally_column_of(const struct tally *t, uint64_t node_id)
 {
-	return *(const uint64_t *)omap_get(&t->columns, omap_id(node));
+	return *(const uint64_t *)omap_get(&t->columns, omap_id(node_id));
 }
 
 bool tally_is_superseded(const struct tally *t, const Pb__Task *task)

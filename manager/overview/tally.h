@@ -1,9 +1,9 @@
 /**
  * Counts tasks by revision and by column of the dashboard's grid, incrementally. Does no I/O.
  *
- * A task is classified by its own row alone, so a change of a service or a node never causes a
- * recount. The caller assigns each node to a column. Tasks of a node without a column are not
- * counted yet, which lets the first count proceed in several steps.
+ * A task's class depends only on the task itself, so a change to a service or a node never
+ * reclassifies tasks. The caller assigns each node to a column. Tasks of a node without a column
+ * are not counted yet, which lets the first count proceed in several steps.
  */
 #pragma once
 
@@ -22,7 +22,7 @@ enum tally_class {
 
 struct tally_cell {
 	uint32_t tasks[TALLY_CLASSES];
-	uint32_t reserving; /* tasks that hold their reservations */
+	uint32_t reserving; /* tasks that have resources reserved on their nodes */
 };
 
 /** Callers may read the maps, but must not change them. */
@@ -40,14 +40,14 @@ struct tally {
 void tally_clear(struct tally *t);
 void tally_on_change(struct tally *t, const struct store_change *c);
 /**
- * Counts a node's tasks in that column from now on. Node 0 represents the unplaced tasks. Returns
+ * Counts the node's tasks in `column` from now on. Node 0 represents the unplaced tasks. Returns
  * how many tasks were recounted.
  */
-size_t tally_assign_column(struct tally *t, uint64_t node, uint64_t column);
+size_t tally_assign_column(struct tally *t, uint64_t node_id, uint64_t column);
 /** Stops counting the tasks of nodes that were removed. */
 void tally_drop_removed_nodes(struct tally *t);
-uint64_t tally_column_of(const struct tally *t, uint64_t node);
-/** Whether a later task of the same slot has run or failed. */
+uint64_t tally_column_of(const struct tally *t, uint64_t node_id);
+/** Whether a newer task in the same slot has run or failed. */
 bool tally_is_superseded(const struct tally *t, const Pb__Task *task);
 
 enum tally_class tally_class_of(const Pb__Task *task);

@@ -7,12 +7,12 @@
 /* A failure that lasts this long is persistent. A task that has run this long has recovered. */
 enum { SETTLE_MS = 10000 };
 
-void verdict_add_cell(const struct verdict *v, uint64_t revision, const struct tally_cell *from,
+void verdict_add_cell(const struct verdict *v, uint64_t revision_id, const struct tally_cell *from,
 		      Pb__OverviewCell *to)
 {
 	const Pb__Service *s = v->service;
 
-	if (revision == s->revision_id && (service_is_rolling(s) || service_is_paused(s)))
+	if (revision_id == s->revision_id && (service_is_rolling(s) || service_is_paused(s)))
 		to->updated += from->tasks[TALLY_RUNNING];
 	else
 		to->running += from->tasks[TALLY_RUNNING];
@@ -36,6 +36,7 @@ static bool failure_matters(const struct tally *t, const Pb__Service *s, const P
 	return !tally_is_superseded(t, task);
 }
 
+/* Records whether a task from tally.suspects is failing now, and whether persistently. */
 static void verdict_add_suspect(struct verdict *v, const struct tally *t, const Pb__Task *task,
 				int64_t now_ms)
 {
@@ -45,7 +46,7 @@ static void verdict_add_suspect(struct verdict *v, const struct tally *t, const 
 	if (class == TALLY_ENDED && !failure_matters(t, v->service, task))
 		return;
 	if (class == TALLY_RUNNING) {
-		/* A task in a crash loop runs for a moment after each restart. */
+		/* The task is in a crash loop, and has recovered only if it stays up. */
 		persistent = now_ms - task_up_since(task) < SETTLE_MS;
 	} else {
 		persistent = task_is_crash_looping(task) || now_ms - task->updated_ms >= SETTLE_MS;
@@ -56,13 +57,13 @@ static void verdict_add_suspect(struct verdict *v, const struct tally *t, const 
 		v->persistent = task;
 }
 
-static void verdict_add_revision(struct verdict *v, const struct tally *t, uint64_t revision,
+static void verdict_add_revision(struct verdict *v, const struct tally *t, uint64_t revision_id,
 				 int64_t now_ms)
 {
-	struct omap_iter it = omap_seek(&t->cells, omap_id(revision));
+	struct omap_iter it = omap_seek(&t->cells, omap_id(revision_id));
 
-	for (const struct tally_cell *cell; (cell = omap_next_in(&it, revision)) != NULL;) {
-		verdict_add_cell(v, revision, cell, &v->total);
+	for (const struct tally_cell *cell; (cell = omap_next_in(&it, revision_id)) != NULL;) {
+		verdict_add_cell(v, revision_id, cell, &v->total);
 		for (int class = 0; class < TALLY_STOPPING; class ++)
 			v->wanted += cell->tasks[class];
 	}
@@ -71,10 +72,11 @@ static void verdict_add_revision(struct verdict *v, const struct tally *t, uint6
 	 */
 	if (v->service->one_off || v->service->removing)
 		return;
-	for (it = omap_seek(&t->suspects, omap_id(revision)); omap_next_in(&it, revision) != NULL;)
+	for (it = omap_seek(&t->suspects, omap_id(revision_id));
+	     omap_next_in(&it, revision_id) != NULL;)
 		verdict_add_suspect(v, t, store_task(t->store, it.key.b), now_ms);
-	it = omap_seek(&t->waiting, omap_id(revision));
-	if (omap_next_in(&it, revision) != NULL)
+	it = omap_seek(&t->waiting, omap_id(revision_id));
+	if (omap_next_in(&it, revision_id) != NULL)
 		v->waiting = store_task(t->store, it.key.b);
 }
 

@@ -71,9 +71,9 @@ static int parse_list(const char *s, char ***ret)
 }
 
 static const struct {
-	const char *word;
+	const char *token;
 	enum constraint_op op;
-} infix[] = {
+} infix_operators[] = {
 	{"==", CONSTRAINT_EQ},
 	{"!=", CONSTRAINT_NE},
 	{" notin ", CONSTRAINT_NOT_IN},
@@ -82,14 +82,14 @@ static const struct {
 
 static bool parse_infix(const char *s, struct constraint *c)
 {
-	for (size_t i = 0; i < SW_COUNT(infix); i++) {
-		const char *pos = strstr(s, infix[i].word);
+	for (size_t i = 0; i < SW_COUNT(infix_operators); i++) {
+		const char *pos = strstr(s, infix_operators[i].token);
 
 		if (pos == NULL)
 			continue;
-		c->op = infix[i].op;
+		c->op = infix_operators[i].op;
 		c->key = trimmed_range(s, pos);
-		pos += strlen(infix[i].word);
+		pos += strlen(infix_operators[i].token);
 		if (c->op == CONSTRAINT_IN || c->op == CONSTRAINT_NOT_IN)
 			return parse_list(pos, &c->values) == 0;
 		sw_autofree char *value = trimmed_range(pos, pos + strlen(pos));
@@ -138,7 +138,7 @@ enum key_kind {
 static const struct {
 	const char *name;
 	enum key_kind kind;
-	bool prefix;
+	bool is_prefix; /* a label's name follows */
 } keys[] = {
 	{"node.id", KEY_ID, false},
 	{"node.hostname", KEY_HOSTNAME, false},
@@ -150,14 +150,15 @@ static const struct {
 	{"engine.labels.", KEY_ENGINE_LABEL, true},
 };
 
-static int find_key(const char *key, const char **ret_rest)
+/* Returns an enum key_kind, or -1. For a label's key, *ret_label is the label's name. */
+static int key_kind_of(const char *key, const char **ret_label)
 {
 	for (size_t i = 0; i < SW_COUNT(keys); i++) {
 		size_t n = strlen(keys[i].name);
 
-		if (keys[i].prefix ? strncasecmp(key, keys[i].name, n) == 0 && key[n] != 0
-				   : strcasecmp(key, keys[i].name) == 0) {
-			*ret_rest = key + n;
+		if (keys[i].is_prefix ? strncasecmp(key, keys[i].name, n) == 0 && key[n] != 0
+				      : strcasecmp(key, keys[i].name) == 0) {
+			*ret_label = key + n;
 			return (int)keys[i].kind;
 		}
 	}
@@ -166,9 +167,9 @@ static int find_key(const char *key, const char **ret_rest)
 
 int constraint_check_key(const struct constraint *c, struct sw_error *err)
 {
-	const char *rest;
+	const char *label;
 
-	if (find_key(c->key, &rest) >= 0)
+	if (key_kind_of(c->key, &label) >= 0)
 		return 0;
 	return sw_fail(err, SW_EINVAL,
 		       "constraint key \"%s\" is unknown: expected one of node.id, node.hostname, "
@@ -177,21 +178,21 @@ int constraint_check_key(const struct constraint *c, struct sw_error *err)
 		       c->key);
 }
 
-/* "AMD64" and "x86_64" name the same architecture. */
-static const char *arch_name(const char *a)
+/* Translates the kernel's name for an architecture into Docker's. */
+static const char *canonical_arch(const char *arch)
 {
-	if (strcasecmp(a, "x86_64") == 0)
+	if (strcasecmp(arch, "x86_64") == 0)
 		return "amd64";
-	return strcasecmp(a, "aarch64") == 0 ? "arm64" : a;
+	return strcasecmp(arch, "aarch64") == 0 ? "arm64" : arch;
 }
 
 const char *constraint_node_value(const char *key, const Pb__Node *n, char buf[64])
 {
 	const Pb__NodeDescription *d = n->description;
 	struct sw_id_text id = sw_id(n->id);
-	const char *rest;
+	const char *label;
 
-	switch (find_key(key, &rest)) {
+	switch (key_kind_of(key, &label)) {
 	case KEY_ID:
 		memcpy(buf, id.s, sizeof id.s);
 		return buf;
@@ -206,16 +207,16 @@ const char *constraint_node_value(const char *key, const Pb__Node *n, char buf[6
 	case KEY_ARCH:
 		return d != NULL && d->platform != NULL ? d->platform->arch : "";
 	case KEY_NODE_LABEL:
-		return n->spec != NULL ? msg_kv_get(n->spec->labels, n->spec->n_labels, rest)
+		return n->spec != NULL ? msg_kv_get(n->spec->labels, n->spec->n_labels, label)
 				       : NULL;
 	case KEY_ENGINE_LABEL:
-		return d != NULL ? msg_kv_get(d->engine_labels, d->n_engine_labels, rest) : NULL;
+		return d != NULL ? msg_kv_get(d->engine_labels, d->n_engine_labels, label) : NULL;
 	default:
 		return NULL;
 	}
 }
 
-static bool any_equal(const struct constraint *c, const char *actual)
+static bool lists_value(const struct constraint *c, const char *actual)
 {
 	for (char **value = c->values; *value != NULL; value++)
 		if (strcasecmp(*value, actual) == 0)
@@ -232,32 +233,33 @@ bool constraint_match(const struct constraint *c, const char *actual)
 		return actual == NULL;
 	case CONSTRAINT_EQ:
 	case CONSTRAINT_IN:
-		return any_equal(c, actual != NULL ? actual : "");
+		return lists_value(c, actual != NULL ? actual : "");
 	default:
-		return !any_equal(c, actual != NULL ? actual : "");
+		return !lists_value(c, actual != NULL ? actual : "");
 	}
 }
 
 /* `subnet` is an address or address/prefix. Invalid ones match nothing. */
 static bool ip_in_subnet(const char *subnet, const char *actual)
 {
-	char net[64];
+	char subnet_addr[64];
 	const char *slash = strchr(subnet, '/');
 	size_t n = slash != NULL ? (size_t)(slash - subnet) : strlen(subnet);
 	int family = strchr(subnet, ':') != NULL ? AF_INET6 : AF_INET;
 	uint64_t bits = family == AF_INET6 ? 128 : 32;
-	uint8_t a[16] = {0}, b[16] = {0};
+	uint8_t subnet_bytes[16] = {0}, actual_bytes[16] = {0};
 
-	if (n >= sizeof net)
+	if (n >= sizeof subnet_addr)
 		return false;
-	memcpy(net, subnet, n);
-	net[n] = 0;
+	memcpy(subnet_addr, subnet, n);
+	subnet_addr[n] = 0;
 	if (slash != NULL && !sw_parse_u64(slash + 1, bits, &bits))
 		return false;
-	if (inet_pton(family, net, a) != 1 || inet_pton(family, actual, b) != 1)
+	if (inet_pton(family, subnet_addr, subnet_bytes) != 1 ||
+	    inet_pton(family, actual, actual_bytes) != 1)
 		return false;
 	for (uint64_t i = 0; i < bits; i++)
-		if (((a[i / 8] ^ b[i / 8]) >> (7 - i % 8) & 1) != 0)
+		if (((subnet_bytes[i / 8] ^ actual_bytes[i / 8]) >> (7 - i % 8) & 1) != 0)
 			return false;
 	return true;
 }
@@ -276,15 +278,15 @@ static bool arch_matches(const struct constraint *c, const char *actual)
 	bool listed = false;
 
 	for (char **value = c->values; *value != NULL; value++)
-		listed |= strcasecmp(arch_name(*value), arch_name(actual)) == 0;
+		listed |= strcasecmp(canonical_arch(*value), canonical_arch(actual)) == 0;
 	return c->op == CONSTRAINT_EQ || c->op == CONSTRAINT_IN ? listed : !listed;
 }
 
 bool constraint_matches_node(const struct constraint *c, const Pb__Node *n)
 {
 	char buf[64];
-	const char *rest;
-	int kind = find_key(c->key, &rest);
+	const char *label;
+	int kind = key_kind_of(c->key, &label);
 	const char *actual;
 
 	if (kind < 0)

@@ -26,7 +26,7 @@ struct constraint {
 };
 
 void constraint_fini(struct constraint *c);
-/** Checks the syntax only. */
+/** Parses a constraint. Only the syntax is checked; see constraint_check_key. */
 int constraint_parse(const char *s, struct constraint *ret, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Checks that the key is known: node.id, .hostname, .ip, .role, .platform.os, .platform.arch,
@@ -39,5 +39,5 @@ int constraint_check_key(const struct constraint *c, struct sw_error *err) SW_MU
  */
 bool constraint_match(const struct constraint *c, const char *actual);
 bool constraint_matches_node(const struct constraint *c, const Pb__Node *n);
-/** The value of a key for a node, or NULL; buf is scratch space. */
+/** Returns the node's value for `key`, or NULL. The result may point into `buf`. */
 const char *constraint_node_value(const char *key, const Pb__Node *n, char buf[64]);

@@ -2,7 +2,8 @@
  * Finds the node that a task must run on because its named local volumes are there.
  *
  * The first rule that applies decides:
- * 1. If the task's slot has used the volume before, the task returns to the node where the slot last used it.
+ * 1. If the task's slot has used the volume before, the task returns to the node where the slot
+ *    last used it.
  * 2. If another service of its stack has the volume, the task is placed on that service's node, so
  *    that all tasks that share a volume stay together.
  * 3. If no service uses the volume now, the task is placed on the node where the volume was last
@@ -23,18 +24,21 @@
 
 /* ---- recording where the data is ---- */
 
-static uint64_t copy_id(const char *name, uint64_t node)
+/* The ID of the VolumeCopy that records the volume `name` on that node. It is never 0. */
+static uint64_t volume_copy_id(const char *name, uint64_t node_id)
 {
-	sw_autofree char *key = sw_asprintf("%s %llx", name, (unsigned long long)node);
+	sw_autofree char *key = sw_asprintf("%s %llx", name, (unsigned long long)node_id);
 
 	return sw_hash_str(key) | 1;
 }
 
-static size_t find_user(const Pb__VolumeCopy *c, uint64_t service, uint32_t slot)
+/* A copy's users are the slots that use it. Returns this slot's index, or n_users if absent. */
+static size_t find_user(const Pb__VolumeCopy *c, uint64_t service_id, uint32_t slot)
 {
 	size_t i = 0;
 
-	while (i < c->n_users && (c->users[i]->service_id != service || c->users[i]->slot != slot))
+	while (i < c->n_users &&
+	       (c->users[i]->service_id != service_id || c->users[i]->slot != slot))
 		i++;
 	return i;
 }
@@ -51,9 +55,10 @@ static void drop_user(struct store_tx *tx, const Pb__VolumeCopy *c, const Pb__Ta
 	edited->users[i] = edited->users[--edited->n_users];
 }
 
-static void add_user(struct store_tx *tx, const char *name, const Pb__Service *s, const Pb__Task *t)
+static void add_user(struct store_tx *tx, const char *volume, const Pb__Service *s,
+		     const Pb__Task *t)
 {
-	uint64_t id = copy_id(name, t->node_id);
+	uint64_t id = volume_copy_id(volume, t->node_id);
 	sw_autofree char *user = sw_asprintf("%s.%u", s->spec->name, t->slot);
 	Pb__VolumeCopy *c;
 
@@ -64,7 +69,7 @@ static void add_user(struct store_tx *tx, const char *name, const Pb__Service *s
 		pb__volume_copy__init(c);
 		c->id = id;
 		c->node_id = t->node_id;
-		msg_set_str(&c->name, name);
+		msg_set_str(&c->name, volume);
 		store_tx_create(tx, PB__KIND__KIND_VOLUME_COPY, c);
 	}
 	c->used_ms = store_tx_now(tx);
@@ -122,7 +127,7 @@ void sched_record_data_location(struct store_tx *tx, const Pb__Task *t)
 /* ---- finding a task's home node ---- */
 
 /* How strongly a task is tied to a node: rules 4, 3, 2 and 1 above, weakest first. */
-enum claim { CLAIM_NONE, CLAIM_UNUSED, CLAIM_SHARED, CLAIM_OWN };
+enum affinity { AFFINITY_NONE, AFFINITY_UNUSED, AFFINITY_SHARED, AFFINITY_OWN };
 
 struct search {
 	const struct sched *sched;
@@ -131,25 +136,27 @@ struct search {
 	const Pb__Task *task;
 	Pb__Task *const *placed; /* tasks placed by this pass */
 	size_t n_placed;
-	enum claim claim;
-	int64_t used_ms;
-	struct home *ret;
+	/* the best candidate so far */
+	enum affinity affinity;
+	int64_t used_ms; /* when the volume was last used there */
+	struct home *best;
 };
 
-static void offer_candidate(struct search *search, enum claim claim, uint64_t node, int64_t used_ms,
-			    const char *name)
+/* Makes the node the best candidate if its affinity is stronger, or equal and more recent. */
+static void consider_node(struct search *search, enum affinity affinity, uint64_t node_id,
+			  int64_t used_ms, const char *volume)
 {
-	if (store_node(search->sched->store, node) == NULL || claim < search->claim ||
-	    (claim == search->claim && used_ms <= search->used_ms))
+	if (store_node(search->sched->store, node_id) == NULL || affinity < search->affinity ||
+	    (affinity == search->affinity && used_ms <= search->used_ms))
 		return;
-	search->claim = claim;
+	search->affinity = affinity;
 	search->used_ms = used_ms;
-	search->ret->node = node;
-	free(search->ret->volume);
-	search->ret->volume = sw_strdup(name);
+	search->best->node = node_id;
+	free(search->best->volume);
+	search->best->volume = sw_strdup(volume);
 }
 
-static bool is_in_use(const struct search *search, const Pb__VolumeCopy *c)
+static bool copy_is_in_use(const struct search *search, const Pb__VolumeCopy *c)
 {
 	for (size_t i = 0; i < c->n_users; i++)
 		if (store_service(search->sched->store, c->users[i]->service_id) != NULL)
@@ -157,36 +164,36 @@ static bool is_in_use(const struct search *search, const Pb__VolumeCopy *c)
 	return false;
 }
 
-static void consider_copy(struct search *search, const Pb__VolumeCopy *c, const char *name)
+static void consider_copy(struct search *search, const Pb__VolumeCopy *c, const char *volume)
 {
-	if (c == NULL || !sw_streq(c->name, name))
+	if (c == NULL || !sw_streq(c->name, volume))
 		return;
 	if (find_user(c, search->task->service_id, search->task->slot) < c->n_users)
-		offer_candidate(search, CLAIM_OWN, c->node_id, c->used_ms, name);
-	else if (!is_in_use(search, c))
-		offer_candidate(search, CLAIM_UNUSED, c->node_id, c->used_ms, name);
+		consider_node(search, AFFINITY_OWN, c->node_id, c->used_ms, volume);
+	else if (!copy_is_in_use(search, c))
+		consider_node(search, AFFINITY_UNUSED, c->node_id, c->used_ms, volume);
 }
 
 /*
  * Also considers copies that the transaction creates, because one transaction may record both the
  * volume's first use and the end of the task that used it.
  */
-static void consider_copies(struct search *search, const char *name)
+static void consider_copies(struct search *search, const char *volume)
 {
-	struct store_iter it = {0}, added = {0};
+	struct store_iter it = {0}, tx_it = {0};
 	const struct store_head *head;
 	uint64_t id;
 
 	for (const Pb__VolumeCopy *c;
-	     (c = store_next_volume_copy(search->sched->store, name, &it)) != NULL;)
+	     (c = store_next_volume_copy(search->sched->store, volume, &it)) != NULL;)
 		consider_copy(search,
 			      search->tx != NULL
 				      ? store_tx_get(search->tx, PB__KIND__KIND_VOLUME_COPY, c->id)
 				      : c,
-			      name);
+			      volume);
 	while (search->tx != NULL &&
-	       store_tx_next(search->tx, PB__KIND__KIND_VOLUME_COPY, &added, &id, &head))
-		consider_copy(search, (const Pb__VolumeCopy *)head, name);
+	       store_tx_next(search->tx, PB__KIND__KIND_VOLUME_COPY, &tx_it, &id, &head))
+		consider_copy(search, (const Pb__VolumeCopy *)head, volume);
 }
 
 static const Pb__Service *service_of(const struct search *search, uint64_t id)
@@ -203,10 +210,10 @@ static const Pb__Revision *revision_of(const struct search *search, uint64_t id)
 
 /*
  * Whether another service of the stack uses the volume too, so that it should exist on only one
- * node. An unshared volume exists on each node with one of the service's slots. Always false if the
- * service limits its replicas per node.
+ * node. An unshared volume has a separate copy on each node that runs one of the service's tasks.
+ * Always false if the service limits its replicas per node.
  */
-static bool is_shared(const struct search *search, const char *name)
+static bool volume_is_shared(const struct search *search, const char *volume)
 {
 	const Pb__Placement *p = search->service->spec->task->placement;
 	struct store_iter it = {0};
@@ -221,14 +228,14 @@ static bool is_shared(const struct search *search, const char *name)
 				       ? local_data_volumes(s, s->spec->task, search->task)
 				       : NULL;
 
-		found = sw_strv_has(names, name);
+		found = sw_strv_has(names, volume);
 		sw_strv_free(names);
 	}
 	return found;
 }
 
-/* Offers the node of the task `other` if that task is live and uses the volume. */
-static void consider_task(struct search *search, const Pb__Task *other, const char *name,
+/* Considers the node of the task `other` if that task is live and uses the volume. */
+static void consider_task(struct search *search, const Pb__Task *other, const char *volume,
 			  bool shared)
 {
 	const Pb__Service *s = service_of(search, other->service_id);
@@ -239,18 +246,18 @@ static void consider_task(struct search *search, const Pb__Task *other, const ch
 	    other->node_id == 0 || s->stack_id != search->service->stack_id || !task_is_live(other))
 		return;
 	names = local_data_volumes(s, r->task, other);
-	if (sw_strv_has(names, name))
-		offer_candidate(search, CLAIM_SHARED, other->node_id, other->created_ms, name);
+	if (sw_strv_has(names, volume))
+		consider_node(search, AFFINITY_SHARED, other->node_id, other->created_ms, volume);
 	sw_strv_free(names);
 }
 
-static void consider_stack(struct search *search, const char *name)
+static void consider_stack(struct search *search, const char *volume)
 {
 	struct store_iter services = {0};
-	bool shared = is_shared(search, name);
+	bool shared = volume_is_shared(search, volume);
 
 	for (size_t i = 0; i < search->n_placed; i++)
-		consider_task(search, search->placed[i], name, shared);
+		consider_task(search, search->placed[i], volume, shared);
 	for (const Pb__Service *s;
 	     (s = store_next_in_stack(search->sched->store, search->service->stack_id,
 				      &services)) != NULL;) {
@@ -260,7 +267,7 @@ static void consider_stack(struct search *search, const char *name)
 			continue;
 		for (const Pb__Task *other;
 		     (other = store_next_of_service(search->sched->store, s->id, &tasks)) != NULL;)
-			consider_task(search, other, name, shared);
+			consider_task(search, other, volume, shared);
 	}
 }
 
@@ -273,8 +280,8 @@ bool sched_find_home(const struct sched *s, const struct store_tx *tx, const str
 				.task = t,
 				.placed = placed,
 				.n_placed = n_placed,
-				.claim = CLAIM_NONE,
-				.ret = ret};
+				.affinity = AFFINITY_NONE,
+				.best = ret};
 	sw_autostrv char **names = NULL;
 
 	*ret = (struct home){0};
@@ -282,7 +289,7 @@ bool sched_find_home(const struct sched *s, const struct store_tx *tx, const str
 		names = local_data_volumes(g->service, g->revision->task, t);
 	for (char **name = names; name != NULL && *name != NULL; name++) {
 		consider_copies(&search, *name);
-		if (g->service->stack_id != 0 && search.claim < CLAIM_OWN)
+		if (g->service->stack_id != 0 && search.affinity < AFFINITY_OWN)
 			consider_stack(&search, *name);
 	}
 	return ret->node != 0;
@@ -298,7 +305,7 @@ bool sched_keeps_together(const struct sched *s, const struct store_tx *tx, cons
 	if (g->service != NULL && g->revision != NULL && g->service->stack_id != 0)
 		names = local_data_volumes(g->service, g->revision->task, t);
 	for (char **name = names; !found && name != NULL && *name != NULL; name++)
-		found = is_shared(&search, *name);
+		found = volume_is_shared(&search, *name);
 	return found;
 }
 
@@ -307,41 +314,41 @@ static const char *hostname_of(const struct node_info *n)
 	return n->node->description != NULL ? n->node->description->hostname : "a node";
 }
 
-char *sched_data_left_behind(const struct sched *s, const struct store_tx *tx, uint64_t service)
+char *sched_data_left_behind(const struct sched *s, const struct store_tx *tx, uint64_t service_id)
 {
-	const Pb__Service *svc = store_tx_get(tx, PB__KIND__KIND_SERVICE, service);
+	const Pb__Service *service = store_tx_get(tx, PB__KIND__KIND_SERVICE, service_id);
 	Pb__Task t = PB__TASK__INIT;
 	struct group g;
-	char *text = NULL;
+	char *warning = NULL;
 
-	if (!local_data_is_used(svc->spec->task))
+	if (!local_data_is_used(service->spec->task))
 		return NULL;
-	t.service_id = svc->id;
-	t.revision_id = svc->revision_id;
+	t.service_id = service->id;
+	t.revision_id = service->revision_id;
 	group_init(&g, s, tx, &t);
-	for (t.slot = 1; text == NULL && t.slot <= svc->spec->replicas; t.slot++) {
+	for (t.slot = 1; warning == NULL && t.slot <= service->spec->replicas; t.slot++) {
 		struct home home;
 		const struct node_info *n = sched_find_home(s, tx, &g, &t, NULL, 0, &home)
 						    ? node_info_get(s, home.node)
 						    : NULL;
 
 		if (n != NULL && filter_constraints_exclude(s, &g, n))
-			text = sw_asprintf(
+			warning = sw_asprintf(
 				"service %s: its placement constraints exclude %s, which has "
 				"its data (volume %s): it starts with an empty volume "
 				"elsewhere",
-				svc->spec->name, hostname_of(n), home.volume);
+				service->spec->name, hostname_of(n), home.volume);
 		free(home.volume);
 	}
 	group_fini(&g);
-	return text;
+	return warning;
 }
 
 /* Describes the node's problem, as in "has been down since 2026-12-17 14:02 UTC". */
-static char *describe_node_problem(const struct node_info *n, int filter)
+static char *describe_node_problem(const struct node_info *n, int filter_index)
 {
 	struct sw_date d = sw_date_of(n->node->state_ms / 1000);
-	const char *text = sched_filters[filter].text;
+	const char *text = sched_filters[filter_index].text;
 
 	if (n->node->state != PB__NODE_STATE__NODE_READY)
 		return sw_asprintf("has been down since %04lld-%02d-%02d %02d:%02d UTC",
@@ -350,14 +357,15 @@ static char *describe_node_problem(const struct node_info *n, int filter)
 		return sw_asprintf(
 			"takes no tasks (availability %s)",
 			n->node->spec->availability == PB__AVAILABILITY__DRAIN ? "drain" : "pause");
+	/* Omit the " %s" that stands for the number of nodes. */
 	return sw_asprintf("can't take the task: %.*s",
 			   (int)(strlen(text) - strlen(strstr(text, " %s") ?: "")), text);
 }
 
-char *sched_explain_home_wait(const struct sched *s, const struct home *h, int filter)
+char *sched_explain_home_wait(const struct sched *s, const struct home *h, int filter_index)
 {
 	const struct node_info *n = node_info_get(s, h->node);
-	sw_autofree char *problem = describe_node_problem(n, filter);
+	sw_autofree char *problem = describe_node_problem(n, filter_index);
 
 	return sw_asprintf("its data (volume %s) is on %s, which %s. To start with an empty volume "
 			   "elsewhere: swarmctl volume forget %s",

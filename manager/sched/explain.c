@@ -1,6 +1,6 @@
 /*
- * Explains for each node whether a task can be placed there and, if not, which filter rejects it
- * and why.
+ * Explains for each node whether a task can be placed there and, if not, which filter refuses the
+ * node and why.
  */
 #include "manager/sched/internal.h"
 
@@ -64,14 +64,14 @@ void explain_constraints(const struct group *g, const struct node_info *n, struc
 	for (size_t i = 0; i < p->n_constraints; i++) {
 		struct constraint c = {0};
 		const char *actual;
-		char text[64];
+		char scratch[64];
 
 		if (constraint_parse(p->constraints[i], &c, NULL) != 0 ||
 		    constraint_matches_node(&c, n->node)) {
 			constraint_fini(&c);
 			continue;
 		}
-		actual = constraint_node_value(c.key, n->node, text);
+		actual = constraint_node_value(c.key, n->node, scratch);
 		sw_buf_addf(b, "%s%s", b->len > 0 ? "; " : "", p->constraints[i]);
 		if (actual != NULL && *actual != 0)
 			sw_buf_addf(b, ", the node has %.80s", actual);
@@ -127,11 +127,11 @@ static char *reason_of(const struct filter *f)
 }
 
 /*
- * A lack of resources is reported only if no other filter fails, because freeing resources would
- * not help otherwise.
+ * Returns the filter to report for the node, or NULL if all pass. A lack of resources is reported
+ * only if no other filter fails, because freeing resources would not help otherwise.
  */
-static const struct filter *rejecting_filter(const struct sched *s, const struct group *g,
-					     const struct node_info *n)
+static const struct filter *refusing_filter(const struct sched *s, const struct group *g,
+					    const struct node_info *n)
 {
 	const struct filter *found = NULL;
 
@@ -141,11 +141,13 @@ static const struct filter *rejecting_filter(const struct sched *s, const struct
 	return found;
 }
 
-double sched_fit_score(const Pb__Resources *wanted, uint64_t free_nano_cpus, uint64_t free_memory)
+double sched_fit_score(const Pb__Resources *requested, uint64_t free_nano_cpus,
+		       uint64_t free_memory)
 {
-	double cpus =
-		wanted->nano_cpus > 0 ? (double)free_nano_cpus / (double)wanted->nano_cpus : 1;
-	double memory = wanted->memory > 0 ? (double)free_memory / (double)wanted->memory : 1;
+	double cpus = requested->nano_cpus > 0
+			      ? (double)free_nano_cpus / (double)requested->nano_cpus
+			      : 1;
+	double memory = requested->memory > 0 ? (double)free_memory / (double)requested->memory : 1;
 
 	return cpus < memory ? cpus : memory;
 }
@@ -162,7 +164,7 @@ void sched_explain(const struct sched *s, const Pb__Task *t,
 	for (struct node_info *n; (n = omap_next(&it)) != NULL;) {
 		const Pb__Resources *capacity =
 			n->node->description != NULL ? n->node->description->resources : NULL;
-		const struct filter *f = rejecting_filter(s, &g, n);
+		const struct filter *f = refusing_filter(s, &g, n);
 		sw_autofree char *reason = f != NULL ? reason_of(f) : NULL;
 		sw_auto(sw_buf) struct sw_buf detail = SW_BUF_INIT(512);
 		struct sched_answer a = {.node = n->node, .reason = reason ?: "fits"};

@@ -96,17 +96,19 @@ static bool constraints_ok(const struct sched *s, const struct group *g, const s
 	return true;
 }
 
-static bool same_platform(const Pb__Platform *requested, const Pb__Platform *actual)
+static bool platform_matches(const Pb__Platform *requested, const Pb__Platform *actual)
 {
 	static const char *const aliases[][2] = {{"x86_64", "amd64"}, {"aarch64", "arm64"}};
-	const char *a = requested->arch, *b = actual->arch;
+	const char *requested_arch = requested->arch, *actual_arch = actual->arch;
 
 	for (size_t i = 0; i < SW_COUNT(aliases); i++) {
-		a = strcasecmp(a, aliases[i][0]) == 0 ? aliases[i][1] : a;
-		b = strcasecmp(b, aliases[i][0]) == 0 ? aliases[i][1] : b;
+		requested_arch = strcasecmp(requested_arch, aliases[i][0]) == 0 ? aliases[i][1]
+										: requested_arch;
+		actual_arch =
+			strcasecmp(actual_arch, aliases[i][0]) == 0 ? aliases[i][1] : actual_arch;
 	}
 	return (requested->os[0] == 0 || strcasecmp(requested->os, actual->os) == 0) &&
-	       (a[0] == 0 || strcasecmp(a, b) == 0);
+	       (requested_arch[0] == 0 || strcasecmp(requested_arch, actual_arch) == 0);
 }
 
 static bool platform_ok(const struct sched *s, const struct group *g, const struct node_info *n)
@@ -119,7 +121,7 @@ static bool platform_ok(const struct sched *s, const struct group *g, const stru
 	if (p == NULL || p->n_platforms == 0 || actual == NULL)
 		return true;
 	for (size_t i = 0; i < p->n_platforms; i++)
-		if (same_platform(p->platforms[i], actual))
+		if (platform_matches(p->platforms[i], actual))
 			return true;
 	return false;
 }
@@ -194,7 +196,7 @@ const size_t sched_n_filters = SW_COUNT(sched_filters);
 enum { REASON_VOLUME = SW_COUNT(sched_filters), REASON_OTHER };
 _Static_assert(REASON_OTHER + 1 == SCHED_REASONS, "each filter is a reason");
 
-/* The task's message begins with the filter that refused the most nodes (filter_explain). */
+/* In the task's message, the filter that refused the most nodes comes first (filter_explain). */
 size_t sched_reason_of(const Pb__Task *t)
 {
 	if (t->home_id != 0)
@@ -229,37 +231,39 @@ bool filter_constraints_exclude(const struct sched *s, const struct group *g,
 	return !constraints_ok(s, g, n);
 }
 
-static void add_reason(struct sw_buf *b, const struct filter *f, unsigned n)
+static void add_reason(struct sw_buf *b, const struct filter *f, unsigned n_nodes)
 {
-	const char *noun = n == 1 ? "node" : "nodes";
+	const char *noun = n_nodes == 1 ? "node" : "nodes";
 	const char *placeholder = strstr(f->text, "%s");
 
 	if (f->count_first)
-		sw_buf_addf(b, "%u %s %s", n, noun, f->text);
+		sw_buf_addf(b, "%u %s %s", n_nodes, noun, f->text);
 	else
-		sw_buf_addf(b, "%.*son %u %s", (int)(placeholder - f->text), f->text, n, noun);
+		sw_buf_addf(b, "%.*son %u %s", (int)(placeholder - f->text), f->text, n_nodes,
+			    noun);
 }
 
 char *filter_explain(const unsigned *counts)
 {
 	struct sw_buf b = SW_BUF_INIT(1024);
-	bool done[16] = {false};
+	bool listed[SCHED_FILTERS_MAX] = {false};
 
 	sw_buf_adds(&b, "no suitable node");
-	for (int printed = 0;; printed++) {
-		int best = -1;
+	for (int n_listed = 0;; n_listed++) {
+		int most_common = -1;
 
 		for (size_t i = 0; i < sched_n_filters; i++)
-			if (!done[i] && counts[i] > 0 && (best < 0 || counts[i] > counts[best]))
-				best = (int)i;
-		if (best < 0) {
-			if (printed > 0)
+			if (!listed[i] && counts[i] > 0 &&
+			    (most_common < 0 || counts[i] > counts[most_common]))
+				most_common = (int)i;
+		if (most_common < 0) {
+			if (n_listed > 0)
 				sw_buf_addc(&b, ')');
 			return sw_buf_take(&b);
 		}
-		done[best] = true;
-		sw_buf_adds(&b, printed == 0 ? " (" : "; ");
-		add_reason(&b, &sched_filters[best], counts[best]);
+		listed[most_common] = true;
+		sw_buf_adds(&b, n_listed == 0 ? " (" : "; ");
+		add_reason(&b, &sched_filters[most_common], counts[most_common]);
 	}
 }
 

@@ -9,15 +9,20 @@
 #include "manager/sched/constraint.h"
 #include "manager/sched/sched.h"
 
-enum { FAULTY_COUNT = 5, FAULTY_MS = 5 * 60 * 1000, SHARE_WHOLE = 1000000 };
+enum {
+	FAULTY_COUNT = 5, /* see sched_is_faulty */
+	FAULTY_MS = 5 * 60 * 1000,
+	SHARE_WHOLE = 1000000,  /* shares of a node are measured in millionths */
+	SCHED_FILTERS_MAX = 16, /* the size of arrays with an element for each filter */
+};
 
 struct node_info {
 	uint64_t id;
 	const Pb__Node *node;  /* owned by the store; replaced after each change */
 	uint64_t tasks;        /* number of tasks that reserve resources */
-	uint64_t cpus, memory; /* resources reserved by them */
-	struct omap ports;     /* (protocol << 16 | port, 0) -> count */
-	struct omap generic;   /* (hash of kind, 0) -> amount */
+	uint64_t cpus, memory; /* reserved by those tasks */
+	struct omap ports;     /* host-mode ports: (protocol << 16 | port, 0) -> count */
+	struct omap generic;   /* generic resources: (hash of kind, 0) -> amount reserved */
 };
 
 struct sched {
@@ -31,12 +36,16 @@ struct sched {
 	bool capacity_changed; /* something was freed since the last pass: retry waiting tasks */
 };
 
+/* The failures of one revision's tasks on one node. */
 struct failures {
 	int64_t at_ms[FAULTY_COUNT]; /* ring buffer of the latest failure times */
 	unsigned n;
 };
 
-/* Tasks of one revision are alike, so filters and ranking are computed once for all of them. */
+/*
+ * What the waiting tasks of one revision have in common. The tasks are alike, so filters and
+ * ranking are computed once for the whole group.
+ */
 struct group {
 	uint64_t service_id;
 	const Pb__Service *service; /* NULL if the service no longer exists */
@@ -50,18 +59,19 @@ void group_init(struct group *g, const struct sched *s, const struct store_tx *t
 		const Pb__Task *t);
 void group_fini(struct group *g);
 
+/** A condition that a node must meet to be given a task. */
 struct filter {
 	const char *name; /* the label used in metrics */
 	bool (*ok)(const struct sched *s, const struct group *g, const struct node_info *n);
 	/**
-	 * The reason for a refusal. A %s in it becomes "on 2 nodes"; if `count_first` is set, "2
-	 * nodes" is put before the text instead.
+	 * The reason for a refusal. A trailing %s is replaced with a count, such as "on 2 nodes".
+	 * If `count_first` is set, there is no %s, and "2 nodes" precedes the reason.
 	 */
 	const char *text;
 	bool count_first;
 	/**
-	 * Adds the figures or names behind a refusal (see explain.c). It is NULL if the text is
-	 * complete without them.
+	 * Appends the figures or names that explain a refusal (see explain.c). NULL if the reason
+	 * needs no details.
 	 */
 	void (*detail)(const struct group *g, const struct node_info *n, struct sw_buf *b);
 };
@@ -78,7 +88,7 @@ void explain_max_replicas(const struct group *g, const struct node_info *n, stru
 
 /** The first filter: whether the node is up and accepts tasks. */
 bool filter_ready(const struct sched *s, const struct group *g, const struct node_info *n);
-/** The index of the first filter that refuses, or -1. */
+/** The index of the first filter that refuses the node, or -1. */
 int filter_first_refusal(const struct sched *s, const struct group *g, const struct node_info *n);
 /** Whether the service's own constraints exclude the node. */
 bool filter_constraints_exclude(const struct sched *s, const struct group *g,
@@ -87,19 +97,21 @@ bool filter_constraints_exclude(const struct sched *s, const struct group *g,
 char *filter_explain(const unsigned *counts);
 
 struct node_info *node_info_get(const struct sched *s, uint64_t id);
-uint64_t sched_service_count(const struct sched *s, uint64_t service, uint64_t node);
+uint64_t sched_service_count(const struct sched *s, uint64_t service_id, uint64_t node_id);
 /**
- * Counts the tasks on the node that should keep running, excluding those that an update will stop.
+ * Counts the tasks of the revision's family on the node, except those that are to be stopped or
+ * moved.
  */
-uint64_t sched_family_count(const struct sched *s, const Pb__Revision *r, uint64_t node);
+uint64_t sched_family_count(const struct sched *s, const Pb__Revision *r, uint64_t node_id);
 /** Whether the revision's tasks have failed FAULTY_COUNT times on the node within FAULTY_MS. */
-bool sched_is_faulty(const struct sched *s, uint64_t revision, uint64_t node, int64_t now_ms);
+bool sched_is_faulty(const struct sched *s, uint64_t revision_id, uint64_t node_id, int64_t now_ms);
 /** The share of the node in use, out of SHARE_WHOLE (share.c). */
 uint64_t sched_dominant_share(const struct node_info *n);
 /** Reserves a task's resources on its node (`sign` is 1), or releases them (-1). */
 void sched_account_task(struct sched *s, struct node_info *n, const Pb__Task *t,
 			const Pb__Revision *r, int sign);
-/** The node that has a task's data (data.c). */
+
+/** A task's home: the node that has the data of its local volumes (data.c). */
 struct home {
 	uint64_t node;
 	char *volume; /* the volume's name, which the caller frees */
@@ -110,14 +122,17 @@ struct home {
  */
 bool sched_find_home(const struct sched *s, const struct store_tx *tx, const struct group *g,
 		     const Pb__Task *t, Pb__Task *const *placed, size_t n_placed, struct home *ret);
-/** Whether the service's other slots must be placed on the same node as the first. */
+/**
+ * Whether all of the service's tasks must be placed on one node, because they share a volume with
+ * another service of the stack.
+ */
 bool sched_keeps_together(const struct sched *s, const struct store_tx *tx, const struct group *g,
 			  const Pb__Task *t);
 /**
- * Explains why the task is waiting for its home node, which `filter` has refused. The caller frees
- * the result.
+ * Explains why the task is waiting for its home node, which sched_filters[filter_index] has
+ * refused. The caller frees the result.
  */
-char *sched_explain_home_wait(const struct sched *s, const struct home *h, int filter);
+char *sched_explain_home_wait(const struct sched *s, const struct home *h, int filter_index);
 /** Gives the task its share of the node's generic resources (claims.c). */
 void sched_claim_generic(const struct sched *s, struct node_info *n, const Pb__Revision *r,
 			 Pb__Task *const *placed, size_t n_placed, Pb__Task *t);
@@ -128,6 +143,7 @@ void sched_claim_generic(const struct sched *s, struct node_info *n, const Pb__R
 void sched_choose_ports(struct node_info *n, const Pb__Revision *r, Pb__Task *t);
 /**
  * Like sched_account_task, for a task placed in this pass. Also counts the task in `family_tasks`.
- * The pass undoes both at its end, because the commit counts the task again.
+ * The pass undoes both when it ends, because the task is counted again when the transaction is
+ * applied.
  */
 void sched_account_placed(struct sched *s, const Pb__Task *t, const Pb__Revision *r, int sign);

@@ -6,9 +6,10 @@
 #include "base/str.h"
 #include "proto/task_state.h"
 
-/* The range from which Linux assigns ports, as in Docker. */
+/* Linux's ephemeral port range, from which Docker also chooses host ports. */
 enum { PORT_FIRST = 32768, PORT_LAST = 60999 };
 
+/* Adjusts a counter that is stored in place of the map's pointer. Removes it at zero. */
 static void count_add(struct omap *m, struct omap_key key, int64_t delta)
 {
 	intptr_t n = (intptr_t)omap_get(m, key) + (intptr_t)delta;
@@ -20,13 +21,13 @@ static void count_add(struct omap *m, struct omap_key key, int64_t delta)
 		omap_set(m, key, (void *)n);
 }
 
-struct sched *sched_new(struct store *s)
+struct sched *sched_new(struct store *store)
 {
-	struct sched *sc = sw_new(struct sched);
+	struct sched *s = sw_new(struct sched);
 
-	sc->store = s;
-	sched_reset(sc);
-	return sc;
+	s->store = store;
+	sched_reset(s);
+	return s;
 }
 
 static void sched_clear(struct sched *s)
@@ -61,47 +62,48 @@ struct node_info *node_info_get(const struct sched *s, uint64_t id)
 	return omap_get(&s->nodes, omap_id(id));
 }
 
-uint64_t sched_service_count(const struct sched *s, uint64_t service, uint64_t node)
+uint64_t sched_service_count(const struct sched *s, uint64_t service_id, uint64_t node_id)
 {
-	return (uint64_t)(uintptr_t)omap_get(&s->service_tasks, omap_pair(service, node));
+	return (uint64_t)(uintptr_t)omap_get(&s->service_tasks, omap_pair(service_id, node_id));
 }
 
-/* Revisions that differ in placement only form a family, whose tasks are interchangeable. */
-static struct omap_key family_key(const Pb__Revision *r, uint64_t node)
+/* Revisions that differ only in placement form a family, whose tasks are interchangeable. */
+static struct omap_key family_key(const Pb__Revision *r, uint64_t node_id)
 {
-	return omap_pair(r->family_id != 0 ? r->family_id : r->id, node);
+	return omap_pair(r->family_id != 0 ? r->family_id : r->id, node_id);
 }
 
-uint64_t sched_family_count(const struct sched *s, const Pb__Revision *r, uint64_t node)
+uint64_t sched_family_count(const struct sched *s, const Pb__Revision *r, uint64_t node_id)
 {
-	return (uint64_t)(uintptr_t)omap_get(&s->family_tasks, family_key(r, node));
+	return (uint64_t)(uintptr_t)omap_get(&s->family_tasks, family_key(r, node_id));
 }
 
-static bool is_kept(const Pb__Task *t)
+/* Whether the task is on a node, and is neither to be stopped nor to be moved. */
+static bool will_stay(const Pb__Task *t)
 {
 	return t != NULL && task_holds_resources(t) && t->desired <= PB__TASK_STATE__TASK_RUNNING &&
 	       !t->moving;
 }
 
-static void family_changed(struct sched *s, const Pb__Task *old, const Pb__Task *next)
+static void update_family_count(struct sched *s, const Pb__Task *old, const Pb__Task *new)
 {
-	bool was_kept = is_kept(old), now_kept = is_kept(next);
+	bool was_counted = will_stay(old), is_counted = will_stay(new);
 	const Pb__Revision *r =
-		store_revision(s->store, next != NULL ? next->revision_id : old->revision_id);
+		store_revision(s->store, new != NULL ? new->revision_id : old->revision_id);
 
-	if (r == NULL || (was_kept && now_kept && old->node_id == next->node_id))
+	if (r == NULL || (was_counted && is_counted && old->node_id == new->node_id))
 		return;
-	if (was_kept) {
+	if (was_counted) {
 		count_add(&s->family_tasks, family_key(r, old->node_id), -1);
 		s->capacity_changed = true;
 	}
-	if (now_kept)
-		count_add(&s->family_tasks, family_key(r, next->node_id), 1);
+	if (is_counted)
+		count_add(&s->family_tasks, family_key(r, new->node_id), 1);
 }
 
-bool sched_is_faulty(const struct sched *s, uint64_t revision, uint64_t node, int64_t now_ms)
+bool sched_is_faulty(const struct sched *s, uint64_t revision_id, uint64_t node_id, int64_t now_ms)
 {
-	const struct failures *f = omap_get(&s->failures, omap_pair(revision, node));
+	const struct failures *f = omap_get(&s->failures, omap_pair(revision_id, node_id));
 	unsigned recent = 0;
 
 	for (unsigned i = 0; f != NULL && i < FAULTY_COUNT && i < f->n; i++)
@@ -190,35 +192,36 @@ static bool is_waiting(const Pb__Task *t)
  * Revisions never change and outlive their tasks, so a task's resources can be looked up both at
  * its start and at its end.
  */
-static void sched_task_changed(struct sched *s, const Pb__Task *old, const Pb__Task *next)
+static void sched_task_changed(struct sched *s, const Pb__Task *old, const Pb__Task *new)
 {
-	bool held = old != NULL && task_holds_resources(old);
-	bool holds = next != NULL && task_holds_resources(next);
+	bool held_resources = old != NULL && task_holds_resources(old);
+	bool holds_resources = new != NULL &&task_holds_resources(new);
 
-	family_changed(s, old, next);
-	if (held && (!holds || old->node_id != next->node_id)) {
+	update_family_count(s, old, new);
+	if (held_resources && (!holds_resources || old->node_id != new->node_id)) {
 		sched_account_task(s, node_info_get(s, old->node_id), old,
 				   store_revision(s->store, old->revision_id), -1);
 		s->capacity_changed = true;
-		held = false;
+		held_resources = false;
 	}
-	if (holds && !held)
-		sched_account_task(s, node_info_get(s, next->node_id), next,
-				   store_revision(s->store, next->revision_id), 1);
-	if (next != NULL && task_state_of(next->state)->failed && next->node_id != 0 &&
+	if (holds_resources && !held_resources)
+		sched_account_task(s, node_info_get(s, new->node_id), new,
+				   store_revision(s->store, new->revision_id), 1);
+	if (new != NULL && task_state_of(new->state)->failed &&new->node_id != 0 &&
 	    (old == NULL || !task_state_of(old->state)->failed))
-		record_failure(s, next);
+		record_failure(s, new);
 
 	if (old != NULL && is_waiting(old))
 		omap_remove(&s->pending, omap_pair(old->service_id, old->id));
-	if (next != NULL && is_waiting(next)) {
-		omap_set(&s->pending, omap_pair(next->service_id, next->id), s);
+	if (new != NULL && is_waiting(new)) {
+		omap_set(&s->pending, omap_pair(new->service_id, new->id), s);
 		s->capacity_changed |= old == NULL || !is_waiting(old);
 	}
 }
 
 /*
- * Called before the node's tasks are counted: a new node has a new ID and therefore no tasks yet.
+ * The node's usage starts at zero: a new node has no tasks yet, and sched_reset counts the tasks
+ * after it has added the nodes.
  */
 static void add_node(struct sched *s, const Pb__Node *node)
 {
@@ -229,12 +232,12 @@ static void add_node(struct sched *s, const Pb__Node *node)
 	omap_set(&s->nodes, omap_id(node->id), n);
 }
 
-static void sched_node_changed(struct sched *s, const Pb__Node *old, const Pb__Node *next)
+static void sched_node_changed(struct sched *s, const Pb__Node *old, const Pb__Node *new)
 {
-	struct node_info *n = node_info_get(s, old != NULL ? old->id : next->id);
+	struct node_info *n = node_info_get(s, old != NULL ? old->id : new->id);
 
 	s->capacity_changed = true;
-	if (next == NULL) {
+	if (new == NULL) {
 		if (n == NULL)
 			return;
 		omap_remove(&s->nodes, omap_id(n->id));
@@ -242,20 +245,20 @@ static void sched_node_changed(struct sched *s, const Pb__Node *old, const Pb__N
 		omap_fini(&n->generic);
 		free(n);
 	} else if (n == NULL) {
-		add_node(s, next);
+		add_node(s, new);
 	} else {
-		n->node = next;
+		n->node = new;
 	}
 }
 
-static void revision_removed(struct sched *s, uint64_t revision)
+static void revision_removed(struct sched *s, uint64_t revision_id)
 {
-	struct omap_iter it = omap_seek(&s->failures, omap_id(revision));
+	struct omap_iter it = omap_seek(&s->failures, omap_id(revision_id));
 
-	for (struct failures *f; (f = omap_next_in(&it, revision)) != NULL;) {
+	for (struct failures *f; (f = omap_next_in(&it, revision_id)) != NULL;) {
 		omap_remove(&s->failures, it.key);
 		free(f);
-		it = omap_seek(&s->failures, omap_id(revision));
+		it = omap_seek(&s->failures, omap_id(revision_id));
 	}
 }
 
@@ -272,7 +275,8 @@ void sched_on_change(struct sched *s, const struct store_change *c)
 		if (c->new == NULL)
 			revision_removed(s, c->id);
 		return;
-	case PB__KIND__KIND_VOLUME_COPY: /* tasks that waited for the data can be placed elsewhere */
+	case PB__KIND__KIND_VOLUME_COPY:
+		/* Once a copy is removed, tasks that waited for its node can run elsewhere. */
 		s->capacity_changed |= c->new == NULL;
 		return;
 	default:

@@ -18,23 +18,24 @@
 
 /* ---- the tree ---- */
 
+/* A node's sort keys, most significant first. Lower is better. */
 struct rank {
-	uint64_t faulty;     /* 1 if the revision keeps failing on the node */
-	uint64_t free_share; /* free share of the node, or 0 unless tasks are bin-packed */
-	uint64_t kept;       /* tasks of the service, without those to be stopped */
-	uint64_t service_tasks, tasks;
+	uint64_t faulty;       /* 1 if the revision keeps failing on the node */
+	uint64_t free_share;   /* free share of the node, or 0 unless tasks are bin-packed */
+	uint64_t family_tasks; /* the family's tasks that will stay on the node */
+	uint64_t service_tasks, all_tasks;
 	uint64_t share; /* share of the node that is reserved */
 	struct node_info *info;
 };
 
 struct branch {
-	char *value;
-	uint64_t tasks; /* tasks of the service in the whole branch */
+	char *value;           /* the value of the spread label that the branch's nodes share */
+	uint64_t family_tasks; /* the sum over the branch's nodes */
 	struct branch **children;
 	size_t n_children;
 	struct rank *heap; /* only leaves have a heap */
 	size_t n_heap;
-	size_t n_open; /* nodes below that can still take a task */
+	size_t n_available; /* nodes in the branch that can still take a task */
 };
 
 static void branch_free(struct branch *b)
@@ -53,21 +54,21 @@ static bool rank_less(const struct rank *a, const struct rank *b)
 		return a->faulty < b->faulty;
 	if (a->free_share != b->free_share)
 		return a->free_share < b->free_share;
-	if (a->kept != b->kept)
-		return a->kept < b->kept;
+	if (a->family_tasks != b->family_tasks)
+		return a->family_tasks < b->family_tasks;
 	if (a->service_tasks != b->service_tasks)
 		return a->service_tasks < b->service_tasks;
-	if (a->tasks != b->tasks)
-		return a->tasks < b->tasks;
+	if (a->all_tasks != b->all_tasks)
+		return a->all_tasks < b->all_tasks;
 	if (a->share != b->share)
 		return a->share < b->share;
 	return a->info->id < b->info->id;
 }
 
-static void rank_share(struct rank *r, bool packs)
+static void rank_update_shares(struct rank *r, bool binpack)
 {
 	r->share = sched_dominant_share(r->info);
-	r->free_share = packs ? SHARE_WHOLE - r->share + 1 : 0;
+	r->free_share = binpack ? SHARE_WHOLE - r->share + 1 : 0;
 }
 
 static void sift_down(struct rank *heap, size_t n, size_t i)
@@ -75,9 +76,9 @@ static void sift_down(struct rank *heap, size_t n, size_t i)
 	for (;;) {
 		size_t smallest = i;
 
-		for (size_t c = 2 * i + 1; c <= 2 * i + 2 && c < n; c++)
-			if (rank_less(&heap[c], &heap[smallest]))
-				smallest = c;
+		for (size_t child = 2 * i + 1; child <= 2 * i + 2 && child < n; child++)
+			if (rank_less(&heap[child], &heap[smallest]))
+				smallest = child;
 		if (smallest == i)
 			return;
 		struct rank tmp = heap[i];
@@ -93,26 +94,26 @@ static void sift_down(struct rank *heap, size_t n, size_t i)
 static struct branch *child_for(struct branch *b, const char *value)
 {
 	size_t i = 0;
-	struct branch *c;
+	struct branch *child;
 
 	while (i < b->n_children && strcmp(b->children[i]->value, value) < 0)
 		i++;
 	if (i < b->n_children && sw_streq(b->children[i]->value, value))
 		return b->children[i];
-	c = sw_new(struct branch);
-	c->value = sw_strdup(value);
+	child = sw_new(struct branch);
+	child->value = sw_strdup(value);
 	b->children = sw_realloc(b->children, (b->n_children + 1) * sizeof *b->children);
 	memmove(&b->children[i + 1], &b->children[i], (b->n_children - i) * sizeof *b->children);
-	b->children[i] = c;
+	b->children[i] = child;
 	b->n_children++;
-	return c;
+	return child;
 }
 
-static const char *spread_key(const char *pref)
+static const char *spread_key(const char *preference)
 {
-	const char *key = sw_after(pref, "spread=");
+	const char *key = sw_after(preference, "spread=");
 
-	return key != NULL ? key : pref;
+	return key != NULL ? key : preference;
 }
 
 static void tree_add(struct branch *root, const struct group *g, const struct rank *r)
@@ -121,14 +122,15 @@ static void tree_add(struct branch *root, const struct group *g, const struct ra
 	struct branch *b = root;
 	char buf[64];
 
-	b->tasks += r->kept;
-	b->n_open++;
+	b->family_tasks += r->family_tasks;
+	b->n_available++;
 	for (size_t i = 0; p != NULL && i < p->n_spread; i++) {
-		const char *v = constraint_node_value(spread_key(p->spread[i]), r->info->node, buf);
+		const char *value =
+			constraint_node_value(spread_key(p->spread[i]), r->info->node, buf);
 
-		b = child_for(b, v != NULL ? v : "");
-		b->tasks += r->kept;
-		b->n_open++;
+		b = child_for(b, value != NULL ? value : "");
+		b->family_tasks += r->family_tasks;
+		b->n_available++;
 	}
 	/* A heap grows by doubling, so it is full whenever its size is a power of two. */
 	if ((b->n_heap & (b->n_heap - 1)) == 0)
@@ -155,8 +157,8 @@ struct pass {
 };
 
 /*
- * Places the task on the best node of the emptiest open branch. Returns that node, or NULL if there
- * is none. A node that is now full is removed from its heap.
+ * Places the task on the best node of the emptiest branch that has an available node. Returns the
+ * node, or NULL if there is none. A node that is now full is removed from its heap.
  */
 static struct node_info *tree_place_task(struct pass *p, const struct group *g, struct branch *b,
 					 Pb__Task *t)
@@ -164,55 +166,57 @@ static struct node_info *tree_place_task(struct pass *p, const struct group *g, 
 	struct branch *best = NULL;
 	struct node_info *n;
 
-	if (b->n_open == 0)
+	if (b->n_available == 0)
 		return NULL;
 	if (b->n_children > 0) {
 		for (size_t i = 0; i < b->n_children; i++)
-			if (b->children[i]->n_open > 0 &&
-			    (best == NULL || b->children[i]->tasks < best->tasks))
+			if (b->children[i]->n_available > 0 &&
+			    (best == NULL || b->children[i]->family_tasks < best->family_tasks))
 				best = b->children[i];
-		size_t n_open_before = best->n_open;
+		size_t n_available_before = best->n_available;
 		n = tree_place_task(p, g, best, t);
-		b->n_open -= n_open_before - best->n_open;
-		b->tasks++;
+		b->n_available -= n_available_before - best->n_available;
+		b->family_tasks++;
 		return n;
 	}
 	n = b->heap[0].info;
 	t->node_id = n->id;
 	sched_account_placed(p->sched, t, g->revision, 1);
-	b->tasks++;
-	b->heap[0].kept++;
+	b->family_tasks++;
+	b->heap[0].family_tasks++;
 	b->heap[0].service_tasks++;
-	b->heap[0].tasks++;
-	rank_share(&b->heap[0], g->packs);
+	b->heap[0].all_tasks++;
+	rank_update_shares(&b->heap[0], g->packs);
 	if (filter_first_refusal(p->sched, g, n) >= 0) {
 		b->heap[0] = b->heap[--b->n_heap];
-		b->n_open--;
+		b->n_available--;
 	}
 	sift_down(b->heap, b->n_heap, 0);
 	return n;
 }
 
-static struct branch *tree_build(struct pass *p, const struct group *g, unsigned *counts)
+/* Builds the tree of nodes that pass all filters. Counts the others in `refusals`, by filter. */
+static struct branch *tree_build(struct pass *p, const struct group *g, unsigned *refusals)
 {
 	struct branch *root = sw_new(struct branch);
 	struct omap_iter it = omap_begin(&p->sched->nodes);
-	int64_t now = store_tx_now(p->tx);
+	int64_t now_ms = store_tx_now(p->tx);
 
 	for (struct node_info *n; (n = omap_next(&it)) != NULL;) {
 		int refusal = filter_first_refusal(p->sched, g, n);
 		struct rank r = {.info = n};
 
 		if (refusal >= 0) {
-			counts[refusal]++;
+			refusals[refusal]++;
 			continue;
 		}
-		r.kept = g->revision != NULL ? sched_family_count(p->sched, g->revision, n->id) : 0;
+		r.family_tasks =
+			g->revision != NULL ? sched_family_count(p->sched, g->revision, n->id) : 0;
 		r.service_tasks = sched_service_count(p->sched, g->service_id, n->id);
-		r.tasks = n->tasks;
-		rank_share(&r, g->packs);
+		r.all_tasks = n->tasks;
+		rank_update_shares(&r, g->packs);
 		r.faulty = g->revision != NULL &&
-			   sched_is_faulty(p->sched, g->revision->id, n->id, now);
+			   sched_is_faulty(p->sched, g->revision->id, n->id, now_ms);
 		tree_add(root, g, &r);
 	}
 	tree_heapify(root);
@@ -243,21 +247,24 @@ static void set_pending_reason(struct pass *p, uint64_t task_id, const char *rea
 	p->n_explained++;
 }
 
-static void place_on_node(struct pass *p, const struct group *g, uint64_t task_id, uint64_t node)
+static void place_on_node(struct pass *p, const struct group *g, uint64_t task_id, uint64_t node_id)
 {
 	Pb__Task *t = store_tx_edit(p->tx, PB__KIND__KIND_TASK, task_id);
 
-	t->node_id = node;
+	t->node_id = node_id;
 	t->home_id = 0;
 	sched_account_placed(p->sched, t, g->revision, 1);
 	assign_task(p, g, t);
 }
 
-/* `home` is the node with the task's data if that node accepts no tasks at all, and 0 otherwise. */
-static void wait_for_home(struct pass *p, const Pb__Task *t, uint64_t home, const char *reason)
+/*
+ * Leaves the task pending. `home_id` is the node with the task's data if that node accepts no tasks
+ * at all, and 0 if another filter refused it.
+ */
+static void wait_for_home(struct pass *p, const Pb__Task *t, uint64_t home_id, const char *reason)
 {
-	if (t->home_id != home)
-		((Pb__Task *)store_tx_edit(p->tx, PB__KIND__KIND_TASK, t->id))->home_id = home;
+	if (t->home_id != home_id)
+		((Pb__Task *)store_tx_edit(p->tx, PB__KIND__KIND_TASK, t->id))->home_id = home_id;
 	set_pending_reason(p, t->id, reason);
 }
 
@@ -265,12 +272,13 @@ static void wait_for_home(struct pass *p, const Pb__Task *t, uint64_t home, cons
 static void place_preassigned(struct pass *p, const struct group *g, const Pb__Task *t)
 {
 	struct node_info *n = node_info_get(p->sched, t->node_id);
-	unsigned counts[16] = {0};
+	unsigned refusals[SCHED_FILTERS_MAX] = {0};
+	/* A node that no longer exists counts as refused by filter 0 (availability). */
 	int refusal = n == NULL ? 0 : filter_first_refusal(p->sched, g, n);
 
 	if (refusal >= 0) {
-		counts[refusal]++;
-		sw_autofree char *reason = filter_explain(counts);
+		refusals[refusal]++;
+		sw_autofree char *reason = filter_explain(refusals);
 		set_pending_reason(p, t->id, reason);
 		return;
 	}
@@ -285,8 +293,8 @@ static void place_preassigned(struct pass *p, const struct group *g, const Pb__T
 static bool place_at_home(struct pass *p, const struct group *g, const Pb__Task *t)
 {
 	struct home home;
-	bool at_home = sched_find_home(p->sched, p->tx, g, t, p->placed, p->n_placed, &home);
-	struct node_info *n = at_home ? node_info_get(p->sched, home.node) : NULL;
+	bool has_home = sched_find_home(p->sched, p->tx, g, t, p->placed, p->n_placed, &home);
+	struct node_info *n = has_home ? node_info_get(p->sched, home.node) : NULL;
 	int refusal = n != NULL ? filter_first_refusal(p->sched, g, n) : -1;
 
 	if (n != NULL && filter_constraints_exclude(p->sched, g, n)) {
@@ -311,7 +319,7 @@ static bool place_at_home(struct pass *p, const struct group *g, const Pb__Task 
 static size_t place_pinned_tasks(struct pass *p, const struct group *g, uint64_t *ids, size_t n)
 {
 	bool has_data = g->revision != NULL && local_data_is_used(g->revision->task);
-	size_t left = 0;
+	size_t n_unpinned = 0;
 
 	for (size_t i = 0; i < n; i++) {
 		const Pb__Task *t = store_tx_get(p->tx, PB__KIND__KIND_TASK, ids[i]);
@@ -319,25 +327,25 @@ static size_t place_pinned_tasks(struct pass *p, const struct group *g, uint64_t
 		if (t->node_id != 0)
 			place_preassigned(p, g, t);
 		else if (!has_data || !place_at_home(p, g, t))
-			ids[left++] = ids[i];
+			ids[n_unpinned++] = ids[i];
 	}
-	return left;
+	return n_unpinned;
 }
 
-/* Places the n tasks of one group; the IDs refer to the transaction's view. */
+/* Places the n tasks of one group, which may exist only in the transaction. */
 static void place_group(struct pass *p, uint64_t *ids, size_t n)
 {
 	const Pb__Task *first = store_tx_get(p->tx, PB__KIND__KIND_TASK, ids[0]);
-	unsigned counts[16] = {0};
+	unsigned refusals[SCHED_FILTERS_MAX] = {0};
 	struct branch *root = NULL;
 	struct group g;
-	bool together;
+	bool colocate;
 
 	group_init(&g, p->sched, p->tx, first);
 	n = place_pinned_tasks(p, &g, ids, n);
-	together = n > 1 && sched_keeps_together(p->sched, p->tx, &g, first);
+	colocate = n > 1 && sched_keeps_together(p->sched, p->tx, &g, first);
 	for (size_t i = 0; i < n; i++) {
-		if (i > 0 && together &&
+		if (i > 0 && colocate &&
 		    place_at_home(p, &g, store_tx_get(p->tx, PB__KIND__KIND_TASK, ids[i]))) {
 			if (root != NULL)
 				branch_free(root); /* its counts do not include this task */
@@ -345,8 +353,8 @@ static void place_group(struct pass *p, uint64_t *ids, size_t n)
 			continue;
 		}
 		if (root == NULL)
-			root = tree_build(p, &g, counts);
-		if (root->n_open > 0) {
+			root = tree_build(p, &g, refusals);
+		if (root->n_available > 0) {
 			Pb__Task *edited = store_tx_edit(p->tx, PB__KIND__KIND_TASK, ids[i]);
 
 			edited->home_id = 0;
@@ -354,10 +362,13 @@ static void place_group(struct pass *p, uint64_t *ids, size_t n)
 			assign_task(p, &g, edited);
 			continue;
 		}
-		/* Nodes that filled up during this pass count too. */
-		unsigned final_counts[16] = {0};
-		struct branch *empty_tree = tree_build(p, &g, final_counts);
-		sw_autofree char *reason = filter_explain(final_counts);
+		/*
+		 * No node is left. Count the refusals again, to include the nodes that filled up
+		 * during this pass.
+		 */
+		unsigned final_refusals[SCHED_FILTERS_MAX] = {0};
+		struct branch *empty_tree = tree_build(p, &g, final_refusals);
+		sw_autofree char *reason = filter_explain(final_refusals);
 
 		branch_free(empty_tree);
 		for (; i < n; i++)
@@ -371,17 +382,17 @@ static void place_group(struct pass *p, uint64_t *ids, size_t n)
 /* ---- the pass ---- */
 
 struct waiting_task {
-	uint64_t service, revision, id;
+	uint64_t service_id, revision_id, id;
 };
 
-static int waiting_cmp(const void *pa, const void *pb)
+static int compare_waiting(const void *pa, const void *pb)
 {
 	const struct waiting_task *a = pa, *b = pb;
 
-	if (a->service != b->service)
-		return a->service < b->service ? -1 : 1;
-	if (a->revision != b->revision)
-		return a->revision < b->revision ? -1 : 1;
+	if (a->service_id != b->service_id)
+		return a->service_id < b->service_id ? -1 : 1;
+	if (a->revision_id != b->revision_id)
+		return a->revision_id < b->revision_id ? -1 : 1;
 	return a->id < b->id ? -1 : a->id > b->id;
 }
 
@@ -391,6 +402,10 @@ static bool needs_node(const Pb__Task *t)
 	       t->desired <= PB__TASK_STATE__TASK_RUNNING;
 }
 
+/*
+ * Returns the tasks to place, sorted by group: those in the transaction and, if capacity has
+ * changed, the committed ones too.
+ */
 static struct waiting_task *collect_waiting(struct sched *s, struct store_tx *tx, size_t *ret_n)
 {
 	struct waiting_task *waiting = NULL;
@@ -408,7 +423,7 @@ static struct waiting_task *collect_waiting(struct sched *s, struct store_tx *tx
 		sw_grow(waiting, cap, n + 1);
 		waiting[n++] = (struct waiting_task){t->service_id, t->revision_id, t->id};
 	}
-	size_t in_tx = n;
+	size_t n_in_tx = n;
 	pending_it = omap_begin(&s->pending);
 	while (s->capacity_changed && omap_next(&pending_it) != NULL) {
 		const Pb__Task *t = store_tx_get(tx, PB__KIND__KIND_TASK, pending_it.key.b);
@@ -419,15 +434,15 @@ static struct waiting_task *collect_waiting(struct sched *s, struct store_tx *tx
 		waiting[n++] = (struct waiting_task){t->service_id, t->revision_id, t->id};
 	}
 	if (n > 0)
-		qsort(waiting, n, sizeof *waiting, waiting_cmp);
+		qsort(waiting, n, sizeof *waiting, compare_waiting);
 	/* A committed task that the transaction edits as well is listed twice. */
-	if (in_tx > 0 && n > in_tx) {
-		size_t k = 0;
+	if (n_in_tx > 0 && n > n_in_tx) {
+		size_t n_unique = 0;
 
 		for (size_t i = 0; i < n; i++)
-			if (k == 0 || waiting[k - 1].id != waiting[i].id)
-				waiting[k++] = waiting[i];
-		n = k;
+			if (n_unique == 0 || waiting[n_unique - 1].id != waiting[i].id)
+				waiting[n_unique++] = waiting[i];
+		n = n_unique;
 	}
 	*ret_n = n;
 	return waiting;
@@ -436,37 +451,39 @@ static struct waiting_task *collect_waiting(struct sched *s, struct store_tx *tx
 bool sched_run(struct sched *s, struct store_tx *tx, uint64_t max_tasks)
 {
 	struct pass p = {.sched = s, .tx = tx};
-	size_t n, done = 0;
+	size_t n, next = 0;
 	sw_autofree struct waiting_task *waiting = collect_waiting(s, tx, &n);
 	sw_autofree uint64_t *ids = sw_new_n(uint64_t, n);
 
-	while (done < n && p.n_placed + p.n_explained < max_tasks) {
-		size_t k = 0;
+	while (next < n && p.n_placed + p.n_explained < max_tasks) {
+		size_t group_size = 0;
 
-		while (done < n && k < max_tasks - p.n_placed - p.n_explained &&
-		       (k == 0 || (waiting[done].service == waiting[done - 1].service &&
-				   waiting[done].revision == waiting[done - 1].revision)))
-			ids[k++] = waiting[done++].id;
-		place_group(&p, ids, k);
+		while (next < n && group_size < max_tasks - p.n_placed - p.n_explained &&
+		       (group_size == 0 ||
+			(waiting[next].service_id == waiting[next - 1].service_id &&
+			 waiting[next].revision_id == waiting[next - 1].revision_id)))
+			ids[group_size++] = waiting[next++].id;
+		place_group(&p, ids, group_size);
 	}
-	s->capacity_changed = done < n; /* tasks that were not reached must be checked again */
+	s->capacity_changed = next < n; /* tasks that were not reached must be checked again */
 	for (size_t i = 0; i < p.n_placed; i++)
 		sched_account_placed(
 			s, p.placed[i],
 			store_tx_get(tx, PB__KIND__KIND_REVISION, p.placed[i]->revision_id), -1);
 	free(p.placed);
-	return done < n;
+	return next < n;
 }
 
-bool sched_accepts(void *sched, uint64_t service, uint64_t revision, uint64_t node, int64_t now_ms)
+bool sched_accepts(void *sched, uint64_t service_id, uint64_t revision_id, uint64_t node_id,
+		   int64_t now_ms)
 {
 	const struct sched *s = sched;
-	const Pb__Task t = {.service_id = service, .revision_id = revision};
-	const struct node_info *n = node_info_get(s, node);
+	const Pb__Task t = {.service_id = service_id, .revision_id = revision_id};
+	const struct node_info *n = node_info_get(s, node_id);
 	struct group g;
 	bool fits;
 
-	if (n == NULL || sched_is_faulty(s, revision, node, now_ms))
+	if (n == NULL || sched_is_faulty(s, revision_id, node_id, now_ms))
 		return false;
 	group_init(&g, s, NULL, &t);
 	fits = filter_first_refusal(s, &g, n) < 0;

@@ -15,14 +15,17 @@
 
 struct sched;
 
-struct sched *sched_new(struct store *s);
+struct sched *sched_new(struct store *store);
 void sched_free(struct sched *s);
 
 /**
- * Call this for every committed change, on every manager. sched_reset rebuilds from the store: call
- * it for a new state (start, snapshot) and after a failed commit.
+ * Call this for every committed change, on every manager.
  */
 void sched_on_change(struct sched *s, const struct store_change *c);
+/**
+ * Rebuilds the scheduler's state from the store. Call this at startup, after restoring a snapshot
+ * and after a failed commit.
+ */
 void sched_reset(struct sched *s);
 /**
  * Makes the next pass retry every waiting task, because a new leader does not know what its
@@ -32,9 +35,8 @@ void sched_retry(struct sched *s);
 
 /**
  * Places as many tasks as possible: committed ones and those that `tx` creates, if they are PENDING
- * and should run. Placed tasks get a node_id and are ASSIGNED; for the others, `message` gives the
- * reason if that has changed. Stops after changing `max_tasks` tasks; returns true if there is more
- * to do.
+ * and should run. Placed tasks get a node_id and become ASSIGNED; the others get the reason in
+ * `message`. Stops after changing `max_tasks` tasks; returns true if there is more to do.
  */
 bool sched_run(struct sched *s, struct store_tx *tx, uint64_t max_tasks);
 
@@ -44,10 +46,11 @@ bool sched_may_stay(const Pb__TaskSpec *spec, const Pb__Node *n);
 bool sched_is_eligible(const Pb__TaskSpec *spec, const Pb__Node *n);
 
 /**
- * Whether a task of the revision could move to the node: it has enough resources, and the revision
- * does not keep failing there. `sched` is a struct sched.
+ * Whether a task of the revision could move to the node: the node passes all filters, and the
+ * revision does not keep failing there. `sched` is a struct sched.
  */
-bool sched_accepts(void *sched, uint64_t service, uint64_t revision, uint64_t node, int64_t now_ms);
+bool sched_accepts(void *sched, uint64_t service_id, uint64_t revision_id, uint64_t node_id,
+		   int64_t now_ms);
 
 /**
  * Records that the task's node now has the data of its local volumes. Call this when the task
@@ -57,25 +60,26 @@ void sched_record_data_location(struct store_tx *tx, const Pb__Task *t);
 
 /**
  * Returns a warning for the operator if the service's constraints exclude the node with its data,
- * so that it will start with an empty volume elsewhere. Returns NULL if no data is left behind. The
- * caller frees the result.
+ * in which case the service will start with an empty volume elsewhere. Returns NULL if no data is
+ * left behind. The caller frees the result.
  */
-char *sched_data_left_behind(const struct sched *s, const struct store_tx *tx, uint64_t service);
+char *sched_data_left_behind(const struct sched *s, const struct store_tx *tx, uint64_t service_id);
 
 /** Whether tasks of this spec are bin-packed rather than spread. */
 bool sched_uses_binpack(const struct store *s, const Pb__TaskSpec *spec);
 
-/** Whether one node can take a task, and why. */
+/** Whether one node can run a task and, if not, why. */
 struct sched_answer {
 	const Pb__Node *node;
 	const char *reason;          /* the text of the filter that refused the node, or "fits" */
-	const char *detail;          /* this node's figures or names; may be "" */
+	const char *detail;          /* figures or names that explain the reason; may be "" */
 	const Pb__Resources *wanted; /* NULL unless resources are the reason */
 	uint64_t free_nano_cpus, free_memory;
 };
 
 /** Returns the ratio of free to requested CPU or memory, whichever is lower. */
-double sched_fit_score(const Pb__Resources *wanted, uint64_t free_nano_cpus, uint64_t free_memory);
+double sched_fit_score(const Pb__Resources *requested, uint64_t free_nano_cpus,
+		       uint64_t free_memory);
 /**
  * Calls `on_answer` for each node, with the reason why the task could or could not be placed there.
  */
@@ -85,4 +89,5 @@ void sched_explain(const struct sched *s, const Pb__Task *t,
 enum { SCHED_REASONS = 10 };
 /** The main reason why a pending task has no node, as a number below SCHED_REASONS. */
 size_t sched_reason_of(const Pb__Task *t);
+/** The reason's label in metrics, such as "resources". */
 const char *sched_reason_name(size_t reason);

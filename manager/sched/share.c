@@ -7,7 +7,7 @@
 #include "base/str.h"
 #include "proto/generic.h"
 
-static uint64_t fraction(uint64_t used, uint64_t total)
+static uint64_t share_of(uint64_t used, uint64_t total)
 {
 	/* A node's capacity may have dropped below what is already reserved. */
 	if (used >= total)
@@ -28,14 +28,14 @@ uint64_t sched_dominant_share(const struct node_info *n)
 
 	if (capacity == NULL)
 		return 0;
-	share = larger(fraction(n->cpus, capacity->nano_cpus),
-		       fraction(n->memory, capacity->memory));
+	share = larger(share_of(n->cpus, capacity->nano_cpus),
+		       share_of(n->memory, capacity->memory));
 	for (size_t i = 0; i < capacity->n_generic; i++) {
 		const char *kind = capacity->generic[i]->kind;
 		uint64_t used =
 			(uint64_t)(uintptr_t)omap_get(&n->generic, omap_id(sw_hash_str(kind)));
 
-		share = larger(share, fraction(used, generic_count(capacity->generic,
+		share = larger(share, share_of(used, generic_count(capacity->generic,
 								   capacity->n_generic, kind)));
 	}
 	return share;

@@ -7,6 +7,7 @@
 
 #include <inttypes.h>
 
+/* Sets KEY.old and KEY.new if the values differ. An empty value is omitted. */
 static void add_change(Pb__Event *e, const char *key, const char *old, const char *new)
 {
 	sw_autofree char *old_key = NULL, *new_key = NULL;
@@ -21,18 +22,18 @@ static void add_change(Pb__Event *e, const char *key, const char *old, const cha
 		msg_kv_set(&e->attributes, &e->n_attributes, new_key, new);
 }
 
-static void add_words(Pb__Event *e, const char *key, const char *const *words, size_t old,
-		      size_t new)
+static void add_enum_change(Pb__Event *e, const char *key, const char *const *words, size_t old,
+			    size_t new)
 {
 	add_change(e, key, word_of(words, old), word_of(words, new));
 }
 
-static void node_attributes(Pb__Event *e, const Pb__Node *before, const Pb__Node *after)
+static void add_node_attributes(Pb__Event *e, const Pb__Node *before, const Pb__Node *after)
 {
-	add_words(e, "state", words_node_state, before->state, after->state);
-	add_words(e, "availability", words_availability, before->spec->availability,
-		  after->spec->availability);
-	add_words(e, "role", words_role, before->spec->role, after->spec->role);
+	add_enum_change(e, "state", words_node_state, before->state, after->state);
+	add_enum_change(e, "availability", words_availability, before->spec->availability,
+			after->spec->availability);
+	add_enum_change(e, "role", words_role, before->spec->role, after->spec->role);
 }
 
 static const char *image_of(const Pb__Service *s)
@@ -42,27 +43,28 @@ static const char *image_of(const Pb__Service *s)
 	return t != NULL && t->container != NULL ? t->container->image : "";
 }
 
-static void service_attributes(Pb__Event *e, const Pb__Service *before, const Pb__Service *after)
+static void add_service_attributes(Pb__Event *e, const Pb__Service *before,
+				   const Pb__Service *after)
 {
 	sw_autofree char *old_replicas = sw_asprintf("%" PRIu64, before->spec->replicas),
 			 *new_replicas = sw_asprintf("%" PRIu64, after->spec->replicas);
 
 	add_change(e, "replicas", old_replicas, new_replicas);
 	add_change(e, "image", image_of(before), image_of(after));
-	add_words(e, "updatestate", words_update_state,
-		  before->update != NULL ? before->update->state : 0,
-		  after->update != NULL ? after->update->state : 0);
+	add_enum_change(e, "updatestate", words_update_state,
+			before->update != NULL ? before->update->state : 0,
+			after->update != NULL ? after->update->state : 0);
 	if (after->spec->task != NULL && after->spec->task->standalone != NULL)
 		msg_kv_set(&e->attributes, &e->n_attributes, "container",
 			   after->spec->task->standalone->name);
 }
 
-void event_attributes(Pb__Event *e, const struct store_head *old, const struct store_head *new)
+void event_add_attributes(Pb__Event *e, const struct store_head *old, const struct store_head *new)
 {
 	const struct store_head *before = old != NULL ? old : new, *after = new != NULL ? new : old;
 
 	if (before != NULL && before->base.descriptor == &pb__node__descriptor)
-		node_attributes(e, (const Pb__Node *)before, (const Pb__Node *)after);
+		add_node_attributes(e, (const Pb__Node *)before, (const Pb__Node *)after);
 	else if (before != NULL && before->base.descriptor == &pb__service__descriptor)
-		service_attributes(e, (const Pb__Service *)before, (const Pb__Service *)after);
+		add_service_attributes(e, (const Pb__Service *)before, (const Pb__Service *)after);
 }

@@ -10,4 +10,4 @@
  * Adds the attributes to `e`. `old` is NULL for a new object, `new` for a removed one, and both for
  * an event without an object.
  */
-void event_attributes(Pb__Event *e, const struct store_head *old, const struct store_head *new);
+void event_add_attributes(Pb__Event *e, const struct store_head *old, const struct store_head *new);

@@ -10,19 +10,24 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-enum { TRIM_SLACK = 200, MESSAGE_MAX = 300, RAND_BITS = 20 };
+enum {
+	TRIM_SLACK = 200, /* trimming begins at this many events beyond EVENTS_KEPT */
+	MESSAGE_MAX = 300,
+	RAND_BITS = 20, /* an event's ID is the time in ms, followed by this many random bits */
+};
 
+/* The event for one change, before it is added to the transaction. */
 struct draft {
 	const struct store_head *old, *new;
-	const char *action;  /* NULL if there is nothing to report */
-	const char *message; /* may point into the objects */
-	char text[160];      /* used as the message if `message` is NULL */
+	const char *action;    /* NULL if there is nothing to report */
+	const char *message;   /* may point into the objects */
+	char message_buf[160]; /* used as the message if `message` is NULL */
 };
 
 /* ---- events for a changed row ---- */
 
-static void node_events(const struct store_head *old, const struct store_head *new,
-			struct draft *draft)
+static void draft_node_event(const struct store_head *old, const struct store_head *new,
+			     struct draft *draft)
 {
 	static const char *const states[] = {"unknown", "ready", "down", "disconnected"};
 	static const char *const availabilities[] = {"active", "pause", "drain"};
@@ -41,19 +46,20 @@ static void node_events(const struct store_head *old, const struct store_head *n
 	}
 }
 
-static void stack_events(const struct store_head *old, const struct store_head *new,
-			 struct draft *draft)
+static void draft_stack_event(const struct store_head *old, const struct store_head *new,
+			      struct draft *draft)
 {
 	const Pb__Stack *before = (const Pb__Stack *)old, *after = (const Pb__Stack *)new;
 
 	if (before->generation == after->generation)
 		return;
 	draft->action = "update";
-	snprintf(draft->text, sizeof draft->text, "generation %" PRIu64, after->generation);
+	snprintf(draft->message_buf, sizeof draft->message_buf, "generation %" PRIu64,
+		 after->generation);
 }
 
-static void service_events(const struct store_head *old, const struct store_head *new,
-			   struct draft *draft)
+static void draft_service_event(const struct store_head *old, const struct store_head *new,
+				struct draft *draft)
 {
 	const Pb__Service *before = (const Pb__Service *)old, *after = (const Pb__Service *)new;
 	Pb__UpdateState previous =
@@ -65,21 +71,21 @@ static void service_events(const struct store_head *old, const struct store_head
 	if (!msg_equal(&before->spec->base, &after->spec->base)) {
 		draft->action = "update";
 		if (before->spec->replicas != after->spec->replicas)
-			snprintf(draft->text, sizeof draft->text,
+			snprintf(draft->message_buf, sizeof draft->message_buf,
 				 "replicas %" PRIu64 " -> %" PRIu64, before->spec->replicas,
 				 after->spec->replicas);
 	} else if (previous != current && current != PB__UPDATE_STATE__UPDATE_NONE) {
 		state_value = protobuf_c_enum_descriptor_get_value(&pb__update_state__descriptor,
 								   (int)current);
 		draft->action = "update";
-		snprintf(draft->text, sizeof draft->text, "%s%s%s",
+		snprintf(draft->message_buf, sizeof draft->message_buf, "%s%s%s",
 			 state_value != NULL ? state_value->name : "?",
 			 after->update->message[0] != 0 ? ": " : "", after->update->message);
 	}
 }
 
-static void task_events(const struct store_head *old, const struct store_head *new,
-			struct draft *draft)
+static void draft_task_event(const struct store_head *old, const struct store_head *new,
+			     struct draft *draft)
 {
 	const Pb__Task *before = (const Pb__Task *)old, *after = (const Pb__Task *)new;
 
@@ -91,42 +97,43 @@ static void task_events(const struct store_head *old, const struct store_head *n
 	draft->message = after->message;
 }
 
-static void cluster_events(const struct store_head *old, const struct store_head *new,
-			   struct draft *draft)
+static void draft_cluster_event(const struct store_head *old, const struct store_head *new,
+				struct draft *draft)
 {
 	const Pb__Cluster *before = (const Pb__Cluster *)old, *after = (const Pb__Cluster *)new;
 
 	if (before->level == after->level)
 		return;
 	draft->action = "level";
-	snprintf(draft->text, sizeof draft->text, "releases older than %s can no longer be used",
-		 level_text(after->level).s);
+	snprintf(draft->message_buf, sizeof draft->message_buf,
+		 "releases older than %s can no longer be used", level_text(after->level).s);
 }
 
-/* The kinds that have events. If `changed` is NULL, only creation and removal are reported. */
+/* The kinds that have events. If `draft_update` is NULL, only creation and removal are reported. */
 static const struct {
 	Pb__Kind kind;
 	bool has_lifecycle; /* has events for creation and removal, too */
-	void (*changed)(const struct store_head *old, const struct store_head *new,
-			struct draft *n);
-} tracked[] = {
-	{PB__KIND__KIND_NODE, true, node_events},
-	{PB__KIND__KIND_STACK, true, stack_events},
-	{PB__KIND__KIND_SERVICE, true, service_events},
-	{PB__KIND__KIND_TASK, false, task_events},
+	void (*draft_update)(const struct store_head *old, const struct store_head *new,
+			     struct draft *draft);
+} tracked_kinds[] = {
+	{PB__KIND__KIND_NODE, true, draft_node_event},
+	{PB__KIND__KIND_STACK, true, draft_stack_event},
+	{PB__KIND__KIND_SERVICE, true, draft_service_event},
+	{PB__KIND__KIND_TASK, false, draft_task_event},
 	{PB__KIND__KIND_NETWORK, true, NULL},
 	{PB__KIND__KIND_SECRET, true, NULL},
 	{PB__KIND__KIND_CONFIG, true, NULL},
 	{PB__KIND__KIND_VOLUME, true, NULL},
 	{PB__KIND__KIND_REGISTRY, true, NULL},
-	{PB__KIND__KIND_CLUSTER, false, cluster_events},
+	{PB__KIND__KIND_CLUSTER, false, draft_cluster_event},
 };
 
-/* ---- rows ---- */
+/* ---- adding and removing events ---- */
 
 /*
- * Returns the operator who removed a service or stack, or NULL for any other object. Their rows are
- * deleted, and the event is written, only some time after the operator's request.
+ * If the transaction deletes the service or stack `id`, returns the operator who requested its
+ * removal; otherwise returns NULL. The operator is stored in the object because the deletion and
+ * its event come some time after the request.
  */
 static const char *remover_of(const struct store_tx *tx, uint64_t id)
 {
@@ -140,32 +147,32 @@ static const char *remover_of(const struct store_tx *tx, uint64_t id)
 		       : NULL;
 }
 
-void events_add(struct store_tx *tx, struct sw_rand *rand, const struct event *from)
+void events_add(struct store_tx *tx, struct sw_rand *rand, const struct event *event)
 {
 	Pb__Event *e = sw_new(Pb__Event);
-	sw_autofree char *message = sw_strndup(from->message, MESSAGE_MAX);
+	sw_autofree char *message = sw_strndup(event->message, MESSAGE_MAX);
 
 	pb__event__init(e);
 	do
 		e->id = (uint64_t)store_tx_now(tx) << RAND_BITS |
 			sw_rand_below(rand, 1U << RAND_BITS);
 	while (store_tx_get(tx, PB__KIND__KIND_EVENT, e->id) != NULL);
-	e->object_id = from->object;
-	msg_set_str(&e->actor, remover_of(tx, from->object) ?: "");
-	msg_set_str(&e->kind, from->kind);
-	msg_set_str(&e->action, from->action);
-	msg_set_str(&e->name, from->name);
+	e->object_id = event->object;
+	msg_set_str(&e->actor, remover_of(tx, event->object) ?: "");
+	msg_set_str(&e->kind, event->kind);
+	msg_set_str(&e->action, event->action);
+	msg_set_str(&e->name, event->name);
 	msg_set_str(&e->message, message);
-	event_attributes(e, from->old, from->new);
+	event_add_attributes(e, event->old, event->new);
 	store_tx_create(tx, PB__KIND__KIND_EVENT, e);
 }
 
-static void add_event(struct store_tx *tx, struct sw_rand *rand, const char *kind, uint64_t object,
-		      const char *name, const struct draft *draft)
+static void add_draft(struct store_tx *tx, struct sw_rand *rand, const char *kind,
+		      uint64_t object_id, const char *name, const struct draft *draft)
 {
 	events_add(tx, rand,
-		   &(struct event){kind, draft->action, object, name,
-				   draft->message != NULL ? draft->message : draft->text,
+		   &(struct event){kind, draft->action, object_id, name,
+				   draft->message != NULL ? draft->message : draft->message_buf,
 				   .old = draft->old, .new = draft->new});
 }
 
@@ -181,29 +188,29 @@ static char *event_subject_name(const struct store_tx *tx, Pb__Kind kind,
 	return sw_asprintf("%s.%u", s != NULL ? s->spec->name : "?", t->slot);
 }
 
-static void draft_event(size_t row, const struct store_head *old, const struct store_head *new,
-			struct draft *draft)
+static void draft_event(size_t kind_index, const struct store_head *old,
+			const struct store_head *new, struct draft *draft)
 {
-	if (old == NULL && tracked[row].has_lifecycle)
+	if (old == NULL && tracked_kinds[kind_index].has_lifecycle)
 		draft->action = "create";
-	else if (new == NULL && tracked[row].has_lifecycle)
+	else if (new == NULL && tracked_kinds[kind_index].has_lifecycle)
 		draft->action = "remove";
-	else if (old != NULL && new != NULL && tracked[row].changed != NULL)
-		tracked[row].changed(old, new, draft);
+	else if (old != NULL && new != NULL && tracked_kinds[kind_index].draft_update != NULL)
+		tracked_kinds[kind_index].draft_update(old, new, draft);
 }
 
 void events_record_changes(struct store_tx *tx, struct sw_rand *rand)
 {
-	const struct store *st = store_tx_store(tx);
+	const struct store *store = store_tx_store(tx);
 	unsigned n_events = 0, omitted = 0;
 
-	for (size_t i = 0; i < SW_COUNT(tracked); i++) {
+	for (size_t i = 0; i < SW_COUNT(tracked_kinds); i++) {
 		const struct store_head *new;
 		struct store_iter it = {0};
 		uint64_t id;
 
-		while (store_tx_next(tx, tracked[i].kind, &it, &id, &new)) {
-			const struct store_head *old = store_get(st, tracked[i].kind, id);
+		while (store_tx_next(tx, tracked_kinds[i].kind, &it, &id, &new)) {
+			const struct store_head *old = store_get(store, tracked_kinds[i].kind, id);
 			struct draft draft = {.old = old, .new = new};
 			sw_autofree char *name = NULL;
 
@@ -214,15 +221,18 @@ void events_record_changes(struct store_tx *tx, struct sw_rand *rand)
 				omitted++;
 				continue;
 			}
-			name = event_subject_name(tx, tracked[i].kind, new != NULL ? new : old);
-			add_event(tx, rand, store_kinds[tracked[i].kind].name, id, name, &draft);
+			name = event_subject_name(tx, tracked_kinds[i].kind,
+						  new != NULL ? new : old);
+			add_draft(tx, rand, store_kinds[tracked_kinds[i].kind].name, id, name,
+				  &draft);
 		}
 	}
 	if (omitted > 0) {
 		struct draft draft = {.action = "more"};
 
-		snprintf(draft.text, sizeof draft.text, "and %u more at the same time", omitted);
-		add_event(tx, rand, "event", 0, "", &draft);
+		snprintf(draft.message_buf, sizeof draft.message_buf,
+			 "and %u more at the same time", omitted);
+		add_draft(tx, rand, "event", 0, "", &draft);
 	}
 }
 
@@ -249,15 +259,15 @@ void events_set_actor(struct store_tx *tx, const char *actor)
 
 void events_trim(struct store_tx *tx)
 {
-	const struct store *st = store_tx_store(tx);
-	size_t n = store_count(st, PB__KIND__KIND_EVENT);
+	const struct store *store = store_tx_store(tx);
+	size_t n = store_count(store, PB__KIND__KIND_EVENT);
 	struct store_iter it = {0};
 	const struct store_head *head;
 
 	if (n <= EVENTS_KEPT + TRIM_SLACK)
 		return;
 	for (size_t i = 0; i < 2 * TRIM_SLACK && n - i > EVENTS_KEPT &&
-			   (head = store_next(st, PB__KIND__KIND_EVENT, &it)) != NULL;
+			   (head = store_next(store, PB__KIND__KIND_EVENT, &it)) != NULL;
 	     i++)
 		store_tx_remove(tx, PB__KIND__KIND_EVENT, head->id);
 }

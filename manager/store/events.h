@@ -17,12 +17,13 @@ struct event {
 	/** The object before and after the change, for the attributes; either may be NULL. */
 	const struct store_head *old, *new;
 };
-/** Adds an event that does not follow from a changed row. */
-void events_add(struct store_tx *tx, struct sw_rand *rand, const struct event *from);
+/** Adds one event. Call this for events that events_record_changes cannot derive from a change. */
+void events_add(struct store_tx *tx, struct sw_rand *rand, const struct event *event);
 /**
- * Adds a row for each change in the transaction that is of interest to operators: objects created
- * and removed, services updated, nodes that go up or down, tasks that failed. If there are more
- * than EVENTS_PER_TX, a final row records how many were omitted. IDs grow with time.
+ * Adds an event for each change in the transaction that is of interest to operators: objects
+ * created and removed, services updated, nodes that go up or down, tasks that failed. If there are
+ * more than EVENTS_PER_TX, a final event records how many were omitted. Event IDs increase with
+ * time.
  */
 void events_record_changes(struct store_tx *tx, struct sw_rand *rand);
 /**
@@ -36,7 +37,7 @@ void events_set_actor(struct store_tx *tx, const char *actor);
  */
 void events_trim(struct store_tx *tx);
 /**
- * Checks that there are events of this name: a kind ("node"), or a kind and an action
+ * Checks that `name` is a valid event name: a kind ("node"), or a kind and an action
  * ("node.down").
  */
 int events_check_name(const char *name, struct sw_error *err) SW_MUST_CHECK;

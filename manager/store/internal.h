@@ -3,6 +3,7 @@
 
 #include "manager/store/store.h"
 
+/* The objects of one kind. Each map's values are struct store_obj; the comments give the keys. */
 struct table {
 	struct omap by_id;     /* (id, 0) */
 	struct omap by_name;   /* (hash of name, id) */
@@ -14,12 +15,12 @@ enum { RECENT_DIGESTS = 256 };
 struct store {
 	struct table tables[STORE_KIND_NR];
 	struct store_watcher *watchers;
-	uint64_t index, digest;
+	uint64_t index, digest; /* see store_index and store_digest */
 	/* the most recent digests, stored at position index % RECENT_DIGESTS */
 	struct {
 		uint64_t index, digest;
 	} recent[RECENT_DIGESTS];
-	uint32_t supported_level; /* the highest cluster level (proto/level.h) it can apply */
+	uint32_t supported_level; /* the highest level (proto/level.h) that it can apply */
 };
 
 struct store_obj *store_obj_new(Pb__Kind kind, struct store_head *takes_head);
@@ -32,8 +33,8 @@ void store_notify_reset(struct store *s);
 /** Remembers the digest at the current index. */
 void store_record_digest(struct store *s);
 /**
- * Returns SW_EUNSUPP if `subject`, which was written at that level, needs a later release than this
- * one.
+ * Returns SW_EUNSUPP if data written at `level` needs a later release than this one. `subject`
+ * names the data in the error message.
  */
 int store_check_level(const struct store *s, uint32_t level, const char *subject,
 		      struct sw_error *err) SW_MUST_CHECK;

@@ -39,6 +39,7 @@ static const char *cluster_name(const struct store_head *head)
 	return ((const Pb__Cluster *)head)->name;
 }
 
+/* Defines a function, such as service_name, that returns the name in an object's spec. */
 #define SPEC_NAME(kind, type)                                          \
 	static const char *kind##_name(const struct store_head *head)  \
 	{                                                              \
@@ -53,27 +54,27 @@ SPEC_NAME(config, Pb__Config)
 SPEC_NAME(volume, Pb__Volume)
 SPEC_NAME(registry, Pb__Registry)
 
-static uint64_t task_service(const struct store_head *head)
+static uint64_t task_service_id(const struct store_head *head)
 {
 	return ((const Pb__Task *)head)->service_id;
 }
 
-static uint64_t task_node(const struct store_head *head)
+static uint64_t task_node_id(const struct store_head *head)
 {
 	return ((const Pb__Task *)head)->node_id;
 }
 
-static uint64_t revision_service(const struct store_head *head)
+static uint64_t revision_service_id(const struct store_head *head)
 {
 	return ((const Pb__Revision *)head)->service_id;
 }
 
-static uint64_t generation_stack(const struct store_head *head)
+static uint64_t generation_stack_id(const struct store_head *head)
 {
 	return ((const Pb__StackGeneration *)head)->stack_id;
 }
 
-static uint64_t service_stack(const struct store_head *head)
+static uint64_t service_stack_id(const struct store_head *head)
 {
 	return ((const Pb__Service *)head)->stack_id;
 }
@@ -94,15 +95,15 @@ const struct store_kind store_kinds[STORE_KIND_NR] = {
 	[PB__KIND__KIND_SERVICE] = {"service",
 				    &pb__service__descriptor,
 				    service_name,
-				    {{service_stack}}},
+				    {{service_stack_id}}},
 	[PB__KIND__KIND_REVISION] = {"revision",
 				     &pb__revision__descriptor,
 				     NULL,
-				     {{revision_service}}},
+				     {{revision_service_id}}},
 	[PB__KIND__KIND_TASK] = {"task",
 				 &pb__task__descriptor,
 				 NULL,
-				 {{task_service}, {task_node}}},
+				 {{task_service_id}, {task_node_id}}},
 	[PB__KIND__KIND_NETWORK] = {"network", &pb__network__descriptor, network_name},
 	[PB__KIND__KIND_SECRET] = {"secret", &pb__secret__descriptor, secret_name},
 	[PB__KIND__KIND_CONFIG] = {"config", &pb__config__descriptor, config_name},
@@ -114,7 +115,7 @@ const struct store_kind store_kinds[STORE_KIND_NR] = {
 	[PB__KIND__KIND_STACK_GENERATION] = {"stack generation",
 					     &pb__stack_generation__descriptor,
 					     NULL,
-					     {{generation_stack}}},
+					     {{generation_stack_id}}},
 	[PB__KIND__KIND_IMAGE] = {"image", &pb__image__descriptor, NULL},
 	[PB__KIND__KIND_REGISTRY] = {"registry", &pb__registry__descriptor, registry_name},
 	[PB__KIND__KIND_VOLUME_COPY] = {"volume copy",
@@ -151,7 +152,7 @@ uint64_t store_stack_of(Pb__Kind kind, const struct store_head *head)
 	}
 }
 
-/* Content that was replaced is renamed to NAME~ID (control/files.c). */
+/* A secret or config that has been replaced is renamed to NAME~ID (control/files.c). */
 bool store_is_retired(Pb__Kind kind, const struct store_head *head)
 {
 	return kind == PB__KIND__KIND_NETWORK ? ((const Pb__Network *)head)->retired

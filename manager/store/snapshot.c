@@ -15,11 +15,11 @@
 
 struct store_snapshot {
 	struct store_obj **objects; /* the snapshot holds a reference to each */
-	size_t n, next;
+	size_t n_objects, n_packed;
 	Pb__SnapshotHeader header;
-	uint8_t *pending; /* a frame that did not fit completely into the caller's buffer */
-	size_t pending_len, pending_offset;
-	bool header_done;
+	uint8_t *frame_buf; /* the frame that is being copied to the caller's buffer */
+	size_t frame_len, frame_offset;
+	bool header_packed;
 };
 
 struct store_snapshot *store_snapshot_begin(struct store *s)
@@ -35,7 +35,7 @@ struct store_snapshot *store_snapshot_begin(struct store *s)
 
 		for (struct store_obj *o; (o = omap_next(&it)) != NULL;) {
 			o->refs++;
-			snap->objects[snap->n++] = o;
+			snap->objects[snap->n_objects++] = o;
 		}
 	}
 	pb__snapshot_header__init(&snap->header);
@@ -51,27 +51,27 @@ static void pack_frame(struct store_snapshot *snap, const ProtobufCMessage *m)
 	size_t n = protobuf_c_message_get_packed_size(m);
 	uint32_t len = htole32((uint32_t)n);
 
-	free(snap->pending);
-	snap->pending = sw_alloc(n + 4);
-	memcpy(snap->pending, &len, 4);
-	protobuf_c_message_pack(m, snap->pending + 4);
-	snap->pending_len = n + 4;
-	snap->pending_offset = 0;
+	free(snap->frame_buf);
+	snap->frame_buf = sw_alloc(n + 4);
+	memcpy(snap->frame_buf, &len, 4);
+	protobuf_c_message_pack(m, snap->frame_buf + 4);
+	snap->frame_len = n + 4;
+	snap->frame_offset = 0;
 }
 
-static bool next_frame(struct store_snapshot *snap)
+static bool pack_next_frame(struct store_snapshot *snap)
 {
 	Pb__Row row = PB__ROW__INIT;
 	const struct store_obj *o;
 
-	if (!snap->header_done) {
-		snap->header_done = true;
+	if (!snap->header_packed) {
+		snap->header_packed = true;
 		pack_frame(snap, &snap->header.base);
 		return true;
 	}
-	if (snap->next == snap->n)
+	if (snap->n_packed == snap->n_objects)
 		return false;
-	o = snap->objects[snap->next++];
+	o = snap->objects[snap->n_packed++];
 	row.kind = o->kind;
 	row.id = o->head->id;
 	row.expect = o->head->version;
@@ -86,16 +86,16 @@ size_t store_snapshot_next(struct store_snapshot *snap, uint8_t *buf, size_t cap
 	size_t n = 0;
 
 	while (n < cap) {
-		size_t left = snap->pending_len - snap->pending_offset;
-		size_t chunk = left < cap - n ? left : cap - n;
+		size_t remaining = snap->frame_len - snap->frame_offset;
+		size_t chunk = remaining < cap - n ? remaining : cap - n;
 
-		if (left == 0) {
-			if (!next_frame(snap))
+		if (remaining == 0) {
+			if (!pack_next_frame(snap))
 				break;
 			continue;
 		}
-		memcpy(buf + n, snap->pending + snap->pending_offset, chunk);
-		snap->pending_offset += chunk;
+		memcpy(buf + n, snap->frame_buf + snap->frame_offset, chunk);
+		snap->frame_offset += chunk;
 		n += chunk;
 	}
 	return n;
@@ -103,10 +103,10 @@ size_t store_snapshot_next(struct store_snapshot *snap, uint8_t *buf, size_t cap
 
 void store_snapshot_end(struct store_snapshot *snap)
 {
-	for (size_t i = 0; i < snap->n; i++)
+	for (size_t i = 0; i < snap->n_objects; i++)
 		store_obj_unref(snap->objects[i]);
 	free(snap->objects);
-	free(snap->pending);
+	free(snap->frame_buf);
 	free(snap);
 }
 

@@ -1,8 +1,7 @@
 /*
  * The store's tables and indexes, and the code that applies commands and notifies watchers. A table
- * is an ordered map from (id) to a reference-counted object; names are a map from (hash of the
- * name, id); further indexes map (key, id). All iterations are in key order, and therefore the same
- * on every manager.
+ * consists of ordered maps that find reference-counted objects by ID, by name and by secondary
+ * keys. All iterations are in key order, and therefore the same on every manager.
  */
 #include "manager/store/store.h"
 
@@ -92,9 +91,9 @@ void store_unwatch(struct store *s, struct store_watcher *w)
 }
 
 /*
- * A digest that does not depend on the order: the sum over all rows of a hash of (kind, id,
- * version). It covers the contents too, since a version is the index of the one entry that
- * wrote the row.
+ * The store's digest is the sum of this hash of (kind, id, version) over all rows, so it does not
+ * depend on their order. It covers the contents too, since a version is the index of the one entry
+ * that wrote the row.
  */
 static uint64_t row_digest(const struct store_obj *o)
 {
@@ -108,8 +107,11 @@ static struct omap_key name_key(const struct store_obj *o)
 	return omap_pair(sw_hash_str(store_kinds[o->kind].name_of(o->head)), o->head->id);
 }
 
-/* Adds the object to every index except by_id or, if `add` is false, removes it from them. */
-static void index_obj(struct store *s, struct store_obj *o, bool add)
+/*
+ * Adds the object to every index except by_id and to the digest or, if `add` is false, removes it
+ * from them.
+ */
+static void update_indexes(struct store *s, struct store_obj *o, bool add)
 {
 	const struct store_kind *k = &store_kinds[o->kind];
 	struct table *t = &s->tables[o->kind];
@@ -137,18 +139,18 @@ void store_put(struct store *s, struct store_obj *takes_obj)
 	struct store_obj *old = omap_set(&t->by_id, omap_id(takes_obj->head->id), takes_obj);
 
 	if (old != NULL) {
-		index_obj(s, old, false);
+		update_indexes(s, old, false);
 		store_obj_unref(old);
 	}
-	index_obj(s, takes_obj, true);
+	update_indexes(s, takes_obj, true);
 }
 
-static void drop_object(struct store *s, Pb__Kind kind, uint64_t id)
+static void remove_obj(struct store *s, Pb__Kind kind, uint64_t id)
 {
 	struct store_obj *old = omap_remove(&s->tables[kind].by_id, omap_id(id));
 
 	if (old != NULL) {
-		index_obj(s, old, false);
+		update_indexes(s, old, false);
 		store_obj_unref(old);
 	}
 }
@@ -160,10 +162,10 @@ static struct store_obj *get_obj(const struct store *s, Pb__Kind kind, uint64_t 
 
 /* ---- apply ---- */
 
-/* A decoded command. */
+/* A decoded command: the old and the new object for each of its rows. */
 struct plan {
 	struct store_obj **new; /* NULL for a row that is removed */
-	struct store_obj **old; /* the plan holds a reference to each */
+	struct store_obj **old; /* NULL for a row that is created; the others are referenced */
 	size_t n;
 };
 
@@ -186,7 +188,8 @@ int store_check_level(const struct store *s, uint32_t level, const char *subject
 		       level_text(level).s);
 }
 
-static int check_entry(const struct store *s, uint32_t level, uint64_t index, struct sw_error *err)
+static int check_entry_level(const struct store *s, uint32_t level, uint64_t index,
+			     struct sw_error *err)
 {
 	char subject[40];
 
@@ -201,7 +204,7 @@ static int decode_row(const struct store *s, const Pb__Row *r, uint64_t index,
 {
 	struct store_head *head;
 
-	/* check_entry catches this first, unless level.c lacks a row for the kind. */
+	/* check_entry_level catches this first, unless the kind is missing from level.c. */
 	if (r->kind >= STORE_KIND_NR)
 		return sw_fail(err, SW_EUNSUPP,
 			       "entry %" PRIu64 " has an object of kind %d, which only a later "
@@ -219,13 +222,13 @@ static int decode_row(const struct store *s, const Pb__Row *r, uint64_t index,
 	head->version = index;
 	*ret = store_obj_new(r->kind, head);
 	return r->kind == PB__KIND__KIND_CLUSTER
-		       ? check_entry(s, ((const Pb__Cluster *)head)->level, index, err)
+		       ? check_entry_level(s, ((const Pb__Cluster *)head)->level, index, err)
 		       : 0;
 }
 
-/* Whether the command removes the object that has this name, or renames it. */
-static bool is_freed_by(const Pb__Command *c, const struct plan *p, Pb__Kind kind, uint64_t id,
-			const char *name)
+/* Whether the command removes or renames the object `id`, which currently has this name. */
+static bool frees_name(const Pb__Command *c, const struct plan *p, Pb__Kind kind, uint64_t id,
+		       const char *name)
 {
 	for (size_t i = 0; i < c->n_rows; i++)
 		if (c->rows[i]->kind == kind && c->rows[i]->id == id)
@@ -234,14 +237,13 @@ static bool is_freed_by(const Pb__Command *c, const struct plan *p, Pb__Kind kin
 	return false;
 }
 
-static int check_name(const struct store *s, const Pb__Command *c, const struct plan *p,
-		      const struct store_obj *o, struct sw_error *err)
+static int check_name_is_free(const struct store *s, const Pb__Command *c, const struct plan *p,
+			      const struct store_obj *o, struct sw_error *err)
 {
 	const char *name = store_kinds[o->kind].name_of(o->head);
 	const struct store_head *other = store_find_name(s, o->kind, name);
 
-	if (other == NULL || other->id == o->head->id ||
-	    is_freed_by(c, p, o->kind, other->id, name))
+	if (other == NULL || other->id == o->head->id || frees_name(c, p, o->kind, other->id, name))
 		return 0;
 	return sw_fail(err, SW_EEXIST, "%s %s already exists", store_kinds[o->kind].name, name);
 }
@@ -261,7 +263,7 @@ static int check_row(const struct store *s, const Pb__Command *c, const struct p
 			       " was read, but it is now %" PRIu64,
 			       kind, sw_id(r->id).s, r->expect, old->head->version);
 	if (new != NULL && store_kinds[r->kind].name_of != NULL)
-		return check_name(s, c, p, new, err);
+		return check_name_is_free(s, c, p, new, err);
 	return 0;
 }
 
@@ -317,13 +319,13 @@ int store_apply(struct store *s, uint64_t index, const void *p, size_t n, struct
 	s->index = index;
 	if (c == NULL)
 		return sw_fail(err, SW_ECORRUPT, "entry %" PRIu64 " is not a command", index);
-	rc = check_entry(s, c->level, index, err);
+	rc = check_entry_level(s, c->level, index, err);
 	if (rc == 0)
 		rc = make_plan(s, index, c, &plan, err);
 	if (rc == 0) {
 		for (size_t i = 0; i < plan.n; i++) {
 			if (plan.new[i] == NULL) {
-				drop_object(s, c->rows[i]->kind, c->rows[i]->id);
+				remove_obj(s, c->rows[i]->kind, c->rows[i]->id);
 				continue;
 			}
 			plan.new[i]->refs++;
@@ -397,8 +399,8 @@ const struct store_head *store_find_name(const struct store *s, Pb__Kind kind, c
 	return NULL;
 }
 
-static int find_node_name(const struct store *s, const char *ref, const struct store_head **ret,
-			  struct sw_error *err)
+static int find_node_by_name(const struct store *s, const char *ref, const struct store_head **ret,
+			     struct sw_error *err)
 {
 	const struct store_head *found = NULL;
 	struct store_iter it = {0};
@@ -424,28 +426,28 @@ int store_find_ref(const struct store *s, Pb__Kind kind, const char *ref,
 	const struct store_head *found = NULL;
 	const struct store_obj *first, *second;
 	struct omap_iter it;
-	uint64_t lo, hi;
+	uint64_t min_id, max_id;
 	int rc;
 
-	if (sw_id_parse(ref, &lo) && (found = store_get(s, kind, lo)) != NULL)
+	if (sw_id_parse(ref, &min_id) && (found = store_get(s, kind, min_id)) != NULL)
 		goto out;
 	if (store_kinds[kind].name_of != NULL && (found = store_find_name(s, kind, ref)) != NULL)
 		goto out;
 	if (kind == PB__KIND__KIND_NODE) {
-		rc = find_node_name(s, ref, &found, err);
+		rc = find_node_by_name(s, ref, &found, err);
 		if (rc != 0)
 			return rc;
 		if (found != NULL)
 			goto out;
 	}
-	if (!sw_id_parse_prefix(ref, &lo, &hi))
+	if (!sw_id_parse_prefix(ref, &min_id, &max_id))
 		return sw_fail(err, SW_ENOTFOUND, "no such %s: %s", kind_name, ref);
-	it = omap_seek(&s->tables[kind].by_id, omap_id(lo));
+	it = omap_seek(&s->tables[kind].by_id, omap_id(min_id));
 	first = omap_next(&it);
 	second = omap_next(&it);
-	if (first == NULL || first->head->id > hi)
+	if (first == NULL || first->head->id > max_id)
 		return sw_fail(err, SW_ENOTFOUND, "no such %s: %s", kind_name, ref);
-	if (second != NULL && second->head->id <= hi)
+	if (second != NULL && second->head->id <= max_id)
 		return sw_fail(err, SW_EINVAL, "%s %s is ambiguous: %s and %s start with it",
 			       kind_name, ref, sw_id(first->head->id).s, sw_id(second->head->id).s);
 	found = first->head;
@@ -472,6 +474,7 @@ const struct store_head *store_after(const struct store *s, Pb__Kind kind, uint6
 	return o != NULL ? o->head : NULL;
 }
 
+/* Iterates over the objects that have `key` in secondary index number `index` (see kinds.c). */
 static const struct store_head *next_by_key(const struct store *s, Pb__Kind kind, int index,
 					    uint64_t key, struct store_iter *it)
 {
@@ -495,33 +498,34 @@ const Pb__VolumeCopy *store_next_volume_copy(const struct store *s, const char *
 	return c;
 }
 
-const Pb__Task *store_next_of_service(const struct store *s, uint64_t service,
+const Pb__Task *store_next_of_service(const struct store *s, uint64_t service_id,
 				      struct store_iter *it)
 {
-	return (const Pb__Task *)next_by_key(s, PB__KIND__KIND_TASK, 0, service, it);
+	return (const Pb__Task *)next_by_key(s, PB__KIND__KIND_TASK, 0, service_id, it);
 }
 
-const Pb__Task *store_next_of_node(const struct store *s, uint64_t node, struct store_iter *it)
+const Pb__Task *store_next_of_node(const struct store *s, uint64_t node_id, struct store_iter *it)
 {
-	return (const Pb__Task *)next_by_key(s, PB__KIND__KIND_TASK, 1, node, it);
+	return (const Pb__Task *)next_by_key(s, PB__KIND__KIND_TASK, 1, node_id, it);
 }
 
-const Pb__Revision *store_next_revision(const struct store *s, uint64_t service,
+const Pb__Revision *store_next_revision(const struct store *s, uint64_t service_id,
 					struct store_iter *it)
 {
-	return (const Pb__Revision *)next_by_key(s, PB__KIND__KIND_REVISION, 0, service, it);
+	return (const Pb__Revision *)next_by_key(s, PB__KIND__KIND_REVISION, 0, service_id, it);
 }
 
-const Pb__Service *store_next_in_stack(const struct store *s, uint64_t stack, struct store_iter *it)
+const Pb__Service *store_next_in_stack(const struct store *s, uint64_t stack_id,
+				       struct store_iter *it)
 {
-	return (const Pb__Service *)next_by_key(s, PB__KIND__KIND_SERVICE, 0, stack, it);
+	return (const Pb__Service *)next_by_key(s, PB__KIND__KIND_SERVICE, 0, stack_id, it);
 }
 
-const Pb__StackGeneration *store_next_generation(const struct store *s, uint64_t stack,
+const Pb__StackGeneration *store_next_generation(const struct store *s, uint64_t stack_id,
 						 struct store_iter *it)
 {
 	return (const Pb__StackGeneration *)next_by_key(s, PB__KIND__KIND_STACK_GENERATION, 0,
-							stack, it);
+							stack_id, it);
 }
 
 const Pb__Cluster *store_cluster(const struct store *s)

@@ -2,10 +2,11 @@
  * The cluster's state in memory: a table of immutable objects per kind, with indexes.
  *
  * Objects are the messages of proto/types.proto. A committed object never changes: a transaction
- * (manager/store/tx.h) contains new objects and becomes a command, which replaces the old ones when
- * it is applied. The store uses no clock, randomness or I/O, and iterates in the order of IDs.
+ * (manager/store/tx.h) holds new versions of objects and is packed into a command, with one row per
+ * object. Applying the command replaces the old versions. The store uses no clock, randomness or
+ * I/O, and iterates in the order of IDs.
  *
- * A `const Pb__X *` from here is valid until the next apply.
+ * A pointer to an object in the store is valid until the next store_apply.
  */
 #pragma once
 
@@ -18,7 +19,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* KIND, name, message type. There is one Cluster; other objects are found by their IDs. */
+/* X(KIND, name, message type). There is one Cluster; other objects are found by their IDs. */
 #define STORE_KINDS(X) X(CLUSTER, cluster, Pb__Cluster) STORE_KINDS_BY_ID(X)
 #define STORE_KINDS_BY_ID(X)                                       \
 	X(NODE, node, Pb__Node)                                    \
@@ -70,21 +71,21 @@ struct store_change {
 	const struct store_head *old, *new;
 };
 
-/** Called for every change after the whole command has been applied, in the order of its rows. */
+/** A watcher is notified of each row of a command, in order, after the whole command is applied. */
 struct store_watcher {
 	void (*on_change)(void *arg, const struct store_change *c, uint64_t index);
 	/** Called when a snapshot has replaced the whole state, so the watcher must start over. */
 	void (*on_reset)(void *arg);
 	void *arg;
-	struct store_watcher *next; /* for the store only */
+	struct store_watcher *next; /* private to the store */
 };
 
 /* ---- lifecycle ---- */
 struct store *store_new(void);
 void store_free(struct store *s);
 /**
- * Makes the store support levels up to the given one instead of level_highest. For tests with
- * managers of different releases.
+ * Makes `level`, instead of level_highest, the highest level that the store supports. For tests
+ * with managers of different releases.
  */
 void store_set_supported_level(struct store *s, uint32_t level);
 
@@ -97,10 +98,11 @@ void store_watch(struct store *s, struct store_watcher *w);
 void store_unwatch(struct store *s, struct store_watcher *w);
 
 /**
- * Applies a packed Pb__Command of Raft entry `index`: all rows or none. Returns SW_ECONFLICT if a
- * row is not at the version that the command expects, or SW_EEXIST if a name is taken. The outcome
- * is the same on every manager. The exception is SW_EUNSUPP: only a later release can apply this
- * entry, and this manager must stop, or its state would differ from the others'.
+ * Applies the packed Pb__Command in Raft entry `index`, either completely or not at all. Returns
+ * SW_ECONFLICT if a row is not at the version that the command expects, or SW_EEXIST if a name is
+ * taken. The outcome is the same on every manager. The exception is SW_EUNSUPP: only a later
+ * release can apply this entry, and this manager must stop, or its state would differ from the
+ * others'.
  */
 int store_apply(struct store *s, uint64_t index, const void *p, size_t n, struct sw_error *err);
 
@@ -122,11 +124,11 @@ void store_snapshot_end(struct store_snapshot *snap);
 
 /* ---- queries ---- */
 uint64_t store_index(const struct store *s); /* index of the last applied command */
-/** Equal contents have equal digests, however they were reached. */
+/** A hash of the state. Equal states have equal digests, regardless of their history. */
 uint64_t store_digest(const struct store *s);
 /**
- * Whether another store, which has this digest at that index, differs from ours. Returns false if
- * our digest at that index is no longer known.
+ * Whether `digest`, which another store had at `index`, differs from this store's digest at the
+ * same index. Returns false if this store's digest at that index is not known.
  */
 bool store_differs(const struct store *s, uint64_t index, uint64_t digest);
 size_t store_count(const struct store *s, Pb__Kind kind);
@@ -141,41 +143,43 @@ int store_find_ref(const struct store *s, Pb__Kind kind, const char *ref,
 		   const struct store_head **ret, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Iterates over a kind. The iterator starts zeroed, and yields NULL at the end. Nothing may be
- * applied meanwhile.
+ * The cursor of the store_next functions, which return NULL at the end. Zero it before the first
+ * call. No command may be applied during the iteration.
  */
 struct store_iter {
 	struct omap_iter it;
 	int phase;
 };
+/** Iterates over the objects of one kind. */
 const struct store_head *store_next(const struct store *s, Pb__Kind kind, struct store_iter *it);
 /**
- * Returns the object with the lowest ID above `id`. Use it to iterate while changes may be applied.
+ * Returns the object with the lowest ID above `id`. Use it if commands may be applied during the
+ * iteration.
  */
 const struct store_head *store_after(const struct store *s, Pb__Kind kind, uint64_t id);
 /** Iterates over the nodes' copies of the local volume of that name. */
 const Pb__VolumeCopy *store_next_volume_copy(const struct store *s, const char *name,
 					     struct store_iter *it);
 /**
- * Iterate over the tasks of a service, and of a node (node 0 has the tasks that are not placed), in
- * order of IDs.
+ * These iterate over the tasks of a service or a node, in ID order. Node 0 has the unplaced tasks.
  */
-const Pb__Task *store_next_of_service(const struct store *s, uint64_t service,
+const Pb__Task *store_next_of_service(const struct store *s, uint64_t service_id,
 				      struct store_iter *it);
-const Pb__Task *store_next_of_node(const struct store *s, uint64_t node, struct store_iter *it);
-/** Iterate over the revisions of a service, and the services of a stack. */
-const Pb__Revision *store_next_revision(const struct store *s, uint64_t service,
+const Pb__Task *store_next_of_node(const struct store *s, uint64_t node_id, struct store_iter *it);
+/** These iterate over the revisions of a service and the services of a stack. */
+const Pb__Revision *store_next_revision(const struct store *s, uint64_t service_id,
 					struct store_iter *it);
-const Pb__Service *store_next_in_stack(const struct store *s, uint64_t stack,
+const Pb__Service *store_next_in_stack(const struct store *s, uint64_t stack_id,
 				       struct store_iter *it);
 
-/** Iterates over the kept generations of a stack, in order of IDs (not of generations). */
-const Pb__StackGeneration *store_next_generation(const struct store *s, uint64_t stack,
+/** Iterates over a stack's retained generations, in ID order rather than by number. */
+const Pb__StackGeneration *store_next_generation(const struct store *s, uint64_t stack_id,
 						 struct store_iter *it);
 
 /** The one Cluster object, or NULL until the cluster has been created. */
 const Pb__Cluster *store_cluster(const struct store *s);
 
+/* Typed lookups by ID: store_node, store_service and so on. */
 #define X(KIND, name, type)                                                        \
 	static inline const type *store_##name(const struct store *s, uint64_t id) \
 	{                                                                          \
@@ -184,7 +188,7 @@ const Pb__Cluster *store_cluster(const struct store *s);
 STORE_KINDS_BY_ID(X)
 #undef X
 
-/* ---- kinds: one row each (kinds.c) ---- */
+/* ---- the table of object kinds (kinds.c) ---- */
 struct store_kind {
 	const char *name; /* such as "service" */
 	const ProtobufCMessageDescriptor *descriptor;

@@ -8,8 +8,8 @@
 #include <string.h>
 
 struct edit {
-	uint64_t expect;         /* the version that was read, or 0 for a new object */
-	struct store_head *head; /* NULL if the object is removed */
+	uint64_t expected_version; /* the version that was read, or 0 for a new object */
+	struct store_head *head;   /* NULL if the object is removed */
 };
 
 struct store_tx {
@@ -77,7 +77,7 @@ void *store_tx_edit(struct store_tx *tx, Pb__Kind kind, uint64_t id)
 	old = store_get(tx->store, kind, id);
 	SW_ASSERT(old != NULL);
 	e = sw_new(struct edit);
-	e->expect = old->version;
+	e->expected_version = old->version;
 	/* Keep unknown fields: a leader of a newer release wrote them, and may read them again. */
 	e->head = msg_clone_with_unknown(&old->base);
 	e->head->updated_ms = tx->now_ms;
@@ -103,7 +103,7 @@ void store_tx_remove(struct store_tx *tx, Pb__Kind kind, uint64_t id)
 	if (old == NULL)
 		return;
 	e = sw_new(struct edit);
-	e->expect = old->version;
+	e->expected_version = old->version;
 	omap_set(&tx->edits, edit_key(kind, id), e);
 }
 
@@ -139,9 +139,10 @@ bool store_tx_next(const struct store_tx *tx, Pb__Kind kind, struct store_iter *
 {
 	const struct edit *e;
 
+	/* Seek again on every call, because the caller may have added edits in between. */
 	if (it->phase++ == 0)
 		it->it = omap_seek(&tx->edits, edit_key(kind, 0));
-	else if (it->it.key.a == kind && it->it.key.b < UINT64_MAX) /* rows may have been added */
+	else if (it->it.key.a == kind && it->it.key.b < UINT64_MAX)
 		it->it = omap_seek(&tx->edits, edit_key(kind, it->it.key.b + 1));
 	else
 		return false;
@@ -179,7 +180,7 @@ int store_tx_check(const struct store_tx *tx, struct sw_error *err)
 
 size_t store_tx_pack(const struct store_tx *tx, uint8_t **ret)
 {
-	size_t n_rows = omap_count(&tx->edits), i = 0, n;
+	size_t n_rows = omap_count(&tx->edits), i = 0, len;
 	Pb__Command c = PB__COMMAND__INIT;
 	Pb__Row *rows = sw_new_n(Pb__Row, n_rows);
 	struct omap_iter it = omap_begin(&tx->edits);
@@ -192,15 +193,15 @@ size_t store_tx_pack(const struct store_tx *tx, uint8_t **ret)
 		pb__row__init(&rows[i]);
 		rows[i].kind = (Pb__Kind)it.key.a;
 		rows[i].id = it.key.b;
-		rows[i].expect = e->expect;
+		rows[i].expect = e->expected_version;
 		if (e->head != NULL)
 			rows[i].object.len = msg_pack(&e->head->base, &rows[i].object.data);
 		c.rows[i] = &rows[i];
 	}
-	n = msg_pack(&c.base, ret);
+	len = msg_pack(&c.base, ret);
 	for (i = 0; i < n_rows; i++)
 		free(rows[i].object.data);
 	free(rows);
 	free(c.rows);
-	return n;
+	return len;
 }

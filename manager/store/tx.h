@@ -18,15 +18,16 @@ struct store_tx *store_tx_new(const struct store *s, int64_t now_ms);
 void store_tx_free(struct store_tx *tx);
 
 /**
- * Adds a new object. Takes ownership of the object, `head`, whose ID must be set, and returns it.
- * It may be edited until the transaction is packed.
+ * Adds a new object. Its ID must be set. Takes ownership of the object and returns it; the caller
+ * may edit it until the transaction is packed.
  */
-void *store_tx_create(struct store_tx *tx, Pb__Kind kind, void *head);
+void *store_tx_create(struct store_tx *tx, Pb__Kind kind, void *takes_head);
 /** Returns an editable copy of the object, the same one on each call. The object must exist. */
 void *store_tx_edit(struct store_tx *tx, Pb__Kind kind, uint64_t id);
 /** Does nothing if the object has already been removed. */
 void store_tx_remove(struct store_tx *tx, Pb__Kind kind, uint64_t id);
 
+/** Returns the object with the transaction's edits applied, or NULL if it doesn't exist. */
 const void *store_tx_get(const struct store_tx *tx, Pb__Kind kind, uint64_t id);
 bool store_tx_is_empty(const struct store_tx *tx);
 size_t store_tx_rows(const struct store_tx *tx);
@@ -45,5 +46,8 @@ bool store_tx_next(const struct store_tx *tx, Pb__Kind kind, struct store_iter *
  * yet (proto/level.h).
  */
 int store_tx_check(const struct store_tx *tx, struct sw_error *err) SW_MUST_CHECK;
-/** Packs the command, which must pass store_tx_check; the caller frees *ret. */
+/**
+ * Packs the transaction, which must pass store_tx_check, into a command. Returns the length of
+ * *ret, which the caller frees.
+ */
 size_t store_tx_pack(const struct store_tx *tx, uint8_t **ret);
