@@ -19,23 +19,23 @@ struct in6_addr addr_ipv6(uint32_t address)
 	return a;
 }
 
-uint32_t addr_of_ipv6(const void *address16)
+uint32_t addr_of_ipv6(const void *ipv6)
 {
 	uint32_t low;
 
-	if (memcmp(address16, prefix, sizeof prefix) != 0)
+	if (memcmp(ipv6, prefix, sizeof prefix) != 0)
 		return 0;
-	memcpy(&low, (const uint8_t *)address16 + sizeof prefix, sizeof low);
+	memcpy(&low, (const uint8_t *)ipv6 + sizeof prefix, sizeof low);
 	return ntohl(low);
 }
 
-struct addr_text addr_text(enum addr_family f, uint32_t address)
+struct addr_text addr_text(enum addr_family family, uint32_t address)
 {
 	struct in_addr ipv4 = {htonl(address)};
 	struct in6_addr ipv6 = addr_ipv6(address);
 	struct addr_text t;
 
-	if (f == ADDR_IPV4)
+	if (family == ADDR_IPV4)
 		inet_ntop(AF_INET, &ipv4, t.s, sizeof t.s);
 	else
 		inet_ntop(AF_INET6, &ipv6, t.s, sizeof t.s);
@@ -78,16 +78,16 @@ bool addr_bind_parse(const char *text, const char *interface, struct addr_bind *
 	return true;
 }
 
-bool addr_bind_has_family(const struct addr_bind *b, enum addr_family f)
+bool addr_bind_has_family(const struct addr_bind *b, enum addr_family family)
 {
-	return b->any || IN6_IS_ADDR_V4MAPPED(&b->at) == (f == ADDR_IPV4);
+	return b->any || IN6_IS_ADDR_V4MAPPED(&b->at) == (family == ADDR_IPV4);
 }
 
 static bool is_unspecified(const struct in6_addr *a)
 {
-	static const uint8_t none[4];
+	static const uint8_t zeros[4];
 
-	return IN6_IS_ADDR_V4MAPPED(a) ? memcmp(a->s6_addr + 12, none, sizeof none) == 0
+	return IN6_IS_ADDR_V4MAPPED(a) ? memcmp(a->s6_addr + 12, zeros, sizeof zeros) == 0
 				       : IN6_IS_ADDR_UNSPECIFIED(a);
 }
 

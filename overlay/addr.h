@@ -4,8 +4,8 @@
  * Every IPv4 address used between containers, gates (each node's routing namespace) and the host
  * has an IPv6 counterpart, which consists of a unique local prefix (RFC 4193) and the IPv4 address
  * in the last 32 bits. All clusters can share the prefix, because it only leaves a host inside
- * VXLAN. The IPv4 address thus determines both, and only one allocation is needed. An IPv6 prefix
- * is 96 bits longer than its IPv4 counterpart.
+ * VXLAN. So only IPv4 addresses need to be allocated. The prefix length of an IPv6 subnet is that
+ * of its IPv4 counterpart plus 96.
  */
 #pragma once
 
@@ -13,7 +13,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-enum { ADDR_IPV6_PREFIX = 96 };
+enum { ADDR_IPV6_PREFIX = 96 }; /* length in bits */
 
 enum addr_family { ADDR_IPV4, ADDR_IPV6, ADDR_FAMILIES };
 
@@ -22,10 +22,11 @@ struct addr_text {
 };
 
 /** Formats the IPv4 address, which is in host byte order, or its IPv6 counterpart. */
-struct addr_text addr_text(enum addr_family f, uint32_t address);
+struct addr_text addr_text(enum addr_family family, uint32_t address);
+/** Returns the IPv6 counterpart of an IPv4 address. */
 struct in6_addr addr_ipv6(uint32_t address);
 /** Returns the IPv4 counterpart of an address with our prefix, or 0 for any other. */
-uint32_t addr_of_ipv6(const void *address16);
+uint32_t addr_of_ipv6(const void *ipv6);
 /** Returns the IPv4-mapped IPv6 address, ::ffff:a.b.c.d. */
 struct in6_addr addr_mapped(uint32_t address);
 /** Returns the IPv4 address inside a mapped address or an address with our prefix, otherwise 0. */
@@ -34,19 +35,21 @@ uint32_t addr_embedded_ipv4(const struct in6_addr *a);
 /** Where a port is published. */
 struct addr_bind {
 	bool any; /* on every address of both families */
-	/* An IPv4 address is stored as ::ffff:a.b.c.d. The unspecified address stands for all
-	 * addresses of its family. */
+	/*
+	 * An IPv4 address is stored as ::ffff:a.b.c.d. The unspecified address stands for all
+	 * addresses of its family.
+	 */
 	struct in6_addr at;
 	char interface[16]; /* "" = any interface */
 };
 
 /** `text` and `interface` may be empty. Returns false if either is invalid. */
 bool addr_bind_parse(const char *text, const char *interface, struct addr_bind *ret);
-bool addr_bind_has_family(const struct addr_bind *b, enum addr_family f);
+bool addr_bind_has_family(const struct addr_bind *b, enum addr_family family);
 /** Whether the binding is to a single address rather than to all addresses of a family. */
 bool addr_bind_is_specific(const struct addr_bind *b);
 /** The bound address as text. */
 struct addr_text addr_bind_text(const struct addr_bind *b);
 bool addr_bind_same(const struct addr_bind *a, const struct addr_bind *b);
-/** Whether the two would conflict on the same port. */
+/** Whether the two bindings would conflict if they used the same port. */
 bool addr_bind_conflicts(const struct addr_bind *a, const struct addr_bind *b);

@@ -1,11 +1,12 @@
 /*
  * Appliers are the threads that change the kernel's network state. The event loop sends them
- * orders, which are batches of work (struct sync). They have a private file descriptor table.
+ * orders, which are batches of work (struct sync). The appliers share a file descriptor table that
+ * is separate from the rest of the process.
  *
  * libnftables waits with select, which aborts the process for a descriptor over 1,023. An agent has
- * thousands of descriptors, whereas the private table holds only a few dozen. So these threads and
- * the loop share no descriptors: orders pass through a socket in both directions, as do files that
- * are opened for the loop (SCM_RIGHTS). As a further benefit, the agent's child processes can't
+ * thousands of descriptors, whereas the appliers' table holds only a few dozen. Pointers to orders
+ * pass through a socket in both directions. Descriptors that an applier opens for the loop are sent
+ * through the same socket (SCM_RIGHTS). As a further benefit, the agent's child processes can't
  * inherit descriptors that a library opened here.
  */
 #include "base/assert.h"
@@ -27,8 +28,8 @@ struct applier {
 	/* ends of the socket; `thread_fd` is a descriptor in the appliers' table */
 	int loop_fd, thread_fd;
 	struct worker worker;
-	void (*done)(void *arg, struct sync *s);
-	void (*stopped)(void *arg);
+	void (*on_done)(void *arg, struct sync *order);
+	void (*on_stopped)(void *arg);
 	void *arg;
 };
 
@@ -38,27 +39,33 @@ struct answer {
 	struct sync_sandbox *sandbox; /* NULL if the order is complete */
 };
 
-union rights {
+/* A control message that carries one descriptor. */
+union fd_message {
 	struct cmsghdr head;
 	char buffer[CMSG_SPACE(sizeof(int))];
 };
 
-/* Orders pass between threads through a socket. C's memory model does not treat socket reads and
- * writes as synchronization, so these two functions provide it. */
-static void release_order(struct sync *s)
+/*
+ * Orders pass between threads through a socket. C's memory model does not treat socket reads and
+ * writes as synchronization, so these two functions provide it.
+ */
+static void release_order(struct sync *order)
 {
-	atomic_fetch_add_explicit(&s->handovers, 1, memory_order_release);
+	atomic_fetch_add_explicit(&order->handovers, 1, memory_order_release);
 }
 
-static struct sync *acquire_order(struct sync *s)
+static struct sync *acquire_order(struct sync *order)
 {
-	(void)atomic_load_explicit(&s->handovers, memory_order_acquire);
-	return s;
+	(void)atomic_load_explicit(&order->handovers, memory_order_acquire);
+	return order;
 }
 
 #ifdef __SANITIZE_THREAD__
-/* The thread sanitizer assumes a single descriptor table, in which equal numbers refer to the same
- * file. These calls create and close descriptors, and access no other memory that threads share. */
+/*
+ * The thread sanitizer assumes a single descriptor table, in which equal numbers refer to the same
+ * file. That causes false reports for the calls below, which only create and close descriptors and
+ * access no shared memory.
+ */
 const char *__tsan_default_suppressions(void);
 const char *__tsan_default_suppressions(void)
 {
@@ -70,55 +77,55 @@ const char *__tsan_default_suppressions(void)
 
 /* ---- in the thread ---- */
 
-static void send_answer(const struct applier *applier, struct answer a, int fd)
+static void send_answer(const struct applier *applier, struct answer answer, int fd)
 {
-	struct iovec part = {&a, sizeof a};
-	union rights rights = {.head = {.cmsg_len = CMSG_LEN(sizeof fd),
-					.cmsg_level = SOL_SOCKET,
-					.cmsg_type = SCM_RIGHTS}};
-	struct msghdr msg = {.msg_iov = &part, .msg_iovlen = 1};
+	struct iovec iov = {&answer, sizeof answer};
+	union fd_message fd_message = {.head = {.cmsg_len = CMSG_LEN(sizeof fd),
+						.cmsg_level = SOL_SOCKET,
+						.cmsg_type = SCM_RIGHTS}};
+	struct msghdr msg = {.msg_iov = &iov, .msg_iovlen = 1};
 
-	release_order(a.order);
+	release_order(answer.order);
 	if (fd >= 0) {
-		memcpy(CMSG_DATA(&rights.head), &fd, sizeof fd);
-		msg.msg_control = rights.buffer;
-		msg.msg_controllen = sizeof rights.buffer;
+		memcpy(CMSG_DATA(&fd_message.head), &fd, sizeof fd);
+		msg.msg_control = fd_message.buffer;
+		msg.msg_controllen = sizeof fd_message.buffer;
 	}
 	while (sendmsg(applier->thread_fd, &msg, MSG_NOSIGNAL) < 0)
 		SW_ASSERT(errno == EINTR);
 }
 
-static void send_results(const struct applier *a, struct sync *s)
+static void send_results(const struct applier *a, struct sync *order)
 {
-	for (size_t i = 0; i < s->n_sandboxes; i++) {
-		sw_autoclose int fd = s->sandboxes[i].udp;
+	for (size_t i = 0; i < order->n_sandboxes; i++) {
+		sw_autoclose int fd = order->sandboxes[i].udp;
 
-		s->sandboxes[i].udp = -1;
+		order->sandboxes[i].udp = -1;
 		if (fd >= 0)
-			send_answer(a, (struct answer){s, &s->sandboxes[i]}, fd);
+			send_answer(a, (struct answer){order, &order->sandboxes[i]}, fd);
 	}
-	send_answer(a, (struct answer){s, NULL}, -1);
+	send_answer(a, (struct answer){order, NULL}, -1);
 }
 
 /** Returns NULL when there are no more orders. */
 static struct sync *next_order(const struct applier *a)
 {
-	struct sync *s = NULL;
+	struct sync *order = NULL;
 	ssize_t n;
 
 	do
-		n = read(a->thread_fd, &s, sizeof s);
+		n = read(a->thread_fd, &order, sizeof order);
 	while (n < 0 && errno == EINTR);
-	return n == sizeof s ? acquire_order(s) : NULL;
+	return n == sizeof order ? acquire_order(order) : NULL;
 }
 
 static void applier_run(void *arg)
 {
 	struct applier *a = arg;
 
-	for (struct sync *s; (s = next_order(a)) != NULL;) {
-		sync_run(&a->worker, s);
-		send_results(a, s);
+	for (struct sync *order; (order = next_order(a)) != NULL;) {
+		sync_run(&a->worker, order);
+		send_results(a, order);
 	}
 	worker_fini(&a->worker);
 	close(a->thread_fd);
@@ -133,8 +140,8 @@ struct startup {
 };
 
 /**
- * Closes everything except the standard streams and the threads' sockets, for this thread and those
- * that it starts.
+ * Gives this thread, and those that it starts, a new descriptor table that contains only the
+ * standard streams and the appliers' sockets.
  */
 static int unshare_fd_table(const struct startup *s)
 {
@@ -177,42 +184,42 @@ static void start_threads(void *arg)
 /** Returns the socket that came with the answer, or -1. */
 static int receive_answer(const struct applier *a, struct answer *ret)
 {
-	struct iovec part = {ret, sizeof *ret};
-	union rights rights;
-	struct msghdr msg = {.msg_iov = &part,
+	struct iovec iov = {ret, sizeof *ret};
+	union fd_message fd_message;
+	struct msghdr msg = {.msg_iov = &iov,
 			     .msg_iovlen = 1,
-			     .msg_control = rights.buffer,
-			     .msg_controllen = sizeof rights.buffer};
-	const struct cmsghdr *c;
+			     .msg_control = fd_message.buffer,
+			     .msg_controllen = sizeof fd_message.buffer};
+	const struct cmsghdr *cmsg;
 	int fd = -1;
 
 	SW_ASSERT(recvmsg(a->loop_fd, &msg, MSG_CMSG_CLOEXEC) == sizeof *ret);
-	c = CMSG_FIRSTHDR(&msg);
-	if (c != NULL && c->cmsg_type == SCM_RIGHTS)
-		memcpy(&fd, CMSG_DATA(c), sizeof fd);
+	cmsg = CMSG_FIRSTHDR(&msg);
+	if (cmsg != NULL && cmsg->cmsg_type == SCM_RIGHTS)
+		memcpy(&fd, CMSG_DATA(cmsg), sizeof fd);
 	return fd;
 }
 
 static void applier_on_answer(uv_poll_t *poll, int status, int events)
 {
 	struct applier *applier = container_of(poll, struct applier, poll);
-	struct answer a;
+	struct answer answer;
 	int fd;
 
 	(void)events;
 	SW_ASSERT(status == 0);
-	fd = receive_answer(applier, &a);
-	acquire_order(a.order);
-	if (a.sandbox != NULL)
-		a.sandbox->udp = fd;
+	fd = receive_answer(applier, &answer);
+	acquire_order(answer.order);
+	if (answer.sandbox != NULL)
+		answer.sandbox->udp = fd;
 	else
-		applier->done(applier->arg, a.order);
+		applier->on_done(applier->arg, answer.order);
 }
 
 int appliers_start(uv_loop_t *loop, void (*const done[APPLIERS])(void *arg, struct sync *s),
 		   void *arg, struct applier *ret[APPLIERS], struct sw_error *err)
 {
-	struct startup s = {.appliers = ret, .err = err};
+	struct startup startup = {.appliers = ret, .err = err};
 	int pairs[APPLIERS][2];
 	uv_thread_t starter;
 
@@ -221,14 +228,14 @@ int appliers_start(uv_loop_t *loop, void (*const done[APPLIERS])(void *arg, stru
 		ret[i] = sw_new(struct applier);
 		*ret[i] = (struct applier){.loop_fd = pairs[i][0],
 					   .thread_fd = pairs[i][1],
-					   .done = done[i],
+					   .on_done = done[i],
 					   .arg = arg};
 	}
-	SW_ASSERT(uv_thread_create(&starter, start_threads, &s) == 0);
+	SW_ASSERT(uv_thread_create(&starter, start_threads, &startup) == 0);
 	uv_thread_join(&starter);
 	for (size_t i = 0; i < APPLIERS; i++) {
 		close(pairs[i][1]);
-		if (s.result == 0) {
+		if (startup.result == 0) {
 			SW_ASSERT(uv_poll_init(loop, &ret[i]->poll, pairs[i][0]) == 0);
 			SW_ASSERT(uv_poll_start(&ret[i]->poll, UV_READABLE, applier_on_answer) ==
 				  0);
@@ -237,7 +244,7 @@ int appliers_start(uv_loop_t *loop, void (*const done[APPLIERS])(void *arg, stru
 			free(take_ptr(&ret[i]));
 		}
 	}
-	return s.result;
+	return startup.result;
 }
 
 void applier_submit(struct applier *a, struct sync *takes_order)
@@ -249,7 +256,7 @@ void applier_submit(struct applier *a, struct sync *takes_order)
 static void applier_on_close(uv_handle_t *h)
 {
 	struct applier *a = container_of((uv_poll_t *)h, struct applier, poll);
-	void (*cb)(void *) = a->stopped;
+	void (*cb)(void *) = a->on_stopped;
 	void *arg = a->arg;
 
 	close(a->loop_fd);
@@ -260,6 +267,6 @@ static void applier_on_close(uv_handle_t *h)
 
 void applier_stop(struct applier *a, void (*cb)(void *arg))
 {
-	a->stopped = cb;
+	a->on_stopped = cb;
 	uv_close((uv_handle_t *)&a->poll, applier_on_close);
 }

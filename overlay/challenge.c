@@ -18,11 +18,11 @@ struct packet {
 
 static uint32_t sum_words(const void *p, size_t n)
 {
-	const uint8_t *b = p;
+	const uint8_t *bytes = p;
 	uint32_t sum = 0;
 
 	for (size_t i = 0; i < n; i += 2)
-		sum += (uint32_t)(b[i] << 8 | b[i + 1]);
+		sum += (uint32_t)(bytes[i] << 8 | bytes[i + 1]);
 	return sum;
 }
 
@@ -31,6 +31,7 @@ static uint16_t checksum(const struct packet *p)
 {
 	uint32_t sum = IPPROTO_TCP + (uint32_t)sizeof p->tcp;
 
+	/* The 8 bytes are the source and destination addresses. */
 	sum += sum_words(&p->ip.saddr, 8) + sum_words(&p->tcp, sizeof p->tcp);
 	while (sum >> 16 != 0)
 		sum = (sum & 0xffff) + (sum >> 16);

@@ -7,14 +7,15 @@
 
 #include <netinet/in.h>
 
-struct challenge { /* `from` is the server, `to` the client; network byte order */
+/** `from` is the server and `to` the client. All members are in network byte order. */
+struct challenge {
 	in_addr_t from, to;
 	in_port_t from_port, to_port;
 };
 
 /**
- * Sends the packet on the raw socket *fd. If *fd is -1, a socket is first opened in the thread's
- * namespace. Failures are ignored.
+ * Sends the packet on the raw socket *fd. If *fd is -1, a socket is first opened in the calling
+ * thread's network namespace. Failures are ignored.
  */
 void challenge_send(int *fd, const struct challenge *c);
 /** Closes the socket that challenge_send opened. `fd` may be -1. */

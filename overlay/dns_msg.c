@@ -6,9 +6,12 @@
 
 enum { LABEL_MAX = 63, WIRE_NAME_MAX = 255 };
 enum { QR = 0x80, TC = 0x02, RD = 0x01, AA = 0x04, RA = 0x80 }; /* header flags */
-/* Sizes in bytes: a record's type, class, TTL and length; the same after a name pointer; an empty
- * OPT record. */
-enum { RECORD_FIELDS_SIZE = 10, RECORD_HEADER_SIZE = 12, OPT_RECORD_SIZE = 11 };
+/* sizes in bytes */
+enum {
+	RECORD_FIELDS_SIZE = 10, /* a record's type, class, TTL and data length */
+	RECORD_HEADER_SIZE = 12, /* a name pointer and those fields */
+	OPT_RECORD_SIZE = 11,    /* an OPT record without options */
+};
 
 static uint16_t get16(const uint8_t *p)
 {
@@ -27,9 +30,9 @@ static bool is_name_byte(uint8_t c)
 }
 
 /**
- * Reads the name in a question. Nothing comes before it that a pointer could refer to, so pointers
- * are errors. Labels with dots or control characters are not valid host names. Returns the offset
- * after the name, or 0 if it is invalid.
+ * Reads the name in a question. It is the first name in the message, so a compression pointer would
+ * have nothing to refer to and is an error. Labels with dots or control characters are not valid
+ * host names. Returns the offset after the name, or 0 if it is invalid.
  */
 static size_t read_name(const uint8_t *p, size_t n, size_t offset, char out[DNS_NAME_SIZE])
 {
@@ -59,7 +62,7 @@ static size_t read_name(const uint8_t *p, size_t n, size_t offset, char out[DNS_
 	return offset;
 }
 
-/** Skips a name that may end in a pointer, without following it. */
+/** Skips a name that may end in a compression pointer. Returns the offset after it, or 0. */
 static size_t skip_name(const uint8_t *p, size_t n, size_t offset)
 {
 	while (offset < n) {
@@ -76,6 +79,7 @@ static size_t skip_name(const uint8_t *p, size_t n, size_t offset)
 	return 0;
 }
 
+/** Checks the authority and additional records, and takes the EDNS payload size from OPT. */
 static bool read_extra_records(const uint8_t *p, size_t n, size_t offset, unsigned count,
 			       struct dns_query *q)
 {
@@ -111,7 +115,7 @@ bool dns_read_query(const uint8_t *p, size_t n, struct dns_query *ret)
 	q.id = get16(p);
 	q.opcode = p[2] >> 3 & 15;
 	q.rd = (p[2] & RD) != 0;
-	if (get16(p + 4) != 1 || get16(p + 6) != 0)
+	if (get16(p + 4) != 1 || get16(p + 6) != 0) /* expect one question and no answers */
 		return false;
 	offset = read_name(p, n, DNS_HEADER_SIZE, q.name);
 	if (offset == 0 || n - offset < 4)
@@ -132,7 +136,7 @@ bool dns_is_answer(const uint8_t *query, size_t query_len, size_t question_end,
 	    memcmp(query, answer, 2) != 0)
 		return false;
 	if (get16(answer + 4) == 0) /* some servers refuse without repeating the question */
-		return (answer[3] & 15) != 0;
+		return (answer[3] & 15) != DNS_OK;
 	if (get16(answer + 4) != 1 || n < question_end)
 		return false;
 	for (size_t i = DNS_HEADER_SIZE; i < question_end; i++)
@@ -141,7 +145,8 @@ bool dns_is_answer(const uint8_t *query, size_t query_len, size_t question_end,
 	return true;
 }
 
-static size_t put_record(uint8_t *out, size_t offset, uint16_t type, uint32_t ttl, size_t len)
+static size_t put_record_header(uint8_t *out, size_t offset, uint16_t type, uint32_t ttl,
+				size_t len)
 {
 	put16(out + offset, 0xc000 | DNS_HEADER_SIZE); /* refers to the name in the question */
 	put16(out + offset + 2, type);
@@ -173,7 +178,7 @@ static size_t encode_name(const char *name, uint8_t out[WIRE_NAME_MAX])
 	return offset;
 }
 
-size_t dns_write_answer(const uint8_t *p, const struct dns_query *q, const struct dns_answer *a,
+size_t dns_write_answer(const uint8_t *query, const struct dns_query *q, const struct dns_answer *a,
 			uint8_t *out, size_t max)
 {
 	size_t offset = q->question_end, limit = max - (q->edns ? OPT_RECORD_SIZE : 0),
@@ -181,13 +186,13 @@ size_t dns_write_answer(const uint8_t *p, const struct dns_query *q, const struc
 	uint8_t name[WIRE_NAME_MAX];
 	bool truncated = false;
 
-	memcpy(out, p, offset);
+	memcpy(out, query, offset);
 	for (size_t i = 0; i < a->n_addresses && !truncated; i++) {
 		if (offset + RECORD_HEADER_SIZE + 4 > limit) {
 			truncated = true;
 			break;
 		}
-		offset = put_record(out, offset, DNS_A, a->ttl, 4);
+		offset = put_record_header(out, offset, DNS_A, a->ttl, 4);
 		put16(out + offset, a->addresses[i] >> 16);
 		put16(out + offset + 2, a->addresses[i]);
 		offset += 4;
@@ -195,17 +200,19 @@ size_t dns_write_answer(const uint8_t *p, const struct dns_query *q, const struc
 	}
 	name_len = a->ptr != NULL ? encode_name(a->ptr, name) : 0;
 	if (name_len > 0 && offset + RECORD_HEADER_SIZE + name_len <= limit) {
-		offset = put_record(out, offset, DNS_PTR, a->ttl, name_len);
+		offset = put_record_header(out, offset, DNS_PTR, a->ttl, name_len);
 		memcpy(out + offset, name, name_len);
 		offset += name_len;
 		n_records++;
 	}
 	out[2] = (uint8_t)(QR | q->opcode << 3 | AA | (truncated ? TC : 0) | (q->rd ? RD : 0));
 	out[3] = (uint8_t)(RA | a->rcode);
+	/* the numbers of answer, authority and additional records */
 	put16(out + 6, (uint32_t)n_records);
 	put16(out + 8, 0);
 	put16(out + 10, q->edns);
 	if (q->edns) {
+		/* the root name, the type, and a payload size of 4096 */
 		static const uint8_t opt[OPT_RECORD_SIZE] = {0, 0, DNS_OPT, 0x10, 0};
 
 		memcpy(out + offset, opt, sizeof opt);
@@ -214,11 +221,11 @@ size_t dns_write_answer(const uint8_t *p, const struct dns_query *q, const struc
 	return offset;
 }
 
-size_t dns_write_error(const uint8_t *p, uint8_t rcode, uint8_t out[DNS_HEADER_SIZE])
+size_t dns_write_error(const uint8_t *query, uint8_t rcode, uint8_t out[DNS_HEADER_SIZE])
 {
 	memset(out, 0, DNS_HEADER_SIZE);
-	memcpy(out, p, 2);
-	out[2] = (uint8_t)(QR | (p[2] & (0x78 | RD)));
+	memcpy(out, query, 2);
+	out[2] = (uint8_t)(QR | (query[2] & (0x78 | RD))); /* keep the opcode and RD */
 	out[3] = (uint8_t)(RA | rcode);
 	return DNS_HEADER_SIZE;
 }

@@ -9,7 +9,9 @@
 #include <stdint.h>
 
 enum { DNS_NAME_SIZE = 256, DNS_MAX = 65535, DNS_UDP_SIZE = 512, DNS_HEADER_SIZE = 12 };
+/* record types, and the Internet class */
 enum { DNS_A = 1, DNS_PTR = 12, DNS_AAAA = 28, DNS_OPT = 41, DNS_IN = 1 };
+/* response codes */
 enum {
 	DNS_OK = 0,
 	DNS_FORMERR = 1,
@@ -21,11 +23,14 @@ enum {
 
 struct dns_query {
 	uint16_t id, type, class;
-	bool rd, edns; /* "recursion desired" is set; there is an OPT record */
+	bool rd;   /* the RD flag */
+	bool edns; /* the query has an OPT record */
 	uint8_t opcode;
 	uint16_t udp_size; /* largest answer that the client accepts, at least 512 */
-	/* in lower case, without the trailing dot; only letters, digits, '-', '_' and '.' are
-	 * accepted */
+	/*
+	 * in lower case, without the trailing dot; only letters, digits, '-', '_' and '.' are
+	 * accepted
+	 */
 	char name[DNS_NAME_SIZE];
 	size_t question_end; /* offset after the question */
 };
@@ -52,12 +57,12 @@ struct dns_answer {
 };
 
 /**
- * Writes an answer of at most max bytes (512..65535). `p` is the query as received. Returns the
- * length.
+ * Writes an answer of at most max bytes (512..65535). `query` is the query as received, and `q` its
+ * parsed form. Returns the length.
  */
-size_t dns_write_answer(const uint8_t *p, const struct dns_query *q, const struct dns_answer *a,
+size_t dns_write_answer(const uint8_t *query, const struct dns_query *q, const struct dns_answer *a,
 			uint8_t *out, size_t max);
 /**
  * Writes a 12-byte header with only the response code, for queries that dns_read_query rejected.
  */
-size_t dns_write_error(const uint8_t *p, uint8_t rcode, uint8_t out[DNS_HEADER_SIZE]);
+size_t dns_write_error(const uint8_t *query, uint8_t rcode, uint8_t out[DNS_HEADER_SIZE]);

@@ -14,27 +14,27 @@
 enum {
 	UPSTREAMS_MAX = 3,
 	UPSTREAM_TIMEOUT_MS = 4000,
-	DEFER_MAX_MS = 3000, /* less than the five seconds after which resolvers retry */
-	IN_FLIGHT_MAX = 1024,
-	IN_FLIGHT_RESERVED =
-		8, /* queries per sandbox that may use the reserved half of IN_FLIGHT_MAX */
+	DEFER_MAX_MS = 3000,  /* less than the five seconds after which resolvers retry */
+	IN_FLIGHT_MAX = 1024, /* forwarded and deferred queries of all sandboxes */
+	/* queries per sandbox that may use the reserved half of IN_FLIGHT_MAX */
+	IN_FLIGHT_RESERVED = 8,
 	NETWORKS_MAX = 64,
 	UDP_ANSWER_MAX = 4096,
-	RESOLV_MAX = 64 << 10
+	RESOLV_CONF_MAX = 64 << 10
 };
 
 struct dns_server {
 	uv_loop_t *loop;
 	struct sw_closer *closer;
 	char **upstreams;
-	dns_views_fn *views;
+	dns_views_fn *get_views; /* NULL after dns_server_close */
 	void *arg;
 	struct sw_rand rand;
 	unsigned in_flight;
 	unsigned n_sandboxes;            /* the number of sandboxes with open handles */
 	struct sw_list deferred_queries; /* queries for names that can't be reached yet */
 	char recv_buffer[DNS_MAX + 1];
-	bool from_host; /* `upstreams` was read from /etc/resolv.conf */
+	bool uses_resolv_conf; /* `upstreams` was read from /etc/resolv.conf */
 	/* These two identify the version of that file, so that changes are noticed. */
 	struct timespec resolv_mtime;
 	ino_t resolv_ino;
@@ -47,7 +47,7 @@ struct dns_sandbox {
 	struct sw_list forwards;
 	unsigned in_flight; /* forwarded and deferred queries */
 	char **upstreams;
-	bool forward, closing;
+	bool may_forward, closing;
 };
 
 /** A query forwarded to the upstream servers. It has its own socket, so that its port is random. */
@@ -57,20 +57,21 @@ struct forward {
 	struct dns_sandbox *sandbox;
 	uv_udp_t udp;
 	struct sw_timer timer;
-	struct sockaddr_storage from;
+	struct sockaddr_storage client;
 	struct dns_query parsed;
-	uint8_t *query;
-	size_t n;
-	unsigned tries, open_handles;
+	uint8_t *query; /* as sent upstream, with a random ID */
+	size_t query_len;
+	unsigned n_servers_tried, open_handles;
 	bool closing;
 };
 
+/** A query for a name whose addresses can't be reached yet. */
 struct deferred_query {
 	struct sw_list link;
 	struct dns_sandbox *sandbox;
-	uint64_t deadline_ms;
-	struct sockaddr_in from;
-	size_t n;
+	uint64_t deadline_ms; /* on the monotonic clock */
+	struct sockaddr_in client;
+	size_t query_len;
 	uint8_t query[];
 };
 
@@ -79,28 +80,30 @@ static char **read_resolv_conf(void)
 	sw_autofree char *text = NULL;
 	char **servers = NULL, **lines;
 
-	if (sw_read_file("/etc/resolv.conf", RESOLV_MAX, &text, NULL, NULL) < 0)
+	if (sw_read_file("/etc/resolv.conf", RESOLV_CONF_MAX, &text, NULL, NULL) < 0)
 		return NULL;
 	lines = sw_strv_split(text, '\n');
 	for (char **line = lines; *line != NULL && sw_strv_len(servers) < UPSTREAMS_MAX; line++) {
 		char address[64];
 
+		/* Queries are forwarded over IPv4 only. */
 		if (sscanf(*line, "nameserver %63[0-9a-fA-F.:]", address) == 1 &&
 		    strchr(address, ':') == NULL)
-			servers = sw_strv_add(servers,
-					      address); /* queries are forwarded over IPv4 only */
+			servers = sw_strv_add(servers, address);
 	}
 	sw_strv_free(lines);
 	return servers;
 }
 
-/* The host's name servers may change at any time because of DHCP, a VPN, or a network that comes up
- * late. */
+/*
+ * The host's name servers may change at any time because of DHCP, a VPN, or a network that comes up
+ * late.
+ */
 static void refresh_upstreams(struct dns_server *server)
 {
 	struct stat st;
 
-	if (!server->from_host || stat("/etc/resolv.conf", &st) < 0 ||
+	if (!server->uses_resolv_conf || stat("/etc/resolv.conf", &st) < 0 ||
 	    (st.st_mtim.tv_sec == server->resolv_mtime.tv_sec &&
 	     st.st_mtim.tv_nsec == server->resolv_mtime.tv_nsec && st.st_ino == server->resolv_ino))
 		return;
@@ -117,13 +120,13 @@ struct dns_server *dns_server_new(uv_loop_t *loop, struct sw_closer *closer, cha
 
 	server->loop = loop;
 	server->closer = closer;
-	server->views = views;
+	server->get_views = views;
 	server->arg = arg;
 	sw_list_init(&server->deferred_queries);
 	sw_rand_init(&server->rand, sw_rand_seed());
 	for (; upstreams != NULL && *upstreams != NULL; upstreams++)
 		server->upstreams = sw_strv_add(server->upstreams, *upstreams);
-	server->from_host = server->upstreams == NULL;
+	server->uses_resolv_conf = server->upstreams == NULL;
 	refresh_upstreams(server);
 	sw_closer_hold(closer);
 	return server;
@@ -131,18 +134,18 @@ struct dns_server *dns_server_new(uv_loop_t *loop, struct sw_closer *closer, cha
 
 static void server_maybe_free(struct dns_server *server)
 {
-	struct sw_closer *c = server->closer;
+	struct sw_closer *closer = server->closer;
 
-	if (server->views != NULL || server->in_flight > 0 || server->n_sandboxes > 0)
+	if (server->get_views != NULL || server->in_flight > 0 || server->n_sandboxes > 0)
 		return;
 	sw_strv_free(server->upstreams);
 	free(server);
-	sw_closer_drop(c);
+	sw_closer_drop(closer);
 }
 
 void dns_server_close(struct dns_server *server)
 {
-	server->views = NULL;
+	server->get_views = NULL;
 	server_maybe_free(server);
 }
 
@@ -150,10 +153,10 @@ void dns_server_close(struct dns_server *server)
  * Half of the node's limit is reserved for sandboxes with few queries, so that a flood can't starve
  * them.
  */
-static bool is_below_query_limit(const struct dns_sandbox *b)
+static bool is_below_query_limit(const struct dns_sandbox *sandbox)
 {
-	return b->server->in_flight <
-	       (b->in_flight < IN_FLIGHT_RESERVED ? IN_FLIGHT_MAX : IN_FLIGHT_MAX / 2);
+	return sandbox->server->in_flight <
+	       (sandbox->in_flight < IN_FLIGHT_RESERVED ? IN_FLIGHT_MAX : IN_FLIGHT_MAX / 2);
 }
 
 /* ---- forwarding ---- */
@@ -191,21 +194,22 @@ static void forward_end(struct forward *f)
 	uv_close((uv_handle_t *)&f->timer.uv, forward_on_timer_close);
 }
 
-static void send_datagram(struct dns_sandbox *b, const struct sockaddr *to, uint8_t *p, size_t n)
+static void send_datagram(struct dns_sandbox *sandbox, const struct sockaddr *to, uint8_t *p,
+			  size_t n)
 {
 	uv_buf_t buf = uv_buf_init((char *)p, (unsigned)n);
 
 	/* As with any UDP packet, if it can't be sent now it is lost, and the client retries. */
-	uv_udp_try_send(&b->udp, &buf, 1, to);
+	uv_udp_try_send(&sandbox->udp, &buf, 1, to);
 }
 
-static void send_rcode(struct dns_sandbox *b, const struct sockaddr *to, const uint8_t *query,
+static void send_rcode(struct dns_sandbox *sandbox, const struct sockaddr *to, const uint8_t *query,
 		       const struct dns_query *q, uint8_t rcode)
 {
 	struct dns_answer a = {.rcode = rcode};
 	uint8_t out[DNS_UDP_SIZE];
 
-	send_datagram(b, to, out, dns_write_answer(query, q, &a, out, sizeof out));
+	send_datagram(sandbox, to, out, dns_write_answer(query, q, &a, out, sizeof out));
 }
 
 /* When no upstream server answers, a name without a dot is reported as nonexistent. */
@@ -214,17 +218,18 @@ static uint8_t unanswered_rcode(const struct dns_query *q)
 	return strchr(q->name, '.') == NULL ? DNS_NXDOMAIN : DNS_SERVFAIL;
 }
 
-static void forward_send(struct forward *f)
+/* Sends the query to the next upstream server or, if none is left, an error to the client. */
+static void forward_try_next_server(struct forward *f)
 {
 	char **servers =
 		f->sandbox->upstreams != NULL ? f->sandbox->upstreams : f->server->upstreams;
-	unsigned n = (unsigned)sw_strv_len(servers);
-	uv_buf_t buf = uv_buf_init((char *)f->query, (unsigned)f->n);
+	unsigned n_servers = (unsigned)sw_strv_len(servers);
+	uv_buf_t buf = uv_buf_init((char *)f->query, (unsigned)f->query_len);
 	struct sockaddr_in to;
 
-	while (f->tries < n && f->tries < UPSTREAMS_MAX) {
+	while (f->n_servers_tried < n_servers && f->n_servers_tried < UPSTREAMS_MAX) {
 		uv_udp_connect(&f->udp, NULL);
-		if (uv_ip4_addr(servers[f->tries++], 53, &to) == 0 &&
+		if (uv_ip4_addr(servers[f->n_servers_tried++], 53, &to) == 0 &&
 		    uv_udp_connect(&f->udp, (struct sockaddr *)&to) == 0 &&
 		    uv_udp_try_send(&f->udp, &buf, 1, NULL) >= 0) {
 			sw_timer_set(&f->timer, UPSTREAM_TIMEOUT_MS);
@@ -233,14 +238,14 @@ static void forward_send(struct forward *f)
 	}
 	f->query[0] = (uint8_t)(f->parsed.id >> 8); /* restore the original query ID */
 	f->query[1] = (uint8_t)f->parsed.id;
-	send_rcode(f->sandbox, (struct sockaddr *)&f->from, f->query, &f->parsed,
+	send_rcode(f->sandbox, (struct sockaddr *)&f->client, f->query, &f->parsed,
 		   unanswered_rcode(&f->parsed));
 	forward_end(f);
 }
 
 static void forward_on_timer(struct sw_timer *t)
 {
-	forward_send(container_of(t, struct forward, timer));
+	forward_try_next_server(container_of(t, struct forward, timer));
 }
 
 static void server_on_alloc(uv_handle_t *h, size_t suggested_size, uv_buf_t *buf)
@@ -257,39 +262,40 @@ static void forward_on_recv(uv_udp_t *udp, ssize_t n, const uv_buf_t *buf,
 	struct forward *f = container_of(udp, struct forward, udp);
 
 	if (n < 0) { /* the query was refused, so try the next server */
-		forward_send(f);
+		forward_try_next_server(f);
 		return;
 	}
 	if (from == NULL || (flags & UV_UDP_PARTIAL) != 0 ||
-	    !dns_is_answer(f->query, f->n, f->parsed.question_end, (uint8_t *)buf->base, (size_t)n))
+	    !dns_is_answer(f->query, f->query_len, f->parsed.question_end, (uint8_t *)buf->base,
+			   (size_t)n))
 		return;
 	buf->base[0] = (char)(f->parsed.id >> 8);
 	buf->base[1] = (char)f->parsed.id;
-	send_datagram(f->sandbox, (struct sockaddr *)&f->from, (uint8_t *)buf->base, (size_t)n);
+	send_datagram(f->sandbox, (struct sockaddr *)&f->client, (uint8_t *)buf->base, (size_t)n);
 	forward_end(f);
 }
 
-static void forward_query(struct dns_sandbox *b, const uint8_t *p, size_t n,
+static void forward_query(struct dns_sandbox *sandbox, const uint8_t *query, size_t len,
 			  const struct dns_query *q, const struct sockaddr *from)
 {
-	struct dns_server *server = b->server;
+	struct dns_server *server = sandbox->server;
 	struct forward *f;
 	uint16_t id;
 
 	refresh_upstreams(server);
-	if (!b->forward || (b->upstreams == NULL && server->upstreams == NULL) ||
-	    !is_below_query_limit(b)) {
-		send_rcode(b, from, p, q,
-			   is_below_query_limit(b) ? unanswered_rcode(q) : DNS_SERVFAIL);
+	if (!sandbox->may_forward || (sandbox->upstreams == NULL && server->upstreams == NULL) ||
+	    !is_below_query_limit(sandbox)) {
+		send_rcode(sandbox, from, query, q,
+			   is_below_query_limit(sandbox) ? unanswered_rcode(q) : DNS_SERVFAIL);
 		return;
 	}
 	f = sw_new(struct forward);
 	f->server = server;
-	f->sandbox = b;
+	f->sandbox = sandbox;
 	f->parsed = *q;
-	f->query = sw_memdup(p, n);
-	f->n = n;
-	memcpy(&f->from, from, sizeof(struct sockaddr_in));
+	f->query = sw_memdup(query, len);
+	f->query_len = len;
+	memcpy(&f->client, from, sizeof(struct sockaddr_in));
 	sw_rand_secret(&id, sizeof id);
 	memcpy(f->query, &id, sizeof id);
 	uv_udp_init(server->loop, &f->udp);
@@ -297,29 +303,30 @@ static void forward_query(struct dns_sandbox *b, const uint8_t *p, size_t n,
 	sw_timer_init(&f->timer, server->loop, NULL, forward_on_timer);
 	f->open_handles = 2;
 	server->in_flight++;
-	b->in_flight++;
-	sw_list_append(&b->forwards, &f->link);
-	/* With this flag, the kernel reports "host unreachable" as well as "port unreachable". */
+	sandbox->in_flight++;
+	sw_list_append(&sandbox->forwards, &f->link);
+	/* With RECVERR, the kernel reports "host unreachable" as well as "port unreachable". */
 	uv_udp_bind(&f->udp, (struct sockaddr *)&(struct sockaddr_in){.sin_family = AF_INET},
 		    UV_UDP_LINUX_RECVERR);
 	uv_udp_recv_start(&f->udp, server_on_alloc, forward_on_recv);
-	forward_send(f);
+	forward_try_next_server(f);
 }
 
 /* ---- a sandbox ---- */
 
 /** Queues a query to be retried. Retries do not extend the deadline. */
-static void defer_query(struct dns_sandbox *b, const uint8_t *p, size_t n,
+static void defer_query(struct dns_sandbox *sandbox, const uint8_t *query, size_t len,
 			const struct sockaddr *from, uint64_t deadline_ms)
 {
-	struct deferred_query *deferred = sw_alloc(sizeof *deferred + n);
+	struct deferred_query *deferred = sw_alloc(sizeof *deferred + len);
 
-	*deferred = (struct deferred_query){.sandbox = b, .deadline_ms = deadline_ms, .n = n};
-	memcpy(&deferred->from, from, sizeof deferred->from);
-	memcpy(deferred->query, p, n);
-	b->server->in_flight++;
-	b->in_flight++;
-	sw_list_append(&b->server->deferred_queries, &deferred->link);
+	*deferred = (struct deferred_query){
+		.sandbox = sandbox, .deadline_ms = deadline_ms, .query_len = len};
+	memcpy(&deferred->client, from, sizeof deferred->client);
+	memcpy(deferred->query, query, len);
+	sandbox->server->in_flight++;
+	sandbox->in_flight++;
+	sw_list_append(&sandbox->server->deferred_queries, &deferred->link);
 }
 
 static void deferred_query_free(struct deferred_query *deferred)
@@ -331,43 +338,44 @@ static void deferred_query_free(struct deferred_query *deferred)
 }
 
 /** Answers, forwards or defers the query. It may be deferred until the time `deadline_ms`. */
-static void answer_query(struct dns_sandbox *b, const uint8_t *p, size_t n,
+static void answer_query(struct dns_sandbox *sandbox, const uint8_t *query, size_t len,
 			 const struct sockaddr *from, uint64_t deadline_ms)
 {
 	const struct view *views[NETWORKS_MAX];
 	struct zone_result result;
-	struct dns_answer a = {.ttl = ZONE_TTL};
+	struct dns_answer answer = {.ttl = ZONE_TTL};
 	struct dns_query q;
 	uint8_t out[UDP_ANSWER_MAX];
 	size_t n_views;
 
-	if (!dns_read_query(p, n, &q)) {
-		send_datagram(b, from, out, dns_write_error(p, DNS_FORMERR, out));
+	if (!dns_read_query(query, len, &q)) {
+		send_datagram(sandbox, from, out, dns_write_error(query, DNS_FORMERR, out));
 		return;
 	}
-	if (q.opcode != 0) {
-		send_datagram(b, from, out, dns_write_error(p, DNS_NOTIMP, out));
+	if (q.opcode != 0) { /* not a standard query */
+		send_datagram(sandbox, from, out, dns_write_error(query, DNS_NOTIMP, out));
 		return;
 	}
-	n_views = b->server->views(b->server->arg, b->task_id, views, NETWORKS_MAX);
-	switch (zone_answer(views, n_views, &q, &b->server->rand, &result)) {
+	n_views = sandbox->server->get_views(sandbox->server->arg, sandbox->task_id, views,
+					     NETWORKS_MAX);
+	switch (zone_answer(views, n_views, &q, &sandbox->server->rand, &result)) {
 	case ZONE_FORWARD:
-		forward_query(b, p, n, &q, from);
+		forward_query(sandbox, query, len, &q, from);
 		return;
 	case ZONE_WAIT:
-		if (sw_mono_ms() < deadline_ms && is_below_query_limit(b))
-			defer_query(b, p, n, from, deadline_ms);
+		if (sw_mono_ms() < deadline_ms && is_below_query_limit(sandbox))
+			defer_query(sandbox, query, len, from, deadline_ms);
 		else
-			send_rcode(b, from, p, &q, DNS_SERVFAIL);
+			send_rcode(sandbox, from, query, &q, DNS_SERVFAIL);
 		return;
 	case ZONE_ANSWER:
 		break;
 	}
-	a.addresses = result.addresses;
-	a.n_addresses = result.n;
-	a.ptr = result.ptr[0] != 0 ? result.ptr : NULL;
-	send_datagram(b, from, out,
-		      dns_write_answer(p, &q, &a, out,
+	answer.addresses = result.addresses;
+	answer.n_addresses = result.n;
+	answer.ptr = result.ptr[0] != 0 ? result.ptr : NULL;
+	send_datagram(sandbox, from, out,
+		      dns_write_answer(query, &q, &answer, out,
 				       q.udp_size < UDP_ANSWER_MAX ? q.udp_size : UDP_ANSWER_MAX));
 }
 
@@ -381,8 +389,8 @@ void dns_server_retry_deferred(struct dns_server *server)
 	sw_list_each_safe (l, &pending) {
 		struct deferred_query *deferred = sw_list_entry(l, struct deferred_query, link);
 
-		answer_query(deferred->sandbox, deferred->query, deferred->n,
-			     (struct sockaddr *)&deferred->from, deferred->deadline_ms);
+		answer_query(deferred->sandbox, deferred->query, deferred->query_len,
+			     (struct sockaddr *)&deferred->client, deferred->deadline_ms);
 		deferred_query_free(deferred);
 	}
 }
@@ -393,51 +401,51 @@ static void sandbox_on_recv(uv_udp_t *udp, ssize_t n, const uv_buf_t *buf,
 	const uint8_t *p = (const uint8_t *)buf->base;
 
 	if (n < DNS_HEADER_SIZE || from == NULL || (flags & UV_UDP_PARTIAL) != 0 ||
-	    (p[2] & 0x80) != 0)
+	    (p[2] & 0x80) != 0) /* the QR flag: a response, not a query */
 		return;
 	answer_query(container_of(udp, struct dns_sandbox, udp), p, (size_t)n, from,
 		     sw_mono_ms() + DEFER_MAX_MS);
 }
 
-struct dns_sandbox *dns_sandbox_open(struct dns_server *server, uint64_t task_id, int udp,
-				     char *const *upstreams, bool forward)
+struct dns_sandbox *dns_sandbox_open(struct dns_server *server, uint64_t task_id, int udp_fd,
+				     char *const *upstreams, bool may_forward)
 {
-	struct dns_sandbox *b = sw_new(struct dns_sandbox);
+	struct dns_sandbox *sandbox = sw_new(struct dns_sandbox);
 
-	b->server = server;
-	b->task_id = task_id;
-	b->forward = forward;
-	sw_list_init(&b->forwards);
+	sandbox->server = server;
+	sandbox->task_id = task_id;
+	sandbox->may_forward = may_forward;
+	sw_list_init(&sandbox->forwards);
 	for (; upstreams != NULL && *upstreams != NULL; upstreams++)
-		b->upstreams = sw_strv_add(b->upstreams, *upstreams);
-	uv_udp_init(server->loop, &b->udp);
-	b->udp.data = server;
-	uv_udp_open(&b->udp, udp);
-	uv_udp_recv_start(&b->udp, server_on_alloc, sandbox_on_recv);
+		sandbox->upstreams = sw_strv_add(sandbox->upstreams, *upstreams);
+	uv_udp_init(server->loop, &sandbox->udp);
+	sandbox->udp.data = server;
+	uv_udp_open(&sandbox->udp, udp_fd);
+	uv_udp_recv_start(&sandbox->udp, server_on_alloc, sandbox_on_recv);
 	server->n_sandboxes++;
-	return b;
+	return sandbox;
 }
 
 static void sandbox_on_close(uv_handle_t *h)
 {
-	struct dns_sandbox *b = container_of((uv_udp_t *)h, struct dns_sandbox, udp);
+	struct dns_sandbox *sandbox = container_of((uv_udp_t *)h, struct dns_sandbox, udp);
 	struct dns_server *server = h->data;
 
-	sw_strv_free(b->upstreams);
-	free(b);
+	sw_strv_free(sandbox->upstreams);
+	free(sandbox);
 	server->n_sandboxes--;
 	server_maybe_free(server);
 }
 
-void dns_sandbox_close(struct dns_sandbox *b)
+void dns_sandbox_close(struct dns_sandbox *sandbox)
 {
-	sw_list_each_safe (l, &b->forwards)
+	sw_list_each_safe (l, &sandbox->forwards)
 		forward_end(sw_list_entry(l, struct forward, link));
-	sw_list_each_safe (l, &b->server->deferred_queries) {
+	sw_list_each_safe (l, &sandbox->server->deferred_queries) {
 		struct deferred_query *deferred = sw_list_entry(l, struct deferred_query, link);
 
-		if (deferred->sandbox == b)
+		if (deferred->sandbox == sandbox)
 			deferred_query_free(deferred);
 	}
-	uv_close((uv_handle_t *)&b->udp, sandbox_on_close);
+	uv_close((uv_handle_t *)&sandbox->udp, sandbox_on_close);
 }

@@ -24,15 +24,15 @@ typedef size_t dns_views_fn(void *arg, uint64_t task_id, const struct view **ret
 struct dns_server *dns_server_new(uv_loop_t *loop, struct sw_closer *closer, char *const *upstreams,
 				  dns_views_fn *views, void *arg);
 /** Retries the deferred queries. Call it when addresses become reachable, and once a second. */
-void dns_server_retry_deferred(struct dns_server *d);
+void dns_server_retry_deferred(struct dns_server *server);
 /** Call this after every dns_sandbox of the server has been closed. */
-void dns_server_close(struct dns_server *d);
+void dns_server_close(struct dns_server *server);
 
 /**
- * Starts answering one sandbox's queries on the socket `udp`, and takes ownership of it. `forward`
- * allows queries to go upstream; it is false for sandboxes without egress. `upstreams` is copied;
- * if it is NULL, the server's list is used.
+ * Starts answering one sandbox's queries on the socket `udp_fd`, and takes ownership of it.
+ * `may_forward` allows queries to go upstream; it is false for sandboxes without egress.
+ * `upstreams` is copied; if it is NULL, the server's list is used.
  */
-struct dns_sandbox *dns_sandbox_open(struct dns_server *d, uint64_t task_id, int udp,
-				     char *const *upstreams, bool forward);
-void dns_sandbox_close(struct dns_sandbox *b);
+struct dns_sandbox *dns_sandbox_open(struct dns_server *server, uint64_t task_id, int udp_fd,
+				     char *const *upstreams, bool may_forward);
+void dns_sandbox_close(struct dns_sandbox *sandbox);

@@ -34,15 +34,15 @@ static void collect_endpoint(void *arg, const Pb__Endpoint *e)
 		add_address(arg, e->address);
 }
 
-static void collect_vip(void *arg, const Pb__ServiceView *s)
+static void collect_vip(void *arg, const Pb__ServiceView *service)
 {
-	add_address(arg, s->vip);
+	add_address(arg, service->vip);
 }
 
-static void shuffle(struct zone_result *result, struct sw_rand *r)
+static void shuffle(struct zone_result *result, struct sw_rand *rand)
 {
 	for (size_t i = result->n; i > 1; i--) {
-		size_t k = (size_t)sw_rand_below(r, i);
+		size_t k = (size_t)sw_rand_below(rand, i);
 		uint32_t swapped = result->addresses[i - 1];
 
 		result->addresses[i - 1] = result->addresses[k];
@@ -68,8 +68,10 @@ static const char *network_name(const struct view *v)
 	return v->network != NULL && v->network->spec != NULL ? v->network->spec->name : "";
 }
 
-/** Removes the network's name, if present, from the end of `name`: in the network shop_back,
- * "db.shop_back" becomes "db". */
+/**
+ * Removes the network's name, if present, from the end of `name`: in the network shop_back,
+ * "db.shop_back" becomes "db".
+ */
 static const char *strip_network(const struct view *v, const char *name, char *buffer, size_t size)
 {
 	const char *network = network_name(v);
@@ -82,8 +84,10 @@ static const char *strip_network(const struct view *v, const char *name, char *b
 	return buffer;
 }
 
-/** Writes the full name of the task or service with that address. Returns false if there is none in
- * this network. */
+/**
+ * Writes the full name of the task or service with that address. Returns false if there is none in
+ * this network.
+ */
 static bool reverse_lookup(const struct view *v, uint32_t address, char *out, size_t size)
 {
 	const Pb__ServiceView *service = view_service_at(v, address);
@@ -103,8 +107,9 @@ static bool reverse_lookup(const struct view *v, uint32_t address, char *out, si
 	return true;
 }
 
-enum zone_verdict zone_answer(const struct view *const *views, size_t n, const struct dns_query *q,
-			      struct sw_rand *r, struct zone_result *ret)
+enum zone_verdict zone_answer(const struct view *const *views, size_t n_views,
+			      const struct dns_query *q, struct sw_rand *rand,
+			      struct zone_result *ret)
 {
 	struct search s = {.result = ret};
 	size_t n_matches = 0;
@@ -117,12 +122,12 @@ enum zone_verdict zone_answer(const struct view *const *views, size_t n, const s
 	if (q->type == DNS_PTR) {
 		if (!parse_reverse_name(q->name, &address))
 			return ZONE_FORWARD;
-		for (size_t i = 0; i < n; i++)
+		for (size_t i = 0; i < n_views; i++)
 			if (reverse_lookup(views[i], address, ret->ptr, sizeof ret->ptr))
 				return ZONE_ANSWER;
 		return ZONE_FORWARD;
 	}
-	for (size_t i = 0; i < n; i++) {
+	for (size_t i = 0; i < n_views; i++) {
 		char buffer[DNS_NAME_SIZE];
 		const char *name = strip_network(views[i], q->name, buffer, sizeof buffer);
 
@@ -136,6 +141,6 @@ enum zone_verdict zone_answer(const struct view *const *views, size_t n, const s
 		ret->n = 0;
 	else if (ret->n == 0 && s.has_unreachable)
 		return ZONE_WAIT;
-	shuffle(ret, r);
+	shuffle(ret, rand);
 	return ZONE_ANSWER;
 }

@@ -5,7 +5,7 @@
 #include "overlay/dns_msg.h"
 #include "overlay/view.h"
 
-enum { ZONE_ADDRESSES_MAX = 256, ZONE_TTL = 3 };
+enum { ZONE_ADDRESSES_MAX = 256, ZONE_TTL = 3 /* seconds */ };
 
 enum zone_verdict {
 	ZONE_ANSWER,  /* the result is filled in, perhaps without records */
@@ -19,6 +19,7 @@ struct zone_result {
 	char ptr[DNS_NAME_SIZE]; /* the name for a PTR record, or empty */
 };
 
-/** Looks up the query in the `n` views of the sandbox's networks. `r` shuffles the addresses. */
-enum zone_verdict zone_answer(const struct view *const *views, size_t n, const struct dns_query *q,
-			      struct sw_rand *r, struct zone_result *ret);
+/** Looks up the query in the views of the sandbox's networks. `rand` shuffles the addresses. */
+enum zone_verdict zone_answer(const struct view *const *views, size_t n_views,
+			      const struct dns_query *q, struct sw_rand *rand,
+			      struct zone_result *ret);

@@ -103,15 +103,15 @@ static const struct chain *jump_target(const struct firewall *f, const struct ch
 static bool denies_all(const struct firewall *f, const struct chain *c, const struct rule *r,
 		       unsigned depth)
 {
-	const struct chain *next = jump_target(f, c, r);
+	const struct chain *target = jump_target(f, c, r);
 
-	if (!is_unconditional(r) || next == NULL || depth == DEPTH_MAX)
+	if (!is_unconditional(r) || target == NULL || depth == DEPTH_MAX)
 		return is_unconditional(r) && r->verdict == DENIES;
-	for (size_t i = 0; i < next->n; i++) {
-		if (denies_all(f, next, &next->rules[i], depth + 1))
+	for (size_t i = 0; i < target->n; i++) {
+		if (denies_all(f, target, &target->rules[i], depth + 1))
 			return true;
-		if (is_unconditional(&next->rules[i]) && next->rules[i].verdict != CONTINUES &&
-		    next->rules[i].verdict != JUMPS)
+		if (is_unconditional(&target->rules[i]) && target->rules[i].verdict != CONTINUES &&
+		    target->rules[i].verdict != JUMPS)
 			return false;
 	}
 	return false;
@@ -121,12 +121,12 @@ static bool denies_all(const struct firewall *f, const struct chain *c, const st
 static bool has_verdict(const struct firewall *f, const struct chain *c, const struct rule *r,
 			unsigned depth)
 {
-	const struct chain *next = jump_target(f, c, r);
+	const struct chain *target = jump_target(f, c, r);
 
 	if (r->verdict == ACCEPTS || r->verdict == DENIES || depth == DEPTH_MAX)
 		return true;
-	for (size_t i = 0; next != NULL && i < next->n; i++)
-		if (has_verdict(f, next, &next->rules[i], depth + 1))
+	for (size_t i = 0; target != NULL && i < target->n; i++)
+		if (has_verdict(f, target, &target->rules[i], depth + 1))
 			return true;
 	return false;
 }
@@ -157,10 +157,12 @@ static bool find_jump_position(const struct firewall *f, const struct chain *c,
 	return true;
 }
 
-/** Whether another program accepts traffic from the gate, as firewalld does in a zone that has the
- * interface. */
-static bool is_permitted(const struct firewall *f, const struct chain *c,
-			 const struct firewall_path *path)
+/**
+ * Whether another program accepts traffic from the gate, as firewalld does in a zone that has the
+ * interface.
+ */
+static bool is_already_permitted(const struct firewall *f, const struct chain *c,
+				 const struct firewall_path *path)
 {
 	for (size_t i = 0; i < f->n; i++) {
 		const struct chain *other = &f->chains[i];
@@ -209,26 +211,30 @@ char **firewall_foreign_bridges(const struct plan_state *host)
 	return names;
 }
 
-/** Produces rule number i of our chain. Returns false after the last one. */
-static bool wanted_rule(const struct firewall_path *path, size_t i, struct rule *ret)
+/**
+ * Produces rule number i of our chain, or returns false if there is none. The first rule accepts
+ * traffic to the gate, the next ones return for traffic from the gate to each foreign bridge, and
+ * the last accepts all other traffic from the gate.
+ */
+static bool desired_rule(const struct firewall_path *path, size_t i, struct rule *ret)
 {
-	size_t n = path->foreign_bridges != NULL ? sw_strv_len(path->foreign_bridges) : 0;
+	size_t n_bridges = path->foreign_bridges != NULL ? sw_strv_len(path->foreign_bridges) : 0;
 
 	*ret = (struct rule){.verdict = ACCEPTS};
 	snprintf(i == 0 ? ret->out : ret->in, IF_NAMESIZE, "%s", path->up);
-	if (i > 0 && i <= n) {
+	if (i > 0 && i <= n_bridges) {
 		ret->verdict = RETURNS;
 		snprintf(ret->out, IF_NAMESIZE, "%s", path->foreign_bridges[i - 1]);
 	}
-	return i <= n + 1;
+	return i <= n_bridges + 1;
 }
 
-static bool has_wanted_rules(const struct chain *our_chain, const struct firewall_path *path)
+static bool has_desired_rules(const struct chain *our_chain, const struct firewall_path *path)
 {
 	struct rule r;
 	size_t i;
 
-	for (i = 0; wanted_rule(path, i, &r); i++)
+	for (i = 0; desired_rule(path, i, &r); i++)
 		if (our_chain == NULL || i == our_chain->n ||
 		    our_chain->rules[i].has_other_matches ||
 		    our_chain->rules[i].verdict != r.verdict ||
@@ -240,14 +246,15 @@ static bool has_wanted_rules(const struct chain *our_chain, const struct firewal
 
 /* ---- the differences ---- */
 
+/** What must change in one forward chain, and in our chain in the same table. */
 struct change {
 	const struct chain *chain;
 	const struct firewall_path *path;
-	bool write_chain;
+	bool write_chain;  /* create our chain, or replace its rules */
 	bool add_jump;     /* add a jump to our chain */
 	bool remove_jumps; /* remove the existing jumps first */
-	bool remove_chain;
-	size_t position; /* the index at which the jump is inserted */
+	bool remove_chain; /* remove our chain */
+	size_t position;   /* the index at which the jump is inserted */
 };
 
 static size_t count_our_jumps(const struct chain *c, const struct firewall_path *path)
@@ -259,7 +266,7 @@ static size_t count_our_jumps(const struct chain *c, const struct firewall_path 
 	return n;
 }
 
-/** Whether the chain, or another one of the same table, needs our chain. */
+/** Whether any forward chain in the same table as `c` needs a jump to our chain. */
 static bool table_needs_our_chain(const struct firewall *f, const struct chain *c,
 				  const struct firewall_path *path)
 {
@@ -267,7 +274,7 @@ static bool table_needs_our_chain(const struct firewall *f, const struct chain *
 
 	for (size_t i = 0; !path->remove_all && i < f->n; i++)
 		if (f->chains[i].on_forward_hook && sw_streq(f->chains[i].table, c->table) &&
-		    sw_streq(f->chains[i].family, c->family) && !is_permitted(f, c, path) &&
+		    sw_streq(f->chains[i].family, c->family) && !is_already_permitted(f, c, path) &&
 		    find_jump_position(f, &f->chains[i], path, &position))
 			return true;
 	return false;
@@ -289,7 +296,7 @@ static struct change diff_chain(const struct firewall *f, const struct chain *c,
 	struct change change = {.chain = c, .path = path};
 	size_t n_jumps = count_our_jumps(c, path);
 
-	if (path->remove_all || is_permitted(f, c, path) ||
+	if (path->remove_all || is_already_permitted(f, c, path) ||
 	    !find_jump_position(f, c, path, &change.position)) {
 		/* Our chain can only be deleted after all jumps to it have been deleted. */
 		change.remove_chain = our_chain != NULL && !table_needs_our_chain(f, c, path) &&
@@ -297,7 +304,7 @@ static struct change diff_chain(const struct firewall *f, const struct chain *c,
 		change.remove_jumps = n_jumps > 0;
 		return change;
 	}
-	change.write_chain = !has_wanted_rules(our_chain, path);
+	change.write_chain = !has_desired_rules(our_chain, path);
 	change.add_jump = change.remove_jumps =
 		n_jumps != 1 || change.position == c->n ||
 		!jumps_to_our_chain(&c->rules[change.position], path);
@@ -314,7 +321,7 @@ static void add_interfaces(const struct rule *r, const char *in_format, const ch
 }
 
 /* The rules use no sets, because iptables must be able to list them. */
-static void nft_change(const struct change *change, struct sw_buf *out)
+static void add_nft_change(const struct change *change, struct sw_buf *out)
 {
 	const struct chain *c = change->chain;
 	sw_autofree char *table = sw_asprintf("%s %s", c->family, c->table);
@@ -325,7 +332,7 @@ static void nft_change(const struct change *change, struct sw_buf *out)
 	if (change->write_chain)
 		sw_buf_addf(out, "add chain %s %s\nflush chain %s %s\n", table, our_chain, table,
 			    our_chain);
-	for (size_t i = 0; change->write_chain && wanted_rule(change->path, i, &r); i++) {
+	for (size_t i = 0; change->write_chain && desired_rule(change->path, i, &r); i++) {
 		sw_buf_addf(out, "add rule %s %s ", table, our_chain);
 		add_interfaces(&r, "iifname \"%s\" ", "oifname \"%s\" ", out);
 		sw_buf_addf(out, "counter %s\n", r.verdict == ACCEPTS ? "accept" : "return");
@@ -355,12 +362,12 @@ void firewall_nft_text(const struct firewall *f, const struct firewall_path *pat
 		if (f->chains[i].on_forward_hook) {
 			struct change change = diff_chain(f, &f->chains[i], path);
 
-			nft_change(&change, out);
+			add_nft_change(&change, out);
 		}
 }
 
-/* Rules are numbered from 1. Naming a chain creates it, or empties it. */
-static void iptables_change(const struct change *change, struct sw_buf *out)
+/* iptables numbers rules from 1. A line ":NAME" creates the chain, or flushes it if it exists. */
+static void add_iptables_change(const struct change *change, struct sw_buf *out)
 {
 	const struct chain *c = change->chain;
 	const char *our_chain = change->path->chain;
@@ -373,7 +380,7 @@ static void iptables_change(const struct change *change, struct sw_buf *out)
 	sw_buf_adds(out, "*filter\n");
 	if (change->write_chain || change->remove_chain)
 		sw_buf_addf(out, ":%s - [0:0]\n", our_chain);
-	for (size_t i = 0; change->write_chain && wanted_rule(change->path, i, &r); i++) {
+	for (size_t i = 0; change->write_chain && desired_rule(change->path, i, &r); i++) {
 		sw_buf_addf(out, "-A %s ", our_chain);
 		add_interfaces(&r, "-i %s ", "-o %s ", out);
 		sw_buf_addf(out, "-j %s\n", r.verdict == ACCEPTS ? "ACCEPT" : "RETURN");
@@ -398,6 +405,6 @@ void firewall_iptables_text(const struct firewall *f, const struct firewall_path
 		if (f->chains[i].on_forward_hook) {
 			struct change change = diff_chain(f, &f->chains[i], path);
 
-			iptables_change(&change, out);
+			add_iptables_change(&change, out);
 		}
 }

@@ -13,6 +13,7 @@
 #include "base/error.h"
 #include "overlay/plan.h"
 
+/** The chains and rules that have been read from the host. */
 struct firewall;
 
 struct firewall *firewall_new(void);
@@ -33,11 +34,14 @@ struct firewall_table {
  */
 bool firewall_next_table(const struct firewall *f, size_t *position, struct firewall_table *ret);
 
+/** The path to open through the firewall: which traffic our chain accepts, and the chain's name. */
 struct firewall_path {
 	const char *up;    /* the host's interface to the gate, our routing namespace */
 	const char *chain; /* name of our chain */
-	/* Bridges that lead to other programs' containers, which our containers may only reach
-	 * through published ports. */
+	/*
+	 * Bridges that lead to other programs' containers, which our containers may only reach
+	 * through published ports.
+	 */
 	char *const *foreign_bridges; /* NULL-terminated; may be NULL */
 	bool remove_all;              /* remove our chain and all jumps to it */
 };

@@ -1,5 +1,7 @@
-/** The definition of struct firewall, private to firewall.c (decisions) and firewall_read.c
- * (parsing). */
+/**
+ * The definition of struct firewall, private to firewall.c (decisions) and firewall_read.c
+ * (parsing).
+ */
 #pragma once
 
 #include "overlay/firewall.h"
@@ -7,7 +9,7 @@
 #include <net/if.h>
 
 enum verdict {
-	CONTINUES,
+	CONTINUES, /* no verdict, as in a rule that only counts or logs */
 	ACCEPTS,
 	DENIES,
 	RETURNS,

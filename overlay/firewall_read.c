@@ -35,6 +35,7 @@ static const char *get_string(const json_t *object, const char *key)
 	return s != NULL ? s : "";
 }
 
+/* Records a match on an interface name. Any other condition only sets has_other_matches. */
 static void read_match(struct rule *r, const json_t *match)
 {
 	const json_t *meta = json_object_get(json_object_get(match, "left"), "meta");
@@ -108,14 +109,14 @@ static void read_chain(struct firewall *f, const json_t *object)
 
 int firewall_read_nft(struct firewall *f, const char *json, struct sw_error *err)
 {
-	json_error_t reason;
-	json_t *root = json_loads(json, 0, &reason);
+	json_error_t json_err;
+	json_t *root = json_loads(json, 0, &json_err);
 	const json_t *list = json_object_get(root, "nftables");
 
 	if (!json_is_array(list)) {
 		json_decref(root);
 		return sw_fail(err, SW_EIO, "the rules that nftables lists can't be read: %s",
-			       reason.text);
+			       json_err.text);
 	}
 	for (size_t i = 0; i < json_array_size(list); i++) {
 		const json_t *object = json_array_get(list, i), *item;
@@ -145,8 +146,10 @@ static const char *next_token(char **cursor)
 	return s;
 }
 
-/** Parses the options that follow "-A CHAIN", such as `-o eth0 -m comment --comment "a b" -j
- * ACCEPT`. */
+/**
+ * Parses the options that follow "-A CHAIN", such as `-o eth0 -m comment --comment "a b" -j
+ * ACCEPT`.
+ */
 static void read_options(struct rule *r, char *cursor)
 {
 	for (const char *token; *(token = next_token(&cursor)) != 0;) {

@@ -15,10 +15,13 @@
 
 struct search {
 	bool (*matches)(const struct search *s, const struct nf_conntrack *ct);
+	/* for matches_any_flow */
 	const struct lb_flow *flows;
-	size_t n;
+	size_t n_flows;
+	/* for matches_udp_filter */
 	bool (*should_end)(const void *arg, const struct udp_flow *f);
 	const void *arg;
+	/* copies of the matching entries */
 	struct nf_conntrack **found;
 	size_t n_found, cap_found;
 };
@@ -56,12 +59,12 @@ static bool flow_matches(const struct lb_flow *f, const struct nf_conntrack *ct)
 static bool matches_any_flow(const struct search *s, const struct nf_conntrack *ct)
 {
 	/*
-	 * Most entries belong to closed connections, and the next SYN from the same port replaces
-	 * those.
+	 * Most entries belong to closed connections. They need not be deleted, because the next SYN
+	 * from the same port replaces them.
 	 */
 	if (nfct_get_attr_u8(ct, ATTR_TCP_STATE) == TCP_CONNTRACK_TIME_WAIT)
 		return false;
-	for (size_t i = 0; i < s->n; i++)
+	for (size_t i = 0; i < s->n_flows; i++)
 		if (flow_matches(&s->flows[i], ct))
 			return true;
 	return false;
@@ -112,11 +115,14 @@ static bool is_established_tcp4(const struct nf_conntrack *ct)
 	       nfct_get_attr_u8(ct, ATTR_TCP_STATE) == TCP_CONNTRACK_ESTABLISHED;
 }
 
-/* The client may have reused its port for a connection to another backend since the dump. So the
+/*
+ * The client may have reused its port for a connection to another backend since the dump. So the
  * entry is looked up by its reply tuple, which contains the backend; the kernel accepts either
- * tuple as the key. */
+ * tuple as the key.
+ */
 static int destroy_entry(struct nfct_handle *h, const struct nf_conntrack *ct)
 {
+	/* Each attribute of the original tuple is overwritten with that of the reply tuple. */
 	static const enum nf_conntrack_attr tuple[][2] = {
 		{ATTR_ORIG_IPV4_SRC, ATTR_REPL_IPV4_SRC}, {ATTR_ORIG_IPV4_DST, ATTR_REPL_IPV4_DST},
 		{ATTR_ORIG_IPV6_SRC, ATTR_REPL_IPV6_SRC}, {ATTR_ORIG_IPV6_DST, ATTR_REPL_IPV6_DST},
@@ -135,31 +141,33 @@ static int destroy_entry(struct nfct_handle *h, const struct nf_conntrack *ct)
 }
 
 /*
- * A reset needs a sequence number, which only a packet from the client reveals, so we provoke one.
+ * Deletes the entries that were found, and gets their TCP clients reset. A reset needs a sequence
+ * number that only a packet from the client reveals, so we provoke such a packet (challenge.h).
  * That packet no longer belongs to a tracked connection, so it is rejected with a reset
  * (overlay/lb.c, gate_text.c).
  */
 static int end_matches(struct nfct_handle *h, const struct search *s, struct sw_error *err)
 {
-	int fd = -1;
+	int challenge_fd = -1;
 
 	for (size_t i = 0; i < s->n_found; i++) {
 		const struct nf_conntrack *ct = s->found[i];
 
 		/* The entry may have expired in the meantime. */
 		if (destroy_entry(h, ct) < 0 && errno != ENOENT) {
-			challenge_close(fd);
+			challenge_close(challenge_fd);
 			return sw_fail_sys(err, errno, "end a tracked connection");
 		}
 		if (is_established_tcp4(ct))
 			challenge_send(
-				&fd, &(struct challenge){
-					     .from = nfct_get_attr_u32(ct, ATTR_ORIG_IPV4_DST),
-					     .to = nfct_get_attr_u32(ct, ATTR_ORIG_IPV4_SRC),
-					     .from_port = nfct_get_attr_u16(ct, ATTR_ORIG_PORT_DST),
-					     .to_port = nfct_get_attr_u16(ct, ATTR_ORIG_PORT_SRC)});
+				&challenge_fd,
+				&(struct challenge){
+					.from = nfct_get_attr_u32(ct, ATTR_ORIG_IPV4_DST),
+					.to = nfct_get_attr_u32(ct, ATTR_ORIG_IPV4_SRC),
+					.from_port = nfct_get_attr_u16(ct, ATTR_ORIG_PORT_DST),
+					.to_port = nfct_get_attr_u16(ct, ATTR_ORIG_PORT_SRC)});
 	}
-	challenge_close(fd);
+	challenge_close(challenge_fd);
 	return 0;
 }
 
@@ -189,7 +197,7 @@ static int search_and_end(struct search *s, struct sw_error *err)
 
 int flows_end(const struct lb_flow *flows, size_t n, struct sw_error *err)
 {
-	struct search s = {.matches = matches_any_flow, .flows = flows, .n = n};
+	struct search s = {.matches = matches_any_flow, .flows = flows, .n_flows = n};
 
 	return n == 0 ? 0 : search_and_end(&s, err);
 }

@@ -1,5 +1,7 @@
-/** Ends connections that the kernel tracks, by deleting their conntrack entries in the thread's
- * namespace. */
+/**
+ * Ends connections that the kernel tracks, by deleting their conntrack entries in the calling
+ * thread's network namespace.
+ */
 #pragma once
 
 #include "base/error.h"
@@ -15,11 +17,9 @@ int flows_end(const struct lb_flow *flows, size_t n, struct sw_error *err) SW_MU
 
 /** A client's UDP flow. IPv4 addresses are stored as ::ffff:a.b.c.d. */
 struct udp_flow {
-	/*
-	 * the address that the client sends to, and the one that receives its datagrams after NAT
-	 */
-	struct in6_addr destination, receiver;
-	uint16_t port; /* the port that the client sends to */
+	struct in6_addr destination; /* the address that the client sends to */
+	struct in6_addr receiver;    /* the address that receives its datagrams, after NAT */
+	uint16_t port;               /* the port that the client sends to */
 };
 /** Ends the flows for which `should_end` is true. */
 int flows_end_udp(bool (*should_end)(const void *arg, const struct udp_flow *f), const void *arg,

@@ -5,13 +5,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { PORTS_MAX = 65535 };
+enum { PORT_MAX = 65535 };
 
-struct gate *gate_new(uint32_t (*local)(void *arg, uint64_t task_id), void *arg)
+struct gate *gate_new(uint32_t (*local_address)(void *arg, uint64_t task_id), void *arg)
 {
 	struct gate *g = sw_new(struct gate);
 
-	g->local = local;
+	g->local = local_address;
 	g->arg = arg;
 	return g;
 }
@@ -87,7 +87,7 @@ static bool is_same_flow(const struct lb_flow *a, const struct lb_flow *b)
  * Records connections that must be ended in the next state. Entries are unique, so that even
  * repeated failures can't make the list longer than the number of addresses and ports.
  */
-static void gate_log_flow(struct gate *g, struct lb_flow flow)
+static void record_stale_flow(struct gate *g, struct lb_flow flow)
 {
 	for (size_t i = 0; i < g->n_log; i++) {
 		if (is_same_flow(&g->log[i].flow, &flow)) {
@@ -99,7 +99,7 @@ static void gate_log_flow(struct gate *g, struct lb_flow flow)
 	g->log[g->n_log++] = (struct gate_stale_flow){g->state + 1, flow};
 }
 
-static void log_removal(struct gate *g, struct gate_removal removal)
+static void record_removal(struct gate *g, struct gate_removal removal)
 {
 	removal.state = g->state + 1;
 	for (size_t i = 0; i < g->n_removals; i++) {
@@ -122,7 +122,7 @@ uint32_t gate_peer_number(const struct plan_peer *p)
 	return p->address - plan_identity(0);
 }
 
-static int by_peer(const void *a, const void *b)
+static int compare_peers(const void *a, const void *b)
 {
 	uint32_t x = ((const struct plan_peer *)a)->address;
 	uint32_t y = ((const struct plan_peer *)b)->address;
@@ -135,8 +135,8 @@ static void end_node_flows(struct gate *g, uint32_t number)
 {
 	if (omap_set(&g->down, omap_id(number), g) != NULL)
 		return;
-	gate_log_flow(g, (struct lb_flow){.mark = number, .mask = UINT32_MAX, .all = true});
-	gate_log_flow(
+	record_stale_flow(g, (struct lb_flow){.mark = number, .mask = UINT32_MAX, .all = true});
+	record_stale_flow(
 		g, (struct lb_flow){.mark = GATE_REMOTE | number, .mask = UINT32_MAX, .all = true});
 }
 
@@ -145,70 +145,70 @@ static void end_node_flows(struct gate *g, uint32_t number)
  * with our own address are skipped: after this host is reinstalled, its old node is still listed,
  * but has no gate.
  */
-static bool refresh_peers(struct gate *g, const struct view *v, uint64_t self)
+static bool refresh_peers(struct gate *g, const struct view *v, uint64_t self_id)
 {
-	const Pb__NodePeer *own = omap_get(&v->peers, omap_id(self));
+	const Pb__NodePeer *self = omap_get(&v->peers, omap_id(self_id));
 	struct omap_iter it = omap_begin(&v->peers);
-	struct plan_peer *new = sw_new_n(struct plan_peer, omap_count(&v->peers) + 1);
+	struct plan_peer *peers = sw_new_n(struct plan_peer, omap_count(&v->peers) + 1);
 	size_t n = 0;
-	bool same;
-	uint32_t number = own != NULL ? own->number : 0;
+	bool unchanged;
+	uint32_t number = self != NULL ? self->number : 0;
 
 	for (const Pb__NodePeer *p; (p = omap_next(&it)) != NULL;) {
-		if (p == own || (own != NULL && p->address == own->address) || p->number == 0 ||
+		if (p == self || (self != NULL && p->address == self->address) || p->number == 0 ||
 		    p->address == 0)
 			continue;
 		if (p->down)
 			end_node_flows(g, p->number);
 		else
 			omap_remove(&g->down, omap_id(p->number));
-		new[n++] = (struct plan_peer){plan_identity(p->number), p->address};
+		peers[n++] = (struct plan_peer){plan_identity(p->number), p->address};
 	}
-	qsort(new, n, sizeof *new, by_peer);
-	same = g->number == number && n == g->n_peers &&
-	       (n == 0 || memcmp(new, g->peers, n * sizeof *new) == 0);
-	for (size_t i = 0, k = 0; i < g->n_peers && !same; i++) {
-		while (k < n && new[k].address < g->peers[i].address)
+	qsort(peers, n, sizeof *peers, compare_peers);
+	unchanged = g->number == number && n == g->n_peers &&
+		    (n == 0 || memcmp(peers, g->peers, n * sizeof *peers) == 0);
+	for (size_t i = 0, k = 0; i < g->n_peers && !unchanged; i++) {
+		while (k < n && peers[k].address < g->peers[i].address)
 			k++;
-		if (k < n && new[k].address == g->peers[i].address)
+		if (k < n && peers[k].address == g->peers[i].address)
 			continue;
 		end_node_flows(g, gate_peer_number(&g->peers[i]));
-		log_removal(g, (struct gate_removal){.node = gate_peer_number(&g->peers[i])});
+		record_removal(g, (struct gate_removal){.node = gate_peer_number(&g->peers[i])});
 	}
 	if (g->number != number)
 		g->rebuilt = g->state + 1;
 	free(g->peers);
-	g->peers = new;
+	g->peers = peers;
 	g->n_peers = n;
 	g->number = number;
-	return !same;
+	return !unchanged;
 }
 
 /* Returns 0 if the node is unknown or down. */
-static uint32_t live_node_number(const struct view *v, uint64_t node)
+static uint32_t live_node_number(const struct view *v, uint64_t node_id)
 {
-	const Pb__NodePeer *p = omap_get(&v->peers, omap_id(node));
+	const Pb__NodePeer *p = omap_get(&v->peers, omap_id(node_id));
 
 	return p != NULL && !p->down ? p->number : 0;
 }
 
 /* ---- services ---- */
 
-static int by_u32(const void *a, const void *b)
+static int compare_u32(const void *a, const void *b)
 {
 	uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
 
 	return (x > y) - (x < y);
 }
 
-static bool same_u32(const uint32_t *a, size_t na, const uint32_t *b, size_t nb)
+static bool same_u32_array(const uint32_t *a, size_t n_a, const uint32_t *b, size_t n_b)
 {
-	return na == nb && (na == 0 || memcmp(a, b, na * sizeof *a) == 0);
+	return n_a == n_b && (n_a == 0 || memcmp(a, b, n_a * sizeof *a) == 0);
 }
 
-static bool has_u32(const uint32_t *a, size_t n, uint32_t x)
+static bool contains_u32(const uint32_t *a, size_t n, uint32_t x)
 {
-	return n > 0 && bsearch(&x, a, n, sizeof *a, by_u32) != NULL;
+	return n > 0 && bsearch(&x, a, n, sizeof *a, compare_u32) != NULL;
 }
 
 static bool same_ports(const struct gate_service *a, const struct gate_service *b)
@@ -233,7 +233,7 @@ static struct gate_mapping *ingress_ports(const Pb__ServiceView *service_view, s
 		struct gate_mapping *mapping = &ports[n];
 
 		if (p->mode != PB__PUBLISH_MODE__PUBLISH_INGRESS || p->published == 0 ||
-		    p->published > PORTS_MAX || p->target == 0 || p->target > PORTS_MAX)
+		    p->published > PORT_MAX || p->target == 0 || p->target > PORT_MAX)
 			continue;
 		*mapping = (struct gate_mapping){
 			.protocol = p->protocol,
@@ -257,35 +257,41 @@ static bool publishes_udp(const struct gate_service *s)
 }
 
 /**
- * Ends UDP flows, which would not otherwise notice the change. Services without UDP ports are
- * skipped, because each search for flows lists all of the host's connections.
+ * Records the connections that a change to a service makes stale. UDP flows to a task or node that
+ * no longer gets connections must be ended, or they would stay there. That is skipped for services
+ * without UDP ports, because each search for flows lists all of the host's connections.
  */
-static void log_stale_flows(struct gate *g, const struct gate_service *old,
-			    const struct gate_service *new)
+static void record_stale_flows(struct gate *g, const struct gate_service *old,
+			       const struct gate_service *new)
 {
-	bool udp = publishes_udp(old);
+	bool has_udp = publishes_udp(old);
 
-	for (size_t i = 0; udp && i < old->n_locals; i++)
-		if (!has_u32(new->locals, new->n_locals, old->locals[i]))
-			gate_log_flow(g, (struct lb_flow){.backend = old->locals[i]});
-	/* The task is gone: a new connection is retried, an open one is reset. */
+	for (size_t i = 0; has_udp && i < old->n_locals; i++)
+		if (!contains_u32(new->locals, new->n_locals, old->locals[i]))
+			record_stale_flow(g, (struct lb_flow){.backend = old->locals[i]});
+	/*
+	 * If a task is gone, end all its flows: connection attempts are then retried, and open
+	 * connections are reset.
+	 */
 	for (size_t i = 0; i < old->n_present; i++)
-		if (!has_u32(new->present, new->n_present, old->present[i]))
-			gate_log_flow(g, (struct lb_flow){.backend = old->present[i], .all = true});
-	for (size_t i = 0; udp && i < old->n_slots; i++) {
+		if (!contains_u32(new->present, new->n_present, old->present[i]))
+			record_stale_flow(
+				g, (struct lb_flow){.backend = old->present[i], .all = true});
+	for (size_t i = 0; has_udp && i < old->n_slots; i++) {
 		uint32_t mark = old->slots[i];
 
-		if ((i > 0 && old->slots[i - 1] == mark) || has_u32(new->slots, new->n_slots, mark))
+		if ((i > 0 && old->slots[i - 1] == mark) ||
+		    contains_u32(new->slots, new->n_slots, mark))
 			continue;
 		for (size_t k = 0; k < old->n_ports; k++)
-			gate_log_flow(g, (struct lb_flow){.mark = mark,
-							  .mask = UINT32_MAX,
-							  .port = old->ports[k].published});
+			record_stale_flow(g, (struct lb_flow){.mark = mark,
+							      .mask = UINT32_MAX,
+							      .port = old->ports[k].published});
 	}
 }
 
 /* The states of a local task, best first. Only tasks in the best available state are used. */
-enum readiness { ACCEPTING, DRAINING, STARTING, STOPPED, NONE };
+enum readiness { ACCEPTING, DRAINING, STARTING, STOPPED, NO_TASK };
 
 static enum readiness readiness_of(const struct gate *g, const Pb__Endpoint *e)
 {
@@ -297,13 +303,13 @@ static enum readiness readiness_of(const struct gate *g, const Pb__Endpoint *e)
 }
 
 static enum readiness best_local_readiness(const struct gate *g, const struct view *v,
-					   uint64_t service, uint64_t self)
+					   uint64_t service_id, uint64_t self_id)
 {
-	struct omap_iter it = omap_seek(&v->members, omap_id(service));
-	enum readiness best = NONE;
+	struct omap_iter it = omap_seek(&v->members, omap_id(service_id));
+	enum readiness best = NO_TASK;
 
-	for (const Pb__Endpoint *e; (e = omap_next_in(&it, service)) != NULL;)
-		if (e->node_id == self && readiness_of(g, e) < best &&
+	for (const Pb__Endpoint *e; (e = omap_next_in(&it, service_id)) != NULL;)
+		if (e->node_id == self_id && readiness_of(g, e) < best &&
 		    g->local(g->arg, e->task_id) != 0)
 			best = readiness_of(g, e);
 	return best;
@@ -315,40 +321,40 @@ static enum readiness best_local_readiness(const struct gate *g, const struct vi
  * draining or starting.
  */
 static struct gate_service *build_service(const struct gate *g, const struct view *v,
-					  const Pb__ServiceView *service_view, uint64_t self)
+					  const Pb__ServiceView *service_view, uint64_t self_id)
 {
 	struct gate_service *s = sw_new(struct gate_service);
 	struct omap_iter it = omap_seek(&v->members, omap_id(service_view->service_id));
-	size_t cap_slots = 0, cap_locals = 0, cap_present = 0;
+	size_t cap_marks = 0, cap_backends = 0, cap_local_addresses = 0;
 	enum readiness best;
 
 	s->id = service_view->service_id;
 	s->ports = ingress_ports(service_view, &s->n_ports);
-	best = best_local_readiness(g, v, service_view->service_id, self);
+	best = best_local_readiness(g, v, service_view->service_id, self_id);
 	for (const Pb__Endpoint *e; (e = omap_next_in(&it, service_view->service_id)) != NULL;) {
-		uint32_t local = e->node_id == self ? g->local(g->arg, e->task_id) : 0;
-		uint32_t mark = e->node_id == self ? (local != 0 ? GATE_LOCAL : 0)
-						   : live_node_number(v, e->node_id);
+		uint32_t local_address = e->node_id == self_id ? g->local(g->arg, e->task_id) : 0;
+		uint32_t mark = e->node_id == self_id ? (local_address != 0 ? GATE_LOCAL : 0)
+						      : live_node_number(v, e->node_id);
 
-		if (local != 0) {
-			sw_grow(s->present, cap_present, s->n_present + 1);
-			s->present[s->n_present++] = local;
+		if (local_address != 0) {
+			sw_grow(s->present, cap_local_addresses, s->n_present + 1);
+			s->present[s->n_present++] = local_address;
 		}
-		if (local != 0 && readiness_of(g, e) == best) {
-			sw_grow(s->locals, cap_locals, s->n_locals + 1);
-			s->locals[s->n_locals++] = local;
+		if (local_address != 0 && readiness_of(g, e) == best) {
+			sw_grow(s->locals, cap_backends, s->n_locals + 1);
+			s->locals[s->n_locals++] = local_address;
 		}
 		if (mark != 0 && view_accepts_connections(e)) {
-			sw_grow(s->slots, cap_slots, s->n_slots + 1);
+			sw_grow(s->slots, cap_marks, s->n_slots + 1);
 			s->slots[s->n_slots++] = mark;
 		}
 	}
 	if (s->n_slots > 0)
-		qsort(s->slots, s->n_slots, sizeof *s->slots, by_u32);
+		qsort(s->slots, s->n_slots, sizeof *s->slots, compare_u32);
 	if (s->n_present > 0)
-		qsort(s->present, s->n_present, sizeof *s->present, by_u32);
+		qsort(s->present, s->n_present, sizeof *s->present, compare_u32);
 	if (s->n_locals > 0)
-		qsort(s->locals, s->n_locals, sizeof *s->locals, by_u32);
+		qsort(s->locals, s->n_locals, sizeof *s->locals, compare_u32);
 	return s;
 }
 
@@ -360,61 +366,64 @@ bool gate_publishes(const struct gate_service *s, Pb__Protocol protocol, uint16_
 	return false;
 }
 
-static void log_removed_ports(struct gate *g, const struct gate_service *old,
-			      const struct gate_service *new)
+static void record_removed_ports(struct gate *g, const struct gate_service *old,
+				 const struct gate_service *new)
 {
 	for (size_t i = 0; i < old->n_ports; i++)
 		if (!gate_publishes(new, old->ports[i].protocol, old->ports[i].published))
-			log_removal(g, (struct gate_removal){.protocol = old->ports[i].protocol,
+			record_removal(g,
+				       (struct gate_removal){.protocol = old->ports[i].protocol,
 							     .published = old->ports[i].published});
 }
 
-enum change_level { UNCHANGED, SLOTS_CHANGED, LAYOUT_CHANGED };
+enum change_level { UNCHANGED, TASKS_CHANGED, LAYOUT_CHANGED };
 
-static enum change_level gate_refresh_service(struct gate *g, const struct view *v, uint64_t id,
-					      uint64_t self, uint64_t rotate)
+static enum change_level gate_refresh_service(struct gate *g, const struct view *v,
+					      uint64_t service_id, uint64_t self_id,
+					      uint64_t rotation)
 {
-	struct gate_service *old = omap_get(&g->services, omap_id(id)), *new;
-	const Pb__ServiceView *service_view = view_service(v, id);
-	static const struct gate_service none;
+	struct gate_service *old = omap_get(&g->services, omap_id(service_id)), *new;
+	const Pb__ServiceView *service_view = view_service(v, service_id);
+	static const struct gate_service empty;
 	enum change_level change;
 
 	if (service_view == NULL) {
 		if (old == NULL)
 			return UNCHANGED;
-		log_stale_flows(g, old, &none);
-		log_removed_ports(g, old, &none);
-		omap_remove(&g->services, omap_id(id));
+		record_stale_flows(g, old, &empty);
+		record_removed_ports(g, old, &empty);
+		omap_remove(&g->services, omap_id(service_id));
 		gate_service_free(old);
 		return LAYOUT_CHANGED;
 	}
-	new = build_service(g, v, service_view, self);
-	change =
-		old == NULL || !same_ports(old, new) || (old->n_slots > 0) != (new->n_slots > 0)
-			? LAYOUT_CHANGED
-		: same_u32(old->slots, old->n_slots, new->slots, new->n_slots) &&
-				same_u32(old->locals, old->n_locals, new->locals, new->n_locals) &&
-				same_u32(old->present, old->n_present, new->present, new->n_present)
-			? UNCHANGED
-			: SLOTS_CHANGED;
+	new = build_service(g, v, service_view, self_id);
+	change = old == NULL || !same_ports(old, new) || (old->n_slots > 0) != (new->n_slots > 0)
+			 ? LAYOUT_CHANGED
+		 : same_u32_array(old->slots, old->n_slots, new->slots, new->n_slots) &&
+				 same_u32_array(old->locals, old->n_locals, new->locals,
+						new->n_locals) &&
+				 same_u32_array(old->present, old->n_present, new->present,
+						new->n_present)
+			 ? UNCHANGED
+			 : TASKS_CHANGED;
 	if (change == UNCHANGED) {
 		gate_service_free(new);
 		return change;
 	}
 	new->state = g->state + 1;
 	new->ports_state = change == LAYOUT_CHANGED ? new->state : old->ports_state;
-	new->rotate = (size_t)(rotate % (new->n_slots > 0 ? new->n_slots : 1));
-	omap_set(&g->services, omap_id(id), new);
+	new->rotate = (size_t)(rotation % (new->n_slots > 0 ? new->n_slots : 1));
+	omap_set(&g->services, omap_id(service_id), new);
 	if (old != NULL) {
-		log_stale_flows(g, old, new);
-		log_removed_ports(g, old, new);
+		record_stale_flows(g, old, new);
+		record_removed_ports(g, old, new);
 		gate_service_free(old);
 	}
 	return change;
 }
 
-/** Whether any flow has been logged for the next state. */
-static bool has_logged_flows(const struct gate *g)
+/** Whether any flow has been recorded for the next state. */
+static bool has_new_stale_flows(const struct gate *g)
 {
 	for (size_t i = 0; i < g->n_log; i++)
 		if (g->log[i].state > g->state)
@@ -422,29 +431,29 @@ static bool has_logged_flows(const struct gate *g)
 	return false;
 }
 
-void gate_refresh(struct gate *g, struct view *v, uint64_t self, uint64_t rotate)
+void gate_refresh(struct gate *g, struct view *v, uint64_t self_id, uint64_t rotation)
 {
-	bool peers_changed = refresh_peers(g, v, self),
+	bool peers_changed = refresh_peers(g, v, self_id),
 	     refresh_all = peers_changed || v->touched_all;
-	struct omap ids = {0};
+	struct omap service_ids = {0};
 	struct omap_iter it = omap_begin(refresh_all ? &v->services : &v->touched);
 	enum change_level max_change = peers_changed ? LAYOUT_CHANGED : UNCHANGED;
 
 	while (omap_next(&it) != NULL)
-		omap_set(&ids, it.key, g);
+		omap_set(&service_ids, it.key, g);
 	it = omap_begin(&g->services);
 	while (refresh_all && omap_next(&it) != NULL)
-		omap_set(&ids, it.key, g);
-	it = omap_begin(&ids);
+		omap_set(&service_ids, it.key, g);
+	it = omap_begin(&service_ids);
 	while (omap_next(&it) != NULL) {
-		enum change_level change = gate_refresh_service(g, v, it.key.a, self, rotate);
+		enum change_level change = gate_refresh_service(g, v, it.key.a, self_id, rotation);
 
 		max_change = change > max_change ? change : max_change;
 	}
-	omap_fini(&ids);
+	omap_fini(&service_ids);
 	omap_fini(&v->touched);
 	v->touched_all = false;
-	if (max_change == UNCHANGED && !has_logged_flows(g))
+	if (max_change == UNCHANGED && !has_new_stale_flows(g))
 		return;
 	g->state++;
 	if (max_change == LAYOUT_CHANGED)
@@ -478,9 +487,9 @@ void gate_forget(struct gate *g, uint64_t state)
 	g->n_removals = n_removals;
 }
 
-/* ---- the host's part ---- */
+/* ---- ports that the host forwards to the gate ---- */
 
-static int by_port(const void *a, const void *b)
+static int compare_ports(const void *a, const void *b)
 {
 	const struct gate_port *x = a, *y = b;
 
@@ -489,9 +498,9 @@ static int by_port(const void *a, const void *b)
 	return (int)x->protocol - (int)y->protocol;
 }
 
-bool gate_is_open(const struct gate *g, uint64_t service)
+bool gate_is_open(const struct gate *g, uint64_t service_id)
 {
-	const struct gate_service *s = omap_get(&g->services, omap_id(service));
+	const struct gate_service *s = omap_get(&g->services, omap_id(service_id));
 
 	return s != NULL && s->n_slots > 0;
 }
@@ -510,7 +519,7 @@ size_t gate_ports(const struct gate *g, bool include_closed, struct gate_port **
 							s->ports[i].host};
 		}
 	if (n > 0)
-		qsort(ports, n, sizeof *ports, by_port);
+		qsort(ports, n, sizeof *ports, compare_ports);
 	*ret = ports;
 	return n;
 }

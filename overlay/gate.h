@@ -1,8 +1,8 @@
 /**
  * Routes published ports in the gate, the network namespace that connects this node's containers to
- * the host and to other nodes. It chooses a node, then a task, for each new connection. The result
- * is nftables commands that take the gate from one state to the next; states are numbered. This
- * module does no I/O.
+ * the host and to other nodes. The gate's rules choose a node, then a task, for each new
+ * connection. This module numbers the successive states of those rules, and generates the nftables
+ * commands that lead from an earlier state to the current one. It does no I/O.
  *
  * The node that accepted the connection chooses a node, weighted by its number of tasks, and marks
  * the connection; the gate of that node chooses one of its own tasks and translates the address.
@@ -23,12 +23,15 @@
 
 struct gate;
 
-/** `local` returns a local task's address on the gate's bridge (gw0), or 0 if it has none (yet). */
-struct gate *gate_new(uint32_t (*local)(void *arg, uint64_t task_id), void *arg);
+/**
+ * `local_address` returns a local task's address on the gate's bridge (gw0), or 0 if it has none
+ * (yet).
+ */
+struct gate *gate_new(uint32_t (*local_address)(void *arg, uint64_t task_id), void *arg);
 void gate_free(struct gate *g);
 
 /**
- * Records whether a local task accepts connections, ahead of the view that will show it.
+ * Records whether a local task accepts connections, before the view reflects this.
  * This takes effect when the task's service is next refreshed.
  */
 void gate_set_serving(struct gate *g, uint64_t task_id, bool serving);
@@ -37,10 +40,10 @@ void gate_forget_task(struct gate *g, uint64_t task_id);
 
 /**
  * Updates `g` with what has changed in `v`, the view of the ingress network, and clears the view's
- * record of changes. `self` is this node's ID. `rotate` is a random offset at which round robin
- * starts.
+ * record of changes. `self_id` is this node's ID. `rotation` is a random offset at which round
+ * robin starts.
  */
-void gate_refresh(struct gate *g, struct view *v, uint64_t self, uint64_t rotate);
+void gate_refresh(struct gate *g, struct view *v, uint64_t self_id, uint64_t rotation);
 /**
  * These return this node's number (0 while it has none) and the sorted list of other gates, which
  * is valid until the next refresh.
@@ -49,7 +52,7 @@ uint32_t gate_number(const struct gate *g);
 const struct plan_peer *gate_peers(const struct gate *g, size_t *ret_n);
 /** Returns the number of the current state. It starts at 0 and increases with each change. */
 uint64_t gate_state(const struct gate *g);
-/** The last state that changed ports or nodes. */
+/** Returns the last state in which the layout (the ports or the nodes) changed. */
 uint64_t gate_layout(const struct gate *g);
 
 /**
@@ -59,21 +62,22 @@ uint64_t gate_layout(const struct gate *g);
  */
 void gate_text(const struct gate *g, uint64_t since, struct sw_buf *out);
 /**
- * Like gate_text, for a gate that an earlier run created, regardless of what its maps contain. If
- * its tables have a different structure, the first command fails and aborts the transaction; the
- * gate must then be rebuilt from state 0. Chains for ports that were removed meanwhile remain, but
- * are unreachable.
+ * Like gate_text, but for a gate that an earlier run of the agent created, whatever its maps
+ * contain. If its tables have a different structure, the first command fails and aborts the
+ * transaction; the gate must then be rebuilt from state 0. Chains for ports that were removed
+ * meanwhile remain, but are unreachable.
  */
 void gate_text_takeover(const struct gate *g, struct sw_buf *out);
 /**
  * Appends filters for the connections that became stale after state `since`. The caller must end
- * them after applying the commands.
+ * those connections after applying the commands. *flows is a growing array of length *n and
+ * capacity *cap.
  */
 void gate_flows(const struct gate *g, uint64_t since, struct lb_flow **flows, size_t *n,
 		size_t *cap);
 /**
- * Discards the history before this state. Call it once the gate has reached the state and stale
- * connections have been ended.
+ * Discards the stale flows and removals recorded up to and including `state`. Call it once the gate
+ * has reached the state and stale connections have been ended.
  */
 void gate_forget(struct gate *g, uint64_t state);
 
@@ -84,12 +88,12 @@ struct gate_port {
 	struct addr_bind host;
 };
 /**
- * Whether any task of the service accepts connections. While none does, the host's programs may use
- * its ports.
+ * Whether the service is open: at least one of its tasks accepts connections. While none does, the
+ * host's programs may use its ports.
  */
-bool gate_is_open(const struct gate *g, uint64_t service);
+bool gate_is_open(const struct gate *g, uint64_t service_id);
 /**
- * Returns the ports of all open services, sorted; the caller frees. With `include_closed`, which is
- * meant for when the tasks are not known yet, returns the ports of all services.
+ * Stores the sorted ports of all open services in *ret, which the caller frees, and returns their
+ * number. Set `include_closed` to get the ports of all services while the tasks are not known yet.
  */
 size_t gate_ports(const struct gate *g, bool include_closed, struct gate_port **ret);

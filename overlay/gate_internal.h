@@ -11,15 +11,16 @@ struct gate_mapping {
 };
 
 struct gate_service {
-	uint64_t id, state,
-		ports_state; /* the gate states in which it and its ports last changed */
+	uint64_t id;
+	uint64_t state;       /* the last state in which the service changed */
+	uint64_t ports_state; /* the last state in which its ports changed, opened or closed */
 	struct gate_mapping *ports;
 	size_t n_ports;
 	uint32_t *slots;   /* a connection mark (gate.h) for each accepting task; sorted */
-	uint32_t *locals;  /* addresses of the eligible local tasks; sorted */
+	uint32_t *locals;  /* addresses of the local tasks that get connections; sorted */
 	uint32_t *present; /* addresses of all local tasks, in any state; sorted */
 	size_t n_slots, n_locals, n_present;
-	size_t rotate; /* the offset into `slots` at which the round-robin begins */
+	size_t rotate; /* the offset at which round robin begins */
 };
 
 /* Connections that must be ended once the rules of `state` have been applied. */
@@ -28,10 +29,10 @@ struct gate_stale_flow {
 	struct lb_flow flow;
 };
 
-/* A node or, if `node` is 0, a published port that was removed from the rules in `state`. */
+/* A node or a published port that was removed from the rules in `state`. */
 struct gate_removal {
 	uint64_t state;
-	uint32_t node;
+	uint32_t node; /* 0 if a port was removed */
 	Pb__Protocol protocol;
 	uint16_t published;
 };
@@ -40,12 +41,10 @@ struct gate {
 	uint32_t (*local)(void *arg, uint64_t task_id);
 	void *arg;
 	uint64_t state;
-	/*
-	 * The last state that changed ports or nodes (layout), nodes (nodes_changed), and parts
-	 * that can't be updated in place (rebuilt).
-	 */
-	uint64_t layout, nodes_changed, rebuilt;
-	uint32_t number; /* this node's number; 0 = none yet */
+	uint64_t layout;        /* the last state in which ports or nodes changed */
+	uint64_t nodes_changed; /* the last state in which nodes changed */
+	uint64_t rebuilt;       /* the last state that required new tables */
+	uint32_t number;        /* this node's number; 0 = none yet */
 	struct plan_peer *peers;
 	size_t n_peers, cap_peers;
 	struct omap services; /* (service, 0) -> struct gate_service */

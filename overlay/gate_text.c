@@ -15,7 +15,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-enum { TABLES_MAX = 1 << 16 };
+enum { TABLES_TEXT_MAX = 1 << 16 };
 
 static const char *const protocol_names[] = {"tcp", "udp", "sctp"};
 
@@ -24,73 +24,79 @@ static const char *protocol_name(Pb__Protocol p)
 	return protocol_names[(size_t)p < SW_COUNT(protocol_names) ? p : 0];
 }
 
-static void add_choice(const struct gate_service *s, const struct gate_mapping *p,
-		       struct sw_buf *out)
+/* Rewrites the port's chain c_PROTO_PORT, which chooses a node by setting the connection's mark. */
+static void add_node_choice(const struct gate_service *s, const struct gate_mapping *port,
+			    struct sw_buf *out)
 {
-	char rule[64];
+	char prefix[64];
 
-	snprintf(rule, sizeof rule, "add rule inet gate c_%s_%u ct mark",
-		 protocol_name(p->protocol), p->published);
-	sw_buf_addf(out, "flush chain inet gate c_%s_%u\n", protocol_name(p->protocol),
-		    p->published);
+	snprintf(prefix, sizeof prefix, "add rule inet gate c_%s_%u ct mark",
+		 protocol_name(port->protocol), port->published);
+	sw_buf_addf(out, "flush chain inet gate c_%s_%u\n", protocol_name(port->protocol),
+		    port->published);
 	if (s->n_slots == 0)
 		return; /* the forward chain rejects unmarked connections */
 	if (s->n_slots == 1) {
-		sw_buf_addf(out, "%s set 0x%x\n", rule, s->slots[0]);
+		sw_buf_addf(out, "%s set 0x%x\n", prefix, s->slots[0]);
 		return;
 	}
-	sw_buf_addf(out, "%s set numgen inc mod %zu map { ", rule, s->n_slots);
+	sw_buf_addf(out, "%s set numgen inc mod %zu map { ", prefix, s->n_slots);
 	for (size_t i = 0; i < s->n_slots; i++)
 		sw_buf_addf(out, "%s%zu : 0x%x", i > 0 ? ", " : "", (i + s->rotate) % s->n_slots,
 			    s->slots[i]);
-	sw_buf_addf(out, " }\n%s 0 ct mark set 0x%x\n", rule, s->slots[s->n_slots - 1]);
+	sw_buf_addf(out, " }\n%s 0 ct mark set 0x%x\n", prefix, s->slots[s->n_slots - 1]);
 }
 
-static void add_local_rule(const struct gate_service *s, const struct gate_mapping *p,
-			   enum addr_family f, struct sw_buf *out)
+static void add_dnat_rules(const struct gate_service *s, const struct gate_mapping *port,
+			   enum addr_family family, struct sw_buf *out)
 {
 	static const char *const family_names[][2] = {{"ipv4", "ip"}, {"ipv6", "ip6"}};
-	const char *proto = protocol_name(p->protocol);
+	const char *proto = protocol_name(port->protocol);
 
-	char rule[80];
+	char prefix[80];
 
-	snprintf(rule, sizeof rule,
+	snprintf(prefix, sizeof prefix,
 		 "add rule inet gate l_%s_%u meta nfproto %s meta l4proto %s dnat %s to ", proto,
-		 p->published, family_names[f][0], proto, family_names[f][1]);
+		 port->published, family_names[family][0], proto, family_names[family][1]);
 	if (s->n_locals > 1) {
-		sw_buf_addf(out, "%snumgen inc mod %zu map { ", rule, s->n_locals);
+		sw_buf_addf(out, "%snumgen inc mod %zu map { ", prefix, s->n_locals);
 		for (size_t i = 0; i < s->n_locals; i++)
 			sw_buf_addf(out, "%s%zu : %s", i > 0 ? ", " : "", i,
-				    addr_text(f, s->locals[i]).s);
-		sw_buf_addf(out, " } : %u\n", p->target);
+				    addr_text(family, s->locals[i]).s);
+		sw_buf_addf(out, " } : %u\n", port->target);
 	}
-	sw_buf_addf(out, f == ADDR_IPV6 ? "%s[%s]:%u\n" : "%s%s:%u\n", rule,
-		    addr_text(f, s->locals[s->n_locals - 1]).s, p->target);
+	sw_buf_addf(out, family == ADDR_IPV6 ? "%s[%s]:%u\n" : "%s%s:%u\n", prefix,
+		    addr_text(family, s->locals[s->n_locals - 1]).s, port->target);
 }
 
-static void add_local(const struct gate_service *s, const struct gate_mapping *p,
-		      struct sw_buf *out)
+/* Rewrites the port's chain l_PROTO_PORT, which translates the address to a local task's. */
+static void add_task_choice(const struct gate_service *s, const struct gate_mapping *port,
+			    struct sw_buf *out)
 {
-	sw_buf_addf(out, "flush chain inet gate l_%s_%u\n", protocol_name(p->protocol),
-		    p->published);
-	for (enum addr_family f = 0; f < ADDR_FAMILIES && s->n_locals > 0; f++)
-		add_local_rule(s, p, f, out);
+	sw_buf_addf(out, "flush chain inet gate l_%s_%u\n", protocol_name(port->protocol),
+		    port->published);
+	for (enum addr_family family = 0; family < ADDR_FAMILIES && s->n_locals > 0; family++)
+		add_dnat_rules(s, port, family, out);
 }
 
 static void add_service(const struct gate_service *s, struct sw_buf *out)
 {
 	for (size_t i = 0; i < s->n_ports; i++) {
-		add_choice(s, &s->ports[i], out);
-		add_local(s, &s->ports[i], out);
+		add_node_choice(s, &s->ports[i], out);
+		add_task_choice(s, &s->ports[i], out);
 	}
 }
 
 /*
- * ct state new also matches every packet of a flow that has not had a reply yet, but the choice
- * must be made only once. We use jump rather than goto because the rules after the choice mark the
- * flow's packets.
+ * The interfaces are up0 (to the host), vx (to other gates) and gw0 (to the sandboxes). The masks
+ * are GATE_REMOTE and GATE_LOCAL (gate.h). The maps svc and loc lead to each port's c_ and l_
+ * chains, and the map entry gives the mark for the MAC address of another gate.
+ *
+ * "ct state new" matches every packet of a flow that has not had a reply yet, so "ct mark 0"
+ * ensures that the choice is made only once. We use jump rather than goto because the rules after
+ * the choice mark the flow's packets.
  */
-static const char chains[] =
+static const char static_chains[] =
 	"chain choose { meta l4proto . th dport vmap @svc; }\n"
 	"chain arriving {\n"
 	"type filter hook prerouting priority mangle;\n"
@@ -104,16 +110,20 @@ static const char chains[] =
 	"type nat hook prerouting priority -100;\n"
 	"ct mark & 0xc0000000 != 0 meta l4proto . th dport vmap @loc\n"
 	"}\n"
-	/* Errors and resets that originate here carry the mark of the offending packet. They must
+	/*
+	 * Errors and resets that originate here carry the mark of the offending packet. They must
 	 * not follow that packet, but return to the node that the connection came from, or to the
-	 * host. */
+	 * host.
+	 */
 	"chain leaving {\n"
 	"type route hook output priority mangle;\n"
 	"ct state related ct direction reply ct mark & 0x80000000 != 0 meta mark set ct mark\n"
 	"ct state related ct direction reply ct mark & 0x80000000 == 0 meta mark set 0\n"
 	"}\n"
-	/* A new flow that starts without a SYN belongs to a connection that was ended: it is
-	 * rejected rather than sent to a random task. */
+	/*
+	 * A new flow that starts without a SYN belongs to a connection that was ended: it is
+	 * rejected rather than sent to a random task.
+	 */
 	"chain forward {\n"
 	"type filter hook forward priority filter; policy drop;\n"
 	"oifname \"vx\" tcp flags syn tcp option maxseg size set rt mtu\n"
@@ -131,7 +141,8 @@ static const char chains[] =
 	"reject with icmpx type port-unreachable\n"
 	"}\n";
 
-static void add_node(uint32_t number, const char *verb, struct sw_buf *out)
+/* Appends commands that add or delete (`verb`) the mappings between a node's mark and its MAC. */
+static void add_node_elements(uint32_t number, const char *verb, struct sw_buf *out)
 {
 	uint8_t mac[6];
 
@@ -147,7 +158,7 @@ static void add_node(uint32_t number, const char *verb, struct sw_buf *out)
  * Each command works whether the gate already has the element or not. The names do not depend on
  * the service, so a port that moves to another service keeps its elements and chains.
  */
-static void add_port(Pb__Protocol protocol, unsigned published, struct sw_buf *out)
+static void add_port_creation(Pb__Protocol protocol, unsigned published, struct sw_buf *out)
 {
 	const char *proto = protocol_name(protocol);
 
@@ -160,7 +171,7 @@ static void add_port(Pb__Protocol protocol, unsigned published, struct sw_buf *o
 		    published, proto, published);
 }
 
-static void remove_port(Pb__Protocol protocol, unsigned published, struct sw_buf *out)
+static void add_port_deletion(Pb__Protocol protocol, unsigned published, struct sw_buf *out)
 {
 	const char *proto = protocol_name(protocol);
 
@@ -190,15 +201,18 @@ static void add_removal(const struct gate *g, const struct gate_removal *removal
 			struct sw_buf *out)
 {
 	if (removal->node != 0) {
-		add_node(removal->node, "add", out);
-		add_node(removal->node, "delete", out);
+		add_node_elements(removal->node, "add", out);
+		add_node_elements(removal->node, "delete", out);
 	} else if (!is_published(g, removal->protocol, removal->published)) {
-		add_port(removal->protocol, removal->published, out);
-		remove_port(removal->protocol, removal->published, out);
+		add_port_creation(removal->protocol, removal->published, out);
+		add_port_deletion(removal->protocol, removal->published, out);
 	}
 }
 
-/** Appends the rules that can't change in place, and returns their hash. */
+/**
+ * Appends commands that replace the tables, with the parts that can't be changed in place. Returns
+ * a hash of those commands.
+ */
 static uint64_t add_tables(const struct gate *g, struct sw_buf *out)
 {
 	size_t start = out->len;
@@ -211,7 +225,7 @@ static uint64_t add_tables(const struct gate *g, struct sw_buf *out)
 			 "map loc { type inet_proto . inet_service : verdict; }\n"
 			 "set identity { type ipv4_addr; }\n"
 			 "set identity6 { type ipv6_addr; }\n");
-	sw_buf_adds(out, chains);
+	sw_buf_adds(out, static_chains);
 	sw_buf_adds(out, "}\n"
 			 "table netdev gate {\n"
 			 "map nodes { type mark : ether_addr; }\n"
@@ -239,10 +253,10 @@ static void add_contents(const struct gate *g, uint64_t since, struct sw_buf *ou
 	struct omap_iter it = omap_begin(&g->services);
 
 	for (size_t i = 0; i < g->n_peers && g->nodes_changed > since; i++)
-		add_node(gate_peer_number(&g->peers[i]), "add", out);
+		add_node_elements(gate_peer_number(&g->peers[i]), "add", out);
 	for (const struct gate_service *s; (s = omap_next(&it)) != NULL;) {
 		for (size_t i = 0; i < s->n_ports && s->ports_state > since; i++)
-			add_port(s->ports[i].protocol, s->ports[i].published, out);
+			add_port_creation(s->ports[i].protocol, s->ports[i].published, out);
 		if (s->state > since)
 			add_service(s, out);
 	}
@@ -272,7 +286,7 @@ void gate_text(const struct gate *g, uint64_t since, struct sw_buf *out)
 
 void gate_text_takeover(const struct gate *g, struct sw_buf *out)
 {
-	struct sw_buf tables = SW_BUF_INIT(TABLES_MAX);
+	struct sw_buf tables = SW_BUF_INIT(TABLES_TEXT_MAX);
 
 	if (g->number == 0)
 		return;
