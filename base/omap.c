@@ -11,9 +11,18 @@ struct entry {
 	void *value;
 };
 
-struct omap_chunk {
+struct chunk {
 	uint32_t n;
 	struct entry entries[CHUNK_ENTRIES];
+};
+
+/*
+ * A branch holds its chunk's lower bound, so that find_chunk does not touch the chunks. The first
+ * chunk's bound is unused.
+ */
+struct omap_branch {
+	struct omap_key lower_bound;
+	struct chunk *chunk;
 };
 
 static int compare_keys(struct omap_key x, struct omap_key y)
@@ -26,8 +35,8 @@ static int compare_keys(struct omap_key x, struct omap_key y)
 void omap_fini(struct omap *m)
 {
 	for (size_t i = 0; i < m->n_chunks; i++)
-		free(m->chunks[i]);
-	free(m->chunks);
+		free(m->branches[i].chunk);
+	free(m->branches);
 	*m = (struct omap){0};
 }
 
@@ -36,21 +45,21 @@ void omap_fini(struct omap *m)
  */
 static size_t find_chunk(const struct omap *m, struct omap_key k)
 {
-	size_t lo = 0, hi = m->n_chunks;
+	size_t lo = 1, hi = m->n_chunks;
 
 	while (lo < hi) {
 		size_t mid = lo + (hi - lo) / 2;
 
-		if (compare_keys(m->chunks[mid]->entries[0].key, k) <= 0)
+		if (compare_keys(m->branches[mid].lower_bound, k) <= 0)
 			lo = mid + 1;
 		else
 			hi = mid;
 	}
-	return lo > 0 ? lo - 1 : 0;
+	return lo - 1;
 }
 
 /* Returns the position in the chunk of the first entry whose key is >= k. */
-static uint32_t find_slot(const struct omap_chunk *chunk, struct omap_key k)
+static uint32_t find_slot(const struct chunk *chunk, struct omap_key k)
 {
 	uint32_t lo = 0, hi = chunk->n;
 
@@ -65,12 +74,13 @@ static uint32_t find_slot(const struct omap_chunk *chunk, struct omap_key k)
 	return lo;
 }
 
-static void insert_chunk(struct omap *m, size_t index, struct omap_chunk *chunk)
+static void insert_chunk(struct omap *m, size_t index, struct omap_key lower_bound,
+			 struct chunk *chunk)
 {
-	sw_grow(m->chunks, m->cap_chunks, m->n_chunks + 1);
-	memmove(&m->chunks[index + 1], &m->chunks[index],
-		(m->n_chunks - index) * sizeof *m->chunks);
-	m->chunks[index] = chunk;
+	sw_grow(m->branches, m->cap_branches, m->n_chunks + 1);
+	memmove(&m->branches[index + 1], &m->branches[index],
+		(m->n_chunks - index) * sizeof *m->branches);
+	m->branches[index] = (struct omap_branch){lower_bound, chunk};
 	m->n_chunks++;
 }
 
@@ -80,26 +90,26 @@ static void insert_chunk(struct omap *m, size_t index, struct omap_chunk *chunk)
  */
 static void split_chunk(struct omap *m, size_t index, bool appending)
 {
-	struct omap_chunk *chunk = m->chunks[index];
-	struct omap_chunk *upper = sw_alloc(sizeof *upper);
+	struct chunk *chunk = m->branches[index].chunk;
+	struct chunk *upper = sw_alloc(sizeof *upper);
 	uint32_t n_kept = appending ? CHUNK_ENTRIES - 1 : CHUNK_ENTRIES / 2;
 
 	upper->n = chunk->n - n_kept;
 	memcpy(upper->entries, chunk->entries + n_kept, upper->n * sizeof *upper->entries);
 	chunk->n = n_kept;
-	insert_chunk(m, index + 1, upper);
+	insert_chunk(m, index + 1, upper->entries[0].key, upper);
 }
 
 void *omap_set(struct omap *m, struct omap_key k, void *v)
 {
-	struct omap_chunk *chunk;
+	struct chunk *chunk;
 	size_t index;
 	uint32_t slot;
 
 	if (m->n_chunks == 0)
-		insert_chunk(m, 0, sw_alloc(sizeof(struct omap_chunk)));
+		insert_chunk(m, 0, k, sw_alloc(sizeof(struct chunk)));
 	index = find_chunk(m, k);
-	chunk = m->chunks[index];
+	chunk = m->branches[index].chunk;
 	slot = find_slot(chunk, k);
 	if (slot < chunk->n && compare_keys(chunk->entries[slot].key, k) == 0) {
 		void *old = chunk->entries[slot].value;
@@ -109,9 +119,9 @@ void *omap_set(struct omap *m, struct omap_key k, void *v)
 	}
 	if (chunk->n == CHUNK_ENTRIES) {
 		split_chunk(m, index, index + 1 == m->n_chunks && slot == CHUNK_ENTRIES);
-		if (compare_keys(m->chunks[index + 1]->entries[0].key, k) <= 0)
+		if (compare_keys(m->branches[index + 1].lower_bound, k) <= 0)
 			index++;
-		chunk = m->chunks[index];
+		chunk = m->branches[index].chunk;
 		slot = find_slot(chunk, k);
 	}
 	memmove(&chunk->entries[slot + 1], &chunk->entries[slot],
@@ -124,12 +134,12 @@ void *omap_set(struct omap *m, struct omap_key k, void *v)
 
 void *omap_get(const struct omap *m, struct omap_key k)
 {
-	const struct omap_chunk *chunk;
+	const struct chunk *chunk;
 	uint32_t slot;
 
 	if (m->n_chunks == 0)
 		return NULL;
-	chunk = m->chunks[find_chunk(m, k)];
+	chunk = m->branches[find_chunk(m, k)].chunk;
 	slot = find_slot(chunk, k);
 	return slot < chunk->n && compare_keys(chunk->entries[slot].key, k) == 0
 		       ? chunk->entries[slot].value
@@ -138,7 +148,7 @@ void *omap_get(const struct omap *m, struct omap_key k)
 
 void *omap_remove(struct omap *m, struct omap_key k)
 {
-	struct omap_chunk *chunk;
+	struct chunk *chunk;
 	size_t index;
 	uint32_t slot;
 	void *old;
@@ -146,7 +156,7 @@ void *omap_remove(struct omap *m, struct omap_key k)
 	if (m->n_chunks == 0)
 		return NULL;
 	index = find_chunk(m, k);
-	chunk = m->chunks[index];
+	chunk = m->branches[index].chunk;
 	slot = find_slot(chunk, k);
 	if (slot >= chunk->n || compare_keys(chunk->entries[slot].key, k) != 0)
 		return NULL;
@@ -157,8 +167,8 @@ void *omap_remove(struct omap *m, struct omap_key k)
 	m->count--;
 	if (chunk->n == 0) {
 		free(chunk);
-		memmove(&m->chunks[index], &m->chunks[index + 1],
-			(m->n_chunks - index - 1) * sizeof *m->chunks);
+		memmove(&m->branches[index], &m->branches[index + 1],
+			(m->n_chunks - index - 1) * sizeof *m->branches);
 		m->n_chunks--;
 	}
 	return old;
@@ -170,15 +180,36 @@ struct omap_iter omap_seek(const struct omap *m, struct omap_key k)
 
 	if (m->n_chunks > 0) {
 		it.chunk = find_chunk(m, k);
-		it.slot = find_slot(m->chunks[it.chunk], k);
+		it.slot = find_slot(m->branches[it.chunk].chunk, k);
 	}
 	return it;
+}
+
+/* Whether the entry with `it->key` is just before the iterator. */
+static bool is_after_key(const struct omap_iter *it)
+{
+	const struct chunk *chunk =
+		it->chunk < it->map->n_chunks ? it->map->branches[it->chunk].chunk : NULL;
+
+	return chunk != NULL && it->slot > 0 && it->slot <= chunk->n &&
+	       compare_keys(chunk->entries[it->slot - 1].key, it->key) == 0;
+}
+
+void omap_resume(struct omap_iter *it)
+{
+	struct omap_key key = it->key;
+
+	if (is_after_key(it))
+		return;
+	*it = omap_seek(it->map, key);
+	it->key = key;
+	it->slot += omap_has(it->map, key);
 }
 
 void *omap_next(struct omap_iter *it)
 {
 	while (it->chunk < it->map->n_chunks) {
-		const struct omap_chunk *chunk = it->map->chunks[it->chunk];
+		const struct chunk *chunk = it->map->branches[it->chunk].chunk;
 
 		if (it->slot < chunk->n) {
 			it->key = chunk->entries[it->slot].key;

@@ -27,12 +27,12 @@ static inline struct omap_key omap_pair(uint64_t a, uint64_t b)
 	return (struct omap_key){a, b};
 }
 
-struct omap_chunk;
+struct omap_branch;
 
 /** A zeroed struct is empty and usable. */
 struct omap {
-	struct omap_chunk **chunks;
-	size_t n_chunks, cap_chunks;
+	struct omap_branch *branches; /* one per chunk */
+	size_t n_chunks, cap_branches;
 	size_t count; /* of entries */
 };
 
@@ -65,6 +65,8 @@ static inline struct omap_iter omap_begin(const struct omap *m)
 {
 	return (struct omap_iter){.map = m};
 }
+/** Makes an iterator valid again after the map has changed: it continues after `it->key`. */
+void omap_resume(struct omap_iter *it);
 /** Returns the next value, or NULL at the end. */
 void *omap_next(struct omap_iter *it);
 /** Like omap_next, but returns NULL unless the first half of the entry's key is `a`. */

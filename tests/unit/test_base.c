@@ -77,6 +77,58 @@ static void omap_agrees_with_a_model(void **state)
 	omap_fini(&m);
 }
 
+/* The keys span many chunks, and each round empties some of them and fills them in reverse. */
+static void omap_finds_keys_in_a_range_that_was_emptied(void **state)
+{
+	enum { KEYS = 2000, RANGE = 500 };
+	static char values[KEYS];
+	struct omap m = {0};
+
+	(void)state;
+	for (size_t k = 0; k < KEYS; k++)
+		omap_set(&m, omap_id(k), &values[k]);
+	for (size_t from = 0; from + RANGE <= KEYS; from += 300) {
+		for (size_t k = from; k < from + RANGE; k++)
+			assert_ptr_equal(omap_remove(&m, omap_id(k)), &values[k]);
+		for (size_t k = from + RANGE; k-- > from;)
+			assert_null(omap_set(&m, omap_id(k), &values[k]));
+		for (size_t k = 0; k < KEYS; k++)
+			assert_ptr_equal(omap_get(&m, omap_id(k)), &values[k]);
+	}
+	omap_fini(&m);
+}
+
+static void omap_resumes_after_any_change(void **state)
+{
+	enum { KEYS = 600 };
+	static char values[KEYS];
+	struct omap m = {0};
+	struct omap_iter it = {0};
+	struct sw_rand r;
+	void *value = NULL;
+
+	(void)state;
+	sw_rand_init(&r, 1);
+	for (int step = 0; step < 50000; step++) {
+		uint64_t k = sw_rand_below(&r, KEYS);
+		struct omap_iter expected = omap_seek(&m, omap_id(it.key.a + 1));
+
+		if (value != NULL) {
+			omap_resume(&it);
+			value = omap_next(&it);
+			assert_ptr_equal(value, omap_next(&expected));
+		} else {
+			it = omap_begin(&m);
+			value = omap_next(&it);
+		}
+		if (sw_rand_below(&r, 3) > 0)
+			omap_set(&m, omap_id(k), &values[k]);
+		else
+			omap_remove(&m, k % 2 == 0 ? it.key : omap_id(k));
+	}
+	omap_fini(&m);
+}
+
 static void omap_iterates_over_a_single_group(void **state)
 {
 	struct omap m = {0};
@@ -565,6 +617,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(omap_agrees_with_a_model),
+		cmocka_unit_test(omap_finds_keys_in_a_range_that_was_emptied),
+		cmocka_unit_test(omap_resumes_after_any_change),
 		cmocka_unit_test(omap_iterates_over_a_single_group),
 		cmocka_unit_test(ids_survive_a_round_trip),
 		cmocka_unit_test(strmap_is_sorted),
