@@ -71,14 +71,12 @@ const char *rules_check_change(const struct store_change *c)
 const char *rules_check_tx(const struct store_tx *tx, uint64_t *ret_id)
 {
 	for (int kind = 0; kind < STORE_KIND_NR; kind++) {
-		struct store_change c = {.kind = (Pb__Kind)kind};
+		struct store_change c;
 		struct store_iter it = {0};
 
-		while (checks[kind] != NULL && store_tx_next(tx, c.kind, &it, &c.id, &c.new)) {
-			const char *rule;
+		while (checks[kind] != NULL && store_tx_next_change(tx, (Pb__Kind)kind, &it, &c)) {
+			const char *rule = rules_check_change(&c);
 
-			c.old = store_get(store_tx_store(tx), c.kind, c.id);
-			rule = rules_check_change(&c);
 			if (rule != NULL) {
 				*ret_id = c.id;
 				return rule;

@@ -201,30 +201,25 @@ static void draft_event(size_t kind_index, const struct store_head *old,
 
 void events_record_changes(struct store_tx *tx, struct sw_rand *rand)
 {
-	const struct store *store = store_tx_store(tx);
 	unsigned n_events = 0, omitted = 0;
 
 	for (size_t i = 0; i < SW_COUNT(tracked_kinds); i++) {
-		const struct store_head *new;
 		struct store_iter it = {0};
-		uint64_t id;
+		struct store_change c;
 
-		while (store_tx_next(tx, tracked_kinds[i].kind, &it, &id, &new)) {
-			const struct store_head *old = store_get(store, tracked_kinds[i].kind, id);
-			struct draft draft = {.old = old, .new = new};
+		while (store_tx_next_change(tx, tracked_kinds[i].kind, &it, &c)) {
+			struct draft draft = {.old = c.old, .new = c.new};
 			sw_autofree char *name = NULL;
 
-			draft_event(i, old, new, &draft);
+			draft_event(i, c.old, c.new, &draft);
 			if (draft.action == NULL)
 				continue;
 			if (n_events++ >= EVENTS_PER_TX) {
 				omitted++;
 				continue;
 			}
-			name = event_subject_name(tx, tracked_kinds[i].kind,
-						  new != NULL ? new : old);
-			add_draft(tx, rand, store_kinds[tracked_kinds[i].kind].name, id, name,
-				  &draft);
+			name = event_subject_name(tx, c.kind, c.new != NULL ? c.new : c.old);
+			add_draft(tx, rand, store_kinds[c.kind].name, c.id, name, &draft);
 		}
 	}
 	if (omitted > 0) {

@@ -134,23 +134,39 @@ const struct store *store_tx_store(const struct store_tx *tx)
 	return tx->store;
 }
 
+static const struct edit *next_edit(const struct store_tx *tx, Pb__Kind kind, struct store_iter *it)
+{
+	if (it->phase++ == 0)
+		it->it = omap_seek(&tx->edits, edit_key(kind, 0));
+	else if (it->it.key.a == kind)
+		omap_resume(&it->it); /* the caller may have added edits since the last call */
+	else
+		return NULL;
+	return omap_next_in(&it->it, kind);
+}
+
 bool store_tx_next(const struct store_tx *tx, Pb__Kind kind, struct store_iter *it,
 		   uint64_t *ret_id, const struct store_head **ret)
 {
-	const struct edit *e;
+	const struct edit *e = next_edit(tx, kind, it);
 
-	/* Seek again on every call, because the caller may have added edits in between. */
-	if (it->phase++ == 0)
-		it->it = omap_seek(&tx->edits, edit_key(kind, 0));
-	else if (it->it.key.a == kind && it->it.key.b < UINT64_MAX)
-		it->it = omap_seek(&tx->edits, edit_key(kind, it->it.key.b + 1));
-	else
-		return false;
-	e = omap_next_in(&it->it, kind);
 	if (e == NULL)
 		return false;
 	*ret_id = it->it.key.b;
 	*ret = e->head;
+	return true;
+}
+
+bool store_tx_next_change(const struct store_tx *tx, Pb__Kind kind, struct store_iter *it,
+			  struct store_change *ret)
+{
+	const struct edit *e = next_edit(tx, kind, it);
+
+	if (e == NULL)
+		return false;
+	*ret = (struct store_change){.kind = kind, .id = it->it.key.b, .new = e->head};
+	if (e->expected_version != 0)
+		ret->old = store_get(tx->store, kind, ret->id);
 	return true;
 }
 

@@ -40,6 +40,9 @@ const struct store *store_tx_store(const struct store_tx *tx);
  */
 bool store_tx_next(const struct store_tx *tx, Pb__Kind kind, struct store_iter *it,
 		   uint64_t *ret_id, const struct store_head **ret);
+/** Like store_tx_next, but also returns the object as it is in the store (NULL if it is new). */
+bool store_tx_next_change(const struct store_tx *tx, Pb__Kind kind, struct store_iter *it,
+			  struct store_change *ret);
 
 /**
  * Returns SW_EPRECOND if the transaction contains anything that the cluster's level does not allow
