@@ -634,7 +634,10 @@ static void agent_on_task_status(void *arg, const Pb__TaskStatus *status)
 
 static void agent_on_pulled(void *arg)
 {
-	image_gc_now(((struct agent *)arg)->image_gc);
+	struct agent *a = arg;
+
+	image_gc_now(a->image_gc);
+	peers_report_soon(a->peers);
 }
 
 static void agent_on_task_event(void *arg, uint64_t task_id, enum task_event event)

@@ -13,6 +13,7 @@ struct peers *peers_new(const struct peers_env *env)
 void peers_start(struct peers *p)
 {
 	p->reported_once = false;
+	peers_report_soon(p);
 }
 
 const struct img_peers *peers_source(const struct peers *p)

@@ -30,6 +30,8 @@ void peers_start(struct peers *p);
  * node can find the images.
  */
 void peers_report(struct peers *p, void (*cb)(void *arg), void *arg);
+/** Schedules a report without waiting for it. Call this when an image may have been added. */
+void peers_report_soon(struct peers *p);
 
 /** Handlers for the Peer service. `arg` is the struct peers. */
 void peers_on_image(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);

@@ -7,7 +7,13 @@
 #include "base/str.h"
 #include "proto/msg.h"
 
-enum { POLL_MS = 200, REPORT_RETRY_MS = 3000, CHANGES_MAX = 5000 };
+enum {
+	POLL_MS = 200,
+	/* Requests and pulls trigger their own reports, so this only catches background changes. */
+	IDLE_POLL_MS = 2000,
+	REPORT_RETRY_MS = 3000,
+	CHANGES_MAX = 5000,
+};
 
 struct waiter { /* a caller that is waiting for the next report */
 	struct sw_list link;
@@ -111,12 +117,21 @@ static void notify_waiters(struct peers *p, bool all)
 
 static void peers_report_on_timer(struct sw_timer *t);
 
+static bool is_up_to_date(const struct peers *p)
+{
+	return p->reported_once && p->reported_changes == img_store_changes(p->env.store);
+}
+
+void peers_report_soon(struct peers *p)
+{
+	sw_timer_set(&p->report_timer, 0);
+}
+
 void peers_report(struct peers *p, void (*cb)(void *arg), void *arg)
 {
 	struct waiter *w;
 
-	if (session_channel(p->env.session) == NULL ||
-	    (p->reported_once && p->reported_changes == img_store_changes(p->env.store))) {
+	if (session_channel(p->env.session) == NULL || is_up_to_date(p)) {
 		cb(arg);
 		return;
 	}
@@ -197,9 +212,8 @@ static void peers_report_on_timer(struct sw_timer *t)
 
 	if (p->reporting)
 		return;
-	if (session_channel(p->env.session) == NULL ||
-	    (p->reported_once && img_store_changes(p->env.store) == p->reported_changes)) {
-		sw_timer_set(t, POLL_MS);
+	if (session_channel(p->env.session) == NULL || is_up_to_date(p)) {
+		sw_timer_set(t, is_up_to_date(p) ? IDLE_POLL_MS : POLL_MS);
 		notify_waiters(p, true);
 		return;
 	}
