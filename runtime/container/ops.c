@@ -36,6 +36,7 @@ enum {
 	RUNTIME_SLOTS_MAX =
 		16,           /* more would only contend for the kernel's mount and cgroup locks */
 	FILE_LANE_SLOTS = 64, /* these jobs spend most of their time waiting */
+	REMOVAL_NICENESS = 10,
 };
 
 char *rt_container_path(const struct rt_container *c, const char *name)
@@ -207,6 +208,16 @@ static int work_reset(struct rt_op *op)
 	return rc;
 }
 
+/*
+ * Nobody waits for a removal, so it yields the processor to containers that are starting or
+ * stopping. The priority belongs to this job's own thread, and the OCI runtime inherits it.
+ */
+static int work_clean_up_in_background(struct rt_op *op)
+{
+	(void)!nice(REMOVAL_NICENESS);
+	return work_clean_up(op);
+}
+
 static int work_remove(struct rt_op *op)
 {
 	int rc = work_reset(op);
@@ -231,7 +242,7 @@ static const struct stage {
 	[RT_OP_RESET] = {{RT_LANE_RUNTIME, work_clean_up,
 			  "stopping processes left from the previous run"},
 			 {RT_LANE_FILES, work_reset, "unmounting its volumes"}},
-	[RT_OP_REMOVE] = {{RT_LANE_RUNTIME, work_clean_up,
+	[RT_OP_REMOVE] = {{RT_LANE_RUNTIME, work_clean_up_in_background,
 			   "stopping processes left from the previous run"},
 			  {RT_LANE_FILES, work_remove, "removing its files"}},
 };
