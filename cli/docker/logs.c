@@ -7,16 +7,17 @@
 
 enum { LINE_BYTES_MAX = 1 << 20 };
 
-struct logs {
-	uint64_t service; /* the service ID for each line's details, or 0 to omit the details */
-	int64_t since_ms, until_ms, tail; /* wall-clock times (0 = unset); lines (-1 = all) */
+struct log_options {
+	uint64_t service_id; /* for the IDs that precede each line ("details"); 0 omits them */
+	int64_t since_ms, until_ms; /* wall-clock times; 0 if unset */
+	int64_t tail;               /* number of lines from the end; -1 for all */
 	bool with_stdout, with_stderr, timestamps;
 };
 
 static void logs_on_line(struct request *r, const ProtobufCMessage *m)
 {
 	const Pb__LogLine *line = (const Pb__LogLine *)m;
-	const struct logs *l = r->state;
+	const struct log_options *l = r->state;
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(LINE_BYTES_MAX);
 	char time[32];
 
@@ -34,14 +35,14 @@ static void logs_on_line(struct request *r, const ProtobufCMessage *m)
 		return;
 	if (l->timestamps) /* clients expect a fixed-width timestamp with nanoseconds */
 		sw_buf_addf(&b, "%.23s000000Z ", sw_time_rfc3339(line->time_ms, time));
-	if (l->service != 0)
+	if (l->service_id != 0)
 		sw_buf_addf(&b,
 			    "com.docker.swarm.node.id=%s,com.docker.swarm.service.id=%s,"
 			    "com.docker.swarm.task.id=%s ",
-			    sw_id(line->node_id).s, sw_id(l->service).s, sw_id(line->task_id).s);
+			    sw_id(line->node_id).s, sw_id(l->service_id).s, sw_id(line->task_id).s);
 	if (line->line.len > 0)
 		sw_buf_add(&b, line->line.data, line->line.len);
-	if (!line->partial || l->service != 0)
+	if (!line->partial || l->service_id != 0)
 		sw_buf_addc(&b, '\n');
 	reply_output(r, line->is_stderr, b.data, b.len);
 }
@@ -51,12 +52,12 @@ static void logs_on_deadline(struct request *r)
 	reply_end(r, NULL);
 }
 
-static const struct flow flow = {.on_message = logs_on_line, .on_timer = logs_on_deadline};
+static const struct flow callbacks = {.on_message = logs_on_line, .on_timer = logs_on_deadline};
 
 /* Reads the parameters, and begins the response. *follow becomes false if `until` has passed. */
-static struct logs *begin_logs(struct request *r, const Pb__TaskSpec *spec, bool *follow)
+static struct log_options *begin_logs(struct request *r, const Pb__TaskSpec *spec, bool *follow)
 {
-	struct logs *l = r->state = sw_new(struct logs);
+	struct log_options *l = r->state = sw_new(struct log_options);
 	int64_t remaining_ms;
 
 	l->since_ms = request_time(r, "since");
@@ -79,12 +80,13 @@ static struct logs *begin_logs(struct request *r, const Pb__TaskSpec *spec, bool
 
 /*
  * Streams the log of the service or task `id`. `seen_version` is the version of that object that we
- * have read, which the local manager may not have applied yet.
+ * have read, which the local manager may not have applied yet. With `until_end`, a task is followed
+ * only until it ends.
  */
 static void stream_from_manager(struct request *r, uint64_t id, uint64_t seen_version, bool follow,
 				bool until_end)
 {
-	const struct logs *l = r->state;
+	const struct log_options *l = r->state;
 	struct sw_id_text ref = sw_id(id);
 	Pb__LogsRequest req = PB__LOGS_REQUEST__INIT;
 
@@ -94,18 +96,19 @@ static void stream_from_manager(struct request *r, uint64_t id, uint64_t seen_ve
 	req.until_end = until_end;
 	req.tail = l->tail;
 	req.since_ms = l->since_ms;
-	stream_open(r, &flow, METHOD_ServiceLogs, &req);
+	stream_open(r, &callbacks, METHOD_ServiceLogs, &req);
 }
 
+/* `id` is the ID of the service `s` or of one of its tasks. */
 static void send_service_logs(struct request *r, const Pb__Service *s, uint64_t id,
 			      uint64_t seen_version)
 {
 	bool follow = request_flag(r, "follow");
-	struct logs *l = begin_logs(r, s->spec->task, &follow);
+	struct log_options *l = begin_logs(r, s->spec->task, &follow);
 
 	if (l == NULL)
 		return;
-	l->service = request_flag(r, "details") ? s->id : 0;
+	l->service_id = request_flag(r, "details") ? s->id : 0;
 	stream_from_manager(r, id, seen_version, follow, false);
 }
 
@@ -128,7 +131,7 @@ void logs_of_task(struct request *r)
 
 void logs_send(struct request *r, const struct container *c, bool follow)
 {
-	const struct logs *l = begin_logs(r, c->info->revision->task, &follow);
+	const struct log_options *l = begin_logs(r, c->info->revision->task, &follow);
 	Pb__TaskLogsRequest req = PB__TASK_LOGS_REQUEST__INIT;
 
 	if (l == NULL)
@@ -144,7 +147,7 @@ void logs_send(struct request *r, const struct container *c, bool follow)
 	req.until_end = true;
 	req.tail = l->tail;
 	req.since_ms = l->since_ms;
-	stream_open(r, &flow, METHOD_TaskLogs, &req);
+	stream_open(r, &callbacks, METHOD_TaskLogs, &req);
 }
 
 void logs_of_container(struct request *r)

@@ -14,7 +14,7 @@
 
 #include <malloc.h>
 
-enum { SOCKETS = 2, FIRST_FD = 3, AGENT_TIMEOUT_MS = 30000, TRIM_DELAY_MS = 1000 };
+enum { N_SOCKETS = 2, FIRST_SOCKET_FD = 3, AGENT_TIMEOUT_MS = 30000, TRIM_DELAY_MS = 1000 };
 /*
  * The agent serves at most 256 log readers. Clients of the read-only socket must not be able to
  * take all of those slots.
@@ -30,14 +30,14 @@ struct listener {
 struct program {
 	uv_loop_t loop;
 	struct dockerd dockerd;
-	struct listener listeners[SOCKETS];
-	struct sw_timer idle, trim;
-	uint64_t idle_ms; /* how long to wait without a client before exiting */
+	struct listener listeners[N_SOCKETS];
+	struct sw_timer idle_timer, trim_timer;
+	uint64_t idle_timeout_ms; /* how long to wait without a client before exiting */
 };
 
 /* ---- exiting when idle ---- */
 
-static bool mounts_socket(const Pb__ContainersReply *page)
+static bool any_mounts_socket(const Pb__ContainersReply *page)
 {
 	for (size_t i = 0; i < page->n_containers; i++) {
 		const Pb__ContainerSpec *c = page->containers[i]->revision->task->container;
@@ -49,36 +49,40 @@ static bool mounts_socket(const Pb__ContainersReply *page)
 	return false;
 }
 
-static void check_containers(struct program *p, uint64_t after);
+static void fetch_containers(struct program *p, uint64_t after_task_id);
 
+/*
+ * Exits after the last page of containers, unless a client has been active meanwhile, a build is
+ * running, or a container mounts one of our sockets.
+ */
 static void main_on_containers(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
 {
 	const Pb__ContainersReply *page = (const Pb__ContainersReply *)m;
 	struct program *p = arg;
 
 	(void)status;
-	if (sw_timer_is_set(&p->idle) ||
+	if (sw_timer_is_set(&p->idle_timer) ||
 	    p->listeners[0].connections + p->listeners[1].connections + p->dockerd.builds > 0 ||
-	    (page != NULL && mounts_socket(page)))
-		sw_timer_set(&p->idle, p->idle_ms);
+	    (page != NULL && any_mounts_socket(page)))
+		sw_timer_set(&p->idle_timer, p->idle_timeout_ms);
 	else if (page != NULL && page->more)
-		check_containers(p, page->containers[page->n_containers - 1]->assignment->task->id);
+		fetch_containers(p, page->containers[page->n_containers - 1]->assignment->task->id);
 	else
 		_exit(0); /* the agent keeps the sockets open, so no client is refused */
 }
 
-static void check_containers(struct program *p, uint64_t after)
+static void fetch_containers(struct program *p, uint64_t after_task_id)
 {
 	Pb__ContainersRequest req = PB__CONTAINERS_REQUEST__INIT;
 
-	req.after = after;
+	req.after = after_task_id;
 	rpc_unary(p->dockerd.agent, &cli_methods[METHOD_Containers], &req.base, AGENT_TIMEOUT_MS,
 		  main_on_containers, p);
 }
 
 static void main_on_idle(struct sw_timer *t)
 {
-	check_containers(container_of(t, struct program, idle), 0);
+	fetch_containers(container_of(t, struct program, idle_timer), 0);
 }
 
 /* Returns memory to the system after large responses. */
@@ -94,7 +98,7 @@ static void listener_on_request(struct http_request *http, void *arg)
 {
 	struct listener *l = arg;
 
-	sw_timer_set(&l->program->trim, TRIM_DELAY_MS);
+	sw_timer_set(&l->program->trim_timer, TRIM_DELAY_MS);
 	dockerd_serve(&l->program->dockerd, http, l->read_only);
 }
 
@@ -110,8 +114,8 @@ static void listener_on_connections(unsigned n, void *arg)
 	struct listener *l = arg;
 
 	l->connections = n;
-	sw_timer_set(&l->program->idle, l->program->idle_ms);
-	sw_timer_set(&l->program->trim, TRIM_DELAY_MS);
+	sw_timer_set(&l->program->idle_timer, l->program->idle_timeout_ms);
+	sw_timer_set(&l->program->trim_timer, TRIM_DELAY_MS);
 }
 
 static int listener_open(struct program *p, int i, struct sw_error *err)
@@ -132,12 +136,12 @@ static int listener_open(struct program *p, int i, struct sw_error *err)
 	 * Calling listen() again puts our PID in the socket's peer credentials. That is how the
 	 * agent finds this process after the agent has restarted.
 	 */
-	if (listen(FIRST_FD + i, SOMAXCONN) < 0)
+	if (listen(FIRST_SOCKET_FD + i, SOMAXCONN) < 0)
 		return sw_fail_sys(err, errno,
 				   "expected a socket from swarm-agentd as descriptor %d",
-				   FIRST_FD + i);
+				   FIRST_SOCKET_FD + i);
 	p->listeners[i] = (struct listener){.program = p, .read_only = i > 0};
-	http_server_listen(http_server_new(&p->loop, &options), FIRST_FD + i);
+	http_server_listen(http_server_new(&p->loop, &options), FIRST_SOCKET_FD + i);
 	return 0;
 }
 
@@ -151,34 +155,34 @@ static struct rpc_channel *open_channel(struct program *p, const char *name)
 
 static int program_start(struct program *p, int argc, char **argv, struct sw_error *err)
 {
-	static char *run, *state, *idle;
+	static char *run_dir, *state_dir, *idle;
 	const struct sw_option options[] = {
-		{"run-dir", SW_OPTION_STRING, &run, "/run/swarm",
+		{"run-dir", SW_OPTION_STRING, &run_dir, "/run/swarm",
 		 "Folder of the agent's and the manager's sockets"},
-		{"state-dir", SW_OPTION_STRING, &state, "/var/lib/swarm",
+		{"state-dir", SW_OPTION_STRING, &state_dir, "/var/lib/swarm",
 		 "Folder for build contexts"},
 		{"idle", SW_OPTION_STRING, &idle, "10m", "Exit after this time without a client"},
 		{0},
 	};
-	int64_t ns;
+	int64_t idle_ns;
 	int rc = sw_options_parse("swarm-dockerd", options, argc, argv, err);
 
 	if (rc != 0)
 		return rc;
-	if (!unit_duration(idle, &ns) || ns <= 0)
+	if (!unit_duration(idle, &idle_ns) || idle_ns <= 0)
 		return sw_fail(err, SW_EINVAL, "--idle %s: expected a duration, such as 10m", idle);
 	uv_loop_init(&p->loop);
-	p->idle_ms = unit_ms(ns);
+	p->idle_timeout_ms = unit_ms(idle_ns);
 	p->dockerd = (struct dockerd){.loop = &p->loop,
-				      .run_dir = run,
-				      .builds_dir = sw_asprintf("%s/docker-builds", state)};
+				      .run_dir = run_dir,
+				      .builds_dir = sw_asprintf("%s/docker-builds", state_dir)};
 	p->dockerd.agent = open_channel(p, "agent.sock");
 	p->dockerd.manager = open_channel(p, "manager.sock");
 	sw_list_init(&p->dockerd.execs);
-	sw_timer_init(&p->trim, &p->loop, NULL, main_on_trim);
-	sw_timer_init(&p->idle, &p->loop, NULL, main_on_idle);
-	sw_timer_set(&p->idle, p->idle_ms);
-	for (int i = 0; rc == 0 && i < SOCKETS; i++)
+	sw_timer_init(&p->trim_timer, &p->loop, NULL, main_on_trim);
+	sw_timer_init(&p->idle_timer, &p->loop, NULL, main_on_idle);
+	sw_timer_set(&p->idle_timer, p->idle_timeout_ms);
+	for (int i = 0; rc == 0 && i < N_SOCKETS; i++)
 		rc = listener_open(p, i, err);
 	return rc != 0 ? rc : sw_remove_tree(p->dockerd.builds_dir, err);
 }

@@ -32,6 +32,7 @@ static json_t *find_networks(struct request *r)
 	return all;
 }
 
+/* Only predefined networks have their name as their ID. */
 static bool is_predefined(const json_t *network)
 {
 	return sw_streq(map_text(network, "Id"), map_text(network, "Name"));
@@ -42,23 +43,24 @@ static json_t *find_network(struct request *r)
 	sw_autojson json_t *all = find_networks(r);
 	json_t *found = json_object_get(all, r->name), *j;
 	const char *name;
-	unsigned n = 0;
+	unsigned n_matches = 0;
 
 	if (!request_ok(r))
 		return NULL;
 	if (found != NULL)
 		return json_incref(found);
 	json_object_foreach (all, name, j) {
-		if (!is_predefined(j) && sw_after(map_text(j, "Id"), r->name) != NULL && n++ == 0)
+		if (!is_predefined(j) && sw_after(map_text(j, "Id"), r->name) != NULL &&
+		    n_matches++ == 0)
 			found = j;
 	}
-	if (n == 0)
+	if (n_matches == 0)
 		sw_fail(&r->err, SW_ENOTFOUND, "network %s not found", r->name);
-	else if (n > 1)
+	else if (n_matches > 1)
 		sw_fail(&r->err, SW_EINVAL,
 			"network %s is ambiguous (%u matches found based on ID prefix)", r->name,
-			n);
-	return n == 1 ? json_incref(found) : NULL;
+			n_matches);
+	return n_matches == 1 ? json_incref(found) : NULL;
 }
 
 void networks_list(struct request *r)
@@ -115,10 +117,13 @@ void networks_remove(struct request *r)
 	reply_empty(r, 204);
 }
 
-/* The managers refuse to remove networks that are in use. */
+/*
+ * Tries every network that matches the filters, and relies on the managers to refuse those that are
+ * in use.
+ */
 void networks_prune(struct request *r)
 {
-	int64_t until = prune_cutoff_ms(r);
+	int64_t cutoff_ms = prune_cutoff_ms(r);
 	struct objects all =
 		ask_is_manager(r) ? ask_list(r, PB__KIND__KIND_NETWORK, 0) : (struct objects){0};
 	json_t *deleted = json_array();
@@ -127,7 +132,7 @@ void networks_prune(struct request *r)
 		const Pb__Network *n = (const Pb__Network *)all.items[i];
 		sw_autojson json_t *j = docker_network(n, &r->view);
 
-		if (!n->retired && n->created_ms < until && request_filters_match(r, j) &&
+		if (!n->retired && n->created_ms < cutoff_ms && request_filters_match(r, j) &&
 		    ask_by_ref(r, METHOD_NetworkRemove, sw_id(n->id).s) != NULL)
 			json_array_append_new(deleted, json_string(n->spec->name));
 		request_ignore_error(r, SW_EPRECOND);

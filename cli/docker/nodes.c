@@ -5,6 +5,7 @@ static json_t *node_item(struct request *r, size_t i, const void *arg)
 {
 	const struct objects *nodes = arg;
 
+	/* Our nodes are never "pending", so every node counts as accepted. */
 	return filters_allow(r->filters, "membership", FILTER_EQUAL, "accepted")
 		       ? docker_object(nodes->items[i], &r->view)
 		       : NULL;
@@ -34,7 +35,7 @@ void nodes_update(struct request *r)
 
 	if (n == NULL || docker_read_node(r->json, n->spec, &req->spec, &r->err) != 0)
 		return;
-	/* The deadline belongs to the previous drain. */
+	/* A stored drain timeout applies only to the drain for which it was set. */
 	if (req->spec->availability != n->spec->availability)
 		req->spec->drain_ms = 0;
 	msg_set_str(&req->ref, r->name);

@@ -8,7 +8,10 @@
 #include <strings.h>
 
 enum { PATTERN_LEN_MAX = 300, PATTERN_OPERATORS_MAX = 8 };
-/* Limits per filter key. Each value is compared with each object while other clients wait. */
+/*
+ * Limits per filter key. Each value is compared with each object, and other clients must wait
+ * meanwhile.
+ */
 enum { VALUES_MAX = 2000, PATTERNS_MAX = 32 };
 
 /* ---- filters ---- */
@@ -47,17 +50,17 @@ static int add_value(json_t *list, const struct filter *f, const char *value, st
 	return 0;
 }
 
-static int add_values(json_t *list, const struct filter *f, json_t *given, struct sw_error *err)
+static int add_values(json_t *list, const struct filter *f, json_t *values, struct sw_error *err)
 {
 	const char *value;
 	json_t *ignored;
 
-	if (!json_is_array(given) && !json_is_object(given))
+	if (!json_is_array(values) && !json_is_object(values))
 		return sw_fail(err, SW_EINVAL, "invalid filter '%s': expected a list", f->key);
-	for (size_t i = 0; i < json_array_size(given); i++)
-		if (add_value(list, f, json_string_value(json_array_get(given, i)), err) != 0)
+	for (size_t i = 0; i < json_array_size(values); i++)
+		if (add_value(list, f, json_string_value(json_array_get(values, i)), err) != 0)
 			return err->code;
-	json_object_foreach (given, value, ignored) {
+	json_object_foreach (values, value, ignored) {
 		if (add_value(list, f, value, err) != 0)
 			return err->code;
 	}
@@ -66,27 +69,27 @@ static int add_values(json_t *list, const struct filter *f, json_t *given, struc
 
 int filters_parse(const char *text, const struct filter *known, json_t **ret, struct sw_error *err)
 {
-	sw_autojson json_t *given = sw_is_empty(text) ? json_object() : json_loads(text, 0, NULL);
-	sw_autojson json_t *all = json_object();
+	sw_autojson json_t *input = sw_is_empty(text) ? json_object() : json_loads(text, 0, NULL);
+	sw_autojson json_t *filters = json_object();
 	const char *key;
 	json_t *values;
 
-	if (!json_is_object(given))
+	if (!json_is_object(input))
 		return sw_fail(
 			err, SW_EINVAL,
 			"invalid filter: expected a JSON object, such as {\"name\":[\"web\"]}");
-	json_object_foreach (given, key, values) {
+	json_object_foreach (input, key, values) {
 		const struct filter *f = known;
 
 		while (f->key != NULL && !sw_streq(f->key, key))
 			f++;
 		if (f->key == NULL)
 			return sw_fail(err, SW_EINVAL, "invalid filter '%.60s'", key);
-		json_object_set_new(all, key, json_array());
-		if (add_values(json_object_get(all, key), f, values, err) != 0)
+		json_object_set_new(filters, key, json_array());
+		if (add_values(json_object_get(filters, key), f, values, err) != 0)
 			return err->code;
 	}
-	*ret = take_ptr(&all);
+	*ret = take_ptr(&filters);
 	return 0;
 }
 
@@ -95,17 +98,17 @@ const char *filters_value(const json_t *filters, const char *key, size_t i)
 	return json_string_value(json_array_get(json_object_get(filters, key), i));
 }
 
-static bool value_matches(enum filter_match match, const char *wanted, const char *text)
+static bool value_matches(enum filter_match match, const char *filter_value, const char *text)
 {
 	regex_t pattern;
 	bool found;
 
 	if (match != FILTER_PATTERN)
-		return match == FILTER_PREFIX ? sw_after(text, wanted) != NULL
-					      : sw_streq(text, wanted);
-	if (strpbrk(wanted, ".[\\()*+?|^$") == NULL)
-		return strstr(text, wanted) != NULL;
-	if (regcomp(&pattern, wanted, REG_EXTENDED | REG_NOSUB) != 0)
+		return match == FILTER_PREFIX ? sw_after(text, filter_value) != NULL
+					      : sw_streq(text, filter_value);
+	if (strpbrk(filter_value, ".[\\()*+?|^$") == NULL)
+		return strstr(text, filter_value) != NULL;
+	if (regcomp(&pattern, filter_value, REG_EXTENDED | REG_NOSUB) != 0)
 		return false;
 	found = regexec(&pattern, text, 0, NULL, 0) == 0;
 	regfree(&pattern);
@@ -117,28 +120,28 @@ bool filters_allow(const json_t *filters, const char *key, enum filter_match mat
 {
 	size_t i = 0;
 
-	for (const char *wanted; (wanted = filters_value(filters, key, i)) != NULL; i++)
-		if (value_matches(match, wanted, text))
+	for (const char *value; (value = filters_value(filters, key, i)) != NULL; i++)
+		if (value_matches(match, value, text))
 			return true;
 	return i == 0;
 }
 
 bool filters_allow_flag(const json_t *filters, const char *key, bool value)
 {
-	const char *wanted = filters_value(filters, key, 0);
+	const char *text = filters_value(filters, key, 0);
 
-	return wanted == NULL || query_flag(wanted) == value;
+	return text == NULL || query_flag(text) == value;
 }
 
 bool filters_allow_labels(const json_t *filters, const char *key, const json_t *labels)
 {
-	const char *wanted;
+	const char *label;
 
-	for (size_t i = 0; (wanted = filters_value(filters, key, i)) != NULL; i++) {
-		size_t n = strcspn(wanted, "=");
-		const char *value = json_string_value(json_object_getn(labels, wanted, n));
+	for (size_t i = 0; (label = filters_value(filters, key, i)) != NULL; i++) {
+		size_t key_len = strcspn(label, "=");
+		const char *value = json_string_value(json_object_getn(labels, label, key_len));
 
-		if (value == NULL || (wanted[n] != 0 && !sw_streq(value, wanted + n + 1)))
+		if (value == NULL || (label[key_len] != 0 && !sw_streq(value, label + key_len + 1)))
 			return false;
 	}
 	return true;
@@ -195,14 +198,16 @@ int query_credentials(const json_t *config, char **ret, struct sw_error *err)
 
 json_t *query_header_json(const char *header)
 {
-	const char *given = header ?: "";
-	sw_autofree char *standard = sw_asprintf("%s%.*s", given, (int)(-strlen(given) % 4), "===");
+	const char *encoded = header ?: "";
+	sw_autofree char *base64 =
+		sw_asprintf("%s%.*s", encoded, (int)(-strlen(encoded) % 4), "===");
 	sw_autofree char *text = NULL;
 	size_t n;
 
-	for (char *p = standard; (p = strpbrk(p, "-_")) != NULL;)
+	/* Translates the URL-safe alphabet to the standard one. */
+	for (char *p = base64; (p = strpbrk(p, "-_")) != NULL;)
 		*p = *p == '-' ? '+' : '/';
-	text = sw_unbase64(standard, &n);
+	text = sw_unbase64(base64, &n);
 	return text != NULL ? json_loadb(text, n, 0, NULL) : NULL;
 }
 

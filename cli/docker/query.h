@@ -27,8 +27,9 @@ struct filter {
 };
 
 /**
- * Reads {"key": {"value": true}} as the Go client sends it, or {"key": ["value"]}; *ret has the
- * second form. `text` may be NULL. `known` ends with a zeroed row.
+ * Parses the `filters` parameter, which is either {"key": {"value": true}}, as the Go client sends
+ * it, or {"key": ["value"]}. *ret has the second form. `text` may be NULL. `known` lists the
+ * accepted keys, and ends with a zeroed row.
  */
 int filters_parse(const char *text, const struct filter *known, json_t **ret,
 		  struct sw_error *err) SW_MUST_CHECK;
@@ -37,9 +38,11 @@ const char *filters_value(const json_t *filters, const char *key, size_t i);
 /** Whether `filters` lacks the key, or one of the key's values matches `text`. */
 bool filters_allow(const json_t *filters, const char *key, enum filter_match match,
 		   const char *text);
+/** Whether `filters` lacks the key, or the key's first value, as a boolean, equals `value`. */
 bool filters_allow_flag(const json_t *filters, const char *key, bool value);
+/** Whether the object `labels` matches all of the key's values (see FILTER_LABEL). */
 bool filters_allow_labels(const json_t *filters, const char *key, const json_t *labels);
-/** Whether the object passes all the filters in `known` that have a `json` path. */
+/** Whether the object passes all the filters in `known` that have a JSON path. */
 bool filters_allow_object(const json_t *filters, const struct filter *known, const json_t *object);
 
 /** Parses a boolean as Docker does; NULL is false. */

@@ -35,7 +35,8 @@ void registry_share_auth(struct request *r, const char *image)
 	if (*auth == 0)
 		return;
 	check_login(r, host, auth);
-	if (r->err.code != SW_EAUTH) /* other nodes may still be able to reach the registry */
+	/* Other errors are ignored: even if this node can't reach the registry, others may. */
+	if (r->err.code != SW_EAUTH)
 		request_ignore_error(r, 0);
 	spec.name = host;
 	spec.auth = auth;
@@ -73,9 +74,9 @@ void registry_resolve(struct request *r)
 
 /* ---- pull and push ---- */
 
-static void send_status_line(struct request *r, const char *first, const char *second)
+static void send_status_line(struct request *r, const char *prefix, const char *suffix)
 {
-	sw_autofree char *text = sw_asprintf("%s%s", first, second);
+	sw_autofree char *text = sw_asprintf("%s%s", prefix, suffix);
 
 	reply_begin(r, BODY_PROGRESS);
 	reply_line(r, json_pack("{so}", "status", map_string(text)));
@@ -112,7 +113,7 @@ static void pull_on_message(struct request *r, const ProtobufCMessage *m)
 
 static void pull_image(struct request *r)
 {
-	static const struct flow flow = {.on_message = pull_on_message};
+	static const struct flow callbacks = {.on_message = pull_on_message};
 	sw_autofree char *name = image_with_tag(r, request_text(r, "fromImage")),
 			 *auth = request_auth(r);
 	sw_autojson json_t *previous = find_image(r, name);
@@ -126,21 +127,22 @@ static void pull_image(struct request *r)
 	req.auth = auth;
 	req.progress = true;
 	r->state = sw_strdup(map_text(previous, "Id"));
-	stream_open(r, &flow, METHOD_ImagePull, &req);
+	stream_open(r, &callbacks, METHOD_ImagePull, &req);
 }
 
 void check_platform(struct request *r)
 {
-	const char *wanted = request_text(r, "platform");
+	const char *requested = request_text(r, "platform");
 	const Pb__InfoReply *host =
-		*wanted != 0 && !sw_streq(wanted, "linux") ? ask_host(r, true) : NULL;
+		*requested != 0 && !sw_streq(requested, "linux") ? ask_host(r, true) : NULL;
 
-	if (host != NULL && strstr(wanted, host->description->platform->arch) == NULL)
+	if (host != NULL && strstr(requested, host->description->platform->arch) == NULL)
 		sw_fail(&r->err, SW_EUNSUPP,
 			"platform %.40s is not supported: this node only has images for linux/%s",
-			wanted, host->description->platform->arch);
+			requested, host->description->platform->arch);
 }
 
+/* POST /images/create serves both `docker pull` and, with `fromSrc`, `docker import`. */
 void registry_pull(struct request *r)
 {
 	if (*request_text(r, "fromSrc") != 0)
@@ -164,7 +166,7 @@ static void push_on_message(struct request *r, const ProtobufCMessage *m)
 
 void registry_push(struct request *r)
 {
-	static const struct flow flow = {.on_message = push_on_message};
+	static const struct flow callbacks = {.on_message = push_on_message};
 	sw_autofree char *name = image_with_tag(r, r->name), *auth = request_auth(r);
 	sw_autojson json_t *image = find_image(r, name);
 	Pb__ImagePushRequest req = PB__IMAGE_PUSH_REQUEST__INIT;
@@ -174,5 +176,5 @@ void registry_push(struct request *r)
 	req.reference = name;
 	req.auth = auth;
 	reply_begin(r, BODY_PROGRESS);
-	stream_open(r, &flow, METHOD_ImagePush, &req);
+	stream_open(r, &callbacks, METHOD_ImagePush, &req);
 }

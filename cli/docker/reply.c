@@ -10,14 +10,14 @@
 #define JSON_TYPE "application/json"
 
 enum { FRAME_STDOUT = 1, FRAME_STDERR, FRAME_ERROR };
-enum { MULTIPLEXED_TYPE_SINCE = 42 }; /* API 1.42 */
+enum { MULTIPLEXED_TYPE_SINCE = 42 }; /* API 1.42 added a content type for framed output */
 enum { ITEMS_PER_BATCH = 1000 };      /* items to write before yielding to other clients */
 /*
  * A client that stops reading a list for this long is disconnected, so that the list can be freed.
  */
-enum { STALL_MS = 60000 };
+enum { STALL_TIMEOUT_MS = 60000 };
 
-/* ---- whole responses ---- */
+/* ---- non-streamed responses ---- */
 
 static char *encode_json(json_t *takes_json, bool redact, const char *prefix, const char *suffix)
 {
@@ -117,11 +117,11 @@ void reply_line(struct request *r, json_t *takes_json)
 
 static void write_frame(struct request *r, uint8_t stream, const void *p, size_t n)
 {
-	const uint32_t head[] = {htole32(stream), htobe32((uint32_t)n)};
-	sw_autofree char *frame = sw_alloc(sizeof head + n);
+	const uint32_t header[] = {htole32(stream), htobe32((uint32_t)n)};
+	sw_autofree char *frame = sw_alloc(sizeof header + n);
 
-	memcpy(mempcpy(frame, head, sizeof head), p, n);
-	reply_bytes(r, frame, sizeof head + n);
+	memcpy(mempcpy(frame, header, sizeof header), p, n);
+	reply_bytes(r, frame, sizeof header + n);
 }
 
 void reply_output(struct request *r, bool is_stderr, const void *p, size_t n)
@@ -174,8 +174,8 @@ void reply_end(struct request *r, const struct sw_error *status)
 /* ---- lists ---- */
 
 struct listing {
-	size_t n, next, written;
-	json_t *(*item)(struct request *r, size_t i, const void *arg);
+	size_t n_items, next_index, n_written;
+	json_t *(*make_item)(struct request *r, size_t i, const void *arg);
 	max_align_t arg[];
 };
 
@@ -183,20 +183,20 @@ static void list_write_batch(struct request *r)
 {
 	struct listing *l = r->state;
 
-	for (int i = 0; i < ITEMS_PER_BATCH && l->next < l->n && !r->full; i++) {
-		sw_autojson json_t *j = l->item(r, l->next++, l->arg);
+	for (int i = 0; i < ITEMS_PER_BATCH && l->next_index < l->n_items && !r->full; i++) {
+		sw_autojson json_t *j = l->make_item(r, l->next_index++, l->arg);
 		sw_autofree char *text = NULL;
 
 		if (j == NULL || !request_filters_match(r, j))
 			continue;
-		text = encode_json(take_ptr(&j), r->read_only, l->written++ > 0 ? "," : "", "");
+		text = encode_json(take_ptr(&j), r->read_only, l->n_written++ > 0 ? "," : "", "");
 		reply_bytes(r, text, strlen(text));
 	}
-	if (l->next == l->n) {
+	if (l->next_index == l->n_items) {
 		reply_bytes(r, "]\n", 2);
 		reply_end(r, NULL);
 	} else {
-		sw_timer_set(&r->timer, r->full ? STALL_MS : 1);
+		sw_timer_set(&r->timer, r->full ? STALL_TIMEOUT_MS : 1);
 	}
 }
 
@@ -209,19 +209,19 @@ static void list_on_timer(struct request *r)
 }
 
 void reply_list(struct request *r, size_t n,
-		json_t *(*item)(struct request *r, size_t i, const void *arg), const void *arg,
+		json_t *(*make_item)(struct request *r, size_t i, const void *arg), const void *arg,
 		size_t arg_size)
 {
-	static const struct flow flow = {.on_writable = list_write_batch,
-					 .on_timer = list_on_timer};
+	static const struct flow callbacks = {.on_writable = list_write_batch,
+					      .on_timer = list_on_timer};
 	struct listing *l;
 
 	if (!request_ok(r))
 		return;
-	r->flow = &flow;
+	r->flow = &callbacks;
 	r->state = l = sw_alloc(sizeof *l + arg_size);
-	l->n = n;
-	l->item = item;
+	l->n_items = n;
+	l->make_item = make_item;
 	memcpy(l->arg, arg, arg_size);
 	reply_begin(r, BODY_JSON);
 	reply_bytes(r, "[", 1);

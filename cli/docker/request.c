@@ -11,9 +11,9 @@ enum { BODY_MAX = 4 << 20 }; /* large enough for the largest config in base64 */
  * We stop reading from the HTTP client once this many bytes are queued on an RPC stream. That is
  * far below the stream's limit, so the next message always fits.
  */
-enum { SEND_AHEAD = 128 * 1024 };
+enum { SEND_QUEUE_MAX = 128 * 1024 };
 
-static const struct flow no_flow;
+static const struct flow no_callbacks;
 
 /* ---- parameters ---- */
 
@@ -110,12 +110,13 @@ static void stream_on_end(struct rpc_stream *s, const struct sw_error *status, v
 {
 	struct request *r = arg;
 
-	r->streams[r->streams[0] != s] = NULL;
+	r->streams[r->streams[0] == s ? 0 : 1] = NULL;
 	if (!r->finished)
 		(r->flow->on_end ?: reply_end)(r, status);
 }
 
-void stream_open(struct request *r, const struct flow *flow, enum cli_method m, const void *first)
+void stream_open(struct request *r, const struct flow *callbacks, enum cli_method m,
+		 const void *first)
 {
 	static const struct rpc_stream_ops ops = {.on_message = stream_on_message,
 						  .on_writable = stream_on_writable,
@@ -124,10 +125,10 @@ void stream_open(struct request *r, const struct flow *flow, enum cli_method m, 
 		rpc_call(m < METHOD_CONTROL_NR ? r->dockerd->manager : r->dockerd->agent,
 			 &cli_methods[m], 0, &ops, r);
 
-	r->flow = flow;
-	r->streams[r->streams[0] != NULL] = s;
+	r->flow = callbacks;
+	r->streams[r->streams[0] == NULL ? 0 : 1] = s;
 	(void)!rpc_stream_send(s, first);
-	if (flow->on_data == NULL)
+	if (callbacks->on_data == NULL)
 		rpc_stream_half_close(s);
 }
 
@@ -139,7 +140,7 @@ void stream_send(struct request *r, const void *message)
 		return;
 	if (!rpc_stream_send(s, message)) {
 		rpc_stream_cancel(s);
-	} else if (rpc_stream_queued(s) > SEND_AHEAD) {
+	} else if (rpc_stream_queued(s) > SEND_QUEUE_MAX) {
 		http_pause(r->http, true);
 		rpc_stream_notify_empty(s);
 	}
@@ -194,14 +195,17 @@ static void request_on_timer(struct sw_timer *t)
 		(r->flow->on_timer ?: request_run)(r);
 }
 
-/* Clients don't always set Content-Type, and send null or nothing for an empty object. */
+/*
+ * Content-Type is not checked, because clients don't always set it. They may also send null or no
+ * body in place of an empty object.
+ */
 static void request_on_body(struct http_request *http, const char *body, size_t n, void *arg)
 {
 	struct request *r = arg;
-	json_error_t reason;
+	json_error_t parse_error;
 
 	(void)http;
-	r->json = n > 0 ? json_loadb(body, n, JSON_DECODE_ANY, &reason) : json_null();
+	r->json = n > 0 ? json_loadb(body, n, JSON_DECODE_ANY, &parse_error) : json_null();
 	if (json_is_null(r->json))
 		r->json = json_object();
 	if (json_is_object(r->json)) {
@@ -209,7 +213,7 @@ static void request_on_body(struct http_request *http, const char *body, size_t 
 		return;
 	}
 	sw_fail(&r->err, SW_EINVAL, "invalid JSON: %s",
-		r->json == NULL ? reason.text : "expected an object");
+		r->json == NULL ? parse_error.text : "expected an object");
 	reply_end(r, &r->err);
 }
 
@@ -281,18 +285,18 @@ void dockerd_serve(struct dockerd *d, struct http_request *http, bool read_only)
 						    .on_writable = request_on_writable,
 						    .on_end = request_on_end};
 	struct request *r = sw_new(struct request);
-	struct route_match found = {0};
-	int rc = routes_find(http_method(http), http_path(http), read_only, &found, &r->err);
+	struct route_match match = {0};
+	int rc = routes_find(http_method(http), http_path(http), read_only, &match, &r->err);
 
 	r->dockerd = d;
 	r->http = http;
 	r->read_only = read_only;
 	r->began_ms = uv_now(d->loop);
 	r->began_wall_ms = sw_wall_ms();
-	r->flow = &no_flow;
-	r->route = found.route;
-	r->name = found.name;
-	r->version = found.version;
+	r->flow = &no_callbacks;
+	r->route = match.route;
+	r->name = match.name;
+	r->version = match.version;
 	sw_timer_init(&r->timer, d->loop, &r->closer, request_on_timer);
 	http_set_ops(http, &ops, r);
 	if (rc == 0 && r->route->filters != NULL)

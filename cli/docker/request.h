@@ -15,7 +15,7 @@
  * So a handler must make the same calls in the same order when it gets the same answers, and must
  * have no other side effects before its last `ask`. While a request waits or after it has failed,
  * every `ask` returns NULL and every `reply` does nothing: one check is enough after several calls.
- * To fail, a handler fills r->err.
+ * To report an error, a handler fills r->err.
  */
 #pragma once
 
@@ -42,14 +42,16 @@ enum body {
 };
 
 /**
- * Callbacks for a request that continues after its handler's last run. Any may be NULL. None is
- * called after the response has ended.
+ * Callbacks for a request that continues after its handler's last run. Any may be NULL. Except for
+ * on_close, none is called after the response has ended.
  */
 struct flow {
 	/** Called with each message from a call that stream_open has started. */
 	void (*on_message)(struct request *r, const ProtobufCMessage *m);
-	/** Called when one of the request's streams has ended. If this is NULL, the response
-	 * ends with that status. */
+	/**
+	 * Called when one of the request's streams has ended. If this is NULL, the response ends
+	 * with that status.
+	 */
 	void (*on_end)(struct request *r, const struct sw_error *status);
 	/** Called with bytes from the client. */
 	void (*on_data)(struct request *r, const void *p, size_t n);
@@ -59,8 +61,9 @@ struct flow {
 	void (*on_writable)(struct request *r);
 	/** Called when r->timer fires. If this is NULL, the handler runs again. */
 	void (*on_timer)(struct request *r);
-	/** Always called last. r->state is freed afterwards, unless the callback takes ownership
-	 * of it. */
+	/**
+	 * Always called last. r->state is freed afterwards, unless the callback takes it over.
+	 */
 	void (*on_close)(struct request *r);
 };
 
@@ -68,9 +71,9 @@ struct request {
 	struct dockerd *dockerd;
 	struct http_request *http;
 	const struct route *route;
-	char *name;   /* the part of the path that matched the route's * */
-	json_t *json; /* the body; an empty object if there is none */
-	json_t *filters;
+	char *name;        /* the part of the path that matched the route's * */
+	json_t *json;      /* the request body; an empty object if there is none */
+	json_t *filters;   /* the `filters` parameter, as parsed by filters_parse */
 	unsigned version;  /* 47 for API 1.47 */
 	bool read_only;    /* it arrived on the read-only socket */
 	uint64_t began_ms; /* on the loop's clock */
@@ -87,13 +90,16 @@ struct request {
 
 	/* Private to request.c, ask.c and reply.c. */
 	struct answer **answers;
-	size_t n_answers, cap_answers, n_asked;
-	bool waiting, finished;
+	size_t n_answers, cap_answers;
+	size_t n_asked; /* answers used so far by the handler's current run */
+	bool waiting;   /* for an answer, or for the timer of a retry */
+	bool finished;  /* the response has ended */
 	struct sw_closer closer;
 };
 
 /* ---- request.c ---- */
 
+/** Whether the handler may continue: the request is not waiting, finished or failed. */
 static inline bool request_ok(const struct request *r)
 {
 	return !r->waiting && !r->finished && r->err.code == 0;
@@ -104,8 +110,9 @@ bool request_ignore_error(struct request *r, int code);
 /** Returns a query parameter; "" if it is absent. */
 char *request_text(const struct request *r, const char *name);
 bool request_flag(const struct request *r, const char *name);
-/* These fail the request if the value is invalid. */
+/** Returns a numeric query parameter. An invalid value fails the request. */
 int64_t request_number(struct request *r, const char *name, int64_t fallback);
+/** Like request_number, for a time. Returns milliseconds since 1970; 0 if it is absent. */
 int64_t request_time(struct request *r, const char *name);
 /**
  * Returns the required parameter `version`: the version of the object that the client has read and
@@ -120,40 +127,41 @@ bool request_filters_match(const struct request *r, const json_t *object);
 void request_run(struct request *r);
 
 /**
- * Starts a call in a free slot of r->streams, and delivers its messages to `flow`. The stream is
- * paused while the client can't keep up.
+ * Starts a call in a free slot of r->streams, sends the message `first`, and delivers the replies
+ * to `callbacks`. The stream is paused while the client can't keep up.
  */
-void stream_open(struct request *r, const struct flow *flow, enum cli_method m, const void *first);
+void stream_open(struct request *r, const struct flow *callbacks, enum cli_method m,
+		 const void *first);
 /** Sends a message on the first stream. The client is paused while the stream can't keep up. */
 void stream_send(struct request *r, const void *message);
 
 /* ---- ask.c. Answers live as long as the request. ---- */
 
 /** Returns the reply, or the last message of a stream. */
-const void *ask(struct request *r, enum cli_method m, const void *question);
+const void *ask(struct request *r, enum cli_method m, const void *message);
 /**
  * Like ask, but the call times out after `deadline_ms`. A value of 0 lets the call run until the
  * client disconnects.
  */
-const void *ask_within(struct request *r, enum cli_method m, const void *question,
+const void *ask_within(struct request *r, enum cli_method m, const void *message,
 		       uint64_t deadline_ms);
-/** Like ask, for the methods that take a Ref. */
+/** Like ask, for the methods whose request is a Ref: an object's name, ID or ID prefix. */
 const Pb__IdReply *ask_by_ref(struct request *r, enum cli_method m, const char *ref);
 /** Discards the last answer, so that the next run repeats its call. */
 void ask_discard_last(struct request *r);
-/** Discards the last answer, and runs the handler again after a pause. */
-void ask_retry_in(struct request *r, uint64_t in_ms);
+/** Discards the last answer, and runs the handler again after `delay_ms`. */
+void ask_retry_in(struct request *r, uint64_t delay_ms);
 /**
- * Like ask_retry_in, for polling. After two minutes the request fails with a message that includes
- * `what`.
+ * Like ask_retry_in, for polling. After two minutes the request fails with "timed out waiting for
+ * `what`".
  */
 void ask_until(struct request *r, const char *what);
 
 /**
- * Returns all objects of a kind or, if `service` is not 0, those of that service. The list is empty
- * where ask would return NULL.
+ * Returns all objects of a kind or, if `service_id` is not 0, those of that service. The list is
+ * empty where ask would return NULL.
  */
-struct objects ask_list(struct request *r, Pb__Kind kind, uint64_t service);
+struct objects ask_list(struct request *r, Pb__Kind kind, uint64_t service_id);
 const void *ask_object(struct request *r, Pb__Kind kind, const char *ref);
 const Pb__ClusterReply *ask_cluster(struct request *r);
 /** Asks the agent about this node. With `describe`, the reply includes the node's description. */
@@ -167,16 +175,16 @@ void ask_close(struct request *r);
 void reply_json(struct request *r, int status, json_t *takes_json);
 void reply_empty(struct request *r, int status);
 /**
- * Streams a JSON list at the pace of the client, applying the route's filters. `item` builds each
- * of the `n` elements, or returns NULL to skip one. It receives a copy of `arg`.
+ * Streams a JSON list at the pace of the client, applying the route's filters. `make_item` builds
+ * each of the `n` elements, or returns NULL to skip one. It receives a copy of `arg`.
  */
 void reply_list(struct request *r, size_t n,
-		json_t *(*item)(struct request *r, size_t i, const void *arg), const void *arg,
+		json_t *(*make_item)(struct request *r, size_t i, const void *arg), const void *arg,
 		size_t arg_size);
 
 /** Sends the headers, unless they were already sent. */
 void reply_begin(struct request *r, enum body body);
-/** Sends the headers, after which data from the client is passed to the flow's on_data. */
+/** Sends the headers, after which data from the client is passed to the on_data callback. */
 void reply_hijack(struct request *r, bool tty);
 void reply_bytes(struct request *r, const void *p, size_t n);
 void reply_line(struct request *r, json_t *takes_json);

@@ -6,8 +6,10 @@
 
 #include <ctype.h>
 
-enum { OLDEST_MINOR = 24, NEWEST_MINOR = 47 }; /* DOCKER_API_OLDEST and DOCKER_API_VERSION */
+/* The minor numbers of DOCKER_API_OLDEST and DOCKER_API_VERSION. */
+enum { OLDEST_MINOR = 24, NEWEST_MINOR = 47 };
 
+/* A filter that has only a key is applied by its handler. */
 static const struct filter node_filters[] = {
 	{"id", "ID", FILTER_PREFIX},
 	{"name", "Description.Hostname", FILTER_PREFIX},
@@ -22,7 +24,7 @@ static const struct filter service_filters[] = {{"id"},   {"name"},    {"label"}
 static const struct filter task_filters[] = {{"id"},          {"name"},    {"label"},
 					     {"service"},     {"node"},    {"desired-state"},
 					     {"_up-to-date"}, {"runtime"}, {0}};
-static const struct filter file_filters[] = {
+static const struct filter secret_config_filters[] = {
 	{"id", "ID", FILTER_PREFIX},
 	{"name", "Spec.Name", FILTER_PREFIX},
 	{"names", "Spec.Name"},
@@ -116,13 +118,13 @@ static const struct route routes[] = {
 	{"GET", "/tasks/*/logs", logs_of_task, ROUTE_MANAGER},
 	{"GET", "/tasks/*", tasks_inspect, ROUTE_MANAGER},
 
-	{"GET", "/secrets", files_list, ROUTE_MANAGER, file_filters},
+	{"GET", "/secrets", files_list, ROUTE_MANAGER, secret_config_filters},
 	{"GET", "/secrets/*", files_inspect, ROUTE_MANAGER},
 	{"POST", "/secrets/create", files_create, MANAGER_JSON},
 	{"POST", "/secrets/*/update", files_update, MANAGER_JSON},
 	{"DELETE", "/secrets/*", files_remove, ROUTE_MANAGER},
 
-	{"GET", "/configs", files_list, ROUTE_MANAGER, file_filters},
+	{"GET", "/configs", files_list, ROUTE_MANAGER, secret_config_filters},
 	{"GET", "/configs/*", files_inspect, ROUTE_MANAGER},
 	{"POST", "/configs/create", files_create, MANAGER_JSON},
 	{"POST", "/configs/*/update", files_update, MANAGER_JSON},

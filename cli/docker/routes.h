@@ -9,7 +9,7 @@ typedef void handler(struct request *r);
 enum route_flag {
 	ROUTE_MANAGER = 1,  /* this node must be a manager */
 	ROUTE_JSON = 2,     /* has a JSON body */
-	ROUTE_PRIVATE = 4,  /* a GET that the read-only socket refuses */
+	ROUTE_PRIVATE = 4,  /* refused on the read-only socket, although it is a GET */
 	ROUTE_CONFLICT = 8, /* SW_EPRECOND maps to status 409 instead of 400 */
 };
 
@@ -32,7 +32,10 @@ struct route_match {
 int routes_find(const char *method, const char *path, bool read_only, struct route_match *ret,
 		struct sw_error *err) SW_MUST_CHECK;
 
-/* The handlers, grouped by file. */
+/*
+ * The handlers, grouped by file. files_* serve secrets and configs, and run_* the lifecycle of
+ * containers.
+ */
 handler system_ping, system_version, system_info, system_df, system_plugins, system_plugin;
 handler events_follow;
 handler swarm_inspect, swarm_init, swarm_join, swarm_leave, swarm_update;

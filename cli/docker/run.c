@@ -1,7 +1,7 @@
 /*
- * The lifecycle of containers. A standalone container, which is what `docker run` creates, is stored as
- * a service with one task on this node (StandaloneContainer in proto/types.proto). The managers create
- * and remove it, and the agent starts and stops it.
+ * The lifecycle of containers. A standalone container, which is what `docker run` creates, is
+ * stored as a service with one task on this node (StandaloneContainer in proto/types.proto). The
+ * managers create and remove it, and the agent starts and stops it.
  */
 #include "base/id.h"
 #include "cli/docker/find.h"
@@ -31,16 +31,16 @@ static void report_create_error(struct request *r, const char *reason)
 /*
  * Returns the service's task once its container exists. If creation fails, the service is removed.
  */
-static const Pb__Task *await_created(struct request *r, uint64_t service)
+static const Pb__Task *await_created(struct request *r, uint64_t service_id)
 {
-	struct objects tasks = ask_list(r, PB__KIND__KIND_TASK, service);
+	struct objects tasks = ask_list(r, PB__KIND__KIND_TASK, service_id);
 	const Pb__Task *t = tasks.n > 0 ? (const Pb__Task *)tasks.items[0] : NULL;
 
 	if (!request_ok(r))
 		return NULL;
 	if (t != NULL &&
 	    (task_is_dead(t) || (t->state == PB__TASK_STATE__TASK_PENDING && *t->message != 0))) {
-		if (ask_by_ref(r, METHOD_ServiceRemove, sw_id(service).s) != NULL)
+		if (ask_by_ref(r, METHOD_ServiceRemove, sw_id(service_id).s) != NULL)
 			report_create_error(r, t->message);
 	} else if (t == NULL || t->state < PB__TASK_STATE__TASK_READY) {
 		ask_until(r, "the container: see swarmctl service ls and swarmctl explain");
@@ -51,9 +51,11 @@ static const Pb__Task *await_created(struct request *r, uint64_t service)
 void run_create(struct request *r)
 {
 	sw_automsg Pb__ServiceRunRequest *req = msg_new(&pb__service_run_request__descriptor);
-	const char *given = request_text(r, "name"), *image_name = map_text(r->json, "Image");
-	sw_autofree char *name =
-		*given != 0 ? sw_strdup(given + (*given == '/')) : cmd_generate_name(image_name);
+	const char *requested_name = request_text(r, "name"),
+		   *image_name = map_text(r->json, "Image");
+	sw_autofree char *name = *requested_name != 0
+					 ? sw_strdup(requested_name + (*requested_name == '/'))
+					 : cmd_generate_name(image_name);
 	sw_autojson json_t *warnings = json_array(), *image = NULL;
 	const Pb__InfoReply *host;
 	const Pb__IdReply *service;
@@ -62,12 +64,15 @@ void run_create(struct request *r)
 	if (*image_name == 0)
 		sw_fail(&r->err, SW_EINVAL,
 			"config cannot be empty in order to create a container");
-	/* Compose would remove the old container, and only then fail to rename the new one. */
+	/*
+	 * Compose replaces a container by creating a new one, removing the old one and renaming the
+	 * new one. We don't support renaming, so fail before the old one is lost.
+	 */
 	if (json_object_get(map_get(r->json, "Labels"), "com.docker.compose.replace") != NULL)
 		sw_fail(&r->err, SW_EUNSUPP,
 			"replacing a container is not supported: use docker compose down, then up");
 	check_platform(r);
-	image = find_image(r, image_name); /* after a 404 the client pulls it */
+	image = find_image(r, image_name); /* a 404 makes the client pull the image */
 	if ((host = ask_host(r, false)) == NULL ||
 	    docker_read_container(r->json,
 				  &(struct docker_run){name, image, host->node_id, warnings},
@@ -79,7 +84,7 @@ void run_create(struct request *r)
 			"Conflict. The container name \"/%s\" "
 			"or one of its ports is already in use",
 			name);
-	else if (r->err.code == SW_ENOTFOUND) /* a missing network, not a missing image */
+	else if (r->err.code == SW_ENOTFOUND) /* a missing network; a 404 would cause a pull */
 		r->err.code = SW_EINVAL;
 	if (service != NULL && (t = await_created(r, service->id)) != NULL)
 		reply_json(r, 201,
@@ -103,9 +108,11 @@ static void act_on_container(struct request *r, Pb__ContainerVerb verb)
 	int64_t seconds = request_number(r, "t", 0);
 
 	req.signal = request_text(r, "signal");
+	/* Without `t`, the container's own grace period applies. A negative `t` means no limit. */
 	req.grace_ms =
 		*request_text(r, "t") == 0 ? -1 : 1000 * (seconds >= 0 ? seconds : INT32_MAX);
 	ask_within(r, METHOD_ContainerAct, &req, 0);
+	/* SW_EEXIST means that the container is already in the requested state. */
 	reply_empty(r, request_ignore_error(r, SW_EEXIST) ? 304 : 204);
 }
 
@@ -144,7 +151,10 @@ void run_resize(struct request *r)
 
 /* ---- wait ---- */
 
-/* The headers tell the client that it can start the container without missing its exit. */
+/*
+ * The agent's first message confirms that it is waiting. We then send the response headers, which
+ * tell the client that it can start the container without missing its exit.
+ */
 static void wait_on_message(struct request *r, const ProtobufCMessage *m)
 {
 	const Pb__ContainerActReply *reply = (const Pb__ContainerActReply *)m;
@@ -164,7 +174,7 @@ static void wait_on_end(struct request *r, const struct sw_error *status)
 
 void run_wait(struct request *r)
 {
-	static const struct flow flow = {.on_message = wait_on_message, .on_end = wait_on_end};
+	static const struct flow callbacks = {.on_message = wait_on_message, .on_end = wait_on_end};
 	Pb__ContainerActRequest req =
 		action_request(find_local_container(r), PB__CONTAINER_VERB__VERB_WAIT_NOT_RUNNING);
 	const char *condition = request_text(r, "condition");
@@ -178,7 +188,7 @@ void run_wait(struct request *r)
 			"invalid condition \"%.40s\": expected not-running, next-exit or removed",
 			condition);
 	if (request_ok(r))
-		stream_open(r, &flow, METHOD_ContainerAct, &req);
+		stream_open(r, &callbacks, METHOD_ContainerAct, &req);
 }
 
 /* ---- remove ---- */
@@ -204,18 +214,18 @@ static void act_if_exists(struct request *r, const Pb__Container *c, Pb__Contain
  */
 static void remove_standalone(struct request *r, const Pb__Container *c)
 {
-	struct sw_id_text service = sw_id(c->assignment->task->service_id);
+	struct sw_id_text service_id = sw_id(c->assignment->task->service_id);
 
 	if (!ask_is_manager(r) && request_ok(r))
 		sw_fail(&r->err, SW_EUNAVAIL,
 			"This node is not a swarm manager. Remove the container on one: "
 			"swarmctl service rm %s",
 			c->assignment->service_name);
-	ask_by_ref(r, METHOD_ServiceRemove, service.s);
+	ask_by_ref(r, METHOD_ServiceRemove, service_id.s);
 	request_ignore_error(r, SW_ENOTFOUND);
 	act_if_exists(r, c, PB__CONTAINER_VERB__VERB_KILL);
 	act_if_exists(r, c, PB__CONTAINER_VERB__VERB_WAIT_REMOVED);
-	if (ask_object(r, PB__KIND__KIND_SERVICE, service.s) != NULL)
+	if (ask_object(r, PB__KIND__KIND_SERVICE, service_id.s) != NULL)
 		ask_until(r, "the container to be removed");
 	request_ignore_error(r, SW_ENOTFOUND);
 }
@@ -247,17 +257,17 @@ void run_remove(struct request *r)
  */
 void run_prune(struct request *r)
 {
-	int64_t until = prune_cutoff_ms(r);
+	int64_t cutoff_ms = prune_cutoff_ms(r);
 	sw_autofree const Pb__Container **all = find_containers(r);
 	json_t *deleted = json_array();
 
 	for (size_t i = 0; request_ok(r) && all[i] != NULL; i++) {
-		const Pb__TaskSpec *t = all[i]->revision->task;
+		const Pb__TaskSpec *spec = all[i]->revision->task;
 		sw_autojson json_t *labels =
-			cmd_labels(t->container->labels, t->container->n_labels);
+			cmd_labels(spec->container->labels, spec->container->n_labels);
 
-		if (t->standalone == NULL || container_is_up(all[i]) ||
-		    all[i]->assignment->task->created_ms >= until ||
+		if (spec->standalone == NULL || container_is_up(all[i]) ||
+		    all[i]->assignment->task->created_ms >= cutoff_ms ||
 		    !filters_allow_labels(r->filters, "label", labels))
 			continue;
 		remove_standalone(r, all[i]);

@@ -1,6 +1,6 @@
 /*
  * The /services and /tasks endpoints. Filters are applied before any JSON is built, because a
- * waiting client polls five times a second.
+ * client that waits for a service to converge polls five times a second.
  */
 #include "base/id.h"
 #include "cli/docker/find.h"
@@ -58,10 +58,11 @@ static int compare_by_service(const void *a, const void *b)
 /* Counts the service's tasks. `tasks` must be sorted by service ID. */
 static json_t *service_status_json(const Pb__Service *s, const struct objects *tasks)
 {
-	uint64_t running, wanted, completed = 0, total;
+	uint64_t running, desired, completed = 0, total;
 	struct objects matching = {0};
 	size_t first = 0;
 
+	/* A binary search finds the service's first task. */
 	for (size_t end = tasks->n; first < end;) {
 		size_t middle = first + (end - first) / 2;
 
@@ -74,10 +75,10 @@ static json_t *service_status_json(const Pb__Service *s, const struct objects *t
 	       task_service_id(tasks->items[first + matching.n]) == s->id;
 	     matching.n++)
 		matching.items = tasks->items + first;
-	cmd_count_tasks(s, &matching, &running, &wanted);
+	cmd_count_tasks(s, &matching, &running, &desired);
 	cmd_count_completed(s, &matching, &completed, &total);
 	return json_pack("{sIsIsI}", "RunningTasks", (json_int_t)running, "DesiredTasks",
-			 (json_int_t)wanted, "CompletedTasks", (json_int_t)completed);
+			 (json_int_t)desired, "CompletedTasks", (json_int_t)completed);
 }
 
 static json_t *service_item(struct request *r, size_t i, const void *arg)
@@ -119,7 +120,7 @@ void services_inspect(struct request *r)
 		reply_json(r, 200, docker_service(s, &r->view));
 }
 
-static void reply_to_write(struct request *r, int status, const Pb__IdReply *reply)
+static void reply_id_and_warnings(struct request *r, int status, const Pb__IdReply *reply)
 {
 	json_t *warnings;
 
@@ -140,7 +141,7 @@ void services_create(struct request *r)
 	if (*req->spec->name == 0)
 		req->spec->name = cmd_generate_name(req->spec->task->container->image);
 	registry_share_auth(r, req->spec->task->container->image);
-	reply_to_write(r, 201, ask(r, METHOD_ServiceCreate, req));
+	reply_id_and_warnings(r, 201, ask(r, METHOD_ServiceCreate, req));
 }
 
 void services_update(struct request *r)
@@ -157,7 +158,7 @@ void services_update(struct request *r)
 	if (!req->rollback &&
 	    docker_read_service(r->json, s->spec, &r->view, &req->spec, &r->err) == 0)
 		registry_share_auth(r, req->spec->task->container->image);
-	reply_to_write(r, 200, ask(r, METHOD_ServiceUpdate, req));
+	reply_id_and_warnings(r, 200, ask(r, METHOD_ServiceUpdate, req));
 }
 
 void services_remove(struct request *r)
@@ -185,11 +186,11 @@ static bool matches_ref_filter(const struct request *r, const char *key, uint64_
 	return i == 0;
 }
 
-static uint64_t revision_family(const struct request *r, uint64_t revision)
+static uint64_t revision_family(const struct request *r, uint64_t revision_id)
 {
-	const Pb__Revision *found = cmd_find(&r->view.revisions, revision);
+	const Pb__Revision *found = cmd_find(&r->view.revisions, revision_id);
 
-	return found != NULL && found->family_id != 0 ? found->family_id : revision;
+	return found != NULL && found->family_id != 0 ? found->family_id : revision_id;
 }
 
 static json_t *task_item(struct request *r, size_t i, const void *arg)
@@ -228,13 +229,14 @@ void tasks_list(struct request *r)
 {
 	const Pb__Service *s = NULL;
 	struct object_lists lists = {0};
-	size_t n_named = 0;
+	size_t n_refs = 0;
 
 	for (const char *ref;
-	     request_ok(r) && (ref = filters_value(r->filters, "service", n_named)) != NULL;
-	     n_named++)
+	     request_ok(r) && (ref = filters_value(r->filters, "service", n_refs)) != NULL;
+	     n_refs++)
 		s = find_service(r, ref);
-	uint64_t service_id = n_named == 1 && s != NULL ? s->id : 0;
+	/* If the filter names exactly one service, the manager does the filtering. */
+	uint64_t service_id = n_refs == 1 && s != NULL ? s->id : 0;
 
 	lists.tasks = ask_list(r, PB__KIND__KIND_TASK, service_id);
 	lists.services = ask_list(r, PB__KIND__KIND_SERVICE, service_id);

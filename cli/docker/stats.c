@@ -8,7 +8,7 @@
 #include <dirent.h>
 #include <sys/stat.h>
 
-enum { SAMPLE_MS = 1000, PROC_FILE_MAX = 1 << 20 };
+enum { SAMPLE_INTERVAL_MS = 1000, PROC_FILE_MAX = 1 << 20 };
 
 /* ---- stats ---- */
 
@@ -23,8 +23,10 @@ static json_t *cpu_stats(const struct sample *s)
 	json_int_t cpus = sysconf(_SC_NPROCESSORS_ONLN);
 	json_t *per_cpu = json_array();
 
-	/* Older clients count the processors by the length of this list. We only know the
-	 * total, and divide it evenly. */
+	/*
+	 * Older clients count the processors by the length of this list. We only know the total CPU
+	 * time, so we divide it evenly among them.
+	 */
 	for (json_int_t i = 0; i < cpus; i++)
 		json_array_append_new(per_cpu, json_integer((json_int_t)s->cpu_ns / cpus));
 	return json_pack("{s{sIso}sIsI}", "cpu_usage", "total_usage", (json_int_t)s->cpu_ns,
@@ -34,29 +36,30 @@ static json_t *cpu_stats(const struct sample *s)
 }
 
 /* A stopped container reports zeros. */
-static json_t *stats_json(const Pb__Container *c, const Pb__NodeUsage *node, struct sample *last)
+static json_t *stats_json(const Pb__Container *c, const Pb__NodeUsage *node_usage,
+			  struct sample *previous)
 {
 	static const Pb__TaskUsage none = PB__TASK_USAGE__INIT;
-	const Pb__TaskUsage *usage = node->n_tasks > 0 ? node->tasks[0] : &none;
-	const struct sample now = {sw_wall_ms(), node->time_ns, usage->cpu_ns};
+	const Pb__TaskUsage *usage = node_usage->n_tasks > 0 ? node_usage->tasks[0] : &none;
+	const struct sample now = {sw_wall_ms(), node_usage->time_ns, usage->cpu_ns};
 	sw_autofree char *name = container_name(c);
 	json_t *j = json_pack("{ssss+}", "id", container_id(c->assignment->task->id).s, "name", "/",
 			      name);
 
 	map_set(j, "read", map_time(now.wall_ms));
-	map_set(j, "preread", map_time(last->wall_ms));
+	map_set(j, "preread", map_time(previous->wall_ms));
 	map_set(j, "cpu_stats", cpu_stats(&now));
-	map_set(j, "precpu_stats", cpu_stats(last));
+	map_set(j, "precpu_stats", cpu_stats(previous));
 	map_set(j, "memory_stats",
 		json_pack("{sIsIs{}}", "usage", (json_int_t)usage->memory, "limit",
-			  (json_int_t)(usage->memory_limit ?: node->memory), "stats"));
+			  (json_int_t)(usage->memory_limit ?: node_usage->memory), "stats"));
 	map_set(j, "pids_stats.current", json_integer(usage->processes));
 	map_set(j, "blkio_stats.io_service_bytes_recursive", json_array());
 	if (usage->own_network)
 		map_set(j, "networks.eth0",
 			json_pack("{sIsI}", "rx_bytes", (json_int_t)usage->received, "tx_bytes",
 				  (json_int_t)usage->sent));
-	*last = now;
+	*previous = now;
 	return j;
 }
 
@@ -64,18 +67,20 @@ static json_t *stats_json(const Pb__Container *c, const Pb__NodeUsage *node, str
 void stats_usage(struct request *r)
 {
 	const Pb__Container *c = find_local_container(r);
-	bool stream = query_flag(http_query(r->http, "stream") ?: "true"), first = r->state == NULL;
+	bool stream = query_flag(http_query(r->http, "stream") ?: "true"),
+	     is_first_sample = r->state == NULL;
 	Pb__UsageRequest req = PB__USAGE_REQUEST__INIT;
 	sw_autojson json_t *j = NULL;
-	const Pb__NodeUsage *node;
+	const Pb__NodeUsage *node_usage;
 
 	req.task_id = c != NULL ? c->assignment->task->id : 0;
-	if ((node = ask(r, METHOD_TaskUsage, &req)) == NULL)
+	if ((node_usage = ask(r, METHOD_TaskUsage, &req)) == NULL)
 		return;
-	if (first)
+	if (is_first_sample)
 		r->state = sw_new(struct sample);
-	j = stats_json(c, node, r->state);
-	if (!stream && (!first || request_flag(r, "one-shot"))) {
+	j = stats_json(c, node_usage, r->state);
+	/* A single response needs two samples to show CPU usage, unless `one-shot` is set. */
+	if (!stream && (!is_first_sample || request_flag(r, "one-shot"))) {
 		reply_json(r, 200, take_ptr(&j));
 		return;
 	}
@@ -83,10 +88,10 @@ void stats_usage(struct request *r)
 		reply_begin(r, BODY_JSON);
 		reply_line(r, take_ptr(&j));
 	}
-	if (stream && node->n_tasks == 0)
+	if (stream && node_usage->n_tasks == 0)
 		reply_end(r, NULL);
 	else
-		ask_retry_in(r, SAMPLE_MS);
+		ask_retry_in(r, SAMPLE_INTERVAL_MS);
 }
 
 /* ---- top ---- */
@@ -111,23 +116,23 @@ static json_t *process_row(const char *pid)
 	sw_autofree char *line = read_proc(pid, "stat"), *command = read_proc(pid, "cmdline"),
 			 *dir = sw_asprintf("/proc/%s", pid);
 	const char *fields = strrchr(line ?: "", ')');
-	unsigned long parent, user, system, seconds;
+	unsigned long ppid, user_ticks, system_ticks, seconds;
 	struct stat st;
 
 	if (fields == NULL || command == NULL || stat(dir, &st) != 0 ||
-	    sscanf(fields, ") %*c %lu %*s %*s %*s %*s %*s %*s %*s %*s %*s %lu %lu", &parent, &user,
-		   &system) != 3)
+	    sscanf(fields, ") %*c %lu %*s %*s %*s %*s %*s %*s %*s %*s %*s %lu %lu", &ppid,
+		   &user_ticks, &system_ticks) != 3)
 		return NULL;
-	seconds = (user + system) / (unsigned long)sysconf(_SC_CLK_TCK);
+	seconds = (user_ticks + system_ticks) / (unsigned long)sysconf(_SC_CLK_TCK);
 	return json_pack(
-		"[osooo]", json_sprintf("%u", st.st_uid), pid, json_sprintf("%lu", parent),
+		"[osooo]", json_sprintf("%u", st.st_uid), pid, json_sprintf("%lu", ppid),
 		json_sprintf("%02lu:%02lu:%02lu", seconds / 3600, seconds / 60 % 60, seconds % 60),
 		map_string(command));
 }
 
 /*
- * Lists the processes in the container's cgroups. The columns are fixed. `ps_args` only selects the
- * title of the last one, which ps calls CMD with -ef, the default, and COMMAND with aux or -o args.
+ * Lists the processes in the container's cgroups. The columns are fixed, and `ps_args` only selects
+ * the title of the last one. As in ps, that is CMD for -ef (the default) and COMMAND otherwise.
  */
 void stats_processes(struct request *r)
 {

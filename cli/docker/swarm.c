@@ -6,6 +6,7 @@
 
 enum { MEMBERSHIP_TIMEOUT_MS = 120000 };
 
+/* Returns "" on the read-only socket, whose clients must not see join tokens. */
 static const char *ask_token(struct request *r, Pb__NodeRole role, bool rotate)
 {
 	Pb__JoinTokenRequest req = PB__JOIN_TOKEN_REQUEST__INIT;
@@ -20,14 +21,15 @@ static const char *ask_token(struct request *r, Pb__NodeRole role, bool rotate)
 void swarm_inspect(struct request *r)
 {
 	const Pb__ClusterReply *c = ask_cluster(r);
-	const char *worker = ask_token(r, PB__NODE_ROLE__WORKER, false);
-	const char *manager = ask_token(r, PB__NODE_ROLE__MANAGER, false);
+	const char *worker_token = ask_token(r, PB__NODE_ROLE__WORKER, false);
+	const char *manager_token = ask_token(r, PB__NODE_ROLE__MANAGER, false);
 	json_t *j;
 
 	if (!request_ok(r))
 		return;
 	j = docker_cluster(c->cluster, &r->view);
-	map_set(j, "JoinTokens", json_pack("{ssss}", "Worker", worker, "Manager", manager));
+	map_set(j, "JoinTokens",
+		json_pack("{ssss}", "Worker", worker_token, "Manager", manager_token));
 	reply_json(r, 200, j);
 }
 
@@ -61,8 +63,8 @@ void swarm_unlock(struct request *r)
 
 /*
  * Applies Docker's `spec` to the settings in `stored`, which must come from the handler's most
- * recent `ask`. The managers' own writes can make `stored` stale at any time. In that case its
- * answer is freed, and the handler runs again to reread the settings.
+ * recent `ask`. The managers' own writes can make `stored` stale at any time. The update then fails
+ * with a conflict, `stored` is freed, and the handler runs again to reread the settings.
  */
 static void change_settings(struct request *r, const json_t *spec, const Pb__Cluster *stored)
 {
@@ -91,6 +93,7 @@ void swarm_update(struct request *r)
 
 	if (current == NULL)
 		return;
+	/* An older version is accepted if the settings have not changed since (spec_version). */
 	if (version != current->cluster->version &&
 	    (version < current->cluster->spec_version || version > current->cluster->version))
 		sw_fail(&r->err, SW_ECONFLICT,
@@ -111,8 +114,8 @@ void swarm_update(struct request *r)
 }
 
 /*
- * Clients always send Docker's default listen address. Dropping it selects our own default, which
- * uses another port if Docker occupies that one.
+ * Clients send Docker's default listen address unless the user chose another. Dropping it selects
+ * our own default, which uses another port if Docker is using 2377.
  */
 static void drop_default_listen(char **listen)
 {
@@ -151,7 +154,7 @@ static const struct map_row init_request_rows[] = {
 	{"ForceNewCluster", .refusal = "use swarmctl cluster recover"},
 	{0},
 };
-static const struct map init_request = {init_request_rows};
+static const struct map init_request_map = {init_request_rows};
 
 /*
  * Validates the settings in advance. They can only be applied once the cluster exists, when it is
@@ -175,7 +178,7 @@ void swarm_init(struct request *r)
 
 	if (map_is_set(r->json, "AutoLockManagers"))
 		map_set(spec, "EncryptionConfig.AutoLockManagers", json_true());
-	if (map_read(&init_request, r->json, req, &r->err) != 0 ||
+	if (map_read(&init_request_map, r->json, req, &r->err) != 0 ||
 	    check_settings(spec, &r->err) != 0)
 		return;
 	drop_default_listen(&req->listen);
@@ -206,14 +209,14 @@ static const struct map_row join_request_rows[] = {
 	{"DataPathAddr", .refusal = "overlay networks use the advertised address"},
 	{0},
 };
-static const struct map join_request = {join_request_rows};
+static const struct map join_request_map = {join_request_rows};
 
 void swarm_join(struct request *r)
 {
 	sw_automsg Pb__JoinRequest *req = msg_new(&pb__join_request__descriptor);
 	Pb__HostCheckRequest check = PB__HOST_CHECK_REQUEST__INIT;
 
-	if (map_read(&join_request, r->json, req, &r->err) != 0)
+	if (map_read(&join_request_map, r->json, req, &r->err) != 0)
 		return;
 	if (map_is_set(r->json, "Availability") &&
 	    !sw_streq(map_text(r->json, "Availability"), "active"))

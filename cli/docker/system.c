@@ -50,11 +50,11 @@ void system_info(struct request *r)
 static json_t *image_usage(const Pb__ImageSummary *image, const Pb__Container *const *containers)
 {
 	json_t *j = docker_image_summary(image);
-	json_int_t users = 0;
+	json_int_t n_containers = 0;
 
 	for (; *containers != NULL; containers++)
-		users += sw_streq((*containers)->image_id, image->id);
-	map_set(j, "Containers", json_integer(users));
+		n_containers += sw_streq((*containers)->image_id, image->id);
+	map_set(j, "Containers", json_integer(n_containers));
 	map_set(j, "SharedSize", json_integer(0));
 	return j;
 }

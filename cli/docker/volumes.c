@@ -2,15 +2,15 @@
 #include "base/id.h"
 #include "cli/docker/find.h"
 
-/* Lists this node's volumes. If `remove` is not NULL, that volume is removed first. */
-static const Pb__NodeUsage *ask_volumes(struct request *r, const char *remove)
+/* Lists this node's volumes. If `name_to_remove` is not NULL, that volume is removed first. */
+static const Pb__NodeUsage *ask_volumes(struct request *r, const char *name_to_remove)
 {
 	Pb__VolumesRequest req = PB__VOLUMES_REQUEST__INIT;
 
-	req.remove = (char **)&remove;
-	req.n_remove = remove != NULL;
-	return remove != NULL ? ask_within(r, METHOD_NodeVolumes, &req, 0)
-			      : ask(r, METHOD_NodeVolumes, &req);
+	req.remove = (char **)&name_to_remove;
+	req.n_remove = name_to_remove != NULL;
+	return name_to_remove != NULL ? ask_within(r, METHOD_NodeVolumes, &req, 0)
+				      : ask(r, METHOD_NodeVolumes, &req);
 }
 
 static const Pb__VolumeUsage *find_usage(const Pb__NodeUsage *node, const char *name)
@@ -21,9 +21,9 @@ static const Pb__VolumeUsage *find_usage(const Pb__NodeUsage *node, const char *
 	return NULL;
 }
 
-static void add_volume(json_t *all, const Pb__Volume *row, const Pb__VolumeUsage *local)
+static void add_volume(json_t *all, const Pb__Volume *stored, const Pb__VolumeUsage *local)
 {
-	json_t *j = docker_volume(row, local);
+	json_t *j = docker_volume(stored, local);
 
 	map_set(j, "UsageData",
 		json_pack("{sisI}", "Size", -1, "RefCount",
@@ -33,7 +33,7 @@ static void add_volume(json_t *all, const Pb__Volume *row, const Pb__VolumeUsage
 
 json_t *find_volumes(struct request *r)
 {
-	struct objects rows =
+	struct objects stored =
 		ask_is_manager(r) ? ask_list(r, PB__KIND__KIND_VOLUME, 0) : (struct objects){0};
 	const Pb__NodeUsage *node = ask_volumes(r, NULL);
 	json_t *all;
@@ -43,10 +43,10 @@ json_t *find_volumes(struct request *r)
 	all = json_object();
 	for (size_t i = 0; i < node->n_volumes; i++)
 		add_volume(all, NULL, node->volumes[i]);
-	for (size_t i = 0; i < rows.n; i++) {
-		const Pb__Volume *row = (const Pb__Volume *)rows.items[i];
+	for (size_t i = 0; i < stored.n; i++) {
+		const Pb__Volume *volume = (const Pb__Volume *)stored.items[i];
 
-		add_volume(all, row, find_usage(node, row->spec->name));
+		add_volume(all, volume, find_usage(node, volume->spec->name));
 	}
 	return all;
 }
@@ -89,10 +89,10 @@ void volumes_create(struct request *r)
 {
 	sw_automsg Pb__VolumeCreateRequest *req = msg_new(&pb__volume_create_request__descriptor);
 
+	/* A generated name is saved in the request body, so the handler's next run reuses it. */
 	if (map_get(r->json, "Name") == NULL ||
 	    (json_is_string(map_get(r->json, "Name")) && !map_is_set(r->json, "Name")))
-		map_set_text(r->json, "Name",
-			     sw_id(sw_rand_seed()).s); /* kept for the handler's next run */
+		map_set_text(r->json, "Name", sw_id(sw_rand_seed()).s);
 	req->spec = msg_new(&pb__volume_spec__descriptor);
 	if (docker_read_spec(r->json, &req->spec->base, &r->err) == 0)
 		ask(r, METHOD_VolumeCreate, req);
@@ -102,16 +102,16 @@ void volumes_create(struct request *r)
 
 /*
  * A volume with copies on other nodes is not removed. The managers would lose track of those
- * copies, and would stop scheduling tasks back to their data.
+ * copies, and would no longer schedule tasks on the nodes that hold their data.
  */
-static void remove_from_cluster(struct request *r, const char *name, uint64_t node)
+static void remove_from_cluster(struct request *r, const char *name, uint64_t this_node_id)
 {
 	struct objects copies = ask_list(r, PB__KIND__KIND_VOLUME_COPY, 0);
 
 	for (size_t i = 0; i < copies.n; i++) {
 		const Pb__VolumeCopy *c = (const Pb__VolumeCopy *)copies.items[i];
 
-		if (sw_streq(c->name, name) && c->node_id != node)
+		if (sw_streq(c->name, name) && c->node_id != this_node_id)
 			sw_fail(&r->err, SW_EPRECOND,
 				"volume %s has data on other nodes: "
 				"swarmctl volume rm deletes it on all of them",

@@ -10,16 +10,17 @@
 #include "proto/task_state.h"
 #include "proto/words.h"
 
-static const char *const states[] = {"created", "running",  "restarting",
-				     "exited",  "removing", NULL};
+static const char *const state_names[] = {"created", "running",  "restarting",
+					  "exited",  "removing", NULL};
 static const char *const health_names[] = {"none", "starting", "healthy", "unhealthy", NULL};
 
 /* ---- configuration: the spec overrides the image ---- */
 
-static bool has_variable(const Pb__ContainerSpec *c, const char *variable)
+/* Whether the spec sets the variable that `entry` (NAME=VALUE) names. */
+static bool has_variable(const Pb__ContainerSpec *c, const char *entry)
 {
 	for (size_t i = 0; i < c->n_env; i++)
-		if (strncmp(c->env[i], variable, strcspn(variable, "=") + 1) == 0)
+		if (strncmp(c->env[i], entry, strcspn(entry, "=") + 1) == 0)
 			return true;
 	return false;
 }
@@ -50,14 +51,14 @@ static void inherit_image_config(json_t *config, const Pb__ContainerSpec *c,
 static void write_config(json_t *j, const Pb__Container *c, const json_t *image)
 {
 	const Pb__TaskSpec *spec = c->revision->task;
-	sw_automsg Pb__ContainerSpec *labeled = msg_new(&pb__container_spec__descriptor);
+	sw_automsg Pb__ContainerSpec *label_holder = msg_new(&pb__container_spec__descriptor);
 	json_t *config =
 		map_write(&map_container_config, spec->container, &(struct docker_view){0});
 
 	map_set(j, "HostConfig", json_incref(map_get(config, "HostConfig")));
 	json_object_del(config, "HostConfig");
-	container_labels(c, &labeled->labels, &labeled->n_labels);
-	map_set(config, "Labels", cmd_labels(labeled->labels, labeled->n_labels));
+	container_labels(c, &label_holder->labels, &label_holder->n_labels);
+	map_set(config, "Labels", cmd_labels(label_holder->labels, label_holder->n_labels));
 	map_set_text(config, "Image", container_image(c));
 	if (*spec->container->hostname == 0)
 		map_set(config, "Hostname",
@@ -73,7 +74,7 @@ static void write_config(json_t *j, const Pb__Container *c, const json_t *image)
 	map_set(j, "Config", config);
 }
 
-static void write_command(json_t *j)
+static void write_path_and_args(json_t *j)
 {
 	json_t *words = json_array();
 
@@ -84,27 +85,28 @@ static void write_command(json_t *j)
 	map_set(j, "Args", words);
 }
 
-static void write_host_config(json_t *host, const Pb__TaskSpec *spec)
+static void write_host_config(json_t *host_config, const Pb__TaskSpec *spec)
 {
 	static const char *const policies[] = {"always", "on-failure", "no", NULL};
 	static const Pb__Resources unlimited = PB__RESOURCES__INIT;
 	const Pb__RestartPolicy *restart = spec->standalone != NULL ? spec->restart : NULL;
 
-	json_object_update_new(host, map_write(&map_container_limits, spec->limits ?: &unlimited,
-					       &(struct docker_view){0}));
-	map_set_text(host, "NetworkMode",
+	json_object_update_new(host_config,
+			       map_write(&map_container_limits, spec->limits ?: &unlimited,
+					 &(struct docker_view){0}));
+	map_set_text(host_config, "NetworkMode",
 		     *spec->network_mode != 0 ? spec->network_mode
 		     : spec->n_networks > 0   ? spec->networks[0]->name
 					      : "bridge");
-	map_set_text(host, "RestartPolicy.Name",
+	map_set_text(host_config, "RestartPolicy.Name",
 		     restart != NULL ? word_of(policies, restart->condition) : "no");
-	map_set(host, "RestartPolicy.MaximumRetryCount",
+	map_set(host_config, "RestartPolicy.MaximumRetryCount",
 		json_integer(restart != NULL ? (json_int_t)restart->max_attempts : 0));
-	map_set(host, "AutoRemove",
+	map_set(host_config, "AutoRemove",
 		json_boolean(spec->standalone != NULL && spec->standalone->auto_remove));
-	map_set_text(host, "LogConfig.Type",
+	map_set_text(host_config, "LogConfig.Type",
 		     spec->log != NULL && sw_streq(spec->log->name, "none") ? "none" : "json-file");
-	map_set(host, "LogConfig.Config",
+	map_set(host_config, "LogConfig.Config",
 		spec->log != NULL ? cmd_labels(spec->log->options, spec->log->n_options)
 				  : json_object());
 }
@@ -116,14 +118,15 @@ static json_t *mounts_json(const Pb__ContainerSpec *c)
 
 	for (size_t i = 0; i < c->n_mounts; i++) {
 		const Pb__Mount *m = c->mounts[i];
-		bool volume = m->type == PB__MOUNT_TYPE__MOUNT_VOLUME;
+		bool is_volume = m->type == PB__MOUNT_TYPE__MOUNT_VOLUME;
 
 		json_array_append_new(
-			list, json_pack("{ssss*ssssss*sssbss}", "Type", word_of(types, m->type),
-					"Name", volume ? m->source : NULL, "Source",
-					volume ? "" : m->source, "Destination", m->target, "Driver",
-					volume ? "local" : NULL, "Mode", m->read_only ? "ro" : "rw",
-					"RW", !m->read_only, "Propagation", m->propagation));
+			list,
+			json_pack("{ssss*ssssss*sssbss}", "Type", word_of(types, m->type), "Name",
+				  is_volume ? m->source : NULL, "Source",
+				  is_volume ? "" : m->source, "Destination", m->target, "Driver",
+				  is_volume ? "local" : NULL, "Mode", m->read_only ? "ro" : "rw",
+				  "RW", !m->read_only, "Propagation", m->propagation));
 	}
 	return list;
 }
@@ -170,7 +173,7 @@ static void write_ports(json_t *j, const Pb__Container *c)
 	map_set(j, "NetworkSettings.Ports", bound);
 }
 
-static json_t *endpoint_json(const char *network_id)
+static json_t *empty_endpoint_json(const char *network_id)
 {
 	return json_pack("{sssssssissss}", "NetworkID", network_id, "EndpointID", "", "IPAddress",
 			 "", "IPPrefixLen", 0, "Gateway", "", "MacAddress", "");
@@ -180,7 +183,7 @@ static json_t *network_endpoint(const Pb__NetworkUse *use, const Pb__Task *t,
 				const struct docker_view *view)
 {
 	const Pb__Network *n = cmd_find(&view->networks, use->network_id);
-	json_t *j = endpoint_json(sw_id(use->network_id).s), *aliases = json_array();
+	json_t *j = empty_endpoint_json(sw_id(use->network_id).s), *aliases = json_array();
 
 	for (size_t i = 0; n != NULL && i < t->n_networks; i++) {
 		if (t->networks[i]->network_id != n->id)
@@ -210,7 +213,7 @@ static json_t *networks_json(const Pb__Container *c, const struct docker_view *v
 		json_object_set_new(j, spec->networks[i]->name,
 				    network_endpoint(spec->networks[i], c->assignment->task, view));
 	if (spec->n_networks == 0)
-		json_object_set_new(j, mode, endpoint_json(mode));
+		json_object_set_new(j, mode, empty_endpoint_json(mode));
 	return j;
 }
 
@@ -220,7 +223,7 @@ static json_t *state_json(const Pb__Container *c, const struct docker_view *view
 {
 	bool running = c->state == PB__CONTAINER_STATE__CONTAINER_RUNNING,
 	     restarting = c->state == PB__CONTAINER_STATE__CONTAINER_RESTARTING;
-	json_t *j = json_pack("{sssbsbsbsbsb}", "Status", word_of(states, c->state), "Running",
+	json_t *j = json_pack("{sssbsbsbsbsb}", "Status", word_of(state_names, c->state), "Running",
 			      running || restarting, "Paused", false, "Restarting", restarting,
 			      "OOMKilled", c->oom, "Dead", false);
 
@@ -254,7 +257,7 @@ json_t *docker_container(const Pb__Container *c, const json_t *image,
 	map_set_text(j, "Platform", "linux");
 	map_set_text(j, "LogPath", ""); /* our log files are not in Docker's format */
 	write_config(j, c, image);
-	write_command(j);
+	write_path_and_args(j);
 	write_host_config(map_get(j, "HostConfig"), c->revision->task);
 	map_set(j, "Mounts", mounts_json(c->revision->task->container));
 	write_ports(j, c);
@@ -267,8 +270,8 @@ json_t *docker_container(const Pb__Container *c, const json_t *image,
 
 static json_t *status_text(const Pb__Container *c, int64_t now_ms)
 {
-	static const char *const notes[] = {"", " (health: starting)", " (healthy)", " (unhealthy)",
-					    NULL};
+	static const char *const health_suffixes[] = {"", " (health: starting)", " (healthy)",
+						      " (unhealthy)", NULL};
 	char time[48];
 
 	switch (c->state) {
@@ -278,7 +281,7 @@ static json_t *status_text(const Pb__Container *c, int64_t now_ms)
 		return json_sprintf(
 			"Up %s%s",
 			human_duration((now_ms - (c->started_ms ?: now_ms)) / 1000, time),
-			word_of(notes, c->status->health));
+			word_of(health_suffixes, c->status->health));
 	case PB__CONTAINER_STATE__CONTAINER_REMOVING:
 		return json_string("Removal In Progress");
 	default:
@@ -330,6 +333,7 @@ static json_t *port_list(json_t *ports)
 json_t *docker_container_summary(const Pb__Container *c, const json_t *image, int64_t now_ms,
 				 const struct docker_view *view)
 {
+	/* Each row is a path in the summary, and its source in the complete object. */
 	static const char *const copied[][2] = {
 		{"Id", "Id"},
 		{"Image", "Config.Image"},

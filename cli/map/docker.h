@@ -25,9 +25,9 @@
  * that need a missing list or cluster are omitted.
  */
 struct docker_view {
-	struct objects networks, revisions; /* borrowed, in the order of their IDs */
+	struct objects networks, revisions; /* borrowed; sorted by ID */
 	const Pb__ClusterReply *cluster;
-	bool with_extensions; /* adds the fields that Docker lacks, under our names */
+	bool with_extensions; /* also writes our fields that Docker lacks */
 	/*
 	 * Writes even unset fields, so that a --format template can tell them from misspelled ones.
 	 */
@@ -46,10 +46,10 @@ json_t *docker_cluster(const Pb__Cluster *c, const struct docker_view *view);
 /** The networks that every Docker host has, keyed by name. */
 json_t *docker_predefined_networks(bool in_cluster);
 /**
- * Converts a volume that is known to the cluster (`row`), to this node (`local`), or to both. One
- * of the two may be NULL.
+ * Converts a volume that is known to the cluster (`stored`), to this node (`local`), or to both.
+ * One of the two may be NULL.
  */
-json_t *docker_volume(const Pb__Volume *row, const Pb__VolumeUsage *local);
+json_t *docker_volume(const Pb__Volume *stored, const Pb__VolumeUsage *local);
 /** Returns NULL if Docker has no such event. */
 json_t *docker_event(const Pb__Event *e);
 
@@ -75,16 +75,13 @@ const char *docker_node_state(const Pb__InfoReply *host);
  * Builds the response to GET /version. `host` must come from an InfoRequest with `describe` set.
  */
 json_t *docker_version(const Pb__InfoReply *host);
-/**
- * Builds the response to GET /info. `images` and `nodes` are counts; `nodes` is 0 if the view has
- * no cluster.
- */
-json_t *docker_info(const Pb__InfoReply *host, size_t images, size_t nodes,
+/** Builds the response to GET /info. `n_nodes` is 0 if the view has no cluster. */
+json_t *docker_info(const Pb__InfoReply *host, size_t n_images, size_t n_nodes,
 		    const struct docker_view *view);
 
 json_t *docker_image_summary(const Pb__ImageSummary *s);
-/** `inspected` is the JSON of an ImageInspectReply. */
-json_t *docker_image(const char *inspected);
+/** `inspect_json` is the `json` field of an ImageInspectReply. */
+json_t *docker_image(const char *inspect_json);
 
 /** `image` is the result of docker_image, or NULL. */
 json_t *docker_container(const Pb__Container *c, const json_t *image,
@@ -96,6 +93,7 @@ json_t *docker_container_summary(const Pb__Container *c, const json_t *image, in
 /** Adds the container to the result of docker_network, if it runs on that network. */
 void docker_network_add(json_t *network, const Pb__Container *c, const struct docker_view *view);
 
+/** What docker_read_container needs besides the request body. */
 struct docker_run {
 	const char *name;
 	const json_t *image; /* from docker_image */
@@ -104,7 +102,7 @@ struct docker_run {
 };
 /**
  * Converts the body of POST /containers/create to the spec of a service whose single task is that
- * container, on node `run->node`.
+ * container, on the node that `run` specifies.
  */
 int docker_read_container(const json_t *j, const struct docker_run *run, Pb__ServiceSpec **ret,
 			  struct sw_error *err) SW_MUST_CHECK;

@@ -16,19 +16,20 @@
 
 enum { NS_PER_MS = 1000000, LIST_MAX = 10000 };
 
-#define AT(type, m, offset) (*(type *)((char *)(m) + (offset)))
+#define FIELD_AT(type, m, offset) (*(type *)((char *)(m) + (offset)))
 
 /* ---- values by path ---- */
 
-static json_t *get_member(const json_t *j, const char *name, size_t n)
+/* Prefers an exact match of the name, and otherwise ignores case. */
+static json_t *get_member(const json_t *j, const char *name, size_t name_len)
 {
-	json_t *value = json_object_getn(j, name, n);
+	json_t *value = json_object_getn(j, name, name_len);
 	const char *key;
 
 	if (value != NULL)
 		return value;
 	json_object_foreach ((json_t *)j, key, value) {
-		if (strncasecmp(key, name, n) == 0 && key[n] == 0)
+		if (strncasecmp(key, name, name_len) == 0 && key[name_len] == 0)
 			return value;
 	}
 	return NULL;
@@ -61,7 +62,7 @@ bool map_is_set(const json_t *j, const char *path)
 	return is_set(map_get(j, path));
 }
 
-static int wrong_type(const json_t *found, json_type expected, struct sw_error *err)
+static int fail_wrong_type(const json_t *found, json_type expected, struct sw_error *err)
 {
 	static const char *const names[] = {
 		[JSON_OBJECT] = "an object",   [JSON_ARRAY] = "a list",  [JSON_STRING] = "a string",
@@ -80,14 +81,14 @@ static int check_parents(const json_t *j, const char *path, struct sw_error *err
 	if (j == NULL || json_is_null(j))
 		return 0;
 	if (!json_is_object(j))
-		return wrong_type(j, JSON_OBJECT, err);
+		return fail_wrong_type(j, JSON_OBJECT, err);
 	return path[n] != 0 ? check_parents(get_member(j, path, n), path + n + 1, err) : 0;
 }
 
 int map_expect(const json_t *j, const char *path, json_type type, struct sw_error *err)
 {
 	const json_t *value = map_get(j, path);
-	int rc = value != NULL && json_typeof(value) != type ? wrong_type(value, type, err)
+	int rc = value != NULL && json_typeof(value) != type ? fail_wrong_type(value, type, err)
 							     : check_parents(j, path, err);
 
 	return rc != 0 ? sw_wrap(err, "%s", path) : 0;
@@ -138,10 +139,11 @@ json_t *map_time(int64_t ms)
 	return json_string(ms != 0 ? sw_time_rfc3339(ms, text) : "0001-01-01T00:00:00Z");
 }
 
-json_t *map_address(uint32_t address, unsigned prefix)
+json_t *map_address(uint32_t address, unsigned prefix_len)
 {
 	return json_sprintf("%u.%u.%u.%u%s%.0u", address >> 24, address >> 16 & 255,
-			    address >> 8 & 255, address & 255, prefix != 0 ? "/" : "", prefix);
+			    address >> 8 & 255, address & 255, prefix_len != 0 ? "/" : "",
+			    prefix_len);
 }
 
 static const ProtobufCFieldDescriptor *row_field(const ProtobufCMessage *m,
@@ -166,9 +168,10 @@ static bool is_optional(const ProtobufCFieldDescriptor *f)
 
 /* ---- writing ---- */
 
-static json_t *write_count(uint64_t n, uint64_t unit)
+/* Returns n * factor, capped at INT64_MAX. */
+static json_t *write_scaled(uint64_t n, uint64_t factor)
 {
-	return json_integer(n <= INT64_MAX / unit ? (json_int_t)(n * unit) : INT64_MAX);
+	return json_integer(n <= INT64_MAX / factor ? (json_int_t)(n * factor) : INT64_MAX);
 }
 
 static json_t *write_bytes(const ProtobufCBinaryData *b)
@@ -178,38 +181,44 @@ static json_t *write_bytes(const ProtobufCBinaryData *b)
 	return json_string(text ?: "");
 }
 
+/*
+ * Our messages use fixed64 for IDs. A field whose name ends in _ms is a duration if it is a uint64,
+ * and a point in time if it is an int64.
+ */
 static json_t *write_value(const struct map_row *row, const ProtobufCFieldDescriptor *f,
 			   const void *p, const struct docker_view *view)
 {
 	switch (f->type) {
 	case PROTOBUF_C_TYPE_MESSAGE:
-		return AT(void *, p, 0) != NULL ? map_write(row->map, AT(void *, p, 0), view)
-						: json_null();
+		return FIELD_AT(void *, p, 0) != NULL
+			       ? map_write(row->map, FIELD_AT(void *, p, 0), view)
+			       : json_null();
 	case PROTOBUF_C_TYPE_STRING:
-		return map_string(AT(char *, p, 0));
+		return map_string(FIELD_AT(char *, p, 0));
 	case PROTOBUF_C_TYPE_BYTES:
 		return write_bytes(p);
 	case PROTOBUF_C_TYPE_ENUM:
-		return json_string(word_of(row->words, AT(unsigned, p, 0)));
+		return json_string(word_of(row->words, FIELD_AT(unsigned, p, 0)));
 	case PROTOBUF_C_TYPE_BOOL:
-		return json_boolean(AT(protobuf_c_boolean, p, 0));
+		return json_boolean(FIELD_AT(protobuf_c_boolean, p, 0));
 	case PROTOBUF_C_TYPE_DOUBLE:
-		return json_real(AT(double, p, 0));
+		return json_real(FIELD_AT(double, p, 0));
 	case PROTOBUF_C_TYPE_FIXED64:
-		return json_string(AT(uint64_t, p, 0) != 0 ? sw_id(AT(uint64_t, p, 0)).s : "");
+		return json_string(FIELD_AT(uint64_t, p, 0) != 0 ? sw_id(FIELD_AT(uint64_t, p, 0)).s
+								 : "");
 	case PROTOBUF_C_TYPE_UINT64:
-		return write_count(AT(uint64_t, p, 0),
-				   sw_ends_with(f->name, "_ms") ? NS_PER_MS : 1);
+		return write_scaled(FIELD_AT(uint64_t, p, 0),
+				    sw_ends_with(f->name, "_ms") ? NS_PER_MS : 1);
 	case PROTOBUF_C_TYPE_INT64:
 		if (!sw_ends_with(f->name, "_ms"))
-			return json_integer(AT(int64_t, p, 0));
-		return AT(int64_t, p, 0) != 0 || (row->flags & MAP_ALWAYS) != 0
-			       ? map_time(AT(int64_t, p, 0))
+			return json_integer(FIELD_AT(int64_t, p, 0));
+		return FIELD_AT(int64_t, p, 0) != 0 || (row->flags & MAP_ALWAYS) != 0
+			       ? map_time(FIELD_AT(int64_t, p, 0))
 			       : json_null();
 	case PROTOBUF_C_TYPE_UINT32:
-		return json_integer(AT(uint32_t, p, 0));
+		return json_integer(FIELD_AT(uint32_t, p, 0));
 	default:
-		return json_integer(AT(int32_t, p, 0));
+		return json_integer(FIELD_AT(int32_t, p, 0));
 	}
 }
 
@@ -232,12 +241,12 @@ static void write_row(json_t *j, const struct map_row *row, const ProtobufCMessa
 	json_t *value;
 
 	if (f->label == PROTOBUF_C_LABEL_REPEATED) {
-		size_t n = AT(size_t, m, f->quantifier_offset);
+		size_t n = FIELD_AT(size_t, m, f->quantifier_offset);
 
 		if (n > 0 || always)
 			map_set(j, row->json,
-				write_list(row, f, AT(void *, m, f->offset), n, view));
-	} else if (is_optional(f) && AT(uint32_t, m, f->quantifier_offset) != f->id) {
+				write_list(row, f, FIELD_AT(void *, m, f->offset), n, view));
+	} else if (is_optional(f) && FIELD_AT(uint32_t, m, f->quantifier_offset) != f->id) {
 		map_set_absent(j, row->json, view);
 	} else {
 		value = write_value(row, f, (const char *)m + f->offset, view);
@@ -284,22 +293,23 @@ json_t *map_write_list(const struct map *map, const void *messages, size_t n,
 
 /* ---- reading ---- */
 
+/* Sets *ret to the index of `text` in `words`. An empty text selects the first word. */
 static int read_word(const char *const *words, const char *text, int *ret, struct sw_error *err)
 {
-	sw_auto(sw_buf) struct sw_buf all = SW_BUF_INIT(200);
+	sw_auto(sw_buf) struct sw_buf choices = SW_BUF_INIT(200);
 
 	for (int i = 0; words[i] != NULL; i++) {
 		if (*text == 0 || strcasecmp(words[i], text) == 0) {
 			*ret = i;
 			return 0;
 		}
-		sw_buf_addf(&all, "%s%s",
+		sw_buf_addf(&choices, "%s%s",
 			    i == 0                 ? ""
 			    : words[i + 1] != NULL ? ", "
 						   : " or ",
 			    words[i]);
 	}
-	return sw_fail(err, SW_EINVAL, "expected %s, found \"%.60s\"", sw_buf_str(&all), text);
+	return sw_fail(err, SW_EINVAL, "expected %s, found \"%.60s\"", sw_buf_str(&choices), text);
 }
 
 static int read_text(const struct map_row *row, const ProtobufCFieldDescriptor *f, const char *text,
@@ -313,7 +323,7 @@ static int read_text(const struct map_row *row, const ProtobufCFieldDescriptor *
 		if (*text != 0 && (bytes->data = sw_unbase64(text, &bytes->len)) == NULL)
 			return sw_fail(err, SW_EINVAL, "expected base64");
 	} else if (f->label == PROTOBUF_C_LABEL_REPEATED) {
-		AT(char *, p, 0) = sw_strdup(text);
+		FIELD_AT(char *, p, 0) = sw_strdup(text);
 	} else {
 		msg_set_str(p, text);
 	}
@@ -334,22 +344,23 @@ static int read_integer(const ProtobufCFieldDescriptor *f, json_int_t n, void *p
 		return sw_fail(err, SW_EINVAL, "expected a number from %lld to %lld, found %lld",
 			       minimum, maximum, n);
 	if (wide)
-		AT(uint64_t, p, 0) = sw_ends_with(f->name, "_ms") ? unit_ms(n) : (uint64_t)n;
+		FIELD_AT(uint64_t, p, 0) = sw_ends_with(f->name, "_ms") ? unit_ms(n) : (uint64_t)n;
 	else
-		AT(uint32_t, p, 0) = (uint32_t)n;
+		FIELD_AT(uint32_t, p, 0) = (uint32_t)n;
 	return 0;
 }
 
 static int read_message(const struct map_row *row, const ProtobufCFieldDescriptor *f,
 			const json_t *j, ProtobufCMessage **p, struct sw_error *err)
 {
-	bool keep = f->label == PROTOBUF_C_LABEL_REPEATED || (row->flags & MAP_KEEP_EMPTY) != 0;
+	bool keep_empty =
+		f->label == PROTOBUF_C_LABEL_REPEATED || (row->flags & MAP_KEEP_EMPTY) != 0;
 	int rc;
 
 	if (*p == NULL)
 		*p = msg_new(f->descriptor);
 	rc = map_read(row->map, j, *p, err);
-	if (rc == 0 && !keep && protobuf_c_message_get_packed_size(*p) == 0)
+	if (rc == 0 && !keep_empty && protobuf_c_message_get_packed_size(*p) == 0)
 		msg_free(take_ptr(p));
 	return rc;
 }
@@ -364,16 +375,16 @@ static int read_value(const struct map_row *row, const ProtobufCFieldDescriptor 
 	case PROTOBUF_C_TYPE_BYTES:
 	case PROTOBUF_C_TYPE_ENUM:
 		return json_is_string(j) ? read_text(row, f, json_string_value(j), p, err)
-					 : wrong_type(j, JSON_STRING, err);
+					 : fail_wrong_type(j, JSON_STRING, err);
 	case PROTOBUF_C_TYPE_BOOL:
-		AT(protobuf_c_boolean, p, 0) = json_is_true(j);
-		return json_is_boolean(j) ? 0 : wrong_type(j, JSON_TRUE, err);
+		FIELD_AT(protobuf_c_boolean, p, 0) = json_is_true(j);
+		return json_is_boolean(j) ? 0 : fail_wrong_type(j, JSON_TRUE, err);
 	case PROTOBUF_C_TYPE_DOUBLE:
-		AT(double, p, 0) = json_number_value(j);
-		return json_is_number(j) ? 0 : wrong_type(j, JSON_REAL, err);
+		FIELD_AT(double, p, 0) = json_number_value(j);
+		return json_is_number(j) ? 0 : fail_wrong_type(j, JSON_REAL, err);
 	default:
 		return json_is_integer(j) ? read_integer(f, json_integer_value(j), p, err)
-					  : wrong_type(j, JSON_INTEGER, err);
+					  : fail_wrong_type(j, JSON_INTEGER, err);
 	}
 }
 
@@ -392,10 +403,10 @@ static int read_pairs(const json_t *j, Pb__KeyValue ***list, size_t *n, struct s
 	json_t *value;
 
 	if (!json_is_object(j))
-		return wrong_type(j, JSON_OBJECT, err);
+		return fail_wrong_type(j, JSON_OBJECT, err);
 	json_object_foreach ((json_t *)j, key, value) {
 		if (!json_is_string(value) && !json_is_null(value))
-			return wrong_type(value, JSON_STRING, err);
+			return fail_wrong_type(value, JSON_STRING, err);
 		msg_kv_set(list, n, key, json_string_value(value));
 	}
 	if (*n > 1)
@@ -406,9 +417,9 @@ static int read_pairs(const json_t *j, Pb__KeyValue ***list, size_t *n, struct s
 static int read_list(const struct map_row *row, const ProtobufCFieldDescriptor *f, const json_t *j,
 		     ProtobufCMessage *m, struct sw_error *err)
 {
-	void ***list = &AT(void **, m, f->offset);
-	size_t *n = &AT(size_t, m, f->quantifier_offset);
-	/* Cmd may be a single string. */
+	void ***list = &FIELD_AT(void **, m, f->offset);
+	size_t *n = &FIELD_AT(size_t, m, f->quantifier_offset);
+	/* Docker accepts a single string in place of a list, as in Cmd. */
 	bool single = json_is_string(j) && f->type == PROTOBUF_C_TYPE_STRING;
 	int rc = 0;
 
@@ -418,7 +429,7 @@ static int read_list(const struct map_row *row, const ProtobufCFieldDescriptor *
 	if (is_key_value_list(f))
 		return read_pairs(j, (Pb__KeyValue ***)list, n, err);
 	if (!single && !json_is_array(j))
-		return wrong_type(j, JSON_ARRAY, err);
+		return fail_wrong_type(j, JSON_ARRAY, err);
 	for (size_t i = 0; rc == 0 && i < (single ? 1 : json_array_size(j)); i++) {
 		void *element = NULL;
 
@@ -447,14 +458,14 @@ static int read_row(const struct map_row *row, const json_t *j, ProtobufCMessage
 	if (f->label == PROTOBUF_C_LABEL_REPEATED)
 		return read_list(row, f, value, m, err);
 	if (is_optional(f))
-		AT(uint32_t, m, f->quantifier_offset) = f->id;
+		FIELD_AT(uint32_t, m, f->quantifier_offset) = f->id;
 	return read_value(row, f, value, (char *)m + f->offset, err);
 }
 
 int map_read(const struct map *map, const json_t *j, void *message, struct sw_error *err)
 {
 	if (!json_is_object(j))
-		return wrong_type(j, JSON_OBJECT, err);
+		return fail_wrong_type(j, JSON_OBJECT, err);
 	for (const struct map_row *row = map->rows; row->json != NULL || row->field != NULL; row++)
 		if (row->json != NULL && (row->flags & MAP_OUTPUT) == 0 &&
 		    read_row(row, j, message, err) != 0)
@@ -466,12 +477,12 @@ int map_update(const struct map *map, const json_t *j, const void *stored, void 
 	       struct sw_error *err)
 {
 	const ProtobufCMessageDescriptor *d = ((const ProtobufCMessage *)stored)->descriptor;
-	sw_autojson json_t *written = map_write(map, stored, &(struct docker_view){0});
+	sw_autojson json_t *stored_json = map_write(map, stored, &(struct docker_view){0});
 	sw_automsg ProtobufCMessage *shown = msg_new(d), *sent = msg_new(d);
 	int rc = map_read(map, j, sent, err);
 
 	if (rc == 0)
-		rc = map_read(map, written, shown, err);
+		rc = map_read(map, stored_json, shown, err);
 	*(void **)ret = rc == 0 ? msg_merge(stored, shown, sent) : NULL;
 	return rc;
 }

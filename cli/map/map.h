@@ -1,6 +1,7 @@
 /**
  * Tables that relate the fields of a message to Docker's JSON, and drive the conversion in both
- * directions. There is no I/O.
+ * directions: "write" converts a message to JSON, and "read" converts JSON to a message. There is
+ * no I/O.
  *
  * The field's type decides how its value is written: an ID as text, a time as RFC 3339, a duration
  * in nanoseconds, bytes in base64, and a list of KeyValue as an object. Like Go's JSON decoder,
@@ -14,14 +15,14 @@
 
 enum map_flag {
 	MAP_ALWAYS = 1,     /* written even if it is zero or empty */
-	MAP_KEEP_EMPTY = 2, /* an empty message differs from an absent one */
+	MAP_KEEP_EMPTY = 2, /* an empty message is kept, instead of being read as absent */
 	MAP_POSITIVE = 4,   /* a number below 1 is read as if it were absent */
 	MAP_OUTPUT = 8,     /* output only; ignored in requests */
 };
 
 struct map_row {
-	const char *json;  /* a path such as "File.Name"; if NULL, left to the map's hooks */
-	const char *field; /* its name in our message; NULL if `refusal` is set */
+	const char *json;  /* such as "File.Name"; if NULL, only hooks convert the field */
+	const char *field; /* the name in our message; NULL if `refusal` is set */
 	unsigned flags;
 	const struct map *map;    /* for a message field */
 	const char *const *words; /* names of an enum's values; NULL-terminated */
@@ -47,8 +48,8 @@ json_t *map_write(const struct map *map, const void *message, const struct docke
 json_t *map_write_list(const struct map *map, const void *messages, size_t n,
 		       const struct docker_view *view);
 /**
- * Sets the fields that `j` names, and appends to lists. After an error the message can still be
- * freed.
+ * Sets the fields that are present in `j`, and appends to lists. After an error the message can
+ * still be freed.
  */
 int map_read(const struct map *map, const json_t *j, void *message,
 	     struct sw_error *err) SW_MUST_CHECK;
@@ -81,7 +82,7 @@ json_t *map_string(const char *text);
 /** 0 becomes Go's zero time. */
 json_t *map_time(int64_t ms);
 /** Formats an address such as "10.0.1.7/24". A prefix length of 0 is omitted. */
-json_t *map_address(uint32_t address, unsigned prefix);
+json_t *map_address(uint32_t address, unsigned prefix_len);
 
 /* Tables that several files use. */
 extern const struct map map_task_spec, map_port, map_mount, map_healthcheck, map_ulimit,

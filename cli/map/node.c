@@ -17,10 +17,10 @@ static json_t *plugins_json(void)
 			 "null", "overlay", "Log", "json-file", "local");
 }
 
-static json_t *tls_info(const ProtobufCBinaryData *root)
+static json_t *tls_info(const ProtobufCBinaryData *ca_cert)
 {
-	return json_pack("{ss%}", "TrustRoot", root->len > 0 ? (const char *)root->data : "",
-			 root->len);
+	return json_pack("{ss%}", "TrustRoot", ca_cert->len > 0 ? (const char *)ca_cert->data : "",
+			 ca_cert->len);
 }
 
 /* ---- nodes ---- */
@@ -172,6 +172,7 @@ int docker_read_cluster(const json_t *j, Pb__Cluster *c, struct sw_error *err)
 
 /* ---- this host ---- */
 
+/* Returns an empty description if the host's is missing or incomplete. */
 static const Pb__NodeDescription *host_description(const Pb__InfoReply *host)
 {
 	static Pb__Platform platform = PB__PLATFORM__INIT;
@@ -232,7 +233,7 @@ const char *docker_node_state(const Pb__InfoReply *host)
 	return host->in_cluster ? "active" : host->locked ? "locked" : "inactive";
 }
 
-static json_t *swarm_info(const Pb__InfoReply *host, size_t nodes, const struct docker_view *view)
+static json_t *swarm_info(const Pb__InfoReply *host, size_t n_nodes, const struct docker_view *view)
 {
 	json_t *j = json_object();
 
@@ -243,7 +244,7 @@ static json_t *swarm_info(const Pb__InfoReply *host, size_t nodes, const struct 
 		json_boolean(host->in_cluster && host->role == PB__NODE_ROLE__MANAGER));
 	map_set_text(j, "Error", "");
 	map_set(j, "RemoteManagers", remote_managers(host, view->cluster));
-	map_set(j, "Nodes", json_integer((json_int_t)nodes));
+	map_set(j, "Nodes", json_integer((json_int_t)n_nodes));
 	map_set(j, "Managers",
 		json_integer(view->cluster != NULL ? (json_int_t)view->cluster->n_managers : 0));
 	if (view->cluster != NULL && view->cluster->cluster != NULL)
@@ -258,7 +259,7 @@ static const char *const features[] = {"MemoryLimit",       "SwapLimit", "CpuCfs
 				       "CpuCfsQuota",       "PidsLimit", "IPv4Forwarding",
 				       "LiveRestoreEnabled"};
 
-static const char *const constants[][2] = {
+static const char *const constant_fields[][2] = {
 	{"ServerVersion", DOCKER_ENGINE_VERSION},
 	{"OSType", "linux"},
 	{"OperatingSystem", "Linux"},
@@ -268,7 +269,7 @@ static const char *const constants[][2] = {
 	{"IndexServerAddress", "https://index.docker.io/v1/"},
 };
 
-json_t *docker_info(const Pb__InfoReply *host, size_t images, size_t nodes,
+json_t *docker_info(const Pb__InfoReply *host, size_t n_images, size_t n_nodes,
 		    const struct docker_view *view)
 {
 	const Pb__NodeDescription *desc = host_description(host);
@@ -277,8 +278,8 @@ json_t *docker_info(const Pb__InfoReply *host, size_t images, size_t nodes,
 
 	for (size_t i = 0; i < SW_COUNT(features); i++)
 		map_set(j, features[i], json_true());
-	for (size_t i = 0; i < SW_COUNT(constants); i++)
-		map_set_text(j, constants[i][0], constants[i][1]);
+	for (size_t i = 0; i < SW_COUNT(constant_fields); i++)
+		map_set_text(j, constant_fields[i][0], constant_fields[i][1]);
 	for (size_t i = 0; i < desc->n_engine_labels; i++)
 		json_array_append_new(labels, json_sprintf("%s=%s", desc->engine_labels[i]->key,
 							   desc->engine_labels[i]->value));
@@ -290,7 +291,7 @@ json_t *docker_info(const Pb__InfoReply *host, size_t images, size_t nodes,
 	map_set(j, "ContainersRunning", json_integer(host->running));
 	map_set(j, "ContainersPaused", json_integer(0));
 	map_set(j, "ContainersStopped", json_integer((json_int_t)host->containers - host->running));
-	map_set(j, "Images", json_integer((json_int_t)images));
+	map_set(j, "Images", json_integer((json_int_t)n_images));
 	map_set(j, "NCPU",
 		json_integer((json_int_t)((desc->resources->nano_cpus + 999999999) / 1000000000)));
 	map_set(j, "MemTotal", json_integer((json_int_t)desc->resources->memory));
@@ -306,6 +307,6 @@ json_t *docker_info(const Pb__InfoReply *host, size_t images, size_t nodes,
 		json_pack("{s{}s[]s[]}", "IndexConfigs", "InsecureRegistryCIDRs", "Mirrors"));
 	map_set(j, "Warnings",
 		*desc->trouble != 0 ? json_pack("[s+]", "WARNING: ", desc->trouble) : json_array());
-	map_set(j, "Swarm", swarm_info(host, nodes, view));
+	map_set(j, "Swarm", swarm_info(host, n_nodes, view));
 	return j;
 }

@@ -67,7 +67,7 @@ static void network_write(json_t *j, const void *message, const struct docker_vi
 			json_pack("[{soso}]", "Subnet", map_address(n->subnet, n->prefix),
 				  "Gateway", map_address(n->gateway, 0)));
 	map_set(j, "Containers", json_object());
-	if (view->all_fields) /* templates also use the Go field name */
+	if (view->all_fields) /* --format templates may say .ID, the field's name in Go */
 		map_set_text(j, "ID", sw_id(n->id).s);
 }
 
@@ -89,18 +89,19 @@ json_t *docker_network(const Pb__Network *n, const struct docker_view *view)
 
 json_t *docker_predefined_networks(bool in_cluster)
 {
-	static char *const all[][2] = {
+	/* Each row is a name and a driver. */
+	static char *const predefined[][2] = {
 		{"bridge", "bridge"}, {"host", "host"}, {"none", "null"}, {"ingress", "overlay"}};
 	json_t *by_name = json_object();
 
-	for (size_t i = 0; i < SW_COUNT(all); i++) {
+	for (size_t i = 0; i < SW_COUNT(predefined); i++) {
 		Pb__NetworkSpec spec = PB__NETWORK_SPEC__INIT;
 		Pb__Network n = PB__NETWORK__INIT;
 		json_t *j;
 
 		n.spec = &spec;
-		spec.name = all[i][0];
-		spec.driver = all[i][1];
+		spec.name = predefined[i][0];
+		spec.driver = predefined[i][1];
 		spec.ingress = sw_streq(spec.name, "ingress");
 		if (spec.ingress && !in_cluster)
 			continue;
@@ -114,7 +115,7 @@ json_t *docker_predefined_networks(bool in_cluster)
 /* ---- secrets, configs and volumes ---- */
 
 /* The managers never return the data of a secret. */
-static const struct map_row file_spec_rows[] = {
+static const struct map_row secret_or_config_spec_rows[] = {
 	{"Name", "name"},
 	{"Labels", "labels", MAP_ALWAYS},
 	{"Data", "data"},
@@ -122,14 +123,14 @@ static const struct map_row file_spec_rows[] = {
 	{"Driver.Name", .refusal = "provide the secret's data instead of a driver"},
 	{0},
 };
-static const struct map file_spec = {file_spec_rows};
+static const struct map secret_or_config_spec = {secret_or_config_spec_rows};
 
-static const struct map_row file_rows[] = {
+static const struct map_row secret_or_config_rows[] = {
 	MAP_HEAD,
-	{"Spec", "spec", .map = &file_spec},
+	{"Spec", "spec", .map = &secret_or_config_spec},
 	{0},
 };
-static const struct map secret_or_config = {file_rows};
+static const struct map secret_or_config = {secret_or_config_rows};
 
 static const struct map_row volume_spec_rows[] = {
 	{"Name", "name"},
@@ -142,15 +143,15 @@ static const struct map_row volume_spec_rows[] = {
 };
 static const struct map volume_spec = {volume_spec_rows};
 
-json_t *docker_volume(const Pb__Volume *row, const Pb__VolumeUsage *local)
+json_t *docker_volume(const Pb__Volume *stored, const Pb__VolumeUsage *local)
 {
 	static const Pb__VolumeSpec none = PB__VOLUME_SPEC__INIT;
-	const Pb__VolumeSpec *s = row != NULL ? row->spec : &none;
+	const Pb__VolumeSpec *s = stored != NULL ? stored->spec : &none;
 
 	return json_pack("{sssssssssososo}", "Name", local != NULL ? local->name : s->name,
 			 "Driver", "local", "Scope", "local", "Mountpoint",
 			 local != NULL ? local->mountpoint : "", "CreatedAt",
-			 map_time(row != NULL ? row->created_ms : 0), "Labels",
+			 map_time(stored != NULL ? stored->created_ms : 0), "Labels",
 			 cmd_labels(s->labels, s->n_labels), "Options",
 			 cmd_labels(s->driver_opts, s->n_driver_opts));
 }
@@ -160,7 +161,7 @@ int docker_read_spec(const json_t *j, ProtobufCMessage *spec, struct sw_error *e
 	if (spec->descriptor == &pb__network_spec__descriptor)
 		return map_read(&network_spec, j, spec, err);
 	return map_read(spec->descriptor == &pb__volume_spec__descriptor ? &volume_spec
-									 : &file_spec,
+									 : &secret_or_config_spec,
 			j, spec, err);
 }
 
@@ -178,11 +179,11 @@ json_t *docker_object(const ProtobufCMessage *o, const struct docker_view *view)
 
 /* ---- images ---- */
 
-static void add_image_name(json_t *j, const char *full)
+static void add_image_name(json_t *j, const char *full_name)
 {
-	sw_autofree char *name = image_familiar_name(full);
+	sw_autofree char *name = image_familiar_name(full_name);
 
-	json_array_append_new(map_get(j, image_is_pinned(full) ? "RepoDigests" : "RepoTags"),
+	json_array_append_new(map_get(j, image_is_pinned(full_name) ? "RepoDigests" : "RepoTags"),
 			      json_string(name));
 }
 
@@ -204,9 +205,9 @@ json_t *docker_image_summary(const Pb__ImageSummary *s)
 	return j;
 }
 
-json_t *docker_image(const char *inspected)
+json_t *docker_image(const char *inspect_json)
 {
-	json_t *j = json_loads(inspected, 0, NULL);
+	json_t *j = json_loads(inspect_json, 0, NULL);
 	sw_autojson json_t *names = json_incref(map_get(j, "RepoTags"));
 
 	map_set(j, "RepoTags", json_array());
@@ -248,21 +249,21 @@ static const char *docker_action(const Pb__Event *e)
 json_t *docker_event(const Pb__Event *e)
 {
 	const char *action = docker_action(e);
-	bool local = sw_streq(e->kind, "container");
+	bool is_local = sw_streq(e->kind, "container");
 	json_t *j;
 
 	if (action == NULL)
 		return NULL;
 	j = json_pack("{sssssssIsI}", "Type", e->kind, "Action", action, "scope",
-		      local ? "local" : "swarm", "time", (json_int_t)e->created_ms / 1000,
+		      is_local ? "local" : "swarm", "time", (json_int_t)e->created_ms / 1000,
 		      "timeNano", (json_int_t)e->created_ms * 1000000);
 	map_set_text(j, "Actor.ID",
-		     local                         ? container_id(e->object_id).s
+		     is_local                      ? container_id(e->object_id).s
 		     : sw_streq(e->kind, "volume") ? e->name
 						   : sw_id(e->object_id).s);
 	map_set(j, "Actor.Attributes", cmd_labels(e->attributes, e->n_attributes));
 	map_set_text(j, "Actor.Attributes.name", e->name);
-	if (local) { /* for clients from before API 1.22 */
+	if (is_local) { /* for clients from before API 1.22 */
 		map_set_text(j, "status", action);
 		map_set_text(j, "id", map_text(j, "Actor.ID"));
 		map_set_text(j, "from", map_text(j, "Actor.Attributes.image"));
@@ -283,7 +284,7 @@ static void redact_environment(json_t *list)
 }
 
 /*
- * Any option of a volume or log driver may be a credential: o=password=…, o=secret=…, splunk-token.
+ * Any option of a volume or log driver may be a credential, such as o=password=… or splunk-token.
  */
 static void redact_options(json_t *options)
 {

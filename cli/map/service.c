@@ -94,8 +94,8 @@ static int spec_read(const json_t *j, void *message, struct sw_error *err)
 		if (n_modes++ > 0)
 			return sw_fail(err, SW_EINVAL, "must specify only one service mode");
 		s->mode = (Pb__ServiceMode)i;
-		s->replicas = modes[i].map != &no_settings;
-		s->max_concurrent = modes[i].map == &replicated_job;
+		s->replicas = modes[i].map != &no_settings ? 1 : 0;
+		s->max_concurrent = modes[i].map == &replicated_job ? 1 : 0;
 		if (map_read(modes[i].map, mode, s, err) != 0)
 			return sw_wrap(err, "%s", modes[i].json);
 		if (modes[i].map == &replicated_job && map_get(mode, "TotalCompletions") == NULL)
@@ -123,7 +123,8 @@ static const struct map_row spec_rows[] = {
 static const struct map spec = {spec_rows, spec_write, spec_read};
 
 /*
- * Moves the networks into TaskTemplate and replaces their names with IDs, to match what we write.
+ * Copies the networks into TaskTemplate and replaces their names with IDs, as in our responses.
+ * Otherwise an unchanged list would look like a change.
  */
 static void normalize_networks(json_t *j, const struct docker_view *view)
 {
@@ -145,8 +146,9 @@ static void normalize_networks(json_t *j, const struct docker_view *view)
 }
 
 /*
- * If the client removed UpdateConfig or RollbackConfig, the merged message keeps only our progress
- * deadline. Restore the default parallelism, because 0 would mean "all at once".
+ * If the client removed UpdateConfig or RollbackConfig, the merged message keeps only the progress
+ * deadline, which Docker lacks, and its parallelism is 0. Restore the default parallelism, because
+ * 0 would mean "all at once".
  */
 static void restore_default_parallelism(const json_t *j, const char *path, Pb__UpdateConfig *merged)
 {
@@ -154,10 +156,10 @@ static void restore_default_parallelism(const json_t *j, const char *path, Pb__U
 		merged->parallelism = 1;
 }
 
-int docker_read_service(const json_t *given, const Pb__ServiceSpec *stored,
+int docker_read_service(const json_t *body, const Pb__ServiceSpec *stored,
 			const struct docker_view *view, Pb__ServiceSpec **ret, struct sw_error *err)
 {
-	sw_autojson json_t *j = json_deep_copy(given);
+	sw_autojson json_t *j = json_deep_copy(body);
 
 	normalize_networks(j, view);
 	if (stored == NULL) {
@@ -187,19 +189,20 @@ static const Pb__Network *network_if_assigned(const Pb__TaskNetwork *use,
 
 static void write_job(json_t *j, const Pb__Service *s)
 {
-	const Pb__JobRun *last = s->job != NULL && s->job->n_history > 0
-					 ? s->job->history[s->job->n_history - 1]
-					 : NULL;
+	const Pb__JobRun *last_run = s->job != NULL && s->job->n_history > 0
+					     ? s->job->history[s->job->n_history - 1]
+					     : NULL;
 	/*
 	 * A client that waits for a job reads the iteration number once, perhaps before the run has
 	 * begun. So a run that is about to begin is already counted.
 	 */
-	bool run_pending =
-		s->spec->schedule == NULL && (last == NULL || last->revision_id != s->revision_id);
+	bool run_pending = s->spec->schedule == NULL &&
+			   (last_run == NULL || last_run->revision_id != s->revision_id);
 
 	map_set(j, "JobStatus.JobIteration.Index",
 		json_integer((json_int_t)(s->job != NULL ? s->job->runs : 0) + run_pending));
-	map_set(j, "JobStatus.LastExecution", map_time(last != NULL ? last->started_ms : 0));
+	map_set(j, "JobStatus.LastExecution",
+		map_time(last_run != NULL ? last_run->started_ms : 0));
 }
 
 static void service_write(json_t *j, const void *message, const struct docker_view *view)
@@ -256,10 +259,10 @@ static void write_status(json_t *j, const Pb__Task *t, const struct docker_view 
 {
 	/*
 	 * Proxies send requests to any task that is "running", so a task whose container is down
-	 * and awaiting a restart shows as "starting".
+	 * and awaiting a restart is reported as "starting".
 	 */
 	const char *state = t->down ? "starting" : task_state_of(t->state)->name;
-	/* If Err is set, the CLI shows it instead of the progress bar. */
+	/* If Status.Err is set, Docker's CLI shows it instead of the progress bar. */
 	bool has_error = task_state_of(t->state)->failed || t->down ||
 			 t->state == PB__TASK_STATE__TASK_PENDING;
 

@@ -9,7 +9,12 @@
 
 #include <ctype.h>
 
-enum { NAME_MAX_LEN = 253, SERVICE_NAME_MAX = 63, CPU_PERIOD_US = 100000, ENTRIES_MAX = 10000 };
+enum {
+	CONTAINER_NAME_MAX = 253,
+	SERVICE_NAME_MAX = 63,
+	DEFAULT_CPU_PERIOD_US = 100000,
+	ENTRIES_MAX = 10000
+};
 
 static const struct map_row device_rows[] = {
 	{"PathOnHost", "source"},
@@ -107,7 +112,7 @@ static const struct map_row endpoint_rows[] = {
 };
 static const struct map endpoint = {endpoint_rows};
 
-/* The fields that the functions below read without a table. */
+/* The expected types of the fields that the functions below read without a map. */
 static const struct {
 	const char *json;
 	json_type type;
@@ -142,10 +147,10 @@ static const char *const ignored_fields[] = {"BlkioDeviceReadBps",
 					     "StorageOpt",
 					     "UTSMode"};
 
-static int check_supported(const json_t *j, json_t *warnings, struct sw_error *err)
+static int check_fields(const json_t *j, json_t *warnings, struct sw_error *err)
 {
 	static const char *const namespaces[] = {"NetworkMode", "PidMode", "IpcMode"};
-	const json_t *host = map_get(j, "HostConfig");
+	const json_t *host_config = map_get(j, "HostConfig");
 
 	for (size_t i = 0; i < SW_COUNT(custom_fields); i++) {
 		const json_t *value = map_get(j, custom_fields[i].json);
@@ -157,13 +162,13 @@ static int check_supported(const json_t *j, json_t *warnings, struct sw_error *e
 				       custom_fields[i].json, ENTRIES_MAX);
 	}
 	for (size_t i = 0; i < SW_COUNT(namespaces); i++)
-		if (sw_after(map_text(host, namespaces[i]), "container:") != NULL)
+		if (sw_after(map_text(host_config, namespaces[i]), "container:") != NULL)
 			return sw_fail(err, SW_EUNSUPP,
 				       "%s: containers can't share a namespace: use docker exec, "
 				       "or a common network",
 				       namespaces[i]);
 	for (size_t i = 0; i < SW_COUNT(ignored_fields); i++)
-		if (map_is_set(host, ignored_fields[i]))
+		if (map_is_set(host_config, ignored_fields[i]))
 			json_array_append_new(warnings,
 					      json_sprintf("%s is not supported, and has no effect",
 							   ignored_fields[i]));
@@ -171,15 +176,15 @@ static int check_supported(const json_t *j, json_t *warnings, struct sw_error *e
 }
 
 /*
- * Services have stricter names than containers. If the name is not a valid service name, one is
- * derived from it.
+ * The rules for service names are stricter than those for container names. If the container's name
+ * breaks them, the service's name is derived from a hash of it.
  */
 static int read_name(const char *name, Pb__ServiceSpec *s, struct sw_error *err)
 {
 	size_t n =
 		strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-");
 
-	if (!isalnum((unsigned char)*name) || name[n] != 0 || n > NAME_MAX_LEN)
+	if (!isalnum((unsigned char)*name) || name[n] != 0 || n > CONTAINER_NAME_MAX)
 		return sw_fail(err, SW_EINVAL,
 			       "Invalid container name (%.80s), "
 			       "only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed",
@@ -224,7 +229,7 @@ static int read_limits(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err
 		return rc;
 	t->limits = t->limits ?: msg_new(&pb__resources__descriptor);
 	t->limits->nano_cpus =
-		(uint64_t)(quota * 1000000000 / (period > 0 ? period : CPU_PERIOD_US));
+		(uint64_t)(quota * 1000000000 / (period > 0 ? period : DEFAULT_CPU_PERIOD_US));
 	return 0;
 }
 
@@ -264,7 +269,7 @@ static Pb__Mount *add_mount(Pb__ContainerSpec *c, Pb__MountType type, const char
 
 static int read_tmpfs(Pb__Mount *m, const char *text, struct sw_error *err)
 {
-	static char *const defaults[] = {"", "rw", "noexec", "nosuid", "nodev", NULL};
+	static char *const default_options[] = {"", "rw", "noexec", "nosuid", "nodev", NULL};
 	sw_autofree char *options = sw_strdup(text);
 	int64_t bytes;
 
@@ -277,7 +282,7 @@ static int read_tmpfs(Pb__Mount *m, const char *text, struct sw_error *err)
 			m->tmpfs_mode = (uint32_t)strtoul(mode, NULL, 8) & 07777;
 		else if (sw_streq(option, "ro"))
 			m->read_only = true;
-		else if (!sw_strv_has(defaults, option))
+		else if (!sw_strv_has(default_options, option))
 			return sw_fail(err, SW_EINVAL,
 				       "tmpfs %s: expected size=, mode=, ro or rw, found \"%.40s\"",
 				       m->target, option);
@@ -324,6 +329,7 @@ static int add_network(Pb__ServiceSpec *s, const char *name, const json_t *setti
 	use = msg_new(&pb__network_use__descriptor);
 	msg_set_str(&use->name, name);
 	msg_add(&s->task->networks, &s->task->n_networks, use);
+	/* The container's name must resolve even if the service's name differs (see read_name). */
 	if (!sw_streq(s->name, s->task->standalone->name))
 		msg_add_str(&use->aliases, &use->n_aliases, s->task->standalone->name);
 	return settings != NULL && !json_is_null(settings) ? map_read(&endpoint, settings, use, err)
@@ -351,20 +357,20 @@ static int read_networks(const json_t *j, Pb__ServiceSpec *s, struct sw_error *e
 static int add_port(Pb__ServiceSpec *s, const char *key, const json_t *binding,
 		    struct sw_error *err)
 {
-	const char *slash = strchrnul(key, '/'), *host = map_text(binding, "HostPort");
-	sw_autofree char *number = sw_strndup(key, (size_t)(slash - key));
+	const char *slash = strchrnul(key, '/'), *host_port = map_text(binding, "HostPort");
+	sw_autofree char *target_text = sw_strndup(key, (size_t)(slash - key));
 	Pb__PortConfig *p = msg_new(&pb__port_config__descriptor);
 	uint64_t target, published = 0;
 
 	msg_add(&s->ports, &s->n_ports, p);
 	if (map_expect(binding, "HostPort", JSON_STRING, err) != 0 || s->n_ports > ENTRIES_MAX ||
-	    !sw_parse_u64(number, 65535, &target) ||
+	    !sw_parse_u64(target_text, 65535, &target) ||
 	    (*slash != 0 && !spec_protocol(slash + 1, &p->protocol)) ||
-	    (*host != 0 && !sw_parse_u64(host, 65535, &published)))
+	    (*host_port != 0 && !sw_parse_u64(host_port, 65535, &published)))
 		return sw_fail(err, SW_EINVAL,
 			       "invalid port specification \"%.20s:%.20s\": "
 			       "expected one such as 8080:80/tcp",
-			       host, key);
+			       host_port, key);
 	p->mode = PB__PUBLISH_MODE__PUBLISH_HOST;
 	p->target = (uint32_t)target;
 	p->published = (uint32_t)published;
@@ -385,6 +391,7 @@ static int read_ports(const json_t *j, const json_t *image, Pb__ServiceSpec *s,
 	}
 	json_object_update(ports, map_get(j, "HostConfig.PortBindings"));
 	json_object_foreach (ports, key, bindings) {
+		/* A port without bindings is published once. */
 		for (size_t i = 0; i == 0 || i < json_array_size(bindings); i++)
 			if (add_port(s, key, json_array_get(bindings, i), err) != 0)
 				return err->code;
@@ -412,7 +419,7 @@ int docker_read_container(const json_t *j, const struct docker_run *run, Pb__Ser
 	msg_set_str(&t->container->image, map_text(run->image, "Id"));
 	msg_set_str(&t->container->pull_policy, "never");
 	if (map_read(&standalone, j, t->standalone, err) != 0 ||
-	    check_supported(j, run->warnings, err) != 0 || read_name(run->name, s, err) != 0 ||
+	    check_fields(j, run->warnings, err) != 0 || read_name(run->name, s, err) != 0 ||
 	    read_process(j, s, err) != 0 || read_limits(j, s, err) != 0 ||
 	    read_restart(j, s, err) != 0 || read_mounts(j, s, err) != 0 ||
 	    read_networks(j, s, err) != 0)

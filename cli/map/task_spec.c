@@ -91,11 +91,12 @@ static const struct {
 	{"apparmor=unconfined", "Privileges.AppArmor.Mode", "disabled"},
 };
 
-static void write_privilege(json_t *j, const char *given)
+static void write_privilege(json_t *j, const char *security_opt)
 {
-	sw_autofree char *option = sw_strdup(given);
+	sw_autofree char *option = sw_strdup(security_opt);
 	char *separator = strpbrk(option, ":=");
 
+	/* Turns "NAME:VALUE" into "NAME=VALUE", and drops a value of "true". */
 	if (separator != NULL)
 		*separator = sw_streq(separator + 1, "true") ? 0 : '=';
 	for (size_t i = 0; i < SW_COUNT(privileges); i++)
@@ -123,6 +124,7 @@ static void container_write(json_t *j, const void *message, const struct docker_
 		write_privilege(j, c->security_opt[i]);
 }
 
+/* Converts the extra hosts from "ADDRESS NAME..." to one "NAME:ADDRESS" per name. */
 static int read_hosts(Pb__ContainerSpec *c, struct sw_error *err)
 {
 	sw_autofree char **lines = take_ptr(&c->extra_hosts);
@@ -201,7 +203,8 @@ static const struct map container = {container_rows, container_write, container_
 
 /* ---- resources and placement ---- */
 
-static void generic_write(json_t *j, const void *message, const struct docker_view *view)
+/* The rows write both forms of the resource. This removes the one that doesn't apply. */
+static void generic_resource_write(json_t *j, const void *message, const struct docker_view *view)
 {
 	(void)view;
 	json_object_del(j, *((const Pb__GenericResource *)message)->value != 0
@@ -216,7 +219,7 @@ static const struct map_row generic_resource_rows[] = {
 	{"DiscreteResourceSpec.Value", "amount"},
 	{0},
 };
-const struct map map_generic_resource = {generic_resource_rows, generic_write};
+const struct map map_generic_resource = {generic_resource_rows, generic_resource_write};
 
 static const struct map_row resources_rows[] = {
 	{"NanoCPUs", "nano_cpus"},
@@ -320,6 +323,7 @@ static void task_spec_write(json_t *j, const void *message, const struct docker_
 		map_set_text(j, "OciRuntime", t->runtime);
 }
 
+/* Docker lists "host" and "none" as networks, whereas we store them as the network mode. */
 static int task_spec_read(const json_t *j, void *message, struct sw_error *err)
 {
 	Pb__TaskSpec *t = message;
