@@ -1,5 +1,5 @@
 # sw_embed(TARGET TABLE HEADER FILE...): compiles the files into the target, as `const struct embedded_file TABLE[]`.
-# HEADER declares both. A row is {name, first byte, end}, and the last one is zeroed.
+# HEADER declares the struct and the table. Each row is {name, start, end}, and the last row is zeroed.
 function(sw_embed TARGET TABLE HEADER)
 	set(source ${CMAKE_CURRENT_BINARY_DIR}/${TABLE}.c)
 	set(text "#include \"${HEADER}\"\n")

@@ -1,33 +1,33 @@
-# sw_library(NAME DIR [DEPS ...] [PACKAGES ...]): builds every .c file directly in DIR, except main.c, into the static
-# library sw_NAME. DEPS are other sw_ libraries, and PACKAGES are imported pkg-config targets. If a library uses an
-# undeclared dependency, its unit tests fail to link.
+# sw_library(NAME [DIR dir] [DEPS ...] [PACKAGES ...]): builds every .c file directly in DIR (default: the current
+# folder), except main.c, into the static library sw_NAME. DEPS are other sw_ libraries, and PACKAGES are imported
+# pkg-config targets. If a library uses an undeclared dependency, its unit tests fail to link.
 function(sw_library NAME)
-	cmake_parse_arguments(A "" "DIR" "DEPS;PACKAGES" ${ARGN})
-	if(NOT A_DIR)
-		set(A_DIR ${CMAKE_CURRENT_SOURCE_DIR})
+	cmake_parse_arguments(ARG "" "DIR" "DEPS;PACKAGES" ${ARGN})
+	if(NOT ARG_DIR)
+		set(ARG_DIR ${CMAKE_CURRENT_SOURCE_DIR})
 	else()
-		set(A_DIR ${CMAKE_CURRENT_SOURCE_DIR}/${A_DIR})
+		set(ARG_DIR ${CMAKE_CURRENT_SOURCE_DIR}/${ARG_DIR})
 	endif()
-	file(GLOB sources CONFIGURE_DEPENDS ${A_DIR}/*.c)
+	file(GLOB sources CONFIGURE_DEPENDS ${ARG_DIR}/*.c)
 	list(FILTER sources EXCLUDE REGEX "/main\\.c$")
 	set(deps)
-	foreach(d ${A_DEPS})
-		list(APPEND deps sw_${d})
+	foreach(dep ${ARG_DEPS})
+		list(APPEND deps sw_${dep})
 	endforeach()
 	if(NOT sources)
 		add_library(sw_${NAME} INTERFACE)
 		return()
 	endif()
 	add_library(sw_${NAME} STATIC ${sources})
-	target_link_libraries(sw_${NAME} PRIVATE sw_flags PUBLIC ${deps} ${A_PACKAGES})
+	target_link_libraries(sw_${NAME} PRIVATE sw_flags PUBLIC ${deps} ${ARG_PACKAGES})
 endfunction()
 
-# sw_program(NAME MAIN DEPS ...): builds an executable from one main file and our libraries.
+# sw_program(NAME MAIN DEP...): builds an executable from the source file MAIN and the libraries sw_DEP.
 function(sw_program NAME MAIN)
 	add_executable(${NAME} ${MAIN})
 	target_link_libraries(${NAME} PRIVATE sw_flags)
-	foreach(d ${ARGN})
-		target_link_libraries(${NAME} PRIVATE sw_${d})
+	foreach(dep ${ARGN})
+		target_link_libraries(${NAME} PRIVATE sw_${dep})
 	endforeach()
 	install(TARGETS ${NAME} DESTINATION ${SW_PROGRAMS})
 endfunction()

@@ -1,4 +1,4 @@
-# All third-party libraries. Debian packages: deploy/packages.list.
+# Finds all third-party libraries and tools. deploy/packages.list names their Debian packages.
 find_package(PkgConfig REQUIRED)
 pkg_check_modules(UV REQUIRED IMPORTED_TARGET libuv)
 pkg_check_modules(RAFT REQUIRED IMPORTED_TARGET raft>=0.22)
