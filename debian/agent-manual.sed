@@ -1,4 +1,5 @@
 # Turns the output of `swarm-agentd --help` into swarm-agent.conf(5).
+# After the header, each option except --check and --config becomes a paragraph. Other lines are dropped.
 1i\
 .TH SWARM-AGENT.CONF 5\
 .SH NAME\
