@@ -1,4 +1,4 @@
-# Shell functions that deploy/ and tests/ share. Sourced, with `top` set to the project's folder.
+# Shell functions that deploy/ and tests/ share. Set `top` to the project's root before sourcing this file.
 # shellcheck shell=bash
 
 say() { printf '\033[1m==>\033[0m %s\n' "$*" >&2; }
@@ -35,7 +35,7 @@ scaled() {
 	echo $(($1 * (load > cores ? load : cores) * ${SWARM_SLOWDOWN:-1} / cores))
 }
 
-# wait_for SECONDS WHAT COMMAND...: runs the command until it succeeds.
+# wait_for SECONDS WHAT COMMAND...: retries the command until it succeeds, for up to SECONDS scaled to the load.
 wait_for() {
 	local began=$SECONDS limit=$1 what=$2
 	shift 2

@@ -1,4 +1,4 @@
-# Images for the lab's registry, made from Debian's packages: busybox, nginx, redis.
+# Builds the images for the lab's registry (busybox, nginx and redis) from Debian's packages.
 # shellcheck shell=bash
 
 # copy_program ROOT PROGRAM...: copies each program with the libraries that it loads.
@@ -26,7 +26,8 @@ base_root() {
 	printf 'root:x:0:\ndaemon:x:1:\nnogroup:x:65534:\nwww-data:x:33:\nredis:x:999:\n' >"$root/etc/group"
 }
 
-# make_image LAYOUT NAME ROOT CONFIG...: builds a single-layer OCI image from the root folder.
+# make_image LAYOUT NAME ROOT OPTION...: builds a single-layer image from the folder ROOT in the OCI layout LAYOUT.
+# The options are passed to `umoci config`.
 make_image() {
 	local layout=$1 name=$2 root=$3 bundle
 	shift 3
@@ -39,6 +40,7 @@ make_image() {
 	rm -rf "$bundle"
 }
 
+# nginx_root ROOT: like base_root, and adds nginx with a default site.
 nginx_root() {
 	local root=$1
 	base_root "$root"

@@ -1,21 +1,23 @@
 # `lab slow`: delays a node's packets in user space, since not every kernel has netem. Part of deploy/lab.
+# Packets take this path, in which pNODE is the node's port, normally on the lab's switch:
 #
 #     node - pNODE - bridge sNODE - tap aNODE - vde_switch - wirefilter - vde_switch - tap bNODE - the lab's switch
 # shellcheck shell=bash disable=SC2154
 
 # slow NODE MS: delays each packet by MS in both directions. An MS of 0 removes the delay.
 slow() {
-	local node=$1 ms=$2 d=$run/$1/slow end
+	local node=$1 ms=$2 d=$run/$1/slow side
 	check_node "$node"
 	[[ $ms =~ ^[0-9]{1,5}$ ]] || die "slow $node $ms: expected a number of milliseconds"
-	end_slow "$node"
+	remove_delay "$node"
 	[ "$ms" -gt 0 ] || return 0
 	"$here/install-deps" slow
 	mkdir "$d"
-	for end in a b; do
-		ip -n "$hub" tuntap add "$end$node" mode tap
-		nsenter --net="/run/netns/$hub" vde_switch --daemon --hub --tap "$end$node" --sock "$d/$end" --pidfile "$d/$end.pid"
-		wait_for 30 "vde_switch to start" test -S "$d/$end/ctl"
+	for side in a b; do
+		ip -n "$hub" tuntap add "$side$node" mode tap
+		nsenter --net="/run/netns/$hub" vde_switch --daemon --hub --tap "$side$node" --sock "$d/$side" \
+			--pidfile "$d/$side.pid"
+		wait_for 30 "vde_switch to start" test -S "$d/$side/ctl"
 	done
 	wirefilter --daemon --pidfile "$d/wire.pid" -v "$d/a:$d/b" -d "$ms" </dev/null
 	wait_for 30 "wirefilter to start" test -s "$d/wire.pid"
@@ -25,7 +27,7 @@ slow() {
 	ip -n "$hub" link set "p$node" master "s$node"
 }
 
-end_slow() {
+remove_delay() {
 	local d=$run/$1/slow name
 	[ -d "$d" ] || return 0
 	ip -n "$hub" link set "p$1" master br0 2>/dev/null || true
