@@ -1,7 +1,7 @@
 /*
- * Docker's clients create and remove the objects of a stack one by one, and know the stack only as
- * a label. The stack's row is created with the first such object, at generation 0, and is removed
- * with the last.
+ * Docker's clients create and remove the objects of a stack one by one, and identify the stack only
+ * by a label. The stack's row is created (at generation 0) with the first such object, and is
+ * removed with the last.
  *
  * ctl_join_stack and ctl_leave_stack edit the row even if nothing in it changes. Concurrent writes
  * to a stack therefore conflict and are retried, so that no object joins a stack that another write
@@ -34,19 +34,19 @@ int ctl_join_stack(struct control *c, struct store_tx *tx, Pb__KeyValue *const *
 	return 0;
 }
 
-static bool has_services(const struct store_tx *tx, uint64_t stack)
+static bool has_services(const struct store_tx *tx, uint64_t stack_id)
 {
 	struct store_iter it = {0};
 
 	for (const Pb__Service *s;
-	     (s = store_next_in_stack(store_tx_store(tx), stack, &it)) != NULL;)
+	     (s = store_next_in_stack(store_tx_store(tx), stack_id, &it)) != NULL;)
 		if (!((const Pb__Service *)store_tx_get(tx, PB__KIND__KIND_SERVICE, s->id))
 			     ->removing)
 			return true;
 	return false;
 }
 
-static bool has_objects(const struct store_tx *tx, Pb__Kind kind, uint64_t stack)
+static bool has_objects(const struct store_tx *tx, Pb__Kind kind, uint64_t stack_id)
 {
 	struct store_iter it = {0};
 
@@ -54,22 +54,22 @@ static bool has_objects(const struct store_tx *tx, Pb__Kind kind, uint64_t stack
 	     (head = store_next(store_tx_store(tx), kind, &it)) != NULL;) {
 		const struct store_head *current = store_tx_get(tx, kind, head->id);
 
-		if (current != NULL && store_stack_of(kind, current) == stack &&
+		if (current != NULL && store_stack_of(kind, current) == stack_id &&
 		    !store_is_retired(kind, current))
 			return true;
 	}
 	return false;
 }
 
-void ctl_leave_stack(struct store_tx *tx, uint64_t stack)
+void ctl_leave_stack(struct store_tx *tx, uint64_t stack_id)
 {
 	Pb__Stack *s;
 
-	if (store_tx_get(tx, PB__KIND__KIND_STACK, stack) == NULL)
+	if (store_tx_get(tx, PB__KIND__KIND_STACK, stack_id) == NULL)
 		return;
-	s = store_tx_edit(tx, PB__KIND__KIND_STACK, stack);
-	s->removing |= !has_services(tx, stack) &&
-		       !has_objects(tx, PB__KIND__KIND_NETWORK, stack) &&
-		       !has_objects(tx, PB__KIND__KIND_SECRET, stack) &&
-		       !has_objects(tx, PB__KIND__KIND_CONFIG, stack);
+	s = store_tx_edit(tx, PB__KIND__KIND_STACK, stack_id);
+	s->removing |= !has_services(tx, stack_id) &&
+		       !has_objects(tx, PB__KIND__KIND_NETWORK, stack_id) &&
+		       !has_objects(tx, PB__KIND__KIND_SECRET, stack_id) &&
+		       !has_objects(tx, PB__KIND__KIND_CONFIG, stack_id);
 }

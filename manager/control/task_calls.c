@@ -3,6 +3,8 @@
  * task and its node. All further messages are relayed between the operator and that node's agent.
  * This file only decides whether the node can be reached; the agent decides whether the task is
  * running.
+ *
+ * The method table also lists the calls that query many agents (usage.c, net_check.c).
  */
 #include "manager/control/internal.h"
 
@@ -11,26 +13,28 @@
 
 static void task_calls_on_begin(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
-#define OPERATOR (RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL)
+#define OPERATOR_ROLES (RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL)
 
 const struct rpc_method control_task_methods[] = {
 	{"/swarm.v1.Control/Exec", &pb__exec_request__descriptor, &pb__exec_reply__descriptor,
-	 RPC_BIDI, OPERATOR, RPC_ANY_MANAGER, task_calls_on_begin},
+	 RPC_BIDI, OPERATOR_ROLES, RPC_ANY_MANAGER, task_calls_on_begin},
 	{"/swarm.v1.Control/Usage", &pb__usage_request__descriptor, &pb__usage_reply__descriptor,
-	 RPC_UNARY, OPERATOR | RPC_ROLE_VIEWER, RPC_ANY_MANAGER, ctl_on_usage},
+	 RPC_UNARY, OPERATOR_ROLES | RPC_ROLE_VIEWER, RPC_ANY_MANAGER, ctl_on_usage},
 	{"/swarm.v1.Control/Volumes", &pb__volumes_request__descriptor,
-	 &pb__usage_reply__descriptor, RPC_UNARY, OPERATOR, RPC_ANY_MANAGER, ctl_on_volumes},
+	 &pb__usage_reply__descriptor, RPC_UNARY, OPERATOR_ROLES, RPC_ANY_MANAGER, ctl_on_volumes},
 	{"/swarm.v1.Control/NetCheck", &pb__net_check_request__descriptor,
-	 &pb__net_check_reply__descriptor, RPC_UNARY, OPERATOR, RPC_ANY_MANAGER, ctl_on_net_check},
+	 &pb__net_check_reply__descriptor, RPC_UNARY, OPERATOR_ROLES, RPC_ANY_MANAGER,
+	 ctl_on_net_check},
 	{"/swarm.v1.Control/Forward", &pb__forward_request__descriptor,
-	 &pb__forward_reply__descriptor, RPC_BIDI, OPERATOR, RPC_ANY_MANAGER, task_calls_on_begin},
+	 &pb__forward_reply__descriptor, RPC_BIDI, OPERATOR_ROLES, RPC_ANY_MANAGER,
+	 task_calls_on_begin},
 	{"/swarm.v1.Control/Copy", &pb__copy_request__descriptor, &pb__copy_reply__descriptor,
-	 RPC_BIDI, OPERATOR, RPC_ANY_MANAGER, task_calls_on_begin},
+	 RPC_BIDI, OPERATOR_ROLES, RPC_ANY_MANAGER, task_calls_on_begin},
 	{0},
 };
 
 /* Returns NULL if the stream does not begin with a start message. */
-static const Pb__TaskLocation *target_task(const ProtobufCMessage *m)
+static const Pb__TaskLocation *task_location_of(const ProtobufCMessage *m)
 {
 	const Pb__ExecRequest *exec = (const Pb__ExecRequest *)m;
 	const Pb__CopyRequest *copy = (const Pb__CopyRequest *)m;
@@ -46,9 +50,9 @@ static const Pb__TaskLocation *target_task(const ProtobufCMessage *m)
 	return NULL;
 }
 
-struct rpc_channel *control_agent(struct control *c, uint64_t node, struct sw_error *err)
+struct rpc_channel *control_agent(struct control *c, uint64_t node_id, struct sw_error *err)
 {
-	const Pb__Node *n = store_node(c->env.store, node);
+	const Pb__Node *n = store_node(c->env.store, node_id);
 
 	if (c->closer.closing)
 		sw_fail(err, SW_EUNAVAIL, "was not asked: this manager is stopping");
@@ -64,8 +68,9 @@ struct rpc_channel *control_agent(struct control *c, uint64_t node, struct sw_er
 	return NULL;
 }
 
-static struct sw_error node_error(const struct control *c, const Pb__TaskLocation *location,
-				  const struct sw_error *reason)
+static struct sw_error node_error_for_task(const struct control *c,
+					   const Pb__TaskLocation *location,
+					   const struct sw_error *reason)
 {
 	const Pb__Node *n = store_node(c->env.store, location->node_id);
 	struct sw_error err;
@@ -85,7 +90,7 @@ static void refuse_task_call(struct rpc_stream *s, const struct sw_error *err)
 
 static void task_calls_on_first_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	const Pb__TaskLocation *location = target_task(m);
+	const Pb__TaskLocation *location = task_location_of(m);
 	struct rpc_channel *agent = NULL;
 	struct control *c = arg;
 	struct sw_error err;
@@ -93,7 +98,7 @@ static void task_calls_on_first_message(struct rpc_stream *s, const ProtobufCMes
 	if (location == NULL)
 		sw_fail(&err, SW_EINVAL, "the first message must name a task");
 	else if ((agent = control_agent(c, location->node_id, &err)) == NULL)
-		err = node_error(c, location, &err);
+		err = node_error_for_task(c, location, &err);
 	if (agent != NULL)
 		rpc_forward(s, agent, m);
 	else

@@ -24,7 +24,7 @@ static const struct rpc_method volumes_method = {
 	.kind = RPC_UNARY,
 };
 
-struct usage {
+struct usage_query {
 	struct ctl_ask ask;
 	const ProtobufCMessage *request; /* valid until all requests are sent */
 };
@@ -39,7 +39,7 @@ static ProtobufCMessage *build_usage_request(struct ctl_ask *a, size_t index, co
 	u->node_id = n->id;
 	msg_set_str(&u->node, n->description != NULL ? n->description->hostname : "?");
 	msg_add(&r->nodes, &r->n_nodes, u);
-	return msg_clone(container_of(a, struct usage, ask)->request);
+	return msg_clone(container_of(a, struct usage_query, ask)->request);
 }
 
 static void store_usage_reply(struct ctl_ask *a, size_t index, const ProtobufCMessage *m,
@@ -52,9 +52,7 @@ static void store_usage_reply(struct ctl_ask *a, size_t index, const ProtobufCMe
 		msg_set_str(&(*entry)->error, error);
 		return;
 	}
-	/*
-	 * The answer is attributed to the node that was queried, whichever ID and name it contains.
-	 */
+	/* The answer is attributed to the queried node, whatever ID and name it claims. */
 	answer = msg_clone(m);
 	answer->node_id = (*entry)->node_id;
 	msg_set_str(&answer->node, (*entry)->node);
@@ -63,23 +61,23 @@ static void store_usage_reply(struct ctl_ask *a, size_t index, const ProtobufCMe
 }
 
 static void query_nodes(struct control *c, struct rpc_stream *s, const struct rpc_method *method,
-			const ProtobufCMessage *m, uint64_t wait_ms)
+			const ProtobufCMessage *request, uint64_t wait_ms)
 {
 	Pb__UsageReply *reply = sw_new(Pb__UsageReply);
-	struct usage *u = sw_new(struct usage);
+	struct usage_query *query = sw_new(struct usage_query);
 
 	pb__usage_reply__init(reply);
-	u->request = m;
-	u->ask = (struct ctl_ask){.method = method,
-				  .wait_ms = wait_ms,
-				  .reply = &reply->base,
-				  .build_request = build_usage_request,
-				  .on_reply = store_usage_reply};
+	query->request = request;
+	query->ask = (struct ctl_ask){.method = method,
+				      .wait_ms = wait_ms,
+				      .reply = &reply->base,
+				      .build_request = build_usage_request,
+				      .on_reply = store_usage_reply};
 	if (method == &usage_method) {
-		u->ask.nodes = ((const Pb__UsageRequest *)m)->nodes;
-		u->ask.n_nodes = ((const Pb__UsageRequest *)m)->n_nodes;
+		query->ask.nodes = ((const Pb__UsageRequest *)request)->nodes;
+		query->ask.n_nodes = ((const Pb__UsageRequest *)request)->n_nodes;
 	}
-	ctl_ask_all(c, s, &u->ask);
+	ctl_ask_all(c, s, &query->ask);
 }
 
 void ctl_on_usage(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)

@@ -160,8 +160,8 @@ static int check_schedule(const struct control *c, const Pb__ServiceSpec *s, str
 	return 0;
 }
 
-static int check_update(const char *service_name, const char *field, const Pb__UpdateConfig *u,
-			struct sw_error *err)
+static int check_update_config(const char *service_name, const char *field,
+			       const Pb__UpdateConfig *u, struct sw_error *err)
 {
 	if (u == NULL || (u->max_failure_ratio >= 0 && u->max_failure_ratio <= 1))
 		return 0;
@@ -171,8 +171,8 @@ static int check_update(const char *service_name, const char *field, const Pb__U
 }
 
 /* Refuses two files at the same path, because the second would hide the first. */
-static int check_refs(const char *service_name, const char *kind_name, Pb__FileRef *const *refs,
-		      size_t n, struct sw_error *err)
+static int check_file_refs(const char *service_name, const char *kind_name,
+			   Pb__FileRef *const *refs, size_t n, struct sw_error *err)
 {
 	for (size_t i = 0; i < n; i++)
 		for (size_t k = 0; k < i; k++)
@@ -195,6 +195,7 @@ static int check_mounts(const Pb__ServiceSpec *s, struct sw_error *err)
 			return sw_fail(err, SW_EINVAL,
 				       "service %s: mount target \"%s\" is not an absolute path",
 				       s->name, target);
+		/* A source that begins with a {{placeholder}} may expand to an absolute path. */
 		if (c->mounts[i]->type == PB__MOUNT_TYPE__MOUNT_BIND && source[0] != '/' &&
 		    source[0] != '{')
 			return sw_fail(err, SW_EINVAL,
@@ -218,9 +219,9 @@ static int check_mounts(const Pb__ServiceSpec *s, struct sw_error *err)
 static int check_health(const char *service_name, const Pb__Healthcheck *h, struct sw_error *err)
 {
 	const char *kind = h != NULL && h->n_test > 0 ? h->test[0] : NULL;
-	bool none = kind != NULL && sw_streq(kind, "NONE");
+	bool disabled = kind != NULL && sw_streq(kind, "NONE");
 
-	if (kind == NULL || (none && h->n_test == 1) ||
+	if (kind == NULL || (disabled && h->n_test == 1) ||
 	    ((sw_streq(kind, "CMD") || sw_streq(kind, "CMD-SHELL")) && h->n_test > 1 &&
 	     h->test[1][0] != 0))
 		return 0;
@@ -257,18 +258,18 @@ int ctl_check_service(const struct control *c, const Pb__ServiceSpec *spec, stru
 	    sw_is_empty(spec->task->container->image))
 		return sw_fail(err, SW_EINVAL, "service %s has no image", spec->name);
 	if ((rc = check_mode(spec, err)) != 0 || (rc = check_schedule(c, spec, err)) != 0 ||
-	    (rc = check_update(spec->name, "update_config", spec->update, err)) != 0 ||
-	    (rc = check_update(spec->name, "rollback_config", spec->rollback, err)) != 0 ||
+	    (rc = check_update_config(spec->name, "update_config", spec->update, err)) != 0 ||
+	    (rc = check_update_config(spec->name, "rollback_config", spec->rollback, err)) != 0 ||
 	    (rc = check_resources(spec->name, "limit", spec->task->limits, err)) != 0 ||
 	    (rc = check_resources(spec->name, "reservation", spec->task->reservations, err)) != 0 ||
 	    (rc = check_placement(spec->name, spec->task->placement, err)) != 0 ||
 	    (rc = check_mounts(spec, err)) != 0 ||
 	    (rc = check_health(spec->name, spec->task->container->healthcheck, err)) != 0 ||
 	    (rc = check_placeholders(spec, err)) != 0 ||
-	    (rc = check_refs(spec->name, "secret", spec->task->container->secrets,
-			     spec->task->container->n_secrets, err)) != 0 ||
-	    (rc = check_refs(spec->name, "config", spec->task->container->configs,
-			     spec->task->container->n_configs, err)) != 0)
+	    (rc = check_file_refs(spec->name, "secret", spec->task->container->secrets,
+				  spec->task->container->n_secrets, err)) != 0 ||
+	    (rc = check_file_refs(spec->name, "config", spec->task->container->configs,
+				  spec->task->container->n_configs, err)) != 0)
 		return rc;
 	return check_ports(spec, err);
 }

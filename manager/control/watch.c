@@ -1,7 +1,7 @@
 /*
  * Control.Watch: sends changes to each watching stream as they are applied. If a reader is too
- * slow, its stream ends with "read again", because the queue is bounded and no change may be
- * dropped silently.
+ * slow, its stream ends with an error that asks it to start over, because the queue is bounded and
+ * no change may be dropped silently.
  *
  * A snapshot is sent in pages, as fast as the reader consumes them. Meanwhile, changes are sent
  * only for the objects that the snapshot has already covered, so the reader has a consistent state
@@ -21,7 +21,7 @@ struct watch {
 	struct rpc_stream *stream;
 	Pb__WatchRequest *request;
 	/*
-	 * The last object that the snapshot has covered. The kind is STORE_KIND_NR once the
+	 * The last object that the snapshot has covered. `cursor_kind` is STORE_KIND_NR once the
 	 * snapshot is complete.
 	 */
 	Pb__Kind cursor_kind;
@@ -54,7 +54,7 @@ static bool is_kind_watched(const Pb__WatchRequest *r, Pb__Kind kind)
 	return r->n_kinds == 0;
 }
 
-static uint64_t service_of(Pb__Kind kind, const struct store_head *head)
+static uint64_t service_id_of(Pb__Kind kind, const struct store_head *head)
 {
 	switch (kind) {
 	case PB__KIND__KIND_TASK:
@@ -71,14 +71,14 @@ static uint64_t service_of(Pb__Kind kind, const struct store_head *head)
 static bool is_watched(const struct watch *w, Pb__Kind kind, const struct store_head *head)
 {
 	const Pb__WatchRequest *r = w->request;
-	uint64_t service = service_of(kind, head);
+	uint64_t service_id = service_id_of(kind, head);
 	const Pb__Service *svc;
 
 	if (!is_kind_watched(r, kind))
 		return false;
 	if (kind == PB__KIND__KIND_EVENT && head->created_ms < r->since_ms)
 		return false;
-	if (r->service_id != 0 && service != r->service_id)
+	if (r->service_id != 0 && service_id != r->service_id)
 		return false;
 	if (r->node_id != 0)
 		return kind == PB__KIND__KIND_TASK ? ((const Pb__Task *)head)->node_id == r->node_id
@@ -89,7 +89,7 @@ static bool is_watched(const struct watch *w, Pb__Kind kind, const struct store_
 		return head->id == r->stack_id;
 	if (kind == PB__KIND__KIND_SERVICE)
 		return ((const Pb__Service *)head)->stack_id == r->stack_id;
-	svc = store_service(w->control->env.store, service);
+	svc = store_service(w->control->env.store, service_id);
 	return svc != NULL && svc->stack_id == r->stack_id;
 }
 
@@ -126,6 +126,7 @@ void ctl_watch_change(struct control *c, const struct store_change *change, uint
 							? PB__WATCH_EVENT__ACTION__PUT
 							: PB__WATCH_EVENT__ACTION__REMOVE;
 
+		/* Skip objects that the snapshot has yet to reach. */
 		if (change->kind > w->cursor_kind ||
 		    (change->kind == w->cursor_kind && change->id > w->cursor_id))
 			continue;

@@ -16,9 +16,10 @@ enum {
 	MAX_TRIES = 20,
 	POLL_MS = 250, /* how often waiting writes are checked */
 	/* a waiting write fails this long before its deadline, so that the caller learns why */
-	MARGIN_MS = 750,
+	DEADLINE_MARGIN_MS = 750,
 };
 
+/* One write call, from its request to its reply. */
 struct op {
 	struct sw_list link; /* in control.waiting while it waits */
 	struct control *control;
@@ -27,11 +28,11 @@ struct op {
 	ProtobufCMessage *request, *reply;
 	char *actor; /* the caller's name, recorded in events */
 	unsigned tries;
-	bool proposed;          /* its transaction is in flight */
-	struct sw_error reason; /* why it is waiting */
+	bool in_flight; /* its transaction has been proposed, and the result is pending */
+	struct sw_error wait_reason;
 };
 
-/* Lifts this write's exclusive hold, if it has one, and wakes the waiting writes. */
+/* Stops other writes from waiting for this one, if it was exclusive, and wakes them. */
 static void release_exclusivity(struct op *op)
 {
 	struct control *c = op->control;
@@ -75,7 +76,7 @@ static void op_on_proposed(void *arg, int rc, const struct sw_error *err)
 {
 	struct op *op = arg;
 
-	op->proposed = false;
+	op->in_flight = false;
 	op->control->proposed--;
 	release_exclusivity(op);
 	if (rc == SW_ECONFLICT && op->tries < MAX_TRIES && op->stream != NULL) {
@@ -87,7 +88,7 @@ static void op_on_proposed(void *arg, int rc, const struct sw_error *err)
 
 static void op_wait(struct op *op, const struct sw_error *reason)
 {
-	op->reason = *reason;
+	op->wait_reason = *reason;
 	if (!sw_list_linked(&op->link))
 		sw_list_append(&op->control->waiting, &op->link);
 	if (!sw_timer_is_set(&op->control->poll_timer))
@@ -98,7 +99,7 @@ static bool is_near_deadline(const struct op *op)
 {
 	uint64_t deadline = op->stream != NULL ? rpc_stream_deadline(op->stream) : 0;
 
-	return deadline != 0 && uv_now(op->control->env.loop) + MARGIN_MS >= deadline;
+	return deadline != 0 && uv_now(op->control->env.loop) + DEADLINE_MARGIN_MS >= deadline;
 }
 
 static void writes_on_poll(struct sw_timer *t)
@@ -111,7 +112,7 @@ static void writes_on_poll(struct sw_timer *t)
 
 		if (!is_near_deadline(op))
 			continue;
-		sw_fail(&err, SW_EPRECOND, "timed out: %s", op->reason.msg);
+		sw_fail(&err, SW_EPRECOND, "timed out: %s", op->wait_reason.msg);
 		op_finish(op, &err);
 	}
 	if (!sw_list_empty(&c->waiting))
@@ -146,14 +147,14 @@ static void op_attempt(struct op *op)
 	else if (c->exclusive == op)
 		release_exclusivity(op); /* it is no longer exclusive */
 	if ((rc == SW_EUNAVAIL || (exclusive && c->proposed > 0)) && !c->closer.closing) {
-		op->tries--;
+		op->tries--; /* waiting does not count as a try */
 		if (rc == 0)
 			sw_fail(&err, SW_EUNAVAIL, "other changes must finish first");
 		op_wait(op, &err);
 	} else if (rc != 0 || store_tx_is_empty(tx)) {
 		op_finish(op, rc != 0 ? &err : NULL);
 	} else {
-		op->proposed = true;
+		op->in_flight = true;
 		c->proposed++;
 		events_record_changes(tx, c->env.proposer.rand);
 		events_set_actor(tx, op->actor);
@@ -169,7 +170,7 @@ static void op_on_end(struct rpc_stream *s, const struct sw_error *status, void 
 	(void)s;
 	(void)status;
 	op->stream = NULL;
-	if (!op->proposed)
+	if (!op->in_flight)
 		op_free(op);
 }
 
@@ -194,16 +195,16 @@ void ctl_write_start(struct control *c, struct rpc_stream *s, const ProtobufCMes
 static void writes_on_later(struct sw_later *l)
 {
 	struct control *c = container_of(l, struct control, later);
-	struct sw_list due;
+	struct sw_list to_retry;
 
 	/*
 	 * Writes that must keep waiting rejoin c->waiting. A separate list ensures that each is
 	 * tried only once.
 	 */
-	sw_list_init(&due);
+	sw_list_init(&to_retry);
 	for (struct sw_list *link; (link = sw_list_pop(&c->waiting)) != NULL;)
-		sw_list_append(&due, link);
-	for (struct sw_list *link; (link = sw_list_pop(&due)) != NULL;)
+		sw_list_append(&to_retry, link);
+	for (struct sw_list *link; (link = sw_list_pop(&to_retry)) != NULL;)
 		op_attempt(sw_list_entry(link, struct op, link));
 }
 

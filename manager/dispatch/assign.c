@@ -8,7 +8,7 @@
 #include "proto/msg.h"
 #include "proto/task_state.h"
 
-enum { MAX_TASKS = 500, MAX_ENDPOINTS = 5000 };
+enum { MESSAGE_MAX_TASKS = 500, MESSAGE_MAX_ENDPOINTS = 5000 };
 
 /* ---- sessions ---- */
 
@@ -21,9 +21,9 @@ void session_wake(struct session *s)
 		s->owner->on_wake(s->owner->arg, s->node);
 }
 
-static struct session *session_of(const struct assign *a, uint64_t node)
+static struct session *session_of(const struct assign *a, uint64_t node_id)
 {
-	return omap_get(&a->sessions, omap_id(node));
+	return omap_get(&a->sessions, omap_id(node_id));
 }
 
 static void session_free(struct session *s)
@@ -54,30 +54,30 @@ bool task_uses_networks(const Pb__Task *t)
 	return is_assigned(t) && !task_is_dead(t);
 }
 
-void session_ref_network(struct session *s, uint64_t id)
+void session_ref_network(struct session *s, uint64_t network_id)
 {
-	struct net_use *use = omap_get(&s->networks, omap_id(id));
+	struct net_use *use = omap_get(&s->networks, omap_id(network_id));
 
 	if (use == NULL) {
 		use = sw_new(struct net_use);
 		use->full = true;
-		omap_set(&s->networks, omap_id(id), use);
-		omap_set(&s->owner->users, omap_pair(id, s->node), s);
-		omap_remove(&s->networks_to_remove, omap_id(id));
+		omap_set(&s->networks, omap_id(network_id), use);
+		omap_set(&s->owner->users, omap_pair(network_id, s->node), s);
+		omap_remove(&s->networks_to_remove, omap_id(network_id));
 		session_wake(s);
 	}
 	use->tasks++;
 }
 
-void session_unref_network(struct session *s, uint64_t id)
+void session_unref_network(struct session *s, uint64_t network_id)
 {
-	struct net_use *use = omap_get(&s->networks, omap_id(id));
+	struct net_use *use = omap_get(&s->networks, omap_id(network_id));
 
 	if (use == NULL || --use->tasks > 0)
 		return;
-	omap_remove(&s->networks, omap_id(id));
-	omap_remove(&s->owner->users, omap_pair(id, s->node));
-	omap_set(&s->networks_to_remove, omap_id(id), s);
+	omap_remove(&s->networks, omap_id(network_id));
+	omap_remove(&s->owner->users, omap_pair(network_id, s->node));
+	omap_set(&s->networks_to_remove, omap_id(network_id), s);
 	net_use_free(use);
 }
 
@@ -93,19 +93,19 @@ static void unref_networks(struct session *s, const Pb__Task *t)
 		session_unref_network(s, t->networks[i]->network_id);
 }
 
-void assign_attach(struct assign *a, uint64_t node, uint64_t seen)
+void assign_attach(struct assign *a, uint64_t node_id, uint64_t seen_index)
 {
 	struct session *s;
 	struct store_iter it = {0};
 
-	assign_detach(a, node);
+	assign_detach(a, node_id);
 	s = sw_new(struct session);
 	s->owner = a;
-	s->node = node;
-	s->seen = seen;
+	s->node = node_id;
+	s->seen = seen_index;
 	s->snapshot = true;
-	omap_set(&a->sessions, omap_id(node), s);
-	for (const Pb__Task *t; (t = store_next_of_node(a->store, node, &it)) != NULL;) {
+	omap_set(&a->sessions, omap_id(node_id), s);
+	for (const Pb__Task *t; (t = store_next_of_node(a->store, node_id, &it)) != NULL;) {
 		if (!is_assigned(t))
 			continue;
 		omap_set(&s->dirty, omap_id(t->id), s);
@@ -117,17 +117,17 @@ void assign_attach(struct assign *a, uint64_t node, uint64_t seen)
 	session_wake(s);
 }
 
-void assign_detach(struct assign *a, uint64_t node)
+void assign_detach(struct assign *a, uint64_t node_id)
 {
-	struct session *s = omap_remove(&a->sessions, omap_id(node));
+	struct session *s = omap_remove(&a->sessions, omap_id(node_id));
 
 	if (s != NULL)
 		session_free(s);
 }
 
-bool assign_is_attached(const struct assign *a, uint64_t node)
+bool assign_is_attached(const struct assign *a, uint64_t node_id)
 {
-	return session_of(a, node) != NULL;
+	return session_of(a, node_id) != NULL;
 }
 
 uint64_t assign_next_node(const struct assign *a, uint64_t after)
@@ -141,10 +141,10 @@ uint64_t assign_next_node(const struct assign *a, uint64_t after)
 /* ---- events ---- */
 
 /*
- * Whether the task's stop is held back until the leader learns that no other node uses its
+ * Whether the task must stop, but keeps running until the leader learns that no other node uses its
  * endpoint.
  */
-static bool is_held(const Pb__Task *t)
+static bool is_stop_deferred(const Pb__Task *t)
 {
 	return t->desired > PB__TASK_STATE__TASK_RUNNING && !t->released &&
 	       t->state == PB__TASK_STATE__TASK_RUNNING;
@@ -152,7 +152,7 @@ static bool is_held(const Pb__Task *t)
 
 static Pb__TaskState desired_for_agent(const Pb__Task *t)
 {
-	return is_held(t) ? PB__TASK_STATE__TASK_RUNNING : t->desired;
+	return is_stop_deferred(t) ? PB__TASK_STATE__TASK_RUNNING : t->desired;
 }
 
 /*
@@ -165,18 +165,18 @@ static bool agent_needs_update(const Pb__Task *old, const Pb__Task *next)
 	       desired_for_agent(old) != desired_for_agent(next);
 }
 
-static void session_task_changed(struct assign *a, uint64_t node, const Pb__Task *old,
+static void session_task_changed(struct assign *a, uint64_t node_id, const Pb__Task *old,
 				 const Pb__Task *next)
 {
-	struct session *s = session_of(a, node);
-	bool used = old != NULL && old->node_id == node && task_uses_networks(old);
-	bool uses = next != NULL && next->node_id == node && task_uses_networks(next);
+	struct session *s = session_of(a, node_id);
+	bool used_networks = old != NULL && old->node_id == node_id && task_uses_networks(old);
+	bool uses_networks = next != NULL && next->node_id == node_id && task_uses_networks(next);
 
 	if (s == NULL)
 		return;
-	if (uses && !used)
+	if (uses_networks && !used_networks)
 		ref_networks(s, next);
-	if (used && !uses)
+	if (used_networks && !uses_networks)
 		unref_networks(s, old);
 	if (agent_needs_update(old, next) && (old != NULL || (next != NULL && is_assigned(next)))) {
 		omap_set(&s->dirty, omap_id(old != NULL ? old->id : next->id), s);
@@ -207,17 +207,17 @@ static bool pulls_from(const Pb__Revision *r, const char *host)
  * New credentials are sent to the nodes that pull from that registry; removals are sent to all
  * nodes.
  */
-static void login_changed(struct assign *a, uint64_t id, const Pb__Registry *next)
+static void login_changed(struct assign *a, uint64_t registry_id, const Pb__Registry *next)
 {
-	for (uint64_t node = 0; (node = assign_next_node(a, node)) != 0;) {
-		struct session *s = session_of(a, node);
+	for (uint64_t node_id = 0; (node_id = assign_next_node(a, node_id)) != 0;) {
+		struct session *s = session_of(a, node_id);
 		struct omap_iter it = omap_begin(&s->revisions);
 		bool affected = next == NULL;
 
 		while (!affected && omap_next(&it) != NULL)
 			affected = pulls_from(store_revision(a->store, it.key.a), next->spec->name);
 		if (affected) {
-			omap_set(&s->logins, omap_id(id), s);
+			omap_set(&s->logins, omap_id(registry_id), s);
 			session_wake(s);
 		}
 	}
@@ -256,8 +256,8 @@ static void assign_on_reset(void *arg)
 	struct assign *a = arg;
 
 	views_index(a);
-	for (uint64_t node = 0; (node = assign_next_node(a, node)) != 0;)
-		assign_attach(a, node, session_of(a, node)->seen);
+	for (uint64_t node_id = 0; (node_id = assign_next_node(a, node_id)) != 0;)
+		assign_attach(a, node_id, session_of(a, node_id)->seen);
 }
 
 struct assign *assign_new(struct store *s)
@@ -277,15 +277,15 @@ void assign_free(struct assign *a)
 	if (a == NULL)
 		return;
 	store_unwatch(a->store, &a->watcher);
-	for (uint64_t node; (node = assign_next_node(a, 0)) != 0;)
-		assign_detach(a, node);
+	for (uint64_t node_id; (node_id = assign_next_node(a, 0)) != 0;)
+		assign_detach(a, node_id);
 	omap_fini(&a->sessions);
 	omap_fini(&a->users);
 	views_fini(a);
 	free(a);
 }
 
-void assign_set_wake_callback(struct assign *a, void (*on_wake)(void *arg, uint64_t node),
+void assign_set_wake_callback(struct assign *a, void (*on_wake)(void *arg, uint64_t node_id),
 			      void *arg)
 {
 	a->on_wake = on_wake;
@@ -294,7 +294,8 @@ void assign_set_wake_callback(struct assign *a, void (*on_wake)(void *arg, uint6
 
 /* ---- messages ---- */
 
-static void add_files(struct session *s, Pb__Assignments *m, const Pb__ContainerSpec *c)
+static void add_secrets_and_configs(struct session *s, Pb__Assignments *m,
+				    const Pb__ContainerSpec *c)
 {
 	const struct store *st = s->owner->store;
 
@@ -312,7 +313,7 @@ static void add_files(struct session *s, Pb__Assignments *m, const Pb__Container
 	}
 }
 
-static void add_login(struct session *s, const Pb__Revision *r)
+static void mark_logins_dirty(struct session *s, const Pb__Revision *r)
 {
 	struct store_iter it = {0};
 
@@ -331,7 +332,7 @@ static void flush_logins(struct session *s, Pb__Assignments *m)
 		Pb__Registry *copy =
 			r != NULL ? msg_clone_of(Pb__Registry, r) : sw_new(Pb__Registry);
 
-		if (r == NULL) {
+		if (r == NULL) { /* a removal is sent as a row that has only an ID */
 			pb__registry__init(copy);
 			copy->id = it.key.a;
 		}
@@ -346,31 +347,31 @@ static void flush_logins(struct session *s, Pb__Assignments *m)
  */
 static void revision_ref(struct session *s, Pb__Assignments *m, uint64_t id)
 {
-	uintptr_t n = (uintptr_t)omap_get(&s->revisions, omap_id(id));
+	uintptr_t refs = (uintptr_t)omap_get(&s->revisions, omap_id(id));
 	const Pb__Revision *r = store_revision(s->owner->store, id);
 
-	omap_set(&s->revisions, omap_id(id), (void *)(n + 1));
-	if (n > 0 || r == NULL)
+	omap_set(&s->revisions, omap_id(id), (void *)(refs + 1));
+	if (refs > 0 || r == NULL)
 		return;
 	msg_add(&m->revisions, &m->n_revisions, msg_clone(&r->base));
-	add_files(s, m, r->task != NULL ? r->task->container : NULL);
-	add_login(s, r);
+	add_secrets_and_configs(s, m, r->task != NULL ? r->task->container : NULL);
+	mark_logins_dirty(s, r);
 }
 
 static void revision_unref(struct session *s, uint64_t id)
 {
-	uintptr_t n = (uintptr_t)omap_get(&s->revisions, omap_id(id));
+	uintptr_t refs = (uintptr_t)omap_get(&s->revisions, omap_id(id));
 
-	if (n > 1)
-		omap_set(&s->revisions, omap_id(id), (void *)(n - 1));
+	if (refs > 1)
+		omap_set(&s->revisions, omap_id(id), (void *)(refs - 1));
 	else
 		omap_remove(&s->revisions, omap_id(id));
 }
 
 /*
  * A task that ended before the agent learned of it is still listed, so that the agent does not
- * delete what the task left on the node. The task holds no reference to its revision, because an
- * agent keeps nothing for a task that it does not know.
+ * delete what the task left on the node. Such a task takes no reference to its revision, because
+ * the agent does not keep the revision for it.
  */
 static void add_task(struct session *s, Pb__Assignments *m, const Pb__Task *t)
 {
@@ -407,20 +408,20 @@ void add_id(uint64_t **ids, size_t *n, uint64_t id)
 	(*ids)[(*n)++] = id;
 }
 
-static void drop_task(struct session *s, Pb__Assignments *m, uint64_t id)
+static void add_removed_task(struct session *s, Pb__Assignments *m, uint64_t id)
 {
 	void *revision = omap_remove(&s->sent, omap_id(id));
 
 	if (revision == NULL)
 		return;
-	if (revision != s)
+	if (revision != s) /* `s` stands for "no reference" (add_task) */
 		revision_unref(s, (uint64_t)(uintptr_t)revision);
 	add_id(&m->removed_tasks, &m->n_removed_tasks, id);
 }
 
 static void flush_tasks(struct session *s, Pb__Assignments *m)
 {
-	while (m->n_tasks + m->n_removed_tasks < MAX_TASKS || s->snapshot) {
+	while (m->n_tasks + m->n_removed_tasks < MESSAGE_MAX_TASKS || s->snapshot) {
 		struct omap_iter it = omap_begin(&s->dirty);
 		const Pb__Task *t;
 
@@ -431,21 +432,22 @@ static void flush_tasks(struct session *s, Pb__Assignments *m)
 		if (t != NULL && t->node_id == s->node && is_assigned(t))
 			add_task(s, m, t);
 		else
-			drop_task(s, m, it.key.a);
+			add_removed_task(s, m, it.key.a);
 	}
 }
 
 static void flush_networks(struct session *s, Pb__Assignments *m)
 {
 	struct omap_iter it = omap_begin(&s->networks);
-	size_t endpoints = 0;
+	size_t n_endpoints = 0;
 
-	for (struct net_use *use; endpoints < MAX_ENDPOINTS && (use = omap_next(&it)) != NULL;) {
+	for (struct net_use *use;
+	     n_endpoints < MESSAGE_MAX_ENDPOINTS && (use = omap_next(&it)) != NULL;) {
 		if (!net_use_is_dirty(use))
 			continue;
 		Pb__NetworkView *v = build_network_view(s, it.key.a, use);
 
-		endpoints += v->n_endpoints;
+		n_endpoints += v->n_endpoints;
 		msg_add(&m->networks, &m->n_networks, v);
 	}
 	it = omap_begin(&s->networks_to_remove);
@@ -454,30 +456,30 @@ static void flush_networks(struct session *s, Pb__Assignments *m)
 	omap_fini(&s->networks_to_remove);
 }
 
-void assign_confirm(struct assign *a, uint64_t node, uint64_t index)
+void assign_confirm(struct assign *a, uint64_t node_id, uint64_t leader_index)
 {
-	struct session *s = session_of(a, node);
+	struct session *s = session_of(a, node_id);
 
 	if (s == NULL || s->seen != ASSIGN_SEEN_UNKNOWN)
 		return;
-	s->seen = index;
+	s->seen = leader_index;
 	s->awake = false;
 	session_wake(s);
 }
 
-bool assign_is_behind(const struct assign *a, uint64_t node)
+bool assign_is_behind(const struct assign *a, uint64_t node_id)
 {
-	const struct session *s = session_of(a, node);
+	const struct session *s = session_of(a, node_id);
 
 	return s != NULL && s->snapshot && store_index(a->store) < s->seen;
 }
 
-Pb__Assignments *assign_next(struct assign *a, uint64_t node)
+Pb__Assignments *assign_next(struct assign *a, uint64_t node_id)
 {
-	struct session *s = session_of(a, node);
+	struct session *s = session_of(a, node_id);
 	Pb__Assignments *m;
 
-	if (s == NULL || assign_is_behind(a, node))
+	if (s == NULL || assign_is_behind(a, node_id))
 		return NULL;
 	m = sw_new(Pb__Assignments);
 	pb__assignments__init(m);
@@ -497,18 +499,18 @@ Pb__Assignments *assign_next(struct assign *a, uint64_t node)
 	return m;
 }
 
-void assign_ack(struct assign *a, uint64_t node, uint64_t network, uint64_t version)
+void assign_ack(struct assign *a, uint64_t node_id, uint64_t network_id, uint64_t version)
 {
-	struct session *s = session_of(a, node);
-	struct net_use *use = s != NULL ? omap_get(&s->networks, omap_id(network)) : NULL;
+	struct session *s = session_of(a, node_id);
+	struct net_use *use = s != NULL ? omap_get(&s->networks, omap_id(network_id)) : NULL;
 
 	if (use != NULL && version > use->acked)
 		use->acked = version;
 }
 
-uint64_t assign_applied_index(const struct assign *a, uint64_t node)
+uint64_t assign_applied_index(const struct assign *a, uint64_t node_id)
 {
-	struct session *s = session_of(a, node);
+	struct session *s = session_of(a, node_id);
 	uint64_t index = store_index(a->store);
 	struct omap_iter it;
 

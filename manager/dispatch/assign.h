@@ -7,8 +7,8 @@
  * node, and endpoints to the nodes that use their network. The first message of a session is a
  * snapshot.
  *
- * If a task must stop while it still accepts connections, its agent is notified only after the
- * leader has released the task (manager/leader/drain.h).
+ * If a running task must stop, its agent is notified only after the leader has released the task,
+ * which means that no node sends it new connections (manager/leader/drain.h).
  */
 #pragma once
 
@@ -24,26 +24,26 @@ void assign_free(struct assign *a);
  * Calls `on_wake` when a session has something to send, and not again until assign_next has
  * returned NULL.
  */
-void assign_set_wake_callback(struct assign *a, void (*on_wake)(void *arg, uint64_t node),
+void assign_set_wake_callback(struct assign *a, void (*on_wake)(void *arg, uint64_t node_id),
 			      void *arg);
 
 /**
- * assign_attach starts a session for a node's agent, beginning with a snapshot. `seen` is the
- * newest state that the agent has received, as in Assignments.version. The agent is sent nothing
- * until this manager's store has reached that state. With an older state, the agent would stop
- * tasks that are newer, and send connections to tasks that have been released.
+ * assign_attach starts a session for a node's agent, beginning with a snapshot. `seen_index` is the
+ * Raft index of the newest state that the agent has received (Assignments.version). The agent is
+ * sent nothing until this manager's store has reached that index: an older state would make the
+ * agent stop tasks that were created since, and send connections to tasks that have been released.
  *
- * An agent that does not know its version (because it or its host has just started) passes
+ * An agent that does not know this index (because it or its host has just started) passes
  * ASSIGN_SEEN_UNKNOWN. It is sent nothing until assign_confirm has supplied the leader's index.
  */
 #define ASSIGN_SEEN_UNKNOWN UINT64_MAX
-void assign_attach(struct assign *a, uint64_t node, uint64_t seen);
+void assign_attach(struct assign *a, uint64_t node_id, uint64_t seen_index);
 /** Supplies the index of the leader's store, which must have been read after the session began. */
-void assign_confirm(struct assign *a, uint64_t node, uint64_t index);
+void assign_confirm(struct assign *a, uint64_t node_id, uint64_t leader_index);
 /** Whether the session is waiting for the store to catch up, or for assign_confirm. */
-bool assign_is_behind(const struct assign *a, uint64_t node);
-void assign_detach(struct assign *a, uint64_t node);
-bool assign_is_attached(const struct assign *a, uint64_t node);
+bool assign_is_behind(const struct assign *a, uint64_t node_id);
+void assign_detach(struct assign *a, uint64_t node_id);
+bool assign_is_attached(const struct assign *a, uint64_t node_id);
 /**
  * Iterates over the attached nodes in order of ID. Returns the first ID above `after`, or 0 at the
  * end.
@@ -51,17 +51,17 @@ bool assign_is_attached(const struct assign *a, uint64_t node);
 uint64_t assign_next_node(const struct assign *a, uint64_t after);
 
 /**
- * The next message, which the caller frees with msg_free, or NULL. Its size is bounded, so call
- * this again for the rest. `on_wake` is not called when a store that was behind has caught up, so
- * also call this periodically.
+ * Returns the next message, which the caller frees with msg_free, or NULL. The message's size is
+ * bounded, so call this again for the rest. `on_wake` is not called when a store that was behind
+ * has caught up, so also call this periodically.
  */
-Pb__Assignments *assign_next(struct assign *a, uint64_t node);
+Pb__Assignments *assign_next(struct assign *a, uint64_t node_id);
 
-/** Records that the node's kernel has applied this version of the network. */
-void assign_ack(struct assign *a, uint64_t node, uint64_t network, uint64_t version);
+/** Records that the node's kernel has applied this version of the network's view. */
+void assign_ack(struct assign *a, uint64_t node_id, uint64_t network_id, uint64_t version);
 /**
  * The Raft index up to which the node's kernel has applied its networks' views, or the store's
  * index if the node has acknowledged everything. A task that began to drain at that index or
  * earlier gets no new connections from that node.
  */
-uint64_t assign_applied_index(const struct assign *a, uint64_t node);
+uint64_t assign_applied_index(const struct assign *a, uint64_t node_id);

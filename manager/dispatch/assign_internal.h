@@ -4,9 +4,11 @@
 #include "base/omap.h"
 #include "manager/dispatch/assign.h"
 
-struct net_use {        /* a session's use of a network; a view is what the node knows of it */
-	uint64_t tasks; /* number of tasks on this node that use it */
-	uint64_t sent, acked; /* versions: the last view sent, and the one the kernel has applied */
+/* A session's use of one network, and the parts of the network's view that must be sent. */
+struct net_use {
+	uint64_t tasks;       /* number of tasks on this node that use it */
+	uint64_t sent;        /* version of the last view that was sent */
+	uint64_t acked;       /* version of the last view that the node's kernel has applied */
 	bool full;            /* the whole view is to be sent */
 	struct omap dirty;    /* (task, 0): endpoints to be sent or removed */
 	struct omap services; /* (service, 0): services to be sent or removed */
@@ -16,14 +18,15 @@ struct net_use {        /* a session's use of a network; a view is what the node
 struct session {
 	struct assign *owner;
 	uint64_t node;
-	uint64_t seen;         /* no snapshot is sent until the store reaches this index */
-	bool snapshot;         /* the initial snapshot is still to be sent */
-	bool awake;            /* on_wake was called; assign_next has not returned NULL since */
-	struct omap dirty;     /* (task, 0): tasks to be sent or removed */
-	struct omap sent;      /* (task, 0) -> revision ID, for the tasks that the agent knows */
-	struct omap revisions; /* (revision, 0) -> how many sent tasks use it */
-	struct omap logins;    /* (registry, 0): credentials to be sent */
-	struct omap networks;  /* (network, 0) -> struct net_use */
+	uint64_t seen;     /* no snapshot is sent until the store reaches this index */
+	bool snapshot;     /* the initial snapshot is still to be sent */
+	bool awake;        /* on_wake was called; assign_next has not returned NULL since */
+	struct omap dirty; /* (task, 0): tasks to be sent or removed */
+	/* (task, 0) -> revision ID, or this session if the task had ended when it was first sent */
+	struct omap sent;
+	struct omap revisions;          /* (revision, 0) -> how many sent tasks use it */
+	struct omap logins;             /* (registry, 0): credentials to be sent */
+	struct omap networks;           /* (network, 0) -> struct net_use */
 	struct omap networks_to_remove; /* (network, 0): networks to be removed */
 };
 
@@ -31,21 +34,21 @@ struct assign {
 	struct store *store;
 	struct store_watcher watcher;
 	struct omap sessions; /* (node, 0) -> struct session */
-	struct omap users;    /* (network, node) -> struct session */
+	struct omap users;    /* (network, node) -> the session that uses the network */
 	struct omap members;  /* (network, task): live tasks with an address or a published port */
 	/* (network, service): services with a virtual IP or a published port */
 	struct omap services;
 	struct omap member_counts; /* (network, node) -> number of members on that node */
-	bool ingress; /* a port has been published, so every session uses the ingress network */
-	void (*on_wake)(void *arg, uint64_t node);
+	bool ingress; /* a port has been published, so all sessions use the ingress network */
+	void (*on_wake)(void *arg, uint64_t node_id);
 	void *arg;
 };
 
 /* assign.c */
 /** Calls `on_wake`, unless the session is already awake. */
 void session_wake(struct session *s);
-void session_ref_network(struct session *s, uint64_t network);
-void session_unref_network(struct session *s, uint64_t network);
+void session_ref_network(struct session *s, uint64_t network_id);
+void session_unref_network(struct session *s, uint64_t network_id);
 /** True for an assigned task that has not ended: its node needs its networks. */
 bool task_uses_networks(const Pb__Task *t);
 void add_id(uint64_t **ids, size_t *n, uint64_t id);
@@ -60,5 +63,8 @@ void views_node_changed(struct assign *a, const Pb__Node *old, const Pb__Node *n
 void views_network_changed(struct assign *a, uint64_t id);
 bool net_use_is_dirty(const struct net_use *use);
 void net_use_free(struct net_use *use);
-/** Builds the update that network `id` needs on the session's node, and marks `use` as clean. */
+/**
+ * Builds the view of network `id` (whole, or only its changes) for the session's node, and marks
+ * `use` as clean.
+ */
 Pb__NetworkView *build_network_view(struct session *s, uint64_t id, struct net_use *use);

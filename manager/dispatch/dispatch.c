@@ -14,23 +14,28 @@
 
 #include <string.h>
 
-enum { ALIVE_FLUSH_MS = 250, BEHIND_MS = 3000, ISOLATED_MS = 10000 };
+enum {
+	HEARTBEAT_FORWARD_MS = 250, /* how often agents' heartbeats are forwarded to the leader */
+	MAX_BEHIND_MS = 3000,       /* see check_lagging_sessions */
+	MAX_ISOLATED_MS = 10000,    /* see end_sessions_if_isolated */
+};
 /*
  * A manager without agents still reports this often, so that the leader can compare the managers'
  * states.
  */
-enum { EMPTY_REPORT_MS = 1000 };
+enum { EMPTY_REPORT_INTERVAL_MS = 1000 };
 /*
  * Larger assignments are split into parts of this size, so that other messages can be sent between
  * them.
  */
 enum { PART_BYTES = 1 << 20 };
-/* Statuses kept for each node: enough for a thousand tasks with their history. */
+/* The most statuses kept for one node: enough for a thousand tasks with their history. */
 enum { MAX_STATUSES = 20000 };
 /*
- * Limits of one report to the leader. They do not apply to heartbeats, which are always included.
+ * The limits of one report to the leader. They do not apply to heartbeats, which are always
+ * included.
  */
-enum { BATCH_ROWS = 2000, BATCH_BYTES = 1 << 20 };
+enum { REPORT_MAX_ROWS = 2000, REPORT_MAX_BYTES = 1 << 20 };
 
 struct task_report { /* a task, as last reported by its agent */
 	Pb__TaskStatus *status;
@@ -40,33 +45,33 @@ struct task_report { /* a task, as last reported by its agent */
 struct session {
 	struct dispatch *dispatch;
 	struct rpc_stream *stream;
-	uint64_t node;
-	uint64_t since_ms; /* monotonic time at which the session began */
-	bool greeted;      /* the agent's hello has arrived */
-	bool role_due;     /* a message about role and managers is due */
-	bool roster_due;   /* the list of managers and revocations is due */
-	bool alive;        /* a message has arrived since the last report */
-	bool in_report;    /* the node is included in the report that is in flight */
-	bool has_unsent;   /* a task status or the description has not been sent */
+	uint64_t node_id;
+	uint64_t started_at_ms; /* monotonic time */
+	bool has_hello;         /* the agent's hello has arrived */
+	bool role_due;          /* a message about role and managers is due */
+	bool roster_due;        /* the list of managers and revocations is due */
+	bool heartbeat_pending; /* a message has arrived since the last report */
+	bool in_report;         /* the node is included in the report that is in flight */
+	bool has_unsent;        /* a task status or the description has not been sent */
 	Pb__NodeDescription *description;
 	bool description_sent;
 	struct omap task_reports; /* (task, 0) -> struct task_report */
 	uint8_t *packed;          /* serialized assignments that are being sent in parts */
-	size_t n_packed, packed_offset;
+	size_t packed_len, packed_offset;
 };
 
 struct dispatch {
 	struct dispatch_env env;
 	struct assign *assign;
-	struct omap sessions; /* (node, 0) */
+	struct omap sessions; /* (node, 0) -> struct session */
 	struct store_watcher watcher;
 	struct sw_closer closer;
 	struct sw_later flush;           /* sends the statuses and assignments of this loop turn */
 	struct sw_timer heartbeat_timer; /* forwards heartbeats to the leader */
 	bool reporting;                  /* a report to the leader is in flight */
-	uint64_t reported_ms;            /* when the last report was sent */
-	uint64_t failing_since_ms; /* when reports began to fail, or 0 if the last one arrived */
-	uint64_t first_node;       /* the node that the next report begins with */
+	uint64_t reported_at_ms;         /* when the last report was sent */
+	uint64_t failing_since_ms; /* when reports began to fail, or 0 if the last one succeeded */
+	uint64_t first_node_id;    /* the node that the next report begins with */
 	Pb__StatusBatch *in_flight;
 	void (*closed)(void *);
 	void *closed_arg;
@@ -76,13 +81,13 @@ struct dispatch {
 
 static bool send_role(struct session *s)
 {
-	const Pb__Node *n = store_node(s->dispatch->env.store, s->node);
+	const Pb__Node *n = store_node(s->dispatch->env.store, s->node_id);
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
 	char **managers = s->dispatch->env.managers(s->dispatch->env.arg);
 	bool ok;
 
 	m.heartbeat_ms = cluster_heartbeat_ms(store_cluster(s->dispatch->env.store));
-	m.node_id = s->node;
+	m.node_id = s->node_id;
 	m.removed = n == NULL;
 	m.role_set = n != NULL;
 	if (n != NULL)
@@ -104,14 +109,14 @@ static bool send_roster(const struct session *s)
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
 	Pb__Roster roster = PB__ROSTER__INIT;
 	Pb__Autolock autolock = PB__AUTOLOCK__INIT;
-	const Pb__Node *node = store_node(st, s->node);
+	const Pb__Node *node = store_node(st, s->node_id);
 	sw_autofree uint64_t *managers =
 		sw_new_n(uint64_t, store_count(st, PB__KIND__KIND_NODE) + 1);
 	sw_autofree char **revoked =
 		sw_new_n(char *, store_count(st, PB__KIND__KIND_REVOCATION) + 1);
 	const Pb__Cluster *cluster = store_cluster(st);
 	struct store_iter nodes = {0}, revocations = {0};
-	int64_t now = sw_wall_ms();
+	int64_t now_ms = sw_wall_ms();
 	sw_autofree char *roots = NULL;
 
 	for (const struct store_head *head;
@@ -120,7 +125,7 @@ static bool send_roster(const struct session *s)
 			managers[roster.n_managers++] = head->id;
 	for (const struct store_head *head;
 	     (head = store_next(st, PB__KIND__KIND_REVOCATION, &revocations)) != NULL;)
-		if (((const Pb__Revocation *)head)->expires_ms > now)
+		if (((const Pb__Revocation *)head)->expires_ms > now_ms)
 			revoked[roster.n_revoked++] = ((const Pb__Revocation *)head)->subject;
 	if (cluster != NULL) {
 		roots = sw_asprintf(
@@ -135,7 +140,7 @@ static bool send_roster(const struct session *s)
 		m.autolock = &autolock;
 	}
 	roster.index = store_index(st);
-	roster.time_ms = now;
+	roster.time_ms = now_ms;
 	roster.managers = managers;
 	roster.revoked = revoked;
 	m.roster = &roster;
@@ -146,18 +151,19 @@ static bool send_roster(const struct session *s)
 static void wipe_packed(struct session *s)
 {
 	if (s->packed != NULL)
-		explicit_bzero(s->packed, s->n_packed);
+		explicit_bzero(s->packed, s->packed_len);
 	free(take_ptr(&s->packed));
 }
 
 /* Called only when the stream's queue is empty, so the part fits. */
 static void send_part(struct session *s)
 {
-	size_t left = s->n_packed - s->packed_offset, n = left < PART_BYTES ? left : PART_BYTES;
+	size_t remaining = s->packed_len - s->packed_offset;
+	size_t n = remaining < PART_BYTES ? remaining : PART_BYTES;
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
 
 	m.assignments_part = (ProtobufCBinaryData){n, s->packed + s->packed_offset};
-	m.last_part = n == left;
+	m.last_part = n == remaining;
 	if (!rpc_stream_send(s->stream, &m.base))
 		return;
 	s->packed_offset += n;
@@ -175,18 +181,18 @@ static void send_assignments(struct session *s)
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
 
 	if (rpc_stream_queued(s->stream) == 0 && s->packed == NULL) {
-		m.assignments = assign_next(s->dispatch->assign, s->node);
+		m.assignments = assign_next(s->dispatch->assign, s->node_id);
 		if (m.assignments == NULL)
 			return;
 		if (protobuf_c_message_get_packed_size(&m.assignments->base) > PART_BYTES) {
-			s->n_packed = msg_pack(&m.assignments->base, &s->packed);
+			s->packed_len = msg_pack(&m.assignments->base, &s->packed);
 			s->packed_offset = 0;
 		} else if (!rpc_stream_send(s->stream, &m.base)) {
 			/*
 			 * The changes in the unsent message would be lost, so the session restarts
 			 * with a snapshot.
 			 */
-			assign_attach(s->dispatch->assign, s->node, 0);
+			assign_attach(s->dispatch->assign, s->node_id, /* seen_index */ 0);
 		}
 		msg_free(&m.assignments->base);
 	}
@@ -197,7 +203,7 @@ static void send_assignments(struct session *s)
 
 static void session_write(struct session *s)
 {
-	if (!s->greeted)
+	if (!s->has_hello)
 		return;
 	if (s->role_due) {
 		if (!send_role(s))
@@ -212,18 +218,18 @@ static void session_write(struct session *s)
 	send_assignments(s);
 }
 
-static void dispatch_on_wake(void *arg, uint64_t node)
+static void dispatch_on_wake(void *arg, uint64_t node_id)
 {
 	struct dispatch *d = arg;
 
-	(void)node;
+	(void)node_id;
 	if (!d->closer.closing)
 		sw_later_call(&d->flush);
 }
 
 /* ---- reports to the leader ---- */
 
-struct budget {
+struct budget { /* the room that is left in a report */
 	size_t rows, bytes;
 };
 
@@ -245,8 +251,8 @@ static Pb__NodeReport *build_node_report(struct session *s, struct budget *budge
 	bool complete = true;
 
 	pb__node_report__init(r);
-	r->node_id = s->node;
-	r->applied = assign_applied_index(s->dispatch->assign, s->node);
+	r->node_id = s->node_id;
+	r->applied = assign_applied_index(s->dispatch->assign, s->node_id);
 	if (!s->description_sent && s->description != NULL) {
 		complete = spend_budget(budget, &s->description->base);
 		if (complete)
@@ -264,7 +270,7 @@ static Pb__NodeReport *build_node_report(struct session *s, struct budget *budge
 		msg_add(&r->statuses, &r->n_statuses, msg_clone(&report->status->base));
 	}
 	s->in_report = true;
-	s->alive = false;
+	s->heartbeat_pending = false;
 	s->has_unsent = !complete;
 	return r;
 }
@@ -276,7 +282,7 @@ static void requeue_failed_report(struct dispatch *d, const Pb__StatusBatch *b)
 
 		if (s == NULL)
 			continue;
-		s->alive = s->has_unsent = true;
+		s->heartbeat_pending = s->has_unsent = true;
 		if (b->nodes[i]->description != NULL)
 			s->description_sent = false;
 		for (size_t k = 0; k < b->nodes[i]->n_statuses; k++) {
@@ -289,11 +295,11 @@ static void requeue_failed_report(struct dispatch *d, const Pb__StatusBatch *b)
 	}
 }
 
-static void dispatch_on_reported(void *arg, int rc, uint64_t index)
+static void dispatch_on_reported(void *arg, int rc, uint64_t leader_index)
 {
 	struct dispatch *d = arg;
 	Pb__StatusBatch *b = take_ptr(&d->in_flight);
-	bool more = false;
+	bool any_unsent = false;
 	struct omap_iter it = omap_begin(&d->sessions);
 
 	d->reporting = false;
@@ -305,22 +311,22 @@ static void dispatch_on_reported(void *arg, int rc, uint64_t index)
 		requeue_failed_report(d, b);
 	msg_free(&b->base);
 	for (struct session *s; (s = omap_next(&it)) != NULL;) {
-		more |= s->has_unsent;
+		any_unsent |= s->has_unsent;
 		if (s->in_report && rc == 0)
-			assign_confirm(d->assign, s->node, index);
+			assign_confirm(d->assign, s->node_id, leader_index);
 		s->in_report = false;
 	}
-	/* After a failure, the next heartbeat retries. */
-	if (more && rc == 0 && !d->closer.closing)
+	/* After a failure, the heartbeat timer retries instead. */
+	if (any_unsent && rc == 0 && !d->closer.closing)
 		sw_later_call(&d->flush);
 	sw_closer_drop(&d->closer);
 }
 
 /* Nodes take turns, so that one that always has more to report does not hold up the others. */
-static void add_reports(struct dispatch *d, Pb__StatusBatch *b, bool heartbeats)
+static void add_reports(struct dispatch *d, Pb__StatusBatch *b, bool with_heartbeats)
 {
-	struct omap_iter it = omap_seek(&d->sessions, omap_id(d->first_node));
-	struct budget budget = {BATCH_ROWS, BATCH_BYTES};
+	struct omap_iter it = omap_seek(&d->sessions, omap_id(d->first_node_id));
+	struct budget budget = {REPORT_MAX_ROWS, REPORT_MAX_BYTES};
 
 	for (size_t n = omap_count(&d->sessions); n > 0; n--) {
 		struct session *s = omap_next(&it);
@@ -330,17 +336,17 @@ static void add_reports(struct dispatch *d, Pb__StatusBatch *b, bool heartbeats)
 			it = omap_begin(&d->sessions);
 			s = omap_next(&it);
 		}
-		if (!s->greeted || (!s->has_unsent && !(heartbeats && s->alive)))
+		if (!s->has_hello || (!s->has_unsent && !(with_heartbeats && s->heartbeat_pending)))
 			continue;
 		msg_add(&b->nodes, &b->n_nodes, build_node_report(s, &budget));
 		if (had_budget && s->has_unsent) {
-			d->first_node = s->node + 1;
+			d->first_node_id = s->node_id + 1;
 			budget.rows = 0;
 		}
 	}
 }
 
-static void send_report(struct dispatch *d, bool heartbeats)
+static void send_report(struct dispatch *d, bool with_heartbeats)
 {
 	Pb__StatusBatch *b;
 
@@ -348,13 +354,14 @@ static void send_report(struct dispatch *d, bool heartbeats)
 		return;
 	b = sw_new(Pb__StatusBatch);
 	pb__status_batch__init(b);
-	add_reports(d, b, heartbeats);
-	if (b->n_nodes == 0 && (!heartbeats || sw_mono_ms() - d->reported_ms < EMPTY_REPORT_MS)) {
+	add_reports(d, b, with_heartbeats);
+	if (b->n_nodes == 0 &&
+	    (!with_heartbeats || sw_mono_ms() - d->reported_at_ms < EMPTY_REPORT_INTERVAL_MS)) {
 		msg_free(&b->base);
 		return;
 	}
 	d->reporting = true;
-	d->reported_ms = sw_mono_ms();
+	d->reported_at_ms = sw_mono_ms();
 	d->in_flight = b;
 	sw_closer_hold(&d->closer);
 	d->env.report(d->env.arg, b, dispatch_on_reported, d);
@@ -367,25 +374,26 @@ static void dispatch_on_flush(struct sw_later *l)
 
 	for (struct session *s; (s = omap_next(&it)) != NULL;)
 		session_write(s);
-	send_report(d, /* heartbeats */ false);
+	send_report(d, /* with_heartbeats */ false);
 }
 
 static void end_session(struct session *s, int code, const char *reason);
 
 /*
- * A manager that restarted, or is cut off from the others, may have an older state than a node.
- * Ends that node's session if the manager has not caught up within BEHIND_MS.
+ * A manager that restarted, or is cut off from the others, may have an older state than a node has
+ * already received. This function retries the node's session until the manager has caught up, and
+ * ends it after MAX_BEHIND_MS.
  */
 static void check_lagging_sessions(struct dispatch *d)
 {
-	uint64_t now = sw_mono_ms();
+	uint64_t now_ms = sw_mono_ms();
 
-	for (uint64_t node = 0; (node = assign_next_node(d->assign, node)) != 0;) {
-		struct session *s = omap_get(&d->sessions, omap_id(node));
+	for (uint64_t node_id = 0; (node_id = assign_next_node(d->assign, node_id)) != 0;) {
+		struct session *s = omap_get(&d->sessions, omap_id(node_id));
 
-		if (!assign_is_behind(d->assign, node) || s == NULL)
+		if (!assign_is_behind(d->assign, node_id) || s == NULL)
 			continue;
-		if (now - s->since_ms < BEHIND_MS)
+		if (now_ms - s->started_at_ms < MAX_BEHIND_MS)
 			sw_later_call(&d->flush);
 		else
 			end_session(s, SW_EUNAVAIL,
@@ -396,19 +404,19 @@ static void check_lagging_sessions(struct dispatch *d)
 
 /*
  * Ends the sessions if this manager can't reach a leader, because the other managers may have one.
- * If they have rotated the CA meanwhile, this manager can't rejoin them until its own agent has
- * asked one of them for a new certificate.
+ * That includes the local agent's session: if the others have rotated the CA meanwhile, this
+ * manager can't rejoin them until its agent has asked one of them for a new certificate.
  */
 static void end_sessions_if_isolated(struct dispatch *d)
 {
-	uint64_t now = sw_mono_ms();
+	uint64_t now_ms = sw_mono_ms();
 
-	if (d->failing_since_ms == 0 || now - d->failing_since_ms < ISOLATED_MS)
+	if (d->failing_since_ms == 0 || now_ms - d->failing_since_ms < MAX_ISOLATED_MS)
 		return;
-	for (uint64_t node = 0; (node = assign_next_node(d->assign, node)) != 0;) {
-		struct session *s = omap_get(&d->sessions, omap_id(node));
+	for (uint64_t node_id = 0; (node_id = assign_next_node(d->assign, node_id)) != 0;) {
+		struct session *s = omap_get(&d->sessions, omap_id(node_id));
 
-		if (s != NULL && now - s->since_ms >= ISOLATED_MS)
+		if (s != NULL && now_ms - s->started_at_ms >= MAX_ISOLATED_MS)
 			end_session(s, SW_EUNAVAIL,
 				    "this manager can't reach a leader: try another");
 	}
@@ -418,10 +426,10 @@ static void dispatch_on_heartbeat_timer(struct sw_timer *t)
 {
 	struct dispatch *d = container_of(t, struct dispatch, heartbeat_timer);
 
-	send_report(d, /* heartbeats */ true);
+	send_report(d, /* with_heartbeats */ true);
 	check_lagging_sessions(d);
 	end_sessions_if_isolated(d);
-	sw_timer_set(t, ALIVE_FLUSH_MS);
+	sw_timer_set(t, HEARTBEAT_FORWARD_MS);
 }
 
 /* ---- messages from agents ---- */
@@ -439,7 +447,7 @@ static void record_status(struct session *s, const Pb__TaskStatus *status)
 
 	if (report == NULL && omap_count(&s->task_reports) >= MAX_STATUSES)
 		return;
-	sanitized = sanitize_status(s->dispatch->env.store, s->node, status);
+	sanitized = sanitize_status(s->dispatch->env.store, s->node_id, status);
 	if (sanitized == NULL ||
 	    (report != NULL && msg_equal(&report->status->base, &sanitized->base))) {
 		msg_free(sanitized != NULL ? &sanitized->base : NULL);
@@ -463,12 +471,13 @@ static void handle_hello(struct session *s, const Pb__AgentHello *h)
 		s->description = msg_clone_of(Pb__NodeDescription, h->description);
 		s->description_sent = false;
 	}
-	s->alive = s->has_unsent = true;
-	if (s->greeted)
+	s->heartbeat_pending = s->has_unsent = true;
+	if (s->has_hello)
 		return;
-	s->greeted = s->role_due = s->roster_due = true;
-	assign_attach(s->dispatch->assign, s->node, h->seen != 0 ? h->seen : ASSIGN_SEEN_UNKNOWN);
-	sw_info("agent attached", SW_ID("node", s->node));
+	s->has_hello = s->role_due = s->roster_due = true;
+	assign_attach(s->dispatch->assign, s->node_id,
+		      h->seen != 0 ? h->seen : ASSIGN_SEEN_UNKNOWN);
+	sw_info("agent attached", SW_ID("node", s->node_id));
 }
 
 static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage *m, void *arg)
@@ -485,13 +494,13 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 		end_session(s, err.code, err.msg);
 		return;
 	}
-	s->alive = true;
+	s->heartbeat_pending = true;
 	if (message->hello != NULL)
 		handle_hello(s, message->hello);
 	for (size_t i = 0; i < message->n_statuses; i++)
 		record_status(s, message->statuses[i]);
 	for (size_t i = 0; i < message->n_acks; i++)
-		assign_ack(s->dispatch->assign, s->node, message->acks[i]->network_id,
+		assign_ack(s->dispatch->assign, s->node_id, message->acks[i]->network_id,
 			   message->acks[i]->version);
 	/* The leader may be waiting for these acknowledgements before it lets a task stop. */
 	s->has_unsent = s->has_unsent || message->n_acks > 0;
@@ -503,9 +512,9 @@ static void session_free(struct session *s)
 	struct dispatch *d = s->dispatch;
 	struct omap_iter it = omap_begin(&s->task_reports);
 
-	if (omap_get(&d->sessions, omap_id(s->node)) == s) {
-		omap_remove(&d->sessions, omap_id(s->node));
-		assign_detach(d->assign, s->node);
+	if (omap_get(&d->sessions, omap_id(s->node_id)) == s) {
+		omap_remove(&d->sessions, omap_id(s->node_id));
+		assign_detach(d->assign, s->node_id);
 	}
 	for (struct task_report *report; (report = omap_next(&it)) != NULL;)
 		task_report_free(report);
@@ -520,7 +529,7 @@ static void session_on_end(struct rpc_stream *stream, const struct sw_error *sta
 	struct session *s = arg;
 
 	(void)stream;
-	sw_info("agent detached", SW_ID("node", s->node), SW_ERR(status));
+	sw_info("agent detached", SW_ID("node", s->node_id), SW_ERR(status));
 	session_free(s);
 }
 
@@ -556,8 +565,8 @@ static void end_session(struct session *s, int code, const char *reason)
 static void dispatch_on_session(struct rpc_stream *stream, const ProtobufCMessage *m, void *arg)
 {
 	struct dispatch *d = arg;
-	uint64_t node = rpc_stream_peer(stream)->node_id;
-	struct session *s = omap_get(&d->sessions, omap_id(node));
+	uint64_t node_id = rpc_stream_peer(stream)->node_id;
+	struct session *s = omap_get(&d->sessions, omap_id(node_id));
 	struct sw_error err;
 
 	(void)m;
@@ -570,9 +579,9 @@ static void dispatch_on_session(struct rpc_stream *stream, const ProtobufCMessag
 	 * On a follower that is behind, the node's row may be missing briefly. The agent will
 	 * retry.
 	 */
-	if (node == 0 || store_node(d->env.store, node) == NULL) {
+	if (node_id == 0 || store_node(d->env.store, node_id) == NULL) {
 		sw_fail(&err, SW_ENOTFOUND, "node %s does not belong to this cluster",
-			sw_id(node).s);
+			sw_id(node_id).s);
 		rpc_stream_finish(stream, &err);
 		return;
 	}
@@ -581,9 +590,9 @@ static void dispatch_on_session(struct rpc_stream *stream, const ProtobufCMessag
 	s = sw_new(struct session);
 	s->dispatch = d;
 	s->stream = stream;
-	s->node = node;
-	s->since_ms = sw_mono_ms();
-	omap_set(&d->sessions, omap_id(node), s);
+	s->node_id = node_id;
+	s->started_at_ms = sw_mono_ms();
+	omap_set(&d->sessions, omap_id(node_id), s);
 	rpc_stream_set_ops(stream, &session_ops, s);
 }
 
@@ -657,7 +666,7 @@ void dispatch_resend_reports(struct dispatch *d)
 	for (struct session *s; (s = omap_next(&it)) != NULL;) {
 		struct omap_iter reports = omap_begin(&s->task_reports);
 
-		s->has_unsent = s->alive = true;
+		s->has_unsent = s->heartbeat_pending = true;
 		s->description_sent = false;
 		for (struct task_report *report; (report = omap_next(&reports)) != NULL;)
 			report->sent = false;
@@ -682,7 +691,7 @@ struct dispatch *dispatch_new(const struct dispatch_env *env)
 	assign_set_wake_callback(d->assign, dispatch_on_wake, d);
 	sw_later_init(&d->flush, env->loop, &d->closer, dispatch_on_flush);
 	sw_timer_init(&d->heartbeat_timer, env->loop, &d->closer, dispatch_on_heartbeat_timer);
-	sw_timer_set(&d->heartbeat_timer, ALIVE_FLUSH_MS);
+	sw_timer_set(&d->heartbeat_timer, HEARTBEAT_FORWARD_MS);
 	d->watcher = (struct store_watcher){
 		.on_change = dispatch_on_change, .on_reset = dispatch_on_reset, .arg = d};
 	store_watch(env->store, &d->watcher);

@@ -17,9 +17,9 @@ struct dispatch_env {
 	struct store *store;
 	uv_loop_t *loop;
 	/**
-	 * Sends the sessions' reports to the leader. cb is called once, on a later turn of the
+	 * Sends the sessions' reports to the leader. `cb` is called once, on a later turn of the
 	 * event loop: with the index of the leader's store, or with an error, after which the
-	 * report is repeated. `report` is not called again until cb has run.
+	 * report is repeated. `report` is not called again until `cb` has run.
 	 */
 	void (*report)(void *arg, const Pb__StatusBatch *b,
 		       void (*cb)(void *cb_arg, int rc, uint64_t index), void *cb_arg);

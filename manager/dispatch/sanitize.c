@@ -5,14 +5,14 @@
 #include "proto/generic.h"
 #include "proto/msg.h"
 
-Pb__TaskStatus *sanitize_status(const struct store *s, uint64_t node,
+Pb__TaskStatus *sanitize_status(const struct store *s, uint64_t node_id,
 				const Pb__TaskStatus *reported)
 {
 	const Pb__Task *t = store_task(s, reported->task_id);
 	sw_autofree char *text = sw_strndup(reported->message, AGENT_TEXT_MAX);
 	Pb__TaskStatus copy = *reported;
 
-	if (t != NULL && t->node_id != node)
+	if (t != NULL && t->node_id != node_id)
 		return NULL;
 	copy.message = text;
 	return msg_clone_of(Pb__TaskStatus, &copy);
@@ -20,17 +20,17 @@ Pb__TaskStatus *sanitize_status(const struct store *s, uint64_t node,
 
 int sanitize_description(const Pb__NodeDescription *reported, struct sw_error *err)
 {
-	size_t n = protobuf_c_message_get_packed_size(&reported->base);
+	size_t size = protobuf_c_message_get_packed_size(&reported->base);
 
 	if (reported->resources != NULL && reported->resources->n_generic > GENERIC_MAX)
 		return sw_fail(err, SW_ETOOBIG,
 			       "this host has %zu generic resources; at most %d are allowed",
 			       reported->resources->n_generic, GENERIC_MAX);
-	if (n <= AGENT_DESCRIPTION_MAX)
+	if (size <= AGENT_DESCRIPTION_MAX)
 		return 0;
 	return sw_fail(
 		err, SW_ETOOBIG,
 		"the description of this host has %zu bytes; at most %d are allowed: use fewer or "
 		"shorter labels and resources in agent.conf",
-		n, AGENT_DESCRIPTION_MAX);
+		size, AGENT_DESCRIPTION_MAX);
 }

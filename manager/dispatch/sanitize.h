@@ -9,16 +9,16 @@
 
 enum {
 	AGENT_MESSAGE_MAX = 2 << 20, /* in bytes: enough for a thousand statuses */
-	AGENT_TEXT_MAX = 1024,       /* length of a status message, as shown by "service ps" */
+	AGENT_TEXT_MAX = 1024, /* maximum length of a status message, as shown by "service ps" */
 	/* in bytes; kept small because every change to the node's row rewrites it */
 	AGENT_DESCRIPTION_MAX = 64 * 1024,
 };
 
 /**
- * Returns a copy with its text truncated. Returns NULL if the task belongs to another node; a task
- * that is not known here yet is accepted.
+ * Returns a copy of the status, with its message cut to AGENT_TEXT_MAX. Returns NULL if the task
+ * belongs to another node; a task that is not in this manager's store yet is accepted.
  */
-Pb__TaskStatus *sanitize_status(const struct store *s, uint64_t node,
+Pb__TaskStatus *sanitize_status(const struct store *s, uint64_t node_id,
 				const Pb__TaskStatus *reported);
 /** Returns SW_ETOOBIG if the description is too large, or has too many generic resources. */
 int sanitize_description(const Pb__NodeDescription *reported, struct sw_error *err) SW_MUST_CHECK;

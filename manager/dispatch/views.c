@@ -25,7 +25,7 @@ bool net_use_is_dirty(const struct net_use *use)
 	       omap_count(&use->peers) > 0;
 }
 
-static void net_use_clean(struct net_use *use)
+static void net_use_mark_clean(struct net_use *use)
 {
 	omap_fini(&use->dirty);
 	omap_fini(&use->services);
@@ -35,24 +35,24 @@ static void net_use_clean(struct net_use *use)
 
 void net_use_free(struct net_use *use)
 {
-	net_use_clean(use);
+	net_use_mark_clean(use);
 	free(use);
 }
 
-enum part { ENDPOINT, SERVICE, PEER };
+enum item_kind { ENDPOINT, SERVICE, PEER }; /* in the order of `sets` in mark_dirty */
 
 /** Marks one item of a network as changed in every session that uses it. */
-static void mark_dirty(struct assign *a, uint64_t network, enum part part, uint64_t id)
+static void mark_dirty(struct assign *a, uint64_t network_id, enum item_kind kind, uint64_t id)
 {
-	struct omap_iter it = omap_seek(&a->users, omap_pair(network, 0));
+	struct omap_iter it = omap_seek(&a->users, omap_pair(network_id, 0));
 
-	for (struct session *s; (s = omap_next_in(&it, network)) != NULL;) {
-		struct net_use *use = omap_get(&s->networks, omap_id(network));
+	for (struct session *s; (s = omap_next_in(&it, network_id)) != NULL;) {
+		struct net_use *use = omap_get(&s->networks, omap_id(network_id));
 		struct omap *const sets[] = {&use->dirty, &use->services, &use->peers};
 
 		if (use->full)
 			continue;
-		omap_set(sets[part], omap_id(id), s);
+		omap_set(sets[kind], omap_id(id), s);
 		session_wake(s);
 	}
 }
@@ -64,7 +64,7 @@ void views_network_changed(struct assign *a, uint64_t id)
 	for (struct session *s; (s = omap_next_in(&it, id)) != NULL;) {
 		struct net_use *use = omap_get(&s->networks, omap_id(id));
 
-		net_use_clean(use);
+		net_use_mark_clean(use);
 		use->full = true;
 		session_wake(s);
 	}
@@ -72,7 +72,7 @@ void views_network_changed(struct assign *a, uint64_t id)
 
 /* ---- members ---- */
 
-static bool publishes_ports(Pb__PortConfig *const *ports, size_t n)
+static bool has_ingress_port(Pb__PortConfig *const *ports, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
 		if (ports[i]->mode == PB__PUBLISH_MODE__PUBLISH_INGRESS)
@@ -80,57 +80,58 @@ static bool publishes_ports(Pb__PortConfig *const *ports, size_t n)
 	return false;
 }
 
-static bool is_published(const struct assign *a, const Pb__Task *t)
+static bool publishes_ingress_port(const struct assign *a, const Pb__Task *t)
 {
 	const Pb__Revision *r = store_revision(a->store, t->revision_id);
 
-	return r != NULL && publishes_ports(r->ports, r->n_ports);
+	return r != NULL && has_ingress_port(r->ports, r->n_ports);
 }
 
 /** Calls `visit` for every network that the task is a member of. */
 static void for_each_network(struct assign *a, const Pb__Task *t,
-			     void (*visit)(struct assign *a, uint64_t network, const Pb__Task *t))
+			     void (*visit)(struct assign *a, uint64_t network_id,
+					   const Pb__Task *t))
 {
 	for (size_t i = 0; i < t->n_networks; i++)
 		visit(a, t->networks[i]->network_id, t);
-	if (omap_has(&a->members, omap_pair(INGRESS, t->id)) || is_published(a, t))
+	if (omap_has(&a->members, omap_pair(INGRESS, t->id)) || publishes_ingress_port(a, t))
 		visit(a, INGRESS, t);
 }
 
-static void index_member(struct assign *a, uint64_t network, const Pb__Task *t)
+static void index_member(struct assign *a, uint64_t network_id, const Pb__Task *t)
 {
-	struct omap_key key = omap_pair(network, t->node_id);
+	struct omap_key key = omap_pair(network_id, t->node_id);
 	uintptr_t n = (uintptr_t)omap_get(&a->member_counts, key);
 
-	if (omap_set(&a->members, omap_pair(network, t->id), a) != NULL)
+	if (omap_set(&a->members, omap_pair(network_id, t->id), a) != NULL)
 		return;
 	omap_set(&a->member_counts, key, (void *)(n + 1));
-	if (n == 0 && network != INGRESS)
-		mark_dirty(a, network, PEER, t->node_id);
+	if (n == 0 && network_id != INGRESS)
+		mark_dirty(a, network_id, PEER, t->node_id);
 }
 
-static void unindex_member(struct assign *a, uint64_t network, const Pb__Task *t)
+static void unindex_member(struct assign *a, uint64_t network_id, const Pb__Task *t)
 {
-	struct omap_key key = omap_pair(network, t->node_id);
+	struct omap_key key = omap_pair(network_id, t->node_id);
 	uintptr_t n = (uintptr_t)omap_get(&a->member_counts, key);
 
-	if (omap_remove(&a->members, omap_pair(network, t->id)) == NULL)
+	if (omap_remove(&a->members, omap_pair(network_id, t->id)) == NULL)
 		return;
 	if (n > 1) {
 		omap_set(&a->member_counts, key, (void *)(n - 1));
 		return;
 	}
 	omap_remove(&a->member_counts, key);
-	if (network != INGRESS)
-		mark_dirty(a, network, PEER, t->node_id);
+	if (network_id != INGRESS)
+		mark_dirty(a, network_id, PEER, t->node_id);
 }
 
-static void mark_endpoint(struct assign *a, uint64_t network, const Pb__Task *t)
+static void mark_endpoint(struct assign *a, uint64_t network_id, const Pb__Task *t)
 {
-	mark_dirty(a, network, ENDPOINT, t->id);
+	mark_dirty(a, network_id, ENDPOINT, t->id);
 }
 
-/* Other nodes need a task's address and whether its names resolve to it. */
+/* Whether the two versions of a task produce the same endpoint in the networks' views. */
 static bool same_task_view(const Pb__Task *a, const Pb__Task *b)
 {
 	return a != NULL && b != NULL && task_uses_networks(a) == task_uses_networks(b) &&
@@ -145,8 +146,8 @@ void views_task_changed(struct assign *a, const Pb__Task *old, const Pb__Task *n
 	if (same_task_view(old, next))
 		return;
 	/*
-	 * A placed task never changes its node. Only a task that was a member has endpoints to
-	 * withdraw.
+	 * A placed task never changes its node, so a member need only be indexed when it starts to
+	 * use its networks, and unindexed when it stops.
 	 */
 	for_each_network(a, next != NULL ? next : old, mark_endpoint);
 	if (next != NULL && task_uses_networks(next))
@@ -182,13 +183,13 @@ static bool same_service_view(const Pb__Service *a, const Pb__Service *b)
 	return same_network_uses(a, b);
 }
 
-static void index_service(struct assign *a, uint64_t network, uint64_t service, bool present)
+static void index_service(struct assign *a, uint64_t network_id, uint64_t service_id, bool present)
 {
 	if (present)
-		omap_set(&a->services, omap_pair(network, service), a);
+		omap_set(&a->services, omap_pair(network_id, service_id), a);
 	else
-		omap_remove(&a->services, omap_pair(network, service));
-	mark_dirty(a, network, SERVICE, service);
+		omap_remove(&a->services, omap_pair(network_id, service_id));
+	mark_dirty(a, network_id, SERVICE, service_id);
 }
 
 /** Makes every node use the ingress network from now on. */
@@ -208,14 +209,14 @@ void views_service_changed(struct assign *a, const Pb__Service *old, const Pb__S
 	if (same_service_view(old, next))
 		return;
 	for (size_t i = 0; old != NULL && i < old->n_vips; i++)
-		index_service(a, old->vips[i]->network_id, old->id, false);
-	if (old != NULL && publishes_ports(old->ports, old->n_ports))
-		index_service(a, INGRESS, old->id, false);
+		index_service(a, old->vips[i]->network_id, old->id, /* present */ false);
+	if (old != NULL && has_ingress_port(old->ports, old->n_ports))
+		index_service(a, INGRESS, old->id, /* present */ false);
 	for (size_t i = 0; next != NULL && i < next->n_vips; i++)
-		index_service(a, next->vips[i]->network_id, next->id, true);
-	if (next != NULL && publishes_ports(next->ports, next->n_ports)) {
+		index_service(a, next->vips[i]->network_id, next->id, /* present */ true);
+	if (next != NULL && has_ingress_port(next->ports, next->n_ports)) {
 		enable_ingress(a);
-		index_service(a, INGRESS, next->id, true);
+		index_service(a, INGRESS, next->id, /* present */ true);
 	}
 }
 
@@ -241,19 +242,16 @@ static uint32_t mtu_of(const Pb__Node *n)
 	return n != NULL && n->description != NULL ? n->description->mtu : 0;
 }
 
-static void mark_peer(struct assign *a, uint64_t node)
+static void mark_peer(struct assign *a, uint64_t node_id)
 {
 	struct omap_iter counts = omap_begin(&a->member_counts);
 
-	mark_dirty(a, INGRESS, PEER, node);
+	mark_dirty(a, INGRESS, PEER, node_id);
 	while (omap_next(&counts) != NULL)
-		if (counts.key.b == node)
-			mark_dirty(a, counts.key.a, PEER, node);
+		if (counts.key.b == node_id)
+			mark_dirty(a, counts.key.a, PEER, node_id);
 }
 
-/*
- * A reinstalled host has two rows with the same address. Only the one that is up is sent to agents.
- */
 static const Pb__Node *next_with_address(const struct store *s, const char *address,
 					 struct store_iter *it)
 {
@@ -265,6 +263,10 @@ static const Pb__Node *next_with_address(const struct store *s, const char *addr
 	return NULL;
 }
 
+/*
+ * A reinstalled host has two rows with the same address. Agents are sent only the one that is up
+ * or, if both are down, the newer one.
+ */
 static bool is_replaced(const struct store *s, const Pb__Node *n)
 {
 	struct store_iter it = {0};
@@ -290,10 +292,11 @@ void views_node_changed(struct assign *a, const Pb__Node *old, const Pb__Node *n
 {
 	const Pb__Node *n = next != NULL ? next : old;
 	struct store_iter it = {0};
-	bool moved = !sw_streq(address_of(old), address_of(next));
-	bool same = old != NULL && next != NULL && !moved && mtu_of(old) == mtu_of(next);
+	bool address_changed = !sw_streq(address_of(old), address_of(next));
+	bool same_underlay =
+		old != NULL && next != NULL && !address_changed && mtu_of(old) == mtu_of(next);
 
-	if (same && old->number == next->number && is_down(old) == is_down(next) &&
+	if (same_underlay && old->number == next->number && is_down(old) == is_down(next) &&
 	    sw_streq(wireguard_key_of(old), wireguard_key_of(next)))
 		return;
 	mark_peer(a, n->id);
@@ -301,7 +304,8 @@ void views_node_changed(struct assign *a, const Pb__Node *old, const Pb__Node *n
 		mark_nodes_sharing_address(a, old);
 	if (next != NULL)
 		mark_nodes_sharing_address(a, next);
-	for (const Pb__Task *t; moved && (t = store_next_of_node(a->store, n->id, &it)) != NULL;)
+	for (const Pb__Task *t;
+	     address_changed && (t = store_next_of_node(a->store, n->id, &it)) != NULL;)
 		if (task_uses_networks(t))
 			for_each_network(a, t, mark_endpoint);
 }
@@ -342,24 +346,24 @@ static uint32_t parse_ipv4(const char *s)
 	return inet_pton(AF_INET, s, &in) == 1 ? ntohl(in.s_addr) : 0;
 }
 
-static const Pb__NetworkUse *find_network_use(const Pb__TaskSpec *t, uint64_t network)
+static const Pb__NetworkUse *find_network_use(const Pb__TaskSpec *t, uint64_t network_id)
 {
 	for (size_t i = 0; t != NULL && i < t->n_networks; i++)
-		if (t->networks[i]->network_id == network)
+		if (t->networks[i]->network_id == network_id)
 			return t->networks[i];
 	return NULL;
 }
 
 /*
- * A custom host name must resolve, because programs may advertise it to their peers. Default host
- * names resolve anyway (overlay/view.c).
+ * A custom host name is sent so that it resolves in DNS, because programs may advertise it to their
+ * peers. Agents derive default host names themselves (overlay/view.c).
  */
 static void add_hostname(Pb__Endpoint *e, const struct store *st, const Pb__Service *svc,
 			 const Pb__Revision *r, const Pb__Task *t)
 {
-	const char *text = r != NULL && r->task != NULL && r->task->container != NULL
-				   ? r->task->container->hostname
-				   : "";
+	const char *hostname = r != NULL && r->task != NULL && r->task->container != NULL
+				       ? r->task->container->hostname
+				       : "";
 	const Pb__Node *n = store_node(st, t->node_id);
 	const Pb__NodeDescription *d = n != NULL ? n->description : NULL;
 	const struct expand_values values = {.service_id = t->service_id,
@@ -371,16 +375,16 @@ static void add_hostname(Pb__Endpoint *e, const struct store *st, const Pb__Serv
 					     .arch = "",
 					     .slot = t->slot};
 	struct sw_error ignored;
-	char *name = NULL;
+	char *expanded = NULL;
 	json_t *data;
 
-	if (*text == 0 || svc == NULL)
+	if (*hostname == 0 || svc == NULL)
 		return;
-	data = strstr(text, "{{") != NULL ? expand_data(&values) : NULL;
-	if (data == NULL || expand_text(text, data, &name, &ignored) == 0)
-		msg_set_str(&e->hostname, name != NULL ? name : text);
+	data = strstr(hostname, "{{") != NULL ? expand_data(&values) : NULL;
+	if (data == NULL || expand_text(hostname, data, &expanded, &ignored) == 0)
+		msg_set_str(&e->hostname, expanded != NULL ? expanded : hostname);
 	json_decref(data);
-	free(name);
+	free(expanded);
 }
 
 static void add_endpoint(const struct store *st, Pb__NetworkView *view, const Pb__Task *t)
@@ -409,30 +413,30 @@ static void add_endpoint(const struct store *st, Pb__NetworkView *view, const Pb
 }
 
 /* This function and the next two add an item's current state to the view, or list it as removed. */
-static void view_add_member(const struct assign *a, Pb__NetworkView *view, uint64_t task)
+static void view_add_member(const struct assign *a, Pb__NetworkView *view, uint64_t task_id)
 {
-	const Pb__Task *t = store_task(a->store, task);
+	const Pb__Task *t = store_task(a->store, task_id);
 
-	if (t != NULL && omap_has(&a->members, omap_pair(view->network_id, task)))
+	if (t != NULL && omap_has(&a->members, omap_pair(view->network_id, task_id)))
 		add_endpoint(a->store, view, t);
 	else
-		add_id(&view->removed, &view->n_removed, task);
+		add_id(&view->removed, &view->n_removed, task_id);
 }
 
-static void view_add_service(const struct assign *a, Pb__NetworkView *view, uint64_t service)
+static void view_add_service(const struct assign *a, Pb__NetworkView *view, uint64_t service_id)
 {
-	const Pb__Service *s = store_service(a->store, service);
+	const Pb__Service *s = store_service(a->store, service_id);
 	const Pb__NetworkUse *use;
 	Pb__ServiceView *service_view;
 
-	if (s == NULL || !omap_has(&a->services, omap_pair(view->network_id, service))) {
-		add_id(&view->removed_services, &view->n_removed_services, service);
+	if (s == NULL || !omap_has(&a->services, omap_pair(view->network_id, service_id))) {
+		add_id(&view->removed_services, &view->n_removed_services, service_id);
 		return;
 	}
 	use = find_network_use(s->spec->task, view->network_id);
 	service_view = sw_new(Pb__ServiceView);
 	pb__service_view__init(service_view);
-	service_view->service_id = service;
+	service_view->service_id = service_id;
 	msg_set_str(&service_view->name, s->spec->name);
 	for (size_t i = 0; i < s->n_vips; i++)
 		if (s->vips[i]->network_id == view->network_id)
@@ -445,20 +449,20 @@ static void view_add_service(const struct assign *a, Pb__NetworkView *view, uint
 	msg_add(&view->services, &view->n_services, service_view);
 }
 
-static void view_add_peer(const struct assign *a, Pb__NetworkView *view, uint64_t node)
+static void view_add_peer(const struct assign *a, Pb__NetworkView *view, uint64_t node_id)
 {
-	const Pb__Node *n = store_node(a->store, node);
+	const Pb__Node *n = store_node(a->store, node_id);
 	bool on_network = view->network_id == INGRESS ||
-			  omap_has(&a->member_counts, omap_pair(view->network_id, node));
+			  omap_has(&a->member_counts, omap_pair(view->network_id, node_id));
 	Pb__NodePeer *p;
 
 	if (n == NULL || n->description == NULL || !on_network || is_replaced(a->store, n)) {
-		add_id(&view->removed_peers, &view->n_removed_peers, node);
+		add_id(&view->removed_peers, &view->n_removed_peers, node_id);
 		return;
 	}
 	p = sw_new(Pb__NodePeer);
 	pb__node_peer__init(p);
-	p->node_id = node;
+	p->node_id = node_id;
 	p->number = n->number;
 	p->down = is_down(n);
 	p->address = parse_ipv4(n->description->address);
@@ -536,7 +540,7 @@ Pb__NetworkView *build_network_view(struct session *s, uint64_t id, struct net_u
 		add_full_view(a, view);
 	else
 		add_changes(a, view, use);
-	net_use_clean(use);
+	net_use_mark_clean(use);
 	use->sent = view->version;
 	return view;
 }

@@ -5,7 +5,7 @@
 
 struct addresses {
 	const struct store *store;
-	bool changed;          /* `conflicts` must be recomputed */
+	bool stale;            /* `conflicts` must be recomputed */
 	struct omap conflicts; /* (node, 0) -> the node that owns its address; usually empty */
 };
 
@@ -14,7 +14,7 @@ struct addresses *addresses_new(const struct store *s)
 	struct addresses *a = sw_new(struct addresses);
 
 	a->store = s;
-	a->changed = true;
+	a->stale = true;
 	return a;
 }
 
@@ -26,7 +26,7 @@ void addresses_free(struct addresses *a)
 
 void addresses_changed(struct addresses *a)
 {
-	a->changed = true;
+	a->stale = true;
 }
 
 static const char *address_of(const Pb__Node *n)
@@ -39,10 +39,10 @@ static bool has_older_claim(const Pb__Node *a, const Pb__Node *b)
 	return a->address_ms != b->address_ms ? a->address_ms < b->address_ms : a->id < b->id;
 }
 
-/* Checks all nodes in one pass. Runs only after one of them has changed. */
+/* Recomputes `conflicts` for all nodes. */
 static void find_conflicts(struct addresses *a)
 {
-	struct omap live = {0}; /* (hash of address, node) -> row */
+	struct omap ready_nodes = {0}; /* (hash of address, node) -> row */
 	struct store_iter it = {0};
 	const struct store_head *head;
 
@@ -52,13 +52,14 @@ static void find_conflicts(struct addresses *a)
 		const Pb__Node *n = (const Pb__Node *)head;
 
 		if (n->state == PB__NODE_STATE__NODE_READY && *address_of(n) != 0)
-			omap_set(&live, omap_pair(sw_hash_str(address_of(n)), n->id), (void *)n);
+			omap_set(&ready_nodes, omap_pair(sw_hash_str(address_of(n)), n->id),
+				 (void *)n);
 	}
 	it = (struct store_iter){0};
 	while ((head = store_next(a->store, PB__KIND__KIND_NODE, &it)) != NULL) {
 		const Pb__Node *n = (const Pb__Node *)head, *other;
 		uint64_t hash = sw_hash_str(address_of(n));
-		struct omap_iter same_hash = omap_seek(&live, omap_id(hash));
+		struct omap_iter same_hash = omap_seek(&ready_nodes, omap_id(hash));
 
 		while ((other = omap_next_in(&same_hash, hash)) != NULL)
 			if (other != n && sw_streq(address_of(other), address_of(n)) &&
@@ -66,13 +67,13 @@ static void find_conflicts(struct addresses *a)
 				omap_set(&a->conflicts, omap_id(n->id),
 					 (void *)(uintptr_t)other->id);
 	}
-	omap_fini(&live);
+	omap_fini(&ready_nodes);
 }
 
-uint64_t addresses_holder(struct addresses *a, uint64_t node)
+uint64_t addresses_holder(struct addresses *a, uint64_t node_id)
 {
-	if (a->changed)
+	if (a->stale)
 		find_conflicts(a);
-	a->changed = false;
-	return (uint64_t)(uintptr_t)omap_get(&a->conflicts, omap_id(node));
+	a->stale = false;
+	return (uint64_t)(uintptr_t)omap_get(&a->conflicts, omap_id(node_id));
 }

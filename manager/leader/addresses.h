@@ -13,5 +13,5 @@ struct addresses *addresses_new(const struct store *s);
 void addresses_free(struct addresses *a);
 /** Call this when a node's row has changed. */
 void addresses_changed(struct addresses *a);
-/** Returns the other node that owns this node's address, or 0 if there is no conflict. */
-uint64_t addresses_holder(struct addresses *a, uint64_t node);
+/** Returns the ID of the other node that owns this node's address, or 0 if there is no conflict. */
+uint64_t addresses_holder(struct addresses *a, uint64_t node_id);

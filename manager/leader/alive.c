@@ -5,11 +5,12 @@
 #include "proto/cluster.h"
 
 struct contact {
-	uint64_t
-		last_heard_ms; /* when the node was last heard from, in listening time (see below) */
+	/* when the node was last heard from, in listening time (alive.h) */
+	uint64_t last_heard_ms;
 	/* when its host last refused a connection, in listening time; a heartbeat resets it to 0 */
-	uint64_t refused_ms;
-	bool heard; /* this leader has heard from it; if not, last_heard_ms is when its leadership began */
+	uint64_t refused_at_ms;
+	/* this leader has heard from it; if not, last_heard_ms is when the leader took over */
+	bool heard;
 };
 
 struct alive {
@@ -19,7 +20,7 @@ struct alive {
 	uint64_t heartbeat_ms; /* the heartbeat interval at that time */
 	/* nodes that were never heard from count as alive until this listening time */
 	uint64_t reconnect_deadline_ms;
-	uint64_t listened_ms; /* listening time, a clock that stops while this process is paused */
+	uint64_t listening_ms;    /* the listening time as of `mono_ms` */
 	uint64_t last_arrival_ms; /* listening time at which the latest node first made contact */
 };
 
@@ -43,50 +44,50 @@ void alive_free(struct alive *a)
 
 static uint64_t listening_time_at(const struct alive *a, uint64_t mono_ms)
 {
-	uint64_t gap = mono_ms > a->mono_ms ? mono_ms - a->mono_ms : 0;
+	uint64_t gap_ms = mono_ms > a->mono_ms ? mono_ms - a->mono_ms : 0;
 
-	return a->listened_ms + (gap < ALIVE_GAP_MS ? gap : ALIVE_GAP_MS);
+	return a->listening_ms + (gap_ms < ALIVE_GAP_MS ? gap_ms : ALIVE_GAP_MS);
 }
 
 /*
  * Restarts every node's grace period when the heartbeat interval is shortened, so that nodes still
  * using the old interval don't count as late.
  */
-static void extend_grace(struct alive *a)
+static void restart_grace_periods(struct alive *a)
 {
 	struct omap_iter it = omap_begin(&a->contacts);
 
 	for (struct contact *c; (c = omap_next(&it)) != NULL;)
-		c->last_heard_ms = a->listened_ms;
+		c->last_heard_ms = a->listening_ms;
 }
 
 void alive_set_time(struct alive *a, uint64_t mono_ms)
 {
-	uint64_t interval = cluster_heartbeat_ms(store_cluster(a->store));
+	uint64_t interval_ms = cluster_heartbeat_ms(store_cluster(a->store));
 
-	a->listened_ms = listening_time_at(a, mono_ms);
+	a->listening_ms = listening_time_at(a, mono_ms);
 	a->mono_ms = mono_ms;
-	if (interval < a->heartbeat_ms)
-		extend_grace(a);
-	a->heartbeat_ms = interval;
+	if (interval_ms < a->heartbeat_ms)
+		restart_grace_periods(a);
+	a->heartbeat_ms = interval_ms;
 }
 
-static struct contact *reset_contact(struct alive *a, uint64_t node)
+static struct contact *reset_contact(struct alive *a, uint64_t node_id)
 {
-	struct contact *c = omap_get(&a->contacts, omap_id(node));
+	struct contact *c = omap_get(&a->contacts, omap_id(node_id));
 
 	if (c == NULL) {
 		c = sw_new(struct contact);
-		omap_set(&a->contacts, omap_id(node), c);
+		omap_set(&a->contacts, omap_id(node_id), c);
 	}
-	c->last_heard_ms = a->listened_ms;
-	c->refused_ms = 0;
+	c->last_heard_ms = a->listening_ms;
+	c->refused_at_ms = 0;
 	return c;
 }
 
-static bool is_ready(const struct alive *a, uint64_t node)
+static bool is_ready(const struct alive *a, uint64_t node_id)
 {
-	const Pb__Node *n = store_node(a->store, node);
+	const Pb__Node *n = store_node(a->store, node_id);
 
 	return n != NULL && n->state == PB__NODE_STATE__NODE_READY;
 }
@@ -106,7 +107,7 @@ void alive_begin(struct alive *a, uint64_t mono_ms)
 
 void alive_allow_reconnect_time(struct alive *a)
 {
-	a->reconnect_deadline_ms = a->listened_ms + ALIVE_RETURN_MS;
+	a->reconnect_deadline_ms = a->listening_ms + ALIVE_RETURN_MS;
 }
 
 void alive_end(struct alive *a)
@@ -118,33 +119,33 @@ void alive_end(struct alive *a)
 	omap_fini(&a->contacts);
 }
 
-void alive_record_heartbeat(struct alive *a, uint64_t node)
+void alive_record_heartbeat(struct alive *a, uint64_t node_id)
 {
-	struct contact *c = reset_contact(a, node);
+	struct contact *c = reset_contact(a, node_id);
 
 	if (!c->heard)
-		a->last_arrival_ms = a->listened_ms;
+		a->last_arrival_ms = a->listening_ms;
 	c->heard = true;
 }
 
-void alive_record_refusal(struct alive *a, uint64_t node)
+void alive_record_refusal(struct alive *a, uint64_t node_id)
 {
-	struct contact *c = omap_get(&a->contacts, omap_id(node));
+	struct contact *c = omap_get(&a->contacts, omap_id(node_id));
 
 	if (c != NULL)
-		c->refused_ms = a->listened_ms;
+		c->refused_at_ms = a->listening_ms;
 }
 
-bool alive_is_host_refusing(const struct alive *a, uint64_t node)
+bool alive_is_host_refusing(const struct alive *a, uint64_t node_id)
 {
-	const struct contact *c = omap_get(&a->contacts, omap_id(node));
+	const struct contact *c = omap_get(&a->contacts, omap_id(node_id));
 
-	return c != NULL && c->refused_ms != 0;
+	return c != NULL && c->refused_at_ms != 0;
 }
 
-void alive_forget_node(struct alive *a, uint64_t node)
+void alive_forget_node(struct alive *a, uint64_t node_id)
 {
-	free(omap_remove(&a->contacts, omap_id(node)));
+	free(omap_remove(&a->contacts, omap_id(node_id)));
 }
 
 /* ---- deadlines ---- */
@@ -154,12 +155,18 @@ static uint64_t grace_ms(const struct alive *a)
 	return ALIVE_GRACE * a->heartbeat_ms;
 }
 
-/* Returns the time until which a host that refuses connections is assumed to be up. */
+/*
+ * Returns the listening time until which a host that refuses connections is assumed to be up, or 0
+ * if it has not refused any.
+ */
 static uint64_t refusal_deadline(const struct alive *a, const struct contact *c)
 {
-	uint64_t limit = c->last_heard_ms + ALIVE_RESTART_MS, next = c->refused_ms + grace_ms(a);
+	uint64_t restart_deadline = c->last_heard_ms + ALIVE_RESTART_MS;
+	uint64_t grace_end = c->refused_at_ms + grace_ms(a);
 
-	return c->refused_ms == 0 ? 0 : next < limit ? next : limit;
+	return c->refused_at_ms == 0          ? 0
+	       : grace_end < restart_deadline ? grace_end
+					      : restart_deadline;
 }
 
 /*
@@ -182,11 +189,11 @@ static uint64_t heartbeat_deadline(const struct alive *a, const struct contact *
 		       : c->last_heard_ms + ALIVE_GATHER_MS;
 }
 
-bool alive_is_node_alive(const struct alive *a, uint64_t node)
+bool alive_is_node_alive(const struct alive *a, uint64_t node_id)
 {
-	const struct contact *c = omap_get(&a->contacts, omap_id(node));
+	const struct contact *c = omap_get(&a->contacts, omap_id(node_id));
 
-	return c != NULL && a->listened_ms < heartbeat_deadline(a, c);
+	return c != NULL && a->listening_ms < heartbeat_deadline(a, c);
 }
 
 size_t alive_late_nodes(const struct alive *a, uint64_t *ret, size_t max)
@@ -195,7 +202,7 @@ size_t alive_late_nodes(const struct alive *a, uint64_t *ret, size_t max)
 	size_t n = 0;
 
 	for (const struct contact *c; n < max && (c = omap_next(&it)) != NULL;)
-		if (a->listened_ms >= c->last_heard_ms + grace_ms(a) / 2 && is_ready(a, it.key.a))
+		if (a->listening_ms >= c->last_heard_ms + grace_ms(a) / 2 && is_ready(a, it.key.a))
 			ret[n++] = it.key.a;
 	return n;
 }
@@ -203,16 +210,16 @@ size_t alive_late_nodes(const struct alive *a, uint64_t *ret, size_t max)
 uint64_t alive_due_in(const struct alive *a, uint64_t mono_ms)
 {
 	struct omap_iter it = omap_begin(&a->contacts);
-	uint64_t now = listening_time_at(a, mono_ms), soonest = ALIVE_GAP_MS;
+	uint64_t now_ms = listening_time_at(a, mono_ms), soonest_ms = ALIVE_GAP_MS;
 
 	if (omap_count(&a->contacts) == 0)
 		return UINT64_MAX;
 	for (const struct contact *c; (c = omap_next(&it)) != NULL;) {
-		uint64_t deadline = heartbeat_deadline(a, c),
-			 left = deadline > now ? deadline - now : 0;
+		uint64_t deadline = heartbeat_deadline(a, c);
+		uint64_t remaining_ms = deadline > now_ms ? deadline - now_ms : 0;
 
-		if (is_ready(a, it.key.a) && left < soonest)
-			soonest = left;
+		if (is_ready(a, it.key.a) && remaining_ms < soonest_ms)
+			soonest_ms = remaining_ms;
 	}
-	return soonest;
+	return soonest_ms;
 }

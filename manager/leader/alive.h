@@ -1,9 +1,9 @@
 /**
  * Tracks which nodes are alive, meaning those heard from within the grace period.
  *
- * Only listening time counts, which excludes the time during which the leader's process or host was
- * paused and could not receive heartbeats. Nodes reach a new leader only as fast as the managers
- * can accept them, so as long as nodes keep arriving, the missing ones get more time.
+ * The grace period is measured in "listening time", a clock that stops while the leader's process
+ * or host is paused and can't receive heartbeats. Nodes reach a new leader only as fast as the
+ * managers can accept them, so the missing nodes get more time as long as others keep arriving.
  *
  * A host that refuses connections to its agent's port is up, and its containers keep running: the
  * agent is being upgraded, or was killed. The agent gets ALIVE_RESTART_MS to restart, as long as
@@ -17,13 +17,11 @@ struct alive;
 
 enum {
 	ALIVE_GRACE = 4,    /* heartbeats that a node may miss */
-	ALIVE_GAP_MS = 500, /* a gap between alive_set_time calls counts as at most this long */
+	ALIVE_GAP_MS = 500, /* longer gaps between alive_set_time calls count as a pause */
 	/* how long a new leader waits for nodes while others are still arriving */
 	ALIVE_GATHER_MS = 60000,
 	ALIVE_RESTART_MS = 60000, /* enough for a package upgrade or a slow start */
-	/*
-	 * how long agents may need to reconnect, as they back off and may try dead managers first
-	 */
+	/* how long agents may need to reconnect: they back off, and may try dead managers first */
 	ALIVE_RETURN_MS = 30000,
 };
 
@@ -44,19 +42,20 @@ void alive_allow_reconnect_time(struct alive *a);
 void alive_end(struct alive *a);
 /** Sets the current time; call at least every ALIVE_GAP_MS. */
 void alive_set_time(struct alive *a, uint64_t mono_ms);
-void alive_record_heartbeat(struct alive *a, uint64_t node);
+void alive_record_heartbeat(struct alive *a, uint64_t node_id);
 /**
- * Fills `ret` with the ready nodes that have been silent for half the grace period, and returns
- * their number.
+ * Fills `ret` with the IDs of the ready nodes that have been silent for half the grace period, and
+ * returns their number.
  */
 size_t alive_late_nodes(const struct alive *a, uint64_t *ret, size_t max);
 /** Records that the node's host refused a connection to its agent. */
-void alive_record_refusal(struct alive *a, uint64_t node);
-bool alive_is_host_refusing(const struct alive *a, uint64_t node);
-void alive_forget_node(struct alive *a, uint64_t node);
+void alive_record_refusal(struct alive *a, uint64_t node_id);
+/** Whether a refusal has been recorded since the node's last heartbeat. */
+bool alive_is_host_refusing(const struct alive *a, uint64_t node_id);
+void alive_forget_node(struct alive *a, uint64_t node_id);
 
 /** Whether the node was alive at the last alive_set_time. */
-bool alive_is_node_alive(const struct alive *a, uint64_t node);
+bool alive_is_node_alive(const struct alive *a, uint64_t node_id);
 /**
  * The time in milliseconds from `mono_ms` until alive_set_time is due or a ready node's grace
  * period ends; UINT64_MAX if there are no nodes.

@@ -8,12 +8,12 @@ enum wait_kind { WAIT_NONE, WAIT_REACHABLE, WAIT_RELEASE };
 
 struct waiter {
 	enum wait_kind kind;
-	uint64_t index;    /* the entry from which views show the task as running or draining */
+	uint64_t index;    /* the log entry from which views show the task as running or draining */
 	uint64_t since_ms; /* monotonic start of the wait; 0 until the first check */
 };
 
 struct node_progress {
-	uint64_t index;
+	uint64_t index; /* the node has applied its views up to this log entry */
 };
 
 struct drain {
@@ -52,13 +52,13 @@ void drain_free(struct drain *d)
 
 /* ---- current state ---- */
 
-/* Must match manager/dispatch/assign.c, which sends networks to agents. */
+/* Must match task_uses_networks in manager/dispatch/assign.c, which sends networks to agents. */
 static bool uses_networks(const Pb__Task *t)
 {
 	return t->node_id != 0 && t->state >= PB__TASK_STATE__TASK_ASSIGNED && !task_is_dead(t);
 }
 
-static void index_task(struct drain *d, const Pb__Task *t, bool add)
+static void update_task_counts(struct drain *d, const Pb__Task *t, bool add)
 {
 	for (size_t i = 0; i < t->n_networks; i++) {
 		struct omap_key key = {t->networks[i]->network_id, t->node_id};
@@ -72,7 +72,7 @@ static void index_task(struct drain *d, const Pb__Task *t, bool add)
 	}
 }
 
-static enum wait_kind awaited_event(const Pb__Task *t)
+static enum wait_kind wait_kind_of(const Pb__Task *t)
 {
 	if (t == NULL || task_is_dead(t))
 		return WAIT_NONE;
@@ -88,12 +88,12 @@ static void drain_task_changed(struct drain *d, const Pb__Task *old, const Pb__T
 {
 	struct omap_key key = omap_id(new != NULL ? new->id : old->id);
 	struct waiter *w = omap_get(&d->waiting, key);
-	enum wait_kind kind = awaited_event(new);
+	enum wait_kind kind = wait_kind_of(new);
 
 	if (old != NULL && uses_networks(old))
-		index_task(d, old, false);
+		update_task_counts(d, old, /* add */ false);
 	if (new != NULL && uses_networks(new))
-		index_task(d, new, true);
+		update_task_counts(d, new, /* add */ true);
 	if (kind == (w != NULL ? w->kind : WAIT_NONE))
 		return;
 	free(omap_remove(&d->waiting, key));
@@ -134,13 +134,13 @@ void drain_begin(struct drain *d)
 	free_with_values(&d->progress);
 }
 
-bool drain_record_applied(struct drain *d, uint64_t node, uint64_t index)
+bool drain_record_applied(struct drain *d, uint64_t node_id, uint64_t index)
 {
-	struct node_progress *p = omap_get(&d->progress, omap_id(node));
+	struct node_progress *p = omap_get(&d->progress, omap_id(node_id));
 
 	if (p == NULL) {
 		p = sw_new(struct node_progress);
-		omap_set(&d->progress, omap_id(node), p);
+		omap_set(&d->progress, omap_id(node_id), p);
 	}
 	/* The index may also decrease, because a restarted agent starts with nothing applied. */
 	if (p->index == index)
@@ -151,18 +151,19 @@ bool drain_record_applied(struct drain *d, uint64_t node, uint64_t index)
 
 /* ---- deciding ---- */
 
-static bool has_applied(const struct drain *d, const struct store_tx *tx, uint64_t node,
+/* A node that is removed or not ready counts as having applied everything. */
+static bool has_applied(const struct drain *d, const struct store_tx *tx, uint64_t node_id,
 			uint64_t index)
 {
-	const Pb__Node *n = store_tx_get(tx, PB__KIND__KIND_NODE, node);
-	const struct node_progress *p = omap_get(&d->progress, omap_id(node));
+	const Pb__Node *n = store_tx_get(tx, PB__KIND__KIND_NODE, node_id);
+	const struct node_progress *p = omap_get(&d->progress, omap_id(node_id));
 
 	return n == NULL || n->state != PB__NODE_STATE__NODE_READY ||
 	       (p != NULL && p->index >= index);
 }
 
-/** The index up to which every ready node has applied the network's endpoints. */
-static uint64_t applied_by_all(const struct drain *d, const struct store_tx *tx)
+/** The index up to which every ready node has applied its views. */
+static uint64_t lowest_applied_index(const struct drain *d, const struct store_tx *tx)
 {
 	struct store_iter it = {0};
 	uint64_t lowest = UINT64_MAX;
@@ -179,14 +180,15 @@ static uint64_t applied_by_all(const struct drain *d, const struct store_tx *tx)
 	return lowest;
 }
 
-static bool users_have_applied(const struct drain *d, const struct store_tx *tx, const Pb__Task *t,
+/* Whether every node that uses one of the task's networks has reached `index`. */
+static bool peers_have_applied(const struct drain *d, const struct store_tx *tx, const Pb__Task *t,
 			       uint64_t index)
 {
 	for (size_t i = 0; i < t->n_networks; i++) {
-		uint64_t network = t->networks[i]->network_id;
-		struct omap_iter it = omap_seek(&d->task_counts, omap_id(network));
+		uint64_t network_id = t->networks[i]->network_id;
+		struct omap_iter it = omap_seek(&d->task_counts, omap_id(network_id));
 
-		while (omap_next_in(&it, network) != NULL)
+		while (omap_next_in(&it, network_id) != NULL)
 			if (!has_applied(d, tx, it.key.b, index))
 				return false;
 	}
@@ -194,7 +196,7 @@ static bool users_have_applied(const struct drain *d, const struct store_tx *tx,
 }
 
 /* Whether the task has an ingress port, so that any node may send to it. */
-static bool is_published(const struct store_tx *tx, const Pb__Task *t)
+static bool publishes_ingress_port(const struct store_tx *tx, const Pb__Task *t)
 {
 	const Pb__Revision *r = store_tx_get(tx, PB__KIND__KIND_REVISION, t->revision_id);
 
@@ -212,24 +214,25 @@ static bool can_skip_wait(const struct store_tx *tx, const Pb__Task *t)
 {
 	const Pb__Node *n = store_tx_get(tx, PB__KIND__KIND_NODE, t->node_id);
 
-	if (t->n_networks == 0 && !is_published(tx, t))
+	if (t->n_networks == 0 && !publishes_ingress_port(tx, t))
 		return true;
-	return awaited_event(t) == WAIT_RELEASE &&
+	return wait_kind_of(t) == WAIT_RELEASE &&
 	       (t->state != PB__TASK_STATE__TASK_RUNNING || n == NULL ||
 		n->state == PB__NODE_STATE__NODE_DOWN);
 }
 
-/** `applied` is the result of applied_by_all. */
+/* `lowest_applied` is the result of lowest_applied_index. */
 static bool is_wait_over(const struct drain *d, const struct store_tx *tx, const Pb__Task *t,
-			 const struct waiter *w, uint64_t applied, uint64_t mono_ms)
+			 const struct waiter *w, uint64_t lowest_applied, uint64_t mono_ms)
 {
-	return w->index <= applied || can_skip_wait(tx, t) || mono_ms >= w->since_ms + DRAIN_MS ||
-	       (!is_published(tx, t) && users_have_applied(d, tx, t, w->index));
+	return w->index <= lowest_applied || can_skip_wait(tx, t) ||
+	       mono_ms >= w->since_ms + DRAIN_MS ||
+	       (!publishes_ingress_port(tx, t) && peers_have_applied(d, tx, t, w->index));
 }
 
 static void end_wait(struct store_tx *tx, const Pb__Task *t)
 {
-	enum wait_kind kind = awaited_event(t);
+	enum wait_kind kind = wait_kind_of(t);
 	Pb__Task *edited = store_tx_edit(tx, PB__KIND__KIND_TASK, t->id);
 
 	if (kind == WAIT_REACHABLE)
@@ -252,7 +255,7 @@ static void end_waits_in_tx(struct store_tx *tx)
 		 * The row is in the transaction already, so editing it again does not disturb the
 		 * iteration.
 		 */
-		if (awaited_event(t) != WAIT_NONE && can_skip_wait(tx, t))
+		if (wait_kind_of(t) != WAIT_NONE && can_skip_wait(tx, t))
 			end_wait(tx, t);
 	}
 }
@@ -260,7 +263,7 @@ static void end_waits_in_tx(struct store_tx *tx)
 void drain_run(struct drain *d, struct store_tx *tx, uint64_t mono_ms, size_t max_rows)
 {
 	struct omap_iter it = omap_begin(&d->waiting);
-	uint64_t applied = omap_count(&d->waiting) > 0 ? applied_by_all(d, tx) : 0;
+	uint64_t lowest_applied = omap_count(&d->waiting) > 0 ? lowest_applied_index(d, tx) : 0;
 
 	end_waits_in_tx(tx);
 	for (struct waiter *w; (w = omap_next(&it)) != NULL && store_tx_rows(tx) < max_rows;) {
@@ -268,7 +271,8 @@ void drain_run(struct drain *d, struct store_tx *tx, uint64_t mono_ms, size_t ma
 
 		if (w->since_ms == 0)
 			w->since_ms = mono_ms > 0 ? mono_ms : 1;
-		if (awaited_event(t) == w->kind && is_wait_over(d, tx, t, w, applied, mono_ms))
+		if (wait_kind_of(t) == w->kind &&
+		    is_wait_over(d, tx, t, w, lowest_applied, mono_ms))
 			end_wait(tx, t);
 	}
 }
@@ -276,13 +280,14 @@ void drain_run(struct drain *d, struct store_tx *tx, uint64_t mono_ms, size_t ma
 uint64_t drain_due_in(const struct drain *d, uint64_t mono_ms)
 {
 	struct omap_iter it = omap_begin(&d->waiting);
-	uint64_t soonest = UINT64_MAX;
+	uint64_t soonest_ms = UINT64_MAX;
 
 	for (const struct waiter *w; (w = omap_next(&it)) != NULL;) {
 		uint64_t deadline = w->since_ms + DRAIN_MS;
-		uint64_t left = w->since_ms == 0 || deadline <= mono_ms ? 0 : deadline - mono_ms;
+		uint64_t remaining_ms =
+			w->since_ms == 0 || deadline <= mono_ms ? 0 : deadline - mono_ms;
 
-		soonest = left < soonest ? left : soonest;
+		soonest_ms = remaining_ms < soonest_ms ? remaining_ms : soonest_ms;
 	}
-	return soonest;
+	return soonest_ms;
 }

@@ -8,8 +8,8 @@
  * one of the task's networks have reached that entry. If the task publishes an ingress port, every
  * ready node must reach it. A starting task is then marked as reachable. A stopping task is marked
  * as released, and only then is its agent told to stop it. Nodes that are down don't count, and
- * nothing waits longer than DRAIN_MS. This module does no I/O. Everything but the waiting time is
- * derived from the store, so a new leader continues the wait.
+ * nothing waits longer than DRAIN_MS. This module does no I/O. Everything but the time already
+ * waited is derived from the store, so a new leader continues each wait.
  */
 #pragma once
 
@@ -22,8 +22,9 @@ enum { DRAIN_MS = 10000 };
 struct drain *drain_new(const struct store *s);
 void drain_free(struct drain *d);
 
-/** Call this for every committed change, on every manager; drain_reset rebuilds from the store. */
+/** Call this for every committed change, on every manager. */
 void drain_on_change(struct drain *d, const struct store_change *c, uint64_t index);
+/** Rebuilds the waits from the store. */
 void drain_reset(struct drain *d);
 /**
  * Forgets what the nodes have applied, and restarts all timeouts. Call this when this manager
@@ -35,7 +36,7 @@ void drain_begin(struct drain *d);
  * Records that the node has applied all its views up to `index`. Returns true if a task may be
  * waiting for that.
  */
-bool drain_record_applied(struct drain *d, uint64_t node, uint64_t index);
+bool drain_record_applied(struct drain *d, uint64_t node_id, uint64_t index);
 
 /**
  * Marks the tasks whose wait is over as reachable or released, including those that `tx` changes.

@@ -21,8 +21,8 @@
 #include <stdio.h>
 
 /*
- * The maximum number of rows in a pass. They fill about a quarter of the largest entry, so that a
- * pass is quick to write and read.
+ * The maximum number of rows in a pass. They fill about a quarter of the largest Raft entry, so
+ * that a pass is quick to write and read.
  */
 enum { MAX_ROWS = 2000 };
 /*
@@ -34,9 +34,9 @@ enum { BATCH_MS = 250 };
  * A pass reads all tasks of a changed service. So while a large service starts, its reports are
  * batched, for a time proportional to its number of replicas.
  */
-enum { LARGE_SERVICE = 200, REPLICAS_PER_MS = 10 };
+enum { LARGE_SERVICE_REPLICAS = 200, REPLICAS_PER_MS = 10 };
 /* A pass that follows a failed one would most likely fail too, so there is a pause first. */
-enum { RETRY_MS = 50, MAX_RETRY_MS = 5000 };
+enum { FIRST_RETRY_MS = 50, MAX_RETRY_MS = 5000 };
 
 struct leader {
 	struct store *store;
@@ -52,9 +52,10 @@ struct leader {
 	size_t max_rows; /* limit for the next pass; lowered after a pass that was too large */
 	struct sw_backoff backoff;
 	uint64_t retry_at_ms; /* no pass starts before this time */
-	bool leading, in_flight,
-		changed;       /* in_flight: a pass is proposed; changed: one is needed */
-	bool urgent;           /* a task's state has changed, so a pass is needed at once */
+	bool leading;
+	bool in_flight;        /* a pass has been proposed, and its result is pending */
+	bool needs_pass;       /* something has changed since the last pass */
+	bool urgent;           /* reports are waiting that must not be delayed for batching */
 	uint64_t mono_ms;      /* as of the last set_clock */
 	uint64_t batch_due_ms; /* when the batched reports are due, or UINT64_MAX */
 	struct leader_bug bug;
@@ -80,7 +81,7 @@ static void leader_on_change(void *arg, const struct store_change *c, uint64_t i
 	if (c->kind == PB__KIND__KIND_NODE && c->new == NULL)
 		alive_forget_node(l->alive, c->id);
 	orch_on_change(l->orch, c);
-	l->changed = true;
+	l->needs_pass = true;
 }
 
 static void rebuild_indexes(struct leader *l)
@@ -100,7 +101,7 @@ static void abandon_pass(struct leader *l)
 static void rescan_all(struct leader *l)
 {
 	orch_reset(l->orch);
-	l->changed = true;
+	l->needs_pass = true;
 }
 
 static void leader_on_reset(void *arg)
@@ -141,7 +142,7 @@ struct leader *leader_new(struct store *s, uint64_t seed)
 	l->addresses = addresses_new(s);
 	l->reports = reports_new();
 	l->max_rows = MAX_ROWS;
-	l->backoff = (struct sw_backoff){.first_ms = RETRY_MS, .max_ms = MAX_RETRY_MS};
+	l->backoff = (struct sw_backoff){.first_ms = FIRST_RETRY_MS, .max_ms = MAX_RETRY_MS};
 	l->watcher = (struct store_watcher){
 		.on_change = leader_on_change, .on_reset = leader_on_reset, .arg = l};
 	store_watch(s, &l->watcher);
@@ -212,8 +213,11 @@ bool leader_is_leading(const struct leader *l)
 
 /* ---- inputs ---- */
 
-/* How long the report may wait for others. Ended tasks and rolling updates never wait. */
-static uint64_t batch_ms(const struct leader *l, const Pb__Task *t, const Pb__TaskStatus *s)
+/*
+ * How long the status may be held back to be batched with others. There is no delay for a task that
+ * has ended, or that changes state during a rolling update.
+ */
+static uint64_t batch_delay_ms(const struct leader *l, const Pb__Task *t, const Pb__TaskStatus *s)
 {
 	const Pb__Service *service = store_service(l->store, t->service_id);
 	uint64_t ms;
@@ -221,40 +225,42 @@ static uint64_t batch_ms(const struct leader *l, const Pb__Task *t, const Pb__Ta
 	if (s->state == t->state && s->state == PB__TASK_STATE__TASK_RUNNING)
 		return BATCH_MS;
 	if (s->state > PB__TASK_STATE__TASK_RUNNING || service == NULL ||
-	    service->spec->replicas < LARGE_SERVICE || service_is_rolling(service))
+	    service->spec->replicas < LARGE_SERVICE_REPLICAS || service_is_rolling(service))
 		return 0;
 	ms = service->spec->replicas / REPLICAS_PER_MS;
 	return ms < BATCH_MS ? ms : BATCH_MS;
 }
 
-/* A node may report only on its own tasks. A report on another node's task would hide that node's
- * own reports. */
-void leader_record_status(struct leader *l, uint64_t node, const Pb__TaskStatus *s)
+/*
+ * A node may report only on its own tasks. Only the latest report for each task is kept, so a
+ * report on another node's task would displace that node's own.
+ */
+void leader_record_status(struct leader *l, uint64_t node_id, const Pb__TaskStatus *s)
 {
 	const Pb__Task *t = store_task(l->store, s->task_id);
 	uint64_t wait_ms;
 
-	if (!l->leading || t == NULL || t->node_id != node)
+	if (!l->leading || t == NULL || t->node_id != node_id)
 		return;
-	reports_add_status(l->reports, node, s);
-	wait_ms = batch_ms(l, t, s);
+	reports_add_status(l->reports, node_id, s);
+	wait_ms = batch_delay_ms(l, t, s);
 	if (wait_ms == 0)
 		l->urgent = true;
 	else if (l->mono_ms + wait_ms < l->batch_due_ms)
 		l->batch_due_ms = l->mono_ms + wait_ms;
 }
 
-void leader_record_heartbeat(struct leader *l, uint64_t node, uint64_t mono_ms)
+void leader_record_heartbeat(struct leader *l, uint64_t node_id, uint64_t mono_ms)
 {
 	const Pb__Node *n;
 
 	if (!l->leading)
 		return;
 	set_clock(l, mono_ms);
-	alive_record_heartbeat(l->alive, node);
-	n = store_node(l->store, node);
+	alive_record_heartbeat(l->alive, node_id);
+	n = store_node(l->store, node_id);
 	if (n != NULL && n->state != PB__NODE_STATE__NODE_READY)
-		l->changed = true;
+		l->needs_pass = true;
 }
 
 size_t leader_late_nodes(const struct leader *l, uint64_t *ret, size_t max)
@@ -262,26 +268,26 @@ size_t leader_late_nodes(const struct leader *l, uint64_t *ret, size_t max)
 	return l->leading ? alive_late_nodes(l->alive, ret, max) : 0;
 }
 
-void leader_record_refusal(struct leader *l, uint64_t node, uint64_t mono_ms)
+void leader_record_refusal(struct leader *l, uint64_t node_id, uint64_t mono_ms)
 {
 	if (!l->leading)
 		return;
 	set_clock(l, mono_ms);
-	alive_record_refusal(l->alive, node);
+	alive_record_refusal(l->alive, node_id);
 }
 
-void leader_record_description(struct leader *l, uint64_t node, const Pb__NodeDescription *d)
+void leader_record_description(struct leader *l, uint64_t node_id, const Pb__NodeDescription *d)
 {
 	if (!l->leading)
 		return;
-	reports_add_description(l->reports, node, d);
-	l->changed = true;
+	reports_add_description(l->reports, node_id, d);
+	l->needs_pass = true;
 }
 
-void leader_record_applied(struct leader *l, uint64_t node, uint64_t index)
+void leader_record_applied(struct leader *l, uint64_t node_id, uint64_t index)
 {
-	if (l->leading && drain_record_applied(l->drain, node, index))
-		l->changed = true;
+	if (l->leading && drain_record_applied(l->drain, node_id, index))
+		l->needs_pass = true;
 }
 
 /* ---- the pass ---- */
@@ -296,13 +302,13 @@ static void set_node_state(struct store_tx *tx, uint64_t id, Pb__NodeState state
 	msg_set_str(&n->message, reason);
 }
 
-static void refuse_address(struct store_tx *tx, const Pb__Node *n, uint64_t holder)
+static void mark_address_conflict(struct store_tx *tx, const Pb__Node *n, uint64_t holder_id)
 {
 	char reason[160];
 
 	snprintf(reason, sizeof reason,
 		 "its address %.64s belongs to node %s, which is up: use another one",
-		 n->description->address, sw_id(holder).s);
+		 n->description->address, sw_id(holder_id).s);
 	if (!sw_streq(n->message, reason))
 		set_node_state(tx, n->id, PB__NODE_STATE__NODE_DOWN, reason);
 }
@@ -319,10 +325,10 @@ static void set_ready_message(struct store_tx *tx, const Pb__Node *n, bool host_
 static void update_liveness(struct leader *l, struct store_tx *tx, const Pb__Node *n)
 {
 	bool alive = alive_is_node_alive(l->alive, n->id);
-	uint64_t holder = alive ? addresses_holder(l->addresses, n->id) : 0;
+	uint64_t holder_id = alive ? addresses_holder(l->addresses, n->id) : 0;
 
-	if (holder != 0)
-		refuse_address(tx, n, holder);
+	if (holder_id != 0)
+		mark_address_conflict(tx, n, holder_id);
 	else if (alive && n->state != PB__NODE_STATE__NODE_READY)
 		set_node_state(tx, n->id, PB__NODE_STATE__NODE_READY, "");
 	else if (!alive && n->state == PB__NODE_STATE__NODE_READY)
@@ -350,8 +356,10 @@ static bool must_wait(const struct leader *l, uint64_t mono_ms)
 	return l->in_flight || mono_ms < l->retry_at_ms;
 }
 
-/* A pass that breaks a rule reveals a bug. It is dropped, and the next one starts from rebuilt
- * state. */
+/*
+ * Records in l->bug which rule the pass breaks, if any. Such a pass is dropped, and the next one
+ * starts from rebuilt state.
+ */
 static bool breaks_rule(struct leader *l, const struct store_tx *tx)
 {
 	l->bug = (struct leader_bug){0};
@@ -362,7 +370,7 @@ static bool breaks_rule(struct leader *l, const struct store_tx *tx)
 struct store_tx *leader_step(struct leader *l, int64_t wall_ms, uint64_t mono_ms)
 {
 	struct store_tx *tx;
-	bool more;
+	bool more_work;
 
 	if (!l->leading || must_wait(l, mono_ms))
 		return NULL;
@@ -372,13 +380,13 @@ struct store_tx *leader_step(struct leader *l, int64_t wall_ms, uint64_t mono_ms
 	upgrade_run(tx);
 	if (!l->urgent)
 		l->batch_due_ms = UINT64_MAX;
-	more = update_all_liveness(l, tx);
+	more_work = update_all_liveness(l, tx);
 	rotation_run(l->store, tx);
-	more |= orch_run(l->orch, tx, &l->rand, l->max_rows);
+	more_work |= orch_run(l->orch, tx, &l->rand, l->max_rows);
 	drain_run(l->drain, tx, mono_ms, l->max_rows);
-	more |= alloc_run(l->alloc, tx, l->max_rows);
-	more |= sched_run(l->sched, tx, l->max_rows);
-	l->changed = more || l->urgent;
+	more_work |= alloc_run(l->alloc, tx, l->max_rows);
+	more_work |= sched_run(l->sched, tx, l->max_rows);
+	l->needs_pass = more_work || l->urgent;
 	if (store_tx_is_empty(tx)) {
 		reports_finish_pass(l->reports, /* committed */ true);
 		store_tx_free(tx);
@@ -401,10 +409,11 @@ const struct leader_bug *leader_bug(const struct leader *l)
 }
 
 /*
- * After a conflict (an operator's write came first) there is no need to wait, because the next pass
+ * Sets the size and the earliest start of the next pass from the result of the last. After a
+ * conflict (an operator's write came first) there is no need to wait, because the next pass
  * includes that write.
  */
-static void plan_retry(struct leader *l, int rc)
+static void plan_next_pass(struct leader *l, int rc)
 {
 	if (rc == SW_ETOOBIG)
 		l->max_rows = l->max_rows > 4 ? l->max_rows / 4 : 1;
@@ -422,7 +431,7 @@ void leader_finish_pass(struct leader *l, int rc)
 {
 	if (!l->in_flight)
 		return;
-	plan_retry(l, rc);
+	plan_next_pass(l, rc);
 	reports_finish_pass(l->reports, rc == 0);
 	if (rc != 0) {
 		abandon_pass(l);
@@ -434,7 +443,7 @@ void leader_finish_pass(struct leader *l, int rc)
 
 bool leader_has_work(const struct leader *l)
 {
-	return l->leading && !must_wait(l, l->mono_ms) && (l->changed || l->urgent);
+	return l->leading && !must_wait(l, l->mono_ms) && (l->needs_pass || l->urgent);
 }
 
 bool leader_is_batching(const struct leader *l)
@@ -444,27 +453,28 @@ bool leader_is_batching(const struct leader *l)
 
 uint64_t leader_due_in(const struct leader *l, int64_t wall_ms, uint64_t mono_ms)
 {
-	uint64_t drain_ms = drain_due_in(l->drain, mono_ms),
-		 soonest = alive_due_in(l->alive, mono_ms);
-	int64_t due = orch_next_due(l->orch), upgrade = upgrade_due(l->store);
+	uint64_t drain_in_ms = drain_due_in(l->drain, mono_ms);
+	uint64_t soonest_ms = alive_due_in(l->alive, mono_ms);
+	int64_t due_wall_ms = orch_next_due(l->orch), upgrade_wall_ms = upgrade_due(l->store);
 
 	if (!l->leading || l->in_flight)
 		return UINT64_MAX;
 	if (mono_ms < l->retry_at_ms)
 		return l->retry_at_ms - mono_ms;
-	soonest = drain_ms < soonest ? drain_ms : soonest;
-	due = upgrade < due ? upgrade : due;
-	if (due != INT64_MAX) {
-		uint64_t left = due > wall_ms ? (uint64_t)(due - wall_ms) : 0;
+	soonest_ms = drain_in_ms < soonest_ms ? drain_in_ms : soonest_ms;
+	due_wall_ms = upgrade_wall_ms < due_wall_ms ? upgrade_wall_ms : due_wall_ms;
+	if (due_wall_ms != INT64_MAX) {
+		uint64_t remaining_ms =
+			due_wall_ms > wall_ms ? (uint64_t)(due_wall_ms - wall_ms) : 0;
 
-		soonest = left < soonest ? left : soonest;
+		soonest_ms = remaining_ms < soonest_ms ? remaining_ms : soonest_ms;
 	}
 	if (l->batch_due_ms != UINT64_MAX) {
-		uint64_t left = l->batch_due_ms > mono_ms ? l->batch_due_ms - mono_ms : 0;
+		uint64_t remaining_ms = l->batch_due_ms > mono_ms ? l->batch_due_ms - mono_ms : 0;
 
-		soonest = left < soonest ? left : soonest;
+		soonest_ms = remaining_ms < soonest_ms ? remaining_ms : soonest_ms;
 	}
-	return soonest;
+	return soonest_ms;
 }
 
 const struct alloc *leader_alloc(const struct leader *l)
@@ -476,9 +486,10 @@ size_t leader_plan_moves(const struct leader *l, const Pb__Service *s, int64_t w
 			 uint64_t *ret, size_t max)
 {
 	const struct orch_placement p = placement_of(l);
-	int64_t due = INT64_MAX;
+	int64_t unused_due_ms = INT64_MAX;
 
-	return orch_plan_moves(l->store, &p, s, wall_ms, 0, ret, max, &due);
+	return orch_plan_moves(l->store, &p, s, wall_ms, /* min_run_ms */ 0, ret, max,
+			       &unused_due_ms);
 }
 
 const struct sched *leader_sched(const struct leader *l)

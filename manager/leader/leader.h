@@ -3,12 +3,12 @@
  * transaction.
  *
  * A pass applies the agents' reports, marks unresponsive nodes as down, and then calls the
- * orchestrators, the allocator and the scheduler, in this order, on one transaction: the tasks of a
- * new service are created, given addresses and placed by a single Raft entry. The pass also
- * releases stopping tasks to which no node sends traffic any more. Only one pass is in flight at a
- * time, so each sees the outcome of the last. Other writers continue meanwhile, and a pass that
- * conflicts with them is simply computed again. This module does no I/O: it is given the time and
- * returns a transaction.
+ * orchestrators, the allocator and the scheduler, in that order. They share one transaction, so the
+ * tasks of a new service are created, given addresses and placed by a single Raft entry. The pass
+ * also releases stopping tasks to which no node sends traffic any more. Only one pass is in flight
+ * at a time, so each sees the outcome of the previous one. Other writers continue meanwhile, and a
+ * pass that conflicts with them is simply computed again. This module does no I/O: it is given the
+ * time and returns a transaction.
  *
  * Every manager keeps the derived state (free resources, addresses, draining tasks) up to date, so
  * that a new leader need not scan a million tasks before its first pass.
@@ -25,7 +25,7 @@ struct leader;
 
 struct leader *leader_new(struct store *s, uint64_t seed);
 void leader_free(struct leader *l);
-/** Sets the source of time zones for schedules (orch_set_zones). */
+/** Sets the source of time zones for job schedules (orch_set_zones). */
 void leader_set_zones(struct leader *l, const struct sw_zone *(*zone)(void *arg, const char *name),
 		      void *arg);
 
@@ -43,26 +43,26 @@ void leader_end(struct leader *l);
 bool leader_is_leading(const struct leader *l);
 
 /**
- * Records agents' reports, which any manager may send. The latest for each task is kept until the
- * next pass.
+ * Records a task's status, as reported by its agent through any manager. The latest status of each
+ * task is kept until the next pass.
  */
-void leader_record_status(struct leader *l, uint64_t node, const Pb__TaskStatus *s);
-void leader_record_heartbeat(struct leader *l, uint64_t node, uint64_t mono_ms);
-/** Fills `ret` with the nodes that are missing heartbeats, and returns their number. */
+void leader_record_status(struct leader *l, uint64_t node_id, const Pb__TaskStatus *s);
+void leader_record_heartbeat(struct leader *l, uint64_t node_id, uint64_t mono_ms);
+/** Fills `ret` with the IDs of the nodes whose heartbeats are overdue, and returns their number. */
 size_t leader_late_nodes(const struct leader *l, uint64_t *ret, size_t max);
 /** Records that the node's host is up, but nothing is listening on the agent's port. */
-void leader_record_refusal(struct leader *l, uint64_t node, uint64_t mono_ms);
+void leader_record_refusal(struct leader *l, uint64_t node_id, uint64_t mono_ms);
 /**
  * Records that the node's kernel has applied its network views up to this index
  * (manager/leader/drain.h).
  */
-void leader_record_applied(struct leader *l, uint64_t node, uint64_t index);
-void leader_record_description(struct leader *l, uint64_t node, const Pb__NodeDescription *d);
+void leader_record_applied(struct leader *l, uint64_t node_id, uint64_t index);
+void leader_record_description(struct leader *l, uint64_t node_id, const Pb__NodeDescription *d);
 
 /**
- * Computes a pass. Returns NULL if there is nothing to propose; while leader_has_work is true, the
- * next call may find something. Otherwise propose the transaction, and report the outcome to
- * leader_finish_pass.
+ * Computes a pass and returns its transaction. The caller proposes it, and reports the outcome to
+ * leader_finish_pass. Returns NULL if there is nothing to propose, although the next call may find
+ * something if leader_has_work is true.
  */
 struct store_tx *leader_step(struct leader *l, int64_t wall_ms, uint64_t mono_ms);
 /**
@@ -72,19 +72,19 @@ struct store_tx *leader_step(struct leader *l, int64_t wall_ms, uint64_t mono_ms
  */
 struct leader_bug {
 	const char *rule;
-	uint64_t id;
+	uint64_t id; /* of the offending object */
 };
 const struct leader_bug *leader_bug(const struct leader *l);
 /** `rc` is the result of the proposal. The caller frees the pass's transaction. */
 void leader_finish_pass(struct leader *l, int rc);
 /** Whether a pass now could find something to do. */
 bool leader_has_work(const struct leader *l);
-/** Whether reports are being collected into a batch until the time that leader_due_in returns. */
+/** Whether reports are being held back for batching. leader_due_in covers the batch's deadline. */
 bool leader_is_batching(const struct leader *l);
 /**
  * Returns the milliseconds until leader_step must be called, or UINT64_MAX if no call is scheduled
  * or leader_finish_pass must come first. If the call comes later than that, the leader assumes that
- * it was paused, and extends the nodes' heartbeat deadlines.
+ * its process was paused, and extends the nodes' heartbeat deadlines.
  */
 uint64_t leader_due_in(const struct leader *l, int64_t wall_ms, uint64_t mono_ms);
 

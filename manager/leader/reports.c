@@ -7,14 +7,14 @@
 #include "proto/task_state.h"
 
 struct report { /* either `status` or `description` is set */
-	uint64_t node;
+	uint64_t node_id;
 	Pb__TaskStatus *status;
 	Pb__NodeDescription *description;
 };
 
 struct reports {
-	struct omap waiting; /* (task, 0), (node, 1) -> struct report */
-	struct omap folded;  /* reports in the pass that is in flight, with the same keys */
+	struct omap waiting;   /* (task, 0) or (node, 1) -> struct report */
+	struct omap in_flight; /* reports in the pass that is in flight, with the same keys */
 };
 
 static void report_free(struct report *report)
@@ -44,7 +44,7 @@ struct reports *reports_new(void)
 void reports_clear(struct reports *r)
 {
 	drop_reports(&r->waiting);
-	drop_reports(&r->folded);
+	drop_reports(&r->in_flight);
 }
 
 void reports_free(struct reports *r)
@@ -64,35 +64,35 @@ static void add_report(struct reports *r, struct omap_key key, struct report *re
 		report_free(omap_set(&r->waiting, key, report));
 }
 
-void reports_add_status(struct reports *r, uint64_t node, const Pb__TaskStatus *s)
+void reports_add_status(struct reports *r, uint64_t node_id, const Pb__TaskStatus *s)
 {
 	struct report *report = sw_new(struct report);
 
-	report->node = node;
+	report->node_id = node_id;
 	report->status = msg_clone_of(Pb__TaskStatus, s);
 	add_report(r, omap_id(s->task_id), report);
 }
 
-void reports_add_description(struct reports *r, uint64_t node, const Pb__NodeDescription *d)
+void reports_add_description(struct reports *r, uint64_t node_id, const Pb__NodeDescription *d)
 {
 	struct report *report = sw_new(struct report);
 
-	report->node = node;
+	report->node_id = node_id;
 	report->description = msg_clone_of(Pb__NodeDescription, d);
-	add_report(r, omap_pair(node, 1), report);
+	add_report(r, omap_pair(node_id, 1), report);
 }
 
 /*
  * Applies a status to its task. Even if the state is unchanged, the message or other details may be
  * new.
  */
-static void fold_status(struct store_tx *tx, const struct report *report)
+static void apply_status(struct store_tx *tx, const struct report *report)
 {
 	const Pb__TaskStatus *s = report->status;
 	const Pb__Task *old = store_tx_get(tx, PB__KIND__KIND_TASK, s->task_id);
 	Pb__Task *t;
 
-	if (old == NULL || old->node_id != report->node || s->state < old->state ||
+	if (old == NULL || old->node_id != report->node_id || s->state < old->state ||
 	    old->state < PB__TASK_STATE__TASK_ASSIGNED || task_is_dead(old))
 		return;
 	if (s->state == old->state && sw_streq(s->message, old->message) &&
@@ -114,9 +114,9 @@ static void fold_status(struct store_tx *tx, const struct report *report)
 	msg_set_str(&t->message, s->message);
 }
 
-static void fold_description(struct store_tx *tx, const struct report *report)
+static void apply_description(struct store_tx *tx, const struct report *report)
 {
-	const Pb__Node *old = store_tx_get(tx, PB__KIND__KIND_NODE, report->node);
+	const Pb__Node *old = store_tx_get(tx, PB__KIND__KIND_NODE, report->node_id);
 	Pb__Node *n;
 
 	if (old == NULL || (old->description != NULL &&
@@ -139,21 +139,21 @@ bool reports_fold(struct reports *r, struct store_tx *tx, size_t max_rows)
 		if (store_tx_rows(tx) >= max_rows)
 			return false;
 		if (report->status != NULL)
-			fold_status(tx, report);
+			apply_status(tx, report);
 		else
-			fold_description(tx, report);
+			apply_description(tx, report);
 		omap_remove(&r->waiting, it.key);
-		report_free(omap_set(&r->folded, it.key, report));
+		report_free(omap_set(&r->in_flight, it.key, report));
 	}
 	return true;
 }
 
 void reports_finish_pass(struct reports *r, bool committed)
 {
-	struct omap_iter it = omap_begin(&r->folded);
+	struct omap_iter it = omap_begin(&r->in_flight);
 
 	if (committed) {
-		drop_reports(&r->folded);
+		drop_reports(&r->in_flight);
 		return;
 	}
 	for (struct report *report; (report = omap_next(&it)) != NULL;) {
@@ -162,8 +162,8 @@ void reports_finish_pass(struct reports *r, bool committed)
 		else
 			omap_set(&r->waiting, it.key, report);
 	}
-	omap_fini(&r->folded);
-	r->folded = (struct omap){0};
+	omap_fini(&r->in_flight);
+	r->in_flight = (struct omap){0};
 }
 
 bool reports_are_waiting(const struct reports *r)

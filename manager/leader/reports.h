@@ -1,7 +1,7 @@
 /**
  * Holds the agents' reports that are not in the store yet: the latest for each task and node. The
  * leader writes them in its next pass (one transaction of decisions). A report is kept until that
- * pass is committed, because nobody would send it again.
+ * pass is committed, because nobody would send it to this leader again.
  */
 #pragma once
 
@@ -14,9 +14,9 @@ struct reports *reports_new(void);
 void reports_free(struct reports *r);
 void reports_clear(struct reports *r);
 
-/** Copies the report. */
-void reports_add_status(struct reports *r, uint64_t node, const Pb__TaskStatus *s);
-void reports_add_description(struct reports *r, uint64_t node, const Pb__NodeDescription *d);
+/** These two functions copy their last argument. */
+void reports_add_status(struct reports *r, uint64_t node_id, const Pb__TaskStatus *s);
+void reports_add_description(struct reports *r, uint64_t node_id, const Pb__NodeDescription *d);
 /**
  * Writes the waiting reports to `tx` until it has `max_rows` rows. Returns false if some are left
  * for the next pass.

@@ -1,5 +1,5 @@
 /**
- * Rules that every change of the cluster's state follows. For example, a task's state only
+ * Invariants that every change to the cluster's state must obey. For example, a task's state only
  * advances, and an address never changes.
  *
  * The leader checks the transaction of each pass (leader.h) before it proposes it, and the
@@ -11,7 +11,7 @@
 
 #include "manager/store/tx.h"
 
-/** The rule that the change breaks, or NULL. */
+/** Returns the text of the rule that the change breaks, or NULL. */
 const char *rules_check_change(const struct store_change *c);
 /**
  * Like rules_check_change, for all edits of a transaction. Sets *ret_id to the ID of the offending

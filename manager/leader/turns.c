@@ -7,7 +7,10 @@ void turns_begin(struct turns *t, uint64_t mono_ms)
 	*t = (struct turns){.until_ms = mono_ms + TURN_SETTLE_MS};
 }
 
-/* Staying on the old release is better than losing the quorum if this manager fails to start. */
+/*
+ * Whether all other managers are caught up, or at least enough to form a majority without this one.
+ * Staying on the old release is better than losing the quorum if this manager fails to start.
+ */
 static bool is_safe_to_restart(const struct turn_request *r)
 {
 	return r->caught_up == r->others || r->caught_up > (r->others + 1) / 2;
@@ -28,8 +31,8 @@ const char *turns_request(struct turns *t, const struct turn_request *r, uint64_
 	return NULL;
 }
 
-void turns_started(struct turns *t, uint64_t node)
+void turns_started(struct turns *t, uint64_t node_id)
 {
-	if (t->node == node)
+	if (t->node == node_id)
 		t->node = t->until_ms = 0;
 }

@@ -3,8 +3,8 @@
  * release that fails to start takes down only one manager. Each agent polls the leader until it is
  * its manager's turn. The leader restarts last.
  *
- * Only the leader knows whose turn it is. A new leader waits for a moment, because its predecessor
- * may be restarting. This module does no I/O.
+ * Only the leader knows whose turn it is. A new leader grants no turn at first, because its
+ * predecessor may be restarting. This module does no I/O.
  */
 #pragma once
 
@@ -12,9 +12,9 @@
 #include <stdint.h>
 
 enum {
-	TURN_MS = 60000,       /* longest time that one manager holds up the others */
-	TURN_SETTLE_MS = 5000, /* initial wait of a new leader */
-	/* the leader restarts once no other manager has asked for this long */
+	TURN_MS = 60000,       /* the longest that one manager's turn may delay the others */
+	TURN_SETTLE_MS = 5000, /* how long a new leader grants no turn */
+	/* the leader restarts once no other manager has asked for a turn for this long */
 	TURN_LEADER_WAIT_MS = 3000,
 };
 
@@ -22,7 +22,7 @@ enum {
 struct turns {
 	uint64_t node;     /* the node whose turn it is, or 0 */
 	uint64_t until_ms; /* no other node gets a turn before this time */
-	/* when a follower last asked or, if none has, when the leader first asked */
+	/* when a follower last asked for a turn or, if none has, when the leader first asked */
 	uint64_t asked_ms;
 };
 
@@ -38,4 +38,4 @@ void turns_begin(struct turns *t, uint64_t mono_ms);
 /** Returns NULL if the node's manager may restart now, or else the reason why it must wait. */
 const char *turns_request(struct turns *t, const struct turn_request *r, uint64_t mono_ms);
 /** Ends the node's turn. Call this when its manager has started. */
-void turns_started(struct turns *t, uint64_t node);
+void turns_started(struct turns *t, uint64_t node_id);

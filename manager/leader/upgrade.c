@@ -3,8 +3,8 @@
 #include "proto/level.h"
 
 /*
- * Returns the next node that has reported its level. A new node that has not reported yet was
- * checked when it joined.
+ * Returns the next node that has reported its level. A new node that has not reported yet can be
+ * skipped, because its level was checked when it joined.
  */
 static const Pb__Node *next_node_with_level(const struct store_tx *tx, struct store_iter *it)
 {
@@ -36,19 +36,19 @@ static uint32_t attainable_level(const struct store_tx *tx, const Pb__Cluster *c
 void upgrade_run(struct store_tx *tx)
 {
 	const Pb__Cluster *c = store_cluster(store_tx_store(tx));
-	uint32_t next = c != NULL ? attainable_level(tx, c) : 0;
+	uint32_t next_level = c != NULL ? attainable_level(tx, c) : 0;
 	Pb__Cluster *edited;
 
 	if (c == NULL ||
-	    (next == c->next_level && store_tx_now(tx) < upgrade_due(store_tx_store(tx))))
+	    (next_level == c->next_level && store_tx_now(tx) < upgrade_due(store_tx_store(tx))))
 		return;
 	edited = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, c->id);
-	if (next == c->next_level) {
-		edited->level = next;
-		next = 0;
+	if (next_level == c->next_level) { /* the wait is over */
+		edited->level = next_level;
+		next_level = 0;
 	}
-	edited->next_level = next;
-	edited->next_level_ms = next != 0 ? store_tx_now(tx) + UPGRADE_WAIT_MS : 0;
+	edited->next_level = next_level;
+	edited->next_level_ms = next_level != 0 ? store_tx_now(tx) + UPGRADE_WAIT_MS : 0;
 }
 
 int64_t upgrade_due(const struct store *s)

@@ -4,7 +4,8 @@
  *
  * Once all nodes support a higher level, the leader waits for a day: until then, every node can be
  * downgraded to its previous release. An operator can shorten or extend the wait (`swarmctl update
- * --level`). A node that is down counts too, because it may come back. This module does no I/O.
+ * --level`). Nodes that are down must support the level too, because they may come back. This
+ * module does no I/O.
  */
 #pragma once
 
@@ -13,13 +14,13 @@
 #define UPGRADE_WAIT_MS ((int64_t)24 * 3600 * 1000)
 
 /**
- * Records that all nodes support a higher level, and raises the cluster's level when the wait is
- * over.
+ * Starts the wait once all nodes support a higher level, and raises the cluster's level when the
+ * wait is over.
  */
 void upgrade_run(struct store_tx *tx);
 /**
- * The wall-clock time at which upgrade_run is next due, unless a node changes first, or INT64_MAX
- * if nothing is due.
+ * The wall-clock time in ms at which the wait ends, or INT64_MAX if there is no wait or an operator
+ * is holding the level.
  */
 int64_t upgrade_due(const struct store *s);
 /** The highest level that any node supports. */

@@ -59,7 +59,7 @@ static void write_nodes(const struct store *s, struct sw_buf *out)
 
 static void write_tasks(const struct store *s, struct sw_buf *out)
 {
-	const ProtobufCEnumDescriptor *states = &pb__task_state__descriptor;
+	const ProtobufCEnumDescriptor *state_enum = &pb__task_state__descriptor;
 	unsigned counts[PB__TASK_STATE__TASK_ORPHANED + 1] = {0}, blocked[SCHED_REASONS] = {0};
 	struct store_iter it = {0};
 	struct sw_metric m;
@@ -74,8 +74,8 @@ static void write_tasks(const struct store *s, struct sw_buf *out)
 			blocked[sched_reason_of(t)]++;
 	}
 	m = sw_metric_begin(out, "swarm_manager_tasks_total", "gauge", "Tasks by state.");
-	for (unsigned i = 0; i < states->n_values; i++) {
-		const struct task_state *state = task_state_of(states->values[i].value);
+	for (unsigned i = 0; i < state_enum->n_values; i++) {
+		const struct task_state *state = task_state_of(state_enum->values[i].value);
 
 		sw_metric_add(m, counts[state->state], "state", state->name, NULL);
 	}

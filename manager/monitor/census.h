@@ -1,4 +1,4 @@
-/** The metrics that describe the cluster's state: nodes, services and tasks. Does no I/O. */
+/** Writes the metrics that describe the cluster's nodes, services and tasks. Does no I/O. */
 #pragma once
 
 #include "base/buf.h"

@@ -7,6 +7,7 @@
 
 enum { LAST_LINE_BYTES = 32 }; /* room for "and 123 more" */
 
+/* Each entry of `only` is KIND or KIND.ACTION. An empty list matches all events. */
 static bool matches_filter(const Pb__Webhook *hook, const Pb__Event *e)
 {
 	for (size_t i = 0; i < hook->n_only; i++) {
@@ -54,31 +55,33 @@ char *payload_next(const struct store *s, const Pb__Webhook *hook, uint64_t *ret
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(PAYLOAD_TEXT);
 	sw_autojson json_t *events = json_array(), *body = NULL;
-	sw_auto(omap) struct omap due = {0};
-	struct store_iter all = {0};
+	sw_auto(omap) struct omap undelivered = {0};
+	struct store_iter store_it = {0};
 	struct omap_iter it;
 	size_t omitted = 0;
 
 	/*
-	 * Events are sorted by version, which follows the log, because their IDs depend on the
-	 * clocks of different leaders.
+	 * Events are sorted by version (their Raft index) rather than by ID, because IDs depend on
+	 * the clocks of different leaders.
 	 */
 	for (const struct store_head *head;
-	     (head = store_next(s, PB__KIND__KIND_EVENT, &all)) != NULL;)
+	     (head = store_next(s, PB__KIND__KIND_EVENT, &store_it)) != NULL;)
 		if (head->version > hook->delivered &&
 		    matches_filter(hook, (const Pb__Event *)head))
-			omap_set(&due, omap_pair(head->version, head->id), (void *)head);
-	if (omap_count(&due) == 0)
+			omap_set(&undelivered, omap_pair(head->version, head->id), (void *)head);
+	if (omap_count(&undelivered) == 0)
 		return NULL;
-	it = omap_begin(&due);
+	it = omap_begin(&undelivered);
 	for (const Pb__Event *e; (e = omap_next(&it)) != NULL; *ret_index = e->version) {
 		if (json_array_size(events) >= PAYLOAD_EVENTS && e->version != *ret_index)
 			break;
 		json_array_append_new(events, describe_event(e));
+		/* Once one line does not fit, all later ones are omitted too. */
 		omitted += omitted > 0 || !add_line(&text, e);
 	}
 	if (omitted > 0)
 		sw_buf_addf(&text, "and %zu more\n", omitted);
+	/* Slack reads "text", and Discord reads "content". */
 	body = json_pack("{s:o, s:o, s:O}", "text", to_json_string(sw_buf_str(&text)), "content",
 			 to_json_string(sw_buf_str(&text)), "events", events);
 	return json_dumps(body, JSON_COMPACT);

@@ -5,7 +5,7 @@
 
 enum {
 	PAYLOAD_EVENTS = 100, /* exceeded only to keep one Raft entry's events together */
-	PAYLOAD_TEXT = 2000,  /* maximum size of the summary in bytes, which is Discord's limit */
+	PAYLOAD_TEXT = 2000,  /* bytes in the text summary; Discord's limit */
 };
 
 /**

@@ -16,8 +16,8 @@ struct sender {
 	struct webhooks *owner;
 	struct sw_timer timer;
 	struct sw_backoff backoff;
-	bool busy; /* a post is being sent or recorded */
-	bool failing;
+	bool busy;    /* a post is being sent or recorded */
+	bool failing; /* the last post failed */
 	/* The last post. `job` sends it on a thread, which owns the members below while it runs. */
 	struct sw_job job;
 	char *url, *body;
@@ -41,7 +41,7 @@ static bool is_active(const struct webhooks *w)
 	return w->leading && !w->closing && store_cluster(w->store) != NULL;
 }
 
-/* Returns NULL if the sender has nothing to do. */
+/* Returns NULL if there is no webhook at the sender's position, or posting is not active. */
 static const Pb__Webhook *sender_webhook(const struct sender *s)
 {
 	const Pb__Cluster *c = store_cluster(s->owner->store);
@@ -50,11 +50,11 @@ static const Pb__Webhook *sender_webhook(const struct sender *s)
 	return is_active(s->owner) && position < c->n_webhooks ? c->webhooks[position] : NULL;
 }
 
-static void sender_sleep(struct sender *s, uint64_t ms)
+static void sender_reschedule(struct sender *s, uint64_t delay_ms)
 {
 	s->busy = false;
 	if (sender_webhook(s) != NULL)
-		sw_timer_set(&s->timer, ms);
+		sw_timer_set(&s->timer, delay_ms);
 }
 
 /* ---- recording a post ---- */
@@ -67,29 +67,29 @@ static void sender_on_recorded(void *arg, int rc, const struct sw_error *err)
 	if (rc == SW_ECONFLICT)
 		record_delivery(arg);
 	else
-		sender_sleep(arg, BATCH_DELAY_MS);
+		sender_reschedule(arg, BATCH_DELAY_MS);
 }
 
 /*
- * Stores the webhook's progress. Looks it up by URL, because it may have been removed or moved in
- * the list during the post.
+ * Stores the webhook's progress. The webhook is looked up by URL, because it may have been removed
+ * or moved in the list during the post.
  */
 static void record_delivery(struct sender *s)
 {
 	const struct webhooks *w = s->owner;
 	const Pb__Cluster *c = store_cluster(w->store);
 	struct store_tx *tx;
-	Pb__Cluster *next;
+	Pb__Cluster *edited;
 	size_t position;
 
 	if (!is_active(w) || (position = cluster_find_webhook(c, s->url)) == c->n_webhooks ||
 	    c->webhooks[position]->delivered >= s->index) {
-		sender_sleep(s, BATCH_DELAY_MS);
+		sender_reschedule(s, BATCH_DELAY_MS);
 		return;
 	}
 	tx = store_tx_new(w->store, w->proposer.wall_ms(w->proposer.arg));
-	next = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, c->id);
-	next->webhooks[position]->delivered = s->index;
+	edited = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, c->id);
+	edited->webhooks[position]->delivered = s->index;
 	w->proposer.propose(w->proposer.arg, tx, sender_on_recorded, s);
 	store_tx_free(tx);
 }
@@ -143,7 +143,7 @@ static void post_on_done(struct sw_job *j)
 		/* The URL is not logged: for chat services, it serves as the password. */
 		sw_warn("webhook failed, retrying", SW_INT("webhook", s - s->owner->senders + 1),
 			SW_ERR(&s->err));
-		sender_sleep(s, sw_backoff_next(&s->backoff, s->owner->proposer.rand));
+		sender_reschedule(s, sw_backoff_next(&s->backoff, s->owner->proposer.rand));
 		return;
 	}
 	sw_backoff_reset(&s->backoff);

@@ -2,7 +2,8 @@
  * Posts the cluster's events to its webhooks while this manager is the leader.
  *
  * The cluster's row records each webhook's progress, so a new leader loses no event, but may repeat
- * some. Each webhook has at most one post in flight, and one that fails does not delay the others.
+ * some. Each webhook has at most one post in flight, and a failing webhook does not delay the
+ * others.
  */
 #pragma once
 
@@ -11,7 +12,7 @@
 
 struct webhooks;
 
-/** `closer` is held until the last post has ended after webhooks_close. */
+/** Holds `closer` until webhooks_close has been called and the last post has ended. */
 struct webhooks *webhooks_new(uv_loop_t *loop, struct sw_closer *closer, struct store *store,
 			      const struct proposer *proposer);
 void webhooks_set_leading(struct webhooks *w, bool leading);

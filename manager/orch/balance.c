@@ -10,28 +10,29 @@
 #include "proto/local_data.h"
 #include "proto/task_state.h"
 
-enum { MIN_RUN_MS = 30 * 1000 };
+enum { MIN_RUN_MS = 30 * 1000 }; /* younger tasks are not moved automatically */
 
 struct load {
-	uint64_t node, tasks;
-	bool accepts; /* the node can take another task, judged before any moves */
+	uint64_t node_id;
+	uint64_t n_tasks; /* live tasks of the service, except those that are moving */
+	bool accepts;     /* the node can take another task, judged before any moves */
 };
 
 struct balance {
 	struct load *loads;
-	size_t n;
+	size_t n_loads;
 };
 
-static struct load *find_load(struct balance *b, uint64_t node)
+static struct load *find_load(struct balance *b, uint64_t node_id)
 {
-	for (size_t i = 0; i < b->n; i++)
-		if (b->loads[i].node == node)
+	for (size_t i = 0; i < b->n_loads; i++)
+		if (b->loads[i].node_id == node_id)
 			return &b->loads[i];
 	return NULL;
 }
 
 static void measure_loads(struct balance *b, const struct store *s, const struct orch_placement *p,
-			  const Pb__Service *svc, const Pb__Revision *r, int64_t now)
+			  const Pb__Service *svc, const Pb__Revision *r, int64_t now_ms)
 {
 	struct store_iter it = {0};
 
@@ -39,32 +40,33 @@ static void measure_loads(struct balance *b, const struct store *s, const struct
 	for (const struct store_head *head;
 	     (head = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;)
 		if (p->is_eligible(r->task, (const Pb__Node *)head))
-			b->loads[b->n++] = (struct load){
-				.node = head->id,
-				.accepts = p->accepts(p->arg, svc->id, r->id, head->id, now),
+			b->loads[b->n_loads++] = (struct load){
+				.node_id = head->id,
+				.accepts = p->accepts(p->arg, svc->id, r->id, head->id, now_ms),
 			};
 	it = (struct store_iter){0};
 	for (const Pb__Task *t; (t = store_next_of_service(s, svc->id, &it)) != NULL;) {
 		struct load *l = find_load(b, t->node_id);
 
 		if (l != NULL && task_is_live(t) && !t->moving)
-			l->tasks++;
+			l->n_tasks++;
 	}
 }
 
 /*
  * Finds the fullest node, and the emptiest that can take one more task. Ties go to the first node.
  */
-static void find_extremes(const struct balance *b, struct load **ret_full, struct load **ret_empty)
+static void find_extremes(const struct balance *b, struct load **ret_fullest,
+			  struct load **ret_emptiest)
 {
-	*ret_full = *ret_empty = NULL;
-	for (size_t i = 0; i < b->n; i++) {
+	*ret_fullest = *ret_emptiest = NULL;
+	for (size_t i = 0; i < b->n_loads; i++) {
 		struct load *l = &b->loads[i];
 
-		if (*ret_full == NULL || l->tasks > (*ret_full)->tasks)
-			*ret_full = l;
-		if (l->accepts && (*ret_empty == NULL || l->tasks < (*ret_empty)->tasks))
-			*ret_empty = l;
+		if (*ret_fullest == NULL || l->n_tasks > (*ret_fullest)->n_tasks)
+			*ret_fullest = l;
+		if (l->accepts && (*ret_emptiest == NULL || l->n_tasks < (*ret_emptiest)->n_tasks))
+			*ret_emptiest = l;
 	}
 }
 
@@ -78,23 +80,23 @@ static bool is_chosen(const uint64_t *ids, size_t n, uint64_t id)
 
 /*
  * Chooses the youngest task that has run long enough, because older tasks have built up more state
- * that a move would lose.
+ * that a move would lose. A task has run long enough if it started by `latest_start_ms`.
  */
-static const Pb__Task *choose_task(const struct store *s, const Pb__Service *svc, uint64_t node,
-				   int64_t started_by, const uint64_t *chosen, size_t n,
-				   int64_t *ret_due, int64_t min_run_ms)
+static const Pb__Task *choose_task(const struct store *s, const Pb__Service *svc, uint64_t node_id,
+				   int64_t latest_start_ms, const uint64_t *chosen, size_t n_chosen,
+				   int64_t *ret_due_ms, int64_t min_run_ms)
 {
 	const Pb__Task *best = NULL;
 	struct store_iter it = {0};
 
 	for (const Pb__Task *t; (t = store_next_of_service(s, svc->id, &it)) != NULL;) {
-		if (t->node_id != node || !task_is_live(t) || t->moving ||
-		    t->state != PB__TASK_STATE__TASK_RUNNING || is_chosen(chosen, n, t->id))
+		if (t->node_id != node_id || !task_is_live(t) || t->moving ||
+		    t->state != PB__TASK_STATE__TASK_RUNNING || is_chosen(chosen, n_chosen, t->id))
 			continue;
-		if (t->running_ms > started_by) {
-			*ret_due = t->running_ms + min_run_ms < *ret_due
-					   ? t->running_ms + min_run_ms
-					   : *ret_due;
+		if (t->running_ms > latest_start_ms) {
+			*ret_due_ms = t->running_ms + min_run_ms < *ret_due_ms
+					      ? t->running_ms + min_run_ms
+					      : *ret_due_ms;
 			continue;
 		}
 		if (best == NULL || t->created_ms > best->created_ms ||
@@ -106,11 +108,11 @@ static const Pb__Task *choose_task(const struct store *s, const Pb__Service *svc
 
 size_t orch_plan_moves(const struct store *s, const struct orch_placement *p,
 		       const Pb__Service *svc, int64_t now_ms, int64_t min_run_ms, uint64_t *ret,
-		       size_t max, int64_t *ret_due)
+		       size_t max, int64_t *ret_due_ms)
 {
 	const Pb__Revision *r = store_revision(s, svc->revision_id);
 	struct balance b = {0};
-	struct load *full, *empty;
+	struct load *fullest, *emptiest;
 	size_t n = 0;
 
 	if (svc->spec->mode != PB__SERVICE_MODE__REPLICATED || svc->removing || r == NULL ||
@@ -122,16 +124,16 @@ size_t orch_plan_moves(const struct store *s, const struct orch_placement *p,
 	while (n < max) {
 		const Pb__Task *t;
 
-		find_extremes(&b, &full, &empty);
-		if (full == NULL || empty == NULL || full->tasks < empty->tasks + 2)
+		find_extremes(&b, &fullest, &emptiest);
+		if (fullest == NULL || emptiest == NULL || fullest->n_tasks < emptiest->n_tasks + 2)
 			break;
-		t = choose_task(s, svc, full->node, now_ms - min_run_ms, ret, n, ret_due,
+		t = choose_task(s, svc, fullest->node_id, now_ms - min_run_ms, ret, n, ret_due_ms,
 				min_run_ms);
 		if (t == NULL)
 			break;
 		ret[n++] = t->id;
-		full->tasks--;
-		empty->tasks++;
+		fullest->n_tasks--;
+		emptiest->n_tasks++;
 	}
 	free(b.loads);
 	return n;
@@ -139,8 +141,8 @@ size_t orch_plan_moves(const struct store *s, const struct orch_placement *p,
 
 void balance_reconcile(struct view *v)
 {
-	uint64_t id;
-	int64_t due = INT64_MAX;
+	uint64_t task_id;
+	int64_t due_ms = INT64_MAX;
 
 	if (v->service->spec->rebalance != PB__REBALANCE__REBALANCE_ON_JOIN)
 		return;
@@ -153,11 +155,11 @@ void balance_reconcile(struct view *v)
 		    (v->tasks[i]->moving || v->tasks[i]->state < PB__TASK_STATE__TASK_RUNNING))
 			return;
 	if (orch_plan_moves(v->orch->store, &v->orch->placement, v->service, v->now, MIN_RUN_MS,
-			    &id, 1, &due) == 1) {
-		const Pb__Task *t = store_tx_get(v->tx, PB__KIND__KIND_TASK, id);
+			    &task_id, 1, &due_ms) == 1) {
+		const Pb__Task *t = store_tx_get(v->tx, PB__KIND__KIND_TASK, task_id);
 
 		if (t != NULL && task_is_live(t))
 			view_edit_task(v, t)->moving = true;
 	}
-	view_wake_at(v, due);
+	view_wake_at(v, due_ms);
 }

@@ -6,19 +6,19 @@
 
 #include "base/mem.h"
 
-static const struct slot *slot_of_node(const struct view *v, uint64_t node)
+static const struct slot *slot_of_node(const struct view *v, uint64_t node_id)
 {
 	size_t lo = 0, hi = v->n_slots;
 
 	while (lo < hi) {
 		size_t mid = (lo + hi) / 2;
 
-		if (v->slots[mid].key < node)
+		if (v->slots[mid].key < node_id)
 			lo = mid + 1;
 		else
 			hi = mid;
 	}
-	return lo < v->n_slots && v->slots[lo].key == node ? &v->slots[lo] : NULL;
+	return lo < v->n_slots && v->slots[lo].key == node_id ? &v->slots[lo] : NULL;
 }
 
 static bool is_being_removed(const struct slot *s)
@@ -31,24 +31,26 @@ static bool is_being_removed(const struct slot *s)
 
 /*
  * If a node is no longer allowed to run the service, its tasks are stopped. If it is down, they are
- * considered lost, and are not replaced elsewhere. A paused node keeps its tasks.
+ * considered lost, and are not replaced elsewhere. A paused node keeps its tasks. `s` is NULL if
+ * the node has no slot yet.
  */
 static void reconcile_node(struct view *v, const Pb__Node *n, const struct slot *s)
 {
 	bool eligible = v->orch->placement.is_eligible(v->revision->task, n);
-	bool keep = n->state == PB__NODE_STATE__NODE_READY &&
-		    v->orch->placement.may_stay(v->revision->task, n);
+	bool may_stay = n->state == PB__NODE_STATE__NODE_READY &&
+			v->orch->placement.may_stay(v->revision->task, n);
 
 	if (s != NULL && !is_being_removed(s)) {
-		if (keep && (eligible || slot_live_task(v, s, SLOT_CURRENT) != NULL ||
-			     slot_live_task(v, s, SLOT_OUTDATED) != NULL))
+		if (may_stay && (eligible || slot_live_task(v, s, SLOT_CURRENT) != NULL ||
+				 slot_live_task(v, s, SLOT_OUTDATED) != NULL))
 			slot_reconcile(v, s);
 		else
 			for (size_t i = 0; i < s->n; i++)
 				view_stop_task(v, s->tasks[i], PB__TASK_STATE__TASK_SHUTDOWN);
 	}
 	if (eligible && (s == NULL || is_being_removed(s)))
-		view_create_task(v, n->id, 0, 0, /* wait_for_old */ false);
+		view_create_task(v, n->id, /* not_before_ms */ 0, /* attempt */ 0,
+				 /* wait_for_old */ false);
 }
 
 void global_reconcile(struct view *v)

@@ -56,8 +56,8 @@ static inline void view_wake_at(struct view *v, int64_t time_ms)
 }
 
 /**
- * Whether the pass has as many changes as fit in one entry. The service's remaining work is left
- * for the next pass.
+ * Whether the transaction has reached the row limit of this pass. If so, also schedules the service
+ * for the next pass, which does the remaining work.
  */
 static inline bool view_is_full(struct view *v)
 {
@@ -71,6 +71,7 @@ static inline bool view_is_full(struct view *v)
 void view_init(struct view *v, struct orch *o, struct store_tx *tx, struct sw_rand *r,
 	       const Pb__Service *s);
 void view_fini(struct view *v);
+/** Returns an editable copy of the task, which the view uses from then on. */
 Pb__Task *view_edit_task(struct view *v, const Pb__Task *t);
 /** Returns an editable copy of the service's row, which the view uses from then on. */
 Pb__Service *view_edit_service(struct view *v);
@@ -88,17 +89,18 @@ bool view_must_move(const struct view *v, const Pb__Task *t);
 bool view_is_excluded(const struct view *v, const Pb__Task *t);
 /** Whether the task should run, has not ended, and is on an available node. */
 bool view_is_live(const struct view *v, const Pb__Task *t);
-/** Whether the task has the service's current revision, or one that differs in placement only. */
+/** Whether the task has the service's current revision, or another of the same family. */
 bool view_has_revision(const struct view *v, const Pb__Task *t);
 /** Like view_has_revision, but the task must also be allowed to stay on its node. */
 bool view_is_current(const struct view *v, const Pb__Task *t);
 /**
- * Creates a task in the slot `key`. It does not start before the wall-clock time `not_before`,
- * which may be 0. With `wait_for_old`, it is only prepared, and starts when slot_promote is called.
+ * Creates a task in the slot `key`. It does not start before the wall-clock time `not_before_ms`,
+ * which may be 0. `attempt` counts the slot's consecutive restarts. With `wait_for_old`, the task
+ * is only prepared, and starts when slot_promote is called.
  */
-Pb__Task *view_create_task(struct view *v, uint64_t key, int64_t not_before, uint32_t attempt,
+Pb__Task *view_create_task(struct view *v, uint64_t key, int64_t not_before_ms, uint32_t attempt,
 			   bool wait_for_old);
-/** The first of the revisions that differ from this one in placement only. */
+/** Identifies the revisions that differ from this one only in placement, by the ID of the first. */
 uint64_t revision_family(const Pb__Revision *r);
 /**
  * Returns the wall-clock deadline of the node's drain in ms, or INT64_MAX if the node is not being
@@ -108,8 +110,9 @@ int64_t node_drain_deadline(const Pb__Node *n);
 /** Raises the task's desired state to `desired`; never lowers it. */
 void view_stop_task(struct view *v, const Pb__Task *t, Pb__TaskState desired);
 
-/* stacks.c. Uses only the view's `orch` and `tx` members. */
-void stack_reconcile(struct view *v, uint64_t id);
+/* stacks.c */
+/** Removes the stack's unused objects. Uses only the view's `orch` and `tx` members. */
+void stack_reconcile(struct view *v, uint64_t stack_id);
 
 /* replicated.c, global.c */
 void replicated_reconcile(struct view *v);
@@ -123,7 +126,7 @@ void global_reconcile(struct view *v);
 bool order_is_satisfied(struct view *v);
 /** Calls `mark` for each service that is waiting for this one. */
 void order_mark_dependents(struct orch *o, const Pb__Service *s,
-			   void (*mark)(struct orch *o, uint64_t id));
+			   void (*mark)(struct orch *o, uint64_t service_id));
 
 /* jobs.c */
 void job_reconcile(struct view *v);
@@ -137,13 +140,16 @@ void run_reconcile(struct view *v, const Pb__JobRun *run);
 void run_stop(struct view *v, uint64_t run, Pb__TaskState desired);
 
 /* slot.c */
-/** Marks dead and lost tasks as no longer desired, and ends those whose node will never report. */
+/**
+ * Sets the desired state of the slot's dead and lost tasks to SHUTDOWN, and marks the tasks of
+ * removed nodes as ORPHANED.
+ */
 void slot_settle(struct view *v, const struct slot *s);
-/** Moves a task from READY to RUNNING after its restart delay. */
+/** Raises the task's desired state from READY to RUNNING once its restart delay is over. */
 void slot_promote(struct view *v, const Pb__Task *t);
 /**
- * Restarts and promotes tasks and removes duplicates. Call it only for slots that the service
- * should keep.
+ * Replaces the slot's dead task, promotes a prepared one, and stops duplicates. Call it only for
+ * slots that the service should keep.
  */
 void slot_reconcile(struct view *v, const struct slot *s);
 /** Whether the slot has no live task and, under its restart policy, will get no new one. */
@@ -163,9 +169,12 @@ enum { SLOT_OUTDATED = false, SLOT_CURRENT = true }; /* values of `current` belo
 const Pb__Task *slot_live_task(const struct view *v, const struct slot *s, bool current);
 
 /* restart.c */
-/** Whether the task `dead`, the newest of its revision in the slot, gets a successor, and when. */
+/**
+ * Whether the task `dead`, the newest of its revision in the slot, gets a successor. If so, sets
+ * the successor's earliest start time and its attempt number.
+ */
 bool restart_is_needed(const struct view *v, const struct slot *s, const Pb__Task *dead,
-		       int64_t *ret_not_before, uint32_t *ret_attempt);
+		       int64_t *ret_not_before_ms, uint32_t *ret_attempt);
 
 /* update.c */
 /**
@@ -177,7 +186,10 @@ bool update_starts_first(const struct view *v);
 void update_reconcile(struct view *v);
 
 /* balance.c */
-/** Marks a task to move, if the service allows that and no other change is in progress. */
+/**
+ * Marks one task as moving, if the service rebalances automatically and no task is moving or
+ * starting.
+ */
 void balance_reconcile(struct view *v);
 
 /* reaper.c */

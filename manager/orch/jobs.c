@@ -2,8 +2,8 @@
  * Starts the runs of a job and keeps their history. Without a schedule, each revision of the
  * service has one run, which begins at once. With a schedule, each tick (a time that matches the
  * schedule) has a run. The next tick is stored in the service's row. The transaction that begins a
- * run also advances that tick, so a change of leader can't lose or repeat a run. Ticks without a
- * run are counted, and the reason is recorded in the row.
+ * run also advances that tick, so a change of leader can't lose or repeat a run. Ticks that get no
+ * run are counted as missed, and the reason is recorded in the row.
  */
 #include "manager/orch/internal.h"
 
@@ -15,7 +15,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-enum { KEEP_SUCCEEDED = 3, KEEP_FAILED = 1, MAX_ACTIVE = 100, MAX_CATCH_UP = 10000 };
+enum { KEEP_SUCCEEDED = 3, KEEP_FAILED = 1 }; /* runs kept in the history by default */
+enum { MAX_ACTIVE_RUNS = 100 };               /* limits runs that are allowed to overlap */
+enum { MAX_MISSED_TICKS = 10000 }; /* after a long outage, further ticks are not counted */
 
 /* One-off services are kept this long after their run. */
 static const int64_t one_off_retention_ms = 3600 * 1000;
@@ -41,7 +43,7 @@ Pb__JobRun *job_edit_run(struct view *v, uint64_t run)
 	return NULL;
 }
 
-static size_t count_active(const Pb__JobStatus *job)
+static size_t count_active_runs(const Pb__JobStatus *job)
 {
 	size_t n = 0;
 
@@ -64,11 +66,11 @@ static void begin_run(struct view *v, int64_t tick_ms)
 	msg_add(&job->history, &job->n_history, r);
 }
 
-static void replace_active_runs(struct view *v)
+static void mark_active_runs_replaced(struct view *v)
 {
 	Pb__JobStatus *job;
 
-	if (count_active(v->service->job) == 0)
+	if (count_active_runs(v->service->job) == 0)
 		return;
 	job = edit_job(v);
 	for (size_t i = 0; i < job->n_history; i++) {
@@ -81,7 +83,7 @@ static void replace_active_runs(struct view *v)
 
 /* ---- jobs without a schedule ---- */
 
-static void begin_unscheduled_run(struct view *v)
+static void ensure_unscheduled_run(struct view *v)
 {
 	const Pb__JobStatus *job = v->service->job;
 	const Pb__JobRun *last =
@@ -93,8 +95,8 @@ static void begin_unscheduled_run(struct view *v)
 			job_edit_run(v, last->run)->total = total;
 		return;
 	}
-	replace_active_runs(v);
-	begin_run(v, 0);
+	mark_active_runs_replaced(v);
+	begin_run(v, /* tick_ms */ 0);
 }
 
 /* ---- scheduled jobs ---- */
@@ -117,64 +119,65 @@ static void set_job_message(struct view *v, const char *text)
 static int64_t next_tick_ms(const struct sw_cron *cron, const struct sw_zone *zone,
 			    int64_t after_ms)
 {
-	int64_t next = sw_cron_next(cron, zone, after_ms / 1000);
+	int64_t next_s = sw_cron_next(cron, zone, after_ms / 1000);
 
-	return next == INT64_MAX ? INT64_MAX : next * 1000;
+	return next_s == INT64_MAX ? INT64_MAX : next_s * 1000;
 }
 
 /* Only the last of several due ticks gets a run; the others are counted as missed. */
 static int64_t last_due_tick(struct view *v, const struct sw_cron *cron, const struct sw_zone *zone,
-			     int64_t tick, int64_t *ret_next)
+			     int64_t tick_ms, int64_t *ret_next_ms)
 {
 	uint64_t missed = 0;
-	int64_t next = next_tick_ms(cron, zone, tick);
+	int64_t next_ms = next_tick_ms(cron, zone, tick_ms);
 
-	while (next <= v->now && missed < MAX_CATCH_UP) {
+	while (next_ms <= v->now && missed < MAX_MISSED_TICKS) {
 		missed++;
-		tick = next;
-		next = next_tick_ms(cron, zone, tick);
+		tick_ms = next_ms;
+		next_ms = next_tick_ms(cron, zone, tick_ms);
 	}
 	if (missed > 0)
 		record_missed(
 			v, missed,
 			"the cluster had no leader when they were due, and later runs superseded "
 			"them");
-	*ret_next = next > v->now ? next : next_tick_ms(cron, zone, v->now);
-	return tick;
+	*ret_next_ms = next_ms > v->now ? next_ms : next_tick_ms(cron, zone, v->now);
+	return tick_ms;
 }
 
 /* Returns the reason for skipping the tick, or NULL if it gets a run. */
-static char *skip_reason(struct view *v, int64_t tick)
+static char *skip_reason(struct view *v, int64_t tick_ms)
 {
 	const Pb__Schedule *s = v->service->spec->schedule;
-	size_t active = count_active(v->service->job);
+	size_t n_active = count_active_runs(v->service->job);
 
-	if (s->start_deadline_ms > 0 && v->now - tick > (int64_t)s->start_deadline_ms)
+	if (s->start_deadline_ms > 0 && v->now - tick_ms > (int64_t)s->start_deadline_ms)
 		return sw_asprintf("noticed %" PRId64 " s late, past its start deadline",
-				   (v->now - tick) / 1000);
-	if (s->overlap == PB__OVERLAP__OVERLAP_FORBID && active > 0)
+				   (v->now - tick_ms) / 1000);
+	if (s->overlap == PB__OVERLAP__OVERLAP_FORBID && n_active > 0)
 		return sw_strdup("the previous run was still in progress (overlap: forbid)");
-	if (s->overlap == PB__OVERLAP__OVERLAP_ALLOW && active >= MAX_ACTIVE)
-		return sw_asprintf("%d runs were still in progress", MAX_ACTIVE);
+	if (s->overlap == PB__OVERLAP__OVERLAP_ALLOW && n_active >= MAX_ACTIVE_RUNS)
+		return sw_asprintf("%d runs were still in progress", MAX_ACTIVE_RUNS);
 	return NULL;
 }
 
 static void handle_tick(struct view *v, const struct sw_cron *cron, const struct sw_zone *zone)
 {
-	int64_t next, tick = last_due_tick(v, cron, zone, v->service->job->next_ms, &next);
-	sw_autofree char *reason = skip_reason(v, tick);
+	int64_t next_ms, tick_ms = last_due_tick(v, cron, zone, v->service->job->next_ms, &next_ms);
+	sw_autofree char *reason = skip_reason(v, tick_ms);
 
 	if (reason != NULL) {
 		record_missed(v, 1, reason);
 	} else {
 		if (v->service->spec->schedule->overlap == PB__OVERLAP__OVERLAP_REPLACE)
-			replace_active_runs(v);
-		begin_run(v, tick);
+			mark_active_runs_replaced(v);
+		begin_run(v, tick_ms);
 	}
-	edit_job(v)->next_ms = next;
+	edit_job(v)->next_ms = next_ms;
 }
 
-static const struct sw_zone *zone_of(struct view *v, bool *ret_known)
+/* Returns NULL both for UTC and for an unknown zone; *ret_known tells them apart. */
+static const struct sw_zone *schedule_zone(struct view *v, bool *ret_known)
 {
 	const char *name = v->service->spec->schedule->timezone;
 	const struct sw_zone *zone = NULL;
@@ -192,10 +195,10 @@ static void follow_schedule(struct view *v)
 	const Pb__Schedule *s = v->service->spec->schedule;
 	const Pb__JobStatus *job = v->service->job;
 	struct sw_cron cron;
-	bool known;
-	const struct sw_zone *zone = zone_of(v, &known);
+	bool zone_known;
+	const struct sw_zone *zone = schedule_zone(v, &zone_known);
 
-	if (!known || sw_cron_parse(s->cron, &cron, NULL) != 0) {
+	if (!zone_known || sw_cron_parse(s->cron, &cron, NULL) != 0) {
 		sw_autofree char *reason = sw_asprintf(
 			"the leading manager does not know the time zone %s", s->timezone);
 
@@ -241,8 +244,8 @@ static void trim_history(struct view *v)
 
 		if (r->state == PB__JOB_STATE__JOB_ACTIVE)
 			continue;
-		if (succeeded ? ++n_succeeded <= history_limit(v->service, true)
-			      : ++n_failed <= history_limit(v->service, false))
+		if (succeeded ? ++n_succeeded <= history_limit(v->service, succeeded)
+			      : ++n_failed <= history_limit(v->service, succeeded))
 			continue;
 		run_stop(v, r->run, PB__TASK_STATE__TASK_REMOVE);
 		Pb__JobStatus *edited = edit_job(v);
@@ -282,7 +285,7 @@ void job_reconcile(struct view *v)
 	if (v->service->spec->schedule != NULL)
 		follow_schedule(v);
 	else
-		begin_unscheduled_run(v);
+		ensure_unscheduled_run(v);
 	for (size_t i = 0; v->service->job != NULL && i < v->service->job->n_history; i++) {
 		const Pb__JobRun *r = v->service->job->history[i];
 

@@ -9,7 +9,7 @@
  * The maximum number of services that one call of orch_run checks. A new leader has to check all
  * services, and this limit lets it accept writes in between.
  */
-enum { MAX_VISITS = 128 };
+enum { MAX_SERVICES_PER_RUN = 128 };
 
 struct orch *orch_new(struct store *s, const struct orch_placement *p)
 {
@@ -38,21 +38,21 @@ void orch_set_zones(struct orch *o, orch_zone_fn zone, void *arg)
 	o->zone_arg = arg;
 }
 
-static void mark_for_reconcile(struct orch *o, uint64_t service)
+static void mark_service(struct orch *o, uint64_t service_id)
 {
-	omap_set(&o->dirty, omap_id(service), o);
+	omap_set(&o->dirty, omap_id(service_id), o);
 }
 
-static void mark_stack(struct orch *o, uint64_t stack)
+static void mark_stack(struct orch *o, uint64_t stack_id)
 {
-	omap_set(&o->stacks, omap_id(stack), o);
+	omap_set(&o->stacks, omap_id(stack_id), o);
 }
 
-static void mark_stacks(struct orch *o)
+static void mark_all_stacks(struct orch *o)
 {
 	struct store_iter it = {0};
 
-	mark_stack(o, 0);
+	mark_stack(o, 0); /* the objects that belong to no stack */
 	for (const struct store_head *head;
 	     (head = store_next(o->store, PB__KIND__KIND_STACK, &it)) != NULL;)
 		mark_stack(o, head->id);
@@ -73,22 +73,24 @@ static void mark_node_dependents(struct orch *o)
 	for (const struct store_head *head;
 	     (head = store_next(o->store, PB__KIND__KIND_SERVICE, &it)) != NULL;)
 		if (depends_on_nodes((const Pb__Service *)head))
-			mark_for_reconcile(o, head->id);
+			mark_service(o, head->id);
 }
 
-/* Starts a check of all services, which is spread over several runs (continue_sweep). */
+/*
+ * Starts a check of all services, which is spread over several calls of orch_run (continue_sweep).
+ */
 static void start_sweep(struct orch *o)
 {
 	o->sweeping = true;
 	o->swept = 0;
 }
 
-static void mark_node_services(struct orch *o, uint64_t node)
+static void mark_node_services(struct orch *o, uint64_t node_id)
 {
 	struct store_iter it = {0};
 
-	for (const Pb__Task *t; (t = store_next_of_node(o->store, node, &it)) != NULL;)
-		mark_for_reconcile(o, t->service_id);
+	for (const Pb__Task *t; (t = store_next_of_node(o->store, node_id, &it)) != NULL;)
+		mark_service(o, t->service_id);
 	mark_node_dependents(o);
 }
 
@@ -99,16 +101,16 @@ void orch_reset(struct orch *o)
 	omap_fini(&o->stacks);
 	omap_fini(&o->waiting);
 	start_sweep(o);
-	mark_stacks(o);
+	mark_all_stacks(o);
 }
 
 static void orch_task_changed(struct orch *o, const Pb__Task *t)
 {
 	const Pb__Service *s = store_service(o->store, t->service_id);
 
-	mark_for_reconcile(o, t->service_id);
+	mark_service(o, t->service_id);
 	if (s != NULL)
-		order_mark_dependents(o, s, mark_for_reconcile);
+		order_mark_dependents(o, s, mark_service);
 }
 
 void orch_on_change(struct orch *o, const struct store_change *c)
@@ -116,21 +118,23 @@ void orch_on_change(struct orch *o, const struct store_change *c)
 	switch (c->kind) {
 	case PB__KIND__KIND_SERVICE:
 		order_mark_dependents(o, (const Pb__Service *)(c->new != NULL ? c->new : c->old),
-				      mark_for_reconcile);
+				      mark_service);
 		if (c->new != NULL)
-			mark_for_reconcile(o, c->id);
+			mark_service(o, c->id);
 		else
-			mark_stacks(o); /* another stack's network may be unused now */
+			mark_all_stacks(o); /* another stack's network may be unused now */
 		return;
 	case PB__KIND__KIND_REVISION:
 		if (c->new == NULL)
-			mark_stacks(o);
+			mark_all_stacks(o);
 		return;
 	case PB__KIND__KIND_NETWORK:
 	case PB__KIND__KIND_CONFIG:
 	case PB__KIND__KIND_SECRET:
-		/* The object may already be retired and unused, in which case no further event
-		 * would follow. */
+		/*
+		 * The object may already be retired and unused, in which case no later event would
+		 * trigger its removal.
+		 */
 		if (c->new != NULL)
 			mark_stack(o, store_stack_of(c->kind, c->new));
 		return;
@@ -173,23 +177,24 @@ static void remove_service(struct view *v)
 }
 
 /*
- * A standalone container (one from `docker run`) keeps its one task even if its node is down or drained,
- * since its files are there. If the task was rejected, the client that created the container reads
- * the reason and removes it.
+ * A standalone container (one from `docker run`) keeps its one task even if its node is down or
+ * drained, since its files are there. If the task was rejected, the client that created the
+ * container reads the reason and removes the container.
  */
 static void standalone_reconcile(struct view *v)
 {
 	const Pb__Task *t = v->n_tasks > 0 ? v->tasks[0] : NULL;
 
 	if (t == NULL) {
-		view_create_task(v, /* slot */ 1, 0, 0, /* wait_for_old */ false);
+		view_create_task(v, /* slot */ 1, /* not_before_ms */ 0, /* attempt */ 0,
+				 /* wait_for_old */ false);
 		return;
 	}
 	bool exited = task_is_dead(t) && t->state != PB__TASK_STATE__TASK_REJECTED;
-	bool orphaned =
+	bool node_removed =
 		t->node_id != 0 && store_tx_get(v->tx, PB__KIND__KIND_NODE, t->node_id) == NULL;
 
-	if (orphaned || (exited && v->service->spec->task->standalone->auto_remove))
+	if (node_removed || (exited && v->service->spec->task->standalone->auto_remove))
 		view_edit_service(v)->removing = true;
 }
 
@@ -223,32 +228,32 @@ static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_ran
 }
 
 /*
- * Adds as many services from the sweep as one run may check. Called before the run, so that no
- * service is checked twice in a transaction.
+ * Marks as many services of the sweep as one call of orch_run may check. This is done before any of
+ * them is reconciled, so that no service is checked twice in a transaction.
  */
 static void continue_sweep(struct orch *o)
 {
-	while (o->sweeping && omap_count(&o->dirty) < MAX_VISITS) {
+	while (o->sweeping && omap_count(&o->dirty) < MAX_SERVICES_PER_RUN) {
 		const struct store_head *head =
 			store_after(o->store, PB__KIND__KIND_SERVICE, o->swept);
 
 		o->sweeping = head != NULL;
 		if (head != NULL)
-			mark_for_reconcile(o, o->swept = head->id);
+			mark_service(o, o->swept = head->id);
 	}
 }
 
 bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *r, uint64_t max_rows)
 {
-	int64_t now = store_tx_now(tx);
+	int64_t now_ms = store_tx_now(tx);
 
 	o->max_rows = max_rows;
 	for (;;) {
 		struct omap_iter it = omap_begin(&o->due);
 
-		if (omap_next(&it) == NULL || (int64_t)it.key.a > now)
+		if (omap_next(&it) == NULL || (int64_t)it.key.a > now_ms)
 			break;
-		mark_for_reconcile(o, it.key.b);
+		mark_service(o, it.key.b);
 		omap_remove(&o->due, it.key);
 	}
 	while (omap_count(&o->stacks) > 0) {
@@ -260,7 +265,7 @@ bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *r, uint64_t m
 		stack_reconcile(&v, it.key.a);
 	}
 	continue_sweep(o);
-	for (unsigned n = 0; n < MAX_VISITS && store_tx_rows(tx) < max_rows; n++) {
+	for (unsigned n = 0; n < MAX_SERVICES_PER_RUN && store_tx_rows(tx) < max_rows; n++) {
 		struct omap_iter it = omap_begin(&o->dirty);
 
 		if (omap_next(&it) == NULL)

@@ -6,7 +6,8 @@
  * slots (replicas) a service has, and slot.c reconciles each slot. restart.c decides whether and
  * when a dead task is replaced. update.c rolls out new revisions and moves tasks off nodes. order.c
  * makes a service wait for its dependencies. jobs.c starts the runs of a job, and run.c creates
- * their tasks. reaper.c removes old tasks and revisions.
+ * their tasks. balance.c evens out the nodes. reaper.c removes old tasks and revisions, and
+ * stacks.c the unused objects of stacks.
  */
 #pragma once
 
@@ -18,10 +19,12 @@ struct orch;
 
 /** Placement predicates, which the scheduler provides. */
 struct orch_placement {
+	/** Whether a task of this spec may stay on the node. */
 	bool (*may_stay)(const Pb__TaskSpec *spec, const Pb__Node *n);
+	/** Whether a global service with this spec should have a task on the node. */
 	bool (*is_eligible)(const Pb__TaskSpec *spec, const Pb__Node *n);
 	/** Whether a task of the revision could move to the node. */
-	bool (*accepts)(void *arg, uint64_t service, uint64_t revision, uint64_t node,
+	bool (*accepts)(void *arg, uint64_t service_id, uint64_t revision_id, uint64_t node_id,
 			int64_t now_ms);
 	/** Whether the spec's tasks are bin-packed rather than spread. */
 	bool (*packs)(const struct store *s, const Pb__TaskSpec *spec);
@@ -31,19 +34,19 @@ struct orch_placement {
 /**
  * Selects the running tasks of a replicated service that should move to balance its nodes, and
  * writes up to `max` IDs to `ret`. Tasks that have run for less than `min_run_ms` are not moved;
- * *ret_due is set to the time when one of them becomes old enough. Skips packed services, and
- * services that are spread by placement preferences.
+ * *ret_due_ms is lowered to the time when the first of them becomes old enough. Returns the number
+ * of IDs. Skips bin-packed services, and services that are spread by placement preferences.
  */
 size_t orch_plan_moves(const struct store *s, const struct orch_placement *p,
 		       const Pb__Service *svc, int64_t now_ms, int64_t min_run_ms, uint64_t *ret,
-		       size_t max, int64_t *ret_due);
+		       size_t max, int64_t *ret_due_ms);
 
 struct orch *orch_new(struct store *s, const struct orch_placement *p);
 void orch_free(struct orch *o);
 
 /**
- * The source of time zones: returns NULL for an unknown name. Its results stay valid. Until
- * orch_set_zones is called, only UTC is known.
+ * Looks up a time zone, and returns NULL for an unknown name. The zones that it returns must stay
+ * valid. Until orch_set_zones is called, only UTC is known.
  */
 typedef const struct sw_zone *(*orch_zone_fn)(void *arg, const char *name);
 void orch_set_zones(struct orch *o, orch_zone_fn zone, void *arg);
@@ -55,9 +58,9 @@ void orch_reset(struct orch *o);
 
 /**
  * Reconciles the services that have changed or are due at the transaction's time. Draws IDs from
- * `r`. Stops after about `max` rows, or after checking a limited number of services. Returns true
- * if there is more to do now.
+ * `r`. Stops after about `max_rows` rows, or after checking a limited number of services. Returns
+ * true if there is more to do now.
  */
-bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *r, uint64_t max);
+bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *r, uint64_t max_rows);
 /** The wall-clock time of the next scheduled action, in ms, or INT64_MAX if there is none. */
 int64_t orch_next_due(const struct orch *o);

@@ -9,12 +9,12 @@
 #include "proto/msg.h"
 #include "proto/task_state.h"
 
-static struct omap_key waiting_key(const char *name, uint64_t service)
+static struct omap_key waiting_key(const char *dependency_name, uint64_t service_id)
 {
-	return omap_pair(sw_hash_str(name), service);
+	return omap_pair(sw_hash_str(dependency_name), service_id);
 }
 
-static bool has_reached(const Pb__Task *t, Pb__Condition c)
+static bool task_meets_condition(const Pb__Task *t, Pb__Condition c)
 {
 	switch (c) {
 	case PB__CONDITION__SERVICE_COMPLETED:
@@ -37,7 +37,7 @@ static void count_satisfied(const struct view *v, const Pb__Service *s, Pb__Cond
 	*ret_live = 0;
 	for (const Pb__Task *t; (t = store_next_of_service(v->orch->store, s->id, &it)) != NULL;) {
 		*ret_live += task_is_live(t);
-		if (has_reached(t, c))
+		if (task_meets_condition(t, c))
 			omap_set(&slots, omap_pair(t->slot, t->slot == 0 ? t->node_id : 0),
 				 v->orch);
 	}
@@ -86,12 +86,13 @@ static char *unmet_condition(const struct view *v, const Pb__Dependency *d)
 			   phrases[(unsigned)d->condition % SW_COUNT(phrases)]);
 }
 
-static void set_waiting_message(struct view *v, const char *reason)
+static void set_blocked_reason(struct view *v, const char *reason)
 {
 	if (!sw_streq(v->service->blocked, reason))
 		msg_set_str(&view_edit_service(v)->blocked, reason);
 }
 
+/* A subscribed service is reconciled whenever one of its dependencies changes. */
 static void set_subscribed(struct view *v, bool subscribed)
 {
 	for (size_t i = 0; i < v->service->spec->n_depends_on; i++) {
@@ -109,8 +110,9 @@ bool order_is_satisfied(struct view *v)
 {
 	const Pb__ServiceSpec *s = v->service->spec;
 
+	/* `opened` records that the dependencies have been met before. */
 	if (v->service->opened || v->n_tasks > 0 || s->n_depends_on == 0) {
-		set_waiting_message(v, "");
+		set_blocked_reason(v, "");
 		return true;
 	}
 	for (size_t i = 0; i < s->n_depends_on; i++) {
@@ -119,17 +121,17 @@ bool order_is_satisfied(struct view *v)
 		if (reason == NULL)
 			continue;
 		set_subscribed(v, true);
-		set_waiting_message(v, reason);
+		set_blocked_reason(v, reason);
 		return false;
 	}
 	set_subscribed(v, false);
-	set_waiting_message(v, "");
+	set_blocked_reason(v, "");
 	view_edit_service(v)->opened = true;
 	return true;
 }
 
 void order_mark_dependents(struct orch *o, const Pb__Service *s,
-			   void (*mark)(struct orch *o, uint64_t id))
+			   void (*mark)(struct orch *o, uint64_t service_id))
 {
 	uint64_t hash;
 	struct omap_iter it;

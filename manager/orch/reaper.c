@@ -8,6 +8,7 @@
 #include "proto/service_state.h"
 #include "proto/task_state.h"
 
+/* The number of dead tasks to keep in each slot; negative if there is no limit. */
 static int64_t history_limit(const struct view *v)
 {
 	const Pb__Cluster *c = store_cluster(v->orch->store);
@@ -16,6 +17,7 @@ static int64_t history_limit(const struct view *v)
 					     : NULL;
 	int64_t keep = c != NULL ? c->task_history_limit : CLUSTER_HISTORY;
 
+	/* restart.c counts restart attempts in the history. */
 	if (keep >= 0 && p != NULL && p->max_attempts > 0 && keep < (int64_t)p->max_attempts + 1)
 		keep = (int64_t)p->max_attempts + 1;
 	/*
@@ -27,8 +29,8 @@ static int64_t history_limit(const struct view *v)
 }
 
 /*
- * Whether the task has ended, never began, or is on a node that no longer exists. A node that
- * reconnects learns from its assignments that the task has been removed.
+ * Whether the task has ended, was never assigned, or is on a node that is down or no longer exists.
+ * A node that reconnects learns from its assignments that the task has been removed.
  */
 static bool can_remove(const struct view *v, const Pb__Task *t)
 {
@@ -47,7 +49,7 @@ static void remove_task(struct view *v, size_t i)
 
 /*
  * The completed task of a job's slot is not history: without it, the slot would run again. run.c
- * removes both together.
+ * removes it together with the rest of its slot.
  */
 static bool is_history(const Pb__Task *t)
 {
@@ -61,18 +63,18 @@ static bool is_history(const Pb__Task *t)
  */
 static void trim_slot(struct view *v, const struct slot *s, int64_t keep)
 {
-	int64_t dead = 0;
+	int64_t n_history = 0;
 
 	for (size_t i = 0; i < s->n; i++)
-		dead += is_history(s->tasks[i]);
+		n_history += is_history(s->tasks[i]);
 	for (size_t i = 0; i < s->n; i++) {
 		const Pb__Task *t = s->tasks[i];
 
 		if (t->desired == PB__TASK_STATE__TASK_REMOVE && can_remove(v, t)) {
 			remove_task(v, (size_t)(&s->tasks[i] - v->tasks));
-		} else if (is_history(t) && keep >= 0 && dead > keep && i + 1 < s->n) {
+		} else if (is_history(t) && keep >= 0 && n_history > keep && i + 1 < s->n) {
 			remove_task(v, (size_t)(&s->tasks[i] - v->tasks));
-			dead--;
+			n_history--;
 		} else if (t->desired > PB__TASK_STATE__TASK_RUNNING && !task_is_dead(t) &&
 			   t->state < PB__TASK_STATE__TASK_ASSIGNED) {
 			/*
@@ -87,12 +89,12 @@ static void trim_slot(struct view *v, const struct slot *s, int64_t keep)
 	}
 }
 
-static bool is_used(const struct view *v, uint64_t revision)
+static bool is_revision_used(const struct view *v, uint64_t revision_id)
 {
-	if (revision == v->service->revision_id || revision == v->service->prev_revision_id)
+	if (revision_id == v->service->revision_id || revision_id == v->service->prev_revision_id)
 		return true;
 	for (size_t i = 0; i < v->n_tasks; i++)
-		if (v->tasks[i]->revision_id == revision)
+		if (v->tasks[i]->revision_id == revision_id)
 			return true;
 	return false;
 }
@@ -102,11 +104,13 @@ void reaper_reconcile(struct view *v)
 	int64_t keep = history_limit(v);
 	struct store_iter it = {0};
 
-	/* This runs before tasks are removed: a revision outlives the last of its tasks by a pass,
-	 * since the resources that the task held are looked up in it. */
+	/*
+	 * This runs before tasks are removed: a revision outlives the last of its tasks by a pass,
+	 * since the resources that the task held are looked up in it.
+	 */
 	for (const Pb__Revision *r;
 	     (r = store_next_revision(v->orch->store, v->service->id, &it)) != NULL;)
-		if (!is_used(v, r->id))
+		if (!is_revision_used(v, r->id))
 			store_tx_remove(v->tx, PB__KIND__KIND_REVISION, r->id);
 	for (size_t i = 0; i < v->n_slots && !view_is_full(v); i++)
 		trim_slot(v, &v->slots[i], keep);

@@ -15,13 +15,14 @@ static bool is_being_removed(const struct slot *s)
 	return true;
 }
 
-struct candidate {
+struct candidate { /* a slot that may be removed when the service is scaled down */
 	const struct slot *slot;
 	const Pb__Task *live; /* NULL if there is nothing to stop */
 	/* its rank among the service's tasks on its node; the fullest node loses tasks first */
 	uint64_t rank_on_node;
 };
 
+/* Sorts the slots that should be removed first to the front. */
 static int compare_for_removal(const void *pa, const void *pb)
 {
 	const struct candidate *a = pa, *b = pb;
@@ -35,18 +36,18 @@ static int compare_for_removal(const void *pa, const void *pb)
 	return a->slot->key > b->slot->key ? -1 : 1;
 }
 
-static void count_per_node(struct candidate *candidates, size_t n)
+static void rank_by_node(struct candidate *candidates, size_t n)
 {
-	sw_auto(omap) struct omap count = {0};
+	sw_auto(omap) struct omap counts = {0};
 
-	/* The k-th task on a node counts as k: removing the highest first evens out the nodes. */
+	/* A node's k-th task has rank k. Removing the highest ranks first evens out the nodes. */
 	for (size_t i = 0; i < n; i++) {
-		uint64_t node = candidates[i].live != NULL ? candidates[i].live->node_id : 0;
-		uintptr_t k = (uintptr_t)omap_get(&count, omap_id(node)) + 1;
+		uint64_t node_id = candidates[i].live != NULL ? candidates[i].live->node_id : 0;
+		uintptr_t k = (uintptr_t)omap_get(&counts, omap_id(node_id)) + 1;
 
-		if (node == 0)
+		if (node_id == 0)
 			continue;
-		omap_set(&count, omap_id(node), (void *)k);
+		omap_set(&counts, omap_id(node_id), (void *)k);
 		candidates[i].rank_on_node = k;
 	}
 }
@@ -67,7 +68,7 @@ static void remove_slots(struct view *v, size_t excess)
 			.live = live != NULL ? live : slot_live_task(v, s, SLOT_OUTDATED),
 		};
 	}
-	count_per_node(candidates, n);
+	rank_by_node(candidates, n);
 	qsort(candidates, n, sizeof *candidates, compare_for_removal);
 	for (size_t i = 0; i < excess && i < n && !view_is_full(v); i++)
 		for (size_t k = 0; k < candidates[i].slot->n; k++)
@@ -77,9 +78,9 @@ static void remove_slots(struct view *v, size_t excess)
 }
 
 /*
- * New slots get the lowest numbers without a task that should run. If an old task is still stopping
- * in such a slot, the agent lets it end first, and the new task takes over its volumes and its
- * name. Relies on v->slots being sorted by number.
+ * New slots get the lowest numbers that are unused, or whose slots are being removed. If an old
+ * task is still stopping in such a slot, the agent lets it end first, and the new task takes over
+ * its volumes and its name. Relies on v->slots being sorted by number.
  */
 static void add_slots(struct view *v, uint64_t missing)
 {
@@ -91,7 +92,8 @@ static void add_slots(struct view *v, uint64_t missing)
 			i++;
 		if (i == v->n_slots || v->slots[i].key != number ||
 		    is_being_removed(&v->slots[i])) {
-			view_create_task(v, number, 0, 0, /* wait_for_old */ false);
+			view_create_task(v, number, /* not_before_ms */ 0, /* attempt */ 0,
+					 /* wait_for_old */ false);
 			missing--;
 		}
 		number++;

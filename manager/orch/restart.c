@@ -1,9 +1,9 @@
 /*
  * Decides whether and when a dead task is replaced.
  *
- * A delay in the spec is used as it is. Without one, the delay starts at a second and doubles up to
- * five minutes while the slot keeps failing (Docker always waits five seconds); a task that ran for
- * a minute resets the delay. A task that died with its node is replaced at once.
+ * If the spec sets a delay, that delay is used unchanged. Otherwise, the delay starts at a second
+ * and doubles up to five minutes while the slot keeps failing (Docker always waits five seconds); a
+ * task that ran for a minute resets the delay. A task that died with its node is replaced at once.
  */
 #include "manager/orch/internal.h"
 
@@ -41,13 +41,13 @@ static uint64_t attempts_so_far(const struct view *v, const struct slot *s,
 
 static uint64_t restart_delay_ms(const Pb__RestartPolicy *p, uint32_t streak)
 {
-	uint64_t delay = FIRST_DELAY_MS;
+	uint64_t delay_ms = FIRST_DELAY_MS;
 
 	if (p != NULL && p->_delay_case == PB__RESTART_POLICY___DELAY_DELAY_MS)
 		return p->delay_ms;
-	for (uint32_t i = 0; i < streak && delay < MAX_DELAY_MS; i++)
-		delay *= 2;
-	return delay < MAX_DELAY_MS ? delay : MAX_DELAY_MS;
+	for (uint32_t i = 0; i < streak && delay_ms < MAX_DELAY_MS; i++)
+		delay_ms *= 2;
+	return delay_ms < MAX_DELAY_MS ? delay_ms : MAX_DELAY_MS;
 }
 
 static int64_t lifetime_ms(const Pb__Task *t)
@@ -72,8 +72,8 @@ static uint32_t failure_streak(const struct slot *s, const Pb__Task *dead)
 		n++;
 	}
 	/*
-	 * Older tasks may have been removed from the history, so `attempt` may know of more
-	 * failures.
+	 * Older tasks may have been removed from the history, so `attempt` may show more failures
+	 * than were counted here.
 	 */
 	if ((n > 1 || (n == 1 && is_only_dead_task)) && dead->attempt > n)
 		n = dead->attempt + 1;
@@ -81,11 +81,12 @@ static uint32_t failure_streak(const struct slot *s, const Pb__Task *dead)
 }
 
 bool restart_is_needed(const struct view *v, const struct slot *s, const Pb__Task *dead,
-		       int64_t *ret_not_before, uint32_t *ret_attempt)
+		       int64_t *ret_not_before_ms, uint32_t *ret_attempt)
 {
 	const Pb__RestartPolicy *p = v->revision != NULL && v->revision->task != NULL
 					     ? v->revision->task->restart
 					     : NULL;
+	/* A lost task did not end by itself, so its restart is neither counted nor delayed. */
 	bool lost = !task_is_dead(dead) || dead->state == PB__TASK_STATE__TASK_ORPHANED ||
 		    dead->state == PB__TASK_STATE__TASK_SHUTDOWN;
 	bool stable = lifetime_ms(dead) >= STABLE_MS;
@@ -95,10 +96,11 @@ bool restart_is_needed(const struct view *v, const struct slot *s, const Pb__Tas
 	if (!lost && p != NULL && p->max_attempts > 0 &&
 	    attempts_so_far(v, s, p, dead) >= p->max_attempts)
 		return false;
+	/* A task that lasted STABLE_MS resets the count, unless the policy limits the attempts. */
 	*ret_attempt = lost                                            ? dead->attempt
 		       : stable && (p == NULL || p->max_attempts == 0) ? 1
 								       : dead->attempt + 1;
-	*ret_not_before =
+	*ret_not_before_ms =
 		lost ? 0 : dead->state_ms + (int64_t)restart_delay_ms(p, failure_streak(s, dead));
 	return true;
 }

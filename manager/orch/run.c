@@ -13,11 +13,12 @@
 
 enum { KEEP_COMPLETED = 10 };
 
-struct tally {
-	uint64_t done, live, abandoned, slots;
+struct tally { /* numbers of slots in a run */
+	uint64_t done, live, abandoned;
+	uint64_t slots; /* all slots that were examined */
 };
 
-/* The tasks of one run by slot. `tasks` owns the array that the slots point into. */
+/* The tasks of one run, grouped by slot. The slots point into `tasks`. */
 struct run_view {
 	const Pb__Task **tasks;
 	struct slot *slots;
@@ -83,7 +84,7 @@ static void stop_other_tasks(struct view *v, const struct slot *s, const Pb__Tas
 static void reconcile_run_slot(struct view *v, struct tally *tally, const struct slot *s)
 {
 	const Pb__Task *live, *completed = find_completed(s);
-	int64_t not_before;
+	int64_t not_before_ms;
 	uint32_t attempt;
 
 	tally->slots++;
@@ -99,13 +100,15 @@ static void reconcile_run_slot(struct view *v, struct tally *tally, const struct
 	if (live != NULL) {
 		tally->live++;
 		slot_promote(v, live);
-	} else if (restart_is_needed(v, s, s->tasks[s->n - 1], &not_before, &attempt)) {
+	} else if (restart_is_needed(v, s, s->tasks[s->n - 1], &not_before_ms, &attempt)) {
 		tally->live++;
+		/* As in slot_reconcile, a rejected task gets its successor after the delay. */
 		if (s->tasks[s->n - 1]->state == PB__TASK_STATE__TASK_REJECTED &&
-		    not_before > v->now)
-			view_wake_at(v, not_before);
+		    not_before_ms > v->now)
+			view_wake_at(v, not_before_ms);
 		else if (!view_is_full(v))
-			view_create_task(v, s->key, not_before, attempt, /* wait_for_old */ false);
+			view_create_task(v, s->key, not_before_ms, attempt,
+					 /* wait_for_old */ false);
 	} else {
 		tally->abandoned++;
 	}
@@ -121,8 +124,8 @@ static void end_run(struct view *v, uint64_t run, const struct tally *tally, Pb_
 }
 
 /*
- * A run without live tasks counts as finished, so one task is created even if the transaction is
- * full.
+ * A run without live tasks would be mistaken for a finished one, so one task is created even if the
+ * transaction is full.
  */
 static bool may_create_task(struct view *v, const struct tally *tally)
 {
@@ -133,18 +136,20 @@ static bool may_create_task(struct view *v, const struct tally *tally)
 static void add_slots(struct view *v, const struct run_view *r, const Pb__JobRun *run,
 		      struct tally *tally)
 {
-	uint64_t limit = v->service->spec->max_concurrent;
-	uint64_t started = run->trimmed + tally->slots;
-	uint64_t number = started;
+	uint64_t max_concurrent = v->service->spec->max_concurrent;
+	uint64_t n_started = run->trimmed + tally->slots;
+	uint64_t number = n_started;
 
 	/* Scaling down may have left gaps. */
 	if (r->n_slots > 0 && r->slots[r->n_slots - 1].key > number)
 		number = r->slots[r->n_slots - 1].key;
-	if (limit == 0 || limit > run->total)
-		limit = run->total;
-	while (started < run->total && tally->live < limit && may_create_task(v, tally)) {
-		view_create_task(v, ++number, 0, 0, /* wait_for_old */ false);
-		started++;
+	if (max_concurrent == 0 || max_concurrent > run->total)
+		max_concurrent = run->total;
+	while (n_started < run->total && tally->live < max_concurrent &&
+	       may_create_task(v, tally)) {
+		view_create_task(v, ++number, /* not_before_ms */ 0, /* attempt */ 0,
+				 /* wait_for_old */ false);
+		n_started++;
 		tally->live++;
 	}
 }
@@ -153,8 +158,8 @@ static void add_slots(struct view *v, const struct run_view *r, const Pb__JobRun
 static void drop_slots(struct view *v, const struct run_view *r, const Pb__JobRun *run,
 		       const struct tally *tally)
 {
-	uint64_t wanted = run->total > tally->done ? run->total - tally->done : 0;
-	uint64_t excess = tally->live > wanted ? tally->live - wanted : 0;
+	uint64_t remaining = run->total > tally->done ? run->total - tally->done : 0;
+	uint64_t excess = tally->live > remaining ? tally->live - remaining : 0;
 
 	for (size_t i = r->n_slots; i-- > 0 && excess > 0;) {
 		const Pb__Task *live = find_live(v, &r->slots[i]);
@@ -182,7 +187,8 @@ static void add_node_slots(struct view *v, const struct run_view *r, struct tall
 			continue;
 		if (!may_create_task(v, tally))
 			return;
-		view_create_task(v, head->id, 0, 0, /* wait_for_old */ false);
+		view_create_task(v, head->id, /* not_before_ms */ 0, /* attempt */ 0,
+				 /* wait_for_old */ false);
 		tally->live++;
 	}
 }
@@ -196,28 +202,31 @@ static int compare_by_end_time(const void *pa, const void *pb)
 	return a->id < b->id ? -1 : a->id > b->id;
 }
 
-/* Removes a whole slot: the completed task and its failed predecessors. */
+/*
+ * Removes all but the newest KEEP_COMPLETED completed slots, each with its completed task and that
+ * task's failed predecessors.
+ */
 static void trim_completed(struct view *v, const struct run_view *r, uint64_t run)
 {
-	sw_autofree const Pb__Task **done = sw_new_n(const Pb__Task *, r->n_slots + 1);
+	sw_autofree const Pb__Task **completed = sw_new_n(const Pb__Task *, r->n_slots + 1);
 	size_t n = 0;
 
 	for (size_t i = 0; i < r->n_slots; i++)
 		if (find_completed(&r->slots[i]) != NULL)
-			done[n++] = find_completed(&r->slots[i]);
+			completed[n++] = find_completed(&r->slots[i]);
 	if (n <= KEEP_COMPLETED)
 		return;
-	qsort(done, n, sizeof *done, compare_by_end_time);
+	qsort(completed, n, sizeof *completed, compare_by_end_time);
 	for (size_t i = 0; i < n - KEEP_COMPLETED; i++)
 		for (size_t k = 0; k < r->n_tasks; k++)
-			if (r->tasks[k]->slot == done[i]->slot)
+			if (r->tasks[k]->slot == completed[i]->slot)
 				view_stop_task(v, r->tasks[k], PB__TASK_STATE__TASK_REMOVE);
 	job_edit_run(v, run)->trimmed += n - KEEP_COMPLETED;
 }
 
-static bool is_node_lost(const struct view *v, uint64_t node)
+static bool is_node_lost(const struct view *v, uint64_t node_id)
 {
-	const Pb__Node *n = store_tx_get(v->tx, PB__KIND__KIND_NODE, node);
+	const Pb__Node *n = store_tx_get(v->tx, PB__KIND__KIND_NODE, node_id);
 
 	return n == NULL || n->state == PB__NODE_STATE__NODE_DOWN;
 }

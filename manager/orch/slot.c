@@ -1,16 +1,16 @@
 /*
- * Reconciles one slot, which is one replica of a service. Its tasks, oldest first, are at most:
+ * Reconciles one slot, which is one replica of a service. It may contain these tasks, oldest first:
  *
  *	dead …  [stopping]  [old revision]  [current revision]
  *
  * A slot should have one live task of the current revision, on a node where it may stay; update.c
- * decides when an old one, or one that must move, is replaced.
+ * decides when a task of an old revision, or one that must move, is replaced.
  */
 #include "manager/orch/internal.h"
 
 #include "proto/task_state.h"
 
-enum { STOP_TIMEOUT_MS = 60 * 1000, GRACE_MS = 10 * 1000 };
+enum { STOP_MARGIN_MS = 60 * 1000, DEFAULT_STOP_GRACE_MS = 10 * 1000 };
 
 const Pb__Task *slot_live_task(const struct view *v, const struct slot *s, bool current)
 {
@@ -27,8 +27,8 @@ const Pb__Task *slot_live_task(const struct view *v, const struct slot *s, bool 
 }
 
 /*
- * The newest dead or lost task of the current revision, or NULL. Tasks that were told to stop don't
- * count.
+ * The newest dead or lost task of the current revision, or NULL. Also returns NULL if that task was
+ * shut down on request.
  */
 static const Pb__Task *last_dead_task(const struct view *v, const struct slot *s)
 {
@@ -41,23 +41,24 @@ static const Pb__Task *last_dead_task(const struct view *v, const struct slot *s
 	return NULL;
 }
 
-static int64_t grace_ms(const struct view *v, const Pb__Task *t)
+static int64_t stop_grace_ms(const struct view *v, const Pb__Task *t)
 {
 	const Pb__Revision *r = store_tx_get(v->tx, PB__KIND__KIND_REVISION, t->revision_id);
 	const Pb__ContainerSpec *c = r != NULL && r->task != NULL ? r->task->container : NULL;
 
 	if (c != NULL && c->_stop_grace_case == PB__CONTAINER_SPEC___STOP_GRACE_STOP_GRACE_MS)
 		return (int64_t)c->stop_grace_ms;
-	return GRACE_MS;
+	return DEFAULT_STOP_GRACE_MS;
 }
 
 /*
- * Whether the task was told to stop and has not ended yet, on a node that can still report. One
- * minute after its grace period, it no longer delays anything.
+ * Whether the task was told to stop and has not ended yet, on a node that can still report. Returns
+ * false once the task has overrun its grace period by STOP_MARGIN_MS, so that it can't block its
+ * successor forever.
  */
 static bool is_stopping(struct view *v, const Pb__Task *t)
 {
-	int64_t timeout_ms = grace_ms(v, t) + STOP_TIMEOUT_MS;
+	int64_t timeout_ms = stop_grace_ms(v, t) + STOP_MARGIN_MS;
 
 	if (t->desired <= PB__TASK_STATE__TASK_RUNNING || task_is_dead(t) || t->node_id == 0 ||
 	    view_is_node_lost(v, t))
@@ -114,9 +115,9 @@ bool slot_starts_first(const struct view *v, const struct slot *s)
 }
 
 /* With stop-first, the new task waits for the old one to end. */
-static void promote_task(struct view *v, const struct slot *s, const Pb__Task *t)
+static void promote_in_order(struct view *v, const struct slot *s, const Pb__Task *t)
 {
-	/* An old task is not stopped before not_before_ms either. */
+	/* update.c waits for not_before_ms too, before it stops the old task. */
 	if (t->not_before_ms > v->now)
 		view_wake_at(v, t->not_before_ms);
 	if (t->desired == PB__TASK_STATE__TASK_READY && !slot_starts_first(v, s) &&
@@ -127,7 +128,8 @@ static void promote_task(struct view *v, const struct slot *s, const Pb__Task *t
 
 /*
  * A slot needs at most one current and one old live task. Of each kind, the task that has
- * progressed furthest is kept. There are two old ones when one update overtakes another.
+ * progressed furthest is kept. There are two old ones when an update begins before the previous one
+ * has finished.
  */
 static void stop_duplicates(struct view *v, const struct slot *s, bool current)
 {
@@ -143,26 +145,27 @@ static void stop_duplicates(struct view *v, const struct slot *s, bool current)
 
 bool slot_is_done(const struct view *v, const struct slot *s)
 {
-	const Pb__Task *last = last_dead_task(v, s);
-	int64_t not_before;
+	const Pb__Task *last_dead = last_dead_task(v, s);
+	int64_t not_before_ms;
 	uint32_t attempt;
 
-	return last != NULL && slot_live_task(v, s, SLOT_CURRENT) == NULL &&
+	return last_dead != NULL && slot_live_task(v, s, SLOT_CURRENT) == NULL &&
 	       slot_live_task(v, s, SLOT_OUTDATED) == NULL &&
-	       !restart_is_needed(v, s, last, &not_before, &attempt);
+	       !restart_is_needed(v, s, last_dead, &not_before_ms, &attempt);
 }
 
 bool slot_is_restarting(const struct view *v, const struct slot *s)
 {
-	const Pb__Task *last = last_dead_task(v, s), *old = slot_live_task(v, s, SLOT_OUTDATED);
+	const Pb__Task *last_dead = last_dead_task(v, s),
+		       *old = slot_live_task(v, s, SLOT_OUTDATED);
 
-	return last != NULL && (old == NULL || last->created_ms > old->created_ms);
+	return last_dead != NULL && (old == NULL || last_dead->created_ms > old->created_ms);
 }
 
 void slot_reconcile(struct view *v, const struct slot *s)
 {
-	const Pb__Task *current, *old, *last;
-	int64_t not_before = 0;
+	const Pb__Task *current, *old, *last_dead;
+	int64_t not_before_ms = 0;
 	uint32_t attempt = 0;
 
 	slot_settle(v, s);
@@ -170,12 +173,12 @@ void slot_reconcile(struct view *v, const struct slot *s)
 	stop_duplicates(v, s, SLOT_OUTDATED);
 	old = slot_live_task(v, s, SLOT_OUTDATED);
 	if (current != NULL) {
-		promote_task(v, s, current);
+		promote_in_order(v, s, current);
 		stop_duplicates(v, s, SLOT_CURRENT);
 		return;
 	}
-	last = last_dead_task(v, s);
-	if (last != NULL && !restart_is_needed(v, s, last, &not_before, &attempt))
+	last_dead = last_dead_task(v, s);
+	if (last_dead != NULL && !restart_is_needed(v, s, last_dead, &not_before_ms, &attempt))
 		return;
 	if (old != NULL && !slot_is_restarting(v, s))
 		return; /* update.c decides when this task is stopped */
@@ -183,10 +186,11 @@ void slot_reconcile(struct view *v, const struct slot *s)
 	 * A task that could not be prepared would fail again at once, so its successor is created
 	 * after the delay. The successor of a task that ran is prepared during the delay.
 	 */
-	if (last != NULL && last->state == PB__TASK_STATE__TASK_REJECTED && not_before > v->now) {
-		view_wake_at(v, not_before);
+	if (last_dead != NULL && last_dead->state == PB__TASK_STATE__TASK_REJECTED &&
+	    not_before_ms > v->now) {
+		view_wake_at(v, not_before_ms);
 		return;
 	}
-	view_create_task(v, s->key, not_before, attempt,
+	view_create_task(v, s->key, not_before_ms, attempt,
 			 (old != NULL || has_stopping_task(v, s)) && !slot_starts_first(v, s));
 }

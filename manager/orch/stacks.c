@@ -12,18 +12,18 @@
 
 #include "base/mem.h"
 
-static bool revision_uses(const Pb__Revision *r, uint64_t id)
+static bool revision_uses(const Pb__Revision *r, uint64_t object_id)
 {
 	const Pb__TaskSpec *t = r->task;
 
 	for (size_t i = 0; t != NULL && i < t->n_networks; i++)
-		if (t->networks[i]->network_id == id)
+		if (t->networks[i]->network_id == object_id)
 			return true;
 	for (size_t i = 0; t != NULL && i < t->container->n_secrets; i++)
-		if (t->container->secrets[i]->object_id == id)
+		if (t->container->secrets[i]->object_id == object_id)
 			return true;
 	for (size_t i = 0; t != NULL && i < t->container->n_configs; i++)
-		if (t->container->configs[i]->object_id == id)
+		if (t->container->configs[i]->object_id == object_id)
 			return true;
 	return false;
 }
@@ -36,33 +36,36 @@ static bool has_id(const uint64_t *ids, size_t n, uint64_t id)
 	return false;
 }
 
-static bool is_in_kept_generation(const struct view *v, uint64_t stack, uint64_t id)
+static bool is_in_kept_generation(const struct view *v, uint64_t stack_id, uint64_t object_id)
 {
 	struct store_iter it = {0};
 
 	for (const Pb__StackGeneration *g;
-	     (g = store_next_generation(v->orch->store, stack, &it)) != NULL;)
+	     (g = store_next_generation(v->orch->store, stack_id, &it)) != NULL;)
 		if (store_tx_get(v->tx, PB__KIND__KIND_STACK_GENERATION, g->id) != NULL &&
-		    (has_id(g->secret_ids, g->n_secret_ids, id) ||
-		     has_id(g->config_ids, g->n_config_ids, id)))
+		    (has_id(g->secret_ids, g->n_secret_ids, object_id) ||
+		     has_id(g->config_ids, g->n_config_ids, object_id)))
 			return true;
 	return false;
 }
 
-static bool is_used(const struct view *v, uint64_t id)
+static bool is_used_by_revision(const struct view *v, uint64_t object_id)
 {
 	struct store_iter it = {0};
 
 	for (const struct store_head *head;
 	     (head = store_next(v->orch->store, PB__KIND__KIND_REVISION, &it)) != NULL;)
 		if (store_tx_get(v->tx, PB__KIND__KIND_REVISION, head->id) != NULL &&
-		    revision_uses((const Pb__Revision *)head, id))
+		    revision_uses((const Pb__Revision *)head, object_id))
 			return true;
 	return false;
 }
 
-/* Returns true if nothing of the stack is left. */
-static bool sweep_stack(struct view *v, uint64_t stack, bool removing)
+/*
+ * Removes the stack's unused objects: all of them if the stack is being removed, and otherwise only
+ * the retired ones. Returns false if one had to stay because it is in use.
+ */
+static bool remove_unused_objects(struct view *v, uint64_t stack_id, bool removing)
 {
 	static const Pb__Kind kinds[] = {PB__KIND__KIND_NETWORK, PB__KIND__KIND_SECRET,
 					 PB__KIND__KIND_CONFIG};
@@ -73,11 +76,11 @@ static bool sweep_stack(struct view *v, uint64_t stack, bool removing)
 
 		for (const struct store_head *head;
 		     (head = store_next(v->orch->store, kinds[k], &it)) != NULL;) {
-			if (store_stack_of(kinds[k], head) != stack ||
+			if (store_stack_of(kinds[k], head) != stack_id ||
 			    (!removing && !store_is_retired(kinds[k], head)))
 				continue;
-			if (is_used(v, head->id) ||
-			    (!removing && is_in_kept_generation(v, stack, head->id)))
+			if (is_used_by_revision(v, head->id) ||
+			    (!removing && is_in_kept_generation(v, stack_id, head->id)))
 				any_left = true;
 			else
 				store_tx_remove(v->tx, kinds[k], head->id);
@@ -86,32 +89,34 @@ static bool sweep_stack(struct view *v, uint64_t stack, bool removing)
 	return !any_left;
 }
 
-static void remove_generations(struct view *v, uint64_t stack)
+static void remove_generations(struct view *v, uint64_t stack_id)
 {
 	struct store_iter it = {0};
 
 	for (const Pb__StackGeneration *g;
-	     (g = store_next_generation(v->orch->store, stack, &it)) != NULL;)
+	     (g = store_next_generation(v->orch->store, stack_id, &it)) != NULL;)
 		store_tx_remove(v->tx, PB__KIND__KIND_STACK_GENERATION, g->id);
 }
 
 /* Stack 0 stands for objects that belong to no stack. */
-void stack_reconcile(struct view *v, uint64_t id)
+void stack_reconcile(struct view *v, uint64_t stack_id)
 {
-	const Pb__Stack *s = id != 0 ? store_tx_get(v->tx, PB__KIND__KIND_STACK, id) : NULL;
+	const Pb__Stack *s =
+		stack_id != 0 ? store_tx_get(v->tx, PB__KIND__KIND_STACK, stack_id) : NULL;
 	struct store_iter it = {0};
 
-	if (s == NULL && id != 0)
+	if (s == NULL && stack_id != 0)
 		return;
 	if (s == NULL || !s->removing) {
-		sweep_stack(v, id, false);
+		remove_unused_objects(v, stack_id, /* removing */ false);
 		return;
 	}
-	for (const Pb__Service *svc; (svc = store_next_in_stack(v->orch->store, id, &it)) != NULL;)
+	for (const Pb__Service *svc;
+	     (svc = store_next_in_stack(v->orch->store, stack_id, &it)) != NULL;)
 		if (store_tx_get(v->tx, PB__KIND__KIND_SERVICE, svc->id) != NULL)
 			return;
-	if (sweep_stack(v, id, true)) {
-		remove_generations(v, id);
-		store_tx_remove(v->tx, PB__KIND__KIND_STACK, id);
+	if (remove_unused_objects(v, stack_id, /* removing */ true)) {
+		remove_generations(v, stack_id);
+		store_tx_remove(v->tx, PB__KIND__KIND_STACK, stack_id);
 	}
 }

@@ -3,15 +3,15 @@
  * tasks are replaced with current ones, as many at a time as the update settings allow. Progress is
  * derived from the tasks alone. A slot is one of:
  *
- *	old     a live task of another revision, or one that must move; none that is current
- *	busy    a current task exists but does not run yet, or has run for less than the delay
- *	new     a current task runs
+ *	old     its live task has another revision or must move, and no task is current
+ *	busy    a current task is not running yet, or has run for less than the update delay
+ *	new     a current task is running
  *	failed  its current task failed within the monitor time, or did not start in time
  *
  * As many old slots are updated at once as parallelism allows. Start-first stops the old task when
  * the new one runs. Stop-first stops it when the new one is prepared, so that the service stays up
- * while the image is pulled. It also stops it if the new one can't be placed, because the old one
- * may be in the way. The new one then waits for the old one to end.
+ * while the image is pulled. Stop-first also stops the old task if the new one can't be placed,
+ * because the old one may be in the way. In both cases the new task waits for the old one to end.
  */
 #include "manager/orch/internal.h"
 
@@ -23,12 +23,12 @@
 
 #include <inttypes.h>
 
-enum { MONITOR_MS = 5000, PROGRESS_MS = 10 * 60 * 1000 };
+enum { DEFAULT_MONITOR_MS = 5000, DEFAULT_PROGRESS_TIMEOUT_MS = 10 * 60 * 1000 };
 
 struct tally {
-	size_t old, busy, total, failed;
-	int64_t last_start;          /* start time of the newest running task */
-	const Pb__Task *failed_task; /* NULL if the failure is that no task started in time */
+	size_t old, busy, total, failed; /* numbers of slots, as classified above */
+	int64_t last_start_ms;           /* start time of the newest running task */
+	const Pb__Task *failed_task;     /* NULL if the failure is that no task started in time */
 };
 
 static bool is_rolling_back(const Pb__Service *s)
@@ -62,22 +62,25 @@ static size_t parallelism_of(const Pb__UpdateConfig *c, size_t total)
 static int64_t monitor_period_ms(const Pb__UpdateConfig *c)
 {
 	return c->_monitor_case == PB__UPDATE_CONFIG___MONITOR_MONITOR_MS ? (int64_t)c->monitor_ms
-									  : MONITOR_MS;
+									  : DEFAULT_MONITOR_MS;
 }
 
-static int64_t progress_deadline_ms(const Pb__UpdateConfig *c)
+static int64_t progress_timeout_ms(const Pb__UpdateConfig *c)
 {
 	int64_t ms = c->_progress_case == PB__UPDATE_CONFIG___PROGRESS_PROGRESS_MS
 			     ? (int64_t)c->progress_ms
-			     : PROGRESS_MS;
+			     : DEFAULT_PROGRESS_TIMEOUT_MS;
 
-	return ms > 0 ? ms : INT64_MAX / 2;
+	return ms > 0 ? ms : INT64_MAX / 2; /* 0 means never; halved so that sums can't overflow */
 }
 
-/* A current task that the update created and that failed within its monitor time. */
-static const Pb__Task *failed_task(const struct view *v, const struct slot *s)
+/*
+ * Finds a current task that the update created, and that has failed within the monitor time or
+ * restarted in place. Returns NULL if there is none.
+ */
+static const Pb__Task *find_failed_task(const struct view *v, const struct slot *s)
 {
-	int64_t monitor = monitor_period_ms(update_config(v->service));
+	int64_t monitor_ms = monitor_period_ms(update_config(v->service));
 
 	for (size_t i = 0; i < s->n; i++) {
 		const Pb__Task *t = s->tasks[i];
@@ -85,7 +88,7 @@ static const Pb__Task *failed_task(const struct view *v, const struct slot *s)
 		if (!view_has_revision(v, t) || t->created_ms < v->service->update->started_ms)
 			continue;
 		if (task_state_of(t->state)->failed &&
-		    (t->running_ms == 0 || t->state_ms - t->running_ms <= monitor))
+		    (t->running_ms == 0 || t->state_ms - t->running_ms <= monitor_ms))
 			return t;
 		if (t->restarts > 0)
 			return t;
@@ -94,31 +97,31 @@ static const Pb__Task *failed_task(const struct view *v, const struct slot *s)
 }
 
 /*
- * Whether the slot's first current task is older than the progress deadline, and no current task is
- * running.
+ * Whether the progress deadline has passed since the update created the slot's first current task.
+ * Called only for slots in which no current task is running.
  */
 static bool is_stuck(struct view *v, const struct slot *s)
 {
-	int64_t deadline = progress_deadline_ms(update_config(v->service));
+	int64_t timeout_ms = progress_timeout_ms(update_config(v->service));
 
 	for (size_t i = 0; i < s->n; i++) {
 		const Pb__Task *t = s->tasks[i];
 
 		if (!view_has_revision(v, t) || t->created_ms < v->service->update->started_ms)
 			continue;
-		if (t->created_ms + deadline <= v->now)
+		if (t->created_ms + timeout_ms <= v->now)
 			return true;
-		view_wake_at(v, t->created_ms + deadline);
+		view_wake_at(v, t->created_ms + timeout_ms);
 		return false;
 	}
 	return false;
 }
 
 /*
- * Nodes that are down or unavailable don't take part in an update: a global service's tasks there
- * wait, and so do tasks that have their data there (Task.home_id).
+ * Whether this is a global service's slot on a node that is down or otherwise ineligible. Such a
+ * slot takes no part in an update.
  */
-static bool is_excluded(const struct view *v, const struct slot *s)
+static bool is_node_ineligible(const struct view *v, const struct slot *s)
 {
 	const Pb__Node *n;
 
@@ -133,21 +136,22 @@ static bool is_up(const Pb__Task *t)
 	return t->state == PB__TASK_STATE__TASK_RUNNING && !t->down;
 }
 
-static int64_t running_since(const Pb__Task *t)
+static int64_t running_since_ms(const Pb__Task *t)
 {
 	return t->running_ms != 0 ? t->running_ms : t->state_ms;
 }
 
 static void tally_running(struct view *v, struct tally *tally, const Pb__Task *current)
 {
-	int64_t delay_end = running_since(current) + (int64_t)update_config(v->service)->delay_ms;
+	int64_t delay_end_ms =
+		running_since_ms(current) + (int64_t)update_config(v->service)->delay_ms;
 
-	if (running_since(current) > tally->last_start)
-		tally->last_start = running_since(current);
-	if (delay_end > v->now &&
+	if (running_since_ms(current) > tally->last_start_ms)
+		tally->last_start_ms = running_since_ms(current);
+	if (delay_end_ms > v->now &&
 	    (v->service->update == NULL || current->created_ms >= v->service->update->started_ms)) {
 		tally->busy++;
-		view_wake_at(v, delay_end);
+		view_wake_at(v, delay_end_ms);
 	}
 }
 
@@ -157,9 +161,10 @@ static void tally_slot(struct view *v, struct tally *tally, const struct slot *s
 		       *old = slot_live_task(v, s, SLOT_OUTDATED);
 	bool is_running = current != NULL && is_up(current);
 	bool rolling = service_is_rolling(v->service);
-	const Pb__Task *failed = rolling ? failed_task(v, s) : NULL;
+	const Pb__Task *failed = rolling ? find_failed_task(v, s) : NULL;
 
-	if (is_excluded(v, s) ||
+	/* A task with a home_id waits for the unavailable node that has its data. */
+	if (is_node_ineligible(v, s) ||
 	    (failed == NULL && current == NULL && old == NULL && slot_is_done(v, s)) ||
 	    (current != NULL && current->home_id != 0))
 		return;
@@ -226,16 +231,16 @@ static void stop_replaced_tasks(struct view *v)
 }
 
 /* While no update is in progress, only slots with a task that must move are replaced. */
-static void start_replacements(struct view *v, size_t budget)
+static void start_replacements(struct view *v, size_t max_slots)
 {
 	bool rolling = service_is_rolling(v->service);
 
-	for (size_t i = 0; i < v->n_slots && budget > 0 && !view_is_full(v); i++) {
+	for (size_t i = 0; i < v->n_slots && max_slots > 0 && !view_is_full(v); i++) {
 		const struct slot *s = &v->slots[i];
 		const Pb__Task *old = slot_live_task(v, s, SLOT_OUTDATED);
 
 		if (old == NULL || slot_live_task(v, s, SLOT_CURRENT) != NULL ||
-		    is_excluded(v, s) || slot_is_restarting(v, s) ||
+		    is_node_ineligible(v, s) || slot_is_restarting(v, s) ||
 		    (!rolling && !view_must_move(v, old)))
 			continue;
 		bool wait_for_old = !slot_starts_first(v, s) && old->node_id != 0;
@@ -243,16 +248,16 @@ static void start_replacements(struct view *v, size_t budget)
 		if (old->state < PB__TASK_STATE__TASK_RUNNING)
 			view_stop_task(v, old, PB__TASK_STATE__TASK_SHUTDOWN);
 		else if (view_has_revision(v, old) && !old->moving)
-			view_edit_task(v, old)->moving =
-				true; /* it keeps moving even if its node becomes eligible again */
-		view_create_task(v, s->key, 0, 0, wait_for_old);
-		budget--;
+			/* The move continues even if the node becomes eligible again. */
+			view_edit_task(v, old)->moving = true;
+		view_create_task(v, s->key, /* not_before_ms */ 0, /* attempt */ 0, wait_for_old);
+		max_slots--;
 	}
 }
 
 /*
- * Sets a wake-up for each drain's deadline. Until then, tasks wait for their turn to move;
- * afterwards view_is_node_lost applies.
+ * Schedules a check at the deadline of each node that is being drained. Until then, its tasks wait
+ * for their turn to move; afterwards they count as lost (view_is_node_lost).
  */
 static void wake_for_drains(struct view *v)
 {
@@ -273,19 +278,19 @@ static Pb__UpdateStatus *edit_status(struct view *v)
 		->update;
 }
 
-/* Marks the generation as failed, so that no rollback returns to it by accident. */
+/* Marks the stack's newest generation as failed, so that no rollback returns to it by accident. */
 static void mark_generation_failed(struct view *v)
 {
-	const Pb__StackGeneration *last = NULL;
+	const Pb__StackGeneration *newest = NULL;
 	struct store_iter it = {0};
 
 	for (const Pb__StackGeneration *g;
 	     (g = store_next_generation(v->orch->store, v->service->stack_id, &it)) != NULL;)
-		if (last == NULL || g->generation > last->generation)
-			last = g;
-	if (last != NULL && v->service->stack_id != 0 && !last->failed)
+		if (newest == NULL || g->generation > newest->generation)
+			newest = g;
+	if (newest != NULL && v->service->stack_id != 0 && !newest->failed)
 		((Pb__StackGeneration *)store_tx_edit(v->tx, PB__KIND__KIND_STACK_GENERATION,
-						      last->id))
+						      newest->id))
 			->failed = true;
 }
 
@@ -333,7 +338,7 @@ static void fail_update(struct view *v, const struct tally *tally)
  * Marks the old tasks that remain when an update ends as moving, so that they are still replaced
  * once a new task runs.
  */
-static void mark_abandoned(struct view *v)
+static void mark_leftovers_moving(struct view *v)
 {
 	for (size_t i = 0; i < v->n_slots && !view_is_full(v); i++) {
 		const Pb__Task *old = slot_live_task(v, &v->slots[i], SLOT_OUTDATED);
@@ -365,7 +370,7 @@ void update_reconcile(struct view *v)
 {
 	const Pb__UpdateConfig *c = update_config(v->service);
 	struct tally tally = {0};
-	size_t budget;
+	size_t parallelism;
 
 	stop_replaced_tasks(v);
 	wake_for_drains(v);
@@ -375,16 +380,16 @@ void update_reconcile(struct view *v)
 		fail_update(v, &tally);
 		return;
 	}
-	budget = parallelism_of(c, tally.total);
-	if (tally.old > 0 && budget > tally.busy)
-		start_replacements(v, budget - tally.busy);
+	parallelism = parallelism_of(c, tally.total);
+	if (tally.old > 0 && parallelism > tally.busy)
+		start_replacements(v, parallelism - tally.busy);
 	if (!service_is_rolling(v->service) || tally.old > 0 || tally.busy > 0)
 		return;
-	if (v->now < tally.last_start + monitor_period_ms(c)) {
-		view_wake_at(v, tally.last_start + monitor_period_ms(c));
+	if (v->now < tally.last_start_ms + monitor_period_ms(c)) {
+		view_wake_at(v, tally.last_start_ms + monitor_period_ms(c));
 		return;
 	}
-	mark_abandoned(v);
+	mark_leftovers_moving(v);
 	if (!view_is_full(v))
 		complete_update(v, &tally);
 }

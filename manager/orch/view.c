@@ -11,21 +11,21 @@
 
 #include <stdlib.h>
 
-enum { DEFAULT_DRAIN_MS = 10 * 60 * 1000 };
+enum { DEFAULT_DRAIN_TIMEOUT_MS = 10 * 60 * 1000 };
 
 static uint64_t slot_key(const Pb__Service *s, const Pb__Task *t)
 {
 	return service_is_global(s) ? t->node_id : t->slot;
 }
 
-struct sortable {
+struct sort_entry {
 	uint64_t key;
 	const Pb__Task *task;
 };
 
 static int compare_tasks(const void *pa, const void *pb)
 {
-	const struct sortable *a = pa, *b = pb;
+	const struct sort_entry *a = pa, *b = pb;
 
 	if (a->key != b->key)
 		return a->key < b->key ? -1 : 1;
@@ -40,7 +40,7 @@ static int compare_tasks(const void *pa, const void *pb)
 static void load_tasks(struct view *v)
 {
 	bool has_edits = !store_tx_is_empty(v->tx);
-	sw_autofree struct sortable *sorted = NULL;
+	sw_autofree struct sort_entry *sorted = NULL;
 	size_t n = 0, cap = 0;
 	struct store_iter it = {0};
 
@@ -51,7 +51,7 @@ static void load_tasks(struct view *v)
 		if (t == NULL)
 			continue;
 		sw_grow(sorted, cap, n + 1);
-		sorted[n++] = (struct sortable){slot_key(v->service, t), t};
+		sorted[n++] = (struct sort_entry){slot_key(v->service, t), t};
 	}
 	if (n > 0)
 		qsort(sorted, n, sizeof *sorted, compare_tasks);
@@ -123,11 +123,12 @@ uint64_t revision_family(const Pb__Revision *r)
 
 int64_t node_drain_deadline(const Pb__Node *n)
 {
-	int64_t since = n->availability_ms != 0 ? n->availability_ms : n->updated_ms;
+	int64_t since_ms = n->availability_ms != 0 ? n->availability_ms : n->updated_ms;
 
 	if (n->spec == NULL || n->spec->availability != PB__AVAILABILITY__DRAIN)
 		return INT64_MAX;
-	return since + (n->spec->drain_ms != 0 ? (int64_t)n->spec->drain_ms : DEFAULT_DRAIN_MS);
+	return since_ms +
+	       (n->spec->drain_ms != 0 ? (int64_t)n->spec->drain_ms : DEFAULT_DRAIN_TIMEOUT_MS);
 }
 
 bool view_is_node_lost(const struct view *v, const Pb__Task *t)
@@ -141,7 +142,10 @@ bool view_is_node_lost(const struct view *v, const Pb__Task *t)
 	       node_drain_deadline(n) <= v->now;
 }
 
-/* The service's current constraints apply, even to tasks that its last change did not replace. */
+/*
+ * A change of placement alone does not replace tasks, so all tasks of the current family are
+ * checked against the current revision's constraints.
+ */
 bool view_is_excluded(const struct view *v, const Pb__Task *t)
 {
 	const Pb__Node *n;
@@ -162,8 +166,8 @@ bool view_must_move(const struct view *v, const Pb__Task *t)
 }
 
 /*
- * A task that must move counts as live only if it is running. Before that, it can be replaced at no
- * cost.
+ * A task that must move counts as live only if it is running. Until it runs, it can be replaced at
+ * no cost.
  */
 bool view_is_live(const struct view *v, const Pb__Task *t)
 {
@@ -186,7 +190,7 @@ bool view_is_current(const struct view *v, const Pb__Task *t)
 	return view_has_revision(v, t) && !view_must_move(v, t);
 }
 
-Pb__Task *view_create_task(struct view *v, uint64_t key, int64_t not_before, uint32_t attempt,
+Pb__Task *view_create_task(struct view *v, uint64_t key, int64_t not_before_ms, uint32_t attempt,
 			   bool wait_for_old)
 {
 	Pb__Task *t = sw_new(Pb__Task);
@@ -201,12 +205,12 @@ Pb__Task *view_create_task(struct view *v, uint64_t key, int64_t not_before, uin
 	else
 		t->slot = (uint32_t)key;
 	t->attempt = attempt;
-	t->not_before_ms = not_before;
+	t->not_before_ms = not_before_ms;
 	t->state_ms = v->now;
-	t->desired = not_before > v->now || wait_for_old ? PB__TASK_STATE__TASK_READY
-							 : PB__TASK_STATE__TASK_RUNNING;
-	if (not_before > v->now)
-		view_wake_at(v, not_before);
+	t->desired = not_before_ms > v->now || wait_for_old ? PB__TASK_STATE__TASK_READY
+							    : PB__TASK_STATE__TASK_RUNNING;
+	if (not_before_ms > v->now)
+		view_wake_at(v, not_before_ms);
 	return store_tx_create(v->tx, PB__KIND__KIND_TASK, t);
 }
 

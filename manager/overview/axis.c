@@ -4,7 +4,7 @@
 #include "base/str.h"
 #include "proto/msg.h"
 
-enum { NAME_BYTES = 128 };
+enum { MAX_NAME_BYTES = 128 };
 
 void axis_clear(struct axis *a)
 {
@@ -19,8 +19,8 @@ void axis_clear(struct axis *a)
 void axis_add(struct axis *a, uint64_t id, const char *group, const char *name)
 {
 	sw_grow(a->items, a->cap_items, a->n_items + 1);
-	a->items[a->n_items++] =
-		(struct axis_item){id, sw_shorten(group, NAME_BYTES), sw_shorten(name, NAME_BYTES)};
+	a->items[a->n_items++] = (struct axis_item){id, sw_shorten(group, MAX_NAME_BYTES),
+						    sw_shorten(name, MAX_NAME_BYTES)};
 }
 
 static int item_compare(const void *pa, const void *pb)
@@ -58,15 +58,18 @@ static bool is_group_boundary(const struct axis *a, size_t i)
 	return i == 0 || i == a->n_items || !sw_streq(a->items[i - 1].group, a->items[i].group);
 }
 
-static void add_single(struct axis *a, size_t i)
+static void add_own_line(struct axis *a, size_t i)
 {
 	a->items[i].line = (int)a->n_lines;
 	a->lines[a->n_lines++] =
 		(struct axis_line){.key = a->items[i].id, .first = i, .last = i, .count = 1};
 }
 
-/* Adds a line for the fold, followed by a line for each of its items that is marked in `single`. */
-static void add_fold(struct axis *a, struct span span, size_t number, const bool *single)
+/*
+ * Adds a line for the fold, followed by a line for each of its items that is marked in
+ * `has_own_line`.
+ */
+static void add_fold(struct axis *a, struct span span, size_t number, const bool *has_own_line)
 {
 	struct axis_line fold = {.key = UINT64_MAX - 1 - number,
 				 .first = span.from,
@@ -75,62 +78,64 @@ static void add_fold(struct axis *a, struct span span, size_t number, const bool
 
 	for (size_t i = span.from; i < span.to; i++) {
 		a->items[i].line = (int)a->n_lines;
-		fold.count += !single[i];
+		fold.count += !has_own_line[i];
 	}
 	if (fold.count > 1)
 		a->lines[a->n_lines++] = fold;
 	for (size_t i = span.from; i < span.to; i++)
-		if (single[i] || fold.count == 1)
-			add_single(a, i);
+		if (has_own_line[i] || fold.count == 1)
+			add_own_line(a, i);
 }
 
-static bool *choose_singles(const struct axis *a, struct span span, size_t free_lines)
+/* Returns a flag for each item: whether it gets one of the free lines. The caller frees it. */
+static bool *choose_own_lines(const struct axis *a, struct span span, size_t free_lines)
 {
-	bool *single = sw_new_n(bool, a->n_items);
+	bool *has_own_line = sw_new_n(bool, a->n_items);
 
 	for (enum axis_priority priority = AXIS_SEARCHED; priority > AXIS_HEALTHY; priority--)
 		for (size_t i = span.from; i < span.to && free_lines > 0; i++)
 			if (a->items[i].priority == priority) {
-				single[i] = true;
+				has_own_line[i] = true;
 				free_lines--;
 			}
-	return single;
+	return has_own_line;
 }
 
 /*
- * Each group is a fold. If there is only one group, or there are too many, the folds are runs of
+ * Each group is a fold. If there is only one group, or there are too many, the folds are chunks of
  * equal length.
  */
-static void add_folds(struct axis *a, struct span span, size_t max)
+static void add_folds(struct axis *a, struct span span, size_t max_lines)
 {
-	size_t groups = 1, runs = max / 2, run_length = (span.to - span.from + runs - 1) / runs,
-	       number = 0;
-	sw_autofree bool *single = NULL;
+	size_t n_groups = 1, n_chunks = max_lines / 2, fold_number = 0;
+	size_t chunk_length = (span.to - span.from + n_chunks - 1) / n_chunks;
+	sw_autofree bool *has_own_line = NULL;
 	bool by_group;
 
 	for (size_t i = span.from + 1; i < span.to; i++)
-		groups += is_group_boundary(a, i);
-	by_group = groups > 1 && groups <= max * 3 / 4;
-	single = choose_singles(a, span, max - (by_group ? groups : runs));
+		n_groups += is_group_boundary(a, i);
+	by_group = n_groups > 1 && n_groups <= max_lines * 3 / 4;
+	has_own_line = choose_own_lines(a, span, max_lines - (by_group ? n_groups : n_chunks));
 	for (size_t from = span.from, i = from + 1; i <= span.to; i++)
-		if (i == span.to || (by_group ? is_group_boundary(a, i) : i - from == run_length)) {
-			add_fold(a, (struct span){from, i}, number++, single);
+		if (i == span.to ||
+		    (by_group ? is_group_boundary(a, i) : i - from == chunk_length)) {
+			add_fold(a, (struct span){from, i}, fold_number++, has_own_line);
 			from = i;
 		}
 }
 
-void axis_fold(struct axis *a, const Pb__OverviewRange *opened, size_t max)
+void axis_fold(struct axis *a, const Pb__OverviewRange *range, size_t max_lines)
 {
-	struct span span = span_of(a, opened);
+	struct span span = span_of(a, range);
 
 	a->n_lines = 0;
 	for (size_t i = 0; i < a->n_items; i++)
 		a->items[i].line = AXIS_HIDDEN;
-	if (span.to - span.from > max)
-		add_folds(a, span, max);
+	if (span.to - span.from > max_lines)
+		add_folds(a, span, max_lines);
 	else
 		for (size_t i = span.from; i < span.to; i++)
-			add_single(a, i);
+			add_own_line(a, i);
 }
 
 Pb__OverviewHeading *axis_heading(const struct axis *a, size_t line)

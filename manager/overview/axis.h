@@ -16,13 +16,13 @@ enum axis_priority { AXIS_HEALTHY, AXIS_BUSY, AXIS_PROBLEM, AXIS_SEARCHED };
 
 struct axis_item {
 	uint64_t id;
-	char *group, *name;
+	char *group, *name; /* the group is a service's stack or, for example, a node's zone */
 	enum axis_priority priority; /* set before axis_fold */
-	int line;                    /* set by axis_fold; AXIS_HIDDEN outside the opened range */
+	int line; /* set by axis_fold; AXIS_HIDDEN outside the range that is shown */
 };
 
 struct axis_line {
-	/* the item's ID, or the number of the fold counted down from UINT64_MAX - 1 */
+	/* the item's ID or, for a fold, UINT64_MAX - 1 minus the fold's number */
 	uint64_t key;
 	size_t first, last; /* indexes of its first and last items */
 	uint32_t count;     /* number of items, except those with lines of their own */
@@ -41,9 +41,9 @@ void axis_clear(struct axis *a);
 void axis_add(struct axis *a, uint64_t id, const char *group, const char *name);
 void axis_sort(struct axis *a);
 /**
- * Arranges the items of the range `opened` in at most `max` lines. Uses all items if `opened` is
- * NULL, or if its first or last item no longer exists.
+ * Arranges the items of `range` (a fold that the user has expanded) in at most `max_lines` lines.
+ * Uses all items if `range` is NULL, or if its first or last item no longer exists.
  */
-void axis_fold(struct axis *a, const Pb__OverviewRange *opened, size_t max);
+void axis_fold(struct axis *a, const Pb__OverviewRange *range, size_t max_lines);
 /** Builds the heading of a line. The caller frees the result. */
 Pb__OverviewHeading *axis_heading(const struct axis *a, size_t line);

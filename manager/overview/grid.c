@@ -9,7 +9,12 @@
 #include "proto/msg.h"
 #include "proto/service_state.h"
 
-enum { SAMPLE_MAX = 3, NETWORKS_MAX = 16, LOST_MS = 10 * 60 * 1000 };
+enum {
+	SAMPLE_MAX = 3,    /* nodes per column that the dashboard may ask for their usage */
+	NETWORKS_MAX = 16, /* networks listed per row */
+	/* how long the tasks of a node that is down are shown as lost */
+	SHOW_LOST_MS = 10 * 60 * 1000,
+};
 
 static void column_add_node(Pb__OverviewColumn *c, const Pb__Node *n,
 			    const struct overview_context *context)
@@ -85,24 +90,28 @@ static void row_drop_empty_cells(Pb__OverviewRow *row)
 	row->n_cells = kept;
 }
 
-/* The index of a column's cell, or AXIS_HIDDEN. */
-static int cell_index(const Pb__OverviewReply *r, uint64_t column)
+/* The index of a column's cell in a row, or AXIS_HIDDEN. Key 0 stands for tasks without a node. */
+static int cell_index(const Pb__OverviewReply *r, uint64_t column_key)
 {
 	for (size_t i = 0; i < r->n_columns; i++)
-		if (r->column_keys[i] == column)
+		if (r->column_keys[i] == column_key)
 			return (int)i;
-	return column == 0 ? (int)r->n_columns : AXIS_HIDDEN;
+	return column_key == 0 ? (int)r->n_columns : AXIS_HIDDEN;
 }
 
-/* `row` is NULL for a service that is not shown, whose reservations still count. */
-static void add_revision(struct picture *p, const struct verdict *v, const Pb__Revision *revision,
-			 Pb__OverviewRow *row)
+/*
+ * Adds the revision's tasks to the row's cells, and their reservations to the columns. `row` is
+ * NULL if the service is not shown.
+ */
+static void count_revision_tasks(struct picture *p, const struct verdict *v,
+				 const Pb__Revision *revision, Pb__OverviewRow *row)
 {
 	const Pb__Resources *reserved =
 		revision->task != NULL ? revision->task->reservations : NULL;
 	struct omap_iter it = omap_seek(&p->overview->tally.cells, omap_id(revision->id));
 
 	for (const struct tally_cell *cell; (cell = omap_next_in(&it, revision->id)) != NULL;) {
+		/* A column's key is its node's ID; for a fold, `n` is NULL. */
 		const Pb__Node *n = store_node(p->overview->store, it.key.b);
 		bool down = n != NULL && node_is_down(n);
 		int index = cell_index(p->reply, it.key.b);
@@ -118,7 +127,7 @@ static void add_revision(struct picture *p, const struct verdict *v, const Pb__R
 		if (row == NULL)
 			continue;
 		verdict_add_cell(v, revision->id, cell, row->cells[index]);
-		if (down && p->context->now_ms - n->state_ms < LOST_MS)
+		if (down && p->context->now_ms - n->state_ms < SHOW_LOST_MS)
 			row->cells[index]->lost += cell->tasks[TALLY_STOPPING];
 	}
 }
@@ -200,7 +209,7 @@ void picture_add_grid(struct picture *p)
 
 		for (const Pb__Revision *r;
 		     (r = store_next_revision(p->overview->store, item->id, &it)) != NULL;)
-			add_revision(p, &p->verdicts[i], r, row);
+			count_revision_tasks(p, &p->verdicts[i], r, row);
 		if (row != NULL)
 			row_add_verdict(p, row, &p->verdicts[i]);
 	}
