@@ -131,33 +131,41 @@ int64_t node_drain_deadline(const Pb__Node *n)
 	       (n->spec->drain_ms != 0 ? (int64_t)n->spec->drain_ms : DEFAULT_DRAIN_TIMEOUT_MS);
 }
 
-bool view_is_node_lost(const struct view *v, const Pb__Task *t)
+static const Pb__Node *node_of(const struct view *v, const Pb__Task *t)
 {
-	const Pb__Node *n;
+	return t->node_id != 0 ? store_tx_get(v->tx, PB__KIND__KIND_NODE, t->node_id) : NULL;
+}
 
-	if (t->node_id == 0)
-		return false;
-	n = store_tx_get(v->tx, PB__KIND__KIND_NODE, t->node_id);
+static bool is_lost(const struct view *v, const Pb__Node *n)
+{
 	return n == NULL || n->state == PB__NODE_STATE__NODE_DOWN ||
 	       node_drain_deadline(n) <= v->now;
+}
+
+bool view_is_node_lost(const struct view *v, const Pb__Task *t)
+{
+	return t->node_id != 0 && is_lost(v, node_of(v, t));
 }
 
 /*
  * A change of placement alone does not replace tasks, so all tasks of the current family are
  * checked against the current revision's constraints.
  */
+static bool is_excluded_from(const struct view *v, const Pb__Task *t, const Pb__Node *n)
+{
+	const Pb__Revision *r =
+		view_has_revision(v, t)
+			? v->revision
+			: store_tx_get(v->tx, PB__KIND__KIND_REVISION, t->revision_id);
+
+	return r != NULL && r->task != NULL && !v->orch->placement.may_stay(r->task, n);
+}
+
 bool view_is_excluded(const struct view *v, const Pb__Task *t)
 {
-	const Pb__Node *n;
-	const Pb__Revision *r;
+	const Pb__Node *n = node_of(v, t);
 
-	if (t->node_id == 0)
-		return false;
-	n = store_tx_get(v->tx, PB__KIND__KIND_NODE, t->node_id);
-	r = view_has_revision(v, t) ? v->revision
-				    : store_tx_get(v->tx, PB__KIND__KIND_REVISION, t->revision_id);
-	return n != NULL && r != NULL && r->task != NULL &&
-	       !v->orch->placement.may_stay(r->task, n);
+	return n != NULL && is_excluded_from(v, t, n);
 }
 
 bool view_must_move(const struct view *v, const Pb__Task *t)
@@ -171,8 +179,15 @@ bool view_must_move(const struct view *v, const Pb__Task *t)
  */
 bool view_is_live(const struct view *v, const Pb__Task *t)
 {
-	return task_is_live(t) && !view_is_node_lost(v, t) &&
-	       (t->state == PB__TASK_STATE__TASK_RUNNING || !view_must_move(v, t));
+	const Pb__Node *n;
+
+	if (!task_is_live(t) || t->node_id == 0)
+		return task_is_live(t);
+	n = node_of(v, t);
+	if (is_lost(v, n))
+		return false;
+	return t->state == PB__TASK_STATE__TASK_RUNNING ||
+	       !(t->moving || is_excluded_from(v, t, n));
 }
 
 bool view_has_revision(const struct view *v, const Pb__Task *t)
