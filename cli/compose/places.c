@@ -1,11 +1,15 @@
-/* Records the position of each object in the file, for errors that only a manager can detect. */
+/*
+ * Records where each service, network, volume, secret and config is defined in the stack file, so
+ * that an error reported by a manager can point to that line.
+ */
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/convert.h"
 
 static const struct {
-	const char *key, *kind; /* `kind` is the first word of the managers' messages */
-} kinds[] = {
+	const char *key;
+	const char *kind; /* the word that starts a manager's message about such an object */
+} sections[] = {
 	{"services", "service"}, {"networks", "network"}, {"volumes", "volume"},
 	{"secrets", "secret"},   {"configs", "config"},
 };
@@ -21,28 +25,28 @@ static void record_place(struct load *l, const char *section, const char *kind, 
 	};
 }
 
-void load_places(struct load *l, const char *stack, const struct yaml_node *root,
+void load_places(struct load *l, const char *stack_name, const struct yaml_node *root,
 		 struct compose_result *ret)
 {
-	struct convert c = {.load = l, .stack = stack};
+	struct convert c = {.load = l, .stack = stack_name};
 	size_t n = 0;
 
-	for (size_t k = 0; k < SW_COUNT(kinds); k++) {
-		const struct yaml_node *map = yaml_get(root, kinds[k].key);
+	for (size_t k = 0; k < SW_COUNT(sections); k++) {
+		const struct yaml_node *map = yaml_get(root, sections[k].key);
 
 		n += map && map->kind == YAML_MAP ? map->n : 0;
 	}
 	ret->places = sw_new_n(struct compose_place, n + 1);
-	for (size_t k = 0; k < SW_COUNT(kinds); k++) {
-		const struct yaml_node *map = yaml_get(root, kinds[k].key);
+	for (size_t k = 0; k < SW_COUNT(sections); k++) {
+		const struct yaml_node *map = yaml_get(root, sections[k].key);
 
 		for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n; i++) {
-			const struct yaml_pair *p = &map->pairs[i];
-			/* A service (k == 0) has no `name` key. */
+			const struct yaml_pair *pair = &map->pairs[i];
+			/* Everything except a service (k == 0) may have a `name` key. */
 			sw_autofree char *name =
-				convert_name(&c, k > 0 ? p->value : NULL, p->key->text);
+				convert_name(&c, k > 0 ? pair->value : NULL, pair->key->text);
 
-			record_place(l, kinds[k].key, kinds[k].kind, name, p->key,
+			record_place(l, sections[k].key, sections[k].kind, name, pair->key,
 				     &ret->places[ret->n_places++]);
 		}
 	}
@@ -51,15 +55,15 @@ void load_places(struct load *l, const char *stack, const struct yaml_node *root
 const char *compose_place_of(const struct compose_result *r, const char *message)
 {
 	const char *place = NULL;
-	size_t longest = 0;
+	size_t longest_match = 0;
 
 	for (size_t i = 0; i < r->n_places; i++) {
 		size_t n = strlen(r->places[i].what);
 		const char *rest = sw_after(message, r->places[i].what);
 
-		if (rest && (*rest == ':' || *rest == ' ') && n > longest) {
+		if (rest && (*rest == ':' || *rest == ' ') && n > longest_match) {
 			place = r->places[i].where;
-			longest = n;
+			longest_match = n;
 		}
 	}
 	return place;

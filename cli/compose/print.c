@@ -1,4 +1,4 @@
-/* Prints the merged file as JSON or as YAML. */
+/* Prints the merged stack file as JSON or as YAML. */
 #include "base/buf.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -37,30 +37,31 @@ static json_t *to_json(const struct yaml_node *n)
 char *print_json(const struct yaml_node *root)
 {
 	json_t *json = to_json(root);
-	char *text = json_dumps(json, JSON_INDENT(2) | JSON_SORT_KEYS), *terminated;
+	char *text = json_dumps(json, JSON_INDENT(2) | JSON_SORT_KEYS), *with_newline;
 
 	json_decref(json);
-	terminated = sw_asprintf("%s\n", text ? text : "");
+	with_newline = sw_asprintf("%s\n", text ? text : "");
 	free(text);
-	return terminated;
+	return with_newline;
 }
 
 /* Whether the text needs no quotes, because no YAML parser could misinterpret it. */
-static bool is_plain(const char *s)
+static bool is_safe_unquoted(const char *s)
 {
-	static const char *const words[] = {"true", "false", "null", "yes", "no",
-					    "on",   "off",   "y",    "n",   "~"};
+	static const char *const keywords[] = {"true", "false", "null", "yes", "no",
+					       "on",   "off",   "y",    "n",   "~"};
 
 	if (!isalpha((unsigned char)*s) && *s != '/')
 		return false;
-	for (size_t i = 0; i < SW_COUNT(words); i++)
-		if (strcasecmp(s, words[i]) == 0)
+	for (size_t i = 0; i < SW_COUNT(keywords); i++)
+		if (strcasecmp(s, keywords[i]) == 0)
 			return false;
 	return s[strspn(s,
 			"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-./@")] ==
 	       0;
 }
 
+/* `n` is the node that holds `text`, or NULL if `text` is a key. */
 static void put_scalar(struct sw_buf *b, const struct yaml_node *n, const char *text)
 {
 	json_t *json;
@@ -70,7 +71,7 @@ static void put_scalar(struct sw_buf *b, const struct yaml_node *n, const char *
 		sw_buf_adds(b, "null");
 		return;
 	}
-	if ((n && n->number) || is_plain(text)) {
+	if ((n && n->number) || is_safe_unquoted(text)) {
 		sw_buf_adds(b, text);
 		return;
 	}
@@ -82,22 +83,22 @@ static void put_scalar(struct sw_buf *b, const struct yaml_node *n, const char *
 	json_decref(json);
 }
 
-static int by_key(const void *pa, const void *pb)
+static int compare_pair_keys(const void *pa, const void *pb)
 {
 	const struct yaml_pair *a = pa, *b = pb;
 
 	return strcmp(a->key->text, b->key->text);
 }
 
-static void put_node(struct sw_buf *b, const struct yaml_node *n, int indent, bool in_item);
+static void put_node(struct sw_buf *b, const struct yaml_node *n, int indent, bool after_dash);
 
-static void put_pairs(struct sw_buf *b, const struct yaml_node *n, int indent, bool in_item)
+static void put_pairs(struct sw_buf *b, const struct yaml_node *n, int indent, bool after_dash)
 {
 	sw_autofree struct yaml_pair *sorted = sw_memdup(n->pairs, n->n * sizeof *n->pairs);
 
-	qsort(sorted, n->n, sizeof *sorted, by_key);
+	qsort(sorted, n->n, sizeof *sorted, compare_pair_keys);
 	for (size_t i = 0; i < n->n; i++) {
-		if (i > 0 || !in_item)
+		if (i > 0 || !after_dash)
 			sw_buf_addf(b, "%*s", indent, "");
 		put_scalar(b, NULL, sorted[i].key->text);
 		sw_buf_addc(b, ':');
@@ -105,8 +106,8 @@ static void put_pairs(struct sw_buf *b, const struct yaml_node *n, int indent, b
 	}
 }
 
-/* Prints a value after "key:" or, if `in_item` is set, after "-". Ends the line. */
-static void put_node(struct sw_buf *b, const struct yaml_node *n, int indent, bool in_item)
+/* Prints a value after "key:" or, if `after_dash` is set, after "-". Ends the line. */
+static void put_node(struct sw_buf *b, const struct yaml_node *n, int indent, bool after_dash)
 {
 	if (n->kind == YAML_SCALAR) {
 		sw_buf_addc(b, ' ');
@@ -115,8 +116,8 @@ static void put_node(struct sw_buf *b, const struct yaml_node *n, int indent, bo
 	} else if (n->n == 0) {
 		sw_buf_adds(b, n->kind == YAML_SEQ ? " []\n" : " {}\n");
 	} else if (n->kind == YAML_MAP) {
-		sw_buf_addc(b, in_item ? ' ' : '\n');
-		put_pairs(b, n, indent, in_item);
+		sw_buf_addc(b, after_dash ? ' ' : '\n');
+		put_pairs(b, n, indent, after_dash);
 	} else {
 		sw_buf_addc(b, '\n');
 		for (size_t i = 0; i < n->n; i++) {

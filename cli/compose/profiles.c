@@ -1,4 +1,7 @@
-/* profiles: services that are only included on request. */
+/*
+ * Applies the `profiles` key: a service that lists profiles is left out of the stack unless one of
+ * them is activated with --profile or COMPOSE_PROFILES.
+ */
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/load.h"
@@ -11,26 +14,26 @@ static char **split_profiles(const char *text)
 	char **list = sw_strv_split(text ? text : "", ',');
 
 	for (char **p = list; *p; p++) {
-		size_t n = strlen(*p), from = 0;
+		size_t end = strlen(*p), start = 0;
 
-		while (n > 0 && isspace((unsigned char)(*p)[n - 1]))
-			n--;
-		while (from < n && isspace((unsigned char)(*p)[from]))
-			from++;
-		memmove(*p, *p + from, n - from);
-		(*p)[n - from] = 0;
+		while (end > 0 && isspace((unsigned char)(*p)[end - 1]))
+			end--;
+		while (start < end && isspace((unsigned char)(*p)[start]))
+			start++;
+		memmove(*p, *p + start, end - start);
+		(*p)[end - start] = 0;
 	}
 	return list;
 }
 
-static bool is_active(const struct yaml_node *service, char *const *active)
+static bool is_service_active(const struct yaml_node *service, char *const *active_profiles)
 {
-	const struct yaml_node *list = yaml_get(service, "profiles");
+	const struct yaml_node *profiles = yaml_get(service, "profiles");
 
-	if (list == NULL || list->n == 0 || sw_strv_has(active, "*"))
+	if (profiles == NULL || profiles->n == 0 || sw_strv_has(active_profiles, "*"))
 		return true;
-	for (size_t i = 0; i < list->n; i++)
-		if (sw_strv_has(active, list->items[i]->text))
+	for (size_t i = 0; i < profiles->n; i++)
+		if (sw_strv_has(active_profiles, profiles->items[i]->text))
 			return true;
 	return false;
 }
@@ -40,24 +43,25 @@ static bool is_active(const struct yaml_node *service, char *const *active)
  * dropped.
  */
 static void check_dependencies(struct load *l, const struct yaml_pair *service,
-			       const struct yaml_node *inactive)
+			       const struct yaml_node *inactive_services)
 {
 	struct yaml_node *depends_on = yaml_get(service->value, "depends_on");
-	struct compose_path top = {NULL, "services", 0}, path = {&top, service->key->text, 0},
-			    key_path = {&path, "depends_on", 0};
+	struct compose_path top = {NULL, "services", 0},
+			    service_path = {&top, service->key->text, 0},
+			    key_path = {&service_path, "depends_on", 0};
 	size_t kept = 0;
 
 	for (size_t i = 0; depends_on && i < depends_on->n; i++) {
 		const char *name = depends_on->pairs[i].key->text;
-		const struct yaml_node *dependency = yaml_get(inactive, name);
+		const struct yaml_node *dependency = yaml_get(inactive_services, name);
 		const char *required = yaml_get_text(depends_on->pairs[i].value, "required");
-		struct compose_path item = {&key_path, name, 0};
+		struct compose_path item_path = {&key_path, name, 0};
 
 		if (dependency == NULL)
 			depends_on->pairs[kept++] = depends_on->pairs[i];
 		if (dependency == NULL || (required && sw_streq(required, "false")))
 			continue;
-		diag_at(l->diag, DIAG_ERROR, depends_on->pairs[i].key, &item,
+		diag_at(l->diag, DIAG_ERROR, depends_on->pairs[i].key, &item_path,
 			"%.60s belongs to profile %.60s, which is not active: "
 			"add --profile %.60s, or write required: false",
 			name, yaml_get(dependency, "profiles")->items[0]->text,
@@ -70,24 +74,24 @@ static void check_dependencies(struct load *l, const struct yaml_pair *service,
 void profiles_apply(struct load *l, struct yaml_node *root, const struct scope *project)
 {
 	struct yaml_node *services = yaml_get(root, "services");
-	struct yaml_node *inactive = yaml_new(l->pool, YAML_MAP, root);
-	char **active = NULL;
+	struct yaml_node *inactive_services = yaml_new(l->pool, YAML_MAP, root);
+	char **active_profiles = NULL;
 	size_t kept = 0;
 
 	if (services == NULL || services->kind != YAML_MAP)
 		return;
 	for (size_t i = 0; i < l->options->n_profiles; i++)
-		active = sw_strv_add(active, l->options->profiles[i]);
-	if (active == NULL)
-		active = split_profiles(scope_get(project, "COMPOSE_PROFILES"));
+		active_profiles = sw_strv_add(active_profiles, l->options->profiles[i]);
+	if (active_profiles == NULL)
+		active_profiles = split_profiles(scope_get(project, "COMPOSE_PROFILES"));
 	for (size_t i = 0; i < services->n; i++)
-		if (is_active(services->pairs[i].value, active))
+		if (is_service_active(services->pairs[i].value, active_profiles))
 			services->pairs[kept++] = services->pairs[i];
 		else
-			yaml_put(l->pool, inactive, services->pairs[i].key,
+			yaml_put(l->pool, inactive_services, services->pairs[i].key,
 				 services->pairs[i].value);
 	services->n = kept;
 	for (size_t i = 0; i < kept; i++)
-		check_dependencies(l, &services->pairs[i], inactive);
-	sw_strv_free(active);
+		check_dependencies(l, &services->pairs[i], inactive_services);
+	sw_strv_free(active_profiles);
 }

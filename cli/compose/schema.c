@@ -10,8 +10,9 @@
 
 /*
  * A level is the table of the keys that one kind of mapping may have. Each row gives the key, its
- * type and the minor version that introduced it, followed by any options. By default a key is
- * honoured, is optional and has no short form.
+ * type and the minor version of 3.x that introduced it (SPEC if it comes from the Compose
+ * specification), followed by any options. By default a key is honoured, is optional and has no
+ * short form.
  */
 #define LEVEL_OF(others, var, title, ...)                            \
 	static const struct schema_key var##_keys[] = {__VA_ARGS__}; \
@@ -20,7 +21,7 @@
 #define EXTENSIBLE_LEVEL(...) LEVEL_OF(LEVEL_EXTENDED, __VA_ARGS__)
 #define SPEC                  SCHEMA_SPEC
 #define SUB(l)                .sub = &(l)
-#define NORMAL(f)             .normal = (f)
+#define NORMALIZE(f)          .normal = (f)
 #define WARN(text)            .class = SC_WARNED, .note = (text)
 #define WARN_IN_STACKS(text)  .class = SC_WARNED, .stack_rules_only = true, .note = (text)
 #define REFUSE(text)          .class = SC_REFUSED, .note = (text)
@@ -84,7 +85,7 @@ LEVEL(deploy, "deploy", {"mode", ST_TEXT, 0}, {"replicas", ST_INT, 0}, {"labels"
       {"rebalance", ST_TEXT, SPEC, NOTE("extension: never or on-join")},
       {"endpoint_mode", ST_TEXT, 2});
 
-LEVEL(healthcheck, "healthcheck", {"test", ST_ANY, 0, NORMAL(normalize_health_test)},
+LEVEL(healthcheck, "healthcheck", {"test", ST_ANY, 0, NORMALIZE(normalize_health_test)},
       {"interval", ST_DURATION, 0}, {"timeout", ST_DURATION, 0}, {"retries", ST_INT, 0},
       {"start_period", ST_DURATION, 4}, {"start_interval", ST_DURATION, 12},
       {"disable", ST_BOOL, 0});
@@ -106,11 +107,11 @@ EXTENSIBLE_LEVEL(service_network, "networks of a service", {"aliases", ST_TEXTS,
 EXTENSIBLE_LEVEL(port, "ports[]", {"target", ST_INT, 2}, {"published", ST_INT, 2},
 		 {"protocol", ST_TEXT, 2}, {"mode", ST_TEXT, 2}, {"name", ST_TEXT, SPEC},
 		 {"host_ip", ST_TEXT, SPEC}, {"x-interface", ST_TEXT, 0},
-		 {"app_protocol", ST_TEXT, SPEC, WARN("it is informational")});
+		 {"app_protocol", ST_TEXT, SPEC, WARN("it is only informational")});
 
 LEVEL(mount_bind, "bind", {"propagation", ST_TEXT, 2}, {"create_host_path", ST_BOOL, SPEC},
       {"selinux", ST_TEXT, SPEC, WARN("SELinux labels are not changed")},
-      {"recursive", ST_TEXT, SPEC, WARN("binds are recursive")});
+      {"recursive", ST_TEXT, SPEC, WARN("bind mounts are always recursive")});
 
 LEVEL(mount_volume, "volume", {"nocopy", ST_BOOL, 2}, {"subpath", ST_TEXT, SPEC},
       {"labels", ST_PAIRS, SPEC});
@@ -156,30 +157,32 @@ LEVEL_OF(LEVEL_OPEN, build, "build", {"context", ST_TEXT, 0}, {"dockerfile", ST_
 EXTENSIBLE_LEVEL(
 	service, "services", {"image", ST_TEXT, 0}, {"entrypoint", ST_COMMAND, 0, NULLABLE},
 	{"command", ST_COMMAND, 0, NULLABLE}, {"environment", ST_PAIRS, 0},
-	{"env_file", ST_LIST, 0, SUB(env_file), NORMAL(normalize_env_file)},
+	{"env_file", ST_LIST, 0, SUB(env_file), NORMALIZE(normalize_env_file)},
 	{"labels", ST_PAIRS, 0}, {"deploy", ST_OBJECT, 0, SUB(deploy), NULLABLE},
 	{"x-cron", ST_OBJECT, 0, SUB(schedule),
 	 NOTE("same as deploy.schedule, for files that other tools read too")},
 	{"x-rebalance", ST_TEXT, 0, NOTE("same as deploy.rebalance")}, {"hostname", ST_TEXT, 0},
 	{"domainname", ST_TEXT, 0}, {"user", ST_TEXT, 0}, {"working_dir", ST_TEXT, 0},
-	{"group_add", ST_TEXTS, SPEC}, {"extra_hosts", ST_TEXTS, 0, NORMAL(normalize_extra_hosts)},
-	{"dns", ST_TEXTS, 0}, {"dns_search", ST_TEXTS, 0}, {"dns_opt", ST_TEXTS, SPEC},
+	{"group_add", ST_TEXTS, SPEC},
+	{"extra_hosts", ST_TEXTS, 0, NORMALIZE(normalize_extra_hosts)}, {"dns", ST_TEXTS, 0},
+	{"dns_search", ST_TEXTS, 0}, {"dns_opt", ST_TEXTS, SPEC},
 	{"healthcheck", ST_OBJECT, 0, SUB(healthcheck)}, {"init", ST_BOOL, 7},
 	{"logging", ST_OBJECT, 0, SUB(logging)},
-	{"networks", ST_NAMED, 0, SUB(service_network), NORMAL(normalize_names)},
+	{"networks", ST_NAMED, 0, SUB(service_network), NORMALIZE(normalize_names)},
 	{"network_mode", ST_TEXT, 0, NOTE("host, none, bridge and default")},
-	{"ports", ST_LIST, 0, SUB(port), NORMAL(normalize_ports)},
-	{"volumes", ST_LIST, 0, SUB(mount), NORMAL(normalize_volumes)}, {"tmpfs", ST_TEXTS, 0},
-	{"secrets", ST_LIST, 1, SUB(file_ref), NORMAL(normalize_refs)},
-	{"configs", ST_LIST, 3, SUB(file_ref), NORMAL(normalize_refs)},
-	{"depends_on", ST_NAMED, 0, SUB(dependency), NORMAL(normalize_depends_on),
+	{"ports", ST_LIST, 0, SUB(port), NORMALIZE(normalize_ports)},
+	{"volumes", ST_LIST, 0, SUB(mount), NORMALIZE(normalize_volumes)}, {"tmpfs", ST_TEXTS, 0},
+	{"secrets", ST_LIST, 1, SUB(file_ref), NORMALIZE(normalize_refs)},
+	{"configs", ST_LIST, 3, SUB(file_ref), NORMALIZE(normalize_refs)},
+	{"depends_on", ST_NAMED, 0, SUB(dependency), NORMALIZE(normalize_depends_on),
 	 NOTE("no task is created before the conditions are met for the first time")},
 	{"restart", ST_TEXT, 0, NOTE("used if deploy.restart_policy is absent")},
 	{"isolation", ST_TEXT, 5}, {"read_only", ST_BOOL, 0}, {"stdin_open", ST_BOOL, 0},
 	{"tty", ST_BOOL, 0}, {"stop_grace_period", ST_DURATION, 0}, {"stop_signal", ST_TEXT, 0},
-	{"sysctls", ST_PAIRS, 0}, {"ulimits", ST_NAMED, 0, SUB(ulimit), NORMAL(normalize_ulimits)},
+	{"sysctls", ST_PAIRS, 0},
+	{"ulimits", ST_NAMED, 0, SUB(ulimit), NORMALIZE(normalize_ulimits)},
 	{"cap_add", ST_TEXTS, 0}, {"cap_drop", ST_TEXTS, 0}, {"privileged", ST_BOOL, 0},
-	{"devices", ST_TEXTS, 0, NORMAL(normalize_devices)}, {"security_opt", ST_TEXTS, 0},
+	{"devices", ST_TEXTS, 0, NORMALIZE(normalize_devices)}, {"security_opt", ST_TEXTS, 0},
 	{"pid", ST_TEXT, 0}, {"ipc", ST_TEXT, 0}, {"userns_mode", ST_TEXT, 0},
 	{"cgroupns_mode", ST_TEXT, 9},
 	{"cgroup", ST_TEXT, SPEC, NOTE("host or private, like cgroupns_mode")},
@@ -187,13 +190,14 @@ EXTENSIBLE_LEVEL(
 	{"shm_size", ST_BYTES, 0}, {"oom_score_adj", ST_INT, 13},
 	{"mac_address", ST_TEXT, 0, WARN("MAC addresses are derived from IP addresses")},
 	{"pull_policy", ST_TEXT, SPEC}, {"platform", ST_TEXT, SPEC},
-	{"runtime", ST_TEXT, SPEC, NOTE("runc and crun; the nodes have one runtime")},
+	{"runtime", ST_TEXT, SPEC,
+	 NOTE("runc or crun; either way, each node uses its own runtime")},
 	{"scale", ST_INT, SPEC, NOTE("used if deploy.replicas is absent")},
 	{"cpus", ST_TEXT, SPEC, NOTE("used if deploy.resources.limits.cpus is absent")},
 	{"pids_limit", ST_INT, SPEC, NOTE("used if deploy.resources.limits.pids is absent")},
 	{"mem_reservation", ST_BYTES, SPEC,
 	 NOTE("used if deploy.resources.reservations.memory is absent")},
-	{"build", ST_OBJECT, 0, SUB(build), NORMAL(normalize_build), NULLABLE,
+	{"build", ST_OBJECT, 0, SUB(build), NORMALIZE(normalize_build), NULLABLE,
 	 NOTE("for `stack deploy --build`")},
 	{"credential_spec", ST_OBJECT, 3, SUB(credential_spec), WARN("it is for Windows")},
 	{"container_name", ST_TEXT, 0,
@@ -213,16 +217,16 @@ EXTENSIBLE_LEVEL(
 	{"cpu_rt_runtime", ST_ANY, SPEC, WARN("real-time scheduling is not supported")},
 	{"develop", ST_ANY, SPEC, WARN(SINGLE_HOST_ONLY)},
 	{"device_cgroup_rules", ST_TEXTS, SPEC, WARN("name the devices in `devices`")},
-	{"mem_swappiness", ST_ANY, SPEC, WARN("the node decides")},
+	{"mem_swappiness", ST_ANY, SPEC, WARN("the node's own setting applies")},
 	{"oom_kill_disable", ST_ANY, SPEC, WARN("the OOM killer can't be disabled")},
 	{"post_start", ST_ANY, SPEC, WARN("hooks are not run")},
 	{"pre_stop", ST_ANY, SPEC, WARN("hooks are not run")},
 	{"profiles", ST_TEXTS, SPEC, NOTE("the service is deployed when one of them is active")},
-	{"storage_opt", ST_ANY, SPEC, WARN("the node decides")},
+	{"storage_opt", ST_ANY, SPEC, WARN("the node's own settings apply")},
 	{"use_api_socket", ST_ANY, SPEC,
 	 REFUSE("it would give the container control of the whole cluster")},
 	{"uts", ST_TEXT, SPEC, REFUSE("the host's name can't be shared")},
-	{"extends", ST_OBJECT, 0, SUB(extends), NORMAL(normalize_extends)},
+	{"extends", ST_OBJECT, 0, SUB(extends), NORMALIZE(normalize_extends)},
 	{"volume_driver", ST_ANY, 0, REFUSE("set the driver of the top-level volume")},
 	{"volumes_from", ST_ANY, 0, REFUSE("name the volume in both services")},
 	{"cpu_quota", ST_ANY, 0, REFUSE(USE_LIMITS)},
@@ -244,26 +248,26 @@ LEVEL(ipam, "ipam", {"driver", ST_TEXT, 0, NOTE("only the default one is support
 
 EXTENSIBLE_LEVEL(network, "networks", {"name", ST_TEXT, 0}, {"driver", ST_TEXT, 0},
 		 {"driver_opts", ST_PAIRS, 0}, {"ipam", ST_OBJECT, 0, SUB(ipam)},
-		 {"external", ST_BOOL, 0, NORMAL(normalize_external)}, {"internal", ST_BOOL, 0},
+		 {"external", ST_BOOL, 0, NORMALIZE(normalize_external)}, {"internal", ST_BOOL, 0},
 		 {"attachable", ST_BOOL, 2}, {"labels", ST_PAIRS, 0},
 		 {"enable_ipv4", ST_BOOL, SPEC, WARN("networks always have IPv4")},
 		 {"enable_ipv6", ST_BOOL, SPEC, WARN("networks have IPv4 addresses only")});
 
 EXTENSIBLE_LEVEL(volume, "volumes", {"name", ST_TEXT, 0}, {"driver", ST_TEXT, 0},
 		 {"x-cache", ST_BOOL, 0}, {"driver_opts", ST_PAIRS, 0},
-		 {"external", ST_BOOL, 0, NORMAL(normalize_external)}, {"labels", ST_PAIRS, 0},
+		 {"external", ST_BOOL, 0, NORMALIZE(normalize_external)}, {"labels", ST_PAIRS, 0},
 		 {"x-cluster-spec", ST_ANY, 10, WARN("cluster volumes are not supported")});
 
 EXTENSIBLE_LEVEL(secret, "secrets", {"name", ST_TEXT, 0}, {"file", ST_TEXT, 1},
 		 {"environment", ST_TEXT, SPEC}, {"content", ST_TEXT, SPEC},
-		 {"external", ST_BOOL, 1, NORMAL(normalize_external)}, {"labels", ST_PAIRS, 1},
+		 {"external", ST_BOOL, 1, NORMALIZE(normalize_external)}, {"labels", ST_PAIRS, 1},
 		 {"driver", ST_TEXT, 8,
 		  NOTE("refused when the stack is deployed: there are no secret drivers")},
 		 {"driver_opts", ST_PAIRS, 8}, {"template_driver", ST_TEXT, 8});
 
 EXTENSIBLE_LEVEL(config, "configs", {"name", ST_TEXT, 0}, {"file", ST_TEXT, 3},
 		 {"environment", ST_TEXT, SPEC}, {"content", ST_TEXT, SPEC},
-		 {"external", ST_BOOL, 3, NORMAL(normalize_external)}, {"labels", ST_PAIRS, 3},
+		 {"external", ST_BOOL, 3, NORMALIZE(normalize_external)}, {"labels", ST_PAIRS, 3},
 		 {"template_driver", ST_TEXT, 8});
 
 static const struct schema_key top_keys[] = {
@@ -274,35 +278,36 @@ static const struct schema_key top_keys[] = {
 	{"volumes", ST_NAMED, 0, SUB(volume)},
 	{"secrets", ST_NAMED, 1, SUB(secret)},
 	{"configs", ST_NAMED, 3, SUB(config)},
-	{"include", ST_LIST, SPEC, SUB(include), NORMAL(normalize_include), NULLABLE},
+	{"include", ST_LIST, SPEC, SUB(include), NORMALIZE(normalize_include), NULLABLE},
 	{"models", ST_ANY, SPEC, REFUSE(SINGLE_HOST_ONLY)},
 };
 
 const struct schema_level schema_top = {"top level", top_keys, SW_COUNT(top_keys), LEVEL_EXTENDED};
 
-const struct schema_key *schema_find(const struct schema_level *l, const char *name)
+const struct schema_key *schema_find(const struct schema_level *level, const char *name)
 {
-	for (size_t i = 0; i < l->n; i++)
-		if (sw_streq(l->keys[i].name, name))
-			return &l->keys[i];
+	for (size_t i = 0; i < level->n; i++)
+		if (sw_streq(level->keys[i].name, name))
+			return &level->keys[i];
 	return NULL;
 }
 
-const char *schema_nearest(const struct schema_level *l, const char *name)
+const char *schema_nearest(const struct schema_level *level, const char *name)
 {
-	size_t n = strlen(name);
-	unsigned best_distance = n < 4 ? 2 : n < 8 ? 3 : 4;
-	const char *found = NULL;
+	size_t len = strlen(name);
+	/* A suggestion must be closer than this. Longer names may have more typos. */
+	unsigned best_distance = len < 4 ? 2 : len < 8 ? 3 : 4;
+	const char *nearest = NULL;
 
-	for (size_t i = 0; i < l->n; i++) {
-		unsigned distance = unit_edit_distance(name, l->keys[i].name);
+	for (size_t i = 0; i < level->n; i++) {
+		unsigned distance = unit_edit_distance(name, level->keys[i].name);
 
-		if (distance < best_distance && l->keys[i].class != SC_REFUSED) {
+		if (distance < best_distance && level->keys[i].class != SC_REFUSED) {
 			best_distance = distance;
-			found = l->keys[i].name;
+			nearest = level->keys[i].name;
 		}
 	}
-	return found;
+	return nearest;
 }
 
 const char *schema_type_text(enum schema_type t)
@@ -326,17 +331,17 @@ const char *schema_type_text(enum schema_type t)
 	return texts[t];
 }
 
-void schema_walk(const struct schema_level *l,
+void schema_walk(const struct schema_level *root,
 		 void (*visit)(void *arg, const char *path, const struct schema_key *k), void *arg)
 {
 	struct walk {
 		const struct schema_level *level;
 		char prefix[160];
-	} stack[64] = {{l, ""}};
-	size_t n = 1;
+	} pending[64] = {{root, ""}};
+	size_t n_pending = 1;
 
-	while (n > 0) {
-		struct walk current = stack[--n];
+	while (n_pending > 0) {
+		struct walk current = pending[--n_pending];
 
 		for (size_t i = 0; i < current.level->n; i++) {
 			const struct schema_key *k = &current.level->keys[i];
@@ -346,11 +351,12 @@ void schema_walk(const struct schema_level *l,
 								  : ".";
 
 			visit(arg, path, k);
-			if (k->sub == NULL || n >= SW_COUNT(stack))
+			if (k->sub == NULL || n_pending >= SW_COUNT(pending))
 				continue;
-			stack[n].level = k->sub;
-			snprintf(stack[n].prefix, sizeof stack[n].prefix, "%s%s", path, suffix);
-			n++;
+			pending[n_pending].level = k->sub;
+			snprintf(pending[n_pending].prefix, sizeof pending[n_pending].prefix,
+				 "%s%s", path, suffix);
+			n_pending++;
 		}
 	}
 }

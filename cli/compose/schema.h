@@ -1,7 +1,7 @@
 /**
  * Describes every key of a stack file, in one table per level (a kind of mapping, such as a service
  * or its `deploy`). A table gives the version that introduced the key, the type of its value, and
- * its effect. The checker and the error messages use these tables.
+ * its effect. These tables drive the validation in check.c and its error messages.
  */
 #pragma once
 
@@ -23,18 +23,19 @@ enum schema_type {
 	ST_TEXTS,    /* a list of single values, or just one */
 	ST_COMMAND,  /* a list, or a line that is split as in a shell */
 	ST_PAIRS,    /* a mapping of single values, or a list of KEY=VALUE */
-	ST_OBJECT,   /* a mapping with the keys of `sub` */
-	ST_NAMED,    /* a mapping of names to objects with the keys of `sub` */
-	ST_LIST,     /* a list of objects with the keys of `sub` */
+	ST_OBJECT,   /* a mapping with the keys of `sublevel` */
+	ST_NAMED,    /* a mapping of names to objects with the keys of `sublevel` */
+	ST_LIST,     /* a list of objects with the keys of `sublevel` */
 };
 
+/** What happens when a file uses a key. */
 enum schema_class {
 	SC_HONOURED,
 	SC_WARNED,  /* accepted, with a warning that it has no effect */
 	SC_REFUSED, /* an error that suggests an alternative */
 };
 
-/* Values for schema_key.since. SCHEMA_LATEST is the newest minor version of 3.x. */
+/* Values for schema_key.since_minor. SCHEMA_LATEST is the newest minor version of 3.x. */
 enum { SCHEMA_SPEC = 255, SCHEMA_LATEST = 13 };
 
 struct schema_key {
@@ -46,7 +47,7 @@ struct schema_key {
 	 */
 	unsigned char since;
 	enum schema_class class;
-	const struct schema_level *sub;
+	const struct schema_level *sub; /* the nested keys of an ST_OBJECT, ST_NAMED or ST_LIST */
 	/* Replaces short forms with long ones before the type is checked. Returns NULL on error. */
 	struct yaml_node *(*normal)(struct check *c, struct yaml_node *n,
 				    const struct compose_path *path);
@@ -54,8 +55,8 @@ struct schema_key {
 	bool required;
 	bool nullable;
 	/*
-	 * Warn only under the rules of `docker stack deploy`; under Compose's rules the key has an
-	 * effect
+	 * With SC_WARNED: warn only under the rules of `docker stack deploy`, because the key does
+	 * have an effect under Compose's rules.
 	 */
 	bool stack_rules_only;
 };
@@ -73,12 +74,13 @@ struct schema_level {
 
 extern const struct schema_level schema_top;
 
-const struct schema_key *schema_find(const struct schema_level *l, const char *name);
+const struct schema_key *schema_find(const struct schema_level *level, const char *name);
 /**
  * Returns the most similar key for a "did you mean" suggestion, or NULL if none is close enough.
  */
-const char *schema_nearest(const struct schema_level *l, const char *name);
+const char *schema_nearest(const struct schema_level *level, const char *name);
+/** Returns a phrase for error messages, such as "a whole number". */
 const char *schema_type_text(enum schema_type t);
-/** Calls `visit` for every key below `l` with its dotted path ("services.*.deploy.mode"). */
-void schema_walk(const struct schema_level *l,
+/** Calls `visit` for every key below `root` with its dotted path ("services.*.deploy.mode"). */
+void schema_walk(const struct schema_level *root,
 		 void (*visit)(void *arg, const char *path, const struct schema_key *k), void *arg);

@@ -7,7 +7,7 @@
 
 #include <ctype.h>
 
-enum { DOTENV_MAX = 1 << 20 };
+enum { DOTENV_BYTES_MAX = 1 << 20 };
 
 const char *scope_get(const struct scope *s, const char *name)
 {
@@ -60,11 +60,11 @@ const struct scope *scope_of(const struct load *l, const struct yaml_node *n)
 
 void scope_read(struct scope *s, const char *path, const struct yaml_node *from, bool required)
 {
-	sw_autofree char *text = NULL, *full = scope_path(s, path);
+	sw_autofree char *text = NULL, *absolute = scope_path(s, path);
 	struct dotenv_place place = {0};
 	struct sw_error err = {0};
-	size_t n = 0;
-	int rc = load_read(s->load, full, DOTENV_MAX, &text, &n, &err);
+	size_t len = 0;
+	int rc = load_read(s->load, absolute, DOTENV_BYTES_MAX, &text, &len, &err);
 
 	if (rc == SW_ENOTFOUND && !required)
 		return;
@@ -76,7 +76,7 @@ void scope_read(struct scope *s, const char *path, const struct yaml_node *from,
 	else if (rc && from)
 		diag_at(s->load->diag, DIAG_ERROR, from, NULL, "%s", err.msg);
 	else if (rc) /* don't quote the line: it may contain a password */
-		diag_pos(s->load->diag, DIAG_ERROR, load_source(s->load, s, full, "", 0),
+		diag_pos(s->load->diag, DIAG_ERROR, load_source(s->load, s, absolute, "", 0),
 			 place.line, place.col, NULL, "%s", err.msg);
 }
 
@@ -85,7 +85,7 @@ void scope_read_dotenv(struct scope *s, const struct yaml_node *from)
 	const char *disabled = scope_get(s, "COMPOSE_DISABLE_ENV_FILE");
 
 	if (disabled == NULL || !(sw_streq(disabled, "1") || sw_streq(disabled, "true")))
-		scope_read(s, ".env", from, false);
+		scope_read(s, ".env", from, false /* required */);
 }
 
 /* Simplifies an absolute path in place, like Go's path.Clean: "/a/./b//../c" becomes "/a/c". */
@@ -125,13 +125,13 @@ char *scope_path(const struct scope *s, const char *path)
 {
 	const char *home =
 		path[0] == '~' && (path[1] == 0 || path[1] == '/') ? scope_get(s, "HOME") : NULL;
-	bool windows = isalpha((unsigned char)path[0]) && path[1] == ':' &&
-		       (path[2] == '\\' || path[2] == '/');
-	char *full;
+	bool has_drive_letter = isalpha((unsigned char)path[0]) && path[1] == ':' &&
+				(path[2] == '\\' || path[2] == '/');
+	char *absolute;
 
-	if (path[0] == '/' || windows)
+	if (path[0] == '/' || has_drive_letter)
 		return sw_strdup(path);
-	full = home ? sw_asprintf("%s/%s", home, path + 1) : sw_asprintf("%s/%s", s->dir, path);
-	clean_path(full);
-	return full;
+	absolute = home ? sw_asprintf("%s/%s", home, path + 1) : sw_asprintf("%s/%s", s->dir, path);
+	clean_path(absolute);
+	return absolute;
 }

@@ -22,24 +22,24 @@ struct scope {
 };
 
 /**
- * Creates a scope that lives until the end of the load. `dir` may be relative to the outer scope's
- * folder.
+ * Creates a scope that lives until scope_free_all is called. `dir` may be relative to the outer
+ * scope's folder.
  */
 struct scope *scope_new(struct load *l, const struct scope *outer, const char *dir);
 void scope_free_all(struct load *l);
 /**
- * Adds the variables in a file, whose path is relative to the scope's folder. `from` is the node
- * that names it, or NULL. Reports an error if a required file does not exist.
+ * Adds the variables from an env file. `path` is relative to the scope's folder. `from` is the YAML
+ * node that names the file, or NULL. Reports an error if a required file does not exist.
  */
 void scope_read(struct scope *s, const char *path, const struct yaml_node *from, bool required);
 /** Reads `.env` in the scope's folder, unless COMPOSE_DISABLE_ENV_FILE is "1" or "true". */
 void scope_read_dotenv(struct scope *s, const struct yaml_node *from);
 
-/** The scope of the file that a node comes from. */
+/** Returns the scope of the file that a YAML node comes from. */
 const struct scope *scope_of(const struct load *l, const struct yaml_node *n);
 /** Returns NULL if the variable is not set. */
 const char *scope_get(const struct scope *s, const char *name);
-/** The absolute form of a path, with "~" expanded; the caller frees. */
+/** Resolves a path against the scope's folder, and expands "~". The caller frees. */
 char *scope_path(const struct scope *s, const char *path);
-/** The folder of an absolute path; the caller frees. */
+/** Returns the folder part of an absolute path. The caller frees. */
 char *scope_folder(const char *path);

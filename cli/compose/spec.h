@@ -48,8 +48,10 @@ int spec_device(const char *s, Pb__Device **ret, struct sw_error *err) SW_MUST_C
  */
 int spec_image(const char *s, char **ret, struct sw_error *err) SW_MUST_CHECK;
 
+/** Parses "tcp", "udp" or "sctp". */
 bool spec_protocol(const char *s, Pb__Protocol *ret);
+/** Parses "ingress" or "host". */
 bool spec_publish_mode(const char *s, Pb__PublishMode *ret);
-/** Whether a log driver, or one of its options, has an effect here. */
-bool spec_supports_log_driver(const char *s);
-bool spec_supports_log_option(const char *s);
+/** Whether a log driver, or a log option, is supported. Unsupported ones have no effect. */
+bool spec_supports_log_driver(const char *driver);
+bool spec_supports_log_option(const char *option);

@@ -6,9 +6,9 @@
 
 #include <ctype.h>
 
-enum { FIELD_MAX = 64 << 10 };
+enum { FIELD_BYTES_MAX = 64 << 10 };
 
-/* Parses one CSV field: bare, or in double quotes with "" for a quote. */
+/* Parses one CSV field: either bare, or in double quotes, where "" stands for one quote. */
 static int parse_field(const char **cursor, struct sw_buf *b, struct sw_error *err)
 {
 	const char *p = *cursor;
@@ -32,7 +32,7 @@ static int parse_field(const char **cursor, struct sw_buf *b, struct sw_error *e
 	return 0;
 }
 
-static bool has_edge_space(const char *s)
+static bool has_surrounding_space(const char *s)
 {
 	size_t n = strlen(s);
 
@@ -42,25 +42,25 @@ static bool has_edge_space(const char *s)
 static int emit_field(const char *field, spec_field_fn on_field, void *arg, struct sw_error *err)
 {
 	sw_autofree char *key = sw_strdup(field);
-	char *eq = strchr(key, '=');
+	char *value = strchr(key, '=');
 
-	if (eq)
-		*eq++ = 0;
+	if (value)
+		*value++ = 0;
 	if (*key == 0)
 		return sw_fail(err, SW_EINVAL, "a key is missing in \"%.100s\"", field);
-	if (has_edge_space(key))
+	if (has_surrounding_space(key))
 		return sw_fail(err, SW_EINVAL,
 			       "invalid option \"%s\": option should not have whitespace", key);
-	if (eq && has_edge_space(eq))
+	if (value && has_surrounding_space(value))
 		return sw_fail(err, SW_EINVAL,
 			       "invalid value for \"%s\": value should not have whitespace", key);
-	return on_field(arg, key, eq, err);
+	return on_field(arg, key, value, err);
 }
 
 int spec_fields(const char *s, spec_field_fn on_field, void *arg, struct sw_error *err)
 {
 	for (;;) {
-		struct sw_buf b = SW_BUF_INIT(FIELD_MAX);
+		struct sw_buf b = SW_BUF_INIT(FIELD_BYTES_MAX);
 		int rc = parse_field(&s, &b, err);
 
 		if (rc == 0)

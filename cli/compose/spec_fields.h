@@ -6,5 +6,6 @@
 /** `value` is NULL for a key without '='. A non-zero result ends the iteration. */
 typedef int (*spec_field_fn)(void *arg, const char *key, const char *value, struct sw_error *err);
 
+/** Calls `on_field` for each comma-separated field of `s`. */
 int spec_fields(const char *s, spec_field_fn on_field, void *arg,
 		struct sw_error *err) SW_MUST_CHECK;

@@ -21,9 +21,9 @@ static bool is_propagation(const char *s)
 
 const char *spec_mount_error(const Pb__Mount *m)
 {
-	bool bind_options = *m->propagation || m->create_host_path;
-	bool volume_options = m->no_copy || *m->subpath || *m->driver || m->n_driver_opts;
-	bool tmpfs_options = m->tmpfs_size || m->tmpfs_mode;
+	bool has_bind_options = *m->propagation || m->create_host_path;
+	bool has_volume_options = m->no_copy || *m->subpath || *m->driver || m->n_driver_opts;
+	bool has_tmpfs_options = m->tmpfs_size || m->tmpfs_mode;
 
 	if (*m->target == 0)
 		return "a mount needs a target";
@@ -31,11 +31,11 @@ const char *spec_mount_error(const Pb__Mount *m)
 		return "a bind needs a source";
 	if (m->type == PB__MOUNT_TYPE__MOUNT_TMPFS && *m->source)
 		return "a tmpfs has no source";
-	if (bind_options && m->type != PB__MOUNT_TYPE__MOUNT_BIND)
+	if (has_bind_options && m->type != PB__MOUNT_TYPE__MOUNT_BIND)
 		return "bind options are incompatible with this type of mount";
-	if (volume_options && m->type != PB__MOUNT_TYPE__MOUNT_VOLUME)
+	if (has_volume_options && m->type != PB__MOUNT_TYPE__MOUNT_VOLUME)
 		return "volume options are incompatible with this type of mount";
-	if (tmpfs_options && m->type != PB__MOUNT_TYPE__MOUNT_TMPFS)
+	if (has_tmpfs_options && m->type != PB__MOUNT_TYPE__MOUNT_TMPFS)
 		return "tmpfs options are incompatible with this type of mount";
 	if (*m->propagation && !is_propagation(m->propagation))
 		return "propagation must be [r]private, [r]shared or [r]slave";
@@ -54,8 +54,8 @@ static bool is_drive_colon(const char *start, const char *colon)
 }
 
 /*
- * Splits `text` at colons, except for those of Windows drives. Returns the number of parts, or 0 if
- * any part but the last is empty.
+ * Splits `text` at colons, except those that follow a Windows drive letter. Returns the number of
+ * parts, or 0 if any part but the last is empty.
  */
 static size_t split_parts(char *text, char *parts[PARTS_MAX + 1])
 {
@@ -63,11 +63,11 @@ static size_t split_parts(char *text, char *parts[PARTS_MAX + 1])
 	char *start = text;
 
 	for (char *p = text;; p++) {
-		bool end = *p == 0;
+		bool at_end = *p == 0;
 
-		if (!end && (*p != ':' || is_drive_colon(start, p)))
+		if (!at_end && (*p != ':' || is_drive_colon(start, p)))
 			continue;
-		if (p == start && !(end && n > 0))
+		if (p == start && !(at_end && n > 0))
 			return 0;
 		if (n > PARTS_MAX)
 			return n;
@@ -75,7 +75,7 @@ static size_t split_parts(char *text, char *parts[PARTS_MAX + 1])
 		if (n < PARTS_MAX + 1)
 			parts[n++] = start;
 		start = p + 1;
-		if (end)
+		if (at_end)
 			return n;
 	}
 }
@@ -136,7 +136,7 @@ int spec_volume(const char *s, Pb__Mount **ret, struct sw_error *err)
 
 struct mount_parser {
 	Pb__Mount *mount;
-	bool volume_keys, bind_keys, tmpfs_keys; /* which kinds of options were given */
+	bool has_volume_keys, has_bind_keys, has_tmpfs_keys;
 };
 
 static int parse_bool_option(const char *key, const char *value, protobuf_c_boolean *ret,
@@ -153,9 +153,9 @@ static int parse_bool_option(const char *key, const char *value, protobuf_c_bool
 	return 0;
 }
 
-static void add_pair(Pb__KeyValue ***kv, size_t *n, const char *value)
+static void add_key_value(Pb__KeyValue ***kv, size_t *n, const char *text)
 {
-	sw_autofree char *key = sw_strdup(value);
+	sw_autofree char *key = sw_strdup(text);
 	char *eq = strchr(key, '=');
 
 	if (eq)
@@ -166,6 +166,7 @@ static void add_pair(Pb__KeyValue ***kv, size_t *n, const char *value)
 
 static int parse_mount_type(Pb__Mount *m, const char *value, struct sw_error *err)
 {
+	/* In the order of Pb__MountType. */
 	static const char *const names[] = {"bind", "volume", "tmpfs"};
 
 	for (size_t i = 0; i < SW_COUNT(names); i++)
@@ -179,7 +180,7 @@ static int parse_mount_type(Pb__Mount *m, const char *value, struct sw_error *er
 static int parse_bind_option(struct mount_parser *parser, const char *key, const char *value,
 			     struct sw_error *err)
 {
-	parser->bind_keys = true;
+	parser->has_bind_keys = true;
 	if (sw_streq(key, "bind-create-src"))
 		return parse_bool_option(key, value, &parser->mount->create_host_path, err);
 	if (value && sw_streq(key, "bind-propagation")) {
@@ -192,7 +193,7 @@ static int parse_bind_option(struct mount_parser *parser, const char *key, const
 static int parse_volume_option(struct mount_parser *parser, const char *key, const char *value,
 			       struct sw_error *err)
 {
-	parser->volume_keys = true;
+	parser->has_volume_keys = true;
 	if (sw_streq(key, "volume-nocopy"))
 		return parse_bool_option(key, value, &parser->mount->no_copy, err);
 	if (value == NULL)
@@ -202,9 +203,9 @@ static int parse_volume_option(struct mount_parser *parser, const char *key, con
 	else if (sw_streq(key, "volume-subpath"))
 		msg_set_str(&parser->mount->subpath, value);
 	else if (sw_streq(key, "volume-label"))
-		add_pair(&parser->mount->labels, &parser->mount->n_labels, value);
+		add_key_value(&parser->mount->labels, &parser->mount->n_labels, value);
 	else if (sw_streq(key, "volume-opt"))
-		add_pair(&parser->mount->driver_opts, &parser->mount->n_driver_opts, value);
+		add_key_value(&parser->mount->driver_opts, &parser->mount->n_driver_opts, value);
 	else
 		return sw_fail(err, SW_EINVAL, "unknown option '%s' for a volume", key);
 	return 0;
@@ -216,7 +217,7 @@ static int parse_tmpfs_option(struct mount_parser *parser, const char *key, cons
 	int64_t bytes;
 	char *end;
 
-	parser->tmpfs_keys = true;
+	parser->has_tmpfs_keys = true;
 	if (value && sw_streq(key, "tmpfs-size") && unit_bytes(value, 1024, &bytes)) {
 		parser->mount->tmpfs_size = (uint64_t)bytes;
 		return 0;
@@ -254,7 +255,7 @@ static int parse_mount_field(void *arg, const char *key, const char *value, stru
 	else if (value &&
 		 (sw_streq(key, "target") || sw_streq(key, "dst") || sw_streq(key, "destination")))
 		msg_set_str(&parser->mount->target, value);
-	else if (!(value && sw_streq(key, "consistency")))
+	else if (!(value && sw_streq(key, "consistency"))) /* accepted, but has no effect */
 		return sw_fail(err, SW_EINVAL, "unknown option '%s'", key);
 	return 0;
 }
@@ -268,11 +269,11 @@ int spec_mount(const char *s, Pb__Mount **ret, struct sw_error *err)
 
 	parser.mount->type = PB__MOUNT_TYPE__MOUNT_VOLUME;
 	rc = spec_fields(s, parse_mount_field, &parser, err);
-	if (rc == 0 && parser.volume_keys && parser.mount->type != PB__MOUNT_TYPE__MOUNT_VOLUME)
+	if (rc == 0 && parser.has_volume_keys && parser.mount->type != PB__MOUNT_TYPE__MOUNT_VOLUME)
 		rc = sw_fail(err, SW_EINVAL, "cannot mix 'volume-*' options with this mount type");
-	if (rc == 0 && parser.bind_keys && parser.mount->type != PB__MOUNT_TYPE__MOUNT_BIND)
+	if (rc == 0 && parser.has_bind_keys && parser.mount->type != PB__MOUNT_TYPE__MOUNT_BIND)
 		rc = sw_fail(err, SW_EINVAL, "cannot mix 'bind-*' options with this mount type");
-	if (rc == 0 && parser.tmpfs_keys && parser.mount->type != PB__MOUNT_TYPE__MOUNT_TMPFS)
+	if (rc == 0 && parser.has_tmpfs_keys && parser.mount->type != PB__MOUNT_TYPE__MOUNT_TMPFS)
 		rc = sw_fail(err, SW_EINVAL, "cannot mix 'tmpfs-*' options with this mount type");
 	problem = rc == 0 ? spec_mount_error(parser.mount) : NULL;
 	if (problem)

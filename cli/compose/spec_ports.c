@@ -8,12 +8,13 @@
 #include <arpa/inet.h>
 #include <strings.h>
 
-struct range {
+struct port_range {
 	uint32_t lo, hi;
 };
 
 bool spec_protocol(const char *s, Pb__Protocol *ret)
 {
+	/* In the order of Pb__Protocol. */
 	static const char *const names[] = {"tcp", "udp", "sctp"};
 
 	for (size_t i = 0; i < SW_COUNT(names); i++)
@@ -34,7 +35,7 @@ bool spec_publish_mode(const char *s, Pb__PublishMode *ret)
 	return true;
 }
 
-static bool parse_range(const char *s, struct range *ret)
+static bool parse_range(const char *s, struct port_range *ret)
 {
 	sw_autofree char *text = sw_strdup(s);
 	char *dash = strchr(text, '-');
@@ -47,20 +48,21 @@ static bool parse_range(const char *s, struct range *ret)
 	hi = lo;
 	if (dash && (!sw_parse_u64(dash + 1, 65535, &hi) || hi < lo))
 		return false;
-	*ret = (struct range){(uint32_t)lo, (uint32_t)hi};
+	*ret = (struct port_range){(uint32_t)lo, (uint32_t)hi};
 	return true;
 }
 
-static bool is_address(char *s)
+/* Removes any brackets around `s` in place, and returns whether it is an IP address. */
+static bool unbracket_ip(char *s)
 {
-	unsigned char out[16];
+	unsigned char binary[16];
 	size_t n = strlen(s);
 
 	if (s[0] == '[' && n > 2 && s[n - 1] == ']') {
 		memmove(s, s + 1, n - 2);
 		s[n - 2] = 0;
 	}
-	return inet_pton(AF_INET, s, out) == 1 || inet_pton(AF_INET6, s, out) == 1;
+	return inet_pton(AF_INET, s, binary) == 1 || inet_pton(AF_INET6, s, binary) == 1;
 }
 
 static void add_port(Pb__PortConfig ***ports, size_t *n, const Pb__PortConfig *prototype,
@@ -75,11 +77,11 @@ static void add_port(Pb__PortConfig ***ports, size_t *n, const Pb__PortConfig *p
 
 /*
  * Ranges of equal length are mapped one to one. A single target is published on every port of the
- * published range.
+ * published range. `s` is the original text, for error messages.
  */
-static int add_range(const char *s, const Pb__PortConfig *prototype, const struct range *target,
-		     const struct range *published, Pb__PortConfig ***ports, size_t *n,
-		     struct sw_error *err)
+static int add_range(const char *s, const Pb__PortConfig *prototype,
+		     const struct port_range *target, const struct port_range *published,
+		     Pb__PortConfig ***ports, size_t *n, struct sw_error *err)
 {
 	uint32_t n_targets = target->hi - target->lo + 1;
 
@@ -100,7 +102,7 @@ int spec_ports(const char *s, Pb__PortConfig ***ports, size_t *n, struct sw_erro
 {
 	Pb__PortConfig prototype = PB__PORT_CONFIG__INIT;
 	sw_autofree char *text = sw_strdup(s);
-	struct range target, published;
+	struct port_range target, published;
 	char *slash = strchr(text, '/'), *colon, *published_text = NULL, *ip = NULL;
 
 	if (slash) {
@@ -125,7 +127,7 @@ int spec_ports(const char *s, Pb__PortConfig ***ports, size_t *n, struct sw_erro
 			       "port \"%s\" is not [[ip:]published:]target[/protocol] with numbers "
 			       "from 1 to 65535 or ranges lo-hi",
 			       s);
-	if (ip && !is_address(ip))
+	if (ip && !unbracket_ip(ip))
 		return sw_fail(err, SW_EINVAL, "\"%s\" in port \"%s\" is not an IP address", ip, s);
 	if (!sw_is_empty(published_text) && !parse_range(published_text, &published))
 		return sw_fail(err, SW_EINVAL,
@@ -188,6 +190,7 @@ int spec_publish(const char *s, Pb__PortConfig ***ports, size_t *n, struct sw_er
 		rc = sw_fail(err, SW_EINVAL, "missing mandatory field \"target\" in \"%s\"", s);
 	if (rc == 0)
 		add_port(ports, n, &p, p.target, p.published);
+	/* Free the strings that parse_publish_field allocated. */
 	msg_set_str(&p.host_ip, "");
 	msg_set_str(&p.interface, "");
 	return rc;

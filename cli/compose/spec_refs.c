@@ -11,26 +11,26 @@
 
 static int parse_ref_field(void *arg, const char *key, const char *value, struct sw_error *err)
 {
-	Pb__FileRef *r = arg;
+	Pb__FileRef *ref = arg;
 	unsigned long mode;
 	char *end;
 
 	if (value == NULL)
 		return sw_fail(err, SW_EINVAL, "option '%s' needs a value", key);
 	if (sw_streq(key, "source") || sw_streq(key, "src")) {
-		msg_set_str(&r->name, value);
+		msg_set_str(&ref->name, value);
 	} else if (sw_streq(key, "target")) {
-		msg_set_str(&r->target, value);
+		msg_set_str(&ref->target, value);
 	} else if (sw_streq(key, "uid")) {
-		msg_set_str(&r->uid, value);
+		msg_set_str(&ref->uid, value);
 	} else if (sw_streq(key, "gid")) {
-		msg_set_str(&r->gid, value);
+		msg_set_str(&ref->gid, value);
 	} else if (sw_streq(key, "mode")) {
 		mode = strtoul(value, &end, 8);
 		if (*end || end == value || mode > 07777)
 			return sw_fail(err, SW_EINVAL,
 				       "mode \"%s\": expected an octal number such as 0440", value);
-		r->mode = (uint32_t)mode;
+		ref->mode = (uint32_t)mode;
 	} else {
 		return sw_fail(err, SW_EINVAL, "unknown option '%s'", key);
 	}
@@ -39,26 +39,26 @@ static int parse_ref_field(void *arg, const char *key, const char *value, struct
 
 int spec_file_ref(const char *s, Pb__FileRef **ret, struct sw_error *err)
 {
-	Pb__FileRef empty = PB__FILE_REF__INIT, *r;
+	Pb__FileRef empty = PB__FILE_REF__INIT, *ref;
 	int rc = 0;
 
-	r = (Pb__FileRef *)msg_clone(&empty.base);
-	msg_set_str(&r->uid, "0");
-	msg_set_str(&r->gid, "0");
-	r->mode = 0444;
+	ref = (Pb__FileRef *)msg_clone(&empty.base);
+	msg_set_str(&ref->uid, "0");
+	msg_set_str(&ref->gid, "0");
+	ref->mode = 0444;
 	if (strchr(s, '=') == NULL && strchr(s, ',') == NULL)
-		msg_set_str(&r->name, s);
+		msg_set_str(&ref->name, s);
 	else
-		rc = spec_fields(s, parse_ref_field, r, err);
-	if (rc == 0 && *r->name == 0)
+		rc = spec_fields(s, parse_ref_field, ref, err);
+	if (rc == 0 && *ref->name == 0)
 		rc = sw_fail(err, SW_EINVAL, "source is required in \"%s\"", s);
 	if (rc) {
-		msg_free(&r->base);
+		msg_free(&ref->base);
 		return rc;
 	}
-	if (*r->target == 0)
-		msg_set_str(&r->target, r->name);
-	*ret = r;
+	if (*ref->target == 0)
+		msg_set_str(&ref->target, ref->name);
+	*ret = ref;
 	return 0;
 }
 
@@ -66,18 +66,18 @@ int spec_file_ref(const char *s, Pb__FileRef **ret, struct sw_error *err)
 
 static int parse_network_field(void *arg, const char *key, const char *value, struct sw_error *err)
 {
-	Pb__NetworkUse *u = arg;
+	Pb__NetworkUse *network = arg;
 
 	if (value == NULL)
 		return sw_fail(err, SW_EINVAL, "option '%s' needs a value", key);
 	if (sw_streq(key, "name")) {
-		msg_set_str(&u->name, value);
+		msg_set_str(&network->name, value);
 	} else if (sw_streq(key, "alias")) {
-		msg_add_str(&u->aliases, &u->n_aliases, value);
+		msg_add_str(&network->aliases, &network->n_aliases, value);
 	} else if (sw_streq(key, "ip")) {
-		msg_set_str(&u->ipv4_address, value);
+		msg_set_str(&network->ipv4_address, value);
 	} else if (sw_streq(key, "ip6")) {
-		msg_set_str(&u->ipv6_address, value);
+		msg_set_str(&network->ipv6_address, value);
 	} else if (sw_streq(key, "driver-opt")) {
 		sw_autofree char *name = sw_strdup(value);
 		char *eq = strchr(name, '=');
@@ -85,7 +85,7 @@ static int parse_network_field(void *arg, const char *key, const char *value, st
 		if (eq == NULL)
 			return sw_fail(err, SW_EINVAL, "driver-opt \"%s\" is not key=value", value);
 		*eq = 0;
-		msg_kv_set(&u->driver_opts, &u->n_driver_opts, name, eq + 1);
+		msg_kv_set(&network->driver_opts, &network->n_driver_opts, name, eq + 1);
 	} else {
 		return sw_fail(err, SW_EINVAL, "invalid field '%s'", key);
 	}
@@ -94,21 +94,21 @@ static int parse_network_field(void *arg, const char *key, const char *value, st
 
 int spec_network(const char *s, Pb__NetworkUse **ret, struct sw_error *err)
 {
-	Pb__NetworkUse empty = PB__NETWORK_USE__INIT, *u;
+	Pb__NetworkUse empty = PB__NETWORK_USE__INIT, *network;
 	int rc = 0;
 
-	u = (Pb__NetworkUse *)msg_clone(&empty.base);
+	network = (Pb__NetworkUse *)msg_clone(&empty.base);
 	if (strchr(s, '=') == NULL)
-		msg_set_str(&u->name, s);
+		msg_set_str(&network->name, s);
 	else
-		rc = spec_fields(s, parse_network_field, u, err);
-	if (rc == 0 && *u->name == 0)
+		rc = spec_fields(s, parse_network_field, network, err);
+	if (rc == 0 && *network->name == 0)
 		rc = sw_fail(err, SW_EINVAL, "network \"%s\" has no name", s);
 	if (rc) {
-		msg_free(&u->base);
+		msg_free(&network->base);
 		return rc;
 	}
-	*ret = u;
+	*ret = network;
 	return 0;
 }
 
@@ -121,24 +121,24 @@ int spec_ulimit(const char *s, Pb__Ulimit **ret, struct sw_error *err)
 					    "rss",     "rtprio",   "rttime", "sigpending", "stack"};
 	Pb__Ulimit empty = PB__ULIMIT__INIT, *u;
 	sw_autofree char *text = sw_strdup(s);
-	char *eq = strchr(text, '='), *colon;
+	char *soft_text = strchr(text, '='), *hard_text;
 	int64_t soft, hard;
 	bool known = false;
 
-	if (eq == NULL)
+	if (soft_text == NULL)
 		return sw_fail(err, SW_EINVAL, "ulimit \"%s\" is not name=soft[:hard]", s);
-	*eq++ = 0;
+	*soft_text++ = 0;
 	for (size_t i = 0; i < SW_COUNT(names); i++)
 		known |= sw_streq(names[i], text);
 	if (!known)
-		return sw_fail(err, SW_EINVAL, "ulimit \"%s\" is not known", text);
-	colon = strchr(eq, ':');
-	if (colon)
-		*colon++ = 0;
-	if (!sw_parse_i64(eq, -1, INT64_MAX, &soft))
+		return sw_fail(err, SW_EINVAL, "unknown ulimit \"%s\"", text);
+	hard_text = strchr(soft_text, ':');
+	if (hard_text)
+		*hard_text++ = 0;
+	if (!sw_parse_i64(soft_text, -1, INT64_MAX, &soft))
 		return sw_fail(err, SW_EINVAL, "ulimit \"%s\" is not name=soft[:hard]", s);
 	hard = soft;
-	if (colon && !sw_parse_i64(colon, -1, INT64_MAX, &hard))
+	if (hard_text && !sw_parse_i64(hard_text, -1, INT64_MAX, &hard))
 		return sw_fail(err, SW_EINVAL, "ulimit \"%s\" is not name=soft[:hard]", s);
 	if (hard != -1 && (soft == -1 || soft > hard))
 		return sw_fail(err, SW_EINVAL, "the soft limit of \"%s\" is above the hard one", s);
@@ -150,7 +150,7 @@ int spec_ulimit(const char *s, Pb__Ulimit **ret, struct sw_error *err)
 	return 0;
 }
 
-static bool is_permissions(const char *s)
+static bool is_device_permissions(const char *s)
 {
 	return *s && s[strspn(s, "rwm")] == 0 && strlen(s) <= 3;
 }
@@ -163,11 +163,11 @@ int spec_device(const char *s, Pb__Device **ret, struct sw_error *err)
 	const char *permissions = n == 3 ? parts[2] : "rwm", *target = n > 1 ? parts[1] : parts[0];
 	bool valid = n <= 3 && *parts[0] == '/';
 
-	if (n == 2 && is_permissions(parts[1])) {
+	if (n == 2 && is_device_permissions(parts[1])) {
 		permissions = parts[1];
 		target = parts[0];
 	}
-	valid = valid && *target == '/' && is_permissions(permissions);
+	valid = valid && *target == '/' && is_device_permissions(permissions);
 	if (valid) {
 		d = (Pb__Device *)msg_clone(&empty.base);
 		msg_set_str(&d->source, parts[0]);
@@ -202,8 +202,11 @@ static bool is_digest(const char *s)
 	return hex && strlen(hex) == 64 && hex[strspn(hex, "0123456789abcdef")] == 0;
 }
 
-/* Checks each part of the path: lower-case words joined by one of . _ - (or __, or several -). */
-static bool is_path(const char *s, size_t n)
+/*
+ * Each component of a repository path consists of lower-case letters and digits, with ".", "_",
+ * "__" or any number of "-" as separators.
+ */
+static bool is_repository_path(const char *s, size_t n)
 {
 	bool after_alnum = false;
 
@@ -224,7 +227,7 @@ static bool is_path(const char *s, size_t n)
 	return after_alnum;
 }
 
-static bool is_host(const char *s, size_t n)
+static bool is_registry_host(const char *s, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
 		if (!isalnum((unsigned char)s[i]) && strchr(".-:[]", s[i]) == NULL)
@@ -232,22 +235,27 @@ static bool is_host(const char *s, size_t n)
 	return n > 0 && s[0] != '-' && s[0] != '.' && s[n - 1] != ':';
 }
 
-/* The first part is a host if it has a dot or a colon, is localhost, or has capital letters. */
-static size_t host_length(const char *s, size_t n)
+/*
+ * Returns the length of the registry host that an image name starts with, or 0 if there is none.
+ * The first component is a host if it is "localhost", or contains a dot, a colon or a capital
+ * letter.
+ */
+static size_t registry_host_length(const char *s, size_t n)
 {
 	const char *slash = memchr(s, '/', n);
-	size_t host = slash ? (size_t)(slash - s) : 0;
+	size_t host_len = slash ? (size_t)(slash - s) : 0;
 	bool has_upper = false;
 
-	for (size_t i = 0; i < host; i++)
+	for (size_t i = 0; i < host_len; i++)
 		has_upper |= isupper((unsigned char)s[i]) != 0;
-	if (host == 0)
+	if (host_len == 0)
 		return 0;
-	if (memchr(s, '.', host) || memchr(s, ':', host) || has_upper)
-		return host;
-	return host == 9 && memcmp(s, "localhost", 9) == 0 ? host : 0;
+	if (memchr(s, '.', host_len) || memchr(s, ':', host_len) || has_upper)
+		return host_len;
+	return host_len == 9 && memcmp(s, "localhost", 9) == 0 ? host_len : 0;
 }
 
+/* Skips Docker Hub's host name, and the "library/" prefix (8 bytes) of its official images. */
 static const char *without_default_host(const char *s)
 {
 	static const char *const hosts[] = {"docker.io/", "index.docker.io/"};
@@ -265,24 +273,25 @@ static const char *without_default_host(const char *s)
 int spec_image(const char *s, char **ret, struct sw_error *err)
 {
 	const char *at_sign = strchr(s, '@'), *end = at_sign ? at_sign : s + strlen(s),
-		   *colon = NULL;
+		   *tag_colon = NULL;
 	size_t host_len, name_len;
 
 	for (const char *p = s; p < end; p++)
 		if (*p == '/')
-			colon = NULL;
+			tag_colon = NULL;
 		else if (*p == ':')
-			colon = p;
-	name_len = (size_t)((colon ? colon : end) - s);
-	host_len = host_length(s, name_len);
+			tag_colon = p;
+	name_len = (size_t)((tag_colon ? tag_colon : end) - s);
+	host_len = registry_host_length(s, name_len);
 	if ((at_sign && !is_digest(at_sign + 1)) ||
-	    (colon && !is_tag(colon + 1, (size_t)(end - colon - 1))) ||
-	    (host_len > 0 && !is_host(s, host_len)) || name_len > 255 ||
-	    !is_path(s + host_len + (host_len > 0), name_len - host_len - (host_len > 0)))
+	    (tag_colon && !is_tag(tag_colon + 1, (size_t)(end - tag_colon - 1))) ||
+	    (host_len > 0 && !is_registry_host(s, host_len)) || name_len > 255 ||
+	    !is_repository_path(s + host_len + (host_len > 0),
+				name_len - host_len - (host_len > 0)))
 		return sw_fail(err, SW_EINVAL,
 			       "\"%s\" is not an image reference "
 			       "([host[:port]/]name[:tag][@sha256:…], with a lower-case name)",
 			       s);
-	*ret = sw_asprintf("%s%s", without_default_host(s), at_sign || colon ? "" : ":latest");
+	*ret = sw_asprintf("%s%s", without_default_host(s), at_sign || tag_colon ? "" : ":latest");
 	return 0;
 }

@@ -91,16 +91,16 @@ struct yaml_node *yaml_new_text(struct yaml_pool *p, const char *text,
  * Grows an array in the pool. The old copy stays until the pool is freed, which at most doubles the
  * memory.
  */
-static void *grow_array(struct yaml_pool *p, void *old, size_t n, size_t *cap, size_t size)
+static void *grow_array(struct yaml_pool *p, void *old, size_t n, size_t *cap, size_t item_size)
 {
 	void *grown;
 
 	if (n < *cap)
 		return old;
 	*cap = *cap ? *cap * 2 : 4;
-	grown = yaml_pool_alloc(p, *cap * size);
+	grown = yaml_pool_alloc(p, *cap * item_size);
 	if (n > 0)
-		memcpy(grown, old, n * size);
+		memcpy(grown, old, n * item_size);
 	return grown;
 }
 
@@ -199,29 +199,29 @@ struct yaml_reader {
 	struct yaml_pool *pool;
 	struct diag *diag;
 	uint16_t file;
-	struct yaml_node *stack[YAML_DEPTH_MAX];
-	struct yaml_node *key[YAML_DEPTH_MAX]; /* mapping keys that are waiting for their values */
+	struct yaml_node *stack[YAML_DEPTH_MAX];        /* the open sequences and mappings */
+	struct yaml_node *pending_keys[YAML_DEPTH_MAX]; /* keys that await their values */
 	size_t depth;
-	size_t nodes;
+	size_t n_nodes;
 	struct anchor *anchors;
 	size_t n_anchors, cap_anchors;
 	struct yaml_node *root;
 	bool failed;
 };
 
-static void fail_at(struct yaml_reader *r, const yaml_mark_t *m, const char *text)
+static void fail_at(struct yaml_reader *r, const yaml_mark_t *mark, const char *message)
 {
-	diag_pos(r->diag, DIAG_ERROR, r->file, (uint32_t)m->line + 1, (uint32_t)m->column + 1, NULL,
-		 "%s", text);
+	diag_pos(r->diag, DIAG_ERROR, r->file, (uint32_t)mark->line + 1, (uint32_t)mark->column + 1,
+		 NULL, "%s", message);
 	r->failed = true;
 }
 
-static struct yaml_node *node_for_event(struct yaml_reader *r, enum yaml_kind kind,
-					const yaml_event_t *e)
+static struct yaml_node *new_node_at_event(struct yaml_reader *r, enum yaml_kind kind,
+					   const yaml_event_t *e)
 {
 	struct yaml_node *n;
 
-	if (++r->nodes > YAML_NODES_MAX) {
+	if (++r->n_nodes > YAML_NODES_MAX) {
 		fail_at(r, &e->start_mark, "the file has more than 100000 values; split it");
 		return NULL;
 	}
@@ -246,7 +246,7 @@ static void add_anchor(struct yaml_reader *r, const yaml_char_t *name, struct ya
 static struct yaml_node *find_anchor(struct yaml_reader *r, const yaml_event_t *e)
 {
 	const char *name = (const char *)e->data.alias.anchor;
-	char text[160];
+	char message[160];
 
 	for (size_t i = r->n_anchors; i-- > 0;) {
 		struct yaml_node *n = r->anchors[i].node;
@@ -255,36 +255,36 @@ static struct yaml_node *find_anchor(struct yaml_reader *r, const yaml_event_t *
 			continue;
 		if (!n->open)
 			return n;
-		snprintf(text, sizeof text, "alias *%.60s refers to a value that contains it",
+		snprintf(message, sizeof message, "alias *%.60s refers to a value that contains it",
 			 name);
-		fail_at(r, &e->start_mark, text);
+		fail_at(r, &e->start_mark, message);
 		return NULL;
 	}
-	snprintf(text, sizeof text, "no anchor &%.60s above", name);
-	fail_at(r, &e->start_mark, text);
+	snprintf(message, sizeof message, "no anchor &%.60s above", name);
+	fail_at(r, &e->start_mark, message);
 	return NULL;
 }
 
 static void attach_node(struct yaml_reader *r, struct yaml_node *n, const yaml_event_t *e)
 {
-	struct yaml_node *top, **key;
+	struct yaml_node *parent, **key;
 
 	if (r->depth == 0) {
 		r->root = n;
 		return;
 	}
-	top = r->stack[r->depth - 1];
-	if (top->kind == YAML_SEQ) {
-		yaml_push(r->pool, top, n);
+	parent = r->stack[r->depth - 1];
+	if (parent->kind == YAML_SEQ) {
+		yaml_push(r->pool, parent, n);
 		return;
 	}
-	key = &r->key[r->depth - 1];
+	key = &r->pending_keys[r->depth - 1];
 	if (*key) {
-		yaml_put(r->pool, top, *key, n);
+		yaml_put(r->pool, parent, *key, n);
 		*key = NULL;
 	} else if (n->kind != YAML_SCALAR) {
 		fail_at(r, &e->start_mark, "the key of a mapping must be a single value");
-	} else if (top->n >= YAML_MAP_MAX) {
+	} else if (parent->n >= YAML_MAP_MAX) {
 		fail_at(r, &e->start_mark, "a mapping may have 10000 keys at most");
 	} else {
 		*key = n;
@@ -294,15 +294,16 @@ static void attach_node(struct yaml_reader *r, struct yaml_node *n, const yaml_e
 static void open_node(struct yaml_reader *r, struct yaml_node *n, const yaml_event_t *e)
 {
 	if (r->depth >= YAML_DEPTH_MAX) {
-		fail_at(r, &e->start_mark, "nested more than 64 deep");
+		fail_at(r, &e->start_mark, "nested more than 64 levels deep");
 		return;
 	}
 	n->open = true;
-	r->key[r->depth] = NULL;
+	r->pending_keys[r->depth] = NULL;
 	r->stack[r->depth++] = n;
 }
 
-static int by_key(const void *pa, const void *pb)
+/* Pairs with equal keys keep their order in the file. */
+static int compare_pair_keys(const void *pa, const void *pb)
 {
 	const struct yaml_pair *const *a = pa, *const *b = pb;
 	int order = strcmp((*a)->key->text, (*b)->key->text);
@@ -311,8 +312,8 @@ static int by_key(const void *pa, const void *pb)
 }
 
 /*
- * Reports repeated keys, including `<<`. They are sorted first, so that a long mapping takes O(n
- * log n) time.
+ * Reports repeated keys, including `<<`. The keys are sorted first, to avoid comparing every key of
+ * a long mapping with every other.
  */
 static void check_duplicates(struct yaml_reader *r, const struct yaml_node *map)
 {
@@ -323,7 +324,7 @@ static void check_duplicates(struct yaml_reader *r, const struct yaml_node *map)
 	sorted = sw_new_n(const struct yaml_pair *, map->n);
 	for (size_t i = 0; i < map->n; i++)
 		sorted[i] = &map->pairs[i];
-	qsort(sorted, map->n, sizeof *sorted, by_key);
+	qsort(sorted, map->n, sizeof *sorted, compare_pair_keys);
 	for (size_t i = 1; i < map->n; i++) {
 		const struct yaml_node *first = sorted[i - 1]->key, *second = sorted[i]->key;
 
@@ -355,7 +356,7 @@ static void read_tag(struct yaml_node *n, const yaml_char_t *tag)
 
 static void yaml_on_scalar(struct yaml_reader *r, const yaml_event_t *e)
 {
-	struct yaml_node *n = node_for_event(r, YAML_SCALAR, e);
+	struct yaml_node *n = new_node_at_event(r, YAML_SCALAR, e);
 	const char *text = (const char *)e->data.scalar.value;
 	const char *tag = (const char *)e->data.scalar.tag;
 
@@ -376,13 +377,13 @@ static void yaml_on_scalar(struct yaml_reader *r, const yaml_event_t *e)
 
 static void yaml_on_collection(struct yaml_reader *r, const yaml_event_t *e, enum yaml_kind kind)
 {
-	bool seq = kind == YAML_SEQ;
-	struct yaml_node *n = node_for_event(r, kind, e);
+	bool is_seq = kind == YAML_SEQ;
+	struct yaml_node *n = new_node_at_event(r, kind, e);
 
 	if (n == NULL)
 		return;
-	read_tag(n, seq ? e->data.sequence_start.tag : e->data.mapping_start.tag);
-	add_anchor(r, seq ? e->data.sequence_start.anchor : e->data.mapping_start.anchor, n);
+	read_tag(n, is_seq ? e->data.sequence_start.tag : e->data.mapping_start.tag);
+	add_anchor(r, is_seq ? e->data.sequence_start.anchor : e->data.mapping_start.anchor, n);
 	attach_node(r, n, e);
 	if (!r->failed)
 		open_node(r, n, e);
@@ -420,7 +421,7 @@ static bool yaml_on_event(struct yaml_reader *r, const yaml_event_t *e)
 	}
 }
 
-static void fail_parser(struct yaml_reader *r)
+static void report_parser_error(struct yaml_reader *r)
 {
 	const yaml_parser_t *p = &r->parser;
 	const yaml_mark_t *m = &p->problem_mark;
@@ -445,7 +446,7 @@ struct yaml_reader *yaml_open(struct yaml_pool *p, struct diag *d, uint16_t file
 	r->diag = d;
 	r->file = file;
 	if (!yaml_parser_initialize(&r->parser))
-		abort(); /* treated like running out of memory */
+		abort(); /* out of memory */
 	yaml_parser_set_input_string(&r->parser, (const unsigned char *)text, n);
 	if (n > YAML_BYTES_MAX) {
 		diag_pos(d, DIAG_ERROR, file, 0, 0, NULL, "larger than 4 MB");
@@ -463,18 +464,18 @@ static void clear_anchors(struct yaml_reader *r)
 
 bool yaml_next(struct yaml_reader *r, struct yaml_node **ret)
 {
-	bool done = false;
+	bool document_ended = false;
 
 	r->root = NULL;
 	clear_anchors(r);
-	while (!done && !r->failed) {
+	while (!document_ended && !r->failed) {
 		yaml_event_t e;
 
 		if (!yaml_parser_parse(&r->parser, &e)) {
-			fail_parser(r);
+			report_parser_error(r);
 			break;
 		}
-		done = yaml_on_event(r, &e);
+		document_ended = yaml_on_event(r, &e);
 		yaml_event_delete(&e);
 	}
 	*ret = r->failed ? NULL : r->root;

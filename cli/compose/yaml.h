@@ -34,26 +34,27 @@ struct yaml_pair {
 
 struct yaml_node {
 	enum yaml_kind kind;
-	uint16_t file; /* the number that diag_add_source returned */
-	bool quoted;   /* a quoted or block scalar, or one with replaced variables */
-	bool open;     /* still being parsed, so an alias to it would be a cycle */
-	bool damaged;  /* map: a pair with an error was dropped, so a missing key is not reported */
-	bool number;   /* scalar: a number or boolean, printed without quotes */
+	uint16_t file;      /* the number that diag_add_source returned */
+	bool quoted;        /* a quoted or block scalar, or one in which variables were expanded */
+	bool open;          /* still being parsed, so an alias to it would be a cycle */
+	bool damaged;       /* an invalid child was dropped, so don't report missing keys */
+	bool number;        /* scalar: a number or boolean, printed without quotes */
 	bool synthetic;     /* map: generated from a short form; valid in any file version */
 	bool reset;         /* !reset: removes the value set by earlier files */
 	bool override;      /* !override: replaces the value instead of merging */
 	uint32_t line, col; /* 1-based */
 	uint32_t end_line, end_col; /* after the last character */
 	const char *text;           /* scalar */
-	size_t len;
-	struct yaml_node **items; /* sequence */
-	struct yaml_pair *pairs;  /* mapping */
-	size_t n, cap;
+	size_t len;                 /* of `text` */
+	struct yaml_node **items;   /* sequence */
+	struct yaml_pair *pairs;    /* mapping */
+	size_t n, cap;              /* of `items` or `pairs` */
 };
 
-/** Reads the documents of a text one by one. Reports errors to `d` with their positions. */
+/** Reads the documents of a YAML stream one by one. */
 struct yaml_reader;
 
+/** Errors are reported to `d`, as positions in source number `file`. */
 struct yaml_reader *yaml_open(struct yaml_pool *p, struct diag *d, uint16_t file, const char *text,
 			      size_t n);
 /** Returns false after an error. *ret is NULL if there are no more documents. */

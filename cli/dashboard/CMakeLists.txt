@@ -1,11 +1,11 @@
 sw_library(dashboard DEPS compose http rpc PACKAGES ${WSLAY} PkgConfig::JANSSON PkgConfig::OPENSSL)
 
-file(GLOB page CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/page/*)
-# The fonts are cut down to Latin-1, the ellipsis and the arrows. They keep their copyright and license.
+file(GLOB page_files CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/page/*)
+# Subset the fonts to Latin-1, the ellipsis and the arrows. --name-IDs=* keeps their copyright and license notices.
 foreach(font B612-Regular.otf B612-Bold.otf)
 	add_custom_command(OUTPUT ${CMAKE_CURRENT_BINARY_DIR}/${font}
 		COMMAND ${HB_SUBSET} ${B612}/${font} --unicodes=20-7e,a0-ff,2026,2190-2193 --name-IDs=* --output-file=${font}
 		DEPENDS ${B612}/${font} VERBATIM)
-	list(APPEND page ${CMAKE_CURRENT_BINARY_DIR}/${font})
+	list(APPEND page_files ${CMAKE_CURRENT_BINARY_DIR}/${font})
 endforeach()
-sw_embed(sw_dashboard page_files cli/dashboard/page_files.h ${page})
+sw_embed(sw_dashboard page_files cli/dashboard/page_files.h ${page_files})

@@ -62,7 +62,7 @@ static const struct {
 	 * If this returns true, the request is always allowed, whatever `allow` says. May be NULL.
 	 */
 	bool (*is_read_only)(const void *request);
-} calls[] = {
+} call_rules[] = {
 	{"Overview", ALLOW_ALWAYS},
 	{"Explain", ALLOW_ALWAYS},
 	{"ServiceLogs", ALLOW_ALWAYS},
@@ -78,10 +78,11 @@ static const struct {
 
 enum allow allow_call(const char *method, const ProtobufCMessage *request)
 {
-	for (size_t i = 0; i < SW_COUNT(calls); i++)
-		if (sw_streq(calls[i].method, method))
-			return calls[i].is_read_only != NULL && calls[i].is_read_only(request)
+	for (size_t i = 0; i < SW_COUNT(call_rules); i++)
+		if (sw_streq(call_rules[i].method, method))
+			return call_rules[i].is_read_only != NULL &&
+					       call_rules[i].is_read_only(request)
 				       ? ALLOW_ALWAYS
-				       : calls[i].allow;
+				       : call_rules[i].allow;
 	return ALLOW_NEVER;
 }

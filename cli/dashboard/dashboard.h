@@ -1,6 +1,6 @@
 /**
- * The server behind `swarmctl dashboard`: the page's files, and one WebSocket per page that carries
- * its calls to a manager (docs/protocols/dashboard.md). It listens on the loopback address only,
+ * The server behind `swarmctl dashboard`. It serves a web page, and relays the page's calls from a
+ * WebSocket to a manager (docs/protocols/dashboard.md). It listens on the loopback address only,
  * and runs until the process exits.
  */
 #pragma once
@@ -20,12 +20,12 @@ struct dashboard_env {
 	size_t n_methods;
 	/**
 	 * Opens a channel to a manager; `attempt` selects the manager round-robin. The caller
-	 * closes the channel, and frees the name.
+	 * closes the channel, and frees *ret_name, which names the manager in messages.
 	 */
 	struct rpc_channel *(*connect)(void *arg, size_t attempt, char **ret_name);
 	/**
-	 * Pins the images of a loaded stack to their digests, and adds lines to `warnings`. Runs on
-	 * a dedicated thread.
+	 * Pins the images of a loaded stack to their digests, and appends any warnings to
+	 * `warnings`. Runs on a dedicated thread.
 	 */
 	int (*resolve)(void *arg, const struct compose_result *loaded, struct sw_buf *warnings,
 		       struct sw_error *err);

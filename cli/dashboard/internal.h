@@ -10,7 +10,7 @@ struct dashboard {
 	struct dashboard_env env;
 	char key[2 * KEY_BYTES + 1]; /* the secret in the link, in hex; pages must send it */
 	unsigned n_loading;          /* stack files being loaded on threads */
-	uint64_t quiet_until_ms;     /* no warning about a wrong key until this loop time */
+	uint64_t quiet_until_ms;     /* loop time; until then, wrong keys are not logged */
 };
 
 /** Takes over a request that was upgraded to a WebSocket. */

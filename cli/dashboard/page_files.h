@@ -2,7 +2,8 @@
 #pragma once
 
 struct embedded_file {
-	const char *name, *data, *end;
+	const char *name;
+	const char *data, *end; /* the first byte, and one past the last */
 };
 
 /** Terminated by an entry whose name is NULL. */

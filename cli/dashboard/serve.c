@@ -1,6 +1,6 @@
 /*
- * Handles HTTP requests: serves the page's files, which contain no secrets, and upgrades
- * connections to a WebSocket.
+ * The dashboard's HTTP server. It serves the page's files without asking for the access key, since
+ * they contain no secrets, and upgrades requests for /socket to a WebSocket.
  */
 #include "base/digest.h"
 #include "base/listen.h"
@@ -59,10 +59,10 @@ static void serve_file(struct http_request *r)
 		   content_type(name), f->data, size);
 }
 
-static void serve_socket(struct dashboard *d, struct http_request *r)
+static void upgrade_to_websocket(struct dashboard *d, struct http_request *r)
 {
 	const char *key = http_header(r, "Sec-WebSocket-Key");
-	sw_autofree char *accept = NULL;
+	sw_autofree char *accept_value = NULL;
 
 	if (key == NULL || !sw_streq(http_method(r), "GET") ||
 	    strcasecmp(http_header(r, "Upgrade") ?: "", "websocket") != 0 ||
@@ -70,8 +70,8 @@ static void serve_socket(struct dashboard *d, struct http_request *r)
 		http_reply_text(r, 400, "expected a version 13 WebSocket handshake");
 		return;
 	}
-	accept = websocket_accept_value(key);
-	http_add_header(r, "Sec-WebSocket-Accept", accept);
+	accept_value = websocket_accept_value(key);
+	http_add_header(r, "Sec-WebSocket-Accept", accept_value);
 	http_hijack(r, "websocket", NULL);
 	session_start(d, r);
 }
@@ -79,20 +79,20 @@ static void serve_socket(struct dashboard *d, struct http_request *r)
 static void dashboard_on_request(struct http_request *r, void *arg)
 {
 	const char *host = http_header(r, "Host"), *origin = http_header(r, "Origin");
-	bool is_socket = sw_streq(http_path(r), "/socket");
+	bool is_websocket = sw_streq(http_path(r), "/socket");
 	struct dashboard *d = arg;
 
 	if (!allow_host(host, d->env.port)) {
 		http_reply_text(r, 421,
 				"open the link that swarmctl dashboard printed; "
 				"a tunnel needs the same port at both ends");
-	} else if ((is_socket || origin != NULL) && !allow_origin(origin, host)) {
+	} else if ((is_websocket || origin != NULL) && !allow_origin(origin, host)) {
 		http_reply_text(r, 403, "other sites may not use the dashboard");
 	} else if (!sw_streq(http_method(r), "GET") && !sw_streq(http_method(r), "HEAD")) {
 		http_add_header(r, "Allow", "GET, HEAD");
 		http_reply_text(r, 405, "expected GET or HEAD");
-	} else if (is_socket) {
-		serve_socket(d, r);
+	} else if (is_websocket) {
+		upgrade_to_websocket(d, r);
 	} else {
 		serve_file(r);
 	}

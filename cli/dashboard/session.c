@@ -1,7 +1,7 @@
 /*
- * Serves the WebSocket of one page: checks the access key in the page's first message (the
- * "hello"), and then relays its calls to a manager. The calls' streams are paused whenever the page
- * can't keep up.
+ * Serves the WebSocket of one open dashboard page: checks the access key in the page's first
+ * message (the "hello"), and then relays its calls to a manager. The calls' streams are paused
+ * whenever the page can't keep up.
  */
 #include "base/list.h"
 #include "base/loop.h"
@@ -19,11 +19,12 @@
 enum {
 	MAX_HELLO_BYTES = 256,
 	MAX_MESSAGE_BYTES = 8 << 20,
-	HELLO_MS = 30000,
-	UNARY_MS = 30000,
+	HELLO_TIMEOUT_MS = 30000,
+	UNARY_TIMEOUT_MS = 30000,
 	WARNING_INTERVAL_MS = 5000,
 	CALLS_MAX = 64,
 	LOADS_MAX = 4,
+	/* WebSocket close codes. */
 	CLOSE_MALFORMED = 1008,
 	CLOSE_WRONG_KEY = 4001,
 };
@@ -32,12 +33,12 @@ struct session {
 	struct dashboard *dashboard;
 	struct http_request *request; /* NULL once the connection has ended */
 	struct websocket *socket;
-	struct rpc_channel *manager; /* NULL until the key has arrived */
+	struct rpc_channel *manager; /* NULL until the page has sent the right key */
 	struct sw_timer hello_timer;
 	struct sw_list calls;
 	size_t n_calls;
 	struct sw_closer closer; /* keeps the session alive until its calls and jobs end */
-	bool paused;
+	bool paused;             /* the page is not reading fast enough */
 };
 
 /* A call that was forwarded to a manager. */
@@ -60,7 +61,7 @@ struct load_job {
 
 /* ---- to the page ---- */
 
-static void session_pause(struct session *s, bool paused)
+static void session_set_paused(struct session *s, bool paused)
 {
 	s->paused = paused;
 	http_pause(s->request, paused);
@@ -73,7 +74,7 @@ static void session_write(void *arg, const void *p, size_t n)
 	struct session *s = arg;
 
 	if (s->request != NULL && !http_write(s->request, p, n) && !s->paused)
-		session_pause(s, true);
+		session_set_paused(s, true);
 }
 
 static void session_send(struct session *s, json_int_t id, const char *field, json_t *takes_value)
@@ -109,7 +110,8 @@ static json_t *object_to_json(Pb__Kind kind, const ProtobufCBinaryData *packed)
 }
 
 /*
- * List and Watch carry packed objects, which are unpacked here because the page can't decode them.
+ * Replies to List and Watch contain protobuf-encoded objects. The page can't decode those, so they
+ * are converted to JSON here.
  */
 static void call_on_message(struct rpc_stream *stream, const ProtobufCMessage *m, void *arg)
 {
@@ -146,20 +148,21 @@ static const struct rpc_method *find_method(const struct dashboard_env *env, con
 	return NULL;
 }
 
-static int call_start(struct session *s, json_int_t id, const char *name, const json_t *message,
-		      struct sw_error *err)
+static int call_start(struct session *s, json_int_t id, const char *method_name,
+		      const json_t *message, struct sw_error *err)
 {
 	static const struct rpc_stream_ops ops = {.on_message = call_on_message,
 						  .on_end = call_on_end};
-	const struct rpc_method *method = find_method(&s->dashboard->env, name);
+	const struct rpc_method *method = find_method(&s->dashboard->env, method_name);
 	sw_automsg ProtobufCMessage *request = NULL;
 	struct call *c;
 
 	if (method != NULL && (request = msg_from_json(method->in, message, err)) == NULL)
 		return err->code;
-	if (method == NULL || allow_call(name, request) == ALLOW_NEVER)
-		return sw_fail(err, SW_EDENIED, "the dashboard does not allow this %s call", name);
-	if (allow_call(name, request) == ALLOW_WITH_WRITE && !s->dashboard->env.write)
+	if (method == NULL || allow_call(method_name, request) == ALLOW_NEVER)
+		return sw_fail(err, SW_EDENIED, "the dashboard does not allow this %s call",
+			       method_name);
+	if (allow_call(method_name, request) == ALLOW_WITH_WRITE && !s->dashboard->env.write)
 		return sw_fail(err, SW_EDENIED,
 			       "this page is read-only: start swarmctl dashboard with --write");
 	if (s->n_calls == CALLS_MAX)
@@ -169,7 +172,8 @@ static int call_start(struct session *s, json_int_t id, const char *name, const 
 	c->id = id;
 	if (method->in == &pb__list_request__descriptor)
 		c->list_kind = ((const Pb__ListRequest *)request)->kind;
-	c->stream = rpc_call(s->manager, method, method->kind == RPC_UNARY ? UNARY_MS : 0, &ops, c);
+	c->stream = rpc_call(s->manager, method, method->kind == RPC_UNARY ? UNARY_TIMEOUT_MS : 0,
+			     &ops, c);
 	sw_list_append(&s->calls, &c->link);
 	s->n_calls++;
 	sw_closer_hold(&s->closer);
@@ -193,32 +197,32 @@ static void call_cancel(struct session *s, json_int_t id)
 
 static void load_job_work(struct sw_job *job)
 {
-	struct load_job *l = container_of(job, struct load_job, job);
+	struct load_job *load = container_of(job, struct load_job, job);
 
-	l->reply = specs_load(&l->session->dashboard->env, l->request, &l->status);
+	load->reply = specs_load(&load->session->dashboard->env, load->request, &load->status);
 }
 
 static void load_job_on_done(struct sw_job *job)
 {
-	sw_autofree struct load_job *l = container_of(job, struct load_job, job);
+	sw_autofree struct load_job *load = container_of(job, struct load_job, job);
 
-	l->session->dashboard->n_loading--;
-	json_decref(l->request);
-	session_end_call(l->session, l->id, l->reply, &l->status);
+	load->session->dashboard->n_loading--;
+	json_decref(load->request);
+	session_end_call(load->session, load->id, load->reply, &load->status);
 }
 
 static int load_job_start(struct session *s, json_int_t id, const json_t *message,
 			  struct sw_error *err)
 {
-	struct load_job *l;
+	struct load_job *load;
 
 	if (s->dashboard->n_loading == LOADS_MAX)
 		return sw_fail(err, SW_EFULL,
 			       "other stack files are still being loaded: try again");
 	s->dashboard->n_loading++;
-	l = sw_new(struct load_job);
-	*l = (struct load_job){.session = s, .id = id, .request = json_deep_copy(message)};
-	sw_job_start_dedicated(&l->job, s->dashboard->env.loop, &s->closer, load_job_work,
+	load = sw_new(struct load_job);
+	*load = (struct load_job){.session = s, .id = id, .request = json_deep_copy(message)};
+	sw_job_start_dedicated(&load->job, s->dashboard->env.loop, &s->closer, load_job_work,
 			       load_job_on_done);
 	return 0;
 }
@@ -229,11 +233,11 @@ static void session_handle_hello(struct session *s, const json_t *frame)
 {
 	const char *key = json_string_value(json_object_get(frame, "key")) ?: "";
 	struct dashboard *d = s->dashboard;
-	sw_autofree char *manager = NULL;
+	sw_autofree char *manager_name = NULL;
 
 	if (strlen(key) != strlen(d->key) || CRYPTO_memcmp(key, d->key, sizeof d->key) != 0) {
 		if (uv_now(d->env.loop) >= d->quiet_until_ms) {
-			fputs("warning: refused a wrong key: "
+			fputs("warning: refused a connection with the wrong key: "
 			      "it came from an old tab or from someone else on this host\n",
 			      stderr);
 			d->quiet_until_ms = uv_now(d->env.loop) + WARNING_INTERVAL_MS;
@@ -245,16 +249,16 @@ static void session_handle_hello(struct session *s, const json_t *frame)
 	websocket_set_max_message(s->socket, MAX_MESSAGE_BYTES);
 	s->manager = d->env.connect(d->env.arg,
 				    (size_t)json_integer_value(json_object_get(frame, "attempt")),
-				    &manager);
-	session_send(
-		s, 0, "hello",
-		json_pack("{sb so}", "write", d->env.write, "manager", msg_json_text(manager)));
+				    &manager_name);
+	session_send(s, 0 /* id */, "hello",
+		     json_pack("{sb so}", "write", d->env.write, "manager",
+			       msg_json_text(manager_name)));
 }
 
 static void session_on_text(void *arg, const char *text, size_t n)
 {
 	sw_autojson json_t *frame = json_loadb(text, n, JSON_REJECT_DUPLICATES, NULL);
-	const char *name = json_string_value(json_object_get(frame, "call"));
+	const char *method_name = json_string_value(json_object_get(frame, "call"));
 	json_int_t id = json_integer_value(json_object_get(frame, "id"));
 	const json_t *message = json_object_get(frame, "message");
 	struct session *s = arg;
@@ -265,14 +269,14 @@ static void session_on_text(void *arg, const char *text, size_t n)
 		session_handle_hello(s, frame);
 	else if (json_is_true(json_object_get(frame, "cancel")))
 		call_cancel(s, id);
-	else if (name == NULL || id <= 0)
+	else if (method_name == NULL || id <= 0)
 		websocket_close(s->socket, CLOSE_MALFORMED);
-	else if (sw_streq(name, "DiffSpecs"))
+	else if (sw_streq(method_name, "DiffSpecs"))
 		session_end_call(s, id, specs_diff(message, &err), &err);
-	else if (sw_streq(name, "LoadStack"))
+	else if (sw_streq(method_name, "LoadStack"))
 		rc = load_job_start(s, id, message, &err);
 	else
-		rc = call_start(s, id, name, message, &err);
+		rc = call_start(s, id, method_name, message, &err);
 	if (rc != 0)
 		session_end_call(s, id, NULL, &err);
 }
@@ -294,7 +298,7 @@ static void session_on_data_end(struct http_request *r, void *arg)
 static void session_on_writable(struct http_request *r, void *arg)
 {
 	(void)r;
-	session_pause(arg, false);
+	session_set_paused(arg, false);
 }
 
 static void session_on_hello_timeout(struct sw_timer *t)
@@ -340,6 +344,6 @@ void session_start(struct dashboard *d, struct http_request *r)
 	s->socket = websocket_new(&socket_ops, s, MAX_HELLO_BYTES);
 	sw_list_init(&s->calls);
 	sw_timer_init(&s->hello_timer, d->env.loop, &s->closer, session_on_hello_timeout);
-	sw_timer_set(&s->hello_timer, HELLO_MS);
+	sw_timer_set(&s->hello_timer, HELLO_TIMEOUT_MS);
 	http_set_ops(r, &request_ops, s);
 }

@@ -8,21 +8,27 @@
 #include <limits.h>
 
 /*
- * The virtual folder that contains the uploaded files. It is deeply nested, so that paths with ".."
- * stay below ROOT and can still be recognized as relative.
+ * The uploaded files appear to be in the virtual folder UPLOAD_DIR. It is deeply nested, so that a
+ * path with ".." still resolves to somewhere below UPLOAD_ROOT, which shows that it was relative.
  */
-#define ROOT   "/(dropped)"
-#define FOLDER ROOT "/-/-/-/-/-/-/-/-/-/-/-/-/-/-/-/-"
+#define UPLOAD_ROOT "/(dropped)"
+#define UPLOAD_DIR  UPLOAD_ROOT "/-/-/-/-/-/-/-/-/-/-/-/-/-/-/-/-"
 
-enum { STACK_FILES_MAX = 16, LOOKUPS_MAX = 200, CHANGES_MAX = 100, TEXT_MAX = 1 << 20 };
+enum {
+	STACK_FILES_MAX = 16,
+	LOOKUPS_MAX = 200,
+	CHANGES_MAX = 100,
+	DIAGNOSTICS_BYTES_MAX = 1 << 20
+};
 
 struct upload {
 	const json_t *files, *variables;
-	json_t *missing; /* set of paths that the loader asked for, but were not uploaded */
-	json_t *used;    /* set of variables that were looked up */
+	/* Both sets are sent to the page, which prompts the user for their members. */
+	json_t *missing_paths;  /* requested by the loader, but not uploaded */
+	json_t *used_variables; /* looked up by the loader */
 };
 
-static void set_add(json_t *set, const char *name)
+static void add_to_set(json_t *set, const char *name)
 {
 	if (json_object_size(set) < LOOKUPS_MAX)
 		json_object_set_new(set, name, json_true());
@@ -33,21 +39,21 @@ static const char *upload_getenv(void *arg, const char *name)
 	struct upload *u = arg;
 
 	if (sw_after(name, "COMPOSE_") == NULL)
-		set_add(u->used, name);
+		add_to_set(u->used_variables, name);
 	return json_string_value(json_object_get(u->variables, name));
 }
 
-/* Returns the path relative to FOLDER, unless it was absolute in the stack file. */
+/* Returns the path relative to UPLOAD_DIR, unless it was absolute in the stack file. */
 static char *relative_name(const char *path)
 {
 	struct sw_buf name = SW_BUF_INIT(PATH_MAX);
-	size_t common = strlen(FOLDER "/");
+	size_t common_len = strlen(UPLOAD_DIR "/");
 
-	if (sw_after(path, ROOT "/") == NULL)
+	if (sw_after(path, UPLOAD_ROOT "/") == NULL)
 		return sw_strdup(path);
-	for (; strncmp(path, FOLDER "/", common) != 0; common -= strlen("-/"))
+	for (; strncmp(path, UPLOAD_DIR "/", common_len) != 0; common_len -= strlen("-/"))
 		sw_buf_adds(&name, "../");
-	sw_buf_adds(&name, path + common);
+	sw_buf_adds(&name, path + common_len);
 	return sw_buf_take(&name);
 }
 
@@ -60,8 +66,8 @@ static int upload_read(void *arg, const char *path, size_t max, char **ret, size
 	sw_autofree void *content = base64 != NULL ? sw_unbase64(base64, ret_n) : NULL;
 
 	if (content == NULL) {
-		if (!sw_streq(name, ".env"))
-			set_add(u->missing, name);
+		if (!sw_streq(name, ".env")) /* it is optional */
+			add_to_set(u->missing_paths, name);
 		return sw_fail(err, SW_ENOTFOUND, "%s was not dropped with the stack file", name);
 	}
 	if (*ret_n > max)
@@ -74,15 +80,16 @@ static int upload_read(void *arg, const char *path, size_t max, char **ret, size
 static int check_self_contained(const struct compose_result *loaded, struct sw_error *err)
 {
 	if (loaded->n_builds > 0)
-		return sw_fail(err, SW_EUNSUPP,
-			       "service %s has build:, which needs the files of its folder: "
-			       "run swarmctl stack deploy --build there",
-			       loaded->builds[0].service);
+		return sw_fail(
+			err, SW_EUNSUPP,
+			"service %s has a build section, which needs the stack file's folder: "
+			"run swarmctl stack deploy --build there",
+			loaded->builds[0].service);
 	for (size_t i = 0; i < loaded->spec->n_services; i++) {
 		const Pb__ServiceSpec *s = loaded->spec->services[i];
 
 		for (size_t k = 0; k < s->task->container->n_mounts; k++)
-			if (sw_after(s->task->container->mounts[k]->source, ROOT) != NULL)
+			if (sw_after(s->task->container->mounts[k]->source, UPLOAD_ROOT) != NULL)
 				return sw_fail(err, SW_EUNSUPP,
 					       "service %s mounts a relative path, but a dropped "
 					       "file has no folder: write an absolute path, "
@@ -97,20 +104,20 @@ json_t *specs_load(const struct dashboard_env *env, const json_t *request, struc
 	const json_t *names = json_object_get(request, "stack_files");
 	const char *name = json_string_value(json_object_get(request, "name")),
 		   *files[STACK_FILES_MAX];
-	sw_autojson json_t *missing = json_object(), *used = json_object();
+	sw_autojson json_t *missing_paths = json_object(), *used_variables = json_object();
 	struct upload u = {json_object_get(request, "files"), json_object_get(request, "variables"),
-			   missing, used};
+			   missing_paths, used_variables};
 	const struct compose_options options = {
 		.files = files,
 		.n_files = json_array_size(names),
 		.name = sw_is_empty(name) ? NULL : name,
-		.working_dir = FOLDER,
+		.working_dir = UPLOAD_DIR,
 		.getenv = upload_getenv,
 		.read = upload_read,
 		.arg = &u,
 	};
 	sw_auto(compose_result) struct compose_result loaded = {0};
-	sw_auto(sw_buf) struct sw_buf diagnostics = SW_BUF_INIT(TEXT_MAX);
+	sw_auto(sw_buf) struct sw_buf diagnostics = SW_BUF_INIT(DIAGNOSTICS_BYTES_MAX);
 	int rc;
 
 	if (options.n_files == 0 || options.n_files > STACK_FILES_MAX) {
@@ -126,8 +133,8 @@ json_t *specs_load(const struct dashboard_env *env, const json_t *request, struc
 			env->resolve(env->arg, &loaded, &diagnostics, err) != 0))
 		return NULL;
 	return json_pack("{so* so sO sO}", "spec", rc == 0 ? msg_to_json(&loaded.spec->base) : NULL,
-			 "diagnostics", msg_json_text(sw_buf_str(&diagnostics)), "missing", missing,
-			 "variables", used);
+			 "diagnostics", msg_json_text(sw_buf_str(&diagnostics)), "missing",
+			 missing_paths, "variables", used_variables);
 }
 
 static void changes_add(void *changes, const char *line)

@@ -8,8 +8,8 @@
 #include "cli/dashboard/dashboard.h"
 
 /**
- * Loads stack files that the user dragged onto the page. They can access neither this host's files
- * nor its environment. This function blocks.
+ * Loads stack files that the user dragged onto the page. Those files have no access to this host's
+ * file system or environment. This function blocks.
  */
 json_t *specs_load(const struct dashboard_env *env, const json_t *request, struct sw_error *err);
 /** Returns the differences between two ServiceSpecs, worded as in `stack plan`. */

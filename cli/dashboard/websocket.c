@@ -12,11 +12,12 @@ struct websocket {
 	const struct websocket_ops *ops;
 	void *arg;
 	const uint8_t *input; /* valid only during websocket_feed */
-	size_t n_input;
+	size_t input_len;
 };
 
 char *websocket_accept_value(const char *key)
 {
+	/* The GUID is fixed by RFC 6455. */
 	sw_autofree char *text = sw_asprintf("%s258EAFA5-E914-47DA-95CA-C5AB0DC85B11", key);
 	uint8_t digest[SHA_DIGEST_LENGTH];
 
@@ -28,7 +29,7 @@ static ssize_t websocket_on_recv(wslay_event_context_ptr wslay, uint8_t *buf, si
 				 int flags, void *arg)
 {
 	struct websocket *w = arg;
-	size_t n = w->n_input < capacity ? w->n_input : capacity;
+	size_t n = w->input_len < capacity ? w->input_len : capacity;
 
 	(void)flags;
 	if (n == 0) {
@@ -37,7 +38,7 @@ static ssize_t websocket_on_recv(wslay_event_context_ptr wslay, uint8_t *buf, si
 	}
 	memcpy(buf, w->input, n);
 	w->input += n;
-	w->n_input -= n;
+	w->input_len -= n;
 	return (ssize_t)n;
 }
 
@@ -63,7 +64,8 @@ static void websocket_on_message(wslay_event_context_ptr wslay,
 		websocket_close(w, WSLAY_CODE_UNSUPPORTED_DATA);
 }
 
-struct websocket *websocket_new(const struct websocket_ops *ops, void *arg, size_t max_message)
+struct websocket *websocket_new(const struct websocket_ops *ops, void *arg,
+				size_t max_message_bytes)
 {
 	static const struct wslay_event_callbacks callbacks = {
 		.recv_callback = websocket_on_recv,
@@ -75,7 +77,7 @@ struct websocket *websocket_new(const struct websocket_ops *ops, void *arg, size
 	w->ops = ops;
 	w->arg = arg;
 	SW_ASSERT(wslay_event_context_server_init(&w->wslay, &callbacks, w) == 0);
-	websocket_set_max_message(w, max_message);
+	websocket_set_max_message(w, max_message_bytes);
 	return w;
 }
 
@@ -85,9 +87,9 @@ void websocket_free(struct websocket *w)
 	free(w);
 }
 
-void websocket_set_max_message(struct websocket *w, size_t max)
+void websocket_set_max_message(struct websocket *w, size_t max_bytes)
 {
-	wslay_event_config_set_max_recv_msg_length(w->wslay, max);
+	wslay_event_config_set_max_recv_msg_length(w->wslay, max_bytes);
 }
 
 bool websocket_feed(struct websocket *w, const void *p, size_t n)
@@ -95,9 +97,9 @@ bool websocket_feed(struct websocket *w, const void *p, size_t n)
 	bool is_open = true;
 
 	w->input = p;
-	w->n_input = n;
+	w->input_len = n;
 	/* wslay may return in the middle of a frame's header without consuming all the input. */
-	while (is_open && w->n_input > 0)
+	while (is_open && w->input_len > 0)
 		is_open = wslay_event_recv(w->wslay) == 0 && wslay_event_want_read(w->wslay);
 	return wslay_event_send(w->wslay) == 0 && is_open;
 }

@@ -23,9 +23,11 @@ struct websocket_ops {
 /** Computes Sec-WebSocket-Accept from Sec-WebSocket-Key. The caller frees the result. */
 char *websocket_accept_value(const char *key);
 
-struct websocket *websocket_new(const struct websocket_ops *ops, void *arg, size_t max_message);
+struct websocket *websocket_new(const struct websocket_ops *ops, void *arg,
+				size_t max_message_bytes);
 void websocket_free(struct websocket *w);
-void websocket_set_max_message(struct websocket *w, size_t max);
+/** Sets the size limit for messages from the client. */
+void websocket_set_max_message(struct websocket *w, size_t max_bytes);
 /**
  * Processes bytes from the client. Returns false once the WebSocket has been closed, by either side
  * or because of an error.

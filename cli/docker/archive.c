@@ -5,8 +5,9 @@
 #include <sys/stat.h>
 
 /* Converts a POSIX mode to Go's fs.FileMode. */
-static json_int_t go_mode(unsigned mode)
+static json_int_t to_go_file_mode(unsigned mode)
 {
+	/* A POSIX file type, and Go's bits for it. */
 	static const unsigned types[][2] = {{S_IFDIR, 1U << 31}, {S_IFLNK, 1U << 27},
 					    {S_IFBLK, 1U << 26}, {S_IFCHR, 1U << 26 | 1U << 21},
 					    {S_IFIFO, 1U << 25}, {S_IFSOCK, 1U << 24}};
@@ -17,6 +18,7 @@ static json_int_t go_mode(unsigned mode)
 	return mode & 0777;
 }
 
+/* The RPC that copies the files, and the container that it addresses. */
 struct copy {
 	struct container container;
 	enum cli_method method;
@@ -24,14 +26,14 @@ struct copy {
 	Pb__CopyRequest first_message;
 };
 
-/* Prepares the copy call, and returns the metadata of the requested path. */
-static json_t *stat_file(struct request *r, struct copy *c)
+/* Fills in `c`, and returns the metadata of the requested path as Docker's PathStat. */
+static json_t *prepare_and_stat(struct request *r, struct copy *c)
 {
 	sw_autofree char *path = sw_strdup(request_text(r, "path")), *line = NULL;
 	const Pb__CopyReply *reply;
-	long long size, seconds;
+	long long size, mtime_s;
 	unsigned mode;
-	int target_offset = 0;
+	int link_target_offset = 0;
 
 	if (!find_container(r, &c->container))
 		return NULL;
@@ -55,17 +57,18 @@ static json_t *stat_file(struct request *r, struct copy *c)
 	c->start.stat = false;
 	line = sw_strndup(reply->data.len > 0 ? (const char *)reply->data.data : "",
 			  reply->data.len);
-	if (sscanf(line, "%u %18lld %11lld %n", &mode, &size, &seconds, &target_offset) != 3) {
+	/* The reply is "MODE SIZE MTIME LINK_TARGET". */
+	if (sscanf(line, "%u %18lld %11lld %n", &mode, &size, &mtime_s, &link_target_offset) != 3) {
 		sw_fail(&r->err, SW_ENOTFOUND, "Could not find the file %s in container %s", path,
 			r->name);
 		return NULL;
 	}
 	return json_pack("{sosIsIsoso}", "name", map_string(basename(path)), "size", size, "mode",
-			 go_mode(mode), "mtime", map_time(seconds * 1000), "linkTarget",
-			 map_string(line + target_offset));
+			 to_go_file_mode(mode), "mtime", map_time(mtime_s * 1000), "linkTarget",
+			 map_string(line + link_target_offset));
 }
 
-static void get_on_message(struct request *r, const ProtobufCMessage *m)
+static void archive_get_on_message(struct request *r, const ProtobufCMessage *m)
 {
 	const Pb__CopyReply *part = (const Pb__CopyReply *)m;
 
@@ -75,13 +78,13 @@ static void get_on_message(struct request *r, const ProtobufCMessage *m)
 
 void archive_get(struct request *r)
 {
-	static const struct flow flow = {.on_message = get_on_message};
+	static const struct flow flow = {.on_message = archive_get_on_message};
 	struct copy c;
-	sw_autojson json_t *file = stat_file(r, &c);
+	sw_autojson json_t *path_stat = prepare_and_stat(r, &c);
 
-	if (file == NULL)
+	if (path_stat == NULL)
 		return;
-	sw_autofree char *text = json_dumps(file, JSON_COMPACT),
+	sw_autofree char *text = json_dumps(path_stat, JSON_COMPACT),
 			 *header = sw_base64(text, strlen(text));
 
 	http_add_header(r->http, "X-Docker-Container-Path-Stat", header);
@@ -91,7 +94,7 @@ void archive_get(struct request *r)
 		stream_open(r, &flow, c.method, &c.first_message);
 }
 
-static void put_on_data(struct request *r, const void *p, size_t n)
+static void archive_put_on_data(struct request *r, const void *p, size_t n)
 {
 	Pb__CopyRequest m = PB__COPY_REQUEST__INIT;
 
@@ -102,11 +105,11 @@ static void put_on_data(struct request *r, const void *p, size_t n)
 
 void archive_put(struct request *r)
 {
-	static const struct flow flow = {.on_data = put_on_data};
+	static const struct flow flow = {.on_data = archive_put_on_data};
 	struct copy c;
-	sw_autojson json_t *folder = stat_file(r, &c);
+	sw_autojson json_t *folder_stat = prepare_and_stat(r, &c);
 
-	if (folder == NULL)
+	if (folder_stat == NULL)
 		return;
 	c.start.put = c.start.extract = true;
 	stream_open(r, &flow, c.method, &c.first_message);

@@ -8,30 +8,31 @@
 #include "cli/docker/request.h"
 
 enum {
-	READ_MS = 30000,
-	WRITE_MS = 120000, /* a write may wait for the tasks of a removed service to stop */
-	RETRY_MS = 200,    /* delay between retries during an election */
+	READ_TIMEOUT_MS = 30000,
+	WRITE_TIMEOUT_MS = 120000, /* a write may wait for the tasks of a removed service to stop */
+	RETRY_DELAY_MS = 200,      /* delay between retries during an election */
 	POLL_MIN_MS = 5,
 	POLL_MAX_MS = 500,
 };
 
 /*
- * Clients of the read-only socket are not trusted. Without a limit, each of their connections could
- * keep a list of all tasks in memory.
+ * Limits the total size of the answers cached for clients of the read-only socket, which are not
+ * trusted. Otherwise each of their connections could keep a list of all tasks in memory.
  */
 enum { READ_ONLY_BYTES_MAX = 128 << 20 };
 
+/* One RPC made for a handler, and its cached result. */
 struct answer {
 	struct request *request;
 	enum cli_method method;
 	struct rpc_stream *stream; /* NULL once it has ended */
 	struct sw_error status;
 	ProtobufCMessage *reply;
-	size_t bytes; /* how much this answer added to dockerd.read_only_bytes */
+	size_t counted_bytes; /* how much this answer added to dockerd.read_only_bytes */
 	/* For METHOD_List. */
-	const ProtobufCMessageDescriptor *kind;
+	const ProtobufCMessageDescriptor *object_type;
 	struct objects objects;
-	size_t cap;
+	size_t cap_objects;
 };
 
 void ask_discard_last(struct request *r)
@@ -42,7 +43,7 @@ void ask_discard_last(struct request *r)
 		rpc_stream_set_ops(a->stream, NULL, NULL);
 		rpc_stream_cancel(a->stream);
 	}
-	r->dockerd->read_only_bytes -= a->bytes;
+	r->dockerd->read_only_bytes -= a->counted_bytes;
 	msg_free(a->reply);
 	objects_fini(&a->objects);
 	free(a);
@@ -55,7 +56,7 @@ void ask_close(struct request *r)
 	free(r->answers);
 }
 
-static uint64_t age_ms(const struct request *r)
+static uint64_t request_age_ms(const struct request *r)
 {
 	return uv_now(r->dockerd->loop) - r->began_ms;
 }
@@ -69,26 +70,26 @@ void ask_retry_in(struct request *r, uint64_t delay_ms)
 
 void ask_until(struct request *r, const char *what)
 {
-	uint64_t delay_ms = POLL_MIN_MS + age_ms(r) / 8;
+	uint64_t delay_ms = POLL_MIN_MS + request_age_ms(r) / 8;
 
-	if (age_ms(r) > WRITE_MS)
+	if (request_age_ms(r) > WRITE_TIMEOUT_MS)
 		sw_fail(&r->err, SW_ETIMEOUT, "timed out waiting for %s", what);
 	else
 		ask_retry_in(r, delay_ms < POLL_MAX_MS ? delay_ms : POLL_MAX_MS);
 }
 
-static void answer_charge(struct answer *a, const ProtobufCMessage *m)
+static void answer_count_memory(struct answer *a, const ProtobufCMessage *m)
 {
 	size_t bytes = a->request->read_only ? msg_heap_size(m) : 0;
 
-	a->bytes += bytes;
+	a->counted_bytes += bytes;
 	a->request->dockerd->read_only_bytes += bytes;
 }
 
 static void answer_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct answer *a = arg;
-	size_t before = a->objects.n;
+	size_t first_new = a->objects.n;
 
 	(void)s;
 	if (a->status.code != 0)
@@ -96,15 +97,16 @@ static void answer_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 	if (a->request->read_only && a->request->dockerd->read_only_bytes > READ_ONLY_BYTES_MAX) {
 		sw_fail(&a->status, SW_EFULL,
 			"too many large responses are in progress: try again later");
-	} else if (a->kind == NULL) {
+	} else if (a->object_type == NULL) {
 		msg_free(a->reply);
 		a->reply = msg_clone(m);
-		answer_charge(a, m);
-	} else if (!objects_add_page(&a->objects, &a->cap, a->kind, (const Pb__ListReply *)m)) {
+		answer_count_memory(a, m);
+	} else if (!objects_add_page(&a->objects, &a->cap_objects, a->object_type,
+				     (const Pb__ListReply *)m)) {
 		sw_fail(&a->status, SW_ECORRUPT, "the manager's list can't be decoded");
 	}
-	for (size_t i = before; i < a->objects.n; i++)
-		answer_charge(a, a->objects.items[i]);
+	for (size_t i = first_new; i < a->objects.n; i++)
+		answer_count_memory(a, a->objects.items[i]);
 }
 
 static void answer_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
@@ -115,26 +117,26 @@ static void answer_on_end(struct rpc_stream *s, const struct sw_error *status, v
 	a->stream = NULL;
 	if (a->status.code == 0)
 		a->status = *status;
-	if (client_may_retry(a->method, status) && age_ms(a->request) < READ_MS)
-		ask_retry_in(a->request, RETRY_MS);
+	if (client_may_retry(a->method, status) && request_age_ms(a->request) < READ_TIMEOUT_MS)
+		ask_retry_in(a->request, RETRY_DELAY_MS);
 	else
 		request_run(a->request);
 }
 
-static void begin_call(struct request *r, enum cli_method m, const void *message,
-		       uint64_t deadline_ms)
+static void begin_call(struct request *r, enum cli_method method, const void *message,
+		       uint64_t timeout_ms)
 {
 	static const struct rpc_stream_ops ops = {.on_message = answer_on_message,
 						  .on_end = answer_on_end};
 	struct answer *a = sw_new(struct answer);
 
 	a->request = r;
-	a->method = m;
-	a->reply = msg_new(cli_methods[m].out);
-	if (m == METHOD_List)
-		a->kind = client_kind_descriptor(((const Pb__ListRequest *)message)->kind);
-	a->stream = rpc_call(m < METHOD_CONTROL_NR ? r->dockerd->manager : r->dockerd->agent,
-			     &cli_methods[m], deadline_ms, &ops, a);
+	a->method = method;
+	a->reply = msg_new(cli_methods[method].out);
+	if (method == METHOD_List)
+		a->object_type = client_kind_descriptor(((const Pb__ListRequest *)message)->kind);
+	a->stream = rpc_call(method < METHOD_CONTROL_NR ? r->dockerd->manager : r->dockerd->agent,
+			     &cli_methods[method], timeout_ms, &ops, a);
 	(void)!rpc_stream_send(a->stream, message);
 	rpc_stream_half_close(a->stream);
 	sw_grow(r->answers, r->cap_answers, r->n_answers + 1);
@@ -142,19 +144,23 @@ static void begin_call(struct request *r, enum cli_method m, const void *message
 	r->waiting = true;
 }
 
-static const struct answer *get_answer(struct request *r, enum cli_method m, const void *message,
-				       uint64_t deadline_ms)
+/*
+ * Returns the next cached answer, or NULL if its call failed. If no answer is cached, starts the
+ * call and returns NULL.
+ */
+static const struct answer *get_answer(struct request *r, enum cli_method method,
+				       const void *message, uint64_t timeout_ms)
 {
 	const struct answer *a;
 
 	if (!request_ok(r))
 		return NULL;
 	if (r->n_asked == r->n_answers) {
-		begin_call(r, m, message, deadline_ms);
+		begin_call(r, method, message, timeout_ms);
 		return NULL;
 	}
 	a = r->answers[r->n_asked++];
-	SW_ASSERT(a->method == m);
+	SW_ASSERT(a->method == method);
 	if (a->status.code == 0)
 		return a;
 	r->err = a->status;
@@ -162,16 +168,17 @@ static const struct answer *get_answer(struct request *r, enum cli_method m, con
 }
 
 const void *ask_within(struct request *r, enum cli_method m, const void *message,
-		       uint64_t deadline_ms)
+		       uint64_t timeout_ms)
 {
-	const struct answer *a = get_answer(r, m, message, deadline_ms);
+	const struct answer *a = get_answer(r, m, message, timeout_ms);
 
 	return a != NULL ? a->reply : NULL;
 }
 
 const void *ask(struct request *r, enum cli_method m, const void *message)
 {
-	return ask_within(r, m, message, cli_methods[m].lead == RPC_LEADER ? WRITE_MS : READ_MS);
+	return ask_within(r, m, message,
+			  cli_methods[m].lead == RPC_LEADER ? WRITE_TIMEOUT_MS : READ_TIMEOUT_MS);
 }
 
 const Pb__IdReply *ask_by_ref(struct request *r, enum cli_method m, const char *ref)
@@ -182,14 +189,14 @@ const Pb__IdReply *ask_by_ref(struct request *r, enum cli_method m, const char *
 	return ask(r, m, &message);
 }
 
-struct objects ask_list(struct request *r, Pb__Kind kind, uint64_t service)
+struct objects ask_list(struct request *r, Pb__Kind kind, uint64_t service_id)
 {
 	Pb__ListRequest message = PB__LIST_REQUEST__INIT;
 	const struct answer *a;
 
 	message.kind = kind;
-	message.service_id = service;
-	a = get_answer(r, METHOD_List, &message, READ_MS);
+	message.service_id = service_id;
+	a = get_answer(r, METHOD_List, &message, READ_TIMEOUT_MS);
 	return a != NULL ? a->objects : (struct objects){0};
 }
 
@@ -200,7 +207,7 @@ const void *ask_object(struct request *r, Pb__Kind kind, const char *ref)
 
 	message.kind = kind;
 	message.ref = (char *)ref;
-	a = get_answer(r, METHOD_List, &message, READ_MS);
+	a = get_answer(r, METHOD_List, &message, READ_TIMEOUT_MS);
 	if (a != NULL && (*ref == 0 || a->objects.n != 1))
 		sw_fail(&r->err, SW_ENOTFOUND, "not found: %s", ref);
 	return a != NULL && request_ok(r) ? a->objects.items[0] : NULL;
@@ -223,7 +230,7 @@ const Pb__InfoReply *ask_host(struct request *r, bool describe)
 
 bool ask_is_manager(struct request *r)
 {
-	const Pb__InfoReply *host = ask_host(r, false);
+	const Pb__InfoReply *host = ask_host(r, false /* describe */);
 
 	return host != NULL && host->in_cluster && host->role == PB__NODE_ROLE__MANAGER;
 }

@@ -2,9 +2,9 @@
  * POST /build, the classic builder's protocol: the client sends its context as a tar archive, and
  * reads lines of progress.
  *
- * A thread unpacks the archive into a folder with swarm-tar, and then builds it as `swarmctl image
- * build` would. A socket pair carries the archive from the loop to the thread, and the progress
- * back. Closing the socket cancels the build.
+ * A thread unpacks the archive into a folder with swarm-tar, and then builds the image as `swarmctl
+ * image build` would. A socket pair carries the archive from the event loop to the thread, and the
+ * progress back. Closing the socket cancels the build.
  */
 #include "base/fs.h"
 #include "base/process.h"
@@ -24,15 +24,15 @@ struct builder {
 	struct dockerd *dockerd;
 	struct request *request; /* NULL once the client has disconnected */
 	struct sw_closer closer;
-	struct relay relay;
-	struct sw_buf line; /* progress text that has no newline yet */
+	struct relay relay;         /* the loop's end of the socket pair */
+	struct sw_buf partial_line; /* progress text that has no newline yet */
 	struct sw_job job;
 	bool quiet;
 	/*
 	 * The build thread owns the members below, so the loop must not use them until `job` is
 	 * done.
 	 */
-	int fd;
+	int fd; /* the thread's end of the socket pair */
 	char *dockerfile;
 	struct build_request build;
 	Pb__ImageSummary *image;
@@ -44,19 +44,20 @@ struct builder {
 static int unpack_context(const struct builder *b, const char *dir, struct sw_error *err)
 {
 	sw_autofree char *program = sw_sibling_path(TAR_PROGRAM);
-	char *argv[] = {program, "extract", "/", NULL}, text[400] = "", padding[4096];
+	char *argv[] = {program, "extract", "/", NULL}, stderr_text[400] = "", padding[4096];
 	sw_autoclose int stderr_fd = memfd_create("swarm-tar", MFD_CLOEXEC),
-			 root = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	const int fds[] = {b->fd, -1, stderr_fd, root};
+			 dir_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	const int fds[] = {b->fd, -1, stderr_fd, dir_fd}; /* become fds 0 to 3; see tar.h */
 	pid_t pid;
 
 	if (sw_spawn(argv, fds, SW_COUNT(fds), &pid, err) != 0)
 		return err->code;
 	if (sw_child_wait(pid) != 0) {
-		(void)!pread(stderr_fd, text, sizeof text - 1, 0);
+		(void)!pread(stderr_fd, stderr_text, sizeof stderr_text - 1, 0);
 		return sw_fail(err, SW_EINVAL, "the build context is not a valid tar archive: %s",
-			       text);
+			       stderr_text);
 	}
+	/* Discard whatever follows the end of the archive. */
 	while (read(b->fd, padding, sizeof padding) > 0)
 		;
 	return 0;
@@ -84,19 +85,23 @@ static int build_from_folder(struct builder *b, const char *dir, struct sw_error
 {
 	const struct build_observer observer = {
 		.on_step = builder_on_step, .on_tick = builder_has_client, .arg = b};
-	sw_autofree char *given = sw_asprintf("%s/%s", dir, b->dockerfile);
-	sw_autofree char *file = realpath(given, NULL), *root = realpath(dir, NULL);
-	const char *relative = file != NULL && root != NULL ? sw_after(file, root) : NULL;
+	sw_autofree char *unresolved = sw_asprintf("%s/%s", dir, b->dockerfile);
+	sw_autofree char *dockerfile_path = realpath(unresolved, NULL),
+			 *real_dir = realpath(dir, NULL);
+	const char *relative = dockerfile_path != NULL && real_dir != NULL
+				       ? sw_after(dockerfile_path, real_dir)
+				       : NULL;
 	struct client *client;
 	struct stat st;
 	int rc;
 
 	if (!builder_has_client(b)) /* the archive may have been cut off between two files */
 		return sw_fail(err, SW_ECANCELED, "cancelled");
-	if (relative == NULL || *relative != '/' || stat(file, &st) != 0 || !S_ISREG(st.st_mode))
+	if (relative == NULL || *relative != '/' || stat(dockerfile_path, &st) != 0 ||
+	    !S_ISREG(st.st_mode))
 		return sw_fail(err, SW_EINVAL, "Cannot locate specified Dockerfile: %s",
 			       b->dockerfile);
-	if (build_read(&b->build, dir, file, err) != 0 ||
+	if (build_read(&b->build, dir, dockerfile_path, err) != 0 ||
 	    client_new(&(struct client_options){.run_dir = b->dockerd->run_dir}, &client, err) != 0)
 		return err->code;
 	msg_set_str(&b->build.start->file, b->dockerfile);
@@ -139,12 +144,13 @@ static bool relay_on_data(struct relay *relay, const void *p, size_t n)
 
 	if (b->request->full)
 		return false;
-	sw_buf_add(&b->line, p, n);
-	for (const char *end; (end = memchr(sw_buf_str(&b->line), '\n', b->line.len)) != NULL;) {
-		size_t length = (size_t)(end + 1 - b->line.data);
+	sw_buf_add(&b->partial_line, p, n);
+	for (const char *end;
+	     (end = memchr(sw_buf_str(&b->partial_line), '\n', b->partial_line.len)) != NULL;) {
+		size_t length = (size_t)(end + 1 - b->partial_line.data);
 
-		send_build_line(b->request, sw_strndup(b->line.data, length));
-		sw_buf_drop(&b->line, length);
+		send_build_line(b->request, sw_strndup(b->partial_line.data, length));
+		sw_buf_drop(&b->partial_line, length);
 	}
 	return true;
 }
@@ -161,10 +167,10 @@ static void send_image_id(struct request *r, const struct builder *b)
 	send_build_line(r, sw_asprintf("Successfully built %.12s\n",
 				       sw_after(b->image->id, "sha256:") ?: b->image->id));
 	for (size_t i = 0; i < b->build.start->n_tags; i++) {
-		sw_autofree char *full = image_full_name(b->build.start->tags[i]),
-				 *name = image_familiar_name(full);
+		sw_autofree char *full_name = image_full_name(b->build.start->tags[i]),
+				 *short_name = image_familiar_name(full_name);
 
-		send_build_line(r, sw_asprintf("Successfully tagged %s\n", name));
+		send_build_line(r, sw_asprintf("Successfully tagged %s\n", short_name));
 	}
 }
 
@@ -172,11 +178,11 @@ static void send_image_id(struct request *r, const struct builder *b)
  * EOF arrives only after builder_on_done has closed the socket, so the thread's results can be read
  * here.
  */
-static void relay_on_eof(struct relay *relay, int sys)
+static void relay_on_eof(struct relay *relay, int sys_errno)
 {
 	struct builder *b = container_of(relay, struct builder, relay);
 
-	(void)sys;
+	(void)sys_errno;
 	if (b->image != NULL)
 		send_image_id(b->request, b);
 	reply_end(b->request, &b->err);
@@ -194,7 +200,7 @@ static void builder_on_closed(struct sw_closer *closer)
 	b->dockerd->builds--;
 	build_request_fini(&b->build);
 	msg_free((ProtobufCMessage *)b->image);
-	sw_buf_fini(&b->line);
+	sw_buf_fini(&b->partial_line);
 	free(b->dockerfile);
 	free(b);
 }
@@ -230,7 +236,8 @@ static void builder_on_close(struct request *r)
 
 /* ---- the request ---- */
 
-static void read_pairs(struct request *r, const char *parameter, char ***list, size_t *n)
+/* Reads a query parameter that holds a JSON object, and appends KEY=VALUE strings to *list. */
+static void read_pairs_parameter(struct request *r, const char *parameter, char ***list, size_t *n)
 {
 	const char *text = request_text(r, parameter), *key;
 	sw_autojson json_t *pairs =
@@ -250,13 +257,13 @@ static void read_pairs(struct request *r, const char *parameter, char ***list, s
  * Docker clients send the credentials of all their registries. Unusable ones are skipped, because
  * the build may not need them.
  */
-static void read_logins(const struct request *r, Pb__BuildStart *s)
+static void read_registry_logins(const struct request *r, Pb__BuildStart *start)
 {
-	sw_autojson json_t *all = query_header_json(http_header(r->http, "X-Registry-Config"));
+	sw_autojson json_t *configs = query_header_json(http_header(r->http, "X-Registry-Config"));
 	const char *address;
 	json_t *config;
 
-	json_object_foreach (all, address, config) {
+	json_object_foreach (configs, address, config) {
 		sw_autofree char *auth = NULL;
 		Pb__RegistrySpec *login;
 
@@ -265,13 +272,14 @@ static void read_logins(const struct request *r, Pb__BuildStart *s)
 		login = msg_new(&pb__registry_spec__descriptor);
 		login->name = image_registry_host(address);
 		login->auth = take_ptr(&auth);
-		msg_add(&s->logins, &s->n_logins, login);
+		msg_add(&start->logins, &start->n_logins, login);
 	}
 }
 
-static void read_options(struct request *r, Pb__BuildStart *s)
+static void read_options(struct request *r, Pb__BuildStart *start)
 {
-	static const char *const refused[][2] = {
+	/* A query parameter, and what the user can do instead. */
+	static const char *const unsupported[][2] = {
 		{"remote", "clone the repository, and build from that folder"},
 		{"extrahosts", "use addresses, or --network host"},
 		{"squash", "use a multi-stage build"},
@@ -281,24 +289,24 @@ static void read_options(struct request *r, Pb__BuildStart *s)
 		period = request_number(r, "cpuperiod", 0);
 	const char *tag;
 
-	for (size_t i = 0; i < SW_COUNT(refused); i++)
-		if (request_flag(r, refused[i][0]))
+	for (size_t i = 0; i < SW_COUNT(unsupported); i++)
+		if (request_flag(r, unsupported[i][0]))
 			sw_fail(&r->err, SW_EUNSUPP, "the build option \"%s\" is not supported: %s",
-				refused[i][0], refused[i][1]);
+				unsupported[i][0], unsupported[i][1]);
 	for (size_t i = 0; (tag = http_query_nth(r->http, "t", i)) != NULL; i++)
 		if (*tag != 0)
-			msg_add_str(&s->tags, &s->n_tags, tag);
-	read_pairs(r, "buildargs", &s->args, &s->n_args);
-	read_pairs(r, "labels", &s->labels, &s->n_labels);
-	msg_set_str(&s->target, request_text(r, "target"));
-	msg_set_str(&s->platform, request_text(r, "platform"));
+			msg_add_str(&start->tags, &start->n_tags, tag);
+	read_pairs_parameter(r, "buildargs", &start->args, &start->n_args);
+	read_pairs_parameter(r, "labels", &start->labels, &start->n_labels);
+	msg_set_str(&start->target, request_text(r, "target"));
+	msg_set_str(&start->platform, request_text(r, "platform"));
 	if (!sw_streq(request_text(r, "networkmode"), "default"))
-		msg_set_str(&s->network, request_text(r, "networkmode"));
-	s->no_cache = request_flag(r, "nocache");
-	s->pull = request_flag(r, "pull");
-	s->memory = memory > 0 ? (uint64_t)memory : 0;
+		msg_set_str(&start->network, request_text(r, "networkmode"));
+	start->no_cache = request_flag(r, "nocache");
+	start->pull = request_flag(r, "pull");
+	start->memory = memory > 0 ? (uint64_t)memory : 0;
 	if (quota > 0 && quota <= INT32_MAX)
-		s->nano_cpus =
+		start->nano_cpus =
 			(uint64_t)(quota * 1000000000 / (period > 0 ? period : CPU_PERIOD_US));
 }
 
@@ -312,7 +320,7 @@ static int open_socket_pair(struct builder *b, struct sw_error *err)
 		return sw_fail_sys(err, errno, "socketpair");
 	b->fd = pair[1];
 	(void)fcntl(pair[0], F_SETFL, O_NONBLOCK);
-	if (relay_open(&b->relay, b->dockerd->loop, pair[0], true, &ops, err) == 0)
+	if (relay_open(&b->relay, b->dockerd->loop, pair[0], true /* read */, &ops, err) == 0)
 		return 0;
 	close(pair[0]);
 	close(pair[1]);
@@ -330,12 +338,12 @@ void builder_build(struct request *r)
 
 	b->dockerd = r->dockerd;
 	b->request = r;
-	b->line.max = LINE_MAX_BYTES;
+	b->partial_line.max = LINE_MAX_BYTES;
 	b->quiet = request_flag(r, "q");
 	b->dockerfile = sw_strdup(*dockerfile != 0 ? dockerfile : "Dockerfile");
 	b->build = build_request_new();
 	read_options(r, b->build.start);
-	read_logins(r, b->build.start);
+	read_registry_logins(r, b->build.start);
 	if (b->dockerd->builds++ >= BUILDS_MAX)
 		sw_fail(&r->err, SW_EFULL, "%d builds are already running: try again later",
 			BUILDS_MAX);

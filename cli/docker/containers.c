@@ -9,15 +9,17 @@
 #include "proto/image_name.h"
 #include "proto/task_state.h"
 
-/* ---- finding ---- */
+/* ---- lookups ---- */
 
-static const Pb__ContainersReply *ask_page(struct request *r, const char *ref, uint64_t after)
+/* Asks the agent for one page of its containers or, unless `ref` is "", for that container. */
+static const Pb__ContainersReply *ask_containers(struct request *r, const char *ref,
+						 uint64_t after_task_id)
 {
 	Pb__ContainersRequest message = PB__CONTAINERS_REQUEST__INIT;
 	const Pb__ContainersReply *page;
 
 	message.ref = (char *)ref;
-	message.after = after;
+	message.after = after_task_id;
 	if ((page = ask(r, METHOD_Containers, &message)) != NULL)
 		r->view.networks =
 			(struct objects){(ProtobufCMessage **)page->networks, page->n_networks};
@@ -30,7 +32,8 @@ const Pb__Container **find_containers(struct request *r)
 	const Pb__ContainersReply *page;
 	size_t n = 0;
 
-	while ((page = ask_page(r, "", n > 0 ? all[n - 1]->assignment->task->id : 0)) != NULL) {
+	while ((page = ask_containers(r, "", n > 0 ? all[n - 1]->assignment->task->id : 0)) !=
+	       NULL) {
 		all = sw_realloc(all, (n + page->n_containers + 1) * sizeof *all);
 		for (size_t i = 0; i < page->n_containers; i++)
 			all[n++] = page->containers[i];
@@ -46,17 +49,18 @@ const Pb__Container **find_containers(struct request *r)
 static const Pb__Task *find_task(struct request *r, const char *ref)
 {
 	const char *dot = strrchr(ref, '.');
-	uint64_t id;
+	uint64_t task_id;
 
-	if (container_id_parse(ref, &id) || (dot != NULL && sw_id_parse(dot + 1, &id)))
-		return ask_is_manager(r) ? ask_object(r, PB__KIND__KIND_TASK, sw_id(id).s) : NULL;
+	if (container_id_parse(ref, &task_id) || (dot != NULL && sw_id_parse(dot + 1, &task_id)))
+		return ask_is_manager(r) ? ask_object(r, PB__KIND__KIND_TASK, sw_id(task_id).s)
+					 : NULL;
 	if (!container_is_short_id(ref) || !ask_is_manager(r))
 		return NULL;
-	struct objects all = ask_list(r, PB__KIND__KIND_TASK, 0);
+	struct objects tasks = ask_list(r, PB__KIND__KIND_TASK, 0 /* any service */);
 
-	for (size_t i = 0; i < all.n; i++)
-		if (container_id_has_prefix(((const Pb__Task *)all.items[i])->id, ref))
-			return (const Pb__Task *)all.items[i];
+	for (size_t i = 0; i < tasks.n; i++)
+		if (container_id_has_prefix(((const Pb__Task *)tasks.items[i])->id, ref))
+			return (const Pb__Task *)tasks.items[i];
 	return NULL;
 }
 
@@ -71,7 +75,7 @@ static Pb__ContainerState state_from_task(const Pb__Task *t)
 }
 
 /* Describes a container on another node, using what the managers know about its task. */
-static void find_remote(struct request *r, struct container *ret)
+static void find_remote_container(struct request *r, struct container *ret)
 {
 	const Pb__Task *t = find_task(r, r->name);
 
@@ -101,7 +105,7 @@ static void find_remote(struct request *r, struct container *ret)
 
 bool find_container(struct request *r, struct container *ret)
 {
-	const Pb__ContainersReply *page = ask_page(r, r->name, 0);
+	const Pb__ContainersReply *page = ask_containers(r, r->name, 0);
 
 	*ret = (struct container){.at = PB__TASK_LOCATION__INIT,
 				  .local = page != NULL,
@@ -111,7 +115,7 @@ bool find_container(struct request *r, struct container *ret)
 	if (page != NULL && page->n_containers == 1)
 		ret->info = page->containers[0];
 	else if (request_ignore_error(r, SW_ENOTFOUND))
-		find_remote(r, ret);
+		find_remote_container(r, ret);
 	if (ret->info == NULL) {
 		if (request_ok(r) || r->err.code == SW_ENOTFOUND)
 			sw_fail(&r->err, SW_ENOTFOUND, "No such container: %s", r->name);
@@ -139,11 +143,11 @@ const Pb__Container *find_local_container(struct request *r)
 	return NULL;
 }
 
-/* ---- showing ---- */
+/* ---- inspecting and listing ---- */
 
 /*
- * `cache` maps IDs to the images already fetched. A container is shown even if its image can't be
- * read.
+ * Returns the container's image. `cache` maps IDs to the images already fetched. A missing image is
+ * not an error, because the container should still be shown.
  */
 static const json_t *cached_image(struct request *r, const Pb__Container *c, json_t *cache)
 {
@@ -165,7 +169,8 @@ void containers_inspect(struct request *r)
 					    &r->view));
 }
 
-static bool allows_either(const struct request *r, const char *key, const char *a, const char *b)
+static bool filter_allows_either(const struct request *r, const char *key, const char *a,
+				 const char *b)
 {
 	return filters_allow(r->filters, key, FILTER_EQUAL, a) ||
 	       filters_allow(r->filters, key, FILTER_EQUAL, b);
@@ -173,8 +178,9 @@ static bool allows_either(const struct request *r, const char *key, const char *
 
 static bool passes_filters(const struct request *r, const Pb__Container *c, const json_t *summary)
 {
-	const char *name = json_string_value(json_array_get(map_get(summary, "Names"), 0)), *wanted;
-	sw_autofree char *code = sw_asprintf("%d", c->status->exit_code);
+	const char *name = json_string_value(json_array_get(map_get(summary, "Names"), 0)),
+		   *ancestor;
+	sw_autofree char *exit_code = sw_asprintf("%d", c->status->exit_code);
 	const Pb__TaskSpec *spec = c->revision->task;
 	bool network_ok = filters_allow(r->filters, "network", FILTER_EQUAL,
 					map_text(summary, "HostConfig.NetworkMode"));
@@ -182,19 +188,19 @@ static bool passes_filters(const struct request *r, const Pb__Container *c, cons
 	bool image_ok = filters_allow(r->filters, "ancestor", FILTER_EQUAL, c->image_id);
 
 	for (size_t i = 0; i < spec->n_networks; i++)
-		network_ok |= allows_either(r, "network", spec->networks[i]->name,
-					    sw_id(spec->networks[i]->network_id).s);
+		network_ok |= filter_allows_either(r, "network", spec->networks[i]->name,
+						   sw_id(spec->networks[i]->network_id).s);
 	for (size_t i = 0; i < spec->container->n_mounts; i++)
-		volume_ok |= allows_either(r, "volume", spec->container->mounts[i]->source,
-					   spec->container->mounts[i]->target);
-	for (size_t i = 0; (wanted = filters_value(r->filters, "ancestor", i)) != NULL; i++)
-		image_ok |= image_same_tag(wanted, container_image(c));
+		volume_ok |= filter_allows_either(r, "volume", spec->container->mounts[i]->source,
+						  spec->container->mounts[i]->target);
+	for (size_t i = 0; (ancestor = filters_value(r->filters, "ancestor", i)) != NULL; i++)
+		image_ok |= image_same_tag(ancestor, container_image(c));
 	return network_ok && volume_ok && image_ok && request_filters_match(r, summary) &&
 	       filters_allow_flag(r->filters, "is-task", spec->standalone == NULL) &&
 	       filters_allow(r->filters, "exited", FILTER_EQUAL,
-			     c->state == PB__CONTAINER_STATE__CONTAINER_EXITED ? code : "") &&
+			     c->state == PB__CONTAINER_STATE__CONTAINER_EXITED ? exit_code : "") &&
 	       (filters_allow(r->filters, "name", FILTER_PATTERN, name) ||
-		filters_allow(r->filters, "name", FILTER_PATTERN, name + 1));
+		filters_allow(r->filters, "name", FILTER_PATTERN, name + 1 /* skip the "/" */));
 }
 
 void containers_list(struct request *r)
@@ -206,6 +212,7 @@ void containers_list(struct request *r)
 	sw_autojson json_t *images = json_object();
 	json_t *list = json_array();
 
+	/* Fetch all the images first, so that the list is built only on the handler's last run. */
 	for (size_t i = 0; request_ok(r) && all[i] != NULL; i++)
 		cached_image(r, all[i], images);
 	for (size_t i = 0; request_ok(r) && all[i] != NULL &&

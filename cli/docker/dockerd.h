@@ -10,21 +10,21 @@
 #include "proto/rpc/rpc.h"
 
 /**
- * The state of the program. A restart loses nothing lasting except the exec instances that clients
- * have created.
+ * The state of the program. Only the exec instances outlive a request, so they are all that a
+ * restart loses.
  */
 struct dockerd {
 	uv_loop_t *loop;
 	const char *run_dir;
 	char *builds_dir; /* build contexts are unpacked here */
 	struct rpc_channel *agent, *manager;
-	struct sw_list execs; /* oldest first */
-	size_t exec_bytes;    /* memory used by `execs` */
-	size_t read_only_bytes; /* memory used by the cached answers of requests on the read-only socket */
+	struct sw_list execs;   /* oldest first */
+	size_t exec_bytes;      /* memory used by `execs` */
+	size_t read_only_bytes; /* memory used by the RPC replies cached for read-only clients */
 	unsigned builds;        /* number of builds in progress */
 };
 
 /** Answers a request, now or later. `read_only` is set if it arrived on the read-only socket. */
 void dockerd_serve(struct dockerd *d, struct http_request *http, bool read_only);
-/** Answers with {"message": …}. */
+/** Sends an error response: the HTTP `status`, with the body {"message": …}. */
 void dockerd_refuse(struct http_request *http, int status, const char *message);

@@ -19,17 +19,20 @@ struct events {
 	int64_t since_ms, until_ms; /* Unix times; until_ms is 0 if there is no end time */
 	bool with_cluster;          /* also follow the cluster's events, from the manager */
 	/* bit mask of the streams that have not sent all their past events yet */
-	unsigned unsynced;
-	/* (time, number) -> JSON: events held until all sources are in sync */
+	unsigned unsynced_streams;
+	/* (time, arrival order) -> JSON: events held back until the response starts */
 	struct omap buffered;
 	bool replaying; /* the manager is sending past events, which may be duplicates */
-	/* The ID and time of the latest cluster event. A new stream resumes from there. */
-	uint64_t last_id;
-	int64_t last_ms;
+	/*
+	 * The ID and time of the latest cluster event. A new watch resumes from there.
+	 */
+	uint64_t last_event_id;
+	int64_t resume_at_ms;
 };
 
 /* ---- filters ---- */
 
+/* Applies filters such as container=NAME, which select the object ("actor") of an event. */
 static bool matches_actor(const struct request *r, const json_t *event)
 {
 	static const char *const types[] = {"container", "service", "node",  "network",
@@ -51,17 +54,18 @@ static bool matches_filters(const struct request *r, const json_t *event)
 	const char *action = map_text(event, "Action"), *image;
 	/* Drop suffixes such as ": healthy". */
 	sw_autofree char *verb = sw_strndup(action, strcspn(action, ":"));
-	bool same_image = filters_value(r->filters, "image", 0) == NULL;
+	bool image_ok = filters_value(r->filters, "image", 0) == NULL;
 
 	for (size_t i = 0; (image = filters_value(r->filters, "image", i)) != NULL; i++)
-		same_image |= image_matches(map_text(event, "from"), image);
-	return same_image && request_filters_match(r, event) && matches_actor(r, event) &&
+		image_ok |= image_matches(map_text(event, "from"), image);
+	return image_ok && request_filters_match(r, event) && matches_actor(r, event) &&
 	       (filters_allow(r->filters, "event", FILTER_EQUAL, action) ||
 		filters_allow(r->filters, "event", FILTER_EQUAL, verb));
 }
 
 /* ---- the stream ---- */
 
+/* Frees the buffered events. flush_events calls this too. */
 static void events_on_close(struct request *r)
 {
 	struct events *state = r->state;
@@ -74,10 +78,11 @@ static void events_on_close(struct request *r)
 }
 
 /*
- * Sends the headers and the buffered events. The headers are held back until now because clients
- * assume that they miss no event once they have them.
+ * Sends the headers, if not yet sent, and the buffered events. Ends the response if `until` has
+ * passed. The headers are held back until now because a client that has received them assumes that
+ * it will miss no further event.
  */
-static void begin_events(struct request *r)
+static void flush_events(struct request *r)
 {
 	struct events *state = r->state;
 	struct omap_iter it = omap_begin(&state->buffered);
@@ -95,11 +100,11 @@ static void handle_event(struct request *r, const Pb__Event *e)
 	struct events *state = r->state;
 	sw_autojson json_t *event = docker_event(e);
 
-	if (e->id != 0 && e->id <= state->last_id && state->replaying)
+	if (e->id != 0 && e->id <= state->last_event_id && state->replaying)
 		return;
-	if (e->id > state->last_id) {
-		state->last_id = e->id;
-		state->last_ms = e->created_ms;
+	if (e->id > state->last_event_id) {
+		state->last_event_id = e->id;
+		state->resume_at_ms = e->created_ms;
 	}
 	if (event == NULL || e->created_ms < state->since_ms ||
 	    (state->until_ms != 0 && e->created_ms > state->until_ms) || !matches_filters(r, event))
@@ -123,17 +128,19 @@ static void events_on_message(struct request *r, const ProtobufCMessage *m)
 		    NULL)
 		handle_event(r, e);
 	if (update->action == PB__WATCH_EVENT__ACTION__SYNC) {
+		/* Only the manager sets time_ms. As a number, this is the stream's index. */
 		bool from_manager = update->time_ms != 0;
 
-		state->unsynced &= ~(1U << from_manager);
+		state->unsynced_streams &= ~(1U << from_manager);
 		state->replaying &= !from_manager;
-		state->last_ms = state->last_ms ?: update->time_ms;
+		state->resume_at_ms = state->resume_at_ms ?: update->time_ms;
 	}
 	if (r->body == BODY_NONE &&
-	    (state->unsynced == 0 || omap_count(&state->buffered) > BUFFERED_MAX))
-		begin_events(r);
+	    (state->unsynced_streams == 0 || omap_count(&state->buffered) > BUFFERED_MAX))
+		flush_events(r);
 }
 
+/* If only the manager's stream has ended, events_on_tick normally reopens it. */
 static void events_on_end(struct request *r, const struct sw_error *status)
 {
 	if (r->streams[AGENT_STREAM] == NULL || status->code == SW_ETOOBIG)
@@ -147,8 +154,8 @@ static void watch_cluster(struct request *r)
 
 	message.kinds = (Pb__Kind[]){PB__KIND__KIND_EVENT};
 	message.n_kinds = 1;
-	message.since_ms = state->last_ms;
-	message.snapshot = state->replaying = state->last_ms != 0;
+	message.since_ms = state->resume_at_ms;
+	message.snapshot = state->replaying = state->resume_at_ms != 0;
 	stream_open(r, r->flow, METHOD_Watch, &message);
 }
 
@@ -159,7 +166,7 @@ static void events_on_tick(struct request *r)
 	if (state->with_cluster && r->streams[MANAGER_STREAM] == NULL)
 		watch_cluster(r);
 	if (r->body != BODY_NONE || uv_now(r->dockerd->loop) - r->began_ms > SYNC_TIMEOUT_MS)
-		begin_events(r);
+		flush_events(r);
 	sw_timer_set(&r->timer, TICK_MS);
 }
 
@@ -179,8 +186,10 @@ void events_follow(struct request *r)
 	if (!request_ok(r))
 		return;
 	message.past = *request_text(r, "since") != 0 || state.until_ms != 0;
-	state.last_ms = state.since_ms ?: message.past; /* 1 replays all past events */
-	state.unsynced = 1U << AGENT_STREAM | (unsigned)state.with_cluster << MANAGER_STREAM;
+	/* `until` without `since` gives the time 1, which replays all past events. */
+	state.resume_at_ms = state.since_ms ?: message.past;
+	state.unsynced_streams = 1U << AGENT_STREAM | (unsigned)state.with_cluster
+							      << MANAGER_STREAM;
 	r->state = sw_memdup(&state, sizeof state);
 	stream_open(r, &flow, METHOD_ContainerEvents, &message);
 	events_on_tick(r);

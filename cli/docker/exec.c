@@ -15,11 +15,12 @@ enum { EXIT_CANNOT_RUN = 126 };
  */
 struct exec {
 	struct sw_list link;
-	char id[65];
+	char id[65]; /* 32 random bytes, in hex */
 	Pb__ExecStart *start;
 	size_t bytes; /* its memory, which counts towards EXEC_BYTES_MAX */
-	bool local, attach_stdout, attach_stderr, started;
-	struct request *running; /* NULL unless the command is running */
+	bool local;   /* the container is on this node */
+	bool attach_stdout, attach_stderr, started;
+	struct request *start_request; /* NULL unless the command is running */
 	int exit_code;
 };
 
@@ -35,12 +36,12 @@ static void send_input(struct request *r, const void *p, size_t n)
 static void send_output(struct request *r, const Pb__ExecReply *m, bool with_stdout,
 			bool with_stderr)
 {
-	reply_output(r, false, m->out.data, with_stdout ? m->out.len : 0);
-	reply_output(r, true, m->err.data, with_stderr ? m->err.len : 0);
+	reply_output(r, false /* is_stderr */, m->out.data, with_stdout ? m->out.len : 0);
+	reply_output(r, true /* is_stderr */, m->err.data, with_stderr ? m->err.len : 0);
 }
 
-static void open_call(struct request *r, const struct flow *flow, enum cli_method method,
-		      Pb__ExecStart *start)
+static void open_exec_stream(struct request *r, const struct flow *flow, enum cli_method method,
+			     Pb__ExecStart *start)
 {
 	Pb__ExecRequest m = PB__EXEC_REQUEST__INIT;
 
@@ -58,7 +59,7 @@ static void evict_old_execs(struct dockerd *d)
 
 		if (d->exec_bytes <= EXEC_BYTES_MAX)
 			return;
-		if (e->running != NULL)
+		if (e->start_request != NULL)
 			continue;
 		d->exec_bytes -= e->bytes;
 		sw_list_remove(l);
@@ -76,9 +77,9 @@ static struct exec *find_exec(struct request *r)
 	return NULL;
 }
 
-static void read_console_size(const json_t *j, Pb__TerminalSize *size)
+static void read_console_size(const json_t *json, Pb__TerminalSize *size)
 {
-	const json_t *pair = map_get(j, "ConsoleSize");
+	const json_t *pair = map_get(json, "ConsoleSize");
 
 	if (json_array_size(pair) != 2)
 		return;
@@ -86,22 +87,25 @@ static void read_console_size(const json_t *j, Pb__TerminalSize *size)
 	size->columns = (uint32_t)json_integer_value(json_array_get(pair, 1));
 }
 
-static int exec_config_read(const json_t *j, void *message, struct sw_error *err)
+static int exec_config_read(const json_t *json, void *message, struct sw_error *err)
 {
-	Pb__ExecStart *s = message;
-	size_t kept = 0;
+	Pb__ExecStart *start = message;
+	size_t n_kept = 0;
 
-	/* `-e NAME` sends a bare name if the client's environment lacks the variable. */
-	for (size_t i = 0; i < s->n_env; i++) {
-		if (strchr(s->env[i], '=') != NULL)
-			s->env[kept++] = s->env[i];
+	/*
+	 * Drop entries without "=". `docker exec -e NAME` sends one if the variable is not set in
+	 * the client's environment.
+	 */
+	for (size_t i = 0; i < start->n_env; i++) {
+		if (strchr(start->env[i], '=') != NULL)
+			start->env[n_kept++] = start->env[i];
 		else
-			free(s->env[i]);
+			free(start->env[i]);
 	}
-	s->n_env = kept;
-	s->size = msg_new(&pb__terminal_size__descriptor);
-	read_console_size(j, s->size);
-	return s->n_command > 0 ? 0 : sw_fail(err, SW_EINVAL, "No exec command specified");
+	start->n_env = n_kept;
+	start->size = msg_new(&pb__terminal_size__descriptor);
+	read_console_size(json, start->size);
+	return start->n_command > 0 ? 0 : sw_fail(err, SW_EINVAL, "No exec command specified");
 }
 
 static const struct map_row exec_config_rows[] = {
@@ -148,23 +152,23 @@ void exec_create(struct request *r)
 void exec_inspect(struct request *r)
 {
 	const struct exec *e = find_exec(r);
-	json_t *j, *args;
+	json_t *json, *args;
 
 	if (e == NULL)
 		return;
 	args = json_array();
 	for (size_t i = 1; i < e->start->n_command; i++)
 		json_array_append_new(args, json_string(e->start->command[i]));
-	j = json_pack("{sssssbsbsbsbsi}", "ID", e->id, "ContainerID",
-		      container_id(e->start->at->task_id).s, "Running", e->running != NULL,
-		      "OpenStdin", e->start->input, "OpenStdout", e->attach_stdout, "OpenStderr",
-		      e->attach_stderr, "Pid", 0);
-	map_set(j, "ExitCode",
-		e->started && e->running == NULL ? json_integer(e->exit_code) : json_null());
-	map_set(j, "ProcessConfig",
+	json = json_pack("{sssssbsbsbsbsi}", "ID", e->id, "ContainerID",
+			 container_id(e->start->at->task_id).s, "Running", e->start_request != NULL,
+			 "OpenStdin", e->start->input, "OpenStdout", e->attach_stdout, "OpenStderr",
+			 e->attach_stderr, "Pid", 0);
+	map_set(json, "ExitCode",
+		e->started && e->start_request == NULL ? json_integer(e->exit_code) : json_null());
+	map_set(json, "ProcessConfig",
 		json_pack("{sbsssoss}", "tty", e->start->tty, "entrypoint", e->start->command[0],
 			  "arguments", args, "user", e->start->user));
-	reply_json(r, 200, j);
+	reply_json(r, 200, json);
 }
 
 void exec_resize(struct request *r)
@@ -179,8 +183,8 @@ void exec_resize(struct request *r)
 	m.size = e->start->size;
 	m.size->rows = (uint32_t)rows;
 	m.size->columns = (uint32_t)columns;
-	if (e->running != NULL)
-		stream_send(e->running, &m);
+	if (e->start_request != NULL)
+		stream_send(e->start_request, &m);
 	reply_empty(r, 200);
 }
 
@@ -199,8 +203,8 @@ static void exec_on_message(struct request *r, const ProtobufCMessage *message)
 		sw_fail(&r->err, SW_EINVAL, "%s", m->reason);
 		reply_end(r, &r->err);
 	} else if (*m->reason != 0) {
-		reply_output(r, true, m->reason, strlen(m->reason));
-		reply_output(r, true, "\r\n", 2);
+		reply_output(r, true /* is_stderr */, m->reason, strlen(m->reason));
+		reply_output(r, true /* is_stderr */, "\r\n", 2);
 	}
 }
 
@@ -224,7 +228,7 @@ static void exec_on_close(struct request *r)
 {
 	struct exec *e = take_ptr(&r->state);
 
-	e->running = NULL;
+	e->start_request = NULL;
 }
 
 void exec_start(struct request *r)
@@ -240,7 +244,7 @@ void exec_start(struct request *r)
 	if (!request_ok(r))
 		return;
 	e->started = true;
-	e->running = r;
+	e->start_request = r;
 	r->state = e;
 	read_console_size(r->json, e->start->size);
 	e->start->detach = map_is_set(r->json, "Detach");
@@ -248,14 +252,15 @@ void exec_start(struct request *r)
 		e->start->tty = e->start->input = e->attach_stdout = e->attach_stderr = false;
 	else
 		reply_hijack(r, map_is_set(r->json, "Tty"));
-	open_call(r, &flow, e->local ? METHOD_TaskExec : METHOD_Exec, e->start);
+	open_exec_stream(r, &flow, e->local ? METHOD_TaskExec : METHOD_Exec, e->start);
 }
 
 /* ---- attach ---- */
 
 /*
  * The client starts the container as soon as it gets our headers, so we delay them until the
- * agent's first message. Otherwise the container's first output could be missed.
+ * agent's first message. Otherwise the container's first output could be missed. r->state says
+ * whether the container has a terminal.
  */
 static void attach_on_message(struct request *r, const ProtobufCMessage *m)
 {
@@ -284,6 +289,6 @@ void exec_attach(struct request *r)
 		logs_send(r, &found, request_flag(r, "stream"));
 	} else if (find_local_container(r) != NULL) {
 		r->state = sw_memdup(&spec->tty, sizeof spec->tty);
-		open_call(r, &flow, METHOD_ContainerAttach, &start);
+		open_exec_stream(r, &flow, METHOD_ContainerAttach, &start);
 	}
 }

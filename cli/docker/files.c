@@ -1,17 +1,17 @@
 /*
- * The /secrets and /configs endpoints. The messages for secrets and configs have the same layout
- * (see manager/control/files.c), so the handlers use the secret types for both.
+ * The /secrets and /configs endpoints. The protobuf messages for secrets and configs have the same
+ * layout (see manager/control/files.c), so the handlers use the secret types for both.
  */
 #include "base/id.h"
 #include "cli/docker/request.h"
 
 struct file_kind {
 	Pb__Kind kind;
-	const ProtobufCMessageDescriptor *spec;
+	const ProtobufCMessageDescriptor *spec_type;
 	enum cli_method create, update, remove;
 };
 
-static const struct file_kind *kind_of(const struct request *r)
+static const struct file_kind *requested_kind(const struct request *r)
 {
 	static const struct file_kind secret = {PB__KIND__KIND_SECRET, &pb__secret_spec__descriptor,
 						METHOD_SecretCreate, METHOD_SecretUpdate,
@@ -24,26 +24,27 @@ static const struct file_kind *kind_of(const struct request *r)
 }
 
 /*
- * Hides the old versions that updates leave behind, which are named NAME~ID. The managers remove
- * those automatically.
+ * Returns the i-th secret or config as JSON. Skips the old versions that updates leave behind,
+ * which are named NAME~ID. The managers remove those automatically.
  */
-static json_t *file_item(struct request *r, size_t i, const void *arg)
+static json_t *file_list_item(struct request *r, size_t i, const void *arg)
 {
-	const Pb__Secret *s = (const Pb__Secret *)((const struct objects *)arg)->items[i];
+	const Pb__Secret *secret = (const Pb__Secret *)((const struct objects *)arg)->items[i];
 
-	return strchr(s->spec->name, '~') == NULL ? docker_object(&s->base, &r->view) : NULL;
+	return strchr(secret->spec->name, '~') == NULL ? docker_object(&secret->base, &r->view)
+						       : NULL;
 }
 
 void files_list(struct request *r)
 {
-	struct objects all = ask_list(r, kind_of(r)->kind, 0);
+	struct objects all = ask_list(r, requested_kind(r)->kind, 0);
 
-	reply_list(r, all.n, file_item, &all, sizeof all);
+	reply_list(r, all.n, file_list_item, &all, sizeof all);
 }
 
 void files_inspect(struct request *r)
 {
-	const ProtobufCMessage *object = ask_object(r, kind_of(r)->kind, r->name);
+	const ProtobufCMessage *object = ask_object(r, requested_kind(r)->kind, r->name);
 
 	if (object != NULL)
 		reply_json(r, 200, docker_object(object, &r->view));
@@ -51,11 +52,11 @@ void files_inspect(struct request *r)
 
 void files_create(struct request *r)
 {
-	const struct file_kind *kind = kind_of(r);
+	const struct file_kind *kind = requested_kind(r);
 	sw_automsg Pb__SecretCreateRequest *req = msg_new(cli_methods[kind->create].in);
 	const Pb__IdReply *reply;
 
-	req->spec = msg_new(kind->spec);
+	req->spec = msg_new(kind->spec_type);
 	if (docker_read_spec(r->json, &req->spec->base, &r->err) == 0 &&
 	    (reply = ask(r, kind->create, req)) != NULL)
 		reply_json(r, 201, json_pack("{ss}", "ID", sw_id(reply->id).s));
@@ -64,26 +65,27 @@ void files_create(struct request *r)
 /* Docker only accepts new labels. We accept new data too, and update the services that use it. */
 void files_update(struct request *r)
 {
-	const struct file_kind *kind = kind_of(r);
+	const struct file_kind *kind = requested_kind(r);
 	sw_automsg Pb__SecretUpdateRequest *req = msg_new(cli_methods[kind->update].in);
 	uint64_t version = request_version(r);
-	const Pb__Secret *old = ask_object(r, kind->kind, r->name);
+	const Pb__Secret *current = ask_object(r, kind->kind, r->name);
 
-	req->spec = msg_new(kind->spec);
-	if (old == NULL || docker_read_spec(r->json, &req->spec->base, &r->err) != 0)
+	req->spec = msg_new(kind->spec_type);
+	if (current == NULL || docker_read_spec(r->json, &req->spec->base, &r->err) != 0)
 		return;
-	if (version != old->version)
-		sw_fail(&r->err, SW_ECONFLICT, "%s has changed since it was read", old->spec->name);
-	else if (*req->spec->name != 0 && !sw_streq(req->spec->name, old->spec->name))
+	if (version != current->version)
+		sw_fail(&r->err, SW_ECONFLICT, "%s has changed since it was read",
+			current->spec->name);
+	else if (*req->spec->name != 0 && !sw_streq(req->spec->name, current->spec->name))
 		sw_fail(&r->err, SW_EINVAL, "%s can't be renamed: create a new one",
-			old->spec->name);
-	msg_set_str(&req->ref, sw_id(old->id).s);
+			current->spec->name);
+	msg_set_str(&req->ref, sw_id(current->id).s);
 	ask(r, kind->update, req);
 	reply_empty(r, 200);
 }
 
 void files_remove(struct request *r)
 {
-	ask_by_ref(r, kind_of(r)->remove, r->name);
+	ask_by_ref(r, requested_kind(r)->remove, r->name);
 	reply_empty(r, 204);
 }

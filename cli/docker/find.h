@@ -1,4 +1,7 @@
-/** Lookups that several handlers share. They call ask(), so they follow the rules in request.h. */
+/**
+ * Lookups and helpers that several Docker API handlers share. They call ask(), so they follow the
+ * rules in request.h.
+ */
 #pragma once
 
 #include "cli/docker/request.h"
@@ -22,31 +25,33 @@ struct container {
 	const Pb__Container *info;
 	Pb__TaskLocation at;
 	bool local; /* it is on this node */
-	/* Filled in from the managers' data if the task is on another node. */
+	/*
+	 * If the task is on another node, the members below are filled in from the managers' data.
+	 */
 	Pb__Container remote;
 	Pb__TaskAssignment assignment;
 	Pb__TaskStatus status;
 };
 
 /**
- * Finds the container named in the request path. On a manager, other nodes are searched too. Sets
- * r->view.networks.
+ * Finds the container named in the request path. On a manager, other nodes are searched too. Also
+ * sets r->view.networks, which is needed to convert the container to JSON.
  */
 bool find_container(struct request *r, struct container *ret);
 /** Like find_container, but fails for a container on another node. */
 const Pb__Container *find_local_container(struct request *r);
 /**
  * Returns this node's containers, newest first, NULL-terminated. The caller frees the array. Sets
- * r->view.networks.
+ * r->view.networks, like find_container.
  */
 const Pb__Container **find_containers(struct request *r);
 
 /* ---- images.c ---- */
 
-/** Returns the image in the form that docker_image produces. */
+/** Returns the image as `docker image inspect` shows it. */
 json_t *find_image(struct request *r, const char *name);
 const Pb__ImageListReply *find_images(struct request *r);
-/** Joins a repository and the parameter `tag`, which may be a digest. The caller frees. */
+/** Joins a repository and the query parameter `tag`, which may be a digest. The caller frees. */
 char *image_with_tag(const struct request *r, const char *repository);
 
 /* ---- volumes.c ---- */
@@ -58,7 +63,7 @@ json_t *find_volumes(struct request *r);
 
 /** Shares the request's credentials, if any, with the nodes that will pull the image. */
 void registry_share_auth(struct request *r, const char *image);
-/** Fails if the parameter `platform` is not this node's platform. */
+/** Fails the request if the query parameter `platform` is not this node's platform. */
 void check_platform(struct request *r);
 
 /* ---- logs.c ---- */

@@ -1,4 +1,4 @@
-/* /images: the images of this host. */
+/* The /images endpoints of the Docker API, which operate on this host's images. */
 #include "cli/docker/find.h"
 #include "cli/human.h"
 #include "proto/image_name.h"
@@ -11,7 +11,8 @@ static const void *ask_image(struct request *r, enum cli_method m, const char *n
 	if (!request_ok(r))
 		return NULL;
 	req.ref = (char *)name;
-	reply = m == METHOD_ImageRemove ? ask_within(r, m, &req, 0) : ask(r, m, &req);
+	reply = m == METHOD_ImageRemove ? ask_within(r, m, &req, 0 /* no timeout */)
+					: ask(r, m, &req);
 	/*
 	 * Clients recognize a missing image by this exact message. An invalid name counts as
 	 * missing too, because `docker inspect` tries any name as an image.
@@ -65,29 +66,30 @@ static size_t keep_matching_names(const struct request *r, json_t *names)
 	return json_array_size(names);
 }
 
-static json_t *image_item(struct request *r, size_t i, const void *arg)
+static json_t *image_list_item(struct request *r, size_t i, const void *arg)
 {
-	sw_autojson json_t *j = docker_image_summary(((const Pb__ImageListReply *)arg)->images[i]);
+	sw_autojson json_t *summary =
+		docker_image_summary(((const Pb__ImageListReply *)arg)->images[i]);
 
-	if (!filters_allow_flag(r->filters, "dangling", !map_is_set(j, "RepoTags")))
+	if (!filters_allow_flag(r->filters, "dangling", !map_is_set(summary, "RepoTags")))
 		return NULL;
 	if (filters_value(r->filters, "reference", 0) != NULL &&
-	    keep_matching_names(r, map_get(j, "RepoTags")) +
-			    keep_matching_names(r, map_get(j, "RepoDigests")) ==
+	    keep_matching_names(r, map_get(summary, "RepoTags")) +
+			    keep_matching_names(r, map_get(summary, "RepoDigests")) ==
 		    0)
 		return NULL;
-	return take_ptr(&j);
+	return take_ptr(&summary);
 }
 
 void images_list(struct request *r)
 {
 	const Pb__ImageListReply *all = find_images(r);
 
-	if (*request_text(r, "filter") != 0) /* before API 1.41 */
+	if (*request_text(r, "filter") != 0) /* sent by clients older than API 1.41 */
 		map_set(r->filters, "reference",
 			json_pack("[o]", map_string(request_text(r, "filter"))));
 	if (all != NULL)
-		reply_list(r, all->n_images, image_item, all, sizeof *all);
+		reply_list(r, all->n_images, image_list_item, all, sizeof *all);
 }
 
 void images_inspect(struct request *r)
@@ -102,10 +104,10 @@ void images_history(struct request *r)
 
 	for (size_t i = 0; i < json_array_size(list); i++) {
 		json_t *step = json_array_get(list, i);
-		int64_t ms = 0;
+		int64_t created_ms = 0;
 
-		(void)!human_time(map_text(step, "Created"), 0, &ms, NULL);
-		map_set(step, "Created", json_integer(ms / 1000));
+		(void)!human_time(map_text(step, "Created"), 0, &created_ms, NULL);
+		map_set(step, "Created", json_integer(created_ms / 1000));
 		map_set_text(step, "Id", i == 0 ? map_text(step, "ID") : "<missing>");
 		map_set(step, "Tags", json_null());
 		json_object_del(step, "ID");
@@ -113,7 +115,7 @@ void images_history(struct request *r)
 	reply_json(r, 200, list);
 }
 
-/* ---- changing ---- */
+/* ---- tagging and removing ---- */
 
 void images_tag(struct request *r)
 {
@@ -126,7 +128,10 @@ void images_tag(struct request *r)
 	reply_empty(r, 201);
 }
 
-/* Returns whether the image was deleted, rather than just untagged. */
+/*
+ * Appends what was removed to `report`. Returns whether the image was deleted, rather than just
+ * untagged.
+ */
 static bool remove_image(struct request *r, const char *name, json_t *report)
 {
 	const Pb__ImageRemoveReply *reply = ask_image(r, METHOD_ImageRemove, name);
@@ -148,7 +153,7 @@ void images_remove(struct request *r)
 	reply_json(r, 200, report);
 }
 
-static bool is_used(const Pb__ImageSummary *image, const Pb__Container *const *containers)
+static bool is_image_in_use(const Pb__ImageSummary *image, const Pb__Container *const *containers)
 {
 	for (; *containers != NULL; containers++)
 		if (sw_streq((*containers)->image_id, image->id) ||
@@ -160,38 +165,40 @@ static bool is_used(const Pb__ImageSummary *image, const Pb__Container *const *c
 void images_prune(struct request *r)
 {
 	bool include_tagged = !filters_allow_flag(r->filters, "dangling", true);
-	int64_t until = prune_cutoff_ms(r);
+	int64_t cutoff_ms = prune_cutoff_ms(r);
 	const Pb__ImageListReply *all = find_images(r);
 	sw_autofree const Pb__Container **containers = find_containers(r);
 	json_t *report = json_array();
-	uint64_t bytes = 0;
+	uint64_t reclaimed_bytes = 0;
 
 	for (size_t i = 0; request_ok(r) && i < all->n_images; i++) {
 		const Pb__ImageSummary *image = all->images[i];
-		sw_autojson json_t *j = docker_image_summary(image);
+		sw_autojson json_t *summary = docker_image_summary(image);
 
-		if (image->created_ms < until && request_filters_match(r, j) &&
-		    (include_tagged || !map_is_set(j, "RepoTags")) && !is_used(image, containers) &&
-		    remove_image(r, image->id, report))
-			bytes += image->size;
+		if (image->created_ms < cutoff_ms && request_filters_match(r, summary) &&
+		    (include_tagged || !map_is_set(summary, "RepoTags")) &&
+		    !is_image_in_use(image, containers) && remove_image(r, image->id, report))
+			reclaimed_bytes += image->size;
+		/* Skip an image that can't be removed, or is already gone. */
 		request_ignore_error(r, SW_EPRECOND);
 		request_ignore_error(r, SW_ENOTFOUND);
 	}
-	reply_json(
-		r, 200,
-		json_pack("{sosI}", "ImagesDeleted", report, "SpaceReclaimed", (json_int_t)bytes));
+	reply_json(r, 200,
+		   json_pack("{sosI}", "ImagesDeleted", report, "SpaceReclaimed",
+			     (json_int_t)reclaimed_bytes));
 }
 
+/* Handles `docker builder prune`. */
 void images_prune_cache(struct request *r)
 {
 	Pb__ImagePruneRequest req = PB__IMAGE_PRUNE_REQUEST__INIT;
-	int64_t until = prune_cutoff_ms(r);
+	int64_t cutoff_ms = prune_cutoff_ms(r);
 	const Pb__ImagePruneReply *reply;
 
 	req.build = true;
 	req.keep_bytes = (uint64_t)request_number(r, "keep-storage", 0);
-	req.before_ms = until != INT64_MAX ? until : 0;
-	if ((reply = ask_within(r, METHOD_ImagePrune, &req, 0)) != NULL)
+	req.before_ms = cutoff_ms != INT64_MAX ? cutoff_ms : 0;
+	if ((reply = ask_within(r, METHOD_ImagePrune, &req, 0 /* no timeout */)) != NULL)
 		reply_json(r, 200,
 			   json_pack("{s[]sI}", "CachesDeleted", "SpaceReclaimed",
 				     (json_int_t)reply->bytes));
@@ -210,8 +217,8 @@ static void load_on_data(struct request *r, const void *p, size_t n)
 static void load_on_message(struct request *r, const ProtobufCMessage *m)
 {
 	const Pb__ImageSummary *image = ((const Pb__ImageProgress *)m)->image;
-	sw_autojson json_t *j = image != NULL ? docker_image_summary(image) : NULL;
-	const json_t *tags = map_get(j, "RepoTags");
+	sw_autojson json_t *summary = image != NULL ? docker_image_summary(image) : NULL;
+	const json_t *tags = map_get(summary, "RepoTags");
 
 	if (image == NULL)
 		return;

@@ -1,49 +1,49 @@
 // What the page knows about the cluster, and the connection that keeps it current.
 import { Wire } from './wire.js';
 
-const SILENCE_MS = 10e3; // a manager sends an overview ("picture") every second
-const FIRST_PICTURE_MS = 30e3;
-const LEADERLESS_MS = 15e3; // after this long, another manager is tried: this one may be cut off from the rest
+const SILENCE_TIMEOUT_MS = 10e3; // a manager sends an overview ("picture") every second
+const FIRST_PICTURE_TIMEOUT_MS = 30e3;
+const LEADERLESS_TIMEOUT_MS = 15e3; // then another manager is tried, since this one may be cut off from the rest
 
 export const cluster = {
 	picture: null, // an OverviewReply with all of its rows and columns
-	live: false,
-	outage: null, // { code, message, manager }
-	write: false,
-	opened: [], // the expanded groups, outermost first: { axis: 'nodes' or 'services', heading }
-	find: '',
+	connected: false, // pictures are arriving
+	outage: null, // why the connection was lost: { code, message, manager }
+	writeEnabled: false, // swarmctl dashboard was started with --write
+	openedGroups: [], // the expanded groups, outermost first: { axis: 'nodes' or 'services', heading }
+	search: '', // the text in the search box
 	selection: null, // { kind: 'service' or 'node', id, name, tab, task }
 };
 
-const changes = new EventTarget();
-let wire, overview, deadline = Infinity;
+const events = new EventTarget();
+let wire, overviewController, pictureDeadline = Infinity;
 
-/** Subscribes to changes. `topic` is 'picture', 'connection', 'selection', 'find' or 'usage'. */
-export const on = (topic, listener, signal) => changes.addEventListener(topic, () => listener(), { signal });
-export const emit = topic => changes.dispatchEvent(new Event(topic));
+/** Subscribes to changes. `topic` is 'picture', 'connection', 'selection', 'search' or 'usage'. */
+export const on = (topic, listener, signal) => events.addEventListener(topic, () => listener(), { signal });
+export const emit = topic => events.dispatchEvent(new Event(topic));
 
-export const stream = (...call) => wire.stream(...call);
+export const stream = (...args) => wire.stream(...args);
 
 /** Resolves to the last message of a call. */
 export async function call(name, message, signal) {
 	let reply;
 
-	await stream(name, message, last => { reply = last; }, signal);
+	await stream(name, message, received => { reply = received; }, signal);
 	return reply;
 }
 
 export const getObject = async (kind, ref, signal) => (await call('List', { kind, ref }, signal)).objects[0];
 export const rowOf = id => cluster.picture.rows.find(row => row.heading.key === id);
-export const pause = ms => new Promise(resolve => setTimeout(resolve, ms));
-export const mayWrite = () => cluster.write && !cluster.picture?.read_only;
+export const sleep = ms => new Promise(resolve => setTimeout(resolve, ms));
+export const mayWrite = () => cluster.writeEnabled && !cluster.picture?.read_only;
 
 /** Returns the reason why changes are currently impossible, or '' if they are allowed. */
 export function readOnlyReason() {
-	if (!cluster.live)
+	if (!cluster.connected)
 		return 'The page is not connected.';
 	if (cluster.picture.read_only)
 		return 'This context is read-only.';
-	if (!cluster.write)
+	if (!cluster.writeEnabled)
 		return 'This page is read-only. Type the command, or start swarmctl dashboard with --write.';
 	return cluster.picture.has_leader ? '' : 'No leader: nothing can be changed now.';
 }
@@ -53,84 +53,86 @@ export function select(selection) {
 	emit('selection');
 }
 
-export function setOpened(folds) {
-	cluster.opened = folds;
-	overview?.abort();
+export function setOpenedGroups(groups) {
+	cluster.openedGroups = groups;
+	overviewController?.abort();
 }
 
-export function setFind(text) {
+/** If any rows or columns are collapsed, the overview is requested again, so that it lists the matches separately. */
+export function setSearch(text) {
 	const { rows = [], columns = [] } = cluster.picture ?? {};
 
-	cluster.find = text;
-	emit('find');
+	cluster.search = text;
+	emit('search');
 	if ([...rows, ...columns].some(line => line.heading.fold))
-		overview.abort();
+		overviewController.abort();
 }
 
-function mergeByKey(keys, before = [], changed) {
-	const lines = new Map([...before, ...changed].map(line => [line.heading.key, line]));
+/** A reply has only the rows and columns that changed. The others are taken from the previous picture. */
+function mergeByKey(keys, previous = [], changed) {
+	const lines = new Map([...previous, ...changed].map(line => [line.heading.key, line]));
 
 	return keys.map(key => lines.get(key));
 }
 
 function handleOverview(reply) {
-	const wasLive = cluster.live;
+	const wasConnected = cluster.connected;
 
 	reply.rows = mergeByKey(reply.row_keys, cluster.picture?.rows, reply.rows);
 	reply.columns = mergeByKey(reply.column_keys, cluster.picture?.columns, reply.columns);
-	Object.assign(cluster, { picture: reply, live: true, outage: null });
+	Object.assign(cluster, { picture: reply, connected: true, outage: null });
 	emit('picture');
-	if (!wasLive)
+	if (!wasConnected)
 		emit('connection');
 }
 
 /**
- * Resolves when the search or the opened groups have changed, so that a new request is due. The old picture stays until
- * the new one arrives.
+ * Streams the overview. Resolves when the search or the opened groups change, which calls for a new request. The old
+ * picture stays on the page until the new one arrives.
  */
 function followOverview() {
-	const request = { find: cluster.find };
+	const request = { find: cluster.search };
 	let leaderSeenAt = Date.now();
 
-	for (const { axis, heading } of cluster.opened)
+	for (const { axis, heading } of cluster.openedGroups)
 		request[axis] = heading.fold;
-	overview = new AbortController();
-	deadline = Date.now() + FIRST_PICTURE_MS;
+	overviewController = new AbortController();
+	pictureDeadline = Date.now() + FIRST_PICTURE_TIMEOUT_MS;
 	return new Promise((resolve, reject) => {
-		overview.signal.onabort = resolve;
+		overviewController.signal.onabort = resolve;
 		stream('Overview', request, reply => {
 			// Messages that were queued while the computer was asleep are stale.
-			if (Date.now() > deadline)
+			if (Date.now() > pictureDeadline)
 				return wire.close();
-			deadline = Date.now() + SILENCE_MS;
+			pictureDeadline = Date.now() + SILENCE_TIMEOUT_MS;
 			handleOverview(reply);
 			if (reply.has_leader)
 				leaderSeenAt = Date.now();
-			else if (Date.now() - leaderSeenAt > LEADERLESS_MS)
+			else if (Date.now() - leaderSeenAt > LEADERLESS_TIMEOUT_MS)
 				reject({ code: 'NO_LEADER' });
-		}, overview.signal).then(resolve, reject);
+		}, overviewController.signal).then(resolve, reject);
 	});
 }
 
 /** Keeps reconnecting, trying each manager in turn, until the key is refused. */
 export async function connect(key) {
-	setInterval(() => Date.now() > deadline && wire.close(), 1000);
+	setInterval(() => Date.now() > pictureDeadline && wire.close(), 1000);
 	for (let attempt = 0, failures = 0; cluster.outage?.code !== 'WRONG_KEY'; attempt++) {
 		let manager;
 
 		wire = new Wire(key, attempt);
-		deadline = Date.now() + FIRST_PICTURE_MS;
+		pictureDeadline = Date.now() + FIRST_PICTURE_TIMEOUT_MS;
 		try {
-			({ manager, write: cluster.write } = await wire.hello);
+			({ manager, write: cluster.writeEnabled } = await wire.hello);
 			for (;;)
 				await followOverview();
 		} catch ({ code, message }) {
-			failures = cluster.live ? 0 : failures + 1;
-			cluster.live = false;
+			failures = cluster.connected ? 0 : failures + 1;
+			cluster.connected = false;
 			cluster.outage = code === 'NO_LEADER' ? null : { code, message, manager };
 			emit('connection');
 		}
 		wire.close();
-		await pause(Math.min(250 * 2 ** failures, 3000));
+		await sleep(Math.min(250 * 2 ** failures, 3000));
 	}
 }

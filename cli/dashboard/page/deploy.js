@@ -3,12 +3,12 @@
 import { planStack } from './actions.js';
 import { call, cluster } from './cluster.js';
 import { byId, h } from './dom.js';
-import { propose, showSheet } from './sheet.js';
-import { count, quoted, size, sum } from './text.js';
+import { proposeChange, showSheet } from './sheet.js';
+import { formatBytes, formatCount, shellQuote, sum } from './text.js';
 
-const BYTES_MAX = 4 << 20;
+const UPLOAD_BYTES_MAX = 4 << 20;
 
-const base64Of = file => new Promise((resolve, reject) => {
+const readAsBase64 = file => new Promise((resolve, reject) => {
 	const reader = new FileReader();
 
 	reader.onload = () => resolve(reader.result.split(',')[1] ?? '');
@@ -19,75 +19,88 @@ const base64Of = file => new Promise((resolve, reject) => {
 async function encodeFiles(files) {
 	const bytes = sum([...files.values()], file => file.size);
 
-	if (bytes > BYTES_MAX)
-		throw new Error(`The files total ${size(bytes)}, but the page accepts at most ${size(BYTES_MAX)}. Type the command instead.`);
-	return Object.fromEntries(await Promise.all([...files].map(async ([path, file]) => [path, await base64Of(file)])));
+	if (bytes > UPLOAD_BYTES_MAX)
+		throw new Error(`The files total ${formatBytes(bytes)}, ` +
+			`but the page accepts at most ${formatBytes(UPLOAD_BYTES_MAX)}. Type the command instead.`);
+	return Object.fromEntries(await Promise.all([...files].map(async ([path, file]) =>
+		[path, await readAsBase64(file)])));
 }
 
 /**
  * Picks the stack files by name, since other YAML files may be configs. Shorter names come first, so that compose.yml
  * precedes compose.override.yml.
  */
-function stackFilesOf(names) {
-	const yaml = names.filter(name => /\.ya?ml$/i.test(name)), likely = yaml.filter(name => /stack|compose/i.test(name));
+function pickStackFiles(names) {
+	const yaml = names.filter(name => /\.ya?ml$/i.test(name));
+	const likely = yaml.filter(name => /stack|compose/i.test(name));
 
 	return (likely.length > 0 ? likely : yaml).sort((a, b) => a.length - b.length);
 }
 
-function titleOf(plan, stack) {
-	const services = plan.filter(item => item.what.startsWith('service ')).length;
+function planTitle(plan, stack) {
+	const serviceCount = plan.filter(item => item.what.startsWith('service ')).length;
 
 	if (plan.length === 0)
 		return `This file changes nothing in ${stack}`;
-	return services > 0 ? `This file changes ${count(services, 'service')} of ${stack}` : `This file changes ${stack}`;
+	return serviceCount > 0 ? `This file changes ${formatCount(serviceCount, 'service')} of ${stack}`
+		: `This file changes ${stack}`;
 }
 
-function deploy(dropped) {
-	const files = new Map(dropped.map(file => [file.name, file])), stack_files = stackFilesOf([...files.keys()]);
+function proposeDeploy(fileList) {
+	const files = new Map(fileList.map(file => [file.name, file])), stack_files = pickStackFiles([...files.keys()]);
 	const stacks = [...new Set(cluster.picture?.rows.map(row => row.heading.group))].filter(Boolean);
-	const name = h('input', { list: 'stacks', spellcheck: 'false' }), prune = h('input', { type: 'checkbox' });
-	const form = h('div.form', h('label', 'Stack name', name), h('label', 'Remove services that are not in the file', prune),
+	const nameInput = h('input', { list: 'stacks', spellcheck: 'false' });
+	const pruneCheckbox = h('input', { type: 'checkbox' });
+	const form = h('div.form', h('label', 'Stack name', nameInput),
+		h('label', 'Remove services that are not in the file', pruneCheckbox),
 		h('datalist', { id: 'stacks' }, stacks.map(value => h('option', { value }))));
-	const asked = new Set(), variables = {};
+	const fieldLabels = new Set(), variables = {};
 
-	function ask(label, attributes) {
-		if (!asked.has(label))
+	function addField(label, attributes) {
+		if (!fieldLabels.has(label))
 			form.append(h('label', h('code', label), h('input', attributes)));
-		asked.add(label);
+		fieldLabels.add(label);
 	}
 
 	async function plan(signal) {
-		const loaded = await call('LoadStack', { name: name.value, stack_files, files: await encodeFiles(files), variables }, signal);
+		const loaded = await call('LoadStack',
+			{ name: nameInput.value, stack_files, files: await encodeFiles(files), variables }, signal);
 		const diagnostics = loaded.diagnostics && h('pre.diagnostics', loaded.diagnostics);
 
 		for (const variable of Object.keys(loaded.variables))
-			ask(`$${variable}`, { oninput: ({ target }) => { variables[variable] = target.value || undefined; } });
+			addField(`$${variable}`,
+				{ oninput: ({ target }) => { variables[variable] = target.value || undefined; } });
 		for (const path of Object.keys(loaded.missing))
-			ask(path, { type: 'file', oninput: ({ target }) => target.files[0] ? files.set(path, target.files[0]) : files.delete(path) });
+			addField(path, { type: 'file', oninput: ({ target }) =>
+				target.files[0] ? files.set(path, target.files[0]) : files.delete(path) });
 		if (!loaded.spec)
 			return { body: diagnostics };
-		name.placeholder = name.value ? '' : loaded.spec.name;
-		const planned = await planStack('StackApply', { spec: loaded.spec, prune: prune.checked }, signal);
+		nameInput.placeholder = nameInput.value ? '' : loaded.spec.name;
+		const planned = await planStack('StackApply',
+			{ spec: loaded.spec, prune: pruneCheckbox.checked }, signal);
 
-		return { title: titleOf(planned.plan, loaded.spec.name), body: [planned.body, diagnostics], apply: planned.apply };
+		return { title: planTitle(planned.plan, loaded.spec.name), body: [planned.body, diagnostics],
+			apply: planned.apply };
 	}
 
 	const command = () => [
-		...Object.entries(variables).filter(([, value]) => value).map(([variable, value]) => `${quoted(variable)}=${quoted(value)}`),
-		`swarmctl stack deploy${prune.checked ? ' --prune' : ''}`,
-		...stack_files.map(file => `-c ${quoted(file)}`),
-		quoted(name.value || name.placeholder || 'NAME'),
+		...Object.entries(variables).filter(([, value]) => value).map(([variable, value]) =>
+			`${shellQuote(variable)}=${shellQuote(value)}`),
+		`swarmctl stack deploy${pruneCheckbox.checked ? ' --prune' : ''}`,
+		...stack_files.map(file => `-c ${shellQuote(file)}`),
+		shellQuote(nameInput.value || nameInput.placeholder || 'NAME'),
 	].join(' ');
 
-	propose({ title: `Deploy ${stack_files.join(', ')}`, verb: 'Deploy', command, form, plan });
-	name.focus();
+	proposeChange({ title: `Deploy ${stack_files.join(', ')}`, verb: 'Deploy', command, form, plan });
+	nameInput.focus();
 }
 
 export function chooseFiles() {
-	const input = h('input', { type: 'file', multiple: true, onchange: () => deploy([...input.files]) });
+	const input = h('input', { type: 'file', multiple: true, onchange: () => proposeDeploy([...input.files]) });
 
 	showSheet('Deploy a stack file', [
-		h('p.soft', 'Choose the stack file and any files it refers to, or drop or paste them anywhere on the page. You will see the plan first.'),
+		h('p.muted', 'Choose the stack file and any files it refers to, ' +
+			'or drop or paste them anywhere on the page. You will see the plan first.'),
 		h('div.form', h('label', 'Files', input)),
 	]);
 	input.focus();
@@ -101,7 +114,7 @@ for (const type of ['dragover', 'dragleave', 'drop'])
 		if (isFileDrag)
 			event.preventDefault();
 		if (isFileDrag && type === 'drop')
-			deploy([...event.dataTransfer.files]);
+			proposeDeploy([...event.dataTransfer.files]);
 	});
 
 addEventListener('paste', event => {
@@ -110,5 +123,5 @@ addEventListener('paste', event => {
 	if (event.target.matches?.('input:not([type=file])') || files.length === 0 && !/^services:/m.test(text))
 		return;
 	event.preventDefault();
-	deploy(files.length > 0 ? files : [new File([text], 'stack.yml')]);
+	proposeDeploy(files.length > 0 ? files : [new File([text], 'stack.yml')]);
 });

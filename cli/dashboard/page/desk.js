@@ -1,8 +1,8 @@
-// The detail area ("desk") below the board. It shows one pane at a time. A pane is a function of (element, selection,
-// signal); its calls and listeners end when the signal is aborted.
+// The detail area ("desk") below the board. It shows one pane at a time. Each pane is drawn by a function that takes
+// (element, selection, signal); its calls and listeners end when the signal is aborted.
 import { cluster, on, select } from './cluster.js';
 import { commandPane } from './command.js';
-import { button, byId, fill, h, mark, problem } from './dom.js';
+import { button, byId, errorMessage, fill, h, setClasses } from './dom.js';
 import { focusBoard } from './grid.js';
 import { hourPane } from './hour.js';
 import { logsPane } from './logs.js';
@@ -19,19 +19,19 @@ export function showTab(tab) {
 		select({ ...cluster.selection, tab, task: undefined });
 }
 
-function tabList(current) {
+function tabList(currentTab) {
 	const names = Object.keys(TABS);
 	const onkeydown = ({ key }) => {
 		const step = { ArrowLeft: -1, ArrowRight: 1 }[key];
 
 		if (step)
-			showTab(names.at((names.indexOf(current) + step) % names.length));
+			showTab(names.at((names.indexOf(currentTab) + step) % names.length));
 	};
 
 	return h('div', { role: 'tablist', onkeydown }, names.map(name => button(name, () => showTab(name), {
 		role: 'tab',
-		tabindex: name === current ? 0 : -1,
-		'aria-selected': String(name === current),
+		tabindex: name === currentTab ? 0 : -1,
+		'aria-selected': String(name === currentTab),
 	})));
 }
 
@@ -40,16 +40,17 @@ function draw() {
 	const title = selection?.name ?? 'The last hour', hadFocus = desk.contains(document.activeElement);
 	const pane = h('div.pane', { role: tab ? 'tabpanel' : 'group', tabindex: 0, 'aria-label': tab || title });
 	const corner = selection ? button('Back to the last hour', () => select(null), { class: 'quiet corner' })
-		: h('span.corner.hint.soft', h('kbd', '↑'), ' ', h('kbd', '↓'), ' move over the board, ', h('kbd', '?'), ' all keys');
+		: h('span.corner.hint.muted', h('kbd', '↑'), ' ', h('kbd', '↓'), ' move around the board, ',
+			h('kbd', '?'), ' all shortcuts');
 
 	paneController.abort();
 	paneController = new AbortController();
-	mark(desk, { tall: selection });
+	setClasses(desk, { tall: selection });
 	fill(desk, h('div.tabs', h('h2', title), tab && tabList(tab), corner), pane);
 	if (hadFocus)
 		selection ? (desk.querySelector('[aria-selected=true]') ?? pane).focus() : focusBoard();
 	(TABS[tab] ?? (selection ? nodePane : hourPane))(pane, selection, paneController.signal)
-		.catch(error => pane.prepend(problem(error)));
+		.catch(error => pane.prepend(errorMessage(error)));
 }
 
 on('selection', () => {
@@ -61,5 +62,5 @@ on('selection', () => {
 // fetched again, so it stays.
 on('connection', () => {
 	if (cluster.selection?.tab !== 'command')
-		cluster.live ? draw() : paneController.abort();
+		cluster.connected ? draw() : paneController.abort();
 });

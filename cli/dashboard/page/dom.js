@@ -1,14 +1,14 @@
-// Builds elements. Names, labels and logs are untrusted, so they only ever become text nodes.
-import { visible } from './text.js';
+// Builds DOM elements. Names, labels and logs are untrusted, so they only ever become text nodes.
+import { escapeControls } from './text.js';
 
 export const byId = id => document.getElementById(id);
 
-const nodesOf = children => children.flat(Infinity)
+const toNodes = children => children.flat(Infinity)
 	.filter(child => child || child === 0)
-	.map(child => child instanceof Node ? child : visible(String(child)));
+	.map(child => child instanceof Node ? child : escapeControls(String(child)));
 
 /**
- * Creates an element, as in h('p.soft', { title: 'a' }, 'text'). The attributes are optional, and empty children are
+ * Creates an element, as in h('p.muted', { title: 'a' }, 'text'). The attributes are optional, and empty children are
  * left out.
  */
 export function h(selector, ...children) {
@@ -22,44 +22,49 @@ export function h(selector, ...children) {
 		if (name.startsWith('on'))
 			element.addEventListener(name.slice(2), value);
 		else if (name === 'style')
-			Object.entries(value).forEach(([property, to]) => element.style.setProperty(property, to));
+			Object.entries(value).forEach(([property, setting]) =>
+				element.style.setProperty(property, setting));
 		else if (name === 'classes')
-			mark(element, value);
+			setClasses(element, value);
 		else if (value !== undefined && value !== false)
-			element.setAttribute(name, value === true ? '' : visible(String(value)));
+			element.setAttribute(name, value === true ? '' : escapeControls(String(value)));
 	}
-	element.append(...nodesOf(children));
+	element.append(...toNodes(children));
 	return element;
 }
 
-/** Sets and removes classes, as in mark(element, { down: true }). */
-export function mark(element, classes) {
+/** Sets and removes classes, as in setClasses(element, { down: true }). */
+export function setClasses(element, classes) {
 	for (const [name, on] of Object.entries(classes))
 		element.classList.toggle(name, Boolean(on));
 }
 
+/** Replaces the element's children. */
 export function fill(element, ...children) {
-	element.replaceChildren(...nodesOf(children));
+	element.replaceChildren(...toNodes(children));
 }
 
-const drawnFrom = new WeakMap();
+const lastDataByElement = new WeakMap();
 
-/** Whether the data differs from that of the last call for this element. Skipping a redraw preserves the focus. */
-export function changed(element, data) {
-	const text = JSON.stringify(data), before = drawnFrom.get(element);
+/**
+ * Remembers `data` for this element, and returns whether it differs from last time. Callers use this to skip redraws,
+ * which would lose the focus.
+ */
+export function dataChanged(element, data) {
+	const text = JSON.stringify(data), previous = lastDataByElement.get(element);
 
-	drawnFrom.set(element, text);
-	return text !== before;
+	lastDataByElement.set(element, text);
+	return text !== previous;
 }
 
 export function setText(element, text) {
-	if (changed(element, text))
+	if (dataChanged(element, text))
 		fill(element, text);
 }
 
 export const button = (text, onclick, attributes) => h('button', { type: 'button', onclick, ...attributes }, text);
 
-export const problem = error => h('p.problem', { role: 'alert' }, error.message);
+export const errorMessage = error => h('p.error', { role: 'alert' }, error.message);
 
 /** A command with a button that copies it. */
 export function commandBox(command) {

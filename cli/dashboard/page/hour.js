@@ -1,81 +1,95 @@
-// The last hour: the cluster's events as a list, and as spans on a timeline.
-import { cluster, on, pause, rowOf, stream } from './cluster.js';
+// The pane shown when nothing is selected: the cluster's events of the last hour, as a list and on a timeline.
+import { cluster, on, rowOf, sleep, stream } from './cluster.js';
 import { fill, h } from './dom.js';
-import { clock, shorten, stripPrefix } from './text.js';
+import { formatTime, shorten, stripPrefix } from './text.js';
 
 const HOUR_MS = 3600e3, REDRAW_MS = 5000, EVENTS_MAX = 500, LINES_MAX = 60, LANES_MAX = 5, TRACKS_MAX = 3;
+const CHARACTER_WIDTH_PX = 7, LANE_NAME_PX = 80;
+// The labels on the time axis: [minutes ago, text]
 const TICKS = [[60, '1 h ago'], [30, '30 min'], [15, '15 min'], [5, '5 min'], [2, '2 min'], [1, '1 min'], [0, 'now']];
-const WORDS = {
+const PAST_TENSES = {
 	create: 'created', update: 'updated', remove: 'removed', fail: 'failed', reject: 'rejected', drain: 'drained',
 	pause: 'paused', active: 'activated', promote: 'promoted', demote: 'demoted',
 };
+// Matches the start of a message about the progress of an update, such as "UPDATE_PAUSED: ".
 const UPDATE_STATE = /^(?:UPDATE|ROLLBACK)_[A-Z]+: /;
 
-const isPause = event => /^[A-Z]+_PAUSED/.test(event.message);
+const isUpdatePause = event => /^[A-Z]+_PAUSED/.test(event.message);
 const isFailure = event =>
-	['fail', 'reject', 'unhealthy', 'down', 'disconnected'].includes(event.action) || isPause(event);
-const wordOf = event => WORDS[event.action] ?? event.action;
-const messageOf = event => event.message.replace(UPDATE_STATE, '').replace('->', '→');
+	['fail', 'reject', 'unhealthy', 'down', 'disconnected'].includes(event.action) || isUpdatePause(event);
+const actionText = event => PAST_TENSES[event.action] ?? event.action;
+const messageText = event => event.message.replace(UPDATE_STATE, '').replace('->', '→');
 
 // ---- the list ----
 
 /**
- * Events of one transaction share a line. So do identical failures of a service, which would otherwise flood the list.
+ * Events with the same key share a line: those of one transaction, and identical task failures of one service, which
+ * would otherwise flood the list.
  */
 const lineKey = event => event.kind === 'task' ? `${event.name.replace(/\d+$/, '')} ${event.message}` : event.version;
 
-/** If one of the events concerns a stack or a node, the line describes that event. */
-function line(events) {
-	const main = events.find(({ kind }) => kind === 'stack' || kind === 'node') ?? events.find(isPause) ??
+/** Renders a group of events as one line. If one of them concerns a stack or a node, the line describes that one. */
+function eventLine(events) {
+	const main = events.find(({ kind }) => kind === 'stack' || kind === 'node') ?? events.find(isUpdatePause) ??
 		events.find(({ name }) => name) ?? events[0];
-	const subject = UPDATE_STATE.test(main.message) ? main.name : `${main.kind} ${main.name} ${wordOf(main)}`;
+	const subject = UPDATE_STATE.test(main.message) ? main.name : `${main.kind} ${main.name} ${actionText(main)}`;
+	const title = events.slice(0, 20).map(event => `${event.name} ${actionText(event)}`).join('\n');
 
-	return h('li', h('time.soft', clock(main.created_ms)), h('span', { classes: { bad: events.some(isFailure) } },
-		subject,
-		main.message && `: ${messageOf(main)}`,
-		main.actor && `, by ${main.actor}`,
-		events.length > 1 && h('span.soft', { title: events.slice(0, 20).map(event => `${event.name} ${wordOf(event)}`).join('\n') },
-			` and ${events.length - 1} more`)));
+	return h('li', h('time.muted', formatTime(main.created_ms)),
+		h('span', { classes: { bad: events.some(isFailure) } },
+			subject,
+			main.message && `: ${messageText(main)}`,
+			main.actor && `, by ${main.actor}`,
+			events.length > 1 && h('span.muted', { title }, ` and ${events.length - 1} more`)));
 }
 
-// ---- the spans ----
-
-/** Returns a position in percent. The scale is logarithmic, so that both recent and older events are legible. */
-const position = age => 100 * (1 - Math.log1p(Math.max(age, 0) / 60e3) / Math.log1p(60));
+// ---- the timeline ----
 
 /**
- * Returns { lane, label, tone, from, to }. A mark without `to` is a point. `later` contains the later events of the
- * same object.
+ * Converts an age to a position on the timeline, in percent. The scale is logarithmic, so that both recent and older
+ * events are legible.
  */
-function markOf(event, later, now) {
-	const lane = event.kind === 'node' ? 'Nodes' : event.name.split(/[_.]/)[0], name = stripPrefix(lane, event.name);
-	const tone = isFailure(event) ? 'fails' : 'calm';
-	const mark = { lane, label: `${name} ${wordOf(event)}`, tone, from: event.created_ms };
-	const ends = { down: ['ready'], drain: ['active', 'pause'], pause: ['active', 'drain'] }[event.action];
+const agePosition = ageMs => 100 * (1 - Math.log1p(Math.max(ageMs, 0) / 60e3) / Math.log1p(60));
 
-	if (event.kind === 'node' && ends)
-		return { ...mark, to: later.find(({ action }) => action === 'remove' || ends.includes(action))?.created_ms ?? now };
+/**
+ * Converts an event to a mark on the timeline, { lane, label, tone, from, to }, or to null if it is not shown. `tone`
+ * is a CSS class. A mark with `to` is a span, and one without is a point. `laterEvents` are those of the same object.
+ */
+function toMark(event, laterEvents, now) {
+	const lane = event.kind === 'node' ? 'Nodes' : event.name.split(/[_.]/)[0];
+	const name = stripPrefix(lane, event.name);
+	const tone = isFailure(event) ? 'fails' : 'neutral';
+	const mark = { lane, label: `${name} ${actionText(event)}`, tone, from: event.created_ms };
+	const endingActions = { down: ['ready'], drain: ['active', 'pause'], pause: ['active', 'drain'] }[event.action];
+
+	if (event.kind === 'node' && endingActions)
+		return { ...mark, to: laterEvents.find(({ action }) =>
+			action === 'remove' || endingActions.includes(action))?.created_ms ?? now };
 	if (event.kind !== 'service' || event.action !== 'update')
 		return mark;
-	if (isPause(event))
-		return { ...mark, label: `${name} paused`, to: later[0]?.created_ms ?? now };
+	if (isUpdatePause(event))
+		return { ...mark, label: `${name} paused`, to: laterEvents[0]?.created_ms ?? now };
 	if (UPDATE_STATE.test(event.message))
 		return null;
-	if (later[0] ? UPDATE_STATE.test(later[0].message) : rowOf(event.object_id)?.updating)
-		return { ...mark, label: `${name} updating`, tone: 'moves', to: later[0]?.created_ms ?? now };
-	return event.message ? { ...mark, label: `${name}: ${messageOf(event)}` } : mark;
+	if (laterEvents[0] ? UPDATE_STATE.test(laterEvents[0].message) : rowOf(event.object_id)?.updating)
+		return { ...mark, label: `${name} updating`, tone: 'in-progress',
+			to: laterEvents[0]?.created_ms ?? now };
+	return event.message ? { ...mark, label: `${name}: ${messageText(event)}` } : mark;
 }
 
 /**
- * Spans that overlap get tracks of their own, and points are drawn where there is room. A label that does not fit into
- * its span is drawn before it.
+ * Draws a lane: the marks of one stack, or of the nodes. Spans that overlap get tracks of their own, and points are
+ * drawn where there is room. A label that does not fit into its span is drawn before it.
  */
-function lane(marks, now, percentPerCharacter) {
-	const tracks = [[]], isFree = (track, from, to) => track.every(taken => to <= taken.from || taken.to <= from);
+function laneElement(marks, now, percentPerCharacter) {
+	const tracks = [[]];
+	const isFree = (track, from, to) => track.every(placed => to <= placed.from || placed.to <= from);
 
+	// Spans come before points, and newer marks before older ones.
 	for (const mark of marks.toSorted((a, b) => !a.to - !b.to || b.from - a.from)) {
-		const from = position(now - mark.from), to = mark.to ? position(now - mark.to) : from + percentPerCharacter;
-		const labelWidth = (mark.label.length + 2) * percentPerCharacter, inside = to - from >= labelWidth;
+		const from = agePosition(now - mark.from);
+		const to = mark.to ? agePosition(now - mark.to) : from + percentPerCharacter;
+		const labelWidth = (mark.label.length + 2) * percentPerCharacter, labelInside = to - from >= labelWidth;
 
 		if (mark.to && tracks.length < TRACKS_MAX && !tracks.some(track => isFree(track, from, to)))
 			tracks.push([]);
@@ -83,33 +97,36 @@ function lane(marks, now, percentPerCharacter) {
 
 		if (!track)
 			continue;
-		const before = !inside && from >= labelWidth && isFree(track, from - labelWidth, from);
+		const labelBefore = !labelInside && from >= labelWidth && isFree(track, from - labelWidth, from);
 		const element = h(`span.${mark.to ? 'span' : 'point'}.${mark.tone}`,
 			{ title: mark.label, style: { left: `${from}%`, width: `${to - from}%` } },
-			inside ? mark.label : before && h('span.before', mark.label));
+			labelInside ? mark.label : labelBefore && h('span.before', mark.label));
 
-		track.push({ from: before ? from - labelWidth : from, to, element });
+		track.push({ from: labelBefore ? from - labelWidth : from, to, element });
 	}
-	return h('div.lane', tracks.map(track => h('div.track', track.map(taken => taken.element))));
+	return h('div.lane', tracks.map(track => h('div.track', track.map(placed => placed.element))));
 }
 
 function timeline(events, now, width) {
 	// Where points overlap, only the first is drawn, so a stack comes before its services.
-	const drawn = ['node', 'stack', 'service', 'task'].flatMap(kind => events.filter(event => event.kind === kind));
-	const marks = [...Map.groupBy(drawn, event => event.object_id).values()]
-		.flatMap(group => group.map((event, i) => markOf(event, group.slice(i + 1), now) ?? []).flat())
+	const ordered = ['node', 'stack', 'service', 'task'].flatMap(kind =>
+		events.filter(event => event.kind === kind));
+	const marks = [...Map.groupBy(ordered, event => event.object_id).values()]
+		.flatMap(group => group.map((event, i) => toMark(event, group.slice(i + 1), now) ?? []).flat())
 		.sort((a, b) => (b.to ?? b.from) - (a.to ?? a.from));
 	const lanes = [...Map.groupBy(marks, mark => mark.lane)].slice(0, LANES_MAX).sort(([a], [b]) => a < b ? -1 : 1);
 
 	return [
-		lanes.map(([name, group]) => [h('span.soft', shorten(name, 9)), lane(group, now, 700 / (width - 80))]),
-		h('div.axis.soft', TICKS.map(([minutes, label]) => h('span', { style: { left: `${position(minutes * 60e3)}%` } }, label))),
+		lanes.map(([name, group]) => [h('span.muted', shorten(name, 9)),
+			laneElement(group, now, 100 * CHARACTER_WIDTH_PX / (width - LANE_NAME_PX))]),
+		h('div.axis.muted', TICKS.map(([minutes, label]) =>
+			h('span', { style: { left: `${agePosition(minutes * 60e3)}%` } }, label))),
 	];
 }
 
 export async function hourPane(pane, _, signal) {
-	const spans = h('div.timeline', { 'aria-hidden': 'true' }), list = h('ol.story');
-	let events, synced = false, listed, drawnAt = 0;
+	const timelineBox = h('div.timeline', { 'aria-hidden': 'true' }), list = h('ol.story');
+	let events, synced = false, listedRange, drawnAt = 0;
 
 	function draw() {
 		const now = cluster.picture.time_ms;
@@ -118,12 +135,12 @@ export async function hourPane(pane, _, signal) {
 			return;
 		drawnAt = now;
 		events = events.filter(event => now - event.created_ms < HOUR_MS);
-		fill(spans, timeline(events, now, spans.clientWidth));
-		if (listed === `${events[0]?.id} ${events.at(-1)?.id}`)
+		fill(timelineBox, timeline(events, now, timelineBox.clientWidth));
+		if (listedRange === `${events[0]?.id} ${events.at(-1)?.id}`)
 			return;
-		listed = `${events[0]?.id} ${events.at(-1)?.id}`;
-		fill(list, [...Map.groupBy(events.toReversed(), lineKey).values()].slice(0, LINES_MAX).map(line),
-			events.length === 0 && h('li.soft', 'Nothing has happened in the last hour.'));
+		listedRange = `${events[0]?.id} ${events.at(-1)?.id}`;
+		fill(list, [...Map.groupBy(events.toReversed(), lineKey).values()].slice(0, LINES_MAX).map(eventLine),
+			events.length === 0 && h('li.muted', 'Nothing has happened in the last hour.'));
 	}
 
 	function handleEvent({ action, object }) {
@@ -136,14 +153,14 @@ export async function hourPane(pane, _, signal) {
 		}
 	}
 
-	fill(pane, h('div.hour', spans, list));
+	fill(pane, h('div.hour', timelineBox, list));
 	on('picture', draw, signal);
-	// A watch ends when the leader changes, and when the page has fallen behind.
+	// A watch ends if the leader changes or the page falls behind, so keep restarting it.
 	while (!signal.aborted) {
 		const request = { kinds: ['KIND_EVENT'], snapshot: true, since_ms: cluster.picture.time_ms - HOUR_MS };
 
 		[events, synced] = [[], false];
 		await stream('Watch', request, handleEvent, signal).catch(() => {});
-		await pause(1000);
+		await sleep(1000);
 	}
 }

@@ -1,12 +1,12 @@
-// The logs of a service, as one stream.
+// The "logs" pane: the output of a service's tasks, merged in order of time.
 import { call, rowOf, stream } from './cluster.js';
 import { commandBox, fill, h } from './dom.js';
-import { byName, clock, quoted, shorten, textOf } from './text.js';
+import { base64ToText, byName, formatTime, shellQuote, shorten } from './text.js';
 
-const LINES_MAX = 1000, LINE_LENGTH = 2000, NOTICES_MAX = 3;
-const TASKS_MAX = 100; // the most tasks that Explain lists; larger services are read one task at a time
+const LINES_MAX = 1000, LINE_LENGTH_MAX = 2000, NOTICES_MAX = 3;
+const TASKS_MAX = 100; // the most that the Explain call lists; larger services are read one task at a time
 
-/** The style after an SGR sequence. Palette colours are ignored. */
+/** Applies an ANSI style (SGR) sequence to `style`. 256-colour and RGB codes become 99, which is ignored. */
 function styleAfter(style, parameters) {
 	for (const code of parameters.replace(/(?<=^|;)[34]8;(5;\d+|2(;\d+){3})/g, '99').split(';').map(Number)) {
 		if (code === 0)
@@ -20,7 +20,7 @@ function styleAfter(style, parameters) {
 }
 
 /** Renders terminal output with its colours. Other escape sequences are shown as symbols. */
-export function coloured(text) {
+export function renderAnsi(text) {
 	let style = {};
 
 	return text.replace(/\r(?=\n|$)/g, '').split(/\x1b\[([\d;]*)m/).map((part, i) => {
@@ -31,27 +31,30 @@ export function coloured(text) {
 	});
 }
 
-/** The last line that a task printed, as an element, or nothing. */
-export async function lastLine(task, signal) {
-	const reply = await call('ServiceLogs', { ref: task, tail: 1 }, signal).catch(() => null);
+/** Resolves to an element with the last line that a task printed, or to a falsy value if there is none. */
+export async function lastLogLine(taskId, signal) {
+	const reply = await call('ServiceLogs', { ref: taskId, tail: 1 }, signal).catch(() => null);
 
-	return reply?.line && h('samp', coloured(shorten(textOf(reply.line), 200)));
+	return reply?.line && h('samp', renderAnsi(shorten(base64ToText(reply.line), 200)));
 }
 
 export async function logsPane(pane, { id, name, task }, signal) {
-	// Explain needs a leader but logs do not, so a failure is ignored.
+	// The Explain call needs a leader but reading logs does not, so carry on if it fails.
 	const { tasks, running } = await call('Explain', { ref: id }, signal).catch(() => ({ tasks: [], running: [] }));
 	const failing = tasks.filter(t => t.failing), failingIds = new Set([task, ...failing.map(t => t.at.task_id)]);
-	const option = t => h('option', { value: t.at.task_id }, `${t.name} on ${t.node}`, t.failing && ' (failed)');
-	const source = h('select', { 'aria-label': 'Tasks', onchange: read },
+	const taskOption = t => h('option', { value: t.at.task_id }, `${t.name} on ${t.node}`,
+		t.failing && ' (failed)');
+	const sourceSelect = h('select', { 'aria-label': 'Tasks', onchange: openStream },
 		task && h('option', { value: task }, 'The task that failed'),
-		Math.max(running.length, rowOf(id)?.wanted ?? 0) < TASKS_MAX && h('option', { value: name }, 'All tasks'),
-		failing.map(option), running.toSorted(byName).map(option));
-	const filter = h('input', { type: 'search', placeholder: 'Only lines with…', 'aria-label': 'Only lines with', oninput: applyFilter });
-	const follow = h('input', { type: 'checkbox', checked: true, onchange: flush });
+		Math.max(running.length, rowOf(id)?.wanted ?? 0) < TASKS_MAX &&
+			h('option', { value: name }, 'All tasks'),
+		failing.map(taskOption), running.toSorted(byName).map(taskOption));
+	const filter = h('input', { type: 'search', placeholder: 'Only lines with…', 'aria-label': 'Only lines with',
+		oninput: applyFilter });
+	const followCheckbox = h('input', { type: 'checkbox', checked: true, onchange: flush });
 	const lines = h('div.lines', { role: 'log', tabindex: 0, 'aria-live': 'off', 'aria-label': 'Log lines' });
-	const notices = h('span.soft'), command = h('div.corner'), times = new WeakMap();
-	let reading, arrived = [], timer;
+	const notices = h('span.muted'), cliHint = h('div.corner'), timeByLine = new WeakMap();
+	let streamController, pendingEntries = [], flushTimer;
 
 	const matches = line => line.textContent.toLowerCase().includes(filter.value.toLowerCase());
 
@@ -63,29 +66,30 @@ export async function logsPane(pane, { id, name, task }, signal) {
 	// Each task's lines arrive in order, but lines of different tasks may not.
 	function insert(entry) {
 		const line = h('div', { classes: { failed: failingIds.has(entry.task_id) } },
-			h('span.soft', clock(entry.time_ms)), h('span', entry.task), h('span.soft', entry.node), h('span', coloured(entry.line)));
-		let before = lines.lastChild;
+			h('span.muted', formatTime(entry.time_ms)), h('span', entry.task), h('span.muted', entry.node),
+			h('span', renderAnsi(entry.line)));
+		let previous = lines.lastChild;
 
-		while (before && times.get(before) > entry.time_ms)
-			before = before.previousSibling;
-		times.set(line, entry.time_ms);
+		while (previous && timeByLine.get(previous) > entry.time_ms)
+			previous = previous.previousSibling;
+		timeByLine.set(line, entry.time_ms);
 		line.hidden = !matches(line);
-		before ? before.after(line) : lines.prepend(line);
+		previous ? previous.after(line) : lines.prepend(line);
 	}
 
 	function flush() {
-		timer = null;
-		if (!follow.checked)
+		flushTimer = null;
+		if (!followCheckbox.checked)
 			return;
 		const atEnd = lines.scrollHeight - lines.scrollTop - lines.clientHeight < 40;
 
-		arrived.splice(0).forEach(insert);
+		pendingEntries.splice(0).forEach(insert);
 		[...lines.children].slice(0, -LINES_MAX).forEach(line => line.remove());
 		if (atEnd)
 			lines.scrollTop = lines.scrollHeight;
 	}
 
-	function notice(text) {
+	function showNotice(text) {
 		notices.append(h('span', text, ' '));
 		if (notices.children.length > NOTICES_MAX)
 			notices.firstChild.remove();
@@ -93,27 +97,31 @@ export async function logsPane(pane, { id, name, task }, signal) {
 
 	function handleEntry(entry) {
 		if (entry.notice)
-			return notice(entry.notice);
-		if (arrived.push({ ...entry, line: shorten(textOf(entry.line), LINE_LENGTH) }) > LINES_MAX)
-			arrived.shift();
-		timer ??= setTimeout(flush, 100);
+			return showNotice(entry.notice);
+		pendingEntries.push({ ...entry, line: shorten(base64ToText(entry.line), LINE_LENGTH_MAX) });
+		if (pendingEntries.length > LINES_MAX)
+			pendingEntries.shift();
+		flushTimer ??= setTimeout(flush, 100);
 	}
 
-	function read() {
-		const ref = source.value, tail = Math.ceil(LINES_MAX / 2 / (ref === name && running.length || 1));
+	function openStream() {
+		const ref = sourceSelect.value, tail = Math.ceil(LINES_MAX / 2 / (ref === name && running.length || 1));
 
-		reading?.abort();
-		reading = new AbortController();
-		arrived = [];
-		follow.checked = true;
+		streamController?.abort();
+		streamController = new AbortController();
+		pendingEntries = [];
+		followCheckbox.checked = true;
 		fill(lines);
 		fill(notices);
-		fill(command, commandBox(`swarmctl service logs -f ${quoted(ref || name)}`));
+		fill(cliHint, commandBox(`swarmctl service logs -f ${shellQuote(ref || name)}`));
 		if (ref)
-			stream('ServiceLogs', { ref, tail, follow: true }, handleEntry, reading.signal).catch(error => notice(error.message));
+			stream('ServiceLogs', { ref, tail, follow: true }, handleEntry, streamController.signal)
+				.catch(error => showNotice(error.message));
 	}
 
-	signal.addEventListener('abort', () => reading.abort());
-	fill(pane, h('div.console', h('div.controls', filter, source, h('label', follow, ' follow'), notices, command), lines));
-	read();
+	signal.addEventListener('abort', () => streamController.abort());
+	fill(pane, h('div.console',
+		h('div.controls', filter, sourceSelect, h('label', followCheckbox, ' follow'), notices, cliHint),
+		lines));
+	openStream();
 }

@@ -1,6 +1,6 @@
 // Starts the page, and handles its keyboard shortcuts and the controls at its top.
-import { matchesSearch, open } from './board.js';
-import { call, cluster, connect, getObject, mayWrite, select, setFind, setOpened } from './cluster.js';
+import { matchesSearch, openHeading } from './board.js';
+import { call, cluster, connect, getObject, mayWrite, select, setOpenedGroups, setSearch } from './cluster.js';
 import { chooseFiles } from './deploy.js';
 import { showTab } from './desk.js';
 import { byId, commandBox, h } from './dom.js';
@@ -8,10 +8,10 @@ import { focusBoard } from './grid.js';
 import { openNextNeed } from './lamps.js';
 import { showSheet } from './sheet.js';
 
-const find = byId('find'), root = document.documentElement;
+const searchBox = byId('find'), root = document.documentElement;
 
-/** Moves the key from the address bar to storage that is private to this tab and survives a reload. */
-function loadKey() {
+/** Moves the access key from the address bar to storage that is private to this tab and survives a reload. */
+function loadAccessKey() {
 	const key = new URLSearchParams(location.hash.slice(1)).get('k');
 
 	if (key)
@@ -20,7 +20,7 @@ function loadKey() {
 	return sessionStorage.getItem('key') ?? '';
 }
 
-// ---- find ----
+// ---- search ----
 
 /** Opens the service of a task, given the task's ID or SERVICE.SLOT. */
 async function openTask(ref) {
@@ -31,38 +31,38 @@ async function openTask(ref) {
 }
 
 async function openBestMatch() {
-	const { rows, columns } = cluster.picture, found = [...rows, ...columns].filter(matchesSearch);
-	const best = found.find(line => line.heading.name === cluster.find) ?? found[0];
+	const { rows, columns } = cluster.picture, matches = [...rows, ...columns].filter(matchesSearch);
+	const best = matches.find(line => line.heading.name === cluster.search) ?? matches[0];
 
 	if (best)
-		open(rows.includes(best) ? 'services' : 'nodes', best.heading);
+		openHeading(rows.includes(best) ? 'services' : 'nodes', best.heading);
 	else
-		await openTask(cluster.find);
-	find.blur();
+		await openTask(cluster.search);
+	searchBox.blur();
 }
 
-find.oninput = () => {
-	find.setCustomValidity('');
-	setFind(find.value.trim());
+searchBox.oninput = () => {
+	searchBox.setCustomValidity('');
+	setSearch(searchBox.value.trim());
 };
-find.onkeydown = ({ key }) => {
-	if (key === 'Enter' && cluster.find)
+searchBox.onkeydown = ({ key }) => {
+	if (key === 'Enter' && cluster.search)
 		openBestMatch().catch(() => {
-			find.setCustomValidity('No service, node or task has this name.');
-			find.reportValidity();
+			searchBox.setCustomValidity('No service, node or task has this name.');
+			searchBox.reportValidity();
 		});
 };
 
 // ---- keyboard shortcuts (none of them changes the cluster) ----
 
 function goBack() {
-	if (cluster.find || document.activeElement === find) {
-		setFind(find.value = '');
+	if (cluster.search || document.activeElement === searchBox) {
+		setSearch(searchBox.value = '');
 		focusBoard();
 	} else if (cluster.selection) {
 		select(null);
-	} else if (cluster.opened.length > 0) {
-		setOpened(cluster.opened.slice(0, -1));
+	} else if (cluster.openedGroups.length > 0) {
+		setOpenedGroups(cluster.openedGroups.slice(0, -1));
 	}
 }
 
@@ -72,27 +72,30 @@ function openServiceTab(tab) {
 	showTab(tab);
 }
 
-const KEYS = {
-	'/': ['find', () => find.select()],
+const SHORTCUTS = {
+	'/': ['search', () => searchBox.select()],
 	w: ['explain the state of a service', () => openServiceTab('why')],
-	l: ['its logs', () => openServiceTab('logs')],
+	l: ['show its logs', () => openServiceTab('logs')],
 	c: ['run a command in it', () => openServiceTab('command')],
-	v: ['its versions', () => openServiceTab('versions')],
-	n: ['the next thing that needs you', openNextNeed],
+	v: ['show its versions', () => openServiceTab('versions')],
+	n: ['open the next alert', openNextNeed],
 	d: ['deploy a stack file', chooseFiles],
-	Escape: ['back', goBack],
-	'?': ['this list', showKeys],
+	Escape: ['go back', goBack],
+	'?': ['show this list', showShortcuts],
 };
 
-function showKeys() {
-	const keys = [['↑ ↓ ← →', ['move over the board']], ['Enter', ['open a service, a node or a group']], ...Object.entries(KEYS)];
+function showShortcuts() {
+	const keys = [['↑ ↓ ← →', ['move around the board']], ['Enter', ['open a service, a node or a group']],
+		...Object.entries(SHORTCUTS)];
 
-	showSheet('Keys', h('dl.facts', keys.map(([key, [meaning]]) => [h('dt', h('kbd', key)), h('dd', meaning)])));
+	showSheet('Keyboard shortcuts',
+		h('dl.facts', keys.map(([key, [meaning]]) => [h('dt', h('kbd', key)), h('dd', meaning)])));
 }
 
 addEventListener('keydown', event => {
-	const { key, target } = event, typing = target.matches('input, select') && !(target === find && key === 'Escape');
-	const action = target === document.body && key.startsWith('Arrow') ? focusBoard : KEYS[key]?.[1];
+	const { key, target } = event;
+	const typing = target.matches('input, select') && !(target === searchBox && key === 'Escape');
+	const action = target === document.body && key.startsWith('Arrow') ? focusBoard : SHORTCUTS[key]?.[1];
 
 	if (!action || typing || byId('sheet').open || event.ctrlKey || event.metaKey || event.altKey)
 		return;
@@ -103,18 +106,21 @@ addEventListener('keydown', event => {
 // ---- buttons ----
 
 byId('deploy').onclick = chooseFiles;
-byId('rights').onclick = () => mayWrite()
-	? showSheet('This page can make changes', h('p', 'Each change shows its effect first, and waits for you to confirm.'))
+byId('access').onclick = () => mayWrite()
+	? showSheet('This page can make changes',
+		h('p', 'Each change shows its effect first, and waits for you to confirm.'))
 	: showSheet('This page is read-only', [
-		h('p', 'Each button shows the equivalent command. To make changes here, run this with a context that is not read-only:'),
+		h('p', 'Each button shows the equivalent command. ' +
+			'To make changes here, run this with a context that is not read-only:'),
 		commandBox('swarmctl dashboard --write'),
 	]);
 byId('theme').onclick = () => {
-	const dark = root.dataset.theme ? root.dataset.theme === 'dark' : matchMedia('(prefers-color-scheme: dark)').matches;
+	const dark = root.dataset.theme ? root.dataset.theme === 'dark'
+		: matchMedia('(prefers-color-scheme: dark)').matches;
 
 	localStorage.setItem('theme', root.dataset.theme = dark ? 'light' : 'dark');
 };
 
 root.dataset.theme = localStorage.getItem('theme') ?? '';
 addEventListener('hashchange', () => location.reload());
-connect(loadKey());
+connect(loadAccessKey());

@@ -1,15 +1,16 @@
 // The confirmation dialog ("sheet"). Every change goes through it. It shows the effect and the equivalent command.
-import { mayWrite, readOnlyReason, on } from './cluster.js';
-import { button, byId, commandBox, fill, h, problem, setText } from './dom.js';
+import { mayWrite, on, readOnlyReason } from './cluster.js';
+import { button, byId, commandBox, errorMessage, fill, h, setText } from './dom.js';
 
 const sheet = byId('sheet');
 let sheetController = new AbortController();
 
 /**
- * Returns a signal that is aborted when the sheet closes. The close button gets the initial focus.
+ * Opens the sheet with the focus on its close button, and returns a signal that is aborted when it closes. `footer` may
+ * have a `confirm` button, and content to show `before` the buttons.
  */
 export function showSheet(title, body, footer = {}) {
-	const close = button(footer.confirm ? 'Not now' : 'Close', () => sheet.close());
+	const close = button(footer.confirm ? 'Cancel' : 'Close', () => sheet.close());
 
 	sheetController.abort();
 	sheetController = new AbortController();
@@ -27,30 +28,33 @@ sheet.addEventListener('close', () => {
 	fill(sheet);
 });
 
-/** A line of a plan: "path: old -> new", "path: + added" or "path: - removed". */
-export function change(line, prefix) {
+/** Renders a line of a plan: "path: old -> new", "path: + added" or "path: - removed". */
+export function changeLine(line, prefix) {
 	if (/^labels: . com\.docker\.stack\.image=/.test(line))
 		return null; // it only repeats the image
-	const short = line.replace(/^task\.(container\.)?/, '').replace(/(@sha256:\w{8})\w+/g, '$1…');
-	const [, path, sign, value] = /^(\S+): (?:([+-]) )?(.*)$/s.exec(short) ?? [, '', '', short];
+	const shortened = line.replace(/^task\.(container\.)?/, '').replace(/(@sha256:\w{8})\w+/g, '$1…');
+	const [, path, sign, value] = /^(\S+): (?:([+-]) )?(.*)$/s.exec(shortened) ?? [, '', '', shortened];
 	const [from, ...to] = value.split(' -> ');
 
 	if (sign)
 		return h('div.change', prefix, `${path} ${sign} `, h(sign === '+' ? 'ins' : 'del', value));
-	return h('div.change', prefix, `${path} `, to.length > 0 ? [h('del', from), ' → ', h('ins', to.join(' -> '))] : value);
+	return h('div.change', prefix, `${path} `,
+		to.length > 0 ? [h('del', from), ' → ', h('ins', to.join(' -> '))] : value);
 }
 
-export const planItem = (name, changes, effect) => h('div.item', h('b', name), h('div', changes), h('span.soft', effect));
+export const planItem = (name, changes, effect) =>
+	h('div.item', h('b', name), h('div', changes), h('span.muted', effect));
 
 /**
  * Shows a change, and applies it when the operator confirms. `plan(signal)` resolves to { title, body, apply }; without
  * `apply` there is nothing to confirm. The plan is recomputed after input in `form`, and when it is out of date.
  */
-export function propose({ title, verb, command, form, plan }) {
-	const body = h('div'), remark = h('div.wide'), readOnlyNote = h('p.wide.soft'), commandSlot = h('div.grows');
+export function proposeChange({ title, verb, command, form, plan }) {
+	const body = h('div'), errorSlot = h('div.wide'), readOnlyNote = h('p.wide.muted'), commandSlot = h('div.grow');
 	const confirm = button(verb, applyPlan, { class: 'primary' });
-	const signal = showSheet(title, [form, body], { before: [remark, readOnlyNote, commandSlot], confirm: mayWrite() && confirm });
-	let apply, planning, timer;
+	const signal = showSheet(title, [form, body],
+		{ before: [errorSlot, readOnlyNote, commandSlot], confirm: mayWrite() && confirm });
+	let apply, planController, replanTimer;
 
 	function setApply(next) {
 		apply = next;
@@ -59,18 +63,19 @@ export function propose({ title, verb, command, form, plan }) {
 	}
 
 	function discardPlan() {
-		planning?.abort();
-		clearTimeout(timer);
+		planController?.abort();
+		clearTimeout(replanTimer);
 		setApply(null);
 	}
 
 	async function makePlan() {
 		discardPlan();
-		planning = new AbortController();
+		planController = new AbortController();
 		fill(commandSlot, commandBox(command()));
-		const { signal: current } = planning, planned = await plan(current).catch(error => ({ body: problem(error) }));
+		const planSignal = planController.signal;
+		const planned = await plan(planSignal).catch(error => ({ body: errorMessage(error) }));
 
-		if (current.aborted)
+		if (planSignal.aborted)
 			return;
 		fill(byId('sheet-title'), planned.title ?? title);
 		fill(body, planned.body);
@@ -86,7 +91,9 @@ export function propose({ title, verb, command, form, plan }) {
 			await applying;
 			sheet.close();
 		} catch (error) {
-			fill(remark, problem(error.code === 'SW_ECONFLICT' ? { message: 'It has changed since you looked. This is the new plan.' } : error));
+			fill(errorSlot, errorMessage(error.code === 'SW_ECONFLICT'
+				? { message: 'It has changed since you looked. This is the new plan.' }
+				: error));
 			makePlan();
 		}
 	}
@@ -94,10 +101,10 @@ export function propose({ title, verb, command, form, plan }) {
 	signal.addEventListener('abort', discardPlan);
 	form?.addEventListener('input', () => {
 		discardPlan();
-		timer = setTimeout(makePlan, 300);
+		replanTimer = setTimeout(makePlan, 300);
 	});
 	on('picture', () => setApply(apply), signal);
 	on('connection', () => setApply(apply), signal);
-	fill(body, h('p.soft', 'Asking the managers what would change…'));
+	fill(body, h('p.muted', 'Asking the managers what would change…'));
 	makePlan();
 }

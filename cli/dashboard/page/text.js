@@ -1,20 +1,21 @@
 // Formats numbers, times and untrusted text for display.
 
-const UNSAFE = /[\0-\x08\x0b-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/g;
+const CONTROL_CHARACTERS = /[\0-\x08\x0b-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/g;
 
-/** Shows control characters and changes of the writing direction as symbols. */
-export const visible = text => text.replace(UNSAFE, character => {
+/** Replaces control characters, including those that change the writing direction, with visible codes such as ^G. */
+export const escapeControls = text => text.replace(CONTROL_CHARACTERS, character => {
 	const code = character.charCodeAt(0);
 
-	return code < 0x20 ? `^${String.fromCharCode(0x40 + code)}` : `<U+${code.toString(16).toUpperCase().padStart(4, '0')}>`;
+	return code < 0x20 ? `^${String.fromCharCode(0x40 + code)}`
+		: `<U+${code.toString(16).toUpperCase().padStart(4, '0')}>`;
 });
 
 export const shorten = (text, max) => text.length > max ? `${text.slice(0, max)}…` : text;
-export const number = n => String(n).replace(/\B(?=(\d{3})+$)/g, ',');
-export const count = (n, noun) => `${number(n)} ${noun}${n === 1 ? '' : 's'}`;
-export const percent = share => `${Math.round(share * 100)}%`;
-export const clock = ms => new Date(ms).toTimeString().slice(0, 8);
-export const cpus = nano => `${Number((nano / 1e9).toFixed(2))} CPU${nano === 1e9 ? '' : 's'}`;
+export const formatNumber = n => String(n).replace(/\B(?=(\d{3})+$)/g, ',');
+export const formatCount = (n, noun) => `${formatNumber(n)} ${noun}${n === 1 ? '' : 's'}`;
+export const formatPercent = share => `${Math.round(share * 100)}%`;
+export const formatTime = ms => new Date(ms).toTimeString().slice(0, 8);
+export const formatCpus = nanoCpus => `${Number((nanoCpus / 1e9).toFixed(2))} CPU${nanoCpus === 1e9 ? '' : 's'}`;
 export const sum = (list, valueOf) => list.reduce((total, item) => total + valueOf(item), 0);
 export const byName = (a, b) => a.name.localeCompare(b.name, 'en', { numeric: true });
 
@@ -26,18 +27,19 @@ export const stripPrefix = (prefix, name) =>
 	prefix && name.startsWith(prefix) && name.slice(prefix.length).replace(/^[-_.]/, '') || name;
 
 /** Quotes a word for a command that the user may paste into a shell. */
-export const quoted = word => /^[\w./:=@-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+export const shellQuote = word => /^[\w./:=@-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 
-export function size(bytes) {
+export function formatBytes(bytes) {
 	const power = Math.min(4, Math.floor(Math.log2(Math.max(bytes, 1)) / 10));
 
 	return `${Number((bytes / 1024 ** power).toFixed(1))} ${['B', 'KiB', 'MiB', 'GiB', 'TiB'][power]}`;
 }
 
-export function duration(ms) {
-	const [length, unit] = [[86400e3, 'd'], [3600e3, 'h'], [60e3, 'min']].find(([length]) => ms >= length) ?? [1e3, 's'];
+export function formatDuration(ms) {
+	const units = [[86400e3, 'd'], [3600e3, 'h'], [60e3, 'min']];
+	const [unitMs, unit] = units.find(([length]) => ms >= length) ?? [1e3, 's'];
 
-	return `${Math.max(0, Math.floor(ms / length))} ${unit}`;
+	return `${Math.max(0, Math.floor(ms / unitMs))} ${unit}`;
 }
 
 /** Short names for the old and the new version of an update. */
@@ -47,5 +49,5 @@ export function versionNames({ previous_image, image }) {
 	return tags[0] && tags[0] !== tags[1] ? tags : ['old', 'new'];
 }
 
-export const bytesOf = base64 => Uint8Array.from(atob(base64), character => character.charCodeAt(0));
-export const textOf = base64 => new TextDecoder().decode(bytesOf(base64));
+export const base64ToBytes = base64 => Uint8Array.from(atob(base64), character => character.charCodeAt(0));
+export const base64ToText = base64 => new TextDecoder().decode(base64ToBytes(base64));

@@ -1,25 +1,25 @@
 // The hosts' CPU, memory and disk usage. Only the nodes on the board are queried, plus a sample from each
 // collapsed group.
-import { call, cluster, on, emit } from './cluster.js';
+import { call, cluster, emit, on } from './cluster.js';
 import { sum } from './text.js';
 
 const POLL_INTERVAL_MS = 5000;
 
-let hosts = new Map(), inFlight = false, nextPollAt = 0;
+let usageByNodeId = new Map(), inFlight = false, nextPollAt = 0;
 
-/** The share of 'cpu', 'memory' or 'disk' that is in use in a column, or NaN. */
+/** Returns the fraction of 'cpu', 'memory' or 'disk' that is in use on a column's nodes, or NaN if it is unknown. */
 export function usedShare(column, resource) {
-	const shares = column.sample.map(id => hosts.get(id)?.[resource]).filter(Number.isFinite);
+	const shares = column.sample.map(id => usageByNodeId.get(id)?.[resource]).filter(Number.isFinite);
 
 	return Math.min(Math.max(sum(shares, share => share) / shares.length, 0), 1);
 }
 
 function usageEntry({ node_id, host, memory }) {
-	const before = hosts.get(node_id)?.host;
+	const previous = usageByNodeId.get(node_id)?.host;
 
 	return [node_id, {
 		host,
-		cpu: before && (host.cpu_busy - before.cpu_busy) / (host.cpu_total - before.cpu_total),
+		cpu: previous && (host.cpu_busy - previous.cpu_busy) / (host.cpu_total - previous.cpu_total),
 		memory: host.memory_used / memory,
 		disk: host.disk_used / host.disk_total,
 	}];
@@ -33,9 +33,10 @@ on('picture', async () => {
 	inFlight = true;
 	const reply = await call('Usage', { nodes, host_only: true }).catch(() => ({ nodes: [] }));
 
-	hosts = new Map(reply.nodes.filter(node => node.host).map(usageEntry));
-	// CPU usage is calculated from two readings.
-	nextPollAt = [...hosts.values()].some(host => host.cpu === undefined) ? 0 : Date.now() + POLL_INTERVAL_MS;
+	usageByNodeId = new Map(reply.nodes.filter(node => node.host).map(usageEntry));
+	// CPU usage is calculated from two readings, so poll again without delay if a host has only one.
+	nextPollAt = [...usageByNodeId.values()].some(host => host.cpu === undefined) ? 0
+		: Date.now() + POLL_INTERVAL_MS;
 	inFlight = false;
 	emit('usage');
 });

@@ -1,9 +1,9 @@
 // One WebSocket to swarmctl, which carries calls to one manager (docs/protocols/dashboard.md).
 
 const CLOSE_WRONG_KEY = 4001;
-const LOST = { code: 'SW_EUNAVAIL', message: 'The connection was lost before the answer arrived.' };
+const CONNECTION_LOST = { code: 'SW_EUNAVAIL', message: 'The connection was lost before the answer arrived.' };
 
-const errorOf = ({ code, message }) => Object.assign(new Error(message), { code });
+const toError = ({ code, message }) => Object.assign(new Error(message), { code });
 
 export class Wire {
 	#socket = new WebSocket(`ws://${location.host}/socket`);
@@ -12,9 +12,10 @@ export class Wire {
 	#ready = false;
 	#hello = Promise.withResolvers();
 
-	/** Resolves to { write, manager }, or fails with the code WRONG_KEY or NO_SERVER. */
+	/** The server's greeting. Resolves to { write, manager }, or fails with the code WRONG_KEY or NO_SERVER. */
 	hello = this.#hello.promise;
 
+	/** `key` is the access key. `attempt` is the number of reconnections; it selects the manager. */
 	constructor(key, attempt) {
 		this.#socket.onopen = () => this.#send({ key, attempt });
 		this.#socket.onmessage = event => this.#receive(JSON.parse(event.data));
@@ -24,12 +25,14 @@ export class Wire {
 	close(code = 'NO_SERVER') {
 		this.#ready = false;
 		this.#socket.close();
-		this.#hello.reject(errorOf({ ...LOST, code }));
-		this.#calls.forEach(call => call.end(LOST));
+		this.#hello.reject(toError({ ...CONNECTION_LOST, code }));
+		this.#calls.forEach(call => call.end(CONNECTION_LOST));
 	}
 
-	/** Settles when the call ends. If `signal` cancels the call, the promise never settles,
-	 * since nobody is waiting for it. */
+	/**
+	 * Starts a call, and passes each reply to `onMessage`. The promise settles when the call ends. If `signal`
+	 * cancels the call, it never settles, since nobody is waiting for it.
+	 */
 	stream(name, message, onMessage, signal) {
 		const id = ++this.#lastId, { promise, resolve, reject } = Promise.withResolvers();
 		const cancel = () => {
@@ -39,13 +42,13 @@ export class Wire {
 		const end = status => {
 			this.#calls.delete(id);
 			signal?.removeEventListener('abort', cancel);
-			status.code ? reject(errorOf(status)) : resolve();
+			status.code ? reject(toError(status)) : resolve();
 		};
 
 		if (signal?.aborted)
 			return promise;
 		if (!this.#ready)
-			return Promise.reject(errorOf({ ...LOST, message: 'The page is not connected.' }));
+			return Promise.reject(toError({ ...CONNECTION_LOST, message: 'The page is not connected.' }));
 		signal?.addEventListener('abort', cancel);
 		this.#calls.set(id, { onMessage, end });
 		this.#send({ id, call: name, message });
