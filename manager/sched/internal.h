@@ -32,7 +32,7 @@ struct sched {
 	/* (family of revisions, node) -> number of tasks that should keep running */
 	struct omap family_tasks;
 	struct omap failures;  /* (revision, node) -> struct failures */
-	struct omap pending;   /* (service, task): tasks waiting to be placed */
+	struct omap pending;   /* (service, task) -> committed Pb__Task that waits to be placed */
 	bool capacity_changed; /* something was freed since the last pass: retry waiting tasks */
 };
 

@@ -214,7 +214,7 @@ static void sched_task_changed(struct sched *s, const Pb__Task *old, const Pb__T
 	if (old != NULL && is_waiting(old))
 		omap_remove(&s->pending, omap_pair(old->service_id, old->id));
 	if (new != NULL && is_waiting(new)) {
-		omap_set(&s->pending, omap_pair(new->service_id, new->id), s);
+		omap_set(&s->pending, omap_pair(new->service_id, new->id), (void *)new);
 		s->capacity_changed |= old == NULL || !is_waiting(old);
 	}
 }

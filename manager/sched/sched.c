@@ -412,7 +412,7 @@ static struct waiting_task *collect_waiting(struct sched *s, struct store_tx *tx
 	size_t n = 0, cap = 0;
 	struct store_iter it = {0};
 	const struct store_head *head;
-	struct omap_iter pending_it;
+	struct omap_iter pending_it = omap_begin(&s->pending);
 	uint64_t id;
 
 	while (store_tx_next(tx, PB__KIND__KIND_TASK, &it, &id, &head)) {
@@ -423,27 +423,14 @@ static struct waiting_task *collect_waiting(struct sched *s, struct store_tx *tx
 		sw_grow(waiting, cap, n + 1);
 		waiting[n++] = (struct waiting_task){t->service_id, t->revision_id, t->id};
 	}
-	size_t n_in_tx = n;
-	pending_it = omap_begin(&s->pending);
-	while (s->capacity_changed && omap_next(&pending_it) != NULL) {
-		const Pb__Task *t = store_tx_get(tx, PB__KIND__KIND_TASK, pending_it.key.b);
-
-		if (!needs_node(t))
+	for (const Pb__Task *t; s->capacity_changed && (t = omap_next(&pending_it)) != NULL;) {
+		if (store_tx_has_row(tx, PB__KIND__KIND_TASK, t->id) || !needs_node(t))
 			continue;
 		sw_grow(waiting, cap, n + 1);
 		waiting[n++] = (struct waiting_task){t->service_id, t->revision_id, t->id};
 	}
 	if (n > 0)
 		qsort(waiting, n, sizeof *waiting, compare_waiting);
-	/* A committed task that the transaction edits as well is listed twice. */
-	if (n_in_tx > 0 && n > n_in_tx) {
-		size_t n_unique = 0;
-
-		for (size_t i = 0; i < n; i++)
-			if (n_unique == 0 || waiting[n_unique - 1].id != waiting[i].id)
-				waiting[n_unique++] = waiting[i];
-		n = n_unique;
-	}
 	*ret_n = n;
 	return waiting;
 }

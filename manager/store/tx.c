@@ -114,6 +114,11 @@ const void *store_tx_get(const struct store_tx *tx, Pb__Kind kind, uint64_t id)
 	return e != NULL ? e->head : store_get(tx->store, kind, id);
 }
 
+bool store_tx_has_row(const struct store_tx *tx, Pb__Kind kind, uint64_t id)
+{
+	return omap_has(&tx->edits, edit_key(kind, id));
+}
+
 bool store_tx_is_empty(const struct store_tx *tx)
 {
 	return omap_count(&tx->edits) == 0;

@@ -29,6 +29,8 @@ void store_tx_remove(struct store_tx *tx, Pb__Kind kind, uint64_t id);
 
 /** Returns the object with the transaction's edits applied, or NULL if it doesn't exist. */
 const void *store_tx_get(const struct store_tx *tx, Pb__Kind kind, uint64_t id);
+/** Whether the transaction creates, edits or removes the object. */
+bool store_tx_has_row(const struct store_tx *tx, Pb__Kind kind, uint64_t id);
 bool store_tx_is_empty(const struct store_tx *tx);
 size_t store_tx_rows(const struct store_tx *tx);
 int64_t store_tx_now(const struct store_tx *tx);
