@@ -191,13 +191,15 @@ void tasks_task_changed(struct tasks *tasks, struct task *t)
 	 * records would delay the first container.
 	 */
 	bool queued = t->step == STEP_IDLE || turn_is_queued(&t->turn);
+	/* How a task ended no longer matters once it is being removed. */
+	bool being_removed = t->assignment->task->desired == PB__TASK_STATE__TASK_REMOVE;
 
 	/*
 	 * A restarted agent needs the record to recognize the container, and to know its spec and
 	 * how it ended.
 	 */
 	if ((t->status.state <= PB__TASK_STATE__TASK_PREPARING && !queued) ||
-	    !task_state_of(t->status.state)->live)
+	    (!task_state_of(t->status.state)->live && !being_removed))
 		tasks_save(tasks, t);
 }
 
