@@ -114,11 +114,12 @@ static void reserve_space(struct disk_db *d)
 {
 	for (size_t i = 0; i < SW_COUNT(d->reservations); i++) {
 		struct reservation *r = &d->reservations[i];
-		struct stat st;
+		/* After an fstat, Linux 6.13 and later would update the inode at the next write. */
+		off_t size = lseek(r->fd, 0, SEEK_END);
 
-		if (fstat(r->fd, &st) == 0 && st.st_size + RESERVE_BYTES / 2 > r->reserved_end &&
-		    fallocate(r->fd, FALLOC_FL_KEEP_SIZE, 0, st.st_size + RESERVE_BYTES) == 0)
-			r->reserved_end = st.st_size + RESERVE_BYTES;
+		if (size >= 0 && size + RESERVE_BYTES / 2 > r->reserved_end &&
+		    fallocate(r->fd, FALLOC_FL_KEEP_SIZE, 0, size + RESERVE_BYTES) == 0)
+			r->reserved_end = size + RESERVE_BYTES;
 	}
 }
 
