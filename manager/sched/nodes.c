@@ -192,29 +192,29 @@ static bool is_waiting(const Pb__Task *t)
  * Revisions never change and outlive their tasks, so a task's resources can be looked up both at
  * its start and at its end.
  */
-static void sched_task_changed(struct sched *s, const Pb__Task *old, const Pb__Task *new)
+static void sched_task_changed(struct sched *s, const Pb__Task *old, const Pb__Task *next)
 {
 	bool held_resources = old != NULL && task_holds_resources(old);
-	bool holds_resources = new != NULL &&task_holds_resources(new);
+	bool holds_resources = next != NULL && task_holds_resources(next);
 
-	update_family_count(s, old, new);
-	if (held_resources && (!holds_resources || old->node_id != new->node_id)) {
+	update_family_count(s, old, next);
+	if (held_resources && (!holds_resources || old->node_id != next->node_id)) {
 		sched_account_task(s, node_info_get(s, old->node_id), old,
 				   store_revision(s->store, old->revision_id), -1);
 		s->capacity_changed = true;
 		held_resources = false;
 	}
 	if (holds_resources && !held_resources)
-		sched_account_task(s, node_info_get(s, new->node_id), new,
-				   store_revision(s->store, new->revision_id), 1);
-	if (new != NULL && task_state_of(new->state)->failed &&new->node_id != 0 &&
+		sched_account_task(s, node_info_get(s, next->node_id), next,
+				   store_revision(s->store, next->revision_id), 1);
+	if (next != NULL && task_state_of(next->state)->failed && next->node_id != 0 &&
 	    (old == NULL || !task_state_of(old->state)->failed))
-		record_failure(s, new);
+		record_failure(s, next);
 
 	if (old != NULL && is_waiting(old))
 		omap_remove(&s->pending, omap_pair(old->service_id, old->id));
-	if (new != NULL && is_waiting(new)) {
-		omap_set(&s->pending, omap_pair(new->service_id, new->id), (void *)new);
+	if (next != NULL && is_waiting(next)) {
+		omap_set(&s->pending, omap_pair(next->service_id, next->id), (void *)next);
 		s->capacity_changed |= old == NULL || !is_waiting(old);
 	}
 }

@@ -34,7 +34,7 @@ static bool same_keys(const Pb__Cluster *a, const Pb__Cluster *b)
 
 bool access_is_affected(const struct store_change *c)
 {
-	const Pb__Node *old = (const Pb__Node *)c->old, *new = (const Pb__Node *)c->new;
+	const Pb__Node *old = (const Pb__Node *)c->old, *next = (const Pb__Node *)c->new;
 
 	if (c->kind == PB__KIND__KIND_REVOCATION || c->kind == PB__KIND__KIND_OPERATOR)
 		return true;
@@ -43,5 +43,5 @@ bool access_is_affected(const struct store_change *c)
 	if (c->kind != PB__KIND__KIND_NODE)
 		return false;
 	return (old != NULL && access_role(old) == PB__NODE_ROLE__MANAGER) !=
-	       (new != NULL &&access_role(new) == PB__NODE_ROLE__MANAGER);
+	       (next != NULL && access_role(next) == PB__NODE_ROLE__MANAGER);
 }
