@@ -8,7 +8,8 @@ groups:
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: The managers have no leader. Start the lost ones, or see swarmctl cluster recover.
+          summary: The managers have no leader. Start those that are down, or see swarmctl cluster recover.
+      # Fires when the reachable managers outnumber the unreachable ones by two or fewer.
       - alert: SwarmQuorumAtRisk
         expr: >
           max by (job) (swarm_raft_members{state="unreachable"} > 0) + 2
@@ -36,7 +37,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: A service lacks replicas. See swarmctl explain {{ $labels.service }}.
+          summary: A service has too few replicas. See swarmctl explain {{ $labels.service }}.
       - alert: SwarmUpdatePaused
         expr: max by (job, service) (swarm_service_update_paused) == 1
         labels: { severity: warning }
@@ -57,7 +58,8 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The cluster has no backup from the last two days. Run swarmctl cluster backup.
-      # Nodes renew while at least 20% of the lifetime is left. Lower this if --cert-expiry is under 70 days.
+      # Nodes renew their certificates while at least 20% of the lifetime is left.
+      # Lower the 14-day threshold if --cert-expiry is under 70 days.
       - alert: SwarmCertificateExpiring
         expr: swarm_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: { severity: warning }
