@@ -9,12 +9,13 @@
  */
 enum { REPORT_TIMEOUT_MS = 1500 };
 
-static void apply_reports(struct manager *m, const Pb__StatusBatch *b)
+/* Passes the reports to the leader module. Call this only on the leader. */
+static void apply_reports(struct manager *m, const Pb__StatusBatch *batch)
 {
 	uint64_t now = sw_mono_ms();
 
-	for (size_t i = 0; i < b->n_nodes; i++) {
-		const Pb__NodeReport *r = b->nodes[i];
+	for (size_t i = 0; i < batch->n_nodes; i++) {
+		const Pb__NodeReport *r = batch->nodes[i];
 
 		leader_record_heartbeat(m->leader, r->node_id, now);
 		leader_record_applied(m->leader, r->node_id, r->applied);
@@ -46,6 +47,7 @@ void batches_on_status(struct rpc_stream *s, const ProtobufCMessage *msg, void *
 	rpc_stream_reply(s, &reply.base);
 }
 
+/* A call to batches_send whose callback has not been called yet. */
 struct report {
 	struct manager *manager;
 	/* Set to NULL when the report is abandoned. */
@@ -80,35 +82,35 @@ static void report_on_reply(const ProtobufCMessage *reply, const struct sw_error
 /* Fails the report in flight at once, instead of waiting for the former leader's answer. */
 void batches_leader_changed(struct manager *m)
 {
-	struct report *old = take_ptr(&m->report), *abandoned;
+	struct report *old = take_ptr(&m->report), *copy;
 
 	if (old == NULL)
 		return;
-	abandoned = sw_new(struct report);
-	*abandoned = *old;
+	copy = sw_new(struct report);
+	*copy = *old;
 	old->cb = NULL;
-	manager_defer(m, report_on_deferred, abandoned, SW_EUNAVAIL);
+	manager_defer(m, report_on_deferred, copy, SW_EUNAVAIL);
 }
 
-void batches_send(void *arg, const Pb__StatusBatch *b,
+void batches_send(void *arg, const Pb__StatusBatch *batch,
 		  void (*cb)(void *cb_arg, int rc, uint64_t index), void *cb_arg)
 {
 	struct manager *m = arg;
 	struct sw_error err = {0};
 	const struct link *leader = links_leader(m, &err);
 	struct report *r = sw_new(struct report);
-	Pb__StatusBatch batch = *b;
+	Pb__StatusBatch with_digest = *batch;
 
 	*r = (struct report){m, cb, cb_arg};
 	if (m->leading)
-		apply_reports(m, b);
+		apply_reports(m, batch);
 	if (leader == NULL) {
 		manager_defer(m, report_on_deferred, r, err.code);
 		return;
 	}
 	m->report = r;
-	batch.index = store_index(m->store);
-	batch.digest = store_digest(m->store);
-	rpc_unary(leader->channel, &raft_methods[RAFT_STATUS], &batch.base, REPORT_TIMEOUT_MS,
+	with_digest.index = store_index(m->store);
+	with_digest.digest = store_digest(m->store);
+	rpc_unary(leader->channel, &raft_methods[RAFT_STATUS], &with_digest.base, REPORT_TIMEOUT_MS,
 		  report_on_reply, r);
 }

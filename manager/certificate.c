@@ -19,10 +19,10 @@
 
 #include <string.h>
 
-enum { POLL_MS = 60000 };
+enum { CHECK_INTERVAL_MS = 60000 };
 
-static int read_files(struct manager *m, char **ret_cert, char **ret_key, char **ret_ca,
-		      struct sw_error *err)
+static int read_identity(struct manager *m, char **ret_cert, char **ret_key, char **ret_ca,
+			 struct sw_error *err)
 {
 	const struct {
 		const char *name;
@@ -40,6 +40,7 @@ static int read_files(struct manager *m, char **ret_cert, char **ret_key, char *
 	return 0;
 }
 
+/* Sets m->cert and m->node_id from the certificate, which must be a manager's. */
 static int load_subject(struct manager *m, const char *cert, struct sw_error *err)
 {
 	struct pki_subject subject = {0};
@@ -58,20 +59,20 @@ static int load_subject(struct manager *m, const char *cert, struct sw_error *er
 /* ---- expired certificates ---- */
 
 /*
- * A search for the cluster row that contains the private key of the root CA trusted by this node.
+ * A search for a cluster row that holds the private key of this node's trusted root CA.
  */
 struct root_search {
-	const char *trusted; /* the text of ca.pem, which begins with that root */
-	Pb__Cluster *cluster;
+	const char *ca_pem;   /* the text of ca.pem, which begins with that root */
+	Pb__Cluster *cluster; /* the result, or NULL */
 };
 
-static bool has_root(const struct root_search *search, const Pb__Cluster *c)
+static bool has_trusted_root(const struct root_search *search, const Pb__Cluster *c)
 {
 	return c->ca_cert.len > 0 &&
-	       strncmp(search->trusted, (const char *)c->ca_cert.data, c->ca_cert.len) == 0;
+	       strncmp(search->ca_pem, (const char *)c->ca_cert.data, c->ca_cert.len) == 0;
 }
 
-static void search_entry(void *arg, uint64_t index, const uint8_t *data, size_t n)
+static void search_on_entry(void *arg, uint64_t index, const uint8_t *data, size_t n)
 {
 	struct root_search *search = arg;
 	Pb__Command *entry = msg_unpack(&pb__command__descriptor, data, n);
@@ -83,7 +84,7 @@ static void search_entry(void *arg, uint64_t index, const uint8_t *data, size_t 
 
 		if (row->kind == PB__KIND__KIND_CLUSTER && row->object.len > 0)
 			c = msg_unpack(&pb__cluster__descriptor, row->object.data, row->object.len);
-		if (c != NULL && has_root(search, c))
+		if (c != NULL && has_trusted_root(search, c))
 			search->cluster = take_ptr(&c);
 		msg_free(c != NULL ? &c->base : NULL);
 	}
@@ -91,32 +92,33 @@ static void search_entry(void *arg, uint64_t index, const uint8_t *data, size_t 
 }
 
 /*
- * After a restart, no entries are applied until there is a leader, so the cluster's row may only
- * exist in an unapplied entry of the Raft log. The entry need not be committed, because this node
- * already trusts that root.
+ * After a restart, no entries are applied until there is a leader, so the cluster's row may exist
+ * only in an unapplied entry of the Raft log. The entry need not be committed, because this node
+ * already trusts the root CA in it. The caller frees the result.
  */
-static Pb__Cluster *find_root(const struct manager *m, const char *trusted)
+static Pb__Cluster *find_cluster_with_root(const struct manager *m, const char *ca_pem)
 {
-	struct root_search search = {.trusted = trusted};
+	struct root_search search = {.ca_pem = ca_pem};
 	const Pb__Cluster *c = store_cluster(m->store);
 
-	if (c != NULL && has_root(&search, c))
+	if (c != NULL && has_trusted_root(&search, c))
 		return msg_clone_of(Pb__Cluster, c);
-	cons_for_each_unapplied(m->cons, search_entry, &search);
+	cons_for_each_unapplied(m->cons, search_on_entry, &search);
 	return search.cluster;
 }
 
-static int extend_certificate(struct manager *m, const char *trusted, char **cert,
+/* Replaces *cert with a certificate that expires later, signed with the root CA's key. */
+static int extend_certificate(struct manager *m, const char *ca_pem, char **cert,
 			      struct sw_error *err)
 {
-	Pb__Cluster *c = find_root(m, trusted);
+	Pb__Cluster *c = find_cluster_with_root(m, ca_pem);
 	char *key, *extended = NULL;
 	int rc;
 
 	if (c == NULL)
 		return sw_fail(err, SW_ENOTFOUND, "this manager does not have the root's key yet");
 	key = sw_strndup((char *)c->ca_key.data, c->ca_key.len);
-	rc = pki_extend(trusted, key, *cert, (int64_t)c->node_cert_ms, &extended, err);
+	rc = pki_extend(ca_pem, key, *cert, (int64_t)c->node_cert_ms, &extended, err);
 	pki_free_key(key);
 	explicit_bzero(c->ca_key.data, c->ca_key.len);
 	msg_free(&c->base);
@@ -134,13 +136,13 @@ int certificate_load(struct manager *m, struct sw_error *err)
 	sw_autofree char *ca = NULL;
 	struct sw_error reason;
 	char *key = NULL;
-	int rc = read_files(m, &cert, &key, &ca, err);
+	int rc = read_identity(m, &cert, &key, &ca, err);
 
 	if (rc == 0)
 		rc = load_subject(m, cert, err);
 	/*
-	 * If the root's key is not available here (on a new manager, for example), the agent gets a
-	 * certificate from another manager.
+	 * A failure to extend the certificate is not fatal. If the root CA's key is not available
+	 * here (on a new manager, for example), the agent gets a certificate from another manager.
 	 */
 	if (rc == 0 && m->cons != NULL && !pki_is_valid_at(&m->cert, sw_wall_ms()) &&
 	    extend_certificate(m, ca, &cert, &reason) != 0)
@@ -172,7 +174,7 @@ void certificate_check(struct manager *m)
 	if (!pki_is_valid_at(&m->cert, sw_wall_ms()) && certificate_load(m, &err) != 0)
 		sw_err("identity not reloaded", SW_ERR(&err));
 	certificate_protect_log(m);
-	sw_timer_set(&m->cert_timer, POLL_MS);
+	sw_timer_set(&m->cert_timer, CHECK_INTERVAL_MS);
 }
 
 static void certificate_on_timer(struct sw_timer *t)

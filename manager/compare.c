@@ -13,16 +13,16 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-static void compare_on_reported(void *arg, int rc, const struct sw_error *err)
+static void compare_on_event_recorded(void *arg, int rc, const struct sw_error *err)
 {
 	(void)arg;
 	if (rc != 0)
 		sw_warn("event not recorded", SW_ERR(err));
 }
 
-static void report_divergence(struct manager *m, uint64_t node, uint64_t index)
+static void report_divergence(struct manager *m, uint64_t node_id, uint64_t index)
 {
-	const struct store_head *n = store_get(m->store, PB__KIND__KIND_NODE, node);
+	const struct store_head *n = store_get(m->store, PB__KIND__KIND_NODE, node_id);
 	struct store_tx *tx = store_tx_new(m->store, sw_wall_ms());
 	char reason[160];
 
@@ -30,22 +30,23 @@ static void report_divergence(struct manager *m, uint64_t node, uint64_t index)
 		 "the state of its manager differs from the leader's at entry %" PRIu64
 		 ": demote the node, then promote it again",
 		 index);
-	sw_err("managers disagree", SW_ID("node", node), SW_INT("entry", index));
+	sw_err("managers disagree", SW_ID("node", node_id), SW_INT("entry", index));
 	events_add(tx, &m->rand,
-		   &(struct event){"node", "diverged", node,
+		   &(struct event){"node", "diverged", node_id,
 				   n != NULL ? store_name_of(PB__KIND__KIND_NODE, n) : "", reason});
-	manager_propose(m, tx, compare_on_reported, m);
+	manager_propose(m, tx, compare_on_event_recorded, m);
 	store_tx_free(tx);
 }
 
-void compare_digest(struct manager *m, uint64_t node, const Pb__StatusBatch *b)
+void compare_digest(struct manager *m, uint64_t node_id, const Pb__StatusBatch *batch)
 {
-	if (b->index == store_index(m->store) && b->digest == store_digest(m->store))
-		omap_remove(&m->diverged, omap_id(node)); /* the states agree again */
-	if (!store_differs(m->store, b->index, b->digest) || omap_has(&m->diverged, omap_id(node)))
+	if (batch->index == store_index(m->store) && batch->digest == store_digest(m->store))
+		omap_remove(&m->diverged, omap_id(node_id)); /* the states agree again */
+	if (!store_differs(m->store, batch->index, batch->digest) ||
+	    omap_has(&m->diverged, omap_id(node_id)))
 		return;
-	omap_set(&m->diverged, omap_id(node), m);
-	report_divergence(m, node, b->index);
+	omap_set(&m->diverged, omap_id(node_id), m);
+	report_divergence(m, node_id, batch->index);
 }
 
 void compare_reset(struct manager *m)

@@ -8,14 +8,15 @@
 #include "base/clock.h"
 
 enum {
-	LATE_NODES_MAX = 256,      /* hosts checked in parallel */
-	CONNECT_TIMEOUT_MS = 1500, /* a host that is up refuses at once */
+	LATE_NODES_MAX = 256,      /* the most nodes probed in one pass */
+	CONNECT_TIMEOUT_MS = 1500, /* a host that is up answers at once */
 };
 
+/* An attempt to connect to the agent's port on one node. */
 struct probe {
 	struct sw_list link; /* in manager.probes */
 	struct manager *manager;
-	uint64_t node;
+	uint64_t node_id;
 	uv_tcp_t tcp;
 	uv_connect_t connect;
 	struct sw_timer timeout;
@@ -51,7 +52,7 @@ static void probe_on_connect(uv_connect_t *c, int status)
 	struct probe *p = container_of(c, struct probe, connect);
 
 	if (status == UV_ECONNREFUSED)
-		leader_record_refusal(p->manager->leader, p->node, sw_mono_ms());
+		leader_record_refusal(p->manager->leader, p->node_id, sw_mono_ms());
 	probe_close(p);
 }
 
@@ -60,32 +61,32 @@ static void probe_on_timeout(struct sw_timer *t)
 	probe_close(container_of(t, struct probe, timeout));
 }
 
-static bool is_being_probed(const struct manager *m, uint64_t node)
+static bool is_being_probed(const struct manager *m, uint64_t node_id)
 {
 	sw_list_each (l, &m->probes)
-		if (sw_list_entry(l, struct probe, link)->node == node)
+		if (sw_list_entry(l, struct probe, link)->node_id == node_id)
 			return true;
 	return false;
 }
 
-static bool address_of(const Pb__NodeDescription *d, struct sockaddr_storage *ret)
+static bool parse_agent_address(const Pb__NodeDescription *d, struct sockaddr_storage *ret)
 {
 	return uv_ip4_addr(d->address, (int)d->peer_port, (struct sockaddr_in *)ret) == 0 ||
 	       uv_ip6_addr(d->address, (int)d->peer_port, (struct sockaddr_in6 *)ret) == 0;
 }
 
-static void probe_host(struct manager *m, uint64_t node)
+static void probe_host(struct manager *m, uint64_t node_id)
 {
-	const Pb__Node *n = store_node(m->store, node);
+	const Pb__Node *n = store_node(m->store, node_id);
 	struct sockaddr_storage address;
 	struct probe *p;
 
 	if (n == NULL || n->description == NULL || n->description->peer_port == 0 ||
-	    is_being_probed(m, node) || !address_of(n->description, &address))
+	    is_being_probed(m, node_id) || !parse_agent_address(n->description, &address))
 		return;
 	p = sw_new(struct probe);
 	p->manager = m;
-	p->node = node;
+	p->node_id = node_id;
 	sw_list_append(&m->probes, &p->link);
 	sw_closer_hold(&m->closer);
 	uv_tcp_init(m->loop, &p->tcp);

@@ -1,8 +1,6 @@
 /*
- * Shared by the files of the manager program: manager.c connects its parts, certificate.c loads the
- * node's certificate, links.c connects to the other managers, membership.c joins and leaves the
- * Raft group, batches.c forwards agents' reports to the leader, compare.c compares the managers'
- * states, and restarts.c decides when a manager may restart.
+ * The state and functions that the files of swarm-managerd share. A "member" is a manager in the
+ * Raft group, and a "link" is our pair of connections to one.
  */
 #pragma once
 
@@ -29,14 +27,14 @@ struct link {
 	struct manager *manager;
 	uint64_t raft_id;
 	char address[MAX_ADDRESS];
-	/* our last log index when the member announced its address, or 0 */
+	/* the last index of our Raft log at the time the member announced its address, or 0 */
 	uint64_t announced_index;
-	char configured[MAX_ADDRESS]; /* its address in the last configuration */
-	struct rpc_channel *channel;  /* Raft frames, and reports with heartbeats */
-	/* operators' and agents' calls, kept apart so that they can't starve `channel` */
+	char configured[MAX_ADDRESS]; /* as in the last Raft configuration */
+	struct rpc_channel *channel;  /* for Raft frames and agents' reports */
+	/* for forwarded calls; a separate channel, so that they can't starve Raft traffic */
 	struct rpc_channel *calls;
 	struct rpc_stream *stream; /* outgoing Raft frames; NULL while there is no stream */
-	unsigned closing;          /* channels that are still closing */
+	unsigned closing;          /* number of channels that are still closing */
 };
 
 /** A callback to be called at the end of this turn of the event loop. */
@@ -69,22 +67,22 @@ struct manager {
 	struct sw_histogram latency; /* latency of our own proposals */
 
 	struct store_watcher watcher;
-	struct sw_later pass; /* runs the leader's next pass (round of decisions) */
+	struct sw_later pass; /* runs the leader's next pass */
 	struct sw_later members_changed;
-	struct sw_timer due; /* fires when the leader's next pass is due */
-	struct sw_later defer;
+	struct sw_timer due;   /* fires when the leader's next pass is due */
+	struct sw_later defer; /* runs the callbacks in `deferred` */
 	struct sw_list deferred;
-	/* (raft index, 0) -> struct sw_error: our own entries that the store refused to apply */
+	/* (Raft index, 0) -> struct sw_error: our own entries that the store refused to apply */
 	struct omap failures;
 	bool leading, bootstrapping;
-	uint64_t leaderless_since_ms; /* monotonic time at which the leader was lost, or 0 */
-	bool was_leaderless;          /* there was no leader for a long time before this one */
-	Pb__ManagerBootstrap *bootstrap;
+	uint64_t leaderless_since_ms;    /* monotonic time at which the leader was lost, or 0 */
+	bool was_leaderless;             /* the last election followed a long time with no leader */
+	Pb__ManagerBootstrap *bootstrap; /* settings of a cluster yet to be created, or NULL */
 
 	struct omap links;     /* (Raft ID, 0) -> struct link */
 	struct report *report; /* the report in flight to the leader, or NULL */
 	struct rpc_channel *join_channel;
-	size_t join_address_index;
+	size_t join_address_index; /* selects the manager in options.join to ask next */
 	struct sw_timer join_timer;
 	struct sw_timer removal_timer; /* when to retry removing a member */
 	struct sw_backoff removal_backoff;
@@ -92,7 +90,7 @@ struct manager {
 	bool joining, removing_member, membership_closed;
 
 	struct turns turns;     /* leader only: which manager may restart */
-	struct omap diverged;   /* (node, 0): managers already reported as diverged */
+	struct omap diverged;   /* (node ID, 0): managers already reported as diverged */
 	struct sw_list probes;  /* probes of silent nodes' hosts */
 	struct sw_strmap zones; /* name -> struct sw_zone */
 	void (*closed)(void *);
@@ -102,6 +100,7 @@ struct manager {
 /* manager.c */
 /** Calls cb(arg, rc) at the end of this turn of the event loop. */
 void manager_defer(struct manager *m, void (*cb)(void *arg, int rc), void *arg, int rc);
+/** Proposes the transaction to Raft. cb is called once it has been applied here or has failed. */
 void manager_propose(void *arg, const struct store_tx *tx,
 		     void (*cb)(void *cb_arg, int rc, const struct sw_error *err), void *cb_arg);
 int64_t manager_wall_ms(void *arg);
@@ -112,28 +111,32 @@ void manager_fatal(struct manager *m, const struct sw_error *reason);
 /* certificate.c */
 void certificate_init(struct manager *m);
 /**
- * Reads the node's certificate, key and CA from the identity folder, and uses them from then on.
+ * Reads the node's certificate, key and CA from the identity folder, and starts using them.
  */
 int certificate_load(struct manager *m, struct sw_error *err) SW_MUST_CHECK;
 /** Encrypts the key of the Raft log once the agent has turned autolock on. */
 void certificate_protect_log(struct manager *m);
-/** Extends the certificate if it has expired, and protects the log. Runs again every minute. */
+/**
+ * Extends the certificate if it has expired, and calls certificate_protect_log. Runs again every
+ * minute.
+ */
 void certificate_check(struct manager *m);
 
 /* links.c */
-enum { RAFT_STREAM, RAFT_JOIN, RAFT_STATUS };
+enum { RAFT_STREAM, RAFT_JOIN, RAFT_STATUS };  /* indexes into raft_methods */
 extern const struct rpc_method raft_methods[]; /* the handlers take a struct manager */
 /** Opens and closes links so that there is one to each member. */
 void links_update(struct manager *m);
 void links_close(struct manager *m);
 /**
- * Records the address that a member announced. Returns false if the Raft ID is not that of the node
- * in its certificate.
+ * Records the address that a member announced. Returns false if the address is invalid or `raft_id`
+ * does not belong to `node_id`, the node in the member's certificate.
  */
 bool links_record_address(struct manager *m, uint64_t node_id, uint64_t raft_id,
 			  const char *address);
 /** The member's current address. */
 const char *links_address(const struct manager *m, const struct cons_member *member);
+/** Implements cons_transport.send. */
 bool links_send(void *arg, uint64_t raft_id, const char *address, const uint8_t *p, size_t n);
 /**
  * Returns the link to the leader, or NULL if we are the leader. If there is no leader, returns NULL
@@ -147,7 +150,7 @@ struct rpc_channel *links_leader_calls(void *arg, struct sw_error *err);
 void membership_init(struct manager *m);
 void membership_close(struct manager *m);
 void membership_on_join(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg);
-/** Asks for membership until it is granted. */
+/** Asks the managers in options.join for membership, and retries until it is granted. */
 void membership_join(struct manager *m);
 /**
  * Removes members whose node is no longer a manager. May be called at any time; does nothing unless
@@ -158,19 +161,25 @@ void membership_remove(void *arg, uint64_t raft_id,
 		       void (*cb)(void *cb_arg, int rc, const struct sw_error *err), void *cb_arg);
 /** Returns the node ID of the member with that Raft ID, or 0 if there is no such member. */
 uint64_t membership_node_id(const struct manager *m, uint64_t raft_id);
+/** Returns the members' current addresses. The caller frees the vector. */
 char **membership_addresses(void *arg);
+/**
+ * Fills `out` with the status of each member, and returns their number. The addresses are valid
+ * until the next call.
+ */
 size_t membership_status(void *arg, Pb__ManagerStatus *out, size_t cap);
 
 /* recovery.c */
 /**
- * Makes the next start create a new group with only this manager. Shuts the program down cleanly.
+ * Arranges for the next start to create a new Raft group with only this manager, and then shuts the
+ * program down cleanly.
  */
 int recovery_schedule(void *arg, struct sw_error *err);
 /** Carries out the recovery at startup, if recovery_schedule has requested one. */
 int recovery_run_if_marked(struct manager *m, const char *raft_dir, struct sw_error *err);
 /**
- * Creates the group in `raft_dir` from the backup's state, which `swarmctl init` has put into the
- * state folder.
+ * Creates the Raft group in `raft_dir` from the backup's state, which `swarmctl init` has put into
+ * the state folder.
  */
 int recovery_restore_backup(struct manager *m, const char *raft_dir, struct sw_error *err);
 void recovery_drop_backup(const struct manager *m);
@@ -184,21 +193,22 @@ void hosts_probe_late_nodes(struct manager *m);
 void hosts_close(struct manager *m);
 
 /* batches.c */
-/** Handles Raft.Status, which carries the reports from another manager's sessions. */
+/** Handles Raft.Status, which carries the reports of another manager's agents. */
 void batches_on_status(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg);
 /**
  * Abandons a report to a former leader, because the call may hang and delay the nodes' heartbeats.
  */
 void batches_leader_changed(struct manager *m);
-void batches_send(void *arg, const Pb__StatusBatch *b,
+/** Sends the reports to the leader. On success, cb gets the Raft index of the leader's store. */
+void batches_send(void *arg, const Pb__StatusBatch *batch,
 		  void (*cb)(void *cb_arg, int rc, uint64_t index), void *cb_arg);
 
 /* compare.c */
 /**
- * Compares the digest of another manager's state with that of our own. Only the leader does this.
+ * Compares the digest of another manager's state with our own. For the leader only.
  */
-void compare_digest(struct manager *m, uint64_t node, const Pb__StatusBatch *b);
-/** Forgets which differences were reported, so that a new leader reports them again. */
+void compare_digest(struct manager *m, uint64_t node_id, const Pb__StatusBatch *batch);
+/** Forgets which managers were reported as diverged, so that they are reported again. */
 void compare_reset(struct manager *m);
 
 /* restarts.c */

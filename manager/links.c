@@ -15,7 +15,7 @@
 #include <stdio.h>
 #include <string.h>
 
-static void links_on_stream(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+static void links_on_stream(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg);
 
 /* The methods that managers call on each other. */
 const struct rpc_method raft_methods[] = {
@@ -51,6 +51,7 @@ static void outbound_on_end(struct rpc_stream *s, const struct sw_error *status,
 
 static const struct rpc_stream_ops outbound_ops = {.on_end = outbound_on_end};
 
+/* Opens the outgoing stream and sends its first frame, which identifies this member. */
 static bool open_stream(struct link *l)
 {
 	Pb__RaftFrame hello = PB__RAFT_FRAME__INIT;
@@ -143,7 +144,7 @@ bool links_send(void *arg, uint64_t raft_id, const char *address, const uint8_t 
 	struct link *l = find_link(m, raft_id);
 	Pb__RaftFrame frame = PB__RAFT_FRAME__INIT;
 
-	/* The newest configuration may have members that no committed one has yet. */
+	/* There is no link yet if the member is only in a configuration that is not committed. */
 	if (l == NULL && !m->closer.closing && !sw_is_empty(address))
 		l = link_add(m, raft_id, address);
 	if (l == NULL || !rpc_channel_is_up(l->channel))
@@ -154,6 +155,7 @@ bool links_send(void *arg, uint64_t raft_id, const char *address, const uint8_t 
 	return rpc_stream_send(l->stream, &frame.base);
 }
 
+/* Replaces the link with a new one if the address has changed. */
 static void link_move(struct link *l, const char *address)
 {
 	struct link *moved;
@@ -169,17 +171,18 @@ static void link_move(struct link *l, const char *address)
 
 /*
  * Adopts the configured address only if it has changed. A configuration change for another member
- * repeats this member's old address, which must not override one that it has announced since.
+ * repeats this member's old address, which must not override an address that this member has
+ * announced since.
  */
 static void apply_configured_address(struct manager *m, const struct cons_member *member,
-				     uint64_t index)
+				     uint64_t conf_index)
 {
 	struct link *l = find_link(m, member->raft_id);
 	bool changed;
 
 	if (l == NULL)
 		l = link_add(m, member->raft_id, member->address);
-	changed = !sw_streq(l->configured, member->address) && index > l->announced_index;
+	changed = !sw_streq(l->configured, member->address) && conf_index > l->announced_index;
 	snprintf(l->configured, sizeof l->configured, "%s", member->address);
 	if (changed)
 		link_move(l, member->address);
@@ -189,7 +192,7 @@ void links_update(struct manager *m)
 {
 	struct cons_member members[MAX_MEMBERS];
 	size_t n = cons_members(m->cons, members, MAX_MEMBERS);
-	uint64_t index = cons_members_index(m->cons);
+	uint64_t conf_index = cons_members_index(m->cons);
 	sw_auto(omap) struct omap obsolete = {0};
 	struct omap_iter it = omap_begin(&m->links);
 
@@ -198,7 +201,7 @@ void links_update(struct manager *m)
 	for (size_t i = 0; i < n; i++) {
 		omap_remove(&obsolete, omap_id(members[i].raft_id));
 		if (members[i].raft_id != m->raft_id)
-			apply_configured_address(m, &members[i], index);
+			apply_configured_address(m, &members[i], conf_index);
 	}
 	/*
 	 * A new member has no configuration yet, and keeps its links to the managers that have sent
@@ -212,8 +215,8 @@ void links_update(struct manager *m)
 struct link *links_leader(const struct manager *m, struct sw_error *err)
 {
 	const char *address;
-	uint64_t id = cons_leader(m->cons, &address);
-	struct link *l = id != 0 ? find_link(m, id) : NULL;
+	uint64_t leader_id = cons_leader(m->cons, &address);
+	struct link *l = leader_id != 0 ? find_link(m, leader_id) : NULL;
 
 	if (m->leading)
 		return NULL;
@@ -233,6 +236,7 @@ struct rpc_channel *links_leader_calls(void *arg, struct sw_error *err)
 
 /* ---- incoming frames ---- */
 
+/* A stream of Raft frames from another member. `raft_id` is 0 until the first frame arrives. */
 struct inbound {
 	struct manager *manager;
 	struct rpc_stream *stream;
@@ -241,13 +245,13 @@ struct inbound {
 };
 
 /*
- * Whether the Raft ID in a frame belongs to the certificate's node. If our state predates the
- * member's joining, the ID must at least not belong to another node. Only the leader knows that its
- * state is current.
+ * Whether the Raft ID may belong to this node. Our state may be from before the node joined with
+ * this ID, so any ID that no other node has is accepted. The leader's state is current, so the
+ * leader also refuses an ID that differs from the one in the node's row.
  */
-static bool is_raft_id_of_node(const struct manager *m, uint64_t node, uint64_t raft_id)
+static bool is_raft_id_of_node(const struct manager *m, uint64_t node_id, uint64_t raft_id)
 {
-	const Pb__Node *n = store_node(m->store, node);
+	const Pb__Node *n = store_node(m->store, node_id);
 
 	if (n != NULL && n->raft_id == raft_id)
 		return true;
@@ -282,9 +286,10 @@ bool links_record_address(struct manager *m, uint64_t node_id, uint64_t raft_id,
 }
 
 /*
- * A manager that was demoted while it was cut off keeps asking for votes until the leader tells it
- * that it is no longer a member. Only the leader may do so, because another member's state may be
- * older than the caller's.
+ * Ends the stream and returns true if the caller is not a manager. A manager that was demoted while
+ * it was cut off keeps asking for votes until SW_EREVOKED tells it that it is no longer a member.
+ * Only the leader may send that code, because another member's state may be older than the
+ * caller's.
  */
 static bool refuse_former_member(const struct manager *m, struct rpc_stream *s)
 {
@@ -307,7 +312,7 @@ static void inbound_on_message(struct rpc_stream *s, const ProtobufCMessage *msg
 		return;
 	if (in->manager->closer.closing)
 		return;
-	if (in->raft_id == 0) {
+	if (in->raft_id == 0) { /* the first frame identifies the sender */
 		if ((frame->to != 0 && frame->to != in->manager->raft_id) ||
 		    frame->raft_id == in->manager->raft_id ||
 		    !links_record_address(in->manager, in->node_id, frame->raft_id,
@@ -321,7 +326,7 @@ static void inbound_on_message(struct rpc_stream *s, const ProtobufCMessage *msg
 		return;
 	}
 	/*
-	 * Ensures that there is a link for the answer, even if the sender is not in our
+	 * Ensures that there is a link for the reply, even if the sender is not in our
 	 * configuration yet, or has been removed and must be told so.
 	 */
 	apply_announced_address(in->manager, in->raft_id, in->address);

@@ -93,22 +93,22 @@ int main(int argc, char **argv)
 {
 	static struct program program;
 	struct manager_options settings = {.on_fatal = main_on_fatal, .arg = &program};
-	char *state = NULL, *identity = NULL, *sock = NULL, *listen = NULL, *advertise = NULL;
-	char *disk_key = NULL, **join = NULL;
+	char *state_dir = NULL, *identity_dir = NULL, *socket_path = NULL, *disk_key_path = NULL;
+	char *listen = NULL, *advertise = NULL, **join = NULL;
 	bool debug = false;
 	const struct sw_option options[] = {
-		{"state-dir", SW_OPTION_STRING, &state, "/var/lib/swarm/manager",
+		{"state-dir", SW_OPTION_STRING, &state_dir, "/var/lib/swarm/manager",
 		 "Folder for persistent state"},
-		{"identity-dir", SW_OPTION_STRING, &identity, "/var/lib/swarm/identity",
+		{"identity-dir", SW_OPTION_STRING, &identity_dir, "/var/lib/swarm/identity",
 		 "Folder with this node's cert.pem, key.pem and ca.pem"},
-		{"socket", SW_OPTION_STRING, &sock, "/run/swarm/manager.sock",
+		{"socket", SW_OPTION_STRING, &socket_path, "/run/swarm/manager.sock",
 		 "Socket for local operators"},
 		{"listen", SW_OPTION_STRING, &listen, "0.0.0.0:2377", "Address to listen on"},
 		{"advertise", SW_OPTION_STRING, &advertise, NULL,
 		 "Address that other nodes use to reach this manager"},
 		{"join", SW_OPTION_LIST, &join, NULL,
 		 "Manager to ask for membership (can be repeated)"},
-		{"disk-key", SW_OPTION_STRING, &disk_key, "/run/swarm/disk-key",
+		{"disk-key", SW_OPTION_STRING, &disk_key_path, "/run/swarm/disk-key",
 		 "File with the key that decrypts the other keys, if autolock is used"},
 		{"debug", SW_OPTION_FLAG, &debug, NULL, "Enable debug logging"},
 		{0},
@@ -117,8 +117,8 @@ int main(int argc, char **argv)
 
 	mask_hup(SIG_BLOCK);
 	/*
-	 * Without this, if the program was started through a file descriptor, the process name
-	 * would be the descriptor's number.
+	 * Sets the process name, which would otherwise be a number if the program was executed
+	 * through a file descriptor.
 	 */
 	prctl(PR_SET_NAME, "swarm-managerd");
 	if (sw_options_parse("swarm-managerd", options, argc, argv, &err) != 0) {
@@ -127,10 +127,10 @@ int main(int argc, char **argv)
 	}
 	sw_log_init("manager", debug ? SW_LOG_DEBUG : SW_LOG_INFO);
 	signal(SIGPIPE, SIG_IGN);
-	keyfile_init(disk_key);
-	settings.state_dir = state;
-	settings.identity_dir = identity;
-	settings.socket = sock;
+	keyfile_init(disk_key_path);
+	settings.state_dir = state_dir;
+	settings.identity_dir = identity_dir;
+	settings.socket = socket_path;
 	settings.listen = listen;
 	settings.advertise = advertise != NULL ? advertise : listen;
 	settings.join = join;
@@ -149,12 +149,12 @@ int main(int argc, char **argv)
 	(void)sw_blocks_watch(true);
 	uv_run(&program.loop, UV_RUN_DEFAULT);
 	uv_loop_close(&program.loop);
-	free(state);
-	free(identity);
-	free(sock);
+	free(state_dir);
+	free(identity_dir);
+	free(socket_path);
 	free(listen);
 	free(advertise);
-	free(disk_key);
+	free(disk_key_path);
 	sw_strv_free(join);
 	return program.status;
 }

@@ -21,7 +21,8 @@
 #include <unistd.h>
 
 enum { MAX_PEM = 64 * 1024, MAX_FAILURES = 4096, CLOSE_GRACE_MS = 1000 };
-enum { LEADERLESS_MS = 5000 }; /* after this time without a leader, agents are slow to reconnect */
+/* After this long without a leader, agents have backed off and are slow to reconnect. */
+enum { LONG_LEADERLESS_MS = 5000 };
 
 /* ---- deferred callbacks ---- */
 
@@ -137,7 +138,7 @@ int64_t manager_wall_ms(void *arg)
 
 /* ---- the leader's passes ---- */
 
-static void schedule_pass(struct manager *m)
+static void schedule_pass_if_needed(struct manager *m)
 {
 	if (leader_has_work(m->leader) && !m->closer.closing)
 		sw_later_call(&m->pass);
@@ -162,7 +163,7 @@ static void pass_on_done(void *arg, int rc, const struct sw_error *err)
 	if (rc != 0 && rc != SW_ECONFLICT)
 		sw_warn("pass not committed", SW_ERR(err));
 	leader_finish_pass(m->leader, rc);
-	schedule_pass(m);
+	schedule_pass_if_needed(m);
 	manager_arm_pass_timer(m);
 }
 
@@ -176,7 +177,7 @@ static void run_pass(struct manager *m)
 		       SW_STR("rule", leader_bug(m->leader)->rule),
 		       SW_ID("object", leader_bug(m->leader)->id));
 	if (tx == NULL) {
-		schedule_pass(m);
+		schedule_pass_if_needed(m);
 		manager_arm_pass_timer(m);
 		return;
 	}
@@ -223,10 +224,11 @@ static void manager_on_bootstrapped(void *arg, int rc, const struct sw_error *er
 	drop_bootstrap(m);
 }
 
+/* Proposes the initial objects of a new cluster, if the agent has left a bootstrap file. */
 static void maybe_bootstrap(struct manager *m)
 {
 	sw_autofree char *ca_path = sw_asprintf("%s/ca.pem", m->options.identity_dir);
-	sw_autofree char *ca = NULL;
+	sw_autofree char *ca_cert = NULL;
 	struct sw_error err;
 	struct store_tx *tx;
 	char **pools = NULL;
@@ -237,11 +239,11 @@ static void maybe_bootstrap(struct manager *m)
 		drop_bootstrap(m);
 		return;
 	}
-	if (sw_read_file(ca_path, MAX_PEM, &ca, NULL, &err) != 0) {
+	if (sw_read_file(ca_path, MAX_PEM, &ca_cert, NULL, &err) != 0) {
 		manager_fatal(m, &err);
 		return;
 	}
-	char *key = sw_strndup((char *)m->bootstrap->ca_key.data, m->bootstrap->ca_key.len);
+	char *ca_key = sw_strndup((char *)m->bootstrap->ca_key.data, m->bootstrap->ca_key.len);
 	for (size_t i = 0; i < m->bootstrap->n_address_pools; i++)
 		pools = sw_strv_add(pools, m->bootstrap->address_pools[i]);
 	const struct ca_bootstrap params = {
@@ -249,8 +251,8 @@ static void maybe_bootstrap(struct manager *m)
 		.node_id = m->node_id,
 		.raft_id = m->raft_id,
 		.cert = m->cert,
-		.ca_cert = ca,
-		.ca_key = key,
+		.ca_cert = ca_cert,
+		.ca_key = ca_key,
 		.manager_address = m->options.advertise,
 		.address_pools = pools,
 		.subnet_size = m->bootstrap->subnet_size,
@@ -263,7 +265,7 @@ static void maybe_bootstrap(struct manager *m)
 	manager_propose(m, tx, manager_on_bootstrapped, m);
 	store_tx_free(tx);
 	sw_strv_free(pools);
-	pki_free_key(key);
+	pki_free_key(ca_key);
 }
 
 /* ---- the state machine ---- */
@@ -278,6 +280,7 @@ static void fsm_apply(void *arg, uint64_t index, const uint8_t *data, size_t n)
 		manager_fatal(m, &err);
 	if (rc == 0 || !cons_is_leader(m->cons))
 		return;
+	/* Keeps the error for proposal_on_committed. At the limit, the oldest is dropped. */
 	if (omap_count(&m->failures) >= MAX_FAILURES) {
 		struct omap_iter it = omap_begin(&m->failures);
 
@@ -321,7 +324,7 @@ static void fsm_on_role(void *arg, bool leading, uint64_t leader_id)
 	 * leader itself.
 	 */
 	if (leader_id != 0 && m->leaderless_since_ms != 0)
-		m->was_leaderless = sw_mono_ms() > m->leaderless_since_ms + LEADERLESS_MS;
+		m->was_leaderless = sw_mono_ms() > m->leaderless_since_ms + LONG_LEADERLESS_MS;
 	if (leading && level_check_lowest(level_lowest, store_cluster(m->store), &err) != 0)
 		manager_fatal(m, &err);
 	if (leading && !m->leading) {
@@ -351,13 +354,13 @@ static void fsm_on_role(void *arg, bool leading, uint64_t leader_id)
 	if (leading) {
 		maybe_bootstrap(m);
 		membership_reconcile(m);
-		schedule_pass(m);
+		schedule_pass_if_needed(m);
 	}
 }
 
 /*
- * Runs once for all configurations that were applied together, as after a restart, because only the
- * latest one matters.
+ * Runs only once if several Raft configurations were applied together (after a restart, for
+ * example), because only the latest one matters.
  */
 static void manager_on_members_changed(struct sw_later *l)
 {
@@ -404,7 +407,7 @@ static void manager_on_change(void *arg, const struct store_change *c, uint64_t 
 	struct manager *m = arg;
 
 	(void)index;
-	schedule_pass(m);
+	schedule_pass_if_needed(m);
 	if (m->leading)
 		census_count_change(&m->census, c);
 	if (c->kind == PB__KIND__KIND_NODE && c->new != NULL &&
@@ -432,21 +435,22 @@ int manager_reload(struct manager *m, struct sw_error *err)
 }
 
 /*
- * Creates the Raft group atomically, so that an interrupted start leaves nothing that the next one
- * would mistake for a group.
+ * Creates the Raft group atomically, so that an interrupted start leaves nothing that the next
+ * start would mistake for a group.
  */
 static int create_group(struct manager *m, const char *raft_dir, struct sw_error *err)
 {
-	sw_autofree char *unfinished = sw_asprintf("%s.new", raft_dir);
-	int rc = sw_remove_tree(unfinished, err);
+	sw_autofree char *temp_dir = sw_asprintf("%s.new", raft_dir);
+	int rc = sw_remove_tree(temp_dir, err);
 
-	if (rc == 0 && m->bootstrap->term != 0)
-		rc = recovery_restore_backup(m, unfinished, err);
+	if (rc == 0 && m->bootstrap->term != 0) /* only a backup has a term */
+		rc = recovery_restore_backup(m, temp_dir, err);
 	else if (rc == 0)
-		rc = cons_bootstrap(unfinished, m->raft_id, m->options.advertise, err);
-	return rc == 0 ? sw_rename(unfinished, raft_dir, err) : rc;
+		rc = cons_bootstrap(temp_dir, m->raft_id, m->options.advertise, err);
+	return rc == 0 ? sw_rename(temp_dir, raft_dir, err) : rc;
 }
 
+/* Reads the bootstrap file, if there is one, and creates the Raft group from it. */
 static int load_bootstrap(struct manager *m, struct sw_error *err)
 {
 	sw_autofree char *path = bootstrap_path(m);
@@ -468,8 +472,8 @@ static int load_bootstrap(struct manager *m, struct sw_error *err)
 		rc = create_group(m, raft_dir, err);
 	if (rc == 0 && m->bootstrap->term != 0) { /* the cluster was restored from a backup */
 		/*
-		 * The backup is deleted before the bootstrap file, or a crash could leave it
-		 * behind.
+		 * The backup is deleted before the bootstrap file; otherwise a crash could leave
+		 * the backup behind.
 		 */
 		recovery_drop_backup(m);
 		drop_bootstrap(m);
@@ -477,7 +481,7 @@ static int load_bootstrap(struct manager *m, struct sw_error *err)
 	return rc;
 }
 
-static int open_cons(struct manager *m, struct sw_error *err)
+static int open_consensus(struct manager *m, struct sw_error *err)
 {
 	sw_autofree char *dir = sw_asprintf("%s/raft", m->options.state_dir);
 	const struct cons_options options = {
@@ -529,9 +533,9 @@ static void read_barrier(void *arg, void (*cb)(void *cb_arg, int rc), void *cb_a
 	cons_barrier(((struct manager *)arg)->cons, barrier_on_done, b);
 }
 
-static void get_newest_entry(void *arg, uint64_t *ret_term, uint64_t *ret_entry)
+static void get_last_entry(void *arg, uint64_t *ret_term, uint64_t *ret_index)
 {
-	cons_last_entry(((struct manager *)arg)->cons, ret_term, ret_entry);
+	cons_last_entry(((struct manager *)arg)->cons, ret_term, ret_index);
 }
 
 static void create_parts(struct manager *m)
@@ -543,7 +547,7 @@ static void create_parts(struct manager *m)
 		.proposer = proposer,
 		.managers = membership_status,
 		.leader_channel = links_leader_calls,
-		.newest = get_newest_entry,
+		.newest = get_last_entry,
 		.recover = recovery_schedule,
 		.barrier = read_barrier,
 		.remove_member = membership_remove,
@@ -632,7 +636,7 @@ int manager_new(uv_loop_t *loop, const struct manager_options *options, struct m
 	membership_init(m);
 	certificate_init(m);
 	create_parts(m);
-	if ((rc = open_cons(m, err)) != 0)
+	if ((rc = open_consensus(m, err)) != 0)
 		return rc;
 	certificate_check(m); /* peers would refuse an expired certificate */
 	if ((rc = open_server(m, err)) != 0)
@@ -645,8 +649,8 @@ int manager_new(uv_loop_t *loop, const struct manager_options *options, struct m
 }
 
 /*
- * The last step of closing. The parts close from the outside in: first calls, then sessions and
- * writes, then Raft.
+ * The last step of closing. The steps run from manager_close upwards in this file: the RPC server
+ * closes first, then the agents' sessions, the operator's API, and Raft.
  */
 static void manager_on_all_closed(struct sw_closer *c)
 {

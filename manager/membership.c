@@ -1,8 +1,8 @@
 /*
  * Maintains the members of the Raft group and their addresses. Every manager asks to join when it
- * starts: a new one becomes a member, and a known one is recorded with its current address and
- * release. It may ask any manager, which records its address and forwards the call to the leader,
- * if there is one. A node that should no longer be a manager leaves the group.
+ * starts: a new manager becomes a member, and an existing member has its current address and level
+ * recorded. Any manager may be asked; it records the caller's address and forwards the call to the
+ * leader, if there is one. A node that should no longer be a manager leaves the group.
  *
  * The nodes' rows in the store are the desired state: a member whose Raft ID is in no row is
  * removed. A manager that has lost its state therefore joins with a new Raft ID, and the member
@@ -20,7 +20,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { JOIN_TIMEOUT_MS = 30000, NEXT_MANAGER_MS = 100 };
+enum { JOIN_TIMEOUT_MS = 30000, NEXT_MANAGER_DELAY_MS = 100 };
 
 static const char *change_failure_text(int rc)
 {
@@ -32,29 +32,31 @@ static const char *change_failure_text(int rc)
 
 /* ---- joining, on the leader ---- */
 
+/* A join request that the leader is processing. */
 struct join {
 	struct manager *manager;
-	struct rpc_stream *stream;
+	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	uint64_t node_id, raft_id;
-	bool has_moved; /* it is already a member, but has a new address */
-	uint32_t level; /* the highest cluster level that it supports */
+	bool has_moved; /* the caller is already a member, but has a new address */
+	uint32_t level; /* the highest cluster level that the caller supports */
 	char address[MAX_ADDRESS];
 };
 
 static void join_finish(struct join *j, const struct sw_error *err)
 {
-	Pb__RaftJoinReply r = PB__RAFT_JOIN_REPLY__INIT;
+	Pb__RaftJoinReply reply = PB__RAFT_JOIN_REPLY__INIT;
 
 	if (j->stream != NULL) {
 		rpc_stream_set_ops(j->stream, NULL, NULL);
 		if (err != NULL)
 			rpc_stream_finish(j->stream, err);
 		else
-			rpc_stream_reply(j->stream, &r.base);
+			rpc_stream_reply(j->stream, &reply.base);
 	}
 	free(j);
 }
 
+/* Records the caller's Raft ID, level and address in its node's row. */
 static void record_member(struct join *j, void (*cb)(void *arg, int rc, const struct sw_error *err))
 {
 	struct manager *m = j->manager;
@@ -69,6 +71,7 @@ static void record_member(struct join *j, void (*cb)(void *arg, int rc, const st
 	store_tx_free(tx);
 }
 
+/* The row of an existing member has been updated, which completes the request. */
 static void join_on_updated(void *arg, int rc, const struct sw_error *err)
 {
 	join_finish(arg, rc != 0 ? err : NULL);
@@ -93,6 +96,7 @@ static void join_on_added(void *arg, int rc, uint64_t index)
 		join_finish(j, NULL);
 }
 
+/* A new member is recorded in its row first, or else membership_reconcile would remove it. */
 static void join_on_recorded(void *arg, int rc, const struct sw_error *err)
 {
 	struct join *j = arg;
@@ -129,24 +133,26 @@ static bool is_member(const struct manager *m, uint64_t raft_id)
 	return find_member(m, raft_id).raft_id != 0;
 }
 
-static int check_join(const struct manager *m, const Pb__Node *n, const Pb__RaftJoinRequest *r,
+static int check_join(const struct manager *m, const Pb__Node *n, const Pb__RaftJoinRequest *req,
 		      struct sw_error *err)
 {
 	if (n == NULL || n->spec->role != PB__NODE_ROLE__MANAGER)
 		return sw_fail(err, SW_EDENIED, "this node was not promoted to manager");
-	if (r->raft_id == 0 || strlen(r->address) >= MAX_ADDRESS || strchr(r->address, ':') == NULL)
+	if (req->raft_id == 0 || strlen(req->address) >= MAX_ADDRESS ||
+	    strchr(req->address, ':') == NULL)
 		return sw_fail(err, SW_EINVAL, "a Raft ID and a host:port address are needed");
-	if (n->raft_id != r->raft_id && membership_node_id(m, r->raft_id) != 0)
+	if (n->raft_id != req->raft_id && membership_node_id(m, req->raft_id) != 0)
 		return sw_fail(err, SW_EDENIED, "this Raft ID belongs to another node");
-	if (n->raft_id != r->raft_id && find_member(m, n->raft_id).reachable)
+	if (n->raft_id != req->raft_id && find_member(m, n->raft_id).reachable)
 		return sw_fail(
 			err, SW_EPRECOND,
 			"another manager is running with this node's identity: stop it first");
-	return level_check(r->level, store_cluster(m->store), err);
+	return level_check(req->level, store_cluster(m->store), err);
 }
 
-/* A call is forwarded only once, or it could loop between two managers that disagree on the
- * leader. */
+/*
+ * A call is forwarded only once, or it could loop between two managers that disagree on the leader.
+ */
 static void forward_to_leader(struct manager *m, struct rpc_stream *s, const ProtobufCMessage *msg)
 {
 	struct sw_error err = {0};
@@ -164,40 +170,40 @@ static void forward_to_leader(struct manager *m, struct rpc_stream *s, const Pro
 void membership_on_join(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
 {
 	struct manager *m = arg;
-	const Pb__RaftJoinRequest *r = (const Pb__RaftJoinRequest *)msg;
-	uint64_t node = rpc_stream_peer(s)->node_id;
-	const Pb__Node *n = store_node(m->store, node);
-	struct cons_member member = find_member(m, r->raft_id);
+	const Pb__RaftJoinRequest *req = (const Pb__RaftJoinRequest *)msg;
+	uint64_t node_id = rpc_stream_peer(s)->node_id;
+	const Pb__Node *n = store_node(m->store, node_id);
+	struct cons_member member = find_member(m, req->raft_id);
 	struct sw_error err;
 	struct join *j;
 
 	if (!m->leading) {
-		(void)links_record_address(m, node, r->raft_id, r->address);
+		(void)links_record_address(m, node_id, req->raft_id, req->address);
 		forward_to_leader(m, s, msg);
 		return;
 	}
-	if (check_join(m, n, r, &err) != 0) {
+	if (check_join(m, n, req, &err) != 0) {
 		rpc_stream_finish(s, &err);
 		return;
 	}
 	j = sw_new(struct join);
 	j->manager = m;
 	j->stream = s;
-	j->node_id = node;
-	j->raft_id = r->raft_id;
-	j->level = r->level;
-	snprintf(j->address, sizeof j->address, "%s", r->address);
-	turns_started(&m->turns, node);
-	member.voter &=
-		n->raft_id == r->raft_id; /* a member whose ID is not in the row is an orphan */
-	if (member.voter && sw_streq(member.address, r->address) &&
-	    sw_streq(n->manager_address, r->address) && n->manager_level == r->level) {
+	j->node_id = node_id;
+	j->raft_id = req->raft_id;
+	j->level = req->level;
+	snprintf(j->address, sizeof j->address, "%s", req->address);
+	turns_started(&m->turns, node_id);
+	/* A member whose Raft ID is not in its node's row must join like a new one. */
+	member.voter &= n->raft_id == req->raft_id;
+	if (member.voter && sw_streq(member.address, req->address) &&
+	    sw_streq(n->manager_address, req->address) && n->manager_level == req->level) {
 		join_finish(j, NULL);
 		return;
 	}
-	(void)links_record_address(m, node, r->raft_id, r->address);
+	(void)links_record_address(m, node_id, req->raft_id, req->address);
 	rpc_stream_set_ops(s, &join_ops, j);
-	if (member.voter && sw_streq(member.address, r->address)) {
+	if (member.voter && sw_streq(member.address, req->address)) {
 		record_member(j, join_on_updated);
 		return;
 	}
@@ -218,7 +224,7 @@ static void schedule_join_retry(struct manager *m)
 	if (!m->membership_closed)
 		sw_timer_set(&m->join_timer, end_of_round
 						     ? sw_backoff_next(&m->join_backoff, &m->rand)
-						     : NEXT_MANAGER_MS);
+						     : NEXT_MANAGER_DELAY_MS);
 }
 
 static void join_on_channel_closed(void *arg)
@@ -260,7 +266,7 @@ static void join_on_timer(struct sw_timer *t)
 void membership_join(struct manager *m)
 {
 	size_t n = sw_strv_len(m->options.join);
-	Pb__RaftJoinRequest r = PB__RAFT_JOIN_REQUEST__INIT;
+	Pb__RaftJoinRequest req = PB__RAFT_JOIN_REQUEST__INIT;
 
 	if (n == 0 || m->joining)
 		return;
@@ -270,12 +276,12 @@ void membership_join(struct manager *m)
 		.tls = m->tls,
 		.connect_ms = 1000,
 		.fail_fast = true};
-	r.address = (char *)m->options.advertise;
-	r.raft_id = m->raft_id;
-	r.level = level_highest;
+	req.address = (char *)m->options.advertise;
+	req.raft_id = m->raft_id;
+	req.level = level_highest;
 	m->joining = true;
 	m->join_channel = rpc_channel_new(m->loop, &options);
-	rpc_unary(m->join_channel, &raft_methods[RAFT_JOIN], &r.base, JOIN_TIMEOUT_MS,
+	rpc_unary(m->join_channel, &raft_methods[RAFT_JOIN], &req.base, JOIN_TIMEOUT_MS,
 		  join_on_reply, m);
 }
 
@@ -348,7 +354,8 @@ static void removal_on_timer(struct sw_timer *t)
 	membership_reconcile(container_of(t, struct manager, removal_timer));
 }
 
-static void forget_member(struct manager *m, const Pb__Node *n)
+/* Clears the Raft ID and address in the row of a node that has left the group. */
+static void clear_membership(struct manager *m, const Pb__Node *n)
 {
 	struct store_tx *tx = store_tx_new(m->store, sw_wall_ms());
 	Pb__Node *edited = store_tx_edit(tx, PB__KIND__KIND_NODE, n->id);
@@ -361,7 +368,7 @@ static void forget_member(struct manager *m, const Pb__Node *n)
 	store_tx_free(tx);
 }
 
-/* The Raft ID of a member that belongs to no node, or 0. */
+/* Returns the Raft ID of an orphan (a member that belongs to no node), or 0. */
 static uint64_t find_orphan(const struct manager *m)
 {
 	struct cons_member members[MAX_MEMBERS];
@@ -376,11 +383,11 @@ static uint64_t find_orphan(const struct manager *m)
 void membership_reconcile(struct manager *m)
 {
 	struct store_iter it = {0};
-	uint64_t unwanted;
+	uint64_t id_to_remove;
 
 	if (!m->leading || m->removing_member || m->membership_closed)
 		return;
-	unwanted = find_orphan(m);
+	id_to_remove = find_orphan(m);
 	for (const struct store_head *head;
 	     (head = store_next(m->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
 		const Pb__Node *n = (const Pb__Node *)head;
@@ -388,19 +395,19 @@ void membership_reconcile(struct manager *m)
 		if (n->raft_id == 0 || n->spec->role == PB__NODE_ROLE__MANAGER)
 			continue;
 		if (!is_member(m, n->raft_id)) {
-			forget_member(m, n);
+			clear_membership(m, n);
 			return;
 		}
 		/*
 		 * An unreachable member is removed first, because it would block the removal of any
 		 * other.
 		 */
-		if (unwanted == 0 || !find_member(m, n->raft_id).reachable)
-			unwanted = n->raft_id;
+		if (id_to_remove == 0 || !find_member(m, n->raft_id).reachable)
+			id_to_remove = n->raft_id;
 	}
-	if (unwanted != 0) {
+	if (id_to_remove != 0) {
 		m->removing_member = true;
-		membership_remove(m, unwanted, removal_on_done, m);
+		membership_remove(m, id_to_remove, removal_on_done, m);
 	}
 }
 

@@ -4,21 +4,21 @@
  */
 #include "manager/internal.h"
 
-enum { MAX_TEXT = 15 << 20 };
+enum { MAX_METRICS_BYTES = 15 << 20 };
 
 static void write_own_metrics(const struct manager *m, struct sw_buf *out)
 {
-	uint64_t term, newest, applied = cons_applied(m->cons);
-	const char *leader;
+	uint64_t term, last_index, applied = cons_applied(m->cons);
+	const char *leader_address;
 
-	cons_last_entry(m->cons, &term, &newest);
+	cons_last_entry(m->cons, &term, &last_index);
 	sw_metric_gauge(out, "swarm_manager_leader", "Whether this manager is the leader.",
 			m->leading);
 	sw_metric_gauge(out, "swarm_raft_has_leader", "Whether this manager knows of a leader.",
-			cons_leader(m->cons, &leader) != 0);
+			cons_leader(m->cons, &leader_address) != 0);
 	sw_metric_gauge(out, "swarm_raft_behind_entries",
 			"Entries in this manager's log that it has not applied yet.",
-			newest > applied ? (double)(newest - applied) : 0);
+			last_index > applied ? (double)(last_index - applied) : 0);
 	sw_metric_gauge(out, "swarm_raft_disk_trouble",
 			"Whether writes to the Raft log are failing.",
 			cons_has_disk_error(m->cons));
@@ -26,7 +26,9 @@ static void write_own_metrics(const struct manager *m, struct sw_buf *out)
 			   "Time from proposing a change to applying it.");
 }
 
-/* Only the leader reports on the whole cluster, so that sums over all nodes are right. */
+/*
+ * Only the leader reports on the whole cluster, so that sums over all nodes count everything once.
+ */
 static void write_cluster_metrics(const struct manager *m, struct sw_buf *out)
 {
 	struct cons_member members[MAX_MEMBERS];
@@ -52,15 +54,15 @@ static void write_cluster_metrics(const struct manager *m, struct sw_buf *out)
 
 static void metrics_on_call(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
 {
-	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(MAX_TEXT);
+	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(MAX_METRICS_BYTES);
 	Pb__MetricsReply reply = PB__METRICS_REPLY__INIT;
 	const struct manager *m = arg;
 	struct sw_error err;
-	const char *leader;
+	const char *leader_address;
 
 	if (cons_has_disk_error(m->cons))
 		reply.trouble = (char *)"the manager can't write its Raft log";
-	else if (cons_leader(m->cons, &leader) == 0)
+	else if (cons_leader(m->cons, &leader_address) == 0)
 		reply.trouble = (char *)"the manager does not know of a leader";
 	if (!((const Pb__MetricsRequest *)msg)->health_only) {
 		write_own_metrics(m, &text);
@@ -68,7 +70,7 @@ static void metrics_on_call(struct rpc_stream *s, const ProtobufCMessage *msg, v
 			write_cluster_metrics(m, &text);
 	}
 	if (text.overflow) {
-		sw_fail(&err, SW_ETOOBIG, "the metrics exceed %d MiB", MAX_TEXT >> 20);
+		sw_fail(&err, SW_ETOOBIG, "the metrics exceed %d MiB", MAX_METRICS_BYTES >> 20);
 		rpc_stream_finish(s, &err);
 		return;
 	}

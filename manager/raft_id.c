@@ -11,23 +11,26 @@
 #include <stdio.h>
 #include <string.h>
 
-#define ID_PATH  "%s/raft-id"
-#define LOG_PATH "%s/raft"
-#define RETIRED  ".removed"
+#define ID_PATH_FMT    "%s/raft-id"
+#define LOG_PATH_FMT   "%s/raft"
+#define RETIRED_SUFFIX ".removed"
 
-/* This is idempotent, because the retired ID is deleted last. */
+/*
+ * Moves the log of a retired ID out of the way. This is safe to repeat after a crash, because the
+ * file with the retired ID is deleted last.
+ */
 static int set_old_log_aside(const char *state_dir, struct sw_error *err)
 {
-	sw_autofree char *old_id = sw_asprintf(ID_PATH RETIRED, state_dir);
-	sw_autofree char *old_log = sw_asprintf(LOG_PATH RETIRED, state_dir);
-	sw_autofree char *log = sw_asprintf(LOG_PATH, state_dir);
+	sw_autofree char *old_id_path = sw_asprintf(ID_PATH_FMT RETIRED_SUFFIX, state_dir);
+	sw_autofree char *old_log_path = sw_asprintf(LOG_PATH_FMT RETIRED_SUFFIX, state_dir);
+	sw_autofree char *log_path = sw_asprintf(LOG_PATH_FMT, state_dir);
 	int rc = 0;
 
-	if (!sw_path_exists(old_id))
+	if (!sw_path_exists(old_id_path))
 		return 0;
-	if (sw_path_exists(log) && (rc = sw_remove_tree(old_log, err)) == 0)
-		rc = sw_rename(log, old_log, err);
-	return rc == 0 ? sw_remove_tree(old_id, err) : rc;
+	if (sw_path_exists(log_path) && (rc = sw_remove_tree(old_log_path, err)) == 0)
+		rc = sw_rename(log_path, old_log_path, err);
+	return rc == 0 ? sw_remove_tree(old_id_path, err) : rc;
 }
 
 static int generate_id(const char *path, uint64_t *ret, struct sw_error *err)
@@ -43,7 +46,7 @@ static int generate_id(const char *path, uint64_t *ret, struct sw_error *err)
 
 int raft_id_load(const char *state_dir, uint64_t *ret, struct sw_error *err)
 {
-	sw_autofree char *path = sw_asprintf(ID_PATH, state_dir);
+	sw_autofree char *path = sw_asprintf(ID_PATH_FMT, state_dir);
 	sw_autofree char *text = NULL;
 	int rc = set_old_log_aside(state_dir, err);
 
@@ -63,20 +66,20 @@ int raft_id_load(const char *state_dir, uint64_t *ret, struct sw_error *err)
 void raft_id_retire(const char *state_dir)
 {
 	SW_MAY_BLOCK(); /* the process is about to exit */
-	sw_autofree char *path = sw_asprintf(ID_PATH, state_dir);
-	sw_autofree char *old_id = sw_asprintf(ID_PATH RETIRED, state_dir);
+	sw_autofree char *path = sw_asprintf(ID_PATH_FMT, state_dir);
+	sw_autofree char *old_id_path = sw_asprintf(ID_PATH_FMT RETIRED_SUFFIX, state_dir);
 	struct sw_error err;
 
-	if (sw_rename(path, old_id, &err) != 0)
+	if (sw_rename(path, old_id_path, &err) != 0)
 		sw_warn("Raft ID not retired", SW_ERR(&err));
 }
 
 void raft_id_drop_old_log(const char *state_dir)
 {
 	SW_MAY_BLOCK(); /* a few files, which rarely exist */
-	sw_autofree char *old_log = sw_asprintf(LOG_PATH RETIRED, state_dir);
+	sw_autofree char *old_log_path = sw_asprintf(LOG_PATH_FMT RETIRED_SUFFIX, state_dir);
 	struct sw_error err;
 
-	if (sw_remove_tree(old_log, &err) != 0)
+	if (sw_remove_tree(old_log_path, &err) != 0)
 		sw_warn("old Raft log not deleted", SW_ERR(&err));
 }

@@ -10,11 +10,11 @@
 #include <stdint.h>
 
 /*
- * Reads the ID, or generates one. If the last one was retired, its log is first moved to
+ * Reads the ID, or generates one. If the previous ID was retired, its log is first moved to
  * "raft.removed".
  */
 int raft_id_load(const char *state_dir, uint64_t *ret, struct sw_error *err);
-/* Records that the group has removed this member. */
+/* Marks the ID as retired, because the group has removed this member. */
 void raft_id_retire(const char *state_dir);
-/* Deletes the log of a retired ID, once this manager has the group's current log. */
+/* Deletes the log of a retired ID. Call this once this manager has joined the group again. */
 void raft_id_drop_old_log(const char *state_dir);

@@ -29,7 +29,8 @@ enum { MARKER_MAX = 1024 };
 struct recovery {
 	struct manager *manager;
 	struct store *store; /* a temporary store */
-	const char *lost;    /* node IDs of the lost managers, or NULL if all others are lost */
+	/* the lost managers' node IDs, one per line, or NULL if all other managers are lost */
+	const char *lost_ids;
 };
 
 static void recovery_apply(void *arg, uint64_t index, const uint8_t *data, size_t n)
@@ -76,8 +77,8 @@ static void add_own_node(const struct manager *m, struct store_tx *tx)
 }
 
 /*
- * The other managers become workers. If one of them reconnects, it is refused as a manager and
- * learns its new role.
+ * Adjusts the recovered state: the other managers become workers. If one of them reconnects, it is
+ * refused as a manager and learns its new role.
  */
 static void recovery_on_new_group(void *arg, uint64_t index)
 {
@@ -101,13 +102,13 @@ static void recovery_on_new_group(void *arg, uint64_t index)
 		edited->raft_id = 0;
 		msg_set_str(&edited->manager_address, "");
 		/*
-		 * This also invalidates any certificate that the other managers have issued since
-		 * this state was recorded.
+		 * With this time, ca_admit also treats the node as a worker if it has obtained a
+		 * manager's certificate since this state was recorded.
 		 */
 		edited->manager_cert_ms = store_tx_now(tx);
-		if (r->lost != NULL && strstr(r->lost, sw_id(head->id).s) == NULL)
+		if (r->lost_ids != NULL && strstr(r->lost_ids, sw_id(head->id).s) == NULL)
 			continue;
-		/* The node's tasks are replaced at once. */
+		/* A lost node is marked as down, so that its tasks are replaced at once. */
 		edited->state = PB__NODE_STATE__NODE_DOWN;
 		edited->state_ms = store_tx_now(tx);
 		msg_set_str(&edited->message, "the cluster was recovered without it");
@@ -132,16 +133,16 @@ int recovery_schedule(void *arg, struct sw_error *err)
 {
 	SW_MAY_BLOCK(); /* this is rare, and the file is small */
 	sw_autofree char *path = marker_path(arg);
-	struct sw_buf lost = SW_BUF_INIT(MARKER_MAX);
+	struct sw_buf lost_ids = SW_BUF_INIT(MARKER_MAX);
 	Pb__ManagerStatus managers[MAX_MEMBERS];
 	size_t n = membership_status(arg, managers, MAX_MEMBERS);
 	int rc;
 
 	for (size_t i = 0; i < n; i++)
 		if (!managers[i].reachable)
-			sw_buf_addf(&lost, "%s\n", sw_id(managers[i].node_id).s);
-	rc = sw_write_file(path, lost.data, lost.len, 0600, err);
-	sw_buf_fini(&lost);
+			sw_buf_addf(&lost_ids, "%s\n", sw_id(managers[i].node_id).s);
+	rc = sw_write_file(path, lost_ids.data, lost_ids.len, 0600, err);
+	sw_buf_fini(&lost_ids);
 	if (rc == 0)
 		raise(SIGTERM); /* shuts down cleanly once the reply has been sent */
 	return rc;
@@ -161,7 +162,7 @@ static int remove_marker(const char *path, struct sw_error *err)
 	return rc;
 }
 
-static struct cons_fsm fsm_of(struct recovery *r)
+static struct cons_fsm recovery_fsm(struct recovery *r)
 {
 	return (struct cons_fsm){.apply = recovery_apply,
 				 .snapshot_begin = recovery_snapshot_begin,
@@ -174,7 +175,7 @@ static struct cons_fsm fsm_of(struct recovery *r)
 int recovery_run_if_marked(struct manager *m, const char *raft_dir, struct sw_error *err)
 {
 	struct recovery r = {.manager = m};
-	const struct cons_fsm fsm = fsm_of(&r);
+	const struct cons_fsm fsm = recovery_fsm(&r);
 	sw_autofree char *path = marker_path(m);
 	sw_autofree char *marker = NULL;
 	size_t n = 0;
@@ -182,7 +183,7 @@ int recovery_run_if_marked(struct manager *m, const char *raft_dir, struct sw_er
 
 	if (sw_read_file(path, MARKER_MAX, &marker, &n, NULL) != 0 || n == 0)
 		return 0;
-	r.lost = marker;
+	r.lost_ids = marker;
 	r.store = store_new();
 	rc = cons_recover(raft_dir, m->raft_id, m->options.advertise, &fsm, recovery_on_new_group,
 			  err);
@@ -208,7 +209,7 @@ static char *backup_path(const struct manager *m)
 int recovery_restore_backup(struct manager *m, const char *raft_dir, struct sw_error *err)
 {
 	struct recovery r = {.manager = m, .store = store_new()};
-	const struct cons_fsm fsm = fsm_of(&r);
+	const struct cons_fsm fsm = recovery_fsm(&r);
 	sw_autofree char *path = backup_path(m);
 	char *state = NULL;
 	size_t n = 0;

@@ -6,34 +6,34 @@
 #include "base/log.h"
 #include "proto/msg.h"
 
-static void restarts_on_turn(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
+static void restarts_on_turn_request(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
 {
 	struct manager *m = arg;
 	Pb__TurnReply reply = PB__TURN_REPLY__INIT;
-	struct turn_request r = {.node = rpc_stream_peer(s)->node_id};
+	struct turn_request req = {.node = rpc_stream_peer(s)->node_id};
 	struct cons_member members[MAX_MEMBERS];
 	size_t n = cons_members(m->cons, members, MAX_MEMBERS);
 	const char *reason;
 
 	(void)msg;
-	r.is_leader = r.node == m->node_id;
+	req.is_leader = req.node == m->node_id;
 	for (size_t i = 0; i < n; i++) {
-		bool is_other = membership_node_id(m, members[i].raft_id) != r.node;
+		bool is_other = membership_node_id(m, members[i].raft_id) != req.node;
 
-		r.others += is_other;
-		r.caught_up += is_other && members[i].reachable && members[i].caught_up;
+		req.others += is_other;
+		req.caught_up += is_other && members[i].reachable && members[i].caught_up;
 	}
-	reason = turns_request(&m->turns, &r, sw_mono_ms());
+	reason = turns_request(&m->turns, &req, sw_mono_ms());
 	reply.granted = reason == NULL;
 	if (reason != NULL)
 		reply.why = (char *)reason;
 	else
-		sw_info("manager may restart", SW_ID("node", r.node));
+		sw_info("manager may restart", SW_ID("node", req.node));
 	rpc_stream_reply(s, &reply.base);
 }
 
 const struct rpc_method restart_methods[] = {
 	{"/swarm.v1.Dispatch/Turn", &pb__turn_request__descriptor, &pb__turn_reply__descriptor,
-	 RPC_UNARY, RPC_ROLE_MANAGER, RPC_LEADER_RETRY, restarts_on_turn},
+	 RPC_UNARY, RPC_ROLE_MANAGER, RPC_LEADER_RETRY, restarts_on_turn_request},
 	{0},
 };

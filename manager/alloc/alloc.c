@@ -48,7 +48,7 @@ void alloc_free(struct alloc *a)
 	free(a);
 }
 
-static bool is_new(const Pb__Task *t)
+static bool needs_allocation(const Pb__Task *t)
 {
 	return t->state == PB__TASK_STATE__TASK_NEW && t->desired <= PB__TASK_STATE__TASK_RUNNING;
 }
@@ -74,16 +74,16 @@ static void alloc_task_changed(struct alloc *a, const Pb__Task *old, const Pb__T
 	}
 	if (has_addresses)
 		mark_addresses(a, new, true);
-	if (old != NULL && is_new(old))
+	if (old != NULL && needs_allocation(old))
 		omap_remove(&a->tasks, omap_id(old->id));
-	if (new != NULL && is_new(new))
+	if (new != NULL && needs_allocation(new))
 		omap_set(&a->tasks, omap_id(new->id), a);
 }
 
 /* Services can request addresses only in a subnet that the user chose. */
-static bool has_explicit_subnet(const Pb__NetworkSpec *s)
+static bool has_explicit_subnet(const Pb__NetworkSpec *spec)
 {
-	return s->n_ipam > 0 && s->ipam[0]->subnet[0] != 0;
+	return spec->n_ipam > 0 && spec->ipam[0]->subnet[0] != 0;
 }
 
 static void alloc_network_changed(struct alloc *a, const Pb__Network *old, const Pb__Network *new)
@@ -200,7 +200,7 @@ static void allocate_network(struct alloc *a, struct store_tx *tx, uint64_t id)
 {
 	const Pb__Network *old = store_tx_get(tx, PB__KIND__KIND_NETWORK, id);
 	const Pb__IpamConfig *ipam;
-	struct in_addr gw;
+	struct in_addr gateway;
 	Pb__Network *n;
 	uint32_t subnet;
 	unsigned prefix;
@@ -212,14 +212,14 @@ static void allocate_network(struct alloc *a, struct store_tx *tx, uint64_t id)
 		if (cidr_parse(ipam->subnet, &subnet, &prefix, NULL) != 0)
 			return; /* the API has already validated the subnet */
 	} else if (subnet_choose(a, tx, &subnet, &prefix, NULL) != 0) {
-		return; /* the network's tasks report the reason */
+		return; /* the messages of the network's tasks will say why */
 	}
 	n = store_tx_edit(tx, PB__KIND__KIND_NETWORK, id);
 	n->subnet = subnet;
 	n->prefix = prefix;
 	n->gateway = subnet + 1;
-	if (ipam != NULL && inet_pton(AF_INET, ipam->gateway, &gw) == 1)
-		n->gateway = ntohl(gw.s_addr);
+	if (ipam != NULL && inet_pton(AF_INET, ipam->gateway, &gateway) == 1)
+		n->gateway = ntohl(gateway.s_addr);
 	if (sw_is_empty(n->spec->driver) || sw_streq(n->spec->driver, "overlay"))
 		n->vni = allocate_vni(a);
 	pool_add(a, id, subnet, prefix, n->gateway);
@@ -233,13 +233,14 @@ static void allocate_node_number(struct alloc *a, struct store_tx *tx, uint64_t 
 
 	if (old == NULL || old->number != 0)
 		return;
+	/* Tries each number from 1 to NODE_NUMBERS, starting at next_number and wrapping around. */
 	for (uint32_t k = 1; k <= NODE_NUMBERS; k++) {
-		uint32_t n = (a->next_number + k - 2) % NODE_NUMBERS + 1;
+		uint32_t number = (a->next_number + k - 2) % NODE_NUMBERS + 1;
 
-		if (omap_set(&a->numbers, omap_id(n), a) != NULL)
+		if (omap_set(&a->numbers, omap_id(number), a) != NULL)
 			continue;
-		((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, id))->number = n;
-		a->next_number = n + 1;
+		((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, id))->number = number;
+		a->next_number = number + 1;
 		return;
 	}
 }
@@ -267,34 +268,34 @@ static uint32_t choose_address(struct alloc *a, const Pb__Network *n, const Pb__
 		(void)sw_fail(err, SW_EEXIST,
 			      "address %s of network %s, which this slot needs, is still in use by "
 			      "another task",
-			      alloc_ip(address).s, n->spec->name);
+			      alloc_format_ip(address).s, n->spec->name);
 		return 0;
 	}
 	address = pool_allocate(p);
 	if (address == 0)
 		(void)sw_fail(err, SW_EFULL, "network %s has no free address: all %u are taken",
-			      n->spec->name, p->size - 3);
+			      n->spec->name, p->size - 3 /* network, gateway and broadcast */);
 	return address;
 }
 
-static bool vip_is_satisfied(const Pb__Service *s, uint64_t network)
+static bool has_vip_if_needed(const Pb__Service *s, uint64_t network_id)
 {
 	for (size_t i = 0; s != NULL && i < s->n_vips; i++)
-		if (s->vips[i]->network_id == network)
+		if (s->vips[i]->network_id == network_id)
 			return true;
 	/* Tasks of an earlier revision may be on a network that the service has left. */
-	return s == NULL || !alloc_wants_vip(s, network);
+	return s == NULL || !alloc_wants_vip(s, network_id);
 }
 
-/* Assigns either all addresses or none. */
+/* Gives the task an address in each of its networks. On failure, call release_addresses. */
 static int allocate_addresses(struct alloc *a, const struct store_tx *tx, const Pb__TaskSpec *spec,
 			      Pb__Task *t, struct sw_error *err)
 {
-	const Pb__Service *svc = store_tx_get(tx, PB__KIND__KIND_SERVICE, t->service_id);
+	const Pb__Service *service = store_tx_get(tx, PB__KIND__KIND_SERVICE, t->service_id);
 
 	for (size_t i = 0; i < spec->n_networks; i++) {
-		uint64_t id = spec->networks[i]->network_id;
-		const Pb__Network *n = store_tx_get(tx, PB__KIND__KIND_NETWORK, id);
+		uint64_t network_id = spec->networks[i]->network_id;
+		const Pb__Network *n = store_tx_get(tx, PB__KIND__KIND_NETWORK, network_id);
 		Pb__TaskNetwork *attachment;
 		uint32_t address;
 
@@ -308,10 +309,10 @@ static int allocate_addresses(struct alloc *a, const struct store_tx *tx, const 
 			return SW_EFULL;
 		attachment = sw_new(Pb__TaskNetwork);
 		pb__task_network__init(attachment);
-		attachment->network_id = id;
+		attachment->network_id = network_id;
 		attachment->address = address;
 		msg_add(&t->networks, &t->n_networks, attachment);
-		if (!vip_is_satisfied(svc, id))
+		if (!has_vip_if_needed(service, network_id))
 			return sw_fail(
 				err, SW_EFULL,
 				"network %s has no free address left for the service's virtual IP",
@@ -335,7 +336,7 @@ static void allocate_task(struct alloc *a, struct store_tx *tx, uint64_t id)
 	struct sw_error err = {0};
 	Pb__Task *t;
 
-	if (old == NULL || !is_new(old))
+	if (old == NULL || !needs_allocation(old))
 		return;
 	revision = store_tx_get(tx, PB__KIND__KIND_REVISION, old->revision_id);
 	if (revision == NULL || revision->task == NULL)
@@ -353,11 +354,11 @@ static void allocate_task(struct alloc *a, struct store_tx *tx, uint64_t id)
 }
 
 /*
- * Returns the IDs of objects of this kind that await allocation or that tx edits. The caller frees
- * the result.
+ * Returns the IDs of objects of this kind that `tx` edits or that are in `waiting`, which may be
+ * NULL. The caller frees the result.
  */
-static uint64_t *collect_pending(const struct store_tx *tx, Pb__Kind kind,
-				 const struct omap *waiting, size_t *ret_n)
+static uint64_t *collect_candidates(const struct store_tx *tx, Pb__Kind kind,
+				    const struct omap *waiting, size_t *ret_n)
 {
 	uint64_t *ids = NULL, id;
 	size_t n = 0, cap = 0;
@@ -380,7 +381,7 @@ static uint64_t *collect_pending(const struct store_tx *tx, Pb__Kind kind,
 	return ids;
 }
 
-bool alloc_run(struct alloc *a, struct store_tx *tx, uint64_t max)
+bool alloc_run(struct alloc *a, struct store_tx *tx, uint64_t max_rows)
 {
 	static const struct {
 		Pb__Kind kind;
@@ -392,7 +393,7 @@ bool alloc_run(struct alloc *a, struct store_tx *tx, uint64_t max)
 		{PB__KIND__KIND_TASK, allocate_task},
 	};
 	const struct omap *waiting[] = {&a->nodes, &a->networks, &a->services, &a->tasks};
-	bool more = false;
+	bool has_more = false;
 
 	for (size_t k = 0; k < SW_COUNT(steps); k++) {
 		size_t n;
@@ -401,16 +402,17 @@ bool alloc_run(struct alloc *a, struct store_tx *tx, uint64_t max)
 		 */
 		bool retry = steps[k].kind != PB__KIND__KIND_TASK || a->freed;
 		sw_autofree uint64_t *ids =
-			collect_pending(tx, steps[k].kind, retry ? waiting[k] : NULL, &n);
+			collect_candidates(tx, steps[k].kind, retry ? waiting[k] : NULL, &n);
 
 		for (size_t i = 0; i < n; i++) {
-			if (steps[k].kind == PB__KIND__KIND_TASK && store_tx_rows(tx) > max * 2) {
-				more = true;
+			if (steps[k].kind == PB__KIND__KIND_TASK &&
+			    store_tx_rows(tx) > max_rows * 2) {
+				has_more = true;
 				break;
 			}
 			steps[k].allocate(a, tx, ids[i]);
 		}
 	}
-	a->freed = more;
-	return more;
+	a->freed = has_more;
+	return has_more;
 }

@@ -30,10 +30,10 @@ void alloc_retry(struct alloc *a);
 /**
  * Allocates resources to objects that are committed or that `tx` creates: networks get a VNI and a
  * subnet, services their published ports, and NEW tasks their addresses, after which they are
- * PENDING. If something is not available, the task's message says so. Stops handling tasks once
- * `tx` has more than 2 * `max` rows, and then returns true.
+ * PENDING. If a task can't get its addresses, its message says why. Returns true if it left tasks
+ * for the next call, because `tx` has more than 2 * `max_rows` rows.
  */
-bool alloc_run(struct alloc *a, struct store_tx *tx, uint64_t max);
+bool alloc_run(struct alloc *a, struct store_tx *tx, uint64_t max_rows);
 
 /**
  * Checks that a network with this spec can be created: its subnets are valid and overlap neither
@@ -47,14 +47,14 @@ int alloc_check_network(const struct alloc *a, const struct store_tx *tx,
  */
 int alloc_check_batch(Pb__ServiceSpec *const *specs, size_t n, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Checks that a service's requested addresses are available for its tasks. `self` is the
- * service's ID, or 0 for a new service. Its networks must already be resolved.
+ * Checks that a service's requested addresses are available for its tasks. `service_id` is 0 for a
+ * new service. The networks in `spec` must already be resolved.
  */
-int alloc_check_claims(const struct alloc *a, const struct store_tx *tx, uint64_t self,
+int alloc_check_claims(const struct alloc *a, const struct store_tx *tx, uint64_t service_id,
 		       const Pb__ServiceSpec *spec, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Checks that these published ports are free after `tx`, apart from those of service `self` (0 for
- * a new service).
+ * Checks that these published ports will be free once `tx` is applied. Ports that belong to
+ * `service_id` (0 for a new service) count as free.
  */
-int alloc_check_ports(const struct alloc *a, const struct store_tx *tx, uint64_t self,
+int alloc_check_ports(const struct alloc *a, const struct store_tx *tx, uint64_t service_id,
 		      Pb__PortConfig *const *ports, size_t n, struct sw_error *err) SW_MUST_CHECK;

@@ -8,12 +8,14 @@ enum {
 	/* avoids Docker's VNIs, which start at 4096 and may share our hosts and UDP port */
 	VNI_FIRST = 1 << 23,
 	VNI_LAST = (1 << 24) - 1,
+	/* the range from which a published port is chosen if the spec names none */
 	PORT_FIRST = 30000,
 	PORT_LAST = 32767,
 	NODE_NUMBERS = 65534, /* the ingress network is a /16 */
 };
 
-struct pool { /* the addresses of one network */
+/** The addresses of one network (not one of the cluster's address pools). */
+struct pool {
 	uint64_t network_id;
 	uint32_t subnet, size; /* size counts every address in the subnet */
 	uint64_t *used;        /* bitmap of the addresses in use */
@@ -24,16 +26,17 @@ struct pool { /* the addresses of one network */
 
 struct alloc {
 	struct store *store;
-	struct omap pools;    /* (network, 0) -> struct pool */
+	struct omap pools;    /* (network ID, 0) -> struct pool */
 	struct omap vnis;     /* (vni, 0): the VNIs in use */
-	struct omap ports;    /* (protocol << 16 | port, 0) -> service ID, cast to a pointer */
-	struct omap tasks;    /* (task, 0): NEW tasks that are meant to run */
-	struct omap networks; /* (network, 0): networks without a subnet */
-	struct omap services; /* (service, 0): services that still need ports or virtual IPs */
+	struct omap ports;    /* (protocol << 16 | port, 0) -> service ID as a pointer */
+	struct omap tasks;    /* (task ID, 0): NEW tasks that need addresses */
+	struct omap networks; /* (network ID, 0): networks without a subnet */
+	struct omap services; /* (service ID, 0): those lacking ports or virtual IPs */
 	struct omap numbers;  /* (node number, 0): the numbers in use */
-	struct omap nodes;    /* (node, 0): nodes without a number */
-	struct omap routes;   /* (address << 8 | prefix, node): routes of the hosts */
-	bool freed; /* something was freed since the last alloc_run, so waiting tasks are retried */
+	struct omap nodes;    /* (node ID, 0): nodes without a number */
+	struct omap routes;   /* (address << 8 | prefix, node ID): the hosts' routes */
+	/* a resource has become available, so the next alloc_run retries waiting tasks */
+	bool freed;
 	uint32_t next_vni, next_number;
 };
 
@@ -55,21 +58,23 @@ void pool_set(struct pool *p, uint32_t address, bool used);
 /** Reserves the address for the service that requests it, so that pool_allocate skips it. */
 void pool_reserve(struct pool *p, uint32_t address, bool reserved);
 
-struct alloc_ip {
+/** An IPv4 address in dotted notation. */
+struct alloc_ip_text {
 	char s[16];
 };
-struct alloc_ip alloc_ip(uint32_t address);
+struct alloc_ip_text alloc_format_ip(uint32_t address);
 
 /* service.c */
 void alloc_service_changed(struct alloc *a, const Pb__Service *old, const Pb__Service *new);
+/** Brings the service's ports and virtual IPs in line with its spec. */
 void allocate_service(struct alloc *a, struct store_tx *tx, uint64_t id);
 /**
- * Reserves the addresses that services request in network `id`, whose pool has just been created.
+ * Reserves the addresses that services request in this network, whose pool has just been created.
  * Includes the services in `tx`, which may be NULL.
  */
-void alloc_reserve_claims(struct alloc *a, const struct store_tx *tx, uint64_t id);
-/** Whether the service should have a virtual address in the network. */
-bool alloc_wants_vip(const Pb__Service *s, uint64_t network);
+void alloc_reserve_claims(struct alloc *a, const struct store_tx *tx, uint64_t network_id);
+/** Whether the service should have a virtual IP in the network. */
+bool alloc_wants_vip(const Pb__Service *s, uint64_t network_id);
 /** The address requested for a slot, or 0 if any address will do. */
 uint32_t alloc_requested_address(const Pb__NetworkUse *use, uint32_t slot);
 
@@ -88,5 +93,5 @@ void subnet_track_routes(struct alloc *a, const Pb__Node *n, bool present);
 /** Returns a network that overlaps the subnet, or NULL. */
 const Pb__Network *subnet_find_overlapping_network(const struct alloc *a, uint32_t subnet,
 						   unsigned prefix);
-/** Whether networks with this driver get a subnet, regardless of whether this one has it yet. */
+/** Whether the network's driver is one that uses a subnet. */
 bool network_has_subnet(const Pb__NetworkSpec *spec);

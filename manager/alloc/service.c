@@ -29,22 +29,22 @@ static uint64_t port_key(Pb__Protocol protocol, uint32_t port)
 	return (uint64_t)protocol << 16 | port;
 }
 
-static const Pb__TaskNetwork *vip_of(const Pb__Service *s, uint64_t network)
+static const Pb__TaskNetwork *find_vip(const Pb__Service *s, uint64_t network_id)
 {
 	for (size_t i = 0; i < s->n_vips; i++)
-		if (s->vips[i]->network_id == network)
+		if (s->vips[i]->network_id == network_id)
 			return s->vips[i];
 	return NULL;
 }
 
-bool alloc_wants_vip(const Pb__Service *s, uint64_t network)
+bool alloc_wants_vip(const Pb__Service *s, uint64_t network_id)
 {
 	const Pb__TaskSpec *t = s->spec->task;
 
 	if (s->spec->endpoint_mode != PB__ENDPOINT_MODE__ENDPOINT_VIP || t == NULL)
 		return false;
 	for (size_t i = 0; i < t->n_networks; i++)
-		if (t->networks[i]->network_id == network)
+		if (t->networks[i]->network_id == network_id)
 			return true;
 	return false;
 }
@@ -81,12 +81,13 @@ static bool vips_need_update(const struct store *store, const struct store_tx *t
 	const Pb__TaskSpec *t = s->spec->task;
 
 	for (size_t i = 0; t != NULL && i < t->n_networks; i++) {
-		uint64_t id = t->networks[i]->network_id;
-		const Pb__Network *n = tx != NULL ? store_tx_get(tx, PB__KIND__KIND_NETWORK, id)
-						  : store_network(store, id);
+		uint64_t network_id = t->networks[i]->network_id;
+		const Pb__Network *n =
+			tx != NULL ? store_tx_get(tx, PB__KIND__KIND_NETWORK, network_id)
+				   : store_network(store, network_id);
 
-		if (alloc_wants_vip(s, id) && vip_of(s, id) == NULL && n != NULL &&
-		    network_has_subnet(n->spec))
+		if (alloc_wants_vip(s, network_id) && find_vip(s, network_id) == NULL &&
+		    n != NULL && network_has_subnet(n->spec))
 			return true;
 	}
 	for (size_t i = 0; i < s->n_vips; i++)
@@ -106,12 +107,14 @@ uint32_t alloc_requested_address(const Pb__NetworkUse *use, uint32_t slot)
 	return ntohl(in.s_addr) + (slot > 0 ? slot - 1 : 0);
 }
 
+/* The number of consecutive addresses that an ipv4_address claims: one per replica. */
 static uint64_t n_claims(const Pb__ServiceSpec *s)
 {
 	return s->replicas < MAX_CLAIMS ? s->replicas : MAX_CLAIMS;
 }
 
-static void mark_claims(struct alloc *a, const Pb__Service *s, uint64_t network, bool in_use)
+/* Reserves or releases the service's claims in one network, or in all if `network_id` is 0. */
+static void mark_claims(struct alloc *a, const Pb__Service *s, uint64_t network_id, bool in_use)
 {
 	const Pb__TaskSpec *t = s->spec->task;
 
@@ -119,7 +122,7 @@ static void mark_claims(struct alloc *a, const Pb__Service *s, uint64_t network,
 		struct pool *p = pool_ensure(a, t->networks[i]->network_id);
 
 		if (p == NULL || alloc_requested_address(t->networks[i], 1) == 0 ||
-		    (network != 0 && p->network_id != network))
+		    (network_id != 0 && p->network_id != network_id))
 			continue;
 		for (uint32_t slot = 1; slot <= n_claims(s->spec); slot++)
 			pool_reserve(p, alloc_requested_address(t->networks[i], slot), in_use);
@@ -127,18 +130,18 @@ static void mark_claims(struct alloc *a, const Pb__Service *s, uint64_t network,
 	}
 }
 
-void alloc_reserve_claims(struct alloc *a, const struct store_tx *tx, uint64_t id)
+void alloc_reserve_claims(struct alloc *a, const struct store_tx *tx, uint64_t network_id)
 {
 	struct store_iter it = {0};
 	const struct store_head *object;
-	uint64_t service;
+	uint64_t service_id;
 
 	while ((object = store_next(a->store, PB__KIND__KIND_SERVICE, &it)) != NULL)
-		mark_claims(a, (const Pb__Service *)object, id, true);
+		mark_claims(a, (const Pb__Service *)object, network_id, true);
 	it = (struct store_iter){0};
-	while (tx != NULL && store_tx_next(tx, PB__KIND__KIND_SERVICE, &it, &service, &object))
+	while (tx != NULL && store_tx_next(tx, PB__KIND__KIND_SERVICE, &it, &service_id, &object))
 		if (object != NULL)
-			mark_claims(a, (const Pb__Service *)object, id, true);
+			mark_claims(a, (const Pb__Service *)object, network_id, true);
 }
 
 static void mark_vips(struct alloc *a, const Pb__Service *s, bool in_use)
@@ -151,18 +154,18 @@ static void mark_vips(struct alloc *a, const Pb__Service *s, bool in_use)
 	}
 }
 
-static void mark_ports(struct alloc *a, uint64_t service, Pb__PortConfig *const *ports, size_t n,
+static void mark_ports(struct alloc *a, uint64_t service_id, Pb__PortConfig *const *ports, size_t n,
 		       bool in_use)
 {
 	for (size_t i = 0; i < n; i++) {
-		struct omap_key k = omap_id(port_key(ports[i]->protocol, ports[i]->published));
+		struct omap_key key = omap_id(port_key(ports[i]->protocol, ports[i]->published));
 
 		if (!is_ingress(ports[i]) || ports[i]->published == 0)
 			continue;
 		if (in_use)
-			omap_set(&a->ports, k, (void *)(uintptr_t)service);
-		else if ((uintptr_t)omap_get(&a->ports, k) == service)
-			omap_remove(&a->ports, k);
+			omap_set(&a->ports, key, (void *)(uintptr_t)service_id);
+		else if ((uintptr_t)omap_get(&a->ports, key) == service_id)
+			omap_remove(&a->ports, key);
 	}
 }
 
@@ -189,8 +192,8 @@ static void mark_service(struct alloc *a, const Pb__Service *s, bool in_use)
 		return;
 	/*
 	 * Marks the service's assigned ports, and the requested ones that the next alloc_run will
-	 * assign. A port that it no longer requests may already belong to another service as a
-	 * result of the same write.
+	 * assign. A port that the service no longer requests is not marked as in use, because the
+	 * same transaction may have given it to another service.
 	 */
 	for (size_t i = 0; i < s->n_ports; i++)
 		if (!in_use || still_requests(s, s->ports[i]))
@@ -215,13 +218,14 @@ void alloc_service_changed(struct alloc *a, const Pb__Service *old, const Pb__Se
 
 /* ---- allocation ---- */
 
-static uint32_t allocate_dynamic_port(struct alloc *a, Pb__Protocol protocol, uint64_t service)
+static uint32_t allocate_dynamic_port(struct alloc *a, Pb__Protocol protocol, uint64_t service_id)
 {
-	for (uint32_t p = PORT_FIRST; p <= PORT_LAST; p++) {
-		if (omap_has(&a->ports, omap_id(port_key(protocol, p))))
+	for (uint32_t port = PORT_FIRST; port <= PORT_LAST; port++) {
+		if (omap_has(&a->ports, omap_id(port_key(protocol, port))))
 			continue;
-		omap_set(&a->ports, omap_id(port_key(protocol, p)), (void *)(uintptr_t)service);
-		return p;
+		omap_set(&a->ports, omap_id(port_key(protocol, port)),
+			 (void *)(uintptr_t)service_id);
+		return port;
 	}
 	return 0;
 }
@@ -236,15 +240,16 @@ static bool has_port(Pb__PortConfig *const *ports, size_t n, const Pb__PortConfi
 
 /*
  * Returns the published port that this service already has for the same target, or 0. Reusing it
- * keeps the port stable across updates. Ports that the spec names explicitly, or that are `taken`
- * by its earlier entries, are skipped.
+ * keeps the port stable across updates. Skips ports that the spec names explicitly, and those
+ * already assigned to its earlier entries (`taken`).
  */
-static uint32_t previous_port(const Pb__Service *s, const Pb__PortConfig *want,
-			      Pb__PortConfig *const *taken, size_t n_taken)
+static uint32_t find_previous_port(const Pb__Service *s, const Pb__PortConfig *requested,
+				   Pb__PortConfig *const *taken, size_t n_taken)
 {
 	for (size_t i = 0; i < s->n_ports; i++)
-		if (s->ports[i]->target == want->target &&
-		    s->ports[i]->protocol == want->protocol && s->ports[i]->mode == want->mode &&
+		if (s->ports[i]->target == requested->target &&
+		    s->ports[i]->protocol == requested->protocol &&
+		    s->ports[i]->mode == requested->mode &&
 		    !has_port(s->spec->ports, s->spec->n_ports, s->ports[i]) &&
 		    !has_port(taken, n_taken, s->ports[i]))
 			return s->ports[i]->published;
@@ -260,7 +265,7 @@ static void allocate_ports(struct alloc *a, Pb__Service *s)
 		Pb__PortConfig *p = msg_clone_of(Pb__PortConfig, s->spec->ports[i]);
 
 		if (p->published == 0 && is_ingress(p)) {
-			p->published = previous_port(s, p, ports, n);
+			p->published = find_previous_port(s, p, ports, n);
 			if (p->published == 0)
 				p->published = allocate_dynamic_port(a, p->protocol, s->id);
 		}
@@ -273,8 +278,8 @@ static void allocate_ports(struct alloc *a, Pb__Service *s)
 	s->n_ports = n;
 }
 
-/* Releases addresses on networks that the service left, and keeps the others. */
-static void drop_vips(struct alloc *a, Pb__Service *s)
+/* Releases the virtual IPs that the service no longer needs. */
+static void release_unused_vips(struct alloc *a, Pb__Service *s)
 {
 	size_t kept = 0;
 
@@ -296,40 +301,40 @@ static void allocate_vips(struct alloc *a, Pb__Service *s)
 {
 	const Pb__TaskSpec *t = s->spec->task;
 
-	drop_vips(a, s);
+	release_unused_vips(a, s);
 	for (size_t i = 0; t != NULL && i < t->n_networks; i++) {
-		uint64_t id = t->networks[i]->network_id;
-		struct pool *p = pool_get(a, id);
+		uint64_t network_id = t->networks[i]->network_id;
+		struct pool *p = pool_get(a, network_id);
 		Pb__TaskNetwork *vip;
 		uint32_t address;
 
-		if (!alloc_wants_vip(s, id) || vip_of(s, id) != NULL || p == NULL)
+		if (!alloc_wants_vip(s, network_id) || find_vip(s, network_id) != NULL || p == NULL)
 			continue;
 		address = pool_allocate(p);
 		if (address == 0)
-			continue; /* the service's tasks report the reason */
+			continue; /* the messages of the service's tasks will say why */
 		vip = sw_new(Pb__TaskNetwork);
 		pb__task_network__init(vip);
-		vip->network_id = id;
+		vip->network_id = network_id;
 		vip->address = address;
 		msg_add(&s->vips, &s->n_vips, vip);
 	}
 }
 
 /*
- * Whether a virtual address can be assigned or released now. If not, the service must not be
+ * Whether a virtual IP can be assigned or released now. If not, the service must not be
  * edited, or else every alloc_run would repeat the same write.
  */
-static bool can_allocate_vip(struct alloc *a, const Pb__Service *s)
+static bool can_update_vips(struct alloc *a, const Pb__Service *s)
 {
 	const Pb__TaskSpec *t = s->spec->task;
 
 	for (size_t i = 0; t != NULL && i < t->n_networks; i++) {
-		uint64_t id = t->networks[i]->network_id;
-		struct pool *p = pool_get(a, id);
+		uint64_t network_id = t->networks[i]->network_id;
+		struct pool *p = pool_get(a, network_id);
 		uint32_t address;
 
-		if (!alloc_wants_vip(s, id) || vip_of(s, id) != NULL || p == NULL)
+		if (!alloc_wants_vip(s, network_id) || find_vip(s, network_id) != NULL || p == NULL)
 			continue;
 		address = pool_allocate(p);
 		if (address == 0)
@@ -346,16 +351,17 @@ static bool can_allocate_vip(struct alloc *a, const Pb__Service *s)
 void allocate_service(struct alloc *a, struct store_tx *tx, uint64_t id)
 {
 	const Pb__Service *old = store_tx_get(tx, PB__KIND__KIND_SERVICE, id);
-	bool ports = old != NULL && ports_need_update(old);
-	bool vips = old != NULL && vips_need_update(a->store, tx, old) && can_allocate_vip(a, old);
+	bool update_ports = old != NULL && ports_need_update(old);
+	bool update_vips =
+		old != NULL && vips_need_update(a->store, tx, old) && can_update_vips(a, old);
 	Pb__Service *s;
 
-	if (!ports && !vips)
+	if (!update_ports && !update_vips)
 		return;
 	s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, id);
-	if (ports)
+	if (update_ports)
 		allocate_ports(a, s);
-	if (vips)
+	if (update_vips)
 		allocate_vips(a, s);
 }
 
@@ -363,7 +369,7 @@ void allocate_service(struct alloc *a, struct store_tx *tx, uint64_t id)
 
 /*
  * Whether the service's removal is already committed, so its ports will soon be free. A removal in
- * the current write does not count.
+ * the current transaction does not count.
  */
 static bool is_being_removed(const struct alloc *a, const Pb__Service *s)
 {
@@ -376,7 +382,7 @@ static bool is_being_removed(const struct alloc *a, const Pb__Service *s)
  * Refuses an ingress port that another service publishes in host mode. Otherwise the other service
  * would answer on the nodes where it runs, and this one on all the rest.
  */
-static int check_host_ports(const struct alloc *a, const struct store_tx *tx, uint64_t self,
+static int check_host_ports(const struct alloc *a, const struct store_tx *tx, uint64_t service_id,
 			    const Pb__PortConfig *p, struct sw_error *err)
 {
 	struct store_iter it = {0};
@@ -385,7 +391,7 @@ static int check_host_ports(const struct alloc *a, const struct store_tx *tx, ui
 	     (object = store_next(a->store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
 		const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, object->id);
 
-		for (size_t i = 0; s != NULL && s->id != self && i < s->spec->n_ports; i++)
+		for (size_t i = 0; s != NULL && s->id != service_id && i < s->spec->n_ports; i++)
 			if (!is_ingress(s->spec->ports[i]) && is_same_port(s->spec->ports[i], p))
 				return sw_fail(err,
 					       is_being_removed(a, s) ? SW_EUNAVAIL : SW_EPRECOND,
@@ -413,55 +419,57 @@ static bool publishes_port(const Pb__Service *s, const Pb__PortConfig *p)
 	return false;
 }
 
-int alloc_check_ports(const struct alloc *a, const struct store_tx *tx, uint64_t self,
+int alloc_check_ports(const struct alloc *a, const struct store_tx *tx, uint64_t service_id,
 		      Pb__PortConfig *const *ports, size_t n, struct sw_error *err)
 {
 	for (size_t i = 0; i < n; i++) {
-		uint64_t owner = (uint64_t)(uintptr_t)omap_get(
+		uint64_t owner_id = (uint64_t)(uintptr_t)omap_get(
 			&a->ports, omap_id(port_key(ports[i]->protocol, ports[i]->published)));
 		const Pb__Service *s =
-			owner != 0 ? store_tx_get(tx, PB__KIND__KIND_SERVICE, owner) : NULL;
+			owner_id != 0 ? store_tx_get(tx, PB__KIND__KIND_SERVICE, owner_id) : NULL;
 		int rc;
 
 		if (ports[i]->published == 0)
 			continue;
-		if (s != NULL && owner != self && publishes_port(s, ports[i]))
+		if (s != NULL && owner_id != service_id && publishes_port(s, ports[i]))
 			return sw_fail(err, SW_EPRECOND,
 				       "port %u is already published by service %s",
 				       ports[i]->published, s->spec->name);
 		if (is_ingress(ports[i]) &&
-		    (rc = check_host_ports(a, tx, self, ports[i], err)) != 0)
+		    (rc = check_host_ports(a, tx, service_id, ports[i], err)) != 0)
 			return rc;
 	}
 	return 0;
 }
 
 /*
- * Returns an earlier spec that publishes one of the same ports, or NULL. *ret is the port, for the
- * error message.
+ * Adds the spec's ports to the two maps, which hold the ports of the earlier specs. On a conflict,
+ * returns the earlier spec and sets *ret_port; otherwise returns NULL.
  */
-static const Pb__ServiceSpec *find_port_conflict(struct omap *ingress, struct omap *host,
-						 const Pb__ServiceSpec *s, uint32_t *ret)
+static const Pb__ServiceSpec *find_port_conflict(struct omap *ingress_ports,
+						 struct omap *host_ports, const Pb__ServiceSpec *s,
+						 uint32_t *ret_port)
 {
 	for (size_t i = 0; i < s->n_ports; i++) {
 		const Pb__PortConfig *p = s->ports[i];
 		struct omap_key key = omap_id(port_key(p->protocol, p->published));
-		const Pb__ServiceSpec *other = omap_get(ingress, key);
+		const Pb__ServiceSpec *other = omap_get(ingress_ports, key);
 
 		if (p->published == 0)
 			continue;
 		if (other == NULL && is_ingress(p))
-			other = omap_get(host, key); /* host-mode ports conflict too */
-		*ret = p->published;
+			other = omap_get(host_ports, key); /* host-mode ports conflict too */
+		*ret_port = p->published;
 		if (other != NULL && other != s)
 			return other;
-		omap_set(is_ingress(p) ? ingress : host, key, (void *)s);
+		omap_set(is_ingress(p) ? ingress_ports : host_ports, key, (void *)s);
 	}
 	return NULL;
 }
 
+/* Like find_port_conflict, but for requested addresses. */
 static const Pb__ServiceSpec *find_address_conflict(struct omap *claims, const Pb__ServiceSpec *s,
-						    uint32_t *ret)
+						    uint32_t *ret_address)
 {
 	for (size_t i = 0; s->task != NULL && i < s->task->n_networks; i++) {
 		const Pb__NetworkUse *use = s->task->networks[i];
@@ -470,8 +478,8 @@ static const Pb__ServiceSpec *find_address_conflict(struct omap *claims, const P
 		     slot++) {
 			const Pb__ServiceSpec *other;
 
-			*ret = alloc_requested_address(use, slot);
-			other = omap_set(claims, omap_pair(sw_hash_str(use->name), *ret),
+			*ret_address = alloc_requested_address(use, slot);
+			other = omap_set(claims, omap_pair(sw_hash_str(use->name), *ret_address),
 					 (void *)s);
 			if (other != NULL && other != s)
 				return other;
@@ -482,22 +490,24 @@ static const Pb__ServiceSpec *find_address_conflict(struct omap *claims, const P
 
 int alloc_check_batch(Pb__ServiceSpec *const *specs, size_t n, struct sw_error *err)
 {
-	sw_auto(omap) struct omap ingress = {0}, host = {0}, claims = {0};
+	sw_auto(omap) struct omap ingress_ports = {0}, host_ports = {0}, claims = {0};
 	int rc = 0;
 
 	for (size_t i = 0; i < n && rc == 0; i++) {
-		uint32_t number;
+		uint32_t port_or_address;
 		const Pb__ServiceSpec *other =
-			find_port_conflict(&ingress, &host, specs[i], &number);
+			find_port_conflict(&ingress_ports, &host_ports, specs[i], &port_or_address);
 
 		if (other != NULL)
 			rc = sw_fail(err, SW_EINVAL,
 				     "service %s: port %u is already published by service %s",
-				     specs[i]->name, number, other->name);
-		else if ((other = find_address_conflict(&claims, specs[i], &number)) != NULL)
+				     specs[i]->name, port_or_address, other->name);
+		else if ((other = find_address_conflict(&claims, specs[i], &port_or_address)) !=
+			 NULL)
 			rc = sw_fail(err, SW_EINVAL,
 				     "service %s: address %s is already requested by service %s",
-				     specs[i]->name, alloc_ip(number).s, other->name);
+				     specs[i]->name, alloc_format_ip(port_or_address).s,
+				     other->name);
 	}
 	return rc;
 }
@@ -505,8 +515,8 @@ int alloc_check_batch(Pb__ServiceSpec *const *specs, size_t n, struct sw_error *
 /**
  * Finds another service that requests one of the `n` addresses starting at `first` in this network.
  */
-static const Pb__Service *find_claimant(const struct alloc *a, uint64_t self, uint64_t network,
-					uint32_t first, uint64_t n)
+static const Pb__Service *find_claimant(const struct alloc *a, uint64_t service_id,
+					uint64_t network_id, uint32_t first, uint64_t n)
 {
 	struct store_iter it = {0};
 
@@ -515,10 +525,10 @@ static const Pb__Service *find_claimant(const struct alloc *a, uint64_t self, ui
 		const Pb__Service *s = (const Pb__Service *)object;
 		const Pb__TaskSpec *t = s->spec->task;
 
-		for (size_t i = 0; s->id != self && t != NULL && i < t->n_networks; i++) {
+		for (size_t i = 0; s->id != service_id && t != NULL && i < t->n_networks; i++) {
 			uint32_t other_first = alloc_requested_address(t->networks[i], 1);
 
-			if (t->networks[i]->network_id == network && other_first != 0 &&
+			if (t->networks[i]->network_id == network_id && other_first != 0 &&
 			    other_first < first + n && first < other_first + n_claims(s->spec))
 				return s;
 		}
@@ -526,7 +536,7 @@ static const Pb__Service *find_claimant(const struct alloc *a, uint64_t self, ui
 	return NULL;
 }
 
-static int check_claim(const struct alloc *a, const struct store_tx *tx, uint64_t self,
+static int check_claim(const struct alloc *a, const struct store_tx *tx, uint64_t service_id,
 		       const Pb__ServiceSpec *spec, const Pb__NetworkUse *use, struct sw_error *err)
 {
 	const Pb__Network *n = store_tx_get(tx, PB__KIND__KIND_NETWORK, use->network_id);
@@ -568,7 +578,7 @@ static int check_claim(const struct alloc *a, const struct store_tx *tx, uint64_
 		return sw_fail(err, SW_EINVAL,
 			       "service %s: addresses from %s include the gateway of network %s",
 			       spec->name, use->ipv4_address, use->name);
-	other = find_claimant(a, self, use->network_id, first, count);
+	other = find_claimant(a, service_id, use->network_id, first, count);
 	if (other != NULL)
 		return sw_fail(err, other->removing ? SW_EUNAVAIL : SW_EPRECOND,
 			       "service %s: addresses from %s of network %s overlap those of "
@@ -578,7 +588,7 @@ static int check_claim(const struct alloc *a, const struct store_tx *tx, uint64_
 	return 0;
 }
 
-int alloc_check_claims(const struct alloc *a, const struct store_tx *tx, uint64_t self,
+int alloc_check_claims(const struct alloc *a, const struct store_tx *tx, uint64_t service_id,
 		       const Pb__ServiceSpec *spec, struct sw_error *err)
 {
 	const Pb__TaskSpec *t = spec->task;
@@ -586,6 +596,6 @@ int alloc_check_claims(const struct alloc *a, const struct store_tx *tx, uint64_
 
 	for (size_t i = 0; t != NULL && rc == 0 && i < t->n_networks; i++)
 		if (!sw_is_empty(t->networks[i]->ipv4_address))
-			rc = check_claim(a, tx, self, spec, t->networks[i], err);
+			rc = check_claim(a, tx, service_id, spec, t->networks[i], err);
 	return rc;
 }

@@ -1,4 +1,4 @@
-/* Subnets of networks and the addresses in them. */
+/* Chooses and checks the subnets of networks, and tracks which of their addresses are in use. */
 #include "manager/alloc/internal.h"
 
 #include "base/cidr.h"
@@ -19,7 +19,7 @@ bool network_has_subnet(const Pb__NetworkSpec *spec)
  * Gets the subnet that the network has, or that its spec requests. Returns false if there is
  * neither.
  */
-static bool subnet_of(const Pb__Network *n, uint32_t *ret_subnet, unsigned *ret_prefix)
+static bool get_subnet(const Pb__Network *n, uint32_t *ret_subnet, unsigned *ret_prefix)
 {
 	if (n->prefix == 0)
 		return n->spec->n_ipam > 0 && !sw_is_empty(n->spec->ipam[0]->subnet) &&
@@ -37,10 +37,11 @@ const Pb__Network *subnet_find_overlapping_network(const struct alloc *a, uint32
 	for (const struct store_head *object;
 	     (object = store_next(a->store, PB__KIND__KIND_NETWORK, &it)) != NULL;) {
 		const Pb__Network *n = (const Pb__Network *)object;
-		uint32_t other;
-		unsigned length;
+		uint32_t other_subnet;
+		unsigned other_prefix;
 
-		if (subnet_of(n, &other, &length) && cidr_overlaps(subnet, prefix, other, length))
+		if (get_subnet(n, &other_subnet, &other_prefix) &&
+		    cidr_overlaps(subnet, prefix, other_subnet, other_prefix))
 			return n;
 	}
 	return NULL;
@@ -73,12 +74,12 @@ void subnet_track_routes(struct alloc *a, const Pb__Node *n, bool present)
 	     i++) {
 		if (cidr_parse(n->description->routes[i], &address, &prefix, NULL) != 0)
 			continue;
-		struct omap_key k = {(uint64_t)address << 8 | prefix, n->id};
+		struct omap_key key = {(uint64_t)address << 8 | prefix, n->id};
 
 		if (present)
-			omap_set(&a->routes, k, a);
+			omap_set(&a->routes, key, a);
 		else
-			omap_remove(&a->routes, k);
+			omap_remove(&a->routes, key);
 	}
 }
 
@@ -90,11 +91,11 @@ const Pb__Node *subnet_find_overlapping_route(const struct alloc *a, uint32_t su
 
 	while (omap_next(&it) != NULL) {
 		uint32_t route = (uint32_t)(it.key.a >> 8);
-		unsigned length = (unsigned)(it.key.a & 0xff);
+		unsigned route_prefix = (unsigned)(it.key.a & 0xff);
 
-		if (cidr_overlaps(subnet, prefix, route, length)) {
+		if (cidr_overlaps(subnet, prefix, route, route_prefix)) {
 			*ret_route = route;
-			*ret_prefix = length;
+			*ret_prefix = route_prefix;
 			return store_node(a->store, it.key.b);
 		}
 		/* Many nodes may share this route, so skip ahead to the next distinct route. */
@@ -116,16 +117,16 @@ int subnet_choose(const struct alloc *a, const struct store_tx *tx, uint32_t *re
 
 	for (size_t i = 0; c != NULL && i < c->n_address_pools; i++) {
 		uint32_t base, step = 1U << (32 - subnet_prefix), route;
-		unsigned prefix, length;
+		unsigned pool_prefix, route_prefix;
 
-		if (cidr_parse(c->address_pools[i], &base, &prefix, NULL) != 0)
+		if (cidr_parse(c->address_pools[i], &base, &pool_prefix, NULL) != 0)
 			continue;
 		for (uint64_t candidate = base;
-		     candidate < (uint64_t)base + (1ULL << (32 - prefix)); candidate += step) {
+		     candidate < (uint64_t)base + (1ULL << (32 - pool_prefix)); candidate += step) {
 			if (subnet_find_overlapping_network(a, (uint32_t)candidate,
 							    subnet_prefix) != NULL ||
 			    subnet_find_overlapping_route(a, (uint32_t)candidate, subnet_prefix,
-							  &route, &length) != NULL ||
+							  &route, &route_prefix) != NULL ||
 			    overlaps_in_tx(tx, (uint32_t)candidate, subnet_prefix))
 				continue;
 			*ret_subnet = (uint32_t)candidate;
@@ -138,7 +139,7 @@ int subnet_choose(const struct alloc *a, const struct store_tx *tx, uint32_t *re
 }
 
 /* The name of an overlapping network that the same transaction creates, or NULL. */
-static const char *find_overlapping_new_network(const struct store_tx *tx, const char *self,
+static const char *find_overlapping_new_network(const struct store_tx *tx, const char *own_name,
 						uint32_t subnet, unsigned prefix)
 {
 	struct store_iter it = {0};
@@ -147,27 +148,28 @@ static const char *find_overlapping_new_network(const struct store_tx *tx, const
 
 	while (store_tx_next(tx, PB__KIND__KIND_NETWORK, &it, &id, &object)) {
 		const Pb__Network *n = (const Pb__Network *)object;
-		uint32_t other;
-		unsigned length;
+		uint32_t other_subnet;
+		unsigned other_prefix;
 
 		for (size_t i = 0; n != NULL && i < n->spec->n_ipam; i++)
-			if (!sw_streq(n->spec->name, self) &&
-			    cidr_parse(n->spec->ipam[i]->subnet, &other, &length, NULL) == 0 &&
-			    cidr_overlaps(subnet, prefix, other, length))
+			if (!sw_streq(n->spec->name, own_name) &&
+			    cidr_parse(n->spec->ipam[i]->subnet, &other_subnet, &other_prefix,
+				       NULL) == 0 &&
+			    cidr_overlaps(subnet, prefix, other_subnet, other_prefix))
 				return n->spec->name;
 	}
 	return NULL;
 }
 
 static int check_subnet(const struct alloc *a, const struct store_tx *tx, const char *name,
-			const char *text, struct sw_error *err)
+			const char *cidr, struct sw_error *err)
 {
 	const Pb__Network *other;
-	const Pb__Node *host;
+	const Pb__Node *node;
 	const char *other_name;
 	uint32_t subnet, route;
-	unsigned prefix, length;
-	int rc = cidr_parse(text, &subnet, &prefix, err);
+	unsigned prefix, route_prefix;
+	int rc = cidr_parse(cidr, &subnet, &prefix, err);
 
 	if (rc != 0) {
 		sw_wrap(err, "network %s", name);
@@ -176,26 +178,27 @@ static int check_subnet(const struct alloc *a, const struct store_tx *tx, const 
 	other = subnet_find_overlapping_network(a, subnet, prefix);
 	if (other != NULL && !sw_streq(other->spec->name, name))
 		return sw_fail(err, SW_EPRECOND,
-			       "network %s: subnet %s overlaps that of network %s", name, text,
+			       "network %s: subnet %s overlaps that of network %s", name, cidr,
 			       other->spec->name);
 	other_name = find_overlapping_new_network(tx, name, subnet, prefix);
 	if (other_name != NULL)
 		return sw_fail(err, SW_EPRECOND,
-			       "network %s: subnet %s overlaps that of network %s", name, text,
+			       "network %s: subnet %s overlaps that of network %s", name, cidr,
 			       other_name);
-	host = subnet_find_overlapping_route(a, subnet, prefix, &route, &length);
-	if (host != NULL)
+	node = subnet_find_overlapping_route(a, subnet, prefix, &route, &route_prefix);
+	if (node != NULL)
 		return sw_fail(err, SW_EPRECOND,
 			       "network %s: subnet %s overlaps %s/%u, which node %s already has a "
 			       "route to: choose another",
-			       name, text, alloc_ip(route).s, length, host->description->hostname);
+			       name, cidr, alloc_format_ip(route).s, route_prefix,
+			       node->description->hostname);
 	return 0;
 }
 
 /* The caller has checked the subnet. */
 static int check_gateway(const char *name, const Pb__IpamConfig *ipam, struct sw_error *err)
 {
-	uint32_t subnet, last;
+	uint32_t subnet, broadcast;
 	struct in_addr in;
 	unsigned prefix;
 
@@ -204,9 +207,9 @@ static int check_gateway(const char *name, const Pb__IpamConfig *ipam, struct sw
 	if (sw_is_empty(ipam->subnet) || cidr_parse(ipam->subnet, &subnet, &prefix, NULL) != 0)
 		return sw_fail(err, SW_EINVAL, "network %s: gateway %s needs a subnet", name,
 			       ipam->gateway);
-	last = subnet | ~cidr_mask(prefix);
+	broadcast = subnet | ~cidr_mask(prefix);
 	if (inet_pton(AF_INET, ipam->gateway, &in) != 1 || ntohl(in.s_addr) <= subnet ||
-	    ntohl(in.s_addr) >= last)
+	    ntohl(in.s_addr) >= broadcast)
 		return sw_fail(err, SW_EINVAL,
 			       "network %s: gateway %s is not a host address in subnet %s", name,
 			       ipam->gateway, ipam->subnet);
@@ -250,7 +253,8 @@ void pool_set(struct pool *p, uint32_t address, bool used)
 		return;
 	}
 	p->used[i / 64] |= 1ULL << (i % 64);
-	p->next = i + 1; /* every manager tracks this, because any of them may become the leader */
+	/* Followers also advance the search position, because they may become the leader. */
+	p->next = i + 1;
 }
 
 struct pool *pool_add(struct alloc *a, uint64_t network_id, uint32_t subnet, unsigned prefix,
@@ -318,13 +322,13 @@ uint32_t pool_allocate(struct pool *p)
 {
 	for (uint32_t k = 0; k < p->size; k++) {
 		uint32_t i = (p->next + k) % p->size;
-		uint64_t busy = p->used[i / 64] | p->claimed[i / 64];
+		uint64_t taken = p->used[i / 64] | p->claimed[i / 64];
 
-		if (busy == UINT64_MAX) {
-			k += 63 - i % 64;
+		if (taken == UINT64_MAX) {
+			k += 63 - i % 64; /* skips the rest of this word */
 			continue;
 		}
-		if ((busy >> (i % 64) & 1) == 0) {
+		if ((taken >> (i % 64) & 1) == 0) {
 			pool_set(p, p->subnet + i, true);
 			return p->subnet + i;
 		}
@@ -332,9 +336,9 @@ uint32_t pool_allocate(struct pool *p)
 	return 0;
 }
 
-struct alloc_ip alloc_ip(uint32_t address)
+struct alloc_ip_text alloc_format_ip(uint32_t address)
 {
-	struct alloc_ip text;
+	struct alloc_ip_text text;
 
 	snprintf(text.s, sizeof text.s, "%u.%u.%u.%u", address >> 24, address >> 16 & 255,
 		 address >> 8 & 255, address & 255);

@@ -10,10 +10,10 @@
 #include "proto/pki/pki.h"
 
 enum {
-	VXLAN_PORT = 4789,
+	DEFAULT_VXLAN_PORT = 4789,
 };
 
-static ProtobufCBinaryData bytes_of(const char *s)
+static ProtobufCBinaryData copy_as_bytes(const char *s)
 {
 	return (ProtobufCBinaryData){strlen(s), (uint8_t *)sw_strdup(s)};
 }
@@ -30,11 +30,11 @@ static void add_cluster(struct store_tx *tx, const struct ca_bootstrap *bootstra
 	if (c->n_address_pools == 0)
 		msg_add_str(&c->address_pools, &c->n_address_pools, "10.0.0.0/8");
 	c->subnet_size = bootstrap->subnet_size != 0 ? bootstrap->subnet_size : CLUSTER_SUBNET_SIZE;
-	c->vxlan_port = bootstrap->vxlan_port != 0 ? bootstrap->vxlan_port : VXLAN_PORT;
+	c->vxlan_port = bootstrap->vxlan_port != 0 ? bootstrap->vxlan_port : DEFAULT_VXLAN_PORT;
 	cluster_set_defaults(c);
 	c->level = level_highest;
-	c->ca_cert = bytes_of(bootstrap->ca_cert);
-	c->ca_key = bytes_of(bootstrap->ca_key);
+	c->ca_cert = copy_as_bytes(bootstrap->ca_cert);
+	c->ca_key = copy_as_bytes(bootstrap->ca_key);
 	store_tx_create(tx, PB__KIND__KIND_CLUSTER, c);
 }
 

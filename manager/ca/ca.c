@@ -18,7 +18,7 @@ enum { MAX_CSR = 8192, PADDING_MAX = 4096, WARN_EVERY_MS = 1000 };
 
 struct ca {
 	struct ca_env env;
-	int64_t warned_ms; /* wall-clock time of the last warning about a refused request */
+	int64_t last_warning_ms; /* wall-clock time of the last warning about a refused request */
 };
 
 struct ca *ca_new(const struct ca_env *env)
@@ -87,7 +87,7 @@ int ca_admit(const struct ca *c, struct rpc_peer *peer, struct sw_error *err)
 	return 0;
 }
 
-static void ca_on_root(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void ca_on_root(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
 {
 	const struct ca *c = arg;
 	const Pb__Cluster *cluster = store_cluster(c->env.store);
@@ -101,13 +101,15 @@ static void ca_on_root(struct rpc_stream *s, const ProtobufCMessage *m, void *ar
 	}
 	reply.ca_cert = cluster->ca_cert;
 	reply.now_ms = sw_wall_ms();
-	if (((const Pb__RootRequest *)m)->padding.len <= PADDING_MAX)
-		reply.padding = ((const Pb__RootRequest *)m)->padding;
+	/* The padding is echoed, so that the caller can test that full-size packets arrive. */
+	if (((const Pb__RootRequest *)msg)->padding.len <= PADDING_MAX)
+		reply.padding = ((const Pb__RootRequest *)msg)->padding;
 	rpc_stream_reply(s, &reply.base);
 }
 
-/* ---- Issue ---- */
+/* ---- issuing certificates ---- */
 
+/* A call to Ca.Issue that is in progress. */
 struct issue {
 	struct ca *ca;
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
@@ -136,8 +138,8 @@ static int check_token(struct ca *c, const char *token, Pb__NodeRole *ret_role,
 
 	if (rc != 0)
 		return rc;
-	sw_autofree char *ca = sw_strndup((char *)cluster->ca_cert.data, cluster->ca_cert.len);
-	rc = pki_root_digest(ca, our_digest, err);
+	sw_autofree char *ca_cert = sw_strndup((char *)cluster->ca_cert.data, cluster->ca_cert.len);
+	rc = pki_root_digest(ca_cert, our_digest, err);
 	if (rc != 0)
 		return rc;
 	if (!sw_streq(digest, our_digest))
@@ -166,16 +168,16 @@ static bool has_certified_key(const Pb__Node *n, const struct pki_subject *subje
 
 /*
  * Checks a certificate that TLS no longer accepts, because it has expired or the CA was rotated
- * while the node was offline. The node sends it in the request instead. The request must be signed
- * with the certificate's key. Only the node's latest certificate is accepted, so an old copy is
- * useless. A revocation is deleted once the node's last certificate has expired, so we also require
- * that the node still has a row.
+ * while the node was offline. The node therefore sends the certificate in its request, and the
+ * signing request (CSR) must be signed with the certificate's key. Only the node's latest
+ * certificate is accepted, so an old copy is useless. A revocation is deleted once the node's last
+ * certificate has expired, so we also require that the node still has a row.
  */
-static int check_expired_cert(const struct ca *c, const Pb__IssueRequest *req, uint64_t *ret_node,
-			      struct sw_error *err)
+static int check_expired_cert(const struct ca *c, const Pb__IssueRequest *req,
+			      uint64_t *ret_node_id, struct sw_error *err)
 {
 	const Pb__Cluster *cluster = store_cluster(c->env.store);
-	sw_autofree char *ca = sw_strndup((char *)cluster->ca_cert.data, cluster->ca_cert.len);
+	sw_autofree char *ca_cert = sw_strndup((char *)cluster->ca_cert.data, cluster->ca_cert.len);
 	sw_autofree char *cert = sw_strndup((char *)req->expired.data, req->expired.len);
 	sw_autofree char *csr = sw_strndup((char *)req->csr.data, req->csr.len);
 	struct pki_subject subject;
@@ -187,13 +189,13 @@ static int check_expired_cert(const struct ca *c, const Pb__IssueRequest *req, u
 	    (rc = pki_check_request(csr, cert, err)) != 0)
 		return rc;
 	if (sw_streq(subject.ou, PKI_OU_OPERATOR) || sw_streq(subject.ou, PKI_OU_VIEWER) ||
-	    !sw_id_parse(subject.cn, ret_node))
+	    !sw_id_parse(subject.cn, ret_node_id))
 		return sw_fail(err, SW_EAUTH, "the expired certificate of %s is not a node's",
 			       subject.cn);
-	n = store_node(c->env.store, *ret_node);
+	n = store_node(c->env.store, *ret_node_id);
 	key_matches = has_certified_key(n, &subject);
 	if (!key_matches && !access_is_revoked(c->env.store, subject.cn) &&
-	    (rc = pki_check_ignoring_time(cert, NULL, ca, err)) != 0)
+	    (rc = pki_check_ignoring_time(cert, NULL, ca_cert, err)) != 0)
 		return rc;
 	if (n == NULL)
 		return sw_fail(err, SW_EREVOKED, "node %s was removed from the cluster",
@@ -206,12 +208,15 @@ static int check_expired_cert(const struct ca *c, const Pb__IssueRequest *req, u
 	return 0;
 }
 
-/* Identifies the caller: a new node by its token, or a known node by its certificate. */
-static int admit_issue(struct ca *c, struct store_tx *tx, const struct rpc_peer *peer,
-		       const Pb__IssueRequest *req, uint64_t *ret_node, Pb__NodeRole *ret_role,
-		       struct sw_error *err)
+/*
+ * Identifies the caller: a new node by its token, or a known node by its certificate. Adds a new
+ * node's row, or a known node's change of role, to `tx`.
+ */
+static int identify_node(struct ca *c, struct store_tx *tx, const struct rpc_peer *peer,
+			 const Pb__IssueRequest *req, uint64_t *ret_node_id, Pb__NodeRole *ret_role,
+			 struct sw_error *err)
 {
-	uint64_t node = peer->node_id;
+	uint64_t node_id = peer->node_id;
 	const Pb__Node *n;
 	Pb__Node *new_node;
 	int rc;
@@ -224,7 +229,7 @@ static int admit_issue(struct ca *c, struct store_tx *tx, const struct rpc_peer 
 			return rc;
 		new_node = sw_new(Pb__Node);
 		pb__node__init(new_node);
-		new_node->id = *ret_node = sw_id_new(c->env.proposer.rand);
+		new_node->id = *ret_node_id = sw_id_new(c->env.proposer.rand);
 		new_node->spec = sw_new(Pb__NodeSpec);
 		pb__node_spec__init(new_node->spec);
 		new_node->spec->role = new_node->role = *ret_role;
@@ -232,33 +237,33 @@ static int admit_issue(struct ca *c, struct store_tx *tx, const struct rpc_peer 
 		store_tx_create(tx, PB__KIND__KIND_NODE, new_node);
 		return 0;
 	}
-	if (req->expired.len != 0 && (rc = check_expired_cert(c, req, &node, err)) != 0)
+	if (req->expired.len != 0 && (rc = check_expired_cert(c, req, &node_id, err)) != 0)
 		return rc;
-	n = node != 0 ? store_node(c->env.store, node) : NULL;
+	n = node_id != 0 ? store_node(c->env.store, node_id) : NULL;
 	if (n == NULL)
 		return sw_fail(err, SW_EAUTH,
 			       "a join token, or the certificate of a node of this "
 			       "cluster, is needed to get a certificate");
-	*ret_node = n->id;
+	*ret_node_id = n->id;
 	*ret_role = n->spec->role;
 	if (n->role != n->spec->role)
 		((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, n->id))->role = n->spec->role;
 	return 0;
 }
 
-static int sign_certificate(struct ca *c, const Pb__IssueRequest *req, uint64_t node,
+static int sign_certificate(struct ca *c, const Pb__IssueRequest *req, uint64_t node_id,
 			    Pb__NodeRole role, char **ret_cert, struct sw_error *err)
 {
 	const Pb__Cluster *cluster = store_cluster(c->env.store);
 	sw_autofree char *csr = sw_strndup((char *)req->csr.data, req->csr.len);
-	sw_autofree char *ca = sw_strndup((char *)cluster->ca_cert.data, cluster->ca_cert.len);
-	char *key = sw_strndup((char *)cluster->ca_key.data, cluster->ca_key.len);
+	sw_autofree char *ca_cert = sw_strndup((char *)cluster->ca_cert.data, cluster->ca_cert.len);
+	char *ca_key = sw_strndup((char *)cluster->ca_key.data, cluster->ca_key.len);
 	sw_autofree char *cert = NULL;
-	int rc = pki_sign(ca, key, csr, sw_id(node).s,
+	int rc = pki_sign(ca_cert, ca_key, csr, sw_id(node_id).s,
 			  role == PB__NODE_ROLE__MANAGER ? PKI_OU_MANAGER : PKI_OU_WORKER,
 			  sw_id(cluster->id).s, (int64_t)cluster->node_cert_ms, &cert, err);
 
-	pki_free_key(key);
+	pki_free_key(ca_key);
 	if (rc == 0)
 		*ret_cert = sw_asprintf("%s%.*s", cert, (int)cluster->ca_bridges.len,
 					(const char *)cluster->ca_bridges.data);
@@ -297,7 +302,7 @@ static const struct rpc_stream_ops issue_ops = {.on_end = issue_on_end};
 
 /*
  * manager_cert_ms lets admit_manager tell a newly promoted manager from a demoted one, even when
- * its own state is stale.
+ * this manager's state is stale.
  */
 void ca_record_cert(Pb__Node *n, const struct pki_subject *cert, uint32_t ca_number)
 {
@@ -311,8 +316,9 @@ void ca_record_cert(Pb__Node *n, const struct pki_subject *cert, uint32_t ca_num
 		(ProtobufCBinaryData){sizeof cert->key, sw_memdup(cert->key, sizeof cert->key)};
 }
 
-static int issue_begin(struct issue *issue, struct store_tx *tx, const Pb__IssueRequest *req,
-		       struct sw_error *err)
+/* Signs the certificate, records it in `tx`, and fills in the reply. */
+static int issue_prepare_reply(struct issue *issue, struct store_tx *tx,
+			       const Pb__IssueRequest *req, struct sw_error *err)
 {
 	struct ca *c = issue->ca;
 	struct pki_subject subject;
@@ -326,8 +332,8 @@ static int issue_begin(struct issue *issue, struct store_tx *tx, const Pb__Issue
 			       "the signing request has %zu bytes and its certificate %zu; up to "
 			       "%d are allowed",
 			       req->csr.len, req->expired.len, MAX_CSR);
-	rc = admit_issue(c, tx, rpc_stream_peer(issue->stream), req, &issue->reply.node_id,
-			 &issue->reply.role, err);
+	rc = identify_node(c, tx, rpc_stream_peer(issue->stream), req, &issue->reply.node_id,
+			   &issue->reply.role, err);
 	if (rc == 0)
 		rc = sign_certificate(c, req, issue->reply.node_id, issue->reply.role, &cert, err);
 	if (rc != 0)
@@ -350,13 +356,13 @@ static void warn_refused(struct ca *c, const struct rpc_stream *s, const struct 
 {
 	int64_t now = c->env.proposer.wall_ms(c->env.proposer.arg);
 
-	if (now >= c->warned_ms && now - c->warned_ms < WARN_EVERY_MS)
+	if (now >= c->last_warning_ms && now - c->last_warning_ms < WARN_EVERY_MS)
 		return;
-	c->warned_ms = now;
+	c->last_warning_ms = now;
 	sw_warn("certificate refused", SW_STR("peer", rpc_stream_peer(s)->address), SW_ERR(err));
 }
 
-static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
 {
 	struct ca *c = arg;
 	struct store_tx *tx =
@@ -367,7 +373,7 @@ static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	issue->ca = c;
 	issue->stream = s;
 	pb__issue_reply__init(&issue->reply);
-	if (issue_begin(issue, tx, (const Pb__IssueRequest *)m, &err) != 0) {
+	if (issue_prepare_reply(issue, tx, (const Pb__IssueRequest *)msg, &err) != 0) {
 		warn_refused(c, s, &err);
 		issue_finish(issue, &err);
 	} else if (store_tx_is_empty(tx)) {
@@ -380,12 +386,12 @@ static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	store_tx_free(tx);
 }
 
-enum { ANY_NODE = RPC_ROLE_NONE | RPC_ROLE_WORKER | RPC_ROLE_MANAGER };
+enum { ANY_NODE_ROLES = RPC_ROLE_NONE | RPC_ROLE_WORKER | RPC_ROLE_MANAGER };
 
 const struct rpc_method ca_methods[] = {
 	{"/swarm.v1.Ca/Root", &pb__root_request__descriptor, &pb__root_reply__descriptor, RPC_UNARY,
-	 ANY_NODE, RPC_ANY_MANAGER, ca_on_root},
+	 ANY_NODE_ROLES, RPC_ANY_MANAGER, ca_on_root},
 	{"/swarm.v1.Ca/Issue", &pb__issue_request__descriptor, &pb__issue_reply__descriptor,
-	 RPC_UNARY, ANY_NODE, RPC_LEADER, ca_on_issue},
+	 RPC_UNARY, ANY_NODE_ROLES, RPC_LEADER, ca_on_issue},
 	{0},
 };

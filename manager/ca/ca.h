@@ -4,9 +4,9 @@
  *
  * A joining node presents a token, and gets a row (a node object in the store) and a certificate
  * for the token's role. A node that renews its certificate presents the old one and gets one for
- * the role in its row: this is how promotions and demotions take effect. Its latest certificate is
- * accepted for this even if it has expired (for example, because all hosts were off for months) or
- * the CA was rotated while the node was offline.
+ * the role in its row: this is how promotions and demotions take effect. The node's latest
+ * certificate is accepted for renewal even if it has expired (for example, because all hosts were
+ * off for months) or the CA was rotated while the node was offline.
  */
 #pragma once
 
@@ -29,14 +29,14 @@ struct ca *ca_new(const struct ca_env *env);
 void ca_free(struct ca *c);
 
 /**
- * Implements rpc_server_options.admit. Returns SW_EAUTH if the peer was removed. Otherwise lowers
- * the role in its certificate to its current role.
+ * Implements rpc_server_options.admit. Returns SW_EAUTH if the peer was removed. If the peer was
+ * demoted after its certificate was issued, lowers peer->role to that of a worker.
  */
 int ca_admit(const struct ca *c, struct rpc_peer *peer, struct sw_error *err) SW_MUST_CHECK;
 
 extern const struct rpc_method ca_methods[]; /* the handlers take a struct ca as their argument */
 
-/** The initial state of a cluster, made by `init`: settings, the first node, join tokens. */
+/** The settings and first node of a cluster that `swarmctl init` creates. */
 struct ca_bootstrap {
 	uint64_t cluster_id, node_id;
 	uint64_t raft_id;
@@ -53,6 +53,8 @@ void ca_record_cert(Pb__Node *n, const struct pki_subject *cert, uint32_t ca_num
 /** Adds a new cluster's initial objects to `tx`. */
 void ca_fill_bootstrap(struct store_tx *tx, struct sw_rand *rng,
 		       const struct ca_bootstrap *bootstrap);
-/** Adds just the manager's node to an existing cluster. The CA, pools and port in `bootstrap` are
- *  unused. */
+/**
+ * Adds just the manager's node to an existing cluster. The CA, pools and port in `bootstrap` are
+ * ignored.
+ */
 void ca_add_first_manager(struct store_tx *tx, const struct ca_bootstrap *bootstrap);

@@ -4,7 +4,15 @@
 
 #include <string.h>
 
-enum { FRAME_VERSION = 1, ROW_HEADER_BYTES = 13 };
+enum {
+	FRAME_VERSION = 1,
+	ENTRY_HEADER_BYTES = 13, /* term, type and length */
+	FLAG_DISRUPT = 1,        /* in CONS_F_VOTE */
+	FLAG_GRANTED = 1,        /* in CONS_F_VOTE_RESULT */
+	FLAG_PRE_VOTE = 2,       /* in both */
+	CONF_FORMAT = 1,         /* the first byte of a configuration that libraft has encoded */
+	CONF_ROLE_MAX = 2,       /* libraft's roles are standby, voter and spare */
+};
 
 /*
  * Larger indexes and terms can only result from damage or malice. With this limit, sums can't
@@ -12,6 +20,7 @@ enum { FRAME_VERSION = 1, ROW_HEADER_BYTES = 13 };
  */
 #define INDEX_MAX ((uint64_t)1 << 62)
 
+/* Appends `value` as a little-endian integer of `bytes` bytes. */
 static void put_uint(struct sw_buf *b, uint64_t value, size_t bytes)
 {
 	uint8_t encoded[8];
@@ -68,10 +77,15 @@ void cons_frame_encode(const struct cons_frame *f, struct sw_buf *b)
 		put_uint(b, f->vote.candidate, 8);
 		put_uint(b, f->vote.last, 8);
 		put_uint(b, f->vote.last_term, 8);
-		put_uint(b, (f->vote.disrupt ? 1u : 0u) | (f->vote.pre ? 2u : 0u), 1);
+		put_uint(b,
+			 (f->vote.disrupt ? FLAG_DISRUPT : 0u) | (f->vote.pre ? FLAG_PRE_VOTE : 0u),
+			 1);
 		break;
 	case CONS_F_VOTE_RESULT:
-		put_uint(b, (f->vote_result.granted ? 1u : 0u) | (f->vote_result.pre ? 2u : 0u), 1);
+		put_uint(b,
+			 (f->vote_result.granted ? FLAG_GRANTED : 0u) |
+				 (f->vote_result.pre ? FLAG_PRE_VOTE : 0u),
+			 1);
 		put_uint(b, f->vote_result.features, 2);
 		break;
 	case CONS_F_SNAPSHOT:
@@ -112,6 +126,7 @@ static uint64_t get_uint(struct reader *r, size_t bytes)
 	return value;
 }
 
+/* Reads a log index or a term. */
 static uint64_t get_index(struct reader *r)
 {
 	uint64_t value = get_uint(r, 8);
@@ -135,7 +150,7 @@ static const uint8_t *get_bytes(struct reader *r, size_t n)
 }
 
 /*
- * libraft encodes a configuration as a format byte (1) and an 8-byte count, followed by each
+ * libraft encodes a configuration as a format byte and an 8-byte count, followed by each
  * member's 8-byte ID, NUL-terminated address and role byte. The result is padded with zeros to a
  * multiple of 8 bytes.
  */
@@ -145,7 +160,7 @@ bool cons_conf_valid(const uint8_t *p, size_t n)
 	uint64_t ids[CONS_MEMBERS_MAX];
 	uint64_t count;
 
-	if (n > CONS_CONF_MAX || get_uint(&r, 1) != 1)
+	if (n > CONS_CONF_MAX || get_uint(&r, 1) != CONF_FORMAT)
 		return false;
 	count = get_uint(&r, 8);
 	if (r.malformed || count > CONS_MEMBERS_MAX)
@@ -163,13 +178,13 @@ bool cons_conf_valid(const uint8_t *p, size_t n)
 		if (nul == NULL || nul == r.p || nul - r.p > CONS_ADDRESS_MAX)
 			return false;
 		get_bytes(&r, (size_t)(nul - r.p) + 1);
-		if (get_uint(&r, 1) > 2 || r.malformed)
+		if (get_uint(&r, 1) > CONF_ROLE_MAX || r.malformed)
 			return false;
 	}
 	return r.remaining < 8;
 }
 
-static bool is_valid_row(const struct cons_span *s, uint64_t min_term, uint64_t max_term)
+static bool is_valid_entry(const struct cons_span *s, uint64_t min_term, uint64_t max_term)
 {
 	if (s->type < CONS_COMMAND || s->type > CONS_CHANGE)
 		return false;
@@ -180,13 +195,13 @@ static bool is_valid_row(const struct cons_span *s, uint64_t min_term, uint64_t 
 
 static void get_append(struct reader *r, struct cons_frame *f)
 {
-	uint64_t term;
+	uint64_t prev_term;
 
 	f->append.prev = get_index(r);
 	f->append.prev_term = get_index(r);
 	f->append.commit = get_index(r);
 	f->append.n = (uint32_t)get_uint(r, 4);
-	if (f->append.n > r->remaining / ROW_HEADER_BYTES ||
+	if (f->append.n > r->remaining / ENTRY_HEADER_BYTES ||
 	    (f->append.prev == 0) != (f->append.prev_term == 0))
 		r->malformed = true;
 	if (r->malformed || f->append.n == 0)
@@ -197,14 +212,14 @@ static void get_append(struct reader *r, struct cons_frame *f)
 		f->append.rows[i].type = (uint8_t)get_uint(r, 1);
 		f->append.rows[i].n = (uint32_t)get_uint(r, 4);
 	}
-	term = f->append.prev_term;
+	prev_term = f->append.prev_term;
 	for (uint32_t i = 0; i < f->append.n && !r->malformed; i++) {
 		struct cons_span *s = &f->append.rows[i];
 
 		s->p = get_bytes(r, s->n);
-		if (s->p == NULL || !is_valid_row(s, term, f->term))
+		if (s->p == NULL || !is_valid_entry(s, prev_term, f->term))
 			r->malformed = true;
-		term = s->term;
+		prev_term = s->term;
 	}
 }
 
@@ -246,13 +261,13 @@ static void get_body(struct reader *r, struct cons_frame *f)
 		f->vote.last = get_index(r);
 		f->vote.last_term = get_index(r);
 		flags = get_uint(r, 1);
-		f->vote.disrupt = (flags & 1) != 0;
-		f->vote.pre = (flags & 2) != 0;
+		f->vote.disrupt = (flags & FLAG_DISRUPT) != 0;
+		f->vote.pre = (flags & FLAG_PRE_VOTE) != 0;
 		return;
 	case CONS_F_VOTE_RESULT:
 		flags = get_uint(r, 1);
-		f->vote_result.granted = (flags & 1) != 0;
-		f->vote_result.pre = (flags & 2) != 0;
+		f->vote_result.granted = (flags & FLAG_GRANTED) != 0;
+		f->vote_result.pre = (flags & FLAG_PRE_VOTE) != 0;
 		f->vote_result.features = (uint16_t)get_uint(r, 2);
 		return;
 	case CONS_F_SNAPSHOT:

@@ -2,7 +2,7 @@
  * Encodes and decodes the frames that Raft members exchange (docs/protocols/raft.md). Decoding
  * trusts nothing: every length is checked before memory is allocated. The conditions that libraft
  * asserts (entry types, order of terms, well-formed configurations) are checked here, because
- * Debian builds it without assertions.
+ * Debian builds libraft without assertions.
  */
 #pragma once
 
@@ -41,34 +41,35 @@ struct cons_frame {
 	enum cons_frame_type type;
 	uint64_t term;
 	union {
-		struct {
+		struct cons_append {
 			uint64_t prev, prev_term, commit;
 			struct cons_span *rows; /* freed by cons_frame_fini */
 			uint32_t n;
 		} append;
-		struct {
-			/* the rejected index, or 0 on success; the follower's last index */
-			uint64_t rejected, last;
+		struct cons_append_result {
+			uint64_t rejected; /* the rejected index, or 0 on success */
+			uint64_t last;     /* the follower's last index */
 			uint16_t features;
 		} append_result;
-		struct {
+		struct cons_vote {
 			uint64_t candidate, last, last_term;
-			bool disrupt, pre; /* vote even if there is a leader; a pre-vote */
+			bool disrupt; /* asks for a vote even if there is a leader */
+			bool pre;
 		} vote;
-		struct {
+		struct cons_vote_result {
 			bool granted, pre;
 			uint16_t features;
 		} vote_result;
-		struct {
+		struct cons_snapshot_chunk {
 			uint64_t index, last_term, conf_index;
-			uint64_t total, offset; /* in bytes */
-			const uint8_t *conf, *p;
+			uint64_t total, offset;  /* in bytes */
+			const uint8_t *conf, *p; /* the configuration, and this chunk's data */
 			uint32_t conf_n, n;
 		} snapshot;
-		struct {
+		struct cons_timeout_now {
 			uint64_t last, last_term;
 		} timeout_now;
-		struct {
+		struct cons_snapshot_ack {
 			uint64_t index;
 			uint64_t have; /* number of bytes received so far */
 		} ack;
@@ -80,7 +81,7 @@ struct cons_frame {
 
 /** Encodes the frame, replacing the content of `out`. */
 void cons_frame_encode(const struct cons_frame *f, struct sw_buf *out);
-/** Decodes a frame, whose spans then point into `p`. After a failure there is nothing to free. */
+/** Decodes a frame. The result points into `p`. After a failure there is nothing to free. */
 int cons_frame_decode(const uint8_t *p, size_t n, struct cons_frame *ret,
 		      struct sw_error *err) SW_MUST_CHECK;
 void cons_frame_fini(struct cons_frame *f);

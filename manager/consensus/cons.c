@@ -21,12 +21,13 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { MAX_IN_FLIGHT = 8192, MAX_INBOUND = 64 * 1024 * 1024 };
+enum { MAX_IN_FLIGHT = 8192, MAX_INBOUND_BYTES = 64 * 1024 * 1024 };
 
 typedef void (*done_cb)(void *arg, int status, uint64_t index);
 
 /*
  * A call to cons_propose, or to cons_barrier (a "reader"), whose callback has not been called yet.
+ * The results of membership changes are delivered through this struct too.
  */
 struct proposal {
 	struct sw_list link;
@@ -37,17 +38,18 @@ struct proposal {
 	void *arg;
 };
 
-enum event_kind { EV_FRAME, EV_LOST, EV_DISOWNED, EV_TRANSFER, EV_ADD, EV_REMOVE };
+enum event_kind { EV_FRAME, EV_PEER_LOST, EV_MEMBERSHIP_REVOKED, EV_TRANSFER, EV_ADD, EV_REMOVE };
 
+/* A call that is queued until the next turn. */
 struct event {
 	struct sw_list link;
 	enum event_kind kind;
-	uint64_t id;
+	uint64_t raft_id; /* the sender, or the member that the event is about */
 	char address[128];
 	done_cb cb;
 	void *arg;
 	size_t n;
-	uint8_t data[];
+	uint8_t data[]; /* EV_FRAME: the frame's n bytes */
 };
 
 struct cons {
@@ -60,19 +62,20 @@ struct cons {
 	struct sw_closer closer;
 	struct sw_timer timer;
 	struct sw_later later;
-	uv_async_t async;
+	uv_async_t async; /* signalled by the disk thread */
 	/* Proposals move from `pending` (not yet submitted) to `in_flight` to `answered`. */
 	struct sw_list events, pending, in_flight, answered;
-	size_t n_in_flight, n_inbound; /* unanswered proposals; bytes of frames in `events` */
+	size_t n_in_flight;   /* proposals in `pending` and `in_flight` */
+	size_t inbound_bytes; /* total size of the frames in `events` */
 	bool in_turn, closing, torn_down, fatal, disk_failing;
-	done_cb changed_cb; /* callback of the running membership change */
-	void *changed_arg;
+	done_cb change_cb; /* callback of the running membership change */
+	void *change_arg;
 	void (*close_cb)(void *);
 	void *close_arg;
 	struct {
 		struct sw_job job;
 		bool running, ok;
-		void *fsm;
+		void *fsm; /* the result of cons_fsm.snapshot_begin */
 		uint64_t index;
 		size_t size;
 		struct sw_error err;
@@ -92,9 +95,10 @@ static void io_write(void *arg, uint64_t seq, uint64_t from, struct cons_entry *
 	cons_disk_write(((struct cons *)arg)->disk, seq, from, entries, n);
 }
 
-static void io_snapshot_commit(void *arg, uint64_t seq, const struct cons_meta *m, uint64_t from)
+static void io_snapshot_commit(void *arg, uint64_t seq, const struct cons_meta *m,
+			       uint64_t keep_from)
 {
-	cons_disk_snapshot_commit(((struct cons *)arg)->disk, seq, m, from);
+	cons_disk_snapshot_commit(((struct cons *)arg)->disk, seq, m, keep_from);
 }
 
 static void io_install(void *arg, uint64_t seq, const struct cons_meta *m, const uint8_t *p,
@@ -194,11 +198,11 @@ static void io_snapshot_close(void *arg, void *snapshot)
 	snapshot_close(snapshot);
 }
 
-static bool io_send(void *arg, uint64_t id, const char *address, const uint8_t *p, size_t n)
+static bool io_send(void *arg, uint64_t raft_id, const char *address, const uint8_t *p, size_t n)
 {
 	struct cons *c = arg;
 
-	return c->options.transport.send(c->options.transport.arg, id, address, p, n);
+	return c->options.transport.send(c->options.transport.arg, raft_id, address, p, n);
 }
 
 static void answer_proposal(struct cons *c, struct proposal *p, int status)
@@ -237,16 +241,16 @@ static int io_restore(void *arg, uint64_t index, const uint8_t *p, size_t n, str
 {
 	struct cons *c = arg;
 
-	answer_up_to(c, index, 0);
+	answer_up_to(c, index, 0); /* no entry has term 0, so the outcomes are unknown */
 	return c->options.fsm.restore(c->options.fsm.arg, index, p, n, err);
 }
 
-static void io_on_role(void *arg, bool leading, uint64_t leader)
+static void io_on_role(void *arg, bool leading, uint64_t leader_id)
 {
 	struct cons *c = arg;
 
 	if (c->options.fsm.on_role != NULL)
-		c->options.fsm.on_role(c->options.fsm.arg, leading, leader);
+		c->options.fsm.on_role(c->options.fsm.arg, leading, leader_id);
 }
 
 static void io_on_members(void *arg)
@@ -262,12 +266,12 @@ static void io_on_changed(void *arg, int status, uint64_t index)
 	struct cons *c = arg;
 	struct proposal *p;
 
-	if (c->changed_cb == NULL)
+	if (c->change_cb == NULL)
 		return;
 	p = sw_new(struct proposal);
-	*p = (struct proposal){.cb = c->changed_cb, .arg = c->changed_arg, .status = status};
+	*p = (struct proposal){.cb = c->change_cb, .arg = c->change_arg, .status = status};
 	p->index = index;
-	c->changed_cb = NULL;
+	c->change_cb = NULL;
 	sw_list_append(&c->answered, &p->link);
 }
 
@@ -279,7 +283,7 @@ static void io_on_fatal(void *arg, const struct sw_error *reason)
 	c->options.fsm.on_fatal(c->options.fsm.arg, reason);
 }
 
-static const struct cons_io io_template = {
+static const struct cons_io io_callbacks = {
 	.set_term = io_set_term,
 	.write = io_write,
 	.snapshot_commit = io_snapshot_commit,
@@ -312,15 +316,15 @@ static void queue_answer(struct cons *c, done_cb cb, void *arg, int status)
 static void start_change(struct cons *c, struct event *e)
 {
 	uint64_t now = sw_mono_ms();
-	int rc = e->kind == EV_ADD ? cons_core_add(c->core, now, e->id, e->address)
-				   : cons_core_remove(c->core, now, e->id);
+	int rc = e->kind == EV_ADD ? cons_core_add(c->core, now, e->raft_id, e->address)
+				   : cons_core_remove(c->core, now, e->raft_id);
 
 	if (rc != 0) {
 		queue_answer(c, e->cb, e->arg, rc);
 		return;
 	}
-	c->changed_cb = e->cb;
-	c->changed_arg = e->arg;
+	c->change_cb = e->cb;
+	c->change_arg = e->arg;
 }
 
 static void handle_events(struct cons *c)
@@ -331,15 +335,15 @@ static void handle_events(struct cons *c)
 		struct event *e = sw_list_entry(l, struct event, link);
 		uint64_t now = sw_mono_ms();
 
-		c->n_inbound -= e->n;
+		c->inbound_bytes -= e->n;
 		if (e->kind == EV_FRAME)
-			cons_core_receive(c->core, now, e->id, e->address, e->data, e->n);
-		else if (e->kind == EV_LOST)
-			cons_core_peer_lost(c->core, now, e->id);
-		else if (e->kind == EV_DISOWNED)
+			cons_core_receive(c->core, now, e->raft_id, e->address, e->data, e->n);
+		else if (e->kind == EV_PEER_LOST)
+			cons_core_peer_lost(c->core, now, e->raft_id);
+		else if (e->kind == EV_MEMBERSHIP_REVOKED)
 			cons_core_disowned(c->core, now);
 		else if (e->kind == EV_TRANSFER)
-			cons_core_transfer(c->core, now, 0);
+			cons_core_transfer(c->core, now, 0 /* any voter */);
 		else
 			start_change(c, e);
 		free(e);
@@ -347,8 +351,9 @@ static void handle_events(struct cons *c)
 }
 
 /*
- * Moves the pending proposals or, if `proposals` is false, the pending readers to `in_flight`,
- * which stays in order of index. If `rc` is an error, they fail with it.
+ * Moves the pending proposals (or, if `proposals` is false, the pending readers) to `in_flight`,
+ * which stays in order of index. Proposals get consecutive indexes from `index` on; readers all get
+ * `index`. If `rc` is an error, they fail with it.
  */
 static void move_pending(struct cons *c, bool proposals, uint64_t index, uint64_t term, int rc)
 {
@@ -375,9 +380,9 @@ static void move_pending(struct cons *c, bool proposals, uint64_t index, uint64_
 static void submit_proposals(struct cons *c)
 {
 	static const uint8_t barrier_payload[8];
-	struct cons_entry **rows = sw_new_n(struct cons_entry *, c->n_in_flight + 1);
+	struct cons_entry **entries = sw_new_n(struct cons_entry *, c->n_in_flight + 1);
 	struct cons_entry *barrier = NULL;
-	uint64_t first = 0, term = 0;
+	uint64_t first_index = 0, term = 0;
 	size_t n = 0;
 	int rc;
 
@@ -385,21 +390,21 @@ static void submit_proposals(struct cons *c)
 		struct proposal *p = sw_list_entry(l, struct proposal, link);
 
 		if (p->entry != NULL)
-			rows[n++] = p->entry;
+			entries[n++] = p->entry;
 		else if (barrier == NULL)
 			barrier = cons_entry_new(0, CONS_BARRIER, barrier_payload,
 						 sizeof barrier_payload);
 	}
 	if (barrier != NULL)
-		rows[n++] = barrier;
+		entries[n++] = barrier;
 	rc = cons_core_is_raft_leader(c->core) ? 0 : SW_ENOTLEADER;
 	if (rc == 0)
-		rc = cons_core_propose(c->core, sw_mono_ms(), rows, n, &first, &term);
-	move_pending(c, true, first, term, rc);
-	move_pending(c, false, first + n - 1, term, rc);
+		rc = cons_core_propose(c->core, sw_mono_ms(), entries, n, &first_index, &term);
+	move_pending(c, true, first_index, term, rc);          /* the proposals */
+	move_pending(c, false, first_index + n - 1, term, rc); /* the readers */
 	if (barrier != NULL)
 		cons_entry_unref(barrier);
-	free(rows);
+	free(entries);
 }
 
 static void deliver_answers(struct cons *c)
@@ -417,10 +422,10 @@ static void deliver_answers(struct cons *c)
 	}
 }
 
-static void fail_proposals(struct cons *c, struct sw_list *from, int status)
+static void fail_proposals(struct cons *c, struct sw_list *list, int status)
 {
-	while (!sw_list_empty(from))
-		answer_proposal(c, sw_list_entry(from->next, struct proposal, link), status);
+	while (!sw_list_empty(list))
+		answer_proposal(c, sw_list_entry(list->next, struct proposal, link), status);
 }
 
 static void drop_events(struct cons *c)
@@ -436,7 +441,7 @@ static void drop_events(struct cons *c)
 	}
 }
 
-static void log_disk_state(struct cons *c)
+static void log_disk_health(struct cons *c)
 {
 	struct sw_error reason = {0};
 	bool disk_failing = cons_disk_error(c->disk, &reason);
@@ -450,12 +455,12 @@ static void log_disk_state(struct cons *c)
 
 static void arm_timer(struct cons *c)
 {
-	uint64_t now = sw_mono_ms(), next = cons_core_next_tick(c->core);
+	uint64_t now = sw_mono_ms(), next_tick = cons_core_next_tick(c->core);
 
-	if (next == UINT64_MAX)
+	if (next_tick == UINT64_MAX)
 		sw_timer_stop(&c->timer);
 	else
-		sw_timer_set(&c->timer, next > now ? next - now : 0);
+		sw_timer_set(&c->timer, next_tick > now ? next_tick - now : 0);
 }
 
 static void teardown(struct cons *c);
@@ -488,7 +493,7 @@ static void run_turn(struct cons *c)
 		return;
 	}
 	if (!c->closing) {
-		log_disk_state(c);
+		log_disk_health(c);
 		arm_timer(c);
 	}
 }
@@ -508,7 +513,7 @@ static void cons_on_async(uv_async_t *a)
 	run_turn(container_of(a, struct cons, async));
 }
 
-static void cons_on_disk(void *arg)
+static void cons_on_durable(void *arg)
 {
 	uv_async_send(&((struct cons *)arg)->async);
 }
@@ -528,14 +533,14 @@ static int open_core(struct cons *c, struct sw_error *err)
 				      .heartbeat_ms = c->options.heartbeat_ms,
 				      .election_ms = c->options.election_ms};
 	struct cons_disk_state state = {0};
-	struct cons_io io = io_template;
+	struct cons_io io = io_callbacks;
 	uint8_t *snapshot = NULL;
 	char key_path[PATH_MAX];
 	size_t n = 0;
 	int rc;
 
-	rc = cons_disk_open(c->options.dir, c->options.raft_id, cons_on_disk, c, &c->disk, &state,
-			    &snapshot, &n, err);
+	rc = cons_disk_open(c->options.dir, c->options.raft_id, cons_on_durable, c, &c->disk,
+			    &state, &snapshot, &n, err);
 	if (rc != 0)
 		return rc;
 	snprintf(key_path, sizeof key_path, "%s/key", c->options.dir);
@@ -624,19 +629,19 @@ void cons_close(struct cons *c, void (*cb)(void *), void *arg)
 
 /* ---- calls ---- */
 
-static struct event *event_push(struct cons *c, enum event_kind kind, uint64_t id,
+static struct event *event_push(struct cons *c, enum event_kind kind, uint64_t raft_id,
 				const char *address, const uint8_t *p, size_t n)
 {
 	struct event *e = sw_alloc(sizeof *e + n);
 
 	e->kind = kind;
-	e->id = id;
+	e->raft_id = raft_id;
 	e->n = n;
 	if (address != NULL)
 		strncpy(e->address, address, sizeof e->address - 1);
 	if (n > 0)
 		memcpy(e->data, p, n);
-	c->n_inbound += n;
+	c->inbound_bytes += n;
 	sw_list_append(&c->events, &e->link);
 	sw_later_call(&c->later);
 	return e;
@@ -646,7 +651,7 @@ void cons_receive(struct cons *c, uint64_t from, const char *address, const uint
 {
 	/* Dropping a frame is safe, because the peer resends it. */
 	if (c->closing || c->fatal || n > CONS_FRAME_MAX + CONS_CONF_MAX ||
-	    c->n_inbound + n > MAX_INBOUND)
+	    c->inbound_bytes + n > MAX_INBOUND_BYTES)
 		return;
 	event_push(c, EV_FRAME, from, address, p, n);
 }
@@ -654,13 +659,13 @@ void cons_receive(struct cons *c, uint64_t from, const char *address, const uint
 void cons_peer_lost(struct cons *c, uint64_t raft_id)
 {
 	if (!c->closing && !c->fatal)
-		event_push(c, EV_LOST, raft_id, NULL, NULL, 0);
+		event_push(c, EV_PEER_LOST, raft_id, NULL, NULL, 0);
 }
 
 void cons_disowned(struct cons *c)
 {
 	if (!c->closing && !c->fatal)
-		event_push(c, EV_DISOWNED, 0, NULL, NULL, 0);
+		event_push(c, EV_MEMBERSHIP_REVOKED, 0, NULL, NULL, 0);
 }
 
 static void proposal_push(struct cons *c, struct cons_entry *e, done_cb cb, void *arg)
@@ -697,7 +702,7 @@ void cons_barrier(struct cons *c, done_cb cb, void *arg)
 		proposal_push(c, NULL, cb, arg);
 }
 
-static void change_push(struct cons *c, enum event_kind kind, uint64_t id, const char *address,
+static void change_push(struct cons *c, enum event_kind kind, uint64_t raft_id, const char *address,
 			done_cb cb, void *arg)
 {
 	struct event *e;
@@ -706,7 +711,7 @@ static void change_push(struct cons *c, enum event_kind kind, uint64_t id, const
 		refuse_proposal(c, cb, arg, SW_ENOTLEADER);
 		return;
 	}
-	e = event_push(c, kind, id, address, NULL, 0);
+	e = event_push(c, kind, raft_id, address, NULL, 0);
 	e->cb = cb;
 	e->arg = arg;
 }

@@ -1,7 +1,7 @@
 /**
- * A member of the cluster's Raft group. It wraps libraft's step API in guards (workarounds for its
- * flaws), keeps the log in SQLite, and sends messages over our own channels. No other folder
- * includes raft.h.
+ * `cons` (consensus) is a member of the cluster's Raft group. It wraps libraft's step API in guards
+ * (workarounds for its flaws), keeps the log in SQLite, and sends messages over our own channels.
+ * No other folder includes raft.h.
  *
  * `cons` does not interpret proposals: they are opaque bytes, and the state machine gets them back
  * in the same order on every member. One thread (the loop's) owns it; the disk has its own worker.
@@ -29,8 +29,10 @@ struct cons_member {
 	bool caught_up; /* the leader knows that it has all but the newest entries */
 };
 
-/** The replicated state machine. Its functions are called on the loop's thread, never inside a
- *  cons_ call. */
+/**
+ * The replicated state machine. Its functions are called on the loop's thread (except for
+ * `snapshot_next`), and never inside a cons_ call.
+ */
 struct cons_fsm {
 	/** Applies the committed entry `index`. Must not fail. */
 	void (*apply)(void *arg, uint64_t index, const uint8_t *data, size_t n);
@@ -45,7 +47,7 @@ struct cons_fsm {
 	int (*restore)(void *arg, uint64_t index, const uint8_t *data, size_t n,
 		       struct sw_error *err);
 	/**
-	 * Leadership was won or lost. `leading` is reported only after the barrier entry of the new
+	 * Leadership was won or lost. `leading` is reported only after the first entry of the new
 	 * term has been applied, so the state includes every acknowledged write. `leader_id` is 0
 	 * if no leader is known.
 	 */
@@ -64,7 +66,7 @@ struct cons_fsm {
 struct cons_transport {
 	/**
 	 * Queues `n` bytes for a member. Returns false if the member is not connected or its queue
-	 * is full (the core will resend them).
+	 * is full (the bytes are then resent later).
 	 */
 	bool (*send)(void *arg, uint64_t raft_id, const char *address, const uint8_t *p, size_t n);
 	void *arg;
@@ -107,22 +109,22 @@ int cons_recover(const char *dir, uint64_t raft_id, const char *address, const s
 int cons_open(uv_loop_t *loop, const struct cons_options *o, struct cons **ret,
 	      struct sw_error *err) SW_MUST_CHECK;
 /**
- * Writes what is queued, then stops. cb is called on a later turn of the event loop, after which
- * `c` is freed.
+ * Finishes the queued disk writes, then stops. cb is called on a later turn of the event loop,
+ * after which `c` is freed.
  */
 void cons_close(struct cons *c, void (*cb)(void *), void *arg);
 
-/** Encrypts the log's key if this node now has a disk key (proto/pki/keyfile.h). Blocks. */
+/** Encrypts the log's key if this node now has a disk key (proto/pki/keyfile.h). May block. */
 int cons_protect_key(struct cons *c, struct sw_error *err) SW_MUST_CHECK;
 
-/** Receives a frame from another member. The transport has verified `from` by its certificate. */
+/** Receives a frame from the member with Raft ID `from`, which the transport has authenticated. */
 void cons_receive(struct cons *c, uint64_t from, const char *address, const uint8_t *p, size_t n);
 /**
  * Reports that the connection to a member broke. If that member was the leader, a quick fail-over
  * follows (docs/protocols/raft.md).
  */
 void cons_peer_lost(struct cons *c, uint64_t raft_id);
-/** Reports that the leader no longer considers us a member. */
+/** Reports that the leader no longer considers us a member. This leads to `on_fatal`. */
 void cons_disowned(struct cons *c);
 
 /**
@@ -135,7 +137,7 @@ void cons_propose(struct cons *c, const uint8_t *p, size_t n,
 		  void (*cb)(void *arg, int status, uint64_t index), void *arg);
 /**
  * Provides linearizable reads on the leader: cb is called when everything acknowledged before this
- * call has been applied here. This takes an empty log entry (a barrier), which concurrent callers
+ * call has been applied here. This costs an empty log entry (a barrier), which concurrent callers
  * share.
  */
 void cons_barrier(struct cons *c, void (*cb)(void *arg, int status, uint64_t index), void *arg);
@@ -171,9 +173,9 @@ size_t cons_members(const struct cons *c, struct cons_member *out, size_t cap);
 uint64_t cons_members_index(const struct cons *c);
 /**
  * Only the leader can change the membership, and only one change at a time (SW_EPRECOND while
- * another is in progress). cb is called as for cons_propose. cons_add adds the member as a standby,
- * lets it catch up and then makes it a voter. If the member is already a voter, only its address is
- * changed.
+ * another is in progress). cb is called as for cons_propose. cons_add adds the member as a standby
+ * (without a vote), lets it catch up and then makes it a voter. If the member is already a voter,
+ * only its address is changed.
  */
 void cons_add(struct cons *c, uint64_t raft_id, const char *address,
 	      void (*cb)(void *arg, int status, uint64_t index), void *arg);

@@ -16,20 +16,20 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { MAX_INFLIGHT = 4096 };
+enum { MAX_INFLIGHT_ENTRIES = 4096 };
 
 void core_fatal(struct cons_core *c, int code, const char *fmt, ...)
 {
-	struct sw_error e = {.code = code};
+	struct sw_error err = {.code = code};
 	va_list ap;
 
 	if (c->failed)
 		return;
 	c->failed = true;
 	va_start(ap, fmt);
-	vsnprintf(e.msg, sizeof e.msg, fmt, ap);
+	vsnprintf(err.msg, sizeof err.msg, fmt, ap);
 	va_end(ap);
-	c->io.on_fatal(c->io.arg, &e);
+	c->io.on_fatal(c->io.arg, &err);
 }
 
 const struct raft_server *core_find_server(const struct raft_configuration *conf, uint64_t id)
@@ -73,29 +73,29 @@ bool core_send(struct cons_core *c, uint64_t id, const char *address, const stru
 	return c->io.send(c->io.arg, id, address, (const uint8_t *)c->out.data, c->out.len);
 }
 
-uint64_t core_queue_disk_op(struct cons_core *c, enum op_kind kind, uint64_t last)
+uint64_t core_queue_disk_op(struct cons_core *c, enum op_kind kind, uint64_t last_index)
 {
 	sw_grow(c->ops, c->cap_ops, c->n_ops + 1);
-	c->ops[c->n_ops++] = (struct disk_op){.kind = kind, .seq = ++c->seq, .last = last};
+	c->ops[c->n_ops++] = (struct disk_op){.kind = kind, .seq = ++c->seq, .last = last_index};
 	return c->seq;
 }
 
 /* ---- starting ---- */
 
-static void fill_start_entries(struct cons_core *c, struct raft_entry *rows)
+static void fill_start_entries(struct cons_core *c, struct raft_entry *entries)
 {
 	for (size_t i = 0; i < c->log.n; i++) {
 		struct cons_entry *e = mlog_get(&c->log, c->log.first + i);
 
-		rows[i].term = e->term;
-		rows[i].type = e->type;
-		rows[i].buf.base = e->data;
-		rows[i].buf.len = e->n;
-		rows[i].batch = e;
+		entries[i].term = e->term;
+		entries[i].type = e->type;
+		entries[i].buf.base = e->data;
+		entries[i].buf.len = e->n;
+		entries[i].batch = e;
 	}
 }
 
-/* S5: whether we are the only voter in the state that raft is about to start from. */
+/* Whether we are the only voter in the newest configuration in the snapshot or log. */
 static bool is_sole_voter_in_log(struct cons_core *c)
 {
 	const uint8_t *p = c->snap.conf;
@@ -124,8 +124,9 @@ static void start_raft(struct cons_core *c)
 {
 	struct raft_event ev = {.type = RAFT_START};
 	struct raft_snapshot_metadata meta = {0};
-	struct raft_entry *rows = NULL;
+	struct raft_entry *entries = NULL;
 
+	/* S5: a sole voter would lead again in its old term, so it begins a new one first. */
 	if (is_sole_voter_in_log(c) && guard_enabled(c, CONS_S5)) {
 		if (!c->io.set_term(c->io.arg, c->term + 1, c->options.id))
 			return; /* retried on the next tick */
@@ -138,7 +139,7 @@ static void start_raft(struct cons_core *c)
 	raft_set_election_timeout(&c->raft, (unsigned)c->options.election_ms);
 	raft_set_heartbeat_timeout(&c->raft, 1); /* S11: the leader is paced by our own timer */
 	raft_set_install_snapshot_timeout(&c->raft, (unsigned)c->options.install_ms);
-	raft_set_max_inflight_entries(&c->raft, MAX_INFLIGHT);
+	raft_set_max_inflight_entries(&c->raft, MAX_INFLIGHT_ENTRIES);
 	c->up = true;
 	c->restarting = false;
 	c->was_leader = false;
@@ -154,16 +155,16 @@ static void start_raft(struct cons_core *c)
 		ev.start.metadata = &meta;
 	}
 	if (c->log.n > 0) {
-		rows = sw_new_n(struct raft_entry, c->log.n);
-		fill_start_entries(c, rows);
+		entries = sw_new_n(struct raft_entry, c->log.n);
+		fill_start_entries(c, entries);
 	}
 	ev.start.term = c->term;
 	ev.start.voted_for = c->vote;
 	ev.start.start_index = c->log.first;
-	ev.start.entries = rows;
+	ev.start.entries = entries;
 	ev.start.n_entries = (unsigned)c->log.n;
 	core_step(c, &ev);
-	free(rows);
+	free(entries);
 }
 
 /*
@@ -200,13 +201,13 @@ static void restart_if_drained(struct cons_core *c)
 
 /* ---- after each event ---- */
 
-/* Tells raft about the configuration changes that have been committed and applied. */
-static void feed_changes(struct cons_core *c)
+/* Notifies raft of the configuration changes that have been committed and applied. */
+static void report_applied_confs(struct cons_core *c)
 {
-	uint64_t commit = raft_commit_index(&c->raft);
-	uint64_t last = commit < c->applied ? commit : c->applied;
+	uint64_t commit_index = raft_commit_index(&c->raft);
+	uint64_t last_index = commit_index < c->applied ? commit_index : c->applied;
 
-	while (c->fed < last && !c->failed && !c->stalled && !c->installing) {
+	while (c->fed < last_index && !c->failed && !c->stalled && !c->installing) {
 		const struct cons_entry *e = mlog_get(&c->log, ++c->fed);
 		struct raft_event ev = {.type = RAFT_CONFIGURATION};
 
@@ -214,7 +215,7 @@ static void feed_changes(struct cons_core *c)
 			continue;
 		ev.configuration.index = c->fed;
 		if (!core_decode_conf(e->data, e->n, &ev.configuration.conf)) {
-			core_fatal(c, SW_ECORRUPT, "the configuration in row %llu is damaged",
+			core_fatal(c, SW_ECORRUPT, "the configuration in entry %llu is damaged",
 				   (unsigned long long)c->fed);
 			return;
 		}
@@ -264,7 +265,7 @@ static void apply_committed(struct cons_core *c)
 	while (!c->failed && !c->stalled && !c->installing && !c->restarting) {
 		struct cons_entry *e;
 
-		feed_changes(c);
+		report_applied_confs(c);
 		if (c->applied >= c->commit || c->stalled || c->installing)
 			break;
 		e = mlog_get(&c->log, c->applied + 1);
@@ -304,13 +305,13 @@ static void maybe_snapshot(struct cons_core *c)
 static void notify_role(struct cons_core *c)
 {
 	bool leading = cons_core_is_leader(c);
-	uint64_t leader = cons_core_leader(c, NULL);
+	uint64_t leader_id = cons_core_leader(c, NULL);
 
-	if (leading == c->notified_leading && leader == c->notified_leader)
+	if (leading == c->notified_leading && leader_id == c->notified_leader)
 		return;
 	c->notified_leading = leading;
-	c->notified_leader = leader;
-	c->io.on_role(c->io.arg, leading, leader);
+	c->notified_leader = leader_id;
+	c->io.on_role(c->io.arg, leading, leader_id);
 }
 
 void core_settle(struct cons_core *c)
@@ -322,6 +323,7 @@ void core_settle(struct cons_core *c)
 	 */
 	if (c->hold_from != 0 && !c->restarting && raft_state(&c->raft) != RAFT_LEADER)
 		core_restart(c);
+	/* S12: the write goes ahead once the new voter has the change. */
 	if (c->hold_from != 0 && !c->restarting) {
 		raft_index match = 0;
 
@@ -349,22 +351,22 @@ void core_settle(struct cons_core *c)
 
 /* ---- events ---- */
 
-static void report_rows_written(struct cons_core *c, uint64_t last)
+static void report_entries_written(struct cons_core *c, uint64_t last_index)
 {
 	struct raft_event ev = {.type = RAFT_PERSISTED_ENTRIES};
 
 	if (c->restarting || c->installing)
 		return;
-	if (guard_enabled(c, CONS_S4) && last <= c->stored)
+	if (guard_enabled(c, CONS_S4) && last_index <= c->stored)
 		return;
-	c->stored = last;
+	c->stored = last_index;
 	if (c->unsent_from != 0 && c->stored >= c->unsent_from)
 		c->unsent_from = 0;
-	ev.persisted_entries.index = last;
+	ev.persisted_entries.index = last_index;
 	core_step(c, &ev);
 }
 
-static void snapshot_committed(struct cons_core *c)
+static void finish_snapshot_commit(struct cons_core *c)
 {
 	struct raft_event ev = {.type = RAFT_SNAPSHOT};
 
@@ -387,7 +389,7 @@ static void snapshot_committed(struct cons_core *c)
 	core_step(c, &ev);
 }
 
-static void snapshot_installed(struct cons_core *c)
+static void finish_snapshot_install(struct cons_core *c)
 {
 	struct raft_event ev = {.type = RAFT_PERSISTED_SNAPSHOT};
 	struct incoming_snapshot *incoming = c->incoming;
@@ -423,7 +425,6 @@ static void snapshot_installed(struct cons_core *c)
 	core_step(c, &ev);
 }
 
-/* Handles completed disk writes, in order. */
 void core_drain_ops(struct cons_core *c)
 {
 	while (c->n_ops > 0 && c->ops[0].seq <= c->done_seq && !c->stalled && !c->failed) {
@@ -438,11 +439,11 @@ void core_drain_ops(struct cons_core *c)
 		    c->ops[0].seq <= c->done_seq && c->ops[0].last >= op.last)
 			continue;
 		if (op.kind == OP_WRITE && !op.superseded)
-			report_rows_written(c, op.last);
+			report_entries_written(c, op.last);
 		else if (op.kind == OP_SNAPSHOT)
-			snapshot_committed(c);
+			finish_snapshot_commit(c);
 		else if (op.kind == OP_INSTALL)
-			snapshot_installed(c);
+			finish_snapshot_install(c);
 	}
 }
 
@@ -464,8 +465,8 @@ void cons_core_snapshot_taken(struct cons_core *c, uint64_t now, bool ok, size_t
 	if (c->failed)
 		return;
 	/*
-	 * If the disk failed, or an installed snapshot has superseded this one, discard it.
-	 * maybe_snapshot starts a new one when it is due.
+	 * The new snapshot is discarded if it could not be written, or if a snapshot from the
+	 * leader has superseded it. maybe_snapshot starts a new one when it is due.
 	 */
 	if (!ok || c->installing || c->snap.index >= c->new_snapshot.index) {
 		c->io.snapshot_discard(c->io.arg, c->new_snapshot.index);
@@ -487,25 +488,26 @@ void cons_core_snapshot_taken(struct cons_core *c, uint64_t now, bool ok, size_t
 static void receive_append(struct cons_core *c, uint64_t from, const char *address,
 			   struct cons_frame *f)
 {
-	struct cons_span *rows = f->append.rows;
+	struct cons_span *spans = f->append.rows;
 	uint32_t remaining;
 
 	if (!guard_trim_append(c, f))
 		return;
 	remaining = f->append.n;
 	do {
-		uint32_t n = guard_batch_length(c, rows, remaining);
+		uint32_t n = guard_batch_length(c, spans, remaining);
 		struct raft_message m = {.type = RAFT_APPEND_ENTRIES};
 		struct raft_event ev = {.type = RAFT_RECEIVE};
 		struct raft_entry *entries = n > 0 ? sw_new_n(struct raft_entry, n) : NULL;
-		void *token = n > 0 ? raft_malloc(1) : NULL; /* freed by raft or by collect_rows */
+		/* raft expects the entries to share an allocation; raft or core_step frees it */
+		void *dummy_batch = n > 0 ? raft_malloc(1) : NULL;
 
 		for (uint32_t i = 0; i < n; i++) {
-			entries[i].term = rows[i].term;
-			entries[i].type = rows[i].type;
-			entries[i].buf.base = (void *)(uintptr_t)rows[i].p;
-			entries[i].buf.len = rows[i].n;
-			entries[i].batch = token;
+			entries[i].term = spans[i].term;
+			entries[i].type = spans[i].type;
+			entries[i].buf.base = (void *)(uintptr_t)spans[i].p;
+			entries[i].buf.len = spans[i].n;
+			entries[i].batch = dummy_batch;
 		}
 		m.server_id = from;
 		m.server_address = address;
@@ -523,8 +525,8 @@ static void receive_append(struct cons_core *c, uint64_t from, const char *addre
 		if (n == 0)
 			break;
 		f->append.prev += n;
-		f->append.prev_term = rows[n - 1].term;
-		rows += n;
+		f->append.prev_term = spans[n - 1].term;
+		spans += n;
 		remaining -= n;
 	} while (remaining > 0 && !c->stalled && !c->failed);
 }
@@ -550,8 +552,8 @@ static void receive_control_frame(struct cons_core *c, uint64_t from, const char
 		m.type = RAFT_REQUEST_VOTE;
 		m.request_vote.version = 2;
 		m.request_vote.term = f->term;
-		m.request_vote.candidate_id =
-			from; /* the authenticated sender, not the frame's claim */
+		/* the authenticated sender, not the candidate that the frame names */
+		m.request_vote.candidate_id = from;
 		m.request_vote.last_log_index = f->vote.last;
 		m.request_vote.last_log_term = f->vote.last_term;
 		m.request_vote.disrupt_leader = f->vote.disrupt;
@@ -586,6 +588,7 @@ static void receive_control_frame(struct cons_core *c, uint64_t from, const char
 	core_step(c, &ev);
 }
 
+/* Updates the sender's slot or, if it has none, takes over the least recently used one. */
 static void record_contact(struct cons_core *c, uint64_t from)
 {
 	size_t slot = 0;
@@ -603,8 +606,9 @@ static void record_contact(struct cons_core *c, uint64_t from)
 }
 
 /*
- * A removed member that was never notified keeps asking for votes. Only a leader that has applied
- * an entry of its own term can be sure that the sender is not a member.
+ * Answers a vote request from a removed member with CONS_F_GONE, and returns true if it did. A
+ * removed member keeps asking for votes until it is notified. Only a leader that has applied an
+ * entry of its own term can be sure that the sender is not a member.
  */
 static bool send_gone(struct cons_core *c, uint64_t from, const char *address,
 		      const struct cons_frame *f)
@@ -685,31 +689,31 @@ static int submit_entries(struct cons_core *c, struct cons_entry **entries, size
 {
 	struct raft_event ev = {.type = RAFT_SUBMIT};
 	uint64_t term = raft_current_term(&c->raft);
-	uint64_t first = mlog_last(&c->log) + 1;
-	struct raft_entry *rows;
+	uint64_t first_index = mlog_last(&c->log) + 1;
+	struct raft_entry *raft_entries;
 	int rc;
 
 	if (raft_state(&c->raft) != RAFT_LEADER)
 		return SW_ENOTLEADER;
-	rows = sw_new_n(struct raft_entry, n);
+	raft_entries = sw_new_n(struct raft_entry, n);
 	for (size_t i = 0; i < n; i++) {
 		entries[i]->term = term;
-		rows[i].term = term;
-		rows[i].type = entries[i]->type;
-		rows[i].buf.base = entries[i]->data;
-		rows[i].buf.len = entries[i]->n;
-		rows[i].batch = entries[i];
+		raft_entries[i].term = term;
+		raft_entries[i].type = entries[i]->type;
+		raft_entries[i].buf.base = entries[i]->data;
+		raft_entries[i].buf.len = entries[i]->n;
+		raft_entries[i].batch = entries[i];
 	}
-	ev.submit.entries = rows;
+	ev.submit.entries = raft_entries;
 	ev.submit.n = (unsigned)n;
 	c->submitting = n;
 	c->submitted = entries;
 	rc = core_step(c, &ev);
 	c->submitting = 0;
-	free(rows);
+	free(raft_entries);
 	if (rc != 0)
 		return rc == RAFT_CANTCHANGE ? SW_EPRECOND : SW_ENOTLEADER;
-	*ret_first = first;
+	*ret_first = first_index;
 	return 0;
 }
 
@@ -739,7 +743,7 @@ int cons_core_propose(struct cons_core *c, uint64_t now, struct cons_entry **ent
 	return rc;
 }
 
-int cons_core_transfer(struct cons_core *c, uint64_t now, uint64_t to)
+int cons_core_transfer(struct cons_core *c, uint64_t now, uint64_t voter_id)
 {
 	struct raft_event ev = {.type = RAFT_TRANSFER};
 
@@ -747,7 +751,7 @@ int cons_core_transfer(struct cons_core *c, uint64_t now, uint64_t to)
 	if (c->failed || c->stalled || c->restarting || !c->up ||
 	    raft_state(&c->raft) != RAFT_LEADER || c->hold_from != 0)
 		return SW_ENOTLEADER;
-	ev.transfer.server_id = to;
+	ev.transfer.server_id = voter_id;
 	if (core_step(c, &ev) != 0)
 		return SW_EPRECOND;
 	core_settle(c);
@@ -777,8 +781,8 @@ int cons_core_new(const struct cons_core_options *o, const struct cons_io *io,
 	if (disk->n > 0 && disk->first == 1 && disk->snapshot.index == 0 &&
 	    disk->entries[0]->type != CONS_CHANGE)
 		return sw_fail(err, SW_ECORRUPT,
-			       "row 1 of the log is not the first configuration: the data folder "
-			       "is damaged, remove it and join again");
+			       "entry 1 of the log is not the first configuration: the data folder "
+			       "is damaged; remove it and join again");
 	c = sw_new(struct cons_core);
 	c->options = *o;
 	set_default_options(&c->options);

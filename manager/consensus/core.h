@@ -16,6 +16,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+/** A command for the state machine, an empty entry, or a new configuration (list of members). */
 enum cons_entry_type { CONS_COMMAND = 1, CONS_BARRIER = 2, CONS_CHANGE = 3 };
 
 /**
@@ -25,7 +26,7 @@ enum cons_entry_type { CONS_COMMAND = 1, CONS_BARRIER = 2, CONS_CHANGE = 3 };
 struct cons_entry {
 	uint64_t term;
 	uint32_t refs;
-	uint32_t n;
+	uint32_t n;   /* bytes in `data` */
 	uint8_t type; /* enum cons_entry_type */
 	uint8_t data[];
 };
@@ -48,8 +49,8 @@ void cons_meta_fini(struct cons_meta *m);
 void cons_meta_copy(struct cons_meta *to, const struct cons_meta *from);
 
 /**
- * The content of a Raft folder. `snapshot.index` is 0 if there is no snapshot. The entries start at
- * index `first`, with no gap after the snapshot.
+ * The content of a Raft folder. `snapshot.index` is 0 if there is no snapshot. There is no gap
+ * between the snapshot and the first entry.
  */
 struct cons_disk_state {
 	uint64_t term, vote;
@@ -76,7 +77,7 @@ struct cons_io {
 	 * Deletes every entry from index `from` on, then appends. The array belongs to the caller,
 	 * so take a reference to each entry that you keep.
 	 */
-	void (*write)(void *arg, uint64_t seq, uint64_t from, struct cons_entry *const *e,
+	void (*write)(void *arg, uint64_t seq, uint64_t from, struct cons_entry *const *entries,
 		      size_t n);
 	/**
 	 * Makes a finished snapshot the current one and deletes the entries below keep_from,
@@ -86,7 +87,7 @@ struct cons_io {
 				uint64_t keep_from);
 	/**
 	 * Stores a received snapshot, makes it current, and deletes every entry. `p` stays valid
-	 * until this is done.
+	 * until the operation is durable.
 	 */
 	void (*install)(void *arg, uint64_t seq, const struct cons_meta *m, const uint8_t *p,
 			size_t n);
@@ -98,7 +99,7 @@ struct cons_io {
 	void (*snapshot_take)(void *arg, const struct cons_meta *m);
 	/** Deletes a finished snapshot that is already out of date. */
 	void (*snapshot_discard)(void *arg, uint64_t index);
-	/** Snapshots older than index are no longer needed. */
+	/** Snapshots older than `index` are no longer needed. */
 	void (*snapshot_retire)(void *arg, uint64_t index);
 	/**
 	 * Opens a snapshot for sending, or returns NULL if it does not exist. An open snapshot
@@ -110,13 +111,13 @@ struct cons_io {
 				size_t cap);
 	void (*snapshot_close)(void *arg, void *snapshot);
 
-	bool (*send)(void *arg, uint64_t id, const char *address, const uint8_t *p, size_t n);
+	bool (*send)(void *arg, uint64_t raft_id, const char *address, const uint8_t *p, size_t n);
 
 	/** Called for every committed entry, of every type, in order. */
 	void (*apply)(void *arg, uint64_t index, const struct cons_entry *e);
 	/** Replaces the state machine's state with this snapshot. */
 	int (*restore)(void *arg, uint64_t index, const uint8_t *p, size_t n, struct sw_error *err);
-	void (*on_role)(void *arg, bool leading, uint64_t leader);
+	void (*on_role)(void *arg, bool leading, uint64_t leader_id);
 	void (*on_members)(void *arg);
 	/** The current membership change has ended. */
 	void (*on_changed)(void *arg, int status, uint64_t index);
@@ -130,7 +131,8 @@ struct cons_core_options {
 	const char *address;
 	uint64_t seed;
 	uint64_t heartbeat_ms, election_ms;
-	uint64_t install_ms; /* restart a snapshot transfer that takes longer; 0 = 60000 */
+	/* a snapshot transfer that takes longer than this is restarted; 0 selects 60000 */
+	uint64_t install_ms;
 	/*
 	 * When to take a snapshot, and how much of the log to keep after it: limits in entries and
 	 * in bytes, whichever is reached first. Zeros select the defaults: 8192 and 4096 entries,
@@ -138,14 +140,14 @@ struct cons_core_options {
 	 */
 	uint64_t snapshot_every, snapshot_keep;
 	size_t snapshot_bytes, snapshot_keep_bytes;
-	size_t chunk; /* bytes of a snapshot in one frame; 0 = 512 KiB */
+	size_t chunk; /* bytes of a snapshot in one frame; 0 selects 512 KiB */
 };
 
 struct cons_core;
 
 /**
- * Takes ownership of the contents of `disk`, which is empty afterwards. The state machine has
- * loaded the snapshot already.
+ * Takes ownership of the contents of `disk`, which is empty afterwards. The state machine must
+ * already have loaded the snapshot.
  */
 int cons_core_new(const struct cons_core_options *o, const struct cons_io *io,
 		  struct cons_disk_state *disk, uint64_t now, struct cons_core **ret,
@@ -154,7 +156,7 @@ void cons_core_free(struct cons_core *c);
 
 void cons_core_receive(struct cons_core *c, uint64_t now, uint64_t from, const char *address,
 		       const uint8_t *p, size_t n);
-/** Reports that everything in the disk queue up to seq is durable. */
+/** Reports that everything in the disk queue up to `seq` is durable. */
 void cons_core_written(struct cons_core *c, uint64_t now, uint64_t seq);
 /**
  * Reports the result of cons_io.snapshot_take. `size` is the size of the snapshot's state in bytes.
@@ -172,7 +174,7 @@ void cons_core_disowned(struct cons_core *c, uint64_t now);
  * SW_ENOTLEADER if this member is not the leader, or SW_EUNAVAIL while the term or vote can't be
  * written.
  */
-int cons_core_propose(struct cons_core *c, uint64_t now, struct cons_entry **e, size_t n,
+int cons_core_propose(struct cons_core *c, uint64_t now, struct cons_entry **entries, size_t n,
 		      uint64_t *ret_first, uint64_t *ret_term);
 
 /**
@@ -181,11 +183,13 @@ int cons_core_propose(struct cons_core *c, uint64_t now, struct cons_entry **e, 
  */
 int cons_core_add(struct cons_core *c, uint64_t now, uint64_t id, const char *address);
 int cons_core_remove(struct cons_core *c, uint64_t now, uint64_t id);
-/** Transfers leadership to this voter, or to the most suitable one if the ID is 0. */
-int cons_core_transfer(struct cons_core *c, uint64_t now, uint64_t to);
+/** Transfers leadership to this voter, or to the most suitable one if `voter_id` is 0. */
+int cons_core_transfer(struct cons_core *c, uint64_t now, uint64_t voter_id);
 
-bool cons_core_is_leader(const struct cons_core *c); /* elected, and its first entry is applied */
-bool cons_core_is_raft_leader(const struct cons_core *c); /* elected */
+/** Whether this member has been elected and has applied the first entry of its term. */
+bool cons_core_is_leader(const struct cons_core *c);
+/** Whether this member has been elected, even if it has not applied that entry yet. */
+bool cons_core_is_raft_leader(const struct cons_core *c);
 uint64_t cons_core_leader(const struct cons_core *c, const char **ret_address);
 uint64_t cons_core_term(const struct cons_core *c);
 uint64_t cons_core_applied(const struct cons_core *c);

@@ -19,7 +19,7 @@ enum op_kind { OP_WRITE, OP_SNAPSHOT, OP_INSTALL };
 struct disk_op {
 	enum op_kind kind;
 	uint64_t seq;
-	uint64_t last;   /* OP_WRITE: its highest entry that is still valid (S4) */
+	uint64_t last;   /* OP_WRITE: the last of its entries that is still valid (S4) */
 	bool superseded; /* OP_WRITE: a snapshot was installed after it */
 };
 
@@ -41,11 +41,17 @@ struct incoming_snapshot {
 	uint64_t from, term; /* ID and term of the leader that sends it */
 	struct cons_meta meta;
 	uint8_t *p;
-	size_t n, cap, total;
+	size_t n, cap, total; /* bytes received, allocated and expected */
 };
 
 enum change_kind { CHANGE_NONE, CHANGE_ADD, CHANGE_REMOVE };
-enum change_step { STEP_SUBMIT, STEP_APPLYING, STEP_CATCH_UP, STEP_PROMOTE, STEP_PROMOTING };
+enum change_step {
+	STEP_SUBMIT,    /* waiting to submit the new configuration */
+	STEP_APPLYING,  /* waiting for that configuration to be applied */
+	STEP_CATCH_UP,  /* waiting for the new member to catch up with the log */
+	STEP_PROMOTE,   /* waiting to submit the configuration that makes it a voter */
+	STEP_PROMOTING, /* waiting for that configuration to be applied */
+};
 
 /** The membership change in progress (members.c). */
 struct change {
@@ -53,7 +59,7 @@ struct change {
 	enum change_step step;
 	uint64_t id;
 	char address[128];
-	uint64_t index; /* index of the configuration entry that it is waiting for */
+	uint64_t index; /* index of the configuration entry that was submitted last */
 	uint64_t deadline, next_poll;
 };
 
@@ -71,70 +77,76 @@ struct cons_core {
 	uint64_t term, vote; /* as on disk */
 	uint64_t commit;     /* the highest commit index so far; libraft's may decrease */
 	uint64_t applied;
-	uint64_t fed;          /* raft was told of applied configurations up to this index */
+	/* the configurations up to this index have been reported to raft as applied */
+	uint64_t fed;
 	uint64_t stored;       /* the last index reported to raft as durable */
-	struct cons_meta snap; /* the current snapshot; index 0 = none */
-	struct cons_meta conf; /* configuration as of `applied` (index, term unused) */
+	struct cons_meta snap; /* the current snapshot; its index is 0 if there is none */
+	/* the last applied configuration; `index` and `term` are unused */
+	struct cons_meta conf;
 
 	struct disk_op *ops; /* in order of seq */
 	size_t n_ops, cap_ops;
-	uint64_t seq, done_seq; /* the last operation queued, and the last that is durable */
+	uint64_t seq, done_seq; /* the last queued and the last durable operation */
 
 	/*
-	 * The term or vote could not be written: the update in `held` and all other work are
-	 * suspended.
+	 * Set if the term or vote could not be written. All work is then suspended, and raft's
+	 * update is held back, together with its entries and the addresses of its messages'
+	 * recipients.
 	 */
 	bool stalled;
 	struct raft_update held;
 	struct cons_entry **held_rows;
 	size_t n_held_rows;
-	char **held_addresses; /* the recipients of the messages in `held` */
+	char **held_addresses;
 
 	bool failed, restarting;
-	bool installing;
+	bool installing;                    /* a received snapshot is being written to disk */
 	struct incoming_snapshot *incoming; /* the snapshot being received or installed */
 	bool snapshot_taking, snapshot_committing;
-	/* bytes applied since the last snapshot; bytes in the one being taken */
+	/* bytes of entries applied since the last snapshot; how many of them the new one covers */
 	size_t bytes_since_snapshot, new_snapshot_bytes;
 	size_t last_snapshot_size;  /* size of the last snapshot that this process took */
 	uint64_t new_snapshot_keep; /* entries to keep up to the new snapshot's index */
 	struct cons_meta new_snapshot;
 
-	uint64_t hold_from; /* S12: the first entry whose local write is held back, or 0 */
+	/* S12: the first entry whose local write is held back, or 0 */
+	uint64_t hold_from;
 	/* The write waits until this new voter has the entry. At the deadline, raft restarts. */
 	uint64_t hold_voter, hold_deadline;
 	/* S12: entries from this index on are not sent until they are on our own disk. */
 	uint64_t unsent_from;
 
 	bool was_leader; /* according to raft, at the end of the last event */
+	/* what was last reported to cons_io.on_role */
 	bool notified_leading;
 	uint64_t notified_leader;
 	uint64_t barrier;    /* index of the barrier entry of our term, or 0 */
-	uint64_t submitting; /* number of entries in the SUBMIT being processed, or 0 */
-	const struct cons_frame *receiving; /* the AppendEntries being processed */
+	uint64_t submitting; /* number of entries being submitted to raft, or 0 */
 	struct cons_entry **submitted;
+	const struct cons_frame *receiving; /* the AppendEntries being processed */
 
 	uint64_t next_heartbeat;
-	uint64_t next_election;       /* no election before this time */
-	uint64_t stalled_timer_start; /* start of the election timer when last starved of CPU */
-	uint64_t next_removal_check;  /* when to check again whether we were removed */
-	uint64_t failover_due;        /* time of the next quick fail-over attempt, or 0 */
+	uint64_t next_election; /* no election before this time */
+	/* start of raft's election timer when this process was last starved of CPU time */
+	uint64_t stalled_timer_start;
+	uint64_t next_removal_check; /* when to check again whether we were removed */
+	uint64_t failover_due;       /* time of the next quick fail-over attempt, or 0 */
 	unsigned failover_tries;
 
 	struct change change;
 	struct transfer *transfers;
-	struct sw_buf out;
+	struct sw_buf out; /* for encoding outgoing frames */
 
 	/*
-	 * S17: the snapshot that raft believes it is sending to a member. It counts as lost if
-	 * `lost_at` has passed and no transfer is running. An index of 0 means that there is no
-	 * such snapshot.
+	 * S17: the snapshot that raft believes it is sending to a member. It counts as lost if its
+	 * deadline has passed and no transfer is running. An index of 0 means that there is no such
+	 * snapshot.
 	 */
 	struct snapshot_request {
 		uint64_t id, index, lost_at;
 	} snapshot_requests[CONS_MEMBERS_MAX];
 
-	/* When each member was last heard from, for `reachable`. */
+	/* When each member was last heard from, for core_is_reachable. */
 	struct {
 		uint64_t id, time_ms;
 	} contacts[CONS_MEMBERS_MAX];
@@ -157,7 +169,8 @@ bool core_send(struct cons_core *c, uint64_t id, const char *address, const stru
 /** Submits one internal entry: a barrier or a configuration change. */
 int core_submit(struct cons_core *c, uint8_t type, const void *p, size_t n, uint64_t *ret_index);
 bool core_decode_conf(const uint8_t *p, size_t n, struct raft_configuration *ret);
-uint64_t core_queue_disk_op(struct cons_core *c, enum op_kind kind, uint64_t last);
+/** Records an operation that is about to be passed to cons_io, and returns its `seq`. */
+uint64_t core_queue_disk_op(struct cons_core *c, enum op_kind kind, uint64_t last_index);
 void core_restart(struct cons_core *c);
 bool core_is_sole_voter(struct cons_core *c);
 const struct raft_server *core_find_server(const struct raft_configuration *conf, uint64_t id);
@@ -165,11 +178,11 @@ unsigned core_count_voters(const struct raft_configuration *conf);
 /** Whether a frame from this member has arrived within two election timeouts. */
 bool core_is_reachable(const struct cons_core *c, uint64_t id);
 
-/** Reports completed disk writes, in order. */
+/** Handles the disk operations that have become durable, in order. */
 void core_drain_ops(struct cons_core *c);
 
 /* step.c */
-/** Steps raft and carries out its update. Returns raft's code. */
+/** Passes the event to raft and carries out the resulting update. Returns raft's error code. */
 int core_step(struct cons_core *c, struct raft_event *ev);
 /**
  * Retries a step that could not write the term and vote. Returns false if the write fails again.
@@ -182,7 +195,7 @@ void step_queue_rows(struct cons_core *c, uint64_t from);
 bool guard_stale_term(struct cons_core *c, uint64_t from, const char *address,
 		      const struct cons_frame *f);
 bool guard_trim_append(struct cons_core *c, struct cons_frame *f);
-uint32_t guard_batch_length(const struct cons_core *c, const struct cons_span *rows, uint32_t n);
+uint32_t guard_batch_length(const struct cons_core *c, const struct cons_span *entries, uint32_t n);
 void guard_cut_writes(struct cons_core *c, uint64_t from);
 void guard_lost_snapshot(struct cons_core *c, uint64_t from, struct cons_frame *f);
 void guard_stale_rejection(struct cons_core *c, uint64_t from, struct cons_frame *f);

@@ -14,20 +14,20 @@
 #include <string.h>
 #include <time.h>
 
-enum { RETRY_MS = 250, BATCH_BYTES = 8 * 1024 * 1024 };
+enum { RETRY_MS = 250, MAX_BATCH_BYTES = 8 * 1024 * 1024 };
 
 struct cons_disk {
 	struct disk_db *db;
 	pthread_mutex_t db_lock; /* protects `db`, which both threads use */
 	pthread_mutex_t lock;    /* protects the members below */
-	pthread_cond_t wake;
+	pthread_cond_t wake;     /* signalled when a job is queued or the thread must stop */
 	pthread_t thread;
 	struct disk_job *head, **tail; /* jobs waiting to be written */
 	struct disk_job *batch;        /* jobs being written */
 	struct disk_job *finished;     /* written jobs, which the loop's thread frees */
 	uint64_t durable_seq;
-	bool stop, failing;
-	struct sw_error reason;
+	bool stopping, failing;
+	struct sw_error failure;
 	void (*notify)(void *);
 	void *arg;
 };
@@ -52,15 +52,15 @@ static void job_free_all(struct disk_job *j)
 }
 
 /*
- * Detaches the first jobs, up to BATCH_BYTES, from the queue, so that jobs added later can't join
- * the batch while it is being written. Call it with the lock held.
+ * Detaches the first jobs, up to MAX_BATCH_BYTES, from the queue, so that jobs added later can't
+ * join the batch while it is being written. Call it with the lock held.
  */
 static struct disk_job *batch_dequeue(struct cons_disk *d)
 {
 	struct disk_job *first = d->head, *last = NULL;
 	size_t bytes = 0;
 
-	while (d->head != NULL && bytes < BATCH_BYTES) {
+	while (d->head != NULL && bytes < MAX_BATCH_BYTES) {
 		last = d->head;
 		for (size_t i = 0; i < last->n_rows; i++)
 			bytes += last->rows[i]->n;
@@ -106,7 +106,7 @@ static void *disk_thread(void *arg)
 		struct sw_error err = {0};
 		int rc;
 
-		while (d->head == NULL && d->batch == NULL && !d->stop)
+		while (d->head == NULL && d->batch == NULL && !d->stopping)
 			pthread_cond_wait(&d->wake, &d->lock);
 		if (d->batch == NULL)
 			d->batch = batch_dequeue(d);
@@ -118,11 +118,11 @@ static void *disk_thread(void *arg)
 		pthread_mutex_unlock(&d->db_lock);
 		pthread_mutex_lock(&d->lock);
 		d->failing = rc != 0;
-		d->reason = err;
+		d->failure = err;
 		if (rc == 0) {
 			batch_mark_durable(d);
 			d->notify(d->arg);
-		} else if (d->stop) {
+		} else if (d->stopping) {
 			break;
 		} else {
 			wait_before_retry(d);
@@ -193,23 +193,23 @@ bool cons_disk_set_term(struct cons_disk *d, uint64_t term, uint64_t vote)
 		return true;
 	pthread_mutex_lock(&d->lock);
 	d->failing = true;
-	d->reason = err;
+	d->failure = err;
 	pthread_mutex_unlock(&d->lock);
 	return false;
 }
 
 uint64_t cons_disk_durable_seq(struct cons_disk *d)
 {
-	struct disk_job *j;
-	uint64_t done;
+	struct disk_job *finished;
+	uint64_t seq;
 
 	pthread_mutex_lock(&d->lock);
-	j = d->finished;
+	finished = d->finished;
 	d->finished = NULL;
-	done = d->durable_seq;
+	seq = d->durable_seq;
 	pthread_mutex_unlock(&d->lock);
-	job_free_all(j);
-	return done;
+	job_free_all(finished);
+	return seq;
 }
 
 bool cons_disk_error(struct cons_disk *d, struct sw_error *ret)
@@ -219,7 +219,7 @@ bool cons_disk_error(struct cons_disk *d, struct sw_error *ret)
 	pthread_mutex_lock(&d->lock);
 	failing = d->failing;
 	if (failing)
-		*ret = d->reason;
+		*ret = d->failure;
 	pthread_mutex_unlock(&d->lock);
 	return failing;
 }
@@ -259,7 +259,7 @@ int cons_disk_open(const char *dir, uint64_t raft_id, void (*notify)(void *), vo
 void cons_disk_close(struct cons_disk *d)
 {
 	pthread_mutex_lock(&d->lock);
-	d->stop = true;
+	d->stopping = true;
 	pthread_cond_signal(&d->wake);
 	pthread_mutex_unlock(&d->lock);
 	pthread_join(d->thread, NULL);

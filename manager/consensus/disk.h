@@ -5,7 +5,7 @@
  *
  * Writes are queued, each with a sequence number, `seq`. One worker thread processes the queue in
  * order, batching the waiting operations into one transaction. A failed transaction is repeated
- * until it succeeds, and its operations don't count as durable until then. `cons_disk_error` gives
+ * until it succeeds, and its operations don't count as durable until then. cons_disk_error gives
  * the reason for the failure.
  */
 #pragma once
@@ -25,11 +25,12 @@ int cons_disk_bootstrap(const char *dir, uint64_t raft_id, const char *address,
 int cons_disk_open(const char *dir, uint64_t raft_id, void (*notify)(void *), void *arg,
 		   struct cons_disk **ret, struct cons_disk_state *ret_state,
 		   uint8_t **ret_snapshot, size_t *ret_n, struct sw_error *err) SW_MUST_CHECK;
-/** Writes what is queued (with one retry), then stops. */
+/** Finishes the queued writes, then stops. A failing write is retried at most once. */
 void cons_disk_close(struct cons_disk *d);
 
 /** Bypasses the queue, and blocks until the term and vote are durable. Returns false on failure. */
 bool cons_disk_set_term(struct cons_disk *d, uint64_t term, uint64_t vote);
+/** Queues a write. This and the next two functions implement those of struct cons_io (core.h). */
 void cons_disk_write(struct cons_disk *d, uint64_t seq, uint64_t from,
 		     struct cons_entry *const *entries, size_t n);
 void cons_disk_snapshot_commit(struct cons_disk *d, uint64_t seq, const struct cons_meta *m,
@@ -38,7 +39,8 @@ void cons_disk_snapshot_commit(struct cons_disk *d, uint64_t seq, const struct c
 void cons_disk_install(struct cons_disk *d, uint64_t seq, const struct cons_meta *m,
 		       const uint8_t *p, size_t n);
 /**
- * The highest seq that is durable. Call it on the loop's thread, because it frees finished jobs.
+ * Returns the highest durable `seq`. Call it on the loop's thread, because it also drops the
+ * finished writes' references to their entries.
  */
 uint64_t cons_disk_durable_seq(struct cons_disk *d);
 /** Returns true, and stores the reason in *ret, if writes are currently failing. */

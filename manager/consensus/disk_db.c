@@ -21,12 +21,19 @@
 #define REJOIN_ADVICE "remove this manager's data folder and join it again as a new manager"
 
 /* Kinds of encrypted records, for struct seal_name; snapshot.c uses kind 3. */
-enum { SEAL_ROW = 1, SEAL_TERM = 2, SEAL_META = 4 };
+enum { SEAL_ENTRY = 1, SEAL_TERM = 2, SEAL_META = 4 };
 
-enum { Q_INSERT_ROW, Q_DELETE_FROM, Q_DELETE_BELOW, Q_SET_STATE, Q_SET_COUNT, N_QUERIES };
+/* Stored snapshot metadata: index, term and configuration index, followed by the configuration. */
+enum { META_HEADER_BYTES = 3 * 8 };
 
+enum { Q_INSERT_ENTRY, Q_DELETE_FROM, Q_DELETE_BELOW, Q_SET_STATE, Q_SET_COUNT, N_QUERIES };
+
+/*
+ * The columns (docs/formats/raft-log.md): i is an entry's index, t is its term * 4 + its type, k is
+ * SEAL_TERM or SEAL_META, and b is encrypted data.
+ */
 static const char *const sql[N_QUERIES] = {
-	[Q_INSERT_ROW] = "INSERT INTO log (i, t, b) VALUES (?1, ?2, ?3)",
+	[Q_INSERT_ENTRY] = "INSERT INTO log (i, t, b) VALUES (?1, ?2, ?3)",
 	[Q_DELETE_FROM] = "DELETE FROM log WHERE i >= ?1",
 	[Q_DELETE_BELOW] = "DELETE FROM log WHERE i < ?1",
 	[Q_SET_STATE] = "INSERT OR REPLACE INTO state (k, b) VALUES (?1, ?2)",
@@ -34,9 +41,9 @@ static const char *const sql[N_QUERIES] = {
 };
 
 /*
- * Space reserved on the disk beyond the end of each file. Even when tasks have filled the disk, the
- * log entries that remove those tasks can still be written. Reserved blocks belong to the file, so
- * nothing else can take them.
+ * Disk space reserved beyond the end of the database and of its WAL. Even when tasks have filled
+ * the disk, the log entries that remove those tasks can still be written. Reserved blocks belong to
+ * the file, so nothing else can take them.
  */
 #define RESERVE_BYTES ((off_t)16 << 20)
 
@@ -52,8 +59,8 @@ struct disk_db {
 	sqlite3_stmt *queries[N_QUERIES];
 	struct seal *seal;
 	int lock_fd, mark_fd;
-	uint64_t count;  /* number of committed transactions, which is also in the mark file */
-	uint8_t *sealed; /* scratch buffer */
+	uint64_t n_commits; /* transactions so far; also kept in the mark file (see write_mark) */
+	uint8_t *sealed;    /* buffer for the record being encrypted */
 	size_t cap_sealed;
 };
 
@@ -62,11 +69,11 @@ static void file_path(const struct disk_db *d, const char *name, char out[PATH_M
 	snprintf(out, PATH_MAX, "%s/%s", d->dir, name);
 }
 
-static int fail_db(struct disk_db *d, struct sw_error *err, const char *what)
+static int fail_db(struct disk_db *d, struct sw_error *err, const char *action)
 {
 	int code = sqlite3_errcode(d->db) & 0xff;
 
-	return sw_fail(err, code == SQLITE_FULL ? SW_EFULL : SW_EIO, "%s in %s/raft.db: %s", what,
+	return sw_fail(err, code == SQLITE_FULL ? SW_EFULL : SW_EIO, "%s in %s/raft.db: %s", action,
 		       d->dir, sqlite3_errmsg(d->db));
 }
 
@@ -87,6 +94,7 @@ static int step_statement(struct disk_db *d, int query, struct sw_error *err)
 	return rc == SQLITE_DONE ? 0 : SW_EIO;
 }
 
+/* Encrypts a record into d->sealed, and returns its encrypted size. */
 static size_t seal_to_buffer(struct disk_db *d, struct seal_name name, const uint8_t *p, size_t n)
 {
 	sw_grow(d->sealed, d->cap_sealed, n + SEAL_OVERHEAD);
@@ -141,33 +149,34 @@ static void open_reservations(struct disk_db *d)
 /*
  * SQLite can lose commits silently: recovery of a WAL stops at the first bad frame, and without the
  * WAL the database reverts to the last checkpoint. The mark, written after each commit, reveals
- * such a loss.
+ * such a loss. It holds the count and, as a check, the count's complement.
  */
 static int write_mark(struct disk_db *d, struct sw_error *err)
 {
-	uint8_t b[16];
+	uint8_t buf[16];
 
-	put_le64(b, d->count);
-	put_le64(b + 8, ~d->count);
-	if (pwrite(d->mark_fd, b, sizeof b, 0) != sizeof b)
+	put_le64(buf, d->n_commits);
+	put_le64(buf + 8, ~d->n_commits);
+	if (pwrite(d->mark_fd, buf, sizeof buf, 0) != sizeof buf)
 		return sw_fail_sys(err, errno, "writing %s/mark", d->dir);
 	return 0;
 }
 
 static int check_mark(struct disk_db *d, struct sw_error *err)
 {
-	uint8_t b[16];
+	uint8_t buf[16];
 	uint64_t mark;
 
-	if (pread(d->mark_fd, b, sizeof b, 0) != sizeof b || get_le64(b) != ~get_le64(b + 8))
+	if (pread(d->mark_fd, buf, sizeof buf, 0) != sizeof buf ||
+	    get_le64(buf) != ~get_le64(buf + 8))
 		return sw_fail(err, SW_ECORRUPT, "%s/mark is damaged: " REJOIN_ADVICE, d->dir);
-	mark = get_le64(b);
-	if (mark > d->count)
+	mark = get_le64(buf);
+	if (mark > d->n_commits)
 		return sw_fail(
 			err, SW_ECORRUPT,
 			"%s/raft.db has %llu transactions, expected %llu: it or its WAL was "
 			"damaged or replaced, and acknowledged entries are missing: " REJOIN_ADVICE,
-			d->dir, (unsigned long long)d->count, (unsigned long long)mark);
+			d->dir, (unsigned long long)d->n_commits, (unsigned long long)mark);
 	return 0;
 }
 
@@ -175,7 +184,7 @@ static int commit_transaction(struct disk_db *d, struct sw_error *err)
 {
 	int rc;
 
-	sqlite3_bind_int64(d->queries[Q_SET_COUNT], 1, (sqlite3_int64)(d->count + 1));
+	sqlite3_bind_int64(d->queries[Q_SET_COUNT], 1, (sqlite3_int64)(d->n_commits + 1));
 	rc = step_statement(d, Q_SET_COUNT, err);
 	if (rc == 0)
 		rc = run_sql(d, "COMMIT", err);
@@ -183,7 +192,7 @@ static int commit_transaction(struct disk_db *d, struct sw_error *err)
 		sqlite3_exec(d->db, "ROLLBACK", NULL, NULL, NULL);
 		return rc;
 	}
-	d->count++;
+	d->n_commits++;
 	reserve_space(d);
 	return write_mark(d, err);
 }
@@ -192,65 +201,66 @@ static int commit_transaction(struct disk_db *d, struct sw_error *err)
 
 static int put_state(struct disk_db *d, int kind, const uint8_t *p, size_t n, struct sw_error *err)
 {
-	size_t sealed = seal_to_buffer(d, (struct seal_name){(uint64_t)kind, 0, 0}, p, n);
+	size_t sealed_len = seal_to_buffer(d, (struct seal_name){(uint64_t)kind, 0, 0}, p, n);
 
 	sqlite3_bind_int(d->queries[Q_SET_STATE], 1, kind);
-	sqlite3_bind_blob(d->queries[Q_SET_STATE], 2, d->sealed, (int)sealed, SQLITE_STATIC);
+	sqlite3_bind_blob(d->queries[Q_SET_STATE], 2, d->sealed, (int)sealed_len, SQLITE_STATIC);
 	return step_statement(d, Q_SET_STATE, err);
 }
 
 static int put_term(struct disk_db *d, uint64_t term, uint64_t vote, struct sw_error *err)
 {
-	uint8_t b[16];
+	uint8_t buf[16];
 
-	put_le64(b, term);
-	put_le64(b + 8, vote);
-	return put_state(d, SEAL_TERM, b, sizeof b, err);
+	put_le64(buf, term);
+	put_le64(buf + 8, vote);
+	return put_state(d, SEAL_TERM, buf, sizeof buf, err);
 }
 
 static int put_meta(struct disk_db *d, const struct cons_meta *m, struct sw_error *err)
 {
-	sw_autofree uint8_t *b = sw_alloc(24 + m->conf_n);
+	sw_autofree uint8_t *buf = sw_alloc(META_HEADER_BYTES + m->conf_n);
 
-	put_le64(b, m->index);
-	put_le64(b + 8, m->term);
-	put_le64(b + 16, m->conf_index);
-	memcpy(b + 24, m->conf, m->conf_n);
-	return put_state(d, SEAL_META, b, 24 + m->conf_n, err);
+	put_le64(buf, m->index);
+	put_le64(buf + 8, m->term);
+	put_le64(buf + 16, m->conf_index);
+	memcpy(buf + META_HEADER_BYTES, m->conf, m->conf_n);
+	return put_state(d, SEAL_META, buf, META_HEADER_BYTES + m->conf_n, err);
 }
 
-static int put_row(struct disk_db *d, uint64_t index, const struct cons_entry *e,
-		   struct sw_error *err)
+static int put_entry(struct disk_db *d, uint64_t index, const struct cons_entry *e,
+		     struct sw_error *err)
 {
-	struct seal_name name = {SEAL_ROW, index, e->term * 4 + e->type};
+	struct seal_name name = {SEAL_ENTRY, index, e->term * 4 + e->type};
 	size_t n = seal_to_buffer(d, name, e->data, e->n);
 
-	sqlite3_bind_int64(d->queries[Q_INSERT_ROW], 1, (sqlite3_int64)index);
-	sqlite3_bind_int64(d->queries[Q_INSERT_ROW], 2, (sqlite3_int64)(e->term * 4 + e->type));
-	sqlite3_bind_blob(d->queries[Q_INSERT_ROW], 3, d->sealed, (int)n, SQLITE_STATIC);
-	return step_statement(d, Q_INSERT_ROW, err);
+	sqlite3_bind_int64(d->queries[Q_INSERT_ENTRY], 1, (sqlite3_int64)index);
+	sqlite3_bind_int64(d->queries[Q_INSERT_ENTRY], 2, (sqlite3_int64)(e->term * 4 + e->type));
+	sqlite3_bind_blob(d->queries[Q_INSERT_ENTRY], 3, d->sealed, (int)n, SQLITE_STATIC);
+	return step_statement(d, Q_INSERT_ENTRY, err);
 }
 
-static int delete_rows(struct disk_db *d, int query, uint64_t index, struct sw_error *err)
+static int delete_entries(struct disk_db *d, int query, uint64_t index, struct sw_error *err)
 {
 	sqlite3_bind_int64(d->queries[query], 1, (sqlite3_int64)index);
 	return step_statement(d, query, err);
 }
 
-struct bytes {
+/* The unread part of a received snapshot, from which snapshot_write reads. */
+struct byte_reader {
 	const uint8_t *p;
 	size_t n;
 };
 
 static size_t read_bytes(void *arg, uint8_t *buf, size_t cap)
 {
-	struct bytes *b = arg;
-	size_t n = b->n < cap ? b->n : cap;
+	struct byte_reader *r = arg;
+	size_t n = r->n < cap ? r->n : cap;
 
 	if (n > 0)
-		memcpy(buf, b->p, n);
-	b->p += n;
-	b->n -= n;
+		memcpy(buf, r->p, n);
+	r->p += n;
+	r->n -= n;
 	return n;
 }
 
@@ -260,19 +270,19 @@ static int write_job(struct disk_db *d, const struct disk_job *j, struct sw_erro
 
 	switch (j->kind) {
 	case DISK_WRITE:
-		rc = delete_rows(d, Q_DELETE_FROM, j->from, err);
+		rc = delete_entries(d, Q_DELETE_FROM, j->from, err);
 		for (size_t i = 0; i < j->n_rows && rc == 0; i++)
-			rc = put_row(d, j->from + i, j->rows[i], err);
+			rc = put_entry(d, j->from + i, j->rows[i], err);
 		break;
 	case DISK_SNAPSHOT:
 		rc = put_meta(d, &j->meta, err);
 		if (rc == 0)
-			rc = delete_rows(d, Q_DELETE_BELOW, j->from, err);
+			rc = delete_entries(d, Q_DELETE_BELOW, j->from, err);
 		break;
 	case DISK_INSTALL:
 		rc = put_meta(d, &j->meta, err);
 		if (rc == 0)
-			rc = delete_rows(d, Q_DELETE_FROM, 0, err);
+			rc = delete_entries(d, Q_DELETE_FROM, 0, err);
 		break;
 	}
 	return rc;
@@ -284,10 +294,11 @@ int disk_db_batch(struct disk_db *d, struct disk_job *first, struct sw_error *er
 
 	/* The file of a received snapshot must be durable before the transaction that names it. */
 	for (struct disk_job *j = first; j != NULL && rc == 0; j = j->next) {
-		struct bytes b = {j->p, j->n};
+		struct byte_reader reader = {j->p, j->n};
 
 		if (j->kind == DISK_INSTALL)
-			rc = snapshot_write(d->dir, d->seal, j->meta.index, read_bytes, &b, err);
+			rc = snapshot_write(d->dir, d->seal, j->meta.index, read_bytes, &reader,
+					    err);
 	}
 	if (rc == 0)
 		rc = run_sql(d, "BEGIN IMMEDIATE", err);
@@ -373,7 +384,7 @@ static int open_sqlite(struct disk_db *d, bool is_new, struct sw_error *err)
 			     "release again",
 			     path, (unsigned long long)version);
 	if (rc == 0)
-		rc = query_integer(d, "SELECT n FROM count", &d->count, err);
+		rc = query_integer(d, "SELECT n FROM count", &d->n_commits, err);
 	for (int i = 0; i < N_QUERIES && rc == 0; i++)
 		if (sqlite3_prepare_v3(d->db, sql[i], -1, SQLITE_PREPARE_PERSISTENT, &d->queries[i],
 				       NULL) != SQLITE_OK)
@@ -382,7 +393,7 @@ static int open_sqlite(struct disk_db *d, bool is_new, struct sw_error *err)
 }
 
 /* Whether the folder holds nothing but the lock file. */
-static bool is_pristine(const struct disk_db *d)
+static bool is_folder_empty(const struct disk_db *d)
 {
 	DIR *dir = opendir(d->dir);
 	struct dirent *e;
@@ -399,13 +410,13 @@ static bool is_pristine(const struct disk_db *d)
 
 static int open_files(struct disk_db *d, bool is_new, struct sw_error *err)
 {
-	char path[PATH_MAX], db[PATH_MAX];
+	char path[PATH_MAX], db_path[PATH_MAX];
 	int rc;
 
-	file_path(d, "raft.db", db);
-	if (!is_new && !sw_path_exists(db))
+	file_path(d, "raft.db", db_path);
+	if (!is_new && !sw_path_exists(db_path))
 		return sw_fail(err, SW_ECORRUPT,
-			       "%s is missing, but the folder was in use: " REJOIN_ADVICE, db);
+			       "%s is missing, but the folder was in use: " REJOIN_ADVICE, db_path);
 	file_path(d, "key", path);
 	rc = seal_open(path, is_new, &d->seal, err);
 	if (rc != 0)
@@ -441,7 +452,7 @@ int disk_db_open(const char *dir, uint64_t raft_id, struct disk_db **ret, struct
 	d->lock_fd = d->mark_fd = d->reservations[0].fd = d->reservations[1].fd = -1;
 	file_path(d, "lock", path);
 	rc = sw_lock_file(path, &d->lock_fd, err);
-	is_new = rc == 0 && is_pristine(d);
+	is_new = rc == 0 && is_folder_empty(d);
 	if (rc == 0)
 		rc = open_files(d, is_new, err);
 	if (rc == 0 && is_new)
@@ -522,25 +533,25 @@ static int load_meta(struct disk_db *d, struct cons_meta *m, struct sw_error *er
 
 	if (rc != 0 || p == NULL)
 		return rc;
-	if (n < 24 || !cons_conf_valid(p + 24, n - 24))
+	if (n < META_HEADER_BYTES || !cons_conf_valid(p + META_HEADER_BYTES, n - META_HEADER_BYTES))
 		return sw_fail(err, SW_ECORRUPT,
-			       "%s/raft.db names no usable snapshot: " REJOIN_ADVICE, d->dir);
+			       "%s/raft.db has damaged snapshot metadata: " REJOIN_ADVICE, d->dir);
 	m->index = get_le64(p);
 	m->term = get_le64(p + 8);
 	m->conf_index = get_le64(p + 16);
-	m->conf_n = n - 24;
-	m->conf = sw_memdup(p + 24, n - 24);
+	m->conf_n = n - META_HEADER_BYTES;
+	m->conf = sw_memdup(p + META_HEADER_BYTES, n - META_HEADER_BYTES);
 	return 0;
 }
 
-static int load_row(struct disk_db *d, sqlite3_stmt *s, struct cons_disk_state *state, size_t *cap,
-		    struct sw_error *err)
+static int load_entry(struct disk_db *d, sqlite3_stmt *s, struct cons_disk_state *state,
+		      size_t *cap, struct sw_error *err)
 {
 	uint64_t index = (uint64_t)sqlite3_column_int64(s, 0);
 	uint64_t term_and_type = (uint64_t)sqlite3_column_int64(s, 1);
 	const uint8_t *p = sqlite3_column_blob(s, 2);
 	size_t n = (size_t)sqlite3_column_bytes(s, 2);
-	struct seal_name name = {SEAL_ROW, index, term_and_type};
+	struct seal_name name = {SEAL_ENTRY, index, term_and_type};
 	struct cons_entry *e;
 
 	if (state->n == 0)
@@ -571,18 +582,18 @@ static int load_row(struct disk_db *d, sqlite3_stmt *s, struct cons_disk_state *
 	return 0;
 }
 
-static int load_rows(struct disk_db *d, struct cons_disk_state *state, struct sw_error *err)
+static int load_entries(struct disk_db *d, struct cons_disk_state *state, struct sw_error *err)
 {
 	sqlite3_stmt *s = NULL;
 	size_t cap = 0;
-	int rc = 0, step;
+	int rc = 0, step_rc;
 
 	if (sqlite3_prepare_v2(d->db, "SELECT i, t, b FROM log ORDER BY i", -1, &s, NULL) !=
 	    SQLITE_OK)
 		return fail_db(d, err, "reading the log");
-	while ((step = sqlite3_step(s)) == SQLITE_ROW && rc == 0)
-		rc = load_row(d, s, state, &cap, err);
-	if (rc == 0 && step != SQLITE_DONE)
+	while ((step_rc = sqlite3_step(s)) == SQLITE_ROW && rc == 0)
+		rc = load_entry(d, s, state, &cap, err);
+	if (rc == 0 && step_rc != SQLITE_DONE)
 		rc = fail_db(d, err, "reading the log: " REJOIN_ADVICE);
 	sqlite3_finalize(s);
 	return rc;
@@ -592,21 +603,22 @@ static int load_rows(struct disk_db *d, struct cons_disk_state *state, struct sw
  * Checks that there is no gap between the snapshot and the log. Without a snapshot, the log must
  * begin at index 1.
  */
-static int check_rows(const struct disk_db *d, struct cons_disk_state *state, struct sw_error *err)
+static int check_no_gap(const struct disk_db *d, struct cons_disk_state *state,
+			struct sw_error *err)
 {
-	uint64_t snap = state->snapshot.index;
+	uint64_t snapshot_index = state->snapshot.index;
 
 	if (state->n == 0) {
-		state->first = snap + 1;
+		state->first = snapshot_index + 1;
 		return 0;
 	}
-	if (state->first > snap + 1 || state->first + state->n - 1 < snap)
+	if (state->first > snapshot_index + 1 || state->first + state->n - 1 < snapshot_index)
 		return sw_fail(err, SW_ECORRUPT,
 			       "%s/raft.db has entries %llu to %llu and a snapshot up to %llu: "
 			       "entries are missing: " REJOIN_ADVICE,
 			       d->dir, (unsigned long long)state->first,
 			       (unsigned long long)(state->first + state->n - 1),
-			       (unsigned long long)snap);
+			       (unsigned long long)snapshot_index);
 	return 0;
 }
 
@@ -627,9 +639,9 @@ int disk_db_load(struct disk_db *d, struct cons_disk_state *ret, uint8_t **ret_s
 		rc = load_meta(d, &state.snapshot, err);
 	}
 	if (rc == 0)
-		rc = load_rows(d, &state, err);
+		rc = load_entries(d, &state, err);
 	if (rc == 0)
-		rc = check_rows(d, &state, err);
+		rc = check_no_gap(d, &state, err);
 	if (rc == 0 && state.snapshot.index > 0)
 		rc = snapshot_load(d->dir, d->seal, state.snapshot.index, CONS_SNAPSHOT_MAX,
 				   &snapshot, ret_n, err);
@@ -648,7 +660,7 @@ int cons_disk_bootstrap(const char *dir, uint64_t raft_id, const char *address,
 {
 	struct disk_db *d = NULL;
 	struct disk_job job = {.kind = DISK_WRITE, .from = 1, .n_rows = 1};
-	struct cons_entry *row;
+	struct cons_entry *entry;
 	sw_autofree uint8_t *conf = NULL;
 	size_t n = 0;
 	char path[PATH_MAX];
@@ -668,12 +680,12 @@ int cons_disk_bootstrap(const char *dir, uint64_t raft_id, const char *address,
 	rc = disk_db_open(dir, raft_id, &d, err);
 	if (rc != 0)
 		return rc;
-	row = cons_entry_new(1, CONS_CHANGE, conf, n);
-	job.rows = &row;
+	entry = cons_entry_new(1, CONS_CHANGE, conf, n);
+	job.rows = &entry;
 	rc = disk_db_batch(d, &job, err);
 	if (rc == 0)
 		rc = disk_db_set_term(d, 1, 0, err);
-	cons_entry_unref(row);
+	cons_entry_unref(entry);
 	disk_db_close(d);
 	return rc;
 }

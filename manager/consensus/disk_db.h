@@ -28,7 +28,7 @@ void disk_db_close(struct disk_db *db);
 const char *disk_db_dir(const struct disk_db *db);
 int disk_db_load(struct disk_db *db, struct cons_disk_state *ret, uint8_t **ret_snapshot,
 		 size_t *ret_n, struct sw_error *err) SW_MUST_CHECK;
-/** Executes the whole list atomically, in one transaction. */
+/** Executes the list of jobs that begins at `first`, in one transaction. */
 int disk_db_batch(struct disk_db *db, struct disk_job *first, struct sw_error *err) SW_MUST_CHECK;
 int disk_db_set_term(struct disk_db *db, uint64_t term, uint64_t vote,
 		     struct sw_error *err) SW_MUST_CHECK;
