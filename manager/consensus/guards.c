@@ -1,15 +1,16 @@
 /*
- * Guards are workarounds that make libraft safe to use. Each is one function, and is numbered (S1,
- * S2, ...) as in docs/protocols/raft.md. Guards that depend on the order of steps (S5, S7, S8, S11,
- * S12) are in core.c, members.c and transfer.c.
+ * Guards are numbered workarounds (S1, S2, ...) that make libraft safe to use. Most are functions
+ * in this file. The others are marked with their number where they apply, in core.c, step.c,
+ * timing.c and transfer.c.
  */
 #include "manager/consensus/core_internal.h"
 
 #include <string.h>
 
 /*
- * S1: a message from an older leader never reaches libraft, because libraft's answer could be
- * read as a success. We answer with our term and a rejection.
+ * S1: a message from an older leader never reaches libraft, because libraft's answer could be read
+ * as a success. We answer with our term and a rejection instead. Returns true if the message was
+ * handled here.
  */
 bool guard_stale_term(struct cons_core *c, uint64_t from, const char *address,
 		      const struct cons_frame *f)
@@ -54,9 +55,9 @@ bool guard_trim_append(struct cons_core *c, struct cons_frame *f)
 }
 
 /*
- * S3: returns how many of these entries may be passed on at once. libraft assumes that a
- * configuration change has the index of the batch's first entry, so a change must come first in its
- * batch.
+ * S3: returns how many of these entries may be passed to libraft in one batch. libraft assumes that
+ * a configuration change has the index of the batch's first entry, so a change must come first in
+ * its batch.
  */
 uint32_t guard_batch_length(const struct cons_core *c, const struct cons_span *rows, uint32_t n)
 {
@@ -69,9 +70,9 @@ uint32_t guard_batch_length(const struct cons_core *c, const struct cons_span *r
 }
 
 /*
- * S4: the entries from `from` on are being deleted. Pending writes that include them report only
- * the earlier entries. libraft tracks written entries by index alone, and would otherwise
- * acknowledge entries that are not durable.
+ * S4: the entries from index `from` onward are being deleted. Pending writes that include them
+ * report only the earlier entries. libraft tracks written entries by index alone, and would
+ * otherwise acknowledge entries that are not durable.
  */
 void guard_cut_writes(struct cons_core *c, uint64_t from)
 {
@@ -85,7 +86,7 @@ void guard_cut_writes(struct cons_core *c, uint64_t from)
 }
 
 /*
- * S17: raft waits for a result that names the index of the snapshot it asked to send, but its
+ * S17: libraft waits for a result that names the index of the snapshot it asked to send, but its
  * heartbeats meanwhile refer to the newest snapshot. If a newer snapshot overtakes the transfer, or
  * the result is lost, no rejection ever names the awaited index, and nothing is sent until
  * install_snapshot_timeout. So the next rejection is rewritten to name the lost snapshot.
@@ -112,21 +113,25 @@ void guard_lost_snapshot(struct cons_core *c, uint64_t from, struct cons_frame *
  */
 void guard_stale_rejection(struct cons_core *c, uint64_t from, struct cons_frame *f)
 {
-	raft_index match = 0;
+	raft_index match_index = 0;
 
 	if (f->append_result.rejected == 0 || raft_state(&c->raft) != RAFT_LEADER ||
 	    f->term != raft_current_term(&c->raft) || !guard_enabled(c, CONS_S13))
 		return;
 	if (core_find_server(&c->raft.configuration, from) == NULL ||
-	    raft_match_index(&c->raft, from, &match) != 0)
+	    raft_match_index(&c->raft, from, &match_index) != 0)
 		return;
-	if (f->append_result.rejected > match && f->append_result.last >= match)
+	if (f->append_result.rejected > match_index && f->append_result.last >= match_index)
 		return;
 	f->append_result.rejected = 0;
-	f->append_result.last = match;
+	f->append_result.last = match_index;
 }
 
-/* S16: skip our whole conflicting term in one round trip, but never below our commit index. */
+/*
+ * S16: when we reject entries because their term conflicts with ours, we report a lower last index,
+ * so that the leader backs up over the whole term in one round trip. The reported index is never
+ * below our commit index.
+ */
 static void guard_conflict_hint(const struct cons_core *c, struct raft_append_entries_result *r)
 {
 	uint64_t index = r->rejected, term;
@@ -161,12 +166,14 @@ void guard_outgoing(struct cons_core *c, struct raft_message *m)
 
 /*
  * Counts the voters, other than the member that is being changed, that have replicated our barrier
- * and the last configuration. *ret_behind counts the voters that have not.
+ * (the first entry of our term) and the latest configuration. *ret_behind counts the voters that
+ * have not.
  */
-static unsigned count_current_voters(struct cons_core *c, uint64_t member_id, unsigned *ret_behind)
+static unsigned count_up_to_date_voters(struct cons_core *c, uint64_t member_id,
+					unsigned *ret_behind)
 {
 	const struct raft_configuration *conf = &c->raft.configuration;
-	unsigned current = 0;
+	unsigned up_to_date = 0;
 
 	*ret_behind = 0;
 	for (unsigned i = 0; i < conf->n; i++) {
@@ -178,24 +185,24 @@ static unsigned count_current_voters(struct cons_core *c, uint64_t member_id, un
 		if (id == c->options.id ||
 		    (raft_match_index(&c->raft, id, &match) == 0 && match >= c->barrier &&
 		     match >= c->raft.configuration_committed_index))
-			current++;
+			up_to_date++;
 		else
 			++*ret_behind;
 	}
-	return current;
+	return up_to_date;
 }
 
 /*
  * S7: the membership may change only when the barrier (the first entry of our term) is applied, and
- * all other voters have it and the last configuration. There are two exceptions to the latter rule.
- * An address change (`same_roles`) does not affect the majority, and other members may be waiting
- * for their own address changes. The removal of an unreachable member needs only a majority of the
- * remaining voters, which can then elect a leader by themselves; otherwise two dead members would
- * block each other's removal.
+ * all other voters have it and the latest configuration. There are two exceptions to the latter
+ * rule. An address change (`same_roles`) does not affect the majority, and other members may be
+ * waiting for their own address changes. The removal of an unreachable member needs only a majority
+ * of the remaining voters, which can then elect a leader by themselves; otherwise two dead members
+ * would block each other's removal.
  */
 bool guard_change_allowed(struct cons_core *c, uint64_t member_id, bool same_roles)
 {
-	unsigned current, behind;
+	unsigned up_to_date, behind;
 
 	if (raft_state(&c->raft) != RAFT_LEADER || raft_transferee(&c->raft) != 0 ||
 	    c->raft.configuration_uncommitted_index != 0)
@@ -204,8 +211,8 @@ bool guard_change_allowed(struct cons_core *c, uint64_t member_id, bool same_rol
 		return false;
 	if (same_roles || !guard_enabled(c, CONS_S7_GATE))
 		return true;
-	current = count_current_voters(c, member_id, &behind);
+	up_to_date = count_up_to_date_voters(c, member_id, &behind);
 	if (c->change.kind == CHANGE_REMOVE && !core_is_reachable(c, member_id))
-		return current > behind;
+		return up_to_date > behind;
 	return behind == 0;
 }

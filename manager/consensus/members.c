@@ -1,7 +1,8 @@
 /*
  * Changes the membership of the Raft group, one member at a time. Adding a member makes it a
  * standby (which gets the log but has no vote), lets it catch up, and then makes it a voter. Each
- * step waits until guard_change_allowed (S7 in guards.c) permits it.
+ * step waits until guard_change_allowed (S7 in guards.c) permits it. The functions that query the
+ * core's state are here too.
  */
 #include "base/mem.h"
 #include "manager/consensus/core_internal.h"
@@ -10,7 +11,8 @@
 #include <string.h>
 
 enum { ROLE_REMOVED = -1 };
-enum { POLL_MS = 20, CATCH_UP_SLACK = 64, ADD_TIMEOUT_MS = 60000, REMOVE_TIMEOUT_MS = 10000 };
+enum { POLL_MS = 20, ADD_TIMEOUT_MS = 60000, REMOVE_TIMEOUT_MS = 10000 };
+enum { CATCH_UP_SLACK = 64 }; /* a member that lacks at most this many entries has caught up */
 
 static void change_end(struct cons_core *c, int status, uint64_t index)
 {
@@ -23,7 +25,7 @@ static void change_end(struct cons_core *c, int status, uint64_t index)
  * a placeholder until it reports its new one, because libraft refuses a configuration with
  * duplicates.
  */
-static const char *displaced_address(const struct cons_core *c, const struct raft_server *s,
+static const char *address_to_record(const struct cons_core *c, const struct raft_server *s,
 				     char buf[64])
 {
 	if (c->change.kind != CHANGE_ADD || strcmp(s->address, c->change.address) != 0)
@@ -32,23 +34,25 @@ static const char *displaced_address(const struct cons_core *c, const struct raf
 	return buf;
 }
 
-/* Submits a configuration in which the changed member has `role`, which may be ROLE_REMOVED. */
+/*
+ * Submits a configuration in which the member being changed has `role`, which may be ROLE_REMOVED.
+ */
 static int change_submit(struct cons_core *c, int role)
 {
-	const struct raft_configuration *current = &c->raft.configuration;
+	const struct raft_configuration *old_conf = &c->raft.configuration;
 	struct raft_configuration conf;
 	struct raft_buffer buf = {0};
 	bool present = false;
 	int rc = 0;
 
 	raft_configuration_init(&conf);
-	for (unsigned i = 0; i < current->n && rc == 0; i++) {
-		const struct raft_server *s = &current->servers[i];
+	for (unsigned i = 0; i < old_conf->n && rc == 0; i++) {
+		const struct raft_server *s = &old_conf->servers[i];
 		char placeholder[64];
 
 		if (s->id != c->change.id)
 			rc = raft_configuration_add(&conf, s->id,
-						    displaced_address(c, s, placeholder), s->role);
+						    address_to_record(c, s, placeholder), s->role);
 		else if (role >= 0)
 			rc = raft_configuration_add(&conf, s->id, c->change.address, role);
 		present = present || s->id == c->change.id;
@@ -65,13 +69,14 @@ static int change_submit(struct cons_core *c, int role)
 	return rc;
 }
 
-/* Submits the change if guard S7 allows it, and waits if not; any other refusal ends the change. */
+/* Submits the change if guard S7 allows it, and waits if not; a permanent error ends the change. */
 static void change_try(struct cons_core *c, int role, enum change_step next_step)
 {
 	const struct raft_server *s = core_find_server(&c->raft.configuration, c->change.id);
 	int rc;
 
-	if (!guard_change_allowed(c, c->change.id, s != NULL && (int)s->role == role))
+	if (!guard_change_allowed(c, c->change.id,
+				  /* same_roles */ s != NULL && (int)s->role == role))
 		return;
 	rc = change_submit(c, role);
 	if (rc == 0)
@@ -80,8 +85,10 @@ static void change_try(struct cons_core *c, int role, enum change_step next_step
 		change_end(c, rc, 0);
 }
 
-/* Whether the member is nearly up to date: it can fetch the rest in less time than a commit takes
- * anyway. Always false unless we are the leader. */
+/*
+ * Whether the member is nearly up to date: it can fetch the rest in less time than a commit takes.
+ * Always false unless we are the leader.
+ */
 static bool is_caught_up(const struct cons_core *c, uint64_t id)
 {
 	struct raft *r = (struct raft *)(uintptr_t)&c->raft; /* these functions only read */
@@ -135,10 +142,10 @@ void members_tick(struct cons_core *c)
 		return;
 	c->change.next_poll = c->now + POLL_MS;
 	if (c->now >= c->change.deadline) {
-		bool uncertain =
+		bool may_still_commit =
 			c->change.step == STEP_APPLYING || c->change.step == STEP_PROMOTING;
 
-		change_end(c, uncertain ? SW_EUNKNOWN : SW_ETIMEOUT, 0);
+		change_end(c, may_still_commit ? SW_EUNKNOWN : SW_ETIMEOUT, 0);
 	} else if (c->change.step == STEP_SUBMIT) {
 		change_begin(c);
 	} else if (c->change.step == STEP_CATCH_UP) {
@@ -162,10 +169,10 @@ void members_applied(struct cons_core *c, uint64_t index)
 
 void members_abort_change(struct cons_core *c)
 {
-	bool uncertain = c->change.step == STEP_APPLYING || c->change.step == STEP_PROMOTING;
+	bool may_still_commit = c->change.step == STEP_APPLYING || c->change.step == STEP_PROMOTING;
 
 	if (c->change.kind != CHANGE_NONE)
-		change_end(c, uncertain ? SW_EUNKNOWN : SW_ENOTLEADER, 0);
+		change_end(c, may_still_commit ? SW_EUNKNOWN : SW_ENOTLEADER, 0);
 }
 
 uint64_t members_next(const struct cons_core *c)
@@ -205,12 +212,12 @@ int cons_core_remove(struct cons_core *c, uint64_t now, uint64_t id)
 	if (id == c->options.id && c->up && raft_state(&c->raft) == RAFT_LEADER) {
 		if (core_count_voters(&c->raft.configuration) == 1)
 			return SW_EPRECOND;
-		cons_core_transfer(c, now, 0);
+		cons_core_transfer(c, now, 0); /* 0: to any suitable voter */
 		return SW_ENOTLEADER;
 	}
 	/*
-	 * A standby that never catches up would otherwise block its own removal until
-	 * ADD_TIMEOUT_MS.
+	 * Cancel a pending addition of the same member. A standby that never catches up would
+	 * otherwise block its own removal for ADD_TIMEOUT_MS.
 	 */
 	if (c->change.kind == CHANGE_ADD && c->change.id == id && c->change.step == STEP_CATCH_UP)
 		change_end(c, SW_ECANCELED, 0);
@@ -295,34 +302,36 @@ uint64_t cons_core_members_index(const struct cons_core *c)
 	return c->conf.conf_index;
 }
 
-static void fill_member(const struct cons_core *c, const struct raft_server *s, uint64_t leader,
+static void fill_member(const struct cons_core *c, const struct raft_server *s, uint64_t leader_id,
 			struct cons_member *m)
 {
 	*m = (struct cons_member){.raft_id = s->id, .voter = s->role == RAFT_VOTER};
 	strncpy(m->address, s->address, sizeof m->address - 1);
 	m->self = s->id == c->options.id;
-	m->leader = s->id == leader;
+	m->leader = s->id == leader_id;
 	m->reachable = m->self || core_is_reachable(c, s->id);
 	m->caught_up = m->self || (c->up && is_caught_up(c, s->id));
 }
 
 size_t cons_core_members(const struct cons_core *c, struct cons_member *out, size_t cap)
 {
-	uint64_t leader = cons_core_leader(c, NULL);
+	uint64_t leader_id = cons_core_leader(c, NULL);
 	struct raft_configuration conf;
 	size_t n = 0;
 
-	/* After a restart, nothing is applied until there is a leader, but the log lists the
-	 * members that can elect one. */
-	if (c->up && leader == 0 && c->raft.configuration.n > 0) {
+	/*
+	 * After a restart, no entry is applied until there is a leader. Until then, report the
+	 * latest configuration in the log: its members are the ones that can elect a leader.
+	 */
+	if (c->up && leader_id == 0 && c->raft.configuration.n > 0) {
 		for (; n < c->raft.configuration.n && n < cap; n++)
-			fill_member(c, &c->raft.configuration.servers[n], leader, &out[n]);
+			fill_member(c, &c->raft.configuration.servers[n], leader_id, &out[n]);
 		return n;
 	}
 	if (c->conf.conf == NULL || !core_decode_conf(c->conf.conf, c->conf.conf_n, &conf))
 		return 0;
 	for (; n < conf.n && n < cap; n++)
-		fill_member(c, &conf.servers[n], leader, &out[n]);
+		fill_member(c, &conf.servers[n], leader_id, &out[n]);
 	raft_configuration_close(&conf);
 	return n;
 }

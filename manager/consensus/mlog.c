@@ -55,6 +55,7 @@ void cons_disk_state_fini(struct cons_disk_state *s)
 	*s = (struct cons_disk_state){0};
 }
 
+/* The position in the ring buffer of the i-th oldest entry. */
 static size_t mlog_slot(const struct mlog *l, size_t i)
 {
 	return (l->head + i) & (l->cap - 1);
@@ -104,7 +105,7 @@ void mlog_append(struct mlog *l, struct cons_entry *e)
 	l->bytes += e->n;
 }
 
-static void release_row(struct mlog *l, size_t i)
+static void release_entry(struct mlog *l, size_t i)
 {
 	struct cons_entry *e = l->entries[mlog_slot(l, i)];
 
@@ -112,25 +113,25 @@ static void release_row(struct mlog *l, size_t i)
 	cons_entry_unref(e);
 }
 
-uint64_t mlog_count_fitting(const struct mlog *l, uint64_t index, uint64_t max_rows,
+uint64_t mlog_count_fitting(const struct mlog *l, uint64_t index, uint64_t max_entries,
 			    size_t max_bytes)
 {
 	const struct cons_entry *e = mlog_get(l, index);
 	size_t bytes = e != NULL ? e->n : 0;
-	uint64_t rows = 1;
+	uint64_t count = 1;
 
-	while (rows < max_rows && rows < index && (e = mlog_get(l, index - rows)) != NULL &&
+	while (count < max_entries && count < index && (e = mlog_get(l, index - count)) != NULL &&
 	       bytes + e->n <= max_bytes) {
 		bytes += e->n;
-		rows++;
+		count++;
 	}
-	return rows;
+	return count;
 }
 
 void mlog_truncate_from(struct mlog *l, uint64_t index)
 {
 	while (l->n > 0 && mlog_last(l) >= index) {
-		release_row(l, l->n - 1);
+		release_entry(l, l->n - 1);
 		l->n--;
 	}
 }
@@ -138,7 +139,7 @@ void mlog_truncate_from(struct mlog *l, uint64_t index)
 void mlog_compact_below(struct mlog *l, uint64_t index)
 {
 	while (l->n > 0 && l->first < index) {
-		release_row(l, 0);
+		release_entry(l, 0);
 		l->head = mlog_slot(l, 1);
 		l->n--;
 		l->first++;

@@ -9,8 +9,8 @@
 struct mlog {
 	struct cons_entry **entries; /* a ring buffer */
 	size_t cap, head, n;
-	size_t bytes; /* total size of the entries */
-	uint64_t first;
+	size_t bytes;   /* total size of the entries */
+	uint64_t first; /* the log index of the oldest entry */
 	uint64_t snap_index, snap_term;
 };
 
@@ -27,7 +27,7 @@ uint64_t mlog_term(const struct mlog *l, uint64_t index);
  * Returns how many entries, counting back from `index`, fit within both limits. The result is at
  * least 1.
  */
-uint64_t mlog_count_fitting(const struct mlog *l, uint64_t index, uint64_t max_rows,
+uint64_t mlog_count_fitting(const struct mlog *l, uint64_t index, uint64_t max_entries,
 			    size_t max_bytes);
 /** Takes over the caller's reference. */
 void mlog_append(struct mlog *l, struct cons_entry *e);

@@ -13,18 +13,22 @@
 #include "manager/consensus/codec.h"
 #include "manager/consensus/disk_db.h"
 
+/* How far the new group's index and term are ahead of the old group's. */
 #define INDEX_AHEAD ((uint64_t)1 << 32)
 #define TERM_AHEAD  ((uint64_t)1000)
 
 enum { CHUNK_BYTES = 1 << 20 };
 
-/* Entries that only this member has may never have been committed. Recovery commits them. */
+/*
+ * Restores the snapshot and applies the whole log, including entries that the old group may never
+ * have committed.
+ */
 static int replay_log(const struct cons_fsm *fsm, const struct cons_disk_state *state,
-		      const uint8_t *snapshot, size_t n, struct sw_error *err)
+		      const uint8_t *snapshot, size_t snapshot_len, struct sw_error *err)
 {
-	int rc = state->snapshot.index > 0
-			 ? fsm->restore(fsm->arg, state->snapshot.index, snapshot, n, err)
-			 : 0;
+	int rc = state->snapshot.index > 0 ? fsm->restore(fsm->arg, state->snapshot.index, snapshot,
+							  snapshot_len, err)
+					   : 0;
 
 	for (size_t i = 0; i < state->n && rc == 0; i++) {
 		const struct cons_entry *e = state->entries[i];
@@ -61,12 +65,12 @@ static int write_group(struct disk_db *db, uint64_t term, const struct cons_meta
 			       .meta = *meta,
 			       .p = (const uint8_t *)state->data,
 			       .n = state->len};
-	int rc = disk_db_set_term(db, term, 0, err);
+	int rc = disk_db_set_term(db, term, /* vote */ 0, err);
 
 	return rc == 0 ? disk_db_batch(db, &job, err) : rc;
 }
 
-struct group {
+struct new_group {
 	uint64_t raft_id;
 	const char *address;
 	uint64_t index, term; /* the old group's last index and term */
@@ -74,7 +78,7 @@ struct group {
 	void (*on_new_group)(void *arg, uint64_t index);
 };
 
-static int create_group(struct disk_db *db, const struct group *g, struct sw_error *err)
+static int create_group(struct disk_db *db, const struct new_group *g, struct sw_error *err)
 {
 	struct sw_buf state = SW_BUF_INIT(CONS_SNAPSHOT_MAX + CHUNK_BYTES);
 	struct cons_meta meta = {0};
@@ -98,21 +102,21 @@ static int create_group(struct disk_db *db, const struct group *g, struct sw_err
 int cons_recover(const char *dir, uint64_t raft_id, const char *address, const struct cons_fsm *fsm,
 		 void (*on_new_group)(void *arg, uint64_t index), struct sw_error *err)
 {
-	struct group g = {
+	struct new_group g = {
 		.raft_id = raft_id, .address = address, .fsm = fsm, .on_new_group = on_new_group};
 	struct cons_disk_state old = {0};
 	uint8_t *snapshot = NULL;
 	struct disk_db *db = NULL;
-	size_t n = 0;
+	size_t snapshot_len = 0;
 	int rc = disk_db_open(dir, raft_id, &db, err);
 
 	if (rc == 0)
-		rc = disk_db_load(db, &old, &snapshot, &n, err);
+		rc = disk_db_load(db, &old, &snapshot, &snapshot_len, err);
 	if (rc == 0 && old.n == 0 && old.snapshot.index == 0)
 		rc = sw_fail(err, SW_EPRECOND,
 			     "%s is empty: this manager never became a member of the cluster", dir);
 	if (rc == 0)
-		rc = replay_log(fsm, &old, snapshot, n, err);
+		rc = replay_log(fsm, &old, snapshot, snapshot_len, err);
 	if (rc == 0) {
 		g.index = old.first + old.n - 1;
 		g.term = old.term;
@@ -128,7 +132,7 @@ int cons_create_group(const char *dir, uint64_t raft_id, const char *address, ui
 		      uint64_t term, const struct cons_fsm *fsm,
 		      void (*on_new_group)(void *arg, uint64_t index), struct sw_error *err)
 {
-	struct group g = {raft_id, address, index, term, fsm, on_new_group};
+	struct new_group g = {raft_id, address, index, term, fsm, on_new_group};
 	struct disk_db *db = NULL;
 	int rc;
 

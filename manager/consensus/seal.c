@@ -20,15 +20,15 @@ struct seal {
 	 * A nonce is 8 random bytes, chosen at startup, followed by a counter. It is therefore
 	 * never used twice with the same key, however often the process starts.
 	 */
-	uint8_t prefix[8];
-	uint32_t counter;
+	uint8_t nonce_prefix[8];
+	uint32_t nonce_counter;
 	EVP_CIPHER_CTX *encryptor, *decryptor;
 };
 
 int seal_open(const char *path, bool create, struct seal **ret, struct sw_error *err)
 {
 	uint8_t new_key[KEY_SIZE];
-	sw_autofree char *text = NULL;
+	sw_autofree char *key_data = NULL;
 	struct seal *s;
 	size_t n = 0;
 	int rc;
@@ -40,16 +40,16 @@ int seal_open(const char *path, bool create, struct seal **ret, struct sw_error 
 		if (rc != 0)
 			return rc;
 	}
-	rc = keyfile_read(path, &text, &n, err);
+	rc = keyfile_read(path, &key_data, &n, err);
 	if (rc != 0)
 		return sw_wrap(err, "the key of the Raft log");
 	if (n != KEY_SIZE)
 		return sw_fail(err, SW_ECORRUPT, "%s has %zu bytes, but a key has %d: restore it",
 			       path, n, KEY_SIZE);
 	s = sw_new(struct seal);
-	memcpy(s->key, text, KEY_SIZE);
-	OPENSSL_cleanse(text, n);
-	sw_rand_secret(s->prefix, sizeof s->prefix);
+	memcpy(s->key, key_data, KEY_SIZE);
+	OPENSSL_cleanse(key_data, n);
+	sw_rand_secret(s->nonce_prefix, sizeof s->nonce_prefix);
 	s->encryptor = EVP_CIPHER_CTX_new();
 	s->decryptor = EVP_CIPHER_CTX_new();
 	SW_ASSERT(s->encryptor != NULL && s->decryptor != NULL);
@@ -84,10 +84,11 @@ void seal_encrypt(struct seal *s, struct seal_name name, const uint8_t *p, size_
 
 	out[0] = FORMAT;
 	out[1] = KEY_ID;
-	if (++s->counter == 0)
-		sw_rand_secret(s->prefix, sizeof s->prefix);
-	memcpy(out + NONCE_OFFSET, s->prefix, sizeof s->prefix);
-	memcpy(out + NONCE_OFFSET + sizeof s->prefix, &s->counter, sizeof s->counter);
+	if (++s->nonce_counter == 0)
+		sw_rand_secret(s->nonce_prefix, sizeof s->nonce_prefix);
+	memcpy(out + NONCE_OFFSET, s->nonce_prefix, sizeof s->nonce_prefix);
+	memcpy(out + NONCE_OFFSET + sizeof s->nonce_prefix, &s->nonce_counter,
+	       sizeof s->nonce_counter);
 	encode_name(name, aad);
 	SW_ASSERT(EVP_EncryptInit_ex(s->encryptor, NULL, NULL, NULL, out + NONCE_OFFSET) == 1);
 	SW_ASSERT(EVP_EncryptUpdate(s->encryptor, NULL, &len, aad, sizeof aad) == 1);
@@ -100,17 +101,17 @@ void seal_encrypt(struct seal *s, struct seal_name name, const uint8_t *p, size_
 bool seal_decrypt(struct seal *s, struct seal_name name, const uint8_t *p, size_t n, uint8_t *out)
 {
 	uint8_t aad[24];
-	size_t body;
+	size_t body_len;
 	int len;
 
 	if (n < SEAL_OVERHEAD || p[0] != FORMAT || p[1] != KEY_ID)
 		return false;
-	body = n - SEAL_OVERHEAD;
+	body_len = n - SEAL_OVERHEAD;
 	encode_name(name, aad);
 	return EVP_DecryptInit_ex(s->decryptor, NULL, NULL, NULL, p + NONCE_OFFSET) == 1 &&
 	       EVP_DecryptUpdate(s->decryptor, NULL, &len, aad, sizeof aad) == 1 &&
-	       EVP_DecryptUpdate(s->decryptor, out, &len, p + BODY_OFFSET, (int)body) == 1 &&
+	       EVP_DecryptUpdate(s->decryptor, out, &len, p + BODY_OFFSET, (int)body_len) == 1 &&
 	       EVP_CIPHER_CTX_ctrl(s->decryptor, EVP_CTRL_GCM_SET_TAG, TAG_SIZE,
 				   (void *)(uintptr_t)(p + n - TAG_SIZE)) == 1 &&
-	       EVP_DecryptFinal_ex(s->decryptor, out + body, &len) == 1;
+	       EVP_DecryptFinal_ex(s->decryptor, out + body_len, &len) == 1;
 }

@@ -17,7 +17,7 @@ enum { SEAL_OVERHEAD = 30 }; /* format (1 byte), key ID (1), nonce (12) and tag 
 int seal_open(const char *path, bool create, struct seal **ret, struct sw_error *err) SW_MUST_CHECK;
 void seal_close(struct seal *s);
 /**
- * Identifies a record. It is authenticated as associated data, so that one record can't be
+ * Identifies a record. The name is authenticated as associated data, so that one record can't be
  * substituted for another.
  */
 struct seal_name {

@@ -16,17 +16,17 @@
 enum {
 	CHUNK_BYTES = 1024 * 1024,
 	SEALED_CHUNK_BYTES = CHUNK_BYTES + SEAL_OVERHEAD,
-	SEAL_SNAPSHOT = 3
+	SEAL_SNAPSHOT = 3 /* seal_name.kind of a chunk */
 };
 
 static const char magic[8] = "SWSNAP1\n";
 
 struct snapshot_file {
 	int fd;
-	uint64_t index, size;
+	uint64_t index, size; /* the snapshot's log index; its size when decrypted */
 	struct seal *seal;
-	uint64_t cached; /* number of the chunk in `plain`, or UINT64_MAX if there is none */
-	size_t cached_n;
+	uint64_t cached_chunk; /* number of the chunk in `plain`, or UINT64_MAX if none */
+	size_t cached_len;
 	uint8_t *plain, *sealed;
 };
 
@@ -47,8 +47,8 @@ static size_t fill_chunk(size_t (*next)(void *arg, uint8_t *buf, size_t cap), vo
 }
 
 /*
- * The name of a chunk records whether it is the last one, so a file that was truncated between
- * chunks is detected.
+ * A chunk's authenticated name includes whether it is the last one, so that truncation at a chunk
+ * boundary is detected.
  */
 static struct seal_name chunk_name(uint64_t index, uint64_t number, bool last)
 {
@@ -114,7 +114,7 @@ int snapshot_open(const char *dir, struct seal *seal, uint64_t index, struct sna
 	char path[PATH_MAX], head[sizeof magic];
 	struct snapshot_file *f;
 	struct stat st;
-	uint64_t body;
+	uint64_t body_len;
 	int fd;
 
 	snapshot_path(dir, index, path);
@@ -126,9 +126,10 @@ int snapshot_open(const char *dir, struct seal *seal, uint64_t index, struct sna
 			close(fd);
 		return sw_fail_sys(err, saved_errno, "opening snapshot %s", path);
 	}
-	body = (uint64_t)st.st_size - sizeof magic;
+	body_len = (uint64_t)st.st_size - sizeof magic;
 	if (pread(fd, head, sizeof head, 0) != sizeof head ||
-	    memcmp(head, magic, sizeof head) != 0 || body % SEALED_CHUNK_BYTES < SEAL_OVERHEAD) {
+	    memcmp(head, magic, sizeof head) != 0 ||
+	    body_len % SEALED_CHUNK_BYTES < SEAL_OVERHEAD) {
 		close(fd);
 		return sw_fail(err, SW_ECORRUPT,
 			       "snapshot %s is damaged: remove this manager's data folder and join "
@@ -138,10 +139,10 @@ int snapshot_open(const char *dir, struct seal *seal, uint64_t index, struct sna
 	f = sw_new(struct snapshot_file);
 	f->fd = fd;
 	f->index = index;
-	f->size = body / SEALED_CHUNK_BYTES * CHUNK_BYTES +
-		  (body % SEALED_CHUNK_BYTES - SEAL_OVERHEAD);
+	f->size = body_len / SEALED_CHUNK_BYTES * CHUNK_BYTES +
+		  (body_len % SEALED_CHUNK_BYTES - SEAL_OVERHEAD);
 	f->seal = seal;
-	f->cached = UINT64_MAX;
+	f->cached_chunk = UINT64_MAX;
 	f->plain = sw_alloc(CHUNK_BYTES);
 	f->sealed = sw_alloc(SEALED_CHUNK_BYTES);
 	*ret = f;
@@ -153,21 +154,21 @@ uint64_t snapshot_size(const struct snapshot_file *f)
 	return f->size;
 }
 
-static int fetch_chunk(struct snapshot_file *f, uint64_t number, struct sw_error *err)
+static int load_chunk(struct snapshot_file *f, uint64_t number, struct sw_error *err)
 {
 	bool last = number == f->size / CHUNK_BYTES;
 	size_t len = (last ? (size_t)(f->size % CHUNK_BYTES) : CHUNK_BYTES) + SEAL_OVERHEAD;
 	off_t offset = (off_t)(sizeof magic + number * SEALED_CHUNK_BYTES);
 
-	f->cached = UINT64_MAX;
+	f->cached_chunk = UINT64_MAX;
 	if (pread(f->fd, f->sealed, len, offset) != (ssize_t)len ||
 	    !seal_decrypt(f->seal, chunk_name(f->index, number, last), f->sealed, len, f->plain))
 		return sw_fail(err, SW_ECORRUPT,
 			       "chunk %llu of snapshot %llu is damaged: remove this manager's data "
 			       "folder and join it again as a new manager",
 			       (unsigned long long)number, (unsigned long long)f->index);
-	f->cached = number;
-	f->cached_n = len - SEAL_OVERHEAD;
+	f->cached_chunk = number;
+	f->cached_len = len - SEAL_OVERHEAD;
 	return 0;
 }
 
@@ -179,10 +180,10 @@ size_t snapshot_read(struct snapshot_file *f, uint64_t offset, uint8_t *buf, siz
 	while (n < cap && offset < f->size) {
 		size_t skip = (size_t)(offset % CHUNK_BYTES), len;
 
-		if (f->cached != offset / CHUNK_BYTES &&
-		    fetch_chunk(f, offset / CHUNK_BYTES, err) != 0)
+		if (f->cached_chunk != offset / CHUNK_BYTES &&
+		    load_chunk(f, offset / CHUNK_BYTES, err) != 0)
 			return 0;
-		len = f->cached_n - skip < cap - n ? f->cached_n - skip : cap - n;
+		len = f->cached_len - skip < cap - n ? f->cached_len - skip : cap - n;
 		memcpy(buf + n, f->plain + skip, len);
 		n += len;
 		offset += len;
@@ -216,7 +217,7 @@ int snapshot_load(const char *dir, struct seal *seal, uint64_t index, uint64_t m
 		rc = sw_fail(err, SW_ETOOBIG, "snapshot %llu has %zu bytes, the limit is %llu",
 			     (unsigned long long)index, n, (unsigned long long)max);
 	else if (f->size == 0)
-		rc = fetch_chunk(f, 0, err); /* it is empty, but must be intact */
+		rc = load_chunk(f, 0, err); /* it is empty, but must be intact */
 	else if (snapshot_read(f, 0, p, n, err) != n)
 		rc = SW_ECORRUPT;
 	snapshot_close(f);

@@ -1,8 +1,8 @@
 /*
  * Passes one event to libraft ("raft" below), and carries out the resulting update in the order
  * that libraft requires. The term and vote are made durable first. Entries, snapshot, messages,
- * state and commit follow. Labels such as S12 refer to the guards (workarounds for libraft's flaws)
- * in docs/protocols/raft.md.
+ * state and commit follow. Labels such as S12 refer to guards (workarounds for libraft's flaws);
+ * see guards.c.
  */
 #include "manager/consensus/core.h"
 
@@ -11,10 +11,11 @@
 #include "base/str.h"
 #include "manager/consensus/core_internal.h"
 
-enum { HOLD_MS = 2000 }; /* S12: how long our write may wait for a new voter */
+enum { HOLD_MS = 2000 }; /* S12: how long our write may wait for a new voter's ack */
 
-/* Sends the message's entries in one or more frames, each of up to about CONS_FRAME_SOFT_MAX
- * bytes. */
+/*
+ * Sends the message's entries in one or more frames, each of up to about CONS_FRAME_SOFT_MAX bytes.
+ */
 static void send_append(struct cons_core *c, const struct raft_message *m)
 {
 	const struct raft_append_entries *a = &m->append_entries;
@@ -22,7 +23,7 @@ static void send_append(struct cons_core *c, const struct raft_message *m)
 	uint64_t prev = a->prev_log_index, end = prev + a->n_entries;
 	struct cons_span *rows = a->n_entries > 0 ? sw_new_n(struct cons_span, a->n_entries) : NULL;
 
-	/* S12: a change from two voters to one is sent only after our own write. */
+	/* S12: a change from two voters to one is sent only once it is on our own disk. */
 	if (c->unsent_from != 0 && end >= c->unsent_from)
 		end = prev >= c->unsent_from ? prev : c->unsent_from - 1;
 	f.append.prev = prev;
@@ -39,7 +40,7 @@ static void send_append(struct cons_core *c, const struct raft_message *m)
 			if (e == NULL || (f.append.n > 0 && bytes + e->n > CONS_FRAME_SOFT_MAX))
 				break;
 			rows[f.append.n++] = (struct cons_span){e->term, e->data, e->n, e->type};
-			bytes += e->n + 16u;
+			bytes += e->n + 16u; /* allow for the entry's header */
 		}
 		if (!core_send(c, m->server_id, m->server_address, &f) || f.append.n == 0)
 			break;
@@ -99,10 +100,10 @@ static void send_message(struct cons_core *c, struct raft_message *m)
 
 /*
  * Takes ownership of the entries in an update and frees the memory that libraft leaves to its
- * caller. This happens before the update can be postponed, because the frame's bytes are only valid
- * during this call.
+ * caller. This happens before the update can be postponed, because the entries point into the
+ * received frame, which does not outlive the step.
  */
-static void collect_rows(struct cons_core *c, struct raft_update *u)
+static void collect_entries(struct cons_core *c, struct raft_update *u)
 {
 	unsigned n = u->entries.n;
 
@@ -127,28 +128,29 @@ static void collect_rows(struct cons_core *c, struct raft_update *u)
 
 /*
  * S12: detects when this leader changes the number of voters from one to two, or from two to one.
- * In the first case our own write of the change waits until the new voter has it. In the second,
- * the change is not sent until we have written it.
+ * In the first case, we delay writing the change until the new voter has it; if we crashed in
+ * between, no member could lead. In the second, we delay sending the change until we have written
+ * it.
  */
 static void check_voter_count_change(struct cons_core *c, uint64_t index,
 				     const struct cons_entry *e)
 {
 	struct raft_configuration conf;
-	unsigned before = 0, after;
+	unsigned old_voters = 0, new_voters;
 
 	if (e->type != CONS_CHANGE || c->submitting == 0 || !guard_enabled(c, CONS_S12))
 		return;
 	if (!core_decode_conf(e->data, e->n, &conf))
 		return;
-	after = core_count_voters(&conf);
+	new_voters = core_count_voters(&conf);
 	if (c->change.kind != CHANGE_NONE)
-		before = after + (c->change.kind == CHANGE_REMOVE) -
-			 (c->change.step == STEP_PROMOTE);
-	if (after == 2 && before == 1) {
+		old_voters = new_voters + (c->change.kind == CHANGE_REMOVE) -
+			     (c->change.step == STEP_PROMOTE);
+	if (new_voters == 2 && old_voters == 1) {
 		c->hold_from = index;
 		c->hold_voter = c->change.id;
 		c->hold_deadline = c->now + HOLD_MS;
-	} else if (after == 1 && before == 2) {
+	} else if (new_voters == 1 && old_voters == 2) {
 		c->unsent_from = index;
 	}
 	raft_configuration_close(&conf);
@@ -167,7 +169,7 @@ void step_queue_rows(struct cons_core *c, uint64_t from)
 	free(rows);
 }
 
-static void append_held_rows(struct cons_core *c, uint64_t from)
+static void append_held_entries(struct cons_core *c, uint64_t from)
 {
 	mlog_truncate_from(&c->log, from);
 	SW_ASSERT(from == mlog_last(&c->log) + 1);
@@ -186,13 +188,14 @@ static void append_held_rows(struct cons_core *c, uint64_t from)
 		step_queue_rows(c, from);
 	} else if (raft_state(&c->raft) != RAFT_LEADER) {
 		/*
-		 * The new leader's log includes the change, so the new voter has it. If the change
-		 * itself was just replaced, the same call writes its replacement.
+		 * S12: we lost leadership while our write of a membership change was held back. The
+		 * new leader's log includes the change, so it is safe to write now. If the change
+		 * has just been overwritten instead, this writes its replacement.
 		 */
-		uint64_t hold = c->hold_from;
+		uint64_t hold_from = c->hold_from;
 
 		c->hold_from = 0;
-		step_queue_rows(c, hold);
+		step_queue_rows(c, hold_from);
 	}
 }
 
@@ -210,24 +213,24 @@ static void install_snapshot(struct cons_core *c)
 		      &incoming->meta, incoming->p, incoming->n);
 }
 
-/* Reacts when raft reports that we have gained or lost leadership. */
-static void state_changed(struct cons_core *c)
+/* Handles the gain or loss of leadership, if there was one. */
+static void check_leadership_change(struct cons_core *c)
 {
-	bool leader = raft_state(&c->raft) == RAFT_LEADER;
+	bool is_leader = raft_state(&c->raft) == RAFT_LEADER;
 	uint64_t index;
 
-	if (leader == c->was_leader)
+	if (is_leader == c->was_leader)
 		return;
-	c->was_leader = leader;
+	c->was_leader = is_leader;
 	c->failover_due = 0;
-	if (!leader) {
+	if (!is_leader) {
 		c->barrier = 0;
 		c->unsent_from = 0;
 		transfer_stop_all(c);
 		return;
 	}
 	c->next_heartbeat = c->now + c->options.heartbeat_ms;
-	/* S7: submits a barrier of our own term, unless raft has done so itself. */
+	/* S7: submit a barrier (the first entry of our term), unless raft has done so itself. */
 	if (c->barrier == 0 && guard_enabled(c, CONS_S7_BARRIER)) {
 		static const uint8_t barrier_payload[8];
 
@@ -243,7 +246,7 @@ static void apply_update(struct cons_core *c)
 
 	if (c->held_rows != NULL) {
 		if (c->n_held_rows > 0)
-			append_held_rows(c, u.entries.index);
+			append_held_entries(c, u.entries.index);
 		free(c->held_rows);
 		c->held_rows = NULL;
 	}
@@ -256,7 +259,7 @@ static void apply_update(struct cons_core *c)
 		c->commit = raft_commit_index(&c->raft);
 	c->submitting = 0;
 	c->receiving = NULL;
-	state_changed(c);
+	check_leadership_change(c);
 }
 
 static bool write_term(struct cons_core *c)
@@ -308,7 +311,7 @@ int core_step(struct cons_core *c, struct raft_event *ev)
 			   raft_strerror(rc), c->raft.errmsg);
 		return rc;
 	}
-	collect_rows(c, &u);
+	collect_entries(c, &u);
 	c->held = u;
 	if ((u.flags & ((RAFT_UPDATE_CURRENT_TERM) | (RAFT_UPDATE_VOTED_FOR))) != 0 &&
 	    !write_term(c)) {

@@ -10,11 +10,11 @@
 #include "manager/consensus/core_internal.h"
 
 enum {
-	STALL_RETRY_MS = 100,
-	ELECTION_PAUSE_MS = 10,
-	STARVED_MS = 20,
-	FAILOVER_BASE_MS = 5,
-	FAILOVER_RANK_MS = 30,
+	STALL_RETRY_MS = 100,   /* between attempts to write the term and vote */
+	ELECTION_PAUSE_MS = 10, /* the minimum time between election attempts */
+	STARVED_MS = 20,        /* a timer this late means that we were starved of CPU time */
+	FAILOVER_BASE_MS = 5,   /* the delay before the first voter campaigns */
+	FAILOVER_RANK_MS = 30,  /* the extra delay for each further voter */
 	FAILOVER_RETRY_MS = 60,
 	FAILOVER_TRIES = 4,
 };
@@ -27,11 +27,11 @@ static void step_timeout(struct cons_core *c)
 }
 
 /*
- * Whether this process was starved of CPU time. If it was, the leader's messages may be waiting
- * unread, or the leader may have stalled as well. So the election waits for one more heartbeat,
- * once per period of silence.
+ * Postpones the election by one heartbeat, and returns true, if this process was starved of CPU
+ * time: the leader's messages may be waiting unread, or the leader may have been starved as well.
+ * This happens at most once each time the leader falls silent.
  */
-static bool was_starved(struct cons_core *c)
+static bool postpone_if_starved(struct cons_core *c)
 {
 	if (c->now < raft_timeout(&c->raft) + STARVED_MS ||
 	    c->stalled_timer_start == c->raft.election_timer_start)
@@ -44,12 +44,12 @@ static bool was_starved(struct cons_core *c)
 static void tick_election(struct cons_core *c)
 {
 	if (c->now < raft_timeout(&c->raft) || c->now < c->next_election ||
-	    raft_role(&c->raft) != RAFT_VOTER || was_starved(c))
+	    raft_role(&c->raft) != RAFT_VOTER || postpone_if_starved(c))
 		return;
 	c->next_election = c->now + ELECTION_PAUSE_MS;
 	/*
-	 * Guard S5 (docs/protocols/raft.md): a sole voter would lead again in its old term, so
-	 * restart raft, which begins a new one.
+	 * Guard S5 (see guards.c): libraft would let a sole voter lead again in its old term.
+	 * Restarting libraft begins a new term.
 	 */
 	if (core_is_sole_voter(c) && guard_enabled(c, CONS_S5))
 		core_restart(c);
@@ -69,9 +69,9 @@ static bool is_excluded(const struct cons_core *c)
 
 /*
  * Asks the leader whether we were removed, by sending a pre-vote request. The request changes no
- * term, and the leader answers if we are no longer a member (send_gone).
+ * term, and the leader answers if we are no longer a member (send_gone in core.c).
  */
-static void tick_excluded(struct cons_core *c)
+static void tick_removal_check(struct cons_core *c)
 {
 	struct cons_frame f = {.type = CONS_F_VOTE, .term = raft_current_term(&c->raft)};
 
@@ -97,32 +97,35 @@ void cons_core_disowned(struct cons_core *c, uint64_t now)
 /* Quick fail-over: the leader's connection broke, so campaign without waiting out the timer. */
 static void tick_failover(struct cons_core *c)
 {
-	bool follower = raft_state(&c->raft) == RAFT_FOLLOWER &&
-			c->raft.follower_state.current_leader.id == 0;
-	bool candidate =
+	bool leaderless_follower = raft_state(&c->raft) == RAFT_FOLLOWER &&
+				   c->raft.follower_state.current_leader.id == 0;
+	bool pre_candidate =
 		raft_state(&c->raft) == RAFT_CANDIDATE && c->raft.candidate_state.in_pre_vote;
 
 	if (c->failover_due == 0 || c->now < c->failover_due)
 		return;
 	c->failover_due = 0;
-	if ((!follower && !candidate) || core_is_sole_voter(c) || raft_role(&c->raft) != RAFT_VOTER)
+	if ((!leaderless_follower && !pre_candidate) || core_is_sole_voter(c) ||
+	    raft_role(&c->raft) != RAFT_VOTER)
 		return;
 	if (++c->failover_tries < FAILOVER_TRIES)
 		c->failover_due = c->now + FAILOVER_RETRY_MS;
-	/* Backdate the election timer, so that raft sees it as expired. */
+	/* Backdate the election timer, so that libraft sees it as expired. */
 	c->raft.election_timer_start =
 		c->now > 2 * c->options.election_ms ? c->now - 2 * c->options.election_ms : 0;
 	step_timeout(c);
 }
 
-/* A leader steps down when no majority has answered for an election timeout. Time during which it
- * was stalled and sent nothing does not count. */
+/*
+ * A leader steps down when no majority has answered for an election timeout. Time during which it
+ * was starved of CPU and sent nothing does not count.
+ */
 static void extend_contact_deadline(struct cons_core *c)
 {
-	uint64_t late = c->now - c->next_heartbeat;
+	uint64_t late_ms = c->now - c->next_heartbeat;
 
-	if (late >= STARVED_MS && c->raft.election_timer_start + late <= c->now)
-		c->raft.election_timer_start += late;
+	if (late_ms >= STARVED_MS && c->raft.election_timer_start + late_ms <= c->now)
+		c->raft.election_timer_start += late_ms;
 }
 
 void cons_core_tick(struct cons_core *c, uint64_t now)
@@ -147,7 +150,7 @@ void cons_core_tick(struct cons_core *c, uint64_t now)
 	if (c->up && !c->restarting && !c->stalled)
 		tick_failover(c);
 	if (!c->stalled)
-		tick_excluded(c);
+		tick_removal_check(c);
 	if (c->up && !c->restarting && !c->stalled) {
 		transfer_tick(c);
 		members_tick(c);
@@ -155,8 +158,8 @@ void cons_core_tick(struct cons_core *c, uint64_t now)
 	core_settle(c);
 }
 
-/* A non-voter never campaigns; raft's own timeout for it is always overdue. */
-static uint64_t next_election(const struct cons_core *c)
+/* A non-voter never campaigns; libraft's timeout for it is always overdue, so it is ignored. */
+static uint64_t next_election_due(const struct cons_core *c)
 {
 	struct raft *r = (struct raft *)(uintptr_t)&c->raft; /* raft_role only reads */
 	uint64_t due = raft_timeout(&c->raft);
@@ -174,7 +177,7 @@ uint64_t cons_core_next_tick(const struct cons_core *c)
 		return UINT64_MAX;
 	if (c->stalled || c->restarting || !c->up)
 		return c->now + STALL_RETRY_MS;
-	next = c->was_leader ? c->next_heartbeat : next_election(c);
+	next = c->was_leader ? c->next_heartbeat : next_election_due(c);
 	if (c->failover_due != 0 && c->failover_due < next)
 		next = c->failover_due;
 	if (c->hold_from != 0 && c->hold_deadline < next)

@@ -2,7 +2,7 @@
  * Transfers snapshots between Raft members. When libraft ("raft" below) asks for a snapshot, its
  * file is sent in chunks, one at a time, and each chunk is resent until it is acknowledged. The
  * receiver assembles the chunks in memory, and raft gets a single InstallSnapshot at the end. S8
- * and S9 refer to the guards in docs/protocols/raft.md.
+ * and S9 are guards (workarounds for libraft's flaws); see guards.c.
  */
 #include "base/mem.h"
 #include "manager/consensus/core_internal.h"
@@ -14,7 +14,7 @@ enum {
 	RESULT_TIMEOUT_MS = 2000, /* how long to wait for the peer's result after the last chunk */
 };
 
-static struct snapshot_request *find_request(struct cons_core *c, uint64_t peer)
+static struct snapshot_request *find_or_add_request(struct cons_core *c, uint64_t peer)
 {
 	struct snapshot_request *free_slot = NULL;
 
@@ -37,20 +37,21 @@ static void transfer_free(struct cons_core *c, struct transfer *t)
 	free(t);
 }
 
+/* Returns the link to the peer's transfer. The link holds NULL if there is no such transfer. */
 static struct transfer **transfer_find(struct cons_core *c, uint64_t peer)
 {
-	struct transfer **t = &c->transfers;
+	struct transfer **link = &c->transfers;
 
-	while (*t != NULL && (*t)->peer != peer)
-		t = &(*t)->next;
-	return t;
+	while (*link != NULL && (*link)->peer != peer)
+		link = &(*link)->next;
+	return link;
 }
 
 /* Ends a transfer. Unless the peer confirms the snapshot within `timeout_ms`, it counts as lost. */
 static void transfer_stop(struct cons_core *c, struct transfer **link, uint64_t timeout_ms)
 {
 	struct transfer *t = *link;
-	struct snapshot_request *req = find_request(c, t->peer);
+	struct snapshot_request *req = find_or_add_request(c, t->peer);
 
 	if (req != NULL)
 		req->lost_at = c->now + timeout_ms;
@@ -67,7 +68,7 @@ void transfer_stop_all(struct cons_core *c)
 
 uint64_t transfer_lost(struct cons_core *c, uint64_t peer)
 {
-	struct snapshot_request *req = find_request(c, peer);
+	struct snapshot_request *req = find_or_add_request(c, peer);
 	uint64_t index;
 
 	if (req == NULL || req->index == 0 || c->now < req->lost_at ||
@@ -80,7 +81,7 @@ uint64_t transfer_lost(struct cons_core *c, uint64_t peer)
 
 void transfer_matched(struct cons_core *c, uint64_t peer, uint64_t index)
 {
-	struct snapshot_request *req = find_request(c, peer);
+	struct snapshot_request *req = find_or_add_request(c, peer);
 
 	if (req != NULL && index >= req->index)
 		req->index = 0;
@@ -114,12 +115,15 @@ static void transfer_send(struct cons_core *c, struct transfer *t)
 void transfer_begin(struct cons_core *c, uint64_t peer, const char *address, uint64_t index)
 {
 	struct transfer **link = transfer_find(c, peer);
-	struct snapshot_request *req = find_request(c, peer);
+	struct snapshot_request *req = find_or_add_request(c, peer);
 	struct transfer *t;
 
 	if (req != NULL)
 		*req = (struct snapshot_request){peer, index, c->now};
-	/* S9: raft asks again each time the peer rejects a heartbeat during the transfer. */
+	/*
+	 * S9: raft repeats its request whenever the peer rejects a heartbeat during the transfer.
+	 * The transfer must not start over.
+	 */
 	if (*link != NULL && guard_enabled(c, CONS_S9))
 		return;
 	if (*link != NULL)
@@ -219,6 +223,7 @@ static void incoming_begin(struct cons_core *c, uint64_t from, const struct cons
 	incoming->meta.conf_n = f->snapshot.conf_n;
 }
 
+/* Passes the complete snapshot to raft as an InstallSnapshot message. */
 static void incoming_deliver(struct cons_core *c, uint64_t from, const char *address)
 {
 	struct incoming_snapshot *incoming = c->incoming;
@@ -234,7 +239,7 @@ static void incoming_deliver(struct cons_core *c, uint64_t from, const char *add
 	m.install_snapshot.conf_index = incoming->meta.conf_index;
 	if (!core_decode_conf(incoming->meta.conf, incoming->meta.conf_n, &m.install_snapshot.conf))
 		return;
-	m.install_snapshot.data.base = raft_malloc(1); /* a token: raft only frees it */
+	m.install_snapshot.data.base = raft_malloc(1); /* a placeholder: raft only frees it */
 	m.install_snapshot.data.len = 1;
 	ev.receive.message = &m;
 	core_step(c, &ev);
@@ -260,15 +265,16 @@ void incoming_chunk(struct cons_core *c, uint64_t from, const char *address,
 	struct incoming_snapshot *incoming = c->incoming;
 
 	/*
-	 * S8: while a snapshot is being installed, or our own is being made current, incoming
-	 * chunks are dropped.
+	 * S8: incoming chunks are dropped while a received snapshot is being installed, or one that
+	 * we took is being committed to disk.
 	 */
 	if (c->installing || c->snapshot_committing)
 		return;
 	if (f->snapshot.index <= c->commit) {
 		/*
-		 * We already have this snapshot; raft learns that from the next heartbeat, which
-		 * refers to this index.
+		 * We already have everything in this snapshot, so acknowledge all of it. The
+		 * leader's raft finds out when we answer its next heartbeat, which refers to this
+		 * index.
 		 */
 		ack.ack.index = f->snapshot.index;
 		ack.ack.have = f->snapshot.total;

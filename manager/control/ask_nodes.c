@@ -8,7 +8,8 @@ struct node_call {
 	size_t index;
 };
 
-static void maybe_reply(struct ctl_ask *ask)
+/* Counts one pending call as finished. After the last one, sends the reply and frees `ask`. */
+static void drop_pending(struct ctl_ask *ask)
 {
 	struct sw_closer *closer = &ask->control->closer;
 
@@ -23,7 +24,7 @@ static void maybe_reply(struct ctl_ask *ask)
 	sw_closer_drop(closer);
 }
 
-static void ask_on_answer(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
+static void ask_on_reply(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
 {
 	struct node_call *call = arg;
 	struct ctl_ask *ask = call->ask;
@@ -35,7 +36,7 @@ static void ask_on_answer(const ProtobufCMessage *m, const struct sw_error *stat
 		sw_fail(&reason, status->code, "did not answer: %s", status->msg);
 	ask->on_reply(ask, call->index, status->code == 0 ? m : NULL, reason.msg);
 	free(call);
-	maybe_reply(ask);
+	drop_pending(ask);
 }
 
 static void ask_node(struct ctl_ask *ask, size_t index, const Pb__Node *n)
@@ -51,7 +52,7 @@ static void ask_node(struct ctl_ask *ask, size_t index, const Pb__Node *n)
 
 		*call = (struct node_call){ask, index};
 		ask->pending++;
-		rpc_unary(agent, ask->method, request, ask->wait_ms, ask_on_answer, call);
+		rpc_unary(agent, ask->method, request, ask->wait_ms, ask_on_reply, call);
 	}
 	msg_free(request);
 }
@@ -81,5 +82,5 @@ void ctl_ask_all(struct control *c, struct rpc_stream *s, struct ctl_ask *ask)
 	     (node = store_next(c->env.store, PB__KIND__KIND_NODE, &it)) != NULL;)
 		if (ask->n_nodes == 0 || omap_has(&chosen, omap_id(node->id)))
 			ask_node(ask, index++, (const Pb__Node *)node);
-	maybe_reply(ask);
+	drop_pending(ask);
 }

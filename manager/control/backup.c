@@ -73,7 +73,7 @@ static void pack_head(struct control *c, const Pb__Cluster *cluster, ProtobufCBi
 	Pb__ManagerBootstrap head = PB__MANAGER_BOOTSTRAP__INIT;
 	Pb__ManagerStatus statuses[16];
 	char *managers[SW_COUNT(statuses)];
-	uint64_t entry;
+	uint64_t last_index;
 
 	head.cluster_id = cluster->id;
 	head.ca_key = cluster->ca_key;
@@ -83,11 +83,14 @@ static void pack_head(struct control *c, const Pb__Cluster *cluster, ProtobufCBi
 	for (size_t i = 0; i < head.n_managers; i++)
 		managers[i] = statuses[i].address;
 	head.managers = managers;
-	c->env.newest(c->env.arg, &head.term, &entry);
+	c->env.newest(c->env.arg, &head.term, &last_index);
 	ret->len = msg_pack(&head.base, &ret->data);
 }
 
-/* The state now includes every change that was acknowledged before the call. */
+/*
+ * Called when the state includes every change that was acknowledged before the backup was
+ * requested.
+ */
 static void backup_on_barrier(void *arg, int rc)
 {
 	struct backup *b = arg;
@@ -144,13 +147,13 @@ int ctl_build_backup_done(struct control *c, struct store_tx *tx, const Protobuf
 			  ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__Cluster *old = store_cluster(c->env.store);
-	Pb__Cluster *next;
+	Pb__Cluster *cluster;
 
 	(void)m;
 	if (old == NULL)
 		return sw_fail(err, SW_EUNAVAIL, "the cluster is not initialized yet");
-	next = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, old->id);
-	next->backup_ms = store_tx_now(tx);
+	cluster = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, old->id);
+	cluster->backup_ms = store_tx_now(tx);
 	((Pb__IdReply *)reply)->id = old->id;
 	return 0;
 }

@@ -10,11 +10,11 @@ enum { MAX_MOVES = 1000 };
 static void rebalance_service(struct control *c, struct store_tx *tx, const Pb__Service *s,
 			      bool dry_run, Pb__RebalanceReply *reply)
 {
-	uint64_t ids[MAX_MOVES];
-	size_t n = leader_plan_moves(c->env.leader, s, store_tx_now(tx), ids, MAX_MOVES);
+	uint64_t task_ids[MAX_MOVES];
+	size_t n = leader_plan_moves(c->env.leader, s, store_tx_now(tx), task_ids, MAX_MOVES);
 
 	for (size_t i = 0; i < n; i++) {
-		const Pb__Task *t = store_task(c->env.store, ids[i]);
+		const Pb__Task *t = store_task(c->env.store, task_ids[i]);
 		const struct store_head *node =
 			(const struct store_head *)store_node(c->env.store, t->node_id);
 		sw_autofree char *line =

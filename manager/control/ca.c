@@ -10,17 +10,17 @@
 
 /*
  * A bridge is a new root certificate signed by the previous root, so that nodes that only trust the
- * old root accept the new one. A node that was offline for more rotations than this has to join
- * again.
+ * old root accept the new one. A node that was offline for more than MAX_BRIDGES rotations has to
+ * join again.
  */
 enum { MAX_BRIDGES = 3 };
 
-static char *text_of(const ProtobufCBinaryData *b)
+static char *copy_as_string(const ProtobufCBinaryData *b)
 {
 	return sw_strndup((const char *)b->data, b->len);
 }
 
-static void set_text(ProtobufCBinaryData *b, char *takes_text)
+static void wipe_and_set(ProtobufCBinaryData *b, char *takes_text)
 {
 	if (b->data != NULL)
 		explicit_bzero(b->data, b->len);
@@ -31,15 +31,15 @@ static void set_text(ProtobufCBinaryData *b, char *takes_text)
 /* Prepends a bridge certificate to the old ones, and keeps the newest MAX_BRIDGES. */
 static char *add_bridge(const char *bridge, const ProtobufCBinaryData *old)
 {
-	static const char end[] = "-----END CERTIFICATE-----\n";
-	char *all = sw_asprintf("%s%.*s", bridge, (int)old->len, (const char *)old->data);
-	char *cursor = all;
+	static const char pem_end[] = "-----END CERTIFICATE-----\n";
+	char *bridges = sw_asprintf("%s%.*s", bridge, (int)old->len, (const char *)old->data);
+	char *cursor = bridges;
 
-	for (int i = 0; i < MAX_BRIDGES && (cursor = strstr(cursor, end)) != NULL; i++)
-		cursor += strlen(end);
+	for (int i = 0; i < MAX_BRIDGES && (cursor = strstr(cursor, pem_end)) != NULL; i++)
+		cursor += strlen(pem_end);
 	if (cursor != NULL)
 		*cursor = 0;
-	return all;
+	return bridges;
 }
 
 static const Pb__Node *next_unrotated_node(const struct store *s, const Pb__Cluster *c,
@@ -71,7 +71,7 @@ int ctl_build_ca_rotate(struct control *c, struct store_tx *tx, const ProtobufCM
 			ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__Cluster *old = store_cluster(c->env.store);
-	sw_autofree char *former = NULL;
+	sw_autofree char *former_cert = NULL;
 	sw_autofree char *bridge = NULL;
 	char *former_key, *cert = NULL, *key = NULL;
 	Pb__Cluster *next;
@@ -83,9 +83,9 @@ int ctl_build_ca_rotate(struct control *c, struct store_tx *tx, const ProtobufCM
 	if ((rc = check_rotation_complete(c->env.store, old, err)) != 0 ||
 	    (rc = pki_new_root(sw_id(old->id).s, &cert, &key, err)) != 0)
 		return rc;
-	former = text_of(&old->ca_cert);
-	former_key = text_of(&old->ca_key);
-	rc = pki_cross_sign(cert, former, former_key, &bridge, err);
+	former_cert = copy_as_string(&old->ca_cert);
+	former_key = copy_as_string(&old->ca_key);
+	rc = pki_cross_sign(cert, former_cert, former_key, &bridge, err);
 	pki_free_key(former_key);
 	if (rc != 0) {
 		free(cert);
@@ -93,10 +93,10 @@ int ctl_build_ca_rotate(struct control *c, struct store_tx *tx, const ProtobufCM
 		return rc;
 	}
 	next = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, old->id);
-	set_text(&next->ca_cert, cert);
-	set_text(&next->ca_key, key);
-	set_text(&next->former_ca, take_ptr(&former));
-	set_text(&next->ca_bridges, add_bridge(bridge, &old->ca_bridges));
+	wipe_and_set(&next->ca_cert, cert);
+	wipe_and_set(&next->ca_key, key);
+	wipe_and_set(&next->former_ca, take_ptr(&former_cert));
+	wipe_and_set(&next->ca_bridges, add_bridge(bridge, &old->ca_bridges));
 	next->ca_number++;
 	((Pb__IdReply *)reply)->id = old->id;
 	return 0;

@@ -12,7 +12,7 @@
 
 #include <stdlib.h>
 
-enum { MAX_POOLS = 64, MAX_URL = 2048, MAX_FILTERS = 64 };
+enum { MAX_POOLS = 64, MAX_URL_LEN = 2048, MAX_WEBHOOK_EVENTS = 64 };
 
 static int check_webhook(const Pb__Cluster *c, size_t index, struct sw_error *err)
 {
@@ -24,14 +24,14 @@ static int check_webhook(const Pb__Cluster *c, size_t index, struct sw_error *er
 			       CLUSTER_WEBHOOKS_MAX);
 	if ((sw_is_empty(sw_after(w->url, "http://")) &&
 	     sw_is_empty(sw_after(w->url, "https://"))) ||
-	    strlen(w->url) > MAX_URL || strpbrk(w->url, " \t\r\n") != NULL)
+	    strlen(w->url) > MAX_URL_LEN || strpbrk(w->url, " \t\r\n") != NULL)
 		return sw_fail(err, SW_EINVAL, "webhook \"%.200s\": expected an http or https URL",
 			       w->url);
 	if (cluster_find_webhook(c, w->url) != index)
 		return sw_fail(err, SW_EINVAL, "webhook \"%.200s\" is listed twice", w->url);
-	if (w->n_only > MAX_FILTERS)
+	if (w->n_only > MAX_WEBHOOK_EVENTS)
 		return sw_fail(err, SW_EINVAL, "a webhook names %zu events: expected at most %d",
-			       w->n_only, MAX_FILTERS);
+			       w->n_only, MAX_WEBHOOK_EVENTS);
 	for (size_t i = 0; rc == 0 && i < w->n_only; i++)
 		rc = events_check_name(w->only[i], err);
 	return rc;
@@ -61,7 +61,10 @@ static bool has_same_pools(const Pb__Cluster *a, const Pb__Cluster *b)
 	return i == a->n_address_pools && i == b->n_address_pools;
 }
 
-/* Networks keep their subnets, even if the address pools change. */
+/*
+ * Copies the fields that an operator may change. Existing networks keep their subnets, even if the
+ * address pools change.
+ */
 static void copy_settings(Pb__Cluster *to, const Pb__Cluster *from)
 {
 	to->task_history_limit = from->task_history_limit;
@@ -87,20 +90,20 @@ uint64_t ctl_longest_cert_ms(const Pb__Cluster *c)
 }
 
 /*
- * Checks that the request leaves the read-only fields unchanged. *ret_same is set if it changes
- * nothing at all.
+ * Checks that the request leaves the read-only fields unchanged. *ret_unchanged is set if it
+ * changes nothing at all.
  */
-static int check_read_only_fields(const Pb__Cluster *old, const Pb__Cluster *next, bool *ret_same,
-				  struct sw_error *err)
+static int check_read_only_fields(const Pb__Cluster *old, const Pb__Cluster *next,
+				  bool *ret_unchanged, struct sw_error *err)
 {
-	Pb__Cluster *c = (Pb__Cluster *)ctl_public_copy(PB__KIND__KIND_CLUSTER,
-							(const struct store_head *)old);
+	Pb__Cluster *copy = (Pb__Cluster *)ctl_public_copy(PB__KIND__KIND_CLUSTER,
+							   (const struct store_head *)old);
 	bool allowed;
 
-	*ret_same = msg_equal(&c->base, &next->base);
-	copy_settings(c, next);
-	allowed = msg_equal(&c->base, &next->base);
-	msg_free(&c->base);
+	*ret_unchanged = msg_equal(&copy->base, &next->base);
+	copy_settings(copy, next);
+	allowed = msg_equal(&copy->base, &next->base);
+	msg_free(&copy->base);
 	return allowed ? 0
 		       : sw_fail(err, SW_EINVAL,
 				 "only the task history limit, heartbeat, certificate expiry, "
@@ -121,8 +124,8 @@ int ctl_build_cluster_update(struct control *c, struct store_tx *tx, const Proto
 {
 	const Pb__Cluster *next = ((const Pb__ClusterUpdateRequest *)m)->cluster;
 	const Pb__Cluster *old = store_cluster(c->env.store);
-	Pb__Cluster *changed;
-	bool same;
+	Pb__Cluster *edited;
+	bool unchanged;
 	int rc;
 
 	if (old == NULL)
@@ -139,23 +142,23 @@ int ctl_build_cluster_update(struct control *c, struct store_tx *tx, const Proto
 			       "the cluster can't move to level %s now: not all nodes support it",
 			       level_text(next->level).s);
 	if ((rc = check_cluster(next, err)) != 0 ||
-	    (rc = check_read_only_fields(old, next, &same, err)) != 0)
+	    (rc = check_read_only_fields(old, next, &unchanged, err)) != 0)
 		return rc;
 	if (!has_same_pools(old, next) &&
 	    (rc = cidr_check_pools(next->address_pools, next->n_address_pools, next->subnet_size,
 				   err)) != 0)
 		return rc;
-	if (same)
+	if (unchanged)
 		return 0;
-	changed = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, old->id);
-	changed->spec_version = old->version + 1;
-	changed->longest_cert_ms = ctl_longest_cert_ms(old);
-	copy_settings(changed, next);
-	if (changed->autolock != old->autolock)
-		renew_unlock_key(changed);
-	for (size_t i = 0; i < changed->n_webhooks; i++)
-		if (changed->webhooks[i]->delivered == 0) /* a new webhook gets no past events */
-			changed->webhooks[i]->delivered = store_index(c->env.store);
+	edited = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, old->id);
+	edited->spec_version = old->version + 1;
+	edited->longest_cert_ms = ctl_longest_cert_ms(old);
+	copy_settings(edited, next);
+	if (edited->autolock != old->autolock)
+		renew_unlock_key(edited);
+	for (size_t i = 0; i < edited->n_webhooks; i++)
+		if (edited->webhooks[i]->delivered == 0) /* a new webhook gets no past events */
+			edited->webhooks[i]->delivered = store_index(c->env.store);
 	return 0;
 }
 

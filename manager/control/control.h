@@ -2,7 +2,7 @@
  * The operator's API (proto/control.proto). It validates requests, turns them into transactions,
  * and sends the replies.
  *
- * Each kind of object has one file of functions that do no I/O, and turn a request and the state
+ * Each kind of object has one file of pure functions, which turn a request and the current state
  * into a transaction or an error. writes.c proposes the transactions. After a conflict, the
  * transaction is built again on the new state.
  */
@@ -21,11 +21,11 @@ struct control_env {
 	struct proposer proposer;
 	/** Fills `out` with the members of the Raft group, and returns their number. */
 	size_t (*managers)(void *arg, Pb__ManagerStatus *out, size_t cap);
-	/** Same as rpc_server_options.leader. May be NULL. */
+	/** Returns the channel to the leader, like rpc_server_options.leader. May be NULL. */
 	struct rpc_channel *(*leader_channel)(void *arg, struct sw_error *ret_err);
-	/** The newest entry in this manager's log, committed or not. */
-	void (*newest)(void *arg, uint64_t *ret_term, uint64_t *ret_entry);
-	/** Restarts this manager as the only member of a new group. */
+	/** Gets the term and index of the last entry in this manager's log, committed or not. */
+	void (*newest)(void *arg, uint64_t *ret_term, uint64_t *ret_index);
+	/** Restarts this manager as the only member of a new Raft group. */
 	int (*recover)(void *arg, struct sw_error *err);
 	/** Linearizable read: cb is called when the state includes every acknowledged write. */
 	void (*barrier)(void *arg, void (*cb)(void *cb_arg, int rc), void *cb_arg);
@@ -50,10 +50,10 @@ void control_end_overviews(struct control *c);
 void control_free(struct control *c, void (*cb)(void *), void *arg);
 
 /**
- * The channel to a node's agent, owned by control. Returns NULL if there is none; the error then
- * completes a sentence about the node ("is down").
+ * Returns the channel to a node's agent; the caller must not close it. Returns NULL if there is
+ * none; the error then completes a sentence about the node ("is down").
  */
-struct rpc_channel *control_agent(struct control *c, uint64_t node, struct sw_error *err);
+struct rpc_channel *control_agent(struct control *c, uint64_t node_id, struct sw_error *err);
 
 /** The methods for the server, whose handler argument must be the struct control. */
 extern const struct rpc_method control_methods[];

@@ -1,7 +1,7 @@
 /*
- * When the managers' disks are full, they can only write to the space that they reserved
+ * When the managers' disks are full, they can write only to the space that they reserved in advance
  * (consensus/disk_db.c). That space is kept for changes that remove objects. Changes that grow the
- * state are refused with an error that names the full node.
+ * state are refused with an error that names a node whose disk is full.
  */
 #include "manager/control/internal.h"
 
@@ -23,7 +23,7 @@ static const char *disk_full_reason(const struct store *s)
 {
 	struct store_iter it = {0};
 	const char *reason = NULL;
-	size_t managers = 0, full = 0;
+	size_t n_managers = 0, n_full = 0;
 
 	for (const struct store_head *object;
 	     (object = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;) {
@@ -31,13 +31,13 @@ static const char *disk_full_reason(const struct store *s)
 
 		if (n->raft_id == 0)
 			continue;
-		managers++;
+		n_managers++;
 		if (n->description != NULL && n->description->disk_full) {
-			full++;
+			n_full++;
 			reason = n->description->trouble;
 		}
 	}
-	return 2 * full >= managers ? reason : NULL;
+	return 2 * n_full >= n_managers ? reason : NULL;
 }
 
 int ctl_check_disk_space(const struct store *s, const struct rpc_method *m, struct sw_error *err)

@@ -64,7 +64,10 @@ static bool claims_resources(const struct store_tx *tx)
 		if (claims_subnet(store_network(s, id), (const Pb__Network *)next))
 			return true;
 	it = (struct store_iter){0};
-	/* Two objects with the label of a new stack would each create that stack. */
+	/*
+	 * A stack that is created from an object's label (stack_label.c) has generation 0. Two
+	 * concurrent writes with the same label would each create that stack.
+	 */
 	while (store_tx_next(tx, PB__KIND__KIND_STACK, &it, &id, &next))
 		if (next != NULL && store_stack(s, id) == NULL &&
 		    ((const Pb__Stack *)next)->generation == 0)
@@ -74,17 +77,18 @@ static bool claims_resources(const struct store_tx *tx)
 
 bool ctl_is_exclusive(const struct store_tx *tx)
 {
-	static const Pb__Kind named[] = {PB__KIND__KIND_SECRET, PB__KIND__KIND_CONFIG,
-					 PB__KIND__KIND_NETWORK, PB__KIND__KIND_VOLUME};
+	static const Pb__Kind referenced_kinds[] = {PB__KIND__KIND_SECRET, PB__KIND__KIND_CONFIG,
+						    PB__KIND__KIND_NETWORK, PB__KIND__KIND_VOLUME};
 
-	for (size_t k = 0; k < SW_COUNT(named); k++) {
+	for (size_t k = 0; k < SW_COUNT(referenced_kinds); k++) {
 		struct store_iter it = {0};
 		const struct store_head *next;
 		uint64_t id;
 
-		while (store_tx_next(tx, named[k], &it, &id, &next))
+		while (store_tx_next(tx, referenced_kinds[k], &it, &id, &next))
 			if (is_removed_or_replaced(
-				    named[k], store_get(store_tx_store(tx), named[k], id), next))
+				    referenced_kinds[k],
+				    store_get(store_tx_store(tx), referenced_kinds[k], id), next))
 				return true;
 	}
 	return claims_resources(tx);

@@ -35,22 +35,23 @@ static const char *node_name(const Pb__Node *n)
 	return n != NULL ? store_name_of(PB__KIND__KIND_NODE, (const struct store_head *)n) : "";
 }
 
-/* ---- the nodes that refuse a task ---- */
+/* ---- the nodes that can't run a task ---- */
 
-static double fit_score(const Pb__Resources *wanted, const Pb__ExplainNode *n)
+static double fit_score(const Pb__Resources *requested, const Pb__ExplainNode *n)
 {
-	return sched_fit_score(wanted, n->free_nano_cpus, n->free_memory);
+	return sched_fit_score(requested, n->free_nano_cpus, n->free_memory);
 }
 
-static bool ranks_before(const Pb__Resources *wanted, const Pb__ExplainNode *a,
+/* Nodes are listed by best fit if the task lacks resources, and otherwise by name. */
+static bool ranks_before(const Pb__Resources *requested, const Pb__ExplainNode *a,
 			 const Pb__ExplainNode *b)
 {
-	if (wanted != NULL && fit_score(wanted, a) != fit_score(wanted, b))
-		return fit_score(wanted, a) > fit_score(wanted, b);
+	if (requested != NULL && fit_score(requested, a) != fit_score(requested, b))
+		return fit_score(requested, a) > fit_score(requested, b);
 	return strverscmp(a->name, b->name) < 0;
 }
 
-static Pb__ExplainRefusal *refusal_for(Pb__ExplainTask *task, const struct sched_answer *a)
+static Pb__ExplainRefusal *find_or_add_refusal(Pb__ExplainTask *task, const struct sched_answer *a)
 {
 	Pb__ExplainRefusal *refusal;
 
@@ -65,9 +66,10 @@ static Pb__ExplainRefusal *refusal_for(Pb__ExplainTask *task, const struct sched
 	return refusal;
 }
 
+/* Counts the node under its reason, and lists it if it ranks among the first NODES_PER_REASON. */
 static void add_refusal(void *arg, const struct sched_answer *a)
 {
-	Pb__ExplainRefusal *refusal = refusal_for(arg, a);
+	Pb__ExplainRefusal *refusal = find_or_add_refusal(arg, a);
 	Pb__ExplainNode *n = msg_new(&pb__explain_node__descriptor);
 	size_t position;
 
@@ -98,6 +100,7 @@ static void add_refusal_lines(Pb__ExplainReply *reply, const Pb__ExplainRefusal 
 
 /* ---- tasks ---- */
 
+/* Returns text that completes "waiting for ...", or "" if the task is not waiting. */
 static const char *wait_reason(const struct store *store, const Pb__Task *t)
 {
 	const Pb__Node *n = store_node(store, t->node_id);
@@ -130,7 +133,7 @@ static const char *service_name(const struct store *store, const Pb__Task *t)
 	return s != NULL ? s->spec->name : "?";
 }
 
-static bool is_up(const Pb__Task *t)
+static bool is_running(const Pb__Task *t)
 {
 	return task_is_live(t) && t->state == PB__TASK_STATE__TASK_RUNNING && !t->down;
 }
@@ -225,35 +228,36 @@ static struct omap_key slot_key(const Pb__Task *t)
 }
 
 /*
- * Whether to list task `t`. `up` is the running task of the same slot, or NULL. A failure is
- * skipped if its slot is running again (`service ps` still shows it), unless `up` is the old task
- * that the failed one was meant to replace.
+ * Whether to list task `t`. `running` is the running task of the same slot, or NULL. A failure is
+ * skipped if its slot is running again (`service ps` still shows it), unless `running` is the old
+ * task that the failed one was meant to replace.
  */
-static bool needs_explaining(const Pb__Service *s, const Pb__Task *t, const Pb__Task *up)
+static bool needs_explaining(const Pb__Service *s, const Pb__Task *t, const Pb__Task *running)
 {
 	if (task_is_live(t))
-		return !is_up(t) || t->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY;
+		return !is_running(t) || t->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY;
 	return task_state_of(t->state)->failed &&
-	       (up == NULL || (t->revision_id == s->revision_id && t->created_ms > up->created_ms));
+	       (running == NULL ||
+		(t->revision_id == s->revision_id && t->created_ms > running->created_ms));
 }
 
 static void explain_service(struct control *c, Pb__ExplainReply *reply, const Pb__Service *s)
 {
 	struct store_iter it = {0};
-	struct omap up = {0}; /* slots with a running task */
-	size_t running = 0, live = 0;
+	struct omap running_by_slot = {0}; /* slot_key -> its running task */
+	size_t n_running = 0, n_live = 0;
 
 	for (const Pb__Task *t; (t = store_next_of_service(c->env.store, s->id, &it)) != NULL;) {
-		live += task_is_live(t);
-		if (is_up(t)) {
-			if (running++ < TASKS_MAX)
+		n_live += task_is_live(t);
+		if (is_running(t)) {
+			if (n_running++ < TASKS_MAX)
 				msg_add(&reply->running, &reply->n_running,
 					describe_task(c->env.store, t));
-			omap_set(&up, slot_key(t), (void *)t);
+			omap_set(&running_by_slot, slot_key(t), (void *)t);
 		}
 	}
-	add_line(reply, "service %s: %zu of %llu tasks running%s", s->spec->name, running,
-		 (unsigned long long)(service_is_global(s) ? live : s->spec->replicas),
+	add_line(reply, "service %s: %zu of %llu tasks running%s", s->spec->name, n_running,
+		 (unsigned long long)(service_is_global(s) ? n_live : s->spec->replicas),
 		 s->removing ? ", being removed" : "");
 	if (s->blocked[0] != 0)
 		add_line(reply, "  %s", s->blocked);
@@ -262,9 +266,9 @@ static void explain_service(struct control *c, Pb__ExplainReply *reply, const Pb
 	explain_job(reply, s);
 	it = (struct store_iter){0};
 	for (const Pb__Task *t; (t = store_next_of_service(c->env.store, s->id, &it)) != NULL;)
-		if (needs_explaining(s, t, omap_get(&up, slot_key(t))))
+		if (needs_explaining(s, t, omap_get(&running_by_slot, slot_key(t))))
 			add_task(c, reply, t);
-	omap_fini(&up);
+	omap_fini(&running_by_slot);
 }
 
 /*
@@ -274,7 +278,7 @@ static void explain_service(struct control *c, Pb__ExplainReply *reply, const Pb
 static void find_replacements(const struct store *store, Pb__ExplainReply *reply)
 {
 	sw_auto(omap) struct omap slots = {0};
-	uint64_t service = 0;
+	uint64_t service_id = 0;
 
 	for (size_t i = 0; i < reply->n_tasks; i++) {
 		const Pb__Task *t = store_task(store, reply->tasks[i]->at->task_id);
@@ -285,14 +289,14 @@ static void find_replacements(const struct store *store, Pb__ExplainReply *reply
 	for (struct omap_iter it = omap_begin(&slots); omap_next(&it) != NULL;) {
 		struct store_iter tasks = {0};
 
-		if (it.key.a == service)
+		if (it.key.a == service_id)
 			continue;
-		service = it.key.a;
+		service_id = it.key.a;
 		for (const Pb__Task *t;
-		     (t = store_next_of_service(store, service, &tasks)) != NULL;) {
-			Pb__ExplainTask *lost = omap_get(&slots, omap_pair(service, t->slot));
+		     (t = store_next_of_service(store, service_id, &tasks)) != NULL;) {
+			Pb__ExplainTask *lost = omap_get(&slots, omap_pair(service_id, t->slot));
 
-			if (lost != NULL && is_up(t))
+			if (lost != NULL && is_running(t))
 				msg_set_str(&lost->moved_to,
 					    node_name(store_node(store, t->node_id)));
 		}

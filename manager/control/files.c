@@ -20,7 +20,7 @@ _Static_assert(sizeof(Pb__Secret) == sizeof(Pb__Config) &&
 		       offsetof(Pb__SecretSpec, data) == offsetof(Pb__ConfigSpec, data) &&
 		       offsetof(Pb__SecretSpec, template_driver) ==
 			       offsetof(Pb__ConfigSpec, template_driver),
-	       "secrets and configs are alike");
+	       "secrets and configs must have the same layout");
 
 /* As in Docker, a secret must be smaller than 500 KiB, and a config smaller than 1,000 KiB. */
 static size_t max_size(Pb__Kind kind)
@@ -121,16 +121,16 @@ static int build_create(struct control *c, struct store_tx *tx, Pb__Kind kind,
 			const ProtobufCMessage *spec, ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__SecretSpec *s = (const Pb__SecretSpec *)spec;
-	uint64_t stack;
+	uint64_t stack_id;
 	int rc;
 
 	if (spec == NULL)
 		return sw_fail(err, SW_EINVAL, "the request has no spec");
 	if ((rc = ctl_check_file(kind, spec, err)) != 0 ||
 	    (rc = ctl_check_name_available(tx, kind, s->name, err)) != 0 ||
-	    (rc = ctl_join_stack(c, tx, s->labels, s->n_labels, &stack, err)) != 0)
+	    (rc = ctl_join_stack(c, tx, s->labels, s->n_labels, &stack_id, err)) != 0)
 		return rc;
-	((Pb__IdReply *)reply)->id = create_file_object(c, tx, kind, spec, stack);
+	((Pb__IdReply *)reply)->id = create_file_object(c, tx, kind, spec, stack_id);
 	return 0;
 }
 
@@ -150,7 +150,7 @@ static int build_update(struct control *c, struct store_tx *tx, Pb__Kind kind, c
 		return rc;
 	old = (const Pb__Secret *)head;
 	if (strchr(old->spec->name, '~') != NULL)
-		return sw_fail(err, SW_EPRECOND, "%s %s is an old version: name the current one",
+		return sw_fail(err, SW_EPRECOND, "%s %s is an old version: specify the current one",
 			       store_kinds[kind].name, old->spec->name);
 	next = msg_clone(spec);
 	msg_set_str(&next->name, old->spec->name);

@@ -13,13 +13,13 @@
 
 enum { GENERATIONS_KEPT = 10 };
 
-static void remove_oldest(const struct store *s, struct store_tx *tx, uint64_t stack,
-			  uint64_t generation)
+static void prune_generations(const struct store *s, struct store_tx *tx, uint64_t stack_id,
+			      uint64_t newest)
 {
 	struct store_iter it = {0};
 
-	for (const Pb__StackGeneration *g; (g = store_next_generation(s, stack, &it)) != NULL;)
-		if (g->generation + GENERATIONS_KEPT <= generation)
+	for (const Pb__StackGeneration *g; (g = store_next_generation(s, stack_id, &it)) != NULL;)
+		if (g->generation + GENERATIONS_KEPT <= newest)
 			store_tx_remove(tx, PB__KIND__KIND_STACK_GENERATION, g->id);
 }
 
@@ -63,7 +63,7 @@ void ctl_keep_generation(struct control *c, struct store_tx *tx, uint64_t stack_
 	g->spec = msg_clone_of(Pb__StackSpec, spec);
 	replace_data_with_ids(tx, g);
 	store_tx_create(tx, PB__KIND__KIND_STACK_GENERATION, g);
-	remove_oldest(c->env.store, tx, stack_id, generation);
+	prune_generations(c->env.store, tx, stack_id, generation);
 }
 
 static void restore_data(const struct store *s, Pb__Kind kind, uint64_t id,
@@ -78,7 +78,8 @@ static void restore_data(const struct store *s, Pb__Kind kind, uint64_t id,
 }
 
 /*
- * If `generation` is 0, finds the newest generation that precedes the current one and did not fail.
+ * Finds a generation by number. If `generation` is 0, finds the newest generation that precedes the
+ * current one and did not fail.
  */
 static const Pb__StackGeneration *find_generation(const struct store *s, const Pb__Stack *stack,
 						  uint64_t generation)
@@ -97,9 +98,9 @@ static const Pb__StackGeneration *find_generation(const struct store *s, const P
 int ctl_load_generation(const struct control *c, const Pb__Stack *stack, uint64_t generation,
 			Pb__StackSpec **ret, struct sw_error *err)
 {
-	const struct store *st = c->env.store;
-	const Pb__StackGeneration *g = find_generation(st, stack, generation);
-	Pb__StackSpec *s;
+	const struct store *store = c->env.store;
+	const Pb__StackGeneration *g = find_generation(store, stack, generation);
+	Pb__StackSpec *spec;
 
 	if (g == NULL && generation == 0)
 		return sw_fail(err, SW_EPRECOND,
@@ -109,11 +110,13 @@ int ctl_load_generation(const struct control *c, const Pb__Stack *stack, uint64_
 			       "stack %s has no generation %" PRIu64 " on record: it is at %" PRIu64
 			       ", and the last %d are kept",
 			       stack->name, generation, stack->generation, GENERATIONS_KEPT);
-	s = msg_clone_of(Pb__StackSpec, g->spec);
-	for (size_t i = 0; i < s->n_secrets && i < g->n_secret_ids; i++)
-		restore_data(st, PB__KIND__KIND_SECRET, g->secret_ids[i], &s->secrets[i]->data);
-	for (size_t i = 0; i < s->n_configs && i < g->n_config_ids; i++)
-		restore_data(st, PB__KIND__KIND_CONFIG, g->config_ids[i], &s->configs[i]->data);
-	*ret = s;
+	spec = msg_clone_of(Pb__StackSpec, g->spec);
+	for (size_t i = 0; i < spec->n_secrets && i < g->n_secret_ids; i++)
+		restore_data(store, PB__KIND__KIND_SECRET, g->secret_ids[i],
+			     &spec->secrets[i]->data);
+	for (size_t i = 0; i < spec->n_configs && i < g->n_config_ids; i++)
+		restore_data(store, PB__KIND__KIND_CONFIG, g->config_ids[i],
+			     &spec->configs[i]->data);
+	*ret = spec;
 	return 0;
 }

@@ -6,14 +6,14 @@
 #include "proto/msg.h"
 
 struct name {
-	const char *text; /* owned by the request */
-	uint64_t image;
-	bool up_to_date; /* no change is needed */
+	const char *text;  /* owned by the request */
+	uint64_t image_id; /* the image that should get the name */
+	bool up_to_date;   /* the name stays with the image that has it now */
 };
 
 struct image_names {
 	struct omap names; /* (hash, serial) -> struct name */
-	uint64_t serial;
+	uint64_t serial;   /* distinguishes names with the same hash */
 };
 
 struct image_names *image_names_new(void)
@@ -42,7 +42,7 @@ static struct name *find_name_entry(const struct image_names *n, const char *tex
 	return NULL;
 }
 
-void image_names_add(struct image_names *n, const char *text, uint64_t image)
+void image_names_add(struct image_names *n, const char *text, uint64_t image_id)
 {
 	struct name *name = find_name_entry(n, text);
 
@@ -51,34 +51,35 @@ void image_names_add(struct image_names *n, const char *text, uint64_t image)
 		name->text = text;
 		omap_set(&n->names, omap_pair(sw_hash_str(text), ++n->serial), name);
 	}
-	name->image = image;
+	name->image_id = image_id;
 }
 
 /* Whether the image keeps the name. If it does, the name is marked as up to date. */
-static bool keeps_name(const struct image_names *n, const char *text, uint64_t image, bool keep)
+static bool keeps_name(const struct image_names *n, const char *text, uint64_t image_id,
+		       bool keep_existing)
 {
 	struct name *name = find_name_entry(n, text);
 
 	if (name == NULL)
 		return true;
-	name->up_to_date |= keep || name->image == image;
+	name->up_to_date |= keep_existing || name->image_id == image_id;
 	return name->up_to_date;
 }
 
-static void update_image_names(const struct image_names *n, struct store_tx *tx,
-			       const Pb__Image *old, bool keep)
+static void remove_reassigned_names(const struct image_names *n, struct store_tx *tx,
+				    const Pb__Image *old, bool keep_existing)
 {
 	size_t n_kept = 0;
 	Pb__Image *image;
 
 	for (size_t i = 0; i < old->n_names; i++)
-		n_kept += keeps_name(n, old->names[i], old->id, keep);
+		n_kept += keeps_name(n, old->names[i], old->id, keep_existing);
 	if (n_kept == old->n_names)
 		return;
 	image = store_tx_edit(tx, PB__KIND__KIND_IMAGE, old->id);
 	n_kept = 0;
 	for (size_t i = 0; i < image->n_names; i++) {
-		if (keeps_name(n, image->names[i], image->id, keep))
+		if (keeps_name(n, image->names[i], image->id, keep_existing))
 			image->names[n_kept++] = image->names[i];
 		else
 			free(image->names[i]);
@@ -86,7 +87,7 @@ static void update_image_names(const struct image_names *n, struct store_tx *tx,
 	image->n_names = n_kept;
 }
 
-void image_names_put(struct image_names *n, struct store_tx *tx, bool keep)
+void image_names_put(struct image_names *n, struct store_tx *tx, bool keep_existing)
 {
 	struct omap_iter names = omap_begin(&n->names);
 	struct store_iter it = {0};
@@ -98,12 +99,12 @@ void image_names_put(struct image_names *n, struct store_tx *tx, bool keep)
 		const Pb__Image *image = store_tx_get(tx, PB__KIND__KIND_IMAGE, head->id);
 
 		if (image != NULL)
-			update_image_names(n, tx, image, keep);
+			remove_reassigned_names(n, tx, image, keep_existing);
 	}
 	for (const struct name *name; (name = omap_next(&names)) != NULL;) {
-		Pb__Image *image = name->up_to_date
-					   ? NULL
-					   : store_tx_edit(tx, PB__KIND__KIND_IMAGE, name->image);
+		Pb__Image *image =
+			name->up_to_date ? NULL
+					 : store_tx_edit(tx, PB__KIND__KIND_IMAGE, name->image_id);
 
 		if (image != NULL)
 			msg_add_str(&image->names, &image->n_names, name->text);

@@ -19,14 +19,18 @@
  * A hostile worker can report anything. These limits bound the leader's work, and the size of the
  * state.
  */
-enum { REPORT_MAX = 2 << 20, REPORTED_IMAGES_MAX = 5000, IMAGES_MAX = 5000 };
-enum { NAMES_MAX = 1000, TEXT_MAX = 1500, PEERS_MAX = 64 };
+enum { REPORT_BYTES_MAX = 2 << 20, REPORTED_IMAGES_MAX = 5000, NODE_IMAGES_MAX = 5000 };
+enum { NAMES_MAX = 1000, NAME_LEN_MAX = 1500, PEERS_MAX = 64 };
 /*
- * The name in a query is compared with every image. A valid reference has at most 1024 characters.
+ * The size of a Find request is limited because its name is compared with every image. A valid
+ * reference has at most 1024 characters.
  */
-enum { FIND_MAX = 4096 };
+enum { FIND_BYTES_MAX = 4096 };
 
-/* The first 64 bits of "sha256:0123456789abcdef…", or 0. */
+/*
+ * The ID of an image's row in the store: the first 64 bits of its "sha256:…" ID, or 0 if that is
+ * malformed.
+ */
 static uint64_t image_row_id(const char *image_id)
 {
 	const char *hex = sw_after(image_id, "sha256:");
@@ -40,20 +44,20 @@ static uint64_t image_row_id(const char *image_id)
 	return n;
 }
 
-static bool has_node(const Pb__Image *image, uint64_t node)
+static bool has_node(const Pb__Image *image, uint64_t node_id)
 {
 	for (size_t i = 0; i < image->n_nodes; i++)
-		if (image->nodes[i] == node)
+		if (image->nodes[i] == node_id)
 			return true;
 	return false;
 }
 
-static void drop_node(struct store_tx *tx, const Pb__Image *old, uint64_t node)
+static void drop_node(struct store_tx *tx, const Pb__Image *old, uint64_t node_id)
 {
 	Pb__Image *image;
 	size_t n = 0;
 
-	if (!has_node(old, node))
+	if (!has_node(old, node_id))
 		return;
 	if (old->n_nodes == 1) {
 		store_tx_remove(tx, PB__KIND__KIND_IMAGE, old->id);
@@ -61,17 +65,17 @@ static void drop_node(struct store_tx *tx, const Pb__Image *old, uint64_t node)
 	}
 	image = store_tx_edit(tx, PB__KIND__KIND_IMAGE, old->id);
 	for (size_t i = 0; i < image->n_nodes; i++)
-		if (image->nodes[i] != node)
+		if (image->nodes[i] != node_id)
 			image->nodes[n++] = image->nodes[i];
 	image->n_nodes = n;
 }
 
-static void add_node(Pb__Image *image, uint64_t node)
+static void add_node(Pb__Image *image, uint64_t node_id)
 {
-	if (has_node(image, node))
+	if (has_node(image, node_id))
 		return;
 	image->nodes = sw_realloc(image->nodes, sizeof *image->nodes * (image->n_nodes + 1));
-	image->nodes[image->n_nodes++] = node;
+	image->nodes[image->n_nodes++] = node_id;
 }
 
 static bool has_name(char *const *names, size_t n, const char *name)
@@ -85,9 +89,9 @@ static bool has_name(char *const *names, size_t n, const char *name)
 /*
  * Whether `digest` should replace the recorded one; an image can have several manifests. `trusted`
  * means that an operator or a manager supplied it. Services are pinned to the recorded digest, so a
- * worker must not change it, even if it is empty.
+ * worker must not change it, not even when none is recorded yet.
  */
-static bool is_new_digest(const Pb__Image *old, const char *digest, bool trusted)
+static bool should_replace_digest(const Pb__Image *old, const char *digest, bool trusted)
 {
 	return trusted && *digest != 0 &&
 	       (old->digest_unconfirmed || !sw_streq(old->digest, digest));
@@ -99,25 +103,25 @@ static void set_digest(Pb__Image *image, const char *digest, bool trusted)
 	image->digest_unconfirmed = !trusted && *digest != 0;
 }
 
-static bool changes_image(const Pb__Image *old, const Pb__ImageChange *change, uint64_t node,
+static bool changes_image(const Pb__Image *old, const Pb__ImageChange *change, uint64_t node_id,
 			  bool trusted)
 {
-	return !has_node(old, node) || (trusted && change->local && !old->local) ||
-	       is_new_digest(old, change->digest, trusted);
+	return !has_node(old, node_id) || (trusted && change->local && !old->local) ||
+	       should_replace_digest(old, change->digest, trusted);
 }
 
 /*
  * Only operators decide which image a name refers to. Root on a manager counts as an operator; a
  * name assigned on a worker is valid on that node alone.
  */
-static bool may_assign_names(const struct store_tx *tx, uint64_t node)
+static bool may_assign_names(const struct store_tx *tx, uint64_t node_id)
 {
-	const Pb__Node *n = store_tx_get(tx, PB__KIND__KIND_NODE, node);
+	const Pb__Node *n = store_tx_get(tx, PB__KIND__KIND_NODE, node_id);
 
 	return n->raft_id != 0 && n->spec->role == PB__NODE_ROLE__MANAGER;
 }
 
-static void put_image(struct store_tx *tx, const Pb__ImageChange *change, uint64_t node,
+static void put_image(struct store_tx *tx, const Pb__ImageChange *change, uint64_t node_id,
 		      bool trusted)
 {
 	uint64_t id = image_row_id(change->image_id);
@@ -129,10 +133,10 @@ static void put_image(struct store_tx *tx, const Pb__ImageChange *change, uint64
 		return;
 	if (change->gone) {
 		if (old != NULL)
-			drop_node(tx, old, node);
+			drop_node(tx, old, node_id);
 		return;
 	}
-	if (old != NULL && !changes_image(old, change, node, trusted))
+	if (old != NULL && !changes_image(old, change, node_id, trusted))
 		return;
 	if (old == NULL) {
 		image = sw_new(Pb__Image);
@@ -143,7 +147,7 @@ static void put_image(struct store_tx *tx, const Pb__ImageChange *change, uint64
 	} else {
 		image = store_tx_edit(tx, PB__KIND__KIND_IMAGE, id);
 	}
-	if (old == NULL || is_new_digest(image, change->digest, trusted))
+	if (old == NULL || should_replace_digest(image, change->digest, trusted))
 		set_digest(image, change->digest, trusted);
 	image->size = change->size;
 	/*
@@ -151,7 +155,7 @@ static void put_image(struct store_tx *tx, const Pb__ImageChange *change, uint64
 	 * can't declare another node's image local.
 	 */
 	image->local = image->local || (change->local && (trusted || old == NULL));
-	add_node(image, node);
+	add_node(image, node_id);
 }
 
 int ctl_build_image_name(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
@@ -168,17 +172,17 @@ int ctl_build_image_name(struct control *c, struct store_tx *tx, const ProtobufC
 			       r->n_names, NAMES_MAX);
 	if (image == NULL || !sw_streq(image->image_id, r->image_id))
 		return sw_fail(err, SW_ENOTFOUND, "no node has image %.80s", r->image_id);
-	if (strlen(r->digest) > TEXT_MAX)
+	if (strlen(r->digest) > NAME_LEN_MAX)
 		return sw_fail(err, SW_ETOOBIG, "the digest of image %.19s is too long",
 			       r->image_id);
-	if (is_new_digest(image, r->digest, /* trusted */ true))
+	if (should_replace_digest(image, r->digest, /* trusted */ true))
 		set_digest(store_tx_edit(tx, PB__KIND__KIND_IMAGE, id), r->digest,
 			   /* trusted */ true);
 	((Pb__IdReply *)reply)->id = id;
 	names = image_names_new();
 	for (size_t i = 0; i < r->n_names; i++)
 		image_names_add(names, r->names[i], id);
-	image_names_put(names, tx, /* keep */ false);
+	image_names_put(names, tx, /* keep_existing */ false);
 	image_names_free(names);
 	return 0;
 }
@@ -194,14 +198,14 @@ static int check_report(const Pb__ImageReport *r, struct sw_error *err)
 		if (image_row_id(change->image_id) == 0)
 			return sw_fail(err, SW_EINVAL, "\"%.80s\" is not an image ID",
 				       change->image_id);
-		if (strlen(change->digest) > TEXT_MAX)
+		if (strlen(change->digest) > NAME_LEN_MAX)
 			return sw_fail(err, SW_ETOOBIG, "the digest of image %.19s is too long",
 				       change->image_id);
 		if (change->n_names > NAMES_MAX)
 			return sw_fail(err, SW_ETOOBIG, "image %.19s has too many names",
 				       change->image_id);
 		for (size_t j = 0; j < change->n_names; j++)
-			if (*change->names[j] == 0 || strlen(change->names[j]) > TEXT_MAX)
+			if (*change->names[j] == 0 || strlen(change->names[j]) > NAME_LEN_MAX)
 				return sw_fail(err, SW_EINVAL, "image %.19s has an invalid name",
 					       change->image_id);
 	}
@@ -250,7 +254,7 @@ static void apply_names(struct store_tx *tx, const Pb__ImageReport *r)
 		     j++)
 			image_names_add(names, change->names[j], id);
 	}
-	image_names_put(names, tx, r->full);
+	image_names_put(names, tx, /* keep_existing */ r->full);
 	image_names_free(names);
 }
 
@@ -268,9 +272,10 @@ int ctl_build_image_report(struct control *c, struct store_tx *tx, const Protobu
 	/* Reports from a node that is being removed are ignored. */
 	if (store_tx_get(tx, PB__KIND__KIND_NODE, r->node_id) == NULL)
 		return 0;
-	if (reconcile_node_images(tx, r) > IMAGES_MAX)
+	if (reconcile_node_images(tx, r) > NODE_IMAGES_MAX)
 		return sw_fail(err, SW_EFULL,
-			       "this node has already reported %d images, the maximum", IMAGES_MAX);
+			       "this node has already reported %d images, the maximum",
+			       NODE_IMAGES_MAX);
 	trusted = may_assign_names(tx, r->node_id);
 	for (size_t i = 0; i < r->n_images; i++)
 		put_image(tx, r->images[i], r->node_id, trusted);
@@ -288,9 +293,10 @@ static void images_on_build(struct rpc_stream *s, const ProtobufCMessage *m, voi
 const struct rpc_method control_image_methods[] = {
 	{"/swarm.v1.Images/Report", &pb__image_report__descriptor,
 	 &pb__image_report_reply__descriptor, RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER,
-	 RPC_LEADER_RETRY, images_on_report, REPORT_MAX},
+	 RPC_LEADER_RETRY, images_on_report, REPORT_BYTES_MAX},
 	{"/swarm.v1.Images/Find", &pb__image_find__descriptor, &pb__image_find_reply__descriptor,
-	 RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_LEADER_RETRY, images_on_find, FIND_MAX},
+	 RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_LEADER_RETRY, images_on_find,
+	 FIND_BYTES_MAX},
 	{"/swarm.v1.Images/Keep", &pb__image_keep__descriptor, &pb__image_keep_reply__descriptor,
 	 RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_LEADER_RETRY, images_on_keep},
 	{"/swarm.v1.Images/May", &pb__image_access__descriptor, &pb__image_access_reply__descriptor,
@@ -333,28 +339,28 @@ const Pb__Image *ctl_find_image(const struct store *s, const char *name)
 	return NULL;
 }
 
-static void add_peer(struct control *c, Pb__ImageFindReply *r, uint64_t id)
+static void add_peer(struct control *c, Pb__ImageFindReply *r, uint64_t node_id)
 {
-	const Pb__Node *n = store_node(c->env.store, id);
+	const Pb__Node *n = store_node(c->env.store, node_id);
 	Pb__ImagePeer *p;
-	char text[300];
+	char address[300];
 
 	if (n == NULL || n->state != PB__NODE_STATE__NODE_READY || n->description == NULL ||
 	    n->description->peer_port == 0 || *n->description->address == 0)
 		return;
 	p = sw_new(Pb__ImagePeer);
 	pb__image_peer__init(p);
-	snprintf(text, sizeof text, "%.250s:%u", n->description->address,
+	snprintf(address, sizeof address, "%.250s:%u", n->description->address,
 		 n->description->peer_port);
-	p->node_id = id;
-	msg_set_str(&p->address, text);
+	p->node_id = node_id;
+	msg_set_str(&p->address, address);
 	msg_add(&r->peers, &r->n_peers, p);
 }
 
 static void images_on_find(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct control *c = arg;
-	uint64_t caller = rpc_stream_peer(s)->node_id;
+	uint64_t caller_id = rpc_stream_peer(s)->node_id;
 	const Pb__Image *image = ctl_find_image(c->env.store, ((const Pb__ImageFind *)m)->name);
 	Pb__ImageFindReply *r = sw_new(Pb__ImageFindReply);
 
@@ -365,43 +371,43 @@ static void images_on_find(struct rpc_stream *s, const ProtobufCMessage *m, void
 		r->local = image->local;
 	}
 	for (size_t i = 0; image != NULL && i < image->n_nodes && r->n_peers < PEERS_MAX; i++)
-		if (image->nodes[i] != caller)
+		if (image->nodes[i] != caller_id)
 			add_peer(c, r, image->nodes[i]);
 	rpc_stream_reply(s, &r->base);
 	msg_free(&r->base);
 }
 
-static bool node_runs_image(const struct store *s, uint64_t node, const Pb__Image *image)
+static bool node_runs_image(const struct store *s, uint64_t node_id, const Pb__Image *image)
 {
 	struct store_iter it = {0};
 
-	for (const Pb__Task *t; (t = store_next_of_node(s, node, &it)) != NULL;) {
+	for (const Pb__Task *t; (t = store_next_of_node(s, node_id, &it)) != NULL;) {
 		const Pb__Revision *r = store_revision(s, t->revision_id);
 		const char *name =
 			r != NULL && r->task->container != NULL ? r->task->container->image : "";
-		sw_autofree char *full = image_full_name(name);
+		sw_autofree char *full_name = image_full_name(name);
 
-		if (matches_name(image, name) || matches_name(image, full))
+		if (matches_name(image, name) || matches_name(image, full_name))
 			return true;
 	}
 	return false;
 }
 
-bool ctl_may_have_image(const struct store *s, uint64_t node, const char *image_id)
+bool ctl_may_have_image(const struct store *s, uint64_t node_id, const char *image_id)
 {
 	const Pb__Image *image = store_image(s, image_row_id(image_id));
-	const Pb__Node *n = store_node(s, node);
+	const Pb__Node *n = store_node(s, node_id);
 
 	if (image == NULL || n == NULL || !sw_streq(image->image_id, image_id))
 		return false;
 	return image->local || access_role(n) == PB__NODE_ROLE__MANAGER ||
-	       node_runs_image(s, node, image);
+	       node_runs_image(s, node_id, image);
 }
 
 /*
- * A node calls this before it sends an image to another node. Pulling an image from a registry may
- * have required credentials, so only nodes with a task that uses the image may fetch it from other
- * nodes. Images built in the cluster can be the base of a build on any node.
+ * Images.May: a node asks for permission before it sends an image to another node. Pulling an image
+ * from a registry may have required credentials, so only nodes with a task that uses the image may
+ * fetch it from other nodes. Images built in the cluster can be the base of a build on any node.
  */
 static void images_on_access_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
@@ -418,9 +424,9 @@ static void images_on_access_check(struct rpc_stream *s, const ProtobufCMessage 
  * node in the image's list. A caller that has not reported the image yet counts as last in the
  * list.
  */
-static bool is_kept_elsewhere(const struct store *s, const Pb__Image *image, uint64_t caller)
+static bool is_kept_elsewhere(const struct store *s, const Pb__Image *image, uint64_t caller_id)
 {
-	for (size_t i = 0; i < image->n_nodes && image->nodes[i] != caller; i++) {
+	for (size_t i = 0; i < image->n_nodes && image->nodes[i] != caller_id; i++) {
 		const Pb__Node *n = store_node(s, image->nodes[i]);
 
 		if (n != NULL && n->state == PB__NODE_STATE__NODE_READY)
@@ -430,15 +436,16 @@ static bool is_kept_elsewhere(const struct store *s, const Pb__Image *image, uin
 }
 
 /*
- * Tells a node which images services need, and which ones another node keeps (`spare`). Every
- * existing revision counts: current ones, and those that a rollback could return to.
+ * Images.Keep: lists the images that services need, and those that the caller may delete because
+ * another node keeps them (`spare`). Every existing revision counts: current ones, and those that a
+ * rollback could return to.
  */
 static void images_on_keep(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct control *c = arg;
-	uint64_t caller = rpc_stream_peer(s)->node_id;
+	uint64_t caller_id = rpc_stream_peer(s)->node_id;
 	Pb__ImageKeepReply r = PB__IMAGE_KEEP_REPLY__INIT;
-	struct sw_strmap names = {0}, spare = {0};
+	struct sw_strmap needed = {0}, spare = {0};
 	struct store_iter it = {0};
 
 	(void)m;
@@ -448,23 +455,23 @@ static void images_on_keep(struct rpc_stream *s, const ProtobufCMessage *m, void
 
 		if (revision->task != NULL && revision->task->container != NULL &&
 		    *revision->task->container->image != 0)
-			sw_strmap_set(&names, revision->task->container->image, c);
+			sw_strmap_set(&needed, revision->task->container->image, c);
 	}
 	it = (struct store_iter){0};
 	for (const struct store_head *head;
 	     (head = store_next(c->env.store, PB__KIND__KIND_IMAGE, &it)) != NULL;)
-		if (is_kept_elsewhere(c->env.store, (const Pb__Image *)head, caller))
+		if (is_kept_elsewhere(c->env.store, (const Pb__Image *)head, caller_id))
 			sw_strmap_set(&spare, ((const Pb__Image *)head)->image_id, c);
-	r.images = sw_new_n(char *, names.n + 1);
-	for (; r.n_images < names.n; r.n_images++)
-		r.images[r.n_images] = names.entries[r.n_images].key;
+	r.images = sw_new_n(char *, needed.n + 1);
+	for (; r.n_images < needed.n; r.n_images++)
+		r.images[r.n_images] = needed.entries[r.n_images].key;
 	r.spare = sw_new_n(char *, spare.n + 1);
 	for (; r.n_spare < spare.n; r.n_spare++)
 		r.spare[r.n_spare] = spare.entries[r.n_spare].key;
 	rpc_stream_reply(s, &r.base);
 	free(r.images);
 	free(r.spare);
-	sw_strmap_fini(&names, NULL);
+	sw_strmap_fini(&needed, NULL);
 	sw_strmap_fini(&spare, NULL);
 }
 
@@ -476,18 +483,18 @@ static bool can_build(const Pb__Node *n)
 	       n->description->peer_port != 0 && *n->description->address != 0;
 }
 
-static size_t count_node_tasks(const struct store *s, uint64_t node)
+static size_t count_node_tasks(const struct store *s, uint64_t node_id)
 {
 	struct store_iter it = {0};
 	size_t n = 0;
 
-	for (const Pb__Task *t; (t = store_next_of_node(s, node, &it)) != NULL;)
+	for (const Pb__Task *t; (t = store_next_of_node(s, node_id, &it)) != NULL;)
 		n += t->desired == PB__TASK_STATE__TASK_RUNNING;
 	return n;
 }
 
-/* The node that was named, or else the ready node with the fewest tasks. */
-static const Pb__Node *choose_node(struct control *c, const char *ref, struct sw_error *err)
+/* Returns the node that `ref` names or, if `ref` is empty, the ready node with the fewest tasks. */
+static const Pb__Node *choose_build_node(struct control *c, const char *ref, struct sw_error *err)
 {
 	const struct store *s = c->env.store;
 	const struct store_head *head;
@@ -561,7 +568,7 @@ static void build_on_message(struct rpc_stream *s, const ProtobufCMessage *m, vo
 	if (c->closer.closing || r->part_case != PB__BUILD_REQUEST__PART_START)
 		sw_fail(&err, SW_EINVAL, "a build must begin with a start message");
 	else
-		n = choose_node(c, r->start->node, &err);
+		n = choose_build_node(c, r->start->node, &err);
 	if (n != NULL) {
 		rpc_forward(s, ctl_agent_channel(c, n), m);
 		return;

@@ -1,4 +1,4 @@
-/* Shared by the files of control/. */
+/* The state of the operator's API (control.h), and the functions that its files share. */
 #pragma once
 
 #include "base/list.h"
@@ -11,17 +11,17 @@ struct control {
 	struct store_watcher watcher;
 	struct sw_closer closer;
 	struct sw_later later; /* retries the waiting writes */
-	/* runs while writes are waiting, so that they can report why before their deadline */
+	/* fails waiting writes just before their deadline, so that callers learn the reason */
 	struct sw_timer poll_timer;
-	struct sw_list waiting; /* writes that wait for the state to change, or for their turn */
-	size_t proposed;        /* number of writes in flight */
-	const void *exclusive;  /* the write that the others wait for (exclusive.c) */
-	struct sw_list watches;
-	struct sw_list overviews;
-	struct sw_list logs; /* list of struct log_reader */
-	struct sw_later logs_later;
+	struct sw_list waiting;   /* writes that wait for the state to change, or for their turn */
+	size_t proposed;          /* number of writes in flight */
+	const void *exclusive;    /* the write that the others wait for (exclusive.c) */
+	struct sw_list watches;   /* open Watch streams */
+	struct sw_list overviews; /* open Overview streams */
+	struct sw_list logs;      /* list of struct log_reader */
+	struct sw_later logs_later; /* opens log streams after tasks or nodes have changed */
 	struct sw_timer logs_retry; /* reopens broken log streams */
-	struct sw_strmap agents;    /* address and node -> struct rpc_channel */
+	struct sw_strmap agents;    /* "ADDRESS NODE_ID" -> struct rpc_channel */
 	void (*closed)(void *);
 	void *closed_arg;
 };
@@ -74,30 +74,31 @@ void ctl_close_agents(struct control *c);
 /** Finds an image by full name, "repository@digest" or ID; returns NULL if no node has it. */
 const Pb__Image *ctl_find_image(const struct store *s, const char *name);
 
-/** Whether the node may get the image from another node. */
-bool ctl_may_have_image(const struct store *s, uint64_t node, const char *image_id);
+/** Whether the node may fetch the image from another node. */
+bool ctl_may_have_image(const struct store *s, uint64_t node_id, const char *image_id);
 
 /* image_names.c */
 struct image_names;
+/** Collects name assignments, so that they can be applied together. */
 struct image_names *image_names_new(void);
 void image_names_free(struct image_names *n);
-/** Notes that the name `text` should refer to `image`. `text` must outlive `n`. */
-void image_names_add(struct image_names *n, const char *text, uint64_t image);
+/** Records that the name `text` should refer to the image. `text` must outlive `n`. */
+void image_names_add(struct image_names *n, const char *text, uint64_t image_id);
 /**
- * Assigns the collected names to their images in `tx`, taking them from any other image. If `keep`
- * is set, a name that another image already has stays there. Makes a single pass over the images,
- * regardless of the number of names.
+ * Assigns the collected names to their images in `tx`, removing them from any other image. If
+ * `keep_existing` is set, a name that another image already has stays with that image. Makes a
+ * single pass over the images, regardless of the number of names.
  */
-void image_names_put(struct image_names *n, struct store_tx *tx, bool keep);
+void image_names_put(struct image_names *n, struct store_tx *tx, bool keep_existing);
 
 /* resolve.c */
 void ctl_on_image_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 /* ask_nodes.c */
 /**
- * A request that is sent to all nodes' agents in parallel. The answers that arrive within `wait_ms`
- * milliseconds make up the result. Once `reply` has been sent, both it and this struct are freed,
- * so an enclosing struct must have this one as its first member.
+ * A request that is sent to all nodes' agents in parallel. The replies that arrive within `wait_ms`
+ * make up the result. Once `reply` has been sent, both it and this struct are freed, so an
+ * enclosing struct must have this one as its first member.
  */
 struct ctl_ask {
 	const struct rpc_method *method; /* the method to call on the agents */
@@ -112,7 +113,7 @@ struct ctl_ask {
 	ProtobufCMessage *(*build_request)(struct ctl_ask *a, size_t index, const Pb__Node *n);
 	/**
 	 * Receives a node's reply. If `m` is NULL, `error` is the reason, worded to follow the
-	 * node's name.
+	 * node's name ("is down").
 	 */
 	void (*on_reply)(struct ctl_ask *a, size_t index, const ProtobufCMessage *m,
 			 const char *error);
@@ -135,9 +136,9 @@ enum { CTL_PROBES_MAX = 80000 };
  */
 int ctl_plan_net_check(struct control *c, const Pb__NetCheckRequest *r, Pb__NetCheckReply *ret,
 		       struct sw_error *err) SW_MUST_CHECK;
-/** The request for the node with that index; the caller frees it. */
+/** Builds the request for plan->nodes[node_index]. The caller frees it. */
 Pb__ProbeRequest *ctl_build_probe_request(const struct store *s, const Pb__NetCheckReply *plan,
-					  size_t node);
+					  size_t node_index);
 
 /* cluster.c */
 /** The longest lifetime of any certificate issued so far. */
@@ -148,7 +149,7 @@ void ctl_on_usage(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void ctl_on_volumes(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 /* objects.c */
-/** Returns SW_EPRECOND if a service mounts the volume of that name. */
+/** Returns SW_EPRECOND if a service mounts the named volume. */
 int ctl_check_volume_unmounted(const struct control *c, const char *volume,
 			       struct sw_error *err) SW_MUST_CHECK;
 
@@ -163,8 +164,8 @@ void ctl_on_quorum(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
  */
 struct store_head *ctl_public_copy(Pb__Kind kind, const struct store_head *object);
 /**
- * Like ctl_public_copy, for the caller of a stream. Viewers don't get the URLs of webhooks either,
- * which often contain a token.
+ * Like ctl_public_copy, but if the stream's caller is a viewer (a read-only operator), also hides
+ * the URLs of webhooks, which often contain a token.
  */
 struct store_head *ctl_copy_for_caller(const struct rpc_stream *s, Pb__Kind kind,
 				       const struct store_head *object);
@@ -186,8 +187,8 @@ void ctl_watch_reset(struct control *c);
 int ctl_check_service(const struct control *c, const Pb__ServiceSpec *spec,
 		      struct sw_error *err) SW_MUST_CHECK;
 /**
- * `self` is the service's ID, or 0 for a new service. Ports and addresses that `tx` removes from
- * other services count as free.
+ * Checks that no other service has the spec's ports. `self` is the service's ID, or 0 for a new
+ * service. Ports and addresses that `tx` removes from other services count as free.
  */
 int ctl_check_ports_free(const struct control *c, const struct store_tx *tx, uint64_t self,
 			 const Pb__ServiceSpec *s, struct sw_error *err) SW_MUST_CHECK;
@@ -220,16 +221,16 @@ void ctl_retire_file(struct store_tx *tx, Pb__Kind kind, uint64_t id);
 
 /* stack_label.c: an object that is created individually belongs to the stack named in its label. */
 /**
- * Sets *ret to the stack of a new object with these labels, and creates that stack if necessary.
- * *ret is 0 if the labels name no stack.
+ * Sets *ret to the ID of the stack that a new object's labels name, and creates that stack if
+ * necessary. *ret is 0 if the labels name no stack.
  */
 int ctl_join_stack(struct control *c, struct store_tx *tx, Pb__KeyValue *const *labels, size_t n,
 		   uint64_t *ret, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Call this when the transaction removes an object from `stack` (which may be 0). If that was its
- * last object, the stack is removed too.
+ * Call this when the transaction removes an object from a stack (whose ID may be 0). If that was
+ * its last object, the stack is removed too.
  */
-void ctl_leave_stack(struct store_tx *tx, uint64_t stack);
+void ctl_leave_stack(struct store_tx *tx, uint64_t stack_id);
 
 /* spelling.c */
 /**
@@ -240,8 +241,8 @@ void ctl_keep_spelling(const Pb__ServiceSpec *old, Pb__ServiceSpec *next);
 
 /**
  * Whether a caller who read the object at `read_version` has seen its current spec. `version` is
- * the object's version now; `spec_version` marks the last change of its spec. A `read_version` of 0
- * skips the check.
+ * the object's version now; `spec_version` is the version at which its spec last changed. A
+ * `read_version` of 0 skips the check.
  */
 static inline bool ctl_has_seen_spec(uint64_t read_version, uint64_t spec_version, uint64_t version)
 {
@@ -256,8 +257,8 @@ void ctl_plan(const struct store_tx *tx, Pb__StackApplyReply *reply);
 void ctl_keep_generation(struct control *c, struct store_tx *tx, uint64_t stack_id,
 			 uint64_t generation, const Pb__StackSpec *spec);
 /**
- * Loads the spec of a kept generation (0 selects the previous one), with the data of its secrets
- * and configs.
+ * Loads the spec of a saved generation (0 selects the latest earlier one that did not fail), with
+ * the data of its secrets and configs.
  */
 int ctl_load_generation(const struct control *c, const Pb__Stack *s, uint64_t generation,
 			Pb__StackSpec **ret, struct sw_error *err) SW_MUST_CHECK;
@@ -277,23 +278,23 @@ enum { CTL_SERVICE_SAME, CTL_SERVICE_CREATED, CTL_SERVICE_UPDATED };
 void ctl_put_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *takes_spec,
 		     uint64_t stack_id, int *ret_change);
 /** Adds a warning if the service's new constraints exclude the node that stores its data. */
-void ctl_warn_of_stranded_data(const struct control *c, const struct store_tx *tx, uint64_t service,
-			       char ***warnings, size_t *n);
+void ctl_warn_of_stranded_data(const struct control *c, const struct store_tx *tx,
+			       uint64_t service_id, char ***warnings, size_t *n);
 int ctl_check_same_mode(const Pb__Service *old, const Pb__ServiceSpec *next,
 			struct sw_error *err) SW_MUST_CHECK;
-/** Creates a revision with this version of the secret or config for every service that uses it. */
+/** Updates every service that uses the secret or config to this version of it. */
 void ctl_update_dependent_services(struct control *c, struct store_tx *tx, Pb__Kind kind,
 				   uint64_t id);
 /** Finds an object by its exact name, as of `tx`. Returns 0 or SW_ENOTFOUND. */
 int ctl_find_named(const struct store_tx *tx, Pb__Kind kind, const char *name, uint64_t *ret_id);
-/** Finds a service by name or ID. Ignores those that are being removed. */
+/** Finds a service by name or ID. Returns SW_EPRECOND if it is being removed. */
 int ctl_find_service(struct control *c, const char *ref, const Pb__Service **ret,
 		     struct sw_error *err) SW_MUST_CHECK;
 /**
- * Sets *ret to a checked and resolved copy of the spec, which the caller frees. `self` is the
- * service's ID, or 0 for a new service. A NULL spec is refused.
+ * Sets *ret to a checked and resolved copy of the spec, which the caller frees. `service_id` is 0
+ * for a new service. A NULL spec is refused.
  */
-int ctl_copy_checked_spec(struct control *c, struct store_tx *tx, uint64_t self,
+int ctl_copy_checked_spec(struct control *c, struct store_tx *tx, uint64_t service_id,
 			  const Pb__ServiceSpec *spec, Pb__ServiceSpec **ret,
 			  struct sw_error *err) SW_MUST_CHECK;
 /** Returns the service's ID. */

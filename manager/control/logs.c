@@ -3,8 +3,8 @@
  * has any of its tasks (Peer.Logs). If a node can't be reached, the reader gets a notice with the
  * node's name, and the other logs continue. A slow reader pauses all streams: nothing is dropped.
  *
- * With --follow, missing streams are opened whenever tasks or nodes change, and some time after a
- * stream broke. A reopened stream continues after the last line received.
+ * With --follow, missing streams are opened whenever tasks or nodes change, and shortly after a
+ * stream breaks. A reopened stream continues after the last line received.
  */
 #include "manager/control/internal.h"
 
@@ -17,8 +17,8 @@
 
 enum {
 	RETRY_MS = 1000,
-	CATCH_UP_MS =
-		5000, /* how long a manager waits to catch up with the state that its caller has seen */
+	/* how long a manager waits to catch up with the state that its caller has seen */
+	CATCH_UP_MS = 5000,
 	CLOCK_SKEW_MS = 10000, /* the nodes' clocks may differ by this much */
 };
 
@@ -34,32 +34,32 @@ struct log_reader {
 	struct control *control;
 	struct rpc_stream *stream;
 	Pb__LogsRequest *request;
-	uint64_t task, service, stack; /* exactly one of these is set */
-	int64_t started_ms;            /* wall-clock time of the request */
-	bool scanned;                  /* the initial set of nodes is known */
-	struct omap sources;           /* (node, 0) -> struct source */
-	struct sw_list held; /* list of struct held_line: lines that the reader can't accept yet */
+	uint64_t task_id, service_id, stack_id; /* exactly one of these is set */
+	int64_t started_ms;                     /* wall-clock time of the request */
+	bool initialized;                       /* the initial sources have been opened */
+	struct omap sources;                    /* node ID -> struct source */
+	struct sw_list backlog; /* struct queued_line: lines that the reader can't accept yet */
 };
 
 /* One node's stream of lines for a reader. */
 struct source {
 	struct log_reader *log_reader;
-	uint64_t node;
+	uint64_t node_id;
 	struct rpc_stream *stream; /* NULL if the stream has broken or ended */
 	bool finished;             /* no more lines will arrive */
-	bool notified;             /* a notice was sent since the last line */
-	int64_t last_ms;           /* time of its last line */
-	size_t n_tasks;
+	bool notice_sent;          /* a notice was sent since the last line */
+	int64_t last_line_ms;      /* timestamp of the last line received */
+	size_t n_tasks;            /* how many of the requested tasks are on this node */
 };
 
-struct held_line {
+struct queued_line {
 	struct sw_list link;
 	ProtobufCMessage *message;
 };
 
 /* ---- sending to the reader ---- */
 
-static void pause_all(struct log_reader *r, bool paused)
+static void set_sources_paused(struct log_reader *r, bool paused)
 {
 	struct omap_iter it = omap_begin(&r->sources);
 
@@ -70,14 +70,14 @@ static void pause_all(struct log_reader *r, bool paused)
 
 static void forward_message(struct log_reader *r, const ProtobufCMessage *m)
 {
-	struct held_line *h;
+	struct queued_line *queued;
 
-	if (sw_list_empty(&r->held) && rpc_stream_send(r->stream, m))
+	if (sw_list_empty(&r->backlog) && rpc_stream_send(r->stream, m))
 		return;
-	h = sw_new(struct held_line);
-	h->message = msg_clone(m);
-	sw_list_append(&r->held, &h->link);
-	pause_all(r, true);
+	queued = sw_new(struct queued_line);
+	queued->message = msg_clone(m);
+	sw_list_append(&r->backlog, &queued->link);
+	set_sources_paused(r, true);
 }
 
 static void send_notice(struct log_reader *r, const char *text)
@@ -88,22 +88,22 @@ static void send_notice(struct log_reader *r, const char *text)
 	forward_message(r, &line.base);
 }
 
-static const char *node_name(const struct log_reader *r, uint64_t node)
+static const char *node_name(const struct log_reader *r, uint64_t node_id)
 {
-	const Pb__Node *n = store_node(r->control->env.store, node);
+	const Pb__Node *n = store_node(r->control->env.store, node_id);
 
 	return n != NULL && n->description != NULL ? n->description->hostname : "?";
 }
 
-static void report_missing(struct source *src, const char *reason)
+static void report_missing_lines(struct source *src, const char *reason)
 {
 	char text[400];
 
-	if (src->notified)
+	if (src->notice_sent)
 		return;
-	src->notified = true;
+	src->notice_sent = true;
 	snprintf(text, sizeof text, "node %s %.220s: lines of %zu task%s are missing",
-		 node_name(src->log_reader, src->node), reason, src->n_tasks,
+		 node_name(src->log_reader, src->node_id), reason, src->n_tasks,
 		 src->n_tasks == 1 ? "" : "s");
 	send_notice(src->log_reader, text);
 }
@@ -127,11 +127,11 @@ static void reader_free(struct log_reader *r)
 	for (struct source *src; (src = omap_next(&it)) != NULL;)
 		source_free(src);
 	omap_fini(&r->sources);
-	for (struct sw_list *l; (l = sw_list_pop(&r->held)) != NULL;) {
-		struct held_line *h = sw_list_entry(l, struct held_line, link);
+	for (struct sw_list *l; (l = sw_list_pop(&r->backlog)) != NULL;) {
+		struct queued_line *queued = sw_list_entry(l, struct queued_line, link);
 
-		msg_free(h->message);
-		free(h);
+		msg_free(queued->message);
+		free(queued);
 	}
 	msg_free(&r->request->base);
 	free(r);
@@ -144,7 +144,7 @@ static void reader_finish(struct log_reader *r, const struct sw_error *err)
 	reader_free(r);
 }
 
-static bool is_endless(const struct log_reader *r)
+static bool follows_forever(const struct log_reader *r)
 {
 	return r->request->follow && !r->request->until_end;
 }
@@ -154,7 +154,7 @@ static bool reader_maybe_finish(struct log_reader *r)
 {
 	struct omap_iter it = omap_begin(&r->sources);
 
-	if (is_endless(r) || !sw_list_empty(&r->held))
+	if (follows_forever(r) || !sw_list_empty(&r->backlog))
 		return false;
 	for (const struct source *src; (src = omap_next(&it)) != NULL;)
 		if (!src->finished)
@@ -170,8 +170,8 @@ static void source_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 	struct source *src = arg;
 
 	(void)s;
-	src->last_ms = ((const Pb__LogLine *)m)->time_ms;
-	src->notified = false;
+	src->last_line_ms = ((const Pb__LogLine *)m)->time_ms;
+	src->notice_sent = false;
 	forward_message(src->log_reader, m);
 }
 
@@ -183,10 +183,10 @@ static void source_on_end(struct rpc_stream *s, const struct sw_error *status, v
 
 	(void)s;
 	src->stream = NULL;
-	src->finished = !is_endless(r);
+	src->finished = !follows_forever(r);
 	if (status->code != 0) {
 		snprintf(reason, sizeof reason, "does not answer (%.250s)", status->msg);
-		report_missing(src, reason);
+		report_missing_lines(src, reason);
 	}
 	if (!reader_maybe_finish(r) && !sw_timer_is_set(&r->control->logs_retry))
 		sw_timer_set(&r->control->logs_retry, RETRY_MS);
@@ -202,85 +202,89 @@ static void open_source(struct source *src)
 	struct rpc_channel *channel;
 	struct sw_error err;
 
-	channel = control_agent(r->control, src->node, &err);
+	channel = control_agent(r->control, src->node_id, &err);
 	if (channel == NULL) {
-		src->finished = !is_endless(r);
-		report_missing(src, err.msg);
+		src->finished = !follows_forever(r);
+		report_missing_lines(src, err.msg);
 		return;
 	}
 	request.follow = r->request->follow;
 	request.until_end = r->request->until_end;
-	request.tail = r->scanned ? -1 : r->request->tail;
+	/*
+	 * --tail applies only to the initial streams; later ones get all lines since the request.
+	 */
+	request.tail = r->initialized ? -1 : r->request->tail;
 	request.since_ms = r->request->since_ms;
-	if (r->scanned && request.since_ms < r->started_ms - CLOCK_SKEW_MS)
+	if (r->initialized && request.since_ms < r->started_ms - CLOCK_SKEW_MS)
 		request.since_ms = r->started_ms - CLOCK_SKEW_MS;
-	if (src->last_ms != 0)
-		request.since_ms = src->last_ms + 1;
-	if (r->task != 0) {
-		request.task_ids = &r->task;
+	if (src->last_line_ms != 0)
+		request.since_ms = src->last_line_ms + 1;
+	if (r->task_id != 0) {
+		request.task_ids = &r->task_id;
 		request.n_task_ids = 1;
 	}
-	sw_autofree uint64_t *services =
+	sw_autofree uint64_t *service_ids =
 		sw_new_n(uint64_t, store_count(r->control->env.store, PB__KIND__KIND_SERVICE) + 1);
 
-	request.service_ids = services;
-	if (r->service != 0)
-		services[request.n_service_ids++] = r->service;
+	request.service_ids = service_ids;
+	if (r->service_id != 0)
+		service_ids[request.n_service_ids++] = r->service_id;
 	for (const Pb__Service *s;
-	     r->stack != 0 &&
-	     (s = store_next_in_stack(r->control->env.store, r->stack, &it)) != NULL;)
-		services[request.n_service_ids++] = s->id;
-	src->stream = rpc_call(channel, &logs_method, 0, &ops, src);
+	     r->stack_id != 0 &&
+	     (s = store_next_in_stack(r->control->env.store, r->stack_id, &it)) != NULL;)
+		service_ids[request.n_service_ids++] = s->id;
+	src->stream = rpc_call(channel, &logs_method, /* no timeout */ 0, &ops, src);
 	(void)!rpc_stream_send(src->stream, &request.base); /* the first message always fits */
 	rpc_stream_half_close(src->stream);
-	if (!sw_list_empty(&r->held))
+	if (!sw_list_empty(&r->backlog))
 		rpc_stream_pause(src->stream, true);
 }
 
 /* ---- choosing the nodes ---- */
 
-static void count_task(struct log_reader *r, const Pb__Task *t)
+/* If the task has started, counts it in its node's source, which is created if necessary. */
+static void track_task(struct log_reader *r, const Pb__Task *t)
 {
 	struct source *src;
 
 	if (t == NULL || t->node_id == 0 || t->state < PB__TASK_STATE__TASK_STARTING)
 		return;
 	src = omap_get(&r->sources, omap_id(t->node_id));
-	if (src == NULL && r->scanned && !is_endless(r))
+	if (src == NULL && r->initialized && !follows_forever(r))
 		return;
 	if (src == NULL) {
 		src = sw_new(struct source);
 		src->log_reader = r;
-		src->node = t->node_id;
-		omap_set(&r->sources, omap_id(src->node), src);
+		src->node_id = t->node_id;
+		omap_set(&r->sources, omap_id(src->node_id), src);
 	}
 	src->n_tasks++;
 }
 
-static void count_service_tasks(struct log_reader *r, uint64_t service)
+static void track_service_tasks(struct log_reader *r, uint64_t service_id)
 {
 	struct store_iter it = {0};
 
 	for (const Pb__Task *t;
-	     (t = store_next_of_service(r->control->env.store, service, &it)) != NULL;)
-		count_task(r, t);
+	     (t = store_next_of_service(r->control->env.store, service_id, &it)) != NULL;)
+		track_task(r, t);
 }
 
-static void count_tasks(struct log_reader *r)
+static void track_tasks(struct log_reader *r)
 {
 	struct omap_iter sources = omap_begin(&r->sources);
 	struct store_iter it = {0};
 
 	for (struct source *src; (src = omap_next(&sources)) != NULL;)
 		src->n_tasks = 0;
-	if (r->task != 0)
-		count_task(r, store_task(r->control->env.store, r->task));
-	if (r->service != 0)
-		count_service_tasks(r, r->service);
+	if (r->task_id != 0)
+		track_task(r, store_task(r->control->env.store, r->task_id));
+	if (r->service_id != 0)
+		track_service_tasks(r, r->service_id);
 	for (const Pb__Service *s;
-	     r->stack != 0 &&
-	     (s = store_next_in_stack(r->control->env.store, r->stack, &it)) != NULL;)
-		count_service_tasks(r, s->id);
+	     r->stack_id != 0 &&
+	     (s = store_next_in_stack(r->control->env.store, r->stack_id, &it)) != NULL;)
+		track_service_tasks(r, s->id);
 }
 
 /*
@@ -293,9 +297,9 @@ static void abandon_source(struct source *src)
 		rpc_stream_set_ops(src->stream, NULL, NULL);
 		rpc_stream_cancel(take_ptr(&src->stream));
 	}
-	src->finished = !is_endless(src->log_reader);
+	src->finished = !follows_forever(src->log_reader);
 	if (src->n_tasks > 0)
-		report_missing(src, "is down");
+		report_missing_lines(src, "is down");
 }
 
 static int resolve_target(struct log_reader *r, struct sw_error *err)
@@ -306,12 +310,12 @@ static int resolve_target(struct log_reader *r, struct sw_error *err)
 	if (r->request->is_stack) {
 		if (store_find_ref(store, PB__KIND__KIND_STACK, r->request->ref, &head, err) != 0)
 			return err->code;
-		r->stack = head->id;
+		r->stack_id = head->id;
 	} else if (store_find_ref(store, PB__KIND__KIND_SERVICE, r->request->ref, &head, NULL) ==
 		   0) {
-		r->service = head->id;
+		r->service_id = head->id;
 	} else if (store_find_ref(store, PB__KIND__KIND_TASK, r->request->ref, &head, NULL) == 0) {
-		r->task = head->id;
+		r->task_id = head->id;
 	} else {
 		return sw_fail(err, SW_ENOTFOUND, "no such task or service: %s", r->request->ref);
 	}
@@ -334,19 +338,19 @@ static bool refresh_sources(struct log_reader *r)
 	struct omap_iter it;
 	struct sw_error err;
 
-	if (!r->scanned && is_behind(r)) {
+	if (!r->initialized && is_behind(r)) {
 		if (!sw_timer_is_set(&r->control->logs_retry))
 			sw_timer_set(&r->control->logs_retry, RETRY_MS);
 		return false;
 	}
-	if (!r->scanned && resolve_target(r, &err) != 0) {
+	if (!r->initialized && resolve_target(r, &err) != 0) {
 		reader_finish(r, &err);
 		return true;
 	}
-	count_tasks(r);
+	track_tasks(r);
 	it = omap_begin(&r->sources);
 	for (struct source *src; (src = omap_next(&it)) != NULL;) {
-		const Pb__Node *n = store_node(r->control->env.store, src->node);
+		const Pb__Node *n = store_node(r->control->env.store, src->node_id);
 
 		if (src->finished)
 			continue;
@@ -355,7 +359,7 @@ static bool refresh_sources(struct log_reader *r)
 		else if (src->stream == NULL && src->n_tasks > 0)
 			open_source(src);
 	}
-	r->scanned = true;
+	r->initialized = true;
 	return reader_maybe_finish(r);
 }
 
@@ -387,17 +391,18 @@ static void logs_on_writable(struct rpc_stream *s, void *arg)
 {
 	struct log_reader *r = arg;
 
-	while (!sw_list_empty(&r->held)) {
-		struct held_line *h = sw_list_entry(r->held.next, struct held_line, link);
+	while (!sw_list_empty(&r->backlog)) {
+		struct queued_line *queued =
+			sw_list_entry(r->backlog.next, struct queued_line, link);
 
-		if (!rpc_stream_send(s, h->message))
+		if (!rpc_stream_send(s, queued->message))
 			return;
-		sw_list_remove(&h->link);
-		msg_free(h->message);
-		free(h);
+		sw_list_remove(&queued->link);
+		msg_free(queued->message);
+		free(queued);
 	}
 	if (!reader_maybe_finish(r))
-		pause_all(r, false);
+		set_sources_paused(r, false);
 }
 
 static void logs_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
@@ -419,7 +424,7 @@ void ctl_on_service_logs(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	r->stream = s;
 	r->request = (Pb__LogsRequest *)msg_clone(m);
 	r->started_ms = sw_wall_ms();
-	sw_list_init(&r->held);
+	sw_list_init(&r->backlog);
 	sw_list_append(&c->logs, &r->link);
 	rpc_stream_set_ops(s, &ops, r);
 	if (c->closer.closing) {

@@ -3,22 +3,26 @@
 
 #include "proto/methods.h"
 
-#define OPERATOR (RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL)
+#define OPERATOR_ROLES (RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL)
 
-#define X(name, lower, in_, out_, kind_, lead_) \
-	static void on_##lower(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+/*
+ * CONTROL_WRITES and CONTROL_READS (proto/methods.h) call X for each method, with its name, that
+ * name in snake case, its request and reply types, its kind of RPC and its routing to the leader.
+ */
+#define X(name, snake, in_, out_, kind_, routing_) \
+	static void on_##snake(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 CONTROL_WRITES(X)
 #undef X
 
 /* Writes come first in control_methods, so these values are indexes into it. */
 enum {
-#define X(name, lower, in_, out_, kind_, lead_) WRITE_##lower,
+#define X(name, snake, in_, out_, kind_, routing_) WRITE_##snake,
 	CONTROL_WRITES(X)
 #undef X
 };
 
 enum {
-#define X(name, lower, in_, out_, kind_, lead_) READ_##lower,
+#define X(name, snake, in_, out_, kind_, routing_) READ_##snake,
 	CONTROL_READS(X)
 #undef X
 };
@@ -27,46 +31,47 @@ enum {
  * Not every read is harmless (a backup contains all secrets), so those open to non-operators are
  * listed explicitly.
  */
-#define BIT(lower) (1 << READ_##lower)
+#define READ_BIT(snake) (1 << READ_##snake)
 enum {
-	FOR_VIEWERS = BIT(cluster_get) | BIT(list) | BIT(watch) | BIT(overview) | BIT(explain) |
-		      BIT(quorum) | BIT(service_logs),
-	FOR_MANAGERS = BIT(quorum),
+	VIEWER_READS = READ_BIT(cluster_get) | READ_BIT(list) | READ_BIT(watch) |
+		       READ_BIT(overview) | READ_BIT(explain) | READ_BIT(quorum) |
+		       READ_BIT(service_logs),
+	MANAGER_READS = READ_BIT(quorum),
 };
-#define READERS(lower)                                                 \
-	(OPERATOR | (BIT(lower) & FOR_VIEWERS ? RPC_ROLE_VIEWER : 0) | \
-	 (BIT(lower) & FOR_MANAGERS ? RPC_ROLE_MANAGER : 0))
+#define READ_ROLES(snake)                                                          \
+	(OPERATOR_ROLES | (READ_BIT(snake) & VIEWER_READS ? RPC_ROLE_VIEWER : 0) | \
+	 (READ_BIT(snake) & MANAGER_READS ? RPC_ROLE_MANAGER : 0))
 
 /* Reads go to the leader too, so that operators see their own writes. */
 const struct rpc_method control_methods[] = {
-#define X(name, lower, in_, out_, kind_, lead_)       \
-	[WRITE_##lower] = {CONTROL_PATH #name,        \
+#define X(name, snake, in_, out_, kind_, routing_)    \
+	[WRITE_##snake] = {CONTROL_PATH #name,        \
 			   &pb__##in_##__descriptor,  \
 			   &pb__##out_##__descriptor, \
 			   kind_,                     \
-			   OPERATOR,                  \
-			   lead_,                     \
-			   on_##lower},
+			   OPERATOR_ROLES,            \
+			   routing_,                  \
+			   on_##snake},
 	CONTROL_WRITES(X)
 #undef X
-#define X(name, lower, in_, out_, kind_, lead_) \
-	{CONTROL_PATH #name,                    \
-	 &pb__##in_##__descriptor,              \
-	 &pb__##out_##__descriptor,             \
-	 kind_,                                 \
-	 READERS(lower),                        \
-	 lead_,                                 \
-	 ctl_on_##lower},
+#define X(name, snake, in_, out_, kind_, routing_) \
+	{CONTROL_PATH #name,                       \
+	 &pb__##in_##__descriptor,                 \
+	 &pb__##out_##__descriptor,                \
+	 kind_,                                    \
+	 READ_ROLES(snake),                        \
+	 routing_,                                 \
+	 ctl_on_##snake},
 		CONTROL_READS(X)
 #undef X
 			{0},
 };
 
-#define X(name, lower, in_, out_, kind_, lead_)                                            \
-	static void on_##lower(struct rpc_stream *s, const ProtobufCMessage *m, void *arg) \
+#define X(name, snake, in_, out_, kind_, routing_)                                         \
+	static void on_##snake(struct rpc_stream *s, const ProtobufCMessage *m, void *arg) \
 	{                                                                                  \
-		static const struct ctl_write w = {&control_methods[WRITE_##lower],        \
-						   ctl_build_##lower};                     \
+		static const struct ctl_write w = {&control_methods[WRITE_##snake],        \
+						   ctl_build_##snake};                     \
                                                                                            \
 		ctl_write_start(arg, s, m, &w);                                            \
 	}

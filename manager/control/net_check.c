@@ -10,9 +10,9 @@
 #include "proto/probe.pb-c.h"
 
 /*
- * An agent runs up to PROBE_CONCURRENT_MAX probes at once, each for at most a second. It answers a
- * second before the deadline with the results it has; the rest of the margin allows for slow
- * machines.
+ * The time that an agent gets on top of what its probes need. An agent runs up to
+ * PROBE_CONCURRENT_MAX probes at once, each for at most a second. It answers a second before the
+ * deadline with the results it has; the rest of the margin allows for slow machines.
  */
 enum { MARGIN_MS = 3000 };
 

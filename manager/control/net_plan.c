@@ -13,15 +13,15 @@
 
 #include <string.h>
 
-enum { NAMES_MAX = 1000, PORTS_MAX = 20000 };
+enum { NAMED_SERVICES_MAX = 1000, PORTS_MAX = 20000 };
 
 struct plan {
 	const struct store *store;
 	Pb__NetCheckReply *reply;
 	const Pb__Node **nodes; /* in the order of reply->nodes */
-	size_t *next;   /* for each node, the next node that is up, which may be the node itself */
-	bool *has_task; /* for each node: whether a task of the current service runs there */
-	size_t ports_left; /* how many ports can still be probed */
+	size_t *successor;      /* per node: the next node that is up, possibly itself */
+	bool *has_task;         /* per node: whether the current service has a task running */
+	size_t ports_left;      /* how many more ports can be probed within the limits */
 };
 
 /* ---- nodes ---- */
@@ -52,11 +52,11 @@ static void link_nodes(struct plan *p)
 		if (!is_reachable(p->nodes[i]))
 			continue;
 		last = last == n ? i : last;
-		p->next[i] = next;
+		p->successor[i] = next;
 		next = i;
 	}
 	if (last != n)
-		p->next[last] = next;
+		p->successor[last] = next;
 }
 
 /* Returns the node's index, or n_nodes if it is not found. */
@@ -77,6 +77,7 @@ static size_t find_node(const struct plan *p, uint64_t id)
 
 /* ---- what is not probed, and why ---- */
 
+/* A published port that may be probed. */
 struct candidate {
 	const Pb__Service *service;
 	const Pb__PortConfig *port;
@@ -90,12 +91,12 @@ static bool is_specific_address(const char *host_ip)
 	return *host_ip != 0 && !sw_streq(host_ip, "0.0.0.0") && !sw_streq(host_ip, "::");
 }
 
-static bool lacks_task(const struct candidate *c)
+static bool lacks_desired_task(const struct candidate *c)
 {
 	return !c->task_running && c->task_desired;
 }
 
-static bool wants_no_tasks(const struct candidate *c)
+static bool has_no_running_task(const struct candidate *c)
 {
 	return !c->task_running;
 }
@@ -126,13 +127,14 @@ static bool is_over_limit(const struct candidate *c)
 	return !c->within_limit;
 }
 
+/* The reasons not to probe a port. The first one that applies is reported. */
 static const struct reason {
 	bool (*applies)(const struct candidate *c);
 	const char *text;
 	bool fault; /* the reason is a problem, not just a note */
 } reasons[] = {
-	{lacks_task, "no running task", true},
-	{wants_no_tasks, "no running task, and none is desired", false},
+	{lacks_desired_task, "no running task", true},
+	{has_no_running_task, "no running task, and none is desired", false},
 	{has_no_published_port, "not probed: no port has been assigned yet", true},
 	{is_sctp, "not probed: SCTP", false},
 	{is_bound_to_interface, "not probed: it is published on one interface only", false},
@@ -166,7 +168,7 @@ static void add_probes(struct plan *p, const Pb__PortConfig *port)
 	bool everywhere = port->mode == PB__PUBLISH_MODE__PUBLISH_INGRESS;
 
 	for (size_t i = 0; i < p->reply->n_nodes; i++) {
-		size_t next = p->next[i];
+		size_t next = p->successor[i];
 
 		if (!is_reachable(p->nodes[i]))
 			continue;
@@ -276,11 +278,11 @@ int ctl_plan_net_check(struct control *c, const Pb__NetCheckRequest *r, Pb__NetC
 	struct store_iter it = {0};
 	int rc = 0;
 
-	if (r->n_services > NAMES_MAX)
+	if (r->n_services > NAMED_SERVICES_MAX)
 		return sw_fail(err, SW_ETOOBIG, "%zu services were named; at most %d are allowed",
-			       r->n_services, NAMES_MAX);
+			       r->n_services, NAMED_SERVICES_MAX);
 	p.nodes = sw_new_n(const Pb__Node *, n + 1);
-	p.next = sw_new_n(size_t, n + 1);
+	p.successor = sw_new_n(size_t, n + 1);
 	p.has_task = sw_new_n(bool, n + 1);
 	p.ports_left = n * PROBE_TARGETS_MAX <= CTL_PROBES_MAX ? PROBE_TARGETS_MAX / 2
 							       : CTL_PROBES_MAX / n / 2;
@@ -293,7 +295,7 @@ int ctl_plan_net_check(struct control *c, const Pb__NetCheckRequest *r, Pb__NetC
 	else
 		plan_add_all(&p);
 	free(p.nodes);
-	free(p.next);
+	free(p.successor);
 	free(p.has_task);
 	if (rc == 0 && ret->n_ports > PORTS_MAX)
 		rc = sw_fail(err, SW_ETOOBIG,

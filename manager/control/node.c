@@ -8,7 +8,7 @@
 #include "proto/msg.h"
 #include "proto/pki/pki.h"
 
-enum { OPERATOR_DAYS = 365 };
+enum { OPERATOR_CERT_DAYS = 365 };
 
 static size_t count_managers(const struct store *s)
 {
@@ -66,14 +66,14 @@ int ctl_build_node_update(struct control *c, struct store_tx *tx, const Protobuf
 	return 0;
 }
 
-static void revoke_certificate(struct control *c, struct store_tx *tx, uint64_t node)
+static void revoke_certificate(struct control *c, struct store_tx *tx, uint64_t node_id)
 {
 	const Pb__Cluster *cluster = store_cluster(c->env.store);
 	Pb__Revocation *revocation = sw_new(Pb__Revocation);
 
 	pb__revocation__init(revocation);
 	revocation->id = ctl_new_id(c);
-	msg_set_str(&revocation->subject, sw_id(node).s);
+	msg_set_str(&revocation->subject, sw_id(node_id).s);
 	revocation->expires_ms =
 		store_tx_now(tx) + (int64_t)(cluster != NULL ? ctl_longest_cert_ms(cluster) : 0);
 	store_tx_create(tx, PB__KIND__KIND_REVOCATION, revocation);
@@ -170,7 +170,7 @@ int ctl_build_join_token_get(struct control *c, struct store_tx *tx, const Proto
 	const Pb__Cluster *cluster = store_cluster(c->env.store);
 	const Pb__JoinToken *row = find_join_token(c->env.store, r->role);
 	Pb__JoinTokenReply *out = (Pb__JoinTokenReply *)reply;
-	sw_autofree char *ca = NULL;
+	sw_autofree char *ca_cert = NULL;
 	sw_autofree char *secret = NULL;
 
 	if (cluster == NULL || row == NULL)
@@ -183,8 +183,8 @@ int ctl_build_join_token_get(struct control *c, struct store_tx *tx, const Proto
 		secret = pki_token_secret();
 		msg_set_str(&edited->secret, secret);
 	}
-	ca = sw_strndup((const char *)cluster->ca_cert.data, cluster->ca_cert.len);
-	sw_autofree char *token = pki_token(ca, secret, err);
+	ca_cert = sw_strndup((const char *)cluster->ca_cert.data, cluster->ca_cert.len);
+	sw_autofree char *token = pki_token(ca_cert, secret, err);
 	if (token == NULL)
 		return err != NULL ? err->code : SW_EINTERNAL;
 	msg_set_str(&out->token, token);
@@ -226,11 +226,12 @@ int ctl_build_operator_issue(struct control *c, struct store_tx *tx, const Proto
 	    !drop_outdated_operator(tx, cluster, existing_id))
 		return sw_fail(err, SW_EEXIST, "operator %s already exists", r->name);
 
-	sw_autofree char *ca = sw_strndup((char *)cluster->ca_cert.data, cluster->ca_cert.len);
-	char *key = sw_strndup((char *)cluster->ca_key.data, cluster->ca_key.len);
-	rc = pki_sign(ca, key, csr, r->name, r->read_only ? PKI_OU_VIEWER : PKI_OU_OPERATOR,
-		      sw_id(cluster->id).s, (int64_t)OPERATOR_DAYS * 24 * 3600 * 1000, &cert, err);
-	pki_free_key(key);
+	sw_autofree char *ca_cert = sw_strndup((char *)cluster->ca_cert.data, cluster->ca_cert.len);
+	char *ca_key = sw_strndup((char *)cluster->ca_key.data, cluster->ca_key.len);
+	rc = pki_sign(ca_cert, ca_key, csr, r->name, r->read_only ? PKI_OU_VIEWER : PKI_OU_OPERATOR,
+		      sw_id(cluster->id).s, (int64_t)OPERATOR_CERT_DAYS * 24 * 3600 * 1000, &cert,
+		      err);
+	pki_free_key(ca_key);
 	if (rc != 0)
 		return rc;
 	struct pki_subject subject = {0};
@@ -239,16 +240,16 @@ int ctl_build_operator_issue(struct control *c, struct store_tx *tx, const Proto
 		free(cert);
 		return rc;
 	}
-	Pb__Operator *op = sw_new(Pb__Operator);
-	pb__operator__init(op);
-	op->id = ctl_new_id(c);
-	msg_set_str(&op->name, r->name);
-	msg_set_str(&op->serial, subject.serial);
-	op->ca_number = cluster->ca_number;
-	out->read_only = op->read_only = r->read_only;
-	store_tx_create(tx, PB__KIND__KIND_OPERATOR, op);
+	Pb__Operator *operator_row = sw_new(Pb__Operator);
+	pb__operator__init(operator_row);
+	operator_row->id = ctl_new_id(c);
+	msg_set_str(&operator_row->name, r->name);
+	msg_set_str(&operator_row->serial, subject.serial);
+	operator_row->ca_number = cluster->ca_number;
+	out->read_only = operator_row->read_only = r->read_only;
+	store_tx_create(tx, PB__KIND__KIND_OPERATOR, operator_row);
 	out->certificate = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
-	out->ca_cert = (ProtobufCBinaryData){strlen(ca), (uint8_t *)sw_strdup(ca)};
+	out->ca_cert = (ProtobufCBinaryData){strlen(ca_cert), (uint8_t *)sw_strdup(ca_cert)};
 	add_manager_addresses(c, &out->addresses, &out->n_addresses);
 	return 0;
 }

@@ -29,7 +29,7 @@ int ctl_check_name_available(const struct store_tx *tx, Pb__Kind kind, const cha
  * Returns the first service whose current or previous revision refers to the object, or NULL. A
  * service that is being removed is returned only if there is no other.
  */
-static const Pb__Service *find_using_service(const struct store *s, uint64_t id)
+static const Pb__Service *find_using_service(const struct store *s, uint64_t object_id)
 {
 	struct store_iter it = {0};
 	const Pb__Service *user, *being_removed = NULL;
@@ -41,11 +41,11 @@ static const Pb__Service *find_using_service(const struct store *s, uint64_t id)
 		bool used = false;
 
 		for (size_t i = 0; t != NULL && i < t->n_networks; i++)
-			used |= t->networks[i]->network_id == id;
+			used |= t->networks[i]->network_id == object_id;
 		for (size_t i = 0; t != NULL && i < t->container->n_secrets; i++)
-			used |= t->container->secrets[i]->object_id == id;
+			used |= t->container->secrets[i]->object_id == object_id;
 		for (size_t i = 0; t != NULL && i < t->container->n_configs; i++)
-			used |= t->container->configs[i]->object_id == id;
+			used |= t->container->configs[i]->object_id == object_id;
 		user = used ? store_service(s, r->service_id) : NULL;
 		if (user != NULL && !user->removing)
 			return user;
@@ -86,7 +86,7 @@ int ctl_build_network_create(struct control *c, struct store_tx *tx, const Proto
 			     ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__NetworkSpec *spec = ((const Pb__NetworkCreateRequest *)m)->spec;
-	uint64_t stack;
+	uint64_t stack_id;
 	Pb__Network *n;
 	int rc;
 
@@ -97,10 +97,10 @@ int ctl_build_network_create(struct control *c, struct store_tx *tx, const Proto
 	if ((rc = ctl_check_name("network", spec->name, err)) != 0 ||
 	    (rc = ctl_check_name_available(tx, PB__KIND__KIND_NETWORK, spec->name, err)) != 0 ||
 	    (rc = alloc_check_network(leader_alloc(c->env.leader), tx, spec, err)) != 0 ||
-	    (rc = ctl_join_stack(c, tx, spec->labels, spec->n_labels, &stack, err)) != 0)
+	    (rc = ctl_join_stack(c, tx, spec->labels, spec->n_labels, &stack_id, err)) != 0)
 		return rc;
 	n = msg_new(&pb__network__descriptor);
-	n->stack_id = stack;
+	n->stack_id = stack_id;
 	n->id = ctl_new_id(c);
 	n->spec = msg_clone_of(Pb__NetworkSpec, spec);
 	((Pb__IdReply *)reply)->id = n->id;
@@ -170,7 +170,10 @@ int ctl_check_volume_unmounted(const struct control *c, const char *volume, stru
 	return 0;
 }
 
-/* Removes the volume's copies that `matches` selects, and returns their number. */
+/*
+ * A copy records that a node has data for a volume. Removes the volume's copies that `matches`
+ * selects, and returns their number.
+ */
 static size_t remove_copies(struct control *c, struct store_tx *tx, const char *volume,
 			    bool (*matches)(const struct control *c, const Pb__VolumeCopy *copy))
 {
@@ -194,7 +197,10 @@ static bool match_all(const struct control *c, const Pb__VolumeCopy *copy)
 	return true;
 }
 
-/* Selects the copies to forget: tasks wait for their data only if its node is unavailable. */
+/*
+ * Selects the copies that `volume forget` removes. A copy keeps tasks waiting only while its node
+ * is unavailable.
+ */
 static bool is_on_unavailable_node(const struct control *c, const Pb__VolumeCopy *copy)
 {
 	const Pb__Node *n = store_node(c->env.store, copy->node_id);
@@ -212,10 +218,10 @@ int ctl_build_volume_remove(struct control *c, struct store_tx *tx, const Protob
 	const char *name = rc == 0 ? store_name_of(PB__KIND__KIND_VOLUME, head) : ref;
 
 	if (rc == 0 || rc == SW_ENOTFOUND) {
-		int refused = ctl_check_volume_unmounted(c, name, err);
+		int in_use_rc = ctl_check_volume_unmounted(c, name, err);
 
-		if (refused != 0)
-			return refused;
+		if (in_use_rc != 0)
+			return in_use_rc;
 		if (remove_copies(c, tx, name, match_all) > 0)
 			rc = 0;
 	}

@@ -1,8 +1,8 @@
 /*
- * Creates one-off tasks, which are either derived from a service (`stack run`) or have their own
- * spec (`run`). Each is a job with one task that is not retried. orch/jobs.c removes it an hour
- * after it ends (Service.one_off). A standalone container (one from `docker run`) is created here too,
- * but is never removed automatically.
+ * Creates one-off tasks, which are either derived from a service (`swarmctl stack run`) or have
+ * their own spec (`swarmctl run`). Each is a job with one task that is not retried. orch/jobs.c
+ * removes it an hour after it ends (Service.one_off). A standalone container (one from `docker
+ * run`) is created here too, but is never removed automatically.
  */
 #include "manager/control/internal.h"
 
@@ -29,7 +29,7 @@ static void make_one_off(Pb__ServiceSpec *s)
 
 /*
  * The task runs alongside the service, with the service's secrets, configs and networks, but
- * without its name and ports.
+ * without its name and ports. The last six characters of `id` make the new name unique.
  */
 static Pb__ServiceSpec *derive_spec(const Pb__ServiceSpec *source, const Pb__ServiceRunRequest *r,
 				    uint64_t id)
@@ -79,22 +79,22 @@ static int check_attachable(const struct store_tx *tx, const Pb__ServiceSpec *s,
 		if (n != NULL && !n->spec->attachable && sw_streq(n->spec->driver, "overlay"))
 			return sw_fail(
 				err, SW_EPRECOND,
-				"network %s is for services only: \"attachable: true\" in the "
-				"stack file, or network create --attachable, lets others join",
+				"network %s is for services only: set \"attachable: true\" in the "
+				"stack file, or create the network with --attachable",
 				n->spec->name);
 	}
 	return 0;
 }
 
 static int one_off_from_service(struct control *c, const Pb__ServiceRunRequest *r,
-				Pb__ServiceSpec **ret, uint64_t *ret_stack, struct sw_error *err)
+				Pb__ServiceSpec **ret, uint64_t *ret_stack_id, struct sw_error *err)
 {
 	const Pb__Service *source;
 	int rc = ctl_find_service(c, r->ref, &source, err);
 
 	if (rc != 0)
 		return rc;
-	*ret_stack = source->stack_id;
+	*ret_stack_id = source->stack_id;
 	*ret = derive_spec(source->spec, r, ctl_new_id(c));
 	make_one_off(*ret);
 	return ctl_check_service(c, *ret, err);
@@ -112,7 +112,7 @@ static int one_off_from_spec(struct control *c, struct store_tx *tx,
 	s = copy_with_default_name(requested, ctl_new_id(c));
 	if (s->task->standalone == NULL)
 		make_one_off(s);
-	rc = ctl_copy_checked_spec(c, tx, 0, s, ret, err);
+	rc = ctl_copy_checked_spec(c, tx, /* service_id */ 0, s, ret, err);
 	msg_free(&s->base);
 	return rc == 0 ? check_attachable(tx, *ret, err) : rc;
 }
@@ -122,9 +122,9 @@ int ctl_build_service_run(struct control *c, struct store_tx *tx, const Protobuf
 {
 	const Pb__ServiceRunRequest *r = (const Pb__ServiceRunRequest *)m;
 	Pb__ServiceSpec *spec = NULL;
-	uint64_t id, stack = 0;
+	uint64_t id, stack_id = 0;
 	int rc = r->spec != NULL ? one_off_from_spec(c, tx, r->spec, &spec, err)
-				 : one_off_from_service(c, r, &spec, &stack, err);
+				 : one_off_from_service(c, r, &spec, &stack_id, err);
 
 	if (rc == 0)
 		rc = ctl_check_name_available(tx, PB__KIND__KIND_SERVICE, spec->name, err);
@@ -132,7 +132,7 @@ int ctl_build_service_run(struct control *c, struct store_tx *tx, const Protobuf
 		msg_free(spec != NULL ? &spec->base : NULL);
 		return rc;
 	}
-	id = ctl_create_service(c, tx, spec, stack);
+	id = ctl_create_service(c, tx, spec, stack_id);
 	((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, id))->one_off = true;
 	((Pb__IdReply *)reply)->id = id;
 	return 0;

@@ -12,9 +12,9 @@ enum {
 	READERS_MAX = 32,
 	MANAGERS_MAX = 16,
 	PICTURE_INTERVAL_MS = 1000,
-	TASKS_PER_TURN = 20000,
-	QUERY_INTERVAL_MS = 3000,
-	QUERY_TIMEOUT_MS = 2000
+	TASKS_PER_TURN = 20000, /* tasks to scan before yielding to the event loop */
+	LEADER_QUERY_INTERVAL_MS = 3000,
+	LEADER_QUERY_TIMEOUT_MS = 2000
 };
 
 struct reader {
@@ -22,9 +22,10 @@ struct reader {
 	struct control *control;
 	struct rpc_stream *stream;
 	struct overview *overview;
-	Pb__OverviewReply *sent; /* the last picture sent, including its unchanged parts */
+	Pb__OverviewReply *last_picture; /* complete, although only its changes were sent */
 	/*
-	 * Followers don't talk to each other, so only the leader knows which of them are reachable.
+	 * The leader's list of unreachable managers, or NULL. Followers don't talk to each other,
+	 * so only the leader knows which of them are reachable.
 	 */
 	Pb__QuorumReply *leader_reply;
 	uint64_t next_query_ms; /* loop time from which the leader may be asked again */
@@ -37,7 +38,7 @@ static void reader_on_closed(struct sw_closer *closer)
 {
 	struct reader *r = container_of(closer, struct reader, closer);
 
-	msg_free((ProtobufCMessage *)r->sent);
+	msg_free((ProtobufCMessage *)r->last_picture);
 	msg_free((ProtobufCMessage *)r->leader_reply);
 	free(r);
 }
@@ -66,7 +67,7 @@ static void reader_on_leader_reply(const ProtobufCMessage *reply, const struct s
 	msg_free((ProtobufCMessage *)r->leader_reply);
 	r->leader_reply = reply != NULL ? msg_clone(reply) : NULL;
 	if (!r->closer.closing) {
-		r->next_query_ms = uv_now(r->control->env.loop) + QUERY_INTERVAL_MS;
+		r->next_query_ms = uv_now(r->control->env.loop) + LEADER_QUERY_INTERVAL_MS;
 		sw_timer_set(&r->timer, 0);
 	}
 	sw_closer_drop(&r->closer);
@@ -89,7 +90,8 @@ static bool reader_query_leader(struct reader *r)
 	    (leader = env->leader_channel(env->arg, &ignored)) == NULL)
 		return false;
 	sw_closer_hold(&r->closer);
-	rpc_unary(leader, &quorum, &request.base, QUERY_TIMEOUT_MS, reader_on_leader_reply, r);
+	rpc_unary(leader, &quorum, &request.base, LEADER_QUERY_TIMEOUT_MS, reader_on_leader_reply,
+		  r);
 	return true;
 }
 
@@ -97,11 +99,11 @@ static size_t reader_list_managers(const struct reader *r, Pb__ManagerStatus out
 {
 	const struct control_env *env = &r->control->env;
 	size_t n = env->managers(env->arg, out, MANAGERS_MAX);
-	bool following = false;
+	bool is_follower = false;
 
 	for (size_t i = 0; i < n; i++)
-		following |= out[i].leader && out[i].node_id != env->self_node;
-	for (size_t i = 0; following && i < n; i++) {
+		is_follower |= out[i].leader && out[i].node_id != env->self_node;
+	for (size_t i = 0; is_follower && i < n; i++) {
 		out[i].reachable = true;
 		for (size_t k = 0; r->leader_reply != NULL && k < r->leader_reply->n_unreachable;
 		     k++)
@@ -113,9 +115,9 @@ static size_t reader_list_managers(const struct reader *r, Pb__ManagerStatus out
 static void reader_send(struct reader *r, Pb__OverviewReply *takes_picture)
 {
 	sw_automsg Pb__OverviewReply *changes = msg_clone(&takes_picture->base),
-				     *previous = r->sent;
+				     *previous = r->last_picture;
 
-	r->sent = takes_picture;
+	r->last_picture = takes_picture;
 	if (previous != NULL)
 		overview_drop_unchanged(changes, previous);
 	changes->read_only = rpc_stream_peer(r->stream)->role == RPC_ROLE_VIEWER;
@@ -126,9 +128,9 @@ static void reader_send(struct reader *r, Pb__OverviewReply *takes_picture)
 static void reader_on_timer(struct sw_timer *t)
 {
 	struct reader *r = container_of(t, struct reader, timer);
-	const struct proposer *clock = &r->control->env.proposer;
+	const struct proposer *proposer = &r->control->env.proposer;
 	Pb__ManagerStatus managers[MANAGERS_MAX];
-	const struct overview_context context = {clock->wall_ms(clock->arg), managers,
+	const struct overview_context context = {proposer->wall_ms(proposer->arg), managers,
 						 reader_list_managers(r, managers),
 						 leader_sched(r->control->env.leader)};
 	Pb__OverviewReply *picture;
@@ -153,11 +155,11 @@ static void reader_on_end(struct rpc_stream *s, const struct sw_error *status, v
 
 static int check_can_serve(struct control *c, struct sw_error *err)
 {
-	size_t readers = 0;
+	size_t n_readers = 0;
 
 	sw_list_each (l, &c->overviews)
-		readers++;
-	if (readers >= READERS_MAX)
+		n_readers++;
+	if (n_readers >= READERS_MAX)
 		return sw_fail(err, SW_EFULL,
 			       "this manager already serves %d dashboards: close one, or ask "
 			       "another manager",

@@ -8,7 +8,7 @@
 
 #include <string.h>
 
-enum { MAX_CHANGES = 100 };
+enum { MAX_CHANGES_PER_ITEM = 100 };
 
 static Pb__PlanItem *add_item(Pb__StackApplyReply *r, Pb__Kind kind, const char *name,
 			      const char *action)
@@ -31,11 +31,11 @@ static void add_change(void *arg, const char *line)
 }
 
 /* Revisions that differ only in placement or pull policy form a family. */
-static uint64_t family_of(const struct store_tx *tx, uint64_t revision)
+static uint64_t family_of(const struct store_tx *tx, uint64_t revision_id)
 {
-	const Pb__Revision *r = store_tx_get(tx, PB__KIND__KIND_REVISION, revision);
+	const Pb__Revision *r = store_tx_get(tx, PB__KIND__KIND_REVISION, revision_id);
 
-	return r != NULL && r->family_id != 0 ? r->family_id : revision;
+	return r != NULL && r->family_id != 0 ? r->family_id : revision_id;
 }
 
 /*
@@ -86,7 +86,7 @@ static void plan_services(const struct store_tx *tx, Pb__StackApplyReply *reply)
 			item->parallelism =
 				next->spec->update != NULL ? next->spec->update->parallelism : 1;
 		msg_diff(&pb__service_spec__descriptor, &old->spec->base, &next->spec->base,
-			 MAX_CHANGES, add_change, item);
+			 MAX_CHANGES_PER_ITEM, add_change, item);
 	}
 }
 
@@ -102,7 +102,7 @@ static void plan_files(const struct store_tx *tx, Pb__Kind kind, Pb__StackApplyR
 		const char *name = head != NULL ? store_name_of(kind, head) : "";
 		const struct store_head *same_name =
 			store_find_name(store_tx_store(tx), kind, name);
-		uint64_t successor;
+		uint64_t successor_id;
 
 		if (head == NULL)
 			continue;
@@ -110,7 +110,7 @@ static void plan_files(const struct store_tx *tx, Pb__Kind kind, Pb__StackApplyR
 			add_item(reply, kind, name, same_name != NULL ? "replace" : "create");
 		else if (strchr(name, '~') == NULL)
 			add_item(reply, kind, name, "update");
-		else if (ctl_find_named(tx, kind, store_name_of(kind, old), &successor) != 0)
+		else if (ctl_find_named(tx, kind, store_name_of(kind, old), &successor_id) != 0)
 			add_item(reply, kind, store_name_of(kind, old), "remove");
 	}
 }

@@ -66,17 +66,17 @@ struct store_head *ctl_copy_for_caller(const struct rpc_stream *s, Pb__Kind kind
 
 /* ---- ClusterGet ---- */
 
-static void add_outdated_nodes(const struct store *st, Pb__ClusterReply *r)
+static void add_outdated_nodes(const struct store *store, Pb__ClusterReply *r)
 {
 	struct store_iter it = {0};
-	uint32_t limit = upgrade_highest_level(st);
+	uint32_t highest_level = upgrade_highest_level(store);
 
 	for (const struct store_head *head;
-	     (head = store_next(st, PB__KIND__KIND_NODE, &it)) != NULL;) {
+	     (head = store_next(store, PB__KIND__KIND_NODE, &it)) != NULL;) {
 		const Pb__Node *n = (const Pb__Node *)head;
 		sw_autofree char *text = NULL;
 
-		if (n->description == NULL || level_of_node(n) >= limit)
+		if (n->description == NULL || level_of_node(n) >= highest_level)
 			continue;
 		text = sw_asprintf("%s (%s%s)", n->description->hostname, n->description->version,
 				   level_of_node(n) < n->description->level
@@ -91,7 +91,7 @@ void ctl_on_cluster_get(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	struct control *c = arg;
 	Pb__ClusterReply r = PB__CLUSTER_REPLY__INIT;
 	const Pb__Cluster *cluster = store_cluster(c->env.store);
-	Pb__ManagerStatus statuses[16], *list[16];
+	Pb__ManagerStatus statuses[16], *managers[16];
 	struct store_head *copy;
 	struct sw_error err;
 
@@ -105,9 +105,9 @@ void ctl_on_cluster_get(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	r.cluster = (Pb__Cluster *)copy;
 	r.self_id = c->env.self_node;
 	r.n_managers = c->env.managers(c->env.arg, statuses, SW_COUNT(statuses));
-	r.managers = list;
+	r.managers = managers;
 	for (size_t i = 0; i < r.n_managers; i++) {
-		list[i] = &statuses[i];
+		managers[i] = &statuses[i];
 		if (statuses[i].leader)
 			r.leader_id = statuses[i].node_id;
 	}
@@ -121,77 +121,80 @@ void ctl_on_cluster_get(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 
 /* ---- List ---- */
 
+/* A List call, whose reply is streamed in pages. */
 struct list {
 	struct control *control;
 	struct rpc_stream *stream;
 	Pb__ListRequest *request;
 	uint64_t last_id; /* ID of the last object sent */
-	bool first_page, done;
+	bool first_page; /* nothing has been sent yet; the first page is sent even if it is empty */
+	bool done;       /* the last object has been reached */
 };
 
 static bool matches_request(const Pb__ListRequest *r, const struct store_head *head)
 {
-	uint64_t stack = 0, service = 0, node = 0;
+	uint64_t stack_id = 0, service_id = 0, node_id = 0;
 
 	switch (r->kind) {
 	case PB__KIND__KIND_SERVICE:
-		stack = ((const Pb__Service *)head)->stack_id;
-		service = head->id;
+		stack_id = ((const Pb__Service *)head)->stack_id;
+		service_id = head->id;
 		break;
 	case PB__KIND__KIND_TASK:
-		service = ((const Pb__Task *)head)->service_id;
-		node = ((const Pb__Task *)head)->node_id;
+		service_id = ((const Pb__Task *)head)->service_id;
+		node_id = ((const Pb__Task *)head)->node_id;
 		break;
 	case PB__KIND__KIND_REVISION:
-		service = ((const Pb__Revision *)head)->service_id;
+		service_id = ((const Pb__Revision *)head)->service_id;
 		break;
 	case PB__KIND__KIND_STACK_GENERATION:
-		stack = ((const Pb__StackGeneration *)head)->stack_id;
+		stack_id = ((const Pb__StackGeneration *)head)->stack_id;
 		break;
 	case PB__KIND__KIND_NETWORK:
-		stack = ((const Pb__Network *)head)->stack_id;
+		stack_id = ((const Pb__Network *)head)->stack_id;
 		break;
 	case PB__KIND__KIND_SECRET:
-		stack = ((const Pb__Secret *)head)->stack_id;
+		stack_id = ((const Pb__Secret *)head)->stack_id;
 		break;
 	case PB__KIND__KIND_CONFIG:
-		stack = ((const Pb__Config *)head)->stack_id;
+		stack_id = ((const Pb__Config *)head)->stack_id;
 		break;
 	case PB__KIND__KIND_VOLUME:
-		stack = ((const Pb__Volume *)head)->stack_id;
+		stack_id = ((const Pb__Volume *)head)->stack_id;
 		break;
 	default:
 		break;
 	}
-	return (r->service_id == 0 || r->service_id == service) &&
-	       (r->node_id == 0 || r->node_id == node) &&
-	       (r->stack_id == 0 || r->stack_id == stack);
+	return (r->service_id == 0 || r->service_id == service_id) &&
+	       (r->node_id == 0 || r->node_id == node_id) &&
+	       (r->stack_id == 0 || r->stack_id == stack_id);
 }
 
 /* Like matches_request, but a task belongs to the stack of its service. */
-static bool is_listed(const struct store *st, const Pb__ListRequest *r,
+static bool is_listed(const struct store *store, const Pb__ListRequest *r,
 		      const struct store_head *head)
 {
-	const Pb__Service *svc;
+	const Pb__Service *service;
 
 	if (r->stack_id == 0 || r->kind != PB__KIND__KIND_TASK)
 		return matches_request(r, head);
-	svc = store_service(st, ((const Pb__Task *)head)->service_id);
+	service = store_service(store, ((const Pb__Task *)head)->service_id);
 	Pb__ListRequest without_stack = *r;
 	without_stack.stack_id = 0;
-	return svc != NULL && svc->stack_id == r->stack_id && matches_request(&without_stack, head);
+	return service != NULL && service->stack_id == r->stack_id &&
+	       matches_request(&without_stack, head);
 }
 
 static const struct store_head *next_object(struct list *l, struct store_iter *it)
 {
-	const struct store *st = l->control->env.store;
+	const struct store *store = l->control->env.store;
 	const Pb__ListRequest *r = l->request;
 
 	if (r->kind == PB__KIND__KIND_TASK && r->service_id != 0)
-		return (const struct store_head *)store_next_of_service(st, r->service_id, it);
+		return (const struct store_head *)store_next_of_service(store, r->service_id, it);
 	if (r->kind == PB__KIND__KIND_TASK && r->node_id != 0)
-		return (const struct store_head *)store_next_of_node(st, r->node_id, it);
-	return store_next(st, r->kind, it);
+		return (const struct store_head *)store_next_of_node(store, r->node_id, it);
+	return store_next(store, r->kind, it);
 }
 
 static void fill_page(struct list *l, Pb__ListReply *page)
@@ -265,7 +268,7 @@ static void list_on_end(struct rpc_stream *s, const struct sw_error *status, voi
 static const struct rpc_stream_ops list_ops = {.on_writable = list_on_writable,
 					       .on_end = list_on_end};
 
-/* Replies with a list of one object, found by reference. */
+/* Replies with a list of the one object that r->ref names. */
 static void reply_with_object(struct control *c, struct rpc_stream *s, const Pb__ListRequest *r)
 {
 	const struct store_head *head;

@@ -1,10 +1,12 @@
 /*
- * Handles the loss of the managers' majority: reports which managers are missing, and recovers
+ * Handles the loss of quorum among the managers: reports which managers are missing, and recovers
  * without them.
  */
 #include "manager/control/internal.h"
 
 #include "base/str.h"
+
+enum { MANAGERS_MAX = 16 };
 
 /* The name of a manager, for messages. */
 static const char *manager_name(const struct control *c, const Pb__ManagerStatus *m)
@@ -15,35 +17,35 @@ static const char *manager_name(const struct control *c, const Pb__ManagerStatus
 }
 
 /*
- * Finds the managers that do not answer. Returns their number, or 0 if there is a leader or the
- * others form a majority.
+ * Stores the names of the managers that do not answer in `ret_names`. Returns their number, or 0 if
+ * there is a leader or the others form a majority.
  */
-static size_t find_lost_managers(const struct control *c, Pb__ManagerStatus managers[16],
-				 char *ret_names[16])
+static size_t find_lost_managers(const struct control *c, Pb__ManagerStatus managers[MANAGERS_MAX],
+				 char *ret_names[MANAGERS_MAX])
 {
-	size_t n = c->env.managers(c->env.arg, managers, 16), lost = 0;
+	size_t n = c->env.managers(c->env.arg, managers, MANAGERS_MAX), n_lost = 0;
 	bool has_leader = false;
 
 	for (size_t i = 0; i < n; i++) {
 		has_leader |= managers[i].leader;
 		if (!managers[i].reachable)
-			ret_names[lost++] = (char *)manager_name(c, &managers[i]);
+			ret_names[n_lost++] = (char *)manager_name(c, &managers[i]);
 	}
-	return has_leader || 2 * lost < n ? 0 : lost;
+	return has_leader || 2 * n_lost < n ? 0 : n_lost;
 }
 
 /* Any manager serves this call, because without a majority there is no leader. */
 void ctl_on_quorum(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	Pb__QuorumReply r = PB__QUORUM_REPLY__INIT;
-	Pb__ManagerStatus managers[16];
-	char *lost[16];
-	uint64_t unreachable[16];
+	Pb__ManagerStatus managers[MANAGERS_MAX];
+	char *lost[MANAGERS_MAX];
+	uint64_t unreachable[MANAGERS_MAX];
 	const struct control *c = arg;
 
 	(void)m;
 	r.unreachable = unreachable;
-	for (size_t i = 0, n = c->env.managers(c->env.arg, managers, 16); i < n; i++)
+	for (size_t i = 0, n = c->env.managers(c->env.arg, managers, MANAGERS_MAX); i < n; i++)
 		if (!managers[i].reachable && rpc_stream_peer(s)->role == RPC_ROLE_MANAGER)
 			unreachable[r.n_unreachable++] = managers[i].raft_id;
 	r.lost = lost;
@@ -55,8 +57,8 @@ void ctl_on_recover(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct control *c = arg;
 	Pb__RecoverReply r = PB__RECOVER_REPLY__INIT;
-	Pb__ManagerStatus managers[16];
-	char *lost[16];
+	Pb__ManagerStatus managers[MANAGERS_MAX];
+	char *lost[MANAGERS_MAX];
 	struct sw_error err;
 	int rc = 0;
 

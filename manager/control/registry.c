@@ -7,7 +7,8 @@
 
 #include <string.h>
 
-enum { MAX_HOST = 255, MAX_AUTH = 16 * 1024 }; /* some cloud registries issue long tokens */
+enum { MAX_HOST_LEN = 255 };
+enum { MAX_AUTH_LEN = 16 * 1024 }; /* some cloud registries issue long tokens */
 
 static int check_registry(const Pb__RegistrySpec *s, struct sw_error *err)
 {
@@ -17,13 +18,13 @@ static int check_registry(const Pb__RegistrySpec *s, struct sw_error *err)
 	if (s == NULL)
 		return sw_fail(err, SW_EINVAL, "the request has no spec");
 	n = strspn(s->name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-:[]_");
-	if (n == 0 || n > MAX_HOST || s->name[n] != 0)
+	if (n == 0 || n > MAX_HOST_LEN || s->name[n] != 0)
 		return sw_fail(err, SW_EINVAL, "registry \"%.80s\": expected HOST or HOST:PORT",
 			       s->name);
-	if (strlen(s->auth) > MAX_AUTH)
+	if (strlen(s->auth) > MAX_AUTH_LEN)
 		return sw_fail(err, SW_EINVAL,
 			       "the credentials of registry %s have %zu bytes, more than %d",
-			       s->name, strlen(s->auth), MAX_AUTH);
+			       s->name, strlen(s->auth), MAX_AUTH_LEN);
 	decoded = sw_unbase64(s->auth, &n);
 	if (decoded == NULL || memchr(decoded, ':', n) == NULL || decoded[0] == ':')
 		return sw_fail(err, SW_EINVAL,

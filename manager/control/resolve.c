@@ -17,7 +17,7 @@ enum {
 	CONCURRENT_MAX = 8, /* registries queried in parallel */
 	IMAGES_MAX = 1000,  /* per request; this is more than any stack has */
 	REGISTRY_TIMEOUT_MS = 10000,
-	SHORT_TIMEOUT_MS = 1000, /* the timeout if the cluster has a local image of that name */
+	LOCAL_IMAGE_TIMEOUT_MS = 1000, /* used if an image in the cluster takes precedence */
 };
 
 static const struct rpc_method resolve_method = {
@@ -51,18 +51,19 @@ static const char *digest_of(const Pb__Image *image)
 	return *image->digest != 0 && !image->digest_unconfirmed ? image->digest : image->image_id;
 }
 
-/* Pushing gives an image the name "repository@sha256:…" that it has in that registry. */
+/* A pushed image has the additional name "repository@sha256:…". */
 static bool was_pushed(const Pb__Image *image, const char *full_name)
 {
-	size_t n = (size_t)(strrchr(full_name, ':') - full_name);
+	size_t repo_len = (size_t)(strrchr(full_name, ':') - full_name);
 
 	for (size_t i = 0; i < image->n_names; i++)
-		if (strncmp(image->names[i], full_name, n) == 0 && image->names[i][n] == '@')
+		if (strncmp(image->names[i], full_name, repo_len) == 0 &&
+		    image->names[i][repo_len] == '@')
 			return true;
 	return false;
 }
 
-static const char *auth_of(struct control *c, const Pb__ImageToResolve *image)
+static const char *credentials_for(struct control *c, const Pb__ImageToResolve *image)
 {
 	sw_autofree char *host = image_host(image->name);
 	const struct store_head *head;
@@ -75,7 +76,10 @@ static const char *auth_of(struct control *c, const Pb__ImageToResolve *image)
 	return ((const Pb__Registry *)head)->spec->auth;
 }
 
-/* Lists all digests of the image. A service that has recorded any of them needs no new tasks. */
+/*
+ * Lists all digests of the image. A service that is pinned to any of them already runs this image,
+ * and needs no new tasks.
+ */
 static void add_digests(Pb__ResolvedImage *result, const Pb__Image *image)
 {
 	msg_add_str(&result->digests, &result->n_digests, digest_of(image));
@@ -87,12 +91,14 @@ static void add_digests(Pb__ResolvedImage *result, const Pb__Image *image)
 	}
 }
 
+/* `digest` is the registry's answer. If it is NULL, `status` has the reason. */
 static void set_result(struct resolve *r, size_t index, const char *digest,
 		       const struct sw_error *status)
 {
 	const char *name = r->request->images[index]->name;
-	sw_autofree char *full_name = image_full_name(name), *pinned = NULL, *repo = NULL;
-	const Pb__Image *in_cluster = ctl_find_image(r->control->env.store, full_name), *known;
+	sw_autofree char *full_name = image_full_name(name), *pinned = NULL, *repo_digest = NULL;
+	const Pb__Image *in_cluster = ctl_find_image(r->control->env.store, full_name),
+			*pinned_image;
 	Pb__ResolvedImage *result = r->reply->images[index];
 
 	if (image_is_pinned(name)) {
@@ -116,11 +122,11 @@ static void set_result(struct resolve *r, size_t index, const char *digest,
 	}
 	pinned = image_pin(name, digest);
 	msg_set_str(&result->pinned, pinned);
-	repo = sw_asprintf("%.*s@%s", (int)(strrchr(full_name, ':') - full_name), full_name,
-			   digest);
-	known = ctl_find_image(r->control->env.store, repo);
-	if (known != NULL)
-		add_digests(result, known);
+	repo_digest = sw_asprintf("%.*s@%s", (int)(strrchr(full_name, ':') - full_name), full_name,
+				  digest);
+	pinned_image = ctl_find_image(r->control->env.store, repo_digest);
+	if (pinned_image != NULL)
+		add_digests(result, pinned_image);
 }
 
 static void resolve_continue(struct resolve *r);
@@ -168,11 +174,11 @@ static void resolve_image(struct resolve *r, size_t index)
 	l = sw_new(struct lookup);
 	*l = (struct lookup){r, index};
 	request.name = image->name;
-	request.auth = (char *)auth_of(r->control, image);
+	request.auth = (char *)credentials_for(r->control, image);
 	r->pending++;
 	rpc_unary(agent, &resolve_method, &request.base,
 		  in_cluster != NULL && in_cluster->local && !was_pushed(in_cluster, full_name)
-			  ? SHORT_TIMEOUT_MS
+			  ? LOCAL_IMAGE_TIMEOUT_MS
 			  : REGISTRY_TIMEOUT_MS,
 		  resolve_on_reply, l);
 }

@@ -70,7 +70,7 @@ static int extract_network_mode(const char *service_name, Pb__TaskSpec *t, struc
 	return 0;
 }
 
-/* Accepts names and IDs; IDs are replaced by the name. */
+/* Sets u->network_id. If u->name is a network's ID, it is replaced with that network's name. */
 static int resolve_network(const struct store_tx *tx, Pb__NetworkUse *u)
 {
 	const Pb__Network *n = NULL;
@@ -87,7 +87,7 @@ static int resolve_network(const struct store_tx *tx, Pb__NetworkUse *u)
 	return 0;
 }
 
-/* A volume that was created with `volume create` keeps its driver and options. */
+/* A mount that specifies no driver or options inherits those of the existing volume. */
 static void resolve_volumes(const struct store_tx *tx, const Pb__ContainerSpec *c)
 {
 	for (size_t i = 0; i < c->n_mounts; i++) {
@@ -141,7 +141,7 @@ bool ctl_same_ports(Pb__PortConfig *const *a, size_t n_a, Pb__PortConfig *const 
 enum rollout {
 	ROLLOUT_NONE,      /* nothing changes for running tasks */
 	ROLLOUT_PLACEMENT, /* a new revision of the same family: tasks on suitable nodes are kept */
-	ROLLOUT_TASKS,
+	ROLLOUT_ALL,       /* all tasks are replaced */
 };
 
 /*
@@ -158,14 +158,14 @@ static Pb__TaskSpec *without_placement(const Pb__TaskSpec *t)
 	return copy;
 }
 
-static enum rollout rollout_of(const Pb__Revision *r, const Pb__ServiceSpec *spec)
+static enum rollout required_rollout(const Pb__Revision *r, const Pb__ServiceSpec *spec)
 {
 	Pb__TaskSpec *a, *b;
 	bool same;
 
 	if (r == NULL || r->task == NULL ||
 	    !ctl_same_ports(r->ports, r->n_ports, spec->ports, spec->n_ports))
-		return ROLLOUT_TASKS;
+		return ROLLOUT_ALL;
 	if (msg_equal(&r->task->base, &spec->task->base))
 		return ROLLOUT_NONE;
 	a = without_placement(r->task);
@@ -173,19 +173,20 @@ static enum rollout rollout_of(const Pb__Revision *r, const Pb__ServiceSpec *spe
 	same = msg_equal(&a->base, &b->base);
 	msg_free(&a->base);
 	msg_free(&b->base);
-	return same ? ROLLOUT_PLACEMENT : ROLLOUT_TASKS;
+	return same ? ROLLOUT_PLACEMENT : ROLLOUT_ALL;
 }
 
-static uint64_t new_revision(struct control *c, struct store_tx *tx, uint64_t service,
-			     const Pb__ServiceSpec *spec, const Pb__Revision *family)
+/* The new revision joins the family of `relative`, or starts a family if that is NULL. */
+static uint64_t new_revision(struct control *c, struct store_tx *tx, uint64_t service_id,
+			     const Pb__ServiceSpec *spec, const Pb__Revision *relative)
 {
 	Pb__Revision *r = sw_new(Pb__Revision);
 
 	pb__revision__init(r);
 	r->id = ctl_new_id(c);
-	r->service_id = service;
-	if (family != NULL)
-		r->family_id = family->family_id != 0 ? family->family_id : family->id;
+	r->service_id = service_id;
+	if (relative != NULL)
+		r->family_id = relative->family_id != 0 ? relative->family_id : relative->id;
 	r->task = msg_clone_of(Pb__TaskSpec, spec->task);
 	for (size_t i = 0; i < spec->n_ports; i++)
 		msg_add(&r->ports, &r->n_ports, msg_clone(&spec->ports[i]->base));
@@ -199,9 +200,9 @@ static uint64_t new_revision(struct control *c, struct store_tx *tx, uint64_t se
  */
 static void save_rollback_target(Pb__Service *s, const Pb__ServiceSpec *next)
 {
-	bool rolling = s->update != NULL && s->update->state == PB__UPDATE_STATE__UPDATE_RUNNING;
+	bool updating = s->update != NULL && s->update->state == PB__UPDATE_STATE__UPDATE_RUNNING;
 
-	if (rolling && s->prev_spec != NULL) {
+	if (updating && s->prev_spec != NULL) {
 		s->prev_spec->replicas = next->replicas;
 		msg_free(&s->spec->base);
 		return;
@@ -215,7 +216,7 @@ static void save_rollback_target(Pb__Service *s, const Pb__ServiceSpec *next)
  * A change that needs no new tasks resumes a paused update, and clears the status of a completed
  * one.
  */
-static void resume_or_clear_update(Pb__Service *s, int64_t now)
+static void resume_or_clear_update(Pb__Service *s, int64_t now_ms)
 {
 	Pb__UpdateState state =
 		s->update != NULL ? s->update->state : PB__UPDATE_STATE__UPDATE_NONE;
@@ -226,7 +227,7 @@ static void resume_or_clear_update(Pb__Service *s, int64_t now)
 		s->update->state = state == PB__UPDATE_STATE__UPDATE_PAUSED
 					   ? PB__UPDATE_STATE__UPDATE_RUNNING
 					   : PB__UPDATE_STATE__ROLLBACK_RUNNING;
-		s->update->started_ms = now;
+		s->update->started_ms = now_ms;
 		msg_set_str(&s->update->message, "update resumed");
 		return;
 	case PB__UPDATE_STATE__UPDATE_COMPLETED:
@@ -267,15 +268,15 @@ static const Pb__Revision *find_reverted_revision(const struct store_tx *tx, con
 		s->update != NULL && (s->update->state == PB__UPDATE_STATE__UPDATE_RUNNING ||
 				      s->update->state == PB__UPDATE_STATE__UPDATE_PAUSED);
 
-	return unfinished && rollout_of(previous, spec) == ROLLOUT_NONE ? previous : NULL;
+	return unfinished && required_rollout(previous, spec) == ROLLOUT_NONE ? previous : NULL;
 }
 
 static void begin_update(struct control *c, struct store_tx *tx, Pb__Service *s,
 			 Pb__ServiceSpec *takes_spec)
 {
-	const Pb__Revision *r = store_tx_get(tx, PB__KIND__KIND_REVISION, s->revision_id);
-	enum rollout rollout = rollout_of(r, takes_spec);
-	const Pb__Revision *previous = find_reverted_revision(tx, s, takes_spec);
+	const Pb__Revision *current = store_tx_get(tx, PB__KIND__KIND_REVISION, s->revision_id);
+	enum rollout rollout = required_rollout(current, takes_spec);
+	const Pb__Revision *reverted = find_reverted_revision(tx, s, takes_spec);
 
 	if (s->job != NULL && !same_schedule(s->spec, takes_spec))
 		s->job->next_ms = 0; /* to be recomputed from the new schedule */
@@ -286,9 +287,10 @@ static void begin_update(struct control *c, struct store_tx *tx, Pb__Service *s,
 		resume_or_clear_update(s, store_tx_now(tx));
 		return;
 	}
-	s->revision_id = previous != NULL ? previous->id
-					  : new_revision(c, tx, s->id, takes_spec,
-							 rollout == ROLLOUT_PLACEMENT ? r : NULL);
+	s->revision_id = reverted != NULL
+				 ? reverted->id
+				 : new_revision(c, tx, s->id, takes_spec,
+						rollout == ROLLOUT_PLACEMENT ? current : NULL);
 	if (is_job(takes_spec))
 		return; /* its next run uses the new revision */
 	if (s->update == NULL) {
@@ -427,7 +429,7 @@ static int refuse_standalone_container(const Pb__Service *s, struct sw_error *er
 		       s->spec->name);
 }
 
-int ctl_copy_checked_spec(struct control *c, struct store_tx *tx, uint64_t self,
+int ctl_copy_checked_spec(struct control *c, struct store_tx *tx, uint64_t service_id,
 			  const Pb__ServiceSpec *spec, Pb__ServiceSpec **ret, struct sw_error *err)
 {
 	Pb__ServiceSpec *copy;
@@ -435,15 +437,15 @@ int ctl_copy_checked_spec(struct control *c, struct store_tx *tx, uint64_t self,
 			      : ctl_check_service(c, spec, err);
 
 	if (rc == 0)
-		rc = ctl_check_ports_free(c, tx, self, spec, err);
+		rc = ctl_check_ports_free(c, tx, service_id, spec, err);
 	if (rc != 0)
 		return rc;
 	copy = msg_clone_of(Pb__ServiceSpec, spec);
 	rc = ctl_resolve(tx, copy, err);
-	if (rc == 0 && self == 0)
+	if (rc == 0 && service_id == 0)
 		rc = refuse_retired_networks(tx, copy, err);
 	if (rc == 0)
-		rc = alloc_check_claims(leader_alloc(c->env.leader), tx, self, copy, err);
+		rc = alloc_check_claims(leader_alloc(c->env.leader), tx, service_id, copy, err);
 	if (rc != 0)
 		msg_free(&copy->base);
 	else
@@ -451,10 +453,11 @@ int ctl_copy_checked_spec(struct control *c, struct store_tx *tx, uint64_t self,
 	return rc;
 }
 
-void ctl_warn_of_stranded_data(const struct control *c, const struct store_tx *tx, uint64_t service,
-			       char ***warnings, size_t *n)
+void ctl_warn_of_stranded_data(const struct control *c, const struct store_tx *tx,
+			       uint64_t service_id, char ***warnings, size_t *n)
 {
-	sw_autofree char *text = sched_data_left_behind(leader_sched(c->env.leader), tx, service);
+	sw_autofree char *text =
+		sched_data_left_behind(leader_sched(c->env.leader), tx, service_id);
 
 	if (text != NULL)
 		msg_add_str(warnings, n, text);
@@ -465,20 +468,20 @@ int ctl_build_service_create(struct control *c, struct store_tx *tx, const Proto
 {
 	Pb__IdReply *id_reply = (Pb__IdReply *)reply;
 	const Pb__ServiceCreateRequest *r = (const Pb__ServiceCreateRequest *)m;
-	uint64_t stack = 0;
+	uint64_t stack_id = 0;
 	Pb__ServiceSpec *spec;
-	int rc = ctl_copy_checked_spec(c, tx, 0, r->spec, &spec, err);
+	int rc = ctl_copy_checked_spec(c, tx, /* service_id */ 0, r->spec, &spec, err);
 
 	if (rc != 0)
 		return rc;
 	rc = ctl_check_name_available(tx, PB__KIND__KIND_SERVICE, spec->name, err);
 	if (rc == 0)
-		rc = ctl_join_stack(c, tx, spec->labels, spec->n_labels, &stack, err);
+		rc = ctl_join_stack(c, tx, spec->labels, spec->n_labels, &stack_id, err);
 	if (rc != 0) {
 		msg_free(&spec->base);
 		return rc;
 	}
-	id_reply->id = ctl_create_service(c, tx, spec, stack);
+	id_reply->id = ctl_create_service(c, tx, spec, stack_id);
 	ctl_warn_of_stranded_data(c, tx, id_reply->id, &id_reply->warnings, &id_reply->n_warnings);
 	return 0;
 }

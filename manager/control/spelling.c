@@ -10,6 +10,7 @@
 
 #include <strings.h>
 
+/* If both lists of messages have the same elements, gives `list` the order of `old_list`. */
 static void keep_order(const void *old_list, size_t n_old, void *list, size_t n)
 {
 	ProtobufCMessage *const *old = old_list, **next = list;
@@ -27,13 +28,13 @@ static const char *without_cap_prefix(const char *capability)
 	return strncasecmp(capability, "CAP_", 4) == 0 ? capability + 4 : capability;
 }
 
-static bool has_all_capabilities(char *const *list, char *const *wanted, size_t n)
+static bool has_all_capabilities(char *const *list, char *const *required, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
 		size_t k = 0;
 
-		while (k < n &&
-		       strcasecmp(without_cap_prefix(list[k]), without_cap_prefix(wanted[i])) != 0)
+		while (k < n && strcasecmp(without_cap_prefix(list[k]),
+					   without_cap_prefix(required[i])) != 0)
 			k++;
 		if (k == n)
 			return false;
@@ -41,7 +42,7 @@ static bool has_all_capabilities(char *const *list, char *const *wanted, size_t 
 	return true;
 }
 
-static void keep_capabilities(char *const *old, size_t n_old, char **next, size_t n)
+static void keep_capability_spelling(char *const *old, size_t n_old, char **next, size_t n)
 {
 	enum { CAPABILITIES_MAX = 64 };
 
@@ -61,6 +62,6 @@ void ctl_keep_spelling(const Pb__ServiceSpec *old, Pb__ServiceSpec *next)
 	keep_order(old->ports, old->n_ports, next->ports, next->n_ports);
 	keep_order(a->secrets, a->n_secrets, b->secrets, b->n_secrets);
 	keep_order(a->configs, a->n_configs, b->configs, b->n_configs);
-	keep_capabilities(a->cap_add, a->n_cap_add, b->cap_add, b->n_cap_add);
-	keep_capabilities(a->cap_drop, a->n_cap_drop, b->cap_drop, b->n_cap_drop);
+	keep_capability_spelling(a->cap_add, a->n_cap_add, b->cap_add, b->n_cap_add);
+	keep_capability_spelling(a->cap_drop, a->n_cap_drop, b->cap_drop, b->n_cap_drop);
 }

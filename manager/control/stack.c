@@ -10,13 +10,14 @@
 #include "base/str.h"
 #include "proto/msg.h"
 
+/* The state of one deployment while its transaction is being built. */
 struct apply {
 	struct control *control;
 	struct store_tx *tx;
 	const Pb__StackSpec *spec;
 	Pb__StackApplyReply *reply;
 	uint64_t stack_id;
-	bool prune;          /* remove what the file no longer declares */
+	bool prune;          /* remove what the stack file no longer declares */
 	struct replacement { /* secrets and configs with new content */
 		Pb__Kind kind;
 		uint64_t id; /* the new version */
@@ -24,7 +25,7 @@ struct apply {
 	size_t n_replaced, cap_replaced;
 };
 
-static void add_to_report(char ***list, size_t *n, const char *kind, const char *name)
+static void add_reply_line(char ***list, size_t *n, const char *kind, const char *name)
 {
 	sw_autofree char *line = sw_asprintf("%s %s", kind, name);
 
@@ -33,13 +34,13 @@ static void add_to_report(char ***list, size_t *n, const char *kind, const char 
 
 static void report_created(struct apply *a, Pb__Kind kind, const char *name)
 {
-	add_to_report(&a->reply->created, &a->reply->n_created, store_kinds[kind].name, name);
+	add_reply_line(&a->reply->created, &a->reply->n_created, store_kinds[kind].name, name);
 }
 
-static int check_owner(const struct apply *a, Pb__Kind kind, const char *name, uint64_t owner,
+static int check_owner(const struct apply *a, Pb__Kind kind, const char *name, uint64_t owner_id,
 		       struct sw_error *err)
 {
-	if (owner == a->stack_id)
+	if (owner_id == a->stack_id)
 		return 0;
 	return sw_fail(err, SW_EEXIST,
 		       "%s %s already exists outside stack %s: declare it as external to use it",
@@ -81,6 +82,7 @@ static int apply_network(struct apply *a, const Pb__NetworkSpec *spec, struct sw
 	return 0;
 }
 
+/* Applies a secret or a config (files.c). */
 static int apply_file(struct apply *a, Pb__Kind kind, const ProtobufCMessage *spec,
 		      struct sw_error *err)
 {
@@ -105,8 +107,8 @@ static int apply_file(struct apply *a, Pb__Kind kind, const ProtobufCMessage *sp
 	if (change == CTL_FILE_CREATED)
 		report_created(a, kind, name);
 	else if (change != CTL_FILE_SAME)
-		add_to_report(&a->reply->updated, &a->reply->n_updated, store_kinds[kind].name,
-			      name);
+		add_reply_line(&a->reply->updated, &a->reply->n_updated, store_kinds[kind].name,
+			       name);
 	return 0;
 }
 
@@ -163,7 +165,7 @@ static int apply_service(struct apply *a, const Pb__ServiceSpec *spec, struct sw
 	if (change == CTL_SERVICE_CREATED)
 		report_created(a, PB__KIND__KIND_SERVICE, spec->name);
 	else if (change == CTL_SERVICE_UPDATED)
-		add_to_report(&a->reply->updated, &a->reply->n_updated, "service", spec->name);
+		add_reply_line(&a->reply->updated, &a->reply->n_updated, "service", spec->name);
 	return 0;
 }
 
@@ -218,12 +220,15 @@ static const Pb__ServiceSpec *find_spec(const Pb__StackSpec *spec, const char *n
 	return NULL;
 }
 
-/* Finds a circular dependency: removes services without dependencies, one by one, until none are
- * left or the rest depend on each other. */
+/*
+ * Returns a service that is part of a dependency cycle, or NULL. Works by removing services whose
+ * dependencies have all been removed, until none are left or the rest depend on each other.
+ * blocker[i] is a remaining dependency of service i.
+ */
 static const Pb__ServiceSpec *find_cycle(const Pb__StackSpec *spec)
 {
 	sw_autofree bool *removed = sw_new_n(bool, spec->n_services + 1);
-	sw_autofree size_t *awaited = sw_new_n(size_t, spec->n_services + 1);
+	sw_autofree size_t *blocker = sw_new_n(size_t, spec->n_services + 1);
 	size_t remaining = spec->n_services, current = 0;
 	bool progress = true;
 
@@ -231,15 +236,15 @@ static const Pb__ServiceSpec *find_cycle(const Pb__StackSpec *spec)
 		progress = false;
 		for (size_t i = 0; i < spec->n_services; i++) {
 			const Pb__ServiceSpec *s = spec->services[i];
-			bool waits = removed[i];
+			bool skip = removed[i];
 
-			for (size_t k = 0; !waits && k < s->n_depends_on; k++)
-				for (size_t j = 0; !waits && j < spec->n_services; j++) {
-					waits = !removed[j] && sw_streq(spec->services[j]->name,
-									s->depends_on[k]->service);
-					awaited[i] = j;
+			for (size_t k = 0; !skip && k < s->n_depends_on; k++)
+				for (size_t j = 0; !skip && j < spec->n_services; j++) {
+					skip = !removed[j] && sw_streq(spec->services[j]->name,
+								       s->depends_on[k]->service);
+					blocker[i] = j;
 				}
-			if (waits)
+			if (skip)
 				continue;
 			removed[i] = progress = true;
 			remaining--;
@@ -251,7 +256,7 @@ static const Pb__ServiceSpec *find_cycle(const Pb__StackSpec *spec)
 		current++;
 	/* This service may not be part of a cycle itself, but its dependencies lead into one. */
 	while (remaining-- > 0)
-		current = awaited[current];
+		current = blocker[current];
 	return spec->services[current];
 }
 
@@ -291,7 +296,10 @@ static bool spec_declares(const Pb__StackSpec *s, Pb__Kind kind, const char *nam
 	return found;
 }
 
-/* Secrets, configs and networks no longer in the file are removed when nothing uses them. */
+/*
+ * Retires the secrets, configs or networks that the stack file no longer declares. They are removed
+ * once nothing uses them.
+ */
 static void prune_objects(struct apply *a, Pb__Kind kind)
 {
 	struct store_iter it = {0};
@@ -299,17 +307,17 @@ static void prune_objects(struct apply *a, Pb__Kind kind)
 	for (const struct store_head *head;
 	     (head = store_next(a->control->env.store, kind, &it)) != NULL;) {
 		const char *name = store_name_of(kind, head);
-		bool network = kind == PB__KIND__KIND_NETWORK;
-		uint64_t owner = network ? ((const Pb__Network *)head)->stack_id
-					 : ((const Pb__Secret *)head)->stack_id;
+		bool is_network = kind == PB__KIND__KIND_NETWORK;
+		uint64_t owner_id = is_network ? ((const Pb__Network *)head)->stack_id
+					       : ((const Pb__Secret *)head)->stack_id;
 
-		if (owner != a->stack_id || strchr(name, '~') != NULL ||
+		if (owner_id != a->stack_id || strchr(name, '~') != NULL ||
 		    spec_declares(a->spec, kind, name) ||
-		    (network && ((const Pb__Network *)head)->retired))
+		    (is_network && ((const Pb__Network *)head)->retired))
 			continue;
-		add_to_report(&a->reply->removed, &a->reply->n_removed, store_kinds[kind].name,
-			      name);
-		if (network)
+		add_reply_line(&a->reply->removed, &a->reply->n_removed, store_kinds[kind].name,
+			       name);
+		if (is_network)
 			((Pb__Network *)store_tx_edit(a->tx, kind, head->id))->retired = true;
 		else
 			ctl_retire_file(a->tx, kind, head->id);
@@ -326,14 +334,14 @@ static void prune_stack(struct apply *a)
 			continue;
 		((Pb__Service *)store_tx_edit(a->tx, PB__KIND__KIND_SERVICE, s->id))->removing =
 			true;
-		add_to_report(&a->reply->removed, &a->reply->n_removed, "service", s->spec->name);
+		add_reply_line(&a->reply->removed, &a->reply->n_removed, "service", s->spec->name);
 	}
 	prune_objects(a, PB__KIND__KIND_SECRET);
 	prune_objects(a, PB__KIND__KIND_CONFIG);
 	prune_objects(a, PB__KIND__KIND_NETWORK);
 }
 
-static int apply_parts(struct apply *a, struct sw_error *err)
+static int apply_objects(struct apply *a, struct sw_error *err)
 {
 	const Pb__StackSpec *s = a->spec;
 	int rc = check_externals(a, err);
@@ -381,7 +389,7 @@ static void put_stack(struct apply *a, const Pb__Stack *old)
 }
 
 static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackSpec *spec,
-		       bool with_prune, Pb__StackApplyReply *reply, struct sw_error *err)
+		       bool prune, Pb__StackApplyReply *reply, struct sw_error *err)
 {
 	struct apply a = {.control = c, .tx = tx, .spec = spec, .reply = reply};
 	const Pb__Stack *old;
@@ -393,8 +401,8 @@ static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackSp
 	if (old != NULL && old->removing)
 		return sw_fail(err, SW_EUNAVAIL, "stack %s is still being removed", old->name);
 	a.stack_id = old != NULL ? old->id : ctl_new_id(c);
-	a.prune = with_prune && old != NULL;
-	rc = apply_parts(&a, err);
+	a.prune = prune && old != NULL;
+	rc = apply_objects(&a, err);
 	free(a.replaced);
 	if (rc != 0)
 		return rc;
@@ -410,16 +418,17 @@ static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackSp
  * Returns a digest of the state on which a plan is based: the stack's generation and its services'
  * specs. The digest is never 0.
  */
-static uint64_t plan_basis(const struct store *st, const char *name)
+static uint64_t plan_basis(const struct store *store, const char *name)
 {
-	const Pb__Stack *stack = (const Pb__Stack *)store_find_name(st, PB__KIND__KIND_STACK, name);
+	const Pb__Stack *stack =
+		(const Pb__Stack *)store_find_name(store, PB__KIND__KIND_STACK, name);
 	struct store_iter it = {0};
 	uint64_t basis;
 
 	if (stack == NULL)
 		return 1;
 	basis = stack->id + stack->generation;
-	for (const Pb__Service *s; (s = store_next_in_stack(st, stack->id, &it)) != NULL;) {
+	for (const Pb__Service *s; (s = store_next_in_stack(store, stack->id, &it)) != NULL;) {
 		sw_autofree uint8_t *packed = NULL;
 		size_t n = msg_pack(&s->spec->base, &packed);
 
@@ -434,7 +443,7 @@ static uint64_t plan_basis(const struct store *st, const char *name)
  * of a plan that the caller has reviewed, or 0.
  */
 static int apply_or_plan(struct control *c, struct store_tx *tx, const Pb__StackSpec *spec,
-			 bool with_prune, bool dry_run, uint64_t basis, Pb__StackApplyReply *reply,
+			 bool prune, bool dry_run, uint64_t basis, Pb__StackApplyReply *reply,
 			 struct sw_error *err)
 {
 	struct store_tx *draft;
@@ -445,10 +454,10 @@ static int apply_or_plan(struct control *c, struct store_tx *tx, const Pb__Stack
 			       "stack %s has changed since the plan was made: review a new plan",
 			       spec->name);
 	if (!dry_run)
-		return apply_stack(c, tx, spec, with_prune, reply, err);
+		return apply_stack(c, tx, spec, prune, reply, err);
 	reply->basis = plan_basis(c->env.store, spec->name);
 	draft = store_tx_new(c->env.store, store_tx_now(tx));
-	rc = apply_stack(c, draft, spec, with_prune, reply, err);
+	rc = apply_stack(c, draft, spec, prune, reply, err);
 	if (rc == 0)
 		ctl_plan(draft, reply);
 	store_tx_free(draft);
@@ -482,7 +491,7 @@ int ctl_build_stack_rollback(struct control *c, struct store_tx *tx, const Proto
 		rc = ctl_load_generation(c, (const Pb__Stack *)head, r->generation, &spec, err);
 	if (rc != 0)
 		return rc;
-	rc = apply_or_plan(c, tx, spec, /* with_prune */ true, r->dry_run, r->basis,
+	rc = apply_or_plan(c, tx, spec, /* prune */ true, r->dry_run, r->basis,
 			   (Pb__StackApplyReply *)reply, err);
 	for (size_t i = 0; i < spec->n_secrets; i++)
 		explicit_bzero(spec->secrets[i]->data.data, spec->secrets[i]->data.len);
@@ -506,7 +515,7 @@ int ctl_build_stack_remove(struct control *c, struct store_tx *tx, const Protobu
 		if (!s->removing)
 			((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, s->id))
 				->removing = true;
-		add_to_report(&out->removed, &out->n_removed, "service", s->spec->name);
+		add_reply_line(&out->removed, &out->n_removed, "service", s->spec->name);
 	}
 	if (!((const Pb__Stack *)head)->removing)
 		((Pb__Stack *)store_tx_edit(tx, PB__KIND__KIND_STACK, head->id))->removing = true;
