@@ -181,7 +181,9 @@ networks:
 YML
 check "the stack is deployed" ctl n1 stack deploy -c "$work/att.yml" a
 check "a one-off task joins an attachable network" is hello-from-web ctl n1 run --rm --network a_open busybox wget -q -O - http://a_web/
-check "it can't join a network that is for services only" says 'network a_closed is for services only: "attachable: true"' ctl n1 run --network a_closed busybox true
+check "it can't join a network that is for services only" \
+	says 'network a_closed is for services only: set "attachable: true"' \
+	ctl n1 run --network a_closed busybox true
 status=0
 ctl n1 run -e WORD=seven busybox sh -c '[ "$WORD" = seven ] && exit 7' >/dev/null 2>&1 || status=$?
 check "its exit status is passed on" is 7 echo $status
