@@ -157,8 +157,6 @@ void membership_join(struct manager *m);
  * this manager is the leader.
  */
 void membership_reconcile(struct manager *m);
-void membership_remove(void *arg, uint64_t raft_id,
-		       void (*cb)(void *cb_arg, int rc, const struct sw_error *err), void *cb_arg);
 /** Returns the node ID of the member with that Raft ID, or 0 if there is no such member. */
 uint64_t membership_node_id(const struct manager *m, uint64_t raft_id);
 /** Returns the members' current addresses. The caller frees the vector. */

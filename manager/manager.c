@@ -550,7 +550,6 @@ static void create_parts(struct manager *m)
 		.newest = get_last_entry,
 		.recover = recovery_schedule,
 		.barrier = read_barrier,
-		.remove_member = membership_remove,
 		.zone = zones_get,
 		.self_node = m->node_id,
 		.loop = m->loop,

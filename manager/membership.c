@@ -305,34 +305,6 @@ void membership_close(struct manager *m)
 
 /* ---- leaving ---- */
 
-struct removal {
-	struct manager *manager;
-	void (*cb)(void *arg, int rc, const struct sw_error *err);
-	void *arg;
-};
-
-static void removal_on_removed(void *arg, int rc, uint64_t index)
-{
-	struct removal *r = arg;
-	struct sw_error err = {0};
-
-	(void)index;
-	if (rc != 0)
-		sw_fail(&err, rc, "the member could not be removed: %s", change_failure_text(rc));
-	r->cb(r->arg, rc, &err);
-	free(r);
-}
-
-void membership_remove(void *arg, uint64_t raft_id,
-		       void (*cb)(void *cb_arg, int rc, const struct sw_error *err), void *cb_arg)
-{
-	struct manager *m = arg;
-	struct removal *r = sw_new(struct removal);
-
-	*r = (struct removal){m, cb, cb_arg};
-	cons_remove(m->cons, raft_id, removal_on_removed, r);
-}
-
 static void removal_on_done(void *arg, int rc, const struct sw_error *err)
 {
 	struct manager *m = arg;
@@ -347,6 +319,16 @@ static void removal_on_done(void *arg, int rc, const struct sw_error *err)
 	}
 	sw_warn("member not removed yet", SW_ERR(err));
 	sw_timer_set(&m->removal_timer, sw_backoff_next(&m->removal_backoff, &m->rand));
+}
+
+static void removal_on_removed(void *arg, int rc, uint64_t index)
+{
+	struct sw_error err = {0};
+
+	(void)index;
+	if (rc != 0)
+		sw_fail(&err, rc, "the member could not be removed: %s", change_failure_text(rc));
+	removal_on_done(arg, rc, &err);
 }
 
 static void removal_on_timer(struct sw_timer *t)
@@ -407,7 +389,7 @@ void membership_reconcile(struct manager *m)
 	}
 	if (id_to_remove != 0) {
 		m->removing_member = true;
-		membership_remove(m, id_to_remove, removal_on_done, m);
+		cons_remove(m->cons, id_to_remove, removal_on_removed, m);
 	}
 }
 

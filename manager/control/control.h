@@ -29,10 +29,6 @@ struct control_env {
 	int (*recover)(void *arg, struct sw_error *err);
 	/** Linearizable read: cb is called when the state includes every acknowledged write. */
 	void (*barrier)(void *arg, void (*cb)(void *cb_arg, int rc), void *cb_arg);
-	/** Removes a manager from the Raft group; its node row is removed after that. */
-	void (*remove_member)(void *arg, uint64_t raft_id,
-			      void (*cb)(void *cb_arg, int rc, const struct sw_error *err),
-			      void *cb_arg);
 	/** Finds a time zone by name, or returns NULL. The caller must not free the result. */
 	const struct sw_zone *(*zone)(void *arg, const char *name);
 	uint64_t self_node; /* this manager's node */
