@@ -3,7 +3,7 @@
  * peers, completed disk writes, proposals, and startup. Each becomes one or more steps of libraft,
  * called "raft" below (step.c). After that, the core applies any committed entries, and begins a
  * snapshot if one is due. Labels such as S5 refer to the guards (workarounds for libraft's flaws)
- * in docs/protocols/raft.md.
+ * in guards.c.
  */
 #include "manager/consensus/core.h"
 

@@ -206,7 +206,7 @@ uint64_t cons_core_members_index(const struct cons_core *c);
 /** The encoded configuration with a single voter, for a bootstrap; the caller frees the result. */
 uint8_t *cons_core_first_conf(uint64_t id, const char *address, size_t *ret_n);
 
-/* Bits for cons_core_disable_guards, one per guard (docs/protocols/raft.md). For tests only. */
+/* Bits for cons_core_disable_guards, one per guard (guards.c). For tests only. */
 enum {
 	CONS_S1 = 1 << 1,
 	CONS_S2 = 1 << 2,

@@ -1,7 +1,7 @@
 /**
  * The state of the core (core.h), for the files of consensus/ that implement it. "raft" means
- * libraft. Labels such as S4 refer to the guards (workarounds for libraft's flaws) in
- * docs/protocols/raft.md. All times are in monotonic milliseconds.
+ * libraft. Labels such as S4 refer to the guards (workarounds for libraft's flaws) in guards.c. All
+ * times are in monotonic milliseconds.
  */
 #pragma once
 
