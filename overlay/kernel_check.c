@@ -13,7 +13,7 @@
 
 enum { TEXT_MAX = 1 << 16, MTU = 1450 };
 
-static const struct plan_step devices[] = {
+static const struct plan_step test_devices[] = {
 	{.op = PLAN_ADD_BRIDGE, .name = "br0", .index = PLAN_BR_INDEX, .mtu = MTU},
 	{.op = PLAN_ADD_VETH,
 	 .name = "v0",
@@ -39,9 +39,9 @@ static void add_problem(char ***list, const char *feature, const struct sw_error
 	*list = sw_strv_add(*list, line);
 }
 
-static void try_devices(int ns, char ***missing_features)
+static void try_devices(int ns_fd, char ***missing_features)
 {
-	const struct rtnetlink_namespaces namespaces = {ns, ns};
+	const struct rtnetlink_namespaces namespaces = {ns_fd, ns_fd};
 	struct rtnetlink *rtnl;
 	struct sw_error err;
 
@@ -49,21 +49,23 @@ static void try_devices(int ns, char ***missing_features)
 		add_problem(missing_features, "netlink", &err);
 		return;
 	}
-	for (size_t i = 0; i < SW_COUNT(devices); i++)
-		if (rtnetlink_add(rtnl, &devices[i], &namespaces, &err) < 0 ||
+	for (size_t i = 0; i < SW_COUNT(test_devices); i++)
+		if (rtnetlink_add(rtnl, &test_devices[i], &namespaces, &err) < 0 ||
 		    rtnetlink_flush(rtnl, &err) < 0)
 			add_problem(missing_features, "network devices", &err);
 	rtnetlink_close(rtnl);
 }
 
-/** Tries to load a host's rules, and the kind of chain that only gates have. */
+/**
+ * Tries to load the rules of an example host, and a chain on the egress hook, which the gate needs.
+ */
 static void try_rules(struct nft_ctx *nft, char ***missing_features)
 {
 	static const char egress[] = "table netdev t { chain c { type filter hook egress device "
 				     "\"lo\" priority 0; }\n}\n";
-	const struct plan_host host = {.address = 0xac120001,
+	const struct plan_host host = {.address = 0xac120001, /* 172.18.0.1 */
 				       .prefix = 16,
-				       .underlay = 0xc0000201,
+				       .underlay = 0xc0000201, /* 192.0.2.1 */
 				       .up = "up",
 				       .wireguard = "wg",
 				       .agent_port = 1,
@@ -81,14 +83,14 @@ static void try_rules(struct nft_ctx *nft, char ***missing_features)
 		add_problem(missing_features, "nf_tables with egress hooks (Linux 5.16)", &err);
 }
 
-void net_check_kernel(char ***ret_dropping, char ***ret_missing_features)
+void net_check_kernel(char ***ret_dropping_chains, char ***ret_missing_features)
 {
 	struct nft_ctx *nft = nft_ctx_new(NFT_CTX_DEFAULT);
 	struct sw_error err;
 
-	*ret_dropping = *ret_missing_features = NULL;
+	*ret_dropping_chains = *ret_missing_features = NULL;
 	if (nft != NULL) {
-		*ret_dropping = list_dropping_chains(nft);
+		*ret_dropping_chains = list_dropping_chains(nft);
 		nft_ctx_free(nft); /* its socket belongs to this namespace */
 	}
 	if (unshare(CLONE_NEWNET) < 0) {
@@ -96,8 +98,8 @@ void net_check_kernel(char ***ret_dropping, char ***ret_missing_features)
 		add_problem(ret_missing_features, "network namespaces", &err);
 		return;
 	}
-	sw_autoclose int ns = ns_self();
-	try_devices(ns, ret_missing_features);
+	sw_autoclose int ns_fd = ns_self();
+	try_devices(ns_fd, ret_missing_features);
 	nft = nft_ctx_new(NFT_CTX_DEFAULT);
 	if (nft != NULL) {
 		try_rules(nft, ret_missing_features);

@@ -13,24 +13,26 @@ struct member { /* an endpoint of a service */
 };
 
 struct service {
-	uint64_t id, state; /* `state` is the lb_generation of its last change */
+	uint64_t id;
+	uint64_t changed_in; /* the generation of its last change */
 	uint32_t vip;
 	struct member *members; /* sorted by address */
-	size_t n;
-	size_t rotate; /* the offset at which the round-robin begins */
+	size_t n_members;
+	size_t rotation; /* the offset at which the round-robin begins */
 	bool removed;
 };
 
-struct stale_flow { /* a backend that accepted connections, or existed, before `state` */
-	uint64_t state;
+struct stale_flow {          /* connections to a backend that was removed or began to drain */
+	uint64_t generation; /* the generation in which that happened */
 	struct lb_flow flow;
 };
 
 struct lb {
-	uint64_t network_id, state, forgotten;
-	struct omap services; /* (service, 0) -> struct service */
-	struct stale_flow *log;
-	size_t n_log, cap_log;
+	uint64_t network_id, generation;
+	uint64_t trimmed_up_to; /* the changes up to this generation have been discarded */
+	struct omap services;   /* (service ID, 0) -> struct service */
+	struct stale_flow *stale;
+	size_t n_stale, cap_stale;
 };
 
 struct lb *lb_new(uint64_t network_id)
@@ -57,13 +59,13 @@ void lb_free(struct lb *lb)
 	for (struct service *s; (s = omap_next(&it)) != NULL;)
 		lb_service_free(s);
 	omap_fini(&lb->services);
-	free(lb->log);
+	free(lb->stale);
 	free(lb);
 }
 
 uint64_t lb_generation(const struct lb *lb)
 {
-	return lb->state;
+	return lb->generation;
 }
 
 /* ---- changes ---- */
@@ -77,13 +79,13 @@ static int by_address(const void *a, const void *b)
 }
 
 /* Omits endpoints on nodes that are down, because their connections would be lost. */
-static size_t members_of(const struct view *v, uint64_t service, struct member **ret)
+static size_t collect_members(const struct view *v, uint64_t service_id, struct member **ret)
 {
-	struct omap_iter it = omap_seek(&v->members, omap_id(service));
+	struct omap_iter it = omap_seek(&v->members, omap_id(service_id));
 	struct member *members = NULL;
 	size_t n = 0, cap = 0;
 
-	for (const Pb__Endpoint *e; (e = omap_next_in(&it, service)) != NULL;) {
+	for (const Pb__Endpoint *e; (e = omap_next_in(&it, service_id)) != NULL;) {
 		if (e->address == 0 || view_is_down(v, e->node_id))
 			continue;
 		sw_grow(members, cap, n + 1);
@@ -96,46 +98,49 @@ static size_t members_of(const struct view *v, uint64_t service, struct member *
 }
 
 /*
- * Entries are unique, so that even repeated failures can't make the list longer than the number of
- * addresses.
+ * Updates an identical entry instead of adding another. The list therefore stays bounded even if a
+ * sandbox keeps failing to apply its rules, which prevents trimming.
  */
-static void lb_log_flow(struct lb *lb, uint32_t vip, uint32_t backend, bool all)
+static void record_stale_flow(struct lb *lb, uint32_t vip, uint32_t backend, bool all_protocols)
 {
-	for (size_t i = 0; i < lb->n_log; i++) {
-		const struct lb_flow *f = &lb->log[i].flow;
+	for (size_t i = 0; i < lb->n_stale; i++) {
+		const struct lb_flow *f = &lb->stale[i].flow;
 
-		if (f->vip == vip && f->backend == backend && f->all == all) {
-			lb->log[i].state = lb->state + 1;
+		if (f->vip == vip && f->backend == backend && f->all == all_protocols) {
+			lb->stale[i].generation = lb->generation + 1;
 			return;
 		}
 	}
-	sw_grow(lb->log, lb->cap_log, lb->n_log + 1);
-	lb->log[lb->n_log++] =
-		(struct stale_flow){lb->state + 1, {.vip = vip, .backend = backend, .all = all}};
+	sw_grow(lb->stale, lb->cap_stale, lb->n_stale + 1);
+	lb->stale[lb->n_stale++] = (struct stale_flow){
+		lb->generation + 1, {.vip = vip, .backend = backend, .all = all_protocols}};
 }
 
-/** Records the connections to end. Returns true if anything differs. */
+/**
+ * Compares the service's members with `new`, and records the connections that become stale. Returns
+ * true if the lists differ.
+ */
 static bool diff_members(struct lb *lb, const struct service *s, const struct member *new, size_t n)
 {
-	bool differs = s->n != n;
+	bool differs = s->n_members != n;
 	size_t k = 0;
 
-	for (size_t i = 0; i < s->n; i++) {
+	for (size_t i = 0; i < s->n_members; i++) {
 		const struct member *old = &s->members[i];
 
 		while (k < n && new[k].address < old->address)
 			k++;
 		if (k == n || new[k].address != old->address)
-			lb_log_flow(lb, s->vip, old->address, true);
+			record_stale_flow(lb, s->vip, old->address, /* all_protocols */ true);
 		else if (old->accepting && !new[k].accepting)
-			lb_log_flow(lb, s->vip, old->address, false);
+			record_stale_flow(lb, s->vip, old->address, /* all_protocols */ false);
 		differs = differs || k == n || new[k].address != old->address ||
 			  new[k].accepting != old->accepting;
 	}
 	return differs;
 }
 
-static void lb_refresh_service(struct lb *lb, const struct view *v, uint64_t id, uint64_t rotate)
+static void lb_refresh_service(struct lb *lb, const struct view *v, uint64_t id, uint64_t rotation)
 {
 	struct service *s = omap_get(&lb->services, omap_id(id));
 	const Pb__ServiceView *service_view = view_service(v, id);
@@ -148,11 +153,11 @@ static void lb_refresh_service(struct lb *lb, const struct view *v, uint64_t id,
 			return;
 		diff_members(lb, s, NULL, 0);
 		s->removed = true;
-		s->n = 0;
-		s->state = lb->state + 1;
+		s->n_members = 0;
+		s->changed_in = lb->generation + 1;
 		return;
 	}
-	n = members_of(v, id, &members);
+	n = collect_members(v, id, &members);
 	differs = s == NULL || s->removed;
 	if (s == NULL) {
 		s = sw_new(struct service);
@@ -166,33 +171,33 @@ static void lb_refresh_service(struct lb *lb, const struct view *v, uint64_t id,
 	}
 	free(s->members);
 	s->members = members;
-	s->n = n;
+	s->n_members = n;
 	s->removed = false;
-	s->rotate = (size_t)(rotate % (n > 0 ? n : 1));
-	s->state = lb->state + 1;
+	s->rotation = (size_t)(rotation % (n > 0 ? n : 1));
+	s->changed_in = lb->generation + 1;
 }
 
-void lb_refresh(struct lb *lb, struct view *v, uint64_t rotate)
+void lb_refresh(struct lb *lb, struct view *v, uint64_t rotation)
 {
 	struct omap_iter it = omap_begin(&v->touched), known = omap_begin(&lb->services);
 	bool changed = false;
 
 	while (!v->touched_all && omap_next(&it) != NULL)
-		lb_refresh_service(lb, v, it.key.a, rotate);
+		lb_refresh_service(lb, v, it.key.a, rotation);
 	if (v->touched_all) {
 		while (omap_next(&known) != NULL)
-			lb_refresh_service(lb, v, known.key.a, rotate);
+			lb_refresh_service(lb, v, known.key.a, rotation);
 		it = omap_begin(&v->services);
 		while (omap_next(&it) != NULL)
-			lb_refresh_service(lb, v, it.key.a, rotate);
+			lb_refresh_service(lb, v, it.key.a, rotation);
 	}
 	omap_fini(&v->touched);
 	v->touched_all = false;
 	known = omap_begin(&lb->services);
 	for (const struct service *s; (s = omap_next(&known)) != NULL && !changed;)
-		changed = s->state > lb->state;
+		changed = s->changed_in > lb->generation;
 	if (changed)
-		lb->state++;
+		lb->generation++;
 }
 
 void lb_forget_before(struct lb *lb, uint64_t generation)
@@ -201,15 +206,15 @@ void lb_forget_before(struct lb *lb, uint64_t generation)
 	struct omap removed = {0};
 	size_t kept = 0;
 
-	if (generation <= lb->forgotten)
+	if (generation <= lb->trimmed_up_to)
 		return;
-	lb->forgotten = generation;
-	for (size_t i = 0; i < lb->n_log; i++)
-		if (lb->log[i].state > generation)
-			lb->log[kept++] = lb->log[i];
-	lb->n_log = kept;
+	lb->trimmed_up_to = generation;
+	for (size_t i = 0; i < lb->n_stale; i++)
+		if (lb->stale[i].generation > generation)
+			lb->stale[kept++] = lb->stale[i];
+	lb->n_stale = kept;
 	for (struct service *s; (s = omap_next(&it)) != NULL;)
-		if (s->removed && s->state <= generation)
+		if (s->removed && s->changed_in <= generation)
 			omap_set(&removed, it.key, s);
 	it = omap_begin(&removed);
 	for (struct service *s; (s = omap_next(&it)) != NULL;) {
@@ -219,22 +224,22 @@ void lb_forget_before(struct lb *lb, uint64_t generation)
 	omap_fini(&removed);
 }
 
-/* ---- text ---- */
+/* ---- nftables commands ---- */
 
 static struct addr_text ip_text(uint32_t a)
 {
 	return addr_text(ADDR_IPV4, a);
 }
 
-static void add_backends(const struct lb *lb, const struct service *s, struct sw_buf *out)
+static void append_backends(const struct lb *lb, const struct service *s, struct sw_buf *out)
 {
 	struct sw_id_text net = sw_id(lb->network_id), id = sw_id(s->id);
-	uint32_t last = 0;
-	size_t n = 0, k = 0;
+	uint32_t last_backend = 0;
+	size_t n_accepting = 0, n_written = 0;
 
-	for (size_t i = 0; i < s->n; i++)
-		n += s->members[i].accepting;
-	if (n == 0) {
+	for (size_t i = 0; i < s->n_members; i++)
+		n_accepting += s->members[i].accepting;
+	if (n_accepting == 0) {
 		sw_buf_addf(out,
 			    "add rule ip lb_%s s_%s meta l4proto tcp reject with tcp reset\n"
 			    "add rule ip lb_%s s_%s reject with icmp type port-unreachable\n",
@@ -242,38 +247,46 @@ static void add_backends(const struct lb *lb, const struct service *s, struct sw
 		return;
 	}
 	sw_buf_addf(out, "add rule ip lb_%s s_%s dnat to ", net.s, id.s);
-	if (n > 1)
-		sw_buf_addf(out, "numgen inc mod %zu map { ", n);
-	for (size_t i = 0; i < s->n; i++) {
+	if (n_accepting > 1)
+		sw_buf_addf(out, "numgen inc mod %zu map { ", n_accepting);
+	for (size_t i = 0; i < s->n_members; i++) {
 		if (!s->members[i].accepting)
 			continue;
-		if (n > 1)
-			sw_buf_addf(out, "%s%zu : ", k > 0 ? ", " : "", (k + s->rotate) % n);
-		last = s->members[i].address;
-		sw_buf_adds(out, ip_text(last).s);
-		k++;
+		if (n_accepting > 1)
+			sw_buf_addf(out, "%s%zu : ", n_written > 0 ? ", " : "",
+				    (n_written + s->rotation) % n_accepting);
+		last_backend = s->members[i].address;
+		sw_buf_adds(out, ip_text(last_backend).s);
+		n_written++;
 	}
-	sw_buf_adds(out, n > 1 ? " }\n" : "\n");
-	if (n >
-	    1) /* a fallback for packets that arrive while the map is replaced; see gate_text.c */
+	sw_buf_adds(out, n_accepting > 1 ? " }\n" : "\n");
+	/* A fallback for packets that arrive while the map is being replaced; see gate_text.c. */
+	if (n_accepting > 1)
 		sw_buf_addf(out, "add rule ip lb_%s s_%s dnat to %s\n", net.s, id.s,
-			    ip_text(last).s);
+			    ip_text(last_backend).s);
 }
 
-/* The kernel uses chains of type nat only for connections that it tracks, and tracks connections
+/*
+ * The kernel uses chains of type nat only for connections that it tracks, and tracks connections
  * only if some rule contains "ct" or performs NAT. A service without backends has no NAT rule, so
  * without the "ct" match here, packets to it would be sent unchanged instead of being rejected, and
- * the client would wait for seconds. */
+ * the client would wait for seconds.
+ */
 static const char dispatch_rule[] = "ct state new ip daddr vmap @vips";
 
 /*
  * While the agent restarts, nothing listens on the resolver's port. A client that gets "port
- * unreachable" fails the lookup at once; one that gets no reply sends its query again.
+ * unreachable" fails the lookup at once; one that gets no reply sends its query again. So this rule
+ * drops the ICMP errors.
  */
-static const char silence_resolver[] = "ip saddr 127.0.0.11 icmp type destination-unreachable drop";
+static const char silence_resolver_rule[] =
+	"ip saddr 127.0.0.11 icmp type destination-unreachable drop";
 
-/** The commands work regardless of the sandbox's previous rules for the service. */
-static void add_service(const struct lb *lb, const struct service *s, struct sw_buf *out)
+/**
+ * The commands work regardless of the sandbox's previous rules for the service. A removed service
+ * is therefore added before it is deleted, since deleting a missing one would fail.
+ */
+static void append_service(const struct lb *lb, const struct service *s, struct sw_buf *out)
 {
 	struct sw_id_text net = sw_id(lb->network_id), id = sw_id(s->id);
 
@@ -282,7 +295,7 @@ static void add_service(const struct lb *lb, const struct service *s, struct sw_
 		    "flush chain ip lb_%s s_%s\n",
 		    net.s, id.s, net.s, id.s);
 	if (!s->removed)
-		add_backends(lb, s, out);
+		append_backends(lb, s, out);
 	sw_buf_addf(out, "add element ip lb_%s vips { %s : jump s_%s }\n", net.s, ip_text(s->vip).s,
 		    id.s);
 	if (s->removed)
@@ -297,7 +310,7 @@ void lb_append_commands(const struct lb *lb, uint64_t since, struct sw_buf *out)
 	struct omap_iter it = omap_begin(&lb->services);
 	struct sw_id_text net = sw_id(lb->network_id);
 
-	if (since == 0 || since < lb->forgotten) {
+	if (since == 0 || since < lb->trimmed_up_to) {
 		since = 0;
 		sw_buf_addf(out,
 			    "table ip lb_%s\ndelete table ip lb_%s\n"
@@ -307,24 +320,24 @@ void lb_append_commands(const struct lb *lb, uint64_t since, struct sw_buf *out)
 			    "%s\n}\n"
 			    "chain resolver { type filter hook output priority 0;\n"
 			    "%s\n}\n}\n",
-			    net.s, net.s, net.s, dispatch_rule, silence_resolver);
+			    net.s, net.s, net.s, dispatch_rule, silence_resolver_rule);
 	}
 	/* Removals come first, because a new service may reuse the virtual address. */
 	for (const struct service *s; since != 0 && (s = omap_next(&it)) != NULL;)
-		if (s->state > since && s->removed)
-			add_service(lb, s, out);
+		if (s->changed_in > since && s->removed)
+			append_service(lb, s, out);
 	it = omap_begin(&lb->services);
 	for (const struct service *s; (s = omap_next(&it)) != NULL;)
-		if (s->state > since && !s->removed)
-			add_service(lb, s, out);
+		if (s->changed_in > since && !s->removed)
+			append_service(lb, s, out);
 }
 
 void lb_flows(const struct lb *lb, uint64_t since, struct lb_flow **flows, size_t *n, size_t *cap)
 {
-	for (size_t i = 0; since != 0 && i < lb->n_log; i++) {
-		if (lb->log[i].state <= since)
+	for (size_t i = 0; since != 0 && i < lb->n_stale; i++) {
+		if (lb->stale[i].generation <= since)
 			continue;
 		sw_grow(*flows, *cap, *n + 1);
-		(*flows)[(*n)++] = lb->log[i].flow;
+		(*flows)[(*n)++] = lb->stale[i].flow;
 	}
 }

@@ -1,13 +1,13 @@
 /**
  * Load balancing in one network: the backends of each virtual address, and the nftables commands
- * that bring a sandbox's rules up to date. This module only computes: it does no I/O.
+ * that bring a sandbox's rules up to date. This module does no I/O.
  *
- * Each sandbox has one table per network. In it, a verdict map sends each virtual address to the
- * chain of its service. The map is used at the output hook, so connections are balanced in the
- * sandbox that opens them. This also lets a sandbox reach itself through a virtual address.
+ * Each sandbox has one table per network. In that table, a verdict map sends each virtual address
+ * to the chain of its service. The map is used at the output hook, so connections are balanced in
+ * the sandbox that opens them. This also lets a sandbox reach itself through a virtual address.
  *
- * A chain is replaced as a whole: conntrack keeps open connections on their
- * backend, and new ones see only the new chain. A service without backends refuses connections.
+ * A chain is replaced as a whole: conntrack keeps open connections on their backend, and new ones
+ * see only the new chain. A service without backends refuses connections.
  */
 #pragma once
 
@@ -21,10 +21,10 @@ void lb_free(struct lb *lb);
 
 /**
  * Updates the services that have changed in `v` since the last call, and clears the view's record
- * of changes. `rotate` is a random number that shifts where the round-robin of those services
+ * of changes. `rotation` is a random number that shifts where the round-robin of those services
  * begins, so that not all nodes send their first connection to the same backend.
  */
-void lb_refresh(struct lb *lb, struct view *v, uint64_t rotate);
+void lb_refresh(struct lb *lb, struct view *v, uint64_t rotation);
 /**
  * Returns a counter that starts at 0 and increases with each change. It identifies the rules that a
  * sandbox has applied.
@@ -42,12 +42,12 @@ void lb_forget_before(struct lb *lb, uint64_t generation);
 void lb_append_commands(const struct lb *lb, uint64_t since, struct sw_buf *out);
 
 /**
- * A filter, not a single connection: the tracked connections that match all of its fields are to be
- * ended once the commands have been applied.
+ * Selects tracked connections that have become stale. Those that match all fields must be ended
+ * once the new rules have been applied.
  */
 struct lb_flow {
 	uint32_t vip, backend; /* 0 = any */
-	uint32_t mark, mask;   /* bits of the connection's mark; mask 0 = any */
+	uint32_t mark, mask;   /* the connection's mark, in the bits of `mask`; mask 0 = any */
 	uint16_t port;         /* 0 = any */
 	/* true: all protocols match (the backend is gone); false: only UDP (it is draining) */
 	bool all;

@@ -40,8 +40,8 @@ void nat_remove_table_text(const char *prefix, enum addr_family f, struct sw_buf
 		    families[f].name, prefix);
 }
 
-static void add_port(const struct nat_port *p, enum addr_family f, const char *rule_start,
-		     struct sw_buf *out)
+static void add_host_port(const struct nat_port *p, enum addr_family f, const char *rule_start,
+			  struct sw_buf *out)
 {
 	if ((size_t)p->protocol >= SW_COUNT(protocols) || !addr_bind_has_family(&p->host, f))
 		return;
@@ -56,52 +56,56 @@ static void add_port(const struct nat_port *p, enum addr_family f, const char *r
 		protocols[p->protocol].name, p->published, addr_text(f, p->address).s, p->target);
 }
 
-/* Ingress ports are stored in one set for each kind of binding, so that the number of rules does
- * not depend on the number of ports. */
-static const struct binding {
-	const char *set;
-	bool interface, address;
-} bindings[] = {
+/*
+ * Ingress ports are stored in one set for each kind of binding, so that the number of rules does
+ * not depend on the number of ports.
+ */
+static const struct binding_kind {
+	const char *set_name;
+	bool has_interface, has_address; /* what the binding restricts the port to */
+} binding_kinds[] = {
 	{"ports", false, false},
 	{"bound", false, true},
 	{"at", true, false},
 	{"bound_at", true, true},
 };
 
-static bool matches_binding(const struct gate_port *entry, const struct binding *b,
-			    enum addr_family f)
+static bool has_binding_kind(const struct gate_port *port, const struct binding_kind *kind,
+			     enum addr_family f)
 {
-	return (size_t)entry->protocol < SW_COUNT(protocols) &&
-	       addr_bind_has_family(&entry->host, f) &&
-	       addr_bind_is_specific(&entry->host) == b->address &&
-	       (entry->host.interface[0] != 0) == b->interface;
+	return (size_t)port->protocol < SW_COUNT(protocols) &&
+	       addr_bind_has_family(&port->host, f) &&
+	       addr_bind_is_specific(&port->host) == kind->has_address &&
+	       (port->host.interface[0] != 0) == kind->has_interface;
 }
 
-static void add_entry(const struct gate_port *entry, const struct binding *b, struct sw_buf *out)
+static void add_set_element(const struct gate_port *port, const struct binding_kind *kind,
+			    struct sw_buf *out)
 {
-	if (b->interface)
-		sw_buf_addf(out, "\"%s\" . ", entry->host.interface);
-	if (b->address)
-		sw_buf_addf(out, "%s . ", addr_bind_text(&entry->host).s);
-	sw_buf_addf(out, "%s . %u", protocols[entry->protocol].name, entry->published);
+	if (kind->has_interface)
+		sw_buf_addf(out, "\"%s\" . ", port->host.interface);
+	if (kind->has_address)
+		sw_buf_addf(out, "%s . ", addr_bind_text(&port->host).s);
+	sw_buf_addf(out, "%s . %u", protocols[port->protocol].name, port->published);
 }
 
-static void add_entries(const char *prefix, const struct gate_port *entries, size_t n,
-			enum addr_family f, struct sw_buf *out)
+static void add_set_elements(const char *prefix, const struct gate_port *ingress_ports, size_t n,
+			     enum addr_family f, struct sw_buf *out)
 {
-	for (const struct binding *b = bindings; b < bindings + SW_COUNT(bindings); b++) {
+	for (const struct binding_kind *kind = binding_kinds;
+	     kind < binding_kinds + SW_COUNT(binding_kinds); kind++) {
 		bool first = true;
 
 		for (size_t i = 0; i < n; i++) {
-			if (!matches_binding(&entries[i], b, f))
+			if (!has_binding_kind(&ingress_ports[i], kind, f))
 				continue;
 			if (first)
 				sw_buf_addf(out, "add element %s %s_net %s { ", families[f].name,
-					    prefix, b->set);
+					    prefix, kind->set_name);
 			else
 				sw_buf_adds(out, ", ");
 			first = false;
-			add_entry(&entries[i], b, out);
+			add_set_element(&ingress_ports[i], kind, out);
 		}
 		if (!first)
 			sw_buf_adds(out, " }\n");
@@ -110,43 +114,49 @@ static void add_entries(const char *prefix, const struct gate_port *entries, siz
 
 static void add_sets(enum addr_family f, struct sw_buf *out)
 {
-	for (const struct binding *b = bindings; b < bindings + SW_COUNT(bindings); b++)
-		sw_buf_addf(out, "set %s { type %s%s%sinet_proto . inet_service; }\n", b->set,
-			    b->interface ? "ifname . " : "", b->address ? families[f].set_type : "",
-			    b->address ? " . " : "");
+	for (const struct binding_kind *kind = binding_kinds;
+	     kind < binding_kinds + SW_COUNT(binding_kinds); kind++)
+		sw_buf_addf(out, "set %s { type %s%s%sinet_proto . inet_service; }\n",
+			    kind->set_name, kind->has_interface ? "ifname . " : "",
+			    kind->has_address ? families[f].set_type : "",
+			    kind->has_address ? " . " : "");
 }
 
-static void add_matches(const char *prefix, const struct plan_host *host, enum addr_family f,
-			struct sw_buf *out)
+static void add_ingress_rules(const char *prefix, const struct plan_host *host, enum addr_family f,
+			      struct sw_buf *out)
 {
-	for (const struct binding *b = bindings; b < bindings + SW_COUNT(bindings); b++)
+	for (const struct binding_kind *kind = binding_kinds;
+	     kind < binding_kinds + SW_COUNT(binding_kinds); kind++)
 		sw_buf_addf(out,
 			    "add rule %s %s_net published "
 			    "%s%s%smeta l4proto . th dport @%s dnat to %s\n",
-			    families[f].name, prefix, b->interface ? "iifname . " : "",
-			    b->address ? families[f].name : "", b->address ? " daddr . " : "",
-			    b->set, addr_text(f, plan_identity(host->number)).s);
+			    families[f].name, prefix, kind->has_interface ? "iifname . " : "",
+			    kind->has_address ? families[f].name : "",
+			    kind->has_address ? " daddr . " : "", kind->set_name,
+			    addr_text(f, plan_identity(host->number)).s);
 }
 
-/* Appends the part that changes while clients are connecting. It is always written in full, into
- * the existing sets and chain. */
+/*
+ * Appends all published ports to the existing sets and chain. This is the only part of the rules
+ * that changes while clients are connecting.
+ */
 static void add_ports(const char *prefix, const struct plan_host *host, enum addr_family f,
-		      const struct nat_port *ports, size_t n, const struct gate_port *entries,
-		      size_t n_entries, struct sw_buf *out)
+		      const struct nat_port *ports, size_t n_ports,
+		      const struct gate_port *ingress_ports, size_t n_ingress, struct sw_buf *out)
 {
 	sw_autofree char *rule =
 		sw_asprintf("add rule %s %s_net published ", families[f].name, prefix);
 
-	add_entries(prefix, entries, n_entries, f, out);
-	for (size_t i = 0; i < n; i++)
-		add_port(&ports[i], f, rule, out);
+	add_set_elements(prefix, ingress_ports, n_ingress, f, out);
+	for (size_t i = 0; i < n_ports; i++)
+		add_host_port(&ports[i], f, rule, out);
 	if (host->number != 0)
-		add_matches(prefix, host, f, out);
+		add_ingress_rules(prefix, host, f, out);
 }
 
 /*
- * These chains run just before those of dockerd and others. With equal priorities, the newest chain
- * would run first.
+ * These chains have a priority just ahead of those of dockerd and other programs. With equal
+ * priorities, whichever chain was created last would run first.
  */
 static void add_inbound_chains(enum addr_family f, struct sw_buf *out)
 {
@@ -160,33 +170,35 @@ static void add_inbound_chains(enum addr_family f, struct sw_buf *out)
 }
 
 /*
- * A node's identity address (plan_identity) is only valid for connections that were translated
- * here; a client that addressed it directly would bypass the port's host_ip restriction. Containers
- * must not send VXLAN packets to a node, because they could impersonate other containers. Nor may
- * they connect to agents, whose only clients are managers and other agents. Containers may call
+ * A node's identity address (plan_identity) may only be reached through this table's NAT rules; a
+ * client that addressed it directly would bypass the port's host_ip restriction. Containers must
+ * not send VXLAN packets to a node, because they could impersonate other containers. Nor may they
+ * connect to agents, whose only clients are managers and other agents. They may connect to
  * managers, because an operator's program may run in a container.
  */
-static void add_guards(const struct plan_host *host, enum addr_family f, struct sw_buf *out)
+static void add_drop_rules(const struct plan_host *host, enum addr_family f, struct sw_buf *out)
 {
-	unsigned extra_bits = f == ADDR_IPV6 ? ADDR_IPV6_PREFIX : 0;
+	unsigned extra_prefix_bits = f == ADDR_IPV6 ? ADDR_IPV6_PREFIX : 0;
 
 	sw_buf_addf(out,
 		    "chain raw { type filter hook prerouting priority raw;\n"
 		    "iifname != { \"lo\", \"%s\", \"%s\" } %s daddr %s/%u drop\n"
 		    "iifname \"%s\" %s daddr %s/%u drop\n",
 		    host->up, host->wireguard, families[f].name, addr_text(f, plan_identity(0)).s,
-		    PLAN_IDENTITY_PREFIX + extra_bits, host->up, families[f].name,
-		    addr_text(f, plan_mesh_address(0)).s, 16 + extra_bits);
+		    PLAN_IDENTITY_PREFIX + extra_prefix_bits, host->up, families[f].name,
+		    addr_text(f, plan_mesh_address(0)).s, 16 + extra_prefix_bits);
 	if (host->agent_port != 0)
 		sw_buf_addf(out,
 			    "iifname \"%s\" tcp dport %u tcp flags & (syn | ack) == syn drop\n",
 			    host->up, host->agent_port);
 	if (f == ADDR_IPV4)
-		/* Loopback is routable from the gate (for answers to the host's own connections
-		 * through a published port), so packets that arrive with such an address are
-		 * dropped first. Traffic to be encrypted must leave through WireGuard; if its route
-		 * were missing, it would otherwise take the default route. These rules need no IPv6
-		 * version, because VXLAN uses IPv4. */
+		/*
+		 * Loopback addresses are routable on the link to the gate, so that the host gets
+		 * replies when it connects to a published port. Packets from the gate that are
+		 * addressed to them before NAT must therefore be dropped. Traffic to be encrypted
+		 * must leave through WireGuard; if its route were missing, it would otherwise take
+		 * the default route. These rules need no IPv6 version, because VXLAN uses IPv4.
+		 */
 		sw_buf_addf(out,
 			    "iifname \"%s\" ip daddr 127.0.0.0/8 drop\n"
 			    "iifname \"%s\" udp dport { %u, %u } drop\n"
@@ -199,18 +211,18 @@ static void add_guards(const struct plan_host *host, enum addr_family f, struct 
 }
 
 /*
- * Only connections to a published port may enter the gate. The client keeps its address unless the
- * reply would not return through here, as with loopback addresses and containers on this host (ours
- * or another program's). Docker would masquerade its containers to the link's address, which is the
- * same on every node, so our rule runs first.
+ * Only connections to a published port may enter the gate. The client keeps its address unless
+ * replies to that address would not return through this host, as with loopback addresses and local
+ * containers (ours or another program's). Our rule runs before Docker's, which would give Docker's
+ * containers the source address of the link to the gate; that address is the same on every node.
  */
 static void add_forwarding(const struct plan_host *host, enum addr_family f, struct sw_buf *out)
 {
 	uint32_t subnet = host->address & (UINT32_MAX << (32 - host->prefix));
-	struct addr_text self = addr_text(f, host->underlay);
-	char range[INET6_ADDRSTRLEN + 4];
+	struct addr_text host_address = addr_text(f, host->underlay);
+	char subnet_text[INET6_ADDRSTRLEN + 4];
 
-	snprintf(range, sizeof range, "%s/%u", addr_text(f, subnet).s,
+	snprintf(subnet_text, sizeof subnet_text, "%s/%u", addr_text(f, subnet).s,
 		 host->prefix + (f == ADDR_IPV6 ? (unsigned)ADDR_IPV6_PREFIX : 0));
 	sw_buf_addf(out,
 		    "chain forward { type filter hook forward priority filter;\n"
@@ -221,11 +233,12 @@ static void add_forwarding(const struct plan_host *host, enum addr_family f, str
 		sw_buf_addf(out,
 			    "oifname \"%s\" ip saddr 127.0.0.0/8 snat to %s\n"
 			    "oifname \"%s\" ip saddr @others snat to %s\n",
-			    host->up, self.s, host->up, self.s);
+			    host->up, host_address.s, host->up, host_address.s);
 	sw_buf_addf(out,
 		    "oifname \"%s\" %s saddr %s snat to %s\n"
 		    "%s saddr %s masquerade\n}\n",
-		    host->up, families[f].name, range, self.s, families[f].name, range);
+		    host->up, families[f].name, subnet_text, host_address.s, families[f].name,
+		    subnet_text);
 }
 
 void nat_base_text(const char *prefix, const struct plan_host *host, struct sw_buf *out)
@@ -238,21 +251,22 @@ void nat_base_text(const char *prefix, const struct plan_host *host, struct sw_b
 			sw_buf_adds(out,
 				    "set others { type ipv4_addr; flags interval; auto-merge; }\n");
 		add_inbound_chains(f, out);
-		add_guards(host, f, out);
+		add_drop_rules(host, f, out);
 		add_forwarding(host, f, out);
 		sw_buf_adds(out, "}\n");
 	}
 }
 
 void nat_ports_text(const char *prefix, const struct plan_host *host, const struct nat_port *ports,
-		    size_t n, const struct gate_port *entries, size_t n_entries, struct sw_buf *out)
+		    size_t n_ports, const struct gate_port *ingress_ports, size_t n_ingress,
+		    struct sw_buf *out)
 {
 	for (enum addr_family f = ADDR_IPV4; f <= (host->ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
-		for (size_t i = 0; i < SW_COUNT(bindings); i++)
+		for (size_t i = 0; i < SW_COUNT(binding_kinds); i++)
 			sw_buf_addf(out, "flush set %s %s_net %s\n", families[f].name, prefix,
-				    bindings[i].set);
+				    binding_kinds[i].set_name);
 		sw_buf_addf(out, "flush chain %s %s_net published\n", families[f].name, prefix);
-		add_ports(prefix, host, f, ports, n, entries, n_entries, out);
+		add_ports(prefix, host, f, ports, n_ports, ingress_ports, n_ingress, out);
 	}
 }
 
@@ -295,7 +309,7 @@ static int open_probe_socket(const struct nat_port *p, int domain, struct sw_err
 	}
 	if (domain == AF_INET6)
 		setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof on);
-	if (p->protocol != PB__PROTOCOL__UDP) /* old connections in TIME_WAIT don't block it */
+	if (p->protocol != PB__PROTOCOL__UDP) /* ignore old connections in TIME_WAIT */
 		setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
 	return fd;
 }
@@ -338,7 +352,7 @@ int nat_probe(const struct nat_port *p, bool ipv6, struct sw_error *err)
 	return rc < 0 && p->protocol == PB__PROTOCOL__SCTP && err->code != SW_EEXIST ? 0 : rc;
 }
 
-int nat_run(struct nft_ctx *ctx, const char *commands, char **ret_out, struct sw_error *err)
+int nat_run(struct nft_ctx *ctx, const char *commands, char **ret_output, struct sw_error *err)
 {
 	const char *output;
 
@@ -350,8 +364,8 @@ int nat_run(struct nft_ctx *ctx, const char *commands, char **ret_out, struct sw
 			       output != NULL ? output : "no reason given");
 	}
 	output = nft_ctx_get_output_buffer(ctx);
-	if (ret_out != NULL)
-		*ret_out = sw_strdup(output != NULL ? output : "");
+	if (ret_output != NULL)
+		*ret_output = sw_strdup(output != NULL ? output : "");
 	return 0;
 }
 
@@ -361,18 +375,18 @@ int nat_run(struct nft_ctx *ctx, const char *commands, char **ret_out, struct sw
  */
 int nat_list(struct nft_ctx *ctx, const char *prefix, bool ipv6, char **ret, struct sw_error *err)
 {
-	sw_autofree char *all = sw_strdup("");
+	sw_autofree char *listing = sw_strdup("");
 	int rc = 0;
 
 	for (size_t f = ADDR_IPV4; f <= (ipv6 ? ADDR_IPV6 : ADDR_IPV4) && rc == 0; f++) {
 		sw_autofree char *command =
 			sw_asprintf("list table %s %s_net\n", families[f].name, prefix);
-		sw_autofree char *table = NULL, *before = take_ptr(&all);
+		sw_autofree char *table = NULL, *previous = take_ptr(&listing);
 
 		rc = nat_run(ctx, command, &table, err);
-		all = sw_asprintf("%s%s", before, rc == 0 ? table : "");
+		listing = sw_asprintf("%s%s", previous, rc == 0 ? table : "");
 	}
 	if (rc == 0)
-		*ret = take_ptr(&all);
+		*ret = take_ptr(&listing);
 	return rc;
 }

@@ -22,12 +22,13 @@ struct nat_port {
 
 /**
  * nat_base_text replaces the tables with ones that have no ports. nat_ports_text replaces their
- * ports; `entries` are the ingress ports. Apply both in one transaction, or the second alone: a
- * client that connects meanwhile gets either the old ports or the new ones.
+ * ports; `ports` are published by local tasks, `ingress_ports` on every node. Apply both in one
+ * transaction, or only the second. Either way, a client that connects meanwhile gets the old ports
+ * or the new ones.
  */
 void nat_base_text(const char *prefix, const struct plan_host *host, struct sw_buf *out);
 void nat_ports_text(const char *prefix, const struct plan_host *host, const struct nat_port *ports,
-		    size_t n, const struct gate_port *entries, size_t n_entries,
+		    size_t n_ports, const struct gate_port *ingress_ports, size_t n_ingress,
 		    struct sw_buf *out);
 /** Replaces the set of subnets that other programs' containers use on this host. */
 void nat_foreign_subnets_text(const char *prefix, const struct plan_state *host,
@@ -39,13 +40,15 @@ struct nft_ctx;
 int nat_list(struct nft_ctx *ctx, const char *prefix, bool ipv6, char **ret,
 	     struct sw_error *err) SW_MUST_CHECK;
 
-/** Fails if the port is already in use; the error names the port and the protocol. Runs in the
- * thread's namespace. */
+/**
+ * Tries to bind the port in the thread's namespace. If the port is already in use, the error names
+ * the port and the protocol.
+ */
 int nat_probe(const struct nat_port *p, bool ipv6, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Runs commands in the thread's namespace. Unless `ret_out` is NULL, it receives their output,
- * which the caller frees.
+ * Runs nftables commands in the thread's namespace. Unless `ret_output` is NULL, it receives their
+ * output, which the caller frees.
  */
-int nat_run(struct nft_ctx *ctx, const char *commands, char **ret_out,
+int nat_run(struct nft_ctx *ctx, const char *commands, char **ret_output,
 	    struct sw_error *err) SW_MUST_CHECK;

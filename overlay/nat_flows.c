@@ -14,9 +14,9 @@ static bool same_address(const struct in6_addr *a, const struct in6_addr *b)
 	return memcmp(a, b, sizeof *a) == 0;
 }
 
-static bool is_in_subnet(uint32_t address, uint32_t net, unsigned prefix)
+static bool is_in_subnet(uint32_t address, uint32_t subnet, unsigned prefix)
 {
-	return ((address ^ net) & (UINT32_MAX << (32 - prefix))) == 0;
+	return ((address ^ subnet) & (UINT32_MAX << (32 - prefix))) == 0;
 }
 
 static bool is_local(const struct nat_mappings *m, const struct in6_addr *a)
@@ -35,7 +35,7 @@ static bool is_ingress_port(const struct nat_mappings *m, uint16_t port)
 	return false;
 }
 
-/** An `address` of 0 matches any task. */
+/** Whether the local task with this address publishes the UDP port. Address 0 matches any task. */
 static bool is_host_port(const struct nat_mappings *m, uint16_t port, uint32_t address)
 {
 	for (size_t i = 0; i < m->n; i++)
@@ -49,9 +49,11 @@ bool nat_is_stale(const struct nat_mappings *m, const struct udp_flow *f)
 {
 	uint32_t receiver = addr_embedded_ipv4(&f->receiver);
 
+	/* A flow that was not translated is stale if its port is published now. */
 	if (same_address(&f->destination, &f->receiver))
 		return (is_ingress_port(m, f->port) || is_host_port(m, f->port, 0)) &&
 		       is_local(m, &f->destination);
+	/* A translated flow is stale if its port no longer leads to the same address. */
 	if (is_in_subnet(receiver, plan_identity(0), PLAN_IDENTITY_PREFIX))
 		return receiver != plan_identity(m->host->number) || !is_ingress_port(m, f->port);
 	return is_in_subnet(receiver, m->host->address, m->host->prefix) &&
@@ -63,6 +65,7 @@ static bool should_end(const void *arg, const struct udp_flow *f)
 	return nat_is_stale(arg, f);
 }
 
+/** Returns the number of IP addresses. If `out` is NULL, they are only counted. */
 static size_t copy_addresses(const struct ifaddrs *interfaces, struct in6_addr *out)
 {
 	size_t n = 0;

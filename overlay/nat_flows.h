@@ -1,8 +1,9 @@
 /**
- * A client's UDP datagrams follow the same path for as long as it keeps sending, even if the rules
- * change. A client that started sending before the port was published would never get through, nor
- * would one whose task was replaced. So flows that the current rules would send elsewhere are
- * ended, and the next datagram starts a new flow.
+ * Ends stale UDP flows on the host. Because of connection tracking, a client's datagrams follow the
+ * same path for as long as it keeps sending, even if the rules change. A client that started
+ * sending before the port was published would never get through, nor would one whose task was
+ * replaced. So flows that the current rules would send elsewhere are ended, and the next datagram
+ * starts a new flow.
  */
 #pragma once
 
@@ -11,10 +12,10 @@
 
 struct nat_mappings { /* the contents of the host's rules; borrowed */
 	const struct plan_host *host;
-	const struct nat_port *ports;    /* `n` ports of local tasks */
-	const struct gate_port *entries; /* ingress ports */
+	const struct nat_port *ports;    /* ports of local tasks */
+	const struct gate_port *entries; /* ports that are published on every node */
 	size_t n, n_entries;
-	const struct in6_addr *local; /* the host's own addresses, with IPv4 addresses mapped */
+	const struct in6_addr *local; /* the host's own addresses; IPv4 as ::ffff:a.b.c.d */
 	size_t n_local;
 };
 

@@ -53,11 +53,11 @@ void net_mark_all_dirty(struct net *n)
 {
 	struct omap_iter it = omap_begin(&n->sandboxes);
 	struct network *network;
-	struct sandbox *b;
+	struct sandbox *sandbox;
 
 	n->verify = true;
-	while ((b = omap_next(&it)) != NULL)
-		b->dirty = true;
+	while ((sandbox = omap_next(&it)) != NULL)
+		sandbox->dirty = true;
 	it = omap_begin(&n->networks);
 	while ((network = omap_next(&it)) != NULL)
 		network->dirty = true;
@@ -66,6 +66,7 @@ void net_mark_all_dirty(struct net *n)
 
 /* ---- removals ---- */
 
+/** Adjusts the number of removals in progress for an ID or a VNI. `delta` is 1 or -1. */
 static void count_removal(struct net *n, uint64_t id, enum removal_kind kind, intptr_t delta)
 {
 	struct omap_key key = {id, kind};
@@ -77,7 +78,7 @@ static void count_removal(struct net *n, uint64_t id, enum removal_kind kind, in
 		omap_remove(&n->removals, key);
 }
 
-static void track_drop(struct net *n, const struct sync_drop *d, intptr_t delta)
+static void count_drop(struct net *n, const struct sync_drop *d, intptr_t delta)
 {
 	count_removal(n, d->id, d->sandbox ? REMOVAL_SANDBOX : REMOVAL_NETWORK, delta);
 	if (!d->sandbox)
@@ -89,7 +90,10 @@ bool net_is_removing(const struct net *n, uint64_t id, enum removal_kind kind)
 	return omap_has(&n->removals, omap_pair(id, kind));
 }
 
-/* A VNI of 0 means that the network was only found in the kernel, so it could have any VNI. */
+/*
+ * A removal with VNI 0 is that of a network left by an earlier run. Its VNI is not known, so it
+ * conflicts with every overlay network.
+ */
 bool network_awaits_removal(const struct net *n, const struct network *network)
 {
 	const struct view *v = network->view;
@@ -100,15 +104,17 @@ bool network_awaits_removal(const struct net *n, const struct network *network)
 		 net_is_removing(n, 0, REMOVAL_VNI)));
 }
 
-void net_drop_path(struct net *n, char *takes_path, uint64_t id, uint32_t number, bool sandbox)
+void net_drop_path(struct net *n, char *takes_path, uint64_t id, uint32_t offset_or_vni,
+		   bool is_sandbox)
 {
 	sw_grow(n->drops, n->cap_drops, n->n_drops + 1);
 	n->drops[n->n_drops] = (struct sync_drop){
-		.path = takes_path, .id = id, .number = number, .sandbox = sandbox};
-	track_drop(n, &n->drops[n->n_drops++], 1);
+		.path = takes_path, .id = id, .number = offset_or_vni, .sandbox = is_sandbox};
+	count_drop(n, &n->drops[n->n_drops++], 1);
 	net_kick(n);
 }
 
+/** Returns the next cleanup order, and creates it if necessary. */
 static struct sync *pending_cleanup(struct net *n)
 {
 	if (n->cleanup == NULL) {
@@ -118,11 +124,11 @@ static struct sync *pending_cleanup(struct net *n)
 	return n->cleanup;
 }
 
-static void add_drops(struct sync *s, struct sync_drop *takes_drops, size_t count)
+static void add_drops(struct sync *order, struct sync_drop *takes_drops, size_t count)
 {
 	for (size_t i = 0; i < count; i++) {
-		sw_grow(s->drops, s->cap_drops, s->n_drops + 1);
-		s->drops[s->n_drops++] = takes_drops[i];
+		sw_grow(order->drops, order->cap_drops, order->n_drops + 1);
+		order->drops[order->n_drops++] = takes_drops[i];
 	}
 	free(takes_drops);
 }
@@ -131,18 +137,18 @@ static void add_drops(struct sync *s, struct sync_drop *takes_drops, size_t coun
  * Queues the cleanup after an order: removing the namespaces that it disconnected, and closing its
  * unused sockets.
  */
-static void queue_cleanup(struct net *n, const struct sync *s)
+static void queue_cleanup(struct net *n, const struct sync *order)
 {
 	size_t count = n->n_leaving;
 
 	n->n_leaving = 0;
 	if (count > 0)
 		add_drops(pending_cleanup(n), take_ptr(&n->leaving), count);
-	for (size_t i = 0; i < s->to_close.n; i++) {
+	for (size_t i = 0; i < order->to_close.n; i++) {
 		struct sync_close_list *list = &pending_cleanup(n)->to_close;
 
 		sw_grow(list->fds, list->cap, list->n + 1);
-		list->fds[list->n++] = s->to_close.fds[i];
+		list->fds[list->n++] = order->to_close.fds[i];
 	}
 }
 
@@ -154,12 +160,13 @@ static void start_cleanup(struct net *n)
 	applier_submit(n->appliers[APPLIER_REMOVE], take_ptr(&n->cleanup));
 }
 
-static void run_completions(struct sw_list *from)
+/** Completions that the callbacks add are left for the next call. */
+static void run_completions(struct sw_list *completions)
 {
 	struct sw_list *l, batch;
 
 	sw_list_init(&batch);
-	while ((l = sw_list_pop(from)) != NULL)
+	while ((l = sw_list_pop(completions)) != NULL)
 		sw_list_append(&batch, l);
 	while ((l = sw_list_pop(&batch)) != NULL) {
 		struct completion *c = sw_list_entry(l, struct completion, link);
@@ -174,7 +181,7 @@ static void run_completions(struct sw_list *from)
 
 static void maybe_submit_order(struct net *n)
 {
-	struct sync *s;
+	struct sync *order;
 
 	if (n->order_running || n->closing || !n->dirty)
 		return;
@@ -186,23 +193,23 @@ static void maybe_submit_order(struct net *n)
 	    omap_count(&n->sandboxes) == 0)
 		return;
 	n->dirty = false;
-	s = sync_new(n->run_dir, n->prefix);
-	s->host = n->host;
-	s->verify = n->verify;
+	order = sync_new(n->run_dir, n->prefix);
+	order->host = n->host;
+	order->verify = n->verify;
 	n->verify = false;
 	n->ordered_ms = sw_mono_ms();
-	net_order_networks(n, s);
-	net_order_sandboxes(n, s);
-	if (s->full) { /* this order disconnects everything in `drops` */
+	net_order_networks(n, order);
+	net_order_sandboxes(n, order);
+	if (order->full) { /* this order disconnects everything in `drops` */
 		n->leaving = take_ptr(&n->drops);
 		n->n_leaving = n->n_drops;
 		n->n_drops = n->cap_drops = 0;
 	}
-	gate_order(n, s);
-	wireguard_order(n, s);
+	gate_order(n, order);
+	wireguard_order(n, order);
 	sandboxes_order_serving(n);
 	n->order_running = true;
-	applier_submit(n->appliers[APPLIER_CREATE], s);
+	applier_submit(n->appliers[APPLIER_CREATE], order);
 }
 
 static void net_on_later(struct sw_later *l)
@@ -227,13 +234,15 @@ static void notify_applied(const struct net *n, struct network *network, uint64_
 		n->on_applied(n->arg, network->view->network_id, version, err);
 }
 
-/** A version of a network counts as applied only when all sandboxes have applied it, too. */
-static void record_network_results(struct net *n, const struct sync *s)
+/**
+ * A version of a network counts as applied only when all sandboxes have been updated to it, too.
+ */
+static void record_network_results(struct net *n, const struct sync *order)
 {
 	struct omap_iter it = omap_begin(&n->networks);
 
-	for (size_t i = 0; i < s->n_nets; i++) {
-		const struct sync_net *result = &s->nets[i];
+	for (size_t i = 0; i < order->n_nets; i++) {
+		const struct sync_net *result = &order->nets[i];
 		struct network *network = network_get(n, result->plan.id);
 
 		if (network != NULL && result->err.code != 0)
@@ -241,7 +250,7 @@ static void record_network_results(struct net *n, const struct sync *s)
 		else if (network != NULL)
 			network->kernel_version = result->version;
 	}
-	for (struct network *network; s->full && (network = omap_next(&it)) != NULL;
+	for (struct network *network; order->full && (network = omap_next(&it)) != NULL;
 	     network->update_failed = false)
 		if (network->kernel_version != 0 && !network->update_failed)
 			notify_applied(n, network, network->kernel_version, NULL);
@@ -264,41 +273,42 @@ const char *net_firewall_error(const struct net *n)
 }
 
 /** Logs a firewall error only once, however often the change is retried. */
-static void record_firewall_result(struct net *n, const struct sync *s)
+static void record_firewall_result(struct net *n, const struct sync *order)
 {
-	const char *reason = s->firewall.code != 0 ? s->firewall.msg : "";
+	const char *reason = order->firewall.code != 0 ? order->firewall.msg : "";
 
-	if (!s->verify || s->err.code != 0)
+	if (!order->verify || order->err.code != 0)
 		return;
-	n->iptables = s->iptables;
+	n->iptables = order->iptables;
 	if (*reason != 0 && !sw_streq(reason, n->firewall_error))
-		sw_warn("the host's firewall may stop containers' traffic", SW_ERR(&s->firewall));
+		sw_warn("the host's firewall may stop containers' traffic",
+			SW_ERR(&order->firewall));
 	free(n->firewall_error);
 	n->firewall_error = sw_strdup(reason);
 }
 
 static void continue_closing(struct net *n);
 
-static void net_on_order_done(void *arg, struct sync *s)
+static void net_on_order_done(void *arg, struct sync *order)
 {
 	struct net *n = arg;
 
 	n->order_running = false;
-	if (s->err.code != 0) {
-		sw_warn("host network not applied", SW_ERR(&s->err));
+	if (order->err.code != 0) {
+		sw_warn("host network not applied", SW_ERR(&order->err));
 		n->verify = true;
 	}
-	queue_cleanup(n, s);
-	s->to_close.n = 0;
-	if (s->full)
+	queue_cleanup(n, order);
+	order->to_close.n = 0;
+	if (order->full) /* limits such orders to a third of the time; see net_order.c */
 		n->next_full_ms = sw_mono_ms() + 2 * (sw_mono_ms() - n->ordered_ms);
-	balance_record_results(n, s);
-	record_network_results(n, s);
-	gate_record_result(n, s);
-	record_firewall_result(n, s);
-	for (size_t i = 0; i < s->n_sandboxes; i++)
-		sandbox_record_result(n, &s->sandboxes[i]);
-	sync_free(s);
+	balance_record_results(n, order);
+	record_network_results(n, order);
+	gate_record_result(n, order);
+	record_firewall_result(n, order);
+	for (size_t i = 0; i < order->n_sandboxes; i++)
+		sandbox_record_result(n, &order->sandboxes[i]);
+	sync_free(order);
 	if (n->closing) {
 		continue_closing(n);
 		return;
@@ -308,24 +318,26 @@ static void net_on_order_done(void *arg, struct sync *s)
 	maybe_submit_order(n);
 }
 
-/* Sandboxes that were waiting for these removals are still marked dirty, so the next order
- * includes them. */
-static void net_on_cleanup_done(void *arg, struct sync *s)
+/*
+ * Sandboxes that were waiting for these removals are still marked dirty, so the next order includes
+ * them.
+ */
+static void net_on_cleanup_done(void *arg, struct sync *order)
 {
 	struct net *n = arg;
 
 	n->cleanup_running = false;
-	if (s->err.code != 0)
-		sw_warn("failed to remove the host's network setup", SW_ERR(&s->err));
-	for (size_t i = 0; i < s->n_drops; i++) {
-		const struct sync_drop *d = &s->drops[i];
+	if (order->err.code != 0)
+		sw_warn("failed to remove the host's network setup", SW_ERR(&order->err));
+	for (size_t i = 0; i < order->n_drops; i++) {
+		const struct sync_drop *d = &order->drops[i];
 
 		if (d->sandbox && d->number != 0)
 			omap_remove(&n->offsets, omap_id(d->number));
-		track_drop(n, d, -1);
+		count_drop(n, d, -1);
 	}
-	bool had_drops = s->n_drops > 0;
-	sync_free(s);
+	bool had_drops = order->n_drops > 0;
+	sync_free(order);
 	if (n->closing) {
 		continue_closing(n);
 		return;
@@ -335,53 +347,53 @@ static void net_on_cleanup_done(void *arg, struct sync *s)
 		net_kick(n);
 }
 
-static void fail_sandbox(struct net *n, struct sandbox *b)
+static void time_out_sandbox(struct net *n, struct sandbox *sandbox)
 {
 	struct completion *c = sw_new(struct completion);
 
-	c->created = take_ptr(&b->done);
-	c->arg = b->arg;
+	c->created = take_ptr(&sandbox->done);
+	c->arg = sandbox->arg;
 	(void)sw_fail(&c->err, SW_ETIMEOUT,
 		      "the managers did not send the task's networks within 30 s");
 	sw_list_append(&n->completions, &c->link);
-	sandbox_drop(n, b);
+	sandbox_drop(n, sandbox);
 	net_kick(n);
 }
 
 static void fail_overdue_sandboxes(struct net *n)
 {
 	struct omap_iter it = omap_begin(&n->sandboxes);
-	uint64_t now = sw_mono_ms();
+	uint64_t now_ms = sw_mono_ms();
 
-	for (struct sandbox *b; (b = omap_next(&it)) != NULL;) {
-		uint64_t id = b->task_id;
+	for (struct sandbox *sandbox; (sandbox = omap_next(&it)) != NULL;) {
+		uint64_t task_id = sandbox->task_id;
 
-		if (b->state != SANDBOX_WAITING || now <= b->deadline_ms)
+		if (sandbox->state != SANDBOX_WAITING || now_ms <= sandbox->deadline_ms)
 			continue;
-		fail_sandbox(n, b);
-		it = omap_seek(&n->sandboxes, omap_id(id + 1));
+		time_out_sandbox(n, sandbox);
+		it = omap_seek(&n->sandboxes, omap_id(task_id + 1));
 	}
 }
 
 static void net_on_tick(struct sw_timer *t)
 {
 	struct net *n = container_of(t, struct net, tick);
-	bool full = ++n->ticks % TICKS_PER_FULL_CHECK == 0;
-	uint32_t rules = rules_generation(n->rules_fd),
-		 legacy = n->iptables ? rules_iptables_fingerprint() : 0;
-	bool changed = rules != n->rules || legacy != n->legacy_rules;
+	bool full_check = ++n->ticks % TICKS_PER_FULL_CHECK == 0;
+	uint32_t generation = rules_generation(n->rules_fd),
+		 fingerprint = n->iptables ? rules_iptables_fingerprint() : 0;
+	bool rules_changed = generation != n->rules || fingerprint != n->legacy_rules;
 
 	fail_overdue_sandboxes(n);
-	net_follow_underlay(n, full);
+	net_follow_underlay(n, full_check);
 	dns_server_retry_deferred(n->dns);
-	if (full)
+	if (full_check)
 		net_mark_all_dirty(n);
-	if (full)
+	if (full_check)
 		balance_trim_history(n);
-	n->rules = rules;
-	n->legacy_rules = legacy;
-	n->verify = n->verify || changed;
-	if (full || n->lb_failed || changed)
+	n->rules = generation;
+	n->legacy_rules = fingerprint;
+	n->verify = n->verify || rules_changed;
+	if (full_check || n->lb_failed || rules_changed)
 		net_kick(n);
 	sw_timer_set(&n->tick, TICK_MS);
 }
@@ -422,20 +434,21 @@ void net_forget(struct net *n, uint64_t network_id)
 		return;
 	vni = network->view->network != NULL ? network->view->network->vni : 0;
 	network_free(network);
-	net_drop_path(n, sync_net_path(n->run_dir, network_id), network_id, vni, false);
+	net_drop_path(n, sync_net_path(n->run_dir, network_id), network_id, vni,
+		      /* is_sandbox */ false);
 }
 
 void net_settle(struct net *n)
 {
 	struct omap_iter it = omap_begin(&n->sandboxes);
-	struct sandbox *b;
+	struct sandbox *sandbox;
 	struct network *network;
 
-	while ((b = omap_next(&it)) != NULL) {
-		if (b->state != SANDBOX_FOUND)
+	while ((sandbox = omap_next(&it)) != NULL) {
+		if (sandbox->state != SANDBOX_FOUND)
 			continue;
-		it = omap_seek(&n->sandboxes, omap_id(b->task_id));
-		sandbox_drop(n, b);
+		it = omap_seek(&n->sandboxes, omap_id(sandbox->task_id));
+		sandbox_drop(n, sandbox);
 		it = omap_begin(&n->sandboxes);
 	}
 	it = omap_begin(&n->networks);
@@ -455,10 +468,10 @@ static void free_sandboxes_and_networks(struct net *n)
 {
 	struct omap_iter it = omap_begin(&n->sandboxes);
 	struct network *network;
-	struct sandbox *b;
+	struct sandbox *sandbox;
 
-	while ((b = omap_next(&it)) != NULL)
-		sandbox_free(n, b);
+	while ((sandbox = omap_next(&it)) != NULL)
+		sandbox_free(n, sandbox);
 	it = omap_begin(&n->networks);
 	while ((network = omap_next(&it)) != NULL)
 		network_free(network);
@@ -495,8 +508,8 @@ char *net_gate_interface(const char *prefix)
 
 static int net_setup(struct net *n, const struct net_options *options, struct sw_error *err)
 {
-	sw_autofree char *up = net_gate_interface(n->prefix);
-	void (*const done[APPLIERS])(void *, struct sync *) = {
+	sw_autofree char *gate_interface = net_gate_interface(n->prefix);
+	void (*const on_done[APPLIERS])(void *, struct sync *) = {
 		[APPLIER_CREATE] = net_on_order_done,
 		[APPLIER_REMOVE] = net_on_cleanup_done,
 	};
@@ -509,12 +522,10 @@ static int net_setup(struct net *n, const struct net_options *options, struct sw
 	n->mtu_configured = n->mtu != 0;
 	if (rc == 0 && !n->mtu_configured)
 		rc = find_underlay_mtu(options->underlay, n->underlay_name, &n->mtu, err);
-	/* The MTU of a sandbox's egress interface equals the MTU between gates, so that answers to
-	 * connections that came through another node always fit. */
 	n->host.underlay = n->underlay;
 	n->host.underlay_mtu = n->mtu;
 	net_set_smallest_mtu(n, n->mtu);
-	snprintf(n->host.up, sizeof n->host.up, "%s", up);
+	snprintf(n->host.up, sizeof n->host.up, "%s", gate_interface);
 	snprintf(n->host.wireguard, sizeof n->host.wireguard, "%.5swg", n->prefix);
 	n->host.agent_port = options->agent_port;
 	n->host.port = VXLAN_PORT;
@@ -525,7 +536,7 @@ static int net_setup(struct net *n, const struct net_options *options, struct sw
 		ns_isolate_folder(folder);
 	if (rc == 0)
 		wireguard_open(n);
-	return rc < 0 ? rc : appliers_start(n->loop, done, n, n->appliers, err);
+	return rc < 0 ? rc : appliers_start(n->loop, on_done, n, n->appliers, err);
 }
 
 int net_open(uv_loop_t *loop, const struct net_options *options, struct net **ret,
@@ -591,52 +602,54 @@ static void net_on_applier_stopped(void *arg)
 }
 
 /**
- * Submits the order that removes everything: first sandboxes, then networks, and finally the bridge
- * and the table.
+ * Submits the order that removes everything: the networks and sandboxes, then the gate and the
+ * host's rules.
  */
-static void order_teardown(struct net *n)
+static void submit_teardown(struct net *n)
 {
-	struct sync *s = take_ptr(&n->cleanup);
+	struct sync *order = take_ptr(&n->cleanup);
 	struct omap_iter it = omap_begin(&n->sandboxes);
 	struct network *network;
-	struct sandbox *b;
+	struct sandbox *sandbox;
 
-	s = s != NULL ? s : sync_new(n->run_dir, n->prefix);
-	while ((b = omap_next(&it)) != NULL)
-		net_drop_path(n, sw_strdup(b->path), b->task_id, b->offset, true);
+	order = order != NULL ? order : sync_new(n->run_dir, n->prefix);
+	while ((sandbox = omap_next(&it)) != NULL)
+		net_drop_path(n, sw_strdup(sandbox->path), sandbox->task_id, sandbox->offset,
+			      /* is_sandbox */ true);
 	it = omap_begin(&n->networks);
 	while ((network = omap_next(&it)) != NULL)
 		net_drop_path(n, sync_net_path(n->run_dir, network->view->network_id),
-			      network->view->network_id, 0, false);
+			      network->view->network_id, 0, /* is_sandbox */ false);
 	gate_remove_saved(n);
 	wireguard_forget_key(n->run_dir);
-	s->host = n->host;
-	s->teardown = true;
-	add_drops(s, take_ptr(&n->drops), n->n_drops);
+	order->host = n->host;
+	order->teardown = true;
+	add_drops(order, take_ptr(&n->drops), n->n_drops);
 	n->n_drops = n->cap_drops = 0;
 	n->destroying = false;
 	n->destroyed = true;
 	n->order_running = true;
-	applier_submit(n->appliers[APPLIER_CREATE], s);
+	applier_submit(n->appliers[APPLIER_CREATE], order);
 }
 
+/** Called by net_close, and again after each order that finishes, until no order is running. */
 static void continue_closing(struct net *n)
 {
 	struct omap_iter it = omap_begin(&n->sandboxes);
-	struct sandbox *b;
+	struct sandbox *sandbox;
 
 	if (n->order_running || n->cleanup_running)
 		return;
 	if (n->destroying) {
-		order_teardown(n);
+		submit_teardown(n);
 		return;
 	}
-	while ((b = omap_next(&it)) != NULL)
-		if (b->done != NULL) {
+	while ((sandbox = omap_next(&it)) != NULL)
+		if (sandbox->done != NULL) {
 			struct completion *c = sw_new(struct completion);
 
-			c->created = take_ptr(&b->done);
-			c->arg = b->arg;
+			c->created = take_ptr(&sandbox->done);
+			c->arg = sandbox->arg;
 			(void)sw_fail(&c->err, SW_ECANCELED, "the agent is stopping");
 			sw_list_append(&n->completions, &c->link);
 		}

@@ -3,11 +3,10 @@
  * namespace (sandbox) for each container, a DNS resolver at 127.0.0.11, egress, and published
  * ports.
  *
- * The caller declares the desired state (views of networks, sandboxes of
- * containers), and one reconciler applies it to the kernel at the start, after each change and
- * periodically. After a kill -9, everything can be found again from names in the kernel and mounts
- * below run_dir. Call all functions from the same libuv thread. Helper threads do the work in other
- * namespaces.
+ * The caller declares the desired state (views of networks, sandboxes of containers), and one
+ * reconciler applies it to the kernel at startup, after each change and periodically. After a kill
+ * -9, everything can be recovered from the interface names and the mounts below run_dir. Call all
+ * functions from the same libuv thread. Helper threads do the work in other namespaces.
  */
 #pragma once
 
@@ -22,9 +21,11 @@ struct net;
 
 struct net_options {
 	const char *run_dir; /* on tmpfs; holds the namespace mounts and saved state */
-	bool isolate_mounts; /* make the namespaces' folder a mount point: see ns_isolate_folder */
-	/** Distinguishes the interface names of several agents on one host; up to 5 characters from
-	 * [a-z0-9]. */
+	bool isolate_mounts; /* make the folder of namespaces a mount point (ns_isolate_folder) */
+	/**
+	 * Distinguishes the interface names of several agents on one host; up to 5 characters from
+	 * [a-z0-9].
+	 */
 	const char *prefix;
 	uint64_t node_id;          /* this node's ID in views */
 	uint32_t underlay;         /* the local IPv4 address for VXLAN, in host byte order */
@@ -32,8 +33,10 @@ struct net_options {
 	uint16_t agent_port;       /* the agents' port, which containers can't reach; 0 = none */
 	const char *egress_subnet; /* must be unused on this host; defaults to 172.18.0.0/16 */
 	char *const *upstream_dns; /* a NULL-terminated list, or NULL to use resolv.conf */
-	/** Called when the kernel has applied this version of the network, or with `err` set if
-	 * that failed. */
+	/**
+	 * Called when this version of the network has been applied to the kernel, or with `err` set
+	 * if that failed.
+	 */
 	void (*on_applied)(void *arg, uint64_t network_id, uint64_t version,
 			   const struct sw_error *err);
 	/** Called when net_underlay_mtu has changed, so that the managers can be notified. */
@@ -47,11 +50,15 @@ struct net_options {
  */
 int net_open(uv_loop_t *loop, const struct net_options *options, struct net **ret,
 	     struct sw_error *err) SW_MUST_CHECK;
-/** Stops reconciling, and leaves everything in the kernel as it is. `cb` is called on a later loop
- * iteration. */
+/**
+ * Stops reconciling, and leaves everything in the kernel as it is. `cb` is called on a later loop
+ * iteration.
+ */
 void net_close(struct net *n, void (*cb)(void *), void *arg);
-/** Removes everything that this module created on the host, then closes it. Call it when the node
- * leaves the cluster. */
+/**
+ * Removes everything that this module created on the host, then closes it. Call it when the node
+ * leaves the cluster.
+ */
 void net_destroy(struct net *n, void (*cb)(void *), void *arg);
 
 /**
@@ -62,7 +69,7 @@ char *net_gate_interface(const char *prefix);
 
 /* ---- networks ---- */
 
-/** The current MTU of this host's underlay, which is checked every second. */
+/** The MTU of the underlay, the host interface that carries VXLAN. It is checked every second. */
 uint32_t net_underlay_mtu(const struct net *n);
 /**
  * This host's public key for encrypted networks. If the host can't encrypt, returns "" and sets
@@ -88,46 +95,49 @@ struct net_port {
 	struct addr_bind host;
 };
 
+/** The desired state of a sandbox. */
 struct net_sandbox {
 	uint64_t task_id;
 	const Pb__TaskNetwork *const *networks; /* the task's addresses; may be empty */
 	size_t n_networks;
-	/* whether to attach it to the egress bridge; false if all its networks are internal */
+	/* attach the sandbox to the egress bridge; false if all its networks are internal */
 	bool egress;
 	const struct net_port *ports; /* published in host mode */
 	size_t n_ports;
-	/* the container's own upstream servers; without any, the host's are used */
+	/* the container's own upstream DNS servers; if there are none, the host's are used */
 	char *const *dns;
 	size_t n_dns;
 };
 
 /**
- * Creates the namespace with its interfaces, routes and resolver. `done` is called exactly once, on
- * a later loop iteration, with the path of the namespace (valid during the call) or the reason for
- * a failure. Creation waits up to 30 s for the views of its networks.
+ * Creates the namespace with its interfaces, routes and resolver. `on_created` is called exactly
+ * once, on a later loop iteration, with the path of the namespace (valid during the call) or the
+ * reason for a failure. Creation waits up to 30 s for the views of its networks.
  */
-void net_sandbox_create(struct net *n, const struct net_sandbox *s,
-			void (*done)(void *arg, const char *netns, const struct sw_error *err),
+void net_sandbox_create(struct net *n, const struct net_sandbox *spec,
+			void (*on_created)(void *arg, const char *netns,
+					   const struct sw_error *err),
 			void *arg);
 /**
- * Call this when a task starts or stops accepting connections, because other nodes may send
- * connections for a new task before this node's view shows it. Returns true if the rules for
- * published ports still need updating. In that case `applied` (which may be NULL) is called after
- * the update, provided that the sandbox still exists. A later call replaces the callback.
+ * Call this when a task starts or stops accepting connections. The view alone is not enough,
+ * because other nodes may send connections for a new task before this node's view shows the task.
+ * Returns true if the rules for published ports still need updating. In that case `on_applied`
+ * (which may be NULL) is called after the update, provided that the sandbox still exists. A later
+ * call replaces the callback.
  */
 bool net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving,
-			     void (*applied)(void *arg), void *arg);
+			     void (*on_applied)(void *arg), void *arg);
 /** Removes the sandbox in the background. Unknown ones are ignored. */
 void net_sandbox_remove(struct net *n, uint64_t task_id);
 
 /**
- * Call this after net_open to declare that a sandbox from an earlier run is still wanted, with the
- * same contents. Returns the path of its namespace, valid until the next call into net, or
- * NULL if there is none.
+ * Call this after net_open to declare that a sandbox from an earlier run is still needed; `spec`
+ * must be the one that it was created with. Returns the path of its namespace, valid until the next
+ * call into this module, or NULL if there is none.
  */
-const char *net_keep(struct net *n, const struct net_sandbox *s);
+const char *net_keep(struct net *n, const struct net_sandbox *spec);
 /**
- * Removes whatever else the earlier run left behind. Call it once every wanted sandbox has been
- * passed to net_keep.
+ * Removes whatever else the earlier run left behind. Call it once every sandbox that is still
+ * needed has been passed to net_keep.
  */
 void net_settle(struct net *n);

@@ -62,8 +62,10 @@ int find_underlay_mtu(uint32_t address, char name[IF_NAMESIZE], uint32_t *ret, s
 		return name_cached ? find_underlay_mtu(address, name, ret, err)
 				   : sw_fail_sys(err, errno, "read the MTU of %s", req.ifr_name);
 	}
-	/* The loopback's MTU is 64 KB, more than a VXLAN device accepts. An MTU below IPv4's
-	 * minimum can't carry VXLAN packets. */
+	/*
+	 * The loopback's MTU is 64 KB, more than a VXLAN device accepts. An MTU below IPv4's
+	 * minimum can't carry VXLAN packets.
+	 */
 	*ret = req.ifr_mtu > UNDERLAY_MTU_MAX   ? UNDERLAY_MTU_MAX
 	       : req.ifr_mtu < UNDERLAY_MTU_MIN ? UNDERLAY_MTU_MIN
 						: (uint32_t)req.ifr_mtu;
@@ -98,12 +100,13 @@ int parse_egress_subnet(const char *text, struct plan_host *h, struct sw_error *
 	return 0;
 }
 
+/** Parses the name of a mount: "n-ID" for a network, or "s-ID-OFFSET" for a sandbox. */
 static void register_namespace(struct net *n, const char *name)
 {
 	const char *rest = sw_after(name, "n-");
 	char id_text[SW_ID_SIZE] = "";
 	uint64_t id, offset;
-	struct sandbox *b;
+	struct sandbox *sandbox;
 
 	if (rest != NULL && sw_id_parse(rest, &id)) {
 		network_add(n, id)->found = true;
@@ -117,12 +120,12 @@ static void register_namespace(struct net *n, const char *name)
 	if (!sw_id_parse(id_text, &id) || !sw_parse_u64(rest + SW_ID_SIZE, UINT16_MAX, &offset) ||
 	    sandbox_get(n, id) != NULL)
 		return;
-	b = sw_new(struct sandbox);
-	b->task_id = id;
-	b->state = SANDBOX_FOUND;
-	b->offset = (uint32_t)offset;
-	b->path = sandbox_path(n, id, b->offset);
-	omap_set(&n->sandboxes, omap_id(id), b);
+	sandbox = sw_new(struct sandbox);
+	sandbox->task_id = id;
+	sandbox->state = SANDBOX_FOUND;
+	sandbox->offset = (uint32_t)offset;
+	sandbox->path = sandbox_path(n, id, sandbox->offset);
+	omap_set(&n->sandboxes, omap_id(id), sandbox);
 	if (offset != 0)
 		omap_set(&n->offsets, omap_id(offset), n);
 }

@@ -1,7 +1,7 @@
 /*
  * Turns the view of the ingress network into orders (work for the applier thread) for the gate, the
  * namespace that routes published ports. Ports and nodes are stored on tmpfs, so that an agent that
- * starts while no manager is reachable does not remove them from the kernel.
+ * starts while no manager is reachable does not remove their rules from the kernel.
  */
 #include "base/fs.h"
 #include "base/log.h"
@@ -21,40 +21,41 @@ static struct network *find_ingress(const struct net *n)
 uint32_t gate_local_address(void *arg, uint64_t task_id)
 {
 	const struct net *n = arg;
-	const struct sandbox *b = sandbox_get(n, task_id);
+	const struct sandbox *sandbox = sandbox_get(n, task_id);
 
-	return b != NULL && b->offset != 0 &&
-			       (b->state == SANDBOX_READY || b->state == SANDBOX_CREATING)
-		       ? n->host.address - 1 + b->offset
+	return sandbox != NULL && sandbox->offset != 0 &&
+			       (sandbox->state == SANDBOX_READY ||
+				sandbox->state == SANDBOX_CREATING)
+		       ? n->host.address - 1 + sandbox->offset
 		       : 0;
 }
 
 void gate_changed(struct net *n)
 {
-	struct network *network = find_ingress(n);
+	struct network *ingress = find_ingress(n);
 
-	if (network == NULL || network->view->network == NULL)
+	if (ingress == NULL || ingress->view->network == NULL)
 		return;
-	net_follow_cluster_mtu(n, network->view);
-	gate_refresh(n->gate, network->view, n->node_id, sw_rand_u64(&n->rand));
+	net_follow_cluster_mtu(n, ingress->view);
+	gate_refresh(n->gate, ingress->view, n->node_id, sw_rand_u64(&n->rand));
 	n->host.number = gate_number(n->gate);
-	n->host.vni = network->view->network->vni;
-	n->host.port = (uint16_t)network->view->vxlan_port;
+	n->host.vni = ingress->view->network->vni;
+	n->host.port = (uint16_t)ingress->view->vxlan_port;
 	n->host.wireguard_port = (uint16_t)(n->host.port + 1);
 	n->verify = true;
-	network->dirty = true;
+	ingress->dirty = true;
 	net_kick(n);
 }
 
 bool gate_task_changed(struct net *n, uint64_t task_id)
 {
-	struct network *network = find_ingress(n);
+	struct network *ingress = find_ingress(n);
 	const Pb__Endpoint *e =
-		network != NULL ? omap_get(&network->view->endpoints, omap_id(task_id)) : NULL;
+		ingress != NULL ? omap_get(&ingress->view->endpoints, omap_id(task_id)) : NULL;
 
 	if (e == NULL)
 		return false;
-	omap_set(&network->view->touched, omap_id(e->service_id), n);
+	omap_set(&ingress->view->touched, omap_id(e->service_id), n);
 	gate_changed(n);
 	return true;
 }
@@ -67,8 +68,8 @@ static char *saved_state_path(const struct net *n)
 }
 
 /**
- * Stores the nodes and the ports of services that have a task accepting connections. Tasks are not
- * stored; they arrive with the view.
+ * Stores the nodes, and the ports of those services that have a task accepting connections. Tasks
+ * are not stored; they arrive with the view.
  */
 static void gate_save(struct net *n)
 {
@@ -125,60 +126,61 @@ void gate_remove_saved(const struct net *n)
 
 /* ---- orders ---- */
 
-void gate_order(struct net *n, struct sync *s)
+void gate_order(struct net *n, struct sync *order)
 {
-	const struct network *network = find_ingress(n);
+	const struct network *ingress = find_ingress(n);
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX), takeover = SW_BUF_INIT(TEXT_MAX);
 	const struct plan_peer *peers;
 
 	if (n->host.number == 0)
 		return;
-	peers = gate_peers(n->gate, &s->host.n_peers);
-	s->host.peers = sw_memdup(peers, s->host.n_peers * sizeof *peers);
-	s->n_entries = gate_ports(n->gate, n->gate_from_saved_state, &s->entries);
+	peers = gate_peers(n->gate, &order->host.n_peers);
+	order->host.peers = sw_memdup(peers, order->host.n_peers * sizeof *peers);
+	order->n_entries = gate_ports(n->gate, n->gate_from_saved_state, &order->entries);
 	if (n->gate_from_saved_state)
 		return; /* keep the existing rules, since the saved state has no tasks */
 	if (n->gate_saved_layout != gate_layout(n->gate)) {
 		gate_save(n);
 		n->gate_saved_layout = gate_layout(n->gate);
 	}
-	s->gate.rules = n->gate_rules;
-	s->gate.version = network != NULL ? network->view->version : 0;
-	s->gate.state = gate_state(n->gate);
-	if (s->gate.state == n->gate_applied)
+	order->gate.rules = n->gate_rules;
+	order->gate.version = ingress != NULL ? ingress->view->version : 0;
+	order->gate.state = gate_state(n->gate);
+	if (order->gate.state == n->gate_applied)
 		return;
 	gate_text(n->gate, n->gate_applied, &text);
 	if (!n->gate_taken_over) {
 		gate_text_takeover(n->gate, &takeover);
-		s->gate.takeover = sw_buf_take(&takeover);
+		order->gate.takeover = sw_buf_take(&takeover);
 	}
-	gate_flows(n->gate, n->gate_applied, &s->gate.flows, &s->gate.n_flows, &s->gate.cap_flows);
-	s->gate.text = text.len > 0 ? sw_buf_take(&text) : sw_strdup("");
+	gate_flows(n->gate, n->gate_applied, &order->gate.flows, &order->gate.n_flows,
+		   &order->gate.cap_flows);
+	order->gate.text = text.len > 0 ? sw_buf_take(&text) : sw_strdup("");
 }
 
-void gate_record_result(struct net *n, const struct sync *s)
+void gate_record_result(struct net *n, const struct sync *order)
 {
-	const struct sw_error *err = s->gate.err.code != 0 ? &s->gate.err
-				     : s->err.code != 0    ? &s->err
-							   : NULL;
+	const struct sw_error *err = order->gate.err.code != 0 ? &order->gate.err
+				     : order->err.code != 0    ? &order->err
+							       : NULL;
 
-	if (s->gate.version == 0)
+	if (order->gate.version == 0)
 		return;
-	n->gate_taken_over = n->gate_taken_over || s->gate.takeover != NULL;
-	if (s->gate.text != NULL) {
-		n->gate_applied = s->gate.err.code == 0 ? s->gate.state : 0;
-		n->gate_rules = s->gate.err.code == 0 ? s->gate.rules : 0;
+	n->gate_taken_over = n->gate_taken_over || order->gate.takeover != NULL;
+	if (order->gate.text != NULL) {
+		n->gate_applied = order->gate.err.code == 0 ? order->gate.state : 0;
+		n->gate_rules = order->gate.err.code == 0 ? order->gate.rules : 0;
 		gate_forget(n->gate, n->gate_applied);
 	}
-	if (s->gate.rules_changed) {
+	if (order->gate.rules_changed) {
 		sw_info("rules in the gate were changed by another program");
 		n->gate_applied = n->gate_rules = 0;
 		net_kick(n);
 	}
-	if (s->gate.err.code != 0)
+	if (order->gate.err.code != 0)
 		n->lb_failed = true; /* retried on the next tick */
-	if (n->closing || (err == NULL && n->gate_reported == s->gate.version))
+	if (n->closing || (err == NULL && n->gate_reported == order->gate.version))
 		return;
-	n->gate_reported = err == NULL ? s->gate.version : 0;
-	n->on_applied(n->arg, PB__NETWORK_ID__NETWORK_INGRESS, s->gate.version, err);
+	n->gate_reported = err == NULL ? order->gate.version : 0;
+	n->on_applied(n->arg, PB__NETWORK_ID__NETWORK_INGRESS, order->gate.version, err);
 }

@@ -19,9 +19,9 @@
 
 struct network {
 	struct lb *lb;
-	struct view *view; /* empty if the network has only been found in the kernel */
-	/* `found` means that an earlier run left it behind and its view has not arrived yet */
-	bool dirty, found;
+	struct view *view; /* empty for a leftover network, until its view arrives */
+	bool dirty;        /* must be included in the next order */
+	bool found;        /* left by an earlier run, and not known to be needed yet */
 	/* version that is in the kernel, but not in all sandboxes yet; 0 = none */
 	uint64_t kernel_version;
 	bool failed;        /* the last attempt to apply it failed */
@@ -41,14 +41,15 @@ struct sandbox {
 	enum sandbox_state state;
 	uint32_t offset; /* position of its address in the egress subnet, 0 = none */
 	char *path;
-	bool dirty, egress;
+	bool dirty;                /* must be included in the next order */
+	bool egress;               /* attached to the egress bridge in the gate */
 	Pb__TaskNetwork *networks; /* shallow copies */
 	uint64_t *balanced; /* for each network: the lb_generation that the namespace has applied */
-	uint32_t rules;     /* generation of the namespace's rules, or 0 if none were loaded */
+	uint32_t rules;     /* rules_generation after our last update, or 0 if there was none */
 	size_t n_networks;
 	struct net_port *ports;
 	size_t n_ports;
-	char **dns;
+	char **dns;           /* upstream DNS servers */
 	uint64_t deadline_ms; /* monotonic time by which its networks' views must arrive */
 	void (*done)(void *arg, const char *netns, const struct sw_error *err);
 	void *arg;
@@ -57,10 +58,10 @@ struct sandbox {
 	struct dns_sandbox *resolver;
 };
 
-/** Kinds of removal. A name or number remains in use until its removal is complete. */
+/** Kinds of removal. An ID or a VNI remains in use until its removal is complete. */
 enum removal_kind { REMOVAL_SANDBOX, REMOVAL_NETWORK, REMOVAL_VNI };
 
-/** A callback that is due on a later turn of the loop. */
+/** Reports, on a later turn of the loop, that a sandbox could not be created. */
 struct completion {
 	struct sw_list link;
 	void (*created)(void *arg, const char *netns, const struct sw_error *err);
@@ -73,9 +74,11 @@ struct net {
 	struct sw_closer closer;
 	char *run_dir, *prefix;
 	uint64_t node_id;
-	uint32_t underlay, mtu;
-	/* name of the underlay's interface; empty if the MTU was configured or the interface is
-	 * not known yet */
+	uint32_t underlay, mtu; /* of the host interface that carries VXLAN */
+	/*
+	 * name of the underlay's interface; empty if the MTU was configured or the interface is not
+	 * known yet
+	 */
 	char underlay_name[IF_NAMESIZE];
 	bool mtu_configured;
 	/* the smallest MTU of the cluster's underlays, which determines the MTU of all overlays */
@@ -85,12 +88,14 @@ struct net {
 	struct wireguard_key key;
 	char *wireguard_error; /* why this host can't encrypt */
 	struct gate *gate;
-	bool gate_taken_over;       /* the previous run's rules have been taken over */
-	bool gate_from_saved_state; /* no view has arrived yet: the contents are from an earlier run */
-	uint64_t gate_saved_layout;           /* the gate_layout that was last saved */
-	uint64_t gate_applied, gate_reported; /* state in the kernel; version last reported */
-	int rules_fd;                         /* socket for rules_generation */
-	uint32_t gate_rules, rules; /* rule generations of the gate (as loaded) and of the host */
+	bool gate_taken_over;       /* gate_text_takeover has been tried */
+	bool gate_from_saved_state; /* the ingress view is still the saved one */
+	uint64_t gate_saved_layout; /* the gate_layout that was last saved */
+	uint64_t gate_applied;      /* the gate_state that is in the kernel */
+	uint64_t gate_reported;     /* the version of the ingress view last passed to on_applied */
+	int rules_fd;               /* socket for rules_generation */
+	uint32_t gate_rules;        /* the gate's rules_generation after our last update */
+	uint32_t rules;             /* the host's rules_generation at the last tick */
 	bool iptables;              /* the host also has iptables-legacy rules */
 	uint32_t legacy_rules;      /* last result of rules_iptables_fingerprint */
 	char *firewall_error;       /* why the host's firewall may block our traffic, or empty */
@@ -101,29 +106,29 @@ struct net {
 	void *arg;
 	struct omap networks, sandboxes; /* (id, 0) → network, sandbox */
 	struct omap offsets;             /* (offset, 0) → non-NULL while the offset is in use */
-	struct sync_drop *drops;         /* no longer wanted; the next order disconnects them */
+	/* namespaces to remove, once an order has disconnected them by updating all rules */
+	struct sync_drop *drops;
 	size_t n_drops, cap_drops;
-	struct sync_drop *leaving; /* being disconnected by the order in progress */
+	struct sync_drop *leaving; /* drops that the order in progress is disconnecting */
 	size_t n_leaving;
 	struct sync *cleanup; /* removals waiting for the applier, or NULL */
-	/* (ID or number, enum removal_kind) -> number of removals in progress */
+	/* (ID or VNI, enum removal_kind) -> number of removals in progress */
 	struct omap removals;
 	struct sw_list completions; /* due at the end of this turn */
 	struct sw_later later;
 	struct sw_timer tick;
 	unsigned ticks;
 	struct sw_rand rand;
-	/*
-	 * monotonic times: when the last order began; when the next order that updates all
-	 * sandboxes is due
-	 */
-	uint64_t ordered_ms, next_full_ms;
-	bool verify; /* the next order must check the gate and the host's rules, too */
-	bool order_running, cleanup_running, dirty, closing, destroying, settled;
-	/* (task, 0): sandboxes to notify after the next order and after the running order */
+	uint64_t ordered_ms;   /* monotonic time at which the last order began */
+	uint64_t next_full_ms; /* monotonic time when all sandboxes are next updated */
+	bool verify;           /* the next order must check the gate and the host's rules, too */
+	bool dirty;            /* a new order is needed */
+	bool settled;          /* net_settle has been called */
+	bool order_running, cleanup_running, closing, destroying;
+	/* (task ID, 0): sandboxes whose on_serving is due after the next or the running order */
 	struct omap serving_next, serving_ordered;
 	bool destroyed; /* the order that removes everything has been submitted */
-	bool lb_failed; /* a sandbox could not be updated; retry on the next tick */
+	bool lb_failed; /* updating a sandbox or the gate failed; retry on the next tick */
 	struct applier *appliers[APPLIERS];
 	struct dns_server *dns;
 	void (*closed)(void *arg);
@@ -132,17 +137,18 @@ struct net {
 
 /* net_sandbox.c */
 struct sandbox *sandbox_get(const struct net *n, uint64_t task_id);
-void sandbox_free(struct net *n, struct sandbox *b);
+void sandbox_free(struct net *n, struct sandbox *sandbox);
 /** Removes the sandbox from the map and, if it may have a namespace, schedules its removal. */
-void sandbox_drop(struct net *n, struct sandbox *b);
+void sandbox_drop(struct net *n, struct sandbox *sandbox);
 /** Whether the views of its networks have arrived, and no conflicting removal is pending. */
-bool sandbox_can_be_created(const struct net *n, const struct sandbox *b);
+bool sandbox_can_be_created(const struct net *n, const struct sandbox *sandbox);
 /** Gives the resolver the views of a task's networks (dns_views_fn). */
 size_t sandbox_views(void *arg, uint64_t task_id, const struct view **ret, size_t max);
 char *sandbox_path(const struct net *n, uint64_t task_id, uint32_t offset);
 /** Adds the sandbox's desired state to the order. */
-void sandbox_plan(const struct net *n, const struct sandbox *b, struct sync *s);
-void sandbox_order_ports(const struct net *n, const struct sandbox *b, struct sync *s);
+void sandbox_plan(const struct net *n, const struct sandbox *sandbox, struct sync *order);
+/** Adds the ports that the sandbox publishes in host mode to the order. */
+void sandbox_order_ports(const struct net *n, const struct sandbox *sandbox, struct sync *order);
 /** Assigns the waiting on_serving callbacks to the order that is being submitted. */
 void sandboxes_order_serving(struct net *n);
 /** Runs the on_serving callbacks of the order that has just finished. */
@@ -150,6 +156,7 @@ void sandboxes_notify_serving(struct net *n);
 void sandbox_record_result(struct net *n, struct sync_sandbox *result);
 
 /* net_gate.c: the ingress network */
+/** Returns a local task's address on the gate's bridge, or 0. This is gate_new's callback. */
 uint32_t gate_local_address(void *arg, uint64_t task_id);
 /** Call this when the view of the ingress network, or this node's part in it, has changed. */
 void gate_changed(struct net *n);
@@ -161,28 +168,31 @@ bool gate_task_changed(struct net *n, uint64_t task_id);
  */
 void gate_load(struct net *n);
 void gate_remove_saved(const struct net *n);
-void gate_order(struct net *n, struct sync *s);
-void gate_record_result(struct net *n, const struct sync *s);
+void gate_order(struct net *n, struct sync *order);
+void gate_record_result(struct net *n, const struct sync *order);
 
 /* net_wireguard.c: the WireGuard interface */
+/** Loads or creates this host's key, or records why the host can't encrypt. */
 void wireguard_open(struct net *n);
-void wireguard_order(const struct net *n, struct sync *s);
-/** This node's number according to the view, or 0 if it is not known. */
+void wireguard_order(const struct net *n, struct sync *order);
+/** This node's number in the ingress network according to the view, or 0 if it is not known. */
 uint32_t wireguard_own_number(const struct net *n, const struct view *v);
 
 /* net_lb.c: virtual addresses in the sandboxes */
-/** Adds the sandbox's missing rules to the order. Call it after sandbox_plan. */
-void sandbox_balance(const struct net *n, const struct sandbox *b, struct sync *s);
-void balance_record_results(struct net *n, struct sync *s);
+/**
+ * Adds the load-balancing rules that the sandbox lacks to the order. Call it after sandbox_plan.
+ */
+void sandbox_balance(const struct net *n, const struct sandbox *sandbox, struct sync *order);
+void balance_record_results(struct net *n, struct sync *order);
 /** For each network, drops the load-balancing history that all of its sandboxes have applied. */
 void balance_trim_history(struct net *n);
 /** Marks the sandbox's rules as unknown, so that the next order rewrites them all. */
-void balance_reset(struct net *n, struct sandbox *b);
+void balance_reset(struct net *n, struct sandbox *sandbox);
 
 /* net_find.c: inspecting the host at startup */
 /**
- * Finds the MTU of the interface that has the address. Uses `name`, or searches for the interface
- * if `name` is empty or no longer exists.
+ * Finds the MTU of the interface that has the address. `name` caches the interface's name; it is
+ * looked up if it is empty or that interface no longer exists.
  */
 int find_underlay_mtu(uint32_t address, char name[IF_NAMESIZE], uint32_t *ret,
 		      struct sw_error *err) SW_MUST_CHECK;
@@ -191,14 +201,16 @@ bool is_ipv6_usable(uint32_t mtu);
 int parse_egress_subnet(const char *text, struct plan_host *h, struct sw_error *err) SW_MUST_CHECK;
 /** The folder in which namespaces are mounted. The caller frees. */
 char *namespace_folder(const struct net *n);
-/** Fills networks and sandboxes from the mounts in that folder. */
+/** Adds the networks and sandboxes that an earlier run left mounted in namespace_folder. */
 int find_existing_namespaces(struct net *n, struct sw_error *err) SW_MUST_CHECK;
 
 /* net.c */
 struct network *network_get(const struct net *n, uint64_t id);
+/** Returns the network with this ID, and creates it if necessary. */
 struct network *network_add(struct net *n, uint64_t id);
 /** Schedules the removal of a namespace. The parameters are the members of struct sync_drop. */
-void net_drop_path(struct net *n, char *takes_path, uint64_t id, uint32_t number, bool sandbox);
+void net_drop_path(struct net *n, char *takes_path, uint64_t id, uint32_t offset_or_vni,
+		   bool is_sandbox);
 bool net_is_removing(const struct net *n, uint64_t id, enum removal_kind kind);
 /**
  * Whether the network must wait for a pending removal: its own, or that of another network with the
@@ -220,6 +232,9 @@ void net_follow_underlay(struct net *n, bool rescan);
 uint32_t net_mtu_of(const struct net *n, const struct view *v);
 
 /* net_order.c */
-void net_order_networks(struct net *n, struct sync *s);
-/** Adds the sandboxes to the order and sets s->full. Call it after net_order_networks. */
-void net_order_sandboxes(struct net *n, struct sync *s);
+void net_order_networks(struct net *n, struct sync *order);
+/**
+ * Adds the dirty sandboxes to the order, and decides whether it updates the rules of all sandboxes.
+ * Call it after net_order_networks.
+ */
+void net_order_sandboxes(struct net *n, struct sync *order);

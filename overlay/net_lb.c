@@ -11,68 +11,69 @@
 
 enum { TEXT_MAX = 16 << 20 };
 
-void sandbox_balance(const struct net *n, const struct sandbox *b, struct sync *s)
+void sandbox_balance(const struct net *n, const struct sandbox *sandbox, struct sync *order)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
-	uint64_t *states = sw_new_n(uint64_t, b->n_networks + 1);
+	uint64_t *generations = sw_new_n(uint64_t, sandbox->n_networks + 1);
 	struct lb_flow *flows = NULL;
 	size_t n_flows = 0, cap_flows = 0;
 
-	for (size_t i = 0; i < b->n_networks; i++) {
-		const struct network *network = network_get(n, b->networks[i].network_id);
+	for (size_t i = 0; i < sandbox->n_networks; i++) {
+		const struct network *network = network_get(n, sandbox->networks[i].network_id);
 
 		if (network == NULL || network->view->network == NULL ||
 		    !view_has_devices(network->view))
 			continue;
-		states[i] = lb_generation(network->lb);
-		if (states[i] == b->balanced[i])
+		generations[i] = lb_generation(network->lb);
+		if (generations[i] == sandbox->balanced[i])
 			continue;
-		lb_append_commands(network->lb, b->balanced[i], &text);
-		lb_flows(network->lb, b->balanced[i], &flows, &n_flows, &cap_flows);
+		lb_append_commands(network->lb, sandbox->balanced[i], &text);
+		lb_flows(network->lb, sandbox->balanced[i], &flows, &n_flows, &cap_flows);
 	}
 	if (text.len == 0 && n_flows == 0) {
 		sw_buf_fini(&text);
-		free(states);
+		free(generations);
 		free(flows);
 		return;
 	}
-	sw_grow(s->lbs, s->cap_lbs, s->n_lbs + 1);
-	s->lbs[s->n_lbs++] = (struct sync_lb){.task_id = b->task_id,
-					      .path = sw_strdup(b->path),
-					      .text = sw_buf_take(&text),
-					      .flows = flows,
-					      .n_flows = n_flows,
-					      .cap_flows = cap_flows,
-					      .states = states};
+	sw_grow(order->lbs, order->cap_lbs, order->n_lbs + 1);
+	order->lbs[order->n_lbs++] = (struct sync_lb){.task_id = sandbox->task_id,
+						      .path = sw_strdup(sandbox->path),
+						      .text = sw_buf_take(&text),
+						      .flows = flows,
+						      .n_flows = n_flows,
+						      .cap_flows = cap_flows,
+						      .states = generations};
 }
 
-static void mark_update_failed(const struct net *n, struct sync *s, uint64_t id,
+static void mark_update_failed(const struct net *n, struct sync *order, uint64_t network_id,
 			       const struct sw_error *err)
 {
-	struct network *network = network_get(n, id);
+	struct network *network = network_get(n, network_id);
 
 	if (network != NULL)
 		network->update_failed = true;
-	for (size_t i = 0; i < s->n_nets; i++)
-		if (s->nets[i].plan.id == id && s->nets[i].err.code == 0)
-			s->nets[i].err = *err;
+	for (size_t i = 0; i < order->n_nets; i++)
+		if (order->nets[i].plan.id == network_id && order->nets[i].err.code == 0)
+			order->nets[i].err = *err;
 }
 
-void balance_record_results(struct net *n, struct sync *s)
+void balance_record_results(struct net *n, struct sync *order)
 {
 	n->lb_failed = false;
-	for (size_t i = 0; i < s->n_lbs; i++) {
-		const struct sync_lb *result = &s->lbs[i];
-		struct sandbox *b = sandbox_get(n, result->task_id);
+	for (size_t i = 0; i < order->n_lbs; i++) {
+		const struct sync_lb *result = &order->lbs[i];
+		struct sandbox *sandbox = sandbox_get(n, result->task_id);
 
 		/* The sandbox was removed meanwhile, so its result no longer matters. */
-		if (b == NULL || b->state == SANDBOX_WAITING)
+		if (sandbox == NULL || sandbox->state == SANDBOX_WAITING)
 			continue;
-		b->rules = result->err.code == 0 ? result->rules : 0;
-		for (size_t k = 0; k < b->n_networks; k++) {
-			b->balanced[k] = result->err.code == 0 ? result->states[k] : 0;
+		sandbox->rules = result->err.code == 0 ? result->rules : 0;
+		for (size_t k = 0; k < sandbox->n_networks; k++) {
+			sandbox->balanced[k] = result->err.code == 0 ? result->states[k] : 0;
 			if (result->err.code != 0)
-				mark_update_failed(n, s, b->networks[k].network_id, &result->err);
+				mark_update_failed(n, order, sandbox->networks[k].network_id,
+						   &result->err);
 		}
 		if (result->err.code == 0)
 			continue;
@@ -81,12 +82,13 @@ void balance_record_results(struct net *n, struct sync *s)
 	}
 }
 
-void balance_reset(struct net *n, struct sandbox *b)
+void balance_reset(struct net *n, struct sandbox *sandbox)
 {
-	sw_info("rules in a sandbox were changed by another program", SW_ID("task", b->task_id));
-	for (size_t i = 0; i < b->n_networks; i++)
-		b->balanced[i] = 0;
-	b->rules = 0;
+	sw_info("rules in a sandbox were changed by another program",
+		SW_ID("task", sandbox->task_id));
+	for (size_t i = 0; i < sandbox->n_networks; i++)
+		sandbox->balanced[i] = 0;
+	sandbox->rules = 0;
 	net_kick(n);
 }
 
@@ -94,17 +96,17 @@ void balance_trim_history(struct net *n)
 {
 	struct omap_iter it = omap_begin(&n->networks), sandboxes;
 	struct network *network;
-	struct sandbox *b;
+	struct sandbox *sandbox;
 
 	while ((network = omap_next(&it)) != NULL) {
-		uint64_t lowest = lb_generation(network->lb);
+		uint64_t oldest_generation = lb_generation(network->lb);
 
 		sandboxes = omap_begin(&n->sandboxes);
-		while ((b = omap_next(&sandboxes)) != NULL)
-			for (size_t i = 0; i < b->n_networks; i++)
-				if (b->networks[i].network_id == network->view->network_id &&
-				    b->balanced[i] < lowest)
-					lowest = b->balanced[i];
-		lb_forget_before(network->lb, lowest);
+		while ((sandbox = omap_next(&sandboxes)) != NULL)
+			for (size_t i = 0; i < sandbox->n_networks; i++)
+				if (sandbox->networks[i].network_id == network->view->network_id &&
+				    sandbox->balanced[i] < oldest_generation)
+					oldest_generation = sandbox->balanced[i];
+		lb_forget_before(network->lb, oldest_generation);
 	}
 }

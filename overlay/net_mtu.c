@@ -9,20 +9,24 @@
 void net_set_smallest_mtu(struct net *n, uint32_t mtu)
 {
 	n->smallest_mtu = mtu;
+	/*
+	 * A sandbox's egress interface gets the MTU of the path between gates, so that replies to
+	 * connections that came through another node always fit.
+	 */
 	n->host.mtu = view_overlay_mtu(mtu);
 	n->host.ipv6 = is_ipv6_usable(n->host.mtu);
 }
 
 void net_follow_cluster_mtu(struct net *n, const struct view *ingress)
 {
-	uint64_t ignored;
-	uint32_t mtu = view_smallest_mtu(ingress, n->mtu, &ignored);
+	uint64_t ignored_node_id;
+	uint32_t mtu = view_smallest_mtu(ingress, n->mtu, &ignored_node_id);
 
-	if (ignored != n->ignored_mtu_node && ignored != 0)
+	if (ignored_node_id != n->ignored_mtu_node && ignored_node_id != 0)
 		sw_warn("a node's underlay has an MTU below 1,330, which is too small for "
 			"overlays: large packets to it are lost; give its interface a larger one",
-			SW_ID("node", ignored));
-	n->ignored_mtu_node = ignored;
+			SW_ID("node", ignored_node_id));
+	n->ignored_mtu_node = ignored_node_id;
 	if (mtu == n->smallest_mtu)
 		return;
 	sw_info("overlay MTU adjusted to the smallest underlay MTU", SW_INT("mtu", mtu),
@@ -31,12 +35,14 @@ void net_follow_cluster_mtu(struct net *n, const struct view *ingress)
 	net_mark_all_dirty(n);
 }
 
-/* The interface's MTU may change, or the address may move to another interface, so both are checked
- * periodically. While no interface has the address, the MTU is left unchanged, since the node is
- * disconnected anyway. */
+/*
+ * The interface's MTU may change, or the underlay address may move to another interface, so both
+ * are checked periodically. While no interface has the address, the MTU is left unchanged, since
+ * the node is disconnected anyway.
+ */
 void net_follow_underlay(struct net *n, bool rescan)
 {
-	const struct network *network =
+	const struct network *ingress =
 		omap_get(&n->networks, omap_id(PB__NETWORK_ID__NETWORK_INGRESS));
 	uint32_t mtu;
 
@@ -48,8 +54,8 @@ void net_follow_underlay(struct net *n, bool rescan)
 	sw_warn("the underlay's MTU has changed", SW_INT("mtu", mtu), SW_INT("previous", n->mtu),
 		SW_STR("interface", n->underlay_name));
 	n->mtu = n->host.underlay_mtu = mtu;
-	if (network != NULL)
-		net_follow_cluster_mtu(n, network->view);
+	if (ingress != NULL)
+		net_follow_cluster_mtu(n, ingress->view);
 	else
 		net_set_smallest_mtu(n, mtu);
 	net_mark_all_dirty(n);

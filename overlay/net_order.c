@@ -8,10 +8,13 @@
 
 #include <stdlib.h>
 
-/* Limits the size of one order, so that the first containers can start while others wait. */
+/*
+ * Limits the size of one order, so that the first containers can start without waiting for all the
+ * others.
+ */
 enum { SANDBOXES_PER_ORDER = 16 };
 
-static int by_peer(const void *a, const void *b)
+static int by_address(const void *a, const void *b)
 {
 	uint32_t x = ((const struct plan_peer *)a)->address;
 	uint32_t y = ((const struct plan_peer *)b)->address;
@@ -29,15 +32,15 @@ static uint32_t node_wireguard_address(const struct view *v, uint64_t node_id)
 		       : 0;
 }
 
-static void network_plan(const struct net *n, const struct view *v, struct sync *s)
+static void add_network(const struct net *n, const struct view *v, struct sync *order)
 {
 	struct omap_iter it = omap_begin(&v->endpoints);
 	const Pb__Endpoint *e;
 	struct sync_net *item;
-	size_t kept = 0;
+	size_t n_unique = 0;
 
-	sw_grow(s->nets, s->cap_nets, s->n_nets + 1);
-	item = &s->nets[s->n_nets++];
+	sw_grow(order->nets, order->cap_nets, order->n_nets + 1);
+	item = &order->nets[order->n_nets++];
 	*item = (struct sync_net){.version = v->version,
 				  .encrypted = view_is_encrypted(v),
 				  .plan = {.id = v->network_id,
@@ -52,21 +55,22 @@ static void network_plan(const struct net *n, const struct view *v, struct sync 
 	}
 	item->plan.peers = sw_new_n(struct plan_peer, omap_count(&v->endpoints) + 1);
 	while ((e = omap_next(&it)) != NULL) {
-		uint32_t node =
+		uint32_t node_address =
 			item->encrypted ? node_wireguard_address(v, e->node_id) : e->node_address;
 
-		if (e->address != 0 && node != 0 && e->node_address != n->underlay)
+		if (e->address != 0 && node_address != 0 && e->node_address != n->underlay)
 			item->plan.peers[item->plan.n_peers++] =
-				(struct plan_peer){e->address, node};
+				(struct plan_peer){e->address, node_address};
 	}
-	qsort(item->plan.peers, item->plan.n_peers, sizeof *item->plan.peers, by_peer);
+	qsort(item->plan.peers, item->plan.n_peers, sizeof *item->plan.peers, by_address);
 	for (size_t i = 0; i < item->plan.n_peers; i++)
-		if (kept == 0 || item->plan.peers[kept - 1].address != item->plan.peers[i].address)
-			item->plan.peers[kept++] = item->plan.peers[i];
-	item->plan.n_peers = kept;
+		if (n_unique == 0 ||
+		    item->plan.peers[n_unique - 1].address != item->plan.peers[i].address)
+			item->plan.peers[n_unique++] = item->plan.peers[i];
+	item->plan.n_peers = n_unique;
 }
 
-void net_order_networks(struct net *n, struct sync *s)
+void net_order_networks(struct net *n, struct sync *order)
 {
 	struct omap_iter it = omap_begin(&n->networks);
 	struct network *network;
@@ -77,9 +81,13 @@ void net_order_networks(struct net *n, struct sync *s)
 			continue;
 		network->dirty = false;
 		if (view_has_devices(network->view)) {
-			network_plan(n, network->view, s);
+			add_network(n, network->view, order);
 			continue;
 		}
+		/*
+		 * Without devices there is nothing to apply. If the gate uses the ingress network,
+		 * gate_record_result reports that one.
+		 */
 		view_applied(network->view, network->view->version);
 		if (network->view->network_id != PB__NETWORK_ID__NETWORK_INGRESS ||
 		    n->host.number == 0)
@@ -88,42 +96,43 @@ void net_order_networks(struct net *n, struct sync *s)
 	}
 }
 
-static void plan_sandboxes(struct net *n, enum sandbox_state state, struct sync *s)
+static void add_sandboxes_in_state(struct net *n, enum sandbox_state state, struct sync *order)
 {
 	struct omap_iter it = omap_begin(&n->sandboxes);
 
-	for (struct sandbox *b; (b = omap_next(&it)) != NULL;) {
-		if (!b->dirty || b->state != state || !sandbox_can_be_created(n, b))
+	for (struct sandbox *sandbox; (sandbox = omap_next(&it)) != NULL;) {
+		if (!sandbox->dirty || sandbox->state != state ||
+		    !sandbox_can_be_created(n, sandbox))
 			continue;
-		if (s->n_sandboxes == SANDBOXES_PER_ORDER) {
+		if (order->n_sandboxes == SANDBOXES_PER_ORDER) {
 			n->dirty = true; /* the others follow in the next order */
 			return;
 		}
 		if (state == SANDBOX_WAITING)
-			b->state = SANDBOX_CREATING;
-		b->dirty = false;
-		sandbox_plan(n, b, s);
+			sandbox->state = SANDBOX_CREATING;
+		sandbox->dirty = false;
+		sandbox_plan(n, sandbox, order);
 	}
 }
 
 /*
  * When a task starts, all sandboxes of its network are updated. With hundreds of sandboxes, that
- * takes longer than creating one more. So while new sandboxes are waiting, these updates are
+ * takes longer than creating a new sandbox. So while new sandboxes are waiting, these updates are
  * limited to a third of the applier's time.
  */
-void net_order_sandboxes(struct net *n, struct sync *s)
+void net_order_sandboxes(struct net *n, struct sync *order)
 {
 	struct omap_iter it = omap_begin(&n->sandboxes);
 
-	plan_sandboxes(n, SANDBOX_WAITING, s); /* callers wait for these */
-	s->full = s->n_sandboxes == 0 || n->ordered_ms >= n->next_full_ms;
-	plan_sandboxes(n, SANDBOX_READY, s);
-	n->dirty = n->dirty || !s->full;
-	for (struct sandbox *b; (b = omap_next(&it)) != NULL;) {
-		if (b->state != SANDBOX_CREATING && b->state != SANDBOX_READY)
+	add_sandboxes_in_state(n, SANDBOX_WAITING, order); /* first, since tasks wait for them */
+	order->full = order->n_sandboxes == 0 || n->ordered_ms >= n->next_full_ms;
+	add_sandboxes_in_state(n, SANDBOX_READY, order);
+	n->dirty = n->dirty || !order->full;
+	for (struct sandbox *sandbox; (sandbox = omap_next(&it)) != NULL;) {
+		if (sandbox->state != SANDBOX_CREATING && sandbox->state != SANDBOX_READY)
 			continue;
-		sandbox_order_ports(n, b, s);
-		if (s->full || b->state == SANDBOX_CREATING)
-			sandbox_balance(n, b, s);
+		sandbox_order_ports(n, sandbox, order);
+		if (order->full || sandbox->state == SANDBOX_CREATING)
+			sandbox_balance(n, sandbox, order);
 	}
 }

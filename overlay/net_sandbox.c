@@ -12,7 +12,9 @@
 
 #include <stdio.h>
 
-enum { VIEW_WAIT_MS = 30000, OFFSET_FIRST = 2, OFFSET_LAST = 60000 };
+enum { VIEW_WAIT_MS = 30000 };
+/* Positions of sandboxes' addresses in the egress subnet. Offset 1 is their gateway. */
+enum { OFFSET_FIRST = 2, OFFSET_LAST = 60000 };
 
 struct sandbox *sandbox_get(const struct net *n, uint64_t task_id)
 {
@@ -24,54 +26,55 @@ char *sandbox_path(const struct net *n, uint64_t task_id, uint32_t offset)
 	return sw_asprintf("%s/netns/s-%s-%u", n->run_dir, sw_id(task_id).s, offset);
 }
 
-void sandbox_free(struct net *n, struct sandbox *b)
+void sandbox_free(struct net *n, struct sandbox *sandbox)
 {
 	(void)n;
-	if (b->resolver != NULL)
-		dns_sandbox_close(b->resolver);
-	free(b->path);
-	free(b->networks);
-	free(b->balanced);
-	free(b->ports);
-	sw_strv_free(b->dns);
-	free(b);
+	if (sandbox->resolver != NULL)
+		dns_sandbox_close(sandbox->resolver);
+	free(sandbox->path);
+	free(sandbox->networks);
+	free(sandbox->balanced);
+	free(sandbox->ports);
+	sw_strv_free(sandbox->dns);
+	free(sandbox);
 }
 
-void sandbox_drop(struct net *n, struct sandbox *b)
+void sandbox_drop(struct net *n, struct sandbox *sandbox)
 {
-	omap_remove(&n->sandboxes, omap_id(b->task_id));
-	if (b->state == SANDBOX_WAITING && b->offset != 0)
-		omap_remove(&n->offsets, omap_id(b->offset));
-	if (b->state != SANDBOX_WAITING)
-		net_drop_path(n, take_ptr(&b->path), b->task_id, b->offset, true);
-	sandbox_free(n, b);
+	omap_remove(&n->sandboxes, omap_id(sandbox->task_id));
+	if (sandbox->state == SANDBOX_WAITING && sandbox->offset != 0)
+		omap_remove(&n->offsets, omap_id(sandbox->offset));
+	if (sandbox->state != SANDBOX_WAITING)
+		net_drop_path(n, take_ptr(&sandbox->path), sandbox->task_id, sandbox->offset,
+			      /* is_sandbox */ true);
+	sandbox_free(n, sandbox);
 }
 
-static void fail_create(struct net *n, struct sandbox *b, const struct sw_error *err)
+static void fail_creation(struct net *n, struct sandbox *sandbox, const struct sw_error *err)
 {
 	struct completion *c = sw_new(struct completion);
 
-	c->created = b->done;
-	c->arg = b->arg;
+	c->created = sandbox->done;
+	c->arg = sandbox->arg;
 	c->err = *err;
-	b->done = NULL;
+	sandbox->done = NULL;
 	sw_list_append(&n->completions, &c->link);
 	sw_later_call(&n->later);
 }
 
-static void sandbox_copy_spec(struct sandbox *b, const struct net_sandbox *s)
+static void sandbox_copy_spec(struct sandbox *sandbox, const struct net_sandbox *spec)
 {
-	b->task_id = s->task_id;
-	b->egress = s->egress;
-	b->networks = sw_new_n(Pb__TaskNetwork, s->n_networks + 1);
-	for (size_t i = 0; i < s->n_networks; i++)
-		b->networks[i] = *s->networks[i];
-	b->n_networks = s->n_networks;
-	b->balanced = sw_new_n(uint64_t, s->n_networks + 1);
-	b->ports = sw_memdup(s->ports, s->n_ports * sizeof *s->ports);
-	b->n_ports = s->n_ports;
-	for (size_t i = 0; i < s->n_dns; i++)
-		b->dns = sw_strv_add(b->dns, s->dns[i]);
+	sandbox->task_id = spec->task_id;
+	sandbox->egress = spec->egress;
+	sandbox->networks = sw_new_n(Pb__TaskNetwork, spec->n_networks + 1);
+	for (size_t i = 0; i < spec->n_networks; i++)
+		sandbox->networks[i] = *spec->networks[i];
+	sandbox->n_networks = spec->n_networks;
+	sandbox->balanced = sw_new_n(uint64_t, spec->n_networks + 1);
+	sandbox->ports = sw_memdup(spec->ports, spec->n_ports * sizeof *spec->ports);
+	sandbox->n_ports = spec->n_ports;
+	for (size_t i = 0; i < spec->n_dns; i++)
+		sandbox->dns = sw_strv_add(sandbox->dns, spec->dns[i]);
 }
 
 /**
@@ -81,17 +84,20 @@ static void sandbox_copy_spec(struct sandbox *b, const struct net_sandbox *s)
  */
 static int allocate_offset(struct net *n, uint32_t *ret, struct sw_error *err)
 {
-	uint32_t size = n->host.prefix >= 17 ? (1u << (32 - n->host.prefix)) - 6 : OFFSET_LAST;
-	uint32_t main_bridge_size = size < PLAN_BRANCH_SIZE ? size : PLAN_BRANCH_SIZE - 1;
+	/* The end of the subnet is reserved for the link between the host and the gate. */
+	uint32_t max_offset =
+		n->host.prefix >= 17 ? (1u << (32 - n->host.prefix)) - 6 : OFFSET_LAST;
+	uint32_t main_bridge_max =
+		max_offset < PLAN_BRANCH_SIZE ? max_offset : PLAN_BRANCH_SIZE - 1;
 	uint32_t offset = n->last_offset;
 
-	for (uint32_t i = OFFSET_FIRST; i <= main_bridge_size + size; i++) {
-		if (i <= main_bridge_size)
-			offset = offset < OFFSET_FIRST || offset >= main_bridge_size ? OFFSET_FIRST
-										     : offset + 1;
+	for (uint32_t i = OFFSET_FIRST; i <= main_bridge_max + max_offset; i++) {
+		if (i <= main_bridge_max)
+			offset = offset < OFFSET_FIRST || offset >= main_bridge_max ? OFFSET_FIRST
+										    : offset + 1;
 		else
-			offset = i - main_bridge_size + 1;
-		if (offset > size || omap_has(&n->offsets, omap_id(offset)))
+			offset = i - main_bridge_max + 1;
+		if (offset > max_offset || omap_has(&n->offsets, omap_id(offset)))
 			continue;
 		omap_set(&n->offsets, omap_id(offset), n);
 		n->last_offset = *ret = offset;
@@ -107,60 +113,65 @@ static bool ports_conflict(const struct net_port *a, const struct net_port *b)
 	       addr_bind_conflicts(&a->host, &b->host);
 }
 
-/** Published ports are rules, not sockets, so binding the port would not detect a conflict with one
- * of them. */
-static int check_ports(struct net *n, const struct net_sandbox *s, struct sw_error *err)
+/**
+ * Checks for conflicts with the ports of other sandboxes. Those are published with NAT rules, not
+ * sockets, so trying to bind the port would not detect them.
+ */
+static int check_ports(struct net *n, const struct net_sandbox *spec, struct sw_error *err)
 {
 	struct omap_iter it = omap_begin(&n->sandboxes);
-	struct sandbox *b;
+	struct sandbox *sandbox;
 
-	if (s->n_ports > 0 && !s->egress)
+	if (spec->n_ports > 0 && !spec->egress)
 		return sw_fail(
 			err, SW_EPRECOND,
 			"a container that is only on internal networks cannot publish ports");
-	while ((b = omap_next(&it)) != NULL)
-		for (size_t i = 0; i < b->n_ports; i++)
-			for (size_t k = 0; k < s->n_ports; k++)
-				if (ports_conflict(&b->ports[i], &s->ports[k]))
+	while ((sandbox = omap_next(&it)) != NULL)
+		for (size_t i = 0; i < sandbox->n_ports; i++)
+			for (size_t k = 0; k < spec->n_ports; k++)
+				if (ports_conflict(&sandbox->ports[i], &spec->ports[k]))
 					return sw_fail(err, SW_EEXIST,
 						       "host port %u is already published by task "
 						       "%s on this node",
-						       s->ports[k].published, sw_id(b->task_id).s);
+						       spec->ports[k].published,
+						       sw_id(sandbox->task_id).s);
 	return 0;
 }
 
-void net_sandbox_create(struct net *n, const struct net_sandbox *s,
-			void (*done)(void *arg, const char *netns, const struct sw_error *err),
+void net_sandbox_create(struct net *n, const struct net_sandbox *spec,
+			void (*on_created)(void *arg, const char *netns,
+					   const struct sw_error *err),
 			void *arg)
 {
-	struct sandbox *b = sandbox_get(n, s->task_id);
+	struct sandbox *sandbox = sandbox_get(n, spec->task_id);
 	struct sw_error err = {0};
 	int rc = 0;
 
-	if (b != NULL && b->state == SANDBOX_FOUND) {
-		sandbox_drop(n, b);
-		b = NULL;
+	if (sandbox != NULL && sandbox->state == SANDBOX_FOUND) {
+		sandbox_drop(n, sandbox);
+		sandbox = NULL;
 	}
-	if (b != NULL)
-		rc = sw_fail(&err, SW_EEXIST, "task %s already has a sandbox", sw_id(s->task_id).s);
-	b = sw_new(struct sandbox);
-	b->done = done;
-	b->arg = arg;
-	sandbox_copy_spec(b, s);
+	if (sandbox != NULL)
+		rc = sw_fail(&err, SW_EEXIST, "task %s already has a sandbox",
+			     sw_id(spec->task_id).s);
+	sandbox = sw_new(struct sandbox);
+	sandbox->done = on_created;
+	sandbox->arg = arg;
+	sandbox_copy_spec(sandbox, spec);
 	if (rc == 0)
-		rc = check_ports(n, s, &err);
-	if (rc == 0 && s->egress)
-		rc = allocate_offset(n, &b->offset, &err);
+		rc = check_ports(n, spec, &err);
+	if (rc == 0 && spec->egress)
+		rc = allocate_offset(n, &sandbox->offset, &err);
 	if (rc < 0) {
-		fail_create(n, b, &err);
-		sandbox_free(n, b);
+		fail_creation(n, sandbox, &err);
+		sandbox_free(n, sandbox);
 		return;
 	}
-	b->path = sandbox_path(n, b->task_id, b->offset);
-	b->state = SANDBOX_WAITING;
-	b->dirty = true;
-	b->deadline_ms = sw_mono_ms() + VIEW_WAIT_MS;
-	omap_set(&n->sandboxes, omap_id(b->task_id), b);
+	sandbox->path = sandbox_path(n, sandbox->task_id, sandbox->offset);
+	sandbox->state = SANDBOX_WAITING;
+	sandbox->dirty = true;
+	sandbox->deadline_ms = sw_mono_ms() + VIEW_WAIT_MS;
+	omap_set(&n->sandboxes, omap_id(sandbox->task_id), sandbox);
 	net_kick(n);
 }
 
@@ -168,12 +179,12 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *s,
  * Stops sending connections to the sandbox's endpoints, without waiting for the managers to remove
  * them.
  */
-static void drop_endpoints(struct net *n, const struct sandbox *b)
+static void drop_endpoints(struct net *n, const struct sandbox *sandbox)
 {
-	for (size_t i = 0; i < b->n_networks; i++) {
-		struct network *network = network_get(n, b->networks[i].network_id);
+	for (size_t i = 0; i < sandbox->n_networks; i++) {
+		struct network *network = network_get(n, sandbox->networks[i].network_id);
 
-		if (network == NULL || !view_drop_endpoint(network->view, b->task_id))
+		if (network == NULL || !view_drop_endpoint(network->view, sandbox->task_id))
 			continue;
 		lb_refresh(network->lb, network->view, sw_rand_u64(&n->rand));
 		network->dirty = true;
@@ -181,17 +192,17 @@ static void drop_endpoints(struct net *n, const struct sandbox *b)
 }
 
 bool net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving,
-			     void (*applied)(void *arg), void *arg)
+			     void (*on_applied)(void *arg), void *arg)
 {
-	struct sandbox *b = sandbox_get(n, task_id);
+	struct sandbox *sandbox = sandbox_get(n, task_id);
 
-	if (b == NULL)
+	if (sandbox == NULL)
 		return false;
 	gate_set_serving(n->gate, task_id, serving);
 	if (!gate_task_changed(n, task_id) || gate_state(n->gate) == n->gate_applied)
 		return false;
-	b->on_serving = applied;
-	b->serving_arg = arg;
+	sandbox->on_serving = on_applied;
+	sandbox->serving_arg = arg;
 	omap_set(&n->serving_next, omap_id(task_id), n);
 	return true;
 }
@@ -204,63 +215,65 @@ void sandboxes_order_serving(struct net *n)
 
 void sandboxes_notify_serving(struct net *n)
 {
-	sw_auto(omap) struct omap ordered = n->serving_ordered;
-	struct omap_iter it = omap_begin(&ordered);
+	sw_auto(omap) struct omap due = n->serving_ordered;
+	struct omap_iter it = omap_begin(&due);
 
 	n->serving_ordered = (struct omap){0};
 	while (omap_next(&it) != NULL) {
-		const struct sandbox *b = sandbox_get(n, it.key.a);
+		const struct sandbox *sandbox = sandbox_get(n, it.key.a);
 
-		if (b != NULL && b->on_serving != NULL && !omap_has(&n->serving_next, it.key))
-			b->on_serving(b->serving_arg);
+		if (sandbox != NULL && sandbox->on_serving != NULL &&
+		    !omap_has(&n->serving_next, it.key))
+			sandbox->on_serving(sandbox->serving_arg);
 	}
 }
 
 void net_sandbox_remove(struct net *n, uint64_t task_id)
 {
-	struct sandbox *b = sandbox_get(n, task_id);
+	struct sandbox *sandbox = sandbox_get(n, task_id);
 	struct sw_error err = {0};
 
-	if (b == NULL)
+	if (sandbox == NULL)
 		return;
-	if (b->done != NULL) {
+	if (sandbox->done != NULL) {
 		(void)sw_fail(&err, SW_ECANCELED, "removed while it was being created");
-		fail_create(n, b, &err);
+		fail_creation(n, sandbox, &err);
 	}
-	drop_endpoints(n, b);
-	sandbox_drop(n, b);
+	drop_endpoints(n, sandbox);
+	sandbox_drop(n, sandbox);
 	gate_forget_task(n->gate, task_id);
 	gate_task_changed(n, task_id);
 	net_kick(n);
 }
 
-const char *net_keep(struct net *n, const struct net_sandbox *s)
+const char *net_keep(struct net *n, const struct net_sandbox *spec)
 {
-	struct sandbox *b = sandbox_get(n, s->task_id);
+	struct sandbox *sandbox = sandbox_get(n, spec->task_id);
 
-	if (b == NULL || b->state != SANDBOX_FOUND || s->egress != (b->offset != 0))
+	if (sandbox == NULL || sandbox->state != SANDBOX_FOUND ||
+	    spec->egress != (sandbox->offset != 0))
 		return NULL;
-	sandbox_copy_spec(b, s);
+	sandbox_copy_spec(sandbox, spec);
 	/* The sandbox's networks stay as they are until their views arrive. */
-	for (size_t i = 0; i < b->n_networks; i++) {
-		struct network *network = network_get(n, b->networks[i].network_id);
+	for (size_t i = 0; i < sandbox->n_networks; i++) {
+		struct network *network = network_get(n, sandbox->networks[i].network_id);
 
 		if (network != NULL)
 			network->found = false;
 	}
-	b->state = SANDBOX_READY;
-	b->dirty = true;
-	gate_task_changed(n, b->task_id);
+	sandbox->state = SANDBOX_READY;
+	sandbox->dirty = true;
+	gate_task_changed(n, sandbox->task_id);
 	net_kick(n);
-	return b->path;
+	return sandbox->path;
 }
 
-bool sandbox_can_be_created(const struct net *n, const struct sandbox *b)
+bool sandbox_can_be_created(const struct net *n, const struct sandbox *sandbox)
 {
-	if (net_is_removing(n, b->task_id, REMOVAL_SANDBOX))
+	if (net_is_removing(n, sandbox->task_id, REMOVAL_SANDBOX))
 		return false;
-	for (size_t i = 0; i < b->n_networks; i++) {
-		const struct network *network = network_get(n, b->networks[i].network_id);
+	for (size_t i = 0; i < sandbox->n_networks; i++) {
+		const struct network *network = network_get(n, sandbox->networks[i].network_id);
 
 		if (network == NULL || network->view->network == NULL ||
 		    network_awaits_removal(n, network))
@@ -272,11 +285,11 @@ bool sandbox_can_be_created(const struct net *n, const struct sandbox *b)
 size_t sandbox_views(void *arg, uint64_t task_id, const struct view **ret, size_t max)
 {
 	const struct net *n = arg;
-	const struct sandbox *b = sandbox_get(n, task_id);
+	const struct sandbox *sandbox = sandbox_get(n, task_id);
 	size_t count = 0;
 
-	for (size_t i = 0; b != NULL && i < b->n_networks && count < max; i++) {
-		const struct network *network = network_get(n, b->networks[i].network_id);
+	for (size_t i = 0; sandbox != NULL && i < sandbox->n_networks && count < max; i++) {
+		const struct network *network = network_get(n, sandbox->networks[i].network_id);
 
 		if (network != NULL && network->view->network != NULL)
 			ret[count++] = network->view;
@@ -284,94 +297,96 @@ size_t sandbox_views(void *arg, uint64_t task_id, const struct view **ret, size_
 	return count;
 }
 
-void sandbox_plan(const struct net *n, const struct sandbox *b, struct sync *s)
+void sandbox_plan(const struct net *n, const struct sandbox *sandbox, struct sync *order)
 {
 	struct sync_sandbox *item;
 	struct plan_if *interface;
 
-	sw_grow(s->sandboxes, s->cap_sandboxes, s->n_sandboxes + 1);
-	item = &s->sandboxes[s->n_sandboxes++];
-	*item = (struct sync_sandbox){.plan.task_id = b->task_id,
-				      .path = sw_strdup(b->path),
-				      .probe = b->state == SANDBOX_CREATING,
-				      .rules = b->rules,
-				      .want_dns = b->resolver == NULL};
-	item->plan.ifs = sw_new_n(struct plan_if, b->n_networks + 1);
-	for (size_t i = 0; i < b->n_networks; i++) {
-		const struct view *v = network_get(n, b->networks[i].network_id)->view;
+	sw_grow(order->sandboxes, order->cap_sandboxes, order->n_sandboxes + 1);
+	item = &order->sandboxes[order->n_sandboxes++];
+	*item = (struct sync_sandbox){.plan.task_id = sandbox->task_id,
+				      .path = sw_strdup(sandbox->path),
+				      .probe = sandbox->state == SANDBOX_CREATING,
+				      .rules = sandbox->rules,
+				      .want_dns = sandbox->resolver == NULL};
+	item->plan.ifs = sw_new_n(struct plan_if, sandbox->n_networks + 1);
+	for (size_t i = 0; i < sandbox->n_networks; i++) {
+		const struct view *v = network_get(n, sandbox->networks[i].network_id)->view;
 
 		if (!view_has_devices(v))
 			continue;
 		interface = &item->plan.ifs[item->plan.n_ifs++];
 		interface->network_id = v->network_id;
-		interface->address = b->networks[i].address;
+		interface->address = sandbox->networks[i].address;
 		interface->prefix = (uint8_t)(v->network->prefix <= 32 ? v->network->prefix : 32);
 		interface->mtu = net_mtu_of(n, v);
-		snprintf(interface->outer, sizeof interface->outer, "v%s", sw_id(b->task_id).s);
+		snprintf(interface->outer, sizeof interface->outer, "v%s",
+			 sw_id(sandbox->task_id).s);
 		snprintf(interface->bridge, sizeof interface->bridge, "br0");
 	}
-	if (!b->egress)
+	if (!sandbox->egress)
 		return;
 	interface = &item->plan.ifs[item->plan.n_ifs++];
-	interface->address = n->host.address - 1 + b->offset;
+	interface->address = n->host.address - 1 + sandbox->offset;
 	interface->prefix = n->host.prefix;
 	interface->mtu = n->host.mtu;
-	plan_outer_name(interface->outer, n->prefix, b->offset);
-	plan_bridge_name(interface->bridge, b->offset);
+	plan_outer_name(interface->outer, n->prefix, sandbox->offset);
+	plan_bridge_name(interface->bridge, sandbox->offset);
 	item->plan.gateway = n->host.address;
 	item->plan.ipv6 = n->host.ipv6;
 }
 
-void sandbox_order_ports(const struct net *n, const struct sandbox *b, struct sync *s)
+void sandbox_order_ports(const struct net *n, const struct sandbox *sandbox, struct sync *order)
 {
-	for (size_t i = 0; b->egress && i < b->n_ports; i++) {
-		const struct net_port *p = &b->ports[i];
+	for (size_t i = 0; sandbox->egress && i < sandbox->n_ports; i++) {
+		const struct net_port *p = &sandbox->ports[i];
 
-		sw_grow(s->ports, s->cap_ports, s->n_ports + 1);
-		s->ports[s->n_ports++] =
-			(struct nat_port){.task_id = b->task_id,
+		sw_grow(order->ports, order->cap_ports, order->n_ports + 1);
+		order->ports[order->n_ports++] =
+			(struct nat_port){.task_id = sandbox->task_id,
 					  .protocol = p->protocol,
 					  .published = p->published,
 					  .target = p->target,
 					  .host = p->host,
-					  .address = n->host.address - 1 + b->offset};
+					  .address = n->host.address - 1 + sandbox->offset};
 	}
 }
 
 void sandbox_record_result(struct net *n, struct sync_sandbox *result)
 {
-	struct sandbox *b = sandbox_get(n, result->plan.task_id);
-	void (*done)(void *, const char *, const struct sw_error *);
+	struct sandbox *sandbox = sandbox_get(n, result->plan.task_id);
+	void (*on_created)(void *, const char *, const struct sw_error *);
 	void *arg;
 
 	/*
 	 * A waiting sandbox has not been part of any order, so the result belongs to an earlier
 	 * sandbox of the same task, which was removed.
 	 */
-	if (b == NULL || b->state == SANDBOX_WAITING) {
+	if (sandbox == NULL || sandbox->state == SANDBOX_WAITING) {
 		sw_close_p(&result->udp);
 		return;
 	}
 	if (result->udp >= 0)
-		b->resolver = dns_sandbox_open(n->dns, b->task_id, result->udp, b->dns, b->egress);
-	done = b->done;
-	arg = b->arg;
-	b->done = NULL;
-	if (b->state == SANDBOX_CREATING && result->err.code != 0) {
-		sandbox_drop(n, b);
+		sandbox->resolver = dns_sandbox_open(n->dns, sandbox->task_id, result->udp,
+						     sandbox->dns, sandbox->egress);
+	on_created = sandbox->done;
+	arg = sandbox->arg;
+	sandbox->done = NULL;
+	if (sandbox->state == SANDBOX_CREATING && result->err.code != 0) {
+		sandbox_drop(n, sandbox);
 		net_kick(n);
-		if (done != NULL)
-			done(arg, NULL, &result->err);
+		if (on_created != NULL)
+			on_created(arg, NULL, &result->err);
 		return;
 	}
 	if (result->rules_changed)
-		balance_reset(n, b);
-	if (b->state != SANDBOX_READY)
-		gate_task_changed(n, b->task_id);
-	b->state = SANDBOX_READY;
+		balance_reset(n, sandbox);
+	if (sandbox->state != SANDBOX_READY)
+		gate_task_changed(n, sandbox->task_id);
+	sandbox->state = SANDBOX_READY;
 	if (result->err.code != 0)
-		sw_warn("failed to repair a sandbox", SW_ID("task", b->task_id),
+		sw_warn("failed to repair a sandbox", SW_ID("task", sandbox->task_id),
 			SW_ERR(&result->err));
-	if (done != NULL)
-		done(arg, b->path, NULL);
+	if (on_created != NULL)
+		on_created(arg, sandbox->path, NULL);
 }

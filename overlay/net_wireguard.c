@@ -32,9 +32,9 @@ static int by_number(const void *a, const void *b)
 
 uint32_t wireguard_own_number(const struct net *n, const struct view *v)
 {
-	const Pb__NodePeer *own = omap_get(&v->peers, omap_id(n->node_id));
+	const Pb__NodePeer *self = omap_get(&v->peers, omap_id(n->node_id));
 
-	return own != NULL ? own->number : 0;
+	return self != NULL ? self->number : 0;
 }
 
 static void add_peers(const struct net *n, const struct view *v, struct wireguard_peer **peers,
@@ -56,34 +56,34 @@ static void add_peers(const struct net *n, const struct view *v, struct wireguar
 	}
 }
 
-void wireguard_order(const struct net *n, struct sync *s)
+void wireguard_order(const struct net *n, struct sync *order)
 {
 	struct omap_iter it = omap_begin(&n->networks);
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 	struct wireguard_peer *peers = NULL;
-	size_t n_peers = 0, cap = 0, kept = 0;
+	size_t n_peers = 0, cap = 0, n_unique = 0;
 
 	for (const struct network *network; (network = omap_next(&it)) != NULL;) {
 		if (network->view->network == NULL || !view_is_encrypted(network->view))
 			continue;
-		s->wireguard.want = true;
-		s->wireguard.number = wireguard_own_number(n, network->view);
+		order->wireguard.want = true;
+		order->wireguard.number = wireguard_own_number(n, network->view);
 		add_peers(n, network->view, &peers, &n_peers, &cap);
 	}
-	if (!s->wireguard.want)
+	if (!order->wireguard.want)
 		return;
 	if (n_peers > 0)
 		qsort(peers, n_peers, sizeof *peers, by_number);
 	for (size_t i = 0; i < n_peers; i++)
-		if (kept == 0 || peers[kept - 1].number != peers[i].number)
-			peers[kept++] = peers[i];
-	wireguard_text(&n->key, peers, kept, &text);
-	s->wireguard.text = sw_buf_take(&text);
-	s->wireguard.mtu = n->smallest_mtu - WIREGUARD_OVERHEAD;
+		if (n_unique == 0 || peers[n_unique - 1].number != peers[i].number)
+			peers[n_unique++] = peers[i];
+	wireguard_text(&n->key, peers, n_unique, &text);
+	order->wireguard.text = sw_buf_take(&text);
+	order->wireguard.mtu = n->smallest_mtu - WIREGUARD_OVERHEAD;
 	if (n->wireguard_error != NULL)
-		(void)sw_fail(&s->wireguard.err, SW_EUNSUPP, "%s", n->wireguard_error);
-	else if (s->wireguard.number == 0)
-		(void)sw_fail(&s->wireguard.err, SW_EUNAVAIL, "this node has no number yet");
-	s->wireguard.want = s->wireguard.err.code == 0;
+		(void)sw_fail(&order->wireguard.err, SW_EUNSUPP, "%s", n->wireguard_error);
+	else if (order->wireguard.number == 0)
+		(void)sw_fail(&order->wireguard.err, SW_EUNAVAIL, "this node has no number yet");
+	order->wireguard.want = order->wireguard.err.code == 0;
 	free(peers);
 }

@@ -13,7 +13,7 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-enum { NSFS_TYPE = 0x6e736673 };
+enum { NSFS_TYPE = 0x6e736673 }; /* NSFS_MAGIC of linux/magic.h */
 
 #define OWN_NAMESPACE_PATH "/proc/thread-self/ns/net"
 
@@ -41,8 +41,10 @@ int ns_open(const char *path, int *ret_fd, struct sw_error *err)
 
 	if (fd < 0)
 		return sw_fail_sys(err, errno, "open namespace %s", path);
-	/* A file without a mount remains if a run died between creating the file and mounting the
-	 * namespace on it. */
+	/*
+	 * A file without a mount remains if a run died between creating the file and mounting the
+	 * namespace on it.
+	 */
 	if (fstatfs(fd, &st) < 0 || st.f_type != NSFS_TYPE)
 		return sw_fail(err, SW_ENOTFOUND, "no namespace is mounted at %s", path);
 	*ret_fd = take_fd(&fd);
@@ -54,7 +56,7 @@ void ns_set_sysctl(const char *path, const char *value)
 	sw_autoclose int fd = open(path, O_WRONLY | O_CLOEXEC);
 
 	if (fd >= 0 && write(fd, value, strlen(value)) < 0)
-		return;
+		return; /* errors are ignored */
 }
 
 /**
@@ -69,14 +71,14 @@ static void set_sysctls_in(const char *folder, const char *const (*settings)[2],
 		sw_autoclose int fd = openat(dir, settings[i][0], O_WRONLY | O_CLOEXEC);
 
 		if (fd >= 0 && write(fd, settings[i][1], strlen(settings[i][1])) < 0)
-			continue;
+			continue; /* errors are ignored */
 	}
 }
 
 /**
- * If `ipv6` is false, IPv6 is disabled, since discovery packets would only be dropped. Otherwise
- * our interfaces have only the addresses that we assign, and router advertisements and duplicate
- * address detection are turned off.
+ * If `ipv6` is false, IPv6 is disabled, since neighbour discovery packets would only be dropped.
+ * Otherwise our interfaces have only the addresses that we assign, and router advertisements and
+ * duplicate address detection are turned off.
  */
 static void set_ipv6(bool ipv6)
 {

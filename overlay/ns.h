@@ -14,8 +14,8 @@ int ns_self(void);
 /** Opens the namespace that is mounted at `path`. Returns SW_ENOTFOUND if there is none. */
 int ns_open(const char *path, int *ret_fd, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Creates a namespace, with or without IPv6, mounts it at `path`, and opens it. This moves the
- * thread into the new namespace for a moment; it ends up in `home_fd`.
+ * Creates a namespace, with or without IPv6, mounts it at `path`, and opens it. The thread enters
+ * the new namespace briefly, and then returns to `home_fd`.
  */
 int ns_create(const char *path, int home_fd, bool ipv6, int *ret_fd,
 	      struct sw_error *err) SW_MUST_CHECK;
@@ -41,9 +41,10 @@ void ns_shorten_conntrack_timeouts(void);
 void ns_return(int home_fd);
 
 /**
- * Makes the folder in which namespaces are mounted a private mount point. New namespaces then do
- * not propagate to every container's shim, and a shim can unmount all of them with one call. This
- * is only an optimization, so failures are ignored. A folder that is not empty is left as it is.
+ * Makes the folder in which namespaces are mounted a private mount point. New mounts in it then do
+ * not propagate to the mount namespace of every container's shim, and a shim can unmount the
+ * existing ones with one call. This is only an optimization, so failures are ignored. A folder that
+ * is not empty is left as it is.
  */
 void ns_isolate_folder(const char *folder);
 /** Undoes ns_isolate_folder: unmounts the folder and all mounts in it. Ignores failures. */

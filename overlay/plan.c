@@ -126,13 +126,13 @@ static bool has_addr(const struct plan_state *s, enum addr_family f, int index, 
 	return false;
 }
 
-void plan_put_addr(struct plan *p, enum plan_side side, const struct plan_state *have, int index,
+void plan_put_addr(struct plan *p, enum plan_side side, const struct plan_state *actual, int index,
 		   uint32_t address, uint8_t prefix, bool ipv6)
 {
 	for (enum addr_family f = ADDR_IPV4; f <= (ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
 		struct plan_step *s;
 
-		if (has_addr(have, f, index, address, prefix))
+		if (has_addr(actual, f, index, address, prefix))
 			continue;
 		s = plan_add_step(p, PLAN_PUT_ADDR, side, NULL);
 		s->family = f;
@@ -142,17 +142,17 @@ void plan_put_addr(struct plan *p, enum plan_side side, const struct plan_state 
 	}
 }
 
-static void bridge_diff(const struct plan_net *net, const struct plan_state *have, struct plan *p)
+static void bridge_diff(const struct plan_net *net, const struct plan_state *actual, struct plan *p)
 {
-	const struct plan_link *br = plan_find_link(have, "br0");
+	const struct plan_link *bridge = plan_find_link(actual, "br0");
 	struct plan_step *s;
 
-	if (br != NULL && br->kind == PLAN_BRIDGE && br->index == PLAN_BR_INDEX) {
-		if (br->mtu != net->mtu || !br->up)
+	if (bridge != NULL && bridge->kind == PLAN_BRIDGE && bridge->index == PLAN_BR_INDEX) {
+		if (bridge->mtu != net->mtu || !bridge->up)
 			plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "br0")->mtu = net->mtu;
 		return;
 	}
-	if (br != NULL)
+	if (bridge != NULL)
 		plan_add_step(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, "br0");
 	s = plan_add_step(p, PLAN_ADD_BRIDGE, PLAN_AT_BRIDGE, "br0");
 	s->index = PLAN_BR_INDEX;
@@ -160,22 +160,24 @@ static void bridge_diff(const struct plan_net *net, const struct plan_state *hav
 }
 
 /** Returns true if the existing device is kept, along with its entries. */
-static bool vxlan_diff(const struct plan_net *net, const struct plan_state *have, struct plan *p)
+static bool vxlan_diff(const struct plan_net *net, const struct plan_state *actual, struct plan *p)
 {
-	const struct plan_link *vx = plan_find_link(have, "vxlan0");
-	const struct plan_link *br = plan_find_link(have, "br0");
+	const struct plan_link *vxlan = plan_find_link(actual, "vxlan0");
+	const struct plan_link *bridge = plan_find_link(actual, "br0");
 	struct plan_step *s;
 
-	if (vx != NULL && net->vxlan && vx->kind == PLAN_VXLAN && vx->vni == net->vni &&
-	    vx->port == net->port && vx->local == net->local && vx->index == PLAN_VX_INDEX) {
-		if (vx->mtu != net->mtu || !vx->up || vx->master != PLAN_BR_INDEX || br == NULL) {
+	if (vxlan != NULL && net->vxlan && vxlan->kind == PLAN_VXLAN && vxlan->vni == net->vni &&
+	    vxlan->port == net->port && vxlan->local == net->local &&
+	    vxlan->index == PLAN_VX_INDEX) {
+		if (vxlan->mtu != net->mtu || !vxlan->up || vxlan->master != PLAN_BR_INDEX ||
+		    bridge == NULL) {
 			s = plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "vxlan0");
 			s->mtu = net->mtu;
 			s->master = PLAN_BR_INDEX;
 		}
 		return true;
 	}
-	if (vx != NULL)
+	if (vxlan != NULL)
 		plan_add_step(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, "vxlan0");
 	if (!net->vxlan)
 		return false;
@@ -209,8 +211,10 @@ static int by_address(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-/* The next task to get this address may run on this node, in which case the bridge's learned entry
- * would send its packets to the other node for minutes. */
+/*
+ * The bridge has learned that the MAC address is behind the VXLAN device. If the next task to get
+ * the address runs on this node, the bridge would misdirect its packets for minutes.
+ */
 static void forget_learned_mac(struct plan *p, const char *device, const uint8_t mac[6])
 {
 	struct plan_step *s = plan_add_step(p, PLAN_FORGET_MAC, PLAN_AT_BRIDGE, device);
@@ -219,20 +223,20 @@ static void forget_learned_mac(struct plan *p, const char *device, const uint8_t
 	memcpy(s->mac, mac, 6);
 }
 
-static void fdb_step(struct plan *p, enum plan_op op, const char *device, const uint8_t mac[6],
-		     uint32_t node)
+static void add_fdb_step(struct plan *p, enum plan_op op, const char *device, const uint8_t mac[6],
+			 uint32_t node_address)
 {
 	bool is_gate = strcmp(device, "vx") == 0; /* the gate's device is not on a bridge */
 	struct plan_step *s = plan_add_step(p, op, PLAN_AT_BRIDGE, device);
 
 	s->index = is_gate ? PLAN_MESH_INDEX : PLAN_VX_INDEX;
 	memcpy(s->mac, mac, 6);
-	s->node = node;
+	s->node = node_address;
 	if (op == PLAN_DEL_FDB && !is_gate)
 		forget_learned_mac(p, device, mac);
 }
 
-static void neigh_step(struct plan *p, enum plan_op op, uint32_t address)
+static void add_neigh_step(struct plan *p, enum plan_op op, uint32_t address)
 {
 	struct plan_step *s = plan_add_step(p, op, PLAN_AT_BRIDGE, "vxlan0");
 
@@ -242,134 +246,138 @@ static void neigh_step(struct plan *p, enum plan_op op, uint32_t address)
 }
 
 /**
- * Our MAC addresses sort like the IP addresses, so the two sorted lists can be merged in one pass.
+ * Our MAC addresses (plan_mac) sort in the same order as their IP addresses, so the peers and the
+ * actual entries can be compared in one pass.
  */
 static void fdb_merge(const struct plan_peer *peers, size_t n_peers, const char *device,
-		      const struct plan_fdb *have, size_t n, struct plan *p)
+		      const struct plan_fdb *actual, size_t n_actual, struct plan *p)
 {
-	static const uint8_t our_prefix[2] = {0x02, 0x42};
+	static const uint8_t our_mac_prefix[2] = {0x02, 0x42};
 	size_t i = 0, j = 0;
 	uint8_t mac[6];
 
-	while (i < n_peers || j < n) {
+	while (i < n_peers || j < n_actual) {
 		int cmp;
 
-		if (j < n && memcmp(have[j].mac, our_prefix, 2) != 0) {
-			fdb_step(p, PLAN_DEL_FDB, device, have[j].mac, have[j].node);
+		if (j < n_actual && memcmp(actual[j].mac, our_mac_prefix, 2) != 0) {
+			add_fdb_step(p, PLAN_DEL_FDB, device, actual[j].mac, actual[j].node);
 			j++;
 			continue;
 		}
 		if (i < n_peers)
 			plan_mac(peers[i].address, mac);
-		cmp = i >= n_peers ? 1 : j >= n ? -1 : memcmp(mac, have[j].mac, 6);
-		if (cmp < 0 || (cmp == 0 && have[j].node != peers[i].node))
-			fdb_step(p, PLAN_PUT_FDB, device, mac, peers[i].node);
+		cmp = i >= n_peers ? 1 : j >= n_actual ? -1 : memcmp(mac, actual[j].mac, 6);
+		if (cmp < 0 || (cmp == 0 && actual[j].node != peers[i].node))
+			add_fdb_step(p, PLAN_PUT_FDB, device, mac, peers[i].node);
 		if (cmp > 0)
-			fdb_step(p, PLAN_DEL_FDB, device, have[j].mac, have[j].node);
+			add_fdb_step(p, PLAN_DEL_FDB, device, actual[j].mac, actual[j].node);
 		i += cmp <= 0;
 		j += cmp >= 0;
 	}
 }
 
 void plan_fdb_diff(const struct plan_peer *peers, size_t n, const char *device,
-		   const struct plan_state *have, bool device_kept, struct plan *p)
+		   const struct plan_state *actual, bool device_kept, struct plan *p)
 {
-	struct plan_fdb *fdb = sw_memdup(have->fdb, have->n_fdb * sizeof *fdb);
+	struct plan_fdb *fdb = sw_memdup(actual->fdb, actual->n_fdb * sizeof *fdb);
 
-	if (have->n_fdb > 0)
-		qsort(fdb, have->n_fdb, sizeof *fdb, by_mac);
-	fdb_merge(peers, n, device, fdb, device_kept ? have->n_fdb : 0, p);
+	if (actual->n_fdb > 0)
+		qsort(fdb, actual->n_fdb, sizeof *fdb, by_mac);
+	fdb_merge(peers, n, device, fdb, device_kept ? actual->n_fdb : 0, p);
 	free(fdb);
 }
 
-static void neigh_diff(const struct plan_net *net, const struct plan_neigh *have, size_t n,
+static void neigh_diff(const struct plan_net *net, const struct plan_neigh *actual, size_t n_actual,
 		       struct plan *p)
 {
 	size_t i = 0, j = 0;
 
-	while (i < net->n_peers || j < n) {
+	while (i < net->n_peers || j < n_actual) {
 		uint32_t address = i < net->n_peers ? net->peers[i].address : 0;
 		int cmp = i >= net->n_peers ? 1
-			  : j >= n          ? -1
-				   : (address > have[j].address) - (address < have[j].address);
+			  : j >= n_actual
+				  ? -1
+				  : (address > actual[j].address) - (address < actual[j].address);
 
-		if (cmp < 0 ||
-		    (cmp == 0 && (ipv4_from_mac(have[j].mac) != address || have[j].mac[0] != 2)))
-			neigh_step(p, PLAN_PUT_NEIGH, address);
+		if (cmp < 0 || (cmp == 0 &&
+				(ipv4_from_mac(actual[j].mac) != address || actual[j].mac[0] != 2)))
+			add_neigh_step(p, PLAN_PUT_NEIGH, address);
 		if (cmp > 0)
-			neigh_step(p, PLAN_DEL_NEIGH, have[j].address);
+			add_neigh_step(p, PLAN_DEL_NEIGH, actual[j].address);
 		i += cmp <= 0;
 		j += cmp >= 0;
 	}
 }
 
-void plan_net_diff(const struct plan_net *want, const struct plan_state *have, struct plan *p)
+void plan_net_diff(const struct plan_net *desired, const struct plan_state *actual, struct plan *p)
 {
 	struct plan_neigh *neighs;
 	bool device_kept;
 
-	bridge_diff(want, have, p);
-	device_kept = vxlan_diff(want, have, p);
-	if (!want->vxlan)
+	bridge_diff(desired, actual, p);
+	device_kept = vxlan_diff(desired, actual, p);
+	if (!desired->vxlan)
 		return;
-	plan_fdb_diff(want->peers, want->n_peers, "vxlan0", have, device_kept, p);
-	neighs = sw_memdup(have->neighs, have->n_neighs * sizeof *neighs);
-	if (have->n_neighs > 0)
-		qsort(neighs, have->n_neighs, sizeof *neighs, by_address);
-	neigh_diff(want, neighs, device_kept ? have->n_neighs : 0, p);
+	plan_fdb_diff(desired->peers, desired->n_peers, "vxlan0", actual, device_kept, p);
+	neighs = sw_memdup(actual->neighs, actual->n_neighs * sizeof *neighs);
+	if (actual->n_neighs > 0)
+		qsort(neighs, actual->n_neighs, sizeof *neighs, by_address);
+	neigh_diff(desired, neighs, device_kept ? actual->n_neighs : 0, p);
 	free(neighs);
 }
 
-void plan_if_diff(const struct plan_sandbox *sandbox, size_t i, const struct plan_state *have,
+void plan_if_diff(const struct plan_sandbox *sandbox, size_t i, const struct plan_state *actual,
 		  const struct plan_state *outer, struct plan *p)
 {
-	const struct plan_if *want = &sandbox->ifs[i];
-	const struct plan_link *br = plan_find_link(outer, want->bridge);
-	const struct plan_link *outer_link = plan_find_link(outer, want->outer), *inner_link;
-	int index = PLAN_ETH_INDEX + (int)i, master = br != NULL ? br->index : 0;
-	bool isolated = want->network_id == 0;
+	const struct plan_if *desired = &sandbox->ifs[i];
+	const struct plan_link *bridge = plan_find_link(outer, desired->bridge);
+	const struct plan_link *outer_link = plan_find_link(outer, desired->outer), *inner_link;
+	int index = PLAN_ETH_INDEX + (int)i, master = bridge != NULL ? bridge->index : 0;
+	bool isolated = desired->network_id == 0;
 	static const struct plan_state empty_state;
 	char name[PLAN_NAME_SIZE];
 	uint8_t mac[6];
 	struct plan_step *s;
 
 	snprintf(name, sizeof name, "eth%zu", i);
-	plan_mac(want->address, mac);
-	inner_link = plan_find_link(have, name);
+	plan_mac(desired->address, mac);
+	inner_link = plan_find_link(actual, name);
 	if (inner_link == NULL || outer_link == NULL || inner_link->index != index ||
 	    memcmp(inner_link->mac, mac, 6) != 0) {
 		if (inner_link != NULL)
 			plan_add_step(p, PLAN_DEL_LINK, PLAN_IN_SANDBOX, name);
 		else if (outer_link != NULL)
-			plan_add_step(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, want->outer)->network_id =
-				want->network_id;
-		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_AT_BRIDGE, want->outer);
-		s->network_id = want->network_id;
+			plan_add_step(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, desired->outer)
+				->network_id = desired->network_id;
+		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_AT_BRIDGE, desired->outer);
+		s->network_id = desired->network_id;
 		snprintf(s->inner, sizeof s->inner, "%s", name);
 		s->inner_index = index;
-		s->mtu = want->mtu;
+		s->mtu = desired->mtu;
 		memcpy(s->mac, mac, 6);
 		outer_link = inner_link = NULL;
 	}
-	if (outer_link == NULL || outer_link->mtu != want->mtu || !outer_link->up ||
+	if (outer_link == NULL || outer_link->mtu != desired->mtu || !outer_link->up ||
 	    outer_link->master != master) {
-		s = plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, want->outer);
-		s->network_id = want->network_id;
-		s->mtu = want->mtu;
+		s = plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, desired->outer);
+		s->network_id = desired->network_id;
+		s->mtu = desired->mtu;
 		s->master = master;
 	}
-	/* Isolation is a setting of the bridge port, which exists only after the interface has
-	 * joined the bridge. */
+	/*
+	 * Isolation is a setting of the bridge port, which exists only after the interface has
+	 * joined the bridge.
+	 */
 	if (outer_link == NULL ? isolated : outer_link->isolated != isolated) {
-		s = plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, want->outer);
-		s->network_id = want->network_id;
+		s = plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, desired->outer);
+		s->network_id = desired->network_id;
 		s->isolated = isolated;
 	}
-	if (inner_link == NULL || inner_link->mtu != want->mtu || !inner_link->up)
-		plan_add_step(p, PLAN_SET_LINK, PLAN_IN_SANDBOX, name)->mtu = want->mtu;
+	if (inner_link == NULL || inner_link->mtu != desired->mtu || !inner_link->up)
+		plan_add_step(p, PLAN_SET_LINK, PLAN_IN_SANDBOX, name)->mtu = desired->mtu;
 	/* Only egress uses IPv6. */
-	plan_put_addr(p, PLAN_IN_SANDBOX, inner_link != NULL ? have : &empty_state, index,
-		      want->address, want->prefix, sandbox->ipv6 && want->network_id == 0);
+	plan_put_addr(p, PLAN_IN_SANDBOX, inner_link != NULL ? actual : &empty_state, index,
+		      desired->address, desired->prefix, sandbox->ipv6 && desired->network_id == 0);
 }
 
 static int egress_ifindex(const struct plan_sandbox *sandbox)
@@ -380,10 +388,10 @@ static int egress_ifindex(const struct plan_sandbox *sandbox)
 	return 0;
 }
 
-void plan_sandbox_diff(const struct plan_sandbox *sandbox, const struct plan_state *have,
+void plan_sandbox_diff(const struct plan_sandbox *sandbox, const struct plan_state *actual,
 		       struct plan *p)
 {
-	const struct plan_link *lo = plan_find_link(have, "lo");
+	const struct plan_link *lo = plan_find_link(actual, "lo");
 	bool links_changed = false;
 	struct plan_step *s;
 
@@ -395,7 +403,7 @@ void plan_sandbox_diff(const struct plan_sandbox *sandbox, const struct plan_sta
 		plan_add_step(p, PLAN_SET_LINK, PLAN_IN_SANDBOX, "lo");
 	for (enum addr_family f = ADDR_IPV4;
 	     sandbox->gateway != 0 && f <= (sandbox->ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
-		if (have->gateways[f] == sandbox->gateway && !links_changed)
+		if (actual->gateways[f] == sandbox->gateway && !links_changed)
 			continue;
 		s = plan_add_step(p, PLAN_PUT_GATEWAY, PLAN_IN_SANDBOX, NULL);
 		s->family = f;

@@ -5,7 +5,7 @@
  * There are four kinds of namespace:
  * - the host's;
  * - the gate, for egress and ingress: bridge "gw0" is the sandboxes' gateway, VXLAN device "vx"
- *   leads to the gates of other nodes, and "up0" leads to the host;
+ *   leads to the gates of other nodes (the mesh), and "up0" leads to the host;
  * - one per network, with bridge "br0", VXLAN device "vxlan0" and one veth end per container;
  * - one per container (its sandbox), with eth0, eth1, ….
  */
@@ -19,20 +19,23 @@
 
 enum {
 	PLAN_NAME_SIZE = 16,
-	PLAN_BR_INDEX = 2,
-	PLAN_UP_INDEX = 4,
-	/* VXLAN devices are created through the host's namespace. Linux before 6.13 rejects an
+	/* Interfaces have fixed indexes, so that steps can refer to them before they exist. */
+	PLAN_BR_INDEX = 2, /* br0 and gw0 */
+	PLAN_UP_INDEX = 4, /* up0 */
+	/*
+	 * VXLAN devices are created through the host's namespace. Linux before 6.13 rejects an
 	 * index that is in use on the host, even though the new device ends up in another
-	 * namespace, so we use indexes higher than any other device will get. */
-	PLAN_VX_INDEX = 1000001,
-	PLAN_MESH_INDEX = 1000000,
-	PLAN_ETH_INDEX = 2,
-	/* For branches of the gate's bridge, and the links that attach them. */
+	 * namespace, so we use indexes higher than any other device will get.
+	 */
+	PLAN_VX_INDEX = 1000001,   /* a network's vxlan0 */
+	PLAN_MESH_INDEX = 1000000, /* the gate's vx */
+	PLAN_ETH_INDEX = 2,        /* eth0; eth1 and the others follow */
+	/* Base indexes of branches (extra bridges in the gate) and of their links to gw0. */
 	PLAN_BRANCH_INDEX = 900000,
 	PLAN_BRANCH_LINK_INDEX = 800000,
 	/* sandboxes in one branch; a bridge accepts 1,023 interfaces, including branches */
 	PLAN_BRANCH_SIZE = 900,
-	PLAN_GATE_TABLE = 100, /* routes to other nodes' gates */
+	PLAN_GATE_TABLE = 100, /* the routing table that leads to other nodes' gates */
 	/* prefix length of the addresses that identify nodes and their gates */
 	PLAN_IDENTITY_PREFIX = 15,
 };
@@ -48,13 +51,13 @@ struct plan_link {
 	uint32_t mtu;
 	bool up, isolated;
 	uint8_t mac[6];
-	uint32_t vni, local; /* VXLAN */
-	uint16_t port;
+	uint32_t vni, local; /* VXLAN only */
+	uint16_t port;       /* VXLAN only */
 };
 
 /*
- * Only IPv6 addresses derived from IPv4 ones (overlay/addr.h) are listed; the prefix length is
- * reduced by 96.
+ * An address of an interface. IPv6 addresses are listed only if they are derived from IPv4 ones
+ * (overlay/addr.h), and are stored with that IPv4 address and prefix length.
  */
 struct plan_addr {
 	int index;
@@ -69,13 +72,16 @@ struct plan_neigh {
 	uint8_t mac[6];
 };
 
-/** A forwarding entry: frames for `mac` go to the host whose IPv4 address is `node`. */
+/** A forwarding entry: frames for `mac` go to the node with this IPv4 address. */
 struct plan_fdb {
 	uint8_t mac[6];
 	uint32_t node;
 };
 
-/** The state of one namespace. fdb and neighs are those of the VXLAN device. */
+/**
+ * The state of one namespace. `fdb` (forwarding entries) and `neighs` (neighbours) are those of the
+ * VXLAN device.
+ */
 struct plan_state {
 	struct plan_link *links;
 	struct plan_addr *addrs;
@@ -88,9 +94,9 @@ struct plan_state {
 void plan_state_fini(struct plan_state *s);
 const struct plan_link *plan_find_link(const struct plan_state *s, const char *name);
 /**
- * Whether the interface is a bridge with nothing but containers on it, such as docker0. A bridge
- * that leads outside either has one of the host's interfaces attached or is on the subnet of the
- * host's gateway.
+ * Whether the interface is a bridge with nothing but containers on it, such as docker0. In
+ * contrast, a bridge that leads to other hosts either has one of the host's interfaces attached or
+ * is on the subnet of the host's gateway.
  */
 bool plan_is_foreign_bridge(const struct plan_state *host, int index);
 
@@ -100,6 +106,7 @@ struct plan_peer {              /* an endpoint on another node */
 	uint32_t address, node; /* IPv4 addresses of the endpoint and of its host */
 };
 
+/** A network's namespace. */
 struct plan_net {
 	uint64_t id;
 	bool vxlan;
@@ -109,6 +116,7 @@ struct plan_net {
 	size_t n_peers;
 };
 
+/** An interface of a sandbox: a veth pair between the sandbox and a bridge. */
 struct plan_if {
 	uint64_t network_id; /* 0 = the egress bridge in the gate */
 	uint32_t address, mtu;
@@ -129,23 +137,27 @@ struct plan_sandbox {
 struct plan_host {
 	uint32_t address; /* address of gw0, the sandboxes' gateway; the same on every node */
 	uint8_t prefix;
-	uint32_t mtu, underlay, underlay_mtu;
-	char up[PLAN_NAME_SIZE];        /* name of the host's end */
-	char wireguard[PLAN_NAME_SIZE]; /* name of the WireGuard interface */
-	bool ipv6;                      /* this host has IPv6 */
+	uint32_t mtu;                    /* of the gate's bridges and VXLAN device */
+	uint32_t underlay, underlay_mtu; /* of the host interface that carries VXLAN */
+	char up[PLAN_NAME_SIZE];         /* name of the host's end of the link */
+	char wireguard[PLAN_NAME_SIZE];  /* name of the WireGuard interface */
+	bool ipv6;                       /* this host has IPv6 */
 	/* the agents' port, on this and other nodes, which containers can't reach; 0 = none */
 	uint16_t agent_port;
 	/* the UDP port for VXLAN inside WireGuard; unencrypted packets to it are dropped */
 	uint16_t wireguard_port;
 	uint32_t number; /* this node's number in the ingress network; 0 = it has none (yet) */
-	uint32_t vni;
+	uint32_t vni;    /* of the mesh between gates */
 	uint16_t port;
 	/* the other gates: identity and underlay address; sorted by identity */
 	struct plan_peer *peers;
 	size_t n_peers;
 };
 
-/** The name of a sandbox's interface in the gate, derived from the offset of its address. */
+/**
+ * The name of a sandbox's interface in the gate, derived from the offset of its address in the
+ * egress subnet.
+ */
 void plan_outer_name(char name[PLAN_NAME_SIZE], const char *prefix, uint32_t offset);
 /** The bridge that the sandbox is attached to: gw0, or one of its branches. */
 void plan_bridge_name(char name[PLAN_NAME_SIZE], uint32_t offset);
@@ -154,12 +166,12 @@ void plan_bridge_name(char name[PLAN_NAME_SIZE], uint32_t offset);
  * A node's address in the ingress network. It is routed into the node's gate, but assigned to no
  * interface.
  */
-uint32_t plan_identity(uint32_t number);
+uint32_t plan_identity(uint32_t node_number);
 /**
- * The address of a node's gate on the network between gates. It is the source of errors that
- * originate in the gate.
+ * The address of a node's gate in the mesh, the network between gates. It is the source of ICMP
+ * errors that originate in the gate.
  */
-uint32_t plan_mesh_address(uint32_t number);
+uint32_t plan_mesh_address(uint32_t node_number);
 /**
  * The addresses of the two ends of the link between host and gate. They lie in the last /30 of the
  * sandboxes' subnet.
@@ -180,14 +192,14 @@ enum plan_op {
 	PLAN_PUT_ADDR,
 	PLAN_PUT_GATEWAY,
 	PLAN_PUT_ROUTE,      /* uses address, prefix, gateway, index and table */
-	PLAN_PUT_RULE,       /* marked packets use the table */
+	PLAN_PUT_RULE,       /* packets with a mark are routed by `table` */
 	PLAN_PUT_BLOCK_RULE, /* packets that arrive on the interface can't reach address/prefix */
 	PLAN_PUT_FDB,
 	PLAN_DEL_FDB,
 	PLAN_FORGET_MAC, /* removes a MAC address that the bridge learned on this port */
 	PLAN_PUT_NEIGH,
 	PLAN_DEL_NEIGH,
-	/* `inner` and `inner_index` identify the sandbox's end; `name` is the bridge's end */
+	/* the inner end is in the sandbox; `name` is the end at the bridge */
 	PLAN_ADD_VETH,
 	PLAN_OP_COUNT,
 };
@@ -199,7 +211,7 @@ struct plan_step {
 	enum plan_op op;
 	enum plan_side where;
 	enum addr_family family; /* for addresses, routes, rules and neighbours */
-	uint64_t network_id;     /* the bridge's network; 0 = host */
+	uint64_t network_id;     /* the bridge's network; 0 = the gate or the host */
 	char name[PLAN_NAME_SIZE], inner[PLAN_NAME_SIZE];
 	int index, inner_index, master;
 	uint32_t mtu, address, node, vni, gateway, table;
@@ -216,8 +228,8 @@ struct plan {
 
 void plan_fini(struct plan *p);
 /**
- * Whether the plan changes the state. Routes, rules and neighbours are written every time, and
- * don't count.
+ * Whether the plan changes the namespace's state. Steps that add routes, rules and neighbours don't
+ * count, because the gate's plans always include them.
  */
 bool plan_changes_state(const struct plan *p);
 const char *plan_op_name(enum plan_op op);
@@ -229,38 +241,42 @@ void plan_mac(uint32_t address, uint8_t mac[6]);
 struct plan_step *plan_add_step(struct plan *p, enum plan_op op, enum plan_side side,
 				const char *name);
 /** Plans the address unless it already exists. With `ipv6`, also plans its IPv6 counterpart. */
-void plan_put_addr(struct plan *p, enum plan_side side, const struct plan_state *have, int index,
+void plan_put_addr(struct plan *p, enum plan_side side, const struct plan_state *actual, int index,
 		   uint32_t address, uint8_t prefix, bool ipv6);
 /**
  * Plans the forwarding entries of a VXLAN device. `device_kept` is false if the device is being
  * recreated.
  */
 void plan_fdb_diff(const struct plan_peer *peers, size_t n, const char *device,
-		   const struct plan_state *have, bool device_kept, struct plan *p);
+		   const struct plan_state *actual, bool device_kept, struct plan *p);
 
 /**
  * Plans the steps within the gate (plan_gate.c). Routes and rules are written every time, which
  * does not count as a change.
  */
-void plan_gate_diff(const struct plan_host *want, const struct plan_state *gate, struct plan *p);
+void plan_gate_diff(const struct plan_host *desired, const struct plan_state *gate, struct plan *p);
 /**
  * Plans the named branch: an extra bridge, linked to gw0, for sandboxes that gw0 has no room for.
  */
-void plan_branch_diff(const struct plan_host *want, const char *name, const struct plan_state *gate,
-		      struct plan *p);
+void plan_branch_diff(const struct plan_host *desired, const char *name,
+		      const struct plan_state *gate, struct plan *p);
 /**
  * Returns the name of another interface that has an address in the sandboxes' subnet, and so would
  * receive replies meant for them. Returns NULL if there is none.
  */
-const char *plan_conflicting_interface(const struct plan_host *want, const struct plan_state *host);
+const char *plan_conflicting_interface(const struct plan_host *desired,
+				       const struct plan_state *host);
 /** Plans the link between the host (PLAN_AT_BRIDGE) and the gate (PLAN_IN_SANDBOX). */
-void plan_link_diff(const struct plan_host *want, const struct plan_state *host,
+void plan_link_diff(const struct plan_host *desired, const struct plan_state *host,
 		    const struct plan_state *gate, struct plan *p);
-void plan_net_diff(const struct plan_net *want, const struct plan_state *have, struct plan *p);
-/** Plans one interface of the sandbox: `have` is the state inside it, `outer` that of the bridge's
- * namespace. */
-void plan_if_diff(const struct plan_sandbox *sandbox, size_t i, const struct plan_state *have,
+/** Plans a network's bridge and VXLAN device, with their entries. */
+void plan_net_diff(const struct plan_net *desired, const struct plan_state *actual, struct plan *p);
+/**
+ * Plans interface `i` of the sandbox. `actual` is the state inside the sandbox, and `outer` that of
+ * the bridge's namespace.
+ */
+void plan_if_diff(const struct plan_sandbox *sandbox, size_t i, const struct plan_state *actual,
 		  const struct plan_state *outer, struct plan *p);
 /** Plans the loopback and the default route, once the interfaces exist. */
-void plan_sandbox_diff(const struct plan_sandbox *sandbox, const struct plan_state *have,
+void plan_sandbox_diff(const struct plan_sandbox *sandbox, const struct plan_state *actual,
 		       struct plan *p);

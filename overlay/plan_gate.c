@@ -5,11 +5,12 @@
  *	sandboxes -- gw0 [gate] up0 -- <prefix>up [host]
  *	                   vx -- VXLAN, no bridge -- other gates
  *
- * It is the sandboxes' egress, and connections to published ports enter through it: from the host
- * through up0, or from the node that accepted them through vx, with the client's address in both
- * cases (docs/protocols/ingress.md). The destination of a packet on vx depends on its mark, not on
- * its address: there is a single route, to a next hop that does not exist, and the MAC address of
- * the right gate is inserted as the packet leaves (overlay/gate.c).
+ * The sandboxes' egress traffic leaves through the gate, and connections to published ports enter
+ * through it: from the host through up0, or from the node that accepted them through vx. In both
+ * cases they keep the client's address (docs/protocols/ingress.md). The destination of a packet on
+ * vx depends on its mark, not on its address: there is a single route, to a next hop that does not
+ * exist, and the MAC address of the right gate is inserted as the packet leaves
+ * (overlay/gate_text.c).
  */
 #include "overlay/plan.h"
 
@@ -24,17 +25,17 @@
 enum { IDENTITY_SUBNET = 0xc6120000, MESH_SUBNET = 0xc6130000 };
 enum { NEXT_HOP = 0xa9fe6501 }; /* 169.254.101.1, a link-local address that no interface has */
 
-/* A recreated device has none of its predecessor's addresses. */
+/* Stands in for the actual state when a device is recreated, because it loses its addresses. */
 static const struct plan_state empty_state;
 
-uint32_t plan_identity(uint32_t number)
+uint32_t plan_identity(uint32_t node_number)
 {
-	return (uint32_t)IDENTITY_SUBNET | number;
+	return (uint32_t)IDENTITY_SUBNET | node_number;
 }
 
-uint32_t plan_mesh_address(uint32_t number)
+uint32_t plan_mesh_address(uint32_t node_number)
 {
-	return (uint32_t)MESH_SUBNET | number;
+	return (uint32_t)MESH_SUBNET | node_number;
 }
 
 static uint32_t last_address(const struct plan_host *h)
@@ -52,10 +53,10 @@ uint32_t plan_link_gate(const struct plan_host *h)
 	return last_address(h) - 1;
 }
 
-static void gate_bridge_diff(const struct plan_host *h, const struct plan_state *have,
+static void gate_bridge_diff(const struct plan_host *h, const struct plan_state *actual,
 			     struct plan *p)
 {
-	const struct plan_link *link = plan_find_link(have, "gw0");
+	const struct plan_link *link = plan_find_link(actual, "gw0");
 	struct plan_step *s;
 
 	if (link != NULL && (link->kind != PLAN_BRIDGE || link->index != PLAN_BR_INDEX)) {
@@ -70,15 +71,15 @@ static void gate_bridge_diff(const struct plan_host *h, const struct plan_state 
 	} else if (link->mtu != h->mtu || !link->up) {
 		plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "gw0")->mtu = h->mtu;
 	}
-	plan_put_addr(p, PLAN_AT_BRIDGE, link != NULL ? have : &empty_state, PLAN_BR_INDEX,
+	plan_put_addr(p, PLAN_AT_BRIDGE, link != NULL ? actual : &empty_state, PLAN_BR_INDEX,
 		      h->address, h->prefix, h->ipv6);
 }
 
 /** Returns true if the existing device is kept, along with its entries. */
-static bool gate_vxlan_diff(const struct plan_host *h, const struct plan_state *have,
+static bool gate_vxlan_diff(const struct plan_host *h, const struct plan_state *actual,
 			    struct plan *p)
 {
-	const struct plan_link *link = plan_find_link(have, "vx");
+	const struct plan_link *link = plan_find_link(actual, "vx");
 	uint8_t mac[6];
 	struct plan_step *s;
 
@@ -106,7 +107,7 @@ static bool gate_vxlan_diff(const struct plan_host *h, const struct plan_state *
 }
 
 /**
- * The route between gates. No gate has the MAC address of its next hop, so a packet whose MAC
+ * Plans the route between gates. No gate has the MAC address of its next hop, so a packet whose MAC
  * address is not rewritten reaches nobody.
  */
 static void add_mesh_route(enum addr_family f, struct plan *p)
@@ -133,40 +134,43 @@ static unsigned branch_number(const char *name)
 	return (unsigned)strtoul(name + strlen("gw"), NULL, 10);
 }
 
+/** Plans the veth pair that links a branch, an extra bridge for more sandboxes, to gw0. */
 static void branch_link_diff(const struct plan_host *h, unsigned branch,
-			     const struct plan_state *have, struct plan *p)
+			     const struct plan_state *actual, struct plan *p)
 {
-	char up[PLAN_NAME_SIZE], down[PLAN_NAME_SIZE];
+	char gw0_end[PLAN_NAME_SIZE], branch_end[PLAN_NAME_SIZE];
 	const struct plan_link *link;
 	struct plan_step *s;
 
-	snprintf(up, sizeof up, "gu%u", branch);
-	snprintf(down, sizeof down, "gd%u", branch);
-	link = plan_find_link(have, up);
+	snprintf(gw0_end, sizeof gw0_end, "gu%u", branch);
+	snprintf(branch_end, sizeof branch_end, "gd%u", branch);
+	link = plan_find_link(actual, gw0_end);
 	if (link == NULL) {
-		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_AT_BRIDGE, down);
-		snprintf(s->inner, sizeof s->inner, "%s", up);
+		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_AT_BRIDGE, branch_end);
+		snprintf(s->inner, sizeof s->inner, "%s", gw0_end);
 		s->inner_index = PLAN_BRANCH_LINK_INDEX + (int)branch;
 		s->mtu = h->mtu;
 		plan_mac(~branch, s->mac);
 	}
 	if (link != NULL && link->mtu == h->mtu && link->up && link->isolated)
 		return;
-	s = plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, down);
+	s = plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, branch_end);
 	s->mtu = h->mtu;
 	s->master = PLAN_BRANCH_INDEX + (int)branch;
-	s = plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, up);
+	s = plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, gw0_end);
 	s->mtu = h->mtu;
 	s->master = PLAN_BR_INDEX;
-	plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, up)->isolated = true;
+	plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, gw0_end)->isolated = true;
 }
 
-/* The end at gw0 is isolated like a sandbox, so that sandboxes on different branches can't reach
- * each other through the gate. */
-void plan_branch_diff(const struct plan_host *h, const char *name, const struct plan_state *have,
+/*
+ * The link's port on gw0 is isolated, like the port of a sandbox, so that sandboxes on different
+ * branches can't reach each other through the gate.
+ */
+void plan_branch_diff(const struct plan_host *h, const char *name, const struct plan_state *actual,
 		      struct plan *p)
 {
-	const struct plan_link *link = plan_find_link(have, name);
+	const struct plan_link *link = plan_find_link(actual, name);
 	unsigned branch = branch_number(name);
 	struct plan_step *s;
 
@@ -177,21 +181,22 @@ void plan_branch_diff(const struct plan_host *h, const char *name, const struct 
 	} else if (link->mtu != h->mtu || !link->up) {
 		plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, name)->mtu = h->mtu;
 	}
-	branch_link_diff(h, branch, have, p);
+	branch_link_diff(h, branch, actual, p);
 }
 
-static void branches_diff(const struct plan_host *h, const struct plan_state *have, struct plan *p)
+static void branches_diff(const struct plan_host *h, const struct plan_state *actual,
+			  struct plan *p)
 {
-	for (size_t i = 0; i < have->n_links; i++)
-		if (have->links[i].index > PLAN_BRANCH_INDEX &&
-		    have->links[i].index < PLAN_MESH_INDEX)
-			plan_branch_diff(h, have->links[i].name, have, p);
+	for (size_t i = 0; i < actual->n_links; i++)
+		if (actual->links[i].index > PLAN_BRANCH_INDEX &&
+		    actual->links[i].index < PLAN_MESH_INDEX)
+			plan_branch_diff(h, actual->links[i].name, actual, p);
 }
 
 /**
  * Sandboxes reach each other through their networks, and through published ports, which the host
- * forwards, but never through egress. The routing rule for marked packets has priority, so marked
- * ICMP errors are not blocked.
+ * forwards, but never directly through their egress interfaces. The routing rule for marked packets
+ * has priority, so marked ICMP errors are not blocked.
  */
 static void add_isolation(const struct plan_host *h, struct plan *p)
 {
@@ -204,27 +209,29 @@ static void add_isolation(const struct plan_host *h, struct plan *p)
 	}
 }
 
-void plan_gate_diff(const struct plan_host *h, const struct plan_state *have, struct plan *p)
+void plan_gate_diff(const struct plan_host *h, const struct plan_state *actual, struct plan *p)
 {
-	const struct plan_link *lo = plan_find_link(have, "lo");
-	bool kept;
+	const struct plan_link *lo = plan_find_link(actual, "lo");
+	bool vxlan_kept;
 
 	if (lo == NULL || !lo->up)
 		plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "lo");
-	gate_bridge_diff(h, have, p);
-	branches_diff(h, have, p);
+	gate_bridge_diff(h, actual, p);
+	branches_diff(h, actual, p);
 	add_isolation(h, p);
-	kept = gate_vxlan_diff(h, have, p);
+	vxlan_kept = gate_vxlan_diff(h, actual, p);
 	if (h->number == 0)
 		return;
-	/* The gate uses an address other than the node's identity, because ICMP errors that
-	 * originate here need a source that other nodes don't mistake for their own. */
-	plan_put_addr(p, PLAN_AT_BRIDGE, kept ? have : &empty_state, PLAN_MESH_INDEX,
+	/*
+	 * The gate uses an address other than the node's identity, because ICMP errors that
+	 * originate here need a source that other nodes don't mistake for their own.
+	 */
+	plan_put_addr(p, PLAN_AT_BRIDGE, vxlan_kept ? actual : &empty_state, PLAN_MESH_INDEX,
 		      plan_mesh_address(h->number), 32, h->ipv6);
 	add_mesh_route(ADDR_IPV4, p);
 	if (h->ipv6)
 		add_mesh_route(ADDR_IPV6, p);
-	plan_fdb_diff(h->peers, h->n_peers, "vx", have, kept, p);
+	plan_fdb_diff(h->peers, h->n_peers, "vx", actual, vxlan_kept, p);
 }
 
 static void add_route(const struct plan_host *h, struct plan *p, enum plan_side side,
@@ -258,8 +265,8 @@ const char *plan_conflicting_interface(const struct plan_host *h, const struct p
 }
 
 /*
- * The kernel chooses the index of the host's end, so its address can only be assigned once it
- * exists.
+ * The kernel chooses the index of the host's end of the link. So a plan that creates the link can't
+ * assign its addresses; that takes a second call.
  */
 void plan_link_diff(const struct plan_host *h, const struct plan_state *host,
 		    const struct plan_state *gate, struct plan *p)
@@ -288,7 +295,7 @@ void plan_link_diff(const struct plan_host *h, const struct plan_state *host,
 		plan_add_step(p, PLAN_SET_LINK, PLAN_IN_SANDBOX, "up0")->mtu = h->underlay_mtu;
 	plan_put_addr(p, PLAN_AT_BRIDGE, host, host_end->index, plan_link_host(h), 30, h->ipv6);
 	plan_put_addr(p, PLAN_IN_SANDBOX, gate, PLAN_UP_INDEX, plan_link_gate(h), 30, h->ipv6);
-	add_route(h, p, PLAN_IN_SANDBOX, 0, 0, plan_link_host(h));
+	add_route(h, p, PLAN_IN_SANDBOX, 0, 0, plan_link_host(h)); /* the gate's default route */
 	add_route(h, p, PLAN_AT_BRIDGE, subnet, h->prefix, plan_link_gate(h));
 	if (h->number != 0)
 		add_route(h, p, PLAN_AT_BRIDGE, plan_identity(h->number), 32, plan_link_gate(h));

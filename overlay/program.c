@@ -15,7 +15,7 @@
 enum { TIMEOUT_MS = 10000, POLL_MS = 50, REASON_MAX = 200, OUTPUT_MAX = 16 << 20 };
 
 /* Kills the program at the deadline. Processes that it leaves running are not waited for. */
-static int wait_for_exit(pid_t pid, int errors, const char *name, struct sw_error *err)
+static int wait_for_exit(pid_t pid, int stderr_fd, const char *name, struct sw_error *err)
 {
 	sw_autoclose int pidfd = (int)syscall(SYS_pidfd_open, pid, 0);
 	uint64_t deadline_ms = sw_mono_ms() + TIMEOUT_MS;
@@ -33,7 +33,7 @@ static int wait_for_exit(pid_t pid, int errors, const char *name, struct sw_erro
 	if (status == 0)
 		return 0;
 	return sw_fail(err, SW_EIO, "%s failed: %s", name,
-		       pread(errors, reason, REASON_MAX, 0) > 0 ? reason : "no reason given");
+		       pread(stderr_fd, reason, REASON_MAX, 0) > 0 ? reason : "no reason given");
 }
 
 /** Reads the whole file from the beginning. */
@@ -54,22 +54,25 @@ static int read_all(int fd, char **ret, struct sw_error *err)
 	return sw_fail_sys(err, errno, "read a program's output");
 }
 
-/* The standard streams are in-memory files. With pipes, either side could block the other beyond
- * the deadline. */
+/*
+ * The standard streams are in-memory files. With pipes, the program and this thread could block
+ * each other beyond the deadline.
+ */
 int program_run(char *const *argv, const char *input, char **ret_output, struct sw_error *err)
 {
-	sw_autoclose int in = memfd_create("input", MFD_CLOEXEC);
-	sw_autoclose int out = memfd_create("output", MFD_CLOEXEC);
-	sw_autoclose int errors = memfd_create("errors", MFD_CLOEXEC);
+	sw_autoclose int stdin_fd = memfd_create("input", MFD_CLOEXEC);
+	sw_autoclose int stdout_fd = memfd_create("output", MFD_CLOEXEC);
+	sw_autoclose int stderr_fd = memfd_create("errors", MFD_CLOEXEC);
 	pid_t pid;
 	int rc;
 
-	if (in < 0 || out < 0 || errors < 0 ||
-	    pwrite(in, input, strlen(input), 0) != (ssize_t)strlen(input))
+	if (stdin_fd < 0 || stdout_fd < 0 || stderr_fd < 0 ||
+	    pwrite(stdin_fd, input, strlen(input), 0) != (ssize_t)strlen(input))
 		return sw_fail_sys(err, errno, "create an in-memory file");
-	if ((rc = sw_spawn(argv, (const int[]){in, ret_output != NULL ? out : -1, errors}, 3, &pid,
-			   err)) != 0 ||
-	    (rc = wait_for_exit(pid, errors, argv[0], err)) != 0)
+	if ((rc = sw_spawn(argv,
+			   (const int[]){stdin_fd, ret_output != NULL ? stdout_fd : -1, stderr_fd},
+			   3, &pid, err)) != 0 ||
+	    (rc = wait_for_exit(pid, stderr_fd, argv[0], err)) != 0)
 		return rc;
-	return ret_output != NULL ? read_all(out, ret_output, err) : 0;
+	return ret_output != NULL ? read_all(stdout_fd, ret_output, err) : 0;
 }

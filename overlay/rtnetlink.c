@@ -21,16 +21,18 @@
 #include <sys/socket.h>
 #include <sys/time.h>
 
-/* Each answer takes about 800 bytes of the 200 KB receive buffer, and all the answers to a batch
- * must fit. */
 enum {
-	BATCH = 64,
+	/*
+	 * Each answer takes about 800 bytes of the socket's 200 KB receive buffer, and all the
+	 * answers to a batch must fit.
+	 */
+	BATCH_MESSAGES = 64,
 	BATCH_BYTES = 64 << 10,
 	RECV_BYTES = 64 << 10,
 	REPLY_TIMEOUT_S = 10,
 	DUMP_TRIES = 5,
-	RULE_PRIORITY = 100,
-	BLOCK_PRIORITY = 200,
+	MARK_RULE_PRIORITY = 100,
+	BLOCK_RULE_PRIORITY = 200,
 	DELETION_GROUP = 0xd00d, /* the interface group for links that are about to be deleted */
 };
 
@@ -41,8 +43,8 @@ struct rtnetlink {
 		enum plan_op op;
 		enum addr_family family;
 		char name[PLAN_NAME_SIZE];
-	} queued[BATCH];
-	unsigned n; /* number of messages in `out` */
+	} queued[BATCH_MESSAGES]; /* the steps in `out`, for interpreting their errors */
+	unsigned n_queued;        /* number of messages in `out` */
 	uint32_t seq;
 	char in[RECV_BYTES] __attribute__((aligned(8)));
 };
@@ -101,7 +103,7 @@ static struct nl_msg *link_message(uint16_t type, int flags, int index, const ch
 	return m;
 }
 
-static struct nlattr *begin_kind(struct nl_msg *m, const char *kind, struct nlattr **ret_data)
+static struct nlattr *begin_link_info(struct nl_msg *m, const char *kind, struct nlattr **ret_data)
 {
 	struct nlattr *info = nla_nest_start(m, IFLA_LINKINFO);
 
@@ -120,15 +122,15 @@ static struct nl_msg *deletion_group_message(uint16_t type, const char *name)
 
 static struct nl_msg *bridge_message(const struct plan_step *s)
 {
-	static const uint8_t none[6];
+	static const uint8_t zero_mac[6];
 	struct nl_msg *m =
 		link_message(RTM_NEWLINK, NLM_F_CREATE | NLM_F_EXCL, s->index, s->name, true);
 	struct nlattr *data, *info;
 
 	nla_put_u32(m, IFLA_MTU, s->mtu);
-	if (memcmp(s->mac, none, 6) != 0)
+	if (memcmp(s->mac, zero_mac, 6) != 0)
 		nla_put(m, IFLA_ADDRESS, 6, s->mac);
-	info = begin_kind(m, "bridge", &data);
+	info = begin_link_info(m, "bridge", &data);
 	nla_put_u8(m, IFLA_BR_MCAST_SNOOPING, 0);
 	nla_nest_end(m, data);
 	nla_nest_end(m, info);
@@ -152,16 +154,16 @@ static struct nl_msg *wireguard_message(const struct plan_step *s)
 static struct nl_msg *vxlan_message(const struct plan_step *s,
 				    const struct rtnetlink_namespaces *namespaces)
 {
-	static const uint8_t none[6];
+	static const uint8_t zero_mac[6];
 	struct nl_msg *m =
 		link_message(RTM_NEWLINK, NLM_F_CREATE | NLM_F_EXCL, s->index, s->name, false);
 	struct nlattr *data, *info;
 
 	nla_put_u32(m, IFLA_MTU, s->mtu);
 	nla_put_u32(m, IFLA_NET_NS_FD, (uint32_t)namespaces->bridge);
-	if (memcmp(s->mac, none, 6) != 0)
+	if (memcmp(s->mac, zero_mac, 6) != 0)
 		nla_put(m, IFLA_ADDRESS, 6, s->mac);
-	info = begin_kind(m, "vxlan", &data);
+	info = begin_link_info(m, "vxlan", &data);
 	nla_put_u32(m, IFLA_VXLAN_ID, s->vni);
 	nla_put_u32(m, IFLA_VXLAN_LOCAL, htonl(s->address));
 	nla_put_u16(m, IFLA_VXLAN_PORT, htons(s->port));
@@ -187,7 +189,7 @@ static struct nl_msg *veth_message(const struct plan_step *s,
 
 	nla_put(m, IFLA_ADDRESS, 6, s->mac);
 	nla_put_u32(m, IFLA_MTU, s->mtu);
-	info = begin_kind(m, "veth", &data);
+	info = begin_link_info(m, "veth", &data);
 	peer = nla_nest_start(m, VETH_INFO_PEER);
 	nlmsg_append(m, &h, sizeof h, NLMSG_ALIGNTO);
 	nla_put_string(m, IFLA_IFNAME, s->name);
@@ -224,7 +226,7 @@ static unsigned char address_family(const struct plan_step *s)
 	return s->family == ADDR_IPV6 ? AF_INET6 : AF_INET;
 }
 
-static uint8_t prefix_of(const struct plan_step *s)
+static uint8_t prefix_length(const struct plan_step *s)
 {
 	return (uint8_t)(s->prefix + (s->family == ADDR_IPV6 ? ADDR_IPV6_PREFIX : 0));
 }
@@ -240,12 +242,12 @@ static void put_address(struct nl_msg *m, int attribute, const struct plan_step 
 		nla_put_u32(m, attribute, htonl(address));
 }
 
-/* Our IPv6 addresses are known to be unique, so duplicate detection is off. */
+/* Our IPv6 addresses are known to be unique, so duplicate address detection is off. */
 static struct nl_msg *address_message(const struct plan_step *s)
 {
 	struct nl_msg *m = new_message(RTM_NEWADDR, NLM_F_CREATE | NLM_F_REPLACE);
 	struct ifaddrmsg h = {.ifa_family = address_family(s),
-			      .ifa_prefixlen = prefix_of(s),
+			      .ifa_prefixlen = prefix_length(s),
 			      .ifa_flags = s->family == ADDR_IPV6 ? IFA_F_NODAD : 0,
 			      .ifa_index = (unsigned)s->index};
 	uint32_t host_bits = s->prefix >= 32 ? 0 : UINT32_MAX >> s->prefix;
@@ -267,7 +269,7 @@ static struct nl_msg *route_message(const struct plan_step *s)
 	struct nl_msg *m = new_message(
 		RTM_NEWROUTE, NLM_F_CREATE | (s->keep_existing ? NLM_F_EXCL : NLM_F_REPLACE));
 	struct rtmsg h = {.rtm_family = address_family(s),
-			  .rtm_dst_len = s->prefix != 0 ? prefix_of(s) : 0,
+			  .rtm_dst_len = s->prefix != 0 ? prefix_length(s) : 0,
 			  .rtm_table = RT_TABLE_MAIN,
 			  .rtm_protocol = RTPROT_STATIC,
 			  .rtm_scope = RT_SCOPE_UNIVERSE,
@@ -295,7 +297,7 @@ static struct nl_msg *mark_rule_message(const struct plan_step *s)
 				 .flags = FIB_RULE_INVERT};
 
 	nlmsg_append(m, &h, sizeof h, NLMSG_ALIGNTO);
-	nla_put_u32(m, FRA_PRIORITY, RULE_PRIORITY);
+	nla_put_u32(m, FRA_PRIORITY, MARK_RULE_PRIORITY);
 	nla_put_u32(m, FRA_FWMARK, 0);
 	nla_put_u32(m, FRA_FWMASK, UINT32_MAX);
 	return m;
@@ -304,11 +306,12 @@ static struct nl_msg *mark_rule_message(const struct plan_step *s)
 static struct nl_msg *block_rule_message(const struct plan_step *s)
 {
 	struct nl_msg *m = new_message(RTM_NEWRULE, NLM_F_CREATE | NLM_F_EXCL);
-	struct fib_rule_hdr h = {
-		.family = address_family(s), .dst_len = prefix_of(s), .action = FR_ACT_PROHIBIT};
+	struct fib_rule_hdr h = {.family = address_family(s),
+				 .dst_len = prefix_length(s),
+				 .action = FR_ACT_PROHIBIT};
 
 	nlmsg_append(m, &h, sizeof h, NLMSG_ALIGNTO);
-	nla_put_u32(m, FRA_PRIORITY, BLOCK_PRIORITY);
+	nla_put_u32(m, FRA_PRIORITY, BLOCK_RULE_PRIORITY);
 	nla_put_string(m, FRA_IIFNAME, s->name);
 	put_address(m, FRA_DST, s, s->address);
 	return m;
@@ -316,19 +319,19 @@ static struct nl_msg *block_rule_message(const struct plan_step *s)
 
 static struct nl_msg *neigh_message(const struct plan_step *s)
 {
-	bool fdb = s->op == PLAN_PUT_FDB || s->op == PLAN_DEL_FDB;
-	bool put = s->op == PLAN_PUT_FDB || s->op == PLAN_PUT_NEIGH;
-	struct nl_msg *m = new_message(put ? RTM_NEWNEIGH : RTM_DELNEIGH,
-				       put ? NLM_F_CREATE | NLM_F_REPLACE : 0);
-	struct ndmsg h = {.ndm_family = fdb ? AF_BRIDGE : address_family(s),
+	bool is_fdb = s->op == PLAN_PUT_FDB || s->op == PLAN_DEL_FDB;
+	bool is_put = s->op == PLAN_PUT_FDB || s->op == PLAN_PUT_NEIGH;
+	struct nl_msg *m = new_message(is_put ? RTM_NEWNEIGH : RTM_DELNEIGH,
+				       is_put ? NLM_F_CREATE | NLM_F_REPLACE : 0);
+	struct ndmsg h = {.ndm_family = is_fdb ? AF_BRIDGE : address_family(s),
 			  .ndm_ifindex = s->index,
-			  .ndm_state = fdb ? NUD_PERMANENT | NUD_NOARP : NUD_PERMANENT,
-			  .ndm_flags = fdb ? NTF_SELF : 0};
+			  .ndm_state = is_fdb ? NUD_PERMANENT | NUD_NOARP : NUD_PERMANENT,
+			  .ndm_flags = is_fdb ? NTF_SELF : 0};
 
 	nlmsg_append(m, &h, sizeof h, NLMSG_ALIGNTO);
-	if (fdb || put)
+	if (is_fdb || is_put)
 		nla_put(m, NDA_LLADDR, 6, s->mac);
-	if (fdb)
+	if (is_fdb)
 		nla_put_u32(m, NDA_DST, htonl(s->node));
 	else
 		put_address(m, NDA_DST, s, s->address);
@@ -389,7 +392,7 @@ int rtnetlink_add(struct rtnetlink *rtnl, const struct plan_step *s,
 	struct nlmsghdr *h;
 	bool ok;
 
-	if (rtnl->n == BATCH) {
+	if (rtnl->n_queued == BATCH_MESSAGES) {
 		int rc = rtnetlink_flush(rtnl, err);
 
 		if (rc < 0)
@@ -398,29 +401,33 @@ int rtnetlink_add(struct rtnetlink *rtnl, const struct plan_step *s,
 	m = step_message(s, namespaces);
 	h = nlmsg_hdr(m);
 	h->nlmsg_flags |= NLM_F_ACK;
-	h->nlmsg_seq = rtnl->seq + rtnl->n;
+	h->nlmsg_seq = rtnl->seq + rtnl->n_queued;
 	ok = sw_buf_add(&rtnl->out, h, NLMSG_ALIGN(h->nlmsg_len));
 	nlmsg_free(m);
 	if (!ok)
 		return sw_fail(err, SW_EINTERNAL, "netlink batch over %d bytes", BATCH_BYTES);
-	rtnl->queued[rtnl->n].op = s->op;
-	rtnl->queued[rtnl->n].family = s->family;
-	snprintf(rtnl->queued[rtnl->n].name, PLAN_NAME_SIZE, "%s", s->name);
-	rtnl->n++;
+	rtnl->queued[rtnl->n_queued].op = s->op;
+	rtnl->queued[rtnl->n_queued].family = s->family;
+	snprintf(rtnl->queued[rtnl->n_queued].name, PLAN_NAME_SIZE, "%s", s->name);
+	rtnl->n_queued++;
 	return 0;
 }
 
-/** A missing object counts as removed, and IPv6 steps count as done where IPv6 is disabled. */
+/**
+ * A missing object counts as removed, an existing rule or route counts as added, and IPv6 steps
+ * count as done where IPv6 is disabled.
+ */
 static bool is_benign_error(enum plan_op op, enum addr_family family, int error)
 {
-	bool del = op == PLAN_DEL_LINK || op == PLAN_MARK_LINK || op == PLAN_DEL_MARKED_LINKS ||
-		   op == PLAN_DEL_FDB || op == PLAN_DEL_NEIGH || op == PLAN_FORGET_MAC;
+	bool is_removal = op == PLAN_DEL_LINK || op == PLAN_MARK_LINK ||
+			  op == PLAN_DEL_MARKED_LINKS || op == PLAN_DEL_FDB ||
+			  op == PLAN_DEL_NEIGH || op == PLAN_FORGET_MAC;
 
 	bool may_exist = op == PLAN_PUT_RULE || op == PLAN_PUT_BLOCK_RULE || op == PLAN_PUT_ROUTE;
 
 	return error == 0 || (may_exist && error == -EEXIST) ||
 	       (family == ADDR_IPV6 && error == -EACCES) ||
-	       (del && (error == -ENODEV || error == -ENOENT));
+	       (is_removal && (error == -ENODEV || error == -ENOENT));
 }
 
 static ssize_t receive_messages(struct rtnetlink *rtnl, struct sw_error *err)
@@ -437,8 +444,8 @@ static ssize_t receive_messages(struct rtnetlink *rtnl, struct sw_error *err)
 
 int rtnetlink_flush(struct rtnetlink *rtnl, struct sw_error *err)
 {
-	unsigned n = rtnl->n, answered = 0;
-	uint32_t first = rtnl->seq;
+	unsigned n = rtnl->n_queued, answered = 0;
+	uint32_t first_seq = rtnl->seq;
 	int result = 0;
 	ssize_t size;
 
@@ -446,7 +453,7 @@ int rtnetlink_flush(struct rtnetlink *rtnl, struct sw_error *err)
 		return 0;
 	size = send(nl_socket_get_fd(rtnl->socket), rtnl->out.data, rtnl->out.len, 0);
 	sw_buf_reset(&rtnl->out);
-	rtnl->n = 0;
+	rtnl->n_queued = 0;
 	rtnl->seq += n;
 	if (size < 0)
 		return sw_fail_sys(err, errno, "send %u messages to netlink", n);
@@ -454,11 +461,11 @@ int rtnetlink_flush(struct rtnetlink *rtnl, struct sw_error *err)
 		size = receive_messages(rtnl, err);
 		if (size < 0)
 			return (int)size;
-		int left = (int)size;
+		int bytes_left = (int)size;
 
-		for (struct nlmsghdr *h = (void *)rtnl->in; nlmsg_ok(h, left);
-		     h = nlmsg_next(h, &left)) {
-			uint32_t i = h->nlmsg_seq - first;
+		for (struct nlmsghdr *h = (void *)rtnl->in; nlmsg_ok(h, bytes_left);
+		     h = nlmsg_next(h, &bytes_left)) {
+			uint32_t i = h->nlmsg_seq - first_seq;
 			struct nlmsgerr *e = nlmsg_data(h);
 
 			if (h->nlmsg_type != NLMSG_ERROR || i >= n)
@@ -476,7 +483,7 @@ int rtnetlink_flush(struct rtnetlink *rtnl, struct sw_error *err)
 
 /* ---- reading ---- */
 
-static enum plan_kind kind_of(const char *name)
+static enum plan_kind parse_link_kind(const char *name)
 {
 	if (name == NULL)
 		return PLAN_OTHER;
@@ -488,26 +495,30 @@ static enum plan_kind kind_of(const char *name)
 
 static void read_link_info(struct plan_link *link, struct nlattr *info)
 {
-	struct nlattr *info_attrs[IFLA_INFO_MAX + 1], *vxlan[IFLA_VXLAN_MAX + 1],
-		*port[IFLA_BRPORT_MAX + 1];
+	struct nlattr *info_attrs[IFLA_INFO_MAX + 1], *vxlan_attrs[IFLA_VXLAN_MAX + 1],
+		*port_attrs[IFLA_BRPORT_MAX + 1];
 
 	if (nla_parse_nested(info_attrs, IFLA_INFO_MAX, info, NULL) < 0)
 		return;
-	link->kind = kind_of(
+	link->kind = parse_link_kind(
 		info_attrs[IFLA_INFO_KIND] != NULL ? nla_data(info_attrs[IFLA_INFO_KIND]) : NULL);
 	if (info_attrs[IFLA_INFO_SLAVE_DATA] != NULL && info_attrs[IFLA_INFO_SLAVE_KIND] != NULL &&
 	    strcmp(nla_data(info_attrs[IFLA_INFO_SLAVE_KIND]), "bridge") == 0 &&
-	    nla_parse_nested(port, IFLA_BRPORT_MAX, info_attrs[IFLA_INFO_SLAVE_DATA], NULL) == 0)
-		link->isolated = port[IFLA_BRPORT_ISOLATED] != NULL &&
-				 nla_get_u8(port[IFLA_BRPORT_ISOLATED]) != 0;
+	    nla_parse_nested(port_attrs, IFLA_BRPORT_MAX, info_attrs[IFLA_INFO_SLAVE_DATA], NULL) ==
+		    0)
+		link->isolated = port_attrs[IFLA_BRPORT_ISOLATED] != NULL &&
+				 nla_get_u8(port_attrs[IFLA_BRPORT_ISOLATED]) != 0;
 	if (link->kind != PLAN_VXLAN || info_attrs[IFLA_INFO_DATA] == NULL ||
-	    nla_parse_nested(vxlan, IFLA_VXLAN_MAX, info_attrs[IFLA_INFO_DATA], NULL) < 0)
+	    nla_parse_nested(vxlan_attrs, IFLA_VXLAN_MAX, info_attrs[IFLA_INFO_DATA], NULL) < 0)
 		return;
-	link->vni = vxlan[IFLA_VXLAN_ID] != NULL ? nla_get_u32(vxlan[IFLA_VXLAN_ID]) : 0;
-	link->port =
-		vxlan[IFLA_VXLAN_PORT] != NULL ? ntohs(nla_get_u16(vxlan[IFLA_VXLAN_PORT])) : 0;
-	link->local =
-		vxlan[IFLA_VXLAN_LOCAL] != NULL ? ntohl(nla_get_u32(vxlan[IFLA_VXLAN_LOCAL])) : 0;
+	link->vni =
+		vxlan_attrs[IFLA_VXLAN_ID] != NULL ? nla_get_u32(vxlan_attrs[IFLA_VXLAN_ID]) : 0;
+	link->port = vxlan_attrs[IFLA_VXLAN_PORT] != NULL
+			     ? ntohs(nla_get_u16(vxlan_attrs[IFLA_VXLAN_PORT]))
+			     : 0;
+	link->local = vxlan_attrs[IFLA_VXLAN_LOCAL] != NULL
+			      ? ntohl(nla_get_u32(vxlan_attrs[IFLA_VXLAN_LOCAL]))
+			      : 0;
 }
 
 static void read_link(struct plan_state *state, struct nlmsghdr *h)
@@ -531,30 +542,30 @@ static void read_link(struct plan_state *state, struct nlmsghdr *h)
 }
 
 /** Returns an IPv4 address, or the IPv4 counterpart of an IPv6 one; 0 if there is none. */
-static uint32_t read_address(const struct nlattr *a, enum addr_family f)
+static uint32_t parse_ip_attribute(const struct nlattr *a, enum addr_family f)
 {
 	if (a == NULL || nla_len(a) != (f == ADDR_IPV6 ? 16 : 4))
 		return 0;
 	return f == ADDR_IPV6 ? addr_of_ipv6(nla_data(a)) : ntohl(nla_get_u32(a));
 }
 
-static bool read_family(unsigned char af, enum addr_family *ret)
+static bool parse_family(unsigned char af, enum addr_family *ret)
 {
 	*ret = af == AF_INET6 ? ADDR_IPV6 : ADDR_IPV4;
 	return af == AF_INET6 || af == AF_INET;
 }
 
 /* An IPv6 address without a peer is reported only in IFA_ADDRESS. */
-static void read_addr(struct plan_state *state, struct nlmsghdr *h)
+static void read_interface_address(struct plan_state *state, struct nlmsghdr *h)
 {
 	struct ifaddrmsg *m = nlmsg_data(h);
 	struct nlattr *attrs[IFA_MAX + 1];
 	enum addr_family f;
 	uint32_t address;
 
-	if (nlmsg_parse(h, sizeof *m, attrs, IFA_MAX, NULL) < 0 || !read_family(m->ifa_family, &f))
+	if (nlmsg_parse(h, sizeof *m, attrs, IFA_MAX, NULL) < 0 || !parse_family(m->ifa_family, &f))
 		return;
-	address = read_address(attrs[attrs[IFA_LOCAL] != NULL ? IFA_LOCAL : IFA_ADDRESS], f);
+	address = parse_ip_attribute(attrs[attrs[IFA_LOCAL] != NULL ? IFA_LOCAL : IFA_ADDRESS], f);
 	if (address == 0)
 		return;
 	sw_grow(state->addrs, state->cap_addrs, state->n_addrs + 1);
@@ -574,10 +585,10 @@ static void read_route(struct plan_state *state, struct nlmsghdr *h)
 	enum addr_family f;
 
 	if (nlmsg_parse(h, sizeof *m, attrs, RTA_MAX, NULL) < 0 || m->rtm_dst_len != 0 ||
-	    m->rtm_table != RT_TABLE_MAIN || !read_family(m->rtm_family, &f) ||
+	    m->rtm_table != RT_TABLE_MAIN || !parse_family(m->rtm_family, &f) ||
 	    attrs[RTA_GATEWAY] == NULL)
 		return;
-	state->gateways[f] = read_address(attrs[RTA_GATEWAY], f);
+	state->gateways[f] = parse_ip_attribute(attrs[RTA_GATEWAY], f);
 }
 
 static void read_neigh(struct plan_state *state, struct nlmsghdr *h)
@@ -635,7 +646,7 @@ static int request_dump(struct rtnetlink *rtnl, const struct dump *d, struct sw_
 	return 0;
 }
 
-/** Returns 1 if a change interrupted the dump. */
+/** Returns 1 if the state changed during the dump, which must then be repeated. */
 static int read_dump(struct rtnetlink *rtnl, const struct dump *d, struct plan_state *state,
 		     struct sw_error *err)
 {
@@ -648,10 +659,10 @@ static int read_dump(struct rtnetlink *rtnl, const struct dump *d, struct plan_s
 		n = receive_messages(rtnl, err);
 		if (n < 0)
 			return (int)n;
-		int left = (int)n;
+		int bytes_left = (int)n;
 
-		for (struct nlmsghdr *h = (void *)rtnl->in; nlmsg_ok(h, left);
-		     h = nlmsg_next(h, &left)) {
+		for (struct nlmsghdr *h = (void *)rtnl->in; nlmsg_ok(h, bytes_left);
+		     h = nlmsg_next(h, &bytes_left)) {
 			if (h->nlmsg_seq != seq)
 				continue;
 			interrupted = interrupted || (h->nlmsg_flags & NLM_F_DUMP_INTR) != 0;
@@ -669,8 +680,10 @@ static int read_dump(struct rtnetlink *rtnl, const struct dump *d, struct plan_s
 int rtnetlink_read(struct rtnetlink *rtnl, struct plan_state *ret, struct sw_error *err)
 {
 	static const struct dump dumps[] = {
-		{RTM_GETLINK, AF_UNSPEC, read_link},   {RTM_GETADDR, AF_UNSPEC, read_addr},
-		{RTM_GETROUTE, AF_UNSPEC, read_route}, {RTM_GETNEIGH, AF_BRIDGE, read_neigh},
+		{RTM_GETLINK, AF_UNSPEC, read_link},
+		{RTM_GETADDR, AF_UNSPEC, read_interface_address},
+		{RTM_GETROUTE, AF_UNSPEC, read_route},
+		{RTM_GETNEIGH, AF_BRIDGE, read_neigh},
 		{RTM_GETNEIGH, AF_INET, read_neigh},
 	};
 	struct plan_state state = {0};
@@ -707,10 +720,10 @@ int rtnetlink_find(struct rtnetlink *rtnl, const char *name, struct plan_state *
 		n = receive_messages(rtnl, err);
 		if (n < 0)
 			return (int)n;
-		int left = (int)n;
+		int bytes_left = (int)n;
 
-		for (struct nlmsghdr *h = (void *)rtnl->in; nlmsg_ok(h, left);
-		     h = nlmsg_next(h, &left)) {
+		for (struct nlmsghdr *h = (void *)rtnl->in; nlmsg_ok(h, bytes_left);
+		     h = nlmsg_next(h, &bytes_left)) {
 			const struct nlmsgerr *e = nlmsg_data(h);
 
 			if (h->nlmsg_seq != seq)

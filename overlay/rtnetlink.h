@@ -25,15 +25,15 @@ int rtnetlink_read(struct rtnetlink *rtnl, struct plan_state *ret,
 		   struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Adds the interface with this name to `ret` if it exists. Listing all interfaces would take time
- * proportional to their number.
+ * Adds the interface with this name to `ret` if it exists. Unlike rtnetlink_read, this does not get
+ * slower with the number of interfaces.
  */
 int rtnetlink_find(struct rtnetlink *rtnl, const char *name, struct plan_state *ret,
 		   struct sw_error *err) SW_MUST_CHECK;
 
 /** File descriptors of the namespaces that a step may need. */
 struct rtnetlink_namespaces {
-	int bridge, sandbox; /* the one that has the bridge; the container's */
+	int bridge, sandbox; /* the namespace that has the bridge, and the container's */
 };
 
 /**

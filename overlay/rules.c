@@ -34,7 +34,7 @@ uint32_t rules_generation(int fd)
 	struct nlattr *attribute;
 	ssize_t n;
 
-	/* The kernel answers before the call returns. */
+	/* The kernel answers before send() returns, so recv() need not wait. */
 	if (fd < 0 || send(fd, &request, sizeof request, 0) < 0)
 		return 0;
 	n = recv(fd, answer, sizeof answer, MSG_DONTWAIT);
@@ -57,10 +57,10 @@ uint32_t rules_iptables_fingerprint(void)
 		sw_autoclose int fd =
 			socket(families[i].domain, SOCK_RAW | SOCK_CLOEXEC, IPPROTO_RAW);
 		struct ipt_getinfo info = {.name = "filter"}; /* same layout for IPv6 */
-		socklen_t n = sizeof info;
+		socklen_t len = sizeof info;
 
 		if (fd >= 0 &&
-		    getsockopt(fd, families[i].level, families[i].option, &info, &n) == 0)
+		    getsockopt(fd, families[i].level, families[i].option, &info, &len) == 0)
 			hash = hash * 31 + info.size;
 	}
 	return hash;

@@ -1,11 +1,12 @@
-/** Detects nftables rules that were changed by other programs. */
+/** Detects when other programs change nftables or iptables rules. */
 #pragma once
 
 #include <stdint.h>
 
 /**
- * Opens a socket in the thread's namespace. Returns -1 if that fails. Closing the socket can be
- * slow, because the kernel first completes pending deletions in that namespace.
+ * Opens a socket for rules_generation in the thread's namespace. Returns -1 if that fails. Closing
+ * the socket can be slow, because the kernel first completes pending rule deletions in that
+ * namespace.
  */
 int rules_open(void);
 /**

@@ -26,51 +26,54 @@
  * 1,024 (applier.c).
  */
 enum { DEFERRED_FD_MAX = 511 };
-/* Removals are split into batches, because no interface can be created while one is running. */
+/*
+ * Removals are split into batches, because no interface can be created while a removal is running.
+ */
 enum { DROP_BATCH = 100 };
+enum { RESOLVER_ADDRESS = INADDR_LOOPBACK + 10 }; /* 127.0.0.11 */
 
 struct sync *sync_new(const char *run_dir, const char *prefix)
 {
-	struct sync *s = sw_new(struct sync);
+	struct sync *order = sw_new(struct sync);
 
-	s->run_dir = run_dir;
-	s->prefix = prefix;
-	return s;
+	order->run_dir = run_dir;
+	order->prefix = prefix;
+	return order;
 }
 
-void sync_free(struct sync *s)
+void sync_free(struct sync *order)
 {
-	for (size_t i = 0; i < s->n_nets; i++)
-		free(s->nets[i].plan.peers);
-	for (size_t i = 0; i < s->n_sandboxes; i++) {
-		free(s->sandboxes[i].plan.ifs);
-		free(s->sandboxes[i].path);
+	for (size_t i = 0; i < order->n_nets; i++)
+		free(order->nets[i].plan.peers);
+	for (size_t i = 0; i < order->n_sandboxes; i++) {
+		free(order->sandboxes[i].plan.ifs);
+		free(order->sandboxes[i].path);
 	}
-	for (size_t i = 0; i < s->n_drops; i++)
-		free(s->drops[i].path);
-	for (size_t i = 0; i < s->n_lbs; i++) {
-		free(s->lbs[i].path);
-		free(s->lbs[i].text);
-		free(s->lbs[i].flows);
-		free(s->lbs[i].states);
+	for (size_t i = 0; i < order->n_drops; i++)
+		free(order->drops[i].path);
+	for (size_t i = 0; i < order->n_lbs; i++) {
+		free(order->lbs[i].path);
+		free(order->lbs[i].text);
+		free(order->lbs[i].flows);
+		free(order->lbs[i].states);
 	}
-	free(s->lbs);
-	for (size_t i = 0; i < s->to_close.n; i++)
-		close(s->to_close.fds[i]);
-	free(s->to_close.fds);
-	free(s->host.peers);
-	free(s->gate.text);
-	free(s->gate.takeover);
-	if (s->wireguard.text != NULL)
-		explicit_bzero(s->wireguard.text, strlen(s->wireguard.text));
-	free(s->wireguard.text);
-	free(s->gate.flows);
-	free(s->entries);
-	free(s->nets);
-	free(s->sandboxes);
-	free(s->drops);
-	free(s->ports);
-	free(s);
+	free(order->lbs);
+	for (size_t i = 0; i < order->to_close.n; i++)
+		close(order->to_close.fds[i]);
+	free(order->to_close.fds);
+	free(order->host.peers);
+	free(order->gate.text);
+	free(order->gate.takeover);
+	if (order->wireguard.text != NULL)
+		explicit_bzero(order->wireguard.text, strlen(order->wireguard.text));
+	free(order->wireguard.text);
+	free(order->gate.flows);
+	free(order->entries);
+	free(order->nets);
+	free(order->sandboxes);
+	free(order->drops);
+	free(order->ports);
+	free(order);
 }
 
 char *sync_net_path(const char *run_dir, uint64_t network_id)
@@ -123,7 +126,7 @@ int execute_plan(struct worker *w, struct netns *bridge, struct netns *sandbox,
 {
 	struct rtnetlink_namespaces namespaces = {bridge != NULL ? bridge->fd : -1,
 						  sandbox != NULL ? sandbox->fd : -1};
-	struct rtnetlink *last = NULL;
+	struct rtnetlink *previous = NULL;
 	int rc = 0;
 
 	for (size_t i = 0; i < p->n && rc == 0; i++) {
@@ -133,36 +136,37 @@ int execute_plan(struct worker *w, struct netns *bridge, struct netns *sandbox,
 					 : in_sandbox            ? sandbox->rtnl
 								 : bridge->rtnl;
 
-		if (last != NULL && rtnl != last)
-			rc = rtnetlink_flush(last, err);
+		if (previous != NULL && rtnl != previous)
+			rc = rtnetlink_flush(previous, err);
 		if (rc == 0)
 			rc = rtnetlink_add(rtnl, s, &namespaces, err);
-		last = rtnl;
+		previous = rtnl;
 	}
-	if (last != NULL) {
-		int flushed = rtnetlink_flush(last, rc == 0 ? err : NULL);
+	if (previous != NULL) {
+		int flush_rc = rtnetlink_flush(previous, rc == 0 ? err : NULL);
 
-		rc = rc == 0 ? flushed : rc;
+		rc = rc == 0 ? flush_rc : rc;
 	}
 	return rc;
 }
 
-bool sandbox_creation_failed(const struct sync *s, uint64_t task_id)
+bool sandbox_creation_failed(const struct sync *order, uint64_t task_id)
 {
-	for (size_t i = 0; i < s->n_sandboxes; i++)
-		if (s->sandboxes[i].plan.task_id == task_id)
-			return s->sandboxes[i].probe && s->sandboxes[i].err.code != 0;
+	for (size_t i = 0; i < order->n_sandboxes; i++)
+		if (order->sandboxes[i].plan.task_id == task_id)
+			return order->sandboxes[i].probe && order->sandboxes[i].err.code != 0;
 	return false;
 }
 
 /* ---- networks ---- */
 
-static struct netns *find_namespace(struct worker *w, uint64_t id)
+/** Network ID 0 stands for the gate. */
+static struct netns *find_cached_namespace(struct worker *w, uint64_t network_id)
 {
-	if (id == 0)
+	if (network_id == 0)
 		return &w->gate;
 	for (size_t i = 0; i < w->n_namespaces; i++)
-		if (w->namespaces[i].id == id)
+		if (w->namespaces[i].id == network_id)
 			return &w->namespaces[i];
 	return NULL;
 }
@@ -175,15 +179,16 @@ static void close_namespaces(struct worker *w)
 }
 
 /** Returns a network's namespace. The pointer is valid until the next call. */
-static struct netns *get_namespace(struct worker *w, const struct sync *s, uint64_t id,
+static struct netns *get_namespace(struct worker *w, const struct sync *order, uint64_t network_id,
 				   enum netns_mode mode, struct sw_error *err)
 {
-	struct netns *netns = find_namespace(w, id), opened = {.fd = -1, .id = id};
+	struct netns *netns = find_cached_namespace(w, network_id),
+		     opened = {.fd = -1, .id = network_id};
 	sw_autofree char *path = NULL;
 
 	if (netns != NULL)
 		return netns;
-	path = sync_net_path(s->run_dir, id);
+	path = sync_net_path(order->run_dir, network_id);
 	if (netns_open(w, &opened, path, mode, err) < 0) {
 		netns_fini(&opened);
 		return NULL;
@@ -194,10 +199,10 @@ static struct netns *get_namespace(struct worker *w, const struct sync *s, uint6
 	return &w->namespaces[w->n_namespaces++];
 }
 
-static int apply_network(struct worker *w, const struct sync *s, const struct plan_net *want,
+static int apply_network(struct worker *w, const struct sync *order, const struct plan_net *desired,
 			 struct sw_error *err)
 {
-	struct netns *netns = get_namespace(w, s, want->id, NETNS_CREATE, err);
+	struct netns *netns = get_namespace(w, order, desired->id, NETNS_CREATE, err);
 	struct plan plan = {0};
 	int rc = 0;
 
@@ -207,7 +212,7 @@ static int apply_network(struct worker *w, const struct sync *s, const struct pl
 		rc = netns_load(netns, err);
 	if (rc < 0)
 		return rc;
-	plan_net_diff(want, &netns->state, &plan);
+	plan_net_diff(desired, &netns->state, &plan);
 	rc = execute_plan(w, netns, NULL, &plan, err);
 	plan_fini(&plan);
 	return rc;
@@ -215,15 +220,15 @@ static int apply_network(struct worker *w, const struct sync *s, const struct pl
 
 /* ---- sandboxes ---- */
 
-static int open_resolver_socket(struct worker *w, int ns, int *ret_fd, struct sw_error *err)
+static int open_resolver_socket(struct worker *w, int ns_fd, int *ret_fd, struct sw_error *err)
 {
 	struct sockaddr_in address = {.sin_family = AF_INET,
 				      .sin_port = htons(53),
-				      .sin_addr.s_addr = htonl(INADDR_LOOPBACK + 10)};
+				      .sin_addr.s_addr = htonl(RESOLVER_ADDRESS)};
 	sw_autoclose int fd = -1;
 	int saved_errno = 0, rc;
 
-	rc = ns_enter(ns, err);
+	rc = ns_enter(ns_fd, err);
 	if (rc < 0)
 		return rc;
 	fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
@@ -238,16 +243,18 @@ static int open_resolver_socket(struct worker *w, int ns, int *ret_fd, struct sw
 	return 0;
 }
 
-/** Reads the state of an interface's outer end and of its bridge. */
-static int find_outer(const struct netns *bridge_ns, const struct plan_if *interface,
-		      struct plan_state *ret, struct sw_error *err)
+/**
+ * Reads the state of a bridge, and of the end of the sandbox's veth pair that is attached to it.
+ */
+static int read_outer_end(const struct netns *bridge_ns, const struct plan_if *interface,
+			  struct plan_state *ret, struct sw_error *err)
 {
 	int rc = rtnetlink_find(bridge_ns->rtnl, interface->bridge, ret, err);
 
 	return rc == 0 ? rtnetlink_find(bridge_ns->rtnl, interface->outer, ret, err) : rc;
 }
 
-/** Adds a branch to the gate's bridge. One is needed for every 900 sandboxes. */
+/** Adds a branch, an extra bridge linked to gw0. Each one holds PLAN_BRANCH_SIZE sandboxes. */
 static int create_branch(struct worker *w, const struct plan_host *h, const char *name,
 			 struct sw_error *err)
 {
@@ -261,29 +268,31 @@ static int create_branch(struct worker *w, const struct plan_host *h, const char
 	return rc;
 }
 
-static int apply_interfaces(struct worker *w, const struct sync *s, const struct plan_sandbox *want,
-			    struct netns *sandbox, struct sw_error *err)
+static int apply_interfaces(struct worker *w, const struct sync *order,
+			    const struct plan_sandbox *desired, struct netns *sandbox,
+			    struct sw_error *err)
 {
 	struct plan sandbox_steps = {0};
 	bool changed = false;
 	int rc = 0;
 
-	for (size_t i = 0; i < want->n_ifs && rc == 0; i++) {
-		uint64_t id = want->ifs[i].network_id;
-		struct netns *bridge_ns = get_namespace(w, s, id, NETNS_FIND, err);
+	for (size_t i = 0; i < desired->n_ifs && rc == 0; i++) {
+		uint64_t network_id = desired->ifs[i].network_id;
+		struct netns *bridge_ns = get_namespace(w, order, network_id, NETNS_FIND, err);
 		struct plan_state outer = {0};
 		struct plan p = {0};
 
 		if (bridge_ns == NULL)
 			return SW_EIO;
-		rc = find_outer(bridge_ns, &want->ifs[i], &outer, err);
-		if (rc == 0 && id == 0 && plan_find_link(&outer, want->ifs[i].bridge) == NULL) {
-			rc = create_branch(w, &s->host, want->ifs[i].bridge, err);
+		rc = read_outer_end(bridge_ns, &desired->ifs[i], &outer, err);
+		if (rc == 0 && network_id == 0 &&
+		    plan_find_link(&outer, desired->ifs[i].bridge) == NULL) {
+			rc = create_branch(w, &order->host, desired->ifs[i].bridge, err);
 			if (rc == 0)
-				rc = find_outer(bridge_ns, &want->ifs[i], &outer, err);
+				rc = read_outer_end(bridge_ns, &desired->ifs[i], &outer, err);
 		}
 		if (rc == 0) {
-			plan_if_diff(want, i, &sandbox->state, &outer, &p);
+			plan_if_diff(desired, i, &sandbox->state, &outer, &p);
 			rc = execute_plan(w, bridge_ns, sandbox, &p, err);
 		}
 		changed = changed || p.n > 0;
@@ -293,7 +302,7 @@ static int apply_interfaces(struct worker *w, const struct sync *s, const struct
 	if (rc == 0 && changed && !sandbox->created)
 		rc = netns_load(sandbox, err);
 	if (rc == 0)
-		plan_sandbox_diff(want, &sandbox->state, &sandbox_steps);
+		plan_sandbox_diff(desired, &sandbox->state, &sandbox_steps);
 	if (rc == 0)
 		rc = execute_plan(w, NULL, sandbox, &sandbox_steps, err);
 	plan_fini(&sandbox_steps);
@@ -301,8 +310,8 @@ static int apply_interfaces(struct worker *w, const struct sync *s, const struct
 }
 
 /**
- * A high descriptor number means that many sockets are already waiting to be closed, in which case
- * `fd` is closed at once.
+ * Adds `fd` to the list. A high descriptor number means that many sockets are already waiting to be
+ * closed, in which case `fd` is closed at once.
  */
 static void defer_close(struct sync_close_list *to_close, int fd)
 {
@@ -326,38 +335,39 @@ uint32_t current_generation(struct sync_close_list *to_close)
 	return generation;
 }
 
-bool has_generation(struct worker *w, struct sync_close_list *to_close, int ns, uint32_t generation)
+bool has_generation(struct worker *w, struct sync_close_list *to_close, int ns_fd,
+		    uint32_t generation)
 {
 	uint32_t current;
 
-	if (generation == 0 || ns_enter(ns, NULL) < 0)
+	if (generation == 0 || ns_enter(ns_fd, NULL) < 0)
 		return true;
 	current = current_generation(to_close);
 	ns_return(w->home);
 	return current == 0 || current == generation;
 }
 
-static int apply_sandbox(struct worker *w, const struct sync *s, struct sync_sandbox *b,
+static int apply_sandbox(struct worker *w, const struct sync *order, struct sync_sandbox *sandbox,
 			 struct sw_error *err)
 {
-	struct netns sandbox = {.fd = -1};
+	struct netns netns = {.fd = -1};
 	int rc = 0;
 
-	for (size_t i = 0; b->probe && i < s->n_ports && rc == 0; i++)
-		if (s->ports[i].task_id == b->plan.task_id)
-			rc = nat_probe(&s->ports[i], s->host.ipv6, err);
+	for (size_t i = 0; sandbox->probe && i < order->n_ports && rc == 0; i++)
+		if (order->ports[i].task_id == sandbox->plan.task_id)
+			rc = nat_probe(&order->ports[i], order->host.ipv6, err);
 	if (rc == 0)
-		rc = netns_open(w, &sandbox, b->path,
-				b->plan.ipv6 ? NETNS_CREATE_IPV6 : NETNS_CREATE, err);
-	if (rc == 0 && !sandbox.created)
-		rc = netns_load(&sandbox, err);
+		rc = netns_open(w, &netns, sandbox->path,
+				sandbox->plan.ipv6 ? NETNS_CREATE_IPV6 : NETNS_CREATE, err);
+	if (rc == 0 && !netns.created)
+		rc = netns_load(&netns, err);
 	if (rc == 0)
-		rc = apply_interfaces(w, s, &b->plan, &sandbox, err);
+		rc = apply_interfaces(w, order, &sandbox->plan, &netns, err);
 	if (rc == 0)
-		b->rules_changed = !has_generation(w, NULL, sandbox.fd, b->rules);
-	if (rc == 0 && b->want_dns)
-		rc = open_resolver_socket(w, sandbox.fd, &b->udp, err);
-	netns_fini(&sandbox);
+		sandbox->rules_changed = !has_generation(w, NULL, netns.fd, sandbox->rules);
+	if (rc == 0 && sandbox->want_dns)
+		rc = open_resolver_socket(w, netns.fd, &sandbox->udp, err);
+	netns_fini(&netns);
 	return rc;
 }
 
@@ -377,30 +387,31 @@ static bool is_nft_socket(int fd)
 /*
  * A libnftables context opens a socket in the current namespace but does not expose it. Closing the
  * socket takes 10 ms, so we keep a duplicate and close that later. The socket normally gets the
- * lowest free descriptor; if another thread took that number first, the socket is closed
- * synchronously.
+ * lowest free descriptor; if another thread took that number first, we can't find the socket, and
+ * nft_ctx_free closes it at once.
  */
 int run_nft(struct sync_close_list *to_close, const char *commands, struct sw_error *err)
 {
-	int lowest = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0), duplicate;
+	int lowest_free_fd = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0), duplicate_fd;
 	struct nft_ctx *ctx;
 	int rc;
 
-	if (lowest >= 0)
-		close(lowest);
+	if (lowest_free_fd >= 0)
+		close(lowest_free_fd);
 	ctx = nft_ctx_new(NFT_CTX_DEFAULT);
 	if (ctx == NULL)
 		return sw_fail(err, SW_EIO, "libnftables can't be initialized");
 	rc = nat_run(ctx, commands, NULL, err);
-	duplicate = lowest >= 0 && is_nft_socket(lowest) ? fcntl(lowest, F_DUPFD_CLOEXEC, 0) : -1;
+	duplicate_fd = lowest_free_fd >= 0 && is_nft_socket(lowest_free_fd)
+			       ? fcntl(lowest_free_fd, F_DUPFD_CLOEXEC, 0)
+			       : -1;
 	nft_ctx_free(ctx);
-	if (duplicate >= 0)
-		defer_close(to_close, duplicate);
+	if (duplicate_fd >= 0)
+		defer_close(to_close, duplicate_fd);
 	return rc;
 }
 
-static int apply_balancer(struct worker *w, struct sync *s, struct sync_lb *lb,
-			  struct sw_error *err)
+static int apply_lb(struct worker *w, struct sync *order, struct sync_lb *lb, struct sw_error *err)
 {
 	sw_autoclose int fd = -1;
 	struct sw_error reason;
@@ -411,8 +422,8 @@ static int apply_balancer(struct worker *w, struct sync *s, struct sync_lb *lb,
 	rc = ns_enter(fd, err);
 	if (rc < 0)
 		return rc;
-	rc = run_nft(&s->to_close, lb->text, err);
-	lb->rules = current_generation(&s->to_close);
+	rc = run_nft(&order->to_close, lb->text, err);
+	lb->rules = current_generation(&order->to_close);
 	ns_shorten_conntrack_timeouts();
 	if (rc == 0)
 		rc = flows_end(lb->flows, lb->n_flows, err);
@@ -423,8 +434,8 @@ static int apply_balancer(struct worker *w, struct sync *s, struct sync_lb *lb,
 /* ---- removal ---- */
 
 /**
- * Removes the namespace's interfaces first. A process still running in it would keep them alive,
- * and a VXLAN device would keep its VNI in use.
+ * Removes the namespace's interfaces before its mount. Otherwise a process that is still running in
+ * the namespace would keep them alive, and a VXLAN device would keep its VNI in use.
  */
 static int drop_namespace(struct worker *w, const struct sync_drop *d, struct sw_error *err)
 {
@@ -451,18 +462,18 @@ static int drop_namespace(struct worker *w, const struct sync_drop *d, struct sw
  * Removes the sandboxes' egress interfaces, all at once. A sandbox's other interfaces are removed
  * with its namespace or with their network.
  */
-static void drop_egress_links(struct worker *w, const struct sync *s)
+static void drop_egress_links(struct worker *w, const struct sync *order)
 {
-	sw_autofree char *path = sync_gate_path(s->run_dir);
+	sw_autofree char *path = sync_gate_path(order->run_dir);
 	struct netns gate = {.fd = -1};
 	struct plan plan = {0};
 	struct sw_error err;
 
-	for (size_t i = 0; i < s->n_drops; i++) {
-		if (!s->drops[i].sandbox || s->drops[i].number == 0)
+	for (size_t i = 0; i < order->n_drops; i++) {
+		if (!order->drops[i].sandbox || order->drops[i].number == 0)
 			continue;
 		plan_outer_name(plan_add_step(&plan, PLAN_MARK_LINK, PLAN_AT_BRIDGE, NULL)->name,
-				s->prefix, s->drops[i].number);
+				order->prefix, order->drops[i].number);
 		if (plan.n % DROP_BATCH == 0)
 			plan_add_step(&plan, PLAN_DEL_MARKED_LINKS, PLAN_AT_BRIDGE, NULL);
 	}
@@ -471,78 +482,79 @@ static void drop_egress_links(struct worker *w, const struct sync *s)
 	if (plan.n > 0 && netns_open(w, &gate, path, NETNS_FIND, NULL) == 0 &&
 	    execute_plan(w, &gate, NULL, &plan, &err) < 0)
 		sw_warn("egress interfaces not removed in one batch",
-			SW_ERR(&err)); /* on failure, they are removed one by one */
+			SW_ERR(&err)); /* drop_namespace removes them one by one */
 	netns_fini(&gate);
 	plan_fini(&plan);
 }
 
-static void tear_down(struct worker *w, struct sync *s, struct sw_error *err)
+static void tear_down(struct worker *w, struct sync *order, struct sw_error *err)
 {
-	tear_down_wireguard(w, &s->host);
-	if (tear_down_gate(w, s, err) == 0 && tear_down_nat(w, s, err) == 0 &&
-	    apply_firewall(w, s, true, err) == 0)
+	tear_down_wireguard(w, &order->host);
+	if (tear_down_gate(w, order, err) == 0 && tear_down_nat(w, order, err) == 0 &&
+	    apply_firewall(w, order, /* remove_all */ true, err) == 0)
 		err->code = 0;
 }
 
-static void drop_namespaces(struct worker *w, struct sync *s, bool sandboxes)
+static void drop_namespaces(struct worker *w, struct sync *order, bool sandboxes)
 {
-	for (size_t i = 0; i < s->n_drops; i++)
-		if (s->drops[i].sandbox == sandboxes &&
-		    drop_namespace(w, &s->drops[i], &s->err) < 0)
-			continue; /* s->err has the error; removal is retried after a restart */
+	for (size_t i = 0; i < order->n_drops; i++)
+		if (order->drops[i].sandbox == sandboxes &&
+		    drop_namespace(w, &order->drops[i], &order->err) < 0)
+			continue; /* the removal is retried when the agent restarts */
 }
 
 /* Removes networks first, because a network with the same VNI may be waiting to be created. */
-static void clean_up(struct worker *w, struct sync *s)
+static void clean_up(struct worker *w, struct sync *order)
 {
-	drop_namespaces(w, s, false); /* networks */
-	drop_egress_links(w, s);
-	drop_namespaces(w, s, true); /* sandboxes */
-	for (size_t i = 0; i < s->to_close.n; i++)
-		close(s->to_close.fds[i]);
-	s->to_close.n = 0;
+	drop_namespaces(w, order, false); /* networks */
+	drop_egress_links(w, order);
+	drop_namespaces(w, order, true); /* sandboxes */
+	for (size_t i = 0; i < order->to_close.n; i++)
+		close(order->to_close.fds[i]);
+	order->to_close.n = 0;
 }
 
-void sync_run(struct worker *w, struct sync *s)
+void sync_run(struct worker *w, struct sync *order)
 {
-	for (size_t i = 0; i < s->n_sandboxes; i++)
-		s->sandboxes[i].udp = -1;
-	if (s->cleanup || s->teardown) {
-		clean_up(w, s);
-		if (s->teardown)
-			tear_down(w, s, &s->err);
+	for (size_t i = 0; i < order->n_sandboxes; i++)
+		order->sandboxes[i].udp = -1;
+	if (order->cleanup || order->teardown) {
+		clean_up(w, order);
+		if (order->teardown)
+			tear_down(w, order, &order->err);
 		return;
 	}
-	if ((s->verify || w->gate.fd < 0) && apply_gate(w, s, &s->err) < 0)
-		sw_wrap(&s->err, "the egress network");
-	if (s->wireguard.want && apply_wireguard(w, &s->host, &s->wireguard, &s->wireguard.err) < 0)
-		sw_wrap(&s->wireguard.err, "encryption");
-	for (size_t i = 0; i < s->n_nets; i++)
-		if (s->nets[i].encrypted && s->wireguard.err.code != 0)
+	if ((order->verify || w->gate.fd < 0) && apply_gate(w, order, &order->err) < 0)
+		sw_wrap(&order->err, "the egress network");
+	if (order->wireguard.want &&
+	    apply_wireguard(w, &order->host, &order->wireguard, &order->wireguard.err) < 0)
+		sw_wrap(&order->wireguard.err, "encryption");
+	for (size_t i = 0; i < order->n_nets; i++)
+		if (order->nets[i].encrypted && order->wireguard.err.code != 0)
 			/* never fall back to an unencrypted network */
-			s->nets[i].err = s->wireguard.err;
-		else if (apply_network(w, s, &s->nets[i].plan, &s->nets[i].err) < 0)
-			sw_wrap(&s->nets[i].err, "network %s", sw_id(s->nets[i].plan.id).s);
-	for (size_t i = 0; i < s->n_sandboxes; i++) {
-		struct sync_sandbox *sandbox = &s->sandboxes[i];
+			order->nets[i].err = order->wireguard.err;
+		else if (apply_network(w, order, &order->nets[i].plan, &order->nets[i].err) < 0)
+			sw_wrap(&order->nets[i].err, "network %s", sw_id(order->nets[i].plan.id).s);
+	for (size_t i = 0; i < order->n_sandboxes; i++) {
+		struct sync_sandbox *sandbox = &order->sandboxes[i];
 
-		if (apply_sandbox(w, s, sandbox, &sandbox->err) < 0)
+		if (apply_sandbox(w, order, sandbox, &sandbox->err) < 0)
 			sw_wrap(&sandbox->err, "sandbox of task %s",
 				sw_id(sandbox->plan.task_id).s);
 	}
-	for (size_t i = 0; i < s->n_lbs; i++) {
-		struct sync_lb *lb = &s->lbs[i];
+	for (size_t i = 0; i < order->n_lbs; i++) {
+		struct sync_lb *lb = &order->lbs[i];
 
-		if (!sandbox_creation_failed(s, lb->task_id) &&
-		    apply_balancer(w, s, lb, &lb->err) < 0)
+		if (!sandbox_creation_failed(order, lb->task_id) &&
+		    apply_lb(w, order, lb, &lb->err) < 0)
 			sw_wrap(&lb->err, "virtual addresses of task %s", sw_id(lb->task_id).s);
 	}
-	if (s->gate.text != NULL && apply_gate_ports(w, s, &s->gate.err) < 0)
-		sw_wrap(&s->gate.err, "published ports in the gate");
-	if (apply_nat(w, s, &s->err) < 0)
-		sw_wrap(&s->err, "published ports");
-	else if (s->verify) /* net_firewall_error reports a failure */
-		(void)!apply_firewall(w, s, false, &s->firewall);
+	if (order->gate.text != NULL && apply_gate_ports(w, order, &order->gate.err) < 0)
+		sw_wrap(&order->gate.err, "published ports in the gate");
+	if (apply_nat(w, order, &order->err) < 0)
+		sw_wrap(&order->err, "published ports");
+	else if (order->verify) /* net_firewall_error reports a failure */
+		(void)!apply_firewall(w, order, /* remove_all */ false, &order->firewall);
 	close_namespaces(w);
 }
 

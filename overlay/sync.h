@@ -17,6 +17,7 @@
 #include <stdatomic.h>
 #include <uv.h>
 
+/** A network's namespace to create or update. */
 struct sync_net {
 	struct plan_net plan;
 	uint64_t version;
@@ -31,21 +32,21 @@ struct sync_sandbox {
 	bool probe;         /* the sandbox is new, so its ports must be free */
 	bool want_dns;      /* open the socket of its resolver */
 	int udp;            /* result: the resolver's socket, or -1 */
-	uint32_t rules;     /* generation of the most recently loaded rules; 0 = none */
+	uint32_t rules;     /* rules_generation after our last update; 0 = none */
 	bool rules_changed; /* result: another program changed the rules */
 	struct sw_error err;
 };
 
 struct sync_lb { /* an update of a sandbox's load-balancing rules */
 	uint64_t task_id;
-	char *path, *text;     /* owned */
+	char *path, *text;     /* the sandbox's mount, and nftables commands; owned */
 	struct lb_flow *flows; /* owned: connections to end after the update */
 	size_t n_flows, cap_flows;
 	/*
 	 * owned; for each of the sandbox's networks, the lb_generation that is reached on success
 	 */
 	uint64_t *states;
-	uint32_t rules; /* result, as in sync_sandbox */
+	uint32_t rules; /* result: rules_generation after this update */
 	struct sw_error err;
 };
 
@@ -63,8 +64,8 @@ struct sync_gate {      /* an update of the gate's rules for published ports */
 	size_t n_flows, cap_flows;
 	/* the gate_state and the version of the ingress view that are reached if this succeeds */
 	uint64_t state, version;
-	uint32_t rules;     /* as in sync_sandbox; updated once `text` has been loaded */
-	bool rules_changed; /* result, as in sync_sandbox */
+	uint32_t rules;     /* rules_generation after our last update; also a result */
+	bool rules_changed; /* result: another program changed the rules */
 	struct sw_error err;
 };
 
@@ -85,6 +86,7 @@ struct sync_close_list {
 	size_t n, cap;
 };
 
+/** An order. */
 struct sync {
 	struct plan_host host; /* the order owns host.peers */
 	struct sync_gate gate;
@@ -100,22 +102,24 @@ struct sync {
 	struct nat_port *ports; /* ports of all sandboxes, even those not in this order */
 	size_t n_nets, cap_nets, n_sandboxes, cap_sandboxes, n_lbs, cap_lbs, n_drops, cap_drops,
 		n_ports, cap_ports;
-	bool full;           /* updates every sandbox, not only the new ones */
+	bool full;           /* updates the rules of every sandbox, not only the new ones */
 	bool verify;         /* checks the gate and the host's rules */
 	bool cleanup;        /* includes only removals and sockets to close */
 	bool teardown;       /* removes the gate and the tables as well, after the sandboxes */
 	struct sw_error err; /* result of the changes on the host */
-	/* Results of an order with `verify`: whether the host has iptables-legacy rules, and
-	 * why a firewall may block our traffic. */
+	/*
+	 * Results of checking the host's rules: whether the host has iptables-legacy rules, and why
+	 * a firewall may block our traffic.
+	 */
 	bool iptables;
 	struct sw_error firewall;
 	atomic_uint handovers; /* counts the handovers between threads; see applier.c */
 };
 
 struct sync *sync_new(const char *run_dir, const char *prefix);
-void sync_free(struct sync *s);
+void sync_free(struct sync *order);
 
-/** The path of a network's mount, and of the gate's. The caller frees. */
+/** The paths at which the namespaces of a network and of the gate are mounted. The caller frees. */
 char *sync_net_path(const char *run_dir, uint64_t network_id);
 char *sync_gate_path(const char *run_dir);
 
@@ -123,13 +127,15 @@ struct applier;
 enum { APPLIER_CREATE, APPLIER_REMOVE, APPLIERS };
 
 /**
- * Starts both appliers. `done[i]` is called on the loop with each order that applier i has
+ * Starts both appliers. `on_done[i]` is called on the loop with each order that applier i has
  * finished.
  */
-int appliers_start(uv_loop_t *loop, void (*const done[APPLIERS])(void *arg, struct sync *s),
+int appliers_start(uv_loop_t *loop, void (*const on_done[APPLIERS])(void *arg, struct sync *order),
 		   void *arg, struct applier *ret[APPLIERS], struct sw_error *err) SW_MUST_CHECK;
-/** Takes ownership of the order. Call this only after the previous order's `done`. */
+/** Takes ownership of the order. Call this only after the previous order's `on_done`. */
 void applier_submit(struct applier *a, struct sync *takes_order);
-/** Call this after the last `done`. `cb` is called on a later loop iteration, once the applier has
- * been freed. */
+/**
+ * Call this after the last `on_done`. `cb` is called on a later loop iteration, once the applier
+ * has been freed.
+ */
 void applier_stop(struct applier *a, void (*cb)(void *arg));

@@ -1,6 +1,6 @@
 /*
- * Runs on the applier thread, and lets our traffic pass the chains of other programs. nftables and
- * the kernel's older iptables (iptables-legacy) are separate, and a host may use both.
+ * Runs on the applier thread, and lets our traffic through the firewall chains of other programs.
+ * nftables and the kernel's older iptables (iptables-legacy) are separate, and a host may use both.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -31,25 +31,27 @@ static int read_nft(struct nft_ctx *nft, const char *command, struct firewall *f
 
 char **list_dropping_chains(struct nft_ctx *nft)
 {
-	struct firewall *chains = firewall_new(), *f = firewall_new();
+	struct firewall *chains = firewall_new(), *tables = firewall_new();
 	struct firewall_table table;
 	size_t position = 0;
 	int rc = read_nft(nft, "list chains\n", chains, NULL);
 
 	while (rc == 0 && firewall_next_table(chains, &position, &table)) {
-		sw_autofree char *list =
+		sw_autofree char *command =
 			sw_asprintf("list table %s %s\n", table.family, table.name);
 
-		rc = read_nft(nft, list, f, NULL);
+		rc = read_nft(nft, command, tables, NULL);
 	}
-	char **names = firewall_dropping_chains(f);
+	char **names = firewall_dropping_chains(tables);
 	firewall_free(chains);
-	firewall_free(f);
+	firewall_free(tables);
 	return names;
 }
 
-/* A table that has an owner can't be changed by other programs. Newer releases of firewalld own
- * their table. */
+/*
+ * A table with the nftables flag "owner" can only be changed by the program that created it. Newer
+ * releases of firewalld set this flag.
+ */
 static int explain_table_error(const struct firewall_table *table, const struct firewall_path *path,
 			       struct sw_error *err)
 {
@@ -61,20 +63,20 @@ static int explain_table_error(const struct firewall_table *table, const struct 
 			       "firewall-cmd --permanent --zone=trusted --add-interface=%s, and "
 			       "firewall-cmd --reload",
 			       path->up);
-	return sw_fail(err, SW_EPRECOND,
-		       "table %s %s can't be changed (%.*s); accept what is forwarded from and to "
-		       "the interface %s there",
-		       table->family, table->name, (int)strcspn(reason.msg, "\n"), reason.msg,
-		       path->up);
+	return sw_fail(
+		err, SW_EPRECOND,
+		"table %s %s can't be changed (%.*s); add rules that accept traffic forwarded "
+		"from and to interface %s",
+		table->family, table->name, (int)strcspn(reason.msg, "\n"), reason.msg, path->up);
 }
 
 static int permit_in_table(struct worker *w, const struct firewall_table *table,
 			   const struct firewall_path *path, struct sw_error *err)
 {
-	sw_autofree char *list = sw_asprintf("list table %s %s\n", table->family, table->name);
+	sw_autofree char *command = sw_asprintf("list table %s %s\n", table->family, table->name);
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 	struct firewall *f = firewall_new();
-	int rc = read_nft(w->nft, list, f, err);
+	int rc = read_nft(w->nft, command, f, err);
 
 	if (rc == 0)
 		firewall_nft_text(f, path, &text);
@@ -110,19 +112,19 @@ static int permit_in_nftables(struct worker *w, const char *own_table,
 /* ---- iptables-legacy ---- */
 
 static const struct family {
-	const char *name, *tables, *program, *restore;
+	const char *name, *tables_path, *list_program, *restore_program;
 } families[] = {
 	{"ip", "/proc/self/net/ip_tables_names", "iptables-legacy", "iptables-legacy-restore"},
 	{"ip6", "/proc/self/net/ip6_tables_names", "ip6tables-legacy", "ip6tables-legacy-restore"},
 };
 
-/** Checks first that the table exists, because listing it would create it. */
+/** Reads the table names from /proc, because listing the table with iptables would create it. */
 static bool has_filter_table(const struct family *f)
 {
 	sw_autofree char *names = NULL;
 	sw_autostrv char **lines = NULL;
 
-	if (sw_read_file(f->tables, NAMES_MAX, &names, NULL, NULL) < 0)
+	if (sw_read_file(f->tables_path, NAMES_MAX, &names, NULL, NULL) < 0)
 		return false;
 	lines = sw_strv_split(names, '\n');
 	return sw_strv_has(lines, "filter");
@@ -131,12 +133,12 @@ static bool has_filter_table(const struct family *f)
 static int permit_in_iptables(const struct family *family, const struct firewall_path *path,
 			      struct sw_error *err)
 {
-	char *list[] = {(char *)family->program, "-w", "5", "-S", NULL};
-	char *restore[] = {(char *)family->restore, "-w", "5", "--noflush", NULL};
+	char *list_argv[] = {(char *)family->list_program, "-w", "5", "-S", NULL};
+	char *restore_argv[] = {(char *)family->restore_program, "-w", "5", "--noflush", NULL};
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 	sw_autofree char *listing = NULL;
 	struct firewall *f;
-	int rc = program_run(list, "", &listing, err);
+	int rc = program_run(list_argv, "", &listing, err);
 
 	if (rc < 0)
 		return rc;
@@ -144,15 +146,15 @@ static int permit_in_iptables(const struct family *family, const struct firewall
 	firewall_read_iptables(f, family->name, listing);
 	firewall_iptables_text(f, path, &text);
 	firewall_free(f);
-	return text.len > 0 ? program_run(restore, sw_buf_str(&text), NULL, err) : 0;
+	return text.len > 0 ? program_run(restore_argv, sw_buf_str(&text), NULL, err) : 0;
 }
 
-int apply_firewall(struct worker *w, struct sync *s, bool remove_all, struct sw_error *err)
+int apply_firewall(struct worker *w, struct sync *order, bool remove_all, struct sw_error *err)
 {
-	sw_autofree char *chain = firewall_chain_name(s->prefix);
-	sw_autofree char *own_table = sw_asprintf("%s_net", s->prefix);
+	sw_autofree char *chain = firewall_chain_name(order->prefix);
+	sw_autofree char *own_table = sw_asprintf("%s_net", order->prefix);
 	sw_autostrv char **foreign_bridges = firewall_foreign_bridges(&w->host.state);
-	const struct firewall_path path = {.up = s->host.up,
+	const struct firewall_path path = {.up = order->host.up,
 					   .chain = chain,
 					   .foreign_bridges = foreign_bridges,
 					   .remove_all = remove_all};
@@ -163,7 +165,7 @@ int apply_firewall(struct worker *w, struct sync *s, bool remove_all, struct sw_
 			struct sw_error reason;
 			int family_rc = permit_in_iptables(&families[i], &path, &reason);
 
-			s->iptables = true;
+			order->iptables = true;
 			if (family_rc < 0)
 				*err = reason;
 			rc = family_rc < 0 ? family_rc : rc;

@@ -25,8 +25,10 @@ static void write_gate_settings(void)
 	static const char *const settings[][2] = {
 		{"/proc/sys/net/ipv4/ip_forward", "1"},
 		{"/proc/sys/net/ipv4/fwmark_reflect", "1"},
-		/* Only gw0 answers ARP requests for the gateway, not its branches, which would not
-		 * forward packets. */
+		/*
+		 * Only gw0 may answer ARP requests for the gateway's address. Its branches (the
+		 * extra bridges) would not forward the packets.
+		 */
 		{"/proc/sys/net/ipv4/conf/all/arp_ignore", "1"},
 		{"/proc/sys/net/ipv4/conf/all/rp_filter", "0"},
 		{"/proc/sys/net/ipv4/conf/default/rp_filter", "0"},
@@ -74,7 +76,7 @@ static void set_interface_sysctl(const char *family, const char *interface, cons
 
 /**
  * A host that forwards packets ignores router advertisements, and so loses its address and route,
- * unless accept_ra is 2 on each interface that used them.
+ * unless accept_ra is 2 on each interface that relies on those advertisements.
  */
 static void enable_ipv6_forwarding(void)
 {
@@ -100,7 +102,8 @@ static void enable_ipv6_forwarding(void)
 }
 
 /**
- * Call this before the host's end of the link comes up, so that its addresses are usable at once.
+ * Call this before the host's end of the link to the gate comes up, so that its addresses are
+ * usable at once.
  */
 static void write_host_settings(const struct plan_host *h)
 {
@@ -141,7 +144,10 @@ static int check_route_conflict(const struct plan_host *h, const struct plan_sta
 		       h->prefix);
 }
 
-/** Makes two passes, because the host's end has no index until it has been created. */
+/**
+ * Sets up the link between the host and the gate. A new link takes two rounds, because the host's
+ * end has no index until it has been created.
+ */
 static int apply_host_link(struct worker *w, const struct plan_host *h, struct sw_error *err)
 {
 	int rc = 0;
@@ -166,33 +172,34 @@ static int apply_host_link(struct worker *w, const struct plan_host *h, struct s
 	return rc == 0 ? check_route_conflict(h, &w->host.state, err) : rc;
 }
 
-int apply_gate(struct worker *w, struct sync *s, struct sw_error *err)
+int apply_gate(struct worker *w, struct sync *order, struct sw_error *err)
 {
-	sw_autofree char *path = sync_gate_path(s->run_dir);
+	sw_autofree char *path = sync_gate_path(order->run_dir);
 	int rc = 0;
 
 	if (w->gate.fd < 0)
-		rc = netns_open(w, &w->gate, path, s->host.ipv6 ? NETNS_CREATE_IPV6 : NETNS_CREATE,
-				err);
+		rc = netns_open(w, &w->gate, path,
+				order->host.ipv6 ? NETNS_CREATE_IPV6 : NETNS_CREATE, err);
 	if (rc == 0)
 		rc = netns_load(&w->gate, err);
 	if (rc == 0)
 		rc = netns_load(&w->host, err);
 	if (rc == 0)
-		rc = apply_gate_devices(w, &s->host, err);
+		rc = apply_gate_devices(w, &order->host, err);
 	if (rc == 0)
-		rc = apply_host_link(w, &s->host, err);
+		rc = apply_host_link(w, &order->host, err);
 	if (rc < 0) {
 		netns_fini(&w->gate); /* the next order reopens or recreates it */
 		return rc;
 	}
-	s->gate.rules_changed = !has_generation(w, &s->to_close, w->gate.fd, s->gate.rules);
+	order->gate.rules_changed =
+		!has_generation(w, &order->to_close, w->gate.fd, order->gate.rules);
 	return apply_gate_settings(w, err);
 }
 
-int apply_gate_ports(struct worker *w, struct sync *s, struct sw_error *err)
+int apply_gate_ports(struct worker *w, struct sync *order, struct sw_error *err)
 {
-	struct sync_gate *gate = &s->gate;
+	struct sync_gate *gate = &order->gate;
 	int rc;
 
 	if (w->gate.fd < 0)
@@ -200,9 +207,9 @@ int apply_gate_ports(struct worker *w, struct sync *s, struct sw_error *err)
 	rc = ns_enter(w->gate.fd, err);
 	if (rc < 0)
 		return rc;
-	if (gate->takeover == NULL || run_nft(&s->to_close, gate->takeover, NULL) < 0)
-		rc = run_nft(&s->to_close, gate->text, err);
-	gate->rules = current_generation(&s->to_close);
+	if (gate->takeover == NULL || run_nft(&order->to_close, gate->takeover, NULL) < 0)
+		rc = run_nft(&order->to_close, gate->text, err);
+	gate->rules = current_generation(&order->to_close);
 	ns_shorten_conntrack_timeouts();
 	if (rc == 0)
 		rc = flows_end(gate->flows, gate->n_flows, err);
@@ -210,20 +217,22 @@ int apply_gate_ports(struct worker *w, struct sync *s, struct sw_error *err)
 	return rc;
 }
 
-int tear_down_gate(struct worker *w, const struct sync *s, struct sw_error *err)
+int tear_down_gate(struct worker *w, const struct sync *order, struct sw_error *err)
 {
-	sw_autofree char *path = sync_gate_path(s->run_dir);
+	sw_autofree char *path = sync_gate_path(order->run_dir);
 	struct plan_step step = {.op = PLAN_DEL_LINK};
 	struct plan p = {.steps = &step, .n = 1};
 	int rc;
 
-	/* The device is removed first, which frees its VNI even if a process keeps the namespace
-	 * alive. */
+	/*
+	 * The VXLAN device is removed first, which frees its VNI even if a process keeps the
+	 * namespace alive.
+	 */
 	snprintf(step.name, sizeof step.name, "vx");
 	if (w->gate.fd < 0 && netns_open(w, &w->gate, path, NETNS_FIND, NULL) < 0)
 		return ns_remove(path, err);
 	rc = execute_plan(w, &w->gate, NULL, &p, err);
-	snprintf(step.name, sizeof step.name, "%s", s->host.up);
+	snprintf(step.name, sizeof step.name, "%s", order->host.up);
 	if (rc == 0)
 		rc = execute_plan(w, &w->host, NULL, &p, err);
 	netns_fini(&w->gate);

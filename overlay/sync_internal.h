@@ -7,8 +7,8 @@
 #include "overlay/rtnetlink.h"
 #include "overlay/sync.h"
 
-struct netns { /* an open network namespace */
-	uint64_t id;
+struct netns {       /* an open network namespace */
+	uint64_t id; /* 0 for the host, the gate and sandboxes */
 	int fd;
 	bool created; /* it has just been created, so it is empty */
 	struct rtnetlink *rtnl;
@@ -18,20 +18,20 @@ struct netns { /* an open network namespace */
 struct worker;
 
 /** sync_gate.c: creates or repairs the gate and its links. */
-int apply_gate(struct worker *w, struct sync *s, struct sw_error *err) SW_MUST_CHECK;
+int apply_gate(struct worker *w, struct sync *order, struct sw_error *err) SW_MUST_CHECK;
 /** Loads the rules for published ports, after the sandboxes have been created. */
-int apply_gate_ports(struct worker *w, struct sync *s, struct sw_error *err) SW_MUST_CHECK;
+int apply_gate_ports(struct worker *w, struct sync *order, struct sw_error *err) SW_MUST_CHECK;
 /**
  * sync_nat.c: loads the host's tables if they are out of date or another program has changed them.
  */
-int apply_nat(struct worker *w, struct sync *s, struct sw_error *err) SW_MUST_CHECK;
-int tear_down_nat(struct worker *w, const struct sync *s, struct sw_error *err) SW_MUST_CHECK;
+int apply_nat(struct worker *w, struct sync *order, struct sw_error *err) SW_MUST_CHECK;
+int tear_down_nat(struct worker *w, const struct sync *order, struct sw_error *err) SW_MUST_CHECK;
 void nat_fini(struct worker *w);
 /**
- * sync_firewall.c: permits our traffic in other programs' firewalls, or removes those rules. Call
- * it after apply_nat.
+ * sync_firewall.c: adds rules that permit our traffic to other programs' firewalls, or removes them
+ * if `remove_all` is set. Call it after apply_nat.
  */
-int apply_firewall(struct worker *w, struct sync *s, bool remove_all,
+int apply_firewall(struct worker *w, struct sync *order, bool remove_all,
 		   struct sw_error *err) SW_MUST_CHECK;
 struct nft_ctx;
 /** The chains in the thread's namespace that drop by default (firewall_dropping_chains). */
@@ -40,14 +40,14 @@ char **list_dropping_chains(struct nft_ctx *nft);
 int apply_wireguard(struct worker *w, const struct plan_host *h,
 		    const struct sync_wireguard *wireguard, struct sw_error *err) SW_MUST_CHECK;
 void tear_down_wireguard(struct worker *w, const struct plan_host *h);
-int tear_down_gate(struct worker *w, const struct sync *s, struct sw_error *err) SW_MUST_CHECK;
+int tear_down_gate(struct worker *w, const struct sync *order, struct sw_error *err) SW_MUST_CHECK;
 
 /* sync.c */
 /**
  * Whether the order failed to create the sandbox. A failed repair does not count, because that
  * sandbox is still in use.
  */
-bool sandbox_creation_failed(const struct sync *s, uint64_t task_id);
+bool sandbox_creation_failed(const struct sync *order, uint64_t task_id);
 void netns_fini(struct netns *netns);
 /** Reads the current state. The cost grows with the number of interfaces. */
 int netns_load(struct netns *netns, struct sw_error *err) SW_MUST_CHECK;
@@ -56,37 +56,44 @@ enum netns_mode { NETNS_FIND, NETNS_CREATE, NETNS_CREATE_IPV6 };
 int netns_open(struct worker *w, struct netns *netns, const char *path, enum netns_mode mode,
 	       struct sw_error *err) SW_MUST_CHECK;
 /**
- * Executes each step on the socket of `bridge` or `sandbox`, depending on its side. VXLAN devices are
- * created on the host's socket.
+ * Executes each step on the socket of `bridge` or `sandbox`, depending on its side. VXLAN devices
+ * are created on the host's socket.
  */
 int execute_plan(struct worker *w, struct netns *bridge, struct netns *sandbox,
 		 const struct plan *p, struct sw_error *err) SW_MUST_CHECK;
 
-/** Whether the namespace has the rules of that generation. Generation 0 matches any rules. */
-bool has_generation(struct worker *w, struct sync_close_list *to_close, int ns,
+/**
+ * Whether the namespace's rules_generation is still `generation`. Also returns true if either value
+ * is unknown (0).
+ */
+bool has_generation(struct worker *w, struct sync_close_list *to_close, int ns_fd,
 		    uint32_t generation);
 /**
  * The kernel's count of rule changes in the thread's namespace. The socket that this opens is added
- * to `to_close`. With NULL it is closed at once, which is slow if rules were deleted there
- * recently.
+ * to `to_close`. If `to_close` is NULL, the socket is closed at once, which is slow if rules were
+ * recently deleted in the namespace.
  */
 uint32_t current_generation(struct sync_close_list *to_close);
-/** Runs the commands on a socket of the thread's current namespace. */
+/**
+ * Runs nftables commands in the thread's current namespace, and adds their socket to `to_close`.
+ */
 int run_nft(struct sync_close_list *to_close, const char *commands,
 	    struct sw_error *err) SW_MUST_CHECK;
 
 enum { WORKER_NAMESPACES = 32 }; /* each one uses two file descriptors */
 
+/** What an applier thread keeps between orders. */
 struct worker {
 	int home; /* descriptor of the host's namespace */
 	struct netns host;
 	struct netns gate;                          /* opened when first needed */
-	struct netns namespaces[WORKER_NAMESPACES]; /* cached for one order */
+	struct netns namespaces[WORKER_NAMESPACES]; /* of networks; cached during one order */
 	size_t n_namespaces;
 	struct nft_ctx *nft;
 	uint64_t wireguard_digest; /* digest of the WireGuard settings; 0 = none yet */
 	/*
-	 * The host's tables as we wrote them, and as nftables then printed them; NULL = not known.
+	 * The commands that we last loaded into the host's tables (nat_base_text, nat_ports_text),
+	 * and the tables as nftables then printed them; NULL = not known.
 	 */
 	char *nat_base, *nat_ports, *nat_listing;
 	bool no_udp_ports; /* the current rules publish no UDP port */
@@ -95,4 +102,4 @@ struct worker {
 int worker_init(struct worker *w, struct sw_error *err) SW_MUST_CHECK;
 void worker_fini(struct worker *w);
 /** Executes the order, and stores the results in it. */
-void sync_run(struct worker *w, struct sync *s);
+void sync_run(struct worker *w, struct sync *order);

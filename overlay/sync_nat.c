@@ -11,7 +11,7 @@
 
 enum { NAT_TEXT_MAX = 8 << 20 };
 
-static void forget_nat(struct worker *w)
+static void clear_nat_cache(struct worker *w)
 {
 	free(w->nat_base);
 	free(w->nat_ports);
@@ -28,51 +28,54 @@ static int ensure_nft(struct worker *w, struct sw_error *err)
 }
 
 /** Whether the host's tables are still exactly as we loaded them. */
-static bool tables_unchanged(struct worker *w, const struct sync *s)
+static bool tables_unchanged(struct worker *w, const struct sync *order)
 {
 	sw_autofree char *current = NULL;
 
 	return w->nat_listing != NULL &&
-	       nat_list(w->nft, s->prefix, s->host.ipv6, &current, NULL) == 0 &&
+	       nat_list(w->nft, order->prefix, order->host.ipv6, &current, NULL) == 0 &&
 	       sw_streq(current, w->nat_listing);
 }
 
-static int remove_table(struct worker *w, const struct sync *s, enum addr_family f,
+static int remove_table(struct worker *w, const struct sync *order, enum addr_family f,
 			struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(NAT_TEXT_MAX);
 
-	nat_remove_table_text(s->prefix, f, &text);
+	nat_remove_table_text(order->prefix, f, &text);
 	return nat_run(w->nft, sw_buf_str(&text), NULL, err);
 }
 
-static bool publishes_udp(const struct sync *s)
+static bool publishes_udp(const struct sync *order)
 {
 	bool has_udp = false;
 
-	for (size_t i = 0; i < s->n_ports; i++)
-		has_udp = has_udp || s->ports[i].protocol == PB__PROTOCOL__UDP;
-	for (size_t i = 0; i < s->n_entries; i++)
-		has_udp = has_udp || s->entries[i].protocol == PB__PROTOCOL__UDP;
+	for (size_t i = 0; i < order->n_ports; i++)
+		has_udp = has_udp || order->ports[i].protocol == PB__PROTOCOL__UDP;
+	for (size_t i = 0; i < order->n_entries; i++)
+		has_udp = has_udp || order->entries[i].protocol == PB__PROTOCOL__UDP;
 	return has_udp;
 }
 
-/** Call this after the rules have changed. */
-static int end_host_flows(struct worker *w, const struct sync *s, struct sw_error *err)
+/**
+ * Ends the stale UDP flows, if the old or the new rules publish a UDP port. Call it after the rules
+ * have changed.
+ */
+static int end_host_flows(struct worker *w, const struct sync *order, struct sw_error *err)
 {
-	struct nat_mappings mappings = {.host = &s->host,
-					.ports = s->ports,
-					.entries = s->entries,
-					.n = s->n_ports,
-					.n_entries = s->n_entries};
-	bool has_udp = publishes_udp(s);
+	struct nat_mappings mappings = {.host = &order->host,
+					.ports = order->ports,
+					.entries = order->entries,
+					.n = order->n_ports,
+					.n_entries = order->n_entries};
+	bool has_udp = publishes_udp(order);
 	int rc = has_udp || !w->no_udp_ports ? nat_end_flows(&mappings, err) : 0;
 
 	w->no_udp_ports = rc == 0 && !has_udp;
 	return rc;
 }
 
-static int load_nat(struct worker *w, const struct sync *s, const struct sw_buf *base,
+static int load_nat(struct worker *w, const struct sync *order, const struct sw_buf *base,
 		    const struct sw_buf *ports, struct sw_error *err)
 {
 	bool reload_all = w->nat_base == NULL || !sw_streq(w->nat_base, sw_buf_str(base));
@@ -80,18 +83,18 @@ static int load_nat(struct worker *w, const struct sync *s, const struct sw_buf 
 	int rc;
 
 	if (!reload_all && sw_streq(w->nat_ports, sw_buf_str(ports)) &&
-	    (!s->verify || tables_unchanged(w, s)))
+	    (!order->verify || tables_unchanged(w, order)))
 		return 0;
-	reload_all = reload_all || !tables_unchanged(w, s);
-	if (reload_all && !s->host.ipv6)
-		remove_table(w, s, ADDR_IPV6, NULL); /* IPv6 may have been enabled earlier */
+	reload_all = reload_all || !tables_unchanged(w, order);
+	if (reload_all && !order->host.ipv6)
+		remove_table(w, order, ADDR_IPV6, NULL); /* IPv6 may have been enabled earlier */
 	text = sw_asprintf("%s%s", reload_all ? sw_buf_str(base) : "", sw_buf_str(ports));
-	forget_nat(w);
+	clear_nat_cache(w);
 	rc = nat_run(w->nft, text, NULL, err);
 	if (rc == 0)
-		rc = nat_list(w->nft, s->prefix, s->host.ipv6, &w->nat_listing, err);
+		rc = nat_list(w->nft, order->prefix, order->host.ipv6, &w->nat_listing, err);
 	if (rc == 0)
-		rc = end_host_flows(w, s, err);
+		rc = end_host_flows(w, order, err);
 	if (rc == 0) {
 		w->nat_base = sw_strdup(sw_buf_str(base));
 		w->nat_ports = sw_strdup(sw_buf_str(ports));
@@ -99,39 +102,40 @@ static int load_nat(struct worker *w, const struct sync *s, const struct sw_buf 
 	return rc;
 }
 
-int apply_nat(struct worker *w, struct sync *s, struct sw_error *err)
+int apply_nat(struct worker *w, struct sync *order, struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf base = SW_BUF_INIT(NAT_TEXT_MAX),
 				      ports = SW_BUF_INIT(NAT_TEXT_MAX);
 	int rc = ensure_nft(w, err);
-	size_t n = 0;
+	size_t n_kept = 0;
 
-	for (size_t i = 0; i < s->n_ports; i++)
-		if (!sandbox_creation_failed(s, s->ports[i].task_id))
-			s->ports[n++] = s->ports[i];
-	s->n_ports = n;
-	nat_base_text(s->prefix, &s->host, &base);
-	nat_ports_text(s->prefix, &s->host, s->ports, s->n_ports, s->entries, s->n_entries, &ports);
-	nat_foreign_subnets_text(s->prefix, &w->host.state, &ports);
+	for (size_t i = 0; i < order->n_ports; i++)
+		if (!sandbox_creation_failed(order, order->ports[i].task_id))
+			order->ports[n_kept++] = order->ports[i];
+	order->n_ports = n_kept;
+	nat_base_text(order->prefix, &order->host, &base);
+	nat_ports_text(order->prefix, &order->host, order->ports, order->n_ports, order->entries,
+		       order->n_entries, &ports);
+	nat_foreign_subnets_text(order->prefix, &w->host.state, &ports);
 	if (rc == 0)
-		rc = load_nat(w, s, &base, &ports, err);
+		rc = load_nat(w, order, &base, &ports, err);
 	return rc;
 }
 
-int tear_down_nat(struct worker *w, const struct sync *s, struct sw_error *err)
+int tear_down_nat(struct worker *w, const struct sync *order, struct sw_error *err)
 {
 	int rc = ensure_nft(w, err);
 
 	if (rc == 0) {
-		remove_table(w, s, ADDR_IPV6, NULL); /* a kernel without IPv6 may refuse */
-		rc = remove_table(w, s, ADDR_IPV4, err);
+		remove_table(w, order, ADDR_IPV6, NULL); /* may fail on a kernel without IPv6 */
+		rc = remove_table(w, order, ADDR_IPV4, err);
 	}
 	return rc;
 }
 
 void nat_fini(struct worker *w)
 {
-	forget_nat(w);
+	clear_nat_cache(w);
 	if (w->nft != NULL)
 		nft_ctx_free(w->nft);
 }

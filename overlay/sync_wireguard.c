@@ -43,6 +43,7 @@ static int configure_device(struct worker *w, const struct plan_host *h,
 int apply_wireguard(struct worker *w, const struct plan_host *h,
 		    const struct sync_wireguard *wireguard, struct sw_error *err)
 {
+	/* The lowest bit is always set, because a digest of 0 means "none". */
 	uint64_t digest = (sw_hash_str(wireguard->text) ^ (uint64_t)wireguard->mtu << 32) | 1;
 	int rc = 0;
 

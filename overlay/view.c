@@ -15,7 +15,7 @@ enum {
 	VXLAN_OVERHEAD = 50,
 	MTU_MIN = 576,
 	MTU_MAX = 65535,
-	PEER_MTU_MIN = 1280 + VXLAN_OVERHEAD,
+	PEER_MTU_MIN = 1280 + VXLAN_OVERHEAD, /* IPv6 needs an MTU of 1,280 */
 	NAME_SIZE = 256
 };
 
@@ -56,10 +56,10 @@ void view_task_name(const Pb__Endpoint *e, char *out, size_t size)
 }
 
 /**
- * Returns false for names that the task shares with its service, which resolve to all of the
- * service's tasks.
+ * Whether the host name is a valid name for this task alone. The service's name and aliases are
+ * not, because they stand for all of its tasks.
  */
-static bool is_own_name(const Pb__Endpoint *e, const char *hostname)
+static bool is_own_hostname(const Pb__Endpoint *e, const char *hostname)
 {
 	for (size_t i = 0; i < e->n_aliases; i++)
 		if (strcasecmp(e->aliases[i], hostname) == 0)
@@ -69,8 +69,8 @@ static bool is_own_name(const Pb__Endpoint *e, const char *hostname)
 }
 
 /**
- * Calls `visit` with every name of the endpoint, and stops when that returns false. `with_shared`
- * includes the names that the endpoint shares with its service.
+ * Calls `visit` with every name of the endpoint. Stops and returns false as soon as `visit` does.
+ * With `with_shared`, the name and aliases of the endpoint's service are included.
  */
 static bool visit_names(const Pb__Endpoint *e, bool with_shared,
 			bool (*visit)(void *arg, const char *name), void *arg)
@@ -98,22 +98,22 @@ static bool visit_names(const Pb__Endpoint *e, bool with_shared,
 		snprintf(name, sizeof name, "%.12s", sw_id(e->task_id).s);
 		return visit(arg, name);
 	}
-	return is_own_name(e, e->hostname) ? visit(arg, e->hostname) : true;
+	return is_own_hostname(e, e->hostname) ? visit(arg, e->hostname) : true;
 }
 
 static bool visit_all_names(const Pb__Endpoint *e, bool (*visit)(void *arg, const char *name),
 			    void *arg)
 {
-	return visit_names(e, true, visit, arg);
+	return visit_names(e, /* with_shared */ true, visit, arg);
 }
 
 struct index_arg {
 	struct view *view;
 	Pb__Endpoint *endpoint;
-	bool add;
+	bool add; /* false = remove */
 };
 
-static bool index_name(void *arg, const char *name)
+static bool update_name_index(void *arg, const char *name)
 {
 	struct index_arg *a = arg;
 	struct omap_key key = {hash_name(name), a->endpoint->task_id};
@@ -125,7 +125,7 @@ static bool index_name(void *arg, const char *name)
 	return true;
 }
 
-static void touch_service(struct view *v, uint64_t service_id)
+static void mark_service_changed(struct view *v, uint64_t service_id)
 {
 	omap_set(&v->touched, omap_id(service_id), v);
 }
@@ -136,17 +136,17 @@ bool view_drop_endpoint(struct view *v, uint64_t task_id)
 
 	if (e == NULL)
 		return false;
-	visit_all_names(e, index_name, &(struct index_arg){v, e, false});
+	visit_all_names(e, update_name_index, &(struct index_arg){v, e, .add = false});
 	omap_remove(&v->addresses, omap_pair(e->address, task_id));
 	omap_remove(&v->members, omap_pair(e->service_id, task_id));
-	touch_service(v, e->service_id);
+	mark_service_changed(v, e->service_id);
 	msg_free(&e->base);
 	return true;
 }
 
 /* ---- addresses that are not in the kernel yet ---- */
 
-static bool is_known(const struct view *v, uint32_t address)
+static bool is_known_address(const struct view *v, uint32_t address)
 {
 	return view_endpoint_at(v, address) != NULL || view_service_at(v, address) != NULL;
 }
@@ -156,7 +156,7 @@ static bool is_known(const struct view *v, uint32_t address)
  */
 static void mark_pending(struct view *v, uint32_t address, uint64_t version)
 {
-	if (address != 0 && !is_known(v, address))
+	if (address != 0 && !is_known_address(v, address))
 		omap_set(&v->pending_addresses, omap_id(address), (void *)(uintptr_t)version);
 }
 
@@ -173,9 +173,9 @@ void view_applied(struct view *v, uint64_t version)
 	struct omap still_pending = {0};
 	struct omap_iter it = omap_begin(&v->pending_addresses);
 
-	for (void *added_at; (added_at = omap_next(&it)) != NULL;)
-		if ((uintptr_t)added_at > version)
-			omap_set(&still_pending, it.key, added_at);
+	for (void *added_version; (added_version = omap_next(&it)) != NULL;)
+		if ((uintptr_t)added_version > version)
+			omap_set(&still_pending, it.key, added_version);
 	omap_fini(&v->pending_addresses);
 	v->pending_addresses = still_pending;
 }
@@ -185,21 +185,21 @@ bool view_can_reach(const struct view *v, uint32_t address)
 	return !omap_has(&v->pending_addresses, omap_id(address));
 }
 
-static void put_endpoint(struct view *v, const Pb__Endpoint *from)
+static void put_endpoint(struct view *v, const Pb__Endpoint *update)
 {
-	Pb__Endpoint *e = msg_clone_of(Pb__Endpoint, from);
+	Pb__Endpoint *e = msg_clone_of(Pb__Endpoint, update);
 
 	view_drop_endpoint(v, e->task_id);
 	omap_set(&v->endpoints, omap_id(e->task_id), e);
 	omap_set(&v->addresses, omap_pair(e->address, e->task_id), e);
 	omap_set(&v->members, omap_pair(e->service_id, e->task_id), e);
-	touch_service(v, e->service_id);
-	visit_all_names(e, index_name, &(struct index_arg){v, e, true});
+	mark_service_changed(v, e->service_id);
+	visit_all_names(e, update_name_index, &(struct index_arg){v, e, .add = true});
 }
 
 /* ---- services and peers ---- */
 
-static void index_service(struct view *v, Pb__ServiceView *s, bool add)
+static void update_service_indexes(struct view *v, Pb__ServiceView *s, bool add)
 {
 	struct omap_key vip_key = {s->vip, s->service_id};
 
@@ -224,19 +224,19 @@ static void drop_service(struct view *v, uint64_t id)
 
 	if (s == NULL)
 		return;
-	index_service(v, s, false);
-	touch_service(v, id);
+	update_service_indexes(v, s, /* add */ false);
+	mark_service_changed(v, id);
 	msg_free(&s->base);
 }
 
-static void put_service(struct view *v, const Pb__ServiceView *from)
+static void put_service(struct view *v, const Pb__ServiceView *update)
 {
-	Pb__ServiceView *s = msg_clone_of(Pb__ServiceView, from);
+	Pb__ServiceView *s = msg_clone_of(Pb__ServiceView, update);
 
 	drop_service(v, s->service_id);
 	omap_set(&v->services, omap_id(s->service_id), s);
-	index_service(v, s, true);
-	touch_service(v, s->service_id);
+	update_service_indexes(v, s, /* add */ true);
+	mark_service_changed(v, s->service_id);
 }
 
 static void drop_peer(struct view *v, uint64_t node_id)
@@ -246,21 +246,21 @@ static void drop_peer(struct view *v, uint64_t node_id)
 	msg_free(p != NULL ? &p->base : NULL);
 }
 
-static void touch_services_on(struct view *v, uint64_t node_id)
+static void mark_node_services_changed(struct view *v, uint64_t node_id)
 {
 	struct omap_iter it = omap_begin(&v->endpoints);
 
 	for (const Pb__Endpoint *e; (e = omap_next(&it)) != NULL;)
 		if (e->node_id == node_id)
-			touch_service(v, e->service_id);
+			mark_service_changed(v, e->service_id);
 }
 
-static void put_peer(struct view *v, const Pb__NodePeer *from)
+static void put_peer(struct view *v, const Pb__NodePeer *update)
 {
-	if (view_is_down(v, from->node_id) != from->down)
-		touch_services_on(v, from->node_id);
-	drop_peer(v, from->node_id);
-	omap_set(&v->peers, omap_id(from->node_id), msg_clone_of(Pb__NodePeer, from));
+	if (view_is_down(v, update->node_id) != update->down)
+		mark_node_services_changed(v, update->node_id);
+	drop_peer(v, update->node_id);
+	omap_set(&v->peers, omap_id(update->node_id), msg_clone_of(Pb__NodePeer, update));
 }
 
 static void free_messages(struct omap *m)
@@ -355,8 +355,10 @@ bool view_is_encrypted(const struct view *v)
 {
 	const Pb__NetworkSpec *spec = v->network != NULL ? v->network->spec : NULL;
 
-	/* As in Docker, the option enables encryption regardless of its value, so that a mistake
-	 * never leaves traffic unencrypted. */
+	/*
+	 * As in Docker, the option enables encryption regardless of its value, so that a mistake
+	 * never leaves traffic unencrypted.
+	 */
 	return spec != NULL && view_is_overlay(v) &&
 	       msg_kv_get(spec->driver_opts, spec->n_driver_opts, "encrypted") != NULL;
 }
@@ -366,19 +368,19 @@ uint32_t view_overlay_mtu(uint32_t underlay_mtu)
 	return underlay_mtu - VXLAN_OVERHEAD;
 }
 
-uint32_t view_smallest_mtu(const struct view *ingress, uint32_t own, uint64_t *ret_ignored)
+uint32_t view_smallest_mtu(const struct view *ingress, uint32_t own_mtu, uint64_t *ret_ignored_id)
 {
 	struct omap_iter it = omap_begin(&ingress->peers);
-	uint32_t mtu = own;
+	uint32_t mtu = own_mtu;
 
-	*ret_ignored = 0;
+	*ret_ignored_id = 0;
 	for (const Pb__NodePeer *p; (p = omap_next(&it)) != NULL;) {
 		if (p->down || p->mtu == 0 || p->mtu >= mtu)
 			continue;
 		if (p->mtu >= PEER_MTU_MIN)
 			mtu = p->mtu;
 		else
-			*ret_ignored = p->node_id;
+			*ret_ignored_id = p->node_id;
 	}
 	return mtu;
 }
@@ -415,8 +417,10 @@ size_t view_find_endpoints(const struct view *v, const char *name,
 	while ((e = omap_next_in(&it, hash)) != NULL) {
 		const Pb__ServiceView *s = view_service(v, e->service_id);
 
-		/* Skip the endpoint if only the hash matched, or if the name belongs to the
-		 * virtual address. */
+		/*
+		 * Skip the endpoint if all of its names differ: either only the hash matched, or
+		 * the name resolves to the service's virtual address.
+		 */
 		if (visit_names(e, s == NULL || s->vip == 0, name_differs, (void *)name))
 			continue;
 		visit(arg, e);

@@ -25,19 +25,24 @@ struct view {
 	struct omap peers;         /* (node id, 0) → Pb__NodePeer, owned */
 	/* (address, 0) → the version that added it, for addresses that are not in the kernel yet */
 	struct omap pending_addresses;
-	/* (service ID, 0): services that changed, or whose endpoints did; cleared by lb_refresh or
-	 * gate_refresh */
+	/*
+	 * (service ID, 0): services that changed, or whose endpoints did; cleared by lb_refresh or
+	 * gate_refresh
+	 */
 	struct omap touched;
 	bool touched_all; /* a snapshot arrived, so every service counts as changed */
 };
 
 struct view *view_new(uint64_t network_id);
 void view_free(struct view *v);
-/** Removes the endpoint before the managers report its removal. Returns true if it existed. */
+/**
+ * Removes the task's endpoint without waiting for the managers to report its removal. Returns true
+ * if it existed.
+ */
 bool view_drop_endpoint(struct view *v, uint64_t task_id);
 /** Merges a snapshot or a delta. Returns false, changing nothing, for an outdated delta. */
 bool view_merge(struct view *v, const Pb__NetworkView *update);
-/** Records that the kernel has applied this version. */
+/** Records that this version has been applied to the kernel. */
 void view_applied(struct view *v, uint64_t version);
 /** Returns false while the version that added the address has not been applied to the kernel. */
 bool view_can_reach(const struct view *v, uint32_t address);
@@ -45,24 +50,27 @@ bool view_can_reach(const struct view *v, uint32_t address);
 /** Returns true for networks with sandboxes: overlay and bridge, but not host and none. */
 bool view_has_devices(const struct view *v);
 bool view_is_overlay(const struct view *v);
-/** Whether traffic between its nodes is encrypted. */
+/** Whether the network's traffic between nodes is encrypted. */
 bool view_is_encrypted(const struct view *v);
-/** The MTU inside VXLAN. */
+/** The MTU that remains inside VXLAN. The underlay is the host network that carries VXLAN. */
 uint32_t view_overlay_mtu(uint32_t underlay_mtu);
 /**
- * The smallest MTU of the nodes' underlays: `own`, or that of a node in the ingress network, which
- * contains all nodes. Ignores nodes that are down, and nodes whose MTU is too small for IPv6 within
- * VXLAN, which would disable IPv6 in all containers of the cluster. `ret_ignored` receives a node
- * whose MTU is too small, or 0.
+ * Returns the smallest underlay MTU among this node (`own_mtu`) and the peers of the ingress
+ * network, which contains all nodes. Ignores nodes that are down, and nodes whose MTU is too small
+ * for IPv6 within VXLAN, because adopting it would disable IPv6 in all containers of the cluster.
+ * `ret_ignored_id` receives the ID of a node whose MTU is too small, or 0.
  */
-uint32_t view_smallest_mtu(const struct view *ingress, uint32_t own, uint64_t *ret_ignored);
-/** The MTU of the network's interfaces, from its option or from the underlay. */
+uint32_t view_smallest_mtu(const struct view *ingress, uint32_t own_mtu, uint64_t *ret_ignored_id);
+/**
+ * The MTU of the network's interfaces, as set by its driver option or else derived from the
+ * underlay.
+ */
 uint32_t view_mtu(const struct view *v, uint32_t underlay_mtu);
 
 /**
- * Calls `visit` for the endpoints with this name (ignoring case); returns their number. The names
- * of a service with a virtual address resolve to that address; its endpoints are found under
- * "tasks.NAME" and so on.
+ * Calls `visit` for the endpoints with this name (ignoring case); returns their number. If a
+ * service has a virtual address, its name and aliases match no endpoints, because they resolve to
+ * that address. Its endpoints are still found under names such as "tasks.NAME" and "NAME.SLOT".
  */
 size_t view_find_endpoints(const struct view *v, const char *name,
 			   void (*visit)(void *arg, const Pb__Endpoint *e), void *arg);

@@ -14,11 +14,11 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-enum { RAW_KEY_SIZE = 32, WIREGUARD_NET = 0xc6130000 /* 198.19.0.0/16 */ };
+enum { RAW_KEY_SIZE = 32, WIREGUARD_SUBNET = 0xc6130000 /* 198.19.0.0/16 */ };
 
-uint32_t wireguard_address(uint32_t number)
+uint32_t wireguard_address(uint32_t node_number)
 {
-	return (uint32_t)WIREGUARD_NET | number;
+	return (uint32_t)WIREGUARD_SUBNET | node_number;
 }
 
 bool wireguard_is_key(const char *s)
@@ -41,11 +41,11 @@ static bool encode_key(const uint8_t raw[RAW_KEY_SIZE], char out[WIREGUARD_KEY_L
 static bool export_key_pair(EVP_PKEY *key, struct wireguard_key *ret)
 {
 	uint8_t priv[RAW_KEY_SIZE], pub[RAW_KEY_SIZE];
-	size_t n_priv = sizeof priv, n_pub = sizeof pub;
-	bool ok = key != NULL && EVP_PKEY_get_raw_private_key(key, priv, &n_priv) == 1 &&
-		  EVP_PKEY_get_raw_public_key(key, pub, &n_pub) == 1 && n_priv == RAW_KEY_SIZE &&
-		  n_pub == RAW_KEY_SIZE && encode_key(priv, ret->private) &&
-		  encode_key(pub, ret->public);
+	size_t priv_len = sizeof priv, pub_len = sizeof pub;
+	bool ok = key != NULL && EVP_PKEY_get_raw_private_key(key, priv, &priv_len) == 1 &&
+		  EVP_PKEY_get_raw_public_key(key, pub, &pub_len) == 1 &&
+		  priv_len == RAW_KEY_SIZE && pub_len == RAW_KEY_SIZE &&
+		  encode_key(priv, ret->private) && encode_key(pub, ret->public);
 
 	explicit_bzero(priv, sizeof priv);
 	return ok;
@@ -60,7 +60,7 @@ static char *key_path(const char *run_dir)
 static EVP_PKEY *read_private_key(const char *path)
 {
 	sw_autofree char *text = NULL;
-	uint8_t raw[RAW_KEY_SIZE + 2];
+	uint8_t raw[RAW_KEY_SIZE + 2]; /* EVP_DecodeBlock also writes the padding */
 	EVP_PKEY *key = NULL;
 	size_t n = 0;
 
@@ -137,8 +137,10 @@ static bool is_installed(const char *name)
 	return path != NULL;
 }
 
-/* On a host that has just booted, the module may not be loaded yet. Looking up its netlink family
- * makes the kernel load it before send() returns. */
+/*
+ * On a host that has just booted, the module may not be loaded yet. Looking up its netlink family
+ * makes the kernel load the module before send() returns.
+ */
 static bool kernel_has_wireguard(void)
 {
 	const struct {

@@ -1,8 +1,8 @@
 /**
  * Encryption between nodes: one WireGuard interface on the host, which carries the VXLAN traffic of
  * encrypted networks. Uses the kernel's WireGuard if available, and otherwise a wireguard-go
- * process, which outlives the agent. The key is created here and never leaves this host, where it
- * is kept only in the interface and on tmpfs.
+ * process, which outlives the agent. The private key is generated on this host and never leaves it.
+ * It is stored only in the interface and on tmpfs.
  */
 #pragma once
 
@@ -18,13 +18,13 @@ struct wireguard_key {
 
 struct wireguard_peer {
 	char key[WIREGUARD_KEY_LEN + 1];
-	uint32_t number, underlay; /* the node's number, and its host's IPv4 address */
+	uint32_t number, underlay; /* number in the ingress network; the host's IPv4 address */
 	uint16_t port;
 };
 
 /** A node's address on the WireGuard interface. */
-uint32_t wireguard_address(uint32_t number);
-/** Whether the text is a public key. */
+uint32_t wireguard_address(uint32_t node_number);
+/** Whether the text has the format of a WireGuard key. */
 bool wireguard_is_key(const char *s);
 
 /** Reads the key that an earlier run stored under run_dir, or creates one. */

@@ -69,7 +69,7 @@ on n1 sh -c "(
 	exec sleep 1000
 ) | nft -i" >/dev/null 2>&1 &
 servers+=($!)
-check "a table owned by another program causes a warning" within 10 says 'firewall +warning .*table inet own can.t be changed .*accept what is forwarded' ctl n1 host check
+check "a table owned by another program causes a warning" within 10 says 'firewall +warning .*table inet own can.t be changed .*accept traffic forwarded' ctl n1 host check
 check "net check reports that table too" says 'n1 +table inet own can.t be changed' ctl n1 net check
 on n2 iptables -P FORWARD DROP
 check "a firewall with a DROP policy is accepted" finds firewall ok 'ip filter FORWARD'
