@@ -20,7 +20,7 @@ sw_library(proto DEPS base schema)
 sw_library(pki DIR pki DEPS base PACKAGES PkgConfig::OPENSSL)
 sw_library(rpc DIR rpc DEPS base proto pki PACKAGES PkgConfig::NGHTTP2 PkgConfig::OPENSSL PkgConfig::UV)
 
-# Debian ships llhttp as C sources. Without strict mode it accepts a header that ends in a bare CR.
+# Debian ships llhttp as C sources. Without strict mode, llhttp accepts a header that ends in a bare CR.
 add_library(llhttp STATIC ${LLHTTP_SOURCES}/llhttp.c ${LLHTTP_SOURCES}/api.c ${LLHTTP_SOURCES}/http.c)
 target_include_directories(llhttp SYSTEM PUBLIC ${LLHTTP_INCLUDE})
 target_compile_definitions(llhttp PUBLIC LLHTTP_STRICT_MODE=1)

@@ -22,7 +22,7 @@ enum {
 void cluster_set_defaults(Pb__Cluster *c);
 /** Returns the heartbeat period. `c` may be NULL if the cluster does not exist yet. */
 uint64_t cluster_heartbeat_ms(const Pb__Cluster *c);
-/** Validates all settings except the address pools (base/cidr.h). */
+/** Validates all settings except the address pools, which base/cidr.h checks. */
 int cluster_check(const Pb__Cluster *c, struct sw_error *err) SW_MUST_CHECK;
 /** The index of the webhook with this URL, or n_webhooks if there is none. */
 size_t cluster_find_webhook(const Pb__Cluster *c, const char *url);

@@ -9,11 +9,11 @@
 
 #include <endian.h>
 
-enum { SHORT_DIGITS = 12, TASK_DIGITS = 16 };
+enum { SHORT_ID_DIGITS = 12, TASK_ID_DIGITS = 16 };
 
-struct container_id container_id(uint64_t task)
+struct container_id container_id(uint64_t task_id)
 {
-	uint64_t bytes = htobe64(task);
+	uint64_t bytes = htobe64(task_id);
 	uint8_t digest[SW_SHA256_SIZE];
 	struct container_id id;
 
@@ -23,26 +23,26 @@ struct container_id container_id(uint64_t task)
 	return id;
 }
 
-bool container_id_has_prefix(uint64_t task, const char *prefix)
+bool container_id_has_prefix(uint64_t task_id, const char *prefix)
 {
-	return *prefix != 0 && sw_after(container_id(task).s, prefix) != NULL;
+	return *prefix != 0 && sw_after(container_id(task_id).s, prefix) != NULL;
 }
 
-bool container_id_parse(const char *id, uint64_t *ret_task)
+bool container_id_parse(const char *id, uint64_t *ret_task_id)
 {
 	uint64_t bytes;
 
-	if (strlen(id) < TASK_DIGITS || !sw_unhex(id, sizeof bytes, &bytes))
+	if (strlen(id) < TASK_ID_DIGITS || !sw_unhex(id, sizeof bytes, &bytes))
 		return false;
-	*ret_task = be64toh(bytes);
-	return container_id_has_prefix(*ret_task, id);
+	*ret_task_id = be64toh(bytes);
+	return container_id_has_prefix(*ret_task_id, id);
 }
 
 bool container_is_short_id(const char *text)
 {
 	size_t n = strspn(text, "0123456789abcdef");
 
-	return text[n] == 0 && n >= SHORT_DIGITS && n < TASK_DIGITS;
+	return text[n] == 0 && n >= SHORT_ID_DIGITS && n < TASK_ID_DIGITS;
 }
 
 int container_newest_first(const void *a, const void *b)

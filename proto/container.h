@@ -14,11 +14,11 @@
 struct container_id {
 	char s[65];
 };
-struct container_id container_id(uint64_t task);
-/** Whether the text is a prefix of the container's ID. */
-bool container_id_has_prefix(uint64_t task, const char *prefix);
+struct container_id container_id(uint64_t task_id);
+/** Whether the ID of the task's container begins with `prefix`, which must not be empty. */
+bool container_id_has_prefix(uint64_t task_id, const char *prefix);
 /** Extracts the task's ID from a container ID of at least 16 digits. */
-bool container_id_parse(const char *id, uint64_t *ret_task);
+bool container_id_parse(const char *id, uint64_t *ret_task_id);
 
 /** Whether the text could be a short container ID, as `docker ps` prints it. */
 bool container_is_short_id(const char *text);
@@ -34,8 +34,8 @@ static inline bool container_is_up(const Pb__Container *c)
 int container_newest_first(const void *a, const void *b);
 
 /**
- * Returns a name such as "web.1.TASK", or the name of a standalone container (one that belongs to no
- * service). The caller frees the result.
+ * Returns a name such as "web.1.TASK", or the name of a standalone container (one created by
+ * `docker run`). The caller frees the result.
  */
 char *container_name(const Pb__Container *c);
 /** The container's image as the user named it. */
@@ -45,5 +45,5 @@ void container_task_labels(const Pb__TaskAssignment *a, Pb__KeyValue ***list, si
 /** Adds all the container's labels to the list. */
 void container_labels(const Pb__Container *c, Pb__KeyValue ***list, size_t *n);
 
-/** Whether the mount asks for a Docker API socket, at any path. */
+/** Whether this is a bind mount of a Docker API socket, regardless of the socket's folder. */
 bool container_mounts_docker_socket(const Pb__Mount *m);
