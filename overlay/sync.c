@@ -58,8 +58,7 @@ void sync_free(struct sync *order)
 		free(order->lbs[i].states);
 	}
 	free(order->lbs);
-	for (size_t i = 0; i < order->to_close.n; i++)
-		close(order->to_close.fds[i]);
+	/* The descriptors are in the appliers' table: closing them here would close other files. */
 	free(order->to_close.fds);
 	free(order->host.peers);
 	free(order->gate.text);

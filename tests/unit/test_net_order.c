@@ -215,6 +215,19 @@ static void an_order_has_the_ports_and_rules_of_existing_sandboxes(void **state)
 	world_fini(&w);
 }
 
+/* The same number names another file in the event loop's descriptor table. */
+static void freeing_an_order_closes_no_descriptors(void **state)
+{
+	struct sync *order = sw_new(struct sync);
+	int fd = dup(STDERR_FILENO);
+
+	(void)state;
+	sw_grow(order->to_close.fds, order->to_close.cap, 1);
+	order->to_close.fds[order->to_close.n++] = fd;
+	sync_free(order);
+	assert_int_equal(close(fd), 0);
+}
+
 /* The number of sandboxes in one order is limited; the next order contains the rest. */
 static void many_sandboxes_are_created_in_several_batches(void **state)
 {
@@ -721,6 +734,7 @@ int main(void)
 		cmocka_unit_test(a_sandbox_uses_only_networks_whose_views_have_arrived),
 		cmocka_unit_test(an_order_has_the_ports_and_rules_of_existing_sandboxes),
 		cmocka_unit_test(many_sandboxes_are_created_in_several_batches),
+		cmocka_unit_test(freeing_an_order_closes_no_descriptors),
 		cmocka_unit_test(encrypted_traffic_goes_to_other_hosts_only),
 		cmocka_unit_test(encryption_waits_for_node_numbers),
 		cmocka_unit_test(a_network_does_not_count_as_applied_if_a_sandbox_failed),
