@@ -157,6 +157,13 @@ static bool find_jump_position(const struct firewall *f, const struct chain *c,
 	return true;
 }
 
+/* Whether the rule accepts packets, or passes them to a chain that may. LOG is not a chain. */
+static bool may_accept(const struct firewall *f, const struct chain *c, const struct rule *r)
+{
+	return r->verdict == ACCEPTS ||
+	       (r->target != NULL && find_chain(f, c->family, c->table, r->target) != NULL);
+}
+
 /**
  * Whether another program accepts traffic from the gate, as firewalld does in a zone that has the
  * interface.
@@ -172,7 +179,7 @@ static bool is_already_permitted(const struct firewall *f, const struct chain *c
 			continue;
 		for (size_t k = 0; k < other->n; k++)
 			if (sw_streq(other->rules[k].in, path->up) &&
-			    other->rules[k].verdict != DENIES)
+			    may_accept(f, other, &other->rules[k]))
 				return true;
 	}
 	return false;

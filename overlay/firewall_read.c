@@ -169,6 +169,9 @@ static void read_options(struct rule *r, char *cursor)
 				r->target = sw_strdup(token);
 			}
 			return; /* the rest belongs to the target */
+		} else if (sw_streq(token, "!")) {
+			r->has_other_matches = true;
+			(void)next_token(&cursor); /* the negated option, which may be -i or -o */
 		} else if (sw_streq(token, "--comment")) {
 			(void)next_token(&cursor);
 		} else if (!sw_streq(token, "-m") || !sw_streq(next_token(&cursor), "comment")) {

@@ -110,6 +110,10 @@ static void a_rule_is_written_once(void **state)
 	/* Another program already accepts the interface's traffic, as firewalld's zones do. */
 	expect_no_change(
 		"-P FORWARD DROP\n-N zone\n-A FORWARD -i abcup -g zone\n-A zone -j ACCEPT\n");
+	/* A rule that only logs the interface's traffic, or that excludes it, accepts nothing. */
+	expect_no_change("-P FORWARD DROP\n" JUMP "-A FORWARD -i abcup -j LOG\n" OWN_RULES);
+	expect_no_change("-P FORWARD DROP\n" JUMP "-A FORWARD -i abcup\n" OWN_RULES);
+	expect_jump("-P FORWARD DROP\n-A FORWARD ! -i abcup -j ACCEPT\n", "-I FORWARD 2 ");
 	/* Our chain was emptied. */
 	expect_jump("-P FORWARD DROP\n" JUMP,
 		    ":swarm-abc - [0:0]\n-A swarm-abc -o abcup -j ACCEPT\n");
