@@ -157,8 +157,9 @@ int cmd_ca_rotate(struct cli *cli, struct sw_error *err)
 		rc = client_call(c, METHOD_CaRotate, &request.base, &r, err);
 	if (rc == 0 && !cli_flag(cli, "detach"))
 		rc = wait_for_rotation(cli, c, timeout_ms, err);
-	if (rc == 0 && cli_is_remote(cli))
-		rc = renew_context(cli, c, err);
+	/* The rotation continues after a timeout, so the context must be renewed then too. */
+	if (r != NULL && cli_is_remote(cli) && renew_context(cli, c, err) != 0)
+		return err->code;
 	return rc;
 }
 
