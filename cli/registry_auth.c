@@ -33,8 +33,9 @@ static const char *config_key(const char *host)
 
 static const char *find_helper(const json_t *config, const char *host, const char *stored_auth)
 {
-	const char *helper =
-		json_string_value(json_object_get(json_object_get(config, "credHelpers"), host));
+	const json_t *helpers = json_object_get(config, "credHelpers");
+	const char *helper = json_string_value(json_object_get(helpers, config_key(host))
+						       ?: json_object_get(helpers, host));
 
 	/*
 	 * With a credential store, config.json has an empty entry for each registry in the store.
