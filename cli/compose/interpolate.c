@@ -69,7 +69,7 @@ static int expand_operator(struct interpolation *state, const char *start, const
 	if (op == 0 || strchr("-?+", op) == NULL)
 		return invalid_syntax(start, err);
 	*cursor += has_colon + 1;
-	state->in_unused_branch = was_unused || (op == '-' && is_set) || (op == '+' && !is_set);
+	state->in_unused_branch = was_unused || (op == '+' ? !is_set : is_set);
 	rc = expand_string(state, cursor, true, &word, err);
 	state->in_unused_branch = was_unused;
 	if (rc == 0 && **cursor != '}')
