@@ -152,19 +152,26 @@ static const char *format_conversion(const char *p, const json_t *v, struct sw_b
 {
 	char spec[16] = "%";
 	size_t len = 1 + strspn(p + 1, "-+ 0"), width_digits = strspn(p + len, "0123456789");
+	size_t precision_len = p[len + width_digits] == '.'
+				       ? 1 + strspn(p + len + width_digits + 1, "0123456789")
+				       : 0;
+	size_t verb_at = len + width_digits + precision_len;
 	sw_autofree char *text = NULL, *out = NULL;
 
-	if (len + width_digits > 6 || p[len + width_digits] == 0) {
+	if (len + width_digits > 6 || precision_len > 4 || p[verb_at] == 0) {
 		sw_buf_adds(b, "%!(BADFORMAT)");
-		return p + len + width_digits;
+		return p + verb_at;
 	}
-	memcpy(spec, p, len + width_digits);
-	len += width_digits;
+	len = verb_at;
+	memcpy(spec, p, len);
 	if (v == NULL) {
 		sw_buf_addf(b, "%%!%c(MISSING)", p[len]);
 	} else if (p[len] == 'd' && json_is_integer(v)) {
 		snprintf(spec + len, sizeof spec - len, "lld");
 		out = sw_asprintf(spec, (long long)json_integer_value(v));
+	} else if (p[len] == 'f' && json_is_number(v)) {
+		snprintf(spec + len, sizeof spec - len, "f");
+		out = sw_asprintf(spec, json_number_value(v));
 	} else if (p[len] == 'q') {
 		out = dump_json(v);
 	} else {

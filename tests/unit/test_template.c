@@ -113,6 +113,8 @@ static void pipelines_and_functions_work(void **state)
 	assert_renders("{{pad .Name 1}}|{{pad .Name -2 -2}}|{{pad .Name 200 200}}", " web|web|web");
 	assert_renders("{{len (pad .Name 199 199)}} {{truncate .Name -1}}", "401 web");
 	assert_renders("{{printf \"%s|%q|%d\" 1 2 .Name}}", "1|2|web");
+	assert_renders("{{printf \"%.3s|%-4.2s|%.2f|%.1000s\" \"abcdef\" \"xyz\" 2 \"a\"}}",
+		       "abc|xy  |2.00|%!(BADFORMAT)s");
 	assert_renders("{{printf \"%00003d|%000003d\" 1 2}}", "001|%!(BADFORMAT)d");
 	assert_renders("{{slice .Name}} {{slice .Name 1 1}}|{{index .Map 1}}", "web |");
 	assert_renders("{{ne .Name \"web\"}} {{ne .N 4}} {{not .Name}} {{not \"\"}}",
