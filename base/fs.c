@@ -173,7 +173,7 @@ int sw_mkdir_p(const char *path, mode_t mode, struct sw_error *err)
 {
 	sw_autofree char *copy = sw_strdup(path);
 
-	for (char *s = copy + 1;; s++) {
+	for (char *s = copy + (*copy != 0);; s++) {
 		if (*s != '/' && *s != 0)
 			continue;
 		char saved = *s;

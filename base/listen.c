@@ -10,7 +10,7 @@
 
 int sw_listen_parse(const char *address, struct sockaddr_storage *ret, struct sw_error *err)
 {
-	const char *colon = strrchr(address, ':');
+	const char *colon = strrchr(address, ':'), *host_start = address;
 	char host[64];
 	uint64_t port;
 	size_t n;
@@ -19,12 +19,12 @@ int sw_listen_parse(const char *address, struct sockaddr_storage *ret, struct sw
 		return sw_fail(err, SW_EINVAL, "%s is not address:port", address);
 	n = (size_t)(colon - address);
 	if (n >= 2 && address[0] == '[' && address[n - 1] == ']') {
-		address++;
+		host_start++;
 		n -= 2;
 	}
 	if (n >= sizeof host)
 		return sw_fail(err, SW_EINVAL, "%s is not address:port", address);
-	memcpy(host, address, n);
+	memcpy(host, host_start, n);
 	host[n] = 0;
 	memset(ret, 0, sizeof *ret);
 	if (uv_ip4_addr(host, (int)port, (struct sockaddr_in *)ret) == 0 ||

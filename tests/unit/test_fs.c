@@ -252,6 +252,7 @@ static void modes_are_set_and_obstacles_are_reported(void **state)
 	assert_int_equal(stat_of("a/b").st_mode, S_IFDIR | 0700);
 	assert_int_equal(stat_of("f").st_mode, S_IFREG | 0666);
 	assert_int_equal(sw_mkdir_p("f/b", 0700, NULL), SW_EIO);
+	assert_int_equal(sw_mkdir_p("", 0700, NULL), SW_ENOTFOUND);
 	assert_int_equal(sw_write_file("a", "", 0, 0600, NULL), SW_EIO);
 	assert_int_equal(sw_read_file("a", 10, &text, NULL, NULL), SW_EIO);
 	assert_int_equal(sw_rename("none", "g", NULL), SW_ENOTFOUND);
