@@ -46,7 +46,7 @@ char *image_familiar_name(const char *full)
 {
 	const char *path = sw_after(full, "docker.io/library/");
 
-	if (path == NULL)
+	if (path == NULL || strchr(path, '/') != NULL)
 		path = sw_after(full, "docker.io/");
 	return sw_strdup(path != NULL ? path : full);
 }

@@ -48,6 +48,7 @@ static void lists_show_the_tag_or_else_the_digest(void **state)
 	expect_and_free(image_without_digest("app:1@" DIGEST1), "app:1");
 	expect_and_free(image_without_digest("reg:5000/app@" DIGEST1), "reg:5000/app@" DIGEST1);
 	expect_and_free(image_familiar_name("docker.io/library/app"), "app");
+	expect_and_free(image_familiar_name("docker.io/library/a/b"), "library/a/b");
 	expect_and_free(image_familiar_name("docker.io/shop/app"), "shop/app");
 	expect_and_free(image_familiar_name("reg:5000/app"), "reg:5000/app");
 }
