@@ -126,9 +126,10 @@ static json_t *describe_value(const ProtobufCFieldDescriptor *f, const void *p, 
 		return ipv4 != 0 ? json_string(text) : NULL;
 	}
 	case PROTOBUF_C_TYPE_UINT32:
-		if (sw_ends_with(f->name, "level") && *(const uint32_t *)p != 0)
-			return json_string(level_text(*(const uint32_t *)p).s);
-		/* fall through */
+		number = *(const uint32_t *)p;
+		if (sw_ends_with(f->name, "level") && number != 0)
+			return json_string(level_text((uint32_t)number).s);
+		return number != 0 ? json_integer((json_int_t)number) : NULL;
 	default:
 		return *(const int32_t *)p != 0 ? json_integer(*(const int32_t *)p) : NULL;
 	}

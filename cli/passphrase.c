@@ -22,9 +22,9 @@ static int prompt_passphrase(bool confirm, char **ret, struct sw_error *err)
 	char *confirmation = NULL;
 	int rc = terminal_ask("Passphrase", true, ret, err);
 
-	if (rc == 0 && confirm)
-		rc = terminal_ask("Repeat the passphrase", true, &confirmation, err);
-	if (rc == 0 && confirm && !sw_streq(*ret, confirmation))
+	if (rc == 0 && confirm &&
+	    (terminal_ask("Repeat the passphrase", true, &confirmation, err) != 0 ||
+	     !sw_streq(*ret, confirmation)))
 		rc = sw_fail(err, SW_EINVAL, "the passphrases differ");
 	passphrase_free(confirmation);
 	return rc;
