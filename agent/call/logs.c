@@ -200,7 +200,7 @@ static void send_lines(struct subscription *sub)
 		}
 		if (src == NULL || n_idle > omap_count(&sub->sources))
 			break;
-		if (n_lines++ > LINES_PER_TURN) { /* yield to the event loop */
+		if (n_lines++ >= LINES_PER_TURN) { /* yield to the event loop */
 			sw_timer_set(&sub->poll, 0);
 			return;
 		}
@@ -211,7 +211,7 @@ static void send_lines(struct subscription *sub)
 			break;
 		case LOG_LATER:
 			n_idle = 0;
-			/* The reader has reached its limit for one call, so yield soon. */
+			/* The reader has reached its limit for one call, so yield now. */
 			n_lines = LINES_PER_TURN;
 			break;
 		default:
