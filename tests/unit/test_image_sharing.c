@@ -279,6 +279,12 @@ static void do_certificate(char *args)
 	tls = sw_streq(args, "on") ? (struct rpc_tls *)&peers : NULL;
 }
 
+static void do_soon(char *args)
+{
+	(void)args;
+	peers_report_soon(peers);
+}
+
 static void do_changed(char *args)
 {
 	(void)args;
@@ -337,6 +343,7 @@ static const struct transcript_command commands[] = {
 	{"certificate", do_certificate}, /* on|off: whether the node has one */
 	{"watermark", do_watermark},     /* PERCENT: replaces the collector */
 	{"changed", do_changed},         /* increments the store's change counter */
+	{"soon", do_soon},               /* asks for a report, as after a pull */
 	{"session", do_session},         /* on|off|new: "new" is a session with another cluster */
 	{"report", do_report},           /* a caller waits until the images have been reported */
 	{"pull", do_pull},               /* find|documents|layer */
